@@ -11,6 +11,7 @@ import (
 	"warren/cluster/raftgroup"
 	"warren/cluster/rpc"
 	"warren/cluster/wire"
+	"warren/internal/fields"
 )
 
 // onReplica answers KindReplica. A replica that is there and not open is an
@@ -134,12 +135,14 @@ func (c *Cluster) Whole(ctx context.Context, id string, gid uint64) bool {
 }
 
 // askTerms is the newest term of a group that any other node knows. Every node
-// that this one has ever heard of has to answer.
+// that this one has ever heard of has to answer, but for those that were removed.
 func (c *Cluster) askTerms(ctx context.Context, gid uint64) (term uint64, err error) {
 	f := c.identity.Get()
 	ids := slices.Concat(f.Founders, slices.Collect(maps.Keys(f.Members)), c.Peers())
 	slices.Sort(ids)
-	for _, id := range slices.Compact(ids) {
+	ids = slices.Compact(ids)
+	c.learnForgotten(ctx, ids)
+	for _, id := range ids {
 		if id == c.id || c.addresses.IsForgotten(id) {
 			continue
 		}
@@ -150,6 +153,38 @@ func (c *Cluster) askTerms(ctx context.Context, gid uint64) (term uint64, err er
 		term = max(term, r.Term)
 	}
 	return term, nil
+}
+
+// learnForgotten forgets those of some nodes that are down, and that a peer has forgotten. The
+// metadata say who was removed, and this node may have lost them.
+//
+// One peer's word is safe: it forgets a node only when the removal is committed, and no removal
+// is taken back. So this node would do the same with whole metadata. Terms are asked for afterwards,
+// and include all that the others have heard from that node while it was a member.
+func (c *Cluster) learnForgotten(ctx context.Context, ids []string) {
+	peers := c.Peers()
+	for _, id := range ids {
+		if id == c.id || slices.Contains(peers, id) || c.HasForgotten(id) {
+			continue
+		}
+		if slices.ContainsFunc(peers, func(peer string) bool { return c.askForgotten(ctx, peer, id) }) {
+			c.Forget(id)
+		}
+	}
+}
+
+// askForgotten reports whether a peer says that it has forgotten a node. Older builds do not say.
+func (c *Cluster) askForgotten(ctx context.Context, peer, id string) bool {
+	ctx, cancel := context.WithTimeout(ctx, raftgroup.ReportMax)
+	defer cancel()
+	b, err := c.Call(ctx, peer, rpc.KindForgotten, []byte(id))
+	d := wire.Decode(b)
+	return err == nil && d.Bool() && d.End() == nil
+}
+
+// onForgotten answers KindForgotten.
+func (c *Cluster) onForgotten(_ context.Context, _ string, id []byte) ([]byte, error) {
+	return fields.AppendBool(nil, c.HasForgotten(string(id))), nil
 }
 
 // Rebuild notes, durably, that this node's replica of a group is to be rebuilt

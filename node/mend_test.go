@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"warren/cluster/raftgroup"
 	"warren/mq"
 	"warren/node/groups"
 )
@@ -115,6 +116,29 @@ func TestADamagedReplicaThatIsWantedNoMoreGoes(t *testing.T) {
 	await(t, "nothing to be left of its replica", func() bool {
 		return three.serving.Load() && len(three.groups.Refused()) == 0 && !three.cluster.HasGroup(1)
 	})
+}
+
+// Only the metadata say who was removed, and they are what the node has lost.
+func TestALostVoteIsMadeUpForWithoutNodesThatWereRemoved(t *testing.T) {
+	t.Parallel() // it waits most of its time
+	steady := func(c Config) Config { c.Groups = 1; return c }
+	one := start(t, steady(alone(t, "one"))).awaitReady()
+	nodes := []*running{one}
+	for _, name := range []string{"two", "three", "four", "five"} {
+		nodes = append(nodes, start(t, steady(joining(t, name, one))).awaitReady())
+	}
+	await(t, "five to vote on the metadata", func() bool { return len(voters(t, nodes, groups.Metadata)) == 5 })
+	damaged, removed := nodes[3], nodes[4]
+	damaged.stop()
+	removed.stop()
+	await(t, "the fifth to be removed", func() bool { return one.ForgetNode(t.Context(), "five") == nil })
+	log := filepath.Join(damaged.cluster.GroupDir(uint64(groups.Metadata)), raftgroup.LogFile)
+	if err := os.WriteFile(log, bytes.Repeat([]byte{0xff}, 64<<10), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if back := start(t, damaged.cfg).awaitReady(); back.Stats().Rebuilds != 1 {
+		t.Errorf("%d replicas were rebuilt, want that of the metadata", back.Stats().Rebuilds)
+	}
 }
 
 // flipText changes a byte wherever text is in the files that a pattern names.

@@ -12,6 +12,7 @@ const (
 	KindPace
 	KindVoid
 	KindAdmit // KindJoin of a node that says which feature level it knows
+	KindForgotten
 )
 
 // KindNode is the first kind that OnCall takes.
