@@ -55,6 +55,7 @@ type Keeper struct {
 
 	rebuilds atomic.Uint64 // that were begun
 	spread   spread
+	stall    stall                    // for Place
 	heard    map[string]member.Member // by id, as gossip has told of them; for NoteUnserved
 	stops    atomic.Bool              // this node hands over all that it leads, and ends
 

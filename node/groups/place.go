@@ -59,9 +59,10 @@ func (k *Keeper) mayMove(ctx context.Context, m placement.Move) (bool, error) {
 			return false, fmt.Errorf("move a replica of group %d: who votes in group %d: %w", m.Group, g.ID, err)
 		}
 		if !settled(voters, IDs(g.Replicas), m.From) {
-			return false, nil
+			return false, k.stall.note(g.ID, k.names(voters), k.names(IDs(g.Replicas)), time.Now())
 		}
 	}
+	k.stall = stall{}
 	if err := k.canSpare(ctx, m); err != nil {
 		return false, fmt.Errorf("move a replica of group %d off node %s: %w", m.Group, m.From, err)
 	}
