@@ -103,7 +103,7 @@ func (s *Replica) dispatchQueue(q *ledQueue) {
 		if !ok {
 			break
 		}
-		rec := s.record(q, seq)
+		rec := live(s.bodies.Peek(uint64(q.id), uint64(seq))) // nothing is dropped before deliver has copied it
 		if expired(rec.ExpiryMs, now, redelivered) {
 			q.d.Link(k, 1, 0) // picked for it, but not sent
 			if !s.expire(q, k, seq) {
@@ -128,21 +128,24 @@ func (s *Replica) dispatchQueue(q *ledQueue) {
 	}
 }
 
-// record is the message at seq, which headHere has seen to. The state machine
-// says that it is live, so a missing body means that this replica is broken.
+// record is the message at seq, which headHere has seen to.
 func (s *Replica) record(q *ledQueue, seq mq.Seq) segment.Record {
-	rec, ok := s.bodies.Get(uint64(q.id), uint64(seq))
+	return live(s.bodies.Get(uint64(q.id), uint64(seq)))
+}
+
+// live is a message that the state machine has. A missing body means that this replica is broken.
+func live(rec segment.Record, ok bool) segment.Record {
 	if !ok {
 		panic("live message without a body")
 	}
 	return rec
 }
 
-// deliver sends one message on its way to its consumer's node.
+// deliver sends one message on its way to its consumer's node. It keeps nothing of c.
 func (s *Replica) deliver(q *ledQueue, k dispatch.Key, seq mq.Seq, redelivered bool, c mq.Content) {
 	node, bytes := s.lead.nodeOf[k.Run], 0
 	if len(c) > peer.LendAbove && s.lends(node) {
-		bytes = s.sendLent(node, q, k, seq, redelivered, c)
+		bytes = s.sendLent(node, q, k, seq, redelivered, s.record(q, seq).Body)
 	} else {
 		bytes = s.gather(node, q, k, seq, redelivered, s.shown(q, seq, redelivered, c))
 	}

@@ -30,7 +30,7 @@ type hot struct {
 	current  int   // the block being filled; -1 if there is none
 	used     int   // bytes of it
 
-	own, seen uint64 // bit i: block i was made here; was shown to a reader
+	own, seen uint64 // bit i: block i was made here; a reader may have kept some of it
 
 	bytes int64 // of memory, as the store has counted it
 	// The store's ring of what may be paged out, oldest first.
@@ -77,9 +77,12 @@ func (h *hot) addBody(s *Store, r *rec, body []byte) {
 // keepsBig reports whether some body was kept as it is: a block that was not made here.
 func (h *hot) keepsBig() bool { return h.own != 1<<len(h.blocks)-1 }
 
-func (h *hot) record(slot int) Record {
+// record shows a message to a reader, who may keep its body or not.
+func (h *hot) record(slot int, keep bool) Record {
 	r := &h.recs[slot]
-	h.seen |= 1 << r.block
+	if keep {
+		h.seen |= 1 << r.block
+	}
 	h.loadedMs = 0
 	return r.record(h.blocks)
 }

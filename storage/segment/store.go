@@ -16,7 +16,7 @@ import (
 type Record struct {
 	Flags, Priority uint8
 	ExpiryMs        int64
-	Body            []byte // shared and immutable; stays valid after a Drop
+	Body            []byte // shared and immutable; stays valid after a Drop, unless it is of Peek
 	// Weight is what Sense.Weigh says of Body. Only a Scan sets it, of
 	// messages that are paged out, whose Body is nil.
 	Weight uint32
@@ -149,7 +149,13 @@ func (s *Store) account(h *hot, bytes int64) {
 }
 
 // Get returns message seq of queue q, if it is there and in memory.
-func (s *Store) Get(q, seq uint64) (Record, bool) {
+func (s *Store) Get(q, seq uint64) (Record, bool) { return s.get(q, seq, true) }
+
+// Peek is Get for one who has done with the body before the message is dropped. Its memory
+// can then take later messages, and need not be left to the garbage collector.
+func (s *Store) Peek(q, seq uint64) (Record, bool) { return s.get(q, seq, false) }
+
+func (s *Store) get(q, seq uint64, keep bool) (Record, bool) {
 	qu := s.queue(q)
 	if qu == nil {
 		return Record{}, false
@@ -159,7 +165,7 @@ func (s *Store) Get(q, seq uint64) (Record, bool) {
 		return Record{}, false
 	}
 	qu.reading = true
-	return c.hot.record(int(seq - c.first)), true
+	return c.hot.record(int(seq-c.first), keep), true
 }
 
 // Drop forgets the messages first..last of queue q. Unknown ones are ignored.
@@ -288,8 +294,8 @@ const freeBlocksMax = 4
 // release gives the memory of a dead chunk back, and its extent. Only blocks
 // that no Get and no View has shown are written to again: a body that was
 // handed out may still be on its way to a client's socket, and only the garbage
-// collector knows when it has gone. So a follower, which never reads, recycles
-// its blocks, and a leader leaves them to the collector.
+// collector knows when it has gone. A follower never reads, and a leader
+// peeks at what it delivers: both recycle most of their blocks.
 func (s *Store) release(qu *queue, c *chunk) {
 	c.gone = true
 	if h := c.hot; h != nil {

@@ -221,6 +221,25 @@ func TestAReplicaThatNeverReadsRecyclesItsMemory(t *testing.T) {
 	}
 }
 
+func TestMemoryThatWasOnlyPeekedAtTakesTheNextMessage(t *testing.T) {
+	for name, tt := range map[string]struct {
+		read func(*Store, uint64, uint64) (Record, bool)
+		want string
+	}{"Peek": {(*Store).Peek, "later"}, "Get": {(*Store).Get, "first"}} {
+		s := NewStore(weigh)
+		s.Put(1, 1, 0, 0, -1, []byte("first"))
+		r, _ := tt.read(s, 1, 1)
+		if string(r.Body) != "first" {
+			t.Fatalf("%s shows %q", name, r.Body)
+		}
+		s.Drop(1, 1, 1)
+		s.Put(1, 2, 0, 0, -1, []byte("later"))
+		if string(r.Body) != tt.want {
+			t.Errorf("the memory that %s has shown holds %q, want %q", name, r.Body, tt.want)
+		}
+	}
+}
+
 func TestManyDrainedQueuesKeepNoBuffers(t *testing.T) {
 	s := NewStore(weigh)
 	for q := uint64(1); q <= 1000; q++ {
