@@ -25,7 +25,7 @@ type Session interface {
 	// Publish routes p and answers Pending or Unroutable, or Confirmed for a
 	// direct reply. It blocks only while an outbox is full, an alarm holds p back,
 	// or this node has to ask whether it knows all queues; with p.Prompt it answers
-	// Postponed instead of the last. It keeps p.Content but not p.
+	// Postponed instead of the last. It does not keep p, but p.Content unless it sets p.Copied.
 	Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, error)
 	// Check answers the error that Publish would answer now, for a message that
 	// is kept until tx.commit.

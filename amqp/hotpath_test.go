@@ -14,12 +14,17 @@ import (
 // nullSession takes everything and does nothing. Unused methods are nil.
 type nullSession struct {
 	Session
+	keeps                       bool
+	kept                        []mq.Content
 	published, settled, drained int
 	confirm                     bool
 }
 
 func (s *nullSession) Publish(_ context.Context, p *mq.Publish) (mq.Outcome, error) {
 	s.published++
+	if p.Copied = !s.keeps; s.keeps {
+		s.kept = append(s.kept, p.Content)
+	}
 	if s.confirm {
 		p.Confirm.Confirm(p.Tag, mq.Confirmed)
 	}
@@ -105,15 +110,29 @@ func (b *bench) consumer() *consumer {
 	return k
 }
 
-func TestAPublishAllocatesItsContentOnly(t *testing.T) {
+func TestAPublishAllocatesNothing(t *testing.T) {
 	b := newBench(t)
 	frames := publishFrames(1024)
-	if n := testing.AllocsPerRun(1000, func() { b.publish(&frames) }); n > 1 {
+	if n := testing.AllocsPerRun(1000, func() { b.publish(&frames) }); n > 0 {
 		t.Errorf("%v allocations", n)
 	}
 }
 
-func TestAConfirmedPublishAllocatesItsContentOnly(t *testing.T) {
+func TestAMessageThatTheBrokerKeepsIsNotOverwritten(t *testing.T) {
+	b := newBench(t)
+	frames := publishFrames(1)
+	for i := range 100 {
+		b.session.keeps, frames[2].Payload[0] = i%2 == 0, byte(i)
+		b.publish(&frames)
+	}
+	for i := range 50 {
+		if got := b.session.kept[i].Body()[0]; got != byte(2*i) {
+			t.Fatalf("message %d has the body of message %d", 2*i, got)
+		}
+	}
+}
+
+func TestAConfirmedPublishAllocatesNothing(t *testing.T) {
 	b := newBench(t)
 	b.session.confirm = true
 	b.conn.channelFrame(methodFrame(&wire.ConfirmSelect{NoWait: true}))
@@ -124,7 +143,7 @@ func TestAConfirmedPublishAllocatesItsContentOnly(t *testing.T) {
 		}
 		b.write()
 	})
-	if n > 65 { // and a buffer now and then
+	if n > 36 { // none, and 32 with the race detector, which has pools forget
 		t.Errorf("%v allocations for 64 publishes", n)
 	}
 }

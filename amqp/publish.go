@@ -35,6 +35,7 @@ type assembly struct {
 	exchange  int    // bytes of names
 	missing   uint64 // bytes of body
 	publish   mq.Publish
+	pooled    *[]byte // where its content is, if that is of the server's pool
 }
 
 // unexpected is the error of a frame that does not go on with the publish.
@@ -125,7 +126,7 @@ func (s *slot) header(payload []byte) error {
 	}
 	a.publish = mq.Publish{
 		Mandatory: a.mandatory, Persistent: deliveryMode == 2, Priority: priority, ExpirationMs: expirationMs, Fault: fault,
-		Content: mq.NewContent(view(a.names[:a.exchange]), view(a.names[a.exchange:]), properties, int(min(bodyBytes, eagerBytes))),
+		Content: s.newContent(properties, int(min(bodyBytes, eagerBytes))),
 	}
 	a.missing = bodyBytes
 	a.stage = stageBody
@@ -133,6 +134,19 @@ func (s *slot) header(payload []byte) error {
 		return s.published()
 	}
 	return nil
+}
+
+// newContent begins the message in hand, with room for so much of its body.
+func (s *slot) newContent(properties []byte, bodyBytes int) mq.Content {
+	a := &s.content
+	exchange, key := view(a.names[:a.exchange]), view(a.names[a.exchange:])
+	if a.pooled = nil; s.ch.tx == nil { // a transaction keeps its messages
+		a.pooled = s.conn.server.contents.get(mq.HeadBytes(exchange, key, properties) + bodyBytes)
+	}
+	if a.pooled == nil {
+		return mq.NewContent(exchange, key, properties, bodyBytes)
+	}
+	return mq.ContentIn(*a.pooled, exchange, key, properties)
 }
 
 // view is b as a string without a copy; for callees that do not keep it.
@@ -224,7 +238,10 @@ func (s *slot) handedOver(outcome mq.Outcome, err error) error {
 	ch, c, p := s.ch, s.conn, &s.content.publish
 	c.goesOn()
 	content, tag, mandatory := p.Content, p.Tag, p.Mandatory
-	*p = mq.Publish{} // an idle channel keeps no message alive
+	if p.Copied {
+		c.server.contents.put(s.content.pooled)
+	}
+	*p, s.content.pooled = mq.Publish{}, nil // an idle channel keeps no message alive
 	if err != nil {
 		return err
 	}

@@ -26,9 +26,10 @@ type Server struct {
 	blocked atomic.Pointer[string]
 	away    atomic.Pointer[mq.Error] // why clients are turned away, if they are
 	// buffers holds write buffers (*[]byte), so that idle connections have none.
-	buffers sync.Pool
-	door    entrance.Door
-	wheel   wheel.Wheel // see pulse
+	buffers  sync.Pool
+	contents contentPool
+	door     entrance.Door
+	wheel    wheel.Wheel // see pulse
 
 	mu    sync.Mutex // guards the next two
 	conns map[*conn]struct{}

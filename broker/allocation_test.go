@@ -2,9 +2,13 @@ package broker
 
 import (
 	"runtime"
+	"strings"
 	"sync/atomic"
 	"testing"
 
+	"warren/amqp/wire"
+	"warren/broker/outbox"
+	"warren/fsm/meta"
 	"warren/mq"
 )
 
@@ -81,5 +85,40 @@ func TestAMessageAllocatesNoMoreThanItsWayNeeds(t *testing.T) {
 	// Its copies are in a frame to the leader, in the log, among the bodies, and in a frame to the consumer.
 	if n := float64(after.TotalAlloc-before.TotalAlloc) / float64(rounds*batch*len(content)); n > 8 { // 5.8, and 7 with the race detector, which has pools forget
 		t.Errorf("a message allocates %.1f times its size", n)
+	}
+}
+
+// A publisher's connection puts its next message where the last one was, if it is told that it may.
+func TestNothingIsKeptOfAMessageThatIsSaidToBeCopied(t *testing.T) {
+	h := newCluster(t, 1, 1)
+	s, in := h.nodes[0].open(t), newInbox()
+	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
+	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
+	copied := func(body string, headers mq.Table) bool {
+		properties := wire.AppendProperties(nil, wire.Properties{Present: wire.HasHeaders, Headers: headers})
+		p := mq.Publish{Content: append(mq.NewContent("", "q", properties, len(body)), body...), ExpirationMs: -1}
+		if o, err := s.Publish(t.Context(), &p); err != nil || o != mq.Pending {
+			t.Fatalf("publish: %v, %v", o, err)
+		}
+		if p.Copied {
+			clear(p.Content)
+		}
+		s.Flush()
+		return p.Copied
+	}
+	for i, body := range []string{"small", strings.Repeat("parts", outbox.PartBytes)} {
+		if !copied(body, nil) {
+			t.Errorf("a message of %d bytes is kept", len(body))
+		}
+		eventually(t, "the message", func() bool { return len(in.all()) > i })
+		if string(in.all()[i].Content.Body()) != body {
+			t.Errorf("a message of %d bytes was overwritten", len(body))
+		}
+	}
+	if _, name := s.mustReplies(t, newInbox()); copied("reply", mq.Table{{Key: "CC", Value: []any{name}}}) {
+		t.Error("a direct reply is said to be copied")
+	}
+	if h.administer(meta.TracingSet{VHost: "/", On: true}); copied("traced", nil) {
+		t.Error("a traced message is said to be copied")
 	}
 }

@@ -18,9 +18,17 @@ type Content []byte
 // of it; the caller appends the body. Both names must be short strings (at
 // most 255 bytes).
 func NewContent(exchange, routingKey string, properties []byte, bodyBytes int) Content {
-	n := 1 + len(exchange) + 1 + len(routingKey) + 4 + len(properties)
-	c := make(Content, 0, n+bodyBytes)
-	c = append(c, byte(len(exchange)))
+	return ContentIn(make([]byte, 0, HeadBytes(exchange, routingKey, properties)+bodyBytes), exchange, routingKey, properties)
+}
+
+// HeadBytes is the size of a Content without its body.
+func HeadBytes(exchange, routingKey string, properties []byte) int {
+	return 1 + len(exchange) + 1 + len(routingKey) + 4 + len(properties)
+}
+
+// ContentIn is NewContent in the caller's memory.
+func ContentIn(buf []byte, exchange, routingKey string, properties []byte) Content {
+	c := append(buf[:0], byte(len(exchange)))
 	c = append(c, exchange...)
 	c = append(c, byte(len(routingKey)))
 	c = append(c, routingKey...)

@@ -47,7 +47,7 @@ type Settlement struct {
 
 // Publish is a message on its way in, with what the broker needs to know of it.
 type Publish struct {
-	Content    Content // the broker keeps it
+	Content    Content // the broker keeps it, unless it sets Copied
 	Mandatory  bool
 	Persistent bool
 	Priority   uint8
@@ -67,6 +67,9 @@ type Publish struct {
 	// Prompt has Session.Publish answer Postponed if it would have to wait until
 	// this node knows the queues and bindings that there are, and no alarm is raised.
 	Prompt bool
+	// Copied is set by Session.Publish if it answers Pending and has kept nothing of Content:
+	// its memory can take the next message.
+	Copied bool
 }
 
 // Outcome is what became of a publish.

@@ -121,7 +121,8 @@ type Message struct {
 	Past            *queue.Past    // of a message out of a backup; nil of others
 }
 
-// Enqueue adds one message; it waits while the group owes too much.
+// Enqueue adds one message; it waits while the group owes too much. It keeps nothing of
+// the content: also a large one is in batches when it returns, or will never be.
 func (b *Sender) Enqueue(ctx context.Context, m *Message, w Waiter) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()

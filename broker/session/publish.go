@@ -71,10 +71,11 @@ func (s *Session) Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, error
 	s.countPublish(p.Content.Exchange(), targets)
 	whole := p.Content
 	p.Content = more.Strip(whole)
-	if s.traced.Load() {
+	traced, replies := s.traced.Load(), hasReplyKey(p.Content, more.Keys)
+	if traced {
 		s.traceIn(p.Content, targets)
 	}
-	if hasReplyKey(p.Content, more.Keys) {
+	if replies {
 		if sent, err := s.sendReplies(ctx, p.Content, more.Keys); err != nil {
 			return 0, err
 		} else if sent && len(targets) == 0 {
@@ -115,6 +116,7 @@ func (s *Session) Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, error
 	if nowhere {
 		return mq.Unroutable, nil
 	}
+	p.Copied = !traced && !replies // these two use it later
 	return mq.Pending, nil
 }
 
