@@ -162,6 +162,7 @@ func (c *conn) read() {
 	defer c.recovered("reader")
 	for !c.closing.Load() {
 		if !c.frames.Ready() {
+			c.in.buffer.Store(int64(c.frames.Size()))
 			c.beforeWaiting()
 		}
 		f, err := c.frames.Next()

@@ -178,6 +178,20 @@ func TestADeliveryAndItsAckAllocateNothing(t *testing.T) {
 	}
 }
 
+func TestADeliveryCountsAsMemoryUntilItIsWritten(t *testing.T) {
+	b := newBench(t)
+	out, before := b.conn.out, b.conn.out.bytes()
+	content := append(mq.NewContent("x", "key", []byte{0, 0}, 1024), make([]byte, 1024)...)
+	b.consumer().Deliver(mq.Delivery{Consumer: 1, Queue: 1, Content: content})
+	waiting := out.bytes() - before
+	batch, _, _ := out.take(nil, false)
+	taken := out.bytes() - before
+	out.take(batch, true)
+	if waiting != len(content) || taken != len(content) || out.bytes() != 0 {
+		t.Errorf("%d bytes count for %d while they wait, %d with the writer, and %d afterwards", len(content), waiting, taken, out.bytes())
+	}
+}
+
 func BenchmarkPublish(b *testing.B) {
 	bb := newBench(b)
 	frames := publishFrames(1024)

@@ -16,6 +16,7 @@ type input struct {
 	nc       net.Conn
 	bytes    *atomic.Uint64 // received, by all of the Server's
 	received atomic.Uint64  // by this one; any goroutine reads it
+	buffer   atomic.Int64   // size of what it is read into, when the reader waited last
 	// until is a fixed end for everything (the handshake, the last words);
 	// zero means patience counts, from each read on. See pulse.
 	until    time.Time

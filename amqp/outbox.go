@@ -40,6 +40,8 @@ type outbox struct {
 	shut  bool   // the connection's last method is in; nothing follows
 	done  bool   // the writer is to end when items is empty
 	dead  bool   // the socket takes no more
+
+	waiting, taken int // bytes of messages in items, and in the writer's batch
 }
 
 type itemKind uint8
@@ -83,6 +85,7 @@ func (o *outbox) add(it item) {
 		o.plain.Add(itemBytes + int64(len(it.content)))
 	}
 	o.items = append(o.items, it)
+	o.waiting += len(it.content)
 	o.rouse()
 }
 
@@ -196,6 +199,7 @@ func (o *outbox) take(last []item, park bool) (batch []item, parked, over bool) 
 	if o.dead {
 		return nil, false, true
 	}
+	o.taken, o.waiting = o.waiting, 0
 	if len(o.items) == 0 {
 		if o.idle = park && !o.done; o.idle && max(cap(o.items), cap(o.spare)) > idleItems {
 			o.items, o.spare = nil, nil
@@ -204,6 +208,16 @@ func (o *outbox) take(last []item, park bool) (batch []item, parked, over bool) 
 	}
 	batch, o.items, o.spare = o.items, o.spare, nil
 	return batch, false, false
+}
+
+// bytes is the memory of what waits for the socket. A writer that is at work has a buffer, too.
+func (o *outbox) bytes() int {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.idle {
+		return 0
+	}
+	return o.waiting + o.taken + writeBytes
 }
 
 // written says that n bytes which no link credit bounds were encoded.

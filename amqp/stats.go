@@ -78,6 +78,12 @@ func (s *Server) Stats() Stats {
 	return st
 }
 
+// BufferBytes is the memory that connections have for reading and writing. It looks at each of them.
+func (s *Server) BufferBytes() (bytes int64) {
+	s.eachConn(func(c *conn) { bytes += c.in.buffer.Load() + int64(c.out.bytes()) })
+	return bytes
+}
+
 // publish counts a message.
 func (n *counters) publish(bodyBytes int, confirm bool) {
 	size := 0

@@ -78,6 +78,14 @@ func (b *Broker) Stats() (n NodeStats) {
 	return n
 }
 
+// TransientBytes is the size of the messages in queues that only this node's memory has.
+func (b *Broker) TransientBytes() int64 {
+	if s := b.Shard(mq.LocalGroup(b.run())); s != nil {
+		return s.ContentBytes()
+	}
+	return 0
+}
+
 // VHostDepths is what is in the queues that this node dispatches, for each vhost that has any
 // messages there.
 func (b *Broker) VHostDepths() map[string]shard.Depth {

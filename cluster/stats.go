@@ -23,7 +23,7 @@ type Stats struct {
 func (c *Cluster) Stats() Stats {
 	s := Stats{Lane: c.lanes.Stats(), Fetch: c.fetches.Stats(), WAL: c.LogStats()}
 	_, s.Detoured, s.Carried = c.Detours()
-	if c.port != nil {
+	if c.advertised.Load() != nil { // the port is open
 		s.Dialed, s.Accepted, s.Refused = c.port.Dialed.Load(), c.port.Accepted.Load(), c.port.Refused.Load()
 	}
 	for _, g := range c.groups.all() {

@@ -198,6 +198,7 @@ type collector struct {
 	node     []*prometheus.Desc // one for each of nodeMetrics
 	group    []*prometheus.Desc // one for each of groupMetrics
 	ends     *prometheus.Desc   // of certificates
+	memory   *prometheus.Desc
 }
 
 func newCollector(source Source, version, endpoint string) *collector {
@@ -211,6 +212,7 @@ func newCollector(source Source, version, endpoint string) *collector {
 			[]string{"product_name", "product_version", "rabbitmq_version", "go_version", "erlang_version", "prometheus_plugin_version", "prometheus_client_version"}, nil),
 	}
 	c.ends = prometheus.NewDesc("warren_certificate_ends_timestamp_seconds", "When a certificate of a port for TLS ends", []string{"protocol", "port", "file", "subject"}, nil)
+	c.memory = prometheus.NewDesc("warren_memory_bytes", "Memory of the node, by who has it", []string{"owner"}, nil)
 	for _, m := range nodeMetrics {
 		c.node = append(c.node, prometheus.NewDesc(m.name, helpText(m), nil, m.labels))
 	}
@@ -251,6 +253,7 @@ func (c *collector) Describe(out chan<- *prometheus.Desc) {
 	out <- c.identity
 	out <- c.build
 	out <- c.ends
+	out <- c.memory
 	out <- c.sizes
 	for _, d := range c.node {
 		out <- d
@@ -277,6 +280,9 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	}
 	for i, m := range figureMetrics {
 		out <- prometheus.MustNewConstMetric(c.figures[i], gauge, m.value(&f))
+	}
+	for _, o := range f.MemoryOwners() {
+		out <- prometheus.MustNewConstMetric(c.memory, gauge, float64(o.Bytes), o.Name)
 	}
 	for of, ends := range certificateEnds(f.Listeners) {
 		out <- prometheus.MustNewConstMetric(c.ends, gauge, float64(ends), of[:]...)

@@ -142,6 +142,7 @@ func TestMetricsHaveRabbitMQsNamesAndTheNodesFigures(t *testing.T) {
 		`rabbitmq_message_size_bytes_sum{protocol="amqp091"} 5000`,
 		"\nwarren_log_write_seconds_total 1.5\n",
 		`rabbitmq_raft_term{group="1"} 9`,
+		`warren_memory_bytes{owner="log_cache"} `,
 		`rabbitmq_raft_commit_index{group="1"} 77`,
 		`warren_raft_leader{group="0"} 1`,
 		`warren_state_compared_index{group="1"} 3000`,

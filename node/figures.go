@@ -15,6 +15,7 @@ import (
 	"warren/management/api"
 	"warren/mq"
 	"warren/node/listener"
+	"warren/node/memory"
 )
 
 // figuresMax is how long another node may take to say how it is.
@@ -69,7 +70,7 @@ func runtimeFigures() api.Runtime {
 	all := []metrics.Sample{
 		{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/memory/classes/heap/free:bytes"}, {Name: "/memory/classes/heap/unused:bytes"},
 		{Name: "/memory/classes/heap/stacks:bytes"}, {Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"},
-		{Name: "/gc/heap/frees:bytes"}, {Name: "/gc/cycles/total:gc-cycles"},
+		{Name: "/gc/heap/frees:bytes"}, {Name: "/gc/cycles/total:gc-cycles"}, {Name: "/gc/heap/live:bytes"},
 	}
 	metrics.Read(all)
 	value := func(i int) uint64 {
@@ -80,6 +81,7 @@ func runtimeFigures() api.Runtime {
 	}
 	return api.Runtime{
 		Objects: value(0), Unused: value(1) + value(2), Stacks: value(3), Allocated: value(4) - value(5), Reclaimed: value(6), Cycles: value(7),
+		Live: value(8),
 	}
 }
 
@@ -124,8 +126,18 @@ func (n *Node) listening() (all []api.Listener) {
 
 // What is on this node, for metrics: to ask the others is whoever scrapes them.
 
-// OwnFigures are this node's.
-func (n *Node) OwnFigures() api.NodeFigures { return n.figures() }
+// OwnFigures are this node's, with who holds its memory.
+func (n *Node) OwnFigures() api.NodeFigures {
+	f, c := n.figures(), n.cluster.Stats()
+	f.Held = api.Held{
+		Transient: uint64(n.broker.TransientBytes()), Outboxes: uint64(n.broker.OutboxBytes()),
+		Connections: uint64(n.amqp.BufferBytes()), Peers: uint64(c.Lane.WaitingBytes), Program: memory.Mapped(),
+	}
+	for _, g := range c.Groups {
+		f.Held.LogCache += uint64(g.CachedBytes)
+	}
+	return f
+}
 
 // OwnConnections are those of clients of this node.
 func (n *Node) OwnConnections() (all []api.Connection) {

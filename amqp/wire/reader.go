@@ -53,6 +53,9 @@ func (r *Reader) SetFrameMax(octets uint32) {
 // Buffered is how many bytes were read and are not yet answered.
 func (r *Reader) Buffered() int { return r.end - r.start }
 
+// Size is how large the buffer is.
+func (r *Reader) Size() int { return len(r.buf) }
+
 // Ready reports whether Next will answer without reading: a whole frame, or a
 // fault, is in the buffer.
 func (r *Reader) Ready() bool {

@@ -2,6 +2,8 @@ package session
 
 import (
 	"context"
+	"maps"
+	"slices"
 
 	"warren/broker/outbox"
 	"warren/broker/peer"
@@ -47,6 +49,17 @@ func (h *Home) knownOutbox(g mq.GroupID) *outbox.Sender {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	return h.outboxes[g]
+}
+
+// OutboxBytes is how much all groups have not answered for.
+func (h *Home) OutboxBytes() (bytes int) {
+	h.mu.RLock()
+	all := slices.Collect(maps.Values(h.outboxes))
+	h.mu.RUnlock()
+	for _, o := range all {
+		bytes += o.Owes()
+	}
+	return bytes
 }
 
 // results hears which batches are committed.

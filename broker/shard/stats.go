@@ -71,6 +71,13 @@ func (s *Replica) Stats() Stats {
 	return s.stats
 }
 
+// ContentBytes is the size of all messages, with their properties.
+func (s *Replica) ContentBytes() int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.bodies.Total()
+}
+
 // Leading reports whether this node dispatches the group, and in which term.
 func (s *Replica) Leading() (term uint64, ok bool) {
 	s.mu.Lock()

@@ -98,6 +98,7 @@ type Stats struct {
 	Restarts           uint64        // of this group's Raft, in place
 	LastContact        time.Time
 	LogBytes           int64 // size of the log's file, or of the entries in the node's
+	CachedBytes        int64 // of entries that are in memory
 }
 
 // ID is the group's number; 0 is the metadata group.
@@ -266,7 +267,7 @@ func (g *Group) Stats() Stats {
 		s.State, s.Term, s.Leader = r.State().String(), r.CurrentTerm(), string(leader)
 		s.LastIndex, s.CommitIndex, s.LastContact = r.LastIndex(), g.CommitIndex(), r.LastContact()
 		s.FirstIndex, _ = g.stores.log.FirstIndex()
-		s.LogBytes = g.stores.log.FileBytes()
+		s.LogBytes, s.CachedBytes = g.stores.log.FileBytes(), g.stores.log.Stats().CachedBytes
 	}
 	return s
 }

@@ -26,33 +26,10 @@ type NodeFigures struct {
 	DiskAlarm   bool   `json:"disk_alarm"`
 
 	Runtime Runtime `json:"runtime"`
+	Held    Held    `json:"-"` // of the own node only
 
 	Listeners []Listener `json:"listeners"`
 	DataDir   string     `json:"data_dir"`
-}
-
-// Runtime is what Go's runtime says of the node's memory, in bytes.
-type Runtime struct {
-	Objects   uint64 `json:"objects"`   // on the heap, also those that nobody uses any more
-	Unused    uint64 `json:"unused"`    // memory of the heap without objects
-	Stacks    uint64 `json:"stacks"`    // of goroutines
-	Allocated uint64 `json:"allocated"` // all that the system has given, and has not got back
-	Reclaimed uint64 `json:"reclaimed"` // since the start
-	Cycles    uint64 `json:"cycles"`    // of the garbage collector, since the start
-}
-
-// MemoryUse is what a node's memory is used for, in bytes.
-type MemoryUse struct{ Bodies, Tables, Stacks, Unused, System uint64 }
-
-// MemoryUse sorts what the runtime says: bodies of messages, all else on the heap, stacks,
-// what is not used, and what the runtime has for itself.
-func (f *NodeFigures) MemoryUse() MemoryUse {
-	r := f.Runtime
-	bodies := min(f.Stats.BodyMemory, r.Objects)
-	return MemoryUse{
-		Bodies: bodies, Tables: r.Objects - bodies, Stacks: r.Stacks, Unused: r.Unused,
-		System: r.Allocated - min(r.Allocated, r.Objects+r.Stacks+r.Unused),
-	}
 }
 
 // LedQueue is a queue as the node that leads it knows it.

@@ -33,8 +33,8 @@ const (
 func cluster() []Command {
 	return []Command{
 		{
-			Name: "status", Help: "Members, groups with their leaders, queues with their counts",
-			Options: []Option{{Name: "json", Default: false}, {Name: "queues", Default: QueuesShown}},
+			Name: "status", Help: "Members, groups with their leaders, queues with their counts; with --memory, who has the node's memory",
+			Options: []Option{{Name: "json", Default: false}, {Name: "queues", Default: QueuesShown}, {Name: "memory", Default: false}},
 			Do:      (*task).statusOf, Reads: true,
 			Local: status,
 		},
@@ -71,6 +71,9 @@ func cluster() []Command {
 
 // status shows the cluster as one node sees it.
 func status(ctx context.Context, l *Line) error {
+	if l.option("memory") == "true" {
+		return memory(ctx, l)
+	}
 	queues, err := strconv.Atoi(l.option("queues"))
 	if err != nil {
 		return err
@@ -262,6 +265,9 @@ func (t *task) clusterStatus(ctx context.Context) (api.Reply, error) {
 // statusOf is the cluster as this node sees it, with the keys that RabbitMQ's status
 // has beside ours.
 func (t *task) statusOf(ctx context.Context) (api.Reply, error) {
+	if t.Options["memory"] != "" {
+		return t.memory(), nil
+	}
 	queues, err := t.number("queues")
 	if err != nil {
 		return api.Reply{}, err

@@ -97,6 +97,12 @@ func (m groupMount) place(groups string) string {
 // Used is the memory of this process that no file can give back.
 func Used() (uint64, bool) { return kilobytes("/proc/self/status", "RssAnon:") }
 
+// Mapped is how much of files this process has in memory: of its program, mostly.
+func Mapped() uint64 {
+	n, _ := kilobytes("/proc/self/status", "RssFile:")
+	return n
+}
+
 // kilobytes reads a line of the form "name 123 kB", as bytes.
 func kilobytes(file, name string) (uint64, bool) {
 	b, err := os.ReadFile(file)

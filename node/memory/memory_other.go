@@ -11,3 +11,6 @@ func Used() (uint64, bool) {
 	metrics.Read(s)
 	return s[0].Value.Uint64() - s[1].Value.Uint64(), true
 }
+
+// Mapped is how much of files this process has in memory. Only Linux is asked for that.
+func Mapped() uint64 { return 0 }

@@ -7,6 +7,18 @@ import (
 	"testing"
 )
 
+func TestStatusShowsWhoHasTheMemory(t *testing.T) {
+	dir := t.TempDir()
+	startOne(t, dir)
+	for _, s := range []step{
+		{"await_startup", 0, ""},
+		{"status --memory", 0, "OWNER                  MiB  WHAT\nbodies                 0.0  messages in durable queues\n..."},
+		{"status --memory --json", 0, "[\n" + `{"owner":"bodies","bytes":0,"what":"messages in durable queues"}...`},
+	} {
+		s.check(t, dir)
+	}
+}
+
 func TestStatusAsksTheNodeItIsTold(t *testing.T) {
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/api/warren/status" || r.URL.Query().Get("queues") != "7" {

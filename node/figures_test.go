@@ -1,0 +1,31 @@
+package node
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestMemoryIsCountedForThoseWhoHoldIt(t *testing.T) {
+	t.Parallel() // it waits most of its time
+	const bodyBytes = 100_000
+	n := start(t, alone(t, "one")).awaitReady()
+	ch := n.channel()
+	declare(t, ch, "durable")
+	if _, err := ch.QueueDeclare("transient", false, false, true, false, nil); err != nil {
+		t.Fatal(err)
+	}
+	publish(t, ch, "durable", strings.Repeat("x", bodyBytes))
+	publish(t, ch, "transient", strings.Repeat("x", 2*bodyBytes))
+	f, got := n.OwnFigures(), map[string]uint64{}
+	for _, o := range f.MemoryOwners() {
+		got[o.Name] = o.Bytes
+	}
+	for owner, bodies := range map[string]uint64{"bodies": 1, "log_cache": 1, "transient_bodies": 2, "outboxes": 0} {
+		if got[owner]/bodyBytes != bodies {
+			t.Errorf("%s has %d bytes, want about %d", owner, got[owner], bodies*bodyBytes)
+		}
+	}
+	if got["connections"] == 0 {
+		t.Error("a connection has no buffer")
+	}
+}
