@@ -367,6 +367,50 @@ func TestARejectedMessageLeavesOnceWhileItsQueuesGo(t *testing.T) {
 	}
 }
 
+// The queue is held for a while, since a dead letter of its own waits for room. In the end it goes, or stays.
+func TestDeadLettersKeepTheirOrderWhileTheirQueueGoes(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := regroupCluster(t, 3, 3)
+		s := h.nodes[0].open(t)
+		s.mustDeclare(t, mq.QueueDeclare{Name: "full", Durable: true, Args: args("x-max-length", int32(1), "x-overflow", "reject-publish")})
+		s.mustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true, Args: args("x-dead-letter-exchange", "", "x-dead-letter-routing-key", "full")})
+		s.mustDeclare(t, mq.QueueDeclare{Name: "copy", Durable: true})
+		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-dead-letter-exchange", "amq.fanout")})
+		s.mustChange(t, mq.QueueBind{Queue: "dead", Exchange: "amq.fanout"}, mq.QueueBind{Queue: "copy", Exchange: "amq.fanout"})
+		for _, queue := range []string{"q", "copy"} {
+			if err := h.regroup(t, h.nodes[0], queue, h.group("dead")); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for _, goes := range []bool{true, false} {
+			s.publishTo(t, "", "full", "in the way", -1)
+			s.publishTo(t, "", "dead", "rejected", -1)
+			s.settle(t, mq.Discard, s.mustGet(t, "dead"))
+			ended := make(chan error, 1)
+			go func() { ended <- h.regroup(t, h.nodes[0], "dead", h.group("dead")%3+1) }()
+			var want []string
+			for i := range 80 {
+				<-time.After(30 * time.Millisecond)
+				want = append(want, fmt.Sprint(i))
+				s.publishTo(t, "", "q", want[i], 1)
+				if goes && i == 10 {
+					s.bodies(t, "full")
+				}
+			}
+			if err := <-ended; (err == nil) != goes {
+				t.Fatalf("the queue was to go: %v; got %v", goes, err)
+			}
+			eventually(t, "all to have left", func() bool { return s.ready(t, "q") == 0 })
+			for _, queue := range []string{"dead", "copy"} {
+				if got := s.bodies(t, queue); !slices.Equal(got, want) {
+					t.Errorf("the queue has gone: %v; %s has %v", goes, queue, got)
+				}
+			}
+			s.bodies(t, "full")
+		}
+	})
+}
+
 // The last step gets lost: clients wait for a moment, and the queue is where it was.
 func TestAStepThatComesLateStopsNobody(t *testing.T) {
 	h := regroupCluster(t, 3, 3)

@@ -2,6 +2,7 @@ package session
 
 import (
 	"errors"
+	"slices"
 	"sync"
 
 	"warren/broker/arguments"
@@ -81,7 +82,10 @@ func (h *Home) Forward(letters []route.DeadLetter, to route.DeadLetterConfirmer)
 			if len(targets) > 1 {
 				w.Tag = uint64(j)
 			}
-			touched = h.forward(&targets[j], &m, w, touched)
+			f := forwarding{targets[j], m, w}
+			if h.postponed.has(x.Queue.ID) || !h.forward(&f, &touched) {
+				h.postpone(x.Queue.ID, f)
+			}
 		}
 	}
 	for _, o := range touched {
@@ -90,25 +94,28 @@ func (h *Home) Forward(letters []route.DeadLetter, to route.DeadLetterConfirmer)
 	return nowhere
 }
 
-// forward puts a dead letter into one outbox, and that to touched.
-func (h *Home) forward(t *route.Target, m *route.Message, w outbox.Waiter, touched []*outbox.Sender) []*outbox.Sender {
-	o, err := h.outbox(t.Group)
+// forwarding is a dead letter on its way to one of its targets.
+type forwarding struct {
+	target  route.Target
+	message route.Message
+	waiter  outbox.Waiter
+}
+
+// forward puts a dead letter into one outbox, and that among those to be flushed. It answers false, and
+// does nothing, if one of its queues is about to go to another group or has gone.
+func (h *Home) forward(f *forwarding, touched *[]*outbox.Sender) bool {
+	o, err := h.outbox(f.target.Group)
 	if err == nil {
-		to := toTarget(m, t, h.nowMs)
-		err = o.Forward(&to, w)
+		to := toTarget(&f.message, &f.target, h.nowMs)
+		err = o.Forward(&to, f.waiter)
 	}
-	if errors.Is(err, outbox.ErrElsewhere) {
-		w.Confirm.Confirm(w.Tag, mq.Rejected) // a queue is about to go to another group: it is sent again
-		return touched
+	switch {
+	case errors.Is(err, outbox.ErrElsewhere):
+		return false
+	case err != nil: // the node that held these queues has ended, and they with it
+		f.waiter.Confirm.Confirm(f.waiter.Tag, mq.Gone)
+	case !slices.Contains(*touched, o):
+		*touched = append(*touched, o)
 	}
-	if err != nil { // the node that held these queues has ended, and they with it
-		w.Confirm.Confirm(w.Tag, mq.Gone)
-		return touched
-	}
-	for _, known := range touched {
-		if known == o {
-			return touched
-		}
-	}
-	return append(touched, o)
+	return true
 }

@@ -31,6 +31,7 @@ type Home struct {
 	router         *route.Router
 	alarms         *alarms
 	firehose       firehose
+	postponed      postponed
 	consumers      *consumers
 	replyConsumers *replyConsumers
 	replyFlow      *replyFlow

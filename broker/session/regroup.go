@@ -139,8 +139,9 @@ func (h *Home) know(c *consumer) {
 	h.consumers.add(c, h.groupOf(c.queue))
 }
 
-// split is where the queues of a target are by now.
-func (h *Home) split(t *route.Target) (parts []route.Target) {
+// split is where the queues of a target are by now, and who waits for each part so that w is told once.
+// If all of them were deleted meanwhile, w is told at once.
+func (h *Home) split(t *route.Target, w outbox.Waiter) (parts []route.Target, each outbox.Waiter) {
 	v := h.meta.View()
 	for _, id := range t.Queues {
 		q := v.QueueByID(id)
@@ -158,7 +159,14 @@ func (h *Home) split(t *route.Target) (parts []route.Target) {
 		}
 		parts[at].Queues = append(parts[at].Queues, id)
 	}
-	return parts
+	switch {
+	case w.Confirm == nil:
+	case len(parts) == 0:
+		w.Confirm.Confirm(w.Tag, mq.Confirmed)
+	case len(parts) > 1:
+		w = outbox.Join(len(parts), w)
+	}
+	return parts, w
 }
 
 // sendSplit sends a message for queues some of which have gone elsewhere since it was routed.
@@ -166,16 +174,7 @@ func (s *Session) sendSplit(ctx context.Context, t *route.Target, m *route.Messa
 	if err := s.home.meta.AwaitFollowed(ctx); err != nil { // or the same outbox would answer the same
 		return err
 	}
-	parts := s.home.split(t)
-	if len(parts) == 0 { // all of them were deleted meanwhile
-		if w.Confirm != nil {
-			w.Confirm.Confirm(w.Tag, mq.Confirmed)
-		}
-		return nil
-	}
-	if len(parts) > 1 && w.Confirm != nil {
-		w = outbox.Join(len(parts), w)
-	}
+	parts, w := s.home.split(t, w)
 	for i := range parts {
 		if err := s.send(ctx, &parts[i], m, w); err != nil {
 			return err
