@@ -195,6 +195,9 @@ func (w watchedLog) DeleteRange(first, last uint64) error {
 //   - A vote that is there counts as cast for noVotee, since an older build may
 //     have left half of one, and nobody can tell. That costs nothing: a candidate
 //     asks once in a term, and with the next one all votes are new.
+//   - So noVotee is what is stored, with the first vote only: clients wait for the
+//     syncs of an election. That is safe: the vote's term alone has Raft refuse a
+//     second one, as long as any candidate is there, and also in older builds.
 type watchedStable struct {
 	raft.StableStore
 	group *Group
@@ -234,15 +237,26 @@ func (w *watchedStable) GetUint64(k []byte) (uint64, error) {
 }
 
 // Set is raft.StableStore's.
-func (w *watchedStable) Set(k, v []byte) error {
-	err := w.StableStore.Set(k, v)
-	if err == nil && bytes.Equal(k, keyVotee) {
-		err = w.StableStore.SetUint64(keyVoteTerm, w.term)
+func (w *watchedStable) Set(k, v []byte) (err error) {
+	if bytes.Equal(k, keyVotee) {
+		err = w.vote()
+	} else {
+		err = w.StableStore.Set(k, v)
 	}
 	if errors.Is(err, raftlog.ErrDamaged) {
 		w.run.leave(w.group, err)
 	}
 	return err
+}
+
+// vote stores that the vote of a term is cast.
+func (w *watchedStable) vote() error {
+	if votee, err := w.StableStore.Get(keyVotee); err != nil || !bytes.Equal(votee, noVotee) {
+		if err := w.StableStore.Set(keyVotee, noVotee); err != nil {
+			return err
+		}
+	}
+	return w.StableStore.SetUint64(keyVoteTerm, w.term)
 }
 
 // SetUint64 is raft.StableStore's.

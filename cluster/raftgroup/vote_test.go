@@ -80,8 +80,8 @@ func TestAVoteThatIsCutShortIsStillFree(t *testing.T) {
 	n := newMemCluster(t, 1, 1, false).nodes[0]
 	plant(t, n, func(s *groupStores) {
 		clustertest.Must(t, s.stable.SetUint64(keyVoteTerm, 3))
-		clustertest.Must(t, s.stable.Set(keyVotee, []byte("x")))
 		for writes := range 4 {
+			clustertest.Must(t, s.stable.Set(keyVotee, []byte("x")))
 			func() {
 				defer func() {
 					if died := recover() != nil; died != (writes < 3) {
@@ -95,8 +95,27 @@ func TestAVoteThatIsCutShortIsStillFree(t *testing.T) {
 			}()
 			voted, err := s.stable.GetUint64(keyVoteTerm)
 			clustertest.Must(t, err)
-			if votee, err := s.stable.Get(keyVotee); err != nil || voted == 5 && string(votee) != "y" {
+			if votee, err := s.stable.Get(keyVotee); err != nil || voted == 5 && string(votee) != string(noVotee) {
 				t.Errorf("after %d writes the vote of term %d is for %s, %v", writes, voted, votee, err)
+			}
+		}
+	})
+}
+
+// Raft refuses a second vote if it finds the term of the first one, and any candidate.
+func TestEachVoteButTheFirstTakesOneWrite(t *testing.T) {
+	plant(t, newMemCluster(t, 1, 1, false).nodes[0], func(s *groupStores) {
+		for i, want := range []int{2, 1, 1} {
+			const enough = 10
+			term, counted := uint64(5+i), &shortStore{s.stable, enough}
+			w := &watchedStable{StableStore: counted}
+			clustertest.Must(t, w.SetUint64(keyVoteTerm, term))
+			clustertest.Must(t, w.Set(keyVotee, []byte("y")))
+			voted, err := s.stable.GetUint64(keyVoteTerm)
+			clustertest.Must(t, err)
+			votee, err := s.stable.Get(keyVotee)
+			if got := enough - counted.writes; got != want || voted != term || votee == nil || err != nil {
+				t.Errorf("term %d: %d writes, want %d; the vote is of term %d, for %q: %v", term, got, want, voted, votee, err)
 			}
 		}
 	})
