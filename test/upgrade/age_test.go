@@ -13,12 +13,15 @@ import (
 // advice is what a node says that is too old for its cluster.
 const advice = "start a newer one here"
 
+// tooOld is a landed revision that knows a lower feature level than this build, for when the last one does not.
+const tooOld = "a41cd84"
+
 // goBack has nodes of an older build where the feature level has risen.
 func goBack(t *testing.T, older string) {
 	newer := harness.Binary(t)
 	was, is := knows(t, harness.From(t)), knows(t, "")
 	if was == is {
-		t.Skipf("both builds know feature level %d", is)
+		older, was = harness.Revision(t, tooOld), knows(t, tooOld)
 	}
 	c := harness.New(t, 2)
 	n, late := c.Node(1), c.Node(2)
