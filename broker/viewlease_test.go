@@ -2,6 +2,8 @@ package broker
 
 import (
 	"context"
+	"slices"
+	"strconv"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -189,6 +191,27 @@ func TestPublishesInAMinorityAreNacked(t *testing.T) {
 		h.mend(h.nodes[1], h.nodes[2])
 		eventually(t, "lease", func() bool { held, _ := h.nodes[2].meta.Lease.Holds(); return held })
 		s.publishTo(t, "", "q", "m", -1)
+	})
+}
+
+func TestDeadLettersKeepTheirOrderWhileTheirNodeMayNotRoute(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := newLeasedCluster(t, 3)
+		s := h.nodes[1].open(t)
+		s.mustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true})
+		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-dead-letter-exchange", "", "x-dead-letter-routing-key", "dead")})
+		var want []string
+		for i := range 100 { // they expire before the wait for a lease is given up, after that, and with the next lease
+			want = append(want, strconv.Itoa(i))
+			s.publishTo(t, "", "q", want[i], int64(5000+370*i))
+		}
+		h.cut(h.nodes[0], h.nodes[1])
+		<-time.After(peer.AnswerDeadline + 10*time.Second)
+		h.mend(h.nodes[0], h.nodes[1])
+		<-time.After(15 * time.Second)
+		if got := s.bodies(t, "dead"); !slices.Equal(got, want) {
+			t.Errorf("got %v", got)
+		}
 	})
 }
 

@@ -203,7 +203,7 @@ func (f *inFlight) remove(tag uint64) deadLetter {
 // says so that is certainly new enough.
 func (d *deadLetters) forward(ctx context.Context, s *Replica, l *lead, f *inFlight, batch []route.DeadLetter) {
 	nowhere := batch
-	sure, err := s.host.MayRoute(ctx)
+	sure, err := d.awaitRouting(ctx, s, l, f)
 	if err == nil {
 		nowhere = s.host.Forward(batch, d)
 	}
@@ -240,6 +240,22 @@ func (d *deadLetters) forward(ctx context.Context, s *Replica, l *lead, f *inFli
 	s.deadLettersRefused(l, f, kept)
 	s.deadLettersDone(l, dropped, 0)
 	f.unrouted(s.slog, dropped)
+}
+
+// awaitRouting waits until this node may route, or leads no more. No dead letter can go before that,
+// and one that was put back meanwhile would be overtaken by later ones.
+func (d *deadLetters) awaitRouting(ctx context.Context, s *Replica, l *lead, f *inFlight) (sure bool, err error) {
+	for {
+		if sure, err := s.host.MayRoute(ctx); err == nil {
+			return sure, nil
+		}
+		select {
+		case <-time.After(deadLetterRetry):
+			d.takeConfirms(s, l, f)
+		case <-ctx.Done():
+			return false, ctx.Err()
+		}
+	}
 }
 
 // unroutedEvery is how often the log tells of dead letters that reach no queue.
