@@ -18,7 +18,10 @@ func (b *Burrow) shift(node int, ahead time.Duration) {
 	pid := b.Cluster.Node(node).PID()
 	harness.Await(b.t, "the process is the node's", func() bool {
 		exe, _ := os.Readlink(fmt.Sprintf("/proc/%d/exe", pid))
-		return exe == harness.Binary(b.t) // and not the program any more that started it
+		// It is not the program any more that started it. The kernel names the new one before it has
+		// mapped the vDSO, and its arguments afterwards.
+		args, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
+		return exe == harness.Binary(b.t) && len(args) > 0
 	}, nil)
 	if err := shiftClock(pid, ahead); errors.Is(err, errors.ErrUnsupported) {
 		b.t.Skip("clocks are set on Linux and amd64 only")
