@@ -80,6 +80,7 @@ func TestWhatCameBeforeAWaitDoesNotWaitWithIt(t *testing.T) {
 				c := amqptest.Pipe(t, b, amqp.Config{}).Open(2)
 				c.Declare(1, "q")
 				publish(c, "q", "m")
+				synctest.Wait() // two channels have no order
 				c.Send(2, &wire.BasicGet{Queue: "q"})
 				amqptest.Expect[wire.BasicGetOk](c)
 				synctest.Wait() // the channel is the reader's again
