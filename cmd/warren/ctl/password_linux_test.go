@@ -9,6 +9,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"unsafe"
 )
 
@@ -49,19 +50,26 @@ func awaitEcho(t *testing.T, tty *os.File, seen bool) {
 }
 
 func TestWhoTypesNoPasswordGetsTheTerminalBack(t *testing.T) {
-	_, tty := terminal(t)
-	c := Command("rabbitmqctl")
-	c.SetIn(tty)
-	c.SetArgs([]string{"hash_password"})
-	ctx, interrupt := context.WithCancel(t.Context())
-	done := make(chan error, 1)
-	go func() { done <- c.ExecuteContext(ctx) }()
-	awaitEcho(t, tty, false)
-	interrupt()
-	if err := <-done; err == nil {
-		t.Error("a password that nobody has typed is taken")
-	}
-	awaitEcho(t, tty, true)
+	typist, tty := terminal(t)
+	// The bubble waits for the goroutine that still reads. It knows the terminal by a number, which that of
+	// the next test would have, too.
+	synctest.Test(t, func(t *testing.T) {
+		c := Command("rabbitmqctl")
+		c.SetIn(tty)
+		c.SetArgs([]string{"hash_password"})
+		ctx, interrupt := context.WithCancel(t.Context())
+		done := make(chan error, 1)
+		go func() { done <- c.ExecuteContext(ctx) }()
+		awaitEcho(t, tty, false)
+		interrupt()
+		if err := <-done; err == nil {
+			t.Error("a password that nobody has typed is taken")
+		}
+		awaitEcho(t, tty, true)
+		if _, err := io.WriteString(typist, "\n"); err != nil {
+			t.Fatal(err)
+		}
+	})
 }
 
 func TestAPasswordIsTypedUnseen(t *testing.T) {
