@@ -25,7 +25,7 @@ func (b *begunConn) Read(p []byte) (int, error) {
 }
 
 // setSocket sets what the system needs to notice a silent peer (a lost one costs
-// seconds, not minutes). A socket that refuses is used as it is.
+// seconds, not minutes), and to get over lost packets. A socket that refuses is used as it is.
 func setSocket(c net.Conn, r Role) {
 	t, ok := c.(*net.TCPConn)
 	if !ok {
@@ -37,7 +37,10 @@ func setSocket(c net.Conn, r Role) {
 		limit = bulkUserTimeout
 	}
 	if raw, err := t.SyscallConn(); err == nil {
-		raw.Control(func(fd uintptr) { setUserTimeout(fd, limit) })
+		raw.Control(func(fd uintptr) {
+			setUserTimeout(fd, limit)
+			resendSoon(fd)
+		})
 	}
 }
 

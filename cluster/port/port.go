@@ -105,6 +105,9 @@ func (p *Port) Serve(ctx context.Context) {
 }
 
 func (p *Port) run(ctx context.Context) {
+	open, closed := context.WithCancel(ctx)
+	defer closed()
+	p.work.Go(func() { p.watchPace(open) })
 	unproven := make(chan struct{}, unprovenMax)
 	for {
 		c, err := p.listener.Accept()

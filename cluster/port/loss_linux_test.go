@@ -1,0 +1,117 @@
+package port
+
+import (
+	"errors"
+	"io"
+	"log/slog"
+	"net"
+	"sync"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"warren/cluster/clustertest"
+	"warren/cluster/identity"
+)
+
+// sink is the address of somebody who reads all that one connection brings.
+func sink(t *testing.T) string {
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	clustertest.Must(t, err)
+	var reading sync.WaitGroup
+	reading.Go(func() {
+		if c, err := ln.Accept(); err == nil {
+			go io.Copy(io.Discard, c) // until the test closes one of the ends
+			<-t.Context().Done()
+			c.Close()
+		}
+	})
+	t.Cleanup(func() {
+		ln.Close()
+		reading.Wait()
+	})
+	return ln.Addr().String()
+}
+
+func dialSink(t *testing.T) net.Conn {
+	c, err := net.Dial("tcp", sink(t))
+	clustertest.Must(t, err)
+	t.Cleanup(func() { c.Close() })
+	return c
+}
+
+// choose gives a socket a congestion control, or skips the test.
+func choose(t *testing.T, socket any, name string) {
+	var err error
+	control(socket, func(fd int) { err = unix.SetsockoptString(fd, unix.IPPROTO_TCP, unix.TCP_CONGESTION, name) })
+	if err != nil {
+		t.Skipf("no %s here: %v", name, err)
+	}
+}
+
+// crawl has a connection send some bytes at a pace as BBR's after heavy loss.
+func crawl(t *testing.T, c net.Conn, bytes int) {
+	control(c, func(fd int) {
+		clustertest.Must(t, unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_MAX_PACING_RATE, 3000))
+	})
+	go c.Write(make([]byte, bytes)) // ends with the connection
+	clustertest.Eventually(t, "the pace is slow, and holds the bytes back", func() (slow bool) {
+		control(c, func(fd int) {
+			info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO)
+			slow = err == nil && info.Pacing_rate <= 3000 && (bytes == 0 || info.Notsent_bytes > 0)
+		})
+		return slow
+	})
+}
+
+const backlogBytes = 8 << 20
+
+func TestAPortRestartsBBRThatHoldsBytesBack(t *testing.T) {
+	id, err := identity.Open(t.TempDir())
+	clustertest.Must(t, err)
+	defer id.Close()
+	var said clustertest.Logged
+	log := slog.New(slog.NewTextHandler(&said, &slog.HandlerOptions{Level: slog.LevelDebug}))
+	p, err := Listen(t.Context(), System{}, "127.0.0.1:0", id, nil, func(err error) { t.Errorf("fatal: %v", err) }, log)
+	clustertest.Must(t, err)
+	defer p.Stop()
+	choose(t, p.listener, "bbr")
+	p.Serve(t.Context())
+	c, err := p.open(t.Context(), sink(t))
+	clustertest.Must(t, err)
+	choose(t, c, "bbr")
+	crawl(t, c, backlogBytes)
+	clustertest.Eventually(t, "BBR begins anew", func() bool { return said.Has("congestion control begins anew") })
+}
+
+func TestBBRStaysWhereNothingWaits(t *testing.T) {
+	c := dialSink(t)
+	choose(t, c, "bbr")
+	crawl(t, c, 0)
+	if restartBBR(c) {
+		t.Error("an idle connection has lost what it knew of its link")
+	}
+}
+
+func TestAnotherCongestionControlStays(t *testing.T) {
+	c := dialSink(t)
+	choose(t, c, "reno")
+	crawl(t, c, backlogBytes)
+	if restartBBR(c) {
+		t.Error("Reno was taken for BBR")
+	}
+}
+
+func TestALostPacketIsSentAgainWithinASecond(t *testing.T) {
+	c := dialSink(t)
+	setSocket(c, RoleData)
+	control(c, func(fd int) {
+		if linear, err := unix.GetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_THIN_LINEAR_TIMEOUTS); linear != 1 {
+			t.Errorf("the socket doubles its pauses: %v", err)
+		}
+		ms, err := unix.GetsockoptInt(fd, unix.IPPROTO_TCP, tcpRTOMaxMs)
+		if ms != 1000 && !errors.Is(err, unix.ENOPROTOOPT) { // an older kernel
+			t.Errorf("the socket pauses up to %d ms: %v", ms, err)
+		}
+	})
+}
