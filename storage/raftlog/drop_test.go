@@ -10,8 +10,8 @@ import (
 )
 
 // spoiled is a log of the groups 1 and 2 with six entries each, that something
-// has happened to.
-func spoiled(t *testing.T, o Options, spoil func(t *testing.T, fs *vfs.Mem, w *WAL)) *vfs.Mem {
+// has happened to. That is after its last write, which would mend the page that it begins in.
+func spoiled(t *testing.T, o Options, spoil func(t *testing.T, fs *vfs.Mem, w *WAL), more ...func(w *WAL)) *vfs.Mem {
 	t.Helper()
 	fs := vfs.NewMem()
 	w := openWAL(t, fs, o)
@@ -19,10 +19,13 @@ func spoiled(t *testing.T, o Options, spoil func(t *testing.T, fs *vfs.Mem, w *W
 		append1(t, group(t, w, 2), i, i, 1, 100)
 		append1(t, group(t, w, 1), i, i, 1, 100)
 	}
-	spoil(t, fs, w)
+	for _, f := range more {
+		f(w)
+	}
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
+	spoil(t, fs, w)
 	return fs
 }
 
@@ -94,13 +97,12 @@ func TestDamagedFilesGoWhenNobodyNeedsThem(t *testing.T) {
 func TestDamageBehindADropCounts(t *testing.T) {
 	o := walOptions(t)
 	o.FileBytes = 16 << 10
-	fs := spoiled(t, o, func(t *testing.T, fs *vfs.Mem, w *WAL) {
+	fs := spoiled(t, o, func(t *testing.T, fs *vfs.Mem, w *WAL) { at(t, fs, w, 1, 2, 24) }, func(w *WAL) {
 		g, err := w.Drop(1)
 		if err != nil {
 			t.Fatal(err)
 		}
 		append1(t, g, 1, 3, 2, 100)
-		at(t, fs, w, 1, 2, 24)
 	})
 	w := openWAL(t, fs, o)
 	defer w.Close()

@@ -152,8 +152,18 @@ func (g *GroupLog) Newest(bytes int64, most int) (count uint64) {
 	return count
 }
 
-// read reads an entry from its file and checks it.
+// read reads an entry from its file and checks it. Writes pass the operating system's cache by,
+// and a file system that has kept an older page there must not cost a replica: only what the disk
+// has is damage.
 func (r *ref) read(gid, index uint64, l *raft.Log) error {
+	err := r.readOnce(gid, index, l)
+	if errors.Is(err, ErrDamaged) && r.file.f.DropCache() == nil {
+		return r.readOnce(gid, index, l)
+	}
+	return err
+}
+
+func (r *ref) readOnce(gid, index uint64, l *raft.Log) error {
 	b := make([]byte, recordHead+int(r.size))
 	if _, err := r.file.f.ReadAt(b, int64(r.off)); err != nil {
 		return fmt.Errorf("%s at %d: %w", r.file.path, r.off, err)
@@ -180,7 +190,7 @@ func (r *ref) readHead(gid, index uint64, l *raft.Log) error {
 	}
 	rec, ok := readHead(b[:], r.file.seed)
 	if !ok || !r.is(&rec, gid, index) {
-		return fmt.Errorf("%s at %d: %w", r.file.path, r.off, ErrDamaged)
+		return r.read(gid, index, l) // which tells whether that is damage
 	}
 	switch rec.logType {
 	case raft.LogCommand, raft.LogNoop, raft.LogBarrier:

@@ -151,7 +151,7 @@ func (k *keeper) makeFile() (*walFile, error) {
 	rand.Read(random[:]) // never fails: crypto/rand ends the process instead
 	header := appendFileHeader(nil, seq, binary.LittleEndian.Uint64(random[:]), time.Now())
 	_, f.seed, _ = readFileHeader(header)
-	f.seq, f.path = seq, path
+	f.seq, f.path, f.head = seq, path, header
 	_, err = f.f.WriteAt(header, 0)
 	if err == nil {
 		err = f.f.Sync() // the size and the blocks, too
@@ -182,6 +182,7 @@ func (k *keeper) blank(path string) (f *walFile, tmp string, err error) {
 	if err != nil {
 		return nil, "", err
 	}
+	file.BypassCache()
 	if err := file.Allocate(k.w.opts.FileBytes); err != nil {
 		return nil, "", errors.Join(err, file.Close(), k.w.fs.Remove(tmp))
 	}

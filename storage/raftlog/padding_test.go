@@ -25,7 +25,7 @@ func (p *paging) Create(name string) (vfs.File, error) {
 }
 
 func (f pagingFile) WriteAt(b []byte, off int64) (int, error) {
-	if off > 0 {
+	if len(b) > headerBytes {
 		f.fs.ends = append(f.fs.ends, off+int64(len(b)))
 	}
 	return f.File.WriteAt(b, off)
@@ -38,7 +38,7 @@ func (f pagingFile) DropCache() error {
 
 func TestAWriteEndsWithAPageOrTheFile(t *testing.T) {
 	o := walOptions(t)
-	o.FileBytes = 4*pageBytes + 100
+	o.FileBytes = 4*vfs.PageBytes + 100
 	fs := &paging{Mem: vfs.NewMem()}
 	w := openWAL(t, fs, o)
 	defer w.Close()
@@ -47,7 +47,7 @@ func TestAWriteEndsWithAPageOrTheFile(t *testing.T) {
 		append1(t, g, i+1, i+1, 1, int(i))
 	}
 	for _, end := range fs.ends {
-		if end%pageBytes != 0 && end != o.FileBytes {
+		if end%vfs.PageBytes != 0 && end != o.FileBytes {
 			t.Errorf("a write ends at %d", end)
 		}
 	}

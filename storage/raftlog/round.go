@@ -138,6 +138,7 @@ func (w *WAL) use(f *walFile) {
 		w.prevSeq, w.prevEnd = w.file.seq, w.off
 	}
 	w.file, w.off, w.spent = f, headerBytes, false
+	w.pages.begin(f.head)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.files = append(w.files, f)
@@ -149,7 +150,7 @@ func (w *WAL) appendBatch(dst []byte) []byte {
 
 // encode makes the batch's records, and refs of its entries.
 func (w *WAL) encode() []byte {
-	buf := w.appendBatch(w.buf[:0])
+	buf := w.appendBatch(w.pages.empty())
 	w.placed = w.placed[:0]
 	for _, r := range w.batch {
 		if r.err != nil || r.group == nil {
@@ -226,11 +227,8 @@ func (w *WAL) encodeDelete(buf []byte, r *request) []byte {
 func (w *WAL) write(buf []byte) error {
 	w.dog.begin()
 	began := time.Now()
-	padded := w.pad(buf)
-	if w.buf = padded; cap(padded) > 2*batchBytesMax {
-		w.buf = nil
-	}
-	_, err := w.file.f.WriteAt(padded, w.off)
+	whole, from := w.pages.whole(w.pad(buf)), w.off-w.off%vfs.PageBytes
+	_, err := w.file.f.WriteAt(whole, from)
 	refused := vfs.IsFull(err)
 	if err == nil {
 		err = w.file.f.SyncData()
@@ -249,7 +247,8 @@ func (w *WAL) write(buf []byte) error {
 	case err != nil:
 		return w.fail(fmt.Errorf("%s: %w", w.file.path, err))
 	}
-	w.file.wrote = max(w.file.wrote, w.off+int64(len(padded)))
+	w.file.wrote = max(w.file.wrote, from+int64(len(whole)))
+	w.pages.advance(len(buf))
 	if w.off += int64(len(buf)); !w.file.begun.Load() {
 		w.file.begun.Store(true)
 		w.keeper.wake()
@@ -260,8 +259,8 @@ func (w *WAL) write(buf []byte) error {
 	return nil
 }
 
-// pad has buf end where a page ends: of a page that is written in part, and not
-// in memory, the kernel has to read the rest first. Blocks that were never written
+// pad has buf end where a page ends: only whole pages go past the operating
+// system's cache. Blocks that were never written
 // are written by the step: the first write to a block changes the file system's
 // records of the file, and a sync that has to write these, too, takes twice as long.
 //
@@ -269,7 +268,7 @@ func (w *WAL) write(buf []byte) error {
 // what recovery finds there is zeros, as in a new file. The next write goes where buf
 // ended.
 func (w *WAL) pad(buf []byte) []byte {
-	end, step := w.off+int64(len(buf)), int64(pageBytes)
+	end, step := w.off+int64(len(buf)), int64(vfs.PageBytes)
 	if end > w.file.wrote {
 		step = max(step, min(blankBytes, w.opts.FileBytes/64))
 	}

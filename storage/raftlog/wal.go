@@ -23,8 +23,6 @@ const (
 	batchBytesMax = 8 << 20
 	// entryBytesMax bounds what is stored at once: offsets in a file have 32 bits.
 	entryBytesMax = 1 << 30
-	// pageBytes is how much of a file Linux keeps in one piece at the least.
-	pageBytes = 4 << 10
 	// blankBytes is how much of a new file is written with zeros at a time.
 	blankBytes = 128 << 10
 )
@@ -71,7 +69,7 @@ type WAL struct {
 	failed  error // of a write: the file cannot be trusted any more
 	spent   bool  // the file is not written to any more
 	cuts    int   // logs whose end is being replaced
-	buf     []byte
+	pages   pages
 	batch   []*request
 	placed  []ref // of the batch's entries
 	cached  int64 // bytes in all tails
@@ -95,6 +93,7 @@ type walFile struct {
 	seq   uint64
 	path  string
 	f     vfs.File
+	head  []byte // its header, if it was made in this run
 	seed  uint32
 	size  int64        // up to where it is allocated
 	live  atomic.Int64 // bytes of entries that a group needs
@@ -173,7 +172,7 @@ func (w *WAL) open() error {
 	w.use(f)
 	// This file says now where the one before it ends. From here on nothing that
 	// a crash left behind that end can be taken for a record.
-	return w.write(w.appendBatch(nil))
+	return w.write(w.appendBatch(w.pages.empty()))
 }
 
 // Fresh reports whether OpenWAL found no file.

@@ -114,8 +114,8 @@ func TestADamagedEntryInAnOldFileIsTold(t *testing.T) {
 	defer w.Close()
 	busy, slow := group(t, w, 1), group(t, w, 2)
 	append1(t, slow, 1, 2, 1, 10)
-	at(t, fs, w, 2, 1, recordHead+5)
 	append1(t, busy, 1, 500, 1, 200)
+	at(t, fs, w, 2, 1, recordHead+5)
 	if err := busy.DeleteRange(1, 495); err != nil {
 		t.Fatal(err)
 	}

@@ -42,6 +42,10 @@ type File interface {
 	// DropCache has the operating system let go of what it keeps of the file in
 	// memory and has on disk. It is advice: nothing is read or written differently.
 	DropCache() error
+	// BypassCache has WriteAt go past the operating system's cache where it writes
+	// whole pages out of Pages, which takes less processor time and no memory. They
+	// are durable after a sync, as ever. It is advice, given once and right after Create.
+	BypassCache()
 	// Data is the first place at off or behind it that may hold anything but zeros;
 	// the file's size if there is none. Read and Write go on from anywhere after it.
 	Data(off int64) (int64, error)

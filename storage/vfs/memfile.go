@@ -106,6 +106,8 @@ func (f *memFile) SyncData() error { return f.Sync() }
 
 func (f *memFile) DropCache() error { return nil }
 
+func (f *memFile) BypassCache() {}
+
 func (f *memFile) Data(off int64) (int64, error) { return off, nil }
 
 // WriteOut is File.WriteOut. A disk may have what it has taken only in a memory

@@ -4,15 +4,41 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"syscall"
 )
 
 // OS is the operating system's file system. What differs between systems is in
 // the files that are named for them.
 type OS struct{}
 
-type osFile struct{ *os.File }
+type osFile struct {
+	*os.File
+	direct *os.File // the same file without the cache; nil unless BypassCache has opened it
+}
 
-func (f osFile) Size() (int64, error) {
+// BypassCache is File.BypassCache.
+func (f *osFile) BypassCache() { f.direct = openDirect(f.Name()) }
+
+// WriteAt is File.WriteAt.
+func (f *osFile) WriteAt(b []byte, off int64) (int, error) {
+	if f.direct != nil && wholePages(b, off) {
+		// Some file systems have other units, and say so only now.
+		if n, err := f.direct.WriteAt(b, off); !errors.Is(err, syscall.EINVAL) {
+			return n, err
+		}
+	}
+	return f.File.WriteAt(b, off)
+}
+
+// Close is File.Close.
+func (f *osFile) Close() error {
+	if f.direct == nil {
+		return f.File.Close()
+	}
+	return errors.Join(f.direct.Close(), f.File.Close())
+}
+
+func (f *osFile) Size() (int64, error) {
 	info, err := f.Stat()
 	if err != nil {
 		return 0, err
@@ -21,7 +47,7 @@ func (f osFile) Size() (int64, error) {
 }
 
 // Allocate is File.Allocate.
-func (f osFile) Allocate(size int64) error {
+func (f *osFile) Allocate(size int64) error {
 	if err := Reserve(f.File, size); !errors.Is(err, errors.ErrUnsupported) {
 		return err
 	}
@@ -44,7 +70,7 @@ func opened(f *os.File, err error) (File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return osFile{f}, nil
+	return &osFile{File: f}, nil
 }
 
 // Rename is FS.Rename.

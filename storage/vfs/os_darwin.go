@@ -8,11 +8,11 @@ import (
 
 // SyncData is File.SyncData. macOS leaves what fsync has sent in the disk's own
 // memory; Sync asks for F_FULLFSYNC, which does not.
-func (f osFile) SyncData() error { return f.Sync() }
+func (f *osFile) SyncData() error { return f.Sync() }
 
 // WriteOut is File.WriteOut: fsync here sends all of the file to the disk, and does
 // not have the disk keep it.
-func (f osFile) WriteOut(from, to int64) error {
+func (f *osFile) WriteOut(from, to int64) error {
 	if to <= from {
 		return nil
 	}
@@ -20,7 +20,10 @@ func (f osFile) WriteOut(from, to int64) error {
 }
 
 // DropCache is File.DropCache. macOS takes no such advice.
-func (f osFile) DropCache() error { return nil }
+func (f *osFile) DropCache() error { return nil }
+
+// openDirect opens nothing: all writes go through the cache here.
+func openDirect(string) *os.File { return nil }
 
 // Reserve gives a file blocks of its own for so many bytes, and makes it that long.
 // Where the file system cannot, that is errors.ErrUnsupported.
@@ -53,4 +56,4 @@ func Space(dir string) (free, size uint64, err error) {
 }
 
 // Data is File.Data; all counts as data.
-func (osFile) Data(off int64) (int64, error) { return off, nil }
+func (*osFile) Data(off int64) (int64, error) { return off, nil }

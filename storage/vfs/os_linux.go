@@ -8,13 +8,13 @@ import (
 )
 
 // SyncData is File.SyncData.
-func (f osFile) SyncData() error {
+func (f *osFile) SyncData() error {
 	return again("fdatasync", func() error { return unix.Fdatasync(int(f.Fd())) })
 }
 
 // WriteOut is File.WriteOut. Where the file system cannot, the sync has it all
 // to do.
-func (f osFile) WriteOut(from, to int64) error {
+func (f *osFile) WriteOut(from, to int64) error {
 	const all = unix.SYNC_FILE_RANGE_WAIT_BEFORE | unix.SYNC_FILE_RANGE_WRITE | unix.SYNC_FILE_RANGE_WAIT_AFTER
 	if to <= from {
 		return nil // none is no length that the call has: it would take all of the file
@@ -27,8 +27,19 @@ func (f osFile) WriteOut(from, to int64) error {
 }
 
 // DropCache is File.DropCache.
-func (f osFile) DropCache() error {
+func (f *osFile) DropCache() error {
 	return os.NewSyscallError("fadvise", unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED))
+}
+
+// openDirect opens a file for writes that go to the disk at once; nil where the file system
+// cannot. Linux drops what its cache has of the range before and after each of them, and a
+// sync of either descriptor is one of the file.
+func openDirect(name string) *os.File {
+	f, err := os.OpenFile(name, os.O_WRONLY|unix.O_DIRECT, 0)
+	if err != nil {
+		return nil
+	}
+	return f
 }
 
 // Reserve gives a file blocks of its own for so many bytes, and makes it that long.
@@ -59,7 +70,7 @@ func blockBytes(s *unix.Statfs_t) uint64 {
 
 // Data is File.Data: blocks that were reserved and never written are no data, and need
 // not be read.
-func (f osFile) Data(off int64) (int64, error) {
+func (f *osFile) Data(off int64) (int64, error) {
 	at, err := f.Seek(off, unix.SEEK_DATA)
 	switch {
 	case errors.Is(err, unix.ENXIO): // none

@@ -116,13 +116,16 @@ func HasNoLinks(err error) bool {
 }
 
 // SyncData is File.SyncData: Windows knows one kind of sync.
-func (f osFile) SyncData() error { return f.Sync() }
+func (f *osFile) SyncData() error { return f.Sync() }
 
 // WriteOut is File.WriteOut. Windows cannot without a sync, which then has it all to do.
-func (f osFile) WriteOut(_, _ int64) error { return nil }
+func (f *osFile) WriteOut(_, _ int64) error { return nil }
 
 // DropCache is File.DropCache. Windows takes no such advice.
-func (f osFile) DropCache() error { return nil }
+func (f *osFile) DropCache() error { return nil }
+
+// openDirect opens nothing: all writes go through the cache here.
+func openDirect(string) *os.File { return nil }
 
 // Reserve gives a file blocks of its own for so many bytes, and makes it that long:
 // NTFS reserves what a file is long.
@@ -146,4 +149,4 @@ func Space(dir string) (free, size uint64, err error) {
 }
 
 // Data is File.Data; all counts as data.
-func (osFile) Data(off int64) (int64, error) { return off, nil }
+func (*osFile) Data(off int64) (int64, error) { return off, nil }

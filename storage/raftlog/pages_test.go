@@ -1,0 +1,133 @@
+package raftlog
+
+import (
+	"bytes"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"unsafe"
+
+	"github.com/hashicorp/raft"
+
+	"warren/storage/vfs"
+)
+
+// bypassing is a file system that counts the writes which could not go past the cache. If it
+// is stale, reads give zeros until the cache is dropped.
+type bypassing struct {
+	*vfs.Mem
+	cached atomic.Int32
+	stale  atomic.Bool
+}
+
+type bypassingFile struct {
+	vfs.File
+	fs     *bypassing
+	bypass bool
+}
+
+func (b *bypassing) Create(name string) (vfs.File, error) {
+	f, err := b.Mem.Create(name)
+	return &bypassingFile{File: f, fs: b}, err
+}
+
+func (f *bypassingFile) BypassCache() { f.bypass = true }
+
+func (f *bypassingFile) WriteAt(b []byte, off int64) (int, error) {
+	whole := (uintptr(unsafe.Pointer(&b[0]))|uintptr(len(b))|uintptr(off))%vfs.PageBytes == 0
+	if len(b) != headerBytes && !(whole && f.bypass) {
+		f.fs.cached.Add(1)
+	}
+	return f.File.WriteAt(b, off)
+}
+
+func (f *bypassingFile) ReadAt(b []byte, off int64) (int, error) {
+	if f.fs.stale.Load() {
+		clear(b)
+		return len(b), nil
+	}
+	return f.File.ReadAt(b, off)
+}
+
+func (f *bypassingFile) DropCache() error {
+	f.fs.stale.Store(false)
+	return nil
+}
+
+// sizeOf is that of an entry's data: below and above a page, and more than the memory of the write before.
+func sizeOf(index uint64) int { return int(index*index*37) % (5 * vfs.PageBytes) }
+
+func TestEveryWriteIsWholePagesPastTheCache(t *testing.T) {
+	o := walOptions(t)
+	o.FileBytes = 64 * vfs.PageBytes
+	fs := &bypassing{Mem: vfs.NewMem()}
+	w := openWAL(t, fs, o)
+	defer w.Close()
+	for i := uint64(1); i <= 200; i++ {
+		append1(t, group(t, w, 1), i, i, 1, sizeOf(i))
+	}
+	if n := fs.cached.Load(); n > 0 {
+		t.Errorf("%d writes went through the cache", n)
+	}
+}
+
+func TestAWriteKeepsWhatWasInItsFirstPage(t *testing.T) {
+	o := walOptions(t)
+	o.FileBytes = 4 * pagesBytesKept
+	fs := vfs.NewMem()
+	w := openWAL(t, fs, o)
+	defer w.Close()
+	g := group(t, w, 1)
+	for i, size := range []int{10, 5000, 10, pagesBytesKept + 1, 10, 10} { // its memory grows, and is let go of
+		append1(t, g, uint64(i+1), uint64(i+1), 1, size)
+	}
+	after := openWAL(t, fs.Crash(vfs.LoseAll), o)
+	defer after.Close()
+	if got := contents(t, group(t, after, 1)); len(got) != 6 {
+		t.Errorf("after a power cut the log has %v", got)
+	}
+}
+
+func TestAStalePageInTheCacheIsNoDamage(t *testing.T) {
+	o := walOptions(t)
+	o.CacheBytes = -1
+	fs := &bypassing{Mem: vfs.NewMem()}
+	w := openWAL(t, fs, o)
+	defer w.Close()
+	g := group(t, w, 1)
+	append1(t, g, 1, 1, 1, 100)
+	for name, get := range map[string]func(uint64, *raft.Log) error{"GetLog": g.GetLog, "GetHead": g.GetHead} {
+		fs.stale.Store(true)
+		if err := get(1, new(raft.Log)); err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+// Reads go through the cache, and read ahead into what is written meanwhile.
+func TestTheNewestEntryCanBeReadFromARealDiskWhileMoreAreWritten(t *testing.T) {
+	o := walOptions(t)
+	o.FileBytes, o.CacheBytes = 1<<20, -1
+	w, err := OpenWAL(vfs.OS{}, t.TempDir(), o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer w.Close()
+	const entries = 200
+	g, stored := group(t, w, 1), make(chan uint64, entries)
+	var reading sync.WaitGroup
+	defer reading.Wait()
+	defer close(stored)
+	reading.Go(func() {
+		for i := range stored {
+			var l raft.Log
+			if err := g.GetLog(i, &l); err != nil || !bytes.Equal(l.Data, entry(i, 1, sizeOf(i)).Data) {
+				t.Errorf("entry %d is not what was stored: %v", i, err)
+			}
+		}
+	})
+	for i := uint64(1); i <= entries; i++ {
+		append1(t, g, i, i, 1, sizeOf(i))
+		stored <- i
+	}
+}
