@@ -13,11 +13,6 @@ const (
 	// bigBody is the size from which a body is kept rather than copied: the
 	// copy would cost more than the rest of its log entry that it pins.
 	bigBody = 64 << 10
-	// blockBytesMax is the size that the blocks of a chunk grow to, from blockBytesMin.
-	blockBytesMax = 256 << 10
-	blockBytesMin = 512
-	// blocksMax keeps block numbers within the bits of hot.own and hot.seen.
-	blocksMax = 64
 )
 
 // bitmap has a bit for every slot of a chunk.
@@ -164,6 +159,7 @@ func (c *chunk) drop(s *Store, first, last uint64) (freed volume) {
 	for c.dead != nil && c.prefix < c.slots && c.isDead(int(c.prefix)) {
 		c.prefix++
 	}
+	c.freeFront(s)
 	c.volume.sub(freed)
 	if v := c.volume; v.bytes < 0 || v.weight < 0 || c.live == 0 && v != (volume{}) {
 		panic(fmt.Sprintf("chunk at %d: %d messages, %+v live after a drop of %d..%d", c.first, c.live, v, first, last))
@@ -186,8 +182,7 @@ func (c *chunk) dropHot(s *Store, from, to int) (freed volume) {
 			c.kill(slot)
 		}
 		if h.own&(1<<r.block) == 0 && !c.shared { // a big body's own
-			s.account(h, -int64(len(h.blocks[r.block])))
-			h.blocks[r.block] = nil
+			s.freeBlock(h, int(r.block))
 		}
 	}
 	return freed

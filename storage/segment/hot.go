@@ -66,7 +66,8 @@ func (h *hot) addBody(s *Store, r *rec, body []byte) {
 	if h.current < 0 || len(h.blocks[h.current])-h.used < len(body) {
 		h.current, h.used = len(h.blocks), 0
 		h.own |= 1 << h.current
-		b := s.block(len(body), max(blockBytesMin, 2*len(body), int(h.putBytes)-len(body)))
+		grown := min(h.putBytes-int64(len(body)), max(blockBytesShort, h.queue.volume.bytes))
+		b := s.free.get(len(body), max(blockBytesMin, 2*len(body), int(grown)))
 		h.blocks = append(h.blocks, b)
 		s.account(h, int64(len(b)))
 	}
@@ -92,13 +93,17 @@ func (r *rec) record(blocks [][]byte) Record {
 	return Record{Flags: r.flags, Priority: r.prio, ExpiryMs: r.expiryMs, Body: b}
 }
 
-// reset begins a chunk anew that no reader has seen. It keeps its largest
+// reset begins a chunk anew that no reader has seen. It keeps its newest
 // block, if that is one of ours.
 func (c *chunk) reset(s *Store) {
 	h := c.hot
 	var keep []byte
-	if h.current >= 0 {
-		keep = h.blocks[h.current]
+	for i := range h.blocks {
+		if i == h.current {
+			keep = h.blocks[i]
+		} else {
+			s.freeBlock(h, i)
+		}
 	}
 	clear(h.blocks)
 	bytes := int64(cap(h.recs))*recBytes + int64(len(keep))

@@ -7,7 +7,6 @@
 package segment
 
 import (
-	"slices"
 	"sync"
 	"sync/atomic"
 )
@@ -53,7 +52,7 @@ type Store struct {
 	// recent is the queue of the last call: messages come in runs.
 	recent *queue
 
-	free    [][]byte // blocks of blockBytesMax that no reader has seen; at most freeBlocksMax
+	free    blockPool
 	drained drainedRing
 }
 
@@ -288,20 +287,13 @@ func (s *Store) queue(q uint64) *queue {
 	return qu
 }
 
-// freeBlocksMax bounds the blocks kept for reuse: 1 MiB a group.
-const freeBlocksMax = 4
-
-// release gives the memory of a dead chunk back, and its extent. Only blocks
-// that no Get and no View has shown are written to again: a body that was
-// handed out may still be on its way to a client's socket, and only the garbage
-// collector knows when it has gone. A follower never reads, and a leader
-// peeks at what it delivers: both recycle most of their blocks.
+// release gives the memory of a dead chunk back, and its extent.
 func (s *Store) release(qu *queue, c *chunk) {
 	c.gone = true
 	if h := c.hot; h != nil {
-		for i, b := range h.blocks {
-			if !c.shared && len(s.free) < freeBlocksMax && len(b) == blockBytesMax && h.own&(1<<i) != 0 && h.seen&(1<<i) == 0 {
-				s.free = append(s.free, b)
+		for i := range h.blocks {
+			if !c.shared {
+				s.freeBlock(h, i)
 			}
 		}
 		s.cool(c)
@@ -313,21 +305,4 @@ func (s *Store) release(qu *queue, c *chunk) {
 		c.file.letGo()
 		c.file = nil
 	}
-}
-
-// block returns room for at least n bytes, of which the caller wants twice as many
-// or more. It is for as many bodies of that size as fit into what is wanted:
-// neighbours are alike, mostly, and what is left over would stay empty.
-func (s *Store) block(n, wanted int) []byte {
-	if wanted >= blockBytesMax {
-		if last := len(s.free) - 1; last >= 0 {
-			b := s.free[last]
-			s.free[last] = nil
-			s.free = s.free[:last]
-			return b
-		}
-		return make([]byte, blockBytesMax)
-	}
-	b := slices.Grow([]byte(nil), wanted-wanted%max(n, 1))
-	return b[:cap(b)] // with what the allocator adds
 }

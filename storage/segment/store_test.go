@@ -376,7 +376,7 @@ func BenchmarkView(b *testing.B) {
 func TestBlocksHaveLittleRoomThatStaysEmpty(t *testing.T) {
 	s := NewStore(weigh)
 	for n := 1; n <= 1000; n++ {
-		b := s.block(n, max(blockBytesMin, 2*n))
+		b := s.free.get(n, max(blockBytesMin, 2*n))
 		if len(b) < 2*n || len(b)%n > len(b)/6 { // that is what the allocator adds, at most
 			t.Errorf("a block of %d bytes for bodies of %d", len(b), n)
 		}

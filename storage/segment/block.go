@@ -1,0 +1,78 @@
+package segment
+
+import (
+	"math/bits"
+	"slices"
+	"sync"
+)
+
+const (
+	// blockBytesMax is the size that the blocks of a chunk grow to, from blockBytesMin.
+	blockBytesMax = 1 << blockBits
+	blockBits     = 18
+	blockBytesMin = 512
+	// blockBytesShort is what they grow to in a queue that holds less. A full chunk has
+	// fewer than blocksMax of them.
+	blockBytesShort = 32 << 10
+	// blocksMax keeps block numbers within the bits of hot.own and hot.seen.
+	blocksMax = 64
+)
+
+// blockPool has blocks that are free, by the power of two that their size rounds up to. The
+// garbage collector takes those that nobody asks for.
+type blockPool [blockBits + 1]sync.Pool // *[]byte
+
+// get returns room for at least n bytes, of which the caller wants twice as many
+// or more. A new block is for as many bodies of that size as fit into what is wanted:
+// neighbours are alike, mostly, and what is left over would stay empty.
+func (p *blockPool) get(n, wanted int) []byte {
+	size := blockBytesMax
+	if wanted < blockBytesMax {
+		size = wanted - wanted%max(n, 1)
+	}
+	if b, ok := p.of(size).Get().(*[]byte); ok {
+		return *b // has more than half of size
+	}
+	b := slices.Grow([]byte(nil), size)
+	return b[:cap(b)] // with what the allocator adds
+}
+
+// put takes back what get returned.
+func (p *blockPool) put(b []byte) { p.of(len(b)).Put(&b) }
+
+func (p *blockPool) of(size int) *sync.Pool { return &p[bits.Len(uint(size-1))] }
+
+// freeBlock takes a block from a chunk that needs nothing in it any more, and is not shared.
+// Only blocks that no Get has shown are written to again: a body that was handed out may still
+// be on its way to a client's socket, and only the garbage collector knows when it has gone. A
+// follower never reads, and a leader peeks at what it delivers: both recycle most of theirs.
+func (s *Store) freeBlock(h *hot, i int) {
+	b := h.blocks[i]
+	if b == nil {
+		return
+	}
+	if h.own&^h.seen&(1<<i) != 0 {
+		s.free.put(b)
+	}
+	s.account(h, -int64(len(b)))
+	h.blocks[i] = nil
+}
+
+// freeFront frees the blocks before that of a chunk's first live message. Bodies are copied into
+// one block after the other, so that all in these is dead. A big body says nothing of that: the
+// block before it is still being filled.
+func (c *chunk) freeFront(s *Store) {
+	h := c.hot
+	if h == nil || c.shared || c.live == 0 {
+		return
+	}
+	first := int(h.recs[c.prefix].block)
+	if h.own&(1<<first) == 0 {
+		return
+	}
+	for i := range first {
+		if h.own&(1<<i) != 0 {
+			s.freeBlock(h, i)
+		}
+	}
+}

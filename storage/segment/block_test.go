@@ -1,0 +1,61 @@
+package segment
+
+import (
+	"bytes"
+	"testing"
+
+	"pgregory.net/rapid"
+)
+
+// held is the memory of the blocks of a queue.
+func held(s *Store, q uint64) (n int) {
+	for _, c := range s.queue(q).chunks {
+		for _, b := range c.hot.blocks {
+			n += len(b)
+		}
+	}
+	return n
+}
+
+func TestAShortQueueThatIsNeverEmptyHoldsLittleMemory(t *testing.T) {
+	s := NewStore(weigh)
+	for seq := uint64(1); seq <= 3*chunkSlots; seq++ {
+		s.Put(1, seq, 0, 0, 0, body(1, seq, 1000))
+		s.Drop(1, 0, max(seq, 16)-16)
+		if n := held(s, 1); n > 3*blockBytesShort {
+			t.Fatalf("16 messages hold %d bytes after %d", n, seq)
+		}
+	}
+}
+
+// Whatever is dropped, and whichever block is used again: what lives is as it was put, and so is
+// what a Get has shown.
+func TestNoBodyIsOverwrittenThatSomebodyMayRead(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		s, live, shown := NewStore(weigh), map[uint64][]byte{}, map[*[]byte][]byte{}
+		sizes := rapid.SampledFrom([]int{0, 300, 1000, 20_000, bigBody})
+		for seq := uint64(1); seq <= 60; seq++ {
+			live[seq] = body(1, seq, sizes.Draw(t, "size"))
+			s.Put(1, seq, 0, 0, 0, bytes.Clone(live[seq]))
+			some := rapid.Uint64Range(1, seq).Draw(t, "some")
+			first := rapid.SampledFrom([]uint64{1, some, seq + 1}).Draw(t, "first")
+			if first > seq && live[some] != nil { // nothing is dropped
+				r, _ := s.Get(1, some)
+				shown[&r.Body] = live[some]
+			}
+			s.Drop(1, first, some)
+			for n, want := range live {
+				if first <= n && n <= some {
+					delete(live, n)
+				} else if r, ok := s.Peek(1, n); !ok || !bytes.Equal(r.Body, want) {
+					t.Fatalf("message %d has changed after %d", n, seq)
+				}
+			}
+		}
+		for got, want := range shown {
+			if !bytes.Equal(*got, want) {
+				t.Fatal("a body has changed in the hands of a reader")
+			}
+		}
+	})
+}
