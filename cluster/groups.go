@@ -121,10 +121,14 @@ func (c *Cluster) newTransport(gid uint64, s *transport.Health, locked time.Time
 	if !own {
 		p.Voided = c.voidedBy
 	}
+	voters := p.Voters
+	if gid == 0 {
+		voters = nil // a change of the metadata waits for every node
+	}
 	t := transport.New(transport.Options{
 		Group: gid, Node: c.id, Health: s, Votes: p, Callers: c.callers, Closed: c.groups.deregister,
 		CallMax: max(c.cfg.HeartbeatTimeout, time.Second), Log: c.log.With("group", gid),
-		Reachable: c.crashes.LaneUp,
+		Reachable: c.crashes.LaneUp, Voters: voters,
 		Snapshots: snapshots, Rate: c.bulkRate, Fetches: &c.fetches,
 		Room:     func() (uint64, error) { free, _, err := vfs.Space(c.cfg.DataDir); return free, err },
 		DialBulk: func(ctx context.Context, id string) (net.Conn, error) { return c.dial(ctx, id, port.RoleBulk) },

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"slices"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -71,19 +72,18 @@ func gatedGroup(t *testing.T) (leader *node, nodes []*node, groups map[*node]*ra
 
 func (n *node) disk() *gatedDisk { return n.cfg.Files.(*gatedDisk) }
 
-func TestFollowersWriteAnEntryWhileTheLeadersDiskDoes(t *testing.T) {
+func TestAFollowerWritesAnEntryWhileTheLeadersDiskDoes(t *testing.T) {
 	t.Parallel() // it waits most of its time
 	leader, nodes, groups, _ := gatedGroup(t)
 	g := groups[leader]
-	release := leader.disk().hold()
+	release := sync.OnceFunc(leader.disk().hold())
+	defer release() // or a failure would keep the node from ending
 	next := g.LastIndex() + 1
 	answer := make(chan error, 1)
 	g.Propose([]byte("x"), func(_ any, err error) { answer <- err })
-	for _, n := range nodes {
-		if n != leader {
-			clustertest.Eventually(t, "the follower has the entry", func() bool { return groups[n].LastIndex() == next })
-		}
-	}
+	clustertest.Eventually(t, "the follower that is not spare has the entry", func() bool {
+		return slices.ContainsFunc(nodes, func(n *node) bool { return n != leader && groups[n].LastIndex() == next })
+	})
 	if got := g.CommitIndex(); got >= next || len(answer) > 0 {
 		t.Errorf("entry %d of %d is committed before the leader has it on its disk", got, next)
 	}
@@ -91,7 +91,7 @@ func TestFollowersWriteAnEntryWhileTheLeadersDiskDoes(t *testing.T) {
 	clustertest.Must(t, <-answer)
 }
 
-// The followers have it by then.
+// A follower has it by then.
 func TestAnEntryThatTheLeadersDiskRefusesIsInAllLogsOrInNone(t *testing.T) {
 	t.Parallel() // it waits most of its time
 	leader, nodes, groups, ledgers := gatedGroup(t)
@@ -131,4 +131,17 @@ func TestAnEntryIsSentAgainIfTheConnectionIsLostThatItWasSentOver(t *testing.T) 
 		releases[i]()
 	}
 	clustertest.Must(t, <-answer)
+}
+
+// One of the two is spare by then.
+func TestCommitsGoOnWhicheverFollowersDiskHangs(t *testing.T) {
+	t.Parallel() // it waits most of its time
+	leader, nodes, groups, _ := gatedGroup(t)
+	for _, n := range slices.Concat(nodes, nodes) {
+		if n != leader {
+			release := n.disk().hold()
+			commit(t, groups[leader], 3)
+			release()
+		}
+	}
 }

@@ -225,6 +225,9 @@ func (t *memTransport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) 
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
 
+// Hurry has nothing to do: no follower is spare.
+func (t *memTransport) Hurry() {}
+
 // SendAhead sends nothing: Raft's own requests come soon.
 func (t *memTransport) SendAhead(entries []*raft.Log, _ uint64) {
 	if t.sendsAhead != nil {

@@ -98,6 +98,7 @@ func (g *Group) transfer(ctx context.Context, id string, must bool) error {
 	if !g.transfers.try(term, id, must || g.Damaged() != nil) {
 		return ErrTransferTried
 	}
+	r.transport.Hurry() // Raft takes no proposals until id has all
 	err := r.ask(ctx, func() raft.Future {
 		return r.LeadershipTransferToServer(raft.ServerID(id), raft.ServerAddress(id))
 	}, nil)

@@ -48,6 +48,9 @@ type Transport interface {
 	// SendAhead sends followers what Raft has just handed to the leader's log, if they have
 	// all before it. Raft's own request gets the answer. It never blocks.
 	SendAhead(entries []*raft.Log, commit uint64)
+	// Hurry has all followers get entries without delay for a moment, also those that a
+	// majority can do without.
+	Hurry()
 	// SetPacer has p see requests on their way to Raft, before Raft runs.
 	SetPacer(p *transport.Pacer)
 }

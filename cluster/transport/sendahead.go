@@ -60,6 +60,7 @@ type aheadRequest struct {
 
 // SendAhead is raftgroup.Transport's.
 func (t *Transport) SendAhead(entries []*raft.Log, commit uint64) {
+	t.spares.gather(entries)
 	if fitting(entries) < len(entries) {
 		return
 	}
@@ -74,7 +75,7 @@ func (t *Transport) SendAhead(entries []*raft.Log, commit uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for id, f := range s.followers {
-		if f.term != a.Term || f.end != prev || len(f.sent) >= aheadMax {
+		if f.term != a.Term || f.end != prev || len(f.sent) >= aheadMax || t.spares.is(id, a.Term) {
 			continue
 		}
 		if body == nil {
@@ -140,6 +141,14 @@ func (s *sentAhead) follows(to string, a *raft.AppendEntriesRequest) {
 	if last := a.Entries[len(a.Entries)-1]; last.Term == a.Term {
 		f.term, f.end = a.Term, last.Index
 	}
+}
+
+// has reports whether a follower was sent something that Raft has not asked for.
+func (s *sentAhead) has(to string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f := s.followers[to]
+	return f != nil && len(f.sent) > 0
 }
 
 // lose notes that a follower may not have what it was sent.

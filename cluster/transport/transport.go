@@ -63,6 +63,7 @@ type Transport struct {
 	work     sync.WaitGroup
 	acks     ackTable
 	ahead    sentAhead
+	spares   spares
 	openings openings
 	slot     *installSlot // of snapshots that arrive
 	pacer    atomic.Pointer[Pacer]
@@ -81,6 +82,8 @@ type Options struct {
 	Votes     *VotePromise     // to the group's leader
 	Health    *Health          // what this replica may do
 	Log       *slog.Logger
+	// Voters are the group's. If it is nil, no follower is spare: all get each entry at once.
+	Voters func() []string
 
 	Snapshots *snapshot.Store        // where what peers send arrives
 	Patience  time.Duration          // with a silent peer on a bulk connection; 0: bulkPatience
@@ -278,16 +281,27 @@ func (t *Transport) AppendEntries(_ raft.ServerID, to raft.ServerAddress, a *raf
 		}
 		return err
 	}
-	if len(a.Entries) > 0 && t.answerAhead(string(to), a, r) {
-		return nil
+	mark := t.spares.mark()
+	if len(a.Entries) == 0 || !t.answerAhead(string(to), a, r) {
+		if err := t.appendPieces(string(to), a, r); err != nil {
+			return err
+		}
 	}
+	if r.Success && len(a.Entries) > 0 {
+		t.restIfSpare(string(to), a, mark)
+	}
+	return nil
+}
+
+// appendPieces sends a request of Raft's in as many as it takes.
+func (t *Transport) appendPieces(to string, a *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) error {
 	piece := *a
 	for rest := a.Entries; ; {
 		n := fitting(rest)
 		piece.Entries, rest = rest[:n], rest[n:]
 		piece.LeaderCommitIndex = a.LeaderCommitIndex
 		piece.LeaderCommitIndex = sharedCommit(&piece) // for a peer of an older build, which does not look
-		err := t.persist(string(to), a.Term, func() error { return t.append(string(to), &piece, r) })
+		err := t.persist(to, a.Term, func() error { return t.append(to, &piece, r) })
 		if err != nil || !r.Success || len(rest) == 0 {
 			return err
 		}

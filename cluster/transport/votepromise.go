@@ -279,6 +279,14 @@ func (p *VotePromise) Leads() bool {
 	return r != nil && r.State() == raft.Leader
 }
 
+// Voters are those of the Raft that runs; none before it does.
+func (p *VotePromise) Voters() []string {
+	if r := p.Raft.Load(); r != nil {
+		return VotersOf(r)
+	}
+	return nil
+}
+
 // VotersOf are the ids of the voting members in the newest configuration that Raft has.
 func VotersOf(r *raft.Raft) []string {
 	f := r.GetConfiguration()

@@ -1,0 +1,130 @@
+package transport
+
+import (
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"warren/cluster/clustertest"
+	"warren/cluster/rpc"
+)
+
+// leading is the transport of a leader whose followers take all at once. It is for fake time.
+type leading struct {
+	*Transport
+	t     *testing.T
+	asked atomic.Int32 // requests that followers got
+}
+
+func lead(t *testing.T, voters ...string) *leading {
+	l := &leading{t: t}
+	l.Transport = facing(t, func(q rpc.Request) {
+		l.asked.Add(1)
+		q.Answer(encodeAppendAnswer(&raft.AppendEntriesResponse{Term: 3, Success: true}), nil)
+	})
+	if voters != nil {
+		l.Voters = func() []string { return voters }
+	}
+	return l
+}
+
+func entryAt(index uint64, bytes int) []*raft.Log {
+	return []*raft.Log{{Index: index, Term: 3, Data: make([]byte, bytes)}}
+}
+
+// wantAnswer has Raft send an entry, and says how late it is to hear that the follower has it.
+func (l *leading) wantAnswer(to string, index uint64, after time.Duration) {
+	l.t.Helper()
+	a := &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: index - 1, PrevLogTerm: 3, Entries: entryAt(index, 10)}
+	var r raft.AppendEntriesResponse
+	begin := time.Now()
+	if err := l.AppendEntries("", raft.ServerAddress(to), a, &r); err != nil || !r.Success || time.Since(begin) != after {
+		l.t.Errorf("that %s has entry %d is heard after %s, want %s: %v", to, index, time.Since(begin), after, err)
+	}
+}
+
+func TestOnlyVotersThatAMajorityCanDoWithoutRest(t *testing.T) {
+	for _, c := range []struct {
+		what   string
+		voters []string
+		rests  string // of a, b, c and d, which answer in that order
+	}{
+		{"three voters", []string{"self", "a", "b"}, "-r--"},
+		{"two", []string{"self", "b"}, "----"},
+		{"four", []string{"self", "a", "b", "c"}, "--r-"},
+		{"five", []string{"self", "a", "b", "c", "d"}, "--rr"},
+		{"the first to answer has no vote", []string{"self", "b", "c"}, "--r-"},
+		{"the leader has no vote", []string{"a", "b", "c"}, "--r-"},
+		{"all are waited for", nil, "----"},
+	} {
+		t.Run(c.what, func(t *testing.T) {
+			clustertest.Bubble(t, func(t *testing.T) {
+				l := lead(t, c.voters...)
+				for i, id := range []string{"a", "b", "c", "d"} {
+					l.wantAnswer(id, 8, map[byte]time.Duration{'r': spareRest}[c.rests[i]])
+				}
+			})
+		})
+	}
+}
+
+func TestASpareVoterThatIsNeededIsHeardAtOnce(t *testing.T) {
+	clustertest.Bubble(t, func(t *testing.T) {
+		l := lead(t, "self", "a", "b")
+		l.wantAnswer("a", 8, 0)
+		l.wantAnswer("b", 8, spareRest)
+		l.wantAnswer("b", 9, 0)
+		l.wantAnswer("a", 9, spareRest)
+	})
+}
+
+func TestARestEndsWhenThereIsReason(t *testing.T) {
+	for what, reason := range map[string]func(l *leading){
+		"many entries": func(l *leading) { l.SendAhead(entryAt(8+spareEntries, 1), 8) },
+		"many bytes":   func(l *leading) { l.SendAhead(entryAt(9, spareBytes), 8) },
+		"a hand-over":  func(l *leading) { l.Hurry() },
+		"the end":      func(l *leading) { l.Close() },
+	} {
+		t.Run(what, func(t *testing.T) {
+			clustertest.Bubble(t, func(t *testing.T) {
+				l := lead(t, "self", "a", "b")
+				l.wantAnswer("a", 8, 0)
+				time.AfterFunc(time.Millisecond, func() { reason(l) })
+				l.wantAnswer("b", 8, time.Millisecond)
+			})
+		})
+	}
+}
+
+func TestAVoterThatCatchesUpDoesNotRest(t *testing.T) {
+	clustertest.Bubble(t, func(t *testing.T) {
+		l := lead(t, "self", "a", "b")
+		l.SendAhead(entryAt(100, 1), 99)
+		l.wantAnswer("a", 100, 0)
+		l.wantAnswer("b", 8, 0)
+	})
+}
+
+func TestNobodyRestsWhileALeadershipChangesHands(t *testing.T) {
+	clustertest.Bubble(t, func(t *testing.T) {
+		l := lead(t, "self", "a", "b")
+		l.Hurry()
+		l.wantAnswer("a", 8, 0)
+		l.wantAnswer("b", 8, 0)
+	})
+}
+
+func TestASpareVoterIsSentNothingAhead(t *testing.T) {
+	clustertest.Bubble(t, func(t *testing.T) {
+		l := lead(t, "self", "a", "b")
+		l.wantAnswer("a", 8, 0)
+		l.wantAnswer("b", 8, spareRest)
+		l.SendAhead(entryAt(9, 10), 8)
+		l.wantAnswer("a", 9, 0)
+		if got := l.asked.Load(); got != 3 || l.ahead.has("b") {
+			t.Errorf("%d requests, want two for the first entry and one for the second", got)
+		}
+	})
+}
