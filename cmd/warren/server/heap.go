@@ -17,9 +17,9 @@ const (
 	// paceEvery is how often a node looks how much the collector does.
 	paceEvery = time.Second
 	// gcShareLow and gcShareHigh are the parts of the process's time between which the room stays.
-	gcShareLow, gcShareHigh = 0.015, 0.04
-	// roomLeast and roomMost bound the room for garbage, if what lives takes less than that.
-	roomLeast, roomMost = 16 << 20, 64 << 20
+	gcShareLow, gcShareHigh = 0.03, 0.08
+	// roomLeast is the least room for garbage.
+	roomLeast = 8 << 20
 	// heapBegin is what Go takes for living before the first collection.
 	heapBegin = 4 << 20
 	// roomShareLeast is the least room for garbage as a part of what lives. The most is as much again.
@@ -52,7 +52,7 @@ func (p *pace) follow(before, now *heapFigures) {
 // percent is the share of what lives by which the heap may grow, as GOGC has it.
 func (p *pace) percent(alive uint64) int {
 	live := float64(max(alive, heapBegin))
-	p.room = min(max(p.room, roomLeast, live*roomShareLeast), max(roomMost, live))
+	p.room = min(max(p.room, roomLeast, live*roomShareLeast), max(roomLeast, live))
 	return int(100 * p.room / live)
 }
 

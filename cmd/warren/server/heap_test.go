@@ -39,13 +39,13 @@ func TestTheRoomForGarbageFollowsTheWork(t *testing.T) {
 	if want := 100 * roomLeast / live; least != want {
 		t.Errorf("a node at rest has %d %% of what lives, want %d %%", least, want)
 	}
-	if more := second(0.05); more <= least {
-		t.Errorf("the collector takes a twentieth of the time, and has no more room: %d %%", more)
+	if more := second(0.1); more <= least {
+		t.Errorf("the collector takes a tenth of the time, and has no more room: %d %%", more)
 	}
 	for range 100 {
-		second(0.05)
+		second(0.1)
 	}
-	if most := second(0.05); most != 100*roomMost/live {
+	if most := second(0.1); most != 100 {
 		t.Errorf("the room grows to %d %%", most)
 	}
 	for range 100 {
@@ -54,7 +54,7 @@ func TestTheRoomForGarbageFollowsTheWork(t *testing.T) {
 	if got := second(0); got != least {
 		t.Errorf("a node that has come to rest has %d %%", got)
 	}
-	if now.live = 1 << 30; second(0.05) < 25 {
+	if now.live = 1 << 30; second(0.1) < 25 {
 		t.Error("a large heap has less room than a quarter of what lives")
 	}
 }
