@@ -119,9 +119,10 @@ unit() {
 		echo 'without the race detector, which needs a C compiler; on Debian: apt-get install gcc'
 		race=
 	}
-	# What reads the whole source has nothing to race with, and would take minutes.
+	# What reads the whole source has nothing to race with, and would take minutes. Sockets
+	# make other system calls with the race detector than without it.
 	local failed=0
-	go test ./internal/tidy || failed=1
+	go test ./internal/tidy ./internal/socket || failed=1
 	# Many tests wait most of their time: for elections, or for nothing to happen.
 	go test $race -short -p 4 -parallel 8 -timeout 30m $(go list ./... | grep -v /internal/tidy) || failed=1
 	return $failed

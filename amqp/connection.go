@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"warren/amqp/wire"
+	"warren/internal/socket"
 	"warren/mq"
 )
 
@@ -105,7 +106,7 @@ func newConn(ctx context.Context, s *Server, config *Config, nc net.Conn) *conn 
 		c.beforeWaiting()
 		c.heldBack(reason)
 	}
-	c.in = input{nc: nc, begin: time.Now(), bytes: &s.count.bytesReceived, kicked: &c.closing, ack: quickAck(plainSocket(nc))}
+	c.in = input{nc: socket.Quick(nc), begin: time.Now(), bytes: &s.count.bytesReceived, kicked: &c.closing, ack: quickAck(plainSocket(nc))}
 	c.frames = wire.NewReader(&c.in, config.FirstFrameMax)
 	return c
 }
@@ -117,7 +118,7 @@ func (c *conn) serve() {
 		return
 	}
 	var writing sync.WaitGroup
-	w := &writer{out: c.out, nc: c.nc, server: c.server, session: c.session, frameMax: c.frameMax, sent: &c.sent}
+	w := &writer{out: c.out, nc: c.in.nc, server: c.server, session: c.session, frameMax: c.frameMax, sent: &c.sent}
 	if beat := c.heartbeat / 2; beat > 0 {
 		p := &pulse{in: &c.in, out: c.out, sent: &c.sent, tick: make(chan struct{}, 1), every: beat, next: time.Now().Add(beat)}
 		w.tick = p.tick

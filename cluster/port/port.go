@@ -19,6 +19,7 @@ import (
 	"warren/cluster/await"
 	"warren/cluster/identity"
 	"warren/cluster/wire"
+	"warren/internal/socket"
 )
 
 const (
@@ -166,7 +167,7 @@ func (p *Port) welcome(ctx context.Context, c net.Conn) (net.Conn, Hello, error)
 			p.turnAway(c, helloWantsSecret)
 			return nil, Hello{}, ErrNoSecret
 		}
-		t := tls.Server(&begunConn{Conn: c, first: first}, p.creds.config())
+		t := tls.Server(&begunConn{Conn: socket.Quick(c), first: first}, p.creds.config())
 		if err := t.HandshakeContext(ctx); err != nil {
 			return nil, Hello{}, acceptError(err)
 		}
@@ -296,7 +297,7 @@ func (p *Port) introduce(ctx context.Context, raw net.Conn, target string, r Rol
 	defer context.AfterFunc(ctx, func() { raw.SetDeadline(time.Unix(1, 0)) })()
 	conn := raw
 	if p.creds != nil {
-		t := tls.Client(raw, p.creds.config())
+		t := tls.Client(socket.Quick(raw), p.creds.config())
 		if err := t.HandshakeContext(ctx); err != nil {
 			return nil, Welcome{}, dialError(err)
 		}

@@ -9,6 +9,8 @@ import (
 	"io"
 	"net"
 	"slices"
+
+	"warren/internal/socket"
 )
 
 // Without a secret only TCP's 16-bit checksum stands between a bad cable, or the
@@ -41,6 +43,7 @@ type Checked struct {
 // NewChecked gives a connection records, which the other side must have, too. wrong
 // hears of one whose checksum is wrong; the connection is ended then.
 func NewChecked(c net.Conn, wrong func(error)) *Checked {
+	c = socket.Quick(c)
 	return &Checked{Conn: c, in: bufio.NewReaderSize(c, recordsReadBytes), wrong: wrong}
 }
 
@@ -111,16 +114,14 @@ func (s *Checked) Write(b []byte) (int, error) {
 type records struct {
 	heads []byte
 	bufs  net.Buffers
-	rest  net.Buffers // of bufs, not written yet
 }
 
 // write uses bufs up.
 func (r *records) write(c net.Conn, bufs net.Buffers) error {
 	r.fill(bufs)
-	r.rest = r.bufs
 	var err error
-	if t, ok := c.(*net.TCPConn); ok {
-		_, err = r.rest.WriteTo(t) // one writev
+	if t, ok := c.(socket.Gatherer); ok {
+		err = t.WriteAll(r.bufs)
 	} else {
 		_, err = c.Write(slices.Concat(r.bufs...))
 	}

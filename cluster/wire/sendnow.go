@@ -1,7 +1,6 @@
 package wire
 
 import (
-	"net"
 	"runtime"
 	"time"
 )
@@ -40,7 +39,7 @@ const (
 // writeNow writes what waits, and reports whether that is all. Runs with writing held.
 func (q *SendQueue) writeNow() bool {
 	g := q.out
-	if g == nil || g.rest != nil || g.now == nil {
+	if g == nil || g.rest != nil || g.tcp == nil {
 		return false // Run has not begun, or has to wait for the connection
 	}
 	last := g.wrote
@@ -73,22 +72,9 @@ func (g *gather) flushNow() bool {
 		g.records.fill(g.bufs)
 		bufs = g.records.bufs
 	}
-	if g.rest = writeSome(g.now, bufs); g.rest != nil {
+	if g.rest = g.tcp.WriteNow(bufs); g.rest != nil {
 		return false
 	}
 	g.empty()
 	return true
-}
-
-// after is what is left of bufs after n bytes; nil: nothing.
-func after(bufs net.Buffers, n int) net.Buffers {
-	for len(bufs) > 0 && n >= len(bufs[0]) {
-		n -= len(bufs[0])
-		bufs = bufs[1:]
-	}
-	if len(bufs) == 0 {
-		return nil
-	}
-	bufs[0] = bufs[0][n:]
-	return bufs
 }

@@ -3,14 +3,15 @@ package wire
 import (
 	"net"
 	"sync"
-	"syscall"
 	"time"
+
+	"warren/internal/socket"
 )
 
 const (
 	// flushBytes is how much goes into one write at most, while more waits.
 	flushBytes = 256 << 10
-	// scratchBytes is the buffer that small pieces are gathered in.
+	// scratchBytes is what the buffer grows to that small pieces are gathered in.
 	scratchBytes = 64 << 10
 	// copyBytesMax is the largest piece that is copied; a larger one is written
 	// from where it lies.
@@ -182,7 +183,7 @@ func (q *SendQueue) Swap(last []Frame, written int) (batch []Frame, closed bool)
 // gather collects pieces for one write.
 type gather struct {
 	conn    net.Conn
-	scratch []byte // cap never grows: bufs point into it
+	scratch []byte // bufs point into it, or into the smaller one before it
 	from    int    // where the piece of scratch that is not in bufs yet begins
 	bufs    net.Buffers
 	bytes   int
@@ -190,23 +191,18 @@ type gather struct {
 	records records
 	checked bool // conn has records
 
-	tcp   *net.TCPConn // the same below its records; nil if there is TLS
-	now   syscall.RawConn
-	rest  net.Buffers // what tcp did not take at once
-	wrote time.Time   // last
+	tcp   socket.Gatherer // the same below its records; nil if there is TLS
+	rest  net.Buffers     // what tcp did not take at once
+	wrote time.Time       // last
 }
 
 func newGather(c net.Conn) *gather {
-	g := &gather{conn: Bare(c), scratch: make([]byte, 0, scratchBytes)}
+	g := &gather{conn: Bare(c)}
 	inner := g.conn
 	if s, ok := inner.(*Checked); ok {
 		inner, g.checked = s.Conn, true
 	}
-	if t, ok := inner.(*net.TCPConn); ok {
-		if now, err := t.SyscallConn(); err == nil {
-			g.tcp, g.now = t, now
-		}
-	}
+	g.tcp, _ = socket.Quick(inner).(socket.Gatherer)
 	return g
 }
 
@@ -237,7 +233,7 @@ func (g *gather) piece(b []byte) {
 		return
 	}
 	g.bytes += len(b)
-	if len(b) <= copyBytesMax && len(g.scratch)+len(b) <= cap(g.scratch) {
+	if len(b) <= copyBytesMax && len(g.scratch)+len(b) <= scratchBytes {
 		g.scratch = append(g.scratch, b...)
 		return
 	}
@@ -282,7 +278,7 @@ func (g *gather) finish() error {
 		return nil
 	}
 	g.setDeadline()
-	_, err := g.rest.WriteTo(g.tcp)
+	err := g.tcp.WriteAll(g.rest)
 	g.rest = nil
 	g.empty()
 	return err

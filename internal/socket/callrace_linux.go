@@ -1,0 +1,27 @@
+//go:build race
+
+package socket
+
+import (
+	"syscall"
+	"unsafe"
+)
+
+// The race detector knows only of package syscall's own calls which memory they touch, and that
+// what is read was written before.
+
+func read(fd uintptr, b []byte) (int, syscall.Errno) {
+	n, err := syscall.Read(int(fd), b)
+	errno, _ := err.(syscall.Errno)
+	return n, errno
+}
+
+func writev(fd uintptr, pieces []syscall.Iovec) (int, syscall.Errno) {
+	var all []byte
+	for _, p := range pieces {
+		all = append(all, unsafe.Slice(p.Base, p.Len)...)
+	}
+	n, err := syscall.Write(int(fd), all)
+	errno, _ := err.(syscall.Errno)
+	return n, errno
+}

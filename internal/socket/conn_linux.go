@@ -1,0 +1,186 @@
+package socket
+
+import (
+	"errors"
+	"io"
+	"net"
+	"os"
+	"sync"
+	"syscall"
+	"unsafe"
+)
+
+const (
+	// piecesMax is how many pieces Linux takes in one write.
+	piecesMax = 1024
+	// callBytesMax bounds what one system call copies. Neither the garbage collector nor
+	// another goroutine gets its processor meanwhile.
+	callBytesMax = 512 << 10
+)
+
+// conn is a TCP connection whose system calls Go's scheduler does not hear of.
+type conn struct {
+	*net.TCPConn
+	raw syscall.RawConn
+	in  reading
+	out writing
+}
+
+// reading is the Read that goes on.
+type reading struct {
+	mu    sync.Mutex // held for all of it, as Go does
+	try   func(fd uintptr) (done bool)
+	into  []byte
+	bytes int
+	errno syscall.Errno
+}
+
+// writing is the write that goes on.
+type writing struct {
+	mu     sync.Mutex // held for all of it, as Go does
+	try    func(fd uintptr) (done bool)
+	rest   net.Buffers
+	one    [1][]byte // of Write
+	pieces []syscall.Iovec
+	waits  bool // for room
+	bytes  int
+	errno  syscall.Errno
+}
+
+func quick(t *net.TCPConn) net.Conn {
+	raw, err := t.SyscallConn()
+	if err != nil {
+		return t // it is closed, and says so
+	}
+	c := &conn{TCPConn: t, raw: raw}
+	c.in.try, c.out.try = c.in.read, c.out.write // bound once: that allocates
+	return c
+}
+
+// Read implements net.Conn.
+func (c *conn) Read(b []byte) (int, error) {
+	if len(b) == 0 {
+		return 0, nil
+	}
+	r := &c.in
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.into, r.errno = b[:min(len(b), callBytesMax)], 0
+	err := c.raw.Read(r.try)
+	r.into = nil
+	switch {
+	case err != nil || r.errno != 0:
+		return 0, c.failure("read", err, r.errno)
+	case r.bytes == 0:
+		return 0, io.EOF
+	}
+	return r.bytes, nil
+}
+
+func (r *reading) read(fd uintptr) (done bool) {
+	for {
+		n, errno := read(fd, r.into)
+		if errno == syscall.EAGAIN {
+			return false
+		}
+		if errno != syscall.EINTR {
+			r.bytes, r.errno = n, errno
+			return true
+		}
+	}
+}
+
+// Write implements net.Conn.
+func (c *conn) Write(b []byte) (int, error) {
+	w := &c.out
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.one[0] = b
+	_, err := c.send(w.one[:], true)
+	w.one[0] = nil
+	return w.bytes, err
+}
+
+// WriteAll is Gatherer's.
+func (c *conn) WriteAll(bufs net.Buffers) error {
+	c.out.mu.Lock()
+	defer c.out.mu.Unlock()
+	_, err := c.send(bufs, true)
+	return err
+}
+
+// WriteNow is Gatherer's.
+func (c *conn) WriteNow(bufs net.Buffers) (rest net.Buffers) {
+	if !c.out.mu.TryLock() {
+		return bufs
+	}
+	defer c.out.mu.Unlock()
+	rest, _ = c.send(bufs, false)
+	return rest
+}
+
+// send runs with out.mu held.
+func (c *conn) send(bufs net.Buffers, waits bool) (rest net.Buffers, err error) {
+	w := &c.out
+	w.rest, w.waits, w.bytes, w.errno = after(bufs, 0), waits, 0, 0
+	if err = c.raw.Write(w.try); err != nil || w.errno != 0 {
+		err = c.failure("write", err, w.errno)
+	}
+	rest, w.rest = w.rest, nil
+	return rest, err
+}
+
+func (w *writing) write(fd uintptr) (done bool) {
+	for w.rest != nil {
+		w.pieces = appendPieces(w.pieces[:0], w.rest)
+		n, errno := writev(fd, w.pieces)
+		clear(w.pieces) // lets go of what was written
+		switch errno {
+		case 0:
+			w.rest, w.bytes = after(w.rest, n), w.bytes+n
+		case syscall.EINTR:
+		case syscall.EAGAIN:
+			return !w.waits
+		default:
+			w.errno = errno
+			return true
+		}
+	}
+	return true
+}
+
+// appendPieces appends as much of bufs as one system call is given.
+func appendPieces(dst []syscall.Iovec, bufs net.Buffers) []syscall.Iovec {
+	room := callBytesMax
+	for _, b := range bufs[:min(len(bufs), piecesMax)] {
+		piece := syscall.Iovec{Base: unsafe.SliceData(b)}
+		piece.SetLen(min(len(b), room))
+		dst = append(dst, piece)
+		if room -= len(b); room <= 0 {
+			break
+		}
+	}
+	return dst
+}
+
+// after is what is left of bufs after n bytes; nil: nothing.
+func after(bufs net.Buffers, n int) net.Buffers {
+	for len(bufs) > 0 && n >= len(bufs[0]) {
+		n -= len(bufs[0])
+		bufs = bufs[1:]
+	}
+	if len(bufs) == 0 {
+		return nil
+	}
+	bufs[0] = bufs[0][n:]
+	return bufs
+}
+
+// failure is the error that Go's own read or write would have: of the wait, or else of the call.
+func (c *conn) failure(op string, wait error, errno syscall.Errno) error {
+	err := errors.Unwrap(wait)
+	if err == nil {
+		err = os.NewSyscallError(op, errno)
+	}
+	return &net.OpError{Op: op, Net: "tcp", Source: c.LocalAddr(), Addr: c.RemoteAddr(), Err: err}
+}
