@@ -36,10 +36,9 @@ const (
 	PingsMissed   = 4
 	SilenceUnsaid = 3 * time.Second
 	// silenceSteps is in how many parts silence is measured; see aliveReader.
-	silenceSteps  = 3
-	redialMin     = 10 * time.Millisecond
-	redialMax     = time.Second
-	laneReadBytes = 64 << 10
+	silenceSteps = 3
+	redialMin    = 10 * time.Millisecond
+	redialMax    = time.Second
 )
 
 // Handler receives what the lanes bring. The calls for one peer never
@@ -429,7 +428,7 @@ func pingFrame() wire.Frame {
 }
 
 func (l *lane) read(c net.Conn) error {
-	r := bufio.NewReaderSize(&aliveReader{conn: c, silenceMax: func() time.Duration { return time.Duration(l.silence.Load()) }}, laneReadBytes)
+	r := bufio.NewReaderSize(&aliveReader{conn: c, silenceMax: func() time.Duration { return time.Duration(l.silence.Load()) }}, wire.ReadBytes)
 	var head [4]byte
 	for {
 		if _, err := io.ReadFull(r, head[:]); err != nil {

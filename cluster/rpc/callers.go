@@ -45,7 +45,7 @@ func newRPCConn(c net.Conn, r port.Role) *rpcConn {
 
 func (c *rpcConn) read() {
 	defer c.close()
-	r := bufio.NewReaderSize(c.conn, 16<<10)
+	r := bufio.NewReaderSize(c.conn, wire.ReadBytes)
 	for {
 		h, body, err := Read(r, c.bytesMax)
 		a := rpcAnswer{body: body}

@@ -34,7 +34,7 @@ func Serve(c net.Conn, h port.Hello, handle func(Request)) error {
 		c.Close()
 	})
 	busy := make(chan struct{}, answersMax)
-	r := bufio.NewReaderSize(c, 64<<10)
+	r := bufio.NewReaderSize(c, wire.ReadBytes)
 	bytesMax := roleBytesMax(h.Role)
 	for {
 		head, body, err := Read(r, bytesMax)

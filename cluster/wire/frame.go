@@ -10,6 +10,10 @@ import (
 	"warren/internal/fields"
 )
 
+// ReadBytes is how large a buffer is that frames are read through. Records and TLS have
+// larger ones below it, and what is longer passes it by.
+const ReadBytes = 4 << 10
+
 // ErrTooLong refuses a frame that is longer than its place allows.
 var ErrTooLong = errors.New("frame longer than allowed")
 
