@@ -31,6 +31,11 @@ func (b *bypassing) Create(name string) (vfs.File, error) {
 	return &bypassingFile{File: f, fs: b}, err
 }
 
+func (b *bypassing) Edit(name string) (vfs.File, error) {
+	f, err := b.Mem.Edit(name)
+	return &bypassingFile{File: f, fs: b}, err
+}
+
 func (f *bypassingFile) BypassCache() { f.bypass = true }
 
 func (f *bypassingFile) WriteAt(b []byte, off int64) (int, error) {
@@ -61,10 +66,20 @@ func TestEveryWriteIsWholePagesPastTheCache(t *testing.T) {
 	o := walOptions(t)
 	o.FileBytes = 64 * vfs.PageBytes
 	fs := &bypassing{Mem: vfs.NewMem()}
-	w := openWAL(t, fs, o)
-	defer w.Close()
-	for i := uint64(1); i <= 200; i++ {
-		append1(t, group(t, w, 1), i, i, 1, sizeOf(i))
+	for range 2 { // the second run uses files of the first one again
+		w := openWAL(t, fs, o)
+		fs.cached.Store(0) // recovery has written its last bytes once more
+		g, files := group(t, w, 1), w.Stats().Files
+		if err := g.DeleteRange(1, 200); err != nil {
+			t.Fatal(err)
+		}
+		eventually(t, func() bool { return files == 1 || w.Stats().Files < files })
+		for i := uint64(1); i <= 200; i++ {
+			append1(t, g, i, i, 1, sizeOf(i))
+		}
+		if err := w.Close(); err != nil {
+			t.Fatal(err)
+		}
 	}
 	if n := fs.cached.Load(); n > 0 {
 		t.Errorf("%d writes went through the cache", n)
@@ -101,6 +116,13 @@ func TestAStalePageInTheCacheIsNoDamage(t *testing.T) {
 		if err := get(1, new(raft.Log)); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
+	}
+	next := &bypassing{Mem: fs.Crash(vfs.LoseAll)}
+	next.stale.Store(true)
+	after := openWAL(t, next, o)
+	defer after.Close()
+	if got := contents(t, group(t, after, 1)); len(got) != 1 {
+		t.Errorf("the next run finds %v", got)
 	}
 }
 

@@ -182,6 +182,11 @@ func (w *WAL) meet(seq uint64, path string) (found, error) {
 	}
 	file := found{walFile: &walFile{seq: seq, path: path, f: f}}
 	w.files = append(w.files, file.walFile) // to be closed; recover sets the list anew
+	// An older page in the cache would pass for the end of the log; see ref.read.
+	if err := f.DropCache(); err != nil {
+		w.opts.Log.Warn("let go of the memory of a file of the log", "file", path, "err", err)
+	}
+	f.BypassCache() // for when it is used again
 	if file.size, err = f.Size(); err != nil {
 		return found{}, err
 	}

@@ -44,7 +44,7 @@ type File interface {
 	DropCache() error
 	// BypassCache has WriteAt go past the operating system's cache where it writes
 	// whole pages out of Pages, which takes less processor time and no memory. They
-	// are durable after a sync, as ever. It is advice, given once and right after Create.
+	// are durable after a sync, as ever. It is advice, given once and right after the file is opened.
 	BypassCache()
 	// Data is the first place at off or behind it that may hold anything but zeros;
 	// the file's size if there is none. Read and Write go on from anywhere after it.
