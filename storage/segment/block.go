@@ -1,26 +1,26 @@
 package segment
 
-import (
-	"math/bits"
-	"slices"
-	"sync"
-)
+import "slices"
 
 const (
 	// blockBytesMax is the size that the blocks of a chunk grow to, from blockBytesMin.
-	blockBytesMax = 1 << blockBits
-	blockBits     = 18
+	blockBytesMax = 256 << 10
 	blockBytesMin = 512
 	// blockBytesShort is what they grow to in a queue that holds less. A full chunk has
 	// fewer than blocksMax of them.
 	blockBytesShort = 32 << 10
 	// blocksMax keeps block numbers within the bits of hot.own and hot.seen.
 	blocksMax = 64
+	// freeBlocksMax and freeBytesMax bound what a group keeps for reuse.
+	freeBlocksMax = 64
+	freeBytesMax  = 1 << 20
 )
 
-// blockPool has blocks that are free, by the power of two that their size rounds up to. The
-// garbage collector takes those that nobody asks for.
-type blockPool [blockBits + 1]sync.Pool // *[]byte
+// blockPool has the blocks that were freed last, for the next messages.
+type blockPool struct {
+	blocks [][]byte // the oldest first
+	bytes  int
+}
 
 // get returns room for at least n bytes, of which the caller wants twice as many
 // or more. A new block is for as many bodies of that size as fit into what is wanted:
@@ -30,17 +30,28 @@ func (p *blockPool) get(n, wanted int) []byte {
 	if wanted < blockBytesMax {
 		size = wanted - wanted%max(n, 1)
 	}
-	if b, ok := p.of(size).Get().(*[]byte); ok {
-		return *b // has more than half of size
+	for i, b := range slices.Backward(p.blocks) {
+		if len(b) >= size-size/4 && len(b) <= size+size/2 {
+			return p.take(i)
+		}
 	}
 	b := slices.Grow([]byte(nil), size)
 	return b[:cap(b)] // with what the allocator adds
 }
 
 // put takes back what get returned.
-func (p *blockPool) put(b []byte) { p.of(len(b)).Put(&b) }
+func (p *blockPool) put(b []byte) {
+	p.blocks, p.bytes = append(p.blocks, b), p.bytes+len(b)
+	for len(p.blocks) > freeBlocksMax || p.bytes > freeBytesMax {
+		p.take(0)
+	}
+}
 
-func (p *blockPool) of(size int) *sync.Pool { return &p[bits.Len(uint(size-1))] }
+func (p *blockPool) take(i int) []byte {
+	b := p.blocks[i]
+	p.blocks, p.bytes = slices.Delete(p.blocks, i, i+1), p.bytes-len(b)
+	return b
+}
 
 // freeBlock takes a block from a chunk that needs nothing in it any more, and is not shared.
 // Only blocks that no Get has shown are written to again: a body that was handed out may still

@@ -59,3 +59,14 @@ func TestNoBodyIsOverwrittenThatSomebodyMayRead(t *testing.T) {
 		}
 	})
 }
+
+func TestADrainedBacklogLeavesLittleForReuse(t *testing.T) {
+	s := NewStore(weigh)
+	for seq := uint64(1); seq <= 10*chunkSlots; seq++ {
+		s.Put(1, seq, 0, 0, 0, body(1, seq, 1000))
+	}
+	s.DropQueue(1)
+	if n := s.free.bytes; n == 0 || n > freeBytesMax {
+		t.Errorf("%d bytes are kept", n)
+	}
+}
