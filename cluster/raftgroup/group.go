@@ -353,6 +353,7 @@ func (g *Group) Close(ctx context.Context) error {
 	}
 	if r := g.raft.Load(); r != nil && r.State() == raft.Leader && len(r.voters()) > 1 {
 		tctx, cancel := context.WithTimeout(ctx, transferOnCloseMax)
+		r.transport.Hurry()
 		if err := r.ask(tctx, func() raft.Future { return r.LeadershipTransfer() }, nil); err != nil {
 			g.log.Info("leadership not handed over before closing", "err", err)
 		}

@@ -103,7 +103,7 @@ func (s *spares) answered(to, leader string, a *raft.AppendEntriesRequest, mark 
 		}
 	}
 	f.spare = others > len(voters)/2 && slices.Contains(voters, to) && time.Now().After(s.hurried)
-	if !f.spare || s.enough(f) {
+	if !f.spare || s.enough(f) || len(a.Entries) >= spareEntries { // then Raft may have cut it short
 		return nil
 	}
 	select {

@@ -107,6 +107,18 @@ func TestAVoterThatCatchesUpDoesNotRest(t *testing.T) {
 	})
 }
 
+// Raft sends the rest of what it had before it looks for more, and each request would rest.
+func TestAVoterDoesNotRestAfterARequestThatIsFull(t *testing.T) {
+	clustertest.Bubble(t, func(t *testing.T) {
+		l := lead(t, "self", "a", "b")
+		l.wantAnswer("a", 30, 0)
+		a, begin := &raft.AppendEntriesRequest{Term: 3, Entries: entriesOf(make([]int, 16)...)}, time.Now()
+		if err := l.AppendEntries("", "b", a, new(raft.AppendEntriesResponse)); err != nil || time.Since(begin) > 0 {
+			t.Errorf("heard after %s: %v", time.Since(begin), err)
+		}
+	})
+}
+
 func TestNobodyRestsWhileALeadershipChangesHands(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		l := lead(t, "self", "a", "b")
