@@ -3,8 +3,11 @@
 //
 // Go expects that any system call may block, and wakes a thread that watches it. That thread then
 // sleeps and wakes some more times until the process is idle again. At some thousand messages a
-// second this is most of a node's changes of threads. Go's sockets never block, so nobody need
-// watch. Waiting, deadlines and Close are Go's as ever.
+// second this is a large part of a node's changes of threads. Go's sockets never block, so nobody
+// need watch these calls. Waiting, deadlines and Close are Go's as ever.
+//
+// The same thread interrupts a goroutine that computes for long. It begins to do so at the next
+// timer of the process, or at the next call that is not made here (sysmon in runtime/proc.go).
 package socket
 
 import "net"
