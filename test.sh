@@ -18,6 +18,8 @@ CLIENTS=test/clients
 SKIP=77 # a section's status when what it needs is not there
 FAILURE='^ *--- FAIL|^FAIL\b|^panic:|WARNING: DATA RACE|^(FAILED|ERROR) '
 export WARREN_BINARY="$PWD/bin/warren"
+# As the binary is built: so checks, tests and builds of other revisions compile a package once.
+GOFLAGS="$(go env GOFLAGS 2>/dev/null) -trimpath" && export GOFLAGS
 
 # The sections run in process and mount namespaces of their own where that is allowed,
 # which takes Linux and root. However this script ends, the kernel then ends every
@@ -152,12 +154,12 @@ build() { mkdir -p bin && go build -trimpath -o "$WARREN_BINARY" ./cmd/warren &&
 # systems builds for those that this machine is not, and vets the packages that have files of
 # their own for them. What there is to find for linux/arm64 is found here or for linux/arm.
 systems() {
-	local target failed=0
+	local target failed=0 quick='-gcflags=all=-N -l -dwarf=false' # nobody runs what comes of it
 	for target in linux/arm darwin/arm64 windows/amd64; do
 		echo "$target"
 		(
 			export GOOS=${target%/*} GOARCH=${target#*/} CGO_ENABLED=0
-			go build ./... && go vet $(go list -f '{{if .IgnoredGoFiles}}{{.ImportPath}}{{end}}' ./...)
+			go build "$quick" ./... && go vet "$quick" $(go list -f '{{if .IgnoredGoFiles}}{{.ImportPath}}{{end}}' ./...)
 		) || failed=1
 	done
 	return $failed
