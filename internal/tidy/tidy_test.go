@@ -7,6 +7,9 @@ import (
 	"go/parser"
 	"go/token"
 	"go/types"
+	"io"
+	"os"
+	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -147,6 +150,16 @@ func TestImportsOutsideTheTableAreCaught(t *testing.T) {
 	}
 }
 
+// compiled opens a package as the go command has compiled it. A test that is built with
+// -trimpath does not know by itself where Go's packages are.
+func compiled(path string) (io.ReadCloser, error) {
+	file, err := exec.Command("go", "list", "-export", "-f", "{{.Export}}", path).Output()
+	if err != nil {
+		return nil, err
+	}
+	return os.Open(strings.TrimSpace(string(file)))
+}
+
 // typed type-checks a file as Purity wants it.
 func typed(t *testing.T, text string) (*token.FileSet, TypedFile) {
 	t.Helper()
@@ -156,7 +169,7 @@ func typed(t *testing.T, text string) (*token.FileSet, TypedFile) {
 		t.Fatal(err)
 	}
 	info := &types.Info{Types: map[ast.Expr]types.TypeAndValue{}, Uses: map[*ast.Ident]types.Object{}}
-	cfg := types.Config{Importer: importer.ForCompiler(fset, "source", nil)}
+	cfg := types.Config{Importer: importer.ForCompiler(fset, "gc", compiled)}
 	if _, err := cfg.Check("p", fset, []*ast.File{f}, info); err != nil {
 		t.Fatal(err)
 	}
