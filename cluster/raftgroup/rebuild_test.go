@@ -191,6 +191,12 @@ func TestADamagedEntryThatRaftDoesNotReadIsFound(t *testing.T) {
 		c, l := settled(t)
 		defer c.stop()
 		bad := c.others(l)[0]
+		busy, err := bad.wal.Group(99)
+		clustertest.Must(t, err)
+		for i := uint64(1); i <= 20; i++ {
+			clustertest.Must(t, busy.StoreLog(&raft.Log{Index: i, Term: 1, Data: make([]byte, 100<<10)}))
+		}
+		// Only now: the next write would have mended the page that it begins in.
 		names, err := filepath.Glob(filepath.Join(bad.dir, "wal/*.wal"))
 		clustertest.Must(t, err)
 		b, err := os.ReadFile(names[0])
@@ -199,11 +205,6 @@ func TestADamagedEntryThatRaftDoesNotReadIsFound(t *testing.T) {
 		clustertest.Must(t, err)
 		_, err = f.WriteAt([]byte("E"), int64(bytes.Index(b, []byte("e7"))))
 		clustertest.Must(t, errors.Join(err, f.Close()))
-		busy, err := bad.wal.Group(99)
-		clustertest.Must(t, err)
-		for i := uint64(1); i <= 20; i++ {
-			clustertest.Must(t, busy.StoreLog(&raft.Log{Index: i, Term: 1, Data: make([]byte, 100<<10)}))
-		}
 		clustertest.Must(t, busy.DeleteRange(1, 20))
 		c.eventually("it is damaged", func() bool { return bad.group.health.State.Load() == transport.LogLost })
 		if err := bad.group.Damaged(); !errors.Is(err, raftlog.ErrDamaged) {
