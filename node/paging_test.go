@@ -32,11 +32,16 @@ func deepQueue(t *testing.T, ch *amqp091.Channel, queue string, count int) {
 	}
 }
 
-// wantNumbers gets messages until the number after last, in order.
+// wantNumbers gets messages until the number after last, in order. It acknowledges them: without
+// that, one is lost with the lane that it is on, which happens when the machine stands still.
 func wantNumbers(t *testing.T, ch *amqp091.Channel, queue string, first, last int) {
 	t.Helper()
 	for i := first; i <= last; i++ {
-		if number, _, _ := strings.Cut(get(t, ch, queue), " "); number != fmt.Sprint(i) {
+		d, ok, err := ch.Get(queue, false)
+		if err != nil || !ok || d.Ack(false) != nil {
+			t.Fatalf("no message %d in %s: %v", i, queue, err)
+		}
+		if number, _, _ := strings.Cut(string(d.Body), " "); number != fmt.Sprint(i) {
 			t.Fatalf("got message %s, want %d", number, i)
 		}
 	}
@@ -67,7 +72,7 @@ func TestANodeKeepsADeepQueueOnDiskAndOverARestart(t *testing.T) {
 	ch := n.channel()
 	number, _, _ := strings.Cut(get(t, ch, "q"), " ")
 	first, err := strconv.Atoi(number)
-	if err != nil || first > 1000 { // before 1000: taken without ack in the last moment
+	if err != nil || first > 1000 { // before 1000: acknowledged in the last moment
 		t.Fatalf("got message %s first", number)
 	}
 	wantNumbers(t, ch, "q", first+1, count-1)
