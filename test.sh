@@ -71,6 +71,25 @@ section() {
 	printf '== %s: %s after %d s\n' "$name" "$outcome" "$((SECONDS - begin))"
 }
 
+# beside NAME COMMAND... begins what only compiles, in the time that the next sections spend waiting.
+beside() {
+	local name=$1
+	shift
+	wanted "$name" || return 0
+	(
+		renice -n 19 -p $BASHPID >/dev/null
+		"$@" >"$LOGS/$name.said" 2>&1
+		echo $? >"$LOGS/$name.status"
+	) &
+}
+
+# awaited NAME is the section of what beside has begun.
+awaited() {
+	until [ -s "$LOGS/$1.status" ]; do sleep 1; done
+	cat "$LOGS/$1.said"
+	return "$(cat "$LOGS/$1.status")"
+}
+
 tools() {
 	local missing=0
 	command -v go >/dev/null || { echo 'Go is not installed: https://go.dev/dl/' >&2; missing=1; }
@@ -268,12 +287,12 @@ section tools 'Go, Python and what they need' tools
 section vet 'go vet' go vet ./...
 section staticcheck "staticcheck ${STATICCHECK##*@}" lint
 section vulnerabilities "govulncheck ${GOVULNCHECK##*@}" vulnerabilities
-section systems 'build and vet for other systems' systems
 section unit 'all packages, with the race detector, without real processes' unit
 section torture 'the log of queues, killed under load and cut off its power' torture
 section simulate 'a cluster that lives through faults in simulated time' simulate
 section build 'the binary' build
 section up '`warren up` with one to seven nodes' up
+beside systems systems
 section page 'the page, in Chromium' page
 section pika "RabbitMQ's tutorials in pika, on every pair of nodes, and Warren's own" pika
 section windows "the same with warren.exe, under Wine" windows
@@ -284,6 +303,7 @@ section python 'kombu and aio-pika' in_python
 section celery 'Celery, with workers and nodes that are killed' in_celery
 section conform 'what clients count on, and the integration tests of amqp091-go' conform
 section contract "RabbitMQ's answers to questions about its HTTP API" contract
+section systems 'build and vet for other systems' awaited systems
 section upgrade 'rolling upgrades of the last landed revision, and its data folders' upgrade
 section crashes 'whole nodes, killed and cut off their power at any write' crashes
 section partition 'networks between nodes that fail' partition
