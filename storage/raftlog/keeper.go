@@ -296,9 +296,9 @@ func (k *keeper) retire(f *walFile) error {
 	if spare == "" {
 		return f.f.Close()
 	}
-	// Nobody will read what it holds, and what is written to pages that are still
-	// in memory costs more: Linux takes each piece of memory that a write touches,
-	// however large, for written anew as a whole.
+	// Nobody will read what it holds, and a write to pages that are still in memory
+	// costs more. One past the cache has to drop them first. One through it makes Linux
+	// write each piece of memory that it touches, however large, as a whole.
 	if err := f.f.DropCache(); err != nil {
 		w.opts.Log.Warn("let go of the memory of an old file of the log", "file", spare, "err", err)
 	}

@@ -260,9 +260,9 @@ func (w *WAL) write(buf []byte) error {
 }
 
 // pad has buf end where a page ends: only whole pages go past the operating
-// system's cache. Blocks that were never written
-// are written by the step: the first write to a block changes the file system's
-// records of the file, and a sync that has to write these, too, takes twice as long.
+// system's cache. Blocks that were never written are written by the step: the first
+// write to a block changes the file system's records of the file, and a sync that has
+// to write these, too, takes twice as long.
 //
 // That is safe: behind the end of a file, nothing was ever written that counts, and
 // what recovery finds there is zeros, as in a new file. The next write goes where buf
