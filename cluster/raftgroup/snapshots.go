@@ -73,6 +73,10 @@ func (g *Group) compact(ctx context.Context) {
 				g.markDamaged(err, transport.LogLost)
 				continue
 			}
+		case <-g.stores.aged:
+			if !g.turnsOver() {
+				continue
+			}
 		case <-g.stores.snapshots.Lost(): // a damaged one: the state it was of is here
 		case <-ctx.Done():
 			return

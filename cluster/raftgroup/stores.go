@@ -30,7 +30,8 @@ type groupStores struct {
 	log       groupLog
 	stable    *raftlog.Bolt // term and vote; the same as log if the group has a log.bolt
 	pinned    <-chan struct{}
-	flaw      func() error // asked after pinned
+	aged      <-chan struct{} // nil of a log.bolt
+	flaw      func() error    // asked after pinned
 	snapshots *snapshot.Store
 }
 
@@ -104,7 +105,7 @@ func (s *groupStores) openLog(env Environment, dir string, gid uint64, meta bool
 	if err != nil {
 		return err
 	}
-	s.log, s.stable, s.pinned, s.flaw = g, b, g.Pinned(), g.Flaw
+	s.log, s.stable, s.pinned, s.aged, s.flaw = g, b, g.Pinned(), g.Aged(), g.Flaw
 	return nil
 }
 

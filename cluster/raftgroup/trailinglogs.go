@@ -14,8 +14,8 @@ import "fmt"
 // hold, because a leader has just begun its log anew from a snapshot of its own,
 // beforeRestore finds it.
 const (
-	// trailingEntries stay, unless they take more than trailingBytes; but
-	// trailingFew do however large they are, which is more than a leader may
+	// trailingEntries stay, unless they take more than trailingBytes or keep an old
+	// file; but trailingFew do in any case, which is more than a leader may
 	// have in flight.
 	trailingEntries = 256
 	trailingBytes   = 32 << 20
@@ -34,12 +34,16 @@ type measured interface {
 	// Newest is how many of the newest entries, up to most, take no more than so
 	// many bytes together.
 	Newest(bytes int64, most int) uint64
+	// Young is how many of the newest entries are in files that are not due to be used again.
+	Young() uint64
+	// BytesBefore is what the entries take, but for so many of the newest.
+	BytesBefore(newest uint64) int64
 }
 
 // trailing is how many entries are to stay behind a snapshot of a state with so
 // many bytes of messages.
 func trailing(log measured, state int64) uint64 {
-	least := max(log.Newest(trailingBytes, trailingEntries), trailingFew)
+	least := max(min(log.Newest(trailingBytes, trailingEntries), log.Young()), trailingFew)
 	return max(least, log.Newest(min(state/trailingShare, trailingBytesMax), trailingEntriesMax))
 }
 

@@ -1,6 +1,7 @@
 package raftgroup
 
 import (
+	"math"
 	"strings"
 	"testing"
 
@@ -11,6 +12,8 @@ import (
 type ruler int64
 
 func (r ruler) Newest(bytes int64, most int) uint64 { return uint64(min(bytes/int64(r), int64(most))) }
+func (ruler) Young() uint64                         { return math.MaxUint64 }
+func (ruler) BytesBefore(uint64) int64              { return 0 }
 
 func TestHowMuchOfTheLogStays(t *testing.T) {
 	const kib, mib, gib = 1 << 10, 1 << 20, 1 << 30

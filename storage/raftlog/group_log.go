@@ -31,6 +31,7 @@ type GroupLog struct {
 	plan // owned by whoever writes
 
 	pinned chan struct{}         // cap 1: this group alone keeps old files
+	aged   chan struct{}         // cap 1: it keeps one that could be used again
 	flaw   atomic.Pointer[error] // why an entry could not be carried
 
 	live                          atomic.Int64 // bytes that the entries take in files

@@ -51,6 +51,7 @@ type keeper struct {
 	refused time.Time     // owned by clean: when the full disk had no room for what is carried
 	begun   atomic.Uint64 // files that were handed out to be written to
 	seen    uint64        // owned by clean: begun when it last looked
+	turned  uint64        // owned by clean: begun when it last asked groups to let an old file go
 	sweep   int           // owned by clean: files that may go yet because the log rests
 	stop    chan struct{}
 	work    sync.WaitGroup
@@ -81,12 +82,7 @@ func (k *keeper) end() {
 	k.work.Wait()
 }
 
-func (k *keeper) wake() {
-	select {
-	case k.woken <- struct{}{}:
-	default:
-	}
-}
+func (k *keeper) wake() { signal(k.woken) }
 
 // wantRoom says that the disk is full.
 func (k *keeper) wantRoom() {
@@ -251,6 +247,8 @@ func (k *keeper) cleanOldest() (more bool, err error) {
 		return more, err
 	case files > allowed || k.roomIsDue():
 		k.pin(oldest)
+	case files > youngFiles:
+		k.askToTurnOver(oldest)
 	}
 	return false, nil
 }
@@ -319,7 +317,7 @@ func (k *keeper) carry(f *walFile) (more bool, err error) {
 		list, bytes, err := g.pick(f)
 		if errors.Is(err, ErrDamaged) { // Raft may have no use for that entry, and never find out
 			g.flaw.Store(&err)
-			g.pin()
+			signal(g.pinned)
 		}
 		if err != nil {
 			return false, fmt.Errorf("carry entries of group %d: %w", g.gid, err)
@@ -390,18 +388,23 @@ func (w *WAL) showCarried(g *GroupLog, list []carriage) {
 // pin asks the groups whose entries are in f for a snapshot.
 func (k *keeper) pin(f *walFile) {
 	for _, g := range k.w.allGroups() {
-		g.mu.RLock()
-		holds := slices.ContainsFunc(g.refs, func(r ref) bool { return r.file == f })
-		g.mu.RUnlock()
-		if holds {
-			g.pin()
+		if g.isIn(f) {
+			signal(g.pinned)
 		}
 	}
 }
 
-func (g *GroupLog) pin() {
+// isIn reports whether a file has entries of the group.
+func (g *GroupLog) isIn(f *walFile) bool {
+	g.mu.RLock()
+	defer g.mu.RUnlock()
+	return slices.ContainsFunc(g.refs, func(r ref) bool { return r.file == f })
+}
+
+// signal fills a mailbox with room for one, unless it is full.
+func signal(mailbox chan<- struct{}) {
 	select {
-	case g.pinned <- struct{}{}:
+	case mailbox <- struct{}{}:
 	default:
 	}
 }

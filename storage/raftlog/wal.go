@@ -197,7 +197,7 @@ func (w *WAL) Group(gid uint64) (*GroupLog, error) {
 func (w *WAL) group(gid uint64) *GroupLog {
 	g := w.groups[gid]
 	if g == nil {
-		g = &GroupLog{wal: w, gid: gid, tail: tail{bytesMax: math.MaxInt64}, pinned: make(chan struct{}, 1)}
+		g = &GroupLog{wal: w, gid: gid, tail: tail{bytesMax: math.MaxInt64}, pinned: make(chan struct{}, 1), aged: make(chan struct{}, 1)}
 		w.groups[gid] = g
 	}
 	return g
