@@ -154,7 +154,7 @@ func (c *Cluster) openWAL() error {
 	}
 	dir := filepath.Join(c.cfg.DataDir, walDir)
 	w, err := raftlog.OpenWAL(c.cfg.Files, dir, raftlog.Options{
-		Log: c.log, Fatal: c.cfg.Fatal, CacheBytes: 4 * c.cfg.LogCacheBytes, Known: known,
+		Log: c.log, Fatal: c.cfg.Fatal, CacheBytes: 4 * c.cfg.LogCacheBytes, Known: known, OwnThread: c.cfg.LogThread,
 	})
 	if err != nil {
 		return err

@@ -66,6 +66,8 @@ type Config struct {
 	// identity and other small files are the operating system's in any case, for bolt maps
 	// its file into memory. Default: vfs.OS.
 	Files vfs.FS
+	// LogThread has a thread of its own write the WAL; see vfs.Syncer.
+	LogThread bool
 	// Fatal ends the process after a failed fsync and the like: to go on would
 	// break promises. It must not return. Default: panic.
 	Fatal func(error)

@@ -204,6 +204,8 @@ type Config struct {
 	Network port.Network
 	// Files is where logs, snapshots and messages are; see cluster.Config. Default: vfs.OS.
 	Files vfs.FS
+	// LogThread is cluster.Config's. It is for a node in real time. Default: false.
+	LogThread bool
 	// Fatal ends the process after a failed fsync and the like. The log knows why. If it
 	// returns, the node must have no effect on anybody any more. Default: os.Exit.
 	Fatal func(error)

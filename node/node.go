@@ -118,7 +118,7 @@ func build(cfg Config, log *slog.Logger) (*Node, error) {
 	n.alarm.release() // the log needs room to begin
 	c, err := cluster.New(cluster.Config{
 		DataDir: cfg.DataDir, Name: cfg.Name, Listen: cfg.ClusterListen, Advertise: cfg.ClusterAdvertise,
-		Join: cfg.Join, BootstrapExpect: cfg.BootstrapExpect, Secret: cfg.Secret, LogStore: cfg.LogStore,
+		Join: cfg.Join, BootstrapExpect: cfg.BootstrapExpect, Secret: cfg.Secret, LogStore: cfg.LogStore, LogThread: cfg.LogThread,
 		Recognize: cfg.recognize(), Level: FeatureLevel, ShortLeases: meta.LevelShortLeases, Network: cfg.Network, Files: cfg.Files, Fatal: n.fatal,
 	}, n.slog)
 	if err != nil {

@@ -55,6 +55,8 @@ type Options struct {
 	// and the state machine; 4 MiB if 0 (a WAL's, for all of its groups: 32
 	// MiB), none if negative.
 	CacheBytes int64
+	// OwnThread is vfs.Syncer's, for the writes of a WAL.
+	OwnThread bool
 	// FileBytes is the size of a WAL's files: 64 MiB if 0, at most 1 GiB. A Bolt
 	// has no use for it.
 	FileBytes int64

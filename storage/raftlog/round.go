@@ -228,11 +228,8 @@ func (w *WAL) write(buf []byte) error {
 	w.dog.begin()
 	began := time.Now()
 	whole, from := w.pages.whole(w.pad(buf)), w.off-w.off%vfs.PageBytes
-	_, err := w.file.f.WriteAt(whole, from)
-	refused := vfs.IsFull(err)
-	if err == nil {
-		err = w.file.f.SyncData()
-	}
+	written, err := w.syncer.Write(w.file.f, whole, from)
+	refused := !written && vfs.IsFull(err)
 	w.dog.end()
 	switch {
 	case refused && !w.promised():

@@ -70,6 +70,7 @@ type WAL struct {
 	spent   bool  // the file is not written to any more
 	cuts    int   // logs whose end is being replaced
 	pages   pages
+	syncer  vfs.Syncer
 	batch   []*request
 	placed  []ref // of the batch's entries
 	cached  int64 // bytes in all tails
@@ -140,6 +141,7 @@ func OpenWAL(fs vfs.FS, dir string, o Options) (*WAL, error) {
 		o.HungAfter = 5 * time.Second
 	}
 	w := &WAL{fs: fs, dir: dir, opts: o, groups: map[uint64]*GroupLog{}, damaged: map[uint64]error{}, anew: map[uint64]bool{}}
+	w.syncer.OwnThread = o.OwnThread
 	if err := w.open(); err != nil {
 		return nil, errors.Join(fmt.Errorf("open log %s: %w", dir, err), w.closeFiles())
 	}
@@ -229,6 +231,7 @@ func (w *WAL) Close() error {
 }
 
 func (w *WAL) closeFiles() (err error) {
+	w.syncer.Close()
 	if w.dog != nil {
 		w.dog.end()
 	}

@@ -90,6 +90,7 @@ func serve(ctx context.Context, c *cobra.Command) error {
 	if os.Getenv("GOMEMLIMIT") == "" { // else somebody has decided
 		cfg.HoldMemory = holdMemory
 	}
+	cfg.LogThread = true
 	cfg.LogLevelVar = new(slog.LevelVar)
 	cfg.LogLevelVar.Set(cfg.LogLevel)
 	log := slog.New(slog.NewTextHandler(&out.log, &slog.HandlerOptions{Level: cfg.LogLevelVar}))
