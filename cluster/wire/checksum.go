@@ -5,11 +5,11 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io"
 	"net"
 	"slices"
 
+	"warren/internal/crc32c"
 	"warren/internal/socket"
 )
 
@@ -26,8 +26,6 @@ const (
 	// recordsReadBytes is how much is read at a time.
 	recordsReadBytes = 64 << 10
 )
-
-var recordSums = crc32.MakeTable(crc32.Castagnoli)
 
 var errWrongSum = errors.New("wrong checksum of what a peer sent")
 
@@ -78,7 +76,7 @@ func (s *Checked) next() error {
 	if err != nil {
 		return cutShort(err, len(record))
 	}
-	if got := crc32.Checksum(record[recordHeadBytes:], recordSums); got != sum {
+	if got := crc32c.Update(0, record[recordHeadBytes:]); got != sum {
 		return s.fail(fmt.Errorf("%w: %08x of %d bytes, and it says %08x", errWrongSum, got, n, sum))
 	}
 	s.left = int(n)
@@ -144,7 +142,7 @@ func (r *records) fill(bufs net.Buffers) {
 		sum := uint32(0)
 		for need := n; need > 0; {
 			b := bufs[0][:min(need, len(bufs[0]))]
-			sum = crc32.Update(sum, recordSums, b)
+			sum = crc32c.Update(sum, b)
 			r.bufs = append(r.bufs, b)
 			need -= len(b)
 			if bufs[0] = bufs[0][len(b):]; len(bufs[0]) == 0 {
