@@ -1,7 +1,6 @@
 package wire
 
 import (
-	"bufio"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -23,8 +22,9 @@ const (
 	recordHeadBytes = 8
 	// recordBytesMax keeps small what has to be held until its sum is known.
 	recordBytesMax = 32 << 10
-	// recordsReadBytes is how much is read at a time.
-	recordsReadBytes = 64 << 10
+	// recordsReadBytes is how much is read at a time at most. A connection begins with ReadBytes, and
+	// has more when a read has filled that.
+	recordsReadBytes = 4 * (recordHeadBytes + recordBytesMax)
 )
 
 var errWrongSum = errors.New("wrong checksum of what a peer sent")
@@ -32,8 +32,10 @@ var errWrongSum = errors.New("wrong checksum of what a peer sent")
 // Checked is a connection with records. One goroutine reads.
 type Checked struct {
 	net.Conn
-	in    *bufio.Reader
-	left  int // bytes of a record whose sum is right, at the beginning of in
+	in    []byte // has come, and was not read; it lies in room
+	room  []byte
+	full  bool // the last read has filled room
+	left  int  // bytes of a record whose sum is right, at the beginning of in
 	err   error
 	wrong func(error) // hears of a wrong sum
 }
@@ -42,7 +44,7 @@ type Checked struct {
 // hears of one whose checksum is wrong; the connection is ended then.
 func NewChecked(c net.Conn, wrong func(error)) *Checked {
 	c = socket.Quick(c)
-	return &Checked{Conn: c, in: bufio.NewReaderSize(c, recordsReadBytes), wrong: wrong}
+	return &Checked{Conn: c, room: make([]byte, ReadBytes), wrong: wrong}
 }
 
 // Read implements io.Reader.
@@ -55,33 +57,48 @@ func (s *Checked) Read(p []byte) (int, error) {
 			return 0, err
 		}
 	}
-	n, err := s.in.Read(p[:min(len(p), s.left)])
-	s.left -= n
-	return n, err
+	n := copy(p, s.in[:s.left])
+	s.in, s.left = s.in[n:], s.left-n
+	return n, nil
 }
 
 // next begins a record. An error that is not the record's, such as a deadline,
 // leaves everything in place.
 func (s *Checked) next() error {
-	head, err := s.in.Peek(recordHeadBytes)
+	head, err := s.peek(recordHeadBytes)
 	if err != nil {
-		return cutShort(err, len(head))
+		return err
 	}
 	n, inverse, sum := binary.BigEndian.Uint16(head), binary.BigEndian.Uint16(head[2:]), binary.BigEndian.Uint32(head[4:])
 	// A wrong length would have the reader wait for what never comes.
 	if n != ^inverse || n == 0 || n > recordBytesMax {
 		return s.fail(fmt.Errorf("%w: its length is %04x, and the complement of that %04x", errWrongSum, n, inverse))
 	}
-	record, err := s.in.Peek(recordHeadBytes + int(n))
+	record, err := s.peek(recordHeadBytes + int(n))
 	if err != nil {
-		return cutShort(err, len(record))
+		return err
 	}
 	if got := crc32c.Update(0, record[recordHeadBytes:]); got != sum {
 		return s.fail(fmt.Errorf("%w: %08x of %d bytes, and it says %08x", errWrongSum, got, n, sum))
 	}
-	s.left = int(n)
-	_, err = s.in.Discard(recordHeadBytes)
-	return err
+	s.in, s.left = s.in[recordHeadBytes:], int(n)
+	return nil
+}
+
+// peek waits for the next n bytes.
+func (s *Checked) peek(n int) ([]byte, error) {
+	for len(s.in) < n {
+		if s.full && len(s.room) < recordsReadBytes {
+			s.room = make([]byte, min(4*len(s.room), recordsReadBytes))
+		}
+		have := copy(s.room, s.in)
+		got, err := s.Conn.Read(s.room[have:])
+		s.in, s.full = s.room[:have+got], have+got == len(s.room)
+		if err != nil && len(s.in) < n {
+			return nil, cutShort(err, len(s.in))
+		}
+	}
+	return s.in[:n], nil
 }
 
 // cutShort words the end of a connection that comes within a record.
