@@ -11,7 +11,7 @@ import (
 // A client that believes that it is blocked may wait for ever.
 func TestWhatAClientHearsLastOfAnAlarmIsWhatHolds(t *testing.T) {
 	s := New(nil, Config{}, slog.New(slog.DiscardHandler))
-	c := &conn{server: s, out: newOutbox(), caps: capabilities{connectionBlocked: true}}
+	c := &conn{server: s, out: newOutbox(new(sync.Pool)), caps: capabilities{connectionBlocked: true}}
 	c.running.Store(true)
 	s.conns[c] = struct{}{}
 	for range 20_000 {

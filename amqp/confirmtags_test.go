@@ -2,6 +2,7 @@ package amqp
 
 import (
 	"math/rand/v2"
+	"sync"
 	"testing"
 
 	"warren/amqp/wire"
@@ -14,7 +15,7 @@ func TestEveryTagIsConfirmedOnce(t *testing.T) {
 	for seed := range uint64(40) {
 		rnd := rand.New(rand.NewPCG(seed, 2))
 		var n counters
-		c := newConfirms(newOutbox(), &channel{number: 1})
+		c := newConfirms(newOutbox(new(sync.Pool)), &channel{number: 1})
 		const tags = 3000
 		want, told := [tags + 1]mq.Outcome{}, [tags + 1]mq.Outcome{}
 		var waiting []uint64
@@ -58,7 +59,7 @@ func TestEveryTagIsConfirmedOnce(t *testing.T) {
 // closes meanwhile.
 func TestAClosedChannelHasNothingUnconfirmed(t *testing.T) {
 	var n counters
-	c := newConfirms(newOutbox(), &channel{number: 1})
+	c := newConfirms(newOutbox(new(sync.Pool)), &channel{number: 1})
 	c.next()
 	c.next()
 	c.decide(1, mq.Confirmed)

@@ -97,7 +97,7 @@ type capabilities struct {
 func newConn(ctx context.Context, s *Server, config *Config, nc net.Conn) *conn {
 	id := s.nextID.Add(1)
 	c := &conn{
-		server: s, config: config, id: id, nc: nc, out: newOutbox(), slots: map[uint16]*slot{}, slotsMax: slotsKept,
+		server: s, config: config, id: id, nc: nc, out: newOutbox(&s.items), slots: map[uint16]*slot{}, slotsMax: slotsKept,
 		log: s.log.With("conn", id, "peer", nc.RemoteAddr().String()),
 	}
 	c.stop = ctx

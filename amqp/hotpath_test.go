@@ -1,6 +1,7 @@
 package amqp
 
 import (
+	"bytes"
 	"context"
 	"io"
 	"log/slog"
@@ -231,5 +232,39 @@ func BenchmarkDelivery(b *testing.B) {
 			bb.conn.channelFrame(ack)
 			bb.conn.beforeWaiting()
 		}
+	}
+}
+
+// scribbled is memory that others write to as soon as it is released.
+type scribbled struct {
+	content  mq.Content
+	releases int
+}
+
+func (m *scribbled) Release() {
+	m.releases++
+	clear(m.content)
+}
+
+// keptSocket keeps what is written.
+type keptSocket struct {
+	net.Conn
+	got []byte
+}
+
+func (s *keptSocket) Write(b []byte) (int, error) {
+	s.got = append(s.got, b...)
+	return len(b), nil
+}
+
+func TestTheMemoryOfADeliveryIsReleasedOnceWhenAllOfItIsCopied(t *testing.T) {
+	const bodyBytes = 300_000 // several frames, and several writes
+	b, socket := newBench(t), new(keptSocket)
+	b.writer.nc = socket
+	m := &scribbled{content: append(mq.NewContent("x", "key", []byte{0, 0}, bodyBytes), bytes.Repeat([]byte{0xAA}, bodyBytes)...)}
+	b.consumer().Deliver(mq.Delivery{Consumer: 1, Queue: 1, Seq: 1, Content: m.content, Memory: m})
+	b.write()
+	if n := bytes.Count(socket.got, []byte{0xAA}); n != bodyBytes || m.releases != 1 {
+		t.Errorf("%d bytes of the body were written, and it was released %d times", n, m.releases)
 	}
 }

@@ -29,6 +29,7 @@ const (
 // channel's ledger. So a delivery gets its tag and its place in one step.
 type outbox struct {
 	wake  chan struct{} // size 1; a full one says what is to be said
+	rooms *sync.Pool    // *[]item, of all connections
 	plain atomic.Int64  // bytes that no link credit bounds
 	full  atomic.Bool   // the reader waits for plain to shrink
 
@@ -64,13 +65,14 @@ type item struct {
 	tag         uint64
 	link        mq.ConsumerID
 	content     mq.Content
+	memory      mq.Memory // of content; may be nil
 	consumer    *consumer
 	confirms    *confirms
 	method      wire.Method
 }
 
-func newOutbox() *outbox {
-	o := &outbox{wake: make(chan struct{}, 1)}
+func newOutbox(rooms *sync.Pool) *outbox {
+	o := &outbox{rooms: rooms, wake: make(chan struct{}, 1)}
 	o.room.L = &o.mu
 	return o
 }
@@ -83,6 +85,11 @@ func (o *outbox) add(it item) {
 	switch it.kind {
 	case itemMethod, itemGetOk, itemReturn:
 		o.plain.Add(itemBytes + int64(len(it.content)))
+	}
+	if o.items == nil {
+		if room, ok := o.rooms.Get().(*[]item); ok {
+			o.items = *room
+		}
 	}
 	o.items = append(o.items, it)
 	o.waiting += len(it.content)
@@ -201,13 +208,22 @@ func (o *outbox) take(last []item, park bool) (batch []item, parked, over bool) 
 	}
 	o.taken, o.waiting = o.waiting, 0
 	if len(o.items) == 0 {
-		if o.idle = park && !o.done; o.idle && max(cap(o.items), cap(o.spare)) > idleItems {
-			o.items, o.spare = nil, nil
+		if o.idle = park && !o.done; o.idle {
+			o.items, o.spare = o.shed(o.items), o.shed(o.spare)
 		}
 		return nil, o.idle, o.done
 	}
 	batch, o.items, o.spare = o.items, o.spare, nil
 	return batch, false, false
+}
+
+// shed gives an empty room for items to other connections, unless it is small.
+func (o *outbox) shed(room []item) (kept []item) {
+	if cap(room) <= idleItems {
+		return room
+	}
+	o.rooms.Put(new(room))
+	return nil
 }
 
 // bytes is the memory of what waits for the socket. A writer that is at work has a buffer, too.

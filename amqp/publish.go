@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"math/bits"
-	"sync"
 	"unsafe"
 
 	"warren/amqp/wire"
@@ -16,6 +14,8 @@ const (
 	// eagerBytes is the largest body for which room is made when it is announced;
 	// more is made as it arrives.
 	eagerBytes = 1 << 20
+	// pooledBytes bounds the messages whose memory is used again.
+	pooledBytes = 256 << 10
 	// trustedShare of a message has to have come until room is made for all of it.
 	trustedShare = 8
 )
@@ -37,7 +37,7 @@ type assembly struct {
 	exchange  int    // bytes of names
 	missing   uint64 // bytes of body
 	publish   mq.Publish
-	pooled    *[]byte // where its content is, if that is of the server's pool
+	pooled    []byte // where its content is, if that is of the server's pool
 }
 
 // unexpected is the error of a frame that does not go on with the publish.
@@ -142,42 +142,12 @@ func (s *slot) header(payload []byte) error {
 func (s *slot) newContent(properties []byte, bodyBytes int) mq.Content {
 	a := &s.content
 	exchange, key := view(a.names[:a.exchange]), view(a.names[a.exchange:])
-	if a.pooled = nil; s.ch.tx == nil { // a transaction keeps its messages
-		a.pooled = s.conn.server.contents.get(mq.HeadBytes(exchange, key, properties) + bodyBytes)
-	}
-	if a.pooled == nil {
+	bytes := mq.HeadBytes(exchange, key, properties) + bodyBytes
+	if a.pooled = nil; s.ch.tx != nil || bytes > pooledBytes { // a transaction keeps its messages
 		return mq.NewContent(exchange, key, properties, bodyBytes)
 	}
-	return mq.ContentIn(*a.pooled, exchange, key, properties)
-}
-
-// pooledBits bounds the messages whose memory is used again: 256 KiB.
-const pooledBits = 18
-
-// contentPool has the memory of publishes that the broker has copied, for the next ones. It is
-// sorted by powers of two, so that a message that is kept after all holds less than twice its size.
-// The garbage collector takes what nobody asks for. Safe for concurrent use.
-type contentPool struct {
-	sizes [pooledBits + 1]sync.Pool // *[]byte
-}
-
-// get returns room for a message of n bytes, or nil if that is too large.
-func (p *contentPool) get(n int) *[]byte {
-	size := bits.Len(uint(n - 1))
-	if size > pooledBits {
-		return nil
-	}
-	if b, ok := p.sizes[size].Get().(*[]byte); ok {
-		return b
-	}
-	return new(make([]byte, 0, 1<<size))
-}
-
-// put takes back what get returned.
-func (p *contentPool) put(b *[]byte) {
-	if b != nil {
-		p.sizes[bits.Len(uint(cap(*b)-1))].Put(b)
-	}
+	a.pooled = s.conn.server.contents.Get(bytes)
+	return mq.ContentIn(a.pooled, exchange, key, properties)
 }
 
 // view is b as a string without a copy; for callees that do not keep it.
@@ -270,7 +240,7 @@ func (s *slot) handedOver(outcome mq.Outcome, err error) error {
 	c.goesOn()
 	content, tag, mandatory := p.Content, p.Tag, p.Mandatory
 	if p.Copied {
-		c.server.contents.put(s.content.pooled)
+		c.server.contents.Put(s.content.pooled)
 	}
 	*p, s.content.pooled = mq.Publish{}, nil // an idle channel keeps no message alive
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 
 	"warren/amqp/entrance"
 	"warren/amqp/wheel"
+	"warren/internal/buffer"
 	"warren/mq"
 )
 
@@ -27,7 +28,8 @@ type Server struct {
 	away    atomic.Pointer[mq.Error] // why clients are turned away, if they are
 	// buffers holds write buffers (*[]byte), so that idle connections have none.
 	buffers  sync.Pool
-	contents contentPool
+	items    sync.Pool   // *[]item, the same of outboxes
+	contents buffer.Pool // of publishes that the broker has copied
 	door     entrance.Door
 	wheel    wheel.Wheel // see pulse
 

@@ -119,6 +119,9 @@ func (w *writer) item(it *item) bool {
 		w.buf = wire.AppendDeliver(w.buf, it.channel, it.consumer.tag, it.tag, it.redelivered, it.content.Exchange(), it.content.RoutingKey())
 		ok := w.content(it)
 		w.owe(it)
+		if it.memory != nil { // buf has a copy
+			it.memory.Release()
+		}
 		return ok
 	case itemDropped:
 		w.owe(it)

@@ -27,6 +27,7 @@ func (c *counter) Confirm(uint64, mq.Outcome) {
 
 func (c *counter) Deliver(d mq.Delivery) {
 	c.held = append(c.held, d.Held())
+	d.Memory.Release()
 	c.delivered.Add(1)
 	c.look()
 }
@@ -72,7 +73,7 @@ func TestAMessageAllocatesNoMoreThanItsWayNeeds(t *testing.T) {
 	for range 20 { // tables and buffers grow to their size
 		round()
 	}
-	if n := testing.AllocsPerRun(300, round); n > 48 { // 46, and a table that grows now and then
+	if n := testing.AllocsPerRun(300, round); n > 38 { // 30, and 34 with the race detector, which has pools forget
 		t.Errorf("%v allocations for %d messages", n, batch)
 	}
 	var before, after runtime.MemStats
@@ -82,8 +83,8 @@ func TestAMessageAllocatesNoMoreThanItsWayNeeds(t *testing.T) {
 		round()
 	}
 	runtime.ReadMemStats(&after)
-	// Its copies are in a frame to the leader, in the log, among the bodies, and in a frame to the consumer.
-	if n := float64(after.TotalAlloc-before.TotalAlloc) / float64(rounds*batch*len(content)); n > 8 { // 5.8, and 7 with the race detector, which has pools forget
+	// Its copies are in the log, and in the two frames that this test's lane keeps apart.
+	if n := float64(after.TotalAlloc-before.TotalAlloc) / float64(rounds*batch*len(content)); n > 6.5 { // 3.5, and up to 5.9 with the race detector
 		t.Errorf("a message allocates %.1f times its size", n)
 	}
 }

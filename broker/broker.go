@@ -83,7 +83,7 @@ func (b *Broker) AddShard(g mq.GroupID, folder *segment.Folder) *shard.Replica {
 }
 
 func (b *Broker) newShard(g mq.GroupID, folder *segment.Folder) *shard.Replica {
-	return shard.New(g, shard.Options{Lane: b.peers, Host: shardHost{b.meta, b.Home, b.peers}, NowMs: b.nowMs, Lent: b.peers.Lent, Folder: folder, Log: b.slog})
+	return shard.New(g, shard.Options{Buffers: b.peers.Buffers(), Lane: b.peers, Host: shardHost{b.meta, b.Home, b.peers}, NowMs: b.nowMs, Lent: b.peers.Lent, Folder: folder, Log: b.slog})
 }
 
 // shardHost is what shards ask of their node.

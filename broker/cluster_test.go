@@ -20,6 +20,7 @@ import (
 	"warren/broker/shard"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
+	"warren/internal/buffer"
 	"warren/mq"
 	"warren/storage/segment"
 	"warren/storage/vfs"
@@ -45,6 +46,7 @@ type testNode struct {
 	id      mq.NodeID
 	cluster *testCluster
 	work    sync.WaitGroup
+	buffers buffer.Pool
 	pager   *segment.Pager // nil: bodies stay in memory
 	disk    *vfs.Mem       // of pager
 
@@ -122,6 +124,18 @@ func (n *testNode) Send(to mq.NodeID, frame []byte) bool {
 	return true
 }
 
+// Give sends a copy, which a test may keep.
+func (n *testNode) Give(to mq.NodeID, frame []byte) bool {
+	defer n.buffers.Put(frame)
+	return n.Send(to, bytes.Clone(frame))
+}
+
+func (n *testNode) Buffers() *buffer.Pool { return &n.buffers }
+
+// pooled is a copy in memory that is used again. With the race detector that is overwritten at once,
+// so each test here also finds who keeps what is not theirs.
+func (n *testNode) pooled(b []byte) []byte { return append(n.buffers.Get(len(b)), b...) }
+
 // takes says what sees and loses say of a frame.
 func (h *testCluster) takes(from, to mq.NodeID, frame []byte) bool {
 	h.mu.Lock()
@@ -145,6 +159,9 @@ func (h *testCluster) altered(from, to mq.NodeID, frame []byte) []byte {
 }
 
 func (n *testNode) put(f testFrame) {
+	if f.frame != nil {
+		f.frame = n.pooled(f.frame)
+	}
 	n.mu.Lock()
 	n.inbox = append(n.inbox, f)
 	n.cond.Signal()
@@ -249,7 +266,11 @@ func (l *testLog) catchUp(n *testNode) (result any) {
 		if l.group == mq.MetadataGroup {
 			result = n.Metadata().Apply(l.entries[at : at+1])[0]
 		} else {
-			n.Shard(l.group).Apply(l.entries[at : at+1])
+			e := l.entries[at]
+			e.Data = n.pooled(e.Data)
+			e.Memory = n.buffers.Share(e.Data)
+			n.Shard(l.group).Apply([]grouplog.Entry{e})
+			e.Memory.Release()
 		}
 	}
 	return result

@@ -34,7 +34,7 @@ func (b *Broker) Frame(from mq.NodeID, frame []byte) {
 	switch kind := p.Byte(); kind {
 	case peer.FrameBatch:
 		if s := b.Shard(mq.GroupID(p.Uint())); s != nil {
-			s.Batch(from, p)
+			s.Batch(from, frame, p)
 		}
 	case peer.FrameCredit:
 		if s := b.Shard(mq.GroupID(p.Uint())); s != nil {
@@ -61,7 +61,7 @@ func (b *Broker) Frame(from mq.NodeID, frame []byte) {
 	case peer.FrameReply:
 		b.peers.Replied(p)
 	default:
-		if !b.Home.Frame(from, kind, len(frame), p) {
+		if !b.Home.Frame(from, kind, frame, p) {
 			b.slog.Warn("frame of unknown kind dropped", "peer", from, "kind", kind)
 		}
 	}

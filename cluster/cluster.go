@@ -24,6 +24,7 @@ import (
 	"warren/cluster/relay"
 	"warren/cluster/rpc"
 	"warren/cluster/transport"
+	"warren/internal/buffer"
 	"warren/storage/raftlog"
 )
 
@@ -154,7 +155,7 @@ func (c *Cluster) openWAL() error {
 	}
 	dir := filepath.Join(c.cfg.DataDir, walDir)
 	w, err := raftlog.OpenWAL(c.cfg.Files, dir, raftlog.Options{
-		Log: c.log, Fatal: c.cfg.Fatal, CacheBytes: 4 * c.cfg.LogCacheBytes, Known: known, OwnThread: c.cfg.LogThread,
+		Log: c.log, Fatal: c.cfg.Fatal, CacheBytes: 16 * c.cfg.LogCacheBytes, Known: known, OwnThread: c.cfg.LogThread,
 	})
 	if err != nil {
 		return err
@@ -234,7 +235,7 @@ func (c *Cluster) serveRoles(m *port.Port) {
 	raft := func(_ context.Context, conn net.Conn, h port.Hello) {
 		err := c.answered.note(h.ID)
 		if err == nil {
-			err = rpc.Serve(conn, h, c.receiveRaft)
+			err = rpc.Serve(conn, h, c.Buffers(), c.receiveRaft)
 		}
 		c.report(h, err)
 	}
@@ -257,7 +258,7 @@ func (c *Cluster) serveRoles(m *port.Port) {
 	c.relay.Connect = m.ConnectFor
 	m.Accept[port.RoleVia] = c.relay.Serve
 	m.Accept[port.RoleCall] = func(ctx context.Context, conn net.Conn, h port.Hello) {
-		c.report(h, rpc.Serve(conn, h, func(q rpc.Request) { c.handlers.Handle(ctx, q) }))
+		c.report(h, rpc.Serve(conn, h, nil, func(q rpc.Request) { c.handlers.Handle(ctx, q) }))
 	}
 	m.Heard = c.heard
 }
@@ -399,6 +400,12 @@ func (c *Cluster) Founded() error {
 // arrives: if it does not, PeerDown follows. To the node's own id it comes back
 // by the handler on another goroutine. A frame has at most 32 MiB.
 func (c *Cluster) Send(to string, frame []byte) bool { return c.lanes.Send(to, frame) }
+
+// Give is Send for a frame that nobody else reads. Its memory is used again.
+func (c *Cluster) Give(to string, frame []byte) bool { return c.lanes.Give(to, frame) }
+
+// Buffers has memory for frames, and takes back that of frames which have come.
+func (c *Cluster) Buffers() *buffer.Pool { return &c.lanes.Buffers }
 
 // Peers are the other nodes with a lane, in order of id.
 func (c *Cluster) Peers() []string {

@@ -51,7 +51,7 @@ type Config struct {
 	// (transport.VotePromise). Default: 2 s.
 	HeartbeatTimeout time.Duration
 	// LogCacheBytes is how much of its newest log each group keeps in memory; the
-	// groups of a WAL share four times as much. Default: 1 MiB.
+	// groups of a WAL share 16 times as much. Default: 1 MiB.
 	LogCacheBytes int64
 	// LogStore is where the entries of groups are, but for the metadata group's:
 	// LogStoreWAL or LogStoreBolt. It cannot change while there are any. Default:

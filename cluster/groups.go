@@ -125,10 +125,14 @@ func (c *Cluster) newTransport(gid uint64, s *transport.Health, locked time.Time
 	if gid == 0 {
 		voters = nil // a change of the metadata waits for every node
 	}
+	buffers := c.Buffers()
+	if gid == 0 || c.wal == nil {
+		buffers = nil // a log.bolt keeps its entries in memory
+	}
 	t := transport.New(transport.Options{
 		Group: gid, Node: c.id, Health: s, Votes: p, Callers: c.callers, Closed: c.groups.deregister,
 		CallMax: max(c.cfg.HeartbeatTimeout, time.Second), Log: c.log.With("group", gid),
-		Reachable: c.crashes.LaneUp, Voters: voters,
+		Reachable: c.crashes.LaneUp, Voters: voters, Buffers: buffers,
 		Snapshots: snapshots, Rate: c.bulkRate, Fetches: &c.fetches,
 		Room:     func() (uint64, error) { free, _, err := vfs.Space(c.cfg.DataDir); return free, err },
 		DialBulk: func(ctx context.Context, id string) (net.Conn, error) { return c.dial(ctx, id, port.RoleBulk) },

@@ -10,9 +10,14 @@ type Delivery struct {
 	Seq         Seq
 	Redelivered bool // false means: never handed out before (a promise)
 	Content     Content
+	// Memory, if set, is where Content lies. The sink may release it, once, when it has done with Content.
+	Memory Memory
 	// Remaining is how many ready messages the queue still had; only for basic.get.
 	Remaining uint32
 }
+
+// Memory is used again when all who read it have released it.
+type Memory interface{ Release() }
 
 // Held names a delivery that a client has not settled yet.
 type Held struct {

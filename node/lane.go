@@ -5,6 +5,7 @@ import (
 
 	"warren/broker"
 	"warren/cluster"
+	"warren/internal/buffer"
 	"warren/mq"
 )
 
@@ -23,6 +24,12 @@ func (l lane) Self() mq.NodeID { return mq.NodeID(l.c.ID()) }
 
 // Send puts a frame on the way.
 func (l lane) Send(to mq.NodeID, frame []byte) bool { return l.c.Send(string(to), frame) }
+
+// Give puts a frame on the way whose memory is used again.
+func (l lane) Give(to mq.NodeID, frame []byte) bool { return l.c.Give(string(to), frame) }
+
+// Buffers has memory for frames.
+func (l lane) Buffers() *buffer.Pool { return l.c.Buffers() }
 
 // Dead says that a node has ended, or counts as ended: its machine may have lost its
 // power, or it ended before anybody here could notice. The leader of the metadata,

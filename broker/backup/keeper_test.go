@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"warren/broker/peer"
+	"warren/internal/buffer"
 	"warren/internal/fields"
 	"warren/mq"
 	"warren/storage/segment"
@@ -14,11 +15,13 @@ import (
 // answers counts the frames that are sent.
 type answers struct{ sent chan struct{} }
 
-func (answers) Self() mq.NodeID               { return "a" }
-func (answers) Peers() []mq.NodeID            { return nil }
-func (answers) Dead(mq.NodeID) bool           { return false }
-func (answers) Away(mq.NodeID) time.Duration  { return 0 }
-func (l answers) Send(mq.NodeID, []byte) bool { l.sent <- struct{}{}; return true }
+func (answers) Self() mq.NodeID                        { return "a" }
+func (answers) Peers() []mq.NodeID                     { return nil }
+func (answers) Dead(mq.NodeID) bool                    { return false }
+func (l answers) Give(to mq.NodeID, frame []byte) bool { return l.Send(to, frame) }
+func (answers) Buffers() *buffer.Pool                  { return nil }
+func (answers) Away(mq.NodeID) time.Duration           { return 0 }
+func (l answers) Send(mq.NodeID, []byte) bool          { l.sent <- struct{}{}; return true }
 
 func TestFramesDoNotWaitForTheDiskWhenABackupIsGivenUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -7,6 +7,8 @@ package grouplog
 import (
 	"context"
 	"io"
+
+	"warren/internal/buffer"
 )
 
 // Log is what a shard proposes its entries to.
@@ -25,6 +27,8 @@ type Log interface {
 type Entry struct {
 	Index, Term uint64
 	Data        []byte
+	// Memory, if set, is where Data lie. It is used again after Apply: whoever keeps any of Data holds it.
+	Memory *buffer.Shared
 }
 
 // Snapshot is a state captured in a moment and written at leisure.

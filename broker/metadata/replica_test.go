@@ -14,6 +14,7 @@ import (
 	"warren/broker/grouplog"
 	"warren/broker/peer"
 	"warren/fsm/meta"
+	"warren/internal/buffer"
 	"warren/internal/fields"
 	"warren/mq"
 )
@@ -38,10 +39,12 @@ type repliesLane struct {
 	kinds []byte
 }
 
-func (l *repliesLane) Self() mq.NodeID              { return "a" }
-func (l *repliesLane) Peers() []mq.NodeID           { return nil }
-func (l *repliesLane) Dead(mq.NodeID) bool          { return false }
-func (l *repliesLane) Away(mq.NodeID) time.Duration { return 0 }
+func (l *repliesLane) Self() mq.NodeID                      { return "a" }
+func (l *repliesLane) Peers() []mq.NodeID                   { return nil }
+func (l *repliesLane) Dead(mq.NodeID) bool                  { return false }
+func (l *repliesLane) Give(to mq.NodeID, frame []byte) bool { return l.Send(to, frame) }
+func (*repliesLane) Buffers() *buffer.Pool                  { return nil }
+func (l *repliesLane) Away(mq.NodeID) time.Duration         { return 0 }
 func (l *repliesLane) answers() (ok, again int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

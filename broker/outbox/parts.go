@@ -116,6 +116,7 @@ func (b *Sender) feed() {
 	for len(l.waiting) > 0 && l.busy < partsBusy {
 		x, before := l.waiting[0], b.size()
 		if n := min(PartBytes, len(x.content)-x.at); n > 0 {
+			b.makeRoom(n)
 			b.messages = queue.AppendPart(b.messages, x.at, len(x.content), x.content[x.at:x.at+n])
 			x.at += n
 			l.owed -= n

@@ -11,6 +11,7 @@ import (
 
 	"warren/broker/peer"
 	"warren/fsm/queue"
+	"warren/internal/buffer"
 	"warren/internal/fields"
 	"warren/mq"
 )
@@ -37,8 +38,10 @@ func (g *partsGroup) Self() mq.NodeID { return "node" }
 
 func (g *partsGroup) Peers() []mq.NodeID { return nil }
 
-func (g *partsGroup) Dead(mq.NodeID) bool          { return false }
-func (g *partsGroup) Away(mq.NodeID) time.Duration { return 0 }
+func (g *partsGroup) Dead(mq.NodeID) bool                  { return false }
+func (g *partsGroup) Give(to mq.NodeID, frame []byte) bool { return g.Send(to, frame) }
+func (*partsGroup) Buffers() *buffer.Pool                  { return nil }
+func (g *partsGroup) Away(mq.NodeID) time.Duration         { return 0 }
 
 func (g *partsGroup) message(n int) *Message {
 	return &Message{Queues: []mq.QueueID{1}, Content: g.content(n)}

@@ -17,6 +17,8 @@ const (
 	outboxBytes = 8 << 20
 	// batchBytes is when a batch is sent although others are in flight.
 	batchBytes = 256 << 10
+	// operationBytes is what a batch says of a usual message beside its content.
+	operationBytes = 64
 	// batchesBusy is how many batches with messages are in flight before smaller
 	// ones gather (those of settlements alone are not in a hurry to be answered):
 	// batching without a timer.
@@ -61,7 +63,7 @@ type Sender struct {
 	owed   int           // bytes gathering and in the window
 	large  partsQueue
 	free   [][]Waiter           // emptied slices to use again
-	spare  sync.Pool            // *[]byte, the same of messages: gone with the next collections if there is no use for them
+	usual  int                  // bytes of messages in the last batch
 	holds  map[mq.QueueID]*hold // queues that are about to leave the group; nil if none ever were
 	gone   map[mq.QueueID]bool  // queues that have
 
@@ -179,10 +181,18 @@ func (b *Sender) put(m *Message, w Waiter) error {
 		return nil
 	}
 	before := b.size()
+	b.makeRoom(len(m.Content))
 	b.messages = appendPast(appendMessage(b.messages, m, m.Content), m)
 	b.awaitMessage(w)
 	b.added(before)
 	return nil
+}
+
+// makeRoom makes room for a message among those that gather. Runs with mu held.
+func (b *Sender) makeRoom(contentBytes int) {
+	if n := contentBytes + operationBytes; n > cap(b.messages)-len(b.messages) {
+		b.messages = b.lane.Buffers().Grow(b.messages, max(n, b.usual-len(b.messages)))
+	}
 }
 
 // appendMessage appends the operation of one message.
@@ -291,9 +301,7 @@ func (b *Sender) seal() {
 		if n := len(b.free); n > 0 {
 			b.messageWait, b.free = b.free[n-1], b.free[:n-1]
 		}
-		if m, _ := b.spare.Get().(*[]byte); m != nil {
-			b.messages = *m
-		}
+		b.usual = min(len(s.messages), 3*batchBytes/2)
 	}
 	if s.size() == 0 {
 		return
@@ -312,7 +320,7 @@ func (b *Sender) transmit(s *sentBatch) {
 	if b.to == "" {
 		return
 	}
-	f := make([]byte, 0, 48+s.size())
+	f := b.lane.Buffers().Get(48 + s.size())
 	f = append(f, peer.FrameBatch)
 	f = fields.AppendUint(f, uint64(b.group))
 	f = fields.AppendUint(f, b.term)
@@ -320,7 +328,7 @@ func (b *Sender) transmit(s *sentBatch) {
 	f = fields.AppendUint(f, uint64(b.Origin.Run))
 	f = fields.AppendUint(f, s.seq)
 	f = append(f, s.settles...)
-	b.lane.Send(b.to, append(f, s.messages...))
+	b.lane.Give(b.to, append(f, s.messages...))
 }
 
 // Lead points the outbox at a leader and sends everything unanswered again,
@@ -458,10 +466,7 @@ func (b *Sender) reuse(done []sentBatch) {
 			clear(w)
 			b.free = append(b.free, w[:0])
 		}
-		// Frames have copies of what was in it. It is about as long as the next batch will be.
-		if m := done[i].messages[:0]; cap(m) > 0 && cap(m) <= 2*batchBytes {
-			b.spare.Put(&m)
-		}
+		b.lane.Buffers().Put(done[i].messages) // frames have copies
 	}
 	b.mu.Unlock()
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"warren/fsm/queue"
+	"warren/internal/buffer"
 	"warren/mq"
 )
 
@@ -94,8 +95,10 @@ func (l *recordedLane) Send(mq.NodeID, []byte) bool { l.sent++; return true }
 
 func (*recordedLane) Peers() []mq.NodeID { return nil }
 
-func (*recordedLane) Dead(mq.NodeID) bool          { return false }
-func (*recordedLane) Away(mq.NodeID) time.Duration { return 0 }
+func (*recordedLane) Dead(mq.NodeID) bool                    { return false }
+func (l *recordedLane) Give(to mq.NodeID, frame []byte) bool { return l.Send(to, frame) }
+func (*recordedLane) Buffers() *buffer.Pool                  { return nil }
+func (*recordedLane) Away(mq.NodeID) time.Duration           { return 0 }
 
 // Whatever is used again for later batches: each answer comes once, and is that
 // of its own message.

@@ -3,6 +3,7 @@ package peer
 import (
 	"time"
 
+	"warren/internal/buffer"
 	"warren/mq"
 )
 
@@ -14,6 +15,10 @@ type Lane interface {
 	Self() mq.NodeID
 	// Send never blocks and takes frame over; false means the peer is down.
 	Send(to mq.NodeID, frame []byte) bool
+	// Give is Send for a frame that nobody else reads, and that goes to no other node. Its memory is used again.
+	Give(to mq.NodeID, frame []byte) bool
+	// Buffers has memory for frames, and takes back that of frames which have come.
+	Buffers() *buffer.Pool
 	// Peers are the other nodes whose connection is up.
 	Peers() []mq.NodeID
 	// Dead says that a node is known to have ended, not merely silent.

@@ -84,6 +84,7 @@ func (u *unread) went(messages, bytes int) {
 // hand gives a message to the sink.
 func (c *consumer) hand(d mq.Delivery) {
 	if c.session.traced.Load() {
+		d.Memory = nil // never released: the firehose reads it later
 		c.session.traceOut(c.queue.Name, &d)
 	}
 	c.sink.Deliver(d) // without mu: the sink has a lock of its own, which is held around settlements

@@ -263,8 +263,10 @@ func (c *consumer) dropWaiting() {
 }
 
 // deliver hands messages to the consumers here. What no consumer here wants
-// goes back.
-func (h *Home) deliver(from mq.NodeID, p *fields.Reader) {
+// goes back. p reads frame, which is used again when all its messages are written.
+func (h *Home) deliver(from mq.NodeID, frame []byte, p *fields.Reader) {
+	memory := h.peers.Buffers().Share(frame)
+	defer memory.Release()
 	g, term := mq.GroupID(p.Uint()), p.Uint()
 	h.resuming.RLock()
 	defer h.resuming.RUnlock()
@@ -285,7 +287,8 @@ func (h *Home) deliver(from mq.NodeID, p *fields.Reader) {
 		if c != nil && c.group() != g || late && !c.takesLate() {
 			continue // as in lent
 		}
-		d := mq.Delivery{Consumer: id, Group: g, Queue: q, Seq: seq, Redelivered: redelivered || late, Content: body}
+		d := mq.Delivery{Consumer: id, Group: g, Queue: q, Seq: seq, Redelivered: redelivered || late, Content: body, Memory: memory}
+		memory.Hold()
 		if (c == nil || !c.deliver(d)) && !late {
 			unwanted = append(unwanted, peer.Unacked{Queue: q, Consumer: id, Seqs: []mq.Seq{seq}})
 			h.detachLater(endedConsumer{&meta.Queue{ID: q, Group: g}, id, true})

@@ -106,7 +106,7 @@ func (h *Home) PeerDown(id mq.NodeID) {
 
 // Frame takes a frame of some bytes that is for clients here, after its kind. It returns
 // false for any other.
-func (h *Home) Frame(from mq.NodeID, kind byte, bytes int, p *fields.Reader) bool {
+func (h *Home) Frame(from mq.NodeID, kind byte, frame []byte, p *fields.Reader) bool {
 	switch kind {
 	case peer.FrameLead:
 		h.leadHeard(from, mq.GroupID(p.Uint()), p)
@@ -115,7 +115,7 @@ func (h *Home) Frame(from mq.NodeID, kind byte, bytes int, p *fields.Reader) boo
 	case peer.FrameResults:
 		h.results(from, p)
 	case peer.FrameDeliver:
-		h.deliver(from, p)
+		h.deliver(from, frame, p)
 	case peer.FrameLent:
 		h.lent(from, p)
 	case peer.FrameRecall:
@@ -123,9 +123,9 @@ func (h *Home) Frame(from mq.NodeID, kind byte, bytes int, p *fields.Reader) boo
 	case peer.FrameAlarm:
 		h.alarmHeard(from, p)
 	case peer.FrameDirect:
-		h.directReply(from, bytes, p)
+		h.directReply(from, len(frame), p)
 	case peer.FrameDirectLent:
-		h.directLent(from, bytes, p)
+		h.directLent(from, len(frame), p)
 	case peer.FrameDirectTaken:
 		h.replyFlow.taken(from, p)
 	default:

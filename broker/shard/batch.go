@@ -11,10 +11,10 @@ import (
 )
 
 // Batch takes one batch of an outbox in: its settlements give credit back at
-// once, and all of it is proposed.
+// once, and all of it is proposed. p reads frame, which nobody else uses any more.
 // A batch for a term that this replica does not lead in is dropped: its sender
 // hears of the new leader and sends it again.
-func (s *Replica) Batch(from mq.NodeID, p *fields.Reader) {
+func (s *Replica) Batch(from mq.NodeID, frame []byte, p *fields.Reader) {
 	term := p.Uint()
 	node := p.Uint()
 	o := queue.Origin{Node: uint32(node), Run: mq.RunID(p.Uint()), Seq: p.Uint()}
@@ -39,17 +39,16 @@ func (s *Replica) Batch(from mq.NodeID, p *fields.Reader) {
 		s.dispatch()
 		return
 	}
-	s.admit(from, o, p.Rest(), node&peer.Urgent != 0)
+	s.admit(from, part{origin: o, ops: p.Rest(), frame: frame, idle: node&peer.Urgent == 0})
 	s.dispatch()
 }
 
-// admit proposes a batch. With hurry somebody waits for it, also if it is
+// admit proposes a batch. Unless it is idle somebody waits for it, also if it is
 // settlements alone. Runs with mu held.
-func (s *Replica) admit(from mq.NodeID, o queue.Origin, ops []byte, hurry bool) {
+func (s *Replica) admit(from mq.NodeID, x part) {
 	// Checked before it is proposed: a bad peer must not get bytes into the
 	// log that no replica can apply.
-	x := part{origin: o, ops: ops, idle: !hurry}
-	flags := uint8(0)
+	o, ops, flags := x.origin, x.ops, uint8(0)
 	err := queue.CheckOps(ops, func(op queue.Op) {
 		if op.Kind == queue.Settle {
 			s.settling(from, op, o.Run)

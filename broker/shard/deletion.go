@@ -196,7 +196,7 @@ func (s *Replica) admitWaiting() bool {
 	for node, batches := range waiting {
 		for _, b := range batches {
 			if !l.holdsUp() || !l.mustWait(node, b.origin, b.ops) {
-				s.admit(node, b.origin, b.ops, false) // if it is in a hurry, it has waited for longer than company takes
+				s.admit(node, part{origin: b.origin, ops: b.ops, idle: true}) // if it is in a hurry, it has waited for longer than company takes
 			}
 		}
 	}

@@ -16,6 +16,8 @@ import (
 const (
 	// deliverBytes is how large a frame of deliveries grows before it is sent.
 	deliverBytes = 16 << 10
+	// deliveryBytes is what a frame says of a message beside its content, at most.
+	deliveryBytes = 48
 	// leaseRetry is how soon a leader without a lease looks again.
 	leaseRetry = 50 * time.Millisecond
 	// reserveStep is how far dispatch goes on before more of the delivered
@@ -48,7 +50,7 @@ func (s *Replica) dispatch() {
 	l.dirty = l.dirty[:0]
 	for node, f := range l.frames {
 		l.frameRoom = max(len(f), l.frameRoom-l.frameRoom/8)
-		s.lane.Send(node, f)
+		s.lane.Give(node, f)
 		delete(l.frames, node)
 	}
 	l.expiries.arm(s, l)
@@ -162,7 +164,7 @@ func (s *Replica) deliver(q *ledQueue, k dispatch.Key, seq mq.Seq, redelivered b
 func (s *Replica) sendLent(node mq.NodeID, q *ledQueue, k dispatch.Key, seq mq.Seq, redelivered bool, c mq.Content) (bytes int) {
 	l := s.lead
 	if gathered := l.frames[node]; gathered != nil {
-		s.lane.Send(node, gathered)
+		s.lane.Give(node, gathered)
 		delete(l.frames, node)
 	}
 	head, bodyBytes := s.shownHead(q, seq, redelivered, c), len(c.Body())
@@ -184,10 +186,11 @@ func (s *Replica) gather(node mq.NodeID, q *ledQueue, k dispatch.Key, seq mq.Seq
 	l := s.lead
 	f := l.frames[node]
 	if f == nil {
-		f = make([]byte, 0, max(l.frameRoom+l.frameRoom/8, 256+len(content)))
+		f = s.buffers.Get(max(min(l.frameRoom, 3*deliverBytes/2), 2*deliveryBytes+len(content)))
 		f = fields.AppendUint(append(f, peer.FrameDeliver), uint64(s.group))
 		f = fields.AppendUint(f, l.term)
 	}
+	f = s.buffers.Grow(f, deliveryBytes+len(content))
 	f = fields.AppendUint(f, uint64(q.id))
 	f = fields.AppendUint(f, uint64(k.Consumer))
 	f = fields.AppendUint(f, uint64(seq))
@@ -195,7 +198,7 @@ func (s *Replica) gather(node mq.NodeID, q *ledQueue, k dispatch.Key, seq mq.Seq
 	f = fields.AppendBytes(f, content)
 	if len(f) >= deliverBytes {
 		l.frameRoom = max(len(f), l.frameRoom-l.frameRoom/8)
-		s.lane.Send(node, f)
+		s.lane.Give(node, f)
 		delete(l.frames, node)
 		return len(content)
 	}

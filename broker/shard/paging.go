@@ -52,11 +52,14 @@ func (s *Replica) Damaged() error {
 }
 
 // newBodies returns an empty store for this shard.
-func (s *Replica) newBodies() *segment.Store {
+func (s *Replica) newBodies() (bodies *segment.Store) {
 	if s.folder == nil {
-		return segment.NewStore(bodySize32)
+		bodies = segment.NewStore(bodySize32)
+	} else {
+		bodies = s.folder.NewStore(pages{s})
 	}
-	return s.folder.NewStore(pages{s})
+	bodies.ShareBlocks(s.buffers)
+	return bodies
 }
 
 // ease waits while the node's bodies are far more than memory may hold and are

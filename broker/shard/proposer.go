@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"warren/fsm/queue"
+	"warren/mq"
 )
 
 // Bounds of a proposer.
@@ -58,6 +59,7 @@ type proposer struct {
 type part struct {
 	origin queue.Origin
 	ops    []byte
+	frame  []byte // that ops are in, if it can be used again once they are in an entry
 	// refusable: some of its messages may be refused; refusals are those that are.
 	refusable bool
 	refusals  []queue.Refusal
@@ -164,7 +166,7 @@ func (p *proposer) next(s *Replica, l *lead) (entry []byte, own []part) {
 	}
 	// The term makes decisions of this leader void in any other term: an entry
 	// can wait inside Raft while leadership is lost and won again.
-	entry = queue.AppendEntry(make([]byte, 0, size+32), l.term, s.nowMs())
+	entry = queue.AppendEntry(p.room(s, size+32), l.term, s.nowMs())
 	p.pace.begin(p.parts[:n], p.parts[n:])
 	for i := range p.parts[:n] {
 		x := &p.parts[i]
@@ -180,6 +182,7 @@ func (p *proposer) next(s *Replica, l *lead) (entry []byte, own []part) {
 		default:
 			entry = queue.AppendBatch(entry, x.origin, x.ops)
 		}
+		s.buffers.Put(x.frame) // after a refusal its node sends it again
 	}
 	rest := copy(p.parts, p.parts[n:])
 	clear(p.parts[rest:])
@@ -190,6 +193,14 @@ func (p *proposer) next(s *Replica, l *lead) (entry []byte, own []part) {
 	}
 	p.inFlight++
 	return entry, own
+}
+
+// room is for an entry. A log in this node's memory gives it back; Raft does not say when it has done with one.
+func (p *proposer) room(s *Replica, bytes int) []byte {
+	if p.pace.memory {
+		return s.buffers.Get(bytes)
+	}
+	return mq.Room(bytes)
 }
 
 // proposed hears what became of an entry.

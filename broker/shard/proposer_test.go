@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"warren/fsm/queue"
+	"warren/internal/buffer"
 	"warren/mq"
 )
 
@@ -154,11 +155,13 @@ func TestWhatADeliveryNeedsWaitsForNoBatch(t *testing.T) {
 // frames is a lane to the own node that tells of each frame on it.
 type frames chan struct{}
 
-func (frames) Self() mq.NodeID               { return "self" }
-func (frames) Peers() []mq.NodeID            { return nil }
-func (frames) Dead(mq.NodeID) bool           { return false }
-func (frames) Away(mq.NodeID) time.Duration  { return 0 }
-func (f frames) Send(mq.NodeID, []byte) bool { f <- struct{}{}; return true }
+func (frames) Self() mq.NodeID                        { return "self" }
+func (frames) Peers() []mq.NodeID                     { return nil }
+func (frames) Dead(mq.NodeID) bool                    { return false }
+func (f frames) Give(to mq.NodeID, frame []byte) bool { return f.Send(to, frame) }
+func (frames) Buffers() *buffer.Pool                  { return nil }
+func (frames) Away(mq.NodeID) time.Duration           { return 0 }
+func (f frames) Send(mq.NodeID, []byte) bool          { f <- struct{}{}; return true }
 
 // A leadership may be on its way to another node for long, and each time all nodes
 // send everything that they owe.

@@ -14,6 +14,7 @@ import (
 	"warren/broker/route"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
+	"warren/internal/buffer"
 	"warren/mq"
 	"warren/storage/segment"
 )
@@ -47,6 +48,7 @@ type Replica struct {
 	ready   chan struct{}   // closed once log is set
 	folder  *segment.Folder // where bodies are paged out to; nil if they stay in memory
 	lent    *peer.Bodies    // the node's
+	buffers *buffer.Pool    // the node's
 	lookers chan struct{}   // a place for each question whose messages are being read
 
 	mu      sync.Mutex // held for one batch of entries or one frame, never over I/O
@@ -73,10 +75,11 @@ type Replica struct {
 
 // Options are what a shard needs of its node.
 type Options struct {
-	Lane  peer.Lane
-	Host  Host
-	NowMs func() int64 // wall clock in milliseconds
-	Lent  *peer.Bodies // the node's
+	Lane    peer.Lane
+	Host    Host
+	NowMs   func() int64 // wall clock in milliseconds
+	Lent    *peer.Bodies // the node's
+	Buffers *buffer.Pool // the lane's; with nil no memory is used again
 	// Folder is where bodies are paged out to; with nil they stay in memory.
 	Folder *segment.Folder
 	Log    *slog.Logger
@@ -85,7 +88,8 @@ type Options struct {
 // New returns a shard with no messages and no log; Start gives it one.
 func New(g mq.GroupID, o Options) *Replica {
 	s := &Replica{
-		group: g, lane: o.Lane, host: o.Host, nowMs: o.NowMs, folder: o.Folder, lent: o.Lent, ready: make(chan struct{}),
+		group: g, lane: o.Lane, host: o.Host, nowMs: o.NowMs, folder: o.Folder, lent: o.Lent, buffers: o.Buffers,
+		ready:   make(chan struct{}),
 		lookers: make(chan struct{}, lookersMax),
 		slog:    o.Log.With("group", uint64(g)),
 		state:   queue.New(), prioritized: map[mq.QueueID]bool{},
@@ -129,7 +133,7 @@ func (s *Replica) Apply(batch []grouplog.Entry) {
 			panic(fmt.Sprintf("group %d: entry %d of term %d cannot be applied: %v", s.group, e.Index, e.Term, err))
 		}
 		s.applied = e.Index
-		s.keepBodies()
+		s.keepBodies(e)
 		if s.lead != nil {
 			s.lead.applied(s, &s.fx)
 		}
@@ -142,12 +146,12 @@ func (s *Replica) Apply(batch []grouplog.Entry) {
 
 // keepBodies brings the bodies in line with what the entry did. Both halves
 // can be repeated, so replaying the log after a restart is normal.
-func (s *Replica) keepBodies() {
+func (s *Replica) keepBodies(e *grouplog.Entry) {
 	for i := range s.fx.Enqueued {
-		s.keepBody(&s.fx.Enqueued[i])
+		s.keepBody(e, &s.fx.Enqueued[i])
 	}
 	for i := range s.fx.Placed {
-		s.keepBody(&s.fx.Placed[i])
+		s.keepBody(e, &s.fx.Placed[i])
 	}
 	if s.lead != nil {
 		s.lead.noteSizes(&s.fx)
@@ -164,8 +168,15 @@ func (s *Replica) keepBodies() {
 	}
 }
 
-func (s *Replica) keepBody(m *queue.Enqueued) {
-	s.bodies.Put(uint64(m.Queue), uint64(m.Seq), m.Flags, m.Priority, m.ExpiryMs, m.Content)
+func (s *Replica) keepBody(e *grouplog.Entry, m *queue.Enqueued) {
+	from := segment.Source{Memory: e.Memory, Bytes: cap(e.Data)}
+	if e.Memory != nil {
+		from.Bytes = e.Memory.Bytes()
+	}
+	if len(m.Content) > len(e.Data) { // it was put together of parts
+		from = segment.Source{}
+	}
+	s.bodies.PutFrom(from, uint64(m.Queue), uint64(m.Seq), m.Flags, m.Priority, m.ExpiryMs, m.Content)
 	if queue.HasPriority(m.Flags, m.Priority) && m.Queue != s.marked {
 		s.prioritized[m.Queue], s.marked = true, m.Queue
 	}
@@ -182,7 +193,9 @@ type localLog struct {
 // Propose applies the entry before it returns.
 func (l *localLog) Propose(entry []byte, done func(result any, err error)) {
 	l.index++
-	l.shard.Apply([]grouplog.Entry{{Index: l.index, Term: l.term, Data: entry}})
+	memory := l.shard.buffers.Share(entry)
+	l.shard.Apply([]grouplog.Entry{{Index: l.index, Term: l.term, Data: entry, Memory: memory}})
+	memory.Release()
 	done(nil, nil)
 }
 

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"warren/cluster/wire"
+	"warren/internal/buffer"
 )
 
 // Limits and times of lanes.
@@ -81,6 +82,8 @@ type Lanes struct {
 	// broken, and silent that it must be. They must not block.
 	Up, Down func(id string)
 	Lost     func(id string, silent bool)
+	// Buffers has memory for frames. The handler may put there what it has done with.
+	Buffers  buffer.Pool
 	counters laneCounters
 
 	mu    sync.RWMutex
@@ -175,7 +178,12 @@ func (l *Lanes) get(id string) *lane {
 }
 
 // Send queues a frame for a peer; see Cluster.Send.
-func (ls *Lanes) Send(to string, frame []byte) bool {
+func (ls *Lanes) Send(to string, frame []byte) bool { return ls.send(to, frame, nil) }
+
+// Give is Send for a frame that nobody else reads: its memory goes to Buffers when it is written.
+func (ls *Lanes) Give(to string, frame []byte) bool { return ls.send(to, frame, &ls.Buffers) }
+
+func (ls *Lanes) send(to string, frame []byte, pool *buffer.Pool) bool {
 	l := ls.get(to)
 	if l == nil || len(frame) > FrameBytesMax {
 		return false
@@ -184,7 +192,7 @@ func (ls *Lanes) Send(to string, frame []byte) bool {
 	if out == nil {
 		return false
 	}
-	f := wire.Frame{HeadBytes: 4, Body: frame}
+	f := wire.Frame{HeadBytes: 4, Body: frame, Pool: pool}
 	binary.BigEndian.PutUint32(f.Head[:], uint32(len(frame)))
 	ok, full := out.PushNow(f)
 	if full {
@@ -441,7 +449,7 @@ func (l *lane) read(c net.Conn) error {
 		if n > FrameBytesMax {
 			return fmt.Errorf("%w: %d bytes on the lane", wire.ErrTooLong, n)
 		}
-		frame, err := wire.ReadBody(r, int(n), frameStepBytes)
+		frame, err := wire.ReadBody(r, int(n), frameStepBytes, &l.own.Buffers)
 		if err != nil {
 			return err
 		}

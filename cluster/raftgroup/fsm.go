@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"warren/internal/buffer"
 	"warren/storage/snapshot"
 )
 
@@ -29,6 +30,8 @@ type fsm struct {
 	// onApplied hears of every batch: how many real entries it had, and the last
 	// entry of any kind.
 	onApplied func(entries int, last *raft.Log)
+	// memoryOf is Entry.Memory. Only onApplied releases that.
+	memoryOf func(*raft.Log) *buffer.Shared
 
 	entries []Entry // reused between batches
 
@@ -88,7 +91,7 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 		if first < 0 {
 			first = i
 		}
-		f.entries = append(f.entries, Entry{Index: l.Index, Term: l.Term, Data: l.Data})
+		f.entries = append(f.entries, Entry{Index: l.Index, Term: l.Term, Data: l.Data, Memory: f.memoryOf(l)})
 		bytes += int64(len(l.Data))
 		count++
 	}

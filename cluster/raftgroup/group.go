@@ -325,6 +325,7 @@ func (g *Group) afterApply(entries int, last *raft.Log) {
 	if g.opts.Meta && entries > 0 {
 		g.spreadCommit(last)
 	}
+	g.uncache(last.Index)
 }
 
 // spreadCommit tells the followers that an entry is committed, if this node leads.

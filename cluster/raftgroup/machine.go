@@ -1,12 +1,18 @@
 package raftgroup
 
-import "io"
+import (
+	"io"
+
+	"warren/internal/buffer"
+)
 
 // Entry is one committed command of a group's log.
 type Entry struct {
 	Index uint64
 	Term  uint64 // of the leader that appended it, not of the one that proposed it
-	Data  []byte // never empty; shared and immutable, may be kept
+	Data  []byte // never empty; shared and immutable
+	// Memory, if set, is where Data lie. It is used again after Apply: whoever keeps any of Data holds it.
+	Memory *buffer.Shared
 }
 
 // Machine is what a group replicates. Apply, Snapshot and Restore never

@@ -20,6 +20,7 @@ import (
 
 	"warren/cluster/clustertest"
 	"warren/cluster/transport"
+	"warren/internal/buffer"
 	"warren/storage/raftlog"
 	"warren/storage/snapshot"
 	"warren/storage/vfs"
@@ -227,6 +228,12 @@ func (t *memTransport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) 
 
 // Hurry has nothing to do: no follower is spare.
 func (t *memTransport) Hurry() {}
+
+func (t *memTransport) Replicated(uint64) uint64 { return 1 }
+
+func (t *memTransport) MemoryOf(*raft.Log) *buffer.Shared { return nil }
+
+func (t *memTransport) Recycle(upTo uint64, uncache func(uint64), _ func() uint64) { uncache(upTo) }
 
 // SendAhead sends nothing: Raft's own requests come soon.
 func (t *memTransport) SendAhead(entries []*raft.Log, _ uint64) {

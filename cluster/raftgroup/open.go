@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"warren/cluster/transport"
+	"warren/internal/buffer"
 	"warren/storage/raftlog"
 	"warren/storage/snapshot"
 	"warren/storage/vfs"
@@ -51,6 +52,14 @@ type Transport interface {
 	// Hurry has all followers get entries without delay for a moment, also those that a
 	// majority can do without.
 	Hurry()
+	// Replicated is the newest entry that all followers have which took any in a term. Without
+	// such followers there is no bound.
+	Replicated(term uint64) uint64
+	// MemoryOf is where the data of an entry are, if Recycle may release that; else nil.
+	MemoryOf(l *raft.Log) *buffer.Shared
+	// Recycle calls uncache, and releases the memory of the entries up to there, which are applied.
+	// term is this replica's.
+	Recycle(upTo uint64, uncache func(upTo uint64), term func() uint64)
 	// SetPacer has p see requests on their way to Raft, before Raft runs.
 	SetPacer(p *transport.Pacer)
 }

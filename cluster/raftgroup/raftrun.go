@@ -49,7 +49,7 @@ func (g *Group) startRun(replay bool) error {
 	if err := g.stores.bootstrap(g.opts.Bootstrap); err != nil {
 		return errors.Join(err, run.transport.Close())
 	}
-	g.fsm.seen = 0
+	g.fsm.seen, g.fsm.memoryOf = 0, run.transport.MemoryOf // Raft may apply entries before g.raft says who runs
 	g.fsm.starting.Store(true)
 	err := run.start(g, conf)
 	g.fsm.starting.Store(false)

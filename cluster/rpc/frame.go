@@ -13,6 +13,7 @@ import (
 
 	"warren/cluster/port"
 	"warren/cluster/wire"
+	"warren/internal/buffer"
 )
 
 // Frames of the roles with requests and answers: u32 length of the body, u8
@@ -45,7 +46,7 @@ const (
 	ControlBytesMax = 64 << 10
 	dataBytesMax    = 64 << 20
 	CallBytesMax    = 4 << 20
-	growStepBytes   = 1 << 20
+	growStepBytes   = 2 << 20
 	// skipBytesMax is how long a frame may be that is passed over because it is
 	// too long. What says that it is longer is none.
 	skipBytesMax = 1 << 30
@@ -99,7 +100,9 @@ func parseRPCHead(b *[HeadBytes]byte) Head {
 }
 
 // Read reads one frame. The body is freshly allocated.
-func Read(r io.Reader, bytesMax uint32) (Head, []byte, error) {
+func Read(r io.Reader, bytesMax uint32) (Head, []byte, error) { return read(r, bytesMax, nil) }
+
+func read(r io.Reader, bytesMax uint32, pool *buffer.Pool) (Head, []byte, error) {
 	var b [HeadBytes]byte
 	if _, err := io.ReadFull(r, b[:]); err != nil {
 		return Head{}, nil, err
@@ -108,7 +111,7 @@ func Read(r io.Reader, bytesMax uint32) (Head, []byte, error) {
 	if h.bodyBytes > bytesMax {
 		return h, nil, fmt.Errorf("%w: %d bytes, limit %d", wire.ErrTooLong, h.bodyBytes, bytesMax)
 	}
-	body, err := wire.ReadBody(r, int(h.bodyBytes), growStepBytes)
+	body, err := wire.ReadBody(r, int(h.bodyBytes), growStepBytes, pool)
 	return h, body, err
 }
 

@@ -37,7 +37,7 @@ func TestAFrameThatIsTooLongFailsAlone(t *testing.T) {
 	long := make([]byte, ControlBytesMax+1)
 	calls := NewCallers(func(_ context.Context, _ string, r port.Role) (net.Conn, error) {
 		here, there := net.Pipe()
-		go Serve(there, port.Hello{Role: r, ID: clustertest.NodeA}, func(q Request) { // ends with here
+		go Serve(there, port.Hello{Role: r, ID: clustertest.NodeA}, nil, func(q Request) { // ends with here
 			if string(q.Body) == "much" {
 				q.Answer(long, nil)
 				return

@@ -9,6 +9,7 @@ import (
 
 	"warren/cluster/port"
 	"warren/cluster/wire"
+	"warren/internal/buffer"
 )
 
 // Request is one request that a serving connection received. answer must be
@@ -22,8 +23,9 @@ type Request struct {
 }
 
 // Serve is the answering end: it reads requests of role h.role from c and
-// hands them to handle, which must not block, until c ends.
-func Serve(c net.Conn, h port.Hello, handle func(Request)) error {
+// hands them to handle, which must not block, until c ends. Long bodies are read into
+// memory of pool, which may be nil.
+func Serve(c net.Conn, h port.Hello, pool *buffer.Pool, handle func(Request)) error {
 	out := wire.NewSendQueue(rpcQueueBytesMax)
 	var work sync.WaitGroup
 	defer work.Wait()
@@ -37,7 +39,7 @@ func Serve(c net.Conn, h port.Hello, handle func(Request)) error {
 	r := bufio.NewReaderSize(c, wire.ReadBytes)
 	bytesMax := roleBytesMax(h.Role)
 	for {
-		head, body, err := Read(r, bytesMax)
+		head, body, err := read(r, bytesMax, pool)
 		tooLong := errors.Is(err, wire.ErrTooLong)
 		if tooLong && skipBody(r, head) != nil {
 			return err

@@ -24,7 +24,16 @@ func (t *Transport) Receive(q rpc.Request) {
 		q.Answer(encodeAnswer(r))
 		return
 	}
-	t.deliver(inbound{rpc: raft.RPC{Command: cmd}, done: func(r raft.RPCResponse) { q.Answer(encodeAnswer(r)) }})
+	var x *arrival
+	if a, ok := cmd.(*raft.AppendEntriesRequest); ok && len(a.Entries) > 0 && t.Buffers != nil {
+		x = t.arrivals.add(t.Buffers, q.Body, a)
+	}
+	t.deliver(inbound{rpc: raft.RPC{Command: cmd}, done: func(r raft.RPCResponse) {
+		if x != nil {
+			t.arrivals.answer(x, r)
+		}
+		q.Answer(encodeAnswer(r))
+	}})
 }
 
 func (t *Transport) header() raft.RPCHeader {

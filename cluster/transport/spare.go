@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -54,6 +55,20 @@ func (t *Transport) Hurry() {
 	for _, f := range s.followers {
 		await.Wake(f.wake)
 	}
+}
+
+// Replicated is raftgroup.Transport's.
+func (t *Transport) Replicated(term uint64) uint64 {
+	s := &t.spares
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	all := uint64(math.MaxUint64)
+	for _, f := range s.followers {
+		if f.term == term {
+			all = min(all, f.has)
+		}
+	}
+	return all
 }
 
 // restIfSpare hears that a follower has the entries of a request that began at a mark.

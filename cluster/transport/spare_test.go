@@ -140,3 +140,17 @@ func TestASpareVoterIsSentNothingAhead(t *testing.T) {
 		}
 	})
 }
+
+func TestWhatIsReplicatedIsWhatTheLastFollowerOfThisTermHas(t *testing.T) {
+	clustertest.Bubble(t, func(t *testing.T) {
+		l := lead(t, "self", "a", "b")
+		l.wantAnswer("a", 9, 0)
+		l.wantAnswer("b", 7, spareRest)
+		if got := l.Replicated(3); got != 7 {
+			t.Errorf("up to %d", got)
+		}
+		if got := l.Replicated(4); got < 9 {
+			t.Errorf("in the next term a follower of this one holds it at %d", got)
+		}
+	})
+}

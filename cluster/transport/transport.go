@@ -21,6 +21,7 @@ import (
 	"warren/cluster/port"
 	"warren/cluster/rpc"
 	"warren/cluster/wire"
+	"warren/internal/buffer"
 	"warren/storage/snapshot"
 )
 
@@ -42,6 +43,7 @@ var (
 	// ErrNoGroup answers requests to a group that is not open here.
 	ErrNoGroup   = errors.New("no such group on this node")
 	errGroupBusy = errors.New("the group's inbox is full")
+	errTermOver  = errors.New("this node leads that term no more")
 	errGroupGone = errors.New("the group is closed on this node")
 )
 
@@ -64,6 +66,7 @@ type Transport struct {
 	acks     ackTable
 	ahead    sentAhead
 	spares   spares
+	arrivals arrivals
 	openings openings
 	slot     *installSlot // of snapshots that arrive
 	pacer    atomic.Pointer[Pacer]
@@ -84,6 +87,8 @@ type Options struct {
 	Log       *slog.Logger
 	// Voters are the group's. If it is nil, no follower is spare: all get each entry at once.
 	Voters func() []string
+	// Buffers gets the memory of requests whose entries are applied. If it is nil, none is used again.
+	Buffers *buffer.Pool
 
 	Snapshots *snapshot.Store        // where what peers send arrives
 	Patience  time.Duration          // with a silent peer on a bulk connection; 0: bulkPatience
@@ -280,6 +285,9 @@ func (t *Transport) AppendEntries(_ raft.ServerID, to raft.ServerAddress, a *raf
 			t.openings.sign(string(to))
 		}
 		return err
+	}
+	if len(a.Entries) > 0 && t.outdated(a.Term) {
+		return errTermOver
 	}
 	mark := t.spares.mark()
 	if len(a.Entries) == 0 || !t.answerAhead(string(to), a, r) {

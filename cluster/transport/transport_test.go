@@ -167,7 +167,7 @@ func TestAHeartbeatAwaitsNobody(t *testing.T) {
 func facing(t *testing.T, handle func(rpc.Request)) *Transport {
 	dial := func(_ context.Context, _ string, r port.Role) (net.Conn, error) {
 		here, there := net.Pipe()
-		go rpc.Serve(there, port.Hello{Role: r, ID: clustertest.NodeA}, handle) // ends with here
+		go rpc.Serve(there, port.Hello{Role: r, ID: clustertest.NodeA}, nil, handle) // ends with here
 		return here, nil
 	}
 	tr := New(Options{

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"io"
 
+	"warren/internal/buffer"
 	"warren/internal/fields"
 )
 
@@ -17,10 +18,16 @@ const ReadBytes = 4 << 10
 // ErrTooLong refuses a frame that is longer than its place allows.
 var ErrTooLong = errors.New("frame longer than allowed")
 
-// ReadBody reads n bytes. At most step bytes, or as many as have arrived
-// already, are allocated ahead of their arrival.
-func ReadBody(r io.Reader, n, step int) ([]byte, error) {
-	buf := make([]byte, min(n, step))
+// pooledBytesMin is the shortest body that is read into memory of a pool. Few of the shorter ones come back.
+const pooledBytesMin = 1 << 10
+
+// ReadBody reads n bytes, into memory of pool if that is not nil. At most step bytes, or as many as
+// have arrived already, are allocated ahead of their arrival.
+func ReadBody(r io.Reader, n, step int, pool *buffer.Pool) ([]byte, error) {
+	if n < pooledBytesMin || n > step {
+		pool = nil
+	}
+	buf := pool.Get(min(n, step))[:min(n, step)]
 	if _, err := io.ReadFull(r, buf); err != nil {
 		return nil, err
 	}

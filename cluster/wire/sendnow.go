@@ -48,9 +48,7 @@ func (q *SendQueue) writeNow() bool {
 		return false
 	}
 	for {
-		var closed bool
-		q.batch, closed = q.Swap(q.batch, g.written)
-		g.written = 0
+		closed := q.next()
 		if closed || len(q.batch) == 0 {
 			return !closed
 		}

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"warren/internal/buffer"
 )
 
 // loopback is a connection of this machine with itself.
@@ -49,7 +51,7 @@ func TestFramesArriveWholeAndInOrderWhoeverWritesThem(t *testing.T) {
 			if checked {
 				from, to = NewChecked(from, nil), NewChecked(to, func(err error) { t.Error(err) })
 			}
-			q := NewSendQueue(1 << 30)
+			q, pool := NewSendQueue(1<<30), new(buffer.Pool)
 			var work sync.WaitGroup
 			defer work.Wait()
 			defer q.Close()
@@ -61,7 +63,9 @@ func TestFramesArriveWholeAndInOrderWhoeverWritesThem(t *testing.T) {
 						if (n+maker)%3 == 0 {
 							push = q.Push
 						}
-						push(numbered(maker, n, n*37%(3*copyBytesMax))) // more than the connection takes at once
+						f := numbered(maker, n, n*37%(3*copyBytesMax)) // more than the connection takes at once
+						f.Body, f.Pool = append(pool.Get(len(f.Body)), f.Body...), pool
+						push(f)
 					}
 				})
 			}

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"warren/internal/buffer"
 	"warren/internal/socket"
 )
 
@@ -34,6 +35,8 @@ type Frame struct {
 	HeadBytes uint8
 	Body      []byte
 	More      [][]byte
+	// Pool, if set, gets Body when that is written.
+	Pool *buffer.Pool
 }
 
 // Bytes is how long the frame is, with its header.
@@ -156,8 +159,7 @@ func (q *SendQueue) write(first *Frame) (closed bool, err error) {
 		}
 	}
 	for {
-		q.batch, closed = q.Swap(q.batch, g.written)
-		g.written = 0
+		closed = q.next()
 		if closed || len(q.batch) == 0 {
 			return closed, nil
 		}
@@ -165,6 +167,16 @@ func (q *SendQueue) write(first *Frame) (closed bool, err error) {
 			return false, err
 		}
 	}
+}
+
+// next makes what waits the batch. All of the last one is written. Runs with writing held.
+func (q *SendQueue) next() (closed bool) {
+	for i := range q.batch {
+		q.batch[i].Pool.Put(q.batch[i].Body)
+	}
+	q.batch, closed = q.Swap(q.batch, q.out.written)
+	q.out.written = 0
+	return closed
 }
 
 // Swap takes what waits and gives the emptied last batch back for reuse.

@@ -36,7 +36,7 @@ func (m metadataMachine) Snapshot() (raftgroup.Snapshot, error) { return m.Repli
 func entries(batch []raftgroup.Entry) []grouplog.Entry {
 	out := make([]grouplog.Entry, len(batch))
 	for i, e := range batch {
-		out[i] = grouplog.Entry{Index: e.Index, Term: e.Term, Data: e.Data}
+		out[i] = grouplog.Entry{Index: e.Index, Term: e.Term, Data: e.Data, Memory: e.Memory}
 	}
 	return out
 }

@@ -2,7 +2,6 @@ package raftlog
 
 import (
 	"fmt"
-	"slices"
 )
 
 // Drop forgets all that the log has of a group, damaged or not, and returns the
@@ -31,8 +30,7 @@ func (w *WAL) encodeDrop(buf []byte, g *GroupLog) []byte {
 }
 
 func (w *WAL) showDrop(g *GroupLog) {
-	w.changeTail(g, (*tail).forget)
-	w.cache = slices.DeleteFunc(w.cache, func(c cachedEntry) bool { return c.group == g })
+	g.tail.forget()
 	g.mu.Lock()
 	g.dropFrom(0)
 	g.mu.Unlock()

@@ -91,6 +91,9 @@ func (g *GroupLog) GetLog(index uint64, l *raft.Log) error {
 	return g.readWith((*ref).read, index, l)
 }
 
+// Uncache lets the entries up to index leave memory. They are read from the disk from now on.
+func (g *GroupLog) Uncache(index uint64) { g.tail.evict(index) }
+
 // GetHead is GetLog without the Data of an entry that cannot change who the members
 // are. OpenWAL has checked that Data.
 func (g *GroupLog) GetHead(index uint64, l *raft.Log) error {

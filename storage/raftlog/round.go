@@ -1,6 +1,7 @@
 package raftlog
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -302,30 +303,24 @@ func (w *WAL) publish() {
 			shrunk = true
 		}
 	}
-	for w.cached > w.opts.CacheBytes && len(w.cache) > 0 {
-		oldest := w.cache[0]
-		w.cache[0] = cachedEntry{}
-		w.cache = w.cache[1:]
-		w.changeTail(oldest.group, func(t *tail) { t.evict(oldest.index) })
-	}
+	w.boundTails()
 	if shrunk {
 		w.keeper.wake()
 	}
 }
 
-// changeTail keeps count of the bytes in all tails.
-func (w *WAL) changeTail(g *GroupLog, change func(t *tail)) {
-	before := g.tail.size()
-	change(&g.tail)
-	w.cached += g.tail.size() - before
+// boundTails has the oldest entries of the longest tail leave memory, until all tails together are
+// within their bound.
+func (w *WAL) boundTails() {
+	for w.cached.Load() > w.opts.CacheBytes {
+		longest := slices.MaxFunc(w.allGroups(), func(a, b *GroupLog) int { return cmp.Compare(a.tail.size(), b.tail.size()) })
+		longest.tail.evictOldest()
+	}
 }
 
 func (w *WAL) showEntries(g *GroupLog, logs []*raft.Log, placed []ref) {
 	if w.opts.CacheBytes > 0 { // first: it may still have what these entries replace
-		w.changeTail(g, func(t *tail) { t.add(logs) })
-		for _, l := range logs {
-			w.cache = append(w.cache, cachedEntry{g, l.Index})
-		}
+		g.tail.add(logs)
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -338,13 +333,10 @@ func (w *WAL) showDeletion(g *GroupLog, d deletion) {
 	// Memory first: an entry must not be found there that is going.
 	switch d.kind {
 	case kindTruncPrefix:
-		w.changeTail(g, func(t *tail) { t.evict(d.index) })
+		g.tail.evict(d.index)
 	case kindTruncSuffix:
-		w.changeTail(g, func(t *tail) { t.cut(d.index, math.MaxUint64) })
+		g.tail.cut(d.index, math.MaxUint64)
 	}
-	w.cache = slices.DeleteFunc(w.cache, func(c cachedEntry) bool {
-		return c.group == g && (d.kind == kindTruncPrefix && c.index <= d.index || d.kind == kindTruncSuffix && c.index >= d.index)
-	})
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	switch d.kind {

@@ -2,6 +2,7 @@ package raftlog
 
 import (
 	"sync"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 )
@@ -12,6 +13,7 @@ import (
 // copy each time.
 type tail struct {
 	bytesMax int64
+	all      *atomic.Int64 // bytes of the tails of a WAL; nil of a Bolt
 
 	mu    sync.RWMutex
 	logs  []raft.Log // logs[i] has index logs[0].Index+i
@@ -32,7 +34,7 @@ func (t *tail) add(logs []*raft.Log) {
 			t.clear() // a gap after an installed snapshot, or a suffix written anew
 		}
 		t.logs = append(t.logs, *l)
-		t.bytes += entryBytes(l)
+		t.count(entryBytes(l))
 	}
 	for len(t.logs) > 0 && t.bytes > t.bytesMax {
 		t.dropFirst()
@@ -66,7 +68,7 @@ func (t *tail) cut(first, last uint64) {
 	case last < oldest || first > newest:
 	case last >= newest: // a conflicting suffix
 		for n := len(t.logs); n > 0 && t.logs[n-1].Index >= first; n = len(t.logs) {
-			t.bytes -= entryBytes(&t.logs[n-1])
+			t.count(-entryBytes(&t.logs[n-1]))
 			t.logs[n-1] = raft.Log{}
 			t.logs = t.logs[:n-1]
 		}
@@ -88,15 +90,31 @@ func (t *tail) evict(index uint64) {
 	}
 }
 
+// evictOldest forgets one entry, if there is any.
+func (t *tail) evictOldest() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if len(t.logs) > 0 {
+		t.dropFirst()
+	}
+}
+
+func (t *tail) count(bytes int64) {
+	if t.bytes += bytes; t.all != nil {
+		t.all.Add(bytes)
+	}
+}
+
 func (t *tail) dropFirst() {
-	t.bytes -= entryBytes(&t.logs[0])
+	t.count(-entryBytes(&t.logs[0]))
 	t.logs[0] = raft.Log{} // the slice's front stays reachable until append moves it
 	t.logs = t.logs[1:]
 }
 
 func (t *tail) clear() {
 	clear(t.logs)
-	t.logs, t.bytes = t.logs[:0], 0
+	t.logs = t.logs[:0]
+	t.count(-t.bytes)
 }
 
 func (t *tail) forget() {

@@ -73,20 +73,13 @@ type WAL struct {
 	syncer  vfs.Syncer
 	batch   []*request
 	placed  []ref // of the batch's entries
-	cached  int64 // bytes in all tails
-	cache   []cachedEntry
 	dog     *watchdog
 
 	keeper keeper
+	cached atomic.Int64 // bytes in all tails
 
 	rounds, written, slow, carried, recycled atomic.Uint64
 	wroteFor                                 atomic.Int64 // nanoseconds
-}
-
-// cachedEntry is a place in the queue of entries that leave memory.
-type cachedEntry struct {
-	group *GroupLog
-	index uint64
 }
 
 // walFile is one of the WAL's files.
@@ -199,7 +192,7 @@ func (w *WAL) Group(gid uint64) (*GroupLog, error) {
 func (w *WAL) group(gid uint64) *GroupLog {
 	g := w.groups[gid]
 	if g == nil {
-		g = &GroupLog{wal: w, gid: gid, tail: tail{bytesMax: math.MaxInt64}, pinned: make(chan struct{}, 1), aged: make(chan struct{}, 1)}
+		g = &GroupLog{wal: w, gid: gid, tail: tail{bytesMax: math.MaxInt64, all: &w.cached}, pinned: make(chan struct{}, 1), aged: make(chan struct{}, 1)}
 		w.groups[gid] = g
 	}
 	return g

@@ -248,8 +248,8 @@ func TestConcurrentGroups(t *testing.T) {
 		})
 	}
 	work.Wait()
-	if w.cached > o.CacheBytes {
-		t.Errorf("%d bytes in memory, the limit is %d", w.cached, o.CacheBytes)
+	if w.cached.Load() > o.CacheBytes {
+		t.Errorf("%d bytes in memory, the limit is %d", w.cached.Load(), o.CacheBytes)
 	}
 	if err := w.Close(); err != nil {
 		t.Fatal(err)

@@ -1,6 +1,10 @@
 package segment
 
-import "slices"
+import (
+	"slices"
+
+	"warren/internal/buffer"
+)
 
 const (
 	// blockBytesMax is the size that the blocks of a chunk grow to, from blockBytesMin.
@@ -13,14 +17,18 @@ const (
 	blocksMax = 64
 	// freeBlocksMax and freeBytesMax bound what a group keeps for reuse.
 	freeBlocksMax = 64
-	freeBytesMax  = 1 << 20
+	freeBytesMax  = 512 << 10
 )
 
 // blockPool has the blocks that were freed last, for the next messages.
 type blockPool struct {
 	blocks [][]byte // the oldest first
 	bytes  int
+	node   *buffer.Pool // has those of blockBytesMax, if it is not nil
 }
+
+// ShareBlocks has the store take its largest blocks from a pool, and give them back to it.
+func (s *Store) ShareBlocks(pool *buffer.Pool) { s.free.node = pool }
 
 // get returns room for at least n bytes, of which the caller wants twice as many
 // or more. A new block is for as many bodies of that size as fit into what is wanted:
@@ -29,6 +37,9 @@ func (p *blockPool) get(n, wanted int) []byte {
 	size := blockBytesMax
 	if wanted < blockBytesMax {
 		size = wanted - wanted%max(n, 1)
+	}
+	if size == blockBytesMax && p.node != nil {
+		return p.node.Get(size)[:size]
 	}
 	for i, b := range slices.Backward(p.blocks) {
 		if len(b) >= size-size/4 && len(b) <= size+size/2 {
@@ -41,6 +52,10 @@ func (p *blockPool) get(n, wanted int) []byte {
 
 // put takes back what get returned.
 func (p *blockPool) put(b []byte) {
+	if len(b) == blockBytesMax && p.node != nil {
+		p.node.Put(b)
+		return
+	}
 	p.blocks, p.bytes = append(p.blocks, b), p.bytes+len(b)
 	for len(p.blocks) > freeBlocksMax || p.bytes > freeBytesMax {
 		p.take(0)
@@ -64,6 +79,12 @@ func (s *Store) freeBlock(h *hot, i int) {
 	}
 	if h.own&^h.seen&(1<<i) != 0 {
 		s.free.put(b)
+	}
+	if i < len(h.borrowed) && h.borrowed[i] != nil {
+		if h.seen&(1<<i) == 0 {
+			h.borrowed[i].Release()
+		}
+		h.borrowed[i] = nil
 	}
 	s.account(h, -int64(len(b)))
 	h.blocks[i] = nil

@@ -2,9 +2,12 @@ package segment
 
 import (
 	"bytes"
+	"maps"
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"warren/internal/buffer"
 )
 
 // held is the memory of the blocks of a queue.
@@ -29,14 +32,22 @@ func TestAShortQueueThatIsNeverEmptyHoldsLittleMemory(t *testing.T) {
 }
 
 // Whatever is dropped, and whichever block is used again: what lives is as it was put, and so is
-// what a Get has shown.
+// what a Get or a View has shown.
 func TestNoBodyIsOverwrittenThatSomebodyMayRead(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s, live, shown := NewStore(weigh), map[uint64][]byte{}, map[*[]byte][]byte{}
-		sizes := rapid.SampledFrom([]int{0, 300, 1000, 20_000, bigBody})
+		pool, views := new(buffer.Pool), map[*View]map[uint64][]byte{}
+		s.ShareBlocks(pool)
+		sizes := rapid.SampledFrom([]int{0, 300, 1000, 20_000, bigBody - 1, bigBody})
 		for seq := uint64(1); seq <= 60; seq++ {
 			live[seq] = body(1, seq, sizes.Draw(t, "size"))
-			s.Put(1, seq, 0, 0, 0, bytes.Clone(live[seq]))
+			entry := append(pool.Get(len(live[seq])), live[seq]...)
+			memory := pool.Share(entry)
+			s.PutFrom(Source{Memory: memory}, 1, seq, 0, 0, 0, entry)
+			memory.Release()
+			if rapid.IntRange(0, 9).Draw(t, "snapshot") == 0 {
+				views[s.View()] = maps.Clone(live)
+			}
 			some := rapid.Uint64Range(1, seq).Draw(t, "some")
 			first := rapid.SampledFrom([]uint64{1, some, seq + 1}).Draw(t, "first")
 			if first > seq && live[some] != nil { // nothing is dropped
@@ -57,7 +68,42 @@ func TestNoBodyIsOverwrittenThatSomebodyMayRead(t *testing.T) {
 				t.Fatal("a body has changed in the hands of a reader")
 			}
 		}
+		for v, want := range views {
+			got := map[uint64][]byte{}
+			err := v.Each(func(_, seq uint64, r Record) error { got[seq] = r.Body; return nil })
+			if err != nil || !maps.EqualFunc(got, want, bytes.Equal) {
+				t.Fatalf("a view has changed: %v", err)
+			}
+		}
 	})
+}
+
+func TestTheMemoryOfABigBodyIsReleasedWhenItIsDropped(t *testing.T) {
+	s, entry := NewStore(weigh), body(1, 1, bigBody)
+	memory := new(buffer.Pool).Share(entry)
+	s.PutFrom(Source{Memory: memory}, 1, 1, 0, 0, 0, entry)
+	memory.Release()
+	s.Drop(1, 1, 1)
+	defer func() {
+		if recover() == nil {
+			t.Error("it is still held: it can be released once more")
+		}
+	}()
+	memory.Release()
+}
+
+func TestBigBodiesOfABacklogKeepNoEntriesAlive(t *testing.T) {
+	s, inPlace := NewStore(weigh), 0
+	for seq := uint64(1); seq <= 3*inPlaceBytes/bigBody; seq++ {
+		b := body(1, seq, bigBody)
+		s.PutFrom(Source{Bytes: 2 * bigBody}, 1, seq, 0, 0, 0, b)
+		if r, _ := s.Peek(1, seq); &r.Body[0] == &b[0] {
+			inPlace += bigBody
+		}
+	}
+	if inPlace != inPlaceBytes {
+		t.Errorf("%d bytes are kept where they were", inPlace)
+	}
 }
 
 func TestADrainedBacklogLeavesLittleForReuse(t *testing.T) {

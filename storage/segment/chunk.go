@@ -10,9 +10,10 @@ const (
 	chunkSlots = 1024
 	// chunkBytes of bodies close a chunk; its last body may go beyond.
 	chunkBytes = 1 << 20
-	// bigBody is the size from which a body is kept rather than copied: the
-	// copy would cost more than the rest of its log entry that it pins.
+	// bigBody is the size from which a body is kept in its log entry rather than copied.
 	bigBody = 64 << 10
+	// inPlaceBytes is how much may live in a group for that to be so.
+	inPlaceBytes = 8 << 20
 )
 
 // bitmap has a bit for every slot of a chunk.

@@ -1,5 +1,7 @@
 package segment
 
+import "warren/internal/buffer"
+
 // rec is one message's place. It holds no pointer, so the collector does not
 // look at a chunk's records.
 type rec struct {
@@ -25,6 +27,8 @@ const (
 type hot struct {
 	recs   []rec
 	blocks [][]byte // bodies; no block ever moves, or changes its length
+	// borrowed is, by block, the memory of a big body that is to be released. It may end early.
+	borrowed []*buffer.Shared
 
 	putBytes int64 // of all bodies since the chunk began
 	current  int   // the block being filled; -1 if there is none
@@ -73,6 +77,15 @@ func (h *hot) addBody(s *Store, r *rec, body []byte) {
 	}
 	r.block, r.off = uint8(h.current), uint32(h.used)
 	h.used += copy(h.blocks[h.current][h.used:], body)
+}
+
+// borrow holds the memory of the big body that was added last.
+func (h *hot) borrow(memory *buffer.Shared) {
+	for len(h.borrowed) < len(h.blocks) {
+		h.borrowed = append(h.borrowed, nil)
+	}
+	memory.Hold()
+	h.borrowed[len(h.blocks)-1] = memory
 }
 
 // keepsBig reports whether some body was kept as it is: a block that was not made here.

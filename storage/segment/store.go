@@ -7,8 +7,11 @@
 package segment
 
 import (
+	"bytes"
 	"sync"
 	"sync/atomic"
+
+	"warren/internal/buffer"
 )
 
 // Record is a message as it was put.
@@ -85,6 +88,19 @@ func (s *Store) Close() {
 // at or below the highest that was put is known already, and ignored. Bodies
 // below bigBody are copied, bigger ones are kept as they are.
 func (s *Store) Put(q, seq uint64, flags, prio uint8, expiryMs int64, body []byte) {
+	s.PutFrom(Source{}, q, seq, flags, prio, expiryMs, body)
+}
+
+// Source is the memory that a body lies in, with others.
+type Source struct {
+	Bytes int
+	// Memory is set if it will be used again. The store holds it for as long as it keeps the body there.
+	Memory *buffer.Shared
+}
+
+// PutFrom is Put for a body that lies in more memory than it takes. A big one keeps all of that alive,
+// and only its own bytes are counted. So it is copied after all where messages wait.
+func (s *Store) PutFrom(from Source, q, seq uint64, flags, prio uint8, expiryMs int64, body []byte) {
 	qu := s.queue(q)
 	if qu == nil {
 		qu = &queue{id: q}
@@ -97,8 +113,15 @@ func (s *Store) Put(q, seq uint64, flags, prio uint8, expiryMs int64, body []byt
 	if c == nil || !c.hasRoom(seq, len(body)) {
 		c = s.grow(qu, seq)
 	}
+	big := len(body) >= bigBody
+	if big && s.total.bytes >= inPlaceBytes && from.Bytes > len(body)+len(body)/8 {
+		body, from = bytes.Clone(body), Source{}
+	}
 	weight := s.weigh(body)
 	c.put(s, seq, rec{expiryMs: expiryMs, flags: flags, prio: prio, weight: weight}, body)
+	if big && from.Memory != nil {
+		c.hot.borrow(from.Memory)
+	}
 	qu.last, qu.begun = seq, true
 	qu.volume.add(volume{int64(len(body)), int64(weight)})
 	s.total.add(volume{int64(len(body)), int64(weight)})

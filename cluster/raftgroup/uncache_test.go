@@ -1,0 +1,22 @@
+package raftgroup
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"warren/cluster/clustertest"
+)
+
+func TestAFollowerKeepsNoEntriesInMemoryThatItHasApplied(t *testing.T) {
+	clustertest.Bubble(t, func(t *testing.T) {
+		c, _, l := bodyCluster(t, 3)
+		c.mustProposeMany(l, strings.Repeat("x", 1000), 100)
+		f := c.others(l)[0]
+		c.converged(f)
+		synctest.Wait()
+		if n := f.group.stores.log.Stats().CachedBytes; n > 2000 {
+			t.Errorf("it keeps %d bytes", n)
+		}
+	})
+}

@@ -1,0 +1,77 @@
+package buffer
+
+import (
+	"bytes"
+	"testing"
+)
+
+func TestMemoryHasTheRoomThatWasAskedForAndAtMostHalfAsMuchMore(t *testing.T) {
+	var p Pool
+	for size := range sizes {
+		for _, n := range []int{bytesOf(size) - 1, bytesOf(size), bytesOf(size) + 1} {
+			b := p.Get(n)
+			if len(b) != 0 || cap(b) < n || cap(b) > n+n/2 {
+				t.Errorf("asked for %d bytes: length %d, room for %d", n, len(b), cap(b))
+			}
+			p.Put(b)
+		}
+	}
+}
+
+// comesBack reports whether memory that give has had is handed out again. With the race
+// detector a pool forgets some of what it gets, so it tries often.
+func comesBack(p *Pool, bytes int, give func([]byte)) bool {
+	for range 100 {
+		b := make([]byte, bytes)
+		give(b)
+		if &p.Get(bytes)[:1][0] == &b[0] {
+			return true
+		}
+	}
+	return false
+}
+
+func TestWhatIsPutIsUsedAgain(t *testing.T) {
+	var p Pool
+	if !comesBack(&p, 4096, p.Put) {
+		t.Error("it is not")
+	}
+}
+
+func TestMemoryOfAnotherSizeIsNotKept(t *testing.T) {
+	var p Pool
+	for _, bytes := range []int{1, 4000, 2 << mostBits} {
+		if comesBack(&p, bytes, p.Put) {
+			t.Errorf("%d bytes are", bytes)
+		}
+	}
+}
+
+func TestSharedMemoryIsUsedAgainWhenAllHaveReleasedIt(t *testing.T) {
+	for releases, want := range []bool{false, false, true} {
+		var p Pool
+		got := comesBack(&p, 4096, func(b []byte) {
+			s := p.Share(b)
+			s.Hold()
+			for range releases {
+				s.Release()
+			}
+		})
+		if got != want {
+			t.Errorf("after %d releases of two holders it is used again: %v", releases, got)
+		}
+	}
+}
+
+func TestGrowingKeepsWhatIsThere(t *testing.T) {
+	for _, p := range []*Pool{nil, new(Pool)} {
+		var got, want []byte
+		for i := range 300 {
+			more := bytes.Repeat([]byte{byte(i)}, 100*i)
+			got, want = append(p.Grow(got, len(more)), more...), append(want, more...)
+		}
+		if !bytes.Equal(got, want) {
+			t.Error("it has changed")
+		}
+	}
+}
