@@ -25,6 +25,9 @@ func TestAShortQueueThatIsNeverEmptyHoldsLittleMemory(t *testing.T) {
 	for seq := uint64(1); seq <= 3*chunkSlots; seq++ {
 		s.Put(1, seq, 0, 0, 0, body(1, seq, 1000))
 		s.Drop(1, 0, max(seq, 16)-16)
+		if seq%500 == 0 { // a snapshot
+			s.View().Release()
+		}
 		if n := held(s, 1); n > 3*blockBytesShort {
 			t.Fatalf("16 messages hold %d bytes after %d", n, seq)
 		}

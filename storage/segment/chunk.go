@@ -3,6 +3,7 @@ package segment
 import (
 	"fmt"
 	"math"
+	"slices"
 )
 
 const (
@@ -112,6 +113,15 @@ func (c *chunk) put(s *Store, seq uint64, r rec, body []byte) {
 	}
 }
 
+// unshare leaves to its readers what they have captured of a chunk that is still being filled, so
+// that its blocks can be freed one by one again. None of those that they have is written to anew.
+func (c *chunk) unshare() {
+	if h := c.hot; c.shared && !c.sealed {
+		h.blocks, h.seen = slices.Clone(h.blocks), h.seen|(1<<len(h.blocks)-1)
+		c.shared = false
+	}
+}
+
 // outgrow lets go of the extent that a snapshot wrote of a chunk in memory, which
 // is not what the chunk is any more.
 func (c *chunk) outgrow() {
@@ -147,6 +157,7 @@ func (c *chunk) drop(s *Store, first, last uint64) (freed volume) {
 	if last-c.first < uint64(to) {
 		to = int(last - c.first)
 	}
+	c.unshare()
 	if from <= int(c.prefix) && to == int(c.slots)-1 { // all that is left
 		freed = c.volume
 		c.live, c.volume, c.prefix = 0, volume{}, c.slots
