@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"warren/amqp/wire"
 	"warren/broker/outbox"
@@ -122,4 +123,32 @@ func TestNothingIsKeptOfAMessageThatIsSaidToBeCopied(t *testing.T) {
 	if h.administer(meta.TracingSet{VHost: "/", On: true}); copied("traced", nil) {
 		t.Error("a traced message is said to be copied")
 	}
+}
+
+func TestTheDeliveredMarkTakesNoEntriesOfItsOwnWhileMessagesCome(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		const batch, rounds = 200, 30
+		h := newCluster(t, 1, 1)
+		s := h.nodes[0].open(t)
+		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
+		c := &counter{done: make(chan struct{}, 1)}
+		id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, c)
+		content := append(mq.NewContent("", "q", []byte{0, 0}, 100), make([]byte, 100)...)
+		before := h.length(h.group("q"))
+		for range rounds {
+			c.want += batch
+			for range batch {
+				if _, err := s.Publish(t.Context(), &mq.Publish{Content: content, ExpirationMs: -1, Confirm: c}); err != nil {
+					t.Fatal(err)
+				}
+			}
+			s.Flush()
+			<-c.done
+			s.Drained(id, batch, batch*len(content))
+			synctest.Wait()
+		}
+		if n := h.length(h.group("q")) - before; n > rounds+1 { // the first mark
+			t.Errorf("%d entries for %d batches", n, rounds)
+		}
+	})
 }

@@ -302,12 +302,15 @@ func (s *Replica) reserve(q *ledQueue, st *queue.Queue) {
 	if q.d.Consumers() == 0 && len(q.gets) == 0 {
 		return
 	}
-	want := q.d.WantReserve()
-	if want < q.asked+reserveStep {
-		return
+	// While no message is beyond the mark, the next one can come with the entry of those that will be.
+	needed := st.Last() > st.HighWater()
+	if want := q.d.WantReserve(); want >= q.asked+reserveStep {
+		q.asked, q.askedIdly = want, !needed
+		s.lead.proposer.add(part{ops: queue.AppendReserve(nil, q.id, want), own: true, idle: !needed})
+	} else if needed && q.askedIdly {
+		q.askedIdly = false
+		s.lead.proposer.hurryOwn()
 	}
-	q.asked = want
-	s.lead.proposer.add(part{ops: queue.AppendReserve(nil, q.id, want), own: true})
 }
 
 // lends reports whether a node can borrow.

@@ -65,23 +65,24 @@ type lead struct {
 
 // ledQueue is one queue under its leader.
 type ledQueue struct {
-	id       mq.QueueID
-	rec      *meta.Queue
-	d        *dispatch.Queue
-	rules    arguments.Rules
-	asked    mq.Seq // delivered high-water mark proposed so far
-	gets     []getRequest
-	dirty    bool
-	changed  bool            // it is in changes
-	told     bool            // ChangedQueues has told of it
-	stats    mq.MessageStats // since this leader began
-	left     bool            // an auto-delete queue that consumers have left since one came
-	unused   bool            // it is being deleted, for that or by a client with a condition
-	blocked  bool            // no message may come in: see conditionalDelete
-	dropped  []seqRange      // handed out without ack, expired or too many: to be settled by the leader
-	sizes    *bodySizes      // nil if the queue has no limit in bytes
-	admitted admitted        // and not applied yet; kept only if the queue refuses
-	room     room            // scratch of decide
+	id        mq.QueueID
+	rec       *meta.Queue
+	d         *dispatch.Queue
+	rules     arguments.Rules
+	asked     mq.Seq // delivered high-water mark proposed so far
+	askedIdly bool   // that may still wait for company
+	gets      []getRequest
+	dirty     bool
+	changed   bool            // it is in changes
+	told      bool            // ChangedQueues has told of it
+	stats     mq.MessageStats // since this leader began
+	left      bool            // an auto-delete queue that consumers have left since one came
+	unused    bool            // it is being deleted, for that or by a client with a condition
+	blocked   bool            // no message may come in: see conditionalDelete
+	dropped   []seqRange      // handed out without ack, expired or too many: to be settled by the leader
+	sizes     *bodySizes      // nil if the queue has no limit in bytes
+	admitted  admitted        // and not applied yet; kept only if the queue refuses
+	room      room            // scratch of decide
 	// returning are messages whose return is not committed yet, and what it
 	// makes of their counts; nil unless the queue counts.
 	returning map[mq.Seq]queue.Returned

@@ -65,7 +65,7 @@ type part struct {
 	refusals  []queue.Refusal
 
 	own  bool
-	idle bool // settlements only: nobody waits for them
+	idle bool // nobody waits for it: settlements alone, or a mark that is not needed yet
 	last bool // nothing may follow in its entry: it deletes a queue, and one entry has no order between that and an enqueue
 }
 
@@ -88,6 +88,17 @@ func (p *proposer) add(x part) {
 		p.waitForCompany()
 	case len(p.parts) >= settleCrowd:
 		p.wake()
+	}
+}
+
+// hurryOwn ends the wait of the leader's own parts for company. Runs with mu held.
+func (p *proposer) hurryOwn() {
+	for i := range p.parts {
+		if x := &p.parts[i]; x.own && x.idle {
+			x.idle = false
+			p.urgent++
+			p.wake()
+		}
 	}
 }
 

@@ -194,3 +194,18 @@ func TestNodesAreAskedLessOftenWhileAllIsRefused(t *testing.T) {
 		}
 	})
 }
+
+func TestAMarkThatIsNeededAfterAllWaitsForNoCompany(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, p := pacedProposer(1, entryPace/4)
+		p.add(part{ops: queue.AppendReserve(nil, 5, 1000), own: true, idle: true})
+		if entry, _ := p.next(s, s.lead); entry != nil {
+			t.Fatal("it went alone before it was needed")
+		}
+		p.hurryOwn()
+		<-p.kick
+		if _, own := p.next(s, s.lead); len(own) != 1 || p.urgent != 0 {
+			t.Errorf("%d parts went, and %d count as urgent", len(own), p.urgent)
+		}
+	})
+}
