@@ -11,7 +11,7 @@ import (
 // Bounds of a proposer.
 const (
 	// entryBytes is how large an entry grows before the next one is begun.
-	entryBytes = 256 << 10
+	entryBytes = 768 << 10
 	// entriesBusy is how many entries are in flight: while they are, all that
 	// arrives gathers into the next one.
 	entriesBusy = 2

@@ -30,7 +30,7 @@ func (q *SendQueue) PushNow(f Frame) (ok, full bool) {
 
 const (
 	// copiesMax is how much PushNow copies into the kernel while its caller waits.
-	copiesMax = 64 << 10
+	copiesMax = 384 << 10
 	// aloneAfter is how long after the last write a frame counts as one that comes alone.
 	// In a dense stream of frames a goroutine that gathers them takes less.
 	aloneAfter = 200 * time.Microsecond
