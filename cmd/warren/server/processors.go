@@ -17,7 +17,7 @@ const (
 	// workRest is a node at rest, in parts of a processor.
 	workRest = 0.05
 	// workLittle and workMuch are the parts of a processor below which a node uses one, and above which all.
-	workLittle, workMuch = 0.35, 0.6
+	workLittle, workMuch = 0.55, 0.8
 	// littleFor is how long a node has to do little.
 	littleFor = 2 * time.Second
 )

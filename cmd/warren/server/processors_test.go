@@ -14,8 +14,8 @@ func TestANodeThatDoesLittleUsesOneProcessor(t *testing.T) {
 		one   bool
 	}{
 		{0, 0.1, false}, {time.Second, 0.1, false}, {time.Second, 0.1, true}, // for two seconds
-		{time.Second, 0.5, true}, {time.Second, 0.7, false}, // more than one has time for
-		{time.Second, 0.1, false}, {time.Second, 0.5, false}, {time.Second, 0.1, false}, {time.Second, 0.1, false}, {time.Second, 0.1, true},
+		{time.Second, 0.7, true}, {time.Second, 0.9, false}, // more than one has time for
+		{time.Second, 0.1, false}, {time.Second, 0.7, false}, {time.Second, 0.1, false}, {time.Second, 0.1, false}, {time.Second, 0.1, true},
 	} {
 		now = now.Add(step.after)
 		if one := p.next(step.work, now); one != step.one {
