@@ -111,7 +111,7 @@ func (c *captured) WriteTo(w io.Writer) (n int64, err error) {
 		return 0, fmt.Errorf("this replica is damaged: %w", err)
 	}
 	count := &countingWriter{w: w}
-	out := bufio.NewWriterSize(count, 1<<20)
+	out := bufio.NewWriterSize(count, 64<<10)
 	if l, ok := w.(linker); ok && c.shard.folder != nil {
 		err = c.writeLinked(out, l)
 	} else {

@@ -239,6 +239,7 @@ func (f *Folder) takeSaving() *writer {
 }
 
 func (f *Folder) giveBack(w *writer) {
+	w.buf = nil // each group has such a writer, and seldom needs it
 	if w.current != nil && w.current.size.Load() >= savedBytes {
 		w.retire()
 	}

@@ -18,11 +18,11 @@ const (
 	paceEvery = time.Second
 	// gcShareLow and gcShareHigh are the parts of the process's time between which the room stays.
 	gcShareLow, gcShareHigh = 0.03, 0.08
-	// roomLeast is the least room for garbage.
-	roomLeast = 8 << 20
+	// roomLeast is the least room for garbage, and roomAny what there may be however little lives.
+	roomLeast, roomAny = 4 << 20, 8 << 20
 	// heapBegin is what Go takes for living before the first collection.
 	heapBegin = 4 << 20
-	// roomShareLeast is the least room for garbage as a part of what lives. The most is as much again.
+	// roomShareLeast is the least room for garbage as a part of what lives. The most is about as much again.
 	roomShareLeast = 0.25
 )
 
@@ -52,7 +52,7 @@ func (p *pace) follow(before, now *heapFigures) {
 // percent is the share of what lives by which the heap may grow, as GOGC has it.
 func (p *pace) percent(alive uint64) int {
 	live := float64(max(alive, heapBegin))
-	p.room = min(max(p.room, roomLeast, live*roomShareLeast), max(roomLeast, live))
+	p.room = min(max(p.room, roomLeast, live*roomShareLeast), max(roomAny, live-roomAny))
 	return int(100 * p.room / live)
 }
 
@@ -132,11 +132,10 @@ func trimHeap(ctx context.Context) {
 			return
 		}
 		now := readHeap()
-		trims := now.worthTrimming(before)
-		if trims {
+		if now.worthTrimming(before) || first && now.rests(before) {
 			debug.FreeOSMemory()
-		}
-		if trims || first { // the start is over
+			dropCode()
+		} else if first { // the start is over
 			dropCode()
 		}
 		before = now
@@ -144,7 +143,11 @@ func trimHeap(ctx context.Context) {
 }
 
 func (h heapFigures) worthTrimming(before heapFigures) bool {
-	return h.allocated-before.allocated <= trimRestBytes && h.spare >= trimWorthBytes
+	return h.rests(before) && h.spare >= trimWorthBytes
+}
+
+func (h heapFigures) rests(before heapFigures) bool {
+	return h.allocated-before.allocated <= trimRestBytes
 }
 
 func readHeap() heapFigures {

@@ -45,7 +45,7 @@ func TestTheRoomForGarbageFollowsTheWork(t *testing.T) {
 	for range 100 {
 		second(0.1)
 	}
-	if most := second(0.1); most != 100 {
+	if most := second(0.1); most != 100*(live-roomAny)/live {
 		t.Errorf("the room grows to %d %%", most)
 	}
 	for range 100 {

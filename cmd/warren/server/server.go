@@ -7,6 +7,7 @@ import (
 	"context"
 	"log/slog"
 	"os"
+	"runtime"
 
 	"github.com/spf13/cobra"
 
@@ -89,6 +90,9 @@ func serve(ctx context.Context, c *cobra.Command) error {
 	}
 	if os.Getenv("GOMEMLIMIT") == "" { // else somebody has decided
 		cfg.HoldMemory = holdMemory
+	}
+	if cfg.PprofListen == "" {
+		runtime.MemProfileRate = 0 // nobody can ask for the samples, and their table takes a MiB
 	}
 	cfg.LogThread = true
 	cfg.LogLevelVar = new(slog.LevelVar)
