@@ -230,12 +230,21 @@ func (c *Cluster) Start(ctx context.Context) error {
 	return nil
 }
 
+// entryBuffers has memory for entries that arrive. It is nil with boltdb, which never gives that back: a
+// big body would keep more alive than its request took.
+func (c *Cluster) entryBuffers() *buffer.Pool {
+	if c.cfg.LogStore == LogStoreBolt {
+		return nil
+	}
+	return c.Buffers()
+}
+
 // serveRoles says what becomes of an accepted connection.
 func (c *Cluster) serveRoles(m *port.Port) {
 	raft := func(_ context.Context, conn net.Conn, h port.Hello) {
 		err := c.answered.note(h.ID)
 		if err == nil {
-			err = rpc.Serve(conn, h, c.Buffers(), c.receiveRaft)
+			err = rpc.Serve(conn, h, c.entryBuffers(), c.receiveRaft)
 		}
 		c.report(h, err)
 	}

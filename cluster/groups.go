@@ -121,13 +121,10 @@ func (c *Cluster) newTransport(gid uint64, s *transport.Health, locked time.Time
 	if !own {
 		p.Voided = c.voidedBy
 	}
-	voters := p.Voters
+	voters, buffers := p.Voters, c.entryBuffers()
 	if gid == 0 {
-		voters = nil // a change of the metadata waits for every node
-	}
-	buffers := c.Buffers()
-	if gid == 0 || c.wal == nil {
-		buffers = nil // a log.bolt keeps its entries in memory
+		voters = nil  // a change of the metadata waits for every node
+		buffers = nil // its log is always a log.bolt
 	}
 	t := transport.New(transport.Options{
 		Group: gid, Node: c.id, Health: s, Votes: p, Callers: c.callers, Closed: c.groups.deregister,

@@ -1,0 +1,16 @@
+package cluster
+
+import (
+	"testing"
+
+	"warren/cluster/lane"
+)
+
+func TestEntriesAreReadIntoPooledMemoryOnlyIfTheLogGivesItBack(t *testing.T) {
+	for store, want := range map[string]bool{LogStoreWAL: true, LogStoreBolt: false} {
+		c := &Cluster{cfg: Config{LogStore: store}, lanes: new(lane.Lanes)}
+		if got := c.entryBuffers() != nil; got != want {
+			t.Errorf("%s: pooled is %v", store, got)
+		}
+	}
+}
