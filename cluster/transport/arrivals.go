@@ -39,7 +39,6 @@ type arrivals struct {
 // arrival is one of them.
 type arrival struct {
 	memory   *buffer.Shared
-	bytes    int
 	term     uint64
 	entries  []*raft.Log // one at least
 	answered bool        // with success
@@ -47,10 +46,10 @@ type arrival struct {
 
 // add notes a request that was read into body.
 func (as *arrivals) add(pool *buffer.Pool, body []byte, a *raft.AppendEntriesRequest) *arrival {
-	x := &arrival{memory: pool.Share(body), bytes: cap(body), term: a.Term, entries: a.Entries}
+	x := &arrival{memory: pool.Share(body), term: a.Term, entries: a.Entries}
 	as.mu.Lock()
 	defer as.mu.Unlock()
-	as.all, as.bytes = append(as.all, x), as.bytes+x.bytes
+	as.all, as.bytes = append(as.all, x), as.bytes+x.memory.Bytes()
 	for len(as.all) > arrivalsMax || as.bytes > arrivalsBytesMax {
 		as.remove(0)
 	}
@@ -59,7 +58,7 @@ func (as *arrivals) add(pool *buffer.Pool, body []byte, a *raft.AppendEntriesReq
 
 // remove runs with mu held.
 func (as *arrivals) remove(i int) {
-	as.bytes -= as.all[i].bytes
+	as.bytes -= as.all[i].memory.Bytes()
 	as.all = slices.Delete(as.all, i, i+1)
 }
 
