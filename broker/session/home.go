@@ -104,7 +104,7 @@ func (h *Home) PeerDown(id mq.NodeID) {
 	h.replyFlow.lost(id)
 }
 
-// Frame takes a frame of some bytes that is for clients here, after its kind. It returns
+// Frame takes a frame that is for clients here. p reads it, after its kind. It returns
 // false for any other.
 func (h *Home) Frame(from mq.NodeID, kind byte, frame []byte, p *fields.Reader) bool {
 	switch kind {

@@ -16,8 +16,8 @@ import (
 const (
 	// deliverBytes is how large a frame of deliveries grows before it is sent.
 	deliverBytes = 16 << 10
-	// deliveryBytes is what a frame says of a message beside its content, at most.
-	deliveryBytes = 48
+	// deliveryHeadBytes is what a frame says of a message beside its content, at most.
+	deliveryHeadBytes = 48
 	// leaseRetry is how soon a leader without a lease looks again.
 	leaseRetry = 50 * time.Millisecond
 	// reserveStep is how far dispatch goes on before more of the delivered
@@ -186,11 +186,11 @@ func (s *Replica) gather(node mq.NodeID, q *ledQueue, k dispatch.Key, seq mq.Seq
 	l := s.lead
 	f := l.frames[node]
 	if f == nil {
-		f = s.buffers.Get(max(min(l.frameRoom, 3*deliverBytes/2), 2*deliveryBytes+len(content)))
+		f = s.buffers.Get(max(min(l.frameRoom, 3*deliverBytes/2), 2*deliveryHeadBytes+len(content)))
 		f = fields.AppendUint(append(f, peer.FrameDeliver), uint64(s.group))
 		f = fields.AppendUint(f, l.term)
 	}
-	f = s.buffers.Grow(f, deliveryBytes+len(content))
+	f = s.buffers.Grow(f, deliveryHeadBytes+len(content))
 	f = fields.AppendUint(f, uint64(q.id))
 	f = fields.AppendUint(f, uint64(k.Consumer))
 	f = fields.AppendUint(f, uint64(seq))
