@@ -132,10 +132,11 @@ func trimHeap(ctx context.Context) {
 			return
 		}
 		now := readHeap()
-		if now.worthTrimming(before) || first && now.rests(before) {
+		trims := now.worthTrimming(before) || first && now.rests(before)
+		if trims {
 			debug.FreeOSMemory()
-			dropCode()
-		} else if first { // the start is over
+		}
+		if trims || first { // the start is over
 			dropCode()
 		}
 		before = now
