@@ -229,6 +229,9 @@ func (b *Broker) Mover() *move.Mover { return b.mover }
 // View is the newest metadata that this node has applied. It never changes.
 func (b *Broker) View() *meta.View { return b.meta.View() }
 
+// Current returns a View that has every change that was acknowledged before the call.
+func (b *Broker) Current(ctx context.Context) (meta.Current, error) { return b.meta.Current(ctx) }
+
 // Propose commits changes of the metadata, and returns when every live node has applied
 // them, this one included.
 func (b *Broker) Propose(ctx context.Context, ops ...meta.Op) ([]meta.Result, error) {

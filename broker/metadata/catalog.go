@@ -75,6 +75,15 @@ func (m *Replica) ReadIndex(ctx context.Context) error {
 	return m.peers.Explain(ctx, mq.MetadataGroup, m.Await(ctx, p.Uint()))
 }
 
+// Current returns a View that has every change that was acknowledged before the call.
+// Without a lease it asks the metadata leader, so it fails while there is no majority.
+func (m *Replica) Current(ctx context.Context) (meta.Current, error) {
+	if err := m.ReadIndex(ctx); err != nil {
+		return meta.Current{}, err
+	}
+	return meta.Certify(m.View()), nil
+}
+
 // Note tells of a change that somebody has asked for.
 func (m *Replica) Note(e mq.Event) { m.note(e) }
 
