@@ -89,7 +89,7 @@ func (e *election) step(ctx context.Context, g *Group) time.Duration {
 	if p.Leads() {
 		p.Follow(self, r.CurrentTerm()) // if it steps down, it may stand again at once
 	}
-	if len(voters) < 2 || !slices.Contains(voters, self) || p.Leads() {
+	if len(voters) < 2 || !mayStand(p, voters, self, r.CurrentTerm()) || p.Leads() {
 		*e = election{term: r.CurrentTerm()}
 		return calm
 	}
@@ -116,6 +116,14 @@ func (e *election) step(ctx context.Context, g *Group) time.Duration {
 	g.campaign(r, e.newer)
 	e.stood = time.Now()
 	return transport.ElectionMax
+}
+
+// mayStand reports whether this node is a voter, or has to stand although its log says that it is not. If
+// the leader fails when only this node has the entry that takes its vote, the other voters still count it,
+// and its longer log denies them its vote. A voter's pre-vote request with a shorter log shows that. This
+// node then stands without its own vote, commits the entry, and steps down (Ongaro's dissertation, 4.2.2).
+func mayStand(p *transport.VotePromise, voters []string, self string, term uint64) bool {
+	return slices.ContainsFunc(voters, func(v string) bool { return v == self || p.IsBehind(v, term) })
 }
 
 // turn is how much later than the one before it each voter begins in a term. New metadata
@@ -177,8 +185,10 @@ func (g *Group) poll(ctx context.Context, r *groupRaft, voters []string, newer *
 		return false
 	}
 	answers := make(chan *raft.RequestPreVoteResponse, len(voters))
+	granted := 0
 	for _, v := range voters {
 		if v == g.env.Node {
+			granted++
 			continue
 		}
 		go func() { // ends with the call, which has a timeout and ends with the group
@@ -192,7 +202,7 @@ func (g *Group) poll(ctx context.Context, r *groupRaft, voters []string, newer *
 	}
 	patience := time.NewTimer(pollWait)
 	defer patience.Stop()
-	for granted, asked := 1, len(voters)-1; asked > 0; asked-- {
+	for asked := len(voters) - granted; asked > 0; asked-- {
 		select {
 		case a := <-answers:
 			if a == nil {

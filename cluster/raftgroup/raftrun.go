@@ -44,6 +44,7 @@ func (g *Group) startRun(replay bool) error {
 	run.pacer.Reach = func(commit uint64) uint64 { return g.reach(commit, g.env.aheadTold()) }
 	run.transport.SetPacer(&run.pacer)
 	run.transport.Promised().MetBehind = g.CheckLeader
+	run.transport.Promised().LastEntry = g.stores.lastEntry
 	conf := g.config(run.notify)
 	conf.NoSnapshotRestoreOnStart = replay
 	if err := g.stores.bootstrap(g.opts.Bootstrap); err != nil {

@@ -6,8 +6,8 @@ import (
 )
 
 // behind are those that asked in a term whether this node would vote for them, and have fewer
-// entries than it has. They hardly get its vote, so that nobody has to wait for their turn: it
-// decides who stands first, never who may.
+// entries than it has. They hardly get its vote, so that nobody has to wait for their turn. That
+// decides who stands first, and whether a replica without a vote has to stand; never who is elected.
 type behind struct {
 	mu   sync.Mutex
 	term uint64

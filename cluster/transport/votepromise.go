@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"sync/atomic"
 	"time"
 
@@ -50,6 +51,8 @@ type VotePromise struct {
 	behind behind
 	// MetBehind, if set, hears that somebody new is behind. Set before Raft.
 	MetBehind func()
+	// LastEntry is the newest entry of this replica's log or snapshot. Set before Raft.
+	LastEntry func() (index, term uint64, err error)
 }
 
 // ElectionMax is how long an election that is under way is given.
@@ -236,16 +239,19 @@ func (p *VotePromise) since(at *atomic.Int64, lasts time.Duration) time.Duration
 func (p *VotePromise) Keep(cmd any, header raft.RPCHeader) (r raft.RPCResponse, kept bool) {
 	switch v := cmd.(type) {
 	case *raft.RequestVoteRequest:
-		if v.LeadershipTransfer {
-			return r, false
-		}
-		if p.Leads() || p.Left(string(v.ID)) > 0 {
+		if !v.LeadershipTransfer && (p.Leads() || p.Left(string(v.ID)) > 0) {
 			return raft.RPCResponse{Response: &raft.RequestVoteResponse{RPCHeader: header}}, true
 		}
 		v.LeadershipTransfer = true
+		if p.mayBeNewMember(v.ID, v.LastLogIndex, v.LastLogTerm) {
+			v.Addr, v.ID = v.ID, nil // without an ID Raft skips the membership check, and votes for Addr
+		}
 	case *raft.RequestPreVoteRequest:
 		if p.Leads() || p.Left(string(v.ID)) > 0 || p.votedForOther(string(v.ID)) {
 			return raft.RPCResponse{Response: &raft.RequestPreVoteResponse{RPCHeader: header}}, true
+		}
+		if p.mayBeNewMember(v.ID, v.LastLogIndex, v.LastLogTerm) {
+			return p.preVoteForNewMember(v, header), true
 		}
 		p.noteBehind(string(v.ID), v.LastLogIndex)
 		if l := p.leader.Load(); l != nil {
@@ -259,7 +265,7 @@ func (p *VotePromise) Keep(cmd any, header raft.RPCHeader) (r raft.RPCResponse, 
 func (p *VotePromise) Answered(cmd any, r raft.RPCResponse) {
 	v, asked := cmd.(*raft.RequestVoteRequest)
 	if a, ok := r.Response.(*raft.RequestVoteResponse); asked && ok && a.Granted {
-		p.NoteVote(string(v.ID))
+		p.NoteVote(cmp.Or(string(v.ID), string(v.Addr)))
 	}
 }
 
