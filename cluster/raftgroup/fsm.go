@@ -39,8 +39,10 @@ type fsm struct {
 	refused  error       // why snapshots were not restored while it ran
 	config   atomic.Pointer[configuration]
 	applied  atomic.Uint64 // newest index that the Machine has applied
-	seen     uint64        // newest index of this run; lags behind applied while a restarted Raft replays
+	seen     entryID       // newest entry of this run; lags behind applied while a restarted Raft replays
 	growth   growth        // of the log since the last snapshot
+	// base is the last entry of the newest snapshot that was taken of the Machine or restored into it.
+	base atomic.Pointer[entryID]
 
 	watching sync.Mutex
 	changed  chan struct{} // closed and replaced when applied moves; nil while nobody waits
@@ -97,7 +99,7 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	}
 	flush()
 	last := logs[len(logs)-1]
-	f.seen = last.Index
+	f.seen = entryID{last.Index, last.Term}
 	f.growth.add(bytes, int64(count))
 	if last.Index > applied {
 		f.setApplied(last.Index)
@@ -129,15 +131,20 @@ func (f *fsm) watch() (uint64, <-chan struct{}) {
 
 // Snapshot captures the Machine for Raft.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
-	if f.seen < f.applied.Load() {
+	if f.seen.index < f.applied.Load() {
 		return nil, errReplaying
 	}
 	s, err := f.machine.Snapshot()
 	if err != nil {
 		return nil, err
 	}
-	at := f.growth.now()
-	return capturedSnapshot{s, func() { f.growth.cover(at) }}, nil
+	at, last := f.growth.now(), f.seen
+	return capturedSnapshot{s, func() {
+		f.growth.cover(at)
+		if old := f.base.Load(); old == nil || old.index < last.index { // a leader's may have been restored meanwhile
+			f.base.CompareAndSwap(old, &last)
+		}
+	}}, nil
 }
 
 // Restore replaces the Machine's state. During NewRaft an error makes Raft try
@@ -182,11 +189,12 @@ func (f *fsm) restore(rc io.ReadCloser) (replaced bool, err error) {
 	if n != 0 {
 		return true, fmt.Errorf("restore snapshot %s: the machine left %d bytes unread", meta.ID, n)
 	}
-	f.seen = meta.Index
+	f.seen = entryID{meta.Index, meta.Term}
 	f.config.Store(&configuration{meta.ConfigurationIndex, meta.Configuration.Servers})
 	f.growth.cover(f.growth.now())
 	f.setApplied(meta.Index)
 	after()
+	f.base.Store(&entryID{meta.Index, meta.Term}) // last: after may say that the log contradicts it
 	return true, nil
 }
 

@@ -58,6 +58,7 @@ type Group struct {
 	reloading sync.Mutex            // held from a look at Raft's configuration to its change
 	damage    atomic.Pointer[error] // why health is Damaged or LogLost
 	rebuilt   atomic.Bool           // since it was opened
+	wipeDue   atomic.Bool           // the log contradicts an installed snapshot, until Raft is restarted
 
 	proposing  sync.Mutex // keeps the order of ApplyLog and of the proposals the same
 	closing    atomic.Bool
@@ -296,6 +297,7 @@ func (g *Group) beforeRestore(m raft.SnapshotMeta) (after func(), err error) {
 	var at raft.Log
 	if err := g.stores.log.GetLog(m.Index, &at); err == nil && at.Term != m.Term {
 		return func() {
+			g.wipeDue.Store(true)
 			g.leaders.requestRestart(restartReason{why: "an uncommitted tail outlived an installed snapshot", wipeLog: true})
 		}, nil
 	}

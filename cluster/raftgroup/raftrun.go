@@ -42,6 +42,8 @@ func (g *Group) startRun(replay bool) error {
 		futures:   futureWaits{over: make(chan struct{})},
 	}
 	run.pacer.Reach = func(commit uint64) uint64 { return g.reach(commit, g.env.aheadTold()) }
+	run.pacer.Trim = g.skipSnapshotted
+	g.wipeDue.Store(false)
 	run.transport.SetPacer(&run.pacer)
 	run.transport.Promised().MetBehind = g.CheckLeader
 	run.transport.Promised().LastEntry = g.stores.lastEntry
@@ -50,7 +52,7 @@ func (g *Group) startRun(replay bool) error {
 	if err := g.stores.bootstrap(g.opts.Bootstrap); err != nil {
 		return errors.Join(err, run.transport.Close())
 	}
-	g.fsm.seen, g.fsm.memoryOf = 0, run.transport.MemoryOf // Raft may apply entries before g.raft says who runs
+	g.fsm.seen, g.fsm.memoryOf = entryID{}, run.transport.MemoryOf // Raft may apply entries before g.raft says who runs
 	g.fsm.starting.Store(true)
 	err := run.start(g, conf)
 	g.fsm.starting.Store(false)

@@ -10,6 +10,8 @@ import (
 // to the goroutine that hands requests to one run of Raft.
 type Pacer struct {
 	Reach func(commit uint64) uint64
+	// Trim, if set, removes from a request what Raft cannot compare with its log and need not.
+	Trim func(a *raft.AppendEntriesRequest)
 	// Committed is an entry that is committed, and was the leader's when this log had
 	// it, as all before it: it may be told with any request and in any term. That
 	// is read by others.
@@ -21,6 +23,9 @@ type Pacer struct {
 func (p *Pacer) Limit(a *raft.AppendEntriesRequest) (says uint64) {
 	says = sharedCommit(a)
 	a.LeaderCommitIndex = p.Reach(max(says, p.Committed.Load()))
+	if p.Trim != nil {
+		p.Trim(a)
+	}
 	return says
 }
 
