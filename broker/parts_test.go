@@ -49,9 +49,10 @@ func TestALargeMessageIsWholeThoughTheLeaderChangesInItsMiddle(t *testing.T) {
 	h := newPartsCluster(t, 3, 1)
 	s := h.nodes[2].open(t)
 	s.mustDeclare(t, durable)
+	const bodyBytes = 15*outbox.PartBytes + 1000 // more than five entries hold, however they are filled
 	for entries := range 5 {
 		stopped, goOn := h.letGoOn(1, entries)
-		acks, body := newConfirms(), strings.Repeat(string(rune('a'+entries)), largeBody)
+		acks, body := newConfirms(), strings.Repeat(string(rune('a'+entries)), bodyBytes)
 		published := make(chan struct{})
 		go func() {
 			defer close(published)
