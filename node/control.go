@@ -25,17 +25,18 @@ func (n *Node) ControlSecret() string { return n.secret }
 // View is the newest metadata that this node has applied.
 func (n *Node) View() *meta.View { return n.broker.View() }
 
+// Current is metadata with every change that was acknowledged before the call.
+func (n *Node) Current(ctx context.Context) (meta.Current, error) { return n.broker.Current(ctx) }
+
 // Passwords are how this node keeps new ones.
 func (n *Node) Passwords() *definitions.Passwords { return &n.now.Load().Passwords }
 
 // forgetPasswords takes away old passwords that have ended, if this node leads the metadata: their
 // hashes are of use to thieves alone.
 func (n *Node) forgetPasswords(ctx context.Context) error {
-	ops := n.View().ForgetOldPasswords(time.Now().UnixMilli())
-	if len(ops) == 0 || !n.broker.Metadata().Leads() {
-		return nil
-	}
-	return n.groups.Propose(ctx, ops...)
+	return n.broker.Metadata().Decide(ctx, func(c meta.Current) ([]meta.Op, error) {
+		return c.View().ForgetOldPasswords(time.Now().UnixMilli()), nil
+	})
 }
 
 // Administer checks and commits an operator's change.

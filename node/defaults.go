@@ -160,20 +160,22 @@ func (c *Config) defaultsErrors() (errs []error) {
 
 // found makes a new cluster's metadata, if that is up to this node.
 func (n *Node) found(ctx context.Context) error {
-	ours, err := n.groups.Founds()
-	if err != nil || !ours {
+	var unfit error
+	decide := func(c meta.Current) (first []meta.Op, err error) {
+		if ours, err := n.groups.Founds(c); err != nil || !ours {
+			return nil, err
+		}
+		first, unfit = n.firstMetadata()
+		return first, unfit
+	}
+	err := n.broker.Metadata().Decide(ctx, decide)
+	if unfit == nil {
 		return err
 	}
-	first, err := n.firstMetadata()
-	if err != nil { // regular expressions may need a feature level that is not reached yet
-		if err := n.groups.RaiseLevel(ctx); err != nil {
-			return err
-		}
-		if first, err = n.firstMetadata(); err != nil {
-			return err
-		}
+	if err := n.groups.RaiseLevel(ctx); err != nil { // regular expressions may need a feature level that is not reached yet
+		return err
 	}
-	return n.groups.Propose(ctx, first...)
+	return n.broker.Metadata().Decide(ctx, decide)
 }
 
 // firstMetadata is what a new cluster starts with. It is one entry of the log, so

@@ -51,7 +51,10 @@ func (n *Node) loadFile(ctx context.Context, file string) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, definitionsWait)
 	defer cancel()
-	leftOut, err := definitions.Import(ctx, n, b)
+	var leftOut []string
+	if _, err = n.Current(ctx); err == nil { // the import compares the file with Views that are at least as new
+		leftOut, err = definitions.Import(ctx, n, b)
+	}
 	for _, what := range leftOut {
 		n.slog.Warn("left out of definitions", "file", file, "what", what)
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/mq"
 	"warren/node/groups"
@@ -75,14 +76,18 @@ func (n *Node) names(ids []mq.NodeID) (out []string) {
 // replaceLost removes nodes that are down if another one has come up under their name: the
 // operator has said that this is how a lost node is replaced. The metadata leader does it.
 func (n *Node) replaceLost(ctx context.Context) error {
-	if !n.now.Load().ReplaceLost || !n.broker.Metadata().Leads() {
+	if !n.now.Load().ReplaceLost {
 		return nil
 	}
+	return n.broker.Metadata().Decide(ctx, func(c meta.Current) ([]meta.Op, error) { return nil, n.forgetReplaced(ctx, c) })
+}
+
+func (n *Node) forgetReplaced(ctx context.Context, c meta.Current) error {
 	alive, up := map[string]bool{}, map[string]bool{} // by id, and by name
 	for _, m := range n.groups.Nodes() {
 		alive[m.ID] = m.Alive
 	}
-	v := n.broker.View()
+	v := c.View()
 	for _, m := range v.Nodes() {
 		up[m.Name] = up[m.Name] || alive[string(m.ID)]
 	}

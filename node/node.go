@@ -402,8 +402,7 @@ func (n *Node) openGroups(ctx context.Context) {
 		if !n.broker.View().Initialized() {
 			n.grumble("making the cluster's metadata", n.found(ctx))
 		}
-		n.groups.Sync(time.Now())
-		n.grumble("noting that this node's groups exist", n.groups.Founded())
+		n.grumble("creating replicas", n.groups.Sync(ctx, time.Now()))
 		if n.serving.Load() {
 			every.Reset(tendEvery) // what comes now is not urgent, and a node at rest is quiet
 		}
@@ -447,7 +446,7 @@ func (n *Node) tend(ctx context.Context) {
 			n.rest(ctx)
 			n.groups.Mend(ctx)
 			n.groups.Balance(ctx)
-			n.groups.SpreadQueues(ctx)
+			n.grumble("spreading queues", n.groups.SpreadQueues(ctx))
 		case <-ctx.Done():
 			return
 		}

@@ -23,6 +23,9 @@ func (n *Node) recover(ctx context.Context) error {
 		return nil
 	}
 	if n.broker.Metadata().Leads() {
+		if _, err := n.Current(ctx); err != nil { // the Views that Finish reads are at least as new
+			return err
+		}
 		if err := n.recovery.Finish(ctx, n.broker.View, n.groups.Propose); err != nil {
 			return err
 		}

@@ -28,5 +28,9 @@ func (n *Node) RegroupQueue(ctx context.Context, q *meta.Queue, group uint64) er
 
 // Rebalance has queues spread evenly over groups, and returns before they are.
 func (n *Node) Rebalance(ctx context.Context) error {
-	return n.groups.Propose(ctx, n.broker.View().OrderSpread())
+	c, err := n.Current(ctx)
+	if err != nil {
+		return err
+	}
+	return n.groups.Propose(ctx, c.View().OrderSpread())
 }

@@ -22,6 +22,9 @@ const neededMax = time.Second
 // Shrink takes a node out of the cluster: others get its replicas as far as there are enough of them,
 // and then it is removed for good. One that is down is removed as ForgetNode does it.
 func (n *Node) Shrink(ctx context.Context, who string) error {
+	if _, err := n.Current(ctx); err != nil { // the Views below are at least as new
+		return err
+	}
 	up, down := n.called(who)
 	switch {
 	case len(up) == 0:

@@ -22,13 +22,18 @@ func (m *Replica) Propose(ctx context.Context, ops ...meta.Op) ([]meta.Result, e
 	if err != nil {
 		return nil, err
 	}
-	p := fields.Read(r)
+	return m.proposed(ctx, r, len(ops))
+}
+
+// proposed reads the leader's answer to count operations, and waits until this node has applied them.
+func (m *Replica) proposed(ctx context.Context, answer []byte, count int) ([]meta.Result, error) {
+	p := fields.Read(answer)
 	index := p.Uint()
 	results, err := meta.ParseResults(p.Rest())
 	if err != nil {
 		return nil, fmt.Errorf("answer of the metadata leader: %w", err)
 	}
-	if len(results) != len(ops) {
+	if len(results) != count {
 		return nil, errors.New("answer of the metadata leader: wrong number of results")
 	}
 	m.noteSeen(index)

@@ -40,10 +40,16 @@ const (
 	openingMax = 4
 	// closeWait is how long a group may take to close.
 	closeWait = 10 * time.Second
+	// currentWait is how long a change waits for current metadata. The next round tries again.
+	currentWait = time.Second
 )
 
 // Keeper keeps this node's Raft groups in line with the metadata: the
 // metadata says who replicates what, and is the authority.
+//
+// The node's own View can be arbitrarily old, so it only tells whether there may be work. The work
+// is then decided on a meta.Current. An idle node therefore asks the metadata leader nothing, and the
+// replicas that a node has open, elect and serve without it.
 type Keeper struct {
 	cluster *cluster.Cluster
 	broker  *broker.Broker
@@ -127,7 +133,7 @@ func (k *Keeper) Reopen(now time.Time) {
 	for id := mq.GroupID(1); id <= Max; id++ {
 		if k.cluster.HasLeft(uint64(id)) { // a crash may have kept some of it
 			k.giveUp(id)
-			if err := k.remove(id); err != nil {
+			if err := k.removeReplica(id); err != nil {
 				k.slog.Warn("the rest of a replica that is not wanted stays for now", "group", uint64(id), "err", err)
 			}
 		}
@@ -142,37 +148,92 @@ func (k *Keeper) Reopen(now time.Time) {
 	}
 }
 
+// current confirms this node's metadata with their leader.
+func (k *Keeper) current(ctx context.Context) (meta.Current, error) {
+	ctx, cancel := context.WithTimeout(ctx, currentWait)
+	defer cancel()
+	return k.broker.Current(ctx)
+}
+
 // Sync opens the groups that the metadata gives to this node, and those that it has to give up and could
-// not open yet: see Retire.
-func (k *Keeper) Sync(now time.Time) {
-	for _, rec := range k.broker.View().Groups() {
-		if !contains(rec, k.cluster.ID()) && k.Failure(rec.ID) == nil {
-			continue
-		}
-		group := k.Get(rec.ID)
-		if group != nil && k.unborn(group) {
-			k.reopenEmpty(context.Background(), group)
-			group = nil
-		}
-		if group == nil {
+// not open yet: see Retire. A replica that is on disk opens in any case; a new one needs current metadata.
+func (k *Keeper) Sync(ctx context.Context, now time.Time) error {
+	v := k.broker.View()
+	for _, rec := range v.Groups() {
+		if k.wants(rec) && k.Get(rec.ID) == nil && k.cluster.HasGroup(uint64(rec.ID)) {
 			k.tryOpen(rec.ID, now)
 		}
 	}
+	founding := v.Initialized() && !k.hasFounded()
+	if !founding && !slices.ContainsFunc(v.Groups(), func(rec meta.Group) bool { return k.lacks(v, rec) }) {
+		return nil
+	}
+	c, err := k.current(ctx)
+	if err != nil {
+		return err
+	}
+	return k.create(ctx, c, now)
 }
 
-// unborn reports whether a group was opened after a crash that came before its first entry, and before
-// the metadata could say whom it begins with.
-func (k *Keeper) unborn(group *raftgroup.Group) bool {
-	if len(k.bootstrap(mq.GroupID(group.ID()))) == 0 {
+func (k *Keeper) wants(rec meta.Group) bool {
+	return contains(rec, k.cluster.ID()) || k.Failure(rec.ID) != nil
+}
+
+// lacks reports whether this node has to create its replica of a group. So it has if the replica was opened
+// after a crash that came before its first entry, and does not know the members that it begins with.
+func (k *Keeper) lacks(v *meta.View, rec meta.Group) bool {
+	if !k.wants(rec) {
+		return false
+	}
+	group := k.Get(rec.ID)
+	if group == nil {
+		return !k.cluster.HasGroup(uint64(rec.ID))
+	}
+	if len(k.bootstrap(v, rec.ID)) == 0 {
 		return false
 	}
 	servers, _, err := group.Servers()
 	return err == nil && len(servers) == 0
 }
 
-// tryOpen opens a group that is not open. One that cannot be opened keeps no other from it, and
+// create makes the replicas that this node lacks. By an old View it would bring back a replica that it has
+// given up, or found a group for the second time.
+func (k *Keeper) create(ctx context.Context, c meta.Current, now time.Time) error {
+	v, complete := c.View(), true
+	for _, rec := range v.Groups() {
+		if k.lacks(v, rec) {
+			if group := k.Get(rec.ID); group != nil {
+				k.reopenEmpty(context.WithoutCancel(ctx), group)
+			}
+			k.tryOpenWith(rec.ID, k.bootstrap(v, rec.ID), now)
+		}
+		complete = complete && (!contains(rec, k.cluster.ID()) || k.Get(rec.ID) != nil)
+	}
+	if !complete || !v.Initialized() || k.hasFounded() {
+		return nil
+	}
+	// The groups which this node was to begin exist, and no later start may begin them again.
+	if err := k.cluster.Founded(); err != nil {
+		return err
+	}
+	k.mu.Lock()
+	k.noted = true
+	k.mu.Unlock()
+	return nil
+}
+
+func (k *Keeper) hasFounded() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.noted
+}
+
+// tryOpen opens a replica that is on disk. One that cannot be opened keeps no other from it, and
 // is tried again after a while.
-func (k *Keeper) tryOpen(id mq.GroupID, now time.Time) {
+func (k *Keeper) tryOpen(id mq.GroupID, now time.Time) { k.tryOpenWith(id, nil, now) }
+
+// tryOpenWith is tryOpen for a replica that may be new. If it has no log, it begins with the members first.
+func (k *Keeper) tryOpenWith(id mq.GroupID, first []string, now time.Time) {
 	k.mu.Lock()
 	f := k.failures[id]
 	if k.open[id] != nil || k.opening[id] || now.Before(f.next) {
@@ -182,7 +243,7 @@ func (k *Keeper) tryOpen(id mq.GroupID, now time.Time) {
 	k.opening[id] = true // a second shard would take the place of the first one, and its files
 	delete(k.given, id)
 	k.mu.Unlock()
-	group, err := k.openOne(id)
+	group, err := k.openOne(id, first)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	delete(k.opening, id)
@@ -196,14 +257,14 @@ func (k *Keeper) tryOpen(id mq.GroupID, now time.Time) {
 	k.open[id] = group
 }
 
-func (k *Keeper) openOne(id mq.GroupID) (*raftgroup.Group, error) {
+func (k *Keeper) openOne(id mq.GroupID, first []string) (*raftgroup.Group, error) {
 	folder, err := k.segments(id)
 	if err != nil {
 		return nil, err
 	}
 	s := k.broker.AddShard(id, folder)
 	group, err := k.cluster.OpenGroup(uint64(id), shardMachine{s}, raftgroup.Options{
-		Bootstrap: k.bootstrap(id), CheckFile: segment.CheckFile,
+		Bootstrap: first, CheckFile: segment.CheckFile,
 	})
 	if err != nil {
 		k.broker.RemoveShard(id)
@@ -224,9 +285,8 @@ func (k *Keeper) segments(id mq.GroupID) (*segment.Folder, error) {
 // that the metadata name for a group that was added. A member that
 // was added later begins with nothing, because the group's leader tells. Who
 // its members are by now does not matter: they begin in the log. As long as the metadata do not know
-// the group here, nobody can tell which of these it is; see unborn.
-func (k *Keeper) bootstrap(id mq.GroupID) []string {
-	v := k.broker.View()
+// the group here, nobody can tell which of these it is; see lacks.
+func (k *Keeper) bootstrap(v *meta.View, id mq.GroupID) []string {
 	if v.Group(id) == nil {
 		return nil
 	}
@@ -235,10 +295,7 @@ func (k *Keeper) bootstrap(id mq.GroupID) []string {
 	} else if added {
 		return nil
 	}
-	k.mu.Lock()
-	noted := k.noted
-	k.mu.Unlock()
-	if noted || id < 1 {
+	if k.hasFounded() || id < 1 {
 		return nil
 	}
 	first := placement.Spread(k.formed.Founders, int(id), replication)[id-1]
@@ -246,30 +303,6 @@ func (k *Keeper) bootstrap(id mq.GroupID) []string {
 		return nil
 	}
 	return first
-}
-
-// Founded tells the cluster room, once, that the groups which this node was to
-// begin exist, so that no later start begins them again.
-func (k *Keeper) Founded() error {
-	k.mu.Lock()
-	noted := k.noted
-	k.mu.Unlock()
-	v := k.broker.View()
-	if noted || !v.Initialized() {
-		return nil
-	}
-	for _, rec := range v.Groups() {
-		if contains(rec, k.cluster.ID()) && k.Get(rec.ID) == nil {
-			return nil // not yet
-		}
-	}
-	if err := k.cluster.Founded(); err != nil {
-		return err
-	}
-	k.mu.Lock()
-	k.noted = true
-	k.mu.Unlock()
-	return nil
 }
 
 // Layout is who replicates which group when a cluster begins.
@@ -281,10 +314,10 @@ func (k *Keeper) Layout(count int) [][]mq.NodeID {
 	return out
 }
 
-// Founds reports whether this node is to make the new cluster's metadata: it is the
-// first leader. Only founders know who they are.
-func (k *Keeper) Founds() (bool, error) {
-	if k.broker.View().Initialized() || !k.broker.Metadata().Leads() {
+// Founds reports whether the metadata leader is to make the new cluster's metadata. Only founders
+// know who they are.
+func (k *Keeper) Founds(c meta.Current) (bool, error) {
+	if c.View().Initialized() {
 		return false, nil
 	}
 	if len(k.formed.Founders) == 0 {
@@ -293,7 +326,8 @@ func (k *Keeper) Founds() (bool, error) {
 	return true, nil
 }
 
-// Propose carries operations out, all of which have to succeed.
+// Propose carries operations out, all of which have to succeed. It is for orders of operators; the
+// metadata leader's own decisions go through its Decide.
 func (k *Keeper) Propose(ctx context.Context, ops ...meta.Op) error {
 	results, err := k.broker.Propose(ctx, ops...)
 	for i := range results {

@@ -20,7 +20,7 @@ func TestNoGroupBeginsBeforeTheMetadataKnowIt(t *testing.T) {
 	defer c.Close(t.Context())
 	k := New(c, broker.New(nil, broker.Options{Log: log}), nil, Calls{}, nil, log)
 	k.formed = member.Formation{Founders: []string{c.ID()}, Bootstrap: true}
-	if got := k.bootstrap(7); got != nil {
+	if got := k.bootstrap(k.broker.View(), 7); got != nil {
 		t.Errorf("it begins with %v", got)
 	}
 }

@@ -27,7 +27,8 @@ const (
 // Balance hands one leadership to a node that leads too little, if this node
 // leads too much.
 func (k *Keeper) Balance(ctx context.Context) {
-	for _, m := range placement.Plan(k.Nodes(), k.placed(), replication) {
+	v := k.broker.View() // an old one costs a needless transfer at worst
+	for _, m := range placement.Plan(k.nodes(v), k.placed(v), replication) {
 		group := k.Get(mq.GroupID(m.Group))
 		if m.Kind != placement.Transfer || group == nil {
 			continue

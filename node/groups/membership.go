@@ -39,7 +39,11 @@ func (k *Keeper) Admit(ctx context.Context, who member.Joiner) error {
 		leader, _, _ := group.Leader()
 		return &member.Redirect{ID: leader}
 	}
-	if err := meta.CheckLevel(k.broker.View().Level(), cmp.Or(who.Level, meta.LevelUnsaid)); err != nil {
+	c, err := k.current(ctx)
+	if err != nil {
+		return err
+	}
+	if err := meta.CheckLevel(c.View().Level(), cmp.Or(who.Level, meta.LevelUnsaid)); err != nil {
 		return &member.Refusal{Why: err.Error()}
 	}
 	servers, index, err := group.Servers()
@@ -58,58 +62,73 @@ func (k *Keeper) Admit(ctx context.Context, who member.Joiner) error {
 
 // EndDead ends the runs of nodes that have ended.
 func (k *Keeper) EndDead(ctx context.Context) error {
-	if !k.broker.Metadata().Leads() {
-		return nil
-	}
-	ops := k.broker.Metadata().EndDeadRuns()
-	if len(ops) == 0 {
-		return nil
-	}
-	k.slog.Warn("ending the sessions of nodes that are gone", "sessions", len(ops))
-	return k.Propose(ctx, ops...)
+	m := k.broker.Metadata()
+	return m.Decide(ctx, func(meta.Current) ([]meta.Op, error) {
+		ops := m.EndDeadRuns()
+		if len(ops) > 0 {
+			k.slog.Warn("ending the sessions of nodes that are gone", "sessions", len(ops))
+		}
+		return ops, nil
+	})
 }
 
 // RaiseLevel lets the cluster use what all of its members know.
 func (k *Keeper) RaiseLevel(ctx context.Context) error {
-	ops := k.broker.Metadata().RaiseLevel()
-	if len(ops) == 0 {
-		return nil
-	}
-	k.slog.Info("raising the feature level of the cluster")
-	return k.Propose(ctx, ops...)
+	m := k.broker.Metadata()
+	return m.Decide(ctx, func(meta.Current) ([]meta.Op, error) {
+		ops := m.RaiseLevel()
+		if len(ops) > 0 {
+			k.slog.Info("raising the feature level of the cluster")
+		}
+		return ops, nil
+	})
 }
 
 // Follow brings the members of the groups that this node leads in line with
 // the metadata, one change at a time.
 func (k *Keeper) Follow(ctx context.Context, w Wishes) error {
 	var errs []error
-	var lost []string
-	for _, n := range k.leaving(w.MoveAfter) {
-		if n.Leaves && !n.Alive {
-			lost = append(lost, n.ID)
-		}
-	}
 	for _, group := range k.All() {
 		if _, ok := group.Leading(); !ok {
 			continue
 		}
 		servers, index, err := group.Servers()
-		if err == nil {
-			ctx, cancel := context.WithTimeout(ctx, changeMax)
-			m := k.membership(group.ID(), servers)
-			if group.ID() == uint64(Metadata) { // a queue group gets others instead
-				m.lost = lost
-			}
-			step := m.next(func(id string) bool { return k.caughtUp(ctx, group, id) })
-			if step.kind == changeLeave {
-				k.resign(ctx, group, m.want)
-			}
-			err = step.carryOut(ctx, group, index)
-			cancel()
+		if err != nil {
+			errs = append(errs, err)
+			continue
 		}
-		errs = append(errs, err)
+		if m := k.membership(k.broker.View(), w, group.ID(), servers); m.next(func(string) bool { return true }).kind == changeNone {
+			continue
+		}
+		// The metadata are confirmed after the members were read, and the change is void if those have changed
+		// since. So it never undoes what an earlier leader did by newer metadata.
+		c, err := k.current(ctx)
+		if err != nil {
+			return errors.Join(append(errs, err)...)
+		}
+		errs = append(errs, k.changeMembers(ctx, c, w, group, servers, index))
 	}
 	return errors.Join(errs...)
+}
+
+// changeMembers takes the next step from servers, the group's members as of index.
+func (k *Keeper) changeMembers(ctx context.Context, c meta.Current, w Wishes, group *raftgroup.Group, servers []raftgroup.Server, index uint64) error {
+	ctx, cancel := context.WithTimeout(ctx, changeMax)
+	defer cancel()
+	m := k.membership(c.View(), w, group.ID(), servers)
+	switch step := m.next(func(id string) bool { return k.caughtUp(ctx, group, id) }); step.kind {
+	case changeAdd:
+		return group.AddNonvoter(ctx, step.id, index)
+	case changePromote:
+		return group.AddVoter(ctx, step.id, index)
+	case changeDemote:
+		return group.DemoteVoter(ctx, step.id, index)
+	case changeRemove:
+		return group.RemoveServer(ctx, step.id, index)
+	case changeLeave:
+		k.resign(ctx, group, m.want)
+	}
+	return nil
 }
 
 // membership is who a group's members are, and who they should be.
@@ -124,13 +143,17 @@ type membership struct {
 	lost      []string // who has been away for long, and should have no vote
 }
 
-func (k *Keeper) membership(id uint64, servers []raftgroup.Server) membership {
-	v := k.broker.View()
+func (k *Keeper) membership(v *meta.View, w Wishes, id uint64, servers []raftgroup.Server) membership {
 	m := membership{servers: servers, self: k.cluster.ID(), votersMax: replication, up: k.cluster.Peers(), gone: IDs(slices.Collect(v.Forgotten()))}
 	if id == uint64(Metadata) {
 		m.votersMax, m.grows = metaVotersMax, true // a joining node is a member before the metadata knows it
 		for _, n := range v.Nodes() {
 			m.want = append(m.want, string(n.ID))
+		}
+		for _, n := range k.leaving(v, w.MoveAfter) { // a queue group gets others instead
+			if n.Leaves && !n.Alive {
+				m.lost = append(m.lost, n.ID)
+			}
 		}
 		return m
 	}
@@ -241,20 +264,6 @@ func those(ids []string, is func(id string) bool) (out []string) {
 		}
 	}
 	return out
-}
-
-func (c change) carryOut(ctx context.Context, group *raftgroup.Group, index uint64) error {
-	switch c.kind {
-	case changeAdd:
-		return group.AddNonvoter(ctx, c.id, index)
-	case changePromote:
-		return group.AddVoter(ctx, c.id, index)
-	case changeDemote:
-		return group.DemoteVoter(ctx, c.id, index)
-	case changeRemove:
-		return group.RemoveServer(ctx, c.id, index)
-	}
-	return nil
 }
 
 // resign hands a group that this node should not replicate to one of those who should. Clients wait while a

@@ -24,31 +24,27 @@ type Wishes struct {
 // Place changes who should replicate a group, or adds one: one change at a time, decided by the
 // metadata leader, and carried out by the group's.
 func (k *Keeper) Place(ctx context.Context, w Wishes) error {
-	if !k.broker.Metadata().Leads() {
-		return nil
-	}
-	for _, m := range placement.Plan(k.leaving(w.MoveAfter), k.placed(), replication) {
-		if m.Kind == placement.Transfer {
-			continue // each group's leader looks after that itself
-		}
-		if m.From != "" {
-			if may, err := k.mayMove(ctx, m); !may {
-				return err
+	return k.broker.Metadata().Decide(ctx, func(c meta.Current) ([]meta.Op, error) {
+		v := c.View()
+		for _, m := range placement.Plan(k.leaving(v, w.MoveAfter), k.placed(v), replication) {
+			if m.Kind == placement.Transfer {
+				continue // each group's leader looks after that itself
 			}
+			if m.From != "" {
+				if may, err := k.mayMove(ctx, v, m); !may {
+					return nil, err
+				}
+			}
+			k.slog.Info("replicas of a group change", "group", m.Group, "replicas", m.Replicas)
+			return []meta.Op{meta.GroupSet{ID: mq.GroupID(m.Group), Replicas: nodeIDs(m.Replicas)}}, nil
 		}
-		if err := k.Propose(ctx, meta.GroupSet{ID: mq.GroupID(m.Group), Replicas: nodeIDs(m.Replicas)}); err != nil {
-			return err
-		}
-		k.slog.Info("replicas of a group change", "group", m.Group, "replicas", m.Replicas)
-		return nil
-	}
-	return k.add(ctx, w)
+		return k.add(ctx, v, w), nil
+	})
 }
 
 // mayMove reports whether a replica may go: all earlier changes have come true, and the group can
 // spare this one. So one group moves at a time, and none while another is short of a replica.
-func (k *Keeper) mayMove(ctx context.Context, m placement.Move) (bool, error) {
-	v := k.broker.View()
+func (k *Keeper) mayMove(ctx context.Context, v *meta.View, m placement.Move) (bool, error) {
 	if v.Level() < meta.LevelPlaces {
 		return false, nil // older nodes keep what they should give up
 	}
@@ -122,12 +118,11 @@ const (
 	groupsOwnMax  = 64
 )
 
-// add begins another group if the cluster has grown. Its first members are in the metadata, so that
+// add returns the operations that begin another group if the cluster has grown. Its first members are in the metadata, so that
 // they all begin with the same ones; as when a cluster is founded, whoever has begun once does not do
 // it again, and who comes later waits for the leader. That is why the metadata say when all have begun.
-func (k *Keeper) add(ctx context.Context, w Wishes) error {
-	v := k.broker.View()
-	nodes := k.Nodes()
+func (k *Keeper) add(ctx context.Context, v *meta.View, w Wishes) []meta.Op {
+	nodes := k.nodes(v)
 	if v.Level() < meta.LevelPlaces || slices.ContainsFunc(nodes, func(n placement.Node) bool { return !n.Alive || n.Resting }) {
 		return nil
 	}
@@ -140,22 +135,22 @@ func (k *Keeper) add(ctx context.Context, w Wishes) error {
 			}) {
 				return nil
 			}
-			return k.Propose(ctx, meta.GroupBegun(g.ID))
+			return []meta.Op{meta.GroupBegun(g.ID)}
 		}
 	}
 	if w.Groups > 0 || len(v.Groups()) >= min(groupsForNode*len(nodes), groupsOwnMax) {
 		return nil
 	}
-	first := nodeIDs(placement.First(nodes, k.placed(), replication))
+	first := nodeIDs(placement.First(nodes, k.placed(v), replication))
 	k.slog.Info("adding a group", "group", last+1, "replicas", first)
-	return k.Propose(ctx, meta.AddGroup(last+1, first)...)
+	return meta.AddGroup(last+1, first)
 }
 
 // leaving are the members of the cluster, and which of them are to give up their replicas: one that
 // has been down for a while, unless another one with replicas is down, too; and those that an operator takes out.
-func (k *Keeper) leaving(after time.Duration) []placement.Node {
-	nodes := k.Nodes()
-	lost := placement.Lost(nodes, k.placed())
+func (k *Keeper) leaving(v *meta.View, after time.Duration) []placement.Node {
+	nodes := k.nodes(v)
+	lost := placement.Lost(nodes, k.placed(v))
 	for i, n := range nodes {
 		if slices.Contains(lost, n.ID) && k.cluster.Silence(n.ID) > after {
 			nodes[i].Leaves = true
@@ -165,12 +160,13 @@ func (k *Keeper) leaving(after time.Duration) []placement.Node {
 }
 
 // Nodes are the members of the cluster, as this node sees them.
-func (k *Keeper) Nodes() (out []placement.Node) {
+func (k *Keeper) Nodes() []placement.Node { return k.nodes(k.broker.View()) }
+
+func (k *Keeper) nodes(v *meta.View) (out []placement.Node) {
 	alive := map[string]bool{k.cluster.ID(): true}
 	for _, id := range k.cluster.Peers() {
 		alive[id] = true
 	}
-	v := k.broker.View()
 	for _, n := range v.Nodes() {
 		out = append(out, placement.Node{ID: string(n.ID), Alive: alive[string(n.ID)], Resting: v.InMaintenance(n.ID), Leaves: v.Leaves(n.ID)})
 	}
@@ -179,11 +175,12 @@ func (k *Keeper) Nodes() (out []placement.Node) {
 
 // Awaited are the nodes that one which leaves has to wait for: they are down or in maintenance.
 func (k *Keeper) Awaited(leaves string) []string {
-	return placement.Awaited(k.Nodes(), k.placed(), leaves)
+	v := k.broker.View()
+	return placement.Awaited(k.nodes(v), k.placed(v), leaves)
 }
 
-func (k *Keeper) placed() (out []placement.Group) {
-	for _, rec := range k.broker.View().Groups() {
+func (k *Keeper) placed(v *meta.View) (out []placement.Group) {
+	for _, rec := range v.Groups() {
 		leader, _, _ := k.broker.Leader(rec.ID)
 		out = append(out, placement.Group{ID: uint64(rec.ID), Replicas: IDs(rec.Replicas), Leader: string(leader)})
 	}
@@ -206,7 +203,8 @@ func (k *Keeper) MeetMembers() {
 }
 
 // DropForgotten ends what this node keeps up for nodes that were removed. One that votes on the metadata stays
-// within reach until that is over: of two nodes, neither could remove the other without it.
+// within reach until that is over: of two nodes, neither could remove the other without it. Any View will do:
+// a node that was removed never becomes a member again.
 func (k *Keeper) DropForgotten() {
 	members, _, err := k.Get(Metadata).Servers()
 	for id := range k.broker.View().Forgotten() {

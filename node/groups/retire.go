@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"warren/cluster/await"
+	"warren/cluster/raftgroup"
+	"warren/fsm/meta"
 	"warren/mq"
 )
 
@@ -23,10 +25,27 @@ const (
 // have one, but a group's leader says who still counts: it is asked before the replica is closed, and
 // again when that can acknowledge nothing any more. Without a clear answer the replica opens again.
 func (k *Keeper) Retire(ctx context.Context) error {
+	v := k.broker.View()
+	if len(k.givenUp()) == 0 && !slices.ContainsFunc(k.All(), func(g *raftgroup.Group) bool { return k.unwanted(v, mq.GroupID(g.ID())) }) {
+		return nil
+	}
+	c, err := k.current(ctx)
+	if err != nil {
+		return err
+	}
+	return k.retire(ctx, c)
+}
+
+// unwanted reports whether the metadata give a group to other nodes.
+func (k *Keeper) unwanted(v *meta.View, id mq.GroupID) bool {
+	rec := v.Group(id)
+	return rec != nil && !contains(*rec, k.cluster.ID())
+}
+
+func (k *Keeper) retire(ctx context.Context, c meta.Current) error {
 	for _, group := range k.All() {
 		id := mq.GroupID(group.ID())
-		rec := k.broker.View().Group(id)
-		if rec == nil || slices.Contains(rec.Replicas, mq.NodeID(k.cluster.ID())) || !k.outside(ctx, id) {
+		if !k.unwanted(c.View(), id) || !k.outside(ctx, id) {
 			continue
 		}
 		k.closeForGood(ctx, group)
@@ -41,7 +60,13 @@ func (k *Keeper) Retire(ctx context.Context) error {
 		k.giveUp(id)
 		k.forget(id)
 	}
-	return k.removeGiven()
+	var errs []error // what a full disk keeps from it is tried again in the next round
+	for _, id := range k.givenUp() {
+		if rec := c.View().Group(id); rec == nil || !contains(*rec, k.cluster.ID()) {
+			errs = append(errs, k.removeReplica(id))
+		}
+	}
+	return errors.Join(errs...)
 }
 
 // tryMemberAgain is the pause between two questions of a replica that is closed.
@@ -54,23 +79,15 @@ func (k *Keeper) giveUp(id mq.GroupID) {
 	k.mu.Unlock()
 }
 
-// removeGiven removes the replicas that were given up. What a full disk keeps from it is tried again in
-// the next round.
-func (k *Keeper) removeGiven() error {
+// givenUp are the replicas that are to be removed.
+func (k *Keeper) givenUp() []mq.GroupID {
 	k.mu.Lock()
-	ids := slices.Sorted(maps.Keys(k.given))
-	k.mu.Unlock()
-	var errs []error
-	for _, id := range ids {
-		if rec := k.broker.View().Group(id); rec == nil || !contains(*rec, k.cluster.ID()) {
-			errs = append(errs, k.remove(id))
-		}
-	}
-	return errors.Join(errs...)
+	defer k.mu.Unlock()
+	return slices.Sorted(maps.Keys(k.given))
 }
 
-// remove deletes what is left of a replica that was given up, unless that was opened again.
-func (k *Keeper) remove(id mq.GroupID) error {
+// removeReplica deletes what is left of a replica that was given up, unless that was opened again.
+func (k *Keeper) removeReplica(id mq.GroupID) error {
 	k.mu.Lock()
 	if !k.given[id] || k.opening[id] {
 		k.mu.Unlock()

@@ -35,11 +35,18 @@ type spread struct {
 // SpreadQueues has queues go from the group that has most of them to the one that has least, if they are
 // far apart or an operator wants it: a cluster that has grown has new groups, which are empty. One
 // queue goes at a time, by the decision of the metadata leader, while all nodes are there.
-func (k *Keeper) SpreadQueues(ctx context.Context) {
-	v, s := k.broker.View(), &k.spread
+func (k *Keeper) SpreadQueues(ctx context.Context) error {
+	return k.broker.Metadata().Decide(ctx, func(c meta.Current) ([]meta.Op, error) {
+		k.spreadOne(ctx, c)
+		return nil, nil
+	})
+}
+
+func (k *Keeper) spreadOne(ctx context.Context, c meta.Current) {
+	v, s := c.View(), &k.spread
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.busy || s.view == v || time.Now().Before(s.next) || v.Level() < meta.LevelRegroup || !k.broker.Metadata().Leads() || !k.allThere() {
+	if s.busy || s.view == v || time.Now().Before(s.next) || v.Level() < meta.LevelRegroup || !k.allThere() {
 		return
 	}
 	if order := v.SpreadOrder(); order != s.ordered {

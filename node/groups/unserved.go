@@ -20,14 +20,15 @@ func (k *Keeper) NoteUnserved(ctx context.Context) error {
 	for _, m := range k.cluster.Members() {
 		k.heard[m.ID] = m
 	}
-	if !k.broker.Metadata().Leads() {
-		return nil
-	}
+	return k.broker.Metadata().Decide(ctx, k.unserved)
+}
+
+func (k *Keeper) unserved(c meta.Current) ([]meta.Op, error) {
 	servers, _, err := k.Get(Metadata).Servers()
 	if err != nil {
-		return err
+		return nil, err
 	}
-	v := k.broker.View()
+	v := c.View()
 	var ops []meta.Op
 	for _, s := range servers {
 		id := mq.NodeID(s.ID)
@@ -41,8 +42,5 @@ func (k *Keeper) NoteUnserved(ctx context.Context) error {
 			ops = append(ops, meta.NodePut{ID: id, Name: name, Addr: k.heard[s.ID].Addr})
 		}
 	}
-	if len(ops) == 0 {
-		return nil
-	}
-	return k.Propose(ctx, ops...)
+	return ops, nil
 }

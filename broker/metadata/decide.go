@@ -1,0 +1,61 @@
+package metadata
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"warren/broker/peer"
+	"warren/fsm/meta"
+)
+
+// confirmWait is how long a leader without its Raft lease waits for it before a decision.
+const confirmWait = time.Second
+
+var errDeposed = errors.New("this node has lost the leadership of the metadata")
+
+// Decide lets the metadata leader make a decision on current metadata, and commits the
+// operations that decide returns, all of which have to succeed. On other nodes it does nothing.
+//
+// Unlike Propose, it never hands the operations to a later leader: that one may have decided
+// otherwise in the meantime, and a deposed leader takes every other node for dead.
+func (m *Replica) Decide(ctx context.Context, decide func(meta.Current) ([]meta.Op, error)) error {
+	term, _ := m.leader()
+	if term == 0 {
+		return nil
+	}
+	c, err := m.currentAsLeader(ctx)
+	if err != nil {
+		return err
+	}
+	ops, err := decide(c)
+	if err != nil || len(ops) == 0 {
+		return err
+	}
+	if now, _ := m.leader(); now != term {
+		return errDeposed
+	}
+	ctx, cancel := context.WithTimeout(ctx, peer.ChangeWait)
+	defer cancel()
+	answer, err := m.peers.Ask(ctx, m.peers.Self(), peer.CallPropose, meta.AppendOps(nil, ops...))
+	if err != nil {
+		return fmt.Errorf("commit the decision of the metadata leader: %w", err)
+	}
+	results, err := m.proposed(ctx, answer, len(ops))
+	for i := range results {
+		err = errors.Join(err, results[i].Error())
+	}
+	return err
+}
+
+// currentAsLeader is Current without a request while the Raft lease holds, which keeps an idle
+// leader quiet.
+func (m *Replica) currentAsLeader(ctx context.Context) (meta.Current, error) {
+	if m.log.Lease() {
+		return meta.Certify(m.View()), nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, confirmWait)
+	defer cancel()
+	return m.Current(ctx)
+}

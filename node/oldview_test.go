@@ -1,0 +1,75 @@
+package node
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"warren/mq"
+	"warren/node/groups"
+)
+
+// atSamePort is the configuration with which a node starts again where its peers know it.
+func (r *running) atSamePort() Config {
+	cfg := r.cfg
+	cfg.ClusterListen = r.address()
+	return cfg
+}
+
+// grownAfterSnapshot is a cluster of four nodes and four groups. The first node's snapshot of the
+// metadata says that it is the only member of every group.
+func grownAfterSnapshot(t *testing.T) (nodes []*running, configs []Config) {
+	t.Helper()
+	steady := func(c Config) Config { c.Groups = 4; return c }
+	one := start(t, steady(alone(t, "one"))).awaitReady()
+	one.snapshot(groups.Metadata)
+	nodes = []*running{one}
+	for _, name := range []string{"two", "three", "four"} {
+		nodes = append(nodes, start(t, steady(joining(t, name, one))).awaitReady())
+	}
+	await(t, "each node to have three groups, and all to vote on the metadata", func() bool {
+		each, _ := replicas(t, nodes)
+		return slices.Min(each) == 3 && slices.Max(each) == 3 && len(voters(t, nodes, groups.Metadata)) == 4 &&
+			!slices.ContainsFunc(nodes, func(n *running) bool { return len(n.groups.All()) != 1+3 })
+	})
+	for _, n := range nodes {
+		configs = append(configs, n.atSamePort())
+	}
+	return nodes, configs
+}
+
+// Two of four nodes are a majority of a queue group, but not of the metadata: the first node keeps
+// the View of its snapshot.
+func TestAnOldViewChangesNoReplicasAfterARestart(t *testing.T) {
+	t.Parallel() // it waits most of its time
+	nodes, configs := grownAfterSnapshot(t)
+	var shared, left mq.GroupID
+	for id := mq.GroupID(1); id <= 4; id++ {
+		if nodes[0].groups.Get(id) == nil {
+			left = id
+		} else if nodes[1].groups.Get(id) != nil {
+			shared = id
+		}
+	}
+	await(t, "the replica that moved to be removed", func() bool { return nodes[0].cluster.HasLeft(uint64(left)) })
+	for _, n := range slices.Backward(nodes) {
+		n.stop()
+	}
+
+	one, two := start(t, configs[0]), start(t, configs[1])
+	await(t, "the group to open", func() bool { return one.groups.Get(shared) != nil && two.groups.Get(shared) != nil })
+	one.mustLead(shared, two)
+	if got := one.View().Group(shared).Replicas; len(got) != 1 {
+		t.Fatalf("the View has the replicas %v, want those of the snapshot", got)
+	}
+	await(t, "the follower to catch up", func() bool { return one.groups.CaughtUp(t.Context(), shared, two.cluster.ID()) })
+	if err := one.groups.Follow(t.Context(), groups.Wishes{MoveAfter: time.Hour}); err == nil {
+		t.Error("the leader reports no error, although it cannot confirm its metadata")
+	}
+	if servers, _, err := one.groups.Get(shared).Servers(); err != nil || len(servers) != 3 {
+		t.Errorf("the group has the members %v (%v), want three", servers, err)
+	}
+	if !one.cluster.HasLeft(uint64(left)) {
+		t.Errorf("the node has created a replica of group %d, which it had left", left)
+	}
+}
