@@ -27,6 +27,13 @@ const CacheTTLUsual = 15 * time.Second
 // cacheEntriesMax bounds the answers that a Cache keeps: some megabytes.
 const cacheEntriesMax = 20_000
 
+// Uncached is a Backend whose answers a Cache never keeps. The cluster's own users are one: a user
+// who was deleted or changed must be refused at once.
+type Uncached interface {
+	Backend
+	Uncached()
+}
+
 // Cache keeps the answers of another backend for a while.
 type Cache struct {
 	step     Step
@@ -55,16 +62,23 @@ func NewCache(s Step, ttl time.Duration, refusals bool) *Cache {
 
 // Login answers as the backends do, or have done a moment ago.
 func (c *Cache) Login(ctx context.Context, creds mq.Credentials) (mq.User, error) {
-	return c.user("login", creds, func() (mq.User, error) { return c.step.login(ctx, creds) })
+	user, err := c.user(c.step.Authn, "login", creds, func() (mq.User, error) { return c.step.Authn.Login(ctx, creds) })
+	if err != nil || c.step.Authz == c.step.Authn {
+		return user, err
+	}
+	return c.Authorize(ctx, user, creds)
 }
 
 // Authorize asks the backend that says what users may.
 func (c *Cache) Authorize(ctx context.Context, user mq.User, creds mq.Credentials) (mq.User, error) {
 	creds.User = user.Name
-	return c.user("authorize", creds, func() (mq.User, error) { return c.step.Authz.Authorize(ctx, user, creds) })
+	return c.user(c.step.Authz, "authorize", creds, func() (mq.User, error) { return c.step.Authz.Authorize(ctx, user, creds) })
 }
 
-func (c *Cache) user(what string, creds mq.Credentials, ask func() (mq.User, error)) (mq.User, error) {
+func (c *Cache) user(from Backend, what string, creds mq.Credentials, ask func() (mq.User, error)) (mq.User, error) {
+	if _, ok := from.(Uncached); ok {
+		return ask()
+	}
 	q := c.hash(what, creds.Mechanism, creds.User, creds.Password, strconv.FormatBool(creds.Loopback))
 	user, err := c.ask(q, ask)
 	if err != nil || user.Rights == nil {

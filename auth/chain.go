@@ -55,10 +55,10 @@ func (c Chain) login(ctx context.Context, creds mq.Credentials) (_ mq.User, unsu
 		}
 		reasons = append(reasons, s.Name+": "+refused.Why)
 	}
+	if errors.As(unsure, &refused) { // it is meant for clients, such as that the cluster has no majority
+		return mq.User{}, unsure, unsure
+	}
 	if unsure != nil && len(c) == 1 {
-		if errors.As(unsure, &refused) {
-			return mq.User{}, unsure, unsure
-		}
 		return mq.User{}, unsure, mq.Errorf(mq.InternalError, "the login could not be checked, see the broker's log").Because("%s", reasons[0])
 	}
 	refused = mq.LoginRefused(creds.Mechanism, strings.Join(reasons, "; "))

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"warren/broker/peer"
+	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -44,6 +45,24 @@ func getting(t *testing.T, s *client) (got <-chan mq.Delivery) {
 	return c
 }
 
+// holdGet holds back the basic.get that begin starts on this node, until send is called. By then the
+// metadata leader has confirmed the permission, so the node can be paused.
+func (n *testNode) holdGet(begin func()) (send func()) {
+	h, held := n.cluster, make(chan func(), 1)
+	h.mu.Lock()
+	h.holds = func(from, to mq.NodeID, frame []byte) bool {
+		if p := fields.Read(frame); from != n.id || p.Byte() != peer.FrameCall || p.Uint() == 0 || p.Byte() != peer.CallGet {
+			return false
+		}
+		h.holds = nil
+		held <- func() { n.Send(to, frame) }
+		return true
+	}
+	h.mu.Unlock()
+	begin()
+	return <-held
+}
+
 // wantNoCopy checks that a queue has nothing for this session, when its leader and
 // the home of whoever took it have nothing to tell each other any more.
 func (s *client) wantNoCopy(t *testing.T, name string, home, lead *testNode) {
@@ -62,8 +81,10 @@ func TestALeaderIsToldOfWhatAGetHasJustTaken(t *testing.T) {
 	s := home.open(t)
 	s.mustDeclare(t, durable)
 	s.publishTo(t, "", "q", "m", -1)
+	var got <-chan mq.Delivery
+	send := home.holdGet(func() { got = getting(t, s) })
 	goOn := home.pause()
-	got := getting(t, s)
+	send()
 	home.awaitFrame(t, peer.FrameReply, func(in []testFrame) []testFrame {
 		return append(in, testFrame{from: home.id, do: func() { home.Home.Begin(home.Broker.peers.Run()) }})
 	})
@@ -78,8 +99,10 @@ func TestAGetThatAnEarlierLeaderAnsweredIsAskedAgain(t *testing.T) {
 	s := home.open(t)
 	s.mustDeclare(t, durable)
 	s.publishTo(t, "", "q", "m", -1)
+	var got <-chan mq.Delivery
+	send := home.holdGet(func() { got = getting(t, s) })
 	goOn := home.pause()
-	got := getting(t, s)
+	send()
 	var late []testFrame
 	home.awaitFrame(t, peer.FrameReply, func(in []testFrame) []testFrame { late = in; return nil })
 	h.lead(1, next)

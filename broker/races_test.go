@@ -158,13 +158,14 @@ func TestGetThatIsGivenUpDisturbsNobody(t *testing.T) {
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 	s.mustPublish(t, "got", "x", acks, 1)
 	eventually(t, "confirm", func() bool { return acks.count() == 1 })
+	ctx, cancel := context.WithCancel(t.Context())
+	failed := make(chan error, 1)
+	send := h.nodes[1].holdGet(func() { go func() { _, _, err := s.Get(ctx, "got", false); failed <- err }() })
 	resume := h.nodes[1].pause()
 	defer resume()
 	h.nodes[0].open(t).mustPublish(t, "q", "m", nil, 0) // on its way, and not there
 	h.nodes[0].caughtUp()
-	ctx, cancel := context.WithCancel(t.Context())
-	failed := make(chan error, 1)
-	go func() { _, _, err := s.Get(ctx, "got", false); failed <- err }()
+	send()
 	got := h.nodes[0].View().Queue("/", "got").ID
 	eventually(t, "the message to be taken", func() bool { return h.nodes[0].Shard(1).Stat(got).Unacked == 1 })
 	cancel()

@@ -48,7 +48,9 @@ func (s *Server) forBackups(serve func(http.ResponseWriter, *http.Request, *oper
 			writeControlError(w, http.StatusServiceUnavailable, api.Refused(api.ExitUnavailable, "the cluster is not formed yet, or its metadata has no leader"))
 			return
 		}
-		serve(w, r, o)
+		if s.confirm(w, r) {
+			serve(w, r, o)
+		}
 	})
 }
 

@@ -91,9 +91,11 @@ func (s *Server) serveControl(w http.ResponseWriter, r *http.Request, o *operato
 	case !c.Alone && !s.source.View().Initialized():
 		writeControlError(w, http.StatusServiceUnavailable, api.Refused(api.ExitUnavailable, "the cluster is not formed yet, or its metadata has no leader"))
 		return
+	case c.NeedsMajority() && !s.confirm(w, r):
+		return
 	}
-	ctx = mq.By(ctx, by)
-	reply, err := c.Carry(ctx, s.source, &o.User, &req)
+	stale := (c.WithoutMajority || !c.Changes()) && s.stale(r)
+	reply, err := c.Carry(mq.By(ctx, by), s.source, &o.User, &req)
 	if err != nil {
 		s.log.Info("command not carried out", "verb", req.Verb, "operator", o.Name, "err", err)
 		code, shown := explain(err)
@@ -104,7 +106,19 @@ func (s *Server) serveControl(w http.ResponseWriter, r *http.Request, o *operato
 		s.log.Info("command carried out", "verb", req.Verb, "vhost", req.VHost, "operator", o.Name) // no arguments: there are passwords among them
 		s.source.Note(mq.Event{Action: "command", By: by, VHost: req.VHost, Object: req.Verb, Result: mq.EventDone})
 	}
+	reply.Stale = stale
 	writeJSON(w, http.StatusOK, reply)
+}
+
+// confirm reports whether the node's metadata are current, and answers the command if they are not.
+func (s *Server) confirm(w http.ResponseWriter, r *http.Request) bool {
+	_, err := s.current(r, currentWait)
+	if err != nil {
+		code, shown := explain(err)
+		writeControlError(w, code, api.Refused(api.ExitUnavailable,
+			"%s Nothing was changed. Start more nodes; if most of them are lost for good, use warren recover", shown.Reason))
+	}
+	return err == nil
 }
 
 // explain is an error as a command line hears it.

@@ -8,7 +8,9 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"net/http"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"warren/fsm/meta"
@@ -128,11 +130,20 @@ func (s *Server) setSession(w http.ResponseWriter, r *http.Request, values ...st
 	}
 }
 
+// sessionPrefix begins the names of the cookies of sessions.
+const sessionPrefix = "warren-"
+
+// hasSession reports whether a request may show a session. Its cookie cannot be told by the whole name
+// while the node has no metadata.
+func hasSession(r *http.Request) bool {
+	return slices.ContainsFunc(r.Cookies(), func(c *http.Cookie) bool { return strings.HasPrefix(c.Name, sessionPrefix) })
+}
+
 // sessionName is that of a cookie. It has the cluster in it, because a browser keeps one set of
 // cookies for all ports of a host, and there may be several clusters.
 func (s *Server) sessionName(part int) string {
 	sum := sha256.Sum256([]byte(s.source.View().ClusterID()))
-	name := "warren-" + base64.RawURLEncoding.EncodeToString(sum[:6])
+	name := sessionPrefix + base64.RawURLEncoding.EncodeToString(sum[:6])
 	if part > 0 {
 		name += "-" + strconv.Itoa(part)
 	}

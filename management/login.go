@@ -8,21 +8,30 @@ import (
 	"strings"
 	"time"
 
+	"warren/fsm/meta"
 	"warren/management/resource"
 	"warren/management/role"
 	"warren/mq"
 )
 
-// loginTimeout is how long the metadata leader may take to say that there is
-// no such user.
-const loginTimeout = 5 * time.Second
+const (
+	// loginTimeout is how long the backends may take to say who a user is.
+	loginTimeout = 5 * time.Second
+	// currentWait is how long a request waits for current metadata: longer than an election takes.
+	currentWait = 3 * time.Second
+	// staleAfter is how long a read waits for them that can do without.
+	staleAfter = 500 * time.Millisecond
+	// staleHeader marks the response to such a read if they did not come.
+	staleHeader = "Warren-Stale"
+)
 
 // operator is who sent a request.
 type operator = resource.Operator
 
 // forOperators lets a request through that comes from a user with one of
 // the tags for that, by a password (HTTP Basic), a token (Bearer), a session
-// or a certificate, and answers all others 401.
+// or a certificate, and answers all others 401. A user of the cluster is looked up in
+// current metadata; without those the response is 503.
 func (s *Server) forOperators(serve func(http.ResponseWriter, *http.Request, *operator)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		o := s.whose(w, r)
@@ -37,6 +46,58 @@ func (s *Server) forOperators(serve func(http.ResponseWriter, *http.Request, *op
 	}
 }
 
+// forAPI is forOperators for requests that only change something by another method than GET. The
+// rights of a user whom another backend knows do not come from the metadata, so that user can read
+// without current ones.
+func (s *Server) forAPI(serve func(http.ResponseWriter, *http.Request, *operator)) http.HandlerFunc {
+	return s.forOperators(func(w http.ResponseWriter, r *http.Request, o *operator) {
+		switch {
+		case o.Rights == nil: // the login has confirmed them
+		case r.Method == http.MethodGet || r.Method == http.MethodHead:
+			if s.stale(r) {
+				w.Header().Set(staleHeader, "true")
+			}
+		default:
+			if _, err := s.current(r, currentWait); err != nil {
+				unavailable(w, "nothing was changed: ", err)
+				return
+			}
+		}
+		serve(w, r, o)
+	})
+}
+
+// current confirms the node's metadata for a request.
+func (s *Server) current(r *http.Request, wait time.Duration) (meta.Current, error) {
+	ctx, cancel := context.WithTimeout(r.Context(), wait)
+	defer cancel()
+	return s.source.Current(ctx)
+}
+
+// stale reports whether the node's metadata may lack changes that were acknowledged.
+func (s *Server) stale(r *http.Request) bool {
+	_, err := s.current(r, staleAfter)
+	return err != nil
+}
+
+// unavailable answers a request that may succeed later, or on another node.
+func unavailable(w http.ResponseWriter, what string, err error) {
+	_, shown := explain(err)
+	writeError(w, http.StatusServiceUnavailable, "service_unavailable", what+shown.Reason)
+}
+
+// undecided answers a request whose user could not be looked up.
+func (s *Server) undecided(w http.ResponseWriter, user string, err error) {
+	s.log.Warn("HTTP login not decided", "user", user, "why", whyNot(err))
+	unavailable(w, "the user could not be looked up: ", err)
+}
+
+// isRefusal reports whether the error of a login says no, and not that there is no answer.
+func isRefusal(err error) bool {
+	var refused *mq.Error
+	return errors.As(err, &refused) && refused.Code == mq.AccessRefused && !refused.Undecided
+}
+
 // whose is the user who sends a request. If there is none, it answers the request, and nil.
 func (s *Server) whose(w http.ResponseWriter, r *http.Request) *operator {
 	if user, password, ok := r.BasicAuth(); ok {
@@ -45,28 +106,42 @@ func (s *Server) whose(w http.ResponseWriter, r *http.Request) *operator {
 	if scheme, token, ok := strings.Cut(r.Header.Get("Authorization"), " "); ok && strings.EqualFold(scheme, "Bearer") { // in any case (RFC 9110, section 11.1)
 		return s.byPassword(w, r, "", token)
 	}
-	o := s.bySession(w, r)
-	if o == nil {
-		if o, answered := s.byKept(w, r); answered {
+	if o, answered := s.byKept(w, r); answered {
+		return o
+	}
+	if hasSession(r) {
+		c, err := s.current(r, currentWait)
+		if err != nil {
+			s.undecided(w, "", err)
+			return nil
+		}
+		if o := s.bySession(c, w, r); o != nil {
+			return o
+		}
+		if o, answered := s.byKept(w, r); answered { // the View may have lacked its key before
 			return o
 		}
 	}
-	if o == nil && r.TLS != nil && len(r.TLS.VerifiedChains) > 0 {
-		o = s.byCertificate(r)
+	if r.TLS != nil && len(r.TLS.VerifiedChains) > 0 {
+		return s.byCertificate(w, r)
 	}
-	if o == nil {
-		challenge(w, r, "Login failed")
-	}
-	return o
+	challenge(w, r, "Login failed")
+	return nil
 }
 
-// byCertificate is the user whom the client's certificate names, or nil.
-func (s *Server) byCertificate(r *http.Request) *operator {
+// byCertificate is the user whom the client's certificate names. If there is none, it answers the
+// request, and nil.
+func (s *Server) byCertificate(w http.ResponseWriter, r *http.Request) *operator {
 	ctx, cancel := context.WithTimeout(r.Context(), loginTimeout)
 	defer cancel()
 	user, err := s.source.LoginByCertificate(ctx, r.TLS.PeerCertificates[0], from(r))
-	if err != nil {
+	switch {
+	case isRefusal(err):
 		s.refused(r, "", "by certificate: "+whyNot(err))
+		challenge(w, r, "Login failed")
+		return nil
+	case err != nil:
+		s.undecided(w, "", err)
 		return nil
 	}
 	s.loggedIn(r, user.Name)
@@ -88,16 +163,14 @@ func (s *Server) check(w http.ResponseWriter, r *http.Request, user, password st
 	ctx, cancel := context.WithTimeout(r.Context(), loginTimeout)
 	defer cancel()
 	found, err := s.source.Login(ctx, credentials(r, user, password))
-	var refused *mq.Error
 	switch {
-	case errors.As(err, &refused) && refused.Code == mq.AccessRefused && !refused.Undecided:
+	case isRefusal(err):
 		s.refused(r, user, whyNot(err))
 		s.setSession(w, r) // a password that was changed would be sent with each request, and count as a guess
 		challenge(w, r, "Login failed")
 		return nil
 	case err != nil:
-		s.log.Warn("HTTP login not decided", "user", user, "why", whyNot(err))
-		writeError(w, http.StatusServiceUnavailable, "service_unavailable", "the user could not be looked up: "+err.Error())
+		s.undecided(w, user, err)
 		return nil
 	}
 	o := &operator{User: found}

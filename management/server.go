@@ -62,7 +62,7 @@ func NewServer(source Source, version string, log *slog.Logger) *Server {
 	mux.HandleFunc("GET "+sessionPath, s.serveWays)
 	mux.HandleFunc("GET "+signInPath, s.serveSignIn)
 	mux.HandleFunc("GET "+signedInPath, s.serveSignedIn)
-	resources := resource.NewHandler(source, s.forOperators, log)
+	resources := resource.NewHandler(source, s.forAPI, log)
 	mux.Handle("/api/", resources)
 	serveMetrics(mux, source, version)
 	// A browser sends the password that it knows, and the session, with requests that a page

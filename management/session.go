@@ -86,6 +86,13 @@ func (s *Server) sessionKey(ctx context.Context) (string, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, loginTimeout)
 	defer cancel()
+	c, err := s.source.Current(ctx) // a second key would end all sessions
+	if err != nil {
+		return "", err
+	}
+	if key, ok := c.View().Setting(meta.SessionKey); ok {
+		return key, nil
+	}
 	b := make([]byte, sessionKeyBytes)
 	rand.Read(b)
 	if _, err := s.source.Administer(ctx, meta.SettingPut{Name: meta.SessionKey, Value: base64.RawStdEncoding.EncodeToString(b)}); err != nil {
@@ -117,8 +124,8 @@ func sessionMAC(key, hash string, said []byte) []byte {
 }
 
 // bySession is whose session a request shows; nil if it shows none that counts.
-func (s *Server) bySession(w http.ResponseWriter, r *http.Request) *operator {
-	v := s.source.View()
+func (s *Server) bySession(now meta.Current, w http.ResponseWriter, r *http.Request) *operator {
+	v := now.View()
 	key, ok := v.Setting(meta.SessionKey)
 	if !ok || !s.source.OwnUsers() {
 		return nil

@@ -91,6 +91,10 @@ func (s *Server) serveSignedIn(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	user, err := s.source.Login(ctx, credentials(r, "", k.Password))
+	if err != nil && !isRefusal(err) {
+		s.notSignedIn(w, r, err)
+		return
+	}
 	if err != nil {
 		s.refused(r, "", whyNot(err))
 		redirect(w, r, "/?login=refused")

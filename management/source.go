@@ -20,6 +20,9 @@ type Source interface {
 	// RestoreMessages puts messages out of a backup into a queue, each once: from names the
 	// queue that they were in. It returns how many entered when that is committed.
 	RestoreMessages(ctx context.Context, to *meta.Queue, from uint64, all []mq.Stored) (entered int, err error)
+	// Current is metadata with every change that was acknowledged before the call. It fails when
+	// ctx ends, as it does while the node reaches no majority.
+	Current(ctx context.Context) (meta.Current, error)
 	// ControlSecret is what a local command line shows instead of a password.
 	// Nothing is let in by it if it is empty.
 	ControlSecret() string

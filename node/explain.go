@@ -50,7 +50,7 @@ func (n *Node) Rights(user, vhost, name, key string) (all []api.Right) {
 // MayUse tells which queues and exchanges of a vhost a user may configure, write or read.
 func (n *Node) MayUse(user mq.User, vhost string) func(kind, name string) bool {
 	access := n.broker.Operator().Access(user, vhost)
-	return func(kind, name string) bool { return access.Any(kind, name) == nil }
+	return func(kind, name string) bool { return access.Shows(n.View(), kind, name) }
 }
 
 // Delayed are the messages of a delayed exchange that are due next.

@@ -59,6 +59,11 @@ func (i internal) Authorize(ctx context.Context, user mq.User, c mq.Credentials)
 	return i.Broker.Login(ctx, mq.Credentials{Mechanism: "EXTERNAL", User: user.Name, Loopback: c.Loopback})
 }
 
+// Uncached marks the backend as an auth.Uncached.
+func (internal) Uncached() {}
+
+var _ auth.Uncached = internal{}
+
 // logins are the backends that a Config names.
 type logins struct {
 	*auth.Guard

@@ -41,17 +41,24 @@ func (n *Node) Browse(ctx context.Context, q *meta.Queue, ask api.Browse) (api.B
 }
 
 // MayRead refuses a user who may not take messages from a queue.
-func (n *Node) MayRead(user mq.User, q *meta.Queue) error {
-	return n.broker.Operator().Access(user, q.VHost).AllowRead(n.View(), q.Name)
+func (n *Node) MayRead(ctx context.Context, user mq.User, q *meta.Queue) error {
+	c, err := n.Current(ctx)
+	if err != nil {
+		return err
+	}
+	return n.broker.Operator().Access(user, q.VHost).Read(c, topology.QueueResource, q.Name)
 }
 
 // BeginMove begins to move messages of a queue. This node carries it out.
-func (n *Node) BeginMove(_ context.Context, q *meta.Queue, want api.MoveOrder) (id string, err error) {
-	v := n.View()
+func (n *Node) BeginMove(ctx context.Context, q *meta.Queue, want api.MoveOrder) (id string, err error) {
+	c, err := n.Current(ctx)
+	if err != nil {
+		return "", err
+	}
 	var access *topology.Access // nil refuses nothing
 	if want.User.Name != "" {
 		access = n.broker.Operator().Access(want.User, q.VHost)
-		if err := access.AllowRead(v, q.Name); err != nil {
+		if err := access.Read(c, topology.QueueResource, q.Name); err != nil {
 			return "", err
 		}
 	}
@@ -60,7 +67,7 @@ func (n *Node) BeginMove(_ context.Context, q *meta.Queue, want api.MoveOrder) (
 		o.Seqs = append(o.Seqs, mq.Seq(at))
 	}
 	if !want.Delete {
-		if err := destine(v, access, &want, &o); err != nil {
+		if err := destine(c, access, &want, &o); err != nil {
 			return "", err
 		}
 	}
@@ -74,8 +81,8 @@ func (n *Node) BeginMove(_ context.Context, q *meta.Queue, want api.MoveOrder) (
 
 // destine checks where messages are to go: that it is there, and that the operator could
 // publish them there.
-func destine(v *meta.View, access *topology.Access, want *api.MoveOrder, o *move.Order) error {
-	exchange := ""
+func destine(c meta.Current, access *topology.Access, want *api.MoveOrder, o *move.Order) error {
+	v, exchange := c.View(), ""
 	switch {
 	case want.Exchange != nil:
 		exchange = *want.Exchange

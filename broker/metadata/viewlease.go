@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"warren/broker/peer"
+	"warren/fsm/meta"
 	"warren/internal/fields"
 	"warren/mq"
 )
@@ -102,10 +103,7 @@ func (l *ViewLease) Use() (ok, sure bool) {
 func (l *ViewLease) Await(ctx context.Context) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.keeping {
-		l.keeping, l.heard = true, l.now()
-		go l.keep() // ends when nobody has used the lease for a while
-	}
+	l.startKeeping()
 	came := l.asked
 	l.wanted = came
 	l.waiting++
@@ -123,6 +121,25 @@ func (l *ViewLease) Await(ctx context.Context) error {
 		}
 		l.pause(ctx, left)
 	}
+}
+
+// startKeeping has leases asked for, unless they already are. Runs with mu held.
+func (l *ViewLease) startKeeping() {
+	if !l.keeping {
+		l.keeping, l.heard = true, l.now()
+		go l.keep() // ends when nobody has used the lease for a while
+	}
+}
+
+// Leased is Current for callers that come often, as with basic.get: it has the lease kept, under
+// which the next call asks the leader nothing.
+func (m *Replica) Leased(ctx context.Context) (meta.Current, error) {
+	if ok, _ := m.Lease.Use(); !ok {
+		m.Lease.mu.Lock()
+		m.Lease.startKeeping()
+		m.Lease.mu.Unlock()
+	}
+	return m.Current(ctx)
 }
 
 // pause waits for the next answer, with mu given up meanwhile.

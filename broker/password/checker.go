@@ -67,7 +67,8 @@ var (
 // Check returns the one of a user's passwords that password is; it has no hash if there is none. A
 // refusal takes as long for a user that there is not as for any other, whatever hashes they have:
 // it does not tell who there is. An error says that there was no time to find out.
-func (c *Checker) Check(ctx context.Context, v *meta.View, user, password string) (meta.Password, error) {
+func (c *Checker) Check(ctx context.Context, now meta.Current, user, password string) (meta.Password, error) {
+	v := now.View()
 	var slow []meta.Password
 	if u := v.User(user); u != nil {
 		for _, p := range v.Passwords(u, c.nowMs()) {

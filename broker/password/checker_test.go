@@ -60,7 +60,7 @@ func (b *book) put(user string, p meta.Password) {
 func (b *book) try(user, password string) (right bool, slow int) {
 	b.t.Helper()
 	before := b.slow
-	p, err := b.Check(b.t.Context(), b.state.View(), user, password)
+	p, err := b.Check(b.t.Context(), meta.Certify(b.state.View()), user, password)
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -140,7 +140,7 @@ func TestSlowComparisonsWaitForAPlaceAndNotForEver(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if p, err := b.Check(ctx, b.state.View(), "ann", "a"); err == nil {
+	if p, err := b.Check(ctx, meta.Certify(b.state.View()), "ann", "a"); err == nil {
 		t.Errorf("with all places taken: %+v", p)
 	}
 	if right, _ := b.try("bob", "b"); !right {

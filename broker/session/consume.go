@@ -13,7 +13,7 @@ import (
 
 // Consume starts a consumer.
 func (s *Session) Consume(ctx context.Context, spec mq.ConsumeSpec, to mq.Sink) (mq.ConsumerID, error) {
-	if err := s.refuseReply(spec.Queue, mq.PreconditionFailed, "only creator channel may consume from queue '%s' in vhost '%s'"); err != nil {
+	if err := s.refuseReply(ctx, spec.Queue, mq.PreconditionFailed, "only creator channel may consume from queue '%s' in vhost '%s'"); err != nil {
 		return 0, err
 	}
 	for {
@@ -188,7 +188,7 @@ func (s *Session) tidy(c *consumer) {
 
 // Get takes one message.
 func (s *Session) Get(ctx context.Context, queue string, noAck bool) (d mq.Delivery, ok bool, err error) {
-	if err := s.refuseReply(queue, mq.NotImplemented, "basic.get not supported by volatile queue '%s' in vhost '%s'"); err != nil {
+	if err := s.refuseReply(ctx, queue, mq.NotImplemented, "basic.get not supported by volatile queue '%s' in vhost '%s'"); err != nil {
 		return d, false, err
 	}
 	q, err := s.topology.Readable(ctx, queue)

@@ -404,7 +404,7 @@ func (s *Session) changeReply(ctx context.Context, op mq.Op) (r mq.Reply, mine b
 		if !isReplyName(op.Name) {
 			return r, false, nil
 		}
-		return mq.Reply{Queue: topology.Clean(op.Name)}, true, s.readableReply(topology.Clean(op.Name))
+		return mq.Reply{Queue: topology.Clean(op.Name)}, true, s.readableReply(ctx, topology.Clean(op.Name))
 	}
 	return r, false, nil
 }
@@ -415,8 +415,12 @@ func isReplyName(name string) bool { return strings.HasPrefix(topology.Clean(nam
 
 // readableReply refuses a reply-to name that leads nowhere, or that the client
 // may not read.
-func (s *Session) readableReply(name string) error {
-	if err := s.topology.Access().Read(topology.QueueResource, name); err != nil {
+func (s *Session) readableReply(ctx context.Context, name string) error {
+	c, err := s.home.meta.Current(ctx)
+	if err != nil {
+		return err
+	}
+	if err := s.topology.Access().Read(c, topology.QueueResource, name); err != nil {
 		return err
 	}
 	if _, _, ok := s.home.replyNode(s.home.meta.View(), name); !ok {
@@ -427,12 +431,12 @@ func (s *Session) readableReply(name string) error {
 
 // refuseReply refuses to take messages from a reply-to name: its requester has
 // them sent, and nobody else. format says so with the name and the vhost.
-func (s *Session) refuseReply(name string, code mq.Code, format string) error {
+func (s *Session) refuseReply(ctx context.Context, name string, code mq.Code, format string) error {
 	if !isReplyName(name) {
 		return nil
 	}
 	name = topology.Clean(name)
-	if err := s.readableReply(name); err != nil {
+	if err := s.readableReply(ctx, name); err != nil {
 		return err
 	}
 	return mq.Errorf(code, format, name, s.vhost)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"warren/broker/password"
 	"warren/fsm/meta"
@@ -18,9 +19,21 @@ const (
 	exchangeResource = "exchange"
 )
 
+// loginWait is how long a login waits for current metadata: longer than an election takes, and
+// short enough for a client to hear the reason and try another node.
+const loginWait = 3 * time.Second
+
+// currentForLogin confirms the metadata for a client that is not connected yet.
+func currentForLogin(ctx context.Context, m Catalog) (meta.Current, error) {
+	ctx, cancel := context.WithTimeout(ctx, loginWait)
+	defer cancel()
+	return m.Current(ctx)
+}
+
 // Login checks a client's name and password, or that there is a user whom its certificate
 // names. The users in loopback may only come from their own machine, as guest, whose
-// password is in every manual. All refusals look the same, as RabbitMQ's do.
+// password is in every manual. All refusals look the same, as RabbitMQ's do. Without current
+// metadata the error is no refusal: the user may have been added, changed or deleted.
 func Login(ctx context.Context, m Catalog, passwords *password.Checker, c mq.Credentials, loopback []string) (mq.User, error) {
 	refuse := func(why string) (mq.User, error) {
 		return mq.User{}, mq.LoginRefused(c.Mechanism, why)
@@ -28,14 +41,15 @@ func Login(ctx context.Context, m Catalog, passwords *password.Checker, c mq.Cre
 	if slices.Contains(loopback, c.User) && !c.Loopback {
 		return refuse("the user may only log in from the node's own machine (loopback_users)")
 	}
-	u, err := confirmed(ctx, m, func(v *meta.View) *meta.User { return v.User(c.User) })
+	now, err := currentForLogin(ctx, m)
 	if err != nil {
 		return mq.User{}, err
 	}
+	u := now.View().User(c.User)
 	var p meta.Password
 	switch c.Mechanism {
 	case "PLAIN", "AMQPLAIN": // also if there is no such user: the answer takes as long
-		if p, err = passwords.Check(ctx, m.View(), c.User, c.Password); err != nil {
+		if p, err = passwords.Check(ctx, now, c.User, c.Password); err != nil {
 			return mq.User{}, err
 		}
 		if v := m.View(); u != nil && p.Hash != "" { // that may have taken a while, and a change counts at once
@@ -58,11 +72,11 @@ func Login(ctx context.Context, m Catalog, passwords *password.Checker, c mq.Cre
 
 // CheckVHost refuses a user a vhost that is not there or not for it.
 func CheckVHost(ctx context.Context, m Catalog, user mq.User, vhost string) error {
-	h, err := confirmed(ctx, m, func(v *meta.View) *meta.VHost { return v.VHost(vhost) })
+	c, err := currentForLogin(ctx, m)
 	if err != nil {
 		return err
 	}
-	if h == nil {
+	if c.View().VHost(vhost) == nil {
 		return mq.Errorf(mq.NotAllowed, "vhost %s not found", vhost)
 	}
 	refused := mq.Errorf(mq.NotAllowed, "access to vhost '%s' refused for user '%s'", vhost, user.Name)
@@ -72,11 +86,7 @@ func CheckVHost(ctx context.Context, m Catalog, user mq.User, vhost string) erro
 		}
 		return nil
 	}
-	p, err := confirmed(ctx, m, func(v *meta.View) *meta.Permission { return v.Permission(user.Name, vhost) })
-	if err != nil {
-		return err
-	}
-	if p == nil {
+	if c.View().Permission(user.Name, vhost) == nil {
 		return refused.Because("the user has no permissions in the vhost")
 	}
 	return nil
@@ -85,7 +95,6 @@ func CheckVHost(ctx context.Context, m Catalog, user mq.User, vhost string) erro
 // Access tells what one user may do in one vhost. Any number of goroutines
 // may use it; a change of permissions counts from the next View on.
 type Access struct {
-	meta        Catalog
 	user, vhost string
 	all         bool // an operator's: nothing is refused
 	grants      atomic.Pointer[grants]
@@ -96,8 +105,8 @@ type Access struct {
 }
 
 // newAccess returns the Access of user in vhost.
-func newAccess(m Catalog, user mq.User, vhost string) *Access {
-	a := &Access{meta: m, user: user.Name, vhost: vhost}
+func newAccess(user mq.User, vhost string) *Access {
+	a := &Access{user: user.Name, vhost: vhost}
 	a.Renew(user)
 	return a
 }
@@ -140,38 +149,38 @@ func (a *Access) at(v *meta.View) *grants {
 }
 
 // AllowPublish refuses a publish to an exchange that the user may not write
-// to, as of a View.
+// to, as of a View that was loaded under the lease.
 func (a *Access) AllowPublish(v *meta.View, exchange string) error {
 	return a.check(a.at(v).write, "write", exchangeResource, exchange)
 }
 
-// AllowRead refuses to get or consume from a queue that the user may not
-// read, as of a View.
-func (a *Access) AllowRead(v *meta.View, queue string) error {
-	return a.check(a.at(v).read, "read", QueueResource, queue)
-}
-
 // Configure refuses to make, change or delete a thing.
-func (a *Access) Configure(kind, name string) error {
-	return a.check(a.at(a.meta.View()).configure, "configure", kind, name)
+func (a *Access) Configure(c meta.Current, kind, name string) error {
+	return a.check(a.at(c.View()).configure, "configure", kind, name)
 }
 
 // Write refuses to send messages to a thing.
-func (a *Access) Write(kind, name string) error {
-	return a.check(a.at(a.meta.View()).write, "write", kind, name)
+func (a *Access) Write(c meta.Current, kind, name string) error {
+	return a.check(a.at(c.View()).write, "write", kind, name)
 }
 
 // Read refuses to take messages from a thing.
-func (a *Access) Read(kind, name string) error {
-	return a.check(a.at(a.meta.View()).read, "read", kind, name)
+func (a *Access) Read(c meta.Current, kind, name string) error {
+	return a.check(a.at(c.View()).read, "read", kind, name)
 }
 
 // Any refuses a thing that the user may do nothing with.
-func (a *Access) Any(kind, name string) error {
-	if a.Write(kind, name) == nil || a.Read(kind, name) == nil {
+func (a *Access) Any(c meta.Current, kind, name string) error { return a.any(c.View(), kind, name) }
+
+// Shows reports whether a list for the user has a thing. It grants nothing, so any View will do.
+func (a *Access) Shows(v *meta.View, kind, name string) bool { return a.any(v, kind, name) == nil }
+
+func (a *Access) any(v *meta.View, kind, name string) error {
+	g := a.at(v)
+	if a.check(g.write, "write", kind, name) == nil || a.check(g.read, "read", kind, name) == nil {
 		return nil
 	}
-	return a.Configure(kind, name)
+	return a.check(g.configure, "configure", kind, name)
 }
 
 func (a *Access) check(p *pattern, permission, kind, name string) error {

@@ -85,7 +85,7 @@ func TestPatternRemembersABoundedNumberOfNames(t *testing.T) {
 
 func TestPermissionsCountFromTheNextViewOn(t *testing.T) {
 	f := newTopo(t)
-	a := newAccess(f.catalog, mq.User{Name: "bob"}, "/")
+	a := newAccess(mq.User{Name: "bob"}, "/")
 	allowed := func(x string) bool { return a.AllowPublish(f.catalog.View(), x) == nil }
 	if !allowed("write-x") || allowed("x") || allowed("") {
 		t.Error("bob writes what he may not, or not what he may")
@@ -104,15 +104,15 @@ func TestPermissionsCountFromTheNextViewOn(t *testing.T) {
 		t.Error("another change took the permission away")
 	}
 	change(meta.PermissionClear{User: "bob", VHost: "/"})
-	if allowed("") || a.Any(QueueResource, "") == nil {
+	if allowed("") || a.Any(meta.Certify(f.catalog.View()), QueueResource, "") == nil {
 		t.Error("without a permission something is allowed")
 	}
-	wantText(t, a.AllowRead(f.catalog.View(), "q"), refusedBob("read", "queue", "q"))
+	wantText(t, a.Read(meta.Certify(f.catalog.View()), QueueResource, "q"), refusedBob("read", "queue", "q"))
 }
 
 func TestPublishCheckAllocatesNothing(t *testing.T) {
 	f := newTopo(t)
-	a := newAccess(f.catalog, mq.User{Name: "bob"}, "/")
+	a := newAccess(mq.User{Name: "bob"}, "/")
 	v := f.catalog.View()
 	if n := testing.AllocsPerRun(100, func() {
 		if a.AllowPublish(v, "write-x") != nil {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"warren/broker/password"
+	"warren/fsm/meta"
 	"warren/mq"
 )
 
@@ -41,7 +42,7 @@ func TestABackendSaysWhatItsUsersMay(t *testing.T) {
 	if err := CheckVHost(t.Context(), f.catalog, user, "/"); err != nil {
 		t.Error(err)
 	}
-	a, v := newAccess(f.catalog, user, "/"), f.catalog.View()
+	a, v := newAccess(user, "/"), f.catalog.View()
 	for range 2 {
 		if err := a.AllowPublish(v, ""); err != nil {
 			t.Error(err)
@@ -53,7 +54,7 @@ func TestABackendSaysWhatItsUsersMay(t *testing.T) {
 	if len(r.asked) != 3 {
 		t.Errorf("the backend was asked %q, want each question once", r.asked)
 	}
-	err := a.AllowRead(v, "q")
+	err := a.Read(meta.Certify(v), QueueResource, "q")
 	wantText(t, err, "ACCESS_REFUSED - read access to queue 'q' in vhost '/' refused for user 'someone'")
 	var e *mq.Error
 	if !errors.As(err, &e) || e.Why != "the backend says no to read queue q in /" {

@@ -16,22 +16,22 @@ func (t *Editor) binding(source, destination string, toExchange bool, key string
 }
 
 // bind is queue.bind and exchange.bind: idempotent, 404 if an end is missing.
-func (t *Editor) bind(ctx context.Context, b meta.Binding) error {
-	if err := t.mayBind(b); err != nil {
+func (t *Editor) bind(ctx context.Context, c meta.Current, b meta.Binding) error {
+	if err := t.mayBind(c, b); err != nil {
 		return err
 	}
-	x, err := t.Exchange(ctx, b.Source)
+	x, err := t.exchange(b.Source)
 	if err != nil {
 		return err
 	}
-	if err := t.mayBindTopic(x, b.Key); err != nil {
+	if err := t.mayBindTopic(c, x, b.Key); err != nil {
 		return err
 	}
 	var q *meta.Queue
 	if b.ToExchange {
-		_, err = t.Exchange(ctx, b.Destination)
+		_, err = t.exchange(b.Destination)
 	} else {
-		q, err = t.anyQueue(ctx, b.Destination)
+		q, err = t.anyQueue(b.Destination)
 	}
 	if err != nil {
 		return err
@@ -41,21 +41,12 @@ func (t *Editor) bind(ctx context.Context, b meta.Binding) error {
 	}
 	if q != nil && !t.mayUse(q) {
 		if t.outlives(ctx, q) {
-			return t.bind(ctx, b)
+			return t.bind(ctx, c, b)
 		}
 		return q.Locked()
 	}
-	bound, err := known(ctx, t.meta, func(v *meta.View) *meta.Exchange {
-		if v.Bound(b) {
-			return v.Exchange(b.VHost, b.Source)
-		}
-		return nil
-	})
-	if err != nil {
-		return err
-	}
-	if bound != nil {
-		return t.meta.Seen(ctx, bound.ChangedAt())
+	if v := t.meta.View(); v.Bound(b) {
+		return t.meta.Seen(ctx, v.Exchange(b.VHost, b.Source).ChangedAt())
 	}
 	r, err := t.propose(ctx, meta.Bind{Binding: b})
 	if err != nil || r.Value == false || x.Type != arguments.HistoryExchange || t.replay == nil {
@@ -66,44 +57,35 @@ func (t *Editor) bind(ctx context.Context, b meta.Binding) error {
 
 // unbind is queue.unbind and exchange.unbind. What is not there needs no
 // unbinding: RabbitMQ treats all its deletes so.
-func (t *Editor) unbind(ctx context.Context, b meta.Binding) error {
-	if err := t.mayBind(b); err != nil {
+func (t *Editor) unbind(ctx context.Context, c meta.Current, b meta.Binding) error {
+	if err := t.mayBind(c, b); err != nil {
 		return err
 	}
 	if x := t.meta.View().Exchange(b.VHost, b.Source); x != nil {
-		if err := t.mayBindTopic(x, b.Key); err != nil {
+		if err := t.mayBindTopic(c, x, b.Key); err != nil {
 			return err
 		}
 	}
-	bound, err := confirmed(ctx, t.meta, func(v *meta.View) *meta.Binding {
-		if v.Bound(b) {
-			return &b
-		}
-		return nil
-	})
-	if err != nil {
-		return err
-	}
-	if bound == nil {
+	if !t.meta.View().Bound(b) {
 		return t.missing(ctx)
 	}
 	if q := t.meta.View().Queue(b.VHost, b.Destination); !b.ToExchange && q != nil && !t.mayUse(q) {
 		if t.outlives(ctx, q) {
-			return t.unbind(ctx, b)
+			return t.unbind(ctx, c, b)
 		}
 		return q.Locked()
 	}
-	_, err = t.propose(ctx, meta.Unbind{Binding: b})
+	_, err := t.propose(ctx, meta.Unbind{Binding: b})
 	return err
 }
 
 // mayBind checks the permissions for binding and unbinding, in RabbitMQ's order.
-func (t *Editor) mayBind(b meta.Binding) error {
+func (t *Editor) mayBind(c meta.Current, b meta.Binding) error {
 	kind := QueueResource
 	if b.ToExchange {
 		kind = exchangeResource
 	}
-	if err := t.access.Write(kind, b.Destination); err != nil {
+	if err := t.access.Write(c, kind, b.Destination); err != nil {
 		return err
 	}
 	if b.ToExchange {
@@ -114,13 +96,13 @@ func (t *Editor) mayBind(b meta.Binding) error {
 	if err := checkNotDefault(b.Source); err != nil {
 		return err
 	}
-	return t.access.Read(exchangeResource, b.Source)
+	return t.access.Read(c, exchangeResource, b.Source)
 }
 
 // mayBindTopic checks the topic permission for a binding from a topic exchange.
-func (t *Editor) mayBindTopic(x *meta.Exchange, key string) error {
+func (t *Editor) mayBindTopic(c meta.Current, x *meta.Exchange, key string) error {
 	if x.Type != "topic" {
 		return nil
 	}
-	return t.access.AllowTopic(t.meta.View(), "read", x.Name, key)
+	return t.access.AllowTopic(c.View(), "read", x.Name, key)
 }

@@ -3,7 +3,6 @@ package topology
 import (
 	"context"
 	"errors"
-	"fmt"
 	"math"
 
 	"warren/broker/arguments"
@@ -13,9 +12,9 @@ import (
 
 // queueDeclare is queue.declare (AMQP 0-9-1 §1.7.2.1). Nobody hears that a queue
 // is locked by a connection that is no more.
-func (t *Editor) queueDeclare(ctx context.Context, op mq.QueueDeclare) (mq.Reply, error) {
+func (t *Editor) queueDeclare(ctx context.Context, c meta.Current, op mq.QueueDeclare) (mq.Reply, error) {
 	for {
-		r, err := t.declareQueue(ctx, op)
+		r, err := t.declareQueue(ctx, c, op)
 		var e *mq.Error
 		if !errors.As(err, &e) || e.Code != mq.ResourceLocked {
 			return r, err
@@ -26,10 +25,10 @@ func (t *Editor) queueDeclare(ctx context.Context, op mq.QueueDeclare) (mq.Reply
 	}
 }
 
-func (t *Editor) declareQueue(ctx context.Context, op mq.QueueDeclare) (mq.Reply, error) {
+func (t *Editor) declareQueue(ctx context.Context, c meta.Current, op mq.QueueDeclare) (mq.Reply, error) {
 	name := Clean(op.Name)
 	if op.Passive {
-		return t.queuePassive(ctx, name)
+		return t.queuePassive(ctx, c, name)
 	}
 	generated := name == ""
 	if generated {
@@ -42,17 +41,15 @@ func (t *Editor) declareQueue(ctx context.Context, op mq.QueueDeclare) (mq.Reply
 	}
 	op.Args = withoutNamePrefix(op.Args)
 	op.Args = withQueueType(t.meta.View().VHost(t.who.VHost), op)
-	if err := t.access.Configure(QueueResource, name); err != nil {
+	if err := t.access.Configure(c, QueueResource, name); err != nil {
 		return mq.Reply{}, err
 	}
 	d := t.declaration(name, op)
 	if !generated {
-		look := func(v *meta.View) *meta.Queue { return v.Queue(d.VHost, name) }
-		q, err := agreed(ctx, t.meta, look, func(q *meta.Queue) *mq.Error { return q.Equivalent(&d) })
-		if err != nil {
-			return mq.Reply{}, err
-		}
-		if q != nil {
+		if q := t.meta.View().Queue(d.VHost, name); q != nil {
+			if err := q.Equivalent(&d); err != nil {
+				return mq.Reply{}, err
+			}
 			if r, err := t.declareOK(ctx, q); !t.vanished(ctx, q, err) {
 				return r, err
 			}
@@ -61,7 +58,7 @@ func (t *Editor) declareQueue(ctx context.Context, op mq.QueueDeclare) (mq.Reply
 	if err := checkQueueLimit(t.meta.View(), d.VHost, name); err != nil {
 		return mq.Reply{}, err
 	}
-	if err := t.checkDeadLetter(name, op.Args); err != nil {
+	if err := t.checkDeadLetter(c, name, op.Args); err != nil {
 		return mq.Reply{}, err
 	}
 	if err := arguments.CheckQueue(d.VHost, name, op.Args); err != nil {
@@ -81,7 +78,7 @@ func (t *Editor) declareQueue(ctx context.Context, op mq.QueueDeclare) (mq.Reply
 	// Somebody else was faster, and meant the same queue.
 	reply, err := t.declareOK(ctx, declared.Queue)
 	if t.vanished(ctx, declared.Queue, err) {
-		return t.declareQueue(ctx, op)
+		return t.declareQueue(ctx, c, op)
 	}
 	return reply, err
 }
@@ -105,11 +102,11 @@ func (t *Editor) declaration(name string, op mq.QueueDeclare) meta.QueueDeclare 
 
 // queuePassive asks whether a queue is there and how full it is. Any one of
 // the three permissions is enough, as in RabbitMQ since 4.3.1.
-func (t *Editor) queuePassive(ctx context.Context, name string) (mq.Reply, error) {
-	if err := t.access.Any(QueueResource, name); err != nil {
+func (t *Editor) queuePassive(ctx context.Context, c meta.Current, name string) (mq.Reply, error) {
+	if err := t.access.Any(c, QueueResource, name); err != nil {
 		return mq.Reply{}, err
 	}
-	q, err := t.Queue(ctx, name)
+	q, err := t.queue(ctx, name)
 	if err != nil {
 		return mq.Reply{}, err
 	}
@@ -149,7 +146,7 @@ func count32(n uint64) uint32 { return uint32(min(n, math.MaxUint32)) }
 
 // checkDeadLetter checks the dead-letter exchange of a new queue: who sets one
 // up reads from the queue and writes to the exchange. It need not exist.
-func (t *Editor) checkDeadLetter(name string, args mq.Table) error {
+func (t *Editor) checkDeadLetter(c meta.Current, name string, args mq.Table) error {
 	const key = "x-dead-letter-exchange"
 	v, ok := args.Get(key)
 	if !ok {
@@ -160,17 +157,17 @@ func (t *Editor) checkDeadLetter(name string, args mq.Table) error {
 		return mq.Errorf(mq.PreconditionFailed, "invalid type '%s' for arg '%s' in queue '%s' in vhost '%s'",
 			meta.TypeName(v), key, name, t.who.VHost)
 	}
-	if err := t.access.Read(QueueResource, name); err != nil {
+	if err := t.access.Read(c, QueueResource, name); err != nil {
 		return err
 	}
-	return t.access.Write(exchangeResource, exchange)
+	return t.access.Write(c, exchangeResource, exchange)
 }
 
 // exchangeDeclare is exchange.declare (AMQP 0-9-1 §1.6.2.1).
-func (t *Editor) exchangeDeclare(ctx context.Context, op mq.ExchangeDeclare) error {
+func (t *Editor) exchangeDeclare(ctx context.Context, c meta.Current, op mq.ExchangeDeclare) error {
 	name := Clean(op.Name)
 	if op.Passive {
-		return t.exchangePassive(ctx, name)
+		return t.exchangePassive(ctx, c, name)
 	}
 	if err := arguments.CheckExchangeType(op.Type); err != nil {
 		return err
@@ -178,18 +175,14 @@ func (t *Editor) exchangeDeclare(ctx context.Context, op mq.ExchangeDeclare) err
 	if err := checkNotDefault(name); err != nil {
 		return err
 	}
-	if err := t.access.Configure(exchangeResource, name); err != nil {
+	if err := t.access.Configure(c, exchangeResource, name); err != nil {
 		return err
 	}
 	d := meta.ExchangeDeclare{
 		VHost: t.who.VHost, Name: name, Type: op.Type,
 		Durable: op.Durable, AutoDelete: op.AutoDelete, Internal: op.Internal, Args: op.Args,
 	}
-	x, err := known(ctx, t.meta, func(v *meta.View) *meta.Exchange { return v.Exchange(d.VHost, name) })
-	if err != nil {
-		return err
-	}
-	if x != nil {
+	if x := t.meta.View().Exchange(d.VHost, name); x != nil {
 		if err := x.Equivalent(&d); err != nil {
 			return err
 		}
@@ -198,29 +191,26 @@ func (t *Editor) exchangeDeclare(ctx context.Context, op mq.ExchangeDeclare) err
 	if err := checkReserved("exchange", name); err != nil {
 		return err
 	}
-	if err := t.checkAlternate(name, op.Args); err != nil {
+	if err := t.checkAlternate(c, name, op.Args); err != nil {
 		return err
 	}
 	if err := arguments.CheckExchange(&meta.Exchange{VHost: d.VHost, Name: name, Type: op.Type, Args: op.Args}); err != nil {
 		return err
 	}
-	_, err = t.propose(ctx, t.declaring(d))
+	_, err := t.propose(ctx, t.declaring(d))
 	return err
 }
 
-func (t *Editor) exchangePassive(ctx context.Context, name string) error {
+func (t *Editor) exchangePassive(ctx context.Context, c meta.Current, name string) error {
 	if err := checkNotDefault(name); err != nil {
 		return err
 	}
-	if err := t.access.Any(exchangeResource, name); err != nil {
+	if err := t.access.Any(c, exchangeResource, name); err != nil {
 		return err
 	}
-	if err := t.meta.ReadIndex(ctx); err != nil {
-		return fmt.Errorf("confirm with the metadata leader: %w", err)
-	}
-	x := t.meta.View().Exchange(t.who.VHost, name)
-	if x == nil {
-		return meta.NoExchange(t.who.VHost, name)
+	x, err := t.exchange(name)
+	if err != nil {
+		return err
 	}
 	return t.meta.Seen(ctx, x.ChangedAt())
 }
@@ -228,7 +218,7 @@ func (t *Editor) exchangePassive(ctx context.Context, name string) error {
 // checkAlternate checks the alternate exchange of a new exchange: who sets one
 // up reads from the new exchange and writes to the other. The other need not
 // exist.
-func (t *Editor) checkAlternate(name string, args mq.Table) error {
+func (t *Editor) checkAlternate(c meta.Current, name string, args mq.Table) error {
 	const key = "alternate-exchange"
 	v, ok := args.Get(key)
 	if !ok {
@@ -239,10 +229,10 @@ func (t *Editor) checkAlternate(name string, args mq.Table) error {
 		return mq.Errorf(mq.PreconditionFailed, "invalid type '%s' for arg '%s' in exchange '%s' in vhost '%s'",
 			meta.TypeName(v), key, name, t.who.VHost)
 	}
-	if err := t.access.Read(exchangeResource, name); err != nil {
+	if err := t.access.Read(c, exchangeResource, name); err != nil {
 		return err
 	}
-	return t.access.Write(exchangeResource, alternate)
+	return t.access.Write(c, exchangeResource, alternate)
 }
 
 // declaring is the operation that makes an exchange, with the queue that it

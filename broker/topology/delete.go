@@ -9,21 +9,18 @@ import (
 
 // queueDelete is queue.delete (AMQP 0-9-1 §1.7.2.9). A missing queue is
 // deleted already. Like RabbitMQ, if-empty looks at what is ready.
-func (t *Editor) queueDelete(ctx context.Context, op mq.QueueDelete) (mq.Reply, error) {
+func (t *Editor) queueDelete(ctx context.Context, c meta.Current, op mq.QueueDelete) (mq.Reply, error) {
 	name := Clean(op.Name)
-	if err := t.access.Configure(QueueResource, name); err != nil {
+	if err := t.access.Configure(c, QueueResource, name); err != nil {
 		return mq.Reply{}, err
 	}
-	q, err := confirmed(ctx, t.meta, func(v *meta.View) *meta.Queue { return v.Queue(t.who.VHost, name) })
-	if err != nil {
-		return mq.Reply{}, err
-	}
+	q := t.meta.View().Queue(t.who.VHost, name)
 	if q == nil {
 		return mq.Reply{}, t.missing(ctx)
 	}
 	if !t.mayUse(q) {
 		if t.outlives(ctx, q) {
-			return t.queueDelete(ctx, op)
+			return t.queueDelete(ctx, c, op)
 		}
 		return mq.Reply{}, q.Locked()
 	}
@@ -52,12 +49,12 @@ func (t *Editor) deleteQueue(ctx context.Context, q *meta.Queue, op mq.QueueDele
 }
 
 // queuePurge is queue.purge (AMQP 0-9-1 §1.7.2.7).
-func (t *Editor) queuePurge(ctx context.Context, op mq.QueuePurge) (mq.Reply, error) {
+func (t *Editor) queuePurge(ctx context.Context, c meta.Current, op mq.QueuePurge) (mq.Reply, error) {
 	name := Clean(op.Name)
-	if err := t.access.Read(QueueResource, name); err != nil {
+	if err := t.access.Read(c, QueueResource, name); err != nil {
 		return mq.Reply{}, err
 	}
-	q, err := t.Queue(ctx, name)
+	q, err := t.queue(ctx, name)
 	if err != nil {
 		return mq.Reply{}, err
 	}
@@ -71,7 +68,7 @@ func (t *Editor) queuePurge(ctx context.Context, op mq.QueuePurge) (mq.Reply, er
 
 // exchangeDelete is exchange.delete (AMQP 0-9-1 §1.6.2.3). A missing exchange
 // is deleted already.
-func (t *Editor) exchangeDelete(ctx context.Context, op mq.ExchangeDelete) error {
+func (t *Editor) exchangeDelete(ctx context.Context, c meta.Current, op mq.ExchangeDelete) error {
 	name := Clean(op.Name)
 	if err := checkNotDefault(name); err != nil {
 		return err
@@ -79,16 +76,13 @@ func (t *Editor) exchangeDelete(ctx context.Context, op mq.ExchangeDelete) error
 	if reserved(name) {
 		return mq.Errorf(mq.AccessRefused, "deletion of system exchange '%s' in vhost '%s' not allowed", name, t.who.VHost)
 	}
-	if err := t.access.Configure(exchangeResource, name); err != nil {
+	if err := t.access.Configure(c, exchangeResource, name); err != nil {
 		return err
 	}
-	x, err := t.exchange(ctx, name)
-	if err != nil {
-		return err
-	}
+	x := t.meta.View().Exchange(t.who.VHost, name)
 	if x == nil {
 		return t.missing(ctx)
 	}
-	_, err = t.propose(ctx, meta.ExchangeDelete{VHost: x.VHost, Name: x.Name, IfUnused: op.IfUnused})
+	_, err := t.propose(ctx, meta.ExchangeDelete{VHost: x.VHost, Name: x.Name, IfUnused: op.IfUnused})
 	return err
 }

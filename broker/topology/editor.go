@@ -20,6 +20,9 @@ type Catalog interface {
 	// ReadIndex blocks until View is at least as new as every change that was
 	// acknowledged before the call.
 	ReadIndex(ctx context.Context) error
+	// Current is the View after ReadIndex. Leased is the same for callers that come often.
+	Current(ctx context.Context) (meta.Current, error)
+	Leased(ctx context.Context) (meta.Current, error)
 	// Seen blocks until every live node has applied the metadata up to index.
 	Seen(ctx context.Context, index uint64) error
 	// Note tells of a change that somebody has asked for.
@@ -59,6 +62,9 @@ type Identity struct {
 // Editor carries out topology changes for one client connection, and knows
 // which queues and exchanges the client may use. Any number of goroutines may
 // use it.
+//
+// Each operation begins with a meta.Current, by which it checks the permissions. The Views that
+// it reads later are at least as new, so they confirm that something is there, or is not.
 type Editor struct {
 	meta   Catalog
 	queues Queues
@@ -71,7 +77,7 @@ type Editor struct {
 // New returns the Topology of one connection. replay, if it is not nil, gives what
 // an exchange has kept to a new binding of it.
 func New(m Catalog, q Queues, p Placement, who Identity, replay func(context.Context, *meta.Exchange, meta.Binding) error) *Editor {
-	return &Editor{meta: m, queues: q, place: p, who: who, access: newAccess(m, who.User, who.VHost), replay: replay}
+	return &Editor{meta: m, queues: q, place: p, who: who, access: newAccess(who.User, who.VHost), replay: replay}
 }
 
 // Access tells what the connection's user may do.
@@ -87,43 +93,55 @@ func (t *Editor) AllowPublish(v *meta.View, exchange string) error {
 // may not read, 404 if there is none, 405 if it is exclusive to another
 // connection.
 func (t *Editor) Readable(ctx context.Context, name string) (*meta.Queue, error) {
-	if err := t.access.Read(QueueResource, name); err != nil {
+	c, err := t.meta.Leased(ctx)
+	if err != nil {
 		return nil, err
 	}
-	return t.Queue(ctx, name)
+	if err := t.access.Read(c, QueueResource, name); err != nil {
+		return nil, err
+	}
+	return t.queue(ctx, name)
 }
 
 // Change carries op out. When it returns without an error, every live node
 // has applied the change.
 func (t *Editor) Change(ctx context.Context, op mq.Op) (mq.Reply, error) {
+	c, err := t.meta.Current(ctx)
+	if err != nil {
+		return mq.Reply{}, err
+	}
+	return t.change(ctx, c, op)
+}
+
+func (t *Editor) change(ctx context.Context, c meta.Current, op mq.Op) (mq.Reply, error) {
 	switch op := op.(type) {
 	case mq.ExchangeDeclare:
-		return mq.Reply{}, t.exchangeDeclare(ctx, op)
+		return mq.Reply{}, t.exchangeDeclare(ctx, c, op)
 	case mq.ExchangeDelete:
-		return mq.Reply{}, t.exchangeDelete(ctx, op)
+		return mq.Reply{}, t.exchangeDelete(ctx, c, op)
 	case mq.ExchangeBind:
-		return mq.Reply{}, t.bind(ctx, t.binding(op.Source, op.Destination, true, op.RoutingKey, op.Args))
+		return mq.Reply{}, t.bind(ctx, c, t.binding(op.Source, op.Destination, true, op.RoutingKey, op.Args))
 	case mq.ExchangeUnbind:
-		return mq.Reply{}, t.unbind(ctx, t.binding(op.Source, op.Destination, true, op.RoutingKey, op.Args))
+		return mq.Reply{}, t.unbind(ctx, c, t.binding(op.Source, op.Destination, true, op.RoutingKey, op.Args))
 	case mq.QueueDeclare:
-		return t.queueDeclare(ctx, op)
+		return t.queueDeclare(ctx, c, op)
 	case mq.QueueDelete:
-		return t.queueDelete(ctx, op)
+		return t.queueDelete(ctx, c, op)
 	case mq.QueuePurge:
-		return t.queuePurge(ctx, op)
+		return t.queuePurge(ctx, c, op)
 	case mq.QueueBind:
-		return mq.Reply{}, t.bind(ctx, t.binding(op.Exchange, op.Queue, false, op.RoutingKey, op.Args))
+		return mq.Reply{}, t.bind(ctx, c, t.binding(op.Exchange, op.Queue, false, op.RoutingKey, op.Args))
 	case mq.QueueUnbind:
-		return mq.Reply{}, t.unbind(ctx, t.binding(op.Exchange, op.Queue, false, op.RoutingKey, op.Args))
+		return mq.Reply{}, t.unbind(ctx, c, t.binding(op.Exchange, op.Queue, false, op.RoutingKey, op.Args))
 	}
 	return mq.Reply{}, fmt.Errorf("no rule for %T", op)
 }
 
-// Queue finds a queue that the client may use: 404 if there is none, 405 if
+// queue finds a queue that the client may use: 404 if there is none, 405 if
 // it is exclusive to another connection. Permissions are another question.
-func (t *Editor) Queue(ctx context.Context, name string) (*meta.Queue, error) {
+func (t *Editor) queue(ctx context.Context, name string) (*meta.Queue, error) {
 	for {
-		q, err := t.anyQueue(ctx, name)
+		q, err := t.anyQueue(name)
 		if err != nil || t.mayUse(q) {
 			return q, err
 		}
@@ -145,79 +163,24 @@ func (t *Editor) outlives(ctx context.Context, q *meta.Queue) bool {
 }
 
 // anyQueue finds a queue, whosever it is: 404 if there is none.
-func (t *Editor) anyQueue(ctx context.Context, name string) (*meta.Queue, error) {
-	q, err := confirmed(ctx, t.meta, func(v *meta.View) *meta.Queue { return v.Queue(t.who.VHost, name) })
-	if err == nil && q == nil {
-		err = meta.NoQueue(t.who.VHost, name)
+func (t *Editor) anyQueue(name string) (*meta.Queue, error) {
+	if q := t.meta.View().Queue(t.who.VHost, name); q != nil {
+		return q, nil
 	}
-	return q, err
+	return nil, meta.NoQueue(t.who.VHost, name)
 }
 
-// Exchange finds an exchange: 404 if there is none.
-func (t *Editor) Exchange(ctx context.Context, name string) (*meta.Exchange, error) {
-	x, err := t.exchange(ctx, name)
-	if err == nil && x == nil {
-		err = meta.NoExchange(t.who.VHost, name)
+// exchange finds an exchange: 404 if there is none.
+func (t *Editor) exchange(name string) (*meta.Exchange, error) {
+	if x := t.meta.View().Exchange(t.who.VHost, name); x != nil {
+		return x, nil
 	}
-	return x, err
-}
-
-// exchange is like Exchange but returns nil, nil if there is none.
-func (t *Editor) exchange(ctx context.Context, name string) (*meta.Exchange, error) {
-	return confirmed(ctx, t.meta, func(v *meta.View) *meta.Exchange { return v.Exchange(t.who.VHost, name) })
+	return nil, meta.NoExchange(t.who.VHost, name)
 }
 
 // mayUse reports whether q is not another connection's exclusive queue.
 func (t *Editor) mayUse(q *meta.Queue) bool {
 	return !q.Exclusive || q.Owner == t.who.Run() && q.OwnerConn == t.who.Conn
-}
-
-// confirmed looks something up in the newest View; if it is not there, once
-// more in one that is certainly new enough, so that nobody is told "not found"
-// of what another node has acknowledged.
-func confirmed[T any](ctx context.Context, m Catalog, look func(*meta.View) *T) (*T, error) {
-	if found := look(m.View()); found != nil {
-		return found, nil
-	}
-	if err := m.ReadIndex(ctx); err != nil {
-		return nil, fmt.Errorf("confirm with the metadata leader: %w", err)
-	}
-	return look(m.View()), nil
-}
-
-// known looks up what is there as far as this node knows, in a View that is certainly
-// new enough: another node may have acknowledged that it is gone. nil, nil if it is, or
-// if this node has never heard of it.
-func known[T any](ctx context.Context, m Catalog, look func(*meta.View) *T) (*T, error) {
-	if look(m.View()) == nil {
-		return nil, nil
-	}
-	if err := m.ReadIndex(ctx); err != nil {
-		return nil, fmt.Errorf("confirm with the metadata leader: %w", err)
-	}
-	return look(m.View()), nil
-}
-
-// agreed checks a declaration against what is there. A difference counts only
-// if it is still there in a View that is certainly new enough: a client may
-// have just deleted the old one through another node. It returns nil, nil if
-// nothing is there as far as this node knows; what is proposed then is checked
-// once more when it is applied.
-func agreed[T any](ctx context.Context, m Catalog, look func(*meta.View) *T, check func(*T) *mq.Error) (*T, error) {
-	found := look(m.View())
-	if found == nil || check(found) == nil {
-		return found, nil
-	}
-	if err := m.ReadIndex(ctx); err != nil {
-		return nil, fmt.Errorf("confirm with the metadata leader: %w", err)
-	}
-	if found = look(m.View()); found == nil {
-		return nil, nil
-	}
-	if err := check(found); err != nil {
-		return nil, err
-	}
-	return found, nil
 }
 
 // missing answers a client that deletes what is not there: somebody else may be

@@ -41,6 +41,13 @@ func (c *straightCatalog) ReadIndex(context.Context) error {
 	return nil
 }
 
+func (c *straightCatalog) Current(ctx context.Context) (meta.Current, error) {
+	err := c.ReadIndex(ctx)
+	return meta.Certify(c.View()), err
+}
+
+func (c *straightCatalog) Leased(ctx context.Context) (meta.Current, error) { return c.Current(ctx) }
+
 func (c *straightCatalog) Propose(_ context.Context, ops ...meta.Op) ([]meta.Result, error) {
 	c.index++
 	c.entries++
@@ -348,10 +355,10 @@ func TestDeclaredQueuesLiveWhereTheyShould(t *testing.T) {
 	}
 	// Another node's client may use what is transient here.
 	f.run++
-	if _, err := f.as("guest", 9).Queue(t.Context(), "transient"); err != nil {
+	if _, err := f.as("guest", 9).Readable(t.Context(), "transient"); err != nil {
 		t.Error(err)
 	}
-	if _, err := f.as("guest", 1).Queue(t.Context(), "exclusive"); err == nil {
+	if _, err := f.as("guest", 1).Readable(t.Context(), "exclusive"); err == nil {
 		t.Error("a connection of the same number on another node uses an exclusive queue")
 	}
 }
@@ -426,7 +433,7 @@ func TestNotFoundIsConfirmed(t *testing.T) {
 		f.must(op)
 	}
 	f := newTopo(t)
-	_, err := f.Queue(t.Context(), "never")
+	_, err := f.Readable(t.Context(), "never")
 	wantText(t, err, "NOT_FOUND - no queue 'never' in vhost '/'")
 	if f.catalog.reads != 1 {
 		t.Errorf("the leader was asked %d times", f.catalog.reads)

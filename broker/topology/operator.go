@@ -32,7 +32,7 @@ type Operator struct {
 
 // Access tells what a user may do in a vhost.
 func (o *Operator) Access(user mq.User, vhost string) *Access {
-	return newAccess(o.Catalog, user, vhost)
+	return newAccess(user, vhost)
 }
 
 // Administer checks a change that an operator wants, and commits it. When it
@@ -42,12 +42,16 @@ func (o *Operator) Administer(ctx context.Context, op meta.Op) (changed bool, er
 	if err := o.CheckChange(op); err != nil {
 		return false, err
 	}
+	c, err := o.Catalog.Current(ctx)
+	if err != nil {
+		return false, err
+	}
 	if d, ok := op.(meta.VHostDelete); ok {
-		if h := o.Catalog.View().VHost(d.Name); h != nil && h.Protected() {
+		if h := c.View().VHost(d.Name); h != nil && h.Protected() {
 			return false, mq.Errorf(mq.PreconditionFailed, "virtual host '%s' is protected from deletion", d.Name)
 		}
 	}
-	ops, err := o.withDefaults(ctx, op, 0)
+	ops, err := o.withDefaults(c, op, 0)
 	if err != nil {
 		return false, err
 	}
@@ -75,6 +79,10 @@ const administerStep = 1000
 // AdministerAll is Administer for changes that only add to what is there. It
 // returns how many were made, in their order, before the first error.
 func (o *Operator) AdministerAll(ctx context.Context, all []meta.Op) (made int, err error) {
+	c, err := o.Catalog.Current(ctx)
+	if err != nil {
+		return 0, err
+	}
 	var ops []meta.Op
 	var asked []bool // or it comes with a vhost: what the caller wants besides may be there first
 	vhosts := 0      // that are new
@@ -82,11 +90,11 @@ func (o *Operator) AdministerAll(ctx context.Context, all []meta.Op) (made int, 
 		if err := o.CheckChange(op); err != nil {
 			return 0, err
 		}
-		some, err := o.withDefaults(ctx, op, vhosts)
+		some, err := o.withDefaults(c, op, vhosts)
 		if err != nil {
 			return 0, err
 		}
-		if h, ok := op.(meta.VHostPut); ok && o.Catalog.View().VHost(h.Name) == nil {
+		if h, ok := op.(meta.VHostPut); ok && c.View().VHost(h.Name) == nil {
 			vhosts++
 		}
 		for i, op := range some {
@@ -120,7 +128,11 @@ func (o *Operator) CheckChange(op meta.Op) error {
 
 // ForgetNode removes a node for good.
 func (o *Operator) ForgetNode(ctx context.Context, id mq.NodeID) error {
-	results, err := proposeNoted(ctx, o.Catalog, o.Catalog.View().ForgetNode(id)...)
+	c, err := o.Catalog.Current(ctx)
+	if err != nil {
+		return err
+	}
+	results, err := proposeNoted(ctx, o.Catalog, c.View().ForgetNode(id)...)
 	for _, r := range results {
 		err = errors.Join(err, r.Error())
 	}
@@ -267,14 +279,14 @@ func checkSettingValue(value string) error {
 // op says of it, as RabbitMQ imports definitions.
 func (o *Operator) DeclareAs(ctx context.Context, operator, vhost string, op mq.Op) error {
 	who := Identity{User: mq.User{Name: operator}, VHost: vhost, Run: o.Run}
-	h, err := confirmed(ctx, o.Catalog, func(v *meta.View) *meta.VHost { return v.VHost(vhost) })
+	c, err := o.Catalog.Current(ctx)
 	if err != nil {
 		return err
 	}
-	if h == nil {
+	v := c.View()
+	if v.VHost(vhost) == nil {
 		return meta.NoVHost(vhost)
 	}
-	v := o.Catalog.View()
 	switch op := op.(type) {
 	case mq.QueueDeclare:
 		if q := v.Queue(vhost, op.Name); q != nil {
@@ -287,6 +299,6 @@ func (o *Operator) DeclareAs(ctx context.Context, operator, vhost string, op mq.
 	}
 	t := New(o.Catalog, o.Queues, o.Placement, who, nil)
 	t.access.all = true
-	_, err = t.Change(ctx, op)
+	_, err = t.change(ctx, c, op)
 	return err
 }

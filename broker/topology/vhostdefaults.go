@@ -2,7 +2,6 @@ package topology
 
 import (
 	"cmp"
-	"context"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -82,16 +81,12 @@ func matches(pattern, name string) bool {
 
 // withDefaults is a change, and behind it what comes with it: the defaults, if it
 // makes a vhost. planned is how many vhosts are about to be made before it.
-func (o *Operator) withDefaults(ctx context.Context, op meta.Op, planned int) ([]meta.Op, error) {
+func (o *Operator) withDefaults(c meta.Current, op meta.Op, planned int) ([]meta.Op, error) {
+	view := c.View()
 	h, ok := op.(meta.VHostPut)
-	if !ok {
+	if !ok || view.VHost(h.Name) != nil {
 		return []meta.Op{op}, nil
 	}
-	old, err := confirmed(ctx, o.Catalog, func(v *meta.View) *meta.VHost { return v.VHost(h.Name) })
-	if err != nil || old != nil {
-		return []meta.Op{op}, err
-	}
-	view := o.Catalog.View()
 	if most := o.VHosts.Most; most > 0 && planned+len(slices.Collect(view.VHosts())) >= most {
 		return nil, mq.Errorf(mq.PreconditionFailed, "cannot create vhost '%s': vhost limit of %d is reached", h.Name, most)
 	}

@@ -38,6 +38,8 @@ type Row map[string]any
 type Reply struct {
 	Message string `json:"message,omitempty"`
 	Rows    []Row  `json:"rows,omitempty"`
+	// Stale says that the node could not confirm its metadata with their leader.
+	Stale bool `json:"stale,omitempty"`
 }
 
 // Error says why a command was not carried out, and what a command

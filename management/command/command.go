@@ -35,6 +35,9 @@ type Command struct {
 	Lasting bool
 	// Alone is what a node does that has no metadata yet.
 	Alone bool
+	// WithoutMajority says that a command which is audited as a change takes no decision by the metadata, so
+	// that it works without a majority.
+	WithoutMajority bool
 	// Reads says that the command changes nothing. Lists do not need to say so.
 	Reads bool
 
@@ -101,6 +104,9 @@ func (c *Command) Has(option string) bool {
 
 // Changes reports whether the command may change something.
 func (c *Command) Changes() bool { return !c.Reads && c.Columns == nil }
+
+// NeedsMajority reports whether the command may only be carried out on current metadata.
+func (c *Command) NeedsMajority() bool { return c.Changes() && !c.WithoutMajority && !c.Alone }
 
 // says makes a banner of a format and what is put into it.
 func says(format string, words ...func(*Line) string) func(*Line) string {

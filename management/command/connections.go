@@ -47,14 +47,14 @@ func connections() []Command {
 		},
 		{
 			Name: "close_connection", Args: "<name> <reason>", Help: "Close the connection that list_connections calls by that name",
-			Takes:  Count{2, 2},
-			Do:     (*task).closeConnection,
+			Takes: Count{2, 2},
+			Do:    (*task).closeConnection, WithoutMajority: true,
 			Banner: says("Closing connection %s, reason: %s...", arg(0), arg(1)),
 		},
 		{
 			Name: "close_all_connections", Args: "[--global] [--limit <n>] [--per-connection-delay <ms>] <reason>", Help: "Close the connections to a vhost, or all",
 			Takes: Count{1, 1}, Options: []Option{{Name: "global", Default: false}, {Name: "limit"}, {Name: "per-connection-delay"}},
-			Do: (*task).closeAllConnections, Seconds: closeSeconds, Lasting: true,
+			Do: (*task).closeAllConnections, WithoutMajority: true, Seconds: closeSeconds, Lasting: true,
 			Banner: func(l *Line) string {
 				if l.option("global") == "true" {
 					return fmt.Sprintf("Closing all connections on all vhosts, reason: %s...", l.Args[0])
@@ -65,7 +65,7 @@ func connections() []Command {
 		{
 			Name: "close_all_user_connections", Args: "<username> <reason>", Help: "Close the connections of a user",
 			Takes: Count{2, 2}, Options: []Option{{Name: "limit"}, {Name: "per-connection-delay"}},
-			Do:      (*task).closeAllUserConnections,
+			Do: (*task).closeAllUserConnections, WithoutMajority: true,
 			Seconds: closeSeconds, Lasting: true,
 			Banner: says(`Closing connections of user "%s", reason: %s...`, arg(0), arg(1)),
 		},

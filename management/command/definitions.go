@@ -21,7 +21,7 @@ func definitionFiles() []Command {
 		{
 			Name: "export_definitions", Args: "<path> | -", Help: "Write users, vhosts, queues, ... to a file that RabbitMQ reads, too",
 			Takes: Count{1, 1},
-			Do:    (*task).exportDefinitions, Sends: &Count{},
+			Do:    (*task).exportDefinitions, WithoutMajority: true, Sends: &Count{},
 			Banner: exporting,
 			Local:  exportFile,
 		},

@@ -19,6 +19,7 @@ type Line struct {
 	Nodes   client.Nodes      // whom the command is for
 	In      io.Reader
 	Out     io.Writer
+	Warn    func(text string) // tells the operator something beside the output; may be nil
 }
 
 // Run carries the command out. An error is a client.Error if it has an exit code of its
@@ -68,7 +69,11 @@ func (l *Line) send(ctx context.Context) (api.Reply, error) {
 	if end, ok := ctx.Deadline(); ok && l.Command.Lasting {
 		req.Seconds = int(time.Until(end).Seconds())
 	}
-	return l.Nodes.Send(ctx, &req)
+	reply, err := l.Nodes.Send(ctx, &req)
+	if reply.Stale && l.Warn != nil {
+		l.Warn("Warning: the node cannot confirm its metadata with a majority of the cluster. This output may be stale.")
+	}
+	return reply, err
 }
 
 func (l *Line) option(name string) string { return l.Options[name] }

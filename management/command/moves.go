@@ -32,8 +32,8 @@ func moves() []Command {
 		},
 		{
 			Name: "cancel_move", Args: "<id>", Help: "End a move; what was not moved stays",
-			Takes:  Count{1, 1},
-			Do:     (*task).cancelMove,
+			Takes: Count{1, 1},
+			Do:    (*task).cancelMove, WithoutMajority: true,
 			Banner: says("Cancelling move %s ...", arg(0)),
 		},
 	}

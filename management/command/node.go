@@ -40,14 +40,14 @@ func node() []Command {
 		},
 		{
 			Name: "set_vm_memory_high_watermark", Args: "<fraction> | absolute <size>", Help: "How much memory the node may use before publishers wait, until it ends",
-			Takes:  Count{1, 2},
-			Do:     (*task).setMemory,
+			Takes: Count{1, 2},
+			Do:    (*task).setMemory, WithoutMajority: true,
 			Banner: says("Setting memory threshold on %s to %s ...", onNode, func(l *Line) string { return strings.Join(l.Args, " ") }),
 		},
 		{
 			Name: "set_disk_free_limit", Args: "<size>", Help: "How much of the disk has to stay free, until the node ends",
-			Takes:  Count{1, 1},
-			Do:     (*task).setDiskFree,
+			Takes: Count{1, 1},
+			Do:    (*task).setDiskFree, WithoutMajority: true,
 			Banner: says("Setting disk free limit on %s to %s bytes ...", onNode, arg(0)),
 		},
 	}

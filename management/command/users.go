@@ -57,7 +57,7 @@ func users() []Command {
 		{
 			Name: "authenticate_user", Args: "<username> [<password>]", Help: "Try a user's password",
 			Takes: Count{2, 2}, Password: 2,
-			Do:     (*task).authenticateUser,
+			Do: (*task).authenticateUser, WithoutMajority: true,
 			Banner: says(`Authenticating user "%s" ...`, arg(0)),
 		},
 		{

@@ -25,7 +25,7 @@ func (n *Node) Browse(_ context.Context, _ *meta.Queue, ask api.Browse) (out api
 }
 
 // MayRead refuses queues named secret.
-func (n *Node) MayRead(user mq.User, q *meta.Queue) error {
+func (n *Node) MayRead(_ context.Context, user mq.User, q *meta.Queue) error {
 	if q.Name == "secret" {
 		return mq.Errorf(mq.AccessRefused, "read access to queue 'secret' in vhost '/' refused for user '%s'", user.Name)
 	}

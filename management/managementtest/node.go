@@ -26,6 +26,7 @@ type Node struct {
 	Err      error // of Status, Declare, PurgeQueue and SetLogLevel
 	Asked    int   // queues, by the last Status
 
+	NoMajority   error // of Current
 	LoginErr     error
 	Tokens       map[string]mq.User // of others than the cluster's users, by what they log in with
 	Elsewhere    bool               // others check passwords
@@ -87,6 +88,14 @@ func (n *Node) Note(e mq.Event) {
 // Refusals are those in Refused.
 func (n *Node) Refusals(context.Context) []api.Refusal {
 	return append([]api.Refusal(nil), n.Refused...)
+}
+
+// Current is the View, unless NoMajority is set.
+func (n *Node) Current(context.Context) (meta.Current, error) {
+	if n.NoMajority != nil {
+		return meta.Current{}, n.NoMajority
+	}
+	return meta.Certify(n.View()), nil
 }
 
 func (n *Node) ControlSecret() string { return n.Secret }

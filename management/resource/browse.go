@@ -29,7 +29,7 @@ func browsing() []route {
 func (q *request) readable() (*meta.Queue, error) {
 	x, err := q.queue()
 	if err == nil {
-		err = q.node.MayRead(q.who.User, x)
+		err = q.node.MayRead(q.ctx, q.who.User, x)
 	}
 	return x, err
 }

@@ -147,7 +147,7 @@ func cancelMove(q *request) (any, error) {
 		return nil, err
 	}
 	if x := q.view.Queue(m.VHost, m.Queue); x != nil {
-		if err := q.node.MayRead(q.who.User, x); err != nil {
+		if err := q.node.MayRead(q.ctx, q.who.User, x); err != nil {
 			return nil, err
 		}
 	}

@@ -30,7 +30,7 @@ type Node interface {
 	// Session begins a session of a client on this node, with the rights of a user.
 	Session(ctx context.Context, user mq.User, vhost string) (api.Client, error)
 	// MayRead refuses a user who may not take messages from a queue, with an mq.Error.
-	MayRead(user mq.User, q *meta.Queue) error
+	MayRead(ctx context.Context, user mq.User, q *meta.Queue) error
 	// Note hears of log-ins, of what operators may not do, and of what they did.
 	Note(e mq.Event)
 }

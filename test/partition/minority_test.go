@@ -32,13 +32,18 @@ func TestTwoOfFiveNodesConfirmNothingAndTheirConsumersGoOn(t *testing.T) {
 		ready.send(fmt.Sprint(i), "", "there", true)
 	}
 	ready.answered()
+	// A minority accepts no permission, so the consumer begins before the cut. It gets all
+	// messages but the first one afterwards.
+	if err := inFew.Qos(1, 0, false); err != nil {
+		t.Fatal(err)
+	}
+	deliveries, err := inFew.Consume("there", "", false, false, false, false, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
 	b.Set("two sides", nemesis.Dropped, nemesis.Between(few, many)...)
 	b.Pause(countedOut)
 
-	deliveries, err := inFew.Consume("there", "", false, false, false, false, nil)
-	if err != nil {
-		t.Fatalf("consume in the smaller part: %v", err)
-	}
 	for i := range before {
 		select {
 		case d := <-deliveries:
@@ -67,7 +72,10 @@ func TestTwoOfFiveNodesConfirmNothingAndTheirConsumersGoOn(t *testing.T) {
 	fromMany.answered()
 	for range 2 {
 		select {
-		case <-deliveries:
+		case d := <-deliveries:
+			if err := d.Ack(false); err != nil {
+				t.Fatal(err)
+			}
 		case <-time.After(arrivalMax):
 			t.Fatal("the consumer does not get what was published meanwhile")
 		}

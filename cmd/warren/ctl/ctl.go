@@ -7,11 +7,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -37,7 +39,7 @@ func Command(name string) *cobra.Command {
 		SilenceUsage:       true,
 		SilenceErrors:      true,
 		RunE: func(c *cobra.Command, args []string) error {
-			return run(c.Context(), c.CommandPath(), args, c.InOrStdin(), c.OutOrStdout())
+			return run(c.Context(), c.CommandPath(), args, c.InOrStdin(), c.OutOrStdout(), c.ErrOrStderr())
 		},
 	}
 }
@@ -48,12 +50,12 @@ func Restore() *cobra.Command {
 	c := Command("restore")
 	c.Short = "Bring back what a backup has, or a vhost or queues of it"
 	c.RunE = func(c *cobra.Command, args []string) error {
-		return run(c.Context(), c.Parent().CommandPath()+" ctl", append([]string{"restore"}, args...), c.InOrStdin(), c.OutOrStdout())
+		return run(c.Context(), c.Parent().CommandPath()+" ctl", append([]string{"restore"}, args...), c.InOrStdin(), c.OutOrStdout(), c.ErrOrStderr())
 	}
 	return c
 }
 
-func run(ctx context.Context, path string, words []string, in io.Reader, out io.Writer) error {
+func run(ctx context.Context, path string, words []string, in io.Reader, out, warnings io.Writer) error {
 	flags := options()
 	if err := flags.Parse(words); err != nil {
 		if errors.Is(err, pflag.ErrHelp) {
@@ -100,7 +102,10 @@ func run(ctx context.Context, path string, words []string, in io.Reader, out io.
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	return r.line(in, out).Run(ctx)
+	l := r.line(in, out)
+	var once sync.Once // a report is many commands
+	l.Warn = func(text string) { once.Do(func() { fmt.Fprintln(warnings, text) }) }
+	return l.Run(ctx)
 }
 
 // reader makes a command line of words.

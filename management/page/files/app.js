@@ -187,17 +187,19 @@ async function leave() {
 async function begin() {
 	clearTimeout(now.timer);
 	Object.assign(now, { context: null, view: null });
+	let unavailable = '';
 	try {
 		known.user = await maybe('whoami');
-	} catch {
-		setTimeout(begin, everyMs); // the node is being started
+	} catch (error) {
+		unavailable = error instanceof Refusal ? error.message : '';
+		setTimeout(begin, everyMs); // the node is being started, or reaches no majority
 	}
 	if (known.user) {
 		turnTo();
 		return;
 	}
 	const ways = (await maybe('warren/session').catch(() => null)) ?? { password: true };
-	const state = { ways, bad: outcome() };
+	const state = { ways, bad: unavailable || outcome() };
 	const redraw = () => draw(/** @type {Element} */ (document.getElementById('page')), login(state, redraw, begin));
 	redraw();
 }

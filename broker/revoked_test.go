@@ -1,0 +1,64 @@
+package broker
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"warren/fsm/meta"
+	"warren/mq"
+)
+
+// A node whose metadata lag still has the user and the permission that an operator has taken away.
+func TestANodeWithLateMetadataAcceptsNothingThatWasRevoked(t *testing.T) {
+	for name, try := range map[string]func(*testing.T, *testNode, *client) error{
+		"login": func(t *testing.T, n *testNode, _ *client) error {
+			_, err := n.Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: "ann", Password: "old"})
+			return err
+		},
+		"connection.open": func(t *testing.T, n *testNode, _ *client) error {
+			_, err := n.Open(t.Context(), mq.User{Name: "ann"}, "/", func(*mq.Error) {})
+			return err
+		},
+		"basic.get": func(t *testing.T, _ *testNode, s *client) error {
+			_, _, err := s.Get(t.Context(), "q", true)
+			return err
+		},
+		"basic.consume": func(t *testing.T, _ *testNode, s *client) error {
+			_, err := s.Consume(t.Context(), mq.ConsumeSpec{Queue: "q"}, newInbox())
+			return err
+		},
+		"queue.purge": func(t *testing.T, _ *testNode, s *client) error {
+			_, err := s.Change(t.Context(), mq.QueuePurge{Name: "q"})
+			return err
+		},
+		"queue.delete": func(t *testing.T, _ *testNode, s *client) error {
+			_, err := s.Change(t.Context(), mq.QueueDelete{Name: "q"})
+			return err
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				h := newLeasedCluster(t, 3)
+				late := h.nodes[2]
+				change := func(ops ...meta.Op) {
+					if _, err := h.nodes[0].Propose(t.Context(), ops...); err != nil {
+						t.Fatal(err)
+					}
+				}
+				change(meta.UserPut{Name: "ann", PasswordHash: meta.HashPassword([4]byte{1}, "old")},
+					meta.PermissionSet{User: "ann", VHost: "/", Configure: ".*", Write: ".*", Read: ".*"})
+				s := late.openAs(t, "ann", "/")
+				s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
+				catchUp := h.lag(mq.MetadataGroup, late)
+				change(meta.UserPassword{Name: "ann", PasswordHash: meta.HashPassword([4]byte{1}, "new")}, meta.PermissionClear{User: "ann", VHost: "/"})
+
+				time.AfterFunc(time.Second, catchUp)
+				var refused *mq.Error
+				if err := try(t, late, s); !errors.As(err, &refused) || refused.Code != mq.AccessRefused && refused.Code != mq.NotAllowed {
+					t.Errorf("got %v, want a refusal", err)
+				}
+			})
+		})
+	}
+}

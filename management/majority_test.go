@@ -1,0 +1,59 @@
+package management
+
+import (
+	"log/slog"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"warren/management/managementtest"
+	"warren/mq"
+)
+
+var errNoMajority = mq.Errorf(mq.InternalError, "is a majority up?")
+
+func TestLocalCommandsReadWithoutAMajorityAndChangeOnlyTheirNode(t *testing.T) {
+	n := &managementtest.Node{Secret: "s"}
+	if do(t, n, "list_users").Stale {
+		t.Error("current metadata are called stale")
+	}
+	n.NoMajority = errNoMajority
+	for _, verb := range []string{"list_users", "cluster_status", "export_definitions"} {
+		if !do(t, n, verb).Stale {
+			t.Errorf("%s does not say that it may be stale", verb)
+		}
+	}
+	do(t, n, "set_disk_free_limit", "1GB")
+	do(t, n, "set_log_level", "debug")
+	for _, words := range [][]string{{"delete_user", "guest"}, {"purge_queue", "q"}, {"forget_cluster_node", "node2"}} {
+		if code, body := post(t, n, "Bearer s", managementtest.Request(words[0], words[1:]...)); code != 503 || !strings.Contains(body, "majority") {
+			t.Errorf("%s: %d %s, want 503 and the reason", words[0], code, body)
+		}
+	}
+	if n.View().User("guest") == nil {
+		t.Error("the user was deleted")
+	}
+}
+
+// outside are the rights of a user whom another backend knows.
+type outside struct{ mq.Rights }
+
+func TestAUserOfAnotherBackendReadsWithoutAMajorityAndChangesNothing(t *testing.T) {
+	n := &managementtest.Node{
+		NoMajority: errNoMajority,
+		Tokens:     map[string]mq.User{"token": {Name: "ann", Tags: []string{"administrator"}, Rights: outside{}}},
+	}
+	ask := func(method string) *httptest.ResponseRecorder {
+		r := httptest.NewRequestWithContext(t.Context(), method, "/api/users/guest", nil)
+		r.Header.Set("Authorization", "Bearer token")
+		w := httptest.NewRecorder()
+		NewServer(n, "0.1.0", slog.New(slog.DiscardHandler)).handler.ServeHTTP(w, r)
+		return w
+	}
+	if w := ask("GET"); w.Code != 200 || w.Header().Get(staleHeader) != "true" {
+		t.Errorf("GET: %d %v, want 200 that is marked as stale", w.Code, w.Header())
+	}
+	if w := ask("DELETE"); w.Code != 503 || n.View().User("guest") == nil {
+		t.Errorf("DELETE: %d %s, want 503", w.Code, w.Body)
+	}
+}

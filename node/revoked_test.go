@@ -1,0 +1,143 @@
+package node
+
+import (
+	"encoding/json"
+	"errors"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	amqp091 "github.com/rabbitmq/amqp091-go"
+
+	"warren/fsm/meta"
+	"warren/management/api"
+	"warren/node/groups"
+)
+
+// send makes an HTTP request, to which prepare adds the credentials.
+func (r *running) send(method, path, body string, prepare func(*http.Request)) (*http.Response, string) {
+	r.t.Helper()
+	req, err := http.NewRequestWithContext(r.t.Context(), method, r.http+path, strings.NewReader(body))
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	req.Header.Set("Content-Type", "application/json")
+	prepare(req)
+	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+	resp, err := client.Do(req)
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	b, err := io.ReadAll(resp.Body)
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	return resp, string(b)
+}
+
+func anonymous(*http.Request) {}
+
+// twoVoters is a cluster that has no majority without either node.
+func twoVoters(t *testing.T, first Config) (one, two *running) {
+	t.Helper()
+	one = start(t, first).awaitReady()
+	two = start(t, joining(t, "two", one)).awaitReady()
+	await(t, "both to vote", func() bool { return len(voters(t, []*running{one, two}, groups.Metadata)) == 2 })
+	return one, two
+}
+
+func TestAUserWhoWasDeletedAfterTheSnapshotStaysOut(t *testing.T) {
+	t.Parallel() // it waits most of its time
+	one, two := twoVoters(t, alone(t, "one"))
+	user := meta.UserPut{Name: "gone", PasswordHash: meta.HashPassword([4]byte{1}, "gone"), Tags: []string{"administrator"}}
+	if _, err := one.Administer(t.Context(), user); err != nil {
+		t.Fatal(err)
+	}
+	const form = `{"username": "gone", "password": "gone"}`
+	session, _ := one.send("POST", "/api/warren/session", form, anonymous)
+	byCookie := func(r *http.Request) { r.AddCookie(session.Cookies()[0]) }
+	byPassword := func(r *http.Request) { r.SetBasicAuth("gone", "gone") }
+	one.snapshot(groups.Metadata)
+	if _, err := one.Administer(t.Context(), meta.UserDelete{Name: "gone"}); err != nil {
+		t.Fatal(err)
+	}
+	first, second := one.atSamePort(), two.atSamePort()
+	two.stop()
+	one.stop()
+
+	one = start(t, first)
+	await(t, "the snapshot's View", func() bool { return one.View().User("gone") != nil })
+	requests := []struct {
+		name, method, path, body string
+		prepare                  func(*http.Request)
+	}{
+		{"password", "GET", "/api/definitions", "", byPassword},
+		{"cookie", "GET", "/api/whoami", "", byCookie},
+		{"form", "POST", "/api/warren/session", form, anonymous},
+		{"command", "POST", api.ControlPath, `{"verb": "list_users"}`, byPassword},
+	}
+	for _, r := range requests {
+		if resp, body := one.send(r.method, r.path, r.body, r.prepare); resp.StatusCode != 503 || !strings.Contains(body, "majority") {
+			t.Errorf("%s without a majority: %d %.200s, want 503 and the reason", r.name, resp.StatusCode, body)
+		}
+	}
+	if code := health(one.http + "/healthz"); code != 200 {
+		t.Errorf("/healthz: %d", code)
+	}
+	list := func() (code int, reply struct{ Rows, Stale any }) {
+		resp, body := one.send("POST", api.ControlPath, `{"verb": "list_users"}`, func(r *http.Request) { r.Header.Set("Authorization", "Bearer "+one.secret) })
+		if err := json.Unmarshal([]byte(body), &reply); err != nil {
+			t.Fatal(err)
+		}
+		return resp.StatusCode, reply
+	}
+	if code, reply := list(); code != 200 || reply.Rows == nil || reply.Stale != true {
+		t.Errorf("a local command without a majority: %d %+v, want rows that are marked as stale", code, reply)
+	}
+
+	start(t, second)
+	one.awaitReady()
+	for _, r := range requests {
+		if resp, body := one.send(r.method, r.path, r.body, r.prepare); resp.StatusCode != 401 {
+			t.Errorf("%s with a majority: %d %.200s, want 401", r.name, resp.StatusCode, body)
+		}
+	}
+	await(t, "a local command to find the metadata current", func() bool { _, reply := list(); return reply.Stale == nil })
+}
+
+func TestAClientIsToldWhyANodeWithoutAMajorityRefusesIt(t *testing.T) {
+	t.Parallel() // it waits most of its time
+	one, two := twoVoters(t, alone(t, "one"))
+	two.stop()
+	await(t, "the metadata to have no leader", func() bool { return !one.broker.Metadata().Leads() })
+	await(t, "the lease to end", func() bool { _, sure := one.broker.Metadata().Lease.Holds(); return !sure })
+	began := time.Now()
+	c, err := amqp091.Dial("amqp://guest:guest@" + one.amqp)
+	if err == nil {
+		c.Close()
+		t.Fatal("the client has logged in")
+	}
+	if refused := (*amqp091.Error)(nil); !errors.As(err, &refused) || time.Since(began) > 8*time.Second {
+		t.Errorf("got %v after %v", err, time.Since(began))
+	}
+	t.Log(err)
+}
+
+func TestTheCacheOfLoginsKeepsNoUserOfTheCluster(t *testing.T) {
+	cfg := alone(t, "one")
+	cfg.AuthBackends = []AuthStep{{Authn: AuthCache}}
+	cfg.CachedLogins = CachedLogins{Backend: AuthStep{Authn: AuthInternal}, TTL: time.Hour}
+	n := start(t, cfg).awaitReady()
+	if code, body := call(t, "GET", n.http+"/api/whoami", "guest"); code != 200 {
+		t.Fatal(code, string(body))
+	}
+	if _, err := n.Administer(t.Context(), meta.UserDelete{Name: "guest"}); err != nil {
+		t.Fatal(err)
+	}
+	if code, body := call(t, "GET", n.http+"/api/whoami", "guest"); code != 401 {
+		t.Errorf("the deleted user got %d %s", code, body)
+	}
+}
