@@ -31,6 +31,8 @@ var rules = []struct {
 	{"state", State},
 	{"faces", Faces},
 	{"crowds", Crowds},
+	{"certificates", Certificates},
+	{"irreversibles", Irreversibles},
 }
 
 func TestTreeIsTidy(t *testing.T) {

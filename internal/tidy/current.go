@@ -1,0 +1,187 @@
+package tidy
+
+import (
+	"go/ast"
+	"go/token"
+	"slices"
+	"strconv"
+)
+
+// This file holds the rule that no irreversible act rests on stale metadata, where the compiler
+// cannot: for the making of a meta.Current, and for primitives of packages that do not know the type.
+
+const metaPackage = module + "/fsm/meta"
+
+// certifiers are the packages that may make a meta.Current besides tests, and currentFile defines it.
+var certifiers = []string{"broker/metadata", "management/managementtest"}
+
+const currentFile = "fsm/meta/current.go"
+
+// primitives are the methods that act irreversibly and take no meta.Current, with the packages in
+// which a method of that name is one.
+var primitives = []struct{ names, rooms []string }{
+	{ // members of groups, replicas, nodes
+		[]string{"AddVoter", "AddNonvoter", "DemoteVoter", "RemoveServer", "LeaveGroup", "OpenGroup", "Founded", "Forget", "removeReplica", "openOne", "tryOpenWith"},
+		[]string{"node"},
+	},
+	{[]string{"Propose"}, []string{"node"}},
+	{[]string{"AllowPublish", "AllowTopic"}, []string{"broker", "node", "management"}},
+}
+
+// sources are the methods that return a meta.Current.
+var sources = []string{"Current", "current", "Leased"}
+
+// unchecked are the functions that may use a primitive without a meta.Current, and why.
+var unchecked = map[string]string{
+	"node/groups.removeReplica": "is itself a primitive",
+	"node/groups.openOne":       "is itself a primitive",
+	"node/groups.tryOpenWith":   "is itself a primitive",
+	"node/groups.Propose":       "is itself a primitive",
+	"node/groups.tryOpen":       "opens a replica that is on disk, and founds nothing",
+	"node/groups.openMetadata":  "opens the log that the metadata come from",
+	"node/groups.Reopen":        "finishes a removal that is recorded on disk",
+	"node/groups.DropForgotten": "a node that was removed never becomes a member again",
+	"node/groups.Leave":         "the operation names the run, which is this node's",
+	"node.Drain":                "an operator's order that reads no metadata",
+	"node.Revive":               "an operator's order that reads no metadata",
+
+	"broker/topology.AllowPublish": "is itself a primitive",
+	"broker/session.admit":         "Publish loads the View under the lease",
+	"broker/session.allowTopics":   "Publish loads the View under the lease",
+}
+
+// Certificates finds code outside certifiers that makes a meta.Current. The zero value may be
+// returned beside an error or a false.
+func Certificates(t *Tree) (faults []Fault) {
+	for _, f := range t.Files {
+		if f.Test || f.Path == currentFile || within(f.Room, certifiers...) {
+			continue
+		}
+		besideError := map[ast.Expr]bool{}
+		ast.Inspect(f.AST, func(n ast.Node) bool {
+			switch n := n.(type) {
+			case *ast.ReturnStmt:
+				for _, r := range n.Results[:max(0, len(n.Results)-1)] {
+					besideError[r] = true
+				}
+			case *ast.CompositeLit:
+				if f.isMeta(n.Type, "Current") && (len(n.Elts) > 0 || !besideError[n]) {
+					faults = append(faults, t.fault(n.Pos(), "builds a meta.Current: get one from broker/metadata"))
+				}
+			case ast.Expr:
+				if f.isMeta(n, "Certify") {
+					faults = append(faults, t.fault(n.Pos(), "uses meta.Certify: only broker/metadata knows that a View is current"))
+					return false
+				}
+			}
+			return true
+		})
+	}
+	return faults
+}
+
+// isMeta reports whether e is a name of fsm/meta, however the file imports that.
+func (f *File) isMeta(e ast.Expr, name string) bool {
+	qualifier := ""
+	if f.Room == "fsm/meta" {
+		qualifier = "."
+	}
+	for _, spec := range f.AST.Imports {
+		if path, _ := strconv.Unquote(spec.Path.Value); path == metaPackage {
+			if qualifier = "meta"; spec.Name != nil {
+				qualifier = spec.Name.Name
+			}
+		}
+	}
+	switch e := e.(type) {
+	case *ast.Ident:
+		return qualifier == "." && e.Name == name
+	case *ast.SelectorExpr:
+		x, ok := e.X.(*ast.Ident)
+		return ok && x.Name == qualifier && e.Sel.Name == name
+	}
+	return false
+}
+
+// Irreversibles finds functions that use a primitive by metadata that may be stale. Such a function
+// takes a meta.Current and uses it, or obtains one before the primitive. It takes no View, and reads
+// none before it has the Current: Views that are read afterwards are at least as new.
+func Irreversibles(t *Tree) (faults []Fault) {
+	for _, f := range t.Files {
+		for _, d := range f.AST.Decls {
+			fn, ok := d.(*ast.FuncDecl)
+			if !ok || f.Test || fn.Body == nil || unchecked[f.Room+"."+fn.Name.Name] != "" {
+				continue
+			}
+			act := firstUse(fn, func(name string) bool { return isPrimitive(f.Room, name) })
+			if act == nil {
+				continue
+			}
+			if why := f.whyStale(fn, act.Pos()); why != "" {
+				faults = append(faults, t.fault(act.Pos(), "%s is irreversible, and %s %s", act.Name, fn.Name.Name, why))
+			}
+		}
+	}
+	return faults
+}
+
+func isPrimitive(room, name string) bool {
+	return slices.ContainsFunc(primitives, func(p struct{ names, rooms []string }) bool {
+		return within(room, p.rooms...) && slices.Contains(p.names, name)
+	})
+}
+
+// whyStale says why a function may act by stale metadata at a position; "" if it cannot.
+func (f *File) whyStale(fn *ast.FuncDecl, act token.Pos) string {
+	takes := false
+	for _, p := range fn.Type.Params.List {
+		if pointer, ok := p.Type.(*ast.StarExpr); ok && f.isMeta(pointer.X, "View") {
+			return "takes a View: take a meta.Current"
+		}
+		takes = takes || f.isMeta(p.Type, "Current") && slices.ContainsFunc(p.Names, func(n *ast.Ident) bool { return mentions(fn.Body, n.Name) })
+	}
+	if takes {
+		return ""
+	}
+	source := firstCall(fn, sources...)
+	if source == nil || source.Pos() > act {
+		return "has no meta.Current to decide by"
+	}
+	if view := firstCall(fn, "View"); view != nil && view.Pos() < source.Pos() {
+		return "reads a View before it has a meta.Current"
+	}
+	return ""
+}
+
+// firstUse is the first method or field in a function whose name matches, or nil.
+func firstUse(fn *ast.FuncDecl, matches func(name string) bool) (first *ast.Ident) {
+	for n := range ast.Preorder(fn.Body) {
+		if s, ok := n.(*ast.SelectorExpr); ok && matches(s.Sel.Name) && (first == nil || s.Sel.Pos() < first.Pos()) {
+			first = s.Sel
+		}
+	}
+	return first
+}
+
+// firstCall is the first call in a function of a method with one of some names, or nil.
+func firstCall(fn *ast.FuncDecl, names ...string) (first *ast.Ident) {
+	for n := range ast.Preorder(fn.Body) {
+		call, ok := n.(*ast.CallExpr)
+		if !ok {
+			continue
+		}
+		if s, ok := call.Fun.(*ast.SelectorExpr); ok && slices.Contains(names, s.Sel.Name) && (first == nil || s.Sel.Pos() < first.Pos()) {
+			first = s.Sel
+		}
+	}
+	return first
+}
+
+func mentions(body ast.Node, name string) bool {
+	for n := range ast.Preorder(body) {
+		if id, ok := n.(*ast.Ident); ok && id.Name == name && name != "_" {
+			return true
+		}
+	}
+	return false
+}
