@@ -120,10 +120,9 @@ func TestAClientIsToldWhyANodeWithoutAMajorityRefusesIt(t *testing.T) {
 		c.Close()
 		t.Fatal("the client has logged in")
 	}
-	if refused := (*amqp091.Error)(nil); !errors.As(err, &refused) || time.Since(began) > 8*time.Second {
+	if refused := (*amqp091.Error)(nil); !errors.As(err, &refused) || refused.Code != 541 || !strings.Contains(refused.Reason, "majority") || time.Since(began) > 8*time.Second {
 		t.Errorf("got %v after %v", err, time.Since(began))
 	}
-	t.Log(err)
 }
 
 func TestTheCacheOfLoginsKeepsNoUserOfTheCluster(t *testing.T) {
