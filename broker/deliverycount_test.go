@@ -125,7 +125,8 @@ func TestQueueWithoutALimitWritesNoReturns(t *testing.T) {
 	}
 }
 
-func TestWhoEndsHasFailed(t *testing.T) {
+func TestOnlyTheEndOfAClientCountsAsFailed(t *testing.T) {
+	failed := map[string]int64{"its connection": 1, "its node": -1}
 	for name, end := range map[string]func(h *testCluster, s *client){
 		"its connection": func(_ *testCluster, s *client) { _ = s.Close() },
 		"its node": func(h *testCluster, _ *client) {
@@ -146,9 +147,9 @@ func TestWhoEndsHasFailed(t *testing.T) {
 		eventually(t, "deliveries", func() bool { return len(in.all()) == 2 })
 		end(h, con)
 		eventually(t, "all to be back after the end of "+name, func() bool { return s.ready(t, "q") == 3 })
-		for _, want := range []int64{1, 1, -1} {
-			wantCounts(t, s.get(t), want, want)
-		}
+		wantCounts(t, s.get(t), failed[name], 1)
+		wantCounts(t, s.get(t), failed[name], 1)
+		wantCounts(t, s.get(t), -1, -1)
 	}
 }
 

@@ -31,6 +31,16 @@ func (q *Queue) First(live Live) (seq mq.Seq, ok bool) {
 	return fresh, any
 }
 
+// NextIsBefore reports whether a message is ready that certainly comes before seq, which is not
+// ready. In a queue that has had several priorities, seqs do not tell the order, and none does.
+func (q *Queue) NextIsBefore(live Live, seq mq.Seq) bool {
+	if q.ranks != nil && q.ranks.by != nil {
+		return false
+	}
+	first, ok := q.First(live)
+	return ok && first < seq
+}
+
 // Withdraw takes a live seq from whoever has it and checks it out to the
 // leader. If that was a consumer, its prefetch credit is free.
 func (q *Queue) Withdraw(seq mq.Seq) { q.withdraw(seq, leaderKey()) }

@@ -6,23 +6,137 @@ import (
 
 	"warren/amqp/wire"
 	"warren/broker/dispatch"
+	"warren/broker/peer"
 	"warren/broker/route"
 	"warren/fsm/queue"
+	"warren/internal/fields"
 	"warren/mq"
 )
 
 // A queue with a delivery limit or delayed retry counts how often each message came back from a
 // consumer, and how many of these attempts failed (RabbitMQ, "Quorum Queues":
-// a reject with requeue, and the end of whoever had it; a nack does not say
-// so). The leader proposes the counts, and the message stays checked out to it
+// a reject with requeue, and the end of the client's channel; a nack does not say
+// so, and neither does the end of a node). The leader proposes the counts, and the message stays checked out to it
 // until they are committed: it is handed out again with counts that the next
 // leader has as well. An attempt that ends together with the leader may not be
 // counted.
+//
+// Clients do not see that interval. The message keeps its place: no later message is
+// delivered or fetched, and a request that reads or changes the queue waits for the
+// returns that came before it.
 
 const (
 	deliveryCount = "x-delivery-count" // header: attempts that failed
 	acquiredCount = "x-acquired-count" // header: times that it came back
 )
+
+// returning are the messages of a queue whose counts are proposed and not committed.
+type returning struct {
+	of       map[mq.Seq]pendingReturn
+	proposed uint64 // number of the last proposal
+	// first is the lowest of them that goes back to its place without a delay, and oldest the
+	// lowest number of a proposal; both are the maximum if there is none. Valid if known is set.
+	first    mq.Seq
+	oldest   uint64
+	known    bool
+	requests []waitingRequest // in the order of arrival
+}
+
+// pendingReturn is what a proposal makes of a message's counts.
+type pendingReturn struct {
+	queue.Returned
+	proposal uint64
+}
+
+// waitingRequest is a request that waits until the returns up to a proposal are committed.
+type waitingRequest struct {
+	asked    peer.Request
+	kind     byte
+	body     []byte
+	proposal uint64
+}
+
+// add notes the messages of one proposal.
+func (r *returning) add(back []queue.Returned) {
+	if r.of == nil {
+		r.of = map[mq.Seq]pendingReturn{}
+	}
+	r.proposed++
+	for _, x := range back {
+		r.of[x.Seq] = pendingReturn{x, r.proposed}
+		r.include(r.of[x.Seq])
+	}
+}
+
+func (r *returning) include(x pendingReturn) {
+	r.oldest = min(r.oldest, x.proposal)
+	if x.DueMs == 0 {
+		r.first = min(r.first, x.Seq)
+	}
+}
+
+// remove forgets a message whose return is committed, or that is gone.
+func (r *returning) remove(seq mq.Seq) {
+	delete(r.of, seq)
+	r.known = false
+}
+
+// refresh makes first and oldest valid.
+func (r *returning) refresh() {
+	if r.known {
+		return
+	}
+	r.first, r.oldest, r.known = math.MaxUint64, math.MaxUint64, true
+	for _, x := range r.of {
+		r.include(x)
+	}
+}
+
+// awaitsReturn reports whether the next message of the queue may be one whose return is not
+// committed. The commit touches the queue.
+func (q *ledQueue) awaitsReturn(st *queue.Queue) bool {
+	r := &q.returning
+	if len(r.of) == 0 {
+		return false
+	}
+	r.refresh()
+	return r.first != math.MaxUint64 && !q.d.NextIsBefore(st, r.first)
+}
+
+// postpone makes a request wait for the pending returns of its queue if these change its
+// outcome, and reports whether it does.
+func (q *ledQueue) postpone(a peer.Request, kind byte, body []byte) bool {
+	r := &q.returning
+	switch kind {
+	case peer.CallStat, peer.CallPurge, peer.CallBrowse, peer.CallMove, peer.CallRemove:
+		if len(r.of) > 0 {
+			r.requests = append(r.requests, waitingRequest{a, kind, slices.Clone(body), r.proposed})
+			return true
+		}
+	}
+	return false
+}
+
+// servePostponed serves the requests whose returns are committed. Runs with mu held, after
+// dispatch: consumers get a returned message before a later request sees it.
+func (s *Replica) servePostponed(q *ledQueue) {
+	for r := &q.returning; len(r.requests) > 0; {
+		w := r.requests[0]
+		if r.refresh(); w.proposal >= r.oldest {
+			return
+		}
+		r.requests = r.requests[1:]
+		s.serve(w.asked, w.kind, q.id, new(fields.Read(w.body)))
+	}
+}
+
+// turnAway makes the nodes repeat their waiting requests: the queue or the leadership is gone.
+func (r *returning) turnAway() {
+	for _, w := range r.requests {
+		w.asked.TryAgain()
+	}
+	r.requests = nil
+}
 
 // giveBack makes what k holds of seqs ready again, counted if the queue counts.
 func (s *Replica) giveBack(q *ledQueue, k dispatch.Key, seqs []mq.Seq, failed bool) {
@@ -33,21 +147,22 @@ func (s *Replica) giveBack(q *ledQueue, k dispatch.Key, seqs []mq.Seq, failed bo
 	s.countBack(q, failed, func(each func(mq.Seq)) { q.d.WithdrawFrom(k, seqs, each) })
 }
 
-// recallAll counts all that k holds and has not settled as failed, because k
+// recallAll counts the return of all that k holds and has not settled, because k
 // has ended.
-func (s *Replica) recallAll(q *ledQueue, k dispatch.Key) {
+func (s *Replica) recallAll(q *ledQueue, k dispatch.Key, failed bool) {
 	if q.rules.Counts() {
-		s.countBack(q, true, func(each func(mq.Seq)) { q.d.WithdrawAll(k, each) })
+		s.countBack(q, failed, func(each func(mq.Seq)) { q.d.WithdrawAll(k, each) })
 	}
 }
 
-// recallRun is recallAll of all that a run of a node has.
+// recallRun is recallAll of all that a run of a node has. The end of a node is no failure of
+// its clients.
 func (s *Replica) recallRun(q *ledQueue, run mq.RunID) {
 	if !q.rules.Counts() {
 		return
 	}
 	for _, k := range q.d.Keys(run) {
-		s.recallAll(q, k)
+		s.recallAll(q, k, false)
 	}
 }
 
@@ -77,12 +192,7 @@ func (s *Replica) countBack(q *ledQueue, failed bool, withdraw func(each func(mq
 		return
 	}
 	slices.SortFunc(back, func(a, b queue.Returned) int { return int(int64(a.Seq) - int64(b.Seq)) })
-	if q.returning == nil {
-		q.returning = map[mq.Seq]queue.Returned{}
-	}
-	for _, r := range back {
-		q.returning[r.Seq] = r
-	}
+	q.returning.add(back)
 	ops := queue.AppendReturn
 	if rule.Any() {
 		ops = queue.AppendReturnLater
@@ -98,11 +208,11 @@ func (l *lead) cameBack(s *Replica, r *queue.Returned) {
 	if q == nil {
 		return
 	}
-	want, waits := q.returning[r.Seq]
+	want, waits := q.returning.of[r.Seq]
 	if !waits || r.Acquired < want.Acquired || r.Failed < want.Failed {
 		return
 	}
-	delete(q.returning, r.Seq)
+	q.returning.remove(r.Seq)
 	switch {
 	case q.rules.Exhausted(r.Failed): // a policy's limit may have gone meanwhile
 		s.leave(q, r.Seq, route.TooOften)
@@ -117,15 +227,15 @@ func (l *lead) cameBack(s *Replica, r *queue.Returned) {
 
 // forgetReturns forgets returns of messages that are gone.
 func (q *ledQueue) forgetReturns(first, last mq.Seq) {
-	if last-first < mq.Seq(len(q.returning)) {
+	if last-first < mq.Seq(len(q.returning.of)) {
 		for seq := first; seq <= last; seq++ {
-			delete(q.returning, seq)
+			q.returning.remove(seq)
 		}
 		return
 	}
-	for seq := range q.returning {
+	for seq := range q.returning.of {
 		if seq >= first && seq <= last {
-			delete(q.returning, seq)
+			q.returning.remove(seq)
 		}
 	}
 }

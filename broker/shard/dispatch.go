@@ -38,6 +38,7 @@ func (s *Replica) dispatch() {
 		s.dispatchLater(l)
 		return
 	}
+	var asked []*ledQueue // with requests that wait for returns
 	for _, q := range l.dirty {
 		q.dirty = false
 		if l.queues[q.id] != q {
@@ -45,6 +46,9 @@ func (s *Replica) dispatch() {
 		}
 		l.changes.note(q) // also what waited here for a lease
 		s.dispatchQueue(q)
+		if len(q.returning.requests) > 0 {
+			asked = append(asked, q)
+		}
 	}
 	clear(l.dirty)
 	l.dirty = l.dirty[:0]
@@ -54,6 +58,9 @@ func (s *Replica) dispatch() {
 		delete(l.frames, node)
 	}
 	l.expiries.arm(s, l)
+	for _, q := range asked {
+		s.servePostponed(q) // last: a request may dispatch again
+	}
 }
 
 func (s *Replica) dispatchLater(l *lead) {
@@ -97,7 +104,7 @@ func (s *Replica) dispatchQueue(q *ledQueue) {
 	s.answerGets(q, st)
 	now := s.nowMs()
 	paged := s.bodies.Paged(uint64(q.id))
-	for q.d.Withdrawn() < WithdrawnMax { // or rejections that cannot arrive anywhere pile up
+	for q.d.Withdrawn() < WithdrawnMax && !q.awaitsReturn(st) { // or rejections that cannot arrive anywhere pile up
 		if paged && q.d.Able() && !s.headHere(q, st) {
 			break // touched when it is
 		}
@@ -121,7 +128,9 @@ func (s *Replica) dispatchQueue(q *ledQueue) {
 			q.stats.Deliver++
 		}
 	}
-	s.removeHeads(q, st, now)
+	if !q.awaitsReturn(st) {
+		s.removeHeads(q, st, now)
+	}
 	q.d.Trim(st)
 	s.reserve(q, st)
 	s.settleDropped(q)
@@ -213,7 +222,7 @@ func (s *Replica) answerGets(q *ledQueue, st *queue.Queue) {
 		var seq mq.Seq
 		var redelivered, ok bool
 		if st != nil {
-			if s.bodies.Paged(uint64(q.id)) && !s.headHere(q, st) {
+			if q.awaitsReturn(st) || s.bodies.Paged(uint64(q.id)) && !s.headHere(q, st) {
 				break // touched when it is
 			}
 			seq, redelivered, ok = q.d.Take(st, st.HighWater(), g.key, g.noAck)

@@ -83,9 +83,7 @@ type ledQueue struct {
 	sizes     *bodySizes      // nil if the queue has no limit in bytes
 	admitted  admitted        // and not applied yet; kept only if the queue refuses
 	room      room            // scratch of decide
-	// returning are messages whose return is not committed yet, and what it
-	// makes of their counts; nil unless the queue counts.
-	returning map[mq.Seq]queue.Returned
+	returning returning       // empty unless the queue counts
 	// mayExpire is false only if no message in the queue has an expiry.
 	mayExpire   bool
 	delays      *delaying // of a delayed exchange's messages; nil until they were looked at
@@ -173,6 +171,7 @@ func (s *Replica) Follow() {
 	l.regroups.stop()
 	for _, q := range l.queues {
 		q.stopWatching()
+		q.returning.turnAway()
 		for _, g := range q.gets {
 			g.asked.NotLead()
 		}
@@ -364,6 +363,7 @@ func (s *Replica) forgetQueue(id mq.QueueID) {
 	s.lead.expiries.forget(q)
 	s.lead.moves.forget(q)
 	q.stopWatching()
+	q.returning.turnAway()
 	for _, g := range q.gets {
 		g.asked.Fail(meta.NoQueue(q.rec.VHost, q.rec.Name))
 	}

@@ -249,7 +249,7 @@ func (s *Replica) tryLeave(id mq.QueueID, attempt uint64) (told <-chan []byte, e
 // freeToLeave reports whether no message of a queue is on its way elsewhere. Runs with mu held.
 func (s *Replica) freeToLeave(id mq.QueueID) bool {
 	q := s.lead.queues[id]
-	return !s.state.AnyLeaves(id) && (q == nil || q.d.Withdrawn() == 0 && len(q.returning) == 0 && !q.unused)
+	return !s.state.AnyLeaves(id) && (q == nil || q.d.Withdrawn() == 0 && len(q.returning.of) == 0 && !q.unused)
 }
 
 // takeStep puts a step of a queue's way to this group into the log. The question may be asked

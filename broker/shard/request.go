@@ -20,6 +20,13 @@ func (s *Replica) Serve(a peer.Request, kind byte, p *fields.Reader) {
 		return
 	}
 	id := mq.QueueID(p.Uint())
+	if q := s.lead.queues[id]; q == nil || !q.postpone(a, kind, p.Rest()) {
+		s.serve(a, kind, id, p)
+	}
+}
+
+// serve answers a request about a queue. Runs with mu held.
+func (s *Replica) serve(a peer.Request, kind byte, id mq.QueueID, p *fields.Reader) {
 	view := s.host.View()
 	rec := view.QueueByID(id)
 	switch {
@@ -100,6 +107,7 @@ func (s *Replica) attach(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 func (s *Replica) detach(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 	k := dispatch.Key{Run: mq.RunID(p.Uint()), Consumer: mq.ConsumerID(p.Uint())}
 	requeue, attached := p.Bool(), p.Bool()
+	failed := !p.More() || p.Bool() // an older build does not say
 	if p.Err() != nil {
 		a.Fail(peer.ErrFrame)
 		return
@@ -110,7 +118,7 @@ func (s *Replica) detach(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 	}
 	q := s.queue(rec)
 	if requeue {
-		s.recallAll(q, k)
+		s.recallAll(q, k, failed)
 	}
 	q.forgetRefused(k)
 	existed := q.d.Detach(k, requeue)

@@ -144,7 +144,7 @@ func (s *Replica) Status(id mq.QueueID) (st Status) {
 		st.DeadLettering, st.DeadLettersDone = len(d.pending.of), len(d.gone)
 	}
 	if q := l.queues[id]; q != nil {
-		st.Known, st.Gets, st.Deleting, st.Withdrawn, st.Returning = true, len(q.gets), q.unused, q.d.Withdrawn(), len(q.returning)
+		st.Known, st.Gets, st.Deleting, st.Withdrawn, st.Returning = true, len(q.gets), q.unused, q.d.Withdrawn(), len(q.returning.of)
 		st.Delayed, st.RetryAtMs, st.ExpiresAtMs = q.d.Deferred(), q.retryMs, q.expiresAtMs
 	}
 	return st

@@ -1,0 +1,141 @@
+package broker
+
+import (
+	"strconv"
+	"sync"
+	"testing"
+	"testing/synctest"
+
+	"warren/mq"
+)
+
+// delayCommit keeps the next entry of a group from being committed until goOn is called.
+func (h *testCluster) delayCommit(t *testing.T, g mq.GroupID) (goOn func()) {
+	l, release := h.groups[g], make(chan struct{})
+	synctest.Wait()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.refuse = func() bool {
+		l.refuse = nil
+		l.mu.Unlock() // a goroutine that waits for a mutex keeps the bubble's clock from moving
+		<-release
+		l.mu.Lock()
+		return false
+	}
+	goOn = sync.OnceFunc(func() { close(release) })
+	t.Cleanup(goOn)
+	return goOn
+}
+
+// countingQueue declares q with a delivery limit and the messages 1 to 4, for a client of a follower.
+func countingQueue(t *testing.T, more ...any) (*testCluster, *client) {
+	h := newCluster(t, 3, 1)
+	s := h.nodes[1].open(t)
+	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args(append(more, "x-delivery-limit", int32(5))...)})
+	for i := range 4 {
+		s.publishTo(t, "", "q", strconv.Itoa(i+1), -1)
+	}
+	return h, s
+}
+
+func wantBodies(t *testing.T, in *inbox, want string) {
+	t.Helper()
+	synctest.Wait()
+	if got := bodies(in.all()); got != want {
+		t.Fatalf("got the messages %q, want %q", got, want)
+	}
+}
+
+func TestARequeuedMessageIsNotOvertakenWhileItsCountIsCommitted(t *testing.T) {
+	for name, verdict := range map[string]mq.Verdict{"nack": mq.Requeue, "reject": mq.Fail} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				h, s := countingQueue(t)
+				in := newInbox()
+				s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
+				goOn := h.delayCommit(t, 1)
+				s.settle(t, verdict, in.all()[0])
+				wantBodies(t, in, "1")
+				goOn()
+				wantBodies(t, in, "11")
+			})
+		})
+	}
+}
+
+func TestAPendingReturnDoesNotHoldUpEarlierMessages(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h, s := countingQueue(t)
+		first, second := s.mustGet(t, "q"), s.mustGet(t, "q")
+		s.settle(t, mq.Requeue, first)
+		h.delayCommit(t, 1)
+		s.settle(t, mq.Requeue, second)
+		in := newInbox()
+		s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
+		wantBodies(t, in, "1")
+	})
+}
+
+func TestARequestFindsWhatWasRequeuedBeforeIt(t *testing.T) {
+	for name, c := range map[string]struct {
+		ask  func(t *testing.T, s *client) string
+		want string
+	}{
+		"get":     {func(t *testing.T, s *client) string { return string(s.mustGet(t, "q").Content.Body()) }, "1"},
+		"declare": {func(t *testing.T, s *client) string { return strconv.Itoa(int(s.ready(t, "q"))) }, "4"},
+		"purge": {func(t *testing.T, s *client) string {
+			r, err := s.Change(t.Context(), mq.QueuePurge{Name: "q"})
+			if err != nil {
+				t.Error(err)
+			}
+			return strconv.Itoa(int(r.Messages))
+		}, "4"},
+	} {
+		for then, leaderChanges := range map[string]bool{"commit": false, "leader change": true} {
+			t.Run(name+"/"+then, func(t *testing.T) {
+				bubble(t, func(t *testing.T) {
+					h, s := countingQueue(t)
+					d := s.mustGet(t, "q")
+					goOn := h.delayCommit(t, 1)
+					s.settle(t, mq.Requeue, d)
+					answer := make(chan string, 1)
+					go func() { answer <- c.ask(t, s) }()
+					synctest.Wait()
+					if leaderChanges {
+						h.lead(1, h.nodes[2])
+					}
+					goOn()
+					if got := <-answer; got != c.want {
+						t.Errorf("got %s, want %s", got, c.want)
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestASuccessorBeginsWithWhatTheCrashedActiveConsumerHeld(t *testing.T) {
+	for name, crash := range map[string]func(t *testing.T, h *testCluster, s *client){
+		"its connection": func(_ *testing.T, _ *testCluster, s *client) { _ = s.Close() },
+		"its node": func(t *testing.T, h *testCluster, s *client) {
+			h.end(s.node)
+			if _, err := h.nodes[0].Propose(t.Context(), h.nodes[0].Metadata().EndDeadRuns()...); err != nil {
+				t.Error(err)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				h, s := countingQueue(t, "x-single-active-consumer", true)
+				active, next := h.nodes[2].open(t), newInbox()
+				active.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 2}, newInbox())
+				s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, next)
+				goOn := h.delayCommit(t, 1)
+				crash(t, h, active)
+				synctest.Wait()
+				goOn()
+				wantBodies(t, next, "1234")
+			})
+		})
+	}
+}
