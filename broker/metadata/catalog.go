@@ -106,17 +106,37 @@ func (m *Replica) EndDeadRuns() []meta.Op {
 	return ops
 }
 
-// Delete deletes a queue by the decision of its leader, which is this node.
-func (m *Replica) Delete(q *meta.Queue, patience time.Duration, done func(error)) {
+// Delete deletes a queue by the decision of its leader, which is this node and confirms the
+// decision by current metadata. done hears whether the queue is gone.
+func (m *Replica) Delete(id mq.QueueID, patience time.Duration, confirm func(meta.Current) bool, done func(gone bool, err error)) {
 	go func() { // ends after patience at the latest
 		ctx, cancel := context.WithTimeout(context.Background(), patience)
 		defer cancel()
-		_, err := m.Propose(ctx, meta.QueueDelete{IfID: q.ID})
-		if err != nil && !m.stopped() {
+		err := m.deleteIf(ctx, id, confirm)
+		q := m.View().QueueByID(id)
+		if err != nil && q != nil && !m.stopped() {
 			m.slog.Warn("queue not deleted", "vhost", q.VHost, "queue", q.Name, "err", err)
 		}
-		done(err)
+		done(err == nil && q == nil, err)
 	}()
+}
+
+func (m *Replica) deleteIf(ctx context.Context, id mq.QueueID, confirm func(meta.Current) bool) error {
+	c, err := m.Current(ctx)
+	if err != nil {
+		return err
+	}
+	if err := m.AwaitFollowed(ctx); err != nil { // the shard has heard of the changes, too
+		return err
+	}
+	q := c.View().QueueByID(id)
+	if q == nil {
+		return m.Seen(ctx, c.View().Index())
+	}
+	if confirm(c) {
+		_, err = m.Propose(ctx, c.DeleteOp(q))
+	}
+	return err
 }
 
 // Leads reports whether this node leads the metadata group.

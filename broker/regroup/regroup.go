@@ -45,6 +45,8 @@ type Shard interface {
 // Host is what a Regrouper asks of its node.
 type Host interface {
 	View() *meta.View
+	// Current returns a View that has every change that was acknowledged before the call.
+	Current(ctx context.Context) (meta.Current, error)
 	// Propose returns when every live node has applied the changes.
 	Propose(ctx context.Context, ops ...meta.Op) ([]meta.Result, error)
 	// Leads returns this node's shard of a group that it leads, else nil.
@@ -86,7 +88,6 @@ func (r *Regrouper) Close() {
 // be asked again while it is under way.
 func (r *Regrouper) Serve(a peer.Request, g mq.GroupID, p *fields.Reader) {
 	id, to := mq.QueueID(p.Uint()), mq.GroupID(p.Uint())
-	q := r.host.View().QueueByID(id)
 	shard := r.host.Leads(g)
 	switch {
 	case p.Err() != nil:
@@ -94,15 +95,6 @@ func (r *Regrouper) Serve(a peer.Request, g mq.GroupID, p *fields.Reader) {
 		return
 	case shard == nil:
 		a.NotLead()
-		return
-	case q == nil:
-		a.Fail(mq.Errorf(mq.NotFound, "queue was deleted"))
-		return
-	case q.Group == to:
-		a.OK(nil)
-		return
-	case q.Group != g:
-		a.TryAgain() // whoever asks looks where it is
 		return
 	}
 	r.mu.Lock()
@@ -117,51 +109,98 @@ func (r *Regrouper) Serve(a peer.Request, g mq.GroupID, p *fields.Reader) {
 	}
 	w := &way{to: to, asked: []peer.Request{a}}
 	r.under[id] = w
-	r.work.Go(func() { r.run(q, w, shard) }) // ends with its steps, or with ctx
+	r.work.Go(func() { r.run(id, g, w, shard) }) // ends with its steps, or with ctx
 }
 
+var (
+	errDeleted = mq.Errorf(mq.NotFound, "queue was deleted")
+	errMoved   = errors.New("the queue is in another group")
+	errStays   = errors.New("another node has said that the queue stays")
+)
+
 // run takes a queue to another group, and tells who waits for that.
-func (r *Regrouper) run(q *meta.Queue, w *way, s Shard) {
-	err := r.carry(q, w.to, s)
+func (r *Regrouper) run(id mq.QueueID, from mq.GroupID, w *way, s Shard) {
+	q, err := r.begin(id, from, w.to)
+	if q != nil {
+		err = r.carry(q, s)
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	delete(r.under, q.ID)
-	if err != nil && r.ctx.Err() == nil {
-		r.slog.Warn("queue stays in its group", "vhost", q.VHost, "queue", q.Name, "group", uint64(q.Group), "err", err)
-	}
+	delete(r.under, id)
 	for _, a := range w.asked {
-		if err == nil {
+		switch {
+		case err == nil:
 			a.OK(nil)
-		} else {
+		case errors.Is(err, errMoved):
+			a.TryAgain() // the requester looks the group up again
+		default:
 			a.Fail(err)
 		}
 	}
 }
 
-// carry is the whole way. The metadata alone say whether the queue has gone: after any error,
-// and any crash, it is in one group and whole.
-func (r *Regrouper) carry(q *meta.Queue, to mq.GroupID, s Shard) error {
-	result, err := r.host.Propose(r.ctx, meta.QueueLeave{ID: q.ID, To: to})
-	if err == nil {
-		err = result[0].Error()
-	}
+// begin opens an attempt to move a queue between two groups, and returns the record that has it.
+// It returns nil and no error if the queue is in its new group already.
+func (r *Regrouper) begin(id mq.QueueID, from, to mq.GroupID) (*meta.Queue, error) {
+	current, err := r.host.Current(r.ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	now := r.host.View().QueueByID(q.ID)
-	if now == nil || now.Leaving == nil {
-		return errors.New("the queue was deleted, or another node has taken over")
+	q, err := toMove(current.View(), id, from, to)
+	if q == nil {
+		return nil, err
 	}
-	t := &trip{r: r, queue: q.ID, from: q.Group, to: to, attempt: now.Leaving.Attempt, shard: s}
-	err = t.take()
-	if gone := r.end(t, err != nil); !gone {
-		return cmp.Or(err, errStays)
+	result, err := r.host.Propose(r.ctx, current.LeaveOp(q, to))
+	if err != nil {
+		return nil, err
 	}
-	r.slog.Info("queue has gone to another group", "vhost", q.VHost, "queue", q.Name, "from", uint64(t.from), "to", uint64(to), "clients_waited", time.Since(t.held))
-	return nil // also if the answer that said so was lost
+	// Another move may have come first. A queue cannot change its group during an attempt, so the
+	// record that has the attempt is right about both groups, however old this node's View is. The
+	// leader of the right group adopts or ends an attempt that was opened for it by mistake.
+	if q, err = toMove(r.host.View(), id, from, to); q == nil {
+		return nil, err
+	}
+	if err := result[0].Error(); err != nil {
+		return nil, err
+	}
+	if q.Leaving == nil || q.Leaving.To != to {
+		return nil, errStays
+	}
+	return q, nil
 }
 
-var errStays = errors.New("another node has said that the queue stays")
+// toMove returns a queue that is in the source group; nil and no error if it is in the target.
+func toMove(v *meta.View, id mq.QueueID, from, to mq.GroupID) (*meta.Queue, error) {
+	switch q := v.QueueByID(id); {
+	case q == nil:
+		return nil, errDeleted
+	case q.Group == to:
+		return nil, nil
+	case q.Group != from:
+		return nil, errMoved
+	default:
+		return q, nil
+	}
+}
+
+// carry is the attempt that q has. The metadata alone say whether the queue has gone: after any
+// error, and any crash, it is in one group and whole.
+func (r *Regrouper) carry(q *meta.Queue, s Shard) error {
+	t := &trip{r: r, queue: q.ID, from: q.Group, to: q.Leaving.To, attempt: q.Leaving.Attempt, shard: s}
+	err := t.take()
+	switch gone := r.end(t, err != nil); {
+	case gone: // also if the answer that said so was lost
+		r.slog.Info("queue has gone to another group", "vhost", q.VHost, "queue", q.Name, "from", uint64(t.from), "to", uint64(t.to), "clients_waited", time.Since(t.held))
+		return nil
+	case r.host.View().QueueByID(q.ID) == nil:
+		return errDeleted
+	}
+	err = cmp.Or(err, errStays)
+	if r.ctx.Err() == nil {
+		r.slog.Warn("queue stays in its group", "vhost", q.VHost, "queue", q.Name, "group", uint64(q.Group), "err", err)
+	}
+	return err
+}
 
 // end says where the queue is, or finds out, and reports whether it has gone.
 func (r *Regrouper) end(t *trip, stays bool) (gone bool) {

@@ -49,7 +49,7 @@ func (s *Replica) deleteIf(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 		a.Fail(peer.ErrFrame)
 		return
 	}
-	if !l.opened || r.ifUnused && !s.knowsAll() {
+	if !l.opened || r.ifUnused && !s.knowsAll(s.host.View(), s.queue(rec)) {
 		a.TryAgain() // not known yet what is checked out, or who consumes
 		return
 	}
@@ -97,19 +97,42 @@ func (s *Replica) deleteNow(l *lead, r *conditionalDelete) {
 		r.asked.Fail(e)
 		s.goOn(r.q)
 	default:
-		s.host.Delete(r.q.rec, deleteWait, func(err error) { s.deleted(l, r, err) })
+		still := func(v *meta.View, _ *meta.Queue) bool { return !r.ifUnused || s.noConsumers(v, r.q) }
+		s.deleteQueue(r.q, deleteWait, still, func(gone bool, err error) { s.deleted(l, r, gone, err) })
 	}
+}
+
+// deleteQueue is the one way in which a leader deletes a queue. The leader has decided by its own
+// View, which may be old. So the queue is deleted only if a current View has it in this group, this
+// node still leads, the queue is not about to leave, and still holds for that View. done hears
+// whether the queue is gone. Runs with mu held, and so does still.
+func (s *Replica) deleteQueue(q *ledQueue, patience time.Duration, still func(*meta.View, *meta.Queue) bool, done func(gone bool, err error)) {
+	l := s.lead
+	s.host.Delete(q.id, patience, func(c meta.Current) bool {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		rec := s.living(c.View(), q.id)
+		return rec != nil && s.lead == l && s.log.Lease() && l.queues[q.id] == q && !s.away(q.id) && still(c.View(), rec)
+	}, done)
+}
+
+// noConsumers reports whether it is certain that a queue has no consumer.
+func (s *Replica) noConsumers(v *meta.View, q *ledQueue) bool {
+	return q.d.Consumers() == 0 && s.knowsAll(v, q)
 }
 
 // deleted hears what became of a removal. Whoever asked is told so also by a
 // node that does not lead any more: the next leader would look at the queue
 // once more while it is going.
-func (s *Replica) deleted(l *lead, r *conditionalDelete, err error) {
+func (s *Replica) deleted(l *lead, r *conditionalDelete, gone bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err != nil {
+	switch {
+	case err != nil:
 		r.asked.Fail(err)
-	} else {
+	case !gone:
+		r.asked.TryAgain() // the conditions are checked again, by the leader that has the queue then
+	default:
 		r.asked.OK(fields.AppendUint(fields.AppendUint(nil, r.ready), s.host.View().Index()))
 	}
 	if s.lead != l {
@@ -208,8 +231,8 @@ func (s *Replica) admitWaiting() bool {
 // anew.
 func (s *Replica) noticeUnused(q *ledQueue) {
 	s.attachRefused(q)
-	if q.rec.AutoDelete && q.left && !q.unused && q.d.Consumers() == 0 && s.knowsAll() {
-		s.goUnused(q)
+	if q.rec.AutoDelete && q.left && !q.unused && s.noConsumers(s.host.View(), q) {
+		s.goUnused(q, func(*meta.Queue) bool { return true })
 	}
 	if q.used && q.d.Consumers() == 0 {
 		q.used = false
@@ -221,8 +244,9 @@ func (s *Replica) noticeUnused(q *ledQueue) {
 const unusedRetry = time.Second
 
 // unusedDone hears that a queue that nobody uses has been deleted on every node,
-// or that it could not be: then it goes on, and this is tried again.
-func (s *Replica) unusedDone(l *lead, q *ledQueue, err error) {
+// or that it was not: then it goes on, its x-expires starts over, and with
+// again its auto-delete is tried again.
+func (s *Replica) unusedDone(l *lead, q *ledQueue, again bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.lead != l {
@@ -230,7 +254,7 @@ func (s *Replica) unusedDone(l *lead, q *ledQueue, err error) {
 	}
 	s.goOn(q)
 	s.dispatch()
-	if err != nil {
+	if again {
 		time.AfterFunc(unusedRetry, func() { s.stillUnused(l, q) })
 	}
 }
@@ -306,13 +330,14 @@ func (s *Replica) goesOn(view *meta.View, number uint32, run mq.RunID) bool {
 }
 
 // goUnused has a queue deleted that nobody uses. Until that is done or has
-// failed nobody can begin to.
-func (s *Replica) goUnused(q *ledQueue) {
+// failed nobody can begin to. due says whether the reason holds by a current record.
+func (s *Replica) goUnused(q *ledQueue, due func(*meta.Queue) bool) {
+	l, left := s.lead, q.left
 	q.left, q.unused = false, true
 	for _, g := range q.gets {
 		g.asked.TryAgain()
 	}
 	q.gets = nil
-	l := s.lead
-	s.host.Delete(q.rec, peer.ChangeWait, func(err error) { s.unusedDone(l, q, err) })
+	still := func(v *meta.View, rec *meta.Queue) bool { return due(rec) && s.noConsumers(v, q) }
+	s.deleteQueue(q, peer.ChangeWait, still, func(gone bool, _ error) { s.unusedDone(l, q, left && !gone) })
 }

@@ -135,9 +135,8 @@ func (s *Replica) notice(rec *meta.Queue) {
 	}
 }
 
-// expiries watches the heads of a leader's queues, the leases of those that
-// expire themselves, and what waits in others: one timer, for what is due
-// first. Guarded by Replica.mu.
+// expiries watches the heads of a leader's queues, and what waits in them: one
+// timer, for what is due first. Guarded by Replica.mu.
 type expiries struct {
 	heads   dueHeap
 	timer   *time.Timer
@@ -155,10 +154,8 @@ func (e *expiries) set(q *ledQueue, headMs int64) {
 func (e *expiries) watch(q *ledQueue) {
 	watched := q.dueMs != 0
 	q.dueMs = q.headMs
-	for _, at := range [...]int64{q.expiresAtMs, q.retryMs} {
-		if q.dueMs == 0 || at != 0 && at < q.dueMs {
-			q.dueMs = at
-		}
+	if q.dueMs == 0 || q.retryMs != 0 && q.retryMs < q.dueMs {
+		q.dueMs = q.retryMs
 	}
 	switch {
 	case q.dueMs == 0 && watched:
@@ -191,8 +188,8 @@ func (e *expiries) stop() {
 	}
 }
 
-// headsDue looks at the queues whose heads have expired by now, or which have
-// themselves, or whose messages have waited long enough.
+// headsDue looks at the queues whose heads have expired by now, or whose messages
+// have waited long enough.
 func (s *Replica) headsDue(l *lead) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -210,9 +207,6 @@ func (s *Replica) headsDue(l *lead) {
 		if q.retryMs != 0 && q.retryMs <= now {
 			e.retry(q, 0)
 			l.touch(q)
-		}
-		if q.expiresAtMs != 0 && q.expiresAtMs <= now {
-			s.expireQueue(q)
 		}
 	}
 	e.arm(s, l)

@@ -85,19 +85,20 @@ type ledQueue struct {
 	room      room            // scratch of decide
 	returning returning       // empty unless the queue counts
 	// mayExpire is false only if no message in the queue has an expiry.
-	mayExpire   bool
-	delays      *delaying // of a delayed exchange's messages; nil until they were looked at
-	cancels     map[mq.Seq]peer.Request
-	listings    []listing // at most listingsMax
-	unchecked   bool      // nobody has looked for what failed too often under an earlier leader
-	refused     []refusedConsumer
-	delayed     *delayedRetries // messages that are held back before they are tried again; nil if none ever were
-	retryMs     int64           // when the first of them is due
-	headMs      int64           // when the head expires, if it is watched
-	expiresAtMs int64           // when a queue with x-expires has not been used for so long, while that runs
-	used        bool            // it has had a consumer since expiresAtMs was set
-	dueMs       int64           // the first of the three, while the queue is in expiries
-	expiryAt    int             // its place there
+	mayExpire bool
+	delays    *delaying // of a delayed exchange's messages; nil until they were looked at
+	cancels   map[mq.Seq]peer.Request
+	listings  []listing // at most listingsMax
+	unchecked bool      // nobody has looked for what failed too often under an earlier leader
+	refused   []refusedConsumer
+	delayed   *delayedRetries // messages that are held back before they are tried again; nil if none ever were
+	retryMs   int64           // when the first of them is due
+	headMs    int64           // when the head expires, if it is watched
+	idle      idleTime        // of a queue with x-expires
+	used      bool            // it has had a consumer since that began
+	reported  []mq.NodeID     // nodes that have reported their consumers of it since it moved here
+	dueMs     int64           // the first of retryMs and headMs, while the queue is in expiries
+	expiryAt  int             // its place there
 	// lastDeadLetter is the last message that left for the dead-letter exchange.
 	lastDeadLetter mq.Seq
 	// shortestTimeout is the shortest timeout of its consumers, 0 if none has one.
@@ -172,6 +173,7 @@ func (s *Replica) Follow() {
 	for _, q := range l.queues {
 		q.stopWatching()
 		q.returning.turnAway()
+		q.idle.stop()
 		for _, g := range q.gets {
 			g.asked.NotLead()
 		}
@@ -362,6 +364,7 @@ func (s *Replica) forgetQueue(id mq.QueueID) {
 	}
 	s.lead.expiries.forget(q)
 	s.lead.moves.forget(q)
+	q.idle.stop()
 	q.stopWatching()
 	q.returning.turnAway()
 	for _, g := range q.gets {

@@ -40,7 +40,7 @@ func (s *Replica) queueChanged(rec *meta.Queue) {
 	q.rec, q.rules = rec, arguments.RulesOf(rec)
 	switch now := q.rules.ExpiresMs; {
 	case now < 0:
-		s.lead.expiries.expiresAt(q, 0)
+		q.idle.stop()
 	case now != expiredMs:
 		s.usedNow(q)
 	}

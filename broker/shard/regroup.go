@@ -33,16 +33,18 @@ var (
 	// ErrNotLead says that another node leads the group, or may.
 	ErrNotLead = errors.New("another node leads the group that the queue is in")
 	errBusy    = errors.New("messages of the queue are on their way to other queues, and do not arrive")
+	errNotAway = errors.New("the queue was deleted, or a later move has begun")
 	errTooLong = errors.New("the queue has a message that is too large to go with it to another group")
 )
 
 // regroups are the queues that come and go under a leader. Guarded by Replica.mu.
 type regroups struct {
-	leaving map[mq.QueueID]chan []byte // closed without an answer if this leader ends
+	leaving map[mq.QueueID]chan []byte // closed if this leader ends; gets nil if the queue did not leave
 	// shut are queues that are away, or about to be, and may stay. Batches for them wait: they would be refused.
 	shut    map[mq.QueueID]bool
 	steps   map[queue.Regrouped][]peer.Request // that are not committed yet
 	known   map[mq.NodeID]uint64               // the metadata index that a node had heard of when it told of all its consumers
+	heard   map[mq.NodeID]uint64               // the same, but kept while the node is out of reach or counted as lost
 	resumed map[mq.NodeID]uint64               // how often it has done that
 	waits   map[mq.QueueID]map[mq.NodeID]bool  // nodes that have not told yet who consumes from a queue that has come
 	settled map[mq.QueueID][]earlySettlement   // in queues that have come, before the View says so
@@ -64,7 +66,7 @@ func (r *regroups) keep(from mq.NodeID, op queue.Op, run mq.RunID) {
 func newRegroups() regroups {
 	return regroups{
 		leaving: map[mq.QueueID]chan []byte{}, shut: map[mq.QueueID]bool{}, steps: map[queue.Regrouped][]peer.Request{},
-		known: map[mq.NodeID]uint64{}, resumed: map[mq.NodeID]uint64{},
+		known: map[mq.NodeID]uint64{}, heard: map[mq.NodeID]uint64{}, resumed: map[mq.NodeID]uint64{},
 		waits: map[mq.QueueID]map[mq.NodeID]bool{}, settled: map[mq.QueueID][]earlySettlement{},
 	}
 }
@@ -211,6 +213,9 @@ func (s *Replica) Leave(ctx context.Context, id mq.QueueID, attempt uint64) (who
 				if !led {
 					return nil, ErrNotLead
 				}
+				if whole == nil {
+					return nil, errNotAway
+				}
 				return whole, nil
 			case <-ctx.Done():
 				return nil, ctx.Err()
@@ -267,13 +272,18 @@ func (s *Replica) takeStep(a peer.Request, id mq.QueueID, p *fields.Reader) {
 	s.lead.proposer.add(part{ops: step, own: true, last: r.Step == queue.Expect})
 }
 
-// handedOut is the last message of a queue that anybody may have had.
-func (s *Replica) handedOut(id mq.QueueID) mq.Seq {
-	mark := s.state.Queue(id).HighWater()
-	if q := s.lead.queues[id]; q != nil {
-		return q.d.HandedOut(mark)
+// departed is what a queue.Arrive says of the queue of an Away step, nil if the queue is not away.
+// The state is that after the whole entry, whose later parts may have deleted the queue.
+func (s *Replica) departed(r *queue.Regrouped) []byte {
+	st := s.state.Queue(r.Queue)
+	if !r.Done || st == nil || !st.Away() {
+		return nil
 	}
-	return mark
+	handedOut := st.HighWater() // the last message that a client may have had
+	if q := s.lead.queues[r.Queue]; q != nil {
+		handedOut = q.d.HandedOut(handedOut)
+	}
+	return s.state.AppendQueue(nil, r.Queue, handedOut)
 }
 
 // regrouped hears what a step has come to.
@@ -284,9 +294,9 @@ func (l *lead) regrouped(s *Replica, r *queue.Regrouped) {
 		if !r.Done {
 			s.open(r.Queue)
 		}
-		if told := l.regroups.leaving[r.Queue]; told != nil && r.Done {
+		if told := l.regroups.leaving[r.Queue]; told != nil {
 			select {
-			case told <- s.state.AppendQueue(nil, r.Queue, s.handedOut(r.Queue)):
+			case told <- s.departed(r):
 			default: // it was told already: the step was taken twice
 			}
 		}
@@ -536,7 +546,7 @@ func (s *Replica) resumeQueue(l *lead, x *queueResume) {
 	v := s.host.View()
 	rec := s.living(v, x.queue)
 	if rec == nil {
-		if s.coming(v, x.queue) {
+		if s.coming(v, x.queue) || meta.DeclaredAt(x.queue) > v.Index() {
 			l.regroups.late = append(l.regroups.late, x)
 			time.AfterFunc(aheadLook, func() {
 				s.mu.Lock()
@@ -558,5 +568,7 @@ func (s *Replica) resumeQueue(l *lead, x *queueResume) {
 	}
 	s.reconcile(q, x.run, named, holds)
 	l.regroups.told(x.queue, x.from)
+	q.reported = append(q.reported, x.from)
+	s.noticeUnused(q)
 	s.dispatch()
 }

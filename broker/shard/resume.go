@@ -69,6 +69,7 @@ func (s *Replica) Resume(from mq.NodeID, p *fields.Reader) {
 		consumers, held = nil, nil
 	}
 	s.welcome(from, run)
+	l.regroups.heard[from] = heard
 	named := map[dispatch.Key]bool{}
 	for _, a := range consumers {
 		rec := s.living(view, a.Queue)
@@ -283,18 +284,21 @@ func (s *Replica) RunEnded(run mq.RunID) {
 	s.dispatch()
 }
 
-// knowsAll reports whether every node has said what consumers it has.
-func (s *Replica) knowsAll() bool {
-	if len(s.lead.between) > 0 {
+// knowsAll reports whether every node has said which consumers it has on a queue. Dispatch stops
+// waiting for a silent node, and a deletion must not. A node that reported all its consumers before
+// it knew that the queue had moved here reports those of that queue separately.
+func (s *Replica) knowsAll(v *meta.View, q *ledQueue) bool {
+	l, rec := s.lead, s.living(v, q.id)
+	if rec == nil || !l.opened || len(l.between) > 0 {
 		return false
 	}
-	v := s.host.View()
 	for _, n := range v.Nodes() {
-		if run, ok := v.Run(n.ID); ok && s.lead.nodeOf[run] != n.ID {
+		run, runs := v.Run(n.ID)
+		if runs && (l.nodeOf[run] != n.ID || l.regroups.heard[n.ID] < rec.Arrived && !slices.Contains(q.reported, n.ID)) {
 			return false
 		}
 	}
-	return s.lead.opened
+	return true
 }
 
 // suspend keeps everything from a node's consumers until it has resumed, and

@@ -22,9 +22,9 @@ import (
 // Host is what a shard asks of the metadata and says to it.
 type Host interface {
 	View() *meta.View
-	// Delete has a queue deleted on every node, and calls done when that is so, or
-	// with an error after patience at the latest. Must not block.
-	Delete(q *meta.Queue, patience time.Duration, done func(error))
+	// Delete has a queue deleted on every node if confirm agrees, and calls done when
+	// that is decided, or with an error after patience at the latest. Must not block.
+	Delete(id mq.QueueID, patience time.Duration, confirm func(meta.Current) bool, done func(gone bool, err error))
 	// Forward publishes dead letters, and returns those that reach no queue.
 	// Of each of the others, to hears once. Must not block.
 	Forward(letters []route.DeadLetter, to route.DeadLetterConfirmer) (nowhere []route.DeadLetter)

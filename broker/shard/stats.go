@@ -145,7 +145,7 @@ func (s *Replica) Status(id mq.QueueID) (st Status) {
 	}
 	if q := l.queues[id]; q != nil {
 		st.Known, st.Gets, st.Deleting, st.Withdrawn, st.Returning = true, len(q.gets), q.unused, q.d.Withdrawn(), len(q.returning.of)
-		st.Delayed, st.RetryAtMs, st.ExpiresAtMs = q.d.Deferred(), q.retryMs, q.expiresAtMs
+		st.Delayed, st.RetryAtMs, st.ExpiresAtMs = q.d.Deferred(), q.retryMs, q.idle.endMs()
 	}
 	return st
 }

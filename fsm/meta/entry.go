@@ -56,6 +56,8 @@ const (
 	opUnbind          opcode = 37
 	opQueueLeave      opcode = 38
 	opQueueRegroup    opcode = 39
+	opQueueLeaveIf    opcode = 40
+	opQueueDeleteIf   opcode = 41
 	opDeclareKeeping  opcode = 48
 )
 
@@ -222,6 +224,10 @@ func (d *decoder) op(code opcode) Op {
 		return Bind{*d.binding()}
 	case opQueueLeave:
 		return QueueLeave{ID: d.queueID(), To: mq.GroupID(d.Uint())}
+	case opQueueLeaveIf:
+		return QueueLeaveIf{Expected: d.expected(), To: mq.GroupID(d.Uint())}
+	case opQueueDeleteIf:
+		return QueueDeleteIf{Expected: d.expected(), ExpiresMs: d.Int()}
 	case opQueueRegroup:
 		return d.queueRegroup()
 	case opUnbind:

@@ -65,6 +65,10 @@ const LevelRegroup = 7
 // LevelShortLeases is the level from which on no leader has a lease of the older length.
 const LevelShortLeases = 8
 
+// LevelExpectations is the level from which on a group's leader names the state that it expects
+// of a queue that it moves or deletes: QueueLeaveIf, QueueDeleteIf.
+const LevelExpectations = 9
+
 // LevelSetting is the name of the cluster's level among the settings, which
 // builds of all levels can read.
 const LevelSetting = "feature_level"

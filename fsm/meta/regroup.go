@@ -19,7 +19,8 @@ type Leaving struct {
 }
 
 type (
-	// QueueLeave has a queue begin to go to another group. It may be said twice.
+	// QueueLeave has a queue begin to go to another group, from whichever group it is in. It may
+	// be said twice. See Current.LeaveOp.
 	QueueLeave struct {
 		ID mq.QueueID
 		To mq.GroupID
@@ -113,4 +114,89 @@ func (s *State) queueRegroup(op QueueRegroup) Result {
 func (s *State) queueByID(id mq.QueueID) *Queue {
 	q, _ := s.queueIDs.Find(numberedQueue{id: id})
 	return q.queue
+}
+
+// The leader of a group decides to move or delete a queue by a Current, but the metadata can change
+// before the operation is committed. So the operation names the state that the decision rests on,
+// and changes nothing in any other. That is safe to replicate because it reads the metadata alone.
+
+// Expected names one stay of a queue in a group.
+type Expected struct {
+	ID      mq.QueueID
+	Group   mq.GroupID
+	Arrived uint64 // see Queue.Arrived
+}
+
+type (
+	// QueueLeaveIf is QueueLeave for a queue that is where it is expected. Otherwise the
+	// result's Value is false.
+	QueueLeaveIf struct {
+		Expected
+		To mq.GroupID
+	}
+	// QueueDeleteIf deletes a queue that is where it is expected, and whose arguments and policies
+	// give it this x-expires, -1 for none. The result's Value is whether it did.
+	QueueDeleteIf struct {
+		Expected
+		ExpiresMs int64
+	}
+)
+
+// LeaveOp is the operation that begins the move of a queue of this View. Below LevelExpectations
+// it cannot name the source group, so the proposer must check Queue.Group once it is applied.
+func (c Current) LeaveOp(q *Queue, to mq.GroupID) Op {
+	if c.view.Level() < LevelExpectations {
+		return QueueLeave{ID: q.ID, To: to}
+	}
+	return QueueLeaveIf{q.expected(), to}
+}
+
+// DeleteOp is the operation by which a group's leader deletes a queue of this View.
+func (c Current) DeleteOp(q *Queue) Op {
+	if c.view.Level() < LevelExpectations {
+		return QueueDelete{IfID: q.ID}
+	}
+	return QueueDeleteIf{q.expected(), q.expiresMs()}
+}
+
+func (q *Queue) expected() Expected { return Expected{q.ID, q.Group, q.Arrived} }
+
+func (q *Queue) expiresMs() int64 {
+	if ms, ok := q.Effective().Int("x-expires"); ok {
+		return ms
+	}
+	return -1
+}
+
+func (QueueLeaveIf) code() opcode  { return opQueueLeaveIf }
+func (QueueDeleteIf) code() opcode { return opQueueDeleteIf }
+
+func (o QueueLeaveIf) appendTo(dst []byte) []byte {
+	return fields.AppendUint(appendExpected(dst, o.Expected), uint64(o.To))
+}
+
+func (o QueueDeleteIf) appendTo(dst []byte) []byte {
+	return fields.AppendInt(appendExpected(dst, o.Expected), o.ExpiresMs)
+}
+
+func appendExpected(dst []byte, e Expected) []byte {
+	return fields.AppendUint(fields.AppendUint(fields.AppendUint(dst, uint64(e.ID)), uint64(e.Group)), e.Arrived)
+}
+
+func (d *decoder) expected() Expected {
+	return Expected{ID: d.queueID(), Group: mq.GroupID(d.Uint()), Arrived: d.Uint()}
+}
+
+func (s *State) queueLeaveIf(op QueueLeaveIf) Result {
+	if q := s.queueByID(op.ID); q == nil || q.expected() != op.Expected {
+		return Result{Value: false}
+	}
+	return s.queueLeave(QueueLeave{ID: op.ID, To: op.To})
+}
+
+func (s *State) queueDeleteIf(op QueueDeleteIf) Result {
+	if q := s.queueByID(op.ID); q == nil || q.expected() != op.Expected || q.expiresMs() != op.ExpiresMs {
+		return Result{Value: false}
+	}
+	return s.queueDelete(QueueDelete{IfID: op.ID})
 }

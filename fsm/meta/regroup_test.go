@@ -3,6 +3,7 @@ package meta
 import (
 	"bytes"
 	"slices"
+	"strconv"
 	"testing"
 
 	"warren/mq"
@@ -78,5 +79,47 @@ func TestTheWayOfAQueueIsInSnapshots(t *testing.T) {
 	}
 	if !bytes.Equal(v.AppendTo(nil), l.state.View().AppendTo(nil)) {
 		t.Error("a restored replica differs")
+	}
+}
+
+func TestALeadersOperationChangesNothingInAStateThatItDoesNotExpect(t *testing.T) {
+	move := func(l *log, id mq.QueueID, to mq.GroupID) {
+		l.must(QueueLeave{ID: id, To: to})
+		l.must(QueueRegroup{ID: id, Attempt: l.state.View().QueueByID(id).Leaving.Attempt})
+	}
+	expires := PolicySet{Policy{VHost: "/", Name: "p", Pattern: "q", ApplyTo: ApplyToAll, Definition: mq.Table{{Key: "expires", Value: int64(5)}}}}
+	for name, c := range map[string]struct {
+		meanwhile       func(l *log, id mq.QueueID)
+		leaves, deletes bool
+	}{
+		"unchanged":      {func(*log, mq.QueueID) {}, true, true},
+		"moved":          {func(l *log, id mq.QueueID) { move(l, id, 2) }, false, false},
+		"moved and back": {func(l *log, id mq.QueueID) { move(l, id, 2); move(l, id, 1) }, false, false},
+		"policy cleared": {func(l *log, _ mq.QueueID) { l.must(PolicyClear{VHost: "/", Name: "p"}) }, true, false},
+	} {
+		l := newLog(t)
+		l.must(SettingPut{Name: LevelSetting, Value: strconv.Itoa(LevelExpectations)})
+		l.must(expires)
+		q := l.must(durable("q")).Value.(Declared).Queue
+		decided := Certify(l.state.View())
+		c.meanwhile(l, q.ID)
+		l.must(decided.LeaveOp(q, 2))
+		if leaves := l.state.View().QueueByID(q.ID).Leaving != nil; leaves != c.leaves {
+			t.Errorf("%s: the move begins: %v", name, leaves)
+		}
+		l.must(decided.DeleteOp(q))
+		if deleted := l.state.View().QueueByID(q.ID) == nil; deleted != c.deletes {
+			t.Errorf("%s: the queue is deleted: %v", name, deleted)
+		}
+	}
+}
+
+func TestALeadersOperationsStayReadableForOlderNodes(t *testing.T) {
+	l := newLog(t)
+	l.must(SettingPut{Name: LevelSetting, Value: strconv.Itoa(LevelExpectations - 1)})
+	q := l.must(durable("q")).Value.(Declared).Queue
+	c := Certify(l.state.View())
+	if leave, del := c.LeaveOp(q, 2), c.DeleteOp(q); leave != (QueueLeave{ID: q.ID, To: 2}) || del != (QueueDelete{IfID: q.ID}) {
+		t.Errorf("got %T and %T", leave, del)
 	}
 }

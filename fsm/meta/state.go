@@ -199,6 +199,10 @@ func (s *State) apply(op Op) Result {
 		return s.queueDelete(op)
 	case QueueLeave:
 		return s.queueLeave(op)
+	case QueueLeaveIf:
+		return s.queueLeaveIf(op)
+	case QueueDeleteIf:
+		return s.queueDeleteIf(op)
 	case QueueRegroup:
 		return s.queueRegroup(op)
 	case Bind:

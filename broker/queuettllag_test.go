@@ -1,0 +1,70 @@
+package broker
+
+import (
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"warren/broker/peer"
+	"warren/fsm/meta"
+	"warren/internal/fields"
+	"warren/mq"
+)
+
+func TestAnExpiresPolicyThatWasClearedDeletesNoQueue(t *testing.T) {
+	atRegroupLevels(t, 1, func(t *testing.T, h *testCluster) {
+		// It never had a consumer, so auto-delete must not take over from the expiry.
+		s, late := h.stock(t, mq.QueueDeclare{AutoDelete: true}), h.nodes[1]
+		h.administer(policyOf("^q$", "expires", int64(2000)))
+		catchUp := h.lag(mq.MetadataGroup, late)
+		h.administer(meta.PolicyClear{VHost: "/", Name: "p"})
+		h.lead(1, late)
+		<-time.After(5 * time.Second)
+		catchUp()
+		<-time.After(5 * time.Second)
+		if h.isGone("q") || s.ready(t, "q") != stocked {
+			t.Error("the queue was deleted by a policy that had been cleared")
+		}
+	})
+}
+
+func TestAnExpiryThatIsOvertakenByThePolicysEndDeletesNoQueue(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := newCluster(t, 3, 1).newest(t)
+		h.awaitLeaders(t)
+		h.stock(t, mq.QueueDeclare{})
+		h.lead(1, h.nodes[1])
+		h.administer(policyOf("^q$", "expires", int64(2000)))
+		deliver := <-h.delayCall(peer.CallPropose, func(*fields.Reader) bool { return true })
+		h.administer(meta.PolicyClear{VHost: "/", Name: "p"})
+		deliver()
+		<-time.After(5 * time.Second)
+		if h.isGone("q") {
+			t.Error("the queue was deleted after its policy had been cleared")
+		}
+	})
+}
+
+func TestAQueueExpiresByElapsedTimeWhateverTheWallClockDoes(t *testing.T) {
+	for _, jump := range []time.Duration{time.Hour, -time.Hour} {
+		bubble(t, func(t *testing.T) {
+			var offsetMs atomic.Int64
+			h := buildCluster(t, 3, 1, 0, func(_ int, o *Options) {
+				o.NowMs = func() int64 { return time.Now().UnixMilli() + offsetMs.Load() }
+			})
+			h.awaitLeaders(t)
+			s := h.stock(t, mq.QueueDeclare{Args: args("x-expires", int32(60_000))})
+			s.mustDeclare(t, mq.QueueDeclare{Name: "ttl", Durable: true, Args: args("x-message-ttl", int32(1000))})
+			s.publishTo(t, "", "ttl", "m", -1) // the leader looks at the clock when it expires
+			offsetMs.Store(jump.Milliseconds())
+			<-time.After(58 * time.Second)
+			if h.isGone("q") {
+				t.Errorf("jump of %v: the queue expired early", jump)
+			}
+			<-time.After(3 * time.Second)
+			if !h.isGone("q") {
+				t.Errorf("jump of %v: the queue did not expire", jump)
+			}
+		})
+	}
+}

@@ -1,0 +1,289 @@
+package broker
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"warren/broker/peer"
+	"warren/fsm/meta"
+	"warren/fsm/queue"
+	"warren/internal/fields"
+	"warren/mq"
+)
+
+// Moves between groups while a node applies the metadata late, or the queue is deleted.
+
+// stocked is how many messages stock publishes.
+const stocked = 20
+
+// atRegroupLevels runs a test at the level of the oldest release that a node may meet, and at the newest.
+func atRegroupLevels(t *testing.T, groups int, test func(t *testing.T, h *testCluster)) {
+	for _, level := range []int{meta.LevelShortLeases, meta.LevelNewest} {
+		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				h := buildCluster(t, 3, groups, 0, func(_ int, o *Options) { o.Level = level }).newest(t)
+				h.awaitLeaders(t)
+				test(t, h)
+			})
+		})
+	}
+}
+
+// stock declares the durable queue "q" in group 1, and fills it.
+func (h *testCluster) stock(t *testing.T, d mq.QueueDeclare) *client {
+	t.Helper()
+	s := h.nodes[0].open(t)
+	d.Name, d.Durable = "q", true
+	s.mustDeclare(t, d)
+	if g := h.group("q"); g != 1 {
+		t.Fatalf("the queue is in group %d", g)
+	}
+	for i := range stocked {
+		s.publishTo(t, "", "q", fmt.Sprint(i), -1)
+	}
+	return s
+}
+
+// delayCall holds back the next request between nodes that matches; p reads on from its group. The
+// channel then gets a function that delivers the request.
+func (h *testCluster) delayCall(kind byte, matches func(p *fields.Reader) bool) <-chan func() {
+	held := make(chan func(), 1)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.loses = func(from, to mq.NodeID, f []byte) bool {
+		p := fields.Read(f)
+		if p.Byte() != peer.FrameCall || p.Uint() == 0 || p.Byte() != kind || !matches(&p) {
+			return false
+		}
+		h.loses, f = nil, slices.Clone(f)
+		held <- func() { h.node(to).put(testFrame{from: from, frame: f}) }
+		return true
+	}
+	return held
+}
+
+// delayStep is delayCall for a step in the group that a queue moves to.
+func (h *testCluster) delayStep(step queue.Step) <-chan func() {
+	return h.delayCall(peer.CallStep, func(p *fields.Reader) bool {
+		_, _ = p.Uint(), p.Uint() // group and queue
+		return queue.Step(p.Byte()) == step
+	})
+}
+
+// startRegroup moves "q" in the background.
+func (h *testCluster) startRegroup(t *testing.T, at *testNode, to mq.GroupID) <-chan error {
+	ended, q := make(chan error, 1), at.View().Queue("/", "q")
+	go func() { ended <- at.Regroup(t.Context(), q, to) }()
+	return ended
+}
+
+// regroupBehind moves "q". One node learns that the move has ended only at catchUp.
+func (h *testCluster) regroupBehind(t *testing.T, late *testNode, to mq.GroupID) (catchUp func()) {
+	t.Helper()
+	held := h.delayStep(queue.Arrive)
+	ended := h.startRegroup(t, h.nodes[0], to)
+	deliver := <-held
+	catchUp = h.lag(mq.MetadataGroup, late)
+	deliver()
+	if err := <-ended; err != nil {
+		t.Fatal(err)
+	}
+	return catchUp
+}
+
+// tidyUp does what nodes do periodically.
+func (h *testCluster) tidyUp(t *testing.T) {
+	t.Helper()
+	<-time.After(time.Second)
+	for _, n := range h.nodes {
+		if err := n.EndAbandoned(t.Context()); err != nil {
+			t.Error(err)
+		}
+		n.Sweep()
+	}
+	<-time.After(time.Second)
+}
+
+func TestASecondMoveAskedOfTheFormerGroupTakesAllMessages(t *testing.T) {
+	atRegroupLevels(t, 3, func(t *testing.T, h *testCluster) {
+		s, late := h.stock(t, mq.QueueDeclare{}), h.nodes[2]
+		catchUp := h.regroupBehind(t, late, 2)
+		h.lead(1, late)
+		<-time.After(100 * time.Millisecond)
+		second := h.startRegroup(t, late, 3)
+		<-time.After(100 * time.Millisecond)
+		catchUp()
+		if err := <-second; err != nil {
+			t.Error(err)
+		}
+		h.tidyUp(t)
+		if g, n := h.group("q"), s.ready(t, "q"); g != 3 || n != stocked {
+			t.Errorf("the queue is in group %d with %d of %d messages", g, n, stocked)
+		}
+	})
+}
+
+// The leader's metadata are current when it decides, and the queue moves before the proposal arrives.
+func TestAMoveThatIsOvertakenByAnotherTakesAllMessages(t *testing.T) {
+	atRegroupLevels(t, 3, func(t *testing.T, h *testCluster) {
+		s := h.stock(t, mq.QueueDeclare{})
+		h.lead(1, h.nodes[2])
+		<-time.After(100 * time.Millisecond)
+		held := h.delayCall(peer.CallPropose, func(*fields.Reader) bool { return true })
+		slow := h.startRegroup(t, h.nodes[2], 3)
+		deliver := <-held
+		h.lead(1, h.nodes[0])
+		<-time.After(100 * time.Millisecond)
+		if err := <-h.startRegroup(t, h.nodes[0], 2); err != nil {
+			t.Fatal(err)
+		}
+		h.lead(1, h.nodes[2])
+		<-time.After(100 * time.Millisecond)
+		deliver()
+		if err := <-slow; err != nil {
+			t.Error(err)
+		}
+		h.tidyUp(t)
+		if g, n := h.group("q"), s.ready(t, "q"); g != 3 || n != stocked {
+			t.Errorf("the queue is in group %d with %d of %d messages", g, n, stocked)
+		}
+	})
+}
+
+func TestAMoveBackIsNotReportedDoneByALeaderWithOldMetadata(t *testing.T) {
+	atRegroupLevels(t, 2, func(t *testing.T, h *testCluster) {
+		h.stock(t, mq.QueueDeclare{})
+		catchUp := h.regroupBehind(t, h.nodes[1], 2) // it leads group 2
+		back := h.startRegroup(t, h.nodes[0], 1)
+		<-time.After(100 * time.Millisecond)
+		catchUp()
+		if err := <-back; err != nil || h.group("q") != 1 {
+			t.Errorf("the queue is in group %d: %v", h.group("q"), err)
+		}
+	})
+}
+
+func TestAMovedQueueIsInUseUntilEveryNodeHasReportedItsConsumers(t *testing.T) {
+	for name, c := range map[string]struct {
+		declare mq.QueueDeclare
+		provoke func(t *testing.T, s *client)
+	}{
+		"x-expires": {mq.QueueDeclare{Args: args("x-expires", int32(1000))}, func(*testing.T, *client) {}},
+		"auto-delete": {mq.QueueDeclare{AutoDelete: true}, func(t *testing.T, s *client) {
+			if err := s.Cancel(t.Context(), s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, newInbox())); err != nil {
+				t.Fatal(err)
+			}
+		}},
+		"if-unused": {mq.QueueDeclare{}, func(t *testing.T, s *client) { deleteIf(t, s, mq.QueueDelete{Name: "q", IfUnused: true}) }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			atRegroupLevels(t, 2, func(t *testing.T, h *testCluster) {
+				s, far := h.stock(t, c.declare), h.nodes[2].open(t)
+				id := far.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, newInbox())
+				catchUp := h.regroupBehind(t, h.nodes[2], 2)
+				c.provoke(t, s)
+				<-time.After(5 * time.Second) // dispatch does not wait that long for the node
+				catchUp()
+				<-time.After(5 * time.Second)
+				if h.isGone("q") {
+					t.Fatal("the queue was deleted while it had a consumer")
+				}
+				if err := far.Cancel(t.Context(), id); err != nil {
+					t.Fatal(err)
+				}
+				if name == "if-unused" {
+					c.provoke(t, s)
+				}
+				eventually(t, "the deletion of the unused queue", func() bool { return h.isGone("q") })
+			})
+		})
+	}
+}
+
+func TestTheFormerGroupDoesNotExpireAQueue(t *testing.T) {
+	atRegroupLevels(t, 2, func(t *testing.T, h *testCluster) {
+		s := h.stock(t, mq.QueueDeclare{Args: args("x-expires", int32(1000))})
+		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, newInbox())
+		catchUp := h.regroupBehind(t, h.nodes[2], 2)
+		h.lead(1, h.nodes[2])
+		<-time.After(5 * time.Second)
+		catchUp()
+		<-time.After(5 * time.Second)
+		if h.isGone("q") {
+			t.Error("the queue was deleted while it had a consumer in its new group")
+		}
+	})
+}
+
+func TestAQueueCanBeDeletedAtEveryStepOfItsMove(t *testing.T) {
+	// Each of these arranges for a move to stop, and returns how to wait for that.
+	type stop func(h *testCluster) (reached func() (goOn func()))
+	inFlight := func(delay func(h *testCluster) <-chan func()) stop {
+		return func(h *testCluster) func() func() {
+			held := delay(h)
+			return func() func() { return <-held }
+		}
+	}
+	stops := map[string]stop{
+		"hold": inFlight(func(h *testCluster) <-chan func() {
+			return h.delayCall(peer.CallHold, func(*fields.Reader) bool { return true })
+		}),
+	}
+	for name, step := range map[string]queue.Step{"expect": queue.Expect, "place": queue.Place, "arrive": queue.Arrive} {
+		stops[name] = inFlight(func(h *testCluster) <-chan func() { return h.delayStep(step) })
+	}
+	for name, at := range stops {
+		for _, vhost := range []bool{false, true} {
+			t.Run(fmt.Sprintf("%s, vhost %v", name, vhost), func(t *testing.T) {
+				bubble(t, func(t *testing.T) {
+					deleteDuringMove(t, vhost, func(h *testCluster, _ *client) func() func() { return at(h) })
+				})
+			})
+		}
+	}
+}
+
+// The step that ends the queue's life in its group and the deletion are in one entry.
+func TestAQueueCanBeDeletedWhileItsLastStepWaitsForAnEntry(t *testing.T) {
+	for _, vhost := range []bool{false, true} {
+		deleteDuringMove(t, vhost, func(h *testCluster, s *client) func() func() {
+			s.mustDeclare(t, mq.QueueDeclare{Name: "other", Durable: true})
+			s.publishTo(t, "", "other", "m", -1)
+			id := h.nodes[0].View().Queue("/", "q").ID
+			stuck, goOn := h.stall(1)
+			go s.Change(t.Context(), mq.QueuePurge{Name: "other"})
+			<-stuck
+			return func() func() {
+				eventually(t, "the last step", func() bool { return h.nodes[0].Shard(1).Status(id).Gathered > 0 })
+				return goOn
+			}
+		})
+	}
+}
+
+func deleteDuringMove(t *testing.T, vhost bool, stop func(*testCluster, *client) (reached func() (goOn func()))) {
+	h := newCluster(t, 3, 2).newest(t)
+	h.awaitLeaders(t)
+	s := h.stock(t, mq.QueueDeclare{})
+	id := h.nodes[0].View().Queue("/", "q").ID
+	reached := stop(h, s)
+	ended := h.startRegroup(t, h.nodes[0], 2)
+	goOn := reached()
+	var op meta.Op = meta.QueueDelete{IfID: id}
+	if vhost {
+		op = meta.VHostDelete{Name: "/"}
+	}
+	if _, err := h.nodes[0].Propose(t.Context(), op); err != nil {
+		t.Fatal(err)
+	}
+	goOn()
+	wantCode(t, <-ended, mq.NotFound, "queue was deleted")
+	eventually(t, "both groups to drop the queue", func() bool {
+		for _, n := range h.nodes {
+			n.Sweep()
+		}
+		return h.nodes[2].state(t, 1).Queue(id) == nil && h.nodes[2].state(t, 2).Queue(id) == nil
+	})
+}
