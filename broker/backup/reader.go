@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"warren/broker/peer"
+	"warren/fsm/meta"
 	"warren/internal/fields"
 	"warren/mq"
 )
@@ -27,6 +28,7 @@ const (
 type Reader struct {
 	peers *peer.Peers
 	all   []captured
+	homes *meta.View // says whose capture of a queue counts
 	stop  context.CancelFunc
 	kept  sync.WaitGroup
 }
@@ -38,9 +40,62 @@ type captured struct {
 	number uint64
 }
 
-// Open has the leaders of groups capture them, all at about the same time. The Reader is to
-// be closed.
-func Open(ctx context.Context, peers *peer.Peers, groups []mq.GroupID) (*Reader, error) {
+// Metadata is what a backup asks of its node's replica of the metadata.
+type Metadata interface {
+	// Located returns a View that has the end of every move that a group has acted on.
+	Located(ctx context.Context) (meta.Current, error)
+	// Seen returns once every live node has applied an index.
+	Seen(ctx context.Context, index uint64) error
+}
+
+// Open has the leaders of all groups capture them, at about the same time. The Reader is to be
+// closed.
+//
+// A queue that moves meanwhile may be in the captures of both its groups, or in neither. So the
+// groups are captured again until no move has ended between a View from before and one from after.
+// Then each queue was whole in the group that the later View names.
+func Open(ctx context.Context, peers *peer.Peers, m Metadata) (*Reader, error) {
+	before, err := m.Located(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if before.View().Level() < meta.LevelBackups {
+		return nil, mq.Errorf(mq.PreconditionFailed, "backups can be made when all nodes of the cluster run this build")
+	}
+	for {
+		// Leaders of older builds capture the queues that their own View gives them.
+		if err := m.Seen(ctx, before.View().Index()); err != nil {
+			return nil, err
+		}
+		r, err := captureAll(ctx, peers, before)
+		if err != nil {
+			return nil, err
+		}
+		after, err := m.Located(ctx)
+		if err == nil && !regrouped(before.View(), after.View()) {
+			r.homes = after.View()
+			return r, nil
+		}
+		if r.Close(ctx); err != nil {
+			return nil, err
+		}
+		before = after
+	}
+}
+
+// regrouped reports whether a queue has gone to another group since a View.
+func regrouped(since, now *meta.View) bool {
+	for q := range now.AllQueues() {
+		if q.Arrived > since.Index() {
+			return true
+		}
+	}
+	return false
+}
+
+// captureAll has each group captured once.
+func captureAll(ctx context.Context, peers *peer.Peers, c meta.Current) (*Reader, error) {
+	groups := c.View().Groups()
 	wait, cancel := context.WithTimeout(ctx, captureWait)
 	defer cancel()
 	r := &Reader{peers: peers, all: make([]captured, len(groups))}
@@ -48,10 +103,10 @@ func Open(ctx context.Context, peers *peer.Peers, groups []mq.GroupID) (*Reader,
 	var asking sync.WaitGroup
 	for i, g := range groups {
 		asking.Go(func() {
-			b, err := peers.CallLeader(wait, peer.CallBackup, g, []byte{askCapture})
+			b, err := peers.CallLeader(wait, peer.CallBackup, g.ID, []byte{askCapture})
 			p := fields.Read(b)
 			if err == nil {
-				r.all[i] = captured{g, mq.NodeID(p.Text()), p.Uint()}
+				r.all[i] = captured{g.ID, mq.NodeID(p.Text()), p.Uint()}
 				err = p.Err()
 			}
 			errs[i] = err
@@ -111,6 +166,12 @@ type place struct {
 // What f gets is its own.
 func (r *Reader) Each(ctx context.Context, f func(mq.QueueID, *mq.Stored) error) error {
 	for _, c := range r.all {
+		own := func(id mq.QueueID, m *mq.Stored) error {
+			if q := r.homes.QueueByID(id); q != nil && q.Group != c.group {
+				return nil // a copy of a queue that lives in another group
+			}
+			return f(id, m)
+		}
 		at, heard := place{}, time.Now()
 		for {
 			answer, err := r.page(ctx, c, at)
@@ -119,7 +180,7 @@ func (r *Reader) Each(ctx context.Context, f func(mq.QueueID, *mq.Stored) error)
 			}
 			before := at
 			if err == nil {
-				err = r.read(ctx, c.node, answer, &at, f)
+				err = r.read(ctx, c.node, answer, &at, own)
 			}
 			if at != before {
 				heard = time.Now()

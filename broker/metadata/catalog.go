@@ -89,6 +89,21 @@ func (m *Replica) Current(ctx context.Context) (meta.Current, error) {
 	return meta.Certify(m.View()), nil
 }
 
+// Located returns a View that has the end of every move between groups that a group has acted on
+// before the call. Current is not enough: a group drops a queue as soon as the end is committed,
+// which is before it is acknowledged. The beginning is acknowledged first, so the log is needed
+// only while a move is open.
+func (m *Replica) Located(ctx context.Context) (meta.Current, error) {
+	c, err := m.Current(ctx)
+	if err != nil || !c.View().AnyLeaving() {
+		return c, err
+	}
+	if _, err := m.Propose(ctx); err != nil { // no operation: it is applied behind all that is committed
+		return meta.Current{}, err
+	}
+	return m.Current(ctx)
+}
+
 // Note tells of a change that somebody has asked for.
 func (m *Replica) Note(e mq.Event) { m.note(e) }
 

@@ -17,6 +17,9 @@ import (
 // be restored again.
 var ErrRestore = errors.New("the queue's group did not answer in time")
 
+// errMoved has the same consequence.
+var errMoved = errors.New("the queue has moved to another group meanwhile")
+
 // Restore puts messages out of a backup straight into a queue, in their order, and returns
 // how many entered it when that is committed. No exchange, length limit to refuse by or time to
 // live has a say: those have had it.
@@ -28,7 +31,10 @@ func (h *Home) Restore(ctx context.Context, q *meta.Queue, from uint64, all []mq
 	if h.meta.View().Level() < meta.LevelBackups {
 		return 0, mq.Errorf(mq.PreconditionFailed, "messages can be restored when all nodes of the cluster run this build")
 	}
-	g := h.groupOf(q)
+	if now := h.meta.View().QueueByID(q.ID); now != nil {
+		q = now
+	}
+	g := q.Group
 	targets := []route.Target{{Group: g, Queues: []mq.QueueID{q.ID}}}
 	if err := h.awaitAlarms(ctx, targets, func(string) {}); err != nil {
 		return 0, err
@@ -44,7 +50,7 @@ func (h *Home) Restore(ctx context.Context, q *meta.Queue, from uint64, all []mq
 		m := restored(targets[0].Queues, from, &all[i])
 		m.NowMs = h.nowMs()
 		if err := o.Enqueue(ctx, &m, outbox.Waiter{Confirm: c, Patient: true}); errors.Is(err, outbox.ErrElsewhere) {
-			return 0, ErrRestore
+			return 0, errMoved
 		} else if err != nil {
 			return 0, err
 		}
@@ -59,7 +65,28 @@ func (h *Home) Restore(ctx context.Context, q *meta.Queue, from uint64, all []mq
 	if c.failed {
 		return c.entered, ErrRestore
 	}
-	return c.entered, nil
+	return c.entered, h.checkRestored(ctx, q, c.entered < len(all))
+}
+
+// checkRestored is nil if a group's responses mean that the messages are in a queue. A group takes
+// messages for a deleted queue, and refuses those for a queue that has left it just as it refuses
+// duplicates.
+func (h *Home) checkRestored(ctx context.Context, q *meta.Queue, refused bool) error {
+	locate := h.meta.Current
+	if refused {
+		locate = h.meta.Located
+	}
+	c, err := locate(ctx)
+	if err != nil {
+		return err
+	}
+	switch now := c.View().QueueByID(q.ID); {
+	case now == nil:
+		return meta.NoQueue(q.VHost, q.Name)
+	case refused && now.Arrived != q.Arrived:
+		return errMoved
+	}
+	return nil
 }
 
 // sources is the bit of the ID of a window that remembers a queue in a backup: others are of
@@ -89,7 +116,7 @@ type restoring struct {
 	failed  bool
 }
 
-// Confirm implements mq.Confirmer. What is refused was there before.
+// Confirm implements mq.Confirmer. What is refused was there before, unless the queue has moved.
 func (c *restoring) Confirm(_ uint64, o mq.Outcome) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -368,14 +368,20 @@ func (s *Replica) endAbsence(id mq.QueueID) {
 	}
 }
 
+// elsewhere reports whether it is certain that a queue of the state lives in another group: the View
+// has the end of the queue's last attempt to come or go. An older View proves nothing. Runs with mu held.
+func (s *Replica) elsewhere(v *meta.View, id mq.QueueID) bool {
+	rec, attempt := v.QueueByID(id), s.state.Queue(id).Attempt()
+	if rec == nil || rec.Group == s.group || attempt == 0 || v.Index() < meta.AttemptedAt(attempt) {
+		return false
+	}
+	return rec.Leaving == nil || rec.Leaving.Attempt != attempt
+}
+
 // strays reports whether a queue was to come here, and has not: it is known that it does not any
 // more. Runs with mu held.
 func (s *Replica) strays(v *meta.View, id mq.QueueID) bool {
-	rec, st := v.QueueByID(id), s.state.Queue(id)
-	if rec == nil || rec.Group == s.group || st.Away() || st.Attempt() == 0 || v.Index() < meta.AttemptedAt(st.Attempt()) {
-		return false
-	}
-	return rec.Leaving == nil || rec.Leaving.Attempt != st.Attempt()
+	return !s.state.Queue(id).Away() && s.elsewhere(v, id)
 }
 
 // shutAway has batches wait for queues that are away, until a new leader knows whether they stay.

@@ -81,7 +81,8 @@ func (s *Replica) Snapshot() (grouplog.Snapshot, error) {
 }
 
 // Capture is what is in the queues now, for a backup. The leader alone answers, while nobody
-// else can lead: it has all that was confirmed.
+// else can lead: it has all that was confirmed. Its View may be old, so it captures every whole
+// queue that may live here. The backup's reader decides between two groups by current metadata.
 func (s *Replica) Capture() (*backup.Capture, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -92,10 +93,7 @@ func (s *Replica) Capture() (*backup.Capture, error) {
 		return nil, err
 	}
 	v := s.host.View()
-	lives := func(id mq.QueueID) bool {
-		rec := v.QueueByID(id)
-		return rec == nil || rec.Group == s.group
-	}
+	lives := func(id mq.QueueID) bool { return !s.state.Queue(id).Arriving() && !s.elsewhere(v, id) }
 	return backup.Of(s.applied, s.state, lives, s.bodies, func(err error) {
 		s.mu.Lock()
 		defer s.mu.Unlock()

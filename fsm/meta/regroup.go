@@ -57,6 +57,16 @@ func AttemptedAt(attempt uint64) uint64 { return attempt >> 12 }
 // LeavingOf goes through the queues that are about to leave a group.
 func (v *View) LeavingOf(g mq.GroupID) iter.Seq[*Queue] { return queuesOf(&v.leaving, g) }
 
+// AnyLeaving reports whether any queue is about to leave its group.
+func (v *View) AnyLeaving() bool {
+	for _, g := range v.Groups() {
+		for range v.LeavingOf(g.ID) {
+			return true
+		}
+	}
+	return false
+}
+
 // spreadSetting has the last order of an operator to spread queues over groups.
 const spreadSetting = "spread_queues"
 

@@ -316,6 +316,9 @@ func (q *Queue) Attempt() uint64 {
 // Away reports whether the queue is in another group, or about to be.
 func (q *Queue) Away() bool { return q.phase == away }
 
+// Arriving reports whether the queue is being copied here, and is not whole yet.
+func (q *Queue) Arriving() bool { return q.phase == arriving }
+
 // EachWandered calls f with every queue that has not always been here, or is away.
 func (s *State) EachWandered(f func(q *Queue)) {
 	for _, q := range s.order {
