@@ -11,12 +11,14 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/management/definitions"
 	"warren/mq"
+	"warren/storage/vfs"
 )
 
 // ControlSecret is what `warren ctl` shows on this machine.
@@ -92,35 +94,59 @@ func (n *Node) QueueStatus(ctx context.Context, q *meta.Queue) api.Queue {
 
 // openControl makes a new secret for this run of the node, and leaves it with
 // the node's address in the data directory, for its owner to read. The file
-// appears whole or not at all.
-func (n *Node) openControl(web net.Addr) error {
+// appears whole or not at all. On a full disk the node starts without it, and
+// writes it as soon as there is room. closeControl takes it away.
+func (n *Node) openControl(web net.Addr) (closeControl func(), err error) {
 	var secret [32]byte
 	if _, err := rand.Read(secret[:]); err != nil {
-		return err
+		return nil, err
 	}
 	n.secret = hex.EncodeToString(secret[:])
 	b, err := json.Marshal(api.ControlFile{Node: n.cfg.Name, URL: "http://" + reachable(web), Secret: n.secret})
 	if err != nil {
-		return err
+		return nil, err
 	}
 	path := filepath.Join(n.cfg.DataDir, api.ControlFileName)
-	if err := replaceFile(path, append(b, '\n')); err != nil {
-		return fmt.Errorf("leave the secret for local commands: %w", err)
+	write := func() error { return replaceFile(path, append(b, '\n')) }
+	stop := make(chan struct{})
+	var writing sync.WaitGroup
+	if err := write(); vfs.IsFull(err) {
+		writing.Go(func() { n.writeWhenThereIsRoom(write, stop) })
+	} else if err != nil {
+		return nil, fmt.Errorf("leave the secret for local commands: %w", err)
 	}
-	return nil
+	return func() {
+		close(stop)
+		writing.Wait()
+		if err := os.Remove(path); err != nil && !os.IsNotExist(err) {
+			n.slog.Warn("the file for local commands is left behind", "err", err)
+		}
+	}, nil
 }
 
-// closeControl takes the file away: nobody is there to be shown its secret.
-func (n *Node) closeControl() {
-	if err := os.Remove(filepath.Join(n.cfg.DataDir, api.ControlFileName)); err != nil {
-		n.slog.Warn("the file for local commands is left behind", "err", err)
+// controlRetry is how soon the file for local commands is tried again on a full disk.
+const controlRetry = time.Second
+
+func (n *Node) writeWhenThereIsRoom(write func() error, stop <-chan struct{}) {
+	again := time.NewTicker(controlRetry)
+	defer again.Stop()
+	for err := write(); err != nil; err = write() {
+		n.grumble("leaving the secret for local commands; until then 'warren ctl' needs --user", err)
+		select {
+		case <-again.C:
+		case <-stop:
+			return
+		}
 	}
 }
 
+// replaceFile removes the old file first: it is of a run that has ended, and a full disk needs its block.
 func replaceFile(path string, b []byte) error {
 	next := path + ".new"
-	if err := os.Remove(next); err != nil && !os.IsNotExist(err) {
-		return err
+	for _, old := range []string{path, next} {
+		if err := os.Remove(old); err != nil && !os.IsNotExist(err) {
+			return err
+		}
 	}
 	f, err := os.OpenFile(next, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {

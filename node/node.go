@@ -218,10 +218,11 @@ func (n *Node) run(ctx context.Context, ports *listener.Set) error {
 	defer stopWeb()
 	defer n.closeCluster()
 	if http := ports.For(listener.HTTP); len(http) > 0 {
-		if err := n.openControl(http[0].Addr()); err != nil {
+		closeControl, err := n.openControl(http[0].Addr())
+		if err != nil {
 			return err
 		}
-		defer n.closeControl()
+		defer closeControl()
 		s := management.NewServer(n, Version, n.slog)
 		for _, l := range http {
 			work.Go(func() { n.noted("http", s.Run(web, l)) })

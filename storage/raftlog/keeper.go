@@ -114,7 +114,7 @@ func (k *keeper) next(room int64) (*walFile, error) {
 
 func (k *keeper) prepare() {
 	for {
-		f, err := k.makeFile()
+		f, err := k.makeFile(k.w.opts.FileBytes)
 		select {
 		case k.made <- madeFile{f, err}:
 		case <-k.stop:
@@ -136,10 +136,10 @@ func (k *keeper) discard(f *walFile) {
 
 // makeFile makes the next file. It has its name when its header is on disk,
 // and is durable with its name before anything is written to it.
-func (k *keeper) makeFile() (*walFile, error) {
+func (k *keeper) makeFile(size int64) (*walFile, error) {
 	seq := k.nextSeq
 	path := filepath.Join(k.w.dir, fmt.Sprintf("%016x%s", seq, walSuffix))
-	f, tmp, err := k.blank(path)
+	f, tmp, err := k.blank(path, size)
 	if err != nil {
 		return nil, err
 	}
@@ -165,8 +165,8 @@ func (k *keeper) makeFile() (*walFile, error) {
 	return f, nil
 }
 
-// blank is a file to be made into the one at path: a spare one, or a new one.
-func (k *keeper) blank(path string) (f *walFile, tmp string, err error) {
+// blank is a file to be made into the one at path: a spare one, or a new one of a size.
+func (k *keeper) blank(path string, size int64) (f *walFile, tmp string, err error) {
 	select {
 	case f := <-k.spares:
 		k.w.recycled.Add(1)
@@ -179,10 +179,10 @@ func (k *keeper) blank(path string) (f *walFile, tmp string, err error) {
 		return nil, "", err
 	}
 	file.BypassCache()
-	if err := file.Allocate(k.w.opts.FileBytes); err != nil {
+	if err := reserve(file, size); err != nil {
 		return nil, "", errors.Join(err, file.Close(), k.w.fs.Remove(tmp))
 	}
-	return &walFile{f: file, size: k.w.opts.FileBytes}, tmp, nil
+	return &walFile{f: file, size: size}, tmp, nil
 }
 
 func (k *keeper) clean() {

@@ -160,7 +160,7 @@ func (w *WAL) open() error {
 		w.opts.Fatal(fmt.Errorf("%s: write the log: %w for %s", w.dir, ErrHung, w.opts.HungAfter))
 	})
 	w.keeper.init(w, next)
-	f, err := w.keeper.makeFile()
+	f, err := w.firstFile()
 	if err != nil {
 		return err
 	}

@@ -51,3 +51,9 @@ type File interface {
 	Data(off int64) (int64, error)
 	Size() (int64, error)
 }
+
+// Shrinker is a File that can give reserved blocks back to the disk.
+type Shrinker interface {
+	// Shrink cuts off what the file has behind size bytes. A shorter file stays as it is.
+	Shrink(size int64) error
+}

@@ -54,6 +54,14 @@ func (f *osFile) Allocate(size int64) error {
 	return nil
 }
 
+// Shrink is Shrinker.Shrink.
+func (f *osFile) Shrink(size int64) error {
+	if now, err := f.Size(); err != nil || now <= size {
+		return err
+	}
+	return f.Truncate(size)
+}
+
 // Create is FS.Create; only the owner may read the file.
 func (OS) Create(name string) (File, error) {
 	return opened(open(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600))
