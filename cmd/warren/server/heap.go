@@ -132,12 +132,8 @@ func trimHeap(ctx context.Context) {
 			return
 		}
 		now := readHeap()
-		trims := now.worthTrimming(before) || first && now.rests(before)
-		if trims {
+		if now.worthTrimming(before) || first && now.rests(before) {
 			debug.FreeOSMemory()
-		}
-		if trims || first { // the start is over
-			dropCode()
 		}
 		before = now
 	}

@@ -1,0 +1,37 @@
+package server
+
+import (
+	"context"
+	"os"
+	"syscall"
+	"testing"
+	"testing/synctest"
+)
+
+// The loader of a position-independent executable changes pages of the program, and then makes
+// them read-only. They look like pages that could be read from the file again.
+func TestTrimmingKeepsRelocatedPagesOfTheProgram(t *testing.T) {
+	program, err := os.Open("/proc/self/exe")
+	if err != nil {
+		t.Skip(err)
+	}
+	defer program.Close()
+	page, err := syscall.Mmap(int(program.Fd()), 0, os.Getpagesize(), syscall.PROT_READ|syscall.PROT_WRITE, syscall.MAP_PRIVATE)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer syscall.Munmap(page)
+	page[0]++
+	relocated := page[0]
+	if err := syscall.Mprotect(page, syscall.PROT_READ); err != nil {
+		t.Fatal(err)
+	}
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), 5*trimEvery/2)
+		defer cancel()
+		trimHeap(ctx)
+	})
+	if page[0] != relocated {
+		t.Error("the page has lost its relocation")
+	}
+}
