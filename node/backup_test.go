@@ -3,8 +3,10 @@ package node
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"fmt"
 	"maps"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -13,8 +15,10 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"warren/fsm/meta"
+	"warren/management/backup"
 	"warren/management/client"
 	"warren/management/command"
+	"warren/management/definitions"
 )
 
 // operate runs a command line at the node's machine, and returns what it says.
@@ -172,6 +176,54 @@ func TestAVHostThatMayHaveNoMoreQueuesIsRestoredWithAllOfThem(t *testing.T) {
 	for _, q := range []string{"a", "b", "c"} {
 		if d, ok, err := back.Get(q, true); err != nil || !ok || string(d.Body) != "in "+q {
 			t.Errorf("%s has %q, %v", q, d.Body, err)
+		}
+	}
+}
+
+func TestABackupWithMoreDefinitionsThanARequestHoldsIsRestored(t *testing.T) {
+	if testing.Short() {
+		t.Skip("restores 70 MB of definitions")
+	}
+	to := start(t, alone(t, "empty")).awaitReady()
+	await(t, "the cluster to know backups", func() bool { return to.View().Level() >= meta.LevelBackups })
+	const queues = 600
+	write := func(lastType string) string {
+		d := map[string][]map[string]any{
+			"users": {}, "vhosts": {{"name": "shop"}}, "exchanges": {{"vhost": "shop", "name": "x", "type": "direct"}},
+			"parameters": {{"vhost": "shop", "component": "vhost-limits", "name": "limits", "value": map[string]int{"max-queues": 1}}},
+		}
+		args := map[string]any{"note": strings.Repeat("x", 115_000)}
+		for i := range queues {
+			d["queues"] = append(d["queues"], map[string]any{"vhost": "shop", "name": fmt.Sprint("q", i), "arguments": args})
+			d["bindings"] = append(d["bindings"], map[string]any{"vhost": "shop", "source": "x", "destination": fmt.Sprint("q", i), "destination_type": "queue"})
+		}
+		d["queues"][queues-1]["arguments"] = map[string]any{"x-queue-type": lastType}
+		text, _ := json.Marshal(d)
+		var b bytes.Buffer
+		w := backup.NewWriter(&b, 0)
+		_ = w.Definitions(text)
+		_, _ = w.End()
+		file := filepath.Join(t.TempDir(), "x")
+		if err := os.WriteFile(file, b.Bytes(), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return file
+	}
+	if _, err := to.operate("restore", nil, write("no such type")); err == nil || to.View().VHost("shop") != nil {
+		t.Fatalf("a fault in the last queue must change nothing: %v", err)
+	}
+	file := write("classic")
+	for _, c := range []struct {
+		options map[string]string
+		queues  []string
+		want    int
+	}{{map[string]string{"vhost": "shop"}, []string{"q7"}, 1}, {nil, nil, queues}} {
+		if _, err := to.operate("restore", c.options, append([]string{file}, c.queues...)...); err != nil {
+			t.Fatal(err)
+		}
+		d := definitions.Of(to.View())
+		if len(d.Queues) != c.want || len(d.Bindings) != c.want {
+			t.Errorf("%d queues and %d bindings, want %d of each", len(d.Queues), len(d.Bindings), c.want)
 		}
 	}
 }

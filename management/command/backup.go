@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -27,6 +28,9 @@ const (
 	// and restoreRetry how soon it is asked again.
 	restorePatience = time.Minute
 	restoreRetry    = time.Second
+	// definitionsPiece is about how much of a backup's definitions goes into one request. Quoting may
+	// double it, and a node takes 64 MiB.
+	definitionsPiece = 16 << 20
 )
 
 // backups are the commands that write the cluster to a file, and get it back out of one.
@@ -176,18 +180,8 @@ func restoreBackup(ctx context.Context, l *Line) error {
 		return client.Fail(api.ExitData, "%s: %v\nNothing was changed.", l.Args[0], err)
 	}
 	r := restore{line: l, queues: l.Args[1:], all: len(l.Args) == 1 && !l.Typed["vhost"]}
-	l.Args = []string{string(all.Definitions)}
-	if !r.all {
-		l.Args = append(append(l.Args, l.vhost()), r.queues...)
-	}
-	reply, err := l.send(ctx)
-	if err != nil {
+	if err := r.topology(ctx, all.Definitions); err != nil {
 		return err
-	}
-	if reply.Message != "" {
-		if err := l.say("%s", reply.Message); err != nil {
-			return err
-		}
 	}
 	if l.option("dry-run") == "true" {
 		count := uint64(0)
@@ -247,6 +241,63 @@ type restore struct {
 
 func (r *restore) wants(q *backup.Queue) bool {
 	return r.all || q.VHost == r.line.vhost() && (len(r.queues) == 0 || q.Keeps == backup.KeepsOwn && slices.Contains(r.queues, q.Name))
+}
+
+// topology sends the definitions. Several pieces are all checked before the first is imported, so
+// that a fault in any of them changes nothing.
+func (r *restore) topology(ctx context.Context, file []byte) error {
+	pieces := []definitions.Piece{{File: file, Queues: r.queues}}
+	if len(file) > definitionsPiece {
+		var only *string
+		if !r.all {
+			only = new(r.line.vhost())
+		}
+		var err error
+		if pieces, err = definitions.Split(file, definitionsPiece, only, r.queues); err != nil {
+			return client.Fail(api.ExitData, "The backup cannot be restored: %v", err)
+		}
+	}
+	if len(pieces) > 1 && r.line.option("dry-run") != "true" {
+		check := *r.line
+		check.Options, check.Typed = maps.Clone(check.Options), maps.Clone(check.Typed)
+		check.Options["dry-run"], check.Typed["dry-run"] = "true", true
+		if _, err := r.sendPieces(ctx, check, pieces); err != nil {
+			return err
+		}
+	}
+	lines, err := r.sendPieces(ctx, *r.line, pieces)
+	if err != nil || len(lines) == 0 {
+		return err
+	}
+	return r.line.say("%s", strings.Join(lines, "\n"))
+}
+
+// sendPieces returns the lines of the responses. Pieces overlap, so of equal lines the last one stays.
+func (r *restore) sendPieces(ctx context.Context, l Line, pieces []definitions.Piece) (lines []string, err error) {
+	for _, p := range pieces {
+		l.Args = []string{string(p.File)}
+		if !r.all {
+			l.Args = append(l.Args, l.vhost())
+		}
+		if len(r.queues) > 0 {
+			l.Args = append(l.Args, p.Queues...)
+		}
+		reply, err := l.send(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if reply.Message != "" {
+			lines = append(lines, strings.Split(reply.Message, "\n")...)
+		}
+	}
+	left := map[string]int{}
+	for _, line := range lines {
+		left[line]++
+	}
+	return slices.DeleteFunc(lines, func(line string) bool {
+		left[line]--
+		return len(pieces) > 1 && left[line] > 0
+	}), nil
 }
 
 // messages sends those of the wanted queues, one piece after the other: so each queue gets

@@ -16,6 +16,7 @@ type item struct {
 	Source      string `json:"source"`
 	Destination string `json:"destination"`
 	To          string `json:"destination_type"`
+	Component   string `json:"component"`
 }
 
 // Part is a file of what another one, which this product wrote, has of one vhost: all of it,

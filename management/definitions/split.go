@@ -1,0 +1,164 @@
+package definitions
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+)
+
+// The definitions of a backup can be larger than a request may be. They are then restored in
+// pieces. Each piece is a definitions file that is complete in itself: it repeats the users, vhosts,
+// exchanges and queues that its entries refer to, and an import leaves these as they are if it
+// finds them.
+
+// Piece is a definitions file with some entries of a larger one.
+type Piece struct {
+	File   []byte
+	Queues []string // the names of the queues in it
+}
+
+// entry is one element of a section of a file.
+type entry struct {
+	item
+	section string
+	text    json.RawMessage
+}
+
+// name is how entries refer to each other.
+type name struct{ section, vhost, name string }
+
+// needs names the entries that must be imported with or before e.
+func (e *entry) needs() []name {
+	all := []name{{"vhosts", "", e.VHost}}
+	switch e.section {
+	case "users", "vhosts", "global_parameters":
+		return nil
+	case "permissions", "topic_permissions":
+		return append(all, name{"users", "", e.User})
+	case "bindings":
+		return append(all, name{"exchanges", e.VHost, e.Source}, name{e.To + "s", e.VHost, e.Destination})
+	}
+	return all
+}
+
+// Split divides a file that this product wrote into pieces of about size bytes, to be imported in
+// their order. With a vhost, they have only what Part may want of that vhost and those queues.
+func Split(file []byte, size int, vhost *string, queues []string) ([]Piece, error) {
+	all, err := readEntries(file)
+	if err != nil {
+		return nil, err
+	}
+	s := splitter{size: size, named: map[name]*entry{}}
+	for _, e := range all {
+		s.named[name{e.section, e.VHost, e.Name}] = e
+	}
+	var steps [][]*entry // each stays in one piece
+	switch {
+	case vhost != nil && s.named[name{"vhosts", "", *vhost}] == nil:
+		return nil, fmt.Errorf("it has no vhost '%s'", *vhost)
+	case vhost != nil && len(queues) > 0:
+		if steps, err = s.withBindings(all, *vhost, queues); err != nil {
+			return nil, err
+		}
+	default:
+		for _, e := range all {
+			if vhost == nil || e.section == "vhosts" && e.Name == *vhost || e.needs() != nil && e.VHost == *vhost {
+				steps = append(steps, []*entry{e})
+			}
+		}
+	}
+	return s.pack(steps)
+}
+
+// readEntries returns the entries of a file in the order in which an import makes them.
+func readEntries(file []byte) (all []*entry, err error) {
+	var sections map[string]json.RawMessage
+	if err := json.Unmarshal(file, &sections); err != nil {
+		return nil, err
+	}
+	var limits []*entry // last: a vhost may have more queues than its limit lets be made
+	for _, section := range []string{"users", "vhosts", "permissions", "topic_permissions", "parameters", "global_parameters", "policies", "exchanges", "queues", "bindings"} {
+		var texts []json.RawMessage
+		if err := json.Unmarshal(sections[section], &texts); len(sections[section]) > 0 && err != nil {
+			return nil, fmt.Errorf("%s: %w", section, err)
+		}
+		for _, text := range texts {
+			e := &entry{section: section, text: text}
+			if err := json.Unmarshal(text, &e.item); err != nil {
+				return nil, fmt.Errorf("%s: %w", section, err)
+			}
+			if e.Component == LimitsComponent {
+				limits = append(limits, e)
+			} else {
+				all = append(all, e)
+			}
+		}
+	}
+	return append(all, limits...), nil
+}
+
+type splitter struct {
+	size  int
+	named map[name]*entry
+
+	// The piece that is being filled.
+	has      map[*entry]bool
+	sections map[string][]json.RawMessage
+	queues   []string
+	bytes    int
+}
+
+// withBindings returns each queue with its bindings: Part restores these only with a queue that is
+// missing.
+func (s *splitter) withBindings(all []*entry, vhost string, queues []string) (steps [][]*entry, err error) {
+	for _, queue := range queues {
+		q := s.named[name{"queues", vhost, queue}]
+		if q == nil {
+			return nil, fmt.Errorf("it has no queue '%s' in vhost '%s'", queue, vhost)
+		}
+		steps = append(steps, []*entry{q})
+	}
+	for _, e := range all {
+		if e.section != "bindings" || e.To != "queue" || e.VHost != vhost {
+			continue
+		}
+		if i := slices.Index(queues, e.Destination); i >= 0 {
+			steps[i] = append(steps[i], e)
+		}
+	}
+	return steps, nil
+}
+
+func (s *splitter) pack(steps [][]*entry) (pieces []Piece, err error) {
+	for len(steps) > 0 {
+		s.has, s.sections, s.queues, s.bytes = map[*entry]bool{}, map[string][]json.RawMessage{"users": {}}, nil, 0
+		for ; len(steps) > 0 && s.bytes < s.size; steps = steps[1:] {
+			for _, e := range steps[0] {
+				s.add(e)
+			}
+		}
+		file, err := json.Marshal(s.sections)
+		if err != nil {
+			return nil, err
+		}
+		pieces = append(pieces, Piece{file, s.queues})
+	}
+	return pieces, nil
+}
+
+// add puts an entry into the piece, with what it needs. e is nil for one that the file lacks, such
+// as a predeclared exchange.
+func (s *splitter) add(e *entry) {
+	if e == nil || s.has[e] {
+		return
+	}
+	s.has[e] = true
+	for _, n := range e.needs() {
+		s.add(s.named[n])
+	}
+	s.sections[e.section] = append(s.sections[e.section], e.text)
+	s.bytes += len(e.text) + len(",")
+	if e.section == "queues" {
+		s.queues = append(s.queues, e.Name)
+	}
+}
