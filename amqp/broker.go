@@ -43,8 +43,14 @@ type Session interface {
 	// Resize changes a consumer's ConsumeSpec.Prefetch and Room. It has happened when
 	// it returns, or will soon if ctx ends.
 	Resize(ctx context.Context, c mq.ConsumerID, prefetch, room uint32)
-	// Cancel ends a consumer. When it returns, all deliveries have reached the
-	// sink and none follows; what the client holds stays settleable.
+	// AwaitPublishes returns when all that was published before is in a consumer's queue,
+	// and delivered as far as there is credit.
+	AwaitPublishes(ctx context.Context, c mq.ConsumerID) error
+	// Pause stops a consumer that is about to end. When it returns, with or without an
+	// error, all deliveries have reached the sink and none follows. What is returned between
+	// Pause and Cancel is at its place before a single active consumer's successor gets anything.
+	Pause(ctx context.Context, c mq.ConsumerID) error
+	// Cancel ends a consumer; what the client holds stays settleable.
 	Cancel(ctx context.Context, c mq.ConsumerID) error
 	// Settle settles deliveries. It is never blocked by publishes.
 	Settle(ctx context.Context, s mq.Settlement) error

@@ -139,36 +139,22 @@ func (s *slot) open() error {
 func (s *slot) close() {
 	ch := s.ch
 	s.settleBeforeLeaving()
-	s.leave(ch, func() {
+	s.leave(ch, 0, func() {
 		s.left = time.Now()
 		s.conn.out.closing(ch, &wire.ChannelCloseOk{})
 	})
 }
 
 // leave takes a channel out of the slot: its consumers end, and what its client
-// holds goes back to the queues. answer runs when that is done.
-func (s *slot) leave(ch *channel, answer func()) {
+// holds goes back to the queues. answer runs when that is done. code is that of our
+// channel.close, if there is one.
+func (s *slot) leave(ch *channel, code mq.Code, answer func()) {
 	c := s.conn
-	consumers := c.out.allConsumers(ch)
-	for _, k := range consumers {
-		c.out.leaving(k)
-	}
 	finish := func(ctx context.Context) error {
 		defer answer()
-		for _, k := range consumers {
+		for _, k := range c.returnAll(ctx, c.verdictAtClose(code), ch) {
 			if err := c.session.Cancel(ctx, k.id); err != nil {
 				c.log.Warn("cancel consumer of a closed channel", "chan", ch.number, "err", err)
-			}
-			c.out.endConsumer(k)
-		}
-		held, unsent := c.out.drainLedger(ch)
-		c.server.count.requeued.Add(uint64(len(held)))
-		for _, back := range []mq.Settlement{{Verdict: mq.Fail, Held: held}, {Verdict: mq.Unsent, Held: unsent}} {
-			if len(back.Held) == 0 {
-				continue
-			}
-			if err := c.session.Settle(ctx, back); err != nil && c.ctx.Err() == nil {
-				c.log.Warn("requeue for a closed channel", "chan", ch.number, "messages", len(back.Held), "err", err)
 			}
 		}
 		return nil
@@ -179,7 +165,7 @@ func (s *slot) leave(ch *channel, answer func()) {
 	c.server.count.closed(ch)
 	c.channels.Add(-1)
 	// Neither way can fail: finish answers nil.
-	if len(consumers) > 0 {
+	if len(c.out.allConsumers(ch)) > 0 {
 		_ = s.slowly(finish)
 		return
 	}

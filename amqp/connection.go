@@ -23,6 +23,9 @@ import (
 // socket has failed. Until then the connection holds what the client has of other queues.
 const goneMax = 30 * time.Second
 
+// pauseMax is how long the end of a connection waits for the deliveries to its consumers to stop.
+const pauseMax = 4 * time.Second
+
 // conn is one connection. Its fields belong to the reader goroutine unless
 // they say otherwise; serve runs on it.
 type conn struct {
@@ -332,14 +335,21 @@ func (c *conn) leave() {
 	c.cancel()
 	c.slow.Wait()
 	c.limiters.Wait()
+	var channels []*channel
 	for _, s := range c.slots {
-		if s.ch == nil {
-			continue
+		if s.ch != nil {
+			channels = append(channels, s.ch)
 		}
-		c.server.count.closed(s.ch)
-		for _, k := range c.out.allConsumers(s.ch) {
-			c.out.endConsumer(k) // unless its queue has just been deleted
-		}
+	}
+	var code mq.Code
+	if m := c.dismissal.Load(); m != nil {
+		code = m.ReplyCode
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.ctx), pauseMax)
+	defer cancel()
+	c.returnAll(ctx, c.verdictAtClose(code), channels...)
+	for _, ch := range channels {
+		c.server.count.closed(ch)
 	}
 	if err := c.session.Close(); err != nil {
 		c.log.Warn("close session", "err", err)

@@ -26,12 +26,13 @@ type consumer struct {
 	told     credit     // what the broker knows; guarded by resizing
 	lastTag  uint64     // of what was sent last
 
-	id      mq.ConsumerID
-	started bool          // basic.consume-ok is queued
-	leaving bool          // the client ends it, and needs no word of its end
-	ended   bool          // nothing goes out any more
-	lost    bool          // Cancelled came before the start
-	early   []mq.Delivery // came before the start
+	id        mq.ConsumerID
+	started   bool          // basic.consume-ok is queued
+	announced bool          // and goes out: the connection was not closing
+	leaving   bool          // the client ends it, and needs no word of its end
+	ended     bool          // nothing goes out any more
+	lost      bool          // Cancelled came before the start
+	early     []mq.Delivery // came before the start
 
 	// The writer's: what it wrote and the broker does not know.
 	owedID                  mq.ConsumerID
@@ -162,7 +163,7 @@ func (s *slot) cancelConsumer(m *wire.BasicCancel) error {
 	}
 	s.conn.out.leaving(k) // its queue may go with it
 	return s.slowly(func(ctx context.Context) error {
-		if err := s.conn.session.Cancel(ctx, k.id); err != nil && !s.conn.out.hasEnded(k) {
+		if err := s.cancel(ctx, k); err != nil && !s.conn.out.hasEnded(k) {
 			return err
 		}
 		s.conn.out.endConsumer(k)
@@ -172,6 +173,70 @@ func (s *slot) cancelConsumer(m *wire.BasicCancel) error {
 		done()
 		return nil
 	})
+}
+
+// cancel ends a consumer in the broker, behind the channel's earlier publishes. What the
+// client has not got goes back before another consumer takes over.
+func (s *slot) cancel(ctx context.Context, k *consumer) error {
+	session := s.conn.session
+	if err := session.AwaitPublishes(ctx, k.id); err != nil {
+		return err
+	}
+	if err := session.Pause(ctx, k.id); err != nil {
+		return err
+	}
+	s.conn.out.orphanParked(k)
+	if err := s.returnOrphans(); err != nil {
+		return err
+	}
+	return session.Cancel(ctx, k.id)
+}
+
+// returnAll pauses the consumers of channels that end, and then returns all that these
+// channels hold, what the client has got with verdict v. It returns the consumers. Those
+// without ack get what is on its way to them: that cannot be returned.
+func (c *conn) returnAll(ctx context.Context, v mq.Verdict, channels ...*channel) (consumers []*consumer) {
+	for _, ch := range channels {
+		consumers = append(consumers, c.out.allConsumers(ch)...)
+	}
+	var pausing sync.WaitGroup
+	for _, k := range consumers {
+		c.out.leaving(k)
+		if !k.noAck {
+			c.out.endConsumer(k) // the client cannot settle what comes from now on
+		}
+		pausing.Go(func() {
+			defer c.recovered("pause")
+			if err := c.session.Pause(ctx, k.id); err != nil {
+				c.log.Warn("pause consumer of a closed channel", "chan", k.ch.number, "err", err)
+			}
+			c.out.endConsumer(k)
+		})
+	}
+	pausing.Wait()
+	for _, ch := range channels {
+		held, unsent := c.out.drainLedger(ch)
+		c.server.count.requeued.Add(uint64(len(held)))
+		for _, back := range []mq.Settlement{{Verdict: v, Held: held}, {Verdict: mq.Unsent, Held: unsent}} {
+			if len(back.Held) == 0 {
+				continue
+			}
+			if err := c.session.Settle(ctx, back); err != nil && c.ctx.Err() == nil {
+				c.log.Warn("requeue for a closed channel", "chan", ch.number, "messages", len(back.Held), "err", err)
+			}
+		}
+	}
+	return consumers
+}
+
+// verdictAtClose is what becomes of the messages that a client holds when its channel is closed
+// with a code, 0 if the broker sent none. Only the client's own failure counts as a failed
+// delivery: not a stop, a drain, an operator's command or an error of the broker.
+func (c *conn) verdictAtClose(code mq.Code) mq.Verdict {
+	if code == mq.ConnectionForced || code == mq.InternalError || c.stop.Err() != nil || c.server.TurnsAway() {
+		return mq.Requeue
+	}
+	return mq.Fail
 }
 
 // get handles basic.get.

@@ -244,7 +244,7 @@ func (o *outbox) start(c *consumer, id mq.ConsumerID, ok wire.Method) {
 		l.consumers = map[string]*consumer{}
 	}
 	l.consumers[c.tag] = c
-	c.id, c.started = id, true
+	c.id, c.started, c.announced = id, true, !o.shut
 	c.count.Add(1)
 	if ok != nil {
 		o.add(item{channel: c.ch.number, method: ok})
@@ -322,6 +322,17 @@ func (o *outbox) removeConsumer(c *consumer) {
 		}
 	}
 	c.early = nil
+	l.orphanParked(c)
+}
+
+// orphanParked makes orphans of a consumer's parked deliveries.
+func (o *outbox) orphanParked(c *consumer) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	c.ch.ledger.orphanParked(c)
+}
+
+func (l *ledger) orphanParked(c *consumer) {
 	l.parked = slices.DeleteFunc(l.parked, func(p parkedDelivery) bool {
 		if p.consumer == c {
 			l.orphans = append(l.orphans, p.delivery.Held())

@@ -38,7 +38,8 @@ type outbox struct {
 	items []item
 	spare []item // the writer's last batch, emptied
 	idle  bool   // the writer sleeps until wake
-	shut  bool   // the connection's last method is in; nothing follows
+	shut  bool   // the connection is closing: it takes only what would be lost otherwise
+	over  bool   // its last method is in; nothing follows
 	done  bool   // the writer is to end when items is empty
 	dead  bool   // the socket takes no more
 
@@ -71,6 +72,11 @@ type item struct {
 	method      wire.Method
 }
 
+// settled reports whether the item is a message without ack, which its queue has let go.
+func (it *item) settled() bool {
+	return it.kind == itemGetOk && it.noAck || it.kind == itemDeliver && it.consumer.noAck && it.consumer.announced
+}
+
 func newOutbox(rooms *sync.Pool) *outbox {
 	o := &outbox{rooms: rooms, wake: make(chan struct{}, 1)}
 	o.room.L = &o.mu
@@ -79,7 +85,7 @@ func newOutbox(rooms *sync.Pool) *outbox {
 
 // add appends an item. mu is held.
 func (o *outbox) add(it item) {
-	if o.shut || o.dead {
+	if o.dead || o.shut && (o.over || !it.settled()) {
 		return
 	}
 	switch it.kind {
@@ -115,7 +121,7 @@ func (o *outbox) method(channel uint16, m wire.Method) {
 	o.add(item{channel: channel, method: m})
 }
 
-// hush has nothing taken any more but the connection's last method.
+// hush has nothing taken any more but messages without ack and the connection's last method.
 func (o *outbox) hush() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -130,7 +136,7 @@ func (o *outbox) last(m wire.Method) {
 	defer o.mu.Unlock()
 	o.shut = false
 	o.add(item{method: m})
-	o.shut = true
+	o.shut, o.over = true, true
 	o.room.Broadcast()
 }
 

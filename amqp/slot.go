@@ -330,6 +330,9 @@ func (s *slot) fail(err error) {
 	}
 	s.settleBeforeLeaving()
 	s.closing = true
-	c.out.closing(ch, &wire.ChannelClose{ReplyCode: e.Code, ReplyText: e.Error(), ClassID: s.class, MethodID: s.method})
-	s.leave(ch, func() {})
+	m := &wire.ChannelClose{ReplyCode: e.Code, ReplyText: e.Error(), ClassID: s.class, MethodID: s.method}
+	if !slices.ContainsFunc(c.out.allConsumers(ch), func(k *consumer) bool { return k.noAck }) {
+		c.out.closing(ch, m) // at once: no delivery has to go before it
+	}
+	s.leave(ch, e.Code, func() { c.out.closing(ch, m) })
 }

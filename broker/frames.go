@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"context"
+
 	"warren/broker/peer"
 	"warren/internal/fields"
 	"warren/mq"
@@ -27,6 +29,10 @@ func (b *Broker) PeerDown(id mq.NodeID) {
 	b.Home.PeerDown(id)
 	b.peers.Lent.Lost(id) // last: no shard here sends anything to that node by now
 }
+
+// AwaitLoans returns when other nodes have fetched the bodies that this one has lent them, or
+// ctx ends. A body that was sent without ack is nowhere else.
+func (b *Broker) AwaitLoans(ctx context.Context) { b.peers.Lent.Await(ctx) }
 
 // Frame takes one frame from a node. Frames of one node come one at a time.
 func (b *Broker) Frame(from mq.NodeID, frame []byte) {

@@ -44,6 +44,7 @@ const (
 	handOverWait = 3 * time.Second // for leaderships, when the node stops
 	leaveWait    = time.Second     // for the end of its session; the others find out without it
 	clientsWait  = 5 * time.Second // for connections to end
+	loansWait    = 3 * time.Second // for other nodes to fetch the large messages of their clients
 	closeWait    = 10 * time.Second
 	// grumbleEvery is how often something that fails again and again is logged.
 	grumbleEvery = 10 * time.Second
@@ -373,6 +374,7 @@ func (n *Node) stop(stopClients func(), ended <-chan struct{}) {
 	case <-time.After(clientsWait):
 		n.slog.Warn("connections did not end in time")
 	}
+	n.broker.AwaitLoans(within(loansWait))
 	n.broker.Close()
 	n.groups.Leave(within(leaveWait))
 	n.pager.Hurry()

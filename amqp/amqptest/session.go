@@ -175,6 +175,18 @@ func (s *session) Resize(_ context.Context, id mq.ConsumerID, prefetch, room uin
 	}
 }
 
+// AwaitPublishes waits for nothing: a publish is in its queues when it returns.
+func (s *session) AwaitPublishes(context.Context, mq.ConsumerID) error { return nil }
+
+func (s *session) Pause(_ context.Context, id mq.ConsumerID) error {
+	s.broker.mu.Lock()
+	defer s.broker.mu.Unlock()
+	if c := s.consumers[id]; c != nil {
+		c.queue.consumers = slices.DeleteFunc(c.queue.consumers, func(k *consumer) bool { return k == c })
+	}
+	return nil
+}
+
 func (s *session) Cancel(_ context.Context, id mq.ConsumerID) error {
 	s.broker.mu.Lock()
 	defer s.broker.mu.Unlock()

@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"context"
 	"math/rand/v2"
 	"sync"
 
@@ -30,6 +31,7 @@ type Bodies struct {
 	mu   sync.Mutex
 	last uint64
 	open map[uint64]loan
+	idle sync.Cond // on mu: open has become empty
 }
 
 type loan struct {
@@ -39,7 +41,11 @@ type loan struct {
 
 // newBodies begins with a number of its own, so that nobody who still asks for
 // what an earlier run of this node has lent gets another body.
-func newBodies() *Bodies { return &Bodies{last: rand.Uint64() >> 1, open: map[uint64]loan{}} }
+func newBodies() *Bodies {
+	l := &Bodies{last: rand.Uint64() >> 1, open: map[uint64]loan{}}
+	l.idle.L = &l.mu
+	return l
+}
 
 // Lend keeps a message's body for a node.
 func (l *Bodies) Lend(to mq.NodeID, c mq.Content) (number uint64) {
@@ -86,7 +92,7 @@ func (l *Bodies) Release(by mq.NodeID, number uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.open[number].borrower == by {
-		delete(l.open, number)
+		l.end(number)
 	}
 }
 
@@ -97,8 +103,29 @@ func (l *Bodies) Lost(by mq.NodeID) {
 	defer l.mu.Unlock()
 	for number, x := range l.open {
 		if x.borrower == by {
-			delete(l.open, number)
+			l.end(number)
 		}
+	}
+}
+
+// end runs with mu held.
+func (l *Bodies) end(number uint64) {
+	if delete(l.open, number); len(l.open) == 0 {
+		l.idle.Broadcast()
+	}
+}
+
+// Await returns when no body is lent, or ctx ends.
+func (l *Bodies) Await(ctx context.Context) {
+	defer context.AfterFunc(ctx, func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.idle.Broadcast()
+	})()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for len(l.open) > 0 && ctx.Err() == nil {
+		l.idle.Wait()
 	}
 }
 

@@ -90,6 +90,12 @@ func (ps *Peers) Ask(ctx context.Context, to mq.NodeID, kind byte, body []byte) 
 	return ps.calls.ask(ctx, to, kind, mq.MetadataGroup, body, nil)
 }
 
+// Barrier returns when the frames that a node has sent to this one so far are taken, or lost,
+// or ctx ends. The node need not lead g: any response comes behind them.
+func (ps *Peers) Barrier(ctx context.Context, to mq.NodeID, g mq.GroupID) {
+	_, _ = ps.calls.ask(ctx, to, CallBarrier, g, fields.AppendUint(nil, 0), nil)
+}
+
 // CallLeader asks the leader of g, whoever that is, until it answers or ctx
 // ends. All questions may be asked twice.
 func (ps *Peers) CallLeader(ctx context.Context, kind byte, g mq.GroupID, body []byte) ([]byte, error) {

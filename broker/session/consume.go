@@ -28,7 +28,7 @@ func (s *Session) Consume(ctx context.Context, spec mq.ConsumeSpec, to mq.Sink) 
 		if err != nil {
 			return 0, err
 		}
-		id, err := s.attach(ctx, &consumer{session: s, queue: q, spec: spec, prefetch: spec.Prefetch, room: spec.Room, sink: to, timeoutMs: timeoutMs})
+		id, err := s.attach(ctx, &consumer{session: s, queue: q, spec: spec, prefetch: spec.Prefetch, room: spec.Room, sink: to, timeoutMs: timeoutMs, telling: make(chan struct{}, 1)})
 		if !s.topology.Vanished(q, err) {
 			return id, err
 		} // perhaps it was declared again meanwhile
@@ -59,7 +59,7 @@ func (s *Session) attach(ctx context.Context, c *consumer) (mq.ConsumerID, error
 	if closed {
 		err = errSessionClosed
 	}
-	h.detachLater(c.asEnded()) // nobody knows whether it was attached
+	h.detachLater(c.asEnded(), requeueHeld) // nobody knows whether it was attached
 	return 0, err
 }
 
@@ -97,24 +97,55 @@ func (h *Home) askAttach(ctx context.Context, c *consumer, resize bool) error {
 
 // Resize changes how many deliveries a consumer's client may hold unsettled, and
 // for how many of them its channel has room.
-// If its leader does not answer, the next one is told of it with the consumer.
 func (s *Session) Resize(ctx context.Context, id mq.ConsumerID, prefetch, room uint32) {
-	s.mu.Lock()
-	c := s.consumers[id]
-	s.mu.Unlock()
+	c := s.consumer(id)
 	if c == nil {
 		return // its queue was deleted
 	}
 	c.resize(prefetch, room)
-	if err := s.home.askAttach(ctx, c, true); err != nil {
-		s.home.slog.Debug("consumer not resized", "queue", c.queue.Name, "err", err)
+	s.home.update(ctx, c)
+}
+
+// consumer returns a consumer of this session, nil if it has ended.
+func (s *Session) consumer(id mq.ConsumerID) *consumer {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.consumers[id]
+}
+
+// update sends a consumer's settings to its leader. If ctx ends first it goes on in the
+// background: a leader that keeps an old limit may never deliver again.
+func (h *Home) update(ctx context.Context, c *consumer) {
+	err := h.sendSettings(ctx, c)
+	if err == nil || ctx.Err() == nil || c.hasEnded() || h.isClosed() || c.outdated.Swap(true) {
+		return
 	}
+	h.slog.Debug("consumer's settings not sent yet", "queue", c.queue.Name, "err", err)
+	go func() { // ends with the leader's response, the consumer or the node
+		ctx, cancel := context.WithTimeout(context.Background(), peer.ChangeWait)
+		defer cancel()
+		_ = h.sendSettings(ctx, c) // failures of other attempts meanwhile start no goroutine
+		c.outdated.Store(false)
+		h.update(ctx, c) // for those, and for a failure of this one
+	}()
+}
+
+// sendSettings is one attempt of update. Attempts take turns, so the leader gets the newest
+// settings last.
+func (h *Home) sendSettings(ctx context.Context, c *consumer) error {
+	select {
+	case c.telling <- struct{}{}:
+	case <-ctx.Done():
+		return h.peers.Explain(ctx, c.group(), ctx.Err())
+	}
+	defer func() { <-c.telling }()
+	return h.askAttach(ctx, c, true)
 }
 
 // forget ends a consumer on this node, and says whether its sink is to hear of that: it was
 // attached, and had not ended before.
 func (s *Session) forget(c *consumer) bool {
-	ended, _ := c.end()
+	ended := c.end()
 	s.home.consumers.remove(c)
 	s.mu.Lock()
 	delete(s.consumers, c.id)
@@ -123,60 +154,6 @@ func (s *Session) forget(c *consumer) bool {
 	}
 	s.mu.Unlock()
 	return ended
-}
-
-// endedConsumer is a consumer that has ended here, and that its leader may still have.
-type endedConsumer struct {
-	queue    *meta.Queue
-	consumer mq.ConsumerID
-	attached bool // it certainly was a consumer of the queue
-}
-
-// detach tells the leader that a consumer has ended. With requeue what it
-// holds goes back; what was settled before is on its way by then.
-func (h *Home) detach(ctx context.Context, x endedConsumer, requeue bool) error {
-	ctx, cancel := context.WithTimeout(ctx, peer.ChangeWait)
-	defer cancel()
-	if o := h.knownOutbox(h.groupOf(x.queue)); o != nil && requeue {
-		if err := o.SendSettled(ctx, x.queue.ID); err != nil { // the leader would give back what was settled
-			o.Later(x.queue.ID, func() { h.detachLater(x) })
-			return err
-		}
-	}
-	_, err := h.askQueue(ctx, peer.CallDetach, x.queue, func(run mq.RunID) []byte {
-		body := fields.AppendUint(fields.AppendUint(nil, uint64(x.queue.ID)), uint64(run))
-		return fields.AppendBool(fields.AppendBool(fields.AppendUint(body, uint64(x.consumer)), requeue), x.attached)
-	}, nil)
-	return err
-}
-
-// Cancel ends a consumer; what its client holds stays with it until settled.
-func (s *Session) Cancel(ctx context.Context, id mq.ConsumerID) error {
-	s.mu.Lock()
-	c := s.consumers[id]
-	s.mu.Unlock()
-	if c == nil {
-		s.dropReplyConsumer(id) // or its queue was deleted: it has ended already
-		return nil
-	}
-	c.leave()
-	err := s.home.detach(ctx, c.asEnded(), false)
-	s.home.endWaiting(c)
-	s.tidy(c)
-	if e, ok := err.(*mq.Error); ok && e.Code == mq.NotFound {
-		return nil
-	}
-	return err
-}
-
-// endWaiting ends a consumer that was detached, and gives back what it still
-// waited for: the client will never settle that.
-func (h *Home) endWaiting(c *consumer) {
-	h.resuming.RLock()
-	defer h.resuming.RUnlock()
-	if _, waited := c.end(); !c.spec.NoAck {
-		h.giveWaitingBack(c, waited)
-	}
 }
 
 // tidy forgets a cancelled consumer once nothing is held by it.
@@ -279,7 +256,7 @@ func (h *Home) putBack(c *consumer, t *taken, noAck bool) {
 		h.peers.Release(t.body)
 	}
 	if t.ok && !noAck {
-		h.giveBack(peer.FrameReturn, c, t.d.Held(), t.d.Held())
+		h.giveBack(peer.FrameReturn, c, []mq.Held{t.d.Held()})
 	}
 }
 

@@ -21,6 +21,11 @@ type consumer struct {
 	sink    mq.Sink       // nil for the holder of what basic.get took
 	at      atomic.Uint64 // the group that its queue is in; it changes with Home.resuming held
 
+	telling   chan struct{} // cap 1: full while its settings are being sent to the leader
+	outdated  atomic.Bool   // they are being sent in the background
+	resumed   atomic.Bool   // more than one leader may have delivered to it
+	unreached atomic.Bool   // its leader did not respond when it was paused or cancelled
+
 	mu sync.Mutex
 	// timeoutMs is how long it may hold a delivery; 0 means for ever. Guarded by
 	// mu: it changes with the queue's policies.
@@ -32,6 +37,8 @@ type consumer struct {
 	unread    unread // guarded by mu
 	attached  bool   // a leader has taken it, and the next one must
 	ended     bool   // no delivery may reach the sink any more
+	paused    bool   // about to end: its leader is to send nothing more
+	stopped   bool   // paused, and it takes no more deliveries
 	leaving   bool   // being cancelled: a new leader need not attach it
 
 	// passing is held while something that has waited is handed on: it is not
@@ -44,7 +51,7 @@ type consumer struct {
 // one at a time.
 func (c *consumer) deliver(d mq.Delivery) bool {
 	c.mu.Lock()
-	wanted := !c.ended && c.sink != nil
+	wanted := !c.ended && !c.stopped && c.sink != nil
 	waits := len(c.pending.line) > 0
 	if wanted {
 		c.unread.came(len(d.Content))
@@ -116,6 +123,33 @@ func (c *consumer) leave() {
 	c.mu.Unlock()
 }
 
+// pause marks the consumer as about to end, and reports whether it was not before.
+func (c *consumer) pause() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	before := c.paused || c.ended
+	c.paused = true
+	return !before
+}
+
+func (c *consumer) isPaused() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.paused
+}
+
+func (c *consumer) isLeaving() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.leaving
+}
+
+func (c *consumer) hasEnded() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.ended
+}
+
 // take marks the consumer as attached, and says whether it has not ended meanwhile.
 func (c *consumer) take() bool {
 	c.mu.Lock()
@@ -138,6 +172,8 @@ func (c *consumer) takes() uint32 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
+	case c.paused: // at any level, since a new cluster begins at 1; what an older leader sends then is refused
+		return mq.NoRoom
 	case c.room == mq.NoRoom && c.session.home.meta.View().Level() < meta.LevelUnsent:
 		return 1 // an older leader would take it for a large number
 	case c.room == mq.NoRoom, c.prefetch == 0:
@@ -169,14 +205,15 @@ func (c *consumer) asEnded() endedConsumer {
 	return endedConsumer{c.queue, c.id, c.attached}
 }
 
-// end stops deliveries and says whether it was this call that ended an attached consumer, and
-// what was still waiting. That is not held here, but its leader may think so.
-func (c *consumer) end() (ended bool, waited []*pendingDelivery) {
+// end stops deliveries and says whether it was this call that ended an attached consumer. What
+// was still waiting is dropped: it is not held here, but its leader may think so.
+func (c *consumer) end() (ended bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	ended = c.attached && !c.ended
 	c.ended = true
-	return ended, c.pending.drop(c.session.home)
+	c.pending.drop(c.session.home)
+	return ended
 }
 
 // state is what a new leader has to know.

@@ -20,9 +20,7 @@ func (h *Home) reschedule(changed map[mq.QueueID]bool) {
 			continue
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), peer.ChangeWait)
-		if err := h.askAttach(ctx, c, true); err != nil { // the next leader is told with the consumer
-			h.slog.Debug("consumer's timeout not changed", "queue", c.queue.Name, "err", err)
-		}
+		h.update(ctx, c)
 		cancel()
 	}
 }

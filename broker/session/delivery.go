@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -16,7 +17,7 @@ import (
 // them guards them with a mutex of its own.
 type pending struct {
 	line []*pendingDelivery
-	busy bool // a goroutine hands them on
+	done chan struct{} // closed when the goroutine that hands them on ends; nil if there is none
 }
 
 type pendingDelivery struct {
@@ -65,14 +66,17 @@ func (a *pendingDelivery) forget(b *Home) {
 // add puts a message at the end; start says that a goroutine has to be started.
 func (as *pending) add(a *pendingDelivery) (start bool) {
 	as.line = append(as.line, a)
-	start, as.busy = !as.busy, true
+	if start = as.done == nil; start {
+		as.done = make(chan struct{})
+	}
 	return start
 }
 
 // first is what comes next, nil if nothing does: then the goroutine ends.
 func (as *pending) first() *pendingDelivery {
 	if len(as.line) == 0 {
-		as.line, as.busy = nil, false
+		close(as.done)
+		as.line, as.done = nil, nil
 		return nil
 	}
 	return as.line[0]
@@ -115,8 +119,9 @@ func (h *Home) lent(from mq.NodeID, p *fields.Reader) {
 	}
 	h.resuming.RLock()
 	defer h.resuming.RUnlock()
-	late, c := h.isFormer(g, from, term), h.consumers.get(d.Consumer)
-	if c != nil && c.group() != g || late && !c.takesLate() {
+	c := h.consumers.get(d.Consumer)
+	late := h.isFormer(g, from, term) || c != nil && c.group() != g
+	if late && !c.takesLate() {
 		h.peers.Release(body)
 		return // the queue's leader, here or elsewhere, was told that nobody here holds it
 	}
@@ -127,7 +132,7 @@ func (h *Home) lent(from mq.NodeID, p *fields.Reader) {
 			return
 		}
 		h.sendReturn(peer.FrameReturn, g, from, term, []peer.Unacked{{Queue: d.Queue, Consumer: d.Consumer, Seqs: []mq.Seq{d.Seq}}})
-		h.detachLater(endedConsumer{&meta.Queue{ID: d.Queue, Group: g}, d.Consumer, true})
+		h.refuse(c, &d)
 	}
 }
 
@@ -145,7 +150,7 @@ func (c *consumer) borrow(d mq.Delivery, body *peer.Body) bool {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.ended || c.sink == nil {
+	if c.ended || c.stopped || c.sink == nil {
 		return false
 	}
 	c.unread.came(body.Size())
@@ -170,6 +175,18 @@ func (c *consumer) receive() {
 			c.pass(a)
 		}
 	}
+}
+
+// received is closed when nothing waits any more.
+func (c *consumer) received() <-chan struct{} {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.pending.done != nil {
+		return c.pending.done
+	}
+	done := make(chan struct{})
+	close(done)
+	return done
 }
 
 // pass hands the first message on, if it is still wanted. Only from now on is it
@@ -270,7 +287,7 @@ func (h *Home) deliver(from mq.NodeID, frame []byte, p *fields.Reader) {
 	g, term := mq.GroupID(p.Uint()), p.Uint()
 	h.resuming.RLock()
 	defer h.resuming.RUnlock()
-	late := h.isFormer(g, from, term)
+	former := h.isFormer(g, from, term)
 	var unwanted []peer.Unacked
 	var c *consumer
 	for p.More() {
@@ -284,14 +301,15 @@ func (h *Home) deliver(from mq.NodeID, frame []byte, p *fields.Reader) {
 		if c == nil || c.id != id {
 			c = h.consumers.get(id)
 		}
-		if c != nil && c.group() != g || late && !c.takesLate() {
+		late := former || c != nil && c.group() != g
+		if late && !c.takesLate() {
 			continue // as in lent
 		}
 		d := mq.Delivery{Consumer: id, Group: g, Queue: q, Seq: seq, Redelivered: redelivered || late, Content: body, Memory: memory}
 		memory.Hold()
 		if (c == nil || !c.deliver(d)) && !late {
 			unwanted = append(unwanted, peer.Unacked{Queue: q, Consumer: id, Seqs: []mq.Seq{seq}})
-			h.detachLater(endedConsumer{&meta.Queue{ID: q, Group: g}, id, true})
+			h.refuse(c, &d)
 		}
 	}
 	if len(unwanted) > 0 {
@@ -310,18 +328,37 @@ func (h *Home) isFormer(g mq.GroupID, node mq.NodeID, term uint64) bool {
 // comes a second time, and so both say that they may not be the first.
 func (c *consumer) takesLate() bool { return c != nil && c.spec.NoAck }
 
-// detachLater tells a leader that a consumer has ended that it still delivers to:
-// its detach was given up, or is on its way.
-func (h *Home) detachLater(x endedConsumer) {
-	if _, asking := h.detaching.LoadOrStore(x.consumer, true); asking {
-		return
+// returnFrame is the kind of frame for a verdict that puts messages back to their place, 0 for
+// another verdict.
+func (h *Home) returnFrame(v mq.Verdict) byte {
+	switch {
+	case v == mq.Unsent && h.meta.View().Level() >= meta.LevelUnsent:
+		return peer.FrameUnsent
+	case v == mq.Unsent, v == mq.Requeue:
+		return peer.FrameReturn
+	case v == mq.Fail:
+		return peer.FrameFail
 	}
-	go func() { // ends after ChangeWait at the latest
-		defer h.detaching.Delete(x.consumer)
-		if err := h.detach(context.Background(), x, true); err != nil {
-			h.slog.Debug("consumer not detached", "queue", x.queue.Name, "err", err)
+	return 0
+}
+
+// returnsMax is how many messages go back in one frame.
+const returnsMax = 1 << 14
+
+// requeue puts messages back to their place. The leader delivers after each frame, so the
+// messages go in the order of their queue, in as few frames as that allows.
+func (s *Session) requeue(kind byte, held []mq.Held) {
+	held = slices.SortedFunc(slices.Values(held), func(a, b mq.Held) int {
+		return cmp.Or(cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Seq, b.Seq))
+	})
+	for len(held) > 0 {
+		n := 1
+		for n < min(len(held), returnsMax) && held[n].Queue == held[0].Queue && held[n].Consumer == held[0].Consumer {
+			n++
 		}
-	}()
+		s.home.giveBackLate(kind, s.home.consumers.get(held[0].Consumer), held[:n])
+		held = held[n:]
+	}
 }
 
 // sendReturn gives messages back to the leader that handed them out, with a

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"warren/broker/dispatch"
 	"warren/broker/peer"
@@ -31,12 +32,20 @@ const (
 	replyPrefix = replyQueue + "."
 )
 
-// What a requester's client has not read is bounded as it is for a consumer
-// without ack, by as much as link credit would be. More is dropped: there is no
-// queue for it to wait in.
+// A requester's sink has as much as that of a consumer without ack: as much as link
+// credit would be. More waits in the requester's line, so that a requester that reads loses
+// nothing to a large reply or a burst. There is no queue to wait in beyond that: a reply is dropped
+// if the lines of its node are full, or its requester has stopped reading.
 const (
-	repliesMax     = dispatch.LinkMessages
-	replyBytesMax  = dispatch.LinkBytes
+	repliesMax    = dispatch.LinkMessages
+	replyBytesMax = dispatch.LinkBytes
+	// replyLinesBytes bounds the lines of all requesters of a node. Each reply counts
+	// replyOverhead more than its size.
+	replyLinesBytes = 256 << 20
+	replyOverhead   = 256
+	// replyStall is how long a socket may take no reply while others wait in line.
+	replyStall = 30 * time.Second
+
 	replyKeyBytes  = 16
 	replyNameBytes = 4 + 8 + replyKeyBytes
 )
@@ -91,93 +100,166 @@ type replyConsumer struct {
 	session *Session
 	sink    mq.Sink
 
-	// What the sink has and the client's socket has not taken.
+	// What has come and the client's socket has not taken.
 	messages, bytes atomic.Int64
 
-	mu      sync.Mutex // held around Deliver: replies come from several nodes at once
-	pending pending
-	ended   bool
+	mu       sync.Mutex         // held around Deliver: replies come from several nodes at once
+	handed   unread             // what the sink has
+	line     []*pendingDelivery // what it has no room for, or is not whole, and all behind that
+	fetching bool               // the body of the first in line is being fetched
+	stall    *time.Timer        // set while the line waits for the socket
+	stalled  bool               // the socket has taken nothing for replyStall
+	ended    bool
 }
 
-// deliver hands a reply on, unless there is no room for it.
-func (r *replyConsumer) deliver(c mq.Content) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	switch {
-	case !r.admit(len(c)):
-	case len(r.pending.line) > 0:
-		r.pending.add(newPending(r.delivery(c), nil))
-	default:
-		r.sink.Deliver(r.delivery(c))
-	}
-}
+// deliver hands a reply on, behind those that wait.
+func (r *replyConsumer) deliver(c mq.Content) { r.take(c, nil) }
 
 // borrow is deliver for a reply whose body its publisher's node lends.
-func (r *replyConsumer) borrow(body *peer.Body) {
+func (r *replyConsumer) borrow(body *peer.Body) { r.take(nil, body) }
+
+func (r *replyConsumer) take(c mq.Content, body *peer.Body) {
+	h, d, bytes := r.session.home, mq.Delivery{Consumer: r.at.consumer, Content: c}, len(c)
+	if body != nil {
+		bytes = body.Size()
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !r.admit(body.Size()) {
-		r.session.home.peers.Release(body)
+	within := r.messages.Load() < repliesMax && r.bytes.Load() < replyBytesMax
+	if r.ended || r.stalled || !within && h.replyConsumers.inLine.Load() >= replyLinesBytes {
+		h.replyConsumers.dropped.Add(1)
+		if body != nil {
+			h.peers.Release(body)
+		}
 		return
-	}
-	if r.pending.add(newPending(r.delivery(nil), body)) {
-		go r.receive()
-	}
-}
-
-// admit counts a reply in, unless there is no room for it. Runs with mu held.
-func (r *replyConsumer) admit(bytes int) bool {
-	if r.ended || r.messages.Load() >= repliesMax || r.bytes.Load() >= replyBytesMax {
-		r.session.home.replyConsumers.dropped.Add(1)
-		return false
 	}
 	r.messages.Add(1)
 	r.bytes.Add(int64(bytes))
-	return true
+	if body == nil && len(r.line) == 0 && r.hasRoom() {
+		r.hand(d)
+		return
+	}
+	r.line = append(r.line, newPending(d, body))
+	h.replyConsumers.inLine.Add(int64(bytes + replyOverhead))
+	r.advance()
 }
 
-func (r *replyConsumer) delivery(c mq.Content) mq.Delivery {
-	return mq.Delivery{Consumer: r.at.consumer, Content: c}
+// hasRoom reports whether the sink may get another reply. It and the next four run with mu held.
+func (r *replyConsumer) hasRoom() bool {
+	return r.handed.messages < repliesMax && r.handed.bytes < replyBytesMax
 }
 
-// receive hands on what waits, until nothing does. A reply whose body cannot be
-// had is dropped: its publisher's node was lost.
-func (r *replyConsumer) receive() {
-	for {
+func (r *replyConsumer) hand(d mq.Delivery) {
+	r.handed.came(len(d.Content))
+	r.sink.Deliver(d)
+}
+
+// advance hands on what the sink has room for, up to a reply that has to be fetched.
+func (r *replyConsumer) advance() {
+	for len(r.line) > 0 && !r.fetching {
+		switch a := r.line[0]; {
+		case !r.hasRoom():
+			r.watch()
+			return
+		case a.body != nil:
+			r.fetching = true
+			go r.fetch(a) // ends with the consumer, or after PieceWait without progress
+		default:
+			r.hand(r.shift().d)
+		}
+	}
+}
+
+// shift takes the first reply out of the line.
+func (r *replyConsumer) shift() *pendingDelivery {
+	a := r.line[0]
+	r.line[0] = nil
+	if r.line = r.line[1:]; len(r.line) == 0 {
+		r.line = nil
+	}
+	r.session.home.replyConsumers.inLine.Add(-int64(a.bytes() + replyOverhead))
+	return a
+}
+
+// dropFirst drops the first reply in line.
+func (r *replyConsumer) dropFirst() {
+	h, a := r.session.home, r.shift()
+	a.forget(h)
+	r.messages.Add(-1)
+	r.bytes.Add(-int64(a.bytes()))
+	h.replyConsumers.dropped.Add(1)
+}
+
+// fetch makes the first reply whole. One whose body cannot be had is dropped: its publisher's
+// node was lost.
+func (r *replyConsumer) fetch(a *pendingDelivery) {
+	err := a.fetch(r.session.home)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.fetching = false
+	switch {
+	case r.ended:
+	case err != nil:
+		r.dropFirst()
+		r.session.home.slog.Warn("large direct reply dropped", "peer", a.body.Lender, "bytes", a.bytes(), "err", err)
+	default:
+		r.hand(r.shift().d)
+	}
+	r.advance()
+}
+
+// watch drops the line unless the socket takes something within replyStall. Runs with mu held.
+func (r *replyConsumer) watch() {
+	if r.stall != nil {
+		return
+	}
+	var stall *time.Timer
+	stall = time.AfterFunc(replyStall, func() {
 		r.mu.Lock()
-		a := r.pending.first()
-		r.mu.Unlock()
-		if a == nil {
+		defer r.mu.Unlock()
+		if r.stall != stall {
 			return
 		}
-		err := a.fetch(r.session.home)
-		r.mu.Lock()
-		switch {
-		case !r.pending.isFirst(a): // it has ended
-		case err != nil:
-			r.pending.shift()
-			r.drained(1, a.bytes())
-			r.session.home.replyConsumers.dropped.Add(1)
-			r.session.home.slog.Warn("large direct reply dropped", "peer", a.body.Lender, "bytes", a.bytes(), "err", err)
-		default:
-			r.pending.shift()
-			r.sink.Deliver(a.d)
-		}
-		r.mu.Unlock()
+		r.session.home.slog.Warn("requester does not read, dropping its direct replies", "vhost", r.session.vhost, "user", r.session.user, "replies", len(r.line))
+		r.stalled = true
+		r.dropLine()
+	})
+	r.stall = stall
+}
+
+// unwatch runs with mu held.
+func (r *replyConsumer) unwatch() {
+	if r.stall != nil {
+		r.stall.Stop()
+		r.stall = nil
+	}
+}
+
+// dropLine runs with mu held.
+func (r *replyConsumer) dropLine() {
+	r.unwatch()
+	for len(r.line) > 0 {
+		r.dropFirst()
 	}
 }
 
 // drained makes room again.
 func (r *replyConsumer) drained(messages, bytes int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	r.messages.Add(-int64(messages))
 	r.bytes.Add(-int64(bytes))
+	r.handed.went(messages, bytes)
+	r.stalled = false
+	r.unwatch()
+	r.advance()
 }
 
 func (r *replyConsumer) end() {
 	r.mu.Lock()
+	defer r.mu.Unlock()
 	r.ended = true
-	r.pending.drop(r.session.home)
-	r.mu.Unlock()
+	r.dropLine()
 }
 
 // replyConsumers are those of one node.
@@ -185,6 +267,7 @@ type replyConsumers struct {
 	mu   sync.RWMutex
 	byID map[mq.ConsumerID]*replyConsumer
 
+	inLine  atomic.Int64  // bytes: see replyLinesBytes
 	dropped atomic.Uint64 // replies
 }
 

@@ -197,9 +197,7 @@ func (h *Home) queueDeleted(q *meta.Queue) {
 	}
 	h.mu.RUnlock()
 	for _, c := range h.consumers.onQueue(q) {
-		if c.session.forget(c) { // who still attaches it hears that there is no queue
-			c.sink.Cancelled(meta.NoQueue(q.VHost, q.Name))
-		}
+		h.endWithQueue(c)
 	}
 	if q.Exclusive {
 		h.mu.RLock()

@@ -72,7 +72,7 @@ func (h *Home) Consumers(ctx context.Context, vhost, queue string) []Consumer {
 	var all []Consumer
 	h.consumers.mu.RLock()
 	for _, c := range h.consumers.byID {
-		if on, _ := c.state(); on && c.queue.VHost == vhost && (queue == "" || c.queue.Name == queue) {
+		if on, _ := c.state(); on && !c.isPaused() && c.queue.VHost == vhost && (queue == "" || c.queue.Name == queue) {
 			prefetch, _ := c.mayHold()
 			all = append(all, Consumer{
 				ID: c.id, Queue: c.queue, NoAck: c.spec.NoAck, Prefetch: prefetch, Args: c.spec.Args, Waiting: c.waits(), Active: !arguments.SingleActive(c.queue),

@@ -106,6 +106,7 @@ func (h *Home) appendHeld(f []byte, consumers []*consumer, kept []peer.Unacked) 
 	var attach, holds []byte
 	attached, holders := 0, 0
 	for _, c := range consumers {
+		c.resumed.Store(true)
 		c.dropWaiting()
 		on, seqs := c.state()
 		if on {

@@ -144,13 +144,7 @@ func (s *Session) Close() error {
 	for _, c := range ending {
 		c.end()
 		h.consumers.remove(c)
-		leaving.Go(func() {
-			// If it fails: a new leader is not told of the consumer at all, and
-			// this one is told when it delivers.
-			if err := h.detach(ctx, c.asEnded(), true); err != nil {
-				h.slog.Debug("consumer not detached", "queue", c.queue.Name, "err", err)
-			}
-		})
+		leaving.Go(func() { h.close(ctx, c) })
 	}
 	leaving.Wait() // so that whoever comes after the close finds the messages, and no queue that was to go with it
 	err := s.dropExclusive(ctx)

@@ -2,15 +2,22 @@ package session
 
 import (
 	"context"
+	"slices"
 
 	"warren/broker/outbox"
 	"warren/broker/peer"
-	"warren/fsm/meta"
 	"warren/mq"
 )
 
 // Settle settles deliveries.
 func (s *Session) Settle(_ context.Context, st mq.Settlement) error {
+	if kind := s.home.returnFrame(st.Verdict); kind != 0 {
+		s.requeue(kind, st.Held)
+		if st.Confirm != nil {
+			st.Confirm.Confirm(st.Tag, mq.Confirmed)
+		}
+		return nil
+	}
 	w := outbox.Waiter{}
 	if st.Confirm != nil {
 		w = outbox.Join(countRuns(st.Held), outbox.Waiter{Confirm: st.Confirm, Tag: st.Tag})
@@ -49,20 +56,11 @@ func (s *Session) settleRun(v mq.Verdict, run []mq.Held, w outbox.Waiter) {
 	first, last := run[0], run[len(run)-1]
 	c := s.home.consumers.get(first.Consumer)
 	kind := byte(0)
-	switch {
-	case v == mq.Requeue:
-		kind = peer.FrameReturn
-	case v == mq.Unsent && s.home.meta.View().Level() >= meta.LevelUnsent:
-		kind = peer.FrameUnsent
-	case v == mq.Unsent:
-		kind = peer.FrameReturn
-	case v == mq.Fail:
-		kind = peer.FrameFail
-	case v == mq.Discard && s.home.deadLetters(first.Queue):
+	if v == mq.Discard && s.home.deadLetters(first.Queue) {
 		kind = peer.FrameReject
 	}
 	if kind != 0 {
-		s.home.giveBack(kind, c, first, last)
+		s.home.giveBack(kind, c, slices.Clone(run))
 		if w.Confirm != nil {
 			w.Confirm.Confirm(w.Tag, mq.Confirmed)
 		}
@@ -105,30 +103,30 @@ func (s *Session) settleRange(c *consumer, first, last mq.Held, w outbox.Waiter)
 // dead-lettered (FrameReject). If there is no leader, or the frame is lost with
 // a connection, the next one finds that nobody holds them, and they are ready
 // again: also what was rejected is then handed out once more rather than lost.
-func (h *Home) giveBack(kind byte, c *consumer, first, last mq.Held) {
+func (h *Home) giveBack(kind byte, c *consumer, held []mq.Held) {
+	first := held[0]
 	h.resuming.RLock()
 	defer h.resuming.RUnlock()
-	if o := h.knownOutbox(h.groupOfHeld(c, &first)); o != nil && o.Later(first.Queue, func() { h.giveBackLate(kind, c, first, last) }) {
+	if o := h.knownOutbox(h.groupOfHeld(c, &first)); o != nil && o.Later(first.Queue, func() { h.giveBackLate(kind, c, held) }) {
 		return // its queue is about to leave; until it is known where it is, they are held
 	}
-	if c != nil {
-		c.release(first.Seq, last.Seq)
+	seqs := make([]mq.Seq, len(held))
+	for i := range held {
+		if seqs[i] = held[i].Seq; c != nil {
+			c.release(seqs[i], seqs[i])
+		}
 	}
 	g := h.groupOfHeld(c, &first)
 	k, ok := h.peers.Leader(g)
 	if !ok {
 		return
 	}
-	seqs := make([]mq.Seq, 0, last.Seq-first.Seq+1)
-	for q := first.Seq; q <= last.Seq; q++ {
-		seqs = append(seqs, q)
-	}
 	h.sendReturn(kind, g, k.Node, k.Term, []peer.Unacked{{Queue: first.Queue, Consumer: first.Consumer, Seqs: seqs}})
 }
 
 // giveBackLate is giveBack for a consumer that may have ended by now.
-func (h *Home) giveBackLate(kind byte, c *consumer, first, last mq.Held) {
-	h.giveBack(kind, c, first, last)
+func (h *Home) giveBackLate(kind byte, c *consumer, held []mq.Held) {
+	h.giveBack(kind, c, held)
 	if c != nil && c.sink != nil {
 		c.session.tidy(c)
 	}

@@ -6,10 +6,8 @@ import (
 
 	"warren/amqp/wire"
 	"warren/broker/dispatch"
-	"warren/broker/peer"
 	"warren/broker/route"
 	"warren/fsm/queue"
-	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -36,23 +34,14 @@ type returning struct {
 	proposed uint64 // number of the last proposal
 	// first is the lowest of them that goes back to its place without a delay, and oldest the
 	// lowest number of a proposal; both are the maximum if there is none. Valid if known is set.
-	first    mq.Seq
-	oldest   uint64
-	known    bool
-	requests []waitingRequest // in the order of arrival
+	first  mq.Seq
+	oldest uint64
+	known  bool
 }
 
 // pendingReturn is what a proposal makes of a message's counts.
 type pendingReturn struct {
 	queue.Returned
-	proposal uint64
-}
-
-// waitingRequest is a request that waits until the returns up to a proposal are committed.
-type waitingRequest struct {
-	asked    peer.Request
-	kind     byte
-	body     []byte
 	proposal uint64
 }
 
@@ -101,41 +90,6 @@ func (q *ledQueue) awaitsReturn(st *queue.Queue) bool {
 	}
 	r.refresh()
 	return r.first != math.MaxUint64 && !q.d.NextIsBefore(st, r.first)
-}
-
-// postpone makes a request wait for the pending returns of its queue if these change its
-// outcome, and reports whether it does.
-func (q *ledQueue) postpone(a peer.Request, kind byte, body []byte) bool {
-	r := &q.returning
-	switch kind {
-	case peer.CallStat, peer.CallPurge, peer.CallBrowse, peer.CallMove, peer.CallRemove:
-		if len(r.of) > 0 {
-			r.requests = append(r.requests, waitingRequest{a, kind, slices.Clone(body), r.proposed})
-			return true
-		}
-	}
-	return false
-}
-
-// servePostponed serves the requests whose returns are committed. Runs with mu held, after
-// dispatch: consumers get a returned message before a later request sees it.
-func (s *Replica) servePostponed(q *ledQueue) {
-	for r := &q.returning; len(r.requests) > 0; {
-		w := r.requests[0]
-		if r.refresh(); w.proposal >= r.oldest {
-			return
-		}
-		r.requests = r.requests[1:]
-		s.serve(w.asked, w.kind, q.id, new(fields.Read(w.body)))
-	}
-}
-
-// turnAway makes the nodes repeat their waiting requests: the queue or the leadership is gone.
-func (r *returning) turnAway() {
-	for _, w := range r.requests {
-		w.asked.TryAgain()
-	}
-	r.requests = nil
 }
 
 // giveBack makes what k holds of seqs ready again, counted if the queue counts.

@@ -38,7 +38,7 @@ func (s *Replica) dispatch() {
 		s.dispatchLater(l)
 		return
 	}
-	var asked []*ledQueue // with requests that wait for returns
+	var asked []*ledQueue // with postponed requests
 	for _, q := range l.dirty {
 		q.dirty = false
 		if l.queues[q.id] != q {
@@ -46,7 +46,7 @@ func (s *Replica) dispatch() {
 		}
 		l.changes.note(q) // also what waited here for a lease
 		s.dispatchQueue(q)
-		if len(q.returning.requests) > 0 {
+		if len(q.postponed) > 0 {
 			asked = append(asked, q)
 		}
 	}

@@ -72,6 +72,7 @@ type ledQueue struct {
 	asked     mq.Seq // delivered high-water mark proposed so far
 	askedIdly bool   // that may still wait for company
 	gets      []getRequest
+	postponed []postponedRequest // in the order of arrival
 	dirty     bool
 	changed   bool            // it is in changes
 	told      bool            // ChangedQueues has told of it
@@ -172,8 +173,8 @@ func (s *Replica) Follow() {
 	l.regroups.stop()
 	for _, q := range l.queues {
 		q.stopWatching()
-		q.returning.turnAway()
 		q.idle.stop()
+		q.refusePostponed()
 		for _, g := range q.gets {
 			g.asked.NotLead()
 		}
@@ -366,7 +367,7 @@ func (s *Replica) forgetQueue(id mq.QueueID) {
 	s.lead.moves.forget(q)
 	q.idle.stop()
 	q.stopWatching()
-	q.returning.turnAway()
+	q.refusePostponed()
 	for _, g := range q.gets {
 		g.asked.Fail(meta.NoQueue(q.rec.VHost, q.rec.Name))
 	}

@@ -1,0 +1,221 @@
+package broker
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"warren/broker/peer"
+	"warren/mq"
+)
+
+// cancelling cancels a consumer, and returns when that is done or waits for something.
+func (s *client) cancelling(t *testing.T, id mq.ConsumerID) (done func()) {
+	result := make(chan error, 1)
+	go func() { result <- s.Cancel(t.Context(), id) }()
+	synctest.Wait()
+	return func() {
+		t.Helper()
+		if err := <-result; err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// redeclare replaces a queue.
+func (s *client) redeclare(t *testing.T, d mq.QueueDeclare) {
+	t.Helper()
+	if _, err := s.Change(t.Context(), mq.QueueDelete{Name: d.Name}); err != nil {
+		t.Fatal(err)
+	}
+	s.mustDeclare(t, d)
+}
+
+func wantDelivered(t *testing.T, in *inbox, want ...string) {
+	t.Helper()
+	synctest.Wait()
+	if got := names(in.all()); !slices.Equal(got, want) {
+		t.Fatalf("got %v, want %v", got, want)
+	}
+}
+
+func TestWithoutAckWhatIsFetchedArrivesBeforeTheConsumerEnds(t *testing.T) {
+	for _, how := range []string{"cancel", "cancel of an auto-delete queue's consumer", "delete"} {
+		t.Run(how, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				h := newLendingCluster(t, 2)
+				lead, home := h.nodes[0], h.nodes[1]
+				p := lead.open(t)
+				p.redeclare(t, mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: strings.Contains(how, "auto")})
+				s, in, id, goOn := home.stalls(t, lead, mq.ConsumeSpec{Queue: "q", NoAck: true})
+				p.publishTo(t, "", "q", large("1"), -1)
+				p.publishTo(t, "", "q", "2", -1)
+				home.awaitWaiting(t, id, 2)
+				done := func() {}
+				if how != "delete" {
+					done = s.cancelling(t, id)
+				} else if _, err := p.Change(t.Context(), mq.QueueDelete{Name: "q", IfEmpty: true}); err != nil {
+					t.Fatal(err)
+				}
+				goOn()
+				done()
+				wantDelivered(t, in, "1", "2")
+				if n := home.Stats().Consumers; n > 0 {
+					t.Error("the consumer is still there")
+				}
+			})
+		})
+	}
+}
+
+func TestWithoutAckCancelWaitsForTheDeliveriesOfAFormerLeader(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h, lead, home := largePair(t, 3)
+		s, in := home.open(t), newInbox()
+		id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
+		var late [][]byte
+		h.mu.Lock()
+		h.holds = func(from, to mq.NodeID, frame []byte) bool {
+			slow := from == lead.id && to == home.id
+			if slow {
+				late = append(late, frame)
+			}
+			return slow
+		}
+		h.mu.Unlock()
+		lead.open(t).publishTo(t, "", "q", "1", -1)
+		<-time.After(time.Second) // its settlement is committed
+		h.lead(1, h.nodes[2])
+		synctest.Wait()
+		done := s.cancelling(t, id)
+		h.mu.Lock()
+		h.holds = nil
+		h.mu.Unlock()
+		for _, f := range late {
+			lead.Send(home.id, f)
+		}
+		done()
+		wantDelivered(t, in, "1")
+	})
+}
+
+func TestASuccessorBeginsWithWhatTheCancelledConsumerWaitedFor(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := newLendingCluster(t, 2)
+		lead, home := h.nodes[0], h.nodes[1]
+		p, next := lead.open(t), newInbox()
+		p.redeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-single-active-consumer", true)})
+		s, _, id, _ := home.stalls(t, lead, mq.ConsumeSpec{Queue: "q", Prefetch: 1})
+		p.publishTo(t, "", "q", large("1"), -1)
+		p.publishTo(t, "", "q", "2", -1)
+		home.awaitWaiting(t, id, 1)
+		p.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, next)
+		s.cancelling(t, id)()
+		wantDelivered(t, next, "1", "2")
+	})
+}
+
+func TestMessagesThatAreRequeuedTogetherComeInTheirOrder(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s, in := newCluster(t, 2, 1).nodes[1].open(t), newInbox()
+		s.mustDeclare(t, durable)
+		for _, body := range []string{"1", "2", "3"} {
+			s.publishTo(t, "", "q", body, -1)
+		}
+		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 2}, in)
+		wantBodies(t, in, "12")
+		s.settle(t, mq.Requeue, in.all()[0])
+		wantBodies(t, in, "121")
+		s.settle(t, mq.Requeue, in.all()[1:]...)
+		wantBodies(t, in, "12112")
+	})
+}
+
+func TestAResizeThatTimesOutStillReachesTheLeader(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := newCluster(t, 2, 1)
+		s, in := h.nodes[1].open(t), newInbox()
+		s.mustDeclare(t, durable)
+		id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Room: 1}, in)
+		s.publishTo(t, "", "q", "1", -1)
+		s.publishTo(t, "", "q", "2", -1)
+		until := time.Now().Add(2 * peer.ChangeWait)
+		h.mu.Lock()
+		h.loses = func(_, _ mq.NodeID, frame []byte) bool { return frame[0] == peer.FrameCall && time.Now().Before(until) }
+		h.mu.Unlock()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		s.Resize(ctx, id, 0, 2)
+		<-time.After(4 * peer.ChangeWait)
+		wantBodies(t, in, "12")
+	})
+}
+
+// readReplies tells the broker that a requester's socket took its replies from the nth on.
+func (s *client) readReplies(id mq.ConsumerID, in *inbox, n int) {
+	for synctest.Wait(); n < len(in.all()); n++ {
+		s.Drained(id, 1, len(in.all()[n].Content))
+		synctest.Wait()
+	}
+}
+
+func TestRepliesBehindALargeOneWaitForARequesterThatReads(t *testing.T) {
+	for name, from := range map[string]int{"another node": 0, "its own node": 1} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				h := newLendingCluster(t, 2)
+				s, in := h.nodes[1].open(t), newInbox()
+				id, address := s.mustReplies(t, in)
+				p := h.nodes[from].open(t)
+				p.reply(t, address, "1 "+strings.Repeat("x", 9<<20), true)
+				p.reply(t, address, "2", true)
+				p.reply(t, address, large("3"), true)
+				s.readReplies(id, in, 0)
+				wantDelivered(t, in, "1", "2", "3")
+			})
+		})
+	}
+}
+
+func TestRepliesDoNotWaitForEverForARequesterThatDoesNotRead(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := newLendingCluster(t, 2)
+		s, in := h.nodes[1].open(t), newInbox()
+		id, address := s.mustReplies(t, in)
+		p := h.nodes[0].open(t)
+		p.reply(t, address, "1 "+strings.Repeat("x", 9<<20), true)
+		p.reply(t, address, large("2"), true)
+		<-time.After(time.Minute)
+		p.reply(t, address, "3", true)
+		synctest.Wait()
+		if st := h.nodes[1].Home.Stats(); st.Replies != 1 || st.RepliesDropped != 2 {
+			t.Errorf("%d replies are kept and %d dropped, want 1 and 2", st.Replies, st.RepliesDropped)
+		}
+		h.wantNoLoans(t)
+		s.readReplies(id, in, 0)
+		p.reply(t, address, "4", true)
+		wantDelivered(t, in, "1", "4")
+	})
+}
+
+func TestALenderCanWaitUntilItsBodiesAreFetched(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h, lead, home := largePair(t, 2)
+		_, in, id, goOn := home.stalls(t, lead, mq.ConsumeSpec{Queue: "q", NoAck: true})
+		lead.open(t).publishTo(t, "", "q", large("1"), -1)
+		home.awaitWaiting(t, id, 1)
+		go func() {
+			lead.AwaitLoans(t.Context())
+			h.end(lead)
+		}()
+		synctest.Wait()
+		goOn()
+		wantDelivered(t, in, "1")
+		if !lead.dead() {
+			t.Error("the lender still waits")
+		}
+	})
+}

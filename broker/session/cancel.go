@@ -1,0 +1,235 @@
+package session
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"warren/broker/peer"
+	"warren/fsm/meta"
+	"warren/internal/fields"
+	"warren/mq"
+)
+
+// A consumer ends in three steps. Pause stops its deliveries, and it keeps its place in the
+// queue's list of consumers. Then its channel returns what the client does not keep. Only then
+// does Cancel detach it. The lane keeps that order, so a single active consumer's successor
+// begins with the returned messages, and no returned message goes to a consumer that is ending.
+//
+// A delivery without ack cannot be returned: the leader settles it as it sends it. So Pause
+// detaches such a consumer, and waits until all that was sent to it has reached its sink.
+
+// formerLeaderWait is how long the end of a consumer without ack waits for a node that may
+// have led its queue, and does not respond.
+const formerLeaderWait = time.Second
+
+// onDetach is what a leader does with the messages that a detached consumer holds.
+type onDetach uint8
+
+const (
+	keepHeld    onDetach = iota // the client may still settle them
+	requeueHeld                 // they go back
+	failHeld                    // they go back as failed deliveries
+)
+
+// endedConsumer is a consumer that has ended here, and that its leader may still have.
+type endedConsumer struct {
+	queue    *meta.Queue
+	consumer mq.ConsumerID
+	attached bool // it certainly was a consumer of the queue
+}
+
+// AwaitPublishes returns when all that was published on this node is in a consumer's queue, and
+// the leader has delivered as much of it as consumers have credit for.
+func (s *Session) AwaitPublishes(ctx context.Context, id mq.ConsumerID) error {
+	c, h := s.consumer(id), s.home
+	if c == nil {
+		return nil
+	}
+	if err := h.published(ctx, c.group()); err != nil {
+		return err
+	}
+	if _, err := h.CallQueue(ctx, peer.CallBarrier, c.queue, nil); ctx.Err() != nil {
+		return err
+	}
+	return nil // a refusal is a response too: the queue is deleted, or its leader does not know the call
+}
+
+// Pause stops the deliveries to a consumer that is about to end. When it returns, each has
+// reached the sink or has gone back, and none follows, also after an error.
+func (s *Session) Pause(ctx context.Context, id mq.ConsumerID) error {
+	c := s.consumer(id)
+	if c == nil || !c.pause() {
+		return nil
+	}
+	h := s.home
+	var err error
+	if c.spec.NoAck {
+		err = h.drain(ctx, c)
+	} else {
+		err = unlessDeleted(h.sendSettings(ctx, c))
+	}
+	if err != nil {
+		c.unreached.Store(true)
+	}
+	h.stopReceiving(c, err != nil || c.spec.NoAck)
+	return err
+}
+
+// drain detaches a consumer without ack, and waits for the deliveries that are on their way.
+func (h *Home) drain(ctx context.Context, c *consumer) error {
+	c.leave()
+	if err := unlessDeleted(h.detach(ctx, c.asEnded(), keepHeld)); err != nil {
+		return err
+	}
+	if c.resumed.Load() { // the response came behind the deliveries of the present leader only
+		h.awaitFormerLeaders(ctx, c.group())
+	}
+	select {
+	case <-c.received():
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// awaitFormerLeaders returns when the frames that any node has sent so far are taken.
+func (h *Home) awaitFormerLeaders(ctx context.Context, g mq.GroupID) {
+	ctx, cancel := context.WithTimeout(ctx, formerLeaderWait)
+	defer cancel()
+	var asked sync.WaitGroup
+	for _, node := range append(h.peers.Peers(), h.peers.Self()) {
+		asked.Go(func() { h.peers.Barrier(ctx, node, g) })
+	}
+	asked.Wait()
+}
+
+// stopReceiving gives back what a consumer still waits for: the client will never settle that.
+// It refuses later deliveries. With end, a new leader does not attach it either.
+func (h *Home) stopReceiving(c *consumer, end bool) {
+	h.resuming.RLock()
+	defer h.resuming.RUnlock()
+	c.passing.Lock()
+	defer c.passing.Unlock()
+	c.mu.Lock()
+	c.stopped, c.ended = true, c.ended || end
+	waited := c.pending.drop(h)
+	c.mu.Unlock()
+	if !c.spec.NoAck {
+		h.giveWaitingBack(c, waited)
+	}
+}
+
+// Cancel ends a consumer; what its client holds stays with it until settled.
+func (s *Session) Cancel(ctx context.Context, id mq.ConsumerID) error {
+	c := s.consumer(id)
+	if c == nil {
+		s.dropReplyConsumer(id) // or its queue was deleted: it has ended already
+		return nil
+	}
+	h := s.home
+	err := s.Pause(ctx, id)
+	if !c.spec.NoAck {
+		c.leave()
+		if detached := unlessDeleted(h.detach(ctx, c.asEnded(), keepHeld)); detached != nil {
+			c.unreached.Store(true)
+			err = detached
+		}
+		h.stopReceiving(c, true)
+	}
+	if c.unreached.Load() { // a paused consumer gets no delivery that would show that its leader still has it
+		h.detachLater(c.asEnded(), keepHeld)
+	}
+	s.tidy(c)
+	return err
+}
+
+// close ends a consumer with its session. What the client still holds has failed.
+func (h *Home) close(ctx context.Context, c *consumer) {
+	how := requeueHeld
+	if !c.idle() {
+		how = failHeld
+	}
+	// A leader that was not reached is not waited for again, and a new one is not told of the consumer.
+	if c.unreached.Load() || unlessDeleted(h.detach(ctx, c.asEnded(), how)) != nil {
+		h.detachLater(c.asEnded(), how)
+	}
+}
+
+// endWithQueue ends a consumer whose queue is deleted. What was sent to it without ack has left
+// the queue before, and reaches its sink first.
+func (h *Home) endWithQueue(c *consumer) {
+	end := func() {
+		if c.session.forget(c) { // a consumer that is still being attached hears that there is no queue
+			c.sink.Cancelled(meta.NoQueue(c.queue.VHost, c.queue.Name))
+		}
+	}
+	switch {
+	case !c.spec.NoAck:
+		end()
+	case c.isLeaving(): // drain runs, which is why an auto-delete queue goes
+	case c.waits() > 0:
+		go func() { // ends with the fetches, which PieceWait bounds
+			<-c.received()
+			end()
+		}()
+	default:
+		end()
+	}
+}
+
+// unlessDeleted is err, or nil if it says that the queue is gone.
+func unlessDeleted(err error) error {
+	if e, ok := errors.AsType[*mq.Error](err); ok && e.Code == mq.NotFound {
+		return nil
+	}
+	return err
+}
+
+// detach tells the leader that a consumer has ended. If what it holds goes back, what was
+// settled before is on its way by then.
+func (h *Home) detach(ctx context.Context, x endedConsumer, how onDetach) error {
+	ctx, cancel := context.WithTimeout(ctx, peer.ChangeWait)
+	defer cancel()
+	if o := h.knownOutbox(h.groupOf(x.queue)); o != nil && how != keepHeld {
+		if err := o.SendSettled(ctx, x.queue.ID); err != nil { // the leader would give back what was settled
+			o.Later(x.queue.ID, func() { h.detachLater(x, how) })
+			return err
+		}
+	}
+	_, err := h.askQueue(ctx, peer.CallDetach, x.queue, func(run mq.RunID) []byte {
+		body := fields.AppendUint(fields.AppendUint(nil, uint64(x.queue.ID)), uint64(run))
+		body = fields.AppendBool(fields.AppendUint(body, uint64(x.consumer)), how != keepHeld)
+		return fields.AppendBool(fields.AppendBool(body, x.attached), how == failHeld) // an older leader ignores the last
+	}, nil)
+	return err
+}
+
+// refuse detaches a consumer that gets deliveries which it does not take. c is nil if the
+// consumer is forgotten here: then no client can settle what it holds.
+func (h *Home) refuse(c *consumer, d *mq.Delivery) {
+	how := keepHeld
+	if c == nil {
+		how = requeueHeld
+	}
+	h.detachLater(endedConsumer{&meta.Queue{ID: d.Queue, Group: d.Group}, d.Consumer, true}, how)
+}
+
+// detachLater is detach in the background, for a consumer whose detach was given up or is on
+// its way.
+func (h *Home) detachLater(x endedConsumer, how onDetach) {
+	key := struct {
+		mq.ConsumerID
+		onDetach
+	}{x.consumer, how}
+	if _, asking := h.detaching.LoadOrStore(key, true); asking {
+		return
+	}
+	go func() { // ends after ChangeWait at the latest
+		defer h.detaching.Delete(key)
+		if err := h.detach(context.Background(), x, how); err != nil {
+			h.slog.Debug("consumer not detached", "queue", x.queue.Name, "err", err)
+		}
+	}()
+}

@@ -1,0 +1,196 @@
+package node
+
+import (
+	"fmt"
+	"net"
+	"strings"
+	"testing"
+	"time"
+
+	amqp091 "github.com/rabbitmq/amqp091-go"
+
+	"warren/amqp/amqptest"
+	"warren/amqp/wire"
+)
+
+// filled declares a durable queue with the messages 1 to n, each with padding after its number.
+func filled(t *testing.T, ch *amqp091.Channel, queue string, args amqp091.Table, n, padding int) {
+	t.Helper()
+	if _, err := ch.QueueDeclare(queue, true, false, false, false, args); err != nil {
+		t.Fatal(err)
+	}
+	for i := range n {
+		publish(t, ch, queue, fmt.Sprint(i+1)+strings.Repeat(" ", padding))
+	}
+}
+
+// prefetching starts a consumer with acks.
+func prefetching(t *testing.T, ch *amqp091.Channel, queue string, prefetch int) <-chan amqp091.Delivery {
+	t.Helper()
+	if err := ch.Qos(prefetch, 0, false); err != nil {
+		t.Fatal(err)
+	}
+	ds, err := ch.Consume(queue, "", false, false, false, false, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return ds
+}
+
+// nextBodies joins the bodies of the next n deliveries.
+func nextBodies(t *testing.T, ds <-chan amqp091.Delivery, n int) (bodies string) {
+	t.Helper()
+	for range n {
+		select {
+		case d := <-ds:
+			bodies += string(d.Body)
+		case <-time.After(patience):
+			t.Fatalf("got only %q", bodies)
+		}
+	}
+	return bodies
+}
+
+func readyIn(t *testing.T, ch *amqp091.Channel, queue string) int {
+	t.Helper()
+	q, err := ch.QueueDeclarePassive(queue, true, false, false, false, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return q.Messages
+}
+
+// rawClient is a client with channel 1 open that sees every frame.
+func (r *running) rawClient(t *testing.T) *amqptest.Client {
+	t.Helper()
+	nc, err := net.Dial("tcp", r.amqp)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { nc.Close() })
+	return amqptest.NewClient(t, nc).Open(1)
+}
+
+// deliveriesBefore counts the deliveries that come before a method.
+func deliveriesBefore[M any](c *amqptest.Client) (n int) {
+	for {
+		_, got := c.Next()
+		switch any(got.Method).(type) {
+		case *M:
+			return n
+		case *wire.BasicDeliver:
+			n++
+		}
+	}
+}
+
+func TestASuccessorBeginsWithWhatAClosedChannelHeld(t *testing.T) {
+	n := start(t, alone(t, "one")).awaitReady()
+	for how, end := range map[string]func(*amqp091.Connection, *amqp091.Channel){
+		"close":      func(_ *amqp091.Connection, ch *amqp091.Channel) { _ = ch.Close() },
+		"error":      func(_ *amqp091.Connection, ch *amqp091.Channel) { _ = ch.Ack(99, false) },
+		"connection": func(c *amqp091.Connection, _ *amqp091.Channel) { _ = c.Close() },
+	} {
+		for kind, args := range map[string]amqp091.Table{"plain": {}, "counting": {"x-delivery-limit": 1}} {
+			queue, c := how+" "+kind, n.dial(how)
+			ch, err := c.Channel()
+			if err != nil {
+				t.Fatal(err)
+			}
+			args["x-single-active-consumer"] = true
+			filled(t, n.channel(), queue, args, 6, 0)
+			nextBodies(t, prefetching(t, ch, queue, 3), 3)
+			prefetching(t, ch, queue, 3) // ends with the channel: it must not cost the messages another attempt
+			next := prefetching(t, n.channel(), queue, 0)
+			end(c, ch)
+			if got := nextBodies(t, next, 6); got != "123456" {
+				t.Errorf("%s: the successor got %s, want 123456", queue, got)
+			}
+		}
+	}
+}
+
+func TestCancelComesAfterTheEarlierPublishesOfItsChannel(t *testing.T) {
+	n := start(t, alone(t, "one")).awaitReady()
+	c, ch := n.rawClient(t), n.channel()
+	for i := range 10 {
+		queue := fmt.Sprint("q", i)
+		declare(t, ch, queue)
+		c.Send(1, &wire.BasicConsume{Queue: queue, ConsumerTag: queue, NoAck: i%2 == 0})
+		amqptest.Expect[wire.BasicConsumeOk](c)
+		for range 10 {
+			c.Publish(1, wire.BasicPublish{RoutingKey: []byte(queue)}, wire.Properties{}, "m")
+		}
+		c.Send(1, &wire.BasicCancel{ConsumerTag: queue})
+		if got := deliveriesBefore[wire.BasicCancelOk](c); got != 10 {
+			t.Fatalf("%d of 10 messages came before cancel-ok", got)
+		}
+	}
+}
+
+func TestAConnectionThatTheBrokerClosesHasNotFailed(t *testing.T) {
+	for how, end := range map[string]func(*testing.T, *running) *running{
+		"stop": func(t *testing.T, n *running) *running {
+			n.stop()
+			return start(t, n.cfg).awaitReady()
+		},
+		"drain": func(t *testing.T, n *running) *running {
+			n.Node.amqp.TurnAway("maintenance")
+			n.Node.amqp.Welcome()
+			return n
+		},
+	} {
+		t.Run(how, func(t *testing.T) {
+			n := start(t, alone(t, "one")).awaitReady()
+			ch := n.channel()
+			filled(t, ch, "q", amqp091.Table{"x-delivery-limit": 0}, 4, 0)
+			ds := prefetching(t, ch, "q", 2)
+			nextBodies(t, ds, 2)
+			get(t, ch, "q") // acknowledged
+			n = end(t, n)
+			for range ds { // until the connection is closed
+			}
+			if got := readyIn(t, n.channel(), "q"); got != 3 {
+				t.Errorf("%d messages are left, want 3", got)
+			}
+		})
+	}
+}
+
+func TestWithoutAckEachMessageIsWrittenOrStaysWhenItsConsumerEnds(t *testing.T) {
+	one := start(t, alone(t, "one")).awaitReady()
+	two := start(t, joining(t, "two", one)).awaitReady()
+	ch := one.channel()
+	for how, end := range map[string]func(*amqptest.Client, *running) int{
+		"cancel": func(c *amqptest.Client, _ *running) int {
+			c.Send(1, &wire.BasicCancel{ConsumerTag: "t"})
+			return deliveriesBefore[wire.BasicCancelOk](c)
+		},
+		"channel.close": func(c *amqptest.Client, _ *running) int {
+			c.Send(1, &wire.ChannelClose{})
+			return deliveriesBefore[wire.ChannelCloseOk](c)
+		},
+		"channel error": func(c *amqptest.Client, _ *running) int {
+			c.Send(1, &wire.BasicAck{DeliveryTag: 1 << 40})
+			return deliveriesBefore[wire.ChannelClose](c)
+		},
+		"connection.close": func(c *amqptest.Client, _ *running) int {
+			c.Send(0, &wire.ConnectionClose{})
+			return deliveriesBefore[wire.ConnectionCloseOk](c)
+		},
+		"drain": func(c *amqptest.Client, n *running) int {
+			n.Node.amqp.TurnAway("maintenance")
+			n.Node.amqp.Welcome()
+			return deliveriesBefore[wire.ConnectionClose](c)
+		},
+	} {
+		const messages = 12
+		filled(t, ch, how, nil, messages, 300_000) // led by one, so two fetches the bodies
+		c := two.rawClient(t)
+		c.Send(1, &wire.BasicConsume{Queue: how, ConsumerTag: "t", NoAck: true})
+		amqptest.Expect[wire.BasicConsumeOk](c)
+		if got, left := end(c, two), readyIn(t, ch, how); got+left != messages {
+			t.Errorf("%s: of %d messages %d were delivered and %d are in the queue", how, messages, got, left)
+		}
+	}
+}
