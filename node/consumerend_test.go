@@ -11,6 +11,7 @@ import (
 
 	"warren/amqp/amqptest"
 	"warren/amqp/wire"
+	"warren/fsm/meta"
 )
 
 // filled declares a durable queue with the messages 1 to n, each with padding after its number.
@@ -160,6 +161,7 @@ func TestAConnectionThatTheBrokerClosesHasNotFailed(t *testing.T) {
 func TestWithoutAckEachMessageIsWrittenOrStaysWhenItsConsumerEnds(t *testing.T) {
 	one := start(t, alone(t, "one")).awaitReady()
 	two := start(t, joining(t, "two", one)).awaitReady()
+	await(t, "the level at which bodies are lent", func() bool { return one.broker.View().Level() >= meta.LevelParts })
 	ch := one.channel()
 	for how, end := range map[string]func(*amqptest.Client, *running) int{
 		"cancel": func(c *amqptest.Client, _ *running) int {
