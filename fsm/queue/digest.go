@@ -65,6 +65,9 @@ func (s *State) Digest() uint64 {
 	for i := range s.moves { // DigestVersion stays: no older build can read such a state
 		d += s.moves[i].digest()
 	}
+	if s.counting { // likewise
+		d += mix(mix(seedNode, s.source), uint64(s.ticket))
+	}
 	return d
 }
 
@@ -118,6 +121,24 @@ func (q *Queue) digest() uint64 {
 	}
 	if q.wandered() { // DigestVersion stays: no older build can read such a state
 		h = mix(mix(h, q.Attempt()), uint64(q.phase))
+	}
+	if q.rare != nil { // likewise: all that follows is empty below level 9
+		h = q.rare.digest(h)
+	}
+	return h
+}
+
+func (r *rare) digest(h uint64) uint64 {
+	if r.removed != nil && *r.removed != (mq.Removals{}) {
+		for _, n := range r.removed {
+			h = mix(h, n)
+		}
+	}
+	if r.handovers != nil {
+		h = mix(h, r.handovers.sum)
+	}
+	for i := range r.receipts {
+		h = mix(h, r.receipts[i].digest())
 	}
 	return h
 }
@@ -286,6 +307,13 @@ func (q *Queue) audit() string {
 		if w.sum != w.allKeys() {
 			return "keys"
 		}
+	}
+	sum := uint64(0)
+	for h := range q.Handovers() {
+		sum += h.weigh()
+	}
+	if q.HandsOver() && sum != q.rare.handovers.sum {
+		return "handovers"
 	}
 	if !q.dirty && q.folded != q.digest() {
 		return "counters"

@@ -1,5 +1,6 @@
 // Package queue is the replicated state of one queue group: for each queue
-// the next seq, the delivered high-water mark and which messages are live, and
+// the next seq, the delivered high-water mark, which messages are live, which of
+// them are leaving for other queues and why the others have left, and
 // for each node the last batch that was applied, what was refused of those
 // before it, and what has come of a message in parts.
 //

@@ -88,10 +88,12 @@ type Effects struct {
 	Enqueued  []Enqueued
 	Placed    []Enqueued // in queues that arrive from another group: nobody gets them yet
 	Settled   []Range    // maximal runs that were live and are gone now
+	Removed   []Removed  // why they are gone, once the group counts
 	Reserved  []Reserved
 	Returned  []Returned
 	Restored  []Restored
 	Moving    []Moving
+	Staged    []Staged
 	Purged    []Purged
 	Regrouped []Regrouped
 	Deleted   []mq.QueueID
@@ -104,7 +106,8 @@ func (fx *Effects) Reset() {
 	fx.Placed, fx.Regrouped = fx.Placed[:0], fx.Regrouped[:0]
 	fx.Filtered = 0
 	clear(fx.Moving)
-	fx.Moving = fx.Moving[:0]
+	clear(fx.Staged)
+	fx.Moving, fx.Staged, fx.Removed = fx.Moving[:0], fx.Staged[:0], fx.Removed[:0]
 	fx.Results, fx.Enqueued, fx.Settled = fx.Results[:0], fx.Enqueued[:0], fx.Settled[:0]
 	fx.Reserved, fx.Returned = fx.Reserved[:0], fx.Returned[:0]
 	fx.Restored, fx.Purged, fx.Deleted = fx.Restored[:0], fx.Purged[:0], fx.Deleted[:0]

@@ -18,7 +18,7 @@ const (
 	entryVersion = 1
 )
 
-// The opcodes of parts, with those of Step. All but partPurge, partMove, partStay and Away mean the same
+// The opcodes of parts, with those of Step. All but partPurge, partMove, partStay, partHandover and Away mean the same
 // whenever they are applied, and twice is once.
 const (
 	partBatch       = 0x10 // uvarint node | uvarint run | uvarint seq | operations
@@ -32,6 +32,9 @@ const (
 	partUnstage     = 0x2A // uvarint node | uvarint run. Since level 3, as EnqueuePart
 	partMove        = 0x2B // uvarint queue | uvarint len | where to | n x uvarint seq distance. Since level 5
 	partStay        = 0x2C // uvarint queue | n x uvarint seq distance. Since level 5
+	partCount       = 0x33 // nothing. Since level 9
+	partRemove      = 0x34 // u8 reason | a range. Since level 9
+	partHandover    = 0x35 // see AppendHandover. Since level 9
 )
 
 // AppendEntry begins an entry. decidedTerm is the term that its decisions were
@@ -94,14 +97,16 @@ func AppendPurge(dst []byte, q mq.QueueID, upTo mq.Seq, except []mq.Seq, token u
 
 // AppendDelete appends the end of q: of its messages and of its mark. An
 // enqueue or a reservation that comes after it makes a new, empty q.
+//
+// Messages whose handover has begun stay, and q with them, until a later deletion finds
+// none. Logs of older builds have no such messages, so they replay as they were applied.
 func AppendDelete(dst []byte, q mq.QueueID) []byte {
 	dst = append(dst, partDelete)
 	dst = binary.AppendUvarint(dst, uint64(uvarintLen(uint64(q))))
 	return binary.AppendUvarint(dst, uint64(q))
 }
 
-// AppendDrop appends the leader's own settlement of first..last: what it
-// handed out without ack, or found expired.
+// AppendDrop is AppendRemove without a reason, for clusters below feature level 9.
 func AppendDrop(dst []byte, q mq.QueueID, first, last mq.Seq) []byte {
 	return appendRange(dst, partDrop, q, first, last)
 }
@@ -149,6 +154,17 @@ func checkPart(opcode byte, payload []byte) error {
 		return checkOps(ops)
 	case partDrop:
 		_, _, _, err := parseRange(payload)
+		return err
+	case partCount:
+		if len(payload) > 0 {
+			return errors.New("start of counting is malformed")
+		}
+		return nil
+	case partRemove:
+		_, _, err := parseRemove(payload)
+		return err
+	case partHandover:
+		_, err := parseHandover(payload)
 		return err
 	case partPurge:
 		_, err := parsePurge(payload)

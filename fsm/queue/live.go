@@ -52,6 +52,10 @@ type Queue struct {
 type rare struct {
 	windows []*window // what is remembered of messages that enter once
 	attempt uint64    // the last one to bring the queue here or away
+
+	removed   *mq.Removals // nil while all are 0; see uncounted
+	handovers *handovers   // nil if there is none
+	receipts  []receipts   // of handovers that it has taken, by the first arrival from each source
 }
 
 func (q *Queue) seldom() *rare {
@@ -161,6 +165,9 @@ func (q *Queue) settle(first, last mq.Seq, spare *spares, fx *Effects) {
 	}
 	if w := q.window(OwnWindow); w != nil {
 		w.leave(first, last)
+	}
+	if q.HandsOver() {
+		q.forgetHandovers(first, last)
 	}
 	atFront := first == q.front
 	for lo := first; lo <= last; lo = lo&^(chunkSeqs-1) + chunkSeqs {

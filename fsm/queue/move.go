@@ -11,7 +11,8 @@ import (
 	"warren/mq"
 )
 
-// A message that an operator moves to another queue is in two groups for a moment. The
+// Below feature level 9, which has handover.go in place of this file:
+// a message that an operator moves to another queue is in two groups for a moment. The
 // log of the one that it leaves says first that it does, and where to: so from then on no
 // leader hands it out, and each goes on sending it until the other queue has it.
 

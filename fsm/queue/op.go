@@ -21,21 +21,25 @@ const (
 	// once all of it has come (whole.go). The same goes for levels.
 	EnqueuePart  OpKind = 0x15
 	EnqueueWhole OpKind = 0x16
-	Settle       OpKind = 0x20 // a range of one queue is done with
+	// EnqueueHanded is an enqueue with an Identity (receipt.go). Since level 9.
+	EnqueueHanded OpKind = 0x17
+	Settle        OpKind = 0x20 // a range of one queue is done with
 	// EnqueuedPast is what had happened to the message that comes before it (past.go).
 	// The same goes for levels.
 	EnqueuedPast OpKind = 0x21
+	// Reject says that a consumer has rejected a range of one queue (handover.go). Since level 9.
+	Reject OpKind = 0x22
 )
 
 // message reports whether an operation brings a message.
 func (k OpKind) message() bool { return k == Enqueue || k.once() || k == EnqueueWhole }
 
 // once reports whether it brings one that may have been there.
-func (k OpKind) once() bool { return k == EnqueueOnce || k == EnqueueFenced }
+func (k OpKind) once() bool { return k == EnqueueOnce || k == EnqueueFenced || k == EnqueueHanded }
 
 // Op is one operation of a batch, decoded in place.
 type Op struct {
-	Kind OpKind // Enqueue for all that bring a message
+	Kind OpKind // Enqueue for all that bring a message, and Settle for a Reject, too
 	// Queues are those that an Enqueue goes to; valid until the callback returns.
 	Queues          []mq.QueueID
 	Flags, Priority uint8
@@ -46,6 +50,7 @@ type Op struct {
 	// Queue, First and Last are the range of a Settle. First > Last is empty.
 	Queue       mq.QueueID
 	First, Last mq.Seq
+	Rejected    bool // the range is that of a Reject
 }
 
 // BodyBytes is the size of the body of the message that an Enqueue brings.
@@ -76,12 +81,18 @@ func AppendEnqueue(dst []byte, queues []mq.QueueID, flags, priority uint8, expir
 	return append(dst, content...)
 }
 
-// AppendSettle appends an operation that takes first..last out of q: acked,
-// rejected or dropped. What is not live there is ignored.
+// AppendSettle appends an operation that takes first..last out of q: acknowledged,
+// or below feature level 9 also rejected. What is not live there is ignored.
 //
 //	uvarint len | ...: uvarint queue | uvarint first | uvarint last-first
 func AppendSettle(dst []byte, q mq.QueueID, first, last mq.Seq) []byte {
 	return appendRange(dst, byte(Settle), q, first, last)
+}
+
+// AppendReject appends an operation that marks the live messages of first..last as rejected.
+// The leader decides whether they are dropped or dead-lettered. Its form is that of a Settle.
+func AppendReject(dst []byte, q mq.QueueID, first, last mq.Seq) []byte {
+	return appendRange(dst, byte(Reject), q, first, last)
 }
 
 func appendRange(dst []byte, opcode byte, q mq.QueueID, first, last mq.Seq) []byte {
@@ -121,7 +132,7 @@ func checkEach(ops []byte, each func(op Op)) (bad []byte, err error) {
 		}
 		op := Op{Kind: OpKind(opcode)}
 		switch op.Kind {
-		case Enqueue, EnqueueOnce, EnqueueFenced:
+		case Enqueue, EnqueueOnce, EnqueueFenced, EnqueueHanded:
 			e, o, err := parseAnyEnqueue(op.Kind, payload)
 			if err != nil {
 				return ops, err
@@ -153,7 +164,8 @@ func checkEach(ops []byte, each func(op Op)) (bad []byte, err error) {
 			if _, err = parsePast(payload); err != nil {
 				return ops, err
 			}
-		case Settle:
+		case Settle, Reject:
+			op.Kind, op.Rejected = Settle, op.Kind == Reject
 			if op.Queue, op.First, op.Last, err = parseRange(payload); err != nil {
 				return ops, err
 			}
@@ -176,7 +188,7 @@ func checkOps(ops []byte) error {
 			return err
 		}
 		switch OpKind(opcode) {
-		case Enqueue, EnqueueOnce, EnqueueFenced:
+		case Enqueue, EnqueueOnce, EnqueueFenced, EnqueueHanded:
 			_, _, err = parseAnyEnqueue(OpKind(opcode), payload)
 		case EnqueuePart:
 			_, err = parsePiece(payload)
@@ -184,7 +196,7 @@ func checkOps(ops []byte) error {
 			_, err = parseWhole(payload)
 		case EnqueuedPast:
 			_, err = parsePast(payload)
-		case Settle:
+		case Settle, Reject:
 			_, _, _, err = parseRange(payload)
 		default:
 			err = fmt.Errorf("unknown operation %#x in a batch", opcode)
@@ -218,12 +230,15 @@ func (e *enqueue) appendQueues(dst []mq.QueueID) []mq.QueueID {
 func parseAnyEnqueue(kind OpKind, b []byte) (e enqueue, o *once, err error) {
 	if kind.once() {
 		var once once
-		if once, b, err = parseOnce(b, kind == EnqueueFenced); err != nil {
+		if once, b, err = parseOnce(b, kind); err != nil {
 			return e, nil, err
 		}
 		o = &once
 	}
 	e, err = parseEnqueue(b)
+	if n, _ := uvarint(b); o != nil && o.identity != nil && n != uint64(len(o.identity.After)) {
+		err = errOnce
+	}
 	return e, o, err
 }
 

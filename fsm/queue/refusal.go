@@ -81,7 +81,7 @@ func withoutRefused(ops []byte, refusals []Refusal) []byte {
 			kind, payload = end.kind, end.enqueue
 		}
 		if kind.once() {
-			_, payload, _ = parseOnce(payload, kind == EnqueueFenced)
+			_, payload, _ = parseOnce(payload, kind)
 		}
 		queues, _ := uvarint(payload)
 		taken := queues
@@ -183,10 +183,10 @@ func (s *State) applyRefusing(n *node, ops []byte, r refusals, fx *Effects) (run
 			id, ids = uvarint(ids)
 			switch {
 			case !more || r.at.Message != message || r.at.Queue != place:
-				isRefused = s.enqueue(mq.QueueID(id), &e, once, false, fx) || isRefused
+				isRefused = s.enqueue(mq.QueueID(id), place, &e, once, false, fx) || isRefused
 				continue
 			case r.at.Bury:
-				s.enqueue(mq.QueueID(id), &e, once, true, fx)
+				s.enqueue(mq.QueueID(id), place, &e, once, true, fx)
 			}
 			more = r.next()
 		}

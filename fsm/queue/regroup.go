@@ -68,7 +68,11 @@ func AppendPlaced(dst []byte, last, seq mq.Seq, flags, priority uint8, expiryMs 
 func (s *State) AppendQueue(dst []byte, id mq.QueueID, handedOut mq.Seq) []byte {
 	q := *s.Queue(id)
 	q.highWater = min(q.highWater, handedOut)
-	return q.appendWindows(q.appendNotes(q.appendTo(append(dst, snapshotVersionTerms))), snapshotVersionTerms)
+	version := byte(snapshotVersionTerms)
+	if s.counting {
+		version = snapshotVersionCounting
+	}
+	return q.appendAs(append(dst, version), version)
 }
 
 var errStep = errors.New("step of a queue's way to another group is malformed")
@@ -160,27 +164,25 @@ func (m *placed) next(b []byte) []byte {
 
 // restoreQueue reads what AppendQueue wrote.
 func restoreQueue(b []byte) (*Queue, error) {
-	if len(b) == 0 || b[0] != snapshotVersionTerms {
+	if len(b) == 0 || b[0] != snapshotVersionTerms && b[0] != snapshotVersionCounting {
 		return nil, errSnapshot
 	}
-	q := &Queue{}
-	b, err := q.restore(b[1:])
-	if err == nil {
-		b, err = q.restoreNotes(b, snapshotVersionTerms)
-	}
-	if err == nil {
-		b, err = q.restoreWindows(b, snapshotVersionTerms)
-	}
-	if err != nil || len(b) > 0 {
+	q, rest, err := restoreAs(b[1:], b[0])
+	if err != nil || len(rest) > 0 || q.HandsOver() {
 		return nil, errSnapshot
 	}
-	q.weigh()
 	return q, nil
 }
 
 // regroup applies a step.
 func (s *State) regroup(kind Step, payload []byte, fx *Effects) {
 	x, _ := parseStep(kind, payload)
+	switch { // only one of the two groups may have begun to count
+	case kind == Arrive && x.what[0] == snapshotVersionCounting:
+		s.startCounting()
+	case kind == Arrive && s.counting:
+		x.arrives.startCounting()
+	}
 	q, done := s.Queue(x.queue), false
 	if q == nil && kind == Away { // it never had a message
 		q = s.make(x.queue)
@@ -194,7 +196,7 @@ func (s *State) regroup(kind Step, payload []byte, fx *Effects) {
 		q.seldom().attempt, q.phase, done = x.attempt, arriving, true
 	case q == nil || q.Attempt() > x.attempt:
 	case kind == Away:
-		if done = q.phase == here && q.Attempt() < x.attempt || q.phase == away; done {
+		if done = q.phase == here && q.Attempt() < x.attempt && !q.HandsOver() || q.phase == away; done {
 			s.touch(q)
 			q.seldom().attempt, q.phase = x.attempt, away
 		}
@@ -214,7 +216,7 @@ func (s *State) regroup(kind Step, payload []byte, fx *Effects) {
 		s.touch(q)
 		q.phase = away
 		q.settle(1, q.lastSeq, &s.spare, fx)
-		q.rare.windows, done = nil, true
+		*q.rare, done = rare{attempt: q.rare.attempt}, true
 	}
 	fx.Regrouped = append(fx.Regrouped, Regrouped{x.queue, x.attempt, kind, done})
 }
@@ -329,7 +331,9 @@ func (s *State) EachWandered(f func(q *Queue)) {
 }
 
 // Bare reports whether nothing is known of a queue but its numbers.
-func (q *Queue) Bare() bool { return q.count == 0 && len(q.remembered()) == 0 }
+func (q *Queue) Bare() bool {
+	return q.count == 0 && len(q.remembered()) == 0 && len(q.allReceipts()) == 0
+}
 
 // wandered reports whether a queue has not always been here.
 func (q *Queue) wandered() bool { return q.Attempt() != 0 }

@@ -47,6 +47,10 @@ const (
 	// away (appendAttempts). That is safe for the same reason: only a Step brings that into
 	// the state, and no leader proposes one before all nodes can read this version.
 	snapshotVersionAttempts = 8
+	// Version 9 has in addition the group's source and last ticket after the version, and after
+	// the windows of each queue its removals, receipts and handovers (Queue.appendAs). It is written
+	// once the log has had an operation of feature level 9, which all nodes can read by then.
+	snapshotVersionCounting = 9
 )
 
 const (
@@ -85,6 +89,9 @@ func (s *State) appendAs(dst []byte, version byte) []byte {
 // appendHead appends all but the bytes of what is staged.
 func (s *State) appendHead(dst []byte, version byte) []byte {
 	dst = append(dst, version)
+	if version >= snapshotVersionCounting {
+		dst = binary.AppendUvarint(binary.AppendUvarint(dst, s.source), uint64(s.ticket))
+	}
 	dst = binary.AppendUvarint(dst, uint64(len(s.nodes)))
 	for _, n := range s.nodes {
 		dst = binary.AppendUvarint(dst, uint64(n.number))
@@ -96,13 +103,7 @@ func (s *State) appendHead(dst []byte, version byte) []byte {
 	}
 	dst = binary.AppendUvarint(dst, uint64(len(s.order)))
 	for _, q := range s.order {
-		dst = q.appendTo(dst)
-		if version >= snapshotVersionNotes {
-			dst = q.appendNotes(dst)
-		}
-		if version >= snapshotVersionWindows {
-			dst = q.appendWindows(dst, version)
-		}
+		dst = q.appendAs(dst, version)
 	}
 	if version >= snapshotVersionAttempts {
 		dst = s.appendAttempts(dst)
@@ -116,8 +117,47 @@ func (s *State) appendHead(dst []byte, version byte) []byte {
 	return dst
 }
 
+// appendAs appends all that a version has of a queue.
+func (q *Queue) appendAs(dst []byte, version byte) []byte {
+	dst = q.appendTo(dst)
+	if version >= snapshotVersionNotes {
+		dst = q.appendNotes(dst)
+	}
+	if version >= snapshotVersionWindows {
+		dst = q.appendWindows(dst, version)
+	}
+	if version >= snapshotVersionCounting {
+		dst = q.appendHandovers(q.appendReceipts(q.appendRemoved(dst)))
+	}
+	return dst
+}
+
+// restoreAs reads what Queue.appendAs wrote.
+func restoreAs(b []byte, version byte) (q *Queue, rest []byte, err error) {
+	q = &Queue{}
+	if b, err = q.restore(b); err == nil && version >= snapshotVersionNotes {
+		b, err = q.restoreNotes(b, version)
+	}
+	if err == nil && version >= snapshotVersionWindows {
+		b, err = q.restoreWindows(b, version)
+	}
+	if err == nil && version >= snapshotVersionCounting {
+		if b = q.restoreHandovers(q.restoreReceipts(q.restoreRemoved(b))); b == nil {
+			err = errSnapshot
+		}
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	q.weigh()
+	return q, b, nil
+}
+
 // version is the lowest that can say this state.
 func (s *State) version() byte {
+	if s.counting {
+		return snapshotVersionCounting
+	}
 	version := byte(snapshotVersion)
 	if slices.ContainsFunc(s.order, (*Queue).wandered) {
 		return snapshotVersionAttempts
@@ -220,11 +260,17 @@ func restore(b []byte) (*State, error) {
 		return nil, errSnapshot
 	}
 	version := b[0]
-	if version < snapshotVersion || version > snapshotVersionAttempts {
-		return nil, fmt.Errorf("snapshot has version %d, known are %d to %d", version, snapshotVersion, snapshotVersionAttempts)
+	if version < snapshotVersion || version > snapshotVersionCounting {
+		return nil, fmt.Errorf("snapshot has version %d, known are %d to %d", version, snapshotVersion, snapshotVersionCounting)
 	}
-	s := New()
-	n, b := uvarint(b[1:])
+	s, b := New(), b[1:]
+	if s.counting = version >= snapshotVersionCounting; s.counting {
+		var ticket uint64
+		s.source, b = uvarint(b)
+		ticket, b = uvarint(b)
+		s.ticket = Ticket(ticket)
+	}
+	n, b := uvarint(b)
 	for range n {
 		var number, run, last uint64
 		number, b = uvarint(b)
@@ -243,21 +289,13 @@ func restore(b []byte) (*State, error) {
 	}
 	n, b = uvarint(b)
 	for range n {
-		q := &Queue{}
-		var err error
-		if b, err = q.restore(b); err == nil && version >= snapshotVersionNotes {
-			b, err = q.restoreNotes(b, version)
-		}
-		if err == nil && version >= snapshotVersionWindows {
-			b, err = q.restoreWindows(b, version)
-		}
-		if err != nil {
+		q, rest, err := restoreAs(b, version)
+		if b = rest; err != nil {
 			return nil, err
 		}
 		if k := len(s.order); k > 0 && s.order[k-1].id >= q.id {
 			return nil, errSnapshot
 		}
-		q.weigh()
 		s.sum += q.folded
 		s.order = append(s.order, q)
 		s.byID[q.id] = q

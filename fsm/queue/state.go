@@ -17,7 +17,11 @@ type State struct {
 	spare spares
 	sum   uint64   // of the queues' digests, but for what has changed in dirty
 	dirty []*Queue // those that have changed since the last Digest
-	moves []move   // messages that are on their way to another queue, by queue and seq
+	moves []move   // messages that are on their way to another queue, by queue and seq; below level 9
+
+	counting bool   // see Counting
+	source   uint64 // see Source
+	ticket   Ticket // the last that was issued
 }
 
 // node is what is remembered of a home node: its latest run and the last
@@ -67,7 +71,18 @@ func (s *State) Apply(term uint64, entry []byte, fx *Effects) error {
 			}
 		case partDrop:
 			id, first, last, _ := parseRange(payload)
-			s.settle(id, first, last, fx)
+			s.settle(id, first, last, mq.Acknowledged, fx)
+		case partCount:
+			s.startCounting()
+		case partRemove:
+			r, why, _ := parseRemove(payload)
+			s.startCounting()
+			s.settle(r.Queue, r.First, r.Last, why, fx)
+		case partHandover:
+			s.startCounting()
+			if op, _ := parseHandover(payload); decidedTerm == term {
+				s.handOver(&op, term, fx)
+			}
 		case partPurge:
 			if decidedTerm == term {
 				p, _ := parsePurge(payload)
@@ -144,10 +159,10 @@ func (s *State) applyOps(n *node, ops []byte, fx *Effects) (late []Run) {
 		before = len(fx.Enqueued)
 		e, once, ok := n.message(kind, payload)
 		isLate := !ok
-		for ids := e.queues; len(ids) > 0; {
+		for ids, place := e.queues, uint32(0); len(ids) > 0; place++ {
 			var id uint64
 			id, ids = uvarint(ids)
-			isLate = s.enqueue(mq.QueueID(id), &e, once, false, fx) || isLate
+			isLate = s.enqueue(mq.QueueID(id), place, &e, once, false, fx) || isLate
 		}
 		if isLate {
 			late = appendRun(late, message)
@@ -167,23 +182,24 @@ func (s *State) applyOther(n *node, kind OpKind, payload []byte, before int, fx 
 	case EnqueuedPast:
 		p, _ := parsePast(payload)
 		s.remind(p, fx.Enqueued[before:], fx)
+	case Reject:
+		id, first, last, _ := parseRange(payload)
+		s.startCounting()
+		s.reject(id, first, last, fx)
 	default:
 		id, first, last, _ := parseRange(payload)
-		s.settle(id, first, last, fx)
+		s.settle(id, first, last, mq.Acknowledged, fx)
 	}
 }
 
-func (s *State) enqueue(id mq.QueueID, e *enqueue, o *once, bury bool, fx *Effects) (late bool) {
+// enqueue puts a message into the queue that is at place among those of its operation.
+func (s *State) enqueue(id mq.QueueID, place uint32, e *enqueue, o *once, bury bool, fx *Effects) (late bool) {
 	q := s.make(id)
 	if q.phase != here {
 		return true // refused: its publisher hears so
 	}
 	if o != nil {
-		var enters bool
-		if enters, late = q.admits(o, q.lastSeq+1, bury); !enters {
-			if !late {
-				fx.Filtered++
-			}
+		if enters, late := s.filter(q, place, o, bury, fx); !enters {
 			return late
 		}
 	}
@@ -195,12 +211,33 @@ func (s *State) enqueue(id mq.QueueID, e *enqueue, o *once, bury bool, fx *Effec
 	return false
 }
 
-func (s *State) settle(id mq.QueueID, first, last mq.Seq, fx *Effects) {
-	if q := s.changing(id); q != nil {
-		q.settle(first, last, &s.spare, fx)
+// filter decides on a message that may enter once; enters and late are as for admits.
+func (s *State) filter(q *Queue, place uint32, o *once, bury bool, fx *Effects) (enters, late bool) {
+	if o.identity != nil {
+		s.startCounting()
 	}
-	if len(s.moves) > 0 {
-		s.forgetMoves(id, first, last)
+	if q.received(o.identity) { // its source has sent it again, which is no removal
+		fx.Filtered++
+		return false, false
+	}
+	if enters, late = q.admits(o, q.lastSeq+1, bury); late {
+		return false, true
+	}
+	if !enters {
+		fx.Filtered++
+		if !q.took(o) { // the user's deduplication, not a copy that was sent again
+			s.count(q, mq.Duplicate, 1, fx)
+		}
+	}
+	if o.identity != nil {
+		q.receive(o.identity, place)
+	}
+	return enters, false
+}
+
+func (s *State) settle(id mq.QueueID, first, last mq.Seq, why mq.Removal, fx *Effects) {
+	if q := s.changing(id); q != nil {
+		s.remove(q, first, last, why, fx)
 	}
 }
 
@@ -217,22 +254,31 @@ func (s *State) purge(p purge, fx *Effects) {
 				break
 			}
 			if kept >= from {
-				q.settle(from, kept-1, &s.spare, fx)
+				s.remove(q, from, kept-1, mq.Purged, fx)
 				from = kept + 1
 			}
 		}
-		q.settle(from, upTo, &s.spare, fx)
+		s.remove(q, from, upTo, mq.Purged, fx)
 		done.Count = before - q.count
-		s.moves = slices.DeleteFunc(s.moves, func(m move) bool { return m.queue == p.queue && !q.Live(m.seq) })
 	}
 	fx.Purged = append(fx.Purged, done)
 }
 
-// delete removes a queue. It is heard of in fx also if there was none.
+// delete removes a queue, but for the messages whose handover has begun. Unless there are
+// some, it is named in fx.Deleted, also if there was no such queue.
 func (s *State) delete(id mq.QueueID, fx *Effects) {
 	if q := s.byID[id]; q != nil {
-		q.settle(1, q.lastSeq, &s.spare, fx)
-		s.forgetMoves(id, 1, q.lastSeq)
+		s.touch(q)
+		from := mq.Seq(1)
+		for _, h := range slices.Collect(q.Handovers()) {
+			if h.Address != nil {
+				s.remove(q, from, h.Seq-1, mq.QueueDeleted, fx)
+				from = h.Seq + 1
+			}
+		}
+		if s.remove(q, from, q.lastSeq, mq.QueueDeleted, fx); q.count > 0 {
+			return
+		}
 		delete(s.byID, id)
 		s.sum -= q.folded
 		q.gone = true

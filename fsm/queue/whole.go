@@ -53,7 +53,7 @@ func AppendPart(dst []byte, at, total int, b []byte) []byte {
 // operation that it belongs to, made without content. BodyBytes is what of the
 // total is the body: a leader has to know before it has the content.
 //
-//	uvarint len | ...: uvarint total | uvarint body bytes | an Enqueue, EnqueueOnce or EnqueueFenced
+//	uvarint len | ...: uvarint total | uvarint body bytes | an Enqueue, EnqueueOnce, EnqueueFenced or EnqueueHanded
 func AppendWhole(dst []byte, total, bodyBytes int, enqueue []byte) []byte {
 	dst = append(dst, byte(EnqueueWhole))
 	dst = binary.AppendUvarint(dst, uint64(uvarintLen(uint64(total))+uvarintLen(uint64(bodyBytes))+len(enqueue)))

@@ -217,14 +217,16 @@ func (q *Queue) admits(o *once, seq mq.Seq, bury bool) (enters, late bool) {
 
 // Took reports whether the queue remembers a message of an operation that another group
 // sends: it has been here, and need not enter.
-func (q *Queue) Took(op *Op) bool {
-	if op.once == nil {
-		return false
+func (q *Queue) Took(op *Op) bool { return op.once != nil && q.took(op.once) }
+
+func (q *Queue) took(o *once) bool {
+	if o.identity != nil {
+		return q.received(o.identity)
 	}
-	for b := op.once.windows; len(b) > 0; {
+	for b := o.windows; len(b) > 0; {
 		var want Window
-		want, b = op.once.window(b)
-		if w := q.window(want.ID); w != nil && want.Term != 0 && w.has(want.Key, op.once.nowMs) {
+		want, b = o.window(b)
+		if w := q.window(want.ID); w != nil && want.Term != 0 && w.has(want.Key, o.nowMs) {
 			return true
 		}
 	}
@@ -251,11 +253,12 @@ func (q *Queue) addWindow(w *window) {
 	q.seldom().windows = all
 }
 
-// once is what an EnqueueOnce or EnqueueFenced has before its Enqueue.
+// once is what an EnqueueOnce, EnqueueFenced or EnqueueHanded has before its Enqueue.
 type once struct {
-	nowMs   int64
-	windows []byte // well formed
-	fenced  bool   // they have terms
+	nowMs    int64
+	windows  []byte    // well formed
+	fenced   bool      // they have terms
+	identity *Identity // of an EnqueueHanded
 }
 
 // window reads the next of the windows.
@@ -293,47 +296,49 @@ func (o *once) repeats() bool {
 //	uvarint len | ...: varint NowMs | uvarint n | n x (uvarint id | uvarint keys | varint ExpiresMs | key) | enqueue
 //	EnqueueFenced: the same, with uvarint term before each key
 func AppendEnqueueOnce(dst []byte, nowMs int64, windows []Window, queues []mq.QueueID, flags, priority uint8, expiryMs int64, content []byte) []byte {
-	enqueue := AppendEnqueue(nil, queues, flags, priority, expiryMs, content[:0])
-	_, head, _, _ := nextPart(enqueue)
 	kind := EnqueueOnce
 	if slices.ContainsFunc(windows, func(w Window) bool { return w.Term != 0 || w.ID == OwnWindow && w.Keys != 0 }) {
 		kind = EnqueueFenced
 	}
-	n := varintLen(nowMs) + uvarintLen(uint64(len(windows))) + len(head) + len(content)
-	for _, w := range windows {
-		n += uvarintLen(w.ID) + uvarintLen(uint64(w.Keys)) + varintLen(w.ExpiresMs) + KeyBytes
-		if kind == EnqueueFenced {
-			n += uvarintLen(w.Term)
-		}
-	}
-	dst = append(dst, byte(kind))
-	dst = binary.AppendUvarint(dst, uint64(n))
-	dst = binary.AppendVarint(dst, nowMs)
-	dst = binary.AppendUvarint(dst, uint64(len(windows)))
+	return appendGuarded(dst, kind, appendWindows(nil, nowMs, windows, kind == EnqueueFenced), queues, flags, priority, expiryMs, content)
+}
+
+func appendWindows(dst []byte, nowMs int64, windows []Window, fenced bool) []byte {
+	dst = binary.AppendUvarint(binary.AppendVarint(dst, nowMs), uint64(len(windows)))
 	for _, w := range windows {
 		dst = binary.AppendUvarint(dst, w.ID)
 		dst = binary.AppendUvarint(dst, uint64(w.Keys))
 		dst = binary.AppendVarint(dst, w.ExpiresMs)
-		if kind == EnqueueFenced {
+		if fenced {
 			dst = binary.AppendUvarint(dst, w.Term)
 		}
 		dst = append(dst, w.Key[:]...)
 	}
-	return append(append(dst, head...), content...)
+	return dst
+}
+
+// appendGuarded appends an operation whose payload is guard and then that of an Enqueue.
+func appendGuarded(dst []byte, kind OpKind, guard []byte, queues []mq.QueueID, flags, priority uint8, expiryMs int64, content []byte) []byte {
+	_, head, _, _ := nextPart(AppendEnqueue(nil, queues, flags, priority, expiryMs, nil))
+	dst = binary.AppendUvarint(append(dst, byte(kind)), uint64(len(guard)+len(head)+len(content)))
+	return append(append(append(dst, guard...), head...), content...)
 }
 
 var errOnce = errors.New("enqueue once is malformed")
 
 // parseOnce splits off what is before the enqueue.
-func parseOnce(b []byte, fenced bool) (o once, rest []byte, err error) {
-	o.fenced = fenced
+func parseOnce(b []byte, kind OpKind) (o once, rest []byte, err error) {
+	o.fenced = kind != EnqueueOnce
+	if kind == EnqueueHanded {
+		o.identity, b = parseIdentity(b)
+	}
 	nowMs, size := binary.Varint(b)
 	if size <= 0 {
 		return o, nil, errOnce
 	}
 	o.nowMs = nowMs
 	n, b := uvarint(b[size:])
-	if b == nil || n == 0 || n > windowsMax {
+	if b == nil || n == 0 && o.identity == nil || n > windowsMax {
 		return o, nil, errOnce
 	}
 	o.windows = b

@@ -1,0 +1,268 @@
+package queue
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"hash/crc32"
+	"iter"
+
+	"warren/internal/cow"
+	"warren/mq"
+)
+
+// A message that leaves for other queues, as a dead letter, after a delay or by an operator's
+// order, stays live here until those queues have it. The state records each stage of such a
+// handover, so that a later leader finishes it instead of delivering the message again:
+//
+//   - rejected: a consumer has rejected the message, and no leader has decided what follows.
+//   - begun: the address is fixed. A later policy, or the deletion of the queue, changes nothing.
+//   - routed: the address lists the destination queues, and the handover has a ticket. A leader
+//     sends the message only after this is committed, so every leader sends it to the same
+//     queues under the same identity (receipt.go).
+//
+// All of this is read since feature level 9.
+
+// Ticket identifies a routed handover of one group. Tickets only rise.
+type Ticket uint64
+
+// ticketTermBits makes the term of an entry the epoch of its tickets. warren recover can take a
+// group back to an older state, and raises the term by 2^20: the tickets that follow are 2^44
+// above those that the lost part of the log began with.
+const ticketTermBits = 24
+
+// Handover is the record of a live message that is leaving its queue.
+type Handover struct {
+	Queue   mq.QueueID
+	Seq     mq.Seq
+	Ticket  Ticket // 0 until it is routed
+	Address []byte // nil while the message is only rejected; opaque, shared, and never changed
+}
+
+// Stage is a change of handovers that a leader proposes.
+type Stage uint8
+
+const (
+	Begin    Stage = iota // fixes the address, unless a message has one
+	Route                 // replaces the address and issues a new ticket
+	Abandon               // ends a routed or begun handover: the message stays in its queue
+	Rejected              // appears in effects only: a Reject operation was applied
+)
+
+// Staged is the effect of a Stage on one message, with its record after the change.
+type Staged struct {
+	Stage Stage
+	Handover
+}
+
+// HandoverOp changes the handovers of some messages of one queue.
+type HandoverOp struct {
+	Stage Stage
+	Queue mq.QueueID
+	Seqs  []mq.Seq // ascending
+	// Ticket is the one that the messages have. Route and Abandon skip any other message,
+	// which makes them safe to apply twice.
+	Ticket  Ticket
+	Address []byte // for Begin and Route
+	// Source becomes the identity of the group if it has none yet; see State.Source. For Route.
+	Source uint64
+}
+
+// AppendHandover appends op. It is fenced: in another term a consumer may hold the messages.
+//
+//	u8 stage | uvarint queue | uvarint ticket | uvarint source | uvarint len | address | n x uvarint seq distance
+func AppendHandover(dst []byte, op *HandoverOp) []byte {
+	head := binary.AppendUvarint([]byte{byte(op.Stage)}, uint64(op.Queue))
+	head = binary.AppendUvarint(binary.AppendUvarint(head, uint64(op.Ticket)), op.Source)
+	head = append(binary.AppendUvarint(head, uint64(len(op.Address))), op.Address...)
+	return appendSeqs(dst, partHandover, head, op.Seqs)
+}
+
+var errHandover = errors.New("handover is malformed")
+
+func parseHandover(b []byte) (op HandoverOp, err error) {
+	if len(b) == 0 || Stage(b[0]) > Abandon {
+		return op, errHandover
+	}
+	op.Stage = Stage(b[0])
+	id, b := uvarint(b[1:])
+	ticket, b := uvarint(b)
+	op.Source, b = uvarint(b)
+	n, b := uvarint(b)
+	if b == nil || n > uint64(len(b)) || (n == 0) != (op.Stage == Abandon) || op.Stage == Route && op.Source == 0 {
+		return op, errHandover
+	}
+	op.Queue, op.Ticket, op.Address, b = mq.QueueID(id), Ticket(ticket), b[:n], b[n:]
+	for at := uint64(0); len(b) > 0; {
+		var distance uint64
+		if distance, b = uvarint(b); b == nil || distance == 0 || at+distance < at {
+			return op, errHandover
+		}
+		at += distance
+		op.Seqs = append(op.Seqs, mq.Seq(at))
+	}
+	return op, nil
+}
+
+// handOver applies op in the term that it was logged in.
+func (s *State) handOver(op *HandoverOp, term uint64, fx *Effects) {
+	q := s.changing(op.Queue)
+	if q == nil {
+		return
+	}
+	address := bytes.Clone(op.Address) // the entry's memory is used again
+	for _, seq := range op.Seqs {
+		h, _ := q.Handover(seq)
+		begun := h.Address != nil
+		switch {
+		case op.Stage == Begin && !begun && q.Live(seq):
+			h.Address = address
+			q.record(h)
+		case op.Stage == Route && begun && h.Ticket == op.Ticket:
+			s.source = cmp.Or(s.source, op.Source)
+			s.ticket = max(s.ticket+1, Ticket(term<<ticketTermBits))
+			h.Ticket, h.Address = s.ticket, address
+			q.record(h)
+		case op.Stage == Abandon && begun && h.Ticket == op.Ticket:
+			q.forgetHandovers(seq, seq)
+		default:
+			continue
+		}
+		fx.Staged = append(fx.Staged, Staged{op.Stage, h})
+	}
+}
+
+// reject records that a consumer has rejected the live messages of first..last.
+func (s *State) reject(id mq.QueueID, first, last mq.Seq, fx *Effects) {
+	q := s.changing(id)
+	if q == nil {
+		return
+	}
+	for seq, ok := q.Next(first); ok && seq <= last; seq, ok = q.Next(seq + 1) {
+		if h, leaving := q.Handover(seq); !leaving {
+			q.record(h)
+			fx.Staged = append(fx.Staged, Staged{Rejected, h})
+		}
+	}
+}
+
+// Source identifies the group to the queues that it hands messages to; 0 before the first
+// Route. It is random and not the group's number, because a group whose replicas were all lost
+// starts again under its number, with no memory of its tickets.
+func (s *State) Source() uint64 { return s.source }
+
+// handovers are the records of one queue, by seq.
+type handovers struct {
+	all  cow.Set[Handover]
+	edit cow.Edit // the set is never copied
+	sum  uint64   // of weigh of each
+}
+
+func (h *Handover) weigh() uint64 {
+	return mix(mix(mix(seedNote, uint64(h.Seq)), uint64(h.Ticket)), uint64(crc32.Checksum(h.Address, castagnoli)))
+}
+
+// HandsOver reports whether any message of the queue has a record.
+func (q *Queue) HandsOver() bool { return q.rare != nil && q.rare.handovers != nil }
+
+// Handover returns the record of a message, or a blank one and false.
+func (q *Queue) Handover(seq mq.Seq) (Handover, bool) {
+	blank := Handover{Queue: q.id, Seq: seq}
+	if q.HandsOver() {
+		if h, ok := q.rare.handovers.all.Find(blank); ok {
+			return h, true
+		}
+	}
+	return blank, false
+}
+
+// Handovers iterates over the records in the order of seqs.
+func (q *Queue) Handovers() iter.Seq[Handover] {
+	if !q.HandsOver() {
+		return func(func(Handover) bool) {}
+	}
+	return q.rare.handovers.all.All()
+}
+
+// record stores h. A message that is leaving no longer counts as being in the queue for
+// deduplication: its key may be published again, also by its own handover.
+func (q *Queue) record(h Handover) {
+	if !q.HandsOver() {
+		q.seldom().handovers = &handovers{all: cow.NewSet(func(a, b Handover) int { return cmp.Compare(a.Seq, b.Seq) })}
+	}
+	t := q.rare.handovers
+	if old, ok := t.all.Find(h); ok {
+		t.sum -= old.weigh()
+	}
+	t.all.Put(&t.edit, h)
+	t.sum += h.weigh()
+	if w := q.window(OwnWindow); w != nil {
+		w.leave(h.Seq, h.Seq)
+	}
+}
+
+// forgetHandovers drops the records of first..last. The queue has some record.
+func (q *Queue) forgetHandovers(first, last mq.Seq) {
+	t := q.rare.handovers
+	var gone []Handover
+	for h := range t.all.From(Handover{Seq: first}) {
+		if h.Seq > last {
+			break
+		}
+		gone = append(gone, h)
+	}
+	for _, h := range gone {
+		t.sum -= h.weigh()
+		t.all.Delete(&t.edit, h)
+	}
+	if t.all.Len() == 0 {
+		q.rare.handovers = nil
+	}
+}
+
+// appendHandovers appends the records:
+//
+//	uvarint n, each: uvarint seq distance | uvarint ticket | uvarint len+1 | address
+//
+// A 0 in place of len+1 repeats the address of the record before.
+func (q *Queue) appendHandovers(dst []byte) []byte {
+	if !q.HandsOver() {
+		return append(dst, 0)
+	}
+	dst = binary.AppendUvarint(dst, uint64(q.rare.handovers.all.Len()))
+	var before Handover
+	for h := range q.Handovers() {
+		dst = binary.AppendUvarint(binary.AppendUvarint(dst, uint64(h.Seq-before.Seq)), uint64(h.Ticket))
+		if bytes.Equal(h.Address, before.Address) {
+			dst = append(dst, 0)
+		} else {
+			dst = append(binary.AppendUvarint(dst, uint64(len(h.Address))+1), h.Address...)
+		}
+		before = h
+	}
+	return dst
+}
+
+// restoreHandovers returns nil if b is malformed.
+func (q *Queue) restoreHandovers(b []byte) []byte {
+	n, b := uvarint(b)
+	h := Handover{Queue: q.id}
+	for range n {
+		var distance, ticket, size uint64
+		distance, b = uvarint(b)
+		ticket, b = uvarint(b)
+		size, b = uvarint(b)
+		if b == nil || distance == 0 || distance > uint64(q.lastSeq-h.Seq) || size > uint64(len(b))+1 {
+			return nil
+		}
+		if h.Seq, h.Ticket = h.Seq+mq.Seq(distance), Ticket(ticket); !q.Live(h.Seq) {
+			return nil
+		}
+		if size > 0 {
+			h.Address, b = append([]byte(nil), b[:size-1]...), b[size-1:]
+		}
+		q.record(h)
+	}
+	return b
+}

@@ -1,0 +1,185 @@
+package queue
+
+import (
+	"encoding/binary"
+	"slices"
+	"sort"
+
+	"warren/mq"
+)
+
+// A queue takes a handover once, however many leaders send it and however late a copy arrives,
+// because it never forgets a ticket. That needs almost no memory: with each message the source
+// names the highest earlier ticket that the queue may still have to take. The tickets between the
+// two are settled or meant for other queues, so the queue marks the whole span as done, and
+// adjacent spans merge. Only a handover that is still pending leaves a gap.
+
+// Identity names a message that another group hands over.
+type Identity struct {
+	Source uint64 // State.Source of that group
+	Ticket Ticket
+	// After has, for each queue of the operation, the highest lower ticket that the queue
+	// may still have to take; 0 if there is none.
+	After []Ticket
+}
+
+// Receipt is the Identity of a handover for all of its queues, before they are split among operations.
+type Receipt struct {
+	Source uint64
+	Ticket Ticket
+	After  map[mq.QueueID]Ticket
+}
+
+// Identity is the identity for some of the queues; nil if r is.
+func (r *Receipt) Identity(queues []mq.QueueID) *Identity {
+	if r == nil {
+		return nil
+	}
+	id := &Identity{Source: r.Source, Ticket: r.Ticket, After: make([]Ticket, len(queues))}
+	for i, q := range queues {
+		id.After[i] = r.After[q]
+	}
+	return id
+}
+
+// appendTo appends: uvarint source | uvarint ticket | uvarint n | n x uvarint (ticket - after)
+func (id *Identity) appendTo(dst []byte) []byte {
+	dst = binary.AppendUvarint(binary.AppendUvarint(dst, id.Source), uint64(id.Ticket))
+	dst = binary.AppendUvarint(dst, uint64(len(id.After)))
+	for _, after := range id.After {
+		dst = binary.AppendUvarint(dst, uint64(id.Ticket-after))
+	}
+	return dst
+}
+
+// parseIdentity returns a nil rest if b is malformed.
+func parseIdentity(b []byte) (id *Identity, rest []byte) {
+	source, b := uvarint(b)
+	ticket, b := uvarint(b)
+	n, b := uvarint(b)
+	if b == nil || n > uint64(len(b)) {
+		return nil, nil
+	}
+	id = &Identity{Source: source, Ticket: Ticket(ticket), After: make([]Ticket, n)}
+	for i := range id.After {
+		var distance uint64
+		if distance, b = uvarint(b); distance == 0 || distance > ticket {
+			return nil, nil
+		}
+		id.After[i] = Ticket(ticket - distance)
+	}
+	return id, b
+}
+
+// receipts are the tickets of one source that a queue will not take again.
+type receipts struct {
+	source uint64
+	done   []tickets // ascending, and no two touch
+}
+
+// tickets are those above after, up to and including last.
+type tickets struct{ after, last Ticket }
+
+func (q *Queue) allReceipts() []receipts {
+	if q.rare == nil {
+		return nil
+	}
+	return q.rare.receipts
+}
+
+func (q *Queue) receiptsOf(source uint64) *receipts {
+	all := q.allReceipts()
+	for i := range all {
+		if all[i].source == source {
+			return &all[i]
+		}
+	}
+	return nil
+}
+
+// received reports whether the queue has had the message. id may be nil.
+func (q *Queue) received(id *Identity) bool {
+	if id == nil {
+		return false
+	}
+	r := q.receiptsOf(id.Source)
+	if r == nil {
+		return false
+	}
+	i := sort.Search(len(r.done), func(i int) bool { return r.done[i].last >= id.Ticket })
+	return i < len(r.done) && r.done[i].after < id.Ticket
+}
+
+// receive records the message; place is that of the queue in the operation.
+func (q *Queue) receive(id *Identity, place uint32) {
+	r := q.receiptsOf(id.Source)
+	if r == nil {
+		q.seldom().receipts = append(q.allReceipts(), receipts{source: id.Source})
+		r = q.receiptsOf(id.Source)
+	}
+	x := tickets{id.After[place], id.Ticket}
+	from := sort.Search(len(r.done), func(i int) bool { return r.done[i].last >= x.after })
+	to := from
+	for ; to < len(r.done) && r.done[to].after <= x.last; to++ {
+		x = tickets{min(x.after, r.done[to].after), max(x.last, r.done[to].last)}
+	}
+	r.done = slices.Replace(r.done, from, to, x)
+}
+
+func (r *receipts) digest() uint64 {
+	h := mix(seedWindow, r.source)
+	for _, x := range r.done {
+		h = mix(mix(h, uint64(x.after)), uint64(x.last))
+	}
+	return h
+}
+
+// appendReceipts appends:
+//
+//	uvarint sources, each: uvarint source | uvarint n | n x (uvarint gap | uvarint length)
+func (q *Queue) appendReceipts(dst []byte) []byte {
+	dst = binary.AppendUvarint(dst, uint64(len(q.allReceipts())))
+	for _, r := range q.allReceipts() {
+		dst = binary.AppendUvarint(binary.AppendUvarint(dst, r.source), uint64(len(r.done)))
+		at := Ticket(0)
+		for _, x := range r.done {
+			dst = binary.AppendUvarint(binary.AppendUvarint(dst, uint64(x.after-at)), uint64(x.last-x.after))
+			at = x.last
+		}
+	}
+	return dst
+}
+
+// restoreReceipts returns nil if b is malformed.
+func (q *Queue) restoreReceipts(b []byte) []byte {
+	sources, b := uvarint(b)
+	for range sources {
+		var r receipts
+		var n uint64
+		r.source, b = uvarint(b)
+		if n, b = uvarint(b); n == 0 || q.receiptsOf(r.source) != nil {
+			return nil
+		}
+		for at := Ticket(0); n > 0; n-- {
+			var gap, length uint64
+			gap, b = uvarint(b)
+			length, b = uvarint(b)
+			x := tickets{at + Ticket(gap), at + Ticket(gap+length)}
+			if at > 0 && x.after <= at || x.last <= x.after {
+				return nil
+			}
+			r.done, at = append(r.done, x), x.last
+		}
+		q.seldom().receipts = append(q.allReceipts(), r)
+	}
+	return b
+}
+
+// AppendEnqueueHanded appends an enqueue of a message that another group hands over. id has
+// one After for each queue. windows, which may be empty, are as for AppendEnqueueOnce.
+//
+//	uvarint len | ...: identity | the payload of an EnqueueFenced
+func AppendEnqueueHanded(dst []byte, id *Identity, nowMs int64, windows []Window, queues []mq.QueueID, flags, priority uint8, expiryMs int64, content []byte) []byte {
+	head := appendWindows(id.appendTo(nil), nowMs, windows, true)
+	return appendGuarded(dst, EnqueueHanded, head, queues, flags, priority, expiryMs, content)
+}

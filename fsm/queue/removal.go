@@ -1,0 +1,143 @@
+package queue
+
+import (
+	"encoding/binary"
+	"errors"
+
+	"warren/mq"
+)
+
+// A group counts why messages left its queues. It begins to with the first operation of
+// feature level 9 in its log: until then the state must fit the snapshots and digests of
+// older builds, and the log does not name reasons.
+//
+// Acknowledgements, the hot path, are not counted one by one. They are what remains of the
+// seqs that a queue has given out, after the live messages and all other reasons.
+
+// uncounted is the slot of a queue's counters that holds the messages which left before the
+// group began to count. It is free because acknowledgements are derived.
+const uncounted = mq.Acknowledged
+
+// Removed is a number of messages that left one queue for one reason.
+type Removed struct {
+	Queue mq.QueueID
+	Why   mq.Removal
+	Count uint64
+}
+
+// AppendCount appends the start of counting. It does nothing if that has begun.
+func AppendCount(dst []byte) []byte { return append(dst, partCount, 0) }
+
+// AppendRemove appends the leader's removal of first..last. Messages that are not live are
+// ignored, so it may be applied twice.
+func AppendRemove(dst []byte, q mq.QueueID, first, last mq.Seq, why mq.Removal) []byte {
+	var scratch [2 + 3*binary.MaxVarintLen64]byte
+	_, span, _, _ := nextPart(appendRange(scratch[:0], partRemove, q, first, last))
+	return append(append(dst, partRemove, byte(1+len(span)), byte(why)), span...)
+}
+
+func parseRemove(b []byte) (r Range, why mq.Removal, err error) {
+	// A duplicate never had a seq, so none can be removed as one.
+	if len(b) == 0 || !mq.Removal(b[0]).Valid() || mq.Removal(b[0]) == mq.Duplicate {
+		return r, 0, errors.New("removal is malformed")
+	}
+	r.Queue, r.First, r.Last, err = parseRange(b[1:])
+	return r, mq.Removal(b[0]), err
+}
+
+// Counting reports whether the log has had an operation of feature level 9.
+func (s *State) Counting() bool { return s.counting }
+
+func (s *State) startCounting() {
+	if s.counting {
+		return
+	}
+	s.counting = true
+	for _, q := range s.order {
+		s.touch(q)
+		q.startCounting()
+	}
+}
+
+func (q *Queue) startCounting() {
+	if gone := uint64(q.lastSeq) - q.count; gone > 0 {
+		q.counters()[uncounted] = gone
+	}
+}
+
+func (q *Queue) counters() *mq.Removals {
+	r := q.seldom()
+	if r.removed == nil {
+		r.removed = new(mq.Removals)
+	}
+	return r.removed
+}
+
+// counted returns a copy of the stored counters.
+func (q *Queue) counted() mq.Removals {
+	if q.rare == nil || q.rare.removed == nil {
+		return mq.Removals{}
+	}
+	return *q.rare.removed
+}
+
+// remove is the only exit of a message from a queue that is here.
+func (s *State) remove(q *Queue, first, last mq.Seq, why mq.Removal, fx *Effects) {
+	before := q.count
+	q.settle(first, last, &s.spare, fx)
+	if len(s.moves) > 0 {
+		s.forgetMoves(q.id, first, last)
+	}
+	s.count(q, why, before-q.count, fx)
+}
+
+func (s *State) count(q *Queue, why mq.Removal, n uint64, fx *Effects) {
+	if n == 0 || !s.counting || q.phase != here {
+		return
+	}
+	if why != mq.Acknowledged {
+		q.counters()[why] += n
+	}
+	if k := len(fx.Removed) - 1; k >= 0 && fx.Removed[k].Queue == q.id && fx.Removed[k].Why == why {
+		fx.Removed[k].Count += n
+		return
+	}
+	fx.Removed = append(fx.Removed, Removed{q.id, why, n})
+}
+
+// Removals returns why messages have left a queue since the group began to count.
+func (s *State) Removals(id mq.QueueID) (n mq.Removals) {
+	q := s.Queue(id)
+	if q == nil || !s.counting || q.phase != here {
+		return n
+	}
+	n = q.counted()
+	n[mq.Acknowledged] = uint64(q.lastSeq) - q.count - (n.Total() - n[mq.Duplicate])
+	return n
+}
+
+// appendRemoved appends the counters: uvarint n | n x uvarint count. Trailing zeros are left out.
+func (q *Queue) appendRemoved(dst []byte) []byte {
+	all := q.counted()
+	n := len(all)
+	for n > 0 && all[n-1] == 0 {
+		n--
+	}
+	dst = binary.AppendUvarint(dst, uint64(n))
+	for _, count := range all[:n] {
+		dst = binary.AppendUvarint(dst, count)
+	}
+	return dst
+}
+
+// restoreRemoved returns nil if b is malformed.
+func (q *Queue) restoreRemoved(b []byte) []byte {
+	n, b := uvarint(b)
+	if n > uint64(len(mq.Removals{})) {
+		return nil
+	}
+	for why := range n {
+		q.counters()[why], b = uvarint(b)
+	}
+	return b
+}
