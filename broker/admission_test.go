@@ -8,8 +8,8 @@ import (
 	"sync"
 	"testing"
 
+	"warren/broker/address"
 	"warren/broker/peer"
-	"warren/broker/route"
 	"warren/broker/shard"
 	"warren/mq"
 )
@@ -185,7 +185,7 @@ func TestRefusedIsDeadLetteredIfAskedFor(t *testing.T) {
 	eventually(t, "dead letters", func() bool { return s.ready(t, "dead") == 3 })
 	for _, want := range []string{"2", "3", "4"} {
 		d := s.mustGet(t, "dead")
-		wantDeath(t, d, "q", route.TooMany, 1)
+		wantDeath(t, d, "q", address.TooMany, 1)
 		if string(d.Content.Body()) != want {
 			t.Fatalf("got %q, want %q", d.Content.Body(), want)
 		}
@@ -212,7 +212,7 @@ func TestNewLeaderSendsWhatWasRefusedToTheDeadLetters(t *testing.T) {
 	h.lead(1, h.nodes[1])
 	h.lead(2, h.nodes[2])
 	eventually(t, "dead letters, though nobody touches their source", func() bool { return s.ready(t, "dead") == 2 })
-	wantDeath(t, s.mustGet(t, "dead"), "q", route.TooMany, 1)
+	wantDeath(t, s.mustGet(t, "dead"), "q", address.TooMany, 1)
 	in := newInbox()
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
 	eventually(t, "delivery", func() bool { return len(in.all()) == 1 })

@@ -93,17 +93,22 @@ type shardHost struct {
 	peers *peer.Peers
 }
 
-// MayRoute implements shard.Host. A node that has just started may lead before it has a session.
-func (h shardHost) MayRoute(ctx context.Context) (sure bool, err error) {
+// Leased implements shard.Host. A node that has just started may lead before it has a run.
+func (h shardHost) Leased(ctx context.Context) (meta.Current, error) {
 	if err := h.peers.AwaitRun(ctx); err != nil {
-		return false, err
+		return meta.Current{}, err
 	}
-	return h.Replica.MayRoute(ctx)
+	return h.Replica.Leased(ctx)
+}
+
+// Pack implements shard.Host.
+func (h shardHost) Pack(c meta.Current, x *route.Handover) (route.Parcel, error) {
+	return h.home.Pack(c, x)
 }
 
 // Forward implements shard.Host.
-func (h shardHost) Forward(letters []route.DeadLetter, to route.DeadLetterConfirmer) []route.DeadLetter {
-	return h.home.Forward(letters, to)
+func (h shardHost) Forward(parcels []route.Parcel, to route.ParcelConfirmer) {
+	h.home.Forward(parcels, to)
 }
 
 // RemoveShard forgets the replica of a group that this node no longer has.

@@ -59,7 +59,7 @@ func (b *Broker) changed(changes []meta.Change) {
 		switch c := c.(type) {
 		case meta.QueueDeleted:
 			if s := b.Shard(c.Queue.Group); s != nil {
-				s.QueueDeleted(c.Queue.ID)
+				s.QueueDeleted(c.Queue)
 			}
 		case meta.QueueRegrouped:
 			for _, g := range []mq.GroupID{c.From, c.Queue.Group} {

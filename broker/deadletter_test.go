@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"warren/amqp/wire"
-	"warren/broker/route"
+	"warren/broker/address"
 	"warren/mq"
 )
 
@@ -60,7 +60,7 @@ func death(t *testing.T, d mq.Delivery) mq.Table {
 	return all[0].(mq.Table)
 }
 
-func wantDeath(t *testing.T, d mq.Delivery, queue string, why route.Reason, count int64) {
+func wantDeath(t *testing.T, d mq.Delivery, queue string, why address.Reason, count int64) {
 	t.Helper()
 	got := death(t, d)
 	n, _ := got.Int("count")
@@ -94,7 +94,7 @@ func TestRejectedGoesToAQueueOfAnotherGroup(t *testing.T) {
 			if string(d.Content.Body()) != strconv.Itoa(i) || string(d.Content.Exchange()) != "dlx" || string(d.Content.RoutingKey()) != "q" || d.Redelivered {
 				t.Fatalf("got %q from %q by %q, redelivered=%v", d.Content.Body(), d.Content.Exchange(), d.Content.RoutingKey(), d.Redelivered)
 			}
-			wantDeath(t, d, "q", route.Rejected, 1)
+			wantDeath(t, d, "q", address.Rejected, 1)
 		}
 		eventually(t, "originals to go", func() bool {
 			st, err := h.nodes[0].Stat(t.Context(), h.nodes[0].View().Queue("/", "q"))
@@ -120,9 +120,9 @@ func TestExpiredAndOverflowingAreDeadLettered(t *testing.T) {
 	s.publishTo(t, "", "q", "short-lived", 30)
 	eventually(t, "dead letters", func() bool { return s.ready(t, "dead") == 2 })
 	d := s.mustGet(t, "dead")
-	wantDeath(t, d, "q", route.TooMany, 1)
+	wantDeath(t, d, "q", address.TooMany, 1)
 	d = s.mustGet(t, "dead")
-	wantDeath(t, d, "q", route.TimedOut, 1)
+	wantDeath(t, d, "q", address.TimedOut, 1)
 }
 
 func TestTransientQueuesDeadLetterToo(t *testing.T) {
@@ -349,7 +349,7 @@ func TestCycleWithARejectionGoesOn(t *testing.T) {
 		eventually(t, "the message to be back", func() bool { return s.ready(t, "work") == 1 })
 		d := s.mustGet(t, "work")
 		if round > 0 {
-			wantDeath(t, d, "wait", route.TimedOut, round)
+			wantDeath(t, d, "wait", address.TimedOut, round)
 		}
 		s.settle(t, mq.Discard, d)
 	}

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"warren/broker/arguments"
+	"warren/broker/handover"
 	"warren/broker/peer"
-	"warren/broker/shard"
 	"warren/mq"
 )
 
@@ -93,7 +93,7 @@ func TestLetterThatIsOwedToAFilteringQueueNeedsNoBinding(t *testing.T) {
 func TestDeadLetterHoldsUpNothingBehindOneThatIsRefused(t *testing.T) {
 	h := newCluster(t, 3, 2)
 	s := withFullDeadLetters(t, h, 0)
-	const n = shard.DeadLettersRefusedMax + 100
+	const n = handover.RefusedMax + 100
 	acks := newConfirms()
 	in := newInbox()
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
@@ -112,7 +112,7 @@ func TestDeadLetterHoldsUpNothingBehindOneThatIsRefused(t *testing.T) {
 	}
 	eventually(t, "every copy once", func() bool { reject(); return s.ready(t, "copy") == n })
 	replica, q := h.nodes[0].Shard(1), h.nodes[0].View().Queue("/", "q").ID
-	eventually(t, "no more than may wait for room", func() bool { return replica.Stat(q).Unacked == shard.DeadLettersRefusedMax })
+	eventually(t, "no more than may wait for room", func() bool { return replica.Stat(q).Unacked == handover.RefusedMax })
 	if st := replica.Stats(); st.DeadLettered != 0 {
 		t.Errorf("%d are said to have arrived", st.DeadLettered)
 	}

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"testing"
 
+	"warren/broker/address"
 	"warren/broker/arguments"
-	"warren/broker/route"
-	"warren/broker/shard"
+	"warren/broker/handover"
 	"warren/mq"
 )
 
@@ -27,7 +27,7 @@ func TestADeadLetterIsNoDuplicateOfItself(t *testing.T) {
 	s.publishWith(t, "", "q", "m", args(arguments.DedupHeader, "a"))
 	s.settle(t, mq.Discard, s.mustGet(t, "q"))
 	eventually(t, "the letter to come back", func() bool { return s.ready(t, "q") == 1 })
-	wantDeath(t, s.mustGet(t, "q"), "q", route.Rejected, 1)
+	wantDeath(t, s.mustGet(t, "q"), "q", address.Rejected, 1)
 }
 
 func TestALetterToAFullQueueGoesOnFromThereOnce(t *testing.T) {
@@ -71,7 +71,7 @@ func TestAnyNumberOfFiltersInARowHurtsNobody(t *testing.T) {
 func TestLettersOfAStrictQueueWaitHoweverManyThereAre(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)
-	const n = shard.DeadLettersRefusedMax + 50
+	const n = handover.RefusedMax + 50
 	s.mustChange(t,
 		mq.QueueDeclare{Name: "full", Durable: true, Args: args("x-max-length", int32(0), "x-overflow", "reject-publish")},
 		mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-message-ttl", int32(1), "x-dead-letter-exchange", "", "x-dead-letter-routing-key", "full", "x-dead-letter-strategy", "at-least-once")})
@@ -81,7 +81,7 @@ func TestLettersOfAStrictQueueWaitHoweverManyThereAre(t *testing.T) {
 	}
 	eventually(t, "confirms", func() bool { return acks.count() == n })
 	shard := h.nodes[0].Shard(1)
-	eventually(t, "all to have been refused twice", func() bool { return shard.Stats().Refused >= 2*n })
+	eventually(t, "all to have been refused, and the first again", func() bool { return shard.Stats().Refused > n })
 	st, err := h.nodes[0].Stat(t.Context(), h.nodes[0].View().Queue("/", "q"))
 	if err != nil || st.Ready+st.Unacked != n {
 		t.Errorf("%d of %d are left: %v", st.Ready+st.Unacked, n, err)
@@ -136,7 +136,7 @@ func TestWhatSomebodyElseSettledTakesNoLettersPlace(t *testing.T) {
 	h.gone(t, "q")
 	h.lead(2, h.nodes[2])
 	eventually(t, "dead letter", func() bool { return s.ready(t, "dead") == 1 })
-	eventually(t, "the answer to be heard", func() bool { return shard.Stats().DeadLettered == 1 })
+	eventually(t, "the answer to be heard", func() bool { owed, _ := h.nodes[0].Owed(2, ""); return owed == 0 })
 	if n := shard.Status(0).DeadLettersDone; n != 0 {
 		t.Errorf("%d places are taken for good", n)
 	}

@@ -11,9 +11,9 @@ import (
 
 	"warren/amqp/wire"
 	"warren/broker/arguments"
+	"warren/broker/handover"
 	"warren/broker/route"
 	"warren/broker/session"
-	"warren/broker/shard"
 	"warren/mq"
 )
 
@@ -282,7 +282,7 @@ func TestWhatADelayedExchangeRefuses(t *testing.T) {
 
 func TestDelayedMessagesWaitForRoomHoweverManyThereAre(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		const n = shard.DeadLettersRefusedMax + 100
+		const n = handover.RefusedMax + 100
 		h := newCluster(t, 1, 1)
 		s := h.nodes[0].open(t)
 		s.mustChange(t,

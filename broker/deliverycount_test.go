@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"warren/amqp/wire"
+	"warren/broker/address"
 	"warren/broker/grouplog"
-	"warren/broker/route"
 	"warren/fsm/queue"
 	"warren/mq"
 )
@@ -92,7 +92,7 @@ func TestTooManyFailuresAreDeadLettered(t *testing.T) {
 		eventually(t, "it to be back, or gone", func() bool { return h.nodes[0].Shard(1).Stat(h.nodes[0].View().Queue("/", "q").ID).Unacked == 0 })
 	}
 	eventually(t, "dead letter", func() bool { return s.ready(t, "dead") == 1 })
-	wantDeath(t, s.mustGet(t, "dead"), "q", route.TooOften, 1)
+	wantDeath(t, s.mustGet(t, "dead"), "q", address.TooOften, 1)
 	d := s.get(t)
 	if string(d.Content.Body()) != "good" {
 		t.Fatalf("got %q", d.Content.Body())
@@ -191,7 +191,7 @@ func TestNewLeaderTakesOutWhatHasFailedTooOften(t *testing.T) {
 	h.lead(1, h.nodes[1])
 	h.lead(2, h.nodes[1])
 	eventually(t, "dead letter", func() bool { return s.ready(t, "dead") >= 1 })
-	wantDeath(t, s.mustGet(t, "dead"), "q", route.TooOften, 1)
+	wantDeath(t, s.mustGet(t, "dead"), "q", address.TooOften, 1)
 	if n := len(in.all()); n != 0 {
 		t.Fatalf("handed out %d times more", n)
 	}

@@ -94,9 +94,9 @@ func TestTermsOfDeadLettersWaitForTheLevel(t *testing.T) {
 }
 
 // The first leader's letter cannot be sent before more letters of the second one
-// are than the queue remembers.
+// are than the queue remembers. Handovers with tickets are in handover_test.go.
 func TestADeposedLeadersLateLetterIsNoSecondOne(t *testing.T) {
-	h := newCluster(t, 3, 2)
+	h := buildCluster(t, 3, 2, 0, func(_ int, o *Options) { o.Level = meta.LevelHandovers - 1 })
 	withDeadLetters(t, h)
 	h.told(t)
 	h.raise(t)

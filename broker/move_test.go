@@ -9,10 +9,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"warren/broker/address"
 	"warren/broker/browse"
 	"warren/broker/move"
 	"warren/broker/peer"
-	"warren/broker/route"
 	"warren/fsm/meta"
 	"warren/internal/fields"
 	"warren/mq"
@@ -69,7 +69,7 @@ func TestDeadLettersAreBroughtBackToWhereTheyDied(t *testing.T) {
 		if x, key := string(d.Content.Exchange()), string(d.Content.RoutingKey()); x != "amq.topic" || key != "orders.new" || d.Redelivered {
 			t.Errorf("it came back from %q with %q, redelivered: %v", x, key, d.Redelivered)
 		}
-		wantDeath(t, d, "q", route.Rejected, 1)
+		wantDeath(t, d, "q", address.Rejected, 1)
 		s.settle(t, mq.Discard, d)
 		s.Flush()
 		eventually(t, "a dead letter again", func() bool { return s.ready(t, "dead") == 1 })

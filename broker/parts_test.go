@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"warren/broker/address"
 	"warren/broker/outbox"
-	"warren/broker/route"
 	"warren/fsm/meta"
 	"warren/mq"
 )
@@ -131,7 +131,7 @@ func TestALargeMessageDiesInParts(t *testing.T) {
 	if string(d.Content.Body()) != body {
 		t.Errorf("a letter of %d bytes came first", len(d.Content.Body()))
 	}
-	wantDeath(t, d, "q", route.Rejected, 1)
+	wantDeath(t, d, "q", address.Rejected, 1)
 }
 
 func TestBelowTheLevelWhatFitsNoFrameIsRefused(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"warren/broker/address"
 	"warren/broker/arguments"
-	"warren/broker/route"
 	"warren/broker/shard"
 	"warren/fsm/meta"
 	"warren/mq"
@@ -276,7 +276,7 @@ func TestWhatHasFailedTooOftenDoesNotWait(t *testing.T) {
 	s.publishTo(t, "", "q", "poison", -1)
 	s.settle(t, mq.Fail, s.get(t))
 	eventually(t, "dead letter", func() bool { return s.ready(t, "dead") == 1 })
-	wantDeath(t, s.mustGet(t, "dead"), "q", route.TooOften, 1)
+	wantDeath(t, s.mustGet(t, "dead"), "q", address.TooOften, 1)
 	h.empty(t)
 }
 

@@ -148,6 +148,12 @@ func (q *Queue) Deferred() int { return q.nDeferred }
 // IsDeferred reports whether seq is deferred.
 func (q *Queue) IsDeferred(seq mq.Seq) bool { return q.out.get(seq) == deferred }
 
+// IsWithdrawn reports whether seq is checked out to the leader itself.
+func (q *Queue) IsWithdrawn(seq mq.Seq) bool {
+	i, held := q.out.get(seq).held()
+	return held && q.holders[i].isLeader()
+}
+
 // Withdrawn is how many seqs are checked out to the leader itself.
 func (q *Queue) Withdrawn() int { return q.heldBy(leaderKey()) + q.Expired() }
 

@@ -131,13 +131,26 @@ func (l *ViewLease) startKeeping() {
 	}
 }
 
-// Leased is Current for callers that come often, as with basic.get: it has the lease kept, under
-// which the next call asks the leader nothing.
-func (m *Replica) Leased(ctx context.Context) (meta.Current, error) {
-	if ok, _ := m.Lease.Use(); !ok {
+// Held returns current metadata if the lease holds, without blocking. It has the lease kept, or
+// asked for, so that the next call is likely to succeed.
+func (m *Replica) Held() (meta.Current, bool) {
+	ok, sure := m.Lease.Use()
+	if sure {
+		return meta.Certify(m.View()), true
+	}
+	if !ok {
 		m.Lease.mu.Lock()
 		m.Lease.startKeeping()
 		m.Lease.mu.Unlock()
+	}
+	return meta.Current{}, false
+}
+
+// Leased is Current for callers that come often, as with basic.get: it has the lease kept, under
+// which the next call asks the leader nothing.
+func (m *Replica) Leased(ctx context.Context) (meta.Current, error) {
+	if c, ok := m.Held(); ok {
+		return c, nil
 	}
 	return m.Current(ctx)
 }

@@ -23,9 +23,10 @@ type hold struct {
 	later   []func()
 }
 
-// Settled is a range of settled messages that was kept.
+// Settled is a range of settled messages.
 type Settled struct {
 	First, Last mq.Seq
+	Rejected    bool // without requeue, and not acknowledged; from feature level 9 on
 	W           Waiter
 }
 
@@ -74,7 +75,7 @@ func (b *Sender) Release(q mq.QueueID, attempt uint64) (later []func()) {
 	}
 	delete(b.holds, q)
 	for _, s := range h.settled {
-		b.settle(q, s.First, s.Last, s.W)
+		b.settle(q, s)
 	}
 	b.send(false)
 	b.room.Broadcast()

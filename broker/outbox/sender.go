@@ -2,6 +2,7 @@ package outbox
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -91,7 +92,7 @@ func (b *batch) size() int { return len(b.settles) + len(b.messages) }
 type sentBatch struct {
 	batch
 	seq      uint64
-	sent     time.Time // if it has messages
+	sent     time.Time // if it has messages, or parts of one
 	answered bool
 	refused  []queue.Run // of its messages, once answered
 }
@@ -118,9 +119,10 @@ type Message struct {
 	Flags, Priority uint8
 	ExpiryMs        int64
 	Content         mq.Content
-	Windows         []queue.Window // memories that decide whether it enters its queues
-	NowMs           int64          // set if there are any
-	Past            *queue.Past    // of a message out of a backup; nil of others
+	Windows         []queue.Window  // memories that decide whether it enters its queues
+	NowMs           int64           // set if there are any
+	Identity        *queue.Identity // of a message that another group hands over; nil of others
+	Past            *queue.Past     // of a message out of a backup; nil of others
 }
 
 // Enqueue adds one message; it waits while the group owes too much. It keeps nothing of
@@ -152,6 +154,9 @@ func (b *Sender) Forward(m *Message, w Waiter) error {
 	if b.elsewhere(m.Queues) {
 		return ErrElsewhere
 	}
+	if b.stalled() {
+		return ErrStalled
+	}
 	if !b.ended && (b.large.takes(m) || b.large.forwarded > 0) {
 		b.line(m, w).forwarded = true
 		b.large.forwarded++
@@ -159,6 +164,19 @@ func (b *Sender) Forward(m *Message, w Waiter) error {
 		return nil
 	}
 	return b.put(m, w)
+}
+
+// ErrStalled refuses a forwarded message while the group does not answer.
+var ErrStalled = errors.New("the group does not answer")
+
+// stalled reports whether messages have been unanswered for peer.StallWait. Runs with mu held.
+func (b *Sender) stalled() bool {
+	for i := range b.window {
+		if s := &b.window[i]; len(s.messages) > 0 {
+			return time.Since(s.sent) >= peer.StallWait
+		}
+	}
+	return false
 }
 
 // Offer is enqueue for what may be lost: if there is no room, it is.
@@ -197,6 +215,9 @@ func (b *Sender) makeRoom(contentBytes int) {
 
 // appendMessage appends the operation of one message.
 func appendMessage(dst []byte, m *Message, content []byte) []byte {
+	if m.Identity != nil {
+		return queue.AppendEnqueueHanded(dst, m.Identity, m.NowMs, m.Windows, m.Queues, m.Flags, m.Priority, m.ExpiryMs, content)
+	}
 	if len(m.Windows) == 0 {
 		return queue.AppendEnqueue(dst, m.Queues, m.Flags, m.Priority, m.ExpiryMs, content)
 	}
@@ -222,28 +243,37 @@ func (b *Sender) awaitMessage(w Waiter) {
 	b.count++
 }
 
-// Settle adds a range of settled messages. It never waits: a settlement frees
-// memory, and there can be no more of them than there are deliveries.
+// Settle adds a range of acknowledged messages.
 func (b *Sender) Settle(q mq.QueueID, first, last mq.Seq, w Waiter) bool {
+	return b.Add(q, Settled{First: first, Last: last, W: w})
+}
+
+// Add adds a settlement. It never waits: a settlement frees memory, and there
+// can be no more of them than there are deliveries.
+func (b *Sender) Add(q mq.QueueID, s Settled) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.ended {
 		return false
 	}
 	if h := b.holds[q]; h != nil {
-		h.settled = append(h.settled, Settled{first, last, w})
+		h.settled = append(h.settled, s)
 	} else {
-		b.settle(q, first, last, w)
+		b.settle(q, s)
 	}
 	return true
 }
 
-// settle is Settle for a queue that does not leave. Runs with mu held.
-func (b *Sender) settle(q mq.QueueID, first, last mq.Seq, w Waiter) {
+// settle is Add for a queue that does not leave. Runs with mu held.
+func (b *Sender) settle(q mq.QueueID, s Settled) {
 	before := b.size()
-	b.settles = queue.AppendSettle(b.settles, q, first, last)
-	if w.Confirm != nil {
-		b.settleWait = append(b.settleWait, w)
+	if s.Rejected {
+		b.settles = queue.AppendReject(b.settles, q, s.First, s.Last)
+	} else {
+		b.settles = queue.AppendSettle(b.settles, q, s.First, s.Last)
+	}
+	if s.W.Confirm != nil {
+		b.settleWait = append(b.settleWait, s.W)
 		b.watch()
 	}
 	b.added(before)
@@ -296,8 +326,8 @@ func (b *Sender) seal() {
 		b.batch = batch{}
 		if s.count > 0 { // nothing can be refused of parts, and nobody waits for one
 			b.busy++
-			s.sent = time.Now()
 		}
+		s.sent = time.Now()
 		if n := len(b.free); n > 0 {
 			b.messageWait, b.free = b.free[n-1], b.free[:n-1]
 		}

@@ -9,7 +9,7 @@ import (
 )
 
 // The headers whose values are routing keys (RabbitMQ, "Sender-selected
-// Distribution"). Nobody gets to see the blind one.
+// Distribution"). Clients never see the blind one.
 const (
 	carbonCopy      = "CC"
 	blindCarbonCopy = "BCC"
@@ -58,8 +58,23 @@ func appendKeys(keys [][]byte, list []any) [][]byte {
 	return keys
 }
 
-// Strip takes the BCC header off a message: the one case in which a message
-// reaches its queues otherwise than it came.
+// appendBlindKeys appends the keys of the BCC header.
+func appendBlindKeys(keys [][]byte, headers mq.Table) [][]byte {
+	v, _ := headers.Get(blindCarbonCopy)
+	list, _ := v.([]any)
+	return appendKeys(keys, list)
+}
+
+// HideBlindKeys returns a stored message as a client may see it: without its BCC header, which
+// is stored for the routing of its dead letter. A message without one is not copied.
+func HideBlindKeys(c mq.Content) mq.Content {
+	if !bytes.Contains(wire.PeekProperty(c.Properties(), wire.HasHeaders), []byte(blindCarbonCopy)) {
+		return c
+	}
+	return SenderKeys{blind: true}.Strip(c)
+}
+
+// Strip takes the BCC header off a message that has these keys.
 func (s SenderKeys) Strip(c mq.Content) mq.Content {
 	if !s.blind {
 		return c

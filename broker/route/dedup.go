@@ -3,8 +3,10 @@ package route
 import (
 	"crypto/sha256"
 	"math"
+	"slices"
 
 	"warren/amqp/wire"
+	"warren/broker/address"
 	"warren/broker/arguments"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
@@ -54,20 +56,26 @@ func (w *walk) dedupWindow(x *meta.Exchange, id mq.QueueID) (win queue.Window, o
 // windowsOf are the memories that decide whether a message enters q, which may
 // filter duplicates itself.
 func (w *walk) windowsOf(q *meta.Queue, filters bool) []queue.Window {
-	// A dead letter's original may be in the very queue that the dead letter comes
-	// back to, or have left it so lately that its key is still known there: it is
-	// no duplicate of itself.
-	if w.died || !filters {
-		return w.windows
+	// A message is never a duplicate of itself. An exchange's keys are remembered by the queues
+	// behind it, so they do not count in a queue that the message has been in; a message that
+	// an operator moves may have been in any.
+	windows, x := w.windows, w.handover
+	if x != nil && (x.Why == address.Moved || q.Keeper == meta.NoKeeper && diedIn(w.deaths, q.Name)) {
+		windows = nil
+	}
+	// The queue's own key is free once the log has the handover. Before feature level 9 it is
+	// not, and a dead letter's original may still be in a queue that the dead letter returns to.
+	if !filters || len(w.deaths) > 0 || x != nil && x.Why == address.Moved && x.Source == q.ID && w.view.Level() < meta.LevelHandovers {
+		return windows
 	}
 	w.byKey = false
 	k, ok := dedupKey(w.Headers())
 	if !ok {
-		return w.windows
+		return windows
 	}
 	own := queue.Window{ID: queue.OwnWindow, Key: k}
 	if w.view.Level() >= meta.LevelFenced {
 		own.Keys = queue.KeysMax // 80 MiB
 	}
-	return append(w.windows[:len(w.windows):len(w.windows)], own)
+	return append(slices.Clip(windows), own)
 }

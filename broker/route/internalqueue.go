@@ -47,7 +47,7 @@ func (w *walk) keep(x *meta.Exchange) (stays bool) {
 func (w *walk) reachKept(q *meta.Queue, keepMs int64) {
 	if !w.seenQueue[q.ID] {
 		w.seenQueue[q.ID] = true
-		w.targets = append(w.targets, Target{Group: q.Group, ttlMs: -1, KeepMs: keepMs, Queues: []mq.QueueID{q.ID}})
+		w.targets = append(w.targets, Target{Group: q.Group, ttlMs: -1, KeepMs: keepMs, Queues: []mq.QueueID{q.ID}, Windows: w.windowsOf(q, false)})
 	}
 }
 

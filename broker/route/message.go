@@ -47,7 +47,12 @@ func (w *walk) Property(name string) []byte {
 }
 
 // Random implements exchange.Message.
-func (w *walk) Random(n int) int { return rand.IntN(n) }
+func (w *walk) Random(n int) int {
+	if w.chance != nil {
+		return w.chance.IntN(n)
+	}
+	return rand.IntN(n)
+}
 
 // Place implements exchange.Message.
 func (w *walk) Place(b *meta.Binding) exchange.Place {
@@ -68,6 +73,7 @@ type Message struct {
 	Content         mq.Content
 	Windows         []queue.Window // of the message, besides those of its targets
 	NowMs           int64          // set if there are any
+	Receipt         *queue.Receipt // of a handover that has a ticket
 }
 
 // Expiry is when m expires in the queues of a target; 0 means never.

@@ -7,7 +7,6 @@ import (
 
 	"warren/amqp/wire"
 	"warren/broker/browse"
-	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/mq"
 )
@@ -17,12 +16,6 @@ import (
 // client has published again, as RabbitMQ's shovel would. So their x-death headers stay
 // for consumers to see, and do not count: a message that is brought back is not taken for
 // one that goes round for ever, and its next death is counted from 1.
-
-// What makes a message leave its queue, or only a copy of it, besides death.
-const (
-	Moved  Reason = "moved"
-	Copied Reason = "copied"
-)
 
 // copies is the bit of the ID of a window that remembers copies from a group. A message
 // can be copied and be moved later, and both must arrive.
@@ -75,15 +68,11 @@ func publishedTo(headers mq.Table, queue, exchange, key string) (string, string)
 	return exchange, key
 }
 
-// copyWindow makes a copy enter each of its queues once, however often it is sent.
-func (x *DeadLetter) copyWindow(level int) []queue.Window {
-	w := queue.Window{ID: uint64(x.Queue.Group) | copies, Keys: DeadLettersRemembered}
-	if level >= meta.LevelFenced {
-		w.Term = x.Term
-	}
+// copyKey is the identity of a copy.
+func (x *Handover) copyKey() (k queue.Key) {
 	b := binary.BigEndian.AppendUint64(nil, x.To.Copy)
-	b = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, uint64(x.Queue.ID)), uint64(x.Seq))
+	b = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, uint64(x.Source)), uint64(x.Seq))
 	sum := sha256.Sum256(b)
-	copy(w.Key[:], sum[:])
-	return []queue.Window{w}
+	copy(k[:], sum[:])
+	return k
 }

@@ -1,6 +1,7 @@
 package route
 
 import (
+	"math/rand/v2"
 	"slices"
 
 	"warren/broker/arguments"
@@ -66,7 +67,9 @@ type walk struct {
 	byKey   bool                    // exchange and routing keys alone decide: the result may be kept
 
 	windows      []queue.Window  // of exchanges on the way to where the walk is
-	died         bool            // the message is a dead letter
+	handover     *Handover       // nil for a client's message
+	deaths       []any           // of a dead letter: its x-death header
+	chance       *rand.Rand      // of a handover: seeded by its identity, so every leader draws the same
 	first        *meta.Exchange  // where the walk began
 	seenExchange map[string]bool // others where it has been, by name; nil for none
 	seenQueue    map[mq.QueueID]bool

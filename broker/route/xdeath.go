@@ -7,20 +7,9 @@ import (
 	"time"
 
 	"warren/amqp/wire"
-	"warren/broker/arguments"
-	"warren/fsm/meta"
+	"warren/broker/address"
 	"warren/fsm/queue"
 	"warren/mq"
-)
-
-// Reason is why a message was dead-lettered, as headers show it.
-type Reason string
-
-const (
-	Rejected Reason = "rejected"
-	TimedOut Reason = "expired"
-	TooMany  Reason = "maxlen"
-	TooOften Reason = "delivery_limit"
 )
 
 // republished is a message as it goes to its dead-letter exchange.
@@ -33,10 +22,10 @@ type republished struct {
 	ttlMs    int64 // its own; negative means none
 }
 
-// republish makes the dead letter of a message in q (RabbitMQ, "Dead Letter
+// republish makes the dead letter of a message (RabbitMQ, "Dead Letter
 // Exchanges"): it notes the death in the headers, takes the message's own
-// expiration off, and changes exchange and, if q says so, routing key.
-func republish(q *meta.Queue, why Reason, flags uint8, c mq.Content, atMs int64) (republished, error) {
+// expiration off, and changes exchange and, if to says so, routing key.
+func republish(to *address.Address, flags uint8, c mq.Content, atMs int64) (republished, error) {
 	p, err := wire.ParseProperties(c.Properties())
 	if err != nil {
 		return republished{}, fmt.Errorf("properties of a dead letter: %w", err)
@@ -49,10 +38,9 @@ func republish(q *meta.Queue, why Reason, flags uint8, c mq.Content, atMs int64)
 		b.deaths, _ = v.([]any)
 	}
 	known = known && len(b.deaths) > 0
-	b.deaths = record(b.deaths, newDeath(q, why, c, keys, &p, atMs))
-	exchange, _ := q.Effective().String(arguments.DeadLetterExchange)
-	key, replaced := q.Effective().String(arguments.DeadLetterRoutingKey)
-	b.exchange, b.keys = exchange, keys
+	b.deaths = record(b.deaths, newDeath(to, c, keys, &p, atMs))
+	exchange, key, replaced := to.Exchange, to.Key, to.Rekey
+	b.exchange, b.keys = exchange, appendBlindKeys(keys, p.Headers)
 	if replaced {
 		b.keys = [][]byte{[]byte(key)}
 	} else {
@@ -61,17 +49,17 @@ func republish(q *meta.Queue, why Reason, flags uint8, c mq.Content, atMs int64)
 
 	h := slices.DeleteFunc(slices.Clone(p.Headers), func(f mq.Field) bool {
 		switch f.Key {
-		case "x-death", "x-last-death-queue", "x-last-death-reason", "x-last-death-exchange", "BCC":
+		case "x-death", "x-last-death-queue", "x-last-death-reason", "x-last-death-exchange":
 			return true
 		case "x-first-death-queue", "x-first-death-reason", "x-first-death-exchange":
 			return !known
 		}
-		return replaced && f.Key == "CC"
+		return replaced && (f.Key == carbonCopy || f.Key == blindCarbonCopy)
 	})
 	if !known {
-		h = appendDeath(h, "x-first-death-", q, why, c)
+		h = appendDeath(h, "x-first-death-", to, c)
 	}
-	h = appendDeath(h, "x-last-death-", q, why, c)
+	h = appendDeath(h, "x-last-death-", to, c)
 	p.Headers = append(h, mq.Field{Key: "x-death", Value: b.deaths})
 	p.Present = p.Present&^wire.HasExpiration | wire.HasHeaders
 
@@ -80,15 +68,15 @@ func republish(q *meta.Queue, why Reason, flags uint8, c mq.Content, atMs int64)
 	return b, nil
 }
 
-func appendDeath(h mq.Table, prefix string, q *meta.Queue, why Reason, c mq.Content) mq.Table {
+func appendDeath(h mq.Table, prefix string, to *address.Address, c mq.Content) mq.Table {
 	return append(h,
-		mq.Field{Key: prefix + "queue", Value: q.Name},
-		mq.Field{Key: prefix + "reason", Value: string(why)},
+		mq.Field{Key: prefix + "queue", Value: to.Queue},
+		mq.Field{Key: prefix + "reason", Value: string(to.Why)},
 		mq.Field{Key: prefix + "exchange", Value: string(c.Exchange())})
 }
 
 // newDeath is the x-death entry of a first death.
-func newDeath(q *meta.Queue, why Reason, c mq.Content, keys [][]byte, p *wire.Properties, atMs int64) mq.Table {
+func newDeath(to *address.Address, c mq.Content, keys [][]byte, p *wire.Properties, atMs int64) mq.Table {
 	var d mq.Table
 	if p.Has(wire.HasExpiration) {
 		d = append(d, mq.Field{Key: "original-expiration", Value: p.Expiration})
@@ -99,8 +87,8 @@ func newDeath(q *meta.Queue, why Reason, c mq.Content, keys [][]byte, p *wire.Pr
 	}
 	return append(d,
 		mq.Field{Key: "count", Value: int64(1)},
-		mq.Field{Key: "reason", Value: string(why)},
-		mq.Field{Key: "queue", Value: q.Name},
+		mq.Field{Key: "reason", Value: string(to.Why)},
+		mq.Field{Key: "queue", Value: to.Queue},
 		mq.Field{Key: "time", Value: time.UnixMilli(atMs).UTC().Truncate(time.Second)},
 		mq.Field{Key: "exchange", Value: string(c.Exchange())},
 		mq.Field{Key: "routing-keys", Value: shown})
@@ -136,13 +124,22 @@ func sameDeath(a, b mq.Table) bool {
 	return queueA == queueB && whyA == whyB
 }
 
+// diedIn reports whether a message with these deaths has been in a queue.
+func diedIn(deaths []any, queue string) bool {
+	return slices.ContainsFunc(deaths, func(d any) bool {
+		t, _ := d.(mq.Table)
+		in, _ := t.String("queue")
+		return in == queue
+	})
+}
+
 // cycles reports whether a message with these deaths comes back to a queue
 // that it died in, without having been rejected since: it would go round for
 // ever with nobody wanting it to.
 func cycles(deaths []any, queue string) bool {
 	for _, d := range deaths {
 		t, _ := d.(mq.Table)
-		if why, _ := t.String("reason"); why == string(Rejected) {
+		if why, _ := t.String("reason"); why == string(address.Rejected) {
 			return false
 		}
 		if in, _ := t.String("queue"); in == queue {
@@ -158,33 +155,15 @@ func (b *republished) outgoing(priority uint8) Message {
 	return Message{Flags: b.flags & (queue.Persistent | queue.StatesPriority | queue.BroughtByBroker), Priority: priority, TTLMs: b.ttlMs, Content: b.content}
 }
 
-// destinations finds where a dead letter goes, as of a View.
-func (b *republished) destinations(r *Router, v *meta.View, q *meta.Queue) ([]Target, error) {
-	x := v.Exchange(q.VHost, b.exchange)
-	if x == nil {
-		return nil, nil
-	}
-	w := r.walk(v, q.VHost, b.content, b.keys)
-	w.avoid = func(queue string) bool { return cycles(b.deaths, queue) }
-	w.died = len(b.deaths) > 0
-	err := w.from(x)
-	return w.targets, err
-}
-
 // undelay makes the message that goes on from a delayed exchange. As its sign
 // of that, the delay in its headers is negative, and so no exchange on its way
 // delays it once more.
-func undelay(q *meta.Queue, flags uint8, c mq.Content) (republished, error) {
+func undelay(exchange string, flags uint8, c mq.Content) (republished, error) {
 	p, err := wire.ParseProperties(c.Properties())
 	if err != nil {
 		return republished{}, fmt.Errorf("properties of a delayed message: %w", err)
 	}
-	b := republished{exchange: q.Name, keys: RoutingKeys(c, p.Headers), flags: flags, ttlMs: -1}
-	blind, _ := p.Headers.Get(blindCarbonCopy)
-	if list, ok := blind.([]any); ok { // it has waited for this
-		b.keys = appendKeys(b.keys, list)
-		p.Headers = slices.DeleteFunc(slices.Clone(p.Headers), func(f mq.Field) bool { return f.Key == blindCarbonCopy })
-	}
+	b := republished{exchange: exchange, keys: appendBlindKeys(RoutingKeys(c, p.Headers), p.Headers), flags: flags, ttlMs: -1}
 	if p.Has(wire.HasExpiration) {
 		if ms, err := strconv.ParseInt(p.Expiration, 10, 64); err == nil && ms >= 0 {
 			b.ttlMs = ms // from now on
@@ -210,6 +189,3 @@ func negative(v any) any {
 	ms, _ := delayOf(mq.Table{{Key: DelayHeader, Value: v}})
 	return -ms
 }
-
-// DelayOver is why a message leaves the queue of its delayed exchange.
-const DelayOver Reason = "delayed"

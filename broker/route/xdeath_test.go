@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"warren/amqp/wire"
+	"warren/broker/address"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/mq"
@@ -41,7 +42,7 @@ func TestBurial(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		queue   *meta.Queue
-		why     Reason
+		why     address.Reason
 		flags   uint8
 		content mq.Content
 		key     string
@@ -50,14 +51,14 @@ func TestBurial(t *testing.T) {
 		present uint16
 	}{
 		{
-			name: "first death", queue: deadLetterQueue("q"), why: Rejected,
+			name: "first death", queue: deadLetterQueue("q"), why: address.Rejected,
 			content: content("x", "k", wire.Properties{}),
 			key:     "k", keys: []string{"k"},
 			headers: args(append(firstOf("q", "rejected", "x"), "x-death", []any{died(1, "rejected", "q", "x", "k")})...),
 			present: wire.HasHeaders,
 		},
 		{
-			name: "other properties stay, expiration is told", queue: deadLetterQueue("q"), why: TimedOut,
+			name: "other properties stay, expiration is told", queue: deadLetterQueue("q"), why: address.TimedOut,
 			content: content("", "q", wire.Properties{
 				Present: wire.HasExpiration | wire.HasHeaders | wire.HasPriority, Expiration: "250", Priority: 3, Headers: args("mine", "yes"),
 			}),
@@ -67,22 +68,22 @@ func TestBurial(t *testing.T) {
 			present: wire.HasHeaders | wire.HasPriority,
 		},
 		{
-			name: "CC counts, BCC does not and goes", queue: deadLetterQueue("q"), why: TooMany,
+			name: "CC and BCC route, and x-death shows CC only", queue: deadLetterQueue("q"), why: address.TooMany,
 			content: content("x", "k", withHeaders("CC", []any{"c1", "c2"}, "BCC", []any{"b"})),
-			key:     "k", keys: []string{"k", "c1", "c2"},
-			headers: args(append(append([]any{"CC", []any{"c1", "c2"}}, firstOf("q", "maxlen", "x")...), "x-death",
+			key:     "k", keys: []string{"k", "c1", "c2", "b"},
+			headers: args(append(append([]any{"CC", []any{"c1", "c2"}, "BCC", []any{"b"}}, firstOf("q", "maxlen", "x")...), "x-death",
 				[]any{died(1, "maxlen", "q", "x", "k", "c1", "c2")})...),
 			present: wire.HasHeaders,
 		},
 		{
-			name: "a routing key of the queue's replaces all", queue: deadLetterQueue("q", "x-dead-letter-routing-key", "dead"), why: Rejected,
-			content: content("x", "k", withHeaders("CC", []any{"c1"})),
+			name: "a routing key of the queue's replaces all", queue: deadLetterQueue("q", "x-dead-letter-routing-key", "dead"), why: address.Rejected,
+			content: content("x", "k", withHeaders("CC", []any{"c1"}, "BCC", []any{"b"})),
 			key:     "dead", keys: []string{"dead"},
 			headers: args(append(firstOf("q", "rejected", "x"), "x-death", []any{died(1, "rejected", "q", "x", "k", "c1")})...),
 			present: wire.HasHeaders,
 		},
 		{
-			name: "second queue comes first", queue: deadLetterQueue("r"), why: TimedOut, flags: byBroker,
+			name: "second queue comes first", queue: deadLetterQueue("r"), why: address.TimedOut, flags: byBroker,
 			content: content("dlx", "k", withHeaders(append(firstOf("q", "rejected", "x"), "x-death", []any{died(2, "rejected", "q", "x", "k")})...)),
 			key:     "k", keys: []string{"k"},
 			headers: args("x-first-death-queue", "q", "x-first-death-reason", "rejected", "x-first-death-exchange", "x",
@@ -91,7 +92,7 @@ func TestBurial(t *testing.T) {
 			present: wire.HasHeaders,
 		},
 		{
-			name: "the same death again counts and moves to the front", queue: deadLetterQueue("q"), why: Rejected, flags: byBroker,
+			name: "the same death again counts and moves to the front", queue: deadLetterQueue("q"), why: address.Rejected, flags: byBroker,
 			content: content("back", "k2", withHeaders(append(firstOf("q", "rejected", "x"), "x-death",
 				[]any{died(1, "expired", "r", "dlx", "k"), died(2, "rejected", "q", "x", "k")})...)),
 			key: "k2", keys: []string{"k2"},
@@ -101,7 +102,7 @@ func TestBurial(t *testing.T) {
 			present: wire.HasHeaders,
 		},
 		{
-			name: "another reason in the same queue is another death", queue: deadLetterQueue("q"), why: TimedOut, flags: byBroker,
+			name: "another reason in the same queue is another death", queue: deadLetterQueue("q"), why: address.TimedOut, flags: byBroker,
 			content: content("x", "k", withHeaders(append(firstOf("q", "rejected", "x"), "x-death", []any{died(1, "rejected", "q", "x", "k")})...)),
 			key:     "k", keys: []string{"k"},
 			headers: args("x-first-death-queue", "q", "x-first-death-reason", "rejected", "x-first-death-exchange", "x",
@@ -110,7 +111,7 @@ func TestBurial(t *testing.T) {
 			present: wire.HasHeaders,
 		},
 		{
-			name: "what a client calls x-death is not believed", queue: deadLetterQueue("q"), why: TimedOut,
+			name: "what a client calls x-death is not believed", queue: deadLetterQueue("q"), why: address.TimedOut,
 			content: content("x", "k", withHeaders("x-death", []any{died(9, "expired", "q", "x", "k")}, "x-first-death-queue", "forged", "x-last-death-queue", "forged")),
 			key:     "k", keys: []string{"k"},
 			headers: args(append(firstOf("q", "expired", "x"), "x-death", []any{died(1, "expired", "q", "x", "k")})...),
@@ -118,7 +119,7 @@ func TestBurial(t *testing.T) {
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			got, err := republish(c.queue, c.why, c.flags, c.content, buriedMs)
+			got, err := republish(address.DeadLetter(c.queue, c.why), c.flags, c.content, buriedMs)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -192,8 +192,8 @@ func unlessDeleted(err error) error {
 func (h *Home) detach(ctx context.Context, x endedConsumer, how onDetach) error {
 	ctx, cancel := context.WithTimeout(ctx, peer.ChangeWait)
 	defer cancel()
-	if o := h.knownOutbox(h.groupOf(x.queue)); o != nil && how != keepHeld {
-		if err := o.SendSettled(ctx, x.queue.ID); err != nil { // the leader would give back what was settled
+	if o := h.knownOutbox(h.groupOf(x.queue)); o != nil && (how != keepHeld || x.queue.AutoDelete) {
+		if err := o.SendSettled(ctx, x.queue.ID); err != nil { // the leader would requeue what was settled, or delete what was rejected
 			o.Later(x.queue.ID, func() { h.detachLater(x, how) })
 			return err
 		}

@@ -5,16 +5,16 @@ import (
 	"slices"
 	"sync"
 
-	"warren/broker/arguments"
 	"warren/broker/outbox"
 	"warren/broker/route"
+	"warren/fsm/meta"
 	"warren/mq"
 )
 
 // deadLetterConfirms makes one answer out of those of several targets of a dead
 // letter.
 type deadLetterConfirms struct {
-	to      route.DeadLetterConfirmer
+	to      route.ParcelConfirmer
 	tag     uint64
 	targets []route.Target
 
@@ -47,51 +47,38 @@ func (p *deadLetterConfirms) Confirm(i uint64, o mq.Outcome) {
 		p.to.Confirm(p.tag, mq.Confirmed)
 	case p.got:
 		p.to.Owed(p.tag, p.failed, p.owed)
-	default: // it is routed anew
+	default:
 		p.to.Confirm(p.tag, p.failed)
 	}
 }
 
-// deadLetters reports whether a queue has a dead-letter exchange.
-func (h *Home) deadLetters(id mq.QueueID) bool {
-	q := h.meta.View().QueueByID(id)
-	return q != nil && arguments.RulesOf(q).DeadLetter
+// Pack routes a message that leaves its queue for other queues.
+func (h *Home) Pack(c meta.Current, x *route.Handover) (route.Parcel, error) {
+	return h.router.Pack(c, x)
 }
 
-// Forward publishes dead letters, each to all queues that it reaches from its
-// dead-letter exchange, and returns those that reach none: the exchange is not
-// there, nothing is bound, or the dead letter would go round for ever.
-func (h *Home) Forward(letters []route.DeadLetter, to route.DeadLetterConfirmer) (nowhere []route.DeadLetter) {
-	v := h.meta.View()
+// Forward sends each parcel to all of its targets, and tells to its outcome.
+func (h *Home) Forward(parcels []route.Parcel, to route.ParcelConfirmer) {
 	var touched []*outbox.Sender
-	for i := range letters {
-		x := &letters[i]
-		m, targets, err := h.router.DeadLetter(v, x)
-		if err != nil {
-			h.slog.Error("dead letter dropped", "vhost", x.Queue.VHost, "queue", x.Queue.Name, "err", err)
+	for i := range parcels {
+		p := &parcels[i]
+		w := outbox.Waiter{Confirm: to, Tag: p.Tag, Patient: true}
+		if len(p.Targets) > 1 {
+			w = outbox.Waiter{Patient: true, Confirm: &deadLetterConfirms{to: to, tag: p.Tag, targets: p.Targets, left: len(p.Targets)}}
 		}
-		if len(targets) == 0 || err != nil {
-			nowhere = append(nowhere, *x)
-			continue
-		}
-		w := outbox.Waiter{Confirm: to, Tag: x.Tag, Patient: true}
-		if len(targets) > 1 {
-			w = outbox.Waiter{Patient: true, Confirm: &deadLetterConfirms{to: to, tag: x.Tag, targets: targets, left: len(targets)}}
-		}
-		for j := range targets {
-			if len(targets) > 1 {
+		for j := range p.Targets {
+			if len(p.Targets) > 1 {
 				w.Tag = uint64(j)
 			}
-			f := forwarding{targets[j], m, w}
-			if h.postponed.has(x.Queue.ID) || !h.forward(&f, &touched) {
-				h.postpone(x.Queue.ID, f)
+			f := forwarding{p.Targets[j], p.Message, w}
+			if h.postponed.has(p.Source) || !h.forward(&f, &touched) {
+				h.postpone(p.Source, f)
 			}
 		}
 	}
 	for _, o := range touched {
 		o.Flush()
 	}
-	return nowhere
 }
 
 // forwarding is a dead letter on its way to one of its targets.
@@ -112,6 +99,8 @@ func (h *Home) forward(f *forwarding, touched *[]*outbox.Sender) bool {
 	switch {
 	case errors.Is(err, outbox.ErrElsewhere):
 		return false
+	case errors.Is(err, outbox.ErrStalled):
+		f.waiter.Confirm.Confirm(f.waiter.Tag, mq.Rejected)
 	case err != nil: // the node that held these queues has ended, and they with it
 		f.waiter.Confirm.Confirm(f.waiter.Tag, mq.Gone)
 	case !slices.Contains(*touched, o):

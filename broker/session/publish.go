@@ -103,8 +103,8 @@ func (s *Session) Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, error
 		w = outbox.Join(len(targets), w)
 	}
 	for i := range targets {
-		if m.Content = p.Content; targets[i].KeepMs > 0 {
-			m.Content = whole // it goes on to the blind copies later
+		if m.Content = p.Content; len(whole) != len(p.Content) && (targets[i].KeepMs > 0 || s.home.meta.View().Level() >= meta.LevelBlindKeys) {
+			m.Content = whole // its blind keys route it again after a delay, or as a dead letter
 		}
 		if len(targets[i].Windows) > 0 {
 			m.NowMs = s.home.nowMs()
@@ -269,7 +269,7 @@ func toTarget(m *route.Message, t *route.Target, nowMs func() int64) outbox.Mess
 	}
 	return outbox.Message{
 		Queues: t.Queues, Flags: m.Flags | t.Flags, Priority: m.Priority, ExpiryMs: m.Expiry(t, nowMs),
-		Content: m.Content, Windows: windows, NowMs: m.NowMs,
+		Content: m.Content, Windows: windows, NowMs: m.NowMs, Identity: m.Receipt.Identity(t.Queues),
 	}
 }
 

@@ -120,7 +120,7 @@ func (h *Home) follow(q *meta.Queue, old, next *outbox.Sender) (later []func()) 
 	next.Here(q.ID)
 	settled, later := old.Left(q.ID)
 	for _, s := range settled {
-		next.Settle(q.ID, s.First, s.Last, s.W)
+		next.Add(q.ID, s)
 	}
 	next.SendAll() // ahead of what the leader is told: what is settled is not held
 	if k, ok := h.peers.Leader(q.Group); ok {

@@ -164,5 +164,10 @@ func (s *Session) dropExclusive(ctx context.Context) error {
 	if followed != nil {
 		return followed
 	}
+	if _, run := s.home.peers.Run(); len(own) > 0 { // rejects must not be overtaken: they may be dead letters
+		if err := s.home.answered(ctx, mq.LocalGroup(run)); err != nil {
+			s.home.slog.Debug("settlements not answered before exclusive queues are deleted", "err", err)
+		}
+	}
 	return s.home.deleteQueues(ctx, own)
 }

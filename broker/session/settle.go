@@ -4,8 +4,10 @@ import (
 	"context"
 	"slices"
 
+	"warren/broker/arguments"
 	"warren/broker/outbox"
 	"warren/broker/peer"
+	"warren/fsm/meta"
 	"warren/mq"
 )
 
@@ -55,8 +57,10 @@ func countRuns(h []mq.Held) (runs int) {
 func (s *Session) settleRun(v mq.Verdict, run []mq.Held, w outbox.Waiter) {
 	first, last := run[0], run[len(run)-1]
 	c := s.home.consumers.get(first.Consumer)
-	kind := byte(0)
-	if v == mq.Discard && s.home.deadLetters(first.Queue) {
+	kind, rejected := byte(0), false
+	if v == mq.Discard && s.home.meta.View().Level() >= meta.LevelHandovers {
+		rejected = true // the leader decides what that means
+	} else if v == mq.Discard && s.home.mayDeadLetter(first.Queue) {
 		kind = peer.FrameReject
 	}
 	if kind != 0 {
@@ -65,7 +69,7 @@ func (s *Session) settleRun(v mq.Verdict, run []mq.Held, w outbox.Waiter) {
 			w.Confirm.Confirm(w.Tag, mq.Confirmed)
 		}
 	} else {
-		s.settleRange(c, first, last, w)
+		s.settleRange(c, first, outbox.Settled{First: first.Seq, Last: last.Seq, Rejected: rejected, W: w})
 	}
 	if c != nil && c.sink != nil && c.idle() {
 		s.forget(c)
@@ -75,7 +79,7 @@ func (s *Session) settleRun(v mq.Verdict, run []mq.Held, w outbox.Waiter) {
 // settleRange puts a range into its group's outbox and forgets it here, as
 // one step in the eyes of a new leader: it is told either that the range is
 // held, or before that, that it is settled.
-func (s *Session) settleRange(c *consumer, first, last mq.Held, w outbox.Waiter) {
+func (s *Session) settleRange(c *consumer, first mq.Held, r outbox.Settled) {
 	h := s.home
 	g := h.groupOfHeld(c, &first)
 	o, err := h.outbox(g)
@@ -86,17 +90,29 @@ func (s *Session) settleRange(c *consumer, first, last mq.Held, w outbox.Waiter)
 		o, err = h.outbox(g)
 		h.resuming.RLock()
 	}
-	taken := err == nil && o.Settle(first.Queue, first.Seq, last.Seq, w)
+	taken := err == nil && o.Add(first.Queue, r)
 	if c != nil {
-		c.release(first.Seq, last.Seq)
+		c.release(r.First, r.Last)
 	}
 	h.resuming.RUnlock()
 	switch {
 	case taken:
 		s.touch(o)
-	case w.Confirm != nil: // the queue is gone, and all its messages with it
-		w.Confirm.Confirm(w.Tag, mq.Confirmed)
+	case r.W.Confirm != nil: // the queue is gone, and all its messages with it
+		r.W.Confirm.Confirm(r.W.Tag, mq.Confirmed)
 	}
+}
+
+// mayDeadLetter reports false only if current metadata show that a queue has no dead-letter
+// exchange. Below feature level 9 the log has no rejects, and one that is sent as an
+// acknowledgement is the only kind that survives a failover.
+func (h *Home) mayDeadLetter(id mq.QueueID) bool {
+	c, ok := h.meta.Held()
+	if !ok {
+		return true
+	}
+	q := c.View().QueueByID(id)
+	return q != nil && arguments.RulesOf(q).DeadLetter
 }
 
 // giveBack returns messages to the leader: to their place, or to be

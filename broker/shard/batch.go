@@ -1,9 +1,9 @@
 package shard
 
 import (
+	"warren/broker/address"
 	"warren/broker/dispatch"
 	"warren/broker/peer"
-	"warren/broker/route"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/internal/fields"
@@ -51,6 +51,7 @@ func (s *Replica) admit(from mq.NodeID, x part) {
 	o, ops, flags := x.origin, x.ops, uint8(0)
 	err := queue.CheckOps(ops, func(op queue.Op) {
 		if op.Kind == queue.Settle {
+			x.idle = x.idle && !op.Rejected // a dead letter may wait for it
 			s.settling(from, op, o.Run)
 		} else {
 			x.idle = false
@@ -65,6 +66,7 @@ func (s *Replica) admit(from mq.NodeID, x part) {
 		x.ops = queue.SoundPart(ops) // what it settles has been taken note of
 	}
 	s.lead.origins[o.Node] = from
+	s.records() // so that the batch is counted
 	x.refusable = flags&queue.Refusable != 0
 	if !s.lead.holdBack(x) {
 		s.takeIn(x)
@@ -109,7 +111,9 @@ func (s *Replica) settling(from mq.NodeID, op queue.Op, run mq.RunID) {
 			q.d.Settling(seq)
 		}
 	}
-	q.stats.Ack += uint64(q.d.Leaving() - before)
+	if !op.Rejected {
+		q.stats.Ack += uint64(q.d.Leaving() - before)
+	}
 	s.lead.touch(q)
 }
 
@@ -155,7 +159,7 @@ func (s *Replica) Returned(kind byte, p *fields.Reader) {
 		}
 		switch kind {
 		case peer.FrameReject:
-			q.d.WithdrawFrom(k, h.Seqs, func(seq mq.Seq) { s.leave(q, seq, route.Rejected) })
+			q.d.WithdrawFrom(k, h.Seqs, func(seq mq.Seq) { s.leave(q, seq, address.Rejected) })
 		case peer.FrameUnsent: // no attempt, so there is none to count
 			q.d.Unsent(k, h.Seqs)
 			s.stats.Returned += uint64(len(h.Seqs))
@@ -163,7 +167,7 @@ func (s *Replica) Returned(kind byte, p *fields.Reader) {
 			s.giveBack(q, k, h.Seqs, kind == peer.FrameFail)
 			s.stats.Returned += uint64(len(h.Seqs))
 		}
-		s.settleDropped(q)
+		s.commitExits(q)
 		l.touch(q)
 	}
 	s.dispatch()

@@ -5,6 +5,7 @@ import (
 
 	"warren/broker/browse"
 	"warren/broker/peer"
+	"warren/broker/route"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/internal/fields"
@@ -263,7 +264,7 @@ func (g *looking) read(l *segment.Look, some []browse.Message) {
 			m.DueMs = 0
 		}
 		if !g.ask.Bare {
-			m.Content = l.Record(uint64(m.Seq)).Body
+			m.Content = route.HideBlindKeys(l.Record(uint64(m.Seq)).Body)
 		}
 		m.BodyBytes = len(m.Content.Body())
 		g.scanned++

@@ -104,16 +104,18 @@ func (s *Replica) deleteNow(l *lead, r *conditionalDelete) {
 
 // deleteQueue is the one way in which a leader deletes a queue. The leader has decided by its own
 // View, which may be old. So the queue is deleted only if a current View has it in this group, this
-// node still leads, the queue is not about to leave, and still holds for that View. done hears
-// whether the queue is gone. Runs with mu held, and so does still.
+// node still leads, the queue is not about to leave, and still holds for that View. Nor while
+// expired messages still wait for their turn to be dead-lettered. done hears whether the queue is gone.
+// Runs with mu held, and so does still.
 func (s *Replica) deleteQueue(q *ledQueue, patience time.Duration, still func(*meta.View, *meta.Queue) bool, done func(gone bool, err error)) {
 	l := s.lead
-	s.host.Delete(q.id, patience, func(c meta.Current) bool {
+	confirm := func(c meta.Current) bool {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		rec := s.living(c.View(), q.id)
-		return rec != nil && s.lead == l && s.log.Lease() && l.queues[q.id] == q && !s.away(q.id) && still(c.View(), rec)
-	}, done)
+		return rec != nil && s.lead == l && s.log.Lease() && l.queues[q.id] == q && !s.away(q.id) && !s.throttled(q) && still(c.View(), rec)
+	}
+	s.beforeDeletion(q, func() { s.host.Delete(q.id, patience, confirm, done) }, func() { go done(false, nil) })
 }
 
 // noConsumers reports whether it is certain that a queue has no consumer.
@@ -204,7 +206,7 @@ func (s *Replica) letGo(q *ledQueue) {
 	q.blocked = false
 	l.blocked--
 	if s.admitWaiting() && l.queues[q.id] != q {
-		l.proposer.add(part{ops: queue.AppendDelete(nil, q.id), own: true, last: true})
+		s.removeQueue(q.id)
 	}
 }
 
@@ -270,21 +272,45 @@ func (s *Replica) stillUnused(l *lead, q *ledQueue) {
 	}
 }
 
-// QueueDeleted hears from the metadata that a queue is gone.
-func (s *Replica) QueueDeleted(id mq.QueueID) {
+// QueueDeleted hears from the metadata that a queue is gone. That is true of any View, since ids
+// are not used again, and no policy can follow rec, the queue's last record.
+func (s *Replica) QueueDeleted(rec *meta.Queue) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.lead == nil {
 		return
 	}
-	q := s.lead.queues[id]
+	id := rec.ID
+	st, q := s.state.Queue(id), s.lead.queues[id]
+	if q == nil && st != nil && st.HandsOver() {
+		q = s.queue(rec)
+	}
+	if q != nil {
+		s.decideBy(rec, q, ^uint64(0))
+		s.commitExits(q)
+	}
+	s.logRemoval(rec, mq.QueueDeleted, s.stat(id).Ready)
 	s.forgetQueue(id)
-	s.lead.proposer.add(part{ops: queue.AppendDelete(nil, id), own: true, last: true})
+	s.removeQueue(id)
 	s.open(id)
 	if q != nil {
 		s.letGo(q)
 		s.dispatch()
 	}
+}
+
+// removeQueue removes the messages of a deleted queue, but for those that are being handed over:
+// it is called again when they are gone. The log keeps these if it has their handovers, and
+// otherwise the whole queue waits.
+func (s *Replica) removeQueue(id mq.QueueID) {
+	if !s.lead.courier.Volatile(id) {
+		s.lead.proposer.add(part{ops: queue.AppendDelete(nil, id), own: true, last: true})
+	}
+}
+
+// isDeleted reports whether a View, however old, shows that a queue was deleted.
+func isDeleted(v *meta.View, id mq.QueueID) bool {
+	return v.QueueByID(id) == nil && meta.DeclaredAt(id) <= v.Index()
 }
 
 // Sweep deletes queues that the metadata no longer has: a queue can be left
@@ -303,9 +329,9 @@ func (s *Replica) Sweep() {
 		if s.strays(view, id) {
 			attempt := s.state.Queue(id).Attempt() // a later one is not meant
 			s.lead.proposer.add(part{ops: queue.AppendStep(nil, queue.Left, id, attempt, nil), own: true})
-		} else if view.QueueByID(id) == nil && meta.DeclaredAt(id) <= view.Index() {
+		} else if q := s.lead.queues[id]; isDeleted(view, id) && (q == nil || len(q.exits.undecided) == 0) { // or QueueDeleted follows
 			s.forgetQueue(id)
-			s.lead.proposer.add(part{ops: queue.AppendDelete(nil, id), own: true, last: true})
+			s.removeQueue(id)
 		}
 	}
 	s.state.EachStaged(func(node uint32, run mq.RunID) {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"warren/amqp/wire"
+	"warren/broker/address"
 	"warren/broker/dispatch"
 	"warren/broker/route"
 	"warren/fsm/queue"
@@ -167,16 +168,21 @@ func (l *lead) cameBack(s *Replica, r *queue.Returned) {
 		return
 	}
 	q.returning.remove(r.Seq)
-	switch {
-	case q.rules.Exhausted(r.Failed): // a policy's limit may have gone meanwhile
-		s.leave(q, r.Seq, route.TooOften)
-		s.settleDropped(q)
-	case r.DueMs > s.nowMs():
-		q.wait(r.Seq, r.DueMs)
-	default:
-		q.d.Restore(r.Seq)
+	if q.rules.Exhausted(r.Failed) { // a policy's limit may have gone meanwhile
+		s.exceeds(q, r.Seq, address.TooOften)
+	} else {
+		s.comeBack(q, r.Seq)
 	}
 	l.touch(q)
+}
+
+// comeBack makes a withdrawn message that has come back ready again, or wait until it is due.
+func (s *Replica) comeBack(q *ledQueue, seq mq.Seq) {
+	if st := s.state.Queue(q.id); st != nil && st.Due(seq) > s.nowMs() {
+		q.wait(seq, st.Due(seq))
+	} else {
+		q.d.Restore(seq)
+	}
 }
 
 // forgetReturns forgets returns of messages that are gone.
@@ -201,10 +207,10 @@ func (q *ledQueue) forgetReturns(first, last mq.Seq) {
 func (s *Replica) carryOut(q *ledQueue, st *queue.Queue) {
 	st.EachNote(func(seq mq.Seq, n queue.Note) {
 		if n.Buried {
-			s.takeOut(q, seq, route.TooMany)
+			s.bury(q, seq)
 		}
 	})
-	s.settleDropped(q)
+	s.lead.touch(q)
 	q.unchecked = true
 	q.noteDelays(st)
 }
@@ -214,31 +220,31 @@ func (s *Replica) carryOut(q *ledQueue, st *queue.Queue) {
 func (s *Replica) checkDeliveryLimit(q *ledQueue, st *queue.Queue) {
 	q.unchecked = false
 	st.EachNote(func(seq mq.Seq, n queue.Note) {
-		if !n.Buried && q.rules.Exhausted(n.Failed) {
-			s.takeOut(q, seq, route.TooOften)
+		if !n.Buried && q.rules.Exhausted(n.Failed) && !q.d.Held(seq) {
+			s.exceeds(q, seq, address.TooOften)
 		}
 	})
-	s.settleDropped(q)
 }
 
-// takeOut makes a message leave that nobody may get, unless it does already.
-func (s *Replica) takeOut(q *ledQueue, seq mq.Seq, why route.Reason) {
+// bury makes a message leave that its queue has refused, unless it does already.
+func (s *Replica) bury(q *ledQueue, seq mq.Seq) {
 	if !q.d.Held(seq) {
-		s.leave(q, seq, why)
+		s.leave(q, seq, address.TooMany)
 	}
 }
 
-// shown is a message as a consumer gets it: with its counts, if it has any.
+// shown is a message as a consumer gets it: with its counts, if it has any, and without blind keys.
 func (s *Replica) shown(q *ledQueue, seq mq.Seq, redelivered bool, c mq.Content) mq.Content {
-	return withCounts(c, s.noteShown(q, seq, redelivered))
+	return withCounts(route.HideBlindKeys(c), s.noteShown(q, seq, redelivered))
 }
 
 // shownHead is the head of what shown is, and takes no longer for a large body.
 func (s *Replica) shownHead(q *ledQueue, seq mq.Seq, redelivered bool, c mq.Content) mq.Content {
+	c = route.HideBlindKeys(c.Head())
 	if head, ok := countedHead(c, s.noteShown(q, seq, redelivered), 0); ok {
 		return head
 	}
-	return c.Head()
+	return c
 }
 
 // noteShown is what a consumer is told of a message's attempts.

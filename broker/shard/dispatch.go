@@ -4,6 +4,7 @@ import (
 	"math"
 	"time"
 
+	"warren/broker/arguments"
 	"warren/broker/dispatch"
 	"warren/broker/peer"
 	"warren/fsm/meta"
@@ -38,15 +39,16 @@ func (s *Replica) dispatch() {
 		s.dispatchLater(l)
 		return
 	}
-	var asked []*ledQueue // with postponed requests
-	for _, q := range l.dirty {
+	var asked []*ledQueue               // with waiters
+	for i := 0; i < len(l.dirty); i++ { // a queue is touched again when its rules turn out to be old
+		q := l.dirty[i]
 		q.dirty = false
 		if l.queues[q.id] != q {
 			continue // deleted meanwhile
 		}
 		l.changes.note(q) // also what waited here for a lease
 		s.dispatchQueue(q)
-		if len(q.postponed) > 0 {
+		if len(q.waiters) > 0 {
 			asked = append(asked, q)
 		}
 	}
@@ -59,7 +61,7 @@ func (s *Replica) dispatch() {
 	}
 	l.expiries.arm(s, l)
 	for _, q := range asked {
-		s.servePostponed(q) // last: a request may dispatch again
+		s.serveWaiters(q) // last: a request may dispatch again
 	}
 }
 
@@ -89,6 +91,9 @@ func (s *Replica) dispatchQueue(q *ledQueue) {
 		return
 	}
 	if s.between(q.id) {
+		if !s.away(q.id) {
+			s.commitExits(q) // the queue cannot leave before them
+		}
 		return // touched when it is here again
 	}
 	if q.shortestTimeout > 0 {
@@ -101,10 +106,14 @@ func (s *Replica) dispatchQueue(q *ledQueue) {
 		s.endDelays(q, st)
 	}
 	s.reserve(q, st)
-	s.answerGets(q, st)
+	s.commitExits(q)
+	paused := s.awaitsRules(q)
+	if !paused {
+		s.answerGets(q, st)
+	}
 	now := s.nowMs()
 	paged := s.bodies.Paged(uint64(q.id))
-	for q.d.Withdrawn() < WithdrawnMax && !q.awaitsReturn(st) { // or rejections that cannot arrive anywhere pile up
+	for !paused && !s.throttled(q) && !q.awaitsReturn(st) { // or rejections pile up faster than they are sent
 		if paged && q.d.Able() && !s.headHere(q, st) {
 			break // touched when it is
 		}
@@ -123,7 +132,7 @@ func (s *Replica) dispatchQueue(q *ledQueue) {
 		s.deliver(q, k, seq, redelivered, rec.Body)
 		if noAck {
 			q.stats.DeliverNoAck++
-			q.drop(seq)
+			q.remove(seq, mq.AutoAcked)
 		} else {
 			q.stats.Deliver++
 		}
@@ -133,7 +142,7 @@ func (s *Replica) dispatchQueue(q *ledQueue) {
 	}
 	q.d.Trim(st)
 	s.reserve(q, st)
-	s.settleDropped(q)
+	s.commitExits(q)
 	if q.shortestTimeout > 0 {
 		s.watch(q)
 	}
@@ -246,7 +255,7 @@ func (s *Replica) answerGets(q *ledQueue, st *queue.Queue) {
 		}
 		if g.noAck {
 			q.stats.GetNoAck++
-			q.drop(seq)
+			q.remove(seq, mq.AutoAcked)
 		} else {
 			q.stats.Get++
 		}
@@ -256,7 +265,7 @@ func (s *Replica) answerGets(q *ledQueue, st *queue.Queue) {
 		s.stats.Delivered++
 		s.answerGet(q, g.asked, seq, redelivered, rec.Body)
 	}
-	s.settleDropped(q)
+	s.commitExits(q)
 }
 
 // answerGet answers with a message, or where its body is.
@@ -281,29 +290,6 @@ func (s *Replica) answerGet(q *ledQueue, a peer.Request, seq mq.Seq, redelivered
 	}
 }
 
-// drop notes a message that the leader itself settles.
-func (q *ledQueue) drop(seq mq.Seq) {
-	if n := len(q.dropped); n > 0 && q.dropped[n-1].last+1 == seq {
-		q.dropped[n-1].last = seq
-		return
-	}
-	q.dropped = append(q.dropped, seqRange{seq, seq})
-}
-
-// settleDropped proposes to settle what was handed out without ack. Settling
-// twice is settling once, so a failed proposal is simply repeated.
-func (s *Replica) settleDropped(q *ledQueue) {
-	if len(q.dropped) == 0 {
-		return
-	}
-	var ops []byte
-	for _, r := range q.dropped {
-		ops = queue.AppendDrop(ops, q.id, r.first, r.last)
-	}
-	q.dropped = q.dropped[:0]
-	s.lead.proposer.add(part{ops: ops, own: true, idle: true})
-}
-
 // reserve commits the delivered high-water mark ahead of dispatch, so that
 // after a failure every message that may have been handed out is told as
 // redelivered. Dispatch never passes the committed mark.
@@ -325,4 +311,36 @@ func (s *Replica) reserve(q *ledQueue, st *queue.Queue) {
 // lends reports whether a node can borrow.
 func (s *Replica) lends(to mq.NodeID) bool {
 	return to == s.lane.Self() || s.host.View().Level() >= meta.LevelParts
+}
+
+// dispatcher makes the dispatcher of a queue.
+func (s *Replica) dispatcher(q *ledQueue) *dispatch.Queue {
+	if q.rules.Priorities.Max == 0 {
+		return dispatch.New(arguments.SingleActive(q.rec))
+	}
+	usual := q.rules.Priorities.Rank(0, 0)
+	return dispatch.NewRanked(arguments.SingleActive(q.rec), dispatch.Ranks{
+		N: int(q.rules.Priorities.Max) + 1, Usual: usual,
+		Of: func(seq mq.Seq) uint8 {
+			if flags, priority, ok := s.bodies.Mark(uint64(q.id), uint64(seq)); ok {
+				return q.rules.Priorities.Rank(flags, priority)
+			}
+			return usual // gone, so it is never looked for
+		},
+	})
+}
+
+// rankAll tells the dispatcher of a new leader the rank of every message. A
+// queue that none has stated a priority in is not looked through.
+func (s *Replica) rankAll(q *ledQueue, st *queue.Queue) {
+	if q.rules.Priorities.Max == 0 {
+		return
+	}
+	if s.prioritized[q.id] {
+		for seq, ok := st.Next(1); ok; seq, ok = st.Next(seq + 1) {
+			flags, priority, _ := s.bodies.Mark(uint64(q.id), uint64(seq))
+			q.d.Enqueued(seq, q.rules.Priorities.Rank(flags, priority))
+		}
+	}
+	q.d.Enqueued(st.Last(), q.rules.Priorities.Rank(0, 0)) // all up to here, if none was named
 }

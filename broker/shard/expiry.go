@@ -4,9 +4,9 @@ import (
 	"container/heap"
 	"time"
 
+	"warren/broker/address"
 	"warren/broker/arguments"
 	"warren/broker/dispatch"
-	"warren/broker/route"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/mq"
@@ -17,13 +17,8 @@ import (
 // head of the queue, as RabbitMQ does: what is behind a message that lives
 // longer stays counted until its turn comes.
 
-const (
-	// expiryWaitMax is how long the timer for expiries sleeps at most.
-	expiryWaitMax = time.Hour
-	// WithdrawnMax is how many messages of a queue may be on their way out by
-	// the leader's decision; the next ones wait at the head.
-	WithdrawnMax = 4096
-)
+// expiryWaitMax is how long the timer for expiries sleeps at most.
+const expiryWaitMax = time.Hour
 
 // expired reports whether a message that comes next must not be handed out.
 func expired(expiryMs, nowMs int64, redelivered bool) bool {
@@ -36,11 +31,11 @@ func expired(expiryMs, nowMs int64, redelivered bool) bool {
 // expire removes an expired message that was picked for k. If too many are on
 // their way out already, it goes back to the head instead, and waits there.
 func (s *Replica) expire(q *ledQueue, k dispatch.Key, seq mq.Seq) bool {
-	if q.d.Withdrawn() >= WithdrawnMax {
+	if s.throttled(q) {
 		q.d.Return(k, []mq.Seq{seq})
 		return false
 	}
-	s.leave(q, seq, route.TimedOut)
+	s.leave(q, seq, address.TimedOut)
 	return true
 }
 
@@ -68,7 +63,7 @@ func (s *Replica) removeHeads(q *ledQueue, st *queue.Queue, nowMs int64) {
 func (s *Replica) expireHeads(q *ledQueue, st *queue.Queue, nowMs int64, able bool, over *excess) (soonestMs int64) {
 	ready := false
 	for rank := 0; q.mayExpire; {
-		if q.d.Withdrawn() >= WithdrawnMax {
+		if s.throttled(q) {
 			return 0 // looked at again with the next touch, when they are gone
 		}
 		seq, at, ok := q.d.FirstFrom(st, rank)
@@ -78,7 +73,7 @@ func (s *Replica) expireHeads(q *ledQueue, st *queue.Queue, nowMs int64, able bo
 		}
 		expiryMs, known := s.bodies.Expiry(uint64(q.id), uint64(seq))
 		if known && expired(expiryMs, nowMs, !able) {
-			s.leave(q, seq, route.TimedOut)
+			s.leave(q, seq, address.TimedOut)
 			over.less(q, seq)
 			rank = at
 			continue
@@ -96,10 +91,10 @@ func (s *Replica) expireHeads(q *ledQueue, st *queue.Queue, nowMs int64, able bo
 // in RabbitMQ, what would be handed out next, whatever its priority.
 func (s *Replica) dropHead(q *ledQueue, st *queue.Queue, over *excess) bool {
 	seq, ok := q.d.First(st)
-	if !ok || q.d.Withdrawn() >= WithdrawnMax {
+	if !ok || s.throttled(q) {
 		return false
 	}
-	s.leave(q, seq, route.TooMany)
+	s.exceeds(q, seq, address.TooMany)
 	over.less(q, seq)
 	return true
 }
@@ -130,7 +125,7 @@ func (s *Replica) notice(rec *meta.Queue) {
 	expiryMs, known := s.bodies.Expiry(uint64(rec.ID), uint64(seq))
 	// With priorities there are other heads than the lowest seq.
 	heads := s.prioritized[rec.ID] && arguments.RulesOf(rec).Priorities.Max > 0
-	if !known || expiryMs != 0 || arguments.RulesOf(rec).DropsHead() || heads || rec.Keeper != meta.NoKeeper || st.Noted() || s.state.AnyLeaves(rec.ID) {
+	if !known || expiryMs != 0 || arguments.RulesOf(rec).DropsHead() || heads || rec.Keeper != meta.NoKeeper || st.Noted() || st.HandsOver() || s.state.AnyLeaves(rec.ID) {
 		s.lead.touch(s.queue(rec))
 	}
 }

@@ -4,9 +4,9 @@ import (
 	"container/heap"
 	"slices"
 
+	"warren/broker/address"
 	"warren/broker/arguments"
 	"warren/broker/peer"
-	"warren/broker/route"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/internal/fields"
@@ -23,7 +23,7 @@ func (s *Replica) dispatchKept(q *ledQueue, st *queue.Queue) {
 		s.forgetOld(q, st)
 	}
 	q.goOnListing()
-	s.settleDropped(q)
+	s.commitExits(q)
 }
 
 // serveKept answers questions about a queue that an exchange keeps messages in.
@@ -48,7 +48,7 @@ func (s *Replica) serveKept(a peer.Request, kind byte, rec *meta.Queue, p *field
 // and routes it, by the type in x-delayed-type, when the delay is over. The
 // time is a wall clock time that the home node of the publisher computes; the
 // log only carries it, and the leader acts on it: it publishes the message
-// like a dead letter, at least once, and drops it when its queues have it.
+// like a dead letter (broker/handover), and drops it when its queues have it.
 const (
 	// delayedShownMax is how many delayed messages are listed at once.
 	delayedShownMax = 1000
@@ -164,15 +164,21 @@ func (s *Replica) releaseDue(q *ledQueue, st *queue.Queue) {
 		case next.dueMs > now:
 			s.lead.expiries.set(q, next.dueMs)
 			return
-		case q.d.Withdrawn() >= WithdrawnMax: // some have to arrive first: their settling touches the queue
+		case s.throttled(q): // some have to arrive first: their settling touches the queue
 			s.lead.expiries.set(q, 0)
 			return
 		default:
 			heap.Pop(&d.heap)
-			s.leave(q, next.seq, route.DelayOver)
+			s.release(q, next.seq)
 		}
 	}
 	s.lead.expiries.set(q, 0)
+}
+
+// release sends a message on its way whose delay is over. No policy has a say in that.
+func (s *Replica) release(q *ledQueue, seq mq.Seq) {
+	q.d.Withdraw(seq)
+	s.lead.courier.Send(q.id, address.Delay(q.rec), []mq.Seq{seq}, s.records())
 }
 
 // listDelayed answers Delayed. What is on its way already is not listed.
@@ -252,7 +258,7 @@ func (s *Replica) listNextDue(a peer.Request, rec *meta.Queue) {
 }
 
 // sendDelayed answers SendDelayed: the message is on its way as if its delay were over. If this
-// leader ends before it has arrived, its delay goes on.
+// leader ends before the log has that, its delay goes on.
 func (s *Replica) sendDelayed(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 	seq := mq.Seq(p.Uint())
 	if p.Err() != nil {
@@ -261,13 +267,12 @@ func (s *Replica) sendDelayed(a peer.Request, rec *meta.Queue, p *fields.Reader)
 	}
 	q, st := s.queue(rec), s.state.Queue(rec.ID)
 	switch {
-	case !s.lead.opened || q.d.Withdrawn() >= WithdrawnMax:
+	case !s.lead.opened || s.throttled(q):
 		a.TryAgain()
 	case st == nil || !st.Live(seq) || q.d.Held(seq):
 		a.OK(fields.AppendBool(nil, false))
 	default:
-		s.leave(q, seq, route.DelayOver)
-		s.settleDropped(q)
+		s.release(q, seq)
 		a.OK(fields.AppendBool(nil, true))
 	}
 }
@@ -291,12 +296,12 @@ func (s *Replica) cancelDelayed(a peer.Request, rec *meta.Queue, p *fields.Reade
 	}
 	q := s.queue(rec)
 	q.d.Withdraw(seq)
-	q.drop(seq)
+	q.remove(seq, mq.Purged)
 	if q.cancels == nil {
 		q.cancels = map[mq.Seq]peer.Request{}
 	}
 	q.cancels[seq] = a
-	s.settleDropped(q)
+	s.commitExits(q)
 }
 
 // cancelled answers those whose messages an entry has settled.
@@ -317,7 +322,8 @@ const (
 	historyBytesMax = 16 << 20
 )
 
-// forgetOld drops what is more than an exchange keeps. Runs with mu held.
+// forgetOld drops what is more than an exchange keeps. That is an argument of the exchange, which
+// no policy changes, so any View that has the queue says the same. Runs with mu held.
 func (s *Replica) forgetOld(q *ledQueue, st *queue.Queue) {
 	keep := int64(arguments.HistoryDefault)
 	if x := s.host.View().Exchange(q.rec.VHost, q.rec.Name); x != nil {
@@ -331,7 +337,7 @@ func (s *Replica) forgetOld(q *ledQueue, st *queue.Queue) {
 			return
 		}
 		q.d.Withdraw(seq)
-		q.drop(seq)
+		q.remove(seq, mq.OverLength)
 	}
 }
 

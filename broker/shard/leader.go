@@ -5,8 +5,8 @@ import (
 
 	"warren/broker/arguments"
 	"warren/broker/dispatch"
+	"warren/broker/handover"
 	"warren/broker/peer"
-	"warren/broker/route"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/internal/fields"
@@ -54,7 +54,10 @@ type lead struct {
 	// blockedBatches are the batches that wait for that, by node and in order.
 	blockedBatches map[mq.NodeID][]blockedBatch
 	expiries       expiries
-	deadLetters    *deadLetters // nil until something is dead-lettered
+	courier        *handover.Courier
+	confirmation   confirmation
+	records        bool // see Replica.records
+	removalLog     removalLog
 	moves          moves
 	regroups       regroups
 
@@ -72,7 +75,7 @@ type ledQueue struct {
 	asked     mq.Seq // delivered high-water mark proposed so far
 	askedIdly bool   // that may still wait for company
 	gets      []getRequest
-	postponed []postponedRequest // in the order of arrival
+	waiters   []*waiter // in the order of arrival
 	dirty     bool
 	changed   bool            // it is in changes
 	told      bool            // ChangedQueues has told of it
@@ -80,11 +83,11 @@ type ledQueue struct {
 	left      bool            // an auto-delete queue that consumers have left since one came
 	unused    bool            // it is being deleted, for that or by a client with a condition
 	blocked   bool            // no message may come in: see conditionalDelete
-	dropped   []seqRange      // handed out without ack, expired or too many: to be settled by the leader
-	sizes     *bodySizes      // nil if the queue has no limit in bytes
-	admitted  admitted        // and not applied yet; kept only if the queue refuses
-	room      room            // scratch of decide
-	returning returning       // empty unless the queue counts
+	exits     exits
+	sizes     *bodySizes // nil if the queue has no limit in bytes
+	admitted  admitted   // and not applied yet; kept only if the queue refuses
+	room      room       // scratch of decide
+	returning returning  // empty unless the queue counts
 	// mayExpire is false only if no message in the queue has an expiry.
 	mayExpire bool
 	delays    *delaying // of a delayed exchange's messages; nil until they were looked at
@@ -100,15 +103,11 @@ type ledQueue struct {
 	reported  []mq.NodeID     // nodes that have reported their consumers of it since it moved here
 	dueMs     int64           // the first of retryMs and headMs, while the queue is in expiries
 	expiryAt  int             // its place there
-	// lastDeadLetter is the last message that left for the dead-letter exchange.
-	lastDeadLetter mq.Seq
 	// shortestTimeout is the shortest timeout of its consumers, 0 if none has one.
 	// timeoutTimer is set while one of them may hold something.
 	shortestTimeout uint32
 	timeoutTimer    *time.Timer
 }
-
-type seqRange struct{ first, last mq.Seq }
 
 // Lead makes this node the group's dispatcher in term. Every entry of earlier
 // terms has been applied.
@@ -128,6 +127,7 @@ func (s *Replica) Lead(term uint64) {
 	s.shutAway()
 	l.changes.begin(s)
 	l.proposer.init(s, l)
+	s.startCourier(l)
 	for _, p := range s.lane.Peers() {
 		l.awaiting[p] = true
 	}
@@ -151,9 +151,8 @@ func (s *Replica) Follow() {
 	s.former.leave(l)
 	l.proposer.stop()
 	l.expiries.stop()
-	if l.deadLetters != nil {
-		l.deadLetters.stop()
-	}
+	l.courier.Stop()
+	l.confirmation.stop()
 	for _, a := range l.purges {
 		a.NotLead()
 	}
@@ -174,7 +173,7 @@ func (s *Replica) Follow() {
 	for _, q := range l.queues {
 		q.stopWatching()
 		q.idle.stop()
-		q.refusePostponed()
+		q.cancelWaiters()
 		for _, g := range q.gets {
 			g.asked.NotLead()
 		}
@@ -256,7 +255,8 @@ func (s *Replica) queue(rec *meta.Queue) *ledQueue {
 	q := &ledQueue{id: rec.ID, rec: rec, rules: arguments.RulesOf(rec)}
 	q.d = s.dispatcher(q)
 	s.countBodies(q)
-	if st := s.state.Queue(rec.ID); st != nil {
+	st := s.state.Queue(rec.ID)
+	if st != nil {
 		q.mayExpire = st.Count() > 0 // nobody has looked
 		s.rankAll(q, st)
 		// What an earlier leader may have handed out is told as redelivered. The mark is far
@@ -265,6 +265,9 @@ func (s *Replica) queue(rec *meta.Queue) *ledQueue {
 		q.asked = st.HighWater()
 	}
 	l.queues[rec.ID] = q
+	if st != nil && st.HandsOver() {
+		s.withdrawLeaving(q, st)
+	}
 	if rec.Arrived != 0 {
 		s.arrived(q)
 	}
@@ -273,7 +276,7 @@ func (s *Replica) queue(rec *meta.Queue) *ledQueue {
 		l.changes.count(rec.ID, counted{}) // begin may not have known whose it is
 	}
 	l.changes.note(q)
-	if st := s.state.Queue(rec.ID); st != nil && st.Noted() {
+	if st != nil && st.Noted() {
 		s.carryOut(q, st)
 	}
 	s.goOnMoving(q)
@@ -290,36 +293,18 @@ func (l *lead) applied(s *Replica, fx *queue.Effects) {
 	s.stats.Enqueued += uint64(len(fx.Enqueued))
 	s.stats.Deduplicated += fx.Filtered
 	for i := range fx.Enqueued {
-		m := &fx.Enqueued[i]
-		q := l.queues[m.Queue]
-		if q == nil {
-			rec := s.living(s.host.View(), m.Queue)
-			if rec == nil {
-				continue // deleted, or not known yet: who makes it looks at what is in it
-			}
-			q = s.queue(rec)
-		}
-		q.stats.Publish++
-		if m.ExpiryMs != 0 {
-			q.mayExpire = true
-		}
-		if q.rules.Priorities.Max > 0 {
-			q.d.Enqueued(m.Seq, q.rules.Priorities.Rank(m.Flags, m.Priority))
-		}
-		if q.delays != nil {
-			q.delays.add(delayed{m.ExpiryMs, m.Seq})
-		}
-		if m.Buried {
-			s.takeOut(q, m.Seq, route.TooMany)
-		}
-		l.touch(q)
+		l.enqueued(s, &fx.Enqueued[i])
+	}
+	for i := range fx.Staged {
+		l.staged(s, &fx.Staged[i])
+	}
+	for _, r := range fx.Removed {
+		l.removed(s, r)
 	}
 	for i := range fx.Settled {
 		r := &fx.Settled[i]
 		s.stats.Settled += uint64(r.Last-r.First) + 1
-		if l.deadLetters != nil {
-			l.deadLetters.settled(r.Queue, r.First, r.Last)
-		}
+		l.courier.Settled(r.Queue, r.First, r.Last)
 		if q := l.queues[r.Queue]; q != nil {
 			q.d.Settled(r.First, r.Last)
 			q.forgetReturns(r.First, r.Last)
@@ -351,6 +336,47 @@ func (l *lead) applied(s *Replica, fx *queue.Effects) {
 	}
 }
 
+// enqueued takes a message that has entered a queue.
+func (l *lead) enqueued(s *Replica, m *queue.Enqueued) {
+	q := l.queues[m.Queue]
+	if q == nil {
+		rec := s.living(s.host.View(), m.Queue)
+		if rec == nil {
+			return // deleted, or not known yet: who makes it looks at what is in it
+		}
+		q = s.queue(rec)
+	}
+	q.stats.Publish++
+	if m.ExpiryMs != 0 {
+		q.mayExpire = true
+	}
+	if q.rules.Priorities.Max > 0 {
+		q.d.Enqueued(m.Seq, q.rules.Priorities.Rank(m.Flags, m.Priority))
+	}
+	if q.delays != nil {
+		q.delays.add(delayed{m.ExpiryMs, m.Seq})
+	}
+	if m.Buried {
+		s.bury(q, m.Seq)
+	}
+	l.touch(q)
+}
+
+// removed counts and logs committed removals. QueueDeleted and sender.Ended log theirs: the
+// queue's name may be gone by the commit.
+func (l *lead) removed(s *Replica, r queue.Removed) {
+	s.stats.Removed[r.Why] += r.Count
+	if r.Why == mq.Acknowledged || r.Why == mq.QueueDeleted || r.Why == mq.Undelivered {
+		return
+	}
+	if q := l.queues[r.Queue]; q != nil {
+		l.changes.note(q)
+		s.logRemoval(q.rec, r.Why, r.Count)
+	} else {
+		s.logRemoval(s.host.View().QueueByID(r.Queue), r.Why, r.Count)
+	}
+}
+
 // forgetQueue drops what the leader knows of a queue that is gone.
 func (s *Replica) forgetQueue(id mq.QueueID) {
 	s.lead.changes.count(id, counted{})
@@ -359,15 +385,11 @@ func (s *Replica) forgetQueue(id mq.QueueID) {
 		return
 	}
 	delete(s.lead.queues, id)
-	if d := s.lead.deadLetters; d != nil {
-		d.pending.look(id) // its dead letters go too
-		d.wake()
-	}
 	s.lead.expiries.forget(q)
 	s.lead.moves.forget(q)
 	q.idle.stop()
 	q.stopWatching()
-	q.refusePostponed()
+	q.cancelWaiters()
 	for _, g := range q.gets {
 		g.asked.Fail(meta.NoQueue(q.rec.VHost, q.rec.Name))
 	}

@@ -180,6 +180,10 @@ func (s *Replica) excess(q *ledQueue, st *queue.Queue) (e excess) {
 	if w := q.sizes; w != nil && w.known && w.total > q.rules.MaxBytes {
 		e.bytes = q.readyBytes() - q.rules.MaxBytes
 	}
+	if e.any() && s.lead.confirmation.late {
+		s.confirmRules(q) // the queue stays over its limit until that is known to hold
+		return excess{}
+	}
 	return e
 }
 

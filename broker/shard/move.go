@@ -2,11 +2,11 @@ package shard
 
 import (
 	"slices"
-	"time"
 
+	"warren/broker/address"
 	"warren/broker/browse"
+	"warren/broker/handover"
 	"warren/broker/peer"
-	"warren/broker/route"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/internal/fields"
@@ -14,22 +14,21 @@ import (
 )
 
 // Operators move messages to other queues, copy them, and delete some. A message that is
-// moved is withdrawn, and the group's log says where it goes before it is sent. So a
-// later leader hands it out to nobody, and sends it again, to queues that remember what
-// they took. It leaves its queue when the others have it. If they take nothing it stays,
+// moved is withdrawn and handed over (broker/handover), and the group's log says so before
+// it is sent. It leaves its queue when the others have it. If they take nothing it stays,
 // at its place.
-//
-// What is sent by a leader that has ended may come late, as long as its node lives. So
-// what an earlier leader may have sent does not go back to its place because a queue is
-// full: it goes on being sent until there is room.
+
+// place names a message of a group.
+type place struct {
+	queue mq.QueueID
+	seq   mq.Seq
+}
 
 const (
 	// MoveMax is how many messages one question names.
 	MoveMax = 256
 	// movesAtOnce is how many questions a leader works at.
 	movesAtOnce = 32
-	// moveRefusals is how often a full queue may refuse a message before it stays.
-	moveRefusals = 3
 )
 
 // moves are the questions that a leader works at. Guarded by Replica.mu.
@@ -77,7 +76,7 @@ func (s *Replica) move(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 	case !deletes && to.Copy == 0 && s.host.View().Level() < meta.LevelMoves: // older nodes could not read the log
 		a.Fail(mq.Errorf(mq.PreconditionFailed, "messages can be moved when all nodes of the cluster run this build: until then they can be copied and deleted"))
 		return
-	case !l.opened || len(l.moves.asks) >= movesAtOnce || s.queue(rec).unused || s.queue(rec).d.Withdrawn() > WithdrawnMax-MoveMax:
+	case !l.opened || len(l.moves.asks) >= movesAtOnce || s.queue(rec).unused || s.queue(rec).d.Withdrawn()-l.courier.Blocked(rec.ID) > WithdrawnMax-MoveMax:
 		a.TryAgain()
 		return
 	}
@@ -111,7 +110,8 @@ func (s *Replica) withdraw(q *ledQueue, ask *moveAsk, deletes bool) (free []mq.S
 	st, m := s.state.Queue(q.id), &s.lead.moves
 	for i, seq := range ask.seqs {
 		at := place{q.id, seq}
-		leaves := !deletes && s.state.Leaves(q.id, seq) && m.waiting[at] == nil
+		x := s.lead.courier.Letter(q.id, seq)
+		leaves := !deletes && x != nil && x.Why == address.Moved && m.waiting[at] == nil
 		switch {
 		case st == nil || !st.Live(seq):
 			ask.set(i, peer.MessageGone)
@@ -130,13 +130,17 @@ func (s *Replica) withdraw(q *ledQueue, ask *moveAsk, deletes bool) (free []mq.S
 
 func (s *Replica) deleteMessages(q *ledQueue, ask *moveAsk) {
 	for _, seq := range s.withdraw(q, ask, true) {
-		q.drop(seq)
+		q.remove(seq, mq.Purged)
 	}
-	s.settleDropped(q)
+	s.commitExits(q)
 }
 
 func (s *Replica) moveMessages(q *ledQueue, ask *moveAsk, to *browse.Destination) {
-	if free := s.withdraw(q, ask, false); len(free) > 0 {
+	switch free := s.withdraw(q, ask, false); {
+	case len(free) == 0:
+	case s.records():
+		s.lead.courier.Send(q.id, address.Move(q.rec, *to), free, true)
+	default:
 		s.lead.proposer.add(part{ops: queue.AppendMove(nil, q.id, to.Append(nil), free), own: true})
 	}
 }
@@ -150,146 +154,67 @@ func (s *Replica) copyMessages(q *ledQueue, ask *moveAsk, to *browse.Destination
 			ask.set(i, peer.MessageGone)
 			continue
 		}
-		s.send(q, deadLetter{DeadLetter: route.DeadLetter{Seq: seq, Why: route.Copied, To: to}})
+		s.lead.courier.Send(q.id, address.Move(q.rec, *to), []mq.Seq{seq}, false)
 	}
 }
 
-// moving hears that a message leaves for another queue, or stays after all.
-func (l *lead) moving(s *Replica, m *queue.Moving) {
-	q := l.queues[m.Queue]
-	if q == nil {
-		return // who makes it looks for what leaves it
+// moving hears, below feature level 9, that a message leaves for another queue, or stays after all.
+func (l *lead) moving(m *queue.Moving) {
+	if m.To == nil {
+		l.courier.Settled(m.Queue, m.Seq, m.Seq)
+		l.stayed(m.Queue, m.Seq)
+	} else if q := l.queues[m.Queue]; q != nil { // or goOnMoving finds it
+		l.courier.Send(q.id, loggedAddress(q, m), []mq.Seq{m.Seq}, false)
 	}
-	if m.To != nil {
-		s.sendMoved(q, m, false)
-		return
-	}
-	at := place{m.Queue, m.Seq}
-	q.d.Keep(m.Seq)
-	l.touch(q)
-	l.moves.end(at, l.moves.why[at])
 }
 
-func (s *Replica) sendMoved(q *ledQueue, m *queue.Moving, unsure bool) {
+func loggedAddress(q *ledQueue, m *queue.Moving) *address.Address {
 	p := fields.Read(m.To)
-	to := browse.ReadDestination(&p)
-	s.send(q, deadLetter{DeadLetter: route.DeadLetter{Seq: m.Seq, Why: route.Moved, To: &to}, unsure: unsure})
+	return address.Move(q.rec, browse.ReadDestination(&p))
 }
 
-// goOnMoving sends what an earlier leader may have sent.
+// goOnMoving sends what an earlier leader may have sent below feature level 9.
 func (s *Replica) goOnMoving(q *ledQueue) {
 	s.state.EachMove(func(m queue.Moving) {
 		if m.Queue == q.id && !q.d.Held(m.Seq) {
 			q.d.Withdraw(m.Seq)
-			s.sendMoved(q, &m, true)
+			s.lead.courier.Resend(q.id, loggedAddress(q, &m), m.Seq)
 		}
 	})
 }
 
-// answered is a message that was sent, after an answer. With no refusals and no Owed it
-// has arrived.
-func (x deadLetter) answered(o mq.Outcome) deadLetter {
-	switch o {
-	case mq.Confirmed:
-		x.refusals, x.Owed = 0, nil
-	case mq.Refused:
-		x.refusals++
-	default: // a node has ended, and nobody knows
-		x.refusals, x.unsure = max(x.refusals, 1), true
-	}
-	return x
-}
-
-// lost is a message that no queue takes. If some of its queues have it, the others have
-// gone, and that is all.
-func (x deadLetter) lost() deadLetter {
-	if len(x.Owed) > 0 {
-		return x.answered(mq.Confirmed)
-	}
-	x.refusals = noQueue
-	return x
-}
-
-// noQueue is for refusals of a message that there is no queue for.
-const noQueue = ^uint(0)
-
-// moveAnswered goes on with messages that were moved or copied, or refused.
-func (s *Replica) moveAnswered(l *lead, all []deadLetter) {
-	if len(all) == 0 {
-		return
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.lead != l {
-		return // sent again by whoever leads now
-	}
-	for i := range all {
-		x := &all[i]
-		switch {
-		case x.refusals == 0:
-			s.hasMoved(l, x)
-		case x.refusals == noQueue:
-			s.stays(l, x, peer.MessageLost)
-		case x.refusals >= moveRefusals && len(x.Owed) > 0 && x.Why == route.Copied:
-			l.moves.tell(x, peer.MessageMoved) // as far as there was room
-		case x.refusals >= moveRefusals && len(x.Owed) == 0 && (!x.unsure || x.Why == route.Copied): // a copy is no loss
-			s.stays(l, x, peer.MessageRefused)
-		default:
-			if x.refusals >= moveRefusals && x.Why == route.Moved { // nobody should wait for that
-				l.moves.end(place{x.Queue.ID, x.Seq}, peer.MessageWaits)
-			}
-			s.sendAgain(l, *x)
-		}
-	}
-	for i := range all {
-		if q := l.queues[all[i].Queue.ID]; q != nil {
-			s.settleDropped(q) // does nothing the second time
-		}
-	}
-}
-
-// hasMoved takes a message out of its queue that others have now.
-func (s *Replica) hasMoved(l *lead, x *deadLetter) {
-	if x.Why == route.Copied {
-		l.moves.tell(x, peer.MessageMoved)
-		return
-	}
-	st, q := s.state.Queue(x.Queue.ID), l.queues[x.Queue.ID]
-	if q != nil && st != nil && st.Live(x.Seq) {
-		q.drop(x.Seq)
-		l.deadLetters.gone[place{x.Queue.ID, x.Seq}] = struct{}{}
-	}
+// moveOutcome is the outcome of a handover as the operator's node is told it.
+func moveOutcome(how handover.Outcome) byte {
+	return [...]byte{
+		handover.Arrived: peer.MessageMoved, handover.Nowhere: peer.MessageLost, handover.Refused: peer.MessageRefused, handover.Missing: peer.MessageGone,
+	}[how]
 }
 
 // stays has a message stay where it is. It may be handed out before the next leader
 // knows, so the log says that, too.
-func (s *Replica) stays(l *lead, x *deadLetter, why byte) {
-	if x.Why == route.Copied {
-		l.moves.tell(x, why)
-		return
-	}
+func (s *Replica) stays(x *handover.Letter, how handover.Outcome) {
+	l, seqs := s.lead, []mq.Seq{x.Seq}
 	if l.moves.why == nil {
 		l.moves.why = map[place]byte{}
 	}
-	l.moves.why[place{x.Queue.ID, x.Seq}] = why
-	ops := queue.AppendReserve(nil, x.Queue.ID, x.Seq)
-	l.proposer.add(part{ops: queue.AppendStay(ops, x.Queue.ID, []mq.Seq{x.Seq}), own: true})
+	l.moves.why[place{x.Source, x.Seq}] = moveOutcome(how)
+	ops := queue.AppendReserve(nil, x.Source, x.Seq)
+	if x.Recorded {
+		ops = queue.AppendHandover(ops, &queue.HandoverOp{Stage: queue.Abandon, Queue: x.Source, Seqs: seqs, Ticket: x.Ticket})
+	} else {
+		ops = queue.AppendStay(ops, x.Source, seqs)
+	}
+	l.proposer.add(part{ops: ops, own: true})
 }
 
-// sendAgain sends a message after a while, longer each time.
-func (s *Replica) sendAgain(l *lead, x deadLetter) {
-	wait := deadLetterRetryMax
-	if x.refusals < 8 {
-		wait = min(wait, deadLetterRetry<<(x.refusals-1))
+// stayed hears that stays is committed.
+func (l *lead) stayed(id mq.QueueID, seq mq.Seq) {
+	if q := l.queues[id]; q != nil {
+		q.d.Keep(seq)
+		l.touch(q)
 	}
-	time.AfterFunc(wait, func() {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		if s.lead == l {
-			l.deadLetters.pending.add(false, x)
-			l.deadLetters.wake()
-		}
-	})
+	at := place{id, seq}
+	l.moves.end(at, l.moves.why[at])
 }
 
 // settled hears that first..last of a queue are gone.
@@ -320,10 +245,10 @@ func (m *moves) end(at place, outcome byte) {
 	delete(m.why, at)
 }
 
-// tell notes what became of a copy.
-func (m *moves) tell(x *deadLetter, outcome byte) {
+// copied notes what became of a copy.
+func (m *moves) copied(x *handover.Letter, how handover.Outcome) {
 	if ask := m.asks[x.To.Copy]; ask != nil {
-		ask.tell(x.Seq, outcome)
+		ask.tell(x.Seq, moveOutcome(how))
 		m.answer(ask)
 	}
 }

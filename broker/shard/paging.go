@@ -23,12 +23,9 @@ func (p pages) Arrived(id uint64) {
 	if l == nil {
 		return
 	}
+	l.courier.Loaded(mq.QueueID(id))
 	if q := l.queues[mq.QueueID(id)]; q != nil {
 		l.touch(q)
-		if l.deadLetters != nil {
-			l.deadLetters.pending.look(q.id)
-			l.deadLetters.wake()
-		}
 		p.s.dispatch()
 	}
 }

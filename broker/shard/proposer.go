@@ -66,7 +66,9 @@ type part struct {
 
 	own  bool
 	idle bool // nobody waits for it: settlements alone, or a mark that is not needed yet
-	last bool // nothing may follow in its entry: it deletes a queue, and one entry has no order between that and an enqueue
+	// applied is called, with mu held, once this part of the leader's own and all before it are applied.
+	applied func()
+	last    bool // nothing may follow in its entry: it deletes a queue, and one entry has no order between that and an enqueue
 }
 
 func (p *proposer) init(s *Replica, l *lead) {
@@ -231,6 +233,15 @@ func (p *proposer) proposed(s *Replica, l *lead, own []part, began time.Time, er
 		p.again = append(p.again, own...)
 	} else if !p.refused {
 		p.retries = 0
+	}
+	for _, x := range own {
+		switch {
+		case x.applied == nil || err != nil:
+		case p.refused: // an entry before it is in doubt
+			p.again = append(p.again, x)
+		default:
+			x.applied()
+		}
 	}
 	switch {
 	case p.refused && p.inFlight == 0:

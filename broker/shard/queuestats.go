@@ -16,6 +16,7 @@ type QueueStats struct {
 	Consumers      uint32
 	Messages       mq.MessageStats // while this node led
 	First          bool            // ChangedQueues has not told of it before
+	Removed        mq.Removals     // if the node leads; replicated, so not only while it led
 	Bytes          QueueBytes      // if the node leads; ChangedQueues does not tell
 }
 
@@ -177,7 +178,7 @@ func (s *Replica) QueueStats(ids []mq.QueueID) (all []QueueStats) {
 			continue
 		}
 		st := s.stat(id)
-		x := QueueStats{ID: id, Led: true, Ready: st.Ready, Unacked: st.Unacked, Consumers: st.Consumers, Bytes: s.bytesOf(id, st)}
+		x := QueueStats{ID: id, Led: true, Ready: st.Ready, Unacked: st.Unacked, Consumers: st.Consumers, Bytes: s.bytesOf(id, st), Removed: s.state.Removals(id)}
 		if q := s.lead.queues[id]; q != nil {
 			x.Messages = q.stats
 		} else {

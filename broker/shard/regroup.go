@@ -244,7 +244,7 @@ func (s *Replica) tryLeave(id mq.QueueID, attempt uint64) (told <-chan []byte, e
 		return nil, errTooLong
 	}
 	if q := s.lead.queues[id]; q != nil {
-		s.settleDropped(q)
+		s.commitExits(q)
 	}
 	s.lead.regroups.shut[id] = true
 	s.lead.proposer.add(part{ops: queue.AppendStep(nil, queue.Away, id, attempt, nil), own: true})
@@ -254,7 +254,8 @@ func (s *Replica) tryLeave(id mq.QueueID, attempt uint64) (told <-chan []byte, e
 // freeToLeave reports whether no message of a queue is on its way elsewhere. Runs with mu held.
 func (s *Replica) freeToLeave(id mq.QueueID) bool {
 	q := s.lead.queues[id]
-	return !s.state.AnyLeaves(id) && (q == nil || q.d.Withdrawn() == 0 && len(q.returning.of) == 0 && !q.unused)
+	st := s.state.Queue(id)
+	return !s.state.AnyLeaves(id) && (st == nil || !st.HandsOver()) && (q == nil || q.d.Withdrawn() == 0 && len(q.returning.of) == 0 && !q.unused)
 }
 
 // takeStep puts a step of a queue's way to this group into the log. The question may be asked

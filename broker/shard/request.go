@@ -25,62 +25,6 @@ func (s *Replica) Serve(a peer.Request, kind byte, p *fields.Reader) {
 	}
 }
 
-// postponedRequest waits for entries that the leader proposed before it came, because a client
-// would see them as done.
-type postponedRequest struct {
-	asked    peer.Request
-	kind     byte
-	body     []byte
-	returns  uint64 // the last proposal of returns
-	reserved mq.Seq // the delivered high-water mark
-}
-
-// postpone makes a request wait if its outcome depends on such entries, and reports whether it
-// does. Runs with mu held.
-func (s *Replica) postpone(q *ledQueue, a peer.Request, kind byte, body []byte) bool {
-	w := postponedRequest{asked: a, kind: kind}
-	switch kind {
-	case peer.CallStat, peer.CallPurge, peer.CallBrowse, peer.CallMove, peer.CallRemove:
-		w.returns = q.returning.proposed
-	case peer.CallBarrier: // its response comes behind the deliveries that only wait for the mark
-		if st := s.state.Queue(q.id); st != nil && !s.between(q.id) {
-			w.reserved = min(q.asked, st.Last())
-		}
-	}
-	if !s.mustWait(q, &w) {
-		return false
-	}
-	w.body = slices.Clone(body)
-	q.postponed = append(q.postponed, w)
-	return true
-}
-
-func (s *Replica) mustWait(q *ledQueue, w *postponedRequest) bool {
-	if st := s.state.Queue(q.id); st != nil && st.HighWater() < w.reserved {
-		return true
-	}
-	q.returning.refresh()
-	return q.returning.oldest <= w.returns
-}
-
-// servePostponed serves the requests that need not wait any more. Runs with mu held, after
-// dispatch: consumers get a message before a later request sees it.
-func (s *Replica) servePostponed(q *ledQueue) {
-	for len(q.postponed) > 0 && !s.mustWait(q, &q.postponed[0]) {
-		w := q.postponed[0]
-		q.postponed = q.postponed[1:]
-		s.serve(w.asked, w.kind, q.id, new(fields.Read(w.body)))
-	}
-}
-
-// refusePostponed makes the nodes repeat their requests: the queue or the leadership is gone.
-func (q *ledQueue) refusePostponed() {
-	for _, w := range q.postponed {
-		w.asked.TryAgain()
-	}
-	q.postponed = nil
-}
-
 // serve answers a request about a queue. Runs with mu held.
 func (s *Replica) serve(a peer.Request, kind byte, id mq.QueueID, p *fields.Reader) {
 	view := s.host.View()

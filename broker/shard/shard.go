@@ -10,8 +10,8 @@ import (
 
 	"warren/broker/consistency"
 	"warren/broker/grouplog"
+	"warren/broker/handover"
 	"warren/broker/peer"
-	"warren/broker/route"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/internal/buffer"
@@ -21,19 +21,12 @@ import (
 
 // Host is what a shard asks of the metadata and says to it.
 type Host interface {
-	View() *meta.View
+	handover.Node
+	// Held returns current metadata if that needs no request. Must not block.
+	Held() (meta.Current, bool)
 	// Delete has a queue deleted on every node if confirm agrees, and calls done when
 	// that is decided, or with an error after patience at the latest. Must not block.
 	Delete(id mq.QueueID, patience time.Duration, confirm func(meta.Current) bool, done func(gone bool, err error))
-	// Forward publishes dead letters, and returns those that reach no queue.
-	// Of each of the others, to hears once. Must not block.
-	Forward(letters []route.DeadLetter, to route.DeadLetterConfirmer) (nowhere []route.DeadLetter)
-	// MayRoute blocks until what has come so far may be routed by the View that
-	// this node has then. With sure, what is not in that is not there.
-	MayRoute(ctx context.Context) (sure bool, err error)
-	// ReadIndex blocks until View is at least as new as every change that was
-	// acknowledged before the call.
-	ReadIndex(ctx context.Context) error
 }
 
 // Replica is one group's queues on one node: the state machine that its log

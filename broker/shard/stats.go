@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"warren/broker/address"
 	"warren/broker/peer"
 	"warren/mq"
 )
@@ -11,12 +12,13 @@ import (
 // Stats counts what a shard did as a leader.
 type Stats struct {
 	Enqueued, Delivered, Redelivered, Settled, Returned, Expired uint64
-	Overflowed                                                   uint64 // out of a queue that was full
-	Refused                                                      uint64 // by a queue that was full; once for each
-	DeadLettered                                                 uint64 // taken by the queues that they went to
-	LettersDropped                                               uint64 // dead letters that no queue took
-	Recalled                                                     uint64 // deliveries, for consumer timeouts
-	Deduplicated                                                 uint64 // that had been there; once for each queue
+	Overflowed                                                   uint64      // out of a queue that was full
+	Refused                                                      uint64      // by a queue that was full; once for each
+	DeadLettered                                                 uint64      // taken by the queues that they went to
+	LettersDropped                                               uint64      // dead letters that no queue took
+	Recalled                                                     uint64      // deliveries, for consumer timeouts
+	Deduplicated                                                 uint64      // that had been there; once for each queue
+	Removed                                                      mq.Removals // by reason, from feature level 9 on
 }
 
 // Add adds the counts of another shard.
@@ -33,6 +35,17 @@ func (a *Stats) Add(b Stats) {
 	a.LettersDropped += b.LettersDropped
 	a.Recalled += b.Recalled
 	a.Deduplicated += b.Deduplicated
+	a.Removed.Add(&b.Removed)
+}
+
+// countExit counts a message that is dropped or dead-lettered.
+func (a *Stats) countExit(why address.Reason) {
+	switch why {
+	case address.TimedOut:
+		a.Expired++
+	case address.TooMany:
+		a.Overflowed++
+	}
 }
 
 // stat runs with mu held.
@@ -140,9 +153,7 @@ func (s *Replica) Status(id mq.QueueID) (st Status) {
 	for _, batches := range l.blockedBatches {
 		st.BlockedBatches += len(batches)
 	}
-	if d := l.deadLetters; d != nil {
-		st.DeadLettering, st.DeadLettersDone = len(d.pending.of), len(d.gone)
-	}
+	st.DeadLettering, st.DeadLettersDone = l.courier.Backlog()
 	if q := l.queues[id]; q != nil {
 		st.Known, st.Gets, st.Deleting, st.Withdrawn, st.Returning = true, len(q.gets), q.unused, q.d.Withdrawn(), len(q.returning.of)
 		st.Delayed, st.RetryAtMs, st.ExpiresAtMs = q.d.Deferred(), q.retryMs, q.idle.endMs()

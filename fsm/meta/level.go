@@ -69,6 +69,14 @@ const LevelShortLeases = 8
 // of a queue that it moves or deletes: QueueLeaveIf, QueueDeleteIf.
 const LevelExpectations = 9
 
+// LevelHandovers is the level from which on a queue group's log has rejects, the reasons of
+// removals, and handovers with tickets: queue.Reject, queue.AppendRemove, queue.AppendHandover.
+const LevelHandovers = 9
+
+// LevelBlindKeys is the level from which on a stored message keeps its BCC header for its dead
+// letter: leaders take it off what they deliver.
+const LevelBlindKeys = 9
+
 // LevelSetting is the name of the cluster's level among the settings, which
 // builds of all levels can read.
 const LevelSetting = "feature_level"

@@ -25,11 +25,12 @@ var primitives = []struct{ names, rooms []string }{
 		[]string{"node"},
 	},
 	{[]string{"Propose"}, []string{"node"}},
+	{[]string{"decideBy"}, []string{"broker/shard"}}, // whether a message is dropped or dead-lettered
 	{[]string{"AllowPublish", "AllowTopic"}, []string{"broker", "node", "management"}},
 }
 
 // sources are the methods that return a meta.Current.
-var sources = []string{"Current", "current", "Leased"}
+var sources = []string{"Current", "current", "Leased", "Held"}
 
 // unchecked are the functions that may use a primitive without a meta.Current, and why.
 var unchecked = map[string]string{
@@ -46,6 +47,8 @@ var unchecked = map[string]string{
 	"node.Revive":               "an operator's order that reads no metadata",
 
 	"broker/topology.AllowPublish": "is itself a primitive",
+	"broker/shard.decideBy":        "is itself a primitive",
+	"broker/shard.QueueDeleted":    "has the last record of the queue",
 	"broker/session.admit":         "Publish loads the View under the lease",
 	"broker/session.allowTopics":   "Publish loads the View under the lease",
 }

@@ -1,0 +1,398 @@
+package handover
+
+import (
+	"bytes"
+	"context"
+	"log/slog"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"warren/broker/address"
+	"warren/broker/peer"
+	"warren/broker/route"
+	"warren/fsm/meta"
+	"warren/fsm/queue"
+	"warren/mq"
+	"warren/storage/segment"
+)
+
+// A letter goes through these steps:
+//
+//  1. It waits in the pending list of its queue until its message is in memory and there is room.
+//  2. It is routed by current metadata. A recorded letter waits until the log has its queues.
+//  3. It is sent through the outboxes of this node, and waits for their confirms.
+//  4. The Shard removes the message, or the letter is parked and starts over for the queues that
+//     do not have it.
+
+// Bounds of the letters in flight from one group: those in steps 2 and 3.
+const (
+	inFlightMax      = route.DeadLettersRemembered / 4 // see Courier.room
+	inFlightBytesMax = 4 << 20
+	// batchMax is how many messages are fetched at once, under the Shard's lock.
+	batchMax = 64
+	// stallAfter is when an unanswered letter stops counting as in flight. The outbox of its
+	// silent group refuses further letters by then, so their number stays bounded.
+	stallAfter = peer.StallWait + stallLook
+	stallLook  = time.Second
+)
+
+// Node is what a Courier needs of its node. It is called without the Shard's lock.
+type Node interface {
+	View() *meta.View
+	// Leased blocks until it has current metadata and the node can send to groups.
+	Leased(ctx context.Context) (meta.Current, error)
+	// Pack routes a message; see route.Router.Pack.
+	Pack(c meta.Current, x *route.Handover) (route.Parcel, error)
+	// Forward sends parcels, and tells to the outcome of each. It must not block.
+	Forward(parcels []route.Parcel, to route.ParcelConfirmer)
+}
+
+// Shard is the leader that a Courier works for. Its lock guards the Courier: it is held for every
+// call of the Courier's methods but Confirm and Owed, and for every call of the methods below.
+type Shard interface {
+	sync.Locker
+	// Propose appends operations to the group's log.
+	Propose(ops []byte)
+	// Lease reports whether it is certain that no other node leads.
+	Lease() bool
+	// Ended tells the outcome of a letter. The Shard removes the message, or abandons the handover.
+	Ended(x *Letter, how Outcome)
+	// Blocked tells that a letter waits, possibly for long, until its destination takes it.
+	Blocked(x *Letter)
+	// Drained tells that a queue has no handovers any more.
+	Drained(id mq.QueueID)
+	// Flush follows calls of Ended and Blocked.
+	Flush()
+}
+
+// Options are what a Courier needs.
+type Options struct {
+	Group  mq.GroupID
+	Term   uint64
+	State  *queue.State
+	Bodies *segment.Store
+	Node   Node
+	Shard  Shard
+	Log    *slog.Logger
+}
+
+// Courier carries out the handovers of one group for its leader.
+type Courier struct {
+	group  mq.GroupID
+	term   uint64
+	state  *queue.State
+	bodies *segment.Store
+	node   Node
+	shard  Shard
+	slog   *slog.Logger
+	kick   chan struct{}      // cap 1: there is work
+	stop   context.CancelFunc // nil until the goroutine is needed
+
+	stopped bool
+	added   uint64 // letters so far
+	sources map[mq.QueueID]*source
+	pending pending
+	ledger  *ledger
+	lots    map[string]*lot
+	ready   []*Letter // routed, and not sent yet
+	ended   int       // letters whose outcome is not committed
+
+	flying  map[uint64]*Letter // by tag
+	stalled map[uint64]*Letter // by tag; see stallAfter
+	bytes   int                // of flying
+	tags    uint64             // the last one
+	oldest  uint64             // no letter in flight has a lower tag
+	watched bool               // a timer looks for stalled letters
+
+	mu      sync.Mutex
+	answers []answer // guarded by mu; one for each letter in flight at most
+}
+
+// New returns a Courier without letters.
+func New(o Options) *Courier {
+	return &Courier{
+		group: o.Group, term: o.Term, state: o.State, bodies: o.Bodies, node: o.Node, shard: o.Shard, slog: o.Log,
+		kick: make(chan struct{}, 1), sources: map[mq.QueueID]*source{}, pending: pending{of: map[mq.QueueID]*pendingQueue{}},
+		ledger: newLedger(), lots: map[string]*lot{}, flying: map[uint64]*Letter{}, stalled: map[uint64]*Letter{},
+	}
+}
+
+// Stop ends the Courier with its leader's term. It calls no method of the Shard afterwards but
+// Lock and Unlock.
+func (c *Courier) Stop() {
+	if c.stopped = true; c.stop != nil {
+		c.stop()
+	}
+}
+
+// Backlog returns how many queues have pending letters, and how many letters have ended without
+// that being committed.
+func (c *Courier) Backlog() (queues, ended int) { return len(c.pending.of), c.ended }
+
+// wake runs with the Shard's lock held.
+func (c *Courier) wake() {
+	if c.stop == nil && !c.stopped {
+		ctx, stop := context.WithCancel(context.Background())
+		c.stop = stop
+		go c.run(ctx) // ends at Stop
+	}
+	c.signal()
+}
+
+func (c *Courier) signal() {
+	select {
+	case c.kick <- struct{}{}:
+	default:
+	}
+}
+
+// locked runs f with the Shard's lock held, unless the Courier has stopped.
+func (c *Courier) locked(f func()) {
+	c.shard.Lock()
+	defer c.shard.Unlock()
+	if !c.stopped {
+		f()
+	}
+}
+
+func (c *Courier) after(d time.Duration, f func()) { time.AfterFunc(d, func() { c.locked(f) }) }
+
+func (c *Courier) run(ctx context.Context) {
+	for {
+		select {
+		case <-c.kick:
+		case <-ctx.Done():
+			return
+		}
+		for {
+			c.sendReady()
+			var batch []job
+			if c.locked(func() { batch = c.take() }); len(batch) == 0 {
+				break
+			}
+			if now, ok := c.current(ctx); ok {
+				c.route(now, batch)
+			}
+		}
+	}
+}
+
+// current waits for current metadata until the Courier stops. No letter can be routed before,
+// and one that was put back meanwhile would be overtaken.
+func (c *Courier) current(ctx context.Context) (meta.Current, bool) {
+	for {
+		if now, err := c.node.Leased(ctx); err == nil {
+			return now, true
+		}
+		select {
+		case <-time.After(retryMin):
+			c.sendReady()
+		case <-ctx.Done():
+			return meta.Current{}, false
+		}
+	}
+}
+
+// room reports whether one more letter may be in flight.
+//
+// A queue remembers only the last route.DeadLettersRemembered letters that have no ticket. So
+// those that a later leader may send again, in flight or ended, are a quarter of that at most,
+// and none stays in flight while half of it is sent after it.
+func (c *Courier) room() bool {
+	if len(c.flying)+c.ended >= inFlightMax || c.bytes >= inFlightBytesMax {
+		return false
+	}
+	if c.tags-c.oldest < route.DeadLettersRemembered/2 {
+		return true
+	}
+	c.oldest = c.tags
+	for tag, x := range c.flying {
+		if !x.Recorded {
+			c.oldest = min(c.oldest, tag)
+		}
+	}
+	return c.tags-c.oldest < route.DeadLettersRemembered/2
+}
+
+// fly puts a letter in flight, with its message.
+func (c *Courier) fly(x *Letter, r segment.Record) job {
+	c.tags++
+	x.tag, x.sent, x.Flags, x.Priority, x.Content = c.tags, time.Time{}, r.Flags, r.Priority, r.Body
+	c.flying[x.tag] = x
+	c.bytes += len(x.Content)
+	return job{letter: x, Handover: x.Handover, partial: x.partial}
+}
+
+// land undoes fly.
+func (c *Courier) land(x *Letter) {
+	delete(c.flying, x.tag)
+	delete(c.stalled, x.tag)
+	c.bytes -= len(x.Content)
+	x.tag, x.Content, x.parcel = 0, nil, route.Parcel{}
+}
+
+// job is a copy of what routing needs of a letter, which happens without the Shard's lock.
+type job struct {
+	letter *Letter
+	route.Handover
+	partial bool
+	parcel  route.Parcel
+	wait    bool // it reaches no queue, and must not be dropped for that
+}
+
+// route routes a batch, and has the log record the new routes.
+func (c *Courier) route(now meta.Current, batch []job) {
+	for i := range batch {
+		c.pack(now, &batch[i])
+	}
+	c.locked(func() {
+		var routes routes
+		for i := range batch {
+			j, x := &batch[i], batch[i].letter
+			if x.gone {
+				continue
+			}
+			if j.Owed == nil {
+				c.owe(x, nil) // the queues of an earlier route are deleted
+			}
+			if len(j.parcel.Targets) == 0 {
+				c.unroutable(x, j.wait, now.View().Index())
+				continue
+			}
+			if x.Address, x.parcel = j.Address, j.parcel; x.Owed == nil && x.Recorded {
+				routes.add(x)
+				continue
+			}
+			if c.owe(x, x.parcel.Queues()); !x.Recorded {
+				x.parcel.Windows = x.Window(now.View().Level(), c.term)
+			}
+			c.ready = append(c.ready, x)
+		}
+		routes.propose(c)
+		c.shard.Flush()
+	})
+}
+
+// pack finds the queues of a job.
+func (c *Courier) pack(now meta.Current, j *job) {
+	reaches := func() bool {
+		var err error
+		if j.parcel, err = c.node.Pack(now, &j.Handover); err != nil {
+			c.slog.Error("message cannot be routed to other queues", "vhost", j.VHost, "queue", j.Queue, "err", err)
+		}
+		return len(j.parcel.Targets) > 0
+	}
+	if reaches() || j.partial {
+		return
+	}
+	if j.Owed != nil { // all of its queues are deleted, so it can be routed anew without a duplicate
+		if j.Owed = nil; reaches() {
+			return
+		}
+	}
+	q := now.View().QueueByID(j.Source)
+	if j.wait = j.AtLeastOnce && q != nil; !j.wait {
+		return
+	}
+	// The one case in which a policy changes an address: the operator corrects one that leads nowhere.
+	if to := address.DeadLetter(q, j.Why); to != nil && (to.Exchange != j.Exchange || to.Key != j.Key || to.Rekey != j.Rekey) {
+		to.AtLeastOnce, j.Address = true, to
+		reaches()
+	}
+}
+
+// owe sets the queues that a letter still has to reach.
+func (c *Courier) owe(x *Letter, queues []mq.QueueID) {
+	c.ledger.remove(x.Ticket, x.Owed)
+	c.ledger.add(x.Ticket, queues)
+	x.Owed = queues
+}
+
+// routes are Route operations, in the order of their letters. Neighbours share one where they can.
+type routes []queue.HandoverOp
+
+func (rs *routes) add(x *Letter) {
+	to := x.Address.Append(nil, x.parcel.Queues())
+	if n := len(*rs); n > 0 {
+		op := &(*rs)[n-1]
+		if op.Queue == x.Source && op.Ticket == x.Ticket && op.Seqs[len(op.Seqs)-1] < x.Seq && bytes.Equal(op.Address, to) {
+			op.Seqs = append(op.Seqs, x.Seq)
+			return
+		}
+	}
+	*rs = append(*rs, queue.HandoverOp{Stage: queue.Route, Queue: x.Source, Seqs: []mq.Seq{x.Seq}, Ticket: x.Ticket, Address: to})
+}
+
+func (rs routes) propose(c *Courier) {
+	for i := range rs {
+		if rs[i].Source = c.state.Source(); rs[i].Source == 0 {
+			rs[i].Source = rand.Uint64() | 1 // the first that is applied counts
+		}
+		c.shard.Propose(queue.AppendHandover(nil, &rs[i]))
+	}
+}
+
+// routed takes the commit of a letter's route.
+func (c *Courier) routed(x *Letter, t queue.Ticket) {
+	x.Ticket = t
+	c.owe(x, x.parcel.Queues())
+	c.ready = append(c.ready, x)
+	c.wake()
+}
+
+// sendReady handles the confirms that have come, and sends the letters that are routed.
+func (c *Courier) sendReady() {
+	var parcels []route.Parcel
+	c.locked(func() {
+		c.takeAnswers()
+		now := time.Now()
+		for _, x := range c.ready {
+			if !x.gone {
+				x.parcel.Tag, x.parcel.Receipt, x.sent = x.tag, c.receipt(x), now
+				parcels, x.parcel = append(parcels, x.parcel), route.Parcel{}
+			}
+		}
+		if c.ready = nil; len(parcels) > 0 {
+			c.watch()
+		}
+	})
+	if len(parcels) > 0 {
+		c.node.Forward(parcels, c)
+	}
+}
+
+// receipt is the identity of a letter for its queues. A group in a node's memory has no second
+// leader that could send it again, and its destinations may be of an older build.
+func (c *Courier) receipt(x *Letter) *queue.Receipt {
+	if _, local := c.group.Local(); local || !x.Recorded {
+		return nil
+	}
+	r := &queue.Receipt{Source: c.state.Source(), Ticket: x.Ticket, After: make(map[mq.QueueID]queue.Ticket, len(x.Owed))}
+	for _, id := range x.Owed {
+		r.After[id] = c.ledger.before(id, x.Ticket)
+	}
+	return r
+}
+
+// watch makes room for other letters when a destination's group does not answer. Letters
+// without a ticket keep their room: see room.
+func (c *Courier) watch() {
+	if c.watched || len(c.flying) == 0 {
+		return
+	}
+	c.watched = true
+	c.after(stallLook, func() {
+		for tag, x := range c.flying {
+			if x.Recorded && !x.sent.IsZero() && time.Since(x.sent) >= stallAfter {
+				delete(c.flying, tag)
+				c.stalled[tag], c.bytes, x.Content = x, c.bytes-len(x.Content), nil
+				c.block(x)
+				c.wake()
+			}
+		}
+		c.watched = false
+		c.watch()
+		c.shard.Flush()
+	})
+}

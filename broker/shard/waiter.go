@@ -1,0 +1,121 @@
+package shard
+
+import (
+	"slices"
+
+	"warren/broker/peer"
+	"warren/internal/fields"
+	"warren/mq"
+)
+
+// waiter is a request, or a deletion by the leader, that must not overtake what a client sees as
+// done and the leader has not finished. It waits for each of these in turn:
+type waiter struct {
+	settling bool   // the commit of the settlements that have arrived
+	returns  uint64 // the commit of the proposals of returns up to this one
+	reserved mq.Seq // the commit of this delivered high-water mark
+	exits    bool   // the decisions on the messages that are withdrawn by then
+	record   bool   // the commit of the handovers that these begin
+
+	committing bool // its barrier is in flight
+	deciding   bool // it has come to the exits, when confirmation.asked was asked
+	asked      uint64
+
+	proceed func()
+	cancel  func() // called instead when the queue or the leadership ends
+}
+
+// postpone makes a request wait if its outcome depends on unfinished work, and reports whether it
+// does. Runs with mu held.
+func (s *Replica) postpone(q *ledQueue, a peer.Request, kind byte, body []byte) bool {
+	var w waiter
+	switch kind {
+	case peer.CallStat, peer.CallPurge, peer.CallBrowse, peer.CallMove, peer.CallRemove:
+		w.returns, w.exits = q.returning.proposed, true
+		// A count that is not for a declare precedes a deletion, after which a later leader
+		// could not address the queue's dead letters.
+		w.record = kind == peer.CallStat && (len(body) == 0 || body[0] == 0)
+	case peer.CallBarrier: // its response comes behind the deliveries that only wait for the mark
+		if st := s.state.Queue(q.id); st != nil && !s.between(q.id) {
+			w.reserved = min(q.asked, st.Last())
+		}
+	default:
+		return false
+	}
+	if !s.waits(q, &w) {
+		return false
+	}
+	body = slices.Clone(body)
+	w.proceed, w.cancel = func() { s.serve(a, kind, q.id, new(fields.Read(body))) }, a.TryAgain
+	q.waiters = append(q.waiters, &w)
+	return true
+}
+
+// beforeDeletion calls proceed once every reject that has arrived for a queue is decided on, and the
+// log has every handover. Runs with mu held, and so does proceed or cancel.
+func (s *Replica) beforeDeletion(q *ledQueue, proceed, cancel func()) {
+	w := &waiter{settling: q.d.Leaving() > 0, returns: q.returning.proposed, exits: true, record: true, proceed: proceed, cancel: cancel}
+	if s.waits(q, w) {
+		q.waiters = append(q.waiters, w)
+	} else {
+		proceed()
+	}
+}
+
+// waits advances a waiter, and reports whether it has to go on waiting. The end of each wait
+// touches the queue.
+func (s *Replica) waits(q *ledQueue, w *waiter) bool {
+	l := s.lead
+	if w.settling {
+		w.settling = false
+		s.barrier(q, w)
+	}
+	q.returning.refresh()
+	if st := s.state.Queue(q.id); w.committing || q.returning.oldest <= w.returns || st != nil && st.HighWater() < w.reserved {
+		return true
+	}
+	if !w.deciding {
+		w.deciding, w.asked = true, l.confirmation.asked
+	}
+	if undecided := q.exits.undecided; w.exits && len(undecided) > 0 && undecided[0].asked <= w.asked && !l.confirmation.late {
+		return true
+	}
+	if w.record && l.courier.Unrecorded(q.id) {
+		w.record = false
+		s.barrier(q, w)
+	}
+	return w.committing
+}
+
+// barrier makes a waiter wait until all that is proposed by now is applied.
+func (s *Replica) barrier(q *ledQueue, w *waiter) {
+	l := s.lead
+	w.committing = true
+	l.proposer.add(part{own: true, applied: func() {
+		w.committing = false
+		l.touch(q)
+		s.dispatch()
+	}})
+}
+
+// serveWaiters lets the waiters of a queue proceed, in their order, whose wait is over. Runs with mu
+// held, after dispatch: consumers get a message before a later request sees it.
+func (s *Replica) serveWaiters(q *ledQueue) {
+	for {
+		i := slices.IndexFunc(q.waiters, func(w *waiter) bool { return !s.waits(q, w) })
+		if i < 0 {
+			return
+		}
+		w := q.waiters[i]
+		q.waiters = slices.Delete(q.waiters, i, i+1)
+		w.proceed()
+	}
+}
+
+// cancelWaiters ends the waits when the queue or the leadership is gone.
+func (q *ledQueue) cancelWaiters() {
+	for _, w := range q.waiters {
+		w.cancel()
+	}
+	q.waiters = nil
+}
