@@ -61,6 +61,7 @@ func (c *Cluster) checkOthers(ctx context.Context, gid uint64, node string, stay
 	healthy := map[string]bool{}
 	var leader string
 	var voters []string
+	var newest raftgroup.Report
 	for _, id := range append(c.Peers(), c.id) {
 		if ctx.Err() != nil {
 			return ctx.Err()
@@ -69,13 +70,19 @@ func (c *Cluster) checkOthers(ctx context.Context, gid uint64, node string, stay
 			continue
 		}
 		r, err := c.replicaOf(ctx, id, gid)
-		if err != nil || !r.Healthy {
+		if err != nil || len(r.Voters) == 0 && !r.Healthy {
 			continue
 		}
-		healthy[id] = true
-		if r.Leads {
+		if r.LastIndex() > newest.LastIndex() {
+			newest = r
+		}
+		healthy[id] = r.Healthy
+		if r.Healthy && r.Leads {
 			leader, voters = id, r.Voters
 		}
+	}
+	if leader == "" && !stays && lacksMajority(newest.Voters, healthy) {
+		return ErrNoMajority
 	}
 	if leader == "" {
 		return errors.New("no other node with a whole replica leads the group")
@@ -93,6 +100,25 @@ func (c *Cluster) checkOthers(ctx context.Context, gid uint64, node string, stay
 		return fmt.Errorf("%d other nodes have a whole replica, and a majority of %d is %d", whole, len(voters), need)
 	}
 	return nil
+}
+
+// ErrNoMajority says that the nodes that run cannot elect a leader of a group, however long they wait.
+var ErrNoMajority = errors.New("too few of the group's replicas run to elect a leader")
+
+// lacksMajority reports whether the replicas that have answered, healthy or not, are too few. It judges as
+// warren recover does, by the voters of the longest log, so that recover accepts a group that it is true of.
+// Replicas that are all damaged may look whole to recover, so they count as long as none is healthy.
+func lacksMajority(voters []string, healthy map[string]bool) bool {
+	running, whole := 0, 0
+	for _, v := range voters {
+		if is, answered := healthy[v]; answered {
+			running++
+			if is {
+				whole++
+			}
+		}
+	}
+	return running <= len(voters)/2 || whole > 0 && whole <= len(voters)/2
 }
 
 // Voters are those who vote in a group now, as the leader says, which another node has heard of.

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"warren/cluster"
 	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/mq"
@@ -33,11 +34,21 @@ func (n *Node) ForgetNode(ctx context.Context, who string) error {
 			continue
 		}
 		if err := n.cluster.CanDoWithout(ctx, uint64(g.ID), string(id)); err != nil {
-			return api.Refused(api.ExitUnavailable, "group %d cannot do without %s yet: %s; wait until new replicas are whole, or start more of the nodes %s; if those are lost for good, too, use warren recover",
-				g.ID, who, err, strings.Join(n.names(g.Replicas), ", "))
+			return api.Refused(api.ExitUnavailable, "group %d cannot do without %s yet: %s; %s", g.ID, who, err, remedy(err, n.names(g.Replicas)))
 		}
 	}
 	return n.forget(ctx, id, who)
+}
+
+// remedy tells the operator what to do about a group that cannot lose a member. It names warren recover only
+// for a group without a majority: for any other, recover refuses and names forget_cluster_node.
+func remedy(err error, replicas []string) string {
+	nodes := strings.Join(replicas, ", ")
+	if errors.Is(err, cluster.ErrNoMajority) {
+		return "start more of the nodes " + nodes + "; if those are lost for good, too, stop the others and use warren recover"
+	}
+	return "wait until the group has a leader and its replicas are whole; if that does not happen, look at the logs of the nodes " + nodes +
+		", check that they reach each other and run the same build, or add a node to take a replica"
 }
 
 func (n *Node) forget(ctx context.Context, id mq.NodeID, who string) error {

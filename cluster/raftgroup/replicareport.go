@@ -18,6 +18,9 @@ type Report struct {
 	Voters  []string // of the newest configuration that it knows
 }
 
+// LastIndex is the replica's newest entry.
+func (r Report) LastIndex() uint64 { return r.last }
+
 // votersMax bounds the voters that a report names.
 const votersMax = 255
 

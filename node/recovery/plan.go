@@ -108,7 +108,7 @@ func Decide(reports []Report) (*Plan, error) {
 		p.Groups = append(p.Groups, o)
 	}
 	if !slices.ContainsFunc(p.Groups, func(o Outcome) bool { return o.Gone || o.Old || o.Alone != "" }) {
-		return nil, errors.New("a majority of the cluster is there, and of each group: start these nodes, and remove the lost ones with warren ctl forget_cluster_node")
+		return nil, errors.New("a majority of the cluster is there, and of each group: start all of these nodes, wait until warren ctl status shows a leader for each group, and remove the lost nodes with warren ctl forget_cluster_node")
 	}
 	return p, nil
 }
