@@ -133,6 +133,7 @@ func New(cfg Config, log *slog.Logger) (*Cluster, error) {
 	c.handlers.On(rpc.KindBook, c.onAddresses)
 	c.handlers.On(rpc.KindReplica, c.onReplica)
 	c.handlers.On(rpc.KindForgotten, c.onForgotten)
+	c.handlers.On(rpc.KindReplicating, c.onReplicating)
 	c.handlers.On(rpc.KindOpen, c.onOpen)
 	c.handlers.On(rpc.KindPace, c.onPace)
 	c.handlers.On(rpc.KindVoid, c.onVoid)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"warren/amqp"
@@ -169,13 +170,31 @@ func (n *Node) Status(ctx context.Context, maxQueues int) (api.Status, error) {
 // criticalMax is how long others may take to say how their replicas are.
 const criticalMax = 5 * time.Second
 
-// Critical are the groups that lose their majority if this node ends now. A node that is connected may still
-// have to catch up, or to rebuild its replica. One that does not say that it is well does not count.
+// Critical are the groups that lose their majority if this node ends now. Another node counts only on
+// evidence that it replicates (groups.Keeper.Dependable).
 func (n *Node) Critical(ctx context.Context) ([]uint64, error) {
 	ctx, cancel := context.WithTimeout(ctx, criticalMax)
 	defer cancel()
 	s, err := n.Status(ctx, 0)
-	return s.Critical(func(id string, group uint64) bool { return n.groups.CaughtUp(ctx, mq.GroupID(group), id) }), err
+	dependable := map[uint64][]string{}
+	var mu sync.Mutex
+	var asked sync.WaitGroup
+	for i := range s.Groups {
+		g := &s.Groups[i]
+		if g.Voters == nil && !slices.Contains(g.Replicas, s.NodeID) {
+			continue
+		}
+		asked.Go(func() {
+			voters, ids := n.groups.Dependable(ctx, mq.GroupID(g.ID))
+			mu.Lock()
+			defer mu.Unlock()
+			if voters != nil { // this node's replica may not know of its own vote yet
+				g.Voters, dependable[g.ID] = voters, ids
+			}
+		})
+	}
+	asked.Wait()
+	return s.Critical(func(id string, group uint64) bool { return slices.Contains(dependable[group], id) }), err
 }
 
 // clusterName is the name that an operator gave the cluster, or the configured

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 )
@@ -60,6 +61,12 @@ func (hs *Handlers) Wait() { hs.work.Wait() }
 type Handler func(ctx context.Context, from string, req []byte) ([]byte, error)
 
 var errNoCall = errors.New("the node does not know this kind of call")
+
+// IsUnknownCall reports whether another node has responded that its build does not know a kind of call.
+func IsUnknownCall(err error) bool {
+	var remote *RemoteError
+	return errors.As(err, &remote) && strings.HasPrefix(remote.Text, errNoCall.Error())
+}
 
 const (
 	// callWorkersMax bounds the calls that this node works on at a time.

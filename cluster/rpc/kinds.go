@@ -13,6 +13,7 @@ const (
 	KindVoid
 	KindAdmit // KindJoin of a node that says which feature level it knows
 	KindForgotten
+	KindReplicating
 )
 
 // KindNode is the first kind that OnCall takes.

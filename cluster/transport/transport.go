@@ -66,6 +66,7 @@ type Transport struct {
 	acks     ackTable
 	ahead    sentAhead
 	spares   spares
+	progress progress
 	arrivals arrivals
 	openings openings
 	slot     *installSlot // of snapshots that arrive
@@ -290,15 +291,15 @@ func (t *Transport) AppendEntries(_ raft.ServerID, to raft.ServerAddress, a *raf
 		return errTermOver
 	}
 	mark := t.spares.mark()
+	var err error
 	if len(a.Entries) == 0 || !t.answerAhead(string(to), a, r) {
-		if err := t.appendPieces(string(to), a, r); err != nil {
-			return err
-		}
+		err = t.appendPieces(string(to), a, r)
 	}
-	if r.Success && len(a.Entries) > 0 {
+	t.noteProgress(string(to), a, r, err)
+	if err == nil && r.Success && len(a.Entries) > 0 {
 		t.restIfSpare(string(to), a, mark)
 	}
-	return nil
+	return err
 }
 
 // appendPieces sends a request of Raft's in as many as it takes.

@@ -19,19 +19,29 @@ type Status struct {
 }
 
 // Critical are the groups that lose their majority if the node that answered ends. Of the other nodes those
-// count that run, and of which counts says that their replica of the group is whole.
-// Groups of one replica always would: a single node is not critical.
+// count that run, and of which counts says that their replica of the group replicates.
+//
+// A single node is not critical, since waiting would not help it. In a cluster that has just grown, a group
+// with one voter is: for that voter, and for each replica that may become its second one at any moment.
 func (s *Status) Critical(counts func(node string, group uint64) bool) (groups []uint64) {
-	up := map[string]bool{}
+	up, alone := map[string]bool{}, true
 	for _, m := range s.Members {
 		up[m.ID] = m.Alive
+		alone = alone && (m.ID == s.NodeID || !m.Alive)
 	}
 	for _, g := range s.Groups {
 		voters, others := g.Voters, 0
 		if voters == nil {
 			voters = g.Replicas
 		}
-		if !slices.Contains(voters, s.NodeID) || len(voters) == 1 {
+		votes := slices.Contains(voters, s.NodeID)
+		if len(voters) == 1 && (votes || slices.Contains(g.Replicas, s.NodeID)) {
+			if !votes || !alone || len(g.Replicas) > 1 {
+				groups = append(groups, g.ID)
+			}
+			continue
+		}
+		if !votes {
 			continue
 		}
 		for _, id := range voters {

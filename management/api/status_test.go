@@ -49,3 +49,22 @@ func TestOnlyVotersMakeAMajority(t *testing.T) {
 		t.Error("a node without a vote is critical")
 	}
 }
+
+func TestAGroupWithOneVoterIsCriticalOnceTheClusterHasGrown(t *testing.T) {
+	for _, c := range []struct {
+		name, asked string
+		replicas    []string
+		want        bool
+	}{
+		{"the voter, before the others are assigned", "a", []string{"a"}, true},
+		{"the voter, while the others catch up", "a", []string{"a", "b", "c"}, true},
+		{"a replica that is about to vote", "b", []string{"a", "b", "c"}, true},
+		{"a node without a replica", "c", []string{"a", "b"}, false},
+	} {
+		s := Status{NodeID: c.asked, Groups: []Group{{ID: 1, Replicas: c.replicas, Voters: []string{"a"}}},
+			Members: []Member{{ID: "a", Alive: true}, {ID: "b", Alive: true}, {ID: "c", Alive: true}}}
+		if got := s.Critical(whole); len(got) > 0 != c.want {
+			t.Errorf("%s: critical %d", c.name, got)
+		}
+	}
+}

@@ -1,0 +1,96 @@
+package cluster
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"warren/cluster/await"
+	"warren/cluster/raftgroup"
+	"warren/cluster/rpc"
+	"warren/cluster/wire"
+	"warren/internal/fields"
+)
+
+const (
+	// replicatingWait is how long entries that are on their way to a follower may take.
+	replicatingWait = time.Second
+	replicatingPoll = 10 * time.Millisecond
+)
+
+// Replicating asks a group's leader for the voters, and for those of them that replicate: the leader itself,
+// and each follower that accepts its requests and has acknowledged every entry that it had when asked.
+func (c *Cluster) Replicating(ctx context.Context, gid uint64, leader string) (voters, replicating []string, err error) {
+	r, err := c.replicaOf(ctx, leader, gid)
+	if err != nil {
+		return nil, nil, err
+	}
+	if !r.Leads {
+		return nil, nil, fmt.Errorf("node %s does not lead the group", leader)
+	}
+	req := binary.AppendUvarint(binary.AppendUvarint(binary.AppendUvarint(nil, gid), r.Term), r.LastIndex())
+	b, err := c.Call(ctx, leader, rpc.KindReplicating, req)
+	if rpc.IsUnknownCall(err) {
+		return r.Voters, c.storing(ctx, gid, r), nil
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	d := wire.Decode(b)
+	for d.More() && d.Err() == nil {
+		replicating = append(replicating, d.Text())
+	}
+	return r.Voters, replicating, d.End()
+}
+
+// onReplicating answers KindReplicating: a group, a term and an index.
+func (c *Cluster) onReplicating(ctx context.Context, _ string, req []byte) ([]byte, error) {
+	d := wire.Decode(req)
+	gid, term, index := d.Uint(), d.Uint(), d.Uint()
+	if err := d.End(); err != nil {
+		return nil, err
+	}
+	t := c.groups.transport(gid)
+	if t == nil {
+		return nil, raftgroup.ErrNotOpen
+	}
+	ctx, cancel := context.WithTimeout(ctx, replicatingWait)
+	defer cancel()
+	for {
+		if !t.Votes.Leads() {
+			return nil, errors.New("this node does not lead the group")
+		}
+		ids, pending := fields.AppendString(nil, c.id), false
+		for _, id := range t.Votes.Voters() {
+			if match, accepts := t.Progress(id, term); accepts && match >= index {
+				ids = fields.AppendString(ids, id)
+			} else if accepts {
+				pending = true
+			}
+		}
+		if !pending || !await.For(ctx, replicatingPoll) {
+			return ids, nil
+		}
+	}
+}
+
+// storing are the voters that are in a leader's term and have a log as long as it has reported. That is all
+// the evidence there is while a build leads that keeps no record of its followers.
+func (c *Cluster) storing(ctx context.Context, gid uint64, leader raftgroup.Report) []string {
+	peers := append(c.Peers(), c.id)
+	return slices.DeleteFunc(slices.Clone(leader.Voters), func(id string) bool {
+		for end := time.Now().Add(replicatingWait); slices.Contains(peers, id); {
+			r, err := c.replicaOf(ctx, id, gid)
+			if err == nil && r.Term == leader.Term && r.LastIndex() >= leader.LastIndex() {
+				return false
+			}
+			if err != nil || time.Now().After(end) || !await.For(ctx, replicatingPoll) {
+				break
+			}
+		}
+		return true
+	})
+}

@@ -1,0 +1,58 @@
+package transport
+
+import (
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// progressAgeMax is how long a follower's success shows that it replicates. Raft sends an idle
+// follower a request every one to two commit timeouts, which is a second at most.
+const progressAgeMax = 3 * time.Second
+
+// progress is the outcome of a leader's latest replication request to each follower. Heartbeats do
+// not count: a follower that accepts no entries still accepts them.
+type progress struct {
+	mu        sync.Mutex
+	followers map[string]outcome
+}
+
+type outcome struct {
+	term     uint64
+	match    uint64    // the follower's log is the leader's up to here
+	accepted time.Time // zero if the request failed or was refused
+}
+
+// noteProgress records the result of a replication request.
+func (t *Transport) noteProgress(to string, a *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse, err error) {
+	p := &t.progress
+	p.mu.Lock()
+	if p.followers == nil {
+		p.followers = map[string]outcome{}
+	}
+	old, now := p.followers[to], outcome{term: a.Term}
+	switch {
+	case err == nil && r.Success:
+		now.match, now.accepted = a.PrevLogEntry+uint64(len(a.Entries)), time.Now()
+	case old.term == a.Term && err == nil:
+		now.match = min(old.match, r.LastLog)
+	case old.term == a.Term:
+		now.match = old.match
+	}
+	p.followers[to] = now
+	p.mu.Unlock()
+	if err == nil && !r.Success && old.term == a.Term && r.LastLog < old.match {
+		t.Log.Warn("a follower lacks entries that it has acknowledged: its replica is being rebuilt, or its data directory was restored from an old copy",
+			"peer", to, "acknowledged", old.match, "last_index", r.LastLog)
+	}
+}
+
+// Progress is how far a follower's log matches that of this leader. accepts is false unless the follower
+// has accepted the latest replication request of the term, and has done so recently.
+func (t *Transport) Progress(follower string, term uint64) (match uint64, accepts bool) {
+	t.progress.mu.Lock()
+	defer t.progress.mu.Unlock()
+	o := t.progress.followers[follower]
+	return o.match, o.term == term && !o.accepted.IsZero() && time.Since(o.accepted) < progressAgeMax
+}
