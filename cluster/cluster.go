@@ -52,6 +52,7 @@ type Cluster struct {
 	founder      *member.Founder
 	answered     *answered
 	voided       voided
+	overwritten  overwritten
 	advertised   atomic.Pointer[string] // set by Start; who asks how the node is may be earlier
 	bulkRate     *transport.Limiter
 	fetches      transport.Fetches
@@ -129,6 +130,12 @@ func New(cfg Config, log *slog.Logger) (*Cluster, error) {
 	c.lanes.Down = func(id string) { c.crashes.Watch(c.life, id) }
 	c.founder = member.NewFounder(id, cfg.BootstrapExpect, cfg.Join, c.Call, c.log)
 	c.founder.Level = cfg.Level
+	c.registerCalls()
+	return c, nil
+}
+
+// registerCalls says who answers the cluster's own calls.
+func (c *Cluster) registerCalls() {
 	c.founder.Register(c.handlers)
 	c.handlers.On(rpc.KindBook, c.onAddresses)
 	c.handlers.On(rpc.KindReplica, c.onReplica)
@@ -137,7 +144,6 @@ func New(cfg Config, log *slog.Logger) (*Cluster, error) {
 	c.handlers.On(rpc.KindOpen, c.onOpen)
 	c.handlers.On(rpc.KindPace, c.onPace)
 	c.handlers.On(rpc.KindVoid, c.onVoid)
-	return c, nil
 }
 
 // openWAL opens the log that Config.LogStore says, and refuses to leave behind

@@ -225,6 +225,12 @@ func (i *Identity) save(f *File) error {
 	return nil
 }
 
+// CopyTo writes this node's identity into another directory.
+func (i *Identity) CopyTo(dir string) error {
+	f := *i.Get()
+	return (&Identity{Dir: dir}).save(&f)
+}
+
 // Close lets another process have the directory.
 func (i *Identity) Close() error { return i.lock.Close() }
 

@@ -69,6 +69,8 @@ type Group struct {
 	leaderNews chan struct{}  // cap 1: the group may need a leader
 
 	transfers transferLog
+	committed committedMark
+	history   history
 	snapshots snapshotCounters
 }
 
@@ -310,6 +312,7 @@ func (g *Group) beforeRestore(m raft.SnapshotMeta) (after func(), err error) {
 func (g *Group) afterRestore(err error) {
 	if err == nil {
 		g.stores.snapshots.Restored()
+		g.committed.raise(*g.fsm.base.Load())
 		return
 	}
 	g.snapshots.failed.Add(1)
@@ -327,7 +330,11 @@ func (g *Group) afterApply(entries int, last *raft.Log) {
 	if g.opts.Meta && entries > 0 {
 		g.spreadCommit(last)
 	}
-	g.uncache(last.Index)
+	g.committed.raise(entryID{last.Index, last.Term})
+	if g.history.copying.TryLock() { // else the next batch does it
+		g.uncache(last.Index)
+		g.history.copying.Unlock()
+	}
 }
 
 // spreadCommit tells the followers that an entry is committed, if this node leads.
@@ -366,5 +373,6 @@ func (g *Group) Close(ctx context.Context) error {
 	g.work.Wait() // first, so that nobody starts another run
 	g.endRun(true)
 	g.proposals.work.Wait()
+	g.saveCommitted(true)
 	return g.stores.close()
 }

@@ -34,7 +34,8 @@ type leadership struct {
 // restartReason asks for a restart of the group's Raft in place.
 type restartReason struct {
 	why     string
-	wipeLog bool // the log holds nothing that the newest snapshot does not, but for an uncommitted tail
+	wipeLog bool   // the log holds nothing that the newest snapshot does not, but for an uncommitted tail
+	cutFrom uint64 // if not 0, the log is deleted from this entry on; see errSuperseded
 }
 
 func (l *leadership) term() uint64 { return l.led.Load() }

@@ -152,6 +152,10 @@ func (t *memTransport) pass(rpc raft.RPC) {
 	}
 	a, ok := rpc.Command.(*raft.AppendEntriesRequest)
 	p := t.pacer.Load()
+	if err := p.Refuse(rpc.Command); err != nil {
+		rpc.Respond(nil, err)
+		return
+	}
 	if !ok || p == nil {
 		caller, answer := rpc.RespChan, make(chan raft.RPCResponse, 1)
 		if rpc.RespChan = answer; !send() {
@@ -375,6 +379,9 @@ type memNode struct {
 	group   *Group // nil while it is down
 	fatal   chan error
 	wal     *raftlog.WAL // open while the node is up, if the cluster has wal
+	// copies counts the calls of saveCopy, which fail while full is set.
+	copies atomic.Int32
+	full   atomic.Bool
 }
 
 // memCluster is one group on several nodes in one process.
@@ -441,6 +448,7 @@ func (c *memCluster) open(n *memNode) error {
 		Heartbeat: c.heartbeat, CacheMax: c.cache, aheadMax: c.ahead,
 		WAL:       n.wal,
 		Report:    c.report,
+		SaveCopy:  n.saveCopy,
 		Terms:     func(ctx context.Context, _ uint64) (uint64, error) { return c.terms(ctx, n.id) },
 		Transport: func(_ uint64, s *transport.Health, _ *snapshot.Store) Transport { return c.net.join(n.id, s) },
 	}, testGroup, m, o)

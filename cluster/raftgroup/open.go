@@ -81,6 +81,8 @@ type Environment struct {
 	// nodes for the newest term that any of them knows.
 	Report func(ctx context.Context, node string, gid uint64) (Report, error)
 	Terms  func(ctx context.Context, gid uint64) (uint64, error)
+	// SaveCopy saves a replica whose committed entries are about to be overwritten (Group.Export), and says where.
+	SaveCopy func(g *Group) (dir string, err error)
 	// Transport makes a fresh one for each run of Raft.
 	Transport func(gid uint64, s *transport.Health, snapshots *snapshot.Store) Transport
 }
@@ -110,6 +112,8 @@ func Open(ctx context.Context, env Environment, gid uint64, m Machine, o Options
 	})
 	g.fsm = &fsm{machine: m, fatal: env.Fatal, beforeRestore: g.beforeRestore, onRestored: g.afterRestore, onApplied: g.afterApply}
 	g.noteNewest()
+	g.committed.changed = make(chan struct{}, 1)
+	g.loadCommitted()
 	if err := g.firstRun(); err != nil {
 		halt()
 		return nil, errors.Join(fmt.Errorf("open group %d: %w", gid, err), stores.close())
@@ -118,6 +122,7 @@ func Open(ctx context.Context, env Environment, gid uint64, m Machine, o Options
 	g.work.Go(func() { g.leaders.run(ctx) })
 	g.work.Go(func() { g.compact(ctx) })
 	g.work.Go(func() { g.elect(ctx) })
+	g.work.Go(func() { g.recordCommitted(ctx) })
 	if note.step != stepNone {
 		g.work.Go(func() { g.awaitRebuilt(ctx) })
 	}

@@ -16,19 +16,21 @@ import (
 // has several, one after the other, over the same stores.
 type groupRaft struct {
 	*raft.Raft
-	started   atomic.Pointer[raft.Raft] // the same, for Raft's own goroutines
-	transport Transport
-	pacer     transport.Pacer
-	taken     atomic.Uint64 // the newest entry that was read to be applied; see holdBack
-	sent      atomic.Uint64 // the newest entry that followers may have before this log; see Report
-	notify    chan bool
-	ended     chan struct{} // closed when this run is being shut down
-	failed    chan struct{} // closed by fail
-	failing   sync.Once
-	scanned   atomic.Bool // Raft has read the log that it begins with; see scanEnd
-	cut       atomic.Bool // the end of the log was deleted, and nothing stored since; see lostEnd
-	work      sync.WaitGroup
-	futures   futureWaits
+	started    atomic.Pointer[raft.Raft] // the same, for Raft's own goroutines
+	transport  Transport
+	pacer      transport.Pacer
+	taken      atomic.Uint64 // the newest entry that was read to be applied; see holdBack
+	sent       atomic.Uint64 // the newest entry that followers may have before this log; see Report
+	notify     chan bool
+	begun      chan struct{} // closed when Raft runs, or has failed to start
+	ended      chan struct{} // closed when this run is being shut down
+	failed     chan struct{} // closed by fail
+	failing    sync.Once
+	scanned    atomic.Bool // Raft has read the log that it begins with; see scanEnd
+	cut        atomic.Bool // the end of the log was deleted, and nothing stored since; see lostEnd
+	superseded atomic.Bool // see errSuperseded
+	work       sync.WaitGroup
+	futures    futureWaits
 }
 
 // startRun starts Raft over the group's stores. A replaying run keeps the
@@ -37,12 +39,14 @@ func (g *Group) startRun(replay bool) error {
 	run := &groupRaft{
 		transport: g.env.Transport(g.gid, &g.health, g.stores.snapshots),
 		notify:    make(chan bool, 16),
+		begun:     make(chan struct{}),
 		ended:     make(chan struct{}),
 		failed:    make(chan struct{}),
 		futures:   futureWaits{over: make(chan struct{})},
 	}
 	run.pacer.Reach = func(commit uint64) uint64 { return g.reach(commit, g.env.aheadTold()) }
 	run.pacer.Trim = g.skipSnapshotted
+	run.pacer.Check = func(cmd any) error { return g.checkHistory(run, cmd) }
 	g.wipeDue.Store(false)
 	run.transport.SetPacer(&run.pacer)
 	run.transport.Promised().MetBehind = g.CheckLeader
@@ -50,6 +54,7 @@ func (g *Group) startRun(replay bool) error {
 	conf := g.config(run.notify)
 	conf.NoSnapshotRestoreOnStart = replay
 	if err := g.stores.bootstrap(g.opts.Bootstrap); err != nil {
+		close(run.begun)
 		return errors.Join(err, run.transport.Close())
 	}
 	g.fsm.seen, g.fsm.memoryOf = entryID{}, run.transport.MemoryOf // Raft may apply entries before g.raft says who runs
@@ -70,16 +75,15 @@ func (g *Group) startRun(replay bool) error {
 
 // start starts Raft, on a goroutine that damage to the stores may end.
 func (r *groupRaft) start(g *Group, conf *raft.Config) (err error) {
-	begun := make(chan struct{})
 	go func() {
-		defer close(begun)
+		defer close(r.begun)
 		log, stable := watchedLog{g.stores.log, g, r}, &watchedStable{StableStore: g.stores.stable, group: g, run: r}
 		if r.Raft, err = raft.NewRaft(conf, g.fsm, log, stable, g.stores.snapshots, scanEnd{r.transport, r}); err == nil {
 			r.started.Store(r.Raft)
 			r.transport.Promised().Raft.Store(r.Raft)
 		}
 	}()
-	<-begun
+	<-r.begun
 	if err == nil && r.Raft == nil {
 		err = g.Damaged()
 	}
@@ -173,6 +177,9 @@ func (g *Group) restartInPlace(why restartReason) {
 	err := g.stores.snapshots.Discard(true)
 	if err == nil && why.wipeLog {
 		err = damaged(g.stores.wipeLog())
+	}
+	if err == nil && why.cutFrom > 0 {
+		err = damaged(g.stores.cutLog(why.cutFrom))
 	}
 	if err == nil {
 		err = damaged(g.startRun(true))

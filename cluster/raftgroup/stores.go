@@ -191,6 +191,15 @@ func (s *groupStores) wipeLog() error {
 	return s.log.DeleteRange(first, last)
 }
 
+// cutLog deletes the end of the log, from an entry on.
+func (s *groupStores) cutLog(from uint64) error {
+	last, err := s.log.LastIndex()
+	if err != nil || last < from {
+		return err
+	}
+	return s.log.DeleteRange(from, last)
+}
+
 // lastEntry is the place of the newest entry that the log or a snapshot has.
 func (s *groupStores) lastEntry() (index, term uint64, err error) {
 	index, err = s.log.LastIndex()

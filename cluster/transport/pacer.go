@@ -10,12 +10,29 @@ import (
 // to the goroutine that hands requests to one run of Raft.
 type Pacer struct {
 	Reach func(commit uint64) uint64
+	// Check, if set, sees a leader's request before Limit does, and refuses it with an error.
+	Check func(cmd any) error
 	// Trim, if set, removes from a request what Raft cannot compare with its log and need not.
 	Trim func(a *raft.AppendEntriesRequest)
 	// Committed is an entry that is committed, and was the leader's when this log had
 	// it, as all before it: it may be told with any request and in any term. That
 	// is read by others.
 	Committed atomic.Uint64
+}
+
+// Refuse is Check's verdict on a request with entries or a snapshot.
+func (p *Pacer) Refuse(cmd any) error {
+	if p == nil || p.Check == nil || !replicates(cmd) {
+		return nil
+	}
+	return p.Check(cmd)
+}
+
+// replicates reports whether a request can change a replica's log or state.
+func replicates(cmd any) bool {
+	a, appends := cmd.(*raft.AppendEntriesRequest)
+	_, installs := cmd.(*raft.InstallSnapshotRequest)
+	return appends && !isHeartbeat(a) || installs
 }
 
 // Limit is called with a request before Raft gets it, and returns what Answered

@@ -62,6 +62,8 @@ type Transport struct {
 	inbox    chan inbound
 	ended    chan struct{}
 	once     sync.Once
+	consumed chan struct{} // closed by the first call of Consumer
+	consume  sync.Once
 	work     sync.WaitGroup
 	acks     ackTable
 	ahead    sentAhead
@@ -116,6 +118,7 @@ func (t *Transport) start() {
 	t.rpcs = make(chan raft.RPC)
 	t.inbox = make(chan inbound, inboxMax)
 	t.ended = make(chan struct{})
+	t.consumed = make(chan struct{})
 	t.slot = newInstallSlot()
 	t.notifier.Send = t.sendNotice
 	t.work.Go(t.serve)
@@ -163,7 +166,17 @@ func (t *Transport) ask(rpc raft.RPC) raft.RPCResponse {
 		return r
 	}
 	a, ok := rpc.Command.(*raft.AppendEntriesRequest)
+	if ok && !isHeartbeat(a) { // it can arrive before the group has set its Pacer, and must not bypass that
+		select {
+		case <-t.consumed:
+		case <-t.ended:
+			return raft.RPCResponse{Error: errGroupGone}
+		}
+	}
 	p := t.pacer.Load()
+	if err := p.Refuse(rpc.Command); err != nil {
+		return raft.RPCResponse{Error: err}
+	}
 	if !ok || p == nil {
 		r := t.pass(rpc)
 		t.Votes.Answered(rpc.Command, r)
@@ -240,7 +253,10 @@ func (t *Transport) Close() error {
 }
 
 // Consumer is where Raft takes requests from, heartbeats among them.
-func (t *Transport) Consumer() <-chan raft.RPC { return t.rpcs }
+func (t *Transport) Consumer() <-chan raft.RPC {
+	t.consume.Do(func() { close(t.consumed) })
+	return t.rpcs
+}
 
 // LocalAddr is the node's id.
 func (t *Transport) LocalAddr() raft.ServerAddress { return raft.ServerAddress(t.Node) }

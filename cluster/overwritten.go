@@ -1,0 +1,65 @@
+package cluster
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"warren/cluster/identity"
+	"warren/cluster/raftgroup"
+	"warren/storage/vfs"
+)
+
+// overwrittenDir in the data directory holds copies of replicas whose committed entries a leader has
+// overwritten. Each folder in it is a data directory for warren recover. Only the operator removes them.
+const overwrittenDir = "overwritten"
+
+// overwritten is the folder that this process saves replicas in.
+type overwritten struct {
+	mu    sync.Mutex
+	dir   string          // "" before the first one
+	saved map[uint64]bool // the groups that were saved in it before they were overwritten
+}
+
+// saveOverwritten is raftgroup.Environment.SaveCopy. A queue group is of no use without the metadata that
+// name its queues, so those are saved with it.
+func (c *Cluster) saveOverwritten(g *raftgroup.Group) (string, error) {
+	o := &c.overwritten
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.dir == "" || o.saved[g.ID()] {
+		dir, err := c.newOverwrittenDir()
+		if err != nil {
+			return "", err
+		}
+		o.dir, o.saved = dir, map[uint64]bool{}
+	}
+	if err := c.identity.CopyTo(o.dir); err != nil {
+		return "", err
+	}
+	to := raftgroup.Folder(filepath.Join(o.dir, identity.GroupsDir))
+	if metadata := c.groups.get(0); g.ID() != 0 && !to.Has(0) && metadata != nil && metadata.Damaged() == nil {
+		if err := metadata.Export(to); err != nil {
+			return "", err
+		}
+	}
+	if err := g.Export(to); err != nil {
+		return "", err
+	}
+	o.saved[g.ID()] = true
+	return o.dir, nil
+}
+
+func (c *Cluster) newOverwrittenDir() (string, error) {
+	all := filepath.Join(c.cfg.DataDir, overwrittenDir)
+	if err := os.MkdirAll(all, 0o750); err != nil {
+		return "", err
+	}
+	dir, err := os.MkdirTemp(all, time.Now().UTC().Format("20060102T150405Z")+"-")
+	if err != nil {
+		return "", err
+	}
+	return dir, errors.Join(vfs.OS{}.SyncDir(all), vfs.OS{}.SyncDir(c.cfg.DataDir))
+}

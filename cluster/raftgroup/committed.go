@@ -1,0 +1,104 @@
+package raftgroup
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"hash/crc32"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"warren/cluster/await"
+)
+
+const (
+	// committedFile in a group's folder names an entry that is committed: its index, its term and a
+	// CRC-32 of both. Raft forgets that at each start.
+	//
+	// The file is evidence for checkHistory and nothing else: no entry is applied because of it. So it
+	// needs no order with the log's writes. An old value or a missing file only hides the newest
+	// commits, and a value counts only if the log has that very entry.
+	committedFile = "committed"
+	// committedEvery is the least time between two writes of it. It is synced when the group closes.
+	committedEvery = 50 * time.Millisecond
+)
+
+// committedMark is the newest entry of this replica that it knows to be committed.
+type committedMark struct {
+	mu      sync.Mutex
+	entry   entryID
+	changed chan struct{} // cap 1
+}
+
+func (m *committedMark) get() entryID {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.entry
+}
+
+// raise moves the mark to an entry, unless it is further already.
+func (m *committedMark) raise(to entryID) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if to.index > m.entry.index {
+		m.entry = to
+		await.Wake(m.changed)
+	}
+}
+
+// lower moves the mark back to an entry after which the log is being replaced.
+func (m *committedMark) lower(to entryID) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.entry = to
+	await.Wake(m.changed)
+}
+
+// loadCommitted takes over the mark of the last process.
+func (g *Group) loadCommitted() {
+	b, err := os.ReadFile(g.committedPath())
+	if err != nil || len(b) != 20 || crc32.ChecksumIEEE(b[:16]) != binary.BigEndian.Uint32(b[16:]) {
+		return
+	}
+	id := entryID{binary.BigEndian.Uint64(b), binary.BigEndian.Uint64(b[8:])}
+	var l raft.Log
+	if g.stores.log.GetLog(id.index, &l) == nil && l.Term == id.term {
+		g.committed.raise(id)
+	}
+}
+
+// recordCommitted writes the mark when it changes, until ctx ends.
+func (g *Group) recordCommitted(ctx context.Context) {
+	for {
+		select {
+		case <-g.committed.changed:
+		case <-ctx.Done():
+			return
+		}
+		g.saveCommitted(false)
+		await.For(ctx, committedEvery)
+	}
+}
+
+// saveCommitted writes the mark. A failure, as on a full disk, leaves an older one.
+func (g *Group) saveCommitted(durably bool) {
+	id := g.committed.get()
+	b := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, id.index), id.term)
+	f, err := os.OpenFile(g.committedPath(), os.O_WRONLY|os.O_CREATE, 0o640)
+	if err == nil {
+		_, err = f.Write(binary.BigEndian.AppendUint32(b, crc32.ChecksumIEEE(b)))
+		if err == nil && durably {
+			err = f.Sync()
+		}
+		err = errors.Join(err, f.Close())
+	}
+	if err != nil {
+		g.log.Debug("the newest committed entry is not recorded", "err", err)
+	}
+}
+
+func (g *Group) committedPath() string { return filepath.Join(g.env.Folder.Dir(g.gid), committedFile) }

@@ -1,0 +1,153 @@
+package raftgroup
+
+import (
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/hashicorp/raft"
+)
+
+// Every leader has all committed entries, as long as no replica forgets what it has acknowledged. A
+// node that is restored from an old copy of its data directory does forget, cannot tell, and can help to
+// elect a leader that lacks such entries. Raft then overwrites them on the replicas that still have them.
+// Those replicas are the only ones that can notice, so each compares a leader's requests with what it knows
+// to be committed, and saves a copy of itself before it gives way (docs/adr/0037).
+
+// errDiverged says that the Machine has applied entries that the group's leader does not have.
+var errDiverged = errors.New("it has applied committed entries that the leader lacks; if the other replicas do not rebuild it, restart this node")
+
+// errSuperseded refuses requests until a hidden conflict is cut from the log, between two runs of Raft. The cut
+// takes nothing that the leader counts: it sends only entries that this replica has not acknowledged to it.
+var errSuperseded = errors.New("the log has entries of another leader of the same term, which are being removed")
+
+// history is what checkHistory remembers.
+type history struct {
+	saved entryID // the mark for which a copy was saved; owned by the transport's goroutine
+	// copying keeps the memory of entries from being used again while Export reads them.
+	copying sync.RWMutex
+}
+
+// conflict is an index at which a leader's log differs from committed entries of this replica.
+type conflict struct {
+	index uint64
+	// hidden is true if both entries have the same term, so that Raft takes them for one. A replica that
+	// has forgotten its vote can elect a second leader in a term.
+	hidden bool
+}
+
+// checkHistory sees each request of a leader before Raft does. An error refuses it.
+func (g *Group) checkHistory(r *groupRaft, cmd any) error {
+	<-r.begun // Raft has restored its snapshot by then
+	if r.started.Load() == nil {
+		return ErrNotOpen
+	}
+	if r.superseded.Load() {
+		return errSuperseded
+	}
+	switch c := cmd.(type) {
+	case *raft.AppendEntriesRequest:
+		mark := g.committed.get()
+		overlaps := len(c.Entries) > 0 && c.PrevLogEntry < r.started.Load().LastIndex()
+		if !overlaps && (c.PrevLogEntry > mark.index || (entryID{c.PrevLogEntry, c.PrevLogTerm}) == mark) || r.outranks(c.Term) {
+			return nil
+		}
+		at, found := g.firstConflict(c, mark)
+		if !found || c.PrevLogTerm > c.Term { // no leader has such an entry: Raft refuses the request, and it proves nothing
+			return nil
+		}
+		if err := g.giveWay(r, string(c.ID), at, mark); err != nil {
+			return err
+		}
+		if term, named := termAt(c, at.index-1); named && at.index <= mark.index { // the log is replaced from there on
+			g.committed.lower(entryID{at.index - 1, term})
+		}
+		if at.hidden {
+			r.superseded.Store(true)
+			g.leaders.requestRestart(restartReason{why: errSuperseded.Error(), cutFrom: at.index})
+			return errSuperseded
+		}
+	case *raft.InstallSnapshotRequest:
+		mark := g.committed.get()
+		at, found := g.conflictAt(&raft.Log{Index: c.LastLogIndex, Term: c.LastLogTerm}, mark)
+		if !found || r.outranks(c.Term) {
+			return nil
+		}
+		err := g.giveWay(r, string(c.ID), at, mark)
+		if err == nil {
+			g.committed.lower(entryID{})
+		}
+		return err
+	}
+	return nil
+}
+
+// outranks reports whether Raft will refuse the leader of a term. An earlier leader may lack committed entries.
+func (r *groupRaft) outranks(term uint64) bool { return term < r.started.Load().CurrentTerm() }
+
+// firstConflict compares the entries that a request names with this replica's. After the mark only a hidden
+// conflict counts: Raft replaces any other uncommitted tail by itself.
+func (g *Group) firstConflict(a *raft.AppendEntriesRequest, mark entryID) (at conflict, found bool) {
+	if a.PrevLogEntry > 0 && a.PrevLogEntry <= mark.index {
+		at, found = g.conflictAt(&raft.Log{Index: a.PrevLogEntry, Term: a.PrevLogTerm}, mark)
+	}
+	for i := 0; !found && i < len(a.Entries); i++ {
+		var ours raft.Log
+		if theirs := a.Entries[i]; theirs.Index <= mark.index {
+			at, found = g.conflictAt(theirs, mark)
+		} else if g.stores.log.GetLog(theirs.Index, &ours) == nil && ours.Term == theirs.Term {
+			at, found = conflict{theirs.Index, true}, stampedApart(&ours, theirs)
+		} else {
+			break
+		}
+	}
+	return at, found
+}
+
+// conflictAt compares one entry of a leader with this replica's log. Where the log does not have that
+// index, the order of terms can still tell: they never fall along a log.
+func (g *Group) conflictAt(theirs *raft.Log, mark entryID) (at conflict, found bool) {
+	if theirs.Index > mark.index {
+		return conflict{index: mark.index}, theirs.Term < mark.term
+	}
+	at.index = theirs.Index
+	// Up to the snapshot's end the log may hold an uncommitted tail that the snapshot has superseded.
+	if base := g.fsm.base.Load(); base != nil && theirs.Index <= base.index {
+		return at, theirs.Term > base.term || theirs.Index == base.index && theirs.Term != base.term
+	}
+	var ours raft.Log
+	if g.stores.log.GetLog(theirs.Index, &ours) != nil {
+		return at, theirs.Term > mark.term
+	}
+	at.hidden = ours.Term == theirs.Term && stampedApart(&ours, theirs)
+	return at, at.hidden || ours.Term != theirs.Term
+}
+
+// stampedApart reports whether two entries were appended at different times. The leader that appends an entry
+// stamps it, and every replica stores that stamp.
+func stampedApart(a, b *raft.Log) bool {
+	return !a.AppendedAt.IsZero() && !b.AppendedAt.IsZero() && !a.AppendedAt.Equal(b.AppendedAt)
+}
+
+// giveWay saves a copy of this replica, and lets the leader overwrite it if the entries
+// in conflict are only in the log. Otherwise the replica is damaged, and is rebuilt like any other.
+// The copy is durable before anything is overwritten; without it the request is refused.
+func (g *Group) giveWay(r *groupRaft, leader string, at conflict, mark entryID) error {
+	if at.index <= mark.index && g.history.saved != mark {
+		dir, err := g.env.SaveCopy(g)
+		if err != nil {
+			g.log.Error("the leader lacks committed entries of this replica, and no copy of them can be saved: the replica does not follow until that succeeds",
+				"leader", leader, "committed", mark.index, "err", err)
+			return fmt.Errorf("save committed entries that the leader would overwrite: %w", err)
+		}
+		g.history.saved = mark
+		g.log.Error("the leader lacks committed entries of this replica: confirmed messages or definitions are lost from the cluster. "+
+			"A node was probably restored from an old copy of its data directory. This replica is saved before it is overwritten; see docs/backup.md",
+			"leader", leader, "differs_at", at.index, "committed", mark.index, "saved_in", dir)
+	}
+	if at.index <= max(g.AppliedIndex(), g.CommitIndex()) {
+		r.fail(g, errDiverged)
+		return g.Damaged()
+	}
+	return nil
+}

@@ -1,0 +1,226 @@
+package raftgroup
+
+import (
+	"errors"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"warren/cluster/clustertest"
+)
+
+func (n *memNode) copyFolder() Folder { return Folder(filepath.Join(n.dir, "overwritten")) }
+
+func (n *memNode) saveCopy(g *Group) (string, error) {
+	if n.full.Load() {
+		return "", syscall.ENOSPC
+	}
+	n.copies.Add(1)
+	return string(n.copyFolder()), g.Export(n.copyFolder())
+}
+
+// savedEntries are what a Machine gets from the copy that a node has saved.
+func (n *memNode) savedEntries(t *testing.T) []string {
+	t.Helper()
+	var j journal
+	env := Environment{Node: n.id, Folder: n.copyFolder(), Fatal: func(err error) { t.Error(err) }}
+	clustertest.Must(t, env.Folder.Replay(env, testGroup, false, &j, slog.New(slog.DiscardHandler)))
+	return j.entries
+}
+
+// forgetful is a group whose leader lacks a committed entry, "confirmed", because one replica was put back
+// from an old copy. Only the witness has the entry. It is closed, after before was called with it.
+func forgetful(t *testing.T, wal bool, before func(witness *memNode)) (c *memCluster, witness, leader *memNode) {
+	c = newMemCluster(t, 3, 3, false)
+	c.wal = wal
+	c.start()
+	t.Cleanup(c.stop)
+	witness = c.leader()
+	c.mustPropose(witness, "shared")
+	c.converged(witness)
+	absent, restored := c.others(witness)[0], c.others(witness)[1]
+	c.close(restored)
+	old := filepath.Join(t.TempDir(), "old")
+	clustertest.Must(t, os.CopyFS(old, os.DirFS(restored.dir)))
+	clustertest.Must(t, c.open(restored))
+	c.close(absent)
+	c.mustPropose(witness, "confirmed")
+	before(witness)
+	c.close(restored)
+	c.close(witness)
+	restored.dir = old
+	clustertest.Must(t, errors.Join(c.open(absent), c.open(restored)))
+	leader = c.leader(absent, restored)
+	c.mustPropose(leader, "later")
+	return c, witness, leader
+}
+
+func wantSaved(t *testing.T, witness *memNode) {
+	t.Helper()
+	if got := witness.savedEntries(t); !slices.Equal(got, []string{"shared", "confirmed"}) || witness.copies.Load() != 1 {
+		t.Errorf("%d copies were saved, the last with %q", witness.copies.Load(), got)
+	}
+}
+
+func TestCommittedEntriesAreSavedBeforeALeaderOverwritesThem(t *testing.T) {
+	for _, wal := range []bool{true, false} {
+		clustertest.Bubble(t, func(t *testing.T) {
+			c, witness, leader := forgetful(t, wal, func(*memNode) {})
+			clustertest.Must(t, c.open(witness))
+			c.converged(leader)
+			c.mustProposeMany(leader, "e", 5)
+			c.converged(leader)
+			wantSaved(t, witness)
+		})
+	}
+}
+
+func TestTheCommittedEntryIsKnownAfterACrash(t *testing.T) {
+	clustertest.Bubble(t, func(t *testing.T) {
+		var mark []byte
+		c, witness, leader := forgetful(t, true, func(w *memNode) {
+			clustertest.Pause(2 * committedEvery)
+			mark, _ = os.ReadFile(w.group.committedPath())
+		})
+		clustertest.Must(t, os.WriteFile(filepath.Join(Folder(witness.dir).Dir(testGroup), committedFile), mark, 0o600))
+		clustertest.Must(t, c.open(witness))
+		c.converged(leader)
+		wantSaved(t, witness)
+	})
+}
+
+func TestCommittedEntriesAreNotOverwrittenWhileNoCopyCanBeSaved(t *testing.T) {
+	clustertest.Bubble(t, func(t *testing.T) {
+		c, witness, leader := forgetful(t, true, func(*memNode) {})
+		witness.full.Store(true)
+		clustertest.Must(t, c.open(witness))
+		clustertest.Pause(30 * time.Second)
+		witness.full.Store(false)
+		c.converged(leader)
+		wantSaved(t, witness)
+	})
+}
+
+func TestAReplicaWhoseSnapshotTheLeaderContradictsIsSavedAndDamaged(t *testing.T) {
+	clustertest.Bubble(t, func(t *testing.T) {
+		c, witness, _ := forgetful(t, true, func(w *memNode) { clustertest.Must(t, w.group.Snapshot(t.Context())) })
+		clustertest.Must(t, c.open(witness))
+		c.eventually("the damage", func() bool { return errors.Is(witness.group.Damaged(), errDiverged) })
+		wantSaved(t, witness)
+	})
+}
+
+// The restored replica has forgotten its vote, so the term of the witness's entries has a second leader.
+func TestEntriesOfAnotherLeaderOfTheSameTermAreReplaced(t *testing.T) {
+	for name, committed := range map[string]bool{"committed": true, "not known to be": false} {
+		t.Run(name, func(t *testing.T) {
+			clustertest.Bubble(t, func(t *testing.T) {
+				c := newMemCluster(t, 2, 2, false)
+				b := c.nodes[1]
+				plantSnapshot(t, b, 20, 3)
+				clustertest.Must(t, c.open(b))
+				defer c.stop()
+				l := c.scriptedLeader(b, 4)
+				defer l.Close()
+				send := func(text string, commit uint64) bool {
+					entry := &raft.Log{Index: 21, Term: 4, Data: []byte(text), AppendedAt: time.Unix(int64(len(text)), 0)}
+					a := raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax},
+						Term: 4, PrevLogEntry: 20, PrevLogTerm: 3, Entries: []*raft.Log{entry}, LeaderCommitIndex: commit}
+					var r raft.AppendEntriesResponse
+					return l.AppendEntries("", raft.ServerAddress(b.id), &a, &r) == nil && r.Success
+				}
+				send("first", map[bool]uint64{true: 21}[committed])
+				clustertest.Pause(time.Second)
+				c.close(b)
+				clustertest.Must(t, c.open(b))
+				c.eventually("the second leader's entry to be applied", func() bool { return send("second", 21) && b.group.AppliedIndex() == 21 })
+				if got, _ := b.machine.read(); !slices.Equal(got, []string{"second"}) || (b.copies.Load() == 1) != committed {
+					t.Errorf("applied %q, and saved %d copies", got, b.copies.Load())
+				}
+			})
+		})
+	}
+}
+
+// ask gives a request to a replica's check alone.
+func (n *memNode) ask(cmd any) error { return n.group.checkHistory(n.group.raft.Load(), cmd) }
+
+func TestWhatALeaderContradictsIsToldFromWhatItRepeats(t *testing.T) {
+	type request func(last raft.Log) any
+	repeat := func(change func(l *raft.Log, a *raft.AppendEntriesRequest)) request {
+		return func(l raft.Log) any {
+			a := &raft.AppendEntriesRequest{Term: l.Term, PrevLogEntry: l.Index - 1, PrevLogTerm: l.Term, Entries: []*raft.Log{&l}}
+			change(&l, a)
+			return a
+		}
+	}
+	snapshot := func(ahead uint64, newer int) request {
+		return func(l raft.Log) any {
+			return &raft.InstallSnapshotRequest{Term: l.Term + 1, LastLogIndex: l.Index + ahead, LastLogTerm: uint64(int(l.Term) + newer)}
+		}
+	}
+	for name, q := range map[string]struct {
+		request
+		conflict bool
+	}{
+		"the same entry":                  {repeat(func(*raft.Log, *raft.AppendEntriesRequest) {}), false},
+		"an entry of an earlier leader":   {repeat(func(l *raft.Log, a *raft.AppendEntriesRequest) { l.Term--; a.Term-- }), false},
+		"an entry of a later leader":      {repeat(func(l *raft.Log, a *raft.AppendEntriesRequest) { l.Term++; a.Term++ }), true},
+		"a second leader in the term":     {repeat(func(l *raft.Log, _ *raft.AppendEntriesRequest) { l.AppendedAt = l.AppendedAt.Add(1) }), true},
+		"a snapshot of the same entry":    {snapshot(0, 0), false},
+		"a later snapshot":                {snapshot(9, 1), false},
+		"a snapshot of another entry":     {snapshot(0, 1), true},
+		"a longer one of an earlier term": {snapshot(9, -1), true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			for _, wal := range []bool{true, false} {
+				clustertest.Bubble(t, func(t *testing.T) {
+					c := newMemCluster(t, 3, 3, false)
+					c.wal, c.cache = wal, -1 // the follower compares what it has stored
+					c.start()
+					defer c.stop()
+					leader := c.leader()
+					clustertest.Pause(123 * time.Nanosecond)
+					c.mustPropose(leader, "e")
+					clustertest.Pause(3 * time.Second)
+					var last raft.Log
+					clustertest.Must(t, leader.group.stores.log.GetLog(leader.group.LastIndex(), &last))
+					if last.AppendedAt.Nanosecond()%1000 != 123 {
+						t.Fatalf("wal %v: the log rounds the stamp of an entry to %v", wal, last.AppendedAt)
+					}
+					n := c.others(leader)[0]
+					err := n.ask(q.request(last))
+					if errors.Is(err, ErrDamaged) != q.conflict || (n.copies.Load() == 1) != q.conflict {
+						t.Errorf("wal %v: %d copies, and the verdict %v", wal, n.copies.Load(), err)
+					}
+				})
+			}
+		})
+	}
+}
+
+func TestAnUncommittedTailIsOverwrittenWithoutACopy(t *testing.T) {
+	clustertest.Bubble(t, func(t *testing.T) {
+		c, old := settled(t)
+		defer c.stop()
+		c.net.isolate(old.id, true)
+		if _, err := propose(old.group, "never committed"); err == nil {
+			t.Fatal("committed without a majority")
+		}
+		c.close(old)
+		next := c.leader()
+		c.mustProposeMany(next, "f", 3)
+		c.net.isolate(old.id, false)
+		clustertest.Must(t, c.open(old))
+		c.converged(next)
+		if n := old.copies.Load(); n != 0 {
+			t.Errorf("%d copies were saved", n)
+		}
+	})
+}

@@ -1,0 +1,72 @@
+package node
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"warren/node/recovery"
+)
+
+// The two nodes that lack the messages elect a leader before the one that has them is back.
+func TestMessagesThatAnOldCopyOfANodeErasesCanBeRecovered(t *testing.T) {
+	t.Parallel() // it waits most of its time
+	var nodes []*running
+	for _, cfg := range founders(t, "witness", "absent", "restored") {
+		cfg.Groups = 1
+		nodes = append(nodes, start(t, cfg))
+	}
+	witness, absent, restored := nodes[0].awaitReady(), nodes[1].awaitReady(), nodes[2].awaitReady()
+	ch := witness.channel()
+	declare(t, ch, "q")
+	restored.stop()
+	old := restored.cfg
+	old.DataDir = filepath.Join(t.TempDir(), "old")
+	if err := os.CopyFS(old.DataDir, os.DirFS(restored.cfg.DataDir)); err != nil {
+		t.Fatal(err)
+	}
+	restored = start(t, restored.cfg).awaitReady()
+	absent.stop()
+	for i := range 20 {
+		publish(t, ch, "q", fmt.Sprint(i))
+	}
+	await(t, "the witness to know of the commit", func() bool {
+		return witness.groups.Get(1).AppliedIndex() >= restored.groups.Get(1).LastIndex()
+	})
+	restored.stop()
+	witness.stop()
+	absent, restored = start(t, absent.cfg), start(t, old)
+	absent.awaitReady()
+	restored.awaitReady()
+	witness = start(t, witness.cfg).awaitReady()
+	await(t, "the witness to follow", func() bool { return witness.groups.Get(1).AppliedIndex() == absent.groups.Get(1).AppliedIndex() })
+	for _, n := range []*running{witness, absent, restored} {
+		n.stop()
+	}
+
+	saved, _ := filepath.Glob(filepath.Join(witness.cfg.DataDir, "overwritten", "*"))
+	if len(saved) != 1 {
+		t.Fatalf("the witness has saved %q", saved)
+	}
+	log, fatal := newLog(t), func(err error) { t.Error(err) }
+	report, err := recovery.Look(t.Context(), saved[0], fatal, log)
+	if err != nil {
+		t.Fatal(err)
+	}
+	plan, err := recovery.Decide([]recovery.Report{report})
+	if err == nil {
+		err = recovery.CarryOut(t.Context(), saved[0], report, plan, fatal, log)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	cfg := alone(t, "witness")
+	cfg.DataDir, cfg.LogStore = saved[0], "boltdb"
+	ch = start(t, cfg).awaitReady().channel()
+	for i := range 20 {
+		if got := get(t, ch, "q"); got != fmt.Sprint(i) {
+			t.Fatalf("message %d is %q", i, got)
+		}
+	}
+}
