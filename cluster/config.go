@@ -43,6 +43,8 @@ type Config struct {
 	// ShortLeases is the feature level from which on no leader's lease lasts longer than
 	// this build's, so that voters keep their votes for less. Default: 0, there is none.
 	ShortLeases int
+	// Stamps is the feature level from which on all nodes read stamps (transport.Pacer.Stamp). Default: 0, there is none.
+	Stamps int
 	// Secret is what the nodes of a cluster share: it makes their connections
 	// mutual TLS and encrypts gossip. Empty: neither. At least 16 bytes.
 	Secret []byte

@@ -130,6 +130,7 @@ func (c *Cluster) newTransport(gid uint64, s *transport.Health, locked time.Time
 		Group: gid, Node: c.id, Health: s, Votes: p, Callers: c.callers, Closed: c.groups.deregister,
 		CallMax: max(c.cfg.HeartbeatTimeout, time.Second), Log: c.log.With("group", gid),
 		Reachable: c.crashes.LaneUp, Voters: voters, Buffers: buffers,
+		Stamps:    func() bool { return c.cfg.Stamps > 0 && c.identity.Level() >= c.cfg.Stamps },
 		Snapshots: snapshots, Rate: c.bulkRate, Fetches: &c.fetches,
 		Room:     func() (uint64, error) { free, _, err := vfs.Space(c.cfg.DataDir); return free, err },
 		DialBulk: func(ctx context.Context, id string) (net.Conn, error) { return c.dial(ctx, id, port.RoleBulk) },

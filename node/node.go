@@ -120,7 +120,7 @@ func build(cfg Config, log *slog.Logger) (*Node, error) {
 	c, err := cluster.New(cluster.Config{
 		DataDir: cfg.DataDir, Name: cfg.Name, Listen: cfg.ClusterListen, Advertise: cfg.ClusterAdvertise,
 		Join: cfg.Join, BootstrapExpect: cfg.BootstrapExpect, Secret: cfg.Secret, LogStore: cfg.LogStore, LogThread: cfg.LogThread,
-		Recognize: cfg.recognize(), Level: FeatureLevel, ShortLeases: meta.LevelShortLeases, Network: cfg.Network, Files: cfg.Files, Fatal: n.fatal,
+		Recognize: cfg.recognize(), Level: FeatureLevel, ShortLeases: meta.LevelShortLeases, Stamps: meta.LevelStamps, Network: cfg.Network, Files: cfg.Files, Fatal: n.fatal,
 	}, n.slog)
 	if err != nil {
 		return nil, err

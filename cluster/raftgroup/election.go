@@ -109,6 +109,7 @@ func (e *election) step(ctx context.Context, g *Group) time.Duration {
 	if wait := max(time.Until(begin), p.Yields()); wait > 0 {
 		return wait
 	}
+	e.newer = max(e.newer, p.RefusedBy())
 	if !g.poll(ctx, r, voters, &e.newer) || p.Leads() {
 		return min(max(time.Since(e.began)/pollShare, pollMin), pollMax)
 	}

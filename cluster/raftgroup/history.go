@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -18,7 +19,7 @@ import (
 var errDiverged = errors.New("it has applied committed entries that the leader lacks; if the other replicas do not rebuild it, restart this node")
 
 // errSuperseded refuses requests until a hidden conflict is cut from the log, between two runs of Raft. The cut
-// takes nothing that the leader counts: it sends only entries that this replica has not acknowledged to it.
+// takes nothing that the leader counts: the leader has none of the entries that are cut.
 var errSuperseded = errors.New("the log has entries of another leader of the same term, which are being removed")
 
 // history is what checkHistory remembers.
@@ -37,7 +38,7 @@ type conflict struct {
 }
 
 // checkHistory sees each request of a leader before Raft does. An error refuses it.
-func (g *Group) checkHistory(r *groupRaft, cmd any) error {
+func (g *Group) checkHistory(r *groupRaft, cmd any, prevStamp time.Time) error {
 	<-r.begun // Raft has restored its snapshot by then
 	if r.started.Load() == nil {
 		return ErrNotOpen
@@ -49,18 +50,23 @@ func (g *Group) checkHistory(r *groupRaft, cmd any) error {
 	case *raft.AppendEntriesRequest:
 		mark := g.committed.get()
 		overlaps := len(c.Entries) > 0 && c.PrevLogEntry < r.started.Load().LastIndex()
-		if !overlaps && (c.PrevLogEntry > mark.index || (entryID{c.PrevLogEntry, c.PrevLogTerm}) == mark) || r.outranks(c.Term) {
+		if !overlaps && prevStamp.IsZero() && (c.PrevLogEntry > mark.index || (entryID{c.PrevLogEntry, c.PrevLogTerm}) == mark) || r.outranks(c.Term) {
 			return nil
 		}
-		at, found := g.firstConflict(c, mark)
+		at, found := g.firstConflict(c, prevStamp, mark)
 		if !found || c.PrevLogTerm > c.Term { // no leader has such an entry: Raft refuses the request, and it proves nothing
 			return nil
+		}
+		if at.hidden {
+			at.index = g.termBegin(at.index) // two leaders of a term have none of its entries in common
 		}
 		if err := g.giveWay(r, string(c.ID), at, mark); err != nil {
 			return err
 		}
-		if term, named := termAt(c, at.index-1); named && at.index <= mark.index { // the log is replaced from there on
+		if term, named := termAt(c, at.index-1); at.index <= mark.index && named { // the log is replaced from there on
 			g.committed.lower(entryID{at.index - 1, term})
+		} else if at.index <= mark.index && at.hidden {
+			g.committed.lower(entryID{})
 		}
 		if at.hidden {
 			r.superseded.Store(true)
@@ -87,21 +93,48 @@ func (r *groupRaft) outranks(term uint64) bool { return term < r.started.Load().
 
 // firstConflict compares the entries that a request names with this replica's. After the mark only a hidden
 // conflict counts: Raft replaces any other uncommitted tail by itself.
-func (g *Group) firstConflict(a *raft.AppendEntriesRequest, mark entryID) (at conflict, found bool) {
-	if a.PrevLogEntry > 0 && a.PrevLogEntry <= mark.index {
-		at, found = g.conflictAt(&raft.Log{Index: a.PrevLogEntry, Term: a.PrevLogTerm}, mark)
-	}
-	for i := 0; !found && i < len(a.Entries); i++ {
+func (g *Group) firstConflict(a *raft.AppendEntriesRequest, prevStamp time.Time, mark entryID) (at conflict, found bool) {
+	prev := &raft.Log{Index: a.PrevLogEntry, Term: a.PrevLogTerm, AppendedAt: prevStamp}
+	for _, theirs := range append([]*raft.Log{prev}, a.Entries...) {
 		var ours raft.Log
-		if theirs := a.Entries[i]; theirs.Index <= mark.index {
+		switch {
+		case theirs.Index == 0:
+		case theirs.Index <= mark.index:
 			at, found = g.conflictAt(theirs, mark)
-		} else if g.stores.log.GetLog(theirs.Index, &ours) == nil && ours.Term == theirs.Term {
+		case g.stores.log.GetLog(theirs.Index, &ours) == nil && ours.Term == theirs.Term:
 			at, found = conflict{theirs.Index, true}, stampedApart(&ours, theirs)
-		} else {
+		default:
+			return at, false
+		}
+		if found {
 			break
 		}
 	}
 	return at, found
+}
+
+// termBegin is the first entry in the log of an entry's term, or the snapshot's last one if that has the term too.
+func (g *Group) termBegin(index uint64) uint64 {
+	var of, before raft.Log
+	if g.stores.log.GetLog(index, &of) != nil {
+		return index
+	}
+	if base := g.fsm.base.Load(); base != nil && base.term == of.Term {
+		return base.index
+	}
+	for g.stores.log.GetLog(index-1, &before) == nil && before.Term == of.Term {
+		index--
+	}
+	return index
+}
+
+// stampOf is transport.Pacer.Stamp.
+func (g *Group) stampOf(index uint64) time.Time {
+	var l raft.Log
+	if g.stores.log.GetLog(index, &l) != nil {
+		return time.Time{}
+	}
+	return l.AppendedAt
 }
 
 // conflictAt compares one entry of a leader with this replica's log. Where the log does not have that

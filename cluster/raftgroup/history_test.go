@@ -149,7 +149,9 @@ func TestEntriesOfAnotherLeaderOfTheSameTermAreReplaced(t *testing.T) {
 }
 
 // ask gives a request to a replica's check alone.
-func (n *memNode) ask(cmd any) error { return n.group.checkHistory(n.group.raft.Load(), cmd) }
+func (n *memNode) ask(cmd any, prevStamp time.Time) error {
+	return n.group.checkHistory(n.group.raft.Load(), cmd, prevStamp)
+}
 
 func TestWhatALeaderContradictsIsToldFromWhatItRepeats(t *testing.T) {
 	type request func(last raft.Log) any
@@ -159,6 +161,11 @@ func TestWhatALeaderContradictsIsToldFromWhatItRepeats(t *testing.T) {
 			change(&l, a)
 			return a
 		}
+	}
+	var prevStamp time.Time
+	follow := func(a *raft.AppendEntriesRequest, l *raft.Log, later time.Duration) {
+		a.PrevLogEntry, a.Entries = l.Index, nil
+		prevStamp = l.AppendedAt.Add(later)
 	}
 	snapshot := func(ahead uint64, newer int) request {
 		return func(l raft.Log) any {
@@ -173,6 +180,8 @@ func TestWhatALeaderContradictsIsToldFromWhatItRepeats(t *testing.T) {
 		"an entry of an earlier leader":   {repeat(func(l *raft.Log, a *raft.AppendEntriesRequest) { l.Term--; a.Term-- }), false},
 		"an entry of a later leader":      {repeat(func(l *raft.Log, a *raft.AppendEntriesRequest) { l.Term++; a.Term++ }), true},
 		"a second leader in the term":     {repeat(func(l *raft.Log, _ *raft.AppendEntriesRequest) { l.AppendedAt = l.AppendedAt.Add(1) }), true},
+		"the same entry before the first": {repeat(func(l *raft.Log, a *raft.AppendEntriesRequest) { follow(a, l, 0) }), false},
+		"another entry before the first":  {repeat(func(l *raft.Log, a *raft.AppendEntriesRequest) { follow(a, l, 1) }), true},
 		"a snapshot of the same entry":    {snapshot(0, 0), false},
 		"a later snapshot":                {snapshot(9, 1), false},
 		"a snapshot of another entry":     {snapshot(0, 1), true},
@@ -195,7 +204,9 @@ func TestWhatALeaderContradictsIsToldFromWhatItRepeats(t *testing.T) {
 						t.Fatalf("wal %v: the log rounds the stamp of an entry to %v", wal, last.AppendedAt)
 					}
 					n := c.others(leader)[0]
-					err := n.ask(q.request(last))
+					prevStamp = time.Time{}
+					cmd := q.request(last)
+					err := n.ask(cmd, prevStamp)
 					if errors.Is(err, ErrDamaged) != q.conflict || (n.copies.Load() == 1) != q.conflict {
 						t.Errorf("wal %v: %d copies, and the verdict %v", wal, n.copies.Load(), err)
 					}

@@ -45,8 +45,8 @@ func (g *Group) startRun(replay bool) error {
 		futures:   futureWaits{over: make(chan struct{})},
 	}
 	run.pacer.Reach = func(commit uint64) uint64 { return g.reach(commit, g.env.aheadTold()) }
-	run.pacer.Trim = g.skipSnapshotted
-	run.pacer.Check = func(cmd any) error { return g.checkHistory(run, cmd) }
+	run.pacer.Trim, run.pacer.Stamp = g.skipSnapshotted, g.stampOf
+	run.pacer.Check = func(cmd any, prev time.Time) error { return g.checkHistory(run, cmd, prev) }
 	g.wipeDue.Store(false)
 	run.transport.SetPacer(&run.pacer)
 	run.transport.Promised().MetBehind = g.CheckLeader

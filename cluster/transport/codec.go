@@ -57,6 +57,13 @@ func encodeAppend(a *raft.AppendEntriesRequest) (body []byte, data [][]byte) {
 			data = append(data, e.Data)
 		}
 	}
+	switch {
+	case !isStamp(a.Leader):
+	case len(data) == 0:
+		body = append(body, a.Leader...)
+	default:
+		data = append(data, a.Leader)
+	}
 	return body, data
 }
 
@@ -74,7 +81,7 @@ func decodeAppend(b []byte) (*raft.AppendEntriesRequest, error) {
 		return nil, wire.ErrMalformed
 	}
 	if n == 0 {
-		return a, d.End()
+		return a, endAppend(&d, a)
 	}
 	logs := make([]struct {
 		raft.Log
@@ -94,7 +101,15 @@ func decodeAppend(b []byte) (*raft.AppendEntriesRequest, error) {
 	for i := range logs {
 		logs[i].Data = d.Take(logs[i].bytes)
 	}
-	return a, d.End()
+	return a, endAppend(&d, a)
+}
+
+// endAppend reads the stamp that may follow a request.
+func endAppend(d *wire.Decoder, a *raft.AppendEntriesRequest) error {
+	if isStamp(d.Rest()) {
+		a.Leader = d.Take(stampBytes)
+	}
+	return d.End()
 }
 
 func encodeAppendAnswer(r *raft.AppendEntriesResponse) []byte {

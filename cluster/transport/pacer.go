@@ -2,6 +2,7 @@ package transport
 
 import (
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -10,8 +11,12 @@ import (
 // to the goroutine that hands requests to one run of Raft.
 type Pacer struct {
 	Reach func(commit uint64) uint64
-	// Check, if set, sees a leader's request before Limit does, and refuses it with an error.
-	Check func(cmd any) error
+	// Check, if set, sees a leader's request before Limit does, and refuses it with an error. prev is the
+	// leader's Stamp of the entry before the request's first one, or the zero time.
+	Check func(cmd any, prev time.Time) error
+	// Stamp, if set, is when an entry of this replica's log was appended; the zero time if that is not known.
+	// The goroutines that replicate call it.
+	Stamp func(index uint64) time.Time
 	// Trim, if set, removes from a request what Raft cannot compare with its log and need not.
 	Trim func(a *raft.AppendEntriesRequest)
 	// Committed is an entry that is committed, and was the leader's when this log had
@@ -25,7 +30,10 @@ func (p *Pacer) Refuse(cmd any) error {
 	if p == nil || p.Check == nil || !replicates(cmd) {
 		return nil
 	}
-	return p.Check(cmd)
+	if a, ok := cmd.(*raft.AppendEntriesRequest); ok {
+		return p.Check(cmd, prevStamp(a))
+	}
+	return p.Check(cmd, time.Time{})
 }
 
 // replicates reports whether a request can change a replica's log or state.

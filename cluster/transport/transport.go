@@ -90,6 +90,8 @@ type Options struct {
 	Log       *slog.Logger
 	// Voters are the group's. If it is nil, no follower is spare: all get each entry at once.
 	Voters func() []string
+	// Stamps reports whether all nodes can read a request with a stamp (setPrevStamp). Nil: they cannot.
+	Stamps func() bool
 	// Buffers gets the memory of requests whose entries are applied. If it is nil, none is used again.
 	Buffers *buffer.Pool
 
@@ -312,6 +314,9 @@ func (t *Transport) AppendEntries(_ raft.ServerID, to raft.ServerAddress, a *raf
 		err = t.appendPieces(string(to), a, r)
 	}
 	t.noteProgress(string(to), a, r, err)
+	if err == nil && r.Term > a.Term {
+		t.Votes.refusedBy.Store(r.Term)
+	}
 	if err == nil && r.Success && len(a.Entries) > 0 {
 		t.restIfSpare(string(to), a, mark)
 	}
@@ -321,6 +326,7 @@ func (t *Transport) AppendEntries(_ raft.ServerID, to raft.ServerAddress, a *raf
 // appendPieces sends a request of Raft's in as many as it takes.
 func (t *Transport) appendPieces(to string, a *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) error {
 	piece := *a
+	t.stamp(to, &piece)
 	for rest := a.Entries; ; {
 		n := fitting(rest)
 		piece.Entries, rest = rest[:n], rest[n:]
@@ -331,6 +337,7 @@ func (t *Transport) appendPieces(to string, a *raft.AppendEntriesRequest, r *raf
 			return err
 		}
 		piece.PrevLogEntry, piece.PrevLogTerm = piece.Entries[n-1].Index, piece.Entries[n-1].Term
+		piece.Leader = nil // the stamp
 	}
 }
 

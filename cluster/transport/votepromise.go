@@ -45,6 +45,8 @@ type VotePromise struct {
 	handed atomic.Int64               // when this node last told another one, after begin; 0: never
 	full   atomic.Int64               // when the log last refused entries, after begin; 0: never
 
+	refusedBy atomic.Uint64 // the term of the follower that last refused this node as an outdated leader
+
 	early    atomic.Pointer[voteFor] // who last sent entries or a heartbeat before Raft ran; nil: nobody
 	lastVote atomic.Pointer[voteFor] // whom this node voted for last; nil: nobody
 
@@ -156,6 +158,10 @@ func (p *VotePromise) LastLeader() string {
 	}
 	return ""
 }
+
+// RefusedBy is the term of the follower that last deposed this node; 0: none has. Raft steps down without
+// adopting it, and would be deposed again after each election until it has counted up to there.
+func (p *VotePromise) RefusedBy() uint64 { return p.refusedBy.Load() }
 
 // newest is the term of the newest leader that was heard; 0: none.
 func (p *VotePromise) newest() uint64 {

@@ -65,6 +65,10 @@ const LevelRegroup = 7
 // LevelShortLeases is the level from which on no leader has a lease of the older length.
 const LevelShortLeases = 8
 
+// LevelStamps is the level from which on a leader's first requests to a follower say when the entry before
+// them was appended (transport.Pacer.Stamp).
+const LevelStamps = 9
+
 // LevelExpectations is the level from which on a group's leader names the state that it expects
 // of a queue that it moves or deletes: QueueLeaveIf, QueueDeleteIf.
 const LevelExpectations = 9

@@ -1,0 +1,28 @@
+package cluster
+
+import (
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"warren/cluster/clustertest"
+	"warren/cluster/transport"
+)
+
+// Raft alone would count up one term in each election, and be deposed again each time.
+func TestALeaderLearnsTheTermOfAFollowerThatDeposesIt(t *testing.T) {
+	t.Parallel() // it waits most of its time
+	nodes := three(t, nil)
+	meshed(t, nodes)
+	from := nodes[0].newTransport(7, new(transport.Health), time.Time{}, nil)
+	defer from.Close()
+	to := nodes[1].newTransport(7, new(transport.Health), time.Time{}, nil)
+	defer to.Close()
+	go func() { q := <-to.Consumer(); q.Respond(&raft.AppendEntriesResponse{Term: 12}, nil) }()
+	var r raft.AppendEntriesResponse
+	clustertest.Must(t, from.AppendEntries("", raft.ServerAddress(nodes[1].id), &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 5, PrevLogTerm: 3}, &r))
+	if got := from.Votes.RefusedBy(); got != 12 {
+		t.Errorf("it knows of term %d, want 12", got)
+	}
+}

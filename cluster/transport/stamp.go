@@ -1,0 +1,45 @@
+package transport
+
+import (
+	"encoding/binary"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// Raft takes two entries with the same index and term for one. They can differ after a node that was restored
+// from an old copy has voted twice in a term. So until a follower has accepted a request, its leader also says
+// when the entry before the request's first one was appended. That stamp follows the request on the wire, and
+// is held in its field Leader, which Raft ignores in favour of the header.
+
+// stampBytes is a zero, with which no address begins, and the time in nanoseconds.
+const stampBytes = 9
+
+// setPrevStamp says when the entry before those of a request was appended.
+func setPrevStamp(a *raft.AppendEntriesRequest, at time.Time) {
+	if a.Leader = nil; !at.IsZero() {
+		a.Leader = binary.BigEndian.AppendUint64(make([]byte, 1, stampBytes), uint64(at.UnixNano()))
+	}
+}
+
+// prevStamp is what setPrevStamp has set, or the zero time.
+func prevStamp(a *raft.AppendEntriesRequest) time.Time {
+	if !isStamp(a.Leader) {
+		return time.Time{}
+	}
+	return time.Unix(0, int64(binary.BigEndian.Uint64(a.Leader[1:])))
+}
+
+func isStamp(b []byte) bool { return len(b) == stampBytes && b[0] == 0 }
+
+// stamp sets the stamp of a request to a follower that has not shown that its log matches.
+func (t *Transport) stamp(to string, a *raft.AppendEntriesRequest) {
+	a.Leader = nil
+	p := t.pacer.Load()
+	if p == nil || p.Stamp == nil || t.Stamps == nil {
+		return
+	}
+	if _, accepts := t.Progress(to, a.Term); !accepts && t.Stamps() {
+		setPrevStamp(a, p.Stamp(a.PrevLogEntry))
+	}
+}

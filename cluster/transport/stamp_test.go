@@ -1,0 +1,47 @@
+package transport
+
+import (
+	"bytes"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+func TestAStampTravelsWithItsRequest(t *testing.T) {
+	at := time.Unix(1700000000, 123456789)
+	for _, entries := range [][]*raft.Log{nil, {{Index: 42, Term: 7, Type: raft.LogNoop}}, sampleAppend().Entries} {
+		a := sampleAppend()
+		a.Entries = entries
+		plain := flat(a)
+		if a.Leader = a.Addr; !bytes.Equal(flat(a), plain) {
+			t.Error("the address that Raft puts there is sent as a stamp")
+		}
+		setPrevStamp(a, at)
+		got, err := decodeAppend(flat(a))
+		if err != nil || !prevStamp(got).Equal(at) || len(got.Entries) != len(entries) {
+			t.Errorf("%d entries: got %+v, %v", len(entries), got, err)
+		}
+	}
+}
+
+func TestOnlyAFollowerThatHasAcceptedNothingGetsAStampAndOnlyIfAllCanReadIt(t *testing.T) {
+	readable := false
+	tr := &Transport{Options: Options{Stamps: func() bool { return readable }}}
+	tr.SetPacer(&Pacer{Stamp: func(index uint64) time.Time { return time.Unix(int64(index), 0) }})
+	a := sampleAppend()
+	stamped := func() bool {
+		tr.stamp("follower", a)
+		return prevStamp(a).Equal(time.Unix(int64(a.PrevLogEntry), 0))
+	}
+	if stamped() {
+		t.Error("an older build may be in the cluster")
+	}
+	if readable = true; !stamped() {
+		t.Error("the first request has no stamp")
+	}
+	tr.noteProgress("follower", a, &raft.AppendEntriesResponse{Success: true}, nil)
+	if stamped() {
+		t.Error("the follower's log is known to match")
+	}
+}
