@@ -1,0 +1,375 @@
+package broker
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"warren/broker/arguments"
+	"warren/broker/browse"
+	"warren/broker/move"
+	"warren/broker/peer"
+	"warren/broker/route"
+	"warren/broker/shard"
+	"warren/fsm/meta"
+	"warren/internal/fields"
+	"warren/mq"
+)
+
+// atNewestLevel runs a test on three nodes in simulated time.
+func atNewestLevel(t *testing.T, groups int, test func(t *testing.T, h *testCluster)) {
+	t.Helper()
+	bubble(t, func(t *testing.T) {
+		h := newCluster(t, 3, groups).newest(t)
+		h.awaitLeaders(t)
+		test(t, h)
+	})
+}
+
+// loseResults keeps a node from hearing what a group has committed.
+func (h *testCluster) loseResults(at *testNode, g mq.GroupID) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.loses = func(_, to mq.NodeID, f []byte) bool {
+		p := fields.Read(f)
+		return to == at.id && p.Byte() == peer.FrameResults && p.Uint() == uint64(g)
+	}
+}
+
+// holdAll consumes n messages, and returns them unsettled.
+func (s *client) holdAll(t *testing.T, queue string, n int) (mq.ConsumerID, []mq.Delivery) {
+	t.Helper()
+	in, read := newInbox(), 0
+	id := s.mustConsume(t, mq.ConsumeSpec{Queue: queue}, in)
+	eventually(t, "the deliveries", func() bool {
+		now := len(in.all())
+		s.Drained(id, now-read, 1<<20)
+		read = now
+		return now == n
+	})
+	return id, in.all()
+}
+
+// trickle takes messages from a queue that is refilled as there is room, until none has come for a minute.
+func (s *client) trickle(t *testing.T, queue string) (bodies []string) {
+	t.Helper()
+	for quiet := 0; quiet < 60; quiet++ {
+		if some := s.bodies(t, queue); len(some) > 0 {
+			bodies, quiet = append(bodies, some...), 0
+		}
+		pass(time.Second)
+	}
+	return bodies
+}
+
+func wantSame(t *testing.T, got, want []string) {
+	t.Helper()
+	if !slices.Equal(slices.Sorted(slices.Values(got)), slices.Sorted(slices.Values(want))) {
+		t.Errorf("%d messages, %d of them different, want each of %d once", len(got), len(slices.Compact(slices.Sorted(slices.Values(got)))), len(want))
+	}
+}
+
+func refusing(limit int32) mq.Table {
+	return args("x-max-length", limit, "x-overflow", "reject-publish")
+}
+
+func TestDeadLettersOutliveTheirQueue(t *testing.T) {
+	const n = 1500
+	toDead := []any{"x-dead-letter-exchange", "", "x-dead-letter-routing-key", "dead"}
+	for name, c := range map[string]struct {
+		declare mq.QueueDeclare
+		then    mq.Op
+	}{
+		"auto-delete": {declare: mq.QueueDeclare{Durable: true, AutoDelete: true}},
+		"exclusive":   {declare: mq.QueueDeclare{Exclusive: true}},
+		"x-expires":   {declare: mq.QueueDeclare{Durable: true, Args: args("x-expires", int32(100))}},
+		"if-empty":    {mq.QueueDeclare{Durable: true}, mq.QueueDelete{Name: "q", IfEmpty: true}},
+		"delete":      {mq.QueueDeclare{Durable: true}, mq.QueueDelete{Name: "q"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			atRegroupLevels(t, 2, func(t *testing.T, h *testCluster) {
+				other, s := h.nodes[1].open(t), h.nodes[0].open(t)
+				other.mustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true})
+				d := c.declare
+				d.Name, d.Args = "q", append(args(toDead...), d.Args...)
+				s.mustDeclare(t, d)
+				id, g := h.nodes[0].View().Queue("/", "q").ID, h.group("q")
+				want := s.publishNumbers(t, "q", n)
+				consumer, all := s.holdAll(t, "q", n)
+				h.orphan(2) // the dead letters cannot arrive yet
+				s.settle(t, mq.Discard, all...)
+				if err := s.Cancel(t.Context(), consumer); err != nil {
+					t.Fatal(err)
+				}
+				if c.then != nil {
+					s.mustChange(t, c.then)
+				}
+				s.Close()
+				eventually(t, "the deletion", func() bool { return h.nodes[0].View().Queue("/", "q") == nil })
+				h.nodes[0].Sweep()
+				if d.Durable && h.nodes[0].View().Level() == meta.LevelNewest {
+					h.lead(1, h.nodes[2])
+					h.nodes[2].Sweep()
+				}
+				h.lead(2, h.nodes[1])
+				if got := other.trickle(t, "dead"); !slices.Equal(got, want) {
+					t.Errorf("%d of %d dead letters, or in another order", len(got), n)
+				}
+				if h.nodes[0].state(t, g).Queue(id) != nil {
+					t.Error("the deleted queue is still in its group")
+				}
+			})
+		})
+	}
+}
+
+func TestExpiredMessagesAreDeadLetteredBeforeTheirQueueExpires(t *testing.T) {
+	atNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
+		const n = shard.WithdrawnMax + 500
+		withDeadLetters(t, h, "x-message-ttl", int32(500), "x-expires", int32(1000))
+		s := h.nodes[0].open(t)
+		h.orphan(2)
+		s.publishNumbers(t, "q", n)
+		pass(2 * time.Second)
+		h.lead(2, h.nodes[1])
+		eventually(t, "the deletion", func() bool { return h.nodes[0].View().Queue("/", "q") == nil })
+		pass(time.Minute)
+		s.wantReady(t, "dead", n)
+	})
+}
+
+func TestWaitingDeadLettersKeepTheirAddressWhenThePolicyChanges(t *testing.T) {
+	for name, change := range map[string]meta.Op{
+		"cleared":  meta.PolicyClear{VHost: "/", Name: "p"},
+		"replaced": policyOf("^q$", "dead-letter-exchange", "", "dead-letter-routing-key", "unrelated"),
+	} {
+		t.Run(name, func(t *testing.T) {
+			atRegroupLevels(t, 1, func(t *testing.T, h *testCluster) {
+				s := h.nodes[0].open(t)
+				s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: true}, mq.QueueDeclare{Name: "unrelated", Durable: true},
+					mq.QueueDeclare{Name: "dead", Durable: true, Args: refusing(1)},
+					mq.QueueBind{Queue: "q", Exchange: "amq.direct", RoutingKey: "unrelated"}, mq.QueueBind{Queue: "dead", Exchange: "amq.fanout"})
+				h.administer(policyOf("^q$", "dead-letter-exchange", "amq.fanout"))
+				want := []string{"a", "b", "c"}
+				for _, body := range want {
+					s.publishTo(t, "amq.direct", "unrelated", body, 1)
+				}
+				pass(time.Second)
+				h.administer(change)
+				if h.nodes[0].View().Level() == meta.LevelNewest {
+					h.lead(1, h.nodes[1])
+				}
+				pass(time.Minute)
+				s.wantReady(t, "unrelated", 0)
+				wantSame(t, s.trickle(t, "dead"), want)
+			})
+		})
+	}
+}
+
+func TestAFullQueueDelaysOnlyItsOwnDelayedMessages(t *testing.T) {
+	atRegroupLevels(t, 2, func(t *testing.T, h *testCluster) {
+		const n = shard.WithdrawnMax + 100
+		withDelays(t, h)
+		s := h.nodes[1].open(t)
+		s.mustChange(t, mq.QueueDeclare{Name: "full", Durable: true, Args: refusing(500)}, mq.QueueBind{Queue: "full", Exchange: "later", RoutingKey: "full"})
+		s.publishNumbers(t, "full", 500)
+		for range n {
+			s.publishWith(t, "later", "full", "m", args("x-delay", int32(10)))
+		}
+		s.publishWith(t, "later", "k", "m", args("x-delay", int32(10)))
+		pass(time.Second)
+		s.wantReady(t, "q", 1)
+		if got := len(s.trickle(t, "full")); got != 500+n {
+			t.Errorf("%d of %d messages for the full queue", got, 500+n)
+		}
+	})
+}
+
+func TestAGroupWithoutALeaderDelaysOnlyItsOwnDeadLetters(t *testing.T) {
+	atNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
+		const n = 2000
+		withDeadLetters(t, h, "x-message-ttl", int32(1))
+		s := h.nodes[0].open(t)
+		s.mustChange(t, mq.QueueDeclare{Name: "near", Durable: true},
+			mq.QueueDeclare{Name: "other", Durable: true, Args: args("x-message-ttl", int32(1), "x-dead-letter-exchange", "", "x-dead-letter-routing-key", "near")})
+		h.orphan(2)
+		want := s.publishNumbers(t, "q", n)
+		pass(time.Second)
+		s.publishNumbers(t, "other", 1)
+		pass(10 * time.Second)
+		s.wantReady(t, "near", 1)
+		h.lead(2, h.nodes[1])
+		wantSame(t, s.trickle(t, "dead"), want)
+	})
+}
+
+func TestADeadLetterArrivesOnceHoweverManyPassIt(t *testing.T) {
+	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
+		const others = route.DeadLettersRemembered + 100
+		s := h.nodes[0].open(t)
+		expiring := args("x-message-ttl", int32(10), "x-dead-letter-exchange", "amq.topic")
+		s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: true, Args: expiring}, mq.QueueDeclare{Name: "other", Durable: true, Args: expiring},
+			mq.QueueDeclare{Name: "all", Durable: true}, mq.QueueBind{Queue: "all", Exchange: "amq.topic", RoutingKey: "#"},
+			mq.QueueDeclare{Name: "full", Durable: true, Args: refusing(10)}, mq.QueueBind{Queue: "full", Exchange: "amq.topic", RoutingKey: "q"})
+		want := s.publishNumbers(t, "q", 100)
+		pass(time.Second)
+		s.publishNumbers(t, "other", others)
+		pass(time.Second)
+		h.lead(1, h.nodes[1])
+		wantSame(t, s.trickle(t, "full"), want)
+		s.wantReady(t, "all", 100+others)
+	})
+}
+
+// The first leader does not hear that the dead letter has arrived.
+func TestARejectSurvivesAFailoverAndAMoveOfItsQueue(t *testing.T) {
+	atNewestLevel(t, 3, func(t *testing.T, h *testCluster) {
+		withDeadLetters(t, h)
+		s := h.nodes[2].open(t)
+		h.loseResults(h.nodes[0], 2)
+		s.discard(t, 1)
+		eventually(t, "the dead letter", func() bool { return s.ready(t, "dead") == 1 })
+		h.lead(1, h.nodes[2])
+		pass(time.Second)
+		if err := h.regroup(t, h.nodes[2], "q", 3); err != nil {
+			t.Fatal(err)
+		}
+		s.wantReady(t, "q", 0)
+		s.discard(t, 1)
+		pass(time.Second)
+		s.wantReady(t, "dead", 2)
+	})
+}
+
+func TestADeposedLeadersLateParcelIsNoDuplicate(t *testing.T) {
+	atNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
+		const n = 1 + route.DeadLettersRemembered
+		withDeadLetters(t, h, "x-message-ttl", int32(1))
+		s := h.nodes[2].open(t)
+		h.cut(h.nodes[0], h.nodes[1])
+		s.publishNumbers(t, "q", 1)
+		late := func() int { owed, _ := h.nodes[0].Owed(2, ""); return owed }
+		eventually(t, "the parcel to wait", func() bool { return late() > 0 })
+		h.lead(1, h.nodes[2])
+		s.publishNumbers(t, "q", n-1)
+		eventually(t, "the dead letters", func() bool { return s.ready(t, "dead") == n })
+		h.mend(h.nodes[0], h.nodes[1])
+		eventually(t, "the response to the late parcel", func() bool { return late() == 0 })
+		s.wantReady(t, "dead", n)
+	})
+}
+
+// moveToExchangeAcrossFailover moves 100 messages to the exchange "x", behind which are the queues
+// "a" and "b". The leader does not hear that they have arrived, and meanwhile follows.
+func moveToExchangeAcrossFailover(t *testing.T, h *testCluster, kind, key string, meanwhile ...mq.Op) {
+	s, other := h.nodes[0].open(t), h.nodes[1].open(t)
+	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
+	other.mustChange(t, mq.ExchangeDeclare{Name: "x", Type: kind, Durable: true},
+		mq.QueueDeclare{Name: "a", Durable: true}, mq.QueueBind{Queue: "a", Exchange: "x", RoutingKey: key},
+		mq.QueueDeclare{Name: "b", Durable: true}, mq.QueueBind{Queue: "b", Exchange: "x", RoutingKey: key})
+	want := s.publishNumbers(t, "q", 100)
+	h.loseResults(h.nodes[0], 2)
+	number, err := h.nodes[2].Mover().Begin(&move.Order{Queue: h.nodes[2].View().Queue("/", "q"), To: browse.Destination{Exchange: "x", Key: "k"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	pass(time.Second)
+	other.mustChange(t, meanwhile...)
+	h.lead(1, h.nodes[2])
+	h.nodes[2].outcome(t, number)
+	pass(time.Second)
+	wantSame(t, slices.Concat(other.bodies(t, "q"), other.bodies(t, "a"), other.bodies(t, "b")), want)
+}
+
+func TestAMoveToARandomExchangeMakesNoDuplicatesAtAFailover(t *testing.T) {
+	atRegroupLevels(t, 2, func(t *testing.T, h *testCluster) { moveToExchangeAcrossFailover(t, h, "x-random", "") })
+}
+
+func TestAMoveMakesNoDuplicatesWhenBindingsChangeAtAFailover(t *testing.T) {
+	for kind, key := range map[string]string{"x-random": "", "x-local-random": "", "x-consistent-hash": "1"} {
+		unbind := func(q string) mq.Op { return mq.QueueUnbind{Queue: q, Exchange: "x", RoutingKey: key} }
+		for _, meanwhile := range [][]mq.Op{{unbind("a")}, {unbind("b")}, {unbind("a"), unbind("b")}} {
+			atNewestLevel(t, 2, func(t *testing.T, h *testCluster) { moveToExchangeAcrossFailover(t, h, kind, key, meanwhile...) })
+		}
+	}
+}
+
+func TestADeduplicationKeyIsFreeOnceItsMessageIsRejected(t *testing.T) {
+	for _, more := range [][]any{nil, {"x-dead-letter-exchange", "", "x-dead-letter-routing-key", "dead"}} {
+		atNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
+			s, key := h.nodes[0].open(t), args(arguments.DedupHeader, "k")
+			s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args(append(more, arguments.DedupExchange, true)...)})
+			h.nodes[1].open(t).mustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true})
+			h.orphan(2)
+			s.publishWith(t, "", "q", "first", key)
+			s.settle(t, mq.Discard, s.mustGet(t, "q"))
+			s.publishWith(t, "", "q", "second", key)
+			wantSame(t, s.bodies(t, "q"), []string{"second"})
+		})
+	}
+}
+
+func TestAMovedMessageIsNoDuplicateOfItself(t *testing.T) {
+	for name, to := range map[string]browse.Destination{"queue": {Queue: "q"}, "exchange": {Exchange: "once", OwnKey: true}} {
+		t.Run(name, func(t *testing.T) {
+			atRegroupLevels(t, 1, func(t *testing.T, h *testCluster) {
+				s, want := h.nodes[0].open(t), []string{"a", "b", "c"}
+				s.mustChange(t, mq.ExchangeDeclare{Name: "once", Type: arguments.DedupExchange, Args: args(arguments.CacheSize, int32(10))},
+					mq.QueueDeclare{Name: "q", Durable: true, Args: args(arguments.DedupExchange, true)}, mq.QueueBind{Queue: "q", Exchange: "once"})
+				for _, body := range want {
+					s.publishWith(t, "once", "", body, args(arguments.DedupHeader, body))
+				}
+				wantMoved(t, h.nodes[0].moved(t, "q", move.Order{To: to}), move.Done, 3, 0)
+				wantSame(t, s.bodies(t, "q"), want)
+			})
+		})
+	}
+}
+
+func TestADeadLetterIsNoDuplicateOfItselfAtAnExchange(t *testing.T) {
+	atRegroupLevels(t, 1, func(t *testing.T, h *testCluster) {
+		s := h.nodes[0].open(t)
+		s.mustChange(t, mq.ExchangeDeclare{Name: "once", Type: arguments.DedupExchange, Args: args(arguments.CacheSize, int32(10))},
+			mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-dead-letter-exchange", "once")}, mq.QueueBind{Queue: "q", Exchange: "once"})
+		s.publishWith(t, "once", "", "m", args(arguments.DedupHeader, "k"))
+		s.settle(t, mq.Discard, s.mustGet(t, "q"))
+		pass(time.Second)
+		s.wantReady(t, "q", 1)
+	})
+}
+
+func TestADeduplicatingExchangeFiltersInFrontOfADelayedOne(t *testing.T) {
+	atRegroupLevels(t, 2, func(t *testing.T, h *testCluster) {
+		withDelays(t, h)
+		s := h.nodes[0].open(t)
+		s.mustChange(t, mq.ExchangeDeclare{Name: "once", Type: arguments.DedupExchange, Args: args(arguments.CacheSize, int32(10))},
+			mq.ExchangeBind{Source: "once", Destination: "later"})
+		for _, key := range []string{"a", "a", "b", "a"} {
+			s.publishWith(t, "once", "k", key, args(arguments.DedupHeader, key, "x-delay", int32(10)))
+		}
+		pass(time.Second)
+		wantSame(t, s.bodies(t, "q"), []string{"a", "b"})
+	})
+}
+
+func TestADeadLetterIsRoutedByItsBlindKeysAndDoesNotShowThem(t *testing.T) {
+	for _, size := range []int{1, peer.LendAbove + 1} {
+		atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
+			s := h.nodes[1].open(t)
+			s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-dead-letter-exchange", "amq.direct")},
+				mq.QueueDeclare{Name: "dead", Durable: true}, mq.QueueBind{Queue: "dead", Exchange: "amq.direct", RoutingKey: "secret"})
+			s.publishWith(t, "", "q", string(make([]byte, size)), args("BCC", keyList("secret")))
+			first := s.mustGet(t, "q")
+			s.settle(t, mq.Discard, first)
+			pass(time.Second)
+			s.wantReady(t, "dead", 1)
+			_, second := s.holdAll(t, "dead", 1)
+			for _, d := range append(second, first) {
+				if browse.Match(d.Content, "secret") || len(d.Content.Body()) != size {
+					t.Errorf("a consumer got the properties %q and %d bytes", d.Content.Properties(), len(d.Content.Body()))
+				}
+			}
+		})
+	}
+}

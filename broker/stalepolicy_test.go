@@ -1,0 +1,134 @@
+package broker
+
+import (
+	"slices"
+	"strconv"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"warren/fsm/meta"
+	"warren/mq"
+)
+
+// pass lets simulated time go by, for a test that something does not happen.
+func pass(d time.Duration) {
+	<-time.After(d)
+	synctest.Wait()
+}
+
+func (s *client) publishNumbers(t *testing.T, queue string, n int) (bodies []string) {
+	t.Helper()
+	acks := newConfirms()
+	for i := range n {
+		bodies = append(bodies, strconv.Itoa(i))
+		s.mustPublish(t, queue, bodies[i], acks, uint64(i+1))
+	}
+	eventually(t, "confirms", func() bool { return acks.count() == n })
+	return bodies
+}
+
+func (s *client) wantReady(t *testing.T, queue string, want uint32) {
+	t.Helper()
+	if got := s.ready(t, queue); got != want {
+		t.Errorf("%s has %d messages, want %d", queue, got, want)
+	}
+}
+
+// clearedBehind clears the policy of "q" while node 1 hears nothing of the metadata.
+func (h *testCluster) clearedBehind(t *testing.T, policy ...any) (s *client, catchUp func()) {
+	s = h.nodes[0].open(t)
+	s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: true}, mq.QueueDeclare{Name: "dead", Durable: true})
+	h.administer(policyOf("^q$", policy...))
+	catchUp = h.lag(mq.MetadataGroup, h.nodes[1])
+	h.administer(meta.PolicyClear{VHost: "/", Name: "p"})
+	return s, catchUp
+}
+
+func TestALeaderWithOldMetadataDropsNothingForAClearedLengthLimit(t *testing.T) {
+	for _, limit := range []string{"max-length", "max-length-bytes"} {
+		for _, lag := range []time.Duration{100 * time.Millisecond, time.Minute} {
+			atRegroupLevels(t, 1, func(t *testing.T, h *testCluster) {
+				s, catchUp := h.clearedBehind(t, limit, int64(5))
+				want := s.publishNumbers(t, "q", 100)
+				h.lead(1, h.nodes[1])
+				time.AfterFunc(lag, catchUp)
+				s.wantReady(t, "q", 100)
+				first := s.mustGet(t, "q")
+				if got := string(first.Content.Body()); got != "0" || first.Redelivered {
+					t.Errorf("the first message is %q, redelivered %v", got, first.Redelivered)
+				}
+				pass(lag + time.Second)
+				if got := s.bodies(t, "q"); !slices.Equal(got, want[1:]) {
+					t.Errorf("%s, %v behind: the queue has %q", limit, lag, got)
+				}
+			})
+		}
+	}
+}
+
+func TestALimitThatHoldsIsAppliedOnceTheMetadataAreConfirmed(t *testing.T) {
+	atRegroupLevels(t, 1, func(t *testing.T, h *testCluster) {
+		s := h.nodes[0].open(t)
+		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
+		h.administer(policyOf("^q$", "max-length", int64(5)))
+		h.lead(1, h.nodes[1])
+		catchUp := h.lag(mq.MetadataGroup, h.nodes[1])
+		s.mustDeclare(t, mq.QueueDeclare{Name: "other", Durable: true})
+		want := s.publishNumbers(t, "q", 100)
+		pass(time.Minute)
+		catchUp()
+		pass(time.Second)
+		if got := s.bodies(t, "q"); !slices.Equal(got, want[95:]) {
+			t.Errorf("the queue has %q", got)
+		}
+	})
+}
+
+func TestALeaderWithOldMetadataDropsNothingForAClearedDeliveryLimit(t *testing.T) {
+	atRegroupLevels(t, 1, func(t *testing.T, h *testCluster) {
+		s, catchUp := h.clearedBehind(t, "delivery-limit", int64(0))
+		h.lead(1, h.nodes[1])
+		s.publishNumbers(t, "q", 2)
+		s.settle(t, mq.Fail, s.mustGet(t, "q"))
+		time.AfterFunc(100*time.Millisecond, catchUp)
+		if got := s.bodies(t, "q"); !slices.Equal(got, []string{"0", "1"}) {
+			t.Errorf("the queue has %q", got)
+		}
+	})
+}
+
+func TestALeaderWithOldMetadataDeadLettersNothingByAClearedPolicy(t *testing.T) {
+	atRegroupLevels(t, 1, func(t *testing.T, h *testCluster) {
+		s, catchUp := h.clearedBehind(t, "dead-letter-exchange", "", "dead-letter-routing-key", "dead")
+		h.lead(1, h.nodes[1])
+		s.discard(t, 1)
+		pass(100 * time.Millisecond)
+		catchUp()
+		h.empty(t)
+		s.wantReady(t, "dead", 0)
+	})
+}
+
+// The node that is behind is the consumer's home, the leader, or both.
+func TestANodeWithOldMetadataLosesNoDeadLetterOfANewPolicy(t *testing.T) {
+	for _, c := range []struct{ home, leader int }{{1, 0}, {0, 1}, {1, 1}} {
+		atRegroupLevels(t, 1, func(t *testing.T, h *testCluster) {
+			s, consumer, in := h.nodes[2].open(t), h.nodes[c.home].open(t), newInbox()
+			s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: true}, mq.QueueDeclare{Name: "dead", Durable: true})
+			h.lead(1, h.nodes[c.leader])
+			consumer.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
+			catchUp := h.lag(mq.MetadataGroup, h.nodes[1])
+			h.administer(policyOf("^q$", "dead-letter-exchange", "", "dead-letter-routing-key", "dead"))
+			s.publishTo(t, "", "q", "rejected", -1)
+			s.publishTo(t, "", "q", "expired", 1)
+			eventually(t, "a delivery", func() bool { return len(in.all()) == 1 })
+			pass(10 * time.Millisecond)
+			consumer.settle(t, mq.Discard, in.all()[0])
+			pass(5 * time.Second)
+			catchUp()
+			pass(time.Second)
+			s.wantReady(t, "dead", 2)
+		})
+	}
+}
