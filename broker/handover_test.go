@@ -242,6 +242,29 @@ func TestARejectSurvivesAFailoverAndAMoveOfItsQueue(t *testing.T) {
 	})
 }
 
+// warren recover takes a group back to the state of a survivor that was behind, in a much later term.
+func TestDeadLettersAfterARecoveryAreNoDuplicates(t *testing.T) {
+	atNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
+		withDeadLetters(t, h, "x-message-ttl", int32(1))
+		s, survivor := h.nodes[0].open(t), h.nodes[2]
+		s.publishNumbers(t, "q", 1)
+		pass(time.Second)
+		h.lag(1, survivor)
+		s.publishNumbers(t, "q", 100)
+		pass(time.Second)
+
+		h.orphan(1)
+		l := h.groups[1]
+		l.entries, l.term, l.lags = l.entries[:l.applied[survivor.id]], l.term+1<<20, map[mq.NodeID]bool{}
+		h.restore(1, h.nodes[0], survivor)
+		h.restore(1, h.nodes[1], survivor)
+		h.lead(1, survivor)
+		survivor.open(t).publishNumbers(t, "q", 120)
+		pass(time.Second)
+		survivor.open(t).wantReady(t, "dead", 221)
+	})
+}
+
 func TestADeposedLeadersLateParcelIsNoDuplicate(t *testing.T) {
 	atNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		const n = 1 + route.DeadLettersRemembered
