@@ -24,7 +24,8 @@ import (
 //	   give up replicas of groups that go on without them, and begin groups that are added
 //	7: queues go to other groups: QueueLeave, queue.Step
 //	8: leases of leaders last 1.3 s, and votes are kept for 1.4 s (transport.VotePromise)
-//	9: see the constants of this level below
+//	9: rejects, handovers and reasons of removals in queue groups' logs; stored messages keep
+//	   BCC; QueueLeaveIf, QueueDeleteIf; stamps in a leader's first requests
 const LevelNewest = 9
 
 // LevelFenced is the level from which on queue.EnqueueFenced is used.
