@@ -47,8 +47,9 @@ func TestASessionIsOfWhoLoggedIn(t *testing.T) {
 		t.Fatalf("login: %d %s", w.Code, w.Body)
 	}
 	v.mustBeMonitor("after the login") // the cluster's guest is administrator
+	// A few letters of the token occur in ciphertext by chance; 32 do not.
 	for _, c := range v.cookies {
-		if !c.HttpOnly || len(c.Value) > 4000 || strings.Contains(c.Value, "ttt") {
+		if !c.HttpOnly || len(c.Value) > 4000 || strings.Contains(c.Value, token[:32]) {
 			t.Errorf("a browser would show or lose the cookie %s of %d bytes", c.Name, len(c.Value))
 		}
 	}
