@@ -5,8 +5,10 @@ import (
 	"strings"
 	"testing"
 
+	"warren/amqp/wire"
 	"warren/broker/arguments"
 	"warren/broker/backup"
+	"warren/fsm/meta"
 	"warren/mq"
 )
 
@@ -156,4 +158,21 @@ func TestMessagesAreRestoredOnceInOrderAndWithTheirPast(t *testing.T) {
 		t.Errorf("got %q, redelivered %v, then %q", b.Content.Body(), b.Redelivered, c.Content.Body())
 	}
 	wantCounts(t, b, -1, 1)
+}
+
+// A leader of an older build delivers a message as it is stored.
+func TestARestoredMessageKeepsItsBlindKeysOnlyIfAllLeadersHideThem(t *testing.T) {
+	for level, kept := range map[int]bool{meta.LevelBlindKeys - 1: false, meta.LevelBlindKeys: true} {
+		h := buildCluster(t, 1, 1, 0, func(_ int, o *Options) { o.Level = level }).newest(t)
+		n := h.nodes[0]
+		n.open(t).mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
+		content := mq.NewContent("", "q", wire.AppendProperties(nil, headed("BCC", keyList("secret"))), 0)
+		if entered, err := n.Restore(t.Context(), n.View().Queue("/", "q"), 7, []mq.Stored{{Seq: 1, Content: content}}); entered != 1 || err != nil {
+			t.Fatalf("level %d: %d messages entered, %v", level, entered, err)
+		}
+		stored := n.readAll(t, n.mustCapture(t), "q")
+		if len(stored) != 1 || strings.Contains(string(stored[0].Content), "secret") != kept {
+			t.Errorf("level %d: stored %+v, want BCC: %v", level, stored, kept)
+		}
+	}
 }

@@ -48,6 +48,9 @@ func (h *Home) Restore(ctx context.Context, q *meta.Queue, from uint64, all []mq
 	// would think that it has been there.
 	for i := range all {
 		m := restored(targets[0].Queues, from, &all[i])
+		if h.meta.View().Level() < meta.LevelBlindKeys { // a leader of an older build would deliver them
+			m.Content = route.HideBlindKeys(m.Content)
+		}
 		m.NowMs = h.nowMs()
 		if err := o.Enqueue(ctx, &m, outbox.Waiter{Confirm: c, Patient: true}); errors.Is(err, outbox.ErrElsewhere) {
 			return 0, errMoved
