@@ -199,6 +199,7 @@ type collector struct {
 	group    []*prometheus.Desc // one for each of groupMetrics
 	ends     *prometheus.Desc   // of certificates
 	memory   *prometheus.Desc
+	removed  *prometheus.Desc
 }
 
 func newCollector(source Source, version, endpoint string) *collector {
@@ -213,6 +214,7 @@ func newCollector(source Source, version, endpoint string) *collector {
 	}
 	c.ends = prometheus.NewDesc("warren_certificate_ends_timestamp_seconds", "When a certificate of a port for TLS ends", []string{"protocol", "port", "file", "subject"}, nil)
 	c.memory = prometheus.NewDesc("warren_memory_bytes", "Memory of the node, by who has it", []string{"owner"}, nil)
+	c.removed = prometheus.NewDesc("warren_messages_removed_total", "Messages that left queues while this node led them, by reason", []string{"reason"}, nil)
 	for _, m := range nodeMetrics {
 		c.node = append(c.node, prometheus.NewDesc(m.name, helpText(m), nil, m.labels))
 	}
@@ -254,6 +256,7 @@ func (c *collector) Describe(out chan<- *prometheus.Desc) {
 	out <- c.build
 	out <- c.ends
 	out <- c.memory
+	out <- c.removed
 	out <- c.sizes
 	for _, d := range c.node {
 		out <- d
@@ -283,6 +286,11 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	}
 	for _, o := range f.MemoryOwners() {
 		out <- prometheus.MustNewConstMetric(c.memory, gauge, float64(o.Bytes), o.Name)
+	}
+	if s.Removed != nil {
+		for why, n := range s.Removed {
+			out <- prometheus.MustNewConstMetric(c.removed, counter, float64(n), mq.Removal(why).String())
+		}
 	}
 	for of, ends := range certificateEnds(f.Listeners) {
 		out <- prometheus.MustNewConstMetric(c.ends, gauge, float64(ends), of[:]...)

@@ -166,6 +166,9 @@ func (n *Node) OwnQueues(tell func(*api.LedQueue)) {
 			VHost: q.VHost, Name: q.Name, Type: "classic", Ready: st.Ready, Unacked: st.Unacked, Consumers: st.Consumers, Messages: st.Messages,
 			Bytes: api.QueueBytes(st.Bytes), Persistent: q.Owner == 0,
 		}
+		if st.Counted {
+			x.Removals = api.Removals{Present: st.Present, Removed: st.Removed}
+		}
 		if kind, _ := q.Args.String("x-queue-type"); kind != "" {
 			x.Type = kind
 		}

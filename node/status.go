@@ -110,6 +110,9 @@ func (n *Node) Stats() api.Stats {
 		Refused: b.Shards.Refused, Deduplicated: b.Shards.Deduplicated, Recalled: b.Shards.Recalled, RepliesDropped: b.RepliesDropped,
 		LettersDropped: b.Shards.LettersDropped,
 	}
+	if v.Level() >= meta.LevelHandovers {
+		s.Removed = &b.Shards.Removed
+	}
 	s.Publishers, s.ReceivedBytes, s.ReceivedSizes = uint64(a.Publishers), a.PublishedBytes, map[uint64]uint64{}
 	upTo := uint64(0)
 	for i, bytes := range amqp.SizeBounds {

@@ -16,7 +16,9 @@ type QueueStats struct {
 	Consumers      uint32
 	Messages       mq.MessageStats // while this node led
 	First          bool            // ChangedQueues has not told of it before
-	Removed        mq.Removals     // if the node leads; replicated, so not only while it led
+	Counted        bool            // the next two are known: see Replica.account
+	Removed        mq.Removals     // replicated, so not only while this node led
+	Present        uint64          // Ready, Unacked, and the messages whose removal is not committed yet
 	Bytes          QueueBytes      // if the node leads; ChangedQueues does not tell
 }
 
@@ -170,6 +172,7 @@ func (s *Replica) Busy() (all []mq.QueueID) {
 func (s *Replica) QueueStats(ids []mq.QueueID) (all []QueueStats) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	counting := s.host.View().Level() >= meta.LevelHandovers
 	for _, id := range ids {
 		if s.lead == nil {
 			if was, ok := s.former.of[id]; ok {
@@ -178,7 +181,8 @@ func (s *Replica) QueueStats(ids []mq.QueueID) (all []QueueStats) {
 			continue
 		}
 		st := s.stat(id)
-		x := QueueStats{ID: id, Led: true, Ready: st.Ready, Unacked: st.Unacked, Consumers: st.Consumers, Bytes: s.bytesOf(id, st), Removed: s.state.Removals(id)}
+		x := QueueStats{ID: id, Led: true, Ready: st.Ready, Unacked: st.Unacked, Consumers: st.Consumers, Bytes: s.bytesOf(id, st)}
+		s.account(&x, counting)
 		if q := s.lead.queues[id]; q != nil {
 			x.Messages = q.stats
 		} else {
@@ -187,6 +191,15 @@ func (s *Replica) QueueStats(ids []mq.QueueID) (all []QueueStats) {
 		all = append(all, x)
 	}
 	return all
+}
+
+// account fills in a queue's removals. They are unknown before the cluster counts them, and while
+// the queue moves between groups: the counters travel with it. Runs with mu held.
+func (s *Replica) account(x *QueueStats, counting bool) {
+	q := s.state.Queue(x.ID)
+	if x.Counted = counting && (q == nil || !q.Away() && !q.Arriving()); x.Counted && q != nil {
+		x.Removed, x.Present = s.state.Removals(x.ID), q.Count()
+	}
 }
 
 // weighedMax is how many of the messages that consumers hold are looked at to know how many

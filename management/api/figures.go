@@ -41,6 +41,7 @@ type LedQueue struct {
 	Persistent     bool // it outlives its node
 	Bytes          QueueBytes
 	Messages       mq.MessageStats
+	Removals       Removals // zero if they are not known
 }
 
 // QueueBytes is how much the bodies of a queue's messages are.

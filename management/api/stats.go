@@ -1,6 +1,10 @@
 package api
 
-import "time"
+import (
+	"time"
+
+	"warren/mq"
+)
 
 // Stats are the figures of one node. Totals count from the node's start.
 type Stats struct {
@@ -40,6 +44,10 @@ type Stats struct {
 	Recalled           uint64 // deliveries that consumers held for too long
 	RepliesDropped     uint64 // direct replies that nobody took
 	LettersDropped     uint64 // dead letters that no queue took
+
+	// Removed counts the messages that left queues while this node led them. It is nil below
+	// feature level 9, where the logs do not record reasons.
+	Removed *mq.Removals `json:"-"`
 
 	// ReceivedSizes says how many of Received had a body of at most so many bytes, by size,
 	// and ReceivedBytes how large all of them were together.

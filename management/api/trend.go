@@ -34,7 +34,13 @@ type Trend struct {
 	// Past are steps, the latest first: by how much a counter rose in each, or what a
 	// gauge was at its end. It ends where no more is known.
 	Past []int64 `json:"p,omitempty"`
+	// Removals is the only content of the entry named RemovalsName.
+	Removals *Removals `json:"x,omitempty"`
 }
+
+// RemovalsName names a queue's Removals among its Trends. They are sent together so that they
+// are of the same moment, and only from feature level 9 on, when all nodes can read them.
+const RemovalsName = "removals"
 
 // Trends are by RabbitMQ's names for the numbers. Nil means that nothing is known.
 type Trends map[string]Trend
@@ -52,10 +58,13 @@ func (t Trends) Add(other Trends) Trends {
 		for i, v := range b.Past {
 			a.Past[i] += v
 		}
-		t[name] = Trend{Now: a.Now + b.Now, Rate: a.Rate + b.Rate, Past: a.Past}
+		t[name] = Trend{Now: a.Now + b.Now, Rate: a.Rate + b.Rate, Past: a.Past, Removals: newer(a.Removals, b.Removals)}
 	}
 	return t
 }
+
+// Removals are those of a queue, nil if its leader has not reported them.
+func (t Trends) Removals() *Removals { return t[RemovalsName].Removals }
 
 // TickSeconds is how far apart samples are that nodes keep.
 const TickSeconds = 5

@@ -2,6 +2,7 @@ package command
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -22,6 +23,14 @@ func queues() []Command {
 			Columns: []string{"name", "messages"},
 			Known:   queueColumns(), Empty: slices.Concat(queueNumbers(), queueTexts()),
 			Banner: says("Listing queues for vhost %s ...", inVHost),
+		},
+		{
+			Name: "list_removals", Args: "[<queue>]", Help: "How many messages have left a queue, or each queue of a vhost, and why",
+			Takes:   Count{0, 1},
+			For:     VHostUsers,
+			Do:      (*task).listRemovals,
+			Columns: []string{"name", "enqueued", "present", "removed", "reasons"},
+			Banner:  says("Listing removals from queues in vhost %s ...", inVHost),
 		},
 		{
 			Name: "list_unresponsive_queues", Args: "[--local] [--queue-timeout <seconds>] [<column> ...]", Help: "Queues whose group has no leader that answers",
@@ -114,6 +123,30 @@ func (t *task) addSizes(ctx context.Context, rows []api.Row) {
 			}
 		}
 	}
+}
+
+// listRemovals lists where the messages of queues went. The row of a queue whose leader does
+// not report that has only a name.
+func (t *task) listRemovals(ctx context.Context) (r api.Reply, err error) {
+	if err := t.mustHaveVHost(); err != nil {
+		return r, err
+	}
+	var things []api.Thing
+	for q := range t.sight.Queues(t.VHost) {
+		if len(t.Args) == 0 || q.Name == t.arg(0) {
+			things, r.Rows = append(things, api.Thing{Kind: api.ThingQueue, ID: uint64(q.ID)}), append(r.Rows, api.Row{"name": q.Name})
+		}
+	}
+	if len(t.Args) > 0 && len(things) == 0 {
+		return r, api.Refused(api.ExitUsage, "No such queue was found")
+	}
+	for i, known := range t.node.Trends(ctx, things, api.Ranges{}) {
+		if n := known.Removals(); n != nil {
+			row := r.Rows[i]
+			row["enqueued"], row["present"], row["removed"], row["reasons"] = n.Enqueued(), n.Present, n.Removed.Total(), maps.Collect(n.Reasons())
+		}
+	}
+	return r, ctx.Err()
 }
 
 func queueRow(q *meta.Queue) api.Row {

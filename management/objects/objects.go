@@ -82,7 +82,7 @@ func WriteDetailed(out io.Writer, n Node, q *Query) error {
 func WriteAll(out io.Writer, n Node) error {
 	w := newWriter(out, plainPrefix)
 	q := Query{families: slices.Concat(slices.Sorted(maps.Keys(connectionFamilies)), slices.Sorted(maps.Keys(channelFamilies)),
-		[]string{exchangeFamily}, slices.Sorted(maps.Keys(queueFamilies)))}
+		[]string{exchangeFamily, removalFamily}, slices.Sorted(maps.Keys(queueFamilies)))}
 	write(w, n, &q)
 	return w.w.Flush()
 }
@@ -116,21 +116,35 @@ func write(w *writer, n Node, q *Query) {
 			}
 		})
 	}
-	if all := chosen(q, queueFamilies); len(all) > 0 {
-		t, types, labels := newTable(all), []string(nil), []string{"vhost", "", "queue", ""}
-		n.OwnQueues(func(x *api.LedQueue) {
-			if q.has(x) {
-				labels[1], labels[3] = x.VHost, x.Name
-				t.add(x, labels...)
-				types = append(types, x.Type)
-			}
-		})
-		t.write(w)
-		w.head("queue_info", gauge, "The type of a queue") // which goes with every family of queues
-		for i, kind := range types {
-			w.info = append(append(append(w.info[:0], bytes.TrimSuffix(t.labelsOf(i), []byte("}"))...), `,queue_type="rabbit_`...), kind...)
-			w.write("queue_info", append(w.info, `_queue",membership="leader"}`...), 1)
+	writeQueues(w, n, q)
+}
+
+func writeQueues(w *writer, n Node, q *Query) {
+	all, withRemovals := chosen(q, queueFamilies), slices.Contains(q.families, removalFamily)
+	if len(all) == 0 && !withRemovals {
+		return
+	}
+	t, types, labels := newTable(all), []string(nil), []string{"vhost", "", "queue", ""}
+	var used []usedQueue
+	n.OwnQueues(func(x *api.LedQueue) {
+		if !q.has(x) {
+			return
 		}
+		if withRemovals && x.Removals.Enqueued() > 0 {
+			used = append(used, usedQueue{len(types), x.Removals})
+		}
+		labels[1], labels[3] = x.VHost, x.Name
+		t.add(x, labels...)
+		types = append(types, x.Type)
+	})
+	t.write(w)
+	if withRemovals {
+		writeRemovals(w, t, used)
+	}
+	w.head("queue_info", gauge, "The type of a queue") // which goes with every family of queues
+	for i, kind := range types {
+		w.info = append(append(append(w.info[:0], bytes.TrimSuffix(t.labelsOf(i), []byte("}"))...), `,queue_type="rabbit_`...), kind...)
+		w.write("queue_info", append(w.info, `_queue",membership="leader"}`...), 1)
 	}
 }
 

@@ -119,11 +119,26 @@ func (q *request) queueObjects(all []*meta.Queue) ([]object, error) {
 			maps.DeleteFunc(o, func(name string, _ any) bool {
 				return strings.HasPrefix(name, "message_") || strings.HasSuffix(name, "_details") || name == "messages_ram" || name == "messages_persistent"
 			})
-		} else if !counted(trends[i]) {
+			continue
+		}
+		addRemovals(o, trends[i].Removals())
+		if !counted(trends[i]) {
 			o["state"] = "down"
 		}
 	}
 	return out, nil
+}
+
+// addRemovals adds where the messages of a queue went, if its leader has reported that.
+func addRemovals(o object, r *api.Removals) {
+	if r == nil {
+		return
+	}
+	reasons := make(object, len(r.Removed))
+	for why, n := range r.Removed {
+		reasons[mq.Removal(why).String()] = n
+	}
+	o["removals"] = object{"enqueued": r.Enqueued(), "present": r.Present, "removed": r.Removed.Total(), "reasons": reasons}
 }
 
 // addPersistent adds how much of a queue outlives its node: all if it is replicated.

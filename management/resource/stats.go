@@ -52,6 +52,9 @@ func addTrends(o object, t api.Trends, r *api.Ranges) {
 	}
 	stats, any := object{}, false
 	for name, v := range withSums(t) {
+		if name == api.RemovalsName {
+			continue // not a number: see addRemovals
+		}
 		to := o
 		if api.IsMessageStat(name) {
 			to, any = stats, any || v.Now != 0

@@ -4,6 +4,7 @@ import (
 	"context"
 	"testing"
 
+	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/management/managementtest"
 )
@@ -29,6 +30,21 @@ func TestSamplesAreOfTheTimesThatTheySay(t *testing.T) {
 		details := o["queue_totals"].(object)["messages_ready_details"].(object)
 		if got := details["avg_rate"]; got != 0.2 {
 			t.Errorf("every %s s: one message more in 5 s is a rate of %v in %v", wanted, got, details["samples"])
+		}
+	}
+}
+
+func TestUnknownRemovalsAreAbsent(t *testing.T) {
+	n := formed()
+	n.Apply(meta.QueueDeclare{VHost: "/", Name: "q", Durable: true, Group: 1})
+	h := serving(n, "guest", "administrator")
+	all := ask(t, h, "GET", "/api/queues", "", 200).([]any)
+	if len(all) == 0 {
+		t.Fatal("no queues")
+	}
+	for _, q := range all {
+		if got, there := q.(object)["removals"]; there {
+			t.Errorf("%s has %v, which its leader has not reported", q.(object)["name"], got)
 		}
 	}
 }

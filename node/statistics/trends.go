@@ -50,6 +50,9 @@ func (s *Sampler) Trends(things []api.Thing, ranges *api.Ranges) []api.Trends {
 					all[i][name] = api.Trend{Now: int64(value(&q))}
 				}
 			}
+			if q.Counted {
+				all[i][api.RemovalsName] = api.Trend{Removals: &api.Removals{Present: q.Present, Removed: q.Removed}}
+			}
 		case api.ThingExchange:
 			in, out := s.from.Broker.ExchangeStats(t.VHost, t.Name)
 			all[i] = s.trends(&k, exchangeNames, []int64{int64(in), int64(out)}, ranges)

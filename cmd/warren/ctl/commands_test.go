@@ -206,6 +206,7 @@ func TestCommandsDoAndPrintWhatRabbitmqctlDoes(t *testing.T) {
 		{"-q set_vm_memory_high_watermark absolute x", 65, "Error:\n'x' is not a size in bytes..."},
 		{"set_disk_free_limit 1GB", 0, "Setting disk free limit on the local node to 1GB bytes ..."},
 		{"-q set_disk_free_limit -1", 64, "Error (argument validation)..."},
+		{"list_removals -q nope", 64, "Error:\nNo such queue was found"},
 		{"list_unresponsive_queues", 0, "Listing unresponsive queues for vhost / ..."},
 		{"list_unresponsive_queues -q leader", 64, "Error (argument validation): Info key(s) leader are not supported..."},
 		{"rotate_logs", 69, "Error:\nCommand 'rotate_logs' is not implemented in this version."},

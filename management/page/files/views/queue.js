@@ -36,6 +36,7 @@ const tabs = [
 	],
 	['bindings', 'Bindings', (_, q) => get(at`queues/${q.vhost}/${q.name}/bindings`)],
 	['settings', 'Settings', async () => null],
+	['removals', 'Removals', async () => null],
 	['replicas', 'Replicas', async (c) => (c.may('monitoring') ? maybe('warren/groups') : null)],
 ];
 
@@ -119,6 +120,7 @@ function panel(c, q, tab, rest) {
 	if (tab === 'messages') return showMessages(c, q, rest);
 	if (tab === 'consumers') return consumerRows(c, rest, t('Nobody consumes from this queue.'));
 	if (tab === 'settings') return settings(c, q);
+	if (tab === 'removals') return removals(q);
 	if (tab === 'replicas') return replicas(c, q, rest);
 	const bind = bindingForm(q.vhost, { queue: q.name });
 	return [h('div.tools', null, h('span.space'), opener(c, bind)), form(c, bind), bindingRows(c, rest, 'source')];
@@ -152,6 +154,16 @@ function deeds(c, q) {
 			},
 		}),
 	];
+}
+
+/** Why messages have left the queue. @param {Obj} q */
+function removals(q) {
+	const rows = Object.entries(q.removals?.reasons ?? {}).filter(([, n]) => n > 0);
+	return small(
+		[t('Reason'), t('Messages')],
+		rows.map(([reason, n]) => [reason, exact(n)]),
+		q.removals ? t('No message has left this queue.') : t('The queue’s leader does not report removals.'),
+	);
 }
 
 /** Each setting with what counts, and where that comes from. @param {Context} c @param {Obj} q */

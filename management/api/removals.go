@@ -1,0 +1,39 @@
+package api
+
+import (
+	"iter"
+
+	"warren/mq"
+)
+
+// Removals accounts for the messages of a queue, at one position of its group's log.
+type Removals struct {
+	// Present includes the messages whose removal is not committed yet, which the queue's
+	// ready and unacknowledged counts leave out.
+	Present uint64      `json:"p,omitempty"`
+	Removed mq.Removals `json:"r"`
+}
+
+// Enqueued is how many messages the queue has accepted. It includes duplicates, which the
+// queue removes on arrival, and the messages that it held when counting began.
+func (r *Removals) Enqueued() uint64 { return r.Present + r.Removed.Total() }
+
+// Reasons yields the reasons that have removed at least one message.
+func (r *Removals) Reasons() iter.Seq2[string, uint64] {
+	return func(yield func(string, uint64) bool) {
+		for why, n := range r.Removed {
+			if n > 0 && !yield(mq.Removal(why).String(), n) {
+				return
+			}
+		}
+	}
+}
+
+// newer returns the later of two reports about a queue; either may be nil. The counters are
+// replicated, so the reports of a deposed leader and its successor must not be added up.
+func newer(a, b *Removals) *Removals {
+	if a == nil || b != nil && (b.Enqueued() > a.Enqueued() || b.Removed.Total() > a.Removed.Total()) {
+		return b
+	}
+	return a
+}

@@ -1,0 +1,36 @@
+package objects
+
+import (
+	"bytes"
+	"strings"
+
+	"warren/management/api"
+)
+
+// removalFamily says where the messages of each queue went. Counters that are 0 have no
+// series, so queues that were never used add nothing to a scrape.
+const removalFamily = "queue_removal_metrics"
+
+// usedQueue is a queue that has accepted messages.
+type usedQueue struct {
+	row int // in the table of queues, which has its labels
+	api.Removals
+}
+
+// writeRemovals writes removalFamily. RabbitMQ has no such metrics, so their names begin with warren.
+func writeRemovals(to *writer, t *table[api.LedQueue], used []usedQueue) {
+	w := &writer{w: to.w, prefix: strings.Replace(to.prefix, plainPrefix, "warren_", 1)}
+	const enqueued, removed = "queue_messages_enqueued_total", "queue_messages_removed_total"
+	w.head(enqueued, counter, "Messages that a queue has accepted")
+	for i := range used {
+		w.write(enqueued, t.labelsOf(used[i].row), used[i].Enqueued())
+	}
+	w.head(removed, counter, "Messages that have left a queue, by reason")
+	for i := range used {
+		labels := bytes.TrimSuffix(t.labelsOf(used[i].row), []byte("}"))
+		for reason, n := range used[i].Reasons() {
+			w.info = append(append(append(w.info[:0], labels...), `,reason="`...), reason...)
+			w.write(removed, append(w.info, `"}`...), n)
+		}
+	}
+}

@@ -1,0 +1,206 @@
+package node
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/rabbitmq/amqp091-go"
+
+	"warren/fsm/meta"
+	"warren/mq"
+)
+
+// removals is a queue's account in the HTTP API and in ctl.
+type removals struct {
+	Enqueued, Present, Removed uint64
+	Reasons                    map[string]uint64
+}
+
+// is reports whether the account has one message present, and n removed for one reason.
+func (r *removals) is(reason string, n uint64) bool {
+	if r == nil {
+		return false
+	}
+	reasons := maps.Clone(r.Reasons)
+	maps.DeleteFunc(reasons, func(_ string, n uint64) bool { return n == 0 })
+	return r.Enqueued == n+1 && r.Present == 1 && r.Removed == n && maps.Equal(reasons, map[string]uint64{reason: n})
+}
+
+// removeForEveryReason declares a queue for each reason, named after it, removes two messages from it
+// for that reason and leaves one in it. It returns the names; queue_deleted is not among them.
+func removeForEveryReason(t *testing.T, n *running) (queues []string) {
+	t.Helper()
+	ch := n.channel()
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	send := func(queue string, m amqp091.Publishing) {
+		d, err := ch.PublishWithDeferredConfirm("", queue, true, false, m)
+		must(err)
+		d.Wait()
+	}
+	fetch := func(queue string, noAck bool) (d amqp091.Delivery) {
+		publish(t, ch, queue, "m")
+		await(t, "a message in "+queue, func() bool {
+			got, ok, err := ch.Get(queue, noAck)
+			must(err)
+			d = got
+			return ok
+		})
+		return d
+	}
+	reject := func(q string) { must(fetch(q, false).Reject(false)) }
+	keyed := amqp091.Publishing{Headers: amqp091.Table{"x-deduplication-header": "key"}}
+	declare(t, ch, "sink")
+	for _, c := range []struct {
+		why    mq.Removal
+		args   amqp091.Table
+		remove func(queue string)
+	}{
+		{mq.Acknowledged, nil, func(q string) { must(fetch(q, false).Ack(false)) }},
+		{mq.AutoAcked, nil, func(q string) { fetch(q, true) }},
+		{mq.Discarded, nil, reject},
+		{mq.Expired, nil, func(q string) { send(q, amqp091.Publishing{Expiration: "1"}) }},
+		{mq.OverLength, amqp091.Table{"x-max-length": 1}, func(q string) { publish(t, ch, q, "m") }},
+		{mq.OverDelivered, amqp091.Table{"x-queue-type": "quorum", "x-delivery-limit": 0}, func(q string) { must(fetch(q, false).Reject(true)) }},
+		{mq.Duplicate, amqp091.Table{"x-message-deduplication": true}, func(q string) { send(q, keyed) }},
+		{mq.Purged, nil, func(q string) {
+			publish(t, ch, q, "m")
+			_, err := ch.QueuePurge(q, false)
+			must(err)
+		}},
+		{mq.Moved, nil, func(q string) {
+			publish(t, ch, q, "m")
+			post(t, n.http+"/api/warren/queues/%2F/"+q+"/moves", `{"to":{"queue":"sink"}}`, 200, new(any))
+			await(t, "the move", func() bool { return n.removalsOf(q).Present == 0 })
+		}},
+		{mq.DeadLettered, amqp091.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "sink"}, reject},
+		{mq.Undelivered, amqp091.Table{"x-dead-letter-exchange": "amq.fanout"}, reject},
+	} {
+		q := c.why.String()
+		_, err := ch.QueueDeclare(q, true, false, false, false, c.args)
+		must(err)
+		c.remove(q)
+		c.remove(q)
+		send(q, keyed)
+		queues = append(queues, q)
+	}
+	declare(t, ch, "deleted")
+	publish(t, ch, "deleted", "m")
+	publish(t, ch, "deleted", "m")
+	_, err := ch.QueueDelete("deleted", false, false, false)
+	must(err)
+	return queues
+}
+
+// removalsOf is nil if the queue's object has none.
+func (r *running) removalsOf(queue string) *removals {
+	var o struct{ Removals *removals }
+	getJSON(r.t, r.http+"/api/queues/%2F/"+queue, &o)
+	return o.Removals
+}
+
+// scraped is the sum of a series over some nodes.
+func scraped(t *testing.T, nodes []*running, path, series string) (sum uint64) {
+	t.Helper()
+	for _, n := range nodes {
+		_, b := call(t, "GET", n.http+path, "guest")
+		if _, rest, ok := strings.Cut(string(b), "\n"+series+" "); ok {
+			var value uint64
+			if _, err := fmt.Sscan(rest, &value); err != nil {
+				t.Fatal(err)
+			}
+			sum += value
+		}
+	}
+	return sum
+}
+
+// wantRemovals checks what removeForEveryReason has left, in the HTTP API, ctl and the queues' metrics.
+func wantRemovals(t *testing.T, nodes []*running, queues []string) {
+	t.Helper()
+	for _, n := range nodes {
+		for _, q := range queues {
+			await(t, "two removals from "+q+" at "+n.cfg.Name, func() bool { return n.removalsOf(q).is(q, 2) })
+		}
+		var listed []struct {
+			Name     string
+			Messages uint64
+			Removals *removals
+		}
+		getJSON(t, n.http+"/api/queues", &listed)
+		for _, q := range listed {
+			if slices.Contains(queues, q.Name) && (!q.Removals.is(q.Name, 2) || q.Messages != 1) {
+				t.Errorf("%s lists %s with %d messages and %+v", n.cfg.Name, q.Name, q.Messages, q.Removals)
+			}
+		}
+		for _, q := range queues {
+			var rows []removals
+			said, err := n.operate("list_removals", map[string]string{"formatter": "json"}, q)
+			if err != nil || json.Unmarshal([]byte(said), &rows) != nil || len(rows) != 1 || !rows[0].is(q, 2) {
+				t.Errorf("list_removals %s at %s: %s, %v", q, n.cfg.Name, said, err)
+			}
+		}
+	}
+	for _, q := range queues {
+		labels := `{vhost="/",queue="` + q + `"`
+		removed := scraped(t, nodes, "/metrics/per-object", "warren_queue_messages_removed_total"+labels+`,reason="`+q+`"}`)
+		enqueued := scraped(t, nodes, "/metrics/detailed?family=queue_removal_metrics", "warren_detailed_queue_messages_enqueued_total"+labels+"}")
+		if removed != 2 || enqueued != 3 {
+			t.Errorf("the metrics of %s: %d removed of %d, want 2 of 3", q, removed, enqueued)
+		}
+	}
+}
+
+func TestEveryRemovalIsReportedWithItsReason(t *testing.T) {
+	cfg := alone(t, "one")
+	one := start(t, cfg).awaitReady()
+	await(t, "the level", func() bool { return one.View().Level() >= meta.LevelHandovers })
+	queues := removeForEveryReason(t, one)
+	nodes := []*running{one}
+	wantRemovals(t, nodes, queues)
+	for why := range len(mq.Removals{}) {
+		series := `warren_messages_removed_total{reason="` + mq.Removal(why).String() + `"}`
+		await(t, series+" to be 2", func() bool { return scraped(t, nodes, "/metrics", series) == 2 })
+	}
+
+	one.stop()
+	one = start(t, cfg).awaitReady()
+	wantRemovals(t, []*running{one}, queues)
+}
+
+func TestEveryNodeReportsTheSameRemovalsAfterAFailover(t *testing.T) {
+	nodes, _ := threeVoters(t, 3)
+	await(t, "the level", func() bool { return nodes[0].View().Level() >= meta.LevelHandovers })
+	queues := removeForEveryReason(t, nodes[0])
+	wantRemovals(t, nodes, queues)
+
+	leader := nodes[0].Leader(nodes[0].View().Queue("/", queues[0]))
+	at := slices.IndexFunc(nodes, func(n *running) bool { return n.cluster.ID() == string(leader) })
+	nodes[at].stop()
+	wantRemovals(t, slices.Delete(nodes, at, at+1), queues)
+}
+
+// Acknowledgements leave `messages` when they arrive, and enter `removed` when they are committed.
+func TestEnqueuedNeverFallsWhileAcknowledgementsAreInFlight(t *testing.T) {
+	n := start(t, alone(t, "one")).awaitReady()
+	ch := n.channel()
+	const count = 200
+	filled(t, ch, "q", nil, count, 0)
+	deliveries := prefetching(t, ch, "q", 10)
+	for range count {
+		if err := (<-deliveries).Ack(false); err != nil {
+			t.Fatal(err)
+		}
+		if r := n.removalsOf("q"); r == nil || r.Enqueued != count || r.Present+r.Reasons["acknowledged"] != count {
+			t.Fatalf("%+v, want an account of %d messages", r, count)
+		}
+	}
+}
