@@ -304,6 +304,7 @@ func (s *Replica) QueueDeleted(rec *meta.Queue) {
 // otherwise the whole queue waits.
 func (s *Replica) removeQueue(id mq.QueueID) {
 	if !s.lead.courier.Volatile(id) {
+		s.records() // so that the messages are counted
 		s.lead.proposer.add(part{ops: queue.AppendDelete(nil, id), own: true, last: true})
 	}
 }

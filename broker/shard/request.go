@@ -184,6 +184,7 @@ func (s *Replica) purge(a peer.Request, rec *meta.Queue) {
 		a.OK(fields.AppendUint(nil, 0))
 		return
 	}
+	s.records() // so that the purge is counted
 	l.tokens++
 	l.purges[l.tokens] = a
 	ops := queue.AppendPurge(nil, rec.ID, st.Last(), s.queue(rec).d.HeldSeqs(), l.tokens)

@@ -1,0 +1,33 @@
+package broker
+
+import (
+	"testing"
+
+	"warren/broker/shard"
+	"warren/mq"
+)
+
+// No publish has started the counting when the purge or the deletion arrives.
+func TestTheFirstRemovalAfterAnUpgradeIsCounted(t *testing.T) {
+	for why, op := range map[mq.Removal]mq.Op{mq.Purged: mq.QueuePurge{Name: "q"}, mq.QueueDeleted: mq.QueueDelete{Name: "q"}} {
+		t.Run(why.String(), func(t *testing.T) {
+			h := newCluster(t, 1, 1)
+			n := h.nodes[0]
+			s := n.open(t)
+			s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
+			s.publishTo(t, "", "q", "a", -1)
+			s.publishTo(t, "", "q", "b", -1)
+			id := n.View().Queue("/", "q").ID
+			stats := func() shard.QueueStats { return n.QueueStats([]mq.QueueID{id})[id] }
+			if st := stats(); !st.Led || st.Counted {
+				t.Fatalf("before the level is raised: %+v, want unknown removals", st)
+			}
+			h.newest(t)
+			if st := stats(); !st.Counted || st.Present != 2 || st.Removed.Total() != 0 {
+				t.Fatalf("after the level is raised: %+v, want 2 present", st)
+			}
+			s.mustChange(t, op)
+			eventually(t, "two removals", func() bool { return n.Stats().Shards.Removed[why] == 2 })
+		})
+	}
+}
