@@ -58,11 +58,11 @@ func encodeAppend(a *raft.AppendEntriesRequest) (body []byte, data [][]byte) {
 		}
 	}
 	switch {
-	case !isStamp(a.Leader):
+	case !isStamp(*stampOf(a)):
 	case len(data) == 0:
-		body = append(body, a.Leader...)
+		body = append(body, *stampOf(a)...)
 	default:
-		data = append(data, a.Leader)
+		data = append(data, *stampOf(a))
 	}
 	return body, data
 }
@@ -107,7 +107,7 @@ func decodeAppend(b []byte) (*raft.AppendEntriesRequest, error) {
 // endAppend reads the stamp that may follow a request.
 func endAppend(d *wire.Decoder, a *raft.AppendEntriesRequest) error {
 	if isStamp(d.Rest()) {
-		a.Leader = d.Take(stampBytes)
+		*stampOf(a) = d.Take(stampBytes)
 	}
 	return d.End()
 }

@@ -15,26 +15,32 @@ import (
 // stampBytes is a zero, with which no address begins, and the time in nanoseconds.
 const stampBytes = 9
 
+// stampOf is the field of a request that holds its stamp.
+func stampOf(a *raft.AppendEntriesRequest) *[]byte {
+	//lint:ignore SA1019 Raft reads the header's address instead, which leaves this field free
+	return &a.Leader
+}
+
 // setPrevStamp says when the entry before those of a request was appended.
 func setPrevStamp(a *raft.AppendEntriesRequest, at time.Time) {
-	if a.Leader = nil; !at.IsZero() {
-		a.Leader = binary.BigEndian.AppendUint64(make([]byte, 1, stampBytes), uint64(at.UnixNano()))
+	if *stampOf(a) = nil; !at.IsZero() {
+		*stampOf(a) = binary.BigEndian.AppendUint64(make([]byte, 1, stampBytes), uint64(at.UnixNano()))
 	}
 }
 
 // prevStamp is what setPrevStamp has set, or the zero time.
 func prevStamp(a *raft.AppendEntriesRequest) time.Time {
-	if !isStamp(a.Leader) {
+	if !isStamp(*stampOf(a)) {
 		return time.Time{}
 	}
-	return time.Unix(0, int64(binary.BigEndian.Uint64(a.Leader[1:])))
+	return time.Unix(0, int64(binary.BigEndian.Uint64((*stampOf(a))[1:])))
 }
 
 func isStamp(b []byte) bool { return len(b) == stampBytes && b[0] == 0 }
 
 // stamp sets the stamp of a request to a follower that has not shown that its log matches.
 func (t *Transport) stamp(to string, a *raft.AppendEntriesRequest) {
-	a.Leader = nil
+	*stampOf(a) = nil
 	p := t.pacer.Load()
 	if p == nil || p.Stamp == nil || t.Stamps == nil {
 		return

@@ -14,7 +14,7 @@ func TestAStampTravelsWithItsRequest(t *testing.T) {
 		a := sampleAppend()
 		a.Entries = entries
 		plain := flat(a)
-		if a.Leader = a.Addr; !bytes.Equal(flat(a), plain) {
+		if *stampOf(a) = a.Addr; !bytes.Equal(flat(a), plain) {
 			t.Error("the address that Raft puts there is sent as a stamp")
 		}
 		setPrevStamp(a, at)

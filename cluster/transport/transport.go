@@ -337,7 +337,7 @@ func (t *Transport) appendPieces(to string, a *raft.AppendEntriesRequest, r *raf
 			return err
 		}
 		piece.PrevLogEntry, piece.PrevLogTerm = piece.Entries[n-1].Index, piece.Entries[n-1].Term
-		piece.Leader = nil // the stamp
+		*stampOf(&piece) = nil
 	}
 }
 
