@@ -8,7 +8,9 @@ import (
 	"warren/mq"
 )
 
-func TestWhatIsTurnedAwayIsCounted(t *testing.T) {
+func TestWhatIsTurnedAwayIsCounted(t *testing.T) { bubble(t, whatIsTurnedAwayIsCounted) }
+
+func whatIsTurnedAwayIsCounted(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	n := h.nodes[0]
 	s := n.open(t)
