@@ -36,7 +36,7 @@ const (
 	FrameDirectLent             // home of a publisher to that of a requester: a direct reply, its body to be fetched
 	FrameRepaid                 // borrower to lender: that body is not needed any more
 	FrameUnsent                 // home to leader: messages go back that no client has got
-	FrameRegrouped              // home to leader: my consumers of one queue that has come from another group, and what they hold
+	FrameRegrouped              // home to leader: my consumers of one queue that has come from another group, what they hold, and what they returned meanwhile
 )
 
 // SomeRefused is added to the code of a result: runs of refused messages follow it.

@@ -178,6 +178,9 @@ func (s *Session) Get(ctx context.Context, queue string, noAck bool) (d mq.Deliv
 	if err := s.home.published(ctx, s.home.groupOf(q)); err != nil {
 		return d, false, err
 	}
+	if err := s.home.awaitReturns(ctx, q); err != nil {
+		return d, false, err
+	}
 	for {
 		t, err := s.take(ctx, q, noAck)
 		if err != nil || !t.ok {

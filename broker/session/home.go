@@ -32,6 +32,7 @@ type Home struct {
 	alarms         *alarms
 	firehose       firehose
 	postponed      postponed
+	keptReturns    keptReturns
 	consumers      *consumers
 	replyConsumers *replyConsumers
 	replyFlow      *replyFlow
@@ -196,6 +197,7 @@ func (h *Home) queueDeleted(q *meta.Queue) {
 		o.Forget(q.ID)
 	}
 	h.mu.RUnlock()
+	h.keptReturns.take(q.ID)
 	for _, c := range h.consumers.onQueue(q) {
 		h.endWithQueue(c)
 	}

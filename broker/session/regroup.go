@@ -3,6 +3,8 @@ package session
 import (
 	"context"
 	"errors"
+	"slices"
+	"sync"
 
 	"warren/broker/outbox"
 	"warren/broker/peer"
@@ -27,6 +29,9 @@ func (h *Home) groupOf(q *meta.Queue) mq.GroupID {
 
 // askQueue asks the leader of a queue's group, wherever the queue goes meanwhile.
 func (h *Home) askQueue(ctx context.Context, kind byte, q *meta.Queue, question func(mq.RunID) []byte, e *peer.OnReply) ([]byte, error) {
+	if err := h.awaitReturns(ctx, q); err != nil {
+		return nil, err
+	}
 	return h.peers.AskLeaderOf(ctx, kind, func() mq.GroupID { return h.groupOf(q) }, question, e)
 }
 
@@ -85,6 +90,9 @@ var errAttemptOver = errors.New("the queue does not go any more, or has gone")
 // release sends what was held back for a queue that stays, as one step in the eyes of a new leader.
 func (h *Home) release(o *outbox.Sender, id mq.QueueID, attempt uint64) {
 	h.resuming.Lock()
+	for _, r := range h.keptReturns.take(id) {
+		h.sendReturned(r)
+	}
 	later := o.Release(id, attempt)
 	h.resuming.Unlock()
 	for _, do := range later {
@@ -114,6 +122,11 @@ func (h *Home) follow(q *meta.Queue, old, next *outbox.Sender) (later []func()) 
 	on := h.consumers.regroup(q)
 	h.followed = max(h.followed, q.Arrived)
 	h.resumes[q.Group]++ // who attaches at this moment asks again
+	kept := h.keptReturns.take(q.ID)
+	returns := fields.AppendUint(nil, uint64(len(kept)))
+	for _, r := range kept {
+		returns = r.release().Append(fields.AppendUint(append(returns, r.kind), 1)) // a list of one
+	}
 	if old == nil || next == nil {
 		return nil // this node has no run: its clients have nothing that they could settle
 	}
@@ -127,9 +140,69 @@ func (h *Home) follow(q *meta.Queue, old, next *outbox.Sender) (later []func()) 
 		f := fields.AppendUint([]byte{peer.FrameRegrouped}, uint64(q.Group))
 		f = fields.AppendUint(fields.AppendUint(f, k.Term), uint64(q.ID))
 		f, unread := h.appendHeld(f, on, nil)
-		h.peers.Send(k.Node, append(f, unread...))
+		// An older leader ignores the returns: it finds the messages ready, and counts no attempt.
+		h.peers.Send(k.Node, slices.Concat(f, unread, returns))
 	}
 	return later
+}
+
+// keptReturns are the returns to queues that are about to leave their group, whose log takes no more
+// counts. The messages stay held until it is known where the queue is. Then the returns reach its
+// leader ahead of the settlements, publishes and requests that came after them.
+type keptReturns struct {
+	mu sync.Mutex
+	of map[mq.QueueID][]returned
+}
+
+func (k *keptReturns) add(id mq.QueueID, r returned) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.of == nil {
+		k.of = map[mq.QueueID][]returned{}
+	}
+	k.of[id] = append(k.of[id], r)
+}
+
+func (k *keptReturns) has(id mq.QueueID) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return len(k.of[id]) > 0
+}
+
+func (k *keptReturns) take(id mq.QueueID) []returned {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	kept := k.of[id]
+	delete(k.of, id)
+	return kept
+}
+
+// keepReturn keeps a return if its queue is about to leave, and reports whether it did. Runs with
+// resuming read.
+func (h *Home) keepReturn(r returned) bool {
+	id, o := r.held[0].Queue, h.knownOutbox(h.groupOfHeld(r.c, &r.held[0]))
+	switch {
+	case o == nil:
+		return false
+	case r.kind == peer.FrameReject: // it has no place to keep, and an older leader must not miss it
+		return o.Later(id, func() { h.giveBackLate(r.kind, r.c, r.held) })
+	case !o.Later(id, r.tidy):
+		return false
+	}
+	h.keptReturns.add(id, r)
+	return true
+}
+
+// awaitReturns waits until the returns that are kept for a queue are on their way.
+func (h *Home) awaitReturns(ctx context.Context, q *meta.Queue) error {
+	if !h.keptReturns.has(q.ID) {
+		return nil
+	}
+	g := h.groupOf(q)
+	if o := h.knownOutbox(g); o != nil {
+		return h.peers.Explain(ctx, g, o.SendSettled(ctx, q.ID))
+	}
+	return nil
 }
 
 // know takes a consumer in, with the group that its queue is in.

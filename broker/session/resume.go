@@ -71,7 +71,13 @@ func (h *Home) sendResume(g mq.GroupID, to mq.NodeID, term uint64) {
 	h.resumes[g]++
 	f := fields.AppendUint([]byte{peer.FrameResume}, uint64(g))
 	f = fields.AppendUint(f, term)
-	f, unread := h.appendHeld(f, h.consumers.of(g), h.kept(g))
+	consumers := h.consumers.of(g)
+	for _, c := range consumers { // as with any return that a failover meets, the leader finds them ready
+		for _, r := range h.keptReturns.take(c.queue.ID) {
+			r.release()
+		}
+	}
+	f, unread := h.appendHeld(f, consumers, h.kept(g))
 	f = fields.AppendUint(f, max(h.followed, h.meta.Followed()))
 	h.peers.Send(to, append(f, unread...))
 }

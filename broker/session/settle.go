@@ -120,32 +120,50 @@ func (h *Home) mayDeadLetter(id mq.QueueID) bool {
 // a connection, the next one finds that nobody holds them, and they are ready
 // again: also what was rejected is then handed out once more rather than lost.
 func (h *Home) giveBack(kind byte, c *consumer, held []mq.Held) {
-	first := held[0]
 	h.resuming.RLock()
 	defer h.resuming.RUnlock()
-	if o := h.knownOutbox(h.groupOfHeld(c, &first)); o != nil && o.Later(first.Queue, func() { h.giveBackLate(kind, c, held) }) {
-		return // its queue is about to leave; until it is known where it is, they are held
+	if r := (returned{kind, c, held}); !h.keepReturn(r) {
+		h.sendReturned(r)
 	}
-	seqs := make([]mq.Seq, len(held))
-	for i := range held {
-		if seqs[i] = held[i].Seq; c != nil {
-			c.release(seqs[i], seqs[i])
+}
+
+// returned are messages that one consumer gives back, with a kind of frame. c may be nil.
+type returned struct {
+	kind byte
+	c    *consumer
+	held []mq.Held
+}
+
+// release ends the consumer's hold on the messages, and names them for their leader.
+func (r returned) release() peer.Unacked {
+	seqs := make([]mq.Seq, len(r.held))
+	for i := range r.held {
+		if seqs[i] = r.held[i].Seq; r.c != nil {
+			r.c.release(seqs[i], seqs[i])
 		}
 	}
-	g := h.groupOfHeld(c, &first)
-	k, ok := h.peers.Leader(g)
-	if !ok {
-		return
+	return peer.Unacked{Queue: r.held[0].Queue, Consumer: r.held[0].Consumer, Seqs: seqs}
+}
+
+// tidy forgets the consumer if it has ended and holds nothing more.
+func (r returned) tidy() {
+	if r.c != nil && r.c.sink != nil {
+		r.c.session.tidy(r.c)
 	}
-	h.sendReturn(kind, g, k.Node, k.Term, []peer.Unacked{{Queue: first.Queue, Consumer: first.Consumer, Seqs: seqs}})
+}
+
+// sendReturned runs with resuming held or read.
+func (h *Home) sendReturned(r returned) {
+	what, g := r.release(), h.groupOfHeld(r.c, &r.held[0])
+	if k, ok := h.peers.Leader(g); ok {
+		h.sendReturn(r.kind, g, k.Node, k.Term, []peer.Unacked{what})
+	}
 }
 
 // giveBackLate is giveBack for a consumer that may have ended by now.
 func (h *Home) giveBackLate(kind byte, c *consumer, held []mq.Held) {
 	h.giveBack(kind, c, held)
-	if c != nil && c.sink != nil {
-		c.session.tidy(c)
-	}
+	returned{kind, c, held}.tidy()
 }
 
 // groupOfHeld is where the queue of a delivery is now. c is its consumer, which may be nil.

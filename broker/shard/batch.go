@@ -157,20 +157,25 @@ func (s *Replica) Returned(kind byte, p *fields.Reader) {
 			s.lead.touch(q)
 			continue
 		}
-		switch kind {
-		case peer.FrameReject:
-			q.d.WithdrawFrom(k, h.Seqs, func(seq mq.Seq) { s.leave(q, seq, address.Rejected) })
-		case peer.FrameUnsent: // no attempt, so there is none to count
-			q.d.Unsent(k, h.Seqs)
-			s.stats.Returned += uint64(len(h.Seqs))
-		default:
-			s.giveBack(q, k, h.Seqs, kind == peer.FrameFail)
-			s.stats.Returned += uint64(len(h.Seqs))
-		}
-		s.commitExits(q)
-		l.touch(q)
+		s.takeReturn(q, kind, k, h.Seqs)
 	}
 	s.dispatch()
+}
+
+// takeReturn takes back what k holds of seqs, as a kind of frame says. Runs with mu held.
+func (s *Replica) takeReturn(q *ledQueue, kind byte, k dispatch.Key, seqs []mq.Seq) {
+	switch kind {
+	case peer.FrameReject:
+		q.d.WithdrawFrom(k, seqs, func(seq mq.Seq) { s.leave(q, seq, address.Rejected) })
+	case peer.FrameUnsent: // no attempt, so there is none to count
+		q.d.Unsent(k, seqs)
+		s.stats.Returned += uint64(len(seqs))
+	default:
+		s.giveBack(q, k, seqs, kind == peer.FrameFail)
+		s.stats.Returned += uint64(len(seqs))
+	}
+	s.commitExits(q)
+	s.lead.touch(q)
 }
 
 // Credit hears that clients' sockets took deliveries.

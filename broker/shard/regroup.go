@@ -493,7 +493,28 @@ type queueResume struct {
 	queue     mq.QueueID
 	consumers []peer.Attachment
 	held      []peer.Unacked
+	returns   []movedReturn
 	after     uint64 // how often the node had told of all its consumers
+}
+
+// movedReturn is what a consumer returned while its queue moved, with a kind of frame.
+type movedReturn struct {
+	peer.Unacked
+	kind byte
+}
+
+// parseReturns reads the end of a FrameRegrouped, which an older build does not send.
+func parseReturns(p *fields.Reader) (all []movedReturn) {
+	if !p.More() {
+		return nil
+	}
+	for range p.Count() {
+		kind := p.Byte()
+		for _, u := range peer.ReadUnacked(p) {
+			all = append(all, movedReturn{u, kind})
+		}
+	}
+	return all
 }
 
 // gaveBack takes what a node gives back out of what it has told and is not taken in yet: nobody would
@@ -533,6 +554,7 @@ func (s *Replica) ResumeQueue(from mq.NodeID, p *fields.Reader) {
 	x := queueResume{from: from, queue: mq.QueueID(p.Uint()), run: mq.RunID(p.Uint())}
 	x.consumers, x.held = parseAttached(p), peer.ReadUnacked(p)
 	readUnread(p, x.consumers)
+	x.returns = parseReturns(p)
 	if p.Err() != nil {
 		s.slog.Warn("malformed resume of a queue dropped", "peer", from)
 		return
@@ -574,6 +596,13 @@ func (s *Replica) resumeQueue(l *lead, x *queueResume) {
 		holds[h.Consumer] = h.Seqs
 	}
 	s.reconcile(q, x.run, named, holds)
+	if st := s.state.Queue(q.id); st != nil {
+		for _, r := range x.returns { // before anything is dispatched, so they keep their place
+			k := dispatch.Key{Run: x.run, Consumer: r.Consumer}
+			q.d.Claim(k, r.Seqs, st)
+			s.takeReturn(q, r.kind, k, r.Seqs)
+		}
+	}
 	l.regroups.told(x.queue, x.from)
 	q.reported = append(q.reported, x.from)
 	s.noticeUnused(q)

@@ -1,0 +1,122 @@
+package broker
+
+import (
+	"strconv"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"warren/broker/peer"
+	"warren/fsm/meta"
+	"warren/fsm/queue"
+	"warren/mq"
+)
+
+// Messages that are returned while their queue moves to another group.
+
+// pauseAfter lets 10 ms pass after a node has sent a frame of a kind to a leader, before that takes the next one.
+func (h *testCluster) pauseAfter(kind byte, sender *testNode) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.loses = func(from, to mq.NodeID, f []byte) bool {
+		if from != sender.id || f[0] != kind {
+			return false
+		}
+		h.node(to).put(testFrame{from: from, frame: f})
+		h.node(to).put(testFrame{from: to, do: func() { <-time.After(10 * time.Millisecond) }})
+		return true
+	}
+}
+
+// whileMoving runs a test for a move that succeeds, one that is given up, and one that a failover ends, with a queue
+// q that counts deliveries and has the messages 1 to 4. After hold, s's node keeps back what is for q.
+// finish ends the move.
+func whileMoving(t *testing.T, more []any, test func(t *testing.T, s *client, hold func() (finish func()))) {
+	for _, name := range []string{"moves", "stays", "failover"} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				h := regroupCluster(t, 3, 2)
+				p := h.nodes[0].open(t)
+				p.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args(append(more, "x-delivery-limit", int32(5))...)})
+				for i := range 4 {
+					p.publishTo(t, "", "q", strconv.Itoa(i+1), -1)
+				}
+				test(t, h.nodes[2].open(t), func() func() {
+					from, held := h.group("q"), h.delayStep(queue.Arrive)
+					ended := h.startRegroup(t, h.nodes[0], 3-from)
+					arrive := <-held
+					catchUp := h.lag(mq.MetadataGroup, h.nodes[2])
+					return func() {
+						synctest.Wait()
+						if name == "failover" {
+							h.lead(from, h.nodes[2-from]) // not its leader so far
+							synctest.Wait()
+						}
+						if name != "moves" {
+							q := h.nodes[0].View().Queue("/", "q")
+							if _, err := h.nodes[0].Propose(t.Context(), meta.QueueRegroup{ID: q.ID, Attempt: q.Leaving.Attempt, Stays: true}); err != nil {
+								t.Error(err)
+							}
+						}
+						h.pauseAfter(peer.FrameRegrouped, h.nodes[2])
+						arrive()
+						<-time.After(time.Second)
+						catchUp() // s's node is the last to hear of the end
+						if err := <-ended; (err == nil) != (name == "moves") {
+							t.Errorf("the move ended with %v", err)
+						}
+						<-time.After(time.Second)
+					}
+				})
+			})
+		})
+	}
+}
+
+func TestAReturnDuringAMoveIsCountedAndNotOvertaken(t *testing.T) {
+	whileMoving(t, nil, func(t *testing.T, s *client, hold func() func()) {
+		in := newInbox()
+		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 2}, in)
+		wantBodies(t, in, "12")
+		finish := hold()
+		s.settle(t, mq.Fail, in.all()[0])
+		s.settle(t, mq.Ack, in.all()[1])
+		finish()
+		wantBodies(t, in, "1213")
+		if got, _ := countsOf(t, in.all()[2]); got != 1 && !strings.HasSuffix(t.Name(), "failover") {
+			t.Errorf("x-delivery-count is %v, want 1", got)
+		}
+	})
+}
+
+func TestAGetDuringAMoveFindsWhatWasRequeuedBeforeIt(t *testing.T) {
+	whileMoving(t, nil, func(t *testing.T, s *client, hold func() func()) {
+		first, got := s.mustGet(t, "q"), make(chan string, 1)
+		finish := hold()
+		s.settle(t, mq.Requeue, first)
+		go func() { got <- string(s.mustGet(t, "q").Content.Body()) }()
+		finish()
+		if body := <-got; body != "1" {
+			t.Errorf("got %s, want 1", body)
+		}
+	})
+}
+
+func TestASuccessorBeginsWithWhatWasReturnedDuringAMove(t *testing.T) {
+	whileMoving(t, []any{"x-single-active-consumer", true}, func(t *testing.T, s *client, hold func() func()) {
+		in, next := newInbox(), newInbox()
+		id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 2}, in)
+		wantBodies(t, in, "12")
+		s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, next)
+		if err := s.Pause(t.Context(), id); err != nil {
+			t.Fatal(err)
+		}
+		finish := hold()
+		s.settle(t, mq.Fail, in.all()...)
+		cancelled := s.cancelling(t, id)
+		finish()
+		cancelled()
+		wantBodies(t, next, "1234")
+	})
+}
