@@ -214,6 +214,9 @@ type testLog struct {
 	lags    map[mq.NodeID]bool // nodes that hear of no entry for now
 	refuse  func() bool        // whether the next proposal fails though the leader stays; nil: none does
 	doubt   func() bool        // whether the next proposal is said to fail, and does not; nil: none is
+
+	slow    time.Duration // how long a commit takes; 0: no time
+	waiting []func()      // the commits that take time, in order
 }
 
 // testReplica is a node's place at a log.
@@ -237,6 +240,31 @@ func (s testReplica) Propose(entry []byte, done func(any, error)) {
 	l := s.log
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if l.slow == 0 {
+		s.commit(entry, done)
+		return
+	}
+	l.waiting = append(l.waiting, func() { s.commit(entry, done) })
+	time.AfterFunc(l.slow, func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		next := l.waiting[0]
+		l.waiting = l.waiting[1:]
+		next()
+	})
+}
+
+// slowDown makes each later commit of a group take some time, so that several entries are in flight.
+func (h *testCluster) slowDown(g mq.GroupID, d time.Duration) {
+	l := h.groups[g]
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.slow = d
+}
+
+// commit runs with the log's lock held.
+func (s testReplica) commit(entry []byte, done func(any, error)) {
+	l := s.log
 	if l.leader != s.node.id || s.node.dead() || l.refuse != nil && l.refuse() {
 		done(nil, errors.New("not the leader"))
 		return

@@ -362,6 +362,31 @@ func TestADeadLetterIsNoDuplicateOfItselfAtAnExchange(t *testing.T) {
 	})
 }
 
+func TestADelayedDeadLetterIsNoDuplicateOfItselfAtAnExchange(t *testing.T) {
+	atRegroupLevels(t, 1, func(t *testing.T, h *testCluster) {
+		s := h.nodes[0].open(t)
+		s.mustChange(t, mq.ExchangeDeclare{Name: "once", Type: arguments.DedupExchange, Args: args(arguments.CacheSize, int32(10))},
+			mq.ExchangeDeclare{Name: "later", Type: arguments.DelayedExchange, Durable: true, Args: args(arguments.DelayedType, "fanout")},
+			mq.ExchangeBind{Source: "later", Destination: "once"},
+			mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-dead-letter-exchange", "later")}, mq.QueueBind{Queue: "q", Exchange: "once"})
+		s.publishWith(t, "once", "", "m", args(arguments.DedupHeader, "k", "x-delay", int32(10)))
+		s.settle(t, mq.Discard, s.mustGet(t, "q"))
+		pass(time.Second)
+		s.wantReady(t, "q", 1)
+	})
+}
+
+func TestAMessageKeepsItsDeduplicationKeyWhenItsMoveFails(t *testing.T) {
+	atRegroupLevels(t, 1, func(t *testing.T, h *testCluster) {
+		s, key := h.nodes[0].open(t), args(arguments.DedupHeader, "k")
+		s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args(arguments.DedupExchange, true)}, mq.QueueDeclare{Name: "full", Durable: true, Args: refusing(0)})
+		s.publishWith(t, "", "q", "first", key)
+		h.nodes[0].moved(t, "q", move.Order{To: browse.Destination{Queue: "full"}})
+		s.publishWith(t, "", "q", "second", key)
+		wantSame(t, s.bodies(t, "q"), []string{"first"})
+	})
+}
+
 func TestADeduplicatingExchangeFiltersInFrontOfADelayedOne(t *testing.T) {
 	atRegroupLevels(t, 2, func(t *testing.T, h *testCluster) {
 		withDelays(t, h)

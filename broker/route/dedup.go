@@ -60,7 +60,7 @@ func (w *walk) windowsOf(q *meta.Queue, filters bool) []queue.Window {
 	// behind it, so they do not count in a queue that the message has been in; a message that
 	// an operator moves may have been in any.
 	windows, x := w.windows, w.handover
-	if x != nil && (x.Why == address.Moved || q.Keeper == meta.NoKeeper && diedIn(w.deaths, q.Name)) {
+	if x != nil && (x.Why == address.Moved || q.Keeper == meta.NoKeeper && len(windows) > 0 && w.diedIn(q)) {
 		windows = nil
 	}
 	// The queue's own key is free once the log has the handover. Before feature level 9 it is
@@ -78,4 +78,14 @@ func (w *walk) windowsOf(q *meta.Queue, filters bool) []queue.Window {
 		own.Keys = queue.KeysMax // 80 MiB
 	}
 	return append(slices.Clip(windows), own)
+}
+
+// diedIn reports whether a handover's message has died in q, also before a delayed exchange kept it.
+func (w *walk) diedIn(q *meta.Queue) bool {
+	deaths := w.deaths
+	if x := w.handover; x.Why == address.DelayOver && x.Flags&queue.BroughtByBroker != 0 {
+		v, _ := w.Headers().Get("x-death")
+		deaths, _ = v.([]any)
+	}
+	return diedIn(deaths, q.Name)
 }

@@ -111,6 +111,14 @@ func (s *Replica) roomIn(q *ledQueue) room {
 	if q.rules.MaxBytes >= 0 {
 		r.bytes = q.rules.MaxBytes - q.readyBytes() - q.admitted.bytes
 	}
+	// Blocked dead letters do not throttle their queue. Beyond WithdrawnMax they take its room, or
+	// it would grow without a bound. Their sizes are not summed, so all that is checked out counts.
+	if stuck := int64(s.lead.courier.Blocked(q.id) - WithdrawnMax); stuck > 0 {
+		r.messages, r.credit = q.rules.MaxLength-waiting-ready-stuck, 0
+		if q.sizes != nil {
+			r.bytes -= q.sizes.held
+		}
+	}
 	return r
 }
 

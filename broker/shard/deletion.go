@@ -113,7 +113,8 @@ func (s *Replica) deleteQueue(q *ledQueue, patience time.Duration, still func(*m
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		rec := s.living(c.View(), q.id)
-		return rec != nil && s.lead == l && s.log.Lease() && l.queues[q.id] == q && !s.away(q.id) && !s.throttled(q) && still(c.View(), rec)
+		return rec != nil && s.lead == l && s.log.Lease() && l.queues[q.id] == q && !s.away(q.id) &&
+			!s.throttled(q) && !q.exits.unread && still(c.View(), rec)
 	}
 	s.beforeDeletion(q, func() { s.host.Delete(q.id, patience, confirm, done) }, func() { go done(false, nil) })
 }
@@ -286,6 +287,7 @@ func (s *Replica) QueueDeleted(rec *meta.Queue) {
 		q = s.queue(rec)
 	}
 	if q != nil {
+		s.withdrawLast(q, rec)
 		s.decideBy(rec, q, ^uint64(0))
 		s.commitExits(q)
 	}
@@ -299,13 +301,29 @@ func (s *Replica) QueueDeleted(rec *meta.Queue) {
 	}
 }
 
+// withdrawLast withdraws the dead letters that waited at the head of a deleted queue because it
+// was throttled.
+func (s *Replica) withdrawLast(q *ledQueue, rec *meta.Queue) {
+	s.adopt(q, rec)
+	if st := s.state.Queue(q.id); st != nil && q.rules.DeadLetter && s.lead.opened && !s.between(q.id) {
+		q.exits.final = true
+		s.removeHeads(q, st, s.nowMs())
+	}
+}
+
 // removeQueue removes the messages of a deleted queue, but for those that are being handed over:
 // it is called again when they are gone. The log keeps these if it has their handovers, and
 // otherwise the whole queue waits.
 func (s *Replica) removeQueue(id mq.QueueID) {
-	if !s.lead.courier.Volatile(id) {
-		s.records() // so that the messages are counted
-		s.lead.proposer.add(part{ops: queue.AppendDelete(nil, id), own: true, last: true})
+	s.records() // so that the messages are counted
+	l := s.lead
+	remove := func() { l.proposer.add(part{ops: queue.AppendDelete(nil, id), own: true, last: true}) }
+	switch {
+	case l.courier.Volatile(id):
+	case l.courier.Unrecorded(id): // the log may refuse their entry, and take a later one
+		l.proposer.add(part{own: true, applied: remove})
+	default:
+		remove()
 	}
 }
 

@@ -34,6 +34,8 @@ type exits struct {
 	limits    int    // how many of them have limit set
 	confirmed bool   // the rules were confirmed for this one dispatch; see awaitsRules
 	removed   []removal
+	unread    bool // a head is on disk, and may be due to be dead-lettered
+	final     bool // the queue is deleted, so no message can wait at its head
 }
 
 // removal is a range of messages whose removal is decided and not proposed yet.
@@ -67,7 +69,7 @@ func (s *Replica) withdrawFor(q *ledQueue, x exit) {
 // throttled reports whether as many messages are leaving a queue as may.
 func (s *Replica) throttled(q *ledQueue) bool {
 	n := q.d.Withdrawn()
-	return n >= WithdrawnMax && n-s.lead.courier.Blocked(q.id) >= WithdrawnMax
+	return n >= WithdrawnMax && !q.exits.final && n-s.lead.courier.Blocked(q.id) >= WithdrawnMax
 }
 
 // remove notes a removal that needs no policy: of a message that was delivered without ack, or

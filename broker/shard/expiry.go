@@ -43,6 +43,7 @@ func (s *Replica) expire(q *ledQueue, k dispatch.Key, seq mq.Seq) bool {
 // than it may hold off the front. What remains at the heads is watched. Runs
 // with mu held, after consumers had what they can take.
 func (s *Replica) removeHeads(q *ledQueue, st *queue.Queue, nowMs int64) {
+	q.exits.unread = false
 	over := s.excess(q, st)
 	if !q.mayExpire && !over.any() {
 		return
@@ -79,6 +80,7 @@ func (s *Replica) expireHeads(q *ledQueue, st *queue.Queue, nowMs int64, able bo
 			continue
 		}
 		// One that is not known is on disk: the queue is touched when it is here.
+		q.exits.unread = q.exits.unread || !known && q.rules.DeadLetter
 		if known && expiryMs > 0 && (soonestMs == 0 || expiryMs < soonestMs) {
 			soonestMs = expiryMs
 		}

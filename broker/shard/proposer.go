@@ -230,17 +230,16 @@ func (p *proposer) proposed(s *Replica, l *lead, own []part, began time.Time, er
 			s.slog.Warn("proposal failed, asking the nodes to send again", "term", l.term, "err", err)
 		}
 		p.refused = true
-		p.again = append(p.again, own...)
-	} else if !p.refused {
-		p.retries = 0
 	}
-	for _, x := range own {
-		switch {
-		case x.applied == nil || err != nil:
-		case p.refused: // an entry before it is in doubt
-			p.again = append(p.again, x)
-		default:
-			x.applied()
+	if p.refused {
+		// Also if only an earlier entry failed: a part may depend on it, and has to follow it again.
+		p.again = append(p.again, own...)
+	} else {
+		p.retries = 0
+		for _, x := range own {
+			if x.applied != nil {
+				x.applied()
+			}
 		}
 	}
 	switch {

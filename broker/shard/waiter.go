@@ -35,6 +35,7 @@ func (s *Replica) postpone(q *ledQueue, a peer.Request, kind byte, body []byte) 
 		// A count that is not for a declare precedes a deletion, after which a later leader
 		// could not address the queue's dead letters.
 		w.record = kind == peer.CallStat && (len(body) == 0 || body[0] == 0)
+		w.settling = w.record && q.d.Leaving() > 0 // rejects may be among them
 	case peer.CallBarrier: // its response comes behind the deliveries that only wait for the mark
 		if st := s.state.Queue(q.id); st != nil && !s.between(q.id) {
 			w.reserved = min(q.asked, st.Last())

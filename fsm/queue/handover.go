@@ -185,8 +185,18 @@ func (q *Queue) Handovers() iter.Seq[Handover] {
 	return q.rare.handovers.all.All()
 }
 
-// record stores h. A message that is leaving no longer counts as being in the queue for
-// deduplication: its key may be published again, also by its own handover.
+// yields reports whether a key that w has is free because its message is leaving: the key may be
+// published again, also by the message's own handover. If the handover is abandoned before that,
+// the key counts again. That depends on replicated state alone, and no log below level 9 has records.
+func (q *Queue) yields(w *window, k Key) bool {
+	if w.id != OwnWindow {
+		return false
+	}
+	_, leaving := q.Handover(w.seen[w.byKey[k]-w.base].seq)
+	return leaving
+}
+
+// record stores h.
 func (q *Queue) record(h Handover) {
 	if !q.HandsOver() {
 		q.seldom().handovers = &handovers{all: cow.NewSet(func(a, b Handover) int { return cmp.Compare(a.Seq, b.Seq) })}
@@ -197,9 +207,6 @@ func (q *Queue) record(h Handover) {
 	}
 	t.all.Put(&t.edit, h)
 	t.sum += h.weigh()
-	if w := q.window(OwnWindow); w != nil {
-		w.leave(h.Seq, h.Seq)
-	}
 }
 
 // forgetHandovers drops the records of first..last. The queue has some record.

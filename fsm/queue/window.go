@@ -85,7 +85,7 @@ func (w *window) has(k Key, nowMs int64) bool {
 // add remembers a key, and forgets what has expired at the front and what is
 // more than keys.
 func (w *window) add(k seenKey, keys uint32, nowMs int64) {
-	if n, ok := w.byKey[k.key]; ok { // has expired
+	if n, ok := w.byKey[k.key]; ok { // has expired, or its message is leaving
 		w.forget(n)
 	}
 	w.byKey[k.key] = w.base + uint64(len(w.seen))
@@ -186,7 +186,7 @@ func (q *Queue) admits(o *once, seq mq.Seq, bury bool) (enters, late bool) {
 			late = true
 			continue
 		}
-		if w != nil && w.has(want.Key, o.nowMs) {
+		if w != nil && w.has(want.Key, o.nowMs) && !q.yields(w, want.Key) {
 			return false, false
 		}
 		late = late || w != nil && want.Term != 0 && want.Term < w.term

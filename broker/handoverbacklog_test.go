@@ -1,0 +1,156 @@
+package broker
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"warren/broker/shard"
+	"warren/fsm/meta"
+	"warren/mq"
+	"warren/storage/vfs"
+)
+
+func toDead(more ...any) mq.Table {
+	return args(append(more, "x-dead-letter-exchange", "", "x-dead-letter-routing-key", "dead")...)
+}
+
+// The metadata group commits the deletion sooner than the queue's group commits the rejects.
+func TestRejectsThatAreNotCommittedOutliveTheirQueue(t *testing.T) {
+	for name, then := range map[string]mq.Op{"delete": mq.QueueDelete{Name: "q"}, "if-empty": mq.QueueDelete{Name: "q", IfEmpty: true}} {
+		t.Run(name, func(t *testing.T) {
+			atRegroupLevels(t, 1, func(t *testing.T, h *testCluster) {
+				s, other := h.nodes[1].open(t), h.nodes[2].open(t)
+				s.mustChange(t, mq.QueueDeclare{Name: "dead", Durable: true}, mq.QueueDeclare{Name: "q", Durable: true, Args: toDead()})
+				want := s.publishNumbers(t, "q", 10)
+				_, all := s.holdAll(t, "q", 10)
+				h.slowDown(1, 20*time.Millisecond)
+				s.settle(t, mq.Discard, all...)
+				pass(time.Millisecond) // the leader has them
+				other.mustChange(t, then)
+				wantSame(t, s.trickle(t, "dead"), want)
+			})
+		})
+	}
+}
+
+func TestABacklogOfDeadLettersOutlivesItsQueue(t *testing.T) {
+	const n = shard.WithdrawnMax + 500
+	for _, reason := range []string{"x-message-ttl", "x-max-length"} {
+		for _, exclusive := range []bool{false, true} {
+			t.Run(fmt.Sprint(reason, " exclusive ", exclusive), func(t *testing.T) {
+				atRegroupLevels(t, 2, func(t *testing.T, h *testCluster) {
+					other, s := h.nodes[1].open(t), h.nodes[0].open(t)
+					other.mustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true})
+					s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: !exclusive, Exclusive: exclusive, Args: toDead(reason, int32(0))})
+					h.slowDown(2, 100*time.Millisecond)
+					s.publishNumbers(t, "q", n)
+					if exclusive {
+						s.Close()
+					} else {
+						s.mustChange(t, mq.QueueDelete{Name: "q"})
+					}
+					pass(time.Minute)
+					other.wantReady(t, "dead", n)
+				})
+			})
+		}
+	}
+}
+
+// withSlowDisks runs a test on nodes that keep few bodies in memory, and need time for each read.
+func withSlowDisks(t *testing.T, read time.Duration, test func(t *testing.T, h *testCluster)) {
+	bubble(t, func(t *testing.T) {
+		h := newPagingCluster(t, 3, 1, tinyMemory).newest(t)
+		h.awaitLeaders(t)
+		for _, n := range h.nodes {
+			n.disk.Inject(func(op vfs.Op, _ string) error {
+				if op == vfs.OpRead {
+					<-time.After(read)
+				}
+				return nil
+			})
+		}
+		test(t, h)
+	})
+}
+
+func TestExpiredMessagesOnDiskAreDeadLetteredBeforeTheirQueueExpires(t *testing.T) {
+	withSlowDisks(t, 20*time.Millisecond, func(t *testing.T, h *testCluster) {
+		const n = 5000
+		s := h.nodes[0].open(t)
+		s.mustChange(t, mq.QueueDeclare{Name: "dead", Durable: true},
+			mq.QueueDeclare{Name: "q", Durable: true, Args: toDead("x-message-ttl", int32(10_000), "x-expires", int32(10_050))})
+		s.backlog(t, "q", n)
+		h.pagedOut(t, 1)
+		pass(5 * time.Minute)
+		s.wantReady(t, "dead", n)
+		if h.nodes[0].View().Queue("/", "q") != nil {
+			t.Error("the queue has not expired")
+		}
+	})
+}
+
+// The message is being read from disk, so only its Begin is in flight when the queue is deleted.
+func TestTheRemovalOfADeletedQueueDoesNotOvertakeARefusedHandover(t *testing.T) {
+	withSlowDisks(t, time.Second, func(t *testing.T, h *testCluster) {
+		const n = 5000
+		s := h.nodes[0].open(t)
+		s.mustChange(t, mq.QueueDeclare{Name: "dead", Durable: true}, mq.QueueDeclare{Name: "q", Durable: true, Args: toDead()})
+		s.backlog(t, "q", n)
+		h.pagedOut(t, 1)
+		h.slowDown(1, 200*time.Millisecond)
+		h.refuseProposal(1, 0)
+		h.administer(policyOf("^q$", "max-length", int64(n-1)))
+		pass(100 * time.Millisecond)
+		if _, err := h.nodes[0].Propose(t.Context(), meta.QueueDelete{VHost: "/", Name: "q"}); err != nil {
+			t.Fatal(err)
+		}
+		pass(time.Minute)
+		s.wantReady(t, "dead", 1)
+	})
+}
+
+// refuseProposal has a group refuse one proposal, after it has taken some.
+func (h *testCluster) refuseProposal(g mq.GroupID, after int) {
+	l := h.groups[g]
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.refuse = func() bool { after--; return after == -1 }
+}
+
+// The log refuses one entry, and takes the next one, which was proposed before the refusal.
+func TestAHandoverGoesOnAfterOneOfItsEntriesIsRefused(t *testing.T) {
+	for refused := range 4 {
+		withSlowDisks(t, time.Millisecond, func(t *testing.T, h *testCluster) {
+			const n = 1000
+			s := h.nodes[0].open(t)
+			s.mustChange(t, mq.QueueDeclare{Name: "dead", Durable: true}, mq.QueueDeclare{Name: "q", Durable: true, Args: toDead()})
+			s.backlog(t, "q", n)
+			h.pagedOut(t, 1)
+			h.slowDown(1, 20*time.Millisecond)
+			h.refuseProposal(1, refused)
+			h.administer(policyOf("^q$", "max-length", int64(0)))
+			pass(time.Minute)
+			s.wantReady(t, "dead", n)
+		})
+	}
+}
+
+func TestAQueueThatRefusesDoesNotGrowBehindAFullDeadLetterQueue(t *testing.T) {
+	for _, limit := range []string{"x-max-length", "x-max-length-bytes"} {
+		atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
+			s := h.nodes[0].open(t)
+			s.mustChange(t, mq.QueueDeclare{Name: "dead", Durable: true, Args: refusing(0)}, mq.QueueDeclare{Name: "q", Durable: true,
+				Args: toDead(limit, int32(2000), "x-overflow", "reject-publish", "x-dead-letter-strategy", "at-least-once", "x-message-ttl", int32(1))})
+			for range 20 {
+				s.publishNumbers(t, "q", 500)
+				pass(time.Second)
+			}
+			q := h.nodes[0].View().Queue("/", "q")
+			if n := h.nodes[0].state(t, q.Group).Queue(q.ID).Count(); n > shard.WithdrawnMax+2500 {
+				t.Errorf("with %s the queue holds %d messages", limit, n)
+			}
+		})
+	}
+}

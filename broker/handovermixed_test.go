@@ -1,0 +1,182 @@
+package broker
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+
+	"warren/broker/arguments"
+	"warren/broker/browse"
+	"warren/broker/move"
+	"warren/broker/outbox"
+	"warren/mq"
+)
+
+// mixedHandovers sends messages from "q" to "all" and to one of "a" and "b", which are often full:
+// as dead letters, after a delay, and by moves. Each seed has other features and faults.
+type mixedHandovers struct {
+	*testing.T
+	*rand.Rand
+	h         *testCluster
+	s         *client
+	arguments mq.Table // of "q"
+	transient bool
+	large     bool
+	sent      []string
+	taken     []string // from "a" and "b"
+}
+
+func (f *mixedHandovers) one(of int) bool { return f.IntN(of) == 0 }
+
+func (f *mixedHandovers) declare() {
+	f.s.mustDeclare(f.T, mq.QueueDeclare{Name: "q", Durable: !f.transient, Exclusive: f.transient, Args: f.arguments})
+}
+
+func (f *mixedHandovers) body() string {
+	f.sent = append(f.sent, fmt.Sprint(len(f.sent)))
+	size := f.IntN(4000)
+	if f.large && f.one(30) {
+		size = 2*outbox.PartBytes + 1
+	}
+	return f.sent[len(f.sent)-1] + strings.Repeat(" ", size)
+}
+
+func trimmed(bodies []string) []string {
+	for i := range bodies {
+		bodies[i] = strings.TrimSpace(bodies[i])
+	}
+	return bodies
+}
+
+func (f *mixedHandovers) setUp() {
+	h, t := f.h, f.T
+	f.large, f.transient = f.one(4), f.one(6)
+	f.arguments = args("x-dead-letter-exchange", "amq.fanout", "x-dead-letter-strategy", "at-least-once")
+	for _, more := range []mq.Table{
+		args("x-max-priority", int32(3)), args("x-max-length-bytes", int32(1<<30)), args("x-delivery-limit", int32(0)), args(arguments.DedupExchange, true),
+	} {
+		if f.one(3) {
+			f.arguments = append(f.arguments, more...)
+		}
+	}
+	f.s.mustChange(t, mq.ExchangeDeclare{Name: "any", Type: "x-random", Durable: true}, mq.ExchangeBind{Source: "amq.fanout", Destination: "any"},
+		mq.ExchangeDeclare{Name: "later", Type: arguments.DelayedExchange, Durable: true, Args: args(arguments.DelayedType, "fanout")},
+		mq.ExchangeBind{Source: "later", Destination: "amq.fanout"},
+		mq.QueueDeclare{Name: "all", Durable: true}, mq.QueueBind{Queue: "all", Exchange: "amq.fanout"},
+		mq.QueueDeclare{Name: "parked", Durable: true})
+	for i, q := range []string{"a", "b"} {
+		h.nodes[i].open(t).mustChange(t, mq.QueueDeclare{Name: q, Durable: true, Args: refusing(10)}, mq.QueueBind{Queue: q, Exchange: "any"})
+	}
+	f.declare()
+	for g := range mq.GroupID(3) {
+		h.slowDown(g+1, time.Duration(f.IntN(4))*3*time.Millisecond)
+	}
+}
+
+func (f *mixedHandovers) work() {
+	h, t := f.h, f.T
+	switch f.IntN(7) {
+	case 0, 1:
+		for range f.IntN(10) {
+			f.s.publishTo(t, "", "q", f.body(), 1)
+		}
+		pass(2 * time.Millisecond)
+	case 2:
+		f.s.publishTo(t, "", "q", f.body(), -1)
+		f.s.settle(t, mq.Discard, f.s.mustGet(t, "q"))
+	case 3:
+		for range f.IntN(10) {
+			f.s.publishWith(t, "later", "", f.body(), args("x-delay", int32(1+f.IntN(50))))
+		}
+	case 4:
+		for range f.IntN(10) {
+			f.s.publishTo(t, "", "parked", f.body(), -1)
+		}
+		n := h.nodes[f.IntN(3)]
+		_, _ = n.Mover().Begin(&move.Order{Queue: n.View().Queue("/", "parked"), To: browse.Destination{Exchange: "amq.fanout"}})
+	case 5:
+		q := []string{"a", "b"}[f.IntN(2)]
+		for range 10 {
+			d, ok, err := f.s.Get(t.Context(), q, false)
+			if err != nil || !ok {
+				break
+			}
+			f.taken = append(f.taken, strings.TrimSpace(string(d.Content.Body())))
+			f.s.settle(t, mq.Ack, d)
+		}
+	case 6:
+		if f.one(3) {
+			pass(3 * time.Second)
+			f.s.mustChange(t, mq.QueueDelete{Name: "q"})
+			f.declare()
+		}
+	}
+}
+
+func (f *mixedHandovers) fault() {
+	h, t := f.h, f.T
+	g, n := mq.GroupID(1+f.IntN(3)), h.nodes[f.IntN(3)]
+	l := h.groups[g]
+	switch f.IntN(9) {
+	case 0, 1:
+		h.lead(g, n)
+	case 2, 3: // some proposals fail, or their outcome is unknown to their leader
+		bits := f.Uint32() & f.Uint32() & 0xfff
+		some := func() bool { bits >>= 1; return bits&1 == 1 }
+		l.mu.Lock()
+		if f.one(2) {
+			l.doubt = some
+		} else {
+			l.refuse = some
+		}
+		l.mu.Unlock()
+	case 4:
+		if l.leader != n.id {
+			h.restart(g, n)
+			h.lead(g, n)
+		}
+	case 5:
+		_ = h.regroup(t, n, []string{"q", "a", "all", "parked"}[f.IntN(4)], g)
+	case 6:
+		pass(time.Duration(f.IntN(1<<f.IntN(13))) * time.Millisecond)
+	case 7:
+		if n != h.nodes[0] && n != f.s.node {
+			time.AfterFunc(time.Duration(f.IntN(2000))*time.Millisecond, h.lag(mq.MetadataGroup, n))
+			f.s.mustChange(t, mq.ExchangeDeclare{Name: fmt.Sprint("x", f.Uint32()), Type: "fanout"})
+		}
+	case 8:
+		if other := h.nodes[f.IntN(3)]; other != n {
+			h.cut(n, other)
+			pass(time.Duration(f.IntN(100)) * time.Millisecond)
+			h.mend(n, other)
+		}
+	}
+}
+
+func TestEveryHandoverArrivesOnceWithMixedFeaturesAndFaults(t *testing.T) {
+	for seed := range uint64(often(40)) {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				h := newPagingCluster(t, 3, 3, int64(seed%2)*tinyMemory).newest(t)
+				h.awaitLeaders(t)
+				f := &mixedHandovers{T: t, Rand: rand.New(rand.NewPCG(seed, 2)), h: h, s: h.nodes[seed%3].open(t)}
+				f.setUp()
+				for range 30 {
+					f.work()
+					f.fault()
+				}
+				pass(time.Minute)
+				parked := trimmed(f.s.bodies(t, "parked"))
+				wantSame(t, append(trimmed(append(f.s.trickle(t, "a"), f.s.trickle(t, "b")...)), append(f.taken, parked...)...), f.sent)
+				wantSame(t, append(trimmed(f.s.bodies(t, "all")), parked...), f.sent)
+				for _, n := range h.nodes {
+					n.Sweep()
+				}
+				pass(time.Second)
+				h.wantEmptyAndEqual(t)
+			})
+		})
+	}
+}
