@@ -102,3 +102,33 @@ func TestACandidateOutsideTheConfigurationNeedsANewerLogAndAFreeVote(t *testing.
 		}
 	})
 }
+
+// Raft makes a leader without a vote step down only if it commits the entry that took the vote itself.
+func TestAReplicaThatKnowsItsDemotionToBeCommittedDoesNotLead(t *testing.T) {
+	clustertest.Bubble(t, func(t *testing.T) {
+		c, leader := runningCluster(t, 4, 4, false)
+		rest := c.others(leader)
+		demoted, lagging, current := rest[0], rest[1], rest[2]
+		c.mustPropose(leader, "before")
+		c.converged(leader)
+		c.close(lagging)
+		clustertest.Must(t, leader.group.DemoteVoter(t.Context(), demoted.id, 0))
+		c.mustPropose(leader, "after")
+		c.converged(leader)
+		c.close(current)
+		leader.group.Propose([]byte("not committed"), func(any, error) {})
+		c.eventually("replication", func() bool { return demoted.group.LastIndex() > leader.group.CommitIndex() })
+		c.net.isolate(leader.id, true) // so that it cannot hand over
+		c.close(leader)
+
+		clustertest.Must(t, c.open(lagging))
+		clustertest.Pause(5 * c.heartbeat) // it asks the demoted replica for a vote
+		c.net.cutLink(current.id, lagging.id)
+		clustertest.Must(t, c.open(current))
+		clustertest.Pause(10 * c.heartbeat)
+		c.net.isolate(current.id+lagging.id, false)
+		if next := c.leader(); next == demoted {
+			t.Error("the replica without a vote leads")
+		}
+	})
+}

@@ -89,7 +89,7 @@ func (e *election) step(ctx context.Context, g *Group) time.Duration {
 	if p.Leads() {
 		p.Follow(self, r.CurrentTerm()) // if it steps down, it may stand again at once
 	}
-	if len(voters) < 2 || !mayStand(p, voters, self, r.CurrentTerm()) || p.Leads() {
+	if len(voters) < 2 || !g.mayStand(r, voters) || p.Leads() {
 		*e = election{term: r.CurrentTerm()}
 		return calm
 	}
@@ -123,8 +123,30 @@ func (e *election) step(ctx context.Context, g *Group) time.Duration {
 // the leader fails when only this node has the entry that takes its vote, the other voters still count it,
 // and its longer log denies them its vote. A voter's pre-vote request with a shorter log shows that. This
 // node then stands without its own vote, commits the entry, and steps down (Ongaro's dissertation, 4.2.2).
-func mayStand(p *transport.VotePromise, voters []string, self string, term uint64) bool {
-	return slices.ContainsFunc(voters, func(v string) bool { return v == self || p.IsBehind(v, term) })
+//
+// It does not stand once Raft knows that the entry is committed. A majority of the remaining voters has the entry
+// then and needs no help, and Raft v1.8.0 would never make this node step down.
+func (g *Group) mayStand(r *groupRaft, voters []string) bool {
+	if slices.Contains(voters, g.env.Node) {
+		return true
+	}
+	p, term := r.transport.Promised(), r.CurrentTerm()
+	return slices.ContainsFunc(voters, func(v string) bool { return p.IsBehind(v, term) }) && !g.membersCommitted(r)
+}
+
+// membersCommitted reports whether this run of Raft knows that its newest configuration is committed.
+func (g *Group) membersCommitted(r *groupRaft) bool {
+	commit := r.CommitIndex()
+	if commit == 0 {
+		return false
+	}
+	for index := r.LastIndex(); index > commit; index-- {
+		var l raft.Log
+		if g.stores.log.GetLog(index, &l) != nil || l.Type == raft.LogConfiguration {
+			return false
+		}
+	}
+	return true
 }
 
 // turn is how much later than the one before it each voter begins in a term. New metadata
