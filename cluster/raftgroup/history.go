@@ -144,16 +144,19 @@ func (g *Group) conflictAt(theirs *raft.Log, mark entryID) (at conflict, found b
 		return conflict{index: mark.index}, theirs.Term < mark.term
 	}
 	at.index = theirs.Index
+	var ours raft.Log
+	inLog := g.stores.log.GetLog(theirs.Index, &ours) == nil
+	if at.hidden = inLog && ours.Term == theirs.Term && stampedApart(&ours, theirs); at.hidden {
+		return at, true
+	}
 	// Up to the snapshot's end the log may hold an uncommitted tail that the snapshot has superseded.
 	if base := g.fsm.base.Load(); base != nil && theirs.Index <= base.index {
 		return at, theirs.Term > base.term || theirs.Index == base.index && theirs.Term != base.term
 	}
-	var ours raft.Log
-	if g.stores.log.GetLog(theirs.Index, &ours) != nil {
+	if !inLog {
 		return at, theirs.Term > mark.term
 	}
-	at.hidden = ours.Term == theirs.Term && stampedApart(&ours, theirs)
-	return at, at.hidden || ours.Term != theirs.Term
+	return at, ours.Term != theirs.Term
 }
 
 // stampedApart reports whether two entries were appended at different times. The leader that appends an entry

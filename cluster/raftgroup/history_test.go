@@ -235,3 +235,25 @@ func TestAnUncommittedTailIsOverwrittenWithoutACopy(t *testing.T) {
 		}
 	})
 }
+
+// The snapshot has no stamps, but the entries that the log keeps behind it do.
+func TestAnotherLeaderOfTheSameTermIsNoticedWithinTheSnapshot(t *testing.T) {
+	for name, later := range map[string]time.Duration{"the same leader": 0, "another leader": 1} {
+		t.Run(name, func(t *testing.T) {
+			clustertest.Bubble(t, func(t *testing.T) {
+				c, leader := settled(t)
+				defer c.stop()
+				n := c.others(leader)[0]
+				clustertest.Must(t, n.group.Snapshot(t.Context()))
+				var last raft.Log
+				clustertest.Must(t, n.group.stores.log.GetLog(n.group.LastIndex(), &last))
+				next := &raft.Log{Index: last.Index + 1, Term: last.Term}
+				a := &raft.AppendEntriesRequest{Term: last.Term, PrevLogEntry: last.Index, PrevLogTerm: last.Term, Entries: []*raft.Log{next}}
+				err := n.ask(a, last.AppendedAt.Add(later))
+				if conflict := later != 0; errors.Is(err, ErrDamaged) != conflict || (n.copies.Load() == 1) != conflict {
+					t.Errorf("%d copies, and the verdict %v", n.copies.Load(), err)
+				}
+			})
+		})
+	}
+}
