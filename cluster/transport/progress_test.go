@@ -1,0 +1,23 @@
+package transport
+
+import (
+	"bytes"
+	"log/slog"
+	"testing"
+
+	"github.com/hashicorp/raft"
+)
+
+// A later leader may have replaced uncommitted entries that the follower acknowledged to this one.
+func TestOnlyAFollowerInTheLeadersTermIsReportedForLosingEntries(t *testing.T) {
+	for followerTerm, warns := range map[uint64]bool{2: true, 3: false} {
+		var log bytes.Buffer
+		tr := &Transport{Options: Options{Log: slog.New(slog.NewTextHandler(&log, nil))}}
+		a := &raft.AppendEntriesRequest{Term: 2, PrevLogEntry: 9, PrevLogTerm: 2}
+		tr.noteProgress("b", a, &raft.AppendEntriesResponse{Term: 2, LastLog: 9, Success: true}, nil)
+		tr.noteProgress("b", a, &raft.AppendEntriesResponse{Term: followerTerm, LastLog: 7}, nil)
+		if (log.Len() > 0) != warns {
+			t.Errorf("a follower in term %d: logged %q", followerTerm, log.String())
+		}
+	}
+}
