@@ -29,7 +29,7 @@ func (c *Cluster) saveOverwritten(g *raftgroup.Group) (string, error) {
 	o := &c.overwritten
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.dir == "" || o.saved[g.ID()] {
+	if _, err := os.Stat(o.dir); err != nil || o.saved[g.ID()] { // there is none yet, or the operator has deleted it
 		dir, err := c.newOverwrittenDir()
 		if err != nil {
 			return "", err

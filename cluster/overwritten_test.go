@@ -1,0 +1,27 @@
+package cluster
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"warren/cluster/clustertest"
+	"warren/cluster/identity"
+	"warren/cluster/raftgroup"
+)
+
+// A replica that cannot be saved does not follow its leader.
+func TestAReplicaIsSavedAfterTheOperatorHasDeletedAnEarlierCopy(t *testing.T) {
+	t.Parallel()
+	n := start(t, loopback(t), nil)
+	for _, gid := range []uint64{1, 2} {
+		g, err := n.OpenGroup(gid, new(ledger), raftgroup.Options{Bootstrap: []string{n.id}})
+		clustertest.Must(t, err)
+		dir, err := n.saveOverwritten(g)
+		clustertest.Must(t, err)
+		if !raftgroup.Folder(filepath.Join(dir, identity.GroupsDir)).Has(gid) {
+			t.Fatalf("%s has no copy of group %d", dir, gid)
+		}
+		clustertest.Must(t, os.RemoveAll(filepath.Dir(dir)))
+	}
+}
