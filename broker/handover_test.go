@@ -200,7 +200,11 @@ func TestAGroupWithoutALeaderDelaysOnlyItsOwnDeadLetters(t *testing.T) {
 		pass(10 * time.Second)
 		s.wantReady(t, "near", 1)
 		h.lead(2, h.nodes[1])
-		wantSame(t, s.trickle(t, "dead"), want)
+		s.publishTo(t, "", "q", "last", -1)
+		pass(time.Second)
+		if got := s.trickle(t, "dead"); !slices.Equal(got, append(want, "last")) {
+			t.Errorf("%d of %d dead letters, or in another order", len(got), n+1)
+		}
 	})
 }
 

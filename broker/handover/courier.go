@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"warren/broker/address"
-	"warren/broker/peer"
 	"warren/broker/route"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
@@ -31,10 +30,6 @@ const (
 	inFlightBytesMax = 4 << 20
 	// batchMax is how many messages are fetched at once, under the Shard's lock.
 	batchMax = 64
-	// stallAfter is when an unanswered letter stops counting as in flight. The outbox of its
-	// silent group refuses further letters by then, so their number stays bounded.
-	stallAfter = peer.StallWait + stallLook
-	stallLook  = time.Second
 )
 
 // Node is what a Courier needs of its node. It is called without the Shard's lock.
@@ -98,12 +93,11 @@ type Courier struct {
 	ready   []*Letter // routed, and not sent yet
 	ended   int       // letters whose outcome is not committed
 
-	flying  map[uint64]*Letter // by tag
-	stalled map[uint64]*Letter // by tag; see stallAfter
-	bytes   int                // of flying
-	tags    uint64             // the last one
-	oldest  uint64             // no letter in flight has a lower tag
-	watched bool               // a timer looks for stalled letters
+	flying map[uint64]*Letter // by tag
+	bytes  int                // of flying
+	tags   uint64             // the last one
+	oldest uint64             // no letter in flight has a lower tag
+	stalls stalls
 
 	mu      sync.Mutex
 	answers []answer // guarded by mu; one for each letter in flight at most
@@ -114,7 +108,8 @@ func New(o Options) *Courier {
 	return &Courier{
 		group: o.Group, term: o.Term, state: o.State, bodies: o.Bodies, node: o.Node, shard: o.Shard, slog: o.Log,
 		kick: make(chan struct{}, 1), sources: map[mq.QueueID]*source{}, pending: pending{of: map[mq.QueueID]*pendingQueue{}},
-		ledger: newLedger(), lots: map[string]*lot{}, flying: map[uint64]*Letter{}, stalled: map[uint64]*Letter{},
+		ledger: newLedger(), lots: map[string]*lot{}, flying: map[uint64]*Letter{},
+		stalls: stalls{letters: map[uint64]stalled{}, groups: map[mq.GroupID]int{}},
 	}
 }
 
@@ -227,7 +222,7 @@ func (c *Courier) fly(x *Letter, r segment.Record) job {
 // land undoes fly.
 func (c *Courier) land(x *Letter) {
 	delete(c.flying, x.tag)
-	delete(c.stalled, x.tag)
+	c.stalls.remove(x.tag)
 	c.bytes -= len(x.Content)
 	x.tag, x.Content, x.parcel = 0, nil, route.Parcel{}
 }
@@ -350,11 +345,15 @@ func (c *Courier) sendReady() {
 		for _, x := range c.ready {
 			if !x.gone {
 				x.parcel.Tag, x.parcel.Receipt, x.sent = x.tag, c.receipt(x), now
-				parcels, x.parcel = append(parcels, x.parcel), route.Parcel{}
+				parcels, x.parcel = append(parcels, x.parcel), route.Parcel{Targets: x.parcel.Targets}
+				if c.stalls.awaits(x) {
+					c.stall(x)
+				}
 			}
 		}
 		if c.ready = nil; len(parcels) > 0 {
 			c.watch()
+			c.shard.Flush()
 		}
 	})
 	if len(parcels) > 0 {
@@ -373,26 +372,4 @@ func (c *Courier) receipt(x *Letter) *queue.Receipt {
 		r.After[id] = c.ledger.before(id, x.Ticket)
 	}
 	return r
-}
-
-// watch makes room for other letters when a destination's group does not answer. Letters
-// without a ticket keep their room: see room.
-func (c *Courier) watch() {
-	if c.watched || len(c.flying) == 0 {
-		return
-	}
-	c.watched = true
-	c.after(stallLook, func() {
-		for tag, x := range c.flying {
-			if x.Recorded && !x.sent.IsZero() && time.Since(x.sent) >= stallAfter {
-				delete(c.flying, tag)
-				c.stalled[tag], c.bytes, x.Content = x, c.bytes-len(x.Content), nil
-				c.block(x)
-				c.wake()
-			}
-		}
-		c.watched = false
-		c.watch()
-		c.shard.Flush()
-	})
 }

@@ -36,7 +36,7 @@ type Letter struct {
 	lot    *lot         // that it was last released from
 	tag    uint64       // while in flight
 	sent   time.Time    // when it was last handed to the outboxes; zero while it waits for its route
-	parcel route.Parcel // while its route waits for its commit
+	parcel route.Parcel // while in flight; once it is sent, only its targets
 }
 
 // Outcome is how a handover ends.

@@ -39,7 +39,7 @@ func (c *Courier) takeAnswers() {
 	for _, a := range answers {
 		x := c.flying[a.tag]
 		if x == nil {
-			x = c.stalled[a.tag]
+			x = c.stalls.letters[a.tag].letter
 		}
 		if c.land(x); !x.gone {
 			c.answered(x, a)
@@ -61,7 +61,7 @@ func (c *Courier) answered(x *Letter, a answer) {
 		c.end(x, Arrived)
 	case mq.Refused:
 		c.refused(x)
-	default: // a node has ended, or a group does not answer
+	default: // a node has ended
 		x.unsure = true
 		c.parkOwed(x)
 	}

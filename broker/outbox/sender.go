@@ -2,7 +2,6 @@ package outbox
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"time"
 
@@ -92,7 +91,7 @@ func (b *batch) size() int { return len(b.settles) + len(b.messages) }
 type sentBatch struct {
 	batch
 	seq      uint64
-	sent     time.Time // if it has messages, or parts of one
+	sent     time.Time // if it has messages
 	answered bool
 	refused  []queue.Run // of its messages, once answered
 }
@@ -154,9 +153,6 @@ func (b *Sender) Forward(m *Message, w Waiter) error {
 	if b.elsewhere(m.Queues) {
 		return ErrElsewhere
 	}
-	if b.stalled() {
-		return ErrStalled
-	}
 	if !b.ended && (b.large.takes(m) || b.large.forwarded > 0) {
 		b.line(m, w).forwarded = true
 		b.large.forwarded++
@@ -164,19 +160,6 @@ func (b *Sender) Forward(m *Message, w Waiter) error {
 		return nil
 	}
 	return b.put(m, w)
-}
-
-// ErrStalled refuses a forwarded message while the group does not answer.
-var ErrStalled = errors.New("the group does not answer")
-
-// stalled reports whether messages have been unanswered for peer.StallWait. Runs with mu held.
-func (b *Sender) stalled() bool {
-	for i := range b.window {
-		if s := &b.window[i]; len(s.messages) > 0 {
-			return time.Since(s.sent) >= peer.StallWait
-		}
-	}
-	return false
 }
 
 // Offer is enqueue for what may be lost: if there is no room, it is.
@@ -326,8 +309,8 @@ func (b *Sender) seal() {
 		b.batch = batch{}
 		if s.count > 0 { // nothing can be refused of parts, and nobody waits for one
 			b.busy++
+			s.sent = time.Now()
 		}
-		s.sent = time.Now()
 		if n := len(b.free); n > 0 {
 			b.messageWait, b.free = b.free[n-1], b.free[:n-1]
 		}

@@ -79,9 +79,6 @@ const (
 	AnswerDeadline = 20 * time.Second
 	// LookEvery is how often an outbox looks; a waiter waits up to that much longer.
 	LookEvery = 5 * time.Second
-	// StallWait is how long a group may leave a batch unanswered before messages that other
-	// groups hand over to it wait in their queues. It is longer than a failover takes.
-	StallWait = 5 * time.Second
 )
 
 // HoldWait is how long a node may take to keep back what is for a queue: its clients wait.

@@ -99,8 +99,6 @@ func (h *Home) forward(f *forwarding, touched *[]*outbox.Sender) bool {
 	switch {
 	case errors.Is(err, outbox.ErrElsewhere):
 		return false
-	case errors.Is(err, outbox.ErrStalled):
-		f.waiter.Confirm.Confirm(f.waiter.Tag, mq.Rejected)
 	case err != nil: // the node that held these queues has ended, and they with it
 		f.waiter.Confirm.Confirm(f.waiter.Tag, mq.Gone)
 	case !slices.Contains(*touched, o):
