@@ -152,7 +152,7 @@ func (s *slot) leave(ch *channel, code mq.Code, answer func()) {
 	c := s.conn
 	finish := func(ctx context.Context) error {
 		defer answer()
-		for _, k := range c.returnAll(ctx, c.verdictAtClose(code), ch) {
+		for _, k := range c.returnAll(ctx, c.verdictAtClose(code), mq.Unsent, ch) {
 			if err := c.session.Cancel(ctx, k.id); err != nil {
 				c.log.Warn("cancel consumer of a closed channel", "chan", ch.number, "err", err)
 			}

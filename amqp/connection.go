@@ -347,7 +347,8 @@ func (c *conn) leave() {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.ctx), pauseMax)
 	defer cancel()
-	c.returnAll(ctx, c.verdictAtClose(code), channels...)
+	// Later messages may have reached other consumers, and only a redelivery may come out of order.
+	c.returnAll(ctx, c.verdictAtClose(code), mq.Requeue, channels...)
 	for _, ch := range channels {
 		c.server.count.closed(ch)
 	}

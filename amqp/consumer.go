@@ -193,9 +193,9 @@ func (s *slot) cancel(ctx context.Context, k *consumer) error {
 }
 
 // returnAll pauses the consumers of channels that end, and then returns all that these
-// channels hold, what the client has got with verdict v. It returns the consumers. Those
-// without ack get what is on its way to them: that cannot be returned.
-func (c *conn) returnAll(ctx context.Context, v mq.Verdict, channels ...*channel) (consumers []*consumer) {
+// channels hold: messages that the client has got with the verdict got, and the others with missed.
+// It returns the consumers. Those without ack get what is on its way to them: that cannot be returned.
+func (c *conn) returnAll(ctx context.Context, got, missed mq.Verdict, channels ...*channel) (consumers []*consumer) {
 	for _, ch := range channels {
 		consumers = append(consumers, c.out.allConsumers(ch)...)
 	}
@@ -217,7 +217,7 @@ func (c *conn) returnAll(ctx context.Context, v mq.Verdict, channels ...*channel
 	for _, ch := range channels {
 		held, unsent := c.out.drainLedger(ch)
 		c.server.count.requeued.Add(uint64(len(held)))
-		for _, back := range []mq.Settlement{{Verdict: v, Held: held}, {Verdict: mq.Unsent, Held: unsent}} {
+		for _, back := range []mq.Settlement{{Verdict: got, Held: held}, {Verdict: missed, Held: unsent}} {
 			if len(back.Held) == 0 {
 				continue
 			}
