@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"warren/broker/handover"
 	"warren/broker/shard"
 	"warren/fsm/meta"
 	"warren/mq"
@@ -153,4 +154,24 @@ func TestAQueueThatRefusesDoesNotGrowBehindAFullDeadLetterQueue(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestDeletedQueuesDoNotPileUpDeadLettersBeforeAFullQueue(t *testing.T) {
+	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
+		s := h.nodes[0].open(t)
+		s.mustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true, Args: refusing(0)})
+		for range handover.RefusedOfGroupMax/handover.RefusedMax + 2 {
+			s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: toDead("x-max-length", int32(0))})
+			s.publishNumbers(t, "q", handover.RefusedMax)
+			s.mustChange(t, mq.QueueDelete{Name: "q"})
+		}
+		pass(time.Second)
+		st, n := h.nodes[0].state(t, 1), uint64(0)
+		for _, id := range st.Queues() {
+			n += st.Queue(id).Count()
+		}
+		if n != handover.RefusedOfGroupMax {
+			t.Errorf("%d dead letters wait, want %d", n, handover.RefusedOfGroupMax)
+		}
+	})
 }

@@ -92,6 +92,7 @@ type Courier struct {
 	lots    map[string]*lot
 	ready   []*Letter // routed, and not sent yet
 	ended   int       // letters whose outcome is not committed
+	lossy   int       // letters that count towards RefusedOfGroupMax
 
 	flying map[uint64]*Letter // by tag
 	bytes  int                // of flying

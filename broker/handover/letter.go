@@ -217,6 +217,9 @@ func (c *Courier) forget(x *Letter) {
 	if x.ended {
 		c.ended--
 	}
+	if x.lossy {
+		c.lossy--
+	}
 	if x.tag != 0 && x.sent.IsZero() { // no confirm will come
 		c.land(x)
 	}
