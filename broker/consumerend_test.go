@@ -219,3 +219,23 @@ func TestALenderCanWaitUntilItsBodiesAreFetched(t *testing.T) {
 		}
 	})
 }
+
+// The deletion reaches the consumer's node by the metadata, which may be faster than the deliveries.
+func TestWithoutAckDeliveriesInFlightArriveThoughTheEmptiedQueueIsDeleted(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		_, lead, home := largePair(t, 2)
+		p, in := lead.open(t), newInbox()
+		home.open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
+		resume := home.pause()
+		time.AfterFunc(100*time.Millisecond, resume)
+		p.publishTo(t, "", "q", "1", -1)
+		if _, err := p.Change(t.Context(), mq.QueueDelete{Name: "q", IfEmpty: true}); err != nil {
+			t.Fatal(err)
+		}
+		<-time.After(time.Second)
+		wantDelivered(t, in, "1")
+		if n := home.Stats().Consumers; n > 0 {
+			t.Error("the consumer is still there")
+		}
+	})
+}

@@ -84,7 +84,7 @@ func (h *Home) drain(ctx context.Context, c *consumer) error {
 		return err
 	}
 	if c.resumed.Load() { // the response came behind the deliveries of the present leader only
-		h.awaitFormerLeaders(ctx, c.group())
+		h.awaitDeliveries(ctx, c.group(), append(h.peers.Peers(), h.peers.Self())...)
 	}
 	select {
 	case <-c.received():
@@ -94,12 +94,12 @@ func (h *Home) drain(ctx context.Context, c *consumer) error {
 	}
 }
 
-// awaitFormerLeaders returns when the frames that any node has sent so far are taken.
-func (h *Home) awaitFormerLeaders(ctx context.Context, g mq.GroupID) {
+// awaitDeliveries returns when the frames that some nodes have sent so far are taken.
+func (h *Home) awaitDeliveries(ctx context.Context, g mq.GroupID, from ...mq.NodeID) {
 	ctx, cancel := context.WithTimeout(ctx, formerLeaderWait)
 	defer cancel()
 	var asked sync.WaitGroup
-	for _, node := range append(h.peers.Peers(), h.peers.Self()) {
+	for _, node := range from {
 		asked.Go(func() { h.peers.Barrier(ctx, node, g) })
 	}
 	asked.Wait()
@@ -165,12 +165,16 @@ func (h *Home) endWithQueue(c *consumer) {
 			c.sink.Cancelled(meta.NoQueue(c.queue.VHost, c.queue.Name))
 		}
 	}
+	leader, led := h.peers.Leader(c.group())
 	switch {
 	case !c.spec.NoAck:
 		end()
 	case c.isLeaving(): // drain runs, which is why an auto-delete queue goes
-	case c.waits() > 0:
+	case c.waits() > 0 || led && leader.Node != h.peers.Self(): // the metadata may have overtaken its deliveries
 		go func() { // ends with the fetches, which PieceWait bounds
+			if led {
+				h.awaitDeliveries(context.Background(), c.group(), leader.Node)
+			}
 			<-c.received()
 			end()
 		}()
