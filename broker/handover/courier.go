@@ -348,7 +348,7 @@ func (c *Courier) sendReady() {
 				x.parcel.Tag, x.parcel.Receipt, x.sent = x.tag, c.receipt(x), now
 				parcels, x.parcel = append(parcels, x.parcel), route.Parcel{Targets: x.parcel.Targets}
 				if c.stalls.awaits(x) {
-					c.stall(x)
+					c.stall(x, false)
 				}
 			}
 		}

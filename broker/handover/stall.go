@@ -24,7 +24,7 @@ const (
 // stalls are the letters that wait for a group that does not answer.
 type stalls struct {
 	letters map[uint64]stalled // by tag
-	groups  map[mq.GroupID]int // how many of their targets are in each
+	groups  map[mq.GroupID]int // how many targets of the overdue ones are in each
 	bytes   int
 	watched bool // a timer looks for more
 }
@@ -32,9 +32,12 @@ type stalls struct {
 type stalled struct {
 	letter *Letter
 	bytes  int
+	// overdue: it was unanswered for stallAfter. Others are stalled because they follow such a
+	// letter, and say nothing about their group: under steady load one is always unanswered.
+	overdue bool
 }
 
-// awaits reports whether a letter has a target in a group that stalled letters wait for.
+// awaits reports whether a letter has a target in a group that overdue letters wait for.
 func (s *stalls) awaits(x *Letter) bool {
 	return len(s.groups) > 0 && slices.ContainsFunc(x.parcel.Targets, func(t route.Target) bool { return s.groups[t.Group] > 0 })
 }
@@ -45,26 +48,31 @@ func (s *stalls) remove(tag uint64) {
 		return
 	}
 	delete(s.letters, tag)
-	s.bytes -= x.bytes
+	s.count(x, -1)
+}
+
+func (s *stalls) count(x stalled, sign int) {
+	s.bytes += sign * x.bytes
+	if !x.overdue {
+		return
+	}
 	for _, t := range x.letter.parcel.Targets {
-		if s.groups[t.Group]--; s.groups[t.Group] == 0 {
+		if s.groups[t.Group] += sign; s.groups[t.Group] == 0 {
 			delete(s.groups, t.Group)
 		}
 	}
 }
 
 // stall takes a letter that is sent out of those in flight, if the bounds allow it.
-func (c *Courier) stall(x *Letter) {
+func (c *Courier) stall(x *Letter, overdue bool) {
 	s := &c.stalls
 	if !x.Recorded || len(s.letters) >= stalledMax || s.bytes >= stalledBytesMax {
 		return
 	}
 	delete(c.flying, x.tag)
-	s.letters[x.tag] = stalled{x, len(x.Content)}
-	c.bytes, s.bytes, x.Content = c.bytes-len(x.Content), s.bytes+len(x.Content), nil
-	for _, t := range x.parcel.Targets {
-		s.groups[t.Group]++
-	}
+	s.letters[x.tag] = stalled{x, len(x.Content), overdue}
+	s.count(s.letters[x.tag], 1)
+	c.bytes, x.Content = c.bytes-len(x.Content), nil
 	c.block(x)
 	c.wake()
 }
@@ -78,7 +86,7 @@ func (c *Courier) watch() {
 	c.after(stallLook, func() {
 		for _, x := range c.flying {
 			if !x.sent.IsZero() && time.Since(x.sent) >= stallAfter {
-				c.stall(x)
+				c.stall(x, true)
 			}
 		}
 		c.stalls.watched = false
