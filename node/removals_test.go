@@ -124,38 +124,42 @@ func scraped(t *testing.T, nodes []*running, path, series string) (sum uint64) {
 }
 
 // wantRemovals checks what removeForEveryReason has left, in the HTTP API, ctl and the queues' metrics.
+// A queue reports no removals while it changes its group or leader, and a young cluster balances both.
 func wantRemovals(t *testing.T, nodes []*running, queues []string) {
 	t.Helper()
 	for _, n := range nodes {
 		for _, q := range queues {
 			await(t, "two removals from "+q+" at "+n.cfg.Name, func() bool { return n.removalsOf(q).is(q, 2) })
 		}
-		var listed []struct {
-			Name     string
-			Messages uint64
-			Removals *removals
-		}
-		getJSON(t, n.http+"/api/queues", &listed)
-		for _, q := range listed {
-			if slices.Contains(queues, q.Name) && (!q.Removals.is(q.Name, 2) || q.Messages != 1) {
-				t.Errorf("%s lists %s with %d messages and %+v", n.cfg.Name, q.Name, q.Messages, q.Removals)
+		await(t, "the same in the list of queues at "+n.cfg.Name, func() bool {
+			type listed struct {
+				Name     string
+				Messages uint64
+				Removals *removals
 			}
-		}
+			var all []listed
+			getJSON(t, n.http+"/api/queues", &all)
+			return len(all) >= len(queues) && !slices.ContainsFunc(all, func(q listed) bool {
+				return slices.Contains(queues, q.Name) && (!q.Removals.is(q.Name, 2) || q.Messages != 1)
+			})
+		})
 		for _, q := range queues {
-			var rows []removals
-			said, err := n.operate("list_removals", map[string]string{"formatter": "json"}, q)
-			if err != nil || json.Unmarshal([]byte(said), &rows) != nil || len(rows) != 1 || !rows[0].is(q, 2) {
-				t.Errorf("list_removals %s at %s: %s, %v", q, n.cfg.Name, said, err)
-			}
+			await(t, "the same from list_removals "+q+" at "+n.cfg.Name, func() bool {
+				var rows []removals
+				said, err := n.operate("list_removals", map[string]string{"formatter": "json"}, q)
+				if err != nil || json.Unmarshal([]byte(said), &rows) != nil || len(rows) != 1 {
+					t.Fatalf("list_removals %s at %s: %s, %v", q, n.cfg.Name, said, err)
+				}
+				return rows[0].is(q, 2)
+			})
 		}
 	}
 	for _, q := range queues {
 		labels := `{vhost="/",queue="` + q + `"`
-		removed := scraped(t, nodes, "/metrics/per-object", "warren_queue_messages_removed_total"+labels+`,reason="`+q+`"}`)
-		enqueued := scraped(t, nodes, "/metrics/detailed?family=queue_removal_metrics", "warren_detailed_queue_messages_enqueued_total"+labels+"}")
-		if removed != 2 || enqueued != 3 {
-			t.Errorf("the metrics of %s: %d removed of %d, want 2 of 3", q, removed, enqueued)
-		}
+		await(t, "2 removed of 3 in the metrics of "+q, func() bool {
+			return scraped(t, nodes, "/metrics/per-object", "warren_queue_messages_removed_total"+labels+`,reason="`+q+`"}`) == 2 &&
+				scraped(t, nodes, "/metrics/detailed?family=queue_removal_metrics", "warren_detailed_queue_messages_enqueued_total"+labels+"}") == 3
+		})
 	}
 }
 
