@@ -18,6 +18,7 @@ import (
 	"warren/cluster/identity"
 	"warren/cluster/port"
 	"warren/fsm/meta"
+	"warren/internal/tuning"
 	"warren/management/definitions"
 	"warren/node/certificate"
 	"warren/node/groups"
@@ -214,6 +215,8 @@ type Config struct {
 	Begun func(reload func(Config))
 	// Served is called once, when clients are let in. Default: nil.
 	Served func()
+	// Tuning is for tests, and has no configuration key. Default: the zero value.
+	Tuning tuning.Tuning
 }
 
 // Socket is how clients' sockets are set up.
@@ -315,6 +318,9 @@ func (c *Config) bodyMemoryMost() int64 {
 
 // BodyMemory is BodyMemoryBytes, or what its default works out to.
 func (c *Config) BodyMemory() int64 {
+	if tuned := c.Tuning.Limits.BodyMemoryBytes; tuned > 0 {
+		return int64(tuned)
+	}
 	if c.BodyMemoryBytes > 0 {
 		return int64(c.BodyMemoryBytes)
 	}

@@ -17,6 +17,7 @@ var own = map[string][]string{
 	"internal/textfile": {},
 	"internal/recent":   {},
 	"internal/socket":   {},
+	"internal/tuning":   {},
 	"amqp/wire":         {"mq"},
 	"amqp":              {"mq", "internal/buffer", "internal/socket", "amqp"},
 	"amqp/entrance":     {},
@@ -71,7 +72,7 @@ var own = map[string][]string{
 	"broker/regroup":     {"mq", "internal/fields", "fsm", "broker/peer"},
 	"broker/password":    {"fsm", "internal/recent"},
 	"auth":               {"mq", "internal/textfile", "internal/recent", "auth"},
-	"node":               {"mq", "internal/buffer", "internal/fields", "auth", "amqp", "fsm", "storage", "cluster", "management", "broker", "node"},
+	"node":               {"mq", "internal/buffer", "internal/fields", "internal/tuning", "auth", "amqp", "fsm", "storage", "cluster", "management", "broker", "node"},
 	"cmd":                {"node", "auth", "management", "internal/textfile", "deploy", "cmd"}, // management: what `ctl` reads off a node
 	"node/audit":         {"mq", "management/api"},
 	"node/certificate":   {"management", "internal/textfile"},
@@ -79,8 +80,8 @@ var own = map[string][]string{
 	"node/listener":      {"management", "node/certificate"},
 	"internal/tidy":      {},
 	"deploy":             {},
-	"test/sim":           {"node", "cluster", "storage/vfs", "management", "test"},
-	"test":               {"test", "management", "auth/oauth/oauthtest"}, // management: what the harness reads off a node
+	"test/sim":           {"node", "cluster", "internal/tuning", "storage/vfs", "management", "test"},
+	"test":               {"test", "internal/tuning", "management", "auth/oauth/oauthtest"}, // management: what the harness reads off a node
 }
 
 // others says which rooms may import a module that is not ours. Tests have
