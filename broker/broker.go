@@ -20,6 +20,7 @@ import (
 	"warren/broker/shard"
 	"warren/broker/topology"
 	"warren/fsm/meta"
+	"warren/internal/tuning"
 	"warren/mq"
 	"warren/storage/segment"
 )
@@ -30,6 +31,7 @@ type Broker struct {
 	*session.Home
 	slog      *slog.Logger
 	nowMs     func() int64
+	limits    tuning.Limits
 	peers     *peer.Peers
 	meta      *metadata.Replica
 	checker   *consistency.Checker
@@ -47,9 +49,10 @@ type Broker struct {
 
 // Options are what a Broker needs besides its Lane.
 type Options struct {
-	NowMs func() int64 // wall clock in milliseconds
-	Log   *slog.Logger
-	Rules session.Rules // until SetRules
+	NowMs  func() int64 // wall clock in milliseconds
+	Log    *slog.Logger
+	Rules  session.Rules // until SetRules
+	Limits tuning.Limits
 	// VHosts are what vhosts begin with that this node is asked for.
 	VHosts topology.VHostDefaults
 	Level  int            // 0: Level; a lower one is how an older build behaves
@@ -60,13 +63,14 @@ type Options struct {
 // New returns a broker that is not yet part of anything: groups are added,
 // then BeginRun makes it serve clients.
 func New(lane peer.Lane, o Options) *Broker {
-	b := &Broker{slog: o.Log, nowMs: o.NowMs, shards: map[mq.GroupID]*shard.Replica{}, lostRun: make(chan struct{}, 1)}
+	b := &Broker{slog: o.Log, nowMs: o.NowMs, limits: o.Limits, shards: map[mq.GroupID]*shard.Replica{}, lostRun: make(chan struct{}, 1)}
 	b.peers = peer.New(lane, func(g mq.GroupID) bool { return b.meta.Gone(g) })
+	b.peers.Tune(o.Limits)
 	b.meta = metadata.New(b.peers, metadata.Options{NowMs: o.NowMs, Log: o.Log, Level: cmp.Or(o.Level, meta.LevelNewest), Fatal: o.Fatal, Changed: b.changed, Note: o.Note})
-	b.Home = session.New(b.peers, b.meta, session.Options{NowMs: o.NowMs, Log: o.Log, Rules: o.Rules})
+	b.Home = session.New(b.peers, b.meta, session.Options{NowMs: o.NowMs, Log: o.Log, Rules: o.Rules, Limits: o.Limits})
 	b.operator = topology.Operator{Catalog: b.meta, Queues: b.Home, Placement: b.Home, Run: b.run, VHosts: o.VHosts}
-	b.mover = move.New(b)
-	b.captures = backup.NewKeeper(b.capture, b.peers.Lent)
+	b.mover = move.New(b, o.Limits)
+	b.captures = backup.NewKeeper(b.capture, b.peers.Lent, o.Limits)
 	b.regrouper = regroup.New(regroupHost{b}, b.peers, o.Log)
 	b.checker = consistency.New(b.peers, o.Log, b.groups, b.replica)
 	return b
@@ -83,7 +87,10 @@ func (b *Broker) AddShard(g mq.GroupID, folder *segment.Folder) *shard.Replica {
 }
 
 func (b *Broker) newShard(g mq.GroupID, folder *segment.Folder) *shard.Replica {
-	return shard.New(g, shard.Options{Buffers: b.peers.Buffers(), Lane: b.peers, Host: shardHost{b.meta, b.Home, b.peers}, NowMs: b.nowMs, Lent: b.peers.Lent, Folder: folder, Log: b.slog})
+	return shard.New(g, shard.Options{
+		Buffers: b.peers.Buffers(), Lane: b.peers, Host: shardHost{b.meta, b.Home, b.peers}, NowMs: b.nowMs, Lent: b.peers.Lent,
+		Folder: folder, Log: b.slog, Limits: b.limits,
+	})
 }
 
 // shardHost is what shards ask of their node.

@@ -10,6 +10,7 @@ import (
 	"warren/cluster/member"
 	"warren/cluster/port"
 	"warren/cluster/transport"
+	"warren/internal/tuning"
 	"warren/storage/vfs"
 )
 
@@ -73,6 +74,8 @@ type Config struct {
 	// Fatal ends the process after a failed fsync and the like: to go on would
 	// break promises. It must not return. Default: panic.
 	Fatal func(error)
+	// Tuning is for tests. Default: the zero value.
+	Tuning tuning.Tuning
 }
 
 // Values of Config.LogStore.

@@ -154,6 +154,7 @@ func (c *Cluster) OpenGroup(gid uint64, m raftgroup.Machine, o raftgroup.Options
 	env := c.environment()
 	env.Heartbeat, env.Report, env.Terms = c.cfg.HeartbeatTimeout, c.askReplica, c.askTerms
 	env.SaveCopy = c.saveOverwritten
+	env.Tuning = c.cfg.Tuning
 	env.Transport = func(gid uint64, s *transport.Health, snapshots *snapshot.Store) raftgroup.Transport {
 		return c.newTransport(gid, s, locked, snapshots)
 	}

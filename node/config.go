@@ -318,9 +318,10 @@ func (c *Config) bodyMemoryMost() int64 {
 
 // BodyMemory is BodyMemoryBytes, or what its default works out to.
 func (c *Config) BodyMemory() int64 {
-	if tuned := c.Tuning.Limits.BodyMemoryBytes; tuned > 0 {
-		return int64(tuned)
-	}
+	return tuning.Lower(c.Tuning.Limits.BodyMemoryBytes, c.configuredBodyMemory())
+}
+
+func (c *Config) configuredBodyMemory() int64 {
 	if c.BodyMemoryBytes > 0 {
 		return int64(c.BodyMemoryBytes)
 	}
@@ -336,6 +337,7 @@ func (c *Config) Validate() error {
 	errs = append(errs, c.clusterErrors()...)
 	errs = append(errs, c.defaultsErrors()...)
 	errs = append(errs, c.loginErrors()...)
+	errs = append(errs, c.Tuning.Limits.Validate())
 	return errors.Join(append(errs, c.clientErrors()...)...)
 }
 

@@ -37,7 +37,7 @@ func (n *Node) Passwords() *definitions.Passwords { return &n.now.Load().Passwor
 // hashes are of use to thieves alone.
 func (n *Node) forgetPasswords(ctx context.Context) error {
 	return n.broker.Metadata().Decide(ctx, func(c meta.Current) ([]meta.Op, error) {
-		return c.View().ForgetOldPasswords(time.Now().UnixMilli()), nil
+		return c.View().ForgetOldPasswords(n.cfg.Tuning.NowMs()), nil
 	})
 }
 

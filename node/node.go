@@ -121,16 +121,18 @@ func build(cfg Config, log *slog.Logger) (*Node, error) {
 		DataDir: cfg.DataDir, Name: cfg.Name, Listen: cfg.ClusterListen, Advertise: cfg.ClusterAdvertise,
 		Join: cfg.Join, BootstrapExpect: cfg.BootstrapExpect, Secret: cfg.Secret, LogStore: cfg.LogStore, LogThread: cfg.LogThread,
 		Recognize: cfg.recognize(), Level: FeatureLevel, ShortLeases: meta.LevelShortLeases, Stamps: meta.LevelStamps, Network: cfg.Network, Files: cfg.Files, Fatal: n.fatal,
+		Tuning: cfg.Tuning,
 	}, n.slog)
 	if err != nil {
 		return nil, err
 	}
 	n.cluster = c
 	n.broker = broker.New(lane{c, n.leadsMetadata}, broker.Options{
-		NowMs: func() int64 { return time.Now().UnixMilli() },
+		NowMs: n.cfg.Tuning.NowMs, Limits: cfg.Tuning.Limits,
 		Rules: cfg.rules(), VHosts: defaults, Log: n.slog, Fatal: n.fatal, Note: n.audit.Note,
 	})
 	n.pager = segment.NewPager(cmp.Or[vfs.FS](cfg.Files, vfs.OS{}), cfg.BodyMemory(), cfg.bodyMemoryMost(), shard.BodySense(), n.slog)
+	n.pager.Tune(cfg.Tuning.Limits)
 	n.groups = groups.New(c, n.broker, n.pager, groups.Calls{Applied: callApplied, Outside: callOutside}, n.fatal, n.slog)
 	if n.logins, err = newLogins(&cfg, n.broker, n.slog); err != nil {
 		return nil, err

@@ -9,6 +9,7 @@ import (
 
 	"warren/broker/peer"
 	"warren/internal/fields"
+	"warren/internal/tuning"
 	"warren/mq"
 )
 
@@ -38,6 +39,8 @@ var (
 type Keeper struct {
 	capture func(mq.GroupID) (*Capture, error)
 	lent    *peer.Bodies
+	// pageBytes and lendAbove are the constants, or lower limits.
+	pageBytes, lendAbove int
 
 	mu   sync.Mutex
 	kept map[uint64]*kept
@@ -53,8 +56,11 @@ type kept struct {
 
 // NewKeeper returns a Keeper of nothing. capture captures a group that this node leads; lent
 // are the node's.
-func NewKeeper(capture func(mq.GroupID) (*Capture, error), lent *peer.Bodies) *Keeper {
-	return &Keeper{capture: capture, lent: lent, kept: map[uint64]*kept{}}
+func NewKeeper(capture func(mq.GroupID) (*Capture, error), lent *peer.Bodies, l tuning.Limits) *Keeper {
+	return &Keeper{
+		capture: capture, lent: lent, kept: map[uint64]*kept{},
+		pageBytes: tuning.Lower(l.BackupPageBytes, pageBytes), lendAbove: tuning.Lower(l.LendAboveBytes, peer.LendAbove),
+	}
 }
 
 // Serve answers a peer.CallBackup that names group g.
@@ -173,7 +179,7 @@ func (k *Keeper) page(a peer.Request, x *kept, q mq.QueueID, seq mq.Seq) {
 	x.capture.begin(q, seq)
 	var out []byte
 	lent := uint64(0)
-	for len(out) < pageBytes && lent == 0 {
+	for len(out) < k.pageBytes && lent == 0 {
 		q, m, ok, err := x.capture.next()
 		if err != nil {
 			a.Fail(err)
@@ -182,12 +188,12 @@ func (k *Keeper) page(a peer.Request, x *kept, q mq.QueueID, seq mq.Seq) {
 		if !ok {
 			break
 		}
-		if len(out) > 0 && len(out)+len(m.Content) > pageBytes {
+		if len(out) > 0 && len(out)+len(m.Content) > k.pageBytes {
 			x.capture.back()
 			break
 		}
 		out = m.AppendHead(fields.AppendUint(out, uint64(q)))
-		if len(m.Content) <= peer.LendAbove {
+		if len(m.Content) <= k.lendAbove {
 			out = fields.AppendBytes(append(out, peer.GotWhole), m.Content)
 			continue
 		}

@@ -8,6 +8,7 @@ import (
 	"warren/broker/peer"
 	"warren/internal/buffer"
 	"warren/internal/fields"
+	"warren/internal/tuning"
 	"warren/mq"
 	"warren/storage/segment"
 )
@@ -25,7 +26,7 @@ func (l answers) Send(mq.NodeID, []byte) bool          { l.sent <- struct{}{}; r
 
 func TestFramesDoNotWaitForTheDiskWhenABackupIsGivenUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		k := NewKeeper(nil, nil)
+		k := NewKeeper(nil, nil, tuning.Limits{})
 		x := &kept{capture: &Capture{bodies: &segment.View{}}, idle: time.AfterFunc(time.Hour, func() {})}
 		k.kept[7] = x
 		x.mu.Lock() // a page is read

@@ -31,7 +31,7 @@ func (q *Queue) Attach(c Consumer) error {
 		q.attached++
 		q.loose -= h.held
 	}
-	h.Consumer, h.messages, h.bytes = c, LinkMessages, LinkBytes
+	h.Consumer, h.messages, h.bytes = c, q.linkMessages, LinkBytes
 	q.level(c.Priority).attached++
 	q.wanted += h.mayHold()
 	q.refresh(i)
@@ -168,7 +168,7 @@ func (q *Queue) Link(k Key, messages, bytes int) {
 	if i, ok := q.byKey[k]; ok {
 		h := &q.holders[i]
 		// Bounded on the way in: a peer's numbers must not overflow.
-		h.messages = min(LinkMessages, h.messages+min(max(messages, 0), 1<<30))
+		h.messages = min(q.linkMessages, h.messages+min(max(messages, 0), 1<<30))
 		h.bytes = min(LinkBytes, h.bytes+min(max(bytes, 0), 1<<30))
 		q.refresh(i)
 	}
@@ -232,5 +232,5 @@ func (q *Queue) WantReserve() mq.Seq {
 	if q.sorted() {
 		from = q.ranks.last + 1
 	}
-	return from + mq.Seq(min(max(reserveMin, 4*q.wanted), reserveMax))
+	return from + mq.Seq(min(max(reserveMin, 4*q.wanted), q.reserveMax))
 }

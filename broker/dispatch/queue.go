@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"warren/internal/tuning"
 	"warren/mq"
 )
 
@@ -26,6 +27,9 @@ type Live interface {
 type Queue struct {
 	// OnHold hears of each seq that is checked out, and that it is not any more. nil: nobody asks.
 	OnHold func(seq mq.Seq, held bool)
+
+	linkMessages int    // the link credit that a consumer starts with
+	reserveMax   uint64 // how far WantReserve is ahead at most
 
 	singleActive bool
 	cursor       mq.Seq // nothing before it is fresh
@@ -57,7 +61,13 @@ type Queue struct {
 // New returns the dispatcher of a queue for a leader that begins, for messages
 // that are all of one priority.
 func New(singleActive bool) *Queue {
-	return &Queue{singleActive: singleActive, cursor: 1, active: nobody, byKey: map[Key]int32{}}
+	return &Queue{singleActive: singleActive, cursor: 1, active: nobody, byKey: map[Key]int32{}, linkMessages: LinkMessages, reserveMax: reserveMax}
+}
+
+// Tune lowers the link credit and the reservation. It must be called before a consumer is attached.
+func (q *Queue) Tune(l *tuning.Limits) {
+	q.linkMessages = tuning.Lower(l.LinkMessages, q.linkMessages)
+	q.reserveMax = tuning.Lower(l.ReserveMessages, q.reserveMax)
 }
 
 // OpenAt tells a new leader that every seq up to hw may have been handed out

@@ -12,6 +12,7 @@ import (
 	"warren/broker/route"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
+	"warren/internal/tuning"
 	"warren/mq"
 	"warren/storage/segment"
 )
@@ -24,13 +25,28 @@ import (
 //  4. The Shard removes the message, or the letter is parked and starts over for the queues that
 //     do not have it.
 
-// Bounds of the letters in flight from one group: those in steps 2 and 3.
+// Bounds of the letters in flight from one group: those in steps 2 and 3. See also Courier.room.
 const (
-	inFlightMax      = route.DeadLettersRemembered / 4 // see Courier.room
 	inFlightBytesMax = 4 << 20
 	// batchMax is how many messages are fetched at once, under the Shard's lock.
 	batchMax = 64
 )
+
+// limits are the bounds in effect for one Courier.
+type limits struct {
+	remembered int // route.DeadLettersRemembered, or less
+	inFlight   int // letters
+	refused    int // RefusedMax, or less
+}
+
+func newLimits(l tuning.Limits) limits {
+	remembered := tuning.Lower(l.KeysRemembered, route.DeadLettersRemembered)
+	return limits{
+		remembered: remembered,
+		inFlight:   tuning.Lower(l.HandoversInFlight, remembered/4),
+		refused:    tuning.Lower(l.RefusedMax, RefusedMax),
+	}
+}
 
 // Node is what a Courier needs of its node. It is called without the Shard's lock.
 type Node interface {
@@ -70,6 +86,7 @@ type Options struct {
 	Node   Node
 	Shard  Shard
 	Log    *slog.Logger
+	Limits tuning.Limits
 }
 
 // Courier carries out the handovers of one group for its leader.
@@ -81,6 +98,7 @@ type Courier struct {
 	node   Node
 	shard  Shard
 	slog   *slog.Logger
+	limits limits
 	kick   chan struct{}      // cap 1: there is work
 	stop   context.CancelFunc // nil until the goroutine is needed
 
@@ -107,7 +125,7 @@ type Courier struct {
 // New returns a Courier without letters.
 func New(o Options) *Courier {
 	return &Courier{
-		group: o.Group, term: o.Term, state: o.State, bodies: o.Bodies, node: o.Node, shard: o.Shard, slog: o.Log,
+		group: o.Group, term: o.Term, state: o.State, bodies: o.Bodies, node: o.Node, shard: o.Shard, slog: o.Log, limits: newLimits(o.Limits),
 		kick: make(chan struct{}, 1), sources: map[mq.QueueID]*source{}, pending: pending{of: map[mq.QueueID]*pendingQueue{}},
 		ledger: newLedger(), lots: map[string]*lot{}, flying: map[uint64]*Letter{},
 		stalls: stalls{letters: map[uint64]stalled{}, groups: map[mq.GroupID]int{}},
@@ -196,10 +214,10 @@ func (c *Courier) current(ctx context.Context) (meta.Current, bool) {
 // those that a later leader may send again, in flight or ended, are a quarter of that at most,
 // and none stays in flight while half of it is sent after it.
 func (c *Courier) room() bool {
-	if len(c.flying)+c.ended >= inFlightMax || c.bytes >= inFlightBytesMax {
+	if len(c.flying)+c.ended >= c.limits.inFlight || c.bytes >= inFlightBytesMax {
 		return false
 	}
-	if c.tags-c.oldest < route.DeadLettersRemembered/2 {
+	if c.tags-c.oldest < uint64(c.limits.remembered/2) {
 		return true
 	}
 	c.oldest = c.tags
@@ -208,7 +226,7 @@ func (c *Courier) room() bool {
 			c.oldest = min(c.oldest, tag)
 		}
 	}
-	return c.tags-c.oldest < route.DeadLettersRemembered/2
+	return c.tags-c.oldest < uint64(c.limits.remembered/2)
 }
 
 // fly puts a letter in flight, with its message.
@@ -261,7 +279,7 @@ func (c *Courier) route(now meta.Current, batch []job) {
 				continue
 			}
 			if c.owe(x, x.parcel.Queues()); !x.Recorded {
-				x.parcel.Windows = x.Window(now.View().Level(), c.term)
+				x.parcel.Windows = x.Window(now.View().Level(), c.term, c.limits.remembered)
 			}
 			c.ready = append(c.ready, x)
 		}

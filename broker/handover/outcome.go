@@ -8,10 +8,11 @@ import (
 const (
 	// RefusedMax is how many dead letters of one queue wait for room in a full queue. Further
 	// ones are dropped, as RabbitMQ drops all of them, unless the strategy is at-least-once.
-	RefusedMax = inFlightMax
+	RefusedMax = 512
 	// RefusedOfGroupMax is the same for all queues of a group. Dead letters outlive their queue, so
 	// short-lived queues would add to them for as long as the destination stays full.
-	RefusedOfGroupMax = 32 * RefusedMax
+	RefusedOfGroupMax = refusingQueues * RefusedMax
+	refusingQueues    = 32
 	// moveRefusals is how often a full queue refuses a message that is moved before it stays.
 	moveRefusals = 3
 )
@@ -84,7 +85,7 @@ func (c *Courier) refused(x *Letter) {
 		c.end(x, Refused)
 	case x.To != nil, x.Why == address.DelayOver, x.AtLeastOnce, x.lossy:
 		c.parkOwed(x)
-	case (c.of(x.Source).lossy >= RefusedMax || c.lossy >= RefusedOfGroupMax) && c.shard.Lease(): // without it, the refusal may be for the term
+	case (c.of(x.Source).lossy >= c.limits.refused || c.lossy >= refusingQueues*c.limits.refused) && c.shard.Lease(): // without it, the refusal may be for the term
 		c.end(x, Refused)
 	default:
 		c.update(x, func() { x.lossy = true })

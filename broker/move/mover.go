@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"warren/broker/browse"
+	"warren/internal/tuning"
 	"warren/mq"
 )
 
@@ -34,10 +35,11 @@ var ErrTooMany = mq.Errorf(mq.PreconditionFailed, "this node moves messages of %
 // Mover carries out the orders that this node was given. Any number of goroutines may
 // use it.
 type Mover struct {
-	queues Queues
-	stop   context.CancelFunc
-	ctx    context.Context // ends with the node
-	work   sync.WaitGroup
+	queues  Queues
+	stepMax int // messages of one step
+	stop    context.CancelFunc
+	ctx     context.Context // ends with the node
+	work    sync.WaitGroup
 
 	mu     sync.Mutex
 	last   uint64
@@ -50,9 +52,11 @@ type order struct {
 }
 
 // New returns a Mover without orders.
-func New(queues Queues) *Mover {
+func New(queues Queues, l tuning.Limits) *Mover {
+	// A step of copies may be repeated, so their queues must remember all of its keys.
+	step := tuning.Lower(l.MoveStepMessages, tuning.Lower(l.KeysRemembered/8, stepMessages))
 	ctx, stop := context.WithCancel(context.Background())
-	return &Mover{queues: queues, ctx: ctx, stop: stop}
+	return &Mover{queues: queues, stepMax: step, ctx: ctx, stop: stop}
 }
 
 // Close ends all orders, and waits for them. What was not moved is where it was.
@@ -265,11 +269,11 @@ func (m *Mover) pause(x *order, moved uint64, took time.Duration) {
 
 // stepSize is how many messages go at once: with a rate, what takes about a quarter of a
 // second.
-func (o *Order) stepSize() int {
+func (o *Order) stepSize(most int) int {
 	if o.Rate <= 0 {
-		return stepMessages
+		return most
 	}
-	return min(stepMessages, max(1, o.Rate/4))
+	return min(most, max(1, o.Rate/4))
 }
 
 // chosen finds the messages that an order is for. next returns some at a time, and nil
@@ -292,7 +296,7 @@ func (m *Mover) chosen(x *order) (next func() ([]browse.Message, error), err err
 	last, from := newest.Messages[0].Seq, mq.Seq(1)
 	return func() ([]browse.Message, error) {
 		for from != 0 && from <= last && !x.isCancelled() {
-			page, err := m.look(o, browse.Question{From: from, Count: uint64(o.stepSize()), Search: o.Search, Bare: o.Search == "" && !o.byContent()})
+			page, err := m.look(o, browse.Question{From: from, Count: uint64(o.stepSize(m.stepMax)), Search: o.Search, Bare: o.Search == "" && !o.byContent()})
 			if err != nil {
 				return nil, err
 			}
@@ -314,7 +318,7 @@ func (m *Mover) named(x *order) func() ([]browse.Message, error) {
 	x.Total = uint64(len(seqs))
 	m.mu.Unlock()
 	return func() (some []browse.Message, err error) {
-		for len(seqs) > 0 && len(some) < o.stepSize() && !x.isCancelled() {
+		for len(seqs) > 0 && len(some) < o.stepSize(m.stepMax) && !x.isCancelled() {
 			seq := seqs[0]
 			seqs = seqs[1:]
 			if !o.byContent() {

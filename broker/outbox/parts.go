@@ -42,6 +42,7 @@ type partsQueue struct {
 	// forwarded is how many of those waiting Sender.Forward has put there.
 	forwarded int
 	able      func() bool // whether all nodes know of parts
+	partBytes int         // PartBytes, or a lower limit
 }
 
 // largeMessage is a message that goes in parts, or one that comes after such a one.
@@ -58,7 +59,7 @@ type largeMessage struct {
 
 // takes reports whether a message goes in parts.
 func (l *partsQueue) takes(m *Message) bool {
-	return len(m.Content) > PartBytes && l.able()
+	return len(m.Content) > l.partBytes && l.able()
 }
 
 // remove takes a message out of the line. What has come of it to the state
@@ -115,7 +116,7 @@ func (b *Sender) feed() {
 	l := &b.large
 	for len(l.waiting) > 0 && l.busy < partsBusy {
 		x, before := l.waiting[0], b.size()
-		if n := min(PartBytes, len(x.content)-x.at); n > 0 {
+		if n := min(l.partBytes, len(x.content)-x.at); n > 0 {
 			b.makeRoom(n)
 			b.messages = queue.AppendPart(b.messages, x.at, len(x.content), x.content[x.at:x.at+n])
 			x.at += n

@@ -8,6 +8,7 @@ import (
 	"warren/broker/peer"
 	"warren/fsm/queue"
 	"warren/internal/fields"
+	"warren/internal/tuning"
 	"warren/mq"
 )
 
@@ -34,6 +35,9 @@ const (
 	batchesMax = queue.RefusalsKept
 )
 
+// limits are the bounds in effect for one outbox: the constants of the same names, or lower values.
+type limits struct{ outboxBytes, batchBytes, batchesMax int }
+
 // Origin names an outbox in the state machines: they remember, per node, which
 // of its batches they have seen.
 type Origin struct {
@@ -49,6 +53,7 @@ type Sender struct {
 	group  mq.GroupID
 	Origin Origin
 	lane   peer.Lane
+	limits limits
 
 	mu     sync.Mutex
 	room   *sync.Cond // signalled when owed falls or the outbox ends
@@ -109,8 +114,22 @@ func (s *sentBatch) hurry() uint64 {
 func New(g mq.GroupID, o Origin, lane peer.Lane, parts func() bool) *Sender {
 	b := &Sender{group: g, Origin: o, lane: lane, next: 1, large: partsQueue{able: parts}}
 	b.room = sync.NewCond(&b.mu)
+	b.Tune(tuning.Limits{})
 	return b
 }
+
+// Tune sets the bounds of the outbox. It must be called before the outbox is used.
+func (b *Sender) Tune(l tuning.Limits) {
+	b.limits = limits{
+		outboxBytes: tuning.Lower(l.OutboxBytes, outboxBytes),
+		batchBytes:  tuning.Lower(l.BatchBytes, batchBytes),
+		batchesMax:  tuning.Lower(l.BatchesInFlight, batchesMax),
+	}
+	b.large.partBytes = tuning.Lower(l.PartBytes, PartBytes)
+}
+
+// Large reports whether a content is too large for one batch.
+func (b *Sender) Large(c mq.Content) bool { return len(c) > b.large.partBytes }
 
 // Message is a message on its way to queues of the group.
 type Message struct {
@@ -129,7 +148,7 @@ type Message struct {
 func (b *Sender) Enqueue(ctx context.Context, m *Message, w Waiter) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.owed >= outboxBytes {
+	if b.owed >= b.limits.outboxBytes {
 		if err := b.awaitRoom(ctx, w); err != nil {
 			return err
 		}
@@ -166,7 +185,7 @@ func (b *Sender) Forward(m *Message, w Waiter) error {
 func (b *Sender) Offer(m *Message) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.owed+b.large.owed < outboxBytes && !b.elsewhere(m.Queues) {
+	if b.owed+b.large.owed < b.limits.outboxBytes && !b.elsewhere(m.Queues) {
 		_ = b.put(m, Waiter{}) // the group is gone, and who would have read it
 	}
 }
@@ -264,7 +283,7 @@ func (b *Sender) settle(q mq.QueueID, s Settled) {
 
 func (b *Sender) added(before int) {
 	b.owed += b.size() - before
-	if b.size() >= batchBytes {
+	if b.size() >= b.limits.batchBytes {
 		b.send(true)
 	}
 }
@@ -287,7 +306,7 @@ func (b *Sender) SendAll() {
 
 // send makes a batch of what has gathered and sends it. Runs with mu held.
 func (b *Sender) send(full bool) {
-	if len(b.window) < batchesMax && (full || len(b.messages) == 0 || b.busy < b.most()) {
+	if len(b.window) < b.limits.batchesMax && (full || len(b.messages) == 0 || b.busy < b.most()) {
 		b.seal()
 	}
 }
@@ -304,7 +323,7 @@ func (b *Sender) most() int {
 func (b *Sender) seal() {
 	s := sentBatch{seq: b.next, batch: batch{settles: b.settles, settleWait: b.settleWait}}
 	b.settles, b.settleWait = nil, nil
-	if len(b.messages) > 0 && b.busy < batchesMax {
+	if len(b.messages) > 0 && b.busy < b.limits.batchesMax {
 		s.messages, s.messageWait, s.count, s.parts = b.messages, b.messageWait, b.count, b.parts
 		b.batch = batch{}
 		if s.count > 0 { // nothing can be refused of parts, and nobody waits for one
@@ -314,7 +333,7 @@ func (b *Sender) seal() {
 		if n := len(b.free); n > 0 {
 			b.messageWait, b.free = b.free[n-1], b.free[:n-1]
 		}
-		b.usual = min(len(s.messages), 3*batchBytes/2)
+		b.usual = min(len(s.messages), 3*b.limits.batchBytes/2)
 	}
 	if s.size() == 0 {
 		return

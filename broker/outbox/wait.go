@@ -19,7 +19,7 @@ func (b *Sender) awaitRoom(ctx context.Context, w Waiter) error {
 	b.send(true)
 	stop := b.broadcastAt(ctx)
 	defer stop()
-	for b.owed >= outboxBytes && !b.ended {
+	for b.owed >= b.limits.outboxBytes && !b.ended {
 		if err := ctx.Err(); err != nil {
 			return err
 		}

@@ -122,7 +122,7 @@ func (ps *Peers) fetchInto(ctx context.Context, m *Body, body []byte) error {
 	var next atomic.Int64
 	pieces := func() {
 		for {
-			from := int(next.Add(PieceBytes)) - PieceBytes
+			from := int(next.Add(int64(ps.pieceBytes))) - ps.pieceBytes
 			if from >= len(body) {
 				return
 			}
@@ -133,7 +133,7 @@ func (ps *Peers) fetchInto(ctx context.Context, m *Body, body []byte) error {
 		}
 	}
 	var others sync.WaitGroup
-	for range min(piecesAtOnce, (len(body)+PieceBytes-1)/PieceBytes) - 1 {
+	for range min(piecesAtOnce, (len(body)+ps.pieceBytes-1)/ps.pieceBytes) - 1 {
 		others.Go(pieces)
 	}
 	pieces()
@@ -152,7 +152,7 @@ func (ps *Peers) fetchPiece(ctx context.Context, m *Body, body []byte, from int)
 	defer func() { <-turns }()
 	ctx, cancel := context.WithTimeout(ctx, PieceWait)
 	defer cancel()
-	piece := body[from:min(from+PieceBytes, len(body))]
+	piece := body[from:min(from+ps.pieceBytes, len(body))]
 	q := fields.AppendUint(fields.AppendUint(fields.AppendUint(nil, m.Number), uint64(from)), uint64(len(piece)))
 	r, err := ps.calls.ask(ctx, m.Lender, CallFetch, mq.MetadataGroup, q, nil)
 	switch {

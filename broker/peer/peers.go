@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"warren/internal/fields"
+	"warren/internal/tuning"
 	"warren/mq"
 )
 
@@ -21,6 +22,8 @@ type Peers struct {
 	leaders *leaders
 	calls   *calls
 	fetches *fetches
+
+	pieceBytes int // of a body that are fetched at once
 }
 
 // nodeRun is one run of this node; none before the first.
@@ -33,10 +36,13 @@ type nodeRun struct {
 // New returns the peers that a lane leads to. gone reports whether a group was
 // the memory of a run that is over.
 func New(lane Lane, gone func(mq.GroupID) bool) *Peers {
-	ps := &Peers{Lane: lane, Lent: newBodies(), gone: gone, leaders: newLeaders(), calls: newCalls(lane), fetches: newFetches()}
+	ps := &Peers{Lane: lane, Lent: newBodies(), gone: gone, leaders: newLeaders(), calls: newCalls(lane), fetches: newFetches(), pieceBytes: PieceBytes}
 	ps.present.Store(&nodeRun{over: make(chan struct{})})
 	return ps
 }
+
+// Tune lowers the size of fetched pieces. It must be called before the first fetch.
+func (ps *Peers) Tune(l tuning.Limits) { ps.pieceBytes = tuning.Lower(l.PieceBytes, PieceBytes) }
 
 // Begin notes that a new run of this node has begun.
 func (ps *Peers) Begin(number uint32, run mq.RunID) {

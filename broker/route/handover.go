@@ -54,9 +54,9 @@ type ParcelConfirmer interface {
 // Window makes a handover without a ticket enter each of its queues once, however many leaders
 // send it. That serves copies, and all handovers below feature level 9. A group in a node's memory
 // has no second leader and needs none. The term keeps out a deposed leader's parcel that arrives
-// after its key was forgotten: the queue refuses it.
-func (x *Handover) Window(level int, term uint64) []queue.Window {
-	w := queue.Window{ID: uint64(x.Group), Keys: DeadLettersRemembered, Key: x.identity()}
+// after its key was forgotten: the queue refuses it. keys is the size of the window.
+func (x *Handover) Window(level int, term uint64, keys int) []queue.Window {
+	w := queue.Window{ID: uint64(x.Group), Keys: uint32(keys), Key: x.identity()}
 	if _, local := x.Group.Local(); x.Why == address.Copied {
 		w.ID |= copies
 	} else if local {

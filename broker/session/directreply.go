@@ -18,6 +18,7 @@ import (
 	"warren/broker/topology"
 	"warren/fsm/meta"
 	"warren/internal/fields"
+	"warren/internal/tuning"
 	"warren/mq"
 )
 
@@ -368,7 +369,7 @@ func (s *Session) sendReplies(ctx context.Context, c mq.Content, more [][]byte) 
 // sendReply sends a reply to another node, or lends it the body of a large one.
 func (s *Session) sendReply(ctx context.Context, v *meta.View, node mq.NodeID, a *replyAddress, c mq.Content) error {
 	h := s.home
-	if len(c) <= peer.LendAbove || v.Level() < meta.LevelParts {
+	if len(c) <= tuning.Lower(h.limits.LendAboveBytes, peer.LendAbove) || v.Level() < meta.LevelParts {
 		f := appendReply(s.vhost, a, c)
 		_, err := h.replyFlow.send(ctx, node, f, len(f))
 		return err

@@ -16,6 +16,7 @@ import (
 	"warren/broker/topology"
 	"warren/fsm/meta"
 	"warren/internal/fields"
+	"warren/internal/tuning"
 	"warren/mq"
 )
 
@@ -26,6 +27,7 @@ type Home struct {
 	meta           *metadata.Replica
 	slog           *slog.Logger
 	nowMs          func() int64
+	limits         tuning.Limits
 	rules          atomic.Pointer[Rules]
 	passwords      *password.Checker
 	router         *route.Router
@@ -57,15 +59,16 @@ type Home struct {
 
 // Options are what a Home needs besides its peers and the metadata.
 type Options struct {
-	NowMs func() int64 // wall clock in milliseconds
-	Log   *slog.Logger
-	Rules Rules
+	NowMs  func() int64 // wall clock in milliseconds
+	Log    *slog.Logger
+	Rules  Rules
+	Limits tuning.Limits
 }
 
 // New returns a Home without clients.
 func New(peers *peer.Peers, m *metadata.Replica, o Options) *Home {
 	b := &Home{
-		peers: peers, meta: m, slog: o.Log, nowMs: o.NowMs, passwords: password.New(o.NowMs),
+		peers: peers, meta: m, slog: o.Log, nowMs: o.NowMs, limits: o.Limits, passwords: password.New(o.NowMs),
 		alarms: newAlarms(), consumers: newConsumers(), replyConsumers: newReplyConsumers(), replyFlow: newReplyFlow(peers),
 		outboxes: map[mq.GroupID]*outbox.Sender{}, sessions: map[uint64]*Session{}, resumes: map[mq.GroupID]uint64{},
 	}

@@ -38,6 +38,7 @@ func (h *Home) outbox(g mq.GroupID) (*outbox.Sender, error) {
 		return nil, errNoSession
 	}
 	o = outbox.New(g, outbox.Origin{Node: number, Run: run}, h.peers, func() bool { return h.meta.View().Level() >= meta.LevelParts })
+	o.Tune(h.limits)
 	if k, ok := h.peers.Leader(g); ok {
 		o.Lead(k.Node, k.Term)
 	}

@@ -122,7 +122,7 @@ func (s *Session) Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, error
 
 func (s *Session) send(ctx context.Context, t *route.Target, m *route.Message, w outbox.Waiter) error {
 	o, err := s.home.outbox(t.Group)
-	if err == nil && len(m.Content) > outbox.PartBytes {
+	if err == nil && o.Large(m.Content) {
 		s.Flush() // what came before must not wait for this one
 	}
 	if err == nil {

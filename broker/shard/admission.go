@@ -63,7 +63,7 @@ func (s *Replica) decide(o queue.Origin, ops []byte) (refusals []queue.Refusal) 
 			if st := s.state.Queue(id); st != nil && st.Took(&op) {
 				continue
 			}
-			x := queue.Refusal{Message: message, Queue: uint32(place), Bury: q.mayBury()}
+			x := queue.Refusal{Message: message, Queue: uint32(place), Bury: s.mayBury(q)}
 			if x.Bury {
 				r.taken.buried++
 			}
@@ -113,7 +113,7 @@ func (s *Replica) roomIn(q *ledQueue) room {
 	}
 	// Blocked dead letters do not throttle their queue. Beyond WithdrawnMax they take its room, or
 	// it would grow without a bound. Their sizes are not summed, so all that is checked out counts.
-	if stuck := int64(s.lead.courier.Blocked(q.id) - WithdrawnMax); stuck > 0 {
+	if stuck := int64(s.lead.courier.Blocked(q.id) - s.withdrawnMax()); stuck > 0 {
 		r.messages, r.credit = q.rules.MaxLength-waiting-ready-stuck, 0
 		if q.sizes != nil {
 			r.bytes -= q.sizes.held
@@ -143,8 +143,8 @@ func (r *room) take(bodyBytes int64, limits *arguments.Rules) bool {
 // mayBury reports whether the next message that is refused goes to the
 // dead-letter exchange. If too many are on their way there, it is only refused:
 // its publisher knows, and a queue that is full must not grow.
-func (q *ledQueue) mayBury() bool {
-	return q.rules.Bury && int64(q.d.Withdrawn())+q.admitted.buried+q.room.taken.buried < WithdrawnMax
+func (s *Replica) mayBury(q *ledQueue) bool {
+	return q.rules.Bury && int64(q.d.Withdrawn())+q.admitted.buried+q.room.taken.buried < int64(s.withdrawnMax())
 }
 
 func (a *admitted) add(b *admitted, sign int64) {

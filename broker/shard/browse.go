@@ -303,7 +303,7 @@ func (s *Replica) more(g *looking) mq.Seq {
 // answerLarge answers with bytes that may be too many for one frame: then they are lent,
 // like the body of a message.
 func (s *Replica) answerLarge(a peer.Request, b []byte) {
-	if len(b) <= peer.LendAbove || !s.lends(a.From) {
+	if len(b) <= s.lendAbove() || !s.lends(a.From) {
 		a.OK(append([]byte{peer.GotWhole}, b...))
 		return
 	}

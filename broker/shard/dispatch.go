@@ -10,6 +10,7 @@ import (
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/internal/fields"
+	"warren/internal/tuning"
 	"warren/mq"
 	"warren/storage/segment"
 )
@@ -164,7 +165,7 @@ func live(rec segment.Record, ok bool) segment.Record {
 // deliver sends one message on its way to its consumer's node. It keeps nothing of c.
 func (s *Replica) deliver(q *ledQueue, k dispatch.Key, seq mq.Seq, redelivered bool, c mq.Content) {
 	node, bytes := s.lead.nodeOf[k.Run], 0
-	if len(c) > peer.LendAbove && s.lends(node) {
+	if len(c) > s.lendAbove() && s.lends(node) {
 		bytes = s.sendLent(node, q, k, seq, redelivered, s.record(q, seq).Body)
 	} else {
 		bytes = s.gather(node, q, k, seq, redelivered, s.shown(q, seq, redelivered, c))
@@ -271,7 +272,7 @@ func (s *Replica) answerGets(q *ledQueue, st *queue.Queue) {
 // answerGet answers with a message, or where its body is.
 func (s *Replica) answerGet(q *ledQueue, a peer.Request, seq mq.Seq, redelivered bool, c mq.Content) {
 	kind, content := byte(peer.GotWhole), mq.Content(nil)
-	if len(c) > peer.LendAbove && s.lends(a.From) {
+	if len(c) > s.lendAbove() && s.lends(a.From) {
 		kind, content = peer.GotLent, s.shownHead(q, seq, redelivered, c)
 	} else {
 		content = s.shown(q, seq, redelivered, c)
@@ -299,7 +300,8 @@ func (s *Replica) reserve(q *ledQueue, st *queue.Queue) {
 	}
 	// While no message is beyond the mark, the next one can come with the entry of those that will be.
 	needed := st.Last() > st.HighWater()
-	if want := q.d.WantReserve(); want >= q.asked+reserveStep {
+	step := tuning.Lower((s.limits.ReserveMessages+1)/2, reserveStep)
+	if want := q.d.WantReserve(); want >= q.asked+mq.Seq(step) {
 		q.asked, q.askedIdly = want, !needed
 		s.lead.proposer.add(part{ops: queue.AppendReserve(nil, q.id, want), own: true, idle: !needed})
 	} else if needed && q.askedIdly {
@@ -308,6 +310,9 @@ func (s *Replica) reserve(q *ledQueue, st *queue.Queue) {
 	}
 }
 
+// lendAbove is the longest message that is sent in one frame.
+func (s *Replica) lendAbove() int { return tuning.Lower(s.limits.LendAboveBytes, peer.LendAbove) }
+
 // lends reports whether a node can borrow.
 func (s *Replica) lends(to mq.NodeID) bool {
 	return to == s.lane.Self() || s.host.View().Level() >= meta.LevelParts
@@ -315,6 +320,12 @@ func (s *Replica) lends(to mq.NodeID) bool {
 
 // dispatcher makes the dispatcher of a queue.
 func (s *Replica) dispatcher(q *ledQueue) *dispatch.Queue {
+	d := s.untunedDispatcher(q)
+	d.Tune(&s.limits)
+	return d
+}
+
+func (s *Replica) untunedDispatcher(q *ledQueue) *dispatch.Queue {
 	if q.rules.Priorities.Max == 0 {
 		return dispatch.New(arguments.SingleActive(q.rec))
 	}

@@ -6,6 +6,7 @@ import (
 	"warren/broker/address"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
+	"warren/internal/tuning"
 	"warren/mq"
 )
 
@@ -19,6 +20,9 @@ import (
 // WithdrawnMax is how many messages of a queue may be on their way out by the leader's decision,
 // apart from those that wait for a blocked destination. The next ones wait at the head.
 const WithdrawnMax = 4096
+
+// withdrawnMax is WithdrawnMax, or a lower limit.
+func (s *Replica) withdrawnMax() int { return tuning.Lower(s.limits.WithdrawnMax, WithdrawnMax) }
 
 // exit is a message that is withdrawn and not decided on.
 type exit struct {
@@ -68,8 +72,8 @@ func (s *Replica) withdrawFor(q *ledQueue, x exit) {
 
 // throttled reports whether as many messages are leaving a queue as may.
 func (s *Replica) throttled(q *ledQueue) bool {
-	n := q.d.Withdrawn()
-	return n >= WithdrawnMax && !q.exits.final && n-s.lead.courier.Blocked(q.id) >= WithdrawnMax
+	n, most := q.d.Withdrawn(), s.withdrawnMax()
+	return n >= most && !q.exits.final && n-s.lead.courier.Blocked(q.id) >= most
 }
 
 // remove notes a removal that needs no policy: of a message that was delivered without ack, or

@@ -21,7 +21,7 @@ type sender struct {
 // startCourier continues the handovers that the log has. Runs with mu held.
 func (s *Replica) startCourier(l *lead) {
 	l.courier = handover.New(handover.Options{
-		Group: s.group, Term: l.term, State: s.state, Bodies: s.bodies, Node: s.host, Log: s.slog,
+		Group: s.group, Term: l.term, State: s.state, Bodies: s.bodies, Node: s.host, Log: s.slog, Limits: s.limits,
 		Shard: &sender{pages: pages{s}, removed: map[mq.QueueID][]removal{}},
 	})
 	if err := l.courier.Inherit(s.state); err != nil { // only leaders write addresses

@@ -331,7 +331,7 @@ func (s *Replica) forgetOld(q *ledQueue, st *queue.Queue) {
 			keep = n
 		}
 	}
-	for int64(st.Count())-int64(q.d.Unacked()) > keep && q.d.Withdrawn() < WithdrawnMax {
+	for int64(st.Count())-int64(q.d.Unacked()) > keep && q.d.Withdrawn() < s.withdrawnMax() {
 		seq, ok := q.d.First(st)
 		if !ok {
 			return

@@ -76,7 +76,7 @@ func (s *Replica) move(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 	case !deletes && to.Copy == 0 && s.host.View().Level() < meta.LevelMoves: // older nodes could not read the log
 		a.Fail(mq.Errorf(mq.PreconditionFailed, "messages can be moved when all nodes of the cluster run this build: until then they can be copied and deleted"))
 		return
-	case !l.opened || len(l.moves.asks) >= movesAtOnce || s.queue(rec).unused || s.queue(rec).d.Withdrawn()-l.courier.Blocked(rec.ID) > WithdrawnMax-MoveMax:
+	case !l.opened || len(l.moves.asks) >= movesAtOnce || s.queue(rec).unused || s.queue(rec).d.Withdrawn()-l.courier.Blocked(rec.ID) > max(0, s.withdrawnMax()-MoveMax):
 		a.TryAgain()
 		return
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"warren/fsm/queue"
+	"warren/internal/tuning"
 	"warren/mq"
 )
 
@@ -160,7 +161,7 @@ func (p *proposer) run(s *Replica, l *lead) {
 func (p *proposer) next(s *Replica, l *lead) (entry []byte, own []part) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.lead != l || p.refused || p.inFlight >= entriesBusy || len(p.parts) == 0 {
+	if s.lead != l || p.refused || p.inFlight >= tuning.Lower(s.limits.EntriesInFlight, entriesBusy) || len(p.parts) == 0 {
 		return nil, nil
 	}
 	if p.urgent == 0 && len(p.parts) < settleCrowd && time.Since(p.since) < settleWait {
@@ -170,8 +171,8 @@ func (p *proposer) next(s *Replica, l *lead) (entry []byte, own []part) {
 		p.wakeAfter(left)
 		return nil, nil
 	}
-	n, size := 0, 0
-	for n < len(p.parts) && (n == 0 || size+len(p.parts[n].ops) <= entryBytes) {
+	n, size, most := 0, 0, tuning.Lower(s.limits.EntryBytes, entryBytes)
+	for n < len(p.parts) && (n == 0 || size+len(p.parts[n].ops) <= most) {
 		size += len(p.parts[n].ops) + 40 + refusalBytes*len(p.parts[n].refusals)
 		if n++; p.parts[n-1].last {
 			break

@@ -38,11 +38,11 @@ func (t *idleTime) stop() {
 }
 
 // endMs is the end by the wall clock, for display; 0 while the time does not run.
-func (t *idleTime) endMs() int64 {
+func (t *idleTime) endMs(nowMs func() int64) int64 {
 	if !t.runs() {
 		return 0
 	}
-	return t.end.UnixMilli()
+	return nowMs() + time.Until(t.end).Milliseconds()
 }
 
 // usedNow starts the time of a queue over. Runs with mu held.

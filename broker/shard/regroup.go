@@ -11,6 +11,7 @@ import (
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/internal/fields"
+	"warren/internal/tuning"
 	"warren/mq"
 )
 
@@ -123,7 +124,8 @@ func (s *Replica) away(id mq.QueueID) bool {
 // Copy reads messages of a queue from seq on, as a queue.Place has them, and says where to
 // go on. None says that there are no more.
 func (s *Replica) Copy(id mq.QueueID, seq mq.Seq) (messages []byte, next mq.Seq, err error) {
-	for last := mq.Seq(0); len(messages) < copyBytes; {
+	most := tuning.Lower(s.limits.RegroupPageBytes, copyBytes)
+	for last := mq.Seq(0); len(messages) < most; {
 		s.mu.Lock()
 		if s.lead == nil {
 			s.mu.Unlock()
@@ -139,7 +141,7 @@ func (s *Replica) Copy(id mq.QueueID, seq mq.Seq) (messages []byte, next mq.Seq,
 			return nil, 0, err
 		}
 		_, end := l.Span()
-		for ; at <= end && len(messages) < copyBytes; at++ {
+		for ; at <= end && len(messages) < most; at++ {
 			if !l.Has(at) {
 				continue
 			}

@@ -15,6 +15,7 @@ import (
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/internal/buffer"
+	"warren/internal/tuning"
 	"warren/mq"
 	"warren/storage/segment"
 )
@@ -38,6 +39,7 @@ type Replica struct {
 	host    Host
 	slog    *slog.Logger
 	nowMs   func() int64
+	limits  tuning.Limits
 	ready   chan struct{}   // closed once log is set
 	folder  *segment.Folder // where bodies are paged out to; nil if they stay in memory
 	lent    *peer.Bodies    // the node's
@@ -76,12 +78,13 @@ type Options struct {
 	// Folder is where bodies are paged out to; with nil they stay in memory.
 	Folder *segment.Folder
 	Log    *slog.Logger
+	Limits tuning.Limits
 }
 
 // New returns a shard with no messages and no log; Start gives it one.
 func New(g mq.GroupID, o Options) *Replica {
 	s := &Replica{
-		group: g, lane: o.Lane, host: o.Host, nowMs: o.NowMs, folder: o.Folder, lent: o.Lent, buffers: o.Buffers,
+		group: g, lane: o.Lane, host: o.Host, nowMs: o.NowMs, limits: o.Limits, folder: o.Folder, lent: o.Lent, buffers: o.Buffers,
 		ready:   make(chan struct{}),
 		lookers: make(chan struct{}, lookersMax),
 		slog:    o.Log.With("group", uint64(g)),

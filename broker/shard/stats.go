@@ -156,7 +156,7 @@ func (s *Replica) Status(id mq.QueueID) (st Status) {
 	st.DeadLettering, st.DeadLettersDone = l.courier.Backlog()
 	if q := l.queues[id]; q != nil {
 		st.Known, st.Gets, st.Deleting, st.Withdrawn, st.Returning = true, len(q.gets), q.unused, q.d.Withdrawn(), len(q.returning.of)
-		st.Delayed, st.RetryAtMs, st.ExpiresAtMs = q.d.Deferred(), q.retryMs, q.idle.endMs()
+		st.Delayed, st.RetryAtMs, st.ExpiresAtMs = q.d.Deferred(), q.retryMs, q.idle.endMs(s.nowMs)
 	}
 	return st
 }

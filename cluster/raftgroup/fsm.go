@@ -27,6 +27,8 @@ type fsm struct {
 	beforeRestore func(m raft.SnapshotMeta) (after func(), err error)
 	// onRestored hears what became of one that a leader sent.
 	onRestored func(err error)
+	// beforeApply, if set, is called before the Machine is given entries. It may block.
+	beforeApply func()
 	// onApplied hears of every batch: how many real entries it had, and the last
 	// entry of any kind.
 	onApplied func(entries int, last *raft.Log)
@@ -72,6 +74,9 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	flush := func() {
 		if len(f.entries) == 0 {
 			return
+		}
+		if f.beforeApply != nil {
+			f.beforeApply()
 		}
 		answers := f.machine.Apply(f.entries)
 		if len(answers) != len(f.entries) {

@@ -324,7 +324,7 @@ func (g *Group) afterRestore(err error) {
 
 // afterApply runs on Raft's apply goroutine.
 func (g *Group) afterApply(entries int, last *raft.Log) {
-	if g.fsm.growth.bytesSince() >= SnapshotBytes {
+	if g.outgrown() {
 		await.Wake(g.logGrown)
 	}
 	if g.opts.Meta && entries > 0 {

@@ -13,6 +13,7 @@ import (
 
 	"warren/cluster/transport"
 	"warren/internal/buffer"
+	"warren/internal/tuning"
 	"warren/storage/raftlog"
 	"warren/storage/snapshot"
 	"warren/storage/vfs"
@@ -71,6 +72,7 @@ type Environment struct {
 	Files  vfs.FS // for snapshots; nil is vfs.OS
 	Log    *slog.Logger
 	Fatal  func(error) // ends the process; see raftlog.Options
+	Tuning tuning.Tuning
 
 	Heartbeat time.Duration // Raft's; also the election timeout and the leader's lease
 	CacheMax  int64         // bytes of the newest entries that each group keeps in memory
@@ -111,6 +113,9 @@ func Open(ctx context.Context, env Environment, gid uint64, m Machine, o Options
 		g.leaders.requestRestart(restartReason{why: "proposals are refused because of a leadership transfer that does not end"})
 	})
 	g.fsm = &fsm{machine: m, fatal: env.Fatal, beforeRestore: g.beforeRestore, onRestored: g.afterRestore, onApplied: g.afterApply}
+	if hook := env.Tuning.BeforeApply; hook != nil {
+		g.fsm.beforeApply = func() { hook(uint32(gid)) }
+	}
 	g.noteNewest()
 	g.committed.changed = make(chan struct{}, 1)
 	g.loadCommitted()

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"warren/cluster/transport"
+	"warren/internal/tuning"
 )
 
 // groupRaft is one run of the group's Raft. A group that is restarted in place
@@ -116,8 +117,8 @@ func (g *Group) config(notify chan<- bool) *raft.Config {
 	c.CommitTimeout = 500 * time.Millisecond
 	c.MaxAppendEntries = batchEntries
 	c.BatchApplyCh = true
-	c.TrailingLogs = trailingEntries // until the first snapshot; see keepTrailing
-	c.SnapshotThreshold = 1<<64 - 1  // compact decides
+	c.TrailingLogs = tuning.Lower(g.env.Tuning.Limits.QueueTrailingEntries, uint64(trailingEntries)) // until the first snapshot; see keepTrailing
+	c.SnapshotThreshold = 1<<64 - 1                                                                  // compact decides
 	c.SnapshotInterval = time.Hour
 	c.ShutdownOnRemove = false
 	c.NoLegacyTelemetry = true
@@ -126,7 +127,7 @@ func (g *Group) config(notify chan<- bool) *raft.Config {
 	c.Logger = raftLogger(g.log)
 	if g.opts.Meta {
 		c.MaxAppendEntries = 64
-		c.TrailingLogs = 10240
+		c.TrailingLogs = tuning.Lower(g.env.Tuning.Limits.MetaTrailingEntries, uint64(10240))
 	}
 	if !g.health.MayVote() {
 		c.HeartbeatTimeout, c.ElectionTimeout = neverCampaigns, neverCampaigns

@@ -53,7 +53,7 @@ func (g *Group) compact(ctx context.Context) {
 		case <-again:
 			again = nil
 		case <-grown:
-			if g.fsm.growth.bytesSince() < SnapshotBytes {
+			if !g.outgrown() {
 				continue
 			}
 		case <-aged.C:
@@ -101,6 +101,15 @@ func (g *Group) compact(ctx context.Context) {
 			g.trim()
 		}
 	}
+}
+
+// outgrown reports whether the log has grown enough for the next snapshot.
+func (g *Group) outgrown() bool {
+	entries := g.env.Tuning.Limits.QueueSnapshotEntries
+	if g.opts.Meta {
+		entries = g.env.Tuning.Limits.MetaSnapshotEntries
+	}
+	return g.fsm.growth.bytesSince() >= SnapshotBytes || entries > 0 && g.fsm.growth.countSince() >= int64(entries)
 }
 
 func (g *Group) trim() {

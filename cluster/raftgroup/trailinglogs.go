@@ -1,6 +1,10 @@
 package raftgroup
 
-import "fmt"
+import (
+	"fmt"
+
+	"warren/internal/tuning"
+)
 
 // A snapshot cuts the log behind it, but for its newest entries: with these a
 // follower that was away for a moment goes on where it was. Without them it gets
@@ -61,7 +65,7 @@ func (g *Group) keepTrailing(r *groupRaft) error {
 	g.reloading.Lock()
 	defer g.reloading.Unlock()
 	c := r.ReloadableConfig() // all of it: Raft takes zeros for what they are
-	c.TrailingLogs = trailing(log, state)
+	c.TrailingLogs = tuning.Lower(g.env.Tuning.Limits.QueueTrailingEntries, trailing(log, state))
 	if err := r.ReloadConfig(c); err != nil {
 		return fmt.Errorf("set how much of the log stays: %w", err)
 	}

@@ -1,19 +1,144 @@
 package tuning
 
-import "math/rand/v2"
+import (
+	"errors"
+	"fmt"
+	"math"
+	"math/rand/v2"
+)
 
-// Limits are sizes that a test makes small, so that little traffic reaches the code
-// that handles their overflow. A field that is 0 has its production value.
+// Limits are sizes that a test makes small, so that little traffic reaches the code that handles
+// their overflow. A field that is 0, or above its production value, has the production value.
+// That value is a constant of the package that obeys the limit.
+//
+// All nodes of a cluster must have the same Limits, also after a restart: they shape the entries
+// of the replicated logs, and a leader relies on the windows of its predecessors.
+//
+// Only WithdrawnMax and RefusedMax change which messages reach which queues.
 type Limits struct {
-	// BodyMemoryBytes is the memory for message bodies on a node. Least: 1.
+	// MetaSnapshotEntries and QueueSnapshotEntries are how many applied entries cause a snapshot of
+	// the metadata and of a queue group. In production bytes and time decide. Least: 1.
+	MetaSnapshotEntries, QueueSnapshotEntries int
+	// MetaTrailingEntries and QueueTrailingEntries are how many entries a snapshot leaves in the
+	// log. A follower that is further behind needs the snapshot. Least: 1.
+	MetaTrailingEntries, QueueTrailingEntries int
+
+	// BatchBytes is the size at which an outbox sends a batch although others are in flight. Least: 1.
+	BatchBytes int
+	// BatchesInFlight is how many batches with messages an outbox may have unanswered. Least: 1.
+	BatchesInFlight int
+	// OutboxBytes is how much an outbox may have unanswered before publishers wait. Least: 1.
+	OutboxBytes int
+	// EntryBytes is the size up to which batches share an entry of a queue group. Least: 1.
+	EntryBytes int
+	// EntriesInFlight is how many entries of a queue group may be uncommitted. Least: 1.
+	EntriesInFlight int
+
+	// PartBytes is the size above which a message goes to its group in parts, and the size of
+	// a part. Least: 128.
+	PartBytes int
+	// LendAboveBytes is the size above which the receiving node fetches the body of a delivery,
+	// a direct reply, a browsed page or a message of a backup. Least: 1.
+	LendAboveBytes int
+	// PieceBytes is how much of such a body one request fetches. Least: 128.
+	PieceBytes int
+
+	// BodyMemoryBytes is the memory for the bodies of a node's durable queues. Least: 1.
 	BodyMemoryBytes int
+	// ChunkBytes is how many bytes of bodies are paged out and in together. Least: 1.
+	ChunkBytes int
+
+	// ReserveMessages is how far the delivered high-water mark is reserved ahead of dispatch. Least: 1.
+	ReserveMessages int
+	// LinkMessages is a consumer's link credit: how many deliveries may be on their way to its
+	// socket. Least: 1.
+	LinkMessages int
+
+	// WithdrawnMax is how many messages may be leaving a queue by its leader's decision. While that
+	// many are, reject-publish-dlx refuses without a dead letter. Blocked dead letters beyond it count
+	// towards the length limit of a queue that refuses publishes. Least: 1.
+	WithdrawnMax int
+	// RefusedMax is how many dead letters of one queue wait for room in a full queue, and 32 times
+	// as many of one group. Further ones are dropped unless the strategy is at-least-once. Least: 1.
+	RefusedMax int
+	// HandoversInFlight is how many handovers a group may have in flight. It is also bounded
+	// by a quarter of KeysRemembered. Least: 1.
+	HandoversInFlight int
+	// KeysRemembered is how many handovers without a ticket a queue remembers of one group: copies,
+	// and all handovers below feature level 9. Least: 8.
+	KeysRemembered int
+
+	// RegroupPageBytes is how much of a queue is copied to its new group at once. Least: 1.
+	RegroupPageBytes int
+	// MoveStepMessages is how many messages one step of a move takes. It is also bounded by an
+	// eighth of KeysRemembered. Least: 1.
+	MoveStepMessages int
+	// BackupPageBytes is how much of a backup one request reads. Least: 1.
+	BackupPageBytes int
 }
 
-// Draw returns limits of which each has its production value about half of the time,
-// and otherwise a small legal value.
+// Lower returns the value in effect for a field of Limits.
+func Lower[T int | int64 | uint64](limit int, production T) T {
+	if limit == 0 {
+		return production
+	}
+	return min(T(limit), production)
+}
+
+// field is a field of Limits, its least legal value, and the largest value that Draw gives it.
+type field struct {
+	name         string
+	value        *int
+	least, small int
+}
+
+func (l *Limits) fields() []field {
+	return []field{
+		{"MetaSnapshotEntries", &l.MetaSnapshotEntries, 1, 32},
+		{"QueueSnapshotEntries", &l.QueueSnapshotEntries, 1, 64},
+		{"MetaTrailingEntries", &l.MetaTrailingEntries, 1, 16},
+		{"QueueTrailingEntries", &l.QueueTrailingEntries, 1, 32},
+		{"BatchBytes", &l.BatchBytes, 1, 4 << 10},
+		{"BatchesInFlight", &l.BatchesInFlight, 1, 4},
+		{"OutboxBytes", &l.OutboxBytes, 1, 16 << 10},
+		{"EntryBytes", &l.EntryBytes, 1, 4 << 10},
+		{"EntriesInFlight", &l.EntriesInFlight, 1, 1},
+		{"PartBytes", &l.PartBytes, 128, 1 << 10},
+		{"LendAboveBytes", &l.LendAboveBytes, 1, 1 << 10},
+		{"PieceBytes", &l.PieceBytes, 128, 1 << 10},
+		{"BodyMemoryBytes", &l.BodyMemoryBytes, 1, 16 << 10},
+		{"ChunkBytes", &l.ChunkBytes, 1, 4 << 10},
+		{"ReserveMessages", &l.ReserveMessages, 1, 16},
+		{"LinkMessages", &l.LinkMessages, 1, 16},
+		{"WithdrawnMax", &l.WithdrawnMax, 1, 16},
+		{"RefusedMax", &l.RefusedMax, 1, 16},
+		{"HandoversInFlight", &l.HandoversInFlight, 1, 8},
+		{"KeysRemembered", &l.KeysRemembered, 8, 32},
+		{"RegroupPageBytes", &l.RegroupPageBytes, 1, 4 << 10},
+		{"MoveStepMessages", &l.MoveStepMessages, 1, 8},
+		{"BackupPageBytes", &l.BackupPageBytes, 1, 4 << 10},
+	}
+}
+
+// Validate reports the fields that are neither 0 nor at least their least legal value.
+func (l Limits) Validate() error {
+	var errs []error
+	for _, f := range l.fields() {
+		if *f.value != 0 && *f.value < f.least {
+			errs = append(errs, fmt.Errorf("limit %s: %d, the least is %d", f.name, *f.value, f.least))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// Draw returns limits of which each has its production value half of the time. Otherwise it has
+// a small legal value, with each order of magnitude equally likely.
 func Draw(rnd *rand.Rand) (l Limits) {
-	if rnd.IntN(2) == 0 {
-		l.BodyMemoryBytes = 1 + rnd.IntN(64<<10)
+	for _, f := range l.fields() {
+		if rnd.IntN(2) == 0 {
+			span := float64(f.small+1) / float64(f.least)
+			*f.value = min(int(float64(f.least)*math.Pow(span, rnd.Float64())), f.small)
+		}
 	}
 	return l
 }

@@ -5,14 +5,25 @@ package tuning
 
 import "time"
 
-// Tuning is the set of hooks of one node.
+// Tuning is the set of hooks of one node. Its functions are called concurrently.
 type Tuning struct {
-	// Limits replace the sizes of batches, windows and pages.
+	// Limits lower the sizes of batches, windows and pages.
 	Limits Limits
-	// BeforeApply is called before committed entries are applied to the state machine of
-	// a Raft group (0 is the metadata), also during the replay after a restart. No mutex
-	// is held, so it may block. It must return before the node can stop.
+	// BeforeApply is called before a batch of committed entries is applied to the state machine
+	// of a Raft group (0 is the metadata), also during the replay after a restart. No mutex is
+	// held, so it may block. That also delays the group's snapshots, and the node cannot stop
+	// until it returns. Transient queues have no Raft group, and it is not called for them.
 	BeforeApply func(group uint32)
-	// ClockOffset is added to each reading of the wall clock. It must not block.
+	// ClockOffset is added to the wall clock of NowMs. It is called with mutexes held, and
+	// must not block.
 	ClockOffset func() time.Duration
+}
+
+// NowMs reads the node's wall clock, in milliseconds of Unix time. All times of messages and
+// queues come from it. Timeouts and leases use the monotonic clock instead.
+func (t *Tuning) NowMs() int64 {
+	if t.ClockOffset == nil {
+		return time.Now().UnixMilli()
+	}
+	return time.Now().Add(t.ClockOffset()).UnixMilli()
 }

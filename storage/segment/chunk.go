@@ -80,8 +80,8 @@ const (
 // headUnknown is no time that a message expires at.
 const headUnknown = math.MinInt64
 
-// hasRoom reports whether message seq, of n bytes, belongs in this chunk.
-func (c *chunk) hasRoom(seq uint64, n int) bool {
+// hasRoom reports whether message seq, of n bytes, belongs in this chunk, which most bytes close.
+func (c *chunk) hasRoom(seq uint64, n int, most int64) bool {
 	if c.sealed {
 		return false
 	}
@@ -89,7 +89,7 @@ func (c *chunk) hasRoom(seq uint64, n int) bool {
 	if c.slots == 0 {
 		return h.putBytes == 0
 	}
-	return seq-c.first < chunkSlots && h.putBytes+int64(n) <= chunkBytes && len(h.blocks) < blocksMax
+	return seq-c.first < chunkSlots && h.putBytes+int64(n) <= most && len(h.blocks) < blocksMax
 }
 
 func (c *chunk) put(s *Store, seq uint64, r rec, body []byte) {

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"warren/internal/tuning"
 	"warren/storage/vfs"
 )
 
@@ -28,12 +29,13 @@ const (
 // one goroutine that writes, one that reads, and no lock while it does either.
 // Safe for concurrent use.
 type Pager struct {
-	fs        vfs.FS
-	budget    int64
-	most      int64 // that memory may come to while nothing can be written
-	fileBytes int64 // from which no more is written to a file
-	sense     Sense
-	log       *slog.Logger
+	fs         vfs.FS
+	budget     int64
+	most       int64 // that memory may come to while nothing can be written
+	fileBytes  int64 // from which no more is written to a file
+	chunkBytes int64 // of bodies that close a chunk
+	sense      Sense
+	log        *slog.Logger
 
 	hot     atomic.Int64  // bytes of memory of all stores
 	loaded  atomic.Int64  // those of them that came back from disk
@@ -90,12 +92,15 @@ func NewPager(fs vfs.FS, budget, most int64, sense Sense, log *slog.Logger) *Pag
 // newPager is a Pager whose work somebody else does.
 func newPager(fs vfs.FS, budget int64, sense Sense, log *slog.Logger) *Pager {
 	p := &Pager{
-		fs: fs, budget: budget, most: math.MaxInt64, fileBytes: fileBytes, sense: sense, log: log,
+		fs: fs, budget: budget, most: math.MaxInt64, fileBytes: fileBytes, chunkBytes: chunkBytes, sense: sense, log: log,
 		kick: make(chan struct{}, 1), ending: make(chan struct{}),
 	}
 	p.changed = sync.NewCond(&p.mu)
 	return p
 }
+
+// Tune lowers the size of chunks. It must be called before the Pager has a store.
+func (p *Pager) Tune(l tuning.Limits) { p.chunkBytes = tuning.Lower(l.ChunkBytes, p.chunkBytes) }
 
 // Close stops the Pager. Stores go on in memory; what they have paged out is
 // not to be had any more.

@@ -44,6 +44,8 @@ type Store struct {
 	total  volume // of what lives
 	weigh  func(body []byte) uint32
 
+	chunkBytes int64 // of bodies that close a chunk
+
 	// What follows is for a Store that pages; without a folder all is in memory.
 	folder *Folder
 	owner  Owner
@@ -61,13 +63,13 @@ type Store struct {
 
 // NewStore returns an empty store that keeps everything in memory. weigh is as in Sense.
 func NewStore(weigh func(body []byte) uint32) *Store {
-	return &Store{queues: make(map[uint64]*queue), weigh: weigh}
+	return &Store{queues: make(map[uint64]*queue), weigh: weigh, chunkBytes: chunkBytes}
 }
 
 // NewStore returns an empty store that pages out to the folder.
 func (f *Folder) NewStore(owner Owner) *Store {
 	s := NewStore(f.pager.sense.Weigh)
-	s.folder, s.owner = f, owner
+	s.folder, s.owner, s.chunkBytes = f, owner, f.pager.chunkBytes
 	s.ring.init()
 	f.pager.add(s)
 	return s
@@ -110,7 +112,7 @@ func (s *Store) PutFrom(from Source, q, seq uint64, flags, prio uint8, expiryMs 
 		return
 	}
 	c := qu.tail()
-	if c == nil || !c.hasRoom(seq, len(body)) {
+	if c == nil || !c.hasRoom(seq, len(body), s.chunkBytes) {
 		c = s.grow(qu, seq)
 	}
 	big := len(body) >= bigBody
