@@ -41,7 +41,7 @@ type hot struct {
 	prev, next *hot
 	chunk      *chunk
 	queue      *queue
-	loadedMs   int64 // when it came back from disk, 0 once it was read
+	keptToMs   int64 // Pager.uptimeMs until which it stays after it came back from disk; 0 once it was read
 	loaded     bool  // it came back from disk, and is counted in Pager.loaded
 }
 
@@ -97,7 +97,7 @@ func (h *hot) record(slot int, keep bool) Record {
 	if keep {
 		h.seen |= 1 << r.block
 	}
-	h.loadedMs = 0
+	h.keptToMs = 0
 	return r.record(h.blocks)
 }
 

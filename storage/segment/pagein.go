@@ -1,7 +1,5 @@
 package segment
 
-import "time"
-
 const (
 	// aheadChunks are read before a reader comes to them, if they are not
 	// bigger than aheadBytes.
@@ -73,7 +71,7 @@ func (s *Store) Expiry(q, seq uint64) (ms int64, known bool) {
 	c := qu.chunks[at]
 	switch {
 	case c.hot != nil:
-		c.hot.loadedMs = 0
+		c.hot.keptToMs = 0
 		return c.hot.recs[seq-c.first].expiryMs, true
 	case !c.expires:
 		return 0, true
@@ -198,7 +196,7 @@ func (p *Pager) readChunk(w *want) {
 func (s *Store) install(qu *queue, c *chunk, l loaded) {
 	h := &hot{recs: l.recs, blocks: l.blocks, current: -1, loaded: true}
 	if c.loading == askedFor { // what was read ahead goes at once when somebody waits for its room
-		h.loadedMs = time.Now().UnixMilli()
+		h.keptToMs = s.folder.pager.uptimeMs() + keepLoaded.Milliseconds()
 	}
 	c.loading = notAsked
 	s.heat(qu, c, h)

@@ -1,7 +1,5 @@
 package segment
 
-import "time"
-
 // victim is a chunk that is to be paged out, and how it looked when it was
 // chosen.
 type victim struct {
@@ -19,13 +17,13 @@ func (s *Store) victims(bytes int64) (batch []victim) {
 	if s.closed {
 		return nil
 	}
-	now := time.Now().UnixMilli()
+	now := s.folder.pager.uptimeMs()
 	for _, sparing := range []bool{true, false} {
 		for h := s.ring.root.next; h != &s.ring.root && bytes > 0; {
 			next := h.next
 			c, qu := h.chunk, h.queue
 			switch {
-			case c.writing || now-h.loadedMs < keepLoaded.Milliseconds():
+			case c.writing || now < h.keptToMs:
 			case sparing && qu.spares(c):
 			case c.live == 0: // a tail: others go with their last message
 				bytes -= h.bytes

@@ -34,6 +34,7 @@ type Pager struct {
 	most       int64 // that memory may come to while nothing can be written
 	fileBytes  int64 // from which no more is written to a file
 	chunkBytes int64 // of bodies that close a chunk
+	began      time.Time
 	sense      Sense
 	log        *slog.Logger
 
@@ -92,7 +93,7 @@ func NewPager(fs vfs.FS, budget, most int64, sense Sense, log *slog.Logger) *Pag
 // newPager is a Pager whose work somebody else does.
 func newPager(fs vfs.FS, budget int64, sense Sense, log *slog.Logger) *Pager {
 	p := &Pager{
-		fs: fs, budget: budget, most: math.MaxInt64, fileBytes: fileBytes, chunkBytes: chunkBytes, sense: sense, log: log,
+		fs: fs, budget: budget, most: math.MaxInt64, fileBytes: fileBytes, chunkBytes: chunkBytes, began: time.Now(), sense: sense, log: log,
 		kick: make(chan struct{}, 1), ending: make(chan struct{}),
 	}
 	p.changed = sync.NewCond(&p.mu)
@@ -133,6 +134,9 @@ func (p *Pager) Stats() PagerStats {
 		BytesOut: p.stats.bytesOut.Load(), BytesIn: p.stats.bytesIn.Load(),
 	}
 }
+
+// uptimeMs reads the monotonic clock. A wall clock that is set back would keep chunks in memory.
+func (p *Pager) uptimeMs() int64 { return time.Since(p.began).Milliseconds() }
 
 func (p *Pager) add(s *Store) {
 	p.mu.Lock()

@@ -66,7 +66,7 @@ func (d *desk) pageAllOut() {
 // settle takes the time off that chunks stay in memory after they were read.
 func (d *desk) settle() {
 	for h := d.ring.root.next; h != &d.ring.root; h = h.next {
-		h.loadedMs = 0
+		h.keptToMs = 0
 	}
 }
 

@@ -75,11 +75,11 @@ func (s *Store) evict(bytes int64, sparing bool) (freed int64) {
 	if s.closed {
 		return 0
 	}
-	now := time.Now().UnixMilli()
+	now := s.folder.pager.uptimeMs()
 	for h := s.ring.root.next; h != &s.ring.root && freed < bytes; {
 		next := h.next
 		c := h.chunk
-		if h.loaded && !c.writing && now-h.loadedMs >= keepLoaded.Milliseconds() && !(sparing && h.queue.spares(c)) {
+		if h.loaded && !c.writing && now >= h.keptToMs && !(sparing && h.queue.spares(c)) {
 			freed += h.bytes
 			s.pageDown(h.queue, c)
 		}
