@@ -1,4 +1,4 @@
-package sim
+package network
 
 import (
 	"context"
@@ -7,56 +7,63 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"warren/test/fault"
 )
 
-// packetConn is a port for packets.
+// packetsMax is how many unread packets a port keeps.
+const packetsMax = 64
+
+// packetConn is a UDP socket.
 type packetConn struct {
-	host  *host
-	at    netip.AddrPort
-	in    chan packet
-	ended chan struct{}
-	once  sync.Once
+	host   *Host
+	at     netip.AddrPort
+	in     chan packet
+	closed chan struct{}
+	once   sync.Once
 }
 
 type packet struct {
-	from  netip.AddrPort
-	bytes []byte
+	from netip.AddrPort
+	data []byte
 }
 
 // ListenPacket implements port.Network.
-func (h *host) ListenPacket(_ context.Context, addr string) (net.PacketConn, error) {
+func (h *Host) ListenPacket(_ context.Context, addr string) (net.PacketConn, error) {
 	at, err := netip.ParseAddrPort(addr)
 	if err != nil {
 		return nil, err
 	}
 	h.net.mu.Lock()
 	defer h.net.mu.Unlock()
-	p := &packetConn{host: h, at: at, in: make(chan packet, packetsMax), ended: make(chan struct{})}
-	h.net.packets[at] = p
+	p := &packetConn{host: h, at: at, in: make(chan packet, packetsMax), closed: make(chan struct{})}
+	if !h.gone {
+		h.net.packets[at] = p
+	}
 	return p, nil
 }
 
-// WriteTo sends a packet, which is lost if the way is.
+// WriteTo implements net.PacketConn.
 func (p *packetConn) WriteTo(b []byte, a net.Addr) (int, error) {
 	to := a.(*net.UDPAddr).AddrPort()
 	n := p.host.net
 	n.mu.Lock()
-	took, lost := n.travel(way{p.host.machine, machineOf(to.Addr().Unmap())})
+	delay, lost := n.transit(fault.Link{From: p.host.machine, To: machineOf(to.Addr().Unmap())})
 	lost = lost || p.host.gone
 	n.mu.Unlock()
 	if lost {
 		return len(b), nil
 	}
 	sent := packet{p.at, slices.Clone(b)}
-	time.AfterFunc(took, func() {
+	time.AfterFunc(delay, func() {
 		n.mu.Lock()
-		there := n.packets[netip.AddrPortFrom(to.Addr().Unmap(), to.Port())]
+		receiver := n.packets[netip.AddrPortFrom(to.Addr().Unmap(), to.Port())]
 		n.mu.Unlock()
-		if there == nil {
+		if receiver == nil {
 			return
 		}
 		select {
-		case there.in <- sent:
+		case receiver.in <- sent:
 		default:
 		}
 	})
@@ -67,8 +74,8 @@ func (p *packetConn) WriteTo(b []byte, a net.Addr) (int, error) {
 func (p *packetConn) ReadFrom(b []byte) (int, net.Addr, error) {
 	select {
 	case got := <-p.in:
-		return copy(b, got.bytes), net.UDPAddrFromAddrPort(got.from), nil
-	case <-p.ended:
+		return copy(b, got.data), net.UDPAddrFromAddrPort(got.from), nil
+	case <-p.closed:
 		return 0, nil, &net.OpError{Op: "read", Net: "udp", Err: net.ErrClosed}
 	}
 }
@@ -82,7 +89,7 @@ func (p *packetConn) Close() error {
 			delete(n.packets, p.at)
 		}
 		n.mu.Unlock()
-		close(p.ended)
+		close(p.closed)
 	})
 	return nil
 }
@@ -90,7 +97,7 @@ func (p *packetConn) Close() error {
 // LocalAddr implements net.PacketConn.
 func (p *packetConn) LocalAddr() net.Addr { return net.UDPAddrFromAddrPort(p.at) }
 
-// SetDeadline implements net.PacketConn; nobody sets one for packets.
+// SetDeadline implements net.PacketConn. Nodes set no deadlines on packets.
 func (p *packetConn) SetDeadline(time.Time) error { return nil }
 
 // SetReadDeadline implements net.PacketConn.

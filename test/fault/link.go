@@ -1,0 +1,35 @@
+package fault
+
+// Link is one direction between two hosts.
+type Link struct{ From, To int }
+
+// Links returns the links among hosts that a fault of this kind affects. Node and peer are
+// hosts, too. It returns nil for a kind that is not a fault of links.
+func (k Kind) Links(node, peer int, hosts []int) (links []Link) {
+	for _, from := range hosts {
+		for _, to := range hosts {
+			if from != to && k.affects(node, peer, Link{from, to}) {
+				links = append(links, Link{from, to})
+			}
+		}
+	}
+	return links
+}
+
+func (k Kind) affects(node, peer int, l Link) bool {
+	switch k {
+	case Isolate:
+		return l.From == node || l.To == node
+	case Deaf:
+		return l.To == node
+	case Mute:
+		return l.From == node
+	case CutPair:
+		return l == Link{node, peer} || l == Link{peer, node}
+	case OneWay, HoldLink:
+		return l == Link{node, peer}
+	case AllApart, SlowLinks, LossyLinks:
+		return true
+	}
+	return false
+}

@@ -1,0 +1,226 @@
+// Package cluster runs real nodes on a simulated network and simulated disks, and injects
+// faults into them. It is used inside a bubble of testing/synctest.
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"warren/internal/tuning"
+	"warren/test/fault"
+	"warren/test/sim/network"
+)
+
+// Config describes a cluster at its start.
+type Config struct {
+	Seed   uint64
+	Nodes  int
+	Groups int // of queues; with 0 there are two for each node
+	Limits tuning.Limits
+}
+
+// Cluster is a set of machines and their network. It is safe for concurrent use.
+// Nodes are numbered from 1, and a number is never reused.
+type Cluster struct {
+	cfg      Config
+	dir      string // real, with the directories of all machines
+	logStore string
+	window   int // of connections to AMQP clients, in bytes
+	net      *network.Network
+	clients  *network.Host
+	web      *http.Client
+	journal  *journal
+	ctx      context.Context // ends with Stop
+	cancel   context.CancelFunc
+	work     sync.WaitGroup
+
+	// Locks that are held while simulated time passes.
+	crashing, changingMembers, draining semaphore
+
+	mu           sync.Mutex // guards the rest, and the machines
+	rnd          *rand.Rand
+	machines     []*machine // all that ever existed, by number
+	members      []*machine
+	disturbances []*disturbance
+	watching     bool // watchRecovery runs
+	unsettled    bool // a change of members did not finish
+	groups       int  // of queues, at the last health check
+	violations   []string
+}
+
+// Start starts a cluster and returns when it is healthy.
+func Start(cfg Config) (*Cluster, error) {
+	if cfg.Nodes < 1 || cfg.Nodes > membersMax {
+		return nil, fmt.Errorf("%d nodes: must be 1 to %d", cfg.Nodes, membersMax)
+	}
+	dir, err := tempDir()
+	if err != nil {
+		return nil, err
+	}
+	c := &Cluster{
+		cfg: cfg, dir: dir, logStore: "wal", net: network.New(cfg.Seed), journal: &journal{began: time.Now()}, rnd: rand.New(rand.NewPCG(cfg.Seed, 3)),
+		crashing: newSemaphore(), changingMembers: newSemaphore(), draining: newSemaphore(),
+	}
+	c.ctx, c.cancel = context.WithCancel(context.Background())
+	c.window = 2 << 10 << c.rnd.IntN(6)
+	if c.rnd.IntN(boltOneIn) == 0 {
+		c.logStore = "boltdb"
+	}
+	c.clients = c.net.Host(network.Clients)
+	c.web = &http.Client{Transport: c.transport(false)}
+	c.journal.note("start %d nodes with the log store %s and a client window of %d bytes", cfg.Nodes, c.logStore, c.window)
+	c.mu.Lock()
+	for range cfg.Nodes {
+		c.members = append(c.members, c.addMachine(cfg.Nodes))
+	}
+	for _, m := range c.members {
+		c.startProcess(m)
+	}
+	c.mu.Unlock()
+	if err := c.awaitHealth(healMax); err != nil {
+		c.Stop()
+		return nil, fmt.Errorf("the cluster did not start: %w\n%s", err, c.Log())
+	}
+	return c, nil
+}
+
+// boltOneIn is how rarely a cluster keeps the logs of its queues in bolt files.
+const boltOneIn = 8
+
+// tempDir makes a directory for the nodes' real files, in memory where that is possible:
+// syncs to a disk take real time.
+func tempDir() (string, error) {
+	const memory = "/dev/shm"
+	if !strings.HasPrefix(os.TempDir(), memory) {
+		if dir, err := os.MkdirTemp(memory, "warren-sim-"); err == nil {
+			return dir, nil
+		}
+	}
+	return os.MkdirTemp("", "warren-sim-")
+}
+
+// Node maps an index to the number of a current member.
+func (c *Cluster) Node(i int) int { return c.member(i).number }
+
+func (c *Cluster) member(i int) *machine {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.members[modulo(i, len(c.members))]
+}
+
+func (c *Cluster) currentMembers() []*machine {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Clone(c.members)
+}
+
+func modulo(i, n int) int { return (i%n + n) % n }
+
+// DialAMQP connects a client to the node with the given number.
+func (c *Cluster) DialAMQP(ctx context.Context, node int) (net.Conn, error) {
+	return c.clients.Dial(ctx, address(node, amqpPort))
+}
+
+// HTTP returns a client and the base URL for the node with the given number. The
+// administrator is guest, with the password guest.
+func (c *Cluster) HTTP(node int) (*http.Client, string) { return c.web, "http://" + httpAddress(node) }
+
+func (c *Cluster) transport(keepAlive bool) *http.Transport {
+	return &http.Transport{
+		DisableKeepAlives: !keepAlive, DisableCompression: true,
+		DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) { return c.clients.Dial(ctx, addr) },
+	}
+}
+
+// Disturbances returns the faults that were injected so far, without those that were skipped.
+func (c *Cluster) Disturbances() (all []fault.Disturbance) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, d := range c.disturbances {
+		all = append(all, d.Disturbance)
+		all[len(all)-1].Ended = slices.Clone(d.Ended)
+	}
+	return all
+}
+
+// Log returns the timeline of the faults and the end of the nodes' logs.
+func (c *Cluster) Log() string { return c.journal.String() }
+
+// Stop ends all nodes, faults and connections, and removes the files.
+func (c *Cluster) Stop() {
+	c.mu.Lock()
+	c.cancel()
+	for _, m := range c.machines {
+		if m.process != nil {
+			m.detach(killed)
+		}
+	}
+	c.mu.Unlock()
+	c.clients.Kill()
+	done := make(chan struct{})
+	go func() {
+		c.work.Wait()
+		close(done)
+	}()
+	select {
+	case <-done:
+	case <-time.After(2 * stopMax): // the bubble reports the goroutines that are left
+	}
+	time.Sleep(time.Minute) // for goroutines that no node waits for, such as a last probe of memberlist
+	os.RemoveAll(c.dir)
+}
+
+var errStopped = errors.New("the cluster was stopped")
+
+// sleep waits, and reports whether the cluster still runs.
+func (c *Cluster) sleep(d time.Duration) bool {
+	wait(c.ctx.Done(), d)
+	return c.ctx.Err() == nil
+}
+
+// wait reports whether done is closed within d.
+func wait(done <-chan struct{}, d time.Duration) bool {
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-done:
+		return true
+	case <-t.C:
+		return false
+	}
+}
+
+func isClosed(done <-chan struct{}) bool {
+	select {
+	case <-done:
+		return true
+	default:
+		return false
+	}
+}
+
+// semaphore is a lock that a goroutine can wait for without stopping the bubble's clock.
+type semaphore chan struct{}
+
+func newSemaphore() semaphore { return make(semaphore, 1) }
+
+func (s semaphore) lock()   { s <- struct{}{} }
+func (s semaphore) unlock() { <-s }
+
+func (s semaphore) tryLock() bool {
+	select {
+	case s <- struct{}{}:
+		return true
+	default:
+		return false
+	}
+}

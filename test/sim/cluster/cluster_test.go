@@ -1,0 +1,180 @@
+package cluster
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	amqp091 "github.com/rabbitmq/amqp091-go"
+
+	"warren/internal/tuning"
+	"warren/test/fault"
+)
+
+var (
+	firstSeed = flag.Uint64("seed", 1, "the first seed of TestOverlappingFaults")
+	seeds     = flag.Uint64("seeds", 3, "how many seeds TestOverlappingFaults runs")
+)
+
+// simulate runs do on a new cluster, which must be healthy and without violations afterwards.
+func simulate(t *testing.T, cfg Config, do func(*testing.T, *Cluster)) {
+	synctest.Test(t, func(t *testing.T) {
+		c, err := Start(cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer func() {
+			if c.Stop(); t.Failed() {
+				t.Log(c.Log())
+			}
+		}()
+		do(t, c)
+		if err := c.Heal(); err != nil {
+			t.Fatal(err)
+		}
+		for _, v := range c.Inspect() {
+			t.Error(v)
+		}
+		for _, d := range c.Disturbances() {
+			if d.To.Before(d.From) {
+				t.Errorf("%v lasted from %v to %v", d.Fault, d.From, d.To)
+			}
+		}
+	})
+}
+
+// withChannel connects to the member at an index, and declares the queue "q".
+func withChannel(c *Cluster, index int, do func(*amqp091.Channel) error) error {
+	conn, err := amqp091.DialConfig("amqp://guest:guest@simulated/", amqp091.Config{
+		Dial: func(string, string) (net.Conn, error) { return c.DialAMQP(context.Background(), c.Node(index)) },
+	})
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	ch, err := conn.Channel()
+	if err != nil {
+		return err
+	}
+	if _, err := ch.QueueDeclare("q", true, false, false, false, nil); err != nil {
+		return err
+	}
+	return do(ch)
+}
+
+func publish(ch *amqp091.Channel) error {
+	if err := ch.Confirm(false); err != nil {
+		return err
+	}
+	confirm, err := ch.PublishWithDeferredConfirm("", "q", false, false, amqp091.Publishing{DeliveryMode: amqp091.Persistent, Body: make([]byte, 10_000)})
+	if err == nil && !confirm.Wait() {
+		err = fmt.Errorf("the message was not confirmed")
+	}
+	return err
+}
+
+// takeAll deletes the queue and returns how many messages it had.
+func takeAll(t *testing.T, c *Cluster) (count int) {
+	if err := c.Heal(); err != nil {
+		t.Fatal(err)
+	}
+	if err := withChannel(c, 0, func(ch *amqp091.Channel) (err error) {
+		count, err = ch.QueueDelete("q", false, false, false)
+		return err
+	}); err != nil {
+		t.Fatal(err)
+	}
+	return count
+}
+
+func TestEachFaultHasItsEffectAndHeals(t *testing.T) {
+	ending := []fault.Kind{
+		fault.Kill, fault.KillAll, fault.PowerOff, fault.PowerOffAll, fault.Restart, fault.RestartAll, fault.HangDisk, fault.FailSync,
+		fault.RestartLagging, fault.Drain, fault.Shrink, fault.Forget, fault.Recover,
+	}
+	members := map[fault.Kind][]int{fault.Grow: {1, 2, 3, 4}, fault.Shrink: {2, 3}, fault.Forget: {2, 3, 4}, fault.Recover: {3, 4, 5}}
+	for _, kind := range fault.Kinds() {
+		t.Run(string(kind), func(t *testing.T) {
+			simulate(t, Config{Seed: 1, Nodes: 3, Groups: 2}, func(t *testing.T, c *Cluster) {
+				if err := withChannel(c, 1, publish); err != nil {
+					t.Fatal(err)
+				}
+				c.sleep(time.Second) // until every replica has the message
+				f := fault.Draw(rand.New(rand.NewPCG(1, 1)), kind, 3)
+				f.Node, f.Peer = 0, 1
+				var clients sync.WaitGroup
+				if kind == fault.HangDisk || kind == fault.FailSync { // these need a write
+					clients.Go(func() { _ = withChannel(c, 1, publish) })
+				}
+				c.Inject(f)
+				clients.Wait()
+				if takeAll(t, c) == 0 {
+					t.Error("the message is lost")
+				}
+				if d := c.Disturbances(); len(d) != 1 || slices.Contains(d[0].Ended, 1) != slices.Contains(ending, kind) {
+					t.Errorf("disturbances: %+v", d)
+				}
+				for i, want := range members[kind] {
+					if got := c.Node(i + len(members[kind])); got != want {
+						t.Errorf("member %d is node %d, want %d", i, got, want)
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestOverlappingFaults(t *testing.T) {
+	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			rnd := rand.New(rand.NewPCG(seed, 0))
+			cfg := Config{Seed: seed, Nodes: []int{1, 3, 3, 3, 5}[rnd.IntN(5)], Groups: rnd.IntN(4), Limits: tuning.Draw(rnd)}
+			simulate(t, cfg, func(t *testing.T, c *Cluster) {
+				var faults sync.WaitGroup
+				for i := range 5 {
+					f := fault.Draw(rnd, fault.Kinds()[rnd.IntN(len(fault.Kinds()))], cfg.Nodes)
+					faults.Go(func() { _ = withChannel(c, i, publish) }) // a fault may refuse it
+					faults.Go(func() { c.Inject(f) })
+					c.sleep(time.Duration(rnd.Int64N(int64(2 * time.Second))))
+				}
+				faults.Wait()
+				takeAll(t, c)
+			})
+		})
+	}
+}
+
+func TestInspectFindsMemoryThatIsStillHeld(t *testing.T) {
+	simulate(t, Config{Seed: 1, Nodes: 1}, func(t *testing.T, c *Cluster) {
+		if err := withChannel(c, 0, publish); err != nil {
+			t.Fatal(err)
+		}
+		if found := c.inspectMetrics(c.member(0)); len(found) != 1 {
+			t.Errorf("found %q, want the body memory", found)
+		}
+		takeAll(t, c)
+	})
+}
+
+// TestAnIdleClusterWithOneKill is also the measure of the simulator's fixed costs:
+//
+//	go test -cpu 1 -count 100 -run OneKill -cpuprofile cpu.out ./test/sim/cluster
+func TestAnIdleClusterWithOneKill(t *testing.T) {
+	simulate(t, Config{Seed: 1, Nodes: 3, Groups: 2}, func(t *testing.T, c *Cluster) {
+		c.sleep(15 * time.Second)
+		c.Inject(fault.Fault{Kind: fault.Kill, Lasts: time.Second})
+		if err := c.Heal(); err != nil {
+			t.Fatal(err)
+		}
+		if d := c.Disturbances()[0]; d.To.Sub(d.From) > 5*time.Second {
+			t.Errorf("a kill of 1 s disturbed the cluster for %v", d.To.Sub(d.From))
+		}
+	})
+}

@@ -1,0 +1,152 @@
+package cluster
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"path/filepath"
+	"sync"
+	"syscall"
+	"time"
+
+	"warren/storage/vfs"
+)
+
+const (
+	syncMax   = 2 * time.Millisecond // on a healthy disk
+	stallMax  = 4 * time.Second      // a node tolerates this
+	hangLasts = 7 * time.Second      // and not this
+	walDir    = "wal"
+)
+
+var errDisk = fmt.Errorf("the simulated disk has failed: %w", syscall.EIO)
+
+// loss says how a process crashes, and so what remains of its unsynced writes.
+type loss string
+
+const (
+	killed  loss = "is killed"
+	torn    loss = "loses its power and a part of the unsynced writes"
+	emptied loss = "loses its power and all unsynced writes"
+)
+
+func powerLoss(partial bool) loss {
+	if partial {
+		return torn
+	}
+	return emptied
+}
+
+// disk is the in-memory file system of a machine. It does not reserve blocks, which
+// vfs.File permits: files of zeros would fill the memory.
+type disk struct {
+	*vfs.Mem
+
+	mu         sync.Mutex
+	rnd        *rand.Rand
+	stalled    time.Time // syncs wait until then
+	failing    time.Time // the next sync before then fails
+	hasFaulted bool      // a sync has failed or hung, so the node may end itself
+	faultLoss  loss      // how the machine crashes then
+}
+
+func newDisk(m *vfs.Mem, seed uint64) *disk {
+	d := &disk{Mem: m, rnd: rand.New(rand.NewPCG(seed, 2)), faultLoss: killed}
+	m.Inject(d.before)
+	return d
+}
+
+// formatted returns a file system in which dir exists durably.
+func formatted(dir string) *vfs.Mem {
+	m := vfs.NewMem()
+	if err := m.MkdirAll(dir); err != nil {
+		panic(err) // only an injector makes it fail
+	}
+	return m.Crash(vfs.LoseNothing)
+}
+
+// before delays or fails the syncs of the WAL. Other syncs take no time: nodes hold a mutex
+// during some of them, and the clock of a bubble stops while a goroutine waits for one.
+func (d *disk) before(op vfs.Op, name string) (err error) {
+	if op != vfs.OpSync || filepath.Base(filepath.Dir(name)) != walDir {
+		return nil
+	}
+	d.mu.Lock()
+	stall := max(0, time.Until(d.stalled))
+	delay := stall + time.Duration(d.rnd.Int64N(int64(syncMax)))
+	if time.Now().Before(d.failing) {
+		d.failing, err = time.Time{}, errDisk
+	}
+	d.hasFaulted = d.hasFaulted || err != nil || stall > stallMax
+	d.mu.Unlock()
+	time.Sleep(delay)
+	return err
+}
+
+// stall makes syncs wait until lasts is over. It does nothing and reports false during
+// another stall, which it would prolong beyond what a node tolerates.
+func (d *disk) stall(lasts time.Duration, then loss) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if time.Now().Before(d.stalled.Add(time.Second)) {
+		return false
+	}
+	d.stalled, d.faultLoss = time.Now().Add(lasts), then
+	return true
+}
+
+// failSync makes the next sync fail, if there is one within the given time.
+func (d *disk) failSync(within time.Duration, then loss) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.failing, d.faultLoss = time.Now().Add(within), then
+}
+
+func (d *disk) faulted() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.hasFaulted
+}
+
+// lossAfterFault returns how the machine crashes when its node ends itself.
+func (d *disk) lossAfterFault() loss {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.faultLoss
+}
+
+// afterCrash returns a healthy disk with the data that survives a crash, and with the
+// directory from renamed.
+func (d *disk) afterCrash(how loss, from, to string) (*disk, error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	var left *vfs.Mem
+	switch how {
+	case killed:
+		left = d.Crash(vfs.LoseNothing)
+	case torn:
+		left = d.CrashTorn(d.rnd)
+	case emptied:
+		left = d.Crash(vfs.LoseAll)
+	}
+	err := errors.Join(left.Rename(from, to), left.SyncDir(filepath.Dir(to)))
+	return newDisk(left, d.rnd.Uint64()), err
+}
+
+type sparseFile struct{ vfs.File }
+
+// Allocate implements vfs.File.
+func (sparseFile) Allocate(int64) error { return nil }
+
+func sparse(f vfs.File, err error) (vfs.File, error) {
+	if err != nil {
+		return nil, err
+	}
+	return sparseFile{f}, nil
+}
+
+// Create implements vfs.FS.
+func (d *disk) Create(name string) (vfs.File, error) { return sparse(d.Mem.Create(name)) }
+
+// Edit implements vfs.FS.
+func (d *disk) Edit(name string) (vfs.File, error) { return sparse(d.Mem.Edit(name)) }

@@ -1,0 +1,194 @@
+package cluster
+
+import (
+	"slices"
+	"time"
+
+	"warren/test/fault"
+	"warren/test/sim/network"
+)
+
+// disturbance is a fault that has begun. Cluster.mu guards it.
+type disturbance struct {
+	fault.Disturbance
+	over time.Time // zero while the fault lasts
+}
+
+// Inject carries out a fault and returns when it is over. Several may run at once. A fault
+// that cannot apply to the cluster in its present state is skipped.
+func (c *Cluster) Inject(f fault.Fault) {
+	m := c.member(f.Node)
+	switch f.Kind {
+	case fault.Isolate, fault.Deaf, fault.Mute, fault.CutPair, fault.OneWay, fault.AllApart:
+		c.impairLinks(f, network.Impairment{Cut: true})
+	case fault.HoldLink:
+		c.impairLinks(f, network.Impairment{Held: true})
+	case fault.SlowLinks:
+		c.impairLinks(f, network.Impairment{Latency: min(f.Amount, time.Second)})
+	case fault.LossyLinks:
+		c.impairLinks(f, network.Impairment{Loss: float64(f.Percent) / 100})
+	case fault.Kill, fault.PowerOff, fault.Restart:
+		c.restart(f, m)
+	case fault.KillAll, fault.PowerOffAll, fault.RestartAll:
+		c.restart(f, c.allFrom(f.Node)...)
+	case fault.StallDisk, fault.HangDisk, fault.FailSync:
+		c.impairDisk(f, m)
+	case fault.LagMetadata, fault.LagGroup:
+		c.lagLog(f, m)
+	case fault.RestartLagging:
+		c.restartLagging(f, m)
+	case fault.ClockJump:
+		c.jumpClock(f, m)
+	case fault.Drain:
+		c.drain(f, m)
+	case fault.Rebalance:
+		c.rebalance(f)
+	case fault.Grow, fault.Shrink, fault.Forget, fault.Recover:
+		c.changeMembers(f)
+	default:
+		c.report("the simulator does not know the fault %q", f.Kind)
+	}
+}
+
+// begin records the beginning of a fault.
+func (c *Cluster) begin(f fault.Fault) *disturbance {
+	d := &disturbance{Disturbance: fault.Disturbance{Fault: f, From: time.Now(), LosesData: f.Kind == fault.Recover}}
+	if f.Kind == fault.ClockJump {
+		d.ClockShift = f.Amount
+	}
+	c.journal.note("begin %v", f)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.disturbances = append(c.disturbances, d)
+	return d
+}
+
+// end records the end of a fault, and has its To set when the cluster is healthy.
+func (c *Cluster) end(d *disturbance) {
+	c.journal.note("end %v", d.Fault)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	d.over = time.Now()
+	if !c.watching && c.ctx.Err() == nil {
+		c.watching = true
+		c.work.Go(c.watchRecovery)
+	}
+}
+
+func (c *Cluster) skip(f fault.Fault, reason string) { c.journal.note("skip %v: %s", f, reason) }
+
+// noteEnded adds a node to the Ended of each open disturbance: overlapping faults share
+// their effects. The mutex is held.
+func (c *Cluster) noteEnded(m *machine) {
+	for _, d := range c.disturbances {
+		if d.To.IsZero() && !slices.Contains(d.Ended, m.number) {
+			d.Ended = append(d.Ended, m.number)
+		}
+	}
+}
+
+// allFrom returns all machines that are not retired, beginning with the one at an index.
+func (c *Cluster) allFrom(index int) []*machine {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	all := slices.DeleteFunc(slices.Clone(c.machines), func(m *machine) bool { return m.retired })
+	first := modulo(index, len(all))
+	return slices.Concat(all[first:], all[:first])
+}
+
+// peerOf returns the member at an index, or the next one if that is m.
+func (c *Cluster) peerOf(m *machine, index int) *machine {
+	if peer := c.member(index); peer != m {
+		return peer
+	}
+	return c.member(index + 1)
+}
+
+func (c *Cluster) impairLinks(f fault.Fault, i network.Impairment) {
+	if len(c.allFrom(0)) == 1 {
+		c.skip(f, "a single node has no links")
+		return
+	}
+	m := c.member(f.Node)
+	peer := c.peerOf(m, f.Peer)
+	c.mu.Lock()
+	hosts := make([]int, len(c.machines)+membersMax) // with those that may join meanwhile
+	c.mu.Unlock()
+	for n := range hosts {
+		hosts[n] = n + 1
+	}
+	links := f.Kind.Links(m.number, peer.number, hosts)
+	if f.Kind == fault.HoldLink && f.All {
+		links = fault.CutPair.Links(m.number, peer.number, hosts)
+	}
+	defer c.end(c.begin(f))
+	c.journal.note("node is %s, peer is %s", m.name, peer.name)
+	repair := c.net.Impair(links, i)
+	c.sleep(f.Lasts)
+	repair()
+	c.sleep(network.Retransmit + 2*i.Latency) // until the delayed segments have arrived
+}
+
+func (c *Cluster) restart(f fault.Fault, machines ...*machine) {
+	defer c.end(c.begin(f))
+	switch f.Kind {
+	case fault.Kill, fault.KillAll:
+		c.crash(killed, machines...)
+	case fault.PowerOff, fault.PowerOffAll:
+		c.crash(powerLoss(f.Torn), machines...)
+	default:
+		c.stop(machines...)
+	}
+	pause := f.Lasts
+	for _, m := range machines {
+		c.sleep(pause)
+		c.release(m)
+		pause = f.Amount
+	}
+}
+
+// shutDown stops or kills machines, and keeps them down until release.
+func (c *Cluster) shutDown(orderly bool, machines ...*machine) {
+	if orderly {
+		c.stop(machines...)
+	} else {
+		c.crash(killed, machines...)
+	}
+}
+
+func (c *Cluster) impairDisk(f fault.Fault, m *machine) {
+	p := c.running(m)
+	if p == nil || c.logStore != "wal" {
+		c.skip(f, "the node is down, or has its log in real files")
+		return
+	}
+	lasts := min(f.Lasts, stallMax)
+	if f.Kind == fault.HangDisk {
+		lasts = hangLasts
+	}
+	if f.Kind == fault.FailSync {
+		lasts = max(f.Lasts, time.Second)
+		p.disk.failSync(lasts, powerLoss(f.Torn))
+	} else if !p.disk.stall(lasts, powerLoss(f.Torn)) {
+		c.skip(f, "the disk is stalled already")
+		return
+	}
+	defer c.end(c.begin(f))
+	c.journal.note("node is %s", m.name)
+	until := time.Now().Add(lasts + syncMax)
+	wait(p.gone, time.Until(until))
+	c.mu.Lock()
+	kept := m.disk == p.disk // also by an orderly restart
+	c.mu.Unlock()
+	if kept {
+		c.sleep(time.Until(until))
+	}
+}
+
+func (c *Cluster) jumpClock(f fault.Fault, m *machine) {
+	defer c.end(c.begin(f))
+	c.journal.note("node is %s", m.name)
+	m.offset.Add(int64(f.Amount))
+	c.sleep(f.Lasts)
+	m.offset.Add(-int64(f.Amount))
+}

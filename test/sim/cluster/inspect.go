@@ -1,0 +1,96 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// releaseMax is how long nodes may take to release the memory of messages that are gone.
+const releaseMax = 10 * time.Second
+
+// Inspect returns the violations that are visible on the nodes. It is called after Heal,
+// when all queues are empty or deleted.
+func (c *Cluster) Inspect() []string {
+	deadline := time.Now().Add(releaseMax)
+	for _, m := range c.currentMembers() {
+		found := c.inspectMetrics(m)
+		for pause := pollEvery; len(found) > 0 && time.Now().Before(deadline) && c.sleep(pause); pause *= 2 {
+			found = c.inspectMetrics(m)
+		}
+		for _, text := range found {
+			c.report("%s: %s", m.name, text)
+		}
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Clone(c.violations)
+}
+
+// zeroMetrics are the series that are 0 on a healthy node without messages.
+func zeroMetrics() []string {
+	return []string{
+		"warren_state_hash_mismatches_total", "warren_raft_damaged", "warren_raft_rebuilds_total", "warren_damaged_connections_total",
+		"warren_body_memory_bytes", `warren_memory_bytes{owner="transient_bodies"}`, `warren_memory_bytes{owner="outboxes"}`,
+	}
+}
+
+// inspectMetrics returns the lines of a node's metrics that should be 0 and are not.
+func (c *Cluster) inspectMetrics(m *machine) (found []string) {
+	ctx, cancel := context.WithTimeout(c.ctx, commandTimeout)
+	defer cancel()
+	body, err := request(ctx, c.web, m, "/metrics", nil)
+	if err != nil {
+		return []string{"metrics: " + err.Error()}
+	}
+	text := string(body)
+	for _, name := range zeroMetrics() {
+		series := strings.Split(text, "\n"+name)[1:]
+		if len(series) == 0 {
+			found = append(found, "there is no metric "+name)
+		}
+		for _, rest := range series {
+			rest, _, _ = strings.Cut(rest, "\n")
+			if v, err := strconv.ParseFloat(rest[strings.LastIndexByte(rest, ' ')+1:], 64); err != nil || v != 0 {
+				found = append(found, name+rest+", want 0")
+			}
+		}
+	}
+	return found
+}
+
+// inspectLine examines a warning or an error of a node. Unlike its metrics, the log covers
+// the processes that have ended.
+func (c *Cluster) inspectLine(m *machine, l *logLine) {
+	has := func(words string) bool { return strings.Contains(l.message, words) }
+	switch {
+	case has("was counted as ended"):
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.noteEnded(m)
+	case l.level >= slog.LevelError && (has("damaged") || has("and differ") || has("malformed") || has("cannot be applied")):
+		c.report("%s logs: %s", m.name, l.text())
+	}
+}
+
+// violationsMax bounds the violations of a run: the first ones explain the rest.
+const violationsMax = 10
+
+// violate records a violation. The mutex is held.
+func (c *Cluster) violate(format string, args ...any) {
+	if text := fmt.Sprintf(format, args...); c.ctx.Err() == nil && len(c.violations) < violationsMax && !slices.Contains(c.violations, text) {
+		c.violations = append(c.violations, text)
+		c.journal.note("violation: %s", text)
+	}
+}
+
+// report is violate for callers that do not hold the mutex.
+func (c *Cluster) report(format string, args ...any) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.violate(format, args...)
+}

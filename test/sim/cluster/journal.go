@@ -1,0 +1,106 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+)
+
+// tailLines is how many lines of the nodes' logs Log returns.
+const tailLines = 1500
+
+// journal collects the timeline of the faults and the nodes' logs. It formats log
+// records only when they are read, which most runs never do.
+type journal struct {
+	began time.Time
+
+	mu       sync.Mutex
+	timeline []string
+	lines    []logLine
+}
+
+type logLine struct {
+	at      time.Time
+	source  string
+	level   slog.Level
+	message string
+	context []slog.Attr // of the logger
+	attrs   []slog.Attr
+}
+
+// note adds an event to the timeline, and among the nodes' lines.
+func (j *journal) note(format string, args ...any) {
+	text := fmt.Sprintf(format, args...)
+	j.add(logLine{at: time.Now(), source: "=====", message: text})
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.timeline = append(j.timeline, fmt.Sprintf("%8.3f %s", time.Since(j.began).Seconds(), text))
+}
+
+func (j *journal) add(l logLine) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if j.lines = append(j.lines, l); len(j.lines) > 2*tailLines {
+		j.lines = slices.Delete(j.lines, 0, tailLines)
+	}
+}
+
+// String gives times in seconds since the start.
+func (j *journal) String() string {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	var b strings.Builder
+	fmt.Fprintf(&b, "timeline:\n%s\nlogs:\n", strings.Join(j.timeline, "\n"))
+	for _, l := range j.lines[max(0, len(j.lines)-tailLines):] {
+		fmt.Fprintf(&b, "%8.3f %s %s %s\n", l.at.Sub(j.began).Seconds(), l.source, l.level, l.text())
+	}
+	return b.String()
+}
+
+func (l *logLine) text() string {
+	s := l.message
+	for _, a := range slices.Concat(l.context, l.attrs) {
+		if a.Key != "node" || a.Value.String() != l.source {
+			s += " " + a.String()
+		}
+	}
+	return s
+}
+
+// logHandler is the slog.Handler of one process.
+type logHandler struct {
+	cluster *Cluster
+	machine *machine
+	process *process
+	context []slog.Attr
+}
+
+// Enabled implements slog.Handler. A process that has crashed logs nothing.
+func (h *logHandler) Enabled(_ context.Context, level slog.Level) bool {
+	return level >= slog.LevelInfo && !isClosed(h.process.gone)
+}
+
+// Handle implements slog.Handler.
+func (h *logHandler) Handle(_ context.Context, r slog.Record) error {
+	l := logLine{at: r.Time, source: h.machine.name, level: r.Level, message: r.Message, context: h.context}
+	l.attrs = slices.AppendSeq(make([]slog.Attr, 0, r.NumAttrs()), r.Attrs)
+	h.cluster.journal.add(l)
+	if r.Level >= slog.LevelWarn {
+		h.cluster.inspectLine(h.machine, &l)
+	}
+	return nil
+}
+
+// WithAttrs implements slog.Handler.
+func (h *logHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	with := *h
+	with.context = slices.Concat(h.context, attrs)
+	return &with
+}
+
+// WithGroup implements slog.Handler. Keys stay unqualified.
+func (h *logHandler) WithGroup(string) slog.Handler { return h }

@@ -1,0 +1,86 @@
+package cluster
+
+import (
+	"slices"
+	"time"
+
+	"warren/test/fault"
+)
+
+const (
+	// replayWait is how long RestartLagging waits for a node to begin its replay.
+	replayWait = 10 * time.Second
+	// restartPause is how long RestartLagging keeps a node down.
+	restartPause = 100 * time.Millisecond
+)
+
+// lag delays the entries of one log on one machine.
+type lag struct {
+	group uint32
+	delay time.Duration
+	hit   chan struct{} // closed, under Cluster.mu, when it first delays an entry
+	over  chan struct{}
+}
+
+// delayApply is the BeforeApply hook of a process.
+func (c *Cluster) delayApply(m *machine, p *process, group uint32) {
+	var l *lag
+	c.mu.Lock()
+	if i := slices.IndexFunc(m.lags, func(l *lag) bool { return l.group == group }); i >= 0 && m.process == p {
+		if l = m.lags[i]; !isClosed(l.hit) {
+			close(l.hit)
+		}
+	}
+	c.mu.Unlock()
+	if l != nil {
+		wait(l.over, l.delay)
+	}
+}
+
+func (c *Cluster) addLag(m *machine, group uint32, delay time.Duration) *lag {
+	l := &lag{group: group, delay: delay, hit: make(chan struct{}), over: make(chan struct{})}
+	c.journal.note("%s applies the log of group %d late", m.name, group)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	m.lags = append(m.lags, l)
+	return l
+}
+
+func (c *Cluster) removeLag(m *machine, l *lag) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	m.lags = slices.DeleteFunc(m.lags, func(other *lag) bool { return other == l })
+	close(l.over)
+}
+
+func (c *Cluster) lagLog(f fault.Fault, m *machine) {
+	defer c.end(c.begin(f))
+	group := 0
+	if f.Kind == fault.LagGroup {
+		c.mu.Lock()
+		group = 1 + modulo(f.Group, c.groups)
+		c.mu.Unlock()
+	}
+	defer c.removeLag(m, c.addLag(m, uint32(group), f.Amount))
+	c.sleep(f.Lasts)
+}
+
+// restartLagging counts Lasts from the beginning of the replay, which may have to wait for an election.
+func (c *Cluster) restartLagging(f fault.Fault, m *machine) {
+	defer c.end(c.begin(f))
+	machines := []*machine{m}
+	if f.All {
+		machines = c.allFrom(f.Node)
+	}
+	c.shutDown(f.Orderly, machines...)
+	c.sleep(restartPause)
+	var lags []*lag
+	for _, m := range machines {
+		l := c.addLag(m, 0, f.Amount)
+		defer c.removeLag(m, l)
+		lags = append(lags, l)
+		c.release(m)
+	}
+	wait(lags[0].hit, replayWait)
+	c.sleep(f.Lasts)
+}

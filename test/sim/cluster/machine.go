@@ -1,0 +1,281 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"warren/internal/tuning"
+	"warren/node"
+	"warren/test/sim/network"
+)
+
+const (
+	amqpPort    = 5672
+	httpPort    = 15672
+	clusterPort = 25672
+)
+
+const (
+	stopMax      = time.Minute // for an orderly stop
+	restartDelay = time.Second // after a process has ended itself
+)
+
+func address(node int, port uint16) string {
+	return netip.AddrPortFrom(network.Address(node), port).String()
+}
+
+// httpAddress is a loopback address, because a node serves its status to local clients only.
+func httpAddress(node int) string {
+	return netip.AddrPortFrom(network.Loopback(node), httpPort).String()
+}
+
+// machine runs the processes of one node, one after another. Its disk is in memory, except
+// for bolt files and small files, which are in a real directory. Cluster.mu guards it.
+//
+// A goroutine cannot be killed. So a crash gives the machine copies of the disk and of the
+// directory, and disconnects the old process, which then stops without any effect.
+type machine struct {
+	number  int
+	name    string
+	expect  int // node.Config.BootstrapExpect
+	dir     string
+	crashes int
+	disk    *disk
+	process *process // nil while none runs
+	holds   int      // faults that keep the machine down
+	leaving bool     // it is being removed from the cluster
+	retired bool     // it never starts again
+	lags    []*lag
+	offset  atomic.Int64 // of the wall clock
+}
+
+// process is one run of a node.
+type process struct {
+	dir      string
+	disk     *disk
+	host     *network.Host
+	web      *http.Client // for health checks
+	cancel   context.CancelFunc
+	stopping bool          // an orderly stop was requested; Cluster.mu guards it
+	served   chan struct{} // closed when it accepts clients
+	gone     chan struct{} // closed when it has left its machine
+}
+
+// addMachine adds a machine with an empty disk. The mutex is held.
+func (c *Cluster) addMachine(expect int) *machine {
+	m := &machine{number: len(c.machines) + 1, expect: expect}
+	m.name = fmt.Sprint("node", m.number)
+	m.dir = filepath.Join(c.dir, m.name)
+	m.disk = newDisk(formatted(m.dir), c.rnd.Uint64())
+	c.machines = append(c.machines, m)
+	return m
+}
+
+// nodeConfig returns the configuration of a process. The mutex is held.
+func (c *Cluster) nodeConfig(m *machine, p *process) node.Config {
+	cfg := node.Default()
+	cfg.DataDir, cfg.Name, cfg.Groups, cfg.LogStore = p.dir, m.name, c.cfg.Groups, c.logStore
+	cfg.AMQPListen, cfg.HTTPListen, cfg.MetricsListen = address(m.number, amqpPort), httpAddress(m.number), ""
+	cfg.ClusterListen, cfg.ClusterAdvertise = address(m.number, clusterPort), address(m.number, clusterPort)
+	if cfg.BootstrapExpect = m.expect; m.expect != 1 {
+		for _, other := range c.members {
+			cfg.Join = append(cfg.Join, address(other.number, clusterPort))
+		}
+	}
+	cfg.LoopbackUsers = nil
+	cfg.DiskFreeLimitBytes, cfg.BallastBytes = 1, 1 // these concern the real disk
+	cfg.MemoryHighWatermark = 1                     // all nodes share one process
+	cfg.BodyMemoryBytes = 64 << 20
+	cfg.Network, cfg.Files = p.host, p.disk
+	cfg.Tuning = tuning.Tuning{
+		Limits:      c.cfg.Limits,
+		BeforeApply: func(group uint32) { c.delayApply(m, p, group) },
+		ClockOffset: func() time.Duration { return time.Duration(m.offset.Load()) },
+	}
+	cfg.Served = func() {
+		p.host.Refuse(amqpPort, false)
+		close(p.served)
+	}
+	return cfg
+}
+
+// startProcess starts a process unless one runs or the machine must stay down. The mutex is held.
+func (c *Cluster) startProcess(m *machine) {
+	if m.process != nil || m.holds > 0 || m.retired || c.ctx.Err() != nil {
+		return
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	p := &process{
+		dir: m.dir, disk: m.disk, host: c.net.Host(m.number), web: &http.Client{Transport: c.transport(true)},
+		cancel: cancel, served: make(chan struct{}), gone: make(chan struct{}),
+	}
+	p.host.Refuse(amqpPort, true)
+	p.host.SetWindow(amqpPort, c.window)
+	m.process = p
+	c.journal.note("%s starts", m.name)
+	cfg := c.nodeConfig(m, p)
+	var failed atomic.Bool
+	cfg.Fatal = func(err error) {
+		p.host.Kill()
+		if !failed.Swap(true) {
+			c.work.Go(func() { c.endedItself(m, p, err) })
+		}
+	}
+	c.work.Go(func() {
+		err := node.Run(ctx, cfg, slog.New(&logHandler{cluster: c, machine: m, process: p}))
+		if !failed.Load() {
+			c.returned(m, p, err)
+		}
+		<-p.gone
+		c.mu.Lock()
+		copied := m.dir != p.dir
+		c.mu.Unlock()
+		if copied {
+			os.RemoveAll(p.dir)
+		}
+	})
+}
+
+// returned handles the return of node.Run.
+func (c *Cluster) returned(m *machine, p *process, err error) {
+	c.mu.Lock()
+	orderly := m.process == p && p.stopping && err == nil && !p.disk.faulted()
+	if orderly {
+		c.journal.note("%s has stopped", m.name)
+		m.detach(killed)
+		c.startProcess(m)
+	}
+	c.mu.Unlock()
+	if !orderly {
+		c.endedItself(m, p, err)
+	}
+}
+
+// endedItself restarts a process that has failed, as a supervisor does.
+func (c *Cluster) endedItself(m *machine, p *process, err error) {
+	c.quiesce(func() {
+		if m.process != p {
+			return
+		}
+		c.journal.note("%s has ended itself: %v", m.name, err)
+		if expelled := m.leaving && isExpulsion(err); !expelled && !p.disk.faulted() {
+			c.violate("%s ended without an injected cause: %v", m.name, err)
+		}
+		c.noteEnded(m)
+		c.crashProcess(m, p.disk.lossAfterFault())
+		m.holds++
+		c.work.Go(func() {
+			c.sleep(restartDelay)
+			c.release(m)
+		})
+	})
+}
+
+// quiesce calls do with the mutex held, at an instant when no node runs: the clock of a
+// bubble advances only when all goroutines are blocked, and no other timer is due after
+// this odd delay.
+func (c *Cluster) quiesce(do func()) {
+	c.crashing.lock()
+	defer c.crashing.unlock()
+	time.Sleep(137 * time.Nanosecond)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	do()
+}
+
+// crash ends the processes of machines at one instant, and keeps them down until release.
+func (c *Cluster) crash(how loss, machines ...*machine) {
+	c.quiesce(func() {
+		for _, m := range machines {
+			if m.holds++; m.process != nil {
+				c.journal.note("%s %s", m.name, how)
+				c.noteEnded(m)
+				c.crashProcess(m, how)
+			}
+		}
+	})
+}
+
+// crashProcess takes the machine away from its process. It is called through quiesce.
+func (c *Cluster) crashProcess(m *machine, how loss) {
+	m.crashes++
+	dir := filepath.Join(c.dir, fmt.Sprintf("%s.%d", m.name, m.crashes))
+	err := copyDir(m.dir, dir)
+	if err == nil {
+		m.disk, err = m.disk.afterCrash(how, m.dir, dir)
+	}
+	if err != nil {
+		panic(fmt.Sprintf("the simulator cannot copy the files of %s: %v", m.name, err))
+	}
+	m.dir = dir
+	m.detach(how)
+}
+
+// detach disconnects the process and has it stop. The mutex is held.
+func (m *machine) detach(how loss) {
+	p := m.process
+	m.process = nil
+	close(p.gone)
+	if how == killed {
+		p.host.Kill()
+	} else {
+		p.host.PowerOff()
+	}
+	p.web.CloseIdleConnections()
+	p.cancel()
+}
+
+// stop ends the processes of machines in order, and keeps them down until release.
+func (c *Cluster) stop(machines ...*machine) {
+	stopping := map[*machine]*process{}
+	c.mu.Lock()
+	for _, m := range machines {
+		if m.holds++; m.process != nil {
+			c.journal.note("%s is told to stop", m.name)
+			c.noteEnded(m)
+			stopping[m], m.process.stopping = m.process, true
+			m.process.cancel()
+		}
+	}
+	c.mu.Unlock()
+	for _, m := range machines {
+		if p := stopping[m]; p != nil && !wait(p.gone, stopMax) {
+			c.report("%s did not stop within %v", m.name, stopMax)
+			c.crash(killed, m)
+			c.release(m)
+		}
+	}
+}
+
+// release undoes one crash or stop. The machine starts when no other fault keeps it down.
+func (c *Cluster) release(m *machine) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	m.holds--
+	c.startProcess(m)
+}
+
+// retire removes machines from the members, and keeps them from starting again.
+func (c *Cluster) retire(machines ...*machine) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, m := range machines {
+		m.retired = true
+	}
+	c.members = slices.DeleteFunc(c.members, func(m *machine) bool { return m.retired })
+}
+
+// running returns the process of a machine, or nil.
+func (c *Cluster) running(m *machine) *process {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return m.process
+}

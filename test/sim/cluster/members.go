@@ -1,0 +1,180 @@
+package cluster
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+
+	"warren/management/api"
+	"warren/node/recovery"
+	"warren/storage/vfs"
+	"warren/test/fault"
+)
+
+const membersMax = 6
+
+// changeMembers carries out Grow, Shrink, Forget and Recover, one at a time. Each ends only
+// when the cluster is healthy. So at the beginning of the next one every group has as many
+// voters as it can, and the loss of one node of three or more leaves a majority.
+func (c *Cluster) changeMembers(f fault.Fault) {
+	if !c.changingMembers.tryLock() {
+		c.skip(f, "the members are changing already")
+		return
+	}
+	defer c.changingMembers.unlock()
+	c.mu.Lock()
+	n, unsettled := len(c.members), c.unsettled
+	c.mu.Unlock()
+	if unsettled || f.Kind == fault.Grow && n == membersMax || f.Kind != fault.Grow && n == 1 || f.Kind == fault.Forget && n < replication {
+		c.skip(f, "the members do not permit it")
+		return
+	}
+	defer c.end(c.begin(f))
+	var done bool
+	switch m := c.member(f.Node); f.Kind {
+	case fault.Grow:
+		done = c.join(1)
+	case fault.Shrink:
+		done = c.shrink(m, c.peerOf(m, f.Peer))
+	case fault.Forget:
+		done = c.forget(f, m, c.peerOf(m, f.Peer)) && c.join(1)
+	case fault.Recover:
+		done = c.recoverMinority(f) && c.join(n-len(c.currentMembers()))
+	}
+	if !done || c.awaitHealth(retryMax) != nil { // Heal reports the error
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.unsettled = true
+	}
+}
+
+// join starts new nodes. Each becomes a member when it serves clients.
+func (c *Cluster) join(count int) bool {
+	var fresh []*machine
+	c.mu.Lock()
+	for range count {
+		m := c.addMachine(0)
+		c.startProcess(m)
+		fresh = append(fresh, m)
+	}
+	c.mu.Unlock()
+	for _, m := range fresh {
+		joined := c.retry("the join of "+m.name, func() error {
+			_, err := c.serving([]*machine{m})
+			return err
+		})
+		if !joined {
+			return false
+		}
+		c.mu.Lock()
+		c.members = append(c.members, m)
+		c.mu.Unlock()
+	}
+	return true
+}
+
+// remove repeats a command on via until it has removed m from the cluster.
+func (c *Cluster) remove(verb string, m, via *machine) bool {
+	return c.retry(verb+" "+m.name, func() error {
+		err := c.command(via, verb, m.name)
+		if err != nil && strings.Contains(err.Error(), "there is no node "+m.name) && c.hasRemoved(via, m) {
+			return nil // an earlier attempt with an unknown outcome has succeeded
+		}
+		return err
+	})
+}
+
+// hasRemoved reports whether via is ready and does not count m as a member.
+func (c *Cluster) hasRemoved(via, m *machine) bool {
+	p := c.running(via)
+	if p == nil {
+		return false
+	}
+	s, err := c.status(via, p)
+	return err == nil && s.NotReady == "" && !slices.ContainsFunc(s.Members, func(other api.Member) bool { return other.Name == m.name })
+}
+
+func isExpulsion(err error) bool {
+	return err != nil && strings.Contains(err.Error(), "was removed from its cluster")
+}
+
+func (c *Cluster) shrink(m, via *machine) bool {
+	c.mu.Lock()
+	m.leaving = true
+	c.noteEnded(m)
+	c.mu.Unlock()
+	if !c.remove("shrink", m, via) {
+		return false
+	}
+	c.retire(m)
+	c.stop(m)
+	return true
+}
+
+func (c *Cluster) forget(f fault.Fault, m, via *machine) bool {
+	c.retire(m)
+	c.crash(killed, m)
+	c.sleep(f.Lasts)
+	return c.remove("forget_cluster_node", m, via)
+}
+
+// recoverMinority loses a majority of the members, and recovers the others.
+func (c *Cluster) recoverMinority(f fault.Fault) bool {
+	all := c.allFrom(f.Node)
+	split := len(all) - max(1, (len(all)-1)/2)
+	lost, survivors := all[:split], all[split:]
+	c.retire(lost...)
+	c.crash(emptied, lost...)
+	c.sleep(f.Lasts)
+	c.shutDown(f.Orderly, survivors...)
+	err := c.runRecover(survivors)
+	c.journal.note("warren recover: error %v", err)
+	if err != nil {
+		c.report("warren recover failed: %v", err)
+	}
+	for _, m := range survivors {
+		c.release(m)
+	}
+	return err == nil
+}
+
+// runRecover does what `warren recover` does on each of the stopped survivors.
+func (c *Cluster) runRecover(survivors []*machine) (err error) {
+	fatal := func(err error) { c.report("warren recover ended its process: %v", err) }
+	log := slog.New(slog.DiscardHandler)
+	var reports []recovery.Report
+	var dirs []string
+	for _, m := range survivors {
+		c.mu.Lock()
+		dir, d := m.dir, m.disk
+		c.mu.Unlock()
+		reimport, failed := exportDisk(d.Crash(vfs.LoseNothing), dir)
+		if failed != nil {
+			return failed
+		}
+		defer func() {
+			files, failed := reimport()
+			err = errors.Join(err, failed)
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			m.disk = newDisk(files, c.rnd.Uint64())
+		}()
+		r, failed := recovery.Look(c.ctx, dir, fatal, log)
+		if failed != nil {
+			return fmt.Errorf("%s: %w", m.name, failed)
+		}
+		reports, dirs = append(reports, r), append(dirs, dir)
+	}
+	for i, m := range survivors {
+		plan, err := recovery.Decide(slices.Concat(reports[i:], reports[:i]))
+		if err == nil {
+			err = recovery.CarryOut(c.ctx, dirs[i], reports[i], plan, fatal, log)
+		}
+		if err != nil {
+			return fmt.Errorf("%s: %w", m.name, err)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,134 @@
+package cluster
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"time"
+
+	"warren/management/api"
+	"warren/test/fault"
+)
+
+const (
+	commandTimeout = 10 * time.Second
+	retryEvery     = 250 * time.Millisecond
+	// retryMax is how long an operator repeats a command. It outlasts the other faults of a schedule.
+	retryMax = 90 * time.Second
+)
+
+// request sends a GET to a node, or a POST if there is a body, and returns the body of a response with status 200.
+func request(ctx context.Context, web *http.Client, m *machine, path string, body []byte) ([]byte, error) {
+	method := http.MethodGet
+	if body != nil {
+		method = http.MethodPost
+	}
+	req, err := http.NewRequestWithContext(ctx, method, "http://"+httpAddress(m.number)+path, bytes.NewReader(body))
+	if err != nil {
+		return nil, err
+	}
+	req.SetBasicAuth("guest", "guest")
+	resp, err := web.Do(req)
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close()
+	if body, err = io.ReadAll(resp.Body); err == nil && resp.StatusCode != http.StatusOK {
+		err = fmt.Errorf("status %d: %s", resp.StatusCode, bytes.TrimSpace(body))
+	}
+	return body, err
+}
+
+// command runs a verb of `warren ctl` on a node.
+func (c *Cluster) command(m *machine, verb string, args ...string) error {
+	body, err := json.Marshal(api.Request{Verb: verb, Args: args, VHost: "/"})
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(c.ctx, commandTimeout)
+	defer cancel()
+	_, err = request(ctx, c.web, m, api.ControlPath, body)
+	c.journal.note("ctl %s %v on %s: error %v", verb, args, m.name, err)
+	return err
+}
+
+// commandOnce runs a command that has to succeed unless another fault overlaps with d.
+func (c *Cluster) commandOnce(d *disturbance, m *machine, verb string, args ...string) {
+	err := c.command(m, verb, args...)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	overlaps := func(other *disturbance) bool { return other != d && (other.To.IsZero() || other.To.After(d.From)) }
+	if err != nil && !slices.ContainsFunc(c.disturbances, overlaps) {
+		c.violate("%s on %s failed without a cause: %v", verb, m.name, err)
+	}
+}
+
+// retry repeats an action until it succeeds, and reports a violation if it never does.
+func (c *Cluster) retry(action string, try func() error) bool {
+	for began := time.Now(); ; {
+		err := try()
+		if err == nil {
+			return true
+		}
+		if time.Since(began) > retryMax {
+			c.report("%s still fails after %v: %v", action, retryMax, err)
+			return false
+		}
+		if !c.sleep(max(retryEvery, time.Since(began)/10)) {
+			return false
+		}
+	}
+}
+
+func (c *Cluster) rebalance(f fault.Fault) {
+	d := c.begin(f)
+	defer c.end(d)
+	c.commandOnce(d, c.member(f.Peer), "rebalance", "all")
+}
+
+func (c *Cluster) drain(f fault.Fault, m *machine) {
+	if !c.draining.tryLock() {
+		c.skip(f, "another node is being drained")
+		return
+	}
+	defer c.draining.unlock()
+	d := c.begin(f)
+	defer c.end(d)
+	c.mu.Lock()
+	c.noteEnded(m)
+	c.mu.Unlock()
+	c.commandOnce(d, m, "drain")
+	c.sleep(f.Lasts)
+	c.retry("revive on "+m.name, func() error {
+		if c.isLeaving(m) {
+			return nil
+		}
+		return c.command(m, "revive")
+	})
+}
+
+// reviveForgotten ends a maintenance that outlives its fault. A drain whose outcome was
+// unknown can commit after its revive, and a recovery can lose the revive.
+func (c *Cluster) reviveForgotten(m *machine, s *api.Status) {
+	resting := slices.ContainsFunc(s.Members, func(other api.Member) bool { return other.ID == s.NodeID && other.Resting })
+	if !resting || c.isLeaving(m) {
+		return
+	}
+	c.mu.Lock()
+	drained := slices.ContainsFunc(c.disturbances, func(d *disturbance) bool { return d.Fault.Kind == fault.Drain })
+	c.mu.Unlock()
+	if drained && c.draining.tryLock() {
+		defer c.draining.unlock()
+		_ = c.command(m, "revive") // the next health check tries again
+	}
+}
+
+func (c *Cluster) isLeaving(m *machine) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return m.leaving || m.retired
+}

@@ -1,0 +1,272 @@
+package network
+
+import (
+	"io"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+
+	"warren/test/fault"
+)
+
+// conn is one end of a stream. The network's mutex guards it. It supports one Read and
+// one blocked Write at a time.
+type conn struct {
+	stream        *stream
+	peer          *conn
+	host          *Host
+	local, remote netip.AddrPort
+	window        int // limit of peer.unread; 0 for none
+
+	in                          []segment // in flight to this end, or arrived and unread
+	unread                      int       // bytes in these
+	reader, writer              waiter
+	readDeadline, writeDeadline time.Time
+	writeClosed, closed         bool
+	err                         error // that the stream has failed with
+}
+
+// segment is the data of one write, or the end of the stream.
+type segment struct {
+	arrives time.Time
+	data    []byte
+	end     error
+	blocked bool // until the link is repaired
+}
+
+// waiter parks one goroutine until a time that others can change.
+type waiter struct {
+	timer  *time.Timer
+	parked bool
+}
+
+// park releases mu until the given time, or without limit if that is zero.
+func (w *waiter) park(mu *sync.Mutex, until time.Time) {
+	if w.timer == nil {
+		w.timer = time.NewTimer(time.Hour)
+	}
+	w.parked = true
+	w.arm(until)
+	mu.Unlock()
+	<-w.timer.C
+	mu.Lock()
+	w.parked = false
+}
+
+// arm changes when the parked goroutine continues.
+func (w *waiter) arm(at time.Time) {
+	switch {
+	case !w.parked:
+	case at.IsZero():
+		w.timer.Stop()
+	default:
+		w.timer.Reset(time.Until(at))
+	}
+}
+
+func (w *waiter) wake() {
+	if w.parked {
+		w.timer.Reset(0)
+	}
+}
+
+func (c *conn) inbound() fault.Link { return fault.Link{From: c.peer.host.machine, To: c.host.machine} }
+
+func (c *conn) inboundBlocked() bool {
+	return c.stream.dead || c.host.net.impairment(c.inbound()).blocks()
+}
+
+// enqueue has a segment arrive at c, after all earlier ones.
+func (c *conn) enqueue(s segment) {
+	delay, lost := c.host.net.transit(c.inbound())
+	if lost {
+		delay += Retransmit
+	}
+	s.arrives, s.blocked = time.Now().Add(delay), c.inboundBlocked()
+	if len(c.in) > 0 && s.arrives.Before(c.in[len(c.in)-1].arrives) {
+		s.arrives = c.in[len(c.in)-1].arrives
+	}
+	c.in, c.unread = append(c.in, s), c.unread+len(s.data)
+	if len(c.in) == 1 {
+		c.reader.arm(c.nextEvent())
+	}
+}
+
+// nextEvent returns when Read can return, or zero if that is unknown.
+func (c *conn) nextEvent() time.Time {
+	switch {
+	case c.closed || c.err != nil:
+		return time.Now()
+	case len(c.in) > 0 && !c.in[0].blocked && (c.readDeadline.IsZero() || c.in[0].arrives.Before(c.readDeadline)):
+		return c.in[0].arrives
+	}
+	return c.readDeadline
+}
+
+// arrived returns the next segment that can be read, or nil.
+func (c *conn) arrived(now time.Time) *segment {
+	if len(c.in) == 0 || c.in[0].blocked || c.in[0].arrives.After(now) {
+		return nil
+	}
+	return &c.in[0]
+}
+
+func (c *conn) opError(op string, err error) error {
+	if _, ok := err.(syscall.Errno); ok {
+		err = os.NewSyscallError(op, err)
+	}
+	return &net.OpError{Op: op, Net: "tcp", Source: c.LocalAddr(), Addr: c.RemoteAddr(), Err: err}
+}
+
+func expired(deadline, now time.Time) bool { return !deadline.IsZero() && !deadline.After(now) }
+
+// Read implements net.Conn.
+func (c *conn) Read(b []byte) (int, error) {
+	mu := &c.host.net.mu
+	mu.Lock()
+	defer mu.Unlock()
+	for {
+		now := time.Now()
+		switch s := c.arrived(now); {
+		case c.closed:
+			return 0, c.opError("read", net.ErrClosed)
+		case expired(c.readDeadline, now):
+			return 0, c.opError("read", os.ErrDeadlineExceeded)
+		case c.err != nil:
+			return 0, c.opError("read", c.err)
+		case s != nil && s.end == io.EOF:
+			return 0, io.EOF
+		case s != nil && s.end != nil:
+			return 0, c.opError("read", s.end)
+		case s != nil:
+			return c.take(b, now), nil
+		}
+		c.reader.park(mu, c.nextEvent())
+	}
+}
+
+// take fills b with the data that has arrived.
+func (c *conn) take(b []byte, now time.Time) (total int) {
+	for s := c.arrived(now); s != nil && s.end == nil && total < len(b); s = c.arrived(now) {
+		n := copy(b[total:], s.data)
+		total += n
+		if s.data = s.data[n:]; len(s.data) == 0 {
+			c.in = slices.Delete(c.in, 0, 1)
+		}
+	}
+	c.unread -= total
+	c.peer.writer.wake()
+	return total
+}
+
+// Write implements net.Conn.
+func (c *conn) Write(b []byte) (written int, err error) {
+	mu := &c.host.net.mu
+	mu.Lock()
+	defer mu.Unlock()
+	for {
+		n := len(b) - written
+		switch {
+		case c.closed:
+			return written, c.opError("write", net.ErrClosed)
+		case expired(c.writeDeadline, time.Now()):
+			return written, c.opError("write", os.ErrDeadlineExceeded)
+		case c.err != nil:
+			return written, c.opError("write", c.err)
+		case c.writeClosed, c.peer.closed && !c.stream.cut():
+			return written, c.opError("write", syscall.EPIPE)
+		case c.peer.closed:
+			c.stream.unacknowledged = true
+			return len(b), nil
+		case c.window > 0:
+			n = min(n, c.window-c.peer.unread)
+		}
+		if n > 0 {
+			c.peer.enqueue(segment{data: slices.Clone(b[written : written+n])})
+		}
+		if written += n; written == len(b) {
+			return written, nil
+		}
+		c.writer.park(mu, c.writeDeadline)
+	}
+}
+
+// CloseWrite sends the end of the stream.
+func (c *conn) CloseWrite() error {
+	c.host.net.mu.Lock()
+	defer c.host.net.mu.Unlock()
+	c.finish(io.EOF)
+	return nil
+}
+
+func (c *conn) finish(end error) {
+	if !c.writeClosed && !c.peer.closed {
+		c.peer.enqueue(segment{end: end})
+	}
+	c.writeClosed = true
+	c.writer.wake()
+}
+
+// Close implements net.Conn. As with TCP, the peer gets a reset if unread data had arrived.
+func (c *conn) Close() error {
+	c.host.net.mu.Lock()
+	defer c.host.net.mu.Unlock()
+	c.close(false)
+	return nil
+}
+
+func (c *conn) close(silently bool) {
+	if c.closed {
+		return
+	}
+	switch s := c.arrived(time.Now()); {
+	case silently:
+		c.stream.dead = true
+		c.stream.linksChanged()
+	case s != nil && s.end == nil:
+		c.finish(syscall.ECONNRESET)
+	default:
+		c.finish(io.EOF)
+	}
+	c.closed, c.in, c.unread = true, nil, 0
+	c.reader.wake()
+	c.writer.wake()
+	c.peer.writer.wake()
+	c.stream.release()
+}
+
+// LocalAddr implements net.Conn.
+func (c *conn) LocalAddr() net.Addr { return net.TCPAddrFromAddrPort(c.local) }
+
+// RemoteAddr implements net.Conn.
+func (c *conn) RemoteAddr() net.Addr { return net.TCPAddrFromAddrPort(c.remote) }
+
+// SetDeadline implements net.Conn.
+func (c *conn) SetDeadline(t time.Time) error { return c.setDeadlines(&t, &t) }
+
+// SetReadDeadline implements net.Conn.
+func (c *conn) SetReadDeadline(t time.Time) error { return c.setDeadlines(&t, nil) }
+
+// SetWriteDeadline implements net.Conn.
+func (c *conn) SetWriteDeadline(t time.Time) error { return c.setDeadlines(nil, &t) }
+
+func (c *conn) setDeadlines(read, write *time.Time) error {
+	c.host.net.mu.Lock()
+	defer c.host.net.mu.Unlock()
+	if c.closed {
+		return c.opError("set", net.ErrClosed)
+	}
+	if read != nil {
+		c.readDeadline = *read
+		c.reader.arm(c.nextEvent())
+	}
+	if write != nil {
+		c.writeDeadline = *write
+		c.writer.wake()
+	}
+	return nil
+}

@@ -1,0 +1,202 @@
+package network
+
+import (
+	"context"
+	"maps"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+
+	"warren/cluster/port"
+	"warren/test/fault"
+)
+
+// backlog is how many connections may wait for Accept.
+const backlog = 128
+
+// Host is the network interface of one process.
+type Host struct {
+	net     *Network
+	machine int
+
+	// net.mu guards these.
+	refused map[uint16]bool // ports
+	windows map[uint16]int  // by port
+	gone    bool
+}
+
+var _ port.Network = (*Host)(nil)
+
+// Host returns the interface for a new process on a machine. If the machine had lost its
+// power, it now resets the old connections of clients, and those on which the peer retransmits.
+func (n *Network) Host(machine int) *Host {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, s := range slices.Clone(n.streams) {
+		for _, c := range s.ends {
+			if s.dead && c.closed && c.host.machine == machine && (s.unacknowledged || c.peer.host.machine == Clients) && !s.linkCut() {
+				s.fail(syscall.ECONNRESET)
+			}
+		}
+	}
+	return &Host{net: n, machine: machine, refused: map[uint16]bool{}, windows: map[uint16]int{}}
+}
+
+// Refuse sets whether a port refuses connections although it has a listener.
+func (h *Host) Refuse(port uint16, refuse bool) {
+	h.net.mu.Lock()
+	defer h.net.mu.Unlock()
+	h.refused[port] = refuse
+}
+
+// SetWindow makes writes on connections accepted at a port block while the peer has so many
+// bytes unread. Other writes never block: a writer may hold a mutex, and the clock of a
+// bubble stops while a goroutine waits for one.
+func (h *Host) SetWindow(port uint16, bytes int) {
+	h.net.mu.Lock()
+	defer h.net.mu.Unlock()
+	h.windows[port] = bytes
+}
+
+// Kill ends the process. Its peers read the end of their streams.
+func (h *Host) Kill() { h.end(false) }
+
+// PowerOff ends the process without notice to its peers.
+func (h *Host) PowerOff() { h.end(true) }
+
+func (h *Host) end(silently bool) {
+	n := h.net
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	h.gone = true
+	maps.DeleteFunc(n.listeners, func(_ netip.AddrPort, l *listener) bool { return l.host == h })
+	maps.DeleteFunc(n.packets, func(_ netip.AddrPort, p *packetConn) bool { return p.host == h })
+	for _, s := range slices.Clone(n.streams) {
+		for _, c := range s.ends {
+			if c.host == h {
+				c.close(silently)
+			}
+		}
+	}
+}
+
+func opError(op string, err error) error {
+	return &net.OpError{Op: op, Net: "tcp", Err: os.NewSyscallError(op, err)}
+}
+
+// Listen implements port.Network.
+func (h *Host) Listen(_ context.Context, addr string) (net.Listener, error) {
+	at, err := netip.ParseAddrPort(addr)
+	if err != nil {
+		return nil, err
+	}
+	h.net.mu.Lock()
+	defer h.net.mu.Unlock()
+	l := &listener{host: h, at: at, pending: make(chan net.Conn, backlog), closed: make(chan struct{})}
+	switch {
+	case h.gone: // the address belongs to the next process
+	case h.net.listeners[at] != nil:
+		return nil, opError("listen", syscall.EADDRINUSE)
+	default:
+		h.net.listeners[at] = l
+	}
+	return l, nil
+}
+
+// Dial implements port.Network.
+func (h *Host) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	to, err := netip.ParseAddrPort(addr)
+	if err != nil {
+		return nil, err
+	}
+	peer := machineOf(to.Addr())
+	for backoff := Retransmit; ; backoff *= 2 {
+		h.net.mu.Lock()
+		out, synLost := h.net.transit(fault.Link{From: h.machine, To: peer})
+		back, ackLost := h.net.transit(fault.Link{From: peer, To: h.machine})
+		lost := synLost || ackLost || h.gone
+		h.net.mu.Unlock()
+		wait := out + back
+		if lost {
+			wait = backoff
+		}
+		t := time.NewTimer(wait)
+		select {
+		case <-ctx.Done():
+			t.Stop()
+			return nil, &net.OpError{Op: "dial", Net: "tcp", Err: ctx.Err()}
+		case <-t.C:
+		}
+		if !lost {
+			return h.connect(to)
+		}
+	}
+}
+
+func (h *Host) connect(to netip.AddrPort) (net.Conn, error) {
+	n := h.net
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	l := n.listeners[to]
+	if h.gone || l == nil || l.host.refused[to.Port()] || len(l.pending) == backlog {
+		return nil, opError("connect", port.ErrRefused)
+	}
+	n.lastPort = max(n.lastPort+1, firstPort)
+	from := Address(h.machine)
+	if to.Addr().IsLoopback() {
+		from = to.Addr()
+	}
+	s := newStream(h, l.host, netip.AddrPortFrom(from, n.lastPort), to)
+	s.ends[1].window = l.host.windows[to.Port()]
+	n.streams = append(n.streams, s)
+	s.linksChanged() // a link may have been cut during the handshake
+	l.pending <- s.ends[1]
+	return s.ends[0], nil
+}
+
+type listener struct {
+	host    *Host
+	at      netip.AddrPort
+	pending chan net.Conn
+	closed  chan struct{}
+	once    sync.Once
+}
+
+// Accept implements net.Listener.
+func (l *listener) Accept() (net.Conn, error) {
+	select {
+	case c := <-l.pending:
+		return c, nil
+	case <-l.closed:
+		return nil, &net.OpError{Op: "accept", Net: "tcp", Err: net.ErrClosed}
+	}
+}
+
+// Close implements net.Listener.
+func (l *listener) Close() error {
+	l.once.Do(func() {
+		n := l.host.net
+		n.mu.Lock()
+		if n.listeners[l.at] == l {
+			delete(n.listeners, l.at)
+		}
+		n.mu.Unlock()
+		close(l.closed)
+		for {
+			select {
+			case c := <-l.pending:
+				c.Close()
+			default:
+				return
+			}
+		}
+	})
+	return nil
+}
+
+// Addr implements net.Listener.
+func (l *listener) Addr() net.Addr { return net.TCPAddrFromAddrPort(l.at) }

@@ -1,0 +1,105 @@
+// Package network simulates TCP and UDP between numbered machines, inside a bubble of
+// testing/synctest. It opens no socket.
+package network
+
+import (
+	"math/rand/v2"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"warren/test/fault"
+)
+
+const (
+	// userTimeout is how long a connection survives without acknowledgements. Nodes set
+	// TCP_USER_TIMEOUT to this value.
+	userTimeout = 5 * time.Second
+	// Retransmit is the least time that TCP waits before it sends a segment again.
+	Retransmit     = 200 * time.Millisecond
+	defaultLatency = 200 * time.Microsecond
+	firstPort      = 1 << 15 // of the ephemeral ones
+)
+
+// Clients is the number of the machine that all clients run on.
+const Clients = 0
+
+// Impairment is a defect of a link.
+type Impairment struct {
+	Cut     bool          // nothing arrives, and connections time out
+	Held    bool          // nothing arrives, and connections stay
+	Latency time.Duration // mean, one way
+	Loss    float64       // share of the packets
+}
+
+func (i Impairment) blocks() bool { return i.Cut || i.Held }
+
+// rule is one call of Impair.
+type rule struct {
+	links []fault.Link
+	Impairment
+}
+
+// Network connects machines. It is safe for concurrent use.
+type Network struct {
+	mu        sync.Mutex // guards all hosts and connections, too
+	rnd       *rand.Rand
+	rules     []*rule
+	listeners map[netip.AddrPort]*listener
+	packets   map[netip.AddrPort]*packetConn
+	streams   []*stream // in the order of their creation, so that a seed draws the same delays
+	lastPort  uint16
+}
+
+// New returns a network whose delays and losses are drawn from seed.
+func New(seed uint64) *Network {
+	return &Network{
+		rnd: rand.New(rand.NewPCG(seed, 1)), lastPort: firstPort,
+		listeners: map[netip.AddrPort]*listener{}, packets: map[netip.AddrPort]*packetConn{},
+	}
+}
+
+// Address returns the address of a machine, from a block that is reserved for documentation.
+func Address(machine int) netip.Addr { return netip.AddrFrom4([4]byte{192, 0, 2, byte(machine)}) }
+
+// Loopback returns a second address of a machine. Connections to it appear to be local.
+func Loopback(machine int) netip.Addr { return netip.AddrFrom4([4]byte{127, 0, 0, byte(machine)}) }
+
+func machineOf(a netip.Addr) int { return int(a.As4()[3]) }
+
+// Impair adds a defect to links until repair is called. Defects of one link add up.
+func (n *Network) Impair(links []fault.Link, i Impairment) (repair func()) {
+	r := &rule{links, i}
+	n.changeRules(func() { n.rules = append(n.rules, r) })
+	return func() {
+		n.changeRules(func() { n.rules = slices.DeleteFunc(n.rules, func(other *rule) bool { return other == r }) })
+	}
+}
+
+func (n *Network) changeRules(change func()) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	change()
+	for _, s := range n.streams {
+		s.linksChanged()
+	}
+}
+
+// impairment returns the sum of the defects of a link. The mutex is held.
+func (n *Network) impairment(l fault.Link) Impairment {
+	sum := Impairment{Latency: defaultLatency}
+	for _, r := range n.rules {
+		if slices.Contains(r.links, l) {
+			sum = Impairment{sum.Cut || r.Cut, sum.Held || r.Held, max(sum.Latency, r.Latency), max(sum.Loss, r.Loss)}
+		}
+	}
+	return sum
+}
+
+// transit draws how long a packet takes on a link, and whether it is lost. The mutex is held.
+func (n *Network) transit(l fault.Link) (delay time.Duration, lost bool) {
+	i := n.impairment(l)
+	delay = i.Latency/2 + time.Duration(n.rnd.Int64N(int64(i.Latency)+1))
+	return delay, i.blocks() || i.Loss > 0 && n.rnd.Float64() < i.Loss
+}

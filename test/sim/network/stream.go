@@ -1,0 +1,92 @@
+package network
+
+import (
+	"net/netip"
+	"slices"
+	"syscall"
+	"time"
+)
+
+// stream is a TCP connection with both of its ends. The network's mutex guards it.
+type stream struct {
+	net            *Network
+	ends           [2]*conn    // the first one has dialled
+	dead           bool        // the machine of one end has lost its power
+	unacknowledged bool        // the other end has written since
+	timeout        *time.Timer // runs while the stream is cut
+}
+
+func newStream(from, to *Host, local, remote netip.AddrPort) *stream {
+	s := &stream{net: from.net}
+	s.ends = [2]*conn{{stream: s, host: from, local: local, remote: remote}, {stream: s, host: to, local: remote, remote: local}}
+	s.ends[0].peer, s.ends[1].peer = s.ends[1], s.ends[0]
+	return s
+}
+
+func (s *stream) linkCut() bool {
+	return s.net.impairment(s.ends[0].inbound()).Cut || s.net.impairment(s.ends[1].inbound()).Cut
+}
+
+// cut reports whether segments go without acknowledgement.
+func (s *stream) cut() bool { return s.dead || s.linkCut() }
+
+// linksChanged blocks or releases the segments in flight, and starts or stops the timeout.
+func (s *stream) linksChanged() {
+	now := time.Now()
+	for _, c := range s.ends {
+		blocked := c.inboundBlocked()
+		for i := range c.in {
+			seg := &c.in[i]
+			if blocked && seg.arrives.After(now) {
+				seg.blocked = true
+			} else if !blocked && seg.blocked {
+				delay, _ := s.net.transit(c.inbound())
+				seg.arrives, seg.blocked = now.Add(Retransmit+delay), false
+			}
+			if i > 0 && seg.arrives.Before(c.in[i-1].arrives) {
+				seg.arrives = c.in[i-1].arrives
+			}
+		}
+		c.reader.arm(c.nextEvent())
+	}
+	switch cut := s.cut(); {
+	case cut && s.timeout == nil:
+		s.timeout = time.AfterFunc(userTimeout, func() {
+			s.net.mu.Lock()
+			defer s.net.mu.Unlock()
+			if s.timeout != nil { // else it was repaired at this instant
+				s.fail(syscall.ETIMEDOUT)
+			}
+		})
+	case !cut && s.timeout != nil:
+		s.timeout.Stop()
+		s.timeout = nil
+	}
+}
+
+// fail ends the stream for both sides.
+func (s *stream) fail(err error) {
+	for _, c := range s.ends {
+		if c.err == nil {
+			c.err = err
+		}
+		c.reader.wake()
+		c.writer.wake()
+	}
+	s.release()
+}
+
+// release removes the stream from the network if it has ended on both sides.
+func (s *stream) release() {
+	for _, c := range s.ends {
+		if !c.closed && c.err == nil {
+			return
+		}
+	}
+	if s.timeout != nil {
+		s.timeout.Stop()
+	}
+	if i := slices.Index(s.net.streams, s); i >= 0 {
+		s.net.streams = slices.Delete(s.net.streams, i, i+1)
+	}
+}

@@ -1,0 +1,110 @@
+package search
+
+import (
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// TestWorker is the worker of the other tests.
+func TestWorker(t *testing.T) {
+	if !IsWorker() {
+		t.Skip("runs in the workers of a pool")
+	}
+	Serve(func(job []byte) Result {
+		synctest.Test(t, func(*testing.T) { misbehave(string(job)) })
+		return Result{Messages: os.Getpid(), Log: string(job)}
+	})
+}
+
+func misbehave(how string) {
+	switch how {
+	case "panic":
+		go panic("on purpose")
+		synctest.Wait()
+	case "deadlock":
+		<-make(chan int)
+	case "mutex":
+		var mu sync.Mutex
+		for range 2 {
+			mu.Lock()
+		}
+	case "livelock":
+		for {
+			<-time.After(time.Second)
+		}
+	case "race":
+		var shared int
+		go func() { shared++ }()
+		shared++
+		synctest.Wait()
+	}
+}
+
+func TestAFailedJobDoesNotEndTheSearch(t *testing.T) {
+	cases := []struct {
+		job, property, text string
+		tick                time.Duration
+	}{
+		{"panic", Crash, "panic: on purpose", watchdogTick},
+		{"deadlock", Crash, "panic: deadlock", watchdogTick},
+		{"mutex", Hang, "sync.Mutex.Lock", 20 * time.Millisecond},
+		{"livelock", Hang, "", 5 * time.Millisecond},
+		{"race", Crash, "DATA RACE", watchdogTick},
+	}
+	for _, c := range cases {
+		t.Run(c.job, func(t *testing.T) {
+			if c.job == "race" && slowdown() == 1 {
+				t.Skip("needs -race")
+			}
+			p := NewPool(1, "-test.run=^TestWorker$")
+			defer p.Close()
+			p.tick = c.tick
+			if v := p.Run([]byte(c.job)).Violations; len(v) != 1 || v[0].Property != c.property || !strings.Contains(v[0].Text, c.text) {
+				t.Errorf("got %v, want a %s with %q", v, c.property, c.text)
+			}
+			p.tick = watchdogTick
+			if r := p.Run([]byte("next")); r.Log != "next" || len(r.Violations) > 0 {
+				t.Errorf("the next job has the result %+v", r)
+			}
+		})
+	}
+}
+
+func TestAWorkerIsReusedAndThenReplaced(t *testing.T) {
+	p := NewPool(1, "-test.run=^TestWorker$")
+	defer p.Close()
+	var pids []int
+	for range jobsMax + 1 {
+		r := p.Run(nil)
+		if len(r.Violations) > 0 {
+			t.Fatal(r.Violations)
+		}
+		pids = append(pids, r.Messages)
+	}
+	if pids = slices.Compact(pids); len(pids) != 2 {
+		t.Errorf("the jobs ran in the processes %v, want two", pids)
+	}
+}
+
+func TestShrinkKeepsOnlyTheStepsThatMatter(t *testing.T) {
+	steps := make([]int, 100)
+	for i := range steps {
+		steps[i] = i
+	}
+	for _, want := range [][]int{nil, {0}, {99}, {3, 4, 50, 98}} {
+		fails := func(s []int) bool {
+			return !slices.ContainsFunc(want, func(step int) bool { return !slices.Contains(s, step) })
+		}
+		if got := Shrink(steps, fails, time.Minute); !slices.Equal(got, want) {
+			t.Errorf("got %v, want %v", got, want)
+		}
+		if got := Shrink(steps, fails, 0); len(got) != len(steps) {
+			t.Errorf("%d steps are left without a budget", len(got))
+		}
+	}
+}

@@ -1,0 +1,31 @@
+package search
+
+import (
+	"slices"
+	"time"
+)
+
+// Shrink removes steps for as long as the rest still fails, by delta debugging: it tries
+// to remove chunks of half the steps, then of a quarter, down to single steps. It returns
+// when no single step can be removed, or the budget of real time is spent. The steps that
+// it is given are taken to fail, and are not changed.
+func Shrink[S any](steps []S, fails func([]S) bool, budget time.Duration) []S {
+	deadline := time.Now().Add(budget)
+	for size := (len(steps) + 1) / 2; len(steps) > 0; {
+		before := len(steps)
+		// From the end, because later steps depend on earlier ones.
+		for end := len(steps); end > 0; end -= size {
+			if !time.Now().Before(deadline) {
+				return steps
+			}
+			if rest := slices.Concat(steps[:max(0, end-size)], steps[end:]); fails(rest) {
+				steps = rest
+			}
+		}
+		if size == 1 && len(steps) == before {
+			break
+		}
+		size = (min(size, len(steps)) + 1) / 2
+	}
+	return steps
+}
