@@ -41,6 +41,8 @@ type memNet struct {
 	scanned func()
 	// uncommitted entries are what reports say that a leader has besides.
 	uncommitted uint64
+	// muted is the id of a node whose responses to AppendEntries are lost.
+	muted atomic.Value
 }
 
 func (n *memNet) set(id string, g *Group) {
@@ -122,6 +124,9 @@ func (t *memTransport) RequestPreVote(id raft.ServerID, to raft.ServerAddress, q
 // AppendEntries tells the notifier of successes, as the real transport does.
 func (t *memTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress, a *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) error {
 	err := t.InmemTransport.AppendEntries(id, to, a, r)
+	if t.net.muted.Load() == string(to) {
+		return clustertest.Err
+	}
 	if err == nil && r.Success && r.Term == a.Term {
 		t.notifier.Succeeded(string(to), a)
 	}
@@ -142,46 +147,28 @@ func (t *memTransport) Lease(uint64, []string, string, time.Duration) bool { ret
 
 // pass hands a request to Raft as the real transport does.
 func (t *memTransport) pass(rpc raft.RPC) {
-	send := func() bool {
+	if a, ok := rpc.Command.(*raft.AppendEntriesRequest); ok {
+		changed := *a // the sender's own; it may be sent to others
+		rpc.Command = &changed
+	}
+	ended := false
+	r := t.pacer.Load().Pass(rpc, func(rpc raft.RPC) (r raft.RPCResponse) {
+		answer := make(chan raft.RPCResponse, 1)
+		rpc.RespChan = answer
 		select {
 		case t.rpcs <- rpc:
-			return true
 		case <-t.ended:
-			return false
-		}
-	}
-	a, ok := rpc.Command.(*raft.AppendEntriesRequest)
-	p := t.pacer.Load()
-	if err := p.Refuse(rpc.Command); err != nil {
-		rpc.Respond(nil, err)
-		return
-	}
-	if !ok || p == nil {
-		caller, answer := rpc.RespChan, make(chan raft.RPCResponse, 1)
-		if rpc.RespChan = answer; !send() {
-			return
 		}
 		select {
-		case r := <-answer:
-			t.promise.Answered(rpc.Command, r)
-			caller <- r
+		case r = <-answer:
 		case <-t.ended:
+			ended = true
 		}
-		return
-	}
-	caller, answer := rpc.RespChan, make(chan raft.RPCResponse, 1)
-	rpc.RespChan = answer
-	changed := *a // the sender's own; it may be sent to others
-	rpc.Command = &changed
-	says := p.Limit(&changed)
-	if !send() {
-		return
-	}
-	select {
-	case r := <-answer:
-		p.Answered(says, r)
-		caller <- r
-	case <-t.ended:
+		return r
+	})
+	if !ended {
+		t.promise.Answered(rpc.Command, r)
+		rpc.RespChan <- r
 	}
 }
 

@@ -145,7 +145,7 @@ const hangingTerm = 99
 func (f *lagging) raft() {
 	for {
 		select {
-		case rpc := <-f.tr.rpcs:
+		case rpc := <-f.tr.Consumer():
 			if a, ok := rpc.Command.(*raft.AppendEntriesRequest); ok {
 				if a.Term == hangingTerm {
 					<-f.tr.ended

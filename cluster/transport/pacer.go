@@ -25,9 +25,54 @@ type Pacer struct {
 	Committed atomic.Uint64
 }
 
-// Refuse is Check's verdict on a request with entries or a snapshot.
-func (p *Pacer) Refuse(cmd any) error {
-	if p == nil || p.Check == nil || !replicates(cmd) {
+// Pass hands a request to Raft by send, unless Check refuses it, and returns the response.
+func (p *Pacer) Pass(rpc raft.RPC, send func(raft.RPC) raft.RPCResponse) raft.RPCResponse {
+	if p == nil {
+		return send(rpc)
+	}
+	if err := p.refuse(rpc.Command); err != nil {
+		return raft.RPCResponse{Error: err}
+	}
+	switch c := rpc.Command.(type) {
+	case *raft.AppendEntriesRequest:
+		return p.append(c, send)
+	case *raft.InstallSnapshotRequest:
+		if r, has := p.hasPassed(c, send); has {
+			return r
+		}
+	}
+	return send(rpc)
+}
+
+func (p *Pacer) append(a *raft.AppendEntriesRequest, send func(raft.RPC) raft.RPCResponse) raft.RPCResponse {
+	says := p.Limit(a)
+	r := send(raft.RPC{Command: a})
+	p.Answered(says, r)
+	return r
+}
+
+// hasPassed answers a snapshot whose last entry the replica has already. A leader sends one if it has
+// lost the responses to the entries. Raft v1.8.0 would install it: the state and the members would go
+// back to the snapshot's, and the later entries would stay in the log, so that a membership change
+// among them would not be read again.
+//
+// So Raft first gets a request without entries that names the snapshot's last one. Success is a safe
+// response to the snapshot: the replica's log is the leader's up to there, durably, and the leader
+// concludes no more from it. A snapshot covers committed entries only, so the request may say so.
+func (p *Pacer) hasPassed(s *raft.InstallSnapshotRequest, send func(raft.RPC) raft.RPCResponse) (_ raft.RPCResponse, has bool) {
+	r := p.append(&raft.AppendEntriesRequest{
+		RPCHeader: s.RPCHeader, Term: s.Term, PrevLogEntry: s.LastLogIndex, PrevLogTerm: s.LastLogTerm, LeaderCommitIndex: s.LastLogIndex,
+	}, send)
+	a, ok := r.Response.(*raft.AppendEntriesResponse)
+	if r.Error != nil || !ok || !a.Success {
+		return raft.RPCResponse{}, false
+	}
+	return raft.RPCResponse{Response: &raft.InstallSnapshotResponse{RPCHeader: a.RPCHeader, Term: a.Term, Success: true}}, true
+}
+
+// refuse is Check's verdict on a request with entries or a snapshot.
+func (p *Pacer) refuse(cmd any) error {
+	if p.Check == nil || !replicates(cmd) {
 		return nil
 	}
 	if a, ok := cmd.(*raft.AppendEntriesRequest); ok {

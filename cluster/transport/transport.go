@@ -167,26 +167,15 @@ func (t *Transport) ask(rpc raft.RPC) raft.RPCResponse {
 	if r, kept := t.Votes.Keep(rpc.Command, t.header()); kept {
 		return r
 	}
-	a, ok := rpc.Command.(*raft.AppendEntriesRequest)
-	if ok && !isHeartbeat(a) { // it can arrive before the group has set its Pacer, and must not bypass that
+	if replicates(rpc.Command) { // it can arrive before the group has set its Pacer, and must not bypass that
 		select {
 		case <-t.consumed:
 		case <-t.ended:
 			return raft.RPCResponse{Error: errGroupGone}
 		}
 	}
-	p := t.pacer.Load()
-	if err := p.Refuse(rpc.Command); err != nil {
-		return raft.RPCResponse{Error: err}
-	}
-	if !ok || p == nil {
-		r := t.pass(rpc)
-		t.Votes.Answered(rpc.Command, r)
-		return r
-	}
-	says := p.Limit(a)
-	r := t.pass(rpc)
-	p.Answered(says, r)
+	r := t.pacer.Load().Pass(rpc, t.pass)
+	t.Votes.Answered(rpc.Command, r)
 	return r
 }
 

@@ -1,0 +1,69 @@
+package raftgroup
+
+import (
+	"io"
+	"testing"
+	"time"
+
+	"warren/cluster/clustertest"
+)
+
+// slowSnapshots is a journal whose snapshots are written only when finish is closed.
+type slowSnapshots struct {
+	*journal
+	writing chan<- struct{}
+	finish  <-chan struct{}
+}
+
+type slowSnapshot struct {
+	Snapshot
+	of slowSnapshots
+}
+
+func (m slowSnapshots) Snapshot() (Snapshot, error) {
+	s, err := m.journal.Snapshot()
+	return slowSnapshot{s, m}, err
+}
+
+func (s slowSnapshot) WriteTo(w io.Writer) (int64, error) {
+	s.of.writing <- struct{}{}
+	<-s.of.finish
+	return s.Snapshot.WriteTo(w)
+}
+
+// A leader that has lost a follower's responses sends it a snapshot that is older than its log.
+func TestASnapshotThatAFollowerHasPassedDoesNotUndoAMembershipChange(t *testing.T) {
+	clustertest.Bubble(t, func(t *testing.T) {
+		writing, finish := make(chan struct{}), make(chan struct{})
+		c := newMemCluster(t, 4, 4, false)
+		c.dress = func(n *memNode) Machine { return slowSnapshots{n.machine, writing, finish} }
+		c.start()
+		defer c.stop()
+		leader := c.leader()
+		rest := c.others(leader)
+		muted, removed, third := rest[0], rest[1], rest[2]
+		c.mustPropose(leader, "acknowledged")
+		c.converged(leader)
+
+		c.net.muted.Store(muted.id)
+		c.mustProposeMany(leader, "in the snapshot ", 2)
+		taken := make(chan error)
+		go func() { taken <- leader.group.Snapshot(t.Context()) }()
+		<-writing
+		clustertest.Must(t, leader.group.RemoveServer(t.Context(), removed.id, 0))
+		c.close(removed)
+		c.eventually("the removal to arrive", func() bool { return muted.group.LastIndex() == leader.group.LastIndex() })
+		c.mustProposeMany(leader, "more than the log keeps ", 2*trailingEntries)
+		close(finish)
+		clustertest.Must(t, <-taken)
+		clustertest.Pause(time.Minute) // the request that was built before the log was cut has failed
+		c.net.muted.Store("")
+		c.converged(leader)
+
+		c.net.isolate(third.id, true)
+		c.mustPropose(leader, "on two replicas") // so only the muted one can be elected
+		c.net.isolate(leader.id, true)
+		c.net.isolate(third.id, false)
+		c.mustPropose(c.leader(muted), "by two of three")
+	})
+}
