@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"maps"
 	"net"
+	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"sync"
 	"time"
 
@@ -180,6 +182,18 @@ func (c *Cluster) folder() raftgroup.Folder {
 // keeps there next to what the cluster does.
 func (c *Cluster) GroupDir(gid uint64) string {
 	return c.folder().Dir(gid)
+}
+
+// StoredGroups returns the groups that have a folder in the data directory, in ascending order.
+func (c *Cluster) StoredGroups() (gids []uint64, err error) {
+	entries, err := os.ReadDir(string(c.folder()))
+	for _, e := range entries {
+		if gid, err := strconv.ParseUint(e.Name(), 16, 64); err == nil {
+			gids = append(gids, gid)
+		}
+	}
+	slices.Sort(gids)
+	return slices.Compact(gids), err
 }
 
 // HasGroup reports whether the data directory has a replica of a group, damaged or not.

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 
 	"warren/cluster/identity"
 	"warren/cluster/raftgroup"
@@ -40,13 +38,12 @@ func (s Survivor) Identity() *identity.File { return s.node.identity.Get() }
 
 // Standings are how far its replicas are, the metadata's first.
 func (s Survivor) Standings() (all []raftgroup.Standing, err error) {
-	entries, err := os.ReadDir(string(s.node.folder()))
+	stored, err := s.node.StoredGroups()
 	if err != nil {
 		return nil, err
 	}
-	for _, e := range entries {
-		gid, err := strconv.ParseUint(e.Name(), 16, 64)
-		if err != nil || !s.node.HasGroup(gid) {
+	for _, gid := range stored {
+		if !s.node.HasGroup(gid) {
 			continue
 		}
 		one, err := s.node.folder().Standing(s.node.environment(), gid, gid == 0, s.node.log)
@@ -55,7 +52,6 @@ func (s Survivor) Standings() (all []raftgroup.Standing, err error) {
 		}
 		all = append(all, one)
 	}
-	slices.SortFunc(all, func(a, b raftgroup.Standing) int { return cmp.Compare(a.Group, b.Group) })
 	return all, nil
 }
 

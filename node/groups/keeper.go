@@ -130,7 +130,15 @@ func (k *Keeper) Reopen(now time.Time) {
 	var work sync.WaitGroup
 	defer work.Wait()
 	room := make(chan struct{}, openingMax)
-	for id := mq.GroupID(1); id <= Max; id++ {
+	stored, err := k.cluster.StoredGroups()
+	if err != nil { // Sync opens those that the metadata name
+		k.slog.Warn("the replicas in the data directory cannot be listed", "err", err)
+	}
+	for _, gid := range stored {
+		if gid < 1 || gid > Max {
+			continue
+		}
+		id := mq.GroupID(gid)
 		if k.cluster.HasLeft(uint64(id)) { // a crash may have kept some of it
 			k.giveUp(id)
 			if err := k.removeReplica(id); err != nil {
