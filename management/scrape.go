@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
@@ -30,20 +31,20 @@ func RunMetrics(ctx context.Context, ln Port, source Source, version string, log
 	return serve(ctx, ln, mux, writeTimeout, log)
 }
 
-// serveMetrics has metrics at RabbitMQ's four addresses.
+// serveMetrics has metrics at RabbitMQ's four addresses. The registries of the last three are
+// built on first use: most nodes are never asked for them.
 func serveMetrics(mux *http.ServeMux, source Source, version string) {
 	all := registry(source, version, "aggregated")
 	mux.Handle("GET /metrics", promhttp.HandlerFor(all, promhttp.HandlerOpts{MaxRequestsInFlight: scrapesMax, Timeout: writeTimeout / 2}))
 	places := make(chan struct{}, scrapesMax)
-	perObject := registry(source, version, "per-object")
+	perObject := sync.OnceValue(func() *prometheus.Registry { return registry(source, version, "per-object") })
 	mux.HandleFunc("GET /metrics/per-object", scrape(places, func(w io.Writer, _ *http.Request) error {
-		if err := writeFamilies(w, perObject, func(name string) bool { return !isSum(name) }); err != nil {
+		if err := writeFamilies(w, perObject(), func(name string) bool { return !isSum(name) }); err != nil {
 			return err
 		}
 		return objects.WriteAll(w, source)
 	}))
-	detailed := prometheus.NewRegistry()
-	detailed.MustRegister(newCollector(source, version, "detailed"))
+	detailed := nodeRegistry(source, version, "detailed")
 	mux.HandleFunc("GET /metrics/detailed", func(w http.ResponseWriter, r *http.Request) {
 		q, err := objects.ParseQuery(r.URL.Query())
 		if err != nil {
@@ -51,18 +52,17 @@ func serveMetrics(mux *http.ServeMux, source Source, version string) {
 			return
 		}
 		scrape(places, func(w io.Writer, _ *http.Request) error {
-			if err := writeFamilies(w, detailed, isAboutNode); err != nil {
+			if err := writeFamilies(w, detailed(), isAboutNode); err != nil {
 				return err
 			}
 			return objects.WriteDetailed(w, source, &q)
 		})(w, r)
 	})
-	memory := prometheus.NewRegistry()
-	memory.MustRegister(newCollector(source, version, "memory-breakdown"))
+	memory := nodeRegistry(source, version, "memory-breakdown")
 	mux.HandleFunc("GET /metrics/memory-breakdown", scrape(places, func(w io.Writer, _ *http.Request) error {
 		f := source.OwnFigures()
 		writeMemory(w, &f)
-		return writeFamilies(w, memory, isAboutNode)
+		return writeFamilies(w, memory(), isAboutNode)
 	}))
 }
 
@@ -77,6 +77,15 @@ func registry(source Source, version, endpoint string) *prometheus.Registry {
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{Namespace: "rabbitmq"}),
 	)
 	return r
+}
+
+// nodeRegistry returns a function that builds, once, a registry with the node's figures alone.
+func nodeRegistry(source Source, version, endpoint string) func() *prometheus.Registry {
+	return sync.OnceValue(func() *prometheus.Registry {
+		r := prometheus.NewRegistry()
+		r.MustRegister(newCollector(source, version, endpoint))
+		return r
+	})
 }
 
 // isSum reports whether a metric adds up what is known of single objects.
