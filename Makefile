@@ -41,8 +41,13 @@ windows-test: ## warren.exe under Wine, with RabbitMQ's tutorials; on Debian: ap
 chaos: build ## ROUNDS=20 rounds of kill -9; SEED=n repeats the moments of a run
 	WARREN_BINARY=$(CURDIR)/bin/warren ROUNDS=$(ROUNDS) go test -count=1 -v -parallel 4 -timeout 2h ./test/chaos
 
-simulate: ## HOURS=24 of clusters with simulated faults, an hour for each seed; SEED=n is the first
-	HOURS=$(or $(HOURS),1) SEED=$(SEED) nice go test -count=1 -v -timeout 0 -run Schedules ./test/sim
+simulate: TIME = $(if $(SCHEDULES),,2m)
+simulate: ## the model checker: random schedules from SEED=1 on, for TIME=2m or until SCHEDULES=n have run
+	@go test -c -o bin/sim.test ./test/sim
+	@SEED=$(SEED) TIME=$(TIME) SCHEDULES=$(SCHEDULES) bash -o pipefail -c 'bin/sim.test -test.run ^TestSchedules$$ | grep --line-buffered -vx PASS'
+
+replay: ## runs the file SCHEDULE= that the model checker has saved, RUNS=3 times
+	SCHEDULE=$(abspath $(SCHEDULE)) go test -count=1 -v -run TestStoredSchedules ./test/sim
 
 partition: build ## SEEDS=20 schedules of networks and nodes that fail, as root, JOBS=3 at once: a table; NODES=3, SEED=n, KINDS=flap,loss
 	WARREN_BINARY=$(CURDIR)/bin/warren SEEDS=$(SEEDS) JOBS=$(JOBS) NODES=$(NODES) SEED=$(SEED) KINDS=$(KINDS) go test -count=1 -v -timeout 24h -run TestSchedules ./test/partition
@@ -132,4 +137,4 @@ fuzz: ## every fuzz test for FUZZTIME=60s
 		done; \
 	done
 
-.PHONY: help alerts build check test failover bench bench-backlog bench-queues bench-connections bench-delays bench-large bench-compare clients-full chaos partition torture bitrot amplification upgrade-test growth fixtures landed conform conform-rabbitmq contract package package-test chart chart-test fuzz
+.PHONY: help simulate replay alerts build check test failover bench bench-backlog bench-queues bench-connections bench-delays bench-large bench-compare clients-full chaos partition torture bitrot amplification upgrade-test growth fixtures landed conform conform-rabbitmq contract package package-test chart chart-test fuzz

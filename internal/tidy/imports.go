@@ -80,7 +80,13 @@ var own = map[string][]string{
 	"node/listener":      {"management", "node/certificate"},
 	"internal/tidy":      {},
 	"deploy":             {},
-	"test/sim":           {"node", "cluster", "internal/tuning", "storage/vfs", "management", "test"},
+	"test/sim":           {"management", "test"},
+	"test/sim/cluster":   {"node", "cluster", "internal/tuning", "storage/vfs", "management", "test"},
+	"test/sim/network":   {"cluster/port"},
+	"test/sim/client":    {"mq", "amqp/wire", "management", "test"},
+	"test/sim/schedule":  {"internal/tuning", "test/fault"},
+	"test/sim/history":   {"test/fault", "test/sim/schedule"},
+	"test/sim/model":     {"test/fault", "test/sim/history", "test/sim/schedule"},           // none of the engine
 	"test":               {"test", "internal/tuning", "management", "auth/oauth/oauthtest"}, // management: what the harness reads off a node
 }
 

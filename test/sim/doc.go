@@ -1,4 +1,4 @@
-// Package sim has whole clusters live through faults in simulated time: real nodes, on a network
-// and on disks in memory, in a bubble of testing/synctest, whose clock goes on as soon as
-// everybody waits. It is all tests. docs/testing.md says what it can and cannot find.
+// Package sim is the model checker. It runs generated schedules on clusters of real nodes, on a
+// network and disks in memory and in simulated time, and holds each history against a reference
+// model. docs/testing.md describes its use and its limits.
 package sim

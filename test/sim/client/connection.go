@@ -1,0 +1,211 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"time"
+
+	"warren/amqp/wire"
+	"warren/mq"
+	"warren/test/sim/history"
+	"warren/test/sim/schedule"
+)
+
+const (
+	dialWait      = time.Second
+	handshakeWait = 5 * time.Second
+	frameMax      = wire.FrameMaxDefault
+	// noticeDelay bounds the time from the broker's decision to close a connection until the client
+	// reads that: it may have stopped reading for a second.
+	noticeDelay = 1500 * time.Millisecond
+)
+
+// errRefused says that the broker closed a connection during the handshake.
+var errRefused = errors.New("connection refused by the broker")
+
+// connection is an AMQP connection with at most one open channel.
+type connection struct {
+	driver *Driver
+	client *client // nil for a login probe
+	record *history.Connection
+	socket net.Conn
+	reader *wire.Reader
+	ended  chan struct{}
+
+	channel     *channel
+	lastChannel uint16
+	closing     bool      // connection.close was sent
+	resumeAt    time.Time // the client reads nothing until then
+}
+
+// connect logs in for a client, or for a probe as the restricted user if c is nil. It records the
+// logins of that user. If it fails, refused tells a refusal from a failure of the node.
+func (d *Driver) connect(node int, c *client, password string) (conn *connection, refused bool) {
+	restricted := c == nil || c.Restricted
+	user, login := d.name, new(history.Request)
+	d.mu.Lock()
+	if restricted {
+		login = d.request(schedule.Step{Op: schedule.Login, Password: password}, nil)
+	} else {
+		user, password = adminUser, adminPassword
+	}
+	d.mu.Unlock()
+	conn = &connection{
+		driver: d, client: c, ended: make(chan struct{}),
+		record: &history.Connection{Node: node, Restricted: restricted, End: history.Span{From: history.Never, To: history.Never}},
+	}
+	err := conn.dial(user, password)
+
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	login.To, login.Outcome = d.now(), history.Done
+	if err != nil {
+		login.Outcome, login.Error = history.Refused, err.Error()
+		return nil, errors.Is(err, errRefused)
+	}
+	if c != nil {
+		c.connection = conn
+	}
+	d.readers.Go(conn.read)
+	return conn, false
+}
+
+func (c *connection) dial(user, password string) (err error) {
+	ctx, cancel := context.WithTimeout(context.Background(), dialWait)
+	defer cancel()
+	if c.socket, err = c.driver.broker.DialAMQP(ctx, c.record.Node); err != nil {
+		return err
+	}
+	c.reader = wire.NewReader(c.socket, frameMax)
+	_ = c.socket.SetDeadline(time.Now().Add(handshakeWait)) // a failed socket fails the handshake
+	if err := c.handshake(user, password); err != nil {
+		c.socket.Close()
+		return err
+	}
+	return c.socket.SetDeadline(time.Time{})
+}
+
+func (c *connection) handshake(user, password string) error {
+	c.write([]byte(wire.ProtocolHeader))
+	for {
+		f, err := c.reader.Next()
+		if err != nil {
+			return err
+		}
+		m, err := wire.ParseMethod(f.Payload)
+		switch m := m.(type) {
+		case *wire.ConnectionStart:
+			capabilities := mq.Table{{Key: "consumer_cancel_notify", Value: true}, {Key: "authentication_failure_close", Value: true}}
+			c.send(0, wire.ConnectionStartOk{
+				ClientProperties: mq.Table{{Key: "capabilities", Value: capabilities}},
+				Mechanism:        "PLAIN", Response: "\x00" + user + "\x00" + password, Locale: "en_US",
+			})
+		case *wire.ConnectionTune:
+			c.send(0, wire.ConnectionTuneOk{ChannelMax: m.ChannelMax, FrameMax: frameMax})
+			c.send(0, wire.ConnectionOpen{VirtualHost: c.driver.name})
+		case *wire.ConnectionOpenOk:
+			return nil
+		case *wire.ConnectionClose:
+			if m.ReplyCode == mq.AccessRefused || m.ReplyCode == mq.NotAllowed {
+				return fmt.Errorf("%w: %s", errRefused, m.ReplyText)
+			}
+			return errors.New(m.ReplyText)
+		default:
+			return fmt.Errorf("unexpected %T in the handshake: %w", m, err)
+		}
+	}
+}
+
+// write ignores errors: the reader sees that the socket has failed.
+func (c *connection) write(b []byte) { _, _ = c.socket.Write(b) }
+
+func (c *connection) send(channel uint16, m wire.Method) { c.write(wire.AppendMethod(nil, channel, m)) }
+
+// read handles frames until the connection ends.
+func (c *connection) read() {
+	d := c.driver
+	for {
+		f, err := c.reader.Next()
+		d.mu.Lock()
+		if wait := time.Until(c.resumeAt); wait > 0 {
+			d.mu.Unlock()
+			pause(wait)
+			d.mu.Lock()
+		}
+		if err == nil && c.isOpen() {
+			err = c.handle(f)
+		}
+		if err != nil {
+			c.end(history.Lost)
+		}
+		open := c.isOpen()
+		d.mu.Unlock()
+		if !open {
+			return
+		}
+	}
+}
+
+func (c *connection) isOpen() bool { return c.record.End.To == history.Never }
+
+func (c *connection) handle(f wire.Frame) error {
+	if f.Channel != 0 {
+		if ch := c.channel; ch != nil && ch.number == f.Channel {
+			return ch.handle(f)
+		}
+		return nil
+	}
+	if f.Type != wire.FrameMethod {
+		return nil
+	}
+	m, err := wire.ParseMethod(f.Payload)
+	switch m.(type) {
+	case *wire.ConnectionClose:
+		c.send(0, wire.ConnectionCloseOk{})
+		c.end(history.Lost)
+	case *wire.ConnectionCloseOk:
+		c.end(history.Closed)
+	}
+	return err
+}
+
+// close performs the closing handshake.
+func (c *connection) close() {
+	d := c.driver
+	d.mu.Lock()
+	if c.isOpen() {
+		c.closing, c.record.End.From = true, d.now()
+		if c.channel != nil {
+			c.channel.beginClose(c.record.End.From)
+		}
+		c.send(0, wire.ConnectionClose{ReplyCode: 200})
+	}
+	d.mu.Unlock()
+	await(c.ended, responseWait)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	c.end(history.Lost)
+}
+
+// end closes the socket, unless the connection has ended. The driver's mutex is held.
+func (c *connection) end(how history.Ending) {
+	if !c.isOpen() {
+		return
+	}
+	now := c.driver.now()
+	from := now
+	if how == history.Lost {
+		from -= noticeDelay
+	}
+	c.record.End = history.Span{From: min(c.record.End.From, from), To: now}
+	if c.channel != nil {
+		c.channel.end(how, c.record.End.From)
+	}
+	if c.client != nil {
+		c.client.connection = nil
+	}
+	c.socket.Close()
+	close(c.ended)
+}

@@ -1,0 +1,241 @@
+package client
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"warren/amqp/wire"
+	"warren/test/sim/history"
+	"warren/test/sim/schedule"
+)
+
+// refusalsMax is how often consumers reject or requeue one message before they acknowledge it.
+// It ends the cycles of a schedule.
+const refusalsMax = 4
+
+// deliveries is the consuming side of a channel.
+type deliveries struct {
+	consumers    []*consumer
+	prefetch     int
+	sharedLimit  bool // a global prefetch was set
+	incoming     incoming
+	gets         int    // messages that the current Get step has received
+	held         []held // not settled
+	unapplied    []held // settled in the open transaction
+	commitQueued bool
+}
+
+type consumer struct {
+	tag      string
+	record   *history.Consumer
+	received int
+}
+
+type held struct {
+	tag        uint64
+	record     *history.Delivery
+	settlement schedule.Settlement
+}
+
+// incoming is a message whose frames are arriving.
+type incoming struct {
+	method     wire.Method
+	properties wire.Properties
+	size       uint64
+	body       []byte
+}
+
+func (ch *channel) consume(s schedule.Step) *history.Request {
+	tag := fmt.Sprint("consumer-", ch.nextTag())
+	m := wire.BasicConsume{Queue: s.Queue, ConsumerTag: tag, NoAck: s.NoAck, Exclusive: s.Exclusive, Arguments: table(s.Args)}
+	return ch.call(s, m, func(r *history.Request) func() {
+		c := &history.Consumer{Start: r, Prefetch: ch.prefetch, End: history.Span{From: history.Never, To: history.Never}}
+		if ch.sharedLimit {
+			c.Prefetch = -1
+		}
+		ch.driver.history.Consumers = append(ch.driver.history.Consumers, c)
+		ch.consumers = append(ch.consumers, &consumer{tag: tag, record: c})
+		return nil
+	})
+}
+
+func (ch *channel) nextTag() int {
+	ch.driver.mu.Lock()
+	defer ch.driver.mu.Unlock()
+	return len(ch.driver.history.Consumers)
+}
+
+func (ch *channel) cancel(s schedule.Step) {
+	ch.driver.mu.Lock()
+	oldest := slices.Clone(ch.consumers[:min(1, len(ch.consumers))])
+	ch.driver.mu.Unlock()
+	for _, c := range oldest {
+		s.Queue = c.record.Start.Queue
+		ch.call(s, wire.BasicCancel{ConsumerTag: c.tag}, func(r *history.Request) func() {
+			c.record.End.From = min(c.record.End.From, r.From)
+			return func() { ch.endConsumer(c.tag, history.Cancelled, r.Span) }
+		})
+	}
+}
+
+func (ch *channel) endConsumer(tag string, how history.Ending, end history.Span) {
+	if at := slices.IndexFunc(ch.consumers, func(c *consumer) bool { return c.tag == tag }); at >= 0 {
+		r := ch.consumers[at].record
+		r.Ending, r.End = how, history.Span{From: min(r.End.From, end.From), To: end.To}
+		ch.consumers = slices.Delete(ch.consumers, at, at+1)
+	}
+}
+
+func (ch *channel) qos(s schedule.Step) {
+	ch.call(s, wire.BasicQos{PrefetchCount: uint16(s.Count), Global: s.Global}, func(*history.Request) func() {
+		for _, c := range ch.consumers {
+			if s.Global || c.record.Prefetch != s.Count {
+				c.record.Prefetch = -1
+			}
+		}
+		ch.prefetch, ch.sharedLimit = s.Count, ch.sharedLimit || s.Global
+		return nil
+	})
+}
+
+func (ch *channel) get(s schedule.Step) {
+	for i := range max(s.Count, 1) {
+		r := ch.call(s, wire.BasicGet{Queue: s.Queue, NoAck: s.NoAck}, func(*history.Request) func() {
+			ch.gets = i
+			return nil
+		})
+		if r.Outcome != history.Done || r.Empty {
+			return
+		}
+	}
+}
+
+// recoverHeld requeues all unsettled deliveries. A delivery that arrives before the response may or may
+// not be among them, and the client could not settle it safely. So only a channel without consumers does it.
+func (ch *channel) recoverHeld(s schedule.Step) {
+	ch.driver.mu.Lock()
+	unsafe := len(ch.consumers) > 0 || ch.record.Transactional
+	ch.driver.mu.Unlock()
+	if unsafe {
+		return
+	}
+	ch.call(s, wire.BasicRecover{Requeue: true}, func(r *history.Request) func() {
+		for _, h := range ch.held {
+			h.record.Settlement, h.record.SettledAt = schedule.Requeue, r.From
+		}
+		ch.held = nil
+		return nil
+	})
+}
+
+// content handles a header or body frame.
+func (ch *channel) content(f wire.Frame) error {
+	in := &ch.incoming
+	switch {
+	case in.method == nil:
+		return errors.New("content without a method")
+	case f.Type == wire.FrameBody:
+		in.body = append(in.body, f.Payload...)
+	default:
+		_, size, properties, err := wire.ParseHeader(f.Payload)
+		if err != nil {
+			return err
+		}
+		in.size = size
+		if in.properties, err = wire.ParseProperties(properties); err != nil {
+			return err
+		}
+	}
+	if uint64(len(in.body)) < in.size {
+		return nil
+	}
+	defer func() { *in = incoming{} }()
+	return ch.receive(in)
+}
+
+func (ch *channel) receive(in *incoming) error {
+	h := &ch.driver.history
+	d := &history.Delivery{
+		Message: identify(h.Messages, &in.properties, in.body), Deaths: deaths(&in.properties),
+		At: ch.driver.now(), Settlement: schedule.Hold, SettledAt: history.Never,
+	}
+	switch m := in.method.(type) {
+	case *wire.BasicReturn:
+		if d.Message >= 0 {
+			h.Messages[d.Message].Returned = true
+		}
+	case *wire.BasicGetOk:
+		if ch.pending == nil {
+			return errors.New("basic.get-ok without a request")
+		}
+		d.Redelivered, d.Request = m.Redelivered, ch.pending.request
+		ch.answer(history.Done)
+		ch.react(d, m.DeliveryTag, ch.gets)
+	case *wire.BasicDeliver:
+		at := slices.IndexFunc(ch.consumers, func(c *consumer) bool { return c.tag == m.ConsumerTag })
+		if at < 0 {
+			h.ProtocolErrors = append(h.ProtocolErrors, fmt.Sprintf("%v: message %d was delivered after its consumer's end", ch.record, d.Message))
+			return errors.New("delivery for an unknown consumer")
+		}
+		c := ch.consumers[at]
+		d.Redelivered, d.Request, d.Consumer = m.Redelivered, c.record.Start, c.record
+		ch.react(d, m.DeliveryTag, c.received)
+		c.received++
+	}
+	return nil
+}
+
+// react records the n-th delivery of a step, and settles it as the step says.
+func (ch *channel) react(d *history.Delivery, tag uint64, n int) {
+	driver := ch.driver
+	driver.history.Deliveries = append(driver.history.Deliveries, d)
+	if d.Request.NoAck {
+		d.Settlement, d.SettledAt = schedule.Ack, d.At
+		return
+	}
+	s := schedule.Ack
+	if all := d.Request.Settlements; len(all) > 0 && !driver.draining && driver.refusals[d.Message] < refusalsMax {
+		s = all[n%len(all)]
+	}
+	if s == schedule.Hold || ch.closing {
+		ch.held = append(ch.held, held{tag: tag, record: d})
+		return
+	}
+	ch.write(ch.appendSettlement(nil, held{tag, d, s}))
+	if driver.draining {
+		ch.commitSoon()
+	}
+}
+
+// settle settles the n oldest held deliveries, or all if n is 0.
+func (ch *channel) settle(n int, s schedule.Settlement) {
+	if ch.closing || ch.record.Ending != history.Open || len(ch.held) == 0 {
+		return
+	}
+	if n == 0 || n > len(ch.held) {
+		n = len(ch.held)
+	}
+	var frames []byte
+	for _, h := range ch.held[:n] {
+		frames = ch.appendSettlement(frames, held{h.tag, h.record, s})
+	}
+	ch.held = ch.held[n:]
+	ch.write(frames)
+}
+
+func (ch *channel) appendSettlement(frames []byte, h held) []byte {
+	if ch.record.Transactional {
+		ch.unapplied = append(ch.unapplied, h)
+	} else {
+		h.record.Settlement, h.record.SettledAt = h.settlement, ch.driver.now()
+	}
+	if h.settlement == schedule.Ack {
+		return wire.AppendAck(frames, ch.number, h.tag, false)
+	}
+	ch.driver.refusals[h.record.Message]++
+	if h.settlement == schedule.Requeue {
+		return wire.AppendNack(frames, ch.number, h.tag, false, true)
+	}
+	return wire.AppendMethod(frames, ch.number, wire.BasicReject{DeliveryTag: h.tag, Requeue: h.settlement == schedule.Fail})
+}

@@ -1,0 +1,175 @@
+// Package client performs the steps of a schedule on a broker, as AMQP clients and operators, and
+// records a history. It works in simulated time and against a real broker.
+//
+// It has an AMQP client of its own: the oracle needs the exact order of all frames, and client
+// libraries discard the deliveries that arrive while a channel closes.
+package client
+
+import (
+	"context"
+	"net"
+	"net/http"
+	"sync"
+	"time"
+
+	"warren/test/fault"
+	"warren/test/sim/history"
+	"warren/test/sim/schedule"
+)
+
+const (
+	// stepWait is how long the next step waits for a synchronous one. Steps go on during an outage.
+	stepWait = 1500 * time.Millisecond
+	// responseWait is longer than any timeout of the broker.
+	responseWait = 40 * time.Second
+	// The administrator of every broker.
+	adminUser, adminPassword = "guest", "guest"
+)
+
+// Broker is the system under test.
+type Broker interface {
+	// Node maps any index to the number of a member.
+	Node(index int) int
+	DialAMQP(ctx context.Context, node int) (net.Conn, error)
+	// HTTP returns a client for a node's HTTP API, and its base URL.
+	HTTP(node int) (*http.Client, string)
+	// Inject returns when the fault is over.
+	Inject(fault.Fault)
+}
+
+// Driver runs one schedule.
+type Driver struct {
+	broker   Broker
+	schedule *schedule.Schedule
+	name     string // of the vhost and of the restricted user
+	start    time.Time
+	pending  sync.WaitGroup // steps
+	readers  sync.WaitGroup
+
+	// mu guards the rest, and all clients and connections. It is never held while waiting.
+	mu       sync.Mutex
+	history  history.History
+	last     history.Time
+	clients  []*client
+	drainers map[string]*client // by queue
+	draining bool
+	refusals map[int]int // by message: settlements other than Ack so far
+	backup   *savedBackup
+	password string // the latest that was given to the restricted user
+}
+
+// New returns a Driver that works in a new vhost with the given name.
+func New(b Broker, s *schedule.Schedule, name string) *Driver {
+	d := &Driver{
+		broker: b, schedule: s, name: name, start: time.Now(),
+		drainers: map[string]*client{}, refusals: map[int]int{},
+	}
+	for _, c := range s.Clients {
+		d.clients = append(d.clients, &client{Client: c, driver: d})
+	}
+	return d
+}
+
+// now returns a time that is later than all it has returned. d.mu is held.
+func (d *Driver) now() history.Time {
+	d.last = max(d.last+1, time.Since(d.start))
+	return d.last
+}
+
+// TimeOf converts a time of the clock to one of the history.
+func (d *Driver) TimeOf(t time.Time) history.Time { return t.Sub(d.start) }
+
+// Run performs all steps, and returns when they have ended. Consumers go on.
+func (d *Driver) Run() {
+	d.command(schedule.Step{Op: schedule.AddVHost})
+	for _, s := range d.schedule.Steps {
+		pause(time.Duration(s.PauseMs) * time.Millisecond)
+		switch done := d.begin(s); {
+		case s.Async:
+		case s.Op == schedule.Inject:
+			<-done
+		default:
+			await(done, stepWait)
+		}
+	}
+	d.pending.Wait()
+}
+
+// begin starts a step. Commands keep their place among the steps of their client.
+func (d *Driver) begin(s schedule.Step) <-chan struct{} {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	c := d.clients[s.Client]
+	switch {
+	case s.Op == schedule.Inject:
+		return d.after(nil, func() { d.broker.Inject(s.Fault) })
+	case s.Op == schedule.Login || s.Op == schedule.HTTPLogin:
+		return d.after(nil, func() { d.logins(s) })
+	case s.Op == schedule.MoveQueue || s.Op == schedule.MoveMessages || s.Op == schedule.Backup && s.Async:
+		return d.after(c.idle, func() { d.command(s) }) // these last long, and overlap the client's next steps
+	case s.Op.IsCommand():
+		return c.enqueue(func() { d.command(s) })
+	}
+	return c.enqueue(func() { c.perform(s) })
+}
+
+// after runs work once previous is closed, or at once if it is nil.
+func (d *Driver) after(previous <-chan struct{}, work func()) <-chan struct{} {
+	done := make(chan struct{})
+	d.pending.Go(func() {
+		defer close(done)
+		if previous != nil {
+			<-previous
+		}
+		work()
+	})
+	return done
+}
+
+// History calls inspect with the history so far. The history is valid only during the call.
+func (d *Driver) History(inspect func(*history.History)) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	inspect(&d.history)
+}
+
+// Close ends all connections, and deletes the vhost and the user.
+func (d *Driver) Close() {
+	d.mu.Lock()
+	d.draining = false // no more commits are started
+	for _, c := range d.clients {
+		if c.connection != nil {
+			c.connection.end(history.Crashed)
+		}
+	}
+	d.mu.Unlock()
+	d.readers.Wait()
+	d.pending.Wait()
+	d.command(schedule.Step{Op: schedule.DeleteVHost})
+	d.command(schedule.Step{Op: schedule.DeleteUser})
+}
+
+// request records the start of a step. d.mu is held.
+func (d *Driver) request(s schedule.Step, ch *history.Channel) *history.Request {
+	r := &history.Request{Step: s, Span: history.Span{From: d.now(), To: history.Never}, Channel: ch}
+	d.history.Requests = append(d.history.Requests, r)
+	return r
+}
+
+// await reports whether done was closed within the limit.
+func await(done <-chan struct{}, limit time.Duration) bool {
+	t := time.NewTimer(limit)
+	defer t.Stop()
+	select {
+	case <-done:
+		return true
+	case <-t.C:
+		return false
+	}
+}
+
+func pause(d time.Duration) {
+	if d > 0 {
+		await(nil, d)
+	}
+}

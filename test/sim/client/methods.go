@@ -1,0 +1,99 @@
+package client
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"warren/amqp/wire"
+	"warren/mq"
+	"warren/test/sim/history"
+	"warren/test/sim/schedule"
+)
+
+// perform carries out a step for which the client opens a channel.
+func (ch *channel) perform(s schedule.Step) {
+	switch s.Op {
+	case schedule.Publish:
+		ch.publish(s)
+	case schedule.Consume:
+		ch.consume(s)
+	case schedule.Get:
+		ch.get(s)
+	case schedule.Qos:
+		ch.qos(s)
+	default:
+		ch.call(s, method(s), nil)
+	}
+}
+
+// performIfOpen carries out a step that has no effect on a new channel.
+func (ch *channel) performIfOpen(s schedule.Step) {
+	switch s.Op {
+	case schedule.Cancel:
+		ch.cancel(s)
+	case schedule.Recover:
+		ch.recoverHeld(s)
+	case schedule.Commit:
+		ch.commit()
+	case schedule.Rollback:
+		ch.rollback()
+	case schedule.CloseConnection:
+		ch.connection.close()
+	case schedule.CloseChannel:
+		ch.call(s, wire.ChannelClose{ReplyCode: 200}, func(r *history.Request) func() {
+			ch.beginClose(r.From)
+			return func() { ch.end(history.Closed, r.From) }
+		})
+	default:
+		ch.driver.mu.Lock()
+		defer ch.driver.mu.Unlock()
+		switch s.Op {
+		case schedule.Settle:
+			ch.settle(s.Count, s.Settlements[0])
+		case schedule.Crash:
+			ch.connection.end(history.Crashed)
+		case schedule.StopReading:
+			ch.driver.request(s, ch.record).To = ch.driver.now() + time.Duration(s.Count)*time.Millisecond
+			ch.resumeAt = time.Now().Add(time.Duration(s.Count) * time.Millisecond)
+		}
+	}
+}
+
+// method returns the method of a step that changes the topology or purges a queue.
+func method(s schedule.Step) wire.Method {
+	args := table(s.Args)
+	switch {
+	case s.Op == schedule.DeclareQueue:
+		durable := !s.Transient && !s.Exclusive
+		return wire.QueueDeclare{Queue: s.Queue, Durable: durable, Exclusive: s.Exclusive, AutoDelete: s.AutoDelete, Arguments: args}
+	case s.Op == schedule.DeleteQueue:
+		return wire.QueueDelete{Queue: s.Queue, IfUnused: s.IfUnused, IfEmpty: s.IfEmpty}
+	case s.Op == schedule.Purge:
+		return wire.QueuePurge{Queue: s.Queue}
+	case s.Op == schedule.DeclareExchange:
+		return wire.ExchangeDeclare{Exchange: s.Exchange, Type: s.Type, Durable: true, AutoDelete: s.AutoDelete, Arguments: args}
+	case s.Op == schedule.DeleteExchange:
+		return wire.ExchangeDelete{Exchange: s.Exchange, IfUnused: s.IfUnused}
+	case s.Op == schedule.Bind && s.ToExchange != "":
+		return wire.ExchangeBind{Source: s.Exchange, Destination: s.ToExchange, RoutingKey: s.Key, Arguments: args}
+	case s.Op == schedule.Bind:
+		return wire.QueueBind{Exchange: s.Exchange, Queue: s.ToQueue, RoutingKey: s.Key, Arguments: args}
+	case s.Op == schedule.Unbind && s.ToExchange != "":
+		return wire.ExchangeUnbind{Source: s.Exchange, Destination: s.ToExchange, RoutingKey: s.Key, Arguments: args}
+	case s.Op == schedule.Unbind:
+		return wire.QueueUnbind{Exchange: s.Exchange, Queue: s.ToQueue, RoutingKey: s.Key, Arguments: args}
+	}
+	panic("client: unknown step " + s.Op)
+}
+
+func table(args schedule.Table) (t mq.Table) {
+	for _, key := range slices.Sorted(maps.Keys(args)) {
+		value := args[key]
+		if n, ok := args.Int(key); ok {
+			value = int64(n)
+		}
+		t = append(t, mq.Field{Key: key, Value: value})
+	}
+	return t
+}

@@ -1,0 +1,174 @@
+package sim
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"io/fs"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"warren/management/command"
+	"warren/test/fault"
+	"warren/test/sim/schedule"
+)
+
+// coverageSeeds is how many schedules must contain every feature between them.
+const coverageSeeds = 2000
+
+// excuses names the features that the generator does not produce, and gives the reason.
+func excuses() map[string][]string {
+	return map[string][]string{
+		"the broker refuses it as not implemented": {
+			"x-member-placement-tag", "x-consumer-disconnected-timeout",
+			"x-max-age", "x-stream-max-segment-size-bytes", "x-stream-filter-size-bytes", "x-initial-cluster-size",
+		},
+		"it is accepted and has no effect": {
+			"policy ha-mode", "policy ha-params", "policy ha-sync-mode", "policy ha-sync-batch-size",
+			"policy ha-promote-on-shutdown", "policy ha-promote-on-failure", "command post_upgrade",
+		},
+		"the broker writes this header": {
+			"x-acquired-count", "x-delivery-count", "x-death", "x-first-death-exchange", "x-first-death-queue", "x-first-death-reason",
+			"x-last-death-exchange", "x-last-death-queue", "x-last-death-reason",
+		},
+		"schedules name their queues": {"x-name-prefix"},
+		"it changes no state": {
+			"command report", "command ping", "command await_startup", "command wait", "command version", "command server_version",
+			"command authenticate_user", "command hash_password", "command export_definitions", "command listeners",
+			"command check_running", "command check_alarms", "command check_local_alarms", "command check_port_connectivity",
+			"command check_port_listener", "command await_online_quorum_plus_one",
+		},
+		"it changes nothing that a message or a login depends on": {
+			"command set_cluster_name", "command set_log_level", "command set_global_parameter", "command clear_global_parameter",
+		},
+		"the restart faults stop nodes in the same way":            {"command stop", "command shutdown"},
+		"close_all_connections closes connections in the same way": {"command close_connection"},
+		"restore imports definitions in the same way":              {"command import_definitions"},
+		"its only component is that of set_vhost_limits":           {"command set_parameter", "command clear_parameter"},
+		"simulated nodes have no TLS, and share their memory and disk": {
+			"command reload_tls", "command set_vm_memory_high_watermark", "command set_disk_free_limit",
+		},
+		"the model has no limits of users and no second password": {
+			"command set_user_limits", "command clear_user_limits", "command clear_old_password",
+		},
+	}
+}
+
+// TestTheGeneratorProducesEveryFeature keeps new features from skipping the model checker.
+func TestTheGeneratorProducesEveryFeature(t *testing.T) {
+	existing, produced, excused := existingFeatures(t), producedFeatures(), map[string]bool{}
+	for _, names := range excuses() {
+		for _, name := range names {
+			if excused[name] = true; !slices.Contains(existing, name) || produced[name] {
+				t.Errorf("%s is excused, but it does not exist or is generated: remove the excuse", name)
+			}
+		}
+	}
+	for _, name := range existing {
+		if !produced[name] && !excused[name] {
+			t.Errorf("%s is never generated: add it to test/sim/schedule and test/sim/model, or excuse it by name", name)
+		}
+	}
+}
+
+// existingFeatures reads the broker's source. Arguments, headers and most exchange types begin with "x-".
+func existingFeatures(t *testing.T) (all []string) {
+	extension := regexp.MustCompile(`^x-[a-z-]*[a-z]$`)
+	cases := map[string]string{"arguments.policyKeyOf": "policy ", "exchange.New": "exchange "}
+	for _, file := range sourceFiles(t, "../../broker") {
+		ast.Inspect(file, func(n ast.Node) bool {
+			if text, ok := stringOf(n); ok && extension.MatchString(text) {
+				all = append(all, text)
+			}
+			if f, ok := n.(*ast.FuncDecl); ok {
+				if name := file.Name.Name + "." + f.Name.Name; cases[name] != "" {
+					all = append(all, caseLabels(f, cases[name])...)
+					delete(cases, name)
+				}
+			}
+			return true
+		})
+	}
+	if len(cases) > 0 {
+		t.Fatalf("these functions are gone, and this test needs their successors: %v", cases)
+	}
+	for _, c := range command.All() {
+		if c.Changes() {
+			all = append(all, "command "+c.Name)
+		}
+	}
+	for _, kind := range fault.Kinds() {
+		all = append(all, "fault "+string(kind))
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+func sourceFiles(t *testing.T, dir string) (files []*ast.File) {
+	err := filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
+		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
+			return err
+		}
+		file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
+		files = append(files, file)
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return files
+}
+
+func caseLabels(f *ast.FuncDecl, prefix string) (labels []string) {
+	ast.Inspect(f, func(n ast.Node) bool {
+		if clause, ok := n.(*ast.CaseClause); ok {
+			for _, label := range clause.List {
+				text, _ := stringOf(label) // a label that is no literal shows as a feature without a name
+				labels = append(labels, prefix+text)
+			}
+		}
+		return true
+	})
+	return labels
+}
+
+func stringOf(n ast.Node) (string, bool) {
+	switch n := n.(type) {
+	case *ast.BasicLit:
+		text, err := strconv.Unquote(n.Value)
+		return text, n.Kind == token.STRING && err == nil
+	case *ast.BinaryExpr:
+		if prefix, ok := n.X.(*ast.Ident); ok && prefix.Name == "mirroring" {
+			text, ok := stringOf(n.Y)
+			return "ha-" + text, ok
+		}
+	}
+	return "", false
+}
+
+func producedFeatures() map[string]bool {
+	produced := map[string]bool{}
+	for seed := range uint64(coverageSeeds) {
+		for _, s := range schedule.Generate(seed).Steps {
+			prefix := ""
+			if s.Op == schedule.SetPolicy || s.Op == schedule.SetOperatorPolicy {
+				prefix = "policy "
+			}
+			for key := range s.Args {
+				produced[prefix+key] = true
+			}
+			for _, verb := range append(s.Fault.Kind.Commands(), string(s.Op)) {
+				produced["command "+verb] = true
+			}
+			produced[s.Type], produced["exchange "+s.Type], produced["fault "+string(s.Fault.Kind)] = true, true, true
+			for header := range s.Message.Headers() {
+				produced[header] = true
+			}
+		}
+	}
+	return produced
+}

@@ -1,0 +1,44 @@
+package model
+
+import (
+	"warren/test/sim/history"
+	"warren/test/sim/schedule"
+)
+
+// checkAccess holds each success of the restricted user against its credentials.
+func (m *model) checkAccess() {
+	for _, r := range m.Requests {
+		if r.Outcome != history.Done {
+			continue
+		}
+		knows := func(s *schedule.Step) bool { return s.Password == r.Password }
+		switch r.Op {
+		case schedule.Login:
+			if !m.password.may(r.Span, knows) || !m.permissions.mayExist(r.Span) {
+				m.violate(Access, "the AMQP login at %v succeeded with a revoked password or permission", r.From)
+			}
+		case schedule.HTTPLogin:
+			if !m.password.may(r.Span, knows) || !m.tag.may(r.Span, func(s *schedule.Step) bool { return s.Tag != "" }) {
+				m.violate(Access, "the HTTP login at %v succeeded with a revoked password or tag", r.From)
+			}
+		case schedule.DeclareQueue, schedule.DeleteQueue, schedule.Purge, schedule.DeclareExchange, schedule.DeleteExchange,
+			schedule.Bind, schedule.Unbind, schedule.Consume, schedule.Get:
+			if r.Channel.Restricted && !m.permitted(r.Span) {
+				m.violate(Access, "%s at %v succeeded without permission", r.Op, r.From)
+			}
+		}
+	}
+	for _, message := range m.Messages {
+		if message.Outcome != history.Done || !message.Channel.Restricted {
+			continue
+		}
+		topic := !m.exchanges[message.Exchange].may(message.Span, func(x *schedule.Step) bool { return x.Type != "topic" })
+		if !m.permitted(message.Span) || topic && m.topicPermissions[message.Exchange].mustExist(message.Span) {
+			m.violate(Access, "message %d was confirmed without permission", message.ID)
+		}
+	}
+}
+
+func (m *model) permitted(during span) bool {
+	return m.permissions.may(during, func(s *schedule.Step) bool { return s.Pattern == ".*" })
+}

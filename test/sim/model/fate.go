@@ -1,0 +1,222 @@
+package model
+
+import (
+	"maps"
+	"slices"
+
+	"warren/test/sim/history"
+	"warren/test/sim/schedule"
+)
+
+// fate judges the stays of one message against its deliveries.
+type fate struct {
+	*model
+	exitsOf  map[*stay][]exit
+	reached  map[place]span // where, and when, the message may be
+	accounts map[*stay]bool
+}
+
+// checkFate checks conservation, and that each copy leaves by one exit.
+func (m *model) checkFate(message *history.Message) {
+	f := fate{model: m, exitsOf: map[*stay][]exit{}, reached: map[place]span{}, accounts: map[*stay]bool{}}
+	first := m.publish(message)
+	f.explore(first)
+	if missing := f.missing(first); missing != nil {
+		m.violate(Conservation, "%v is missing: it was confirmed at %v, and no reason removed it", missing.place, message.To)
+	}
+	for p, deliveries := range m.deliveries {
+		if p.message != message.ID {
+			continue
+		}
+		when, ok := f.reached[p]
+		if !ok || message.Returned {
+			m.violate(Origin, "%v was delivered, but no permitted way leads there", p)
+			continue
+		}
+		for _, d := range deliveries {
+			if !when.Overlaps(span{From: d.earliest, To: d.At}) {
+				m.violate(Origin, "%v was delivered at %v, but can be there only from %v to %v", p, d.At, when.From, when.To)
+			}
+		}
+	}
+}
+
+func (f *fate) explore(from fork) {
+	chosen := map[string]*stay{}
+	for _, s := range from.may {
+		present := f.widest(s).present
+		if old, ok := f.reached[s.place]; ok {
+			present = span{From: min(old.From, present.From), To: max(old.To, present.To)}
+		}
+		f.reached[s.place] = present
+		if s.chosenBy != "" && f.proved(s) {
+			if other := chosen[s.chosenBy]; other != nil {
+				f.violate(Uniqueness, "%s chooses one queue, but there are %v and %v", s.chosenBy, other.place, s.place)
+			}
+			chosen[s.chosenBy] = s
+		}
+		f.exitsOf[s] = f.exits(s, f.narrowest(s))
+		taken := map[string]bool{}
+		for _, e := range f.exitsOf[s] {
+			f.explore(e.fork)
+			if !e.copies && slices.ContainsFunc(e.may, f.proved) {
+				taken[e.reason] = true
+			}
+		}
+		if len(taken) > 1 && f.unique(s.place) {
+			f.violate(Uniqueness, "%v left in several ways: %q", s.place, slices.Sorted(maps.Keys(taken)))
+		}
+		if s.cause != nil && s.cause.Op == schedule.Restore && f.mustRestore(s) && !f.accounted(s) {
+			f.violate(Backup, "%v is missing after the restore at %v", s.place, s.cause.From)
+		}
+	}
+}
+
+// proved reports whether a delivery shows that the stay took place.
+func (f *fate) proved(s *stay) bool { return f.unique(s.place) && len(f.deliveries[s.place]) > 0 }
+
+// mustRestore is false after an earlier restore of the same backup, which a queue remembers.
+func (f *fate) mustRestore(s *stay) bool {
+	earlier := slices.ContainsFunc(f.requests(span{To: s.cause.To}, schedule.Restore), func(r *history.Request) bool {
+		return r != s.cause && r.Source == s.cause.Source
+	})
+	return s.cause.Outcome == history.Done && s.keeper != historyExchange && !earlier &&
+		!slices.ContainsFunc(f.stays[s.place], func(other *stay) bool { return other.cause == s.cause && other.origin != s.origin })
+}
+
+// missing returns a stay that must take place and is not accounted for, or nil.
+func (f *fate) missing(from fork) *stay {
+	for _, some := range from.must {
+		if !slices.ContainsFunc(some, f.accounted) {
+			return some[0]
+		}
+	}
+	return nil
+}
+
+// accounted reports whether the history shows, or permits, an end of the stay.
+func (f *fate) accounted(s *stay) bool {
+	if known, ok := f.accounts[s]; ok {
+		return known
+	}
+	ok := f.Undrained[s.name] || f.acknowledged(s) || f.keptOut(s) || f.removed(s) ||
+		slices.ContainsFunc(f.exitsOf[s], func(e exit) bool {
+			return !e.copies && f.missing(e.fork) == nil && (!e.needsTarget || slices.ContainsFunc(e.may, f.accounted))
+		})
+	f.accounts[s] = ok
+	return ok
+}
+
+func (f *fate) acknowledged(s *stay) bool {
+	return slices.ContainsFunc(f.deliveries[s.place], func(d *delivery) bool {
+		return d.Settlement == schedule.Ack && d.At > s.enter.From
+	})
+}
+
+// keptOut reports whether the queue may not have taken the message.
+func (f *fate) keptOut(s *stay) bool {
+	if f.proved(s) {
+		return false
+	}
+	// A message that never fits waits for ever; a dead letter is dropped when too many wait.
+	full := s.parent != nil && slices.ContainsFunc(f.settingsOf(s, s.enter), func(x setting) bool {
+		waiting := len(f.inQueue[s.name])
+		return x.refuses() && (x.exceededBy(1, s.message.Bytes) || s.droppable && (waiting > f.broker.DeadLettersKept || f.crowded))
+	})
+	return full || f.duplicate(s)
+}
+
+// duplicate reports whether deduplication may have filtered the message.
+func (f *fate) duplicate(s *stay) bool {
+	key := s.message.DedupKey
+	if key == "" {
+		return false
+	}
+	if s.filtered && (s.parent != nil && s.parent.keeper == "" || slices.ContainsFunc(f.Messages, func(other *history.Message) bool {
+		return other != s.message && other.DedupKey == key && other.From <= s.enter.To
+	})) {
+		return true
+	}
+	if !f.mayHave(s.name, s.enter, has(dedupExchange)) {
+		return false
+	}
+	return f.crowded || slices.ContainsFunc(f.inQueue[s.name], func(other *stay) bool {
+		same := other.message == s.message && (other.origin == s.origin || s.movedFrom(other))
+		return other.message.DedupKey == key && !same && other.enter.From <= s.enter.To && !f.leftBefore(other, s)
+	})
+}
+
+// movedFrom reports whether the message has left another stay on its way to s.
+func (s *stay) movedFrom(other *stay) bool {
+	for ; s.parent != nil; s = s.parent {
+		if s.cause != nil && (s.cause.Copy || s.cause.Op != schedule.MoveMessages) {
+			return false
+		}
+		if s.parent.origin == other.origin {
+			return true
+		}
+	}
+	return false
+}
+
+// leftBefore reports whether one message has certainly left its queue before another arrives.
+func (f *fate) leftBefore(gone, s *stay) bool {
+	var publisher *history.Connection
+	if s.parent == nil && !s.message.Channel.Transactional {
+		publisher = s.message.Channel.Connection
+	}
+	return f.unique(gone.place) && slices.ContainsFunc(f.deliveries[gone.place], func(d *delivery) bool {
+		return d.removes() && !d.Request.NoAck && d.tookEffectBefore(publisher, s.enter.From)
+	})
+}
+
+// removed reports whether the message may have been removed without a trace.
+func (f *fate) removed(s *stay) bool {
+	w := f.narrowest(s)
+	for _, r := range f.requests(w.ready, schedule.Purge, schedule.ForcePurge, schedule.MoveMessages, schedule.CancelDelayed) {
+		if (r.Queue == s.name || r.Exchange == s.name) && (r.Op != schedule.MoveMessages || r.Discard) {
+			return true
+		}
+	}
+	return f.lostInFlight(s, w.ready) || slices.ContainsFunc(f.registerOf(s).deletions(), func(deletion write) bool {
+		return deletion.Overlaps(w.present) && !f.survives(s, deletion)
+	})
+}
+
+// survives reports whether a deletion of the queue cannot have removed the message: it had been
+// rejected before, or it was ready and the deletion was for an empty queue.
+func (f *fate) survives(s *stay, deletion write) bool {
+	if !f.unique(s.place) {
+		return false
+	}
+	deliveries := f.deliveries[s.place]
+	if slices.ContainsFunc(deliveries, func(d *delivery) bool { return d.removes() && d.tookEffectBefore(deletion.connection, deletion.From) }) {
+		return true
+	}
+	return deletion.ifEmpty && len(deliveries) == 0 && s.enter.To < deletion.From && f.calm(deletion.span) &&
+		s.expires > deletion.To && !f.mayBeHeldUnseen(s.name, span{From: s.enter.From, To: deletion.To})
+}
+
+// lostInFlight reports whether a delivery without acknowledgement may have been lost with a
+// connection, a node or a link.
+func (f *fate) lostInFlight(s *stay, ready span) bool {
+	for _, c := range f.consumers[s.name] {
+		exposed := f.maybeSubscribed(c).Intersect(ready)
+		broken := c.Ending == history.Crashed || c.Ending == history.Lost
+		if c.Start.NoAck && !exposed.Empty() && (broken || !f.calm(exposed)) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(f.requests(ready, schedule.Get), func(r *history.Request) bool {
+		return r.Queue == s.name && r.NoAck && (r.Outcome == history.Unknown || !f.calm(r.Span))
+	})
+}
+
+// mayBeHeldUnseen reports whether the queue may have dispatched a message during a span that its
+// client never received, or received late.
+func (m *model) mayBeHeldUnseen(queue string, during span) bool {
+	return slices.ContainsFunc(m.consumers[queue], func(c *history.Consumer) bool { return m.maybeSubscribed(c).Overlaps(during) }) ||
+		slices.ContainsFunc(m.requests(during, schedule.Get), func(r *history.Request) bool {
+			return r.Queue == queue && (r.Outcome == history.Unknown || !m.calm(r.Span))
+		})
+}

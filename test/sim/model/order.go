@@ -1,0 +1,124 @@
+package model
+
+import (
+	"slices"
+
+	"warren/test/sim/history"
+	"warren/test/sim/schedule"
+)
+
+// wait is a message that is ready in its queue until one of its deliveries.
+type wait struct {
+	*stay
+	// previous is the delivery after which it returned, or nil. next ends the wait.
+	previous, next *delivery
+}
+
+// checkOrder looks at published messages with a single copy in their queue. A later delivery proves
+// that such a message was still there.
+func (m *model) checkOrder() {
+	for _, queue := range sortedKeys(m.inQueue) {
+		published := slices.DeleteFunc(slices.Clone(m.inQueue[queue]), func(s *stay) bool {
+			return s.parent != nil || s.message.Outcome != history.Done || !m.unique(s.place)
+		})
+		for _, s := range published {
+			var previous *delivery
+			for _, next := range m.deliveries[s.place] {
+				w := wait{s, previous, next}
+				m.checkRequestsDuring(w)
+				if overtaker := m.overtaker(w, published); overtaker != nil {
+					m.violate(Order, "%v was ready until %v, and was overtaken by message %d at %v", s.place, next.At, overtaker.Message, overtaker.At)
+				}
+				previous = next
+			}
+		}
+	}
+}
+
+// overtaker returns a delivery of a later message during the wait, or nil.
+func (m *model) overtaker(w wait, published []*stay) *delivery {
+	priorities := m.mayHave(w.name, always(), setting.hasPriorities)
+	for _, later := range published {
+		a, b := w.message, later.message
+		if a.To >= b.From && (a.Channel != b.Channel || a.ID >= b.ID) || priorities && a.Priority != b.Priority {
+			continue
+		}
+		for _, d := range m.deliveries[later.place] {
+			if d.precedes(w.next) && (w.isFirst() || m.readyFor(w, d.channel, d.earliest) || m.handedOn(w, d)) {
+				return d
+			}
+		}
+	}
+	return nil
+}
+
+// isFirst reports whether no consumer has had the message before.
+func (w wait) isFirst() bool { return w.previous == nil && !w.next.Redelivered }
+
+// readyFor reports whether the message is ready for a frame that a channel sends at t.
+func (m *model) readyFor(w wait, ch *history.Channel, t moment) bool {
+	if w.isFirst() {
+		return w.message.To < t || w.message.Channel == ch && w.message.From < t && !ch.Transactional
+	}
+	p := w.previous
+	if p == nil || !m.returnsAtOnce(w.name) || !m.calm(span{From: p.earliest, To: w.next.At}) {
+		return false
+	}
+	var connection *history.Connection
+	if ch != nil {
+		connection = ch.Connection
+	}
+	returned := p.Settlement != schedule.Hold && p.tookEffectBefore(connection, t) ||
+		p.Settlement == schedule.Hold && p.channel.Ending == history.Closed && m.deadline(p.channel.End.To) < t
+	// Only a consumer that ends with its channel can have had the message without a trace.
+	return returned && !slices.ContainsFunc(m.consumers[w.name], func(c *history.Consumer) bool {
+		return c.Ending > history.Cancelled && m.effect(c.End, history.Unknown).Overlaps(span{From: min(t, p.SettledAt), To: w.next.At}) ||
+			c.Ending > history.Cancelled && c.Start.From < w.next.At && c.End.To > p.At && c.Start.Channel != p.channel
+	})
+}
+
+// handedOn reports whether the message was ready when d was dispatched, because d's consumer was the
+// only one to receive anything: the only consumer so far, or the successor of a single active consumer.
+func (m *model) handedOn(w wait, d *delivery) bool {
+	if d.Consumer == nil || d.Consumer != w.next.Consumer || !m.returnsAtOnce(w.name) {
+		return false
+	}
+	if p := w.previous; p != nil {
+		single := !m.mayHave(w.name, always(), func(x setting) bool { return x.Table["x-single-active-consumer"] == nil })
+		return single && p.Consumer != nil && p.Consumer != d.Consumer && p.Settlement == schedule.Hold &&
+			p.Consumer.Ending > history.Revoked && p.Request.Args == nil && d.Request.Args == nil && p.At < d.At
+	}
+	during := span{From: w.enter.From, To: w.next.At}
+	return !slices.ContainsFunc(m.requests(during, schedule.Get), func(r *history.Request) bool { return r.Queue == w.name }) &&
+		!slices.ContainsFunc(m.consumers[w.name], func(c *history.Consumer) bool { return c != d.Consumer && m.maybeSubscribed(c).Overlaps(during) })
+}
+
+// returnsAtOnce reports whether messages return to a queue only when clients say so, and without a delay.
+func (m *model) returnsAtOnce(queue string) bool {
+	return !m.mayHave(queue, always(), has("x-delayed-retry-min")) && !m.mayHave(queue, always(), has("x-consumer-timeout"))
+}
+
+// checkRequestsDuring finds a basic.get, a purge or a cancellation that has missed a ready message.
+func (m *model) checkRequestsDuring(w wait) {
+	for _, r := range m.Requests {
+		if r.Queue != w.name || r.Outcome != history.Done || r.To > w.next.earliest {
+			continue
+		}
+		missed := r.Op == schedule.Get && r.Empty || r.Op == schedule.Purge || r.Op == schedule.ForcePurge || m.endsIdleConsumer(r)
+		if missed && m.readyFor(w, r.Channel, r.From) {
+			m.violate(Order, "%v was ready until %v, and %s missed it at %v", w.place, w.next.At, r.Op, r.From)
+		}
+	}
+}
+
+// endsIdleConsumer reports whether a request cancels an active consumer with unlimited credit that
+// has received nothing.
+func (m *model) endsIdleConsumer(r *history.Request) bool {
+	if r.Op != schedule.Cancel || !m.calm(r.Span) || m.mayHave(r.Queue, always(), has("x-single-active-consumer")) {
+		return false
+	}
+	return m.broker.DeliversBeforeCancel && slices.ContainsFunc(m.consumers[r.Queue], func(c *history.Consumer) bool {
+		return c.End == r.Span && c.Prefetch == 0 && c.Start.Args == nil && c.Start.To+m.broker.Latency < r.From &&
+			!slices.ContainsFunc(m.Deliveries, func(d *history.Delivery) bool { return d.Consumer == c })
+	})
+}

@@ -1,0 +1,69 @@
+package model
+
+import (
+	"slices"
+	"time"
+
+	"warren/test/sim/history"
+	"warren/test/sim/schedule"
+)
+
+const (
+	notFound = 404
+	// answerWait is how long a healthy cluster may take to answer a request that is pending.
+	answerWait = 10 * time.Second
+)
+
+// checkProgress finds stalls, and connections, queues and consumers that end without a cause.
+// A consumer that is not served shows as a violation of conservation.
+func (m *model) checkProgress() {
+	for _, text := range m.ProtocolErrors {
+		m.violate(Progress, "%s", text)
+	}
+	for _, r := range m.Requests {
+		m.checkResponse(r)
+	}
+	for _, message := range m.Messages {
+		if message.To == never && !message.Channel.Transactional {
+			m.violate(Progress, "message %d was neither confirmed nor refused", message.ID)
+		}
+	}
+	for _, c := range m.Consumers {
+		if during := (span{From: c.Start.From, To: c.End.To}); c.Ending == history.Revoked && m.queues[c.Start.Queue].mustExist(during) && !m.beforeDataLoss(during.From) {
+			m.violate(Progress, "the broker cancelled a consumer of %s at %v, although the queue exists", c.Start.Queue, c.End.To)
+		}
+	}
+	for _, ch := range m.Channels {
+		closings := m.requests(ch.End, schedule.CloseAllConnections, schedule.CloseUserConnections, schedule.DeleteUser, schedule.DeleteVHost)
+		if ch.Ending == history.Lost && m.calm(ch.End) && len(closings) == 0 {
+			m.violate(Progress, "the broker closed %v at %v without a cause", ch, ch.End.To)
+		}
+	}
+}
+
+func (m *model) checkResponse(r *history.Request) {
+	queue := m.queues[r.Queue]
+	switch {
+	case r.Error == history.NoResponse && m.calm(span{From: r.To - answerWait, To: r.To}):
+		m.violate(Progress, "%s at %v got no response", r.Op, r.From)
+	case r.Op == schedule.Get || r.Op == schedule.Consume || r.Op == schedule.Purge:
+		if r.Code == notFound && queue.mustExist(r.Span) {
+			m.violate(Progress, "%s at %v did not find %s, which exists", r.Op, r.From, r.Queue)
+		}
+		if r.Outcome == history.Done && !queue.mayExist(r.Span) {
+			m.violate(Origin, "%s at %v found %s, which does not exist", r.Op, r.From, r.Queue)
+		}
+	case r.IfUnused && r.Queue != "" && r.Outcome == history.Done:
+		if slices.ContainsFunc(m.consumers[r.Queue], func(c *history.Consumer) bool {
+			sure := m.subscribed(c)
+			if c.Ending == history.Revoked {
+				sure.To = min(c.End.To, m.nextFault(c.Start.From))
+			}
+			others := slices.DeleteFunc(queue.deletions(), func(w write) bool { return w.From == r.From })
+			return sure.From < r.From && sure.To > r.From && (c.Ending == history.Revoked || sure.To > r.To) &&
+				!slices.ContainsFunc(others, func(w write) bool { return w.Overlaps(span{From: c.Start.From, To: r.To}) })
+		}) {
+			m.violate(Conservation, "%s was deleted as unused at %v, although it had a consumer", r.Queue, r.From)
+		}
+	}
+}

@@ -1,0 +1,147 @@
+package model
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"warren/test/sim/history"
+	"warren/test/sim/schedule"
+)
+
+// topology holds the registers of the vhost and of the restricted user.
+type topology struct {
+	queues, exchanges, policies, topicPermissions map[string]register
+	bindings                                      map[binding]register
+	password, tag, permissions                    register
+	values                                        map[string]*schedule.Step // equal steps share a pointer
+}
+
+type binding struct{ source, queue, exchange, key, args string }
+
+func bindingOf(s *schedule.Step) binding {
+	return binding{s.Exchange, s.ToQueue, s.ToExchange, s.Key, fmt.Sprint(s.Args)}
+}
+
+func (m *model) buildTopology() {
+	m.topology = topology{
+		queues: map[string]register{}, exchanges: map[string]register{}, policies: map[string]register{},
+		topicPermissions: map[string]register{}, bindings: map[binding]register{}, values: map[string]*schedule.Step{},
+	}
+	var vhostDeletions, userDeletions register
+	for _, r := range m.Requests {
+		switch w := m.writeOf(r); {
+		case r.Outcome == history.Refused:
+		case r.Op == schedule.DeleteVHost:
+			vhostDeletions = append(vhostDeletions, w)
+		case r.Op == schedule.DeleteUser:
+			userDeletions = append(userDeletions, w)
+		case r.Op == schedule.Restore:
+			m.restore(r, w)
+		default:
+			m.apply(r, w)
+		}
+	}
+	for _, registers := range []map[string]register{m.queues, m.exchanges, m.policies, m.topicPermissions} {
+		for name := range registers {
+			registers[name] = append(registers[name], vhostDeletions...)
+		}
+	}
+	m.password, m.tag = append(m.password, userDeletions...), append(m.tag, userDeletions...)
+	m.permissions = slices.Concat(m.permissions, userDeletions, vhostDeletions)
+	for name := range m.topicPermissions {
+		m.topicPermissions[name] = append(m.topicPermissions[name], userDeletions...)
+	}
+	m.findSettings()
+	m.addImplicitDeletions()
+	for b := range m.bindings {
+		m.bindings[b] = slices.Concat(m.bindings[b], m.exchanges[b.source].deletions(), m.exchanges[b.exchange].deletions(), m.queues[b.queue].deletions())
+	}
+}
+
+// writeOf returns the write of a request, as a deletion.
+func (m *model) writeOf(r *history.Request) write {
+	w := write{span: m.effect(r.Span, r.Outcome), certain: r.Outcome == history.Done && !m.mayBeRolledBack(r.To), ifEmpty: r.IfEmpty}
+	if r.Channel != nil {
+		w.connection = r.Channel.Connection
+	}
+	return w
+}
+
+func (m *model) apply(r *history.Request, w write) {
+	switch r.Op {
+	case schedule.DeclareQueue, schedule.DeclareExchange, schedule.Bind, schedule.SetPolicy, schedule.SetOperatorPolicy,
+		schedule.AddUser, schedule.ChangePassword, schedule.SetUserTags, schedule.SetPermissions, schedule.SetTopicPermissions:
+		w.value = m.valueOf(r.Step)
+	}
+	switch r.Op {
+	case schedule.DeclareQueue, schedule.DeleteQueue, schedule.ForceDeleteQueue:
+		m.queues[r.Queue] = append(m.queues[r.Queue], w)
+	case schedule.DeclareExchange, schedule.DeleteExchange:
+		m.exchanges[r.Exchange] = append(m.exchanges[r.Exchange], w)
+	case schedule.Bind, schedule.Unbind:
+		b := bindingOf(&r.Step)
+		m.bindings[b] = append(m.bindings[b], w)
+	case schedule.SetPolicy, schedule.ClearPolicy, schedule.SetOperatorPolicy, schedule.ClearOperatorPolicy:
+		m.policies[r.Name] = append(m.policies[r.Name], w)
+	case schedule.AddUser, schedule.ChangePassword, schedule.ClearPassword:
+		m.password = append(m.password, w)
+	case schedule.SetUserTags:
+		m.tag = append(m.tag, w)
+	case schedule.SetPermissions, schedule.ClearPermissions:
+		m.permissions = append(m.permissions, w)
+	case schedule.SetTopicPermissions:
+		m.topicPermissions[r.Exchange] = append(m.topicPermissions[r.Exchange], w)
+	case schedule.ClearTopicPermissions:
+		for _, other := range m.Requests {
+			if other.Op == schedule.SetTopicPermissions {
+				m.topicPermissions[other.Exchange] = append(m.topicPermissions[other.Exchange], w)
+			}
+		}
+	}
+}
+
+func (m *model) valueOf(s schedule.Step) *schedule.Step {
+	s.PauseMs, s.Async, s.Client = 0, false, 0
+	key := fmt.Sprint(s)
+	if m.values[key] == nil {
+		m.values[key] = &s
+	}
+	return m.values[key]
+}
+
+// restore may bring back any object that may have existed during the backup.
+func (m *model) restore(r *history.Request, w write) {
+	w.certain = false
+	again := func(reg register) register {
+		for _, w.value = range reg.possible(r.Source.Span) {
+			if w.value != nil {
+				reg = append(reg, w)
+			}
+		}
+		return reg
+	}
+	for name, reg := range m.queues {
+		if r.Queue == "" || r.Queue == name {
+			m.queues[name] = again(reg)
+		}
+	}
+	for b, reg := range m.bindings {
+		if r.Queue == "" || r.Queue == b.queue {
+			m.bindings[b] = again(reg)
+		}
+	}
+	for name, reg := range m.exchanges {
+		m.exchanges[name] = again(reg)
+	}
+	if r.Queue == "" {
+		for _, registers := range []map[string]register{m.policies, m.topicPermissions} {
+			for name, reg := range registers {
+				registers[name] = again(reg)
+			}
+		}
+		m.permissions = again(m.permissions)
+	}
+}
+
+func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

@@ -1,0 +1,152 @@
+package sim
+
+import (
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"warren/test/fault"
+	"warren/test/sim/client"
+	"warren/test/sim/history"
+	"warren/test/sim/model"
+	"warren/test/sim/schedule"
+	"warren/test/sim/search"
+)
+
+const (
+	// drainStep is the interval at which the drain looks for new deliveries.
+	drainStep = 250 * time.Millisecond
+	// drainPatience is how long the drain waits for a missing message after the last delivery.
+	// A refused dead letter is retried every 5 s.
+	drainPatience = 20 * time.Second
+	// drainMax ends the drain of a broker that delivers without end.
+	drainMax = 2 * time.Minute
+)
+
+// System is a broker that a schedule runs on.
+type System interface {
+	client.Broker
+	// Heal returns when the broker has recovered from all faults.
+	Heal() error
+	Disturbances() []fault.Disturbance
+	// Inspect returns the problems of a broker that has no messages left.
+	Inspect() []string
+	Log() string
+}
+
+// run is one schedule on one system.
+type run struct {
+	system   System
+	traits   model.Broker
+	schedule *schedule.Schedule
+	driver   *client.Driver
+}
+
+// Run performs a schedule in a new vhost, heals the system, consumes all queues, and judges the history.
+func Run(system System, traits model.Broker, s *schedule.Schedule, vhost string) (result search.Result) {
+	r := run{system, traits, s, client.New(system, s, vhost)}
+	r.driver.Run()
+	if err := system.Heal(); err != nil {
+		result.Violations = []search.Violation{{Property: string(model.Progress), Text: err.Error()}}
+	} else {
+		result.Violations = r.drainAll()
+	}
+	r.driver.Close()
+	if len(result.Violations) == 0 {
+		for _, text := range system.Inspect() {
+			result.Violations = append(result.Violations, search.Violation{Property: "health", Text: text})
+		}
+	}
+	r.driver.History(func(h *history.History) {
+		if result.Messages = len(h.Messages); len(result.Violations) > 0 {
+			result.Log = h.Timeline() + "\n" + system.Log()
+		}
+	})
+	return result
+}
+
+// drainAll consumes the queues that may be full last: they must not delay messages for other queues.
+func (r *run) drainAll() []search.Violation {
+	r.driver.BeginDrain()
+	queues, refusing := queuesOf(r.schedule)
+	if len(refusing) > 0 {
+		if found := r.drain(queues, refusing, 0); len(found) > 0 {
+			if again := r.drain(queues, nil, 0); len(again) > 0 {
+				return again
+			}
+			for i, v := range found {
+				found[i] = search.Violation{Property: string(model.Progress), Text: "until the full queues were consumed, " + v.Text}
+			}
+			return found
+		}
+	}
+	return r.drain(queues, nil, time.Duration(r.schedule.QuietMs)*time.Millisecond)
+}
+
+// drain consumes queues until the history is right and no message has arrived for the quiet time,
+// or until no message has arrived for drainPatience.
+func (r *run) drain(queues []string, undrained map[string]bool, quiet time.Duration) (found []search.Violation) {
+	queues = slices.DeleteFunc(slices.Clone(queues), func(q string) bool { return undrained[q] })
+	began, changed, seen := time.Now(), time.Now(), -1
+	ticker := time.NewTicker(drainStep)
+	defer ticker.Stop()
+	for wait := quiet; ; <-ticker.C {
+		if seen < 0 || time.Since(changed) >= wait {
+			r.driver.Drain(queues)
+		}
+		r.driver.History(func(h *history.History) {
+			if len(h.Deliveries) != seen {
+				seen, changed, wait = len(h.Deliveries), time.Now(), max(quiet, drainStep)
+			}
+		})
+		endless := time.Since(began) > drainMax
+		if time.Since(changed) < wait && !endless {
+			continue
+		}
+		if found = r.judge(undrained); endless {
+			found = append(found, search.Violation{Property: string(model.Uniqueness), Text: fmt.Sprint("deliveries went on for ", drainMax)})
+		}
+		if len(found) == 0 || wait >= drainPatience || endless {
+			return found
+		}
+		wait = min(2*wait, drainPatience)
+	}
+}
+
+func (r *run) judge(undrained map[string]bool) (found []search.Violation) {
+	disturbances := r.system.Disturbances()
+	r.driver.History(func(h *history.History) {
+		h.Undrained, h.Faults = undrained, nil
+		for _, d := range disturbances {
+			lasted := history.Span{From: r.driver.TimeOf(d.From), To: r.driver.TimeOf(d.To)}
+			h.Faults = append(h.Faults, history.Fault{Kind: d.Fault.Kind, Span: lasted, LosesData: d.LosesData, ClockShift: d.ClockShift})
+		}
+		for _, v := range model.Check(h, r.traits) {
+			found = append(found, search.Violation{Property: string(v.Property), Text: v.Text})
+		}
+	})
+	return found
+}
+
+// queuesOf returns the queues that a schedule declares, and those of them that may refuse messages.
+func queuesOf(s *schedule.Schedule) (queues []string, refusing map[string]bool) {
+	declared, refusing := map[string]bool{}, map[string]bool{}
+	for _, step := range s.Steps {
+		if step.Op == schedule.DeclareQueue {
+			declared[step.Queue] = true
+		}
+	}
+	for _, step := range s.Steps {
+		for q := range declared {
+			byArgument, _ := step.Args.Text("x-overflow")
+			byPolicy, _ := step.Args.Text("overflow")
+			if strings.HasPrefix(byArgument, "reject") && step.Queue == q || strings.HasPrefix(byPolicy, "reject") && regexp.MustCompile(step.Pattern).MatchString(q) {
+				refusing[q] = true
+			}
+		}
+	}
+	return slices.Sorted(maps.Keys(declared)), refusing
+}

@@ -1,0 +1,231 @@
+package schedule
+
+import "slices"
+
+// action generates a few steps of one client. Its weight is relative to the other actions.
+type action struct {
+	weight int
+	steps  func() []Step
+}
+
+// actions returns those of the enabled features. Each seed has weights of its own.
+func (g *generator) actions() []action {
+	all := []action{{10, g.publish}}
+	for _, a := range []struct {
+		needs feature
+		action
+	}{
+		{consumers, action{4, g.consume}},
+		{consumers, action{3, g.settle}},
+		{consumers, action{1, g.cancel}},
+		{prefetch, action{1, g.qos}},
+		{gets, action{4, g.get}},
+		{transactions, action{4, g.endTransaction}},
+		{clientFailures, action{2, g.disconnect}},
+		{purges, action{1, g.purge}},
+		{policies, action{3, g.changePolicy}},
+		{queueDeletion, action{1, g.deleteQueue}},
+		{selfDeletingQueues, action{2, g.declareQueue}},
+		{inMemoryQueues, action{2, g.declareQueue}},
+		{topologyChanges, action{2, g.changeTopology}},
+		{historyExchanges, action{2, g.changeTopology}},
+		{vhostDeletion, action{1, g.deleteVHost}},
+		{access, action{3, g.changeAccess}},
+		{access, action{3, g.login}},
+		{queueMoves, action{2, g.moveQueue}},
+		{messageMoves, action{2, g.moveMessages}},
+		{backups, action{2, g.backup}},
+		{operators, action{2, g.operate}},
+	} {
+		if g.enabled[a.needs] {
+			all = append(all, action{a.weight * pick(g, 1, 1, 2), a.steps})
+		}
+	}
+	return all
+}
+
+// anyQueue prefers the first queue, so that operations meet there.
+func (g *generator) anyQueue() string {
+	return pick(g, g.queues[0], pick(g, g.queues...), pick(g, g.queues...))
+}
+
+func (g *generator) publish() []Step {
+	s := Step{Op: Publish, Key: g.anyQueue(), Count: pick(g, 1, 1, 2, 3, 5), Message: g.message()}
+	if len(g.exchanges) > 0 && g.chance(0.6) {
+		s.Exchange, s.Key = pick(g, g.exchanges...), g.key()
+	}
+	if g.uses(bursts, 0.25) && s.Message.Bytes < 100_000 {
+		s.Count = 10 + g.rnd.IntN(30)
+	}
+	if g.uses(transactions, 0.6) {
+		return []Step{s, {Op: Commit}}
+	}
+	return []Step{s}
+}
+
+func (g *generator) message() Message {
+	m := Message{Bytes: pick(g, 16, 16, 100), Mandatory: g.chance(0.2), Transient: g.chance(0.1)}
+	if len(g.exchanges) > 0 {
+		m.Colour = pick(g, "red", "red", "blue")
+	}
+	if g.uses(largeMessages, 0.4) {
+		m.Bytes = pick(g, 1000, 3000, 3000, 20_000, 20_000, 300_000)
+		for _, size := range []int{g.schedule.Limits.PartBytes, g.schedule.Limits.PieceBytes} {
+			if size > 0 { // thousands of parts would take most of the run's time
+				m.Bytes = min(m.Bytes, 10*size)
+			}
+		}
+	}
+	if g.uses(expiry, 0.3) {
+		m.TTLMs = pick(g, 1, 50, 500, 2000)
+	}
+	if g.uses(delayedExchanges, 0.7) {
+		m.DelayMs = pick(g, 1, 50, 500, 2000)
+	}
+	if g.uses(priorities, 0.6) {
+		m.Priority = pick(g, 1, 2, 9)
+	}
+	if g.uses(deduplication, 0.8) {
+		m.DedupKey = pick(g, UniqueKey, UniqueKey, "k1", "k1", "k2")
+	}
+	m.NoHistory = g.uses(historyExchanges, 0.1)
+	if g.uses(extraKeys, 0.3) {
+		m.CC = g.key()
+	}
+	if g.uses(extraKeys, 0.3) {
+		m.BCC = g.key()
+	}
+	return m
+}
+
+func (g *generator) settlement() Settlement {
+	choices := []Settlement{Ack}
+	if g.enabled[rejects] {
+		choices = append(choices, Reject, Reject)
+	}
+	if g.enabled[requeues] {
+		choices = append(choices, Requeue, Fail)
+	}
+	return pick(g, choices...)
+}
+
+func (g *generator) settlements() (all []Settlement) {
+	if g.chance(0.3) {
+		return []Settlement{Hold}
+	}
+	for range pick(g, 1, 1, 2, 3) {
+		all = append(all, g.settlement())
+	}
+	if g.chance(0.2) {
+		all = append(all, Hold)
+	}
+	return all
+}
+
+func (g *generator) consume() []Step {
+	s := Step{Op: Consume, Queue: g.anyQueue(), NoAck: g.uses(autoAck, 0.6), Exclusive: g.chance(0.04)}
+	if !s.NoAck {
+		s.Settlements = g.settlements()
+	}
+	if g.uses(priorities, 0.3) {
+		s.Args = Table{"x-priority": pick(g, -1, 5)}
+	}
+	steps := []Step{s}
+	if g.uses(prefetch, 0.7) {
+		steps = append(g.qos(), s)
+	}
+	if g.chance(0.3) { // a short-lived consumer, which ends while deliveries are in flight
+		end := pick(g, Step{Op: Cancel}, Step{Op: Cancel}, Step{Op: CloseChannel}, Step{Op: CloseConnection})
+		end.PauseMs = pick(g, 0, 0, 1, 3, 20)
+		steps = append(steps, end)
+	}
+	return steps
+}
+
+func (g *generator) qos() []Step {
+	return []Step{{Op: Qos, Count: pick(g, 1, 1, 2, 5), Global: !g.portable && g.chance(0.2)}}
+}
+
+// settle is sometimes followed at once by an operation that must see its effect.
+func (g *generator) settle() []Step {
+	steps := []Step{{Op: Settle, Count: pick(g, 0, 0, 1, 2), Settlements: []Settlement{g.settlement()}}}
+	if g.uses(requeues, 0.1) {
+		steps[0] = Step{Op: Recover}
+	}
+	if g.uses(transactions, 0.7) {
+		steps = append(steps, Step{Op: Commit})
+	}
+	switch {
+	case g.uses(purges, 0.2):
+		return append(steps, g.purge()...)
+	case g.uses(queueDeletion, 0.2):
+		return append(steps, g.deleteQueue()...)
+	case g.chance(0.15):
+		return append(steps, g.cancel()...)
+	case g.chance(0.2):
+		return append(steps, g.publish()...)
+	}
+	return steps
+}
+
+func (g *generator) cancel() []Step {
+	if g.chance(0.4) {
+		p := g.publish()
+		p[0].Async = true
+		return append(p, Step{Op: Cancel})
+	}
+	return []Step{{Op: Cancel}}
+}
+
+func (g *generator) get() []Step {
+	s := Step{Op: Get, Queue: g.anyQueue(), Count: pick(g, 1, 2, 3, 8), NoAck: g.uses(autoAck, 0.4)}
+	if !s.NoAck {
+		s.Settlements = g.settlements()
+	}
+	return []Step{s}
+}
+
+func (g *generator) endTransaction() []Step {
+	return []Step{{Op: pick(g, Commit, Commit, Commit, Rollback)}}
+}
+
+func (g *generator) disconnect() []Step {
+	s := Step{Op: pick(g, CloseChannel, CloseChannel, CloseConnection, Crash, StopReading)}
+	if s.Op == StopReading {
+		s.Count = pick(g, 20, 200, 1000)
+	}
+	return []Step{s}
+}
+
+func (g *generator) purge() []Step {
+	return []Step{{Op: pick(g, Purge, Purge, ForcePurge), Queue: g.anyQueue()}}
+}
+
+func (g *generator) declareQueue() []Step { return g.redeclare(g.anyQueue()) }
+
+func (g *generator) deleteQueue() []Step {
+	s := Step{Op: pick(g, DeleteQueue, DeleteQueue, ForceDeleteQueue), Queue: g.anyQueue()}
+	s.IfUnused, s.IfEmpty = g.chance(0.25), g.chance(0.3)
+	if g.chance(0.2) {
+		return []Step{s}
+	}
+	return append([]Step{s}, g.redeclare(s.Queue)...)
+}
+
+func (g *generator) changeTopology() []Step {
+	if len(g.exchanges) == 0 {
+		return g.declareQueue()
+	}
+	switch x := pick(g, g.exchanges...); g.rnd.IntN(5) {
+	case 0:
+		return append([]Step{{Op: DeleteExchange, Exchange: x, IfUnused: g.chance(0.2)}}, g.redeclare(x)...)
+	case 1, 2:
+		s := pick(g, g.bindings...)
+		s.Op = Unbind
+		return []Step{s}
+	case 3:
+		g.bindings = append(g.bindings, g.binding(x))
+		return slices.Clone(g.bindings[len(g.bindings)-1:])
+	}
+	return []Step{pick(g, g.bindings...)}
+}

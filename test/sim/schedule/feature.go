@@ -1,0 +1,68 @@
+package schedule
+
+// feature is a part of the broker that a schedule may use. Each seed enables a random subset
+// (swarm testing), so that any two features often meet without a third one hiding the result.
+type feature int
+
+const (
+	exchanges feature = iota
+	choosingExchanges
+	delayedExchanges
+	historyExchanges
+	alternateExchanges
+	exchangeBindings
+	extraKeys
+	deduplication
+	deadLetters
+	expiry
+	lengthLimits
+	refusals
+	deliveryLimits
+	delayedRetry
+	consumerTimeouts
+	priorities
+	singleActive
+	quorumType
+	hints
+	inMemoryQueues
+	selfDeletingQueues
+	policies
+	largeMessages
+	bursts
+	transactions
+	consumers
+	autoAck
+	prefetch
+	rejects
+	requeues
+	gets
+	clientFailures
+	purges
+	queueDeletion
+	topologyChanges
+	vhostDeletion
+	access
+	queueMoves
+	messageMoves
+	backups
+	operators
+	featureCount
+)
+
+// share is the probability that a schedule uses a feature. Features that excuse the loss of many
+// messages are rare, and features that others depend on are frequent.
+func (f feature) share() float64 {
+	switch f {
+	case consumers:
+		return 0.8
+	case deadLetters, exchanges, prefetch, rejects, requeues:
+		return 0.55
+	case policies, gets, clientFailures, queueMoves, bursts:
+		return 0.4
+	case vhostDeletion, historyExchanges, consumerTimeouts:
+		return 0.08
+	case hints, inMemoryQueues, purges, access, operators, delayedRetry, quorumType, transactions, topologyChanges:
+		return 0.15
+	}
+	return 0.25
+}

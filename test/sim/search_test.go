@@ -1,0 +1,147 @@
+package sim
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"warren/test/sim/schedule"
+	"warren/test/sim/search"
+)
+
+const (
+	// replays is how often a failing schedule is run again, to tell how reliably it fails.
+	replays = 5
+	// violationsShown bounds the violations of one schedule in the output. Its report has all.
+	violationsShown = 3
+)
+
+// tally counts the schedules of a search. Its mutex also orders the output.
+type tally struct {
+	sync.Mutex
+	started, schedules, messages, failures int
+}
+
+// TestSchedules runs the schedules of consecutive seeds, from SEED on. It ends after SCHEDULES of them,
+// after TIME, or when FAILURES of them have failed.
+func TestSchedules(t *testing.T) {
+	pool := newPool(t)
+	first, failuresMax := envNumber(t, "SEED", 1), envNumber(t, "FAILURES", 1)
+	limit, count := envDuration(t, "TIME", math.MaxInt64), envNumber(t, "SCHEDULES", math.MaxInt)
+	if limit == math.MaxInt64 && count == math.MaxInt {
+		count = 20
+	}
+	var total tally
+	began := time.Now()
+	next := func() (seed int, ok bool) {
+		total.Lock()
+		defer total.Unlock()
+		total.started++
+		return first + total.started - 1, total.started <= count && time.Since(began) < limit && total.failures < failuresMax
+	}
+	var running sync.WaitGroup
+	for range workers(t) {
+		running.Go(func() {
+			for seed, ok := next(); ok; seed, ok = next() {
+				s := schedule.Generate(uint64(seed))
+				result := pool.Run(s.Marshal())
+				total.add(result)
+				if len(result.Violations) > 0 {
+					t.Fail()
+					fmt.Print(investigate(t, pool, s, result, fmt.Sprint("seed-", seed), fmt.Sprintf("make simulate SEED=%d SCHEDULES=1", seed)))
+				}
+			}
+		})
+	}
+	running.Wait()
+	fmt.Printf("%d schedules, %d messages, %d violations\n", total.schedules, total.messages, total.failures)
+}
+
+func (t *tally) add(r search.Result) {
+	t.Lock()
+	defer t.Unlock()
+	t.schedules, t.messages, t.failures = t.schedules+1, t.messages+r.Messages, t.failures+min(1, len(r.Violations))
+}
+
+// TestStoredSchedules runs the shrunk schedules of past failures, or the file that SCHEDULE names.
+// Each runs RUNS times, with different timings of the network and the disks.
+func TestStoredSchedules(t *testing.T) {
+	pool := newPool(t)
+	paths, err := filepath.Glob(cmp.Or(os.Getenv("SCHEDULE"), "testdata/*.schedule"))
+	if err != nil || len(paths) == 0 {
+		t.Fatalf("no schedules found: %v", err)
+	}
+	for _, path := range paths {
+		name := strings.TrimSuffix(filepath.Base(path), ".schedule")
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			text, err := os.ReadFile(path)
+			if err != nil {
+				t.Fatal(err)
+			}
+			s, err := schedule.Parse(text)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for range envNumber(t, "RUNS", 3) {
+				if result := pool.Run(s.Marshal()); len(result.Violations) > 0 {
+					absolute, _ := filepath.Abs(path)
+					t.Fatal(investigate(t, pool, s, result, name+"-again", "make replay SCHEDULE="+absolute))
+				}
+				s.Seed++
+			}
+		})
+	}
+}
+
+// investigate replays and shrinks a failing schedule for up to SHRINK, saves it with its report in
+// the directory REPORTS, and returns a summary.
+func investigate(t *testing.T, pool *search.Pool, s *schedule.Schedule, result search.Result, name, command string) string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "--- %s violates %s\n", name, describe(result.Violations[:min(len(result.Violations), violationsShown)]))
+	fmt.Fprintf(&b, "    replay: %s\n", command)
+	if budget := envDuration(t, "SHRINK", time.Minute); budget > 0 {
+		property, failed := result.Violations[0].Property, 0
+		fails := func(steps []schedule.Step) bool {
+			candidate := *s
+			candidate.Steps = steps
+			r := pool.Run(candidate.Marshal())
+			same := slices.ContainsFunc(r.Violations, func(v search.Violation) bool { return v.Property == property })
+			if same {
+				result = r
+			}
+			return same
+		}
+		for range replays {
+			if fails(s.Steps) {
+				failed++
+			}
+		}
+		before := len(s.Steps)
+		s.Steps = search.Shrink(s.Steps, func(steps []schedule.Step) bool { return fails(steps) || failed < replays && fails(steps) }, budget)
+		fmt.Fprintf(&b, "    %d of %d replays failed again; shrunk from %d to %d steps\n", failed, replays, before, len(s.Steps))
+	}
+	path := filepath.Join(cmp.Or(os.Getenv("REPORTS"), filepath.Join(os.TempDir(), "warren-simulate")), name)
+	report := describe(result.Violations) + "\n\n" + string(s.Marshal()) + "\n" + result.Log
+	if err := cmp.Or(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path+".schedule", s.Marshal(), 0o644), os.WriteFile(path+".log", []byte(report), 0o644)); err != nil {
+		t.Error(err)
+	}
+	fmt.Fprintf(&b, "    the history and the nodes' logs are in %s.log\n", path)
+	fmt.Fprintf(&b, "    copy %s.schedule to test/sim/testdata to make it a test\n", path)
+	return b.String()
+}
+
+func describe(violations []search.Violation) string {
+	var lines []string
+	for _, v := range violations {
+		lines = append(lines, v.Property+": "+v.Text)
+	}
+	return strings.Join(lines, "\n    ")
+}
