@@ -2,6 +2,7 @@ package raftgroup
 
 import (
 	"testing"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -59,5 +60,27 @@ func TestProposalsThatRaftForgotDoNotOutliveTheirGroup(t *testing.T) {
 		if failed != 20 {
 			t.Errorf("%d of 20 heard an error", failed)
 		}
+	})
+}
+
+// Only the first Shutdown of a Raft returns a future that waits for its goroutines.
+func TestAnAbandonedGroupClosesItsStoresAfterRaftHasEnded(t *testing.T) {
+	clustertest.Bubble(t, func(t *testing.T) {
+		c := newMemCluster(t, 1, 1, false)
+		c.stuck = make(chan struct{})
+		c.start()
+		defer c.stop()
+		l := c.leader()
+		l.group.Propose([]byte("being applied"), func(any, error) {})
+		c.eventually("the commit", func() bool { return l.group.CommitIndex() > l.group.AppliedIndex() })
+		l.group.Abandon()
+		closed := make(chan error, 1)
+		go func() { closed <- l.group.Close(t.Context()) }()
+		clustertest.Pause(time.Minute)
+		if len(closed) > 0 {
+			t.Error("the group has closed while Raft was applying an entry")
+		}
+		close(c.stuck)
+		clustertest.Must(t, <-closed)
 	})
 }

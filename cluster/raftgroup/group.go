@@ -348,7 +348,7 @@ func (g *Group) spreadCommit(last *raft.Log) {
 // Abandon ends Raft at once, and hands nothing over, as a crash does. Close is due all the same.
 func (g *Group) Abandon() {
 	if r := g.raft.Load(); r != nil {
-		r.Shutdown()
+		r.shutdown()
 	}
 }
 

@@ -32,6 +32,8 @@ type groupRaft struct {
 	superseded atomic.Bool // see errSuperseded
 	work       sync.WaitGroup
 	futures    futureWaits
+	// shutdown begins to stop Raft. Of several calls of Raft's own Shutdown, only the first returns a future that waits.
+	shutdown func() raft.Future
 }
 
 // startRun starts Raft over the group's stores. A replaying run keeps the
@@ -65,6 +67,7 @@ func (g *Group) startRun(replay bool) error {
 	if err != nil {
 		return errors.Join(err, run.transport.Close())
 	}
+	run.shutdown = sync.OnceValue(run.Shutdown)
 	run.work.Go(func() { g.leaders.drain(run) })
 	g.proposing.Lock()
 	g.raft.Store(run)
@@ -142,7 +145,7 @@ func (g *Group) endRun(last bool) {
 	g.proposing.Unlock()
 	if r != nil {
 		g.proposals.drain(drainOnEndMax)
-		f := r.Shutdown()
+		f := r.shutdown()
 		close(r.ended)
 		if err := r.transport.Close(); err != nil { // ends calls that Raft's goroutines wait for
 			g.log.Warn("close transport", "err", err)
