@@ -74,7 +74,8 @@ type Node struct {
 	serving  atomic.Bool // clients can connect
 	stopping atomic.Bool
 
-	recovery *recovery.Plan // that is not finished; only tend has it once run goes on
+	recovery *recovery.Plan // that was not finished at the start; nil if there was none
+	recorded bool           // it is finished, and its file is renamed; owned by tend
 
 	resting chan struct{} // cap 1: full while rest brings the node into maintenance, or out of it
 

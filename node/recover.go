@@ -17,9 +17,12 @@ func recovering(dir string) (*recovery.Plan, error) {
 	return p, err
 }
 
+// recovered reports whether the metadata have all changes of a recovery, or there was none.
+func (n *Node) recovered() bool { return n.recovery == nil || n.recovery.Done(n.broker.View()) }
+
 // recover finishes what warren recover has begun.
 func (n *Node) recover(ctx context.Context) error {
-	if n.recovery == nil {
+	if n.recovery == nil || n.recorded {
 		return nil
 	}
 	if n.broker.Metadata().Leads() {
@@ -30,12 +33,12 @@ func (n *Node) recover(ctx context.Context) error {
 			return err
 		}
 	}
-	if !n.recovery.Done(n.broker.View()) {
+	if !n.recovered() {
 		return nil
 	}
 	path, err := recovery.Finished(n.cfg.DataDir, time.Now())
 	if err == nil {
-		n.recovery = nil
+		n.recorded = true
 		n.slog.Warn("the cluster goes on without the nodes that were lost", "record", path)
 	}
 	return err

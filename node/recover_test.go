@@ -1,6 +1,7 @@
 package node
 
 import (
+	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -9,6 +10,7 @@ import (
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
+	"warren/mq"
 	"warren/node/recovery"
 )
 
@@ -30,19 +32,8 @@ func TestTheLastOfFourNodesGoesOnAlone(t *testing.T) {
 		n.stop()
 	}
 
-	four, log := nodes[3], newLog(t)
-	fatal := func(err error) { t.Error(err) }
-	report, err := recovery.Look(t.Context(), four.cfg.DataDir, fatal, log)
-	if err != nil {
-		t.Fatal(err)
-	}
-	plan, err := recovery.Decide([]recovery.Report{report})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := recovery.CarryOut(t.Context(), four.cfg.DataDir, report, plan, fatal, log); err != nil {
-		t.Fatal(err)
-	}
+	four := nodes[3]
+	plan := recoverAlone(t, four.cfg.DataDir)
 	four = start(t, four.cfg).awaitReady()
 	await(t, "the recovery to be over", func() bool {
 		kept, _ := filepath.Glob(filepath.Join(four.cfg.DataDir, "recovered-*.json"))
@@ -100,5 +91,52 @@ func TestANodeDoesNotStartInTheMiddleOfARecovery(t *testing.T) {
 	}
 	if _, err := build(cfg, newLog(t)); err == nil || !strings.Contains(err.Error(), "run warren recover") {
 		t.Errorf("got %v", err)
+	}
+}
+
+// recoverAlone runs warren recover on a stopped node that is the only survivor.
+func recoverAlone(t *testing.T, dir string) *recovery.Plan {
+	t.Helper()
+	fatal, log := func(err error) { t.Error(err) }, newLog(t)
+	report, err := recovery.Look(t.Context(), dir, fatal, log)
+	if err != nil {
+		t.Fatal(err)
+	}
+	plan, err := recovery.Decide([]recovery.Report{report})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := recovery.CarryOut(t.Context(), dir, report, plan, fatal, log); err != nil {
+		t.Fatal(err)
+	}
+	return plan
+}
+
+// loseGroup stops a node, and recovers it without the only replica of a group.
+func (r *running) loseGroup(id mq.GroupID) {
+	r.t.Helper()
+	r.stop()
+	if _, err := r.cluster.Rebuild(uint64(id), errors.New("lost")); err != nil {
+		r.t.Fatal(err)
+	}
+	recoverAlone(r.t, r.cfg.DataDir)
+}
+
+func (r *running) awaitRecovered() *running {
+	r.t.Helper()
+	await(r.t, "the recovery to be over", func() bool {
+		p, err := recovery.Unfinished(r.cfg.DataDir)
+		return p == nil && err == nil
+	})
+	return r.awaitReady()
+}
+
+func TestAGroupThatIsLostTwiceBeginsAgainTwice(t *testing.T) {
+	t.Parallel() // it waits most of its time
+	n := start(t, alone(t, "one")).awaitReady()
+	for range 2 {
+		await(t, "the metadata to note that the group has begun", func() bool { first, _ := n.broker.View().FirstMembers(1); return len(first) == 0 })
+		n.loseGroup(1)
+		n = start(t, n.cfg).awaitRecovered()
 	}
 }

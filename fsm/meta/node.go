@@ -218,3 +218,17 @@ func (v *View) FirstMembers(id mq.GroupID) (first []mq.NodeID, added bool) {
 	}
 	return first, added
 }
+
+// recoveredPrefix begins the names of settings that each stand for a finished recovery, by its term.
+const recoveredPrefix = "recovered/"
+
+// Recovered is the operation that notes that the recovery which began a term is finished.
+func Recovered(term uint64) Op {
+	return SettingPut{Name: recoveredPrefix + strconv.FormatUint(term, 10), Value: "1"}
+}
+
+// IsRecovered reports whether Recovered was applied for a term.
+func (v *View) IsRecovered(term uint64) bool {
+	_, ok := v.Setting(recoveredPrefix + strconv.FormatUint(term, 10))
+	return ok
+}

@@ -14,20 +14,22 @@ const membersMax = 3
 
 // Finish changes the metadata once the survivors run: the lost nodes are no members any more, and queues that
 // nothing is left of are declared again, empty. The metadata leader calls it. It can be called again after any
-// part of it; what is declared anew has an id that is newer than the plan.
+// part of it; what is declared anew has an id that is newer than the plan. Once it is Done it changes nothing.
 func (p *Plan) Finish(ctx context.Context, view func() *meta.View, propose func(context.Context, ...meta.Op) error) error {
+	if p.Done(view()) {
+		return nil
+	}
 	var first []mq.NodeID
 	for _, id := range p.Survivors[:min(membersMax, len(p.Survivors))] {
 		first = append(first, mq.NodeID(id))
 	}
 	for _, o := range p.Groups {
 		id := mq.GroupID(o.Group)
-		if g := view().Group(id); !o.Gone || g == nil {
+		if !o.Gone || view().Group(id) == nil {
 			continue
-		} else if _, added := view().FirstMembers(id); !added || !slices.Equal(g.Replicas, first) {
-			if err := propose(ctx, meta.AddGroup(id, first)...); err != nil {
-				return err
-			}
+		}
+		if err := propose(ctx, meta.AddGroup(id, first)...); err != nil {
+			return err
 		}
 		for _, q := range slices.Collect(view().QueuesOf(id)) {
 			if declaredBy(q.ID, p.Metadata) {
@@ -36,6 +38,9 @@ func (p *Plan) Finish(ctx context.Context, view func() *meta.View, propose func(
 				}
 			}
 		}
+	}
+	if len(p.Lost) == 0 {
+		return propose(ctx, meta.Recovered(p.Term))
 	}
 	var errs []error
 	for _, id := range p.Lost {
@@ -46,7 +51,11 @@ func (p *Plan) Finish(ctx context.Context, view func() *meta.View, propose func(
 	return errors.Join(errs...)
 }
 
-// Done reports whether Finish has nothing more to do, here or on another node.
+// Done reports whether Finish has nothing more to do, here or on another node. It looks for the last step
+// of Finish: the removal of the lost nodes, or a note in the metadata if there are none.
 func (p *Plan) Done(v *meta.View) bool {
+	if len(p.Lost) == 0 {
+		return v.IsRecovered(p.Term) || !slices.ContainsFunc(p.Groups, func(o Outcome) bool { return o.Gone })
+	}
 	return !slices.ContainsFunc(p.Lost, func(id string) bool { return !v.IsForgotten(mq.NodeID(id)) })
 }

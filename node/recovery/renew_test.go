@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"context"
 	"slices"
 	"testing"
 
@@ -43,5 +44,29 @@ func TestARenewedQueueGetsWhatCameToItBefore(t *testing.T) {
 		if !slices.ContainsFunc(slices.Collect(s.View().BindingsFrom("/", b.Source)), func(x *meta.Binding) bool { return x.Destination == b.Destination }) {
 			t.Errorf("nothing goes from %s to %s any more", b.Source, b.Destination)
 		}
+	}
+}
+
+// A survivor that takes the plan for done deletes it, and would not finish it as a later metadata leader.
+func TestARecoveryWithoutLostNodesIsNotDoneBeforeItsGroupsBeginAgain(t *testing.T) {
+	s, index := meta.New(), uint64(0)
+	propose := func(_ context.Context, ops ...meta.Op) error {
+		index++
+		_, _, err := s.Apply(index, 1, meta.AppendEntry(nil, 1, 1, ops...))
+		return err
+	}
+	if err := propose(t.Context(), meta.ClusterInit{ClusterID: "c", Groups: [][]mq.NodeID{{"a", "b"}}, DefaultUser: "guest", DefaultVHost: "/"}); err != nil {
+		t.Fatal(err)
+	}
+	p := &Plan{Survivors: []string{"a", "b"}, Term: termGap, Groups: []Outcome{{}, {Group: 1, Gone: true}}}
+	if p.Done(s.View()) {
+		t.Fatal("it is done before Finish")
+	}
+	if err := p.Finish(t.Context(), s.View, propose); err != nil || !p.Done(s.View()) {
+		t.Fatalf("it is not done after Finish: %v", err)
+	}
+	before := index
+	if err := p.Finish(t.Context(), s.View, propose); err != nil || index != before {
+		t.Errorf("another survivor's Finish has proposed %d changes: %v", index-before, err)
 	}
 }
