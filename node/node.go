@@ -298,6 +298,7 @@ func (n *Node) serve(ctx context.Context) error {
 	looks.Go(func() { n.watchAlarms(looking) })
 	looks.Go(func() { n.compare(looking) })
 	looks.Go(func() { n.statistics.Run(looking) })
+	n.awaitRecovery(ctx)
 	err := n.broker.BeginRun(ctx, n.cfg.Name, n.cluster.Advertised())
 
 	var serving sync.WaitGroup

@@ -43,3 +43,17 @@ func (n *Node) recover(ctx context.Context) error {
 	}
 	return err
 }
+
+// awaitRecovery waits until the node is recovered, or ctx ends. Clients must not connect earlier: a recovery
+// deletes the queues of lost groups and declares them again, and a message for a deleted queue is confirmed.
+func (n *Node) awaitRecovery(ctx context.Context) {
+	every := time.NewTicker(openEvery)
+	defer every.Stop()
+	for !n.recovered() {
+		select {
+		case <-every.C:
+		case <-ctx.Done():
+			return
+		}
+	}
+}

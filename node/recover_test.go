@@ -131,6 +131,21 @@ func (r *running) awaitRecovered() *running {
 	return r.awaitReady()
 }
 
+// The queues of a lost group are deleted and declared again, and a deletion takes the messages along.
+func TestAMessageThatIsConfirmedRightAfterARecoveryIsKept(t *testing.T) {
+	t.Parallel() // it waits most of its time
+	n := start(t, alone(t, "one")).awaitReady()
+	declare(t, n.channel(), "q")
+	n.loseGroup(n.broker.View().Queue("/", "q").Group)
+
+	n = start(t, n.cfg)
+	await(t, "clients to be admitted", n.serving.Load)
+	ch := n.channel()
+	publish(t, ch, "q", "first")
+	n.awaitRecovered()
+	get(t, ch, "q")
+}
+
 func TestAGroupThatIsLostTwiceBeginsAgainTwice(t *testing.T) {
 	t.Parallel() // it waits most of its time
 	n := start(t, alone(t, "one")).awaitReady()
