@@ -409,7 +409,9 @@ func (n *Node) openGroups(ctx context.Context) {
 		if !n.broker.View().Initialized() {
 			n.grumble("making the cluster's metadata", n.found(ctx))
 		}
-		n.grumble("creating replicas", n.groups.Sync(ctx, time.Now()))
+		if n.recovered() { // until then the metadata can name lost nodes as the first members of a group
+			n.grumble("creating replicas", n.groups.Sync(ctx, time.Now()))
+		}
 		if n.serving.Load() {
 			every.Reset(tendEvery) // what comes now is not urgent, and a node at rest is quiet
 		}

@@ -10,6 +10,7 @@ import (
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
+	"warren/fsm/meta"
 	"warren/mq"
 	"warren/node/recovery"
 )
@@ -144,6 +145,18 @@ func TestAMessageThatIsConfirmedRightAfterARecoveryIsKept(t *testing.T) {
 	publish(t, ch, "q", "first")
 	n.awaitRecovered()
 	get(t, ch, "q")
+}
+
+func TestALostGroupBeginsAgainWithoutItsFormerFirstMembers(t *testing.T) {
+	t.Parallel() // it waits most of its time
+	n := start(t, alone(t, "one")).awaitReady()
+	const added = 3
+	if err := n.groups.Propose(t.Context(), meta.AddGroup(added, []mq.NodeID{mq.NodeID(n.cluster.ID()), "lost", "lost too"})...); err != nil {
+		t.Fatal(err)
+	}
+	await(t, "the replica", func() bool { return n.groups.Get(added) != nil })
+	n.loseGroup(added)
+	start(t, n.cfg).awaitRecovered()
 }
 
 func TestAGroupThatIsLostTwiceBeginsAgainTwice(t *testing.T) {
