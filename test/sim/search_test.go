@@ -101,8 +101,7 @@ func TestStoredSchedules(t *testing.T) {
 	}
 }
 
-// investigate replays and shrinks a failing schedule for up to SHRINK, saves it with its report in
-// the directory REPORTS, and returns a summary.
+// investigate replays and shrinks a failing schedule for up to SHRINK, saves it, and returns a summary.
 func investigate(t *testing.T, pool *search.Pool, s *schedule.Schedule, result search.Result, name, command string) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "--- %s violates %s\n", name, describe(result.Violations[:min(len(result.Violations), violationsShown)]))
@@ -128,14 +127,20 @@ func investigate(t *testing.T, pool *search.Pool, s *schedule.Schedule, result s
 		s.Steps = search.Shrink(s.Steps, func(steps []schedule.Step) bool { return fails(steps) || failed < replays && fails(steps) }, budget)
 		fmt.Fprintf(&b, "    %d of %d replays failed again; shrunk from %d to %d steps\n", failed, replays, before, len(s.Steps))
 	}
+	path := saveReport(t, s, result, name)
+	fmt.Fprintf(&b, "    the history and the nodes' logs are in %s.log\n", path)
+	fmt.Fprintf(&b, "    copy %s.schedule to test/sim/testdata to make it a test\n", path)
+	return b.String()
+}
+
+// saveReport writes a schedule and its log to the directory REPORTS, and returns their path without a suffix.
+func saveReport(t *testing.T, s *schedule.Schedule, result search.Result, name string) string {
 	path := filepath.Join(cmp.Or(os.Getenv("REPORTS"), filepath.Join(os.TempDir(), "warren-simulate")), name)
 	report := describe(result.Violations) + "\n\n" + string(s.Marshal()) + "\n" + result.Log
 	if err := cmp.Or(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path+".schedule", s.Marshal(), 0o644), os.WriteFile(path+".log", []byte(report), 0o644)); err != nil {
 		t.Error(err)
 	}
-	fmt.Fprintf(&b, "    the history and the nodes' logs are in %s.log\n", path)
-	fmt.Fprintf(&b, "    copy %s.schedule to test/sim/testdata to make it a test\n", path)
-	return b.String()
+	return path
 }
 
 func describe(violations []search.Violation) string {

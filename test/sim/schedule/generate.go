@@ -44,6 +44,9 @@ func Portable(seed uint64) *Schedule {
 	g.schedule.Nodes, g.schedule.Groups = 3, 2
 	g.setUp()
 	g.work(nil)
+	// RabbitMQ's HTTP API has no equivalent of these.
+	lacking := []Op{ChangePassword, ClearPassword, SetUserTags, HTTPLogin, CloseAllConnections, TraceOn, TraceOff, SetVHostLimits, ClearVHostLimits}
+	g.schedule.Steps = slices.DeleteFunc(g.schedule.Steps, func(s Step) bool { return slices.Contains(lacking, s.Op) })
 	return g.schedule
 }
 

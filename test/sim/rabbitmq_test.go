@@ -1,0 +1,144 @@
+package sim
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"os"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"warren/management/api"
+	"warren/test/fault"
+	"warren/test/sim/model"
+	"warren/test/sim/schedule"
+)
+
+// TestTheModelAgainstRabbitMQ runs schedules without faults on a real RabbitMQ. A violation is a fault of
+// the model or a difference between the brokers. RABBITMQ lists its nodes as amqp-address/http-address,
+// with commas between. It needs the plugins for management and for the exchanges that choose a queue.
+func TestTheModelAgainstRabbitMQ(t *testing.T) {
+	nodes := os.Getenv("RABBITMQ")
+	if nodes == "" {
+		t.Skip("RABBITMQ is not set")
+	}
+	broker := rabbitMQ(strings.Split(nodes, ","))
+	traits := model.Broker{Latency: time.Second}
+	first := envNumber(t, "SEED", 1)
+	for seed := first; seed < first+envNumber(t, "SCHEDULES", 20); seed++ {
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
+			t.Parallel()
+			s := schedule.Portable(uint64(seed))
+			name := fmt.Sprintf("model-%d-%d", os.Getpid(), seed)
+			result := Run(broker, traits, s, name)
+			if t.Logf("%d messages", result.Messages); len(result.Violations) > 0 {
+				t.Errorf("%s\nthe history is in %s.log", describe(result.Violations), saveReport(t, s, result, name))
+			}
+		})
+	}
+}
+
+// rabbitMQ is a System without faults.
+type rabbitMQ []string
+
+func (r rabbitMQ) Node(index int) int                { return index%len(r) + 1 }
+func (r rabbitMQ) Inject(fault.Fault)                {}
+func (r rabbitMQ) Heal() error                       { return nil }
+func (r rabbitMQ) Disturbances() []fault.Disturbance { return nil }
+func (r rabbitMQ) Inspect() []string                 { return nil }
+func (r rabbitMQ) Log() string                       { return "" }
+
+func (r rabbitMQ) DialAMQP(ctx context.Context, node int) (net.Conn, error) {
+	address, _, _ := strings.Cut(r[node-1], "/")
+	return new(net.Dialer).DialContext(ctx, "tcp", address)
+}
+
+func (r rabbitMQ) HTTP(node int) (*http.Client, string) {
+	_, address, _ := strings.Cut(r[node-1], "/")
+	return &http.Client{Transport: r}, "http://" + address
+}
+
+// RoundTrip translates Warren's commands to requests of RabbitMQ's HTTP API.
+func (r rabbitMQ) RoundTrip(request *http.Request) (*http.Response, error) {
+	if request.URL.Path != api.ControlPath {
+		return http.DefaultTransport.RoundTrip(request)
+	}
+	var c api.Request
+	if err := json.NewDecoder(request.Body).Decode(&c); err != nil {
+		return nil, err
+	}
+	method, path, fields := resourceOf(c)
+	if method == "" {
+		return nil, fmt.Errorf("%s has no equivalent in RabbitMQ's HTTP API", c.Verb)
+	}
+	body, err := json.Marshal(fields)
+	if err != nil {
+		return nil, err
+	}
+	translated, err := http.NewRequestWithContext(request.Context(), method, "http://"+request.URL.Host+"/api/"+path, bytes.NewReader(body))
+	if err != nil {
+		return nil, err
+	}
+	translated.Header = request.Header.Clone()
+	translated.Header.Set("Content-Type", "application/json")
+	response, err := http.DefaultTransport.RoundTrip(translated)
+	if err == nil && response.StatusCode < http.StatusMultipleChoices {
+		response.Body.Close()
+		response.StatusCode, response.Body = http.StatusOK, io.NopCloser(strings.NewReader("{}"))
+	}
+	return response, err
+}
+
+func resourceOf(c api.Request) (method, path string, body map[string]any) {
+	args := append(c.Args, "", "", "", "")
+	inVHost := c.VHost + "/" + args[0]
+	policies := "policies/"
+	if strings.Contains(c.Verb, "operator") {
+		policies = "operator-policies/"
+	}
+	switch schedule.Op(c.Verb) {
+	case schedule.SetPolicy, schedule.SetOperatorPolicy:
+		priority, _ := strconv.Atoi(c.Options["priority"])
+		body = map[string]any{"pattern": args[1], "definition": json.RawMessage(args[2]), "priority": priority}
+		if to := c.Options["apply-to"]; to != "" {
+			body["apply-to"] = to
+		}
+		return http.MethodPut, policies + inVHost, body
+	case schedule.ClearPolicy, schedule.ClearOperatorPolicy:
+		return http.MethodDelete, policies + inVHost, nil
+	case schedule.AddVHost:
+		return http.MethodPut, "vhosts/" + args[0], map[string]any{}
+	case schedule.DeleteVHost:
+		return http.MethodDelete, "vhosts/" + args[0], nil
+	case schedule.AddUser:
+		return http.MethodPut, "users/" + args[0], map[string]any{"password": args[1], "tags": ""}
+	case schedule.DeleteUser:
+		return http.MethodDelete, "users/" + args[0], nil
+	case schedule.SetPermissions:
+		return http.MethodPut, "permissions/" + inVHost, map[string]any{"configure": args[1], "write": args[2], "read": args[3]}
+	case schedule.ClearPermissions:
+		return http.MethodDelete, "permissions/" + inVHost, nil
+	case schedule.SetTopicPermissions:
+		return http.MethodPut, "topic-permissions/" + inVHost, map[string]any{"exchange": args[1], "write": args[2], "read": args[3]}
+	case schedule.ClearTopicPermissions:
+		return http.MethodDelete, "topic-permissions/" + inVHost, nil
+	case schedule.CloseUserConnections:
+		return http.MethodDelete, "connections/username/" + args[0], nil
+	case schedule.ForcePurge:
+		return http.MethodDelete, "queues/" + inVHost + "/contents", nil
+	case schedule.ForceDeleteQueue:
+		query := url.Values{}
+		for name, value := range c.Options {
+			query.Set(name, value)
+		}
+		return http.MethodDelete, "queues/" + inVHost + "?" + query.Encode(), nil
+	}
+	return "", "", nil
+}
