@@ -10,8 +10,9 @@ import (
 	"time"
 )
 
-// releaseMax is how long nodes may take to release the memory of messages that are gone.
-const releaseMax = 10 * time.Second
+// releaseMax is how long nodes may take to release the memory of messages that are gone. A
+// deletion that coincides with a change of leader is finished by the sweep, once a minute.
+const releaseMax = 70 * time.Second
 
 // Inspect returns the violations that are visible on the nodes. It is called after Heal,
 // when all queues are empty or deleted.
@@ -19,7 +20,7 @@ func (c *Cluster) Inspect() []string {
 	deadline := time.Now().Add(releaseMax)
 	for _, m := range c.currentMembers() {
 		found := c.inspectMetrics(m)
-		for pause := pollEvery; len(found) > 0 && time.Now().Before(deadline) && c.sleep(pause); pause *= 2 {
+		for pause := pollEvery; len(found) > 0 && time.Now().Before(deadline) && c.sleep(pause); pause = min(2*pause, 10*time.Second) {
 			found = c.inspectMetrics(m)
 		}
 		for _, text := range found {

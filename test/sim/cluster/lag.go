@@ -37,8 +37,8 @@ func (c *Cluster) delayApply(m *machine, p *process, group uint32) {
 	}
 }
 
-func (c *Cluster) addLag(m *machine, group uint32, delay time.Duration) *lag {
-	l := &lag{group: group, delay: delay, hit: make(chan struct{}), over: make(chan struct{})}
+func (c *Cluster) addLag(m *machine, group uint32, delay time.Duration, hit chan struct{}) *lag {
+	l := &lag{group: group, delay: delay, hit: hit, over: make(chan struct{})}
 	c.journal.note("%s applies the log of group %d late", m.name, group)
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -61,11 +61,11 @@ func (c *Cluster) lagLog(f fault.Fault, m *machine) {
 		group = 1 + modulo(f.Group, c.groups)
 		c.mu.Unlock()
 	}
-	defer c.removeLag(m, c.addLag(m, uint32(group), f.Amount))
+	defer c.removeLag(m, c.addLag(m, uint32(group), f.Amount, make(chan struct{})))
 	c.sleep(f.Lasts)
 }
 
-// restartLagging counts Lasts from the beginning of the replay, which may have to wait for an election.
+// restartLagging counts Lasts from the first replayed entry, which may have to wait for an election.
 func (c *Cluster) restartLagging(f fault.Fault, m *machine) {
 	defer c.end(c.begin(f))
 	machines := []*machine{m}
@@ -74,13 +74,11 @@ func (c *Cluster) restartLagging(f fault.Fault, m *machine) {
 	}
 	c.shutDown(f.Orderly, machines...)
 	c.sleep(restartPause)
-	var lags []*lag
+	replaying := make(chan struct{})
 	for _, m := range machines {
-		l := c.addLag(m, 0, f.Amount)
-		defer c.removeLag(m, l)
-		lags = append(lags, l)
+		defer c.removeLag(m, c.addLag(m, 0, f.Amount, replaying))
 		c.release(m)
 	}
-	wait(lags[0].hit, replayWait)
+	wait(replaying, replayWait)
 	c.sleep(f.Lasts)
 }
