@@ -15,7 +15,7 @@ type Kind string
 
 // Faults of the links between nodes. Clients still reach every node.
 const (
-	Isolate    Kind = "isolate"      // Node neither sends nor receives
+	Isolate    Kind = "isolate-drop" // Node neither sends nor receives
 	Deaf       Kind = "isolate-in"   // Node receives nothing
 	Mute       Kind = "isolate-out"  // Node sends nothing
 	CutPair    Kind = "pair-cut"     // Node and Peer do not reach each other

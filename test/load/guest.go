@@ -56,7 +56,7 @@ func (w *World) visit(ctx context.Context, name string, node int, use func(*Gues
 
 func (g *Guest) arrive() error {
 	conn, err := amqp091.DialConfig(g.w.urls[g.node-1], amqp091.Config{
-		Heartbeat: g.w.Heartbeat, Dial: g.w.Dial, Properties: amqp091.Table{"connection_name": g.String()},
+		Heartbeat: g.w.Heartbeat, Dial: amqp091.DefaultDial(DialTimeout), Properties: amqp091.Table{"connection_name": g.String()},
 	})
 	if err != nil {
 		return err

@@ -3,7 +3,6 @@ package load
 import (
 	"context"
 	"math/rand/v2"
-	"net"
 	"sync"
 	"testing"
 	"time"
@@ -28,7 +27,6 @@ type World struct {
 	Prefix    string        // of the names of queues and exchanges
 	Heartbeat time.Duration // that clients ask for
 	Slowness  int           // how many times less than usual clients do
-	Dial      func(network, addr string) (net.Conn, error)
 
 	t     testing.TB
 	urls  []string // of nodes that have clients
@@ -47,7 +45,7 @@ const HeartbeatUsual = 10 * time.Second
 // NewWorld makes one without clients, for the nodes at urls. What clients do by
 // chance depends on seed.
 func NewWorld(t testing.TB, urls []string, rules Rules, prefix string, seed uint64) *World {
-	w := &World{Journal: NewJournal(), t: t, urls: urls, rules: rules, Prefix: prefix, Heartbeat: HeartbeatUsual, Slowness: 1, Dial: amqp091.DefaultDial(DialTimeout), seed: seed}
+	w := &World{Journal: NewJournal(), t: t, urls: urls, rules: rules, Prefix: prefix, Heartbeat: HeartbeatUsual, Slowness: 1, seed: seed}
 	w.publishing, w.stopPublishing = context.WithCancel(t.Context())
 	w.consuming, w.stopConsuming = context.WithCancel(t.Context())
 	return w

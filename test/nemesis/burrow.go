@@ -4,13 +4,13 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"warren/test/fault"
 	"warren/test/harness"
 	"warren/test/load"
 	"warren/test/past"
@@ -139,7 +139,7 @@ func (b *Burrow) join() {
 func (b *Burrow) note(format string, args ...any) {
 	links := map[Link]past.Fault{}
 	if b.far { // and what this process has no time to carry is lost
-		for _, l := range Between(b.All(), b.All()) {
+		for _, l := range b.linksOf(fault.SlowLinks, 0, 0) {
 			links[l] = past.Loss
 		}
 	}
@@ -246,7 +246,7 @@ func (b *Burrow) Thaw(node int) {
 }
 
 // Both are the two directions between two hosts.
-func Both(a, b int) []Link { return []Link{{From: a, To: b}, {From: b, To: a}} }
+func Both(a, b int) []Link { return fault.CutPair.Links(a, b, []int{a, b}) }
 
 // Between are all links between two sides.
 func Between(side, other []int) (links []Link) {
@@ -258,24 +258,15 @@ func Between(side, other []int) (links []Link) {
 	return links
 }
 
-// Around are all links between a node and the others.
-func (b *Burrow) Around(node int) []Link { return slices.Concat(b.into(node), b.OutOf(node)) }
+// Around returns all links between a node and the others.
+func (b *Burrow) Around(node int) []Link { return b.linksOf(fault.Isolate, node, 0) }
 
-func (b *Burrow) into(node int) (links []Link) {
-	for i := 1; i <= b.n; i++ {
-		if i != node {
-			links = append(links, Link{From: i, To: node})
-		}
-	}
-	return links
-}
+// OutOf returns the links from a node to the others.
+func (b *Burrow) OutOf(node int) []Link { return b.linksOf(fault.Mute, node, 0) }
 
-// OutOf are the links from a node to the others.
-func (b *Burrow) OutOf(node int) (links []Link) {
-	for _, l := range b.into(node) {
-		links = append(links, Link{From: l.To, To: l.From})
-	}
-	return links
+// linksOf returns the links between the nodes that a fault affects.
+func (b *Burrow) linksOf(kind fault.Kind, node, peer int) []Link {
+	return kind.Links(node, peer, b.All())
 }
 
 // All are the numbers of all nodes.

@@ -3,6 +3,8 @@ package nemesis
 import (
 	"math/rand/v2"
 	"time"
+
+	"warren/test/fault"
 )
 
 // someone draws nodes, all different.
@@ -31,7 +33,7 @@ func isolation(v Verdict, fromMs, toMs int) func(*Run, *rand.Rand) {
 // deafness has one node hear nothing, and be heard.
 func deafness(r *Run, rnd *rand.Rand) {
 	x, _, _ := r.someone(rnd)
-	r.Set("one hears nothing", Dropped, r.into(x)...)
+	r.Set("one hears nothing", Dropped, r.linksOf(fault.Deaf, x, 0)...)
 	r.Pause(some(rnd, 6000, 12000))
 }
 
@@ -53,7 +55,7 @@ func brokenLink(v Verdict, fromMs, toMs int) func(*Run, *rand.Rand) {
 
 func oneWay(r *Run, rnd *rand.Rand) {
 	x, y, _ := r.someone(rnd)
-	r.Set("one direction", Dropped, Link{From: x, To: y})
+	r.Set("one direction", Dropped, r.linksOf(fault.OneWay, x, y)...)
 	r.Pause(some(rnd, 7000, 14000))
 }
 
@@ -83,7 +85,7 @@ func flappingLinks(r *Run, rnd *rand.Rand) {
 }
 
 func lossyLinks(r *Run, rnd *rand.Rand) {
-	r.Set("all links", lossy(5+rnd.IntN(16)), Between(r.All(), r.All())...)
+	r.Set("all links", lossy(5+rnd.IntN(16)), r.linksOf(fault.LossyLinks, 0, 0)...)
 	r.Pause(10 * time.Second)
 }
 
@@ -106,14 +108,14 @@ func swap(r *Run, rnd *rand.Rand) {
 }
 
 func allApart(r *Run, rnd *rand.Rand) {
-	r.Set("all apart", Dropped, Between(r.All(), r.All())...)
+	r.Set("all apart", Dropped, r.linksOf(fault.AllApart, 0, 0)...)
 	r.Pause(some(rnd, 3000, 9000))
 }
 
 // blips are short outages of the whole network.
 func blips(r *Run, rnd *rand.Rand) {
 	for range 8 {
-		r.Set("all apart", wall(rnd), Between(r.All(), r.All())...)
+		r.Set("all apart", wall(rnd), r.linksOf(fault.AllApart, 0, 0)...)
 		r.Pause(some(rnd, 50, 350))
 		r.heal()
 		r.Pause(some(rnd, 200, 1400))
@@ -140,7 +142,7 @@ func refusals(r *Run, rnd *rand.Rand) {
 func firewall(r *Run, rnd *rand.Rand) {
 	for range 8 {
 		x, y, _ := r.someone(rnd)
-		r.Set("one direction", Refused, Link{From: x, To: y})
+		r.Set("one direction", Refused, r.linksOf(fault.OneWay, x, y)...)
 		r.Pause(900 * time.Millisecond)
 		r.heal()
 		r.Pause(1500 * time.Millisecond)

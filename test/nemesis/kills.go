@@ -3,6 +3,8 @@ package nemesis
 import (
 	"math/rand/v2"
 	"time"
+
+	"warren/test/fault"
 )
 
 // killFor has a node be away for a while.
@@ -48,7 +50,7 @@ func freezeOther(r *Run, rnd *rand.Rand) {
 }
 
 func killAllApart(r *Run, rnd *rand.Rand) {
-	r.Set("all apart", Dropped, Between(r.All(), r.All())...)
+	r.Set("all apart", Dropped, r.linksOf(fault.AllApart, 0, 0)...)
 	r.Pause(some(rnd, 1000, 3000))
 	r.Kill(r.All()...)
 	r.Start(r.All()...)
@@ -100,7 +102,7 @@ func anything(r *Run, rnd *rand.Rand) {
 		case 1:
 			r.Set("one link", Refused, Both(x, y)...)
 		case 2:
-			r.Set("one direction", Dropped, Link{From: x, To: y})
+			r.Set("one direction", Dropped, r.linksOf(fault.OneWay, x, y)...)
 		case 3:
 			r.heal()
 		case 4:

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"warren/test/fault"
 	"warren/test/load"
 )
 
@@ -41,22 +42,22 @@ type Kind struct {
 func kinds() []Kind {
 	return []Kind{
 		{Name: "nothing", nodesMin: 3, run: nothing},
-		{Name: "isolate-drop", nodesMin: 3, run: isolation(Dropped, 6000, 12000)},
+		{Name: string(fault.Isolate), nodesMin: 3, run: isolation(Dropped, 6000, 12000)},
 		{Name: "isolate-reject", nodesMin: 3, run: isolation(Refused, 5000, 11000)},
-		{Name: "isolate-in", nodesMin: 3, run: deafness},
-		{Name: "isolate-out", nodesMin: 3, run: muteness},
-		{Name: "pair-cut", nodesMin: 3, run: brokenLink(Dropped, 7000, 14000)},
+		{Name: string(fault.Deaf), nodesMin: 3, run: deafness},
+		{Name: string(fault.Mute), nodesMin: 3, run: muteness},
+		{Name: string(fault.CutPair), nodesMin: 3, run: brokenLink(Dropped, 7000, 14000)},
 		{Name: "pair-reject", nodesMin: 3, run: brokenLink(Refused, 7000, 14000)},
-		{Name: "pair-oneway", nodesMin: 3, run: oneWay},
+		{Name: string(fault.OneWay), nodesMin: 3, run: oneWay},
 		{Name: "flap", nodesMin: 3, run: flapping},
 		{Name: "flap-pairs", nodesMin: 3, run: flappingLinks},
-		{Name: "loss", nodesMin: 3, run: lossyLinks},
+		{Name: string(fault.LossyLinks), nodesMin: 3, run: lossyLinks},
 		{Name: "rotate", nodesMin: 3, run: rotation},
 		{Name: "cut-kill-cut", nodesMin: 3, run: killAlone},
 		{Name: "cut-kill-other", nodesMin: 3, run: killOther},
 		{Name: "cut-freeze-other", nodesMin: 3, run: freezeOther},
 		{Name: "swap", nodesMin: 3, run: swap},
-		{Name: "all-apart", nodesMin: 3, run: allApart},
+		{Name: string(fault.AllApart), nodesMin: 3, run: allApart},
 		{Name: "all-apart-kill", nodesMin: 3, run: killAllApart},
 		{Name: "pair-freeze-bridge", nodesMin: 3, run: freezeBridge},
 		{Name: "pair-kill-bridge", nodesMin: 3, run: killBridge},
@@ -68,14 +69,14 @@ func kinds() []Kind {
 		{Name: "kill-two", nodesMin: 3, run: killTwo},
 		{Name: "long-isolate", nodesMin: 3, run: isolation(Dropped, 36_000, 36_000)},
 		{Name: "anything", nodesMin: 3, run: anything},
-		{Name: "slow", nodesMin: 3, run: slowness, slow: true},
+		{Name: string(fault.SlowLinks), nodesMin: 3, run: slowness, slow: true},
 		{Name: "slow-isolate", nodesMin: 3, run: slowIsolation, slow: true},
 		{Name: "clocks-apart", nodesMin: 3, run: clocksApart, clocks: true},
 		{Name: "clock-jumps", nodesMin: 3, run: clockJumps, clocks: true},
 		{Name: "clients-cut", nodesMin: 3, run: lostClients, heartbeat: 4 * time.Second},
 		{Name: "join-cut", nodesMin: 3, run: joining},
 		{Name: "join-apart", nodesMin: 3, run: joiningApart},
-		{Name: "drain", nodesMin: 3, run: maintenance},
+		{Name: string(fault.Drain), nodesMin: 3, run: maintenance},
 		{Name: "rolling-restart", nodesMin: 3, run: rollingRestart, Long: true},
 		{Name: "shrink-join", nodesMin: 3, run: leaving, moves: 4, Long: true},
 		{Name: "lost-replaced", nodesMin: 3, run: replacement, moves: 4, Long: true},

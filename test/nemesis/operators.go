@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"warren/test/fault"
 	"warren/test/harness"
 	"warren/test/past"
 )
@@ -53,9 +54,9 @@ func weather(r *Run, rnd *rand.Rand) {
 	case 1:
 		r.Set("one link", wall(rnd), Both(x, y)...)
 	case 2:
-		r.Set("one direction", wall(rnd), Link{From: x, To: y})
+		r.Set("one direction", wall(rnd), r.linksOf(fault.OneWay, x, y)...)
 	case 3:
-		r.Set("all links", lossy(5+rnd.IntN(16)), Between(r.All(), r.All())...)
+		r.Set("all links", lossy(5+rnd.IntN(16)), r.linksOf(fault.LossyLinks, 0, 0)...)
 	default:
 		r.Pause(some(rnd, 0, 1000))
 		return

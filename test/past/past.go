@@ -11,6 +11,7 @@ import (
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
+	"warren/test/fault"
 	"warren/test/load"
 )
 
@@ -45,7 +46,7 @@ func (c Condition) String() string {
 }
 
 // Link is one direction between two hosts: nodes, which count from 1, or Clients.
-type Link struct{ From, To int }
+type Link = fault.Link
 
 // Clients is the host of all clients.
 const Clients = 0
@@ -73,7 +74,7 @@ func (m Moment) runs(a int) bool { return m.nodes[a]&(Well|Resting|Full) != 0 }
 // reaches tells whether packets go both ways between two nodes that run.
 func (m Moment) reaches(a, b int) bool {
 	return m.runs(a) && m.runs(b) &&
-		(a == b || m.links[Link{a, b}] != Cut && m.links[Link{b, a}] != Cut)
+		(a == b || m.links[Link{From: a, To: b}] != Cut && m.links[Link{From: b, To: a}] != Cut)
 }
 
 // company is how many nodes a node reaches, itself among them.
@@ -114,7 +115,7 @@ func (m Moment) conclude(a int) Condition {
 		case b == a:
 		case !m.reaches(a, b) && m.majority(b):
 			return Partial
-		case m.links[Link{b, a}] != 0 || m.links[Link{a, b}] != 0:
+		case m.links[Link{From: b, To: a}] != 0 || m.links[Link{From: a, To: b}] != 0:
 			if m.reaches(a, b) {
 				c = Lossy
 			}
@@ -255,7 +256,7 @@ func (p *Record) String() string {
 // cutOff tells whether clients and a node could not talk at some time.
 func (p *Record) cutOff(node int, from, to time.Time) (cut bool) {
 	p.Between(from, to, func(m Moment) {
-		cut = cut || m.links[Link{Clients, node}] == Cut || m.links[Link{node, Clients}] == Cut
+		cut = cut || m.links[Link{From: Clients, To: node}] == Cut || m.links[Link{From: node, To: Clients}] == Cut
 	})
 	p.mu.Lock()
 	defer p.mu.Unlock()
