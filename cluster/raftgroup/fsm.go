@@ -6,6 +6,7 @@ import (
 	"io"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -75,14 +76,14 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 		if len(f.entries) == 0 {
 			return
 		}
-		if f.beforeApply != nil {
-			f.beforeApply()
+		for done := 0; done < len(f.entries); {
+			part := f.nextPart(f.entries[done:])
+			answers := f.machine.Apply(part)
+			if len(answers) != len(part) {
+				panic(fmt.Sprintf("machine answered %d results to %d entries", len(answers), len(part)))
+			}
+			done += copy(results[first+done:], answers)
 		}
-		answers := f.machine.Apply(f.entries)
-		if len(answers) != len(f.entries) {
-			panic(fmt.Sprintf("machine answered %d results to %d entries", len(answers), len(f.entries)))
-		}
-		copy(results[first:], answers)
 		clear(f.entries) // do not keep the data alive
 		f.entries, first = f.entries[:0], -1
 	}
@@ -111,6 +112,21 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	}
 	f.onApplied(count, last)
 	return results
+}
+
+// nextPart returns the entries to apply next: all, unless the test hook has blocked. Then it is
+// one entry, so that a lagging node shows each intermediate state. Raft may end a batch after
+// any entry, so a Machine cannot tell the difference.
+func (f *fsm) nextPart(entries []Entry) []Entry {
+	if f.beforeApply == nil {
+		return entries
+	}
+	began := time.Now()
+	f.beforeApply()
+	if time.Since(began) >= time.Millisecond {
+		return entries[:1]
+	}
+	return entries
 }
 
 func (f *fsm) setApplied(index uint64) {

@@ -12,7 +12,8 @@ type Tuning struct {
 	// BeforeApply is called before a batch of committed entries is applied to the state machine
 	// of a Raft group (0 is the metadata), also during the replay after a restart. No mutex is
 	// held, so it may block. That also delays the group's snapshots, and the node cannot stop
-	// until it returns. Transient queues have no Raft group, and it is not called for them.
+	// until it returns. If it blocks for a millisecond or more, only one entry is applied before
+	// the next call. Transient queues have no Raft group, and it is not called for them.
 	BeforeApply func(group uint32)
 	// ClockOffset is added to the wall clock of NowMs. It is called with mutexes held, and
 	// must not block.
