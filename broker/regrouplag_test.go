@@ -287,3 +287,29 @@ func deleteDuringMove(t *testing.T, vhost bool, stop func(*testCluster, *client)
 		return h.nodes[2].state(t, 1).Queue(id) == nil && h.nodes[2].state(t, 2).Queue(id) == nil
 	})
 }
+
+// The leader of the first group has not learned that the queue has left when its copy comes back.
+func TestAQueueThatComesBackToALeaderWithOldMetadataIsDelivered(t *testing.T) {
+	atRegroupLevels(t, 2, func(t *testing.T, h *testCluster) {
+		h.stock(t, mq.QueueDeclare{})
+		late, in := h.nodes[2], newInbox()
+		s := late.open(t)
+		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
+		catchUp := h.regroupBehind(t, late, 2)
+		held := h.delayStep(queue.Place)
+		back := h.startRegroup(t, h.nodes[1], 1)
+		deliver := <-held
+		h.lead(1, late)
+		pass(100 * time.Millisecond)
+		catchUp()
+		deliver()
+		if err := <-back; err != nil {
+			t.Fatal(err)
+		}
+		for i := range stocked {
+			eventually(t, fmt.Sprint("delivery ", i), func() bool { return len(in.all()) > i })
+			s.settle(t, mq.Ack, in.all()[i])
+		}
+		wantRange(t, "deliveries", numbers(t, in.all()), 0, stocked-1)
+	})
+}

@@ -91,12 +91,16 @@ func (s *Replica) Leads() bool {
 	return s.lead != nil && s.lead.opened
 }
 
-// living returns the record of a queue that lives in this group, as far as is known here.
+// living returns the record of a queue that lives in this group, as far as is known here. A queue
+// that is being copied here does not, also if an old View has it here from an earlier stay: a
+// ledQueue of that partial copy would outlive the arrival, with a reservation that the log ignored.
+// Runs with mu held.
 func (s *Replica) living(v *meta.View, id mq.QueueID) *meta.Queue {
-	if rec := v.QueueByID(id); rec != nil && rec.Group == s.group {
-		return rec
+	rec, st := v.QueueByID(id), s.state.Queue(id)
+	if rec == nil || rec.Group != s.group || st != nil && st.Arriving() {
+		return nil
 	}
-	return nil
+	return rec
 }
 
 // coming reports whether a queue has come to this group, and the View is too old to say so.
