@@ -7,6 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"warren/broker/arguments"
+	"warren/broker/grouplog"
 	"warren/broker/peer"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
@@ -119,4 +121,54 @@ func TestASuccessorBeginsWithWhatWasReturnedDuringAMove(t *testing.T) {
 		cancelled()
 		wantBodies(t, next, "1234")
 	})
+}
+
+// A node's View has the end of a move a moment before the node has sent the settlements that it kept.
+func TestAPublishDoesNotOvertakeAnAckThatWasKeptDuringAMove(t *testing.T) {
+	atNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
+		h.nodes[0].open(t).mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args(arguments.DedupExchange, true)})
+		home, key := h.nodes[2], args(arguments.DedupHeader, "k")
+		s := home.open(t)
+		h.nodes[1].open(t).mustDeclare(t, mq.QueueDeclare{Name: "there", Durable: true})
+		s.publishTo(t, "", "there", "m", -1) // the node has an outbox for group 2
+		s.publishWith(t, "", "q", "first", key)
+		first := s.mustGet(t, "q")
+
+		// The end of a connection keeps the node in that moment.
+		h.administer(meta.VHostPut{Name: "other"})
+		h.administer(meta.PermissionSet{User: "guest", VHost: "other"})
+		published := make(chan struct{})
+		if _, err := home.Open(t.Context(), mq.User{Name: "guest"}, "other", func(*mq.Error) {
+			go func() { defer close(published); s.publishWith(t, "", "q", "second", key) }()
+			<-time.After(100 * time.Millisecond)
+		}); err != nil {
+			t.Fatal(err)
+		}
+		held := h.delayStep(queue.Arrive)
+		ended := h.startRegroup(t, h.nodes[0], 2)
+		deliver := <-held
+		s.settle(t, mq.Ack, first)
+		catchUp := h.lag(mq.MetadataGroup, home)
+		if _, err := h.nodes[0].Propose(t.Context(), meta.VHostDelete{Name: "other"}); err != nil {
+			t.Fatal(err)
+		}
+		deliver()
+		if err := <-ended; err != nil {
+			t.Fatal(err)
+		}
+		home.Metadata().Apply(h.takeMissed(mq.MetadataGroup, home))
+		catchUp()
+		<-published
+		wantSame(t, s.bodies(t, "q"), []string{"second"})
+	})
+}
+
+// takeMissed returns the entries that a lagging node has not applied, and counts them as applied.
+func (h *testCluster) takeMissed(g mq.GroupID, n *testNode) []grouplog.Entry {
+	l := h.groups[g]
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	missed := l.entries[l.applied[n.id]:]
+	l.applied[n.id] = len(l.entries)
+	return missed
 }

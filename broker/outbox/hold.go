@@ -91,12 +91,24 @@ func (b *Sender) Left(q mq.QueueID) (settled []Settled, later []func()) {
 		settled, later = h.settled, h.later
 		delete(b.holds, q)
 	}
+	b.markGone(q)
+	b.room.Broadcast()
+	return settled, later
+}
+
+// Expect hears that a queue may come to this group. No message for it is taken until Here.
+func (b *Sender) Expect(q mq.QueueID) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.markGone(q)
+}
+
+// markGone runs with mu held.
+func (b *Sender) markGone(q mq.QueueID) {
 	if b.gone == nil {
 		b.gone = map[mq.QueueID]bool{}
 	}
 	b.gone[q] = true
-	b.room.Broadcast()
-	return settled, later
 }
 
 // EachKept calls f with every range of settled messages that is kept. A new leader of the group

@@ -70,7 +70,7 @@ type Sender struct {
 	free   [][]Waiter           // emptied slices to use again
 	usual  int                  // bytes of messages in the last batch
 	holds  map[mq.QueueID]*hold // queues that are about to leave the group; nil if none ever were
-	gone   map[mq.QueueID]bool  // queues that have
+	gone   map[mq.QueueID]bool  // queues that have, or that are expected and have not come
 
 	looking bool        // a timer will look for waiters whose time is over
 	looks   *time.Timer // that timer, once there was need of it

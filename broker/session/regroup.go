@@ -61,6 +61,9 @@ func (h *Home) holdBack(a peer.Request, p *fields.Reader) {
 			return
 		}
 		o, err := h.outbox(q.Group)
+		if err == nil {
+			err = h.expect(q)
+		}
 		if err != nil {
 			a.Fail(err)
 			return
@@ -78,6 +81,22 @@ func (h *Home) holdBack(a peer.Request, p *fields.Reader) {
 			a.OK(nil)
 		}
 	}()
+}
+
+// expect closes the outbox of the group that a queue is about to go to for its messages, until follow
+// has put the kept settlements there. The View names the new group a moment before that, and a
+// publish that overtook an acknowledgement would be filtered as a duplicate of its message.
+func (h *Home) expect(q *meta.Queue) error {
+	next, err := h.outbox(q.Leaving.To)
+	if err != nil {
+		return err
+	}
+	h.resuming.RLock() // follow comes afterwards, or the View has the end of the attempt
+	defer h.resuming.RUnlock()
+	if goes(h.meta.View().QueueByID(q.ID), q.Leaving.Attempt) {
+		next.Expect(q.ID)
+	}
+	return nil
 }
 
 // goes reports whether an attempt to bring a queue to another group is open.
@@ -130,11 +149,11 @@ func (h *Home) follow(q *meta.Queue, old, next *outbox.Sender) (later []func()) 
 	if old == nil || next == nil {
 		return nil // this node has no run: its clients have nothing that they could settle
 	}
-	next.Here(q.ID)
 	settled, later := old.Left(q.ID)
 	for _, s := range settled {
 		next.Add(q.ID, s)
 	}
+	next.Here(q.ID)
 	next.SendAll() // ahead of what the leader is told: what is settled is not held
 	if k, ok := h.peers.Leader(q.Group); ok {
 		f := fields.AppendUint([]byte{peer.FrameRegrouped}, uint64(q.Group))
