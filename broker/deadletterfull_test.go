@@ -3,6 +3,7 @@ package broker
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"warren/broker/address"
 	"warren/broker/arguments"
@@ -164,5 +165,22 @@ func TestALimitLoweredUnderAClientsHandsWaitsForItsWord(t *testing.T) {
 	h.gone(t, "q")
 	if n := s.ready(t, "dead"); n != 0 {
 		t.Errorf("%d dead letters of a message that was acked", n)
+	}
+}
+
+// A full queue with reject-publish-dlx dead-letters each message that it refuses, and the source
+// sends a refused dead letter again.
+func TestADeadLetterThatItsDestinationDeadLettersArrivesOnce(t *testing.T) {
+	for _, durable := range []bool{true, false} {
+		atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
+			s := h.nodes[0].open(t)
+			s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: durable, Exclusive: !durable, Args: toDead()}, mq.QueueDeclare{Name: "last", Durable: true},
+				mq.QueueDeclare{Name: "dead", Durable: true, Args: args("x-max-length", int32(0), "x-overflow", "reject-publish-dlx",
+					"x-dead-letter-exchange", "", "x-dead-letter-routing-key", "last")})
+			s.publishTo(t, "", "q", "m", -1)
+			s.settle(t, mq.Discard, s.mustGet(t, "q"))
+			pass(time.Minute)
+			s.wantReady(t, "last", 1)
+		})
 	}
 }

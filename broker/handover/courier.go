@@ -380,10 +380,14 @@ func (c *Courier) sendReady() {
 	}
 }
 
-// receipt is the identity of a letter for its queues. A group in a node's memory has no second
-// leader that could send it again, and its destinations may be of an older build.
+// receipt is the identity of a letter for its queues.
+//
+// A group in a node's memory has no second leader, so it sends a letter again only to a queue that
+// has refused it. Such a queue may have dead-lettered it (reject-publish-dlx), and must not do so
+// again. Other queues need not remember each run of each node, and older builds read no receipts.
 func (c *Courier) receipt(x *Letter) *queue.Receipt {
-	if _, local := c.group.Local(); local || !x.Recorded {
+	_, local := c.group.Local()
+	if !x.Recorded || local && (!x.parcel.Refusable() || c.node.View().Level() < meta.LevelHandovers) {
 		return nil
 	}
 	r := &queue.Receipt{Source: c.state.Source(), Ticket: x.Ticket, After: make(map[mq.QueueID]queue.Ticket, len(x.Owed))}

@@ -44,6 +44,11 @@ func (p *Parcel) Queues() (all []mq.QueueID) {
 	return all
 }
 
+// Refusable reports whether one of its queues may refuse the parcel.
+func (p *Parcel) Refusable() bool {
+	return slices.ContainsFunc(p.Targets, func(t Target) bool { return t.Flags&queue.Refusable != 0 })
+}
+
 // ParcelConfirmer is told the outcome of each parcel once.
 type ParcelConfirmer interface {
 	mq.Confirmer
