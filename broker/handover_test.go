@@ -425,3 +425,33 @@ func TestADeadLetterIsRoutedByItsBlindKeysAndDoesNotShowThem(t *testing.T) {
 		})
 	}
 }
+
+func TestTheHistoryOfAnExchangeIsNoDestination(t *testing.T) {
+	const n = 5
+	history := mq.ExchangeDeclare{Name: "recent", Type: arguments.HistoryExchange, Durable: true, Args: args(arguments.HistoryLength, int32(1))}
+	t.Run("moved messages stay", func(t *testing.T) {
+		atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
+			s := h.nodes[0].open(t)
+			s.mustChange(t, history, mq.QueueDeclare{Name: "q", Durable: true})
+			s.publishNumbers(t, "q", n)
+			wantMoved(t, h.nodes[0].moved(t, "q", move.Order{To: browse.Destination{Exchange: "recent"}}), move.Failed, 0, n)
+			s.wantReady(t, "q", n)
+		})
+	})
+	for strategy, want := range map[string]uint32{"at-least-once": n, "at-most-once": 1} {
+		t.Run(strategy, func(t *testing.T) {
+			atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
+				s := h.nodes[0].open(t)
+				s.mustChange(t, history, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-queue-type", "quorum", "x-overflow", "reject-publish",
+					"x-dead-letter-exchange", "recent", "x-dead-letter-strategy", strategy)})
+				s.publishNumbers(t, "q", n)
+				_, all := s.holdAll(t, "q", n)
+				s.settle(t, mq.Discard, all...)
+				pass(time.Minute)
+				s.mustChange(t, mq.QueueDeclare{Name: "dead", Durable: true}, mq.QueueBind{Queue: "dead", Exchange: "recent"})
+				pass(time.Minute)
+				s.wantReady(t, "dead", want)
+			})
+		})
+	}
+}

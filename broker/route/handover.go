@@ -113,6 +113,9 @@ func (r *Router) Pack(c meta.Current, x *Handover) (p Parcel, err error) {
 		w.restrict(x.Owed)
 	}
 	p = Parcel{Message: m.outgoing(x.Priority), Targets: splitRefusable(w.targets), Source: x.Source}
+	if (x.Why == address.Moved || x.AtLeastOnce) && HistoryOnly(p.Targets) {
+		p.Targets = nil // a history keeps only its latest messages, and this one must not be dropped
+	}
 	p.NowMs = r.nowMs()
 	return p, nil
 }
