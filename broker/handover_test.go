@@ -455,3 +455,24 @@ func TestTheHistoryOfAnExchangeIsNoDestination(t *testing.T) {
 		})
 	}
 }
+
+func TestADeadLetterOfADeletedVHostDoesNotEnterANewOneOfThatName(t *testing.T) {
+	atRegroupLevels(t, 2, func(t *testing.T, h *testCluster) {
+		s := h.nodes[0].open(t)
+		s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: true, Args: toDead()}, mq.QueueDeclare{Name: "dead", Durable: true, Args: refusing(0)})
+		s.publishTo(t, "", "q", "m", -1)
+		s.settle(t, mq.Discard, s.mustGet(t, "q"))
+		id := h.nodes[0].View().Queue("/", "q").ID
+		pass(time.Minute) // it waits for room
+		h.administer(meta.VHostDelete{Name: "/"})
+		h.administer(meta.VHostPut{Name: "/"})
+		h.administer(meta.PermissionSet{User: "guest", VHost: "/", Configure: ".*", Write: ".*", Read: ".*"})
+		s = h.nodes[0].open(t)
+		s.mustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true})
+		pass(time.Minute)
+		s.wantReady(t, "dead", 0)
+		if h.nodes[0].state(t, 1).Queue(id) != nil {
+			t.Error("the group still has the deleted queue")
+		}
+	})
+}

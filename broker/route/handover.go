@@ -85,8 +85,13 @@ func (x *Handover) identity() (k queue.Key) {
 
 // Pack makes the message that arrives, and finds its queues. If x.Owed is set they are those of
 // it that still exist, whatever the bindings are by now. There are no targets if the exchange
-// does not exist, no binding matches, or a dead letter would cycle for ever.
+// does not exist, no binding matches, a dead letter would cycle for ever, or the vhost of the
+// message was deleted and another has its name.
 func (r *Router) Pack(c meta.Current, x *Handover) (p Parcel, err error) {
+	v := c.View()
+	if v.VHostIsNewer(x.VHost, x.Source) {
+		return p, nil
+	}
 	var m republished
 	switch {
 	case x.To != nil:
@@ -99,7 +104,6 @@ func (r *Router) Pack(c meta.Current, x *Handover) (p Parcel, err error) {
 	if err != nil {
 		return p, err
 	}
-	v := c.View()
 	if v.Level() < meta.LevelBlindKeys {
 		m.content = HideBlindKeys(m.content)
 	}

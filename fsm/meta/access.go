@@ -33,6 +33,14 @@ func (s *State) vhostPut(op VHostPut) Result {
 	return Result{Value: !existed}
 }
 
+// VHostIsNewer reports whether a vhost was made after a queue, which then belonged to a deleted
+// vhost of the same name. The default exchange is made with its vhost and takes no bindings, so its
+// Version is the stamp of that moment, as the id of a queue is.
+func (v *View) VHostIsNewer(vhost string, than mq.QueueID) bool {
+	x := v.Exchange(vhost, "")
+	return x != nil && x.Version > uint64(than)
+}
+
 func (s *State) vhostDelete(op VHostDelete) Result {
 	if _, ok := s.vhosts.get([]byte(op.Name)); !ok {
 		return Result{Value: false}
