@@ -107,3 +107,21 @@ func TestWhatDeduplicationRefuses(t *testing.T) {
 		}
 	}
 }
+
+func TestAnExchangeFiltersNothingThatAlsoTakesAPathAroundIt(t *testing.T) {
+	for _, around := range []string{"aaaa", "zzzz"} { // before and after the filter in the order of bindings
+		atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
+			s := h.nodes[0].open(t)
+			s.mustChange(t, mq.ExchangeDeclare{Name: "in", Type: "fanout"}, mq.ExchangeDeclare{Name: around, Type: "fanout"},
+				mq.ExchangeDeclare{Name: "once", Type: arguments.DedupExchange, Args: args(arguments.CacheSize, int32(10))},
+				mq.QueueDeclare{Name: "both", Durable: true}, mq.QueueDeclare{Name: "filtered", Durable: true},
+				mq.ExchangeBind{Source: "in", Destination: "once"}, mq.ExchangeBind{Source: "in", Destination: around},
+				mq.QueueBind{Queue: "both", Exchange: "once"}, mq.QueueBind{Queue: "both", Exchange: around}, mq.QueueBind{Queue: "filtered", Exchange: "once"})
+			for range 2 {
+				s.publishWith(t, "in", "", "m", args(arguments.DedupHeader, "k"))
+			}
+			s.wantReady(t, "both", 2)
+			s.wantReady(t, "filtered", 1)
+		})
+	}
+}

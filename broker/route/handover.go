@@ -135,6 +135,7 @@ func (r *Router) handoverWalk(v *meta.View, x *Handover, m *republished) *walk {
 
 // restrict makes the walk reach exactly those of some queues that exist.
 func (w *walk) restrict(queues []mq.QueueID) {
+	w.windows = nil // a queue that no binding reaches any more is behind no filter
 	missing := make(map[mq.QueueID]bool, len(queues))
 	for _, id := range queues {
 		missing[id] = true

@@ -1,6 +1,7 @@
 package route
 
 import (
+	"errors"
 	"math/rand/v2"
 	"slices"
 
@@ -49,7 +50,7 @@ func (r *Router) Route(v *meta.View, x *meta.Exchange, c mq.Content, keys [][]by
 // Through finds the queues that a message reaches through one binding.
 func (r *Router) Through(v *meta.View, b *meta.Binding, c mq.Content) ([]Target, error) {
 	w := r.walk(v, b.VHost, c, [][]byte{c.RoutingKey()})
-	err := w.follow(b)
+	err := errors.Join(w.follow(b), w.passFilters())
 	return w.targets, err
 }
 
@@ -67,6 +68,7 @@ type walk struct {
 	byKey   bool                    // exchange and routing keys alone decide: the result may be kept
 
 	windows      []queue.Window  // of exchanges on the way to where the walk is
+	filters      []filtering     // see passFilters
 	handover     *Handover       // nil for a client's message
 	deaths       []any           // of a dead letter: its x-death header
 	chance       *rand.Rand      // of a handover: seeded by its identity, so every leader draws the same
@@ -99,7 +101,33 @@ func (w *walk) enters(x *meta.Exchange) bool {
 	return true
 }
 
+// from walks from the exchange that a message is published to.
 func (w *walk) from(x *meta.Exchange) error {
+	if err := w.visit(x); err != nil {
+		return err
+	}
+	return w.passFilters()
+}
+
+// filtering is an exchange that filters the message, with the windows of the path through it.
+type filtering struct {
+	exchange *meta.Exchange
+	windows  []queue.Window
+}
+
+// passFilters goes on behind the exchanges that filter the message. The first path to a queue
+// counts, and so that is one with the fewest filters.
+func (w *walk) passFilters() error {
+	for i := 0; i < len(w.filters); i++ {
+		w.windows = w.filters[i].windows
+		if err := w.through(w.filters[i].exchange); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (w *walk) visit(x *meta.Exchange) error {
 	if !w.enters(x) {
 		w.step(x, BeenThere, "")
 		return nil
@@ -120,9 +148,11 @@ func (w *walk) from(x *meta.Exchange) error {
 		w.step(x, StaysDelayed, "")
 		return nil
 	}
-	err := w.through(x)
-	w.windows = before
-	return err
+	if len(w.windows) == len(before) {
+		return w.through(x)
+	}
+	w.filters, w.windows = append(w.filters, filtering{x, w.windows}), before
+	return nil
 }
 
 // through follows the bindings of an exchange that match.
@@ -151,7 +181,7 @@ func (w *walk) through(x *meta.Exchange) error {
 func (w *walk) follow(b *meta.Binding) error {
 	if b.ToExchange {
 		if x := w.view.Exchange(w.vhost, b.Destination); x != nil {
-			return w.from(x)
+			return w.visit(x)
 		}
 		return nil
 	}
@@ -171,7 +201,7 @@ func (w *walk) alternate(x *meta.Exchange) error {
 	}
 	if ae := w.view.Exchange(w.vhost, name); ae != nil {
 		w.step(x, ByAlternate, name)
-		return w.from(ae)
+		return w.visit(ae)
 	}
 	w.step(x, NoAlternate, name)
 	return nil
