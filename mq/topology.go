@@ -29,6 +29,9 @@ type (
 		Name                                    string // "" asks the broker for a name
 		Passive, Durable, Exclusive, AutoDelete bool
 		Args                                    Table
+		// Restored says that the queue comes out of a backup, so that its name may be one that
+		// only the broker gives. No client can set it.
+		Restored bool
 	}
 	QueueDelete struct {
 		Name              string

@@ -180,6 +180,30 @@ func TestAVHostThatMayHaveNoMoreQueuesIsRestoredWithAllOfThem(t *testing.T) {
 	}
 }
 
+func TestADurableQueueThatTheServerNamedIsRestored(t *testing.T) {
+	n := start(t, alone(t, "one")).awaitReady()
+	await(t, "the cluster to know backups", func() bool { return n.View().Level() >= meta.LevelBackups })
+	ch := n.channel()
+	q, err := ch.QueueDeclare("", true, false, false, false, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	publish(t, ch, q.Name, "m")
+	file := filepath.Join(t.TempDir(), "x")
+	if _, err := n.operate("backup", nil, file); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := ch.QueueDelete(q.Name, false, false, false); err != nil {
+		t.Fatal(err)
+	}
+	if said, err := n.operate("restore", nil, file); err != nil {
+		t.Fatal(said, err)
+	}
+	if d, ok, err := ch.Get(q.Name, true); err != nil || !ok || string(d.Body) != "m" {
+		t.Errorf("the queue has %q, %v", d.Body, err)
+	}
+}
+
 func TestABackupWithMoreDefinitionsThanARequestHoldsIsRestored(t *testing.T) {
 	if testing.Short() {
 		t.Skip("restores 70 MB of definitions")

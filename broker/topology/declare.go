@@ -36,7 +36,7 @@ func (t *Editor) declareQueue(ctx context.Context, c meta.Current, op mq.QueueDe
 		if name, err = generatedName(op.Args); err != nil {
 			return mq.Reply{}, err
 		}
-	} else if err := checkReserved("queue", name); err != nil {
+	} else if err := checkQueueName(name, op.Restored); err != nil {
 		return mq.Reply{}, err
 	}
 	op.Args = withoutNamePrefix(op.Args)

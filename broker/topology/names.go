@@ -25,6 +25,15 @@ func checkReserved(kind, name string) error {
 	return mq.Errorf(mq.AccessRefused, "%s name '%s' contains reserved prefix 'amq.*'", kind, name)
 }
 
+// checkQueueName is checkReserved for a queue. One that is restored gets the name back that the
+// server gave it.
+func checkQueueName(name string, restored bool) error {
+	if restored && strings.HasPrefix(name, generatedPrefix+"-") {
+		return nil
+	}
+	return checkReserved("queue", name)
+}
+
 // checkNotDefault refuses to do anything to the default exchange but publish.
 func checkNotDefault(exchange string) error {
 	if exchange != "" {

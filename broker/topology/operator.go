@@ -144,7 +144,7 @@ func (o *Operator) ForgetNode(ctx context.Context, id mq.NodeID) error {
 func (o *Operator) CheckDeclaration(vhost string, op mq.Op) error {
 	switch op := op.(type) {
 	case mq.QueueDeclare:
-		return firstOf(checkGiven("queue", op.Name), checkReserved("queue", op.Name), arguments.CheckQueue(vhost, op.Name, op.Args))
+		return firstOf(checkGiven("queue", op.Name), checkQueueName(op.Name, op.Restored), arguments.CheckQueue(vhost, op.Name, op.Args))
 	case mq.ExchangeDeclare:
 		x := meta.Exchange{VHost: vhost, Name: op.Name, Type: op.Type, Args: op.Args}
 		kind := arguments.CheckExchangeType(op.Type)

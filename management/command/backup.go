@@ -381,6 +381,9 @@ func (t *task) restoreTopology(ctx context.Context) (r api.Reply, err error) {
 	if err != nil {
 		return r, api.Refused(api.ExitData, "The backup cannot be restored: %v", err)
 	}
-	t.Args = []string{string(b)}
-	return t.importDefinitions(ctx)
+	p, err := definitions.ReadBackup(b, t.node, t.VHost)
+	if err != nil {
+		return r, err
+	}
+	return t.carryOut(ctx, p)
 }

@@ -142,6 +142,11 @@ func (t *task) importDefinitions(ctx context.Context) (api.Reply, error) {
 	if err != nil {
 		return api.Reply{}, err
 	}
+	return t.carryOut(ctx, p)
+}
+
+// carryOut makes what a plan has, or with --dry-run says what that is.
+func (t *task) carryOut(ctx context.Context, p *definitions.Plan) (api.Reply, error) {
 	var out []string
 	for _, left := range p.LeftOut {
 		out = append(out, "Left out: "+left)

@@ -57,6 +57,12 @@ func Read(file []byte, cluster Cluster, vhost string) (*Plan, error) {
 	return read(file, &Plan{cluster: cluster, vhost: vhost})
 }
 
+// ReadBackup is Read for the definitions of a backup. It also plans the queues that the server has
+// named, because their messages need them.
+func ReadBackup(file []byte, cluster Cluster, vhost string) (*Plan, error) {
+	return read(file, &Plan{cluster: cluster, vhost: vhost, backup: true})
+}
+
 // ReadInto reads what a file has for vhosts as if all of it were for one, as RabbitMQ does. What
 // else is in the file does not count.
 func ReadInto(vhost string, file []byte, cluster Cluster) (*Plan, error) {

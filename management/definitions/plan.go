@@ -23,6 +23,7 @@ type Plan struct {
 	view    *meta.View
 	vhost   string // for files of one vhost, which do not name it
 	into    bool   // whatever the file says: all is for that vhost
+	backup  bool   // the file is a backup's, and messages follow
 
 	// LeftOut is what the cluster cannot have, and why.
 	LeftOut []string
@@ -391,15 +392,18 @@ func (p *Plan) queue(r *record) {
 	}
 	args := r.table("arguments")
 	kind, _ := args.String("x-queue-type")
+	generated := strings.HasPrefix(at.name, "amq.")
 	switch {
-	case strings.HasPrefix(at.name, "amq."):
+	case generated && !p.backup:
 		p.leave(r, "%s: the server named it, and its client declares another one", r.what)
 		p.hasQueue[at] = false
 	case kind == "stream":
 		p.leave(r, "%s: there are no streams here", r.what)
 		p.hasQueue[at] = false
 	default:
-		p.declare(r, &p.queues, p.hasQueue, at, mq.QueueDeclare{Name: at.name, Durable: r.flag("durable", true), AutoDelete: r.flag("auto_delete", false), Args: args})
+		p.declare(r, &p.queues, p.hasQueue, at, mq.QueueDeclare{
+			Name: at.name, Durable: r.flag("durable", true), AutoDelete: r.flag("auto_delete", false), Args: args, Restored: generated,
+		})
 	}
 }
 
