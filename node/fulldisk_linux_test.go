@@ -2,21 +2,29 @@ package node
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 
+	amqp091 "github.com/rabbitmq/amqp091-go"
+
 	"warren/management/api"
+	"warren/node/groups"
 	"warren/storage/vfs"
 )
 
 // ownDiskDir is set in a test's child process: where it mounts a disk that no other process sees.
 const ownDiskDir = "NODE_OWN_DISK"
 
-func TestANodeStartsOnADiskWithoutFreeSpace(t *testing.T) {
-	disk := os.Getenv(ownDiskDir)
+// ownDisk is a small disk in the test's child process. In the parent it runs that child, and returns "".
+func ownDisk(t *testing.T) (disk string) {
+	t.Helper()
+	disk = os.Getenv(ownDiskDir)
 	if disk == "" {
 		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$", "-test.timeout=2m")
 		cmd.Env = append(os.Environ(), ownDiskDir+"="+t.TempDir())
@@ -26,19 +34,34 @@ func TestANodeStartsOnADiskWithoutFreeSpace(t *testing.T) {
 		} else if err != nil {
 			t.Errorf("%v\n%s", err, out)
 		}
-		return
+		return ""
 	}
 	if err := syscall.Mount("tmpfs", disk, "tmpfs", 0, "size=80m"); err != nil {
 		t.Skipf("mount a small disk: %v", err)
+	}
+	return disk
+}
+
+// fill takes all free space of that disk, and returns the file that has it.
+func fill(t *testing.T, disk string) string {
+	t.Helper()
+	other := filepath.Join(disk, "other")
+	if err := os.WriteFile(other, make([]byte, 80<<20), 0o600); !vfs.IsFull(err) {
+		t.Fatalf("filling the disk: %v", err)
+	}
+	return other
+}
+
+func TestANodeStartsOnADiskWithoutFreeSpace(t *testing.T) {
+	disk := ownDisk(t)
+	if disk == "" {
+		return
 	}
 	for _, store := range []string{"wal", "boltdb"} {
 		cfg := alone(t, "a")
 		cfg.DataDir, cfg.LogStore, cfg.BallastBytes = filepath.Join(disk, store), store, 1
 		start(t, cfg).awaitReady().stop()
-		other := filepath.Join(disk, "other")
-		if err := os.WriteFile(other, make([]byte, 80<<20), 0o600); !vfs.IsFull(err) {
-			t.Fatalf("filling the disk: %v", err)
-		}
+		other := fill(t, disk)
 		n := start(t, cfg).awaitReady()
 		if err := os.Remove(other); err != nil {
 			t.Fatal(err)
@@ -51,5 +74,40 @@ func TestANodeStartsOnADiskWithoutFreeSpace(t *testing.T) {
 		if err := os.RemoveAll(cfg.DataDir); err != nil {
 			t.Fatal(err)
 		}
+	}
+}
+
+// Consumers are the way out of a full disk, and they need a leader of the metadata.
+func TestAConsumerConnectsAfterAFullDiskHasRefusedADeclaration(t *testing.T) {
+	disk := ownDisk(t)
+	if disk == "" {
+		return
+	}
+	cfg := alone(t, "a")
+	cfg.DataDir, cfg.BallastBytes, cfg.Groups = filepath.Join(disk, "data"), 1, 1
+	n := start(t, cfg).awaitReady()
+	ch := n.channel()
+	declare(t, ch, "q")
+	publish(t, ch, "q", "kept")
+	other := fill(t, disk)
+	var enough atomic.Bool
+	declared := make(chan error, 1)
+	go func() {
+		var err error
+		for i := 0; err == nil && !enough.Load(); i++ {
+			err = ch.ExchangeDeclare(fmt.Sprint("x", i), "fanout", true, false, false, false, amqp091.Table{"filler": strings.Repeat("x", 500)})
+		}
+		declared <- err
+	}()
+	metadata := n.groups.Get(groups.Metadata)
+	term := metadata.Term()
+	await(t, "a refused declaration", func() bool { return metadata.Stats().ProposalErrors > 0 })
+	get(t, n.channel(), "q")
+	if now, _ := metadata.Leading(); now != term {
+		t.Errorf("the node leads the metadata in term %d, and led them in term %d", now, term)
+	}
+	enough.Store(true)
+	if err := errors.Join(os.Remove(other), <-declared); err != nil {
+		t.Errorf("with room again: %v", err)
 	}
 }

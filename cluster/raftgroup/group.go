@@ -129,9 +129,23 @@ func (g *Group) Propose(data []byte, done func(result any, err error)) {
 	case !g.proposals.waitRoom(proposeWaitMax):
 		f = failedApply{raft.ErrEnqueueTimeout}
 	default:
-		f = r.enter(data)
+		f = g.enter(r, data)
 	}
 	g.proposals.push(proposal{future: f, done: done, at: time.Now()})
+}
+
+// reserving is a log that can tell beforehand whether an entry has room. The WAL cannot.
+type reserving interface{ Reserve(data []byte) error }
+
+// enter hands a proposal to Raft. Raft steps down if its log refuses an entry, so that a replica with
+// room can lead. An only voter has no successor: it refuses the proposal itself, and goes on leading.
+func (g *Group) enter(r *groupRaft, data []byte) raft.ApplyFuture {
+	if log, ok := g.stores.log.(reserving); ok && len(r.voters()) == 1 {
+		if err := log.Reserve(data); err != nil {
+			return failedApply{err}
+		}
+	}
+	return r.enter(data)
 }
 
 // failedApply answers a proposal that never reached Raft.

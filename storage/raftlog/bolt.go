@@ -90,6 +90,7 @@ type Bolt struct {
 	broken                atomic.Pointer[error] // see guard
 	cut                   atomic.Bool           // the end of the log was deleted, and nothing stored since
 	room                  atomic.Int64          // how far the file has its blocks
+	refusing              atomic.Bool           // the last call of Reserve found no room
 	pinned                chan struct{}         // cap 1; see Pinned
 
 	stores, entries, bytes, nanos, slow atomic.Uint64

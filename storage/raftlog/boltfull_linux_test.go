@@ -137,3 +137,24 @@ func TestVotesNeedNoRoomOfTheirOwn(t *testing.T) {
 		t.Errorf("it takes %d blocks, and took %d", now, before)
 	}
 }
+
+// A leader begins with entries without data, and its group serves no reads before they are stored.
+func TestAFullDiskHasRoomForTheFirstEntriesOfLeaders(t *testing.T) {
+	onASmallDisk(t, func(dir string) {
+		b := open(t, filepath.Join(dir, "log"), Options{})
+		store(t, b, 1, 1, 1, 100)
+		if err := os.WriteFile(filepath.Join(dir, "filler"), make([]byte, 8<<20), 0o600); !errors.Is(err, syscall.ENOSPC) {
+			t.Fatalf("filling the disk: %v", err)
+		}
+		next := uint64(2)
+		for b.StoreLog(entry(next, 1, 100)) == nil {
+			next++
+		}
+		for term := uint64(2); term < 200; term++ {
+			if err := b.StoreLog(&raft.Log{Index: next, Term: term, Type: raft.LogNoop}); err != nil {
+				t.Fatalf("in term %d: %v", term, err)
+			}
+			next++
+		}
+	})
+}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io/fs"
 	"path/filepath"
+	"slices"
 
 	"github.com/hashicorp/raft"
 
@@ -36,8 +37,24 @@ func (b *Bolt) lookAround(size int64) {
 	}
 }
 
+// Reserve makes room for an entry with this data, or returns the error with which a full disk would refuse it.
+func (b *Bolt) Reserve(data []byte) (refusal error) {
+	err := b.write("reserve room", func() error {
+		err := b.makeRoom([]*raft.Log{{Data: data}})
+		if refused(err) {
+			refusal, err = err, nil
+		}
+		return err
+	})
+	if was := b.refusing.Swap(refusal != nil); refusal != nil && !was { // callers retry many times a second
+		b.opts.Log.Error("disk is full", "what", "reserve room", "file", b.path, "err", refusal)
+	}
+	return errors.Join(refusal, err)
+}
+
 // makeRoom sees to it that entries leave that room as it is, or refuses them as
-// a full disk does.
+// a full disk does. Entries without data may take half of it: a leader begins with
+// them, and consumers, who free the disk, need a leader of the metadata.
 func (b *Bolt) makeRoom(logs []*raft.Log) error {
 	if b.cut.Load() {
 		return nil // it is for these
@@ -47,6 +64,9 @@ func (b *Bolt) makeRoom(logs []*raft.Log) error {
 		return nil // another transaction is just being written; the next entries look again
 	}
 	need := int64(c.pages)*c.pageBytes + boltRoom
+	if !slices.ContainsFunc(logs, func(l *raft.Log) bool { return len(l.Data) > 0 }) {
+		need -= boltRoom / 2
+	}
 	for _, l := range logs {
 		need += 2 * (int64(len(l.Data)) + boltEntryRoom) // bbolt leaves pages half full
 	}
