@@ -91,11 +91,11 @@ func (s *Replica) dispatchQueue(q *ledQueue) {
 		s.dispatchKept(q, st)
 		return
 	}
-	if s.between(q.id) {
+	if s.between(q.id) || s.lead.purging(q) {
 		if !s.away(q.id) {
 			s.commitExits(q) // the queue cannot leave before them
 		}
-		return // touched when it is here again
+		return // touched when it is here again, or purged
 	}
 	if q.shortestTimeout > 0 {
 		q.d.Time(s.lead.clock())

@@ -76,6 +76,7 @@ type ledQueue struct {
 	askedIdly bool   // that may still wait for company
 	gets      []getRequest
 	waiters   []*waiter // in the order of arrival
+	purge     uint64    // token of its last purge
 	dirty     bool
 	changed   bool            // it is in changes
 	told      bool            // ChangedQueues has told of it
@@ -326,6 +327,9 @@ func (l *lead) applied(s *Replica, fx *queue.Effects) {
 		if a, ok := l.purges[p.Token]; ok {
 			delete(l.purges, p.Token)
 			a.OK(fields.AppendUint(nil, p.Count))
+			if q := l.queues[p.Queue]; q != nil {
+				l.touch(q)
+			}
 		}
 		if r, ok := l.deletions[p.Token]; ok && !r.looked {
 			s.deleteNow(l, r)

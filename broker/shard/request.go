@@ -186,7 +186,15 @@ func (s *Replica) purge(a peer.Request, rec *meta.Queue) {
 	}
 	s.records() // so that the purge is counted
 	l.tokens++
-	l.purges[l.tokens] = a
-	ops := queue.AppendPurge(nil, rec.ID, st.Last(), s.queue(rec).d.HeldSeqs(), l.tokens)
+	q := s.queue(rec)
+	l.purges[l.tokens], q.purge = a, l.tokens
+	ops := queue.AppendPurge(nil, rec.ID, st.Last(), q.d.HeldSeqs(), l.tokens)
 	l.proposer.add(part{ops: ops, own: true})
+}
+
+// purging reports whether a purge of a queue is proposed and not committed. Until then no message
+// is checked out or withdrawn: the purge spares only those that were when it was proposed.
+func (l *lead) purging(q *ledQueue) bool {
+	_, pending := l.purges[q.purge]
+	return pending
 }

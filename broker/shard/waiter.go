@@ -75,6 +75,9 @@ func (s *Replica) waits(q *ledQueue, w *waiter) bool {
 	if st := s.state.Queue(q.id); w.committing || q.returning.oldest <= w.returns || st != nil && st.HighWater() < w.reserved {
 		return true
 	}
+	if l.purging(q) {
+		return true
+	}
 	if !w.deciding {
 		w.deciding, w.asked = true, l.confirmation.asked
 	}
