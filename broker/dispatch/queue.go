@@ -122,13 +122,11 @@ func (q *Queue) pick(live Live, limit mq.Seq) (seq mq.Seq, redelivered, ok bool)
 	}
 	q.trimReturns(&q.returns, live)
 	if len(q.returns) > 0 && q.returns[0] < q.cursor {
-		seq, redelivered = q.pickReturned(&q.returns)
-		return seq, redelivered, true
+		return q.pickReturned(&q.returns, limit)
 	}
 	fresh, any := q.fresh(live)
 	if len(q.returns) > 0 && (!any || q.returns[0] < fresh) {
-		seq, redelivered = q.pickReturned(&q.returns)
-		return seq, redelivered, true
+		return q.pickReturned(&q.returns, limit)
 	}
 	if !any || fresh > limit {
 		return 0, false, false
@@ -150,13 +148,17 @@ func (q *Queue) fresh(live Live) (seq mq.Seq, ok bool) {
 	return seq, ok
 }
 
-// pickReturned takes the first of a heap, which is ready.
-func (q *Queue) pickReturned(h *returns) (seq mq.Seq, redelivered bool) {
+// pickReturned takes the first of a heap, which is ready. One that was withdrawn and kept may
+// never have been delivered, and waits for the mark as a fresh one does.
+func (q *Queue) pickReturned(h *returns, limit mq.Seq) (seq mq.Seq, redelivered, ok bool) {
 	seq = (*h)[0]
+	if redelivered = q.out.get(seq) != unsent; !redelivered && seq > limit {
+		return 0, false, false
+	}
 	h.pop()
 	q.heaped--
 	q.nReturned--
-	return seq, q.out.get(seq) != unsent
+	return seq, redelivered, true
 }
 
 // trimReturns takes seqs off the top of a heap that are not ready: settled or

@@ -227,7 +227,7 @@ func (q *Queue) pickRanked(live Live, limit mq.Seq) (seq mq.Seq, redelivered, ok
 	switch {
 	case !ok:
 	case back:
-		_, redelivered = q.pickReturned(q.heap(rank))
+		seq, redelivered, ok = q.pickReturned(q.heap(rank), limit)
 	case seq > limit:
 		return 0, false, false
 	default:
