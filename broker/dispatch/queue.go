@@ -34,6 +34,7 @@ type Queue struct {
 	singleActive bool
 	cursor       mq.Seq // nothing before it is fresh
 	opened       mq.Seq // an earlier leader may have handed out up to here
+	handed       mq.Seq // the highest that was checked out to a client
 	out          outstanding
 	returns      returns      // of the usual rank, if there are others
 	ranks        *ranks       // nil if all messages are of one priority
@@ -74,14 +75,9 @@ func (q *Queue) Tune(l *tuning.Limits) {
 // before: these are redelivered.
 func (q *Queue) OpenAt(hw mq.Seq) { q.opened = max(q.opened, hw) }
 
-// HandedOut is the last message that this leader or an earlier one may have handed out, as far as it
-// knows: of a queue with priorities no more than limit, the delivered high-water mark.
-func (q *Queue) HandedOut(limit mq.Seq) mq.Seq {
-	if q.sorted() {
-		return limit
-	}
-	return min(limit, max(q.opened, q.cursor-1))
-}
+// HandedOut is the highest seq that this leader or an earlier one may have handed out, and no more
+// than limit, the delivered high-water mark.
+func (q *Queue) HandedOut(limit mq.Seq) mq.Seq { return min(limit, max(q.opened, q.handed)) }
 
 // Next picks the message that comes next and who gets it, and checks it out:
 // the lowest ready seq of the first rank that has any, to the consumers of the
@@ -195,6 +191,9 @@ func (q *Queue) checkOut(seq mq.Seq, i int32, noAck, before bool) {
 	}
 	if !h.attached {
 		q.loose++
+	}
+	if !h.isLeader() {
+		q.handed = max(q.handed, seq)
 	}
 	q.out.set(seq, s)
 	q.noteTime(seq)
