@@ -84,7 +84,7 @@ func (h *Home) drain(ctx context.Context, c *consumer) error {
 		return err
 	}
 	if c.resumed.Load() { // the response came behind the deliveries of the present leader only
-		h.awaitDeliveries(ctx, c.group(), append(h.peers.Peers(), h.peers.Self())...)
+		h.awaitDeliveries(ctx, c.group(), h.sendersTo(c)...)
 	}
 	select {
 	case <-c.received():
@@ -165,22 +165,25 @@ func (h *Home) endWithQueue(c *consumer) {
 			c.sink.Cancelled(meta.NoQueue(c.queue.VHost, c.queue.Name))
 		}
 	}
-	leader, led := h.peers.Leader(c.group())
 	switch {
 	case !c.spec.NoAck:
 		end()
 	case c.isLeaving(): // drain runs, which is why an auto-delete queue goes
-	case c.waits() > 0 || led && leader.Node != h.peers.Self(): // the metadata may have overtaken its deliveries
+	default: // the metadata may have overtaken its deliveries, also on this node's lane to itself
 		go func() { // ends with the fetches, which PieceWait bounds
-			if led {
-				h.awaitDeliveries(context.Background(), c.group(), leader.Node)
-			}
+			h.awaitDeliveries(context.Background(), c.group(), h.sendersTo(c)...)
 			<-c.received()
 			end()
 		}()
-	default:
-		end()
 	}
+}
+
+// sendersTo lists the nodes from which deliveries may be on their way to a consumer.
+func (h *Home) sendersTo(c *consumer) []mq.NodeID {
+	if leader, led := h.peers.Leader(c.group()); led && !c.resumed.Load() {
+		return []mq.NodeID{leader.Node}
+	}
+	return append(h.peers.Peers(), h.peers.Self())
 }
 
 // unlessDeleted is err, or nil if it says that the queue is gone.

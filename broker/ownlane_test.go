@@ -1,0 +1,43 @@
+package broker
+
+import (
+	"testing"
+	"time"
+
+	"warren/broker/peer"
+	"warren/mq"
+)
+
+// A node's lane to itself is a queue like any other, and the metadata can overtake it.
+func TestWithoutAckDeliveriesOfTheOwnNodeArriveThoughTheEmptiedQueueIsDeleted(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h, other, lead := largePair(t, 2)
+		h.lead(1, lead) // not the leader of the metadata
+		p, in := other.open(t), newInbox()
+		lead.open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
+		var late [][]byte
+		h.mu.Lock()
+		h.holds = func(from, to mq.NodeID, f []byte) bool {
+			slow := from == lead.id && to == lead.id && (f[0] == peer.FrameDeliver || len(late) > 0)
+			if slow {
+				late = append(late, f)
+			}
+			return slow
+		}
+		h.mu.Unlock()
+		time.AfterFunc(100*time.Millisecond, func() {
+			h.mu.Lock()
+			defer h.mu.Unlock()
+			h.holds = nil
+			for _, f := range late {
+				lead.put(testFrame{from: lead.id, frame: f})
+			}
+		})
+		p.publishTo(t, "", "q", "1", -1)
+		if _, err := p.Change(t.Context(), mq.QueueDelete{Name: "q", IfEmpty: true}); err != nil {
+			t.Fatal(err)
+		}
+		pass(time.Second)
+		wantDelivered(t, in, "1")
+	})
+}
