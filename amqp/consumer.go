@@ -26,13 +26,12 @@ type consumer struct {
 	told     credit     // what the broker knows; guarded by resizing
 	lastTag  uint64     // of what was sent last
 
-	id        mq.ConsumerID
-	started   bool          // basic.consume-ok is queued
-	announced bool          // and goes out: the connection was not closing
-	leaving   bool          // the client ends it, and needs no word of its end
-	ended     bool          // nothing goes out any more
-	lost      bool          // Cancelled came before the start
-	early     []mq.Delivery // came before the start
+	id      mq.ConsumerID
+	started bool          // basic.consume-ok is queued
+	leaving bool          // the client ends it, and needs no word of its end
+	ended   bool          // nothing goes out any more
+	lost    bool          // Cancelled came before the start
+	early   []mq.Delivery // came before the start
 
 	// The writer's: what it wrote and the broker does not know.
 	owedID                  mq.ConsumerID
@@ -120,6 +119,9 @@ func (s *slot) consume(m *wire.BasicConsume) error {
 	}
 	if s.conn.out.consumer(s.ch, k.tag) != nil {
 		return mq.Errorf(mq.NotAllowed, "attempt to reuse consumer tag '%s'", k.tag)
+	}
+	if k.noAck && s.conn.out.hushed() { // earlier responses may have been dropped, so none can follow
+		return nil
 	}
 	if queue == replyQueue {
 		return s.consumeReplies(m, k)

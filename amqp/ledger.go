@@ -244,10 +244,10 @@ func (o *outbox) start(c *consumer, id mq.ConsumerID, ok wire.Method) {
 		l.consumers = map[string]*consumer{}
 	}
 	l.consumers[c.tag] = c
-	c.id, c.started, c.announced = id, true, !o.shut
+	c.id, c.started = id, true
 	c.count.Add(1)
 	if ok != nil {
-		o.add(item{channel: c.ch.number, method: ok})
+		o.add(item{channel: c.ch.number, method: ok, consumer: c})
 	}
 	for i := range c.early {
 		if d := &c.early[i]; l.mustPark(c) {

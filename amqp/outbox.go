@@ -72,9 +72,10 @@ type item struct {
 	method      wire.Method
 }
 
-// settled reports whether the item is a message without ack, which its queue has let go.
+// settled reports whether the item is a message without ack, which its queue has let go, or the
+// basic.consume-ok that has to precede such messages.
 func (it *item) settled() bool {
-	return it.kind == itemGetOk && it.noAck || it.kind == itemDeliver && it.consumer.noAck && it.consumer.announced
+	return it.kind == itemGetOk && it.noAck || (it.kind == itemDeliver || it.kind == itemMethod) && it.consumer != nil && it.consumer.noAck
 }
 
 func newOutbox(rooms *sync.Pool) *outbox {
@@ -127,6 +128,13 @@ func (o *outbox) hush() {
 	defer o.mu.Unlock()
 	o.shut = true
 	o.room.Broadcast() // nobody need wait to say more
+}
+
+// hushed reports whether hush was called.
+func (o *outbox) hushed() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.shut
 }
 
 // last queues the connection's last method: our close, or the answer to the

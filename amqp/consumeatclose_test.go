@@ -1,0 +1,40 @@
+package amqp_test
+
+import (
+	"context"
+	"testing"
+
+	"warren/amqp"
+	"warren/amqp/amqptest"
+	"warren/amqp/wire"
+	"warren/mq"
+)
+
+// closer is a broker that closes a connection while its consumer is being attached.
+type closer struct{ *amqptest.Broker }
+
+type closerSession struct {
+	amqp.Session
+	forced func(*mq.Error)
+}
+
+func (b closer) Open(ctx context.Context, u mq.User, vhost string, forced func(*mq.Error)) (amqp.Session, error) {
+	s, err := b.Broker.Open(ctx, u, vhost, forced)
+	return closerSession{s, forced}, err
+}
+
+func (s closerSession) Consume(ctx context.Context, spec mq.ConsumeSpec, to mq.Sink) (mq.ConsumerID, error) {
+	if _, err := s.Publish(ctx, &mq.Publish{Content: mq.NewContent("", "q", []byte{0, 0}, 0), ExpirationMs: -1}); err != nil {
+		return 0, err
+	}
+	s.forced(mq.Errorf(mq.ConnectionForced, "the node is drained"))
+	return s.Session.Consume(ctx, spec, to)
+}
+
+func TestAConsumerWithoutAckThatStartsAsTheConnectionIsClosedGetsItsMessages(t *testing.T) {
+	c := amqptest.Pipe(t, closer{amqptest.New()}, amqp.Config{}).Open(1)
+	c.Declare(1, "q")
+	consume(c, wire.BasicConsume{NoAck: true})
+	amqptest.ExpectContent[wire.BasicDeliver](c)
+	c.ExpectClose(0, mq.ConnectionForced)
+}
