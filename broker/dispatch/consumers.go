@@ -38,6 +38,7 @@ type holder struct {
 	suspended bool
 	served    bool   // got something from this leader
 	age       uint64 // order of attaching
+	latest    mq.Seq // see Queue.latestOf
 	held      int    // checked out to it
 	unsettled int    // of these, that use its prefetch
 	messages  int    // link credit

@@ -211,7 +211,8 @@ func (m *model) next(t *rapid.T, limit mq.Seq) {
 }
 
 func (m *model) checkOut(t *rapid.T, seq mq.Seq, k Key, noAck, redelivered bool) {
-	if want := !m.unsent[seq] && (m.handed[seq] || seq <= m.opened); redelivered != want {
+	overtaken := redelivered && m.unsent[seq] && seq < slices.Max(slices.Collect(maps.Keys(m.handed)))
+	if want := overtaken || !m.unsent[seq] && (m.handed[seq] || seq <= m.opened); redelivered != want {
 		t.Fatalf("%d: redelivered is %v", seq, redelivered)
 	}
 	if !redelivered && !m.unsent[seq] {

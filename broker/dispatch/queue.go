@@ -56,6 +56,7 @@ type Queue struct {
 	wanted    uint64 // sum of what the attached ones may hold
 	ages      uint64
 	active    int32
+	fetched   mq.Seq // see latestOf
 	suspended []mq.RunID
 }
 
@@ -94,6 +95,7 @@ func (q *Queue) Next(live Live, limit mq.Seq) (seq mq.Seq, k Key, noAck, redeliv
 	h := &q.holders[i]
 	h.messages--
 	h.served = true
+	redelivered = q.overtaken(i, seq) || redelivered
 	q.checkOut(seq, i, h.NoAck, redelivered)
 	if h.queued { // still able: to the end of its ring
 		q.level(h.Priority).first = h.next
@@ -107,8 +109,27 @@ func (q *Queue) Take(live Live, limit mq.Seq, k Key, noAck bool) (seq mq.Seq, re
 	if seq, redelivered, ok = q.pick(live, limit); !ok {
 		return 0, false, false
 	}
-	q.checkOut(seq, q.holder(k), noAck, redelivered)
+	i := q.holder(k)
+	redelivered = q.overtaken(i, seq) || redelivered
+	q.checkOut(seq, i, noAck, redelivered)
 	return seq, redelivered, true
+}
+
+// overtaken notes that holder i gets seq. It reports whether seq was away while the holder got a
+// later one: only a redelivery may come out of order.
+func (q *Queue) overtaken(i int32, seq mq.Seq) bool {
+	latest := q.latestOf(i)
+	*latest = max(*latest, seq)
+	return seq < *latest && q.out.get(seq) == unsent
+}
+
+// latestOf is the highest seq that the client of holder i has got. All of basic.get share one,
+// since their holders last only while they hold something.
+func (q *Queue) latestOf(i int32) *mq.Seq {
+	if h := &q.holders[i]; h.age > 0 {
+		return &h.latest
+	}
+	return &q.fetched
 }
 
 // pick finds the ready seq that comes first and takes it off what is ready.
@@ -324,7 +345,7 @@ func (q *Queue) Return(k Key, seqs []mq.Seq) {
 }
 
 // Unsent is Return for what k's client never got: what nobody had before k is
-// as if it had not been handed out.
+// as if it had not been handed out, except to a client that gets a later message first.
 func (q *Queue) Unsent(k Key, seqs []mq.Seq) {
 	i, ok := q.byKey[k]
 	if !ok {
@@ -334,6 +355,8 @@ func (q *Queue) Unsent(k Key, seqs []mq.Seq) {
 		switch s := q.out.get(seq); {
 		case !s.of(i): // looked at anew each time, as in Return
 		case s&marks == 0:
+			latest := q.latestOf(i) // a client that has not got this one has got none after it
+			*latest = min(*latest, seq-1)
 			q.checkIn(seq, s)
 			q.forgetTime(seq)
 			q.makeReady(seq, unsent)
