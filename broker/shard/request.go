@@ -22,6 +22,8 @@ func (s *Replica) Serve(a peer.Request, kind byte, p *fields.Reader) {
 	id := mq.QueueID(p.Uint())
 	if q := s.lead.queues[id]; q == nil || !s.postpone(q, a, kind, p.Rest()) {
 		s.serve(a, kind, id, p)
+	} else {
+		s.dispatch() // the request may wait for that
 	}
 }
 
@@ -32,6 +34,8 @@ func (s *Replica) serve(a peer.Request, kind byte, id mq.QueueID, p *fields.Read
 	switch {
 	case p.Err() != nil:
 		a.Fail(peer.ErrFrame)
+	case kind == peer.CallBarrier && (!s.lead.opened || s.coming(view, id)):
+		a.TryAgain() // the queue's consumers are not known yet
 	case kind == peer.CallBarrier:
 		a.OK(nil)
 	case kind == peer.CallStep:

@@ -13,6 +13,7 @@ import (
 type waiter struct {
 	settling bool   // the commit of the settlements that have arrived
 	returns  uint64 // the commit of the proposals of returns up to this one
+	dispatch bool   // the dispatch that is due, and then
 	reserved mq.Seq // the commit of this delivered high-water mark
 	exits    bool   // the decisions on the messages that are withdrawn by then
 	record   bool   // the commit of the handovers that these begin
@@ -36,10 +37,8 @@ func (s *Replica) postpone(q *ledQueue, a peer.Request, kind byte, body []byte) 
 		// could not address the queue's dead letters.
 		w.record = kind == peer.CallStat && (len(body) == 0 || body[0] == 0)
 		w.settling = w.record && q.d.Leaving() > 0 // rejects may be among them
-	case peer.CallBarrier: // its response comes behind the deliveries that only wait for the mark
-		if st := s.state.Queue(q.id); st != nil && !s.between(q.id) {
-			w.reserved = min(q.asked, st.Last())
-		}
+	case peer.CallBarrier: // its response comes behind the deliveries that consumers have credit for
+		w.dispatch = true
 	default:
 		return false
 	}
@@ -70,6 +69,15 @@ func (s *Replica) waits(q *ledQueue, w *waiter) bool {
 	if w.settling {
 		w.settling = false
 		s.barrier(q, w)
+	}
+	if w.dispatch {
+		if q.dirty || len(l.regroups.waits[q.id]) > 0 { // it waits for resumes, or for a lease
+			return true
+		}
+		w.dispatch = false
+		if st := s.state.Queue(q.id); st != nil && !s.between(q.id) {
+			w.reserved = min(q.asked, st.Last())
+		}
 	}
 	q.returning.refresh()
 	if st := s.state.Queue(q.id); w.committing || q.returning.oldest <= w.returns || st != nil && st.HighWater() < w.reserved {
