@@ -24,7 +24,7 @@ type Key struct {
 type Consumer struct {
 	Key
 	Prefetch  uint32 // deliveries that may be unsettled; 0 means any number, mq.NoRoom none
-	NoAck     bool   // no limit by Prefetch: the leader settles what it sends
+	NoAck     bool   // no limit by Prefetch but mq.NoRoom: the leader settles what it sends
 	Exclusive bool
 	Priority  int32
 	Timeout   uint32 // how long it may hold a delivery, in the unit of Queue.Time; 0 means for ever
@@ -50,8 +50,8 @@ type holder struct {
 
 // able reports whether h may get a message.
 func (h *holder) able() bool {
-	return h.attached && !h.suspended && h.messages > 0 && h.bytes > 0 &&
-		(h.Prefetch == 0 || h.NoAck || h.Prefetch != mq.NoRoom && h.unsettled < int(h.Prefetch))
+	return h.attached && !h.suspended && h.messages > 0 && h.bytes > 0 && h.Prefetch != mq.NoRoom &&
+		(h.Prefetch == 0 || h.NoAck || h.unsettled < int(h.Prefetch))
 }
 
 // credit is how many messages h can take at once.

@@ -114,7 +114,7 @@ func (m *model) able(k Key) bool {
 			unsettled++
 		}
 	}
-	return c.NoAck || c.Prefetch == 0 || c.Prefetch != mq.NoRoom && unsettled < int(c.Prefetch)
+	return c.Prefetch != mq.NoRoom && (c.NoAck || c.Prefetch == 0 || unsettled < int(c.Prefetch))
 }
 
 // refresh keeps turns: who is able again goes to the end.

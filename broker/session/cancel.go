@@ -17,7 +17,7 @@ import (
 // does Cancel detach it. The lane keeps that order, so a single active consumer's successor
 // begins with the returned messages, and no returned message goes to a consumer that is ending.
 //
-// A delivery without ack cannot be returned: the leader settles it as it sends it. So Pause
+// A delivery without ack cannot be returned: the leader settles it as it sends it. So Pause also
 // detaches such a consumer, and waits until all that was sent to it has reached its sink.
 
 // formerLeaderWait is how long the end of a consumer without ack waits for a node that may
@@ -64,11 +64,12 @@ func (s *Session) Pause(ctx context.Context, id mq.ConsumerID) error {
 		return nil
 	}
 	h := s.home
-	var err error
 	if c.spec.NoAck {
+		c.leave()
+	}
+	err := unlessDeleted(h.sendSettings(ctx, c)) // a leader obeys this even while it refuses to detach
+	if err == nil && c.spec.NoAck {
 		err = h.drain(ctx, c)
-	} else {
-		err = unlessDeleted(h.sendSettings(ctx, c))
 	}
 	if err != nil {
 		c.unreached.Store(true)
@@ -79,7 +80,6 @@ func (s *Session) Pause(ctx context.Context, id mq.ConsumerID) error {
 
 // drain detaches a consumer without ack, and waits for the deliveries that are on their way.
 func (h *Home) drain(ctx context.Context, c *consumer) error {
-	c.leave()
 	if err := unlessDeleted(h.detach(ctx, c.asEnded(), keepHeld)); err != nil {
 		return err
 	}

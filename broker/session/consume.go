@@ -74,12 +74,16 @@ func (h *Home) askAttach(ctx context.Context, c *consumer, resize bool) error {
 		body := fields.AppendUint(fields.AppendUint(nil, uint64(c.queue.ID)), uint64(run))
 		return fields.AppendBool(appendAttached(body, c), resize)
 	}
+	ask := h.askQueue
+	if c.isPaused() {
+		ask = h.askQueueAtOnce
+	}
 	for {
 		h.resuming.RLock()
 		g := c.group()
 		before := h.resumes[g]
 		h.resuming.RUnlock()
-		if _, err := h.askQueue(ctx, peer.CallAttach, c.queue, question, nil); err != nil {
+		if _, err := ask(ctx, peer.CallAttach, c.queue, question, nil); err != nil {
 			return err
 		}
 		h.resuming.RLock()

@@ -32,6 +32,11 @@ func (h *Home) askQueue(ctx context.Context, kind byte, q *meta.Queue, question 
 	if err := h.awaitReturns(ctx, q); err != nil {
 		return nil, err
 	}
+	return h.askQueueAtOnce(ctx, kind, q, question, e)
+}
+
+// askQueueAtOnce is askQueue for a request that may overtake the returns that are kept.
+func (h *Home) askQueueAtOnce(ctx context.Context, kind byte, q *meta.Queue, question func(mq.RunID) []byte, e *peer.OnReply) ([]byte, error) {
 	return h.peers.AskLeaderOf(ctx, kind, func() mq.GroupID { return h.groupOf(q) }, question, e)
 }
 

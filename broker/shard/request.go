@@ -20,6 +20,9 @@ func (s *Replica) Serve(a peer.Request, kind byte, p *fields.Reader) {
 		return
 	}
 	id := mq.QueueID(p.Uint())
+	if kind == peer.CallAttach {
+		s.lead.pause(id, *p)
+	}
 	if q := s.lead.queues[id]; q == nil || !s.postpone(q, a, kind, p.Rest()) {
 		s.serve(a, kind, id, p)
 	} else {
@@ -75,6 +78,32 @@ func (s *Replica) serve(a peer.Request, kind byte, id mq.QueueID, p *fields.Read
 		s.deleteIf(a, rec, p)
 	default:
 		a.Fail(peer.ErrFrame)
+	}
+}
+
+// pause stops the deliveries to a consumer if a CallAttach says so, wherever the leader keeps the
+// consumer and even if the request has to be repeated. The consumer's node may stop waiting for the
+// response, and a message that is sent without ack after that is lost.
+func (l *lead) pause(id mq.QueueID, p fields.Reader) {
+	run := mq.RunID(p.Uint())
+	at := peer.ReadAttachment(&p)
+	if at.Run = run; p.Err() != nil || at.Prefetch != mq.NoRoom {
+		return
+	}
+	if q := l.queues[id]; q != nil {
+		q.d.Resize(at.Key, mq.NoRoom)
+		for i := range q.refused {
+			if r := &q.refused[i]; r.Key == at.Key {
+				r.Prefetch = mq.NoRoom
+			}
+		}
+	}
+	for _, x := range l.regroups.late {
+		for i := range x.consumers {
+			if c := &x.consumers[i]; x.run == run && c.Key.Consumer == at.Key.Consumer {
+				c.Prefetch = mq.NoRoom
+			}
+		}
 	}
 }
 

@@ -1,0 +1,67 @@
+package broker
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"warren/fsm/meta"
+	"warren/fsm/queue"
+	"warren/mq"
+)
+
+// Consumers that end while the leader of their queue answers no request about it.
+
+// stallMove begins to move "q" from group 1 to group 2. The queue answers no request until giveUp.
+func (h *testCluster) stallMove(t *testing.T) (giveUp func()) {
+	t.Helper()
+	held := h.delayStep(queue.Arrive)
+	ended := h.startRegroup(t, h.nodes[0], 2)
+	arrive := <-held
+	catchUp := h.lag(mq.MetadataGroup, h.nodes[0]) // its leader
+	return func() {
+		catchUp()
+		if q := h.nodes[0].View().Queue("/", "q"); q.Leaving != nil {
+			if _, err := h.nodes[0].Propose(t.Context(), meta.QueueRegroup{ID: q.ID, Attempt: q.Leaving.Attempt, Stays: true}); err != nil {
+				t.Error(err)
+			}
+		}
+		arrive()
+		<-ended
+	}
+}
+
+// closeConnection does what a connection does at its end.
+func (s *client) closeConnection(t *testing.T, id mq.ConsumerID) {
+	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Second)
+	defer cancel()
+	_, _ = s.Pause(ctx, id), s.Close() // the connection ends whether or not the leader responds
+}
+
+func TestNothingIsSentToAConsumerWithoutAckWhoseConnectionEndedDuringAMove(t *testing.T) {
+	for name, stall := range map[string]func(t *testing.T, h *testCluster) (goOn func()){
+		"the move is given up":      func(t *testing.T, h *testCluster) func() { return h.stallMove(t) },
+		"the next leader is behind": func(t *testing.T, h *testCluster) func() { return h.regroupBehind(t, h.nodes[1], 2) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				h := regroupCluster(t, 3, 2)
+				h.awaitLeaders(t)
+				p, s, in := h.stock(t, mq.QueueDeclare{}), h.nodes[2].open(t), newInbox()
+				id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
+				pass(time.Second)
+				goOn := stall(t, h)
+				s.closeConnection(t, id)
+				acks := newConfirms()
+				go p.mustPublish(t, "q", "late", acks, 1)
+				pass(time.Millisecond)
+				goOn()
+				pass(time.Minute)
+				if acks.of(1) != mq.Confirmed {
+					t.Fatalf("the publish ended with %v", acks.of(1))
+				}
+				p.wantReady(t, "q", 1)
+			})
+		})
+	}
+}
