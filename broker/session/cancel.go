@@ -138,7 +138,7 @@ func (s *Session) Cancel(ctx context.Context, id mq.ConsumerID) error {
 		}
 		h.stopReceiving(c, true)
 	}
-	if c.unreached.Load() { // a paused consumer gets no delivery that would show that its leader still has it
+	if c.unreached.Load() {
 		h.detachLater(c.asEnded(), keepHeld)
 	}
 	s.tidy(c)
@@ -201,7 +201,6 @@ func (h *Home) detach(ctx context.Context, x endedConsumer, how onDetach) error 
 	defer cancel()
 	if o := h.knownOutbox(h.groupOf(x.queue)); o != nil && (how != keepHeld || x.queue.AutoDelete) {
 		if err := o.SendSettled(ctx, x.queue.ID); err != nil { // the leader would requeue what was settled, or delete what was rejected
-			o.Later(x.queue.ID, func() { h.detachLater(x, how) })
 			return err
 		}
 	}
@@ -224,7 +223,8 @@ func (h *Home) refuse(c *consumer, d *mq.Delivery) {
 }
 
 // detachLater is detach in the background, for a consumer whose detach was given up or is on
-// its way.
+// its way. It does not give up: a paused consumer gets no delivery that would show that its
+// leader still has it.
 func (h *Home) detachLater(x endedConsumer, how onDetach) {
 	key := struct {
 		mq.ConsumerID
@@ -233,10 +233,17 @@ func (h *Home) detachLater(x endedConsumer, how onDetach) {
 	if _, asking := h.detaching.LoadOrStore(key, true); asking {
 		return
 	}
-	go func() { // ends after ChangeWait at the latest
+	go func() { // ends with a leader's response, or with the node
 		defer h.detaching.Delete(key)
-		if err := h.detach(context.Background(), x, how); err != nil {
-			h.slog.Debug("consumer not detached", "queue", x.queue.Name, "err", err)
+		for !h.isClosed() {
+			began := time.Now()
+			err := h.detach(context.Background(), x, how)
+			if err != nil {
+				h.slog.Debug("consumer not detached", "queue", x.queue.Name, "err", err)
+			}
+			if err == nil || time.Since(began) < peer.ChangeWait { // an error before the timeout is a response
+				return
+			}
 		}
 	}()
 }
