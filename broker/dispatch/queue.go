@@ -386,14 +386,21 @@ func (q *Queue) Claim(k Key, seqs []mq.Seq, live Live) (n int) {
 		q.checkOut(seq, i, q.holders[i].NoAck, true)
 		n++
 	}
-	// What k holds makes it the one that was active under the leader before,
-	// unless this one has made another active in earnest.
-	if a := q.active; n > 0 && a != nobody && a != i && q.holders[i].attached &&
-		!q.holders[a].served && q.holders[a].held == 0 && q.holders[i].Priority >= q.holders[a].Priority {
-		q.active = i
+	if n > 0 {
+		q.WasActive(k)
 	}
 	q.release(i)
 	return n
+}
+
+// WasActive makes k the single active consumer, as it was under the leader before, unless this
+// leader has served another one or that one holds something.
+func (q *Queue) WasActive(k Key) {
+	i, known := q.byKey[k]
+	if a := q.active; known && a != nobody && a != i && q.holders[i].attached &&
+		!q.holders[a].served && q.holders[a].held == 0 && q.holders[i].Priority >= q.holders[a].Priority {
+		q.active = i
+	}
 }
 
 // Reconcile makes ready again what k is said to hold here and does not list:

@@ -56,6 +56,8 @@ type Attachment struct {
 	TimeoutMs uint64 // how long it may hold a delivery; 0 means for ever
 	// What has come for it and its client's socket has not taken.
 	UnreadMessages, UnreadBytes int
+	// Served says that it has had deliveries. A single active consumer that holds nothing is known by that.
+	Served bool
 }
 
 // Append writes it into a frame, without its queue and what is unread.

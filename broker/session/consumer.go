@@ -8,6 +8,7 @@ import (
 
 	"warren/broker/peer"
 	"warren/fsm/meta"
+	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -35,6 +36,7 @@ type consumer struct {
 	unacked   unacked // guarded by mu
 	pending   pending
 	unread    unread // guarded by mu
+	served    bool   // it has had a delivery
 	attached  bool   // a leader has taken it, and the next one must
 	ended     bool   // no delivery may reach the sink any more
 	paused    bool   // about to end: its leader is to send nothing more
@@ -54,6 +56,7 @@ func (c *consumer) deliver(d mq.Delivery) bool {
 	wanted := !c.ended && !c.stopped && c.sink != nil
 	waits := len(c.pending.line) > 0
 	if wanted {
+		c.served = true
 		c.unread.came(len(d.Content))
 	}
 	switch {
@@ -359,6 +362,13 @@ func appendAttached(b []byte, c *consumer) []byte {
 	a.NoAck, a.Exclusive, a.Priority = c.spec.NoAck, c.spec.Exclusive, c.spec.Priority
 	_, a.TimeoutMs = c.mayHold()
 	return a.Append(b)
+}
+
+// appendServed writes whether a consumer has had a delivery.
+func appendServed(b []byte, c *consumer) []byte {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return fields.AppendBool(b, c.served)
 }
 
 // appendUnread writes what waits for the client of a consumer.

@@ -77,9 +77,9 @@ func (h *Home) sendResume(g mq.GroupID, to mq.NodeID, term uint64) {
 			r.release()
 		}
 	}
-	f, unread := h.appendHeld(f, consumers, h.kept(g))
+	f, unread, served := h.appendHeld(f, consumers, h.kept(g))
 	f = fields.AppendUint(f, max(h.followed, h.meta.Followed()))
-	h.peers.Send(to, append(f, unread...))
+	h.peers.Send(to, slices.Concat(f, unread, served))
 }
 
 // kept is what was settled and cannot be sent yet. In the eyes of a leader it is held by no
@@ -105,8 +105,9 @@ func (h *Home) kept(g mq.GroupID) (all []peer.Unacked) {
 }
 
 // appendHeld appends this node's run, some of its consumers, what they hold, and what was kept.
-// What waits for the consumers' clients is for the end of the frame. Runs with resuming held.
-func (h *Home) appendHeld(f []byte, consumers []*consumer, kept []peer.Unacked) (to, unread []byte) {
+// What waits for the consumers' clients, and which of them were served, is for the end of the frame,
+// which an older leader does not read. Runs with resuming held.
+func (h *Home) appendHeld(f []byte, consumers []*consumer, kept []peer.Unacked) (to, unread, served []byte) {
 	_, run := h.peers.Run()
 	f = fields.AppendUint(f, uint64(run))
 	var attach, holds []byte
@@ -117,7 +118,7 @@ func (h *Home) appendHeld(f []byte, consumers []*consumer, kept []peer.Unacked) 
 		on, seqs := c.state()
 		if on {
 			attach = appendAttached(fields.AppendUint(attach, uint64(c.queue.ID)), c)
-			unread = appendUnread(unread, c)
+			unread, served = appendUnread(unread, c), appendServed(served, c)
 			attached++
 		}
 		if len(seqs) > 0 {
@@ -130,5 +131,5 @@ func (h *Home) appendHeld(f []byte, consumers []*consumer, kept []peer.Unacked) 
 		holders++
 	}
 	f = append(fields.AppendUint(f, uint64(attached)), attach...)
-	return append(fields.AppendUint(f, uint64(holders)), holds...), unread
+	return append(fields.AppendUint(f, uint64(holders)), holds...), unread, served
 }

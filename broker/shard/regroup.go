@@ -561,6 +561,7 @@ func (s *Replica) ResumeQueue(from mq.NodeID, p *fields.Reader) {
 	x.consumers, x.held = parseAttached(p), peer.ReadUnacked(p)
 	readUnread(p, x.consumers)
 	x.returns = parseReturns(p)
+	readServed(p, x.consumers)
 	if p.Err() != nil {
 		s.slog.Warn("malformed resume of a queue dropped", "peer", from)
 		return

@@ -38,6 +38,7 @@ func (s *Replica) Resume(from mq.NodeID, p *fields.Reader) {
 		heard = p.Uint()
 	}
 	readUnread(p, consumers)
+	readServed(p, consumers)
 	if p.Err() != nil {
 		s.slog.Warn("malformed resume dropped", "peer", from)
 		return
@@ -159,6 +160,9 @@ func (s *Replica) attachAgain(q *ledQueue, a *peer.Attachment, from mq.NodeID) {
 		return
 	}
 	q.d.Unread(a.Key, a.UnreadMessages, a.UnreadBytes)
+	if a.Served {
+		q.d.WasActive(a.Key)
+	}
 }
 
 // refusedConsumer waits until a queue is not in exclusive use any more.
@@ -200,6 +204,13 @@ func parseAttached(p *fields.Reader) []peer.Attachment {
 func readUnread(p *fields.Reader, consumers []peer.Attachment) {
 	for i := range consumers {
 		consumers[i].ReadUnread(p)
+	}
+}
+
+// readServed reads which of these consumers have had deliveries. An older build does not say.
+func readServed(p *fields.Reader, consumers []peer.Attachment) {
+	for i := range consumers {
+		consumers[i].Served = p.More() && p.Bool()
 	}
 }
 

@@ -1,0 +1,36 @@
+package broker
+
+import (
+	"testing"
+	"time"
+
+	"warren/mq"
+)
+
+// A consumer without ack holds nothing, though its client may still be reading earlier messages.
+func TestASingleActiveConsumerThatHoldsNothingStaysActive(t *testing.T) {
+	for name, change := range map[string]func(t *testing.T, h *testCluster){
+		"failover": func(_ *testing.T, h *testCluster) {
+			time.AfterFunc(10*time.Millisecond, h.nodes[2].pause()) // its node resumes last
+			h.lead(1, h.nodes[1])
+		},
+		"move": func(t *testing.T, h *testCluster) { h.regroupBehind(t, h.nodes[2], 2)() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				h := regroupCluster(t, 3, 2)
+				h.awaitLeaders(t)
+				p, active := h.nodes[0].open(t), newInbox()
+				p.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-single-active-consumer", true)})
+				h.nodes[2].open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, active)
+				p.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, newInbox())
+				p.publishTo(t, "", "q", "1", -1)
+				pass(time.Second)
+				change(t, h)
+				p.publishTo(t, "", "q", "2", -1)
+				pass(time.Second)
+				wantBodies(t, active, "12")
+			})
+		})
+	}
+}
