@@ -124,7 +124,11 @@ func (s *Replica) proposeRemovals(id mq.QueueID, all []removal) {
 
 // decideExits decides on the messages that were withdrawn before request number asked, which c answers.
 func (s *Replica) decideExits(c meta.Current, q *ledQueue, asked uint64) {
-	if rec := s.living(c.View(), q.id); rec != nil { // or QueueDeleted follows, with the last record
+	v := c.View()
+	if now := s.host.View(); now.Index() > v.Index() { // the queue may have its rules already, and must not go back
+		v = now
+	}
+	if rec := s.living(v, q.id); rec != nil { // or QueueDeleted follows, with the last record
 		s.decideBy(rec, q, asked)
 	}
 }

@@ -1,0 +1,71 @@
+package shard
+
+import (
+	"context"
+	"log/slog"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"warren/broker/peer"
+	"warren/fsm/meta"
+	"warren/fsm/queue"
+	"warren/mq"
+)
+
+// loneLane is the lane of a node that reaches no other.
+type loneLane struct{ peer.Lane }
+
+func (loneLane) Self() mq.NodeID              { return "node" }
+func (loneLane) Send(mq.NodeID, []byte) bool  { return false }
+func (loneLane) Peers() []mq.NodeID           { return nil }
+func (loneLane) Dead(mq.NodeID) bool          { return false }
+func (loneLane) Away(mq.NodeID) time.Duration { return 0 }
+
+// overtakenHost has metadata that change just after they were confirmed.
+type overtakenHost struct {
+	Host
+	view   *meta.View
+	change func()
+}
+
+func (h *overtakenHost) View() *meta.View { return h.view }
+
+func (h *overtakenHost) Leased(context.Context) (meta.Current, error) {
+	defer h.change()
+	return meta.Certify(h.view), nil
+}
+
+func TestAConfirmationDoesNotBringBackAPolicyThatWasClearedMeanwhile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		state, host := meta.New(), &overtakenHost{}
+		apply := func(op meta.Op) *meta.Queue {
+			if _, _, err := state.Apply(state.View().Index()+1, 1, meta.AppendEntry(nil, 1, 0, op)); err != nil {
+				t.Error(err)
+			}
+			host.view = state.View()
+			return host.view.Queue("/", "q")
+		}
+		apply(meta.ClusterInit{ClusterID: "test", DefaultUser: "guest", DefaultVHost: "/", Groups: [][]mq.NodeID{{"node"}}})
+		apply(meta.QueueDeclare{VHost: "/", Name: "q", Durable: true, Group: 1})
+		rec := apply(meta.PolicySet{Policy: meta.Policy{
+			VHost: "/", Name: "p", Pattern: "q", ApplyTo: meta.ApplyToAll, Definition: args("max-length", int64(0), "overflow", "reject-publish"),
+		}})
+		s := New(1, Options{Lane: loneLane{}, Host: host, NowMs: func() int64 { return 0 }, Log: slog.New(slog.DiscardHandler)})
+		s.StartLocal(1)
+		defer s.Follow()
+		host.change = func() { s.QueuesChanged([]*meta.Queue{apply(meta.PolicyClear{VHost: "/", Name: "p"})}) }
+		s.mu.Lock()
+		if s.refusing(rec.ID, queue.Refusable) == nil {
+			t.Error("the policy has no effect")
+		}
+		s.confirmRules(s.queue(rec))
+		s.mu.Unlock()
+		synctest.Wait()
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if s.refusing(rec.ID, queue.Refusable) != nil {
+			t.Error("the queue refuses publishes by a policy that was cleared")
+		}
+	})
+}
