@@ -21,15 +21,15 @@ func (h *Home) outbox(g mq.GroupID) (*outbox.Sender, error) {
 	if o != nil {
 		return o, nil
 	}
-	if h.meta.Gone(g) {
-		return nil, peer.ErrGroupGone
-	}
 	h.resuming.Lock() // a leader that announces itself now finds the outbox or is known to it
 	defer h.resuming.Unlock()
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if o := h.outboxes[g]; o != nil {
 		return o, nil
+	}
+	if h.meta.Gone(g) { // with mu held: the View changes before runEnded looks for the outbox
+		return nil, peer.ErrGroupGone
 	}
 	number, run := h.peers.Run()
 	if run == 0 {

@@ -1,12 +1,16 @@
 package session
 
 import (
+	"errors"
 	"log/slog"
+	"runtime"
 	"testing"
 	"time"
 
+	"warren/broker/grouplog"
 	"warren/broker/metadata"
 	"warren/broker/peer"
+	"warren/fsm/meta"
 	"warren/internal/buffer"
 	"warren/mq"
 )
@@ -30,5 +34,27 @@ func TestNothingIsSentInTheNameOfNoSession(t *testing.T) {
 	// session. All such nodes would count their batches under the same name.
 	if o, err := b.outbox(1); err == nil {
 		t.Fatalf("an outbox of %+v", o.Origin)
+	}
+}
+
+// Nothing would end such an outbox, and a dead letter in it would wait for ever.
+func TestNoOutboxIsMadeForARunThatEndsMeanwhile(t *testing.T) {
+	log, now := slog.New(slog.DiscardHandler), func() int64 { return 0 }
+	peers := peer.New(noLane{}, func(mq.GroupID) bool { return false })
+	m := metadata.New(peers, metadata.Options{NowMs: now, Log: log, Changed: func([]meta.Change) {}})
+	h := New(peers, m, Options{NowMs: now, Log: log})
+	h.Begin(1, 2)
+	h.resuming.RLock() // as during a delivery
+	made := make(chan error)
+	go func() { _, err := h.outbox(mq.LocalGroup(1)); made <- err }()
+	for h.resuming.TryRLock() { // fails once the goroutine waits for the lock
+		h.resuming.RUnlock()
+		runtime.Gosched()
+	}
+	m.Apply([]grouplog.Entry{{Index: 1, Term: 1, Data: meta.AppendEntry(nil, 1, 0)}}) // a View without run 1
+	h.Changed(meta.RunEnded{Run: 1})
+	h.resuming.RUnlock()
+	if err := <-made; !errors.Is(err, peer.ErrGroupGone) {
+		t.Errorf("got %v, want that the group is gone", err)
 	}
 }
