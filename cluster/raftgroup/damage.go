@@ -76,6 +76,8 @@ func (w watchedLog) GetLog(index uint64, l *raft.Log) error {
 	switch {
 	case err == nil:
 		return nil
+	case errors.Is(err, raft.ErrLogNotFound) && !w.run.scanned.Load(): // Raft reads all entries after its snapshot
+		w.run.leave(w.group, fmt.Errorf("entry %d is missing, and no readable snapshot covers it: %w", index, raftlog.ErrDamaged))
 	case errors.Is(err, raft.ErrLogNotFound):
 		// It may be behind the end, or a snapshot may stand for it: Raft asks. But
 		// one that is committed and not applied is there.

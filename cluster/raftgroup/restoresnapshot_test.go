@@ -3,6 +3,7 @@ package raftgroup
 import (
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 	"sync"
 	"syscall"
@@ -168,4 +169,20 @@ func TestARestartInPlaceTakesNoSnapshotForAppliedThatWasNotRestored(t *testing.T
 			c.converged(next)
 		})
 	}
+}
+
+// Raft falls back to the snapshot before, and panics if the log does not reach back to that one.
+func TestARestartInPlaceWithoutTheNewestSnapshotEndsTheReplicaAndNotTheProcess(t *testing.T) {
+	clustertest.Bubble(t, func(t *testing.T) {
+		c, l := runningCluster(t, 1, 1, false)
+		for range 2 {
+			c.mustProposeMany(l, "more than the log keeps ", 2*trailingEntries)
+			clustertest.Must(t, l.group.Snapshot(t.Context()))
+		}
+		list, err := l.group.stores.snapshots.List()
+		clustertest.Must(t, err)
+		clustertest.Must(t, os.Truncate(filepath.Join(Folder(l.dir).Dir(testGroup), snapshotsDir, list[0].ID, "meta.json"), 20))
+		l.group.leaders.requestRestart(restartReason{why: "test"})
+		c.eventually("the replica to be damaged", func() bool { return l.group.Damaged() != nil })
+	})
 }
