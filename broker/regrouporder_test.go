@@ -172,3 +172,27 @@ func (h *testCluster) takeMissed(g mq.GroupID, n *testNode) []grouplog.Entry {
 	l.applied[n.id] = len(l.entries)
 	return missed
 }
+
+// The log refuses the entry by which a queue stays, and takes the next one.
+func TestAnAckDoesNotOvertakeTheEndOfAFailedMove(t *testing.T) {
+	atRegroupLevels(t, 2, func(t *testing.T, h *testCluster) {
+		h.stock(t, mq.QueueDeclare{})
+		s := h.nodes[2].open(t)
+		first := s.mustGet(t, "q")
+		held := h.delayStep(queue.Arrive) // and never delivered
+		ended := h.startRegroup(t, h.nodes[0], 2)
+		<-held
+		s.settle(t, mq.Ack, first)
+		catchUp := h.lag(mq.MetadataGroup, h.nodes[2])
+		h.slowDown(1, time.Second)
+		h.refuseProposal(1, 0)
+		if err := <-ended; err == nil {
+			t.Fatal("the queue has moved")
+		}
+		catchUp()
+		pass(time.Minute)
+		if n := h.nodes[0].state(t, 1).Queue(first.Queue).Count(); n != stocked-1 {
+			t.Errorf("the queue has %d messages, want %d", n, stocked-1)
+		}
+	})
+}

@@ -300,6 +300,8 @@ func (l *lead) regrouped(s *Replica, r *queue.Regrouped) {
 		defer s.endAbsence(r.Queue) // the metadata may have said by now that it stays
 		if !r.Done {
 			s.open(r.Queue)
+		} else if st := s.state.Queue(r.Queue); st != nil && st.Away() {
+			l.regroups.shut[r.Queue] = true // the Back of an earlier attempt may have opened it
 		}
 		if told := l.regroups.leaving[r.Queue]; told != nil {
 			select {
@@ -308,6 +310,9 @@ func (l *lead) regrouped(s *Replica, r *queue.Regrouped) {
 			}
 		}
 	case queue.Back:
+		if r.Done {
+			s.open(r.Queue)
+		}
 		if q := l.queues[r.Queue]; q != nil {
 			l.touch(q)
 		}
@@ -360,9 +365,8 @@ func (s *Replica) endAbsence(id mq.QueueID) {
 	}
 	switch {
 	case rec.Leaving != nil && rec.Leaving.Attempt == st.Attempt():
-	case rec.Group == s.group:
+	case rec.Group == s.group: // batches wait for the commit: the log may refuse this entry, and take a later one
 		s.lead.proposer.add(part{ops: queue.AppendStep(nil, queue.Back, id, st.Attempt(), nil), own: true})
-		s.open(id) // behind that
 	default:
 		if q := s.lead.queues[id]; q != nil {
 			q.turnAway()
