@@ -39,7 +39,7 @@ func simulate(s *schedule.Schedule) search.Result {
 		return search.Result{Violations: []search.Violation{{Property: string(model.Progress), Text: err.Error()}}}
 	}
 	defer c.Stop()
-	warren := model.Broker{Latency: 300 * time.Millisecond, DeadLettersKept: cmp.Or(s.Limits.RefusedMax, deadLettersKept), DeliversBeforeCancel: true}
+	warren := model.Broker{Latency: 300 * time.Millisecond, DeadLettersKept: cmp.Or(s.Limits.RefusedMax, deadLettersKept)}
 	return Run(c, warren, s, "sim")
 }
 

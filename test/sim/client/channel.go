@@ -36,7 +36,7 @@ func (c *connection) newChannel(transactional bool) *channel {
 	defer d.mu.Unlock()
 	c.lastChannel++
 	ch := &channel{connection: c, number: c.lastChannel, record: &history.Channel{
-		Connection: c.record, ID: len(d.history.Channels), Transactional: transactional,
+		Connection: c.record, ID: len(d.history.Channels), Transactional: transactional, Opened: d.now(),
 		End: history.Span{From: history.Never, To: history.Never},
 	}}
 	d.history.Channels = append(d.history.Channels, ch.record)

@@ -161,8 +161,9 @@ func (c *connection) handle(f wire.Frame) error {
 		return nil
 	}
 	m, err := wire.ParseMethod(f.Payload)
-	switch m.(type) {
+	switch m := m.(type) {
 	case *wire.ConnectionClose:
+		c.record.Error = m.ReplyText
 		c.send(0, wire.ConnectionCloseOk{})
 		c.end(history.Lost)
 	case *wire.ConnectionCloseOk:

@@ -23,6 +23,7 @@ type deliveries struct {
 	gets         int    // messages that the current Get step has received
 	held         []held // not settled
 	unapplied    []held // settled in the open transaction
+	deferred     []held // to be settled after the commit that is in flight
 	commitQueued bool
 }
 
@@ -202,10 +203,7 @@ func (ch *channel) react(d *history.Delivery, tag uint64, n int) {
 		ch.held = append(ch.held, held{tag: tag, record: d})
 		return
 	}
-	ch.write(ch.appendSettlement(nil, held{tag, d, s}))
-	if driver.draining {
-		ch.commitSoon()
-	}
+	ch.sendSettlements(held{tag, d, s})
 }
 
 // settle settles the n oldest held deliveries, or all if n is 0.
@@ -216,12 +214,28 @@ func (ch *channel) settle(n int, s schedule.Settlement) {
 	if n == 0 || n > len(ch.held) {
 		n = len(ch.held)
 	}
-	var frames []byte
-	for _, h := range ch.held[:n] {
-		frames = ch.appendSettlement(frames, held{h.tag, h.record, s})
-	}
+	some := ch.held[:n]
 	ch.held = ch.held[n:]
+	for i := range some {
+		some[i].settlement = s
+	}
+	ch.sendSettlements(some...)
+}
+
+// sendSettlements waits for the end of a commit: RabbitMQ closes a connection that settles during one.
+func (ch *channel) sendSettlements(all ...held) {
+	if ch.pending != nil && ch.pending.request.Op == schedule.Commit {
+		ch.deferred = append(ch.deferred, all...)
+		return
+	}
+	var frames []byte
+	for _, h := range all {
+		frames = ch.appendSettlement(frames, h)
+	}
 	ch.write(frames)
+	if ch.driver.draining && len(all) > 0 {
+		ch.commitSoon()
+	}
 }
 
 func (ch *channel) appendSettlement(frames []byte, h held) []byte {

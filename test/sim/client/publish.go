@@ -94,6 +94,9 @@ func (ch *channel) commit() {
 			for _, s := range settled {
 				s.record.CommittedAt = r.To
 			}
+			deferred := ch.deferred
+			ch.deferred = nil
+			ch.sendSettlements(deferred...)
 		}
 	})
 	if r.Outcome != history.Done {

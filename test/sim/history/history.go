@@ -111,6 +111,8 @@ type Connection struct {
 	Node int
 	// Restricted says that it belongs to the user whose credentials the schedule changes.
 	Restricted bool
+	// Error is the reason that the broker gave for closing it.
+	Error string
 	// End lasts from the earliest moment at which the broker may have seen the end until the client saw it.
 	End Span
 }
@@ -120,6 +122,7 @@ type Channel struct {
 	*Connection
 	ID            int
 	Transactional bool
+	Opened        Time
 	End           Span
 	Ending        Ending
 }

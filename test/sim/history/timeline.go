@@ -31,7 +31,7 @@ func (h *History) Timeline() string {
 	}
 	for _, c := range h.Channels {
 		if c.Ending != Open {
-			t.add(c.End.To, "%v: %v", c, c.Ending)
+			t.add(c.End.To, "%v: %v %s", c, c.Ending, c.Error)
 		}
 	}
 	for _, f := range h.Faults {

@@ -23,7 +23,7 @@ func (m *model) checkAccess() {
 			}
 		case schedule.DeclareQueue, schedule.DeleteQueue, schedule.Purge, schedule.DeclareExchange, schedule.DeleteExchange,
 			schedule.Bind, schedule.Unbind, schedule.Consume, schedule.Get:
-			if r.Channel.Restricted && !m.permitted(r.Span) {
+			if r.Channel.Restricted && !m.permitted(m.checkedDuring(r.Channel, r.Span)) {
 				m.violate(Access, "%s at %v succeeded without permission", r.Op, r.From)
 			}
 		}
@@ -33,10 +33,19 @@ func (m *model) checkAccess() {
 			continue
 		}
 		topic := !m.exchanges[message.Exchange].may(message.Span, func(x *schedule.Step) bool { return x.Type != "topic" })
-		if !m.permitted(message.Span) || topic && m.topicPermissions[message.Exchange].mustExist(message.Span) {
+		during := m.checkedDuring(message.Channel, message.Span)
+		if !m.permitted(during) || topic && m.topicPermissions[message.Exchange].mustExist(during) {
 			m.violate(Access, "message %d was confirmed without permission", message.ID)
 		}
 	}
+}
+
+// checkedDuring returns the span in which the broker reads the permissions for a request.
+func (m *model) checkedDuring(ch *history.Channel, request span) span {
+	if m.broker.CachesPermissions {
+		request.From = ch.Opened
+	}
+	return request
 }
 
 func (m *model) permitted(during span) bool {

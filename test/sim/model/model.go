@@ -20,8 +20,11 @@ type Broker struct {
 	Latency time.Duration
 	// DeadLettersKept is how many dead letters of one queue wait for room in a full queue.
 	DeadLettersKept int
-	// DeliversBeforeCancel says that an idle consumer receives an earlier publish of its channel before basic.cancel-ok.
-	DeliversBeforeCancel bool
+	// Overtakes says that a basic.get, a purge or a basic.cancel may overtake the unconfirmed
+	// publishes and the settlements of its channel.
+	Overtakes bool
+	// CachesPermissions says that a channel keeps the permissions that it has used.
+	CachesPermissions bool
 }
 
 // Property is a promise that the oracle checks.

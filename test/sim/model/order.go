@@ -58,14 +58,14 @@ func (w wait) isFirst() bool { return w.previous == nil && !w.next.Redelivered }
 // readyFor reports whether the message is ready for a frame that a channel sends at t.
 func (m *model) readyFor(w wait, ch *history.Channel, t moment) bool {
 	if w.isFirst() {
-		return w.message.To < t || w.message.Channel == ch && w.message.From < t && !ch.Transactional
+		return w.message.To < t || w.message.Channel == ch && w.message.From < t && !ch.Transactional && !m.broker.Overtakes
 	}
 	p := w.previous
 	if p == nil || !m.returnsAtOnce(w.name) || !m.calm(span{From: p.earliest, To: w.next.At}) {
 		return false
 	}
 	var connection *history.Connection
-	if ch != nil {
+	if ch != nil && !m.broker.Overtakes {
 		connection = ch.Connection
 	}
 	returned := p.Settlement != schedule.Hold && p.tookEffectBefore(connection, t) ||
@@ -117,7 +117,7 @@ func (m *model) endsIdleConsumer(r *history.Request) bool {
 	if r.Op != schedule.Cancel || !m.calm(r.Span) || m.mayHave(r.Queue, always(), has("x-single-active-consumer")) {
 		return false
 	}
-	return m.broker.DeliversBeforeCancel && slices.ContainsFunc(m.consumers[r.Queue], func(c *history.Consumer) bool {
+	return !m.broker.Overtakes && slices.ContainsFunc(m.consumers[r.Queue], func(c *history.Consumer) bool {
 		return c.End == r.Span && c.Prefetch == 0 && c.Start.Args == nil && c.Start.To+m.broker.Latency < r.From &&
 			!slices.ContainsFunc(m.Deliveries, func(d *history.Delivery) bool { return d.Consumer == c })
 	})

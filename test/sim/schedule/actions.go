@@ -205,7 +205,10 @@ func (g *generator) declareQueue() []Step { return g.redeclare(g.anyQueue()) }
 
 func (g *generator) deleteQueue() []Step {
 	s := Step{Op: pick(g, DeleteQueue, DeleteQueue, ForceDeleteQueue), Queue: g.anyQueue()}
-	s.IfUnused, s.IfEmpty = g.chance(0.25), g.chance(0.3)
+	quorum := slices.ContainsFunc(g.declarations[s.Queue], func(q Step) bool { return q.Args["x-queue-type"] == "quorum" })
+	if !g.portable || !quorum { // RabbitMQ closes the connection
+		s.IfUnused, s.IfEmpty = g.chance(0.25), g.chance(0.3)
+	}
 	if g.chance(0.2) {
 		return []Step{s}
 	}
