@@ -18,7 +18,7 @@ import (
 )
 
 // coverageSeeds is how many schedules must contain every feature between them.
-const coverageSeeds = 2000
+const coverageSeeds = 1000
 
 // excuses names the features that the generator does not produce, and gives the reason.
 func excuses() map[string][]string {

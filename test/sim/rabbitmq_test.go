@@ -36,7 +36,7 @@ func TestTheModelAgainstRabbitMQ(t *testing.T) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()
 			s := schedule.Portable(uint64(seed))
-			name := fmt.Sprintf("model-%d-%d", os.Getpid(), seed)
+			name := fmt.Sprintf("model-%d-%d-", os.Getpid(), seed)
 			result := Run(broker, traits, s, name)
 			if t.Logf("%d messages", result.Messages); len(result.Violations) > 0 {
 				t.Errorf("%s\nthe history is in %s.log", describe(result.Violations), saveReport(t, s, result, name))

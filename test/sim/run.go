@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"warren/test/fault"
@@ -37,41 +38,80 @@ type System interface {
 	Log() string
 }
 
-// run is one schedule on one system.
+// run is the program of one vhost.
 type run struct {
-	system   System
-	traits   model.Broker
-	schedule *schedule.Schedule
-	driver   *client.Driver
+	system System
+	traits model.Broker
+	name   string
+	start  time.Time
+	steps  []schedule.Step
+	quiet  time.Duration
+	driver *client.Driver
+	found  []search.Violation
 }
 
-// Run performs a schedule in a new vhost, heals the system, consumes all queues, and judges the history.
-func Run(system System, traits model.Broker, s *schedule.Schedule, vhost string) (result search.Result) {
-	r := run{system, traits, s, client.New(system, s, vhost)}
-	r.driver.Run()
+// Run performs a schedule, heals the system, consumes all queues, and judges the history of each
+// vhost. The names of the vhosts begin with prefix.
+func Run(system System, traits model.Broker, s *schedule.Schedule, prefix string) (result search.Result) {
+	runs, start := map[int]*run{}, time.Now()
+	for _, vhost := range s.VHosts() {
+		name := fmt.Sprint(prefix, vhost)
+		runs[vhost] = &run{
+			system: system, traits: traits, name: name, start: start,
+			quiet: time.Duration(s.QuietMs) * time.Millisecond, driver: client.New(system, s, name, start),
+		}
+	}
+	forAll(runs, func(r *run) { r.driver.Open() })
+	for _, step := range s.Steps {
+		r := runs[s.Clients[step.Client].VHost]
+		r.steps = append(r.steps, step)
+		r.driver.Perform(step)
+	}
+	forAll(runs, func(r *run) { r.driver.Wait() })
 	if err := system.Heal(); err != nil {
 		result.Violations = []search.Violation{{Property: string(model.Progress), Text: err.Error()}}
 	} else {
-		result.Violations = r.drainAll()
+		forAll(runs, func(r *run) { r.found = r.drainAll() })
 	}
-	r.driver.Close()
+	forAll(runs, func(r *run) { r.driver.Close() })
+	for _, vhost := range s.VHosts() {
+		runs[vhost].report(&result)
+	}
 	if len(result.Violations) == 0 {
 		for _, text := range system.Inspect() {
 			result.Violations = append(result.Violations, search.Violation{Property: "health", Text: text})
 		}
 	}
+	if len(result.Violations) > 0 {
+		result.Log += system.Log()
+	}
+	return result
+}
+
+func forAll(runs map[int]*run, do func(*run)) {
+	var all sync.WaitGroup
+	for _, r := range runs {
+		all.Go(func() { do(r) })
+	}
+	all.Wait()
+}
+
+// report adds the messages and the violations of a vhost to a result, and its history if it has any.
+func (r *run) report(result *search.Result) {
 	r.driver.History(func(h *history.History) {
-		if result.Messages = len(h.Messages); len(result.Violations) > 0 {
-			result.Log = h.Timeline() + "\n" + system.Log()
+		if result.Messages += len(h.Messages); len(r.found) > 0 {
+			result.Log += fmt.Sprintf("history of %s:\n%s\n", r.name, h.Timeline())
 		}
 	})
-	return result
+	for _, v := range r.found {
+		result.Violations = append(result.Violations, search.Violation{Property: v.Property, Text: r.name + ": " + v.Text})
+	}
 }
 
 // drainAll consumes the queues that may be full last: they must not delay messages for other queues.
 func (r *run) drainAll() []search.Violation {
 	r.driver.BeginDrain()
-	queues, refusing := queuesOf(r.schedule)
+	queues, refusing := queuesOf(r.steps)
 	if len(refusing) > 0 {
 		if found := r.drain(queues, refusing, 0); len(found) > 0 {
 			if again := r.drain(queues, nil, 0); len(again) > 0 {
@@ -83,7 +123,7 @@ func (r *run) drainAll() []search.Violation {
 			return found
 		}
 	}
-	return r.drain(queues, nil, time.Duration(r.schedule.QuietMs)*time.Millisecond)
+	return r.drain(queues, nil, r.quiet)
 }
 
 // drain consumes queues until the history is right and no message has arrived for the quiet time,
@@ -121,7 +161,7 @@ func (r *run) judge(undrained map[string]bool) (found []search.Violation) {
 	r.driver.History(func(h *history.History) {
 		h.Undrained, h.Faults = undrained, nil
 		for _, d := range disturbances {
-			lasted := history.Span{From: r.driver.TimeOf(d.From), To: r.driver.TimeOf(d.To)}
+			lasted := history.Span{From: d.From.Sub(r.start), To: d.To.Sub(r.start)}
 			h.Faults = append(h.Faults, history.Fault{Kind: d.Fault.Kind, Span: lasted, LosesData: d.LosesData, ClockShift: d.ClockShift})
 		}
 		for _, v := range model.Check(h, r.traits) {
@@ -131,15 +171,15 @@ func (r *run) judge(undrained map[string]bool) (found []search.Violation) {
 	return found
 }
 
-// queuesOf returns the queues that a schedule declares, and those of them that may refuse messages.
-func queuesOf(s *schedule.Schedule) (queues []string, refusing map[string]bool) {
+// queuesOf returns the queues that a program declares, and those of them that may refuse messages.
+func queuesOf(steps []schedule.Step) (queues []string, refusing map[string]bool) {
 	declared, refusing := map[string]bool{}, map[string]bool{}
-	for _, step := range s.Steps {
+	for _, step := range steps {
 		if step.Op == schedule.DeclareQueue {
 			declared[step.Queue] = true
 		}
 	}
-	for _, step := range s.Steps {
+	for _, step := range steps {
 		for q := range declared {
 			byArgument, _ := step.Args.Text("x-overflow")
 			byPolicy, _ := step.Args.Text("overflow")

@@ -124,13 +124,25 @@ func investigate(t *testing.T, pool *search.Pool, s *schedule.Schedule, result s
 			}
 		}
 		before := len(s.Steps)
-		s.Steps = search.Shrink(s.Steps, func(steps []schedule.Step) bool { return fails(steps) || failed < replays && fails(steps) }, budget)
+		s.Steps = shrink(s, func(steps []schedule.Step) bool { return fails(steps) || failed < replays && fails(steps) }, budget)
 		fmt.Fprintf(&b, "    %d of %d replays failed again; shrunk from %d to %d steps\n", failed, replays, before, len(s.Steps))
 	}
 	path := saveReport(t, s, result, name)
 	fmt.Fprintf(&b, "    the history and the nodes' logs are in %s.log\n", path)
 	fmt.Fprintf(&b, "    copy %s.schedule to test/sim/testdata to make it a test\n", path)
 	return b.String()
+}
+
+// shrink first tries to remove whole vhosts.
+func shrink(s *schedule.Schedule, fails func([]schedule.Step) bool, budget time.Duration) []schedule.Step {
+	began := time.Now()
+	only := func(vhosts []int) []schedule.Step {
+		return slices.DeleteFunc(slices.Clone(s.Steps), func(step schedule.Step) bool {
+			return step.Op != schedule.Inject && !slices.Contains(vhosts, s.Clients[step.Client].VHost)
+		})
+	}
+	needed := search.Shrink(s.VHosts(), func(vhosts []int) bool { return fails(only(vhosts)) }, budget)
+	return search.Shrink(only(needed), fails, budget-time.Since(began))
 }
 
 // saveReport writes a schedule and its log to the directory REPORTS, and returns their path without a suffix.

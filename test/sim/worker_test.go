@@ -40,7 +40,7 @@ func simulate(s *schedule.Schedule) search.Result {
 	}
 	defer c.Stop()
 	warren := model.Broker{Latency: 300 * time.Millisecond, DeadLettersKept: cmp.Or(s.Limits.RefusedMax, deadLettersKept)}
-	return Run(c, warren, s, "sim")
+	return Run(c, warren, s, "vhost")
 }
 
 // workers is the number of worker processes: WORKERS, or one for each CPU.

@@ -50,7 +50,7 @@ func (d *Driver) makeBackup(node int, r *history.Request) error {
 			b.definitions = string(record.Definitions)
 		case record.Queue != nil:
 			b.queues = append(b.queues, savedQueue{*record.Queue, backup.NewPiece(&in.Head, record.Queue)})
-		case record.Message != nil:
+		case record.Message != nil && b.queues[len(b.queues)-1].VHost == d.name:
 			q := b.queues[len(b.queues)-1]
 			q.piece.Add(record.Message)
 			p, err := wire.ParseProperties(record.Message.Content.Properties())

@@ -14,7 +14,7 @@ const resourceLocked = 405
 func (d *Driver) BeginDrain() {
 	// Steps may have failed, or been removed by the shrinker.
 	d.command(schedule.Step{Op: schedule.AddVHost})
-	if slices.ContainsFunc(d.schedule.Clients, func(c schedule.Client) bool { return c.Restricted }) {
+	if d.hasUser() {
 		d.command(schedule.Step{Op: schedule.SetPermissions, Pattern: ".*"})
 	}
 	d.mu.Lock()
@@ -26,6 +26,12 @@ func (d *Driver) BeginDrain() {
 			ch.commitSoon()
 		}
 	}
+}
+
+func (d *Driver) hasUser() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.password != ""
 }
 
 // Drain starts a consumer on each of the queues that exists and has none. A queue that has a

@@ -19,7 +19,7 @@ import (
 
 const (
 	// stepWait is how long the next step waits for a synchronous one. Steps go on during an outage.
-	stepWait = 1500 * time.Millisecond
+	stepWait = 800 * time.Millisecond
 	// responseWait is longer than any timeout of the broker.
 	responseWait = 40 * time.Second
 	// The administrator of every broker.
@@ -37,7 +37,7 @@ type Broker interface {
 	Inject(fault.Fault)
 }
 
-// Driver runs one schedule.
+// Driver runs the steps of one vhost.
 type Driver struct {
 	broker   Broker
 	schedule *schedule.Schedule
@@ -58,10 +58,10 @@ type Driver struct {
 	password string // the latest that was given to the restricted user
 }
 
-// New returns a Driver that works in a new vhost with the given name.
-func New(b Broker, s *schedule.Schedule, name string) *Driver {
+// New returns a Driver for a vhost with the given name. The time of its history begins at start.
+func New(b Broker, s *schedule.Schedule, name string, start time.Time) *Driver {
 	d := &Driver{
-		broker: b, schedule: s, name: name, start: time.Now(),
+		broker: b, schedule: s, name: name, start: start,
 		drainers: map[string]*client{}, refusals: map[int]int{},
 	}
 	for _, c := range s.Clients {
@@ -76,24 +76,23 @@ func (d *Driver) now() history.Time {
 	return d.last
 }
 
-// TimeOf converts a time of the clock to one of the history.
-func (d *Driver) TimeOf(t time.Time) history.Time { return t.Sub(d.start) }
+// Open creates the vhost.
+func (d *Driver) Open() { d.command(schedule.Step{Op: schedule.AddVHost}) }
 
-// Run performs all steps, and returns when they have ended. Consumers go on.
-func (d *Driver) Run() {
-	d.command(schedule.Step{Op: schedule.AddVHost})
-	for _, s := range d.schedule.Steps {
-		pause(time.Duration(s.PauseMs) * time.Millisecond)
-		switch done := d.begin(s); {
-		case s.Async:
-		case s.Op == schedule.Inject:
-			<-done
-		default:
-			await(done, stepWait)
-		}
+// Perform starts a step after its pause, and returns when the next step may begin.
+func (d *Driver) Perform(s schedule.Step) {
+	pause(time.Duration(s.PauseMs) * time.Millisecond)
+	switch done := d.begin(s); {
+	case s.Async:
+	case s.Op == schedule.Inject:
+		<-done
+	default:
+		await(done, stepWait)
 	}
-	d.pending.Wait()
 }
+
+// Wait returns when all steps have ended. Consumers go on.
+func (d *Driver) Wait() { d.pending.Wait() }
 
 // begin starts a step. Commands keep their place among the steps of their client.
 func (d *Driver) begin(s schedule.Step) <-chan struct{} {
@@ -146,7 +145,9 @@ func (d *Driver) Close() {
 	d.readers.Wait()
 	d.pending.Wait()
 	d.command(schedule.Step{Op: schedule.DeleteVHost})
-	d.command(schedule.Step{Op: schedule.DeleteUser})
+	if d.hasUser() {
+		d.command(schedule.Step{Op: schedule.DeleteUser})
+	}
 }
 
 // request records the start of a step. d.mu is held.

@@ -79,7 +79,7 @@ func (m *model) judgeSettlement(d *delivery, timeouts bool) {
 	}
 	// The client may have read the delivery late, and a fault may have taken it back before that.
 	dispatched := max(d.earliest, d.At-readDelay)
-	read := d.processed <= d.channel.End.From || d.channel.Ending == history.Closed && d.SettledAt < d.channel.End.From
+	read := d.processed <= d.channel.End.From || d.channel.Ending == history.Closed && d.SettledAt < d.channel.End.From && !m.broker.Overtakes
 	d.sure = d.Settlement != schedule.Hold && !timeouts && (read || d.Request.NoAck) && d.processed != never &&
 		m.calm(span{From: dispatched, To: d.processed})
 	d.released = never

@@ -20,7 +20,7 @@ type Broker struct {
 	Latency time.Duration
 	// DeadLettersKept is how many dead letters of one queue wait for room in a full queue.
 	DeadLettersKept int
-	// Overtakes says that a basic.get, a purge or a basic.cancel may overtake the unconfirmed
+	// Overtakes says that a basic.get, a purge, a basic.cancel or a close may overtake the unconfirmed
 	// publishes and the settlements of its channel.
 	Overtakes bool
 	// CachesPermissions says that a channel keeps the permissions that it has used.

@@ -10,16 +10,17 @@ type action struct {
 
 // actions returns those of the enabled features. Each seed has weights of its own.
 func (g *generator) actions() []action {
-	all := []action{{10, g.publish}}
+	all := []action{{7, g.publish}}
 	for _, a := range []struct {
 		needs feature
 		action
 	}{
-		{consumers, action{4, g.consume}},
+		{consumers, action{3, g.consume}},
 		{consumers, action{3, g.settle}},
-		{consumers, action{1, g.cancel}},
+		{consumers, action{2, g.cancel}},
 		{prefetch, action{1, g.qos}},
-		{gets, action{4, g.get}},
+		{gets, action{3, g.get}},
+		{gets, action{1, g.settle}},
 		{transactions, action{4, g.endTransaction}},
 		{clientFailures, action{2, g.disconnect}},
 		{purges, action{1, g.purge}},
@@ -44,14 +45,17 @@ func (g *generator) actions() []action {
 	return all
 }
 
-// anyQueue prefers the first queue, so that operations meet there.
-func (g *generator) anyQueue() string {
-	return pick(g, g.queues[0], pick(g, g.queues...), pick(g, g.queues...))
+// toReceiver makes the client and the queue of a recent consume or get the subjects of the action.
+func (g *generator) toReceiver() {
+	if n := len(g.receivers); n > 0 {
+		r := pick(g, g.receivers[max(0, n-3):]...)
+		g.client, g.queue = r.Client, r.Queue
+	}
 }
 
 func (g *generator) publish() []Step {
-	s := Step{Op: Publish, Key: g.anyQueue(), Count: pick(g, 1, 1, 2, 3, 5), Message: g.message()}
-	if len(g.exchanges) > 0 && g.chance(0.6) {
+	s := Step{Op: Publish, Key: g.queue, Count: pick(g, 1, 1, 2, 3, 5), Message: g.message()}
+	if len(g.exchanges) > 0 && g.chance(0.5) {
 		s.Exchange, s.Key = pick(g, g.exchanges...), g.key()
 	}
 	if g.uses(bursts, 0.25) && s.Message.Bytes < 100_000 {
@@ -70,7 +74,7 @@ func (g *generator) message() Message {
 	}
 	if g.uses(largeMessages, 0.4) {
 		m.Bytes = pick(g, 1000, 3000, 3000, 20_000, 20_000, 300_000)
-		for _, size := range []int{g.schedule.Limits.PartBytes, g.schedule.Limits.PieceBytes} {
+		for _, size := range []int{g.limits.PartBytes, g.limits.PieceBytes} {
 			if size > 0 { // thousands of parts would take most of the run's time
 				m.Bytes = min(m.Bytes, 10*size)
 			}
@@ -123,7 +127,7 @@ func (g *generator) settlements() (all []Settlement) {
 }
 
 func (g *generator) consume() []Step {
-	s := Step{Op: Consume, Queue: g.anyQueue(), NoAck: g.uses(autoAck, 0.6), Exclusive: g.chance(0.04)}
+	s := Step{Op: Consume, Queue: g.queue, NoAck: g.uses(autoAck, 0.6), Exclusive: g.chance(0.04)}
 	if !s.NoAck {
 		s.Settlements = g.settlements()
 	}
@@ -134,7 +138,10 @@ func (g *generator) consume() []Step {
 	if g.uses(prefetch, 0.7) {
 		steps = append(g.qos(), s)
 	}
-	if g.chance(0.3) { // a short-lived consumer, which ends while deliveries are in flight
+	if g.chance(0.5) { // the consumer finds a backlog
+		steps = append(g.publish(), steps...)
+	}
+	if g.chance(0.4) { // a short-lived consumer, which ends while deliveries are in flight
 		end := pick(g, Step{Op: Cancel}, Step{Op: Cancel}, Step{Op: CloseChannel}, Step{Op: CloseConnection})
 		end.PauseMs = pick(g, 0, 0, 1, 3, 20)
 		steps = append(steps, end)
@@ -148,6 +155,7 @@ func (g *generator) qos() []Step {
 
 // settle is sometimes followed at once by an operation that must see its effect.
 func (g *generator) settle() []Step {
+	g.toReceiver()
 	steps := []Step{{Op: Settle, Count: pick(g, 0, 0, 1, 2), Settlements: []Settlement{g.settlement()}}}
 	if g.uses(requeues, 0.1) {
 		steps[0] = Step{Op: Recover}
@@ -160,15 +168,18 @@ func (g *generator) settle() []Step {
 		return append(steps, g.purge()...)
 	case g.uses(queueDeletion, 0.2):
 		return append(steps, g.deleteQueue()...)
-	case g.chance(0.15):
-		return append(steps, g.cancel()...)
-	case g.chance(0.2):
+	case g.uses(gets, 0.3):
+		return append(steps, g.get()...)
+	case g.chance(0.3):
+		return append(steps, Step{Op: pick(g, Cancel, CloseChannel, CloseConnection)})
+	case g.chance(0.4):
 		return append(steps, g.publish()...)
 	}
 	return steps
 }
 
 func (g *generator) cancel() []Step {
+	g.toReceiver()
 	if g.chance(0.4) {
 		p := g.publish()
 		p[0].Async = true
@@ -178,7 +189,7 @@ func (g *generator) cancel() []Step {
 }
 
 func (g *generator) get() []Step {
-	s := Step{Op: Get, Queue: g.anyQueue(), Count: pick(g, 1, 2, 3, 8), NoAck: g.uses(autoAck, 0.4)}
+	s := Step{Op: Get, Queue: g.queue, Count: pick(g, 1, 2, 3, 8), NoAck: g.uses(autoAck, 0.4)}
 	if !s.NoAck {
 		s.Settlements = g.settlements()
 	}
@@ -190,6 +201,7 @@ func (g *generator) endTransaction() []Step {
 }
 
 func (g *generator) disconnect() []Step {
+	g.toReceiver()
 	s := Step{Op: pick(g, CloseChannel, CloseChannel, CloseConnection, Crash, StopReading)}
 	if s.Op == StopReading {
 		s.Count = pick(g, 20, 200, 1000)
@@ -198,13 +210,13 @@ func (g *generator) disconnect() []Step {
 }
 
 func (g *generator) purge() []Step {
-	return []Step{{Op: pick(g, Purge, Purge, ForcePurge), Queue: g.anyQueue()}}
+	return []Step{{Op: pick(g, Purge, Purge, ForcePurge), Queue: g.queue}}
 }
 
-func (g *generator) declareQueue() []Step { return g.redeclare(g.anyQueue()) }
+func (g *generator) declareQueue() []Step { return g.redeclare(g.queue) }
 
 func (g *generator) deleteQueue() []Step {
-	s := Step{Op: pick(g, DeleteQueue, DeleteQueue, ForceDeleteQueue), Queue: g.anyQueue()}
+	s := Step{Op: pick(g, DeleteQueue, DeleteQueue, ForceDeleteQueue), Queue: g.queue}
 	quorum := slices.ContainsFunc(g.declarations[s.Queue], func(q Step) bool { return q.Args["x-queue-type"] == "quorum" })
 	if !g.portable || !quorum { // RabbitMQ closes the connection
 		s.IfUnused, s.IfEmpty = g.chance(0.25), g.chance(0.3)

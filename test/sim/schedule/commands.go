@@ -3,14 +3,12 @@ package schedule
 // The actions of operators.
 
 func (g *generator) changePolicy() []Step {
-	switch set := g.policy(); {
-	case g.chance(0.4):
-		return []Step{set}
-	case g.chance(0.4): // a policy that is in force only for a moment
-		return []Step{set, clearing(set)}
-	default:
-		return []Step{clearing(set)}
+	set := g.policy()
+	steps := pick(g, []Step{set}, []Step{set, clearing(set)}, []Step{clearing(set)})
+	if g.chance(0.5) { // the change must count for the next step, on every node
+		steps = append(steps, pick(g, g.publish, g.publish, g.settle)()...)
 	}
+	return steps
 }
 
 func clearing(policy Step) Step {
@@ -54,7 +52,7 @@ func (g *generator) login() []Step {
 }
 
 func (g *generator) moveQueue() []Step {
-	s := Step{Op: MoveQueue, Queue: g.anyQueue()}
+	s := Step{Op: MoveQueue, Queue: g.queue}
 	switch {
 	case g.chance(0.25):
 		return []Step{s, s}
@@ -84,7 +82,7 @@ func (g *generator) moveMessages() []Step {
 }
 
 func (g *generator) backup() []Step {
-	queue := g.anyQueue()
+	queue := g.queue
 	switch g.rnd.IntN(6) {
 	case 0:
 		return []Step{{Op: Restore, Queue: pick(g, "", queue)}}

@@ -66,3 +66,8 @@ func (f feature) share() float64 {
 	}
 	return 0.25
 }
+
+// portable reports whether RabbitMQ has the feature, with the plugins that come with it.
+func (f feature) portable() bool {
+	return f != delayedExchanges && f != deduplication && f != queueMoves && f != messageMoves && f != backups
+}

@@ -5,116 +5,144 @@ import (
 	"slices"
 
 	"warren/internal/tuning"
-	"warren/test/fault"
 )
 
-// generator holds the choices of one seed.
+// generator holds the choices for the program of one vhost.
 type generator struct {
 	rnd *rand.Rand
-	// portable restricts the schedule to the features that RabbitMQ has, too.
+	// portable restricts the program to the features that RabbitMQ has, too.
 	portable bool
+	limits   tuning.Limits
 	enabled  [featureCount]bool
-	schedule *Schedule
+	// intense makes the enabled features nearly certain wherever they can occur.
+	intense bool
+	clients []int // indexes of Schedule.Clients
 
 	queues, exchanges []string
 	// declarations are the variants of each queue and exchange. Two variants are never equivalent.
 	declarations map[string][]Step
 	bindings     []Step
+
+	// client and queue are the subjects of the current action.
+	client int
+	queue  string
+	// receivers are the consume and get steps so far. Their clients may hold deliveries.
+	receivers []Step
 }
 
 // Generate returns the schedule of a seed.
 func Generate(seed uint64) *Schedule {
-	g := newGenerator(seed, false)
-	s := g.schedule
-	s.Nodes, s.Groups = pick(g, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 1, 5), pick(g, 2, 2, 3)
-	if g.chance(0.6) {
+	g := &generator{rnd: rand.New(rand.NewPCG(seed, 0))}
+	s := &Schedule{Seed: seed, Nodes: pick(g, 3, 3, 3, 3, 3, 3, 3, 3, 3, 1, 1, 5), Groups: pick(g, 2, 2, 3), QuietMs: g.quiet()}
+	if g.chance(0.7) {
 		s.Limits = tuning.Draw(g.rnd)
 	}
-	g.setUp()
-	g.work(g.faults())
+	var programs [][][]Step
+	for vhost := range pick(g, 1, 4, 4, 6) {
+		program := newGenerator(g.rnd, s, vhost, false)
+		s.Steps = append(s.Steps, program.setUp()...)
+		programs = append(programs, program.work())
+	}
+	s.Steps = append(s.Steps, g.interleave(programs, g.faults(s.Nodes))...)
 	return s
 }
 
 // Portable returns a schedule without faults that RabbitMQ can run, too.
 func Portable(seed uint64) *Schedule {
-	g := newGenerator(seed, true)
-	for _, f := range []feature{delayedExchanges, deduplication, queueMoves, messageMoves, backups} {
-		g.enabled[f] = false
-	}
-	g.schedule.Nodes, g.schedule.Groups = 3, 2
-	g.setUp()
-	g.work(nil)
+	s := &Schedule{Seed: seed, Nodes: 3, Groups: 2, QuietMs: 2000}
+	g := newGenerator(rand.New(rand.NewPCG(seed, 0)), s, 0, true)
+	s.Steps = g.setUp()
+	s.Steps = append(s.Steps, g.interleave([][][]Step{g.work()}, nil)...)
 	// RabbitMQ's HTTP API has no equivalent of these.
 	lacking := []Op{ChangePassword, ClearPassword, SetUserTags, HTTPLogin, CloseAllConnections, TraceOn, TraceOff, SetVHostLimits, ClearVHostLimits}
-	g.schedule.Steps = slices.DeleteFunc(g.schedule.Steps, func(s Step) bool { return slices.Contains(lacking, s.Op) })
-	return g.schedule
+	s.Steps = slices.DeleteFunc(s.Steps, func(s Step) bool { return slices.Contains(lacking, s.Op) })
+	return s
 }
 
-func newGenerator(seed uint64, portable bool) *generator {
-	g := &generator{
-		rnd: rand.New(rand.NewPCG(seed, 0)), portable: portable,
-		schedule: &Schedule{Seed: seed}, declarations: map[string][]Step{},
-	}
+// newGenerator draws the features of a program, and adds its clients to the schedule.
+func newGenerator(rnd *rand.Rand, s *Schedule, vhost int, portable bool) *generator {
+	g := &generator{rnd: rnd, portable: portable, limits: s.Limits, declarations: map[string][]Step{}}
+	g.intense = g.chance(0.5)
 	for f := range featureCount {
-		g.enabled[f] = g.chance(f.share())
+		g.enabled[f] = g.chance(f.share()) && (!portable || f.portable())
 	}
-	g.schedule.QuietMs = pick(g, 500, 500, 500, 500, 500, 2000, 6000)
-	for i := range 2 + g.rnd.IntN(3) {
-		g.schedule.Clients = append(g.schedule.Clients, Client{
-			Node:          g.rnd.IntN(5),
+	for i := range 2 + g.rnd.IntN(2) {
+		g.clients = append(g.clients, len(s.Clients))
+		s.Clients = append(s.Clients, Client{
+			Node: g.rnd.IntN(5), VHost: vhost,
 			Transactional: i > 0 && g.uses(transactions, 0.6),
-			Restricted:    i > 0 && g.uses(access, 0.4),
+			Restricted:    i > 0 && g.uses(access, 0.3),
 		})
 	}
 	return g
 }
 
+func (g *generator) quiet() int { return pick(g, 250, 250, 250, 250, 250, 2000, 6000) }
+
 func (g *generator) chance(p float64) bool { return g.rnd.Float64() < p }
 
-// uses is true with probability p if the feature is enabled.
-func (g *generator) uses(f feature, p float64) bool { return g.enabled[f] && g.chance(p) }
+// uses is true with probability p, or a higher one, if the feature is enabled.
+func (g *generator) uses(f feature, p float64) bool {
+	return g.enabled[f] && (g.chance(p) || g.intense && g.chance(p))
+}
 
 func pick[T any](g *generator, choices ...T) T { return choices[g.rnd.IntN(len(choices))] }
 
-func (g *generator) add(steps ...Step) { g.schedule.Steps = append(g.schedule.Steps, steps...) }
-
-// faults draws up to four faults, of one or two kinds.
-func (g *generator) faults() (steps []Step) {
-	kinds := []fault.Kind{pick(g, fault.Kinds()...), pick(g, fault.Kinds()...)}
-	for range pick(g, 0, 1, 1, 1, 2, 2, 3, 4) {
-		f := fault.Draw(g.rnd, pick(g, kinds...), g.schedule.Nodes)
-		steps = append(steps, Step{Op: Inject, Fault: f, Async: g.chance(0.7)})
+// work returns the actions of a program. An action is a few steps of one client that follow each
+// other closely. It often has the client or the queue of the action before it.
+func (g *generator) work() (program [][]Step) {
+	var actions []func() []Step
+	for _, a := range g.actions() {
+		actions = append(actions, slices.Repeat([]func() []Step{a.steps}, a.weight)...)
 	}
-	return steps
+	g.client, g.queue = g.clients[0], g.queues[0]
+	for range 10 + g.rnd.IntN(30) {
+		if g.chance(0.6) {
+			g.client = pick(g, g.clients...)
+		}
+		if g.chance(0.4) {
+			g.queue = pick(g, g.queues[0], pick(g, g.queues...))
+		}
+		steps, async := pick(g, actions...)(), g.chance(0.4)
+		for i := range steps {
+			steps[i].Client, steps[i].Async = g.client, steps[i].Async || async
+			if steps[i].Op == Consume || steps[i].Op == Get {
+				g.receivers = append(g.receivers, steps[i])
+			}
+		}
+		program = append(program, steps)
+	}
+	return program
 }
 
-// work adds the steps after the set-up. An action is a few steps of one client that follow each
-// other closely. The faults begin at random places among them.
-func (g *generator) work(faults []Step) {
-	actions := g.actions()
-	total := 0
-	for _, a := range actions {
-		total += a.weight
-	}
-	var steps []Step
-	for range 15 + g.rnd.IntN(45) {
-		at, n := 0, g.rnd.IntN(total)
-		for ; n >= actions[at].weight; at++ {
-			n -= actions[at].weight
+// interleave merges programs in runs of a few actions. The faults begin at random places among
+// the steps, in their order.
+func (g *generator) interleave(programs [][][]Step, faults []Step) (steps []Step) {
+	for count := len(programs); len(programs) > 0; {
+		at := g.rnd.IntN(len(programs))
+		run := min(len(programs[at]), 1+g.rnd.IntN(6))
+		for _, action := range programs[at][:run] {
+			if action[0].PauseMs = g.pause(); action[0].PauseMs > 10 && g.rnd.IntN(count) > 0 {
+				action[0].PauseMs = 0 // the other programs' pauses count for this one, too
+			}
+			steps = append(steps, action...)
 		}
-		next := actions[at].steps()
-		client, async := g.rnd.IntN(len(g.schedule.Clients)), g.chance(0.4)
-		for i := range next {
-			next[i].Client, next[i].Async = client, next[i].Async || async
+		if programs[at] = programs[at][run:]; len(programs[at]) == 0 {
+			programs = slices.Delete(programs, at, at+1)
 		}
-		next[0].PauseMs = g.pause()
-		steps = append(steps, next...)
 	}
-	for _, f := range faults {
+	places := make([]int, len(faults))
+	for i := range places {
+		if places[i] = g.rnd.IntN(len(steps) + 1); i > 0 && g.chance(0.3) {
+			places[i] = places[i-1] // the two faults overlap
+		}
+	}
+	slices.Sort(places)
+	for i, f := range faults {
 		f.PauseMs = g.pause()
-		steps = slices.Insert(steps, g.rnd.IntN(len(steps)+1), f)
+		steps = slices.Insert(steps, places[i]+i, f)
 	}
-	g.add(steps...)
+	return steps
 }
 
 // pause is mostly 0 or about as long as a commit, so that steps race, and sometimes longer than a TTL.

@@ -9,11 +9,13 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 
 	"warren/internal/tuning"
 )
 
-// Schedule is the input of one run. All its queues and exchanges are in one vhost.
+// Schedule is the input of one run. It has independent programs in several vhosts, which share the
+// cost of a cluster and its faults.
 type Schedule struct {
 	// Seed drives the simulated network and disks.
 	Seed          uint64
@@ -29,10 +31,21 @@ type Schedule struct {
 type Client struct {
 	// Node is the preferred node, modulo the number of members.
 	Node int
+	// VHost numbers the vhosts from 0.
+	VHost int `json:",omitempty"`
 	// Transactional clients use tx.select; the others use publisher confirms.
 	Transactional bool `json:",omitempty"`
 	// Restricted clients log in as the user whose credentials the steps change.
 	Restricted bool `json:",omitempty"`
+}
+
+// VHosts returns the numbers of the vhosts that have steps, in ascending order.
+func (s *Schedule) VHosts() (all []int) {
+	for _, step := range s.Steps {
+		all = append(all, s.Clients[step.Client].VHost)
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
 }
 
 // Marshal returns the schedule as JSON lines: the cluster and the clients, then one line for each step.

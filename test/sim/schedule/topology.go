@@ -5,16 +5,16 @@ import (
 	"slices"
 )
 
-// setUp names the queues and exchanges, and adds the steps that create them.
-func (g *generator) setUp() {
-	for i := range 1 + g.rnd.IntN(3) {
+// setUp names the queues and exchanges, and returns the steps that create them.
+func (g *generator) setUp() (steps []Step) {
+	for i := range pick(g, 1, 1, 2, 2, 3) {
 		g.queues = append(g.queues, fmt.Sprint("q", i))
 	}
 	if g.enabled[deadLetters] || g.enabled[messageMoves] {
 		g.queues = append(g.queues, fmt.Sprint("q", len(g.queues)))
 	}
 	if len(g.exchangeTypes()) > 0 {
-		for i := range 1 + g.rnd.IntN(3) {
+		for i := range pick(g, 1, 1, 2, 2, 3) {
 			g.exchanges = append(g.exchanges, fmt.Sprint("x", i))
 		}
 	}
@@ -30,12 +30,16 @@ func (g *generator) setUp() {
 		}
 	}
 	if g.enabled[access] {
-		g.add(Step{Op: AddUser, Password: "first"}, Step{Op: SetUserTags, Tag: "administrator"}, Step{Op: SetPermissions, Pattern: ".*"})
+		steps = []Step{{Op: AddUser, Password: "first"}, {Op: SetUserTags, Tag: "administrator"}, {Op: SetPermissions, Pattern: ".*"}}
 	}
-	g.add(g.topology()...)
+	steps = append(steps, g.topology()...)
 	if g.uses(policies, 0.6) {
-		g.add(g.policy())
+		steps = append(steps, g.policy())
 	}
+	for i := range steps {
+		steps[i].Client = g.clients[0]
+	}
+	return steps
 }
 
 // topology declares and binds everything.
@@ -129,28 +133,30 @@ func (g *generator) binding(exchange string) Step {
 
 // key is a routing key. Some are names of queues, so that a message which goes through the default
 // exchange by mistake arrives somewhere.
-func (g *generator) key() string { return pick(g, "a", "a", "a", "a.b", "q0", "q1") }
+func (g *generator) key() string { return pick(g, "a", "a", "a", "a", "a", "a.b", "q0", "q1") }
 
 // queueVariants returns one or two declarations of a queue. The second has a TTL that the first
 // has not, so the broker never takes one for the other.
 func (g *generator) queueVariants(name string) []Step {
-	variants := []Step{g.queue(name)}
+	variants := []Step{g.declaration(name)}
 	if g.uses(queueDeletion, 0.4) {
-		other := g.queue(name)
+		other := g.declaration(name)
 		other.Args["x-message-ttl"] = 3_600_000
 		variants = append(variants, other)
 	}
 	return variants
 }
 
-func (g *generator) queue(name string) Step {
+func (g *generator) declaration(name string) Step {
 	s := Step{Op: DeclareQueue, Queue: name, Args: Table{}}
 	// The last queue is often plain: a place where dead letters stay.
 	if len(g.queues) > 1 && name == g.queues[len(g.queues)-1] && g.chance(0.5) {
 		return s
 	}
-	for key, value := range g.settings(name) {
-		s.Args["x-"+key] = value
+	if !g.uses(policies, 0.4) { // or else only policies decide
+		for key, value := range g.settings(name) {
+			s.Args["x-"+key] = value
+		}
 	}
 	g.addArguments(s.Args)
 	if g.uses(inMemoryQueues, 0.5) {
