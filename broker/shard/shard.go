@@ -156,6 +156,12 @@ func (s *Replica) keepBodies(e *grouplog.Entry) {
 		r := &s.fx.Settled[i]
 		s.bodies.Drop(uint64(r.Queue), uint64(r.First), uint64(r.Last))
 	}
+	for _, r := range s.fx.Regrouped {
+		// The store keeps an empty queue's last chunk for its next message, and this group gets none.
+		if q := s.state.Queue(r.Queue); q != nil && q.Away() && q.Count() == 0 {
+			s.bodies.DropQueue(uint64(r.Queue))
+		}
+	}
 	for _, q := range s.fx.Deleted {
 		s.bodies.DropQueue(uint64(q))
 		delete(s.prioritized, q)

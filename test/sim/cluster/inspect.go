@@ -10,17 +10,24 @@ import (
 	"time"
 )
 
-// releaseMax is how long nodes may take to release the memory of messages that are gone. A
-// deletion that coincides with a change of leader is finished by the sweep, once a minute.
-const releaseMax = 70 * time.Second
+const (
+	// releaseMax is how long nodes may take to release the memory of messages that are gone.
+	releaseMax = 10 * time.Second
+	// sweepEvery is added after a fault. If that has interrupted the deletion or the move of a
+	// queue, the nodes' periodic sweep removes the remains.
+	sweepEvery = time.Minute
+)
 
 // Inspect returns the violations that are visible on the nodes. It is called after Heal,
 // when all queues are empty or deleted.
 func (c *Cluster) Inspect() []string {
 	deadline := time.Now().Add(releaseMax)
+	if len(c.Disturbances()) > 0 {
+		deadline = deadline.Add(sweepEvery)
+	}
 	for _, m := range c.currentMembers() {
 		found := c.inspectMetrics(m)
-		for pause := pollEvery; len(found) > 0 && time.Now().Before(deadline) && c.sleep(pause); pause = min(2*pause, 10*time.Second) {
+		for pause := pollEvery; len(found) > 0 && time.Now().Before(deadline) && c.sleep(pause); pause = min(2*pause, releaseMax) {
 			found = c.inspectMetrics(m)
 		}
 		for _, text := range found {
