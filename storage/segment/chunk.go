@@ -47,6 +47,9 @@ type chunk struct {
 	// headMs is, while the chunk is paged out, when its first live message
 	// expires, or headUnknown: those before it have gone since.
 	headMs int64
+	// expiries has, by slot, the other expiry times that were requested while the chunk was paged
+	// out. They are headUnknown until it is read, and stay when it is paged out again.
+	expiries map[uint16]int64
 
 	file *file  // nil if it has no extent
 	at   uint32 // of the extent in file, in units of extentAlign

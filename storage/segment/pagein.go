@@ -1,5 +1,7 @@
 package segment
 
+import "maps"
+
 const (
 	// aheadChunks are read before a reader comes to them, if they are not
 	// bigger than aheadBytes.
@@ -58,7 +60,9 @@ func (s *Store) Here(q, seq uint64) bool {
 }
 
 // Expiry returns the expiry of message seq of queue q. If that is not known,
-// because it is on disk, it is asked for like Here does.
+// because it is on disk, it is asked for like Here does. From then on it is known
+// wherever the message is: a caller that needs the expiry of several messages
+// gets them all, even if their chunks do not fit into memory together.
 func (s *Store) Expiry(q, seq uint64) (ms int64, known bool) {
 	qu := s.queue(q)
 	if qu == nil {
@@ -78,8 +82,22 @@ func (s *Store) Expiry(q, seq uint64) (ms int64, known bool) {
 	case c.headMs != headUnknown && seq == c.first+uint64(c.prefix):
 		return c.headMs, true
 	}
+	slot := uint16(seq - c.first)
+	if ms, ok := c.expiries[slot]; ok && ms != headUnknown {
+		return ms, true
+	}
+	c.requestExpiry(slot)
 	s.want(qu, c, askedFor)
 	return 0, false
+}
+
+// requestExpiry makes install record the expiry of a slot.
+func (c *chunk) requestExpiry(slot uint16) {
+	if c.expiries == nil {
+		c.expiries = map[uint16]int64{}
+	}
+	maps.DeleteFunc(c.expiries, func(old uint16, _ int64) bool { return c.isDead(int(old)) })
+	c.expiries[slot] = headUnknown
 }
 
 // want has a chunk read that is paged out. One that is to be read ahead, and is
@@ -199,6 +217,9 @@ func (s *Store) install(qu *queue, c *chunk, l loaded) {
 		h.keptToMs = s.folder.pager.uptimeMs() + keepLoaded.Milliseconds()
 	}
 	c.loading = notAsked
+	for slot := range c.expiries {
+		c.expiries[slot] = h.recs[slot].expiryMs
+	}
 	s.heat(qu, c, h)
 	s.account(h, l.bytes)
 	s.folder.pager.loaded.Add(l.bytes)

@@ -118,6 +118,30 @@ func TestWhenTheFirstExpiresIsKnownOfWhatIsOnDisk(t *testing.T) {
 	}
 }
 
+// A priority queue needs the expiry of the first message of each priority, after every read.
+func TestExpiriesBecomeKnownThoughTheirChunksDoNotFitIntoMemoryTogether(t *testing.T) {
+	d := newDesk(t, vfs.NewMem(), 1<<20)
+	d.fill(1, 3000, 1000)
+	d.pageAllOut()
+	heads := []uint64{5, 1500, 2500}
+	for reads := 0; ; reads++ {
+		for _, seq := range heads {
+			if ms, known := d.Expiry(1, seq); known && ms != int64(seq) {
+				t.Fatalf("message %d expires at %d", seq, ms)
+			}
+		}
+		if len(d.pager.wants) == 0 {
+			return
+		}
+		if reads == len(heads) {
+			t.Fatalf("chunks are still requested after %d reads", reads)
+		}
+		if !d.pager.makeRoom() || !d.pager.readNext() {
+			t.Fatal("a requested chunk is not read")
+		}
+	}
+}
+
 // Every one of many queues is read from, and memory has room for a few chunks.
 func TestManyReadersShareLittleMemory(t *testing.T) {
 	const queues, count, budget = 60, 200, 512 << 10
