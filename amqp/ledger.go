@@ -20,7 +20,8 @@ type ledger struct {
 	tight   bool          // a consumer has less room than the limit
 	// parked are deliveries that the limit keeps from the client, oldest first.
 	// What their consumers may hold bounds them.
-	parked []parkedDelivery
+	parked   []parkedDelivery
+	released time.Time // when a parked delivery last went out
 	// orphans came for a channel or a consumer that had ended, and go back to
 	// their queues.
 	orphans []mq.Held
@@ -120,6 +121,9 @@ func (o *outbox) release(l *ledger) {
 	for n < len(l.parked) && !l.closed && (l.limit == 0 || l.unacked.counted < l.limit) {
 		o.send(l.parked[n].consumer, &l.parked[n].delivery)
 		n++
+	}
+	if n > 0 {
+		l.released = time.Now()
 	}
 	clear(l.parked[:n])
 	if l.parked = l.parked[n:]; len(l.parked) == 0 {

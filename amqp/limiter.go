@@ -12,12 +12,18 @@ import (
 // A channel's limit (basic.qos with global) is for its consumers together, and
 // each of these may have a queue that another node leads. So a leader may send a
 // consumer as much as the whole limit allows, and what is too much in sum is
-// parked here. What has been parked for parkedMax goes back to its queue, where
-// others can have it, as if it had not been sent. From then on a consumer has
-// room for no more than the channel has.
+// parked here. No client can see a parked delivery, so it stays only while the
+// channel's client keeps making room. Otherwise it goes back to its place in its
+// queue as if it had not been sent. From then on a consumer has room for no more
+// than the channel has.
 
-// parkedMax is how long a delivery waits for room under its channel's limit.
-const parkedMax = 200 * time.Millisecond
+const (
+	// stalledMax is how long deliveries stay parked while none of them goes out. It spares
+	// a client that settles at once the requests to the leaders, which take about as long.
+	stalledMax = 2 * time.Millisecond
+	// parkedMax is how long a delivery stays parked while those before it go out.
+	parkedMax = 200 * time.Millisecond
+)
 
 // resizeMax is how long one consumer's leader keeps the channel's others waiting.
 const resizeMax = time.Second
@@ -84,8 +90,9 @@ func (o *outbox) nextStep(l *ledger, now time.Time) (s step) {
 		return step{end: true}
 	}
 	if len(l.parked) > 0 {
-		if age := now.Sub(l.parked[0].since); age < parkedMax {
-			s.wait = time.After(parkedMax - age)
+		age := now.Sub(l.parked[0].since)
+		if left := min(parkedMax-age, stalledMax-min(age, now.Sub(l.released))); left > 0 {
+			s.wait = time.After(left)
 			return s
 		}
 		s.overdue = true
