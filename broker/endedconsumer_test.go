@@ -53,9 +53,8 @@ func TestNothingIsSentToAConsumerWithoutAckWhoseConnectionEndedDuringAMove(t *te
 				goOn := stall(t, h)
 				s.closeConnection(t, id)
 				acks := newConfirms()
-				go p.mustPublish(t, "q", "late", acks, 1)
-				pass(time.Millisecond)
-				goOn()
+				time.AfterFunc(time.Millisecond, goOn)
+				p.mustPublish(t, "q", "late", acks, 1)
 				pass(time.Minute)
 				if acks.of(1) != mq.Confirmed {
 					t.Fatalf("the publish ended with %v", acks.of(1))
