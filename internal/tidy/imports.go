@@ -82,7 +82,7 @@ var own = map[string][]string{
 	"deploy":             {},
 	"test/sim":           {"management", "test"},
 	"test/sim/cluster":   {"node", "cluster", "internal/tuning", "storage/vfs", "management", "test"},
-	"test/sim/network":   {"cluster/port"},
+	"test/sim/network":   {"cluster/port", "test/fault"},
 	"test/sim/client":    {"mq", "amqp/wire", "management", "test"},
 	"test/sim/schedule":  {"internal/tuning", "test/fault"},
 	"test/sim/history":   {"test/fault", "test/sim/schedule"},
