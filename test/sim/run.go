@@ -162,7 +162,7 @@ func (r *run) judge(undrained map[string]bool) (found []search.Violation) {
 		h.Undrained, h.Faults = undrained, nil
 		for _, d := range disturbances {
 			lasted := history.Span{From: d.From.Sub(r.start), To: d.To.Sub(r.start)}
-			h.Faults = append(h.Faults, history.Fault{Kind: d.Fault.Kind, Span: lasted, LosesData: d.LosesData, ClockShift: d.ClockShift})
+			h.Faults = append(h.Faults, history.Fault{Fault: d.Fault, Span: lasted, LosesData: d.LosesData, ClockShift: d.ClockShift})
 		}
 		for _, v := range model.Check(h, r.traits) {
 			found = append(found, search.Violation{Property: string(v.Property), Text: v.Text})

@@ -165,6 +165,8 @@ func (ch *channel) receive(in *incoming) error {
 	case *wire.BasicReturn:
 		if d.Message >= 0 {
 			h.Messages[d.Message].Returned = true
+		} else {
+			ch.noteAddress(schedule.ReplyQueue, in.properties.ReplyTo)
 		}
 	case *wire.BasicGetOk:
 		if ch.pending == nil {

@@ -47,15 +47,16 @@ type Driver struct {
 	readers  sync.WaitGroup
 
 	// mu guards the rest, and all clients and connections. It is never held while waiting.
-	mu       sync.Mutex
-	history  history.History
-	last     history.Time
-	clients  []*client
-	drainers map[string]*client // by queue
-	draining bool
-	refusals map[int]int // by message: settlements other than Ack so far
-	backup   *savedBackup
-	password string // the latest that was given to the restricted user
+	mu        sync.Mutex
+	history   history.History
+	last      history.Time
+	clients   []*client
+	drainers  map[string]*client // by queue
+	draining  bool
+	refusals  map[int]int // by message: settlements other than Ack so far
+	requester requester
+	backup    *savedBackup
+	password  string // the latest that was given to the restricted user
 }
 
 // New returns a Driver for a vhost with the given name. The time of its history begins at start.

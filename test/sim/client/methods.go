@@ -17,7 +17,9 @@ func (ch *channel) perform(s schedule.Step) {
 	case schedule.Publish:
 		ch.publish(s)
 	case schedule.Consume:
-		ch.consume(s)
+		if ch.consume(s); s.Queue == schedule.ReplyQueue {
+			ch.askForAddress(s.Queue)
+		}
 	case schedule.Get:
 		ch.get(s)
 	case schedule.Qos:
@@ -54,9 +56,16 @@ func (ch *channel) performIfOpen(s schedule.Step) {
 		case schedule.Crash:
 			ch.connection.end(history.Crashed)
 		case schedule.StopReading:
-			ch.driver.request(s, ch.record).To = ch.driver.now() + time.Duration(s.Count)*time.Millisecond
-			ch.resumeAt = time.Now().Add(time.Duration(s.Count) * time.Millisecond)
+			ch.stopReading(s)
 		}
+	}
+}
+
+// stopReading ignores the step unless the client has had time to catch up with the previous one.
+func (ch *channel) stopReading(s schedule.Step) {
+	if lasts := time.Duration(s.Count) * time.Millisecond; time.Since(ch.resumeAt) > noticeDelay {
+		r := ch.driver.request(s, ch.record)
+		r.To, r.Outcome, ch.resumeAt = r.From+lasts, history.Done, time.Now().Add(lasts)
 	}
 }
 

@@ -19,7 +19,11 @@ type publishes struct {
 func (ch *channel) publish(s schedule.Step) {
 	d := ch.driver
 	d.mu.Lock()
-	if ch.record.Ending != history.Open {
+	var to requester
+	if s.Key == schedule.ReplyQueue {
+		to, s.Key = d.requester, d.requester.address
+	}
+	if ch.record.Ending != history.Open || s.Key == "" {
 		d.mu.Unlock()
 		return
 	}
@@ -27,7 +31,7 @@ func (ch *channel) publish(s schedule.Step) {
 	for range max(s.Count, 1) {
 		m := &history.Message{
 			Message: s.Message, Span: history.Span{From: d.now(), To: history.Never},
-			ID: len(d.history.Messages), Exchange: s.Exchange, Key: s.Key, Channel: ch.record,
+			ID: len(d.history.Messages), Exchange: s.Exchange, Key: s.Key, Channel: ch.record, Requester: to.consumer,
 		}
 		if m.DedupKey == schedule.UniqueKey {
 			m.DedupKey = fmt.Sprint("m", m.ID)

@@ -89,6 +89,8 @@ type Message struct {
 	Exchange, Key string
 	Outcome       Outcome
 	Channel       *Channel
+	// Requester is the destination of a direct reply; nil for other messages.
+	Requester *Consumer
 	// Returned says that the broker sent it back as unroutable.
 	Returned bool
 }
@@ -163,7 +165,7 @@ type Delivery struct {
 
 // Fault lasts from its injection until the cluster was healthy again.
 type Fault struct {
-	Kind fault.Kind
+	fault.Fault
 	Span
 	// LosesData says that committed entries may be lost.
 	LosesData  bool

@@ -35,7 +35,7 @@ func (h *History) Timeline() string {
 		}
 	}
 	for _, f := range h.Faults {
-		t.add(f.From, "fault %s until %v", f.Kind, f.To)
+		t.add(f.From, "fault %v until %v", f.Fault, f.To)
 	}
 	return t.String()
 }

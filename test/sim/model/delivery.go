@@ -47,11 +47,14 @@ func (m *model) indexDeliveries() {
 			m.violate(Origin, "%s delivered a message that was not published like that, at %v", record.Request.Queue, record.At)
 			continue
 		}
+		if record.Request.Queue == schedule.ReplyQueue {
+			continue
+		}
 		d := &delivery{Delivery: record, channel: record.Request.Channel, earliest: record.Request.From}
 		timeouts := m.mayHave(d.Request.Queue, always(), has("x-consumer-timeout"))
 		if c := d.Consumer; c != nil && c.Prefetch > 0 && !d.Request.NoAck && !timeouts {
 			// The consumer had credit for it only after enough settlements.
-			if n := len(earlier[c]) - c.Prefetch; n >= 0 && m.calm(span{From: c.Start.From, To: d.At}) {
+			if n := len(earlier[c]) - c.Prefetch; n >= 0 && m.connected(span{From: c.Start.From, To: d.At}) {
 				d.earliest = slices.Sorted(slices.Values(earlier[c]))[n]
 			}
 			earlier[c] = append(earlier[c], d.SettledAt)
@@ -79,15 +82,22 @@ func (m *model) judgeSettlement(d *delivery, timeouts bool) {
 	}
 	// The client may have read the delivery late, and a fault may have taken it back before that.
 	dispatched := max(d.earliest, d.At-readDelay)
-	read := d.processed <= d.channel.End.From || d.channel.Ending == history.Closed && d.SettledAt < d.channel.End.From && !m.broker.Overtakes
-	d.sure = d.Settlement != schedule.Hold && !timeouts && (read || d.Request.NoAck) && d.processed != never &&
-		m.calm(span{From: dispatched, To: d.processed})
+	during := span{From: dispatched, To: d.processed}
+	switch closed := d.channel.Ending == history.Closed && d.SettledAt < d.channel.End.From && !m.broker.Overtakes; {
+	case d.Settlement == schedule.Hold || timeouts || d.processed == never:
+	case d.Request.NoAck || closed && d.processed > d.channel.End.From:
+		d.sure = m.calm(during)
+	default:
+		d.sure = d.processed <= d.channel.End.From && m.connected(during)
+	}
 	d.released = never
 	if d.Settlement == schedule.Requeue || d.Settlement == schedule.Fail {
 		d.released = d.SettledAt
 	}
-	if !d.sure {
-		d.released = min(d.released, d.channel.End.From, m.nextFault(dispatched))
+	if !d.sure && d.Request.NoAck {
+		d.released = d.earliest
+	} else if !d.sure {
+		d.released = min(d.released, d.channel.End.From, m.nextDisruption(dispatched))
 	}
 	if timeouts {
 		d.released = d.earliest
@@ -111,5 +121,5 @@ func (d *delivery) tookEffectBefore(c *history.Connection, t moment) bool {
 }
 
 // readDelay bounds the time from a dispatch until a healthy client reads the delivery: it may stop
-// reading for a second, several times.
-const readDelay = 4 * time.Second
+// reading for a second.
+const readDelay = 1500 * time.Millisecond

@@ -13,23 +13,43 @@ import (
 // the other nodes to claim their deliveries.
 const aftermath = 2500 * time.Millisecond
 
-// disturbances are the spans in which requests may be delayed, and uncommitted work may be lost.
-func (m *model) disturbances() (all []span) {
+// classifyFaults finds the spans that faults touch.
+//
+// In a disturbance, requests may be delayed, deliveries without acknowledgement may be lost, and
+// nodes may end. Clients of the other nodes lose nothing. In a disruption, the cluster may also take a
+// node for dead whose clients do not notice that at once.
+func (m *model) classifyFaults() {
 	for _, f := range m.Faults {
-		if f.Kind != fault.ClockJump {
-			all = append(all, span{From: f.From - m.broker.Latency, To: f.To + aftermath})
+		touched := span{From: f.From - m.broker.Latency, To: f.To + aftermath}
+		switch f.Kind {
+		case fault.ClockJump:
+			continue
+		case fault.Kill, fault.Restart, fault.Drain, fault.LagMetadata, fault.LagGroup, fault.Grow, fault.Rebalance:
+		default:
+			if f.Kind != fault.RestartLagging || f.All {
+				m.disruptions = append(m.disruptions, touched)
+			}
+		}
+		m.disturbances = append(m.disturbances, touched)
+	}
+	m.delays = slices.Clone(m.disturbances)
+	for _, r := range m.Requests {
+		if r.Op == schedule.MoveQueue {
+			m.delays = append(m.delays, span{From: r.From, To: r.To + m.broker.Latency})
 		}
 	}
-	return all
 }
 
-// calm reports whether no fault touches the span.
-func (m *model) calm(s span) bool { return !slices.ContainsFunc(m.disturbances(), s.Overlaps) }
+// calm reports whether no disturbance touches the span.
+func (m *model) calm(s span) bool { return !slices.ContainsFunc(m.disturbances, s.Overlaps) }
 
-// nextFault returns the first moment from t on that a fault touches.
-func (m *model) nextFault(t moment) moment {
+// connected reports whether no disruption touches the span.
+func (m *model) connected(s span) bool { return !slices.ContainsFunc(m.disruptions, s.Overlaps) }
+
+// nextDisruption returns the first moment from t on that a disruption touches.
+func (m *model) nextDisruption(t moment) moment {
 	first := never
-	for _, d := range m.disturbances() {
+	for _, d := range m.disruptions {
 		if d.To >= t {
 			first = min(first, max(t, d.From))
 		}
@@ -39,16 +59,10 @@ func (m *model) nextFault(t moment) moment {
 
 // deadline returns the time by which a frame that was sent at t has taken effect, if it ever does.
 func (m *model) deadline(t moment) moment {
-	delays := m.disturbances()
-	for _, r := range m.Requests {
-		if r.Op == schedule.MoveQueue {
-			delays = append(delays, span{From: r.From, To: r.To + m.broker.Latency})
-		}
-	}
 	end := t + m.broker.Latency
 	for before := moment(0); before != end; {
 		before = end
-		for _, d := range delays {
+		for _, d := range m.delays {
 			if d.Overlaps(span{From: t, To: end}) {
 				end = max(end, d.To)
 			}

@@ -40,7 +40,7 @@ func (m *model) endsOfMemory(queue string) (all register) {
 			all = append(all, write{span: m.effect(w.connection.End, history.Unknown), connection: w.connection})
 		}
 	}
-	for _, d := range m.disturbances() {
+	for _, d := range m.disturbances {
 		if m.queues[queue].may(d, inMemory) {
 			all = append(all, write{span: d})
 		}
@@ -48,7 +48,7 @@ func (m *model) endsOfMemory(queue string) (all register) {
 	return all
 }
 
-// autoDeletions: an auto-delete queue ends with its last consumer. During a fault, the cluster may
+// autoDeletions: an auto-delete queue ends with its last consumer. During a disruption, the cluster may
 // take a consumer's node for dead.
 func (m *model) autoDeletions(queue string) (all register) {
 	for _, c := range m.consumers[queue] {
@@ -63,7 +63,7 @@ func (m *model) autoDeletions(queue string) (all register) {
 		if c.End.From != never && c.Ending != history.Revoked && !outlived {
 			all = append(all, write{span: end, connection: c.Start.Channel.Connection})
 		}
-		for _, d := range m.disturbances() {
+		for _, d := range m.disruptions {
 			if d.Overlaps(m.maybeSubscribed(c)) {
 				all = append(all, write{span: d})
 			}
@@ -116,7 +116,7 @@ func (m *model) subscribed(c *history.Consumer) span {
 	if c.Start.Outcome != history.Done {
 		return span{From: never, To: -never}
 	}
-	return span{From: c.Start.To, To: min(c.End.From, m.nextFault(c.Start.From))}
+	return span{From: c.Start.To, To: min(c.End.From, m.nextDisruption(c.Start.From))}
 }
 
 // maybeSubscribed is the span in which a queue may have the consumer.

@@ -69,7 +69,8 @@ func since(t moment) span { return span{From: t, To: never} }
 // model is the knowledge about one history.
 type model struct {
 	*history.History
-	broker Broker
+	broker                            Broker
+	disturbances, disruptions, delays []span
 	topology
 	settings   map[string][]setting // by queue
 	consumers  map[string][]*history.Consumer
@@ -85,6 +86,7 @@ type model struct {
 // Check returns the violations in a history. All queues but h.Undrained must have been consumed to their end.
 func Check(h *history.History, b Broker) []Violation {
 	m := &model{History: h, broker: b}
+	m.classifyFaults()
 	m.indexConsumers()
 	m.buildTopology()
 	m.indexDeliveries()
@@ -96,6 +98,7 @@ func Check(h *history.History, b Broker) []Violation {
 	}
 	m.checkUniqueness()
 	m.checkOrder()
+	m.checkReplies()
 	m.checkBackups()
 	m.checkAccess()
 	m.checkProgress()

@@ -61,7 +61,7 @@ func (m *model) readyFor(w wait, ch *history.Channel, t moment) bool {
 		return w.message.To < t || w.message.Channel == ch && w.message.From < t && !ch.Transactional && !m.broker.Overtakes
 	}
 	p := w.previous
-	if p == nil || !m.returnsAtOnce(w.name) || !m.calm(span{From: p.earliest, To: w.next.At}) {
+	if p == nil || !m.returnsAtOnce(w.name) || !m.connected(span{From: p.earliest, To: w.next.At}) {
 		return false
 	}
 	var connection *history.Connection

@@ -44,6 +44,7 @@ func (m *model) checkProgress() {
 func (m *model) checkResponse(r *history.Request) {
 	queue := m.queues[r.Queue]
 	switch {
+	case r.Queue == schedule.ReplyQueue && r.Error != history.NoResponse:
 	case r.Error == history.NoResponse && m.calm(span{From: r.To - answerWait, To: r.To}):
 		m.violate(Progress, "%s at %v got no response", r.Op, r.From)
 	case r.Op == schedule.Get || r.Op == schedule.Consume || r.Op == schedule.Purge:
@@ -57,7 +58,7 @@ func (m *model) checkResponse(r *history.Request) {
 		if slices.ContainsFunc(m.consumers[r.Queue], func(c *history.Consumer) bool {
 			sure := m.subscribed(c)
 			if c.Ending == history.Revoked {
-				sure.To = min(c.End.To, m.nextFault(c.Start.From))
+				sure.To = min(c.End.To, m.nextDisruption(c.Start.From))
 			}
 			others := slices.DeleteFunc(queue.deletions(), func(w write) bool { return w.From == r.From })
 			return sure.From < r.From && sure.To > r.From && (c.Ending == history.Revoked || sure.To > r.To) &&

@@ -115,7 +115,7 @@ func (m *model) restore(r *history.Request, w write) {
 	w.certain = false
 	again := func(reg register) register {
 		for _, w.value = range reg.possible(r.Source.Span) {
-			if w.value != nil {
+			if w.value != nil && !inMemory(w.value) {
 				reg = append(reg, w)
 			}
 		}

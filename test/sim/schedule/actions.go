@@ -21,6 +21,7 @@ func (g *generator) actions() []action {
 		{prefetch, action{1, g.qos}},
 		{gets, action{3, g.get}},
 		{gets, action{1, g.settle}},
+		{directReplies, action{2, g.reply}},
 		{transactions, action{4, g.endTransaction}},
 		{clientFailures, action{2, g.disconnect}},
 		{purges, action{1, g.purge}},
@@ -194,6 +195,16 @@ func (g *generator) get() []Step {
 		s.Settlements = g.settlements()
 	}
 	return []Step{s}
+}
+
+func (g *generator) reply() []Step {
+	if !g.requested || g.chance(0.2) {
+		g.requested = true
+		return []Step{{Op: Consume, Queue: ReplyQueue, NoAck: true}}
+	}
+	steps := g.publish()
+	steps[0].Exchange, steps[0].Key, steps[0].Message = "", ReplyQueue, Message{Bytes: steps[0].Message.Bytes}
+	return steps
 }
 
 func (g *generator) endTransaction() []Step {

@@ -36,6 +36,7 @@ const (
 	rejects
 	requeues
 	gets
+	directReplies
 	clientFailures
 	purges
 	queueDeletion
@@ -61,7 +62,7 @@ func (f feature) share() float64 {
 		return 0.4
 	case vhostDeletion, historyExchanges, consumerTimeouts:
 		return 0.08
-	case hints, inMemoryQueues, purges, access, operators, delayedRetry, quorumType, transactions, topologyChanges:
+	case hints, directReplies, inMemoryQueues, purges, access, operators, delayedRetry, quorumType, transactions, topologyChanges:
 		return 0.15
 	}
 	return 0.25

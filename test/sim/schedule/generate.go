@@ -28,6 +28,7 @@ type generator struct {
 	queue  string
 	// receivers are the consume and get steps so far. Their clients may hold deliveries.
 	receivers []Step
+	requested bool // a client has begun to consume direct replies
 }
 
 // Generate returns the schedule of a seed.
@@ -106,7 +107,7 @@ func (g *generator) work() (program [][]Step) {
 		steps, async := pick(g, actions...)(), g.chance(0.4)
 		for i := range steps {
 			steps[i].Client, steps[i].Async = g.client, steps[i].Async || async
-			if steps[i].Op == Consume || steps[i].Op == Get {
+			if steps[i].Op == Consume && steps[i].Queue != ReplyQueue || steps[i].Op == Get {
 				g.receivers = append(g.receivers, steps[i])
 			}
 		}

@@ -154,6 +154,9 @@ func (m Message) Headers() Table {
 	return all
 }
 
+// ReplyQueue is the Queue of a consumer of direct replies. A publish with this Key goes to the latest such consumer.
+const ReplyQueue = "amq.rabbitmq.reply-to"
+
 // UniqueKey is the DedupKey of messages that are not duplicates of each other.
 const UniqueKey = "unique"
 
