@@ -25,7 +25,6 @@ type Rules struct {
 func RulesOf(q *meta.Queue) Rules {
 	r := Rules{MaxLength: limit(q, "x-max-length"), MaxBytes: limit(q, "x-max-length-bytes")}
 	_, r.DeadLetter = q.Effective().String(DeadLetterExchange)
-	r.DeadLetter = r.DeadLetter || q.Keeper == meta.KeepsDelayed // what is due goes the same way
 	r.ExpiresMs = Expires(q)
 	r.Deliveries = deliveryLimit(q)
 	r.Retry = retryOf(q)
