@@ -53,7 +53,7 @@ func (ch *channel) consume(s schedule.Step) *history.Request {
 	return ch.call(s, m, func(r *history.Request) func() {
 		c := &history.Consumer{Start: r, Prefetch: ch.prefetch, End: history.Span{From: history.Never, To: history.Never}}
 		if ch.sharedLimit {
-			c.Prefetch = -1
+			c.Prefetch, c.Shared = -1, true
 		}
 		ch.driver.history.Consumers = append(ch.driver.history.Consumers, c)
 		ch.consumers = append(ch.consumers, &consumer{tag: tag, record: c})
@@ -92,7 +92,7 @@ func (ch *channel) qos(s schedule.Step) {
 	ch.call(s, wire.BasicQos{PrefetchCount: uint16(s.Count), Global: s.Global}, func(*history.Request) func() {
 		for _, c := range ch.consumers {
 			if s.Global || c.record.Prefetch != s.Count {
-				c.record.Prefetch = -1
+				c.record.Prefetch, c.record.Shared = -1, c.record.Shared || s.Global
 			}
 		}
 		ch.prefetch, ch.sharedLimit = s.Count, ch.sharedLimit || s.Global

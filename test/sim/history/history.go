@@ -134,8 +134,10 @@ type Consumer struct {
 	Start *Request
 	// Prefetch is the limit that held during the consumer's whole life: 0 for none, -1 if it changed or was shared.
 	Prefetch int
-	End      Span
-	Ending   Ending
+	// Shared says that its channel had a global prefetch count.
+	Shared bool
+	End    Span
+	Ending Ending
 }
 
 // Death is an entry of the x-death header.

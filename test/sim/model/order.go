@@ -25,14 +25,23 @@ func (m *model) checkOrder() {
 			var previous *delivery
 			for _, next := range m.deliveries[s.place] {
 				w := wait{s, previous, next}
+				if previous = next; m.mayBeParked(w) {
+					continue
+				}
 				m.checkRequestsDuring(w)
 				if overtaker := m.overtaker(w, published); overtaker != nil {
 					m.violate(Order, "%v was ready until %v, and was overtaken by message %d at %v", s.place, next.At, overtaker.Message, overtaker.At)
 				}
-				previous = next
 			}
 		}
 	}
+}
+
+// mayBeParked: under a global prefetch count the client's node may hold a message for a moment that
+// the channel cannot take, and give it back (docs/differences.md).
+func (m *model) mayBeParked(w wait) bool {
+	during := span{From: w.enter.From, To: w.next.At}
+	return slices.ContainsFunc(m.consumers[w.name], func(c *history.Consumer) bool { return c.Shared && m.maybeSubscribed(c).Overlaps(during) })
 }
 
 // overtaker returns a delivery of a later message during the wait, or nil.
