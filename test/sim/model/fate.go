@@ -21,7 +21,9 @@ func (m *model) checkFate(message *history.Message) {
 	f := fate{model: m, exitsOf: map[*stay][]exit{}, reached: map[place]span{}, accounts: map[*stay]bool{}}
 	first := m.publish(message)
 	f.explore(first)
-	if missing := f.missing(first); missing != nil {
+	if message.Returned && len(first.must) > 0 {
+		m.violate(Conservation, "%v was returned as unroutable", first.must[0][0].place)
+	} else if missing := f.missing(first); missing != nil {
 		m.violate(Conservation, "%v is missing: it was confirmed at %v, and no reason removed it", missing.place, message.To)
 	}
 	for p, deliveries := range m.deliveries {
@@ -29,7 +31,7 @@ func (m *model) checkFate(message *history.Message) {
 			continue
 		}
 		when, ok := f.reached[p]
-		if !ok || message.Returned {
+		if !ok {
 			m.violate(Origin, "%v was delivered, but no permitted way leads there", p)
 			continue
 		}
@@ -99,7 +101,7 @@ func (f *fate) accounted(s *stay) bool {
 	if known, ok := f.accounts[s]; ok {
 		return known
 	}
-	ok := f.Undrained[s.name] || f.acknowledged(s) || f.keptOut(s) || f.removed(s) ||
+	ok := f.Undrained[s.name] || f.acknowledged(s) || f.keptOut(s) || f.removed(s) || f.postponed(s) ||
 		slices.ContainsFunc(f.exitsOf[s], func(e exit) bool {
 			return !e.copies && f.missing(e.fork) == nil && (!e.needsTarget || slices.ContainsFunc(e.may, f.accounted))
 		})
@@ -111,6 +113,12 @@ func (f *fate) acknowledged(s *stay) bool {
 	return slices.ContainsFunc(f.deliveries[s.place], func(d *delivery) bool {
 		return d.Settlement == schedule.Ack && d.At > s.enter.From
 	})
+}
+
+// postponed reports whether a delay may last beyond the run, because it began by a clock that was ahead.
+func (f *fate) postponed(s *stay) bool {
+	delayed := s.keeper == delayedExchange || f.mayHave(s.name, since(s.enter.From), has("x-delayed-retry-min"))
+	return delayed && slices.ContainsFunc(f.Faults, func(x history.Fault) bool { return x.ClockShift != 0 && x.To >= s.firstArrival() })
 }
 
 // keptOut reports whether the queue may not have taken the message.

@@ -81,13 +81,16 @@ func (m *model) firstExpiry(s *stay) moment {
 
 // publish returns the first stays of a message.
 func (m *model) publish(message *history.Message) fork {
-	if message.Outcome == history.Refused || message.Returned && message.Outcome != history.Done {
+	if message.Outcome == history.Refused {
 		return fork{}
 	}
 	s := stay{message: message, content: contentOf(message), enter: m.effect(message.Span, message.Outcome)}
 	r := m.route(message.Exchange, s.content.keys(), s.content, s.enter, nil)
 	if message.Outcome != history.Done {
 		r.must = nil
+	}
+	if message.Returned && len(r.must) == 0 { // a history exchange keeps it all the same
+		r.may = slices.DeleteFunc(r.may, func(t target) bool { return t.keeper != historyExchange })
 	}
 	return m.fork(s, r)
 }
