@@ -14,7 +14,7 @@ import (
 )
 
 // Propose commits operations and returns when every live node has applied
-// them, this one included.
+// them, this one included. They are applied twice if a response is lost; see ProposeOnce.
 func (m *Replica) Propose(ctx context.Context, ops ...meta.Op) ([]meta.Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, peer.ChangeWait)
 	defer cancel()

@@ -1,6 +1,7 @@
 package metadata
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"log/slog"
@@ -36,6 +37,7 @@ type Replica struct {
 	work    sync.WaitGroup
 
 	view     atomic.Pointer[meta.View]
+	last     atomic.Pointer[applied]
 	followed atomic.Uint64 // everybody here has heard of the changes up to there
 	seen     atomic.Uint64 // every live node has applied that much, as far as is known here
 
@@ -73,6 +75,7 @@ func New(peers *peer.Peers, o Options) *Replica {
 	}
 	m.report, m.Lease = m.ReportApplied, newViewLease(m)
 	m.view.Store(m.state.View())
+	m.last.Store(&applied{})
 	return m
 }
 
@@ -109,6 +112,7 @@ func (m *Replica) Apply(batch []grouplog.Entry) []any {
 			panic(fmt.Sprintf("metadata entry %d of term %d cannot be applied: %v", e.Index, e.Term, err))
 		}
 		out[i] = committed{e.Index, results}
+		m.extend(&applied{entry: bytes.Clone(e.Data), results: results})
 		changes = append(changes, c...)
 	}
 	m.publish(changes)
@@ -292,10 +296,9 @@ func (m *Replica) readIndex(v *visibility, a peer.Request, p *fields.Reader) {
 // propose takes in the operations of one node. They are committed with those
 // of others in one entry, and answered when every live node has applied them.
 //
-// There is no dedupe here, and none is needed: a node asks again only after it
-// heard "not leading", "try again" or lost the connection, asks in order, and
-// its operations in between are all of one client waiting for this answer. An
-// earlier copy stands before the later one in the log, or in an entry of an
+// Duplicates are not detected here: see ProposeOnce. A node repeats a request only
+// after "not leading", "try again" or the loss of the connection. The earlier
+// request then stands before the later one in the log, or in an entry of an
 // earlier term that can no longer be committed; the term in the entry voids it
 // if it is appended later still.
 func (m *Replica) propose(a peer.Request, ops []byte) {

@@ -39,6 +39,7 @@ func (m *Replica) Restore(r io.Reader) error {
 	before := m.View()
 	m.state = state
 	m.forgetDigests()
+	m.extend(&applied{})
 	m.publish(differences(before, state.View()))
 	return nil
 }

@@ -91,7 +91,7 @@ func TestPermissionsCountFromTheNextViewOn(t *testing.T) {
 		t.Error("bob writes what he may not, or not what he may")
 	}
 	change := func(op meta.Op) {
-		if _, err := f.catalog.Propose(t.Context(), op); err != nil {
+		if _, err := f.catalog.ProposeOnce(t.Context(), op); err != nil {
 			t.Fatal(err)
 		}
 	}

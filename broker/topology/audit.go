@@ -20,7 +20,7 @@ func proposeNoted(ctx context.Context, m Catalog, ops ...meta.Op) ([]meta.Result
 	audit, noted := sumUp(v, ops, make([]meta.Result, len(ops)))
 	who, asked := mq.AuthorOf(ctx)
 	if !asked || noted == 0 {
-		return m.Propose(ctx, ops...)
+		return m.ProposeOnce(ctx, ops...)
 	}
 	results, err := proposeSigned(ctx, m, v, ops, sign(who), audit, noted)
 	tell(m, v, who, ops, results, err)
@@ -30,10 +30,10 @@ func proposeNoted(ctx context.Context, m Catalog, ops ...meta.Op) ([]meta.Result
 // proposeSigned commits operations together with the audit that sums them up.
 func proposeSigned(ctx context.Context, m Catalog, v *meta.View, ops []meta.Op, by signature, audit meta.Audit, noted int) ([]meta.Result, error) {
 	if len(ops) > meta.OpsMax-meta.AuditsKept {
-		return m.Propose(ctx, ops...)
+		return m.ProposeOnce(ctx, ops...)
 	}
 	put := by.put(audit)
-	all, err := m.Propose(ctx, append(append(append([]meta.Op{}, ops...), v.ForgetAudits(rand.Uint64())...), put)...)
+	all, err := m.ProposeOnce(ctx, append(append(append([]meta.Op{}, ops...), v.ForgetAudits(rand.Uint64())...), put)...)
 	if err != nil {
 		return nil, err
 	}
@@ -45,9 +45,9 @@ func proposeSigned(ctx context.Context, m Catalog, v *meta.View, ops []meta.Op, 
 	switch audit, done := sumUp(v, ops, results); done {
 	case noted:
 	case 0:
-		_, _ = m.Propose(ctx, meta.SettingDelete{Name: put.Name})
+		_, _ = m.ProposeOnce(ctx, meta.SettingDelete{Name: put.Name})
 	default:
-		_, _ = m.Propose(ctx, by.put(audit))
+		_, _ = m.ProposeOnce(ctx, by.put(audit))
 	}
 	return results, nil
 }
@@ -135,6 +135,6 @@ func note(ctx context.Context, m Catalog, action string, q *meta.Queue) {
 		audit := meta.Audit{Action: action, VHost: q.VHost, Name: q.Name}
 		m.Note(eventOf(audit, who))
 		// The deed is done, whatever becomes of this.
-		_, _ = m.Propose(ctx, append(m.View().ForgetAudits(rand.Uint64()), sign(who).put(audit))...)
+		_, _ = m.ProposeOnce(ctx, append(m.View().ForgetAudits(rand.Uint64()), sign(who).put(audit))...)
 	}
 }

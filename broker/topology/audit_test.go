@@ -80,7 +80,7 @@ func TestNobodyHidesAChangeBehindAName(t *testing.T) {
 // Whoever takes a node out puts it into maintenance first, and that ends with it.
 func TestTheRemovalOfANodeIsNotedAsThat(t *testing.T) {
 	f := newTopo(t)
-	if _, err := f.catalog.Propose(t.Context(), append(meta.Leave("n2"), meta.NodePut{ID: "n2"})...); err != nil {
+	if _, err := f.catalog.ProposeOnce(t.Context(), append(meta.Leave("n2"), meta.NodePut{ID: "n2"})...); err != nil {
 		t.Fatal(err)
 	}
 	operator := Operator{Catalog: f.catalog, Queues: f.queues, Placement: firstGroup{}, Run: func() mq.RunID { return f.run }}

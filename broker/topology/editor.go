@@ -14,9 +14,9 @@ import (
 type Catalog interface {
 	// View is the newest state that this node has applied.
 	View() *meta.View
-	// Propose commits operations and returns when every live node has applied
-	// them. It blocks until then.
-	Propose(ctx context.Context, ops ...meta.Op) ([]meta.Result, error)
+	// ProposeOnce commits operations, once at most, and returns when every live node
+	// has applied them. It blocks until then.
+	ProposeOnce(ctx context.Context, ops ...meta.Op) ([]meta.Result, error)
 	// ReadIndex blocks until View is at least as new as every change that was
 	// acknowledged before the call.
 	ReadIndex(ctx context.Context) error

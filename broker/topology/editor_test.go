@@ -48,7 +48,7 @@ func (c *straightCatalog) Current(ctx context.Context) (meta.Current, error) {
 
 func (c *straightCatalog) Leased(ctx context.Context) (meta.Current, error) { return c.Current(ctx) }
 
-func (c *straightCatalog) Propose(_ context.Context, ops ...meta.Op) ([]meta.Result, error) {
+func (c *straightCatalog) ProposeOnce(_ context.Context, ops ...meta.Op) ([]meta.Result, error) {
 	c.index++
 	c.entries++
 	term := uint64(1)
@@ -85,7 +85,7 @@ func (f *fixedQueues) DeleteIf(ctx context.Context, q *meta.Queue, unused, empty
 	case empty && s.Ready > 0:
 		return 0, q.NotEmpty()
 	}
-	_, err = f.meta.Propose(ctx, meta.QueueDelete{IfID: q.ID})
+	_, err = f.meta.ProposeOnce(ctx, meta.QueueDelete{IfID: q.ID})
 	return s.Ready, err
 }
 
@@ -110,7 +110,7 @@ type topo struct {
 func newTopo(t *testing.T) *topo {
 	t.Helper()
 	c := &straightCatalog{state: meta.New()}
-	results, err := c.Propose(t.Context(),
+	results, err := c.ProposeOnce(t.Context(),
 		meta.ClusterInit{
 			ClusterID: "c", Groups: [][]mq.NodeID{{"n1"}}, DefaultVHost: "/",
 			DefaultUser: "guest", DefaultPass: meta.HashPassword([4]byte{1}, "guest"),
@@ -427,7 +427,7 @@ func TestNotFoundIsConfirmed(t *testing.T) {
 			meta.ExchangeDeclare{VHost: "/", Name: "lateX", Type: "fanout"},
 			meta.QueueDelete{VHost: "/", Name: "gone"},
 		}
-		if _, err := f.catalog.Propose(t.Context(), elsewhere...); err != nil {
+		if _, err := f.catalog.ProposeOnce(t.Context(), elsewhere...); err != nil {
 			t.Fatal(err)
 		}
 		f.must(op)
@@ -444,7 +444,7 @@ func TestNotFoundIsConfirmed(t *testing.T) {
 type endedOwner struct{ *fixedQueues }
 
 func (o endedOwner) Stat(ctx context.Context, q *meta.Queue) (peer.QueueStat, error) {
-	_, err := o.meta.Propose(ctx, meta.QueueDelete{IfID: q.ID})
+	_, err := o.meta.ProposeOnce(ctx, meta.QueueDelete{IfID: q.ID})
 	return peer.QueueStat{}, cmp.Or(err, error(meta.NoQueue(q.VHost, q.Name)))
 }
 
@@ -487,7 +487,7 @@ func TestWhatIsGoneElsewhereIsMadeAnew(t *testing.T) {
 			meta.ExchangeDelete{VHost: "/", Name: "h"},
 			meta.Unbind{Binding: meta.Binding{VHost: "/", Source: "e", Destination: "q", Key: "k"}},
 		}
-		if _, err := f.catalog.Propose(t.Context(), elsewhere...); err != nil {
+		if _, err := f.catalog.ProposeOnce(t.Context(), elsewhere...); err != nil {
 			t.Fatal(err)
 		}
 		return f

@@ -23,7 +23,7 @@ func TestSlowHashesAndOldPasswordsWaitUntilAllNodesKnowThem(t *testing.T) {
 		meta.OldPasswordPut{OldPassword: meta.OldPassword{User: "ann"}},
 	}
 	for level, want := range map[int]string{meta.LevelPasswords - 1: "upgrade them first", meta.LevelPasswords: ""} {
-		if _, err := f.catalog.Propose(t.Context(), meta.SettingPut{Name: meta.LevelSetting, Value: strconv.Itoa(level)}); err != nil {
+		if _, err := f.catalog.ProposeOnce(t.Context(), meta.SettingPut{Name: meta.LevelSetting, Value: strconv.Itoa(level)}); err != nil {
 			t.Fatal(err)
 		}
 		for _, op := range all {
@@ -64,7 +64,7 @@ func TestAPasswordThatChangesWhileItIsComparedIsWrong(t *testing.T) {
 	} {
 		f := newTopo(t)
 		do := func(op meta.Op) {
-			if _, err := f.catalog.Propose(t.Context(), op); err != nil {
+			if _, err := f.catalog.ProposeOnce(t.Context(), op); err != nil {
 				t.Fatal(err)
 			}
 		}

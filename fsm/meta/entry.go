@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 
@@ -144,6 +145,27 @@ func AppendEntry(dst []byte, term uint64, nowMs int64, ops ...Op) []byte {
 	dst = fields.AppendUint(dst, term)
 	dst = binary.AppendVarint(dst, nowMs)
 	return AppendOps(dst, ops...)
+}
+
+// Finder returns a function that finds consecutive operations in an entry. Its result is the number
+// of the first one, or -1.
+func Finder(ops []Op) func(entry []byte) int {
+	parsed, _ := ParseOps(AppendOps(nil, ops...)) // as a leader logs them: parsing sorts arguments
+	want := AppendOps(nil, parsed...)
+	return func(entry []byte) int {
+		if len(want) == 0 || !bytes.Contains(entry, want) {
+			return -1
+		}
+		_, _, all, _ := parseEntry(entry)
+		rest := AppendOps(nil, all...)
+		for i, op := range all {
+			if bytes.HasPrefix(rest, want) {
+				return i
+			}
+			rest = rest[len(AppendOps(nil, op)):]
+		}
+		return -1
+	}
 }
 
 // parseEntry reads a whole entry before anything of it is applied.

@@ -1,0 +1,152 @@
+package broker
+
+import (
+	"bytes"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"warren/broker/peer"
+	"warren/fsm/meta"
+	"warren/internal/fields"
+	"warren/mq"
+)
+
+// unanswered starts a change on the last node, and loses the response once done reports that the change
+// is committed. failOver then crashes the metadata leader, and returns the outcome of the change.
+func (h *testCluster) unanswered(t *testing.T, change func(*testNode) error, done func(*meta.View) bool) (failOver func() error) {
+	t.Helper()
+	leader, home := h.nodes[0], h.nodes[2]
+	var lost atomic.Bool
+	h.mu.Lock()
+	h.loses = func(from, to mq.NodeID, f []byte) bool {
+		return from == leader.id && to == home.id && f[0] == peer.FrameReply && done(leader.View()) && !lost.Swap(true)
+	}
+	h.mu.Unlock()
+	ended := make(chan error, 1)
+	go func() { ended <- change(home) }()
+	eventually(t, "the response", lost.Load)
+	return func() error {
+		h.end(leader)
+		h.lead(mq.MetadataGroup, h.nodes[1])
+		return <-ended
+	}
+}
+
+func anyCall(*fields.Reader) bool { return true }
+
+func administering(t *testing.T, op meta.Op) func(*testNode) error {
+	return func(n *testNode) error {
+		_, err := n.Operator().Administer(t.Context(), op)
+		return err
+	}
+}
+
+// catchUpBySnapshot installs the metadata of the leader on a node that lags.
+func (h *testCluster) catchUpBySnapshot(t *testing.T, n *testNode) {
+	t.Helper()
+	l := h.groups[mq.MetadataGroup]
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if err := n.Metadata().Restore(bytes.NewReader(h.node(l.leader).View().AppendTo(nil))); err != nil {
+		t.Fatal(err)
+	}
+	l.applied[n.id] = l.applied[l.leader]
+	delete(l.lags, n.id)
+}
+
+func TestAChangeWhoseResponseIsLostDoesNotUndoALaterOne(t *testing.T) {
+	binding := meta.Binding{VHost: "/", Source: "amq.headers", Destination: "x", ToExchange: true, Args: args("a", "1", "b", "2")}
+	exchange := meta.ExchangeDeclare{VHost: "/", Name: "x", Type: "fanout", Durable: true}
+	changing := func(op mq.Op) func(*testing.T, *testNode) error {
+		return func(t *testing.T, n *testNode) error {
+			return n.Operator().DeclareAs(t.Context(), "guest", "/", op)
+		}
+	}
+	for name, c := range map[string]struct {
+		change func(*testing.T, *testNode) error
+		done   func(*meta.View) bool
+		later  meta.Op
+	}{
+		"vhost deleted": {
+			func(t *testing.T, n *testNode) error { return administering(t, meta.VHostDelete{Name: "v"})(n) },
+			func(v *meta.View) bool { return v.VHost("v") == nil }, meta.VHostPut{Name: "v"},
+		},
+		"permission granted": {
+			func(t *testing.T, n *testNode) error {
+				return administering(t, meta.PermissionSet{User: "guest", VHost: "v", Read: "^q$"})(n)
+			},
+			func(v *meta.View) bool { return v.Permission("guest", "v") != nil }, meta.PermissionClear{User: "guest", VHost: "v"},
+		},
+		"exchange deleted": {
+			changing(mq.ExchangeDelete{Name: "x"}),
+			func(v *meta.View) bool { return v.Exchange("/", "x") == nil }, exchange,
+		},
+		"bound, with unsorted arguments": {
+			changing(mq.ExchangeBind{Source: "amq.headers", Destination: "x", Args: args("b", "2", "a", "1")}),
+			func(v *meta.View) bool { return v.Bound(binding) }, meta.Unbind{Binding: binding},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
+				h.mustPropose(t, meta.VHostPut{Name: "v"}, exchange)
+				failOver := h.unanswered(t, func(n *testNode) error { return c.change(t, n) }, c.done)
+				h.mustPropose(t, c.later)
+				if err := failOver(); err != nil {
+					t.Error(err)
+				}
+				if c.done(h.nodes[1].View()) {
+					t.Error("the change was applied a second time")
+				}
+			})
+		})
+	}
+}
+
+func (h *testCluster) mustPropose(t *testing.T, ops ...meta.Op) {
+	t.Helper()
+	if _, err := h.nodes[1].Propose(t.Context(), ops...); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestAChangeWhoseResponseIsLostHasItsOwnResult(t *testing.T) {
+	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
+		failOver := h.unanswered(t, administering(t, meta.UserAdd{Name: "ann"}), func(v *meta.View) bool { return v.User("ann") != nil })
+		if err := failOver(); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestAChangeWhoseRequestIsLostIsSentAgain(t *testing.T) {
+	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
+		held, ended := h.delayCall(peer.CallPropose, anyCall), make(chan error, 1)
+		go func() { ended <- administering(t, meta.VHostPut{Name: "v"})(h.nodes[2]) }()
+		<-held
+		h.end(h.nodes[0])
+		h.lead(mq.MetadataGroup, h.nodes[1])
+		if err := <-ended; err != nil || h.nodes[1].View().VHost("v") == nil {
+			t.Errorf("the vhost was not made: %v", err)
+		}
+	})
+}
+
+func TestAChangeThatASnapshotMayHaveIsNotSentAgain(t *testing.T) {
+	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
+		h.mustPropose(t, meta.VHostPut{Name: "v"})
+		held, ended := h.delayCall(peer.CallPropose, anyCall), make(chan error, 1)
+		go func() { ended <- administering(t, meta.VHostDelete{Name: "v"})(h.nodes[2]) }()
+		<-held
+		h.lag(mq.MetadataGroup, h.nodes[2])
+		h.mustPropose(t, meta.VHostDelete{Name: "v"}, meta.VHostPut{Name: "v"})
+		h.catchUpBySnapshot(t, h.nodes[2])
+		h.end(h.nodes[0])
+		h.lead(mq.MetadataGroup, h.nodes[1])
+		pass(time.Second)
+		wantCode(t, <-ended, mq.InternalError, "the metadata leader did not respond, and it is unknown whether the change was made")
+		if h.nodes[1].View().VHost("v") == nil {
+			t.Error("the vhost that was made later is deleted")
+		}
+	})
+}
