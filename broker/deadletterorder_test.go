@@ -3,7 +3,9 @@ package broker
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"testing"
+	"time"
 
 	"warren/broker/route"
 	"warren/mq"
@@ -74,5 +76,30 @@ func TestMessagesThatAreDueHereAndThereInADeepQueueComeFromDiskByThemselves(t *t
 	}
 	if len(seen) != count {
 		t.Errorf("%d of %d messages came", len(seen), count)
+	}
+}
+
+func TestDeadLettersKeepTheOrderOfTheirRejectsAcrossAFailover(t *testing.T) {
+	for commits := 1; commits <= 4; commits++ { // the rejects, then the stages of the handovers
+		t.Run(fmt.Sprint(commits, " entries"), func(t *testing.T) {
+			atNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
+				withDeadLetters(t, h)
+				s := h.nodes[2].open(t)
+				s.publishNumbers(t, "q", 5)
+				_, all := s.holdAll(t, "q", 5)
+				pass(time.Second)
+				l := h.groups[1]
+				l.mu.Lock()
+				last := len(l.entries) + commits
+				l.refuse = func() bool { return l.leader == h.nodes[0].id && len(l.entries) >= last }
+				l.mu.Unlock()
+				s.settle(t, mq.Discard, all[4], all[2], all[0])
+				pass(time.Second)
+				h.lead(1, h.nodes[1])
+				if got, want := s.trickle(t, "dead"), []string{"4", "2", "0"}; !slices.Equal(got, want) {
+					t.Errorf("got %q, want %q", got, want)
+				}
+			})
+		})
 	}
 }

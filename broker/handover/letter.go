@@ -77,31 +77,31 @@ func (c *Courier) Resend(id mq.QueueID, to *address.Address, seq mq.Seq) {
 // Inherit continues the handovers that earlier leaders have begun, in their order. It must come
 // before Send: the ledger is only right if it has every ticket.
 func (c *Courier) Inherit(state *queue.State) error {
-	var all []*Letter
+	var all []queue.Handover
+	for _, id := range state.Queues() {
+		all = slices.AppendSeq(all, state.Queue(id).Handovers())
+	}
+	slices.SortStableFunc(all, func(a, b queue.Handover) int {
+		return cmp.Or(cmp.Compare(a.Ticket-1, b.Ticket-1), cmp.Compare(a.Turn, b.Turn)) // ticket 0 wraps, and comes last
+	})
 	var last Letter // neighbours mostly have the same address
 	var encoded []byte
-	for _, id := range state.Queues() {
-		for h := range state.Queue(id).Handovers() {
-			if h.Address == nil {
-				continue
-			}
-			if !slices.Equal(h.Address, encoded) {
-				var err error
-				if last.Address, last.Owed, err = address.Parse(h.Address); err != nil {
-					return err
-				}
-				encoded = h.Address
-			}
-			all = append(all, &Letter{
-				Handover: route.Handover{Address: last.Address, Source: id, Seq: h.Seq, Owed: last.Owed},
-				Recorded: true, Ticket: h.Ticket, begun: true, unsure: h.Ticket != 0,
-			})
+	for _, h := range all {
+		if h.Address == nil {
+			continue
 		}
-	}
-	slices.SortStableFunc(all, func(a, b *Letter) int { return cmp.Compare(a.Ticket-1, b.Ticket-1) }) // 0 wraps, and comes last
-	for _, x := range all {
-		c.ledger.add(x.Ticket, x.Owed)
-		c.add(x)
+		if !slices.Equal(h.Address, encoded) {
+			var err error
+			if last.Address, last.Owed, err = address.Parse(h.Address); err != nil {
+				return err
+			}
+			encoded = h.Address
+		}
+		c.ledger.add(h.Ticket, last.Owed)
+		c.add(&Letter{
+			Handover: route.Handover{Address: last.Address, Source: h.Queue, Seq: h.Seq, Owed: last.Owed},
+			Recorded: true, Ticket: h.Ticket, begun: true, unsure: h.Ticket != 0,
+		})
 	}
 	return nil
 }

@@ -1,7 +1,9 @@
 package shard
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 
 	"warren/broker/address"
 	"warren/broker/handover"
@@ -112,7 +114,8 @@ func (s *Replica) withdrawLeaving(q *ledQueue, st *queue.Queue) {
 			q.d.Withdraw(x.Seq)
 		}
 	}
-	for h := range st.Handovers() {
+	inTurn := func(a, b queue.Handover) int { return cmp.Compare(a.Turn, b.Turn) }
+	for _, h := range slices.SortedStableFunc(st.Handovers(), inTurn) {
 		if h.Address == nil {
 			s.rejected(q, h.Seq)
 		}

@@ -38,6 +38,10 @@ type Handover struct {
 	Seq     mq.Seq
 	Ticket  Ticket // 0 until it is routed
 	Address []byte // nil while the message is only rejected; opaque, shared, and never changed
+	// Turn rises in the order in which messages were rejected or begun, so that a later leader keeps
+	// that order. It is 0 in a record from a snapshot. Replicas may differ in it, which is safe because
+	// Apply, snapshots and digests never read it.
+	Turn uint64
 }
 
 // Stage is a change of handovers that a leader proposes.
@@ -117,7 +121,7 @@ func (s *State) handOver(op *HandoverOp, term uint64, fx *Effects) {
 		begun := h.Address != nil
 		switch {
 		case op.Stage == Begin && !begun && q.Live(seq):
-			h.Address = address
+			h.Address, h.Turn = address, s.nextTurn()
 			q.record(h)
 		case op.Stage == Route && begun && h.Ticket == op.Ticket:
 			s.source = cmp.Or(s.source, op.Source)
@@ -141,10 +145,16 @@ func (s *State) reject(id mq.QueueID, first, last mq.Seq, fx *Effects) {
 	}
 	for seq, ok := q.Next(first); ok && seq <= last; seq, ok = q.Next(seq + 1) {
 		if h, leaving := q.Handover(seq); !leaving {
+			h.Turn = s.nextTurn()
 			q.record(h)
 			fx.Staged = append(fx.Staged, Staged{Rejected, h})
 		}
 	}
+}
+
+func (s *State) nextTurn() uint64 {
+	s.turns++
+	return s.turns
 }
 
 // Source identifies the group to the queues that it hands messages to; 0 before the first

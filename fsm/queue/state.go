@@ -22,6 +22,7 @@ type State struct {
 	counting bool   // see Counting
 	source   uint64 // see Source
 	ticket   Ticket // the last that was issued
+	turns    uint64 // the last Handover.Turn
 }
 
 // node is what is remembered of a home node: its latest run and the last
