@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"testing"
@@ -311,5 +312,47 @@ func TestAQueueThatComesBackToALeaderWithOldMetadataIsDelivered(t *testing.T) {
 			s.settle(t, mq.Ack, in.all()[i])
 		}
 		wantRange(t, "deliveries", numbers(t, in.all()), 0, stocked-1)
+	})
+}
+
+// The new leader has restarted with metadata from the queue's first stay in its group. Those of the
+// consumer's node are from its stay in the other group.
+func TestALeaderWithOldMetadataAwaitsTheConsumersOfAQueueThatCameBack(t *testing.T) {
+	atRegroupLevels(t, 2, func(t *testing.T, h *testCluster) {
+		s, leader, home := h.stock(t, mq.QueueDeclare{}), h.nodes[1], h.nodes[2]
+		old, applied := leader.View().AppendTo(nil), int(leader.View().Index())
+		if err := <-h.startRegroup(t, h.nodes[0], 2); err != nil {
+			t.Fatal(err)
+		}
+		home.open(t).holdAll(t, "q", stocked)
+		other := newInbox()
+		s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, other)
+		held := h.delayStep(queue.Arrive)
+		back := h.startRegroup(t, h.nodes[0], 1)
+		arrive := <-held
+		catchUp := h.lag(mq.MetadataGroup, home)
+		arrive()
+		if err := <-back; err != nil {
+			t.Fatal(err)
+		}
+		leaderCatchesUp := h.lag(mq.MetadataGroup, leader)
+		if err := leader.Metadata().Restore(bytes.NewReader(old)); err != nil {
+			t.Fatal(err)
+		}
+		h.groups[mq.MetadataGroup].applied[leader.id] = applied
+		h.lead(1, leader)
+		pass(100 * time.Millisecond)
+		leaderCatchesUp()
+		pass(100 * time.Millisecond)
+		catchUp()
+		pass(100 * time.Millisecond)
+		if n := len(other.all()); n > 0 {
+			t.Errorf("%d messages that a consumer holds were delivered to another", n)
+		}
+		s.publishTo(t, "", "q", "next", -1)
+		s.publishTo(t, "", "q", "next", -1)
+		if pass(100 * time.Millisecond); len(other.all()) == 0 {
+			t.Error("the queue delivers nothing although all nodes have reported")
+		}
 	})
 }

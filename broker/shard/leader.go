@@ -269,7 +269,7 @@ func (s *Replica) queue(rec *meta.Queue) *ledQueue {
 	if st != nil && st.HandsOver() {
 		s.withdrawLeaving(q, st)
 	}
-	if rec.Arrived != 0 {
+	if s.arrivedAt(q) != 0 {
 		s.arrived(q)
 	}
 	s.former.back(q)

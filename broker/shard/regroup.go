@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -341,7 +342,22 @@ func (s *Replica) Regrouped(c *meta.QueueRegrouped) {
 	} else {
 		s.endAbsence(c.Queue.ID)
 	}
+	if q := s.lead.queues[c.Queue.ID]; q != nil {
+		s.awaitFewer(q)
+	}
 	s.dispatch()
+}
+
+// awaitFewer ends a queue's wait for the nodes that were awaited only because its arrival was unknown.
+// Runs with mu held.
+func (s *Replica) awaitFewer(q *ledQueue) {
+	r := &s.lead.regroups
+	for node := range r.waits[q.id] {
+		if r.known[node] >= s.arrivedAt(q) {
+			r.told(q.id, node)
+			s.lead.touch(q)
+		}
+	}
 }
 
 // open has batches for a queue wait no longer. Runs with mu held.
@@ -429,10 +445,28 @@ func (s *Replica) arrived(q *ledQueue) {
 	}
 }
 
+// unknownArrival is later than any index that a node reports, unless the node is lost.
+const unknownArrival = ^uint64(0) - 1
+
+// arrivedAt is the metadata index at which a queue came to this group, 0 if it has always been here. A
+// View that is older than the queue's last attempt cannot tell: it may have the queue here from an earlier
+// stay. Runs with mu held.
+func (s *Replica) arrivedAt(q *ledQueue) uint64 {
+	st := s.state.Queue(q.id)
+	if st == nil || st.Attempt() == 0 {
+		return q.rec.Arrived
+	}
+	v := s.host.View()
+	if v.Index() < meta.AttemptedAt(st.Attempt()) || s.coming(v, q.id) {
+		return unknownArrival
+	}
+	return cmp.Or(s.living(v, q.id), q.rec).Arrived
+}
+
 // awaitHome has a queue wait for a node that will tell who consumes from it there. Runs with mu held.
 func (s *Replica) awaitHome(q *ledQueue, node mq.NodeID) {
 	l := s.lead
-	if l.regroups.known[node] >= q.rec.Arrived {
+	if l.regroups.known[node] >= s.arrivedAt(q) {
 		return
 	}
 	waits := l.regroups.waits[q.id]
