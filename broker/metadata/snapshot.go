@@ -72,7 +72,7 @@ func differences(from, to *meta.View) (out []meta.Change) {
 		gone(q)
 	}
 	for v := range from.VHosts() {
-		if to.VHost(v.Name) == nil {
+		if !to.SameVHost(from, v.Name) {
 			out = append(out, meta.VHostDeleted{Name: v.Name})
 		}
 	}

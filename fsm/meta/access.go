@@ -41,6 +41,12 @@ func (v *View) VHostIsNewer(vhost string, than mq.QueueID) bool {
 	return x != nil && x.Version > uint64(than)
 }
 
+// SameVHost reports whether both Views have a vhost, and it was not deleted and made again between them.
+func (v *View) SameVHost(other *View, vhost string) bool {
+	a, b := v.Exchange(vhost, ""), other.Exchange(vhost, "") // see VHostIsNewer
+	return a != nil && b != nil && a.Version == b.Version
+}
+
 func (s *State) vhostDelete(op VHostDelete) Result {
 	if _, ok := s.vhosts.get([]byte(op.Name)); !ok {
 		return Result{Value: false}
