@@ -24,6 +24,8 @@ const (
 	SlowLinks  Kind = "slow"         // all links have a latency of Amount
 	LossyLinks Kind = "loss"         // all links lose Percent of their packets
 	HoldLink   Kind = "pair-delayed" // bytes from Node to Peer are held back, and connections stay
+	// ResetLinks has Percent of the writes of Node lose their data and reset their connection.
+	ResetLinks Kind = "reset"
 )
 
 // Faults of processes and disks. A process that ends is started again.
@@ -37,6 +39,16 @@ const (
 	StallDisk   Kind = "stall-disk"    // syncs of Node wait, for less than a node tolerates
 	HangDisk    Kind = "hang-disk"     // syncs of Node wait until it ends itself
 	FailSync    Kind = "fail-sync"     // the next sync of Node fails, and it ends itself
+)
+
+// Outages. Nodes stay down until each group that has a running majority has shown that it works.
+const (
+	Outage Kind = "outage" // of Node, or with All of the largest minority that begins with it
+	// OutageInTurn keeps Node down for Lasts, and begins an outage of Peer just before Node starts.
+	OutageInTurn Kind = "outage-in-turn"
+	// ApprovedOutage begins an outage of Node if await_online_quorum_plus_one approves within
+	// Lasts. Then every group has to work.
+	ApprovedOutage Kind = "outage-approved"
 )
 
 // Faults of timing.
@@ -64,8 +76,9 @@ const (
 // Kinds returns all kinds.
 func Kinds() []Kind {
 	return []Kind{
-		Isolate, Deaf, Mute, CutPair, OneWay, AllApart, SlowLinks, LossyLinks, HoldLink,
+		Isolate, Deaf, Mute, CutPair, OneWay, AllApart, SlowLinks, LossyLinks, HoldLink, ResetLinks,
 		Kill, KillAll, PowerOff, PowerOffAll, Restart, RestartAll, StallDisk, HangDisk, FailSync,
+		Outage, OutageInTurn, ApprovedOutage,
 		LagMetadata, LagGroup, RestartLagging, ClockJump,
 		Drain, Grow, Shrink, Forget, Recover, Rebalance,
 	}
@@ -82,6 +95,8 @@ func (k Kind) Commands() []string {
 		return []string{"forget_cluster_node"}
 	case Rebalance:
 		return []string{"rebalance"}
+	case ApprovedOutage:
+		return []string{"await_online_quorum_plus_one"}
 	}
 	return nil
 }
@@ -96,14 +111,16 @@ type Fault struct {
 	Group  int           `json:"group,omitempty"`
 	Lasts  time.Duration `json:"lasts,omitempty"`
 	Amount time.Duration `json:"amount,omitempty"`
-	// Percent is the packet loss of LossyLinks.
+	// Percent is the packet loss of LossyLinks, or the share of writes that ResetLinks fails.
 	Percent int `json:"percent,omitempty"`
-	// All extends RestartLagging to all nodes, and HoldLink to both directions.
+	// All extends lags to all nodes, HoldLink and ResetLinks to both directions, and Outage to a minority.
 	All bool `json:"all,omitempty"`
-	// Orderly has RestartLagging and Recover stop the nodes that return, instead of killing them.
+	// Orderly has RestartLagging, outages and Recover stop the nodes that return, instead of killing them.
 	Orderly bool `json:"orderly,omitempty"`
 	// Torn has a loss of power keep a random part of the unsynced writes, instead of none.
 	Torn bool `json:"torn,omitempty"`
+	// When, if set, defers the fault until an event.
+	When Trigger `json:"when,omitzero"`
 }
 
 // String lists the kind and the fields that are set.
@@ -123,6 +140,7 @@ func (f Fault) String() string {
 	add(f.All, "all")
 	add(f.Orderly, "orderly")
 	add(f.Torn, "torn")
+	add(f.When != Trigger{}, "when=%v", f.When)
 	return s
 }
 
@@ -133,7 +151,7 @@ const groupsDrawn = 12
 // between 50 ms and 4 s, and some up to 10 s.
 func Draw(rnd *rand.Rand, kind Kind, nodes int) Fault {
 	f := Fault{Kind: kind, Node: rnd.IntN(max(1, nodes)), Lasts: drawLasts(rnd)}
-	if slices.Contains([]Kind{CutPair, OneWay, HoldLink, Shrink, Forget, Rebalance}, kind) && nodes > 1 {
+	if slices.Contains([]Kind{CutPair, OneWay, HoldLink, OutageInTurn, Shrink, Forget, Rebalance}, kind) && nodes > 1 {
 		f.Peer = (f.Node + 1 + rnd.IntN(nodes-1)) % nodes
 	}
 	coin := func() bool { return rnd.IntN(2) == 0 }
@@ -144,16 +162,27 @@ func Draw(rnd *rand.Rand, kind Kind, nodes int) Fault {
 		f.Percent = 2 + rnd.IntN(19)
 	case HoldLink:
 		f.All = coin()
+	case ResetLinks:
+		f.Percent, f.All = 1+rnd.IntN(1+rnd.IntN(60)), coin()
+	case Outage:
+		f.Lasts, f.All, f.Orderly = 0, coin(), coin()
+	case OutageInTurn:
+		f.Lasts, f.Orderly = logUniform(rnd, time.Second, 8*time.Second), coin()
+	case ApprovedOutage:
+		f.Orderly = coin()
 	case PowerOff, HangDisk, FailSync:
 		f.Torn = coin()
 	case KillAll, PowerOffAll, RestartAll:
 		f.Amount, f.Torn = logUniform(rnd, time.Millisecond, time.Second), kind == PowerOffAll && coin()
+		if rnd.IntN(3) == 0 { // a minority runs alone for several election timeouts
+			f.Amount = logUniform(rnd, time.Second, 4*time.Second)
+		}
 	case LagMetadata, LagGroup:
 		if f.Amount = f.Lasts; coin() {
 			f.Amount = logUniform(rnd, 5*time.Millisecond, 500*time.Millisecond)
 		}
 		if kind == LagGroup {
-			f.Group = rnd.IntN(groupsDrawn)
+			f.Group, f.All = rnd.IntN(groupsDrawn), coin()
 		}
 	case RestartLagging:
 		f.Lasts += time.Second

@@ -22,7 +22,7 @@ func (k Kind) affects(node, peer int, l Link) bool {
 		return l.From == node || l.To == node
 	case Deaf:
 		return l.To == node
-	case Mute:
+	case Mute, ResetLinks:
 		return l.From == node
 	case CutPair:
 		return l == Link{node, peer} || l == Link{peer, node}

@@ -40,7 +40,7 @@ func excuses() map[string][]string {
 			"command report", "command ping", "command await_startup", "command wait", "command version", "command server_version",
 			"command authenticate_user", "command hash_password", "command export_definitions", "command listeners",
 			"command check_running", "command check_alarms", "command check_local_alarms", "command check_port_connectivity",
-			"command check_port_listener", "command await_online_quorum_plus_one",
+			"command check_port_listener",
 		},
 		"it changes nothing that a message or a login depends on": {
 			"command set_cluster_name", "command set_log_level", "command set_global_parameter", "command clear_global_parameter",

@@ -42,6 +42,7 @@ type Cluster struct {
 	ctx      context.Context // ends with Stop
 	cancel   context.CancelFunc
 	work     sync.WaitGroup
+	fired    sync.WaitGroup // the faults that a trigger has begun
 
 	// Locks that are held while simulated time passes.
 	crashing, changingMembers, draining semaphore
@@ -51,9 +52,10 @@ type Cluster struct {
 	machines     []*machine // all that ever existed, by number
 	members      []*machine
 	disturbances []*disturbance
-	watching     bool // watchRecovery runs
-	unsettled    bool // a change of members did not finish
-	groups       int  // of queues, at the last health check
+	armed        []fault.Fault // these wait for an event
+	watching     bool          // watchRecovery runs
+	unsettled    bool          // a change of members did not finish
+	groups       int           // of queues, at the last health check
 	violations   []string
 }
 

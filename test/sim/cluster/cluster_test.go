@@ -97,7 +97,7 @@ func takeAll(t *testing.T, c *Cluster) (count int) {
 func TestEachFaultHasItsEffectAndHeals(t *testing.T) {
 	ending := []fault.Kind{
 		fault.Kill, fault.KillAll, fault.PowerOff, fault.PowerOffAll, fault.Restart, fault.RestartAll, fault.HangDisk, fault.FailSync,
-		fault.RestartLagging, fault.Drain, fault.Shrink, fault.Forget, fault.Recover,
+		fault.Outage, fault.OutageInTurn, fault.ApprovedOutage, fault.RestartLagging, fault.Drain, fault.Shrink, fault.Forget, fault.Recover,
 	}
 	members := map[fault.Kind][]int{fault.Grow: {1, 2, 3, 4}, fault.Shrink: {2, 3}, fault.Forget: {2, 3, 4}, fault.Recover: {3, 4, 5}}
 	for _, kind := range fault.Kinds() {

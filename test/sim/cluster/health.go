@@ -22,7 +22,10 @@ const (
 
 // Heal waits until all members are up and have caught up, and every group has a leader.
 // It is called after all calls of Inject have returned.
-func (c *Cluster) Heal() error { return c.awaitHealth(healMax) }
+func (c *Cluster) Heal() error {
+	c.finishTriggered()
+	return c.awaitHealth(healMax)
+}
 
 // awaitHealth polls until the cluster is healthy.
 func (c *Cluster) awaitHealth(limit time.Duration) error {
@@ -138,6 +141,11 @@ func (c *Cluster) status(m *machine, p *process) (s api.Status, err error) {
 	body, err := request(ctx, p.web, m, "/api/warren/status?queues=0", nil)
 	if err == nil {
 		err = json.Unmarshal(body, &s)
+	}
+	if err == nil {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		m.id = s.NodeID
 	}
 	return s, err
 }

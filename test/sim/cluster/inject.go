@@ -15,8 +15,17 @@ type disturbance struct {
 }
 
 // Inject carries out a fault and returns when it is over. Several may run at once. A fault
-// that cannot apply to the cluster in its present state is skipped.
+// that cannot apply to the cluster in its present state is skipped. A fault with a trigger is
+// only armed, and Heal waits for it.
 func (c *Cluster) Inject(f fault.Fault) {
+	if f.When.Event != "" {
+		c.arm(f)
+		return
+	}
+	c.carryOut(f)
+}
+
+func (c *Cluster) carryOut(f fault.Fault) {
 	m := c.member(f.Node)
 	switch f.Kind {
 	case fault.Isolate, fault.Deaf, fault.Mute, fault.CutPair, fault.OneWay, fault.AllApart:
@@ -27,6 +36,12 @@ func (c *Cluster) Inject(f fault.Fault) {
 		c.impairLinks(f, network.Impairment{Latency: min(f.Amount, time.Second)})
 	case fault.LossyLinks:
 		c.impairLinks(f, network.Impairment{Loss: float64(f.Percent) / 100})
+	case fault.ResetLinks:
+		c.impairLinks(f, network.Impairment{Reset: float64(f.Percent) / 100})
+	case fault.Outage, fault.OutageInTurn:
+		c.outage(f, m)
+	case fault.ApprovedOutage:
+		c.approvedOutage(f, m)
 	case fault.Kill, fault.PowerOff, fault.Restart:
 		c.restart(f, m)
 	case fault.KillAll, fault.PowerOffAll, fault.RestartAll:
@@ -118,8 +133,10 @@ func (c *Cluster) impairLinks(f fault.Fault, i network.Impairment) {
 		hosts[n] = n + 1
 	}
 	links := f.Kind.Links(m.number, peer.number, hosts)
-	if f.Kind == fault.HoldLink && f.All {
-		links = fault.CutPair.Links(m.number, peer.number, hosts)
+	if f.All {
+		for _, l := range links {
+			links = append(links, fault.Link{From: l.To, To: l.From})
+		}
 	}
 	defer c.end(c.begin(f))
 	c.journal.note("node is %s, peer is %s", m.name, peer.name)

@@ -71,6 +71,16 @@ func (l *logLine) text() string {
 	return s
 }
 
+// value returns the value of an attribute, or "".
+func (l *logLine) value(key string) string {
+	for _, a := range slices.Concat(l.context, l.attrs) {
+		if a.Key == key {
+			return a.Value.String()
+		}
+	}
+	return ""
+}
+
 // logHandler is the slog.Handler of one process.
 type logHandler struct {
 	cluster *Cluster
@@ -80,15 +90,20 @@ type logHandler struct {
 }
 
 // Enabled implements slog.Handler. A process that has crashed logs nothing.
-func (h *logHandler) Enabled(_ context.Context, level slog.Level) bool {
-	return level >= slog.LevelInfo && !isClosed(h.process.gone)
-}
+func (h *logHandler) Enabled(context.Context, slog.Level) bool { return !isClosed(h.process.gone) }
 
-// Handle implements slog.Handler.
+// Handle implements slog.Handler. Of the debug lines it keeps those that the cluster watches.
 func (h *logHandler) Handle(_ context.Context, r slog.Record) error {
+	watched := isWatched(r.Message)
+	if r.Level < slog.LevelInfo && !watched {
+		return nil
+	}
 	l := logLine{at: r.Time, source: h.machine.name, level: r.Level, message: r.Message, context: h.context}
 	l.attrs = slices.AppendSeq(make([]slog.Attr, 0, r.NumAttrs()), r.Attrs)
 	h.cluster.journal.add(l)
+	if watched {
+		h.cluster.watchLine(h.machine, h.process, &l)
+	}
 	if r.Level >= slog.LevelWarn {
 		h.cluster.inspectLine(h.machine, &l)
 	}

@@ -53,6 +53,14 @@ func (c *Cluster) removeLag(m *machine, l *lag) {
 	close(l.over)
 }
 
+// affected returns the machines on which a fault delays a log.
+func (c *Cluster) affected(f fault.Fault, m *machine) []*machine {
+	if f.All {
+		return c.allFrom(f.Node)
+	}
+	return []*machine{m}
+}
+
 func (c *Cluster) lagLog(f fault.Fault, m *machine) {
 	defer c.end(c.begin(f))
 	group := 0
@@ -61,17 +69,16 @@ func (c *Cluster) lagLog(f fault.Fault, m *machine) {
 		group = 1 + modulo(f.Group, c.groups)
 		c.mu.Unlock()
 	}
-	defer c.removeLag(m, c.addLag(m, uint32(group), f.Amount, make(chan struct{})))
+	for _, m := range c.affected(f, m) {
+		defer c.removeLag(m, c.addLag(m, uint32(group), f.Amount, make(chan struct{})))
+	}
 	c.sleep(f.Lasts)
 }
 
 // restartLagging counts Lasts from the first replayed entry, which may have to wait for an election.
 func (c *Cluster) restartLagging(f fault.Fault, m *machine) {
 	defer c.end(c.begin(f))
-	machines := []*machine{m}
-	if f.All {
-		machines = c.allFrom(f.Node)
-	}
+	machines := c.affected(f, m)
 	c.shutDown(f.Orderly, machines...)
 	c.sleep(restartPause)
 	replaying := make(chan struct{})

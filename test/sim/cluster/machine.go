@@ -45,7 +45,8 @@ func httpAddress(node int) string {
 type machine struct {
 	number  int
 	name    string
-	expect  int // node.Config.BootstrapExpect
+	id      string // of the node, once a status has shown it
+	expect  int    // node.Config.BootstrapExpect
 	dir     string
 	crashes int
 	disk    *disk
@@ -64,9 +65,10 @@ type process struct {
 	host     *network.Host
 	web      *http.Client // for health checks
 	cancel   context.CancelFunc
-	stopping bool          // an orderly stop was requested; Cluster.mu guards it
-	served   chan struct{} // closed when it accepts clients
-	gone     chan struct{} // closed when it has left its machine
+	stopping bool             // an orderly stop was requested; Cluster.mu guards it
+	served   chan struct{}    // closed when it accepts clients
+	gone     chan struct{}    // closed when it has left its machine
+	restored map[snapshot]int // how often; Cluster.mu guards it
 }
 
 // addMachine adds a machine with an empty disk. The mutex is held.
@@ -115,7 +117,7 @@ func (c *Cluster) startProcess(m *machine) {
 	ctx, cancel := context.WithCancel(context.Background())
 	p := &process{
 		dir: m.dir, disk: m.disk, host: c.net.Host(m.number), web: &http.Client{Transport: c.transport(true)},
-		cancel: cancel, served: make(chan struct{}), gone: make(chan struct{}),
+		cancel: cancel, served: make(chan struct{}), gone: make(chan struct{}), restored: map[snapshot]int{},
 	}
 	p.host.Refuse(amqpPort, true)
 	p.host.SetWindow(amqpPort, c.window)

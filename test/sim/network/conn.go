@@ -182,6 +182,9 @@ func (c *conn) Write(b []byte) (written int, err error) {
 		case c.peer.closed:
 			c.stream.unacknowledged = true
 			return len(b), nil
+		case c.host.net.resets(c.peer.inbound()):
+			c.stream.fail(syscall.ECONNRESET)
+			return len(b), nil
 		case c.window > 0:
 			n = min(n, c.window-c.peer.unread)
 		}

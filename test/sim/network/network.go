@@ -31,6 +31,7 @@ type Impairment struct {
 	Held    bool          // nothing arrives, and connections stay
 	Latency time.Duration // mean, one way
 	Loss    float64       // share of the packets
+	Reset   float64       // share of the writes to streams that are lost and reset their connection
 }
 
 func (i Impairment) blocks() bool { return i.Cut || i.Held }
@@ -91,10 +92,16 @@ func (n *Network) impairment(l fault.Link) Impairment {
 	sum := Impairment{Latency: defaultLatency}
 	for _, r := range n.rules {
 		if slices.Contains(r.links, l) {
-			sum = Impairment{sum.Cut || r.Cut, sum.Held || r.Held, max(sum.Latency, r.Latency), max(sum.Loss, r.Loss)}
+			sum = Impairment{sum.Cut || r.Cut, sum.Held || r.Held, max(sum.Latency, r.Latency), max(sum.Loss, r.Loss), max(sum.Reset, r.Reset)}
 		}
 	}
 	return sum
+}
+
+// resets draws whether a write to a link resets its connection. The mutex is held.
+func (n *Network) resets(l fault.Link) bool {
+	share := n.impairment(l).Reset
+	return share > 0 && n.rnd.Float64() < share
 }
 
 // transit draws how long a packet takes on a link, and whether it is lost. The mutex is held.

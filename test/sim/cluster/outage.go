@@ -1,0 +1,216 @@
+package cluster
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"warren/management/api"
+	"warren/test/fault"
+)
+
+const (
+	// progressMax is how long a running majority may take to work, once no other fault interferes.
+	progressMax = 30 * time.Second
+	// openingMax is how long an outage waits for a process to serve its status. One that is
+	// joining may not do so without the others.
+	openingMax = 2 * time.Second
+)
+
+// outage carries out Outage and OutageInTurn. A cluster that recovers only when all of its nodes
+// are back passes every other fault.
+func (c *Cluster) outage(f fault.Fault, m *machine) {
+	defer c.end(c.begin(f))
+	down := []*machine{m}
+	if all := c.allFrom(f.Node); f.All {
+		down = all[:max(1, (len(all)-1)/2)]
+	}
+	c.shutDown(f.Orderly, down...)
+	if f.Kind == fault.OutageInTurn {
+		c.sleep(f.Lasts)
+		down = []*machine{c.peerOf(m, f.Peer)}
+		c.shutDown(f.Orderly, down...)
+		c.release(m)
+	}
+	c.requireProgress(nil)
+	for _, m := range down {
+		c.release(m)
+	}
+}
+
+func (c *Cluster) approvedOutage(f fault.Fault, m *machine) {
+	for end := time.Now().Add(f.Lasts); ; {
+		relied := c.processes()
+		if p := relied[m]; p != nil && c.approvesStop(m, p) {
+			defer c.end(c.begin(f))
+			c.shutDown(f.Orderly, m)
+			delete(relied, m)
+			c.requireProgress(relied)
+			c.release(m)
+			return
+		}
+		if time.Now().After(end) || !c.sleep(pollEvery) {
+			c.skip(f, "the stop is not approved")
+			return
+		}
+	}
+}
+
+// approvesStop makes the request that await_online_quorum_plus_one repeats. The approval of a
+// node that sees no other one promises nothing.
+func (c *Cluster) approvesStop(m *machine, p *process) bool {
+	s, err := c.status(m, p)
+	if err != nil || !slices.ContainsFunc(s.Members, func(other api.Member) bool { return other.Alive && other.ID != s.NodeID }) {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(c.ctx, commandTimeout)
+	defer cancel()
+	body, err := request(ctx, p.web, m, api.ControlPath, []byte(`{"verb": "check_if_node_is_quorum_critical"}`))
+	var reply struct{ Rows []struct{ Groups []uint64 } }
+	return err == nil && json.Unmarshal(body, &reply) == nil && len(reply.Rows) == 1 && len(reply.Rows[0].Groups) == 0
+}
+
+// processes returns the processes that run and were not told to stop.
+func (c *Cluster) processes() map[*machine]*process {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	all := map[*machine]*process{}
+	for _, m := range c.machines {
+		if m.process != nil && !m.process.stopping {
+			all[m] = m.process
+		}
+	}
+	return all
+}
+
+// interfering reports whether a fault lasts that may keep running nodes from working together.
+// Such faults end by themselves, whereas the others may wait for an outage. The mutex is held.
+func (c *Cluster) interfering() bool {
+	harmless := []fault.Kind{
+		fault.Outage, fault.OutageInTurn, fault.ApprovedOutage, fault.ClockJump, fault.Kill, fault.Restart,
+		fault.Drain, fault.Grow, fault.Shrink, fault.Forget, fault.Recover, fault.Rebalance,
+	}
+	return slices.ContainsFunc(c.disturbances, func(d *disturbance) bool {
+		return d.over.IsZero() && !slices.Contains(harmless, d.Fault.Kind)
+	})
+}
+
+// requireProgress returns when each group works that has a running majority. If an approval has
+// relied on processes, all groups must have one as long as these run.
+func (c *Cluster) requireProgress(relied map[*machine]*process) {
+	running, since, committed := c.processes(), time.Now(), map[uint64]uint64{}
+	for c.sleep(min(max(pollEvery, time.Since(since)/10), pollMax)) {
+		now := c.processes()
+		c.mu.Lock()
+		interfering := c.interfering()
+		c.mu.Unlock()
+		if interfering || !maps.Equal(now, running) {
+			running, since = now, time.Now()
+		}
+		approved := relied != nil
+		for m, p := range relied {
+			approved = approved && running[m] == p
+		}
+		all := c.statusesOf(running)
+		err := checkProgress(all, committed, approved)
+		switch waited := time.Since(since); {
+		case err == nil && (len(all) == len(running) || waited > openingMax):
+			return
+		case err != nil && waited > progressMax && approved:
+			c.report("await_online_quorum_plus_one approved a stop, and %v later %v", progressMax, err)
+			return
+		case err != nil && waited > progressMax:
+			c.report("a majority has run for %v, and %v", progressMax, err)
+			return
+		}
+	}
+}
+
+// statusesOf returns the statuses of the processes that respond, by node id.
+func (c *Cluster) statusesOf(running map[*machine]*process) map[string]api.Status {
+	all := map[string]api.Status{}
+	for _, m := range slices.SortedFunc(maps.Keys(running), func(a, b *machine) int { return a.number - b.number }) {
+		if s, err := c.status(m, running[m]); err == nil {
+			all[s.NodeID] = s
+		}
+	}
+	return all
+}
+
+// checkProgress returns the first group that should work and does not. Without a majority of the
+// metadata none has to. Committed holds the commit indexes of the previous call.
+func checkProgress(all map[string]api.Status, committed map[uint64]uint64, approved bool) (err error) {
+	groups := map[uint64]replicas{}
+	for node, s := range all {
+		for _, g := range s.Groups {
+			if groups[g.ID] == nil {
+				groups[g.ID] = replicas{}
+			}
+			groups[g.ID][node] = g
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(groups)) {
+		r := groups[id]
+		newest, has := r.majority()
+		switch {
+		case !has && approved:
+			return fmt.Errorf("group %d has no running majority of its voters %v", id, newest.Voters)
+		case !has && id == 0:
+			return nil
+		case has && err == nil && !r.works(newest, committed[id]):
+			err = fmt.Errorf("group %d elects no leader or commits nothing: %v", id, r)
+		}
+		committed[id] = newest.CommitIndex
+	}
+	return err
+}
+
+// replicas is one group as the running nodes see it, by node id.
+type replicas map[string]api.Group
+
+// majority returns a replica with the highest commit index, and reports whether a majority runs
+// in the configuration of each such replica. The others may have missed a change of members.
+func (r replicas) majority() (newest api.Group, has bool) {
+	for _, g := range r {
+		if g.Voters != nil && g.CommitIndex >= newest.CommitIndex {
+			newest, has = g, true
+		}
+	}
+	for _, g := range r {
+		if g.Voters != nil && g.CommitIndex == newest.CommitIndex && !r.most(g.Voters, func(api.Group) bool { return true }) {
+			return g, false
+		}
+	}
+	return newest, has
+}
+
+// works reports whether a majority follows a running leader and has learned of a commit index.
+func (r replicas) works(newest api.Group, committed uint64) bool {
+	leader := newest.Leader
+	return committed > 0 && r[leader].Leader == leader && leader != "" &&
+		r.most(newest.Voters, func(g api.Group) bool { return g.Leader == leader && g.CommitIndex >= committed })
+}
+
+// most reports whether a majority of voters runs and meets a condition.
+func (r replicas) most(voters []string, meets func(api.Group) bool) bool {
+	count := 0
+	for _, id := range voters {
+		if g, runs := r[id]; runs && meets(g) {
+			count++
+		}
+	}
+	return count > len(voters)/2
+}
+
+// String lists the state of each replica.
+func (r replicas) String() (s string) {
+	for _, id := range slices.Sorted(maps.Keys(r)) {
+		if g := r[id]; g.Voters != nil {
+			s += fmt.Sprintf("[%s: leader %q, committed %d, voters %v]", id, g.Leader, g.CommitIndex, g.Voters)
+		}
+	}
+	return s
+}

@@ -1,0 +1,62 @@
+package cluster
+
+import (
+	"slices"
+	"time"
+
+	"warren/test/fault"
+)
+
+// armedWait is how long Heal waits for the events of armed faults. Replicas begin
+// to move about two seconds after a node has joined.
+const armedWait = 3 * time.Second
+
+func (c *Cluster) arm(f fault.Fault) {
+	c.journal.note("arm %v", f)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.armed = append(c.armed, f)
+}
+
+// fire begins the armed faults that wait for this event on m. The mutex is held.
+func (c *Cluster) fire(event fault.Event, m *machine) {
+	at := slices.Index(c.members, m)
+	if at < 0 { // it is joining, or retired
+		at = len(c.members) - 1
+	}
+	var waiting []fault.Fault
+	for _, f := range c.armed {
+		switch {
+		case f.When.Event != event:
+			waiting = append(waiting, f)
+		case f.When.Skip > 0:
+			f.When.Skip--
+			waiting = append(waiting, f)
+		default:
+			f.Node, f.Peer = f.Node+at, f.Peer+at
+			c.fired.Add(1)
+			c.work.Go(func() {
+				defer c.fired.Done()
+				if c.sleep(f.When.Delay) {
+					c.carryOut(f)
+				}
+			})
+		}
+	}
+	c.armed = waiting
+}
+
+// finishTriggered gives the armed faults a last chance, drops them, and waits for those that have begun.
+func (c *Cluster) finishTriggered() {
+	armed := func() bool {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		return len(c.armed) > 0
+	}
+	for end := time.Now().Add(armedWait); armed() && time.Now().Before(end) && c.sleep(pollEvery); {
+	}
+	c.mu.Lock()
+	c.armed = nil
+	c.mu.Unlock()
+	c.fired.Wait()
+}

@@ -1,0 +1,69 @@
+package cluster
+
+import (
+	"slices"
+	"strings"
+
+	"warren/test/fault"
+)
+
+// Lines of Raft's log. They show each step at the instant when it is taken, which polling cannot.
+// TestEachEventTriggersAFault and TestWatchedLinesHaveTheirAttributes fail if their text changes.
+const (
+	lineElected       = "raft: election won"
+	lineReconfiguring = "raft: updating configuration"
+	lineRestored      = "raft: snapshot restore progress"
+	lineInstalled     = "raft: Installed remote snapshot"
+)
+
+func isWatched(message string) bool {
+	return message == lineElected || message == lineReconfiguring || message == lineRestored || message == lineInstalled
+}
+
+// watchLine checks the invariants of Raft groups, and fires triggers.
+func (c *Cluster) watchLine(m *machine, p *process, l *logLine) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch l.message {
+	case lineElected:
+		c.fire(fault.Elected, m)
+	case lineReconfiguring:
+		c.checkVoters(m, l)
+		c.fire(fault.Reconfiguring, m)
+	case lineRestored:
+		c.checkRestore(m, p, l)
+	case lineInstalled:
+		c.fire(fault.Installed, m)
+	}
+}
+
+// checkVoters holds that a group replaces a voter before it drops one, unless an operator
+// removes that node from the cluster. The mutex is held.
+func (c *Cluster) checkVoters(leader *machine, l *logLine) {
+	if command := l.value("command"); command != "RemoveServer" && command != "DemoteVoter" {
+		return
+	}
+	staying := slices.DeleteFunc(slices.Clone(c.members), func(m *machine) bool { return m.leaving })
+	dropped := slices.IndexFunc(staying, func(m *machine) bool { return m.id == l.value("server-id") })
+	if voters := strings.Count(l.value("servers"), "Suffrage:Voter"); dropped >= 0 && voters < min(replication, len(staying)) {
+		c.violate("%s drops %s from group %s without an operator's command, which leaves %d voters", leader.name, staying[dropped].name, l.value("group"), voters)
+	}
+}
+
+// snapshot identifies a snapshot of a group.
+type snapshot struct{ group, index string }
+
+// restoresMax is how often a process may restore one snapshot while no fault lasts. A leader
+// sends it again if the response was lost, and a restart of Raft restores it, too.
+const restoresMax = 4
+
+// checkRestore holds that installing a snapshot gets a replica further. The mutex is held.
+func (c *Cluster) checkRestore(m *machine, p *process, l *logLine) {
+	if c.interfering() {
+		return
+	}
+	s := snapshot{l.value("group"), l.value("last-index")}
+	if p.restored[s]++; p.restored[s] > restoresMax {
+		c.violate("%s installs the snapshot at index %s of group %s again and again", m.name, s.index, s.group)
+	}
+}
