@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"regexp"
 	"slices"
 	"sync"
 	"testing"
@@ -129,6 +130,57 @@ func TestEachFaultHasItsEffectAndHeals(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestEachEventTriggersAFault(t *testing.T) {
+	limits := tuning.Limits{MetaSnapshotEntries: 2, MetaTrailingEntries: 1} // a new node needs a snapshot
+	simulate(t, Config{Seed: 1, Nodes: 1, Groups: 1, Limits: limits}, func(t *testing.T, c *Cluster) {
+		events := []fault.Event{fault.Elected, fault.Reconfiguring, fault.Installed}
+		for _, event := range events {
+			c.Inject(fault.Fault{Kind: fault.ClockJump, When: fault.Trigger{Event: event}})
+		}
+		c.Inject(fault.Fault{Kind: fault.Restart, Lasts: time.Second})
+		c.sleep(3 * time.Second)
+		c.Inject(fault.Fault{Kind: fault.Grow})
+		for _, event := range events {
+			if !slices.ContainsFunc(c.Disturbances(), func(d fault.Disturbance) bool { return d.Fault.When.Event == event }) {
+				t.Errorf("no fault has begun when a node was %s", event)
+			}
+		}
+	})
+}
+
+// TestWatchedLinesHaveTheirAttributes replays real lines in a state in which they are violations.
+func TestWatchedLinesHaveTheirAttributes(t *testing.T) {
+	limits := tuning.Limits{MetaSnapshotEntries: 2, MetaTrailingEntries: 1}
+	simulate(t, Config{Seed: 1, Nodes: 3, Groups: 1, Limits: limits}, func(t *testing.T, c *Cluster) {
+		left, m := c.member(0), c.member(1)
+		c.Inject(fault.Fault{Kind: fault.Restart, Node: 1})
+		c.Inject(fault.Fault{Kind: fault.Shrink, Peer: 1})
+		c.journal.mu.Lock()
+		lines := slices.Clone(c.journal.lines)
+		c.journal.mu.Unlock()
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		members, before := c.members, c.violations
+		c.members, c.violations, left.leaving = append(slices.Clone(members), left), nil, false
+		for _, l := range lines {
+			for range restoresMax + 1 {
+				switch l.message {
+				case lineReconfiguring:
+					c.checkVoters(m, &l)
+				case lineRestored:
+					c.checkRestore(m, m.process, &l)
+				}
+			}
+		}
+		for _, want := range []string{`drops node1 from group \d .* leaves 2 voters`, `snapshot at index \d+ of group 0 again`} {
+			if !slices.ContainsFunc(c.violations, regexp.MustCompile(want).MatchString) {
+				t.Errorf("no violation matches %q: %q", want, c.violations)
+			}
+		}
+		c.members, c.violations = members, before
+	})
 }
 
 func TestOverlappingFaults(t *testing.T) {

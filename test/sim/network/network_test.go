@@ -94,3 +94,19 @@ func TestAWriteWaitsForTheWindow(t *testing.T) {
 		}
 	})
 }
+
+func TestAWriteThatResetsItsConnectionIsLost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := New(1)
+		client, server, _ := connected(t, n)
+		n.Impair([]fault.Link{{From: 1, To: 2}}, Impairment{Reset: 1})
+		if _, err := io.WriteString(client, "lost"); err != nil {
+			t.Fatal(err)
+		}
+		for _, end := range []net.Conn{client, server} {
+			if got, err := io.ReadAll(end); len(got) > 0 || !errors.Is(err, syscall.ECONNRESET) {
+				t.Errorf("read %q and the error %v", got, err)
+			}
+		}
+	})
+}

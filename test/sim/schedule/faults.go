@@ -1,23 +1,97 @@
 package schedule
 
-import "warren/test/fault"
+import (
+	"time"
 
-// faults draws up to five faults, of one to three kinds. Logs that lag and restarts are drawn more
+	"warren/test/fault"
+)
+
+// faults draws the faults of a schedule: sometimes a sequence in which one fault prepares the
+// state for the next, and then independent ones.
+func (g *generator) faults(s *Schedule) (steps []Step) {
+	nodes := s.Nodes
+	switch {
+	case nodes == 1 && g.chance(0.7): // a cluster that has grown has old metadata with other members
+		if g.chance(0.4) {
+			steps = g.reaction(fault.Reconfiguring, nodes+1)
+		}
+		for range pick(g, 2, 2, 3) {
+			steps = append(steps, g.inject(fault.Draw(g.rnd, fault.Grow, nodes), 0.3))
+			nodes++
+		}
+		if g.chance(0.3) {
+			steps = append(steps, g.inject(fault.Draw(g.rnd, pick(g, fault.RestartLagging, fault.RestartAll), nodes), 0.7))
+		}
+	case nodes == 1:
+	case g.chance(0.07):
+		change := pick(g, fault.Grow, fault.Grow, fault.Grow, fault.Shrink, fault.Forget)
+		steps = append(g.reaction(fault.Reconfiguring, nodes+1), g.inject(fault.Draw(g.rnd, change, nodes), 0.7))
+	case g.chance(0.06):
+		steps = g.unevenRecovery(nodes)
+	case sendsSnapshots(s) && g.chance(0.3):
+		absence := fault.Draw(g.rnd, pick(g, fault.Kill, fault.Restart, fault.OutageInTurn), nodes)
+		absence.Lasts = max(absence.Lasts, time.Second)
+		steps = append(g.reaction(fault.Installed, nodes), g.inject(absence, 1))
+	case g.chance(0.06):
+		steps = append(g.reaction(fault.Elected, nodes), g.inject(fault.Draw(g.rnd, pick(g, fault.Kill, fault.Isolate, fault.KillAll), nodes), 0.7))
+	}
+	count := pick(g, 0, 1, 1, 2, 2, 3, 4, 5)
+	if len(steps) > 0 {
+		count /= 2
+	}
+	return append(steps, g.independentFaults(count, nodes)...)
+}
+
+// independentFaults draws faults of one to three kinds. Logs that lag and restarts are drawn more
 // often than the rest: other suites cover networks and disks well.
-func (g *generator) faults(nodes int) (steps []Step) {
+func (g *generator) independentFaults(count, nodes int) (steps []Step) {
 	favoured := []fault.Kind{fault.LagMetadata, fault.LagMetadata, fault.LagGroup, fault.RestartLagging, fault.RestartLagging, fault.Kill, fault.Restart}
 	var kinds []fault.Kind
 	for range 3 {
 		kinds = append(kinds, pick(g, pick(g, favoured...), pick(g, fault.Kinds()...)))
 	}
-	if nodes == 1 && g.chance(0.7) { // a cluster that has grown has old metadata with other members
-		for range pick(g, 2, 2, 3) {
-			steps = append(steps, Step{Op: Inject, Fault: fault.Draw(g.rnd, fault.Grow, nodes), Async: g.chance(0.3)})
-			nodes++
-		}
-	}
-	for range pick(g, 0, 1, 1, 2, 2, 3, 4, 5) {
-		steps = append(steps, Step{Op: Inject, Fault: fault.Draw(g.rnd, pick(g, kinds...), nodes), Async: g.chance(0.7)})
+	for range count {
+		steps = append(steps, g.inject(fault.Draw(g.rnd, pick(g, kinds...), nodes), 0.7))
 	}
 	return steps
+}
+
+// inject returns the step of a fault, which runs beside the next steps with a probability.
+func (g *generator) inject(f fault.Fault, async float64) Step {
+	return Step{Op: Inject, Fault: f, Async: g.chance(async)}
+}
+
+// reaction draws a fault that waits for an event. It comes before the fault that causes the event.
+func (g *generator) reaction(event fault.Event, nodes int) []Step {
+	likely := map[fault.Event][]fault.Kind{
+		fault.Reconfiguring: {fault.OutageInTurn, fault.OutageInTurn, fault.ApprovedOutage}, // replicas disagree on the members
+		fault.Installed:     {fault.ResetLinks, fault.ResetLinks, fault.PowerOff},           // the log is about to continue the snapshot
+		fault.Elected:       {fault.Outage, fault.Isolate, fault.PowerOff},                  // the leader has committed nothing yet
+	}
+	kind := pick(g, likely[event]...)
+	if g.chance(0.2) {
+		kind = pick(g, fault.Kinds()...)
+	}
+	f := fault.Draw(g.rnd, kind, nodes)
+	if f.When = fault.DrawTrigger(g.rnd, event); event != fault.Reconfiguring && g.chance(0.8) {
+		f.Node = 0 // that of the event
+	}
+	return []Step{{Op: Inject, Fault: f}}
+}
+
+// sendsSnapshots reports whether a short absence makes a replica of a queue group need a snapshot.
+func sendsSnapshots(s *Schedule) bool {
+	return s.Limits.QueueSnapshotEntries > 0 && s.Limits.QueueTrailingEntries > 0
+}
+
+// unevenRecovery loses a majority while a survivor is behind in some groups. The program waits
+// for the recovery: the model promises little about earlier messages.
+func (g *generator) unevenRecovery(nodes int) []Step {
+	loss := fault.Draw(g.rnd, fault.Recover, nodes)
+	survivor := loss.Node + nodes - 1
+	behind := fault.Fault{Kind: fault.HoldLink, Node: loss.Node + g.rnd.IntN(nodes-1), Peer: survivor, Lasts: 4 * time.Second}
+	if nodes > 3 && g.chance(0.5) {
+		behind = fault.Fault{Kind: fault.Kill, Node: survivor, Lasts: behind.Lasts}
+	}
+	return []Step{g.inject(behind, 1), g.inject(loss, 0)}
 }

@@ -44,7 +44,7 @@ func Generate(seed uint64) *Schedule {
 		s.Steps = append(s.Steps, program.setUp()...)
 		programs = append(programs, program.work())
 	}
-	s.Steps = append(s.Steps, g.interleave(programs, g.faults(s.Nodes))...)
+	s.Steps = append(s.Steps, g.interleave(programs, g.faults(s))...)
 	return s
 }
 

@@ -1,0 +1,29 @@
+package cluster
+
+import (
+	"testing"
+
+	"warren/management/api"
+)
+
+func TestCheckProgress(t *testing.T) {
+	abc, bcd := []string{"a", "b", "c"}, []string{"b", "c", "d"}
+	led := api.Group{Leader: "c", CommitIndex: 9, Voters: bcd}
+	for name, test := range map[string]struct {
+		c, d            api.Group // the replicas that run
+		approved, fails bool
+	}{
+		"a majority follows a leader":             {c: led, d: led},
+		"the follower is stuck":                   {c: led, d: api.Group{Leader: "c", CommitIndex: 5, Voters: bcd}, fails: true},
+		"the leader is down":                      {c: api.Group{Leader: "b", CommitIndex: 9, Voters: bcd}, d: api.Group{Leader: "b", CommitIndex: 9, Voters: bcd}, fails: true},
+		"a replica has missed a change":           {c: api.Group{CommitIndex: 5, Voters: abc}, d: api.Group{CommitIndex: 9, Voters: bcd}, fails: true},
+		"the change may be uncommitted":           {c: api.Group{CommitIndex: 9, Voters: abc}, d: api.Group{CommitIndex: 9, Voters: bcd}},
+		"no majority runs":                        {c: api.Group{CommitIndex: 9, Voters: abc}},
+		"no majority runs after an approved stop": {c: api.Group{CommitIndex: 9, Voters: abc}, approved: true, fails: true},
+	} {
+		all := map[string]api.Status{"c": {Groups: []api.Group{test.c}}, "d": {Groups: []api.Group{test.d}}}
+		if err := checkProgress(all, map[uint64]uint64{0: 9}, test.approved); (err != nil) != test.fails {
+			t.Errorf("%s: error %v", name, err)
+		}
+	}
+}
