@@ -19,6 +19,7 @@ type client struct {
 	schedule.Client
 	driver     *Driver
 	idle       <-chan struct{} // closed when the steps so far have ended
+	blocked    <-chan struct{} // the latest step that took too long to wait for; only Perform uses it
 	connection *connection     // nil while it has none
 }
 

@@ -83,12 +83,14 @@ func (d *Driver) Open() { d.command(schedule.Step{Op: schedule.AddVHost}) }
 // Perform starts a step after its pause, and returns when the next step may begin.
 func (d *Driver) Perform(s schedule.Step) {
 	pause(time.Duration(s.PauseMs) * time.Millisecond)
-	switch done := d.begin(s); {
+	done := d.begin(s)
+	switch c := d.clients[s.Client]; {
 	case s.Async:
 	case s.Op == schedule.Inject:
 		<-done
-	default:
-		await(done, stepWait)
+	case c.blocked != nil && !await(c.blocked, time.Microsecond): // the other clients go on during an outage
+	case !await(done, stepWait):
+		c.blocked = done
 	}
 }
 
