@@ -21,6 +21,7 @@ func (g *generator) actions() []action {
 		{prefetch, action{1, g.qos}},
 		{gets, action{3, g.get}},
 		{gets, action{1, g.settle}},
+		{gets, action{1, g.roundTrip}},
 		{directReplies, action{2, g.reply}},
 		{transactions, action{4, g.endTransaction}},
 		{clientFailures, action{2, g.disconnect}},
@@ -66,6 +67,12 @@ func (g *generator) publish() []Step {
 		return []Step{s, {Op: Commit}}
 	}
 	return []Step{s}
+}
+
+// roundTrip fetches and settles a message between two equal publishes.
+func (g *generator) roundTrip() []Step {
+	publish := g.publish()
+	return slices.Concat(publish, g.get(), publish)
 }
 
 func (g *generator) message() Message {
@@ -144,7 +151,7 @@ func (g *generator) consume() []Step {
 	}
 	if g.chance(0.4) { // a short-lived consumer, which ends while deliveries are in flight
 		end := pick(g, Step{Op: Cancel}, Step{Op: Cancel}, Step{Op: CloseChannel}, Step{Op: CloseConnection})
-		end.PauseMs = pick(g, 0, 0, 1, 3, 20)
+		end.PauseMs = pick(g, 0, 1, 2, 3, 4, 6, 20)
 		steps = append(steps, end)
 	}
 	return steps

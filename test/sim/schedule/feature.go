@@ -58,7 +58,7 @@ func (f feature) share() float64 {
 		return 0.8
 	case deadLetters, exchanges, prefetch, rejects, requeues:
 		return 0.55
-	case policies, gets, clientFailures, queueMoves, bursts:
+	case policies, deliveryLimits, largeMessages, autoAck, gets, clientFailures, queueMoves, bursts:
 		return 0.4
 	case vhostDeletion, historyExchanges, consumerTimeouts:
 		return 0.08

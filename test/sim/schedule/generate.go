@@ -3,8 +3,10 @@ package schedule
 import (
 	"math/rand/v2"
 	"slices"
+	"time"
 
 	"warren/internal/tuning"
+	"warren/test/fault"
 )
 
 // generator holds the choices for the program of one vhost.
@@ -134,16 +136,35 @@ func (g *generator) interleave(programs [][][]Step, faults []Step) (steps []Step
 	}
 	places := make([]int, len(faults))
 	for i := range places {
-		if places[i] = g.rnd.IntN(len(steps) + 1); i > 0 && g.chance(0.3) {
+		if places[i] = g.place(steps); i > 0 && g.chance(0.3) {
 			places[i] = places[i-1] // the two faults overlap
 		}
 	}
 	slices.Sort(places)
 	for i, f := range faults {
-		f.PauseMs = g.pause()
+		if f.PauseMs = g.pause(); g.chance(0.5) { // it begins in the middle of the step before it
+			before := &steps[places[i]+i-1]
+			before.Async, f.PauseMs = before.Async || before.Op != Inject, g.rnd.IntN(1+pick(g, 4, 20))
+		}
+		if lag := &f.Fault; (lag.Kind == fault.LagMetadata || lag.Kind == fault.LagGroup) && g.chance(0.6) {
+			// It lasts for most of the programs, which then work with one stale node.
+			f.Async, lag.Lasts = true, time.Duration(2000+g.rnd.IntN(4000))*time.Millisecond
+			lag.Amount = pick(g, lag.Lasts, 700*time.Millisecond, 100*time.Millisecond)
+		}
 		steps = slices.Insert(steps, places[i]+i, f)
 	}
 	return steps
+}
+
+// place returns an index for a fault. It prefers the places after steps that take several commits.
+func (g *generator) place(steps []Step) int {
+	at := g.rnd.IntN(len(steps))
+	for range pick(g, 0, 3, 10) {
+		if op := steps[at].Op; !op.IsCommand() && op != DeleteQueue && op != Settle {
+			at = g.rnd.IntN(len(steps))
+		}
+	}
+	return at + 1
 }
 
 // pause is mostly 0 or about as long as a commit, so that steps race, and sometimes longer than a TTL.

@@ -16,7 +16,7 @@ func (g *generator) settings(queue string) Table {
 		t["message-ttl"] = pick(g, 0, 20, 200, 1000, 3000)
 	}
 	if g.uses(selfDeletingQueues, 0.35) {
-		t["expires"] = pick(g, 300, 1000, 3000)
+		t["expires"] = pick(g, 300, 1000, 3000, 60_000)
 	}
 	if g.uses(lengthLimits, 0.5) {
 		g.addLength(t, "drop-head")
