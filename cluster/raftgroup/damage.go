@@ -274,19 +274,18 @@ func (w *watchedStable) SetUint64(k []byte, v uint64) error {
 	return err
 }
 
-// firstRun starts Raft over stores that were just opened. It refuses a state
-// that does not reach what a snapshot, damaged by now, once stood for.
+// firstRun starts Raft over stores that were just opened. Raft falls back to an older snapshot if it
+// cannot restore the newest, so the end of the replica is checked again.
 func (g *Group) firstRun() error {
-	newest, err := g.stores.snapshots.Newest()
+	newest, err := g.stores.snapshots.Newest() // first: a leader may send one as soon as Raft runs
 	if err != nil {
 		return err
 	}
 	if err := g.startRun(false); err != nil {
 		return damaged(errors.Join(err, g.fsm.refused))
 	}
-	if last := g.raft.Load().LastIndex(); last < newest {
+	if err = checkEnd(g.raft.Load().LastIndex(), newest); err != nil {
 		g.endRun(true)
-		return fmt.Errorf("%w: a snapshot up to entry %d cannot be read, and the log ends at %d", ErrDamaged, newest, last)
 	}
-	return nil
+	return err
 }

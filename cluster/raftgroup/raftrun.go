@@ -179,6 +179,9 @@ func (g *Group) restartInPlace(why restartReason) {
 	// Of a snapshot that was sent, and that there was no time to restore, the next
 	// run would think that the Machine has it.
 	err := g.stores.snapshots.Discard(true)
+	if err == nil {
+		err = g.stores.check()
+	}
 	if err == nil && why.wipeLog {
 		err = damaged(g.stores.wipeLog())
 	}

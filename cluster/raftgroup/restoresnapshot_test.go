@@ -171,6 +171,14 @@ func TestARestartInPlaceTakesNoSnapshotForAppliedThatWasNotRestored(t *testing.T
 	}
 }
 
+// spoilNewestSnapshot makes the description of a replica's newest snapshot unreadable.
+func spoilNewestSnapshot(t *testing.T, n *memNode) {
+	t.Helper()
+	list, err := n.group.stores.snapshots.List()
+	clustertest.Must(t, err)
+	clustertest.Must(t, os.Truncate(filepath.Join(Folder(n.dir).Dir(testGroup), snapshotsDir, list[0].ID, "meta.json"), 20))
+}
+
 // Raft falls back to the snapshot before, and panics if the log does not reach back to that one.
 func TestARestartInPlaceWithoutTheNewestSnapshotEndsTheReplicaAndNotTheProcess(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
@@ -179,10 +187,22 @@ func TestARestartInPlaceWithoutTheNewestSnapshotEndsTheReplicaAndNotTheProcess(t
 			c.mustProposeMany(l, "more than the log keeps ", 2*trailingEntries)
 			clustertest.Must(t, l.group.Snapshot(t.Context()))
 		}
-		list, err := l.group.stores.snapshots.List()
-		clustertest.Must(t, err)
-		clustertest.Must(t, os.Truncate(filepath.Join(Folder(l.dir).Dir(testGroup), snapshotsDir, list[0].ID, "meta.json"), 20))
+		spoilNewestSnapshot(t, l)
 		l.group.leaders.requestRestart(restartReason{why: "test"})
 		c.eventually("the replica to be damaged", func() bool { return l.group.Damaged() != nil })
+	})
+}
+
+// The log is whole from the snapshot before, but ends earlier than the entries that the replica has acknowledged.
+func TestARestartInPlaceWithoutTheLeadersSnapshotEndsTheReplicaAndNotTheProcess(t *testing.T) {
+	clustertest.Bubble(t, func(t *testing.T) {
+		c, leader, late := lagged(t)
+		clustertest.Must(t, c.open(late))
+		c.converged(leader)
+		spoilNewestSnapshot(t, late)
+		late.group.leaders.requestRestart(restartReason{why: "test"})
+		clustertest.Pause(time.Millisecond)
+		c.mustPropose(leader, "after the snapshot")
+		c.eventually("the replica to be damaged", func() bool { return late.group.Damaged() != nil })
 	})
 }

@@ -78,3 +78,25 @@ func TestGoingOnAloneCanBeCutOffAnywhere(t *testing.T) {
 		}
 	})
 }
+
+// The other groups of the node can be recovered only if this one has a Standing, and it must not be chosen to go on.
+func TestAReplicaWithoutItsNewestSnapshotIsUnfit(t *testing.T) {
+	t.Parallel() // it waits for disks most of its time
+	clustertest.Bubble(t, func(t *testing.T) {
+		c, leader, late := lagged(t)
+		clustertest.Must(t, c.open(late))
+		c.converged(leader)
+		c.net.isolate(late.id, true)
+		c.mustProposeMany(leader, "more than the log keeps ", 2*trailingEntries)
+		clustertest.Must(t, leader.group.Snapshot(t.Context()))
+		for _, n := range []*memNode{late, leader} { // one log ends before the snapshot, and one begins too late
+			spoilNewestSnapshot(t, n)
+			c.close(n)
+			offline(t, n, func(_ Environment, was Standing, _ *slog.Logger) {
+				if was.Unfit == "" {
+					t.Errorf("%s is fit, with entries up to %d", n.id, was.LastIndex)
+				}
+			})
+		}
+	})
+}

@@ -109,19 +109,38 @@ func (s *groupStores) openLog(env Environment, dir string, gid uint64, meta bool
 	return nil
 }
 
-// check refuses a log that has lost its beginning, or has a gap, while there is no
-// snapshot to stand for that: acknowledged entries are missing. What a snapshot
-// has to stand for is looked at when it is restored.
+// check refuses stores that lack acknowledged entries: the log has to continue the newest snapshot that is
+// listed, and the two have to reach every snapshot that is unreadable by now. A snapshot's state is checked when it
+// is restored.
 func (s *groupStores) check() error {
-	list, err := s.snapshots.List()
-	if err != nil || len(list) > 0 {
+	_, base, err := s.begun()
+	if err != nil {
 		return err
 	}
 	first, err := s.log.WholeFrom()
-	if err == nil && first > 1 {
-		return fmt.Errorf("entries before %d are missing, and there is no snapshot: %w", first, ErrDamaged)
+	if err != nil {
+		return err
 	}
-	return err
+	if first > base+1 {
+		return fmt.Errorf("entries before %d are missing, and no readable snapshot covers them: %w", first, ErrDamaged)
+	}
+	last, err := s.log.LastIndex()
+	if err != nil {
+		return err
+	}
+	newest, err := s.snapshots.Newest()
+	if err != nil {
+		return err
+	}
+	return checkEnd(max(last, base), newest)
+}
+
+// checkEnd refuses a replica whose last entry is before its newest snapshot, which cannot be read then.
+func checkEnd(last, newest uint64) error {
+	if last < newest {
+		return fmt.Errorf("%w: a snapshot up to entry %d cannot be read, and the log ends at %d", ErrDamaged, newest, last)
+	}
+	return nil
 }
 
 // bootstrap writes what a group begins with, its members, into stores that have
