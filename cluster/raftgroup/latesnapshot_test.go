@@ -67,3 +67,38 @@ func TestASnapshotThatAFollowerHasPassedDoesNotUndoAMembershipChange(t *testing.
 		c.mustPropose(c.leader(muted), "by two of three")
 	})
 }
+
+// Raft takes the snapshot that was finished last for its newest, and needs that one to name the entry before its log.
+func TestAReplicaLeadsWhoseOwnSnapshotWasOvertakenByItsLeaders(t *testing.T) {
+	clustertest.Bubble(t, func(t *testing.T) {
+		c, leader := runningCluster(t, 3, 3, false)
+		late, third := c.others(leader)[0], c.others(leader)[1]
+		writing, finish := make(chan struct{}), make(chan struct{})
+		c.dress = func(n *memNode) Machine { return slowSnapshots{n.machine, writing, finish} }
+		c.close(late)
+		clustertest.Must(t, c.open(late))
+		c.mustPropose(leader, "in its own snapshot")
+		c.converged(leader)
+		taken := make(chan error)
+		go func() { taken <- late.group.Snapshot(t.Context()) }()
+		<-writing
+		c.net.isolate(late.id, true)
+		c.mustProposeMany(leader, "more than the log keeps ", 2*trailingEntries)
+		clustertest.Must(t, leader.group.Snapshot(t.Context()))
+		clustertest.Pause(time.Minute) // the request that was built before the log was cut has failed
+		c.net.isolate(late.id, false)
+		clustertest.Pause(time.Minute) // the leader sends its snapshot
+		close(finish)
+		clustertest.Must(t, <-taken)
+		c.converged(leader)
+		if has, want := late.group.LastIndex(), leader.group.LastIndex(); has != want { // as a leader it would send its snapshot without end
+			t.Fatalf("Raft takes entry %d for the replica's last, which has all up to %d", has, want)
+		}
+
+		c.net.isolate(third.id, true)
+		c.mustPropose(leader, "on two replicas") // so only the late one can be elected
+		c.net.isolate(leader.id, true)
+		c.net.isolate(third.id, false)
+		c.mustPropose(c.leader(late), "by two of three")
+	})
+}

@@ -50,6 +50,7 @@ func (g *Group) startRun(replay bool) error {
 	run.pacer.Reach = func(commit uint64) uint64 { return g.reach(commit, g.env.aheadTold()) }
 	run.pacer.Trim, run.pacer.Stamp = g.skipSnapshotted, g.stampOf
 	run.pacer.Check = func(cmd any, prev time.Time) error { return g.checkHistory(run, cmd, prev) }
+	run.pacer.Snapshotting = make(chan struct{}, 1)
 	g.wipeDue.Store(false)
 	run.transport.SetPacer(&run.pacer)
 	run.transport.Promised().MetBehind = g.CheckLeader

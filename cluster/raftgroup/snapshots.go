@@ -122,7 +122,15 @@ func (g *Group) snapshotNow(ctx context.Context, r *groupRaft) error {
 	if err := g.keepTrailing(r); err != nil {
 		return fmt.Errorf("snapshot group %d: %w", g.gid, err)
 	}
+	select {
+	case r.pacer.Snapshotting <- struct{}{}: // until Raft has answered, or this run has ended
+	case <-r.ended:
+		return ErrClosed
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 	err := r.ask(ctx, func() raft.Future { return r.Raft.Snapshot() }, func(err error) {
+		<-r.pacer.Snapshotting
 		if err == nil {
 			g.snapshots.taken.Add(1)
 			g.noteNewest()

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"errors"
 	"sync/atomic"
 	"time"
 
@@ -19,6 +20,10 @@ type Pacer struct {
 	Stamp func(index uint64) time.Time
 	// Trim, if set, removes from a request what Raft cannot compare with its log and need not.
 	Trim func(a *raft.AppendEntriesRequest)
+	// Snapshotting, if set, has room for one value, and is full while Raft takes or installs a snapshot. Raft
+	// v1.8.0 does the two side by side, and takes the one that ends last for its newest. After its own, older one it
+	// could not name the entry before its log: as a leader it would send a follower the same snapshot without end.
+	Snapshotting chan struct{}
 	// Committed is an entry that is committed, and was the leader's when this log had
 	// it, as all before it: it may be told with any request and in any term. That
 	// is read by others.
@@ -39,6 +44,23 @@ func (p *Pacer) Pass(rpc raft.RPC, send func(raft.RPC) raft.RPCResponse) raft.RP
 	case *raft.InstallSnapshotRequest:
 		if r, has := p.hasPassed(c, send); has {
 			return r
+		}
+		return p.install(rpc, send)
+	}
+	return send(rpc)
+}
+
+var errSnapshotting = errors.New("this replica is taking a snapshot of its own")
+
+// install passes a leader's snapshot, unless Raft is taking one. To wait for that would hold up votes and
+// heartbeats; a refusal changes nothing, and the leader tries again.
+func (p *Pacer) install(rpc raft.RPC, send func(raft.RPC) raft.RPCResponse) raft.RPCResponse {
+	if p.Snapshotting != nil {
+		select {
+		case p.Snapshotting <- struct{}{}:
+			defer func() { <-p.Snapshotting }()
+		default:
+			return raft.RPCResponse{Error: errSnapshotting}
 		}
 	}
 	return send(rpc)
