@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"warren/fsm/meta"
+	"warren/mq"
 	"warren/node/groups"
 	"warren/node/listener"
 )
@@ -155,4 +156,21 @@ func TestAFounderThatWasLostBeforeItServedIsForgotten(t *testing.T) {
 	await(t, "it to have no vote", func() bool {
 		return !slices.Contains(voters(t, []*running{one, two}, groups.Metadata), lost.cluster.ID())
 	})
+}
+
+// The operations that remove a node name all remaining replicas of its groups, as of the View that they were made of.
+func TestNodesThatAreForgottenAtOnceAreBothTakenOutOfTheirGroup(t *testing.T) {
+	t.Parallel() // it waits most of its time
+	n := start(t, alone(t, "one")).awaitReady()
+	self := mq.NodeID(n.cluster.ID())
+	propose := func(ops ...meta.Op) {
+		if err := n.groups.Propose(t.Context(), ops...); err != nil {
+			t.Fatal(err)
+		}
+	}
+	propose(meta.NodePut{ID: "a", Name: "a"}, meta.NodePut{ID: "b", Name: "b"}, meta.GroupSet{ID: 1, Replicas: []mq.NodeID{self, "a", "b"}})
+	before := n.broker.View()
+	propose(before.ForgetNode("a")...)
+	propose(before.ForgetNode("b")...)
+	await(t, "the group to be without both", func() bool { return slices.Equal(n.broker.View().Group(1).Replicas, []mq.NodeID{self}) })
 }

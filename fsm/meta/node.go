@@ -132,12 +132,21 @@ const forgottenPrefix = "forgotten_node/"
 // waits for a node that is no member any more.
 func (v *View) ForgetNode(id mq.NodeID) []Op {
 	ops := []Op{NodeRemove{ID: id}, SettingPut{Name: forgottenPrefix + string(id), Value: "1"}}
+	return slices.Concat(ops, v.dropReplicas(func(r mq.NodeID) bool { return r == id }), EndMaintenance(id))
+}
+
+// DropForgottenReplicas are the operations that take removed nodes out of all groups. A GroupSet names all
+// replicas and expects no state, so one that was decided before a removal and committed after it brings the
+// node back. A removal is never undone, so this is right in every later View.
+func (v *View) DropForgottenReplicas() []Op { return v.dropReplicas(v.IsForgotten) }
+
+func (v *View) dropReplicas(drop func(mq.NodeID) bool) (ops []Op) {
 	for _, g := range v.Groups() {
-		if left := slices.DeleteFunc(slices.Clone(g.Replicas), func(r mq.NodeID) bool { return r == id }); len(left) < len(g.Replicas) {
-			ops = append(ops, GroupSet{ID: g.ID, Replicas: left})
+		if slices.ContainsFunc(g.Replicas, drop) {
+			ops = append(ops, GroupSet{ID: g.ID, Replicas: slices.DeleteFunc(slices.Clone(g.Replicas), drop)})
 		}
 	}
-	return append(ops, EndMaintenance(id)...)
+	return ops
 }
 
 // IsForgotten reports whether a node was removed for good.
