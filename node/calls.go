@@ -26,7 +26,7 @@ const (
 // answer says what this node does with the requests of others. Before the
 // cluster starts.
 func (n *Node) answer() {
-	n.cluster.OnJoin(n.groups.Admit)
+	n.cluster.OnJoin(n.admit)
 	n.cluster.OnCall(callApplied, n.groups.OnApplied)
 	n.cluster.OnCall(callConnections, n.onConnections)
 	n.cluster.OnCall(callCloseConnection, n.onCloseConnection)

@@ -2,9 +2,11 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
+	"warren/cluster/member"
 	"warren/node/recovery"
 )
 
@@ -19,6 +21,17 @@ func recovering(dir string) (*recovery.Plan, error) {
 
 // recovered reports whether the metadata have all changes of a recovery, or there was none.
 func (n *Node) recovered() bool { return n.recovery == nil || n.recovery.Done(n.broker.View()) }
+
+var errRecovering = errors.New("the cluster is finishing a recovery")
+
+// admit lets a node join once this one is recovered. A new node has no plan: it would accept clients too early
+// (see awaitRecovery), and would not finish the recovery as the metadata leader.
+func (n *Node) admit(ctx context.Context, who member.Joiner) error {
+	if !n.recovered() {
+		return errRecovering
+	}
+	return n.groups.Admit(ctx, who)
+}
 
 // recover finishes what warren recover has begun.
 func (n *Node) recover(ctx context.Context) error {

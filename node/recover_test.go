@@ -34,7 +34,7 @@ func TestTheLastOfFourNodesGoesOnAlone(t *testing.T) {
 	}
 
 	four := nodes[3]
-	plan := recoverAlone(t, four.cfg.DataDir)
+	plan := recoverFrom(t, four.cfg.DataDir)
 	four = start(t, four.cfg).awaitReady()
 	await(t, "the recovery to be over", func() bool {
 		kept, _ := filepath.Glob(filepath.Join(four.cfg.DataDir, "recovered-*.json"))
@@ -95,32 +95,44 @@ func TestANodeDoesNotStartInTheMiddleOfARecovery(t *testing.T) {
 	}
 }
 
-// recoverAlone runs warren recover on a stopped node that is the only survivor.
-func recoverAlone(t *testing.T, dir string) *recovery.Plan {
+// recoverFrom runs warren recover on stopped nodes that are the only survivors.
+func recoverFrom(t *testing.T, dirs ...string) (plan *recovery.Plan) {
 	t.Helper()
 	fatal, log := func(err error) { t.Error(err) }, newLog(t)
-	report, err := recovery.Look(t.Context(), dir, fatal, log)
+	var reports []recovery.Report
+	for _, dir := range dirs {
+		report, err := recovery.Look(t.Context(), dir, fatal, log)
+		if err != nil {
+			t.Fatal(err)
+		}
+		reports = append(reports, report)
+	}
+	plan, err := recovery.Decide(reports)
 	if err != nil {
 		t.Fatal(err)
 	}
-	plan, err := recovery.Decide([]recovery.Report{report})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := recovery.CarryOut(t.Context(), dir, report, plan, fatal, log); err != nil {
-		t.Fatal(err)
+	for i, dir := range dirs {
+		if err := recovery.CarryOut(t.Context(), dir, reports[i], plan, fatal, log); err != nil {
+			t.Fatal(err)
+		}
 	}
 	return plan
+}
+
+// loseReplica marks a replica of a stopped node as damaged.
+func (r *running) loseReplica(id mq.GroupID) {
+	r.t.Helper()
+	if _, err := r.cluster.Rebuild(uint64(id), errors.New("lost")); err != nil {
+		r.t.Fatal(err)
+	}
 }
 
 // loseGroup stops a node, and recovers it without the only replica of a group.
 func (r *running) loseGroup(id mq.GroupID) {
 	r.t.Helper()
 	r.stop()
-	if _, err := r.cluster.Rebuild(uint64(id), errors.New("lost")); err != nil {
-		r.t.Fatal(err)
-	}
-	recoverAlone(r.t, r.cfg.DataDir)
+	r.loseReplica(id)
+	recoverFrom(r.t, r.cfg.DataDir)
 }
 
 func (r *running) awaitRecovered() *running {
@@ -167,4 +179,23 @@ func TestAGroupThatIsLostTwiceBeginsAgainTwice(t *testing.T) {
 		n.loseGroup(1)
 		n = start(t, n.cfg).awaitRecovered()
 	}
+}
+
+// A new node has no plan that would keep it from accepting clients.
+func TestAMessageThatANewNodeConfirmsDuringARecoveryIsKept(t *testing.T) {
+	t.Parallel() // it waits most of its time
+	n := start(t, alone(t, "one")).awaitReady()
+	declare(t, n.channel(), "q")
+	n.loseGroup(n.broker.View().Queue("/", "q").Group)
+
+	n = start(t, n.cfg)
+	await(t, "a leader of the metadata", func() bool { return n.leadsMetadata() > 0 })
+	cfg := joining(t, "new")
+	cfg.Join = []string{n.cluster.Advertised()} // the metadata still have its former port
+	added := start(t, cfg)
+	await(t, "clients to be admitted", added.serving.Load)
+	ch := added.channel()
+	publish(t, ch, "q", "first")
+	n.awaitRecovered()
+	get(t, ch, "q")
 }
