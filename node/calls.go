@@ -21,6 +21,7 @@ const (
 	callRefusals                              // what it has not let somebody do
 	callExpelled                              // whether the one who asks was removed from the cluster
 	callOutside                               // or from a group
+	callRecovering                            // whether it has a plan of a recovery
 )
 
 // answer says what this node does with the requests of others. Before the
@@ -40,6 +41,7 @@ func (n *Node) answer() {
 	n.cluster.OnCall(callRefusals, n.onRefusals)
 	n.cluster.OnCall(callExpelled, n.onExpelled)
 	n.cluster.OnCall(callOutside, n.groups.OnOutside)
+	n.cluster.OnCall(callRecovering, n.onRecovering)
 }
 
 var errMalformed = errors.New("malformed request or answer")

@@ -2,11 +2,14 @@ package node
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
 
 	"warren/cluster/member"
+	"warren/cluster/rpc"
+	"warren/node/groups"
 	"warren/node/recovery"
 )
 
@@ -38,7 +41,7 @@ func (n *Node) recover(ctx context.Context) error {
 	if n.recovery == nil || n.recorded {
 		return nil
 	}
-	if n.broker.Metadata().Leads() {
+	if n.finishes(ctx) {
 		if _, err := n.Current(ctx); err != nil { // the Views that Finish reads are at least as new
 			return err
 		}
@@ -55,6 +58,29 @@ func (n *Node) recover(ctx context.Context) error {
 		n.slog.Warn("the cluster goes on without the nodes that were lost", "record", path)
 	}
 	return err
+}
+
+// finishes reports whether it is for this node to finish its plan. That is the metadata leader's task, so that
+// one node does it at a time. But older builds drop a plan without lost nodes, finished or not, and leave no note in
+// the metadata: under a leader that has no plan, or cannot say, such a plan would never be done.
+func (n *Node) finishes(ctx context.Context) bool {
+	if n.broker.Metadata().Leads() {
+		return true
+	}
+	leader, _, ok := n.groups.Get(groups.Metadata).Leader()
+	if !ok || leader == n.cluster.ID() || len(n.recovery.Lost) > 0 {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, tendEvery)
+	defer cancel()
+	var hasPlan bool
+	err := n.ask(ctx, leader, callRecovering, struct{}{}, &hasPlan)
+	var remote *rpc.RemoteError
+	return err == nil && !hasPlan || errors.As(err, &remote) && remote.Unknown()
+}
+
+func (n *Node) onRecovering(context.Context, string, []byte) ([]byte, error) {
+	return json.Marshal(n.recovery != nil)
 }
 
 // awaitRecovery waits until the node is recovered, or ctx ends. Clients must not connect earlier: a recovery

@@ -7,11 +7,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"warren/fsm/meta"
 	"warren/mq"
+	"warren/node/groups"
 	"warren/node/recovery"
 )
 
@@ -198,4 +200,25 @@ func TestAMessageThatANewNodeConfirmsDuringARecoveryIsKept(t *testing.T) {
 	publish(t, ch, "q", "first")
 	n.awaitRecovered()
 	get(t, ch, "q")
+}
+
+// Older builds take a plan without lost nodes for done at once, and leave no note of it in the metadata.
+func TestASurvivorFinishesARecoveryThatTheLeaderHasDropped(t *testing.T) {
+	t.Parallel() // it waits most of its time
+	configs := founders(t, "one", "two")
+	one, two := start(t, configs[0]), start(t, configs[1])
+	declare(t, one.awaitReady().channel(), "q")
+	two.awaitReady().stop()
+	one.stop()
+	lost := one.broker.View().Queue("/", "q").Group
+	one.loseReplica(lost)
+	two.loseReplica(lost)
+	two.loseReplica(groups.Metadata) // so the other one leads them
+	recoverFrom(t, one.cfg.DataDir, two.cfg.DataDir)
+	if _, err := recovery.Finished(one.cfg.DataDir, time.Now()); err != nil {
+		t.Fatal(err)
+	}
+
+	start(t, one.cfg)
+	publish(t, start(t, two.cfg).awaitRecovered().channel(), "q", "first")
 }

@@ -13,7 +13,7 @@ import (
 const membersMax = 3
 
 // Finish changes the metadata once the survivors run: the lost nodes are no members any more, and queues that
-// nothing is left of are declared again, empty. The metadata leader calls it. It can be called again after any
+// nothing is left of are declared again, empty. One survivor calls it. It can be called again after any
 // part of it; what is declared anew has an id that is newer than the plan. Once it is Done it changes nothing.
 func (p *Plan) Finish(ctx context.Context, view func() *meta.View, propose func(context.Context, ...meta.Op) error) error {
 	if p.Done(view()) {
