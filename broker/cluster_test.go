@@ -10,6 +10,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -49,6 +50,8 @@ type testNode struct {
 	buffers buffer.Pool
 	pager   *segment.Pager // nil: bodies stay in memory
 	disk    *vfs.Mem       // of pager
+
+	unleased atomic.Bool // it has no lease on any group that it leads
 
 	mu     sync.Mutex
 	cond   *sync.Cond
@@ -225,7 +228,7 @@ type testReplica struct {
 	node *testNode
 }
 
-func (s testReplica) Lease() bool { return true }
+func (s testReplica) Lease() bool { return !s.node.unleased.Load() }
 
 func (s testReplica) TransferTo(_ context.Context, node string) error {
 	to := s.log.cluster.node(mq.NodeID(node))

@@ -16,19 +16,24 @@ import (
 
 // Stat asks the leader of a queue for its counts.
 func (h *Home) Stat(ctx context.Context, q *meta.Queue) (peer.QueueStat, error) {
-	return h.stat(ctx, q, false)
+	return h.stat(ctx, q, false, false)
 }
 
 // Declared is Stat for somebody who declares a queue again, which counts as its use.
 func (h *Home) Declared(ctx context.Context, q *meta.Queue) (peer.QueueStat, error) {
-	return h.stat(ctx, q, true)
+	return h.stat(ctx, q, true, false)
 }
 
-func (h *Home) stat(ctx context.Context, q *meta.Queue, use bool) (peer.QueueStat, error) {
+// Deleting is Stat before a deletion: the leader responds once the log has the queue's dead letters.
+func (h *Home) Deleting(ctx context.Context, q *meta.Queue) (peer.QueueStat, error) {
+	return h.stat(ctx, q, false, true)
+}
+
+func (h *Home) stat(ctx context.Context, q *meta.Queue, use, deleting bool) (peer.QueueStat, error) {
 	if err := h.answered(ctx, h.groupOf(q)); err != nil {
 		return peer.QueueStat{}, err
 	}
-	r, err := h.CallQueue(ctx, peer.CallStat, q, fields.AppendBool(nil, use))
+	r, err := h.CallQueue(ctx, peer.CallStat, q, fields.AppendBool(fields.AppendBool(nil, use), deleting))
 	if err != nil {
 		return peer.QueueStat{}, err
 	}

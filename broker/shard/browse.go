@@ -33,10 +33,6 @@ func (s *Replica) browse(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 		a.Fail(peer.ErrFrame)
 		return
 	}
-	if !s.lead.opened { // not known yet what clients hold
-		a.TryAgain()
-		return
-	}
 	select {
 	case s.lookers <- struct{}{}:
 		go s.look(a, &looking{lead: s.lead, id: rec.ID, ask: ask, began: time.Now()}) // ends with its bounds

@@ -49,8 +49,8 @@ func (s *Replica) deleteIf(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 		a.Fail(peer.ErrFrame)
 		return
 	}
-	if !l.opened || r.ifUnused && !s.knowsAll(s.host.View(), s.queue(rec)) {
-		a.TryAgain() // not known yet what is checked out, or who consumes
+	if r.ifUnused && !s.knowsAll(s.host.View(), s.queue(rec)) {
+		a.TryAgain() // not all consumers are known yet
 		return
 	}
 	r.q = s.queue(rec)

@@ -51,23 +51,16 @@ func (s *Replica) serve(a peer.Request, kind byte, id mq.QueueID, p *fields.Read
 		a.TryAgain() // whoever asks looks where it is
 	case rec.Keeper != meta.NoKeeper:
 		s.serveKept(a, kind, rec, p)
+	case kind == peer.CallStat:
+		s.count(a, rec, p)
+	case (kind == peer.CallPurge || kind == peer.CallRemove || kind == peer.CallBrowse) && !s.upToDate():
+		a.TryAgain()
 	case kind == peer.CallAttach:
 		s.attach(a, rec, p)
 	case kind == peer.CallDetach:
 		s.detach(a, rec, p)
 	case kind == peer.CallGet:
 		s.get(a, rec, p)
-	case kind == peer.CallStat:
-		if q := s.lead.queues[id]; q != nil && q.unused {
-			a.TryAgain() // until it is deleted: then whoever declares it makes a new one
-			return
-		}
-		if p.More() && p.Bool() { // somebody declares it again
-			s.usedNow(s.queue(rec))
-		}
-		st := s.stat(id)
-		answer := fields.AppendUint(fields.AppendUint(fields.AppendUint(nil, st.Ready), st.Unacked), uint64(st.Consumers))
-		a.OK(fields.AppendUint(fields.AppendUint(answer, uint64(st.SingleActive.Run)), uint64(st.SingleActive.Consumer)))
 	case kind == peer.CallPurge:
 		s.purge(a, rec)
 	case kind == peer.CallBrowse:
@@ -79,6 +72,28 @@ func (s *Replica) serve(a peer.Request, kind byte, id mq.QueueID, p *fields.Read
 	default:
 		a.Fail(peer.ErrFrame)
 	}
+}
+
+// upToDate reports whether this leader knows the messages and consumers that its queues have now: the
+// resumes are in, and no other node can have committed more.
+func (s *Replica) upToDate() bool { return s.lead.opened && s.log.Lease() }
+
+// count responds with the counts of a queue.
+func (s *Replica) count(a peer.Request, rec *meta.Queue, p *fields.Reader) {
+	if q := s.lead.queues[rec.ID]; q != nil && q.unused {
+		a.TryAgain() // until it is deleted: then a declare makes a new one
+		return
+	}
+	if p.More() && p.Bool() { // a declare is a use, also while it has to wait
+		s.usedNow(s.queue(rec))
+	}
+	if !s.upToDate() {
+		a.TryAgain()
+		return
+	}
+	st := s.stat(rec.ID)
+	answer := fields.AppendUint(fields.AppendUint(fields.AppendUint(nil, st.Ready), st.Unacked), uint64(st.Consumers))
+	a.OK(fields.AppendUint(fields.AppendUint(answer, uint64(st.SingleActive.Run)), uint64(st.SingleActive.Consumer)))
 }
 
 // pause stops the deliveries to a consumer if a CallAttach says so, wherever the leader keeps the
@@ -209,11 +224,7 @@ func (q *ledQueue) askAgain(node mq.NodeID) {
 // checked out.
 func (s *Replica) purge(a peer.Request, rec *meta.Queue) {
 	l, st := s.lead, s.state.Queue(rec.ID)
-	switch {
-	case !l.opened:
-		a.TryAgain() // not known yet what is checked out
-		return
-	case st == nil:
+	if st == nil {
 		a.OK(fields.AppendUint(nil, 0))
 		return
 	}

@@ -16,6 +16,7 @@ type waiter struct {
 	dispatch bool   // the dispatch that is due, and then
 	reserved mq.Seq // the commit of this delivered high-water mark
 	exits    bool   // the decisions on the messages that are withdrawn by then
+	decided  bool   // those decisions, even if the metadata cannot be confirmed for long
 	record   bool   // the commit of the handovers that these begin
 
 	committing bool // its barrier is in flight
@@ -33,9 +34,13 @@ func (s *Replica) postpone(q *ledQueue, a peer.Request, kind byte, body []byte) 
 	switch kind {
 	case peer.CallStat, peer.CallPurge, peer.CallBrowse, peer.CallMove, peer.CallRemove:
 		w.returns, w.exits = q.returning.proposed, true
-		// A count that is not for a declare precedes a deletion, after which a later leader
-		// could not address the queue's dead letters.
-		w.record = kind == peer.CallStat && (len(body) == 0 || body[0] == 0)
+		if kind == peer.CallStat {
+			// After a deletion, a later leader could not address the queue's dead letters. An older
+			// build does not say whether one follows.
+			p := fields.Read(body)
+			declares := p.More() && p.Bool()
+			w.record, w.decided = !declares, p.More() && p.Bool()
+		}
 		w.settling = w.record && q.d.Leaving() > 0 // rejects may be among them
 	case peer.CallBarrier: // its response comes behind the deliveries that consumers have credit for
 		w.dispatch = true
@@ -52,14 +57,27 @@ func (s *Replica) postpone(q *ledQueue, a peer.Request, kind byte, body []byte) 
 }
 
 // beforeDeletion calls proceed once every reject that has arrived for a queue is decided on, and the
-// log has every handover. Runs with mu held, and so does proceed or cancel.
+// log has every handover. If the decisions are overdue it calls cancel: publishes may be waiting for
+// the outcome. Runs with mu held, and so does proceed or cancel.
 func (s *Replica) beforeDeletion(q *ledQueue, proceed, cancel func()) {
-	w := &waiter{settling: q.d.Leaving() > 0, returns: q.returning.proposed, exits: true, record: true, proceed: proceed, cancel: cancel}
+	w := &waiter{settling: q.d.Leaving() > 0, returns: q.returning.proposed, exits: true, record: true, cancel: cancel}
+	w.proceed = func() {
+		if w.undecided(q) {
+			cancel()
+		} else {
+			proceed()
+		}
+	}
 	if s.waits(q, w) {
 		q.waiters = append(q.waiters, w)
 	} else {
-		proceed()
+		w.proceed()
 	}
+}
+
+// undecided reports whether a message that was withdrawn before the waiter came to the exits is not decided on.
+func (w *waiter) undecided(q *ledQueue) bool {
+	return len(q.exits.undecided) > 0 && q.exits.undecided[0].asked <= w.asked
 }
 
 // waits advances a waiter, and reports whether it has to go on waiting. The end of each wait
@@ -89,7 +107,7 @@ func (s *Replica) waits(q *ledQueue, w *waiter) bool {
 	if !w.deciding {
 		w.deciding, w.asked = true, l.confirmation.asked
 	}
-	if undecided := q.exits.undecided; w.exits && len(undecided) > 0 && undecided[0].asked <= w.asked && !l.confirmation.late {
+	if w.exits && w.undecided(q) && (w.decided || !l.confirmation.late) {
 		return true
 	}
 	if w.record && l.courier.Unrecorded(q.id) {

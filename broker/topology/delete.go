@@ -38,7 +38,7 @@ func (t *Editor) deleteQueue(ctx context.Context, q *meta.Queue, op mq.QueueDele
 	}
 	// Without a condition the queue can go though its leader does not answer;
 	// the count is then unknown and shown as 0.
-	s, err := t.queues.Stat(ctx, q)
+	s, err := t.queues.Deleting(ctx, q)
 	if err != nil && ctx.Err() != nil {
 		return mq.Reply{}, err
 	}

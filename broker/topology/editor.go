@@ -35,6 +35,8 @@ type Queues interface {
 	Stat(ctx context.Context, q *meta.Queue) (peer.QueueStat, error)
 	// Declared is Stat for somebody who declares q again, which counts as its use.
 	Declared(ctx context.Context, q *meta.Queue) (peer.QueueStat, error)
+	// Deleting is Stat before q is deleted: it returns once the dead letters of q can outlive it.
+	Deleting(ctx context.Context, q *meta.Queue) (peer.QueueStat, error)
 	// DeleteIf deletes q if nobody consumes from it, or nothing is ready in it, or
 	// both, and returns how many messages went with it.
 	DeleteIf(ctx context.Context, q *meta.Queue, unused, empty bool) (uint64, error)

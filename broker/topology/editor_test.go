@@ -75,6 +75,10 @@ func (f *fixedQueues) Declared(ctx context.Context, q *meta.Queue) (peer.QueueSt
 	return f.Stat(ctx, q)
 }
 
+func (f *fixedQueues) Deleting(ctx context.Context, q *meta.Queue) (peer.QueueStat, error) {
+	return f.Stat(ctx, q)
+}
+
 func (f *fixedQueues) DeleteIf(ctx context.Context, q *meta.Queue, unused, empty bool) (uint64, error) {
 	s, err := f.Stat(ctx, q)
 	switch {
