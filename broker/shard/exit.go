@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"slices"
 	"time"
 
 	"warren/broker/address"
@@ -204,11 +205,21 @@ func (s *Replica) revoke(q *ledQueue, stays func(x exit) bool) {
 	e.undecided = kept
 }
 
-// rejected takes a reject that the log has recorded. A consumer's word overrides a pending return.
+// dropLimit forgets that a message is withdrawn for a limit, and reports whether it was.
+func (e *exits) dropLimit(seq mq.Seq) bool {
+	i := slices.IndexFunc(e.undecided, func(x exit) bool { return x.seq == seq && x.limit })
+	if i >= 0 {
+		e.undecided, e.limits = slices.Delete(e.undecided, i, i+1), e.limits-1
+	}
+	return i >= 0
+}
+
+// rejected takes a reject that the log has recorded. It overrides each withdrawal that can be undone,
+// a pending return or a limit: the log records no second reject of the message.
 func (s *Replica) rejected(q *ledQueue, seq mq.Seq) {
 	if _, returning := q.returning.of[seq]; returning {
 		q.returning.remove(seq)
-	} else if q.d.IsWithdrawn(seq) {
+	} else if q.d.IsWithdrawn(seq) && !q.exits.dropLimit(seq) {
 		return
 	}
 	s.leave(q, seq, address.Rejected)
