@@ -54,9 +54,9 @@ func (q *Queue) Resize(k Key, prefetch uint32) {
 }
 
 // SetTimeout changes how long a consumer may hold a delivery, also those that it
-// holds. Nothing happens if k is no consumer.
+// holds. Nothing happens if k is no consumer and holds nothing.
 func (q *Queue) SetTimeout(k Key, patience uint32) {
-	if i, ok := q.byKey[k]; ok && q.holders[i].attached {
+	if i, ok := q.byKey[k]; ok {
 		q.holders[i].Timeout = patience
 	}
 }

@@ -102,6 +102,7 @@ type Unacked struct {
 	Queue    mq.QueueID
 	Consumer mq.ConsumerID
 	Seqs     []mq.Seq
+	Timeout  uint32 // of the consumer, in TimeoutUnit; only a resume has it
 }
 
 // Append writes it into a frame.
@@ -132,6 +133,14 @@ func ReadUnacked(p *fields.Reader) []Unacked {
 		out = append(out, h)
 	}
 	return out
+}
+
+// ReadTimeouts reads the end of a resume: the timeout in milliseconds of each of its holders, which may
+// be cancelled consumers. An older build does not send it.
+func ReadTimeouts(p *fields.Reader, held []Unacked) {
+	for i := 0; i < len(held) && p.More(); i++ {
+		held[i].Timeout = timeoutUnits(p.Uint())
+	}
 }
 
 // TimeoutUnit is what dispatch counts time in: 32 bits are 13 years of it.

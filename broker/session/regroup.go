@@ -163,9 +163,9 @@ func (h *Home) follow(q *meta.Queue, old, next *outbox.Sender) (later []func()) 
 	if k, ok := h.peers.Leader(q.Group); ok {
 		f := fields.AppendUint([]byte{peer.FrameRegrouped}, uint64(q.Group))
 		f = fields.AppendUint(fields.AppendUint(f, k.Term), uint64(q.ID))
-		f, unread, served := h.appendHeld(f, on, nil)
+		f, unread, tail := h.appendHeld(f, on, nil)
 		// An older leader ignores the returns: it finds the messages ready, and counts no attempt.
-		h.peers.Send(k.Node, slices.Concat(f, unread, returns, served))
+		h.peers.Send(k.Node, slices.Concat(f, unread, returns, tail))
 	}
 	return later
 }

@@ -77,9 +77,9 @@ func (h *Home) sendResume(g mq.GroupID, to mq.NodeID, term uint64) {
 			r.release()
 		}
 	}
-	f, unread, served := h.appendHeld(f, consumers, h.kept(g))
+	f, unread, tail := h.appendHeld(f, consumers, h.kept(g))
 	f = fields.AppendUint(f, max(h.followed, h.meta.Followed()))
-	h.peers.Send(to, slices.Concat(f, unread, served))
+	h.peers.Send(to, slices.Concat(f, unread, tail))
 }
 
 // kept is what was settled and cannot be sent yet. In the eyes of a leader it is held by no
@@ -105,12 +105,12 @@ func (h *Home) kept(g mq.GroupID) (all []peer.Unacked) {
 }
 
 // appendHeld appends this node's run, some of its consumers, what they hold, and what was kept.
-// What waits for the consumers' clients, and which of them were served, is for the end of the frame,
-// which an older leader does not read. Runs with resuming held.
-func (h *Home) appendHeld(f []byte, consumers []*consumer, kept []peer.Unacked) (to, unread, served []byte) {
+// The other results are for the end of the frame, which an older leader does not read: unread is what waits
+// for the clients, and tail has which consumers were served and the holders' timeouts. Runs with resuming held.
+func (h *Home) appendHeld(f []byte, consumers []*consumer, kept []peer.Unacked) (to, unread, tail []byte) {
 	_, run := h.peers.Run()
 	f = fields.AppendUint(f, uint64(run))
-	var attach, holds []byte
+	var attach, holds, served, timeouts []byte
 	attached, holders := 0, 0
 	for _, c := range consumers {
 		c.resumed.Store(true)
@@ -123,6 +123,8 @@ func (h *Home) appendHeld(f []byte, consumers []*consumer, kept []peer.Unacked) 
 		}
 		if len(seqs) > 0 {
 			holds = peer.Unacked{Queue: c.queue.ID, Consumer: c.id, Seqs: seqs}.Append(holds)
+			_, ms := c.mayHold()
+			timeouts = fields.AppendUint(timeouts, ms)
 			holders++
 		}
 	}
@@ -131,5 +133,5 @@ func (h *Home) appendHeld(f []byte, consumers []*consumer, kept []peer.Unacked) 
 		holders++
 	}
 	f = append(fields.AppendUint(f, uint64(attached)), attach...)
-	return append(fields.AppendUint(f, uint64(holders)), holds...), unread, served
+	return append(fields.AppendUint(f, uint64(holders)), holds...), unread, append(served, timeouts...)
 }

@@ -600,6 +600,7 @@ func (s *Replica) ResumeQueue(from mq.NodeID, p *fields.Reader) {
 	readUnread(p, x.consumers)
 	x.returns = parseReturns(p)
 	readServed(p, x.consumers)
+	peer.ReadTimeouts(p, x.held)
 	if p.Err() != nil {
 		s.slog.Warn("malformed resume of a queue dropped", "peer", from)
 		return
@@ -631,14 +632,14 @@ func (s *Replica) resumeQueue(l *lead, x *queueResume) {
 		}
 		return
 	}
-	q, named, holds := s.queue(rec), map[dispatch.Key]bool{}, map[mq.ConsumerID][]mq.Seq{}
+	q, named, holds := s.queue(rec), map[dispatch.Key]bool{}, map[mq.ConsumerID]peer.Unacked{}
 	for _, a := range x.consumers {
 		a.Run = x.run
 		named[a.Key] = true
 		s.attachAgain(q, &a, x.from)
 	}
 	for _, h := range x.held {
-		holds[h.Consumer] = h.Seqs
+		holds[h.Consumer] = h
 	}
 	s.reconcile(q, x.run, named, holds)
 	if st := s.state.Queue(q.id); st != nil {

@@ -39,6 +39,7 @@ func (s *Replica) Resume(from mq.NodeID, p *fields.Reader) {
 	}
 	readUnread(p, consumers)
 	readServed(p, consumers)
+	peer.ReadTimeouts(p, held)
 	if p.Err() != nil {
 		s.slog.Warn("malformed resume dropped", "peer", from)
 		return
@@ -102,15 +103,15 @@ func isOver(v *meta.View, run mq.RunID) bool {
 }
 
 // sortHeld sorts what a node holds by queues that are here, and by consumers.
-func (s *Replica) sortHeld(view *meta.View, held []peer.Unacked) map[mq.QueueID]map[mq.ConsumerID][]mq.Seq {
-	holding := map[mq.QueueID]map[mq.ConsumerID][]mq.Seq{}
+func (s *Replica) sortHeld(view *meta.View, held []peer.Unacked) map[mq.QueueID]map[mq.ConsumerID]peer.Unacked {
+	holding := map[mq.QueueID]map[mq.ConsumerID]peer.Unacked{}
 	for _, h := range held {
 		if rec := s.living(view, h.Queue); rec != nil {
 			s.queue(rec)
 			if holding[h.Queue] == nil {
-				holding[h.Queue] = map[mq.ConsumerID][]mq.Seq{}
+				holding[h.Queue] = map[mq.ConsumerID]peer.Unacked{}
 			}
-			holding[h.Queue][h.Consumer] = h.Seqs
+			holding[h.Queue][h.Consumer] = h
 		}
 	}
 	return holding
@@ -246,7 +247,7 @@ func (s *Replica) welcome(from mq.NodeID, run mq.RunID) {
 // reconcile brings one queue in line with what a node says: consumers that it
 // does not name are gone, what it does not list goes back to its place, what
 // it lists stays checked out.
-func (s *Replica) reconcile(q *ledQueue, run mq.RunID, named map[dispatch.Key]bool, held map[mq.ConsumerID][]mq.Seq) {
+func (s *Replica) reconcile(q *ledQueue, run mq.RunID, named map[dispatch.Key]bool, held map[mq.ConsumerID]peer.Unacked) {
 	st := s.state.Queue(q.id)
 	for _, k := range q.d.Keys(run) {
 		if k == settlerOf(run) {
@@ -255,11 +256,16 @@ func (s *Replica) reconcile(q *ledQueue, run mq.RunID, named map[dispatch.Key]bo
 		if !named[k] {
 			q.d.Detach(k, false)
 		}
-		q.d.Reconcile(k, held[k.Consumer])
+		q.d.Reconcile(k, held[k.Consumer].Seqs)
 	}
 	if st != nil {
-		for consumer, seqs := range held {
-			q.d.Claim(dispatch.Key{Run: run, Consumer: consumer}, seqs, st)
+		for consumer, h := range held {
+			k := dispatch.Key{Run: run, Consumer: consumer}
+			s.lead.await(q, h.Timeout) // first, so that the claims count from now
+			q.d.Claim(k, h.Seqs, st)
+			if h.Timeout > 0 {
+				q.d.SetTimeout(k, h.Timeout)
+			}
 		}
 	}
 	q.d.Suspend(run, false)
