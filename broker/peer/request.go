@@ -37,6 +37,7 @@ const (
 	CallRegroup                  // take a queue to another group
 	CallBarrier                  // answered behind all that came before, and all that was sent
 	CallStep                     // take a step of a queue's way to this group
+	CallWithdraw                 // refuse an earlier CallGet that still waits
 )
 
 // Answers to a call.
@@ -104,7 +105,13 @@ type pendingCall struct {
 type OnReply struct {
 	Heard func(from mq.NodeID, answer []byte) bool // false if it is none any more: to be asked again
 	Late  func(from mq.NodeID, answer []byte)      // instead, once the caller has given up
+	// Withdraw names the queue of a request whose response cannot be undone; 0 for other requests. When
+	// the caller's time is over, such a request is withdrawn, and a response ahead of that still counts.
+	Withdraw mq.QueueID
 }
+
+// withdrawWait is how long a node may take to respond to CallWithdraw.
+const withdrawWait = 2 * time.Second
 
 func newCalls(lane Lane) *calls { return &calls{lane: lane, pending: map[uint64]pendingCall{}} }
 
@@ -130,11 +137,22 @@ func (c *calls) ask(ctx context.Context, to mq.NodeID, kind byte, g mq.GroupID, 
 	case b := <-reply:
 		return openReply(b)
 	case <-ctx.Done():
+		if e != nil && e.Withdraw != 0 {
+			c.withdraw(to, g, e.Withdraw, id)
+		}
 		if !c.giveUp(id) {
 			return openReply(<-reply) // it came in the same moment
 		}
 		return nil, ctx.Err()
 	}
+}
+
+// withdraw returns when a request has its response, or its node is silent. An older build refuses the
+// call, but that too comes behind the responses that it has sent.
+func (c *calls) withdraw(to mq.NodeID, g mq.GroupID, q mq.QueueID, id uint64) {
+	ctx, cancel := context.WithTimeout(context.Background(), withdrawWait)
+	defer cancel()
+	_, _ = c.ask(ctx, to, CallWithdraw, g, fields.AppendUint(fields.AppendUint(nil, uint64(q)), id), nil)
 }
 
 // giveUp ends the wait for an answer; false if that is here or coming now.

@@ -2,6 +2,7 @@ package session
 
 import (
 	"context"
+	"errors"
 	"math"
 
 	"warren/broker/arguments"
@@ -35,7 +36,8 @@ func (s *Session) Consume(ctx context.Context, spec mq.ConsumeSpec, to mq.Sink) 
 	}
 }
 
-// attach makes a consumer known here and to its queue's leader.
+// attach makes a consumer known here and to its queue's leader. One without ack gets room for
+// deliveries only when it cannot fail to start any more: they could not be returned.
 func (s *Session) attach(ctx context.Context, c *consumer) (mq.ConsumerID, error) {
 	h := s.home
 	h.know(c)
@@ -53,6 +55,9 @@ func (s *Session) attach(ctx context.Context, c *consumer) (mq.ConsumerID, error
 	closed := s.closed
 	s.mu.Unlock()
 	if err == nil && !closed {
+		if c.spec.NoAck {
+			h.update(ctx, c)
+		}
 		return c.id, nil
 	}
 	s.forget(c)
@@ -220,7 +225,7 @@ func (s *Session) take(ctx context.Context, q *meta.Queue, noAck bool) (t taken,
 		return fields.AppendBool(fields.AppendUint(body, uint64(c.id)), noAck)
 	}
 	var unsound error
-	_, err = h.peers.AskLeaderOf(ctx, peer.CallGet, c.group, question, &peer.OnReply{
+	on := &peer.OnReply{
 		Heard: func(from mq.NodeID, r []byte) bool {
 			t, unsound = c.got(from, r)
 			kept := !t.ok || noAck || h.keep(c, asked, from, t.d.Seq)
@@ -234,8 +239,11 @@ func (s *Session) take(ctx context.Context, q *meta.Queue, noAck bool) (t taken,
 				h.putBack(c, &t, noAck)
 			}
 		},
-	})
-	if err == nil {
+	}
+	if noAck {
+		on.Withdraw = q.ID
+	}
+	if _, err = h.peers.AskLeaderOf(ctx, peer.CallGet, c.group, question, on); err == nil {
 		err = unsound
 	}
 	if err != nil {
@@ -250,11 +258,27 @@ func (s *Session) complete(ctx context.Context, t *taken, noAck bool) (err error
 	if t.body == nil {
 		return nil
 	}
+	if noAck { // a fetch that makes progress is worth more than the timeout
+		var stop func()
+		ctx, stop = withoutDeadline(ctx)
+		defer stop()
+	}
 	if t.d.Content, err = s.home.peers.Fetch(ctx, t.body); err != nil {
 		s.home.slog.Debug("large message not fetched", "err", err)
 		s.home.putBack(s.home.consumers.get(t.d.Consumer), t, noAck)
 	}
 	return err
+}
+
+// withoutDeadline returns a context that ends only if ctx is cancelled before its deadline.
+func withoutDeadline(ctx context.Context) (_ context.Context, stop func()) {
+	longer, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	forget := context.AfterFunc(ctx, func() {
+		if errors.Is(ctx.Err(), context.Canceled) {
+			cancel()
+		}
+	})
+	return longer, func() { forget(); cancel() }
 }
 
 // putBack gives back what basic.get took for nobody.

@@ -177,6 +177,8 @@ func (c *consumer) takes() uint32 {
 	switch {
 	case c.paused: // at any level, since a new cluster begins at 1; what an older leader sends then is refused
 		return mq.NoRoom
+	case c.spec.NoAck && !c.attached: // see Session.attach
+		return mq.NoRoom
 	case c.room == mq.NoRoom && c.session.home.meta.View().Level() < meta.LevelUnsent:
 		return 1 // an older leader would take it for a large number
 	case c.room == mq.NoRoom, c.prefetch == 0:

@@ -41,6 +41,11 @@ func (s *Replica) serve(a peer.Request, kind byte, id mq.QueueID, p *fields.Read
 		a.TryAgain() // the queue's consumers are not known yet
 	case kind == peer.CallBarrier:
 		a.OK(nil)
+	case kind == peer.CallWithdraw:
+		if q, call := s.lead.queues[id], p.Uint(); q != nil {
+			q.askAgain(func(get peer.Request) bool { return get.From == a.From && get.ID == call })
+		}
+		a.OK(nil)
 	case kind == peer.CallStep:
 		s.takeStep(a, id, p)
 	case rec == nil && meta.DeclaredAt(id) > view.Index():
@@ -209,15 +214,20 @@ func (s *Replica) get(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 	s.dispatch()
 }
 
-// askAgain turns the waiting gets of one node away: it asks again if it still
-// wants to know.
-func (q *ledQueue) askAgain(node mq.NodeID) {
+// askAgain turns some waiting gets away. Their nodes repeat those that are still wanted.
+func (q *ledQueue) askAgain(which func(get peer.Request) bool) {
 	q.gets = slices.DeleteFunc(q.gets, func(g getRequest) bool {
-		if g.asked.From == node {
-			g.asked.TryAgain()
+		if !which(g.asked) {
+			return false
 		}
-		return g.asked.From == node
+		g.asked.TryAgain()
+		return true
 	})
+}
+
+// sentBy selects the requests of one node.
+func sentBy(node mq.NodeID) func(peer.Request) bool {
+	return func(a peer.Request) bool { return a.From == node }
 }
 
 // purge proposes to drop what is ready: everything up to now that is not

@@ -84,7 +84,7 @@ func (s *Replica) Resume(from mq.NodeID, p *fields.Reader) {
 	}
 	holding := s.sortHeld(view, held)
 	for id, q := range l.queues {
-		q.askAgain(from) // before reconciling: what a get takes later, its node could not list
+		q.askAgain(sentBy(from)) // before reconciling: what a get takes later, its node could not list
 		if run != 0 {
 			s.reconcile(q, run, named, holding[id])
 		}
@@ -329,7 +329,7 @@ func (s *Replica) suspend(id mq.NodeID) {
 			return
 		}
 		for _, q := range l.queues {
-			q.askAgain(id)
+			q.askAgain(sentBy(id))
 			q.d.Suspend(run, true)
 		}
 	}
