@@ -193,7 +193,7 @@ func (s *Replica) Credit(p *fields.Reader) {
 		k := dispatch.Key{Run: run, Consumer: c}
 		l.regroups.drained(id, k, messages, bytes)
 		if q := l.queues[id]; q != nil {
-			q.d.Link(k, messages, bytes)
+			q.drained(k, messages, bytes)
 			l.touch(q)
 		}
 	}

@@ -55,6 +55,9 @@ func (l *lead) await(q *ledQueue, patience uint32) {
 // setTimeout gives a consumer another timeout.
 func (l *lead) setTimeout(q *ledQueue, k dispatch.Key, patience uint32) {
 	q.d.SetTimeout(k, patience)
+	if r := q.findRefused(k); r != nil {
+		r.Timeout = patience
+	}
 	l.await(q, patience)
 }
 

@@ -111,12 +111,7 @@ func (l *lead) pause(id mq.QueueID, p fields.Reader) {
 		return
 	}
 	if q := l.queues[id]; q != nil {
-		q.d.Resize(at.Key, mq.NoRoom)
-		for i := range q.refused {
-			if r := &q.refused[i]; r.Key == at.Key {
-				r.Prefetch = mq.NoRoom
-			}
-		}
+		q.resize(at.Key, mq.NoRoom)
 	}
 	for _, x := range l.regroups.late {
 		for i := range x.consumers {
@@ -146,7 +141,7 @@ func (s *Replica) attach(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 		return
 	}
 	if resize {
-		q.d.Resize(at.Key, at.Prefetch)
+		q.resize(at.Key, at.Prefetch)
 		s.lead.setTimeout(q, at.Key, at.Timeout)
 	} else if err := s.lead.attach(q, at.Consumer); err != nil {
 		a.Fail(rec.InExclusiveUse())

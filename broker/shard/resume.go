@@ -172,6 +172,31 @@ type refusedConsumer struct {
 	from mq.NodeID
 }
 
+// findRefused returns a refused consumer, nil if k is none. Its node knows nothing of the refusal, and
+// sends each change of its settings and credit only once.
+func (q *ledQueue) findRefused(k dispatch.Key) *refusedConsumer {
+	if i := slices.IndexFunc(q.refused, func(r refusedConsumer) bool { return r.Key == k }); i >= 0 {
+		return &q.refused[i]
+	}
+	return nil
+}
+
+// resize changes the prefetch count of an attached or refused consumer.
+func (q *ledQueue) resize(k dispatch.Key, prefetch uint32) {
+	q.d.Resize(k, prefetch)
+	if r := q.findRefused(k); r != nil {
+		r.Prefetch = prefetch
+	}
+}
+
+// drained gives link credit back to an attached or refused consumer.
+func (q *ledQueue) drained(k dispatch.Key, messages, bytes int) {
+	q.d.Link(k, messages, bytes)
+	if r := q.findRefused(k); r != nil {
+		r.UnreadMessages, r.UnreadBytes = max(0, r.UnreadMessages-messages), max(0, r.UnreadBytes-bytes)
+	}
+}
+
 // forgetRefused is for a consumer that has ended, or is told of anew.
 func (q *ledQueue) forgetRefused(k dispatch.Key) {
 	q.refused = slices.DeleteFunc(q.refused, func(r refusedConsumer) bool { return r.Key == k })

@@ -1,0 +1,50 @@
+package broker
+
+import (
+	"testing"
+	"time"
+
+	"warren/internal/tuning"
+	"warren/mq"
+)
+
+// A consumer resumes late, and waits for an exclusive one that has come meanwhile.
+func TestAWaitingConsumerKeepsTheCreditThatItGetsMeanwhile(t *testing.T) {
+	for name, c := range map[string]struct {
+		links  int
+		before func(t *testing.T, s *client, id mq.ConsumerID)
+		credit func(t *testing.T, s *client, id mq.ConsumerID)
+	}{
+		"room on its channel": {
+			before: func(t *testing.T, s *client, id mq.ConsumerID) { s.Resize(t.Context(), id, 0, mq.NoRoom) },
+			credit: func(t *testing.T, s *client, id mq.ConsumerID) { s.Resize(t.Context(), id, 0, 0) },
+		},
+		"link credit": {
+			links:  1,
+			before: func(*testing.T, *client, mq.ConsumerID) {},
+			credit: func(_ *testing.T, s *client, id mq.ConsumerID) { s.Drained(id, 1, 100) },
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			tuned(t, tuning.Limits{LinkMessages: c.links}, func(t *testing.T, h *testCluster) {
+				p, s, in := h.nodes[0].open(t), h.nodes[2].open(t), newInbox()
+				p.mustDeclare(t, durable)
+				id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
+				p.publishTo(t, "", "q", "1", -1)
+				wantDelivered(t, in, "1")
+				c.before(t, s, id)
+				h.cut(h.nodes[1], h.nodes[2])
+				h.lead(1, h.nodes[1])
+				exclusive := p.mustConsume(t, mq.ConsumeSpec{Queue: "q", Exclusive: true, Room: mq.NoRoom}, newInbox())
+				h.mend(h.nodes[1], h.nodes[2])
+				pass(time.Second)
+				c.credit(t, s, id)
+				pass(time.Second)
+				p.cancelling(t, exclusive)()
+				p.publishTo(t, "", "q", "2", -1)
+				pass(time.Second)
+				wantDelivered(t, in, "1", "2")
+			})
+		})
+	}
+}
