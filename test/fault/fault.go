@@ -140,7 +140,7 @@ func (f Fault) String() string {
 	add(f.All, "all")
 	add(f.Orderly, "orderly")
 	add(f.Torn, "torn")
-	add(f.When != Trigger{}, "when=%v", f.When)
+	add(f.When != Trigger{}, "when=%+v", f.When)
 	return s
 }
 
@@ -167,9 +167,9 @@ func Draw(rnd *rand.Rand, kind Kind, nodes int) Fault {
 	case Outage:
 		f.Lasts, f.All, f.Orderly = 0, coin(), coin()
 	case OutageInTurn:
-		f.Lasts, f.Orderly = logUniform(rnd, time.Second, 8*time.Second), coin()
+		f.Lasts, f.Orderly = logUniform(rnd, 2*time.Second, 8*time.Second), coin()
 	case ApprovedOutage:
-		f.Orderly = coin()
+		f.Lasts, f.Orderly = f.Lasts+time.Second, coin()
 	case PowerOff, HangDisk, FailSync:
 		f.Torn = coin()
 	case KillAll, PowerOffAll, RestartAll:

@@ -137,7 +137,7 @@ func TestEachEventTriggersAFault(t *testing.T) {
 	simulate(t, Config{Seed: 1, Nodes: 1, Groups: 1, Limits: limits}, func(t *testing.T, c *Cluster) {
 		events := []fault.Event{fault.Elected, fault.Reconfiguring, fault.Installed}
 		for _, event := range events {
-			c.Inject(fault.Fault{Kind: fault.ClockJump, When: fault.Trigger{Event: event}})
+			c.Inject(fault.Fault{Kind: fault.ClockJump, When: fault.Trigger{Event: event, Metadata: true}})
 		}
 		c.Inject(fault.Fault{Kind: fault.Restart, Lasts: time.Second})
 		c.sleep(3 * time.Second)

@@ -18,8 +18,8 @@ func (c *Cluster) arm(f fault.Fault) {
 	c.armed = append(c.armed, f)
 }
 
-// fire begins the armed faults that wait for this event on m. The mutex is held.
-func (c *Cluster) fire(event fault.Event, m *machine) {
+// fire begins the armed faults that wait for the event of a line that m has logged. The mutex is held.
+func (c *Cluster) fire(event fault.Event, m *machine, l *logLine) {
 	at := slices.Index(c.members, m)
 	if at < 0 { // it is joining, or retired
 		at = len(c.members) - 1
@@ -27,13 +27,15 @@ func (c *Cluster) fire(event fault.Event, m *machine) {
 	var waiting []fault.Fault
 	for _, f := range c.armed {
 		switch {
-		case f.When.Event != event:
+		case f.When.Event != event || f.When.Metadata != (l.value("group") == "0"):
 			waiting = append(waiting, f)
 		case f.When.Skip > 0:
 			f.When.Skip--
 			waiting = append(waiting, f)
 		default:
-			f.Node, f.Peer = f.Node+at, f.Peer+at
+			if f.When.There {
+				f.Node, f.Peer = f.Node+at, f.Peer+at
+			}
 			c.fired.Add(1)
 			c.work.Go(func() {
 				defer c.fired.Done()

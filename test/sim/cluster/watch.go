@@ -26,14 +26,14 @@ func (c *Cluster) watchLine(m *machine, p *process, l *logLine) {
 	defer c.mu.Unlock()
 	switch l.message {
 	case lineElected:
-		c.fire(fault.Elected, m)
+		c.fire(fault.Elected, m, l)
 	case lineReconfiguring:
 		c.checkVoters(m, l)
-		c.fire(fault.Reconfiguring, m)
+		c.fire(fault.Reconfiguring, m, l)
 	case lineRestored:
 		c.checkRestore(m, p, l)
 	case lineInstalled:
-		c.fire(fault.Installed, m)
+		c.fire(fault.Installed, m, l)
 	}
 }
 

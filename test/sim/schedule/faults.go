@@ -13,7 +13,8 @@ func (g *generator) faults(s *Schedule) (steps []Step) {
 	switch {
 	case nodes == 1 && g.chance(0.7): // a cluster that has grown has old metadata with other members
 		if g.chance(0.4) {
-			steps = g.reaction(fault.Reconfiguring, nodes+1)
+			steps = g.reaction(fault.Reconfiguring, nodes)
+			steps[0].Fault.When.Metadata = g.chance(0.6) // its members change first
 		}
 		for range pick(g, 2, 2, 3) {
 			steps = append(steps, g.inject(fault.Draw(g.rnd, fault.Grow, nodes), 0.3))
@@ -23,9 +24,9 @@ func (g *generator) faults(s *Schedule) (steps []Step) {
 			steps = append(steps, g.inject(fault.Draw(g.rnd, pick(g, fault.RestartLagging, fault.RestartAll), nodes), 0.7))
 		}
 	case nodes == 1:
-	case g.chance(0.07):
+	case g.chance(0.08):
 		change := pick(g, fault.Grow, fault.Grow, fault.Grow, fault.Shrink, fault.Forget)
-		steps = append(g.reaction(fault.Reconfiguring, nodes+1), g.inject(fault.Draw(g.rnd, change, nodes), 0.7))
+		steps = append(g.reaction(fault.Reconfiguring, nodes), g.inject(fault.Draw(g.rnd, change, nodes), 0.7))
 	case g.chance(0.06):
 		steps = g.unevenRecovery(nodes)
 	case sendsSnapshots(s) && g.chance(0.3):
@@ -74,7 +75,7 @@ func (g *generator) reaction(event fault.Event, nodes int) []Step {
 	}
 	f := fault.Draw(g.rnd, kind, nodes)
 	if f.When = fault.DrawTrigger(g.rnd, event); event != fault.Reconfiguring && g.chance(0.8) {
-		f.Node = 0 // that of the event
+		f.Node, f.When.There = 0, true
 	}
 	return []Step{{Op: Inject, Fault: f}}
 }
