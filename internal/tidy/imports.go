@@ -43,7 +43,7 @@ var own = map[string][]string{
 	"management":                {"mq", "fsm", "management"},
 	"management/api":            {"mq", "amqp/wire", "fsm"},
 	"management/client":         {"internal/textfile", "management/api"},
-	"management/definitions":    {"mq", "fsm", "internal/textfile", "management/api", "management/managementtest"},
+	"management/definitions":    {"mq", "amqp/wire", "fsm", "internal/textfile", "management/api", "management/managementtest"},
 	"management/backup":         {"mq", "fsm", "internal/fields", "management/api", "management/definitions", "management/managementtest"},
 	"management/command":        {"mq", "fsm", "internal/textfile", "management/api", "management/backup", "management/client", "management/definitions", "management/managementtest", "management/role"},
 	"management/role":           {"mq", "fsm"},

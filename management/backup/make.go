@@ -28,7 +28,7 @@ func Begin(ctx context.Context, of Cluster, cluster, version string) (*Making, e
 	}
 	// The view is newer than what was captured: it has all of those queues but the deleted ones.
 	m := &Making{all: all, view: of.View()}
-	d := definitions.Of(m.view)
+	d := definitions.OfBackup(m.view)
 	d.RabbitMQ, d.Product, d.Version, d.Format, d.ClusterName = mq.RabbitMQVersion, "Warren", version, "cluster", cluster
 	if m.definitions, err = json.Marshal(d); err == nil && len(m.definitions) > payloadsMax {
 		err = api.Refused(api.ExitData, "the definitions take %d MiB, and a backup holds %d MiB of them", len(m.definitions)>>20, payloadsMax>>20)

@@ -31,6 +31,8 @@ type File struct {
 	Queues           []queueDefinition           `json:"queues"`
 	Exchanges        []exchangeDefinition        `json:"exchanges"`
 	Bindings         []bindingDefinition         `json:"bindings"`
+
+	backup bool // see arguments
 }
 
 type userDefinition struct {
@@ -113,31 +115,31 @@ type policyDefinition struct {
 }
 
 type queueDefinition struct {
-	Name       string          `json:"name"`
-	VHost      string          `json:"vhost"`
-	Durable    bool            `json:"durable"`
-	AutoDelete bool            `json:"auto_delete"`
-	Type       string          `json:"type"`
-	Arguments  json.RawMessage `json:"arguments"`
+	Name       string `json:"name"`
+	VHost      string `json:"vhost"`
+	Durable    bool   `json:"durable"`
+	AutoDelete bool   `json:"auto_delete"`
+	Type       string `json:"type"`
+	arguments
 }
 
 type exchangeDefinition struct {
-	Name       string          `json:"name"`
-	VHost      string          `json:"vhost"`
-	Type       string          `json:"type"`
-	Durable    bool            `json:"durable"`
-	AutoDelete bool            `json:"auto_delete"`
-	Internal   bool            `json:"internal"`
-	Arguments  json.RawMessage `json:"arguments"`
+	Name       string `json:"name"`
+	VHost      string `json:"vhost"`
+	Type       string `json:"type"`
+	Durable    bool   `json:"durable"`
+	AutoDelete bool   `json:"auto_delete"`
+	Internal   bool   `json:"internal"`
+	arguments
 }
 
 type bindingDefinition struct {
-	Source          string          `json:"source"`
-	VHost           string          `json:"vhost"`
-	Destination     string          `json:"destination"`
-	DestinationType string          `json:"destination_type"`
-	Key             string          `json:"routing_key"`
-	Arguments       json.RawMessage `json:"arguments"`
+	Source          string `json:"source"`
+	VHost           string `json:"vhost"`
+	Destination     string `json:"destination"`
+	DestinationType string `json:"destination_type"`
+	Key             string `json:"routing_key"`
+	arguments
 }
 
 // PolicyComponent is the component under which RabbitMQ has operator policies among its
@@ -145,7 +147,12 @@ type bindingDefinition struct {
 const PolicyComponent = "operator_policy"
 
 // Of reads the definitions out of a View: all that outlives its clients.
-func Of(v *meta.View) (d File) {
+func Of(v *meta.View) File { return of(v, File{}) }
+
+// OfBackup is Of for a backup, which ReadBackup reads.
+func OfBackup(v *meta.View) File { return of(v, File{backup: true}) }
+
+func of(v *meta.View, d File) File {
 	d.Users, d.VHosts, d.Permissions = []userDefinition{}, []vhostDefinition{}, []permissionDefinition{}
 	d.TopicPermissions, d.Parameters, d.GlobalParameters = []topicPermissionDefinition{}, []parameterDefinition{}, []globalDefinition{}
 	d.Policies, d.Queues, d.Exchanges, d.Bindings = []policyDefinition{}, []queueDefinition{}, []exchangeDefinition{}, []bindingDefinition{}
@@ -234,12 +241,12 @@ func (d *File) addVHost(v *meta.View, vhost string) {
 	}
 	for q := range v.EachQueue(vhost) {
 		if q.Durable { // others end with a connection or a node
-			d.Queues = append(d.Queues, queueDefinition{q.Name, vhost, true, q.AutoDelete, kindOf(q), api.Properties(argumentsOf(v.VHost(vhost), q))})
+			d.Queues = append(d.Queues, queueDefinition{q.Name, vhost, true, q.AutoDelete, kindOf(q), d.arguments(argumentsOf(v.VHost(vhost), q))})
 		}
 	}
 	for x := range v.EachExchange(vhost) {
 		if x.Name != "" && !strings.HasPrefix(x.Name, "amq.") {
-			d.Exchanges = append(d.Exchanges, exchangeDefinition{x.Name, vhost, x.Type, x.Durable, x.AutoDelete, x.Internal, api.Properties(x.Args)})
+			d.Exchanges = append(d.Exchanges, exchangeDefinition{x.Name, vhost, x.Type, x.Durable, x.AutoDelete, x.Internal, d.arguments(x.Args)})
 		}
 	}
 	for b := range v.EachBinding(vhost) {
@@ -250,6 +257,6 @@ func (d *File) addVHost(v *meta.View, vhost string) {
 				continue
 			}
 		}
-		d.Bindings = append(d.Bindings, bindingDefinition{b.Source, vhost, b.Destination, kind, b.Key, api.Properties(b.Args)})
+		d.Bindings = append(d.Bindings, bindingDefinition{b.Source, vhost, b.Destination, kind, b.Key, d.arguments(b.Args)})
 	}
 }

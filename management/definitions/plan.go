@@ -381,7 +381,7 @@ func (p *Plan) exchange(r *record) {
 	}
 	p.declare(r, &p.exchanges, p.hasExchange, at, mq.ExchangeDeclare{
 		Name: at.name, Type: r.needed("type"), Durable: r.flag("durable", true), AutoDelete: r.flag("auto_delete", false),
-		Internal: r.flag("internal", false), Args: r.table("arguments"),
+		Internal: r.flag("internal", false), Args: p.arguments(r),
 	})
 }
 
@@ -390,7 +390,7 @@ func (p *Plan) queue(r *record) {
 	if !fresh {
 		return
 	}
-	args := r.table("arguments")
+	args := p.arguments(r)
 	kind, _ := args.String("x-queue-type")
 	generated := strings.HasPrefix(at.name, "amq.")
 	switch {
@@ -415,7 +415,7 @@ func (p *Plan) binding(r *record) {
 	if source.name == "" {
 		return // every queue has that one
 	}
-	key, args := r.text("routing_key", ""), r.table("arguments")
+	key, args := r.text("routing_key", ""), p.arguments(r)
 	missing := ""
 	if !p.exchangeIsThere(source) {
 		missing = source.name

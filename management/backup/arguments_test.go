@@ -1,0 +1,74 @@
+package backup_test
+
+import (
+	"bytes"
+	"context"
+	"math"
+	"reflect"
+	"testing"
+	"time"
+
+	"warren/fsm/meta"
+	"warren/management/backup"
+	"warren/management/definitions"
+	"warren/management/managementtest"
+	"warren/mq"
+)
+
+// declarations keeps the arguments that a restore declares with. It serves one queue, one exchange
+// and one binding, which an import makes one after the other.
+type declarations struct {
+	*managementtest.Node
+	args []mq.Table
+}
+
+func (d *declarations) Declare(_ context.Context, _, _ string, op mq.Op) error {
+	d.args = append(d.args, reflect.ValueOf(op).FieldByName("Args").Interface().(mq.Table))
+	return nil
+}
+
+func TestArgumentsComeBackWithTheirTypesAndValues(t *testing.T) {
+	for name, f := range map[string]mq.Field{
+		"timestamp":           {Key: "k", Value: time.Unix(1700000000, 0)},
+		"decimal":             {Key: "k", Value: mq.Decimal{Scale: 2, Value: 150}},
+		"bytes":               {Key: "k", Value: []byte{0xff, 0}},
+		"string of no UTF-8":  {Key: "k", Value: "\xff"},
+		"key of no UTF-8":     {Key: "\xff", Value: true},
+		"32 bits":             {Key: "k", Value: int32(5)}, // its client could not unbind another width
+		"above 63 bits":       {Key: "k", Value: uint64(math.MaxUint64)},
+		"infinity":            {Key: "k", Value: math.Inf(1)},
+		"digits in a string":  {Key: "expires", Value: "5"},
+		"nested":              {Key: "k", Value: []any{mq.Table{{Key: "k", Value: int8(1)}}}},
+		"as JSON can have it": {Key: "k", Value: "v"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			from := &managementtest.Node{}
+			from.Form()
+			from.Apply(meta.QueueDeclare{VHost: "/", Name: "q", Durable: true, Group: 1, Args: mq.Table{f}})
+			from.Apply(meta.ExchangeDeclare{VHost: "/", Name: "x", Type: "headers", Durable: true, Args: mq.Table{f}})
+			from.Bind("x", "q", "", f.Key, f.Value)
+			m, err := backup.Begin(t.Context(), from, "c", "1")
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer m.Close(t.Context())
+			var file bytes.Buffer
+			if _, err := m.Write(t.Context(), &file); err != nil {
+				t.Fatal(err)
+			}
+			all, err := backup.Check(&file)
+			if err != nil {
+				t.Fatal(err)
+			}
+			to := &declarations{Node: &managementtest.Node{}}
+			p, err := definitions.ReadBackup(all.Definitions, to, "/")
+			if err == nil {
+				err = p.CarryOut(t.Context(), "ann")
+			}
+			was := from.View().Queue("/", "q").Args
+			if want := []mq.Table{was, was, was}; err != nil || !reflect.DeepEqual(to.args, want) {
+				t.Errorf("got %#v, %v; want %#v each time", to.args, err, was)
+			}
+		})
+	}
+}

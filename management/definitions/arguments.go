@@ -1,0 +1,57 @@
+package definitions
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"warren/amqp/wire"
+	"warren/management/api"
+	"warren/mq"
+)
+
+// JSON has no timestamps, decimals, widths of numbers or strings of arbitrary bytes. A binding that
+// loses them matches other messages, and its client cannot unbind it. So a backup also has the field
+// table itself wherever the JSON would be read as another one. Exported files do not: people edit them.
+
+// arguments are those of a queue, an exchange or a binding.
+type arguments struct {
+	Arguments json.RawMessage `json:"arguments"`
+	Exact     []byte          `json:"amqp_arguments,omitempty"`
+}
+
+func (d *File) arguments(t mq.Table) arguments {
+	a := arguments{Arguments: api.Properties(t)}
+	if d.backup && len(t) > 0 && !readsAs(a.Arguments, t) {
+		a.Exact = wire.AppendTable(nil, t)
+	}
+	return a
+}
+
+// readsAs reports whether an import takes a JSON object for t, in whichever order of the keys.
+func readsAs(object json.RawMessage, t mq.Table) bool {
+	p, err := readJSON(string(object))
+	if err != nil {
+		return false
+	}
+	r := record{fields: map[string]part{"arguments": p}, faults: &faults{}}
+	want := slices.SortedStableFunc(slices.Values(t), func(a, b mq.Field) int { return strings.Compare(a.Key, b.Key) })
+	return bytes.Equal(wire.AppendTable(nil, r.table("arguments")), wire.AppendTable(nil, want))
+}
+
+// arguments reads the arguments of a record.
+func (p *Plan) arguments(r *record) mq.Table {
+	const exact = "amqp_arguments"
+	if !p.backup || !r.has(exact) {
+		return r.table("arguments")
+	}
+	if b, err := base64.StdEncoding.DecodeString(r.text(exact, "")); err == nil {
+		if t, rest, err := wire.ParseTable(b); err == nil && len(rest) == 0 {
+			return t
+		}
+	}
+	r.fault(exact, "a field table in base64")
+	return nil
+}
