@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -217,5 +218,35 @@ func TestBackupsAreForAdministrators(t *testing.T) {
 		if NewServer(n, "0.1.0", slog.New(slog.DiscardHandler)).handler.ServeHTTP(w, r); w.Code != 401 {
 			t.Errorf("%s: %d %s", name, w.Code, w.Body)
 		}
+	}
+}
+
+// restoredBindings restores a file, and returns the bindings that it asks for.
+func restoredBindings(t *testing.T, to *managementtest.Node, args ...string) []string {
+	t.Helper()
+	to.Made = nil
+	if _, err := ctl(t, to, "", "restore", nil, args...); err != nil {
+		t.Fatal(err)
+	}
+	return slices.DeleteFunc(to.Made, func(op string) bool { return !strings.HasPrefix(op, "QueueBind") })
+}
+
+func TestARestoreThatIsCutOffBehindItsQueueMakesTheBindingsWhenRepeated(t *testing.T) {
+	from, file := filled(), filepath.Join(t.TempDir(), "x")
+	from.Bind("amq.direct", "a", "key", "argument", "value")
+	if _, err := ctl(t, from, "", "backup", nil, file); err != nil {
+		t.Fatal(err)
+	}
+	to := &managementtest.Node{Tags: from.Tags, Err: errors.New("the response is lost")}
+	if _, err := ctl(t, to, "", "restore", nil, file, "a"); err == nil {
+		t.Fatal("the restore was not cut off")
+	}
+	to.Err = nil
+	to.DeclareIn("a", 1)
+	if got := restoredBindings(t, to, file, "a"); len(got) != 1 {
+		t.Errorf("the repeated restore makes the bindings %q, want one", got)
+	}
+	if got := restoredBindings(t, to, file, "a"); len(got) != 0 {
+		t.Errorf("a restore into a queue that is complete makes the bindings %q", got)
 	}
 }

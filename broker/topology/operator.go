@@ -254,11 +254,11 @@ func (o *Operator) PurgeQueue(ctx context.Context, q *meta.Queue) (uint32, error
 	return n, err
 }
 
-// checkSetting lets operators change limits and global parameters only, and their first
-// login make the key of sessions.
+// checkSetting lets operators change limits and global parameters only, their first
+// login make the key of sessions, and their restores mark queues.
 func checkSetting(name string) error {
 	_, global := meta.GlobalParameterName(name)
-	if !global && !meta.IsLimits(name) && name != meta.SessionKey {
+	if !global && !meta.IsLimits(name) && !meta.IsRestoring(name) && name != meta.SessionKey {
 		return fmt.Errorf("setting '%s' is not for operators", name)
 	}
 	if len(name) > settingNameMax {

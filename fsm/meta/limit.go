@@ -1,7 +1,9 @@
 package meta
 
 import (
+	"crypto/sha256"
 	"encoding/json"
+	"fmt"
 	"math"
 	"strings"
 )
@@ -36,6 +38,17 @@ func IsLimits(setting string) bool {
 func GlobalParameterName(setting string) (name string, ok bool) {
 	return strings.CutPrefix(setting, globalParameterPrefix)
 }
+
+const restoringPrefix = "restoring:"
+
+// Restoring names the setting that exists while a restore makes a queue and its bindings. The names
+// are hashed to fit.
+func Restoring(vhost, queue string) string {
+	return fmt.Sprintf("%s%x", restoringPrefix, sha256.Sum256(nameKey(vhost, queue)))
+}
+
+// IsRestoring reports whether Restoring names a setting.
+func IsRestoring(setting string) bool { return strings.HasPrefix(setting, restoringPrefix) }
 
 // SessionKey is the setting that sessions of operators are signed with. It is neither a
 // global parameter nor a limit, so it is in no list, and in no file of definitions.

@@ -385,5 +385,15 @@ func (t *task) restoreTopology(ctx context.Context) (r api.Reply, err error) {
 	if err != nil {
 		return r, err
 	}
-	return t.carryOut(ctx, p)
+	if len(t.Args) <= 2 || t.Options["dry-run"] != "" {
+		return t.carryOut(ctx, p)
+	}
+	before, after := definitions.Marks(t.view, t.Args[1], t.Args[2:])
+	if _, err = t.node.AdministerAll(ctx, before); err != nil {
+		return r, err
+	}
+	if r, err = t.carryOut(ctx, p); err == nil {
+		_, err = t.node.AdministerAll(ctx, after)
+	}
+	return r, err
 }

@@ -21,7 +21,7 @@ type item struct {
 
 // Part is a file of what another one, which this product wrote, has of one vhost: all of it,
 // or some of its queues. Of these the cluster has its own vhost, policies and bindings: a queue
-// that it lacks comes with its bindings, and the exchanges that they are from. Permissions are
+// that is incomplete comes with its bindings, and the exchanges that they are from. Permissions are
 // left out of users that are not there.
 func Part(file []byte, v *meta.View, vhost string, queues []string) ([]byte, error) {
 	var all map[string]json.RawMessage
@@ -57,7 +57,7 @@ func Part(file []byte, v *meta.View, vhost string, queues []string) ([]byte, err
 				keep = len(queues) == 0 || slices.Contains(queues, x.Name)
 				missing = slices.DeleteFunc(missing, func(q string) bool { return q == x.Name })
 			case "bindings":
-				keep = len(queues) == 0 || x.To == "queue" && slices.Contains(queues, x.Destination) && v.Queue(vhost, x.Destination) == nil
+				keep = len(queues) == 0 || x.To == "queue" && slices.Contains(queues, x.Destination) && incomplete(v, vhost, x.Destination)
 				from[x.Source] = from[x.Source] || keep
 			case "exchanges":
 				keep = len(queues) == 0 || from[x.Name]
@@ -76,6 +76,24 @@ func Part(file []byte, v *meta.View, vhost string, queues []string) ([]byte, err
 		return nil, fmt.Errorf("it has no queue '%s' in vhost '%s'", missing[0], vhost)
 	}
 	return json.Marshal(sections)
+}
+
+// incomplete reports whether a queue is missing, or a restore that made it was cut off.
+func incomplete(v *meta.View, vhost, queue string) bool {
+	_, marked := v.Setting(meta.Restoring(vhost, queue))
+	return marked || v.Queue(vhost, queue) == nil
+}
+
+// Marks returns the changes to make before and after the import of a Part. In between, its queues
+// count as incomplete even if they exist, so a repeated restore makes the rest of their bindings.
+func Marks(v *meta.View, vhost string, queues []string) (before, after []meta.Op) {
+	for _, queue := range queues {
+		if incomplete(v, vhost, queue) {
+			name := meta.Restoring(vhost, queue)
+			before, after = append(before, meta.SettingPut{Name: name}), append(after, meta.SettingDelete{Name: name})
+		}
+	}
+	return before, after
 }
 
 // WithoutUser is a file without one of its users. What that one may do stays in it.

@@ -109,7 +109,7 @@ type splitter struct {
 }
 
 // withBindings returns each queue with its bindings: Part restores these only with a queue that is
-// missing.
+// incomplete.
 func (s *splitter) withBindings(all []*entry, vhost string, queues []string) (steps [][]*entry, err error) {
 	for _, queue := range queues {
 		q := s.named[name{"queues", vhost, queue}]
