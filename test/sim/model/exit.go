@@ -118,13 +118,15 @@ func (m *model) overflows(s *stay, x setting, w window) bool {
 		return x.exceededBy(staysMax*len(m.Messages), 1<<40)
 	}
 	messages, bytes := 0, 0
+	reordered := x.hasPriorities() || m.mayHave(s.name, always(), has("x-delayed-retry-min"))
 	for _, other := range m.inQueue[s.name] {
-		behind := other.enter.To >= s.enter.From || x.hasPriorities() || m.mayHave(s.name, always(), has("x-delayed-retry-min"))
-		if behind && other.enter.From <= x.To && m.narrowest(other).present.To >= x.From {
-			messages, bytes = messages+1, bytes+other.message.Bytes
+		if (reordered || other.enter.To >= s.enter.From) && other.enter.From <= x.To && other.goneBy >= x.From {
+			if messages, bytes = messages+1, bytes+other.message.Bytes; x.exceededBy(messages, bytes) {
+				return true
+			}
 		}
 	}
-	return x.exceededBy(messages, bytes)
+	return false
 }
 
 // failures bounds the number of failed deliveries of a message from a queue. Only a client's own

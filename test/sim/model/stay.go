@@ -10,7 +10,7 @@ import (
 
 // staysMax bounds the stays of one message. Fanouts in dead-letter cycles multiply them; a message
 // with more is not judged.
-const staysMax = 400
+const staysMax = 200
 
 // stay is a possible visit of a message to a queue, or to an exchange that keeps it. A publish leads
 // to stays, and each exit from a stay leads to further ones.
@@ -23,6 +23,8 @@ type stay struct {
 	enter span
 	// expires is the first moment at which its TTL may end.
 	expires moment
+	// goneBy is the time by which it has left. It is set for the stays in model.inQueue.
+	goneBy moment
 	// origin identifies the copy: the exits and places before this one.
 	origin string
 	parent *stay // nil after a publish
@@ -115,6 +117,11 @@ func (m *model) findStays() {
 		}
 		m.unjudged[message.ID] = len(todo) > staysMax || m.beforeDataLoss(message.From)
 		m.crowded = m.crowded || len(todo) > staysMax
+	}
+	for _, stays := range m.inQueue {
+		for _, s := range stays {
+			s.goneBy = m.narrowest(s).present.To
+		}
 	}
 }
 
