@@ -46,6 +46,10 @@ simulate: ## the model checker: random schedules from SEED=1 on, for TIME=2m or 
 	@go test -c -o bin/sim.test ./test/sim
 	@SEED=$(SEED) TIME=$(TIME) SCHEDULES=$(SCHEDULES) bash -o pipefail -c 'bin/sim.test -test.run ^TestSchedules$$ | grep --line-buffered -vx PASS'
 
+simulate-rabbitmq: ## checks the model: SCHEDULES=20 without faults on RABBITMQ=host:5672/host:15672
+	@test -n "$(RABBITMQ)" || { echo 'say where RabbitMQ is: make simulate-rabbitmq RABBITMQ=host:5672/host:15672' >&2; exit 2; }
+	RABBITMQ='$(RABBITMQ)' SEED=$(SEED) SCHEDULES=$(SCHEDULES) go test -count=1 -timeout 0 -parallel 8 -run RabbitMQ ./test/sim
+
 replay: ## runs the file SCHEDULE= that the model checker has saved, RUNS=3 times
 	SCHEDULE=$(abspath $(SCHEDULE)) go test -count=1 -v -run TestStoredSchedules ./test/sim
 
@@ -137,4 +141,4 @@ fuzz: ## every fuzz test for FUZZTIME=60s
 		done; \
 	done
 
-.PHONY: help simulate replay alerts build check test failover bench bench-backlog bench-queues bench-connections bench-delays bench-large bench-compare clients-full chaos partition torture bitrot amplification upgrade-test growth fixtures landed conform conform-rabbitmq contract package package-test chart chart-test fuzz
+.PHONY: help simulate simulate-rabbitmq replay alerts build check test failover bench bench-backlog bench-queues bench-connections bench-delays bench-large bench-compare clients-full chaos partition torture bitrot amplification upgrade-test growth fixtures landed conform conform-rabbitmq contract package package-test chart chart-test fuzz

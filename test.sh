@@ -158,8 +158,13 @@ crashes() {
 	TORTURE_TIME=15s go test -count=1 -v -timeout 20m ./test/torture
 }
 
-# simulate has a simulated cluster live through some faults. Any seed will do.
-simulate() { go test -race -count=1 -v -timeout 10m ./test/sim; }
+# simulate runs the model checker: the schedules of past failures and fixed seeds, and a few
+# more seeds with the race detector. The unit section has its tests that start no processes.
+simulate() {
+	SEED=1 SCHEDULES=300 SHRINK=0s go test -count=1 -v -timeout 15m -run Schedules ./test/sim &&
+		SEED=301 SCHEDULES=10 SHRINK=0s go test -race -count=1 -v -timeout 10m -run TestSchedules ./test/sim &&
+		go test -count=1 -timeout 10m ./test/sim/cluster ./test/sim/search
+}
 
 # partition has the network between nodes fail: the minimal cases, and schedules that
 # begin within half a minute. Tests that miss something say what, and are skipped.
@@ -289,7 +294,7 @@ section staticcheck "staticcheck ${STATICCHECK##*@}" lint
 section vulnerabilities "govulncheck ${GOVULNCHECK##*@}" vulnerabilities
 section unit 'all packages, with the race detector, without real processes' unit
 section torture 'the log of queues, killed under load and cut off its power' torture
-section simulate 'a cluster that lives through faults in simulated time' simulate
+section simulate 'the model checker, on simulated clusters' simulate
 section build 'the binary' build
 section up '`warren up` with one to seven nodes' up
 beside systems systems
