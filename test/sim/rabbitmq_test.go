@@ -30,7 +30,9 @@ func TestTheModelAgainstRabbitMQ(t *testing.T) {
 		t.Skip("RABBITMQ is not set")
 	}
 	broker := rabbitMQ(strings.Split(nodes, ","))
-	traits := model.Broker{Latency: time.Second, Overtakes: true, CachesPermissions: true}
+	traits := model.Broker{
+		Latency: time.Second, Overtakes: true, ReordersReturns: true, HeaderBytes: 500, FailsAtDeletions: true, CachesPermissions: true,
+	}
 	first := envNumber(t, "SEED", 1)
 	for seed := first; seed < first+envNumber(t, "SCHEDULES", 20); seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {

@@ -121,7 +121,7 @@ func (m *model) overflows(s *stay, x setting, w window) bool {
 	reordered := x.hasPriorities() || m.mayHave(s.name, always(), has("x-delayed-retry-min"))
 	for _, other := range m.inQueue[s.name] {
 		if (reordered || other.enter.To >= s.enter.From) && other.enter.From <= x.To && other.goneBy >= x.From {
-			if messages, bytes = messages+1, bytes+other.message.Bytes; x.exceededBy(messages, bytes) {
+			if messages, bytes = messages+1, bytes+other.message.Bytes+m.broker.HeaderBytes; x.exceededBy(messages, bytes) {
 				return true
 			}
 		}
@@ -161,7 +161,7 @@ func (m *model) failures(s *stay) (n int) {
 
 // firstArrival is enter.From, or that of the original if the message was restored with its counts.
 func (s *stay) firstArrival() moment {
-	if s.cause != nil && s.cause.Op == schedule.Restore {
+	if s.restored {
 		return s.parent.firstArrival()
 	}
 	return s.enter.From
@@ -231,7 +231,7 @@ func (m *model) restores(s *stay) (all []exit) {
 			continue
 		}
 		next := s.next("restored", r.From, r)
-		next.enter = m.effect(r.Span, r.Outcome)
+		next.enter, next.restored = m.effect(r.Span, r.Outcome), true
 		f := m.fork(next, routing{may: []target{{name: s.name, keeper: s.keeper}}})
 		if s.expires != never {
 			f.may[0].expires = r.From - m.clockError()

@@ -68,7 +68,7 @@ func (f *fate) explore(from fork) {
 		if len(taken) > 1 && f.unique(s.place) {
 			f.violate(Uniqueness, "%v left in several ways: %q", s.place, slices.Sorted(maps.Keys(taken)))
 		}
-		if s.cause != nil && s.cause.Op == schedule.Restore && f.mustRestore(s) && !f.accounted(s) {
+		if s.restored && f.mustRestore(s) && !f.accounted(s) {
 			f.violate(Backup, "%v is missing after the restore at %v", s.place, s.cause.From)
 		}
 	}
@@ -129,7 +129,7 @@ func (f *fate) keptOut(s *stay) bool {
 	// A message that never fits waits for ever; a dead letter is dropped when too many wait.
 	full := s.parent != nil && slices.ContainsFunc(f.settingsOf(s, s.enter), func(x setting) bool {
 		waiting := len(f.inQueue[s.name])
-		return x.refuses() && (x.exceededBy(1, s.message.Bytes) || s.droppable && (waiting > f.broker.DeadLettersKept || f.crowded))
+		return x.refuses() && (x.exceededBy(1, s.message.Bytes+f.broker.HeaderBytes) || s.droppable && (waiting > f.broker.DeadLettersKept || f.crowded))
 	})
 	return full || f.duplicate(s)
 }

@@ -23,6 +23,12 @@ type Broker struct {
 	// Overtakes says that a basic.get, a purge, a basic.cancel or a close may overtake the unconfirmed
 	// publishes and the settlements of its channel.
 	Overtakes bool
+	// ReordersReturns says that messages of a quorum queue come back in the order of their return.
+	ReordersReturns bool
+	// HeaderBytes bounds the bytes that a length limit counts for a message besides its body.
+	HeaderBytes int
+	// FailsAtDeletions says that a request which races the deletion of a queue or an exchange may close the connection.
+	FailsAtDeletions bool
 	// CachesPermissions says that a channel keeps the permissions that it has used.
 	CachesPermissions bool
 }

@@ -102,9 +102,13 @@ func (m *model) handedOn(w wait, d *delivery) bool {
 		!slices.ContainsFunc(m.consumers[w.name], func(c *history.Consumer) bool { return c != d.Consumer && m.maybeSubscribed(c).Overlaps(during) })
 }
 
-// returnsAtOnce reports whether messages return to a queue only when clients say so, and without a delay.
+// returnsAtOnce reports whether messages return to their place in a queue without a delay, and only
+// when clients say so.
 func (m *model) returnsAtOnce(queue string) bool {
-	return !m.mayHave(queue, always(), has("x-delayed-retry-min")) && !m.mayHave(queue, always(), has("x-consumer-timeout"))
+	return !m.mayHave(queue, always(), func(x setting) bool {
+		return x.Table["x-delayed-retry-min"] != nil || x.Table["x-consumer-timeout"] != nil ||
+			m.broker.ReordersReturns && x.Table["x-queue-type"] == "quorum"
+	})
 }
 
 // checkRequestsDuring finds a basic.get, a purge or a cancellation that has missed a ready message.

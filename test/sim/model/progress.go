@@ -35,10 +35,21 @@ func (m *model) checkProgress() {
 	}
 	for _, ch := range m.Channels {
 		closings := m.requests(ch.End, schedule.CloseAllConnections, schedule.CloseUserConnections, schedule.DeleteUser, schedule.DeleteVHost)
-		if ch.Ending == history.Lost && m.calm(ch.End) && len(closings) == 0 {
+		if ch.Ending == history.Lost && m.calm(ch.End) && len(closings) == 0 && !(m.broker.FailsAtDeletions && m.anyDeletion(ch.End)) {
 			m.violate(Progress, "the broker closed %v at %v without a cause", ch, ch.End.To)
 		}
 	}
+}
+
+func (m *model) anyDeletion(during span) bool {
+	for _, registers := range []map[string]register{m.queues, m.exchanges} {
+		for _, r := range registers {
+			if slices.ContainsFunc(r.deletions(), func(w write) bool { return w.Overlaps(during) }) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 func (m *model) checkResponse(r *history.Request) {

@@ -32,6 +32,8 @@ type stay struct {
 	cause *history.Request
 	// droppable marks a dead letter that a full queue may cause to be dropped.
 	droppable bool
+	// restored marks the copy of its parent that a restore has made.
+	restored bool
 }
 
 // fork is the stays that a publish or an exit leads to.
