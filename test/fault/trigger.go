@@ -28,10 +28,13 @@ type Trigger struct {
 	There bool `json:"there,omitempty"`
 }
 
-// DrawTrigger returns a random trigger for an event. Half of them have no delay.
+// DrawTrigger returns a random trigger for an event. Most fire at once on the first event.
 func DrawTrigger(rnd *rand.Rand, event Event) Trigger {
-	t := Trigger{Event: event, Metadata: rnd.IntN(4) == 0, Skip: rnd.IntN(1 + rnd.IntN(3))}
-	if rnd.IntN(2) == 0 {
+	t := Trigger{Event: event, Metadata: rnd.IntN(4) == 0}
+	if rnd.IntN(4) == 0 {
+		t.Skip = 1 + rnd.IntN(2)
+	}
+	if rnd.IntN(3) == 0 {
 		t.Delay = logUniform(rnd, time.Millisecond, time.Second)
 	}
 	return t

@@ -52,10 +52,11 @@ type Cluster struct {
 	machines     []*machine // all that ever existed, by number
 	members      []*machine
 	disturbances []*disturbance
-	armed        []fault.Fault // these wait for an event
-	watching     bool          // watchRecovery runs
-	unsettled    bool          // a change of members did not finish
-	groups       int           // of queues, at the last health check
+	armed        []fault.Fault        // these wait for an event
+	proposed     map[string]proposals // by group
+	watching     bool                 // watchRecovery runs
+	unsettled    bool                 // a change of members did not finish
+	groups       int                  // of queues, at the last health check
 	violations   []string
 }
 
@@ -70,6 +71,7 @@ func Start(cfg Config) (*Cluster, error) {
 	}
 	c := &Cluster{
 		cfg: cfg, dir: dir, logStore: "wal", net: network.New(cfg.Seed), journal: &journal{began: time.Now()}, rnd: rand.New(rand.NewPCG(cfg.Seed, 3)),
+		proposed: map[string]proposals{},
 		crashing: newSemaphore(), changingMembers: newSemaphore(), draining: newSemaphore(),
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())

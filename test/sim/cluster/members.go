@@ -129,6 +129,9 @@ func (c *Cluster) recoverMinority(f fault.Fault) bool {
 	c.crash(emptied, lost...)
 	c.sleep(f.Lasts)
 	c.shutDown(f.Orderly, survivors...)
+	c.mu.Lock()
+	clear(c.proposed) // the recovery sets the members without a leader
+	c.mu.Unlock()
 	err := c.runRecover(survivors)
 	c.journal.note("warren recover: error %v", err)
 	if err != nil {

@@ -115,7 +115,9 @@ func (c *Cluster) requireProgress(relied map[*machine]*process) {
 			approved = approved && running[m] == p
 		}
 		all := c.statusesOf(running)
-		err := checkProgress(all, committed, approved)
+		c.mu.Lock()
+		err := checkProgress(all, c.proposed, committed, approved)
+		c.mu.Unlock()
 		switch waited := time.Since(since); {
 		case err == nil && (len(all) == len(running) || waited > openingMax):
 			return
@@ -142,7 +144,7 @@ func (c *Cluster) statusesOf(running map[*machine]*process) map[string]api.Statu
 
 // checkProgress returns the first group that should work and does not. Without a majority of the
 // metadata none has to. Committed holds the commit indexes of the previous call.
-func checkProgress(all map[string]api.Status, committed map[uint64]uint64, approved bool) (err error) {
+func checkProgress(all map[string]api.Status, proposed map[string]proposals, committed map[uint64]uint64, approved bool) (err error) {
 	groups := map[uint64]replicas{}
 	for node, s := range all {
 		for _, g := range s.Groups {
@@ -154,10 +156,10 @@ func checkProgress(all map[string]api.Status, committed map[uint64]uint64, appro
 	}
 	for _, id := range slices.Sorted(maps.Keys(groups)) {
 		r := groups[id]
-		newest, has := r.majority()
+		newest, has := r.majority(proposed[fmt.Sprint(id)])
 		switch {
 		case !has && approved:
-			return fmt.Errorf("group %d has no running majority of its voters %v", id, newest.Voters)
+			return fmt.Errorf("group %d has no running majority of its voters: %v", id, r)
 		case !has && id == 0:
 			return nil
 		case has && err == nil && !r.works(newest, committed[id]):
@@ -172,19 +174,26 @@ func checkProgress(all map[string]api.Status, committed map[uint64]uint64, appro
 type replicas map[string]api.Group
 
 // majority returns a replica with the highest commit index, and reports whether a majority runs
-// in the configuration of each such replica. The others may have missed a change of members.
-func (r replicas) majority() (newest api.Group, has bool) {
+// in the configuration of each such replica and in those that may be in a log. The other replicas
+// may have missed a change of members.
+func (r replicas) majority(p proposals) (newest api.Group, has bool) {
 	for _, g := range r {
 		if g.Voters != nil && g.CommitIndex >= newest.CommitIndex {
 			newest, has = g, true
 		}
 	}
+	possible := [][]string{p.last}
+	if newest.CommitIndex == 0 { // all have restarted, and show the members of their snapshots
+		possible = append(possible, p.previous)
+	}
 	for _, g := range r {
-		if g.Voters != nil && g.CommitIndex == newest.CommitIndex && !r.most(g.Voters, func(api.Group) bool { return true }) {
-			return g, false
+		if g.CommitIndex == newest.CommitIndex {
+			possible = append(possible, g.Voters)
 		}
 	}
-	return newest, has
+	return newest, has && !slices.ContainsFunc(possible, func(voters []string) bool {
+		return voters != nil && !r.most(voters, func(api.Group) bool { return true })
+	})
 }
 
 // works reports whether a majority follows a running leader and has learned of a commit index.

@@ -11,6 +11,7 @@ func TestCheckProgress(t *testing.T) {
 	led := api.Group{Leader: "c", CommitIndex: 9, Voters: bcd}
 	for name, test := range map[string]struct {
 		c, d            api.Group // the replicas that run
+		proposed        []string
 		approved, fails bool
 	}{
 		"a majority follows a leader":             {c: led, d: led},
@@ -18,11 +19,12 @@ func TestCheckProgress(t *testing.T) {
 		"the leader is down":                      {c: api.Group{Leader: "b", CommitIndex: 9, Voters: bcd}, d: api.Group{Leader: "b", CommitIndex: 9, Voters: bcd}, fails: true},
 		"a replica has missed a change":           {c: api.Group{CommitIndex: 5, Voters: abc}, d: api.Group{CommitIndex: 9, Voters: bcd}, fails: true},
 		"the change may be uncommitted":           {c: api.Group{CommitIndex: 9, Voters: abc}, d: api.Group{CommitIndex: 9, Voters: bcd}},
+		"a change is not applied yet":             {c: api.Group{Voters: []string{"c"}}, proposed: []string{"b", "c"}},
 		"no majority runs":                        {c: api.Group{CommitIndex: 9, Voters: abc}},
 		"no majority runs after an approved stop": {c: api.Group{CommitIndex: 9, Voters: abc}, approved: true, fails: true},
 	} {
 		all := map[string]api.Status{"c": {Groups: []api.Group{test.c}}, "d": {Groups: []api.Group{test.d}}}
-		if err := checkProgress(all, map[uint64]uint64{0: 9}, test.approved); (err != nil) != test.fails {
+		if err := checkProgress(all, map[string]proposals{"0": {last: test.proposed}}, map[uint64]uint64{0: 9}, test.approved); (err != nil) != test.fails {
 			t.Errorf("%s: error %v", name, err)
 		}
 	}

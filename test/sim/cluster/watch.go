@@ -29,12 +29,26 @@ func (c *Cluster) watchLine(m *machine, p *process, l *logLine) {
 		c.fire(fault.Elected, m, l)
 	case lineReconfiguring:
 		c.checkVoters(m, l)
+		c.proposed[l.value("group")] = proposals{last: votersOf(l), previous: c.proposed[l.value("group")].last}
 		c.fire(fault.Reconfiguring, m, l)
 	case lineRestored:
 		c.checkRestore(m, p, l)
 	case lineInstalled:
 		c.fire(fault.Installed, m, l)
 	}
+}
+
+// proposals are the voters in the latest changes of a group's members. A change counts as soon as
+// it is in a log, but a status shows it only once it is applied.
+type proposals struct{ last, previous []string }
+
+// votersOf returns the node ids of the voters in a lineReconfiguring.
+func votersOf(l *logLine) (ids []string) {
+	for _, rest := range strings.Split(l.value("servers"), "Suffrage:Voter ID:")[1:] {
+		id, _, _ := strings.Cut(rest, " ")
+		ids = append(ids, id)
+	}
+	return ids
 }
 
 // checkVoters holds that a group replaces a voter before it drops one, unless an operator
@@ -45,7 +59,7 @@ func (c *Cluster) checkVoters(leader *machine, l *logLine) {
 	}
 	staying := slices.DeleteFunc(slices.Clone(c.members), func(m *machine) bool { return m.leaving })
 	dropped := slices.IndexFunc(staying, func(m *machine) bool { return m.id == l.value("server-id") })
-	if voters := strings.Count(l.value("servers"), "Suffrage:Voter"); dropped >= 0 && voters < min(replication, len(staying)) {
+	if voters := len(votersOf(l)); dropped >= 0 && voters < min(replication, len(staying)) {
 		c.violate("%s drops %s from group %s without an operator's command, which leaves %d voters", leader.name, staying[dropped].name, l.value("group"), voters)
 	}
 }
