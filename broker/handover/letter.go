@@ -25,6 +25,7 @@ type Letter struct {
 	order    uint64 // in which letters began
 	begun    bool   // its Begin is committed
 	near     bool   // the letter before it in its pending list is close to it in the queue
+	awaited  bool   // the chunk of its message has been requested since it entered that list
 	partial  bool   // some of its queues have it
 	unsure   bool   // its queues may have it without this leader knowing
 	refusals int    // by full queues

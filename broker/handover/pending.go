@@ -56,6 +56,7 @@ func (ls *pending) add(x *Letter) {
 		before = pq.letters[len(pq.letters)-1]
 	}
 	x.near = before != nil && before != x && before.Source == x.Source && max(x.Seq, before.Seq)-min(x.Seq, before.Seq) <= nearSeqs
+	x.awaited = false
 	pq.letters, ls.last = append(pq.letters, x), x
 }
 
@@ -151,7 +152,9 @@ func (c *Courier) takeFrom(pq *pendingQueue, batch []job) []job {
 }
 
 // messageOf returns the message of the first letter in a list, and whether it exists. If it is
-// on disk, it is requested together with the next ones, and wait is set.
+// on disk, it is requested together with the next ones, and wait is set. Its chunk is requested
+// once: if memory is so short that the chunk is evicted before the list's turn, the messages are
+// read alone, which always succeeds.
 func (c *Courier) messageOf(pq *pendingQueue, x *Letter) (r segment.Record, ok, wait bool) {
 	id, seq := uint64(x.Source), uint64(x.Seq)
 	if read := pq.reads[x.Seq]; read != nil && read.here {
@@ -163,7 +166,8 @@ func (c *Courier) messageOf(pq *pendingQueue, x *Letter) (r segment.Record, ok, 
 	if _, away := c.bodies.Away(id, seq); !away {
 		return r, false, false
 	}
-	if x.near && pq.reads[x.Seq] == nil {
+	if x.near && !x.awaited && pq.reads[x.Seq] == nil {
+		x.awaited = true
 		c.bodies.Here(id, seq) // Loaded gives the list its turn
 	} else {
 		c.readAhead(pq)
@@ -171,11 +175,11 @@ func (c *Courier) messageOf(pq *pendingQueue, x *Letter) (r segment.Record, ok, 
 	return r, false, true
 }
 
-// readAhead requests the messages of the first letters in a list that have no neighbours there.
-// The very first is requested in any case.
+// readAhead requests the messages of the first letters in a list that have no neighbours there,
+// or whose chunk did not stay in memory. The very first is requested in any case.
 func (c *Courier) readAhead(pq *pendingQueue) {
 	for i, x := range pq.letters[:min(len(pq.letters), readAheadMessages)] {
-		if i > 0 && (x.near || c.pending.bytes >= readAheadBytes) {
+		if i > 0 && (x.near && !pq.letters[0].awaited || c.pending.bytes >= readAheadBytes) {
 			return
 		}
 		bytes, away := c.bodies.Away(uint64(x.Source), uint64(x.Seq))

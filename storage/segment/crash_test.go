@@ -150,11 +150,9 @@ func (m *machine) play(log []logged) {
 		case 0:
 			_ = m.snapshot(func() {
 				m.applyUpTo(log, min(len(log), m.applied+50))
-				m.settle()
 				m.pager.shrink()
 			})
 		case 1:
-			m.settle()
 			m.pager.shrink()
 		case 2:
 			m.fetch(0, uint64(step)*100)

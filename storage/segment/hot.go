@@ -41,8 +41,7 @@ type hot struct {
 	prev, next *hot
 	chunk      *chunk
 	queue      *queue
-	keptToMs   int64 // Pager.uptimeMs until which it stays after it came back from disk; 0 once it was read
-	loaded     bool  // it came back from disk, and is counted in Pager.loaded
+	loaded     bool // it came back from disk, and is counted in Pager.loaded
 }
 
 func (h *hot) addRec(s *Store, r rec) {
@@ -97,7 +96,6 @@ func (h *hot) record(slot int, keep bool) Record {
 	if keep {
 		h.seen |= 1 << r.block
 	}
-	h.keptToMs = 0
 	return r.record(h.blocks)
 }
 

@@ -110,7 +110,6 @@ func (x *meddled) changeOne() {
 		x.dropRun(q)
 	case 8:
 		x.Get(q, x.someSeq(q))
-		x.settle()
 	case 9:
 		x.Here(q, x.someSeq(q))
 	case 10:
@@ -142,10 +141,9 @@ func (x *meddled) anything() {
 	case 0, 1, 2:
 		x.change()
 	case 3:
-		x.asWriter(func() { x.settle(); x.pager.shrink() })
+		x.asWriter(func() { x.pager.shrink() })
 	case 4:
 		x.asWriter(func() {
-			x.settle()
 			if x.rand.IntN(4) == 0 {
 				x.pageAllOut()
 			}

@@ -75,7 +75,6 @@ func (s *Store) Expiry(q, seq uint64) (ms int64, known bool) {
 	c := qu.chunks[at]
 	switch {
 	case c.hot != nil:
-		c.hot.keptToMs = 0
 		return c.hot.recs[seq-c.first].expiryMs, true
 	case !c.expires:
 		return 0, true
@@ -213,9 +212,6 @@ func (p *Pager) readChunk(w *want) {
 // install puts a chunk back in memory.
 func (s *Store) install(qu *queue, c *chunk, l loaded) {
 	h := &hot{recs: l.recs, blocks: l.blocks, current: -1, loaded: true}
-	if c.loading == askedFor { // what was read ahead goes at once when somebody waits for its room
-		h.keptToMs = s.folder.pager.uptimeMs() + keepLoaded.Milliseconds()
-	}
 	c.loading = notAsked
 	for slot := range c.expiries {
 		c.expiries[slot] = h.recs[slot].expiryMs

@@ -17,13 +17,12 @@ func (s *Store) victims(bytes int64) (batch []victim) {
 	if s.closed {
 		return nil
 	}
-	now := s.folder.pager.uptimeMs()
 	for _, sparing := range []bool{true, false} {
 		for h := s.ring.root.next; h != &s.ring.root && bytes > 0; {
 			next := h.next
 			c, qu := h.chunk, h.queue
 			switch {
-			case c.writing || now < h.keptToMs:
+			case c.writing:
 			case sparing && qu.spares(c):
 			case c.live == 0: // a tail: others go with their last message
 				bytes -= h.bytes

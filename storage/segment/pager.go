@@ -16,9 +16,6 @@ import (
 const (
 	// pageOutBytes is how much is written before the stores are looked at anew.
 	pageOutBytes = 4 << 20
-	// keepLoaded is how long a chunk that was asked for stays in memory until it
-	// is read; what wants it may need a moment.
-	keepLoaded = time.Second
 	// retryAfter is how soon a page-out that freed too little is tried again.
 	retryAfter = time.Second
 	// compactEvery is how often one sparse file is looked for, and written anew.
@@ -34,7 +31,6 @@ type Pager struct {
 	most       int64 // that memory may come to while nothing can be written
 	fileBytes  int64 // from which no more is written to a file
 	chunkBytes int64 // of bodies that close a chunk
-	began      time.Time
 	sense      Sense
 	log        *slog.Logger
 
@@ -93,7 +89,7 @@ func NewPager(fs vfs.FS, budget, most int64, sense Sense, log *slog.Logger) *Pag
 // newPager is a Pager whose work somebody else does.
 func newPager(fs vfs.FS, budget int64, sense Sense, log *slog.Logger) *Pager {
 	p := &Pager{
-		fs: fs, budget: budget, most: math.MaxInt64, fileBytes: fileBytes, chunkBytes: chunkBytes, began: time.Now(), sense: sense, log: log,
+		fs: fs, budget: budget, most: math.MaxInt64, fileBytes: fileBytes, chunkBytes: chunkBytes, sense: sense, log: log,
 		kick: make(chan struct{}, 1), ending: make(chan struct{}),
 	}
 	p.changed = sync.NewCond(&p.mu)
@@ -134,9 +130,6 @@ func (p *Pager) Stats() PagerStats {
 		BytesOut: p.stats.bytesOut.Load(), BytesIn: p.stats.bytesIn.Load(),
 	}
 }
-
-// uptimeMs reads the monotonic clock. A wall clock that is set back would keep chunks in memory.
-func (p *Pager) uptimeMs() int64 { return time.Since(p.began).Milliseconds() }
 
 func (p *Pager) add(s *Store) {
 	p.mu.Lock()

@@ -58,15 +58,7 @@ type fataler interface{ Fatalf(string, ...any) }
 
 // pageAllOut has everything written that is in memory.
 func (d *desk) pageAllOut() {
-	d.settle()
 	for d.pager.pageOutOf(d.Store) {
-	}
-}
-
-// settle takes the time off that chunks stay in memory after they were read.
-func (d *desk) settle() {
-	for h := d.ring.root.next; h != &d.ring.root; h = h.next {
-		h.keptToMs = 0
 	}
 }
 
@@ -115,7 +107,6 @@ func TestAPagingStoreDoesWhatAMapWould(t *testing.T) {
 					}
 				}
 			case 6, 7:
-				d.settle()
 				d.pager.shrink()
 			case 8:
 				d.pageAllOut()
@@ -278,7 +269,6 @@ func TestMemoryStaysWithinTheBudget(t *testing.T) {
 		if !ok || !bytes.Equal(r.Body, body(1, seq, 1000)) {
 			t.Fatalf("message %d is not there or differs: %v", seq, d.ear.damaged)
 		}
-		d.settle()
 		d.pager.shrink()
 	}
 }

@@ -7,6 +7,8 @@ import "time"
 // on disk as well. What only the writer can make room for it does not wait
 // for: a share of the budget is the reader's, and one chunk may always come,
 // so that whoever waits for a message gets it, whatever the rest is full of.
+// No chunk is reserved for its requester beyond Owner.Arrived: the requester
+// may not need it any more, and all other reads would wait.
 
 const (
 	// readShare of the budget may be taken by what has come back, even if the
@@ -15,8 +17,8 @@ const (
 	// evictShare of the budget is made free at once, so that stores are not
 	// looked through for every chunk.
 	evictShare = 16
-	// roomAgain is how soon the reader looks again for room, while all that has
-	// come back has only just come, and is kept for those who asked for it.
+	// roomAgain is how soon the reader looks again for room, while the chunks
+	// that it would evict are being written.
 	roomAgain = 10 * time.Millisecond
 )
 
@@ -75,11 +77,10 @@ func (s *Store) evict(bytes int64, sparing bool) (freed int64) {
 	if s.closed {
 		return 0
 	}
-	now := s.folder.pager.uptimeMs()
 	for h := s.ring.root.next; h != &s.ring.root && freed < bytes; {
 		next := h.next
 		c := h.chunk
-		if h.loaded && !c.writing && now >= h.keptToMs && !(sparing && h.queue.spares(c)) {
+		if h.loaded && !c.writing && !(sparing && h.queue.spares(c)) {
 			freed += h.bytes
 			s.pageDown(h.queue, c)
 		}

@@ -31,11 +31,10 @@ func TestWhatManyQueuesAskForComesWithinTheBudget(t *testing.T) {
 		if turns > 2*queues {
 			t.Fatal("what was asked for does not come")
 		}
-		if d.pager.makeRoom() {
-			d.pager.readNext()
-		} else {
-			d.settle() // a second later
+		if !d.pager.makeRoom() {
+			t.Fatal("a chunk that its requester has not read blocks other reads")
 		}
+		d.pager.readNext()
 		if got := d.pager.hot.Load(); got > budget {
 			t.Fatalf("%d bytes in memory", got)
 		}
@@ -55,7 +54,7 @@ func TestWhatIsReadAheadGetsNoRoomMade(t *testing.T) {
 	if d.ear.arrived[1] != 1 || d.pager.hot.Load() > 2<<20 {
 		t.Fatalf("%d chunks came, %d bytes", d.ear.arrived[1], d.pager.hot.Load())
 	}
-	if d.settle(); d.Here(1, 1025) || !d.pager.makeRoom() || !d.pager.readNext() || !d.Here(1, 1025) {
+	if d.Here(1, 1025) || !d.pager.makeRoom() || !d.pager.readNext() || !d.Here(1, 1025) {
 		t.Error("what was not read ahead does not come when it is asked for")
 	}
 }
@@ -69,13 +68,12 @@ func TestOneChunkComesThoughMemoryIsFullOfWhatIsNotWritten(t *testing.T) {
 		if d.Here(1, seq) {
 			continue
 		}
-		if d.settle(); !d.pager.makeRoom() || !d.pager.readNext() || !d.Here(1, seq) {
+		if !d.pager.makeRoom() || !d.pager.readNext() || !d.Here(1, seq) {
 			t.Fatalf("%d does not come", seq)
 		}
 	}
 }
 
-// Who waits does not wait for what nobody has asked for to be a second old.
 func TestWhatWasReadAheadMakesRoomAtOnce(t *testing.T) {
 	d := newDesk(t, vfs.NewMem(), 1100<<10)
 	d.fill(1, 3000, 1000)

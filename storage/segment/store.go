@@ -29,8 +29,8 @@ type Record struct {
 type Owner interface {
 	sync.Locker
 	// Arrived says that messages of queue q that were asked for are in memory
-	// now. Called with the lock held; they stay until it is let go, and for a
-	// moment more.
+	// now. Called with the lock held; they may be evicted as soon as it is
+	// released. A reader that comes later and misses them uses Fetch.
 	Arrived(q uint64)
 	// Damaged says that a message cannot be read any more: what is on disk is
 	// not what was written. Called with the lock held.
