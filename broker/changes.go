@@ -61,11 +61,19 @@ func (b *Broker) changed(changes []meta.Change) {
 			if s := b.Shard(c.Queue.Group); s != nil {
 				s.QueueDeleted(c.Queue)
 			}
+			if to := c.Queue.Leaving; to != nil {
+				if s := b.Shard(to.To); s != nil {
+					s.MoveCancelled(c.Queue.ID)
+				}
+			}
 		case meta.QueueRegrouped:
 			for _, g := range []mq.GroupID{c.From, c.Queue.Group} {
 				if s := b.Shard(g); s != nil {
 					s.Regrouped(&c)
 				}
+			}
+			if s := b.Shard(c.To); s != nil && c.To != c.Queue.Group {
+				s.MoveCancelled(c.Queue.ID)
 			}
 		case meta.RunEnded:
 			for _, s := range b.allShards() {

@@ -52,7 +52,7 @@ func differences(from, to *meta.View) (out []meta.Change) {
 		if now != nil && (now.Group != q.Group || q.Leaving != nil && (now.Leaving == nil || *now.Leaving != *q.Leaving)) {
 			change := meta.QueueRegrouped{Queue: now, From: q.Group}
 			if q.Leaving != nil {
-				change.Attempt = q.Leaving.Attempt
+				change.To, change.Attempt = q.Leaving.To, q.Leaving.Attempt
 			}
 			out = append(out, change)
 		}

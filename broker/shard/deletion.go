@@ -198,7 +198,7 @@ func (l *lead) forHeldUp(ops []byte) (hit bool) {
 }
 
 // letGo ends the holding up of a queue; dispatch follows. Messages that waited and whose queue is
-// gone come too late: they are dropped with what they left of it.
+// gone come too late: removeRemains drops them.
 func (s *Replica) letGo(q *ledQueue) {
 	l := s.lead
 	if !q.blocked {
@@ -206,16 +206,14 @@ func (s *Replica) letGo(q *ledQueue) {
 	}
 	q.blocked = false
 	l.blocked--
-	if s.admitWaiting() && l.queues[q.id] != q {
-		s.removeQueue(q.id)
-	}
+	s.admitWaiting()
 }
 
 // holdsUp reports whether any queue is held up.
 func (l *lead) holdsUp() bool { return l.blocked+len(l.regroups.shut) > 0 }
 
-// admitWaiting takes in the batches that wait for nothing any more, and reports whether any waited.
-func (s *Replica) admitWaiting() bool {
+// admitWaiting takes in the batches that wait for nothing any more.
+func (s *Replica) admitWaiting() {
 	l := s.lead
 	waiting := l.blockedBatches
 	l.blockedBatches = map[mq.NodeID][]blockedBatch{}
@@ -226,7 +224,6 @@ func (s *Replica) admitWaiting() bool {
 			}
 		}
 	}
-	return len(waiting) > 0
 }
 
 // noticeUnused says so when the last consumer of an auto-delete queue has gone.
@@ -332,6 +329,58 @@ func isDeleted(v *meta.View, id mq.QueueID) bool {
 	return v.QueueByID(id) == nil && meta.DeclaredAt(id) <= v.Index()
 }
 
+// removeStray removes the copy of a queue whose move to this group was cancelled.
+func (s *Replica) removeStray(id mq.QueueID) {
+	attempt := s.state.Queue(id).Attempt() // a later one is not meant
+	s.lead.proposer.add(part{ops: queue.AppendStep(nil, queue.Left, id, attempt, nil), own: true})
+}
+
+// removeRemains removes what the group has of a queue that is deleted, or whose move to this group
+// was cancelled. Entries that were on their way then create such a queue again. The conditions are
+// those of Sweep, which hold at any time. A queue that the leader serves, or that has handovers, is
+// left to QueueDeleted and to sender.Drained. Runs with mu held.
+func (s *Replica) removeRemains(id mq.QueueID) {
+	switch view, st := s.host.View(), s.state.Queue(id); {
+	case st == nil:
+	case s.strays(view, id):
+		s.removeStray(id)
+	case isDeleted(view, id) && s.lead.queues[id] == nil && !st.HandsOver():
+		s.removeQueue(id)
+	}
+}
+
+// removeLate is removeRemains for the queues that an entry has added to.
+func (l *lead) removeLate(s *Replica, fx *queue.Effects) {
+	var ids []mq.QueueID
+	note := func(id mq.QueueID) {
+		if l.queues[id] == nil && (len(ids) == 0 || ids[len(ids)-1] != id) {
+			ids = append(ids, id)
+		}
+	}
+	for i := range fx.Enqueued {
+		note(fx.Enqueued[i].Queue)
+	}
+	for _, r := range fx.Regrouped {
+		if r.Step != queue.Left {
+			note(r.Queue)
+		}
+	}
+	slices.Sort(ids)
+	for _, id := range slices.Compact(ids) {
+		s.removeRemains(id)
+	}
+}
+
+// MoveCancelled hears from the metadata that a queue that was moving to this group stays where it
+// is, or is deleted.
+func (s *Replica) MoveCancelled(id mq.QueueID) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.lead != nil {
+		s.removeRemains(id)
+	}
+}
+
 // Sweep deletes queues that the metadata no longer has: a queue can be left
 // behind when its deletion and a change of leader meet. It also drops what has
 // come of large messages whose senders have ended.
@@ -346,8 +395,7 @@ func (s *Replica) Sweep() {
 	s.endAbsences()
 	for _, id := range s.state.Queues() {
 		if s.strays(view, id) {
-			attempt := s.state.Queue(id).Attempt() // a later one is not meant
-			s.lead.proposer.add(part{ops: queue.AppendStep(nil, queue.Left, id, attempt, nil), own: true})
+			s.removeStray(id)
 		} else if q := s.lead.queues[id]; isDeleted(view, id) && (q == nil || len(q.exits.undecided) == 0) { // or QueueDeleted follows
 			s.forgetQueue(id)
 			s.removeQueue(id)

@@ -338,6 +338,7 @@ func (l *lead) applied(s *Replica, fx *queue.Effects) {
 	for _, id := range fx.Deleted {
 		s.forgetQueue(id)
 	}
+	l.removeLate(s, fx)
 }
 
 // enqueued takes a message that has entered a queue.

@@ -342,6 +342,10 @@ func (s *Replica) Regrouped(c *meta.QueueRegrouped) {
 	} else {
 		s.endAbsence(c.Queue.ID)
 	}
+	if c.Queue.Group != s.group && isDeleted(s.host.View(), c.Queue.ID) { // QueueDeleted goes to its new group
+		s.forgetQueue(c.Queue.ID)
+		s.removeRemains(c.Queue.ID)
+	}
 	if q := s.lead.queues[c.Queue.ID]; q != nil {
 		s.awaitFewer(q)
 	}

@@ -19,6 +19,7 @@ type (
 	QueueRegrouped struct {
 		Queue   *Queue
 		From    mq.GroupID
+		To      mq.GroupID // the target of the attempt; 0 if a snapshot has hidden it
 		Attempt uint64
 	}
 	// RunBegan says that a run of a node began.

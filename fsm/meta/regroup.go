@@ -117,7 +117,7 @@ func (s *State) queueRegroup(op QueueRegroup) Result {
 		next.Group, next.Arrived = q.Leaving.To, s.index
 	}
 	s.indexQueue(&next)
-	s.changed(QueueRegrouped{Queue: &next, From: q.Group, Attempt: op.Attempt})
+	s.changed(QueueRegrouped{Queue: &next, From: q.Group, To: q.Leaving.To, Attempt: op.Attempt})
 	return Result{Value: true}
 }
 
