@@ -7,6 +7,7 @@ import (
 
 	"warren/broker/browse"
 	"warren/broker/peer"
+	"warren/broker/route"
 	"warren/fsm/meta"
 	"warren/mq"
 )
@@ -30,6 +31,20 @@ type Order struct {
 
 // byContent reports whether a message has to be looked at to know where it goes.
 func (o *Order) byContent() bool { return o.Origin || o.MayPublish != nil && o.To.OwnKey }
+
+// mayRoute is MayPublish for all keys of a message that keeps its own.
+func (o *Order) mayRoute(c mq.Content) error {
+	more, err := route.ReadSenderKeys(c.Properties())
+	if err != nil {
+		return err
+	}
+	for _, key := range append(more.Keys, c.RoutingKey()) {
+		if err := o.MayPublish(string(key)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
 
 // State is how far an order is.
 type State string
@@ -99,7 +114,7 @@ func (o *Order) sort(v *meta.View, all []browse.Message, note func(stays uint64,
 				continue
 			}
 		} else if o.byContent() {
-			if err := o.MayPublish(string(m.Content.RoutingKey())); err != nil {
+			if err := o.mayRoute(m.Content); err != nil {
 				note(1, err.Error())
 				continue
 			}

@@ -68,7 +68,7 @@ var own = map[string][]string{
 	"broker/address":     {"mq", "internal/fields", "fsm", "broker/arguments", "broker/browse"},
 	"broker/session":     {"mq", "internal/tuning", "internal/buffer", "amqp/wire", "internal/fields", "fsm", "broker/arguments", "broker/browse", "broker/dispatch", "broker/exchange", "broker/grouplog", "broker/metadata", "broker/move", "broker/outbox", "broker/password", "broker/peer", "broker/route", "broker/topology"},
 	"broker/arguments":   {"mq", "fsm", "broker/exchange"},
-	"broker/move":        {"mq", "internal/tuning", "fsm", "broker/browse", "broker/peer"},
+	"broker/move":        {"mq", "internal/tuning", "fsm", "broker/browse", "broker/peer", "broker/route"},
 	"broker/regroup":     {"mq", "internal/fields", "fsm", "broker/peer"},
 	"broker/password":    {"fsm", "internal/recent"},
 	"auth":               {"mq", "internal/textfile", "internal/recent", "auth"},
