@@ -115,6 +115,9 @@ func (ch *channel) handle(f wire.Frame) error {
 			return fmt.Errorf("%s without a request", m.Name())
 		}
 		_, ch.pending.request.Empty = m.(*wire.BasicGetEmpty)
+		if ok, declared := m.(*wire.QueueDeclareOk); declared {
+			ch.pending.request.Consumers = int(ok.ConsumerCount)
+		}
 		ch.answer(history.Done)
 	}
 	return nil

@@ -64,6 +64,8 @@ type Request struct {
 	Error string
 	// Empty says that a basic.get found no message.
 	Empty bool
+	// Consumers is the count in queue.declare-ok.
+	Consumers int
 	// Saved are the messages in a backup. Source is the backup that a restore reads.
 	Saved  []Saved
 	Source *Request

@@ -65,17 +65,25 @@ func (m *model) checkResponse(r *history.Request) {
 		if r.Outcome == history.Done && !queue.mayExist(r.Span) {
 			m.violate(Origin, "%s at %v found %s, which does not exist", r.Op, r.From, r.Queue)
 		}
-	case r.IfUnused && r.Queue != "" && r.Outcome == history.Done:
-		if slices.ContainsFunc(m.consumers[r.Queue], func(c *history.Consumer) bool {
-			sure := m.subscribed(c)
-			if c.Ending == history.Revoked {
-				sure.To = min(c.End.To, m.nextDisruption(c.Start.From))
-			}
-			others := slices.DeleteFunc(queue.deletions(), func(w write) bool { return w.From == r.From })
-			return sure.From < r.From && sure.To > r.From && (c.Ending == history.Revoked || sure.To > r.To) &&
-				!slices.ContainsFunc(others, func(w write) bool { return w.Overlaps(span{From: c.Start.From, To: r.To}) })
-		}) {
-			m.violate(Conservation, "%s was deleted as unused at %v, although it had a consumer", r.Queue, r.From)
+	case r.Op == schedule.DeclareQueue && r.Outcome == history.Done && r.Consumers < m.consumersAt(r):
+		m.violate(Progress, "%s had at least %d consumers at %v, and reported %d", r.Queue, m.consumersAt(r), r.From, r.Consumers)
+	case r.IfUnused && r.Queue != "" && r.Outcome == history.Done && m.consumersAt(r) > 0:
+		m.violate(Conservation, "%s was deleted as unused at %v, although it had a consumer", r.Queue, r.From)
+	}
+}
+
+// consumersAt counts the consumers that a request has certainly found on its queue.
+func (m *model) consumersAt(r *history.Request) (n int) {
+	others := slices.DeleteFunc(m.queues[r.Queue].deletions(), func(w write) bool { return w.From == r.From })
+	for _, c := range m.consumers[r.Queue] {
+		sure := m.subscribed(c)
+		if c.Ending == history.Revoked && c.End.To > r.From { // by this request, unless there is another deletion
+			sure.To = m.nextDisruption(c.Start.From)
+		}
+		life := span{From: c.Start.From, To: r.To}
+		if sure.From < r.From && sure.To > r.To && !slices.ContainsFunc(others, func(w write) bool { return w.Overlaps(life) }) {
+			n++
 		}
 	}
+	return n
 }

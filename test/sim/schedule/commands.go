@@ -1,5 +1,7 @@
 package schedule
 
+import "slices"
+
 // The actions of operators.
 
 func (g *generator) changePolicy() []Step {
@@ -19,9 +21,6 @@ func clearing(policy Step) Step {
 }
 
 func (g *generator) deleteVHost() []Step {
-	if g.chance(0.5) {
-		return g.declareQueue()
-	}
 	steps := []Step{{Op: DeleteVHost}, {Op: AddVHost}}
 	if g.enabled[access] {
 		steps = append(steps, Step{Op: SetPermissions, Pattern: ".*"})
@@ -58,6 +57,18 @@ func (g *generator) moveQueue() []Step {
 		return []Step{s, s}
 	case g.uses(backups, 0.4):
 		return []Step{s, {Op: Backup}}
+	case g.chance(0.4): // another action meets the move
+		s.Async = true
+		rivals := []func() []Step{g.publish, g.settle, g.consume, g.cancel, g.disconnect}
+		if g.enabled[queueDeletion] {
+			rivals = append(rivals, g.deleteQueue, g.deleteQueue)
+		}
+		if g.enabled[vhostDeletion] {
+			rivals = slices.Concat(rivals, slices.Repeat([]func() []Step{g.deleteVHost}, 8))
+		}
+		rival := pick(g, rivals...)()
+		rival[0].PauseMs = g.rnd.IntN(1 + pick(g, 20, 20, 300))
+		return append([]Step{s}, rival...)
 	}
 	return []Step{s}
 }

@@ -52,7 +52,13 @@ func (g *generator) independentFaults(count, nodes int) (steps []Step) {
 		kinds = append(kinds, pick(g, pick(g, favoured...), pick(g, fault.Kinds()...)))
 	}
 	for range count {
-		steps = append(steps, g.inject(fault.Draw(g.rnd, pick(g, kinds...), nodes), 0.7))
+		s := g.inject(fault.Draw(g.rnd, pick(g, kinds...), nodes), 0.7)
+		if f := &s.Fault; (f.Kind == fault.LagMetadata || f.Kind == fault.LagGroup) && g.chance(0.6) {
+			// The lag lasts for most of the programs, which then work with a stale node.
+			s.Async, f.Lasts = true, time.Duration(2000+g.rnd.IntN(4000))*time.Millisecond
+			f.Amount = pick(g, f.Lasts, 700*time.Millisecond, 100*time.Millisecond)
+		}
+		steps = append(steps, s)
 	}
 	return steps
 }

@@ -60,9 +60,9 @@ func (f feature) share() float64 {
 		return 0.55
 	case policies, deliveryLimits, largeMessages, autoAck, gets, clientFailures, queueMoves, bursts:
 		return 0.4
-	case vhostDeletion, historyExchanges, consumerTimeouts:
+	case historyExchanges, consumerTimeouts:
 		return 0.08
-	case hints, directReplies, inMemoryQueues, purges, access, operators, delayedRetry, quorumType, transactions, topologyChanges:
+	case hints, vhostDeletion, directReplies, inMemoryQueues, purges, access, operators, delayedRetry, quorumType, transactions, topologyChanges:
 		return 0.15
 	}
 	return 0.25

@@ -3,10 +3,8 @@ package schedule
 import (
 	"math/rand/v2"
 	"slices"
-	"time"
 
 	"warren/internal/tuning"
-	"warren/test/fault"
 )
 
 // generator holds the choices for the program of one vhost.
@@ -46,7 +44,9 @@ func Generate(seed uint64) *Schedule {
 		s.Steps = append(s.Steps, program.setUp()...)
 		programs = append(programs, program.work())
 	}
-	s.Steps = append(s.Steps, g.interleave(programs, g.faults(s))...)
+	work := g.interleave(programs, g.faults(s))
+	work[0].PauseMs += pick(g, 0, 400) // after the pause, no fault can undo the set-up
+	s.Steps = append(s.Steps, work...)
 	return s
 }
 
@@ -145,11 +145,6 @@ func (g *generator) interleave(programs [][][]Step, faults []Step) (steps []Step
 		if f.PauseMs = g.pause(); g.chance(0.5) { // it begins in the middle of the step before it
 			before := &steps[places[i]+i-1]
 			before.Async, f.PauseMs = before.Async || before.Op != Inject, g.rnd.IntN(1+pick(g, 4, 20))
-		}
-		if lag := &f.Fault; (lag.Kind == fault.LagMetadata || lag.Kind == fault.LagGroup) && g.chance(0.6) {
-			// It lasts for most of the programs, which then work with one stale node.
-			f.Async, lag.Lasts = true, time.Duration(2000+g.rnd.IntN(4000))*time.Millisecond
-			lag.Amount = pick(g, lag.Lasts, 700*time.Millisecond, 100*time.Millisecond)
 		}
 		steps = slices.Insert(steps, places[i]+i, f)
 	}
