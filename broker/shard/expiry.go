@@ -17,8 +17,9 @@ import (
 // head of the queue, as RabbitMQ does: what is behind a message that lives
 // longer stays counted until its turn comes.
 
-// expiryWaitMax is how long the timer for expiries sleeps at most.
-const expiryWaitMax = time.Hour
+// expiryWaitMax is how long the timer for expiries sleeps at most. A timer does not notice a jump
+// of the wall clock, so this bounds how late messages are after one. A group has one timer.
+const expiryWaitMax = time.Second
 
 // expired reports whether a message that comes next must not be handed out.
 func expired(expiryMs, nowMs int64, redelivered bool) bool {
