@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"warren/broker/arguments"
 	"warren/broker/peer"
 	"warren/mq"
 )
@@ -18,6 +19,24 @@ func (h *testCluster) loseFrames(kind byte, at *testNode) (restore func()) {
 		defer h.mu.Unlock()
 		h.loses = nil
 	}
+}
+
+// depose makes a node the leader of group 1, and replaces it by the first node. It learns of that a second later.
+func (h *testCluster) depose(old *testNode) {
+	h.lead(1, old)
+	pass(time.Second)
+	old.unleased.Store(true)
+	catchUp, restore := h.lag(1, old), h.loseFrames(peer.FrameLead, old)
+	h.groups[1].mu.Lock()
+	h.groups[1].leader = "" // so the old leader is not told to follow
+	h.groups[1].mu.Unlock()
+	h.lead(1, h.nodes[0])
+	time.AfterFunc(time.Second, func() {
+		restore()
+		old.Shard(1).Follow()
+		catchUp()
+		h.lead(1, h.nodes[2])
+	})
 }
 
 func TestANewLeaderCountsOnlyAfterTheResumes(t *testing.T) {
@@ -40,21 +59,8 @@ func TestADeposedLeaderDoesNotCount(t *testing.T) {
 				old := h.nodes[1]
 				s := old.open(t)
 				s.mustDeclare(t, durable)
-				h.lead(1, old)
-				pass(time.Second)
-				old.unleased.Store(true)
-				catchUp, restore := h.lag(1, old), h.loseFrames(peer.FrameLead, old)
-				h.groups[1].mu.Lock()
-				h.groups[1].leader = "" // so the old leader is not told to follow
-				h.groups[1].mu.Unlock()
-				h.lead(1, h.nodes[0])
+				h.depose(old)
 				h.nodes[0].open(t).publishTo(t, "", "q", "m", -1)
-				time.AfterFunc(time.Second, func() {
-					restore()
-					old.Shard(1).Follow()
-					catchUp()
-					h.lead(1, h.nodes[2])
-				})
 				if r, err := s.Change(t.Context(), op); err != nil || r.Messages != 1 {
 					t.Errorf("%d messages, want 1: %v", r.Messages, err)
 				}
@@ -126,5 +132,17 @@ func TestADeclareThatWaitsForTheResumesCountsAsUse(t *testing.T) {
 		s.publishTo(t, "", "q", "m", -1) // the leader starts the queue's time
 		pass(9 * time.Millisecond)
 		s.wantReady(t, "q", stocked+1)
+	})
+}
+
+func TestADeposedLeaderDoesNotServeTheHistoryOfAnExchange(t *testing.T) {
+	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
+		s := h.nodes[1].open(t)
+		s.mustChange(t, mq.ExchangeDeclare{Name: "news", Type: arguments.HistoryExchange, Durable: true}, durable)
+		h.depose(h.nodes[1])
+		h.nodes[0].open(t).publishWith(t, "news", "k", "m", nil)
+		s.mustChange(t, mq.QueueBind{Queue: "q", Exchange: "news"})
+		pass(2 * time.Second)
+		s.wantReady(t, "q", 1)
 	})
 }

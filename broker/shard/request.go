@@ -54,6 +54,8 @@ func (s *Replica) serve(a peer.Request, kind byte, id mq.QueueID, p *fields.Read
 		a.Fail(mq.Errorf(mq.NotFound, "queue was deleted"))
 	case s.living(view, id) == nil || s.between(id):
 		a.TryAgain() // whoever asks looks where it is
+	case rec.Keeper != meta.NoKeeper && !s.log.Lease():
+		a.TryAgain() // another node may have committed more
 	case rec.Keeper != meta.NoKeeper:
 		s.serveKept(a, kind, rec, p)
 	case kind == peer.CallStat:
