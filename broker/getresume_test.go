@@ -171,3 +171,32 @@ func TestASettlementThatWaitsBehindAHeldUpQueueIsKnown(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+func TestALateResponseOfAFormerLeaderReturnsNothingToTheNextOne(t *testing.T) {
+	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
+		former, home := h.nodes[1], h.nodes[2]
+		s := home.open(t)
+		s.mustDeclare(t, durable)
+		s.publishTo(t, "", "q", "m", -1)
+		h.lead(1, former)
+		pass(time.Second)
+		late := make(chan []byte, 1)
+		h.mu.Lock()
+		h.holds = func(from, to mq.NodeID, frame []byte) bool {
+			if from != former.id || to != home.id || frame[0] != peer.FrameReply {
+				return false
+			}
+			h.holds = nil
+			late <- frame
+			return true
+		}
+		h.mu.Unlock()
+		if _, _, err := s.Get(briefly(t), "q", false); err == nil {
+			t.Fatal("the response has arrived")
+		}
+		h.lead(1, h.nodes[0])
+		s.mustGet(t, "q")
+		former.Send(home.id, <-late)
+		h.nodes[0].open(t).wantNoCopy(t, "q", home, h.nodes[0])
+	})
+}

@@ -236,6 +236,8 @@ func (s *Session) take(ctx context.Context, q *meta.Queue, noAck bool) (t taken,
 		},
 		Late: func(from mq.NodeID, r []byte) {
 			if t, err := c.got(from, r); err == nil { // nobody has taken it
+				// A former leader's checkout is void, and c may hold the message from the present one.
+				t.ok = t.ok && !noAck && h.keep(c, asked, from, t.d.Seq)
 				h.putBack(c, &t, noAck)
 			}
 		},
