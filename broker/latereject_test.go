@@ -32,3 +32,32 @@ func TestARejectCountsForAMessageThatIsWithdrawnForALimit(t *testing.T) {
 		s.wantReady(t, "dead", 1)
 	})
 }
+
+// The acknowledgement crosses the consumer timeout, and its node crashes before it is committed.
+func TestALostLateAcknowledgementLeavesTheNextHolderFreeToRequeue(t *testing.T) {
+	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
+		s, late, in := h.nodes[0].open(t), h.nodes[2].open(t), newInbox()
+		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-consumer-timeout", int32(5000), "x-delivery-limit", int32(5))})
+		id := late.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
+		s.publishTo(t, "", "q", "m", -1)
+		wantDelivered(t, in, "m")
+		late.cancelling(t, id)()
+		pass(7 * time.Second)
+		d := s.mustGet(t, "q")
+		commits := func(refuse func() bool) {
+			l := h.groups[1]
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			l.refuse = refuse
+		}
+		commits(func() bool { return true })
+		late.settle(t, mq.Ack, in.all()[0])
+		pass(100 * time.Millisecond)
+		h.end(h.nodes[2])
+		pass(time.Second)
+		commits(nil)
+		s.settle(t, mq.Requeue, d)
+		pass(time.Second)
+		s.wantReady(t, "q", 1)
+	})
+}

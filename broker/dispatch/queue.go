@@ -450,6 +450,15 @@ func (q *Queue) Held(seq mq.Seq) bool {
 	return ok
 }
 
+// Holder returns the key that seq is checked out to, if there is one.
+func (q *Queue) Holder(seq mq.Seq) (k Key, held bool) {
+	i, held := q.out.get(seq).held()
+	if !held {
+		return Key{}, false
+	}
+	return q.holders[i].Key, true
+}
+
 // HeldSeqs returns what is checked out, in ascending order.
 func (q *Queue) HeldSeqs() []mq.Seq { return q.FirstHeld(q.held) }
 

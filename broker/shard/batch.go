@@ -76,7 +76,9 @@ func (s *Replica) admit(from mq.NodeID, x part) {
 // settling gives credit back for a range whose settlement has come in and is
 // not committed yet. What an earlier leader handed out counts as checked out
 // until then, or it would be handed out once more. A range can name more than
-// is there (a node decides what it sends): only what is live counts.
+// is there (a node decides what it sends): only what is live counts. A message that
+// another node holds by now is not marked: the sender may crash before the commit, and
+// the end of its run frees only its own messages.
 func (s *Replica) settling(from mq.NodeID, op queue.Op, run mq.RunID) {
 	st := s.state.Queue(op.Queue)
 	q := s.lead.queues[op.Queue]
@@ -96,17 +98,18 @@ func (s *Replica) settling(from mq.NodeID, op queue.Op, run mq.RunID) {
 	if st == nil {
 		return
 	}
-	before := q.d.Leaving()
+	before, sender := q.d.Leaving(), s.runOf(from, run)
 	var unknown []mq.Seq
 	for seq, ok := st.Next(op.First); ok && seq <= op.Last; seq, ok = st.Next(seq + 1) {
-		if !q.d.Held(seq) {
+		switch by, held := q.d.Holder(seq); {
+		case !held:
 			unknown = append(unknown, seq)
-			continue
+		case by.Run == sender:
+			q.d.Settling(seq)
 		}
-		q.d.Settling(seq)
 	}
 	if len(unknown) > 0 {
-		q.d.Claim(settlerOf(s.runOf(from, run)), unknown, st)
+		q.d.Claim(settlerOf(sender), unknown, st)
 		for _, seq := range unknown {
 			q.d.Settling(seq)
 		}
