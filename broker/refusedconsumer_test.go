@@ -48,3 +48,23 @@ func TestAWaitingConsumerKeepsTheCreditThatItGetsMeanwhile(t *testing.T) {
 		})
 	}
 }
+
+func TestAWaitingConsumerWhoseLinkIsDownKeepsAnAutoDeleteQueue(t *testing.T) {
+	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
+		p, s, in := h.nodes[0].open(t), h.nodes[2].open(t), newInbox()
+		p.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true})
+		s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
+		h.cut(h.nodes[1], h.nodes[2])
+		h.lead(1, h.nodes[1])
+		exclusive := p.mustConsume(t, mq.ConsumeSpec{Queue: "q", Exclusive: true, Room: mq.NoRoom}, newInbox())
+		p.publishTo(t, "", "q", "1", -1)
+		h.mend(h.nodes[1], h.nodes[2])
+		pass(time.Second)
+		h.cut(h.nodes[1], h.nodes[2])
+		p.cancelling(t, exclusive)()
+		pass(time.Second)
+		h.mend(h.nodes[1], h.nodes[2])
+		pass(time.Second)
+		wantDelivered(t, in, "1")
+	})
+}

@@ -202,13 +202,14 @@ func (q *ledQueue) forgetRefused(k dispatch.Key) {
 	q.refused = slices.DeleteFunc(q.refused, func(r refusedConsumer) bool { return r.Key == k })
 }
 
-// attachRefused is for when a consumer has left. Runs with mu held.
+// attachRefused is for when a consumer has left. One whose node is out of reach is attached too: it is
+// suspended with its run, and counts as a consumer until that ends. Runs with mu held.
 func (s *Replica) attachRefused(q *ledQueue) {
 	if q.d.Consumers() > 0 {
 		return
 	}
 	for _, r := range slices.Clone(q.refused) {
-		if q.forgetRefused(r.Key); s.lead.homes[r.from] == r.Key.Run { // else it is told of once more
+		if q.forgetRefused(r.Key); s.lead.nodeOf[r.Key.Run] == r.from { // else its run has ended
 			s.attachAgain(q, &r.Attachment, r.from)
 		}
 	}
