@@ -39,6 +39,7 @@ type holder struct {
 	served    bool   // got something from this leader
 	age       uint64 // order of attaching
 	latest    mq.Seq // see Queue.latestOf
+	earlier   mq.Seq // see Queue.WasServed
 	held      int    // checked out to it
 	unsettled int    // of these, that use its prefetch
 	messages  int    // link credit

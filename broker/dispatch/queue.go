@@ -387,15 +387,28 @@ func (q *Queue) Claim(k Key, seqs []mq.Seq, live Live) (n int) {
 		n++
 	}
 	if n > 0 {
-		q.WasActive(k)
+		q.wasActive(k)
 	}
 	q.release(i)
 	return n
 }
 
-// WasActive makes k the single active consumer, as it was under the leader before, unless this
+// WasServed hears that k has had deliveries up to latest. Of several such consumers, the one with
+// the highest seq is taken for the last single active consumer.
+func (q *Queue) WasServed(k Key, latest mq.Seq) {
+	i, known := q.byKey[k]
+	if !known || q.active == nobody {
+		return
+	}
+	q.holders[i].earlier = latest
+	if latest >= q.holders[q.active].earlier {
+		q.wasActive(k)
+	}
+}
+
+// wasActive makes k the single active consumer, as it was under the leader before, unless this
 // leader has served another one or that one holds something.
-func (q *Queue) WasActive(k Key) {
+func (q *Queue) wasActive(k Key) {
 	i, known := q.byKey[k]
 	if a := q.active; known && a != nobody && a != i && q.holders[i].attached &&
 		!q.holders[a].served && q.holders[a].held == 0 && q.holders[i].Priority >= q.holders[a].Priority {

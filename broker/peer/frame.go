@@ -58,6 +58,9 @@ type Attachment struct {
 	UnreadMessages, UnreadBytes int
 	// Served says that it has had deliveries. A single active consumer that holds nothing is known by that.
 	Served bool
+	// Latest is the highest seq of those deliveries, 0 from an older build. It tells the single active
+	// consumer from one that was active earlier.
+	Latest mq.Seq
 }
 
 // Append writes it into a frame, without its queue and what is unread.
@@ -135,7 +138,7 @@ func ReadUnacked(p *fields.Reader) []Unacked {
 	return out
 }
 
-// ReadTimeouts reads the end of a resume: the timeout in milliseconds of each of its holders, which may
+// ReadTimeouts reads a part of a resume: the timeout in milliseconds of each of its holders, which may
 // be cancelled consumers. An older build does not send it.
 func ReadTimeouts(p *fields.Reader, held []Unacked) {
 	for i := 0; i < len(held) && p.More(); i++ {

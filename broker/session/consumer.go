@@ -8,7 +8,6 @@ import (
 
 	"warren/broker/peer"
 	"warren/fsm/meta"
-	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -36,7 +35,7 @@ type consumer struct {
 	unacked   unacked // guarded by mu
 	pending   pending
 	unread    unread // guarded by mu
-	served    bool   // it has had a delivery
+	latest    mq.Seq // the highest that was delivered to it; 0 before its first delivery
 	attached  bool   // a leader has taken it, and the next one must
 	ended     bool   // no delivery may reach the sink any more
 	paused    bool   // about to end: its leader is to send nothing more
@@ -56,7 +55,7 @@ func (c *consumer) deliver(d mq.Delivery) bool {
 	wanted := !c.ended && !c.stopped && c.sink != nil
 	waits := len(c.pending.line) > 0
 	if wanted {
-		c.served = true
+		c.latest = max(c.latest, d.Seq)
 		c.unread.came(len(d.Content))
 	}
 	switch {
@@ -366,11 +365,11 @@ func appendAttached(b []byte, c *consumer) []byte {
 	return a.Append(b)
 }
 
-// appendServed writes whether a consumer has had a delivery.
-func appendServed(b []byte, c *consumer) []byte {
+// latestDelivery is the highest seq that was delivered to a consumer, 0 if none was.
+func (c *consumer) latestDelivery() mq.Seq {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return fields.AppendBool(b, c.served)
+	return c.latest
 }
 
 // appendUnread writes what waits for the client of a consumer.

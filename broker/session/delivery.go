@@ -153,7 +153,7 @@ func (c *consumer) borrow(d mq.Delivery, body *peer.Body) bool {
 	if c.ended || c.stopped || c.sink == nil {
 		return false
 	}
-	c.served = true
+	c.latest = max(c.latest, d.Seq)
 	c.unread.came(body.Size())
 	if c.pending.add(newPending(d, body)) {
 		go c.receive()

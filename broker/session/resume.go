@@ -106,11 +106,12 @@ func (h *Home) kept(g mq.GroupID) (all []peer.Unacked) {
 
 // appendHeld appends this node's run, some of its consumers, what they hold, and what was kept.
 // The other results are for the end of the frame, which an older leader does not read: unread is what waits
-// for the clients, and tail has which consumers were served and the holders' timeouts. Runs with resuming held.
+// for the clients, and tail has which consumers were served, the holders' timeouts, and the consumers' latest
+// deliveries. Runs with resuming held.
 func (h *Home) appendHeld(f []byte, consumers []*consumer, kept []peer.Unacked) (to, unread, tail []byte) {
 	_, run := h.peers.Run()
 	f = fields.AppendUint(f, uint64(run))
-	var attach, holds, served, timeouts []byte
+	var attach, holds, served, timeouts, latest []byte
 	attached, holders := 0, 0
 	for _, c := range consumers {
 		c.resumed.Store(true)
@@ -118,7 +119,8 @@ func (h *Home) appendHeld(f []byte, consumers []*consumer, kept []peer.Unacked) 
 		on, seqs := c.state()
 		if on {
 			attach = appendAttached(fields.AppendUint(attach, uint64(c.queue.ID)), c)
-			unread, served = appendUnread(unread, c), appendServed(served, c)
+			seq := c.latestDelivery()
+			unread, served, latest = appendUnread(unread, c), fields.AppendBool(served, seq > 0), fields.AppendUint(latest, uint64(seq))
 			attached++
 		}
 		if len(seqs) > 0 {
@@ -129,9 +131,9 @@ func (h *Home) appendHeld(f []byte, consumers []*consumer, kept []peer.Unacked) 
 		}
 	}
 	for _, u := range kept {
-		holds = u.Append(holds)
+		holds, timeouts = u.Append(holds), fields.AppendUint(timeouts, 0)
 		holders++
 	}
 	f = append(fields.AppendUint(f, uint64(attached)), attach...)
-	return append(fields.AppendUint(f, uint64(holders)), holds...), unread, append(served, timeouts...)
+	return append(fields.AppendUint(f, uint64(holders)), holds...), unread, slices.Concat(served, timeouts, latest)
 }

@@ -605,6 +605,7 @@ func (s *Replica) ResumeQueue(from mq.NodeID, p *fields.Reader) {
 	x.returns = parseReturns(p)
 	readServed(p, x.consumers)
 	peer.ReadTimeouts(p, x.held)
+	readLatest(p, x.consumers)
 	if p.Err() != nil {
 		s.slog.Warn("malformed resume of a queue dropped", "peer", from)
 		return

@@ -40,6 +40,7 @@ func (s *Replica) Resume(from mq.NodeID, p *fields.Reader) {
 	readUnread(p, consumers)
 	readServed(p, consumers)
 	peer.ReadTimeouts(p, held)
+	readLatest(p, consumers)
 	if p.Err() != nil {
 		s.slog.Warn("malformed resume dropped", "peer", from)
 		return
@@ -162,7 +163,7 @@ func (s *Replica) attachAgain(q *ledQueue, a *peer.Attachment, from mq.NodeID) {
 	}
 	q.d.Unread(a.Key, a.UnreadMessages, a.UnreadBytes)
 	if a.Served {
-		q.d.WasActive(a.Key)
+		q.d.WasServed(a.Key, a.Latest)
 	}
 }
 
@@ -238,6 +239,13 @@ func readUnread(p *fields.Reader, consumers []peer.Attachment) {
 func readServed(p *fields.Reader, consumers []peer.Attachment) {
 	for i := range consumers {
 		consumers[i].Served = p.More() && p.Bool()
+	}
+}
+
+// readLatest reads the latest deliveries of these consumers. An older build does not send them.
+func readLatest(p *fields.Reader, consumers []peer.Attachment) {
+	for i := 0; i < len(consumers) && p.More(); i++ {
+		consumers[i].Latest = mq.Seq(p.Uint())
 	}
 }
 
