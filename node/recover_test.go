@@ -222,3 +222,23 @@ func TestASurvivorFinishesARecoveryThatTheLeaderHasDropped(t *testing.T) {
 	start(t, one.cfg)
 	publish(t, start(t, two.cfg).awaitRecovered().channel(), "q", "first")
 }
+
+// Deletion, declaration and bindings are more operations than one entry of the metadata holds.
+func TestARecoveryRenewsAQueueWithThousandsOfBindings(t *testing.T) {
+	t.Parallel() // it waits most of its time
+	n := start(t, alone(t, "one")).awaitReady()
+	declare(t, n.channel(), "q")
+	var binds []meta.Op
+	for i := range meta.OpsMax {
+		binds = append(binds, meta.Bind{Binding: meta.Binding{VHost: "/", Source: "amq.direct", Destination: "q", Key: fmt.Sprint(i)}})
+	}
+	if err := n.groups.Propose(t.Context(), binds...); err != nil {
+		t.Fatal(err)
+	}
+	n.loseGroup(n.broker.View().Queue("/", "q").Group)
+
+	n = start(t, n.cfg).awaitRecovered()
+	if got := len(slices.Collect(n.broker.View().BindingsToQueue("/", "q"))); got != len(binds) {
+		t.Errorf("%d of %d bindings are left", got, len(binds))
+	}
+}

@@ -12,12 +12,18 @@ import (
 // membersMax is how many survivors begin a group again whose replicas are all lost.
 const membersMax = 3
 
+// Propose commits operations in one entry, and returns once this node has applied them.
+type Propose func(context.Context, ...meta.Op) error
+
 // Finish changes the metadata once the survivors run: the lost nodes are no members any more, and queues that
 // nothing is left of are declared again, empty. One survivor calls it. It can be called again after any
 // part of it; what is declared anew has an id that is newer than the plan. Once it is Done it changes nothing.
-func (p *Plan) Finish(ctx context.Context, view func() *meta.View, propose func(context.Context, ...meta.Op) error) error {
+func (p *Plan) Finish(ctx context.Context, view func() *meta.View, propose Propose) error {
 	if p.Done(view()) {
 		return nil
+	}
+	if err := commitDeferred(ctx, view(), propose); err != nil {
+		return err
 	}
 	var first []mq.NodeID
 	for _, id := range p.Survivors[:min(membersMax, len(p.Survivors))] {
@@ -33,7 +39,7 @@ func (p *Plan) Finish(ctx context.Context, view func() *meta.View, propose func(
 		}
 		for _, q := range slices.Collect(view().QueuesOf(id)) {
 			if declaredBy(q.ID, p.Metadata) {
-				if err := propose(ctx, renew(view(), q)...); err != nil {
+				if err := commitAll(ctx, renew(view(), q), view, propose); err != nil {
 					return err
 				}
 			}

@@ -2,7 +2,9 @@ package recovery
 
 import (
 	"context"
+	"errors"
 	"slices"
+	"strconv"
 	"testing"
 
 	"warren/fsm/meta"
@@ -68,5 +70,37 @@ func TestARecoveryWithoutLostNodesIsNotDoneBeforeItsGroupsBeginAgain(t *testing.
 	before := index
 	if err := p.Finish(t.Context(), s.View, propose); err != nil || index != before {
 		t.Errorf("another survivor's Finish has proposed %d changes: %v", index-before, err)
+	}
+}
+
+func TestARecoveryThatIsCutOffAfterEachEntryLosesNoBinding(t *testing.T) {
+	s, index := meta.New(), uint64(0)
+	apply := func(ops ...meta.Op) {
+		t.Helper()
+		index++
+		if _, _, err := s.Apply(index, 1, meta.AppendEntry(nil, 1, 1, ops...)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	apply(meta.ClusterInit{ClusterID: "c", Groups: [][]mq.NodeID{{"a"}}, DefaultUser: "guest", DefaultVHost: "/"})
+	apply(meta.QueueDeclare{VHost: "/", Name: "q", Durable: true, Group: 1})
+	const bindings = 2 * meta.OpsMax
+	for i := range bindings {
+		apply(meta.Bind{Binding: meta.Binding{VHost: "/", Source: "amq.direct", Destination: "q", Key: strconv.Itoa(i)}})
+	}
+	p := &Plan{Survivors: []string{"a"}, Term: termGap, Metadata: index, Groups: []Outcome{{}, {Group: 1, Gone: true}}}
+	crash := func(_ context.Context, ops ...meta.Op) error {
+		if apply(ops...); len(ops) > 2 { // the beginning of the group is repeated each time
+			return errors.New("crash")
+		}
+		return nil
+	}
+	for p.Finish(t.Context(), s.View, crash) != nil {
+		if index > p.Metadata+100 {
+			t.Fatal("it makes no progress")
+		}
+	}
+	if got := len(slices.Collect(s.View().BindingsToQueue("/", "q"))); got != bindings || declaredBy(s.View().Queue("/", "q").ID, p.Metadata) {
+		t.Errorf("the queue is %+v, with %d of %d bindings", s.View().Queue("/", "q"), got, bindings)
 	}
 }
