@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -9,6 +10,7 @@ import (
 
 	"warren/cluster/member"
 	"warren/cluster/rpc"
+	"warren/fsm/meta"
 	"warren/node/groups"
 	"warren/node/recovery"
 )
@@ -41,11 +43,11 @@ func (n *Node) recover(ctx context.Context) error {
 	if n.recovery == nil || n.recorded {
 		return nil
 	}
-	if n.finishes(ctx) {
+	if propose := n.finisher(ctx); propose != nil {
 		if _, err := n.Current(ctx); err != nil { // the Views that Finish reads are at least as new
 			return err
 		}
-		if err := n.recovery.Finish(ctx, n.broker.View, n.groups.Propose); err != nil {
+		if err := n.recovery.Finish(ctx, n.broker.View, propose); err != nil {
 			return err
 		}
 	}
@@ -60,13 +62,50 @@ func (n *Node) recover(ctx context.Context) error {
 	return err
 }
 
-// finishes reports whether it is for this node to finish its plan. That is the metadata leader's task, so that
-// one node does it at a time. But older builds drop a plan without lost nodes, finished or not, and leave no note in
-// the metadata: under a leader that has no plan, or cannot say, such a plan would never be done.
-func (n *Node) finishes(ctx context.Context) bool {
-	if n.broker.Metadata().Leads() {
-		return true
+// finisher returns how this node commits the steps of its plan, nil if another node does. That is the metadata
+// leader's task, so that one node does it at a time.
+func (n *Node) finisher(ctx context.Context) recovery.Propose {
+	switch {
+	case n.broker.Metadata().Leads():
+		return n.decideRecovery
+	case n.leaderLacksPlan(ctx):
+		return n.proposeRecovery
 	}
+	return nil
+}
+
+var errTakenOver = errors.New("another node has taken over the recovery")
+
+// decideRecovery commits a step of the plan, but only while this node leads and the plan is not done. A later
+// leader may have finished it and accepted clients: a late step would delete an exchange with their messages.
+func (n *Node) decideRecovery(ctx context.Context, ops ...meta.Op) error {
+	refusal := errTakenOver
+	err := n.broker.Metadata().Decide(ctx, func(c meta.Current) ([]meta.Op, error) {
+		if n.recovery.Done(c.View()) {
+			return nil, nil
+		}
+		refusal = nil
+		return ops, nil
+	})
+	return cmp.Or(err, refusal)
+}
+
+// proposeRecovery is decideRecovery for a follower. Its step can still be late, but a leader without a plan has
+// accepted clients from the start.
+func (n *Node) proposeRecovery(ctx context.Context, ops ...meta.Op) error {
+	c, err := n.Current(ctx)
+	if err != nil {
+		return err
+	}
+	if n.recovery.Done(c.View()) {
+		return errTakenOver
+	}
+	return n.groups.Propose(ctx, ops...)
+}
+
+// leaderLacksPlan reports whether the metadata leader has no plan, or cannot say. Older builds drop a plan without
+// lost nodes, finished or not, and leave no note in the metadata: under such a leader the plan would never be done.
+func (n *Node) leaderLacksPlan(ctx context.Context) bool {
 	leader, _, ok := n.groups.Get(groups.Metadata).Leader()
 	if !ok || leader == n.cluster.ID() || len(n.recovery.Lost) > 0 {
 		return false

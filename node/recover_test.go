@@ -242,3 +242,21 @@ func TestARecoveryRenewsAQueueWithThousandsOfBindings(t *testing.T) {
 		t.Errorf("%d of %d bindings are left", got, len(binds))
 	}
 }
+
+// A leader that was paused or cut off goes on with its View from before another leader finished the recovery.
+func TestALateStepOfARecoveryDeletesNoDelayedMessages(t *testing.T) {
+	t.Parallel() // it waits most of its time
+	n := start(t, alone(t, "one")).awaitReady()
+	if err := n.channel().ExchangeDeclare("x", "x-delayed-message", true, false, false, false, amqp091.Table{"x-delayed-type": "direct"}); err != nil {
+		t.Fatal(err)
+	}
+	old := n.broker.View()
+	n.loseGroup(old.KeeperOf("/", "x").Group)
+	n = start(t, n.cfg).awaitRecovered()
+
+	renewed := n.broker.View().KeeperOf("/", "x").ID
+	err := n.recovery.Finish(t.Context(), func() *meta.View { return old }, n.finisher(t.Context()))
+	if now := n.broker.View().KeeperOf("/", "x").ID; now != renewed {
+		t.Errorf("the delayed messages of queue %d are deleted: %v", renewed, err)
+	}
+}
