@@ -3,6 +3,7 @@ package node
 import (
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -259,4 +260,25 @@ func TestALateStepOfARecoveryDeletesNoDelayedMessages(t *testing.T) {
 	if now := n.broker.View().KeeperOf("/", "x").ID; now != renewed {
 		t.Errorf("the delayed messages of queue %d are deleted: %v", renewed, err)
 	}
+}
+
+func TestASurvivorRecoversAgainIfTheOtherOneNeverStarts(t *testing.T) {
+	t.Parallel() // it waits most of its time
+	configs := founders(t, "one", "two")
+	one, two := start(t, configs[0]), start(t, configs[1])
+	declare(t, one.awaitReady().channel(), "q")
+	two.awaitReady().stop()
+	one.stop()
+	lost := one.broker.View().Queue("/", "q").Group
+	one.loseReplica(lost)
+	two.loseReplica(lost)
+	recoverFrom(t, one.cfg.DataDir, two.cfg.DataDir)
+
+	if err := os.Remove(filepath.Join(one.cfg.DataDir, "recovery.json")); err != nil {
+		t.Fatal(err)
+	}
+	recoverFrom(t, one.cfg.DataDir)
+	ch := start(t, one.cfg).awaitRecovered().channel()
+	publish(t, ch, "q", "first")
+	get(t, ch, "q")
 }

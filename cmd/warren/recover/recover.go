@@ -79,7 +79,7 @@ func run(ctx context.Context, o options, out io.Writer, log *slog.Logger) error 
 		return err
 	}
 	if p != nil && p.Ready {
-		return fmt.Errorf("this was done: start the node; %s says what", filepath.Join(o.dir, "recovery.json"))
+		return fmt.Errorf("this was done: start the node; %s says what. If one of its survivors is lost, too, move that file away on the others and recover them again", filepath.Join(o.dir, "recovery.json"))
 	}
 	own, err := recovery.Look(ctx, o.dir, fatal, log)
 	if err != nil {
