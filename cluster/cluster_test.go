@@ -290,13 +290,13 @@ func TestALaneIsCutWhenTooMuchWaits(t *testing.T) {
 
 func TestALargeFrameArrives(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	nodes := three(t, nil)
-	meshed(t, nodes)
 	big := make([]byte, 20<<20)
 	for i := range big {
 		big[i] = byte(i * 7)
 	}
 	want := slices.Clone(big)
+	nodes := three(t, nil)
+	meshed(t, nodes)
 	if !nodes[0].Send(nodes[1].id, big) {
 		t.Fatal("refused")
 	}
