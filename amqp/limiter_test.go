@@ -3,6 +3,8 @@ package amqp_test
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"warren/amqp"
 	"warren/amqp/amqptest"
@@ -38,6 +40,23 @@ func TestWhatAChannelHasNoRoomForIsReadyForOthersAsIfNeverSent(t *testing.T) {
 		}
 	}
 	await(t, "the link credit of every delivery", func() bool { return b.Undrained() == 0 })
+}
+
+func TestAStalledChannelGivesParkedDeliveriesBackAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := amqptest.New()
+		c := limited(t, b, 1)
+		c.Declare(1, "q")
+		consume(c, wire.BasicConsume{})
+		consume(c, wire.BasicConsume{})
+		publish(c, "q", "held")
+		publish(c, "q", "parked")
+		amqptest.Expect[wire.BasicDeliver](c)
+		<-time.After(10 * time.Millisecond)
+		if ready := b.Ready("q"); ready != 1 {
+			t.Errorf("%d messages are ready after 10 ms, want the parked one", ready)
+		}
+	})
 }
 
 func TestAnAcknowledgementMakesRoomForTheConsumerThatWaitedLongest(t *testing.T) {

@@ -23,7 +23,7 @@ func (m *model) checkAccess() {
 			}
 		case schedule.DeclareQueue, schedule.DeleteQueue, schedule.Purge, schedule.DeclareExchange, schedule.DeleteExchange,
 			schedule.Bind, schedule.Unbind, schedule.Consume, schedule.Get:
-			if r.Channel.Restricted && !m.permitted(m.checkedDuring(r.Channel, r.Span)) {
+			if r.Channel.Restricted && r.Queue != schedule.ReplyQueue && !m.permitted(m.checkedDuring(r.Channel, r.Span)) {
 				m.violate(Access, "%s at %v succeeded without permission", r.Op, r.From)
 			}
 		}
