@@ -21,10 +21,12 @@ type consumer struct {
 	notify bool          // the client understands basic.cancel
 	count  *atomic.Int64 // consumers of the server
 
-	credit   credit     // what it may hold
-	resizing sync.Mutex // held while the broker is told of it
-	told     credit     // what the broker knows; guarded by resizing
-	lastTag  uint64     // of what was sent last
+	credit credit // what it may hold
+	// resizing is a lock that is held during a request to the broker. It is a Go channel, because
+	// waiting for a mutex stops simulated time.
+	resizing chan struct{}
+	told     credit // what the broker knows; guarded by resizing
+	lastTag  uint64 // of what was sent last
 
 	id      mq.ConsumerID
 	started bool          // basic.consume-ok is queued
@@ -108,7 +110,7 @@ func (s *slot) consume(m *wire.BasicConsume) error {
 		spec.Priority = int32(n)
 	}
 	k := &consumer{out: s.conn.out, ch: s.ch, tag: m.ConsumerTag, noAck: m.NoAck, notify: s.conn.caps.consumerCancelNotify,
-		count: &s.conn.server.count.consumers}
+		count: &s.conn.server.count.consumers, resizing: make(chan struct{}, 1)}
 	if !k.noAck {
 		spec.Room = uint32(s.ch.ledger.limit) // which changes with the baton in hand only
 	}

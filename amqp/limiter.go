@@ -64,8 +64,8 @@ func (c *conn) keepLimit(ch *channel, changed <-chan struct{}) {
 // resize tells the broker how many deliveries a consumer may hold, if that has
 // changed.
 func (c *conn) resize(ctx context.Context, k *consumer) {
-	k.resizing.Lock() // what is told last is what holds
-	defer k.resizing.Unlock()
+	k.resizing <- struct{}{} // the latest credit must be sent last
+	defer func() { <-k.resizing }()
 	if want := c.out.creditOf(k); want != k.told {
 		k.told = want
 		c.session.Resize(ctx, k.id, want.prefetch, want.room)
