@@ -53,7 +53,9 @@ func (m *model) overtaker(w wait, published []*stay) *delivery {
 			continue
 		}
 		for _, d := range m.deliveries[later.place] {
-			if d.precedes(w.next) && (w.isFirst() || m.readyFor(w, d.channel, d.earliest) || m.handedOn(w, d)) {
+			// A closing channel may give one consumer's delivery back unwritten, and write another's.
+			closing := d.At > d.channel.End.From
+			if d.precedes(w.next) && !closing && (w.isFirst() || m.readyFor(w, d.channel, d.earliest) || m.handedOn(w, d)) {
 				return d
 			}
 		}
