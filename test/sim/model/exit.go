@@ -2,6 +2,7 @@ package model
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -115,7 +116,7 @@ func (m *model) overflows(s *stay, x setting, w window) bool {
 		return x.Table["x-overflow"] == "reject-publish-dlx" && !confirmed && x.Overlaps(s.enter)
 	}
 	if !w.exact || m.crowded {
-		return x.exceededBy(staysMax*len(m.Messages), 1<<40)
+		return x.exceededBy(math.MaxInt, math.MaxInt)
 	}
 	messages, bytes := 0, 0
 	reordered := x.hasPriorities() || m.mayHave(s.name, always(), has("x-delayed-retry-min"))
