@@ -52,7 +52,7 @@ func (s *Replica) serve(a peer.Request, kind byte, id mq.QueueID, p *fields.Read
 		a.TryAgain() // declared, but not yet applied here
 	case rec == nil:
 		a.Fail(mq.Errorf(mq.NotFound, "queue was deleted"))
-	case s.living(view, id) == nil || s.between(id):
+	case !s.servable(view, id):
 		a.TryAgain() // whoever asks looks where it is
 	case rec.Keeper != meta.NoKeeper && !s.log.Lease():
 		a.TryAgain() // another node may have committed more
@@ -79,6 +79,16 @@ func (s *Replica) serve(a peer.Request, kind byte, id mq.QueueID, p *fields.Read
 	default:
 		a.Fail(peer.ErrFrame)
 	}
+}
+
+// servable reports whether a queue lives in this group, and neither comes nor goes. The wait for the
+// nodes' reports of a moved queue begins with its ledQueue, so that is made first. Runs with mu held.
+func (s *Replica) servable(v *meta.View, id mq.QueueID) bool {
+	rec := s.living(v, id)
+	if rec != nil && rec.Arrived != 0 {
+		s.queue(rec)
+	}
+	return rec != nil && !s.between(id)
 }
 
 // upToDate reports whether this leader knows the messages and consumers that its queues have now: the

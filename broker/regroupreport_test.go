@@ -1,0 +1,55 @@
+package broker
+
+import (
+	"bytes"
+	"testing"
+	"time"
+
+	"warren/mq"
+)
+
+// Requests for a queue that has moved, to a leader that has not used the queue yet.
+
+func TestAPurgeAwaitsTheHoldersOfAMovedQueueAfterAFailover(t *testing.T) {
+	atRegroupLevels(t, 2, func(t *testing.T, h *testCluster) {
+		s, home := h.stock(t, mq.QueueDeclare{}), h.nodes[2].open(t)
+		held := home.mustGet(t, "q")
+		catchUp := h.regroupBehind(t, h.nodes[2], 2)
+		h.lead(2, h.nodes[0])
+		pass(100 * time.Millisecond)
+		time.AfterFunc(100*time.Millisecond, catchUp)
+		s.mustChange(t, mq.QueuePurge{Name: "q"})
+		pass(time.Second)
+		home.settle(t, mq.Requeue, held)
+		if n := home.ready(t, "q"); n != 1 {
+			t.Errorf("%d messages are left, want the one that a client held during the purge", n)
+		}
+	})
+}
+
+// The report of the consumer's node waits for the leader's metadata, which arrive as a snapshot.
+func TestAResizeDoesNotOvertakeTheReportOfAMovedQueue(t *testing.T) {
+	atRegroupLevels(t, 2, func(t *testing.T, h *testCluster) {
+		leader, home, in := h.nodes[1], h.nodes[2].open(t), newInbox()
+		restore := func(snapshot []byte) {
+			if err := leader.Metadata().Restore(bytes.NewReader(snapshot)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		old := leader.View().AppendTo(nil)
+		h.stock(t, mq.QueueDeclare{})
+		id := home.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
+		catchUp := h.regroupBehind(t, h.nodes[2], 2)
+		current := leader.View().AppendTo(nil)
+		h.lag(mq.MetadataGroup, leader)
+		restore(old)
+		h.lead(2, leader)
+		pass(100 * time.Millisecond)
+		catchUp()
+		pass(time.Millisecond)
+		restore(current)
+		home.Resize(t.Context(), id, 3, 0)
+		pass(time.Second)
+		wantDelivered(t, in, "0", "1", "2")
+	})
+}
