@@ -286,6 +286,16 @@ func (m *moves) answerAgain(id uint64, a peer.Request) bool {
 	return at >= 0
 }
 
+// pending reports whether a request about a queue has no response yet.
+func (m *moves) pending(id mq.QueueID) bool {
+	for _, ask := range m.asks {
+		if ask.queue == id {
+			return true
+		}
+	}
+	return false
+}
+
 // forget ends the questions about a queue that is gone.
 func (m *moves) forget(q *ledQueue) {
 	for id, ask := range m.asks {

@@ -258,8 +258,12 @@ func (s *Replica) tryLeave(id mq.QueueID, attempt uint64) (told <-chan []byte, e
 	return s.lead.regroups.leaving[id], nil
 }
 
-// freeToLeave reports whether no message of a queue is on its way elsewhere. Runs with mu held.
+// freeToLeave reports whether no message of a queue is on its way elsewhere, nor a copy of one.
+// Runs with mu held.
 func (s *Replica) freeToLeave(id mq.QueueID) bool {
+	if s.lead.moves.pending(id) {
+		return false
+	}
 	q := s.lead.queues[id]
 	st := s.state.Queue(id)
 	return !s.state.AnyLeaves(id) && (st == nil || !st.HandsOver()) && (q == nil || q.d.Withdrawn() == 0 && len(q.returning.of) == 0 && !q.unused)
