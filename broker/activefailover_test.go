@@ -56,3 +56,35 @@ func TestAFormerActiveConsumerDoesNotTakeOverAtTheNextFailover(t *testing.T) {
 		wantDelivered(t, active, "2", "3")
 	})
 }
+
+// The active consumer's only delivery is one that the former consumer has had, or comes before it.
+func TestASingleActiveConsumerStaysActiveWhateverItsSeqsAre(t *testing.T) {
+	for name, change := range map[string]func(t *testing.T, h *testCluster){
+		"failover": func(_ *testing.T, h *testCluster) {
+			time.AfterFunc(100*time.Millisecond, h.nodes[2].pause())
+			h.lead(1, h.nodes[0])
+		},
+		"move": func(t *testing.T, h *testCluster) { h.regroupBehind(t, h.nodes[2], 2)() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			atNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
+				p, former, active := h.nodes[0].open(t), newInbox(), newInbox()
+				p.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-single-active-consumer", true)})
+				h.nodes[2].open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q"}, former)
+				p.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, active)
+				p.publishTo(t, "", "q", "1", -1)
+				pass(time.Second)
+				h.cut(h.nodes[1], h.nodes[2])
+				h.lead(1, h.nodes[1])
+				pass(time.Second)
+				h.mend(h.nodes[1], h.nodes[2])
+				pass(time.Second)
+				wantDelivered(t, active, "1")
+				change(t, h)
+				p.publishTo(t, "", "q", "2", -1)
+				pass(time.Second)
+				wantDelivered(t, active, "1", "2")
+			})
+		})
+	}
+}

@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"cmp"
 	"slices"
 
 	"warren/mq"
@@ -30,6 +31,19 @@ type Consumer struct {
 	Timeout   uint32 // how long it may hold a delivery, in the unit of Queue.Time; 0 means for ever
 }
 
+// Latest places a consumer's latest delivery among those of the queue's other consumers. The seq alone
+// cannot: requeued messages and priorities break its order.
+type Latest struct {
+	Arrived uint64 // the metadata index at which the queue had come to its group
+	Term    uint64 // of the leader that sent it
+	Seq     mq.Seq // the highest from that leader; 0 before the first delivery
+}
+
+// Before reports whether l is taken to be earlier than other.
+func (l Latest) Before(other Latest) bool {
+	return cmp.Or(cmp.Compare(l.Arrived, other.Arrived), cmp.Compare(l.Term, other.Term), cmp.Compare(l.Seq, other.Seq)) < 0
+}
+
 // holder is a consumer, or one that is gone (or was never there: basic.get)
 // and still holds something. It is free when it is neither.
 type holder struct {
@@ -39,7 +53,7 @@ type holder struct {
 	served    bool   // got something from this leader
 	age       uint64 // order of attaching
 	latest    mq.Seq // see Queue.latestOf
-	earlier   mq.Seq // see Queue.WasServed
+	earlier   Latest // see Queue.WasServed
 	held      int    // checked out to it
 	unsettled int    // of these, that use its prefetch
 	messages  int    // link credit

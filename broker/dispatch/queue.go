@@ -393,15 +393,15 @@ func (q *Queue) Claim(k Key, seqs []mq.Seq, live Live) (n int) {
 	return n
 }
 
-// WasServed hears that k has had deliveries up to latest. Of several such consumers, the one with
-// the highest seq is taken for the last single active consumer.
-func (q *Queue) WasServed(k Key, latest mq.Seq) {
+// WasServed hears that k has had deliveries up to latest. Of several such consumers, the one that
+// was served last is taken for the single active consumer.
+func (q *Queue) WasServed(k Key, latest Latest) {
 	i, known := q.byKey[k]
 	if !known || q.active == nobody {
 		return
 	}
 	q.holders[i].earlier = latest
-	if latest >= q.holders[q.active].earlier {
+	if !latest.Before(q.holders[q.active].earlier) {
 		q.wasActive(k)
 	}
 }

@@ -58,9 +58,9 @@ type Attachment struct {
 	UnreadMessages, UnreadBytes int
 	// Served says that it has had deliveries. A single active consumer that holds nothing is known by that.
 	Served bool
-	// Latest is the highest seq of those deliveries, 0 from an older build. It tells the single active
+	// Latest is the last of those deliveries, zero from an older build. It tells the single active
 	// consumer from one that was active earlier.
-	Latest mq.Seq
+	Latest dispatch.Latest
 }
 
 // Append writes it into a frame, without its queue and what is unread.

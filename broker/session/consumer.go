@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"warren/broker/dispatch"
 	"warren/broker/peer"
 	"warren/fsm/meta"
 	"warren/mq"
@@ -20,6 +21,7 @@ type consumer struct {
 	spec    mq.ConsumeSpec
 	sink    mq.Sink       // nil for the holder of what basic.get took
 	at      atomic.Uint64 // the group that its queue is in; it changes with Home.resuming held
+	arrived atomic.Uint64 // the queue's meta.Queue.Arrived; it changes with at
 
 	telling   chan struct{} // cap 1: full while its settings are being sent to the leader
 	outdated  atomic.Bool   // they are being sent in the background
@@ -35,12 +37,12 @@ type consumer struct {
 	unacked   unacked // guarded by mu
 	pending   pending
 	unread    unread // guarded by mu
-	latest    mq.Seq // the highest that was delivered to it; 0 before its first delivery
-	attached  bool   // a leader has taken it, and the next one must
-	ended     bool   // no delivery may reach the sink any more
-	paused    bool   // about to end: its leader is to send nothing more
-	stopped   bool   // paused, and it takes no more deliveries
-	leaving   bool   // being cancelled: a new leader need not attach it
+	latest    dispatch.Latest
+	attached  bool // a leader has taken it, and the next one must
+	ended     bool // no delivery may reach the sink any more
+	paused    bool // about to end: its leader is to send nothing more
+	stopped   bool // paused, and it takes no more deliveries
+	leaving   bool // being cancelled: a new leader need not attach it
 
 	// passing is held while something that has waited is handed on: it is not
 	// recalled between being held and being the sink's.
@@ -49,13 +51,13 @@ type consumer struct {
 
 // deliver hands one message on, behind what waits, unless the consumer has
 // ended. Calls do not overlap: only the present leader's frames come this far,
-// one at a time.
-func (c *consumer) deliver(d mq.Delivery) bool {
+// one at a time. term is that of the sender.
+func (c *consumer) deliver(d mq.Delivery, term uint64) bool {
 	c.mu.Lock()
 	wanted := !c.ended && !c.stopped && c.sink != nil
 	waits := len(c.pending.line) > 0
 	if wanted {
-		c.latest = max(c.latest, d.Seq)
+		c.noteDelivery(&d, term)
 		c.unread.came(len(d.Content))
 	}
 	switch {
@@ -70,6 +72,16 @@ func (c *consumer) deliver(d mq.Delivery) bool {
 		c.hand(d)
 	}
 	return wanted
+}
+
+// noteDelivery runs with mu held.
+func (c *consumer) noteDelivery(d *mq.Delivery, term uint64) {
+	if d.Group != c.group() {
+		term = 0 // from the group that the queue has left, whose terms do not compare
+	}
+	if now := (dispatch.Latest{Arrived: c.arrived.Load(), Term: term, Seq: d.Seq}); c.latest.Before(now) {
+		c.latest = now
+	}
 }
 
 // unread is what has come for a client and has not gone on to it: it is pending, or the sink
@@ -246,22 +258,23 @@ func newConsumers() *consumers {
 	return &consumers{byID: map[mq.ConsumerID]*consumer{}, byGroup: map[mq.GroupID]map[mq.ConsumerID]*consumer{}}
 }
 
-// add takes in a consumer whose queue is in group g.
-func (r *consumers) add(c *consumer, g mq.GroupID) {
+// add takes in a consumer; q is the present record of its queue.
+func (r *consumers) add(c *consumer, q *meta.Queue) {
 	c.id = r.number()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.byID[c.id] = c
-	r.put(c, g)
+	r.put(c, q)
 }
 
 // put runs with mu held.
-func (r *consumers) put(c *consumer, g mq.GroupID) {
-	c.at.Store(uint64(g))
-	all := r.byGroup[g]
+func (r *consumers) put(c *consumer, q *meta.Queue) {
+	c.at.Store(uint64(q.Group))
+	c.arrived.Store(q.Arrived)
+	all := r.byGroup[q.Group]
 	if all == nil {
 		all = map[mq.ConsumerID]*consumer{}
-		r.byGroup[g] = all
+		r.byGroup[q.Group] = all
 	}
 	all[c.id] = c
 }
@@ -284,7 +297,7 @@ func (r *consumers) regroup(q *meta.Queue) (on []*consumer) {
 	for _, c := range r.byID {
 		if c.queue.ID == q.ID {
 			r.take(c)
-			r.put(c, q.Group)
+			r.put(c, q)
 			on = append(on, c)
 		}
 	}
@@ -365,8 +378,8 @@ func appendAttached(b []byte, c *consumer) []byte {
 	return a.Append(b)
 }
 
-// latestDelivery is the highest seq that was delivered to a consumer, 0 if none was.
-func (c *consumer) latestDelivery() mq.Seq {
+// latestDelivery is zero before a consumer's first delivery.
+func (c *consumer) latestDelivery() dispatch.Latest {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.latest

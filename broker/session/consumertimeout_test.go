@@ -11,7 +11,7 @@ func TestAClientIsToldOnlyOfWhatItHasNotSettled(t *testing.T) {
 	in := &recaller{}
 	c := &consumer{sink: in, session: &Session{}}
 	for seq := range mq.Seq(5) {
-		c.deliver(mq.Delivery{Seq: seq + 1})
+		c.deliver(mq.Delivery{Seq: seq + 1}, 1)
 	}
 	c.release(2, 3)
 	c.recall([]mq.Seq{1, 2, 4, 9})

@@ -126,7 +126,7 @@ func (h *Home) lent(from mq.NodeID, p *fields.Reader) {
 		return // the queue's leader, here or elsewhere, was told that nobody here holds it
 	}
 	d.Redelivered = d.Redelivered || late
-	if c == nil || !c.borrow(d, body) {
+	if c == nil || !c.borrow(d, term, body) {
 		h.peers.Release(body)
 		if late {
 			return
@@ -137,7 +137,7 @@ func (h *Home) lent(from mq.NodeID, p *fields.Reader) {
 }
 
 // borrow is deliver for a message whose body is elsewhere.
-func (c *consumer) borrow(d mq.Delivery, body *peer.Body) bool {
+func (c *consumer) borrow(d mq.Delivery, term uint64, body *peer.Body) bool {
 	h := c.session.home
 	c.mu.Lock()
 	waits := len(c.pending.line) > 0
@@ -145,7 +145,7 @@ func (c *consumer) borrow(d mq.Delivery, body *peer.Body) bool {
 	if !waits { // and nothing begins to wait: calls do not overlap
 		if content, ok := h.peers.Own(body); ok {
 			d.Content = content
-			return c.deliver(d)
+			return c.deliver(d, term)
 		}
 	}
 	c.mu.Lock()
@@ -153,7 +153,7 @@ func (c *consumer) borrow(d mq.Delivery, body *peer.Body) bool {
 	if c.ended || c.stopped || c.sink == nil {
 		return false
 	}
-	c.latest = max(c.latest, d.Seq)
+	c.noteDelivery(&d, term)
 	c.unread.came(body.Size())
 	if c.pending.add(newPending(d, body)) {
 		go c.receive()
@@ -308,7 +308,7 @@ func (h *Home) deliver(from mq.NodeID, frame []byte, p *fields.Reader) {
 		}
 		d := mq.Delivery{Consumer: id, Group: g, Queue: q, Seq: seq, Redelivered: redelivered || late, Content: body, Memory: memory}
 		memory.Hold()
-		if (c == nil || !c.deliver(d)) && !late {
+		if (c == nil || !c.deliver(d, term)) && !late {
 			unwanted = append(unwanted, peer.Unacked{Queue: q, Consumer: id, Seqs: []mq.Seq{seq}})
 			h.refuse(c, &d)
 		}

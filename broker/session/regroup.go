@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -233,7 +234,7 @@ func (h *Home) awaitReturns(ctx context.Context, q *meta.Queue) error {
 func (h *Home) know(c *consumer) {
 	h.resuming.RLock() // a queue that goes to another group now takes the consumer with it, or has gone
 	defer h.resuming.RUnlock()
-	h.consumers.add(c, h.groupOf(c.queue))
+	h.consumers.add(c, cmp.Or(h.meta.View().QueueByID(c.queue.ID), c.queue))
 }
 
 // split is where the queues of a target are by now, and who waits for each part so that w is told once.

@@ -111,7 +111,7 @@ func (h *Home) kept(g mq.GroupID) (all []peer.Unacked) {
 func (h *Home) appendHeld(f []byte, consumers []*consumer, kept []peer.Unacked) (to, unread, tail []byte) {
 	_, run := h.peers.Run()
 	f = fields.AppendUint(f, uint64(run))
-	var attach, holds, served, timeouts, latest []byte
+	var attach, holds, served, timeouts, latest, senders []byte
 	attached, holders := 0, 0
 	for _, c := range consumers {
 		c.resumed.Store(true)
@@ -119,8 +119,10 @@ func (h *Home) appendHeld(f []byte, consumers []*consumer, kept []peer.Unacked) 
 		on, seqs := c.state()
 		if on {
 			attach = appendAttached(fields.AppendUint(attach, uint64(c.queue.ID)), c)
-			seq := c.latestDelivery()
-			unread, served, latest = appendUnread(unread, c), fields.AppendBool(served, seq > 0), fields.AppendUint(latest, uint64(seq))
+			last := c.latestDelivery()
+			unread, served = appendUnread(unread, c), fields.AppendBool(served, last.Seq > 0)
+			latest = fields.AppendUint(latest, uint64(last.Seq))
+			senders = fields.AppendUint(fields.AppendUint(senders, last.Arrived), last.Term)
 			attached++
 		}
 		if len(seqs) > 0 {
@@ -135,5 +137,5 @@ func (h *Home) appendHeld(f []byte, consumers []*consumer, kept []peer.Unacked) 
 		holders++
 	}
 	f = append(fields.AppendUint(f, uint64(attached)), attach...)
-	return append(fields.AppendUint(f, uint64(holders)), holds...), unread, slices.Concat(served, timeouts, latest)
+	return append(fields.AppendUint(f, uint64(holders)), holds...), unread, slices.Concat(served, timeouts, latest, senders)
 }

@@ -242,10 +242,13 @@ func readServed(p *fields.Reader, consumers []peer.Attachment) {
 	}
 }
 
-// readLatest reads the latest deliveries of these consumers. An older build does not send them.
+// readLatest reads the latest deliveries of these consumers. An older build sends only their seqs, or nothing.
 func readLatest(p *fields.Reader, consumers []peer.Attachment) {
 	for i := 0; i < len(consumers) && p.More(); i++ {
-		consumers[i].Latest = mq.Seq(p.Uint())
+		consumers[i].Latest.Seq = mq.Seq(p.Uint())
+	}
+	for i := 0; i < len(consumers) && p.More(); i++ {
+		consumers[i].Latest.Arrived, consumers[i].Latest.Term = p.Uint(), p.Uint()
 	}
 }
 
