@@ -326,6 +326,9 @@ func (l *lead) regrouped(s *Replica, r *queue.Regrouped) {
 		if r.Step == queue.Expect && r.Done {
 			s.open(r.Queue) // it was away, and comes back
 		}
+		if rec := s.assigned(r.Queue); r.Step == queue.Arrive && r.Done && rec != nil && !s.state.Queue(r.Queue).Arriving() {
+			l.touch(s.queue(rec)) // see endLostArrival: no change of the metadata follows
+		}
 		asked := queue.Regrouped{Queue: r.Queue, Attempt: r.Attempt, Step: r.Step, Done: true}
 		for _, a := range l.regroups.steps[asked] {
 			a.OK(fields.AppendBool(nil, r.Done))
@@ -379,6 +382,7 @@ func (s *Replica) open(id mq.QueueID) {
 // endAbsence has a queue that is away go on, or go for good, if it is known which: this View
 // is as new as the attempt, and has its end. Runs with mu held.
 func (s *Replica) endAbsence(id mq.QueueID) {
+	s.endLostArrival(id)
 	v, st := s.host.View(), s.state.Queue(id)
 	rec := v.QueueByID(id)
 	if rec == nil && v.Index() >= meta.DeclaredAt(id) {
@@ -401,6 +405,32 @@ func (s *Replica) endAbsence(id mq.QueueID) {
 		}
 		s.open(id)
 	}
+}
+
+// assigned returns the record of a queue that the metadata have in this group after the last attempt that
+// the state knows, and otherwise nil. Runs with mu held.
+func (s *Replica) assigned(id mq.QueueID) *meta.Queue {
+	v, st := s.host.View(), s.state.Queue(id)
+	rec := v.QueueByID(id)
+	if rec == nil || rec.Group != s.group || st == nil || v.Index() < meta.AttemptedAt(st.Attempt()) {
+		return nil
+	}
+	return rec
+}
+
+// endLostArrival ends the arrival of a queue with the messages that were copied, if the rest can never come:
+// warren recover has kept the end of the move in the metadata, and not in this group's log.
+//
+// This is safe on any leader, however old its state. When the attempt began the queue was in another group, and
+// the metadata assign it to this one only after an Arrive of that attempt or a later one is committed here.
+// Unless a recovery has lost that entry, it precedes this one, which then changes nothing. Runs with mu held.
+func (s *Replica) endLostArrival(id mq.QueueID) {
+	rec, st := s.assigned(id), s.state.Queue(id)
+	if rec == nil || !st.Arriving() {
+		return
+	}
+	s.slog.Warn("the end of a queue's move was lost in a recovery: messages may be missing", "vhost", rec.VHost, "queue", rec.Name)
+	s.lead.proposer.add(part{ops: queue.AppendStep(nil, queue.Arrive, id, st.Attempt(), s.state.AppendPartial(nil, id)), own: true})
 }
 
 // elsewhere reports whether it is certain that a queue of the state lives in another group: the View

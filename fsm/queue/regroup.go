@@ -68,6 +68,18 @@ func AppendPlaced(dst []byte, last, seq mq.Seq, flags, priority uint8, expiryMs 
 func (s *State) AppendQueue(dst []byte, id mq.QueueID, handedOut mq.Seq) []byte {
 	q := *s.Queue(id)
 	q.highWater = min(q.highWater, handedOut)
+	return s.appendArrival(dst, &q)
+}
+
+// AppendPartial appends an Arrive's description of a queue that is arriving, with the messages that it has so far.
+// Any of them may have been delivered by its former group.
+func (s *State) AppendPartial(dst []byte, id mq.QueueID) []byte {
+	q := *s.Queue(id)
+	q.highWater = q.lastSeq
+	return s.appendArrival(dst, &q)
+}
+
+func (s *State) appendArrival(dst []byte, q *Queue) []byte {
 	version := byte(snapshotVersionTerms)
 	if s.counting {
 		version = snapshotVersionCounting
