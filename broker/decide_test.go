@@ -1,7 +1,11 @@
 package broker
 
 import (
+	"context"
+	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"warren/fsm/meta"
 	"warren/mq"
@@ -26,4 +30,33 @@ func TestADecisionOfADeposedMetadataLeaderIsNotCommitted(t *testing.T) {
 			t.Errorf("the leader's decision was not committed: %v", err)
 		}
 	})
+}
+
+// A node that starts registers itself. The leader has not applied its removal when that request arrives.
+func TestANodeThatStartsWhileItIsRemovedStaysRemoved(t *testing.T) {
+	for name, entriesBefore := range map[string]int{"in the next entry": 0, "in the same entry": 1} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				h := newCluster(t, 3, 1)
+				leader, gone := h.nodes[0], h.nodes[2]
+				h.slowDown(mq.MetadataGroup, 100*time.Millisecond)
+				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+				defer cancel()
+				var asked sync.WaitGroup
+				propose := func(n *testNode, ops ...meta.Op) {
+					asked.Go(func() { _, _ = n.Propose(ctx, ops...) })
+					synctest.Wait()
+				}
+				for range entriesBefore {
+					propose(leader, meta.SettingPut{Name: "other", Value: "1"})
+				}
+				propose(leader, leader.View().ForgetNode(gone.id)...)
+				propose(gone, meta.NodePut{ID: gone.id, Name: "back"}, meta.RunBegin{Node: gone.id})
+				asked.Wait()
+				if v := leader.View(); !v.IsForgotten(gone.id) || v.NodeByID(gone.id) != nil {
+					t.Errorf("forgotten: %v, member: %v", v.IsForgotten(gone.id), v.NodeByID(gone.id))
+				}
+			})
+		})
+	}
 }

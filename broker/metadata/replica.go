@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -302,7 +303,7 @@ func (m *Replica) readIndex(v *visibility, a peer.Request, p *fields.Reader) {
 // earlier term that can no longer be committed; the term in the entry voids it
 // if it is appended later still.
 func (m *Replica) propose(a peer.Request, ops []byte) {
-	if m.View().IsForgotten(a.From) { // it would make itself a member again; it hears soon why it may not
+	if m.View().IsForgotten(a.From) { // it hears soon why it may change nothing
 		a.TryAgain()
 		return
 	}
@@ -406,9 +407,10 @@ func (m *Replica) proposeEntry(all []wanted) {
 		}
 		return
 	}
-	var ops []meta.Op
-	for _, w := range all {
-		ops = append(ops, w.ops...)
+	all, ops := m.withoutRemoved(all)
+	if len(all) == 0 {
+		<-m.busy
+		return
 	}
 	entry := meta.AppendEntry(nil, term, m.nowMs(), ops...)
 	m.log.Propose(entry, func(result any, err error) {
@@ -423,6 +425,25 @@ func (m *Replica) proposeEntry(all []wanted) {
 			c.results = c.results[len(w.ops):]
 		}
 	})
+}
+
+// withoutRemoved refuses the requests that would make a removed node a member again, and returns the others
+// with their operations. The state machine accepts a NodePut of any node, and the check in propose misses a
+// removal that is not applied yet. Here every earlier entry is applied, since only one is in flight.
+func (m *Replica) withoutRemoved(all []wanted) (kept []wanted, ops []meta.Op) {
+	v := m.View()
+	registersRemoved := func(op meta.Op) bool {
+		put, ok := op.(meta.NodePut)
+		return ok && (v.IsForgotten(put.ID) || slices.Contains(ops, meta.Op(meta.NodeRemove{ID: put.ID})))
+	}
+	for _, w := range all {
+		if slices.ContainsFunc(w.ops, registersRemoved) {
+			w.asked.TryAgain()
+			continue
+		}
+		kept, ops = append(kept, w), append(ops, w.ops...)
+	}
+	return kept, ops
 }
 
 // answer tells one node what became of its operations, once they are visible.

@@ -135,10 +135,18 @@ func (v *View) ForgetNode(id mq.NodeID) []Op {
 	return slices.Concat(ops, v.dropReplicas(func(r mq.NodeID) bool { return r == id }), EndMaintenance(id))
 }
 
-// DropForgottenReplicas are the operations that take removed nodes out of all groups. A GroupSet names all
-// replicas and expects no state, so one that was decided before a removal and committed after it brings the
-// node back. A removal is never undone, so this is right in every later View.
-func (v *View) DropForgottenReplicas() []Op { return v.dropReplicas(v.IsForgotten) }
+// DropForgotten are the operations that take removed nodes out of the members and of all groups. A GroupSet
+// names all replicas and expects no state, so one that was decided before a removal and committed after it
+// brings the node back. So does a NodePut under a leader of an older build. A removal is never undone, so this
+// is right in every later View.
+func (v *View) DropForgotten() (ops []Op) {
+	for _, n := range v.Nodes() {
+		if v.IsForgotten(n.ID) {
+			ops = append(ops, NodeRemove{ID: n.ID})
+		}
+	}
+	return append(ops, v.dropReplicas(v.IsForgotten)...)
+}
 
 func (v *View) dropReplicas(drop func(mq.NodeID) bool) (ops []Op) {
 	for _, g := range v.Groups() {

@@ -26,8 +26,8 @@ type Wishes struct {
 func (k *Keeper) Place(ctx context.Context, w Wishes) error {
 	return k.broker.Metadata().Decide(ctx, func(c meta.Current) ([]meta.Op, error) {
 		v := c.View()
-		if ops := v.DropForgottenReplicas(); len(ops) > 0 {
-			k.slog.Info("taking removed nodes out of groups", "groups", len(ops))
+		if ops := v.DropForgotten(); len(ops) > 0 {
+			k.slog.Info("taking removed nodes out of the members and groups", "changes", len(ops))
 			return ops, nil
 		}
 		for _, m := range placement.Plan(k.leaving(v, w.MoveAfter), k.placed(v), replication) {
