@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"warren/fsm/meta"
 	"warren/mq"
 	"warren/node/groups"
 )
@@ -65,4 +66,17 @@ func TestANodeLeavesOnlyWhenTheOthersHaveCaughtUp(t *testing.T) {
 	}
 	<-goes.ended // it was removed
 	close(goes.ended)
+}
+
+// The vote of the node that leaves can go at any moment, and the two others then need each other.
+func TestANodeThatLeavesMakesNoOtherDispensable(t *testing.T) {
+	t.Parallel() // it waits most of its time
+	nodes := threeWithRefusingLogs(t)
+	await(t, "the first node to be dispensable", func() bool { return len(nodes[0].critical()) == 0 })
+	if err := nodes[0].groups.Propose(t.Context(), meta.Leave(mq.NodeID(nodes[2].cluster.ID()))...); err != nil {
+		t.Fatal(err)
+	}
+	if got := nodes[0].critical(); !slices.Equal(got, []uint64{0, 1}) {
+		t.Errorf("critical for the groups %v, want both", got)
+	}
 }

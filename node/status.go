@@ -170,25 +170,32 @@ func (n *Node) Status(ctx context.Context, maxQueues int) (api.Status, error) {
 	return s, nil
 }
 
-// criticalMax is how long others may take to say how their replicas are.
-const criticalMax = 5 * time.Second
+const (
+	// criticalMax is how long others may take to say how their replicas are.
+	criticalMax = 5 * time.Second
+	// criticalConfirmMax is how much of that the confirmation of the metadata may take.
+	criticalConfirmMax = 2 * time.Second
+)
 
 // Critical are the groups that lose their majority if this node ends now. Another node counts only on
-// evidence that it replicates (groups.Keeper.Dependable).
+// evidence that it replicates and stays (groups.Keeper.Dependable), so none does without current metadata.
 func (n *Node) Critical(ctx context.Context) ([]uint64, error) {
 	ctx, cancel := context.WithTimeout(ctx, criticalMax)
 	defer cancel()
+	confirming, stop := context.WithTimeout(ctx, criticalConfirmMax)
+	c, unconfirmed := n.Current(confirming)
+	stop()
 	s, err := n.Status(ctx, 0)
 	dependable := map[uint64][]string{}
 	var mu sync.Mutex
 	var asked sync.WaitGroup
 	for i := range s.Groups {
 		g := &s.Groups[i]
-		if g.Voters == nil && !slices.Contains(g.Replicas, s.NodeID) {
+		if unconfirmed != nil || g.Voters == nil && !slices.Contains(g.Replicas, s.NodeID) {
 			continue
 		}
 		asked.Go(func() {
-			voters, ids := n.groups.Dependable(ctx, mq.GroupID(g.ID))
+			voters, ids := n.groups.Dependable(ctx, c, mq.GroupID(g.ID))
 			mu.Lock()
 			defer mu.Unlock()
 			if voters != nil { // this node's replica may not know of its own vote yet
