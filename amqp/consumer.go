@@ -35,6 +35,9 @@ type consumer struct {
 	lost    bool          // Cancelled came before the start
 	early   []mq.Delivery // came before the start
 
+	recalled    []uint64    // sorted tags that the broker took back, until the writer is past them
+	anyRecalled atomic.Bool // recalled is not empty; the writer reads it without the lock
+
 	// The writer's: what it wrote and the broker does not know.
 	owedID                  mq.ConsumerID
 	owedMessages, owedBytes int

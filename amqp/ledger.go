@@ -202,8 +202,26 @@ func (o *outbox) recall(c *consumer, seqs []mq.Seq) {
 	l := &c.ch.ledger
 	c.early = slices.DeleteFunc(c.early, func(d mq.Delivery) bool { return drop(&d) })
 	l.parked = slices.DeleteFunc(l.parked, func(p parkedDelivery) bool { return p.consumer == c && drop(&p.delivery) })
-	l.unacked.recall(c.id, seqs)
+	c.recalled = append(c.recalled, l.unacked.recall(c.id, seqs)...)
+	slices.Sort(c.recalled)
+	c.anyRecalled.Store(len(c.recalled) > 0)
 	o.release(l)
+}
+
+// isRecalled reports whether the broker has taken back the delivery that the writer has come to.
+// Its client could not settle it, and its redelivery would wait behind it until that times out too.
+func (o *outbox) isRecalled(c *consumer, tag uint64) bool {
+	if !c.anyRecalled.Load() {
+		return false
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	written, found := slices.BinarySearch(c.recalled, tag)
+	if c.recalled = c.recalled[written:]; len(c.recalled) == 0 {
+		c.recalled = nil
+		c.anyRecalled.Store(false)
+	}
+	return found
 }
 
 // drop gives back the link credit of a delivery that does not go out. mu is held.

@@ -137,8 +137,8 @@ func (u *unacked) tidy() {
 }
 
 // recall forgets what a consumer has of seqs, which are sorted, unless its
-// client has settled it: the broker took it back.
-func (u *unacked) recall(c mq.ConsumerID, seqs []mq.Seq) {
+// client has settled it: the broker took it back. It returns those tags.
+func (u *unacked) recall(c mq.ConsumerID, seqs []mq.Seq) (tags []uint64) {
 	for at := u.head; at < len(u.entries); at++ {
 		e := &u.entries[at]
 		if e.state != stateLive || e.held.Consumer != c {
@@ -146,10 +146,12 @@ func (u *unacked) recall(c mq.ConsumerID, seqs []mq.Seq) {
 		}
 		if _, found := slices.BinarySearch(seqs, e.held.Seq); found {
 			u.recalled = max(u.recalled, e.tag)
+			tags = append(tags, e.tag)
 			u.forget(at)
 		}
 	}
 	u.tidy()
+	return tags
 }
 
 // untake makes what was taken outstanding again (tx.rollback).

@@ -108,16 +108,7 @@ func (w *writer) item(it *item) bool {
 		}
 		w.buf = wire.AppendMethod(w.buf, it.channel, it.method)
 	case itemDeliver:
-		if it.consumer.noAck {
-			n.deliveredAutoAck.Add(1)
-		} else {
-			n.deliveredManualAck.Add(1)
-		}
-		if it.redelivered {
-			n.redelivered.Add(1)
-		}
-		w.buf = wire.AppendDeliver(w.buf, it.channel, it.consumer.tag, it.tag, it.redelivered, it.content.Exchange(), it.content.RoutingKey())
-		ok := w.content(it)
+		ok := w.out.isRecalled(it.consumer, it.tag) || w.deliver(it)
 		w.owe(it)
 		if it.memory != nil { // buf has a copy
 			it.memory.Release()
@@ -154,6 +145,21 @@ func (w *writer) item(it *item) bool {
 		}
 	}
 	return true
+}
+
+// deliver encodes a basic.deliver with its content.
+func (w *writer) deliver(it *item) bool {
+	n := &w.server.count
+	if it.consumer.noAck {
+		n.deliveredAutoAck.Add(1)
+	} else {
+		n.deliveredManualAck.Add(1)
+	}
+	if it.redelivered {
+		n.redelivered.Add(1)
+	}
+	w.buf = wire.AppendDeliver(w.buf, it.channel, it.consumer.tag, it.tag, it.redelivered, it.content.Exchange(), it.content.RoutingKey())
+	return w.content(it)
 }
 
 // content encodes header and body, writing in between if the body is large.

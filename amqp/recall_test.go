@@ -1,0 +1,40 @@
+package amqp_test
+
+import (
+	"strings"
+	"testing"
+
+	"warren/amqp"
+	"warren/amqp/amqptest"
+	"warren/amqp/wire"
+	"warren/mq"
+)
+
+// Redeliveries would wait behind them, and time out in turn.
+func TestDeliveriesThatTimeOutBeforeTheyAreWrittenAreSkipped(t *testing.T) {
+	b := amqptest.New()
+	c, other := amqptest.Pipe(t, b, amqp.Config{}).Open(1), amqptest.Pipe(t, b, amqp.Config{}).Open(1)
+	c.Declare(1, "q")
+	consume(c, wire.BasicConsume{})
+	for range 3 {
+		publish(other, "q", strings.Repeat("x", 1<<20))
+	}
+	other.Declare(1, "q") // the broker has them all
+	c.Frame()             // the first one is being written
+	b.TakeBack("q")
+	b.TakeBack("q")
+	c.Frame() // its header
+	for left := 1 << 20; left > 0; {
+		left -= len(c.Frame().Payload)
+	}
+	for tag := uint64(7); tag <= 9; tag++ {
+		if d := amqptest.Expect[wire.BasicDeliver](c); d.DeliveryTag != tag {
+			t.Fatalf("got tag %d, want %d: the first that can still be acknowledged", d.DeliveryTag, tag)
+		}
+	}
+	c.Send(1, &wire.BasicAck{DeliveryTag: 9, Multiple: true})
+	c.ExpectNothing(1)
+	if got := b.Settled(); len(got) != 3 || got[0] != mq.Ack {
+		t.Errorf("the verdicts are %v, want three acks", got)
+	}
+}
