@@ -5,8 +5,10 @@ import (
 	"strconv"
 	"sync"
 	"testing"
+	"time"
 
 	"warren/broker/peer"
+	"warren/fsm/queue"
 	"warren/internal/fields"
 	"warren/mq"
 )
@@ -223,6 +225,37 @@ func TestAPolicysTimeoutCountsForLiveConsumers(t *testing.T) {
 		eventually(t, "it to be taken back again", func() bool { return len(stuck.taken()) >= 2 })
 		if len(own.taken()) > 0 {
 			t.Error("taken back from a consumer with a timeout of its own")
+		}
+	})
+}
+
+// The leader of the new group was told that the consumer holds the message, and counts its timeout anew.
+func TestARecallFromTheGroupThatAQueueHasLeftIsIgnored(t *testing.T) {
+	atRegroupLevels(t, 2, func(t *testing.T, h *testCluster) {
+		h.stock(t, mq.QueueDeclare{Args: args("x-consumer-timeout", int32(500))})
+		home, in := h.nodes[2], newRecaller()
+		home.open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
+		eventually(t, "a delivery", func() bool { return len(in.all()) == 1 })
+		held := h.delayStep(queue.Arrive)
+		ended := h.startRegroup(t, h.nodes[0], 2)
+		arrive := <-held
+		recall := make(chan testFrame, 1)
+		h.mu.Lock()
+		h.loses = func(from, _ mq.NodeID, f []byte) bool {
+			if f[0] == peer.FrameRecall {
+				recall <- testFrame{from: from, frame: slices.Clone(f)}
+			}
+			return f[0] == peer.FrameRecall
+		}
+		h.mu.Unlock()
+		late := <-recall
+		arrive()
+		if err := <-ended; err != nil {
+			t.Fatal(err)
+		}
+		home.put(late)
+		if pass(100 * time.Millisecond); len(in.taken()) > 0 {
+			t.Error("the client can no longer acknowledge a message that its leader has not taken back")
 		}
 	})
 }

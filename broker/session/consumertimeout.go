@@ -56,7 +56,7 @@ func (h *Home) recalled(from mq.NodeID, p *fields.Reader) {
 	}
 	for _, u := range what {
 		c := h.consumers.get(u.Consumer)
-		if c == nil || c.queue.ID != u.Queue {
+		if c == nil || c.queue.ID != u.Queue || c.group() != g { // the leader of its new group was told that they are held
 			continue
 		}
 		c.recall(u.Seqs)
