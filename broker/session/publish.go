@@ -11,6 +11,7 @@ import (
 	"warren/broker/route"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
+	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -22,7 +23,7 @@ const routeCacheMax = 1024
 type routeCache struct {
 	mu    sync.Mutex
 	view  *meta.View
-	known map[string][]route.Target // by exchange, NUL, routing key
+	known map[string][]route.Target // by keyOf
 	key   []byte                    // scratch
 }
 
@@ -33,9 +34,15 @@ func (c *routeCache) get(v *meta.View, m mq.Content) ([]route.Target, bool) {
 		c.view, c.known = v, nil
 		return nil, false
 	}
-	c.key = append(append(append(c.key[:0], m.Exchange()...), 0), m.RoutingKey()...)
-	t, ok := c.known[string(c.key)]
+	t, ok := c.known[string(c.keyOf(m))]
 	return t, ok
+}
+
+// keyOf joins the exchange and the routing key of a message. Both may contain any byte, so the
+// exchange's length separates them. Runs with mu held; the result is valid until the next call.
+func (c *routeCache) keyOf(m mq.Content) []byte {
+	c.key = append(fields.AppendBytes(c.key[:0], m.Exchange()), m.RoutingKey()...)
+	return c.key
 }
 
 // forget has every route looked up again, and with it whether the user may publish there.
@@ -54,7 +61,7 @@ func (c *routeCache) put(v *meta.View, m mq.Content, t []route.Target) {
 	if len(c.known) >= routeCacheMax || c.known == nil {
 		c.known = map[string][]route.Target{}
 	}
-	c.known[string(m.Exchange())+"\x00"+string(m.RoutingKey())] = t
+	c.known[string(c.keyOf(m))] = t
 }
 
 // Publish routes a message and puts it into the outbox of every group that it
