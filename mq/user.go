@@ -15,6 +15,8 @@ type User struct {
 	// Hash is that of the password, if the user logged in with one that the cluster has. Sessions
 	// of operators end with it.
 	Hash string
+	// Index is the metadata index at which a user of the cluster logged in, 0 if it is unknown.
+	Index uint64
 }
 
 // Has reports whether the user has a tag.

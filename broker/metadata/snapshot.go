@@ -77,7 +77,7 @@ func differences(from, to *meta.View) (out []meta.Change) {
 		}
 	}
 	for u := range from.Users() {
-		if to.User(u.Name) == nil {
+		if to.UserDeletedSince(u.Name, from.Index()) {
 			out = append(out, meta.UserDeleted{Name: u.Name})
 		}
 	}

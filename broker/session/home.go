@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"slices"
@@ -415,7 +416,7 @@ func (h *Home) enter(ctx context.Context, user mq.User, vhost string, forced fun
 	h.sessions[s.conn] = s
 	// The vhost or the user may have gone since they were checked. Whoever
 	// hears of that later finds the session among the others.
-	if v := h.meta.View(); v.VHost(vhost) == nil || user.Rights == nil && v.User(user.Name) == nil {
+	if v := h.meta.View(); v.VHost(vhost) == nil || user.Rights == nil && v.UserDeletedSince(user.Name, cmp.Or(user.Index, v.Index())) {
 		delete(h.sessions, s.conn)
 		return nil, mq.Errorf(mq.NotAllowed, "access to vhost '%s' refused for user '%s'", vhost, user.Name)
 	} else {

@@ -67,7 +67,7 @@ func Login(ctx context.Context, m Catalog, passwords *password.Checker, c mq.Cre
 	case p.Hash == "" && c.Mechanism != "EXTERNAL":
 		return refuse("the password is wrong")
 	}
-	return mq.User{Name: u.Name, Tags: u.Tags, Hash: p.Hash}, nil
+	return mq.User{Name: u.Name, Tags: u.Tags, Hash: p.Hash, Index: now.View().Index()}, nil
 }
 
 // CheckVHost refuses a user a vhost that is not there or not for it.

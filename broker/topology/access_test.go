@@ -32,7 +32,7 @@ func TestLoginTellsNothingButRefused(t *testing.T) {
 		user, err := Login(t.Context(), f.catalog, passwords, c.Credentials, local)
 		if c.ok {
 			if err != nil || user.Name != c.User {
-				t.Errorf("%+v: %q, %v", c.Credentials, user, err)
+				t.Errorf("%+v: %+v, %v", c.Credentials, user, err)
 			}
 			continue
 		}

@@ -55,11 +55,11 @@ func (o *Operator) Administer(ctx context.Context, op meta.Op) (changed bool, er
 	if err != nil {
 		return false, err
 	}
-	switch op := op.(type) { // its limits go with it
+	switch op := op.(type) { // its settings go with it
 	case meta.VHostDelete:
 		ops = append(ops, meta.SettingDelete{Name: meta.VHostLimits(op.Name)})
 	case meta.UserDelete:
-		ops = append(ops, meta.SettingDelete{Name: meta.UserLimits(op.Name)})
+		ops = append(ops, meta.SettingDelete{Name: meta.UserLimits(op.Name)}, meta.SettingDelete{Name: meta.UserAbsent(op.Name)})
 	}
 	all, err := proposeNoted(ctx, o.Catalog, ops...)
 	if err != nil {

@@ -80,12 +80,12 @@ func matches(pattern, name string) bool {
 }
 
 // withDefaults is a change, and behind it what comes with it: the defaults, if it
-// makes a vhost. planned is how many vhosts are about to be made before it.
+// makes a vhost, and the mark of each new user. planned is how many vhosts are about to be made before it.
 func (o *Operator) withDefaults(c meta.Current, op meta.Op, planned int) ([]meta.Op, error) {
 	view := c.View()
 	h, ok := op.(meta.VHostPut)
 	if !ok || view.VHost(h.Name) != nil {
-		return []meta.Op{op}, nil
+		return append([]meta.Op{op}, view.MarkNewUser(op)...), nil
 	}
 	if most := o.VHosts.Most; most > 0 && planned+len(slices.Collect(view.VHosts())) >= most {
 		return nil, mq.Errorf(mq.PreconditionFailed, "cannot create vhost '%s': vhost limit of %d is reached", h.Name, most)
@@ -95,12 +95,14 @@ func (o *Operator) withDefaults(c meta.Current, op meta.Op, planned int) ([]meta
 	if err != nil {
 		return nil, err
 	}
+	all := []meta.Op{h}
 	for _, op := range more {
 		if err := o.CheckChange(op); err != nil {
 			return nil, fmt.Errorf("defaults of vhost '%s': %w", h.Name, err)
 		}
+		all = append(append(all, op), view.MarkNewUser(op)...)
 	}
-	return append([]meta.Op{h}, more...), nil
+	return all, nil
 }
 
 // withQueueType gives a queue that names no type that of its vhost, as RabbitMQ

@@ -146,7 +146,8 @@ func (v *View) AuditOf(op Op) (a Audit, ok bool) {
 
 // isNoted reports whether a setting is one that somebody asks for, and no part of something else.
 func isNoted(setting string) bool {
-	return setting != SessionKey && !IsRestoring(setting) && !strings.HasPrefix(setting, forgottenPrefix)
+	return setting != SessionKey && !IsRestoring(setting) && !strings.HasPrefix(setting, forgottenPrefix) &&
+		!strings.HasPrefix(setting, userAbsentPrefix)
 }
 
 func (v *View) auditOfBinding(what string, b *Binding) (a Audit, ok bool) {

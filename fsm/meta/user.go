@@ -1,7 +1,10 @@
 package meta
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"iter"
+	"strconv"
 
 	"warren/internal/fields"
 	"warren/mq"
@@ -42,6 +45,40 @@ func (s *State) userChange(name string, change func(*User)) Result {
 	s.putUser(&next)
 	s.changed(PermissionsChanged{})
 	return Result{Value: true}
+}
+
+// A User has no field that tells it from a deleted user of the same name. Instead, the operator that
+// creates a user also stores, in a setting, a metadata index at which the name was free. That statement
+// is true whether or not the creation succeeds, so a user is never taken for newer than it is. Builds
+// of every level can store settings; a user that an older build has created has none.
+const userAbsentPrefix = "user-absent:"
+
+// UserAbsent names that setting. The name of the user is hashed to fit.
+func UserAbsent(user string) string {
+	return fmt.Sprintf("%s%x", userAbsentPrefix, sha256.Sum256([]byte(user)))
+}
+
+// MarkNewUser returns the operations that accompany op: the setting if op creates a user, else none.
+func (v *View) MarkNewUser(op Op) []Op {
+	var name string
+	switch op := op.(type) {
+	case UserPut:
+		name = op.Name
+	case UserAdd:
+		name = op.Name
+	}
+	if name == "" || v.User(name) != nil {
+		return nil
+	}
+	return []Op{SettingPut{Name: UserAbsent(name), Value: strconv.FormatUint(v.index, 10)}}
+}
+
+// UserDeletedSince reports whether a user that existed at a metadata index was deleted after it,
+// even if another user has the name now.
+func (v *View) UserDeletedSince(name string, index uint64) bool {
+	text, _ := v.Setting(UserAbsent(name))
+	absent, err := strconv.ParseUint(text, 10, 64)
+	return v.User(name) == nil || err == nil && absent > index
 }
 
 // NoUser is what an operator hears of a user that is not there.

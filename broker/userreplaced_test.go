@@ -1,0 +1,73 @@
+package broker
+
+import (
+	"errors"
+	"testing"
+
+	"warren/fsm/meta"
+	"warren/mq"
+)
+
+// administerEach makes changes as an operator does.
+func (h *testCluster) administerEach(t *testing.T, ops ...meta.Op) {
+	t.Helper()
+	for _, op := range ops {
+		if _, err := h.nodes[0].Operator().Administer(t.Context(), op); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func userWith(name, password string) []meta.Op {
+	return []meta.Op{
+		meta.UserPut{Name: name, PasswordHash: meta.HashPassword([4]byte{1}, password)},
+		meta.PermissionSet{User: name, VHost: "/", Configure: ".*", Write: ".*", Read: ".*"},
+	}
+}
+
+func TestASnapshotEndsTheConnectionsOfAUserWhoWasAddedAgain(t *testing.T) {
+	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
+		late, ended := h.nodes[2], map[string]bool{}
+		for _, name := range []string{"replaced", "imported", "changed"} {
+			h.administerEach(t, userWith(name, "old")...)
+			s, err := late.Open(t.Context(), mq.User{Name: name}, "/", func(*mq.Error) { ended[name] = true })
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer s.Close()
+		}
+		h.lag(mq.MetadataGroup, late)
+		h.administerEach(t, meta.UserDelete{Name: "replaced"}, meta.UserDelete{Name: "imported"}, meta.UserAdd{Name: "replaced"})
+		if _, err := h.nodes[0].Operator().AdministerAll(t.Context(), append(userWith("imported", "new"), userWith("changed", "new")...)); err != nil {
+			t.Fatal(err)
+		}
+		h.catchUpBySnapshot(t, late)
+		if !ended["replaced"] || !ended["imported"] || ended["changed"] {
+			t.Errorf("ended: %v, want the connections of the two deleted users", ended)
+		}
+	})
+}
+
+func TestTheLoginOfADeletedUserOpensNoConnectionOfItsSuccessor(t *testing.T) {
+	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
+		login := func(password string) mq.User {
+			h.administerEach(t, userWith("ann", password)...)
+			user, err := h.nodes[1].Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: "ann", Password: password})
+			if err != nil {
+				t.Fatal(err)
+			}
+			return user
+		}
+		deleted := login("old")
+		h.administerEach(t, meta.UserDelete{Name: "ann"})
+		s, err := h.nodes[1].Open(t.Context(), login("new"), "/", func(*mq.Error) {})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer s.Close()
+		_, err = h.nodes[1].Open(t.Context(), deleted, "/", func(*mq.Error) {})
+		if e, ok := errors.AsType[*mq.Error](err); !ok || e.Code != mq.NotAllowed {
+			t.Errorf("got %v, want a refusal", err)
+		}
+	})
+}
