@@ -2,6 +2,7 @@ package management
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"log/slog"
 	"maps"
@@ -19,6 +20,7 @@ import (
 	"warren/management/api"
 	"warren/management/client"
 	"warren/management/command"
+	"warren/management/definitions"
 	"warren/management/managementtest"
 	"warren/mq"
 )
@@ -248,5 +250,31 @@ func TestARestoreThatIsCutOffBehindItsQueueMakesTheBindingsWhenRepeated(t *testi
 	}
 	if got := restoredBindings(t, to, file, "a"); len(got) != 0 {
 		t.Errorf("a restore into a queue that is complete makes the bindings %q", got)
+	}
+}
+
+func TestTheBindingsOfARestoredQueueMayTakeSeveralRequests(t *testing.T) {
+	from := filled()
+	for _, key := range []string{"1", "2", "3"} {
+		from.Bind("amq.direct", "a", key, "argument", "value")
+	}
+	file, err := json.Marshal(definitions.OfBackup(from.View()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	pieces, err := definitions.Split(file, 1, new("/"), []string{"a"})
+	if err != nil || len(pieces) != 3 {
+		t.Fatalf("%d pieces, want one for each binding: %v", len(pieces), err)
+	}
+	to := &managementtest.Node{}
+	for _, want := range []int{3, 0} { // the second restore finds the queue complete
+		to.Made = nil
+		for _, p := range pieces {
+			to.Do(t, "restore", append([]string{string(p.File), "/"}, p.Queues...)...)
+			to.DeclareIn("a", 1)
+		}
+		if got := slices.DeleteFunc(to.Made, func(op string) bool { return !strings.HasPrefix(op, "QueueBind") }); len(got) != want {
+			t.Errorf("the restore makes the bindings %q, want %d", got, want)
+		}
 	}
 }

@@ -28,6 +28,7 @@ func Part(file []byte, v *meta.View, vhost string, queues []string) ([]byte, err
 	if err := json.Unmarshal(file, &all); err != nil {
 		return nil, err
 	}
+	queues, _ = cutContinued(queues)
 	sections, missing := map[string][]json.RawMessage{}, slices.Clone(queues)
 	hasVHost, from := false, map[string]bool{} // exchanges
 	for _, name := range []string{"vhosts", "permissions", "topic_permissions", "parameters", "policies", "queues", "bindings", "exchanges"} {
@@ -86,11 +87,16 @@ func incomplete(v *meta.View, vhost, queue string) bool {
 
 // Marks returns the changes to make before and after the import of a Part. In between, its queues
 // count as incomplete even if they exist, so a repeated restore makes the rest of their bindings.
+// A queue that is continued stays marked for the next piece.
 func Marks(v *meta.View, vhost string, queues []string) (before, after []meta.Op) {
+	queues, ending := cutContinued(queues)
 	for _, queue := range queues {
-		if incomplete(v, vhost, queue) {
-			name := meta.Restoring(vhost, queue)
-			before, after = append(before, meta.SettingPut{Name: name}), append(after, meta.SettingDelete{Name: name})
+		if !incomplete(v, vhost, queue) {
+			continue
+		}
+		name := meta.Restoring(vhost, queue)
+		if before = append(before, meta.SettingPut{Name: name}); slices.Contains(ending, queue) {
+			after = append(after, meta.SettingDelete{Name: name})
 		}
 	}
 	return before, after

@@ -3,7 +3,6 @@ package definitions
 import (
 	"encoding/json"
 	"fmt"
-	"slices"
 )
 
 // The definitions of a backup can be larger than a request may be. They are then restored in
@@ -13,8 +12,22 @@ import (
 
 // Piece is a definitions file with some entries of a larger one.
 type Piece struct {
-	File   []byte
-	Queues []string // the names of the queues in it
+	File []byte
+	// Queues are the names of the queues in it, for Part and Marks. An empty name at the end says that
+	// the next piece has more bindings of the last queue. A node of an older build refuses that name,
+	// and so cannot take the queue for complete.
+	Queues []string
+}
+
+// continued ends Piece.Queues if the last queue's bindings go on.
+const continued = ""
+
+// cutContinued returns the names in Piece.Queues, and those of them whose bindings end in the piece.
+func cutContinued(queues []string) (all, ending []string) {
+	if n := len(queues); n > 1 && queues[n-1] == continued {
+		return queues[:n-1], queues[:n-2]
+	}
+	return queues, queues
 }
 
 // entry is one element of a section of a file.
@@ -52,7 +65,7 @@ func Split(file []byte, size int, vhost *string, queues []string) ([]Piece, erro
 	for _, e := range all {
 		s.named[name{e.section, e.VHost, e.Name}] = e
 	}
-	var steps [][]*entry // each stays in one piece
+	var steps []step
 	switch {
 	case vhost != nil && s.named[name{"vhosts", "", *vhost}] == nil:
 		return nil, fmt.Errorf("it has no vhost '%s'", *vhost)
@@ -63,7 +76,7 @@ func Split(file []byte, size int, vhost *string, queues []string) ([]Piece, erro
 	default:
 		for _, e := range all {
 			if vhost == nil || e.section == "vhosts" && e.Name == *vhost || e.needs() != nil && e.VHost == *vhost {
-				steps = append(steps, []*entry{e})
+				steps = append(steps, step{entries: []*entry{e}})
 			}
 		}
 	}
@@ -97,6 +110,12 @@ func readEntries(file []byte) (all []*entry, err error) {
 	return append(all, limits...), nil
 }
 
+// step is some entries that stay in one piece.
+type step struct {
+	entries   []*entry
+	continued bool // the next step has more bindings of its queue
+}
+
 type splitter struct {
 	size  int
 	named map[name]*entry
@@ -109,32 +128,42 @@ type splitter struct {
 }
 
 // withBindings returns each queue with its bindings: Part restores these only with a queue that is
-// incomplete.
-func (s *splitter) withBindings(all []*entry, vhost string, queues []string) (steps [][]*entry, err error) {
+// incomplete. A queue takes several steps only if its bindings fill a piece.
+func (s *splitter) withBindings(all []*entry, vhost string, queues []string) (steps []step, err error) {
+	bindings := map[string][]*entry{}
+	for _, e := range all {
+		if e.section == "bindings" && e.To == "queue" && e.VHost == vhost {
+			bindings[e.Destination] = append(bindings[e.Destination], e)
+		}
+	}
 	for _, queue := range queues {
 		q := s.named[name{"queues", vhost, queue}]
 		if q == nil {
 			return nil, fmt.Errorf("it has no queue '%s' in vhost '%s'", queue, vhost)
 		}
-		steps = append(steps, []*entry{q})
-	}
-	for _, e := range all {
-		if e.section != "bindings" || e.To != "queue" || e.VHost != vhost {
-			continue
+		entries, bytes := []*entry{q}, 0
+		for _, e := range bindings[queue] {
+			if bytes >= s.size {
+				steps = append(steps, step{entries: entries, continued: true})
+				entries, bytes = nil, 0
+			}
+			entries, bytes = append(entries, e), bytes+len(e.text)
 		}
-		if i := slices.Index(queues, e.Destination); i >= 0 {
-			steps[i] = append(steps[i], e)
-		}
+		steps = append(steps, step{entries: entries})
+		delete(bindings, queue) // it may be named twice
 	}
 	return steps, nil
 }
 
-func (s *splitter) pack(steps [][]*entry) (pieces []Piece, err error) {
+func (s *splitter) pack(steps []step) (pieces []Piece, err error) {
 	for len(steps) > 0 {
 		s.has, s.sections, s.queues, s.bytes = map[*entry]bool{}, map[string][]json.RawMessage{"users": {}}, nil, 0
 		for ; len(steps) > 0 && s.bytes < s.size; steps = steps[1:] {
-			for _, e := range steps[0] {
+			for _, e := range steps[0].entries {
 				s.add(e)
+			}
+			if steps[0].continued { // it has filled the piece
+				s.queues = append(s.queues, continued)
 			}
 		}
 		file, err := json.Marshal(s.sections)

@@ -49,7 +49,7 @@ func TestEachPieceHasWhatItsEntriesReferTo(t *testing.T) {
 	}{
 		"all":    {nil, nil, "ann | a | b | a ann ann! | g | a x | a q | a r | b q | a q x x> | a amq.topic> q | a limits"},
 		"vhost":  {new("b"), nil, "b | b q"},
-		"queues": {new("a"), []string{"r", "q"}, "a r | a amq.topic> q x x>"},
+		"queues": {new("a"), []string{"r", "q"}, "a r | a q x x> | a amq.topic> q"},
 	} {
 		pieces, err := definitions.Split([]byte(toSplit), 1, c.vhost, c.queues)
 		var got []string
