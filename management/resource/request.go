@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"strconv"
 	"time"
+	"unicode/utf8"
 
 	"warren/fsm/meta"
 	"warren/management/api"
@@ -165,6 +166,9 @@ func (rt *route) carry(q *request) (any, error) {
 		return nil, notAuthorised(map[access]string{
 			policymakers: "User not authorised to access object", monitors: "Not monitor user", administrator: "Not administrator user",
 		}[rt.access&^there])
+	}
+	if q.Method == http.MethodPut && !utf8.ValidString(q.URL.Path) { // backups and definitions files could not hold the name
+		return nil, badRequest("the path is not UTF-8")
 	}
 	if user := q.PathValue("user"); rt.access&there != 0 && !reads(q.Request) && !role.MayChange(q.view, &q.who.User, user) {
 		return nil, notAuthorised("the user '" + user + "' is an administrator, whose rights are for administrators to change")

@@ -301,3 +301,17 @@ func TestADefinitionsFileOfOneVHostMovesToAnother(t *testing.T) {
 		t.Errorf("made %q, policy %v", n.Deeds, v.Policy("other", "p"))
 	}
 }
+
+// JSON cannot hold such a name, so a backup would restore another object, without the messages.
+func TestNoObjectGetsANameThatIsNotUTF8(t *testing.T) {
+	n := formed()
+	n.Apply(meta.UserPut{Name: "ann"})
+	h := serving(n, "ann", "administrator")
+	for _, path := range []string{"/api/vhosts/", "/api/users/", "/api/queues/%2F/", "/api/exchanges/%2F/"} {
+		const body = `{"durable": true, "type": "direct", "password": "secret", "tags": ""}`
+		t.Run(path, func(t *testing.T) {
+			ask(t, h, http.MethodPut, path+"caf%C3%A9", body, http.StatusCreated)
+			ask(t, h, http.MethodPut, path+"caf%E9", body, http.StatusBadRequest)
+		})
+	}
+}
