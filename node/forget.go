@@ -21,6 +21,8 @@ import (
 func (n *Node) ForgetNode(ctx context.Context, who string) error {
 	up, down := n.called(who)
 	switch {
+	case !n.recovered(): // the survivors would take the removal of a lost node for its last step
+		return api.Refused(api.ExitUnavailable, "%s, which removes the lost nodes by itself", errRecovering)
 	case len(down) > 1:
 		return api.Refused(api.ExitData, "several nodes that are down are called %s: name one by its id, %s", who, strings.Join(groups.IDs(down), " or "))
 	case len(down) == 0 && len(up) > 0:

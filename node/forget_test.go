@@ -175,14 +175,20 @@ func TestNodesThatAreForgottenAtOnceAreBothTakenOutOfTheirGroup(t *testing.T) {
 	await(t, "the group to be without both", func() bool { return slices.Equal(n.broker.View().Group(1).Replicas, []mq.NodeID{self}) })
 }
 
-// A leader of an older build lets a node register again that starts while it is removed.
+// listRemoved leaves a node among the members that was removed. A leader of an older build does so if the node
+// starts while it is removed.
+func (r *running) listRemoved(id mq.NodeID) {
+	r.t.Helper()
+	ops := r.broker.View().ForgetNode(id)
+	ops[0] = meta.NodePut{ID: id, Name: string(id)} // in place of the NodeRemove
+	if err := r.groups.Propose(r.t.Context(), ops...); err != nil {
+		r.t.Fatal(err)
+	}
+}
+
 func TestARemovedNodeThatTheMetadataStillListIsTakenOut(t *testing.T) {
 	t.Parallel() // it waits most of its time
 	n := start(t, alone(t, "one")).awaitReady()
-	// In one request the NodePut comes first, and without the NodeRemove it has the same effect.
-	ops := append([]meta.Op{meta.NodePut{ID: "a", Name: "a"}}, n.broker.View().ForgetNode("a")[1:]...)
-	if err := n.groups.Propose(t.Context(), ops...); err != nil {
-		t.Fatal(err)
-	}
+	n.listRemoved("a")
 	await(t, "the node to be no member", func() bool { return n.broker.View().NodeByID("a") == nil })
 }

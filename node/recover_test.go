@@ -282,3 +282,39 @@ func TestASurvivorRecoversAgainIfTheOtherOneNeverStarts(t *testing.T) {
 	publish(t, ch, "q", "first")
 	get(t, ch, "q")
 }
+
+// The removal of the lost nodes is the last step of a recovery, and tells the survivors that it is finished.
+func TestForgettingALostNodeDoesNotCutARecoveryShort(t *testing.T) {
+	t.Parallel() // it waits most of its time
+	n := start(t, alone(t, "one")).awaitReady()
+	declare(t, n.channel(), "q")
+	if err := n.groups.Propose(t.Context(), meta.NodePut{ID: "lost", Name: "lost"}); err != nil {
+		t.Fatal(err)
+	}
+	old := n.broker.View().Queue("/", "q")
+	n.loseGroup(old.Group)
+
+	n = start(t, n.cfg)
+	await(t, "a leader of the metadata", func() bool { return n.leadsMetadata() > 0 })
+	t.Log("forget_cluster_node:", n.ForgetNode(t.Context(), "lost"))
+	await(t, "the recovery to end", n.recovered)
+	if n.broker.View().Queue("/", "q").ID == old.ID {
+		t.Error("the queue of the lost group was not declared again")
+	}
+}
+
+// Older builds can leave a node among the members that was removed. It must not be the plan's last step.
+func TestARemovedNodeThatIsStillListedDoesNotCutARecoveryShort(t *testing.T) {
+	t.Parallel() // it waits most of its time
+	n := start(t, alone(t, "one")).awaitReady()
+	declare(t, n.channel(), "q")
+	old := n.broker.View().Queue("/", "q")
+	n.listRemoved("removed")
+	n.loseGroup(old.Group)
+
+	n = start(t, n.cfg)
+	await(t, "clients to be admitted", n.serving.Load)
+	if n.broker.View().Queue("/", "q").ID == old.ID {
+		t.Error("the queue of the lost group was not declared again")
+	}
+}

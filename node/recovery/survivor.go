@@ -47,7 +47,9 @@ func Look(ctx context.Context, dir string, fatal func(error), log *slog.Logger) 
 	}
 	v := m.View()
 	for _, n := range v.Nodes() {
-		r.Names[string(n.ID)] = n.Name
+		if !v.IsForgotten(n.ID) { // older builds can leave it listed, and Plan.Done needs lost nodes that are not removed yet
+			r.Names[string(n.ID)] = n.Name
+		}
 	}
 	for _, g := range v.Groups() {
 		one := Group{ID: uint64(g.ID)}
