@@ -318,3 +318,45 @@ func TestARemovedNodeThatIsStillListedDoesNotCutARecoveryShort(t *testing.T) {
 		t.Error("the queue of the lost group was not declared again")
 	}
 }
+
+// The two others would be a majority of the first members, and confirm messages that the first one then overwrites.
+func TestAGroupThatGoesOnAloneIsNotBegunByItsOtherFirstMembers(t *testing.T) {
+	t.Parallel() // it waits most of its time
+	const added = 100
+	var nodes []*running
+	var first []mq.NodeID
+	for _, cfg := range founders(t, "one", "two", "three") {
+		nodes = append(nodes, start(t, cfg))
+	}
+	for _, n := range nodes {
+		first = append(first, mq.NodeID(n.awaitReady().cluster.ID()))
+	}
+	one, late := nodes[0], nodes[1:]
+	for _, n := range late { // a file in its place keeps them from creating the replica
+		if err := os.WriteFile(n.cluster.GroupDir(added), nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := one.groups.Propose(t.Context(), meta.AddGroup(added, first)...); err != nil {
+		t.Fatal(err)
+	}
+	await(t, "the first replica", func() bool { return one.groups.Get(added) != nil })
+	for _, n := range late {
+		n.stop()
+		if err := os.Remove(n.cluster.GroupDir(added)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	one.stop()
+	recoverFrom(t, one.cfg.DataDir, late[0].cfg.DataDir, late[1].cfg.DataDir)
+
+	late = []*running{start(t, late[0].cfg), start(t, late[1].cfg)}
+	for _, n := range late {
+		await(t, "the replica", func() bool { return n.groups.Get(added) != nil })
+		if servers, _, err := n.groups.Get(added).Servers(); err != nil || len(servers) > 0 {
+			t.Fatalf("%s has begun the group a second time, with %v (%v)", n.cfg.Name, servers, err)
+		}
+	}
+	nodes = append(late, start(t, one.cfg))
+	await(t, "all to vote", func() bool { return len(voters(t, nodes, added)) == 3 })
+}

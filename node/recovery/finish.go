@@ -31,6 +31,13 @@ func (p *Plan) Finish(ctx context.Context, view func() *meta.View, propose Propo
 	}
 	for _, o := range p.Groups {
 		id := mq.GroupID(o.Group)
+		// First members that have no replica yet must wait for the one that goes on alone. If they began the
+		// group, they could elect a second leader.
+		if pending, _ := view().FirstMembers(id); o.Alone != "" && len(pending) > 0 {
+			if err := propose(ctx, meta.GroupBegun(id)); err != nil {
+				return err
+			}
+		}
 		if !o.Gone || view().Group(id) == nil {
 			continue
 		}
@@ -61,7 +68,7 @@ func (p *Plan) Finish(ctx context.Context, view func() *meta.View, propose Propo
 // of Finish: the removal of the lost nodes, or a note in the metadata if there are none.
 func (p *Plan) Done(v *meta.View) bool {
 	if len(p.Lost) == 0 {
-		return v.IsRecovered(p.Term) || !slices.ContainsFunc(p.Groups, func(o Outcome) bool { return o.Gone })
+		return v.IsRecovered(p.Term) || !slices.ContainsFunc(p.Groups, func(o Outcome) bool { return o.Gone || o.Alone != "" })
 	}
 	return !slices.ContainsFunc(p.Lost, func(id string) bool { return !v.IsForgotten(mq.NodeID(id)) })
 }
