@@ -130,6 +130,15 @@ func (c *Cluster) Voters(ctx context.Context, gid uint64, leader string) ([]stri
 	return r.Voters, err
 }
 
+// Votes reports whether any running replica of a group counts a node as a voter. That goes on after the
+// metadata have given the node's replica to another one, until the group has followed them.
+func (c *Cluster) Votes(ctx context.Context, gid uint64, node string) bool {
+	return slices.ContainsFunc(append(c.Peers(), c.id), func(id string) bool {
+		r, err := c.replicaOf(ctx, id, gid)
+		return err == nil && slices.Contains(r.Voters, node)
+	})
+}
+
 // HasBegun reports whether a node's replica of a group knows members.
 func (c *Cluster) HasBegun(ctx context.Context, id string, gid uint64) bool {
 	r, err := c.replicaOf(ctx, id, gid)

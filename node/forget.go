@@ -32,7 +32,7 @@ func (n *Node) ForgetNode(ctx context.Context, who string) error {
 	}
 	id := down[0]
 	for _, g := range n.broker.View().Groups() {
-		if !slices.Contains(g.Replicas, id) {
+		if !slices.Contains(g.Replicas, id) && !n.cluster.Votes(ctx, uint64(g.ID), string(id)) {
 			continue
 		}
 		if err := n.cluster.CanDoWithout(ctx, uint64(g.ID), string(id)); err != nil {

@@ -192,3 +192,34 @@ func TestARemovedNodeThatTheMetadataStillListIsTakenOut(t *testing.T) {
 	n.listRemoved("a")
 	await(t, "the node to be no member", func() bool { return n.broker.View().NodeByID("a") == nil })
 }
+
+// The metadata have given the node's replica to another one, and the group has lost its majority before it followed.
+func TestANodeIsNotForgottenWhileAGroupStillNeedsItsVote(t *testing.T) {
+	t.Parallel() // it waits most of its time
+	steady := func(c Config) Config { c.Groups = 1; return c }
+	nodes := []*running{start(t, steady(alone(t, "n0"))).awaitReady()}
+	for _, name := range []string{"n1", "n2", "n3", "n4"} {
+		nodes = append(nodes, start(t, steady(joining(t, name, nodes[0]))).awaitReady())
+	}
+	await(t, "all votes", func() bool { return len(voters(t, nodes, groups.Metadata)) == 5 && len(voters(t, nodes, 1)) == 3 })
+	var with, without []*running
+	for _, n := range nodes {
+		if n.groups.Get(1) != nil {
+			with = append(with, n)
+		} else {
+			without = append(without, n)
+		}
+	}
+	with[1].stop()
+	with[2].stop()
+	moved := meta.GroupSet{ID: 1}
+	for _, n := range []*running{with[0], with[1], without[0]} {
+		moved.Replicas = append(moved.Replicas, mq.NodeID(n.cluster.ID()))
+	}
+	at := without[1]
+	await(t, "the replica to be given away", func() bool { return at.groups.Propose(t.Context(), moved) == nil })
+	await(t, "both to be down", func() bool { return len(at.cluster.Peers()) == 2 })
+	if err := at.ForgetNode(t.Context(), with[2].cfg.Name); err == nil || !strings.Contains(err.Error(), "group 1 cannot do without") {
+		t.Errorf("got %v", err)
+	}
+}
