@@ -51,8 +51,10 @@ func (n *Node) Shrink(ctx context.Context, who string) error {
 	defer tick.Stop()
 	for {
 		held, spared := n.held(ctx, id), n.groups.CanDoWithout(ctx, groups.Metadata, string(id))
-		switch {
-		case !n.broker.View().Leaves(id):
+		switch v := n.broker.View(); {
+		case v.IsForgotten(id): // by another command
+			return nil
+		case !v.Leaves(id):
 			return api.Refused(api.ExitSoftware, "node %s was revived meanwhile", who)
 		case held == 0 && spared == nil:
 			return n.forget(ctx, id, who)

@@ -80,3 +80,18 @@ func TestANodeThatLeavesMakesNoOtherDispensable(t *testing.T) {
 		t.Errorf("critical for the groups %v, want both", got)
 	}
 }
+
+func TestShrinkSucceedsIfAnotherCommandRemovesTheNode(t *testing.T) {
+	t.Parallel() // it waits most of its time
+	nodes, behind := threeOneBehind(t)
+	leader, goes := nodes[0], nodes[2]
+	behind.Store(nodes[1].cluster.ID()) // so that it waits
+	ended := make(chan error, 1)
+	go func() { ended <- leader.Shrink(t.Context(), goes.cfg.Name) }()
+	await(t, "the node to be leaving", func() bool { return leader.broker.View().Leaves(mq.NodeID(goes.cluster.ID())) })
+	goes.stop()
+	await(t, "it to be forgotten", func() bool { return leader.ForgetNode(t.Context(), goes.cfg.Name) == nil })
+	if err := <-ended; err != nil {
+		t.Error(err)
+	}
+}
