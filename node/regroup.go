@@ -32,5 +32,5 @@ func (n *Node) Rebalance(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return n.groups.Propose(ctx, c.View().OrderSpread())
+	return n.groups.Propose(ctx, c.View().OrderSpread()...)
 }

@@ -67,13 +67,26 @@ func (v *View) AnyLeaving() bool {
 	return false
 }
 
-// spreadSetting has the last order of an operator to spread queues over groups.
-const spreadSetting = "spread_queues"
+const (
+	// spreadSetting has the last order of an operator to spread queues over groups.
+	spreadSetting = "spread_queues"
+	// spreadPendingSetting exists until an order is carried out. Older builds neither set nor read it.
+	spreadPendingSetting = "spread_queues_pending"
+)
 
-// OrderSpread has the metadata leader spread queues evenly over groups.
-func (v *View) OrderSpread() Op {
-	return SettingPut{Name: spreadSetting, Value: strconv.FormatUint(v.index, 10)}
+// OrderSpread are the operations that have the metadata leader spread queues evenly over groups.
+func (v *View) OrderSpread() []Op {
+	return []Op{SettingPut{Name: spreadSetting, Value: strconv.FormatUint(v.index, 10)}, SettingPut{Name: spreadPendingSetting, Value: "1"}}
 }
+
+// SpreadPending reports whether such an order is not carried out yet.
+func (v *View) SpreadPending() bool {
+	_, ok := v.Setting(spreadPendingSetting)
+	return ok
+}
+
+// SpreadDone is the operation that notes that it is.
+func SpreadDone() Op { return SettingDelete{Name: spreadPendingSetting} }
 
 // SpreadOrder names the last such order, "" if there was none.
 func (v *View) SpreadOrder() string {

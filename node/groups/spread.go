@@ -37,34 +37,38 @@ type spread struct {
 // queue goes at a time, by the decision of the metadata leader, while all nodes are there.
 func (k *Keeper) SpreadQueues(ctx context.Context) error {
 	return k.broker.Metadata().Decide(ctx, func(c meta.Current) ([]meta.Op, error) {
-		k.spreadOne(ctx, c)
-		return nil, nil
+		return k.spreadOne(ctx, c), nil
 	})
 }
 
-func (k *Keeper) spreadOne(ctx context.Context, c meta.Current) {
+// spreadOne begins the next move. If none is needed, it returns the operation that ends an operator's order.
+func (k *Keeper) spreadOne(ctx context.Context, c meta.Current) []meta.Op {
 	v, s := c.View(), &k.spread
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.busy || s.view == v || time.Now().Before(s.next) || v.Level() < meta.LevelRegroup || !k.allThere() {
-		return
+		return nil
 	}
-	if order := v.SpreadOrder(); order != s.ordered {
+	if order := v.SpreadOrder(); order != s.ordered { // an older build's order is not marked as pending
 		s.begun = s.begun || s.looked // else it was for the metadata leader before
 		s.ordered = order
 	}
 	s.looked = true
 	count := queuesOf(v)
 	from, to, far := placement.Apart(count)
-	s.begun = (s.begun || far) && count[from]-count[to] > 1
+	s.begun = (s.begun || far || v.SpreadPending()) && count[from]-count[to] > 1
+	if !s.begun && v.SpreadPending() {
+		return []meta.Op{meta.SpreadDone()}
+	}
 	if !s.begun {
 		s.view = v
-		return
+		return nil
 	}
 	if q := anyOf(v, mq.GroupID(from), count[from]); q != nil {
 		s.busy = true
 		go k.regroup(ctx, q, mq.GroupID(to)) // ends after regroupMax at the latest
 	}
+	return nil
 }
 
 // queuesOf counts the queues of each group, without those that exchanges keep.

@@ -1,0 +1,35 @@
+package node
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"warren/fsm/meta"
+	"warren/mq"
+)
+
+func TestAnOrderToRebalanceOutlivesTheMetadataLeader(t *testing.T) {
+	t.Parallel() // it waits most of its time
+	cfg := alone(t, "one")
+	cfg.Groups = 2
+	n := start(t, cfg).awaitReady()
+	ops := []meta.Op{meta.Maintain(n.broker.View().Nodes()[0].ID)} // no queue moves meanwhile
+	for i, group := range []mq.GroupID{1, 1, 1, 1, 2, 2} {         // too even to be spread without an order
+		ops = append(ops, meta.QueueDeclare{VHost: "/", Name: fmt.Sprint("q", i), Durable: true, Group: group})
+	}
+	if err := n.groups.Propose(t.Context(), ops...); err != nil {
+		t.Fatal(err)
+	}
+	if err := n.Rebalance(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	n.stop()
+	n = start(t, cfg)
+	await(t, "a session", n.serving.Load)
+	if err := n.Revive(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	await(t, "three queues in each group", func() bool { return len(slices.Collect(n.broker.View().QueuesOf(1))) == 3 })
+	await(t, "the order to end", func() bool { return !n.broker.View().SpreadPending() })
+}
