@@ -53,3 +53,23 @@ func TestAResizeDoesNotOvertakeTheReportOfAMovedQueue(t *testing.T) {
 		wantDelivered(t, in, "0", "1", "2")
 	})
 }
+
+// Messages that clients hold take no room in their queue.
+func TestAMovedQueueRefusesNoMessageBeforeItsHoldersAreKnown(t *testing.T) {
+	atRegroupLevels(t, 2, func(t *testing.T, h *testCluster) {
+		s, confirmed := h.nodes[0].open(t), newConfirms()
+		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-max-length", int32(1), "x-overflow", "reject-publish")})
+		s.publishTo(t, "", "q", "held", -1)
+		h.nodes[2].open(t).mustGet(t, "q")
+		catchUp := h.regroupBehind(t, h.nodes[2], 2)
+		s.mustPublish(t, "q", "fits", confirmed, 1)
+		s.mustPublish(t, "q", "one too many", confirmed, 2)
+		s.Flush()
+		pass(100 * time.Millisecond)
+		catchUp()
+		pass(100 * time.Millisecond)
+		if first, second := confirmed.of(1), confirmed.of(2); first != mq.Confirmed || second != mq.Refused {
+			t.Errorf("the outcomes are %v and %v, want the first message confirmed and the second refused", first, second)
+		}
+	})
+}

@@ -97,6 +97,12 @@ func (s *Replica) refusing(id mq.QueueID, flags uint8) *ledQueue {
 	return q
 }
 
+// roomUnknown reports whether a queue that refuses has moved here, and some node has not reported
+// which of its messages clients hold. Those take no room.
+func (l *lead) roomUnknown(q *ledQueue) bool {
+	return q.rules.Refuse && len(l.regroups.waits[q.id]) > 0
+}
+
 // roomIn is the room that a batch finds.
 func (s *Replica) roomIn(q *ledQueue) room {
 	r := room{batch: s.lead.admissions, credit: int64(q.d.Credit()), taken: admitted{id: q.id}}

@@ -189,7 +189,7 @@ func (l *lead) forHeldUp(ops []byte) (hit bool) {
 	err := queue.CheckOps(ops, func(op queue.Op) {
 		hit = hit || op.Kind == queue.Settle && l.regroups.shut[op.Queue]
 		for _, id := range op.Queues {
-			if q := l.queues[id]; q != nil && q.blocked || l.regroups.shut[id] {
+			if q := l.queues[id]; q != nil && (q.blocked || l.roomUnknown(q)) || l.regroups.shut[id] {
 				hit = true
 			}
 		}
@@ -209,8 +209,8 @@ func (s *Replica) letGo(q *ledQueue) {
 	s.admitWaiting()
 }
 
-// holdsUp reports whether any queue is held up.
-func (l *lead) holdsUp() bool { return l.blocked+len(l.regroups.shut) > 0 }
+// holdsUp reports whether any queue may be held up.
+func (l *lead) holdsUp() bool { return l.blocked+len(l.regroups.shut)+len(l.regroups.waits) > 0 }
 
 // admitWaiting takes in the batches that wait for nothing any more.
 func (s *Replica) admitWaiting() {

@@ -31,6 +31,10 @@ const (
 // happened to. Runs with mu held.
 func (s *Replica) dispatch() {
 	l := s.lead
+	if l.regroups.waitEnded {
+		l.regroups.waitEnded = false
+		s.admitWaiting()
+	}
 	if !l.opened || len(l.dirty) == 0 {
 		return
 	}

@@ -51,6 +51,8 @@ type regroups struct {
 	waits   map[mq.QueueID]map[mq.NodeID]bool  // nodes that have not told yet who consumes from a queue that has come
 	settled map[mq.QueueID][]earlySettlement   // in queues that have come, before the View says so
 	late    []*queueResume                     // of such queues
+
+	waitEnded bool // a queue has left waits since the last dispatch, so batches for it may go on
 }
 
 // earlySettlement is what a node settled in a queue that is not known here yet. Until its commit
@@ -515,7 +517,7 @@ func (s *Replica) awaitHome(q *ledQueue, node mq.NodeID) {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			if s.lead == l && len(waits) > 0 {
-				delete(l.regroups.waits, q.id)
+				l.regroups.endWait(q.id)
 				l.touch(q)
 				s.dispatch()
 			}
@@ -528,9 +530,15 @@ func (s *Replica) awaitHome(q *ledQueue, node mq.NodeID) {
 func (r *regroups) told(id mq.QueueID, node mq.NodeID) {
 	if waits := r.waits[id]; waits != nil {
 		if delete(waits, node); len(waits) == 0 {
-			delete(r.waits, id)
+			r.endWait(id)
 		}
 	}
+}
+
+// endWait ends the wait for the reports of a queue that has come. Dispatch follows.
+func (r *regroups) endWait(id mq.QueueID) {
+	delete(r.waits, id)
+	r.waitEnded = true
 }
 
 // tellsAnew notes that a node will tell all once more.
