@@ -41,6 +41,7 @@ func TestAResizeDoesNotOvertakeTheReportOfAMovedQueue(t *testing.T) {
 		id := home.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
 		catchUp := h.regroupBehind(t, h.nodes[2], 2)
 		current := leader.View().AppendTo(nil)
+		h.lead(2, h.nodes[0]) // a leader would take the step back in time for the queue's deletion
 		h.lag(mq.MetadataGroup, leader)
 		restore(old)
 		h.lead(2, leader)
