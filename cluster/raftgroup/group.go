@@ -25,8 +25,6 @@ const (
 	// configWaitMax bounds a membership change. Zero would wait for ever while
 	// an earlier change is not committed.
 	configWaitMax = 10 * time.Second
-	// transferOnCloseMax is how long Close tries to hand leadership away.
-	transferOnCloseMax = 2 * time.Second
 )
 
 // Errors of a Group that callers test for.
@@ -34,7 +32,7 @@ var (
 	// ErrGroupClosed: the group is closed, or being restarted in place.
 	ErrClosed = errors.New("group is closed")
 	// ErrTransferTried: leadership was offered to that peer in this term
-	// already. A second try can wedge Raft (LeadershipTransfer's blocking send).
+	// already. See transferLog.
 	ErrTransferTried = errors.New("leadership was already offered to this peer in this term")
 )
 
@@ -375,14 +373,7 @@ func (g *Group) Close(ctx context.Context) error {
 	if !g.closing.CompareAndSwap(false, true) {
 		return nil
 	}
-	if r := g.raft.Load(); r != nil && r.State() == raft.Leader && len(r.voters()) > 1 {
-		tctx, cancel := context.WithTimeout(ctx, transferOnCloseMax)
-		r.transport.Hurry()
-		if err := r.ask(tctx, func() raft.Future { return r.LeadershipTransfer() }, nil); err != nil {
-			g.log.Info("leadership not handed over before closing", "err", err)
-		}
-		cancel()
-	}
+	g.transferBeforeClose(ctx)
 	g.halt()
 	g.work.Wait() // first, so that nobody starts another run
 	g.endRun(true)

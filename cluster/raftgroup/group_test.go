@@ -272,6 +272,44 @@ func TestLeadershipIsOfferedToAPeerOncePerTerm(t *testing.T) {
 	})
 }
 
+// hangingFollower returns a cluster whose leader has offered leadership to a follower that hangs.
+func hangingFollower(t *testing.T, nodes int) (c *memCluster, leader, hung *memNode) {
+	c, leader = runningCluster(t, nodes, nodes, false)
+	hung = c.others(leader)[0]
+	c.net.hung.Store(hung.id)
+	clustertest.Pause(2 * time.Second)
+	leader.group.raft.Load().Apply(nil, 0)
+	clustertest.Pause(100 * time.Millisecond)
+	if err := leader.group.TransferTo(clustertest.Within(t, 5*time.Second), hung.id); err == nil {
+		t.Fatal("a node that hangs took leadership")
+	}
+	clustertest.Pause(100 * time.Millisecond) // Raft answers just before it ends the transfer
+	return c, leader, hung
+}
+
+func TestASecondOfferToAHangingFollowerDoesNotBlockProposals(t *testing.T) {
+	clustertest.Bubble(t, func(t *testing.T) {
+		c, l, hung := hangingFollower(t, 3)
+		clustertest.Pause(transferAgain)
+		if err := l.group.HandOver(clustertest.Within(t, 5*time.Second), hung.id); !errors.Is(err, ErrTransferTried) {
+			t.Errorf("second offer: %v", err)
+		}
+		c.mustPropose(l, "x")
+	})
+}
+
+// A second offer would block, and leak its goroutine if replication ended first.
+func TestCloseMakesNoSecondOfferToAHangingFollower(t *testing.T) {
+	clustertest.Bubble(t, func(t *testing.T) {
+		c, l, _ := hangingFollower(t, 2)
+		start := time.Now()
+		c.close(l)
+		if took := time.Since(start); took >= transferOnCloseMax/4 {
+			t.Errorf("Close waited for %v", took)
+		}
+	})
+}
+
 func TestCloseHandsLeadershipOver(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l := runningCluster(t, 3, 3, false)

@@ -3,7 +3,6 @@ package raftgroup
 import (
 	"context"
 	"errors"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -165,40 +164,4 @@ func (r *groupRaft) leads() (term uint64, ok bool) {
 	term = r.CurrentTerm()
 	ok = r.State() == raft.Leader
 	return term, ok && r.CurrentTerm() == term
-}
-
-// transferLog remembers to whom leadership was offered in the current term.
-type transferLog struct {
-	mu    sync.Mutex
-	term  uint64
-	tried map[string]time.Time
-}
-
-// transferAgain is how soon a leader that must not lead offers that to the same
-// peer again: who was behind may have caught up.
-const transferAgain = 10 * time.Second
-
-// try reports whether peer may be tried in term, and remembers that it was. A
-// leader that must lead no more may try it again after a while.
-func (t *transferLog) try(term uint64, peer string, must bool) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.term != term || t.tried == nil {
-		t.term, t.tried = term, make(map[string]time.Time)
-	}
-	last, tried := t.tried[peer]
-	if tried && !(must && time.Since(last) >= transferAgain) {
-		return false
-	}
-	t.tried[peer] = time.Now()
-	return true
-}
-
-// forget takes back that peer was tried in term.
-func (t *transferLog) forget(term uint64, peer string) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.term == term {
-		delete(t.tried, peer)
-	}
 }

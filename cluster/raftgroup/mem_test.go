@@ -43,6 +43,8 @@ type memNet struct {
 	uncommitted uint64
 	// muted is the id of a node whose responses to AppendEntries are lost.
 	muted atomic.Value
+	// hung is the id of a node that answers heartbeats, and no replication request.
+	hung atomic.Value
 }
 
 func (n *memNet) set(id string, g *Group) {
@@ -66,6 +68,7 @@ type memTransport struct {
 	notifier   transport.CommitNotifier
 	promise    *transport.VotePromise
 	injected   chan raft.RPC
+	accepted   sync.Map // by follower: the term and the last index of its latest request, if that succeeded
 }
 
 // guard keeps from Raft what the real transport keeps from it.
@@ -123,14 +126,31 @@ func (t *memTransport) RequestPreVote(id raft.ServerID, to raft.ServerAddress, q
 
 // AppendEntries tells the notifier of successes, as the real transport does.
 func (t *memTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress, a *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) error {
+	replicates := len(a.Entries) > 0 || a.PrevLogEntry > 0
+	if replicates && t.net.hung.Load() == string(to) {
+		t.accepted.Delete(string(to))
+		<-t.ended
+	}
 	err := t.InmemTransport.AppendEntries(id, to, a, r)
 	if t.net.muted.Load() == string(to) {
-		return clustertest.Err
+		err = clustertest.Err
 	}
 	if err == nil && r.Success && r.Term == a.Term {
 		t.notifier.Succeeded(string(to), a)
+		if replicates {
+			t.accepted.Store(string(to), [2]uint64{a.Term, a.PrevLogEntry + uint64(len(a.Entries))})
+		}
+	} else if replicates {
+		t.accepted.Delete(string(to))
 	}
 	return err
+}
+
+// Progress is Transport's.
+func (t *memTransport) Progress(follower string, term uint64) (match uint64, accepts bool) {
+	stored, _ := t.accepted.Load(follower)
+	last, _ := stored.([2]uint64)
+	return last[1], last[0] == term
 }
 
 // AnnounceCommit is Transport's.

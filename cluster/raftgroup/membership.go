@@ -2,7 +2,6 @@ package raftgroup
 
 import (
 	"context"
-	"errors"
 
 	"github.com/hashicorp/raft"
 
@@ -77,33 +76,4 @@ func (g *Group) change(ctx context.Context, f func(*groupRaft) raft.IndexFuture)
 	ctx, cancel := context.WithTimeout(ctx, configWaitMax)
 	defer cancel()
 	return r.ask(ctx, func() raft.Future { return f(r) }, nil)
-}
-
-// TransferTo hands leadership to a voter, once per peer and term; or again
-// after a while if this replica is damaged.
-func (g *Group) TransferTo(ctx context.Context, id string) error { return g.transfer(ctx, id, false) }
-
-// HandOver is TransferTo for a node that must lead no more: it may try again after a while.
-func (g *Group) HandOver(ctx context.Context, id string) error { return g.transfer(ctx, id, true) }
-
-func (g *Group) transfer(ctx context.Context, id string, must bool) error {
-	r := g.raft.Load()
-	if r == nil {
-		return ErrClosed
-	}
-	term, leads := r.leads()
-	if !leads {
-		return raft.ErrNotLeader
-	}
-	if !g.transfers.try(term, id, must || g.Damaged() != nil) {
-		return ErrTransferTried
-	}
-	r.transport.Hurry() // Raft takes no proposals until id has all
-	err := r.ask(ctx, func() raft.Future {
-		return r.LeadershipTransferToServer(raft.ServerID(id), raft.ServerAddress(id))
-	}, nil)
-	if errors.Is(err, raft.ErrLeadershipTransferInProgress) { // to somebody else: this one was not asked
-		g.transfers.forget(term, id)
-	}
-	return err
 }

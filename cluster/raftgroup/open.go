@@ -56,6 +56,9 @@ type Transport interface {
 	// Replicated is the newest entry that all followers have which took any in a term. Without
 	// such followers there is no bound.
 	Replicated(term uint64) uint64
+	// Progress is how far a follower's log matches the leader's, and whether the follower has
+	// recently accepted the latest replication request of a term.
+	Progress(follower string, term uint64) (match uint64, accepts bool)
 	// MemoryOf is where the data of an entry are, if Recycle may release that; else nil.
 	MemoryOf(l *raft.Log) *buffer.Shared
 	// Recycle calls uncache, and releases the memory of the entries up to there, which are applied.

@@ -1,0 +1,108 @@
+package raftgroup
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+const (
+	// transferOnCloseMax is how long Close tries to transfer leadership.
+	transferOnCloseMax = 2 * time.Second
+	// transferAgain is the least time between two offers to one peer in a term.
+	transferAgain = 10 * time.Second
+)
+
+// TransferTo hands leadership to a voter, once per peer and term; or again
+// after a while if this replica is damaged.
+func (g *Group) TransferTo(ctx context.Context, id string) error { return g.transfer(ctx, id, false) }
+
+// HandOver is TransferTo for a node that must lead no more: it may try again after a while.
+func (g *Group) HandOver(ctx context.Context, id string) error { return g.transfer(ctx, id, true) }
+
+// transfer is the only caller of Raft's leadership transfer, so that transferLog sees every offer.
+func (g *Group) transfer(ctx context.Context, id string, must bool) error {
+	r := g.raft.Load()
+	if r == nil {
+		return ErrClosed
+	}
+	term, leads := r.leads()
+	if !leads {
+		return raft.ErrNotLeader
+	}
+	_, replicates := r.transport.Progress(id, term)
+	if !g.transfers.try(term, id, replicates && (must || g.Damaged() != nil)) {
+		return ErrTransferTried
+	}
+	r.transport.Hurry() // Raft takes no proposals until id has all
+	err := r.ask(ctx, func() raft.Future {
+		return r.LeadershipTransferToServer(raft.ServerID(id), raft.ServerAddress(id))
+	}, nil)
+	if errors.Is(err, raft.ErrLeadershipTransferInProgress) { // to another peer: this one was not asked
+		g.transfers.forget(term, id)
+	}
+	return err
+}
+
+// transferBeforeClose offers leadership to the most advanced voter that accepts entries.
+func (g *Group) transferBeforeClose(ctx context.Context) {
+	r := g.raft.Load()
+	term, leads := r.leads()
+	if !leads {
+		return
+	}
+	successor, longest := "", uint64(0)
+	for _, id := range r.voters() {
+		if match, accepts := r.transport.Progress(id, term); accepts && match >= longest {
+			successor, longest = id, match
+		}
+	}
+	if successor == "" {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, transferOnCloseMax)
+	defer cancel()
+	if err := g.HandOver(ctx, successor); err != nil {
+		g.log.Info("leadership not handed over before closing", "to", successor, "err", err)
+	}
+}
+
+// transferLog remembers the peers that were offered leadership in the current term.
+//
+// Each offer puts a request into a channel of capacity one, which Raft's replication goroutine for
+// that peer reads between two RPCs. While an RPC hangs, the request of a failed offer stays there,
+// and a second offer blocks without a timeout. The leader then refuses every proposal, and two
+// goroutines leak if the term ends (hashicorp/raft #696). So an offer is repeated only to a peer
+// that has accepted entries long after the previous one.
+type transferLog struct {
+	mu    sync.Mutex
+	term  uint64
+	tried map[string]time.Time
+}
+
+// try reports whether peer may get an offer in term, and records the offer.
+func (t *transferLog) try(term uint64, peer string, mayRepeat bool) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.term != term || t.tried == nil {
+		t.term, t.tried = term, make(map[string]time.Time)
+	}
+	last, tried := t.tried[peer]
+	if tried && !(mayRepeat && time.Since(last) >= transferAgain) {
+		return false
+	}
+	t.tried[peer] = time.Now()
+	return true
+}
+
+// forget removes the record of an offer that was not made.
+func (t *transferLog) forget(term uint64, peer string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.term == term {
+		delete(t.tried, peer)
+	}
+}
