@@ -51,11 +51,11 @@ func (k *Sink) Write(b []byte) (int, error) {
 	}
 	written := 0
 	for len(b) > 0 && k.failed == nil {
-		n := min(len(b), cap(k.block)-len(k.block))
+		n := min(len(b), blockHeader+blockBytes-len(k.block))
 		k.block = append(k.block, b[:n]...)
 		b = b[n:]
 		written += n
-		if len(k.block) == cap(k.block) {
+		if len(k.block) == blockHeader+blockBytes {
 			k.failed = k.flush()
 		}
 	}

@@ -152,7 +152,7 @@ func (s *Store) Create(version raft.SnapshotVersion, index, term uint64, c raft.
 		return nil, errors.Join(fmt.Errorf("create snapshot: %w", err), s.fs.Remove(tmp))
 	}
 	return &Sink{
-		store: s, tmp: tmp, file: f, block: make([]byte, blockHeader, blockHeader+blockBytes),
+		store: s, tmp: tmp, file: f, block: make([]byte, blockHeader),
 		meta: raft.SnapshotMeta{
 			Version: version, ID: id, Index: index, Term: term,
 			Configuration: c, ConfigurationIndex: configurationIndex,

@@ -186,15 +186,24 @@ func (n *node) harden(s span) {
 		return
 	}
 	end := s.from + len(s.bytes)
-	n.synced = slices.Grow(n.synced, max(0, end-len(n.synced)))
+	n.synced = withRoom(n.synced, end)
 	n.synced = n.synced[:max(len(n.synced), end)]
 	copy(n.synced[s.from:], s.bytes)
+}
+
+// withRoom returns b with a capacity of at least size. It doubles, because append grows
+// large slices by a quarter, and so copies a growing file four times as often.
+func withRoom(b []byte, size int) []byte {
+	if size <= cap(b) {
+		return b
+	}
+	return slices.Grow(b, max(size, 2*cap(b))-len(b))
 }
 
 // write changes the file's bytes at off. The lock is held.
 func (n *node) write(b []byte, off int) {
 	if grow := off + len(b) - len(n.data); grow > 0 {
-		n.data = append(n.data, make([]byte, grow)...)
+		n.data = append(withRoom(n.data, off+len(b)), make([]byte, grow)...)
 	}
 	copy(n.data[off:], b)
 	n.unsynced = append(n.unsynced, span{off, slices.Clone(b)})
