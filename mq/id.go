@@ -36,3 +36,6 @@ type ConsumerID uint64
 
 // MetadataGroup is the group of the metadata; every node replicates it.
 const MetadataGroup GroupID = 0
+
+// VotersMax is how many nodes vote on the metadata; the others follow. No group has more voters for long.
+const VotersMax = 5

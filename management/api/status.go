@@ -1,6 +1,10 @@
 package api
 
-import "slices"
+import (
+	"slices"
+
+	"warren/mq"
+)
 
 // Status is the cluster as one node sees it.
 type Status struct {
@@ -21,8 +25,8 @@ type Status struct {
 // Critical are the groups that lose their majority if the node that answered ends. Of the other nodes those
 // count that run, and of which counts says that their replica of the group replicates.
 //
-// A single node is not critical, since waiting would not help it. In a cluster that has just grown, a group
-// with one voter is: for that voter, and for each replica that may become its second one at any moment.
+// A single node is not critical, since waiting would not help it; the only voter of a cluster that has just
+// grown is. A replica without a vote counts as a voter, because it may be promoted at any moment.
 func (s *Status) Critical(counts func(node string, group uint64) bool) (groups []uint64) {
 	up, alone := map[string]bool{}, true
 	for _, m := range s.Members {
@@ -34,14 +38,10 @@ func (s *Status) Critical(counts func(node string, group uint64) bool) (groups [
 		if voters == nil {
 			voters = g.Replicas
 		}
-		votes := slices.Contains(voters, s.NodeID)
-		if len(voters) == 1 && (votes || slices.Contains(g.Replicas, s.NodeID)) {
-			if !votes || !alone || len(g.Replicas) > 1 {
-				groups = append(groups, g.ID)
-			}
-			continue
+		if !slices.Contains(voters, s.NodeID) && slices.Contains(g.Replicas, s.NodeID) && len(voters) < mq.VotersMax {
+			voters = append(slices.Clone(voters), s.NodeID)
 		}
-		if !votes {
+		if !slices.Contains(voters, s.NodeID) || len(voters) == 1 && alone && len(g.Replicas) <= 1 {
 			continue
 		}
 		for _, id := range voters {

@@ -68,3 +68,13 @@ func TestAGroupWithOneVoterIsCriticalOnceTheClusterHasGrown(t *testing.T) {
 		}
 	}
 }
+
+func TestAReplicaThatIsAboutToVoteCountsAsAVoter(t *testing.T) {
+	for _, cAlive := range []bool{true, false} {
+		s := Status{NodeID: "d", Groups: []Group{{Replicas: []string{"a", "b", "d"}, Voters: []string{"a", "b", "c"}}},
+			Members: []Member{{ID: "a", Alive: true}, {ID: "b", Alive: true}, {ID: "c", Alive: cAlive}, {ID: "d", Alive: true}}}
+		if got := s.Critical(whole); len(got) == 0 != cAlive {
+			t.Errorf("the voter that d replaces is alive: %v; critical: %d", cAlive, got)
+		}
+	}
+}

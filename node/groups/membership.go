@@ -16,8 +16,6 @@ import (
 )
 
 const (
-	// metaVotersMax is how many nodes vote on the metadata; the others follow.
-	metaVotersMax = 5
 	// votersMin is how many have to vote on the metadata for a lost node's vote to be taken: it
 	// would only count against the others. With fewer it is needed when it is back.
 	votersMin = 3
@@ -146,7 +144,7 @@ type membership struct {
 func (k *Keeper) membership(v *meta.View, w Wishes, id uint64, servers []raftgroup.Server) membership {
 	m := membership{servers: servers, self: k.cluster.ID(), votersMax: replication, up: k.cluster.Peers(), gone: IDs(slices.Collect(v.Forgotten()))}
 	if id == uint64(Metadata) {
-		m.votersMax, m.grows = metaVotersMax, true // a joining node is a member before the metadata knows it
+		m.votersMax, m.grows = mq.VotersMax, true // a joining node is a member before the metadata knows it
 		for _, n := range v.Nodes() {
 			m.want = append(m.want, string(n.ID))
 		}
