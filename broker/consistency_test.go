@@ -212,6 +212,9 @@ func TestNodesOfOtherVersionsAreNotCompared(t *testing.T) {
 			t.Errorf("an unknown question is answered with %v", r)
 		}
 	}
+	h.mu.Lock()
+	h.loses = func(_, _ mq.NodeID, f []byte) bool { return f[0] == peer.FrameCall } // or a response may beat the cancellation
+	h.mu.Unlock()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	h.nodes[0].Compare(ctx) // nobody answers in time
