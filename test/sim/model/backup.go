@@ -30,6 +30,10 @@ func (m *model) checkBackups() {
 		for _, s := range r.Saved {
 			if p := savedAt(s); s.Message < 0 || !m.unjudged[s.Message] && saved(r, p) > m.copies[p] {
 				m.violate(Backup, "the backup at %v has %v %d times; copies: %d", r.From, p, saved(r, p), m.copies[p])
+			} else if m.unique(p) && slices.ContainsFunc(m.deliveries[p], func(d *delivery) bool {
+				return d.Settlement == schedule.Ack && d.tookEffectBefore(nil, r.From)
+			}) {
+				m.violate(Backup, "the backup at %v has %v, which was acknowledged before", r.From, p)
 			}
 		}
 		for p := range m.deliveries {

@@ -56,6 +56,10 @@ func (s *script) get(queue string, message int, settlement schedule.Settlement, 
 	return d
 }
 
+func (s *script) getNothing(queue string) {
+	s.do(schedule.Step{Op: schedule.Get, Queue: queue}).Empty = true
+}
+
 // fault begins during the previous event.
 func (s *script) fault(kind fault.Kind) {
 	s.Faults = append(s.Faults, history.Fault{Fault: fault.Fault{Kind: kind}, Span: span{From: s.now, To: s.now + time.Second}})

@@ -85,6 +85,8 @@ func (m *model) judgeSettlement(d *delivery, timeouts bool) {
 	during := span{From: dispatched, To: d.processed}
 	switch closed := d.channel.Ending == history.Closed && d.SettledAt < d.channel.End.From && !m.broker.Overtakes; {
 	case d.Settlement == schedule.Hold || timeouts || d.processed == never:
+	case d.CommittedAt != 0: // a fault that begins after tx.commit-ok cannot undo it
+		d.sure = m.connected(span{From: dispatched, To: max(dispatched, d.CommittedAt-m.broker.Latency)})
 	case d.Request.NoAck || closed && d.processed > d.channel.End.From:
 		d.sure = m.calm(during)
 	default:

@@ -13,6 +13,12 @@ import (
 // moveWait is a little less than move_messages waits before it reports that the move goes on.
 const moveWait = 14 * time.Second
 
+// runTail bounds the time from the last request of a run until its end.
+const runTail = 3 * time.Minute
+
+// handoverTime bounds the time that a dead letter waits behind others while there is no fault.
+const handoverTime = time.Second
+
 // exit is a way in which a message may go on from a stay. An exit without stays that must follow
 // may drop the message.
 type exit struct {
@@ -38,7 +44,7 @@ func (m *model) exits(s *stay, w window) []exit {
 			all = append(all, m.deaths(s, rejected, w.present.Intersect(span{From: d.SettledAt, To: d.processed}), nil)...)
 		}
 	}
-	if s.expires != never {
+	if s.expires < m.lastRequest()+runTail {
 		all = append(all, m.deaths(s, expired, w.ready.Intersect(since(s.expires)), nil)...)
 	}
 	all = append(all, m.deaths(s, maxLength, w.ready, func(x setting) bool { return m.overflows(s, x, w) })...)
@@ -80,12 +86,40 @@ func (m *model) death(s *stay, reason string, x setting) exit {
 	}
 	next := s.next(reason, x.From, nil)
 	next.content, next.droppable = s.content.deadLetter(s.name, reason, x), !x.keepsDeadLetters()
+	if reason == rejected && next.droppable {
+		next.enter.To = m.rejectedArrival(s)
+	}
 	r := m.route(exchange, next.content.keys(), next.content, next.enter, next.content.cycles)
 	if inMemory(x.declaration) && !m.calm(next.enter) {
 		r.must = nil // it is lost with its node
 	}
 	return exit{fork: m.fork(next, r), reason: reason}
 }
+
+// rejectedArrival returns the time by which the dead letter of a rejected message has arrived.
+func (m *model) rejectedArrival(s *stay) (by moment) {
+	if m.anyQueueRefuses() {
+		return never
+	}
+	for _, d := range m.deliveries[s.place] {
+		if d.Settlement == schedule.Reject {
+			by = max(by, m.deadlineAfter(d.processed, handoverTime))
+		}
+	}
+	return by
+}
+
+// anyQueueRefuses reports whether a dead letter may have to wait for room.
+func (m *model) anyQueueRefuses() bool {
+	for _, settings := range m.settings {
+		if slices.ContainsFunc(settings, setting.refuses) {
+			return true
+		}
+	}
+	return false
+}
+
+func (m *model) lastRequest() moment { return m.Requests[len(m.Requests)-1].From }
 
 // distinct drops each exit that leads to the same stays as another, and begins no earlier.
 func distinct(exits []exit) (kept []exit) {
@@ -118,16 +152,33 @@ func (m *model) overflows(s *stay, x setting, w window) bool {
 	if !w.exact || m.crowded {
 		return x.exceededBy(math.MaxInt, math.MaxInt)
 	}
-	messages, bytes := 0, 0
 	reordered := x.hasPriorities() || m.mayHave(s.name, always(), has("x-delayed-retry-min"))
+	messages, bytes := 0, 0
 	for _, other := range m.inQueue[s.name] {
 		if (reordered || other.enter.To >= s.enter.From) && other.enter.From <= x.To && other.goneBy >= x.From {
-			if messages, bytes = messages+1, bytes+other.message.Bytes+m.broker.HeaderBytes; x.exceededBy(messages, bytes) {
-				return true
-			}
+			messages, bytes = messages+1, bytes+other.message.Bytes+m.broker.HeaderBytes
 		}
 	}
-	return false
+	// The queue is longest when the setting begins, or when a message has just arrived.
+	peak := m.lengthAt(s.name, x.From)
+	for _, other := range m.inQueue[s.name] {
+		if x.Overlaps(span{From: other.enter.From, To: other.enter.From}) {
+			peak = length{max(peak.messages, other.meets.messages), max(peak.bytes, other.meets.bytes)}
+		}
+	}
+	return x.exceededBy(min(messages, peak.messages), min(bytes, peak.bytes))
+}
+
+// length is an upper bound for the contents of a queue.
+type length struct{ messages, bytes int }
+
+func (m *model) lengthAt(queue string, t moment) (l length) {
+	for _, s := range m.inQueue[queue] {
+		if s.enter.From <= t && t <= s.goneBy {
+			l = length{l.messages + 1, l.bytes + s.message.Bytes + m.broker.HeaderBytes}
+		}
+	}
+	return l
 }
 
 // failures bounds the number of failed deliveries of a message from a queue. Only a client's own

@@ -181,6 +181,9 @@ func (f *fate) leftBefore(gone, s *stay) bool {
 // removed reports whether the message may have been removed without a trace.
 func (f *fate) removed(s *stay) bool {
 	w := f.narrowest(s)
+	if missed := f.missedAt(s); missed != never {
+		w.present.To, w.ready.To = min(w.present.To, missed), min(w.ready.To, missed)
+	}
 	for _, r := range f.requests(w.ready, schedule.Purge, schedule.ForcePurge, schedule.MoveMessages, schedule.CancelDelayed) {
 		if (r.Queue == s.name || r.Exchange == s.name) && (r.Op != schedule.MoveMessages || r.Discard) {
 			return true
@@ -189,6 +192,20 @@ func (f *fate) removed(s *stay) bool {
 	return f.lostInFlight(s, w.ready) || slices.ContainsFunc(f.registerOf(s).deletions(), func(deletion write) bool {
 		return deletion.Overlaps(w.present) && !f.survives(s, deletion)
 	})
+}
+
+// missedAt returns the time of the first basic.get that found the queue empty, although the message
+// had no way out of it and no client can have held it. A later removal does not explain its loss.
+func (f *fate) missedAt(s *stay) moment {
+	if s.parent != nil || s.keeper != "" || !f.unique(s.place) || len(f.deliveries[s.place]) > 0 || len(f.exitsOf[s]) > 0 {
+		return never
+	}
+	for _, r := range f.Requests {
+		if r.Queue == s.name && r.Empty && r.From > s.enter.To && !f.mayBeHeldUnseen(s.name, span{From: s.enter.From, To: r.To}) {
+			return r.To
+		}
+	}
+	return never
 }
 
 // survives reports whether a deletion of the queue cannot have removed the message: it had been
@@ -211,12 +228,12 @@ func (f *fate) lostInFlight(s *stay, ready span) bool {
 	for _, c := range f.consumers[s.name] {
 		exposed := f.maybeSubscribed(c).Intersect(ready)
 		broken := c.Ending == history.Crashed || c.Ending == history.Lost
-		if c.Start.NoAck && !exposed.Empty() && (broken || !f.calm(exposed)) {
+		if c.Start.NoAck && !exposed.Empty() && (broken || !f.intact(exposed)) {
 			return true
 		}
 	}
 	return slices.ContainsFunc(f.requests(ready, schedule.Get), func(r *history.Request) bool {
-		return r.Queue == s.name && r.NoAck && (r.Outcome == history.Unknown || !f.calm(r.Span))
+		return r.Queue == s.name && r.NoAck && (r.Outcome == history.Unknown || !f.intact(r.Span))
 	})
 }
 

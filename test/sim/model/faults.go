@@ -15,9 +15,9 @@ const aftermath = 2500 * time.Millisecond
 
 // classifyFaults finds the spans that faults touch.
 //
-// In a disturbance, requests may be delayed, deliveries without acknowledgement may be lost, and
-// nodes may end. Clients of the other nodes lose nothing. In a disruption, the cluster may also take a
-// node for dead whose clients do not notice that at once.
+// In a disturbance, requests may be delayed. In a breakdown, nodes or links may also fail and lose
+// deliveries without acknowledgement; clients of the other nodes lose nothing else. In a disruption,
+// the cluster may also take a node for dead whose clients do not notice that at once.
 func (m *model) classifyFaults() {
 	for _, f := range m.Faults {
 		touched := span{From: f.From - m.broker.Latency, To: f.To + aftermath}
@@ -31,6 +31,9 @@ func (m *model) classifyFaults() {
 			}
 		}
 		m.disturbances = append(m.disturbances, touched)
+		if !slices.Contains([]fault.Kind{fault.LagMetadata, fault.LagGroup, fault.Grow, fault.Rebalance}, f.Kind) {
+			m.breakdowns = append(m.breakdowns, touched)
+		}
 	}
 	m.delays = slices.Clone(m.disturbances)
 	for _, r := range m.Requests {
@@ -42,6 +45,9 @@ func (m *model) classifyFaults() {
 
 // calm reports whether no disturbance touches the span.
 func (m *model) calm(s span) bool { return !slices.ContainsFunc(m.disturbances, s.Overlaps) }
+
+// intact reports whether no breakdown touches the span.
+func (m *model) intact(s span) bool { return !slices.ContainsFunc(m.breakdowns, s.Overlaps) }
 
 // connected reports whether no disruption touches the span.
 func (m *model) connected(s span) bool { return !slices.ContainsFunc(m.disruptions, s.Overlaps) }
@@ -69,6 +75,17 @@ func (m *model) deadline(t moment) moment {
 		}
 	}
 	return min(end, never)
+}
+
+// deadlineAfter returns the end of the first time after t that lasts for d without a delay.
+func (m *model) deadlineAfter(t moment, d time.Duration) moment {
+	for ; t < never; t += m.broker.Latency {
+		if !slices.ContainsFunc(m.delays, span{From: t, To: t + d}.Overlaps) {
+			return t + d
+		}
+		t = m.deadline(t)
+	}
+	return never
 }
 
 // effect returns the span in which a request takes effect.

@@ -11,7 +11,8 @@ import (
 // addImplicitDeletions adds the deletions that no request asks for. None of them is certain.
 func (m *model) addImplicitDeletions() {
 	for name, reg := range m.queues {
-		m.queues[name] = slices.Concat(reg, m.endsOfMemory(name), m.autoDeletions(name), m.expiries(name))
+		all := slices.Concat(reg, m.endsOfMemory(name), m.autoDeletions(name), m.expiries(name))
+		m.queues[name] = slices.DeleteFunc(all, func(w write) bool { return m.refuted(name, w) })
 	}
 	var unbinds register
 	for _, reg := range m.bindings {
@@ -29,6 +30,17 @@ func (m *model) addImplicitDeletions() {
 			}
 		}
 	}
+}
+
+// refuted reports whether a possible deletion has not happened: a client has used the queue
+// afterwards, and no declaration lies between.
+func (m *model) refuted(queue string, w write) bool {
+	return w.value == nil && !w.certain && slices.ContainsFunc(m.Requests, func(r *history.Request) bool {
+		uses := r.Queue == queue && r.Outcome == history.Done && (r.Op == schedule.Get || r.Op == schedule.Consume)
+		return uses && r.From > w.To && !slices.ContainsFunc(m.queues[queue], func(declaration write) bool {
+			return declaration.value != nil && declaration.Overlaps(span{From: w.From, To: r.To})
+		})
+	})
 }
 
 func inMemory(queue *schedule.Step) bool { return queue.Transient || queue.Exclusive }

@@ -75,8 +75,8 @@ func since(t moment) span { return span{From: t, To: never} }
 // model is the knowledge about one history.
 type model struct {
 	*history.History
-	broker                            Broker
-	disturbances, disruptions, delays []span
+	broker                                        Broker
+	disturbances, breakdowns, disruptions, delays []span
 	topology
 	settings   map[string][]setting // by queue
 	consumers  map[string][]*history.Consumer

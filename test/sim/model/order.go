@@ -14,22 +14,24 @@ type wait struct {
 	previous, next *delivery
 }
 
-// checkOrder looks at published messages with a single copy in their queue. A later delivery proves
-// that such a message was still there.
+// checkOrder looks at published messages and at the dead letters of rejects, if they have a single
+// copy in their queue. A later delivery proves that such a message was still there.
 func (m *model) checkOrder() {
 	for _, queue := range sortedKeys(m.inQueue) {
-		published := slices.DeleteFunc(slices.Clone(m.inQueue[queue]), func(s *stay) bool {
-			return s.parent != nil || s.message.Outcome != history.Done || !m.unique(s.place)
+		ordered := slices.DeleteFunc(slices.Clone(m.inQueue[queue]), func(s *stay) bool {
+			return !m.unique(s.place) || (s.parent != nil || s.message.Outcome != history.Done) && m.rejectOf(s) == nil
 		})
-		for _, s := range published {
+		for _, s := range ordered {
 			var previous *delivery
 			for _, next := range m.deliveries[s.place] {
 				w := wait{s, previous, next}
 				if previous = next; m.mayBeParked(w) {
 					continue
 				}
-				m.checkRequestsDuring(w)
-				if overtaker := m.overtaker(w, published); overtaker != nil {
+				if s.parent == nil || w.previous != nil {
+					m.checkRequestsDuring(w)
+				}
+				if overtaker := m.overtaker(w, ordered); overtaker != nil {
 					m.violate(Order, "%v was ready until %v, and was overtaken by message %d at %v", s.place, next.At, overtaker.Message, overtaker.At)
 				}
 			}
@@ -45,11 +47,10 @@ func (m *model) mayBeParked(w wait) bool {
 }
 
 // overtaker returns a delivery of a later message during the wait, or nil.
-func (m *model) overtaker(w wait, published []*stay) *delivery {
+func (m *model) overtaker(w wait, ordered []*stay) *delivery {
 	priorities := m.mayHave(w.name, always(), setting.hasPriorities)
-	for _, later := range published {
-		a, b := w.message, later.message
-		if a.To >= b.From && (a.Channel != b.Channel || a.ID >= b.ID) || priorities && a.Priority != b.Priority {
+	for _, later := range ordered {
+		if !m.entersBefore(w.stay, later) || priorities && w.message.Priority != later.message.Priority {
 			continue
 		}
 		for _, d := range m.deliveries[later.place] {
@@ -58,6 +59,30 @@ func (m *model) overtaker(w wait, published []*stay) *delivery {
 			if d.precedes(w.next) && !closing && (w.isFirst() || m.readyFor(w, d.channel, d.earliest) || m.handedOn(w, d)) {
 				return d
 			}
+		}
+	}
+	return nil
+}
+
+// entersBefore reports whether one message certainly enters a queue before another.
+func (m *model) entersBefore(s, later *stay) bool {
+	if s.parent == nil && later.parent == nil {
+		a, b := s.message, later.message
+		return a.To < b.From || a.Channel == b.Channel && a.ID < b.ID
+	}
+	a, b := m.rejectOf(s), m.rejectOf(later)
+	return a != nil && b != nil && s.parent.name == later.parent.name && a.channel == b.channel && a.SettledAt < b.SettledAt &&
+		m.calm(span{From: a.SettledAt, To: later.enter.To})
+}
+
+// rejectOf returns the delivery whose reject has certainly sent a dead letter to a stay without a wait, or nil.
+func (m *model) rejectOf(s *stay) *delivery {
+	if s.parent == nil || s.parent.keeper != "" || s.cause != nil || s.enter.To == never || !m.unique(s.parent.place) {
+		return nil
+	}
+	for _, d := range m.deliveries[s.parent.place] {
+		if d.sure && d.Settlement == schedule.Reject && !d.channel.Transactional {
+			return d
 		}
 	}
 	return nil

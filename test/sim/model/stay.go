@@ -2,6 +2,7 @@ package model
 
 import (
 	"fmt"
+	"math"
 	"slices"
 
 	"warren/test/sim/history"
@@ -25,6 +26,8 @@ type stay struct {
 	expires moment
 	// goneBy is the time by which it has left. It is set for the stays in model.inQueue.
 	goneBy moment
+	// meets is the length of the queue at enter.From. It is set for the same stays.
+	meets length
 	// origin identifies the copy: the exits and places before this one.
 	origin string
 	parent *stay // nil after a publish
@@ -124,6 +127,11 @@ func (m *model) findStays() {
 		for _, s := range stays {
 			s.goneBy = m.narrowest(s).present.To
 		}
+		if !m.crowded && m.mayHave(stays[0].name, always(), func(x setting) bool { return x.exceededBy(math.MaxInt, math.MaxInt) }) {
+			for _, s := range stays {
+				s.meets = m.lengthAt(s.name, s.enter.From)
+			}
+		}
 	}
 }
 
@@ -135,11 +143,13 @@ type window struct {
 	exact bool
 }
 
-// widest ends a stay only at the certain deletion of its queue.
+// widest ends a stay only at the certain deletion of its queue. A declaration is visible on all nodes
+// only after its response, so a deletion before that may find no queue.
 func (m *model) widest(s *stay) window {
 	present := since(s.enter.From)
 	for _, w := range m.registerOf(s).deletions() {
-		if w.certain && w.From > s.enter.To {
+		pending := func(d write) bool { return d.value != nil && d.From < s.enter.To && d.To > w.From }
+		if w.certain && w.From > s.enter.To && !slices.ContainsFunc(m.registerOf(s), pending) {
 			present.To = min(present.To, w.To)
 		}
 	}

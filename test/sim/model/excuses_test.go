@@ -1,0 +1,99 @@
+package model
+
+import (
+	"testing"
+	"time"
+
+	"warren/test/fault"
+	"warren/test/sim/history"
+	"warren/test/sim/schedule"
+)
+
+// either returns the first value for a right history, and the second for a wrong one.
+func either[T any](wrong bool, right, otherwise T) T {
+	if wrong {
+		return otherwise
+	}
+	return right
+}
+
+func TestAnExcuseCoversOnlyItsOwnCase(t *testing.T) {
+	checkTwins(t, []twin{
+		{"a transient queue that has outlived a fault keeps its messages", Conservation, func(s *script, wrong bool) {
+			s.do(schedule.Step{Op: schedule.DeclareQueue, Queue: "q", Transient: true})
+			s.next()
+			s.fault(fault.Kill)
+			if wrong {
+				s.getNothing("q")
+			}
+			s.publish("q")
+		}},
+		{"a lag loses no delivery without acknowledgement", Conservation, func(s *script, wrong bool) {
+			s.declare("q", nil)
+			s.publish("q")
+			s.get("q", s.publish("q").ID, schedule.Ack).Request.NoAck = true
+			s.fault(either(wrong, fault.Kill, fault.LagMetadata))
+		}},
+		{"a late unbind drops no dead letter", Conservation, func(s *script, wrong bool) {
+			binding := schedule.Step{Op: schedule.Bind, Exchange: "x", ToQueue: "dead"}
+			s.do(schedule.Step{Op: schedule.DeclareExchange, Exchange: "x", Type: "fanout"})
+			s.declare("q", schedule.Table{"x-dead-letter-exchange": "x"})
+			s.declare("dead", nil)
+			s.do(binding)
+			reject := s.get("q", s.publish("q").ID, schedule.Reject)
+			binding.Op = schedule.Unbind
+			if unbind := s.do(binding); !wrong {
+				unbind.From = reject.SettledAt
+			}
+		}},
+		{"a purge explains no earlier loss", Conservation, func(s *script, wrong bool) {
+			s.declare("q", nil)
+			if s.publish("q"); wrong {
+				s.getNothing("q")
+			}
+			s.do(schedule.Step{Op: schedule.Purge, Queue: "q"})
+		}},
+		{"a TTL that outlasts the run drops nothing", Conservation, func(s *script, wrong bool) {
+			s.declare("q", nil)
+			s.publish("q").TTLMs = either(wrong, 1000, 3_600_000)
+		}},
+		{"a length limit counts the messages of one moment", Conservation, func(s *script, wrong bool) {
+			s.declare("q", schedule.Table{"x-max-length": 2})
+			s.publish("q")
+			if s.publish("q"); wrong {
+				s.get("q", 1, schedule.Ack)
+			}
+			if s.publish("q"); !wrong {
+				s.get("q", 1, schedule.Ack)
+			}
+			s.get("q", 2, schedule.Ack)
+		}},
+	})
+}
+
+func TestSettlementsKeepTheirEffectAndOrder(t *testing.T) {
+	checkTwins(t, []twin{
+		{"a committed ack survives a loss of power", Uniqueness, func(s *script, wrong bool) {
+			s.declare("q", nil)
+			s.channel.Transactional = wrong
+			d := s.get("q", s.publish("q").ID, schedule.Ack)
+			d.SettledAt += time.Second
+			d.CommittedAt = either(wrong, 0, d.SettledAt+time.Millisecond)
+			s.now = d.SettledAt + 2*time.Millisecond
+			s.fault(fault.PowerOff)
+			s.get("q", 0, schedule.Ack).Redelivered = true
+		}},
+		{"dead letters keep the order of their rejects", Order, func(s *script, wrong bool) {
+			s.declareWithDeadLetters()
+			s.get("q", s.publish("q").ID, schedule.Reject)
+			s.get("q", s.publish("q").ID, schedule.Reject)
+			s.get("dead", either(wrong, 0, 1), schedule.Ack, rejectedIn("q"))
+			s.get("dead", either(wrong, 1, 0), schedule.Ack, rejectedIn("q"))
+		}},
+		{"a backup has no acknowledged message", Backup, func(s *script, wrong bool) {
+			s.declare("q", nil)
+			s.get("q", s.publish("q").ID, schedule.Ack)
+			s.do(schedule.Step{Op: schedule.Backup}).Saved = either(wrong, nil, []history.Saved{{Queue: "q"}})
+		}},
+	})
+}
