@@ -14,6 +14,9 @@ const (
 	Elected       Event = "elected"       // a node has won an election
 	Reconfiguring Event = "reconfiguring" // a leader proposes a change of members
 	Installed     Event = "installed"     // a follower has installed a leader's snapshot
+	// Applying: the fault's Node is about to apply an entry. With Skip it reaches each state of an
+	// operation that takes several commits.
+	Applying Event = "applying"
 )
 
 // Trigger defers a fault until an event, which may never occur.
@@ -28,9 +31,13 @@ type Trigger struct {
 	There bool `json:"there,omitempty"`
 }
 
-// DrawTrigger returns a random trigger for an event. Most fire at once on the first event.
+// DrawTrigger returns a random trigger for an event. Most fire at once on the first
+// event, except those for Applying.
 func DrawTrigger(rnd *rand.Rand, event Event) Trigger {
 	t := Trigger{Event: event, Metadata: rnd.IntN(4) == 0}
+	if event == Applying {
+		return Trigger{Event: event, Metadata: rnd.IntN(2) == 0, Skip: rnd.IntN(1 + rnd.IntN(8))}
+	}
 	if rnd.IntN(4) == 0 {
 		t.Skip = 1 + rnd.IntN(2)
 	}

@@ -135,7 +135,7 @@ func TestEachFaultHasItsEffectAndHeals(t *testing.T) {
 func TestEachEventTriggersAFault(t *testing.T) {
 	limits := tuning.Limits{MetaSnapshotEntries: 2, MetaTrailingEntries: 1} // a new node needs a snapshot
 	simulate(t, Config{Seed: 1, Nodes: 1, Groups: 1, Limits: limits}, func(t *testing.T, c *Cluster) {
-		events := []fault.Event{fault.Elected, fault.Reconfiguring, fault.Installed}
+		events := []fault.Event{fault.Elected, fault.Reconfiguring, fault.Installed, fault.Applying}
 		for _, event := range events {
 			c.Inject(fault.Fault{Kind: fault.ClockJump, When: fault.Trigger{Event: event, Metadata: true}})
 		}

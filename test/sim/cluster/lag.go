@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -26,6 +27,11 @@ type lag struct {
 func (c *Cluster) delayApply(m *machine, p *process, group uint32) {
 	var l *lag
 	c.mu.Lock()
+	if len(c.armed) > 0 && m.process == p && c.fire(fault.Applying, m, fmt.Sprint(group)) {
+		c.mu.Unlock()
+		time.Sleep(time.Microsecond) // the fault begins before this entry
+		c.mu.Lock()
+	}
 	if i := slices.IndexFunc(m.lags, func(l *lag) bool { return l.group == group }); i >= 0 && m.process == p {
 		if l = m.lags[i]; !isClosed(l.hit) {
 			close(l.hit)

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"slices"
+	"strconv"
 	"time"
 
 	"warren/test/fault"
@@ -18,8 +19,9 @@ func (c *Cluster) arm(f fault.Fault) {
 	c.armed = append(c.armed, f)
 }
 
-// fire begins the armed faults that wait for the event of a line that m has logged. The mutex is held.
-func (c *Cluster) fire(event fault.Event, m *machine, l *logLine) {
+// fire begins the armed faults that wait for an event of a group on m, and reports whether there
+// were any. The mutex is held.
+func (c *Cluster) fire(event fault.Event, m *machine, group string) (fired bool) {
 	at := slices.Index(c.members, m)
 	if at < 0 { // it is joining, or retired
 		at = len(c.members) - 1
@@ -27,7 +29,8 @@ func (c *Cluster) fire(event fault.Event, m *machine, l *logLine) {
 	var waiting []fault.Fault
 	for _, f := range c.armed {
 		switch {
-		case f.When.Event != event || f.When.Metadata != (l.value("group") == "0"):
+		case f.When.Event != event || f.When.Metadata != (group == "0"),
+			event == fault.Applying && c.members[modulo(f.Node, len(c.members))] != m:
 			waiting = append(waiting, f)
 		case f.When.Skip > 0:
 			f.When.Skip--
@@ -36,6 +39,10 @@ func (c *Cluster) fire(event fault.Event, m *machine, l *logLine) {
 			if f.When.There {
 				f.Node, f.Peer = f.Node+at, f.Peer+at
 			}
+			if n, _ := strconv.Atoi(group); n > 0 && f.Kind == fault.LagGroup {
+				f.Group = n - 1
+			}
+			fired = true
 			c.fired.Add(1)
 			c.work.Go(func() {
 				defer c.fired.Done()
@@ -46,6 +53,7 @@ func (c *Cluster) fire(event fault.Event, m *machine, l *logLine) {
 		}
 	}
 	c.armed = waiting
+	return fired
 }
 
 // finishTriggered gives the armed faults a last chance, drops them, and waits for those that have begun.
@@ -53,7 +61,7 @@ func (c *Cluster) finishTriggered() {
 	armed := func() bool {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		return len(c.armed) > 0
+		return slices.ContainsFunc(c.armed, func(f fault.Fault) bool { return f.When.Event != fault.Applying })
 	}
 	for end := time.Now().Add(armedWait); armed() && time.Now().Before(end) && c.sleep(pollEvery); {
 	}

@@ -26,15 +26,15 @@ func (c *Cluster) watchLine(m *machine, p *process, l *logLine) {
 	defer c.mu.Unlock()
 	switch l.message {
 	case lineElected:
-		c.fire(fault.Elected, m, l)
+		c.fire(fault.Elected, m, l.value("group"))
 	case lineReconfiguring:
 		c.checkVoters(m, l)
 		c.proposed[l.value("group")] = proposals{last: votersOf(l), previous: c.proposed[l.value("group")].last}
-		c.fire(fault.Reconfiguring, m, l)
+		c.fire(fault.Reconfiguring, m, l.value("group"))
 	case lineRestored:
 		c.checkRestore(m, p, l)
 	case lineInstalled:
-		c.fire(fault.Installed, m, l)
+		c.fire(fault.Installed, m, l.value("group"))
 	}
 }
 

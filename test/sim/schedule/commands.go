@@ -53,10 +53,12 @@ func (g *generator) login() []Step {
 func (g *generator) moveQueue() []Step {
 	s := Step{Op: MoveQueue, Queue: g.queue}
 	switch {
-	case g.chance(0.25):
-		return []Step{s, s}
 	case g.uses(backups, 0.4):
 		return []Step{s, {Op: Backup}}
+	case g.uses(queueDeletion, 0.3):
+		return append([]Step{s}, g.deleteQueue()...)
+	case g.chance(0.25):
+		return []Step{s, s}
 	case g.chance(0.4): // another action meets the move
 		s.Async = true
 		rivals := []func() []Step{g.publish, g.settle, g.consume, g.cancel, g.disconnect}

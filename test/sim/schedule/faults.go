@@ -36,11 +36,11 @@ func (g *generator) faults(s *Schedule) (steps []Step) {
 	case g.chance(0.06):
 		steps = append(g.reaction(fault.Elected, nodes), g.inject(fault.Draw(g.rnd, pick(g, fault.Kill, fault.Isolate, fault.KillAll), nodes), 0.7))
 	}
-	count := pick(g, 0, 1, 1, 2, 2, 3, 4, 5)
+	more := pick(g, 0, 0, 1, 1, 2, 2, 3, 4)
 	if len(steps) > 0 {
-		count /= 2
+		more /= 2
 	}
-	return append(steps, g.independentFaults(count, nodes)...)
+	return append(steps, g.independentFaults(more, nodes)...)
 }
 
 // independentFaults draws faults of one to three kinds. Logs that lag and restarts are drawn more
@@ -101,4 +101,50 @@ func (g *generator) unevenRecovery(nodes int) []Step {
 		behind = fault.Fault{Kind: fault.Kill, Node: survivor, Lasts: behind.Lasts}
 	}
 	return []Step{g.inject(behind, 1), g.inject(loss, 0)}
+}
+
+// aim arms faults of one kind just before some steps of one operation that takes several commits.
+// Each begins between two entries of a log, which a fault at a random time rarely does.
+func (g *generator) aim(steps []Step, nodes int) []Step {
+	// The operations, each about as often as it has commits.
+	op := pick(g, MoveQueue, MoveQueue, MoveQueue, MoveQueue, MoveQueue, MoveMessages, MoveMessages, Backup, Restore, DeleteVHost, DeleteQueue, Settle, Commit, SetPolicy, Cancel)
+	kind := pick(g, fault.LagMetadata, pick(g, fault.LagGroup, fault.LagGroup, fault.Kill, fault.Kill, fault.PowerOff, fault.Mute, fault.Isolate, fault.HoldLink))
+	left := pick(g, 1, 2, 4, 4)
+	var aimed []Step
+	for i, s := range steps {
+		if s.Op != op {
+			aimed = append(aimed, s)
+			continue
+		}
+		if remaining := count(steps[i:], op); g.rnd.IntN(remaining) < left {
+			left--
+			aimed = append(aimed, Step{Op: Inject, Fault: g.betweenEntries(kind, nodes), PauseMs: s.PauseMs})
+			s.PauseMs = 0
+		}
+		aimed = append(aimed, s)
+	}
+	return aimed
+}
+
+func count(steps []Step, op Op) (n int) {
+	for _, s := range steps {
+		if s.Op == op {
+			n++
+		}
+	}
+	return n
+}
+
+// betweenEntries draws a short fault that begins before one of the next entries.
+func (g *generator) betweenEntries(kind fault.Kind, nodes int) fault.Fault {
+	f := fault.Draw(g.rnd, kind, nodes)
+	f.When, f.Lasts = fault.DrawTrigger(g.rnd, fault.Applying), min(f.Lasts, 2*time.Second)
+	if kind == fault.LagMetadata || kind == fault.LagGroup {
+		f.When.Metadata, f.Lasts = kind == fault.LagMetadata, time.Duration(700+g.rnd.IntN(2000))*time.Millisecond
+		f.Amount = pick(g, f.Lasts, f.Lasts, f.Lasts, min(f.Amount, f.Lasts))
+	}
+	if f.When.Metadata { // an operation has few entries in that log
+		f.When.Skip = pick(g, 0, 1, 1, 2)
+	}
+	return f
 }

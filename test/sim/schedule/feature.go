@@ -58,7 +58,7 @@ func (f feature) share() float64 {
 		return 0.8
 	case deadLetters, exchanges, prefetch, rejects, requeues:
 		return 0.55
-	case policies, deliveryLimits, largeMessages, autoAck, gets, clientFailures, queueMoves, bursts:
+	case policies, deliveryLimits, largeMessages, autoAck, gets, clientFailures, queueMoves, bursts, backups, selfDeletingQueues:
 		return 0.4
 	case historyExchanges, consumerTimeouts:
 		return 0.08

@@ -45,6 +45,9 @@ func Generate(seed uint64) *Schedule {
 		programs = append(programs, program.work())
 	}
 	work := g.interleave(programs, g.faults(s))
+	if g.chance(0.6) {
+		work = g.aim(work, s.Nodes)
+	}
 	work[0].PauseMs += pick(g, 0, 400) // after the pause, no fault can undo the set-up
 	s.Steps = append(s.Steps, work...)
 	return s
