@@ -15,8 +15,8 @@ import (
 	"warren/test/sim/search"
 )
 
-// deadLettersKept is the number that docs/guarantees.md states.
-const deadLettersKept = 512
+// The numbers that docs/guarantees.md states.
+const deadLettersKept, deadLettersFree = 512, 4096
 
 // TestWorker is the main function of the processes that the other tests start.
 func TestWorker(t *testing.T) {
@@ -39,7 +39,11 @@ func simulate(s *schedule.Schedule) search.Result {
 		return search.Result{Violations: []search.Violation{{Property: string(model.Progress), Text: err.Error()}}}
 	}
 	defer c.Stop()
-	warren := model.Broker{Latency: 300 * time.Millisecond, DeadLettersKept: cmp.Or(s.Limits.RefusedMax, deadLettersKept)}
+	warren := model.Broker{
+		Latency:         300 * time.Millisecond,
+		DeadLettersKept: cmp.Or(s.Limits.RefusedMax, deadLettersKept),
+		DeadLettersFree: cmp.Or(s.Limits.WithdrawnMax, deadLettersFree),
+	}
 	return Run(c, warren, s, "vhost")
 }
 

@@ -91,7 +91,7 @@ func (ch *channel) commit() {
 		settled := ch.unapplied
 		messages, ch.uncommitted, ch.unapplied, ch.commitQueued = ch.uncommitted, nil, nil, false
 		for _, s := range settled {
-			s.record.Settlement, s.record.SettledAt = s.settlement, r.From
+			s.record.Settlement, s.record.SettledAt = s.settlement, ch.driver.now() // in the order in which they were sent
 		}
 		return func() {
 			ch.finish(messages, history.Done)

@@ -131,7 +131,23 @@ func (f *fate) keptOut(s *stay) bool {
 		waiting := len(f.inQueue[s.name])
 		return x.refuses() && (x.exceededBy(1, s.message.Bytes+f.broker.HeaderBytes) || s.droppable && (waiting > f.broker.DeadLettersKept || f.crowded))
 	})
-	return full || f.duplicate(s)
+	return full || s.parent != nil && f.mayBeClogged(s.name) || f.duplicate(s)
+}
+
+// mayBeClogged reports whether a queue may refuse messages for ever, because its room is taken by
+// dead letters that a full queue refuses, such as itself.
+func (m *model) mayBeClogged(queue string) bool {
+	refuses := func(name string) bool { return m.mayHave(name, always(), setting.refuses) }
+	if !refuses(queue) {
+		return false
+	}
+	blocked := 0
+	for name, stays := range m.inQueue {
+		if refuses(name) {
+			blocked += len(slices.DeleteFunc(slices.Clone(stays), func(s *stay) bool { return s.parent == nil || s.parent.name != queue }))
+		}
+	}
+	return blocked > m.broker.DeadLettersFree
 }
 
 // duplicate reports whether deduplication may have filtered the message.

@@ -20,6 +20,8 @@ type Broker struct {
 	Latency time.Duration
 	// DeadLettersKept is how many dead letters of one queue wait for room in a full queue.
 	DeadLettersKept int
+	// DeadLettersFree is how many of them take no room in their own queue.
+	DeadLettersFree int
 	// Overtakes says that a basic.get, a purge, a basic.cancel or a close may overtake the unconfirmed
 	// publishes and the settlements of its channel.
 	Overtakes bool
