@@ -18,6 +18,7 @@ func (g *generator) actions() []action {
 		{consumers, action{3, g.consume}},
 		{consumers, action{3, g.settle}},
 		{consumers, action{2, g.cancel}},
+		{consumers, action{1, g.batch}},
 		{prefetch, action{1, g.qos}},
 		{gets, action{3, g.get}},
 		{gets, action{1, g.settle}},
@@ -57,7 +58,7 @@ func (g *generator) toReceiver() {
 
 func (g *generator) publish() []Step {
 	s := Step{Op: Publish, Key: g.queue, Count: pick(g, 1, 1, 2, 3, 5), Message: g.message()}
-	if len(g.exchanges) > 0 && g.chance(0.5) {
+	if len(g.exchanges) > 0 && g.chance(g.routed) {
 		s.Exchange, s.Key = pick(g, g.exchanges...), g.key()
 	}
 	if g.uses(bursts, 0.25) && s.Message.Bytes < 100_000 {
@@ -155,6 +156,24 @@ func (g *generator) consume() []Step {
 		steps = append(steps, end)
 	}
 	return steps
+}
+
+// batch is a worker that takes a backlog, settles all of it at once, and ends.
+func (g *generator) batch() []Step {
+	publish := g.publish()
+	publish[0].Exchange, publish[0].Key = "", g.queue
+	if publish[0].Message.Bytes < 100_000 {
+		publish[0].Count = pick(g, 3, 6, 12)
+	}
+	steps := append(publish, Step{Op: Qos}, Step{Op: Consume, Queue: g.queue, Settlements: []Settlement{Hold}},
+		Step{Op: Settle, PauseMs: 20, Settlements: []Settlement{g.settlement()}})
+	if g.enabled[transactions] {
+		steps = append(steps, Step{Op: Commit})
+	}
+	if g.uses(queueDeletion, 0.3) {
+		return append(steps, g.deleteQueue()...)
+	}
+	return append(steps, Step{Op: pick(g, Cancel, CloseChannel, CloseConnection)})
 }
 
 func (g *generator) qos() []Step {

@@ -60,6 +60,8 @@ func (f feature) share() float64 {
 		return 0.55
 	case policies, deliveryLimits, largeMessages, autoAck, gets, clientFailures, queueMoves, bursts, backups, selfDeletingQueues:
 		return 0.4
+	case delayedExchanges, refusals:
+		return 0.35
 	case historyExchanges, consumerTimeouts:
 		return 0.08
 	case hints, vhostDeletion, directReplies, inMemoryQueues, purges, access, operators, delayedRetry, quorumType, transactions, topologyChanges:

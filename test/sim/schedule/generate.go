@@ -16,6 +16,8 @@ type generator struct {
 	enabled  [featureCount]bool
 	// intense makes the enabled features nearly certain wherever they can occur.
 	intense bool
+	// routed is the share of publishes that go to a declared exchange.
+	routed  float64
 	clients []int // indexes of Schedule.Clients
 
 	queues, exchanges []string
@@ -35,7 +37,7 @@ type generator struct {
 func Generate(seed uint64) *Schedule {
 	g := &generator{rnd: rand.New(rand.NewPCG(seed, 0))}
 	s := &Schedule{Seed: seed, Nodes: pick(g, 3, 3, 3, 3, 3, 3, 3, 3, 3, 1, 1, 5), Groups: pick(g, 2, 2, 3), QuietMs: g.quiet()}
-	if g.chance(0.7) {
+	if g.chance(0.85) {
 		s.Limits = tuning.Draw(g.rnd)
 	}
 	var programs [][][]Step
@@ -68,7 +70,7 @@ func Portable(seed uint64) *Schedule {
 // newGenerator draws the features of a program, and adds its clients to the schedule.
 func newGenerator(rnd *rand.Rand, s *Schedule, vhost int, portable bool) *generator {
 	g := &generator{rnd: rnd, portable: portable, limits: s.Limits, declarations: map[string][]Step{}}
-	g.intense = g.chance(0.5)
+	g.intense, g.routed = g.chance(0.5), pick(g, 0.2, 0.5, 0.9)
 	for f := range featureCount {
 		g.enabled[f] = g.chance(f.share()) && (!portable || f.portable())
 	}

@@ -25,7 +25,7 @@ func (g *generator) setUp() (steps []Step) {
 		g.declarations[q] = g.queueVariants(q)
 	}
 	for _, x := range g.exchanges {
-		for range 1 + g.rnd.IntN(3) {
+		for range 1 + g.rnd.IntN(4) {
 			g.bindings = append(g.bindings, g.binding(x))
 		}
 	}
