@@ -254,16 +254,17 @@ func (s *Replica) unusedDone(l *lead, q *ledQueue, again bool) {
 	}
 	s.goOn(q)
 	s.dispatch()
-	if again {
+	if q.overdue = again; again {
 		time.AfterFunc(unusedRetry, func() { s.stillUnused(l, q) })
 	}
 }
 
-// stillUnused has a queue deleted if nobody has come to use it.
+// stillUnused repeats an auto-deletion, unless the queue has a consumer or was declared since. For the
+// client that declared it, it is a new queue that has had no consumer.
 func (s *Replica) stillUnused(l *lead, q *ledQueue) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.lead == l && l.queues[q.id] == q && q.d.Consumers() == 0 {
+	if s.lead == l && l.queues[q.id] == q && q.overdue && q.d.Consumers() == 0 {
 		q.left = true
 		s.noticeUnused(q)
 		s.dispatch()

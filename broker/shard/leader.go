@@ -82,6 +82,7 @@ type ledQueue struct {
 	told      bool            // ChangedQueues has told of it
 	stats     mq.MessageStats // since this leader began
 	left      bool            // an auto-delete queue that consumers have left since one came
+	overdue   bool            // its auto-deletion has failed, and is repeated unless a client declares it
 	unused    bool            // it is being deleted, for that or by a client with a condition
 	blocked   bool            // no message may come in: see conditionalDelete
 	exits     exits

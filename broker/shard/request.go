@@ -102,7 +102,9 @@ func (s *Replica) count(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 		return
 	}
 	if p.More() && p.Bool() { // a declare is a use, also while it has to wait
-		s.usedNow(s.queue(rec))
+		q := s.queue(rec)
+		q.overdue = false
+		s.usedNow(q)
 	}
 	if !s.upToDate() {
 		a.TryAgain()
