@@ -260,11 +260,12 @@ func (m *model) moves(s *stay, w window) (all []exit) {
 		next := s.next("moved", max(r.From, s.enter.From), r)
 		next.content.moved = true
 		exchange, keys := "", []string{r.ToQueue}
+		origin := slices.IndexFunc(s.content.deaths, func(d death) bool { return d.Queue != s.name })
 		switch c := &next.content; {
-		case r.ToOrigin && len(c.deaths) == 0:
+		case r.ToOrigin && origin < 0:
 			continue
 		case r.ToOrigin:
-			keys, c.key = []string{c.deaths[0].Queue}, c.deaths[0].key
+			keys, c.key = []string{c.deaths[origin].Queue}, c.deaths[origin].key
 		case r.ToExchange != "" && r.Key != "":
 			exchange, keys, c.key = r.ToExchange, []string{r.Key}, r.Key
 		case r.ToExchange != "":

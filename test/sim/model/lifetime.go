@@ -36,7 +36,7 @@ func (m *model) addImplicitDeletions() {
 // afterwards, and no declaration lies between.
 func (m *model) refuted(queue string, w write) bool {
 	return w.value == nil && !w.certain && slices.ContainsFunc(m.Requests, func(r *history.Request) bool {
-		uses := r.Queue == queue && r.Outcome == history.Done && (r.Op == schedule.Get || r.Op == schedule.Consume)
+		uses := r.Queue == queue && r.Outcome == history.Done && (r.Op == schedule.Get && !w.retried || r.Op == schedule.Consume)
 		return uses && r.From > w.To && !slices.ContainsFunc(m.queues[queue], func(declaration write) bool {
 			return declaration.value != nil && declaration.Overlaps(span{From: w.From, To: r.To})
 		})
@@ -73,11 +73,11 @@ func (m *model) autoDeletions(queue string) (all register) {
 			return sure.From < c.End.From && sure.To > end.To
 		})
 		if c.End.From != never && c.Ending != history.Revoked && !outlived {
-			all = append(all, write{span: end, connection: c.Start.Channel.Connection})
+			all = append(all, write{span: end, connection: c.Start.Channel.Connection, retried: true})
 		}
 		for _, d := range m.disruptions {
 			if d.Overlaps(m.maybeSubscribed(c)) {
-				all = append(all, write{span: d})
+				all = append(all, write{span: d, retried: true})
 			}
 		}
 	}

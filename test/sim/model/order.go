@@ -46,6 +46,23 @@ func (m *model) mayBeParked(w wait) bool {
 	return slices.ContainsFunc(m.consumers[w.name], func(c *history.Consumer) bool { return c.Shared && m.maybeSubscribed(c).Overlaps(during) })
 }
 
+// mayBeUnwritten reports whether the message may have been dispatched by t to a channel that ended
+// before it was written. It then returns without a trace. The successor of a single active consumer waits for it.
+func (m *model) mayBeUnwritten(w wait, t moment) bool {
+	from := w.enter.From
+	if w.previous != nil {
+		from = w.previous.released
+	}
+	return slices.ContainsFunc(m.consumers[w.name], func(c *history.Consumer) bool {
+		ended := c.Ending > history.Revoked && c.End.From < w.next.At && (w.previous == nil || c.Start.Channel != w.previous.channel || c.End.From > from)
+		return ended && m.maybeSubscribed(c).Overlaps(span{From: from, To: t})
+	}) && !m.singleActive(w.name)
+}
+
+func (m *model) singleActive(queue string) bool {
+	return !m.mayHave(queue, always(), func(x setting) bool { return x.Table["x-single-active-consumer"] == nil })
+}
+
 // overtaker returns a delivery of a later message during the wait, or nil.
 func (m *model) overtaker(w wait, ordered []*stay) *delivery {
 	priorities := m.mayHave(w.name, always(), setting.hasPriorities)
@@ -54,9 +71,7 @@ func (m *model) overtaker(w wait, ordered []*stay) *delivery {
 			continue
 		}
 		for _, d := range m.deliveries[later.place] {
-			// A closing channel may give one consumer's delivery back unwritten, and write another's.
-			closing := d.At > d.channel.End.From
-			if d.precedes(w.next) && !closing && (w.isFirst() || m.readyFor(w, d.channel, d.earliest) || m.handedOn(w, d)) {
+			if d.precedes(w.next) && !m.mayBeUnwritten(w, d.At) && (w.isFirst() || m.readyFor(w, d.channel, d.earliest) || m.handedOn(w, d)) {
 				return d
 			}
 		}
@@ -120,8 +135,7 @@ func (m *model) handedOn(w wait, d *delivery) bool {
 		return false
 	}
 	if p := w.previous; p != nil {
-		single := !m.mayHave(w.name, always(), func(x setting) bool { return x.Table["x-single-active-consumer"] == nil })
-		return single && p.Consumer != nil && p.Consumer != d.Consumer && p.Settlement == schedule.Hold &&
+		return m.singleActive(w.name) && p.Consumer != nil && p.Consumer != d.Consumer && p.Settlement == schedule.Hold &&
 			p.Consumer.Ending > history.Revoked && p.Request.Args == nil && d.Request.Args == nil && p.At < d.At
 	}
 	during := span{From: w.enter.From, To: w.next.At}
@@ -145,7 +159,7 @@ func (m *model) checkRequestsDuring(w wait) {
 			continue
 		}
 		missed := r.Op == schedule.Get && r.Empty || r.Op == schedule.Purge || r.Op == schedule.ForcePurge || m.endsIdleConsumer(r)
-		if missed && m.readyFor(w, r.Channel, r.From) {
+		if missed && !m.mayBeUnwritten(w, r.To) && m.readyFor(w, r.Channel, r.From) {
 			m.violate(Order, "%v was ready until %v, and %s missed it at %v", w.place, w.next.At, r.Op, r.From)
 		}
 	}

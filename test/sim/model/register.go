@@ -20,6 +20,8 @@ type write struct {
 	connection *history.Connection
 	// ifEmpty marks the deletion of a queue that has no ready messages.
 	ifEmpty bool
+	// retried marks an auto-deletion, which a leader repeats until it succeeds or the queue has a consumer.
+	retried bool
 }
 
 // version is a value, and the span in which it may be the current one.

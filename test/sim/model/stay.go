@@ -120,7 +120,7 @@ func (m *model) findStays() {
 				todo = append(todo, e.may...)
 			}
 		}
-		m.unjudged[message.ID] = len(todo) > staysMax || m.beforeDataLoss(message.From)
+		m.unjudged[message.ID] = len(todo) > staysMax || m.beforeDataLoss(message.From) || slices.ContainsFunc(todo, m.mayBeRoutedAgain)
 		m.crowded = m.crowded || len(todo) > staysMax
 	}
 	for _, stays := range m.inQueue {
@@ -133,6 +133,13 @@ func (m *model) findStays() {
 			}
 		}
 	}
+}
+
+// mayBeRoutedAgain reports whether a full queue may dead-letter a message from another queue, and be
+// deleted before the sender knows that. The sender then routes it again (docs/guarantees.md).
+func (m *model) mayBeRoutedAgain(s *stay) bool {
+	buries := func(x setting) bool { return x.Table["x-overflow"] == "reject-publish-dlx" }
+	return s.parent != nil && s.keeper == "" && m.mayHave(s.name, s.enter, buries) && slices.ContainsFunc(m.queues[s.name].deletions(), func(w write) bool { return w.Overlaps(s.enter) })
 }
 
 // window bounds a stay.
