@@ -1,7 +1,10 @@
 package handover
 
 import (
+	"slices"
+
 	"warren/broker/address"
+	"warren/broker/arguments"
 	"warren/mq"
 )
 
@@ -74,6 +77,8 @@ func (c *Courier) answered(x *Letter, a answer) {
 // refused handles a letter that a full queue has refused.
 func (c *Courier) refused(x *Letter) {
 	x.refusals++
+	// A queue with reject-publish-dlx may have dead-lettered the message. Only the next attempt tells.
+	x.unsure = x.unsure || x.Why == address.Moved && slices.ContainsFunc(x.Owed, c.buries)
 	switch {
 	case x.To != nil && x.refusals < moveRefusals:
 		c.after(retryMin<<(x.refusals-1), func() { c.resume(x) })
@@ -92,6 +97,12 @@ func (c *Courier) refused(x *Letter) {
 		c.lossy++
 		c.parkOwed(x)
 	}
+}
+
+// buries reports whether a queue dead-letters the messages that it refuses.
+func (c *Courier) buries(id mq.QueueID) bool {
+	q := c.node.View().QueueByID(id)
+	return q != nil && arguments.RulesOf(q).Bury
 }
 
 // unroutable handles a letter that reaches no queue by the metadata at index.

@@ -64,7 +64,7 @@ var own = map[string][]string{
 	"broker/metadata":    {"mq", "internal/buffer", "internal/fields", "fsm", "broker/grouplog", "broker/peer", "broker/consistency"},
 	"broker/topology":    {"mq", "fsm", "broker/arguments", "broker/password", "broker/peer"},
 	"broker/shard":       {"mq", "internal/tuning", "internal/buffer", "amqp/wire", "internal/fields", "fsm", "storage", "broker/address", "broker/arguments", "broker/backup", "broker/browse", "broker/consistency", "broker/dispatch", "broker/grouplog", "broker/handover", "broker/peer", "broker/route"},
-	"broker/handover":    {"mq", "internal/tuning", "internal/cow", "fsm", "storage", "broker/address", "broker/peer", "broker/route"},
+	"broker/handover":    {"mq", "internal/tuning", "internal/cow", "fsm", "storage", "broker/address", "broker/arguments", "broker/peer", "broker/route"},
 	"broker/address":     {"mq", "internal/fields", "fsm", "broker/arguments", "broker/browse"},
 	"broker/session":     {"mq", "internal/tuning", "internal/buffer", "amqp/wire", "internal/fields", "fsm", "broker/arguments", "broker/browse", "broker/dispatch", "broker/exchange", "broker/grouplog", "broker/metadata", "broker/move", "broker/outbox", "broker/password", "broker/peer", "broker/route", "broker/topology"},
 	"broker/arguments":   {"mq", "fsm", "broker/exchange"},
