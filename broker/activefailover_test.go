@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"warren/broker/peer"
 	"warren/mq"
 )
 
@@ -36,25 +37,38 @@ func TestASingleActiveConsumerThatHoldsNothingStaysActive(t *testing.T) {
 }
 
 func TestAFormerActiveConsumerDoesNotTakeOverAtTheNextFailover(t *testing.T) {
-	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
-		p, former, active := h.nodes[0].open(t), newInbox(), newInbox()
-		p.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-single-active-consumer", true)})
-		h.nodes[2].open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, former)
-		p.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, active)
-		p.publishTo(t, "", "q", "1", -1)
-		pass(time.Second)
-		h.cut(h.nodes[1], h.nodes[2])
-		h.lead(1, h.nodes[1])
-		p.publishTo(t, "", "q", "2", -1)
-		pass(time.Second)
-		h.mend(h.nodes[1], h.nodes[2])
-		pass(time.Second)
-		time.AfterFunc(100*time.Millisecond, h.nodes[2].pause())
-		h.lead(1, h.nodes[0])
-		p.publishTo(t, "", "q", "3", -1)
-		pass(time.Second)
-		wantDelivered(t, active, "2", "3")
-	})
+	// An older build ends its resume before the arrival and the term of its consumer, which take a byte each.
+	for name, missing := range map[string]int{"same build": 0, "active on an older build": 2} {
+		t.Run(name, func(t *testing.T) {
+			atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
+				p, former, active := h.nodes[0].open(t), newInbox(), newInbox()
+				p.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-single-active-consumer", true)})
+				h.nodes[2].open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, former)
+				p.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, active)
+				p.publishTo(t, "", "q", "1", -1)
+				pass(time.Second)
+				h.cut(h.nodes[1], h.nodes[2])
+				h.lead(1, h.nodes[1])
+				p.publishTo(t, "", "q", "2", -1)
+				pass(time.Second)
+				h.mend(h.nodes[1], h.nodes[2])
+				pass(time.Second)
+				h.mu.Lock()
+				h.alter = func(from, _ mq.NodeID, f []byte) []byte {
+					if from == h.nodes[0].id && f[0] == peer.FrameResume && f[1] == 1 {
+						return f[:len(f)-missing]
+					}
+					return f
+				}
+				h.mu.Unlock()
+				time.AfterFunc(100*time.Millisecond, h.nodes[2].pause())
+				h.lead(1, h.nodes[0])
+				p.publishTo(t, "", "q", "3", -1)
+				pass(time.Second)
+				wantDelivered(t, active, "2", "3")
+			})
+		})
+	}
 }
 
 // The active consumer's only delivery is one that the former consumer has had, or comes before it.

@@ -39,8 +39,12 @@ type Latest struct {
 	Seq     mq.Seq // the highest from that leader; 0 before the first delivery
 }
 
-// Before reports whether l is taken to be earlier than other.
+// Before reports whether l is taken to be earlier than other. A node of an older build reports only
+// the seq, so only seqs are compared with its consumers.
 func (l Latest) Before(other Latest) bool {
+	if l == (Latest{Seq: l.Seq}) || other == (Latest{Seq: other.Seq}) {
+		return l.Seq < other.Seq
+	}
 	return cmp.Or(cmp.Compare(l.Arrived, other.Arrived), cmp.Compare(l.Term, other.Term), cmp.Compare(l.Seq, other.Seq)) < 0
 }
 
