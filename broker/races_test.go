@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"warren/broker/peer"
 	"warren/broker/shard"
@@ -390,4 +391,29 @@ func TestAutoDeleteQueueGoesOnceTheMetadataHaveALeader(t *testing.T) {
 		h.lead(mq.MetadataGroup, h.nodes[2])
 		eventually(t, "the queue to go", func() bool { return h.nodes[2].View().Queue("/", "q") == nil })
 	})
+}
+
+func TestOnlyAnActiveDeclareEndsTheRetriesOfAnAutoDeletion(t *testing.T) {
+	for name, passive := range map[string]bool{"active": false, "passive": true} {
+		t.Run(name, func(t *testing.T) {
+			atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
+				s, d := h.nodes[1].open(t), mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true}
+				s.mustDeclare(t, d)
+				id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
+				h.lead(mq.MetadataGroup, h.nodes[2])
+				pass(time.Second)
+				h.nodes[0].unleased.Store(true) // the queue's leader cannot confirm the deletion
+				if err := s.Cancel(t.Context(), id); err != nil {
+					t.Fatal(err)
+				}
+				h.nodes[0].unleased.Store(false)
+				d.Passive = passive
+				s.mustDeclare(t, d)
+				pass(time.Minute)
+				if gone := h.nodes[2].View().Queue("/", "q") == nil; gone != passive {
+					t.Errorf("queue deleted: %t, want %t", gone, passive)
+				}
+			})
+		})
+	}
 }

@@ -16,24 +16,28 @@ import (
 
 // Stat asks the leader of a queue for its counts.
 func (h *Home) Stat(ctx context.Context, q *meta.Queue) (peer.QueueStat, error) {
-	return h.stat(ctx, q, false, false)
+	return h.stat(ctx, q, statReason{})
 }
 
 // Declared is Stat for somebody who declares a queue again, which counts as its use.
-func (h *Home) Declared(ctx context.Context, q *meta.Queue) (peer.QueueStat, error) {
-	return h.stat(ctx, q, true, false)
+func (h *Home) Declared(ctx context.Context, q *meta.Queue, passive bool) (peer.QueueStat, error) {
+	return h.stat(ctx, q, statReason{declare: true, passive: passive})
 }
 
 // Deleting is Stat before a deletion: the leader responds once the log has the queue's dead letters.
 func (h *Home) Deleting(ctx context.Context, q *meta.Queue) (peer.QueueStat, error) {
-	return h.stat(ctx, q, false, true)
+	return h.stat(ctx, q, statReason{deleting: true})
 }
 
-func (h *Home) stat(ctx context.Context, q *meta.Queue, use, deleting bool) (peer.QueueStat, error) {
+// statReason is the body of a CallStat. An older leader ignores passive.
+type statReason struct{ declare, deleting, passive bool }
+
+func (h *Home) stat(ctx context.Context, q *meta.Queue, why statReason) (peer.QueueStat, error) {
 	if err := h.answered(ctx, h.groupOf(q)); err != nil {
 		return peer.QueueStat{}, err
 	}
-	r, err := h.CallQueue(ctx, peer.CallStat, q, fields.AppendBool(fields.AppendBool(nil, use), deleting))
+	body := fields.AppendBool(fields.AppendBool(fields.AppendBool(nil, why.declare), why.deleting), why.passive)
+	r, err := h.CallQueue(ctx, peer.CallStat, q, body)
 	if err != nil {
 		return peer.QueueStat{}, err
 	}

@@ -260,7 +260,7 @@ func (s *Replica) unusedDone(l *lead, q *ledQueue, again bool) {
 }
 
 // stillUnused repeats an auto-deletion, unless the queue has a consumer or was declared since. For the
-// client that declared it, it is a new queue that has had no consumer.
+// client that declared it, it is a new queue that has had no consumer. A passive declare makes no queue.
 func (s *Replica) stillUnused(l *lead, q *ledQueue) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

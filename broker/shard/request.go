@@ -103,7 +103,9 @@ func (s *Replica) count(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 	}
 	if p.More() && p.Bool() { // a declare is a use, also while it has to wait
 		q := s.queue(rec)
-		q.overdue = false
+		_ = p.More() && p.Bool() // whether a deletion follows: see postpone
+		passive := p.More() && p.Bool()
+		q.overdue = q.overdue && passive
 		s.usedNow(q)
 	}
 	if !s.upToDate() {

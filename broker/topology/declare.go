@@ -50,7 +50,7 @@ func (t *Editor) declareQueue(ctx context.Context, c meta.Current, op mq.QueueDe
 			if err := q.Equivalent(&d); err != nil {
 				return mq.Reply{}, err
 			}
-			if r, err := t.declareOK(ctx, q); !t.vanished(ctx, q, err) {
+			if r, err := t.declareOK(ctx, q, false); !t.vanished(ctx, q, err) {
 				return r, err
 			}
 		}
@@ -76,7 +76,7 @@ func (t *Editor) declareQueue(ctx context.Context, c meta.Current, op mq.QueueDe
 		return mq.Reply{Queue: name}, nil
 	}
 	// Somebody else was faster, and meant the same queue.
-	reply, err := t.declareOK(ctx, declared.Queue)
+	reply, err := t.declareOK(ctx, declared.Queue, false)
 	if t.vanished(ctx, declared.Queue, err) {
 		return t.declareQueue(ctx, c, op)
 	}
@@ -110,7 +110,7 @@ func (t *Editor) queuePassive(ctx context.Context, c meta.Current, name string) 
 	if err != nil {
 		return mq.Reply{}, err
 	}
-	return t.declareOK(ctx, q)
+	return t.declareOK(ctx, q, true)
 }
 
 // Vanished reports whether a queue that was there is not any more: it was
@@ -130,11 +130,11 @@ func (t *Editor) vanished(ctx context.Context, q *meta.Queue, err error) bool {
 	return t.Vanished(q, err)
 }
 
-func (t *Editor) declareOK(ctx context.Context, q *meta.Queue) (mq.Reply, error) {
+func (t *Editor) declareOK(ctx context.Context, q *meta.Queue, passive bool) (mq.Reply, error) {
 	if err := t.meta.Seen(ctx, meta.DeclaredAt(q.ID)); err != nil { // somebody else is declaring it
 		return mq.Reply{}, err
 	}
-	s, err := t.queues.Declared(ctx, q)
+	s, err := t.queues.Declared(ctx, q, passive)
 	if err != nil {
 		return mq.Reply{}, err
 	}

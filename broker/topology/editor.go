@@ -34,7 +34,7 @@ type Catalog interface {
 type Queues interface {
 	Stat(ctx context.Context, q *meta.Queue) (peer.QueueStat, error)
 	// Declared is Stat for somebody who declares q again, which counts as its use.
-	Declared(ctx context.Context, q *meta.Queue) (peer.QueueStat, error)
+	Declared(ctx context.Context, q *meta.Queue, passive bool) (peer.QueueStat, error)
 	// Deleting is Stat before q is deleted: it returns once the dead letters of q can outlive it.
 	Deleting(ctx context.Context, q *meta.Queue) (peer.QueueStat, error)
 	// DeleteIf deletes q if nobody consumes from it, or nothing is ready in it, or

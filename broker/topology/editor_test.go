@@ -71,7 +71,7 @@ func (f *fixedQueues) Stat(_ context.Context, q *meta.Queue) (peer.QueueStat, er
 	return f.stat[q.Name], f.err
 }
 
-func (f *fixedQueues) Declared(ctx context.Context, q *meta.Queue) (peer.QueueStat, error) {
+func (f *fixedQueues) Declared(ctx context.Context, q *meta.Queue, _ bool) (peer.QueueStat, error) {
 	return f.Stat(ctx, q)
 }
 
