@@ -417,3 +417,24 @@ func TestOnlyAnActiveDeclareEndsTheRetriesOfAnAutoDeletion(t *testing.T) {
 		})
 	}
 }
+
+func TestADeclareEndsAnAutoDeletionThatWaitsForASilentNode(t *testing.T) {
+	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
+		s, d := h.nodes[0].open(t), mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true}
+		s.mustDeclare(t, d)
+		id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
+		h.cut(h.nodes[1], h.nodes[2])
+		h.lead(1, h.nodes[1]) // it does not know whether the third node has consumers
+		pass(5 * time.Second)
+		if err := s.Cancel(t.Context(), id); err != nil {
+			t.Fatal(err)
+		}
+		s.mustDeclare(t, d)
+		s.publishTo(t, "", "q", "confirmed", -1)
+		h.mend(h.nodes[1], h.nodes[2])
+		pass(time.Minute)
+		if h.nodes[0].View().Queue("/", "q") == nil {
+			t.Error("the queue was deleted after it was declared again")
+		}
+	})
+}

@@ -104,8 +104,9 @@ func (s *Replica) count(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 	if p.More() && p.Bool() { // a declare is a use, also while it has to wait
 		q := s.queue(rec)
 		_ = p.More() && p.Bool() // whether a deletion follows: see postpone
-		passive := p.More() && p.Bool()
-		q.overdue = q.overdue && passive
+		if passive := p.More() && p.Bool(); !passive {
+			q.left, q.overdue = false, false // for this client it is a new queue: no earlier auto-deletion may follow
+		}
 		s.usedNow(q)
 	}
 	if !s.upToDate() {
