@@ -262,6 +262,8 @@ func (p *VotePromise) Keep(cmd any, header raft.RPCHeader) (r raft.RPCResponse, 
 		p.noteBehind(string(v.ID), v.LastLogIndex)
 		if l := p.leader.Load(); l != nil {
 			v.Addr = []byte(l.id) // Raft lets the leader ask, and looks at v.ID for who it is
+		} else if e := p.early.Load(); e != nil && e.id != "" {
+			v.Addr = []byte(e.id) // Raft has followed it since its start
 		}
 	}
 	return r, false

@@ -51,6 +51,16 @@ func TestNothingIsOwedToANodeThatWasHeardBeforeRaftRanAndHasEnded(t *testing.T) 
 	})
 }
 
+// Raft follows that node, and refuses the pre-vote requests of all others until its own timer ends.
+func TestAPreVotePassesALeaderThatWasHeardOnlyBeforeRaftRan(t *testing.T) {
+	p := NewVotePromise(time.Second, time.Time{}, func(id string) bool { return id == "crashed" })
+	p.Hear("crashed", &raft.AppendEntriesRequest{Term: 1})
+	v := &raft.RequestPreVoteRequest{RPCHeader: raft.RPCHeader{ID: []byte("x"), Addr: []byte("x")}, Term: 2}
+	if _, kept := p.Keep(v, raft.RPCHeader{}); kept || string(v.Addr) != "crashed" {
+		t.Errorf("refused: %t; Raft is asked in the name of %q", kept, v.Addr)
+	}
+}
+
 func TestWhatCameBeforeRaftRanBindsTheVote(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		p := noPromise()
