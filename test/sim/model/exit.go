@@ -45,7 +45,11 @@ func (m *model) exits(s *stay, w window) []exit {
 		}
 	}
 	if s.expires < m.lastRequest()+runTail {
-		all = append(all, m.deaths(s, expired, w.ready.Intersect(since(s.expires)), nil)...)
+		due := s.expires
+		if end := w.ready.To; end > 0 && end < due && !m.calm(span{From: end, To: end}) && due < m.deadline(end) {
+			due = end // the leader may learn late that the queue is deleted
+		}
+		all = append(all, m.deaths(s, expired, w.ready.Intersect(since(due)), nil)...)
 	}
 	all = append(all, m.deaths(s, maxLength, w.ready, func(x setting) bool { return m.overflows(s, x, w) })...)
 	failures := m.failures(s)
