@@ -156,21 +156,30 @@ func (m *model) overflows(s *stay, x setting, w window) bool {
 	if !w.exact || m.crowded {
 		return x.exceededBy(math.MaxInt, math.MaxInt)
 	}
-	reordered := x.hasPriorities() || m.mayHave(s.name, always(), has("x-delayed-retry-min"))
+	return m.hasEnoughBehind(s, x) && m.isEverTooLong(s.name, x)
+}
+
+// hasEnoughBehind reports whether a message and those that may be behind it exceed a length limit.
+func (m *model) hasEnoughBehind(s *stay, x setting) bool {
 	messages, bytes := 0, 0
+	reordered := x.hasPriorities() || m.mayHave(s.name, always(), has("x-delayed-retry-min"))
 	for _, other := range m.inQueue[s.name] {
 		if (reordered || other.enter.To >= s.enter.From) && other.enter.From <= x.To && other.goneBy >= x.From {
-			messages, bytes = messages+1, bytes+other.message.Bytes+m.broker.HeaderBytes
+			if messages, bytes = messages+1, bytes+other.message.Bytes+m.broker.HeaderBytes; x.exceededBy(messages, bytes) {
+				return true
+			}
 		}
 	}
-	// The queue is longest when the setting begins, or when a message has just arrived.
-	peak := m.lengthAt(s.name, x.From)
-	for _, other := range m.inQueue[s.name] {
-		if x.Overlaps(span{From: other.enter.From, To: other.enter.From}) {
-			peak = length{max(peak.messages, other.meets.messages), max(peak.bytes, other.meets.bytes)}
-		}
-	}
-	return x.exceededBy(min(messages, peak.messages), min(bytes, peak.bytes))
+	return false
+}
+
+// isEverTooLong reports whether a queue may exceed a length limit at one moment of its span. It is
+// longest when a message has just arrived, or at the beginning.
+func (m *model) isEverTooLong(queue string, x setting) bool {
+	exceeds := func(l length) bool { return x.exceededBy(l.messages, l.bytes) }
+	return slices.ContainsFunc(m.inQueue[queue], func(s *stay) bool {
+		return x.From <= s.enter.From && s.enter.From <= x.To && exceeds(s.meets)
+	}) || exceeds(m.lengthAt(queue, x.From))
 }
 
 // length is an upper bound for the contents of a queue.

@@ -87,7 +87,7 @@ type model struct {
 	inQueue    map[string][]*stay
 	copies     map[place]int // how many copies of a message can come to a place
 	unjudged   map[int]bool  // messages
-	crowded    bool          // the stays of some message are incomplete
+	crowded    bool          // the stays of some message are incomplete, or those of a queue too many
 	violations []Violation
 }
 

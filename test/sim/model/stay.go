@@ -13,6 +13,9 @@ import (
 // with more is not judged.
 const staysMax = 200
 
+// comparedMax bounds the stays of one queue that are compared with each other, which takes quadratic time.
+const comparedMax = 2000
+
 // stay is a possible visit of a message to a queue, or to an exchange that keeps it. A publish leads
 // to stays, and each exit from a stay leads to further ones.
 type stay struct {
@@ -124,6 +127,7 @@ func (m *model) findStays() {
 		m.crowded = m.crowded || len(todo) > staysMax
 	}
 	for _, stays := range m.inQueue {
+		m.crowded = m.crowded || len(stays) > comparedMax
 		for _, s := range stays {
 			s.goneBy = m.narrowest(s).present.To
 		}
