@@ -71,6 +71,33 @@ func TestAnExcuseCoversOnlyItsOwnCase(t *testing.T) {
 	})
 }
 
+func TestAMessageIsNotReadyWhileAMoveIsTried(t *testing.T) {
+	// during runs a request within a move that finds no destination.
+	during := func(s *script, copies bool, request func()) {
+		move := s.do(schedule.Step{Op: schedule.MoveMessages, Queue: "q", ToQueue: "missing", Copy: copies})
+		request()
+		move.To = s.now + time.Second
+	}
+	checkTwins(t, []twin{
+		{"a purge misses it, but not after the move", Order, func(s *script, wrong bool) {
+			s.declare("q", nil)
+			s.publish("q")
+			purge := func() { s.do(schedule.Step{Op: schedule.Purge, Queue: "q"}) }
+			if during(s, false, purge); wrong {
+				purge()
+			}
+			s.get("q", 0, schedule.Ack)
+		}},
+		{"a later message overtakes it, but not during a copy", Order, func(s *script, wrong bool) {
+			s.declare("q", nil)
+			s.publish("q")
+			s.publish("q")
+			during(s, wrong, func() { s.get("q", 1, schedule.Ack) })
+			s.get("q", 0, schedule.Ack)
+		}},
+	})
+}
+
 func TestSettlementsKeepTheirEffectAndOrder(t *testing.T) {
 	checkTwins(t, []twin{
 		{"a committed ack survives a loss of power", Uniqueness, func(s *script, wrong bool) {

@@ -59,6 +59,14 @@ func (m *model) mayBeUnwritten(w wait, t moment) bool {
 	}) && !m.singleActive(w.name)
 }
 
+// mayBeMoving reports whether move_messages may have withdrawn the message during a span. The message
+// returns to its place if the destination does not take it.
+func (m *model) mayBeMoving(w wait, during span) bool {
+	return slices.ContainsFunc(m.requests(during.Intersect(since(w.enter.From)), schedule.MoveMessages), func(r *history.Request) bool {
+		return r.Queue == w.name && !r.Copy && !r.Discard
+	})
+}
+
 func (m *model) singleActive(queue string) bool {
 	return !m.mayHave(queue, always(), func(x setting) bool { return x.Table["x-single-active-consumer"] == nil })
 }
@@ -71,7 +79,10 @@ func (m *model) overtaker(w wait, ordered []*stay) *delivery {
 			continue
 		}
 		for _, d := range m.deliveries[later.place] {
-			if d.precedes(w.next) && !m.mayBeUnwritten(w, d.At) && (w.isFirst() || m.readyFor(w, d.channel, d.earliest) || m.handedOn(w, d)) {
+			if !d.precedes(w.next) || m.mayBeUnwritten(w, d.At) || m.mayBeMoving(w, span{From: d.earliest, To: d.At}) {
+				continue
+			}
+			if w.isFirst() || m.readyFor(w, d.channel, d.earliest) || m.handedOn(w, d) {
 				return d
 			}
 		}
@@ -159,7 +170,7 @@ func (m *model) checkRequestsDuring(w wait) {
 			continue
 		}
 		missed := r.Op == schedule.Get && r.Empty || r.Op == schedule.Purge || r.Op == schedule.ForcePurge || m.endsIdleConsumer(r)
-		if missed && !m.mayBeUnwritten(w, r.To) && m.readyFor(w, r.Channel, r.From) {
+		if missed && !m.mayBeUnwritten(w, r.To) && !m.mayBeMoving(w, r.Span) && m.readyFor(w, r.Channel, r.From) {
 			m.violate(Order, "%v was ready until %v, and %s missed it at %v", w.place, w.next.At, r.Op, r.From)
 		}
 	}
