@@ -1,11 +1,14 @@
 package ldap
 
 import (
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
 
 	"github.com/go-ldap/ldap/v3"
+
+	"warren/internal/erlang"
 )
 
 // forms are the queries that there are, as an error shows them.
@@ -24,17 +27,26 @@ var forms = map[string]string{
 	"attribute":       `{attribute, "${user_dn}", "department"}`,
 }
 
+// parseTerm reads the term of a query. An error quotes the place, because a query has no secrets.
+func parseTerm(text string) (erlang.Term, error) {
+	t, err := erlang.Parse(text)
+	if syntax := (*erlang.SyntaxError)(nil); errors.As(err, &syntax) {
+		err = fmt.Errorf("%w, at %.20q", err, text[syntax.Offset:])
+	}
+	return t, err
+}
+
 // parseNode makes a node of a term.
-func parseNode(t *term) (node, error) {
-	if t.kind != tuple || len(t.parts) < 2 || t.parts[0].kind != atom {
+func parseNode(t *erlang.Term) (node, error) {
+	if t.Kind != erlang.Tuple || len(t.Parts) < 2 || t.Parts[0].Kind != erlang.Atom {
 		return nil, fmt.Errorf("%s is no query like %s", t, forms["in_group"])
 	}
-	name, of := t.parts[0].text, t.parts[1:]
+	name, of := t.Parts[0].Text, t.Parts[1:]
 	var n node
 	var err error
 	switch {
-	case name == "constant" && len(of) == 1 && (of[0].text == "true" || of[0].text == "false"):
-		return constant{of[0].text == "true"}, nil
+	case name == "constant" && len(of) == 1 && (of[0].Text == "true" || of[0].Text == "false"):
+		return constant{of[0].Text == "true"}, nil
 	case name == "exists" && len(of) == 1:
 		dn, err := parsePattern(&of[0])
 		return exists{dn}, err
@@ -45,14 +57,14 @@ func parseNode(t *term) (node, error) {
 	case name == "not" && len(of) == 1:
 		n, err = parseNode(&of[0])
 		return not{n, of[0].String()}, err
-	case (name == "and" || name == "or") && len(of) == 1 && of[0].kind == list:
-		parts, err := parseNodes(of[0].parts)
+	case (name == "and" || name == "or") && len(of) == 1 && of[0].Kind == erlang.List:
+		parts, err := parseNodes(of[0].Parts)
 		if name == "or" {
 			return or{parts}, err
 		}
 		return and{parts}, err
-	case name == "for" && len(of) == 1 && len(of[0].parts) > 0:
-		return parseCases(of[0].parts)
+	case name == "for" && len(of) == 1 && len(of[0].Parts) > 0:
+		return parseCases(of[0].Parts)
 	case name == "equals" && len(of) == 2:
 		a, b, err := parseValues(of)
 		return equals{a, b}, err
@@ -69,7 +81,7 @@ func parseNode(t *term) (node, error) {
 	return nil, fmt.Errorf("%s: there is no query %q", t, name)
 }
 
-func parseNodes(terms []term) (all []node, err error) {
+func parseNodes(terms []erlang.Term) (all []node, err error) {
 	for i := range terms {
 		n, err := parseNode(&terms[i])
 		if err != nil {
@@ -84,10 +96,10 @@ func parseNodes(terms []term) (all []node, err error) {
 var attributeName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9.;-]*$`)
 
 // parseGroup reads a group and the attribute of its members, which is usually member.
-func parseGroup(of []term) (g inGroup, err error) {
+func parseGroup(of []erlang.Term) (g inGroup, err error) {
 	g.attribute = "member"
 	if len(of) > 1 {
-		g.attribute = of[1].text
+		g.attribute = of[1].Text
 	}
 	if !attributeName.MatchString(g.attribute) {
 		return g, fmt.Errorf("%q is no attribute", g.attribute)
@@ -96,10 +108,10 @@ func parseGroup(of []term) (g inGroup, err error) {
 	return g, err
 }
 
-func parseNested(of []term) (n inGroupNested, err error) {
+func parseNested(of []erlang.Term) (n inGroupNested, err error) {
 	n.scope = ldap.ScopeWholeSubtree
 	if len(of) == 3 {
-		switch scope := of[2].text; {
+		switch scope := of[2].Text; {
 		case slices.Contains([]string{"singlelevel", "single_level", "onelevel", "one_level"}, scope):
 			n.scope = ldap.ScopeSingleLevel
 		case scope != "subtree":
@@ -110,43 +122,43 @@ func parseNested(of []term) (n inGroupNested, err error) {
 	return n, err
 }
 
-func parseCases(terms []term) (n cases, err error) {
+func parseCases(terms []erlang.Term) (n cases, err error) {
 	for _, t := range terms {
-		if t.kind != tuple || len(t.parts) != 3 || !slices.Contains(known, t.parts[0].text) {
+		if t.Kind != erlang.Tuple || len(t.Parts) != 3 || !slices.Contains(known, t.Parts[0].Text) {
 			return n, fmt.Errorf("%s is not of the form {permission, configure, QUERY}", &t)
 		}
-		part, err := parseNode(&t.parts[2])
+		part, err := parseNode(&t.Parts[2])
 		if err != nil {
 			return n, err
 		}
-		n.all = append(n.all, oneCase{t.parts[0].text, t.parts[1].text, part})
+		n.all = append(n.all, oneCase{t.Parts[0].Text, t.Parts[1].Text, part})
 	}
 	return n, nil
 }
 
-func parseValues(of []term) (a, b value, err error) {
+func parseValues(of []erlang.Term) (a, b value, err error) {
 	if a, err = parseValue(&of[0]); err == nil {
 		b, err = parseValue(&of[1])
 	}
 	return a, b, err
 }
 
-func parseValue(t *term) (value, error) {
+func parseValue(t *erlang.Term) (value, error) {
 	switch {
-	case t.kind == quote:
+	case t.Kind == erlang.String:
 		return parsePattern(t)
-	case t.kind == tuple && len(t.parts) == 2 && t.parts[0].text == "string":
-		return parsePattern(&t.parts[1])
-	case t.kind == tuple && len(t.parts) == 3 && t.parts[0].text == "attribute":
-		dn, err := parsePattern(&t.parts[1])
-		return attribute{dn, t.parts[2].text}, err
+	case t.Kind == erlang.Tuple && len(t.Parts) == 2 && t.Parts[0].Text == "string":
+		return parsePattern(&t.Parts[1])
+	case t.Kind == erlang.Tuple && len(t.Parts) == 3 && t.Parts[0].Text == "attribute":
+		dn, err := parsePattern(&t.Parts[1])
+		return attribute{dn, t.Parts[2].Text}, err
 	}
 	return nil, fmt.Errorf("%s is neither a text nor of the form %s", t, forms["attribute"])
 }
 
-func parsePattern(t *term) (pattern, error) {
-	if t.kind != quote {
+func parsePattern(t *erlang.Term) (pattern, error) {
+	if t.Kind != erlang.String {
 		return "", fmt.Errorf("%s is no text in double quotes", t)
 	}
-	return pattern(t.text), pattern(t.text).check()
+	return pattern(t.Text), pattern(t.Text).check()
 }

@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/go-ldap/ldap/v3"
+
+	"warren/internal/erlang"
 )
 
 // Query is a question to the directory in RabbitMQ's words, such as
@@ -44,18 +46,18 @@ func ParseTags(text string) (Tags, error) {
 		return Tags{}, err
 	}
 	tags := Tags{text: t.String()}
-	if t.kind != list {
+	if t.Kind != erlang.List {
 		return Tags{}, fmt.Errorf("%s is no list like [{administrator, {constant, false}}]", &t)
 	}
-	for _, p := range t.parts {
-		if p.kind != tuple || len(p.parts) != 2 || p.parts[0].text == "" {
+	for _, p := range t.Parts {
+		if p.Kind != erlang.Tuple || len(p.Parts) != 2 || p.Parts[0].Text == "" {
 			return Tags{}, fmt.Errorf("%s is no pair of a tag and a query", &p)
 		}
-		n, err := parseNode(&p.parts[1])
+		n, err := parseNode(&p.Parts[1])
 		if err != nil {
 			return Tags{}, err
 		}
-		tags.names, tags.roots = append(tags.names, p.parts[0].text), append(tags.roots, n)
+		tags.names, tags.roots = append(tags.names, p.Parts[0].Text), append(tags.roots, n)
 	}
 	return tags, nil
 }

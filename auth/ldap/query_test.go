@@ -35,7 +35,7 @@ func TestWhatIsWrongWithAQueryIsSaid(t *testing.T) {
 		``:                                "is missing",
 		`{constant, true`:                 "a comma or } is missing",
 		`{constant true}`:                 "a comma or } is missing",
-		`{constant, true} {}`:             "something follows the end of the query",
+		`{constant, true} {}`:             "something follows the end of the term",
 		`{constant, "tru}`:                "a quote is not closed",
 		`{constant, maybe}`:               "is not of the form {constant, true}",
 		`true`:                            "is no query like {in_group",

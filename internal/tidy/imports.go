@@ -15,6 +15,7 @@ var own = map[string][]string{
 	"internal/crc32c":   {},
 	"internal/cow":      {},
 	"internal/textfile": {},
+	"internal/erlang":   {},
 	"internal/recent":   {},
 	"internal/socket":   {},
 	"internal/tuning":   {},
@@ -71,9 +72,9 @@ var own = map[string][]string{
 	"broker/move":        {"mq", "internal/tuning", "fsm", "broker/browse", "broker/peer", "broker/route"},
 	"broker/regroup":     {"mq", "internal/fields", "fsm", "broker/peer"},
 	"broker/password":    {"fsm", "internal/recent"},
-	"auth":               {"mq", "internal/textfile", "internal/recent", "auth"},
+	"auth":               {"mq", "internal/textfile", "internal/erlang", "internal/recent", "auth"},
 	"node":               {"mq", "internal/buffer", "internal/fields", "internal/tuning", "auth", "amqp", "fsm", "storage", "cluster", "management", "broker", "node"},
-	"cmd":                {"node", "auth", "management", "internal/textfile", "deploy", "cmd"}, // management: what `ctl` reads off a node
+	"cmd":                {"node", "auth", "management", "internal/textfile", "internal/erlang", "deploy", "cmd"}, // management: what `ctl` reads off a node
 	"node/audit":         {"mq", "management/api"},
 	"node/certificate":   {"management", "internal/textfile"},
 	"node/groups":        {"mq", "fsm", "storage", "cluster", "broker"},
