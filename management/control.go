@@ -5,11 +5,13 @@ import (
 	"crypto/subtle"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
 	"strings"
 	"time"
 
 	"warren/management/api"
+	"warren/management/budget"
 	"warren/management/command"
 	"warren/mq"
 )
@@ -21,8 +23,8 @@ const (
 	// controlRequestsMax is how many commands are at work at once; more are
 	// answered with 503.
 	controlRequestsMax = 8
-	controlBytesMax    = 64 << 20 // of an administrator's request: definitions can be many
-	smallBytesMax      = 1 << 20  // of anybody else's: policies and permissions are small
+	controlBytesMax    = 64 << 20 // of an administrator's request with definitions
+	smallBytesMax      = 1 << 20  // of any other: policies and permissions are small
 	lastingSecondsMax  = 24 * 60 * 60
 )
 
@@ -56,18 +58,16 @@ func (s *Server) serveControl(w http.ResponseWriter, r *http.Request, o *operato
 		writeControlError(w, http.StatusServiceUnavailable, api.Refused(api.ExitUnavailable, "too many commands at once"))
 		return
 	}
-	var req api.Request
-	most := int64(smallBytesMax)
-	if o.Has("administrator") {
-		most = controlBytesMax
-	}
-	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, most)).Decode(&req); err != nil {
-		writeControlError(w, http.StatusBadRequest, api.Refused(api.ExitUsage, "malformed command: %v", err))
+	req, release, err := s.readCommand(r, o)
+	if err != nil {
+		code, shown := explain(err)
+		writeControlError(w, code, shown)
 		return
 	}
+	defer release()
 	c, timeout := command.Find(req.Verb), controlTimeout
 	by := mq.Author{User: o.Name, Address: r.RemoteAddr, Via: "ctl"}
-	if !o.Has("administrator") && (c == nil || !c.MayGive(s.source.View(), &o.User, &req)) {
+	if !o.Has("administrator") && (c == nil || !c.MayGive(s.source.View(), &o.User, req)) {
 		s.source.Note(mq.Event{
 			Action: "command", By: by, VHost: req.VHost, Object: req.Verb, Result: mq.EventRefused,
 			Reason: "it is for the tag administrator, which the user does not have",
@@ -95,7 +95,8 @@ func (s *Server) serveControl(w http.ResponseWriter, r *http.Request, o *operato
 		return
 	}
 	stale := (c.WithoutMajority || !c.Changes()) && s.stale(r)
-	reply, err := c.Carry(mq.By(ctx, by), s.source, &o.User, &req)
+	reply, err := c.Carry(mq.By(ctx, by), s.source, &o.User, req)
+	release() // before a client can be slow to take the response
 	if err != nil {
 		s.log.Info("command not carried out", "verb", req.Verb, "operator", o.Name, "err", err)
 		code, shown := explain(err)
@@ -109,6 +110,36 @@ func (s *Server) serveControl(w http.ResponseWriter, r *http.Request, o *operato
 	reply.Stale = stale
 	writeJSON(w, http.StatusOK, reply)
 }
+
+// readCommand parses a request within the node's budget. The caller calls release once it is served.
+func (s *Server) readCommand(r *http.Request, o *operator) (req *api.Request, release func(), err error) {
+	limit := smallBytesMax
+	if o.Has("administrator") {
+		limit = controlBytesMax
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), controlTimeout)
+	defer cancel()
+	text, release, err := s.bodies.Read(ctx, o.Name, r.Body, limit, budget.Command)
+	if errors.Is(err, budget.ErrBusy) {
+		return nil, nil, err
+	}
+	if err != nil {
+		return nil, nil, api.Refused(api.ExitUsage, "malformed command: %v", err)
+	}
+	req = &api.Request{}
+	err = json.Unmarshal(text, req)
+	if c := command.Find(req.Verb); err == nil && len(text) > smallBytesMax && (c == nil || !takesFile(c)) {
+		err = fmt.Errorf("it has more than %d bytes", smallBytesMax)
+	}
+	if err != nil {
+		release()
+		return nil, nil, api.Refused(api.ExitUsage, "malformed command: %v", err)
+	}
+	return req, release, nil
+}
+
+// takesFile reports whether the command line puts a definitions file into the arguments of c.
+func takesFile(c *command.Command) bool { return c.Sends != nil && c.Lasting }
 
 // confirm reports whether the node's metadata are current, and answers the command if they are not.
 func (s *Server) confirm(w http.ResponseWriter, r *http.Request) bool {
@@ -135,4 +166,6 @@ func explain(err error) (code int, shown *api.Error) {
 	return http.StatusServiceUnavailable, api.Refused(api.ExitUnavailable, "%v", err)
 }
 
-func writeControlError(w http.ResponseWriter, code int, e *api.Error) { writeJSON(w, code, e) }
+func writeControlError(w http.ResponseWriter, code int, e *api.Error) {
+	writeJSON(w, code, &api.Error{Exit: e.Exit, Reason: api.Shorten(e.Reason)})
+}

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/net/netutil"
 
 	"warren/management/api"
+	"warren/management/budget"
 	"warren/management/command"
 	"warren/management/page"
 	"warren/management/resource"
@@ -42,6 +43,7 @@ type Server struct {
 	status  chan struct{} // a place for each status request at work
 	control chan struct{} // a place for each command at work
 	backups chan struct{} // a place for each backup at work
+	bodies  budget.Budget // of the API and of commands together
 	log     *slog.Logger
 }
 
@@ -62,7 +64,7 @@ func NewServer(source Source, version string, log *slog.Logger) *Server {
 	mux.HandleFunc("GET "+sessionPath, s.serveWays)
 	mux.HandleFunc("GET "+signInPath, s.serveSignIn)
 	mux.HandleFunc("GET "+signedInPath, s.serveSignedIn)
-	resources := resource.NewHandler(source, s.forAPI, log)
+	resources := resource.NewHandler(source, s.forAPI, &s.bodies, log)
 	mux.Handle("/api/", resources)
 	serveMetrics(mux, source, version)
 	// A browser sends the password that it knows, and the session, with requests that a page

@@ -13,6 +13,32 @@ import (
 // a recursive decoder needs one.
 const tableDepthMax = 64
 
+// CheckLimits returns an error if a field table cannot hold t: AppendTable would cut a key, or
+// ParseTable would refuse the result. Tables that were decoded from AMQP always pass.
+func CheckLimits(t mq.Table) error { return checkLimits(t, 1) }
+
+func checkLimits(v any, depth int) error {
+	table, isTable := v.(mq.Table)
+	array, isArray := v.([]any)
+	if (isTable || isArray) && depth > tableDepthMax {
+		return fmt.Errorf("it is nested more than %d levels deep", tableDepthMax)
+	}
+	for _, f := range table {
+		if len(f.Key) > shortstrBytesMax {
+			return fmt.Errorf("a key has %d bytes, the limit is %d", len(f.Key), shortstrBytesMax)
+		}
+		if err := checkLimits(f.Value, depth+1); err != nil {
+			return err
+		}
+	}
+	for _, item := range array {
+		if err := checkLimits(item, depth+1); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // AppendTable appends a field table with its length. A value of a type that
 // mq.Table does not name is a broken invariant and panics: tables from a peer
 // hold none.

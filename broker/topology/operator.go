@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
+	"iter"
 	"strings"
 
 	"warren/broker/arguments"
@@ -18,6 +18,10 @@ const (
 	tagBytesMax     = 255
 	settingNameMax  = 300
 	settingBytesMax = 64 << 10
+	nameBytesMax    = 255
+	// changeBytesMax bounds one change, and the changes that are committed together. An entry that
+	// no frame between nodes can carry would never be replicated.
+	changeBytesMax = 1 << 20
 )
 
 // Operator carries out what operators want, who may do anything. Any number of
@@ -101,7 +105,7 @@ func (o *Operator) AdministerAll(ctx context.Context, all []meta.Op) (made int, 
 			ops, asked = append(ops, op), append(asked, i == 0)
 		}
 	}
-	for some := range slices.Chunk(ops, administerStep) {
+	for some := range steps(ops) {
 		results, err := proposeNoted(ctx, o.Catalog, some...)
 		if err != nil {
 			return made, err
@@ -120,10 +124,36 @@ func (o *Operator) AdministerAll(ctx context.Context, all []meta.Op) (made int, 
 	return made, nil
 }
 
+// steps divides changes into those that are committed together.
+func steps(ops []meta.Op) iter.Seq[[]meta.Op] {
+	return func(yield func([]meta.Op) bool) {
+		for len(ops) > 0 {
+			n := 0
+			for size := 0; n < min(len(ops), administerStep) && size < changeBytesMax; n++ {
+				size += len(meta.AppendOps(nil, ops[n]))
+			}
+			if !yield(ops[:n:n]) {
+				return
+			}
+			ops = ops[n:]
+		}
+	}
+}
+
+func checkSize(op meta.Op) error {
+	if size := len(meta.AppendOps(nil, op)); size > changeBytesMax {
+		return mq.Errorf(mq.PreconditionFailed, "a change of %d bytes, the limit is %d", size, changeBytesMax)
+	}
+	return nil
+}
+
 // CheckChange says what is wrong with a change that an operator wants, as far as
 // that can be seen before it is made.
 func (o *Operator) CheckChange(op meta.Op) error {
-	return firstOf(checkAdministration(op), checkLookAround(o.Catalog.View(), op), checkPassword(o.Catalog.View(), op))
+	if err := checkAdministration(op); err != nil {
+		return err
+	}
+	return firstOf(checkSize(op), checkLookAround(o.Catalog.View(), op), checkPassword(o.Catalog.View(), op))
 }
 
 // ForgetNode removes a node for good.
@@ -196,6 +226,9 @@ func firstOf(errs ...error) error {
 func checkGiven(kind, name string) error {
 	if name == "" {
 		return mq.Errorf(mq.PreconditionFailed, "%s cannot be an empty string", kind)
+	}
+	if len(name) > nameBytesMax { // the state refuses it too, but only after an import has begun
+		return mq.Errorf(mq.PreconditionFailed, "%s name of %d bytes is longer than %d", kind, len(name), nameBytesMax)
 	}
 	return nil
 }

@@ -44,3 +44,14 @@ func ParseList(v string) (out []string) {
 	}
 	return out
 }
+
+// errorBytesMax bounds the reason in a response, which can quote a request of many megabytes.
+const errorBytesMax = 16 << 10
+
+// Shorten cuts the reason of an error to a length that a response can have.
+func Shorten(reason string) string {
+	if len(reason) <= errorBytesMax {
+		return reason
+	}
+	return strings.ToValidUTF8(reason[:errorBytesMax], "") + "..."
+}

@@ -51,6 +51,9 @@ func (o *Object) Object(key string) *Object {
 	return &Object{record: record{line: 1, what: key, fields: o.object(key), faults: o.faults}}
 }
 
+// Short is a text of at most 255 bytes, such as a routing key.
+func (o *Object) Short(key string) string { return o.short(key) }
+
 // Needed is a text that must be there.
 func (o *Object) Needed(key string) string {
 	o.Must(key)

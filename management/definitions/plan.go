@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 
@@ -36,6 +37,9 @@ type Plan struct {
 	hasQueue, hasExchange       map[place]bool // that are there or planned; false if they are left out
 }
 
+// faultsMax is the number of faults after which the rest of a file is not read.
+const faultsMax = 1000
+
 // place is a queue or an exchange.
 type place struct{ vhost, name string }
 
@@ -51,18 +55,17 @@ type planned struct {
 func (p *Plan) read(text string) error {
 	p.view, p.hasVHost, p.hasUser = p.cluster.View(), map[string]bool{}, map[string]bool{}
 	p.hasQueue, p.hasExchange = map[place]bool{}, map[place]bool{}
-	all, err := readJSON(text)
+	names := []string{"parameters", "policies", "exchanges", "queues", "bindings"}
+	if !p.into {
+		names = append(names, "users", "vhosts", "permissions", "topic_permissions", "global_parameters")
+	}
+	sections, err := readSections(text, names)
 	if err != nil {
 		return err
 	}
-	sections, ok := all.v.(map[string]part)
-	if !ok {
-		return fmt.Errorf("line %d: a definitions file is a JSON object", all.line)
-	}
-	if p.into {
-		for _, name := range []string{"users", "vhosts", "permissions", "topic_permissions", "global_parameters"} {
-			delete(sections, name)
-		}
+	limit := ValuesMax
+	if p.backup {
+		limit = math.MaxInt // with a larger frame_max, clients may have sent more
 	}
 	for _, s := range []struct {
 		name, one string
@@ -74,12 +77,17 @@ func (p *Plan) read(text string) error {
 		{"policies", "policy", func(r *record) { p.policy(r, r.needed("name"), p.vhostOf(r), false) }},
 		{"exchanges", "exchange", p.exchange}, {"queues", "queue", p.queue}, {"bindings", "binding", p.binding},
 	} {
-		list, ok := sections[s.name].v.([]part)
-		if !ok && sections[s.name].v != nil {
-			p.faults.add(sections[s.name].line, "'%s' must be a list", s.name)
+		if !sections[s.name].isList() {
+			p.faults.add(sections[s.name].ends, "'%s' must be a list", s.name)
 		}
-		for i, item := range list {
-			r := &record{line: item.line, faults: &p.faults, what: fmt.Sprintf("%s %d", s.one, i+1)}
+		i := 0
+		for item, err := range sections[s.name].entries(limit) {
+			if err != nil || len(p.faults) >= faultsMax {
+				return err
+			}
+			i++
+			r := &record{line: item.line, faults: &p.faults, what: fmt.Sprintf("%s %d", s.one, i), stored: p.backup}
+			var ok bool
 			if r.fields, ok = item.v.(map[string]part); !ok {
 				p.faults.add(item.line, "%s: not an object", r.what)
 				continue
@@ -415,7 +423,7 @@ func (p *Plan) binding(r *record) {
 	if source.name == "" {
 		return // every queue has that one
 	}
-	key, args := r.text("routing_key", ""), p.arguments(r)
+	key, args := r.short("routing_key"), p.arguments(r)
 	missing := ""
 	if !p.exchangeIsThere(source) {
 		missing = source.name

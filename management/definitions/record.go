@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"warren/amqp/wire"
 	"warren/management/api"
 	"warren/mq"
 )
@@ -20,7 +21,16 @@ type record struct {
 	fields map[string]part
 	faults *faults
 	what   string // for faults, once it is known
+	stored bool   // a cluster has held it, so limits on new input do not apply
 }
+
+const (
+	// tableBytesMax bounds a field table, which every node keeps in its metadata. It is eight times
+	// what a client can send in a frame of the default size.
+	tableBytesMax = 1 << 20
+	// shortBytesMax is the length of a short string of AMQP.
+	shortBytesMax = 255
+)
 
 // faults is what is wrong with a file.
 type faults []string
@@ -49,6 +59,15 @@ func (r *record) text(key, otherwise string) string {
 	}
 	r.fault(key, "a text")
 	return otherwise
+}
+
+// short is a text that clients must be able to send as a short string.
+func (r *record) short(key string) string {
+	s := r.text(key, "")
+	if len(s) > shortBytesMax && !r.stored {
+		r.fault(key, fmt.Sprintf("at most %d bytes long", shortBytesMax))
+	}
+	return s
 }
 
 // needed is a text that must be there.
@@ -156,6 +175,14 @@ func (r *record) table(key string) mq.Table {
 		t = append(t, mq.Field{Key: name, Value: v})
 	}
 	slices.SortFunc(t, func(a, b mq.Field) int { return strings.Compare(a.Key, b.Key) })
+	err := wire.CheckLimits(t)
+	if size := len(wire.AppendTable(nil, t)); err == nil && size > tableBytesMax && !r.stored {
+		err = fmt.Errorf("it has %d bytes, the limit is %d", size, tableBytesMax)
+	}
+	if err != nil {
+		r.fault(key, "a valid field table: "+err.Error())
+		return nil
+	}
 	return t
 }
 

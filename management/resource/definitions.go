@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"strings"
 
+	"warren/management/budget"
 	"warren/management/definitions"
 	"warren/mq"
 )
@@ -94,7 +95,7 @@ func importFile(q *request) (any, error) {
 
 func (q *request) uploaded() ([]byte, error) {
 	if !strings.HasPrefix(q.Header.Get("Content-Type"), "multipart/form-data") {
-		return q.text()
+		return q.read(q.Body, budget.File)
 	}
 	form, err := q.MultipartReader()
 	if err != nil {
@@ -106,8 +107,7 @@ func (q *request) uploaded() ([]byte, error) {
 			return nil, badRequest("the form has no field named file")
 		}
 		if part.FormName() == "file" {
-			q.Body = part
-			return q.text()
+			return q.read(part, budget.File)
 		}
 	}
 }

@@ -16,7 +16,7 @@ import (
 
 	"warren/fsm/meta"
 	"warren/management/api"
-	"warren/management/definitions"
+	"warren/management/budget"
 	"warren/management/role"
 	"warren/mq"
 )
@@ -27,8 +27,6 @@ const (
 	requestTimeout = 25 * time.Second
 	// requestsMax is how many requests are at work at once; more are answered with 503.
 	requestsMax = 32
-	// bodyBytesMax is RabbitMQ's limit, too.
-	bodyBytesMax = 10_000_000
 )
 
 // object is a resource as it is answered.
@@ -43,6 +41,8 @@ type request struct {
 	view *meta.View
 	head http.Header // of the answer
 	eyes *role.Sight // see sight
+
+	reader bodyReader
 }
 
 // created is the answer to a PUT or POST that made something.
@@ -83,8 +83,8 @@ func notAuthorised(reason string) error {
 type Login func(func(http.ResponseWriter, *http.Request, *Operator)) http.HandlerFunc
 
 // NewHandler returns the API of a node.
-func NewHandler(node Node, login Login, log *slog.Logger) http.Handler {
-	h := &handler{node: node, log: log, places: make(chan struct{}, requestsMax)}
+func NewHandler(node Node, login Login, bodies *budget.Budget, log *slog.Logger) http.Handler {
+	h := &handler{node: node, bodies: bodies, log: log, places: make(chan struct{}, requestsMax)}
 	all := newRouter(routes())
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		rt, methods := all.find(r)
@@ -109,6 +109,7 @@ func NewHandler(node Node, login Login, log *slog.Logger) http.Handler {
 
 type handler struct {
 	node   Node
+	bodies *budget.Budget
 	log    *slog.Logger
 	places chan struct{} // one for each request at work
 }
@@ -125,7 +126,10 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request, rt *route, who *
 	defer cancel()
 	by := mq.Author{User: who.Name, Address: r.RemoteAddr, Via: "http"}
 	ctx = mq.By(ctx, by)
-	v, err := rt.carry(&request{Request: r, ctx: ctx, node: h.node, who: who, view: h.node.View(), head: w.Header()})
+	q := &request{Request: r, ctx: ctx, node: h.node, who: who, view: h.node.View(), head: w.Header(), reader: bodyReader{budget: h.bodies}}
+	defer q.reader.close() // if the route panics
+	v, err := rt.carry(q)
+	q.reader.close() // before a client can be slow to take the response
 	if err == nil && !reads(r) {
 		h.log.Info("operator's request carried out", "method", r.Method, "path", r.URL.Path, "operator", who.Name)
 	}
@@ -200,7 +204,7 @@ func answer(w http.ResponseWriter, v any, err error) {
 			w.WriteHeader(p.code)
 			return
 		}
-		writeJSON(w, p.code, object{"error": p.what, "reason": p.reason})
+		writeJSON(w, p.code, object{"error": p.what, "reason": api.Shorten(p.reason)})
 		return
 	}
 	switch v := v.(type) {
@@ -260,30 +264,6 @@ func explain(err error) *problem {
 		return &problem{http.StatusBadRequest, "bad_request", told.Error()}
 	}
 	return &problem{http.StatusServiceUnavailable, "service_unavailable", err.Error()}
-}
-
-// body is what a request brings: a JSON object. None is an empty one.
-func (q *request) body() (*definitions.Object, error) {
-	b, err := q.text()
-	if err != nil {
-		return nil, err
-	}
-	o, err := definitions.ParseObject(b)
-	if err != nil {
-		return nil, badRequest("not_json: %v", err)
-	}
-	return o, nil
-}
-
-func (q *request) text() ([]byte, error) {
-	b, err := io.ReadAll(io.LimitReader(q.Body, bodyBytesMax+1))
-	if err != nil {
-		return nil, err
-	}
-	if len(b) > bodyBytesMax {
-		return nil, badRequest("the body has more than %d bytes", bodyBytesMax)
-	}
-	return b, nil
 }
 
 // flag reads a yes-or-no parameter of the address.

@@ -12,6 +12,7 @@ import (
 
 	"warren/fsm/meta"
 	"warren/management/api"
+	"warren/management/budget"
 	"warren/management/definitions"
 	"warren/management/managementtest"
 	"warren/mq"
@@ -28,7 +29,7 @@ func servingUser(n Node, who mq.User) http.Handler {
 		return func(w http.ResponseWriter, r *http.Request) {
 			serve(w, r, &Operator{User: who})
 		}
-	}, slog.New(slog.DiscardHandler))
+	}, &budget.Budget{}, slog.New(slog.DiscardHandler))
 }
 
 // ask sends a request, and wants a status.

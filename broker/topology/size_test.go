@@ -1,0 +1,39 @@
+package topology
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"warren/fsm/meta"
+	"warren/mq"
+)
+
+func TestLongNamesAndLargeChangesAreFoundBeforeTheyAreProposed(t *testing.T) {
+	o := &Operator{Catalog: newTopo(t).as("guest", 1).meta}
+	long := strings.Repeat("n", 256)
+	for i, err := range []error{
+		o.CheckChange(meta.UserPut{Name: long}),
+		o.CheckChange(meta.VHostPut{Name: long}),
+		o.CheckChange(meta.VHostPut{Name: "v", Description: strings.Repeat("d", changeBytesMax)}),
+		o.CheckDeclaration("/", mq.QueueDeclare{Name: long}),
+		o.CheckDeclaration("/", mq.ExchangeDeclare{Name: long, Type: "direct"}),
+	} {
+		if err == nil || !strings.Contains(err.Error(), " bytes") {
+			t.Errorf("check %d: %v, want an error about the size", i, err)
+		}
+	}
+}
+
+func TestManyLargeChangesAreCommittedInSeveralEntries(t *testing.T) {
+	ops := slices.Repeat([]meta.Op{meta.SettingPut{Name: "s", Value: strings.Repeat("v", settingBytesMax)}}, 100)
+	n := 0
+	for some := range steps(ops) {
+		if n += len(some); len(meta.AppendOps(nil, some...)) > 2*changeBytesMax {
+			t.Errorf("an entry has %d changes of %d bytes", len(some), settingBytesMax)
+		}
+	}
+	if n != len(ops) {
+		t.Errorf("%d of %d changes are committed", n, len(ops))
+	}
+}

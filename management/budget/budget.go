@@ -1,0 +1,176 @@
+// Package budget bounds the memory that the JSON bodies of all requests to a node take together.
+// It does not know what a request asks for.
+//
+// A body is charged twice. While it arrives, it is charged for the bytes received so far, so a
+// slow client holds only what it has sent. Once it is complete, it waits for the memory that
+// parsing it and acting on it will take, which a client cannot hold by being slow.
+package budget
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+
+	"warren/management/definitions"
+)
+
+const (
+	// smallBytes is the size up to which a body is never refused or delayed. The servers' limits on
+	// concurrent requests bound the memory of such bodies.
+	smallBytes = 8 << 10
+	chunkBytes = 64 << 10
+	// Received bytes that wait to be parsed: of all users, and of one.
+	receivedMax     = 96 << 20
+	receivedUserMax = 64 << 20
+	// parsedMax bounds the estimated memory of the requests that are being served. A request is
+	// charged requestMax at most: the largest are served one at a time, and leave room for others.
+	parsedMax  = 160 << 20
+	requestMax = 128 << 20
+	// The estimate: a body is copied several times, and the most expensive value is an object.
+	costPerByte  = 8
+	costPerValue = 512
+)
+
+// ErrBusy means that other requests hold the memory. Nothing was changed, and the request can be repeated.
+var ErrBusy = errors.New("too many large requests at once: try again")
+
+// Kind says how a body is parsed.
+type Kind uint8
+
+const (
+	// Object is parsed as a whole.
+	Object Kind = iota
+	// Command is an Object whose strings can hold JSON that is parsed later.
+	Command
+	// File is a definitions file, which is parsed one entry at a time.
+	File
+)
+
+// Budget is the memory for the request bodies of one node. The zero value is ready, and safe for
+// concurrent use.
+type Budget struct {
+	mu       sync.Mutex // guards what follows
+	received int
+	byUser   map[string]int // their parts of received
+	parsed   int
+	freed    chan struct{} // closed when parsed shrinks; nil if no request waits
+}
+
+// Read reads a body of at most limit bytes, and waits until there is memory to parse it. The caller
+// calls release when it no longer needs the parsed request, and before it writes to the client.
+// Errors other than ErrBusy are the client's.
+func (b *Budget) Read(ctx context.Context, user string, r io.Reader, limit int, kind Kind) (text []byte, release func(), err error) {
+	head, err := io.ReadAll(io.LimitReader(r, smallBytes+1))
+	if err != nil || len(head) <= smallBytes {
+		return head, func() {}, err
+	}
+	chunks, size, err := b.receive(user, io.MultiReader(bytes.NewReader(head), r), limit)
+	defer b.chargeReceived(user, -size)
+	if err != nil {
+		return nil, nil, err
+	}
+	values := size / len("0,")
+	if kind != File {
+		counted := countValues(chunks)
+		if counted > definitions.ValuesMax {
+			return nil, nil, fmt.Errorf("the body has more than %d values", definitions.ValuesMax)
+		}
+		if kind == Object {
+			values = counted
+		}
+	}
+	cost := min(requestMax, costPerByte*size+costPerValue*min(values, definitions.ValuesMax))
+	if err := b.chargeParsed(ctx, cost); err != nil {
+		return nil, nil, err
+	}
+	return bytes.Join(chunks, nil), sync.OnceFunc(func() { b.releaseParsed(cost) }), nil
+}
+
+// receive reads r to its end. It has charged size bytes, even if it fails. It never waits for
+// memory, because requests that each hold a part would wait for each other.
+func (b *Budget) receive(user string, r io.Reader, limit int) (chunks [][]byte, size int, err error) {
+	for {
+		chunk := bytes.NewBuffer(make([]byte, 0, chunkBytes+bytes.MinRead))
+		_, err := chunk.ReadFrom(io.LimitReader(r, chunkBytes))
+		switch n := chunk.Len(); {
+		case err != nil || n == 0:
+			return chunks, size, err
+		case size+n > limit:
+			return nil, size, fmt.Errorf("request body too large: it has more than %d bytes", limit)
+		case !b.chargeReceived(user, n):
+			return nil, size, ErrBusy
+		}
+		chunks, size = append(chunks, chunk.Bytes()), size+chunk.Len()
+	}
+}
+
+// chargeReceived reports whether n more bytes fit. A negative n gives bytes back.
+func (b *Budget) chargeReceived(user string, n int) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.received+n > receivedMax || b.byUser[user]+n > receivedUserMax {
+		return false
+	}
+	if b.byUser == nil {
+		b.byUser = map[string]int{}
+	}
+	b.received += n
+	if b.byUser[user] += n; b.byUser[user] == 0 {
+		delete(b.byUser, user)
+	}
+	return true
+}
+
+// chargeParsed waits until cost fits. There is no queue: a request that fits passes larger ones.
+func (b *Budget) chargeParsed(ctx context.Context, cost int) error {
+	for {
+		b.mu.Lock()
+		if b.parsed+cost <= parsedMax {
+			b.parsed += cost
+			b.mu.Unlock()
+			return nil
+		}
+		if b.freed == nil {
+			b.freed = make(chan struct{})
+		}
+		freed := b.freed
+		b.mu.Unlock()
+		select {
+		case <-freed:
+		case <-ctx.Done():
+			return ErrBusy
+		}
+	}
+}
+
+func (b *Budget) releaseParsed(cost int) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.parsed -= cost; b.freed != nil {
+		close(b.freed)
+		b.freed = nil
+	}
+}
+
+// countValues returns an upper bound of the number of values in a JSON text, without parsing it.
+func countValues(chunks [][]byte) int {
+	values, inString, escaped := 1, false, false
+	for _, chunk := range chunks {
+		for _, c := range chunk {
+			switch {
+			case escaped:
+				escaped = false
+			case c == '"':
+				inString = !inString
+			case inString:
+				escaped = c == '\\'
+			case c == ',' || c == '[' || c == '{':
+				values++
+			}
+		}
+	}
+	return values
+}

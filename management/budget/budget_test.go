@@ -1,0 +1,92 @@
+package budget
+
+import (
+	"context"
+	"errors"
+	"io"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+const limit = 10_000_000
+
+// payload is an object of about n bytes that has one long string with commas and escaped quotes.
+func payload(n int) string { return `{"a":"` + strings.Repeat(`,[{\"`, n/5-2) + `"}` }
+
+func mustRead(t *testing.T, b *Budget, user, body string, kind Kind) (release func()) {
+	t.Helper()
+	text, release, err := b.Read(t.Context(), user, strings.NewReader(body), limit, kind)
+	if err != nil || string(text) != body {
+		t.Fatalf("read %d of %d bytes: %v", len(text), len(body), err)
+	}
+	return release
+}
+
+func TestBodiesBeyondTheLimitsAreRefusedAndHoldNothing(t *testing.T) {
+	var b Budget
+	wide := `{"x":[` + strings.Repeat(`{"":0},`, 100_000) + `0]}`
+	for want, body := range map[string]string{"values": wide, "bytes": payload(limit + 100)} {
+		for _, kind := range []Kind{Object, Command} {
+			if _, _, err := b.Read(t.Context(), "ann", strings.NewReader(body), limit, kind); err == nil || !strings.HasSuffix(err.Error(), want) {
+				t.Errorf("kind %d: %v, want too many %s", kind, err, want)
+			}
+		}
+	}
+	mustRead(t, &b, "ann", wide, File)()
+	if b.received != 0 || b.parsed != 0 || len(b.byUser) != 0 {
+		t.Errorf("still charged: %d received, %d parsed, users %v", b.received, b.parsed, b.byUser)
+	}
+}
+
+func TestLargeBodiesWaitForEachOtherAndSmallerOnesPass(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var b Budget
+		large := payload(limit)
+		release := mustRead(t, &b, "ann", large, File)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if _, _, err := b.Read(ctx, "bob", strings.NewReader(large), limit, Object); !errors.Is(err, ErrBusy) {
+			t.Fatalf("a second large body: %v, want ErrBusy", err)
+		}
+		done := make(chan error, 1)
+		go func() {
+			_, _, err := b.Read(t.Context(), "bob", strings.NewReader(large), limit, Object)
+			done <- err
+		}()
+		synctest.Wait()
+		mustRead(t, &b, "bob", payload(1<<20), Object)()
+		if len(done) > 0 {
+			t.Fatal("two large bodies are parsed at once")
+		}
+		release()
+		if err := <-done; err != nil {
+			t.Fatal(err)
+		}
+	})
+}
+
+func TestStalledClientsHoldOnlyWhatTheyHaveSent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var b Budget
+		rest, w := io.Pipe()
+		defer w.Close()
+		stall := func(clients int, sent string) {
+			for range clients {
+				go b.Read(t.Context(), "ann", io.MultiReader(strings.NewReader(sent), rest), limit, Object)
+				synctest.Wait()
+			}
+		}
+		large := payload(limit)
+		stall(20, large[:100_000])
+		mustRead(t, &b, "ann", large, Object)()
+		stall(10, large)
+		if _, _, err := b.Read(t.Context(), "ann", strings.NewReader(large), limit, Object); !errors.Is(err, ErrBusy) {
+			t.Errorf("beyond the user's share: %v, want ErrBusy", err)
+		}
+		mustRead(t, &b, "ann", payload(smallBytes), Object)()
+		mustRead(t, &b, "bob", large, Object)()
+		w.CloseWithError(io.ErrUnexpectedEOF)
+	})
+}

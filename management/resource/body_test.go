@@ -1,0 +1,51 @@
+package resource
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// nested is a table with depth levels of tables and arrays.
+func nested(depth int) string {
+	return `{"a":` + strings.Repeat("[", depth-1) + strings.Repeat("]", depth-1) + "}"
+}
+
+func TestInputThatAMQPCannotHoldIsRefusedBeforeAnyChange(t *testing.T) {
+	long := strings.Repeat("k", 256)
+	for want, table := range map[string]string{
+		"64 levels":        nested(65),
+		"a key has 256":    `{"a":[{"` + long + `":1}]}`,
+		"limit is 1048576": `{"a":"` + strings.Repeat("v", 1<<20) + `"}`,
+		"150000 values":    `{"a":[` + strings.Repeat("0,", 150_000) + `0]}`,
+	} {
+		for _, c := range [][3]string{
+			{"PUT", "/api/queues/%2F/q", `{"arguments":%s}`},
+			{"PUT", "/api/exchanges/%2F/x", `{"type":"direct","arguments":%s}`},
+			{"POST", "/api/bindings/%2F/e/amq.direct/e/amq.topic", `{"arguments":%s}`},
+			{"POST", "/api/exchanges/%2F/amq.direct/publish", `{"properties":{"headers":%s},"routing_key":"","payload":"","payload_encoding":"string"}`},
+			{"POST", "/api/definitions", `{"vhosts":[{"name":"v"}],"queues":[{"name":"q","arguments":%s}]}`},
+			{"POST", "/api/definitions", `{"queues":[{"name":"q"}],"bindings":[{"source":"amq.direct","destination":"q","arguments":%s}]}`},
+		} {
+			n := formed()
+			got := ask(t, serving(n, "guest", "administrator"), c[0], c[1], fmt.Sprintf(c[2], table), 400)
+			if !strings.Contains(fmt.Sprint(got), want) || len(n.Deeds) > 0 || n.View().VHost("v") != nil {
+				t.Errorf("%s %s: %v after %d changes, want %q and none", c[0], c[1], got, len(n.Deeds), want)
+			}
+		}
+	}
+	h := serving(formed(), "guest", "administrator")
+	ask(t, h, "POST", "/api/definitions", `{"queues":[{"name":"q","arguments":`+nested(64)+`}]}`, 204)
+}
+
+func TestADefinitionsFileMayHaveMoreValuesThanOneRequest(t *testing.T) {
+	var queues []string
+	for i := range 200 {
+		queues = append(queues, fmt.Sprintf(`{"name":"q%d","arguments":{"a":[%s0]}}`, i, strings.Repeat("0,", 1000)))
+	}
+	n := formed()
+	ask(t, serving(n, "guest", "administrator"), "POST", "/api/definitions", `{"queues":[`+strings.Join(queues, ",")+`]}`, 204)
+	if len(n.Made) != len(queues) {
+		t.Errorf("%d queues were declared, want %d", len(n.Made), len(queues))
+	}
+}
