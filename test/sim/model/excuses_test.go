@@ -53,6 +53,17 @@ func TestAnExcuseCoversOnlyItsOwnCase(t *testing.T) {
 			}
 			s.do(schedule.Step{Op: schedule.Purge, Queue: "q"})
 		}},
+		{"an exchange filters a delayed message that it has passed before", Conservation, func(s *script, wrong bool) {
+			s.declare("q", nil)
+			s.do(schedule.Step{Op: schedule.DeclareExchange, Exchange: "filter", Type: dedupExchange})
+			s.do(schedule.Step{Op: schedule.DeclareExchange, Exchange: "delay", Type: delayedExchange, Args: schedule.Table{"x-delayed-type": "fanout"}})
+			s.do(schedule.Step{Op: schedule.Bind, Exchange: "filter", ToQueue: "q"})
+			s.do(schedule.Step{Op: schedule.Bind, Exchange: "filter", ToExchange: "delay"})
+			s.do(schedule.Step{Op: schedule.Bind, Exchange: "delay", ToExchange: either(wrong, "filter", ""), ToQueue: either(wrong, "", "q")})
+			m := s.publish("")
+			m.Exchange, m.DedupKey, m.DelayMs = "filter", "k", 60_000
+			s.get("q", m.ID, schedule.Ack)
+		}},
 		{"a TTL that outlasts the run drops nothing", Conservation, func(s *script, wrong bool) {
 			s.declare("q", nil)
 			s.publish("q").TTLMs = either(wrong, 1000, 3_600_000)

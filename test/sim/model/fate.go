@@ -161,6 +161,11 @@ func (f *fate) duplicate(s *stay) bool {
 	})) {
 		return true
 	}
+	if s.filtered && slices.ContainsFunc(f.inQueue[s.name], func(other *stay) bool {
+		return other.message == s.message && other.filtered && other.enter.From < s.enter.From
+	}) {
+		return true // the message passes a filter again after a delay, and the queue has had it that way
+	}
 	if !f.mayHave(s.name, s.enter, has(dedupExchange)) {
 		return false
 	}
