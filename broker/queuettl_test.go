@@ -52,37 +52,39 @@ func TestQueueThatNobodyUsesIsDeletedEverywhere(t *testing.T) {
 }
 
 func TestUseRenewsALease(t *testing.T) {
-	h := newCluster(t, 2, 1)
-	s := h.nodes[1].open(t)
-	d := mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-expires", int32(3_600_000))}
-	s.mustDeclare(t, d)
-	eventually(t, "the lease", func() bool { return h.leaseMs(t, "q") > 0 })
-	for what, use := range map[string]func() error{
-		"get":     func() error { _, _, err := s.Get(t.Context(), "q", true); return err },
-		"declare": func() error { _, err := s.Change(t.Context(), d); return err },
-		"passive": func() error { _, err := s.Change(t.Context(), mq.QueueDeclare{Name: "q", Passive: true}); return err },
-		"consume and cancel": func() error {
-			return s.Cancel(t.Context(), s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox()))
-		},
-	} {
+	bubble(t, func(t *testing.T) {
+		h := newCluster(t, 2, 1)
+		s := h.nodes[1].open(t)
+		d := mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-expires", int32(3_600_000))}
+		s.mustDeclare(t, d)
+		eventually(t, "the lease", func() bool { return h.leaseMs(t, "q") > 0 })
+		for what, use := range map[string]func() error{
+			"get":     func() error { _, _, err := s.Get(t.Context(), "q", true); return err },
+			"declare": func() error { _, err := s.Change(t.Context(), d); return err },
+			"passive": func() error { _, err := s.Change(t.Context(), mq.QueueDeclare{Name: "q", Passive: true}); return err },
+			"consume and cancel": func() error {
+				return s.Cancel(t.Context(), s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox()))
+			},
+		} {
+			before := h.leaseMs(t, "q")
+			eventually(t, what, func() bool {
+				if err := use(); err != nil {
+					t.Fatal(err)
+				}
+				return h.leaseMs(t, "q") > before
+			})
+		}
 		before := h.leaseMs(t, "q")
-		eventually(t, what, func() bool {
-			if err := use(); err != nil {
-				t.Fatal(err)
-			}
-			return h.leaseMs(t, "q") > before
-		})
-	}
-	before := h.leaseMs(t, "q")
-	if _, err := s.node.Stat(t.Context(), s.node.View().Queue("/", "q")); err != nil {
-		t.Fatal(err)
-	}
-	acks := newConfirms()
-	s.mustPublish(t, "q", "m", acks, 1)
-	eventually(t, "confirm", func() bool { return acks.count() == 1 })
-	if h.leaseMs(t, "q") != before {
-		t.Error("looking at a queue, or publishing to it, is no use of it")
-	}
+		if _, err := s.node.Stat(t.Context(), s.node.View().Queue("/", "q")); err != nil {
+			t.Fatal(err)
+		}
+		acks := newConfirms()
+		s.mustPublish(t, "q", "m", acks, 1)
+		eventually(t, "confirm", func() bool { return acks.count() == 1 })
+		if h.leaseMs(t, "q") != before {
+			t.Error("looking at a queue, or publishing to it, is no use of it")
+		}
+	})
 }
 
 func TestQueueWithConsumersStays(t *testing.T) {
