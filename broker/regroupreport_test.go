@@ -58,11 +58,8 @@ func TestAResizeDoesNotOvertakeTheReportOfAMovedQueue(t *testing.T) {
 // Messages that clients hold take no room in their queue.
 func TestAMovedQueueRefusesNoMessageBeforeItsHoldersAreKnown(t *testing.T) {
 	atRegroupLevels(t, 2, func(t *testing.T, h *testCluster) {
-		s, confirmed := h.nodes[0].open(t), newConfirms()
-		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-max-length", int32(1), "x-overflow", "reject-publish")})
-		s.publishTo(t, "", "q", "held", -1)
-		h.nodes[2].open(t).mustGet(t, "q")
-		catchUp := h.regroupBehind(t, h.nodes[2], 2)
+		s, catchUp := h.moveWithHeldMessage(t)
+		confirmed := newConfirms()
 		s.mustPublish(t, "q", "fits", confirmed, 1)
 		s.mustPublish(t, "q", "one too many", confirmed, 2)
 		s.Flush()
@@ -73,4 +70,36 @@ func TestAMovedQueueRefusesNoMessageBeforeItsHoldersAreKnown(t *testing.T) {
 			t.Errorf("the outcomes are %v and %v, want the first message confirmed and the second refused", first, second)
 		}
 	})
+}
+
+// moveWithHeldMessage moves a queue that has room for one message, and whose only message a client of the
+// third node holds. That node learns of the move at catchUp.
+func (h *testCluster) moveWithHeldMessage(t *testing.T) (s *client, catchUp func()) {
+	t.Helper()
+	s = h.nodes[0].open(t)
+	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-max-length", int32(1), "x-overflow", "reject-publish")})
+	s.publishTo(t, "", "q", "held", -1)
+	h.nodes[2].open(t).mustGet(t, "q")
+	return s, h.regroupBehind(t, h.nodes[2], 2)
+}
+
+func TestANewLeaderRefusesNoMessageBeforeTheHoldersOfAMovedQueueAreKnown(t *testing.T) {
+	for name, delay := range map[string]time.Duration{"before the resumes": 0, "after the resumes": 100 * time.Millisecond} {
+		t.Run(name, func(t *testing.T) {
+			atRegroupLevels(t, 2, func(t *testing.T, h *testCluster) {
+				s, catchUp := h.moveWithHeldMessage(t)
+				confirmed := newConfirms()
+				time.AfterFunc(50*time.Millisecond, h.nodes[2].pause())
+				h.lead(2, h.nodes[0])
+				pass(delay)
+				s.mustPublish(t, "q", "fits", confirmed, 1)
+				pass(100 * time.Millisecond)
+				catchUp()
+				pass(100 * time.Millisecond)
+				if got := confirmed.of(1); got != mq.Confirmed {
+					t.Errorf("the outcome is %v, want a confirm", got)
+				}
+			})
+		})
+	}
 }

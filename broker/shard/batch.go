@@ -56,6 +56,9 @@ func (s *Replica) admit(from mq.NodeID, x part) {
 		} else {
 			x.idle = false
 			flags |= op.Flags
+			for _, id := range op.Queues {
+				s.refusing(id, op.Flags) // the wait for the reports of a moved queue begins with its ledQueue
+			}
 		}
 	})
 	if err != nil {
@@ -68,6 +71,9 @@ func (s *Replica) admit(from mq.NodeID, x part) {
 	s.lead.origins[o.Node] = from
 	s.records() // so that the batch is counted
 	x.refusable = flags&queue.Refusable != 0
+	if x.refusable && s.lead.holdsUp() && s.lead.mustWait(from, o, x.ops) {
+		return
+	}
 	if !s.lead.holdBack(x) {
 		s.takeIn(x)
 	}
