@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"warren/broker/shard"
+	"warren/fsm/meta"
 	"warren/mq"
 )
 
@@ -102,4 +104,27 @@ func TestANewLeaderRefusesNoMessageBeforeTheHoldersOfAMovedQueueAreKnown(t *test
 			})
 		})
 	}
+}
+
+// The leader takes nothing from the resume of a run that has ended, so that resume ends no wait.
+func TestAMovedQueueAwaitsTheNextRunOfAHolder(t *testing.T) {
+	atRegroupLevels(t, 2, func(t *testing.T, h *testCluster) {
+		s, catchUp := h.moveWithHeldMessage(t)
+		defer catchUp()
+		confirmed, holder := newConfirms(), h.nodes[2]
+		s.mustPublish(t, "q", "waits", confirmed, 1)
+		if _, err := h.nodes[0].Propose(t.Context(), meta.RunEnd{Run: holder.Broker.run()}); err != nil {
+			t.Fatal(err)
+		}
+		h.cut(h.nodes[1], holder)
+		h.mend(h.nodes[1], holder)
+		pass(100 * time.Millisecond)
+		if confirmed.count() != 0 {
+			t.Fatalf("the outcome is %v before the holder has reported", confirmed.of(1))
+		}
+		pass(shard.ResumeWait)
+		if confirmed.count() != 1 {
+			t.Error("the message has no outcome after the wait for the reports")
+		}
+	})
 }

@@ -63,11 +63,11 @@ func (s *Replica) Resume(from mq.NodeID, p *fields.Reader) {
 		s.putOff(from)
 		return
 	}
-	l.toldAll(from, heard)
 	if run != 0 && isOver(view, run) {
 		s.awaitNext(from)
 		return
 	}
+	l.toldAll(from, heard)
 	if run == 0 { // it has just started, and has neither consumers nor a session yet
 		consumers, held = nil, nil
 	}
