@@ -438,3 +438,31 @@ func TestADeclareEndsAnAutoDeletionThatWaitsForASilentNode(t *testing.T) {
 		}
 	})
 }
+
+// The client has ended its consumer, and another declares the queue before a leader hears of that end.
+func TestADeclareEndsAnAutoDeletionWhoseCauseArrivesLate(t *testing.T) {
+	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
+		s, former, d := h.nodes[0].open(t), h.nodes[2].open(t), mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true}
+		s.mustDeclare(t, d)
+		former.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
+		h.cut(h.nodes[0], h.nodes[2])
+		_ = former.Close() // gives up, and goes on in the background
+		held := h.delayCall(peer.CallDetach, func(*fields.Reader) bool { return true })
+		h.mend(h.nodes[0], h.nodes[2])
+		detach := <-held
+		if r, err := s.Change(t.Context(), d); err != nil || r.Consumers != 0 {
+			t.Fatalf("the queue has %d consumers: %v", r.Consumers, err)
+		}
+		s.publishTo(t, "", "q", "confirmed", -1)
+		detach()
+		pass(time.Minute)
+		if h.nodes[0].View().Queue("/", "q") == nil {
+			t.Fatal("the queue was deleted after it was declared again")
+		}
+		next := former.node.open(t)
+		id := next.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
+		if err := next.Cancel(t.Context(), id); err != nil || h.nodes[0].View().Queue("/", "q") != nil {
+			t.Errorf("the queue has outlived its next consumer: %v", err)
+		}
+	})
+}

@@ -106,6 +106,7 @@ func (s *Replica) count(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 		_ = p.More() && p.Bool() // whether a deletion follows: see postpone
 		if passive := p.More() && p.Bool(); !passive {
 			q.left, q.overdue = false, false // for this client it is a new queue: no earlier auto-deletion may follow
+			q.renewed = q.d.Consumers() == 0
 		}
 		s.usedNow(q)
 	}
@@ -187,7 +188,8 @@ func (s *Replica) detach(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 	}
 	q.forgetRefused(k)
 	existed := q.d.Detach(k, requeue)
-	q.left = q.left || existed || attached // attached: under an earlier leader
+	// A consumer that is unknown here has ended under an earlier leader, or before its node resumed.
+	q.left = q.left || existed || attached && !q.renewed
 	s.noticeUnused(q)
 	if q.unused {
 		s.lead.waitingCancels[q.id] = append(s.lead.waitingCancels[q.id], a) // answered when the queue is gone everywhere
