@@ -4,9 +4,11 @@ import (
 	"slices"
 	"strconv"
 	"testing"
+	"time"
 
 	"warren/broker/arguments"
 	"warren/broker/route"
+	"warren/fsm/queue"
 	"warren/mq"
 )
 
@@ -97,4 +99,22 @@ func TestWhatAHistoryExchangeRefuses(t *testing.T) {
 			t.Errorf("with %v: %v", v, err)
 		}
 	}
+}
+
+func TestABindAwaitsTheHistoryOfAQueueThatMovesMeanwhile(t *testing.T) {
+	atRegroupLevels(t, 2, func(t *testing.T, h *testCluster) {
+		s := h.nodes[0].open(t)
+		s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: true}, mq.ExchangeDeclare{Name: "news", Type: arguments.HistoryExchange, Durable: true})
+		s.publishWith(t, "news", "k", "old", nil)
+		held := h.delayStep(queue.Arrive)
+		ended := h.startRegroup(t, h.nodes[0], 3-h.group("q"))
+		time.AfterFunc(100*time.Millisecond, <-held)
+		s.mustChange(t, mq.QueueBind{Queue: "q", Exchange: "news"})
+		if err := <-ended; err != nil {
+			t.Fatal(err)
+		}
+		if got := h.nodes[2].open(t).bodies(t, "q"); !slices.Equal(got, []string{"old"}) {
+			t.Errorf("a client of another node finds %q", got)
+		}
+	})
 }

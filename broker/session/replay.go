@@ -26,7 +26,7 @@ func (s *Session) replay(ctx context.Context, x *meta.Exchange, to meta.Binding)
 	if err != nil {
 		return err
 	}
-	var groups []mq.GroupID
+	reached := map[mq.QueueID]bool{}
 	for p := fields.Read(r); p.More(); {
 		m := route.Message{Flags: p.Byte(), Priority: p.Byte()}
 		content, sound := mq.ParseContent(slices.Clone(p.Bytes()))
@@ -43,12 +43,27 @@ func (s *Session) replay(ctx context.Context, x *meta.Exchange, to meta.Binding)
 			if err := s.send(ctx, &targets[i], &m, outbox.Waiter{}); err != nil {
 				return err
 			}
-			groups = append(groups, targets[i].Group)
+			for _, id := range targets[i].Queues {
+				reached[id] = true
+			}
+		}
+	}
+	return s.home.answeredFor(ctx, reached)
+}
+
+// answeredFor waits for the messages that this node has sent to some queues. They are in the outboxes of
+// the groups that have the queues now, because a queue moves only when its former group has answered.
+func (h *Home) answeredFor(ctx context.Context, queues map[mq.QueueID]bool) error {
+	var groups []mq.GroupID
+	v := h.meta.View()
+	for id := range queues {
+		if q := v.QueueByID(id); q != nil {
+			groups = append(groups, q.Group)
 		}
 	}
 	slices.Sort(groups)
 	for _, g := range slices.Compact(groups) {
-		if err := s.home.answered(ctx, g); err != nil {
+		if err := h.answered(ctx, g); err != nil {
 			return err
 		}
 	}
