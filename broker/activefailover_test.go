@@ -37,8 +37,8 @@ func TestASingleActiveConsumerThatHoldsNothingStaysActive(t *testing.T) {
 }
 
 func TestAFormerActiveConsumerDoesNotTakeOverAtTheNextFailover(t *testing.T) {
-	// An older build ends its resume before the arrival and the term of its consumer, which take a byte each.
-	for name, missing := range map[string]int{"same build": 0, "active on an older build": 2} {
+	// An older build ends its resume before the arrival, the term and the lapse of its consumer, which take a byte each.
+	for name, missing := range map[string]int{"same build": 0, "active on an older build": 3} {
 		t.Run(name, func(t *testing.T) {
 			atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 				p, former, active := h.nodes[0].open(t), newInbox(), newInbox()
@@ -101,4 +101,27 @@ func TestASingleActiveConsumerStaysActiveWhateverItsSeqsAre(t *testing.T) {
 			})
 		})
 	}
+}
+
+// One leader serves both consumers, and the active one has had only a message of the former one.
+func TestAConsumerWhoseNodeWasCountedOutDoesNotTakeOverAtAFailover(t *testing.T) {
+	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
+		p, lost, active := h.nodes[0].open(t), h.nodes[2], newInbox()
+		p.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-single-active-consumer", true)})
+		lost.open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
+		p.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, active)
+		p.publishTo(t, "", "q", "1", -1)
+		pass(time.Second)
+		h.cut(h.nodes[0], lost)
+		h.endRun(t, lost, 2*time.Second)
+		pass(time.Second)
+		h.mend(h.nodes[0], lost)
+		pass(5 * time.Second)
+		wantDelivered(t, active, "1")
+		time.AfterFunc(100*time.Millisecond, lost.pause())
+		h.lead(1, h.nodes[1])
+		p.publishTo(t, "", "q", "2", -1)
+		pass(time.Second)
+		wantDelivered(t, active, "1", "2")
+	})
 }

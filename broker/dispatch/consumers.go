@@ -37,6 +37,9 @@ type Latest struct {
 	Arrived uint64 // the metadata index at which the queue had come to its group
 	Term    uint64 // of the leader that sent it
 	Seq     mq.Seq // the highest from that leader; 0 before the first delivery
+	// Lapsed says that the run of the consumer's node has ended since. Only then can one leader have
+	// served another consumer of the same priority after it, and possibly with the same messages.
+	Lapsed bool
 }
 
 // Before reports whether l is taken to be earlier than other. A node of an older build reports only
@@ -45,7 +48,13 @@ func (l Latest) Before(other Latest) bool {
 	if l == (Latest{Seq: l.Seq}) || other == (Latest{Seq: other.Seq}) {
 		return l.Seq < other.Seq
 	}
-	return cmp.Or(cmp.Compare(l.Arrived, other.Arrived), cmp.Compare(l.Term, other.Term), cmp.Compare(l.Seq, other.Seq)) < 0
+	if c := cmp.Or(cmp.Compare(l.Arrived, other.Arrived), cmp.Compare(l.Term, other.Term)); c != 0 {
+		return c < 0
+	}
+	if l.Lapsed != other.Lapsed {
+		return l.Lapsed
+	}
+	return l.Seq < other.Seq
 }
 
 // holder is a consumer, or one that is gone (or was never there: basic.get)

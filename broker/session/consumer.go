@@ -305,6 +305,17 @@ func (r *consumers) regroup(q *meta.Queue) (on []*consumer) {
 	return on
 }
 
+// lapse notes that the latest deliveries of all consumers came in an earlier run of this node.
+func (r *consumers) lapse() {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	for _, c := range r.byID {
+		c.mu.Lock()
+		c.latest.Lapsed = c.latest.Seq > 0
+		c.mu.Unlock()
+	}
+}
+
 func sortByAge(all []*consumer) {
 	slices.SortFunc(all, func(a, b *consumer) int { return cmp.Compare(a.id, b.id) })
 }

@@ -85,6 +85,7 @@ func (h *Home) Begin(number uint32, run mq.RunID) {
 	h.resuming.Lock()
 	defer h.resuming.Unlock()
 	h.peers.Begin(number, run)
+	h.consumers.lapse()
 	for _, n := range append(h.peers.Peers(), h.peers.Self()) {
 		for _, g := range h.peers.Led(n) {
 			h.tellAgain(g, n)

@@ -111,7 +111,7 @@ func (h *Home) kept(g mq.GroupID) (all []peer.Unacked) {
 func (h *Home) appendHeld(f []byte, consumers []*consumer, kept []peer.Unacked) (to, unread, tail []byte) {
 	_, run := h.peers.Run()
 	f = fields.AppendUint(f, uint64(run))
-	var attach, holds, served, timeouts, latest, senders []byte
+	var attach, holds, served, timeouts, latest, senders, lapsed []byte
 	attached, holders := 0, 0
 	for _, c := range consumers {
 		c.resumed.Store(true)
@@ -123,6 +123,7 @@ func (h *Home) appendHeld(f []byte, consumers []*consumer, kept []peer.Unacked) 
 			unread, served = appendUnread(unread, c), fields.AppendBool(served, last.Seq > 0)
 			latest = fields.AppendUint(latest, uint64(last.Seq))
 			senders = fields.AppendUint(fields.AppendUint(senders, last.Arrived), last.Term)
+			lapsed = fields.AppendBool(lapsed, last.Lapsed)
 			attached++
 		}
 		if len(seqs) > 0 {
@@ -137,5 +138,5 @@ func (h *Home) appendHeld(f []byte, consumers []*consumer, kept []peer.Unacked) 
 		holders++
 	}
 	f = append(fields.AppendUint(f, uint64(attached)), attach...)
-	return append(fields.AppendUint(f, uint64(holders)), holds...), unread, slices.Concat(served, timeouts, latest, senders)
+	return append(fields.AppendUint(f, uint64(holders)), holds...), unread, slices.Concat(served, timeouts, latest, senders, lapsed)
 }

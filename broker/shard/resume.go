@@ -242,13 +242,16 @@ func readServed(p *fields.Reader, consumers []peer.Attachment) {
 	}
 }
 
-// readLatest reads the latest deliveries of these consumers. An older build sends only their seqs, or nothing.
+// readLatest reads the latest deliveries of these consumers. An older build leaves out the later lists.
 func readLatest(p *fields.Reader, consumers []peer.Attachment) {
 	for i := 0; i < len(consumers) && p.More(); i++ {
 		consumers[i].Latest.Seq = mq.Seq(p.Uint())
 	}
 	for i := 0; i < len(consumers) && p.More(); i++ {
 		consumers[i].Latest.Arrived, consumers[i].Latest.Term = p.Uint(), p.Uint()
+	}
+	for i := 0; i < len(consumers) && p.More(); i++ {
+		consumers[i].Latest.Lapsed = p.Bool()
 	}
 }
 
