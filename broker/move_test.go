@@ -358,3 +358,24 @@ func TestACopyThatNobodyTakesEnds(t *testing.T) {
 		}
 	})
 }
+
+// The message is in one of its two queues, so it waits for room in the other.
+func TestAMoveOfAMessageThatWaitsForRoomEnds(t *testing.T) {
+	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
+		s := h.nodes[0].open(t)
+		s.mustChange(t,
+			mq.ExchangeDeclare{Name: "both", Type: "fanout"},
+			mq.QueueDeclare{Name: "from", Durable: true},
+			mq.QueueDeclare{Name: "open", Durable: true},
+			mq.QueueDeclare{Name: "full", Durable: true, Args: args("x-max-length", int32(0), "x-overflow", "reject-publish")},
+			mq.QueueBind{Queue: "open", Exchange: "both"}, mq.QueueBind{Queue: "full", Exchange: "both"})
+		s.publishTo(t, "", "from", "m", -1)
+		for attempt := range 2 {
+			began := time.Now()
+			p := h.nodes[1].moved(t, "from", move.Order{Seqs: []mq.Seq{1}, To: browse.Destination{Exchange: "both"}})
+			if took := time.Since(began); p.Stayed != 1 || took > time.Second {
+				t.Errorf("attempt %d took %v, and %d messages stay: %s", attempt, took, p.Stayed, p.Reason)
+			}
+		}
+	})
+}

@@ -40,6 +40,9 @@ type Letter struct {
 	parcel route.Parcel // while in flight; once it is sent, only its targets
 }
 
+// Blocked reports whether the Shard has been told that the letter waits for its destination.
+func (x *Letter) Blocked() bool { return x.blocked }
+
 // Outcome is how a handover ends.
 type Outcome uint8
 

@@ -119,6 +119,9 @@ func (s *Replica) withdraw(q *ledQueue, ask *moveAsk, deletes bool) (free []mq.S
 		case q.d.Held(seq) && !leaves:
 			ask.set(i, peer.MessageHeld)
 			continue
+		case leaves && x.Blocked(): // the courier reports that only once
+			ask.set(i, peer.MessageWaits)
+			continue
 		case !leaves:
 			q.d.Withdraw(seq)
 			free = append(free, seq)
