@@ -379,3 +379,18 @@ func TestAMoveOfAMessageThatWaitsForRoomEnds(t *testing.T) {
 		}
 	})
 }
+
+func TestAMessageThatAMoveLeavesInItsQueueKeepsItsRetryDelay(t *testing.T) {
+	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
+		s, in := h.nodes[0].open(t), newInbox()
+		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-delayed-retry-type", "all", "x-delayed-retry-min", int32(10_000))})
+		s.publishTo(t, "", "q", "m", -1)
+		s.settle(t, mq.Fail, s.mustGet(t, "q"))
+		s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
+		wantMoved(t, h.nodes[1].moved(t, "q", move.Order{To: browse.Destination{Queue: "missing"}}), move.Failed, 0, 1)
+		pass(9 * time.Second)
+		wantDelivered(t, in)
+		pass(2 * time.Second)
+		wantDelivered(t, in, "m")
+	})
+}

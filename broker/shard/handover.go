@@ -94,7 +94,7 @@ func (l *lead) staged(s *Replica, h *queue.Staged) {
 	q := l.queues[h.Queue]
 	switch {
 	case h.Stage == queue.Abandon:
-		l.stayed(h.Queue, h.Seq)
+		l.stayed(s, h.Queue, h.Seq)
 	case h.Stage != queue.Rejected:
 	case q != nil:
 		s.rejected(q, h.Seq)

@@ -162,10 +162,10 @@ func (s *Replica) copyMessages(q *ledQueue, ask *moveAsk, to *browse.Destination
 }
 
 // moving hears, below feature level 9, that a message leaves for another queue, or stays after all.
-func (l *lead) moving(m *queue.Moving) {
+func (l *lead) moving(s *Replica, m *queue.Moving) {
 	if m.To == nil {
 		l.courier.Settled(m.Queue, m.Seq, m.Seq)
-		l.stayed(m.Queue, m.Seq)
+		l.stayed(s, m.Queue, m.Seq)
 	} else if q := l.queues[m.Queue]; q != nil { // or goOnMoving finds it
 		l.courier.Send(q.id, loggedAddress(q, m), []mq.Seq{m.Seq}, false)
 	}
@@ -211,9 +211,13 @@ func (s *Replica) stays(x *handover.Letter, how handover.Outcome) {
 }
 
 // stayed hears that stays is committed.
-func (l *lead) stayed(id mq.QueueID, seq mq.Seq) {
+func (l *lead) stayed(s *Replica, id mq.QueueID, seq mq.Seq) {
 	if q := l.queues[id]; q != nil {
-		q.d.Keep(seq)
+		if st := s.state.Queue(id); st != nil && st.Due(seq) > s.nowMs() {
+			q.wait(seq, st.Due(seq))
+		} else {
+			q.d.Keep(seq)
+		}
 		l.touch(q)
 	}
 	at := place{id, seq}

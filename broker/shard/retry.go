@@ -43,7 +43,7 @@ func (l *lead) cameAndGo(s *Replica, fx *queue.Effects) {
 		l.restored(s, &fx.Restored[i])
 	}
 	for i := range fx.Moving {
-		l.moving(&fx.Moving[i])
+		l.moving(s, &fx.Moving[i])
 	}
 	for i := range fx.Regrouped {
 		l.regrouped(s, &fx.Regrouped[i])
