@@ -1,6 +1,7 @@
 package management
 
 import (
+	"cmp"
 	"crypto/aes"
 	"crypto/cipher"
 	"crypto/hmac"
@@ -24,6 +25,8 @@ type kept struct {
 	User     string `json:",omitempty"` // of a token there is none
 	Password string
 	Until    int64 // the Unix time at which the session ends
+	// Timeout is the configured one under which the session began. With one, Until never moves.
+	Timeout time.Duration `json:",omitempty"`
 	// Renewal gets another token, from the Unix time RenewAt on.
 	Renewal string `json:",omitempty"`
 	RenewAt int64  `json:",omitempty"`
@@ -37,7 +40,10 @@ const (
 
 // keep gives a user a session that holds k.
 func (s *Server) keep(w http.ResponseWriter, r *http.Request, key string, k kept, user *mq.User) {
-	k.Until = time.Now().Add(sessionLife).Unix()
+	if k.Timeout == 0 {
+		k.Timeout = s.source.Restrictions().SessionTimeout
+		k.Until = time.Now().Add(cmp.Or(k.Timeout, sessionLife)).Unix()
+	}
 	if user.Rights != nil && k.Renewal != "" {
 		ends := user.Rights.Until()
 		k.RenewAt = ends.Add(-min(renewBefore, time.Until(ends)/3)).Unix()
@@ -75,11 +81,11 @@ func (s *Server) byKept(w http.ResponseWriter, r *http.Request) (o *operator, fo
 		return nil, false
 	}
 	left := time.Until(time.Unix(k.Until, 0))
-	if left <= 0 {
+	if rules := s.source.Restrictions(); left <= 0 || k.Timeout != rules.SessionTimeout || k.User != "" && rules.NoPasswords {
 		return nil, false
 	}
 	renewed := s.renew(r, &k)
-	if o = s.check(w, r, k.User, k.Password); o != nil && (renewed || left < sessionLife-sessionAgeMax) {
+	if o = s.check(w, r, k.User, k.Password); o != nil && (renewed || k.Timeout == 0 && left < sessionLife-sessionAgeMax) {
 		s.keep(w, r, key, k, &o.User)
 	}
 	return o, true
@@ -123,7 +129,7 @@ func (s *Server) setSession(w http.ResponseWriter, r *http.Request, values ...st
 	for i := range partsMax {
 		name := s.sessionName(i)
 		if i < len(values) && values[i] != "" {
-			http.SetCookie(w, sessionCookie(r, name, values[i], int(sessionLife.Seconds())))
+			http.SetCookie(w, sessionCookie(r, name, values[i], int(cmp.Or(s.source.Restrictions().SessionTimeout, sessionLife).Seconds())))
 		} else if _, err := r.Cookie(name); err == nil {
 			http.SetCookie(w, sessionCookie(r, name, "", -1))
 		}
@@ -153,6 +159,6 @@ func (s *Server) sessionName(part int) string {
 func sessionCookie(r *http.Request, name, value string, seconds int) *http.Cookie {
 	return &http.Cookie{
 		Name: name, Value: value, MaxAge: seconds,
-		Path: "/", HttpOnly: true, Secure: r.TLS != nil, SameSite: http.SameSiteStrictMode,
+		Path: "/", HttpOnly: true, Secure: usesHTTPS(r), SameSite: http.SameSiteStrictMode,
 	}
 }

@@ -42,7 +42,7 @@ func (s *Server) forOperators(serve func(http.ResponseWriter, *http.Request, *op
 			challenge(w, r, "Not management user")
 			return
 		}
-		serve(w, r, o)
+		serve(w, r.WithContext(context.WithValue(r.Context(), byUser{}, true)), o)
 	}
 }
 
@@ -101,6 +101,9 @@ func isRefusal(err error) bool {
 // whose is the user who sends a request. If there is none, it answers the request, and nil.
 func (s *Server) whose(w http.ResponseWriter, r *http.Request) *operator {
 	if user, password, ok := r.BasicAuth(); ok {
+		if s.refusesPasswords(w, r, user) {
+			return nil
+		}
 		return s.byPassword(w, r, user, password)
 	}
 	if scheme, token, ok := strings.Cut(r.Header.Get("Authorization"), " "); ok && strings.EqualFold(scheme, "Bearer") { // in any case (RFC 9110, section 11.1)
@@ -127,6 +130,17 @@ func (s *Server) whose(w http.ResponseWriter, r *http.Request) *operator {
 	}
 	challenge(w, r, "Login failed")
 	return nil
+}
+
+// refusesPasswords answers a login by a name and a password if those are turned off.
+func (s *Server) refusesPasswords(w http.ResponseWriter, r *http.Request, user string) bool {
+	if !s.source.Restrictions().NoPasswords {
+		return false
+	}
+	const why = "passwords are not accepted over HTTP (management.disable_basic_auth)"
+	s.refused(r, user, why)
+	writeError(w, http.StatusUnauthorized, "not_authorized", why)
+	return true
 }
 
 // byCertificate is the user whom the client's certificate names. If there is none, it answers the
@@ -209,7 +223,7 @@ func whyNot(err error) string {
 	return err.Error()
 }
 
-// pageHeader is what the page sends with its requests.
+// pageHeader is what the page sends with its requests. Its value is the scheme of the page's address.
 const pageHeader = "Warren-Page"
 
 // challenge asks for another name and password. The page has a form of its own for them: a

@@ -25,27 +25,64 @@ const scrapesMax = 4
 
 // RunMetrics serves the metrics and the health checks alone on ln until ctx ends, and closes ln.
 func RunMetrics(ctx context.Context, ln Port, source Source, version string, log *slog.Logger) error {
+	return serve(ctx, ln, metricsHandler(source, version, log), writeTimeout, log)
+}
+
+func metricsHandler(source Source, version string, log *slog.Logger) http.Handler {
 	mux := http.NewServeMux()
 	serveHealth(mux, source)
-	serveMetrics(mux, source, version)
-	return serve(ctx, ln, mux, writeTimeout, log)
+	logins := &Server{source: source, log: log}
+	serveMetrics(mux, logins.forMetrics(false), source, version)
+	return mux
+}
+
+// forMetrics returns the check of each scrape on the management port, or on the metrics port. Where a
+// login is configured, a password counts even if the API takes none, as in RabbitMQ.
+func (s *Server) forMetrics(managementPort bool) func(http.Handler) http.HandlerFunc {
+	return func(h http.Handler) http.HandlerFunc {
+		return func(w http.ResponseWriter, r *http.Request) {
+			rules := s.source.Restrictions()
+			if isPublic(r) {
+				http.NotFound(w, r)
+			} else if login := rules.MetricsLogin || managementPort && rules.ManagementMetricsLogin; !login || s.isMonitor(w, r) {
+				h.ServeHTTP(w, r)
+			}
+		}
+	}
+}
+
+// isMonitor reports whether the sender of a request may see all metrics. If not, it answers the request.
+func (s *Server) isMonitor(w http.ResponseWriter, r *http.Request) bool {
+	var o *operator
+	if user, password, ok := r.BasicAuth(); ok {
+		o = s.byPassword(w, r, user, password)
+	} else {
+		o = s.whose(w, r)
+	}
+	if o != nil && !o.Has("monitoring") && !o.Has("administrator") {
+		s.refused(r, o.Name, "metrics need the tag monitoring or administrator")
+		challenge(w, r, "Not monitor user")
+		return false
+	}
+	return o != nil
 }
 
 // serveMetrics has metrics at RabbitMQ's four addresses. The registries of the last three are
 // built on first use: most nodes are never asked for them.
-func serveMetrics(mux *http.ServeMux, source Source, version string) {
+func serveMetrics(mux *http.ServeMux, check func(http.Handler) http.HandlerFunc, source Source, version string) {
+	handle := func(path string, h http.HandlerFunc) { mux.Handle("GET "+path, check(h)) }
 	all := registry(source, version, "aggregated")
-	mux.Handle("GET /metrics", promhttp.HandlerFor(all, promhttp.HandlerOpts{MaxRequestsInFlight: scrapesMax, Timeout: writeTimeout / 2}))
+	handle("/metrics", promhttp.HandlerFor(all, promhttp.HandlerOpts{MaxRequestsInFlight: scrapesMax, Timeout: writeTimeout / 2}).ServeHTTP)
 	places := make(chan struct{}, scrapesMax)
 	perObject := sync.OnceValue(func() *prometheus.Registry { return registry(source, version, "per-object") })
-	mux.HandleFunc("GET /metrics/per-object", scrape(places, func(w io.Writer, _ *http.Request) error {
+	handle("/metrics/per-object", scrape(places, func(w io.Writer, _ *http.Request) error {
 		if err := writeFamilies(w, perObject(), func(name string) bool { return !isSum(name) }); err != nil {
 			return err
 		}
 		return objects.WriteAll(w, source)
 	}))
 	detailed := nodeRegistry(source, version, "detailed")
-	mux.HandleFunc("GET /metrics/detailed", func(w http.ResponseWriter, r *http.Request) {
+	handle("/metrics/detailed", func(w http.ResponseWriter, r *http.Request) {
 		q, err := objects.ParseQuery(r.URL.Query())
 		if err != nil {
 			http.Error(w, err.Error(), http.StatusBadRequest)
@@ -59,7 +96,7 @@ func serveMetrics(mux *http.ServeMux, source Source, version string) {
 		})(w, r)
 	})
 	memory := nodeRegistry(source, version, "memory-breakdown")
-	mux.HandleFunc("GET /metrics/memory-breakdown", scrape(places, func(w io.Writer, _ *http.Request) error {
+	handle("/metrics/memory-breakdown", scrape(places, func(w io.Writer, _ *http.Request) error {
 		f := source.OwnFigures()
 		writeMemory(w, &f)
 		return writeFamilies(w, memory(), isAboutNode)

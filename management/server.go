@@ -49,6 +49,7 @@ type Server struct {
 
 // NewServer returns a Server of what source says. version is Warren's.
 func NewServer(source Source, version string, log *slog.Logger) *Server {
+	source = restricted{source}
 	s := &Server{source: source, log: log, status: make(chan struct{}, statusRequestsMax), control: make(chan struct{}, controlRequestsMax), backups: make(chan struct{}, backupsMax)}
 	mux := http.NewServeMux()
 	ui := page.NewHandler()
@@ -66,10 +67,10 @@ func NewServer(source Source, version string, log *slog.Logger) *Server {
 	mux.HandleFunc("GET "+signedInPath, s.serveSignedIn)
 	resources := resource.NewHandler(source, s.forAPI, &s.bodies, log)
 	mux.Handle("/api/", resources)
-	serveMetrics(mux, source, version)
+	serveMetrics(mux, s.forMetrics(true), source, version)
 	// A browser sends the password that it knows, and the session, with requests that a page
 	// of others makes. That of another port of this host counts as one.
-	s.handler = http.NewCrossOriginProtection().Handler(withEmptyNames(mux, resources))
+	s.handler = s.withHeaders(http.NewCrossOriginProtection().Handler(withEmptyNames(mux, resources)))
 	return s
 }
 
@@ -148,10 +149,10 @@ Operators use "warren ctl", which has rabbitmqctl's commands.
 	}
 }
 
-// serveStatus answers with the cluster's status. It names queues and nodes, so
-// until there are users on this side it is for this machine only.
+// serveStatus answers with the cluster's status. It names queues and nodes without a login, so
+// it is for this machine only, and not for the clients of a proxy on it.
 func (s *Server) serveStatus(w http.ResponseWriter, r *http.Request) {
-	if !from(r).Loopback {
+	if !from(r).Loopback || isForwarded(r) {
 		writeHealth(w, http.StatusForbidden, "failed", "the status is served to this machine only")
 		return
 	}
@@ -185,7 +186,7 @@ func (s *Server) serveStatus(w http.ResponseWriter, r *http.Request) {
 // from says where a client is.
 func from(r *http.Request) (c mq.Credentials) {
 	c.Address, _, _ = net.SplitHostPort(r.RemoteAddr)
-	c.Loopback = net.ParseIP(c.Address).IsLoopback()
+	c.Loopback = net.ParseIP(c.Address).IsLoopback() && !isPublic(r)
 	return c
 }
 

@@ -1,6 +1,7 @@
 package management
 
 import (
+	"cmp"
 	"context"
 	"crypto/hmac"
 	"crypto/rand"
@@ -33,7 +34,7 @@ import (
 const sessionPath = "/api/warren/session"
 
 const (
-	// sessionLife is how long a session lasts from its last use on, as in RabbitMQ.
+	// sessionLife is how long a session lasts from its last use on, unless a timeout is configured.
 	sessionLife = 8 * time.Hour
 	// sessionAgeMax is how old a cookie gets before its user is given another.
 	sessionAgeMax    = time.Hour
@@ -52,6 +53,9 @@ func (s *Server) serveLogin(w http.ResponseWriter, r *http.Request) {
 	}
 	if in := s.source.SignIn(); in != nil && !in.Passwords() {
 		writeError(w, http.StatusUnauthorized, "not_authorized", "operators log in at the provider (management.oauth_disable_basic_auth)")
+		return
+	}
+	if s.refusesPasswords(w, r, who.Username) {
 		return
 	}
 	o := s.byPassword(w, r, who.Username, who.Password)
@@ -106,18 +110,23 @@ func (s *Server) sessionKey(ctx context.Context) (string, error) {
 }
 
 func (s *Server) giveSession(w http.ResponseWriter, r *http.Request, key string, u mq.User) {
+	timeout := s.source.Restrictions().SessionTimeout
 	var flags byte
 	if from(r).Loopback {
 		flags = sessionIsLocal
 	}
-	said := append([]byte{flags}, binary.BigEndian.AppendUint64(nil, uint64(time.Now().Add(sessionLife).Unix()))...)
+	said := append([]byte{flags}, binary.BigEndian.AppendUint64(nil, uint64(time.Now().Add(cmp.Or(timeout, sessionLife)).Unix()))...)
 	said = append(said, u.Name...)
-	s.setSession(w, r, base64.RawURLEncoding.EncodeToString(append(said, sessionMAC(key, u.Hash, said)...)))
+	s.setSession(w, r, base64.RawURLEncoding.EncodeToString(append(said, sessionMAC(key, u.Hash, timeout, said)...)))
 }
 
-func sessionMAC(key, hash string, said []byte) []byte {
+// sessionMAC covers a configured timeout, so that a session which began under another one ends.
+func sessionMAC(key, hash string, timeout time.Duration, said []byte) []byte {
 	ofUser := hmac.New(sha256.New, []byte(key))
 	ofUser.Write([]byte(hash))
+	if timeout > 0 {
+		ofUser.Write([]byte(" " + timeout.String()))
+	}
 	m := hmac.New(sha256.New, ofUser.Sum(nil))
 	m.Write(said)
 	return m.Sum(nil)
@@ -127,7 +136,8 @@ func sessionMAC(key, hash string, said []byte) []byte {
 func (s *Server) bySession(now meta.Current, w http.ResponseWriter, r *http.Request) *operator {
 	v := now.View()
 	key, ok := v.Setting(meta.SessionKey)
-	if !ok || !s.source.OwnUsers() {
+	rules := s.source.Restrictions()
+	if !ok || !s.source.OwnUsers() || rules.NoPasswords {
 		return nil
 	}
 	c, err := r.Cookie(s.sessionName(0))
@@ -145,7 +155,7 @@ func (s *Server) bySession(now meta.Current, w http.ResponseWriter, r *http.Requ
 	}
 	user := mq.User{Name: u.Name, Tags: u.Tags}
 	for _, p := range v.Passwords(u, time.Now().UnixMilli()) {
-		if p.Hash != "" && hmac.Equal(mac, sessionMAC(key, p.Hash, said)) {
+		if p.Hash != "" && hmac.Equal(mac, sessionMAC(key, p.Hash, rules.SessionTimeout, said)) {
 			user.Hash = p.Hash
 		}
 	}
@@ -157,7 +167,7 @@ func (s *Server) bySession(now meta.Current, w http.ResponseWriter, r *http.Requ
 	if left <= 0 || said[0] == sessionIsLocal && !from(r).Loopback {
 		return nil
 	}
-	if left < sessionLife-sessionAgeMax {
+	if rules.SessionTimeout == 0 && left < sessionLife-sessionAgeMax {
 		s.giveSession(w, r, key, user)
 	}
 	return &operator{User: user}

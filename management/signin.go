@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"net/http"
 	"net/url"
+	"strings"
 	"time"
 
 	"warren/fsm/meta"
@@ -30,6 +31,14 @@ type begun struct {
 	Place              string // of the page, to go on there
 }
 
+// ofPage is r as if the page had sent it: a browser that follows a redirect does not say its scheme.
+func (b *begun) ofPage(r *http.Request) *http.Request {
+	scheme, _, _ := strings.Cut(b.Back, "//")
+	r = r.Clone(r.Context())
+	r.Header.Set(pageHeader, scheme)
+	return r
+}
+
 func (s *Server) signInCookie(r *http.Request, value string, seconds int) *http.Cookie {
 	c := sessionCookie(r, s.sessionName(0)+"-begun", value, seconds)
 	c.SameSite = http.SameSiteLaxMode // the other page sends the browser back
@@ -39,7 +48,8 @@ func (s *Server) signInCookie(r *http.Request, value string, seconds int) *http.
 // serveWays tells the page how one may log in.
 func (s *Server) serveWays(w http.ResponseWriter, _ *http.Request) {
 	in := s.source.SignIn()
-	writeJSON(w, http.StatusOK, map[string]bool{"provider": in != nil, "password": in == nil || in.Passwords()})
+	passwords := (in == nil || in.Passwords()) && !s.source.Restrictions().NoPasswords
+	writeJSON(w, http.StatusOK, map[string]bool{"provider": in != nil, "password": passwords})
 }
 
 // serveSignIn sends the browser to the page where its user logs in. It says what address it has
@@ -63,7 +73,7 @@ func (s *Server) serveSignIn(w http.ResponseWriter, r *http.Request) {
 		s.notSignedIn(w, r, err)
 		return
 	}
-	http.SetCookie(w, s.signInCookie(r, seal(key, b), int(signInTimeout.Seconds())))
+	http.SetCookie(w, s.signInCookie(b.ofPage(r), seal(key, b), int(signInTimeout.Seconds())))
 	redirect(w, r, address)
 }
 
@@ -106,7 +116,7 @@ func (s *Server) serveSignedIn(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	s.loggedIn(r, user.Name)
-	s.keep(w, r, key, k, &user)
+	s.keep(w, b.ofPage(r), key, k, &user)
 	redirect(w, r, "/#"+b.Place)
 }
 

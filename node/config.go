@@ -19,6 +19,7 @@ import (
 	"warren/cluster/port"
 	"warren/fsm/meta"
 	"warren/internal/tuning"
+	"warren/management/api"
 	"warren/management/definitions"
 	"warren/node/certificate"
 	"warren/node/groups"
@@ -44,6 +45,11 @@ type Config struct {
 	// HTTPListen is where health checks, metrics and the HTTP API are served.
 	// Empty serves none. Default: :15672.
 	HTTPListen string
+	// PublicHTTPListen serves the page and the HTTP API without the metrics, for a proxy to
+	// publish. Default: empty, none.
+	PublicHTTPListen string
+	// Restrictions narrow what is allowed over HTTP. Default: none.
+	Restrictions api.Restrictions
 	// MetricsListen serves the metrics alone, without the rest of HTTPListen. A port that
 	// is taken is done without. Empty serves none there. Default: :15692.
 	MetricsListen string

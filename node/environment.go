@@ -94,6 +94,7 @@ func (c *Config) settings(hide func(secret string) string) []api.Setting {
 	}
 	out = append(out, c.clientEnvironment()...)
 	out = append(out, c.tlsEnvironment()...)
+	out = append(out, c.httpEnvironment()...)
 	out = append(out, c.loginEnvironment(hide)...)
 	for _, tag := range c.DefaultUserTags {
 		out = append(out, api.Setting{Key: "default_user_tags." + tag, Value: "true"})
@@ -128,6 +129,28 @@ func (c *Config) clientEnvironment() (out []api.Setting) {
 		say("tcp_listen_options.recbuf", strconv.Itoa(n))
 	}
 	return out
+}
+
+// Restrictions narrow what this node allows over HTTP.
+func (n *Node) Restrictions() api.Restrictions { return n.now.Load().Restrictions }
+
+// httpEnvironment shows the public port and the restrictions that are set.
+func (c *Config) httpEnvironment() []api.Setting {
+	l := &settingsList{}
+	l.say("management.public.listen", c.PublicHTTPListen)
+	switches, headers := c.Restrictions.Switches(), api.HeaderKeys()
+	for _, key := range slices.Sorted(maps.Keys(switches)) {
+		if *switches[key] {
+			l.say(key, "true")
+		}
+	}
+	if timeout := c.Restrictions.SessionTimeout; timeout > 0 {
+		l.say("management.login_session_timeout", whole(uint64(timeout.Minutes())))
+	}
+	for _, key := range slices.Sorted(maps.Keys(headers)) {
+		l.say(key, c.Restrictions.Headers[headers[key]])
+	}
+	return l.all
 }
 
 // tlsEnvironment shows what is served over TLS, and who logs in with a certificate.
@@ -355,6 +378,9 @@ func tokenSettings(o *oauth.Options, hide func(string) string) []api.Setting {
 		l.say("default_key", p.DefaultKey)
 		l.sayEach("algorithms", p.Algorithms)
 		l.say("https.cacertfile", p.CAFile)
+		if p.Depth != nil {
+			l.say("https.depth", strconv.Itoa(*p.Depth))
+		}
 		if p.Unverified {
 			l.say("https.peer_verification", "verify_none")
 		}

@@ -221,16 +221,19 @@ func (n *Node) run(ctx context.Context, ports *listener.Set) error {
 	defer work.Wait()
 	defer stopWeb()
 	defer n.closeCluster()
+	s := management.NewServer(n, Version, n.slog)
 	if http := ports.For(listener.HTTP); len(http) > 0 {
 		closeControl, err := n.openControl(http[0].Addr())
 		if err != nil {
 			return err
 		}
 		defer closeControl()
-		s := management.NewServer(n, Version, n.slog)
 		for _, l := range http {
 			work.Go(func() { n.noted("http", s.Run(web, l)) })
 		}
+	}
+	for _, l := range ports.For(listener.PublicHTTP) {
+		work.Go(func() { n.noted("public http", s.RunPublic(web, l)) })
 	}
 	for _, l := range ports.For(listener.Metrics) {
 		work.Go(func() { n.noted("metrics", management.RunMetrics(web, l, n, Version, n.slog)) })

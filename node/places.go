@@ -23,6 +23,7 @@ func (c *Config) places() (all []listener.Place) {
 	}
 	add(listener.HTTP, c.HTTPListen, nil)
 	add(listener.HTTP, c.HTTPTLS.Listen, &c.HTTPTLS.Options)
+	add(listener.PublicHTTP, c.PublicHTTPListen, nil)
 	add(listener.Profiles, c.PprofListen, nil)
 	add(listener.AMQP, c.AMQPListen, nil)
 	add(listener.AMQP, c.AMQPTLS.Listen, &c.AMQPTLS.Options)

@@ -41,7 +41,7 @@ func (c *Config) take(next *Config) {
 	c.MemoryHighWatermark, c.MemoryHighWatermarkBytes = next.MemoryHighWatermark, next.MemoryHighWatermarkBytes
 	c.DiskFreeLimitBytes, c.DiskFreeLimitMemory = next.DiskFreeLimitBytes, next.DiskFreeLimitMemory
 
-	c.Passwords = next.Passwords
+	c.Passwords, c.Restrictions = next.Passwords, next.Restrictions
 	c.LoopbackUsers, c.ConsumerTimeoutMs = next.LoopbackUsers, next.ConsumerTimeoutMs
 	c.ConnectionMax, c.NodeChannelMax = next.ConnectionMax, next.NodeChannelMax
 	c.AddressConnectionMax, c.ConnectionRate = next.AddressConnectionMax, next.ConnectionRate

@@ -68,6 +68,8 @@ type Provider struct {
 	Algorithms []string
 	// CAFile vouches for the certificate of its HTTPS. Default: the system's authorities.
 	CAFile string
+	// Depth is how many certificates may stand between that one and its authority's. Nil is any number.
+	Depth *int
 	// Unverified takes any certificate.
 	Unverified bool
 }

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 
 	"warren/internal/textfile"
 )
@@ -24,6 +25,9 @@ type web struct{ client *http.Client }
 func newWeb(p *Provider) (*web, error) {
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	transport.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: p.Unverified}
+	if p.Depth != nil && !p.Unverified {
+		transport.TLSClientConfig.VerifyConnection = func(s tls.ConnectionState) error { return checkDepth(s.VerifiedChains, *p.Depth) }
+	}
 	if p.CAFile != "" {
 		b, err := textfile.Read(p.CAFile, answerBytesMax)
 		if err != nil {
@@ -40,6 +44,14 @@ func newWeb(p *Provider) (*web, error) {
 		}
 		return checkAddress(r.URL.String())
 	}}}, nil
+}
+
+// checkDepth refuses a certificate that has more than depth intermediate ones in each of its chains.
+func checkDepth(chains [][]*x509.Certificate, depth int) error {
+	if slices.ContainsFunc(chains, func(chain []*x509.Certificate) bool { return len(chain)-2 <= depth }) {
+		return nil
+	}
+	return fmt.Errorf("the provider's certificate has more than %d intermediate certificates (https.depth)", depth)
 }
 
 // discovery is what a provider tells of itself (OpenID Connect Discovery 1.0, section 3).

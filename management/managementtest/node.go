@@ -38,6 +38,8 @@ type Node struct {
 	Led          []api.LedQueue
 	Closed       []string // names and reasons of connections, as they were closed
 
+	Restricted api.Restrictions
+
 	Provider api.SignIn // of SignIn
 	Secret   string
 	State    *meta.State // of View; made at its first use
@@ -394,3 +396,6 @@ func (n *Node) TakeDelayed(_ context.Context, x *meta.Exchange, position uint64,
 	n.Deeds = append(n.Deeds, fmt.Sprintf("take %d of %s, send %t", position, x.Name, send))
 	return position == 3, nil
 }
+
+// Restrictions returns Restricted.
+func (n *Node) Restrictions() api.Restrictions { return n.Restricted }

@@ -107,6 +107,9 @@ func (q *request) uploaded() ([]byte, error) {
 			return nil, badRequest("the form has no field named file")
 		}
 		if part.FormName() == "file" {
+			if q.node.Restrictions().JSONExtension && !strings.HasSuffix(strings.ToLower(part.FileName()), ".json") {
+				return nil, badRequest("the name of the file must end in .json (management.definitions.require_json_extension)")
+			}
 			return q.read(part, budget.File)
 		}
 	}

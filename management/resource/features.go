@@ -68,9 +68,9 @@ func (f deprecatedFeature) object() object {
 func replicas() []route {
 	return []route{
 		{"GET /api/queues/quorum/{vhost}/{queue}/status", operators, quorumStatus},
-		{"POST /api/queues/quorum/{vhost}/{queue}/replicas/add", administrator, replicate(true)},
-		{"DELETE /api/queues/quorum/{vhost}/{queue}/replicas/delete", administrator, replicate(false)},
-		{"POST /api/queues/quorum/replicas/on/{node}/grow", administrator, func(q *request) (any, error) {
+		{"POST /api/queues/quorum/{vhost}/{queue}/replicas/add", administrator, onReplicas(replicate(true))},
+		{"DELETE /api/queues/quorum/{vhost}/{queue}/replicas/delete", administrator, onReplicas(replicate(false))},
+		{"POST /api/queues/quorum/replicas/on/{node}/grow", administrator, onReplicas(func(q *request) (any, error) {
 			b, err := q.body()
 			if err != nil {
 				return nil, err
@@ -82,8 +82,8 @@ func replicas() []route {
 				return nil, b.Err()
 			}
 			return q.placed()
-		}},
-		{"DELETE /api/queues/quorum/replicas/on/{node}/shrink", administrator, (*request).placed},
+		})},
+		{"DELETE /api/queues/quorum/replicas/on/{node}/shrink", administrator, onReplicas((*request).placed)},
 		{"POST /api/rebalance/queues", administrator, func(q *request) (any, error) {
 			return nil, q.node.Rebalance(q.Context())
 		}},

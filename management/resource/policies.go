@@ -43,8 +43,8 @@ func policies() []route {
 		{"GET /api/operator-policies", operators, all(true)},
 		{"GET /api/operator-policies/{vhost}", operators, ofVHost(true)},
 		{"GET /api/operator-policies/{vhost}/{name}", operators, show(true)},
-		{"PUT /api/operator-policies/{vhost}/{name}", administrator, put(true)},
-		{"DELETE /api/operator-policies/{vhost}/{name}", administrator, remove(true)},
+		{"PUT /api/operator-policies/{vhost}/{name}", administrator, onOperatorPolicy(put(true))},
+		{"DELETE /api/operator-policies/{vhost}/{name}", administrator, onOperatorPolicy(remove(true))},
 	}
 }
 

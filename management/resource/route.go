@@ -31,6 +31,8 @@ type Node interface {
 	Session(ctx context.Context, user mq.User, vhost string) (api.Client, error)
 	// MayRead refuses a user who may not take messages from a queue, with an mq.Error.
 	MayRead(ctx context.Context, user mq.User, q *meta.Queue) error
+	// Restrictions narrow what the node allows over HTTP.
+	Restrictions() api.Restrictions
 	// Note hears of log-ins, of what operators may not do, and of what they did.
 	Note(e mq.Event)
 }

@@ -190,6 +190,9 @@ func deleteUsers(q *request) (any, error) {
 		return nil, err
 	}
 	for _, name := range names {
+		if IsProtected(q.view, name) { // skipped, as by RabbitMQ
+			continue
+		}
 		if _, err := q.node.Administer(q.ctx, meta.UserDelete{Name: name}); err != nil {
 			return nil, err
 		}

@@ -21,10 +21,11 @@ type Use string
 
 // The uses.
 const (
-	AMQP     Use = "AMQP"
-	HTTP     Use = "HTTP"
-	Metrics  Use = "metrics"
-	Profiles Use = "profiles"
+	AMQP       Use = "AMQP"
+	HTTP       Use = "HTTP"
+	PublicHTTP Use = "public HTTP"
+	Metrics    Use = "metrics"
+	Profiles   Use = "profiles"
 )
 
 // Place is an address to listen at.

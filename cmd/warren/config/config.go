@@ -68,11 +68,14 @@ func Load(flags *pflag.FlagSet, getenv func(string) string) (node.Config, error)
 	if path == "" {
 		path = getenv("WARREN_CONFIG")
 	}
-	var others formation
+	r := newConfigReader(&cfg, getenv)
 	if path != "" {
-		if others, err = readConfig(&cfg, path, getenv); err != nil {
+		if err := r.readConfig(path); err != nil {
 			return cfg, err
 		}
+	}
+	if err := r.applyLegacyListener(); err != nil {
+		return cfg, err
 	}
 	if err := applyEnv(&cfg, getenv); err != nil {
 		return cfg, err
@@ -86,7 +89,7 @@ func Load(flags *pflag.FlagSet, getenv func(string) string) (node.Config, error)
 			return cfg, fmt.Errorf("--%s: %w", s.flag, err)
 		}
 	}
-	others.apply(&cfg, thisHost(getenv))
+	r.formation.apply(&cfg, thisHost(getenv))
 	settleTLS(&cfg)
 	adviseOAuth(&cfg)
 	advisePasswords(&cfg)
@@ -96,7 +99,7 @@ func Load(flags *pflag.FlagSet, getenv func(string) string) (node.Config, error)
 			cfg.BootstrapExpect = 0
 		}
 	}
-	if err := errors.Join(checkBackends(&cfg), cfg.Validate()); err != nil {
+	if err := errors.Join(r.settleAccess(), cfg.Validate()); err != nil {
 		return cfg, fmt.Errorf("configuration: %w", err)
 	}
 	return cfg, nil

@@ -25,17 +25,18 @@ type configReader struct {
 	lists     map[string]*namedValues // what keys that end in any name have said so far
 	steps     []node.AuthStep         // those of auth_backends, also of backends that there are not
 	tagged    bool                    // a file has said something of default_user_tags
+	said      map[string]string       // the last value of each key
 	formation formation
 }
 
 func newConfigReader(to *node.Config, getenv func(string) string) *configReader {
-	return &configReader{to: to, getenv: getenv, lists: map[string]*namedValues{}}
+	return &configReader{to: to, getenv: getenv, lists: map[string]*namedValues{}, said: map[string]string{}}
 }
 
 // readConfig reads a configuration file, and after it those in the folder conf.d
 // beside one that is called rabbitmq.conf or warren.conf, which then need not be there; or
 // the .conf files of a folder, by name.
-func readConfig(c *node.Config, path string, getenv func(string) string) (formation, error) {
+func (r *configReader) readConfig(path string) error {
 	files, more := []string{path}, ""
 	if info, err := os.Stat(path); err == nil && info.IsDir() {
 		files, more = nil, path
@@ -50,23 +51,22 @@ func readConfig(c *node.Config, path string, getenv func(string) string) (format
 		files = append(files, found...)
 	}
 	if len(files) == 0 {
-		return formation{}, fmt.Errorf("read configuration: there is no .conf file in %s", path)
+		return fmt.Errorf("read configuration: there is no .conf file in %s", path)
 	}
-	r := newConfigReader(c, getenv)
 	for _, file := range files {
 		b, err := textfile.Read(file, configFileBytesMax)
 		if err != nil {
-			return formation{}, fmt.Errorf("read configuration: %w", err)
+			return fmt.Errorf("read configuration: %w", err)
 		}
 		text, err := textfile.Decode(b)
 		if err != nil {
 			text = string(b) // of another encoding, in comments most likely: values are taken as they are
 		}
 		if err := r.read(file, text); err != nil {
-			return formation{}, err
+			return err
 		}
 	}
-	return r.formation, nil
+	return nil
 }
 
 // read reads the dotted `key = value` form of RabbitMQ's configuration files: one
@@ -161,7 +161,8 @@ func parseLine(line string) (key, value string, err error) {
 }
 
 func (r *configReader) apply(key, value string) error {
-	for _, family := range []func(key, value string) (bool, error){r.listen, r.applyTLS, r.applyLogins, r.applyOAuth, r.applyDefault, r.formation.set} {
+	r.said[key] = value
+	for _, family := range []func(key, value string) (bool, error){checkRestriction, r.applyAccess, r.listen, r.applyTLS, r.applyLogins, r.applyOAuth, r.applyDefault, r.formation.set} {
 		if known, err := family(key, value); err != nil {
 			return fmt.Errorf("%s: %w", key, err)
 		} else if known {
@@ -225,10 +226,14 @@ func (r *configReader) listen(key, value string) (known bool, err error) {
 // nearestKey is the known key that takes the fewest edits to get to.
 func nearestKey(key string) string {
 	var all []string
-	for _, s := range settings() {
+	for _, s := range append(settings(), accessSettings()...) {
 		all = append(all, s.key)
 	}
-	for _, known := range meaningless {
+	patterns := slices.Clone(meaningless)
+	for _, r := range restrictions() {
+		patterns = append(patterns, strings.Fields(r.keys)...)
+	}
+	for _, known := range patterns {
 		if !strings.Contains(known, "*") {
 			all = append(all, known)
 		}

@@ -37,7 +37,7 @@ cluster_formation.classic_config.nodes.2 = rabbit@b.example
 	} {
 		c := node.Default()
 		c.ClusterListen, c.BootstrapExpect = "10.0.0.1:25700", expectUnsaid
-		r := configReader{to: &c, getenv: os.Getenv}
+		r := newConfigReader(&c, os.Getenv)
 		if err := r.read("f", tt.text); err != nil {
 			t.Fatal(err)
 		}

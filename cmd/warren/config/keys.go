@@ -115,6 +115,7 @@ func settingFor(key string) (setting, bool) {
 	if key == "definitions.local.path" || key == "management.load_definitions" { // a newer name, and the oldest
 		key = "load_definitions"
 	}
+	key = cmp.Or(map[string]string{"max_connections": "connection_max", "max_channels_per_connection": "channel_max"}[key], key) // newer names
 	for _, s := range settings() {
 		if s.key == key {
 			return s, true

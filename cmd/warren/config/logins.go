@@ -1,9 +1,12 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -18,7 +21,7 @@ var backends = []string{node.AuthInternal, node.AuthOAuth, node.AuthHTTP, node.A
 // says so.
 func (r *configReader) applyLogins(key, value string) (known bool, err error) {
 	if name, ok := strings.CutPrefix(key, "auth_backends."); ok {
-		return r.backend(name, value), nil
+		return true, r.backend(name, value)
 	}
 	for prefix, of := range outside {
 		if what, ok := strings.CutPrefix(key, prefix+"."); ok {
@@ -42,11 +45,14 @@ func (r *configReader) applyLogins(key, value string) (known bool, err error) {
 	return false, nil
 }
 
-// backend reads one of the backends that are asked in turn. It reports whether there is such a one: the
-// keys of others are told as having no meaning.
-func (r *configReader) backend(name, value string) (known bool) {
-	backend, known := backendOf(value)
+// backend reads one of the backends that are asked in turn, in the order of their numbers. A later line
+// may replace one that is not supported, so checkBackends refuses those.
+func (r *configReader) backend(name, value string) error {
+	backend, _ := backendOf(value)
 	name, half, _ := strings.Cut(name, ".")
+	if half != "" && half != "authn" && half != "authz" {
+		return fmt.Errorf("unknown key; the nearest known one is %q", "auth_backends."+name+"."+nearest(half, []string{"authn", "authz"}))
+	}
 	at := r.put("auth_backends", name, "")
 	for len(r.steps) <= at {
 		r.steps = append(r.steps, node.AuthStep{})
@@ -58,28 +64,51 @@ func (r *configReader) backend(name, value string) (known bool) {
 	if half != "authn" {
 		step.Authz = backend
 	}
-	// A step with one of each is for checkBackends to refuse.
-	r.to.AuthBackends = slices.DeleteFunc(slices.Clone(r.steps), func(s node.AuthStep) bool {
-		return !slices.Contains(backends, s.Authn) && !slices.Contains(backends, s.Authz)
-	})
-	return known
+	names := r.lists["auth_backends"].names
+	r.to.AuthBackends = nil
+	for _, name := range slices.SortedStableFunc(slices.Values(names), byNumber) {
+		r.to.AuthBackends = append(r.to.AuthBackends, r.steps[slices.Index(names, name)])
+	}
+	return nil
 }
 
-// checkBackends refuses a step of which another backend would do both halves, because there is none for
-// one of them.
+// byNumber orders the names of a list's entries. Those that are not numbers come last.
+func byNumber(a, b string) int {
+	number := func(name string) int {
+		if n, err := strconv.Atoi(name); err == nil {
+			return n
+		}
+		return math.MaxInt
+	}
+	return cmp.Compare(number(a), number(b))
+}
+
+// checkBackends refuses a backend that is not supported: without it, another one would decide.
 func checkBackends(c *node.Config) error {
 	for _, s := range c.AuthBackends {
-		for half, other := range map[string]string{s.Authn: s.Authz, s.Authz: s.Authn} {
-			if half != "" && !slices.Contains(backends, half) {
-				return fmt.Errorf("auth_backends: %q is none of %s, and %q would decide without it", half, strings.Join(backends, ", "), other)
+		for _, name := range []string{cmp.Or(s.Authn, s.Authz), cmp.Or(s.Authz, s.Authn)} {
+			if name == "internal_loopback" {
+				return errors.New("auth_backends: internal_loopback is not supported: use internal, and name each of its users in loopback_users")
+			}
+			if !slices.Contains(backends, name) {
+				return fmt.Errorf("auth_backends: %q is none of %s: correct the name, or remove the line if the other backends may decide without it", name, strings.Join(backends, ", "))
 			}
 		}
 	}
 	return nil
 }
 
-// backendOf takes a backend by its short name, or by that of RabbitMQ's module.
+// usesBackend reports whether a backend is asked, directly or through the cache.
+func usesBackend(c *node.Config, name string) bool {
+	in := func(s node.AuthStep) bool { return s.Authn == name || s.Authz == name }
+	return slices.ContainsFunc(c.AuthBackends, in) || in(c.CachedLogins.Backend)
+}
+
+// backendOf takes a backend by one of its short names, or by that of RabbitMQ's module.
 func backendOf(name string) (string, bool) {
+	if name == "oauth" {
+		return node.AuthOAuth, true
+	}
 	name = strings.TrimPrefix(name, "rabbit_auth_backend_")
 	return name, slices.Contains(backends, name)
 }
@@ -172,10 +201,6 @@ func (r *configReader) trust(to *certificate.Client, prefix, what, value string)
 		}
 	case "depth":
 		err = whole(func(_ *node.Config, n uint64) { to.Depth = int(n) }, 8)(r.to, value)
-	case "crl_check":
-		if value != "false" {
-			err = errors.New("lists of revoked certificates are not looked at here")
-		}
 	case "hostname_verification", "fail_if_no_peer_cert": // names are always compared, also with wildcards
 		unused(r.to, prefix+"."+what)
 	default:

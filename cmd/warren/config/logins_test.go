@@ -138,12 +138,12 @@ func TestWhatIsWrongWithLoginsIsSaid(t *testing.T) {
 func TestABackendThatThereIsNotLeavesNobodyElseToDecide(t *testing.T) {
 	const directory = "\nauth_ldap.servers.1 = h"
 	for text, want := range map[string]string{
-		"auth_backends.1.authn = ldap\nauth_backends.1.authz = rabbit_auth_backend_ip_range": `"ip_range" is none of internal, oauth2, http, ldap, cache, and "ldap" would decide without it`,
+		"auth_backends.1.authn = ldap\nauth_backends.1.authz = rabbit_auth_backend_ip_range": `"ip_range" is none of internal, oauth2, http, ldap, cache`,
 		"auth_backends.1.authn = amqp\nauth_backends.1.authz = ldap":                         `"amqp" is none of`,
 		"auth_backends.1 = ldap\nauth_backends.1.authz = ip_range":                           `"ip_range" is none of`,
-		"auth_backends.1 = ip_range":                                                         "",
-		"auth_backends.1.authn = amqp\nauth_backends.1.authz = ip_range":                     "",
-		"auth_backends.1 = ip_range\nauth_backends.2 = ldap":                                 "",
+		"auth_backends.1 = ip_range":                                                         `"ip_range" is none of`,
+		"auth_backends.1.authn = amqp\nauth_backends.1.authz = ip_range":                     `"amqp" is none of`,
+		"auth_backends.1 = ip_range\nauth_backends.2 = ldap":                                 `"ip_range" is none of`,
 		"auth_backends.1 = ip_range\nauth_backends.1 = ldap":                                 "",
 	} {
 		c := node.Default()
@@ -153,9 +153,6 @@ func TestABackendThatThereIsNotLeavesNobodyElseToDecide(t *testing.T) {
 		err := errors.Join(checkBackends(&c), c.Validate())
 		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", text, err, want)
-		}
-		if want == "" && len(c.Unused) == 0 {
-			t.Errorf("%s: nobody is told that ip_range has no meaning", text)
 		}
 	}
 }

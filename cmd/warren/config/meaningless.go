@@ -8,15 +8,23 @@ import (
 // meaningless are the keys of RabbitMQ's configuration files (4.3) that have no
 // meaning here: of what is done in another way, or of what there is not. A star
 // stands for one part of a key, and two at the end for all that follows.
+//
+// No key here restricts access: such a key is honoured, or it is in restrictions. A star is only for
+// a name that the operator chooses, or for a family in which no key restricts access to a port of this
+// node. Anywhere else it would hide a mistyped restriction.
 var meaningless = strings.Fields(`
 num_acceptors.ssl num_acceptors.tcp socket_writer.gc_threshold
-reverse_dns_lookups erlang.K tcp_listen_options.** ssl_allow_poodle_attack ssl_options
-ssl_handshake_timeout
+reverse_dns_lookups erlang.K ssl_allow_poodle_attack ssl_options
+ssl_handshake_timeout listeners.startup_delay
+tcp_listen_options.backlog tcp_listen_options.buffer tcp_listen_options.delay_send tcp_listen_options.dontroute
+tcp_listen_options.exit_on_close tcp_listen_options.fd tcp_listen_options.port tcp_listen_options.priority tcp_listen_options.tos
+tcp_listen_options.high_msgq_watermark tcp_listen_options.high_watermark tcp_listen_options.low_msgq_watermark
+tcp_listen_options.low_watermark tcp_listen_options.send_timeout tcp_listen_options.send_timeout_close
 definitions.import_backend definitions.skip_if_unchanged definitions.hashing.algorithm definitions.https.url definitions.tls.**
-metadata_store.khepri.** auth_backends.* auth_backends.*.authn auth_backends.*.authz
+metadata_store.khepri.**
 default_worker_pool_size
 default_policies.operator.** anonymous_login_user anonymous_login_pass
-consumer_max_per_channel ranch_connection_max
+consumer_max_per_channel ranch_connection_max channel_tx_message_max consumer_disconnected_timeout
 session_max_per_connection link_max_per_session max_message_size.** exchange_max
 vm_memory_high_watermark_paging_ratio memory_monitor_interval vm_memory_calculation_strategy total_memory_available_override_value
 cluster_partition_handling cluster_partition_handling.** delegate_count
@@ -29,19 +37,37 @@ log.dir log.console.stdio log.console.use_colors log.console.color_esc_seqs.* lo
 log.exchange log.exchange.** log.journald log.journald.** log.syslog log.syslog.**
 log.file.level log.file.rotation.* log.file.formatter log.file.formatter.**
 log.connection.** log.channel.** log.mirroring.** log.queue.** log.federation.** log.upgrade.** log.ra.** log.default.** log.prelaunch.**
-deprecated_features.permit.* net_ticktime distribution.listener.** sysmon_handler.**
+log.user.** log.summarize_process_state log.error_logger_format_depth
+deprecated_features.permit.* net_ticktime distribution.listener.port_range.min distribution.listener.port_range.max sysmon_handler.**
 raft.segment_max_entries raft.wal_max_size_bytes raft.wal_max_entries raft.wal_hibernate_after raft.wal_max_batch_size
-raft.snapshot_chunk_size raft.data_dir raft.adaptive_failure_detector.poll_interval
+raft.snapshot_chunk_size raft.data_dir raft.adaptive_failure_detector.*
 classic_queue.** quorum_queue.** stream.** runtime_parameters.limits.* message_interceptors.** amqp1_0.** amqp_client.**
-management.** prometheus.** mqtt.** stomp.** web_mqtt.** web_stomp.** web_stomp_examples.** web_mqtt_examples.**
-trust_store.** federation.** shovel.** tracing.** aws.**
+amqp10_client.** channel_interceptor.priorities.* credentials_obfuscation.* event_exchange.*
+mqtt.** stomp.** web_mqtt.** web_stomp.** web_stomp_examples.** web_mqtt_examples.**
+federation.** shovel.** tracing.** aws.**
 rabbitmqctl.** secure.**
+http_dispatch.access_log_dir management_agent.disable_metrics_collector management_agent.filter_aggregated_queue_metrics_pattern
+management.http_log_dir management.http.max_body_size management.delegate_count management.db_cache_multiplier
+management.path_prefix management.cors.allow_origins management.cors.allow_origins.* management.cors.max_age
+management.disable_stats management.enable_queue_totals management.rates_mode management.sample_retention_policies.*.*
+management.credential_encryption_secret
+management.tcp.max_connections management.tcp.compress management.tcp.idle_timeout management.tcp.inactivity_timeout
+management.tcp.request_timeout management.tcp.shutdown_timeout management.tcp.max_keepalive
+management.listener.ssl_opts management.listener.server.*
+management.oauth_response_type management.oauth_metadata_url management.oauth_initiated_logon_type management.oauth_resource_servers.*.**
+management.enable_uaa management.uaa_client_id management.uaa_client_secret management.uaa_location
+prometheus.return_per_object_metrics prometheus.path prometheus.filter_aggregated_queue_metrics_pattern
+prometheus.tcp.max_connections prometheus.tcp.compress prometheus.tcp.idle_timeout prometheus.tcp.inactivity_timeout
+prometheus.tcp.request_timeout prometheus.tcp.shutdown_timeout prometheus.tcp.max_keepalive
 `)
 
 // isMeaningless reports whether a key is one of those.
-func isMeaningless(key string) bool {
+func isMeaningless(key string) bool { return matches(meaningless, key) }
+
+// matches reports whether a key fits one of some patterns.
+func matches(patterns []string, key string) bool {
 	parts := strings.Split(key, ".")
-	return slices.ContainsFunc(meaningless, func(known string) bool { return fits(strings.Split(known, "."), parts) })
+	return slices.ContainsFunc(patterns, func(known string) bool { return fits(strings.Split(known, "."), parts) })
 }
 
 func fits(known, parts []string) bool {

@@ -63,11 +63,11 @@ var (
 	oauthKeys = strings.Fields(`resource_server_id scope_prefix additional_scopes_key verify_aud preferred_username_claims.1
 		scope_aliases.NAME default_oauth_provider resource_servers.NAME.id oauth_providers.NAME.issuer issuer jwks_uri jwks_url
 		discovery_endpoint_path discovery_endpoint_params.NAME signing_keys.ID default_key algorithms.1 https.cacertfile authorization_endpoint token_endpoint
-		https.peer_verification verify_issuer`)
+		https.peer_verification https.depth verify_issuer`)
 
 	idleOAuthKeys = strings.Fields(`resource_server_type opaque_token_signing_key introspection_endpoint introspection_client_id
-		introspection_client_secret introspection_client_auth_method proxy https.depth https.hostname_verification https.crl_check
-		https.fail_if_no_peer_cert end_session_endpoint discovery`)
+		introspection_client_secret introspection_client_auth_method proxy https.hostname_verification
+		https.fail_if_no_peer_cert end_session_endpoint`)
 )
 
 // ofOne takes a key apart that is about one of several.
@@ -134,8 +134,7 @@ func (r *configReader) alias(s *oauth.Server, key, value string) error {
 
 // adviseOAuth tells of tokens that nobody looks at.
 func adviseOAuth(c *node.Config) {
-	isOAuth := func(s node.AuthStep) bool { return s.Authn == node.AuthOAuth || s.Authz == node.AuthOAuth }
-	if c.OAuth.SignIn.Enabled && !slices.ContainsFunc(append(c.AuthBackends, c.CachedLogins.Backend), isOAuth) {
+	if c.OAuth.SignIn.Enabled && !usesBackend(c, node.AuthOAuth) {
 		c.Advice = append(c.Advice, "management.oauth_enabled does nothing before auth_backends.N = oauth2")
 	}
 }
@@ -183,6 +182,8 @@ func (r *configReader) setProvider(p *oauth.Provider, what, value string) (known
 		p.TokenEndpoint = value
 	case "https.cacertfile":
 		p.CAFile = value
+	case "https.depth":
+		return true, whole(func(_ *node.Config, n uint64) { p.Depth = new(int(n)) }, 8)(r.to, value)
 	case "https.peer_verification", "https.verify":
 		verify, err := parseVerify(value)
 		if err != nil {
@@ -216,8 +217,7 @@ func (r *configReader) algorithm(p *oauth.Provider, name, value string) error {
 	return nil
 }
 
-// setSignIn sets one thing of how operators log in on a page of the provider. Other keys of RabbitMQ
-// have no meaning here.
+// setSignIn sets one thing of how operators log in on a page of the provider.
 func setSignIn(s *oauth.SignInOptions, what, value string) (known bool, err error) {
 	for prefix, to := range map[string]*url.Values{"authorization_endpoint_params.": &s.PageQuery, "token_endpoint_params.": &s.TokenQuery} {
 		if name, ok := strings.CutPrefix(what, prefix); ok {

@@ -64,7 +64,7 @@ management.oauth_initiated_logon_type = sp_initiated
 		Providers: []oauth.Provider{
 			{
 				Issuer: "https://id.example.com", VerifyIssuer: &yes, KeysURI: "https://id.example.com/keys", DiscoveryQuery: url.Values{"appid": {"7"}},
-				KeyFiles: map[string]string{"a.b": "/key.pem"}, DefaultKey: "a.b", Algorithms: []string{"RS256"}, CAFile: "/ca.pem", Unverified: true,
+				KeyFiles: map[string]string{"a.b": "/key.pem"}, DefaultKey: "a.b", Algorithms: []string{"RS256"}, CAFile: "/ca.pem", Depth: new(2), Unverified: true,
 			},
 			{Name: "other", Issuer: "https://other.example.com", Algorithms: []string{"ES256"}},
 		},
@@ -92,7 +92,7 @@ management.oauth_initiated_logon_type = sp_initiated
 	if want := []node.AuthStep{{Authn: "oauth2", Authz: "oauth2"}, {Authn: "internal", Authz: "internal"}}; !slices.Equal(c.AuthBackends, want) {
 		t.Errorf("backends %v, want %v", c.AuthBackends, want)
 	}
-	if want := []string{"auth_oauth2.https.depth", "management.oauth_initiated_logon_type"}; !slices.Equal(c.Unused, want) {
+	if want := []string{"management.oauth_initiated_logon_type"}; !slices.Equal(c.Unused, want) {
 		t.Errorf("without a meaning: %q, want %q", c.Unused, want)
 	}
 	if !strings.Contains(strings.Join(c.Advice, "\n"), "HS256 are refused") {

@@ -71,10 +71,6 @@ func (r *configReader) secure(s *node.Secure, port, prefix, what, value string) 
 		s.Require, err = parseBool(value)
 	case "depth":
 		err = whole(func(_ *node.Config, n uint64) { s.Depth = int(n) }, 8)(r.to, value)
-	case "crl_check":
-		if value != "false" {
-			err = errors.New("lists of revoked certificates are not looked at here: take the authority of those clients out of cacertfile")
-		}
 	default:
 		if !slices.Contains(pointless, strings.SplitN(what, ".", 2)[0]) {
 			return true, fmt.Errorf("unknown key; the nearest known one is %q", prefix+"."+nearest(what, tlsKeys))
@@ -90,7 +86,7 @@ var (
 	tlsKeys = strings.Fields("certfile keyfile password cacertfile verify fail_if_no_peer_cert depth versions.1 ciphers.1 port ip listen")
 
 	pointless = strings.Fields(`honor_cipher_order honor_ecc_order client_renegotiation secure_renegotiate reuse_sessions
-		dh dhfile cert key cacerts psk_identity log_alert log_level bypass_pem_cache backlog idle_timeout inactivity_timeout
+		dh dhfile cert key cacerts psk_identity log_alert log_level bypass_pem_cache crl_sources backlog idle_timeout inactivity_timeout
 		request_timeout shutdown_timeout max_keepalive compress max_connections`)
 )
 
@@ -132,7 +128,7 @@ func (r *configReader) mechanism(name, value string) error {
 }
 
 // choose has a list of numbers say what the file does. What is not spoken here is left out, with
-// advice, as long as anything else is left.
+// advice; settleTLSLists refuses a list of which nothing is left.
 func (r *configReader) choose(to *[]uint16, list, name, value string, parse func(string) (uint16, error)) error {
 	r.put(list, name, value)
 	*to = nil
@@ -164,6 +160,9 @@ func settleTLS(c *node.Config) {
 		c.HTTPListen = usual.HTTPListen
 		if c.HTTPTLS.Listen != "" {
 			c.HTTPListen = "127.0.0.1" + usual.HTTPListen
+		}
+		if strings.HasSuffix(c.HTTPTLS.Listen, usual.HTTPListen) { // TLS has the usual port
+			c.HTTPListen = "127.0.0.1:0"
 		}
 	}
 	if c.MetricsListen == unsaid {

@@ -133,7 +133,6 @@ func TestWhatIsWrongWithTLSIsSaid(t *testing.T) {
 func TestKeysThatHaveNoMeaningHereAreTold(t *testing.T) {
 	for _, key := range []string{
 		"management.ssl.compress", "management.ssl.max_connections", "prometheus.ssl.compress", "prometheus.ssl.max_connections",
-		"auth_oauth2.discovery.verify_issuer", "auth_oauth2.oauth_providers.x.discovery.verify_https_endpoints",
 	} {
 		c := node.Default()
 		if err := readText(&c, "rabbitmq.conf", key+" = 1"); err != nil || !slices.Equal(c.Unused, []string{key}) {

@@ -38,7 +38,11 @@ export async function ask(method, path, body, headers) {
 	try {
 		answer = await fetch(`/api/${path}`, {
 			method,
-			headers: { 'Warren-Page': '1', ...(body === undefined || raw ? {} : { 'Content-Type': 'application/json' }), ...headers },
+			headers: {
+				'Warren-Page': location.protocol,
+				...(body === undefined || raw ? {} : { 'Content-Type': 'application/json' }),
+				...headers,
+			},
 			body: body === undefined || raw ? body : JSON.stringify(body),
 			signal: AbortSignal.timeout(patienceMs),
 		});

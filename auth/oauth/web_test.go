@@ -1,0 +1,22 @@
+package oauth
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"net/http"
+	"testing"
+)
+
+func TestAProvidersChainMayNotBeLongerThanItsDepth(t *testing.T) {
+	w, err := newWeb(&Provider{Depth: new(1)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	verify := w.client.Transport.(*http.Transport).TLSClientConfig.VerifyConnection
+	for length, accepted := range map[int]bool{2: true, 3: true, 4: false} { // with the provider's and the authority's
+		err := verify(tls.ConnectionState{VerifiedChains: [][]*x509.Certificate{make([]*x509.Certificate, length)}})
+		if (err == nil) != accepted {
+			t.Errorf("a chain of %d: %v", length, err)
+		}
+	}
+}

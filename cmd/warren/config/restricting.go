@@ -1,0 +1,82 @@
+package config
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// restriction is a group of keys that can restrict access and that set nothing in a Config.
+type restriction struct {
+	keys string // patterns, as in meaningless
+	// met are the values that ask for no more than every node does. Any other one is refused.
+	met    string
+	advice string
+}
+
+// restrictions is read before any other table, so that no other one can drop these keys.
+func restrictions() []restriction {
+	return []restriction{
+		{
+			`ssl_options.crl_check management.ssl.crl_check prometheus.ssl.crl_check management.listener.ssl_opts.crl_check`,
+			"false", "lists of revoked certificates are not looked at here: take the authority of those clients out of cacertfile, and remove the key",
+		},
+		{
+			`auth_http.ssl_options.crl_check auth_ldap.ssl_options.crl_check auth_oauth2.https.crl_check auth_oauth2.oauth_providers.*.https.crl_check`,
+			"false", "lists of revoked certificates are not looked at here: name only the server's own authority in cacertfile, and remove the key",
+		},
+		{
+			`auth_http.ssl_options.cacerts.** auth_ldap.ssl_options.cacerts.**`,
+			"", "put these authorities into a PEM file, and name it in cacertfile",
+		},
+		{
+			`trust_store.**`,
+			"", "there is no list of allowed client certificates: set ssl_options.verify = verify_peer and fail_if_no_peer_cert = true, " +
+				"name an authority that signs only for those clients in ssl_options.cacertfile, and remove the trust_store keys",
+		},
+		{
+			`http_dispatch.auth_backends.**`,
+			"", "HTTP logins use auth_backends, like AMQP logins: remove the key, and give a management tag only to the users who may use HTTP",
+		},
+		{
+			`auth_oauth2.discovery.verify_issuer auth_oauth2.oauth_providers.*.discovery.verify_issuer`,
+			"false", "the issuer in the provider's discovery document is not compared: remove the key; auth_oauth2.verify_issuer = true checks the issuer of each token",
+		},
+		{
+			`queue_types.classic.enabled queue_types.quorum.enabled exchange_types.local_random.enabled`,
+			"true", "a type cannot be turned off: remove the key, and limit who declares by the configure permission",
+		},
+		{
+			`prevent_startup_if_node_was_reset`,
+			"false", "remove the key; cluster.bootstrap_expect = 0 with cluster.join keeps a node without data from forming a cluster",
+		},
+		// Every node meets both values of these: it has no streams and no API reference page, it refuses a
+		// token without exp, and it reaches a provider on another host only by HTTPS.
+		{
+			`queue_types.stream.enabled management.require_auth_for_api_reference auth_oauth2.require_exp auth_oauth2.resource_servers.*.require_exp
+			auth_oauth2.discovery.verify_https_endpoints auth_oauth2.oauth_providers.*.discovery.verify_https_endpoints`,
+			"true false", "it must be true or false",
+		},
+	}
+}
+
+// errUnsupported marks a setting that restricts access in a way that a node cannot.
+var errUnsupported = errors.New("this setting restricts access and is not supported")
+
+// checkRestriction reports whether key is in restrictions, and refuses a value that is not met.
+func checkRestriction(key, value string) (known bool, err error) {
+	if key == "anonymous_login_user" && value == "none" { // ANONYMOUS is never offered; a name would allow it
+		return true, nil
+	}
+	for _, r := range restrictions() {
+		if !matches(strings.Fields(r.keys), key) {
+			continue
+		}
+		if slices.Contains(strings.Fields(r.met), value) {
+			return true, nil
+		}
+		return true, fmt.Errorf("%w; %s", errUnsupported, r.advice)
+	}
+	return false, nil
+}

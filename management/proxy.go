@@ -1,0 +1,42 @@
+package management
+
+import (
+	"context"
+	"net/http"
+	"slices"
+	"strings"
+)
+
+// onPublicPort marks the context of a request to the port that a proxy publishes.
+type onPublicPort struct{}
+
+// RunPublic is Run for a port that a proxy publishes. The port has no metrics, so no path that the
+// proxy passes on can lead to them, and none of its clients counts as being on this machine.
+func (s *Server) RunPublic(ctx context.Context, ln Port) error {
+	return serve(ctx, ln, public(s.handler), writeTimeout, s.log)
+}
+
+func public(h http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		h.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), onPublicPort{}, true)))
+	})
+}
+
+func isPublic(r *http.Request) bool { return r.Context().Value(onPublicPort{}) != nil }
+
+// isForwarded reports whether a proxy says that it passes the request on for another client.
+func isForwarded(r *http.Request) bool {
+	return slices.ContainsFunc([]string{"Forwarded", "X-Forwarded-For", "X-Real-Ip"}, func(name string) bool { return r.Header.Get(name) != "" })
+}
+
+// usesHTTPS reports whether the browser speaks TLS, to this node or to a proxy. The page says so
+// itself, since a proxy may add no header. The answer only makes the sender's own cookies Secure, so
+// the headers need no trust.
+func usesHTTPS(r *http.Request) bool {
+	firstHop := func(name string) string {
+		first, _, _ := strings.Cut(r.Header.Get(name), ",")
+		return strings.ToLower(strings.TrimSpace(first))
+	}
+	return r.TLS != nil || firstHop(pageHeader) == "https:" || strings.HasPrefix(firstHop("Origin"), "https://") ||
+		firstHop("X-Forwarded-Proto") == "https" || strings.Contains(strings.ReplaceAll(firstHop("Forwarded"), `"`, ""), "proto=https")
+}

@@ -1,0 +1,41 @@
+package resource
+
+import (
+	"net/http"
+	"slices"
+
+	"warren/fsm/meta"
+)
+
+// IsProtected reports whether a user has the tag protected, which keeps HTTP requests from changing or
+// deleting it.
+func IsProtected(v *meta.View, user string) bool {
+	u := v.User(user)
+	return u != nil && slices.Contains(u.Tags, "protected")
+}
+
+// disallowed is the response of a route that the configuration has turned off. Tools know it by its
+// first three words.
+func disallowed(what string) error {
+	return &problem{http.StatusMethodNotAllowed, "method_not_allowed", "Broker settings disallow " + what}
+}
+
+// onReplicas wraps a route that management.restrictions.quorum_queue_replica_operations turns off.
+func onReplicas(do func(*request) (any, error)) func(*request) (any, error) {
+	return func(q *request) (any, error) {
+		if q.node.Restrictions().NoReplicaOperations {
+			return nil, disallowed("operations on replicas")
+		}
+		return do(q)
+	}
+}
+
+// onOperatorPolicy wraps a route that management.restrictions.operator_policy_changes turns off.
+func onOperatorPolicy(do func(*request) (any, error)) func(*request) (any, error) {
+	return func(q *request) (any, error) {
+		if q.node.Restrictions().NoOperatorPolicyChanges {
+			return nil, disallowed("changes of operator policies")
+		}
+		return do(q)
+	}
+}

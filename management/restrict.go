@@ -1,0 +1,113 @@
+package management
+
+import (
+	"context"
+	"net/http"
+
+	"warren/fsm/meta"
+	"warren/management/resource"
+	"warren/mq"
+)
+
+// byUser marks the context of a request that a user sent, as against the local command line.
+type byUser struct{}
+
+// restricted is a Source that refuses changes which no user may make over HTTP. Routes, commands,
+// imports and restores all change the metadata through it. The local command line is exempt, as
+// rabbitmqctl is.
+type restricted struct{ Source }
+
+// Administer commits a change that the restrictions allow.
+func (s restricted) Administer(ctx context.Context, op meta.Op) (bool, error) {
+	if err := s.check(ctx, op); err != nil {
+		return false, err
+	}
+	return s.Source.Administer(ctx, op)
+}
+
+// AdministerAll commits changes if the restrictions allow them all.
+func (s restricted) AdministerAll(ctx context.Context, all []meta.Op) (int, error) {
+	for _, op := range all {
+		if err := s.check(ctx, op); err != nil {
+			return 0, err
+		}
+	}
+	return s.Source.AdministerAll(ctx, all)
+}
+
+func (s restricted) check(ctx context.Context, op meta.Op) error {
+	if ctx.Value(byUser{}) == nil {
+		return nil
+	}
+	if changesOperatorPolicy(op) && s.Restrictions().NoOperatorPolicyChanges {
+		return mq.Errorf(mq.PreconditionFailed, "management.restrictions.operator_policy_changes.disabled is set: operator policies are changed by warren ctl on a node")
+	}
+	if name, ok := changedUser(op); ok && resource.IsProtected(s.View(), name) {
+		return mq.Errorf(mq.PreconditionFailed, "the user '%s' has the tag protected, and is changed only by warren ctl on a node", name)
+	}
+	return nil
+}
+
+func changesOperatorPolicy(op meta.Op) bool {
+	switch op := op.(type) {
+	case meta.PolicySet:
+		return op.Operator
+	case meta.PolicyClear:
+		return op.Operator
+	}
+	return false
+}
+
+// changedUser is the user whose passwords, tags or existence op changes.
+func changedUser(op meta.Op) (name string, ok bool) {
+	switch op := op.(type) {
+	case meta.UserPut:
+		return op.Name, true
+	case meta.UserDelete:
+		return op.Name, true
+	case meta.UserPassword:
+		return op.Name, true
+	case meta.UserTags:
+		return op.Name, true
+	case meta.PasswordRotate:
+		return op.Name, true
+	case meta.OldPasswordPut:
+		return op.User, true
+	}
+	return "", false
+}
+
+// withHeaders adds the configured headers to each response, and hides Allow if that is configured.
+func (s *Server) withHeaders(h http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		rules := s.source.Restrictions()
+		for name, value := range rules.Headers {
+			w.Header().Set(name, value)
+		}
+		if rules.HideAllow {
+			w = allowHider{w}
+		}
+		h.ServeHTTP(w, r)
+	})
+}
+
+// allowHider removes the header Allow from all responses but 405, which must have it (RFC 9110,
+// section 15.5.6).
+type allowHider struct{ http.ResponseWriter }
+
+// WriteHeader sends the status and the headers.
+func (w allowHider) WriteHeader(code int) {
+	if code != http.StatusMethodNotAllowed {
+		w.Header().Del("Allow")
+	}
+	w.ResponseWriter.WriteHeader(code)
+}
+
+// Write sends a part of the body, after the status 200 if none was sent.
+func (w allowHider) Write(b []byte) (int, error) {
+	w.Header().Del("Allow")
+	return w.ResponseWriter.Write(b)
+}
+
+// Unwrap is for http.ResponseController.
+func (w allowHider) Unwrap() http.ResponseWriter { return w.ResponseWriter }

@@ -1,0 +1,212 @@
+package management
+
+import (
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"warren/fsm/meta"
+	"warren/management/api"
+	"warren/mq"
+)
+
+var metricsPaths = []string{"/metrics", "/metrics/per-object", "/metrics/detailed?family=queue_coarse_metrics", "/metrics/memory-breakdown"}
+
+// basic is the header of a user whose password is its name.
+func basic(user string) []string {
+	r := httptest.NewRequest("GET", "/", nil)
+	r.SetBasicAuth(user, user)
+	return []string{"Authorization", r.Header.Get("Authorization")}
+}
+
+func TestMetricsNeedAMonitorWhereALoginIsConfigured(t *testing.T) {
+	for _, rules := range []api.Restrictions{{MetricsLogin: true, NoPasswords: true}, {ManagementMetricsLogin: true}} {
+		v := visit(t)
+		v.node.Restricted, v.node.Tags["clerk"] = rules, []string{"management"}
+		for _, path := range metricsPaths {
+			for user, want := range map[string]int{"": 401, "stranger": 401, "clerk": 401, "watch": 200, "guest": 200} {
+				var header []string
+				if user != "" {
+					header = basic(user)
+				}
+				if w := v.ask("GET", path, "", header...); w.Code != want || want == 401 && strings.Contains(w.Body.String(), "rabbitmq_") {
+					t.Errorf("%+v: %s as %q = %d, want %d", rules, path, user, w.Code, want)
+				}
+			}
+			w := httptest.NewRecorder()
+			metricsHandler(v.node, "0.1.0", slog.New(slog.DiscardHandler)).ServeHTTP(w, httptest.NewRequest("GET", path, nil))
+			if (w.Code == 401) != rules.MetricsLogin {
+				t.Errorf("%+v: %s on the metrics port = %d", rules, path, w.Code)
+			}
+		}
+		if w := v.ask("GET", "/healthz", ""); w.Code != 200 {
+			t.Errorf("%+v: a probe gets %d", rules, w.Code)
+		}
+	}
+}
+
+func TestThePublicPortNamesNothingWithoutALogin(t *testing.T) {
+	h := public(NewServer(visit(t).node, "0.1.0", slog.New(slog.DiscardHandler)).handler)
+	get := func(path string) *httptest.ResponseRecorder {
+		w, r := httptest.NewRecorder(), httptest.NewRequest("GET", path, nil)
+		r.RemoteAddr = here // a sidecar
+		h.ServeHTTP(w, r)
+		return w
+	}
+	for _, path := range slices.Concat(metricsPaths, []string{
+		"//metrics/per-object", "/api/../metrics/per-object", "/api/..//metrics", "/page/%2e%2e/metrics", "/%6detrics/per-object", "/api/warren/status",
+	}) {
+		w := get(path)
+		if to := w.Header().Get("Location"); to != "" {
+			w = get(to)
+		}
+		if w.Code != 404 && w.Code != 403 {
+			t.Errorf("%s = %d %.80s", path, w.Code, w.Body)
+		}
+	}
+	for path, want := range map[string]int{"/": 200, "/readyz": 200, "/api/queues": 401} {
+		if w := get(path); w.Code != want {
+			t.Errorf("%s = %d, want %d", path, w.Code, want)
+		}
+	}
+}
+
+func TestTheStatusIsNotForClientsOfALocalProxy(t *testing.T) {
+	for _, name := range []string{"Forwarded", "X-Forwarded-For", "X-Real-IP"} {
+		if w := visit(t).ask("GET", "/api/warren/status", "", name, "192.0.2.1"); w.Code != 403 {
+			t.Errorf("with %s: %d", name, w.Code)
+		}
+	}
+}
+
+func TestTheCookieIsSecureWhereTheBrowserUsesHTTPS(t *testing.T) {
+	for header, want := range map[[2]string]bool{
+		{"X-Forwarded-Proto", "HTTPS, http"}: true, {"Forwarded", `for=192.0.2.1;Proto="https"`}: true,
+		{"Origin", "https://example.com"}: true, {pageHeader, "https:"}: true,
+		{"X-Forwarded-Proto", "http, https"}: false, {"Origin", "http://example.com"}: false, {pageHeader, "http:"}: false,
+	} {
+		cookies := visit(t).ask("POST", sessionPath, `{"username":"guest","password":"guest"}`, header[:]...).Result().Cookies()
+		if len(cookies) != 1 || cookies[0].Secure != want {
+			t.Errorf("%q: the cookies are %v, want one with Secure %t", header, cookies, want)
+		}
+	}
+}
+
+func TestNoPasswordOpensTheAPIWhenPasswordsAreOff(t *testing.T) {
+	for _, elsewhere := range []bool{false, true} {
+		v := visit(t)
+		v.node.Elsewhere, v.node.Tokens = elsewhere, map[string]mq.User{"guest": {Name: "guest", Tags: []string{"administrator"}}}
+		if !elsewhere {
+			v.node.Tokens = nil
+		}
+		v.login("guest")
+		v.node.Restricted.NoPasswords = true
+		v.mustSee(401, "an earlier session")
+	}
+	v, token := visitWithToken(t)
+	v.node.Restricted.NoPasswords = true
+	for what, w := range map[string]*httptest.ResponseRecorder{
+		"the API":          v.ask("GET", "/api/users", "", basic("guest")...),
+		"a command":        v.ask("POST", api.ControlPath, `{"verb":"list_users"}`, basic("guest")...),
+		"a backup":         v.ask("POST", api.BackupPath, `{}`, basic("guest")...),
+		"the page's form":  v.ask("POST", sessionPath, `{"username":"guest","password":"guest"}`),
+		"RabbitMQ's login": v.ask("POST", "/api/login", "username=guest&password=guest"),
+	} {
+		if w.Code != 401 || !strings.Contains(w.Body.String(), "disable_basic_auth") {
+			t.Errorf("%s: %d %s", what, w.Code, w.Body)
+		}
+	}
+	v.mustBeMonitor("with a token", "Authorization", "Bearer "+token)
+}
+
+func TestAConfiguredTimeoutEndsASessionThatIsInUse(t *testing.T) {
+	for _, elsewhere := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			v := visit(t)
+			if v.node.Elsewhere = elsewhere; elsewhere {
+				v.node.Tokens = map[string]mq.User{"guest": {Name: "guest", Tags: []string{"administrator"}}}
+			}
+			v.login("guest")
+			v.node.Restricted.SessionTimeout = 10 * time.Minute
+			v.mustSee(401, "a session from before the timeout was set")
+			v.login("guest")
+			for range 3 {
+				<-time.After(3 * time.Minute)
+				v.mustSee(200, "before the timeout")
+			}
+			<-time.After(2 * time.Minute)
+			v.mustSee(401, "after the timeout")
+		})
+	}
+}
+
+func TestRestrictedChangesAreRefusedOnEveryPath(t *testing.T) {
+	const policy = `"pattern":".*","definition":{"max-length":1}`
+	for _, tt := range []struct {
+		method, path, body string
+		want               int
+	}{
+		{"PUT", "/api/operator-policies/%2F/p", "{" + policy + "}", 405},
+		{"DELETE", "/api/operator-policies/%2F/p", "", 405},
+		{"POST", "/api/definitions", `{"parameters":[{"component":"operator_policy","vhost":"/","name":"p","value":{` + policy + `}}]}`, 400},
+		{"POST", "/api/queues/quorum/%2F/q/replicas/add", "{}", 405},
+		{"DELETE", "/api/queues/quorum/replicas/on/n/shrink", "", 405},
+		{"PUT", "/api/users/root", `{"tags":"","password":"x"}`, 400},
+		{"DELETE", "/api/users/root", "", 400},
+		{"POST", "/api/users/bulk-delete", `{"users":["root"]}`, 204},
+		{"PUT", "/api/warren/users/root/password", `{"password":"x","keep_old":"1d"}`, 400},
+		{"POST", "/api/definitions", `{"users":[{"name":"root","password":"x","tags":""}]}`, 400},
+		{"POST", api.ControlPath, `{"verb":"set_user_tags","args":["root","management"]}`, 0},
+		{"POST", api.ControlPath, `{"verb":"change_password","args":["root","x"]}`, 0},
+	} {
+		v := visit(t)
+		v.node.Restricted = api.Restrictions{NoOperatorPolicyChanges: true, NoReplicaOperations: true}
+		v.node.Apply(meta.UserPut{Name: "root", Tags: []string{"protected"}})
+		w := v.ask(tt.method, tt.path, tt.body, basic("guest")...)
+		if tt.want != 0 && w.Code != tt.want || tt.want != 204 && tt.want != 405 && !strings.Contains(w.Body.String(), "warren ctl on a node") {
+			t.Errorf("%s %s %s = %d %s, want %d", tt.method, tt.path, tt.body, w.Code, w.Body, tt.want)
+		}
+		if u := v.node.View().User("root"); u == nil || u.PasswordHash != "" || !slices.Equal(u.Tags, []string{"protected"}) {
+			t.Errorf("%s %s %s has changed the user to %+v", tt.method, tt.path, tt.body, u)
+		}
+	}
+}
+
+func TestTheLocalCommandLineChangesAProtectedUser(t *testing.T) {
+	n := visit(t).node
+	n.Secret = "s"
+	n.Apply(meta.UserPut{Name: "root", Tags: []string{"protected"}})
+	if do(t, n, "delete_user", "root"); n.View().User("root") != nil {
+		t.Error("the user was not deleted")
+	}
+}
+
+func TestAnUploadNeedsTheExtensionIfThatIsConfigured(t *testing.T) {
+	v := visit(t)
+	v.node.Restricted.JSONExtension = true
+	for name, want := range map[string]int{"d.JSON": 204, "d.txt": 400, "": 400} {
+		form := "--b\r\nContent-Disposition: form-data; name=\"file\"; filename=\"" + name + "\"\r\n\r\n{\"vhosts\":[]}\r\n--b--\r\n"
+		if w := v.ask("POST", "/api/definitions", form, append(basic("guest"), "Content-Type", "multipart/form-data; boundary=b")...); w.Code != want {
+			t.Errorf("%q: %d %s, want %d", name, w.Code, w.Body, want)
+		}
+	}
+}
+
+func TestConfiguredHeadersAreOnEveryResponse(t *testing.T) {
+	v := visit(t)
+	v.node.Restricted = api.Restrictions{HideAllow: true, Headers: map[string]string{"Content-Security-Policy": "img-src 'none'", "X-Frame-Options": "DENY"}}
+	for path, policies := range map[string]int{"/": 2, "/api/whoami": 1, "/api/nothing": 1} { // the page keeps its own policy
+		h := v.ask("GET", path, "", append(basic("guest"), "Accept", "text/html")...).Result().Header
+		if all := h.Values("Content-Security-Policy"); len(all) != policies || all[0] != "img-src 'none'" || h.Get("X-Frame-Options") != "DENY" || h["Allow"] != nil {
+			t.Errorf("%s has the headers %v", path, h)
+		}
+	}
+	if w := v.ask("PUT", "/api/whoami", ""); w.Code != http.StatusMethodNotAllowed || w.Result().Header.Get("Allow") == "" {
+		t.Errorf("a wrong method gets %d with the headers %v", w.Code, w.Header())
+	}
+}
