@@ -394,3 +394,24 @@ func TestAMessageThatAMoveLeavesInItsQueueKeepsItsRetryDelay(t *testing.T) {
 		wantDelivered(t, in, "m")
 	})
 }
+
+func TestAQueueIsNotEmptyWhileAMoveMayLeaveAMessageInIt(t *testing.T) {
+	atRegroupLevels(t, 1, func(t *testing.T, h *testCluster) {
+		s := h.nodes[0].open(t)
+		s.mustDeclare(t, mq.QueueDeclare{Name: "from", Durable: true})
+		s.mustDeclare(t, mq.QueueDeclare{Name: "full", Durable: true, Args: args("x-max-length", int32(0), "x-overflow", "reject-publish")})
+		s.publishTo(t, "", "from", "m", -1)
+		number, err := s.node.Mover().Begin(&move.Order{Queue: s.node.View().Queue("/", "from"), To: browse.Destination{Queue: "full"}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		pass(100 * time.Millisecond)
+		if _, err := s.Change(t.Context(), mq.QueueDelete{Name: "from", IfEmpty: true}); err == nil {
+			t.Fatal("the queue was deleted as empty, with a message that no other queue has")
+		}
+		wantMoved(t, s.node.outcome(t, number), move.Failed, 0, 1)
+		s.mustDeclare(t, mq.QueueDeclare{Name: "open", Durable: true})
+		wantMoved(t, s.node.moved(t, "from", move.Order{To: browse.Destination{Queue: "open"}}), move.Done, 1, 0)
+		s.mustChange(t, mq.QueueDelete{Name: "from", IfEmpty: true})
+	})
+}

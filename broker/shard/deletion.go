@@ -77,7 +77,7 @@ func (s *Replica) objection(r *conditionalDelete) *mq.Error {
 	switch {
 	case r.ifUnused && st.Consumers > 0:
 		return r.q.rec.InUse()
-	case r.ifEmpty && (st.Ready > 0 || r.q.d.Deferred() > 0): // what waits is nobody's but the queue's
+	case r.ifEmpty && (st.Ready > 0 || r.q.d.Deferred() > 0 || s.moving(r.q.id)): // no client holds the others either
 		return r.q.rec.NotEmpty()
 	}
 	return nil

@@ -186,6 +186,17 @@ func (s *Replica) goOnMoving(q *ledQueue) {
 	})
 }
 
+// moving reports whether a move has withdrawn a message of a queue. Unlike a dead letter, that message
+// returns if its destination does not take it, so it would not outlive the queue.
+func (s *Replica) moving(id mq.QueueID) bool {
+	for x := range s.lead.courier.Letters(id) {
+		if x.Why == address.Moved {
+			return true
+		}
+	}
+	return false
+}
+
 // moveOutcome is the outcome of a handover as the operator's node is told it.
 func moveOutcome(how handover.Outcome) byte {
 	return [...]byte{
