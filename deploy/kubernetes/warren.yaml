@@ -4,7 +4,7 @@
 #   kubectl create secret generic warren --from-literal=username=admin \
 #     --from-literal=password=… --from-literal=cluster-secret=… # 16 characters or more
 #
-# Chart: 9bb185cc2e1e140a804eda27a391949ad84d4af9603c887841ff1b6954416109
+# Chart: d5936b7963c3b105240f2cd26786f43e75613c44db3ae892dd47bf0a9e095b2c
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

@@ -58,7 +58,7 @@ service:
   type: ClusterIP
   annotations: {}
 
-# The web page and the HTTP API, if there is a host.
+# The web page and the HTTP API, if there is a host. The Ingress leads to port 15680, which has no metrics.
 ingress:
   host: ""
   className: ""

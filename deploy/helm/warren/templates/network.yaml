@@ -13,6 +13,9 @@ spec:
         {{- range list 5671 5672 15672 15692 }}
         - port: {{ . }}
         {{- end }}
+        {{- if .Values.ingress.host }}
+        - port: 15680
+        {{- end }}
     - from:
         - podSelector:
             matchLabels: {{- include "warren.labels" . | nindent 14 }}
@@ -51,6 +54,6 @@ spec:
               service:
                 name: {{ include "warren.name" $ }}
                 port:
-                  name: http
+                  name: public # the page and the API, without the metrics
 {{- end }}
 {{- end }}

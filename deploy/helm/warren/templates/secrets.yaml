@@ -29,6 +29,9 @@ stringData:
     ssl_options.certfile = /etc/warren-tls/tls.crt
     ssl_options.keyfile = /etc/warren-tls/tls.key
     {{- end }}
+    {{- if .Values.ingress.host }}
+    management.public.listen = 15680
+    {{- end }}
     {{- if .Values.definitions }}
     load_definitions = /etc/warren/definitions.json
     {{- end }}

@@ -22,6 +22,11 @@ spec:
     - name: http
       port: 15672
       targetPort: http
+    {{- if .Values.ingress.host }}
+    - name: public
+      port: 15680
+      targetPort: public
+    {{- end }}
 ---
 # For the nodes, which look for each other before they are ready, and for Prometheus.
 apiVersion: v1

@@ -78,6 +78,10 @@ spec:
             {{- end }}
             - name: http
               containerPort: 15672
+            {{- if .Values.ingress.host }}
+            - name: public
+              containerPort: 15680
+            {{- end }}
             - name: metrics
               containerPort: 15692
             - name: cluster
