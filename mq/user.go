@@ -1,6 +1,7 @@
 package mq
 
 import (
+	"context"
 	"slices"
 	"time"
 )
@@ -17,6 +18,9 @@ type User struct {
 	Hash string
 	// Index is the metadata index at which a user of the cluster logged in, 0 if it is unknown.
 	Index uint64
+	// Relogin repeats an operator's login at a backend outside of the cluster, for work that outlasts
+	// the request. It is nil for other users.
+	Relogin func(context.Context) (User, error)
 }
 
 // Has reports whether the user has a tag.

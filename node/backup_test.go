@@ -95,7 +95,7 @@ func (r *running) wantMixed(ch *amqp091.Channel, made time.Time) {
 	if x == nil {
 		r.t.Fatal("the exchange is not there")
 	}
-	if all, err := r.Delayed(r.t.Context(), x); err != nil || len(all) != 1 || time.UnixMilli(all[0].DueMs).Sub(made.Add(time.Hour)).Abs() > time.Minute {
+	if all, err := r.broker.NextDue(r.t.Context(), x.VHost, x.Name); err != nil || len(all) != 1 || time.UnixMilli(all[0].DueMs).Sub(made.Add(time.Hour)).Abs() > time.Minute {
 		r.t.Errorf("delayed: %+v, %v", all, err)
 	}
 }

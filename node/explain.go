@@ -1,12 +1,9 @@
 package node
 
 import (
-	"context"
-
 	"warren/amqp/wire"
 	"warren/broker/route"
 	"warren/broker/topology"
-	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/mq"
 )
@@ -51,22 +48,4 @@ func (n *Node) Rights(user, vhost, name, key string) (all []api.Right) {
 func (n *Node) MayUse(user mq.User, vhost string) func(kind, name string) bool {
 	access := n.broker.Operator().Access(user, vhost)
 	return func(kind, name string) bool { return access.Shows(n.View(), kind, name) }
-}
-
-// Delayed are the messages of a delayed exchange that are due next.
-func (n *Node) Delayed(ctx context.Context, x *meta.Exchange) (all []api.Delayed, err error) {
-	next, err := n.broker.NextDue(ctx, x.VHost, x.Name)
-	for _, d := range next {
-		all = append(all, api.Delayed{Position: uint64(d.Seq), DueMs: d.DueMs, RoutingKey: d.RoutingKey, PayloadBytes: d.BodyBytes})
-	}
-	return all, err
-}
-
-// TakeDelayed cancels a message that waits in a delayed exchange, or sends it now. It says
-// whether the message was still there.
-func (n *Node) TakeDelayed(ctx context.Context, x *meta.Exchange, position uint64, send bool) (bool, error) {
-	if send {
-		return n.broker.SendDelayed(ctx, x.VHost, x.Name, mq.Seq(position))
-	}
-	return n.broker.CancelDelayed(ctx, x.VHost, x.Name, mq.Seq(position))
 }

@@ -1,22 +1,50 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
 	"warren/broker/browse"
 	"warren/broker/move"
-	"warren/broker/topology"
+	"warren/broker/permit"
 	"warren/fsm/meta"
 	"warren/management/api"
+	"warren/management/role"
 	"warren/mq"
 )
 
+// permit returns the rights of a caller in a vhost.
+func (n *Node) permit(by api.Caller, vhost string) *permit.Permit {
+	h := permit.Holder{User: by.User, VHost: vhost, HasRole: role.Enters}
+	if by.Command {
+		h.Unrestricted, h.Local, h.HasRole = true, by.Local(), func(u *mq.User) bool { return u.Has("administrator") }
+	}
+	return permit.New(n.broker.Operator(), h)
+}
+
+// allow runs the checks of a single request. An administrator's command needs none, and so it can
+// read without a majority.
+func (n *Node) allow(ctx context.Context, by api.Caller, vhost string, check func(*permit.Grant) error) error {
+	if by.Command && by.User.Has("administrator") {
+		return nil
+	}
+	g, err := n.permit(by, vhost).Check(ctx)
+	if err != nil {
+		return err
+	}
+	return check(g)
+}
+
 // Browse shows messages of a queue, and changes nothing for its consumers.
-func (n *Node) Browse(ctx context.Context, q *meta.Queue, ask api.Browse) (api.Browsed, error) {
+func (n *Node) Browse(ctx context.Context, by api.Caller, q *meta.Queue, ask api.Browse) (api.Browsed, error) {
+	if err := n.allow(ctx, by, q.VHost, func(g *permit.Grant) error { return g.Take(ctx, q) }); err != nil {
+		return api.Browsed{}, err
+	}
 	found, err := n.broker.Browse(ctx, q, browse.Question{
 		From: mq.Seq(ask.From), Newest: ask.Newest, Skip: ask.Skip, Count: uint64(ask.Count), BodyBytes: uint64(ask.BodyBytes), Search: ask.Search,
 		ByDue: ask.ByDue,
@@ -42,34 +70,66 @@ func (n *Node) Browse(ctx context.Context, q *meta.Queue, ask api.Browse) (api.B
 
 // MayRead refuses a user who may not take messages from a queue.
 func (n *Node) MayRead(ctx context.Context, user mq.User, q *meta.Queue) error {
-	c, err := n.Current(ctx)
-	if err != nil {
-		return err
-	}
-	return n.broker.Operator().Access(user, q.VHost).Read(c, topology.QueueResource, q.Name)
+	return n.allow(ctx, api.Caller{User: user}, q.VHost, func(g *permit.Grant) error { return g.Take(ctx, q) })
 }
 
-// BeginMove begins to move messages of a queue. This node carries it out.
-func (n *Node) BeginMove(ctx context.Context, q *meta.Queue, want api.MoveOrder) (id string, err error) {
-	c, err := n.Current(ctx)
-	if err != nil {
-		return "", err
+// ListDelayed returns the messages of a delayed exchange that are due next.
+func (n *Node) ListDelayed(ctx context.Context, by api.Caller, x *meta.Exchange) (all []api.Delayed, err error) {
+	if err := n.allow(ctx, by, x.VHost, func(g *permit.Grant) error { return g.TakeKept(x.Name) }); err != nil {
+		return nil, err
 	}
-	var access *topology.Access // nil refuses nothing
-	if want.User.Name != "" {
-		access = n.broker.Operator().Access(want.User, q.VHost)
-		if err := access.Read(c, topology.QueueResource, q.Name); err != nil {
-			return "", err
-		}
+	next, err := n.broker.NextDue(ctx, x.VHost, x.Name)
+	for _, d := range next {
+		all = append(all, api.Delayed{Position: uint64(d.Seq), DueMs: d.DueMs, RoutingKey: d.RoutingKey, PayloadBytes: d.BodyBytes})
 	}
-	o := move.Order{Queue: q, Search: want.Search, Origin: want.Origin, Copy: want.Copy, Delete: want.Delete, Rate: want.Rate}
+	return all, err
+}
+
+// EndDelay cancels a message that waits in a delayed exchange, or sends it now. It reports whether
+// the message was still there. The permission to read an exchange lets every consumer bind to it, so
+// cancelling needs the one to write, too.
+func (n *Node) EndDelay(ctx context.Context, by api.Caller, x *meta.Exchange, position uint64, send bool) (bool, error) {
+	write, take := (*permit.Grant).Write, n.broker.CancelDelayed
+	if send {
+		write, take = (*permit.Grant).PublishTo, n.broker.SendDelayed
+	}
+	if err := n.allow(ctx, by, x.VHost, func(g *permit.Grant) error { return cmp.Or(g.TakeKept(x.Name), write(g, x.Name)) }); err != nil {
+		return false, err
+	}
+	return take(ctx, x.VHost, x.Name, mq.Seq(position))
+}
+
+// BeginMove begins to move messages of a queue. This node carries it out, for as long as the caller
+// has the rights.
+func (n *Node) BeginMove(ctx context.Context, by api.Caller, q *meta.Queue, want api.MoveOrder) (id string, err error) {
+	o := move.Order{
+		Queue: q, Search: want.Search, Origin: want.Origin, Copy: want.Copy, Delete: want.Delete, Rate: want.Rate,
+		Permit: n.permit(by, q.VHost), By: by.User.Name,
+	}
 	for _, at := range want.Positions {
 		o.Seqs = append(o.Seqs, mq.Seq(at))
 	}
-	if !want.Delete {
-		if err := destine(c, access, &want, &o); err != nil {
-			return "", err
-		}
+	switch {
+	case want.Delete || want.Origin:
+	case want.Exchange != nil && want.RoutingKey != nil:
+		o.To = browse.Destination{Exchange: *want.Exchange, Key: *want.RoutingKey}
+	case want.Exchange != nil:
+		o.To = browse.Destination{Exchange: *want.Exchange, OwnKey: true}
+	case want.Queue == "":
+		return "", mq.Errorf(mq.PreconditionFailed, "there is no queue '' in vhost '%s' to move messages to", q.VHost)
+	default:
+		o.To = browse.Destination{Queue: want.Queue}
+	}
+	if len(o.To.Exchange) > 255 {
+		return "", mq.Errorf(mq.PreconditionFailed, "the name of an exchange has at most 255 bytes")
+	}
+	if _, err := o.Check(ctx); err != nil {
+		return "", err
+	}
+	author, _ := mq.AuthorOf(ctx)
+	o.Refused = func(refusal *mq.Error) {
+		e, _ := refusal.Refusal("move", author, q.VHost)
+		n.Note(e)
 	}
 	number, err := n.broker.Mover().Begin(&o)
 	if err != nil {
@@ -77,42 +137,6 @@ func (n *Node) BeginMove(ctx context.Context, q *meta.Queue, want api.MoveOrder)
 	}
 	n.slog.Info("moving messages", "vhost", q.VHost, "queue", q.Name, "to", destination(&o), "move", number)
 	return n.moveID(number), nil
-}
-
-// destine checks where messages are to go: that it is there, and that the operator could
-// publish them there.
-func destine(c meta.Current, access *topology.Access, want *api.MoveOrder, o *move.Order) error {
-	v, exchange := c.View(), ""
-	switch {
-	case want.Exchange != nil:
-		exchange = *want.Exchange
-		o.To = browse.Destination{Exchange: exchange, OwnKey: want.RoutingKey == nil}
-		if want.RoutingKey != nil {
-			o.To.Key = *want.RoutingKey
-		}
-	case !want.Origin:
-		o.To = browse.Destination{Queue: want.Queue}
-		if v.Queue(o.Queue.VHost, want.Queue) == nil {
-			return mq.Errorf(mq.PreconditionFailed, "there is no queue '%s' in vhost '%s' to move messages to", want.Queue, o.Queue.VHost)
-		}
-	}
-	x := v.Exchange(o.Queue.VHost, exchange)
-	switch {
-	case x == nil:
-		return mq.Errorf(mq.PreconditionFailed, "there is no exchange '%s' in vhost '%s' to move messages to", exchange, o.Queue.VHost)
-	case x.Internal:
-		return mq.Errorf(mq.AccessRefused, "cannot publish to internal exchange '%s' in vhost '%s'", exchange, o.Queue.VHost)
-	case access == nil:
-		return nil
-	}
-	if err := access.AllowPublish(v, exchange); err != nil || x.Type != "topic" {
-		return err
-	}
-	if !o.To.OwnKey {
-		return access.AllowTopic(v, "write", exchange, o.To.Key)
-	}
-	o.MayPublish = func(key string) error { return access.AllowTopic(v, "write", exchange, key) }
-	return nil
 }
 
 // destination says where messages go.
@@ -144,8 +168,11 @@ func (n *Node) Moves(ctx context.Context) []api.Move {
 
 func (n *Node) moves() (all []api.Move) {
 	for _, p := range n.broker.Mover().All() {
+		if q := p.Order.Queue; n.View().VHostIsNewer(q.VHost, q.ID) {
+			continue // the users of the new vhost must not see the queues of the deleted one
+		}
 		m := api.Move{
-			ID: n.moveID(p.Number), VHost: p.Order.Queue.VHost, Queue: p.Order.Queue.Name, Node: n.cfg.Name, To: destination(p.Order), State: string(p.State),
+			ID: n.moveID(p.Number), VHost: p.Order.Queue.VHost, Queue: p.Order.Queue.Name, User: p.Order.By, Node: n.cfg.Name, To: destination(p.Order), State: string(p.State),
 			Moved: p.Moved, Total: p.Total, Failed: p.Stayed, Taken: p.Taken, Reason: p.Reason, BeganMs: p.Began.UnixMilli(),
 		}
 		if m.Ended() {
@@ -169,23 +196,28 @@ func (n *Node) onMoves(_ context.Context, _ string, req []byte) ([]byte, error) 
 
 // Move is one of Moves. Of a node that has ended nobody knows more than that.
 func (n *Node) Move(ctx context.Context, id string) (m api.Move, known bool) {
-	for _, m := range n.Moves(ctx) {
-		if m.ID == id {
-			return m, true
-		}
-	}
 	run, number, ok := parseMoveID(id)
 	if !ok || number == 0 || run == 0 || uint64(run) > n.View().Index() {
 		return m, false
 	}
+	node, running := n.View().RunNode(run)
+	all := n.moves()
+	var err error
+	switch {
+	case !running:
+		all = n.Moves(ctx) // the View may be older than the run
+	case node != mq.NodeID(n.cluster.ID()):
+		all, err = pagesOf[api.Move](ctx, n, string(node), callMoves, listRequest{})
+	}
+	if at := slices.IndexFunc(all, func(m api.Move) bool { return m.ID == id }); at >= 0 {
+		return all[at], true
+	}
 	m = api.Move{ID: id, State: string(move.Failed), Reason: "the node that moved these messages has ended: what was not moved is still in its queue"}
-	if node, running := n.View().RunNode(run); running {
-		if mq.NodeID(n.cluster.ID()) == node {
-			return m, false // forgotten, or never begun
-		}
+	if err != nil {
 		m.Reason = "the node that moves these messages does not answer: what was not moved is still in its queue"
 	}
-	return m, true
+	// A node that answers has forgotten the move or never begun it. That looks like a move which the caller may not see.
+	return m, !running || err != nil
 }
 
 func parseMoveID(id string) (run mq.RunID, number uint64, ok bool) {

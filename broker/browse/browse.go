@@ -26,13 +26,17 @@ type Question struct {
 	ByDue bool
 	// ToldDue says that the asker can read when a message is due. ReadQuestion sets it.
 	ToldDue bool
+	// Stored asks for what a move is checked by: the BCC header, which no user may be shown, and
+	// Message.DeadLetter. Nodes that do not know that answer without either.
+	Stored bool
 }
 
 // Append writes it into a frame.
 func (q *Question) Append(b []byte) []byte {
 	b = fields.AppendBool(fields.AppendUint(b, uint64(q.From)), q.Newest)
 	b = fields.AppendUint(fields.AppendUint(fields.AppendUint(b, q.Skip), q.Count), q.BodyBytes)
-	return fields.AppendBool(fields.AppendBool(fields.AppendString(b, q.Search), q.Bare), q.ByDue)
+	b = fields.AppendBool(fields.AppendBool(fields.AppendString(b, q.Search), q.Bare), q.ByDue)
+	return fields.AppendBool(b, q.Stored)
 }
 
 // ReadQuestion reads what Append wrote.
@@ -41,6 +45,7 @@ func ReadQuestion(p *fields.Reader) Question {
 	q.Bare = p.More() && p.Bool()
 	q.ToldDue = p.More()
 	q.ByDue = q.ToldDue && p.Bool()
+	q.Stored = p.More() && p.Bool()
 	return q
 }
 
@@ -68,19 +73,27 @@ type Message struct {
 	Deliveries  uint32 // at least: only some queues count all
 	DueMs       int64  // when its next attempt is, if it waits for that; 0 if nobody says
 	BodyBytes   int    // of all its body
+	DeadLetter  bool   // the broker wrote its x-death header, not a publisher; only with Question.Stored
 	Content     mq.Content
 }
 
-// stateDue is set in the state of a message that is followed by when it is due.
-const stateDue = 0x80
+// The flags in the state of a message.
+const (
+	stateDue        = 0x80 // it is followed by when it is due
+	stateDeadLetter = 0x40
+)
 
 // Append writes it into a frame, with so much of its body.
 func (m *Message) Append(b []byte, bodyBytes uint64) []byte {
 	b = fields.AppendUint(b, uint64(m.Seq))
+	state := byte(m.State)
+	if m.DeadLetter {
+		state |= stateDeadLetter
+	}
 	if m.DueMs != 0 {
-		b = fields.AppendUint(append(b, byte(m.State)|stateDue), uint64(m.DueMs))
+		b = fields.AppendUint(append(b, state|stateDue), uint64(m.DueMs))
 	} else {
-		b = append(b, byte(m.State))
+		b = append(b, state)
 	}
 	b = fields.AppendBool(b, m.Redelivered)
 	b = fields.AppendUint(fields.AppendUint(b, uint64(m.Deliveries)), uint64(m.BodyBytes))
@@ -101,6 +114,7 @@ func ReadPage(b []byte) (g Page, err error) {
 	g.Next, g.Scanned = mq.Seq(p.Uint()), p.Uint()
 	for p.More() && p.Err() == nil {
 		m := Message{Seq: mq.Seq(p.Uint()), State: State(p.Byte())}
+		m.State, m.DeadLetter = m.State&^stateDeadLetter, m.State&stateDeadLetter != 0
 		if m.State&stateDue != 0 {
 			m.State, m.DueMs = m.State&^stateDue, int64(p.Uint())
 		}

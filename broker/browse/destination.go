@@ -42,21 +42,47 @@ func ReadDestination(p *fields.Reader) Destination {
 // Origin is the queue that a message was in before it came to the queue where it is: that
 // of its latest death elsewhere, "" if it has none.
 func Origin(c mq.Content, in string) string {
-	raw := wire.PeekProperty(c.Properties(), wire.HasHeaders)
-	if len(raw) == 0 {
-		return ""
-	}
-	headers, _, err := wire.ParseTable(raw)
-	if err != nil {
-		return "" // it was checked when it came
-	}
-	v, _ := headers.Get("x-death")
-	deaths, _ := v.([]any)
-	for _, d := range deaths {
+	for _, d := range deaths(c) {
 		t, _ := d.(mq.Table)
 		if name, _ := t.String("queue"); name != "" && name != in {
 			return name
 		}
 	}
 	return ""
+}
+
+// ReturnsWith is the exchange and the routing key that a message gets when it is moved back to a
+// queue: those that it had before its latest death there.
+func ReturnsWith(c mq.Content, queue string) (exchange, key string) {
+	for _, d := range deaths(c) {
+		t, _ := d.(mq.Table)
+		if in, _ := t.String("queue"); in != queue {
+			continue
+		}
+		x, ok := t.String("exchange")
+		k, _ := t.Get("routing-keys")
+		keys, _ := k.([]any)
+		if !ok || len(keys) == 0 || len(x) > nameBytesMax {
+			break
+		}
+		if first, ok := keys[0].(string); ok && len(first) <= nameBytesMax {
+			return x, first
+		}
+	}
+	return string(c.Exchange()), string(c.RoutingKey())
+}
+
+// deaths are the entries of a message's x-death header.
+func deaths(c mq.Content) []any {
+	raw := wire.PeekProperty(c.Properties(), wire.HasHeaders)
+	if len(raw) == 0 {
+		return nil
+	}
+	headers, _, err := wire.ParseTable(raw)
+	if err != nil {
+		return nil // it was checked when it came
+	}
+	v, _ := headers.Get("x-death")
+	all, _ := v.([]any)
+	return all
 }

@@ -141,6 +141,11 @@ func (x *order) isCancelled() bool {
 // run carries out an order, and notes its end.
 func (m *Mover) run(x *order) {
 	err := m.carryOut(x)
+	var told *mq.Error
+	refused := errors.As(err, &told) && (told.Code == mq.AccessRefused || told.Code == mq.NotAllowed)
+	if refused && x.Order.Refused != nil {
+		x.Order.Refused(told)
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	x.Ended, x.Waits = time.Now(), ""
@@ -149,13 +154,10 @@ func (m *Mover) run(x *order) {
 		x.State, x.Reason = Failed, "the node that moved them ends: what was not moved is still there"
 	case x.isCancelled():
 		x.State = Cancelled
+	case refused:
+		x.State, x.Reason = Failed, told.Text
 	case err != nil:
-		var told *mq.Error
-		x.State = Failed
-		if errors.As(err, &told) {
-			x.Reason = cmp.Or(x.Reason, told.Text)
-		}
-		x.Reason = cmp.Or(x.Reason, err.Error())
+		x.State, x.Reason = Failed, cmp.Or(x.Reason, reason(err))
 	default:
 		x.State, x.Total = Done, x.Moved+x.Taken+x.Stayed
 	}
@@ -217,7 +219,11 @@ func (m *Mover) step(x *order, p pick) error {
 	ctx, cancel := context.WithTimeout(m.ctx, stepTime)
 	defer cancel()
 	o := x.Order
-	got, err := m.queues.Relocate(ctx, o.Queue, o.Delete, o.Copy, p.to, p.seqs)
+	seqs, err := o.permitted(ctx, &p, func(n uint64, why string) { m.note(x, Outcome{}, n, why) })
+	if err != nil || len(seqs) == 0 {
+		return err
+	}
+	got, err := m.queues.Relocate(ctx, o.Queue, o.Delete, o.Copy, p.to, seqs)
 	if err != nil {
 		return err
 	}
@@ -353,5 +359,6 @@ func (m *Mover) count(x *order) error {
 func (m *Mover) look(o *Order, ask browse.Question) (browse.Page, error) {
 	ctx, cancel := context.WithTimeout(m.ctx, stepTime)
 	defer cancel()
+	ask.Stored = o.checksMessages()
 	return m.queues.Browse(ctx, o.Queue, ask)
 }

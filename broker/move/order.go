@@ -7,7 +7,7 @@ import (
 
 	"warren/broker/browse"
 	"warren/broker/peer"
-	"warren/broker/route"
+	"warren/broker/permit"
 	"warren/fsm/meta"
 	"warren/mq"
 )
@@ -24,27 +24,15 @@ type Order struct {
 	Delete bool
 	Rate   int // messages a second at most; 0 for as many as can be
 
-	// MayPublish refuses a routing key that the operator may not publish with, if
-	// messages keep theirs; nil if all are allowed.
-	MayPublish func(key string) error
+	// Permit has the operator's rights. An order without one is the node's own, and is not checked.
+	Permit *permit.Permit
+	// By is the operator. Refused, if not nil, is called with the error that ends the order for lack of a right.
+	By      string
+	Refused func(*mq.Error)
 }
 
-// byContent reports whether a message has to be looked at to know where it goes.
-func (o *Order) byContent() bool { return o.Origin || o.MayPublish != nil && o.To.OwnKey }
-
-// mayRoute is MayPublish for all keys of a message that keeps its own.
-func (o *Order) mayRoute(c mq.Content) error {
-	more, err := route.ReadSenderKeys(c.Properties())
-	if err != nil {
-		return err
-	}
-	for _, key := range append(more.Keys, c.RoutingKey()) {
-		if err := o.MayPublish(string(key)); err != nil {
-			return err
-		}
-	}
-	return nil
-}
+// byContent reports whether a message has to be read to know where it goes, or whether it may.
+func (o *Order) byContent() bool { return o.Origin || o.checksMessages() }
 
 // State is how far an order is.
 type State string
@@ -94,11 +82,11 @@ type Outcome struct {
 
 // pick is some messages that go to the same place.
 type pick struct {
-	to   browse.Destination
-	seqs []mq.Seq
+	to       browse.Destination
+	messages []*browse.Message
 }
 
-// sort finds out where messages go, and what may not go anywhere.
+// sort finds out where messages go, and which have no destination.
 func (o *Order) sort(v *meta.View, all []browse.Message, note func(stays uint64, why string)) (picks []pick) {
 	for i := range all {
 		m := &all[i]
@@ -113,17 +101,12 @@ func (o *Order) sort(v *meta.View, all []browse.Message, note func(stays uint64,
 				note(1, "queue '"+to.Queue+"', where a message died, is not there any more")
 				continue
 			}
-		} else if o.byContent() {
-			if err := o.mayRoute(m.Content); err != nil {
-				note(1, err.Error())
-				continue
-			}
 		}
 		at := slices.IndexFunc(picks, func(p pick) bool { return p.to == to })
 		if at < 0 {
 			at, picks = len(picks), append(picks, pick{to: to})
 		}
-		picks[at].seqs = append(picks[at].seqs, m.Seq)
+		picks[at].messages = append(picks[at].messages, m)
 	}
 	return picks
 }

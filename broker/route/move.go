@@ -33,7 +33,7 @@ func carry(d *browse.Destination, flags uint8, c mq.Content) (republished, error
 	case d.Queue != "":
 		b.keys = [][]byte{[]byte(d.Queue)}
 		if d.Returns {
-			exchange, key = publishedTo(p.Headers, d.Queue, exchange, key)
+			exchange, key = browse.ReturnsWith(c, d.Queue)
 		}
 	case d.OwnKey:
 		b.exchange, exchange = d.Exchange, d.Exchange
@@ -44,28 +44,6 @@ func carry(d *browse.Destination, flags uint8, c mq.Content) (republished, error
 	}
 	b.content = append(mq.NewContent(exchange, key, c.Properties(), len(c.Body())), c.Body()...)
 	return b, nil
-}
-
-// publishedTo is what a message was published to before its latest death in a queue.
-func publishedTo(headers mq.Table, queue, exchange, key string) (string, string) {
-	v, _ := headers.Get("x-death")
-	deaths, _ := v.([]any)
-	for _, d := range deaths {
-		t, _ := d.(mq.Table)
-		if in, _ := t.String("queue"); in != queue {
-			continue
-		}
-		x, ok := t.String("exchange")
-		k, _ := t.Get("routing-keys")
-		keys, _ := k.([]any)
-		if !ok || len(keys) == 0 || len(x) > 255 {
-			break
-		}
-		if first, ok := keys[0].(string); ok && len(first) <= 255 {
-			return x, first
-		}
-	}
-	return exchange, key
 }
 
 // copyKey is the identity of a copy.

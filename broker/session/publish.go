@@ -167,7 +167,7 @@ func (s *Session) route(ctx context.Context, p *mq.Publish, sure bool) (t []rout
 			return nil, more, err
 		}
 	}
-	if more, err = s.checkPublish(v, p); err != nil {
+	if more, err = s.checkPublish(v, p, known); err != nil {
 		return nil, more, err
 	}
 	if !known || len(more.Keys) > 0 {
@@ -182,71 +182,16 @@ func (s *Session) route(ctx context.Context, p *mq.Publish, sure bool) (t []rout
 	if v, err = s.admit(ctx, s.home.meta.View(), string(p.Content.Exchange())); err != nil {
 		return nil, more, err
 	}
+	if more, err = s.checkPublish(v, p, false); err != nil {
+		return nil, more, err
+	}
 	t, err = s.lookUp(v, p.Content, more.Keys)
 	return t, more, err
 }
 
-// admit checks that the user may publish to an exchange, and that the exchange
-// takes messages from clients: 403 comes before 404. A "not found" is
-// confirmed with the metadata leader, and the View in which the exchange is
-// there is answered.
-func (s *Session) admit(ctx context.Context, v *meta.View, exchange string) (*meta.View, error) {
-	if err := s.topology.AllowPublish(v, exchange); err != nil {
-		return nil, err
-	}
-	x := v.Exchange(s.vhost, exchange)
-	if x == nil {
-		if err := s.home.meta.ReadIndex(ctx); err != nil {
-			return nil, err
-		}
-		v = s.home.meta.View()
-		if err := s.topology.AllowPublish(v, exchange); err != nil {
-			return nil, err
-		}
-		if x = v.Exchange(s.vhost, exchange); x == nil {
-			return nil, meta.NoExchange(s.vhost, exchange)
-		}
-	}
-	if x.Internal {
-		return nil, mq.Errorf(mq.AccessRefused, "cannot publish to internal exchange '%s' in vhost '%s'", x.Name, x.VHost)
-	}
-	return v, nil
-}
-
-// Check answers the error that Publish would answer now, for a message that is
-// put off until a transaction commits.
-func (s *Session) Check(ctx context.Context, p *mq.Publish) error {
-	v, err := s.admit(ctx, s.home.meta.View(), string(p.Content.Exchange()))
-	if err != nil {
-		return err
-	}
-	more, err := s.checkPublish(v, p)
-	if err != nil {
-		return err
-	}
-	return s.allowTopics(v, p.Content, more.Keys)
-}
-
-// allowTopics checks the topic permissions for all routing keys of a message
-// to a topic exchange. What is found then may be kept for exchange and key.
-func (s *Session) allowTopics(v *meta.View, m mq.Content, more [][]byte) error {
-	x := v.Exchange(s.vhost, string(m.Exchange()))
-	if x == nil || x.Type != "topic" {
-		return nil
-	}
-	err := s.topology.Access().AllowTopic(v, "write", x.Name, string(m.RoutingKey()))
-	for i := 0; i < len(more) && err == nil; i++ {
-		err = s.topology.Access().AllowTopic(v, "write", x.Name, string(more[i]))
-	}
-	return err
-}
-
-// lookUp walks from an exchange that is there. more are routing keys beside
-// the message's own.
+// lookUp walks from an exchange that is there. more are routing keys beside the message's own.
+// The message has passed its checks as of v: a cached route stands for those of exchange and key.
 func (s *Session) lookUp(v *meta.View, m mq.Content, more [][]byte) ([]route.Target, error) {
-	if err := s.allowTopics(v, m, more); err != nil {
-		return nil, err
-	}
 	x := v.Exchange(s.vhost, string(m.Exchange()))
 	t, byKey, err := s.home.router.Route(v, x, m, append([][]byte{m.RoutingKey()}, more...))
 	if err != nil {

@@ -1,52 +1,49 @@
 package session
 
 import (
-	"slices"
+	"context"
+	"errors"
 
-	"warren/amqp/wire"
+	"warren/broker/permit"
 	"warren/broker/route"
 	"warren/fsm/meta"
 	"warren/mq"
 )
 
-// impersonator is the tag of users who may publish in another's name.
-const impersonator = "impersonator"
+// admit is permit.Exchange. A "not found" is confirmed with the metadata leader, and the View in
+// which the exchange exists is returned.
+func (s *Session) admit(ctx context.Context, v *meta.View, exchange string) (*meta.View, error) {
+	err := permit.Exchange(s.topology.Access(), v, exchange)
+	if err == nil {
+		return v, nil
+	}
+	if refusal := (*mq.Error)(nil); !errors.As(err, &refusal) || refusal.Code != mq.NotFound {
+		return nil, err
+	}
+	if err := s.home.meta.ReadIndex(ctx); err != nil {
+		return nil, err
+	}
+	v = s.home.meta.View()
+	return v, permit.Exchange(s.topology.Access(), v, exchange)
+}
 
-// checkPublish checks what a message says of itself, once it is known that the
-// exchange takes it. Messages without headers and user-id cost a look at the
-// property flags.
-func (s *Session) checkPublish(v *meta.View, p *mq.Publish) (route.SenderKeys, error) {
+// checkPublish checks a message whose exchange is admitted: its form, its size, and permit.Message.
+func (s *Session) checkPublish(v *meta.View, p *mq.Publish, keyPassed bool) (route.SenderKeys, error) {
 	if p.Fault != nil {
 		return route.SenderKeys{}, p.Fault
 	}
 	if err := s.home.checkSize(p.Content); err != nil {
 		return route.SenderKeys{}, err
 	}
-	properties := p.Content.Properties()
-	present := wire.Present(properties)
-	if present&(wire.HasHeaders|wire.HasUserID) == 0 {
-		return route.SenderKeys{}, nil
-	}
-	more, err := route.ReadSenderKeys(properties)
-	if err == nil && present&wire.HasUserID != 0 {
-		err = s.checkUserID(v, wire.PeekProperty(properties, wire.HasUserID))
-	}
-	return more, err
+	return permit.Message(s.topology.Access(), v, p.Content, keyPassed)
 }
 
-// checkUserID refuses messages in another's name.
-func (s *Session) checkUserID(v *meta.View, claimed []byte) error {
-	if string(claimed) == s.user {
-		return nil
+// Check answers the error that Publish would answer now, for a message that is
+// put off until a transaction commits.
+func (s *Session) Check(ctx context.Context, p *mq.Publish) error {
+	v, err := s.admit(ctx, s.home.meta.View(), string(p.Content.Exchange()))
+	if err == nil {
+		_, err = s.checkPublish(v, p, false)
 	}
-	var tags []string
-	if others := s.tags.Load(); others != nil {
-		tags = *others
-	} else if u := v.User(s.user); u != nil {
-		tags = u.Tags
-	}
-	if slices.Contains(tags, impersonator) {
-		return nil
-	}
-	return mq.Errorf(mq.PreconditionFailed, "user_id property set to '%s' but authenticated user was '%s'", claimed, s.user)
+	return err
 }

@@ -269,6 +269,10 @@ func (g *looking) read(l *segment.Look, some []browse.Message) {
 			g.ask.From = m.Seq - 1
 		}
 		if browse.Match(m.Content, g.ask.Search) {
+			if g.ask.Stored && !g.ask.Bare {
+				r := l.Record(uint64(m.Seq))
+				m.Content, m.DeadLetter = r.Body, r.Flags&queue.BroughtByBroker != 0
+			}
 			g.found++
 			g.out = m.Append(g.out, g.ask.BodyBytes)
 		}

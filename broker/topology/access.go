@@ -117,8 +117,11 @@ func (a *Access) Renew(user mq.User) {
 		a.answers.Store(nil)
 		return
 	}
-	a.answers.Store(&answers{rights: user.Rights})
+	a.answers.Store(&answers{rights: user.Rights, tags: user.Tags})
 }
+
+// VHost is the vhost that the Access is for.
+func (a *Access) VHost() string { return a.vhost }
 
 // grants are the compiled permissions, good as long as the record is the same.
 type grants struct {
@@ -167,6 +170,11 @@ func (a *Access) Write(c meta.Current, kind, name string) error {
 // Read refuses to take messages from a thing.
 func (a *Access) Read(c meta.Current, kind, name string) error {
 	return a.check(a.at(c.View()).read, "read", kind, name)
+}
+
+// ReadExchange is Read for an exchange.
+func (a *Access) ReadExchange(c meta.Current, name string) error {
+	return a.Read(c, exchangeResource, name)
 }
 
 // Any refuses a thing that the user may do nothing with.

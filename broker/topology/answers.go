@@ -14,6 +14,7 @@ const answersMax = 512
 // need not connect again.
 type answers struct {
 	rights mq.Rights
+	tags   []string
 
 	mu    sync.Mutex
 	known map[question]struct{} // allowed; guarded by mu, at most answersMax

@@ -51,10 +51,7 @@ func (t *Editor) deleteQueue(ctx context.Context, q *meta.Queue, op mq.QueueDele
 // queuePurge is queue.purge (AMQP 0-9-1 §1.7.2.7).
 func (t *Editor) queuePurge(ctx context.Context, c meta.Current, op mq.QueuePurge) (mq.Reply, error) {
 	name := Clean(op.Name)
-	if err := t.access.Read(c, QueueResource, name); err != nil {
-		return mq.Reply{}, err
-	}
-	q, err := t.queue(ctx, name)
+	q, err := t.readable(ctx, c, name)
 	if err != nil {
 		return mq.Reply{}, err
 	}

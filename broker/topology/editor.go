@@ -74,6 +74,8 @@ type Editor struct {
 	who    Identity
 	access *Access
 	replay func(ctx context.Context, x *meta.Exchange, to meta.Binding) error // may be nil
+
+	unlocked bool // the exclusive queues of all connections are open to it
 }
 
 // New returns the Topology of one connection. replay, if it is not nil, gives what
@@ -85,12 +87,6 @@ func New(m Catalog, q Queues, p Placement, who Identity, replay func(context.Con
 // Access tells what the connection's user may do.
 func (t *Editor) Access() *Access { return t.access }
 
-// AllowPublish refuses a publish to an exchange that the user may not write
-// to, as of a View. It is called for messages whose route is not cached.
-func (t *Editor) AllowPublish(v *meta.View, exchange string) error {
-	return t.access.AllowPublish(v, exchange)
-}
-
 // Readable finds a queue that the client may consume and get from: 403 if it
 // may not read, 404 if there is none, 405 if it is exclusive to another
 // connection.
@@ -99,6 +95,11 @@ func (t *Editor) Readable(ctx context.Context, name string) (*meta.Queue, error)
 	if err != nil {
 		return nil, err
 	}
+	return t.readable(ctx, c, name)
+}
+
+// readable is the one check for all ways to see or remove the messages of a queue.
+func (t *Editor) readable(ctx context.Context, c meta.Current, name string) (*meta.Queue, error) {
 	if err := t.access.Read(c, QueueResource, name); err != nil {
 		return nil, err
 	}
@@ -182,7 +183,7 @@ func (t *Editor) exchange(name string) (*meta.Exchange, error) {
 
 // mayUse reports whether q is not another connection's exclusive queue.
 func (t *Editor) mayUse(q *meta.Queue) bool {
-	return !q.Exclusive || q.Owner == t.who.Run() && q.OwnerConn == t.who.Conn
+	return !q.Exclusive || t.unlocked || q.Owner == t.who.Run() && q.OwnerConn == t.who.Conn
 }
 
 // missing answers a client that deletes what is not there: somebody else may be

@@ -26,7 +26,7 @@ var primitives = []struct{ names, rooms []string }{
 	},
 	{[]string{"Propose"}, []string{"node"}},
 	{[]string{"decideBy"}, []string{"broker/shard"}}, // whether a message is dropped or dead-lettered
-	{[]string{"AllowPublish", "AllowTopic"}, []string{"broker", "node", "management"}},
+	{[]string{"AllowPublish", "AllowTopic", "AllowUserID"}, []string{"broker", "node", "management"}},
 }
 
 // sources are the methods that return a meta.Current.
@@ -46,11 +46,12 @@ var unchecked = map[string]string{
 	"node.Drain":                "an operator's order that reads no metadata",
 	"node.Revive":               "an operator's order that reads no metadata",
 
-	"broker/topology.AllowPublish": "is itself a primitive",
-	"broker/shard.decideBy":        "is itself a primitive",
-	"broker/shard.QueueDeleted":    "has the last record of the queue",
-	"broker/session.admit":         "Publish loads the View under the lease",
-	"broker/session.allowTopics":   "Publish loads the View under the lease",
+	"broker/shard.decideBy":     "is itself a primitive",
+	"broker/shard.QueueDeleted": "has the last record of the queue",
+	"broker/permit.Exchange":    "a session loads the View under the lease, and a Grant has a meta.Current",
+	"broker/permit.Message":     "the same",
+	"broker/permit.routingKeys": "the same",
+	"broker/permit.Write":       "a Grant has a meta.Current",
 }
 
 // Certificates finds code outside certifiers that makes a meta.Current. The zero value may be

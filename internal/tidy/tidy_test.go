@@ -33,6 +33,7 @@ var rules = []struct {
 	{"crowds", Crowds},
 	{"certificates", Certificates},
 	{"irreversibles", Irreversibles},
+	{"permissions", Permissions},
 }
 
 func TestTreeIsTidy(t *testing.T) {

@@ -51,7 +51,7 @@ func (t *task) listDelayed(ctx context.Context) (r api.Reply, err error) {
 	if err != nil {
 		return r, err
 	}
-	all, err := t.node.Delayed(ctx, x)
+	all, err := t.node.ListDelayed(ctx, t.caller(), x)
 	for _, d := range all {
 		r.Rows = append(r.Rows, api.Row{
 			"position": d.Position, "due": time.UnixMilli(d.DueMs).UTC().Format(time.RFC3339), "routing_key": d.RoutingKey, "payload_bytes": d.PayloadBytes,
@@ -69,7 +69,7 @@ func (t *task) takeDelayed(ctx context.Context) (r api.Reply, err error) {
 	if err != nil {
 		return r, api.Refused(api.ExitUsage, "a position is a number, not '%s'", t.arg(1))
 	}
-	taken, err := t.node.TakeDelayed(ctx, x, position, t.Verb == "send_delayed_message")
+	taken, err := t.node.EndDelay(ctx, t.caller(), x, position, t.Verb == "send_delayed_message")
 	if err == nil && !taken {
 		err = api.Refused(api.ExitUnavailable, "message %d does not wait in exchange '%s' any more", position, x.Name)
 	}

@@ -40,6 +40,8 @@ func messages() []Command {
 	}
 }
 
+func (t *task) caller() api.Caller { return api.Caller{User: *t.operator, Command: true} }
+
 // queue is the one that an argument names.
 func (t *task) queue(i int) (*meta.Queue, error) {
 	if err := t.mustHaveVHost(); err != nil {
@@ -62,7 +64,7 @@ func (t *task) peek(ctx context.Context) (r api.Reply, err error) {
 	if err != nil || at < 1 || at > peekPositionMax {
 		return r, api.Refused(api.ExitUsage, "position value must be a positive integer, at most %d: list_messages --from goes further", peekPositionMax)
 	}
-	found, err := t.node.Browse(ctx, q, api.Browse{Skip: uint64(at - 1), Count: 1, BodyBytes: peekPayloadBytes})
+	found, err := t.node.Browse(ctx, t.caller(), q, api.Browse{Skip: uint64(at - 1), Count: 1, BodyBytes: peekPayloadBytes})
 	if err != nil {
 		return r, err
 	}
@@ -112,7 +114,7 @@ func (t *task) listMessages(ctx context.Context) (r api.Reply, err error) {
 	}
 	r.Rows = []api.Row{}
 	for {
-		found, err := t.node.Browse(ctx, q, ask)
+		found, err := t.node.Browse(ctx, t.caller(), q, ask)
 		if err != nil && ctx.Err() != nil && ask.From > 0 {
 			return r, api.Refused(api.ExitUnavailable, "not all of the queue was searched in time: go on with --from %d", ask.From)
 		}

@@ -98,7 +98,7 @@ func (t *task) moveMessages(ctx context.Context) (r api.Reply, err error) {
 	if err != nil {
 		return r, err
 	}
-	id, err := t.node.BeginMove(ctx, q, o)
+	id, err := t.node.BeginMove(ctx, t.caller(), q, o)
 	if err != nil {
 		return r, err
 	}

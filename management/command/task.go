@@ -29,12 +29,13 @@ type Node interface {
 	RegroupQueue(ctx context.Context, q *meta.Queue, group uint64) error
 	Rebalance(ctx context.Context) error
 	// Browse shows messages of a queue, and changes nothing for its consumers. It asks the
-	// queue's leader; Next of the answer says where to go on.
-	Browse(ctx context.Context, q *meta.Queue, ask api.Browse) (api.Browsed, error)
+	// queue's leader; Next of the answer says where to go on. Like each method with an api.Caller,
+	// it checks the caller's rights.
+	Browse(ctx context.Context, by api.Caller, q *meta.Queue, ask api.Browse) (api.Browsed, error)
 	// BeginMove begins to move, copy or delete messages of a queue. Moves are those of all
 	// nodes that answer, also what ended of late, and Move is one of them: known as well if
 	// its node has ended. CancelMove says whether its node was reached.
-	BeginMove(ctx context.Context, q *meta.Queue, o api.MoveOrder) (id string, err error)
+	BeginMove(ctx context.Context, by api.Caller, q *meta.Queue, o api.MoveOrder) (id string, err error)
 	Moves(ctx context.Context) []api.Move
 	Move(ctx context.Context, id string) (m api.Move, known bool)
 	CancelMove(ctx context.Context, id string) bool
@@ -101,10 +102,10 @@ type Node interface {
 	// MayUse tells which queues and exchanges of a vhost a user may configure, write or read.
 	// What it returns may ask others than the cluster. It is for one goroutine.
 	MayUse(user mq.User, vhost string) func(kind, name string) bool
-	// Delayed are the messages of a delayed exchange that are due next. TakeDelayed cancels one,
+	// ListDelayed returns the messages of a delayed exchange that are due next. EndDelay cancels one,
 	// or sends it now, and says whether it was still there.
-	Delayed(ctx context.Context, x *meta.Exchange) ([]api.Delayed, error)
-	TakeDelayed(ctx context.Context, x *meta.Exchange, position uint64, send bool) (bool, error)
+	ListDelayed(ctx context.Context, by api.Caller, x *meta.Exchange) ([]api.Delayed, error)
+	EndDelay(ctx context.Context, by api.Caller, x *meta.Exchange, position uint64, send bool) (bool, error)
 	// Refusals are what the nodes that answer have not let somebody do, the latest first.
 	Refusals(ctx context.Context) []api.Refusal
 	// CloseConnection closes a connection wherever it is; its client hears the

@@ -2,6 +2,7 @@ package managementtest
 
 import (
 	"context"
+	"fmt"
 
 	"warren/fsm/meta"
 	"warren/management/api"
@@ -9,7 +10,10 @@ import (
 )
 
 // Browse answers with Messages from a position on, and notes what was asked.
-func (n *Node) Browse(_ context.Context, _ *meta.Queue, ask api.Browse) (out api.Browsed, err error) {
+func (n *Node) Browse(ctx context.Context, by api.Caller, q *meta.Queue, ask api.Browse) (out api.Browsed, err error) {
+	if err := n.MayRead(ctx, by.User, q); err != nil {
+		return out, err
+	}
 	n.Browsed, out.Items = ask, []api.Message{}
 	for _, m := range n.Messages {
 		switch {
@@ -33,12 +37,15 @@ func (n *Node) MayRead(_ context.Context, user mq.User, q *meta.Queue) error {
 }
 
 // BeginMove notes the order. Queues named busy have too many.
-func (n *Node) BeginMove(_ context.Context, q *meta.Queue, o api.MoveOrder) (string, error) {
+func (n *Node) BeginMove(ctx context.Context, by api.Caller, q *meta.Queue, o api.MoveOrder) (string, error) {
+	if err := n.MayRead(ctx, by.User, q); err != nil {
+		return "", err
+	}
 	if q.Name == "busy" {
 		return "", mq.Errorf(mq.PreconditionFailed, "too many moves")
 	}
 	n.Ordered = append(n.Ordered, o)
-	n.Moving = append(n.Moving, api.Move{ID: "7-1", VHost: q.VHost, Queue: q.Name, State: "running"})
+	n.Moving = append(n.Moving, api.Move{ID: "7-1", VHost: q.VHost, Queue: q.Name, User: by.User.Name, State: "running"})
 	return "7-1", nil
 }
 
@@ -64,4 +71,18 @@ func (n *Node) CancelMove(_ context.Context, id string) bool {
 		}
 	}
 	return false
+}
+
+// ListDelayed has one message in each exchange. It refuses a caller whom an external backend refuses.
+func (n *Node) ListDelayed(_ context.Context, by api.Caller, x *meta.Exchange) ([]api.Delayed, error) {
+	if r := by.User.Rights; r != nil && r.Use(x.VHost, "exchange", x.Name, "read") != nil {
+		return nil, mq.Errorf(mq.AccessRefused, "read access to exchange '%s' refused", x.Name)
+	}
+	return []api.Delayed{{Position: 3, DueMs: 60_000, RoutingKey: "k", PayloadBytes: 5}}, nil
+}
+
+// EndDelay notes it.
+func (n *Node) EndDelay(_ context.Context, _ api.Caller, x *meta.Exchange, position uint64, send bool) (bool, error) {
+	n.Deeds = append(n.Deeds, fmt.Sprintf("take %d of %s, send %t", position, x.Name, send))
+	return position == 3, nil
 }

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"strconv"
 
-	"warren/fsm/meta"
 	"warren/management/api"
 )
 
@@ -25,14 +24,7 @@ func browsing() []route {
 	}
 }
 
-// readable is the queue that the path names, if the operator may read it.
-func (q *request) readable() (*meta.Queue, error) {
-	x, err := q.queue()
-	if err == nil {
-		err = q.node.MayRead(q.ctx, q.who.User, x)
-	}
-	return x, err
-}
+func (q *request) caller() api.Caller { return api.Caller{User: q.who.User} }
 
 // number reads a parameter of the address that is a number up to most.
 func (q *request) number(name string, otherwise, most uint64) (uint64, error) {
@@ -49,7 +41,7 @@ func (q *request) number(name string, otherwise, most uint64) (uint64, error) {
 
 // browseQueue shows messages of a queue as they are.
 func browseQueue(q *request) (any, error) {
-	x, err := q.readable()
+	x, err := q.queue()
 	if err != nil {
 		return nil, err
 	}
@@ -80,12 +72,12 @@ func browseQueue(q *request) (any, error) {
 	if ask.Count, ask.BodyBytes = int(count), int(truncate); count == 0 {
 		return nil, badRequest("count must be 1 or more")
 	}
-	return q.node.Browse(q.ctx, x, ask)
+	return q.node.Browse(q.ctx, q.caller(), x, ask)
 }
 
 // browseMessage shows one message, or with download gives its payload as a file.
 func browseMessage(q *request) (any, error) {
-	x, err := q.readable()
+	x, err := q.queue()
 	if err != nil {
 		return nil, err
 	}
@@ -105,7 +97,7 @@ func browseMessage(q *request) (any, error) {
 	if download {
 		ask.BodyBytes = 1<<31 - 1
 	}
-	found, err := q.node.Browse(q.ctx, x, ask)
+	found, err := q.node.Browse(q.ctx, q.caller(), x, ask)
 	switch {
 	case err != nil:
 		return nil, err

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"slices"
+	"strings"
 
 	"warren/management/api"
 )
@@ -40,7 +41,7 @@ type moveBody struct {
 }
 
 func beginMove(q *request) (any, error) {
-	x, err := q.readable()
+	x, err := q.queue()
 	if err != nil {
 		return nil, err
 	}
@@ -61,8 +62,10 @@ func beginMove(q *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	order.User = q.who.User
-	id, err := q.node.BeginMove(q.ctx, x, order)
+	if order.Queue != "" && !q.sight().Queue(x.VHost, order.Queue) { // whether or not it exists
+		return nil, badRequest("there is no queue '%s' in vhost '%s' to move messages to", order.Queue, x.VHost)
+	}
+	id, err := q.node.BeginMove(q.ctx, q.caller(), x, order)
 	if err != nil {
 		return nil, err
 	}
@@ -117,6 +120,9 @@ func (b *moveBody) order() (o api.MoveOrder, err error) {
 func listMoves(q *request) (any, error) {
 	all := slices.DeleteFunc(q.node.Moves(q.ctx), func(m api.Move) bool { return !q.seesMove(&m) })
 	slices.SortStableFunc(all, func(a, b api.Move) int { return int(b.BeganMs - a.BeganMs) })
+	for i := range all {
+		q.redactMove(&all[i])
+	}
 	if all == nil {
 		all = []api.Move{}
 	}
@@ -127,12 +133,30 @@ func (q *request) seesMove(m *api.Move) bool {
 	return q.sees(m.VHost) && q.sight().Queue(m.VHost, m.Queue)
 }
 
+// redactMove removes from another user's move what the operator may not see. It works on the texts,
+// which are all that older nodes send.
+func (q *request) redactMove(m *api.Move) {
+	if m.User == q.who.Name || q.administers(m.VHost) {
+		return
+	}
+	m.User = ""
+	if strings.Contains(m.Reason, "'") { // it quotes a queue, a user, or a key or header of a message
+		m.Reason = "the reason is shown to the user who began the move, and to administrators"
+	}
+	kind, name, _ := strings.Cut(m.To, " ")
+	exchange, _, _ := strings.Cut(name, " with key ")
+	if kind == "queue" && !q.sight().Queue(m.VHost, name) || kind == "exchange" && !q.sight().Exchange(m.VHost, exchange) {
+		m.To = "another " + kind
+	}
+}
+
 // move is the one that the path names.
 func (q *request) move() (m api.Move, err error) {
 	m, known := q.node.Move(q.ctx, q.PathValue("id"))
 	if !known || m.VHost != "" && !q.seesMove(&m) {
 		return m, notFound()
 	}
+	q.redactMove(&m)
 	return m, nil
 }
 

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"warren/fsm/meta"
 	"warren/management/api"
-	"warren/mq"
 )
 
 func TestMovesAreBegunWatchedAndCancelled(t *testing.T) {
@@ -24,7 +24,6 @@ func TestMovesAreBegunWatchedAndCancelled(t *testing.T) {
 		if got := ask(t, h, "POST", "/api/warren/queues/%2F/q/moves", body, 200).(object); got["id"] != "7-1" {
 			t.Errorf("%s: %v", body, got)
 		}
-		want.User = mq.User{Name: "guest", Tags: []string{"administrator"}}
 		if got := n.Ordered[len(n.Ordered)-1]; !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: %+v", body, got)
 		}
@@ -65,5 +64,34 @@ func TestMovesThatMakeNoSenseAreRefused(t *testing.T) {
 	ask(t, h, "POST", "/api/warren/queues/%2F/busy/moves", `{"delete":true}`, 400)
 	if len(n.Ordered) > 0 {
 		t.Errorf("begun: %+v", n.Ordered)
+	}
+}
+
+func TestAnotherUsersMoveShowsNoHiddenName(t *testing.T) {
+	n := formed()
+	n.DeclareIn("mine", 1)
+	n.DeclareIn("hidden", 1)
+	for _, op := range []meta.Op{meta.UserPut{Name: "ann"}, meta.PermissionSet{User: "ann", VHost: "/", Read: "mine"}} {
+		if _, err := n.Administer(t.Context(), op); err != nil {
+			t.Fatal(err)
+		}
+	}
+	n.Moving = []api.Move{
+		{ID: "7-1", VHost: "/", Queue: "mine", User: "hidden", To: "queue hidden"},
+		{ID: "7-2", VHost: "/", Queue: "mine", To: "exchange hidden with key mine"},
+		{ID: "7-3", VHost: "/", Queue: "mine", To: "where they died", Reason: "queue 'hidden', where a message died, is not there any more"},
+		{ID: "7-4", VHost: "/", Queue: "hidden", To: "queue mine"},
+	}
+	ann := serving(n, "ann", "restricted-management")
+	for _, path := range []string{"", "/7-1", "/7-2", "/7-3"} {
+		if got := fmt.Sprint(ask(t, ann, "GET", "/api/warren/moves"+path, "", 200)); strings.Contains(got, "hidden") {
+			t.Errorf("moves%s: %s", path, got)
+		}
+	}
+	ask(t, ann, "GET", "/api/warren/moves/7-4", "", 404)
+	ask(t, ann, "DELETE", "/api/warren/moves/7-4", "", 404)
+	ask(t, ann, "POST", "/api/warren/queues/%2F/mine/moves", `{"to":{"queue":"hidden"}}`, 400)
+	if m := ask(t, serving(n, "guest", "administrator"), "GET", "/api/warren/moves/7-1", "", 200).(object); m["to"] != "queue hidden" {
+		t.Errorf("an administrator sees %v", m)
 	}
 }

@@ -1,0 +1,166 @@
+package permit
+
+import (
+	"context"
+	"time"
+
+	"warren/broker/route"
+	"warren/broker/topology"
+	"warren/fsm/meta"
+	"warren/mq"
+)
+
+// reloginInterval is the minimum time between two repetitions of a login.
+const reloginInterval = time.Second
+
+// Holder is the user on whose behalf the broker works.
+type Holder struct {
+	User  mq.User
+	VHost string
+	// HasRole reports whether a user's tags allow the work.
+	HasRole func(*mq.User) bool
+	// Unrestricted says that the role replaces all permissions in the vhost, as for `warren ctl`.
+	Unrestricted bool
+	// Local says that the node's own secret was shown: there is no user who could be deleted.
+	Local bool
+}
+
+// Permit is the authority for work without a connection. It caches no decision: long work calls
+// Check before each step. It is for one goroutine at a time.
+type Permit struct {
+	operator *topology.Operator
+	holder   Holder
+	loggedIn time.Time
+}
+
+// New returns the Permit of a user who has just logged in.
+func New(o *topology.Operator, h Holder) *Permit {
+	return &Permit{operator: o, holder: h, loggedIn: time.Now()}
+}
+
+// Unrestricted reports whether every message passes, so that none needs to be read.
+func (p *Permit) Unrestricted() bool { return p.holder.Unrestricted }
+
+// Check verifies that the user still exists, has the role and may enter the vhost, and returns the
+// rights that it has now.
+func (p *Permit) Check(ctx context.Context) (*Grant, error) {
+	if err := p.relogin(ctx); err != nil {
+		return nil, err
+	}
+	c, err := p.operator.Catalog.Leased(ctx)
+	if err != nil {
+		return nil, err
+	}
+	h := &p.holder
+	if !h.Local {
+		if err := p.checkUser(c); err != nil {
+			return nil, err
+		}
+	}
+	if !h.Unrestricted {
+		if err := topology.CheckVHost(ctx, p.operator.Catalog, h.User, h.VHost); err != nil {
+			return nil, err
+		}
+	}
+	editor := p.operator.Editor(h.User, h.VHost, h.Unrestricted)
+	return &Grant{now: c, editor: editor, access: editor.Access()}, nil
+}
+
+// relogin asks an external backend whether it still knows the user, and with which tags.
+func (p *Permit) relogin(ctx context.Context) error {
+	u := &p.holder.User
+	if u.Relogin == nil || time.Since(p.loggedIn) < reloginInterval {
+		return nil
+	}
+	now, err := u.Relogin(ctx)
+	if err != nil {
+		return err
+	}
+	if now.Name != u.Name || (now.Rights == nil) != (u.Rights == nil) { // another backend has accepted the credentials
+		return p.refuse("the credentials belong to another user now")
+	}
+	u.Tags, u.Rights, p.loggedIn = now.Tags, now.Rights, time.Now()
+	return nil
+}
+
+func (p *Permit) checkUser(c meta.Current) error {
+	u, v := &p.holder.User, c.View()
+	if u.Rights == nil {
+		if u.Index == 0 {
+			u.Index = v.Index()
+		}
+		if v.UserDeletedSince(u.Name, u.Index) {
+			return p.refuse("the user is deleted")
+		}
+		u.Tags = v.User(u.Name).Tags
+	} else if until := u.Rights.Until(); !until.IsZero() && !time.Now().Before(until) {
+		return p.refuse("the credentials have expired")
+	}
+	if !p.holder.HasRole(u) {
+		return p.refuse("the user lacks the required tag")
+	}
+	return nil
+}
+
+func (p *Permit) refuse(why string) error {
+	return mq.Errorf(mq.AccessRefused, "access refused for user '%s': %s", p.holder.User.Name, why)
+}
+
+// Grant is the rights of a Permit's user at one moment. It is valid for one request or one step.
+type Grant struct {
+	now    meta.Current
+	editor *topology.Editor
+	access *topology.Access
+}
+
+// View is the metadata that the Grant decides by.
+func (g *Grant) View() *meta.View { return g.now.View() }
+
+// Take is the check of basic.get and queue.purge: the user may read the queue, and it is not
+// exclusive to a connection.
+func (g *Grant) Take(ctx context.Context, q *meta.Queue) error {
+	found, err := g.editor.Readable(ctx, q.Name)
+	if err == nil && found.ID != q.ID {
+		return meta.NoQueue(q.VHost, q.Name)
+	}
+	return err
+}
+
+// TakeKept is Take for the messages that an exchange keeps: the user may read the exchange.
+func (g *Grant) TakeKept(exchange string) error {
+	return g.access.ReadExchange(g.now, exchange)
+}
+
+// Write checks only the permission to write to an exchange.
+func (g *Grant) Write(exchange string) error {
+	return g.access.AllowPublish(g.View(), exchange)
+}
+
+// PublishTo is the part of the check of basic.publish that depends on no message.
+func (g *Grant) PublishTo(exchange string) error { return Exchange(g.access, g.View(), exchange) }
+
+// Publish is the check of basic.publish, for the given properties.
+func (g *Grant) Publish(exchange, key string, properties []byte) error {
+	if err := g.PublishTo(exchange); err != nil {
+		return err
+	}
+	m := mq.NewContent(exchange, key, properties, 0)
+	_, err := Message(g.access, g.View(), m, false)
+	if err == nil {
+		return nil
+	}
+	// The refusal must not show a BCC key to a user who has not written it.
+	if _, err := Message(g.access, g.View(), route.HideBlindKeys(m), false); err != nil {
+		return err
+	}
+	return mq.Errorf(mq.AccessRefused, "write access to a BCC key of a message refused in exchange '%s'", exchange).About(exchange)
+}
+
+// Label checks that the user may have a message arrive as if it had been published to an exchange with
+// a routing key. The exchange does not route the message, so it may be internal or deleted.
+func (g *Grant) Label(exchange, key string) error {
+	if err := g.Write(exchange); err != nil {
+		return err
+	}
+	return routingKeys(g.access, g.View(), mq.NewContent(exchange, key, nil, 0), nil)
+}

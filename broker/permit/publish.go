@@ -1,0 +1,58 @@
+package permit
+
+import (
+	"warren/amqp/wire"
+	"warren/broker/route"
+	"warren/broker/topology"
+	"warren/fsm/meta"
+	"warren/mq"
+)
+
+// A publish passes Exchange and then Message. Together they check in RabbitMQ's order.
+
+// Exchange checks that the user may write to an exchange, that it exists, and that it takes
+// messages from clients. The View was loaded under the lease.
+func Exchange(a *topology.Access, v *meta.View, name string) error {
+	if err := a.AllowPublish(v, name); err != nil {
+		return err
+	}
+	x := v.Exchange(a.VHost(), name)
+	if x == nil {
+		return meta.NoExchange(a.VHost(), name)
+	}
+	if x.Internal {
+		return mq.Errorf(mq.AccessRefused, "cannot publish to internal exchange '%s' in vhost '%s'", x.Name, x.VHost)
+	}
+	return nil
+}
+
+// Message checks the user_id of a message and all of its routing keys, and returns the keys of its
+// CC and BCC headers. keyPassed says that its exchange and routing key have passed as of this View:
+// a message without headers and user_id then costs one look at the property flags.
+func Message(a *topology.Access, v *meta.View, m mq.Content, keyPassed bool) (more route.SenderKeys, err error) {
+	properties := m.Properties()
+	present := wire.Present(properties)
+	if present&wire.HasHeaders != 0 {
+		more, err = route.ReadSenderKeys(properties)
+	}
+	if err == nil && present&wire.HasUserID != 0 {
+		err = a.AllowUserID(v, wire.PeekProperty(properties, wire.HasUserID))
+	}
+	if err != nil || keyPassed && len(more.Keys) == 0 {
+		return more, err
+	}
+	return more, routingKeys(a, v, m, more.Keys)
+}
+
+// routingKeys checks the topic permissions for the routing key of a message, and for more keys.
+func routingKeys(a *topology.Access, v *meta.View, m mq.Content, more [][]byte) error {
+	x := v.Exchange(a.VHost(), string(m.Exchange()))
+	if x == nil || x.Type != "topic" {
+		return nil
+	}
+	err := a.AllowTopic(v, "write", x.Name, string(m.RoutingKey()))
+	for i := 0; i < len(more) && err == nil; i++ {
+		err = a.AllowTopic(v, "write", x.Name, string(more[i]))
+	}
+	return err
+}

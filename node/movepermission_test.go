@@ -1,0 +1,345 @@
+package node
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	amqp091 "github.com/rabbitmq/amqp091-go"
+
+	"warren/fsm/meta"
+	"warren/management/api"
+)
+
+// moveBench is a node with the queues from and to, on which the operator ann moves messages.
+type moveBench struct {
+	*running
+	t        *testing.T
+	guest    *amqp091.Channel
+	password string // ann's
+}
+
+func newMoveBench(t *testing.T, n *running) *moveBench {
+	await(t, "the level of the cluster", func() bool { return n.View().Level() >= meta.LevelBlindKeys })
+	b := &moveBench{running: n, t: t, guest: n.channel(), password: "ann"}
+	declare(t, b.guest, "from")
+	declare(t, b.guest, "to")
+	return b
+}
+
+func startMoveBench(t *testing.T) *moveBench {
+	b := newMoveBench(t, start(t, alone(t, "one")).awaitReady())
+	b.addAnn("management")
+	return b
+}
+
+func (b *moveBench) addAnn(tags ...string) {
+	b.change(meta.UserPut{Name: "ann", PasswordHash: b.Passwords().Hash("ann").Hash, Tags: tags})
+	b.grant(".*", ".*")
+}
+
+func (b *moveBench) must(err error) {
+	b.t.Helper()
+	if err != nil {
+		b.t.Fatal(err)
+	}
+}
+
+func (b *moveBench) change(op meta.Op) {
+	b.t.Helper()
+	_, err := b.Administer(b.t.Context(), op)
+	b.must(err)
+}
+
+func (b *moveBench) grant(write, read string) {
+	b.change(meta.PermissionSet{User: "ann", VHost: "/", Write: write, Read: read})
+}
+
+// send publishes as guest, and waits for the confirm.
+func (b *moveBench) send(exchange, key string, m amqp091.Publishing) {
+	b.t.Helper()
+	d, err := b.guest.PublishWithDeferredConfirm(exchange, key, false, false, m)
+	b.must(err)
+	if !d.Wait() {
+		b.t.Fatal("a message is not confirmed")
+	}
+}
+
+func (b *moveBench) ready(queue string) int {
+	b.t.Helper()
+	q, err := b.guest.QueueDeclarePassive(queue, true, false, false, false, nil)
+	b.must(err)
+	return q.Messages
+}
+
+func (b *moveBench) wantReady(from, to int) {
+	b.t.Helper()
+	if f, t := b.ready("from"), b.ready("to"); f != from || t != to {
+		b.t.Errorf("from has %d messages and to has %d, want %d and %d", f, t, from, to)
+	}
+}
+
+// request sends a request as ann, and wants a status.
+func (b *moveBench) request(method, path, body string, want int) []byte {
+	b.t.Helper()
+	r, err := http.NewRequestWithContext(b.t.Context(), method, b.http+path, strings.NewReader(body))
+	b.must(err)
+	r.SetBasicAuth("ann", b.password)
+	r.Close = true
+	response, err := http.DefaultClient.Do(r)
+	b.must(err)
+	defer response.Body.Close()
+	text, err := io.ReadAll(response.Body)
+	b.must(err)
+	if response.StatusCode != want {
+		b.t.Fatalf("%s %s %s: %d %s, want %d", method, path, body, response.StatusCode, text, want)
+	}
+	return text
+}
+
+const movesOfFrom = "/api/warren/queues/%2F/from/moves"
+
+func (b *moveBench) begin(order string) (id string) {
+	b.t.Helper()
+	var m api.Move
+	b.must(json.Unmarshal(b.request("POST", movesOfFrom, order, 200), &m))
+	return m.ID
+}
+
+func (b *moveBench) end(id string) (m api.Move) {
+	b.t.Helper()
+	await(b.t, "the end of the move", func() bool {
+		m, _ = b.Move(b.t.Context(), id)
+		return m.Ended()
+	})
+	return m
+}
+
+func (b *moveBench) wantMove(order string, moved, stayed uint64) api.Move {
+	b.t.Helper()
+	m := b.end(b.begin(order))
+	if m.State != "done" || m.Moved != moved || m.Failed != stayed {
+		b.t.Errorf("%s: %+v, want %d moved and %d left", order, m, moved, stayed)
+	}
+	return m
+}
+
+// wantStop fills the queue, begins a slow move, revokes its right, and wants it to fail without a loss.
+func (b *moveBench) wantStop(begin func() (id string), revoke func()) {
+	b.t.Helper()
+	const count = 300
+	for range count {
+		b.must(b.guest.Publish("", "from", false, false, amqp091.Publishing{}))
+	}
+	await(b.t, "the messages", func() bool { return b.ready("from") == count })
+	id := begin()
+	await(b.t, "the first step", func() bool { return b.ready("to") > 0 })
+	revoke()
+	m := b.end(id)
+	if m.State != "failed" || !strings.Contains(m.Reason, "refused") {
+		b.t.Errorf("the move ended as %+v", m)
+	}
+	b.wantReady(count-int(m.Moved), int(m.Moved))
+}
+
+func (b *moveBench) beginSlowly() string { return b.begin(`{"to":{"queue":"to"},"rate":20}`) }
+
+func TestAMoveNeedsTheTopicPermissionForEveryKeyOfAMessage(t *testing.T) {
+	b := startMoveBench(t)
+	b.change(meta.TopicPermissionSet{User: "ann", VHost: "/", Exchange: "amq.topic", Write: "^(from|open)$"})
+	b.must(b.guest.QueueBind("to", "#", "amq.topic", false, nil))
+	b.send("", "from", amqp091.Publishing{Headers: amqp091.Table{"BCC": []any{"secret"}}})
+	b.send("", "from", amqp091.Publishing{Headers: amqp091.Table{"CC": []any{"closed"}}})
+	b.request("POST", movesOfFrom, `{"to":{"exchange":"amq.topic","routing_key":"closed"}}`, 401)
+	for i, key := range []string{``, `,"routing_key":"open"`} {
+		b.send("", "from", amqp091.Publishing{Headers: amqp091.Table{"CC": []any{"open"}}})
+		if m := b.wantMove(`{"to":{"exchange":"amq.topic"`+key+`}}`, 1, 2); strings.Contains(m.Reason, "secret") {
+			t.Errorf("the reason shows a BCC key: %s", m.Reason)
+		}
+		b.wantReady(2, i+1)
+	}
+}
+
+func TestOnlyAnImpersonatorChoosesWhereAnotherUsersMessageGoes(t *testing.T) {
+	b := startMoveBench(t)
+	b.must(b.guest.QueueBind("to", "", "amq.fanout", false, nil))
+	b.send("", "from", amqp091.Publishing{UserId: "guest"})
+	for _, order := range []string{
+		`{"to":{"queue":"to"}}`, `{"to":{"queue":"to"},"copy":true,"messages":[1]}`,
+		`{"to":{"exchange":"amq.fanout"}}`, `{"to":{"exchange":"","routing_key":"to"}}`,
+	} {
+		b.wantMove(order, 0, 1)
+	}
+	b.wantReady(1, 0)
+	b.change(meta.UserTags{Name: "ann", Tags: []string{"management", "impersonator"}})
+	b.wantMove(`{"to":{"queue":"to"}}`, 1, 0)
+}
+
+func TestADeadLetterGoesBackWithThePermissionForTheDefaultExchange(t *testing.T) {
+	b := startMoveBench(t)
+	b.grant(`^amq\.default$`, "^from$")
+	_, err := b.guest.QueueDeclare("work", true, false, false, false, amqp091.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "from"})
+	b.must(err)
+	b.must(b.guest.QueueBind("work", "#", "amq.topic", false, nil))
+	b.send("amq.topic", "pay.out", amqp091.Publishing{UserId: "guest"})
+	d, _, err := b.guest.Get("work", false)
+	b.must(err)
+	b.must(d.Reject(false))
+	await(t, "the dead letter", func() bool { return b.ready("from") == 1 })
+	b.wantMove(`{"to":{"origin":true},"copy":true}`, 0, 1)
+	b.wantMove(`{"to":{"origin":true}}`, 1, 0)
+	if d, _, err = b.guest.Get("work", true); err != nil || d.UserId != "guest" || d.Exchange != "amq.topic" || d.RoutingKey != "pay.out" {
+		t.Errorf("it came back as %+v, %v", d, err)
+	}
+}
+
+func TestAForgedDeathGivesNoExchangeOrKeyThatTheOperatorMayNotUse(t *testing.T) {
+	b := startMoveBench(t)
+	death := amqp091.Table{"queue": "to", "exchange": "amq.topic", "routing-keys": []any{"pay.out"}}
+	b.send("", "from", amqp091.Publishing{Headers: amqp091.Table{"x-death": []any{death}}})
+	const order = `{"to":{"origin":true}}`
+	b.grant(`^amq\.default$`, ".*")
+	b.wantMove(order, 0, 1)
+	b.grant(".*", ".*")
+	b.change(meta.TopicPermissionSet{User: "ann", VHost: "/", Exchange: "amq.topic", Write: "^open$"})
+	b.wantMove(order, 0, 1)
+	b.change(meta.TopicPermissionClear{User: "ann", VHost: "/", All: true})
+	b.wantMove(order, 1, 0)
+}
+
+func TestAnExclusiveQueueIsLockedForBrowsingAndMoving(t *testing.T) {
+	b := startMoveBench(t)
+	_, err := b.guest.QueueDeclare("own", false, false, true, false, nil)
+	b.must(err)
+	publish(t, b.guest, "own", "private")
+	const own = "/api/warren/queues/%2F/own"
+	b.request("GET", own+"/messages", "", 400)
+	b.request("GET", own+"/messages/1?download=1", "", 400)
+	b.request("POST", own+"/moves", `{"delete":true}`, 400)
+	b.request("POST", own+"/moves", `{"to":{"queue":"to"},"copy":true}`, 400)
+	b.addAnn("administrator")
+	if text := b.request("POST", api.ControlPath, `{"verb":"list_messages","vhost":"/","args":["own"]}`, 200); !strings.Contains(string(text), "private") {
+		t.Errorf("an administrator's command shows %s", text)
+	}
+}
+
+func TestARefusedMoveDoesNotShowWhetherItsDestinationExists(t *testing.T) {
+	b := startMoveBench(t)
+	b.must(b.guest.ExchangeDeclare("inner", "fanout", true, false, true, false, nil))
+	b.request("POST", movesOfFrom, `{"to":{"exchange":"inner"}}`, 401)
+	b.grant("", ".*")
+	for _, to := range []string{`"queue":"to"`, `"queue":"absent"`, `"exchange":"amq.direct"`, `"exchange":"absent"`, `"origin":true`} {
+		b.request("POST", movesOfFrom, `{"to":{`+to+`}}`, 401)
+	}
+}
+
+func TestAMoveThatAnotherNodeHasNotBegunIsUnknown(t *testing.T) {
+	one := start(t, alone(t, "one")).awaitReady()
+	two := start(t, joining(t, "two", one)).awaitReady()
+	await(t, "the answer of the other node", func() bool {
+		_, known := one.Move(t.Context(), two.moveID(1))
+		return !known
+	})
+}
+
+func TestTheMovesOfADeletedVHostAreNotListed(t *testing.T) {
+	b := startMoveBench(t)
+	b.wantMove(`{"delete":true}`, 0, 0)
+	b.change(meta.VHostDelete{Name: "/"})
+	b.change(meta.VHostPut{Name: "/"})
+	if all := b.Moves(t.Context()); len(all) > 0 {
+		t.Errorf("the new vhost has %+v", all)
+	}
+}
+
+func TestAMoveStopsWhenItsUserLosesARight(t *testing.T) {
+	for name, revoke := range map[string]func(*moveBench){
+		"user":        func(b *moveBench) { b.change(meta.UserDelete{Name: "ann"}) },
+		"same name":   func(b *moveBench) { b.change(meta.UserDelete{Name: "ann"}); b.addAnn("management") },
+		"permissions": func(b *moveBench) { b.change(meta.PermissionClear{User: "ann", VHost: "/"}) },
+		"read":        func(b *moveBench) { b.grant(".*", "") },
+		"write":       func(b *moveBench) { b.grant("", ".*") },
+		"tag":         func(b *moveBench) { b.change(meta.UserTags{Name: "ann"}) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := startMoveBench(t)
+			b.wantStop(b.beginSlowly, func() { revoke(b) })
+			if all := b.Refusals(t.Context()); len(all) != 1 || all[0].User != "ann" || all[0].Action != "move" {
+				t.Errorf("the refusals are %+v", all)
+			}
+		})
+	}
+}
+
+func TestTheMoveOfACommandStopsWhenItsUserIsNoAdministrator(t *testing.T) {
+	b := startMoveBench(t)
+	b.addAnn("administrator")
+	b.wantStop(func() string {
+		b.request("POST", api.ControlPath, `{"verb":"move_messages","vhost":"/","args":["from"],"options":{"to-queue":"to","rate":"20","no-wait":"true"}}`, 200)
+		return b.moveID(1)
+	}, func() { b.change(meta.UserTags{Name: "ann", Tags: []string{"management"}}) })
+}
+
+func TestAMoveStopsWhenItsTokenExpires(t *testing.T) {
+	n, provider := startWithTokens(t)
+	b := newMoveBench(t, n)
+	b.wantStop(func() string {
+		b.password = provider.Token(map[string]any{
+			"sub": "ann", "exp": time.Now().Add(4 * time.Second).Unix(), "scope": "rabbitmq.tag:management rabbitmq.read:*/* rabbitmq.write:*/*",
+		})
+		return b.beginSlowly()
+	}, func() {})
+}
+
+func TestAMoveStopsWhenAnExternalBackendRefuses(t *testing.T) {
+	for _, path := range []string{"/vhost", "/resource"} {
+		t.Run(path[1:], func(t *testing.T) {
+			var revoked atomic.Bool
+			backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				switch {
+				case revoked.Load() && r.URL.Path == path:
+					fmt.Fprint(w, "deny")
+				case r.URL.Path == "/user":
+					fmt.Fprint(w, "allow management")
+				default:
+					fmt.Fprint(w, "allow")
+				}
+			}))
+			t.Cleanup(backend.Close)
+			cfg := alone(t, "one")
+			cfg.AuthBackends = []AuthStep{{AuthInternal, AuthInternal}, {AuthHTTP, AuthHTTP}}
+			cfg.HTTPLogins.User, cfg.HTTPLogins.VHost = backend.URL+"/user", backend.URL+"/vhost"
+			cfg.HTTPLogins.Resource, cfg.HTTPLogins.Topic = backend.URL+"/resource", backend.URL+"/topic"
+			b := newMoveBench(t, start(t, cfg).awaitReady())
+			b.wantStop(b.beginSlowly, func() { revoked.Store(true) })
+		})
+	}
+}
+
+func TestDelayedMessagesAreCancelledAndSentWithReadAndWritePermission(t *testing.T) {
+	b := startMoveBench(t)
+	delayed := amqp091.Table{"x-delayed-type": "fanout"}
+	b.must(b.guest.ExchangeDeclare("later", "x-delayed-message", true, false, false, false, delayed))
+	b.must(b.guest.ExchangeDeclare("inner", "x-delayed-message", true, false, true, false, delayed))
+	b.must(b.guest.QueueBind("to", "", "later", false, nil))
+	for range 2 {
+		b.send("later", "", amqp091.Publishing{Headers: amqp091.Table{"x-delay": int32(3_600_000)}})
+	}
+	const later = "/api/warren/delayed/%2F/later"
+	for _, c := range []struct {
+		write, read string
+		list, take  int
+	}{{".*", "", 401, 401}, {"", ".*", 200, 401}, {".*", ".*", 200, 204}} {
+		b.grant(c.write, c.read)
+		b.request("GET", later, "", c.list)
+		b.request("DELETE", later+"/1", "", c.take)
+		b.request("POST", later+"/2/send", "", c.take)
+	}
+	b.request("POST", "/api/warren/delayed/%2F/inner/1/send", "", 401)
+}
