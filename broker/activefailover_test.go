@@ -125,3 +125,28 @@ func TestAConsumerWhoseNodeWasCountedOutDoesNotTakeOverAtAFailover(t *testing.T)
 		wantDelivered(t, active, "1", "2")
 	})
 }
+
+// The former consumer's client has never settled the message that its successor has, too.
+func TestAFormerActiveConsumerDoesNotTakeOverByAMessageThatItStillHolds(t *testing.T) {
+	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
+		p, active := h.nodes[1].open(t), newInbox()
+		h.nodes[0].open(t).mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-single-active-consumer", true)})
+		h.nodes[2].open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
+		p.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, active)
+		p.publishTo(t, "", "q", "1", -1)
+		pass(time.Second)
+		h.cut(h.nodes[1], h.nodes[2])
+		h.lead(1, h.nodes[1])
+		pass(time.Second)
+		h.mend(h.nodes[1], h.nodes[2])
+		pass(time.Second)
+		wantDelivered(t, active, "1")
+		time.AfterFunc(100*time.Millisecond, h.nodes[1].pause()) // the active consumer's node resumes last
+		h.lead(1, h.nodes[0])
+		pass(time.Second)
+		p.settle(t, mq.Ack, active.all()...)
+		p.publishTo(t, "", "q", "2", -1)
+		pass(time.Second)
+		wantDelivered(t, active, "1", "2")
+	})
+}

@@ -42,19 +42,19 @@ type Latest struct {
 	Lapsed bool
 }
 
-// Before reports whether l is taken to be earlier than other. A node of an older build reports only
-// the seq, so only seqs are compared with its consumers.
+// Before reports whether l is taken to be earlier than other.
 func (l Latest) Before(other Latest) bool {
+	return other.supersedes(l) || !l.supersedes(other) && l.Seq < other.Seq
+}
+
+// supersedes reports whether l is later than other, whatever their seqs are. A node of an older build
+// reports only the seq, so that is unknown for its consumers.
+func (l Latest) supersedes(other Latest) bool {
 	if l == (Latest{Seq: l.Seq}) || other == (Latest{Seq: other.Seq}) {
-		return l.Seq < other.Seq
+		return false
 	}
-	if c := cmp.Or(cmp.Compare(l.Arrived, other.Arrived), cmp.Compare(l.Term, other.Term)); c != 0 {
-		return c < 0
-	}
-	if l.Lapsed != other.Lapsed {
-		return l.Lapsed
-	}
-	return l.Seq < other.Seq
+	c := cmp.Or(cmp.Compare(l.Arrived, other.Arrived), cmp.Compare(l.Term, other.Term))
+	return c > 0 || c == 0 && !l.Lapsed && other.Lapsed
 }
 
 // holder is a consumer, or one that is gone (or was never there: basic.get)

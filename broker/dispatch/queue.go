@@ -407,11 +407,18 @@ func (q *Queue) WasServed(k Key, latest Latest) {
 }
 
 // wasActive makes k the single active consumer, as it was under the leader before, unless this
-// leader has served another one or that one holds something.
+// leader has served another one. A consumer that holds something is likely to have been the active one,
+// but a former one may still hold the messages that its successor has got as well.
 func (q *Queue) wasActive(k Key) {
 	i, known := q.byKey[k]
-	if a := q.active; known && a != nobody && a != i && q.holders[i].attached &&
-		!q.holders[a].served && q.holders[a].held == 0 && q.holders[i].Priority >= q.holders[a].Priority {
+	if !known || q.active == nobody {
+		return
+	}
+	h, active := &q.holders[i], &q.holders[q.active]
+	if !h.attached || active.served || h.Priority < active.Priority || active.earlier.supersedes(h.earlier) {
+		return
+	}
+	if active.held == 0 || h.earlier.supersedes(active.earlier) {
 		q.active = i
 	}
 }
