@@ -61,6 +61,9 @@ func outcome(op schedule.Op, err error) history.Outcome {
 }
 
 func (d *Driver) run(node int, r *history.Request) error {
+	if r.AsUser {
+		return d.moveAsUser(node, r)
+	}
 	switch r.Op {
 	case schedule.Backup:
 		return d.makeBackup(node, r)
@@ -153,7 +156,7 @@ func (d *Driver) control(node int, r api.Request) (reply api.Reply, err error) {
 	return reply, decoder.Decode(&reply)
 }
 
-// http returns the body of a response with status 200. Any other status is an *api.Error.
+// http returns the body of a response with status 200. Any other status is a *statusError that wraps an *api.Error.
 func (d *Driver) http(node int, method, path string, body []byte, user, password string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), responseWait)
 	defer cancel()
@@ -174,8 +177,16 @@ func (d *Driver) http(node int, method, path string, body []byte, user, password
 	}
 	refusal := &api.Error{Reason: fmt.Sprintf("status %d: %s", response.StatusCode, text)}
 	_ = json.Unmarshal(text, refusal) // other bodies keep the reason above
-	return nil, refusal
+	return nil, &statusError{refusal, response.StatusCode}
 }
+
+// statusError is a refusal with its HTTP status.
+type statusError struct {
+	error
+	code int
+}
+
+func (e *statusError) Unwrap() error { return e.error }
 
 // logins tries the restricted user's credentials several times, on each node in turn.
 func (d *Driver) logins(s schedule.Step) {

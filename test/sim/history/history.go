@@ -69,6 +69,10 @@ type Request struct {
 	// Saved are the messages in a backup. Source is the backup that a restore reads.
 	Saved  []Saved
 	Source *Request
+	// Accepted is when the response to the start of a user's move arrived, or 0. In each span of
+	// Progress at least one step of it that moved messages has ended.
+	Accepted Time
+	Progress []Span
 }
 
 // NoResponse is the Error of a request that the client has given up.

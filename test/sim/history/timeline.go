@@ -45,6 +45,8 @@ func subject(r *Request) string {
 	switch {
 	case r.Empty:
 		return s + " (empty)"
+	case r.AsUser:
+		return fmt.Sprintf("%s as the user, accepted at %v, steps in %v", s, r.Accepted, r.Progress)
 	case r.Op == schedule.Backup:
 		return fmt.Sprint(r.Saved)
 	}

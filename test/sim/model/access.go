@@ -8,6 +8,9 @@ import (
 // checkAccess holds each success of the restricted user against its credentials.
 func (m *model) checkAccess() {
 	for _, r := range m.Requests {
+		if r.Accepted != 0 {
+			m.checkUserMove(r)
+		}
 		if r.Outcome != history.Done {
 			continue
 		}

@@ -41,10 +41,11 @@ func Generate(seed uint64) *Schedule {
 		s.Limits = tuning.Draw(g.rnd)
 	}
 	var programs [][][]Step
+	var generators []*generator
 	for vhost := range pick(g, 1, 4, 4, 6) {
 		program := newGenerator(g.rnd, s, vhost, false)
 		s.Steps = append(s.Steps, program.setUp()...)
-		programs = append(programs, program.work())
+		programs, generators = append(programs, program.work()), append(generators, program)
 	}
 	work := g.interleave(programs, g.faults(s))
 	if g.chance(0.6) {
@@ -52,6 +53,7 @@ func Generate(seed uint64) *Schedule {
 	}
 	work[0].PauseMs += pick(g, 0, 400) // after the pause, no fault can undo the set-up
 	s.Steps = append(s.Steps, work...)
+	addUserMoves(s, generators, len(s.Steps)-len(work))
 	return s
 }
 

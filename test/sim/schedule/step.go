@@ -121,6 +121,8 @@ type Step struct {
 	// A move has one of ToQueue, ToExchange, ToOrigin and Discard. Rate is in messages a second.
 	ToOrigin, Discard, Copy bool `json:",omitempty"`
 	Rate                    int  `json:",omitempty"`
+	// AsUser has the restricted user begin a move over the HTTP API, instead of the administrator's command.
+	AsUser bool `json:",omitempty"`
 
 	// Name, Pattern and Priority are those of a policy. Pattern is also that of a permission.
 	Name, Pattern string `json:",omitempty"`

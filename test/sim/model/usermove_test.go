@@ -1,0 +1,47 @@
+package model
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"warren/test/sim/history"
+	"warren/test/sim/schedule"
+)
+
+func TestAUsersMoveNeedsItsRightsAtTheStartAndAtEachStep(t *testing.T) {
+	during := func(from, to time.Duration) span { return span{From: from * time.Second, To: to * time.Second} }
+	for _, revocation := range []schedule.Step{
+		{Op: schedule.DeleteUser}, {Op: schedule.SetUserTags}, {Op: schedule.ClearPermissions},
+		{Op: schedule.SetTopicPermissions, Exchange: "x", Pattern: "^$"},
+	} {
+		for name, c := range map[string]struct {
+			start    span
+			progress []span
+			violates bool
+		}{
+			"a step was in flight":  {during(10, 11), []span{during(21, 22)}, false},
+			"two steps came after":  {during(10, 11), []span{during(21, 22), during(23, 24)}, true},
+			"it began concurrently": {during(19, 22), nil, false},
+			"it began after":        {during(21, 22), nil, true},
+		} {
+			h := &history.History{}
+			for i, s := range []schedule.Step{
+				{Op: schedule.AddUser}, {Op: schedule.SetUserTags, Tag: "management"}, {Op: schedule.SetPermissions, Pattern: ".*"},
+				{Op: schedule.DeclareQueue, Queue: "q"}, {Op: schedule.DeclareExchange, Exchange: "x", Type: "topic"},
+			} {
+				h.Requests = append(h.Requests, &history.Request{
+					Step: s, Span: during(time.Duration(i), time.Duration(i)), Outcome: history.Done, Channel: &history.Channel{Connection: &history.Connection{}},
+				})
+			}
+			h.Requests = append(h.Requests, &history.Request{Step: revocation, Span: during(20, 20), Outcome: history.Done}, &history.Request{
+				Step: schedule.Step{Op: schedule.MoveMessages, AsUser: true, Queue: "q", ToExchange: "x", Key: "a"},
+				Span: span{From: c.start.From, To: time.Minute}, Accepted: c.start.To, Progress: c.progress,
+			})
+			found := Check(h, Broker{Latency: time.Millisecond})
+			if slices.ContainsFunc(found, func(v Violation) bool { return v.Property == Access }) != c.violates {
+				t.Errorf("%s, %s: got %v", revocation.Op, name, found)
+			}
+		}
+	}
+}
