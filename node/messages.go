@@ -18,6 +18,17 @@ import (
 	"warren/mq"
 )
 
+// Login is the Guard's login for operators. Their moves outlast the request, so the login can be
+// repeated unless the metadata alone show whether the user still exists. AMQP uses the Guard itself,
+// and keeps no password.
+func (l *logins) Login(ctx context.Context, c mq.Credentials) (mq.User, error) {
+	user, err := l.Guard.Login(ctx, c)
+	if err == nil && (user.Rights != nil || user.Hash == "") {
+		user.Relogin = func(ctx context.Context) (mq.User, error) { return l.Guard.Login(ctx, c) }
+	}
+	return user, err
+}
+
 // permit returns the rights of a caller in a vhost.
 func (n *Node) permit(by api.Caller, vhost string) *permit.Permit {
 	h := permit.Holder{User: by.User, VHost: vhost, HasRole: role.Enters}

@@ -298,13 +298,15 @@ func TestAMoveStopsWhenItsTokenExpires(t *testing.T) {
 }
 
 func TestAMoveStopsWhenAnExternalBackendRefuses(t *testing.T) {
-	for _, path := range []string{"/vhost", "/resource"} {
-		t.Run(path[1:], func(t *testing.T) {
+	for name, c := range map[string]struct{ path, response string }{
+		"user": {"/user", "deny"}, "tag": {"/user", "allow"}, "vhost": {"/vhost", "deny"}, "resource": {"/resource", "deny"},
+	} {
+		t.Run(name, func(t *testing.T) {
 			var revoked atomic.Bool
 			backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				switch {
-				case revoked.Load() && r.URL.Path == path:
-					fmt.Fprint(w, "deny")
+				case revoked.Load() && r.URL.Path == c.path:
+					fmt.Fprint(w, c.response)
 				case r.URL.Path == "/user":
 					fmt.Fprint(w, "allow management")
 				default:
