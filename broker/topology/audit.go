@@ -17,22 +17,22 @@ func proposeNoted(ctx context.Context, m Catalog, ops ...meta.Op) ([]meta.Result
 		return make([]meta.Result, len(ops)), err
 	}
 	v := m.View()
-	audit, noted := sumUp(v, ops, make([]meta.Result, len(ops)))
+	audits, noted := sumUp(v, ops, make([]meta.Result, len(ops)))
 	who, asked := mq.AuthorOf(ctx)
 	if !asked || noted == 0 {
 		return m.ProposeOnce(ctx, ops...)
 	}
-	results, err := proposeSigned(ctx, m, v, ops, sign(who), audit, noted)
+	results, err := proposeSigned(ctx, m, v, ops, sign(who), audits, noted)
 	tell(m, v, who, ops, results, err)
 	return results, err
 }
 
-// proposeSigned commits operations together with the audit that sums them up.
-func proposeSigned(ctx context.Context, m Catalog, v *meta.View, ops []meta.Op, by signature, audit meta.Audit, noted int) ([]meta.Result, error) {
+// proposeSigned commits operations together with the audits that sum them up.
+func proposeSigned(ctx context.Context, m Catalog, v *meta.View, ops []meta.Op, by signature, audits []meta.Audit, noted int) ([]meta.Result, error) {
 	if len(ops) > meta.OpsMax-meta.AuditsKept {
 		return m.ProposeOnce(ctx, ops...)
 	}
-	put := by.put(audit)
+	put := by.put(audits)
 	all, err := m.ProposeOnce(ctx, append(append(append([]meta.Op{}, ops...), v.ForgetAudits(rand.Uint64())...), put)...)
 	if err != nil {
 		return nil, err
@@ -42,12 +42,12 @@ func proposeSigned(ctx context.Context, m Catalog, v *meta.View, ops []meta.Op, 
 		return results, nil
 	}
 	// What was refused has not happened. If this fails, the audit says too much.
-	switch audit, done := sumUp(v, ops, results); done {
+	switch audits, done := sumUp(v, ops, results); done {
 	case noted:
 	case 0:
 		_, _ = m.ProposeOnce(ctx, meta.SettingDelete{Name: put.Name})
 	default:
-		_, _ = m.ProposeOnce(ctx, by.put(audit))
+		_, _ = m.ProposeOnce(ctx, by.put(audits))
 	}
 	return results, nil
 }
@@ -95,20 +95,23 @@ func unchanged(ctx context.Context, m Catalog, ops []meta.Op) (bool, error) {
 	return true, m.Seen(ctx, v.Index())
 }
 
-// sumUp describes, by the first of them, the operations that are noted, change something in a
-// View and were not refused, and counts them.
-func sumUp(v *meta.View, ops []meta.Op, results []meta.Result) (first meta.Audit, n int) {
+// sumUp counts the operations that are noted, change something in a View and were not refused. It
+// describes those of each vhost by the first of them, because a role may see one vhost and not another.
+func sumUp(v *meta.View, ops []meta.Op, results []meta.Result) (firsts []meta.Audit, n int) {
+	places := map[string]int{} // in firsts, by vhost
 	for i, op := range ops {
 		a, noted := v.AuditOf(op)
 		if !noted || results[i].Err != nil || v.Unchanged(op) {
 			continue
 		}
-		if n++; n == 1 {
-			first = a
+		n++
+		if at, known := places[a.VHost]; known {
+			firsts[at].Others++
+			continue
 		}
+		places[a.VHost], firsts = len(firsts), append(firsts, a)
 	}
-	first.Others = max(0, n-1)
-	return first, n
+	return firsts, n
 }
 
 // signature is whose change an audit is of, and when and in which place it is kept.
@@ -123,10 +126,11 @@ func sign(who mq.Author) signature {
 	return signature{who, now.UnixMilli(), uint64(now.Nanosecond())<<32 | uint64(rand.Uint32())}
 }
 
-// put is the operation that keeps an audit, instead of an earlier one with this signature.
-func (s signature) put(a meta.Audit) meta.SettingPut {
+// put is the operation that keeps one or more audits, instead of earlier ones with this signature.
+func (s signature) put(audits []meta.Audit) meta.SettingPut {
+	a := audits[0]
 	a.TimeMs, a.User, a.Address, a.Via = s.timeMs, s.who.User, s.who.Address, s.who.Via
-	return a.Put(s.number)
+	return a.Put(s.number, audits[1:]...)
 }
 
 // note notes what was done otherwise than by operations on the metadata.
@@ -135,6 +139,6 @@ func note(ctx context.Context, m Catalog, action string, q *meta.Queue) {
 		audit := meta.Audit{Action: action, VHost: q.VHost, Name: q.Name}
 		m.Note(eventOf(audit, who))
 		// The deed is done, whatever becomes of this.
-		_, _ = m.ProposeOnce(ctx, append(m.View().ForgetAudits(rand.Uint64()), sign(who).put(audit))...)
+		_, _ = m.ProposeOnce(ctx, append(m.View().ForgetAudits(rand.Uint64()), sign(who).put([]meta.Audit{audit}))...)
 	}
 }

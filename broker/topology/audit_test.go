@@ -141,7 +141,7 @@ func TestOnlyWhatHasHappenedIsNoted(t *testing.T) {
 	if _, err := operator.AdministerAll(ctx, []meta.Op{meta.PermissionSet{User: "nobody", VHost: "/"}}); err == nil {
 		t.Fatal("nobody has a permission")
 	}
-	if got := f.audits()[before:]; !slices.Equal(got, []string{"joe http user.put jo 1"}) {
+	if got := f.audits()[before:]; !slices.Equal(got, []string{"joe http user.put jo 0", "joe http permission.set /jo 0"}) {
 		t.Errorf("noted is %q", got)
 	}
 }
@@ -158,5 +158,19 @@ func TestAuditsAreBounded(t *testing.T) {
 	got := f.catalog.View().Audits()
 	if len(got) != meta.AuditsKept || got[0].Name != fmt.Sprint("x", meta.AuditsKept+19) {
 		t.Fatalf("%d are kept, the latest of %s", len(got), got[0].Name)
+	}
+}
+
+func TestChangesThatSpanVHostsAreNotedInEach(t *testing.T) {
+	f := newTopo(t)
+	operator := Operator{Catalog: f.catalog, Queues: f.queues, Placement: firstGroup{}, Run: func() mq.RunID { return f.run }}
+	if _, err := operator.AdministerAll(mq.By(t.Context(), mq.Author{User: "joe", Via: "http"}), []meta.Op{
+		meta.UserPut{Name: "jim"}, meta.VHostPut{Name: "a"}, meta.VHostPut{Name: "b"}, meta.PermissionSet{User: "jim", VHost: "a"},
+		meta.SettingPut{Name: meta.VHostLimits("a"), Value: `{"max-queues":1}`},
+	}); err != nil {
+		t.Fatal(err)
+	}
+	if got, want := f.audits(), []string{"joe http user.put jim 0", "joe http vhost.put a 2", "joe http vhost.put b 0"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }

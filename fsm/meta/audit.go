@@ -3,6 +3,7 @@ package meta
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 
 	"warren/mq"
@@ -19,7 +20,14 @@ type Audit struct {
 	VHost   string `json:"vhost,omitempty"`
 	Name    string `json:"name,omitempty"`
 	Detail  string `json:"detail,omitempty"`
-	Others  int    `json:"others,omitempty"` // changes that were made together with this one
+	Others  int    `json:"others,omitempty"` // changes in the same vhost that were made together with this one
+}
+
+// storedAudit is the value of an audit's setting: one for each entry of the log.
+type storedAudit struct {
+	Audit
+	// Elsewhere sums up the entry's changes in other vhosts, without time and author. Older releases ignore it.
+	Elsewhere []Audit `json:"elsewhere,omitempty"`
 }
 
 const (
@@ -35,25 +43,49 @@ const (
 )
 
 // Put is the operation that keeps an audit. Audits are in the order of their time, and then of
-// number, which no other of the same time may have.
-func (a Audit) Put(number uint64) SettingPut {
+// number, which no other of the same time may have. elsewhere are changes that the same author
+// made at the same time in other vhosts.
+func (a Audit) Put(number uint64, elsewhere ...Audit) SettingPut {
+	stored := storedAudit{Audit: a.shortened()}
+	for _, other := range elsewhere[:min(len(elsewhere), AuditsKept-1)] {
+		stored.Elsewhere = append(stored.Elsewhere, other.shortened())
+	}
+	b, _ := json.Marshal(stored) // texts and numbers, which have a JSON form
+	return SettingPut{Name: fmt.Sprintf("%s%016x%016x", auditPrefix, a.TimeMs, number), Value: string(b)}
+}
+
+func (a Audit) shortened() Audit {
 	if len(a.Detail) > auditDetailMax {
 		a.Detail = strings.ToValidUTF8(a.Detail[:auditDetailMax], "") + "…"
 	}
-	b, _ := json.Marshal(a) // texts and numbers, which have a JSON form
-	return SettingPut{Name: fmt.Sprintf("%s%016x%016x", auditPrefix, a.TimeMs, number), Value: string(b)}
+	return a
+}
+
+// OfLimits reports whether the audit is about the limits of a vhost.
+func (a Audit) OfLimits() bool {
+	return strings.HasPrefix(a.Action, "parameter.") && strings.HasPrefix(a.Name, vhostLimitsPrefix)
+}
+
+// located sets the vhost of an audit of limits, which is part of the setting's name.
+func (a Audit) located() Audit {
+	if a.OfLimits() {
+		a.VHost = strings.TrimPrefix(a.Name, vhostLimitsPrefix)
+	}
+	return a
 }
 
 // Audits are the latest AuditsKept, the latest first.
 func (v *View) Audits() (all []Audit) {
-	for s := range each(v.settings.Root(), []byte(auditPrefix)) {
-		var a Audit
-		if json.Unmarshal([]byte(s.Value), &a) == nil {
+	for _, s := range slices.Backward(slices.Collect(each(v.settings.Root(), []byte(auditPrefix)))) {
+		var stored storedAudit
+		if len(all) >= AuditsKept || json.Unmarshal([]byte(s.Value), &stored) != nil {
+			continue
+		}
+		for _, a := range slices.Backward(stored.Elsewhere) {
+			a.TimeMs, a.User, a.Address, a.Via = stored.TimeMs, stored.User, stored.Address, stored.Via
 			all = append(all, a)
 		}
-	}
-	for i, j := 0, len(all)-1; i < j; i, j = i+1, j-1 {
-		all[i], all[j] = all[j], all[i]
+		all = append(all, stored.located()) // older releases stored limits without a vhost
 	}
 	return all[:min(len(all), AuditsKept)]
 }
@@ -119,9 +151,9 @@ func (v *View) AuditOf(op Op) (a Audit, ok bool) {
 	case NodeRemove:
 		a = Audit{Action: "node.remove", Name: string(op.ID)}
 	case SettingPut:
-		return Audit{Action: "parameter.set", Name: op.Name}, isNoted(op.Name) // without its value, which may have a secret
+		return Audit{Action: "parameter.set", Name: op.Name}.located(), isNoted(op.Name) // without its value, which may have a secret
 	case SettingDelete:
-		return Audit{Action: "parameter.clear", Name: op.Name}, isNoted(op.Name)
+		return Audit{Action: "parameter.clear", Name: op.Name}.located(), isNoted(op.Name)
 	case ExchangeDeclare:
 		a = Audit{Action: "exchange.declare", VHost: op.VHost, Name: op.Name, Detail: op.Type + " " + shown(op.Args)}
 	case ExchangeDeclareKeeping:

@@ -49,3 +49,16 @@ func TestAuditsOfManyAtOnceStayFew(t *testing.T) {
 		}
 	}
 }
+
+// Earlier releases stored the audits of a vhost's limits without the vhost.
+func TestAStoredAuditOfLimitsBelongsToItsVHost(t *testing.T) {
+	s := New()
+	if _, _, err := s.Apply(1, 1, AppendEntry(nil, 1, 0,
+		Audit{Action: "parameter.set", Name: VHostLimits("shop")}.Put(2), Audit{Action: "user.put", Name: VHostLimits("shop")}.Put(1),
+	)); err != nil {
+		t.Fatal(err)
+	}
+	if got := s.View().Audits(); len(got) != 2 || got[0].VHost != "shop" || got[1].VHost != "" {
+		t.Errorf("got %+v, want the limits in shop and the user in no vhost", got)
+	}
+}
