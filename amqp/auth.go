@@ -124,5 +124,6 @@ func (c *conn) renew(secret string) *mq.Error {
 		return mq.Errorf(mq.NotAllowed, "New secret was refused by one of the backends").Because("%s", c.show(err, "connection.update-secret").Why)
 	}
 	c.session.Renew(user)
+	c.noteTags(&user)
 	return nil
 }

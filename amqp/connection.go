@@ -79,6 +79,8 @@ type conn struct {
 	halts     func(reason string) // the same on the reader's goroutine, which waits too
 	running   atomic.Bool         // the writer runs: what is queued is sent; any goroutine
 
+	outsideAdministrator atomic.Bool // see Connection; any goroutine
+
 	// dismissal is our connection.close, once there is one; any goroutine.
 	dismissal atomic.Pointer[wire.ConnectionClose]
 
@@ -139,6 +141,7 @@ func (c *conn) serve() {
 		}
 	})
 	c.about = c.describe()
+	c.noteTags(&c.who)
 	c.running.Store(true)
 	if c.forced.Load() { // while nobody could be told
 		c.fail(errShutdown, 0, 0)

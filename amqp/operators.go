@@ -27,6 +27,10 @@ type Connection struct {
 	Heartbeat        time.Duration
 	OpenedAt         time.Time
 
+	// OutsideAdministrator says that a backend outside of the cluster gave the user the tag administrator.
+	// The metadata have the tags of the cluster's own users.
+	OutsideAdministrator bool
+
 	State                    string // running or blocked
 	Channels                 int    // open now
 	BytesReceived, BytesSent uint64 // on the socket; behind TLS if there is TLS
@@ -72,6 +76,11 @@ func (c *conn) describe() Connection {
 	return a
 }
 
+// noteTags records the result of a login, or of a renewed secret.
+func (c *conn) noteTags(user *mq.User) {
+	c.outsideAdministrator.Store(user.Rights != nil && user.Has("administrator"))
+}
+
 // hostPort takes an address apart. What is not a network (a pipe) has no port.
 func hostPort(a net.Addr) (host string, port int) {
 	if t, ok := a.(*net.TCPAddr); ok {
@@ -87,6 +96,7 @@ func (c *conn) now() Connection {
 	if c.toldOf.Load() {
 		a.State = "blocked"
 	}
+	a.OutsideAdministrator = c.outsideAdministrator.Load()
 	a.Channels = int(c.channels.Load())
 	a.BytesReceived, a.BytesSent = c.in.received.Load(), c.sent.Load()
 	return a

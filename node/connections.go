@@ -228,6 +228,6 @@ func (n *Node) shown(c *amqp.Connection) api.Connection {
 		SSL: c.TLS != nil, ConnectionTLS: certificate.Show(c.TLS), AuthMechanism: c.Mechanism,
 		ChannelMax: c.ChannelMax, FrameMax: c.FrameMax, Timeout: int64(c.Heartbeat.Seconds()),
 		ConnectedAt: c.OpenedAt.UnixMilli(), RecvOct: c.BytesReceived, SendOct: c.BytesSent,
-		ClientProperties: api.Properties(c.ClientProperties),
+		ClientProperties: api.Properties(c.ClientProperties), OutsideAdministrator: c.OutsideAdministrator,
 	}
 }

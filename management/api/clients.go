@@ -76,6 +76,8 @@ type Connection struct {
 	RecvOct          uint64          `json:"recv_oct"`     // bytes that the client sent
 	SendOct          uint64          `json:"send_oct"`
 	ClientProperties json.RawMessage `json:"client_properties"` // see Properties
+	// OutsideAdministrator says that a backend outside of the cluster gave the user the tag administrator.
+	OutsideAdministrator bool `json:"outside_administrator,omitempty"`
 	ConnectionTLS
 }
 

@@ -16,7 +16,7 @@ func clients() []route {
 	return []route{
 		{"GET /api/connections", operators, allConnections},
 		{"GET /api/connections/{name}", operators, func(q *request) (any, error) {
-			c, err := q.connection(q.mayAsk)
+			c, err := q.connection(q.mayWatch)
 			if err != nil {
 				return nil, err
 			}
@@ -24,7 +24,7 @@ func clients() []route {
 		}},
 		{"DELETE /api/connections/{name}", operators, closeConnection},
 		{"GET /api/connections/{name}/sessions", operators, func(q *request) (any, error) {
-			if _, err := q.connection(q.mayAsk); err != nil {
+			if _, err := q.connection(q.mayWatch); err != nil {
 				return nil, err
 			}
 			return nil, badRequest("connection does not use AMQP 1.0")
@@ -65,10 +65,15 @@ func (q *request) mayAsk(user, vhost string) bool {
 	return q.who.may(monitors) || q.who.Name == user || q.administers(vhost)
 }
 
-// mayClose reports whether the operator may close a user's connection to a vhost. As in RabbitMQ,
-// those of others are for administrators only.
-func (q *request) mayClose(user, vhost string) bool {
-	return q.who.Name == user || q.administers(vhost) && role.MayChange(q.view, &q.who.User, user)
+func (q *request) mayWatch(c *api.Connection) bool { return q.mayAsk(c.User, c.VHost) }
+
+// mayClose reports whether the operator may close a connection. As in RabbitMQ, those of others are
+// for administrators only, and an administrator's are for administrators of all vhosts.
+func (q *request) mayClose(c *api.Connection) bool {
+	if c.OutsideAdministrator || !role.MayChange(q.view, &q.who.User, c.User) {
+		return q.who.may(administrator) // an equal name is not enough: it may come from another backend
+	}
+	return q.who.Name == c.User || q.administers(c.VHost)
 }
 
 func (q *request) connectionsWhere(counts func(*api.Connection) bool) (any, error) {
@@ -86,12 +91,12 @@ func allConnections(q *request) (any, error) {
 }
 
 // connection is the one that the path names, if the operator may have to do with it.
-func (q *request) connection(may func(user, vhost string) bool) (*api.Connection, error) {
+func (q *request) connection(may func(*api.Connection) bool) (*api.Connection, error) {
 	found := q.node.Connections(q.ctx, q.PathValue("name"))
 	if len(found) == 0 {
 		return nil, notFound()
 	}
-	if !may(found[0].User, found[0].VHost) {
+	if !may(&found[0]) {
 		return nil, notAuthorised("User not authorised to access object")
 	}
 	return &found[0], nil
@@ -134,7 +139,7 @@ func closeConnectionsOf(q *request) (any, error) {
 		return nil, notAuthorised("User not authorised to access object")
 	}
 	for _, c := range q.node.Connections(q.ctx, "") {
-		if c.User == user && q.mayClose(user, c.VHost) {
+		if c.User == user && q.mayClose(&c) {
 			q.node.CloseConnection(q.ctx, c, api.CloseReason(q.Header.Get("X-Reason")))
 		}
 	}

@@ -37,7 +37,8 @@ export const commands = (c, user, vhost) =>
 export const watches = (c, user, vhost) => user === c.user.name || c.may('monitoring') || administers(c, vhost);
 
 /** Whether the user may close a connection. @param {Context} c @param {Obj} x */
-export const mayClose = (c, x) => x.user === c.user.name || commands(c, x.user, x.vhost);
+export const mayClose = (c, x) =>
+	x.outside_administrator ? c.may('administrator') : x.user === c.user.name || commands(c, x.user, x.vhost);
 
 /** A name that leads to its view, if the user may see that. @param {Context} c @param {'users' | 'nodes'} list @param {string} name */
 export const toThe = (c, list, name) =>
