@@ -25,7 +25,7 @@ func tableOfAccess() string {
 			paths = append(paths, path)
 		}
 		needs[path][method] = map[access]string{
-			anyone: "no login", byForm: "any", operators: "any", policymakers: "policymaker", monitors: "monitoring", administrator: "administrator",
+			anyone: "no login", byForm: "any", operators: "any", watchers: "any", policymakers: "policymaker", monitors: "monitoring", administrator: "administrator",
 			policymakers | there: "policymaker, administrator:VHOST", monitors | there: "monitoring, administrator:VHOST",
 			administrator | there: "administrator:VHOST",
 		}[rt.access]
@@ -53,7 +53,7 @@ func TestTheDocsSayWhichTagEachRequestNeeds(t *testing.T) {
 // Each request is let through with the tag that it needs, or administrator, and with no other.
 func TestEachRequestNeedsItsTag(t *testing.T) {
 	tags := []string{"management", "policymaker", "monitoring", "administrator", "restricted-management", "administrator:/", "administrator:other"}
-	enough := map[access][]string{anyone: tags, byForm: tags, operators: tags, policymakers: {"policymaker", "administrator"}, monitors: {"monitoring", "administrator"}, administrator: {"administrator"}}
+	enough := map[access][]string{anyone: tags, byForm: tags, operators: tags, watchers: tags, policymakers: {"policymaker", "administrator"}, monitors: {"monitoring", "administrator"}, administrator: {"administrator"}}
 	n := formed()
 	for _, rt := range routes() {
 		method, path, _ := strings.Cut(rt.pattern, " ")
@@ -64,7 +64,9 @@ func TestEachRequestNeedsItsTag(t *testing.T) {
 			if strings.Contains(path, "{vhost}") {
 				r.SetPathValue("vhost", "/")
 			}
-			_, err := rt.carry(&request{Request: r, node: n, view: n.View(), who: &Operator{User: mq.User{Name: "guest", Tags: []string{tag}}}})
+			q := &request{Request: r, ctx: t.Context(), who: &Operator{User: mq.User{Name: "guest", Tags: []string{tag}}}}
+			q.narrow(n)
+			_, err := rt.carry(q)
 			if may := slices.Contains(enough[rt.access&^there], tag) || rt.access&there != 0 && tag == "administrator:/"; done != may || may != (err == nil) || err != nil && explain(err).code != http.StatusUnauthorized {
 				t.Errorf("%s with the tag %s: done %v, %v", rt.pattern, tag, done, err)
 			}

@@ -33,7 +33,7 @@ func bindings() []route {
 }
 
 func (q *request) bindingList(all []*meta.Binding) (any, error) {
-	return plain(q, q.sight().Bindings(all), func(b *meta.Binding) string { return b.Source }, bindingObject)
+	return plain(q, all, func(b *meta.Binding) string { return b.Source }, bindingObject)
 }
 
 // ofDefault is the binding from the default exchange that each queue has.

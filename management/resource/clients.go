@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/management/role"
 )
@@ -46,38 +47,26 @@ func clients() []route {
 			return q.channelsWhere(func(*api.Channel) bool { return true })
 		}},
 		{"GET /api/channels/{name}", operators, showChannel},
-		{"GET /api/consumers", operators, func(q *request) (any, error) { return q.consumersOf(seenNames(q)) }},
-		{"GET /api/consumers/{vhost}", operators, func(q *request) (any, error) {
-			return q.consumersOf([]string{q.PathValue("vhost")})
+		{"GET /api/consumers", watchers, func(q *request) (any, error) { return q.consumersOf(q.known()) }},
+		{"GET /api/consumers/{vhost}", watchers, func(q *request) (any, error) {
+			return q.consumersOf([]*meta.VHost{q.view.VHost(q.PathValue("vhost"))})
 		}},
 	}
 }
 
-func seenNames(q *request) (all []string) {
-	for _, h := range q.seen() {
-		all = append(all, h.Name)
-	}
-	return all
-}
-
-// mayAsk reports whether the operator may look at what a user's client does in a vhost.
-func (q *request) mayAsk(user, vhost string) bool {
-	return q.who.may(monitors) || q.who.Name == user || q.administers(vhost)
-}
-
-func (q *request) mayWatch(c *api.Connection) bool { return q.mayAsk(c.User, c.VHost) }
+func (q *request) mayWatch(c *api.Connection) bool { return q.sight().Client(c.User, c.VHost) }
 
 // mayClose reports whether the operator may close a connection. As in RabbitMQ, those of others are
 // for administrators only, and an administrator's are for administrators of all vhosts.
 func (q *request) mayClose(c *api.Connection) bool {
-	if c.OutsideAdministrator || !role.MayChange(q.view, &q.who.User, c.User) {
+	if c.OutsideAdministrator || !q.mayChange(c.User) {
 		return q.who.may(administrator) // an equal name is not enough: it may come from another backend
 	}
 	return q.who.Name == c.User || q.administers(c.VHost)
 }
 
 func (q *request) connectionsWhere(counts func(*api.Connection) bool) (any, error) {
-	all := slices.DeleteFunc(q.node.Connections(q.ctx, ""), func(c api.Connection) bool { return !counts(&c) || !q.mayAsk(c.User, c.VHost) })
+	all := slices.DeleteFunc(q.node.Connections(q.ctx, ""), func(c api.Connection) bool { return !counts(&c) })
 	slices.SortFunc(all, func(a, b api.Connection) int { return cmp.Compare(a.Name, b.Name) })
 	return withFigures(q, all, func(c api.Connection) string { return c.Name }, connectionThing, connectionObject)
 }
@@ -92,7 +81,7 @@ func allConnections(q *request) (any, error) {
 
 // connection is the one that the path names, if the operator may have to do with it.
 func (q *request) connection(may func(*api.Connection) bool) (*api.Connection, error) {
-	found := q.node.Connections(q.ctx, q.PathValue("name"))
+	found := q.wholeNode.Connections(q.ctx, q.PathValue("name"))
 	if len(found) == 0 {
 		return nil, notFound()
 	}
@@ -135,7 +124,7 @@ func asObject(v any) object {
 
 func closeConnectionsOf(q *request) (any, error) {
 	user := q.PathValue("user")
-	if q.who.Name != user && !role.AdministersSome(q.view, &q.who.User) {
+	if q.who.Name != user && !role.AdministersSome(q.view.Whole(), &q.who.User) {
 		return nil, notAuthorised("User not authorised to access object")
 	}
 	for _, c := range q.node.Connections(q.ctx, "") {
@@ -147,7 +136,7 @@ func closeConnectionsOf(q *request) (any, error) {
 }
 
 func (q *request) channelsWhere(counts func(*api.Channel) bool) (any, error) {
-	all := slices.DeleteFunc(q.node.Channels(q.ctx), func(c api.Channel) bool { return !counts(&c) || !q.mayAsk(c.User, c.VHost) })
+	all := slices.DeleteFunc(q.node.Channels(q.ctx), func(c api.Channel) bool { return !counts(&c) })
 	slices.SortFunc(all, func(a, b api.Channel) int {
 		return cmp.Or(cmp.Compare(a.Connection, b.Connection), cmp.Compare(a.Number, b.Number))
 	})
@@ -167,9 +156,9 @@ func channelObject(c api.Channel) object {
 }
 
 func showChannel(q *request) (any, error) {
-	for _, c := range q.node.Channels(q.ctx) {
+	for _, c := range q.wholeNode.Channels(q.ctx) {
 		if api.ChannelName(c.Connection, c.Number) == q.PathValue("name") {
-			if !q.mayAsk(c.User, c.VHost) {
+			if !q.sight().Client(c.User, c.VHost) {
 				return nil, notAuthorised("User not authorised to access object")
 			}
 			return oneFigured(q, c, channelThing, func(c api.Channel) object {
@@ -194,10 +183,10 @@ func connectionDetails(name string) object {
 	return object{"name": name, "peer_host": host, "peer_port": number}
 }
 
-func (q *request) consumersOf(vhosts []string) (any, error) {
+func (q *request) consumersOf(vhosts []*meta.VHost) (any, error) {
 	var all []api.Consumer
 	for _, h := range vhosts {
-		all = append(all, q.consumersWhere(h, func(c *api.Consumer) bool { return q.mayAsk(c.User, c.VHost) })...)
+		all = append(all, q.consumersWhere(h.Name, func(c *api.Consumer) bool { return q.sight().Client(c.User, c.VHost) })...)
 	}
 	return plain(q, all, func(c api.Consumer) string { return c.Tag }, consumerObject)
 }

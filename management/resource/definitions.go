@@ -28,7 +28,7 @@ func exportAll(q *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := definitions.Of(q.view)
+	d := definitions.Of(q.view.Whole())
 	d.RabbitMQ, d.Product, d.Version, d.Format, d.ClusterName = mq.RabbitMQVersion, "Warren", st.Version, "cluster", st.Cluster
 	d.Rabbit, d.Explanation = d.RabbitMQ, "Definitions of cluster '"+st.Cluster+"'"
 	return q.file(d)
@@ -40,7 +40,7 @@ func exportVHost(q *request) (any, error) {
 	if q.view.VHost(q.PathValue("vhost")) == nil {
 		return nil, badRequest("vhost_not_found")
 	}
-	d := definitions.OfVHost(q.view, q.PathValue("vhost"))
+	d := definitions.OfVHost(q.view.Whole(), q.PathValue("vhost"))
 	d["rabbit_version"] = mq.RabbitMQVersion
 	d["rabbitmq_version"], d["product_name"], d["product_version"] = mq.RabbitMQVersion, "Warren", mq.RabbitMQVersion
 	return q.file(d)

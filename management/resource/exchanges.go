@@ -49,7 +49,7 @@ func (q *request) exchangeName(part string) string {
 // exchange is the one that the path names.
 func (q *request) exchange(part string) (*meta.Exchange, error) {
 	x := q.view.Exchange(q.PathValue("vhost"), q.exchangeName(part))
-	if x == nil || !q.sight().Exchange(x.VHost, x.Name) {
+	if x == nil {
 		return nil, notFound()
 	}
 	return x, nil
@@ -58,7 +58,7 @@ func (q *request) exchange(part string) (*meta.Exchange, error) {
 func (q *request) exchangesOf(vhosts []*meta.VHost) (any, error) {
 	var all []*meta.Exchange
 	for _, h := range vhosts {
-		for x := range q.sight().Exchanges(h.Name) {
+		for x := range q.view.EachExchange(h.Name) {
 			all = append(all, x)
 		}
 	}

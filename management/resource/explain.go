@@ -7,7 +7,6 @@ import (
 	"warren/management/api"
 	"warren/management/command"
 	"warren/management/definitions"
-	"warren/management/role"
 )
 
 // What people ask before they do something, or when something has not worked.
@@ -24,10 +23,8 @@ func explanations() []route {
 
 // listChanges answers who changed what, in all vhosts or the one that is named.
 func listChanges(q *request) (any, error) {
-	vhost, everywhere := q.URL.Query().Get("vhost"), q.who.may(monitors)
-	all := slices.DeleteFunc(q.view.Audits(), func(a meta.Audit) bool {
-		return vhost != "" && a.VHost != vhost || !everywhere && !q.administers(a.VHost)
-	})
+	vhost := q.URL.Query().Get("vhost")
+	all := slices.DeleteFunc(q.view.Audits(), func(a meta.Audit) bool { return vhost != "" && a.VHost != vhost })
 	return plain(q, all, func(a meta.Audit) string { return a.Action + " " + a.Name }, func(a meta.Audit) object { return asObject(a) })
 }
 
@@ -37,7 +34,7 @@ func listRefusals(q *request) (any, error) {
 	ask := q.URL.Query()
 	vhost := ask.Get("vhost")
 	all := slices.DeleteFunc(q.node.Refusals(q.ctx), func(r api.Refusal) bool {
-		return ask.Has("user") && r.User != ask.Get("user") || vhost != "" && r.VHost != "" && r.VHost != vhost || !q.administers(r.VHost)
+		return ask.Has("user") && r.User != ask.Get("user") || vhost != "" && r.VHost != "" && r.VHost != vhost
 	})
 	return plain(q, all, func(r api.Refusal) string { return r.User + " " + r.Action + " " + r.Name }, func(r api.Refusal) object { return asObject(r) })
 }
@@ -47,7 +44,7 @@ func listRefusals(q *request) (any, error) {
 func listAdministrators(q *request) (any, error) {
 	names := []string{}
 	for p := range q.view.Permissions() {
-		if q.administers(p.VHost) && !role.MayChange(q.view, &q.who.User, p.User) {
+		if !q.mayChange(p.User) {
 			names = append(names, p.User)
 		}
 	}
@@ -70,7 +67,7 @@ func whereTo(q *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if role.Restricted(q.view, &q.who.User, h.Name) {
+	if q.sight().Restricted(h.Name) {
 		return nil, notAuthorised("where messages go is not for a user who sees only some queues")
 	}
 	headers := ask.Get("headers")
@@ -109,14 +106,15 @@ func mayDo(q *request) (any, error) {
 	if user == "" {
 		user = q.who.Name
 	}
-	if !q.mayAsk(user, ask.Get("vhost")) {
+	if !q.sight().Client(user, ask.Get("vhost")) {
 		return nil, notAuthorised("Not monitor user")
 	}
 	h, err := q.seenVHost(ask.Get("vhost"))
 	if err != nil {
 		return nil, err
 	}
-	if q.view.User(user) == nil {
+	namesake := q.who.Rights != nil && user == q.who.Name && !q.who.may(monitors) && !q.administers(h.Name) // the cluster's user is another one
+	if q.view.User(user) == nil || namesake {
 		return nil, notFound()
 	}
 	rights := q.node.Rights(user, h.Name, ask.Get("name"), ask.Get("routing_key"))
@@ -154,7 +152,7 @@ func previewPolicy(q *request) (any, error) {
 	if err := b.Err(); err != nil {
 		return nil, err
 	}
-	changes, err := command.PreviewPolicy(q.view, op)
+	changes, err := command.PreviewPolicy(q.view.Whole(), op)
 	if err != nil {
 		return nil, err
 	}

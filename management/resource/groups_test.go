@@ -18,7 +18,7 @@ func TestGroupsSayWhoLeadsAndWhoLags(t *testing.T) {
 		{Stats: api.Stats{NodeID: "b", Groups: []api.GroupStats{{Group: 4, CommitIndex: 95, AppliedIndex: 40, Rebuilding: true}}}},
 	}
 	n.Form()
-	got, err := listGroups(&request{ctx: t.Context(), node: n, view: n.View()})
+	got, err := listGroups(&request{ctx: t.Context(), node: n})
 	if err != nil {
 		t.Fatal(err)
 	}

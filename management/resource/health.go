@@ -268,7 +268,7 @@ func checkLeaders(q *request) (any, error) {
 		if vhost := q.PathValue("vhost"); vhost != "" && vhost != h.Name {
 			continue
 		}
-		for x := range q.sight().Queues(h.Name) {
+		for x := range q.view.EachQueue(h.Name) {
 			if _, local := x.Group.Local(); !local && !leads[uint64(x.Group)] && match(x.Name) {
 				without = append(without, object{"name": x.Name, "vhost": x.VHost, "readable_name": "queue '" + x.Name + "' in vhost '" + x.VHost + "'"})
 			}

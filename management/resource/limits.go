@@ -11,8 +11,8 @@ import (
 
 func limits() []route {
 	return []route{
-		{"GET /api/vhost-limits", operators, func(q *request) (any, error) { return q.vhostLimits(q.seen()) }},
-		{"GET /api/vhost-limits/{vhost}", operators, func(q *request) (any, error) {
+		{"GET /api/vhost-limits", watchers, func(q *request) (any, error) { return q.vhostLimits(q.known()) }},
+		{"GET /api/vhost-limits/{vhost}", watchers, func(q *request) (any, error) {
 			return q.vhostLimits([]*meta.VHost{q.view.VHost(q.PathValue("vhost"))})
 		}},
 		{"PUT /api/vhost-limits/{vhost}/{limit}", administrator | there, func(q *request) (any, error) {

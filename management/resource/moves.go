@@ -118,7 +118,7 @@ func (b *moveBody) order() (o api.MoveOrder, err error) {
 }
 
 func listMoves(q *request) (any, error) {
-	all := slices.DeleteFunc(q.node.Moves(q.ctx), func(m api.Move) bool { return !q.seesMove(&m) })
+	all := q.node.Moves(q.ctx)
 	slices.SortStableFunc(all, func(a, b api.Move) int { return int(b.BeganMs - a.BeganMs) })
 	for i := range all {
 		q.redactMove(&all[i])
@@ -127,10 +127,6 @@ func listMoves(q *request) (any, error) {
 		all = []api.Move{}
 	}
 	return all, nil
-}
-
-func (q *request) seesMove(m *api.Move) bool {
-	return q.sees(m.VHost) && q.sight().Queue(m.VHost, m.Queue)
 }
 
 // redactMove removes from another user's move what the operator may not see. It works on the texts,
@@ -153,7 +149,7 @@ func (q *request) redactMove(m *api.Move) {
 // move is the one that the path names.
 func (q *request) move() (m api.Move, err error) {
 	m, known := q.node.Move(q.ctx, q.PathValue("id"))
-	if !known || m.VHost != "" && !q.seesMove(&m) {
+	if !known {
 		return m, notFound()
 	}
 	q.redactMove(&m)

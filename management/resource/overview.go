@@ -7,7 +7,6 @@ import (
 
 	"warren/fsm/meta"
 	"warren/management/api"
-	"warren/management/role"
 	"warren/mq"
 )
 
@@ -27,21 +26,12 @@ func showOverview(q *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	trends, ranges, err := trendsOf(q, append([]api.Thing{{Kind: api.ThingCluster}}, q.ownThings()...), func(t api.Thing) api.Thing { return t })
+	trends, ranges, err := trendsOf(q, []api.Thing{{Kind: api.ThingCluster}}, func(t api.Thing) api.Thing { return t })
 	if err != nil {
 		return nil, err
 	}
 	figures := object{}
 	addTrends(figures, trends[0], &ranges)
-	messages := figures
-	if !q.who.may(monitors) {
-		own := api.Trends{"messages_ready": {}, "messages_unacknowledged": {}}
-		for _, t := range trends[1:] {
-			own = own.Add(t)
-		}
-		messages = object{}
-		addTrends(messages, own, &ranges)
-	}
 	all := q.node.Figures(q.ctx)
 	var sum api.Stats
 	listeners := []object{}
@@ -61,32 +51,14 @@ func showOverview(q *request) (any, error) {
 		"require_definition_json_extension": q.node.Restrictions().JSONExtension, "is_op_policy_updating_enabled": !q.node.Restrictions().NoOperatorPolicyChanges,
 		"sample_retention_policies": object{"global": []int{600, 3600, 28800, 86400}, "basic": []int{600}, "detailed": []int{600}},
 		"exchange_types":            exchangeTypes(), "release_series_support_status": "supported", "statistics_db_event_queue": 0,
-		"message_stats": some(messages, "message_stats"), "churn_rates": pick(figures, "connection_", "channel_", "queue_"), "contexts": []object{}, "listeners": listeners,
+		"message_stats": some(figures, "message_stats"), "churn_rates": pick(figures, "connection_", "channel_", "queue_"), "contexts": []object{}, "listeners": listeners,
 		"cluster_tags": object{}, "node_tags": object{}, "default_queue_type": "classic",
 		"object_totals": object{
 			"connections": sum.Connections, "channels": sum.Channels, "consumers": sum.Consumers,
-			"queues": q.view.QueueCount(), "exchanges": q.view.ExchangeCount(),
+			"queues": q.view.Whole().QueueCount(), "exchanges": q.view.Whole().ExchangeCount(),
 		},
-		"queue_totals": pick(messages, "messages"),
+		"queue_totals": pick(figures, "messages"),
 	}))
-}
-
-// ownThings are those whose messages count for an operator who is no monitor: the vhosts that it
-// sees, and where it sees only some queues, these.
-func (q *request) ownThings() (all []api.Thing) {
-	if q.who.may(monitors) {
-		return nil
-	}
-	for _, h := range q.seen() {
-		if !role.Restricted(q.view, &q.who.User, h.Name) {
-			all = append(all, vhostThing(h))
-			continue
-		}
-		for x := range q.sight().Queues(h.Name) {
-			all = append(all, queueThing(x))
-		}
-	}
-	return all
 }
 
 // shortened leaves out of an overview what the operator may not see, or does not want to.
@@ -107,10 +79,10 @@ func (q *request) shortened(o object) object {
 	}
 	totals := map[string]int{}
 	for _, h := range q.seen() {
-		for range q.sight().Queues(h.Name) {
+		for range q.view.EachQueue(h.Name) {
 			totals["queues"]++
 		}
-		for range q.sight().Exchanges(h.Name) {
+		for range q.view.EachExchange(h.Name) {
 			totals["exchanges"]++
 		}
 	}

@@ -61,7 +61,7 @@ func actOnQueue(q *request) (any, error) {
 // queue is the one that the path names.
 func (q *request) queue() (*meta.Queue, error) {
 	x := q.view.Queue(q.PathValue("vhost"), q.PathValue("queue"))
-	if x == nil || !q.sight().Queue(x.VHost, x.Name) {
+	if x == nil {
 		return nil, notFound()
 	}
 	return x, nil
@@ -74,7 +74,7 @@ func queuesOfVHost(q *request) (any, error) {
 func (q *request) queuesOf(vhosts []*meta.VHost) (any, error) {
 	var all []*meta.Queue
 	for _, h := range vhosts {
-		for x := range q.sight().Queues(h.Name) {
+		for x := range q.view.EachQueue(h.Name) {
 			all = append(all, x)
 		}
 	}

@@ -36,11 +36,14 @@ type object = map[string]any
 type request struct {
 	*http.Request
 	ctx  context.Context
-	node Node
 	who  *Operator
-	view *meta.View
 	head http.Header // of the answer
-	eyes *role.Sight // see sight
+
+	// view and node have only what the operator sees; see narrow.
+	view role.View
+	node Node
+	// wholeNode is for the routes that tell another user's client from a missing one, as RabbitMQ does.
+	wholeNode Node
 
 	reader bodyReader
 }
@@ -126,7 +129,8 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request, rt *route, who *
 	defer cancel()
 	by := mq.Author{User: who.Name, Address: r.RemoteAddr, Via: "http"}
 	ctx = mq.By(ctx, by)
-	q := &request{Request: r, ctx: ctx, node: h.node, who: who, view: h.node.View(), head: w.Header(), reader: bodyReader{budget: h.bodies}}
+	q := &request{Request: r, ctx: ctx, who: who, head: w.Header(), reader: bodyReader{budget: h.bodies}}
+	q.narrow(h.node)
 	defer q.reader.close() // if the route panics
 	v, err := rt.carry(q)
 	q.reader.close() // before a client can be slow to take the response
@@ -174,22 +178,15 @@ func (rt *route) carry(q *request) (any, error) {
 	if q.Method == http.MethodPut && !utf8.ValidString(q.URL.Path) { // backups and definitions files could not hold the name
 		return nil, badRequest("the path is not UTF-8")
 	}
-	if user := q.PathValue("user"); rt.access&there != 0 && !reads(q.Request) && !role.MayChange(q.view, &q.who.User, user) {
+	if user := q.PathValue("user"); rt.access&there != 0 && !reads(q.Request) && !q.mayChange(user) {
 		return nil, notAuthorised("the user '" + user + "' is an administrator, whose rights are for administrators to change")
 	}
-	if vhost := q.PathValue("vhost"); vhost != "" && !rt.seesToVHost() {
-		switch {
-		case q.view.VHost(vhost) == nil && (q.Method == http.MethodPut || q.Method == http.MethodPost):
-			return nil, missing("vhost_not_found")
-		case q.view.VHost(vhost) == nil:
-			return nil, notFound()
-		case !q.sees(vhost):
-			return nil, missing("Not Found")
-		}
+	if err := q.checkVHost(rt); err != nil {
+		return nil, err
 	}
 	v, err := rt.do(q)
-	if err == nil && q.eyes != nil {
-		err = q.eyes.Err()
+	if err == nil {
+		err = q.sight().Err()
 	}
 	return v, err
 }

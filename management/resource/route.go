@@ -47,6 +47,7 @@ const (
 	anyone        access = iota // without a login
 	byForm                      // who may log in here, and says so in a form
 	operators                   // who may log in here at all
+	watchers                    // the same; the vhost of the path may be one that a monitor cannot look into
 	policymakers                // tag policymaker or administrator
 	monitors                    // tag monitoring or administrator
 	administrator               // tag administrator
@@ -118,6 +119,15 @@ func newRouter(all []route) router {
 
 func isName(part string) bool { return strings.HasPrefix(part, "{") }
 
+// fits reports whether a part of a request's path matches one of a route's. Only the default exchange has
+// an empty name: routes and nodes take any other empty name for one that is not given.
+func fits(want, got string) bool {
+	if !isName(want) {
+		return want == got
+	}
+	return got != "" || want == "{exchange}" || want == "{source}" || want == "{destination}"
+}
+
 func compareParts(a, b string) int {
 	switch {
 	case isName(a) == isName(b):
@@ -141,7 +151,7 @@ func (r router) find(q *http.Request) (found *route, methods []string) {
 	}
 	var path []string // the first that fits counts, as for RabbitMQ
 	for _, p := range r.routes[len(parts)] {
-		if !slices.EqualFunc(p.parts, parts, func(want, got string) bool { return isName(want) || want == got }) ||
+		if !slices.EqualFunc(p.parts, parts, fits) ||
 			path != nil && !slices.EqualFunc(p.parts, path, func(a, b string) bool { return compareParts(a, b) == 0 }) {
 			continue
 		}

@@ -186,8 +186,8 @@ func TestTheOverviewCountsMessagesWhereTheOperatorMayLook(t *testing.T) {
 		if got := o["message_stats"].(object)["publish"]; tt.want > 0 && got != tt.want {
 			t.Errorf("%s with %s sees %v publishes, want %v", tt.user, tt.tag, got, tt.want)
 		}
-		if got := o["churn_rates"].(object)["queue_created"]; got != 3.0 {
-			t.Errorf("%s with %s sees %v queues made, want 3", tt.user, tt.tag, got)
+		if got := o["churn_rates"].(object)["queue_created"]; (got == 3.0) == (tt.tag == "restricted-management") {
+			t.Errorf("%s with %s sees %v queues made, want 3 unless queues are hidden", tt.user, tt.tag, got)
 		}
 	}
 }
@@ -196,3 +196,13 @@ func TestOthersThanTheClusterAreAskedAsWell(t *testing.T) {
 	h := servingUser(tenants(t), mq.User{Name: "eve", Tags: []string{"administrator:other"}, Rights: nothing{}})
 	ask(t, h, "GET", "/api/vhosts/other/permissions", "", 401)
 }
+
+func TestAnOutsideOperatorIsNotToldTheRightsOfItsNamesake(t *testing.T) {
+	h := servingUser(tenants(t), mq.User{Name: "bob", Tags: []string{"management"}, Rights: entering{}})
+	ask(t, h, "GET", "/api/warren/access?vhost=other&name=q", "", 404)
+}
+
+// entering is an outside backend that admits a user to every vhost.
+type entering struct{ nothing }
+
+func (entering) Enter(string) error { return nil }

@@ -102,7 +102,7 @@ func (q *request) userObject(u *meta.User) object {
 		"name": u.Name, "tags": listOf(u.Tags), "password_hash": u.PasswordHash, "hashing_algorithm": algorithm,
 		"limits": q.limitsOf(meta.UserLimits(u.Name)),
 	}
-	if old := definitions.OldPasswordOf(q.view, u.Name); old != nil {
+	if old := definitions.OldPasswordOf(q.view.Whole(), u.Name); old != nil {
 		o["old_password"] = old
 	}
 	return o
@@ -190,7 +190,7 @@ func deleteUsers(q *request) (any, error) {
 		return nil, err
 	}
 	for _, name := range names {
-		if IsProtected(q.view, name) { // skipped, as by RabbitMQ
+		if IsProtected(q.view.Whole(), name) { // skipped, as by RabbitMQ
 			continue
 		}
 		if _, err := q.node.Administer(q.ctx, meta.UserDelete{Name: name}); err != nil {
@@ -203,7 +203,7 @@ func deleteUsers(q *request) (any, error) {
 func permissions() []route {
 	return []route{
 		{"GET /api/permissions", administrator | there, func(q *request) (any, error) {
-			return q.permissions(func(p *meta.Permission) bool { return q.administers(p.VHost) })
+			return q.permissions(func(*meta.Permission) bool { return true })
 		}},
 		{"GET /api/permissions/{vhost}/{user}", administrator | there, showPermission},
 		{"PUT /api/permissions/{vhost}/{user}", administrator | there, putPermission},
@@ -215,7 +215,7 @@ func permissions() []route {
 			return nil, err
 		}},
 		{"GET /api/topic-permissions", administrator | there, func(q *request) (any, error) {
-			return q.topicPermissions(func(p *meta.TopicPermission) bool { return q.administers(p.VHost) })
+			return q.topicPermissions(func(*meta.TopicPermission) bool { return true })
 		}},
 		{"GET /api/topic-permissions/{vhost}/{user}", administrator | there, func(q *request) (any, error) {
 			return q.topicPermissionsOfPath()

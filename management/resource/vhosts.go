@@ -44,7 +44,7 @@ func vhosts() []route {
 // vhost is the one that the path names.
 func (q *request) vhost() (*meta.VHost, error) {
 	h := q.view.VHost(q.PathValue("vhost"))
-	if h == nil || !q.sees(h.Name) && !q.who.may(monitors) {
+	if h == nil {
 		return nil, notFound()
 	}
 	return h, nil
@@ -52,11 +52,7 @@ func (q *request) vhost() (*meta.VHost, error) {
 
 // listVHosts shows monitors also those that they may not look into.
 func listVHosts(q *request) (any, error) {
-	all := q.seen()
-	if q.who.may(monitors) {
-		all = slices.Collect(q.view.VHosts())
-	}
-	return withFigures(q, all, func(h *meta.VHost) string { return h.Name }, vhostThing, q.vhostObject)
+	return withFigures(q, q.known(), func(h *meta.VHost) string { return h.Name }, vhostThing, q.vhostObject)
 }
 
 func showVHost(q *request) (any, error) {

@@ -1,15 +1,12 @@
 package role
 
 import (
-	"iter"
-	"slices"
-
 	"warren/fsm/meta"
 	"warren/mq"
 )
 
-// Sight is what an operator sees of what is in vhosts: all of it, but for who is restricted to
-// what its permissions match. It belongs to one request, and to one goroutine.
+// Sight says which names an operator sees, whether or not an object has them. It belongs to one
+// request, and to one goroutine.
 type Sight struct {
 	View *meta.View
 	User *mq.User
@@ -19,8 +16,15 @@ type Sight struct {
 	// Ended says why there is no time to ask any more.
 	Ended func() error
 
-	in    map[string]func(kind, name string) bool // by vhost
-	short error                                   // see Err
+	in          map[string]*standing // by vhost
+	administers map[string]bool      // by vhost
+	short       error                // see Err
+}
+
+// standing is what an operator sees in one vhost. Finding it out may take a request to another backend.
+type standing struct {
+	sees bool
+	uses func(kind, name string) bool // nil unless the operator is restricted
 }
 
 // Err says why the operator may see more than was asked about: what was shown is void then.
@@ -32,63 +36,93 @@ const (
 	exchange = "exchange"
 )
 
-// uses tells what the operator sees in a vhost.
-func (s *Sight) uses(vhost string) func(kind, name string) bool {
-	if uses := s.in[vhost]; uses != nil {
-		return uses
-	}
-	uses := func(_, _ string) bool { return true }
-	if Restricted(s.View, s.User, vhost) {
-		may := s.MayUse(*s.User, vhost)
-		uses = func(kind, name string) bool {
-			if err := s.Ended(); err != nil {
-				s.short = err
-				return false
-			}
-			return may(kind, name)
+func (s *Sight) at(vhost string) *standing {
+	at := s.in[vhost]
+	if at == nil {
+		at = &standing{sees: Sees(s.View, s.User, vhost)}
+		if at.sees && restrictedIn(s.View, s.User, vhost) {
+			at.uses = s.MayUse(*s.User, vhost)
 		}
+		remember(&s.in, vhost, at)
 	}
-	if s.in == nil {
-		s.in = map[string]func(kind, name string) bool{}
+	return at
+}
+
+func remember[T any](known *map[string]T, vhost string, v T) {
+	if *known == nil {
+		*known = map[string]T{}
 	}
-	s.in[vhost] = uses
-	return uses
+	(*known)[vhost] = v
+}
+
+func (s *Sight) object(vhost, kind, name string) bool {
+	at := s.at(vhost)
+	if at.uses == nil {
+		return at.sees
+	}
+	if err := s.Ended(); err != nil {
+		s.short = err
+		return false
+	}
+	return at.uses(kind, name)
+}
+
+// Monitors reports whether the operator sees all vhosts, their limits, and the clients in them.
+func (s *Sight) Monitors() bool { return s.User.Has("monitoring") || s.User.Has("administrator") }
+
+// Inside reports whether the operator may look into a vhost.
+func (s *Sight) Inside(vhost string) bool { return s.at(vhost).sees }
+
+// VHost reports whether the operator may know of a vhost.
+func (s *Sight) VHost(vhost string) bool { return s.Monitors() || s.Inside(vhost) }
+
+// Administers reports whether the operator administers a vhost.
+func (s *Sight) Administers(vhost string) bool {
+	does, known := s.administers[vhost]
+	if !known {
+		does = Administers(s.View, s.User, vhost)
+		remember(&s.administers, vhost, does)
+	}
+	return does
+}
+
+// Restricted reports whether the operator sees only those objects of a vhost that its permissions match.
+func (s *Sight) Restricted(vhost string) bool { return s.at(vhost).uses != nil }
+
+// Client reports whether the operator sees what a user's clients do in a vhost.
+func (s *Sight) Client(user, vhost string) bool {
+	return s.Monitors() || s.User.Name == user || s.Administers(vhost)
 }
 
 // Queue reports whether the operator sees a queue.
-func (s *Sight) Queue(vhost, name string) bool { return s.uses(vhost)(queue, name) }
+func (s *Sight) Queue(vhost, name string) bool { return s.object(vhost, queue, name) }
 
 // Exchange reports whether the operator sees an exchange.
-func (s *Sight) Exchange(vhost, name string) bool { return s.uses(vhost)(exchange, name) }
+func (s *Sight) Exchange(vhost, name string) bool { return s.object(vhost, exchange, name) }
 
-// Queues are those of a vhost that the operator sees.
-func (s *Sight) Queues(vhost string) iter.Seq[*meta.Queue] {
-	return where(s.View.EachQueue(vhost), func(x *meta.Queue) bool { return s.Queue(vhost, x.Name) })
+// binding reports whether the operator sees both ends. The default exchange counts as seen.
+func (s *Sight) binding(b *meta.Binding) bool {
+	to := queue
+	if b.ToExchange {
+		to = exchange
+	}
+	return s.object(b.VHost, to, b.Destination) && (b.Source == "" || s.Exchange(b.VHost, b.Source))
 }
 
-// Exchanges are those of a vhost that the operator sees.
-func (s *Sight) Exchanges(vhost string) iter.Seq[*meta.Exchange] {
-	return where(s.View.EachExchange(vhost), func(x *meta.Exchange) bool { return s.Exchange(vhost, x.Name) })
-}
-
-// Bindings leaves out those of which the operator does not see both ends. The default exchange,
-// to which all queues are bound, counts as seen.
-func (s *Sight) Bindings(all []*meta.Binding) []*meta.Binding {
-	return slices.DeleteFunc(all, func(b *meta.Binding) bool {
-		to := queue
-		if b.ToExchange {
-			to = exchange
-		}
-		return !s.uses(b.VHost)(to, b.Destination) || b.Source != "" && !s.Exchange(b.VHost, b.Source)
-	})
-}
-
-func where[T any](all iter.Seq[T], counts func(T) bool) iter.Seq[T] {
-	return func(yield func(T) bool) {
-		for v := range all {
-			if counts(v) && !yield(v) {
-				return
+// Past returns a function that reports whether the operator sees an event of a vhost, as far as its time
+// decides. Only an administrator of all vhosts sees the events of a deleted vhost in another of the same name.
+// The deletion is known for as long as its audit is kept.
+func (s *Sight) Past() func(vhost string, timeMs int64) bool {
+	deleted := map[string]int64{}
+	if !s.User.Has("administrator") {
+		for _, a := range s.View.Audits() {
+			if a.Action == "vhost.delete" {
+				deleted[a.VHost] = max(deleted[a.VHost], a.TimeMs)
 			}
 		}
+	}
+	return func(vhost string, timeMs int64) bool {
+		end, was := deleted[vhost]
+		return !was || timeMs > end
 	}
 }

@@ -1,0 +1,378 @@
+package node
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"warren/management/api"
+	"warren/management/command"
+)
+
+// operation is a route or a command, with the tags that it is for and one expectation.
+type operation struct {
+	method, path string // a command has no method, and its name for a path
+	tags         string // as in the table of docs/security.md
+	changes      bool
+	expectation
+}
+
+func (o operation) String() string { return strings.TrimSpace(o.method + " " + o.path + " " + o.more) }
+
+// operations are all routes and commands. The routes come from the table in docs/security.md, which a test
+// of package resource keeps equal to the router's.
+func operations(t *testing.T) (all []operation) {
+	docs, err := os.ReadFile("../docs/security.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	known := allExpectations()
+	add := func(o operation, reserved bool) {
+		name := strings.TrimSpace(o.method + " " + o.path)
+		if reserved {
+			o.needs = persona.anywhere
+			all = append(all, o)
+			return
+		}
+		if known[name] == nil {
+			t.Errorf("%s has no expectation: add one to rolescases_test.go", name)
+		}
+		for _, o.expectation = range known[name] {
+			all = append(all, o)
+		}
+		delete(known, name)
+	}
+	for _, row := range regexp.MustCompile("(?m)^\\| `(/api/.*)` \\|(.*)\\|(.*)\\|(.*)\\|(.*)\\|$").FindAllStringSubmatch(string(docs), -1) {
+		for i, method := range []string{"GET", "PUT", "POST", "DELETE"} {
+			if tags := strings.TrimSpace(row[2+i]); tags != "" {
+				add(operation{method: method, path: row[1], tags: tags, changes: i > 0 || strings.Contains(row[1], "aliveness")}, tags == "administrator")
+			}
+		}
+	}
+	rows := map[string]string{} // of the table of commands, by tag
+	for who, tags := range map[string]string{"who administers the vhost": "administrator:VHOST", "who may look into the vhost": "any"} {
+		rows[tags] = string(regexp.MustCompile("(?m)^\\| " + who + ".*").Find(docs))
+	}
+	for _, c := range command.All() {
+		o := operation{path: c.Name, tags: "administrator", changes: c.Changes()}
+		for tags, row := range rows {
+			if strings.Contains(row, "`"+c.Name+"`") {
+				o.tags = tags
+			}
+		}
+		add(o, o.tags == "administrator" && slices.Contains(strings.Fields(administratorsCommands), c.Name))
+	}
+	for name := range known {
+		t.Errorf("%s has an expectation, and is neither a route nor a command", name)
+	}
+	return all
+}
+
+// places are those that make a difference to the operation.
+func (o operation) places() []place {
+	text := o.path + o.more + o.shows
+	has := func(names ...string) bool {
+		return slices.ContainsFunc(names, func(name string) bool { return strings.Contains(text, name) })
+	}
+	first, second := has("{first}", "{exchange}", "{source}", "{id}"), has("{queue}", "{destination}")
+	switch {
+	case second && strings.Contains(o.path+o.more, "{first}") || has("{source}"):
+		return []place{home(), side(), far(), hidden(), {"homevh", "own1", "hidden"}, {"homevh", "hidden", "own1"}}
+	case first || second:
+		return []place{home(), side(), far(), hidden()}
+	case o.method == "" || has("{vhost}", "{user}", "{name}"):
+		return []place{home(), side(), far()}
+	}
+	return []place{home()}
+}
+
+// admits reports whether a role has a tag that the operation is for.
+func (o operation) admits(who persona, p place) bool {
+	tags := strings.Split(o.tags, ", ")
+	named := o.method == "" || strings.Contains(o.path, "{vhost}")
+	return o.tags == "no login" || who.admin() || who.tag != "" && (o.tags == "any" || slices.Contains(tags, who.tag)) ||
+		slices.Contains(tags, "administrator:VHOST") && who.administers(home()) && (!named || who.administers(p))
+}
+
+// attempt is an operation that a role tries in a place.
+type attempt struct {
+	operation
+	who persona
+	place
+}
+
+func (a attempt) String() string {
+	return fmt.Sprintf("%s: %v in %v", a.who.name, a.operation, a.place)
+}
+
+func (a attempt) allowed() bool { return a.admits(a.who, a.place) && a.needs(a.who, a.place) }
+
+func attempts(t *testing.T) (all []attempt) {
+	for _, o := range operations(t) {
+		for _, who := range personas() {
+			places := o.places()
+			if !o.admits(who, home()) { // the tag decides before any object does
+				places = places[:1]
+			}
+			for _, p := range places {
+				all = append(all, attempt{o, who, p})
+			}
+		}
+	}
+	return all
+}
+
+// try sends an attempt, and checks that the response names nothing outside the role's reach but what the request named.
+func (b *rolesBench) try(a attempt) response {
+	b.t.Helper()
+	method, path, body := a.method, b.fill(a.path, a.place), b.fill(a.more, a.place)
+	switch method {
+	case "GET":
+		path, body = path+"?"+body, ""
+	case "":
+		r := api.Request{Verb: a.path, VHost: a.vhost, Args: strings.Fields(body)}
+		if body == "--global" {
+			r.Args, r.Options = nil, map[string]string{"global": "true"}
+		}
+		text, _ := json.Marshal(r) // texts have a JSON form
+		method, path, body = "POST", api.ControlPath, string(text)
+	}
+	got := b.send(a.who.name, method, path, body)
+	ofClients := strings.Contains(a.path, "/channels") || strings.Contains(a.path, "/consumers")
+	for _, p := range []place{home(), side(), hidden(), far()} {
+		for name, mayHear := range map[string]bool{
+			p.vhost:             a.who.knows(p),
+			p.first + ".":       a.who.shown(p) || ofClients && a.who.monitors(),
+			p.vhost + "-policy": a.who.sees(p),
+			p.vhost + "-client": a.who.watches(p),
+		} {
+			echo := strings.Contains(path+body, name) && (got.status >= 400 || a.path == "/api/warren/access")
+			if !mayHear && !echo && strings.Contains(got.body, name) {
+				b.t.Errorf("%v: the response names %s: %.400s", a, name, got.body)
+			}
+		}
+	}
+	return got
+}
+
+// checkRefused judges the response to an attempt outside the role's reach.
+func (b *rolesBench) checkRefused(a attempt, got response) {
+	switch {
+	case !a.admits(a.who, a.place) && got.status == 401:
+	case a.admits(a.who, a.place) && slices.Contains([]int{400, 401, 404}, got.status):
+	case a.admits(a.who, a.place) && a.empty && (got.status == 204 || strings.TrimSpace(got.body) == "[]"):
+	default:
+		b.t.Errorf("%v is not refused: %.400s", a, got)
+	}
+}
+
+// checkServed judges the response to an attempt inside the role's reach.
+func (b *rolesBench) checkServed(a attempt, got response) {
+	want, to := 204, a.to
+	if a.method == "GET" || a.method == "" {
+		want = 200
+	}
+	if to == nil {
+		to = a.needs
+	}
+	if want = cmp.Or(a.status, want); got.status != want {
+		b.t.Errorf("%v: %.400s, want status %d", a, got, want)
+	} else if text := b.fill(a.shows, a.place); text != "" && strings.Contains(got.body, text) != to(a.who, a.place) {
+		b.t.Errorf("%v: %s should be shown: %t; got %.400s", a, text, to(a.who, a.place), got.body)
+	}
+}
+
+// survey sends some attempts, none of which may change anything.
+func (b *rolesBench) survey(all []attempt) []response {
+	before := b.state()
+	got := make([]response, len(all))
+	for i, a := range all {
+		got[i] = b.try(a)
+	}
+	if after := b.state(); after != before {
+		b.t.Errorf("reads and refused requests changed\n%s\nto\n%s", before, after)
+	}
+	return got
+}
+
+func attemptsWhere(all []attempt, counts func(attempt) bool) []attempt {
+	return slices.DeleteFunc(slices.Clone(all), func(a attempt) bool { return !counts(a) })
+}
+
+// checkInvisible checks that some attempts get the same responses before and after objects are made.
+func (b *rolesBench) checkInvisible(all []attempt, makeObjects func()) {
+	all = attemptsWhere(all, func(a attempt) bool {
+		return !a.tells && a.path != "/api/warren/refusals" && a.admits(a.who, home())
+	})
+	before := b.survey(all)
+	makeObjects()
+	for i, after := range b.survey(all) {
+		if was, is := steady(before[i], all[i]), steady(after, all[i]); was != is {
+			b.t.Errorf("%v depends on objects outside the role's reach:\nwithout them %v\nwith them    %v", all[i], was, is)
+		}
+	}
+}
+
+// Every route and command is sent by every role, about objects inside and outside its reach.
+func TestEachRoleReachesWhatTheDocsSay(t *testing.T) {
+	all, b := attempts(t), startRolesBench(t)
+	b.must("PUT", "/api/global-parameters/shared", `{"value":1}`)
+	b.connect("restricted", "homevh", "own1.idle")
+	harmless := attemptsWhere(all, func(a attempt) bool { return !a.allowed() || !a.changes && a.tags != "administrator" })
+
+	b.checkInvisible(attemptsWhere(harmless, func(a attempt) bool {
+		return !a.who.monitors() || !a.who.admin() && a.vhost == "farvh" && !a.allowed()
+	}), func() { b.furnish(far()) })
+	b.checkInvisible(attemptsWhere(harmless, func(a attempt) bool { return a.who.restricted() }), func() {
+		b.furnish(hidden())
+		for _, ends := range []string{"own1.x/q/hidden.q", "hidden.x/q/own1.q", "own1.x/e/hidden.y", "hidden.x/e/own1.y"} {
+			b.must("POST", "/api/bindings/homevh/e/"+ends, `{"routing_key":"k"}`)
+		}
+	})
+
+	b.move(home(), `{"search":"no such text","to":{"queue":"hidden.q"}}`)
+	b.move(home(), `{"search":"no such text","to":{"exchange":"hidden.y"}}`)
+	for i, got := range b.survey(harmless) {
+		if a := harmless[i]; a.allowed() {
+			b.checkServed(a, got)
+		} else {
+			b.checkRefused(a, got)
+		}
+	}
+
+	for _, a := range attemptsWhere(all, func(a attempt) bool {
+		return a.allowed() && a.changes && a.tags != "administrator" && a.first == a.second
+	}) {
+		b.checkServed(a, b.try(a))
+		b.restore(a)
+	}
+}
+
+// restore makes again what an attempt has removed.
+func (b *rolesBench) restore(a attempt) {
+	if a.method == "DELETE" && strings.HasPrefix(a.path, "/api/connections/") {
+		await(b.t, fmt.Sprint(a, " to close the connection"), b.clients[a.first].IsClosed)
+	}
+	switch {
+	case strings.Contains(a.path, "global-parameters"):
+		b.must("PUT", "/api/global-parameters/shared", `{"value":1}`)
+	case a.method == "POST" && strings.HasSuffix(a.path, "/moves"):
+		await(b.t, "the move to end", func() bool {
+			return !slices.ContainsFunc(b.Moves(b.t.Context()), func(m api.Move) bool { return !m.Ended() })
+		})
+		delete(b.moves, a.first) // a node forgets the oldest
+		fallthrough
+	case a.method == "DELETE" || strings.HasPrefix(a.path, "clear_") || strings.HasSuffix(a.path, "/send"):
+		b.furnish(a.place)
+	}
+}
+
+// An administrator is let through to the routes that are reserved for it. Their bodies are invalid and their objects missing.
+func TestAnAdministratorIsAdmittedToEveryRoute(t *testing.T) {
+	b := startRolesBench(t)
+	for _, o := range operations(t) {
+		for _, user := range []string{"root", "out-root"} {
+			if o.method == "" || o.tags != "administrator" {
+				continue
+			}
+			if got := b.send(user, o.method, b.fill(o.path, far()), "["); got.status == 401 || got.status >= 500 {
+				t.Errorf("%s: %v: %v", user, o, got)
+			}
+		}
+	}
+}
+
+// Only the default exchange has an empty name. Any other would stand for all vhosts, or all connections.
+func TestAnEmptyNameInAPathIsNotFound(t *testing.T) {
+	b := startRolesBench(t)
+	before := b.state()
+	for _, o := range operations(t) {
+		for _, name := range regexp.MustCompile(`\{\w+\}`).FindAllString(o.path, -1) {
+			if slices.Contains([]string{"{exchange}", "{source}", "{destination}"}, name) {
+				continue
+			}
+			path := b.fill(strings.Replace(o.path, name, "", 1), home()) + "/"
+			for _, user := range []string{"root", "keeper", "manager"} {
+				if got := b.send(user, o.method, path, b.fill(o.more, home())); got.status != 404 {
+					t.Errorf("%s: %s %s: %.200s", user, o.method, path, got)
+				}
+			}
+		}
+	}
+	if after := b.state(); after != before {
+		t.Errorf("the requests changed\n%s\nto\n%s", before, after)
+	}
+	b.must("GET", "/api/exchanges/homevh//bindings/source", "")
+}
+
+func TestAdministratorsAreOutOfReachOfAVHostsAdministrator(t *testing.T) {
+	b := startRolesBench(t)
+	b.must("PUT", "/api/topic-permissions/homevh/root", `{"exchange":"amq.topic","write":"","read":""}`)
+	own := b.connect("root", "homevh", "own1.idle")
+	outside := b.connect("out-root", "homevh", "own1.idle")
+	before := b.state()
+	for _, a := range attempts(t) {
+		if !a.changes || !strings.HasSuffix(a.who.name, "keeper") || a.place != home() || !strings.Contains(a.path+a.more, "{user}") {
+			continue
+		}
+		for _, user := range []string{"root", "out-root"} {
+			against := a
+			against.path, against.more = strings.ReplaceAll(a.path, "{user}", user), strings.ReplaceAll(a.more, "{user}", user)
+			b.try(against)
+		}
+	}
+	for _, user := range []string{"keeper", "out-keeper"} {
+		for _, name := range []string{connectionName(own), connectionName(outside)} {
+			if got := b.send(user, "DELETE", "/api/connections/"+name, ""); got.status != 401 {
+				t.Errorf("%s closes an administrator's connection: %v", user, got)
+			}
+		}
+	}
+	if after := b.state(); after != before {
+		t.Errorf("the requests changed\n%s\nto\n%s", before, after)
+	}
+	client := b.connect("out-restricted", "homevh", "own1.idle")
+	for user, name := range map[string]string{"keeper": connectionName(client), "root": connectionName(outside)} {
+		if got := b.send(user, "DELETE", "/api/connections/"+name, ""); got.status != 204 {
+			t.Errorf("%s cannot close a connection from outside: %v", user, got)
+		}
+	}
+}
+
+func TestThePastOfADeletedVHostIsNotThatOfItsNamesake(t *testing.T) {
+	b := startRolesBench(t)
+	hears := func(user, list string) bool {
+		return strings.Contains(b.send(user, "GET", "/api/warren/"+list, "").body, "hidden.q")
+	}
+	b.furnish(hidden())
+	b.send("restricted", "PUT", "/api/queues/homevh/hidden.q", "{}")
+	if !hears("keeper", "changes") || !hears("keeper", "refusals") {
+		t.Fatal("the vhost's administrator is not told of its vhost")
+	}
+	b.must("DELETE", "/api/vhosts/homevh", "")
+	b.must("PUT", "/api/vhosts/homevh", "{}")
+	b.must("PUT", "/api/permissions/homevh/keeper", `{"configure":".*","write":".*","read":".*"}`)
+	for _, list := range []string{"changes", "refusals"} {
+		if hears("keeper", list) || !hears("root", list) {
+			t.Errorf("%s of the deleted vhost: keeper hears %t, root %t", list, hears("keeper", list), hears("root", list))
+		}
+	}
+}
+
+func TestAConsumerDoesNotNameAQueueThatHasBecomeHidden(t *testing.T) {
+	b := startRolesBench(t)
+	c := b.connect("restricted", "homevh", "own1.idle")
+	for _, shown := range []bool{true, false} {
+		for _, path := range []string{"consumers", "consumers/homevh", "channels/" + connectionName(c) + "%20(1)"} {
+			if got := b.send("restricted", "GET", "/api/"+path, ""); got.status != 200 || strings.Contains(got.body, "own1.idle") != shown {
+				t.Errorf("%s should show the queue: %t; got %v", path, shown, got)
+			}
+		}
+		b.must("PUT", "/api/permissions/homevh/restricted", `{"configure":"","write":"","read":"^own1.q$"}`)
+	}
+}

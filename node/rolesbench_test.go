@@ -1,0 +1,323 @@
+package node
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"slices"
+	"strings"
+	"testing"
+
+	amqp091 "github.com/rabbitmq/amqp091-go"
+
+	"warren/management/api"
+)
+
+// persona is a user with one tag. Its password is its name. All personas have permissions in homevh
+// and sidevh and none in farvh. The permissions of a restricted one match the names that begin with "own".
+type persona struct {
+	name, tag string
+	outside   bool // an HTTP backend knows the user, and the cluster does not
+}
+
+func personas() []persona {
+	return []persona{
+		{name: "untagged"}, {name: "restricted", tag: "restricted-management"}, {name: "manager", tag: "management"},
+		{name: "maker", tag: "policymaker"}, {name: "monitor", tag: "monitoring"}, {name: "keeper", tag: "administrator:homevh"},
+		{name: "root", tag: "administrator"}, {"out-restricted", "restricted-management", true}, {"out-keeper", "administrator:homevh", true},
+		{"out-root", "administrator", true},
+	}
+}
+
+// place is what a request is about: a vhost, and the prefixes of the names of one or two objects in it.
+type place struct{ vhost, first, second string }
+
+func home() place   { return place{"homevh", "own1", "own1"} }
+func side() place   { return place{"sidevh", "own2", "own2"} }
+func hidden() place { return place{"homevh", "hidden", "hidden"} }
+func far() place    { return place{"farvh", "far", "far"} }
+
+// The reach of each role, as docs/http.md and docs/security.md describe it.
+
+func (r persona) admin() bool      { return r.tag == "administrator" }
+func (r persona) monitors() bool   { return r.admin() || r.tag == "monitoring" }
+func (r persona) restricted() bool { return r.tag == "restricted-management" }
+
+func (r persona) anywhere(place) bool      { return true }
+func (r persona) sees(p place) bool        { return r.admin() || p.vhost != "farvh" }
+func (r persona) knows(p place) bool       { return r.monitors() || r.sees(p) }
+func (r persona) administers(p place) bool { return r.admin() || r.tag == "administrator:"+p.vhost }
+func (r persona) watches(p place) bool     { return r.monitors() || r.administers(p) }
+func (r persona) follows(p place) bool     { return r.watches(p) && r.sees(p) }
+func (r persona) uses(p place) bool        { return r.shown(p) && p.vhost != "farvh" }
+
+func (r persona) regulates(p place) bool {
+	return r.administers(p) || r.tag == "policymaker" && r.sees(p)
+}
+
+func (r persona) traces(p place) bool { return r.sees(p) && !r.restricted() }
+
+func (r persona) shown(p place) bool {
+	return r.sees(p) && (!r.restricted() || p.first != "hidden" && p.second != "hidden")
+}
+
+// rolesBench is a node with the personas and the objects of some places.
+type rolesBench struct {
+	*running
+	clients map[string]*amqp091.Connection // by the first prefix of a place
+	moves   map[string]string              // IDs, by the same
+}
+
+// answerForOutsiders is the HTTP backend of the personas from outside.
+func answerForOutsiders(w http.ResponseWriter, r *http.Request) {
+	q, answer := r.URL.Query(), "deny"
+	for _, who := range personas() {
+		name := q.Get("name")
+		switch {
+		case !who.outside || who.name != q.Get("username") || q.Get("vhost") == "farvh":
+		case r.URL.Path == "/user":
+			answer = "allow " + who.tag
+		case r.URL.Path != "/resource" || !who.restricted() || strings.HasPrefix(name, "own") || name == "amq.default" || name == "aliveness-test":
+			answer = "allow"
+		}
+	}
+	fmt.Fprint(w, answer)
+}
+
+func startRolesBench(t *testing.T) *rolesBench {
+	backend := httptest.NewServer(http.HandlerFunc(answerForOutsiders))
+	t.Cleanup(backend.Close)
+	cfg := alone(t, "one")
+	cfg.AuthBackends = []AuthStep{{AuthInternal, AuthInternal}, {AuthCache, AuthCache}}
+	cfg.CachedLogins.Backend = AuthStep{Authn: AuthHTTP}
+	cfg.HTTPLogins.User, cfg.HTTPLogins.VHost = backend.URL+"/user", backend.URL+"/vhost"
+	cfg.HTTPLogins.Resource, cfg.HTTPLogins.Topic = backend.URL+"/resource", backend.URL+"/topic"
+	b := &rolesBench{start(t, cfg).awaitReady(), map[string]*amqp091.Connection{}, map[string]string{}}
+	b.furnish(home())
+	b.furnish(side())
+	for _, who := range personas() {
+		if who.outside {
+			continue
+		}
+		may := ".*"
+		if who.restricted() {
+			may = "^(own|amq.default$|aliveness-test$)"
+		}
+		b.must("PUT", "/api/users/"+who.name, fmt.Sprintf(`{"password":%q,"tags":%q}`, who.name, who.tag))
+		for _, p := range []place{home(), side()} {
+			b.must("PUT", "/api/permissions/"+p.vhost+"/"+who.name, fmt.Sprintf(`{"configure":%[1]q,"write":%[1]q,"read":%[1]q}`, may))
+		}
+	}
+	return b
+}
+
+// response is a status and a body.
+type response struct {
+	status int
+	body   string
+}
+
+func (r response) String() string { return fmt.Sprint(r.status, " ", r.body) }
+
+func (b *rolesBench) send(user, method, path, body string) response {
+	b.t.Helper()
+	r, err := http.NewRequestWithContext(b.t.Context(), method, b.http+path, strings.NewReader(body))
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	r.SetBasicAuth(user, user)
+	got, err := http.DefaultClient.Do(r)
+	if err != nil {
+		b.t.Fatalf("%s: %v", user, err)
+	}
+	defer got.Body.Close()
+	text, err := io.ReadAll(got.Body)
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	return response{got.StatusCode, string(text)}
+}
+
+// must sends a request as guest, an administrator with all permissions.
+func (b *rolesBench) must(method, path, body string) string {
+	b.t.Helper()
+	got := b.send("guest", method, path, body)
+	if got.status >= 300 {
+		b.t.Fatalf("%s %s: %v", method, path, got)
+	}
+	return got.body
+}
+
+// furniture is a definitions file with the objects of a place.
+const furniture = `{
+"vhosts": [{"name": "{vhost}"}],
+"permissions": [
+	{"user": "guest", "vhost": "{vhost}", "configure": ".*", "write": ".*", "read": ".*"},
+	{"user": "{user}", "vhost": "{vhost}", "configure": ".*", "write": ".*", "read": ".*"}],
+"topic_permissions": [{"user": "{user}", "vhost": "{vhost}", "exchange": "amq.topic", "write": "a", "read": "a"}],
+"policies": [{"vhost": "{vhost}", "name": "{vhost}-policy", "pattern": "none", "apply-to": "all", "priority": 0, "definition": {"max-length": 5}}],
+"parameters": [
+	{"vhost": "{vhost}", "component": "vhost-limits", "name": "limits", "value": {"max-queues": 99}},
+	{"vhost": "{vhost}", "component": "operator_policy", "name": "{vhost}-policy",
+		"value": {"pattern": "none", "apply-to": "queues", "priority": 0, "definition": {"max-length": 5}}}],
+"queues": [
+	{"vhost": "{vhost}", "name": "{first}.q", "durable": true, "auto_delete": false, "arguments": {"x-queue-type": "quorum"}},
+	{"vhost": "{vhost}", "name": "{first}.idle", "durable": true, "auto_delete": false, "arguments": {}}],
+"exchanges": [
+	{"vhost": "{vhost}", "name": "{first}.x", "type": "x-delayed-message", "durable": true, "auto_delete": false, "arguments": {"x-delayed-type": "direct"}},
+	{"vhost": "{vhost}", "name": "{first}.y", "type": "fanout", "durable": true, "auto_delete": false, "arguments": {}}],
+"bindings": [
+	{"vhost": "{vhost}", "source": "{first}.x", "destination": "{first}.q", "destination_type": "queue", "routing_key": "k", "arguments": {}},
+	{"vhost": "{vhost}", "source": "{first}.y", "destination": "{first}.q", "destination_type": "queue", "routing_key": "k", "arguments": {}},
+	{"vhost": "{vhost}", "source": "{first}.x", "destination": "{first}.y", "destination_type": "exchange", "routing_key": "k", "arguments": {}}]}`
+
+// furnish makes what a place lacks: its definitions, a message, a delayed message, a move, and a client with a consumer.
+func (b *rolesBench) furnish(p place) {
+	b.t.Helper()
+	must := func(method, path, body string) string { return b.must(method, b.fill(path, p), b.fill(body, p)) }
+	if b.View().User(p.vhost+"-client") == nil {
+		must("PUT", "/api/users/{user}", `{"password":"{user}","tags":""}`)
+	}
+	must("POST", "/api/definitions", furniture)
+	if b.position(p, false) == "" {
+		must("POST", "/api/exchanges/{vhost}/{first}.y/publish", `{"routing_key":"k","properties":{},"payload":"{first}.text","payload_encoding":"string"}`)
+	}
+	if b.position(p, true) == "" {
+		must("POST", "/api/exchanges/{vhost}/{first}.x/publish", `{"routing_key":"{first}.key","properties":{"headers":{"x-delay":3600000}},"payload":"","payload_encoding":"string"}`)
+	}
+	if b.moves[p.first] == "" {
+		b.moves[p.first] = b.move(p, `{"delete":true,"search":"no such text"}`)
+	}
+	if c := b.clients[p.first]; c == nil || c.IsClosed() {
+		b.clients[p.first] = b.connect(p.vhost+"-client", p.vhost, p.first+".idle")
+	}
+}
+
+// move runs a move from the queue of a place to its end.
+func (b *rolesBench) move(p place, body string) (id string) {
+	var m api.Move
+	b.decode(b.must("POST", b.fill("/api/warren/queues/{vhost}/{first}.q/moves", p), body), &m)
+	await(b.t, "the move to end", func() bool { now, _ := b.Move(b.t.Context(), m.ID); return now.Ended() })
+	return m.ID
+}
+
+// connect opens a connection with a consumer.
+func (b *rolesBench) connect(user, vhost, queue string) *amqp091.Connection {
+	b.t.Helper()
+	c, err := amqp091.Dial(fmt.Sprintf("amqp://%[1]s:%[1]s@%s/%s", user, b.amqp, vhost))
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	b.t.Cleanup(func() { c.Close() })
+	ch, err := c.Channel()
+	if err == nil {
+		_, err = ch.Consume(queue, "tag", true, false, false, false, nil)
+	}
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	return c
+}
+
+func (b *rolesBench) decode(text string, into any) {
+	b.t.Helper()
+	if err := json.Unmarshal([]byte(text), into); err != nil {
+		b.t.Fatalf("%v in %s", err, text)
+	}
+}
+
+// position is that of the first message, or delayed message, of a place; "" if it has none.
+func (b *rolesBench) position(p place, delayed bool) string {
+	path := "/api/warren/queues/" + p.vhost + "/" + p.first + ".q/messages"
+	if delayed {
+		path = "/api/warren/delayed/" + p.vhost + "/" + p.first + ".x"
+	}
+	var page struct {
+		Items []struct {
+			Position json.Number
+			State    string
+		}
+	}
+	b.decode(b.send("guest", "GET", path, "").body, &page)
+	for _, m := range page.Items {
+		if m.State != "leaving" {
+			return m.Position.String()
+		}
+	}
+	return ""
+}
+
+func connectionName(c *amqp091.Connection) string {
+	if c == nil {
+		return "none"
+	}
+	return url.PathEscape(c.LocalAddr().String() + " -> " + c.RemoteAddr().String())
+}
+
+// fill replaces the names in braces by those of a place.
+func (b *rolesBench) fill(text string, p place) string {
+	if !strings.Contains(text, "{") {
+		return text
+	}
+	connection := connectionName(b.clients[p.first])
+	if strings.Contains(text, "{position}") {
+		text = strings.ReplaceAll(text, "{position}", cmp.Or(b.position(p, strings.Contains(text, "/delayed/")), "1"))
+	}
+	_, port, _ := strings.Cut(b.amqp, ":")
+	return strings.NewReplacer(
+		"{vhost}", p.vhost, "{first}", p.first, "{second}", p.second, "{user}", p.vhost+"-client", "{id}", cmp.Or(b.moves[p.first], "none"),
+		"{queue}", p.second+".q", "{exchange}", p.first+".x", "{source}", p.first+".x", "{destination}", p.second+".y", "{key}", "k",
+		"connections/{name}", "connections/"+connection, "channels/{name}", "channels/"+connection+"%20(1)",
+		"{component}", "vhost-limits", "{limit}", "max-queues",
+		"global-parameters/{name}", "global-parameters/shared", "{name}", p.vhost+"-policy",
+		"{node}", "one", "{port}", port, "{protocol}", "amqp", "{within}", "1", "{unit}", "days", "{size}", "1", "{pattern}", "q", "{password}", "x",
+	).Replace(strings.NewReplacer(
+		"{component}/{vhost}/{name}", "vhost-limits/{vhost}/limits", "{user}/{exchange}", "{user}/amq.topic",
+	).Replace(text))
+}
+
+// state is all that a refused request could have changed.
+func (b *rolesBench) state() string {
+	all := []string{fmt.Sprint(len(b.View().Audits()))}
+	for _, path := range []string{"definitions", "queues?columns=name,messages", "connections?columns=name", "warren/moves"} {
+		all = append(all, b.must("GET", "/api/"+path, ""))
+	}
+	for _, p := range []place{home(), side(), hidden(), far()} {
+		all = append(all, b.position(p, false), b.position(p, true))
+	}
+	return strings.Join(all, "\n")
+}
+
+// steady removes from a response what changes with time, and the cluster's churn, which RabbitMQ shows to every role.
+func steady(r response, a attempt) response {
+	var v any
+	if json.Unmarshal([]byte(r.body), &v) != nil {
+		return r
+	}
+	unsteady := []string{"connection_created", "connection_closed", "channel_created", "channel_closed", "Commit Index", "Last Applied", "Last Log Index", "Last Written"}
+	if !a.who.restricted() || strings.Contains(a.path, "/connections") {
+		unsteady = append(unsteady, "churn_rates", "recv_oct", "send_oct")
+	}
+	var prune func(any)
+	prune = func(v any) {
+		switch v := v.(type) {
+		case []any:
+			for _, item := range v {
+				prune(item)
+			}
+		case map[string]any:
+			for key, item := range v {
+				if prune(item); key == "rate" || slices.Contains(unsteady, key) {
+					delete(v, key)
+				}
+			}
+		}
+	}
+	prune(v)
+	text, _ := json.Marshal(v) // it came from JSON
+	return response{r.status, string(text)}
+}
