@@ -64,6 +64,19 @@ func TestAnExcuseCoversOnlyItsOwnCase(t *testing.T) {
 			m.Exchange, m.DedupKey, m.DelayMs = "filter", "k", 60_000
 			s.get("q", m.ID, schedule.Ack)
 		}},
+		{"a refused message follows a policy that is set during its publish", Origin, func(s *script, wrong bool) {
+			policy := schedule.Step{Op: schedule.SetPolicy, Name: "p", Pattern: "^q", Args: schedule.Table{"max-length": 0, "overflow": "reject-publish-dlx", "dead-letter-exchange": "missing"}}
+			s.declare("q", nil)
+			s.declare("dead", nil)
+			s.do(policy)
+			m := s.publish("q")
+			m.Outcome = history.Unknown
+			policy.Args = schedule.Table{"dead-letter-exchange": "", "dead-letter-routing-key": "dead"}
+			if change := s.do(policy); !wrong {
+				change.Span = m.Span
+			}
+			s.get("dead", m.ID, schedule.Ack, history.Death{Queue: "q", Reason: maxLength, Count: 1})
+		}},
 		{"a TTL that outlasts the run drops nothing", Conservation, func(s *script, wrong bool) {
 			s.declare("q", nil)
 			s.publish("q").TTLMs = either(wrong, 1000, 3_600_000)

@@ -71,6 +71,8 @@ func (m *model) deaths(s *stay, reason string, during span, applies func(setting
 		candidates := []setting{x}
 		if x.keepsDeadLetters() { // an unroutable dead letter waits, and follows a new policy
 			candidates = append(candidates, m.settingsOf(s, since(x.From))...)
+		} else if reason == maxLength && x.refuses() { // the address is chosen once the refusal is committed
+			candidates = append(candidates, m.settingsOf(s, span{From: x.From, To: m.deadline(min(x.To, s.enter.To))})...)
 		}
 		for _, x := range candidates {
 			key := fmt.Sprint(x.Table["x-dead-letter-exchange"], " ", x.Table["x-dead-letter-routing-key"], x.keepsDeadLetters())
