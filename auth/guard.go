@@ -23,9 +23,13 @@ const (
 )
 
 // Guard slows down who guesses passwords: after some wrong ones from one address for one name, the
-// next ones from there for that name wait. Nobody else does, nor the same user elsewhere.
+// next ones from there for that name wait. Nobody else does, nor the same user elsewhere. All
+// spellings of a name count as one.
 type Guard struct {
 	Chain
+	// Restrictions may be nil. They are set before the first login.
+	Restrictions Restrictions
+
 	seed maphash.Seed
 
 	mu     sync.Mutex
@@ -37,6 +41,8 @@ type misses struct {
 	count int
 	last  time.Time
 	next  time.Time // before which nothing is tried
+
+	spelling uint64 // the hash of the name as it was given, or 0 if there were several
 }
 
 // NewGuard returns a Guard before c.
@@ -46,10 +52,12 @@ func NewGuard(c Chain) *Guard {
 
 // Login is that of the Chain, after a wait where there were wrong passwords.
 func (g *Guard) Login(ctx context.Context, c mq.Credentials) (mq.User, error) {
-	if c.Mechanism == "EXTERNAL" || c.User == "" || isToken(c.Password) { // certificates and tokens cannot be guessed
-		return g.Chain.Login(ctx, c)
+	if !hasPassword(c) { // certificates and tokens cannot be guessed
+		user, _, err := g.check(ctx, c)
+		return user, err
 	}
-	who := maphash.Comparable(g.seed, [2]string{c.Address, c.User})
+	who := maphash.Comparable(g.seed, [2]string{c.Address, fold(c.User)})
+	spelling := maphash.String(g.seed, c.User)
 	wait, ok := g.wait(who, time.Now())
 	if !ok {
 		return mq.User{}, mq.LoginRefused(c.Mechanism, "there were too many wrong passwords for this user from this address: the next can be tried in some seconds")
@@ -61,13 +69,31 @@ func (g *Guard) Login(ctx context.Context, c mq.Credentials) (mq.User, error) {
 			return mq.User{}, ctx.Err()
 		}
 	}
-	user, unsure, err := g.login(ctx, c)
+	user, unsure, err := g.check(ctx, c)
 	if err == nil {
-		g.forget(who)
+		g.forget(who, spelling)
 	} else if unsure == nil { // otherwise the password may have been right
-		g.miss(who, time.Now())
+		g.miss(who, spelling, time.Now())
 	}
 	return user, err
+}
+
+// check asks the Chain, and applies the Restrictions. Their refusal counts as a wrong password, so
+// that the waits do not reveal a right one.
+func (g *Guard) check(ctx context.Context, c mq.Credentials) (_ mq.User, unsure, _ error) {
+	user, unsure, err := g.login(ctx, c)
+	if err != nil {
+		return mq.User{}, unsure, err
+	}
+	if err := admit(g.Restrictions, user, c); err != nil {
+		return mq.User{}, nil, err
+	}
+	return user, nil, nil
+}
+
+// hasPassword reports whether c is a name and a password, and not a certificate or a token.
+func hasPassword(c mq.Credentials) bool {
+	return c.Mechanism != "EXTERNAL" && c.User != "" && !isToken(c.Password)
 }
 
 // isToken reports whether a password is in the form of a signed token (RFC 7515, section 7.1), whose
@@ -98,11 +124,14 @@ func (m misses) pause() time.Duration {
 	return min(waitMax, waitFirst<<min(m.count-missesFree, 10))
 }
 
-func (g *Guard) miss(who uint64, now time.Time) {
+func (g *Guard) miss(who, spelling uint64, now time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	m := g.of(who, now)
-	m.last = now
+	if m.count > 0 && m.spelling != spelling {
+		spelling = 0
+	}
+	m.last, m.spelling = now, spelling
 	if m.count++; m.count == missesFree {
 		m.next = now.Add(m.pause())
 	}
@@ -118,8 +147,12 @@ func (g *Guard) of(who uint64, now time.Time) misses {
 	return m
 }
 
-func (g *Guard) forget(who uint64) {
+// forget clears the count after a right password. Misses under another spelling stay: that may be
+// another user, and the owner of "Ann" must not clear the guesses at "ann".
+func (g *Guard) forget(who, spelling uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.misses.Delete(who)
+	if m, _ := g.misses.Get(who); m.spelling == spelling {
+		g.misses.Delete(who)
+	}
 }

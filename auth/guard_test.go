@@ -131,7 +131,7 @@ func TestGuessesAtTheSameTimeWaitForEachOther(t *testing.T) {
 			t.Errorf("of 1000 guesses at the same time %d are tried, and %d sent away", tried, away)
 		}
 		for i := range 3 * missesMost {
-			g.miss(uint64(i), time.Now())
+			g.miss(uint64(i), 0, time.Now())
 		}
 		if n := g.misses.Len(); n > missesMost {
 			t.Errorf("%d addresses and names are remembered", n)

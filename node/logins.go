@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"log/slog"
 	"slices"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"warren/auth/oauth"
 	"warren/auth/web"
 	"warren/broker"
+	"warren/fsm/meta"
 	"warren/mq"
 	"warren/node/certificate"
 )
@@ -59,6 +61,18 @@ func (i internal) Authorize(ctx context.Context, user mq.User, c mq.Credentials)
 	return i.Broker.Login(ctx, mq.Credentials{Mechanism: "EXTERNAL", User: user.Name, Loopback: c.Loopback})
 }
 
+// LimitedUsers implements auth.Restrictions.
+func (i internal) LimitedUsers() iter.Seq[string] {
+	return func(yield func(string) bool) {
+		v := i.View()
+		for u := range v.Users() {
+			if _, limited := v.Setting(meta.UserLimits(u.Name)); limited && !yield(u.Name) {
+				return
+			}
+		}
+	}
+}
+
 // Uncached marks the backend as an auth.Uncached.
 func (internal) Uncached() {}
 
@@ -84,6 +98,7 @@ func newLogins(c *Config, b *broker.Broker, log *slog.Logger) (*logins, error) {
 		chain = append(chain, step)
 	}
 	l.Guard = auth.NewGuard(chain)
+	l.Restrictions = internal{b}
 	return l, nil
 }
 

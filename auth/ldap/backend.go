@@ -64,6 +64,9 @@ func (b *Backend) Authorize(ctx context.Context, user mq.User, c mq.Credentials)
 
 // identify finds the entry of a user, and checks the password.
 func (b *Backend) identify(ctx context.Context, c *mq.Credentials) (*person, error) {
+	if err := checkName(c.User, c.Mechanism); err != nil {
+		return nil, err
+	}
 	values := valuesOf(c.User)
 	who := &person{name: c.User, as: b.config.OtherBind.identity()}
 	looks := b.config.Lookup.Bind.identity()
@@ -77,10 +80,10 @@ func (b *Backend) identify(ctx context.Context, c *mq.Credentials) (*person, err
 		}
 		return who, b.find(ctx, who, looks, values)
 	}
-	if c.Password == "" { // a directory takes this for nobody, and lets nobody in (RFC 4513 §5.1.2)
-		return nil, auth.No("the password is empty")
+	err := checkPassword(c.Password)
+	if err != nil {
+		return nil, err
 	}
-	var err error
 	user := identity{Password: c.Password}
 	if first {
 		err = b.find(ctx, who, looks, values)
@@ -88,7 +91,7 @@ func (b *Backend) identify(ctx context.Context, c *mq.Credentials) (*person, err
 	} else {
 		user.DN, err = pattern(cmp.Or(b.config.UserBind, b.config.UserDN)).dn(values)
 	}
-	if err == nil && user.DN == "" {
+	if err == nil && anonymous(user.DN) {
 		err = auth.No("the name is empty")
 	}
 	if err == nil {

@@ -84,7 +84,7 @@ func TestADirectoryChecksPasswords(t *testing.T) {
 		{"a name that would lead elsewhere", usual, "ann,ou=People,dc=example,dc=com", "ann-secret", "refused: the directory does not let"},
 		{"an attribute", byMail, "ann", "ann-secret", ""},
 		{"an attribute that nobody has", byMail, "dan", "x", `refused: 0 entries below "dc=example,dc=com" have mail = "dan@example.com"`},
-		{"a name that is a filter", byUID, "*", "ann-secret", `refused: 0 entries below`},
+		{"a name that is a filter", byUID, "a*", "ann-secret", `refused: 0 entries below`},
 		{"a name that has one in it", byUID, strange, "cat-secret", ""},
 		{"an attribute, looked up by the user", afterwards, "ann", "ann-secret", ""},
 		{"a domain", domain, `CORP\ann`, "ann-secret", ""},

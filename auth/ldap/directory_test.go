@@ -137,8 +137,11 @@ func (d *directory) serve(c net.Conn, secure *tls.Config, hangs *atomic.Bool) {
 
 func (d *directory) bind(dn, password string) int64 {
 	d.binds.Add(1)
+	dn, _, _ = strings.Cut(dn, "\x00")
+	password, _, _ = strings.Cut(password, "\x00")
 	e := d.at(dn)
-	if dn == "" && password == "" || e != nil && e.GetAttributeValue("userPassword") == password {
+	// Like the most lenient real servers, it accepts anonymous and unauthenticated binds.
+	if strings.Trim(dn, " \t\n,;") == "" || strings.TrimSpace(password) == "" || e != nil && e.GetAttributeValue("userPassword") == password {
 		return ldap.LDAPResultSuccess
 	}
 	return ldap.LDAPResultInvalidCredentials

@@ -27,3 +27,6 @@ func (h *Home) SetRules(r Rules) {
 	h.consumers.mu.RUnlock()
 	h.PoliciesChanged(queues) // which is what else can change it
 }
+
+// LoopbackUsers returns the users who may log in only from this machine.
+func (h *Home) LoopbackUsers() []string { return h.rules.Load().LoopbackUsers }

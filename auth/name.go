@@ -1,0 +1,62 @@
+package auth
+
+import (
+	"encoding/hex"
+	"regexp"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"golang.org/x/text/cases"
+	"golang.org/x/text/unicode/norm"
+)
+
+// ignored reports whether directories drop a character before they compare names (RFC 4518 §2.2).
+func ignored(r rune) bool {
+	return !unicode.IsSpace(r) && (r == '\u1806' || r == '\ufffc' ||
+		unicode.In(r, unicode.Cc, unicode.Cf, unicode.Variation_Selector, unicode.Other_Default_Ignorable_Code_Point))
+}
+
+// Normalize returns a name as directories compare it, except for its case (RFC 4518): in NFKC,
+// without control and invisible characters, and with single spaces between its words only.
+func Normalize(name string) string {
+	name = strings.Map(func(r rune) rune {
+		if ignored(r) || r == utf8.RuneError {
+			return -1
+		}
+		return r
+	}, name)
+	return strings.Join(strings.Fields(norm.NFKC.String(name)), " ")
+}
+
+var (
+	// attributeType matches a type in a distinguished name with the separators around it. Types have
+	// aliases, such as uid, userid and a numeric identifier.
+	attributeType = regexp.MustCompile(`(?:^|[ "]*[,;+]) *[\w.-]+ *=[ "]*`)
+	escape        = regexp.MustCompile(`\\(?:[0-9a-fA-F]{2}|.)`)
+)
+
+// fold returns the same key for all spellings that a directory may take for one name: those that
+// Normalize unifies, those that differ in case or, as for Active Directory, in accents, and the ways
+// to write a distinguished name (RFC 4514). Different users can have the same key, so it serves only
+// to restrict.
+func fold(name string) string {
+	if strings.Contains(name, "=") {
+		name = escape.ReplaceAllStringFunc(name, func(s string) string {
+			if b, err := hex.DecodeString(s[1:]); err == nil {
+				return string(b)
+			}
+			return s[1:]
+		})
+		name = strings.TrimRight(attributeType.ReplaceAllString(Normalize(name), ","), ` ",;`)
+	}
+	return strings.Map(func(r rune) rune {
+		switch {
+		case r >= '\u0300' && r <= '\u036f': // combining accents
+			return -1
+		case r == 'ı': // its upper case is I
+			return 'i'
+		}
+		return r
+	}, norm.NFKD.String(cases.Fold().String(Normalize(name))))
+}

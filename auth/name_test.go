@@ -1,0 +1,107 @@
+package auth
+
+import (
+	"context"
+	"iter"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"warren/mq"
+)
+
+func spellingsOfAnn() []string {
+	return []string{"ANN", "Ann", " ann", "ann   ", "ann\u00a0", "\uff41nn", "a\u00adnn", "an\u200bn", "ann\x00", "ánn", "a\u0301nn", "ann\ufe0f", "𝐀nn"}
+}
+
+func TestSpellingsOfANameHaveOneKey(t *testing.T) {
+	keys := map[string]string{}
+	for name, spellings := range map[string][]string{
+		"ann":            spellingsOfAnn(),
+		"anna":           nil,
+		"an n":           {"an   n", "an\tn"},
+		"a.nn":           nil,
+		"strasse":        {"Straße", "STRASSE"},
+		"uid=ann,dc=org": {"UID = Ann , DC=org ", `uid=\61nn;dc=org`, `userid="ann",dc=org`, "0.9.2342.19200300.100.1.1=ann,dc=org", `uid=ann\20,dc=org`, "uid=ann,dc=org,"},
+		"uid=bob,dc=org": nil,
+	} {
+		if other, ok := keys[fold(name)]; ok {
+			t.Errorf("%q and %q have one key", name, other)
+		}
+		keys[fold(name)] = name
+		for _, s := range spellings {
+			if fold(s) != fold(name) {
+				t.Errorf("%q has the key %q, want %q", s, fold(s), fold(name))
+			}
+		}
+	}
+}
+
+func TestGuessesCountTogetherUnderAllSpellings(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		red := &book{users: map[string]string{"ann": "a", "Ann": "known"}, tag: "red"}
+		g := NewGuard(Chain{{"red", red, red}})
+		try := func(user, password string) time.Duration {
+			begin := time.Now()
+			_, _ = g.Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: user, Password: password})
+			return time.Since(begin)
+		}
+		for _, name := range spellingsOfAnn()[:missesFree] {
+			try(name, "wrong")
+		}
+		if try("ann", "wrong") == 0 {
+			t.Error("a new spelling does not wait")
+		}
+		try("Ann", "known")
+		if try("ann", "wrong") == 0 {
+			t.Error("the login of another user has cleared the count")
+		}
+	})
+}
+
+// lenient is an external backend that accepts every name. A token names the user "Ann".
+type lenient struct{ Backend }
+
+func (lenient) Login(_ context.Context, c mq.Credentials) (mq.User, error) {
+	if isToken(c.Password) {
+		c.User = "Ann"
+	}
+	return mq.User{Name: c.User, Rights: struct{ mq.Rights }{}}, nil
+}
+
+type restricted struct{ loopback, limited []string }
+
+func (r restricted) LoopbackUsers() []string        { return r.loopback }
+func (r restricted) LimitedUsers() iter.Seq[string] { return slices.Values(r.limited) }
+
+func TestNoSpellingEscapesTheRestrictionsOnAName(t *testing.T) {
+	why := func(r restricted, user, password string, loopback bool) string {
+		g := NewGuard(Chain{{"any", lenient{}, lenient{}}})
+		g.Restrictions = r
+		if _, err := g.Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: user, Password: password, Loopback: loopback}); err != nil {
+			return err.(*mq.Error).Why
+		}
+		return ""
+	}
+	local, limited := restricted{loopback: []string{"ann"}}, restricted{limited: []string{"ann"}}
+	for _, name := range append(spellingsOfAnn(), "ann") {
+		if got := why(local, name, "p", false); !strings.Contains(got, "loopback_users") {
+			t.Errorf("%q from another machine: %q", name, got)
+		}
+		if got := why(local, name, "p", true); got != "" {
+			t.Errorf("%q from this machine: %q", name, got)
+		}
+		if got := why(limited, name, "p", false); strings.Contains(got, "user limits") == (name == "ann") {
+			t.Errorf("%q with limits on ann: %q", name, got)
+		}
+	}
+	const token = "eyJa.b.c"
+	if got := why(local, "bob", "p", false) + why(local, "ann", token, false) + why(limited, "", token, false); got != "" {
+		t.Errorf("another user is refused: %q", got)
+	}
+	if why(restricted{loopback: []string{"Ann"}}, "", token, false) == "" {
+		t.Error("a token lets a loopback user in from another machine")
+	}
+}

@@ -1,0 +1,45 @@
+package auth
+
+import (
+	"fmt"
+	"iter"
+
+	"warren/mq"
+)
+
+// Restrictions are the settings that restrict users by name. They also apply to the users of
+// external backends. Any goroutine may call the methods.
+type Restrictions interface {
+	// LoopbackUsers may log in only from the node's own machine.
+	LoopbackUsers() []string
+	// LimitedUsers have a limit on their connections or channels.
+	LimitedUsers() iter.Seq[string]
+}
+
+// admit checks a user whom a backend has accepted. A backend may accept many spellings of a name,
+// and none of them may escape the restrictions on that name.
+func admit(r Restrictions, user mq.User, c mq.Credentials) error {
+	if r == nil || user.Rights == nil { // the cluster's own users have one spelling, and are checked by their backend
+		return nil
+	}
+	key := fold
+	if c.Mechanism == "EXTERNAL" || user.Name != c.User { // the issuer of the certificate or token chose the spelling
+		key = func(name string) string { return name }
+	}
+	own := key(user.Name)
+	for _, name := range r.LoopbackUsers() {
+		if !c.Loopback && key(name) == own {
+			return mq.LoginRefused(c.Mechanism, "the user may only log in from the node's own machine (loopback_users)")
+		}
+	}
+	var err error
+	for name := range r.LimitedUsers() {
+		if name == user.Name {
+			return nil
+		}
+		if key(name) == own {
+			err = mq.LoginRefused(c.Mechanism, fmt.Sprintf("the name is another spelling of %q, which has user limits: log in with that spelling", name))
+		}
+	}
+	return err
+}
