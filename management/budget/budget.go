@@ -68,10 +68,13 @@ func (b *Budget) Read(ctx context.Context, user string, r io.Reader, limit int, 
 		return head, func() {}, err
 	}
 	chunks, size, err := b.receive(user, io.MultiReader(bytes.NewReader(head), r), limit)
-	defer b.chargeReceived(user, -size)
 	if err != nil {
+		b.chargeReceived(user, -size)
+		// Most clients read no response before they have sent the whole body.
+		_, _ = io.CopyN(io.Discard, r, int64(limit-size))
 		return nil, nil, err
 	}
+	defer b.chargeReceived(user, -size)
 	values := size / len("0,")
 	if kind != File {
 		counted := countValues(chunks)

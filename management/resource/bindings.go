@@ -183,7 +183,7 @@ func postBinding(q *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	key, args := body.Text("routing_key"), body.Table("arguments")
+	key, args := body.Short("routing_key"), body.Table("arguments")
 	if err := body.Err(); err != nil {
 		return nil, err
 	}

@@ -35,6 +35,7 @@ func TestInputThatAMQPCannotHoldIsRefusedBeforeAnyChange(t *testing.T) {
 		}
 	}
 	h := serving(formed(), "guest", "administrator")
+	ask(t, h, "POST", "/api/bindings/%2F/e/amq.direct/e/amq.topic", `{"routing_key":"`+long+`"}`, 400)
 	ask(t, h, "POST", "/api/definitions", `{"queues":[{"name":"q","arguments":`+nested(64)+`}]}`, 204)
 }
 
@@ -47,5 +48,13 @@ func TestADefinitionsFileMayHaveMoreValuesThanOneRequest(t *testing.T) {
 	ask(t, serving(n, "guest", "administrator"), "POST", "/api/definitions", `{"queues":[`+strings.Join(queues, ",")+`]}`, 204)
 	if len(n.Made) != len(queues) {
 		t.Errorf("%d queues were declared, want %d", len(n.Made), len(queues))
+	}
+}
+
+func TestAnErrorDoesNotRepeatThePasswordOfAURL(t *testing.T) {
+	body := `{"properties":{},"routing_key":"","payload":"","payload_encoding":"amqp://svc:hidden@host"}`
+	got := fmt.Sprint(ask(t, serving(formed(), "guest", "administrator"), "POST", "/api/exchanges/%2F/amq.direct/publish", body, 400))
+	if !strings.Contains(got, "svc:xxxxx@host") {
+		t.Errorf("the response is %s", got)
 	}
 }
