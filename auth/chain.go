@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"warren/internal/safetext"
 	"warren/mq"
 )
 
@@ -50,10 +51,10 @@ func (c Chain) login(ctx context.Context, creds mq.Credentials) (_ mq.User, unsu
 		}
 		if !errors.As(err, &refused) || refused.Code != mq.AccessRefused {
 			unsure = err // the next one may know the user
-			reasons = append(reasons, s.Name+": "+err.Error())
+			reasons = append(reasons, s.Name+": "+safetext.Redact(err.Error()))
 			continue
 		}
-		reasons = append(reasons, s.Name+": "+refused.Why)
+		reasons = append(reasons, s.Name+": "+safetext.Redact(refused.Why))
 	}
 	if errors.As(unsure, &refused) { // it is meant for clients, such as that the cluster has no majority
 		return mq.User{}, unsure, unsure

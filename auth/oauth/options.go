@@ -7,6 +7,8 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+
+	"warren/internal/safetext"
 )
 
 // Options say whose tokens count, and what for.
@@ -203,11 +205,11 @@ func (p *Provider) check() error {
 func checkAddress(address string) error {
 	u, err := url.Parse(address)
 	if err != nil || u.Host == "" {
-		return fmt.Errorf("%q is no address like https://example.com", address)
+		return fmt.Errorf("%q is no address like https://example.com", safetext.URL(address))
 	}
 	ip := net.ParseIP(u.Hostname())
 	if here := u.Hostname() == "localhost" || ip != nil && ip.IsLoopback(); u.Scheme != "https" && !(u.Scheme == "http" && here) {
-		return fmt.Errorf("%q does not begin with https://, which only this machine may do without", address)
+		return fmt.Errorf("%q does not begin with https://, which only this machine may do without", safetext.URL(address))
 	}
 	return nil
 }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"warren/auth"
+	"warren/internal/safetext"
 	"warren/mq"
 )
 
@@ -49,7 +50,7 @@ func (c *Config) Validate(authorize bool) error {
 			continue
 		}
 		if u, err := url.Parse(p.url); err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
-			errs = append(errs, fmt.Errorf("auth_http.%s: %q is not a URL like https://host/auth", p.key, p.url))
+			errs = append(errs, fmt.Errorf("auth_http.%s: %q is not a URL like https://host/auth", p.key, safetext.URL(p.url)))
 		}
 	}
 	return errors.Join(errs...)
@@ -108,6 +109,7 @@ func (b *Backend) Authorize(ctx context.Context, user mq.User, c mq.Credentials)
 // not decided.
 func (b *Backend) ask(ctx context.Context, path string, q url.Values) (more []string, err error) {
 	status, answer, err := b.send(ctx, path, q)
+	path = safetext.URL(path) // for errors
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}

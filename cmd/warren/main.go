@@ -22,6 +22,7 @@ import (
 	"warren/cmd/warren/server"
 	"warren/cmd/warren/service"
 	"warren/cmd/warren/up"
+	"warren/internal/safetext"
 	"warren/management/client"
 )
 
@@ -35,10 +36,10 @@ func main() {
 	var exit *client.Error
 	switch {
 	case errors.As(err, &exit):
-		fmt.Fprintln(os.Stderr, exit.Text)
+		fmt.Fprintln(os.Stderr, safetext.Message(exit.Text))
 		os.Exit(exit.Exit)
 	case err != nil:
-		fmt.Fprintln(os.Stderr, "warren:", err)
+		fmt.Fprintln(os.Stderr, "warren:", safetext.Message(err.Error()))
 		os.Exit(1)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"warren/internal/safetext"
 	"warren/mq"
 )
 
@@ -55,6 +56,7 @@ func (a Audit) Put(number uint64, elsewhere ...Audit) SettingPut {
 }
 
 func (a Audit) shortened() Audit {
+	a.Detail = safetext.Redact(a.Detail) // arguments can hold URLs
 	if len(a.Detail) > auditDetailMax {
 		a.Detail = strings.ToValidUTF8(a.Detail[:auditDetailMax], "") + "…"
 	}

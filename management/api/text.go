@@ -5,6 +5,8 @@ import (
 	"math"
 	"strconv"
 	"strings"
+
+	"warren/internal/safetext"
 )
 
 // sizeUnits are those of RabbitMQ's files: k, M, G alone and with iB are powers
@@ -48,8 +50,10 @@ func ParseList(v string) (out []string) {
 // errorBytesMax bounds the reason in a response, which can quote a request of many megabytes.
 const errorBytesMax = 16 << 10
 
-// Shorten cuts the reason of an error to a length that a response can have.
+// Shorten prepares the reason of an error for a response: it masks the passwords of URLs, and cuts a
+// long one.
 func Shorten(reason string) string {
+	reason = safetext.Redact(reason)
 	if len(reason) <= errorBytesMax {
 		return reason
 	}

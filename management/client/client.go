@@ -16,6 +16,7 @@ import (
 	"strconv"
 	"strings"
 
+	"warren/internal/safetext"
 	"warren/internal/textfile"
 	"warren/management/api"
 )
@@ -41,6 +42,9 @@ type Node struct {
 	Name, URL string
 	Secret    string // of its data folder; "" if it is out of reach
 }
+
+// shownURL is the address for messages.
+func (e Node) shownURL() string { return safetext.URL(e.URL) }
 
 // Find finds the nodes that may be meant, the likeliest first. A node on
 // this machine left its address and a secret in its data directory.
@@ -189,13 +193,13 @@ func (n *Nodes) open(ctx context.Context, method, path string, body []byte) (ans
 	var unreachable error
 	for _, e := range nodes {
 		if method == http.MethodPost && e.Secret == "" && n.User == "" {
-			return nil, e, nobody("no data directory of a node at %s was found in %s: give --data-dir, or --user and --password of an administrator", e.URL, n.DataDir)
+			return nil, e, nobody("no data directory of a node at %s was found in %s: give --data-dir, or --user and --password of an administrator", e.shownURL(), n.DataDir)
 		}
 		answer, err := n.openOne(ctx, e, method, path, body)
 		var dial *net.OpError
 		switch {
 		case errors.As(err, &dial) && dial.Op == "dial":
-			err = nobody("no node at %s: is it running? (%v)", e.URL, dial.Err)
+			err = nobody("no node at %s: is it running? (%v)", e.shownURL(), dial.Err)
 		case !errors.Is(err, errNotLetIn):
 			return answer, e, explain(ctx, e, err)
 		}
@@ -212,8 +216,9 @@ func (n *Nodes) open(ctx context.Context, method, path string, body []byte) (ans
 var errNotLetIn = errors.New("not let in")
 
 func (n *Nodes) openOne(ctx context.Context, e Node, method, path string, body []byte) (io.ReadCloser, error) {
-	if _, err := url.Parse(e.URL); err != nil {
-		return nil, Fail(api.ExitUsage, "%v", err)
+	// The parser's error would quote the password. An unescaped / ? or # in one puts it into the path.
+	if u, err := url.Parse(e.URL); err != nil || u.User == nil && strings.Contains(e.URL, "@") {
+		return nil, Fail(api.ExitUsage, "%s is not an address like http://host:15672", e.shownURL())
 	}
 	req, err := http.NewRequestWithContext(ctx, method, e.URL+path, bytes.NewReader(body))
 	if err != nil {
@@ -250,11 +255,11 @@ func explain(ctx context.Context, e Node, err error) error {
 	case err == nil || errors.As(err, &x):
 		return err
 	case errors.Is(err, errNotLetIn):
-		return Fail(api.ExitUnavailable, "%s does not let this command in (%v)", e.URL, err)
+		return Fail(api.ExitUnavailable, "%s does not let this command in (%v)", e.shownURL(), err)
 	case ctx.Err() != nil:
-		return Fail(api.ExitUnavailable, "%s did not answer in time (--timeout)", e.URL)
+		return Fail(api.ExitUnavailable, "%s did not answer in time (--timeout)", e.shownURL())
 	}
-	return Fail(api.ExitUnavailable, "ask %s: %v", e.URL, err)
+	return Fail(api.ExitUnavailable, "ask %s: %v", e.shownURL(), err)
 }
 
 // refusal is an answer that says no.
@@ -270,7 +275,7 @@ func refusal(e Node, resp *http.Response, answer []byte) error {
 	case known && said.Exit != 0:
 		return Fail(said.Exit, "%s", said.Reason)
 	case known:
-		return Fail(api.ExitUnavailable, "%s: %s", e.URL, said.Reason)
+		return Fail(api.ExitUnavailable, "%s: %s", e.shownURL(), said.Reason)
 	}
-	return Fail(api.ExitUnavailable, "%s answered %s: %s", e.URL, resp.Status, strings.TrimSpace(string(answer)))
+	return Fail(api.ExitUnavailable, "%s answered %s: %s", e.shownURL(), resp.Status, strings.TrimSpace(string(answer)))
 }

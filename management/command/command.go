@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"warren/internal/safetext"
 	"warren/management/api"
 )
 
@@ -123,7 +124,7 @@ func inVHost(l *Line) string { return l.vhost() }
 
 func onNode(l *Line) string {
 	if n := l.option("node"); n != "" {
-		return n
+		return safetext.URL(n)
 	}
 	return "the local node"
 }

@@ -6,6 +6,7 @@ import (
 	"io"
 	"time"
 
+	"warren/internal/safetext"
 	"warren/management/api"
 	"warren/management/client"
 )
@@ -23,8 +24,11 @@ type Line struct {
 }
 
 // Run carries the command out. An error is a client.Error if it has an exit code of its
-// own.
+// own. All output is escaped, so no command can send a user's control characters to a terminal.
 func (l *Line) Run(ctx context.Context) error {
+	if !l.writesBinary() {
+		l.Out = safetext.Writer{To: l.Out}
+	}
 	if l.Command.Banner != nil && l.talks() && l.formatter() != "json" && l.formatter() != "csv" {
 		fmt.Fprintln(l.Out, l.Command.Banner(l))
 	}
@@ -52,6 +56,11 @@ func (l *Line) Run(ctx context.Context) error {
 		fmt.Fprintln(l.Out, l.Command.Done)
 	}
 	return nil
+}
+
+// writesBinary reports whether the output is a backup, the only one that is not text.
+func (l *Line) writesBinary() bool {
+	return l.Command.Name == "backup" && len(l.Args) > 0 && l.Args[0] == standard
 }
 
 // send has the node do its part.

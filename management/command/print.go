@@ -1,10 +1,12 @@
 package command
 
 import (
+	"bytes"
 	"encoding/csv"
 	"encoding/json"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -35,8 +37,7 @@ func (l *Line) print(columns []string, rows []api.Row) error {
 	}
 	switch l.formatter() {
 	case "csv":
-		w := csv.NewWriter(l.Out)
-		return w.WriteAll(lines)
+		return l.printCSV(lines)
 	case "pretty_table":
 		_, err := fmt.Fprint(l.Out, boxed(lines))
 		return err
@@ -47,6 +48,33 @@ func (l *Line) print(columns []string, rows []api.Row) error {
 		}
 	}
 	return nil
+}
+
+// formula matches where a spreadsheet would begin a formula: at the start of a cell, or after a
+// semicolon, which separates cells in many locales.
+var formula = regexp.MustCompile(`(^|;)([\s"]*[-=+@－＝＋＠])`)
+
+// number matches a cell that a spreadsheet takes for a negative number.
+var number = regexp.MustCompile(`^-[0-9]+(\.[0-9]+)?$`)
+
+// printCSV puts an apostrophe before formulas, which makes them text for a spreadsheet.
+func (l *Line) printCSV(lines [][]string) error {
+	var b bytes.Buffer // one write, which splits no character
+	w := csv.NewWriter(&b)
+	for _, line := range lines {
+		cells := slices.Clone(line)
+		for i, s := range cells {
+			if !number.MatchString(s) {
+				cells[i] = formula.ReplaceAllString(s, "$1'$2")
+			}
+		}
+		if err := w.Write(cells); err != nil {
+			return err
+		}
+	}
+	w.Flush()
+	_, err := b.WriteTo(l.Out)
+	return err
 }
 
 // printJSON prints one object a line, with the columns in their order.

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"warren/internal/safetext"
 	"warren/management/api"
 	"warren/mq"
 )
@@ -60,7 +61,7 @@ type line struct {
 func (t *Trail) Note(e mq.Event) {
 	now := time.Now()
 	for _, text := range []*string{&e.By.User, &e.VHost, &e.Object, &e.Detail, &e.Reason} {
-		*text = cut(*text)
+		*text = cut(safetext.Redact(*text))
 	}
 	if e.Result == mq.EventRefused {
 		t.remember(&e, now)

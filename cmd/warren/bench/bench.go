@@ -96,6 +96,12 @@ const (
 )
 
 func (o *options) check() error {
+	for i, address := range api.ParseList(o.urls) {
+		// The parser's error would quote the password, or a part of it.
+		if _, err := amqp091.ParseURI(address); err != nil {
+			return fmt.Errorf("--url: address %d is not like amqp://user:password@host:5672/vhost; percent-encode special characters in a password", i+1)
+		}
+	}
 	switch {
 	case len(api.ParseList(o.urls)) == 0:
 		return errors.New("--url: needs an address")

@@ -7,6 +7,7 @@ import (
 	"os"
 	"sync"
 
+	"warren/internal/safetext"
 	"warren/node"
 )
 
@@ -71,8 +72,9 @@ func (o *output) change(file *os.File, console io.Writer, shown bool) {
 }
 
 // Write writes lines. One place that takes none, such as a file on a full disk, keeps them from
-// no other.
-func (o *output) Write(b []byte) (int, error) {
+// no other. No line has the password of a URL, or a character that a terminal acts on.
+func (o *output) Write(lines []byte) (int, error) {
+	b := []byte(safetext.Message(string(lines)))
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	var errFile, errConsole error
@@ -82,5 +84,5 @@ func (o *output) Write(b []byte) (int, error) {
 	if o.console != nil {
 		_, errConsole = o.console.Write(b)
 	}
-	return len(b), errors.Join(errFile, errConsole)
+	return len(lines), errors.Join(errFile, errConsole)
 }

@@ -83,3 +83,19 @@ func TestAFileThatTakesNoMoreDoesNotSilenceTheConsole(t *testing.T) {
 		t.Errorf("the console has %q, and the error is %v", console.String(), err)
 	}
 }
+
+func TestLinesHaveNoControlCharactersAndNoPasswordsOfURLs(t *testing.T) {
+	var console strings.Builder
+	out := newOutputs(&console)
+	if err := out.open(&node.Config{AuditConsole: true}); err != nil {
+		t.Fatal(err)
+	}
+	for _, to := range []*output{&out.log, &out.audit} {
+		console.Reset()
+		line := "{\"who\":\"\u009b2J\u202e\",\"reason\":\"https://svc:pw@host failed\"}\n"
+		n, err := to.Write([]byte(line))
+		if want := `{"who":"\u009b2J\u202e","reason":"https://svc:xxxxx@host failed"}` + "\n"; n != len(line) || err != nil || console.String() != want {
+			t.Errorf("wrote %q (%d bytes, %v), want %q", console.String(), n, err, want)
+		}
+	}
+}
