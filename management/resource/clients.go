@@ -166,7 +166,7 @@ func showChannel(q *request) (any, error) {
 				o["publishes"], o["deliveries"] = []object{}, []object{} // which exchanges and queues, nobody counts
 				o["consumer_details"] = objectsOf(q.consumersWhere(c.VHost, func(x *api.Consumer) bool {
 					return x.Connection == c.Connection && x.Channel == c.Number
-				}), consumerObject)
+				}), q.consumerObject)
 				return o
 			})
 		}
@@ -188,14 +188,18 @@ func (q *request) consumersOf(vhosts []*meta.VHost) (any, error) {
 	for _, h := range vhosts {
 		all = append(all, q.consumersWhere(h.Name, func(c *api.Consumer) bool { return q.sight().Client(c.User, c.VHost) })...)
 	}
-	return plain(q, all, func(c api.Consumer) string { return c.Tag }, consumerObject)
+	return plain(q, all, func(c api.Consumer) string { return c.Tag }, q.consumerObject)
 }
 
 func (q *request) consumersWhere(vhost string, counts func(*api.Consumer) bool) []api.Consumer {
 	return slices.DeleteFunc(q.node.Consumers(q.ctx, vhost, ""), func(c api.Consumer) bool { return !counts(&c) })
 }
 
-func consumerObject(c api.Consumer) object {
+func (q *request) consumerObject(c api.Consumer) object {
+	queue := object{"name": c.Queue, "vhost": c.VHost}
+	if !q.sees(c.VHost) { // a monitor sees the consumer, and cannot look at its queue
+		queue["out_of_reach"] = true
+	}
 	details := connectionDetails(c.Connection)
 	delete(details, "name")
 	for key, v := range (object{
@@ -205,7 +209,7 @@ func consumerObject(c api.Consumer) object {
 	}
 	return object{
 		"consumer_tag": c.Tag, "ack_required": c.AckRequired, "prefetch_count": c.Prefetch, "active": c.Active, "exclusive": false,
-		"activity_status": "up", "consumer_timeout": 0, "arguments": c.ArgumentObject(), "queue": object{"name": c.Queue, "vhost": c.VHost},
+		"activity_status": "up", "consumer_timeout": 0, "arguments": c.ArgumentObject(), "queue": queue,
 		"channel_details": details,
 	}
 }

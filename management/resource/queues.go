@@ -235,7 +235,7 @@ func (q *request) withConsumers(x *meta.Queue, o object) object {
 	o["incoming"], o["deliveries"] = []object{}, []object{} // who publishes to it, and who gets what, is not counted
 	o["consumer_details"] = []object{}
 	if columns := q.URL.Query().Get("columns"); columns == "" || strings.Contains(columns, "consumer_details") { // for which all nodes are asked
-		o["consumer_details"] = objectsOf(q.node.Consumers(q.ctx, x.VHost, x.Name), consumerObject)
+		o["consumer_details"] = objectsOf(q.node.Consumers(q.ctx, x.VHost, x.Name), q.consumerObject)
 	}
 	return o
 }

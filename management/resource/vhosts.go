@@ -79,10 +79,14 @@ func (q *request) vhostObject(h *meta.VHost) object {
 	if h.Protected() {
 		about["protected_from_deletion"] = true
 	}
-	return object{
+	o := object{
 		"name": h.Name, "description": h.Description, "tags": tags, "default_queue_type": kind,
 		"protected_from_deletion": h.Protected(), "tracing": q.view.Tracing(h.Name), "metadata": about, "cluster_state": state,
 	}
+	if !q.sees(h.Name) { // a monitor knows the vhost, and cannot look into it
+		o["out_of_reach"] = true
+	}
+	return o
 }
 
 func putVHost(q *request) (any, error) {

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/chromedp/chromedp"
@@ -81,7 +82,12 @@ func TestNothingThatThePageShowsIsRefused(t *testing.T) {
 	exe := chromium(t)
 	n := harness.Start(t, 1, "--join", "").Node(1)
 	tenants(t, n)
+	for user, tag := range map[string]string{"max": "management", "pat": "policymaker", "mona": "monitoring"} { // with no permissions in shop
+		api(t, n, "PUT", "users/"+user, object{"password": user, "tags": tag})
+		api(t, n, "PUT", "permissions/%2F/"+user, object{"configure": "", "write": "", "read": ""})
+	}
 	for user, views := range map[string][]string{
+		"max": {"#/queues"}, "pat": {"#/policies"}, "mona": {"#/consumers", "#/changes", "#/nodes"},
 		"ann": {"#/policies", "#/limits", "#/changes", "#/refusals", "#/vhosts/shop", "#/queues/shop/ann.in"},
 		"bob": {"#/vhosts/shop", "#/queues/shop/bob.in", "#/exchanges/shop/bob.in"},
 	} {
@@ -103,7 +109,7 @@ func TestNothingThatThePageShowsIsRefused(t *testing.T) {
 			}
 		}
 		for _, view := range []string{"#/users", "#/definitions", "#/nodes", "#/users/guest", "#/nodes/node1"} {
-			if slices.Contains(been, view) {
+			if slices.Contains(been, view) && (user != "mona" || !strings.HasPrefix(view, "#/nodes")) {
 				t.Errorf("a link leads %s to %s", user, view)
 			}
 		}

@@ -16,7 +16,7 @@ export const title = () => t('Consumers');
 export const load = (c) => list(c, c.query.vhost ? at`consumers/${c.query.vhost}` : 'consumers');
 
 /** @param {Obj} x */
-const queue = (x) => h('a', { href: link(['queues', x.queue.vhost, x.queue.name]) }, x.queue.name);
+const queue = ({ queue: q }) => (q.out_of_reach ? q.name : h('a', { href: link(['queues', q.vhost, q.name]) }, q.name));
 /** @param {Context} c @param {Obj} x */
 const channel = (c, { queue: { vhost }, channel_details: { name, user } }) =>
 	watches(c, user, vhost) ? h('a', { href: link(['channels', name]) }, name) : name;

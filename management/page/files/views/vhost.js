@@ -90,7 +90,7 @@ export function show(c, { vhost: v, all, topics, queues }) {
 				.filter(Boolean)
 				.join(t('; ')),
 			' ',
-			h('a', { href: link(['queues'], { vhost: v.name }) }, t('Its queues')),
+			!v.out_of_reach && h('a', { href: link(['queues'], { vhost: v.name }) }, t('Its queues')),
 		),
 		v.messages_details?.samples &&
 			h(

@@ -83,7 +83,7 @@ export function show(c, data) {
 					sort: 'message_stats.deliver_get_details.rate',
 					show: (x) => rate(x.message_stats?.deliver_get_details?.rate ?? 0),
 				},
-				{ id: 'look', label: '', show: (x) => h('a', { href: link(['queues'], { vhost: x.name }) }, t('Its queues')) },
+				{ id: 'look', label: '', show: (x) => !x.out_of_reach && h('a', { href: link(['queues'], { vhost: x.name }) }, t('Its queues')) },
 			],
 		}),
 	];
