@@ -46,11 +46,21 @@ func (r register) versions() (all []version) {
 	return all
 }
 
-// possible returns the distinct values that may be current at some moment of s.
+// possible returns the distinct values that may be current at some moment of s: those of the
+// versions that overlap s. It avoids the quadratic time of versions, because every stay calls it.
 func (r register) possible(s span) (values []*schedule.Step) {
-	for _, v := range r.versions() {
-		if v.Overlaps(s) && !slices.Contains(values, v.value) {
-			values = append(values, v.value)
+	overwritten := -never // the writes that ended before this are no longer current in s
+	for _, w := range r {
+		if w.certain && w.To < s.From {
+			overwritten = max(overwritten, w.From)
+		}
+	}
+	if overwritten == -never && !s.Empty() {
+		values = append(values, nil)
+	}
+	for _, w := range r {
+		if w.To >= overwritten && since(w.From).Overlaps(s) && !slices.Contains(values, w.value) {
+			values = append(values, w.value)
 		}
 	}
 	return values
