@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"warren/cluster/admission"
 	"warren/cluster/crash"
 	"warren/cluster/identity"
 	"warren/cluster/lane"
@@ -45,6 +46,7 @@ type Cluster struct {
 	dialer       *relay.Dialer
 	relay        *relay.Relay
 	addresses    *member.Addresses
+	gate         *admission.Gate
 	groups       groupTable
 	waitingPeers waitingPeers
 	crashes      *crash.Detector
@@ -98,6 +100,7 @@ func New(cfg Config, log *slog.Logger) (*Cluster, error) {
 	}
 	c.life, c.end = context.WithCancel(context.Background())
 	c.addresses = member.NewAddresses(id, c.log)
+	c.openGate()
 	c.callers = rpc.NewCallers(c.dial)
 	c.groups = groupTable{groups: map[uint64]*raftgroup.Group{}, transports: map[uint64]*transport.Transport{}, ran: map[uint64]bool{}}
 	c.lanes = lane.New(c.id, c.log, func(ctx context.Context, id string) (net.Conn, error) { return c.dial(ctx, id, port.RoleLane) })
@@ -124,6 +127,7 @@ func New(cfg Config, log *slog.Logger) (*Cluster, error) {
 		c.lifelines.Keep(c.life, id)
 		c.checkLeaders()
 		c.work.Go(func() { c.askAddresses(c.life, id) })
+		c.work.Go(func() { c.exchangePasses(c.life, id) })
 		c.work.Go(func() { c.askPace(c.life, id) })
 		c.work.Go(func() { c.askToVoid(c.life, id) })
 	}
@@ -200,11 +204,8 @@ func (c *Cluster) Start(ctx context.Context) error {
 	if c.lanes.Handler == nil {
 		return errors.New("start cluster: no lane handler")
 	}
-	key, err := port.GossipKey(c.cfg.Secret)
-	if err != nil {
-		return fmt.Errorf("start cluster: %w", err)
-	}
-	m, err := port.Listen(ctx, c.cfg.Network, c.cfg.Listen, c.identity, c.cfg.Secret, c.cfg.Fatal, c.log)
+	secrets := [][]byte{c.cfg.Secret, c.cfg.PreviousSecret}
+	m, err := port.Listen(ctx, c.cfg.Network, c.cfg.Listen, c.identity, secrets, c.gate, c.cfg.Fatal, c.log)
 	if err != nil {
 		return err
 	}
@@ -218,12 +219,13 @@ func (c *Cluster) Start(ctx context.Context) error {
 	c.port = m
 	c.advertised.Store(&said) // who sees this sees the port, too
 	self := member.Member{ID: c.id, Name: c.cfg.Name, Addr: said, Expect: c.cfg.BootstrapExpect}
-	g, err := member.StartGossip(c.identity, self, key, m, ip, c.log)
+	g, err := member.StartGossip(c.identity, self, m, ip, c.log)
 	if err != nil {
 		m.Stop()
 		return err
 	}
 	c.gossip = g
+	c.gate.Watch(g)
 	seek := member.NewDiscovery(c.cfg.Join, c.cfg.Recognize, c.addresses, g, c.founder.Done, c.log)
 	c.founder.Gossip, c.founder.Discovery = g, seek
 	c.log.Info("cluster port open", "listen", m.Addr().String(), "advertise", said, "secret", len(c.cfg.Secret) > 0)

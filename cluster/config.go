@@ -46,9 +46,7 @@ type Config struct {
 	ShortLeases int
 	// Stamps is the feature level from which on all nodes read stamps (transport.Pacer.Stamp). Default: 0, there is none.
 	Stamps int
-	// Secret is what the nodes of a cluster share: it makes their connections
-	// mutual TLS and encrypts gossip. Empty: neither. At least 16 bytes.
-	Secret []byte
+	Access
 	// HeartbeatTimeout is Raft's heartbeat, election and leader lease timeout. What
 	// lasts less, a lease and the wait for a silent leader, is a part of it
 	// (transport.VotePromise). Default: 2 s.
@@ -89,7 +87,6 @@ const (
 	defaultHeartbeat     = 2 * time.Second
 	heartbeatMin         = 50 * time.Millisecond
 	defaultLogCacheBytes = 1 << 20
-	secretBytesMin       = 16
 )
 
 // Validate checks the configuration and fills in the defaults.
@@ -139,9 +136,7 @@ func (c *Config) Validate() error {
 	if c.BootstrapExpect < 0 || c.BootstrapExpect >= member.FoundersMax {
 		errs = append(errs, fmt.Errorf("bootstrap expect: %d is not in 0..%d", c.BootstrapExpect, member.FoundersMax-1))
 	}
-	if n := len(c.Secret); n > 0 && n < secretBytesMin {
-		errs = append(errs, fmt.Errorf("secret: %d bytes long, the least is %d", n, secretBytesMin))
-	}
+	errs = append(errs, c.Access.Validate())
 	if c.LogStore != LogStoreWAL && c.LogStore != LogStoreBolt {
 		errs = append(errs, fmt.Errorf("log store %q: must be %s or %s", c.LogStore, LogStoreWAL, LogStoreBolt))
 	}

@@ -1,6 +1,7 @@
 # Three nodes that are a cluster, with Prometheus, its alerts and a board in Grafana:
 #
 #   docker load < warren-VERSION-amd64.image.tar
+#   echo "WARREN_SECRET=$(openssl rand -hex 24)" > .env
 #   docker compose up
 #
 # AMQP is on ports 5672, 5673 and 5674, the page on 15672, Grafana on 3000 and Prometheus on
@@ -14,6 +15,7 @@ x-node: &node
   environment:
     WARREN_JOIN: warren1:25672,warren2:25672,warren3:25672
     WARREN_BOOTSTRAP_EXPECT: "3"
+    WARREN_SECRET: ${WARREN_SECRET:?put a secret of 16 characters or more into .env}
     RABBITMQ_DEFAULT_USER: ${RABBITMQ_DEFAULT_USER:-guest}
     RABBITMQ_DEFAULT_PASS: ${RABBITMQ_DEFAULT_PASS:-guest}
 

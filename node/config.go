@@ -94,9 +94,7 @@ type Config struct {
 	ReplaceLost bool
 	// MoveReplicasAfter is how long a node has to be down for its replicas to be given to others.
 	MoveReplicasAfter time.Duration
-	// Secret is what the nodes of one cluster share; with it their traffic is
-	// encrypted and mutually authenticated. At least 16 bytes. Default: none.
-	Secret []byte
+	Access
 	// Groups is how many Raft groups a new cluster spreads its durable queues
 	// over. Default: 0, which is twice BootstrapExpect and at least 2.
 	Groups int
@@ -244,7 +242,6 @@ const (
 	bodyMemoryUnknown   = 512 << 20 // if nobody knows how much there is
 	bootstrapExpectMax  = 64
 	joinMax             = 256
-	secretBytesMin      = 16
 	nameBytesMax        = 128
 )
 
@@ -341,6 +338,7 @@ func (c *Config) configuredBodyMemory() int64 {
 func (c *Config) Validate() error {
 	errs := append(c.identityErrors(), c.addressErrors()...)
 	errs = append(errs, c.clusterErrors()...)
+	errs = append(errs, c.Access.Validate())
 	errs = append(errs, c.defaultsErrors()...)
 	errs = append(errs, c.loginErrors()...)
 	errs = append(errs, c.Tuning.Limits.Validate())
@@ -380,9 +378,6 @@ func (c *Config) clusterErrors() (errs []error) {
 	}
 	if c.LogStore != cluster.LogStoreWAL && c.LogStore != cluster.LogStoreBolt {
 		errs = append(errs, fmt.Errorf("raft log store %q: must be %s or %s", c.LogStore, cluster.LogStoreWAL, cluster.LogStoreBolt))
-	}
-	if n := len(c.Secret); n > 0 && n < secretBytesMin {
-		errs = append(errs, fmt.Errorf("cluster secret: %d bytes long, the least is %d", n, secretBytesMin))
 	}
 	return errs
 }

@@ -103,10 +103,7 @@ func (c *Config) settings(hide func(secret string) string) []api.Setting {
 	if c.LoadDefinitions != "" {
 		out = append(out, api.Setting{Key: "load_definitions", Value: c.LoadDefinitions})
 	}
-	if len(c.Secret) > 0 {
-		out = append(out, api.Setting{Key: "cluster.secret", Value: hide(string(c.Secret))})
-	}
-	return out
+	return append(out, c.accessEnvironment(hide)...)
 }
 
 // clientEnvironment shows what counts for clients' connections.

@@ -21,7 +21,7 @@ func TestTheEnvironmentShowsNoSecret(t *testing.T) {
 	if s := fmt.Sprint(all); strings.Contains(s, "0123456789abcdef") || strings.Contains(s, "hunter2") {
 		t.Errorf("a secret is in the environment: %s", s)
 	}
-	if len(masked) >= secretBytesMin {
+	if a := (Access{Secret: []byte(masked)}); a.Validate() == nil {
 		t.Errorf("%s would do for a secret", masked)
 	}
 }

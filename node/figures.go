@@ -58,7 +58,7 @@ func (n *Node) figures() api.NodeFigures {
 	f := api.NodeFigures{
 		Stats: n.Stats(), UptimeMs: time.Since(n.started).Milliseconds(), PID: os.Getpid(), Version: Version,
 		Processors: runtime.NumCPU(), Goroutines: runtime.NumGoroutine(), DataDir: n.cfg.DataDir,
-		Listeners: n.listening(), Runtime: runtimeFigures(),
+		Listeners: n.listening(), Runtime: runtimeFigures(), Warnings: n.warnings(),
 	}
 	f.Files, f.FilesMax = openFiles()
 	n.alarm.tell(&f)

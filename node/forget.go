@@ -129,11 +129,14 @@ var errExpelled = errors.New("this node was removed from its cluster (forget_clu
 // expelled waits until another node says that this one was removed from the cluster, or ctx
 // ends. It asks while the metadata has no leader here: that one sends nothing to who was removed.
 func (n *Node) expelled(ctx context.Context) error {
+	removed := fmt.Errorf("%w: to join again as a new node, delete the data folder %s, and start it", errExpelled, n.cfg.DataDir)
 	every := time.NewTicker(doubtAfter)
 	defer every.Stop()
 	for {
 		select {
 		case <-every.C:
+		case <-n.cluster.Expelled():
+			return removed
 		case <-ctx.Done():
 			return nil
 		}
@@ -152,7 +155,7 @@ func (n *Node) expelled(ctx context.Context) error {
 			err := n.ask(ask, m.ID, callExpelled, struct{}{}, &gone)
 			cancel()
 			if err == nil && gone {
-				return fmt.Errorf("%w: to join again as a new node, delete the data folder %s, and start it", errExpelled, n.cfg.DataDir)
+				return removed
 			}
 		}
 	}

@@ -120,7 +120,7 @@ func build(cfg Config, log *slog.Logger) (*Node, error) {
 	n.alarm.release() // the log needs room to begin
 	c, err := cluster.New(cluster.Config{
 		DataDir: cfg.DataDir, Name: cfg.Name, Listen: cfg.ClusterListen, Advertise: cfg.ClusterAdvertise,
-		Join: cfg.Join, BootstrapExpect: cfg.BootstrapExpect, Secret: cfg.Secret, LogStore: cfg.LogStore, LogThread: cfg.LogThread,
+		Join: cfg.Join, BootstrapExpect: cfg.BootstrapExpect, Access: cfg.Access, LogStore: cfg.LogStore, LogThread: cfg.LogThread,
 		Recognize: cfg.recognize(), Level: FeatureLevel, ShortLeases: meta.LevelShortLeases, Stamps: meta.LevelStamps, Network: cfg.Network, Files: cfg.Files, Fatal: n.fatal,
 		Tuning: cfg.Tuning,
 	}, n.slog)
@@ -271,6 +271,7 @@ func (n *Node) live(ctx context.Context, end func(error)) error {
 	defer asking.Wait()
 	asks, stop := context.WithCancel(ctx)
 	defer stop()
+	asking.Go(func() { n.repeatWarnings(asks) })
 	asking.Go(func() {
 		if err := n.expelled(asks); err != nil {
 			end(err)
@@ -448,6 +449,7 @@ func (n *Node) tend(ctx context.Context) {
 			n.grumble("finishing a recovery", n.recover(ctx))
 			n.grumble("replacing a lost node", n.replaceLost(ctx))
 			n.groups.DropForgotten()
+			n.grumble("requiring the cluster secret", n.settleSecret(ctx))
 			n.grumble("raising the feature level", n.groups.RaiseLevel(ctx))
 			n.grumble("forgetting old passwords", n.forgetPasswords(ctx))
 			n.grumble("noting the feature level", n.cluster.NoteLevel(n.broker.View().Level()))

@@ -160,7 +160,7 @@ func (all expectations) ofCommands() {
 
 // administratorsCommands are refused to every other role.
 const administratorsCommands = `
-add_user add_vhost authenticate_user await_online_quorum_plus_one await_startup backup cancel_delayed_message cancel_move change_password
+add_user add_vhost allow_join authenticate_user await_online_quorum_plus_one await_startup backup cancel_delayed_message cancel_move change_password
 check_alarms check_if_node_is_quorum_critical check_local_alarms check_port_connectivity check_port_listener check_running clear_global_parameter
 clear_old_password clear_operator_policy clear_parameter clear_password clear_user_limits close_all_connections close_all_user_connections
 close_connection cluster_status delete_queue delete_user delete_vhost drain environment explain_access export_definitions forget_cluster_node

@@ -154,7 +154,7 @@ func (n *Node) Status(ctx context.Context, maxQueues int) (api.Status, error) {
 	s := api.Status{
 		Node: n.cfg.Name, NodeID: n.cluster.ID(), Cluster: n.clusterName(), ClusterID: v.ClusterID(),
 		Version: Version, Level: v.Level(), UptimeMs: time.Since(n.started).Milliseconds(), QueuesTotal: v.QueueCount(),
-		Members: n.members(v), Groups: n.groupStatus(v),
+		Members: n.members(v), Groups: n.groupStatus(v), Warnings: n.warnings(),
 	}
 	if err := n.ready(); err != nil {
 		s.NotReady = err.Error()

@@ -3,6 +3,7 @@ package member
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"net/netip"
@@ -157,6 +158,10 @@ func (d *Discovery) visit(ctx context.Context, name, addr string) error {
 	switch {
 	case err == nil:
 		conn.Close()
+		if w.ClusterID == "" && !slices.Contains(d.names, name) {
+			// Gossip vouches for the nodes in it, so the former address of a member must not lead there.
+			return fmt.Errorf("the node at %s belongs to no cluster yet", addr)
+		}
 		_, err = d.gossip.list.Join([]string{addr})
 		return err
 	case errors.Is(err, port.ErrSelf) && mux.IsCopy(w):

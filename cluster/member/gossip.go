@@ -109,8 +109,8 @@ type Gossip struct {
 }
 
 // StartGossip starts memberlist on a port, for node self, which others reach at advertise.
-// key encrypts it, if there is one.
-func StartGossip(id *identity.Identity, self Member, key []byte, p *port.Port, advertise netip.AddrPort, log *slog.Logger) (*Gossip, error) {
+// The transport encrypts, not memberlist.
+func StartGossip(id *identity.Identity, self Member, p *port.Port, advertise netip.AddrPort, log *slog.Logger) (*Gossip, error) {
 	wire := newGossipWire(p, advertise)
 	p.Accept[port.RoleGossip] = wire.acceptStream
 	wire.work.Go(wire.receive)
@@ -119,9 +119,8 @@ func StartGossip(id *identity.Identity, self Member, key []byte, p *port.Port, a
 	c.Name = self.ID
 	c.Transport = wire
 	c.BindPort, c.AdvertisePort = int(wire.advertise.Port()), int(wire.advertise.Port())
-	c.SecretKey = key
+	c.UDPBufferSize -= sealedOverhead
 	c.EnableCompression = false
-	c.GossipVerifyIncoming, c.GossipVerifyOutgoing = key != nil, key != nil
 	// A node that comes back somewhere else is let in again.
 	c.DeadNodeReclaimTime = 10 * time.Second
 	c.TCPTimeout = 3 * time.Second

@@ -51,7 +51,11 @@ func (w *gossipWire) receive() {
 			await.For(await.Closed(w.ended), 10*time.Millisecond) // the socket goes on
 			continue
 		}
-		p := &memberlist.Packet{Buf: bytes.Clone(buf[:n]), From: from, Timestamp: time.Now()}
+		payload, ok := w.open(buf[:n], from)
+		if !ok {
+			continue
+		}
+		p := &memberlist.Packet{Buf: payload, From: from, Timestamp: time.Now()}
 		select {
 		case w.inPackets <- p:
 		case <-w.ended:
@@ -60,9 +64,23 @@ func (w *gossipWire) receive() {
 	}
 }
 
+// open returns a copy of a packet's payload. It reports false for a packet that is neither encrypted
+// with a secret of this node nor from a host that may do without one.
+func (w *gossipWire) open(packet []byte, from net.Addr) ([]byte, bool) {
+	for _, key := range w.mux.GossipKeys() {
+		if payload, err := unseal(key, packet, nil); err == nil {
+			return payload, true
+		}
+	}
+	if !w.mux.AcceptsPlainPacket(from) {
+		return nil, false
+	}
+	return bytes.Clone(packet), true
+}
+
 // acceptStream hands a connection to memberlist and waits until it is done.
 func (w *gossipWire) acceptStream(ctx context.Context, c net.Conn, _ port.Hello) {
-	s := port.Hold(c)
+	s := port.Hold(sealStream(c, w.mux.GossipKeyOf(c)))
 	select {
 	case w.inStreams <- s:
 	case <-w.ended:
@@ -86,17 +104,20 @@ func (w *gossipWire) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
 
 // WriteTo implements memberlist.Transport.
 func (w *gossipWire) WriteTo(b []byte, addr string) (time.Time, error) {
-	to, err := netip.ParseAddrPort(addr)
-	if err != nil {
-		return time.Time{}, fmt.Errorf("gossip address: %w", err)
-	}
-	_, err = w.packets.WriteTo(b, net.UDPAddrFromAddrPort(to))
-	return time.Now(), err
+	return w.WriteToAddress(b, memberlist.Address{Addr: addr})
 }
 
 // WriteToAddress implements memberlist.NodeAwareTransport.
 func (w *gossipWire) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) {
-	return w.WriteTo(b, a.Addr)
+	to, err := netip.ParseAddrPort(a.Addr)
+	if err != nil {
+		return time.Time{}, fmt.Errorf("gossip address: %w", err)
+	}
+	if key := w.mux.GossipKeyFor(a.Name); key != nil {
+		b = seal(nil, key, b, nil)
+	}
+	_, err = w.packets.WriteTo(b, net.UDPAddrFromAddrPort(to))
+	return time.Now(), err
 }
 
 // PacketCh implements memberlist.Transport.
@@ -116,7 +137,10 @@ func (w *gossipWire) DialAddressTimeout(a memberlist.Address, timeout time.Durat
 		target = a.Name
 	}
 	c, _, err := w.mux.Dial(ctx, a.Addr, target, port.RoleGossip, func() {})
-	return c, err
+	if err != nil {
+		return nil, err
+	}
+	return sealStream(c, w.mux.GossipKeyOf(c)), nil
 }
 
 // StreamCh implements memberlist.Transport.

@@ -60,6 +60,7 @@ type keptConn struct {
 	net.Conn
 	raw  net.Conn
 	port *Port
+	key  *secretKey // that the handshake used
 }
 
 // Inner is the connection as the handshake left it.

@@ -62,6 +62,9 @@ const (
 	helloWantsSecret  // sent without TLS by a node that has a secret
 	helloHasNoSecret  // sent to a TLS handshake by a node that has none
 	helloSecond       // another process is the node that the dialler says it is
+	helloStranger     // the Gate refuses the dialler; the id field has its host as it was seen
+	helloChallenge    // the dialler has to prove that it has this node's pass; the cluster id field has the nonce
+	helloExpelled     // the dialler was removed from the cluster
 )
 
 var (
@@ -69,6 +72,7 @@ var (
 	errWantsSecret  = errors.New("the peer expects a cluster secret and this node has none")
 	errHasSecret    = errors.New("the peer uses a cluster secret and this node has none")
 	errHelloRefused = errors.New("hello refused")
+	errChallenged   = errors.New("the peer asks for a proof of membership")
 )
 
 // Errors of connections that others than this package can do something about.
@@ -78,6 +82,8 @@ var (
 	ErrBadRole      = fmt.Errorf("%w: the peer does not know the role", errHelloRefused)
 	ErrOtherCluster = fmt.Errorf("%w: the peer belongs to another cluster", errHelloRefused)
 	ErrSelf         = errors.New("the address is this node's own")
+	ErrNotAdmitted  = errors.New("without a cluster secret, a node admits only loopback, members and the hosts of its join list")
+	ErrExpelled     = errors.New("the peer says that this node was removed from the cluster")
 )
 
 // flagSums in a hello and in its answer says that the node can send records with
@@ -209,6 +215,12 @@ func (w Welcome) err(version byte) error {
 		return errWantsSecret
 	case helloSecond:
 		return errSecond
+	case helloStranger:
+		return notAdmitted(decodeHost(w.ID))
+	case helloChallenge:
+		return errChallenged
+	case helloExpelled:
+		return ErrExpelled
 	default:
 		why = fmt.Sprintf("status %d", w.status)
 	}

@@ -19,6 +19,13 @@ func TestAHelloComesBackAsItWasSent(t *testing.T) {
 	}
 }
 
+// openGate admits every peer.
+type openGate struct{ Gate }
+
+func (openGate) AllowsPlain() bool                   { return true }
+func (openGate) Judge(context.Context, Peer) Verdict { return Admit }
+func (openGate) Met(Peer)                            {}
+
 // openPort opens the port of a member of a cluster, which reads what comes and says nothing.
 func openPort(t *testing.T) *Port {
 	t.Helper()
@@ -29,7 +36,7 @@ func openPort(t *testing.T) *Port {
 		f.ClusterID = clustertest.ClusterA
 		return true
 	}))
-	m, err := Listen(t.Context(), System{}, "127.0.0.1:0", id, nil, func(err error) { t.Errorf("fatal: %v", err) }, clustertest.Log(t))
+	m, err := Listen(t.Context(), System{}, "127.0.0.1:0", id, nil, openGate{}, func(err error) { t.Errorf("fatal: %v", err) }, clustertest.Log(t))
 	clustertest.Must(t, err)
 	m.Heard = func(string, string) {}
 	for r := range m.Accept {

@@ -72,7 +72,7 @@ func TestAPortRestartsBBRThatHoldsBytesBack(t *testing.T) {
 	defer id.Close()
 	var said clustertest.Logged
 	log := slog.New(slog.NewTextHandler(&said, &slog.HandlerOptions{Level: slog.LevelDebug}))
-	p, err := Listen(t.Context(), System{}, "127.0.0.1:0", id, nil, func(err error) { t.Errorf("fatal: %v", err) }, log)
+	p, err := Listen(t.Context(), System{}, "127.0.0.1:0", id, nil, openGate{}, func(err error) { t.Errorf("fatal: %v", err) }, log)
 	clustertest.Must(t, err)
 	defer p.Stop()
 	choose(t, p.listener, "bbr")

@@ -4,6 +4,7 @@
 package port
 
 import (
+	"bytes"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -11,6 +12,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -39,7 +41,8 @@ const (
 // Port is the port of a node. It hands each connection to its role's owner.
 type Port struct {
 	id       *identity.Identity
-	creds    *credentials // nil without a secret
+	keys     *keyring
+	gate     Gate
 	runs     *runs
 	log      *slog.Logger
 	network  Network
@@ -63,10 +66,11 @@ type Port struct {
 	work    sync.WaitGroup
 }
 
-// Listen opens the port of node id at addr. secret is that of the cluster, empty if there is
-// none. fatal ends this process, if it turns out to be the second one of its node.
-func Listen(ctx context.Context, network Network, addr string, id *identity.Identity, secret []byte, fatal func(error), log *slog.Logger) (*Port, error) {
-	creds, err := newCredentials(secret, id.Get().ID)
+// Listen opens the port of node id at addr. secrets are the current and the previous one of the cluster, and may be
+// empty. gate decides about peers that use neither. fatal ends this process, if it turns out to be the second one of
+// its node.
+func Listen(ctx context.Context, network Network, addr string, id *identity.Identity, secrets [][]byte, gate Gate, fatal func(error), log *slog.Logger) (*Port, error) {
+	keys, err := newKeyring(secrets, id.Get().ID)
 	if err != nil {
 		return nil, err
 	}
@@ -74,7 +78,7 @@ func Listen(ctx context.Context, network Network, addr string, id *identity.Iden
 	if err != nil {
 		return nil, err
 	}
-	m := &Port{id: id, creds: creds, network: network, listener: ln, Packets: udp, log: log, runs: newRuns(fatal),
+	m := &Port{id: id, keys: keys, gate: gate, network: network, listener: ln, Packets: udp, log: log, runs: newRuns(fatal),
 		conns: map[net.Conn]struct{}{}, warned: map[string]time.Time{}}
 	m.Advertised.Store(new(string))
 	return m, nil
@@ -142,14 +146,16 @@ func (p *Port) run(ctx context.Context) {
 			}
 			if err != nil {
 				p.Refused.Add(1)
-				p.log.Warn("cluster connection refused", "peer", c.RemoteAddr().String(), "err", err)
+				if !errors.Is(err, ErrNotAdmitted) || p.warningDue(hostOf(c.RemoteAddr()).String()) { // a refused node retries for ever
+					p.log.Warn("cluster connection refused", "peer", c.RemoteAddr().String(), "err", err)
+				}
 				return
 			}
 			p.Accepted.Add(1)
 			if h.addr != "" {
 				p.Heard(h.ID, h.addr)
 			}
-			p.Accept[h.Role](ctx, &keptConn{Conn: conn, raw: c, port: p}, h)
+			p.Accept[h.Role](ctx, conn, h)
 		})
 	}
 }
@@ -157,56 +163,75 @@ func (p *Port) run(ctx context.Context) {
 // welcome takes an accepted connection through TLS and the hello.
 func (p *Port) welcome(ctx context.Context, c net.Conn) (net.Conn, Hello, error) {
 	c.SetDeadline(time.Now().Add(HandshakeTimeout))
-	conn := c
-	if p.creds != nil {
-		first := make([]byte, len(helloMagic))
-		if _, err := io.ReadFull(c, first); err != nil {
-			return nil, Hello{}, err
-		}
-		if string(first) == helloMagic {
-			p.turnAway(c, helloWantsSecret)
-			return nil, Hello{}, ErrNoSecret
-		}
-		t := tls.Server(&begunConn{Conn: socket.Quick(c), first: first}, p.creds.config())
-		if err := t.HandshakeContext(ctx); err != nil {
-			return nil, Hello{}, acceptError(err)
-		}
-		conn = t
-	}
-	h, status, err := readHello(conn)
-	if errors.Is(err, errHasSecret) {
-		p.turnAway(c, helloHasNoSecret)
-	}
-	if err != nil && status == helloOK {
-		return nil, h, err // not even a hello: no answer
+	conn, key, h, err := p.receiveHello(ctx, c)
+	if err != nil {
+		return nil, h, err
 	}
 	self := p.id.Get()
-	if err == nil {
-		status, err = p.checkHello(conn, self, h)
+	peer := Peer{ID: h.ID, ClusterID: h.ClusterID, Host: hostOf(c.RemoteAddr())}
+	if key == nil && h.ID != self.ID { // checkHello refuses this node's own id
+		if err := p.screen(ctx, c, peer); err != nil {
+			return nil, h, err
+		}
 	}
+	status, err := p.checkHello(conn, self, h)
 	if err == nil {
 		if err = p.admit(ctx, h.ID, runOf(h.flags), h.addr); err != nil {
 			status = helloSecond
 		}
 	}
+	if err == nil {
+		p.met(peer, key) // before the response, after which the peer may send gossip
+	}
 	w := Welcome{status: status, flags: p.runs.own.flags(), ID: self.ID, ClusterID: self.ClusterID, incarnation: self.Incarnation}
 	if _, werr := conn.Write(w.append(nil)); werr != nil && err == nil {
 		err = fmt.Errorf("answer hello: %w", werr)
-	}
-	if status == helloBadRole || status == helloBadVersion {
-		drain(c) // the rest of the hello was not read
 	}
 	if err != nil {
 		return nil, h, err
 	}
 	setSocket(c, h.Role)
-	return p.summed(conn, h.Role, h.ID, h.flags), h, c.SetDeadline(time.Time{})
+	return &keptConn{Conn: p.summed(conn, h.Role, h.ID, h.flags), raw: c, port: p, key: key}, h, c.SetDeadline(time.Time{})
 }
 
-// turnAway tells a caller that speaks TLS where this node does not, or the other
-// way round, and lets it read that before the connection is reset.
-func (p *Port) turnAway(c net.Conn, status byte) {
-	c.Write(Welcome{status: status, ID: p.id.Get().ID}.append(nil))
+// receiveHello reads the hello of an accepted connection, inside TLS if the peer begins with that. It returns
+// the connection that the hello came by, and the key of its TLS.
+func (p *Port) receiveHello(ctx context.Context, c net.Conn) (conn net.Conn, key *secretKey, h Hello, err error) {
+	first := make([]byte, len(helloMagic))
+	if _, err := io.ReadFull(c, first); err != nil {
+		return nil, nil, h, err
+	}
+	conn = c
+	from := io.MultiReader(bytes.NewReader(first), c)
+	switch plain := string(first) == helloMagic; {
+	case plain && !p.gate.AllowsPlain():
+		turnAway(c, Welcome{status: helloWantsSecret, ID: undisclosed})
+		return nil, nil, h, ErrNoSecret
+	case !plain && len(p.keys.all) > 0:
+		t := tls.Server(&begunConn{Conn: socket.Quick(c), first: first}, &tls.Config{
+			GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+				key = p.keys.named(hello.ServerName)
+				return key.creds.config(), nil
+			},
+		})
+		if err := t.HandshakeContext(ctx); err != nil {
+			return nil, nil, h, acceptError(err)
+		}
+		conn, from = t, t
+	}
+	h, status, err := readHello(from)
+	if errors.Is(err, errHasSecret) {
+		status = helloHasNoSecret
+	}
+	if status != helloOK {
+		turnAway(conn, Welcome{status: status})
+	}
+	return conn, key, h, err
+}
+
+// turnAway sends a refusal, and lets the peer read it before the connection is reset.
+func turnAway(c net.Conn, w Welcome) {
+	c.Write(w.append(nil))
 	drain(c)
 }
 
@@ -265,39 +290,60 @@ func (p *Port) open(ctx context.Context, addr string) (net.Conn, error) {
 
 // Dial opens a connection of a role to addr, where node target should live
 // (empty: any). It ends with ctx or after a HandshakeTimeout. reached is called
-// when somebody has taken the connection, before the hello.
-func (p *Port) Dial(ctx context.Context, addr, target string, r Role, reached func()) (net.Conn, Welcome, error) {
+// when somebody has taken the connection, before the hello. While a secret changes, Dial
+// tries the current one first.
+func (p *Port) Dial(ctx context.Context, addr, target string, r Role, reached func()) (conn net.Conn, w Welcome, err error) {
 	ctx, cancel := context.WithTimeout(ctx, HandshakeTimeout)
 	defer cancel()
+	reached = sync.OnceFunc(reached)
+	for _, key := range p.usableKeys() {
+		if conn, w, err = p.dialWith(ctx, key, addr, target, r, reached); !otherKeyMayFit(err) {
+			break
+		}
+	}
+	p.warnOnce(addr, err)
+	return conn, w, err
+}
+
+func (p *Port) dialWith(ctx context.Context, key *secretKey, addr, target string, r Role, reached func()) (net.Conn, Welcome, error) {
 	raw, err := p.open(ctx, addr)
 	if err != nil {
 		return nil, Welcome{}, err
 	}
 	reached()
-	conn, w, err := p.introduce(ctx, raw, target, r)
-	if errors.Is(err, errSecond) {
+	conn, w, err := p.introduce(ctx, raw, key, target, r)
+	switch {
+	case errors.Is(err, errSecond):
 		p.heardSecond(w.ID, addr)
-	}
-	if err == nil {
+	case errors.Is(err, ErrExpelled):
+		p.gate.Expel()
+	case err == nil:
 		err = p.admit(ctx, w.ID, runOf(w.flags), addr)
 	}
 	if err != nil {
 		p.drop(raw)
-		err = fmt.Errorf("%s to %s: %w", r, addr, err)
-		p.warnOnce(addr, err)
-		return nil, w, err
+		return nil, w, fmt.Errorf("%s to %s: %w", r, addr, err)
 	}
+	p.met(Peer{ID: w.ID, ClusterID: w.ClusterID, Host: hostOf(raw.RemoteAddr())}, key)
 	p.Dialed.Add(1)
-	return &keptConn{Conn: conn, raw: raw, port: p}, w, nil
+	return &keptConn{Conn: conn, raw: raw, port: p, key: key}, w, nil
 }
 
-func (p *Port) introduce(ctx context.Context, raw net.Conn, target string, r Role) (net.Conn, Welcome, error) {
+// met notes a completed handshake.
+func (p *Port) met(peer Peer, key *secretKey) {
+	p.keys.note(peer.ID, key)
+	p.gate.Met(peer)
+}
+
+func (p *Port) introduce(ctx context.Context, raw net.Conn, key *secretKey, target string, r Role) (net.Conn, Welcome, error) {
 	deadline, _ := ctx.Deadline()
 	raw.SetDeadline(deadline)
 	defer context.AfterFunc(ctx, func() { raw.SetDeadline(time.Unix(1, 0)) })()
 	conn := raw
-	if p.creds != nil {
-		t := tls.Client(socket.Quick(raw), p.creds.config())
+	if key != nil {
+		config := key.creds.config()
+		config.ServerName = key.name
+		t := tls.Client(socket.Quick(raw), config)
 		if err := t.HandshakeContext(ctx); err != nil {
 			return nil, Welcome{}, dialError(err)
 		}
@@ -310,6 +356,9 @@ func (p *Port) introduce(ctx context.Context, raw net.Conn, target string, r Rol
 		return nil, Welcome{}, fmt.Errorf("say hello: %w", err)
 	}
 	w, err := readWelcome(conn)
+	if errors.Is(err, errChallenged) {
+		w, err = p.prove(conn, w)
+	}
 	if err != nil {
 		return nil, w, dialError(err)
 	}
@@ -337,14 +386,14 @@ func dialError(err error) error {
 	return err
 }
 
-// warnOnce logs a secret that does not fit, once per address in 10 s: the
+// warnOnce logs a refusal that an operator has to resolve, once per address in 10 s: the
 // callers retry for ever and would bury it.
 func (p *Port) warnOnce(addr string, err error) {
-	if !errors.Is(err, ErrOtherSecret) && !errors.Is(err, errWantsSecret) && !errors.Is(err, ErrNoSecret) {
-		return
-	}
-	if p.warningDue(addr) {
+	switch {
+	case otherKeyMayFit(err) && p.warningDue(addr):
 		p.log.Warn("cluster secret does not fit", "peer", addr, "err", err)
+	case errors.Is(err, ErrNotAdmitted) && p.warningDue(addr):
+		p.log.Warn("this node is not admitted", "err", err)
 	}
 }
 
@@ -416,14 +465,19 @@ func (p *Port) Enter(ctx context.Context, by net.Conn, id string, r Role) (net.C
 	}
 	ctx, cancel := context.WithTimeout(ctx, enterMax)
 	defer cancel()
-	conn, _, err := p.introduce(ctx, k.Conn, id, r)
+	key := p.keyFor(id)
+	conn, _, err := p.introduce(ctx, k.Conn, key, id, r)
+	if otherKeyMayFit(err) { // the connection is spent, so the next one tries the next key
+		usable := p.usableKeys()
+		p.keys.note(id, usable[(slices.Index(usable, key)+1)%len(usable)])
+	}
 	if err != nil {
 		k.Close()
 		return nil, fmt.Errorf("%s by way of another node: %w", r, err)
 	}
 	setSocket(k.raw, r)
 	p.Dialed.Add(1)
-	return &keptConn{Conn: conn, raw: k.raw, port: p}, nil
+	return &keptConn{Conn: conn, raw: k.raw, port: p, key: key}, nil
 }
 
 // ConnectFor opens a connection that is to carry one of a role, and says no hello.

@@ -121,7 +121,7 @@ func (p *Port) answers(ctx context.Context, id string, k knownRun) bool {
 		return false
 	}
 	defer p.drop(raw)
-	_, w, err := p.introduce(ctx, raw, id, RoleCall)
+	_, w, err := p.introduce(ctx, raw, p.keyFor(id), id, RoleCall)
 	return err == nil && runOf(w.flags) == k.run
 }
 

@@ -19,14 +19,6 @@ func derive(secret []byte, purpose string) ([]byte, error) {
 	return hkdf.Key(sha256.New, secret, []byte("warren cluster secret v1"), purpose, 32)
 }
 
-// GossipKey is memberlist's AES-256 key, or nil without a secret.
-func GossipKey(secret []byte) ([]byte, error) {
-	if len(secret) == 0 {
-		return nil, nil
-	}
-	return derive(secret, "gossip key")
-}
-
 // credentials are this node's half of mutual TLS. Every node derives the same
 // CA key from the secret and signs its own certificate with it, so there is
 // nothing to hand out, and who knows the secret is who may speak.
@@ -35,11 +27,8 @@ type credentials struct {
 	roots *x509.CertPool
 }
 
-// newCredentials signs a certificate for node id, or returns nil without a secret.
+// newCredentials signs a certificate for node id.
 func newCredentials(secret []byte, id string) (*credentials, error) {
-	if len(secret) == 0 {
-		return nil, nil
-	}
 	seed, err := derive(secret, "certificate authority key")
 	if err != nil {
 		return nil, fmt.Errorf("derive certificate authority: %w", err)

@@ -14,6 +14,8 @@ const (
 	KindAdmit // KindJoin of a node that says which feature level it knows
 	KindForgotten
 	KindReplicating
+	KindPasses
+	KindAllow
 )
 
 // KindNode is the first kind that OnCall takes.

@@ -27,6 +27,7 @@ var own = map[string][]string{
 	"storage":           {"mq", "internal/tuning", "internal/buffer", "internal/crc32c", "internal/fields", "storage"},
 
 	"cluster":             {"internal/tuning", "internal/buffer", "internal/fields", "storage/raftlog", "storage/snapshot", "storage/vfs", "cluster"},
+	"cluster/admission":   {"internal/fields", "storage/vfs", "cluster/identity", "cluster/member", "cluster/port", "cluster/wire"},
 	"cluster/placement":   {},
 	"cluster/await":       {},
 	"cluster/clustertest": {"storage/snapshot", "storage/vfs"},
@@ -126,10 +127,11 @@ var others = map[string][]string{
 // client to put a server to the test.
 var testOthers = []string{"pgregory.net/rapid", "github.com/rabbitmq/amqp091-go", "github.com/anishathalye/porcupine"}
 
-// testsOf are modules for _test.go files of some rooms, and of those below them.
+// testsOf are modules and packages for _test.go files of some rooms, and of those below them.
 var testsOf = map[string][]string{
 	"github.com/hashicorp/raft":       {"cluster"},
 	"github.com/go-asn1-ber/asn1-ber": {"auth/ldap"},
+	"warren/test/sim/network":         {"cluster"},
 }
 
 // socketless are rooms that know no sockets.
@@ -160,7 +162,7 @@ func importFault(f *File, p string) string {
 		switch {
 		case !known:
 			return "is a room that the import table does not have"
-		case room == f.Room || within(room, allowed...):
+		case room == f.Room || within(room, allowed...) || f.Test && within(f.Room, testsOf[p]...):
 			return ""
 		}
 		return "may not import " + p

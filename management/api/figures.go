@@ -30,6 +30,7 @@ type NodeFigures struct {
 
 	Listeners []Listener `json:"listeners"`
 	DataDir   string     `json:"data_dir"`
+	Warnings  []string   `json:"warnings,omitempty"` // about the protection of the cluster port
 }
 
 // LedQueue is a queue as the node that leads it knows it.

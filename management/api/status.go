@@ -16,6 +16,7 @@ type Status struct {
 	Level       int      `json:"feature_level"` // what all builds in the cluster know; 0: an older node does not say
 	UptimeMs    int64    `json:"uptime_ms"`
 	NotReady    string   `json:"not_ready,omitempty"` // why, if it is not
+	Warnings    []string `json:"warnings,omitempty"`  // about the protection of this node's cluster port
 	Members     []Member `json:"members"`             // by name
 	Groups      []Group  `json:"groups"`              // by id
 	Queues      []Queue  `json:"queues"`              // by vhost and name

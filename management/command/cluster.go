@@ -44,6 +44,15 @@ func cluster() []Command {
 			Local: clusterStatus,
 		},
 		{
+			Name: "allow_join", Args: "<host>", Help: "Let a node on a host join without a cluster secret, within the next hour",
+			Takes: Count{1, 1},
+			Do: func(t *task, ctx context.Context) (api.Reply, error) {
+				return api.Reply{}, t.node.AllowJoin(ctx, t.arg(0))
+			},
+			Alone:  true,
+			Banner: says("Allowing a node on %s to join within the next hour", arg(0)),
+		},
+		{
 			Name: "forget_cluster_node", Args: "<node>", Help: "Remove a node that is down and will not come back; others get its replicas",
 			Takes: Count{1, 1},
 			Do: func(t *task, ctx context.Context) (api.Reply, error) {
@@ -162,6 +171,9 @@ func printStatus(out io.Writer, st api.Status) error {
 	}
 	if st.NotReady != "" {
 		fmt.Fprintf(out, "not ready: %s\n", st.NotReady)
+	}
+	for _, warning := range st.Warnings {
+		fmt.Fprintf(out, "warning: %s\n", warning)
 	}
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "\nMEMBER\tID\tADDRESS\tSTATE")

@@ -46,6 +46,8 @@ type Node interface {
 	SetDiskFreeLimit(bytes uint64)
 	// SetLogLevel changes, until this node ends, what it logs.
 	SetLogLevel(level slog.Level) error
+	// AllowJoin admits a node without a cluster secret from a host, for an hour.
+	AllowJoin(ctx context.Context, host string) error
 	// ForgetNode removes a node that is down for good, by its name or its id.
 	ForgetNode(ctx context.Context, who string) error
 	// Shrink removes a node that runs, once others have all replicas that it has.

@@ -173,6 +173,9 @@ func (n *Node) LoginByCertificate(_ context.Context, c *x509.Certificate, _ mq.C
 	return mq.User{Name: c.Subject.CommonName, Tags: tags}, nil
 }
 
+// AllowJoin answers Err.
+func (n *Node) AllowJoin(context.Context, string) error { return n.Err }
+
 // ForgetNode answers Err.
 func (n *Node) ForgetNode(context.Context, string) error { return n.Err }
 

@@ -106,6 +106,9 @@ func nodeObject(m member) object {
 	for _, key := range unused {
 		o[key] = 0
 	}
+	if len(f.Warnings) > 0 {
+		o["warnings"] = f.Warnings
+	}
 	o["groups_led"], o["connections"] = leads(f.Stats.Groups), f.Stats.Connections
 	return o
 }

@@ -89,6 +89,8 @@ func (k Kind) Commands() []string {
 	switch k {
 	case Drain:
 		return []string{"drain", "revive"}
+	case Grow:
+		return []string{"allow_join"}
 	case Shrink:
 		return []string{"shrink"}
 	case Forget:

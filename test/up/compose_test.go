@@ -53,6 +53,7 @@ func startComposed(t *testing.T) (web []string) {
 	}
 	named := regexp.MustCompile(`(warren\d):25672`)
 	variable := regexp.MustCompile(`\$\{\w+:-(\w*)\}`)
+	required := regexp.MustCompile(`\$\{\w+:\?[^}]*\}`)
 	for _, name := range slices.Sorted(maps.Keys(file.Services)) {
 		s := file.Services[name]
 		if !strings.HasPrefix(s.Image, "warren:") {
@@ -62,7 +63,7 @@ func startComposed(t *testing.T) (web []string) {
 		cmd.Env = append(os.Environ(), "WARREN_DATA_DIR="+t.TempDir(), "WARREN_NAME="+s.Hostname,
 			"WARREN_AMQP_LISTEN="+address(name, 0), "WARREN_HTTP_LISTEN="+address(name, 10000), "WARREN_METRICS_LISTEN=none", "WARREN_CLUSTER_LISTEN="+address(name, 20000))
 		for key, value := range s.Environment {
-			value = variable.ReplaceAllString(value, "$1")
+			value = required.ReplaceAllString(variable.ReplaceAllString(value, "$1"), "a value from the file .env")
 			value = named.ReplaceAllStringFunc(value, func(a string) string { return address(strings.TrimSuffix(a, ":25672"), 20000) })
 			cmd.Env = append(cmd.Env, key+"="+value)
 		}

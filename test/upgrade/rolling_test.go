@@ -33,12 +33,13 @@ type tour struct {
 	began   time.Time
 }
 
-// begin starts a cluster of a build, and clients at each node.
-func begin(t *testing.T, exe string) *tour {
+// begin starts a cluster of a build with some environment variables, and clients at each node.
+func begin(t *testing.T, exe string, env ...string) *tour {
 	t.Helper()
 	c := harness.New(t, 3)
 	for i := 1; i <= 3; i++ {
 		c.Node(i).Use(exe)
+		c.Node(i).Env(env...)
 		c.Node(i).Start()
 	}
 	c.WaitReady()

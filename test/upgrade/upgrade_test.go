@@ -5,6 +5,7 @@ import (
 	"os/exec"
 	"regexp"
 	"strconv"
+	"strings"
 	"testing"
 
 	"warren/test/harness"
@@ -22,6 +23,15 @@ func TestARollingRestartIsNoticedByTheClientsOfTheNodeAlone(t *testing.T) {
 func TestFromAnOlderRevision(t *testing.T) {
 	older := harness.Revision(t, harness.From(t))
 	t.Run("a rolling upgrade is noticed by the clients of the node alone", func(t *testing.T) { upgrade(t, older) })
+	t.Run("a cluster with a secret upgrades", func(t *testing.T) {
+		upgradeOnce(t, older, "WARREN_SECRET=the secret of this cluster")
+	})
+	t.Run("a cluster takes up the cookie that it has ignored", func(t *testing.T) {
+		r := upgradeOnce(t, older, "RABBITMQ_ERLANG_COOKIE=cookie")
+		harness.Await(t, "the cookie is required", func() bool {
+			return strings.Contains(r.cluster.Node(1).Log(), "all members use the cluster secret")
+		}, nil)
+	})
 	t.Run("a node too old for its cluster ends and leaves it alone", func(t *testing.T) { goBack(t, older) })
 }
 
@@ -42,6 +52,16 @@ func upgrade(t *testing.T, older string) {
 	}
 	r.await(knows(t, ""))
 	r.end()
+}
+
+// upgradeOnce replaces nodes one by one, with an environment that does not change.
+func upgradeOnce(t *testing.T, older string, env ...string) *tour {
+	r := begin(t, older, env...)
+	for i := 1; i <= 3; i++ {
+		r.restart(i, harness.Binary(t))
+	}
+	r.end()
+	return r
 }
 
 // knows is the newest feature level that a build of this source knows, or of an older

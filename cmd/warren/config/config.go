@@ -47,6 +47,11 @@ func Print(out io.Writer, cfg *node.Config) error {
 			return err
 		}
 	}
+	for _, warning := range cfg.Warnings() {
+		if _, err := fmt.Fprintf(out, "# warning: %s\n", warning); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 
@@ -88,6 +93,9 @@ func Load(flags *pflag.FlagSet, getenv func(string) string) (node.Config, error)
 		if err := s.set(&cfg, f.Value.String()); err != nil {
 			return cfg, fmt.Errorf("--%s: %w", s.flag, err)
 		}
+	}
+	if err := applyCookie(&cfg, getenv); err != nil {
+		return cfg, err
 	}
 	r.formation.apply(&cfg, thisHost(getenv))
 	settleTLS(&cfg)

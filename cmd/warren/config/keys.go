@@ -12,7 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"warren/internal/textfile"
 	"warren/management/api"
 	"warren/node"
 )
@@ -60,8 +59,11 @@ func settings() []setting {
 		{"cluster.move_replicas_after", []string{"WARREN_MOVE_REPLICAS_AFTER"}, "", "", setMoveReplicasAfter},
 		{"cluster.groups", []string{"WARREN_GROUPS"}, "", "", whole(func(c *node.Config, n uint64) { c.Groups = int(n) }, 31)},
 		{"raft.log_store", []string{"WARREN_RAFT_LOG_STORE"}, "raft-log-store", "where the log of durable queues is: `wal`, shared by a node's groups, or boltdb", text(func(c *node.Config) *string { return &c.LogStore })},
-		{"cluster.secret", []string{"WARREN_SECRET"}, "", "", func(c *node.Config, v string) error { c.Secret = []byte(v); return nil }},
-		{"cluster.secret_file", []string{"WARREN_SECRET_FILE"}, "secret-file", "`file` with the secret that the nodes of the cluster share", setSecretFile},
+		{"cluster.secret", []string{"WARREN_SECRET"}, "", "", setSecret},
+		{"cluster.secret_file", []string{"WARREN_SECRET_FILE"}, "secret-file", "`file` with the secret that the nodes of the cluster share", fromFile(setSecret)},
+		{"cluster.previous_secret", []string{"WARREN_PREVIOUS_SECRET"}, "", "", setPreviousSecret},
+		{"cluster.previous_secret_file", []string{"WARREN_PREVIOUS_SECRET_FILE"}, "", "", fromFile(setPreviousSecret)},
+		{"cluster.admit_any_host", []string{"WARREN_ADMIT_ANY_HOST"}, "", "", yes(func(c *node.Config, on bool) { c.AdmitAnyHost = on })},
 		{"frame_max", []string{"WARREN_FRAME_MAX"}, "", "", setFrameMax},
 		{"initial_frame_max", nil, "", "", whole(func(c *node.Config, n uint64) { c.FirstFrameMax = max(uint32(n), 8192) }, 32)},
 		{"channel_max", []string{"WARREN_CHANNEL_MAX"}, "", "", whole(func(c *node.Config, n uint64) { c.ChannelMax = uint16(cmp.Or(n, math.MaxUint16)) }, 16)},
@@ -258,21 +260,6 @@ func setMoveReplicasAfter(c *node.Config, v string) error {
 
 func setJoin(c *node.Config, v string) error {
 	c.Join = api.ParseList(v)
-	return nil
-}
-
-// secretFileBytesMax bounds what is read of a secret file.
-const secretFileBytesMax = 64 << 10
-
-func setSecretFile(c *node.Config, v string) error {
-	b, err := textfile.Read(v, secretFileBytesMax)
-	if err != nil {
-		return err
-	}
-	c.Secret = []byte(strings.TrimSpace(string(b)))
-	if len(c.Secret) == 0 {
-		return fmt.Errorf("%s holds no secret", v)
-	}
 	return nil
 }
 

@@ -60,7 +60,7 @@ log.console.level = warning
 		ClusterListen: "10.0.0.1:25772", ClusterAdvertise: "10.0.0.9:25772", ClusterName: "prod",
 		AMQPTLS: node.Default().AMQPTLS, HTTPTLS: node.Default().HTTPTLS, MetricsTLS: node.Default().MetricsTLS,
 		Passwords: node.Default().Passwords, HTTPLogins: node.Default().HTTPLogins, LDAPLogins: node.Default().LDAPLogins, CachedLogins: node.Default().CachedLogins,
-		Join: []string{"a:1", "b:2"}, BootstrapExpect: 2, MoveReplicasAfter: 10 * time.Minute, Groups: 8, LogStore: "boltdb", Secret: []byte("0123456789abcdef"),
+		Join: []string{"a:1", "b:2"}, BootstrapExpect: 2, MoveReplicasAfter: 10 * time.Minute, Groups: 8, LogStore: "boltdb", Access: node.Access{Secret: []byte("0123456789abcdef")},
 		FrameMax: 8192, FirstFrameMax: 8192, ChannelMax: 64, HeartbeatSeconds: 0, HandshakeTimeout: 10 * time.Second, MaxMessageBytes: 1024, MemoryHighWatermark: 0.5, DiskFreeLimitBytes: 1 << 30, BodyMemoryBytes: 64 << 20,
 		DefaultUser: "bob", DefaultPass: "pa#ss", DefaultVHost: "main", DefaultUserTags: []string{"administrator"}, DefaultPermissions: node.AllPermissions(), LoopbackUsers: []string{"bob"},
 		LogLevel: slog.LevelWarn,
@@ -217,6 +217,7 @@ func TestTheEnvironmentHasEverySetting(t *testing.T) {
 	}
 	// The rest says what one of these says, or is not set on this node.
 	elsewhere := []string{"management.tcp.port", "management.tcp.ip", "prometheus.tcp.port", "prometheus.tcp.ip", "vm_memory_high_watermark.relative", "cluster.secret", "cluster.secret_file", "load_definitions",
+		"cluster.previous_secret", "cluster.previous_secret_file", "cluster.admit_any_host",
 		"disk_free_limit.relative", "default_queue_type", "tcp_listen_options", "tcp_listen_options.sndbuf", "tcp_listen_options.recbuf"}
 	for _, s := range settings() {
 		if !strings.Contains("\n"+text.String(), "\n"+s.key+" = ") && !slices.Contains(elsewhere, s.key) {

@@ -334,6 +334,7 @@ export const chinese = {
 	'The provider cannot be asked. The node’s log says why.': '无法联系身份提供商。原因见节点日志。',
 	'The queue is deleted after so many milliseconds without use': '队列在这么多毫秒未使用后被删除',
 	'The queue is empty. This puts a message into it:': '队列是空的。这样可以放入一条消息：',
+	'The cluster port of {names} is not fully protected.': '{names} 的集群端口未受到完整保护。',
 	'The replica of group {id} on {node} is damaged. The others bring it up.': '组 {id} 在 {node} 上的副本已损坏。其他副本正在修复它。',
 	'Their bindings go, too. Who publishes to them gets an error.': '它们的绑定也会删除。向它们发布会出错。',
 	'Their permissions go, too, and their connections are closed.': '他们的权限也会删除，连接会关闭。',

@@ -96,6 +96,14 @@ export function health(overview, nodes, groups) {
 		}
 	}
 	if (!out.length) out.push({ level: 'green', text: well(overview, nodes) });
+	const exposed = (nodes ?? []).filter((n) => n.warnings?.length);
+	if (exposed.length)
+		out.push({
+			level: 'amber',
+			text: t('The cluster port of {names} is not fully protected.', { names: exposed.map((n) => n.name).join(', ') }),
+			more: exposed[0].warnings.join('; '),
+			to: link(['nodes', exposed[0].name]),
+		});
 	return out.sort((a, b) => Number(b.level === 'red') - Number(a.level === 'red'));
 }
 

@@ -34,6 +34,7 @@ type Cluster struct {
 	cfg      Config
 	dir      string // real, with the directories of all machines
 	logStore string
+	secrecy  secrecy
 	window   int // of connections to AMQP clients, in bytes
 	net      *network.Network
 	clients  *network.Host
@@ -54,6 +55,7 @@ type Cluster struct {
 	disturbances []*disturbance
 	armed        []fault.Fault        // these wait for an event
 	proposed     map[string]proposals // by group
+	founded      bool                 // Start has succeeded
 	watching     bool                 // watchRecovery runs
 	unsettled    bool                 // a change of members did not finish
 	groups       int                  // of queues, at the last health check
@@ -71,7 +73,7 @@ func Start(cfg Config) (*Cluster, error) {
 	}
 	c := &Cluster{
 		cfg: cfg, dir: dir, logStore: "wal", net: network.New(cfg.Seed), journal: &journal{began: time.Now()}, rnd: rand.New(rand.NewPCG(cfg.Seed, 3)),
-		proposed: map[string]proposals{},
+		proposed: map[string]proposals{}, secrecy: drawSecrecy(cfg.Seed),
 		crashing: newSemaphore(), changingMembers: newSemaphore(), draining: newSemaphore(),
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
@@ -81,7 +83,7 @@ func Start(cfg Config) (*Cluster, error) {
 	}
 	c.clients = c.net.Host(network.Clients)
 	c.web = &http.Client{Transport: c.transport(false)}
-	c.journal.note("start %d nodes with the log store %s and a client window of %d bytes", cfg.Nodes, c.logStore, c.window)
+	c.journal.note("start %d nodes with the log store %s, a client window of %d bytes and %s", cfg.Nodes, c.logStore, c.window, c.secrecy)
 	c.mu.Lock()
 	for range cfg.Nodes {
 		c.members = append(c.members, c.addMachine(cfg.Nodes))
@@ -94,6 +96,9 @@ func Start(cfg Config) (*Cluster, error) {
 		c.Stop()
 		return nil, fmt.Errorf("the cluster did not start: %w\n%s", err, c.Log())
 	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.founded = true
 	return c, nil
 }
 

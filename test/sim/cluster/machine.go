@@ -56,6 +56,8 @@ type machine struct {
 	retired bool     // it never starts again
 	lags    []*lag
 	offset  atomic.Int64 // of the wall clock
+
+	changedSecret bool // its latest process began after the cluster was founded
 }
 
 // process is one run of a node.
@@ -92,7 +94,7 @@ func (c *Cluster) nodeConfig(m *machine, p *process) node.Config {
 			cfg.Join = append(cfg.Join, address(other.number, clusterPort))
 		}
 	}
-	cfg.LoopbackUsers = nil
+	cfg.Access, cfg.LoopbackUsers = c.nextAccess(m), nil
 	cfg.DiskFreeLimitBytes, cfg.BallastBytes = 1, 1 // these concern the real disk
 	cfg.MemoryHighWatermark = 1                     // all nodes share one process
 	cfg.BodyMemoryBytes = 64 << 20

@@ -61,8 +61,12 @@ func (c *Cluster) join(count int) bool {
 	}
 	c.mu.Unlock()
 	for _, m := range fresh {
+		tries := 0
 		joined := c.retry("the join of "+m.name, func() error {
 			_, err := c.serving([]*machine{m})
+			if tries++; err != nil {
+				c.allowJoin(m, c.member(tries))
+			}
 			return err
 		})
 		if !joined {

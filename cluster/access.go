@@ -1,0 +1,69 @@
+package cluster
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+)
+
+const secretBytesMin = 16
+
+// Access says who may use the cluster port. The zero value admits loopback, members, the hosts of the
+// join list, and the hosts that AllowJoin names.
+type Access struct {
+	// Secret is what the nodes of a cluster share: it makes their connections mutual TLS and encrypts
+	// gossip. At least 16 bytes, unless it is a cookie. Default: none.
+	Secret []byte
+	// SecretIsCookie says that Secret is RabbitMQ's Erlang cookie.
+	SecretIsCookie bool
+	// PreviousSecret is used with the nodes that do not have Secret yet. Default: none.
+	PreviousSecret []byte
+	// PreviouslyNone has a node with a secret also work with nodes that have none. Default: false.
+	PreviouslyNone bool
+	// AdmitAnyHost has a node without a secret admit every host. Default: false.
+	AdmitAnyHost bool
+}
+
+// Validate reports what is wrong with a. A previous secret may be short, since it may have been a cookie.
+func (a *Access) Validate() error {
+	switch n := len(a.Secret); {
+	case n > 0 && n < secretBytesMin && !a.SecretIsCookie:
+		return fmt.Errorf("cluster secret: %d bytes long, the least is %d", n, secretBytesMin)
+	case n == 0 && (len(a.PreviousSecret) > 0 || a.PreviouslyNone):
+		return errors.New("cluster.previous_secret: needs cluster.secret")
+	case n > 0 && bytes.Equal(a.Secret, a.PreviousSecret):
+		return errors.New("cluster.previous_secret: is the same as cluster.secret; remove it")
+	}
+	return nil
+}
+
+// Warnings tell an operator what leaves a cluster port at an address less protected than a good secret would.
+func (a *Access) Warnings(listen string) (all []string) {
+	if isLoopback(listen) {
+		return nil
+	}
+	const remedy = "set cluster.secret on all nodes, or cluster.listen = 127.0.0.1:25672 on a node that stays alone"
+	switch n := len(a.Secret); {
+	case n == 0 && a.AdmitAnyHost:
+		all = append(all, fmt.Sprintf("the cluster port %s has no secret and admits any host, which can then read all messages and add administrators: %s", listen, remedy))
+	case n == 0:
+		all = append(all, fmt.Sprintf("the cluster port %s has no secret, so nodes trust addresses and encrypt nothing: %s", listen, remedy))
+	case n < secretBytesMin:
+		all = append(all, fmt.Sprintf("the cluster secret is an Erlang cookie of %d bytes, which can be guessed: use at least %d random bytes", n, secretBytesMin))
+	}
+	if a.PreviouslyNone {
+		all = append(all, "the cluster port also admits nodes without a secret: remove cluster.previous_secret when all nodes have cluster.secret")
+	} else if len(a.PreviousSecret) > 0 {
+		all = append(all, "the cluster port also accepts the previous secret: remove cluster.previous_secret when all nodes have cluster.secret")
+	}
+	return all
+}
+
+// isLoopback reports whether only this machine can reach a listener's address.
+func isLoopback(listen string) bool {
+	host, _, _ := net.SplitHostPort(listen)
+	ip, err := netip.ParseAddr(host)
+	return host == "localhost" || err == nil && ip.Unmap().IsLoopback()
+}

@@ -1,0 +1,188 @@
+// Package admission decides which peers may use the cluster port without a secret, and when a cluster that
+// takes up a secret begins to require it. It does not know the handshake, nor what connections carry.
+//
+// Its checks stop a host that can reach the port. Only a secret stops one that can forge addresses, read
+// traffic or take over the address of a member.
+package admission
+
+import (
+	"context"
+	"log/slog"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+
+	"warren/cluster/identity"
+	"warren/cluster/member"
+	"warren/cluster/port"
+)
+
+// hostsMax bounds each table of hosts.
+const hostsMax = 1024
+
+// Policy is the part of a node's configuration that says who is admitted.
+type Policy struct {
+	// Join is the join list, whose hosts are admitted.
+	Join []string
+	// AnyHost admits every host, unless the secret is required.
+	AnyHost bool
+	// Secret says that the node has a secret, and Cookie that it is the Erlang cookie, which older builds ignored.
+	Secret, Cookie bool
+	// Plain says that a node with a secret also works with peers that have none.
+	Plain bool
+}
+
+// Gossip is the view of the other nodes that admitted peers have spread.
+type Gossip interface {
+	Member(id string) (member.Member, bool)
+	Members() ([]member.Member, <-chan struct{})
+}
+
+// Gate implements port.Gate. It is safe for concurrent use.
+type Gate struct {
+	policy    Policy
+	id        *identity.Identity
+	forgotten func(id string) bool
+	gossip    atomic.Pointer[Gossip]
+	trusted   *trustedHosts
+	file      *file
+
+	// adopting says that the node has a secret, and that some members of its cluster may not have it yet.
+	adopting atomic.Bool
+
+	expel    sync.Once
+	expelled chan struct{}
+
+	mu  sync.Mutex
+	met map[netip.Addr]string // the node of the last handshake with each host
+}
+
+// Open reads the gate's state from the node's data directory. forgotten reports whether a node was removed
+// from the cluster.
+func Open(policy Policy, id *identity.Identity, forgotten func(id string) bool, log *slog.Logger) *Gate {
+	file := openFile(id.Dir, log)
+	g := &Gate{
+		policy: policy, id: id, forgotten: forgotten, trusted: newTrustedHosts(policy.Join),
+		file: file, expelled: make(chan struct{}), met: map[netip.Addr]string{},
+	}
+	optional, was := !policy.Secret || policy.Plain, file.get().Secret
+	g.adopting.Store(!optional && id.Get().ClusterID != "" && (was == secretNone || was == secretUnknown && policy.Cookie))
+	file.update(func(s *state) {
+		if s.Secret = secretRequired; g.AllowsPlain() {
+			s.Secret = secretNone
+		}
+		s.drawPass(id.Get().ID)
+	})
+	return g
+}
+
+// Watch gives the gate the view of gossip.
+func (g *Gate) Watch(gossip Gossip) { g.gossip.Store(&gossip) }
+
+// Adopting reports whether the node has a secret, and still admits members without it.
+func (g *Gate) Adopting() bool { return g.adopting.Load() }
+
+// RequireSecret ends the adoption of a secret, also for later starts. If the node crashes before that is
+// durable, it adopts the secret again, and ends that as soon as it has met all members.
+func (g *Gate) RequireSecret() {
+	g.adopting.Store(false)
+	g.file.update(func(s *state) { s.Secret = secretRequired })
+}
+
+// AllowsPlain implements port.Gate.
+func (g *Gate) AllowsPlain() bool { return !g.policy.Secret || g.policy.Plain || g.Adopting() }
+
+// Judge implements port.Gate. It resolves names only for a peer that it does not know.
+func (g *Gate) Judge(ctx context.Context, peer port.Peer) port.Verdict {
+	own := g.id.Get().ClusterID
+	ours := own != "" && peer.ClusterID == own
+	switch {
+	case !g.AllowsPlain() || g.Adopting() && !ours:
+		return port.RequireSecret
+	case g.policy.AnyHost || peer.Host.IsLoopback():
+		return port.Admit
+	case g.knows(peer.ID) && g.isPeersHost(peer.Host):
+		return port.Admit
+	case ours && g.isMember(peer.ID) && g.Pass(peer.ID) == nil:
+		return port.Admit // an older build, which can show no more than its ids
+	}
+	switch g.trusted.refresh(ctx); {
+	case g.trusted.has(peer.Host):
+		return port.Admit
+	case ours && g.forgotten(peer.ID):
+		return port.Expelled
+	case ours:
+		return port.Challenge // it may have joined while this node was down
+	}
+	return port.Refuse
+}
+
+// KnowsHost implements port.Gate.
+func (g *Gate) KnowsHost(host netip.Addr) bool {
+	return g.policy.AnyHost || host.IsLoopback() || g.isPeersHost(host) || g.trusted.has(host)
+}
+
+// Met implements port.Gate.
+func (g *Gate) Met(peer port.Peer) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if len(g.met) >= hostsMax {
+		clear(g.met)
+	}
+	g.met[peer.Host] = peer.ID
+}
+
+// Expel implements port.Gate.
+func (g *Gate) Expel() { g.expel.Do(func() { close(g.expelled) }) }
+
+// Expelled is closed when a peer has said that this node was removed from the cluster.
+func (g *Gate) Expelled() <-chan struct{} { return g.expelled }
+
+// Allow admits a host for AllowFor.
+func (g *Gate) Allow(host netip.Addr) { g.trusted.allow(host) }
+
+// isMember reports whether a node belongs to this node's cluster.
+func (g *Gate) isMember(id string) bool {
+	f := g.id.Get()
+	_, remembered := f.Members[id]
+	m, alive := g.gossiped(id)
+	return !g.forgotten(id) && (remembered || alive && m.ClusterID == f.ClusterID)
+}
+
+// knows reports whether a node is a member, or was admitted by one. So a new node needs the
+// admission of a single member, whichever node leads.
+func (g *Gate) knows(id string) bool {
+	_, alive := g.gossiped(id)
+	return alive && !g.forgotten(id) || g.isMember(id)
+}
+
+// gossiped returns a node that is alive according to gossip.
+func (g *Gate) gossiped(id string) (member.Member, bool) {
+	gossip := g.gossip.Load()
+	if gossip == nil {
+		return member.Member{}, false
+	}
+	m, ok := (*gossip).Member(id)
+	return m, ok && m.Alive
+}
+
+// isPeersHost reports whether a known node is on a host. Any known node counts, since members relay for each other.
+func (g *Gate) isPeersHost(host netip.Addr) bool {
+	g.mu.Lock()
+	id, met := g.met[host]
+	g.mu.Unlock()
+	if met && g.knows(id) {
+		return true
+	}
+	gossip := g.gossip.Load()
+	if gossip == nil {
+		return false
+	}
+	members, _ := (*gossip).Members()
+	for _, m := range members {
+		if seen, err := netip.ParseAddrPort(m.Seen); err == nil && seen.Addr().Unmap() == host && g.knows(m.ID) {
+			return true
+		}
+	}
+	return false
+}

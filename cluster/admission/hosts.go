@@ -1,0 +1,82 @@
+package admission
+
+import (
+	"context"
+	"maps"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+)
+
+const (
+	// AllowFor is how long an administrator's permission for a host lasts. A node that has joined needs none.
+	AllowFor = time.Hour
+	// resolveEvery bounds how often strangers can make a node resolve its join list.
+	resolveEvery = 500 * time.Millisecond
+	// resolvedFor is how long the addresses of the join list count without another lookup.
+	resolvedFor = 10 * time.Second
+	lookupMax   = 2 * time.Second
+)
+
+// trustedHosts are the hosts that an operator has named: in the join list, or in a permission.
+type trustedHosts struct {
+	join      []string
+	resolving chan struct{} // cap 1: full during a lookup
+
+	mu       sync.Mutex
+	listed   map[netip.Addr]bool
+	resolved time.Time
+	allowed  map[netip.Addr]time.Time // until when
+}
+
+func newTrustedHosts(join []string) *trustedHosts {
+	return &trustedHosts{join: join, resolving: make(chan struct{}, 1), allowed: map[netip.Addr]time.Time{}}
+}
+
+func (t *trustedHosts) has(host netip.Addr) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.listed[host] && time.Since(t.resolved) < resolvedFor || time.Now().Before(t.allowed[host])
+}
+
+func (t *trustedHosts) allow(host netip.Addr) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	now := time.Now()
+	maps.DeleteFunc(t.allowed, func(_ netip.Addr, until time.Time) bool { return until.Before(now) })
+	t.allowed[host.Unmap().WithZone("")] = now.Add(AllowFor)
+}
+
+// refresh resolves the join list, unless that was done just now. A name that does not resolve admits no host.
+func (t *trustedHosts) refresh(ctx context.Context) {
+	select {
+	case t.resolving <- struct{}{}:
+		defer func() { <-t.resolving }()
+	case <-ctx.Done():
+		return
+	}
+	t.mu.Lock()
+	recent := time.Since(t.resolved) < resolveEvery
+	t.mu.Unlock()
+	if recent {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, lookupMax)
+	defer cancel()
+	found := make([][]netip.Addr, len(t.join))
+	var lookups sync.WaitGroup
+	for i, addr := range t.join {
+		name, _, _ := net.SplitHostPort(addr)
+		lookups.Go(func() { found[i], _ = net.DefaultResolver.LookupNetIP(ctx, "ip", name) })
+	}
+	lookups.Wait()
+	listed := map[netip.Addr]bool{}
+	for _, host := range slices.Concat(found...) {
+		listed[host.Unmap().WithZone("")] = true
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.listed, t.resolved = listed, time.Now()
+}

@@ -1,0 +1,55 @@
+package admission
+
+import (
+	"errors"
+	"maps"
+
+	"warren/cluster/identity"
+	"warren/cluster/wire"
+	"warren/internal/fields"
+)
+
+// A member that connects from an unknown address has to prove its membership, since its ids are no secret: metrics
+// and the HTTP API show them. So each node draws a random pass, members give each other all passes that they have,
+// and a node challenges such a peer to show that it has the node's pass.
+const passBytes = 32
+
+var errNotMember = errors.New("passes are exchanged between members only")
+
+// Pass implements port.Gate.
+func (g *Gate) Pass(id string) []byte { return g.file.get().Passes[id] }
+
+// PassesFor encodes all passes for a member. It returns nil for any other node.
+func (g *Gate) PassesFor(to string) (b []byte) {
+	if g.id.Get().ClusterID == "" || !g.isMember(to) {
+		return nil
+	}
+	for id, pass := range g.file.get().Passes {
+		b = fields.AppendString(fields.AppendString(b, id), string(pass))
+	}
+	return b
+}
+
+// TakePasses stores the passes that a member has sent, and reports whether any of them is new. Only its owner
+// can replace a pass, so the exchange ends even if a node has lost its pass and drawn another.
+func (g *Gate) TakePasses(from string, b []byte) (bool, error) {
+	if g.id.Get().ClusterID == "" || !g.isMember(from) {
+		return false, errNotMember
+	}
+	sent := map[string][]byte{}
+	for d := wire.Decode(b); d.More(); {
+		id, pass := d.Text(), d.Text()
+		if d.Err() != nil || !identity.ValidID(id) || len(pass) != passBytes || len(sent) == hostsMax {
+			return false, errors.New("malformed passes")
+		}
+		sent[id] = []byte(pass)
+	}
+	return g.file.update(func(s *state) {
+		for id, pass := range sent {
+			if id == from || s.Passes[id] == nil {
+				s.Passes[id] = pass
+			}
+		}
+		maps.DeleteFunc(s.Passes, func(id string, _ []byte) bool { return g.forgotten(id) })
+	}), nil
+}

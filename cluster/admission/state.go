@@ -1,0 +1,99 @@
+package admission
+
+import (
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"maps"
+	"os"
+	"path/filepath"
+	"reflect"
+	"sync"
+	"sync/atomic"
+
+	"warren/storage/vfs"
+)
+
+// FileName is the gate's file in the data directory. It is not part of node.json, whose checksum
+// older builds compute over the fields that they know.
+const FileName = "admission.json"
+
+// Values of state.Secret.
+const (
+	secretUnknown  = ""         // an older build has used the data directory
+	secretNone     = "none"     // members may be without a secret
+	secretRequired = "required" // all members have one
+)
+
+// state is the content of the file. A value is never changed once published.
+type state struct {
+	Secret string            `json:"secret"`
+	Passes map[string][]byte `json:"passes,omitempty"` // by node id
+}
+
+// drawPass gives a node a pass if it has none.
+func (s *state) drawPass(id string) {
+	if s.Passes[id] == nil {
+		s.Passes[id] = make([]byte, passBytes)
+		rand.Read(s.Passes[id]) // never fails
+	}
+}
+
+// file keeps the state on disk. Its loss costs no data, so a node goes on if it cannot be written, as on a full disk.
+type file struct {
+	dir string
+	log *slog.Logger
+	now atomic.Pointer[state]
+
+	saving sync.Mutex // held over the fsync: writers are rare, and readers use now
+}
+
+func openFile(dir string, log *slog.Logger) *file {
+	f, s := &file{dir: dir, log: log}, new(state)
+	b, err := os.ReadFile(filepath.Join(dir, FileName))
+	if err == nil {
+		err = json.Unmarshal(b, s)
+	}
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		log.Error("the state of admission is lost; a secret is required at once, if there is one", "file", FileName, "err", err)
+		s = &state{Secret: secretRequired}
+	}
+	f.now.Store(s)
+	return f
+}
+
+func (f *file) get() *state { return f.now.Load() }
+
+// update lets change edit a copy of the state, and reports whether it differs.
+func (f *file) update(change func(*state)) bool {
+	f.saving.Lock()
+	defer f.saving.Unlock()
+	was := f.get()
+	next := &state{Secret: was.Secret, Passes: map[string][]byte{}}
+	maps.Copy(next.Passes, was.Passes)
+	change(next)
+	if reflect.DeepEqual(was, next) {
+		return false
+	}
+	f.now.Store(next)
+	if err := f.save(next); err != nil {
+		f.log.Error("the state of admission is not saved", "file", FileName, "err", err)
+	}
+	return true
+}
+
+func (f *file) save(s *state) error {
+	b, err := json.MarshalIndent(s, "", "  ")
+	if err != nil {
+		return err
+	}
+	path := filepath.Join(f.dir, FileName)
+	if err := vfs.WriteSynced(path+".tmp", append(b, '\n')); err != nil {
+		return err
+	}
+	if err := os.Rename(path+".tmp", path); err != nil {
+		return err
+	}
+	return vfs.OS{}.SyncDir(f.dir)
+}

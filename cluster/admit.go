@@ -1,0 +1,107 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"sync"
+
+	"warren/cluster/admission"
+	"warren/cluster/await"
+	"warren/cluster/rpc"
+)
+
+// openGate sets up the admission of peers that have no secret.
+func (c *Cluster) openGate() {
+	a := c.cfg.Access
+	policy := admission.Policy{Join: c.cfg.Join, AnyHost: a.AdmitAnyHost, Secret: len(a.Secret) > 0, Cookie: a.SecretIsCookie, Plain: a.PreviouslyNone}
+	c.gate = admission.Open(policy, c.identity, c.addresses.IsForgotten, c.log)
+	c.handlers.On(rpc.KindPasses, c.onPasses)
+	c.handlers.On(rpc.KindAllow, c.onAllow)
+}
+
+// exchangePasses sends this node's passes to a member, and takes those of the response. It retries while the
+// lane is up, since one of the two nodes may not know yet that the other is a member.
+func (c *Cluster) exchangePasses(ctx context.Context, id string) {
+	for id != c.id && c.gate.AllowsPlain() && c.lanes.IsUp(id) {
+		call, cancel := context.WithTimeout(ctx, smallCallMax)
+		theirs, err := c.Call(call, id, rpc.KindPasses, c.gate.PassesFor(id))
+		cancel()
+		if err == nil {
+			err = c.takePasses(id, theirs)
+		}
+		if err == nil || rpc.IsUnknownCall(err) || !await.For(ctx, paceMax) {
+			return
+		}
+	}
+}
+
+func (c *Cluster) onPasses(_ context.Context, from string, req []byte) ([]byte, error) {
+	if err := c.takePasses(from, req); err != nil {
+		return nil, err
+	}
+	return c.gate.PassesFor(from), nil
+}
+
+// takePasses stores the passes of a member, and spreads new ones.
+func (c *Cluster) takePasses(from string, passes []byte) error {
+	news, err := c.gate.TakePasses(from, passes)
+	if news {
+		for _, id := range c.lanes.Connected() {
+			c.work.Go(func() { c.exchangePasses(c.life, id) })
+		}
+	}
+	return err
+}
+
+// AllowJoin admits hosts without a secret for admission.AllowFor, on this node and on the members that it is
+// connected to. Any one of them can let a new node in.
+func (c *Cluster) AllowJoin(ctx context.Context, hosts []netip.Addr) error {
+	if !c.gate.AllowsPlain() || c.gate.Adopting() {
+		return ErrSecretRequired
+	}
+	var calls sync.WaitGroup
+	for _, host := range hosts {
+		c.gate.Allow(host)
+		for _, id := range c.lanes.Connected() {
+			calls.Go(func() {
+				ctx, cancel := context.WithTimeout(ctx, smallCallMax)
+				defer cancel()
+				if _, err := c.Call(ctx, id, rpc.KindAllow, host.AsSlice()); err != nil { // older builds admit any host
+					c.log.Info("a member has not taken the permission to join", "peer", id, "host", host, "err", err)
+				}
+			})
+		}
+	}
+	calls.Wait()
+	return nil
+}
+
+// ErrSecretRequired is AllowJoin's error on a node that has a secret.
+var ErrSecretRequired = errors.New("this node has a cluster secret: give the new node the same one, and it needs no permission")
+
+func (c *Cluster) onAllow(_ context.Context, from string, req []byte) ([]byte, error) {
+	host, ok := netip.AddrFromSlice(req)
+	if !ok || !c.isMember(from) {
+		return nil, errors.New("malformed permission, or not from a member")
+	}
+	c.gate.Allow(host)
+	return nil, nil
+}
+
+// Expelled is closed when a peer refuses this node because it was removed from the cluster.
+func (c *Cluster) Expelled() <-chan struct{} { return c.gate.Expelled() }
+
+// UsesSecret reports whether a node is this one, or has used this node's current secret in its last handshake.
+func (c *Cluster) UsesSecret(id string) bool {
+	return id == c.id || c.advertised.Load() != nil && c.port.UsesCurrentSecret(id)
+}
+
+// AdoptsSecret reports whether this node has a secret, and still admits members without it.
+func (c *Cluster) AdoptsSecret() bool { return c.gate.Adopting() }
+
+// RequireSecret ends the adoption of a secret. A member without it is locked out from then on.
+func (c *Cluster) RequireSecret() {
+	c.gate.RequireSecret()
+	c.log.Info("all members use the cluster secret, and it is required from now on")
+}

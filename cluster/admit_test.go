@@ -1,0 +1,362 @@
+package cluster
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"net"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"warren/cluster/admission"
+	"warren/cluster/clustertest"
+	"warren/cluster/identity"
+	"warren/cluster/member"
+	"warren/cluster/port"
+	"warren/test/sim/network"
+)
+
+// lan is a network of machines that have addresses other than loopback.
+type lan struct {
+	t *testing.T
+	*network.Network
+}
+
+func newLAN(t *testing.T) lan {
+	t.Parallel() // these tests wait most of their time
+	return lan{t, network.New(1)}
+}
+
+func portAt(machine int) string { return net.JoinHostPort(network.Address(machine).String(), "25672") }
+
+// config is that of a fresh node on a machine, with other machines in its join list.
+func (l lan) config(machine int, join ...int) Config {
+	cfg := l.moved(loopback(l.t), machine)
+	for _, other := range join {
+		cfg.Join = append(cfg.Join, portAt(other))
+	}
+	return cfg
+}
+
+func (l lan) moved(cfg Config, machine int) Config {
+	cfg.Listen, cfg.Network = portAt(machine), l.Host(machine)
+	return cfg
+}
+
+// start starts a node that lets in every node that its port admits.
+func (l lan) start(cfg Config) (*node, *clustertest.Logged) {
+	log := new(clustertest.Logged)
+	return startWith(l.t, cfg, slog.New(slog.NewTextHandler(log, nil)), func(c *Cluster) {
+		c.OnJoin(func(context.Context, member.Joiner) error { return nil })
+	}), log
+}
+
+// grown returns nodes on machines 1 to n that have exchanged passes. The first has no join list, and the others name only the first.
+func (l lan) grown(n int, access Access) (nodes []*node) {
+	for machine := 1; machine <= n; machine++ {
+		cfg := l.config(machine)
+		if cfg.Access = access; machine > 1 {
+			cfg.Join = []string{portAt(1)}
+			nodes[0].gate.Allow(network.Address(machine))
+		}
+		next, _ := l.start(cfg)
+		next.formed(l.t)
+		nodes = append(nodes, next)
+	}
+	l.settle(nodes)
+	return nodes
+}
+
+// settle waits until all nodes are connected, and know each other on disk and by gossip.
+func (l lan) settle(nodes []*node) {
+	l.t.Helper()
+	meshed(l.t, nodes)
+	clustertest.Eventually(l.t, "all nodes know each other", func() bool {
+		for _, a := range nodes {
+			for _, b := range nodes {
+				m, _ := a.gossip.Member(b.id)
+				if a != b && (!m.Alive || a.identity.Get().Members[b.id] != b.Advertised() || a.gate.AllowsPlain() && a.gate.Pass(b.id) == nil) {
+					return false
+				}
+			}
+		}
+		return true
+	})
+}
+
+// restart stops a node and starts it with a changed configuration.
+func (l lan) restart(n *node, change func(*Config)) *node {
+	n.stop(l.t)
+	cfg := n.cfg
+	change(&cfg)
+	next, _ := l.start(cfg)
+	return next
+}
+
+// refused waits until a new node logs a refusal, and checks that it has learned nothing.
+func (l lan) refused(cfg Config, why string) *node {
+	l.t.Helper()
+	n, log := l.start(cfg)
+	clustertest.Eventually(l.t, "the node logs: "+why, func() bool { return log.Has(why) })
+	if len(n.Members()) != 1 || len(n.Peers()) > 0 {
+		l.t.Errorf("a refused node sees %v", n.Members())
+	}
+	return n
+}
+
+func withoutAdmissionFile(t *testing.T) func(*Config) {
+	return func(cfg *Config) {
+		if err := os.Remove(filepath.Join(cfg.DataDir, admission.FileName)); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestAStrangerJoinsOnlyWithAPermission(t *testing.T) {
+	l := newLAN(t)
+	nodes := l.grown(2, Access{})
+	stranger := l.refused(l.config(9, 1), "the same cluster.secret, or run `warren ctl allow_join 192.0.2.9`")
+	if len(nodes[0].Members()) != 2 {
+		t.Errorf("a member sees %v", nodes[0].Members())
+	}
+	if err := nodes[1].AllowJoin(t.Context(), []netip.Addr{network.Address(9)}); err != nil { // not the node that it asks
+		t.Fatal(err)
+	}
+	l.settle(append(nodes, stranger))
+}
+
+func TestTheJoinListOrAdmitAnyHostAdmitsANode(t *testing.T) {
+	for name, change := range map[string]func(*Config){
+		"join list": func(c *Config) { c.Join = []string{portAt(2)} },
+		"any host":  func(c *Config) { c.AdmitAnyHost = true },
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := newLAN(t)
+			first := l.restart(l.grown(1, Access{})[0], change)
+			second, _ := l.start(l.config(2, 1))
+			l.settle([]*node{first, second})
+		})
+	}
+}
+
+func TestANewNodeAtTheAddressOfAMemberIsAStranger(t *testing.T) {
+	l := newLAN(t)
+	nodes := l.grown(2, Access{})
+	first := l.restart(nodes[0], func(*Config) {}) // the permission ends
+	l.settle([]*node{first, nodes[1]})
+	nodes[1].stop(t)
+	stranger := l.refused(l.config(2, 1), "allow_join 192.0.2.2")
+	visits := stranger.port.Refused.Load() + stranger.port.Accepted.Load()
+	clustertest.Eventually(t, "the member visits the address", func() bool {
+		return stranger.port.Accepted.Load() > visits+1 || len(first.Members()) > 2
+	})
+	if len(first.Members()) > 2 {
+		t.Errorf("the member sees %v", first.Members())
+	}
+}
+
+func TestMembersAreAdmittedAtNewAddresses(t *testing.T) {
+	l := newLAN(t)
+	nodes := l.grown(3, Access{})
+	for _, n := range nodes {
+		n.stop(t)
+	}
+	for i, machine := range []int{1, 12, 13} {
+		nodes[i], _ = l.start(l.moved(nodes[i].cfg, machine))
+	}
+	l.settle(nodes)
+}
+
+// An older build has no pass, and neither has a data directory that it leaves.
+func TestMembersOfAnOlderBuildAreAdmittedAtNewAddresses(t *testing.T) {
+	l := newLAN(t)
+	nodes := l.grown(2, Access{})
+	for _, n := range nodes {
+		n.stop(t)
+		withoutAdmissionFile(t)(&n.cfg)
+	}
+	for i, machine := range []int{1, 12} {
+		nodes[i], _ = l.start(l.moved(nodes[i].cfg, machine))
+	}
+	l.settle(nodes)
+}
+
+func TestAMemberThatLostItsPassesIsAdmittedAtItsAddress(t *testing.T) {
+	l := newLAN(t)
+	nodes := l.grown(2, Access{})
+	nodes[1].stop(t)
+	nodes[0] = l.restart(nodes[0], func(*Config) {})
+	nodes[1] = l.restart(nodes[1], withoutAdmissionFile(t))
+	l.settle(nodes)
+	clustertest.Eventually(t, "the new pass replaces the old one", func() bool {
+		return slices.Equal(nodes[0].gate.Pass(nodes[1].id), nodes[1].gate.Pass(nodes[1].id))
+	})
+}
+
+func TestTheIDsOfAMemberDoNotAdmitAnotherHost(t *testing.T) {
+	l := newLAN(t)
+	nodes := l.grown(2, Access{})
+	nodes[1].stop(t)
+	cfg := l.config(9, 1)
+	ids, err := os.ReadFile(filepath.Join(nodes[1].cfg.DataDir, identity.FileName))
+	if err := errors.Join(err, os.WriteFile(filepath.Join(cfg.DataDir, identity.FileName), ids, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	l.refused(cfg, "allow_join 192.0.2.9")
+}
+
+func TestARefusalShowsNoID(t *testing.T) {
+	l := newLAN(t)
+	n := l.grown(1, Access{})[0]
+	hello := port.Hello{Role: port.RoleCall, ID: clustertest.NodeA}
+	other := port.Hello{Role: port.RoleLane, ID: clustertest.NodeA, ClusterID: clustertest.NodeB}
+	for _, sent := range [][]byte{hello.Append(nil), other.Append(nil), []byte("WRN1\x07\x01"), []byte("WRN1\x01\x77"), []byte("\x16\x03\x01\x00\x00\x00")} {
+		c, err := l.Host(9).Dial(t.Context(), portAt(1))
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.Write(sent)
+		got, _ := io.ReadAll(c)
+		c.Close()
+		if len(got) == 0 || bytes.Contains(got, []byte(n.id)) || bytes.Contains(got, []byte(n.formed(t).ClusterID)) {
+			t.Errorf("the response to %q is %q", sent, got)
+		}
+	}
+}
+
+func TestOnlyKnownHostsMaySendPlainGossip(t *testing.T) {
+	l := newLAN(t)
+	plain := l.restart(l.grown(2, Access{})[0], func(*Config) {})
+	from := func(host netip.Addr) net.Addr { return net.UDPAddrFromAddrPort(netip.AddrPortFrom(host, 1)) }
+	clustertest.Eventually(t, "a member may", func() bool { return plain.port.AcceptsPlainPacket(from(network.Address(2))) })
+	if plain.port.AcceptsPlainPacket(from(network.Address(9))) {
+		t.Error("a stranger may")
+	}
+	cfg := l.config(3)
+	cfg.Secret = clustertest.SecretA
+	if secret, _ := l.start(cfg); secret.port.AcceptsPlainPacket(from(network.Loopback(1))) {
+		t.Error("loopback may, although the node has a secret")
+	}
+}
+
+func TestARemovedNodeIsToldSo(t *testing.T) {
+	l := newLAN(t)
+	nodes := l.grown(2, Access{})
+	nodes[1].stop(t)
+	nodes[0] = l.restart(nodes[0], func(*Config) {})
+	nodes[0].Forget(nodes[1].id)
+	removed, _ := l.start(nodes[1].cfg)
+	clustertest.Eventually(t, "the node hears of its removal", func() bool {
+		select {
+		case <-removed.Expelled():
+			return true
+		default:
+			return false
+		}
+	})
+}
+
+// roll gives each node in turn another Access, and waits each time until all are connected again.
+func (l lan) roll(nodes []*node, access Access, before func(*Config)) {
+	l.t.Helper()
+	for i := range nodes {
+		nodes[i] = l.restart(nodes[i], func(c *Config) {
+			before(c)
+			c.Access = access
+		})
+		l.settle(nodes)
+	}
+}
+
+func TestAClusterTakesUpASecretNodeByNode(t *testing.T) {
+	for name, c := range map[string]struct {
+		access Access
+		before func(*testing.T) func(*Config)
+	}{
+		"a secret":                  {Access{Secret: clustertest.SecretA}, func(*testing.T) func(*Config) { return func(*Config) {} }},
+		"a cookie, with an upgrade": {Access{Secret: []byte("short"), SecretIsCookie: true}, withoutAdmissionFile},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := newLAN(t)
+			nodes := l.grown(3, Access{})
+			nodes[0] = l.restart(nodes[0], func(cfg *Config) { c.before(t)(cfg); cfg.Access, cfg.AdmitAnyHost = c.access, true })
+			l.settle(nodes)
+			if nodes[0].UsesSecret(nodes[1].id) {
+				t.Fatal("a member without the secret counts as one with it")
+			}
+			l.refused(l.config(9, 1), "the peer expects a cluster secret")
+			l.roll(nodes, c.access, c.before(t))
+			nodes[0].RequireSecret()
+			nodes[0] = l.restart(nodes[0], func(*Config) {})
+			nodes[1].stop(t)
+			nodes[2].stop(t)
+			without := nodes[1].cfg
+			without.Access = Access{}
+			l.refused(without, "the peer expects a cluster secret")
+		})
+	}
+}
+
+func TestASecretOfAnOlderBuildIsRequiredAtOnce(t *testing.T) {
+	l := newLAN(t)
+	n := l.restart(l.grown(2, Access{Secret: clustertest.SecretA})[0], withoutAdmissionFile(t))
+	if n.gate.AllowsPlain() {
+		t.Error("an upgrade admits nodes without the secret")
+	}
+}
+
+func TestANewClusterRequiresItsCookieAtOnce(t *testing.T) {
+	l := newLAN(t)
+	l.grown(1, Access{Secret: []byte("short"), SecretIsCookie: true, AdmitAnyHost: true})
+	l.refused(l.config(9, 1), "the peer expects a cluster secret")
+}
+
+func TestAClusterRotatesItsSecretNodeByNode(t *testing.T) {
+	l := newLAN(t)
+	nodes := l.grown(3, Access{Secret: clustertest.SecretA})
+	l.roll(nodes, Access{Secret: clustertest.SecretB, PreviousSecret: clustertest.SecretA}, func(*Config) {})
+	if !nodes[0].UsesSecret(nodes[1].id) || !nodes[0].UsesSecret(nodes[2].id) {
+		t.Error("nodes that have both secrets use the previous one")
+	}
+	l.roll(nodes, Access{Secret: clustertest.SecretB}, func(*Config) {})
+	cfg := l.config(9, 1)
+	cfg.Secret = clustertest.SecretA
+	l.refused(cfg, "cluster secret does not fit")
+}
+
+func TestANewNodeWithASecretJoinsAClusterWithoutIfItIsToldTo(t *testing.T) {
+	l := newLAN(t)
+	first := l.grown(1, Access{AdmitAnyHost: true})[0]
+	cfg := l.config(2, 1)
+	cfg.Access = Access{Secret: clustertest.SecretA, PreviouslyNone: true}
+	second, _ := l.start(cfg)
+	l.settle([]*node{first, second})
+}
+
+func TestAccessWarnings(t *testing.T) {
+	for _, c := range []struct {
+		access Access
+		listen string
+		want   string
+	}{
+		{Access{}, ":25672", "has no secret"},
+		{Access{}, "host:25672", "has no secret"},
+		{Access{AdmitAnyHost: true}, "[::]:25672", "admits any host"},
+		{Access{}, "127.0.0.1:25672", ""},
+		{Access{Secret: clustertest.SecretA}, ":25672", ""},
+		{Access{Secret: []byte("short"), SecretIsCookie: true}, ":25672", "can be guessed"},
+		{Access{Secret: clustertest.SecretA, PreviousSecret: clustertest.SecretB}, ":25672", "previous secret"},
+		{Access{Secret: clustertest.SecretA, PreviouslyNone: true}, ":25672", "without a secret"},
+	} {
+		got := strings.Join(c.access.Warnings(c.listen), "\n")
+		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
+			t.Errorf("%+v at %s: got %q, want %q", c.access, c.listen, got, c.want)
+		}
+	}
+}

@@ -1,0 +1,128 @@
+package port
+
+import (
+	"context"
+	"crypto/hmac"
+	"crypto/sha256"
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+
+	"warren/cluster/identity"
+)
+
+// Peer is the other end of a connection. Without a secret, only Host is more than a claim.
+type Peer struct {
+	ID, ClusterID string
+	Host          netip.Addr
+}
+
+// Verdict is a Gate's decision about a peer.
+type Verdict uint8
+
+// The verdicts.
+const (
+	Refuse        Verdict = iota
+	Admit                 // the hello is checked like any other
+	Challenge             // admit the peer if it has this node's pass
+	Expelled              // refuse the peer, and tell it that it was removed from the cluster
+	RequireSecret         // refuse the peer, and tell it that it needs the secret
+)
+
+// Gate decides about peers that use no cluster secret.
+type Gate interface {
+	// AllowsPlain reports whether any peer may do without a secret.
+	AllowsPlain() bool
+	// Judge decides about a peer that has sent a hello without a secret.
+	Judge(ctx context.Context, peer Peer) Verdict
+	// KnowsHost reports whether a host may send packets without a secret. It does not block.
+	KnowsHost(host netip.Addr) bool
+	// Pass returns the key with which members prove their membership to a node, or nil.
+	Pass(id string) []byte
+	// Met is called after each successful handshake.
+	Met(peer Peer)
+	// Expel is called when a peer says that this node was removed from the cluster.
+	Expel()
+}
+
+// undisclosed takes the place of an id in the response to a peer that is not admitted.
+const undisclosed = "(undisclosed)"
+
+// screen refuses a peer without a secret unless the gate admits it.
+func (p *Port) screen(ctx context.Context, c net.Conn, peer Peer) error {
+	self := p.id.Get()
+	verdict := p.gate.Judge(ctx, peer)
+	if verdict == Admit || verdict == Challenge && p.challenge(c, peer.ID) {
+		return nil
+	}
+	w := Welcome{status: helloStranger, ID: encodeHost(peer.Host)}
+	switch {
+	case verdict == Expelled:
+		turnAway(c, Welcome{status: helloExpelled, ID: undisclosed})
+		return fmt.Errorf("node %s was removed from the cluster", peer.ID)
+	case verdict == RequireSecret:
+		turnAway(c, Welcome{status: helloWantsSecret, ID: undisclosed})
+		return ErrNoSecret
+	case peer.ClusterID != "" && self.ClusterID != "" && peer.ClusterID != self.ClusterID:
+		w = Welcome{status: helloOtherCluster, ID: undisclosed, ClusterID: undisclosed} // no permission would help
+	}
+	turnAway(c, w)
+	return notAdmitted(peer.Host)
+}
+
+// challenge reports whether a peer has this node's pass.
+func (p *Port) challenge(c net.Conn, peer string) bool {
+	self, nonce := p.id.Get().ID, identity.NewID()
+	if _, err := c.Write(Welcome{status: helloChallenge, ID: self, ClusterID: nonce}.append(nil)); err != nil {
+		return false
+	}
+	got := make([]byte, sha256.Size)
+	if _, err := io.ReadFull(c, got); err != nil {
+		return false
+	}
+	pass := p.gate.Pass(self)
+	return len(pass) > 0 && hmac.Equal(got, proof(pass, nonce, peer))
+}
+
+// prove responds to a challenge, and reads the verdict. A node without the pass sends a wrong proof, to get the refusal.
+func (p *Port) prove(c net.Conn, challenge Welcome) (Welcome, error) {
+	if _, err := c.Write(proof(p.gate.Pass(challenge.ID), challenge.ClusterID, p.id.Get().ID)); err != nil {
+		return Welcome{}, fmt.Errorf("prove membership: %w", err)
+	}
+	return readWelcome(c)
+}
+
+func proof(pass []byte, nonce, prover string) []byte {
+	mac := hmac.New(sha256.New, pass)
+	mac.Write(identity.AppendID(identity.AppendID(nil, nonce), prover))
+	return mac.Sum(nil)
+}
+
+// AcceptsPlainPacket reports whether a packet without a secret is accepted from an address.
+func (p *Port) AcceptsPlainPacket(from net.Addr) bool {
+	return p.gate.AllowsPlain() && p.gate.KnowsHost(hostOf(from))
+}
+
+// notAdmitted is the refusal of a host, with both remedies.
+func notAdmitted(host netip.Addr) error {
+	return fmt.Errorf("%w: give all nodes the same cluster.secret, or run `warren ctl allow_join %s` on a member", ErrNotAdmitted, host)
+}
+
+// hostOf returns the host of an address, without a zone; the zero value if it has none.
+func hostOf(a net.Addr) netip.Addr {
+	at, _ := netip.ParseAddrPort(a.String())
+	return at.Addr().Unmap().WithZone("")
+}
+
+// encodeHost puts a host into the 16 bytes of an id field.
+func encodeHost(host netip.Addr) string {
+	b := host.As16()
+	return string(b[:])
+}
+
+func decodeHost(field string) netip.Addr {
+	var b [16]byte
+	copy(b[:], field) // identity.ReadID has cut trailing zeros
+	return netip.AddrFrom16(b).Unmap()
+}

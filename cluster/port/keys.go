@@ -1,0 +1,139 @@
+package port
+
+import (
+	"crypto/aes"
+	"crypto/cipher"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"sync"
+)
+
+// secretKey is everything that is derived from one secret. Nil stands for no secret.
+type secretKey struct {
+	gossip cipher.AEAD // puts a random nonce in front of each ciphertext
+	name   string      // the server name in TLS, by which a node with two keys chooses its certificate
+	creds  *credentials
+}
+
+func newKey(secret []byte, id string) (*secretKey, error) {
+	creds, err := newCredentials(secret, id)
+	if err != nil {
+		return nil, err
+	}
+	name, nameErr := derive(secret, "server name")
+	gossip, gossipErr := derive(secret, "gossip key")
+	block, blockErr := aes.NewCipher(gossip)
+	if err := errors.Join(nameErr, gossipErr, blockErr); err != nil {
+		return nil, fmt.Errorf("derive keys: %w", err)
+	}
+	aead, err := cipher.NewGCMWithRandomNonce(block)
+	if err != nil {
+		return nil, fmt.Errorf("derive keys: %w", err)
+	}
+	return &secretKey{gossip: aead, name: hex.EncodeToString(name[:8]) + ".warren", creds: creds}, nil
+}
+
+// keyring has the keys of a node, and remembers which one each peer uses.
+type keyring struct {
+	all []*secretKey // the current one first
+
+	mu    sync.Mutex
+	peers map[string]*secretKey // by node id, as of the last handshake
+}
+
+func newKeyring(secrets [][]byte, id string) (*keyring, error) {
+	r := &keyring{peers: map[string]*secretKey{}}
+	for _, secret := range secrets {
+		if len(secret) == 0 {
+			continue
+		}
+		key, err := newKey(secret, id)
+		if err != nil {
+			return nil, err
+		}
+		r.all = append(r.all, key)
+	}
+	return r, nil
+}
+
+// named returns the key that a TLS client asks for. Older builds send no name, and get the oldest key. So does
+// a client with an unknown secret, which then rejects the certificate.
+func (r *keyring) named(name string) *secretKey {
+	for _, key := range r.all {
+		if key.name == name {
+			return key
+		}
+	}
+	return r.all[len(r.all)-1]
+}
+
+func (r *keyring) note(id string, key *secretKey) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if len(r.peers) >= runsMax {
+		clear(r.peers)
+	}
+	r.peers[id] = key
+}
+
+func (r *keyring) noted(id string) (*secretKey, bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	key, ok := r.peers[id]
+	return key, ok
+}
+
+// usableKeys returns the keys to try with a peer, in order. There is at least one.
+func (p *Port) usableKeys() []*secretKey {
+	if len(p.keys.all) == 0 || p.gate.AllowsPlain() {
+		return append(slices.Clone(p.keys.all), nil)
+	}
+	return p.keys.all
+}
+
+// keyFor returns the key that a peer used last, or else the current one.
+func (p *Port) keyFor(id string) *secretKey {
+	usable := p.usableKeys()
+	if key, ok := p.keys.noted(id); ok && slices.Contains(usable, key) {
+		return key
+	}
+	return usable[0]
+}
+
+// UsesCurrentSecret reports whether the last handshake with a peer used the current secret.
+func (p *Port) UsesCurrentSecret(id string) bool {
+	key, ok := p.keys.noted(id)
+	return ok && key != nil && key == p.keys.all[0]
+}
+
+// GossipKeys returns the keys of this node's secrets for gossip.
+func (p *Port) GossipKeys() (all []cipher.AEAD) {
+	for _, key := range p.keys.all {
+		all = append(all, key.gossip)
+	}
+	return all
+}
+
+// GossipKeyFor returns the key for gossip packets to a node; nil if they are not encrypted.
+func (p *Port) GossipKeyFor(id string) cipher.AEAD {
+	if key := p.keyFor(id); key != nil {
+		return key.gossip
+	}
+	return nil
+}
+
+// GossipKeyOf returns the key for gossip on a connection of the port; nil if it has no secret.
+func (p *Port) GossipKeyOf(c net.Conn) cipher.AEAD {
+	if k, ok := c.(*keptConn); ok && k.key != nil {
+		return k.key.gossip
+	}
+	return nil
+}
+
+// otherKeyMayFit reports whether a handshake failed because the two nodes used different secrets.
+func otherKeyMayFit(err error) bool {
+	return errors.Is(err, ErrOtherSecret) || errors.Is(err, errWantsSecret) || errors.Is(err, ErrNoSecret)
+}

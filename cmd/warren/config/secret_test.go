@@ -1,0 +1,70 @@
+package config
+
+import (
+	"os"
+	"path/filepath"
+	"reflect"
+	"strings"
+	"testing"
+
+	"warren/node"
+)
+
+func TestTheSecretComesFromItsKeysOrFromTheCookie(t *testing.T) {
+	const long = "0123456789abcdef"
+	file := filepath.Join(t.TempDir(), "secret")
+	if err := os.WriteFile(file, []byte("in a file\r\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	cookie := func(v string) node.Access { return node.Access{Secret: []byte(v), SecretIsCookie: true} }
+	for _, c := range []struct {
+		text string
+		env  map[string]string
+		want node.Access
+	}{
+		{"", nil, node.Access{}},
+		{"cluster.admit_any_host = true", nil, node.Access{AdmitAnyHost: true}},
+		{"", map[string]string{"RABBITMQ_ERLANG_COOKIE": "short"}, cookie("short")},
+		{"", map[string]string{"RABBITMQ_ERL_COOKIE": "bitnami"}, cookie("bitnami")},
+		{"", map[string]string{"RABBITMQ_ERLANG_COOKIE_FILE": file}, cookie("in a file")},
+		{"", map[string]string{"RABBITMQ_ERLANG_COOKIE": "a", "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": "+S 2 -setcookie 'b'"}, cookie("b")},
+		{"cluster.secret = " + long, map[string]string{"RABBITMQ_ERLANG_COOKIE": "short"}, node.Access{Secret: []byte(long)}},
+		{"cluster.previous_secret = none", map[string]string{"WARREN_SECRET": long}, node.Access{Secret: []byte(long), PreviouslyNone: true}},
+		{"cluster.previous_secret_file = " + file, map[string]string{"WARREN_SECRET": long}, node.Access{Secret: []byte(long), PreviousSecret: []byte("in a file")}},
+	} {
+		cfg, err := loadText(t, c.text, c.env)
+		if err != nil || !reflect.DeepEqual(cfg.Access, c.want) {
+			t.Errorf("%q with %v: got %+v, %v", c.text, c.env, cfg.Access, err)
+		}
+	}
+}
+
+func TestSecretsThatCannotWorkAreRefused(t *testing.T) {
+	for _, c := range []struct {
+		text string
+		env  map[string]string
+		want string
+	}{
+		{"cluster.secret = short", map[string]string{"RABBITMQ_ERLANG_COOKIE": "short"}, "the least is 16"},
+		{"cluster.previous_secret = none", nil, "needs cluster.secret"},
+		{"cluster.previous_secret = same", map[string]string{"RABBITMQ_ERLANG_COOKIE": "same"}, "is the same"},
+		{"", map[string]string{"RABBITMQ_ERLANG_COOKIE_FILE": filepath.Join(t.TempDir(), "missing")}, "RABBITMQ_ERLANG_COOKIE_FILE"},
+	} {
+		if _, err := loadText(t, c.text, c.env); err == nil || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%q with %v: got %v, want %q", c.text, c.env, err, c.want)
+		}
+	}
+}
+
+func TestCheckWarnsOfAClusterPortWithoutASecret(t *testing.T) {
+	for text, warns := range map[string]bool{"": true, "cluster.listen = 127.0.0.1:25672": false, "cluster.secret = 0123456789abcdef": false} {
+		cfg, err := loadText(t, text, nil)
+		var out strings.Builder
+		if err == nil {
+			err = Print(&out, &cfg)
+		}
+		if err != nil || strings.Contains(out.String(), "# warning: the cluster port") != warns {
+			t.Errorf("%q: %v\n%s", text, err, &out)
+		}
+	}
+}

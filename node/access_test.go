@@ -1,0 +1,81 @@
+package node
+
+import (
+	"strings"
+	"testing"
+)
+
+func statusWarnings(t *testing.T, n *running) string {
+	t.Helper()
+	s, err := n.Status(t.Context(), 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return strings.Join(s.Warnings, "\n")
+}
+
+// withSecret restarts a node with a secret, at its cluster address.
+func withSecret(t *testing.T, n *running) *running {
+	cfg := n.cfg
+	cfg.ClusterListen, cfg.Secret = n.address(), []byte("0123456789abcdef")
+	n.stop()
+	return start(t, cfg)
+}
+
+func TestASecretIsRequiredOnlyWhenAllMembersUseIt(t *testing.T) {
+	t.Parallel() // it waits most of its time
+	one := start(t, alone(t, "one")).awaitReady()
+	two := start(t, joining(t, "two", one)).awaitReady()
+	await(t, "two voters", func() bool { return len(voters(t, []*running{one, two}, 0)) == 2 })
+
+	one = withSecret(t, one).awaitReady()
+	if err := one.settleSecret(t.Context()); err != nil || !one.cluster.AdoptsSecret() {
+		t.Fatalf("the secret is required before the other member has it: %v", err)
+	}
+	if got := statusWarnings(t, one); !strings.Contains(got, "has not seen its cluster secret on two") {
+		t.Errorf("the status warns: %q", got)
+	}
+
+	two = withSecret(t, two).awaitReady()
+	await(t, "the secret is required", func() bool { return !one.cluster.AdoptsSecret() && !two.cluster.AdoptsSecret() })
+	if got := statusWarnings(t, one); got != "" {
+		t.Errorf("the status warns: %q", got)
+	}
+}
+
+// A node that starts without a majority has not applied its log, so its view lacks the other member.
+func TestOldMetadataDoNotMakeASecretRequired(t *testing.T) {
+	t.Parallel() // it waits most of its time
+	one := start(t, alone(t, "one")).awaitReady()
+	two := start(t, joining(t, "two", one)).awaitReady()
+	await(t, "two voters", func() bool { return len(voters(t, []*running{one, two}, 0)) == 2 })
+	two.stop()
+	one = withSecret(t, one)
+	await(t, "the replica of the metadata", func() bool { return one.groups.Get(0) != nil })
+	_ = one.settleSecret(t.Context()) // it fails, or finds the other member
+	if !one.cluster.AdoptsSecret() {
+		t.Error("the secret is required, and the other member is locked out")
+	}
+}
+
+func TestTheStatusWarnsOfAClusterPortWithoutASecret(t *testing.T) {
+	n := startWith(t, alone(t, "one"), func(n *Node) { n.cfg.ClusterListen = ":25672" }).awaitReady() // the port itself stays on loopback
+	if got := statusWarnings(t, n); !strings.Contains(got, "the cluster port :25672 has no secret") {
+		t.Errorf("the status warns: %q", got)
+	}
+	if got := n.OwnFigures().Warnings; len(got) != 1 {
+		t.Errorf("the figures warn: %q", got)
+	}
+}
+
+func TestAllowJoinRefusesWhatIsNoHost(t *testing.T) {
+	n := start(t, alone(t, "one")).awaitReady()
+	for _, host := range []string{"", "10.0.0.7:25672", "10.0.0.0/8"} {
+		if err := n.AllowJoin(t.Context(), host); err == nil {
+			t.Errorf("%q is allowed", host)
+		}
+	}
+	if err := n.AllowJoin(t.Context(), "192.0.2.7"); err != nil {
+		t.Error(err)
+	}
+}
