@@ -6,12 +6,14 @@ import (
 	"log/slog"
 	"maps"
 	"net/url"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"warren/auth/ldap"
 	"warren/auth/oauth"
+	"warren/internal/safetext"
 	"warren/management/api"
 	"warren/node/certificate"
 )
@@ -36,8 +38,20 @@ func (n *Node) Environment() []api.Setting {
 
 // Environment shows a Config without its secrets.
 func (c *Config) Environment() []api.Setting {
-	return c.settings(func(string) string { return masked })
+	all := c.settings(func(string) string { return masked })
+	for i := range all {
+		s := &all[i]
+		if _, name, ok := strings.Cut(s.Key, "_params."); ok && safetext.IsSecretParameter(name) {
+			s.Value = masked
+		} else if strings.Contains(s.Value, "://") || urlKey.MatchString(s.Key) {
+			s.Value = safetext.URL(s.Value)
+		}
+	}
+	return all
 }
+
+// urlKey matches the keys whose values are URLs, even if their scheme is missing.
+var urlKey = regexp.MustCompile(`(_path|_uri|_url|_endpoint|issuer|proxy)$`)
 
 // settings shows a Config, with its secrets as hide has them.
 func (c *Config) settings(hide func(secret string) string) []api.Setting {
@@ -205,8 +219,8 @@ func (c *Config) loginEnvironment(hide func(string) string) (out []api.Setting) 
 		method := map[bool]string{false: "get", true: "post"}
 		say("auth_http.http_method", method[h.Post])
 		for _, p := range [][2]string{{"user_path", h.User}, {"vhost_path", h.VHost}, {"resource_path", h.Resource}, {"topic_path", h.Topic}} {
-			if u, err := url.Parse(p[1]); err == nil && p[1] != "" {
-				say("auth_http."+p[0], u.Redacted())
+			if p[1] != "" {
+				say("auth_http."+p[0], p[1])
 			}
 		}
 		say("auth_http.request_timeout", strconv.FormatInt(h.Timeout.Milliseconds(), 10))

@@ -16,6 +16,7 @@ var own = map[string][]string{
 	"internal/cow":      {},
 	"internal/textfile": {},
 	"internal/erlang":   {},
+	"internal/safetext": {},
 	"internal/recent":   {},
 	"internal/socket":   {},
 	"internal/tuning":   {},
@@ -23,7 +24,7 @@ var own = map[string][]string{
 	"amqp":              {"mq", "internal/buffer", "internal/socket", "amqp"},
 	"amqp/entrance":     {},
 	"amqp/wheel":        {},
-	"fsm":               {"mq", "amqp/wire", "internal/fields", "internal/cow", "fsm"},
+	"fsm":               {"internal/safetext", "mq", "amqp/wire", "internal/fields", "internal/cow", "fsm"},
 	"storage":           {"mq", "internal/tuning", "internal/buffer", "internal/crc32c", "internal/fields", "storage"},
 
 	"cluster":             {"internal/tuning", "internal/buffer", "internal/fields", "storage/raftlog", "storage/snapshot", "storage/vfs", "cluster"},
@@ -43,11 +44,11 @@ var own = map[string][]string{
 	"cluster/raftgroup":   {"internal/tuning", "internal/buffer", "internal/fields", "cluster/await", "cluster/clustertest", "cluster/transport", "cluster/wire", "storage/raftlog", "storage/snapshot", "storage/vfs"},
 
 	"management":                {"mq", "fsm", "management"},
-	"management/api":            {"mq", "amqp/wire", "fsm"},
-	"management/client":         {"internal/textfile", "management/api"},
+	"management/api":            {"internal/safetext", "mq", "amqp/wire", "fsm"},
+	"management/client":         {"internal/safetext", "internal/textfile", "management/api"},
 	"management/definitions":    {"mq", "amqp/wire", "fsm", "internal/textfile", "management/api", "management/managementtest"},
 	"management/backup":         {"mq", "fsm", "internal/fields", "management/api", "management/definitions", "management/managementtest"},
-	"management/command":        {"mq", "fsm", "internal/textfile", "management/api", "management/backup", "management/client", "management/definitions", "management/managementtest", "management/role"},
+	"management/command":        {"internal/safetext", "mq", "fsm", "internal/textfile", "management/api", "management/backup", "management/client", "management/definitions", "management/managementtest", "management/role"},
 	"management/role":           {"mq", "fsm"},
 	"management/resource":       {"mq", "amqp/wire", "fsm", "management"},
 	"management/managementtest": {"mq", "fsm", "management"},
@@ -74,10 +75,10 @@ var own = map[string][]string{
 	"broker/permit":      {"mq", "amqp/wire", "fsm", "broker/route", "broker/topology"},
 	"broker/regroup":     {"mq", "internal/fields", "fsm", "broker/peer"},
 	"broker/password":    {"fsm", "internal/recent"},
-	"auth":               {"mq", "internal/textfile", "internal/erlang", "internal/recent", "auth"},
-	"node":               {"mq", "internal/buffer", "internal/fields", "internal/tuning", "auth", "amqp", "fsm", "storage", "cluster", "management", "broker", "node"},
-	"cmd":                {"node", "auth", "management", "internal/textfile", "internal/erlang", "deploy", "cmd"}, // management: what `ctl` reads off a node
-	"node/audit":         {"mq", "management/api"},
+	"auth":               {"internal/safetext", "mq", "internal/textfile", "internal/erlang", "internal/recent", "auth"},
+	"node":               {"internal/safetext", "mq", "internal/buffer", "internal/fields", "internal/tuning", "auth", "amqp", "fsm", "storage", "cluster", "management", "broker", "node"},
+	"cmd":                {"internal/safetext", "node", "auth", "management", "internal/textfile", "internal/erlang", "deploy", "cmd"}, // management: what `ctl` reads off a node
+	"node/audit":         {"internal/safetext", "mq", "management/api"},
 	"node/certificate":   {"management", "internal/textfile"},
 	"node/groups":        {"mq", "fsm", "storage", "cluster", "broker"},
 	"node/listener":      {"management", "node/certificate"},
@@ -120,6 +121,7 @@ var others = map[string][]string{
 	"golang.org/x/net":                        {"management"},
 	"golang.org/x/sync":                       {"management"},
 	"golang.org/x/term":                       {"cmd"},
+	"golang.org/x/text":                       {"auth"},
 	"golang.org/x/tools":                      {"internal/tidy"},
 }
 

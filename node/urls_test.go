@@ -1,0 +1,25 @@
+package node
+
+import (
+	"fmt"
+	"net/url"
+	"strings"
+	"testing"
+
+	"warren/auth/oauth"
+)
+
+func TestNoPasswordOfAURLIsShown(t *testing.T) {
+	for _, address := range []string{"https://svc:hidden@host/a", "https://svc:hidden %/@host", "svc:hidden@host", "https://host/a?password=hidden"} {
+		cfg := alone(t, "urls")
+		cfg.AuthBackends = []AuthStep{{AuthHTTP, AuthHTTP}, {AuthOAuth, AuthOAuth}}
+		cfg.HTTPLogins.User = address
+		cfg.OAuth.Servers = []oauth.Server{{ID: "warren"}}
+		cfg.OAuth.Providers = []oauth.Provider{{
+			Issuer: address, KeysURI: address, TokenEndpoint: address, DiscoveryQuery: url.Values{"client_secret": {"hidden"}},
+		}}
+		if shown := fmt.Sprint(cfg.Environment(), cfg.Validate()); strings.Contains(shown, "hidden") || !strings.Contains(shown, "xxxxx") {
+			t.Errorf("%s is shown as %s", address, shown)
+		}
+	}
+}
