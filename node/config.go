@@ -177,8 +177,12 @@ type Config struct {
 	// its queue says; 0 for ever. Default: 0.
 	ConsumerTimeoutMs uint64
 	// LoadDefinitions is a file, or a folder of them, whose definitions are imported
-	// when the node serves. Default: none.
+	// before the node lets clients in. Default: none.
 	LoadDefinitions string
+	// KeepDefaultUser gives a new cluster DefaultUser although it loads definitions. Default: false.
+	KeepDefaultUser bool
+	// SkipUnchangedDefinitions skips the import if the cluster has last loaded the same files. Default: false.
+	SkipUnchangedDefinitions bool
 	// Unused are keys of a configuration file that have no meaning here. The log
 	// tells of them.
 	Unused []string

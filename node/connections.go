@@ -60,6 +60,9 @@ func (n *Node) onRefusals(_ context.Context, _ string, req []byte) ([]byte, erro
 
 // Login checks an operator's name and password.
 func (n *Node) Login(ctx context.Context, c mq.Credentials) (mq.User, error) {
+	if err := n.awaitsDefinitions(); err != nil {
+		return mq.User{}, err
+	}
 	return n.logins.Login(ctx, c)
 }
 
@@ -86,7 +89,7 @@ func (n *Node) LoginByCertificate(ctx context.Context, shown *x509.Certificate, 
 	if c.User, err = now.Certificates.Of(shown); err != nil {
 		return mq.User{}, mq.Errorf(mq.AccessRefused, "%s", err)
 	}
-	return n.logins.Login(ctx, c)
+	return n.Login(ctx, c)
 }
 
 // ReloadCertificates takes new files for TLS now.

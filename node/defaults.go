@@ -184,24 +184,38 @@ func (n *Node) found(ctx context.Context) error {
 // that there has been: who founds the cluster, and who joins it, may be older.
 func (n *Node) firstMetadata() ([]meta.Op, error) {
 	c := n.now.Load()
-	first := meta.ClusterInit{
-		ClusterID: n.groups.ClusterID(), Groups: n.groups.Layout(c.GroupCount()),
-		DefaultUser: c.DefaultUser, DefaultVHost: c.DefaultVHost,
-	}
-	password, err := c.Passwords.New(c.DefaultPass)
-	if err != nil {
-		n.slog.Warn("the first user has no password: give it one with 'warren ctl change_password'", "user", c.DefaultUser, "why", err)
-	}
+	first := meta.ClusterInit{ClusterID: n.groups.ClusterID(), Groups: n.groups.Layout(c.GroupCount()), DefaultVHost: c.DefaultVHost}
 	defaults, err := c.NewVHosts.defaults(&c.Passwords)
 	if err != nil {
 		return nil, err
 	}
-	more, err := defaults.Of(c.DefaultVHost, func(user string) bool { return user == c.DefaultUser })
+	more, err := defaults.Of(c.DefaultVHost, func(user string) bool { return c.makesDefaultUser() && user == c.DefaultUser })
 	if err != nil {
 		return nil, err
 	}
 	if kind := c.NewVHosts.QueueType; kind != "" {
 		more = append(more, meta.VHostPut{Name: c.DefaultVHost, DefaultQueueType: kind})
+	}
+	if c.makesDefaultUser() {
+		more = append(more, n.defaultUser(c, &first)...)
+	} else {
+		// ClusterInit always makes a user. It is deleted in the same entry, so that no crash can leave it
+		// behind. Its name is empty, which no other user's can be: a duplicate of the entry deletes nothing.
+		more = append(more, meta.UserDelete{Name: first.DefaultUser})
+	}
+	for _, op := range more {
+		err = cmp.Or(err, n.broker.Operator().CheckChange(op))
+	}
+	return append([]meta.Op{first}, more...), err
+}
+
+// defaultUser puts the default user into the founding operation, and returns the operations that
+// complete the user.
+func (n *Node) defaultUser(c *Config, first *meta.ClusterInit) (more []meta.Op) {
+	first.DefaultUser = c.DefaultUser
+	password, err := c.Passwords.New(c.DefaultPass)
+	if err != nil {
+		n.slog.Warn("the first user has no password: give it one with 'warren ctl change_password'", "user", c.DefaultUser, "why", err)
 	}
 	switch password.Algorithm {
 	case "", meta.HashSHA256:
@@ -210,10 +224,6 @@ func (n *Node) firstMetadata() ([]meta.Op, error) {
 		more = append(more, meta.UserPassword{Name: c.DefaultUser, PasswordHash: password.Hash, Algorithm: password.Algorithm})
 	}
 	may := c.DefaultPermissions
-	more = append(more, meta.UserTags{Name: c.DefaultUser, Tags: c.DefaultUserTags},
+	return append(more, meta.UserTags{Name: c.DefaultUser, Tags: c.DefaultUserTags},
 		meta.PermissionSet{User: c.DefaultUser, VHost: c.DefaultVHost, Configure: may.Configure, Write: may.Write, Read: may.Read})
-	for _, op := range more {
-		err = cmp.Or(err, n.broker.Operator().CheckChange(op))
-	}
-	return append([]meta.Op{first}, more...), err
 }

@@ -1,22 +1,157 @@
 package node
 
 import (
+	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
+
+	"warren/fsm/meta"
+	"warren/node/preload"
 )
 
-func TestDefinitionsAreLoadedAtTheStart(t *testing.T) {
-	dir := t.TempDir()
-	for name, text := range map[string]string{
-		"1.json": `{"vhosts":[{"name":"v"}]}`, "2.json": `{"queues":[{"name":"q","vhost":"nowhere"}]}`, "3.json": `{"queues":[{"name":"q","vhost":"v"}]}`,
-	} {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+// shop needs a feature level for its look-around.
+const shop = `{"users":[{"name":"app","password":"app","tags":"administrator"}],"vhosts":[{"name":"shop"}],
+"permissions":[{"user":"app","vhost":"shop","configure":"^(?!amq)","write":".*","read":".*"}],
+"queues":[{"name":"orders","vhost":"shop"}],
+"bindings":[{"source":"amq.fanout","vhost":"shop","destination":"orders"}]}`
+
+// withDefinitions gives a configuration a directory of files.
+func withDefinitions(t *testing.T, cfg Config, files ...string) Config {
+	t.Helper()
+	cfg.LoadDefinitions = t.TempDir()
+	for i, text := range files {
+		if err := os.WriteFile(filepath.Join(cfg.LoadDefinitions, fmt.Sprintf("%d.json", i+1)), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	cfg := alone(t, "node1")
-	cfg.LoadDefinitions = dir
-	n := start(t, cfg)
-	await(t, "the queue, although the file before it has a fault", func() bool { return n.View().Queue("v", "q") != nil })
+	return cfg
+}
+
+func userNames(v *meta.View) (names []string) {
+	for u := range v.Users() {
+		names = append(names, u.Name)
+	}
+	slices.Sort(names)
+	return names
+}
+
+func TestFoundersLetClientsInAfterTheImport(t *testing.T) {
+	var nodes []*running
+	served := make(chan *meta.View, 3)
+	for _, cfg := range founders(t, "one", "two", "three") {
+		cfg = withDefinitions(t, cfg, shop, `{"queues":[{"name":"late","vhost":"shop"}]}`)
+		nodes = append(nodes, startWith(t, cfg, func(n *Node) { n.cfg.Served = func() { served <- n.View() } }))
+	}
+	for _, n := range nodes {
+		n.awaitReady()
+		v := <-served
+		if v.Queue("shop", "late") == nil || len(slices.Collect(v.EachBinding("shop"))) != 1 || !slices.Equal(userNames(v), []string{"app"}) {
+			t.Errorf("a node served with %d queues and the users %q", v.QueueCount(), userNames(v))
+		}
+	}
+}
+
+// The founding entry alone is what a crash before the import leaves.
+func TestTheFoundingEntryHasNoDefaultUserBesideDefinitions(t *testing.T) {
+	cfg := withDefinitions(t, alone(t, "one"), `{}`)
+	cfg.DefaultUser = "boss"
+	if got := userNames(start(t, cfg).awaitReady().View()); len(got) > 0 {
+		t.Errorf("users %q, want none", got)
+	}
+	cfg.DataDir, cfg.KeepDefaultUser = t.TempDir(), true
+	if got := userNames(start(t, cfg).awaitReady().View()); !slices.Equal(got, []string{"boss"}) {
+		t.Errorf("users %q, want the default user, as configured", got)
+	}
+}
+
+func TestBrokenDefinitionsAreFoundWithoutACluster(t *testing.T) {
+	for text, want := range map[string]string{
+		`{"users":[`: "2.json: Failed to parse", ``: "2.json: Failed to parse",
+		`{"queues":[{"name":"q","vhost":"nowhere"}]}`:                                             "no vhost 'nowhere'",
+		`{"permissions":[{"user":"guest","vhost":"/","configure":"","write":"","read":""}]}`:      "no user 'guest'",
+		`{"permissions":[{"user":"app","vhost":"shop","configure":"(","write":"","read":""}]}`:    "permissions of user 'app'",
+		`{"queues":[{"name":"q","vhost":"shop","arguments":{"x-message-ttl":"a little while"}}]}`: "x-message-ttl",
+	} {
+		cfg := withDefinitions(t, alone(t, "one"), shop, text)
+		if err := Run(t.Context(), cfg, newLog(t)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", text, err, want)
+		}
+		if left, _ := os.ReadDir(cfg.DataDir); len(left) > 0 {
+			t.Errorf("%s: the node has written %v", text, left)
+		}
+	}
+}
+
+func TestARestartChecksDefinitionsAgainstTheCluster(t *testing.T) {
+	cfg := withDefinitions(t, alone(t, "one"), shop)
+	start(t, cfg).awaitReady().stop()
+
+	n := start(t, withDefinitions(t, cfg, `{"queues":[{"name":"more","vhost":"shop"}]}`)).awaitReady()
+	if n.View().Queue("shop", "more") == nil {
+		t.Error("a file that relies on a vhost of the cluster was not imported")
+	}
+	n.stop()
+
+	cfg = withDefinitions(t, cfg, `{"queues":[{"name":"q","vhost":"nowhere"}]}`)
+	cfg.Served = func() { t.Error("the node lets clients in") }
+	if err := Run(t.Context(), cfg, newLog(t)); err == nil || !strings.Contains(err.Error(), "no vhost 'nowhere'") {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestUnchangedDefinitionsCanBeSkipped(t *testing.T) {
+	cfg := withDefinitions(t, alone(t, "one"), shop)
+	cfg.SkipUnchangedDefinitions = true
+	n := start(t, cfg).awaitReady()
+	if _, err := n.Administer(t.Context(), meta.UserDelete{Name: "app"}); err != nil {
+		t.Fatal(err)
+	}
+	n.stop()
+	if n = start(t, cfg).awaitReady(); n.View().User("app") != nil {
+		t.Error("a deleted user is back")
+	}
+	n.stop()
+	if start(t, withDefinitions(t, cfg, shop+"\n")).awaitReady().View().User("app") == nil {
+		t.Error("a changed file was skipped")
+	}
+}
+
+func TestADrainedNodeLoadsItsDefinitions(t *testing.T) {
+	cfg := alone(t, "one")
+	n := start(t, cfg).awaitReady()
+	if err := n.Drain(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	n.stop()
+	n = start(t, withDefinitions(t, cfg, shop))
+	await(t, "the end of the start", n.serving.Load)
+	if n.View().Queue("shop", "orders") == nil || !n.Node.amqp.TurnsAway() {
+		t.Error("the node lacks its definitions, or takes clients")
+	}
+}
+
+func TestHTTPLoginsWaitForTheImport(t *testing.T) {
+	n := start(t, withDefinitions(t, alone(t, "one"), shop)).awaitReady()
+	for _, c := range []struct {
+		imported bool
+		want     int
+	}{{false, http.StatusServiceUnavailable}, {true, http.StatusOK}} {
+		n.serving.Store(c.imported)
+		if got, body := call(t, "GET", n.http+"/api/whoami", "app"); got != c.want {
+			t.Errorf("got %d %s, want %d", got, body, c.want)
+		}
+	}
+}
+
+func TestALowFeatureLevelIsNoErrorOfTheFile(t *testing.T) {
+	n := &Node{cfg: Default()}
+	for text, want := range map[string]bool{shop: true, `{"queues":[{"name":"q","vhost":"nowhere"}]}`: false} {
+		if got := n.needsHigherLevel(preload.Files{{Content: []byte(text)}}, meta.LevelLookAround-1); got != want {
+			t.Errorf("%s: got %v", text, got)
+		}
+	}
 }

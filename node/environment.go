@@ -115,7 +115,9 @@ func (c *Config) settings(hide func(secret string) string) []api.Setting {
 	}
 	out = append(out, c.NewVHosts.settings(hide)...)
 	if c.LoadDefinitions != "" {
-		out = append(out, api.Setting{Key: "load_definitions", Value: c.LoadDefinitions})
+		out = append(out, api.Setting{Key: "load_definitions", Value: c.LoadDefinitions},
+			api.Setting{Key: "definitions.keep_default_user", Value: strconv.FormatBool(c.KeepDefaultUser)},
+			api.Setting{Key: "definitions.skip_if_unchanged", Value: strconv.FormatBool(c.SkipUnchangedDefinitions)})
 	}
 	return append(out, c.accessEnvironment(hide)...)
 }

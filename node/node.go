@@ -73,6 +73,7 @@ type Node struct {
 
 	serving  atomic.Bool // clients can connect
 	stopping atomic.Bool
+	loading  atomic.Pointer[string] // why the node is not ready, during the import of its definitions
 
 	recovery *recovery.Plan // that was not finished at the start; nil if there was none
 	recorded bool           // it is finished, and its file is renamed; owned by tend
@@ -109,6 +110,11 @@ func build(cfg Config, log *slog.Logger) (*Node, error) {
 	n.audit = audit.New(cfg.Name, cfg.Audit)
 	n.now.Store(&cfg)
 	n.alarm, n.lookAtAlarms = newAlarm(&cfg, n.slog), make(chan struct{}, 1)
+	advice, err := cfg.CheckDefinitions() // before the node founds or joins a cluster
+	if err != nil {
+		return nil, err
+	}
+	cfg.Advice = append(advice, cfg.Advice...)
 	n.advise(&cfg)
 	defaults, err := cfg.NewVHosts.defaults(&cfg.Passwords)
 	if err != nil {
@@ -311,10 +317,7 @@ func (n *Node) serve(ctx context.Context) error {
 	defer stopClients()
 	ended := make(chan struct{})
 	if err == nil {
-		n.rest(ctx) // or clients would be let in, and sent away
-		// Or a new cluster would refuse its first clients what all of its nodes can do.
-		n.grumble("raising the feature level", n.groups.RaiseLevel(ctx))
-		err = n.ports.Admit()
+		err = n.admitClients(ctx)
 	}
 	if err == nil {
 		serving.Go(func() {
@@ -331,7 +334,6 @@ func (n *Node) serve(ctx context.Context) error {
 		if shortfall != "" {
 			n.slog.Info(shortfall)
 		}
-		looks.Go(func() { n.loadDefinitions(looking) })
 		select {
 		case <-ctx.Done():
 		case <-ended:
@@ -350,6 +352,18 @@ func (n *Node) serve(ctx context.Context) error {
 		return fmt.Errorf("serve clients: %w", err)
 	}
 	return nil
+}
+
+// admitClients does what must precede the first client, and opens the ports.
+func (n *Node) admitClients(ctx context.Context) error {
+	// Or a new cluster would refuse its first clients what all of its nodes can do.
+	n.grumble("raising the feature level", n.groups.RaiseLevel(ctx))
+	if err := n.loadDefinitions(ctx); err != nil {
+		return err
+	}
+	n.warnOfGuest()
+	n.rest(ctx) // or clients would be let in, and sent away
+	return n.ports.Admit()
 }
 
 // serveAll lets clients in at all listeners until ctx ends or one of these fails.

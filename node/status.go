@@ -29,11 +29,13 @@ func (n *Node) ready() error {
 	if err := n.groups.Failure(groups.Metadata); err != nil {
 		return fmt.Errorf("the metadata: %w", n.groups.Explain(groups.Metadata, err))
 	}
-	switch {
+	switch loading := n.loading.Load(); {
 	case !v.Initialized():
 		return errors.New("the cluster is not formed yet, or its metadata has no leader")
 	case n.stopping.Load():
 		return errors.New("this node is stopping")
+	case loading != nil:
+		return errors.New(*loading)
 	case !n.serving.Load():
 		return errors.New("this node has no session yet")
 	}

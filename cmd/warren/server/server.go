@@ -44,7 +44,9 @@ where the meaning is the same, its keys:
   log.console.level        = info
 
 A rabbitmq.conf works, too: keys of what is done in another way here, or of what
-there is not, are named in one warning. --check says what a file comes to.
+there is not, are named in one warning. An advanced.config or rabbitmq.config
+beside the file is read as well. --check says what the files come to, and checks
+the definitions that they name.
 
 Each flag has its variable: --amqp-listen is WARREN_AMQP_LISTEN. A new cluster
 takes its first user and virtual host from RABBITMQ_DEFAULT_USER, _PASS, _VHOST.`
@@ -74,6 +76,11 @@ func serve(ctx context.Context, c *cobra.Command) error {
 		return err
 	}
 	if check, _ := c.Flags().GetBool("check"); check {
+		advice, err := cfg.CheckDefinitions()
+		if err != nil {
+			return err
+		}
+		cfg.Advice = append(cfg.Advice, advice...)
 		return config.Print(c.OutOrStdout(), &cfg)
 	}
 	out := newOutputs(c.ErrOrStderr())

@@ -1,0 +1,38 @@
+package definitions
+
+import (
+	"slices"
+
+	"warren/internal/textfile"
+)
+
+// Names are the users that a file defines, and the users and vhosts that it refers to.
+type Names struct{ Defined, Users, VHosts []string }
+
+// NamesOf collects the names of a file, each once. It skips the parts that Read would refuse.
+func NamesOf(file []byte) (n Names) {
+	text, _ := textfile.Decode(file)
+	all, _ := readJSON(text)
+	sections, _ := all.v.(map[string]part)
+	for section, content := range sections {
+		list, _ := content.v.([]part)
+		for _, item := range list {
+			fields, _ := item.v.(map[string]part)
+			add := func(to *[]string, key string) {
+				if name, ok := fields[key].v.(string); ok {
+					*to = append(*to, name)
+				}
+			}
+			add(&n.Users, "user")
+			add(&n.VHosts, "vhost")
+			if section == "users" {
+				add(&n.Defined, "name")
+			}
+		}
+	}
+	for _, names := range []*[]string{&n.Defined, &n.Users, &n.VHosts} {
+		slices.Sort(*names)
+		*names = slices.Compact(*names)
+	}
+	return n
+}
