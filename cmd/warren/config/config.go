@@ -73,11 +73,16 @@ func Load(flags *pflag.FlagSet, getenv func(string) string) (node.Config, error)
 	if path == "" {
 		path = getenv("WARREN_CONFIG")
 	}
+	getenv, cfg.Unused, err = completeEnv(path, getenv)
+	if err != nil {
+		return cfg, err
+	}
 	r := newConfigReader(&cfg, getenv)
-	if path != "" {
-		if err := r.readConfig(path); err != nil {
-			return cfg, err
-		}
+	if err := r.readConfig(path); err != nil {
+		return cfg, err
+	}
+	if err := r.applyImageVariables(); err != nil {
+		return cfg, err
 	}
 	if err := r.applyLegacyListener(); err != nil {
 		return cfg, err
@@ -85,14 +90,11 @@ func Load(flags *pflag.FlagSet, getenv func(string) string) (node.Config, error)
 	if err := applyEnv(&cfg, getenv); err != nil {
 		return cfg, err
 	}
-	for _, s := range settings() {
-		f := flags.Lookup(s.flag)
-		if s.flag == "" || f == nil || !f.Changed {
-			continue
-		}
-		if err := s.set(&cfg, f.Value.String()); err != nil {
-			return cfg, fmt.Errorf("--%s: %w", s.flag, err)
-		}
+	if err := r.applyImageUser(); err != nil {
+		return cfg, err
+	}
+	if err := applyFlags(&cfg, flags); err != nil {
+		return cfg, err
 	}
 	if err := applyCookie(&cfg, getenv); err != nil {
 		return cfg, err
@@ -101,16 +103,31 @@ func Load(flags *pflag.FlagSet, getenv func(string) string) (node.Config, error)
 	settleTLS(&cfg)
 	adviseOAuth(&cfg)
 	advisePasswords(&cfg)
+	adviseFirstUser(&cfg)
 	if cfg.BootstrapExpect == expectUnsaid {
 		cfg.BootstrapExpect = 1
 		if len(cfg.Join) > 0 {
 			cfg.BootstrapExpect = 0
 		}
 	}
-	if err := errors.Join(r.settleAccess(), cfg.Validate()); err != nil {
+	if err := errors.Join(r.settleAccess(), r.checkDistribution(), r.checkDefinitionsSource(), cfg.Validate()); err != nil {
 		return cfg, fmt.Errorf("configuration: %w", err)
 	}
 	return cfg, nil
+}
+
+// applyFlags reads the flags that were given.
+func applyFlags(c *node.Config, flags *pflag.FlagSet) error {
+	for _, s := range settings() {
+		f := flags.Lookup(s.flag)
+		if s.flag == "" || f == nil || !f.Changed {
+			continue
+		}
+		if err := s.set(c, f.Value.String()); err != nil {
+			return fmt.Errorf("--%s: %w", s.flag, err)
+		}
+	}
+	return nil
 }
 
 // defaultName is warren@ and the host's name up to the first dot.

@@ -2,16 +2,12 @@ package config
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"net"
-	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 
-	"warren/internal/textfile"
 	"warren/node"
 )
 
@@ -27,70 +23,36 @@ type configReader struct {
 	tagged    bool                    // a file has said something of default_user_tags
 	said      map[string]string       // the last value of each key
 	formation formation
+
+	tlsVersions []string // of Erlang's ssl application
+	needsSecret bool     // Erlang's distribution was encrypted
 }
 
 func newConfigReader(to *node.Config, getenv func(string) string) *configReader {
 	return &configReader{to: to, getenv: getenv, lists: map[string]*namedValues{}, said: map[string]string{}}
 }
 
-// readConfig reads a configuration file, and after it those in the folder conf.d
-// beside one that is called rabbitmq.conf or warren.conf, which then need not be there; or
-// the .conf files of a folder, by name.
-func (r *configReader) readConfig(path string) error {
-	files, more := []string{path}, ""
-	if info, err := os.Stat(path); err == nil && info.IsDir() {
-		files, more = nil, path
-	} else if name := filepath.Base(path); name == "rabbitmq.conf" || name == "warren.conf" {
-		more = filepath.Join(filepath.Dir(path), "conf.d")
-	}
-	if more != "" {
-		found, _ := filepath.Glob(filepath.Join(more, "*.conf")) // sorted; the pattern is well-formed
-		if _, err := os.Stat(path); errors.Is(err, os.ErrNotExist) && len(found) > 0 {
-			files = nil // a container has the folder mounted alone
-		}
-		files = append(files, found...)
-	}
-	if len(files) == 0 {
-		return fmt.Errorf("read configuration: there is no .conf file in %s", path)
-	}
-	for _, file := range files {
-		b, err := textfile.Read(file, configFileBytesMax)
-		if err != nil {
-			return fmt.Errorf("read configuration: %w", err)
-		}
-		text, err := textfile.Decode(b)
-		if err != nil {
-			text = string(b) // of another encoding, in comments most likely: values are taken as they are
-		}
-		if err := r.read(file, text); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// read reads the dotted `key = value` form of RabbitMQ's configuration files: one
+// parse reads the dotted `key = value` form of RabbitMQ's configuration files: one
 // setting a line, # begins a comment at the start of a line or after a space, a value
 // may stand in single quotes, or on several lines between three of them, $(NAME) in it is a
 // variable of the environment, and the last line of a key wins.
-func (r *configReader) read(path, text string) error {
-	text = strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(strings.TrimPrefix(text, "\ufeff"))
+func (r *configReader) parse(path, text string) (all []entry, err error) {
 	lines := strings.Split(text, "\n")
 	for i := 0; i < len(lines); i++ {
-		at := i + 1
+		origin := fmt.Sprintf("%s:%d", path, i+1)
 		key, value, more, err := parseLines(lines[i:])
 		i += more
 		if err == nil {
 			value, err = r.expand(value)
 		}
-		if err == nil && key != "" {
-			err = r.apply(key, value)
-		}
 		if err != nil {
-			return fmt.Errorf("%s:%d: %w", path, at, err)
+			return nil, fmt.Errorf("%s: %w", origin, err)
+		}
+		if key != "" {
+			all = append(all, entry{key, value, origin})
 		}
 	}
-	return nil
+	return all, nil
 }
 
 var variable = regexp.MustCompile(`\$\([A-Za-z_][A-Za-z0-9_]*\)`)
@@ -162,7 +124,7 @@ func parseLine(line string) (key, value string, err error) {
 
 func (r *configReader) apply(key, value string) error {
 	r.said[key] = value
-	for _, family := range []func(key, value string) (bool, error){checkRestriction, r.applyAccess, r.listen, r.applyTLS, r.applyLogins, r.applyOAuth, r.applyDefault, r.formation.set} {
+	for _, family := range []func(key, value string) (bool, error){checkRestriction, r.applyAccess, r.listen, r.applyTLS, r.applyLogins, r.applyOAuth, r.applyDefault, r.applyDefinitions, r.formation.set} {
 		if known, err := family(key, value); err != nil {
 			return fmt.Errorf("%s: %w", key, err)
 		} else if known {

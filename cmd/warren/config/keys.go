@@ -102,6 +102,8 @@ func settings() []setting {
 		{"credential_validator.regexp", nil, "", "", text(func(c *node.Config) *string { return &c.Passwords.Regexp })},
 		{"consumer_timeout", []string{"WARREN_CONSUMER_TIMEOUT"}, "", "", whole(func(c *node.Config, n uint64) { c.ConsumerTimeoutMs = n }, 63)},
 		{"load_definitions", []string{"WARREN_LOAD_DEFINITIONS"}, "", "", setDefinitions},
+		{"definitions.keep_default_user", []string{"WARREN_KEEP_DEFAULT_USER"}, "", "", yes(func(c *node.Config, on bool) { c.KeepDefaultUser = on })},
+		{"definitions.skip_if_unchanged", nil, "", "", yes(func(c *node.Config, on bool) { c.SkipUnchangedDefinitions = on })},
 		{"loopback_users", []string{"WARREN_LOOPBACK_USERS"}, "", "", setLoopbackUsers},
 		{"pprof.listen", []string{"WARREN_PPROF_LISTEN"}, "pprof-listen", "`address` for Go's profiles; none serves none", address(func(c *node.Config) *string { return &c.PprofListen })},
 		{"log.console", nil, "", "", yes(func(c *node.Config, on bool) { c.NoConsoleLog = !on })},

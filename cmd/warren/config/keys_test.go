@@ -199,6 +199,15 @@ func readText(c *node.Config, path, text string) error {
 	return r.read(path, text)
 }
 
+// read parses and applies the text of a file.
+func (r *configReader) read(path, text string) error {
+	entries, err := r.parse(path, normalize(text))
+	if err != nil {
+		return err
+	}
+	return r.applyAll(entries)
+}
+
 func TestASettingQuotesWhatAFileWouldCutOff(t *testing.T) {
 	for _, value := range []string{"/var/lib/war # ren", " x", "pa#ss", "plain", "", "it's"} {
 		if _, got, err := parseLine(api.Setting{Key: "k", Value: value}.String()); err != nil || got != value {
@@ -217,6 +226,7 @@ func TestTheEnvironmentHasEverySetting(t *testing.T) {
 	}
 	// The rest says what one of these says, or is not set on this node.
 	elsewhere := []string{"management.tcp.port", "management.tcp.ip", "prometheus.tcp.port", "prometheus.tcp.ip", "vm_memory_high_watermark.relative", "cluster.secret", "cluster.secret_file", "load_definitions",
+		"definitions.keep_default_user", "definitions.skip_if_unchanged",
 		"cluster.previous_secret", "cluster.previous_secret_file", "cluster.admit_any_host",
 		"disk_free_limit.relative", "default_queue_type", "tcp_listen_options", "tcp_listen_options.sndbuf", "tcp_listen_options.recbuf"}
 	for _, s := range settings() {

@@ -20,7 +20,7 @@ tcp_listen_options.backlog tcp_listen_options.buffer tcp_listen_options.delay_se
 tcp_listen_options.exit_on_close tcp_listen_options.fd tcp_listen_options.port tcp_listen_options.priority tcp_listen_options.tos
 tcp_listen_options.high_msgq_watermark tcp_listen_options.high_watermark tcp_listen_options.low_msgq_watermark
 tcp_listen_options.low_watermark tcp_listen_options.send_timeout tcp_listen_options.send_timeout_close
-definitions.import_backend definitions.skip_if_unchanged definitions.hashing.algorithm definitions.https.url definitions.tls.**
+definitions.hashing.algorithm definitions.tls.**
 metadata_store.khepri.**
 default_worker_pool_size
 default_policies.operator.** anonymous_login_user anonymous_login_pass

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 )
@@ -36,7 +37,7 @@ func start(p Node, exe string, ended chan<- *Process) (*Process, error) {
 	n.cmd = exec.Command(exe, p.args...)
 	n.cmd.Stdout, n.cmd.Stderr = log, log
 	n.cmd.SysProcAttr = nodeAttributes()
-	n.cmd.Env = append(os.Environ(), parentVariable+"=1")
+	n.cmd.Env = append(slices.DeleteFunc(os.Environ(), isForeign), parentVariable+"=1")
 	if n.leash, err = n.cmd.StdinPipe(); err != nil {
 		return nil, fmt.Errorf("start %s: %w", p.Name, err)
 	}
@@ -98,4 +99,10 @@ func (n *Process) logTail() string {
 		return err.Error()
 	}
 	return strings.TrimSpace(string(b))
+}
+
+// isForeign reports whether a variable of a developer's shell is meant for an application or for an
+// installed RabbitMQ, and must not configure a local cluster.
+func isForeign(variable string) bool {
+	return strings.HasPrefix(variable, "RABBITMQ_") && !strings.HasPrefix(variable, "RABBITMQ_DEFAULT_")
 }

@@ -59,6 +59,10 @@ spec:
           env:
             - name: WARREN_CONFIG
               value: /etc/warren
+            {{- if .Values.definitions }}
+            - name: WARREN_KEEP_DEFAULT_USER
+              value: "true"
+            {{- end }}
             {{- range $variable, $key := dict "RABBITMQ_DEFAULT_USER" "username" "RABBITMQ_DEFAULT_PASS" "password" "WARREN_SECRET" "cluster-secret" }}
             - name: {{ $variable }}
               valueFrom:

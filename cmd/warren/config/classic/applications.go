@@ -1,0 +1,213 @@
+package classic
+
+import "strings"
+
+// application says how the parameters of an Erlang application are translated.
+type application struct {
+	prefix   string // of the dotted keys
+	scalars  string // parameters whose dotted key is their name after prefix
+	rules    map[string]rule
+	harmless string // parameters that have no meaning here and restrict no access; see listed
+}
+
+// rule translates a parameter. Its form gets the first of the keys. Further keys, with spaces
+// between them, set the same parameter.
+type rule struct {
+	keys string
+	form form
+}
+
+func (a *application) rule(name string) (rule, bool) {
+	if listed(a.scalars, name) {
+		return rule{a.prefix + name, scalar}, true
+	}
+	r, ok := a.rules[name]
+	return r, ok
+}
+
+// harmlessApplications implement protocols and features that a node lacks, or parts of the Erlang
+// runtime. None of their parameters restricts access to a port of a node.
+const harmlessApplications = `amqp_client amqp10_client aten cowboy credentials_obfuscation khepri lager logger mnesia os_mon osiris
+	prometheus ra ranch sasl stdlib syslog sysmon_handler autocluster rabbitmq_clusterer rabbitmq_amqp1_0 rabbitmq_aws
+	rabbitmq_consistent_hash_exchange rabbitmq_delayed_message_exchange rabbitmq_event_exchange rabbitmq_exchange_federation
+	rabbitmq_federation* rabbitmq_message_deduplication rabbitmq_message_timestamp rabbitmq_mqtt rabbitmq_peer_discovery_*
+	rabbitmq_queue_federation rabbitmq_sharding rabbitmq_shovel* rabbitmq_stomp rabbitmq_stream* rabbitmq_top rabbitmq_tracing
+	rabbitmq_web_mqtt* rabbitmq_web_stomp*`
+
+// applications are those whose parameters can restrict access.
+func applications() map[string]application {
+	return map[string]application{
+		"rabbit":              rabbit(),
+		"rabbitmq_management": management(),
+		"rabbitmq_prometheus": {
+			rules: map[string]rule{
+				"tcp_config": {"prometheus.tcp", metricsListener}, "ssl_config": {"prometheus.ssl", httpListener()},
+				"authentication": {"prometheus.authentication", options(nil)},
+			},
+			harmless: "path return_per_object_metrics filter_aggregated_queue_metrics_pattern",
+		},
+		"rabbitmq_management_agent":    {harmless: "rates_mode sample_retention_policies disable_metrics_collector force_fine_statistics filter_aggregated_queue_metrics_pattern"},
+		"rabbitmq_web_dispatch":        {harmless: "access_log_dir", rules: map[string]rule{"auth_backends": {"http_dispatch.auth_backends", numbered(backend)}}},
+		"rabbitmq_auth_mechanism_ssl":  {rules: map[string]rule{"name_from": {"ssl_cert_login_from", scalar}}},
+		"rabbitmq_auth_backend_ldap":   ldap(),
+		"rabbitmq_auth_backend_oauth2": oauth(),
+		"rabbitmq_auth_backend_http": {
+			prefix:   "auth_http.",
+			scalars:  "http_method user_path vhost_path resource_path topic_path request_timeout connection_timeout authorization_failure_disclosure",
+			rules:    map[string]rule{"ssl_options": {"auth_http.ssl_options", tlsOptions(nil)}},
+			harmless: "ssl_hostname_verification",
+		},
+		"rabbitmq_auth_backend_cache": {
+			prefix: "auth_cache.", scalars: "cache_ttl cache_refusals", harmless: "cache_module cache_module_args",
+			rules: map[string]rule{"cached_backend": {"auth_cache.cached_backend", backend}},
+		},
+		"ssl": {
+			rules:    map[string]rule{"versions": {"ssl.versions", tlsVersions}, "protocol_version": {"ssl.versions", tlsVersions}},
+			harmless: "session_* server_session_* client_session_* bypass_pem_cache ssl_pem_cache_clean alert_timeout",
+		},
+		"kernel": {
+			rules: map[string]rule{"inet_dist_use_interface": {"distribution.listener.interface", ipAddress}},
+			harmless: `inet_dist_listen_min inet_dist_listen_max inet_dist_listen_options inet_dist_connect_options inet_default_connect_options
+				inet_default_listen_options inetrc net_* logger* error_logger* shell_* prevent_overlapping_partitions`,
+		},
+	}
+}
+
+func rabbit() application {
+	return application{
+		scalars: `cluster_name default_user default_pass default_vhost default_queue_type anonymous_login_user anonymous_login_pass
+			frame_max initial_frame_max channel_max channel_max_per_node connection_max consumer_max_per_channel ranch_connection_max
+			vhost_max heartbeat handshake_timeout max_message_size proxy_protocol password_hashing_module
+			ssl_cert_login_from ssl_cert_login_san_type ssl_cert_login_san_index`,
+		rules: map[string]rule{
+			"tcp_listeners":   {"listeners.tcp", orNone(numbered(listener))},
+			"ssl_listeners":   {"listeners.ssl", orNone(numbered(listener))},
+			"ssl_options":     {"ssl_options", tlsOptions(nil)},
+			"auth_mechanisms": {"auth_mechanisms", numbered(scalar)},
+			"auth_backends":   {"auth_backends", numbered(backend)},
+			"loopback_users":  {"loopback_users", set(Entry{"loopback_users", "none"})},
+			"tcp_listen_options": {"tcp_listen_options", options(fields{
+				"linger": linger, "binary packet reuseaddr active inet inet6": unused,
+			})},
+			"credential_validator": {"credential_validator", options(nil)},
+			"default_user_tags":    {"default_user_tags", set(Entry{"default_user_tags.administrator", "false"})},
+			"default_permissions":  {"default_permissions", permissions},
+			"default_users":        {"default_users", named(options(fields{"tags": joined(",")}))},
+			"default_limits":       {"default_limits", options(fields{"vhosts": named(options(nil))})},
+			"default_policies":     {"default_policies", options(fields{"operator": named(options(nil))})},
+			"load_definitions":     {"load_definitions", optional},
+			"definitions": {"definitions", options(fields{
+				"local_path": renamed("local.path", scalar), "url": renamed("https.url", scalar),
+				"hashing_algorithm ssl_options": unused,
+			})},
+			"consumer_timeout":         {"consumer_timeout", unlimited("0")},
+			"vm_memory_high_watermark": {"vm_memory_high_watermark", limit("relative")},
+			"disk_free_limit":          {"disk_free_limit", limit("absolute")},
+			"cluster_nodes":            {"cluster_formation.classic_config.nodes", clusterNodes},
+			"cluster_formation": {"cluster_formation.peer_discovery_backend cluster_formation.dns", renamed("", only(fields{
+				"peer_discovery_backend": scalar, "target_cluster_size_hint": scalar,
+				"peer_discovery_dns": renamed("dns", only(fields{"hostname": scalar})),
+			}))},
+			"log":                           {"log.level", renamed("", only(fields{"console": only(fields{"level": logLevel})}))},
+			"classic_queues_enabled":        {"queue_types.classic.enabled", scalar},
+			"quorum_queues_enabled":         {"queue_types.quorum.enabled", scalar},
+			"local_random_exchange_enabled": {"exchange_types.local_random.enabled", scalar},
+		},
+		harmless: `autocluster background_gc_* backing_queue_module channel_interceptor_priorities channel_operation_timeout channel_tick_interval
+			channel_tx_message_max classic_queue_* cluster_exchange_limit cluster_keepalive_interval cluster_partition_handling cluster_queue_limit
+			cluster_tags collect_statistics* config_entry_decoder consumer_disconnected_timeout credentials_obfuscation_* credit_flow_*
+			data_dir dead_letter_* default_consumer_prefetch default_worker_pool_size delegate_count disk_monitor_* enabled_plugins_file
+			feature_flags_file fhc_* forced_feature_flags_on_init halt_on_upgrade_failure hipe_* khepri_* lager_* lazy_queue_* license_line
+			link_max_per_session listeners_startup_delay log_levels max_incoming_window max_link_credit max_queue_credit memory_monitor_interval
+			message_interceptors incoming_message_interceptors mirroring_* mnesia_* motd_file msg_store_* node_tags num_ssl_acceptors num_tcp_acceptors
+			num_conns_sups permit_deprecated_features plugins_dir plugins_expand_dir prevent_startup_if_node_was_reset product_name product_version
+			queue_explicit_gc_* queue_index_* queue_leader_locator queue_master_locator quorum_* reverse_dns_lookups runtime_parameters
+			server_properties session_max_per_connection ssl_allow_poodle_attack ssl_apps ssl_handshake_timeout stream_* error_logger sasl_error_logger
+			total_memory_available_override_value trace_vhosts track_auth_attempt_source tracking_execution_timeout vhost_process_*
+			vhost_restart_strategy vm_memory_calculation_strategy vm_memory_high_watermark_paging_ratio writer_gc_threshold`,
+	}
+}
+
+func management() application {
+	return application{
+		prefix: "management.",
+		scalars: `path_prefix login_session_timeout disable_basic_auth require_auth_for_api_reference enable_uaa uaa_client_id uaa_client_secret uaa_location
+			oauth_enabled oauth_disable_basic_auth oauth_provider_url oauth_client_id oauth_client_secret oauth_scopes
+			oauth_response_type oauth_metadata_url oauth_initiated_logon_type`,
+		rules: map[string]rule{
+			"load_definitions":                    {"management.load_definitions", optional},
+			"listener":                            {"management.listener", options(fields{"ip": ipAddress, "ssl_opts": tlsOptions(nil), "cowboy_opts": unused})},
+			"tcp_config":                          {"management.tcp", httpListener()},
+			"ssl_config":                          {"management.ssl", httpListener()},
+			"restrictions":                        {"management.restrictions", named(options(nil))},
+			"headers":                             {"management.headers", options(nil)},
+			"content_security_policy":             {"management.csp.policy", scalar},
+			"strict_transport_security":           {"management.hsts.policy", scalar},
+			"hide_http_allow_header":              {"management.http.hide_allow_header", scalar},
+			"require_definition_json_extension":   {"management.definitions.require_json_extension", scalar},
+			"max_http_body_size":                  {"management.http.max_body_size", scalar},
+			"cors_allow_origins":                  {"management.cors.allow_origins", orNone(numbered(scalar))},
+			"cors_max_age":                        {"management.cors.max_age", optional},
+			"oauth_authorization_endpoint_params": {"management.oauth_authorization_endpoint_params", escaped(scalar)},
+			"oauth_token_endpoint_params":         {"management.oauth_token_endpoint_params", escaped(scalar)},
+		},
+		harmless: `http_log_dir management_db_cache_multiplier process_stats_gc_timeout stats_event_max_backlog delegate_count rates_mode
+			sample_retention_policies disable_management_stats enable_queue_totals credential_encryption_secret oauth_resource_servers redirect_old_port`,
+	}
+}
+
+func ldap() application {
+	return application{
+		prefix: "auth_ldap.",
+		scalars: `port timeout idle_timeout log use_ssl use_starttls user_dn_pattern user_bind_pattern
+			dn_lookup_attribute dn_lookup_base group_lookup_base`,
+		rules: map[string]rule{
+			"servers":               {"auth_ldap.servers", orNone(numbered(scalar))},
+			"pool_size":             {"auth_ldap.connection_pool_size", scalar},
+			"dn_lookup_bind":        {"auth_ldap.dn_lookup_bind", bind},
+			"other_bind":            {"auth_ldap.other_bind", bind},
+			"ssl_options":           {"auth_ldap.ssl_options", tlsOptions(nil)},
+			"vhost_access_query":    {"auth_ldap.queries.vhost_access", verbatim},
+			"resource_access_query": {"auth_ldap.queries.resource_access", verbatim},
+			"topic_access_query":    {"auth_ldap.queries.topic_access", verbatim},
+			"tag_queries":           {"auth_ldap.queries.tags", verbatim},
+		},
+		harmless: "ssl_hostname_verification anon_auth", // the second allows more, if true
+	}
+}
+
+func oauth() application {
+	const prefix = "auth_oauth2."
+	// These are the same at the top, and for each resource server or provider.
+	shared := fields{
+		"extra_scopes_source":       renamed("additional_scopes_key", joined(" ")),
+		"scope_aliases":             indexed("alias", aliasScopes),
+		"preferred_username_claims": numbered(scalar),
+		"algorithms":                numbered(scalar),
+		"signing_keys":              escaped(signingKey),
+		"discovery_endpoint_params": escaped(scalar),
+		"https":                     options(nil),
+	}
+	keys := fields{"signing_keys": shared["signing_keys"], "algorithms": shared["algorithms"]}
+	for name := range strings.FieldsSeq("peer_verification verify cacertfile depth hostname_verification crl_check fail_if_no_peer_cert") {
+		keys[name] = renamed("https."+name, scalar)
+	}
+	return application{
+		prefix: prefix,
+		scalars: `resource_server_id resource_server_type scope_prefix verify_aud require_exp issuer jwks_uri token_endpoint authorization_endpoint
+			end_session_endpoint discovery_endpoint_path default_oauth_provider`,
+		rules: map[string]rule{
+			"key_config": {
+				"auth_oauth2.default_key auth_oauth2.signing_keys auth_oauth2.jwks_url auth_oauth2.https auth_oauth2.algorithms",
+				renamed("", options(keys)),
+			},
+			"algorithms":                {prefix + "algorithms", numbered(scalar)},
+			"extra_scopes_source":       {prefix + "additional_scopes_key", joined(" ")},
+			"scope_aliases":             {prefix + "scope_aliases", shared["scope_aliases"]},
+			"preferred_username_claims": {prefix + "preferred_username_claims", numbered(scalar)},
+			"discovery_endpoint_params": {prefix + "discovery_endpoint_params", escaped(scalar)},
+			"resource_servers":          {prefix + "resource_servers", indexed("id", options(shared))},
+			"oauth_providers":           {prefix + "oauth_providers", named(options(shared))},
+		},
+	}
+}

@@ -1,0 +1,78 @@
+package classic
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+
+	"warren/internal/erlang"
+)
+
+// Arguments are the command line of the Erlang runtime.
+type Arguments struct {
+	// Settings come from -application parameter value.
+	Settings []Setting
+	// SecureDistribution is whether the nodes must speak TLS to each other.
+	SecureDistribution bool
+}
+
+// flag matches the beginning of a flag.
+var flag = regexp.MustCompile(`(?:^|\s)[-+][A-Za-z]\w*`)
+
+// harmlessFlags tune the runtime, as all do that begin with a plus.
+const harmlessFlags = `pa pz sname name noinput noshell detached hidden smp env heart start_epmd epmd* erl_epmd_port
+	no_epmd connect_all dist_listen init_debug boot ssl_dist_opt*`
+
+// ParseArguments translates arguments such as those of RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS.
+func ParseArguments(text string) (a Arguments, err error) {
+	text = strings.TrimSpace(text)
+	if len(text) > 1 && strings.Contains(`"'`, text[:1]) && text[0] == text[len(text)-1] { // Compose keeps the quotes in NAME="value"
+		text = text[1 : len(text)-1]
+	}
+	flags := flag.FindAllStringIndex(text, -1)
+	if text != "" && (len(flags) == 0 || flags[0][0] > 0) {
+		return a, errors.New("the arguments must begin with a flag, such as -rabbit")
+	}
+	for i, at := range flags {
+		end := len(text)
+		if i+1 < len(flags) {
+			end = flags[i+1][0]
+		}
+		name, isInit := strings.CutPrefix(strings.TrimSpace(text[at[0]:at[1]]), "-")
+		switch values := text[at[1]:end]; {
+		case name == "proto_dist":
+			a.SecureDistribution = strings.Contains(values, "tls")
+		case !isInit || listed(harmlessFlags, name):
+		case listed(harmlessApplications, name) || name == "setcookie":
+			a.Settings = append(a.Settings, Setting{Name: name, Unused: []string{"-" + name}})
+		default:
+			if err := a.application(name, values); err != nil {
+				return a, err
+			}
+		}
+	}
+	return a, nil
+}
+
+// application reads the parameters and values that follow the name of an application.
+func (a *Arguments) application(name, values string) error {
+	if _, known := applications()[name]; !known {
+		return fmt.Errorf("-%s: %w", name, errUnknown)
+	}
+	terms, err := erlang.ParseAll(values)
+	if err == nil && len(terms)%2 != 0 {
+		err = errors.New("a value is missing")
+	}
+	if err != nil {
+		return fmt.Errorf("-%s: %w: it must be followed by parameters, each with an Erlang term", name, err)
+	}
+	for i := 0; i < len(terms); i += 2 {
+		s, err := translate(name, terms[i].Text, &terms[i+1])
+		if err != nil {
+			return err
+		}
+		a.Settings = append(a.Settings, s)
+	}
+	return nil
+}

@@ -1,0 +1,128 @@
+// Package classic translates RabbitMQ's settings in Erlang terms into the dotted keys of
+// rabbitmq.conf. It does not know what a key means, or where the terms come from.
+//
+// A setting is translated, or it is listed as having no bearing on access, or it is refused.
+package classic
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"warren/internal/erlang"
+)
+
+// Entry is a line of rabbitmq.conf.
+type Entry struct{ Key, Value string }
+
+// Setting is one parameter of an Erlang application.
+type Setting struct {
+	Name string // application.parameter
+	Line int
+	// Entries say the same in dotted keys.
+	Entries []Entry
+	// Unused names the setting, or those of its parts, that have no meaning here.
+	Unused []string
+	// TLSVersions count for every use of TLS that names none itself.
+	TLSVersions []string
+
+	keys []string // the dotted keys that make up the parameter, or their prefixes
+}
+
+// Covers reports whether a dotted key sets the same parameter, or a part of it. RabbitMQ does not
+// merge the two: one replaces the other.
+func (s *Setting) Covers(key string) bool {
+	return slices.ContainsFunc(s.keys, func(own string) bool { return key == own || strings.HasPrefix(key, own+".") })
+}
+
+// ParseFile translates an advanced.config or a rabbitmq.config. An error begins with the number of
+// its line and a colon.
+func ParseFile(text string) (all []Setting, err error) {
+	if terms, err := erlang.ParseAll(text); err == nil && len(terms) == 0 { // RabbitMQ refuses it too
+		return nil, errors.New("1: the file is empty: remove it, or write [] for no settings")
+	}
+	file, err := erlang.Parse(text)
+	if syntax := (*erlang.SyntaxError)(nil); errors.As(err, &syntax) {
+		return nil, fmt.Errorf("%d: %w: the file must be one Erlang term, such as [{rabbit, [{heartbeat, 30}]}]", syntax.Line, err)
+	}
+	if file.Kind != erlang.List {
+		return nil, fmt.Errorf("%d: the file must be a list, such as [{rabbit, [{heartbeat, 30}]}]", file.Line)
+	}
+	for _, app := range file.Parts {
+		if !isPair(&app) || app.Parts[0].Kind != erlang.Atom || app.Parts[1].Kind != erlang.List {
+			return nil, fmt.Errorf("%d: this is not of the form {application, [{parameter, value}]}", app.Line)
+		}
+		for _, p := range app.Parts[1].Parts {
+			if !isPair(&p) || p.Parts[0].Kind != erlang.Atom {
+				return nil, fmt.Errorf("%d: this is not of the form {parameter, value}", p.Line)
+			}
+			s, err := translate(app.Parts[0].Text, p.Parts[0].Text, &p.Parts[1])
+			if err != nil {
+				return nil, fmt.Errorf("%d: %w", p.Line, err)
+			}
+			s.Line = p.Line
+			all = append(all, s)
+		}
+	}
+	return all, nil
+}
+
+// ParsePlugins reads enabled_plugins, and returns the plugins for protocols that a node lacks. It
+// refuses the trust store, which restricts clients without any setting.
+func ParsePlugins(text string) (lacking []string, err error) {
+	if strings.TrimSpace(text) == "" {
+		return nil, nil
+	}
+	list, err := erlang.Parse(text)
+	if err != nil {
+		return nil, err
+	}
+	names, err := textsOf(&list)
+	if slices.Contains(names, "rabbitmq_trust_store") {
+		return nil, errors.New("rabbitmq_trust_store restricts access and is not supported: allow clients by ssl_options.cacertfile, and remove the plugin")
+	}
+	return slices.DeleteFunc(names, func(name string) bool {
+		return !listed("rabbitmq_amqp1_0 rabbitmq_mqtt rabbitmq_stomp rabbitmq_web_mqtt* rabbitmq_web_stomp* rabbitmq_stream* rabbitmq_shovel* rabbitmq_federation*", name)
+	}), err
+}
+
+// errUnknown refuses a setting that is in no table.
+var errUnknown = errors.New("this setting is not known here and may restrict access: correct it, or remove it if the node may run without it")
+
+// translate translates one parameter.
+func translate(app, name string, value *erlang.Term) (Setting, error) {
+	s := Setting{Name: app + "." + name}
+	a, known := applications()[app]
+	r, translated := a.rule(name)
+	var err error
+	switch {
+	case translated && isEncrypted(value):
+		err = errors.New("encrypted values are not supported: decrypt it with rabbitmqctl decode, and set it in rabbitmq.conf, which reads a variable of the environment as $(NAME)")
+	case translated:
+		s.keys = strings.Fields(r.keys)
+		err = r.form(&s, s.keys[0], value)
+	case known && listed(a.harmless, name), !known && listed(harmlessApplications, app):
+		s.Unused = []string{s.Name}
+	default:
+		err = errUnknown
+	}
+	if err != nil {
+		return s, fmt.Errorf("%s: %w", s.Name, err)
+	}
+	return s, nil
+}
+
+// listed reports whether a name is among some, of which those that end in a star are prefixes.
+func listed(names, name string) bool {
+	return slices.ContainsFunc(strings.Fields(names), func(known string) bool {
+		prefix, open := strings.CutSuffix(known, "*")
+		return name == known || open && strings.HasPrefix(name, prefix)
+	})
+}
+
+func isPair(t *erlang.Term) bool { return t.Kind == erlang.Tuple && len(t.Parts) == 2 }
+
+func isEncrypted(t *erlang.Term) bool {
+	return isPair(t) && t.Parts[0].Is("encrypted") || slices.ContainsFunc(t.Parts, func(p erlang.Term) bool { return isEncrypted(&p) })
+}

@@ -1,0 +1,211 @@
+package classic
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"strconv"
+	"strings"
+
+	"warren/internal/erlang"
+)
+
+// form adds the entries for a term to a setting. Its errors quote no value, which may be a password.
+type form func(s *Setting, key string, t *erlang.Term) error
+
+func (s *Setting) add(key, value string) { s.Entries = append(s.Entries, Entry{key, value}) }
+
+// scalar takes an atom, a string or a number.
+func scalar(s *Setting, key string, t *erlang.Term) error {
+	if t.Kind != erlang.Atom && t.Kind != erlang.String && t.Kind != erlang.Number {
+		return errors.New("only a word, a text or a number is supported here: correct it, or remove it if the node may run without it")
+	}
+	s.add(key, t.Text)
+	return nil
+}
+
+// optional is scalar for a parameter that none or undefined leaves unset.
+func optional(s *Setting, key string, t *erlang.Term) error {
+	if t.Is("none") || t.Is("undefined") {
+		return nil
+	}
+	return scalar(s, key, t)
+}
+
+// unlimited is scalar for a limit, with the value that stands for no limit.
+func unlimited(value string) form {
+	return func(s *Setting, key string, t *erlang.Term) error {
+		if t.Is("undefined") || t.Is("infinity") || t.Is("false") {
+			s.add(key, value)
+			return nil
+		}
+		return scalar(s, key, t)
+	}
+}
+
+// verbatim passes the term on as text.
+func verbatim(s *Setting, key string, t *erlang.Term) error {
+	s.add(key, t.String())
+	return nil
+}
+
+// unused notes a part of a setting that has no meaning here.
+func unused(s *Setting, key string, _ *erlang.Term) error {
+	s.Unused = append(s.Unused, key)
+	return nil
+}
+
+// refused refuses a setting with advice.
+func refused(advice string) form {
+	return func(*Setting, string, *erlang.Term) error { return errors.New("this is not supported: " + advice) }
+}
+
+// renamed gives the last part of the key another name, or drops that part.
+func renamed(name string, f form) form {
+	return func(s *Setting, key string, t *erlang.Term) error {
+		return f(s, strings.TrimSuffix(key[:strings.LastIndex(key, ".")+1]+name, "."), t)
+	}
+}
+
+// numbered takes a list, whose elements become key.1, key.2 and so on. An empty list is refused:
+// without entries the default would count, which allows more.
+func numbered(element form) form {
+	return func(s *Setting, key string, t *erlang.Term) error {
+		if t.Kind != erlang.List || len(t.Parts) == 0 {
+			return errors.New("it must be a list that is not empty")
+		}
+		for i := range t.Parts {
+			if err := element(s, key+"."+strconv.Itoa(i+1), &t.Parts[i]); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+}
+
+// orNone translates an empty list to none.
+func orNone(f form) form {
+	return func(s *Setting, key string, t *erlang.Term) error {
+		if t.Kind == erlang.List && len(t.Parts) == 0 {
+			s.add(key, "none")
+			return nil
+		}
+		return f(s, key, t)
+	}
+}
+
+// joined takes a list of scalars, or one, as a single value.
+func joined(separator string) form {
+	return func(s *Setting, key string, t *erlang.Term) error {
+		if t.Kind != erlang.List {
+			return scalar(s, key, t)
+		}
+		texts, err := textsOf(t)
+		s.add(key, strings.Join(texts, separator))
+		return err
+	}
+}
+
+// textsOf returns the elements of a list of scalars.
+func textsOf(t *erlang.Term) (texts []string, err error) {
+	if t.Kind != erlang.List {
+		return nil, errors.New("it must be a list")
+	}
+	for _, p := range t.Parts {
+		if p.Kind != erlang.Atom && p.Kind != erlang.String {
+			return nil, errors.New("it must be a list of words or texts")
+		}
+		texts = append(texts, p.Text)
+	}
+	return texts, nil
+}
+
+// each calls do for the pairs of a list or a map. A word alone stands for {word, true}.
+func each(t *erlang.Term, do func(name string, value *erlang.Term) error) error {
+	if t.Kind != erlang.List && t.Kind != erlang.Map {
+		return errors.New("it must be a list of {name, value}")
+	}
+	seen := map[string]string{}
+	for _, p := range t.Parts {
+		name, value := p.Text, &erlang.Term{Text: "true"}
+		if isPair(&p) {
+			name, value = p.Parts[0].Text, &p.Parts[1]
+		} else if p.Kind != erlang.Atom {
+			return fmt.Errorf("the element in line %d is not of the form {name, value}", p.Line)
+		}
+		if first, again := seen[name]; again && first != value.String() {
+			return fmt.Errorf("%s has two different values: remove one", name)
+		}
+		seen[name] = value.String()
+		if err := do(name, value); err != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+	}
+	return nil
+}
+
+// fields are the forms of options, by one name or several with spaces between.
+type fields map[string]form
+
+// options takes named options, which become key.name. Those without a form of their own are scalars,
+// and the reader of dotted keys refuses those that it does not know.
+func options(special fields) form {
+	return func(s *Setting, key string, t *erlang.Term) error {
+		return each(t, func(name string, value *erlang.Term) error {
+			f := scalar
+			for names, own := range special {
+				if listed(names, name) {
+					f = own
+				}
+			}
+			return f(s, key+"."+strings.ReplaceAll(name, "-", "_"), value)
+		})
+	}
+}
+
+// named takes values under names that the operator has chosen.
+func named(f form) form {
+	return func(s *Setting, key string, t *erlang.Term) error {
+		return each(t, func(name string, value *erlang.Term) error { return f(s, key+"."+name, value) })
+	}
+}
+
+// escaped is named for keys in which a dot of the name has a backslash before it.
+func escaped(f form) form {
+	return func(s *Setting, key string, t *erlang.Term) error {
+		return each(t, func(name string, value *erlang.Term) error {
+			return f(s, key+"."+strings.ReplaceAll(name, ".", `\.`), value)
+		})
+	}
+}
+
+// hostOf returns an address that is given as a text, or as a tuple of four or eight numbers.
+func hostOf(t *erlang.Term) (string, error) {
+	if t.Kind == erlang.String {
+		return t.Text, nil
+	}
+	bits := map[int]int{4: 8, 8: 16}[len(t.Parts)]
+	var b []byte
+	for _, p := range t.Parts {
+		n, err := strconv.ParseUint(p.Text, 10, bits)
+		if err != nil || bits == 0 {
+			b = nil
+			break
+		}
+		if bits == 16 {
+			b = append(b, byte(n>>8))
+		}
+		b = append(b, byte(n))
+	}
+	ip, ok := netip.AddrFromSlice(b)
+	if !ok {
+		return "", errors.New(`an address must be like "127.0.0.1" or {127,0,0,1}`)
+	}
+	return ip.String(), nil
+}
+
+func ipAddress(s *Setting, key string, t *erlang.Term) error {
+	host, err := hostOf(t)
+	s.add(key, host)
+	return err
+}

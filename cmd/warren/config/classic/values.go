@@ -1,0 +1,225 @@
+package classic
+
+import (
+	"cmp"
+	"errors"
+	"net"
+	"strconv"
+	"strings"
+
+	"warren/internal/erlang"
+)
+
+// The forms of single parameters.
+
+// listener takes Port, {Host, Port} or {Host, Port, Family}.
+func listener(s *Setting, key string, t *erlang.Term) error {
+	if t.Kind == erlang.Number {
+		return scalar(s, key, t)
+	}
+	if t.Kind != erlang.Tuple || len(t.Parts) < 2 || len(t.Parts) > 3 || t.Parts[1].Kind != erlang.Number {
+		return errors.New(`a listener must be like 5672 or {"127.0.0.1", 5672}`)
+	}
+	host, err := hostOf(&t.Parts[0])
+	if host == "auto" {
+		host = ""
+	}
+	s.add(key, net.JoinHostPort(host, t.Parts[1].Text))
+	return err
+}
+
+func linger(s *Setting, key string, t *erlang.Term) error {
+	if !isPair(t) {
+		return errors.New("it must be like {true, 0}")
+	}
+	return errors.Join(scalar(s, key+".on", &t.Parts[0]), scalar(s, key+".timeout", &t.Parts[1]))
+}
+
+// backend takes Module, {Authn, Authz} or {Authn, [Authz]}.
+func backend(s *Setting, key string, t *erlang.Term) error {
+	if !isPair(t) {
+		return scalar(s, key, t)
+	}
+	authz := &t.Parts[1]
+	if authz.Kind == erlang.List {
+		if len(authz.Parts) != 1 {
+			return errors.New("only one backend can authorize the users of another")
+		}
+		authz = &authz.Parts[0]
+	}
+	return errors.Join(scalar(s, key+".authn", &t.Parts[0]), scalar(s, key+".authz", authz))
+}
+
+// set takes a list of names, which become key.name = true after an entry that removes the default.
+func set(remove Entry) form {
+	return func(s *Setting, key string, t *erlang.Term) error {
+		names, err := textsOf(t)
+		s.add(remove.Key, remove.Value)
+		for _, name := range names {
+			s.add(key+"."+name, "true")
+		}
+		return err
+	}
+}
+
+func permissions(s *Setting, key string, t *erlang.Term) error {
+	patterns, err := textsOf(t)
+	if err != nil || len(patterns) != 3 {
+		return errors.New("it must be a list of three patterns: configure, write and read")
+	}
+	for i, name := range []string{"configure", "write", "read"} {
+		s.add(key+"."+name, patterns[i])
+	}
+	return nil
+}
+
+// limit takes {absolute, Size}, {relative, Share}, {mem_relative, Share}, or a value of the usual kind.
+func limit(usual string) form {
+	return func(s *Setting, key string, t *erlang.Term) error {
+		if isPair(t) {
+			return scalar(s, key+"."+strings.TrimPrefix(t.Parts[0].Text, "mem_"), &t.Parts[1])
+		}
+		return scalar(s, key+"."+usual, t)
+	}
+}
+
+// clusterNodes takes {Nodes, disc}, or Nodes.
+func clusterNodes(s *Setting, key string, t *erlang.Term) error {
+	if isPair(t) {
+		t = &t.Parts[0]
+	}
+	nodes, err := textsOf(t)
+	for i, node := range nodes {
+		s.add(key+"."+strconv.Itoa(i+1), node)
+	}
+	return err
+}
+
+// only is options for a parameter that has no bearing on access: the options without a form are unused.
+func only(known fields) form {
+	return func(s *Setting, key string, t *erlang.Term) error {
+		return each(t, func(name string, value *erlang.Term) error {
+			if f, ok := known[name]; ok {
+				return f(s, key+"."+name, value)
+			}
+			return unused(s, key+"."+name, value)
+		})
+	}
+}
+
+// cipher takes a name, {Exchange, Cipher, MAC} with an optional PRF, or a map of these.
+func cipher(s *Setting, key string, t *erlang.Term) error {
+	var suite [4]string
+	switch {
+	case t.Kind == erlang.Tuple && (len(t.Parts) == 3 || len(t.Parts) == 4):
+		for i, p := range t.Parts {
+			suite[i] = p.Text
+		}
+	case t.Kind == erlang.Map:
+		for _, p := range t.Parts {
+			if at, ok := map[string]int{"key_exchange": 0, "cipher": 1, "mac": 2, "prf": 3}[p.Parts[0].Text]; ok {
+				suite[at] = p.Parts[1].Text
+			}
+		}
+	default:
+		return scalar(s, key, t)
+	}
+	name, hash := "tls_"+suite[0]+"_with_", suite[2]
+	if suite[0] == "any" { // TLS 1.3
+		name = "tls_"
+	}
+	if hash == "aead" || hash == "null" {
+		hash = suite[3]
+	}
+	s.add(key, strings.ToUpper(name+suite[1]+"_"+hash))
+	return nil
+}
+
+// tlsOptions are the options of Erlang's ssl module, and those that a listener has beside them.
+func tlsOptions(more fields) form {
+	all := fields{
+		"versions": numbered(scalar), "ciphers": numbered(cipher), "ip": ipAddress,
+		"server_name_indication": renamed("sni", func(s *Setting, key string, t *erlang.Term) error {
+			if t.Is("disable") {
+				t = &erlang.Term{Text: "none"}
+			}
+			return scalar(s, key, t)
+		}),
+		"verify_fun partial_chain":          refused("a node runs no Erlang code; name the authorities that it trusts in cacertfile"),
+		"cacerts cert key certs_keys":       refused("name PEM files in cacertfile, certfile and keyfile"),
+		"sni_hosts sni_fun":                 refused("all clients of a listener get the same checks; further certificates go into ssl_options.certificates.NAME.certfile"),
+		"hibernate_after session_tickets":   unused,
+		"handshake_timeout crl_cache":       unused, // crl_check is refused
+		"cowboy_opts protocol_options":      unused,
+		"num_acceptors compress keep_alive": unused,
+	}
+	for name, f := range more {
+		all[name] = f
+	}
+	return options(all)
+}
+
+// httpListener takes the options of an HTTP listener, with those of TLS among them or in ssl_opts.
+func httpListener() form {
+	return tlsOptions(fields{"ssl_opts": renamed("", tlsOptions(nil))})
+}
+
+// metricsListener is httpListener for the one that an empty list turns off.
+func metricsListener(s *Setting, key string, t *erlang.Term) error {
+	if t.Kind == erlang.List && len(t.Parts) == 0 {
+		s.add(key+".listener", "none")
+		return nil
+	}
+	return httpListener()(s, key, t)
+}
+
+// tlsVersions takes the default versions of the ssl application.
+func tlsVersions(s *Setting, _ string, t *erlang.Term) (err error) {
+	if t.Kind == erlang.Atom {
+		t = &erlang.Term{Kind: erlang.List, Parts: []erlang.Term{*t}}
+	}
+	if s.TLSVersions, err = textsOf(t); err == nil && len(s.TLSVersions) == 0 {
+		err = errors.New("it must be a list that is not empty")
+	}
+	return err
+}
+
+// bind takes as_user, anon or {DN, Password}.
+func bind(s *Setting, key string, t *erlang.Term) error {
+	if !isPair(t) {
+		return scalar(s, key, t)
+	}
+	return errors.Join(scalar(s, key+".user_dn", &t.Parts[0]), scalar(s, key+".password", &t.Parts[1]))
+}
+
+// logLevel takes a level of Erlang's logger, which has more of them.
+func logLevel(s *Setting, key string, t *erlang.Term) error {
+	s.add(key, cmp.Or(map[string]string{"notice": "info", "alert": "error", "emergency": "error"}[t.Text], t.Text))
+	return nil
+}
+
+// signingKey takes {pem_file, Path}.
+func signingKey(s *Setting, key string, t *erlang.Term) error {
+	if !isPair(t) || !t.Parts[0].Is("pem_file") {
+		return errors.New(`save the public key in a PEM file, and name it as {pem_file, "PATH"}`)
+	}
+	return scalar(s, key, &t.Parts[1])
+}
+
+// indexed is named for names that cannot stand in a key. An entry gets a number, and its name goes
+// into the option nameKey.
+func indexed(nameKey string, f form) form {
+	return func(s *Setting, key string, t *erlang.Term) error {
+		n := 0
+		return each(t, func(name string, value *erlang.Term) error {
+			n++
+			key := key + "." + strconv.Itoa(n)
+			s.add(key+"."+nameKey, name)
+			return f(s, key, value)
+		})
+	}
+}
+
+func aliasScopes(s *Setting, key string, t *erlang.Term) error {
+	return joined(" ")(s, key+".scope", t)
+}

@@ -1,0 +1,198 @@
+package config
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"warren/node"
+	"warren/node/preload"
+)
+
+// The variables of Bitnami's image, some of which RabbitMQ's own image had before 3.9. As in those
+// images, they stand for keys that the files do not set.
+
+// imageSwitch reads a variable that is yes or no. An unset one is false.
+func (r *configReader) imageSwitch(name string) (bool, error) {
+	switch v := r.getenv(name); strings.ToLower(v) {
+	case "yes", "true", "1":
+		return true, nil
+	case "no", "false", "0", "":
+		return false, nil
+	default:
+		return false, fmt.Errorf("environment variable %s: %q is neither yes nor no", name, v)
+	}
+}
+
+// saidAny reports whether a file has a key with one of some prefixes.
+func (r *configReader) saidAny(prefixes ...string) bool {
+	for key := range r.said {
+		if slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(key, p) }) {
+			return true
+		}
+	}
+	return false
+}
+
+// applyImageVariables reads all of them but those of the first user.
+func (r *configReader) applyImageVariables() error {
+	var all []entry
+	for _, family := range []func() ([]entry, error){r.imageDefinitions, r.imageListeners, r.imageLDAP} {
+		entries, err := family()
+		if err != nil {
+			return err
+		}
+		all = append(all, entries...)
+	}
+	for _, name := range []string{"RABBITMQ_VHOSTS", "RABBITMQ_NODE_PORT", "RABBITMQ_NODE_PORT_NUMBER", "RABBITMQ_MANAGEMENT_PORT_NUMBER"} {
+		if r.getenv(name) != "" {
+			unused(r.to, name)
+		}
+	}
+	all = slices.DeleteFunc(all, func(e entry) bool {
+		said, ok := r.said[e.key]
+		if ok && e.value != "" && said != e.value {
+			r.to.Advice = append(r.to.Advice, fmt.Sprintf("%s does not count beside %s in a file", e.origin, e.key))
+		}
+		return ok || e.value == ""
+	})
+	return r.applyAll(all)
+}
+
+func (r *configReader) imageDefinitions() ([]entry, error) {
+	const name = "RABBITMQ_DEFINITIONS_FILE"
+	on, err := r.imageSwitch("RABBITMQ_LOAD_DEFINITIONS")
+	switch {
+	case err != nil || r.to.LoadDefinitions != "":
+		return nil, err
+	case on:
+		return []entry{{"load_definitions", cmp.Or(r.getenv(name), "/app/load_definition.json"), name}}, nil
+	case r.getenv(name) != "":
+		r.to.Advice = append(r.to.Advice, name+" does not count without RABBITMQ_LOAD_DEFINITIONS=yes")
+	}
+	return nil, nil
+}
+
+func (r *configReader) imageListeners() ([]entry, error) {
+	amqp, err := r.imageTLS("RABBITMQ_SSL_", "ssl_options.")
+	if err != nil {
+		return nil, err
+	}
+	if amqp != nil && !r.saidAny("listeners.ssl") && r.getenv("RABBITMQ_SSL_CERTFILE")+r.getenv("RABBITMQ_SSL_CERT_FILE") != "" {
+		const name = "RABBITMQ_NODE_SSL_PORT_NUMBER"
+		amqp = append(amqp, entry{"listeners.ssl.default", cmp.Or(r.getenv(name), "5671"), name})
+	}
+	http, err := r.imageTLS("RABBITMQ_MANAGEMENT_SSL_", "management.ssl.")
+	const ip, port = "RABBITMQ_MANAGEMENT_BIND_IP", "RABBITMQ_MANAGEMENT_SSL_PORT_NUMBER"
+	if http != nil || r.to.HTTPTLS.Listen != "" {
+		http = append(http, entry{"management.ssl.port", r.getenv(port), port}, entry{"management.ssl.ip", r.getenv(ip), ip})
+	}
+	if r.to.HTTPListen != "" && (http == nil || r.to.HTTPListen != unsaid) {
+		http = append(http, entry{"management.tcp.ip", r.getenv(ip), ip})
+	}
+	return append(amqp, http...), err
+}
+
+// imageTLS returns the options of a listener for TLS. There are none unless a variable or a file
+// gives the listener a certificate: Bitnami's chart sets the others in any case.
+func (r *configReader) imageTLS(variables, keys string) (all []entry, err error) {
+	configured := r.saidAny(keys)
+	for option := range strings.FieldsSeq("cacertfile certfile keyfile password depth verify fail_if_no_peer_cert") {
+		name := variables + strings.ToUpper(option)
+		value := r.getenv(name)
+		if stem, isFile := strings.CutSuffix(name, "FILE"); isFile {
+			value = cmp.Or(value, r.getenv(stem+"_FILE"))
+			configured = configured || value != ""
+		}
+		if option == "fail_if_no_peer_cert" && value != "" {
+			on, err := r.imageSwitch(name)
+			if err != nil {
+				return nil, err
+			}
+			value = strconv.FormatBool(on)
+		}
+		if value != "" {
+			all = append(all, entry{keys + option, value, name})
+		}
+	}
+	if configured {
+		return all, nil
+	}
+	for _, e := range all {
+		if e.value == "verify_peer" || e.value == "true" {
+			return nil, fmt.Errorf("environment variable %s asks for client certificates, and TLS is not set up: set %sCERTFILE, %[2]sKEYFILE and %[2]sCACERTFILE", e.origin, variables)
+		}
+	}
+	return nil, nil
+}
+
+func (r *configReader) imageLDAP() ([]entry, error) {
+	const name = "RABBITMQ_ENABLE_LDAP"
+	on, err := r.imageSwitch(name)
+	if !on || r.saidAny("auth_backends.") {
+		return nil, err
+	}
+	secure, err := r.imageSwitch("RABBITMQ_LDAP_TLS")
+	all := []entry{
+		{"auth_backends.1", node.AuthLDAP, name}, {"auth_backends.2", node.AuthInternal, name},
+		{"auth_ldap.port", r.getenv("RABBITMQ_LDAP_SERVERS_PORT"), "RABBITMQ_LDAP_SERVERS_PORT"},
+		{"auth_ldap.user_dn_pattern", r.getenv("RABBITMQ_LDAP_USER_DN_PATTERN"), "RABBITMQ_LDAP_USER_DN_PATTERN"},
+	}
+	if secure {
+		all = append(all, entry{"auth_ldap.use_ssl", "true", "RABBITMQ_LDAP_TLS"})
+	}
+	for i, server := range strings.FieldsFunc(r.getenv("RABBITMQ_LDAP_SERVERS"), func(c rune) bool { return strings.ContainsRune(",; ", c) }) {
+		all = append(all, entry{"auth_ldap.servers." + strconv.Itoa(i+1), server, "RABBITMQ_LDAP_SERVERS"})
+	}
+	return all, err
+}
+
+// applyImageUser reads the first user and vhost. Applications often have variables of the same names,
+// so these replace guest and its password, but no other user that the configuration names.
+func (r *configReader) applyImageUser() error {
+	c, usual := r.to, node.Default()
+	if c.DefaultVHost == usual.DefaultVHost {
+		c.DefaultVHost = cmp.Or(r.getenv("RABBITMQ_VHOST"), c.DefaultVHost)
+	}
+	user, password := r.getenv("RABBITMQ_USERNAME"), r.getenv("RABBITMQ_PASSWORD")
+	named := r.said["default_user"]+r.getenv("RABBITMQ_DEFAULT_USER")+r.getenv("WARREN_DEFAULT_USER") != ""
+	hasPassword := c.DefaultPass != usual.DefaultPass
+	switch {
+	case user != "" && c.DefaultUser != user && c.DefaultUser != usual.DefaultUser:
+		c.Advice = append(c.Advice, "RABBITMQ_USERNAME and RABBITMQ_PASSWORD do not count beside the default user "+c.DefaultUser)
+		return nil
+	case user != "" && user != usual.DefaultUser && password == "" && !hasPassword && !named && c.LoadDefinitions == "":
+		return errors.New("environment variable RABBITMQ_USERNAME: the user needs a password: set RABBITMQ_PASSWORD or RABBITMQ_PASSWORD_FILE")
+	case user != "":
+		c.DefaultUser = user
+		if r.getenv("RABBITMQ_DEFAULT_PASS")+r.getenv("WARREN_DEFAULT_PASS") == "" || !hasPassword {
+			c.DefaultPass = cmp.Or(password, c.DefaultPass)
+		}
+	case password != "" && !hasPassword:
+		if c.DefaultPass = password; !named {
+			c.DefaultUser = "user" // Bitnami's default
+		}
+	}
+	if on, _ := r.imageSwitch("RABBITMQ_LOAD_DEFINITIONS"); on && password != "" {
+		files, err := preload.Read(c.LoadDefinitions) // the node reports an error
+		c.KeepDefaultUser = c.KeepDefaultUser || err == nil && len(files.Names().Defined) == 0
+	}
+	const remote = "RABBITMQ_MANAGEMENT_ALLOW_WEB_ACCESS"
+	allowed, err := r.imageSwitch(remote)
+	if _, said := r.said[loopbackUsersPrefix+c.DefaultUser]; err != nil || r.getenv(remote) == "" || allowed && said {
+		return err
+	}
+	return setLoopbackUser(c, c.DefaultUser, strconv.FormatBool(!allowed))
+}
+
+// adviseFirstUser warns of a first user who has RabbitMQ's well-known password without being guest,
+// whom loopback_users would protect.
+func adviseFirstUser(c *node.Config) {
+	usual := node.Default()
+	if c.DefaultUser != usual.DefaultUser && c.DefaultPass == usual.DefaultPass && (c.LoadDefinitions == "" || c.KeepDefaultUser) {
+		c.Advice = append(c.Advice, fmt.Sprintf("the first user %s gets the password guest: set default_pass or RABBITMQ_DEFAULT_PASS", c.DefaultUser))
+	}
+}

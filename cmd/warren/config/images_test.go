@@ -1,0 +1,50 @@
+package config
+
+import "testing"
+
+func TestVariablesOfImagesNameTheFirstUser(t *testing.T) {
+	secrets := vars{"u": "boss\n", "empty": "\n", "two": "s3cret\nb"}
+	bitnami := vars{"RABBITMQ_USERNAME": "boss", "RABBITMQ_PASSWORD": "p", "RABBITMQ_VHOST": "v"}
+	runCases(t, map[string]sourceCase{
+		"all":                 {env: bitnami, want: "default_user = boss\npassword = p\ndefault_vhost = v"},
+		"password alone":      {env: vars{"RABBITMQ_PASSWORD": "p"}, want: "default_user = user\npassword = p"},
+		"user alone":          {env: vars{"RABBITMQ_USERNAME": "boss"}, wrong: "needs a password"},
+		"the same user":       {env: bitnami, files: vars{"rabbitmq.conf": "default_user = boss\ndefault_pass = placeholder"}, want: "password = p"},
+		"another user":        {env: bitnami, files: vars{"rabbitmq.conf": "default_user = a\ndefault_pass = b"}, want: "default_user = a\npassword = b\n# RABBITMQ_USERNAME and"},
+		"guest in a file":     {env: bitnami, files: vars{"rabbitmq.conf": "default_user = guest\ndefault_pass = guest"}, want: "default_user = boss\npassword = p"},
+		"well-known password": {env: vars{"RABBITMQ_DEFAULT_USER": "boss"}, want: "# the first user boss gets the password guest"},
+		"files":               {files: secrets, env: vars{"RABBITMQ_DEFAULT_USER_FILE": "DIR/u", "RABBITMQ_DEFAULT_PASS_FILE": "DIR/u"}, want: "default_user = boss\npassword = boss"},
+		"missing file":        {env: vars{"RABBITMQ_PASSWORD_FILE": "DIR/p"}, wrong: "RABBITMQ_PASSWORD_FILE"},
+		"empty file":          {files: secrets, env: vars{"RABBITMQ_DEFAULT_PASS_FILE": "DIR/empty"}, wrong: "is empty"},
+		"several lines":       {files: secrets, env: vars{"RABBITMQ_DEFAULT_PASS_FILE": "DIR/two"}, wrong: "more than one line"},
+		"from Windows":        {files: vars{"p": "\ufeffa b\r\n"}, env: vars{"RABBITMQ_PASSWORD_FILE": "DIR/p"}, want: "password = a b"},
+		"local only":          {env: vars{"RABBITMQ_PASSWORD": "p", "RABBITMQ_MANAGEMENT_ALLOW_WEB_ACCESS": "false"}, want: "loopback_users = user"},
+	})
+}
+
+func TestVariablesOfImagesSetUpListenersAndLogins(t *testing.T) {
+	runCases(t, map[string]sourceCase{
+		"interface":          {env: vars{"RABBITMQ_MANAGEMENT_BIND_IP": "127.0.0.1"}, want: "management.tcp.listen = 127.0.0.1:15672"},
+		"verify without TLS": {env: vars{"RABBITMQ_SSL_VERIFY": "verify_peer"}, wrong: "TLS is not set up"},
+		"defaults of TLS":    {env: vars{"RABBITMQ_SSL_VERIFY": "verify_none", "RABBITMQ_MANAGEMENT_SSL_FAIL_IF_NO_PEER_CERT": "no"}, want: "management.ssl.listen = none"},
+		"ldap": {
+			env:  vars{"RABBITMQ_ENABLE_LDAP": "yes", "RABBITMQ_LDAP_SERVERS": "a;b", "RABBITMQ_LDAP_TLS": "yes"},
+			want: "auth_backends.1 = ldap\nauth_ldap.servers.2 = b\nauth_ldap.use_ssl = true",
+		},
+	})
+}
+
+func TestTheSourceOfDefinitionsIsHonouredOrRefused(t *testing.T) {
+	load := vars{"RABBITMQ_LOAD_DEFINITIONS": "yes", "RABBITMQ_DEFINITIONS_FILE": "DIR/d.json", "RABBITMQ_PASSWORD": "p"}
+	conf := func(text string) vars { return vars{"rabbitmq.conf": text} }
+	runCases(t, map[string]sourceCase{
+		"with users":    {env: load, files: vars{"d.json": `{"users":[{"name":"a"}]}`}, want: "load_definitions = DIR/d.json\ndefinitions.keep_default_user = false"},
+		"without users": {env: load, files: vars{"d.json": `{}`}, want: "definitions.keep_default_user = true\ndefault_user = user"},
+		"missing":       {env: load, wrong: "RABBITMQ_DEFINITIONS_FILE"},
+		"no switch":     {env: vars{"RABBITMQ_LOAD_DEFINITIONS": "/d.json"}, wrong: "neither yes nor no"},
+		"local":         {files: conf("definitions.import_backend = local_filesystem\ndefinitions.local.path = DIR\ndefinitions.skip_if_unchanged = true"), want: "definitions.skip_if_unchanged = true"},
+		"no path":       {files: conf("definitions.import_backend = local_filesystem"), wrong: "definitions.local.path"},
+		"https":         {files: conf("definitions.import_backend = https"), wrong: "not downloaded"},
+		"URL":           {files: conf("definitions.https.url = https://u:s3cret@host.test/"), wrong: "not downloaded"},
+	})
+}

@@ -1,0 +1,211 @@
+package config
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"warren/cmd/warren/config/classic"
+	"warren/internal/textfile"
+	"warren/node/certificate"
+)
+
+// entry is a dotted key with its value, and the place that an error names.
+type entry struct{ key, value, origin string }
+
+// argumentVariables hold arguments of the Erlang runtime, in the order of RabbitMQ's command line.
+var argumentVariables = strings.Fields(`ERL_AFLAGS RABBITMQ_SERVER_ERL_ARGS RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS RABBITMQ_SERVER_START_ARGS
+	ERL_FLAGS ERL_ZFLAGS`)
+
+// readConfig reads the sources of settings in RabbitMQ's order: arguments of the Erlang runtime,
+// files of dotted keys, a file of Erlang terms. A later source replaces a whole Erlang parameter,
+// such as all of ssl_options.
+func (r *configReader) readConfig(path string) error {
+	s, err := findSources(path, r.getenv)
+	if err != nil {
+		return fmt.Errorf("read configuration: %w", err)
+	}
+	r.to.Advice = append(r.to.Advice, s.advice...)
+	defaults, all, err := r.readDotted(s.dotted)
+	if err != nil {
+		return err
+	}
+	if all, err = r.underlayArguments(all); err != nil {
+		return err
+	}
+	if all, err = r.overlayErlang(all, s.erlang); err != nil {
+		return err
+	}
+	if err := r.applyAll(append(defaults, all...)); err != nil {
+		return err
+	}
+	return errors.Join(r.applyTLSVersions(), r.readPlugins(s.plugins))
+}
+
+// readPlugins names the enabled plugins whose protocols a node lacks. RabbitMQ writes the file, so it
+// may be missing.
+func (r *configReader) readPlugins(path string) error {
+	if !exists(path) {
+		return nil
+	}
+	text, err := readFile(path)
+	if err != nil {
+		return err
+	}
+	lacking, err := classic.ParsePlugins(text)
+	if err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	for _, name := range lacking {
+		unused(r.to, name+" in "+path)
+	}
+	return nil
+}
+
+func (r *configReader) applyAll(all []entry) error {
+	for _, e := range all {
+		if err := r.apply(e.key, e.value); err != nil {
+			return fmt.Errorf("%s: %w", e.origin, err)
+		}
+	}
+	return nil
+}
+
+// readFile reads a configuration file, with its line ends as \n.
+func readFile(path string) (string, error) {
+	b, err := textfile.Read(path, configFileBytesMax)
+	if err != nil {
+		return "", fmt.Errorf("read configuration: %w", err)
+	}
+	text, err := textfile.Decode(b)
+	if err != nil {
+		text = string(b) // of another encoding, in comments most likely: values are taken as they are
+	}
+	return normalize(text), nil
+}
+
+func normalize(text string) string {
+	return strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(strings.TrimPrefix(text, "\ufeff"))
+}
+
+// readDotted reads files of dotted keys. The line by which the image lets guest in from everywhere
+// is returned apart: it is a default, and must not undo the operator's loopback_users.
+func (r *configReader) readDotted(paths []string) (defaults, all []entry, err error) {
+	for _, path := range paths {
+		text, err := readFile(path)
+		if err != nil {
+			return nil, nil, err
+		}
+		entries, err := r.parse(path, text)
+		if err != nil {
+			return nil, nil, err
+		}
+		for _, e := range entries {
+			if filepath.Base(path) == "10-defaults.conf" && e.key == loopbackUsersPrefix+"guest" && e.value == "false" {
+				defaults = append(defaults, e)
+			} else {
+				all = append(all, e)
+			}
+		}
+	}
+	return defaults, all, nil
+}
+
+// underlayArguments puts the runtime's arguments before the entries of files, unless those set the
+// same parameter.
+func (r *configReader) underlayArguments(files []entry) (all []entry, err error) {
+	for _, name := range argumentVariables {
+		if strings.HasPrefix(name, "ERL_") && !strings.Contains(r.getenv(name), "-rabbit") {
+			continue // it is for other Erlang programs
+		}
+		arguments, err := classic.ParseArguments(r.getenv(name))
+		if err != nil {
+			return nil, fmt.Errorf("environment variable %s: %w", name, err)
+		}
+		r.needsSecret = r.needsSecret || arguments.SecureDistribution
+		for _, s := range arguments.Settings {
+			if at := slices.IndexFunc(files, func(e entry) bool { return s.Covers(e.key) }); at >= 0 {
+				r.to.Advice = append(r.to.Advice, fmt.Sprintf("%s of %s does not count: %s replaces it, as in RabbitMQ", s.Name, name, files[at].origin))
+			} else {
+				all = r.overlay(all, &s, name)
+			}
+		}
+	}
+	return append(all, files...), nil
+}
+
+// overlayErlang adds the settings of a file of Erlang terms, if there is one.
+func (r *configReader) overlayErlang(all []entry, path string) ([]entry, error) {
+	if path == "" {
+		return all, nil
+	}
+	text, err := readFile(path)
+	if err != nil {
+		return nil, err
+	}
+	settings, err := classic.ParseFile(text)
+	if err != nil {
+		return nil, fmt.Errorf("%s:%w", path, err)
+	}
+	for _, s := range settings {
+		all = r.overlay(all, &s, fmt.Sprintf("%s:%d", path, s.Line))
+	}
+	return all, nil
+}
+
+// overlay replaces the entries that set an Erlang parameter.
+func (r *configReader) overlay(all []entry, s *classic.Setting, origin string) []entry {
+	var replaced []string
+	all = slices.DeleteFunc(all, func(e entry) bool {
+		if s.Covers(e.key) {
+			replaced = append(replaced, e.key)
+		}
+		return s.Covers(e.key)
+	})
+	if len(replaced) > 0 {
+		r.to.Advice = append(r.to.Advice, fmt.Sprintf("%s in %s replaces %s, as in RabbitMQ", s.Name, origin, strings.Join(replaced, ", ")))
+	}
+	for _, name := range s.Unused {
+		unused(r.to, name+" in "+origin)
+	}
+	if s.TLSVersions != nil {
+		r.tlsVersions = s.TLSVersions
+	}
+	for _, e := range s.Entries {
+		all = append(all, entry{e.Key, e.Value, origin + ": " + s.Name})
+	}
+	return all
+}
+
+// applyTLSVersions gives the versions of Erlang's ssl application to each use of TLS that has none.
+func (r *configReader) applyTLSVersions() error {
+	uses := map[string]*[]uint16{}
+	for prefix, s := range secured {
+		uses[prefix+".versions"] = &s.of(r.to).Versions
+	}
+	for prefix, of := range outside {
+		uses[prefix+".versions"] = &of(r.to).Versions
+	}
+	for _, list := range slices.Sorted(maps.Keys(uses)) {
+		if r.lists[list] != nil {
+			continue
+		}
+		for _, version := range r.tlsVersions {
+			if err := r.choose(uses[list], list, version, version, certificate.ParseVersion); err != nil {
+				return fmt.Errorf("ssl.versions: %w", err)
+			}
+		}
+	}
+	return nil
+}
+
+// checkDistribution refuses plain traffic between nodes where RabbitMQ's was encrypted.
+func (r *configReader) checkDistribution() error {
+	if r.needsSecret && len(r.to.Secret) == 0 {
+		return errors.New("-proto_dist asks for TLS between the nodes: set cluster.secret_file, which encrypts and authenticates their traffic")
+	}
+	return nil
+}

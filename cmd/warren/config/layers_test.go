@@ -1,0 +1,255 @@
+package config
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"warren/node"
+)
+
+// vars are variables or files by their names. In their values DIR stands for the directory of the files.
+type vars = map[string]string
+
+// check is `server --check` in the image, with some files mounted.
+func check(t *testing.T, files, env vars, args ...string) (string, error) {
+	t.Helper()
+	dir := t.TempDir()
+	write := func(name, text string) {
+		path := filepath.Join(dir, name)
+		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(path, []byte(strings.ReplaceAll(text, "DIR", filepath.ToSlash(dir))), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write("conf.d/10-defaults.conf", "loopback_users.guest = false\n")
+	for name, text := range files {
+		write(name, text)
+	}
+	all := vars{"WARREN_CONFIG": filepath.Join(dir, "rabbitmq.conf")}
+	for name, value := range env {
+		all[name] = strings.ReplaceAll(value, "DIR", dir)
+	}
+	for i := range args {
+		args[i] = strings.ReplaceAll(args[i], "DIR", dir)
+	}
+	cfg, err := config(t, all, args...)
+	if err != nil {
+		return "", err
+	}
+	out := strings.Builder{}
+	out.WriteString("\npassword = " + cfg.DefaultPass + "\n")
+	err = Print(&out, &cfg)
+	return strings.ReplaceAll(out.String(), dir, "DIR"), err
+}
+
+// sourceCase is a configuration with lines of its result, or with a part of its error.
+type sourceCase struct {
+	files, env  vars
+	args        []string
+	want, wrong string
+}
+
+func runCases(t *testing.T, cases map[string]sourceCase) {
+	t.Helper()
+	for name, c := range cases {
+		got, err := check(t, c.files, c.env, c.args...)
+		if (err != nil) != (c.wrong != "") || err != nil && (!strings.Contains(err.Error(), c.wrong) || strings.Contains(err.Error(), "s3cret")) {
+			t.Errorf("%s: error %v, want %q", name, err, c.wrong)
+			continue
+		}
+		for line := range strings.Lines(c.want) {
+			if line = strings.TrimSpace(line); !slices.ContainsFunc(strings.Split(got, "\n"), func(l string) bool {
+				return l == line || line[0] == '#' && strings.HasPrefix(l, line)
+			}) {
+				t.Errorf("%s: no line %q in %s", name, line, got)
+			}
+		}
+	}
+}
+
+func heartbeat(seconds string) string { return "[{rabbit, [{heartbeat, " + seconds + "}]}]." }
+
+func TestFilesAreFoundAsRabbitMQFindsThem(t *testing.T) {
+	runCases(t, map[string]sourceCase{
+		"advanced alone":  {files: vars{"advanced.config": heartbeat("1")}, want: "heartbeat = 1"},
+		"classic alone":   {files: vars{"rabbitmq.config": heartbeat("1")}, want: "heartbeat = 1\nloopback_users = none"},
+		"only comments":   {files: vars{"advanced.config": "% nothing\n"}, wrong: "the file is empty"},
+		"advanced last":   {files: vars{"advanced.config": heartbeat("1"), "conf.d/z.conf": "heartbeat = 2"}, want: "heartbeat = 1"},
+		"both main files": {files: vars{"rabbitmq.config": heartbeat("1"), "rabbitmq.conf": "heartbeat = 2\nchannel_max = 3"}, want: "heartbeat = 1\nchannel_max = 3"},
+		"classic before advanced": {
+			files: vars{"rabbitmq.config": heartbeat("1"), "advanced.config": heartbeat("2")}, want: "heartbeat = 1\n# DIR/advanced.config is not read",
+		},
+		"by flag":          {files: vars{"x.config": heartbeat("1")}, args: []string{"--config", "DIR/x.config"}, want: "heartbeat = 1"},
+		"dotted by flag":   {files: vars{"x.config": "heartbeat = 1"}, args: []string{"--config", "DIR/x.config"}, want: "heartbeat = 1"},
+		"in a directory":   {files: vars{"a.conf": "", "advanced.config": heartbeat("1")}, args: []string{"--config", "DIR"}, want: "heartbeat = 1"},
+		"main by variable": {files: vars{"o/x.config": heartbeat("1")}, env: vars{"RABBITMQ_CONFIG_FILE": "DIR/o/x"}, want: "heartbeat = 1\nloopback_users = none"},
+		"more by variable": {files: vars{"o/x.conf": "heartbeat = 1"}, env: vars{"RABBITMQ_CONFIG_FILES": "DIR/o"}, want: "heartbeat = 1\nloopback_users = guest"},
+		"by a pattern":     {files: vars{"o/x.conf": "heartbeat = 1", "o/y": "?"}, env: vars{"RABBITMQ_CONFIG_FILES": "DIR/o/*.conf"}, want: "heartbeat = 1"},
+		"advanced by variable": {
+			files: vars{"x.config": heartbeat("1"), "advanced.config": heartbeat("2")}, env: vars{"RABBITMQ_ADVANCED_CONFIG_FILE": "DIR/x"}, want: "heartbeat = 1",
+		},
+		"missing main":     {env: vars{"RABBITMQ_CONFIG_FILE": "DIR/o/rabbitmq.conf"}, wrong: "read configuration"},
+		"missing more":     {env: vars{"RABBITMQ_CONFIG_FILES": "DIR/o"}, wrong: "RABBITMQ_CONFIG_FILES"},
+		"missing advanced": {env: vars{"RABBITMQ_ADVANCED_CONFIG_FILE": "DIR/x"}, wrong: "RABBITMQ_ADVANCED_CONFIG_FILE"},
+		"a list is replaced": {
+			files: vars{"rabbitmq.conf": "listeners.tcp.a = 1\nlisteners.tcp.b = 2", "advanced.config": `[{rabbit, [{tcp_listeners, [{"127.0.0.1", 3}]}]}].`},
+			want:  "listeners.tcp.default = 127.0.0.1:3\n# rabbit.tcp_listeners in DIR/advanced.config:1 replaces listeners.tcp.a, listeners.tcp.b",
+		},
+		"plugins":                    {files: vars{"enabled_plugins": "[rabbitmq_management,rabbitmq_mqtt]."}, want: "# rabbitmq_mqtt in DIR/enabled_plugins has no meaning here"},
+		"trust store":                {files: vars{"enabled_plugins": "[rabbitmq_trust_store]."}, wrong: "rabbitmq_trust_store restricts access"},
+		"the image's default yields": {files: vars{"rabbitmq.conf": "loopback_users.guest = true"}, want: "loopback_users = guest"},
+	})
+}
+
+func TestAConfigurationFromAPipeIsRead(t *testing.T) {
+	r, w, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	path := fmt.Sprintf("/dev/fd/%d", r.Fd())
+	fmt.Fprintln(w, "heartbeat = 7")
+	if w.Close(); !exists(path) {
+		t.Skip("this system has no /dev/fd")
+	}
+	if c, err := config(t, nil, "--config", path); err != nil || c.HeartbeatSeconds != 7 {
+		t.Errorf("heartbeat %d, %v", c.HeartbeatSeconds, err)
+	}
+}
+
+func advanced(app, parameters string) vars {
+	return vars{"advanced.config": "[\n{" + app + ", [" + parameters + "]}]."}
+}
+
+func TestErlangSettingsAreHonoured(t *testing.T) {
+	runCases(t, map[string]sourceCase{
+		"users": {
+			files: advanced("rabbit", `{default_user, <<"boss">>}, {default_pass, <<"$(a) #b">>}, {default_user_tags, [monitoring]},
+				{default_permissions, [<<"c">>, <<"w">>, <<"r">>]}, {loopback_users, [<<"boss">>, <<"a.b">>]}, {auth_mechanisms, ['PLAIN']}`),
+			want: "default_user = boss\npassword = $(a) #b\ndefault_user_tags.monitoring = true\ndefault_permissions.write = w\nloopback_users = boss,a.b\nauth_mechanisms.1 = PLAIN",
+		},
+		"limits": {
+			files: advanced("rabbit", `{vm_memory_high_watermark, {absolute, "1GB"}}, {disk_free_limit, {mem_relative, 1.5}}, {consumer_timeout, undefined},
+				{tcp_listen_options, [binary, {backlog, 9}, {linger, {true, 2}}]}, {hipe_compile, true}, {log, [{console, [{level, debug}]}]}`),
+			want: "vm_memory_high_watermark.absolute = 1000000000\ndisk_free_limit.relative = 1.5\ntcp_listen_options.linger.timeout = 2\n" +
+				"log.console.level = debug\n# rabbit.hipe_compile in DIR/advanced.config:3 has no meaning here",
+		},
+		"listeners":    {files: advanced("rabbit", `{tcp_listeners, [{{127,0,0,1}, 1}, {{0,0,0,0,0,0,0,1}, 2}]}`), want: "listeners.tcp.default = 127.0.0.1:1,[::1]:2"},
+		"cluster port": {files: advanced("kernel", `{inet_dist_use_interface, {127,0,0,1}}`), want: "cluster.listen = 127.0.0.1:25672"},
+		"management": {
+			files: advanced("rabbitmq_management", `{listener, [{port, 1}, {ip, "127.0.0.1"}]}, {load_definitions, "DIR"}, {restrictions, [{operator_policy_changes, [{disabled, true}]}]}`),
+			want:  "management.tcp.listen = 127.0.0.1:1\nmanagement.restrictions.operator_policy_changes.disabled = true",
+		},
+		"prometheus": {
+			files: advanced("rabbitmq_prometheus", `{tcp_config, []}, {authentication, [{enabled, true}]}`),
+			want:  "prometheus.tcp.listen = none\nprometheus.authentication.enabled = true",
+		},
+		"ldap": {
+			files: vars{"advanced.config": `[{rabbit, [{auth_backends, [{rabbit_auth_backend_ldap, [rabbit_auth_backend_internal]}, rabbit_auth_backend_ldap]}]},
+				{rabbitmq_auth_backend_ldap, [{servers, ["h"]}, {other_bind, {"cn=a", "b"}}, {tag_queries, [{management, {constant, true}}]},
+				{resource_access_query, {match, {string, "${name}"}, {string, "^a\\."}}}]}].`},
+			want: "auth_backends.1.authz = internal\nauth_backends.2 = ldap\nauth_ldap.other_bind.user_dn = cn=a\nauth_ldap.queries.tags = [{management, {constant, true}}]\n" +
+				`auth_ldap.queries.resource_access = {match, {string, "${name}"}, {string, "^a\\."}}`,
+		},
+		"oauth": {
+			files: advanced("rabbitmq_auth_backend_oauth2", `{resource_server_id, <<"r">>}, {scope_aliases, #{<<"api://a.b">> => [<<"x">>, <<"y">>]}},
+				{key_config, [{jwks_url, <<"https://idp.test/k">>}, {algorithms, [<<"ES256">>]}, {cacertfile, "ca"}]}, {resource_servers, #{<<"a.b">> => [{scope_prefix, <<"p">>}]}}`),
+			want: "auth_oauth2.jwks_uri = https://idp.test/k\nauth_oauth2.algorithms.1 = ES256\nauth_oauth2.https.cacertfile = ca\n" +
+				"auth_oauth2.scope_aliases.1.scope = x y\nauth_oauth2.resource_servers.1.id = a.b",
+		},
+		"another protocol": {files: advanced("rabbitmq_mqtt", `{default_pass, {encrypted, <<"x">>}}`), want: "# rabbitmq_mqtt.default_pass in DIR/advanced.config:2 has no meaning here"},
+	})
+}
+
+func TestErlangTLSSettingsEqualTheDottedOnes(t *testing.T) {
+	read := func(name, text string) *configReader {
+		path := filepath.Join(t.TempDir(), name)
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		r := newConfigReader(new(node.Default()), func(string) string { return "" })
+		if err := r.readConfig(path); err != nil {
+			t.Fatal(err)
+		}
+		return r
+	}
+	got := read("x.config", `[{ssl, [{versions, ['tlsv1.3']}]},
+		{rabbit, [{ssl_listeners, [5671]}, {ssl_options, [{certfile, "c"}, {verify, verify_peer}, {fail_if_no_peer_cert, true}, {versions, ['tlsv1.2']},
+			{ciphers, [{ecdhe_rsa, aes_256_gcm, aead, sha384}, "ECDHE-RSA-AES128-GCM-SHA256"]}]}]},
+		{rabbitmq_management, [{ssl_config, [{port, 1}, {ssl_opts, [{certfile, "m"}, {verify, verify_peer}]}]}]}].`).to
+	want := read("x.conf", `listeners.ssl.1 = 5671
+		ssl_options.certfile = c
+		ssl_options.verify = verify_peer
+		ssl_options.fail_if_no_peer_cert = true
+		ssl_options.versions.1 = tlsv1.2
+		ssl_options.ciphers.1 = ECDHE-RSA-AES256-GCM-SHA384
+		ssl_options.ciphers.2 = ECDHE-RSA-AES128-GCM-SHA256
+		management.ssl.port = 1
+		management.ssl.certfile = m
+		management.ssl.verify = verify_peer
+		management.ssl.versions.1 = tlsv1.3`).to
+	if !reflect.DeepEqual(got.AMQPTLS, want.AMQPTLS) || !reflect.DeepEqual(got.HTTPTLS, want.HTTPTLS) {
+		t.Errorf("got %+v and %+v, want %+v and %+v", got.AMQPTLS, got.HTTPTLS, want.AMQPTLS, want.HTTPTLS)
+	}
+}
+
+func TestErlangRestrictionsAreNeverSkipped(t *testing.T) {
+	cases := map[string]sourceCase{}
+	for _, c := range [][3]string{
+		{"rabbit", `{default_pass, {encrypted, <<"s3cret">>}}`, "advanced.config:2: rabbit.default_pass: encrypted"},
+		{"rabbit", `{ssl_options, [{password, {encrypted, <<"s3cret">>}}]}`, "encrypted"},
+		{"rabbit", `{default_pass <<"s3cret">>}`, "advanced.config:2: a comma"},
+		{"rabbit", `{default_pass, [<<"s3cret">>]}`, "only a word"},
+		{"rabbit", `{loopback_user, []}`, "rabbit.loopback_user: this setting is not known"},
+		{"rabbit", `{auth_backends, []}`, "not empty"},
+		{"rabbit", `{auth_mechanisms, []}`, "not empty"},
+		{"rabbit", `{auth_backends, [rabbit_auth_backend_amqp]}`, `"amqp" is none of`},
+		{"rabbit", `{auth_backends, [{rabbit_auth_backend_internal, [rabbit_auth_backend_internal, rabbit_auth_backend_ip_range]}]}`, "only one backend"},
+		{"rabbit", `{ssl_options, [{verify_fun, {fun m:f/3, []}}]}`, "verify_fun"},
+		{"rabbit", `{ssl_options, [{cacerts, [<<1, 2>>]}]}`, "cacertfile"},
+		{"rabbit", `{ssl_options, [{crl_check, true}]}`, "revoked"},
+		{"rabbit", `{ssl_options, [{eccs, [secp384r1]}]}`, "eccs"},
+		{"rabbit", `{ssl_options, [{verify, verify_peer}, {verify, verify_none}]}`, "two different values"},
+		{"rabbit", `{tcp_listen_options, [{ip, {127,0,0,1}}]}`, "tcp_listen_options: ip"},
+		{"rabbit", `{tcp_listeners, [{{127,0,1}, 1}]}`, "an address must be"},
+		{"rabbit", `{definitions, [{import_backend, rabbit_definitions_import_https}]}`, "not downloaded"},
+		{"rabbitmq_auth_backend_ldap", `{vhost_acces_query, {constant, false}}`, "not known"},
+		{"rabbitmq_auth_backend_ldap", `{vhost_access_query, {in_grup, "a"}}`, "no query"},
+		{"rabbitmq_auth_backend_oauth2", `{key_config, [{signing_keys, #{<<"k">> => {map, #{<<"value">> => <<"s3cret">>}}}}]}`, "PEM file"},
+		{"rabbitmq_managment", `{disable_basic_auth, true}`, "not known"},
+		{"rabbitmq_trust_store", `{directory, "d"}`, "not known"},
+	} {
+		cases[c[1]] = sourceCase{files: advanced(c[0], c[1]), wrong: c[2]}
+	}
+	runCases(t, cases)
+}
+
+func TestErlangArgumentsAndTheEnvironmentFileAreRead(t *testing.T) {
+	arguments := func(text string) vars { return vars{"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": text} }
+	script := func(text string) vars { return vars{"rabbitmq-env.conf": text} }
+	runCases(t, map[string]sourceCase{
+		"arguments": {
+			env:  arguments(`+S 2:2 -rabbit loopback_users [<<"guest">>] heartbeat 5 -lager x y -rabbitmq_management listener [{ip,"127.0.0.1"}]`),
+			want: "loopback_users = guest\nheartbeat = 5\nmanagement.tcp.listen = 127.0.0.1:15672",
+		},
+		"files win":        {env: arguments(`-rabbit heartbeat 5`), files: vars{"rabbitmq.conf": "heartbeat = 6"}, want: "heartbeat = 6\n# rabbit.heartbeat of"},
+		"no value":         {env: arguments(`-rabbit loopback_users`), wrong: "a value is missing"},
+		"another file":     {env: arguments(`-config /x`), wrong: "-config: this setting is not known"},
+		"TLS, no secret":   {env: arguments(`-proto_dist inet_tls -ssl_dist_optfile /x`), wrong: "cluster.secret_file"},
+		"TLS and a secret": {env: arguments(`-proto_dist inet_tls`), files: vars{"rabbitmq.conf": "cluster.secret = 0123456789abcdef"}},
+		"script": {
+			files: script("#!/bin/sh\nulimit -n 4096\nNODENAME=rabbit@$(hostname -s)\nIP=127.0.0.1 # here\nexport NODE_IP_ADDRESS=\"${IP}\"\n" +
+				"SERVER_ADDITIONAL_ERL_ARGS=\"-rabbit \\\n default_user <<\\\"a\\\">>\"' heartbeat 5'\n"),
+			want: "listeners.tcp.default = 127.0.0.1:5672\ndefault_user = a\nheartbeat = 5\n# NODENAME in DIR/rabbitmq-env.conf:3 has no meaning here",
+		},
+		"computed value": {files: script("IP=`hostname -i`\nNODE_IP_ADDRESS=$IP"), wrong: "rabbitmq-env.conf:2: a node runs no shell"},
+		"another script": {files: script(". /etc/other"), wrong: "rabbitmq-env.conf:1: a node runs no shell"},
+	})
+}

@@ -1,0 +1,194 @@
+package config
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// sources are the files of a configuration.
+type sources struct {
+	dotted  []string // in the order in which they are read
+	erlang  string   // read last; empty if there is none
+	plugins string   // enabled_plugins; empty if there is none
+	advice  []string
+}
+
+// findSources finds the files as RabbitMQ does. path comes from --config or WARREN_CONFIG, and
+// may be empty. Its directory takes the place of RabbitMQ's /etc/rabbitmq.
+func findSources(path string, getenv func(string) string) (s sources, err error) {
+	main := path
+	if named := getenv("RABBITMQ_CONFIG_FILE"); named != "" {
+		switch {
+		case named == path || named+".conf" == path:
+		case path == "" || filepath.Base(path) == "rabbitmq.conf" && path == getenv("WARREN_CONFIG"): // as the image sets it
+			main = named
+		case named+".config" != path:
+			s.advice = append(s.advice, fmt.Sprintf("%s is read instead of RABBITMQ_CONFIG_FILE, %s", path, named))
+		}
+	}
+	more, err := additionalFiles(cmp.Or(path, main), getenv("RABBITMQ_CONFIG_FILES"))
+	if err != nil {
+		return s, err
+	}
+	advanced, err := advancedFile(getenv("RABBITMQ_ADVANCED_CONFIG_FILE"), main, path)
+	if err != nil {
+		return s, err
+	}
+	if isDir(main) {
+		if _, err := os.ReadDir(main); err != nil {
+			return s, err
+		}
+	}
+	s.plugins = cmp.Or(getenv("RABBITMQ_ENABLED_PLUGINS_FILE"), findBeside(cmp.Or(path, main), "enabled_plugins"))
+	s.findMain(main)
+	if main != "" && s.dotted == nil && s.erlang == "" {
+		optional := isDir(main) || main == path && slices.Contains([]string{"rabbitmq.conf", "warren.conf"}, filepath.Base(main))
+		switch {
+		case optional && (len(more) > 0 || advanced != ""): // a container has only those mounted
+		case isDir(main):
+			return s, fmt.Errorf("there is no .conf file in %s", main)
+		default:
+			s.dotted = []string{main} // reading it tells what is wrong
+		}
+	}
+	s.dotted = append(s.dotted, slices.DeleteFunc(more, func(file string) bool { return slices.Contains(s.dotted, file) })...)
+	if s.erlang == "" {
+		s.erlang = advanced
+	} else if advanced != "" && advanced != s.erlang {
+		s.advice = append(s.advice, fmt.Sprintf("%s is not read beside %s, as in RabbitMQ: merge the two", advanced, s.erlang))
+	}
+	return s, nil
+}
+
+// findMain finds the main file in either format, or the files of a directory.
+func (s *sources) findMain(main string) {
+	dotted, classic := main, ""
+	switch {
+	case main == "":
+		return
+	case isDir(main):
+		s.dotted, dotted, classic = filesIn(main, ".conf"), "", filepath.Join(main, "rabbitmq.config")
+	case filepath.Base(main) == "rabbitmq.conf":
+		classic = main + "ig"
+	case !exists(main): // RabbitMQ adds the extension
+		dotted, classic = main+".conf", main+".config"
+	case isErlang(main):
+		dotted, classic = "", main
+	}
+	if exists(dotted) {
+		s.dotted = []string{dotted}
+	}
+	if !exists(classic) {
+		return
+	}
+	// RabbitMQ would skip the dotted file. It is read here, because it may hold the keys that only Warren has.
+	if s.erlang = classic; len(s.dotted) > 0 {
+		s.advice = append(s.advice, fmt.Sprintf("%s is read after %s, and its settings win: keep only one of the two", classic, s.dotted[0]))
+	}
+}
+
+// isErlang reports whether a file is in the classic format, by its first character: no dotted key
+// begins with a bracket or a percent sign.
+func isErlang(path string) bool {
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() { // a pipe can be read only once
+		return filepath.Ext(path) == ".config"
+	}
+	text, _ := readFile(path) // the error comes again when the file is read
+	text = strings.TrimSpace(text)
+	return strings.HasPrefix(text, "[") || strings.HasPrefix(text, "%") || text == "" && filepath.Ext(path) == ".config"
+}
+
+// additionalFiles finds the files that RABBITMQ_CONFIG_FILES names by a directory or a pattern, or
+// else those in conf.d.
+func additionalFiles(main, named string) ([]string, error) {
+	dir, extension := named, ""
+	switch {
+	case named != "" && !isDir(named):
+		if _, err := os.ReadDir(filepath.Dir(named)); err != nil {
+			return nil, fmt.Errorf("RABBITMQ_CONFIG_FILES: %w", err)
+		}
+		found, err := filepath.Glob(named)
+		if err != nil || len(found) == 0 && !strings.ContainsAny(filepath.Base(named), "*?[") {
+			return nil, fmt.Errorf("RABBITMQ_CONFIG_FILES: %s is no directory, file or pattern such as conf.d/*.conf", named)
+		}
+		return slices.DeleteFunc(found, isDir), nil
+	case named != "":
+	case slices.Contains([]string{"rabbitmq.conf", "warren.conf", "rabbitmq.config", "rabbitmq"}, filepath.Base(main)):
+		dir, extension = filepath.Join(filepath.Dir(main), "conf.d"), ".conf"
+	default:
+		return nil, nil
+	}
+	if _, err := os.ReadDir(dir); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return nil, err
+	}
+	return filesIn(dir, extension), nil
+}
+
+// advancedFile finds the file that RABBITMQ_ADVANCED_CONFIG_FILE names, or else an advanced.config
+// beside one of some paths.
+func advancedFile(named string, beside ...string) (string, error) {
+	if named != "" {
+		for _, path := range []string{named, named + ".config"} {
+			if exists(path) {
+				return path, nil
+			}
+		}
+		return "", fmt.Errorf("RABBITMQ_ADVANCED_CONFIG_FILE: there is no file %s", named)
+	}
+	for _, path := range beside {
+		if file := findBeside(path, "advanced.config"); file != "" {
+			return file, nil
+		}
+	}
+	return "", nil
+}
+
+// findBeside finds a file in the directory of a configuration; empty if it is not there.
+func findBeside(path, name string) string {
+	if path == "" {
+		return ""
+	}
+	dirs := []string{filepath.Dir(path)}
+	if isDir(path) {
+		dirs[0] = path
+	}
+	if filepath.Base(dirs[0]) == "conf.d" {
+		dirs = append(dirs, filepath.Join(dirs[0], ".."))
+	}
+	for _, dir := range dirs {
+		if file := filepath.Join(dir, name); exists(file) {
+			return file
+		}
+	}
+	return ""
+}
+
+// filesIn lists the files of a directory with an extension, by name. Without an extension it lists
+// all but the hidden ones.
+func filesIn(dir, extension string) (files []string) {
+	entries, _ := os.ReadDir(dir)
+	for _, e := range entries {
+		path := filepath.Join(dir, e.Name())
+		if extension != "" && filepath.Ext(path) == extension || extension == "" && e.Name()[0] != '.' && !isDir(path) {
+			files = append(files, path)
+		}
+	}
+	return files
+}
+
+// exists is also true of a broken link and of a file that cannot be looked up, so that reading it
+// fails instead of its settings being skipped.
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return !errors.Is(err, os.ErrNotExist)
+}
+
+func isDir(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.IsDir()
+}

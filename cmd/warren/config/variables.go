@@ -1,0 +1,121 @@
+package config
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// fileVariables can be given as NAME_FILE, which names a file with the value.
+var fileVariables = strings.Fields(`RABBITMQ_DEFAULT_USER RABBITMQ_DEFAULT_PASS RABBITMQ_DEFAULT_VHOST
+	WARREN_DEFAULT_USER WARREN_DEFAULT_PASS WARREN_DEFAULT_VHOST RABBITMQ_USERNAME RABBITMQ_PASSWORD RABBITMQ_VHOST
+	RABBITMQ_LOAD_DEFINITIONS RABBITMQ_MANAGEMENT_BIND_IP RABBITMQ_MANAGEMENT_ALLOW_WEB_ACCESS
+	RABBITMQ_SSL_PASSWORD RABBITMQ_SSL_VERIFY RABBITMQ_SSL_FAIL_IF_NO_PEER_CERT
+	RABBITMQ_MANAGEMENT_SSL_PASSWORD RABBITMQ_MANAGEMENT_SSL_VERIFY RABBITMQ_MANAGEMENT_SSL_FAIL_IF_NO_PEER_CERT`)
+
+// envFileVariables are read from rabbitmq-env.conf, where the prefix RABBITMQ_ is optional.
+var envFileVariables = strings.Fields(`NODE_IP_ADDRESS CONFIG_FILE CONFIG_FILES ADVANCED_CONFIG_FILE
+	SERVER_ERL_ARGS SERVER_ADDITIONAL_ERL_ARGS SERVER_START_ARGS DEFAULT_USER DEFAULT_PASS DEFAULT_VHOST`)
+
+// completeEnv adds the variables of rabbitmq-env.conf and of NAME_FILE to an environment. It also
+// returns the file's variables that have no meaning here.
+func completeEnv(path string, getenv func(string) string) (complete func(string) string, idle []string, err error) {
+	added := map[string]string{}
+	file := cmp.Or(getenv("RABBITMQ_CONF_ENV_FILE"), findBeside(cmp.Or(path, getenv("RABBITMQ_CONFIG_FILE")), "rabbitmq-env.conf"))
+	if file != "" {
+		if idle, err = readEnvFile(file, getenv, added); err != nil {
+			return nil, nil, err
+		}
+	}
+	for _, name := range fileVariables {
+		file := getenv(name + "_FILE")
+		if file == "" {
+			continue
+		}
+		text, err := readFile(file)
+		if added[name] = strings.TrimRight(text, "\n"); err == nil && strings.TrimSpace(text) == "" {
+			err = fmt.Errorf("%s is empty", file)
+		} else if strings.Contains(added[name], "\n") {
+			err = fmt.Errorf("%s has more than one line", file)
+		}
+		if err != nil {
+			return nil, nil, fmt.Errorf("environment variable %s_FILE: %w", name, err)
+		}
+	}
+	return func(name string) string { return cmp.Or(added[name], getenv(name)) }, idle, nil
+}
+
+var (
+	// shellWord is a word of the shell: quoted parts, commands to substitute, and other characters.
+	shellWord = `(?:'[^']*'|"(?:[^"\\]|\\.)*"|\$\([^)]*\)|` + "`[^`]*`" + `|\\.|[^\s;&|<>()'"\\` + "`])*"
+	// shellStatement is an assignment, or a statement that sets no variable.
+	shellStatement = regexp.MustCompile(`(?s)^(?:(?:export[ \t]+)?(\w+)=(` + shellWord + `)|#[^\n]*|(?:ulimit|umask|export)[ \t][-\w \t]*|[\s;]+)`)
+	shellPart      = regexp.MustCompile(`(?s)'[^']*'|"(?:[^"\\]|\\.)*"|(?:\\.|[^'"\\])+`)
+	shellExpansion = regexp.MustCompile(`(?s)\\.|\$\w+|\$\{\w+\}|[$` + "`]")
+)
+
+// readEnvFile reads the assignments of rabbitmq-env.conf, which RabbitMQ runs as a shell script. Any
+// other statement is refused, because it might set a variable that restricts access.
+func readEnvFile(path string, getenv func(string) string, to map[string]string) (idle []string, err error) {
+	text, err := readFile(path)
+	if err != nil {
+		return nil, err
+	}
+	assigned, computed := map[string]string{}, map[string]bool{}
+	lookup := func(name string) (string, bool) { return cmp.Or(assigned[name], getenv(name)), !computed[name] }
+	for rest := text; rest != ""; {
+		origin := fmt.Sprintf("%s:%d", path, 1+strings.Count(text[:len(text)-len(rest)], "\n"))
+		found := shellStatement.FindStringSubmatch(rest)
+		if found == nil {
+			return nil, errors.New(origin + ": a node runs no shell: reduce the file to lines of the form NAME=value")
+		}
+		rest = rest[len(found[0]):]
+		name := found[1]
+		if name == "" {
+			continue
+		}
+		value, known := unquoteShell(found[2], lookup)
+		assigned[name], computed[name] = value, !known
+		if short := strings.TrimPrefix(name, "RABBITMQ_"); !slices.Contains(envFileVariables, short) {
+			idle = append(idle, name+" in "+origin)
+		} else if !known {
+			return nil, fmt.Errorf("%s: a node runs no shell: write the value of %s out", origin, name)
+		}
+	}
+	for _, short := range envFileVariables {
+		name := "RABBITMQ_" + short
+		to[name] = cmp.Or(assigned[name], getenv(name), assigned[short])
+	}
+	return idle, nil
+}
+
+// unquoteShell returns the value of a word, and false if only a shell can compute it.
+func unquoteShell(word string, lookup func(string) (string, bool)) (value string, known bool) {
+	known = true
+	value = shellPart.ReplaceAllStringFunc(word, func(part string) string {
+		if part[0] == '\'' {
+			return part[1 : len(part)-1]
+		}
+		quoted := part[0] == '"'
+		if quoted {
+			part = part[1 : len(part)-1]
+		}
+		return shellExpansion.ReplaceAllStringFunc(part, func(found string) string {
+			switch {
+			case found == "\\\n":
+				return ""
+			case found[0] == '\\' && quoted && !strings.Contains("$`\"\\", found[1:]):
+				return found
+			case found[0] == '\\':
+				return found[1:]
+			}
+			v, ok := lookup(strings.Trim(found, "${}"))
+			known = known && ok && len(found) > 1
+			return v
+		})
+	})
+	return value, known
+}
