@@ -20,15 +20,19 @@ import (
 const serverHelp = `Run one node until it is told to stop (Ctrl-C or SIGTERM). A stopping node hands
 over what it leads before it goes.
 
-On its own it is a cluster of one, on RabbitMQ's ports, that others can join:
+On its own it is a cluster of one, on RabbitMQ's ports, that others with the same
+secret can join:
 
-  warren server
-  warren server --join first-host:25672
+  warren server --secret-file FILE
+  warren server --secret-file FILE --join first-host:25672
 
 Three fresh nodes with the same list form a cluster; the order of their start
 does not matter, and nodes with state find each other again by it:
 
-  warren server --bootstrap-expect 3 --join a:25672,b:25672,c:25672
+  warren server --secret-file FILE --bootstrap-expect 3 --join a:25672,b:25672,c:25672
+
+Without a secret, a node admits only loopback, members, the hosts of its own
+list, and those that "warren ctl allow_join HOST" names.
 
 An address is host:port, or a port alone for all interfaces. Flags win over
 environment variables, which win over the file. Files have RabbitMQ's form and,
