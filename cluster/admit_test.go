@@ -110,6 +110,22 @@ func (l lan) refused(cfg Config, why string) *node {
 	return n
 }
 
+// admitsIDs reports whether a node accepts a hello without a secret that has only the ids of a member, from a machine.
+func (l lan) admitsIDs(n, member *node, machine int) bool {
+	l.t.Helper()
+	c, err := l.Host(machine).Dial(l.t.Context(), n.cfg.Listen)
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	defer c.Close()
+	c.Write(port.Hello{Role: port.RoleCall, ID: member.id, ClusterID: member.identity.Get().ClusterID}.Append(nil))
+	welcome := make([]byte, 6) // magic, version, status
+	if _, err := io.ReadFull(c, welcome); err != nil {
+		l.t.Fatal(err)
+	}
+	return welcome[5] == 0
+}
+
 func withoutAdmissionFile(t *testing.T) func(*Config) {
 	return func(cfg *Config) {
 		if err := os.Remove(filepath.Join(cfg.DataDir, admission.FileName)); err != nil {
@@ -308,6 +324,27 @@ func TestASecretOfAnOlderBuildIsRequiredAtOnce(t *testing.T) {
 	n := l.restart(l.grown(2, Access{Secret: clustertest.SecretA})[0], withoutAdmissionFile(t))
 	if n.gate.AllowsPlain() {
 		t.Error("an upgrade admits nodes without the secret")
+	}
+}
+
+func TestASecretStaysRequiredAfterARecovery(t *testing.T) {
+	l := newLAN(t)
+	nodes := l.grown(2, Access{Secret: clustertest.SecretA})
+	nodes[1].stop(t)
+	first := l.restart(nodes[0], func(cfg *Config) {
+		s, err := Survive(cfg.DataDir, cfg.Fatal, slog.New(slog.DiscardHandler))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := s.Close(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	})
+	if first.AdoptsSecret() {
+		t.Error("the node no longer requires its secret")
+	}
+	if l.admitsIDs(first, nodes[1], 9) {
+		t.Error("a host without the secret is admitted")
 	}
 }
 

@@ -214,6 +214,7 @@ func (c *Cluster) Start(ctx context.Context) error {
 		m.Stop()
 		return fmt.Errorf("find the advertised address: %w", err)
 	}
+	c.gate.Begin()
 	m.Advertised.Store(&said)
 	c.serveRoles(m)
 	c.port = m

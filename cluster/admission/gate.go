@@ -57,8 +57,8 @@ type Gate struct {
 	met map[netip.Addr]string // the node of the last handshake with each host
 }
 
-// Open reads the gate's state from the node's data directory. forgotten reports whether a node was removed
-// from the cluster.
+// Open reads the gate's state from the node's data directory, and writes nothing. forgotten reports whether a node
+// was removed from the cluster.
 func Open(policy Policy, id *identity.Identity, forgotten func(id string) bool, log *slog.Logger) *Gate {
 	file := openFile(id.Dir, log)
 	g := &Gate{
@@ -67,13 +67,18 @@ func Open(policy Policy, id *identity.Identity, forgotten func(id string) bool, 
 	}
 	optional, was := !policy.Secret || policy.Plain, file.get().Secret
 	g.adopting.Store(!optional && id.Get().ClusterID != "" && (was == secretNone || was == secretUnknown && policy.Cookie))
-	file.update(func(s *state) {
+	return g
+}
+
+// Begin records the policy of a node that is about to serve its port. A tool that opens the data directory without
+// the node's configuration must not call it: the next start would take the secret for a new one.
+func (g *Gate) Begin() {
+	g.file.update(func(s *state) {
 		if s.Secret = secretRequired; g.AllowsPlain() {
 			s.Secret = secretNone
 		}
-		s.drawPass(id.Get().ID)
+		s.drawPass(g.id.Get().ID)
 	})
-	return g
 }
 
 // Watch gives the gate the view of gossip.
