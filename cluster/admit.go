@@ -21,9 +21,10 @@ func (c *Cluster) openGate() {
 }
 
 // exchangePasses sends this node's passes to a member, and takes those of the response. It retries while the
-// lane is up, since one of the two nodes may not know yet that the other is a member.
+// lane is up, since one of the two nodes may not know yet that the other is a member. Nodes that require a
+// secret exchange passes too: a later start without that requirement would take the members for older builds.
 func (c *Cluster) exchangePasses(ctx context.Context, id string) {
-	for id != c.id && c.gate.AllowsPlain() && c.lanes.IsUp(id) {
+	for id != c.id && c.lanes.IsUp(id) {
 		call, cancel := context.WithTimeout(ctx, smallCallMax)
 		theirs, err := c.Call(call, id, rpc.KindPasses, c.gate.PassesFor(id))
 		cancel()

@@ -81,7 +81,7 @@ func (l lan) settle(nodes []*node) {
 		for _, a := range nodes {
 			for _, b := range nodes {
 				m, _ := a.gossip.Member(b.id)
-				if a != b && (!m.Alive || a.identity.Get().Members[b.id] != b.Advertised() || a.gate.AllowsPlain() && a.gate.Pass(b.id) == nil) {
+				if a != b && (!m.Alive || a.identity.Get().Members[b.id] != b.Advertised() || a.gate.Pass(b.id) == nil) {
 					return false
 				}
 			}
@@ -225,6 +225,15 @@ func TestTheIDsOfAMemberDoNotAdmitAnotherHost(t *testing.T) {
 		t.Fatal(err)
 	}
 	l.refused(cfg, "allow_join 192.0.2.9")
+}
+
+func TestTheIDsOfAMemberThatHadASecretDoNotAdmitAnotherHost(t *testing.T) {
+	l := newLAN(t)
+	nodes := l.grown(2, Access{Secret: clustertest.SecretA})
+	nodes[1].stop(t)
+	if l.admitsIDs(l.restart(nodes[0], func(cfg *Config) { cfg.PreviouslyNone = true }), nodes[1], 9) {
+		t.Error("the ids suffice, although the member has not run an older build")
+	}
 }
 
 func TestARefusalShowsNoID(t *testing.T) {
