@@ -236,6 +236,25 @@ func TestTheIDsOfAMemberThatHadASecretDoNotAdmitAnotherHost(t *testing.T) {
 	}
 }
 
+func TestTheFormerAddressOfAMemberIsNotTrusted(t *testing.T) {
+	l := newLAN(t)
+	nodes := l.grown(2, Access{})
+	nodes[0] = l.restart(nodes[0], func(*Config) {}) // the permission ends
+	l.settle(nodes)
+	nodes[1] = l.restart(nodes[1], func(cfg *Config) { *cfg = l.moved(*cfg, 12) })
+	l.settle(nodes)
+	clustertest.Eventually(t, "gossip has the new address", func() bool {
+		m, _ := nodes[0].gossip.Member(nodes[1].id)
+		return m.Seen == portAt(12)
+	})
+	if nodes[0].gate.KnowsHost(network.Address(2)) {
+		t.Error("the former address may send gossip")
+	}
+	if l.admitsIDs(nodes[0], nodes[1], 2) {
+		t.Error("the ids of the member suffice at its former address")
+	}
+}
+
 func TestARefusalShowsNoID(t *testing.T) {
 	l := newLAN(t)
 	n := l.grown(1, Access{})[0]

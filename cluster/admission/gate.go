@@ -8,6 +8,7 @@ package admission
 import (
 	"context"
 	"log/slog"
+	"maps"
 	"net/netip"
 	"sync"
 	"sync/atomic"
@@ -54,7 +55,7 @@ type Gate struct {
 	expelled chan struct{}
 
 	mu  sync.Mutex
-	met map[netip.Addr]string // the node of the last handshake with each host
+	met map[netip.Addr]port.Peer // the node of the last handshake with each host
 }
 
 // Open reads the gate's state from the node's data directory, and writes nothing. forgotten reports whether a node
@@ -63,7 +64,7 @@ func Open(policy Policy, id *identity.Identity, forgotten func(id string) bool, 
 	file := openFile(id.Dir, log)
 	g := &Gate{
 		policy: policy, id: id, forgotten: forgotten, trusted: newTrustedHosts(policy.Join),
-		file: file, expelled: make(chan struct{}), met: map[netip.Addr]string{},
+		file: file, expelled: make(chan struct{}), met: map[netip.Addr]port.Peer{},
 	}
 	optional, was := !policy.Secret || policy.Plain, file.get().Secret
 	g.adopting.Store(!optional && id.Get().ClusterID != "" && (was == secretNone || was == secretUnknown && policy.Cookie))
@@ -127,14 +128,15 @@ func (g *Gate) KnowsHost(host netip.Addr) bool {
 	return g.policy.AnyHost || host.IsLoopback() || g.isPeersHost(host) || g.trusted.has(host)
 }
 
-// Met implements port.Gate.
+// Met implements port.Gate. The addresses of a node's earlier processes may belong to other machines by now.
 func (g *Gate) Met(peer port.Peer) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	maps.DeleteFunc(g.met, func(_ netip.Addr, old port.Peer) bool { return old.ID == peer.ID && old.Run != peer.Run })
 	if len(g.met) >= hostsMax {
 		clear(g.met)
 	}
-	g.met[peer.Host] = peer.ID
+	g.met[peer.Host] = peer
 }
 
 // Expel implements port.Gate.
@@ -174,9 +176,9 @@ func (g *Gate) gossiped(id string) (member.Member, bool) {
 // isPeersHost reports whether a known node is on a host. Any known node counts, since members relay for each other.
 func (g *Gate) isPeersHost(host netip.Addr) bool {
 	g.mu.Lock()
-	id, met := g.met[host]
+	last, met := g.met[host]
 	g.mu.Unlock()
-	if met && g.knows(id) {
+	if met && g.knows(last.ID) {
 		return true
 	}
 	gossip := g.gossip.Load()

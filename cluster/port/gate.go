@@ -16,6 +16,7 @@ import (
 type Peer struct {
 	ID, ClusterID string
 	Host          netip.Addr
+	Run           Run
 }
 
 // Verdict is a Gate's decision about a peer.

@@ -168,7 +168,7 @@ func (p *Port) welcome(ctx context.Context, c net.Conn) (net.Conn, Hello, error)
 		return nil, h, err
 	}
 	self := p.id.Get()
-	peer := Peer{ID: h.ID, ClusterID: h.ClusterID, Host: hostOf(c.RemoteAddr())}
+	peer := Peer{ID: h.ID, ClusterID: h.ClusterID, Host: hostOf(c.RemoteAddr()), Run: runOf(h.flags)}
 	if key == nil && h.ID != self.ID { // checkHello refuses this node's own id
 		if err := p.screen(ctx, c, peer); err != nil {
 			return nil, h, err
@@ -324,7 +324,7 @@ func (p *Port) dialWith(ctx context.Context, key *secretKey, addr, target string
 		p.drop(raw)
 		return nil, w, fmt.Errorf("%s to %s: %w", r, addr, err)
 	}
-	p.met(Peer{ID: w.ID, ClusterID: w.ClusterID, Host: hostOf(raw.RemoteAddr())}, key)
+	p.met(Peer{ID: w.ID, ClusterID: w.ClusterID, Host: hostOf(raw.RemoteAddr()), Run: runOf(w.flags)}, key)
 	p.Dialed.Add(1)
 	return &keptConn{Conn: conn, raw: raw, port: p, key: key}, w, nil
 }
