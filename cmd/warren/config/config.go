@@ -81,10 +81,10 @@ func Load(flags *pflag.FlagSet, getenv func(string) string) (node.Config, error)
 	if err := r.readConfig(path); err != nil {
 		return cfg, err
 	}
-	if err := r.applyImageVariables(); err != nil {
+	if err := r.applyLegacyListener(); err != nil {
 		return cfg, err
 	}
-	if err := r.applyLegacyListener(); err != nil {
+	if err := r.applyImageVariables(); err != nil {
 		return cfg, err
 	}
 	if err := applyEnv(&cfg, getenv); err != nil {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"strconv"
 	"strings"
@@ -37,6 +38,18 @@ func (r *configReader) saidAny(prefixes ...string) bool {
 	return false
 }
 
+// saidFor returns the value that the files give a key, also as a part of a listener's whole address.
+func (r *configReader) saidFor(key string) (value string, ok bool) {
+	if value, ok = r.said[key]; ok {
+		return value, true
+	}
+	if listener, isIP := strings.CutSuffix(key, ".ip"); isIP {
+		host, _, _ := net.SplitHostPort(r.said[listener+".listen"]) // a port alone has no host
+		return host, !isAnyHost(host)
+	}
+	return "", false
+}
+
 // applyImageVariables reads all of them but those of the first user.
 func (r *configReader) applyImageVariables() error {
 	var all []entry
@@ -53,7 +66,7 @@ func (r *configReader) applyImageVariables() error {
 		}
 	}
 	all = slices.DeleteFunc(all, func(e entry) bool {
-		said, ok := r.said[e.key]
+		said, ok := r.saidFor(e.key)
 		if ok && e.value != "" && said != e.value {
 			r.to.Advice = append(r.to.Advice, fmt.Sprintf("%s does not count beside %s in a file", e.origin, e.key))
 		}
@@ -182,7 +195,8 @@ func (r *configReader) applyImageUser() error {
 	}
 	const remote = "RABBITMQ_MANAGEMENT_ALLOW_WEB_ACCESS"
 	allowed, err := r.imageSwitch(remote)
-	if _, said := r.said[loopbackUsersPrefix+c.DefaultUser]; err != nil || r.getenv(remote) == "" || allowed && said {
+	said := r.said[loopbackUsersPrefix+c.DefaultUser]+r.said["loopback_users"]+r.getenv("WARREN_LOOPBACK_USERS") != ""
+	if err != nil || r.getenv(remote) == "" || allowed && said {
 		return err
 	}
 	return setLoopbackUser(c, c.DefaultUser, strconv.FormatBool(!allowed))

@@ -48,3 +48,20 @@ func TestTheSourceOfDefinitionsIsHonouredOrRefused(t *testing.T) {
 		"URL":           {files: conf("definitions.https.url = https://u:s3cret@host.test/"), wrong: "not downloaded"},
 	})
 }
+
+func TestAVariableOfAnImageWidensNothingThatAFileRestricts(t *testing.T) {
+	conf := func(text string) vars { return vars{"rabbitmq.conf": text} }
+	anywhere := vars{"RABBITMQ_MANAGEMENT_BIND_IP": "0.0.0.0"}
+	const local = "management.tcp.listen = 127.0.0.1:15672"
+	runCases(t, map[string]sourceCase{
+		"address":        {files: conf(local), env: anywhere, want: local + "\n# RABBITMQ_MANAGEMENT_BIND_IP does not count"},
+		"older listener": {files: conf("management.listener.ip = 127.0.0.1"), env: anywhere, want: local},
+		"port alone":     {files: conf("management.tcp.listen = 15672"), env: vars{"RABBITMQ_MANAGEMENT_BIND_IP": "127.0.0.1"}, want: local},
+		"older listener with TLS": {
+			files: conf("management.listener.ssl = true\nmanagement.listener.port = 443\nssl_options.certfile = c\nssl_options.keyfile = k"), env: anywhere, want: local,
+		},
+		"list of local users": {
+			files: vars{"conf.d/10-defaults.conf": "loopback_users = guest"}, env: vars{"RABBITMQ_MANAGEMENT_ALLOW_WEB_ACCESS": "yes"}, want: "loopback_users = guest",
+		},
+	})
+}
