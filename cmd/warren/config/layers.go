@@ -104,7 +104,7 @@ func (r *configReader) readDotted(paths []string) (defaults, all []entry, err er
 			return nil, nil, err
 		}
 		for _, e := range entries {
-			if filepath.Base(path) == "10-defaults.conf" && e.key == loopbackUsersPrefix+"guest" && e.value == "false" {
+			if filepath.Base(path) == imageDefaults && e.key == loopbackUsersPrefix+"guest" && e.value == "false" {
 				defaults = append(defaults, e)
 			} else {
 				all = append(all, e)
@@ -156,14 +156,18 @@ func (r *configReader) overlayErlang(all []entry, path string) ([]entry, error) 
 	return all, nil
 }
 
+// ownKeys look like parts of an Erlang parameter, but RabbitMQ lacks them, so no parameter replaces them.
+var ownKeys = strings.Fields(`*.*.listen ssl_options.certificates.** *.ssl.certificates.** definitions.keep_default_user`)
+
 // overlay replaces the entries that set an Erlang parameter.
 func (r *configReader) overlay(all []entry, s *classic.Setting, origin string) []entry {
 	var replaced []string
 	all = slices.DeleteFunc(all, func(e entry) bool {
-		if s.Covers(e.key) {
+		covered := s.Covers(e.key) && !matches(ownKeys, e.key)
+		if covered {
 			replaced = append(replaced, e.key)
 		}
-		return s.Covers(e.key)
+		return covered
 	})
 	if len(replaced) > 0 {
 		r.to.Advice = append(r.to.Advice, fmt.Sprintf("%s in %s replaces %s, as in RabbitMQ", s.Name, origin, strings.Join(replaced, ", ")))

@@ -253,3 +253,21 @@ func TestErlangArgumentsAndTheEnvironmentFileAreRead(t *testing.T) {
 		"another script": {files: script(". /etc/other"), wrong: "rabbitmq-env.conf:1: a node runs no shell"},
 	})
 }
+
+func TestASourceOfRabbitMQHidesNoFileOrKeyOfWarren(t *testing.T) {
+	const local = "management.tcp.listen = 127.0.0.1:15672"
+	runCases(t, map[string]sourceCase{
+		"main file": {
+			files: vars{"rabbitmq.conf": local + "\nheartbeat = 2", "o/x.conf": "heartbeat = 1"}, env: vars{"RABBITMQ_CONFIG_FILE": "DIR/o/x"},
+			want: local + "\nheartbeat = 1\n# DIR/rabbitmq.conf is read before",
+		},
+		"conf.d": {
+			files: vars{"conf.d/20.conf": local + "\nheartbeat = 2", "o/x.conf": "heartbeat = 1"}, env: vars{"RABBITMQ_CONFIG_FILES": "DIR/o"},
+			want: local + "\nheartbeat = 1\n# DIR/conf.d/20.conf is read before",
+		},
+		"address": {
+			files: vars{"rabbitmq.conf": local, "advanced.config": "[{rabbitmq_management, [{tcp_config, [{port, 1}]}]}]."},
+			want:  "management.tcp.listen = 127.0.0.1:1",
+		},
+	})
+}

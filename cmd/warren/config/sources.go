@@ -10,6 +10,9 @@ import (
 	"strings"
 )
 
+// imageDefaults is the file in conf.d that comes with the image.
+const imageDefaults = "10-defaults.conf"
+
 // sources are the files of a configuration.
 type sources struct {
 	dotted  []string // in the order in which they are read
@@ -56,6 +59,12 @@ func findSources(path string, getenv func(string) string) (s sources, err error)
 			s.dotted = []string{main} // reading it tells what is wrong
 		}
 	}
+	if main != path && exists(path) {
+		s.dotted = append(s.displaced([]string{path}, s.dotted, "RABBITMQ_CONFIG_FILE"), s.dotted...)
+	}
+	if usual, _ := additionalFiles(path, ""); getenv("RABBITMQ_CONFIG_FILES") != "" { // the variable may replace an unreadable conf.d
+		more = append(s.displaced(usual, more, "RABBITMQ_CONFIG_FILES"), more...)
+	}
 	s.dotted = append(s.dotted, slices.DeleteFunc(more, func(file string) bool { return slices.Contains(s.dotted, file) })...)
 	if s.erlang == "" {
 		s.erlang = advanced
@@ -63,6 +72,19 @@ func findSources(path string, getenv func(string) string) (s sources, err error)
 		s.advice = append(s.advice, fmt.Sprintf("%s is not read beside %s, as in RabbitMQ: merge the two", advanced, s.erlang))
 	}
 	return s, nil
+}
+
+// displaced returns those of the node's usual files that are not among the ones that a variable names.
+// RabbitMQ would skip them. They are read here, because they may hold the cluster's secret or a
+// restriction. The image's defaults are not the operator's, and are skipped.
+func (s *sources) displaced(usual, named []string, variable string) (files []string) {
+	for _, file := range usual {
+		if filepath.Base(file) != imageDefaults && !slices.Contains(named, file) {
+			files = append(files, file)
+			s.advice = append(s.advice, fmt.Sprintf("%s is read before the files of %s, unlike in RabbitMQ: remove it if it is not wanted", file, variable))
+		}
+	}
+	return files
 }
 
 // findMain finds the main file in either format, or the files of a directory.
