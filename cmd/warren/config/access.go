@@ -157,7 +157,9 @@ func (r *configReader) metricsAreNarrower() bool {
 	if c.MetricsTLS.Listen != "" && !c.MetricsTLS.Require {
 		open = append(open, c.MetricsTLS.Listen)
 	}
-	if !c.MetricsTLS.Require && r.said["prometheus.tcp.ip"]+r.said["prometheus.ssl.ip"]+r.said[metricsListenerKey] == "" {
+	listener := r.said[metricsListenerKey]
+	listenerHost, _, _ := net.SplitHostPort(listener) // a port alone has no host
+	if !c.MetricsTLS.Require && listener != "none" && isAnyHost(listenerHost) && isAnyHost(r.said["prometheus.tcp.ip"]) && isAnyHost(r.said["prometheus.ssl.ip"]) {
 		return false
 	}
 	for _, management := range api.ParseList(c.HTTPListen + "," + c.HTTPTLS.Listen) {

@@ -202,11 +202,13 @@ func TestTheManagementPortIsNoWayAroundTheMetricsPort(t *testing.T) {
 	const clients = "prometheus.ssl.certfile = c\nprometheus.ssl.keyfile = k\nprometheus.ssl.cacertfile = a\n" +
 		"prometheus.ssl.verify = verify_peer\nprometheus.ssl.fail_if_no_peer_cert = true\n"
 	for text, want := range map[string]bool{
-		"":                               false,
-		"prometheus.tcp.listen = none":   false,
-		"prometheus.tcp.ip = 0.0.0.0":    false,
-		"prometheus.tcp.ip = 10.0.0.1":   true,
-		"prometheus.tcp.listener = none": true,
+		"":                             false,
+		"prometheus.tcp.listen = none": false,
+		"prometheus.tcp.ip = 0.0.0.0":  false,
+		"prometheus.tcp.ip = 10.0.0.1": true,
+		"prometheus.tcp.ip = 0.0.0.0\nprometheus.tcp.listen = none":         false,
+		"prometheus.tcp.listener = 15692\nprometheus.tcp.listen = none":     false,
+		"prometheus.tcp.listener = none":                                    true,
 		"prometheus.tcp.ip = 10.0.0.1\nmanagement.tcp.ip = 10.0.0.1":        false,
 		"prometheus.tcp.ip = 10.0.0.1\n" + managementMetricsKey + "= false": false,
 		clients:                                 true,
