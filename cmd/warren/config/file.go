@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"warren/cmd/warren/config/typo"
 	"warren/node"
 )
 
@@ -136,7 +137,7 @@ func (r *configReader) apply(key, value string) error {
 		return nil
 	}
 	s, ok := settingFor(key)
-	if !ok && isMeaningless(key) {
+	if !ok && (isMeaningless(key) || isStray(key, value)) {
 		unused(r.to, key)
 		return nil
 	}
@@ -185,52 +186,24 @@ func (r *configReader) listen(key, value string) (known bool, err error) {
 	return false, nil
 }
 
-// nearestKey is the known key that takes the fewest edits to get to.
-func nearestKey(key string) string {
-	var all []string
+// effectiveKeys are the keys in the tables that are honoured or refused, some of them as patterns.
+func effectiveKeys() (all []string) {
 	for _, s := range append(settings(), accessSettings()...) {
 		all = append(all, s.key)
 	}
-	patterns := slices.Clone(meaningless)
 	for _, r := range restrictions() {
-		patterns = append(patterns, strings.Fields(r.keys)...)
+		all = append(all, strings.Fields(r.keys)...)
 	}
-	for _, known := range patterns {
-		if !strings.Contains(known, "*") {
-			all = append(all, known)
-		}
-	}
-	return nearest(key, all)
+	return all
+}
+
+// nearestKey is the known key that takes the fewest edits to get to.
+func nearestKey(key string) string {
+	return nearest(key, slices.DeleteFunc(append(effectiveKeys(), meaningless...), func(known string) bool { return strings.Contains(known, "*") }))
 }
 
 func nearest(key string, all []string) string {
-	return slices.MinFunc(all, func(a, b string) int { return cmp.Compare(edits(key, a), edits(key, b)) })
-}
-
-// keyBytesCompared bounds the work of edits for a line that is no key at all.
-const keyBytesCompared = 128
-
-// edits is the number of bytes to insert, delete or replace to make b of a
-// (Levenshtein's distance).
-func edits(a, b string) int {
-	a, b = a[:min(len(a), keyBytesCompared)], b[:min(len(b), keyBytesCompared)]
-	row := make([]int, len(b)+1) // of a's prefix so far against every prefix of b
-	for j := range row {
-		row[j] = j
-	}
-	for i := range len(a) {
-		diagonal := row[0]
-		row[0] = i + 1
-		for j := range len(b) {
-			replace := diagonal
-			if a[i] != b[j] {
-				replace++
-			}
-			diagonal = row[j+1]
-			row[j+1] = min(replace, row[j]+1, row[j+1]+1)
-		}
-	}
-	return row[len(b)]
+	return slices.MinFunc(all, func(a, b string) int { return cmp.Compare(typo.Edits(key, a), typo.Edits(key, b)) })
 }
 
 // applyEnv reads the environment into c. Variables that are empty or that no

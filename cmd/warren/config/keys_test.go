@@ -96,17 +96,6 @@ func TestFileErrorsSayWhere(t *testing.T) {
 	}
 }
 
-func TestEditsCountInsertDeleteReplace(t *testing.T) {
-	for _, tt := range []struct {
-		a, b string
-		want int
-	}{{"", "", 0}, {"", "abc", 3}, {"abc", "", 3}, {"kitten", "sitting", 3}, {"flaw", "lawn", 2}} {
-		if got := edits(tt.a, tt.b); got != tt.want {
-			t.Errorf("edits(%q, %q) = %d, want %d", tt.a, tt.b, got, tt.want)
-		}
-	}
-}
-
 // config reads a configuration as `warren server` would.
 func config(t *testing.T, env map[string]string, args ...string) (node.Config, error) {
 	t.Helper()

@@ -271,3 +271,23 @@ func TestASourceOfRabbitMQHidesNoFileOrKeyOfWarren(t *testing.T) {
 		},
 	})
 }
+
+func TestAnUnknownSettingStopsTheStartOnlyIfItMayRestrict(t *testing.T) {
+	cases := map[string]sourceCase{
+		"parameter":   {files: advanced("rabbit", `{rates_mode, none}`), want: "# rabbit.rates_mode in DIR/advanced.config:2 has no meaning here"},
+		"kernel":      {files: advanced("kernel", `{inet6, true}`), want: "# kernel.inet6 in"},
+		"application": {files: advanced("rabbitmq_recent_history_exchange", `{length, 20}`), want: "# rabbitmq_recent_history_exchange.length in"},
+		"mistyped":    {files: advanced("rabbit", `{conection_max, 9}`), wrong: "not known"},
+		"misplaced":   {files: advanced("rabbit", `{rabbitmq_management, [{tcp_config, [{ip, "::1"}]}]}`), wrong: "not known"},
+		"no value":    {env: vars{"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": "-rabbitmq_prometheus true"}, want: "# rabbitmq_prometheus.true in"},
+	}
+	for key := range strings.FieldsSeq(`management.tcp.backlog management.disable_metrics_collector management.cors.allow_methods
+		prometheus.enabled tcp_listen_options.reuseaddr distribution.listener.port_range`) {
+		cases[key] = sourceCase{files: vars{"rabbitmq.conf": key + " = true"}, want: "# " + key + " has no meaning here"}
+	}
+	for key := range strings.FieldsSeq(`management.tcp.pi management.ip management.basic_auth prometheus.enabled prometheus.tcp.bind
+		tcp_listen_options.ifaddr distribution.listener.inteface other.backlog`) {
+		cases["refused "+key] = sourceCase{files: vars{"rabbitmq.conf": key + " = false"}, wrong: "unknown key"}
+	}
+	runCases(t, cases)
+}

@@ -3,6 +3,8 @@ package config
 import (
 	"slices"
 	"strings"
+
+	"warren/cmd/warren/config/typo"
 )
 
 // meaningless are the keys of RabbitMQ's configuration files (4.3) that have no
@@ -48,7 +50,7 @@ federation.** shovel.** tracing.** aws.**
 rabbitmqctl.** secure.**
 http_dispatch.access_log_dir management_agent.disable_metrics_collector management_agent.filter_aggregated_queue_metrics_pattern
 management.http_log_dir management.http.max_body_size management.delegate_count management.db_cache_multiplier
-management.path_prefix management.cors.allow_origins management.cors.allow_origins.* management.cors.max_age
+management.path_prefix management.cors.** management.disable_metrics_collector
 management.disable_stats management.enable_queue_totals management.rates_mode management.sample_retention_policies.*.*
 management.credential_encryption_secret
 management.tcp.max_connections management.tcp.compress management.tcp.idle_timeout management.tcp.inactivity_timeout
@@ -63,6 +65,30 @@ prometheus.tcp.request_timeout prometheus.tcp.shutdown_timeout prometheus.tcp.ma
 
 // isMeaningless reports whether a key is one of those.
 func isMeaningless(key string) bool { return matches(meaningless, key) }
+
+// openFamilies begin the keys that need not be in any table: files that earlier releases accepted
+// have keys there that RabbitMQ 4.3 lacks.
+var openFamilies = strings.Fields(`management. prometheus. tcp_listen_options. distribution.listener.`)
+
+// isStray reports whether an unknown key is in one of those families, and does not look like an attempt to
+// restrict access.
+func isStray(key, value string) bool {
+	for _, family := range openFamilies {
+		name, ok := strings.CutPrefix(key, family)
+		if !ok {
+			continue
+		}
+		var known []string
+		for _, k := range effectiveKeys() {
+			if rest, ok := strings.CutPrefix(k, family); ok {
+				known = append(known, rest)
+			}
+		}
+		turnsOff := strings.Contains(name, "enable") && value != "true"
+		return !turnsOff && !typo.MayRestrict(name, known)
+	}
+	return false
+}
 
 // matches reports whether a key fits one of some patterns.
 func matches(patterns []string, key string) bool {

@@ -61,8 +61,13 @@ func (a *Arguments) application(name, values string) error {
 		return fmt.Errorf("-%s: %w", name, errUnknown)
 	}
 	terms, err := erlang.ParseAll(values)
-	if err == nil && len(terms)%2 != 0 {
-		err = errors.New("a value is missing")
+	if err == nil && len(terms)%2 != 0 { // Erlang skips a word without a value
+		last := &terms[len(terms)-1]
+		if len(terms) > 1 || last.Kind != erlang.Atom || mayRestrict(name, last.Text, last) {
+			err = errors.New("a value is missing")
+		}
+		a.Settings = append(a.Settings, Setting{Name: name, Unused: []string{name + "." + last.Text}})
+		terms = terms[:len(terms)-1]
 	}
 	if err != nil {
 		return fmt.Errorf("-%s: %w: it must be followed by parameters, each with an Erlang term", name, err)

@@ -1,15 +1,17 @@
 // Package classic translates RabbitMQ's settings in Erlang terms into the dotted keys of
 // rabbitmq.conf. It does not know what a key means, or where the terms come from.
 //
-// A setting is translated, or it is listed as having no bearing on access, or it is refused.
+// A setting is translated, or it has no bearing on access, or it is refused.
 package classic
 
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
+	"warren/cmd/warren/config/typo"
 	"warren/internal/erlang"
 )
 
@@ -87,7 +89,7 @@ func ParsePlugins(text string) (lacking []string, err error) {
 	}), err
 }
 
-// errUnknown refuses a setting that is in no table.
+// errUnknown refuses a setting that is in no table and may restrict access.
 var errUnknown = errors.New("this setting is not known here and may restrict access: correct it, or remove it if the node may run without it")
 
 // translate translates one parameter.
@@ -102,7 +104,7 @@ func translate(app, name string, value *erlang.Term) (Setting, error) {
 	case translated:
 		s.keys = strings.Fields(r.keys)
 		err = r.form(&s, s.keys[0], value)
-	case known && listed(a.harmless, name), !known && listed(harmlessApplications, app):
+	case known && listed(a.harmless, name), !known && listed(harmlessApplications, app), !mayRestrict(app, name, value):
 		s.Unused = []string{s.Name}
 	default:
 		err = errUnknown
@@ -111,6 +113,16 @@ func translate(app, name string, value *erlang.Term) (Setting, error) {
 		return s, fmt.Errorf("%s: %w", s.Name, err)
 	}
 	return s, nil
+}
+
+// mayRestrict reports whether an unknown parameter may be a mistyped or misplaced restriction, or one of
+// a plugin. RabbitMQ skips every unknown parameter, so working files have harmless ones.
+func mayRestrict(app, name string, value *erlang.Term) bool {
+	var known []string
+	for _, a := range applications() {
+		known = slices.AppendSeq(append(known, strings.Fields(a.scalars)...), maps.Keys(a.rules))
+	}
+	return typo.MayRestrict(name, known) || typo.MayRestrict(app+" "+value.String(), nil)
 }
 
 // listed reports whether a name is among some, of which those that end in a star are prefixes.
