@@ -1,6 +1,7 @@
 package erlang
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"regexp"
@@ -170,7 +171,7 @@ func (p *parser) association(depth int) (Term, error) {
 	return Term{Kind: Tuple, Parts: []Term{key, value}, Line: key.Line}, err
 }
 
-// binary reads the rest of a binary that consists of strings and bytes.
+// binary reads the rest of a binary that consists of strings and integers.
 func (p *parser) binary() (string, error) {
 	var out strings.Builder
 	_, err := p.until(">>", func() (Term, error) {
@@ -180,13 +181,29 @@ func (p *parser) binary() (string, error) {
 			p.take("/utf8")
 			return Term{}, err
 		}
-		b, err := strconv.ParseUint(p.match(number), 10, 8)
-		if err != nil {
-			return Term{}, errors.New(`<< needs a text and >>, as in <<"text">>`)
-		}
-		return Term{}, out.WriteByte(byte(b))
+		b, err := p.integerSegment()
+		out.Write(b)
+		return Term{}, err
 	})
 	return out.String(), err
+}
+
+// integerSegment reads a byte, or a number with its size in bits and its byte order, as in 5000:32/little.
+// The native order is taken to be little-endian.
+func (p *parser) integerSegment() ([]byte, error) {
+	digits, bits := p.match(number), 8
+	if p.take(":") {
+		bits, _ = strconv.Atoi(p.match(number)) // 0 is refused below
+	}
+	n, err := strconv.ParseUint(digits, 10, bits)
+	if err != nil || bits == 0 || bits%8 != 0 {
+		return nil, errors.New(`<< needs a text and >>, as in <<"text">>`)
+	}
+	if p.take("/native") || p.take("/little") {
+		return binary.LittleEndian.AppendUint64(nil, n)[:bits/8], nil
+	}
+	p.take("/big")
+	return binary.BigEndian.AppendUint64(nil, n)[8-bits/8:], nil
 }
 
 // strings reads the rest of a string, and joins adjacent ones to it.

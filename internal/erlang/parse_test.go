@@ -10,12 +10,13 @@ func TestTermsAreRead(t *testing.T) {
 	for text, want := range map[string]string{
 		"[{a, 1}, % comment\r\n {'B c', -2.5e3}].": `[{a, 1}, {'B c', -2.5e3}]`,
 		`{16#ff, 1_000, +7, 0.4}`:                  `{255, 1000, 7, 0.4}`,
-		`"a" "b%c"`:                                `"ab%c"`,
-		`[<<>>, <<"é"/utf8>>, <<"a", 98>>, ~"c"]`:  `["", "é", "ab", "c"]`,
-		`"\101\x42\x{43}\s\n\\\"\."`:               `"ABC \n\\\"."`,
-		`#{<<"k">> => [], a => #{}}`:               `#{"k" => [], a => #{}}`,
-		`{fun m:f/3, funny, 'and', rabbit@host}`:   `{fun m:f/3, funny, 'and', rabbit@host}`,
-		"[\u00a0a]":                                `[a]`,
+		`<<16706:16, 16706:16/native, 67:8/big>>`:  `"ABBAC"`,
+		`"a" "b%c"`: `"ab%c"`,
+		`[<<>>, <<"é"/utf8>>, <<"a", 98>>, ~"c"]`: `["", "é", "ab", "c"]`,
+		`"\101\x42\x{43}\s\n\\\"\."`:              `"ABC \n\\\"."`,
+		`#{<<"k">> => [], a => #{}}`:              `#{"k" => [], a => #{}}`,
+		`{fun m:f/3, funny, 'and', rabbit@host}`:  `{fun m:f/3, funny, 'and', rabbit@host}`,
+		"[\u00a0a]":                               `[a]`,
 	} {
 		if got, err := Parse(text); err != nil || got.String() != want {
 			t.Errorf("%s: got %s, %v, want %s", text, &got, err, want)

@@ -46,9 +46,9 @@ func (r *configReader) readConfig(path string) error {
 }
 
 // readPlugins names the enabled plugins whose protocols a node lacks. RabbitMQ writes the file, so it
-// may be missing.
+// may be missing, and Docker mounts a missing file as a directory.
 func (r *configReader) readPlugins(path string) error {
-	if !exists(path) {
+	if !exists(path) || isDir(path) {
 		return nil
 	}
 	text, err := readFile(path)
@@ -56,8 +56,10 @@ func (r *configReader) readPlugins(path string) error {
 		return err
 	}
 	lacking, err := classic.ParsePlugins(text)
-	if err != nil {
+	if errors.Is(err, classic.ErrTrustStore) {
 		return fmt.Errorf("%s: %w", path, err)
+	} else if err != nil {
+		r.to.Advice = append(r.to.Advice, fmt.Sprintf("%s is skipped: %v", path, err))
 	}
 	for _, name := range lacking {
 		unused(r.to, name+" in "+path)

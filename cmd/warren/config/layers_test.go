@@ -80,7 +80,7 @@ func TestFilesAreFoundAsRabbitMQFindsThem(t *testing.T) {
 	runCases(t, map[string]sourceCase{
 		"advanced alone":  {files: vars{"advanced.config": heartbeat("1")}, want: "heartbeat = 1"},
 		"classic alone":   {files: vars{"rabbitmq.config": heartbeat("1")}, want: "heartbeat = 1\nloopback_users = none"},
-		"only comments":   {files: vars{"advanced.config": "% nothing\n"}, wrong: "the file is empty"},
+		"only comments":   {files: vars{"advanced.config": "% nothing\n"}, want: "heartbeat = 60"},
 		"advanced last":   {files: vars{"advanced.config": heartbeat("1"), "conf.d/z.conf": "heartbeat = 2"}, want: "heartbeat = 1"},
 		"both main files": {files: vars{"rabbitmq.config": heartbeat("1"), "rabbitmq.conf": "heartbeat = 2\nchannel_max = 3"}, want: "heartbeat = 1\nchannel_max = 3"},
 		"classic before advanced": {
@@ -290,4 +290,13 @@ func TestAnUnknownSettingStopsTheStartOnlyIfItMayRestrict(t *testing.T) {
 		cases["refused "+key] = sourceCase{files: vars{"rabbitmq.conf": key + " = false"}, wrong: "unknown key"}
 	}
 	runCases(t, cases)
+}
+
+func TestSourcesThatRestrictNothingDoNotStopTheStart(t *testing.T) {
+	runCases(t, map[string]sourceCase{
+		"socket option":       {env: vars{"RABBITMQ_SERVER_ERL_ARGS": "+K true -kernel inet_default_listen_options [{raw,6,18,<<9000:64/native>>}]"}},
+		"malformed plugins":   {files: vars{"enabled_plugins": "[rabbitmq_management,]."}, want: "# DIR/enabled_plugins is skipped"},
+		"plugins not mounted": {files: vars{"enabled_plugins/x": ""}},
+		"but the trust store": {files: vars{"enabled_plugins": "[rabbitmq_trust_store,]."}, wrong: "rabbitmq_trust_store restricts access"},
+	})
 }

@@ -41,8 +41,8 @@ func (s *Setting) Covers(key string) bool {
 // ParseFile translates an advanced.config or a rabbitmq.config. An error begins with the number of
 // its line and a colon.
 func ParseFile(text string) (all []Setting, err error) {
-	if terms, err := erlang.ParseAll(text); err == nil && len(terms) == 0 { // RabbitMQ refuses it too
-		return nil, errors.New("1: the file is empty: remove it, or write [] for no settings")
+	if terms, err := erlang.ParseAll(text); err == nil && len(terms) == 0 {
+		return nil, nil
 	}
 	file, err := erlang.Parse(text)
 	if syntax := (*erlang.SyntaxError)(nil); errors.As(err, &syntax) {
@@ -70,19 +70,23 @@ func ParseFile(text string) (all []Setting, err error) {
 	return all, nil
 }
 
+// ErrTrustStore refuses the one plugin that restricts clients without any setting.
+var ErrTrustStore = errors.New("rabbitmq_trust_store restricts access and is not supported: allow clients by ssl_options.cacertfile, and remove the plugin")
+
 // ParsePlugins reads enabled_plugins, and returns the plugins for protocols that a node lacks. It
-// refuses the trust store, which restricts clients without any setting.
+// returns ErrTrustStore also for a malformed file that names that plugin.
 func ParsePlugins(text string) (lacking []string, err error) {
 	if strings.TrimSpace(text) == "" {
 		return nil, nil
 	}
+	var names []string
 	list, err := erlang.Parse(text)
-	if err != nil {
-		return nil, err
+	if err == nil {
+		names, err = textsOf(&list)
 	}
-	names, err := textsOf(&list)
-	if slices.Contains(names, "rabbitmq_trust_store") {
-		return nil, errors.New("rabbitmq_trust_store restricts access and is not supported: allow clients by ssl_options.cacertfile, and remove the plugin")
+	const trustStore = "rabbitmq_trust_store"
+	if slices.Contains(names, trustStore) || err != nil && strings.Contains(text, trustStore) {
+		return nil, ErrTrustStore
 	}
 	return slices.DeleteFunc(names, func(name string) bool {
 		return !listed("rabbitmq_amqp1_0 rabbitmq_mqtt rabbitmq_stomp rabbitmq_web_mqtt* rabbitmq_web_stomp* rabbitmq_stream* rabbitmq_shovel* rabbitmq_federation*", name)
