@@ -18,6 +18,9 @@ import (
 // outputMax bounds the log of a crash or a hang.
 const outputMax = 4 << 20
 
+// starvationMax is how many times its limit of CPU time a job may last before the pool kills its worker.
+const starvationMax = 10
+
 // Pool runs jobs in copies of the test binary, each with one CPU.
 type Pool struct {
 	args  []string
@@ -49,7 +52,7 @@ func (p *Pool) Run(job []byte) Result {
 		}
 	}
 	// The worker's own watchdog comes first, unless its runtime is stuck, too.
-	r := w.run(job, 2*p.tick*time.Duration(jobTicks*slowdown()))
+	r := w.run(job, starvationMax*p.tick*time.Duration(jobTicks*slowdown()))
 	if r.Last {
 		w.close()
 		w = nil

@@ -52,8 +52,8 @@ func TestAFailedJobDoesNotEndTheSearch(t *testing.T) {
 	}{
 		{"panic", Crash, "panic: on purpose", watchdogTick},
 		{"deadlock", Crash, "panic: deadlock", watchdogTick},
-		{"mutex", Hang, "sync.Mutex.Lock", 20 * time.Millisecond},
-		{"livelock", Hang, "", 5 * time.Millisecond},
+		{"mutex", Hang, "sync.Mutex.Lock", 10 * time.Millisecond},
+		{"livelock", Hang, "of CPU time", 5 * time.Millisecond},
 		{"race", Crash, "DATA RACE", watchdogTick},
 	}
 	for _, c := range cases {
@@ -72,6 +72,30 @@ func TestAFailedJobDoesNotEndTheSearch(t *testing.T) {
 				t.Errorf("the next job has the result %+v", r)
 			}
 		})
+	}
+}
+
+func TestTheWatchdogMeasuresCPUTime(t *testing.T) {
+	const tick, ticksMax = time.Second, 10 * jobTicks
+	cases := []struct {
+		name           string
+		cpuPerTick     time.Duration
+		allocatesEvery int
+		hungAt         int
+	}{
+		{"starved", tick / 100, 2 * stalledTicks, ticksMax},
+		{"busy", tick / 2, 1, 2 * jobTicks},
+		{"spinning", tick / 2, ticksMax, 2 * stalledTicks},
+		{"deadlocked", 0, ticksMax, blockedTicks},
+	}
+	for _, c := range cases {
+		w, n := watchdog{tick: tick, cpuMax: jobTicks * tick}, 1
+		for n < ticksMax && w.judge(usage{cpu: time.Duration(n) * c.cpuPerTick, allocated: uint64(n / c.allocatesEvery)}) == "" {
+			n++
+		}
+		if n != c.hungAt {
+			t.Errorf("a %s job ran for %d ticks, want %d", c.name, n, c.hungAt)
+		}
 	}
 }
 

@@ -48,11 +48,13 @@ const (
 	gcPercent = 400
 )
 
-// The watchdog counts its own ticks, not the time, so that a stopped process is not taken for hung.
+// The limits of the watchdog, in ticks. It measures CPU time, so that a process that is stopped or
+// starved of CPU is not taken for hung. Only a deadlock uses none, and is found by counting ticks.
 const (
 	watchdogTick = 500 * time.Millisecond
-	stalledTicks = 16  // without an allocation
-	jobTicks     = 240 // in all
+	stalledTicks = 16  // of CPU time without an allocation
+	jobTicks     = 240 // of CPU time in all
+	blockedTicks = 120 // that the watchdog has received without an allocation
 	raceSlowdown = 5
 	memoryMax    = 2 << 30
 )
@@ -103,26 +105,48 @@ func watch(tick time.Duration, done <-chan struct{}) (reason string) {
 	ticker := time.NewTicker(tick)
 	defer ticker.Stop()
 	samples := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}, {Name: "/gc/heap/live:bytes"}}
-	var allocated uint64
-	for ticks, stalled := 1, 0; ; ticks++ {
+	w, began := watchdog{tick: tick, cpuMax: tick * time.Duration(jobTicks*slowdown())}, cpuTime()
+	for reason == "" {
 		select {
 		case <-done:
 			return ""
 		case <-ticker.C:
 		}
 		metrics.Read(samples)
-		if stalled++; samples[0].Value.Uint64() != allocated {
-			allocated, stalled = samples[0].Value.Uint64(), 0
-		}
-		switch live := samples[1].Value.Uint64(); {
-		case stalled == stalledTicks:
-			return fmt.Sprintf("no progress for %v", stalledTicks*tick)
-		case ticks >= jobTicks && ticks >= jobTicks*slowdown():
-			return fmt.Sprintf("still busy after %v", time.Duration(ticks)*tick)
-		case live > memoryMax:
-			return fmt.Sprintf("%d MiB of memory in use", live>>20)
-		}
+		reason = w.judge(usage{cpu: cpuTime() - began, allocated: samples[0].Value.Uint64(), live: samples[1].Value.Uint64()})
 	}
+	return reason
+}
+
+// usage is the CPU time of a job, and the memory of its process in bytes.
+type usage struct {
+	cpu             time.Duration
+	allocated, live uint64
+}
+
+// watchdog judges one job.
+type watchdog struct {
+	tick, cpuMax time.Duration
+	progress     usage // at the last tick that saw an allocation
+	stalled      int   // ticks since then
+}
+
+// judge takes the usage at a tick, and returns why the job counts as hung, or "".
+func (w *watchdog) judge(now usage) string {
+	if w.stalled++; now.allocated != w.progress.allocated {
+		w.progress, w.stalled = now, 0
+	}
+	switch spun := now.cpu - w.progress.cpu; {
+	case spun >= stalledTicks*w.tick:
+		return fmt.Sprintf("no progress in %v of CPU time", spun)
+	case w.stalled >= blockedTicks:
+		return fmt.Sprintf("no progress for %v", blockedTicks*w.tick)
+	case now.cpu >= w.cpuMax:
+		return fmt.Sprintf("still busy after %v of CPU time", now.cpu)
+	case now.live > memoryMax:
+		return fmt.Sprintf("%d MiB of memory in use", now.live>>20)
+	}
+	return ""
 }
 
 // slowdown is how much longer jobs may take in this build.
