@@ -95,6 +95,49 @@ func TestAnExcuseCoversOnlyItsOwnCase(t *testing.T) {
 	})
 }
 
+func TestADeletionMayBeUndoneByARecovery(t *testing.T) {
+	checkTwins(t, []twin{
+		{"the queue is missing until then", Progress, func(s *script, wrong bool) {
+			s.declare("q", nil)
+			s.next()
+			s.fault(fault.Kill)
+			s.Faults[0].To += 30 * time.Second
+			if !wrong {
+				s.do(schedule.Step{Op: schedule.DeleteQueue, Queue: "q"})
+			}
+			get := s.do(schedule.Step{Op: schedule.Get, Queue: "q"})
+			get.Outcome, get.Code = history.Refused, notFound
+			s.next()
+			s.fault(fault.Recover)
+			s.Faults[1].LosesData = true
+			s.next()
+			s.getNothing("q")
+		}},
+	})
+}
+
+func TestAMessageInDoubtMayEnterTheSuccessorOfADeletedQueue(t *testing.T) {
+	twice := func(s *script, strategy string, failover, deletion bool) {
+		s.declare("q", schedule.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead", "x-dead-letter-strategy": strategy})
+		s.declare("dead", nil)
+		s.get("q", s.publish("q").ID, schedule.Reject)
+		s.get("dead", 0, schedule.Ack, rejectedIn("q"))
+		if s.next(); failover {
+			s.fault(fault.Kill)
+		}
+		if deletion {
+			s.do(schedule.Step{Op: schedule.DeleteQueue, Queue: "dead"})
+			s.declare("dead", nil)
+		}
+		s.get("dead", 0, schedule.Ack, rejectedIn("q"))
+	}
+	checkTwins(t, []twin{
+		{"unless it can be dropped", Uniqueness, func(s *script, wrong bool) { twice(s, either(wrong, "at-least-once", "at-most-once"), true, true) }},
+		{"only after a failover", Uniqueness, func(s *script, wrong bool) { twice(s, "at-least-once", !wrong, true) }},
+		{"but not the same queue", Uniqueness, func(s *script, wrong bool) { twice(s, "at-least-once", true, !wrong) }},
+	})
+}
+
 func TestAMessageIsNotReadyWhileAMoveIsTried(t *testing.T) {
 	// during runs a request within a move that finds no destination.
 	during := func(s *script, copies bool, request func()) {

@@ -108,8 +108,13 @@ func (m *model) clockError() time.Duration {
 // mayBeRolledBack reports whether `warren recover` may have undone a change that ended at t. The
 // survivor has all changes from before the faults that led up to it.
 func (m *model) mayBeRolledBack(t moment) bool {
+	return m.mayBeRolledBackBefore(span{From: t, To: t}, never)
+}
+
+// mayBeRolledBackBefore is mayBeRolledBack for a change at any moment of a span, and a rollback that began by t.
+func (m *model) mayBeRolledBackBefore(change span, t moment) bool {
 	return slices.ContainsFunc(m.Faults, func(f history.Fault) bool {
-		return f.LosesData && t <= f.To && m.deadline(t) >= f.From
+		return f.LosesData && f.From <= t && change.From <= f.To && m.deadline(change.To) >= f.From
 	})
 }
 

@@ -33,11 +33,11 @@ func (m *model) addImplicitDeletions() {
 }
 
 // refuted reports whether a possible deletion has not happened: a client has used the queue
-// afterwards, and no declaration lies between.
+// afterwards, and neither a declaration nor a rollback of the deletion lies between.
 func (m *model) refuted(queue string, w write) bool {
 	return w.value == nil && !w.certain && slices.ContainsFunc(m.Requests, func(r *history.Request) bool {
 		uses := r.Queue == queue && r.Outcome == history.Done && (r.Op == schedule.Get && !w.retried || r.Op == schedule.Consume)
-		return uses && r.From > w.To && !slices.ContainsFunc(m.queues[queue], func(declaration write) bool {
+		return uses && r.From > w.To && !m.mayBeRolledBackBefore(w.span, r.To) && !slices.ContainsFunc(m.queues[queue], func(declaration write) bool {
 			return declaration.value != nil && declaration.Overlaps(span{From: w.From, To: r.To})
 		})
 	})

@@ -139,11 +139,26 @@ func (m *model) findStays() {
 	}
 }
 
-// mayBeRoutedAgain reports whether a full queue may dead-letter a message from another queue, and be
+// mayBeRoutedAgain reports whether a queue may take or dead-letter a message from another queue, and be
 // deleted before the sender knows that. The sender then routes it again (docs/guarantees.md).
 func (m *model) mayBeRoutedAgain(s *stay) bool {
+	if m.repeatedInDoubt(s) {
+		return true
+	}
 	buries := func(x setting) bool { return x.Table["x-overflow"] == "reject-publish-dlx" }
 	return s.parent != nil && s.keeper == "" && m.mayHave(s.name, s.enter, buries) && slices.ContainsFunc(m.queues[s.name].deletions(), func(w write) bool { return w.Overlaps(s.enter) })
+}
+
+// repeatedInDoubt reports whether a message that must not be dropped was delivered both before and after a
+// deletion of its destination, and its sender may have failed over meanwhile.
+func (m *model) repeatedInDoubt(s *stay) bool {
+	all := m.deliveries[s.place]
+	if s.parent == nil || s.droppable || s.cause != nil && s.cause.Op != schedule.MoveMessages || len(all) < 2 {
+		return false
+	}
+	between := span{From: all[0].earliest, To: all[len(all)-1].At}
+	return !m.calm(span{From: s.enter.From, To: between.To}) &&
+		slices.ContainsFunc(m.queues[s.name].deletions(), func(w write) bool { return w.Overlaps(between) })
 }
 
 // window bounds a stay.
