@@ -476,3 +476,26 @@ func TestADeadLetterOfADeletedVHostDoesNotEnterANewOneOfThatName(t *testing.T) {
 		}
 	})
 }
+
+// A queue takes the dead letter while another refuses it. Only the former leader knows that.
+func TestADeadLetterInDoubtIsRoutedAgainOnlyIfItMustNotBeDropped(t *testing.T) {
+	for strategy, copies := range map[string]int{"at-most-once": 0, "at-least-once": 1} {
+		t.Run(strategy, func(t *testing.T) {
+			atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
+				s := h.nodes[0].open(t)
+				s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-dead-letter-exchange", "amq.fanout", "x-dead-letter-strategy", strategy)},
+					mq.QueueDeclare{Name: "full", Durable: true, Args: refusing(0)}, mq.QueueBind{Queue: "full", Exchange: "amq.fanout"},
+					mq.QueueDeclare{Name: "dead", Durable: true}, mq.QueueBind{Queue: "dead", Exchange: "amq.fanout"})
+				s.publishTo(t, "", "q", "m", -1)
+				s.settle(t, mq.Discard, s.mustGet(t, "q"))
+				wantSame(t, s.trickle(t, "dead"), []string{"m"})
+				s.mustChange(t, mq.QueueDelete{Name: "dead"}, mq.QueueDeclare{Name: "dead", Durable: true}, mq.QueueBind{Queue: "dead", Exchange: "amq.fanout"})
+				h.lead(1, h.nodes[1])
+				pass(time.Minute)
+				s.mustChange(t, mq.QueueDelete{Name: "full"})
+				wantSame(t, s.trickle(t, "dead"), slices.Repeat([]string{"m"}, copies))
+				h.wantEmptyAndEqual(t)
+			})
+		})
+	}
+}

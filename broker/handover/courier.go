@@ -235,7 +235,7 @@ func (c *Courier) fly(x *Letter, r segment.Record) job {
 	x.tag, x.sent, x.Flags, x.Priority, x.Content = c.tags, time.Time{}, r.Flags, r.Priority, r.Body
 	c.flying[x.tag] = x
 	c.bytes += len(x.Content)
-	return job{letter: x, Handover: x.Handover, partial: x.partial}
+	return job{letter: x, Handover: x.Handover, fixed: x.partial || x.unsure && x.Owed != nil && x.droppable()}
 }
 
 // land undoes fly.
@@ -250,9 +250,11 @@ func (c *Courier) land(x *Letter) {
 type job struct {
 	letter *Letter
 	route.Handover
-	partial bool
-	parcel  route.Parcel
-	wait    bool // it reaches no queue, and must not be dropped for that
+	// fixed says that it is not routed again when its queues are deleted, because one of them has
+	// had it or may have. A deleted queue cannot tell, so a letter that must not be dropped risks a duplicate.
+	fixed  bool
+	parcel route.Parcel
+	wait   bool // it reaches no queue, and must not be dropped for that
 }
 
 // route routes a batch, and has the log record the new routes.
@@ -297,10 +299,10 @@ func (c *Courier) pack(now meta.Current, j *job) {
 		}
 		return len(j.parcel.Targets) > 0
 	}
-	if reaches() || j.partial {
+	if reaches() || j.fixed {
 		return
 	}
-	if j.Owed != nil { // all of its queues are deleted, so it can be routed anew without a duplicate
+	if j.Owed != nil { // all of its queues are deleted
 		if j.Owed = nil; reaches() {
 			return
 		}

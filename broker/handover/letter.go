@@ -43,6 +43,9 @@ type Letter struct {
 // Blocked reports whether the Shard has been told that the letter waits for its destination.
 func (x *Letter) Blocked() bool { return x.blocked }
 
+// droppable reports whether it is a dead letter whose strategy is at-most-once.
+func (x *Letter) droppable() bool { return x.To == nil && x.Why != address.DelayOver && !x.AtLeastOnce }
+
 // Outcome is how a handover ends.
 type Outcome uint8
 

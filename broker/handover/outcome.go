@@ -88,7 +88,7 @@ func (c *Courier) refused(x *Letter) {
 		// A parcel of a deposed leader can arrive as long as its node lives. So a message
 		// that may be on its way does not go back to its place.
 		c.end(x, Refused)
-	case x.To != nil, x.Why == address.DelayOver, x.AtLeastOnce, x.lossy:
+	case !x.droppable(), x.lossy:
 		c.parkOwed(x)
 	case (c.of(x.Source).lossy >= c.limits.refused || c.lossy >= refusingQueues*c.limits.refused) && c.shard.Lease(): // without it, the refusal may be for the term
 		c.end(x, Refused)
