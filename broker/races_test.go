@@ -466,3 +466,30 @@ func TestADeclareEndsAnAutoDeletionWhoseCauseArrivesLate(t *testing.T) {
 		}
 	})
 }
+
+// The leader that hears of the consumer's end cannot know that its predecessor has taken a declare.
+func TestALateEndOfAConsumerDeletesAQueueOnlyUnderALeaderThatKnewIt(t *testing.T) {
+	for _, failover := range []bool{false, true} {
+		atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
+			s, former, d := h.nodes[0].open(t), h.nodes[2].open(t), mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true}
+			s.mustDeclare(t, d)
+			former.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
+			h.cut(h.nodes[0], h.nodes[2])
+			_ = former.Close() // gives up, and goes on in the background
+			held := h.delayCall(peer.CallDetach, func(*fields.Reader) bool { return true })
+			h.mend(h.nodes[0], h.nodes[2])
+			<-held // it is lost, and repeated
+			if failover {
+				if r, err := s.Change(t.Context(), d); err != nil || r.Consumers != 0 {
+					t.Fatalf("the queue has %d consumers: %v", r.Consumers, err)
+				}
+				s.publishTo(t, "", "q", "confirmed", -1)
+				h.lead(1, h.nodes[1])
+			}
+			pass(time.Minute)
+			if exists := h.nodes[0].View().Queue("/", "q") != nil; exists != failover {
+				t.Errorf("declared again before a failover: %v, exists: %v", failover, exists)
+			}
+		})
+	}
+}

@@ -38,6 +38,7 @@ type endedConsumer struct {
 	queue    *meta.Queue
 	consumer mq.ConsumerID
 	attached bool // it certainly was a consumer of the queue
+	late     bool // the request is sent in the background, any time after the end
 }
 
 // AwaitPublishes returns when all that was published on this node is in a consumer's queue, and
@@ -207,7 +208,8 @@ func (h *Home) detach(ctx context.Context, x endedConsumer, how onDetach) error 
 	_, err := h.askQueue(ctx, peer.CallDetach, x.queue, func(run mq.RunID) []byte {
 		body := fields.AppendUint(fields.AppendUint(nil, uint64(x.queue.ID)), uint64(run))
 		body = fields.AppendBool(fields.AppendUint(body, uint64(x.consumer)), how != keepHeld)
-		return fields.AppendBool(fields.AppendBool(body, x.attached), how == failHeld) // an older leader ignores the last
+		body = fields.AppendBool(body, x.attached)
+		return fields.AppendBool(fields.AppendBool(body, how == failHeld), x.late) // an older leader ignores these
 	}, nil)
 	return err
 }
@@ -219,7 +221,7 @@ func (h *Home) refuse(c *consumer, d *mq.Delivery) {
 	if c == nil {
 		how = requeueHeld
 	}
-	h.detachLater(endedConsumer{&meta.Queue{ID: d.Queue, Group: d.Group}, d.Consumer, true}, how)
+	h.detachLater(endedConsumer{queue: &meta.Queue{ID: d.Queue, Group: d.Group}, consumer: d.Consumer, attached: true}, how)
 }
 
 // detachLater is detach in the background, for a consumer whose detach was given up or is on
@@ -233,6 +235,7 @@ func (h *Home) detachLater(x endedConsumer, how onDetach) {
 	if _, asking := h.detaching.LoadOrStore(key, true); asking {
 		return
 	}
+	x.late = true
 	go func() { // ends with a leader's response, or with the node
 		defer h.detaching.Delete(key)
 		for !h.isClosed() {

@@ -218,7 +218,7 @@ func (c *consumer) waits() int {
 func (c *consumer) asEnded() endedConsumer {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return endedConsumer{c.queue, c.id, c.attached}
+	return endedConsumer{queue: c.queue, consumer: c.id, attached: c.attached}
 }
 
 // end stops deliveries and says whether it was this call that ended an attached consumer. What

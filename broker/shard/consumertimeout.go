@@ -34,7 +34,7 @@ func (l *lead) attach(q *ledQueue, c dispatch.Consumer) error {
 	err := q.d.Attach(c)
 	q.left, q.used = q.left && err != nil, q.used || err == nil
 	if err == nil {
-		q.renewed = false
+		q.lastUse = consumed
 		l.await(q, c.Timeout)
 	}
 	return err

@@ -83,9 +83,9 @@ type ledQueue struct {
 	stats     mq.MessageStats // since this leader began
 	left      bool            // an auto-delete queue that consumers have left since one came
 	overdue   bool            // its auto-deletion has failed, and is repeated unless a client declares it
-	renewed   bool            // it was declared while it had no consumer, and has had none since
-	unused    bool            // it is being deleted, for that or by a client with a condition
-	blocked   bool            // no message may come in: see conditionalDelete
+	lastUse   lastUse
+	unused    bool // it is being deleted, for that or by a client with a condition
+	blocked   bool // no message may come in: see conditionalDelete
 	exits     exits
 	sizes     *bodySizes // nil if the queue has no limit in bytes
 	admitted  admitted   // and not applied yet; kept only if the queue refuses

@@ -106,7 +106,9 @@ func (s *Replica) count(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 		_ = p.More() && p.Bool() // whether a deletion follows: see postpone
 		if passive := p.More() && p.Bool(); !passive {
 			q.left, q.overdue = false, false // for this client it is a new queue: no earlier auto-deletion may follow
-			q.renewed = q.d.Consumers() == 0
+			if q.d.Consumers() == 0 {
+				q.lastUse = declared
+			}
 		}
 		s.usedNow(q)
 	}
@@ -170,10 +172,25 @@ func (s *Replica) attach(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 	s.dispatch()
 }
 
+// lastUse is the latest use of a queue that this leader has seen, as far as auto-deletion depends on it.
+type lastUse uint8
+
+const (
+	useUnknown lastUse = iota
+	consumed           // a consumer was attached
+	declared           // it was declared while it had no consumer
+)
+
+// endsWithConsumer reports whether the end of a consumer that the leader does not have can cause an
+// auto-deletion. Declares are not in the log, so before a late request an earlier leader may have
+// taken one, and confirmed messages after it.
+func (u lastUse) endsWithConsumer(late bool) bool { return u == consumed || u == useUnknown && !late }
+
 func (s *Replica) detach(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 	k := dispatch.Key{Run: mq.RunID(p.Uint()), Consumer: mq.ConsumerID(p.Uint())}
 	requeue, attached := p.Bool(), p.Bool()
 	failed := !p.More() || p.Bool() // an older build does not say
+	late := p.More() && p.Bool()
 	if p.Err() != nil {
 		a.Fail(peer.ErrFrame)
 		return
@@ -189,7 +206,7 @@ func (s *Replica) detach(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 	q.forgetRefused(k)
 	existed := q.d.Detach(k, requeue)
 	// A consumer that is unknown here has ended under an earlier leader, or before its node resumed.
-	q.left = q.left || existed || attached && !q.renewed
+	q.left = q.left || existed || attached && q.lastUse.endsWithConsumer(late)
 	s.noticeUnused(q)
 	if q.unused {
 		s.lead.waitingCancels[q.id] = append(s.lead.waitingCancels[q.id], a) // answered when the queue is gone everywhere
