@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"io"
 	"sync"
+	"time"
 
 	"warren/management/definitions"
 )
@@ -22,9 +23,12 @@ const (
 	// concurrent requests bound the memory of such bodies.
 	smallBytes = 8 << 10
 	chunkBytes = 64 << 10
-	// Received bytes that wait to be parsed: of all users, and of one.
+	// Received bytes that wait to be parsed: of all users, and of one. One body may exceed them.
 	receivedMax     = 96 << 20
 	receivedUserMax = 64 << 20
+	// receiveWait is the time after which an incomplete body no longer waits for memory. It is shorter
+	// than the server's timeout for reading a request, so that the rest can still be read.
+	receiveWait = 10 * time.Second
 	// parsedMax bounds the estimated memory of the requests that are being served. A request is
 	// charged requestMax at most: the largest are served one at a time, and leave room for others.
 	parsedMax  = 160 << 20
@@ -52,11 +56,12 @@ const (
 // Budget is the memory for the request bodies of one node. The zero value is ready, and safe for
 // concurrent use.
 type Budget struct {
-	mu       sync.Mutex // guards what follows
-	received int
-	byUser   map[string]int // their parts of received
-	parsed   int
-	freed    chan struct{} // closed when parsed shrinks; nil if no request waits
+	mu        sync.Mutex // guards what follows
+	received  int
+	byUser    map[string]int // their parts of received
+	exceeding *arrival       // the body that may exceed the limits on received bytes, or nil
+	parsed    int
+	freed     chan struct{} // closed when memory is released; nil if no request waits
 }
 
 // Read reads a body of at most limit bytes, and waits until there is memory to parse it. The caller
@@ -67,14 +72,15 @@ func (b *Budget) Read(ctx context.Context, user string, r io.Reader, limit int, 
 	if err != nil || len(head) <= smallBytes {
 		return head, func() {}, err
 	}
-	chunks, size, err := b.receive(user, io.MultiReader(bytes.NewReader(head), r), limit)
+	a := &arrival{user: user}
+	chunks, size, err := b.receive(ctx, a, io.MultiReader(bytes.NewReader(head), r), limit)
 	if err != nil {
-		b.chargeReceived(user, -size)
+		b.releaseReceived(a)
 		// Most clients read no response before they have sent the whole body.
 		_, _ = io.CopyN(io.Discard, r, int64(limit-size))
 		return nil, nil, err
 	}
-	defer b.chargeReceived(user, -size)
+	defer b.releaseReceived(a)
 	values := size / len("0,")
 	if kind != File {
 		counted := countValues(chunks)
@@ -86,53 +92,85 @@ func (b *Budget) Read(ctx context.Context, user string, r io.Reader, limit int, 
 		}
 	}
 	cost := min(requestMax, costPerByte*size+costPerValue*min(values, definitions.ValuesMax))
-	if err := b.chargeParsed(ctx, cost); err != nil {
+	if err := b.await(ctx, func() bool { return b.chargeParsed(cost) }); err != nil {
 		return nil, nil, err
 	}
-	return bytes.Join(chunks, nil), sync.OnceFunc(func() { b.releaseParsed(cost) }), nil
+	return bytes.Join(chunks, nil), sync.OnceFunc(func() { b.release(func() { b.parsed -= cost }) }), nil
 }
 
-// receive reads r to its end. It has charged size bytes, even if it fails. It never waits for
-// memory, because requests that each hold a part would wait for each other.
-func (b *Budget) receive(user string, r io.Reader, limit int) (chunks [][]byte, size int, err error) {
+// arrival is the received part of one body.
+type arrival struct {
+	user    string
+	charged int // bytes of it that count as received
+}
+
+// receive reads r to its end, and waits for memory as long as ctx lasts. The caller calls
+// releaseReceived, even after an error.
+func (b *Budget) receive(ctx context.Context, a *arrival, r io.Reader, limit int) (chunks [][]byte, size int, err error) {
+	ctx, cancel := context.WithTimeout(ctx, receiveWait)
+	defer cancel()
 	for {
 		chunk := bytes.NewBuffer(make([]byte, 0, chunkBytes+bytes.MinRead))
 		_, err := chunk.ReadFrom(io.LimitReader(r, chunkBytes))
-		switch n := chunk.Len(); {
+		n := chunk.Len()
+		switch {
 		case err != nil || n == 0:
 			return chunks, size, err
 		case size+n > limit:
 			return nil, size, fmt.Errorf("request body too large: it has more than %d bytes", limit)
-		case !b.chargeReceived(user, n):
-			return nil, size, ErrBusy
 		}
-		chunks, size = append(chunks, chunk.Bytes()), size+chunk.Len()
+		if err := b.await(ctx, func() bool { return b.chargeReceived(a, n) }); err != nil {
+			return nil, size, err
+		}
+		chunks, size = append(chunks, chunk.Bytes()), size+n
 	}
 }
 
-// chargeReceived reports whether n more bytes fit. A negative n gives bytes back.
-func (b *Budget) chargeReceived(user string, n int) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.received+n > receivedMax || b.byUser[user]+n > receivedUserMax {
-		return false
+// chargeReceived reports whether a body may have n more bytes. Bodies that each hold a part of the
+// memory would wait for each other, so one at a time may exceed the limits. It runs with mu held.
+func (b *Budget) chargeReceived(a *arrival, n int) bool {
+	if b.received+n > receivedMax || b.byUser[a.user]+n > receivedUserMax {
+		if b.exceeding == nil {
+			b.exceeding = a
+		}
+		return b.exceeding == a
 	}
 	if b.byUser == nil {
 		b.byUser = map[string]int{}
 	}
-	b.received += n
-	if b.byUser[user] += n; b.byUser[user] == 0 {
-		delete(b.byUser, user)
-	}
+	b.received, b.byUser[a.user], a.charged = b.received+n, b.byUser[a.user]+n, a.charged+n
 	return true
 }
 
-// chargeParsed waits until cost fits. There is no queue: a request that fits passes larger ones.
-func (b *Budget) chargeParsed(ctx context.Context, cost int) error {
+func (b *Budget) releaseReceived(a *arrival) {
+	b.release(func() {
+		if b.exceeding == a {
+			b.exceeding = nil
+		}
+		if b.byUser[a.user] == a.charged {
+			delete(b.byUser, a.user)
+		} else {
+			b.byUser[a.user] -= a.charged
+		}
+		b.received -= a.charged
+	})
+}
+
+// chargeParsed reports whether cost fits. It runs with mu held.
+func (b *Budget) chargeParsed(cost int) bool {
+	if b.parsed+cost > parsedMax {
+		return false
+	}
+	b.parsed += cost
+	return true
+}
+
+// await calls charge with mu held until it succeeds. There is no queue: a request that fits passes
+// larger ones.
+func (b *Budget) await(ctx context.Context, charge func() bool) error {
 	for {
 		b.mu.Lock()
-		if b.parsed+cost <= parsedMax {
-			b.parsed += cost
+		if charge() {
 			b.mu.Unlock()
 			return nil
 		}
@@ -149,10 +187,11 @@ func (b *Budget) chargeParsed(ctx context.Context, cost int) error {
 	}
 }
 
-func (b *Budget) releaseParsed(cost int) {
+// release calls refund with mu held, and wakes the requests that wait.
+func (b *Budget) release(refund func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.parsed -= cost; b.freed != nil {
+	if refund(); b.freed != nil {
 		close(b.freed)
 		b.freed = nil
 	}

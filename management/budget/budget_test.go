@@ -90,3 +90,33 @@ func TestStalledClientsHoldOnlyWhatTheyHaveSent(t *testing.T) {
 		w.CloseWithError(io.ErrUnexpectedEOF)
 	})
 }
+
+func TestBodiesBeyondAUsersShareWaitAndAllArrive(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const clients = 16
+		var b Budget
+		large := strings.Repeat(" ", limit)
+		gate, open := io.Pipe()
+		done := make(chan error, clients)
+		for range clients { // their first halves fill the share, so none can complete within it
+			go func() {
+				body := io.MultiReader(strings.NewReader(large[:limit/2]), gate, strings.NewReader(large[limit/2:]))
+				_, release, err := b.Read(t.Context(), "ann", body, limit, File)
+				if err == nil {
+					release()
+				}
+				done <- err
+			}()
+		}
+		synctest.Wait()
+		open.Close()
+		for range clients {
+			if err := <-done; err != nil {
+				t.Error(err)
+			}
+		}
+		if b.received != 0 || b.parsed != 0 || len(b.byUser) != 0 {
+			t.Errorf("still charged: %d received, %d parsed, users %v", b.received, b.parsed, b.byUser)
+		}
+	})
+}
