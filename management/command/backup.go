@@ -374,7 +374,7 @@ func (r *restore) send(ctx context.Context, p *backup.Piece) (there bool, err er
 func (t *task) restoreTopology(ctx context.Context) (r api.Reply, err error) {
 	b := []byte(t.Args[0])
 	if len(t.Args) > 1 {
-		b, err = definitions.Part(b, t.view, t.Args[1], t.Args[2:])
+		b, err = definitions.Part(b, t.view.Whole(), t.Args[1], t.Args[2:])
 	} else if t.view.User(t.operator.Name) != nil {
 		b, err = definitions.WithoutUser(b, t.operator.Name)
 	}
@@ -388,7 +388,7 @@ func (t *task) restoreTopology(ctx context.Context) (r api.Reply, err error) {
 	if len(t.Args) <= 2 || t.Options["dry-run"] != "" {
 		return t.carryOut(ctx, p)
 	}
-	before, after := definitions.Marks(t.view, t.Args[1], t.Args[2:])
+	before, after := definitions.Marks(t.view.Whole(), t.Args[1], t.Args[2:])
 	if _, err = t.node.AdministerAll(ctx, before); err != nil {
 		return r, err
 	}

@@ -127,7 +127,7 @@ func hashPassword(_ context.Context, l *Line) error {
 }
 
 func (t *task) exportDefinitions(ctx context.Context) (api.Reply, error) {
-	d := definitions.Of(t.view)
+	d := definitions.Of(t.view.Whole())
 	st, err := t.node.Status(ctx, 0)
 	if err != nil {
 		return api.Reply{}, err

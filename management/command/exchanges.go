@@ -33,7 +33,7 @@ func (t *task) listExchanges(context.Context) (r api.Reply, err error) {
 	if err := t.mustHaveVHost(); err != nil {
 		return r, err
 	}
-	for x := range t.sight.Seen().EachExchange(t.VHost) {
+	for x := range t.view.EachExchange(t.VHost) {
 		r.Rows = append(r.Rows, api.Row{
 			"name": x.Name, "vhost": x.VHost, "type": x.Type, "durable": x.Durable, "auto_delete": x.AutoDelete,
 			"internal": x.Internal, "arguments": api.ArgumentList(x.Args), "policy": nameOf(x.Policy()),
@@ -59,10 +59,10 @@ func (t *task) listBindings(context.Context) (r api.Reply, err error) {
 		}
 	}
 	var all []*meta.Binding
-	for q := range t.sight.Seen().EachQueue(t.VHost) {
+	for q := range t.view.EachQueue(t.VHost) {
 		all = append(all, &meta.Binding{VHost: q.VHost, Destination: q.Name, Key: q.Name})
 	}
-	for b := range t.sight.Seen().EachBinding(t.VHost) {
+	for b := range t.view.EachBinding(t.VHost) {
 		all = append(all, b)
 	}
 	for _, b := range all {

@@ -94,7 +94,7 @@ func (t *task) previewPolicy(context.Context) (r api.Reply, err error) {
 	if err := t.node.CheckChange(op); err != nil {
 		return r, err
 	}
-	changes, err := PreviewPolicy(t.view, op)
+	changes, err := PreviewPolicy(t.view.Whole(), op)
 	for _, c := range changes {
 		row := api.Row{"type": c.Type, "name": c.Name, "policy_before": c.Before, "policy_after": c.After}
 		if len(c.Arguments) == 0 {

@@ -78,9 +78,9 @@ func (t *task) listQueues(ctx context.Context) (r api.Reply, err error) {
 			alive[m.ID] = m.Alive
 		}
 	}
-	for q := range t.sight.Seen().EachQueue(t.VHost) {
+	for q := range t.view.EachQueue(t.VHost) {
 		row := queueRow(q)
-		row["members"], row["online"] = replicas(t.view, q, names, alive)
+		row["members"], row["online"] = replicas(t.view.Whole(), q, names, alive)
 		r.Rows = append(r.Rows, row)
 		if !counts {
 			t.fill(row, queueNumbers())
@@ -112,7 +112,7 @@ func (t *task) addSizes(ctx context.Context, rows []api.Row) {
 	}
 	var things []api.Thing
 	var owned []bool // by a node, with which it ends
-	for q := range t.sight.Seen().EachQueue(t.VHost) {
+	for q := range t.view.EachQueue(t.VHost) {
 		things, owned = append(things, api.Thing{Kind: api.ThingQueue, ID: uint64(q.ID)}), append(owned, q.Owner != 0)
 	}
 	for i, known := range t.node.Trends(ctx, things, api.Ranges{}) {
@@ -132,7 +132,7 @@ func (t *task) listRemovals(ctx context.Context) (r api.Reply, err error) {
 		return r, err
 	}
 	var things []api.Thing
-	for q := range t.sight.Seen().EachQueue(t.VHost) {
+	for q := range t.view.EachQueue(t.VHost) {
 		if len(t.Args) == 0 || q.Name == t.arg(0) {
 			things, r.Rows = append(things, api.Thing{Kind: api.ThingQueue, ID: uint64(q.ID)}), append(r.Rows, api.Row{"name": q.Name})
 		}

@@ -120,16 +120,15 @@ type task struct {
 	*api.Request
 	node     Node
 	operator *mq.User
-	view     *meta.View
-	sight    role.Sight // what the operator sees
+	view     role.View // has only what the operator sees
 }
 
 // Carry has a node do its part of a command, in the name of an operator who may give it.
 func (c *Command) Carry(ctx context.Context, on Node, operator *mq.User, req *api.Request) (api.Reply, error) {
-	t := &task{Request: req, node: on, operator: operator, view: on.View()}
-	t.sight = role.Sight{View: t.view, User: operator, MayUse: on.MayUse, Ended: ctx.Err}
+	sight := &role.Sight{View: on.View(), User: operator, MayUse: on.MayUse, Ended: ctx.Err}
+	t := &task{Request: req, node: on, operator: operator, view: sight.Seen()}
 	r, err := c.Do(t, ctx)
-	return r, cmp.Or(err, t.sight.Err())
+	return r, cmp.Or(err, sight.Err())
 }
 
 // MayGive reports whether somebody may give a command, as far as that is known before.
@@ -142,7 +141,7 @@ func (c *Command) MayGive(v *meta.View, operator *mq.User, req *api.Request) boo
 
 // mayChange refuses an operator who may not change what a user may do.
 func (t *task) mayChange(user string) error {
-	if !role.MayChange(t.view, t.operator, user) {
+	if !role.MayChange(t.view.Whole(), t.operator, user) {
 		return api.Refused(api.ExitUnavailable, "User '%s' is an administrator, whose rights are for administrators to change", user)
 	}
 	return nil
