@@ -389,16 +389,5 @@ func (n *Node) MayUse(user mq.User, vhost string) func(kind, name string) bool {
 	return func(_, name string) bool { return p != nil && p.Read != "" && strings.HasPrefix(name, p.Read) }
 }
 
-// Delayed has one message in each exchange.
-func (n *Node) Delayed(context.Context, *meta.Exchange) ([]api.Delayed, error) {
-	return []api.Delayed{{Position: 3, DueMs: 60_000, RoutingKey: "k", PayloadBytes: 5}}, nil
-}
-
-// TakeDelayed notes it.
-func (n *Node) TakeDelayed(_ context.Context, x *meta.Exchange, position uint64, send bool) (bool, error) {
-	n.Deeds = append(n.Deeds, fmt.Sprintf("take %d of %s, send %t", position, x.Name, send))
-	return position == 3, nil
-}
-
 // Restrictions returns Restricted.
 func (n *Node) Restrictions() api.Restrictions { return n.Restricted }

@@ -85,7 +85,7 @@ func (nothing) Until() time.Time              { return time.Time{} }
 func TestAnOutsideOperatorIsNotTheClustersUserOfThatName(t *testing.T) {
 	n := formed()
 	for _, name := range []string{"guest", "stranger"} {
-		h := servingUser(entitled{n}, mq.User{Name: name, Tags: []string{"administrator"}, Rights: nothing{}})
+		h := servingUser(n, mq.User{Name: name, Tags: []string{"administrator"}, Rights: nothing{}})
 		ask(t, h, "GET", "/api/warren/delayed/%2F/amq.direct", "", 401)
 		ask(t, h, "PUT", "/api/vhosts/of-"+name, "{}", 201)
 		if n.View().Permission(name, "of-"+name) != nil {

@@ -4,16 +4,7 @@ import (
 	"encoding/json"
 	"slices"
 	"testing"
-
-	"warren/management/api"
 )
-
-// entitled is a node whose users may do all but configure.
-type entitled struct{ Node }
-
-func (entitled) Rights(string, string, string, string) []api.Right {
-	return []api.Right{{Does: "read", Granted: true}, {Does: "write", Granted: true}, {Does: "configure"}}
-}
 
 func TestDelayedMessagesAreListedCancelledAndSent(t *testing.T) {
 	n := formed()
