@@ -20,6 +20,9 @@ func compiles(pattern string) error {
 	if len(pattern) > patternBytesMax {
 		return fmt.Errorf("%d bytes long, the limit is %d", len(pattern), patternBytesMax)
 	}
+	if err := meta.CheckPatternSize(pattern); err != nil {
+		return err
+	}
 	_, err := meta.CompilePattern(pattern)
 	return err
 }

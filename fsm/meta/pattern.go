@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"fmt"
 	"regexp"
 	"regexp/syntax"
 	"strings"
@@ -26,6 +27,42 @@ func CompilePattern(text string) (*Pattern, error) {
 		return p, nil
 	}
 	return nil, err
+}
+
+// patternSizeMax bounds the elements of an expression after its counted repetitions are expanded.
+// Compiling takes about 100 bytes for each, and a text of 3 kB can have three million.
+const patternSizeMax = 1 << 15
+
+// CheckPatternSize refuses an expression that is malformed or takes too much memory to compile. It is
+// for new input: CompilePattern must keep reading every expression that is stored.
+func CheckPatternSize(text string) error {
+	re, err := syntax.Parse(text, syntax.Perl)
+	if err != nil {
+		// Look-around takes as much as a group.
+		groups := strings.NewReplacer("(?=", "(?:", "(?!", "(?:", "(?<=", "(?:", "(?<!", "(?:")
+		if re, _ = syntax.Parse(groups.Replace(text), syntax.Perl); re == nil {
+			return err
+		}
+	}
+	if size := expandedSize(re); size > patternSizeMax {
+		return fmt.Errorf("its repetitions expand to %d elements, the limit is %d: use * or + instead of counts", size, patternSizeMax)
+	}
+	return nil
+}
+
+// expandedSize cannot overflow: the parser limits the product of nested counts to 1000.
+func expandedSize(re *syntax.Regexp) int {
+	size := 1
+	if re.Op == syntax.OpLiteral {
+		size = len(re.Rune)
+	}
+	for _, sub := range re.Sub {
+		size += expandedSize(sub)
+	}
+	if re.Op == syntax.OpRepeat {
+		size *= max(1, re.Min, re.Max)
+	}
+	return size
 }
 
 // LooksAround reports whether an expression has look-around that this package can

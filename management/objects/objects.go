@@ -50,6 +50,9 @@ func ParseQuery(v url.Values) (q Query, err error) {
 		if len(expression) > filterBytesMax {
 			return q, fmt.Errorf("queue: the expression has more than %d bytes", filterBytesMax)
 		}
+		if err := meta.CheckPatternSize(expression); err != nil {
+			return q, fmt.Errorf("queue: %w", err)
+		}
 		if q.queues, err = regexp.Compile(expression); err != nil {
 			return q, fmt.Errorf("queue: %w", err)
 		}

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"warren/fsm/meta"
 	"warren/management/api"
 )
 
@@ -147,6 +148,9 @@ func matcher(text string, expression bool) (func(string) bool, error) {
 	}
 	if len(text) > patternMax {
 		return nil, badRequest("the expression has more than %d bytes", patternMax)
+	}
+	if err := meta.CheckPatternSize(text); err != nil {
+		return nil, badRequest("%v", err)
 	}
 	e, err := regexp.Compile("(?i)" + text)
 	if err != nil {
