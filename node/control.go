@@ -59,6 +59,11 @@ func (n *Node) CheckDeclaration(vhost string, op mq.Op) error {
 	return n.broker.Operator().CheckDeclaration(vhost, op)
 }
 
+// CheckBinding says what Declare would refuse of a binding.
+func (n *Node) CheckBinding(x *meta.Exchange, b *meta.Binding, q *meta.Queue) error {
+	return n.broker.Operator().CheckBinding(x, b, q)
+}
+
 // Declare makes a queue, an exchange or a binding for an operator.
 func (n *Node) Declare(ctx context.Context, operator, vhost string, op mq.Op) error {
 	return n.broker.Operator().DeclareAs(ctx, operator, vhost, op)

@@ -186,6 +186,15 @@ func (o *Operator) CheckDeclaration(vhost string, op mq.Op) error {
 	return nil
 }
 
+// CheckBinding is CheckChange for a binding from x, whose ends need not exist yet. q is its
+// destination, or nil if that is an exchange.
+func (o *Operator) CheckBinding(x *meta.Exchange, b *meta.Binding, q *meta.Queue) error {
+	if b.ToExchange && b.Destination == "" {
+		return checkNotDefault(b.Destination)
+	}
+	return arguments.CheckBinding(x, b, q)
+}
+
 // checkAdministration checks what the replicated state takes unchecked.
 func checkAdministration(op meta.Op) error {
 	switch op := op.(type) {

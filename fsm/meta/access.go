@@ -2,9 +2,9 @@ package meta
 
 import "warren/mq"
 
-// predeclared are the exchanges that every vhost has from its first moment
+// Predeclared are the exchanges that every vhost has from its first moment
 // (AMQP 0-9-1 §3.1.3, and RabbitMQ's trace exchange).
-func predeclared(vhost string) []ExchangeDeclare {
+func Predeclared(vhost string) []ExchangeDeclare {
 	x := func(name, kind string, internal bool) ExchangeDeclare {
 		return ExchangeDeclare{VHost: vhost, Name: name, Type: kind, Durable: true, Internal: internal}
 	}
@@ -26,7 +26,7 @@ func (s *State) vhostPut(op VHostPut) Result {
 	_, existed := s.vhosts.get([]byte(op.Name))
 	s.vhosts.put([]byte(op.Name), (*VHost)(&op))
 	if !existed {
-		for _, x := range predeclared(op.Name) {
+		for _, x := range Predeclared(op.Name) {
 			s.exchangeDeclare(x)
 		}
 	}

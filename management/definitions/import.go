@@ -37,6 +37,9 @@ type Cluster interface {
 	// mq.NotImplemented, if RabbitMQ may have what it needs.
 	CheckChange(op meta.Op) error
 	CheckDeclaration(vhost string, op mq.Op) error
+	// CheckBinding says what Declare would refuse of a binding from x to q, or to an
+	// exchange if q is nil. Neither needs to exist yet.
+	CheckBinding(x *meta.Exchange, b *meta.Binding, q *meta.Queue) error
 	// Declare makes a queue, an exchange or a binding, if it is not there.
 	Declare(ctx context.Context, operator, vhost string, op mq.Op) error
 }

@@ -34,7 +34,7 @@ type Plan struct {
 	exchanges, queues, bindings []planned
 	vhostLimits                 []planned // of vhosts: one may have more queues than may be made in it now
 	hasVHost, hasUser           map[string]bool
-	hasQueue, hasExchange       map[place]bool // that are there or planned; false if they are left out
+	hasQueue, hasExchange       map[place]mq.Op // the declarations that are planned
 }
 
 // faultsMax is the number of faults after which the rest of a file is not read.
@@ -54,7 +54,7 @@ type planned struct {
 // read reads a file. The plan can be carried out if there are no faults.
 func (p *Plan) read(text string) error {
 	p.view, p.hasVHost, p.hasUser = p.cluster.View(), map[string]bool{}, map[string]bool{}
-	p.hasQueue, p.hasExchange = map[place]bool{}, map[place]bool{}
+	p.hasQueue, p.hasExchange = map[place]mq.Op{}, map[place]mq.Op{}
 	names := []string{"parameters", "policies", "exchanges", "queues", "bindings"}
 	if !p.into {
 		names = append(names, "users", "vhosts", "permissions", "topic_permissions", "global_parameters")
@@ -358,27 +358,24 @@ func (p *Plan) policy(r *record, name, vhost string, operator bool) {
 
 // named is the place of a queue or an exchange, and false if that is the server's
 // own, or there.
-func (p *Plan) named(r *record, kind string, has map[place]bool, isThere func(place) bool) (place, bool) {
+func (p *Plan) named(r *record, kind string, has map[place]mq.Op, isThere func(place) bool) (place, bool) {
 	at := place{name: r.needed("name"), vhost: p.vhostOf(r)}
 	r.what = fmt.Sprintf("%s '%s' in vhost '%s'", kind, at.name, at.vhost)
-	was := has[at] || isThere(at)
-	has[at] = true
-	return at, !was
+	return at, has[at] == nil && !isThere(at)
 }
 
 // declare plans a queue or an exchange that is to be at a place. It is left out if it needs a
 // feature that is not here.
-func (p *Plan) declare(r *record, all *[]planned, has map[place]bool, at place, op mq.Op) {
+func (p *Plan) declare(r *record, all *[]planned, has map[place]mq.Op, at place, op mq.Op) {
 	err := p.cluster.CheckDeclaration(at.vhost, op)
 	var refused *mq.Error
 	switch {
 	case errors.As(err, &refused) && refused.Code == mq.NotImplemented:
 		p.leave(r, "%s: %s", r.what, refused.Text)
-		has[at] = false
 	case err != nil:
 		p.faults.add(r.line, "%s: %v", r.what, err)
 	default:
-		*all = append(*all, planned{what: r.what, vhost: at.vhost, op: op})
+		*all, has[at] = append(*all, planned{what: r.what, vhost: at.vhost, op: op}), op
 	}
 }
 
@@ -404,51 +401,11 @@ func (p *Plan) queue(r *record) {
 	switch {
 	case generated && !p.backup:
 		p.leave(r, "%s: the server named it, and its client declares another one", r.what)
-		p.hasQueue[at] = false
 	case kind == "stream":
 		p.leave(r, "%s: there are no streams here", r.what)
-		p.hasQueue[at] = false
 	default:
 		p.declare(r, &p.queues, p.hasQueue, at, mq.QueueDeclare{
 			Name: at.name, Durable: r.flag("durable", true), AutoDelete: r.flag("auto_delete", false), Args: args, Restored: generated,
 		})
 	}
-}
-
-func (p *Plan) binding(r *record) {
-	source, to := place{name: r.text("source", "")}, place{name: r.needed("destination")}
-	source.vhost = p.vhostOf(r)
-	to.vhost = source.vhost
-	r.what = fmt.Sprintf("binding from '%s' to '%s' in vhost '%s'", source.name, to.name, to.vhost)
-	if source.name == "" {
-		return // every queue has that one
-	}
-	key, args := r.short("routing_key"), p.arguments(r)
-	missing := ""
-	if !p.exchangeIsThere(source) {
-		missing = source.name
-	}
-	var op mq.Op = mq.QueueBind{Queue: to.name, Exchange: source.name, RoutingKey: key, Args: args}
-	switch r.text("destination_type", "queue") {
-	case "queue":
-		if !p.hasQueue[to] && p.view.Queue(to.vhost, to.name) == nil {
-			missing = to.name
-		}
-	case "exchange":
-		op = mq.ExchangeBind{Source: source.name, Destination: to.name, RoutingKey: key, Args: args}
-		if !p.exchangeIsThere(to) {
-			missing = to.name
-		}
-	default:
-		r.fault("destination_type", "queue or exchange")
-	}
-	if missing != "" {
-		p.leave(r, "%s: '%s' is neither here nor made by the file", r.what, missing)
-		return
-	}
-	p.bindings = append(p.bindings, planned{what: r.what, vhost: to.vhost, op: op})
-}
-
-func (p *Plan) exchangeIsThere(at place) bool {
-	return p.hasExchange[at] || p.view.Exchange(at.vhost, at.name) != nil || strings.HasPrefix(at.name, "amq.")
 }

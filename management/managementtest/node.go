@@ -236,6 +236,9 @@ func (n *Node) CheckDeclaration(_ string, op mq.Op) error {
 	return nil
 }
 
+// CheckBinding accepts every binding.
+func (n *Node) CheckBinding(*meta.Exchange, *meta.Binding, *meta.Queue) error { return nil }
+
 // Declare notes what is declared.
 func (n *Node) Declare(_ context.Context, operator, vhost string, op mq.Op) error {
 	n.mu.Lock()

@@ -1,0 +1,38 @@
+package node
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+)
+
+func TestAnImportWithAnInvalidBindingChangesNothing(t *testing.T) {
+	b := &rolesBench{running: start(t, alone(t, "one")).awaitReady()}
+	file := func(binding string) string {
+		return `{"vhosts":[{"name":"v"}],"queues":[{"vhost":"v","name":"q"},{"vhost":"v","name":"qq","arguments":{"x-queue-type":"quorum"}}],
+			"exchanges":[{"vhost":"v","name":"hash","type":"x-consistent-hash"},{"vhost":"v","name":"local","type":"x-local-random"},
+			{"vhost":"v","name":"late","type":"x-delayed-message","arguments":{"x-delayed-type":"headers"}}],
+			"bindings":[{"vhost":"v",` + binding + `}]}`
+	}
+	for _, c := range []struct{ binding, want string }{
+		{`"source":"amq.match","destination":"q","arguments":{"x-match":"some"}`, "x-match"},
+		{`"source":"late","destination":"q","arguments":{"x-match":1}`, "x-match"},
+		{`"source":"hash","destination":"q","routing_key":"heavy"`, "must be an integer"},
+		{`"source":"local","destination":"qq"`, "not valid for this exchange type"},
+		{`"source":"amq.direct","destination":"","destination_type":"exchange"`, "default exchange"},
+	} {
+		got := b.send("guest", "POST", "/api/definitions", file(c.binding))
+		if got.status != http.StatusBadRequest || !strings.Contains(got.body, c.want) {
+			t.Errorf("%s: %v, want 400 and %q", c.binding, got, c.want)
+		}
+		if b.send("guest", "DELETE", "/api/vhosts/v", "").status != http.StatusNotFound {
+			t.Errorf("%s: the import has begun", c.binding)
+		}
+	}
+	// Like any other missing exchange, one with a reserved name only leaves its binding out.
+	if got := b.send("guest", "POST", "/api/definitions", file(`"source":"amq.none","destination":"q"`)); got.status >= 300 {
+		t.Errorf("a binding from a missing exchange: %v", got)
+	}
+	b.must("POST", "/api/definitions", file(`"source":"local","destination":"q"`))
+	b.must("GET", "/api/bindings/v/e/local/q/q/~", "")
+}
