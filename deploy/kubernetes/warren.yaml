@@ -4,7 +4,7 @@
 #   kubectl create secret generic warren --from-literal=username=admin \
 #     --from-literal=password=… --from-literal=cluster-secret=… # 16 characters or more
 #
-# Chart: d5936b7963c3b105240f2cd26786f43e75613c44db3ae892dd47bf0a9e095b2c
+# Chart: 465045ec993060c9c138cf2cc359d54db7af927c157ca61b6a5faa855bf446ea
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
