@@ -41,11 +41,17 @@ type keyring struct {
 	all []*secretKey // the current one first
 
 	mu    sync.Mutex
-	peers map[string]*secretKey // by node id, as of the last handshake
+	peers map[string]peerKey // by node id
+}
+
+// peerKey is the key to use with a peer.
+type peerKey struct {
+	key    *secretKey
+	proven bool // a handshake has succeeded with it; otherwise it is the next one to try
 }
 
 func newKeyring(secrets [][]byte, id string) (*keyring, error) {
-	r := &keyring{peers: map[string]*secretKey{}}
+	r := &keyring{peers: map[string]peerKey{}}
 	for _, secret := range secrets {
 		if len(secret) == 0 {
 			continue
@@ -70,7 +76,7 @@ func (r *keyring) named(name string) *secretKey {
 	return r.all[len(r.all)-1]
 }
 
-func (r *keyring) note(id string, key *secretKey) {
+func (r *keyring) note(id string, key peerKey) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(r.peers) >= runsMax {
@@ -79,7 +85,7 @@ func (r *keyring) note(id string, key *secretKey) {
 	r.peers[id] = key
 }
 
-func (r *keyring) noted(id string) (*secretKey, bool) {
+func (r *keyring) noted(id string) (peerKey, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	key, ok := r.peers[id]
@@ -97,16 +103,16 @@ func (p *Port) usableKeys() []*secretKey {
 // keyFor returns the key that a peer used last, or else the current one.
 func (p *Port) keyFor(id string) *secretKey {
 	usable := p.usableKeys()
-	if key, ok := p.keys.noted(id); ok && slices.Contains(usable, key) {
-		return key
+	if peer, ok := p.keys.noted(id); ok && slices.Contains(usable, peer.key) {
+		return peer.key
 	}
 	return usable[0]
 }
 
 // UsesCurrentSecret reports whether the last handshake with a peer used the current secret.
 func (p *Port) UsesCurrentSecret(id string) bool {
-	key, ok := p.keys.noted(id)
-	return ok && key != nil && key == p.keys.all[0]
+	peer, _ := p.keys.noted(id)
+	return peer.proven && peer.key != nil && peer.key == p.keys.all[0]
 }
 
 // GossipKeys returns the keys of this node's secrets for gossip.

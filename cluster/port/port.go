@@ -331,7 +331,7 @@ func (p *Port) dialWith(ctx context.Context, key *secretKey, addr, target string
 
 // met notes a completed handshake.
 func (p *Port) met(peer Peer, key *secretKey) {
-	p.keys.note(peer.ID, key)
+	p.keys.note(peer.ID, peerKey{key: key, proven: true})
 	p.gate.Met(peer)
 }
 
@@ -469,7 +469,7 @@ func (p *Port) Enter(ctx context.Context, by net.Conn, id string, r Role) (net.C
 	conn, _, err := p.introduce(ctx, k.Conn, key, id, r)
 	if otherKeyMayFit(err) { // the connection is spent, so the next one tries the next key
 		usable := p.usableKeys()
-		p.keys.note(id, usable[(slices.Index(usable, key)+1)%len(usable)])
+		p.keys.note(id, peerKey{key: usable[(slices.Index(usable, key)+1)%len(usable)]})
 	}
 	if err != nil {
 		k.Close()
