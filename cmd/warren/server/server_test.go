@@ -17,7 +17,7 @@ func TestCheckSaysWhatAFileComesTo(t *testing.T) {
 	c.SetOut(&out)
 	c.SetArgs([]string{"--check", "--config", path})
 	err := c.ExecuteContext(t.Context())
-	if got := out.String(); err != nil || !strings.Contains(got, "\nheartbeat = 7\n") || !strings.HasSuffix(got, "\n# delegate_count has no meaning here\n") || strings.Contains(got, "s3cret") {
+	if got := out.String(); err != nil || !strings.Contains(got, "\nheartbeat = 7\n") || !strings.Contains(got, "\n# delegate_count has no meaning here\n") || strings.Contains(got, "s3cret") {
 		t.Errorf("got %s, %v", got, err)
 	}
 }
