@@ -191,3 +191,15 @@ func TestSettlementsKeepTheirEffectAndOrder(t *testing.T) {
 		}},
 	})
 }
+
+func TestADirectReplyMayBeLostWithItsNode(t *testing.T) {
+	checkTwins(t, []twin{
+		{"a kill excuses it, but a lag does not", Conservation, func(s *script, wrong bool) {
+			s.declare("q", nil)
+			requester := &history.Consumer{Start: s.do(schedule.Step{}), End: span{From: time.Hour, To: time.Hour}}
+			reply := s.publish("nowhere")
+			reply.Requester = requester
+			s.fault(either(wrong, fault.Kill, fault.LagGroup))
+		}},
+	})
+}
