@@ -34,8 +34,14 @@ type operator = resource.Operator
 // current metadata; without those the response is 503.
 func (s *Server) forOperators(serve func(http.ResponseWriter, *http.Request, *operator)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
+		// Read before the login, which may wait for an election and then see users that the import is about to change.
+		importing := s.source.Importing()
 		o := s.whose(w, r)
 		if o == nil {
+			return
+		}
+		if importing && o.Rights == nil {
+			writeError(w, http.StatusServiceUnavailable, "service_unavailable", "this node has not loaded its definitions yet")
 			return
 		}
 		if !role.Enters(&o.User) { // they may have been taken since a session began

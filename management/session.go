@@ -11,6 +11,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
+	"slices"
 	"time"
 
 	"warren/fsm/meta"
@@ -164,7 +165,8 @@ func (s *Server) bySession(now meta.Current, w http.ResponseWriter, r *http.Requ
 	}
 	left := time.Until(time.Unix(int64(binary.BigEndian.Uint64(said[1:])), 0))
 	// Some users may log in from this machine only, and so may their sessions.
-	if left <= 0 || said[0] == sessionIsLocal && !from(r).Loopback {
+	local := said[0] == sessionIsLocal || slices.Contains(s.source.LoopbackUsers(), u.Name)
+	if left <= 0 || local && !from(r).Loopback {
 		return nil
 	}
 	if rules.SessionTimeout == 0 && left < sessionLife-sessionAgeMax {

@@ -201,3 +201,23 @@ func TestNobodyIsShownTheKeyOfSessions(t *testing.T) {
 		t.Errorf("the definitions have %+v", s)
 	}
 }
+
+func TestARemoteSessionEndsWhenItsUserBecomesALoopbackUser(t *testing.T) {
+	v := visit(t)
+	v.from = elsewhere
+	v.login("watch")
+	v.mustSee(200, "before")
+	v.node.Local = []string{"watch"}
+	v.mustSee(401, "after")
+}
+
+// The import may change the password, so neither it nor a session of it counts before.
+func TestTheClustersUsersWaitForTheImport(t *testing.T) {
+	v := visit(t)
+	v.login("guest")
+	v.node.Loading = true
+	v.mustSee(503, "with a session")
+	if w := v.ask("GET", "/api/whoami", "", "Authorization", "Basic Z3Vlc3Q6Z3Vlc3Q="); w.Code != 503 {
+		t.Errorf("with a password: %d %s, want 503", w.Code, w.Body)
+	}
+}

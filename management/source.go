@@ -29,6 +29,10 @@ type Source interface {
 	// OwnUsers reports whether anybody logs in whom the cluster alone knows: by a password of its
 	// own, and with what it says that the user may.
 	OwnUsers() bool
+	// LoopbackUsers may log in only from the node's own machine.
+	LoopbackUsers() []string
+	// Importing reports whether the node has yet to load the definitions of its configuration.
+	Importing() bool
 	// SignIn is where operators log in on a page of others; nil is nowhere.
 	SignIn() api.SignIn
 }

@@ -66,6 +66,9 @@ func (n *Node) Login(ctx context.Context, c mq.Credentials) (mq.User, error) {
 	return n.logins.Login(ctx, c)
 }
 
+// LoopbackUsers may log in only from this machine.
+func (n *Node) LoopbackUsers() []string { return n.now.Load().LoopbackUsers }
+
 // OwnUsers reports whether anybody logs in whom the cluster alone knows.
 func (n *Node) OwnUsers() bool { return n.logins.config.ownUsers() }
 

@@ -199,11 +199,16 @@ func (n *Node) importFiles(ctx context.Context, files preload.Files) error {
 // notLoaded is why a node with definitions is not ready at first.
 const notLoaded = "this node has not loaded its definitions yet"
 
+// Importing reports whether the node has yet to load its definitions.
+func (n *Node) Importing() bool {
+	return n.cfg.LoadDefinitions != "" && !n.serving.Load() && !n.stopping.Load()
+}
+
 // awaitsDefinitions refuses a login over HTTP during the import, when a user may exist without its
 // topic permissions, or an exchange without its bindings. Without a leader of the metadata no
 // import advances, and operators need to see why.
 func (n *Node) awaitsDefinitions() error {
-	if g := n.groups.Get(groups.Metadata); g != nil && n.cfg.LoadDefinitions != "" && !n.serving.Load() && !n.stopping.Load() {
+	if g := n.groups.Get(groups.Metadata); g != nil && n.Importing() {
 		if _, _, led := g.Leader(); led {
 			return mq.Errorf(mq.InternalError, notLoaded)
 		}

@@ -42,6 +42,8 @@ type Node struct {
 
 	Provider api.SignIn // of SignIn
 	Secret   string
+	Local    []string    // the loopback users
+	Loading  bool        // its definitions
 	State    *meta.State // of View; made at its first use
 	index    uint64
 	mu       sync.Mutex        // guards deeds while definitions are imported
@@ -172,6 +174,12 @@ func (n *Node) LoginByCertificate(_ context.Context, c *x509.Certificate, _ mq.C
 	}
 	return mq.User{Name: c.Subject.CommonName, Tags: tags}, nil
 }
+
+// LoopbackUsers returns Local.
+func (n *Node) LoopbackUsers() []string { return n.Local }
+
+// Importing returns Loading.
+func (n *Node) Importing() bool { return n.Loading }
 
 // AllowJoin answers Err.
 func (n *Node) AllowJoin(context.Context, string) error { return n.Err }
