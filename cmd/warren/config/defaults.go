@@ -42,7 +42,7 @@ func named(key, prefix string) (name, what string, ok bool) {
 	if !ok || at <= 0 {
 		return "", "", false
 	}
-	return rest[:at], rest[at+1:], true
+	return unescapeDots(rest[:at]), rest[at+1:], true
 }
 
 // ofName finds the element of a list that has a name, or adds one.

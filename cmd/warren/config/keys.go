@@ -126,7 +126,7 @@ func settingFor(key string) (setting, bool) {
 		}
 	}
 	if name, ok := strings.CutPrefix(key, loopbackUsersPrefix); ok && name != "" {
-		return setting{key: key, set: func(c *node.Config, v string) error { return setLoopbackUser(c, name, v) }}, true
+		return setting{key: key, set: func(c *node.Config, v string) error { return setLoopbackUser(c, unescapeDots(name), v) }}, true
 	}
 	return setting{}, false
 }
@@ -267,11 +267,19 @@ func setJoin(c *node.Config, v string) error {
 
 func setLoopbackUsers(c *node.Config, v string) error {
 	c.LoopbackUsers = nil
-	if v != "none" {
-		c.LoopbackUsers = api.ParseList(v)
+	if v == "none" {
+		return nil
+	}
+	c.LoopbackUsers = api.ParseList(v)
+	noName := func(u string) bool { return u == "true" || u == "false" || strings.ContainsAny(u, "\"[]<> \t") }
+	if len(c.LoopbackUsers) == 0 || slices.ContainsFunc(c.LoopbackUsers, noName) { // or a typo would lift the restriction of guest
+		return fmt.Errorf("%q is neither none nor names with commas between them: write loopback_users.NAME = true", v)
 	}
 	return nil
 }
+
+// unescapeDots reads a name that is part of a key, where RabbitMQ needs a backslash before a dot.
+func unescapeDots(name string) string { return strings.ReplaceAll(name, `\.`, ".") }
 
 func setLoopbackUser(c *node.Config, name, v string) error {
 	on, err := parseBool(v)

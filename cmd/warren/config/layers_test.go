@@ -300,3 +300,23 @@ func TestSourcesThatRestrictNothingDoNotStopTheStart(t *testing.T) {
 		"but the trust store": {files: vars{"enabled_plugins": "[rabbitmq_trust_store,]."}, wrong: "rabbitmq_trust_store restricts access"},
 	})
 }
+
+func TestNoSpellingOrLayoutDropsARestrictionSilently(t *testing.T) {
+	line := func(text string) vars { return vars{"rabbitmq.conf": text} }
+	elsewhere := vars{"RABBITMQ_CONFIG_FILE": "DIR/m/rabbitmq.conf"}
+	runCases(t, map[string]sourceCase{
+		"quotes":         {files: line(`loopback_users = "guest"`), wrong: "neither none nor names"},
+		"brackets":       {files: line("loopback_users = [guest]"), wrong: "neither none nor names"},
+		"a boolean":      {files: line("loopback_users = true"), wrong: "neither none nor names"},
+		"no value":       {files: line("loopback_users ="), wrong: "neither none nor names"},
+		"no comma":       {files: line("loopback_users = guest admin"), wrong: "neither none nor names"},
+		"an escaped dot": {files: line(`loopback_users.john\.doe = true`), want: "loopback_users = john.doe"},
+		"an Erlang term": {files: advanced("rabbit", "{prevent_startup_if_node_was_reset, true}"), wrong: "prevent_startup_if_node_was_reset"},
+		"two advanced files": {
+			files: vars{"advanced.config": "[].", "m/advanced.config": "[].", "m/rabbitmq.conf": ""}, env: elsewhere, wrong: "both exist",
+		},
+		"another conf.d": {
+			files: vars{"m/conf.d/20.conf": "default_user = a", "m/rabbitmq.conf": ""}, env: elsewhere, want: "# DIR/m/conf.d/20.conf is not read",
+		},
+	})
+}

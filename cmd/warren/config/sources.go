@@ -66,12 +66,22 @@ func findSources(path string, getenv func(string) string) (s sources, err error)
 		more = append(s.displaced(usual, more, "RABBITMQ_CONFIG_FILES"), more...)
 	}
 	s.dotted = append(s.dotted, slices.DeleteFunc(more, func(file string) bool { return slices.Contains(s.dotted, file) })...)
+	s.adviseOfSkipped(main)
 	if s.erlang == "" {
 		s.erlang = advanced
 	} else if advanced != "" && advanced != s.erlang {
 		s.advice = append(s.advice, fmt.Sprintf("%s is not read beside %s, as in RabbitMQ: merge the two", advanced, s.erlang))
 	}
 	return s, nil
+}
+
+// adviseOfSkipped names the files of a conf.d beside the main file that are not read.
+func (s *sources) adviseOfSkipped(main string) {
+	for _, file := range filesIn(findBeside(main, "conf.d"), ".conf") {
+		if filepath.Base(file) != imageDefaults && !slices.Contains(s.dotted, file) {
+			s.advice = append(s.advice, file+" is not read: name its directory in RABBITMQ_CONFIG_FILES")
+		}
+	}
 }
 
 // displaced returns those of the node's usual files that are not among the ones that a variable names.
@@ -162,12 +172,15 @@ func advancedFile(named string, beside ...string) (string, error) {
 		}
 		return "", fmt.Errorf("RABBITMQ_ADVANCED_CONFIG_FILE: there is no file %s", named)
 	}
+	found := ""
 	for _, path := range beside {
-		if file := findBeside(path, "advanced.config"); file != "" {
-			return file, nil
+		file := findBeside(path, "advanced.config")
+		if file != "" && found != "" && filepath.Clean(file) != filepath.Clean(found) {
+			return "", fmt.Errorf("%s and %s both exist: name one in RABBITMQ_ADVANCED_CONFIG_FILE", found, file)
 		}
+		found = cmp.Or(found, file)
 	}
-	return "", nil
+	return found, nil
 }
 
 // findBeside finds a file in the directory of a configuration; empty if it is not there.

@@ -78,7 +78,7 @@ func rabbit() application {
 		scalars: `cluster_name default_user default_pass default_vhost default_queue_type anonymous_login_user anonymous_login_pass
 			frame_max initial_frame_max channel_max channel_max_per_node connection_max consumer_max_per_channel ranch_connection_max
 			vhost_max heartbeat handshake_timeout max_message_size proxy_protocol password_hashing_module
-			ssl_cert_login_from ssl_cert_login_san_type ssl_cert_login_san_index`,
+			ssl_cert_login_from ssl_cert_login_san_type ssl_cert_login_san_index prevent_startup_if_node_was_reset`,
 		rules: map[string]rule{
 			"tcp_listeners":   {"listeners.tcp", orNone(numbered(listener))},
 			"ssl_listeners":   {"listeners.ssl", orNone(numbered(listener))},
@@ -120,7 +120,7 @@ func rabbit() application {
 			feature_flags_file fhc_* forced_feature_flags_on_init halt_on_upgrade_failure hipe_* khepri_* lager_* lazy_queue_* license_line
 			link_max_per_session listeners_startup_delay log_levels max_incoming_window max_link_credit max_queue_credit memory_monitor_interval
 			message_interceptors incoming_message_interceptors mirroring_* mnesia_* motd_file msg_store_* node_tags num_ssl_acceptors num_tcp_acceptors
-			num_conns_sups permit_deprecated_features plugins_dir plugins_expand_dir prevent_startup_if_node_was_reset product_name product_version
+			num_conns_sups permit_deprecated_features plugins_dir plugins_expand_dir product_name product_version
 			queue_explicit_gc_* queue_index_* queue_leader_locator queue_master_locator quorum_* reverse_dns_lookups runtime_parameters
 			server_properties session_max_per_connection ssl_allow_poodle_attack ssl_apps ssl_handshake_timeout stream_* error_logger sasl_error_logger
 			total_memory_available_override_value trace_vhosts track_auth_attempt_source tracking_execution_timeout vhost_process_*
