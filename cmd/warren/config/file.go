@@ -124,7 +124,7 @@ func parseLine(line string) (key, value string, err error) {
 }
 
 func (r *configReader) apply(key, value string) error {
-	r.said[key] = value
+	r.said[unescapeDots(key)] = value
 	for _, family := range []func(key, value string) (bool, error){checkRestriction, r.applyAccess, r.listen, r.applyTLS, r.applyLogins, r.applyOAuth, r.applyDefault, r.applyDefinitions, r.formation.set} {
 		if known, err := family(key, value); err != nil {
 			return fmt.Errorf("%s: %w", key, err)

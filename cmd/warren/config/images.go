@@ -166,6 +166,7 @@ func (r *configReader) imageLDAP() ([]entry, error) {
 // applyImageUser reads the first user and vhost. Applications often have variables of the same names,
 // so these replace guest and its password, but no other user that the configuration names.
 func (r *configReader) applyImageUser() error {
+	const remote = "RABBITMQ_MANAGEMENT_ALLOW_WEB_ACCESS"
 	c, usual := r.to, node.Default()
 	if c.DefaultVHost == usual.DefaultVHost {
 		c.DefaultVHost = cmp.Or(r.getenv("RABBITMQ_VHOST"), c.DefaultVHost)
@@ -176,7 +177,10 @@ func (r *configReader) applyImageUser() error {
 	switch {
 	case user != "" && c.DefaultUser != user && c.DefaultUser != usual.DefaultUser:
 		c.Advice = append(c.Advice, "RABBITMQ_USERNAME and RABBITMQ_PASSWORD do not count beside the default user "+c.DefaultUser)
-		return nil
+		if allowed, err := r.imageSwitch(remote); allowed || err != nil || r.getenv(remote) == "" {
+			return err // it may restrict that user, but not lift a restriction
+		}
+		return setLoopbackUser(c, c.DefaultUser, "true")
 	case user != "" && user != usual.DefaultUser && password == "" && !hasPassword && !named && c.LoadDefinitions == "":
 		return errors.New("environment variable RABBITMQ_USERNAME: the user needs a password: set RABBITMQ_PASSWORD or RABBITMQ_PASSWORD_FILE")
 	case user != "":
@@ -193,7 +197,6 @@ func (r *configReader) applyImageUser() error {
 		files, err := preload.Read(c.LoadDefinitions) // the node reports an error
 		c.KeepDefaultUser = c.KeepDefaultUser || err == nil && len(files.Names().Defined) == 0
 	}
-	const remote = "RABBITMQ_MANAGEMENT_ALLOW_WEB_ACCESS"
 	allowed, err := r.imageSwitch(remote)
 	said := r.said[loopbackUsersPrefix+c.DefaultUser]+r.said["loopback_users"]+r.getenv("WARREN_LOOPBACK_USERS") != ""
 	if err != nil || r.getenv(remote) == "" || allowed && said {

@@ -7,6 +7,7 @@ import (
 	"math"
 	"net"
 	"os"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -265,13 +266,16 @@ func setJoin(c *node.Config, v string) error {
 	return nil
 }
 
+// listedName matches the names that a list of users may have. Other punctuation is most likely a typo.
+var listedName = regexp.MustCompile(`^[\pL\pN._@+$\\-]+$`)
+
 func setLoopbackUsers(c *node.Config, v string) error {
 	c.LoopbackUsers = nil
 	if v == "none" {
 		return nil
 	}
 	c.LoopbackUsers = api.ParseList(v)
-	noName := func(u string) bool { return u == "true" || u == "false" || strings.ContainsAny(u, "\"[]<> \t") }
+	noName := func(u string) bool { return u == "true" || u == "false" || !listedName.MatchString(u) }
 	if len(c.LoopbackUsers) == 0 || slices.ContainsFunc(c.LoopbackUsers, noName) { // or a typo would lift the restriction of guest
 		return fmt.Errorf("%q is neither none nor names with commas between them: write loopback_users.NAME = true", v)
 	}
@@ -282,6 +286,9 @@ func setLoopbackUsers(c *node.Config, v string) error {
 func unescapeDots(name string) string { return strings.ReplaceAll(name, `\.`, ".") }
 
 func setLoopbackUser(c *node.Config, name, v string) error {
+	if strings.IndexAny(name, `"'`) == 0 {
+		return fmt.Errorf("write the name %s without quotes", name)
+	}
 	on, err := parseBool(v)
 	if err != nil {
 		return err

@@ -312,6 +312,25 @@ func TestNoSpellingOrLayoutDropsARestrictionSilently(t *testing.T) {
 		"no comma":       {files: line("loopback_users = guest admin"), wrong: "neither none nor names"},
 		"an escaped dot": {files: line(`loopback_users.john\.doe = true`), want: "loopback_users = john.doe"},
 		"an Erlang term": {files: advanced("rabbit", "{prevent_startup_if_node_was_reset, true}"), wrong: "prevent_startup_if_node_was_reset"},
+		"a semicolon":    {files: line("loopback_users = guest;ops"), wrong: "neither none nor names"},
+		"a quoted name":  {files: line(`loopback_users."ops" = true`), wrong: "without quotes"},
+		"an escaped dot against a variable": {
+			files: line("default_user = a.b\nloopback_users.a\\.b = true"), env: vars{"RABBITMQ_MANAGEMENT_ALLOW_WEB_ACCESS": "true"}, want: "loopback_users = a.b",
+		},
+		"a variable beside another first user": {
+			files: line("default_user = ops"), want: "loopback_users = ops",
+			env: vars{"RABBITMQ_MANAGEMENT_ALLOW_WEB_ACCESS": "false", "RABBITMQ_USERNAME": "user", "RABBITMQ_PASSWORD": "x"},
+		},
+		"variables beside the main file": {
+			files: vars{"m/rabbitmq-env.conf": "DEFAULT_USER=ops", "m/rabbitmq.conf": ""}, env: elsewhere, want: "default_user = ops",
+		},
+		"plugins beside the main file": {
+			files: vars{"m/enabled_plugins": "[rabbitmq_trust_store].", "m/rabbitmq.conf": ""}, env: elsewhere, wrong: "trust_store",
+		},
+		"TLS for LDAP in a file": {
+			files: vars{"tls": "yes"}, want: "auth_ldap.use_ssl = true",
+			env: vars{"RABBITMQ_ENABLE_LDAP": "yes", "RABBITMQ_LDAP_SERVERS": "127.0.0.1", "RABBITMQ_LDAP_TLS_FILE": "DIR/tls"},
+		},
 		"two advanced files": {
 			files: vars{"advanced.config": "[].", "m/advanced.config": "[].", "m/rabbitmq.conf": ""}, env: elsewhere, wrong: "both exist",
 		},

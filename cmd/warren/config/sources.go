@@ -38,7 +38,7 @@ func findSources(path string, getenv func(string) string) (s sources, err error)
 	if err != nil {
 		return s, err
 	}
-	advanced, err := advancedFile(getenv("RABBITMQ_ADVANCED_CONFIG_FILE"), main, path)
+	advanced, err := advancedFile(getenv, main, path)
 	if err != nil {
 		return s, err
 	}
@@ -47,7 +47,9 @@ func findSources(path string, getenv func(string) string) (s sources, err error)
 			return s, err
 		}
 	}
-	s.plugins = cmp.Or(getenv("RABBITMQ_ENABLED_PLUGINS_FILE"), findBeside(cmp.Or(path, main), "enabled_plugins"))
+	if s.plugins, err = findOne("enabled_plugins", "RABBITMQ_ENABLED_PLUGINS_FILE", getenv, main, path); err != nil {
+		return s, err
+	}
 	s.findMain(main)
 	if main != "" && s.dotted == nil && s.erlang == "" {
 		optional := isDir(main) || main == path && slices.Contains([]string{"rabbitmq.conf", "warren.conf"}, filepath.Base(main))
@@ -163,20 +165,28 @@ func additionalFiles(main, named string) ([]string, error) {
 
 // advancedFile finds the file that RABBITMQ_ADVANCED_CONFIG_FILE names, or else an advanced.config
 // beside one of some paths.
-func advancedFile(named string, beside ...string) (string, error) {
-	if named != "" {
-		for _, path := range []string{named, named + ".config"} {
-			if exists(path) {
-				return path, nil
-			}
-		}
-		return "", fmt.Errorf("RABBITMQ_ADVANCED_CONFIG_FILE: there is no file %s", named)
+func advancedFile(getenv func(string) string, beside ...string) (string, error) {
+	const variable = "RABBITMQ_ADVANCED_CONFIG_FILE"
+	file, err := findOne("advanced.config", variable, getenv, beside...)
+	switch {
+	case err != nil || file == "" || exists(file):
+		return file, err
+	case exists(file + ".config"):
+		return file + ".config", nil
 	}
-	found := ""
+	return "", fmt.Errorf("%s: there is no file %s", variable, file)
+}
+
+// findOne returns the file that a variable names, or else the file of a name beside one of some paths. Two
+// such files are an error, since either may hold a restriction.
+func findOne(name, variable string, getenv func(string) string, beside ...string) (found string, err error) {
+	if named := getenv(variable); named != "" {
+		return named, nil
+	}
 	for _, path := range beside {
-		file := findBeside(path, "advanced.config")
+		file := findBeside(path, name)
 		if file != "" && found != "" && filepath.Clean(file) != filepath.Clean(found) {
-			return "", fmt.Errorf("%s and %s both exist: name one in RABBITMQ_ADVANCED_CONFIG_FILE", found, file)
+			return "", fmt.Errorf("%s and %s both exist: name one in %s", found, file, variable)
 		}
 		found = cmp.Or(found, file)
 	}

@@ -13,6 +13,7 @@ import (
 var fileVariables = strings.Fields(`RABBITMQ_DEFAULT_USER RABBITMQ_DEFAULT_PASS RABBITMQ_DEFAULT_VHOST
 	WARREN_DEFAULT_USER WARREN_DEFAULT_PASS WARREN_DEFAULT_VHOST RABBITMQ_USERNAME RABBITMQ_PASSWORD RABBITMQ_VHOST
 	RABBITMQ_LOAD_DEFINITIONS RABBITMQ_MANAGEMENT_BIND_IP RABBITMQ_MANAGEMENT_ALLOW_WEB_ACCESS
+	RABBITMQ_ENABLE_LDAP RABBITMQ_LDAP_TLS RABBITMQ_LDAP_SERVERS RABBITMQ_LDAP_SERVERS_PORT RABBITMQ_LDAP_USER_DN_PATTERN
 	RABBITMQ_SSL_PASSWORD RABBITMQ_SSL_VERIFY RABBITMQ_SSL_FAIL_IF_NO_PEER_CERT
 	RABBITMQ_MANAGEMENT_SSL_PASSWORD RABBITMQ_MANAGEMENT_SSL_VERIFY RABBITMQ_MANAGEMENT_SSL_FAIL_IF_NO_PEER_CERT`)
 
@@ -24,7 +25,10 @@ var envFileVariables = strings.Fields(`NODE_IP_ADDRESS CONFIG_FILE CONFIG_FILES 
 // returns the file's variables that have no meaning here.
 func completeEnv(path string, getenv func(string) string) (complete func(string) string, idle []string, err error) {
 	added := map[string]string{}
-	file := cmp.Or(getenv("RABBITMQ_CONF_ENV_FILE"), findBeside(cmp.Or(path, getenv("RABBITMQ_CONFIG_FILE")), "rabbitmq-env.conf"))
+	file, err := findOne("rabbitmq-env.conf", "RABBITMQ_CONF_ENV_FILE", getenv, path, getenv("RABBITMQ_CONFIG_FILE"))
+	if err != nil {
+		return nil, nil, err
+	}
 	if file != "" {
 		if idle, err = readEnvFile(file, getenv, added); err != nil {
 			return nil, nil, err
