@@ -23,7 +23,7 @@ const (
 )
 
 // Guard slows down who guesses passwords: after some wrong ones from one address for one name, the
-// next ones from there for that name wait. Nobody else does, nor the same user elsewhere. All
+// next ones from there for that name wait. Other names and other addresses do not. All
 // spellings of a name count as one.
 type Guard struct {
 	Chain

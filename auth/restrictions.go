@@ -16,7 +16,7 @@ type Restrictions interface {
 	LimitedUsers() iter.Seq[string]
 }
 
-// admit checks a user whom a backend has accepted. A backend may accept many spellings of a name,
+// admit checks a login that a backend has accepted. A backend may accept many spellings of a name,
 // and none of them may escape the restrictions on that name.
 func admit(r Restrictions, user mq.User, c mq.Credentials) error {
 	if r == nil || user.Rights == nil { // the cluster's own users have one spelling, and are checked by their backend

@@ -290,7 +290,7 @@ func (p *Port) open(ctx context.Context, addr string) (net.Conn, error) {
 
 // Dial opens a connection of a role to addr, where node target should live
 // (empty: any). It ends with ctx or after a HandshakeTimeout. reached is called
-// when somebody has taken the connection, before the hello. While a secret changes, Dial
+// when the peer has accepted the connection, before the hello. While a secret changes, Dial
 // tries the current one first.
 func (p *Port) Dial(ctx context.Context, addr, target string, r Role, reached func()) (conn net.Conn, w Welcome, err error) {
 	ctx, cancel := context.WithTimeout(ctx, HandshakeTimeout)

@@ -65,7 +65,7 @@ func MayChange(v *meta.View, u *mq.User, other string) bool {
 	return u.Has("administrator") || o == nil || !slices.Contains(o.Tags, "administrator")
 }
 
-// restrictedIn reports whether a user sees only what its permissions in a vhost match. Whoever
+// restrictedIn reports whether a user sees only what its permissions in a vhost match. A user that
 // has a tag of RabbitMQ's sees all of it, as there.
 func restrictedIn(v *meta.View, u *mq.User, vhost string) bool {
 	return !slices.ContainsFunc(rabbits, u.Has) && u.Has(restricted) && !Administers(v, u, vhost)

@@ -205,8 +205,8 @@ func (r *configReader) applyImageUser() error {
 	return setLoopbackUser(c, c.DefaultUser, strconv.FormatBool(!allowed))
 }
 
-// adviseFirstUser warns of a first user who has RabbitMQ's well-known password without being guest,
-// whom loopback_users would protect.
+// adviseFirstUser warns of a first user other than guest that has RabbitMQ's well-known password.
+// By default, loopback_users restricts only guest.
 func adviseFirstUser(c *node.Config) {
 	usual := node.Default()
 	if c.DefaultUser != usual.DefaultUser && c.DefaultPass == usual.DefaultPass && (c.LoadDefinitions == "" || c.KeepDefaultUser) {
