@@ -29,7 +29,8 @@ import (
 //	10: declares of durable auto-delete queues are in the metadata log: QueueRedeclare;
 //	   arguments and policies have a note on how they were given: WithGiven
 //	11: parameters and the records of links; identities and deduplication for links
-const LevelNewest = 11
+//	12: a queue does not remember the deduplication keys of a message that it refuses
+const LevelNewest = 12
 
 // LevelFenced is the level from which on queue.EnqueueFenced is used.
 const LevelFenced = 2
@@ -95,6 +96,10 @@ const LevelGiven = 10
 // LevelLinks is the first level with parameters and links: their operations, snapshots of
 // version 5, and the protocol extension that links use.
 const LevelLinks = 11
+
+// LevelRefusals is the level from which on a queue does not remember the deduplication keys of a
+// message that it refuses and dead-letters.
+const LevelRefusals = 12
 
 // LevelSetting is the name of the cluster's level among the settings, which
 // builds of all levels can read.
