@@ -3,6 +3,7 @@ package bridge
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"time"
 
 	"warren/amqp/client"
@@ -70,6 +71,8 @@ type Host interface {
 	Save(ctx context.Context, state []byte) error
 	// Report updates the link's progress. The function must not block.
 	Report(update func(*Progress))
+	// Log returns a logger whose lines name the link.
+	Log() *slog.Logger
 }
 
 // Progress is the part of a link's status that the link itself reports. The host resets all

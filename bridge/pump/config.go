@@ -42,6 +42,8 @@ type Config struct {
 	Args     mq.Table  // of the consumer
 	Prefetch uint16    // 0 means the maximum
 	AckMode  AckMode
+	// Buffer says that Queue is a buffer, which DeleteEmpty may be asked to delete.
+	Buffer bool
 
 	// Transform, if set, may edit a message. It is called once per delivery, in order.
 	// If it returns false, the message is acknowledged without being published.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"warren/bridge"
+	"warren/mq"
 )
 
 // stopWait limits each of the two steps of a stop.
@@ -63,7 +64,10 @@ func (p *pump) releaseSource(ctx context.Context) bool {
 	if !p.await(ctx, &s.requesting) {
 		return false
 	}
-	if s.consuming {
+	if s.consuming && p.Buffer {
+		// Without its consumer, the queue looks empty and unused until the requeue has arrived.
+		p.start(&s.requesting, p.lockBuffer, p.cancelConsumer)
+	} else if s.consuming {
 		p.cancelConsumer()
 	}
 	if !p.await(ctx, &s.requesting) || s.consuming {
@@ -76,6 +80,14 @@ func (p *pump) releaseSource(ctx context.Context) bool {
 	}
 	p.commit(acked)
 	return p.await(ctx, &s.requesting)
+}
+
+// lockBuffer takes the lock of the source queue. A user who may not do so cannot delete the queue either.
+func (p *pump) lockBuffer(ctx context.Context) error {
+	if _, err := Change(ctx, p.ends.Source, lockOf(p.Queue)); !HasCode(err, mq.AccessRefused) {
+		return err
+	}
+	return nil
 }
 
 // await waits for the end of a call, and reports whether that came in time.

@@ -2,6 +2,7 @@ package links
 
 import (
 	"context"
+	"log/slog"
 
 	"warren/amqp/client"
 	"warren/bridge"
@@ -54,6 +55,9 @@ func (h *host) ClusterName() string { return h.cfg.ClusterName() }
 func (h *host) AwaitDemand(ctx context.Context, q *meta.Queue, known bool) (bool, error) {
 	return h.cfg.AwaitDemand(ctx, q, known)
 }
+
+// Log implements bridge.Host.
+func (h *host) Log() *slog.Logger { return h.log }
 
 // Epoch implements bridge.Host.
 func (h *host) Epoch() uint64 { return h.epoch }

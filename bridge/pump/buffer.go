@@ -1,0 +1,89 @@
+package pump
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"warren/amqp/client"
+	"warren/mq"
+)
+
+// A buffer is a queue that a link declares at its source. It holds confirmed messages, so a link
+// deletes it only through DeleteEmpty.
+//
+// A buffer's lock is an exclusive queue, which lasts as long as its connection. It is held by any
+// connection that unbinds or deletes the buffer, or that has unacknowledged messages but no consumer.
+// Once the lock is free, no such request can still arrive, and no message is hidden from DeleteEmpty.
+
+const (
+	// routeWait lets the messages arrive that were routed to a buffer before it was unbound.
+	routeWait = 2 * time.Second
+
+	lockAttempts = 10
+	lockDelay    = 200 * time.Millisecond
+)
+
+// The reasons why DeleteEmpty keeps a queue.
+var (
+	ErrNotEmpty      = errors.New("the queue has messages or consumers")
+	ErrUnconditional = errors.New("the peer cannot delete this type of queue on the condition that it is empty")
+)
+
+func lockOf(buffer string) mq.QueueDeclare {
+	return mq.QueueDeclare{Name: buffer + " lock", Exclusive: true}
+}
+
+// Lock takes the lock of a buffer until c closes. It waits briefly for a connection that is closing.
+func Lock(ctx context.Context, c *client.Conn, buffer string) error {
+	for attempt := 1; ; attempt++ {
+		_, err := Change(ctx, c, lockOf(buffer))
+		if !HasCode(err, mq.ResourceLocked) {
+			return err
+		}
+		if attempt == lockAttempts || !Sleep(ctx, lockDelay) {
+			return fmt.Errorf("a former connection still uses the queue %q: %w", buffer, err)
+		}
+	}
+}
+
+// IsLocked reports whether a connection other than c holds the lock of a buffer.
+func IsLocked(ctx context.Context, c *client.Conn, buffer string) (bool, error) {
+	_, err := Change(ctx, c, mq.QueueDeclare{Name: lockOf(buffer).Name, Passive: true})
+	if HasCode(err, mq.ResourceLocked) || HasCode(err, mq.NotFound) {
+		return HasCode(err, mq.ResourceLocked), nil
+	}
+	return false, err
+}
+
+// DeleteEmpty deletes a buffer that the caller has unbound, unless it has messages or consumers.
+// It takes the buffer's lock. After ErrUnconditional, c is closed.
+func DeleteEmpty(ctx context.Context, c *client.Conn, buffer string) error {
+	if err := Lock(ctx, c, buffer); err != nil {
+		return err
+	}
+	if !Sleep(ctx, routeWait) {
+		return ctx.Err()
+	}
+	_, err := Change(ctx, c, mq.QueueDelete{Name: buffer, IfUnused: true, IfEmpty: true})
+	switch {
+	case HasCode(err, mq.PreconditionFailed):
+		return ErrNotEmpty
+	case HasCode(err, mq.NotImplemented): // RabbitMQ's quorum queues
+		return ErrUnconditional
+	case HasCode(err, mq.NotFound):
+		return nil
+	}
+	return err
+}
+
+// Sleep waits for d. It returns false if ctx ends first.
+func Sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
