@@ -37,12 +37,8 @@ func TestAShovelSurvivesTheKillOfItsNode(t *testing.T) {
 	source, destination := harness.Start(t, 3), harness.Start(t, 1, "--join", "")
 	arrived := consume(t, destination.Node(1).URL())
 	must(channel(t, source.Node(1).URL()).QueueDeclare("in", true, false, false, false, nil))
-	harness.Await(t, "the cluster admits links", func() bool {
-		status, err := source.Status(1)
-		return err == nil && status.Level >= levelLinks
-	}, nil)
-	must(source.Node(1).Ctl("set_parameter", "shovel", "s",
-		fmt.Sprintf(`{"src-uri": "amqp://", "src-queue": "in", "dest-uri": %q, "dest-queue": "out"}`, destination.Node(1).URL())))
+	awaitLinks(t, source)
+	setShovel(source.Node(1), destination.Node(1).URL())
 
 	sent := 0
 	for _, leadsAll := range []bool{false, true} {
@@ -74,6 +70,18 @@ func TestAShovelSurvivesTheKillOfItsNode(t *testing.T) {
 		}
 	}
 	arrived.check(t, sent)
+}
+
+func awaitLinks(t *testing.T, c *harness.Cluster) {
+	harness.Await(t, "the cluster admits links", func() bool {
+		status, err := c.Status(1)
+		return err == nil && status.Level >= levelLinks
+	}, nil)
+}
+
+// setShovel sets a shovel from the local queue "in" to the queue "out" at a URI.
+func setShovel(n *harness.Node, to string) {
+	must(n.Ctl("set_parameter", "shovel", "s", fmt.Sprintf(`{"src-uri": "amqp://", "src-queue": "in", "dest-uri": %q, "dest-queue": "out"}`, to)))
 }
 
 // ownerOf waits until the shovel runs on a live node, and returns that node's number.

@@ -1,0 +1,61 @@
+package links
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"warren/node/certificate"
+	"warren/test/harness"
+)
+
+func TestAShovelLogsInWithItsCertificate(t *testing.T) {
+	node, peer := startWithTLS(t)
+	arrived := consume(t, node.URL())
+	setShovel(node, peer+"&cacertfile=ca.pem")
+	stop := publish(t, node.URL(), 0)
+	arrived.await(t, 100)
+	sent := stop()
+	arrived.await(t, sent)
+	arrived.check(t, sent)
+}
+
+func TestAShovelRefusesAPeerOfAnotherAuthority(t *testing.T) {
+	node, peer := startWithTLS(t)
+	setShovel(node, peer+"&cacertfile=other.pem")
+	var status string
+	harness.Await(t, "the status names the certificate", func() bool {
+		status, _ = node.Ctl("shovel_status", "--formatter", "json")
+		return strings.Contains(status, "certificate signed by unknown authority")
+	}, func() string { return status })
+}
+
+// startWithTLS starts a node whose TLS listener requires a client certificate. The URI reaches that
+// listener with guest's certificate, and names no authority.
+func startWithTLS(t *testing.T) (node *harness.Node, uri string) {
+	dir, port := t.TempDir(), harness.BasePort(t, 1)
+	in := func(name string) string { return filepath.Join(dir, name) }
+	authority := must(certificate.NewAuthority("ours"))
+	must(0, authority.Write(in("ca.pem")))
+	must(0, must(certificate.NewAuthority("other")).Write(in("other.pem")))
+	must(0, authority.Issue("server", []string{"127.0.0.1"}, certificate.Pair{CertFile: in("server.pem"), KeyFile: in("server.key")}))
+	must(0, authority.Issue("guest", nil, certificate.Pair{CertFile: in("guest.pem"), KeyFile: in("guest.key")}))
+	must(0, os.WriteFile(in("warren.conf"), fmt.Appendf(nil, `
+listeners.ssl.default = 127.0.0.1:%[2]d
+ssl_options.cacertfile = %[1]s/ca.pem
+ssl_options.certfile = %[1]s/server.pem
+ssl_options.keyfile = %[1]s/server.key
+ssl_options.verify = verify_peer
+ssl_options.fail_if_no_peer_cert = true
+ssl_cert_login_from = common_name
+auth_mechanisms.1 = PLAIN
+auth_mechanisms.2 = EXTERNAL
+links.files_dir = %[1]s
+`, dir, port), 0o600))
+	cluster := harness.Start(t, 1, "--join", "", "--config", in("warren.conf"))
+	awaitLinks(t, cluster)
+	must(channel(t, cluster.Node(1).URL()).QueueDeclare("in", true, false, false, false, nil))
+	return cluster.Node(1), fmt.Sprintf("amqps://127.0.0.1:%d?auth_mechanism=external&certfile=guest.pem&keyfile=guest.key", port)
+}
