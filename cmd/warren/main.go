@@ -81,14 +81,13 @@ a persistent message is confirmed once a majority of replicas have it on disk.`,
 
   # List the administration commands.
   warren ctl help`,
-		Version:       strings.TrimPrefix(versionText(), "warren "),
 		SilenceUsage:  true,
 		SilenceErrors: true,
 	}
-	root.SetVersionTemplate("warren {{.Version}}\n")
 	root.SetFlagErrorFunc(flagError)
 	root.AddCommand(container.Server(server.Command()), service.Command(), up.Command(), container.Client(ctl.Command("ctl")),
 		container.Client(ctl.Restore()), migrate.Command(container.Client), recover.Command(), bench.Command(), completionCommand(root), versionCommand())
 	rejectUnknown(root)
+	addVersionFlag(root)
 	return root
 }

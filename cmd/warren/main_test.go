@@ -19,7 +19,7 @@ func run(t *testing.T, args ...string) (string, error) {
 }
 
 func TestVersionAndHelpAreThere(t *testing.T) {
-	for _, ask := range []string{"version", "--version"} {
+	for _, ask := range []string{"version", "--version", "-v"} {
 		if got, err := run(t, ask); err != nil || !strings.HasPrefix(got, "warren 0.") || !strings.Contains(got, ", feature level ") {
 			t.Errorf("%s = %q, %v", ask, got, err)
 		}

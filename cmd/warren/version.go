@@ -24,6 +24,20 @@ numbered set of features. A cluster enables it once all of its nodes support it.
 	}
 }
 
+// addVersionFlag gives root, whose RunE must be set, the flag --version. Cobra's own flag needs a
+// template to print this text, and executing any template makes the linker keep every exported
+// method of the program.
+func addVersionFlag(root *cobra.Command) {
+	asked, run := root.Flags().BoolP("version", "v", false, "version for warren"), root.RunE
+	root.RunE = func(c *cobra.Command, args []string) error {
+		if !*asked {
+			return run(c, args)
+		}
+		fmt.Fprintln(c.OutOrStdout(), versionText())
+		return nil
+	}
+}
+
 // versionText is the version, the commit that it was built from if the build
 // knows it, the Go version, and what a cluster of such nodes comes to use.
 func versionText() string {

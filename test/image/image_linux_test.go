@@ -1,6 +1,7 @@
 package image
 
 import (
+	"bytes"
 	"os"
 	"strconv"
 	"strings"
@@ -21,7 +22,8 @@ const (
 func TestTheImage(t *testing.T) {
 	im := unpack(t)
 	for name, test := range map[string]func(*testing.T, *image){
-		"has at most 45 MB":                  isSmall,
+		"has at most 40 MB":                  isSmall,
+		"has no unused methods":              hasNoUnusedMethods,
 		"passes health checks":               passesHealthChecks,
 		"keeps data at each path":            keepsData,
 		"refuses data in two places":         refusesTwoPlaces,
@@ -50,8 +52,24 @@ func TestTheImage(t *testing.T) {
 
 func isSmall(t *testing.T, im *image) {
 	size, err := strconv.Atoi(strings.Fields(host(t, "du", "-sb", im.root))[0])
-	if t.Logf("%d bytes unpacked", size); err != nil || size > 45e6 {
+	if t.Logf("%d bytes unpacked", size); err != nil || size > 40e6 {
 		t.Errorf("too large, or %v", err)
+	}
+}
+
+// hasNoUnusedMethods looks for two methods in the program's table of function names: one that
+// crypto/x509 calls, and one of the same type that nothing calls.
+func hasNoUnusedMethods(t *testing.T, im *image) {
+	const used, unused = "math/big.(*Int).SetBytes", "math/big.(*Int).Binomial"
+	program, err := os.ReadFile(im.root + "/usr/bin/warren")
+	must(t, err)
+	if !bytes.Contains(program, []byte(used)) {
+		t.Fatalf("the program does not name %s, so this test cannot see its methods", used)
+	}
+	if bytes.Contains(program, []byte(unused)) {
+		t.Errorf(`the linker kept %s and all other unused exported methods, about 4 MB.
+It does so if the program can look up a method by reflection, as text/template and cobra's Set*Template do.
+Find the caller with: go build -ldflags=-dumpdep -o /dev/null ./cmd/warren 2>&1 | grep ReflectMethod`, unused)
 	}
 }
 
