@@ -56,12 +56,7 @@ func listed[T any](q *request, all []T, l list[T]) (any, error) {
 	}
 	columns, sort, reverse := fieldsOf(ask.Get("columns")), ask.Get("sort"), ask.Get("sort_reverse") == "true"
 	if sort == "name" { // which needs no object
-		all = slices.SortedStableFunc(slices.Values(all), func(a, b T) int {
-			if reverse {
-				a, b = b, a
-			}
-			return cmp.Compare(name(a), name(b))
-		})
+		all = inOrder(all, reverse, func(i, j int) int { return cmp.Compare(name(all[i]), name(all[j])) })
 		sort = ""
 	}
 	if sort != "" && l.rank != nil {
@@ -101,23 +96,29 @@ func listed[T any](q *request, all []T, l list[T]) (any, error) {
 
 // sorted sorts by what a column has, which is looked up once for each.
 func sorted[T any](all []T, column func(T) any, reverse bool) []T {
-	type keyed struct {
-		key   any
-		value T
-	}
-	keys := make([]keyed, len(all))
+	keys := make([]any, len(all))
 	for i, v := range all {
-		keys[i] = keyed{column(v), v}
+		keys[i] = column(v)
 	}
-	slices.SortStableFunc(keys, func(a, b keyed) int {
+	return inOrder(all, reverse, func(i, j int) int { return compareValues(keys[i], keys[j]) })
+}
+
+// inOrder returns a stably sorted copy. It sorts indexes, because the compiler emits the whole
+// algorithm again for each type of element.
+func inOrder[T any](all []T, reverse bool, compare func(i, j int) int) []T {
+	indexes := make([]int, len(all))
+	for i := range indexes {
+		indexes[i] = i
+	}
+	slices.SortStableFunc(indexes, func(i, j int) int {
 		if reverse {
-			a, b = b, a
+			i, j = j, i
 		}
-		return compareValues(a.key, b.key)
+		return compare(i, j)
 	})
 	out := make([]T, len(all))
-	for i := range keys {
-		out[i] = keys[i].value
+	for place, i := range indexes {
+		out[place] = all[i]
 	}
 	return out
 }
