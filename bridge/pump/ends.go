@@ -17,7 +17,8 @@ type Ends struct {
 	Source, Destination       *client.Conn
 	SourceURI, DestinationURI uri.URI
 
-	cancel context.CancelFunc
+	sources []uri.URI // all that SourceURI was chosen from
+	cancel  context.CancelFunc
 }
 
 // Connect dials both ends. The connections outlive ctx, so that Run can stop in order.
@@ -25,7 +26,7 @@ type Ends struct {
 func Connect(ctx context.Context, h bridge.Host, source, destination []uri.URI) (_ *Ends, err error) {
 	life, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer context.AfterFunc(ctx, cancel)()
-	e := &Ends{cancel: cancel}
+	e := &Ends{sources: source, cancel: cancel}
 	if e.Destination, e.DestinationURI, err = h.Dial(life, destination); err != nil {
 		e.Close()
 		return nil, fmt.Errorf("cannot connect to the destination: %w", err)

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"slices"
 	"sort"
 
 	"warren/amqp/client"
@@ -31,7 +32,7 @@ const _ = uint(mq.ClaimKeysMax - windowKeys*prefetchMax)
 // once is the state of deduplication.
 type once struct {
 	enabled bool
-	scope   string // separates the values of DedupKey of different source queues; empty with identities
+	scope   string // see dedupScope; empty with identities
 }
 
 // openOnce enables deduplication if both ends allow it. It fails if DedupKey requires it and they do not.
@@ -52,11 +53,23 @@ func (p *pump) openOnce(ctx context.Context) error {
 	}
 	p.once.enabled, p.source.transactional = true, true
 	if !identities {
-		p.once.scope = fmt.Sprintf("%q%q", p.ends.SourceURI.VHost(), p.Queue)
+		p.once.scope = p.dedupScope()
 	} else if err := p.source.ch.RequestIdentities(ctx); err != nil {
 		return sourceError(err)
 	}
 	return sourceError(p.source.ch.SelectTx(ctx))
+}
+
+// dedupScope names the set in which the values of DedupKey are unique. The destination keeps its keys
+// when the link is edited, so a value of another broker, queue or header must give another key.
+// All of the source's addresses count, because a message may be redelivered through any of them.
+func (p *pump) dedupScope() string {
+	var addresses []string
+	for _, u := range p.ends.sources {
+		addresses = append(addresses, u.Address())
+	}
+	slices.Sort(addresses)
+	return fmt.Sprintf("%q%q%q%q", addresses, p.ends.SourceURI.VHost(), p.Queue, p.DedupKey)
 }
 
 // identify gives the latest admitted message its number, and its key if it has one.

@@ -1,0 +1,68 @@
+package oncetest
+
+import (
+	"bytes"
+	"context"
+	"net"
+	"slices"
+	"testing"
+
+	amqp091 "github.com/rabbitmq/amqp091-go"
+
+	"warren/amqp/wire"
+	"warren/cluster/port"
+	"warren/node"
+	"warren/test/sim/linktest"
+)
+
+// plainNetwork hides the capability for links, so that a node takes its peers for RabbitMQ.
+type plainNetwork struct{ port.Network }
+
+func (n plainNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	nc, err := n.Network.Dial(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	return plainConn{nc}, nil
+}
+
+type plainConn struct{ net.Conn }
+
+func (c plainConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if i := bytes.Index(p[:n], []byte(wire.LinkCapability)); i >= 0 {
+		p[i] = '_'
+	}
+	return n, err
+}
+
+func TestDedupKeysOfAFormerDefinitionDiscardNoMessage(t *testing.T) {
+	plain := func(_ int, cfg *node.Config) { cfg.Network = plainNetwork{cfg.Network} }
+	linktest.RunWith(t, []int{1, 1, 1}, plain, func(t *testing.T, c []*linktest.Cluster) {
+		host, east, west := c[0], c[1], c[2]
+		for _, step := range []struct {
+			edit     string
+			source   *linktest.Cluster
+			dedupKey string
+			message  amqp091.Publishing
+			want     []string
+		}{
+			{"the first definition", east, "message-id", amqp091.Publishing{MessageId: "1", Body: []byte("a")}, []string{"a"}},
+			{"another broker", west, "message-id", amqp091.Publishing{MessageId: "1", Body: []byte("b")}, []string{"b"}},
+			{"another key", west, "order", amqp091.Publishing{Headers: amqp091.Table{"order": "1"}, Body: []byte("c")}, []string{"c"}},
+			{"no change", west, "order", amqp091.Publishing{Headers: amqp091.Table{"order": "1"}, Body: []byte("c")}, nil},
+		} {
+			step.source.DeclareQueue("in", nil)
+			step.source.With(func(ch *amqp091.Channel) error { return ch.Publish("", "in", false, false, step.message) })
+			step.source.AwaitReady("in", 1)
+			host.SetParameter("shovel", "s", linktest.Object{
+				"src-uri": step.source.URIs(), "src-queue": "in", "dest-uri": "amqp://", "dest-queue": "out",
+				"dedup-key": step.dedupKey, "src-delete-after": 1,
+			})
+			host.Await("the shovel to finish", func() bool { return step.source.Ready("in") == 0 && len(host.Shovels()) == 0 })
+			if got := linktest.Bodies(host.Drain("out", 0)); !slices.Equal(got, step.want) {
+				t.Errorf("with %s, %v arrived, want %v", step.edit, got, step.want)
+			}
+		}
+	})
+}
