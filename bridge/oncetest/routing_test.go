@@ -53,6 +53,8 @@ func TestADeduplicatingExchangeDoesNotDiscardTheRetryOfARefusedMessage(t *testin
 		})
 		r.b.DeclareQueue("small", amqp091.Table{"x-max-length": 1, "x-overflow": "reject-publish-dlx", "x-dead-letter-exchange": "amq.fanout"})
 		r.b.Bind("small", "", "x")
+		r.b.DeclareQueue("dead", nil)
+		r.b.Bind("dead", "", "amq.fanout")
 		r.startWith(1, toExchange)
 		r.publish(2)
 		<-time.After(time.Second)
@@ -60,6 +62,9 @@ func TestADeduplicatingExchangeDoesNotDiscardTheRetryOfARefusedMessage(t *testin
 		r.awaitSettled()
 		if got = append(got, linktest.Bodies(r.b.Drain("small", 0))...); !slices.Equal(got, r.published) {
 			t.Errorf("the queue had %v, want %v", got, r.published)
+		}
+		if dead := linktest.Bodies(r.b.Drain("dead", 0)); len(dead) > 0 {
+			t.Errorf("attempts that the link repeated were dead-lettered: %v", dead)
 		}
 	})
 }

@@ -76,6 +76,7 @@ type Part struct {
 	Ops      []byte
 	Frame    []byte // contains Ops, and returns to the pool when they are in an entry; may be nil
 	Refusals []queue.Refusal
+	Keyless  bool   // the cluster's feature level allows queue.AppendRefusingKeyless
 	Own      bool   // the operations are the leader's
 	Idle     bool   // no client waits for the commit: settlements only, or a mark that is not needed yet
 	Applied  func() // called when this own part and all earlier parts are applied
@@ -209,6 +210,8 @@ func (p *Proposer) nextEntry() (entry []byte, own []Part) {
 		case x.Own:
 			entry = append(entry, x.Ops...)
 			own = append(own, *x)
+		case len(x.Refusals) > 0 && x.Keyless:
+			entry = queue.AppendRefusingKeyless(entry, x.Origin, x.Refusals, x.Ops)
 		case len(x.Refusals) > 0:
 			entry = queue.AppendRefusing(entry, x.Origin, x.Refusals, x.Ops)
 		default:

@@ -328,6 +328,7 @@ func (in *intake) propose(x batch) {
 	}
 	if x.refusable {
 		x.Refusals = in.l.lengths.decideRefusals(&x)
+		x.Keyless = in.host.View().Level() >= meta.LevelRefusals // the level never falls, so an old View is safe
 		in.stats.Refused += uint64(len(x.Refusals))
 	}
 	in.l.proposer.Add(x.Part)

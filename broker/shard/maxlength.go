@@ -174,7 +174,8 @@ func (ll *lengthLimits) decideRefusals(b *batch) (refusals []queue.Refusal) {
 			if st := ll.state.Queue(id); st != nil && st.Took(&op) {
 				continue
 			}
-			x := queue.Refusal{Message: message, Queue: uint32(place), Bury: ll.mayBury(q)}
+			// A link keeps a refused message and retries it, so a dead letter would be a second copy.
+			x := queue.Refusal{Message: message, Queue: uint32(place), Bury: !op.Claimed() && ll.mayBury(q)}
 			if x.Bury {
 				r.taken.buried++
 			}

@@ -98,7 +98,7 @@ const LevelGiven = 10
 const LevelLinks = 11
 
 // LevelRefusals is the level from which on a queue does not remember the deduplication keys of a
-// message that it refuses and dead-letters.
+// message that it refuses and dead-letters: queue.AppendRefusingKeyless.
 const LevelRefusals = 12
 
 // LevelSetting is the name of the cluster's level among the settings, which

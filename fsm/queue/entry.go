@@ -35,6 +35,7 @@ const (
 	partCount       = 0x33 // nothing. Since level 9
 	partRemove      = 0x34 // u8 reason | a range. Since level 9
 	partHandover    = 0x35 // see AppendHandover. Since level 9
+	partKeyless     = 0x3A // as partRefusing; see AppendRefusingKeyless. Since level 12
 )
 
 // AppendEntry begins an entry. decidedTerm is the term that its decisions were
@@ -153,7 +154,7 @@ func checkPart(opcode byte, payload []byte) error {
 			return err
 		}
 		return checkOps(ops)
-	case partRefusing:
+	case partRefusing, partKeyless:
 		_, _, ops, err := parseRefusing(payload)
 		if err != nil {
 			return err

@@ -39,7 +39,20 @@ type refused struct {
 // Message, then Queue, each pair once. Of a message that nobody takes the entry
 // has only its place in the batch: the log of a full queue does not grow by
 // what it refuses.
+//
+// A queue remembers the keys that exchanges have for a buried message, and so discards the
+// publisher's retry. Replicas below feature level 12 do that, and their logs must replay alike.
 func AppendRefusing(dst []byte, o Origin, refusals []Refusal, ops []byte) []byte {
+	return appendRefusing(dst, partRefusing, o, refusals, ops)
+}
+
+// AppendRefusingKeyless is AppendRefusing, except that a buried message leaves no key of an
+// exchange. It needs feature level 12.
+func AppendRefusingKeyless(dst []byte, o Origin, refusals []Refusal, ops []byte) []byte {
+	return appendRefusing(dst, partKeyless, o, refusals, ops)
+}
+
+func appendRefusing(dst []byte, opcode byte, o Origin, refusals []Refusal, ops []byte) []byte {
 	ops = withoutRefused(ops, refusals)
 	n := uvarintLen(uint64(o.Node)) + uvarintLen(uint64(o.Incarnation)) + uvarintLen(o.Seq) + uvarintLen(uint64(len(refusals))) + len(ops)
 	before := uint32(0)
@@ -47,7 +60,7 @@ func AppendRefusing(dst []byte, o Origin, refusals []Refusal, ops []byte) []byte
 		n += uvarintLen(uint64(r.Message-before)) + uvarintLen(r.queueAndBury())
 		before = r.Message
 	}
-	dst = append(dst, partRefusing)
+	dst = append(dst, opcode)
 	dst = binary.AppendUvarint(dst, uint64(n))
 	dst = binary.AppendUvarint(dst, uint64(o.Node))
 	dst = binary.AppendUvarint(dst, uint64(o.Incarnation))
@@ -164,7 +177,7 @@ func (r *refusals) next() bool {
 // applyRefusing is applyOps of a batch that is refused in part. It returns
 // which messages are: those that r names, whether or not the queue is still
 // among theirs, and those that come too late.
-func (s *State) applyRefusing(n *node, ops []byte, r refusals, fx *Effects) (runs []Span) {
+func (s *State) applyRefusing(n *node, ops []byte, r refusals, keyless bool, fx *Effects) (runs []Span) {
 	more, before := r.next(), len(fx.Enqueued)
 	for message := uint32(0); len(ops) > 0; {
 		opcode, payload, rest, _ := nextPart(ops)
@@ -177,6 +190,9 @@ func (s *State) applyRefusing(n *node, ops []byte, r refusals, fx *Effects) (run
 		}
 		before = len(fx.Enqueued)
 		e, once, ok := n.message(kind, payload)
+		if once != nil {
+			once.keyless = keyless
+		}
 		isRefused := !ok || more && r.at.Message == message
 		for ids, place := e.queues, uint32(0); len(ids) > 0; place++ {
 			var id uint64

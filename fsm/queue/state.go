@@ -62,11 +62,11 @@ func (s *State) Apply(term uint64, entry []byte, fx *Effects) error {
 				n.remember(o.Seq, runs)
 				fx.Results[at].Refused = runs
 			}
-		case partRefusing:
+		case partRefusing, partKeyless:
 			o, r, ops, _ := parseRefusing(payload)
 			if n := s.applyBatch(o, fx); n != nil {
 				at := len(fx.Results) - 1
-				runs := s.applyRefusing(n, ops, r, fx)
+				runs := s.applyRefusing(n, ops, r, opcode == partKeyless, fx)
 				n.remember(o.Seq, runs)
 				fx.Results[at].Refused = runs
 			}

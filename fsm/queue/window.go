@@ -208,13 +208,10 @@ func (q *Queue) admits(o *once, seq mq.Seq, bury bool) (enters, late bool) {
 	if late {
 		return false, true
 	}
-	if bury && o.claimed() {
-		return true, false // its link will send it again, and an exchange's key would discard that attempt
-	}
 	for b := o.windows; len(b) > 0; {
 		var want Window
 		want, b = o.window(b)
-		if bury && want.ID == OwnWindow {
+		if bury && !o.remembersBuried(&want) {
 			continue
 		}
 		w := q.window(want.ID)
@@ -231,6 +228,16 @@ func (q *Queue) admits(o *once, seq mq.Seq, bury bool) (enters, late bool) {
 	}
 	return true, false
 }
+
+// remembersBuried reports whether a window keeps the key of a buried message. The message is
+// refused, so the user's deduplication must let its retry in. A source group's window, which has a
+// term, keeps the key: the message goes on as a dead letter, and its source must not repeat it.
+func (o *once) remembersBuried(w *Window) bool {
+	return w.ID != OwnWindow && !o.claimed() && (w.Term != 0 || !o.keyless)
+}
+
+// Claimed reports whether a link sends the message of an operation, with an mq.Claim.
+func (op *Op) Claimed() bool { return op.once != nil && op.once.claimed() }
 
 // Took reports whether the queue remembers a message of an operation that another group
 // or a link sends: it has been here, and need not enter.
@@ -281,6 +288,7 @@ type once struct {
 	fenced   bool      // they have terms
 	identity *Identity // of an EnqueueHanded
 	claim    mq.Claim  // of an EnqueueClaimed
+	keyless  bool      // its batch is a partKeyless
 }
 
 func (o *once) claimed() bool { return o.claim.Keys > 0 }

@@ -279,3 +279,27 @@ func TestMalformedEnqueuesOnceAreRefused(t *testing.T) {
 		t.Error("without a window: no error")
 	}
 }
+
+func TestWhichWindowsRememberABuriedMessage(t *testing.T) {
+	exchange, source := Window{ID: 7, Keys: 10}, Window{ID: 2, Keys: 10, Term: 1}
+	for name, c := range map[string]struct {
+		refuse     func([]byte, Origin, []Refusal, []byte) []byte
+		window     Window
+		remembered bool
+	}{
+		"an exchange's":                  {AppendRefusingKeyless, exchange, false},
+		"the queue's own":                {AppendRefusingKeyless, Window{ID: OwnWindow}, false},
+		"a source group's":               {AppendRefusingKeyless, source, true},
+		"an exchange's, in an older log": {AppendRefusing, exchange, true},
+	} {
+		l := &onceLog{t: t, s: New(), seq: 1}
+		ops := AppendEnqueueOnce(nil, 0, []Window{c.window}, []mq.QueueID{1}, 0, 0, 0, []byte("body"))
+		if err := l.s.Apply(1, c.refuse(AppendEntry(nil, 1, 0), Origin{1, 1, 1}, []Refusal{{Bury: true}}, ops), &Effects{}); err != nil {
+			t.Fatal(err)
+		}
+		l.restart()
+		if entered := l.put("", 0, c.window); entered == c.remembered {
+			t.Errorf("%s: the retry entered: %v", name, entered)
+		}
+	}
+}

@@ -1,0 +1,103 @@
+package broker
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"warren/broker/arguments"
+	"warren/broker/outbox"
+	"warren/fsm/meta"
+	"warren/mq"
+	"warren/mq/format"
+)
+
+// fullBehindFilter declares the full queue "q" behind the deduplicating exchange "once". The queues
+// "near", in the group of "q", and "far" are behind it, too. Dead letters go to "dead".
+func (h *testCluster) fullBehindFilter(t *testing.T, durable bool, more ...any) *client {
+	t.Helper()
+	s := h.nodes[0].open(t)
+	s.mustChange(t, mq.ExchangeDeclare{Name: "once", Type: arguments.DedupExchange, Args: args(arguments.CacheSize, int32(10))},
+		mq.QueueDeclare{Name: "q", Durable: durable, Args: args(append(more, "x-max-length", int32(1), "x-dead-letter-exchange", "", "x-dead-letter-routing-key", "dead")...)},
+		mq.QueueDeclare{Name: "near", Durable: durable}, mq.QueueDeclare{Name: "dead", Durable: true})
+	h.nodes[1].open(t).mustDeclare(t, mq.QueueDeclare{Name: "far", Durable: true})
+	for _, q := range []string{"q", "near", "far"} {
+		s.mustChange(t, mq.QueueBind{Queue: q, Exchange: "once"})
+	}
+	s.publishTo(t, "", "q", "filler", -1)
+	return s
+}
+
+// wantKeyed publishes a message with the deduplication key "k" to "once", and checks its outcome.
+func (s *client) wantKeyed(t *testing.T, body string, want mq.Outcome) {
+	t.Helper()
+	acks := newConfirms()
+	properties := format.AppendProperties(nil, format.Properties{Present: format.HasHeaders, Headers: args(format.DedupHeader, "k")})
+	content := append(mq.NewContent("once", "", properties, len(body)), body...)
+	if o, err := s.Publish(t.Context(), &mq.Publish{Content: content, ExpirationMs: -1, Confirm: acks, Tag: 1}); err != nil || o != mq.Pending {
+		t.Fatalf("publish: %v, %v", o, err)
+	}
+	s.Flush()
+	eventually(t, "the confirm", func() bool { return acks.count() == 1 })
+	if got := acks.of(1); got != want {
+		t.Fatalf("the outcome is %v, want %v", got, want)
+	}
+}
+
+func TestTheRetryOfARefusedMessageEntersEachQueueOnce(t *testing.T) {
+	for _, overflow := range []string{"reject-publish", "reject-publish-dlx"} {
+		for name, c := range map[string]struct {
+			transient, filters, failover bool
+			bytes                        int
+		}{
+			"durable":          {},
+			"transient":        {transient: true},
+			"filtering queue":  {filters: true},
+			"after a failover": {failover: true},
+			"message in parts": {bytes: 2 * outbox.PartBytes},
+		} {
+			t.Run(overflow+", "+name, func(t *testing.T) {
+				atNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
+					s := h.fullBehindFilter(t, !c.transient, "x-overflow", overflow, arguments.DedupExchange, c.filters)
+					body := "m" + strings.Repeat(".", c.bytes)
+					s.wantKeyed(t, body, mq.Refused)
+					if overflow == "reject-publish-dlx" {
+						eventually(t, "the dead letter", func() bool { return s.ready(t, "dead") == 1 })
+					}
+					if c.failover {
+						h.lead(h.group("q"), h.nodes[2])
+					}
+					s.mustGet(t, "q")
+					s.wantKeyed(t, body, mq.Confirmed)
+					s.wantReady(t, "q", 1)
+					s.mustGet(t, "q")
+					s.wantKeyed(t, "duplicate", mq.Confirmed)
+					s.wantReady(t, "q", 0)
+					for _, q := range []string{"near", "far"} {
+						if got := s.bodies(t, q); !slices.Equal(got, []string{body}) {
+							t.Errorf("%s has %d messages, want the first attempt", q, len(got))
+						}
+					}
+				})
+			})
+		}
+	}
+}
+
+// Replicas of older versions remember the key, and cannot read an entry that says otherwise.
+func TestARefusedKeyIsForgottenOnlyFromItsFeatureLevelOn(t *testing.T) {
+	for level, want := range map[int]uint32{meta.LevelRefusals - 1: 0, meta.LevelRefusals: 1} {
+		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				h := buildCluster(t, 3, 2, 0, func(_ int, o *Options) { o.Level = level }).newest(t)
+				h.awaitLeaders(t)
+				s := h.fullBehindFilter(t, true, "x-overflow", "reject-publish-dlx")
+				s.wantKeyed(t, "m", mq.Refused)
+				s.mustGet(t, "q")
+				s.wantKeyed(t, "m", mq.Confirmed)
+				s.wantReady(t, "q", want)
+			})
+		})
+	}
+}
