@@ -64,6 +64,17 @@ func TestAnExcuseCoversOnlyItsOwnCase(t *testing.T) {
 			m.Exchange, m.DedupKey, m.DelayMs = "filter", "k", 60_000
 			s.get("q", m.ID, schedule.Ack)
 		}},
+		{"only a message that the queue has taken leaves a key", Conservation, func(s *script, wrong bool) {
+			s.declare("q", schedule.Table{"x-max-length": 1, "x-overflow": "reject-publish-dlx"})
+			s.do(schedule.Step{Op: schedule.DeclareExchange, Exchange: "filter", Type: dedupExchange})
+			s.do(schedule.Step{Op: schedule.Bind, Exchange: "filter", ToQueue: "q"})
+			first, retry := s.publish(""), s.publish("")
+			first.Exchange, first.DedupKey, first.Outcome = "filter", "k", history.Unknown
+			retry.Exchange, retry.DedupKey = "filter", "k"
+			if !wrong {
+				s.get("q", first.ID, schedule.Ack)
+			}
+		}},
 		{"a refused message follows a policy that is set during its publish", Origin, func(s *script, wrong bool) {
 			policy := schedule.Step{Op: schedule.SetPolicy, Name: "p", Pattern: "^q", Args: schedule.Table{"max-length": 0, "overflow": "reject-publish-dlx", "dead-letter-exchange": "missing"}}
 			s.declare("q", nil)

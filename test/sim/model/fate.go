@@ -2,6 +2,7 @@ package model
 
 import (
 	"maps"
+	"math"
 	"slices"
 
 	"warren/test/sim/history"
@@ -157,7 +158,7 @@ func (f *fate) duplicate(s *stay) bool {
 		return false
 	}
 	if s.filtered && (s.parent != nil && s.parent.keeper == "" || slices.ContainsFunc(f.Messages, func(other *history.Message) bool {
-		return other != s.message && other.DedupKey == key && other.From <= s.enter.To
+		return other != s.message && other.DedupKey == key && other.From <= s.enter.To && f.mayHaveTaken(s.name, other)
 	})) {
 		return true
 	}
@@ -171,8 +172,26 @@ func (f *fate) duplicate(s *stay) bool {
 	}
 	return f.crowded || slices.ContainsFunc(f.inQueue[s.name], func(other *stay) bool {
 		same := other.message == s.message && (other.origin == s.origin || s.movedFrom(other))
-		return other.message.DedupKey == key && !same && other.enter.From <= s.enter.To && !f.leftBefore(other, s)
+		return other.message.DedupKey == key && !same && other.enter.From <= s.enter.To && !f.leftBefore(other, s) && f.mayHaveEntered(other)
 	})
+}
+
+// mayHaveTaken reports whether a queue may have taken a message, and so may remember its key.
+func (f *fate) mayHaveTaken(queue string, message *history.Message) bool {
+	return f.crowded || f.unjudged[message.ID] || slices.ContainsFunc(f.inQueue[queue], func(s *stay) bool {
+		return s.message == message && f.mayHaveEntered(s)
+	})
+}
+
+// mayHaveEntered is false for a publish that was never delivered, and that can have left its queue
+// only as a refused message. A confirm proves nothing: a filtered message is confirmed, too.
+func (f *fate) mayHaveEntered(s *stay) bool {
+	if s.parent != nil || s.keeper != "" || f.crowded || f.unjudged[s.message.ID] || f.Undrained[s.name] || len(f.deliveries[s.place]) > 0 {
+		return true
+	}
+	dropsHead := f.mayHave(s.name, since(s.enter.From), func(x setting) bool { return !x.refuses() && x.exceededBy(math.MaxInt, math.MaxInt) })
+	leaves := slices.ContainsFunc(f.exits(s, f.narrowest(s)), func(e exit) bool { return e.reason != maxLength || dropsHead })
+	return leaves || f.removed(s) || f.postponed(s)
 }
 
 // movedFrom reports whether the message has left another stay on its way to s.

@@ -1,6 +1,9 @@
 package schedule
 
-import "slices"
+import (
+	"fmt"
+	"slices"
+)
 
 // action generates a few steps of one client. Its weight is relative to the other actions.
 type action struct {
@@ -23,6 +26,7 @@ func (g *generator) actions() []action {
 		{gets, action{3, g.get}},
 		{gets, action{1, g.settle}},
 		{gets, action{1, g.roundTrip}},
+		{deduplication, action{1, g.retryRefused}},
 		{directReplies, action{2, g.reply}},
 		{transactions, action{4, g.endTransaction}},
 		{clientFailures, action{2, g.disconnect}},
@@ -74,6 +78,43 @@ func (g *generator) publish() []Step {
 func (g *generator) roundTrip() []Step {
 	publish := g.publish()
 	return slices.Concat(publish, g.get(), publish)
+}
+
+// retryRefused fills a queue behind a deduplicating exchange, makes room, and publishes the refused
+// key again. Independent steps rarely do all of that in this order.
+func (g *generator) retryRefused() []Step {
+	if !g.enabled[refusals] {
+		return g.publish()
+	}
+	const exchange, queue = "xfull", "qfull"
+	if g.declarations[queue] == nil {
+		args := Table{
+			"x-max-length": 1, "x-overflow": pick(g, "reject-publish", "reject-publish-dlx", "reject-publish-dlx"),
+			"x-dead-letter-exchange": "", "x-dead-letter-routing-key": g.queues[len(g.queues)-1],
+		}
+		if g.chance(0.3) {
+			args["x-message-deduplication"] = true
+		}
+		g.declarations[queue] = []Step{{Op: DeclareQueue, Queue: queue, Args: args}}
+	}
+	steps := []Step{
+		{Op: DeclareExchange, Exchange: exchange, Type: "x-message-deduplication", Args: Table{"x-cache-size": 10_000}},
+		g.declarations[queue][0],
+		{Op: Bind, Exchange: exchange, ToQueue: queue},
+	}
+	if g.chance(0.4) {
+		steps = append(steps, Step{Op: Bind, Exchange: exchange, ToQueue: g.queue})
+	}
+	filler := Step{Op: Publish, Key: queue, Count: 1, Message: Message{Bytes: 16}}
+	refused := Step{Op: Publish, Exchange: exchange, Key: "a", Count: 1, Message: g.message()}
+	refused.Message.DedupKey = fmt.Sprint("r", g.rnd.IntN(1000))
+	room := Step{Op: Get, Queue: queue, Count: 2, Settlements: []Settlement{Ack}}
+	for _, s := range []Step{filler, refused, room, refused} {
+		if steps = append(steps, s); g.enabled[transactions] {
+			steps = append(steps, Step{Op: Commit})
+		}
+	}
+	return steps
 }
 
 func (g *generator) message() Message {
