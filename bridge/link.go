@@ -47,7 +47,8 @@ type Link struct {
 	// Run connects, and forwards messages until it fails or ctx ends.
 	Run func(ctx context.Context, h Host) error
 	// Remove, if set, deletes the link's resources at its peer. It is called after Run has returned,
-	// once current metadata no longer asks for the link, and never for a failover.
+	// once current metadata no longer asks for the link, and never for a failover. It may belong to an
+	// earlier definition than the last one. It deletes a queue only through pump.DeleteEmpty.
 	Remove func(ctx context.Context, h Host) error
 }
 

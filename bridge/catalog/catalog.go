@@ -36,6 +36,14 @@ func Links(v *meta.View) (all []bridge.Link) {
 	return all
 }
 
+// Former returns the link that removes the resources which the record of a deleted link names, or nil.
+func Former(record *meta.Link) *bridge.Link {
+	if record.ID.Kind == string(bridge.Shovel) {
+		return shovel.Former(record)
+	}
+	return nil
+}
+
 // DependsOnTopology reports whether a change of queues, exchanges or bindings can change the
 // result of Links. A shovel follows from its parameter alone.
 func DependsOnTopology(v *meta.View) bool {

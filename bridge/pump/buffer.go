@@ -32,7 +32,7 @@ var (
 )
 
 func lockOf(buffer string) mq.QueueDeclare {
-	return mq.QueueDeclare{Name: buffer + " lock", Exclusive: true}
+	return mq.QueueDeclare{Name: buffer + " lock", Exclusive: true, Args: mq.Table{{Key: "x-queue-type", Value: "classic"}}}
 }
 
 // Lock takes the lock of a buffer until c closes. It waits briefly for a connection that is closing.

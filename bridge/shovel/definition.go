@@ -40,6 +40,8 @@ type definition struct {
 	consumerArgs   mq.Table
 	deleteAfter    int64
 	lifetime       time.Duration // 0 if unlimited
+	// originalCluster is the id of the cluster that this one was restored from.
+	originalCluster string
 
 	properties                      format.Properties
 	forwardHeaders, timestampHeader bool
@@ -52,6 +54,7 @@ type end struct {
 	prefix      string // of its keys
 	protocol    string
 	uris        []uri.URI
+	uriTexts    []any // the strings that uris come from
 	queue       string
 	queueArgs   mq.Table
 	predeclared bool
@@ -101,6 +104,8 @@ func parseEnd(o object, prefix string) end {
 		o.fail(prefix+"uri", "this key is required; amqp:// means this cluster")
 	} else if e.uris, err = uri.ParseList(v); err != nil {
 		o.fail(prefix+"uri", "%v", err)
+	} else if e.uriTexts, ok = v.([]any); !ok {
+		e.uriTexts = []any{v}
 	}
 	if e.protocol == amqp10 {
 		if e.amqp10Address = o.name(prefix + "address"); e.amqp10Address == "" {
@@ -133,6 +138,7 @@ func (d *definition) parseSource(o object) {
 	if name := o.text("src-consumer-name"); name != nil {
 		d.consumerName = *name
 	}
+	d.originalCluster = o.name("original-cluster-id")
 	d.consumerArgs = o.table("src-consumer-args")
 	if seconds, ok := o.integer("src-delete-after-duration", 1, secondsMax); ok {
 		d.lifetime = max(time.Duration(seconds)*time.Second, lifetimeMin)

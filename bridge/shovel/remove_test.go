@@ -43,7 +43,7 @@ func (l *lateDelete) deliver(t *testing.T) {
 	}
 }
 
-// oneConnection is a host that has dialed already.
+// oneConnection is a host that has dialed already, and has no state.
 type oneConnection struct {
 	bridge.Host
 	conn *client.Conn
@@ -53,9 +53,12 @@ func (h oneConnection) Dial(_ context.Context, uris []uri.URI) (*client.Conn, ur
 	return h.conn, uris[0], nil
 }
 
-func TestALateRemovalSparesTheQueueOfARunningShovel(t *testing.T) {
-	linktest.Run(t, []int{1}, func(t *testing.T, clusters []*linktest.Cluster) {
-		c := clusters[0]
+func (oneConnection) State() []byte                      { return nil }
+func (oneConnection) Save(context.Context, []byte) error { return nil }
+
+// The new shovel has no consumer, because its destination is down.
+func TestALateRemovalSparesTheMessagesOfTheNextShovel(t *testing.T) {
+	onNode(t, func(t *testing.T, c *linktest.Cluster) {
 		nc, err := c.DialAMQP(t.Context(), c.Node(c.Via))
 		if err != nil {
 			t.Fatal(err)
@@ -66,25 +69,20 @@ func TestALateRemovalSparesTheQueueOfARunningShovel(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		former := shovel.NewLink(&meta.Parameter{VHost: "/", Name: "s", Value: `{"src-uri":"amqp://","src-exchange":"amq.fanout","dest-uri":"amqp://"}`})
 		if former.Remove(ctx, oneConnection{conn: conn}) == nil {
 			t.Fatal("the deletion was not delayed")
 		}
 
-		c.DeclareQueue("out", map[string]any{"x-max-length": 1, "x-overflow": "reject-publish"})
-		c.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-exchange": "amq.fanout", "dest-uri": "amqp://", "dest-queue": "out"})
-		c.AwaitShovel("s", "running")
-		c.Publish("amq.fanout", "", "a", "b", "c")
+		c.SetParameter("shovel", "s", object{"src-uri": "amqp://", "src-exchange": "amq.fanout", "dest-uri": "amqp:///missing"})
+		awaitReason(c, "a former connection")
 		late.deliver(t)
-		var got []string
-		for range 3 {
-			<-time.After(6 * time.Second) // exceeds the longest wait after a rejection
-			got = append(got, linktest.Bodies(c.Drain("out", 0))...)
-		}
-		if len(got) != 3 {
-			t.Errorf("got %q, want three messages", got)
-		}
+		nc.Close()
+		awaitReason(c, "cannot connect to the destination")
+		c.Publish("amq.fanout", "", "a")
+		c.SetParameter("shovel", "s", local(object{"src-exchange": "amq.fanout", "dest-queue": "out"}))
+		expect(t, c.Drain("out", 1), "a")
 	})
 }

@@ -1,20 +1,23 @@
 package shovel
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"sync"
 
 	"warren/amqp/client"
 	"warren/bridge"
 	"warren/bridge/pump"
+	"warren/bridge/uri"
 	"warren/mq"
 )
 
 // shovel is a valid definition with its name.
 type shovel struct {
-	id bridge.ID
+	id   bridge.ID
+	user string
 	*definition
 }
 
@@ -39,24 +42,64 @@ func (s *shovel) run(ctx context.Context, h bridge.Host) error {
 	return err
 }
 
+// forward binds the buffer, retires former buffers, and then forwards the messages of the source.
 func (s *shovel) forward(ctx context.Context, h bridge.Host, st *state) error {
 	if err := s.bind(ctx, h, st); err != nil {
 		return err
 	}
-	ends, err := pump.Connect(ctx, h, s.source.uris, s.destination.uris)
+	var helpers sync.WaitGroup
+	defer helpers.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	if b := st.Buffer; b != nil {
+		helpers.Go(func() { s.keepBound(ctx, h, b) })
+	}
+	for again := false; ; again = true {
+		if err := s.retireAll(ctx, h, st, again); err != nil {
+			return err
+		}
+		reading, interrupt := context.WithCancelCause(ctx)
+		if former := slices.Clone(st.Former); len(former) > 0 {
+			helpers.Go(func() {
+				if s.awaitFormer(reading, h, former) {
+					interrupt(errRetire)
+				}
+			})
+		}
+		err := s.read(reading, h, st)
+		if interrupt(nil); context.Cause(reading) != errRetire || !errors.Is(err, context.Canceled) {
+			return err
+		}
+		if st.Remaining == 0 {
+			return bridge.ErrFinished
+		}
+	}
+}
+
+// read forwards the messages of the present source.
+func (s *shovel) read(ctx context.Context, h bridge.Host, st *state) error {
+	ends, err := s.connect(ctx, h, s.source.uris)
 	if err != nil {
 		return err
 	}
 	defer ends.Close()
-	h.Report(func(p *bridge.Progress) {
-		p.Fields = map[string]string{"src_uri": ends.SourceURI.String(), "dest_uri": ends.DestinationURI.String()}
-	})
-	if err := cmp.Or(s.destination.declare(ctx, ends.Destination), s.source.declare(ctx, ends.Source)); err != nil {
+	if err := s.source.declare(ctx, ends.Source); err != nil {
 		return err
 	}
-	cfg := s.pumpConfig(h, ends, st)
-	if s.source.exchange != nil && s.deleteAfter != never {
-		if err := checkUnused(ctx, ends.Source, cfg.Queue); err != nil {
+	cfg := s.pumpConfig(h, ends)
+	cfg.Checkpoint = func(ctx context.Context, remaining int64) error {
+		st.Remaining = remaining
+		return st.save(ctx, h)
+	}
+	if st.Buffer == nil {
+		// Messages may expire or go to other consumers, so the count alone might never be reached.
+		cfg.Queue, cfg.UntilEmpty = s.source.queue, s.deleteAfter == queueLength
+	} else {
+		// A buffer has no other consumers, and looks empty while its messages await a retry.
+		cfg.Queue, cfg.Buffer = st.Buffer.Queue, true
+	}
+	if cfg.Buffer && s.deleteAfter != never {
+		if _, err := checkUnused(ctx, ends.Source, cfg.Queue); err != nil {
 			return err
 		}
 	}
@@ -76,23 +119,28 @@ func (s *shovel) forward(ctx context.Context, h bridge.Host, st *state) error {
 	return pump.Run(ctx, h, ends, cfg)
 }
 
-func (s *shovel) pumpConfig(h bridge.Host, ends *pump.Ends, st *state) pump.Config {
-	cfg := pump.Config{
-		ID: s.id, Queue: s.source.queue, Tag: s.consumerName, Args: s.consumerArgs, Prefetch: s.prefetch, AckMode: s.ackMode,
+// connect connects to a source and to the destination, and declares the destination's queue.
+func (s *shovel) connect(ctx context.Context, h bridge.Host, source []uri.URI) (*pump.Ends, error) {
+	ends, err := pump.Connect(ctx, h, source, s.destination.uris)
+	if err != nil {
+		return nil, err
+	}
+	h.Report(func(p *bridge.Progress) {
+		p.Fields = map[string]string{"src_uri": ends.SourceURI.String(), "dest_uri": ends.DestinationURI.String()}
+	})
+	if err := s.destination.declare(ctx, ends.Destination); err != nil {
+		ends.Close()
+		return nil, err
+	}
+	return ends, nil
+}
+
+func (s *shovel) pumpConfig(h bridge.Host, ends *pump.Ends) pump.Config {
+	return pump.Config{
+		ID: s.id, Tag: s.consumerName, Args: s.consumerArgs, Prefetch: s.prefetch, AckMode: s.ackMode,
 		Transform: s.transform(h.ClusterName(), ends), ToQueue: s.destination.queue,
 		DedupKey: s.dedupKey, AtLeastOnce: !s.deduplicate,
-		// Messages may expire or go to other consumers, so the count alone might never be reached.
-		// The queue of an exchange is deleted at the end, and looks empty while its messages await a retry.
-		UntilEmpty: s.deleteAfter == queueLength && s.source.exchange == nil,
-		Checkpoint: func(ctx context.Context, remaining int64) error {
-			st.Remaining = remaining
-			return st.save(ctx, h)
-		},
 	}
-	if s.source.exchange != nil {
-		cfg.Queue = s.exchangeQueue(h)
-	}
-	return cfg
 }
 
 // declare declares the end's queue if it is missing.

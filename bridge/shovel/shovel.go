@@ -77,10 +77,11 @@ func newLink(p *meta.Parameter) bridge.Link {
 		link.Run = fail(errAMQP10)
 		return link
 	}
-	s := &shovel{id: link.ID, definition: d}
+	s := &shovel{id: link.ID, user: p.User, definition: d}
 	link.Run, link.ReconnectDelay = s.run, d.reconnectDelay
 	if d.source.exchange != nil {
-		link.Remove = s.remove
+		// This serves if the record names no buffer, as below meta.LevelRefusals. See Former.
+		link.Remove = func(ctx context.Context, h bridge.Host) error { return remove(ctx, h, []*buffer{s.buffer(h)}) }
 	}
 	for _, e := range []*end{&d.destination, &d.source} {
 		if u := e.uris[0]; e.queue != "" && u.IsLocal() && u.VHost() == p.VHost {

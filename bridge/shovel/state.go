@@ -1,13 +1,17 @@
 package shovel
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"warren/bridge"
+	"warren/fsm/meta"
 )
 
 // state is what a shovel keeps across restarts and failovers. It is stored in the metadata as JSON.
@@ -17,23 +21,60 @@ type state struct {
 	Terms     string    `json:"terms"`
 	Remaining int64     `json:"remaining"` // a count, never or queueLength
 	Deadline  time.Time `json:"deadline,omitzero"`
-	Binding   binding   `json:"binding,omitzero"`
+
+	Buffer *buffer   `json:"buffer,omitempty"` // of the latest definition that has reached its source
+	Former []*buffer `json:"former,omitempty"` // not yet retired, oldest first
+	User   string    `json:"user,omitempty"`   // whose permissions apply to their removal
+	// Binding is that of Buffer. Nodes of meta.LevelLinks store only this field.
+	Binding binding `json:"binding,omitzero"`
+}
+
+// decodeState decodes a stored state. That of a deleted shovel has only former buffers.
+func decodeState(stored []byte) (*state, error) {
+	st := &state{}
+	stored, deleted := bytes.CutPrefix(stored, []byte(meta.DeletedShovel))
+	if len(stored) == 0 {
+		return st, nil
+	}
+	if err := json.Unmarshal(stored, st); err != nil {
+		return nil, fmt.Errorf("the shovel's state is unreadable; delete the shovel and create it again: %w", err)
+	}
+	if deleted {
+		st.Terms = ""
+		if st.Buffer != nil {
+			st.replace(nil)
+		}
+	}
+	return st, nil
+}
+
+// replace makes b the present buffer.
+func (st *state) replace(b *buffer) {
+	if st.Buffer != nil {
+		st.Former = append(st.Former, st.Buffer)
+	}
+	st.Former = slices.DeleteFunc(st.Former, b.equal)
+	if st.Buffer, st.Binding = b, (binding{}); b != nil {
+		st.Binding = b.Binding
+	}
 }
 
 // load returns the shovel's state. It stores a new deadline at once, so that no failure postpones it.
 func (s *shovel) load(ctx context.Context, h bridge.Host) (*state, error) {
-	st := &state{}
 	stored := h.State()
-	if len(stored) > 0 {
-		if err := json.Unmarshal(stored, st); err != nil {
-			return nil, fmt.Errorf("the shovel's state is unreadable; delete the shovel and create it again: %w", err)
-		}
+	st, err := decodeState(stored)
+	if err != nil {
+		return nil, err
+	}
+	if st.Buffer == nil && st.Binding.Exchange != "" {
+		st.Former = append(st.Former, &buffer{URIs: s.source.storedURIs(), Queue: s.bufferName(h), Binding: st.Binding})
+		st.Binding = binding{}
 	}
 	terms := fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q %d %d", s.source.address(), s.deleteAfter, s.lifetime)))
 	if st.Terms == terms {
 		return st, nil
 	}
-	*st = state{Terms: terms, Remaining: s.deleteAfter, Binding: st.Binding}
+	st.Terms, st.Remaining, st.Deadline = terms, s.deleteAfter, time.Time{}
 	if s.lifetime > 0 {
 		st.Deadline = time.Now().Add(s.lifetime)
 	} else if len(stored) == 0 {
@@ -42,10 +83,17 @@ func (s *shovel) load(ctx context.Context, h bridge.Host) (*state, error) {
 	return st, st.save(ctx, h)
 }
 
+// save stores the state. It gives up the oldest former buffers if the state is too large.
 func (st *state) save(ctx context.Context, h bridge.Host) error {
-	encoded, err := json.Marshal(st)
-	if err != nil {
-		return err
+	for {
+		encoded, err := json.Marshal(st)
+		if err != nil {
+			return err
+		}
+		if len(encoded)+len(meta.DeletedShovel) <= meta.LinkStateBytesMax || len(st.Former) == 0 {
+			return h.Save(ctx, encoded)
+		}
+		st.Former[0].logLeft(h, errors.New("the shovel has too many former sources"))
+		st.Former = st.Former[1:]
 	}
-	return h.Save(ctx, encoded)
 }

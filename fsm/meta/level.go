@@ -99,6 +99,7 @@ const LevelLinks = 11
 
 // LevelRefusals is the level from which on a queue does not remember the deduplication keys of a
 // message that it refuses and dead-letters: queue.AppendRefusingKeyless.
+// The record of a deleted shovel also keeps its state: DeletedShovel.
 const LevelRefusals = 12
 
 // LevelSetting is the name of the cluster's level among the settings, which
@@ -116,6 +117,18 @@ func CheckLevel(used, known int) error {
 // Level is the cluster's level.
 func (v *View) Level() int {
 	s, _ := v.Setting(LevelSetting)
+	return parseLevel(s)
+}
+
+// level is the cluster's level at the present entry.
+func (s *State) level() int {
+	if setting, ok := s.settings.get([]byte(LevelSetting)); ok {
+		return parseLevel(setting.Value)
+	}
+	return 1
+}
+
+func parseLevel(s string) int {
 	n, err := strconv.Atoi(s)
 	if err != nil || n < 1 {
 		return 1

@@ -3,6 +3,7 @@ package meta
 import (
 	"fmt"
 	"iter"
+	"strings"
 
 	"warren/internal/fields"
 	"warren/mq"
@@ -143,13 +144,25 @@ func (s *State) linkDrop(op LinkDrop) Result {
 	return Result{Value: ok}
 }
 
+// DeletedShovel precedes the state of a shovel whose parameter was removed, from LevelRefusals on.
+const DeletedShovel = "-"
+
 // resetLink discards the state of the link of a removed parameter, and raises its epoch. The
 // parameter may be set again before any node has seen the removal. The new link must neither
 // inherit the old one's count nor be finished by it.
+//
+// A shovel's state names the queues that it has yet to unbind, so it is marked instead of discarded.
+// The level is replicated state, so all nodes begin to do that at the same entry.
 func (s *State) resetLink(id LinkID) {
-	if l, ok := s.links.get(id.key()); ok {
-		s.links.put(id.key(), &Link{ID: id, Owner: l.Owner, Epoch: s.epoch()})
+	l, ok := s.links.get(id.key())
+	if !ok {
+		return
 	}
+	reset := &Link{ID: id, Owner: l.Owner, Epoch: s.epoch()}
+	if id.Kind == "shovel" && l.State != "" && s.level() >= LevelRefusals {
+		reset.State = DeletedShovel + strings.TrimPrefix(l.State, DeletedShovel)
+	}
+	s.links.put(id.key(), reset)
 }
 
 func (LinkAssign) code() opcode { return opLinkAssign }

@@ -129,6 +129,17 @@ func TestARecreatedLinkInheritsNoState(t *testing.T) {
 	}
 }
 
+func TestADeletedShovelKeepsItsMarkedState(t *testing.T) {
+	l, _ := withShovel(t)
+	l.must(SettingPut{Name: LevelSetting, Value: fmt.Sprint(LevelRefusals)})
+	for range 2 {
+		l.apply(ParameterClear{"/", "shovel", "s"}, ParameterSet{shovel("1")})
+		if got := l.link().State; got != DeletedShovel+"saved" {
+			t.Errorf("the state is %q", got)
+		}
+	}
+}
+
 func TestTheStateOfALinkIsBounded(t *testing.T) {
 	l, record := withShovel(t)
 	r := l.do(LinkSave{shovelID, record.Epoch, strings.Repeat("x", LinkStateBytesMax+1)})

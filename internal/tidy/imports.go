@@ -141,7 +141,7 @@ var own = map[string][]string{
 	"bridge/migration":        {"mq", "fsm", "amqp/client", "bridge", "broker/arguments", "management/api", "management/definitions"},
 	"bridge/migration/rounds": {"mq", "amqp/client"},
 
-	"bridge/shovel": {"mq", "fsm", "amqp/client", "bridge", "broker/arguments", "management/api"},
+	"bridge/shovel": {"mq", "fsm", "internal/safetext", "amqp/client", "bridge", "broker/arguments", "management/api"},
 
 	"broker/proposer":       {"mq", "internal/tuning", "internal/buffer", "fsm", "broker/grouplog"},
 	"broker/shard/bodysize": {"mq"},
@@ -194,6 +194,8 @@ var testsOf = map[string][]string{
 	"warren/test/fault":               {"frontend/stomp", "bridge", "node/links"},
 	"warren/amqp/wire":                {"bridge/pump", "bridge/oncetest"},
 	"warren/cluster/port":             {"bridge/oncetest"},
+	"warren/management/backup":        {"bridge/shovel"},
+	"warren/management/definitions":   {"bridge/shovel"},
 	"warren/cluster/rpc":              {"node/admin"},
 	"github.com/gobwas/ws":            {"node"},
 	"github.com/gobwas/ws/wsutil":     {"node"},

@@ -19,6 +19,7 @@ type File struct {
 	Version     string `json:"product_version,omitempty"`
 	Format      string `json:"rabbitmq_definition_format,omitempty"`
 	ClusterName string `json:"original_cluster_name,omitempty"`
+	ClusterID   string `json:"original_cluster_id,omitempty"` // only in a backup
 	Explanation string `json:"explanation,omitempty"`
 
 	Users            []userDefinition            `json:"users"`
@@ -154,7 +155,7 @@ const PolicyComponent = "operator_policy"
 func Of(v *meta.View) File { return of(v, File{}) }
 
 // OfBackup is Of for a backup, which ReadBackup reads.
-func OfBackup(v *meta.View) File { return of(v, File{backup: true}) }
+func OfBackup(v *meta.View) File { return of(v, File{backup: true, ClusterID: v.ClusterID()}) }
 
 func of(v *meta.View, d File) File {
 	d.Users, d.VHosts, d.Permissions = []userDefinition{}, []vhostDefinition{}, []permissionDefinition{}

@@ -143,6 +143,7 @@ func (p *Plan) NewLinks() (all []string) {
 func OnlyLinks(file []byte, vhost *string) (links []byte, names []string, err error) {
 	var all, some struct {
 		Parameters []json.RawMessage `json:"parameters"`
+		ClusterID  string            `json:"original_cluster_id,omitempty"`
 	}
 	if err := json.Unmarshal(file, &all); err != nil {
 		return nil, nil, err
@@ -153,9 +154,26 @@ func OnlyLinks(file []byte, vhost *string) (links []byte, names []string, err er
 			return nil, nil, fmt.Errorf("parameters: %w", err)
 		}
 		if IsLink(x.Component) && (vhost == nil || x.VHost == *vhost) {
+			if x.Component == ShovelComponent && all.ClusterID != "" {
+				text = withOriginalCluster(text, all.ClusterID)
+			}
 			some.Parameters, names = append(some.Parameters, text), append(names, describeLink(x))
 		}
 	}
 	links, err = json.Marshal(some)
 	return links, names, err
+}
+
+// withOriginalCluster adds the id of a backup's cluster to a shovel that reads an exchange, unless it
+// has one. The name of its queue at a remote source depends on that id.
+func withOriginalCluster(parameter json.RawMessage, id string) json.RawMessage {
+	const key = "original-cluster-id"
+	var fields, value map[string]json.RawMessage
+	if json.Unmarshal(parameter, &fields) != nil || json.Unmarshal(fields["value"], &value) != nil || value["src-exchange"] == nil || value[key] != nil {
+		return parameter
+	}
+	value[key], _ = json.Marshal(id) // strings and valid JSON always encode
+	fields["value"], _ = json.Marshal(value)
+	parameter, _ = json.Marshal(fields)
+	return parameter
 }

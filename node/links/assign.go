@@ -82,7 +82,7 @@ func (a *assigner) plan(c meta.Current, offers map[mq.NodeID]mq.IncarnationID) (
 			epoch = record.Epoch
 		}
 		var node mq.NodeID
-		switch link, former := set.links[id], set.former[id]; {
+		switch link, former := set.links[id], set.formerOf(id); {
 		case link != nil:
 			node = choose(load, a.leaderOf(set.view, id.VHost, link.Queue))
 		case former != nil && former.Remove != nil:

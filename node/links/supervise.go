@@ -123,7 +123,7 @@ func (s *supervisor) startWaiting(c meta.Current) {
 		r := &runner{Manager: s.Manager, id: id, order: t.order, log: s.logOf(id)}
 		work := r.remove
 		if t.gone {
-			r.link, r.status = set.former[id], &status{}
+			r.link, r.status = set.formerOf(id), &status{}
 		} else {
 			r.link, work = set.links[id], r.run
 			r.status = s.statusOf(id, t.epoch, r.link)

@@ -21,8 +21,8 @@ type linkSet struct {
 	view *meta.View
 	// links are the links that the View asks for.
 	links map[meta.LinkID]*bridge.Link
-	// former are the links that it no longer asks for, but that still have a record. The metadata
-	// do not keep their definitions, so every node does: any of them may have to call Remove.
+	// former are the links that it no longer asks for, but that still have a record. They are the
+	// last definitions that this node has seen, which may be out of date. See formerOf.
 	former      map[meta.LinkID]*bridge.Link
 	topological bool          // the links depend on queues, exchanges and bindings
 	pause       time.Duration // before the next change of the topology is looked at
@@ -76,6 +76,17 @@ func (s *linkSet) fill(derive func(*meta.View) []bridge.Link) {
 	}
 	s.topological = catalog.DependsOnTopology(s.view)
 	s.pause = min(max(pauseMin, pauseFactor*time.Since(began)), pauseMax)
+}
+
+// formerOf returns the link that cleans up after a deleted one, or nil if it is unknown.
+// It prefers the link's record to this node's memory.
+func (s *linkSet) formerOf(id meta.LinkID) *bridge.Link {
+	if record := s.view.Link(id); record != nil && s.links[id] == nil {
+		if link := catalog.Former(record); link != nil {
+			return link
+		}
+	}
+	return s.former[id]
 }
 
 // remember adds to former those of some earlier links that belong there.

@@ -136,8 +136,33 @@ func TestShovelDeletesItsQueueAtRabbitMQ(t *testing.T) {
 	var queue string
 	rabbit.awaitStatus("queues", func(q object) bool {
 		queue = q["name"].(string)
-		return q["durable"] == true && q["arguments"].(object)["x-expires"] == 86_400_000.0
+		return q["durable"] == true && strings.HasPrefix(queue, "shovel: ")
 	})
 	warren.do(http.MethodDelete, warren.parameterPath("shovel", "s"), nil, nil)
 	rabbit.awaitReady(queue, -1)
+}
+
+// RabbitMQ deletes only classic queues on a condition.
+func TestShovelForwardsItsBacklogAtRabbitMQAfterAnEdit(t *testing.T) {
+	for kind, left := range map[string]int{"classic": -1, "quorum": 0} {
+		t.Run(kind, func(t *testing.T) {
+			rabbit, warren := brokers(t)
+			setShovel(warren, rabbit, warren, object{
+				"src-queue": nil, "src-exchange": "amq.fanout", "src-queue-args": object{"x-queue-type": kind}, "dest-uri": "amqp:///missing",
+			})
+			warren.awaitStatus("shovels", func(s object) bool { return strings.Contains(fmt.Sprint(s["reason"]), "destination") })
+			var queue string
+			rabbit.awaitStatus("queues", func(q object) bool {
+				queue = q["name"].(string)
+				return true
+			})
+			rabbit.publish("amq.fanout", "", amqp091.Publishing{Body: []byte("backlog")})
+			rabbit.declareQueue("in", nil)
+			rabbit.publish("", "in", amqp091.Publishing{Body: []byte("new")})
+			setShovel(warren, rabbit, warren, nil)
+			warren.take("out", 2)
+			rabbit.publish("amq.fanout", "", amqp091.Publishing{Body: []byte("unbound")})
+			rabbit.awaitReady(queue, left)
+		})
+	}
 }

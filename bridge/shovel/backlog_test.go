@@ -1,0 +1,164 @@
+package shovel_test
+
+import (
+	"bytes"
+	"encoding/json"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	amqp091 "github.com/rabbitmq/amqp091-go"
+
+	"warren/management/api"
+	"warren/management/backup"
+	"warren/management/definitions"
+	"warren/test/sim/linktest"
+)
+
+// buffers returns the names of the queues that shovels have declared.
+func buffers(c *linktest.Cluster) (names []string) {
+	var queues []struct{ Name string }
+	c.Do(http.MethodGet, "/api/queues", nil, &queues)
+	for _, q := range queues {
+		if strings.HasPrefix(q.Name, "shovel: ") && !strings.HasSuffix(q.Name, " lock") {
+			names = append(names, q.Name)
+		}
+	}
+	return names
+}
+
+func awaitNoBuffer(c *linktest.Cluster) {
+	c.Await("the shovel's queue to be deleted", func() bool { return len(buffers(c)) == 0 })
+}
+
+// collectFrom sets a shovel from amq.direct with the key "old", whose destination is down.
+func collectFrom(c *linktest.Cluster, source any) {
+	c.SetParameter("shovel", "s", object{"src-uri": source, "src-exchange": "amq.direct", "src-exchange-key": "old", "dest-uri": "amqp:///missing"})
+	awaitReason(c, "cannot connect to the destination")
+}
+
+func forwardFrom(c *linktest.Cluster, source any, key string) {
+	c.SetParameter("shovel", "s", object{"src-uri": source, "src-exchange": "amq.direct", "src-exchange-key": key, "dest-uri": "amqp://", "dest-queue": "out"})
+}
+
+func TestEditToAQueueForwardsTheBacklog(t *testing.T) {
+	onNode(t, func(t *testing.T, c *linktest.Cluster) {
+		collectFrom(c, "amqp://")
+		c.Publish("amq.direct", "old", "backlog")
+		c.DeclareQueue("in", nil)
+		c.Publish("", "in", "new")
+		c.SetParameter("shovel", "s", local(object{"src-queue": "in", "dest-queue": "out"}))
+		expect(t, c.Drain("out", 2), "backlog", "new")
+		awaitNoBuffer(c)
+	})
+}
+
+func TestEditOfTheURIForwardsTheBacklogWhenItsBrokerReturns(t *testing.T) {
+	linktest.Run(t, []int{1, 1}, func(t *testing.T, clusters []*linktest.Cluster) {
+		c, former := clusters[0], clusters[1]
+		collectFrom(c, former.URIs())
+		former.Publish("amq.direct", "old", "backlog")
+		repair := c.Cut(former)
+		forwardFrom(c, "amqp://", "old")
+		c.AwaitShovel("s", "running")
+		c.Publish("amq.direct", "old", "new")
+		expect(t, c.Drain("out", 1), "new")
+		repair()
+		expect(t, c.Drain("out", 1), "backlog")
+		awaitNoBuffer(former)
+	})
+}
+
+func TestEditToAnotherAddressOfTheSourceKeepsItsBinding(t *testing.T) {
+	linktest.Run(t, []int{1, 3}, func(t *testing.T, clusters []*linktest.Cluster) {
+		c, source := clusters[0], clusters[1]
+		collectFrom(c, source.URIs()[0])
+		source.Publish("amq.direct", "old", "backlog")
+		forwardFrom(c, source.URIs()[1], "old")
+		for range 20 {
+			source.Publish("amq.direct", "old", "new")
+			<-time.After(300 * time.Millisecond)
+		}
+		c.AwaitReady("out", 21)
+	})
+}
+
+func TestFinishedShovelLeavesItsBacklogUnbound(t *testing.T) {
+	onNode(t, func(t *testing.T, c *linktest.Cluster) {
+		queue := collect(c)
+		c.Publish("amq.fanout", "", "a", "b", "c")
+		c.SetParameter("shovel", "s", local(object{"src-exchange": "amq.fanout", "dest-queue": "out", "src-delete-after": 1}))
+		awaitDeletion(c)
+		<-time.After(10 * time.Second)
+		c.Publish("amq.fanout", "", "unbound")
+		expect(t, c.Drain(queue, 2), "b", "c")
+		if !strings.Contains(c.Log(), queue) {
+			t.Error("the log does not name the queue")
+		}
+	})
+}
+
+func TestBindsToARecreatedExchange(t *testing.T) {
+	onNode(t, func(t *testing.T, c *linktest.Cluster) {
+		c.DeclareExchange("x", "fanout")
+		c.SetParameter("shovel", "s", local(object{"src-exchange": "x", "dest-queue": "out"}))
+		c.AwaitShovel("s", "running")
+		c.With(func(ch *amqp091.Channel) error { return ch.ExchangeDelete("x", false, false) })
+		<-time.After(5 * time.Second)
+		c.DeclareExchange("x", "fanout")
+		<-time.After(3 * time.Second)
+		c.Publish("x", "", "a")
+		expect(t, c.Drain("out", 1), "a")
+	})
+}
+
+func TestShovelThatIsSetAgainDropsItsFormerBinding(t *testing.T) {
+	linktest.Run(t, []int{1, 1}, func(t *testing.T, clusters []*linktest.Cluster) {
+		c, source := clusters[0], clusters[1]
+		collectFrom(c, source.URIs())
+		repair := c.Cut(source)
+		c.ClearParameter("shovel", "s")
+		forwardFrom(c, source.URIs(), "new")
+		repair()
+		c.AwaitShovel("s", "running")
+		source.Publish("amq.direct", "old", "unbound")
+		source.Publish("amq.direct", "new", "bound")
+		expect(t, c.Drain("out", 1), "bound")
+	})
+}
+
+func TestRestoredShovelFindsItsBacklogAtARemoteSource(t *testing.T) {
+	linktest.Run(t, []int{1, 1, 1}, func(t *testing.T, clusters []*linktest.Cluster) {
+		original, source, restored := clusters[0], clusters[1], clusters[2]
+		original.SetParameter("shovel", "s", object{"src-uri": source.URIs(), "src-exchange": "amq.fanout", "dest-uri": "amqp://", "dest-queue": "out"})
+		original.AwaitShovel("s", "running")
+		_, file := original.Request(http.MethodPost, api.BackupPath+"?rate=0", nil)
+		original.Cut(source)
+		source.Publish("amq.fanout", "", "backlog")
+
+		contents, err := backup.Check(bytes.NewReader(file))
+		if err != nil {
+			t.Fatal(err)
+		}
+		links, _, err := definitions.OnlyLinks(contents.Definitions, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		restored.Do(http.MethodPost, "/api/definitions", json.RawMessage(links), nil)
+		expect(t, restored.Drain("out", 1), "backlog")
+	})
+}
+
+func TestRemovalSurvivesARestart(t *testing.T) {
+	linktest.Run(t, []int{1, 1}, func(t *testing.T, clusters []*linktest.Cluster) {
+		c, source := clusters[0], clusters[1]
+		collectFrom(c, source.URIs())
+		repair := c.Cut(source)
+		c.ClearParameter("shovel", "s")
+		restart := c.Kill(c.Node(0))
+		repair()
+		restart()
+		awaitNoBuffer(source)
+	})
+}

@@ -1,0 +1,171 @@
+package shovel
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"warren/amqp/client"
+	"warren/bridge"
+	"warren/bridge/pump"
+	"warren/bridge/uri"
+	"warren/mq"
+)
+
+// rebindEvery is how soon a shovel binds to an exchange that was deleted and declared again.
+const rebindEvery = 2 * time.Second
+
+// buffer is the durable queue through which a shovel reads an exchange. It collects messages while
+// the shovel is down. The state records a buffer before it is bound, and until it has been retired.
+type buffer struct {
+	URIs    []any     `json:"uris"` // as in the definition, with their passwords
+	Queue   string    `json:"queue"`
+	Binding binding   `json:"binding"`
+	Failed  time.Time `json:"failed,omitzero"` // when retiring it first failed
+}
+
+// binding is the binding of a buffer.
+type binding struct {
+	Exchange string `json:"exchange"`
+	Key      string `json:"key"`
+}
+
+func (b *buffer) equal(other *buffer) bool {
+	if b == nil || other == nil {
+		return b == other
+	}
+	return b.Queue == other.Queue && b.Binding == other.Binding && slices.Equal(b.URIs, other.URIs)
+}
+
+func (b *buffer) uris() []uri.URI {
+	uris, _ := uri.ParseList(b.URIs) // they come from a valid definition
+	return uris
+}
+
+func (b *buffer) bind() mq.Op {
+	return mq.QueueBind{Queue: b.Queue, Exchange: b.Binding.Exchange, RoutingKey: b.Binding.Key}
+}
+
+// buffer returns the buffer of the definition, or nil if the source is a queue.
+func (s *shovel) buffer(h bridge.Host) *buffer {
+	e := &s.source
+	if e.exchange == nil {
+		return nil
+	}
+	b := &buffer{URIs: e.storedURIs(), Queue: s.bufferName(h), Binding: binding{Exchange: *e.exchange}}
+	if e.key != nil {
+		b.Binding.Key = *e.key
+	}
+	return b
+}
+
+// storedURIs returns the first URI, and as many others as leave room in the state for former buffers.
+func (e *end) storedURIs() []any {
+	room := 1000
+	for i, text := range e.uriTexts {
+		if room -= len(text.(string)); room < 0 {
+			return e.uriTexts[:max(i, 1)]
+		}
+	}
+	return e.uriTexts
+}
+
+// bufferName returns the name of the buffer. The hash separates the shovels of different clusters
+// and vhosts, and survives a renaming of the cluster. For a local source it omits the cluster's id,
+// so that a shovel finds its queue after both were restored into a new cluster.
+func (s *shovel) bufferName(h bridge.Host) string {
+	var cluster string
+	if slices.ContainsFunc(s.source.uris, func(u uri.URI) bool { return !u.IsLocal() }) {
+		view, _ := h.View()
+		cluster = cmp.Or(s.originalCluster, view.ClusterID())
+	}
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q", cluster, s.id.VHost, s.id.Name))
+	return fmt.Sprintf("shovel: %.50s %x", s.id.Name, sum[:8])
+}
+
+// bind records, declares and binds the buffer of the definition, if it has one. It does so before
+// the shovel connects to its destination, which may be down.
+func (s *shovel) bind(ctx context.Context, h bridge.Host, st *state) error {
+	b := s.buffer(h)
+	if b == nil {
+		return s.record(ctx, h, st, nil)
+	}
+	c, _, err := h.Dial(ctx, s.source.uris)
+	if err != nil {
+		return fmt.Errorf("cannot connect to the source: %w", err)
+	}
+	defer c.Close()
+	if !b.equal(st.Buffer) {
+		// A delayed request of an earlier clean-up could otherwise undo the binding.
+		if locked, err := pump.IsLocked(ctx, c, b.Queue); locked {
+			return fmt.Errorf("a former connection still uses the queue %q", b.Queue)
+		} else if err != nil && !pump.HasCode(err, mq.AccessRefused) {
+			return fmt.Errorf("cannot inspect the queue of src-exchange: %w", err)
+		}
+	}
+	if err := s.record(ctx, h, st, b); err != nil {
+		return err
+	}
+	if _, err = pump.EnsureQueue(ctx, c, b.Queue, s.source.queueArgs); err == nil {
+		_, err = pump.Change(ctx, c, b.bind())
+	}
+	if err != nil {
+		return fmt.Errorf("cannot bind a queue to src-exchange: %w", err)
+	}
+	return nil
+}
+
+// record makes b the present buffer, and the one that it replaces a former buffer.
+func (s *shovel) record(ctx context.Context, h bridge.Host, st *state, b *buffer) error {
+	if b.equal(st.Buffer) && (st.User == s.user || b == nil && len(st.Former) == 0) {
+		return nil
+	}
+	st.replace(b)
+	st.User = s.user
+	return st.save(ctx, h)
+}
+
+// keepBound repeats the binding until ctx ends, because a peer does not announce the deletion of
+// an exchange. It has its own connection, since the pump stops reading while the destination is slow.
+func (s *shovel) keepBound(ctx context.Context, h bridge.Host, b *buffer) {
+	life, cancel := context.WithCancel(context.WithoutCancel(ctx)) // permits an orderly close
+	defer cancel()
+	for pump.Sleep(ctx, rebindEvery) {
+		abort := context.AfterFunc(ctx, cancel)
+		c, _, err := h.Dial(life, s.source.uris)
+		if abort(); err == nil {
+			repeat(ctx, c, b.bind())
+			c.Close()
+		}
+	}
+}
+
+// repeat applies an operation periodically, until ctx ends or the connection fails.
+func repeat(ctx context.Context, c *client.Conn, op mq.Op) {
+	for ctx.Err() == nil {
+		ch, err := c.Channel(ctx)
+		if err != nil {
+			return
+		}
+		for more := true; more; more = pump.Sleep(ctx, rebindEvery) && err == nil {
+			_, err = ch.Change(ctx, op) // a refusal closes the channel
+		}
+	}
+}
+
+// checkUnused fails while a former connection consumes from the buffer. The source has not yet
+// requeued the messages of that connection, so its length does not include them.
+func checkUnused(ctx context.Context, c *client.Conn, queue string) (messages int64, _ error) {
+	reply, err := pump.Change(ctx, c, mq.QueueDeclare{Name: queue, Passive: true})
+	if err != nil {
+		return 0, fmt.Errorf("cannot inspect the queue of src-exchange: %w", err)
+	}
+	if reply.Consumers > 0 {
+		return 0, errors.New("the queue of src-exchange still has a consumer, such as a former connection of this shovel")
+	}
+	return int64(reply.Messages), nil
+}

@@ -1,0 +1,225 @@
+package shovel
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"warren/amqp/client"
+	"warren/bridge"
+	"warren/bridge/pump"
+	"warren/bridge/uri"
+	"warren/fsm/meta"
+	"warren/internal/safetext"
+	"warren/mq"
+)
+
+// A shovel retires the buffers of its former definitions before it reads its present source: it
+// unbinds each, forwards its messages, and deletes it if it is empty. A deleted shovel does the
+// same without forwarding. No path deletes a buffer that holds messages.
+
+const (
+	// After a failure, the wait before the next attempt is the time since the first failure.
+	retireDelayMin = 5 * time.Second
+	retireDelayMax = 5 * time.Minute
+	retirePatience = 7 * 24 * time.Hour
+)
+
+// errRetire interrupts the present source, because the broker of a former buffer responds.
+var errRetire = errors.New("a former queue can be retired")
+
+// forwardError is a failure to forward a buffer's messages. Unlike others, it ends the run.
+type forwardError struct{ error }
+
+// retireAll retires the former buffers. It skips those that have failed before, unless again is set.
+func (s *shovel) retireAll(ctx context.Context, h bridge.Host, st *state, again bool) error {
+	for _, b := range slices.Clone(st.Former) {
+		if !b.Failed.IsZero() && !again {
+			continue
+		}
+		err := s.retire(ctx, h, b, st.Buffer)
+		if _, ok := errors.AsType[forwardError](err); ok || ctx.Err() != nil {
+			return cmp.Or(ctx.Err(), err)
+		}
+		switch {
+		case err == nil || isFinal(err) || !b.Failed.IsZero() && time.Since(b.Failed) > retirePatience:
+			b.logLeft(h, err)
+			st.Former = slices.DeleteFunc(st.Former, func(x *buffer) bool { return x == b })
+		case b.Failed.IsZero():
+			b.Failed = time.Now()
+			b.warn(h, "cannot yet empty and delete the queue of a former src-exchange; retrying", err)
+		default:
+			continue
+		}
+		if err := st.save(ctx, h); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// isFinal reports whether another attempt to retire a buffer would fail alike.
+func isFinal(err error) bool {
+	return errors.Is(err, pump.ErrUnconditional) || pump.HasCode(err, mq.AccessRefused)
+}
+
+func (b *buffer) logLeft(h bridge.Host, err error) {
+	if err != nil {
+		b.warn(h, "left the queue of a former src-exchange; move its messages and delete it", err)
+	}
+}
+
+func (b *buffer) warn(h bridge.Host, message string, err error) {
+	h.Log().Warn(message, "queue", b.Queue, "uri", b.uris(), "err", safetext.Redact(err.Error()))
+}
+
+// awaitFormer returns true when the broker of a former buffer responds, or when it is time to give up.
+func (s *shovel) awaitFormer(ctx context.Context, h bridge.Host, former []*buffer) bool {
+	for pump.Sleep(ctx, min(max(time.Since(former[len(former)-1].Failed), retireDelayMin), retireDelayMax)) {
+		for _, b := range former {
+			if time.Since(b.Failed) > retirePatience || with(ctx, h, s.urisOf(b), func(*client.Conn) error { return nil }) == nil {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// retire retires a former buffer. If the present source is the same queue, it only removes the former binding.
+func (s *shovel) retire(ctx context.Context, h bridge.Host, b, present *buffer) error {
+	uris, sameName := s.urisOf(b), b.Queue == s.source.queue || present != nil && b.Queue == present.Queue
+	sameBinding := present != nil && b.Binding == present.Binding
+	shared := sameName && s.sharesAddress(b)
+	if shared && sameBinding {
+		return nil
+	}
+	var messages int64
+	err := with(ctx, h, uris, func(c *client.Conn) error {
+		err := lock(ctx, h, c, b.Queue)
+		if err == nil && sameName && !shared {
+			// Addresses cannot show whether two URIs lead to one broker, but the lock can.
+			err = with(ctx, h, s.source.uris, func(other *client.Conn) (err error) {
+				shared, err = pump.IsLocked(ctx, other, b.Queue)
+				return err
+			})
+		} else if pump.HasCode(err, mq.AccessRefused) && (shared || !sameName) {
+			err = nil // the user may still be allowed to unbind
+		}
+		if err != nil || shared && sameBinding {
+			return err
+		}
+		if err = b.unbind(ctx, c); err == nil && !shared {
+			messages, err = checkUnused(ctx, c, b.Queue)
+		}
+		return err
+	})
+	if pump.HasCode(err, mq.NotFound) {
+		return nil
+	}
+	if err != nil || shared {
+		return err
+	}
+	if messages > 0 {
+		if err := s.drain(ctx, h, uris, b.Queue, messages); !errors.Is(err, bridge.ErrFinished) {
+			return forwardError{fmt.Errorf("cannot forward the backlog in the queue %q: %w", b.Queue, err)}
+		}
+	}
+	return with(ctx, h, uris, func(c *client.Conn) error { return deleteEmpty(ctx, h, c, b.Queue) })
+}
+
+// drain forwards the messages of a former buffer. They do not count towards src-delete-after.
+func (s *shovel) drain(ctx context.Context, h bridge.Host, uris []uri.URI, queue string, messages int64) error {
+	ends, err := s.connect(ctx, h, uris)
+	if err != nil {
+		return err
+	}
+	defer ends.Close()
+	cfg := s.pumpConfig(h, ends)
+	cfg.Queue, cfg.Buffer, cfg.Args, cfg.Limit, cfg.UntilEmpty = queue, true, nil, messages, true
+	defer h.Report(func(p *bridge.Progress) { p.Running, p.Remaining = false, -1 })
+	return pump.Run(ctx, h, ends, cfg)
+}
+
+// urisOf returns the URIs of a former buffer. It adds the present ones if they have the same
+// address, because the former password may no longer be valid.
+func (s *shovel) urisOf(b *buffer) []uri.URI {
+	return append(b.uris(), s.urisAt(b)...)
+}
+
+func (s *shovel) sharesAddress(b *buffer) bool { return len(s.urisAt(b)) > 0 }
+
+// urisAt returns the present source's URIs that have the address and vhost of one of b.
+func (s *shovel) urisAt(b *buffer) []uri.URI {
+	former := b.uris()
+	return slices.DeleteFunc(slices.Clone(s.source.uris), func(u uri.URI) bool {
+		return !slices.ContainsFunc(former, func(f uri.URI) bool { return f.Address() == u.Address() && f.VHost() == u.VHost() })
+	})
+}
+
+// with calls f with a new connection.
+func with(ctx context.Context, h bridge.Host, uris []uri.URI, f func(*client.Conn) error) error {
+	c, _, err := h.Dial(ctx, uris)
+	if err != nil {
+		return errors.New("cannot connect: " + err.Error()) // a refused login is not final
+	}
+	defer c.Close()
+	return f(c)
+}
+
+// lock takes the lock of a buffer, and then confirms that this node still owns the link.
+// A later owner does not bind before c has closed.
+func lock(ctx context.Context, h bridge.Host, c *client.Conn, queue string) error {
+	if err := pump.Lock(ctx, c, queue); err != nil {
+		return err
+	}
+	return h.Save(ctx, h.State())
+}
+
+func deleteEmpty(ctx context.Context, h bridge.Host, c *client.Conn, queue string) error {
+	if err := lock(ctx, h, c, queue); err != nil {
+		return err
+	}
+	return pump.DeleteEmpty(ctx, c, queue)
+}
+
+func (b *buffer) unbind(ctx context.Context, c *client.Conn) error {
+	_, err := pump.Change(ctx, c, mq.QueueUnbind{Queue: b.Queue, Exchange: b.Binding.Exchange, RoutingKey: b.Binding.Key})
+	if pump.HasCode(err, mq.NotFound) {
+		return nil
+	}
+	return err
+}
+
+// Former returns the link that cleans up after a deleted shovel, or nil if its record names no buffer.
+func Former(record *meta.Link) *bridge.Link {
+	st, err := decodeState([]byte(record.State))
+	if err != nil || len(st.Former) == 0 {
+		return nil
+	}
+	return &bridge.Link{User: st.User, Remove: func(ctx context.Context, h bridge.Host) error { return remove(ctx, h, st.Former) }}
+}
+
+// remove unbinds the buffers of a deleted shovel, and deletes those that are empty.
+func remove(ctx context.Context, h bridge.Host, buffers []*buffer) (failures error) {
+	for _, b := range slices.Backward(buffers) { // the latest is the likeliest to respond
+		err := with(ctx, h, b.uris(), func(c *client.Conn) error {
+			locking := lock(ctx, h, c, b.Queue)
+			if locking != nil && !pump.HasCode(locking, mq.AccessRefused) {
+				return locking
+			}
+			if err := b.unbind(ctx, c); err != nil {
+				return err
+			}
+			return pump.DeleteEmpty(ctx, c, b.Queue)
+		})
+		if isFinal(err) || errors.Is(err, pump.ErrNotEmpty) {
+			b.logLeft(h, err)
+		} else if err != nil {
+			failures = errors.Join(failures, fmt.Errorf("the queue %q at %v: %w", b.Queue, b.uris(), err))
+		}
+	}
+	return failures
+}
