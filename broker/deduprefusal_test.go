@@ -8,6 +8,7 @@ import (
 
 	"warren/broker/arguments"
 	"warren/broker/outbox"
+	"warren/broker/peer"
 	"warren/fsm/meta"
 	"warren/mq"
 	"warren/mq/format"
@@ -100,4 +101,23 @@ func TestARefusedKeyIsForgottenOnlyFromItsFeatureLevelOn(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestARefusedDeadLetterLeavesNoKeyAndDiesOnce(t *testing.T) {
+	atNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
+		s := h.fullBehindFilter(t, true, "x-overflow", "reject-publish-dlx")
+		s.mustDeclare(t, mq.QueueDeclare{Name: "source", Durable: true, Args: args("x-dead-letter-exchange", "once")})
+		s.publishWith(t, "", "source", "letter", args(format.DedupHeader, "k"))
+		s.settle(t, mq.Discard, s.mustGet(t, "source"))
+		eventually(t, "the end of the handover", func() bool {
+			st, err := h.nodes[0].Stat(t.Context(), h.nodes[0].View().Queue("/", "source"))
+			return err == nil && st == peer.QueueStat{} && s.ready(t, "dead") > 0
+		})
+		s.mustGet(t, "q")
+		s.wantKeyed(t, "m", mq.Confirmed)
+		if got := s.bodies(t, "q"); !slices.Equal(got, []string{"m"}) {
+			t.Errorf("q has %q", got)
+		}
+		s.wantReady(t, "dead", 1)
+	})
 }
