@@ -10,37 +10,56 @@ import (
 
 	"warren/amqp/client"
 	"warren/bridge"
+	"warren/bridge/pump"
 	"warren/bridge/shovel"
 	"warren/bridge/uri"
 	"warren/fsm/meta"
 	"warren/test/sim/linktest"
 )
 
-// lateDelete delays a queue.delete and all that follows it.
-type lateDelete struct {
+// lateConn delays a method and all that follows it.
+type lateConn struct {
 	net.Conn
-	mu   sync.Mutex
-	held []byte
+	method []byte // its class and id
+	mu     sync.Mutex
+	held   []byte
 }
 
-func (l *lateDelete) Write(p []byte) (int, error) {
+func (l *lateConn) Write(p []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.held == nil && !bytes.Contains(p, []byte{0, 50, 0, 40}) { // its class and method
+	if l.held == nil && !bytes.Contains(p, l.method) {
 		return l.Conn.Write(p)
 	}
 	l.held = append(l.held, p...)
 	return len(p), nil
 }
 
-func (l *lateDelete) Close() error { return nil }
+func (l *lateConn) Close() error { return nil }
 
-func (l *lateDelete) deliver(t *testing.T) {
+func (l *lateConn) deliver(t *testing.T) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if n, err := l.Conn.Write(l.held); n == 0 || err != nil {
 		t.Fatalf("delivered %d bytes: %v", n, err)
 	}
+}
+
+var queueDelete, basicNack = []byte{0, 50, 0, 40}, []byte{0, 60, 0, 120}
+
+// connect opens a connection that delays a method.
+func connect(t *testing.T, c *linktest.Cluster, method []byte) (*client.Conn, *lateConn) {
+	nc, err := c.DialAMQP(t.Context(), c.Node(c.Via))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { nc.Close() })
+	late := &lateConn{Conn: nc, method: method}
+	conn, err := client.Open(t.Context(), late, client.Config{VHost: "/", User: "guest", Password: "guest", Heartbeat: -1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return conn, late
 }
 
 // oneConnection is a host that has dialed already, and has no state.
@@ -53,22 +72,14 @@ func (h oneConnection) Dial(_ context.Context, uris []uri.URI) (*client.Conn, ur
 	return h.conn, uris[0], nil
 }
 
+func (oneConnection) Report(func(*bridge.Progress))      {}
 func (oneConnection) State() []byte                      { return nil }
 func (oneConnection) Save(context.Context, []byte) error { return nil }
 
 // The new shovel has no consumer, because its destination is down.
 func TestALateRemovalSparesTheMessagesOfTheNextShovel(t *testing.T) {
 	onNode(t, func(t *testing.T, c *linktest.Cluster) {
-		nc, err := c.DialAMQP(t.Context(), c.Node(c.Via))
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer nc.Close()
-		late := &lateDelete{Conn: nc}
-		conn, err := client.Open(t.Context(), late, client.Config{VHost: "/", User: "guest", Password: "guest", Heartbeat: -1})
-		if err != nil {
-			t.Fatal(err)
-		}
+		conn, late := connect(t, c, queueDelete)
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		former := shovel.NewLink(&meta.Parameter{VHost: "/", Name: "s", Value: `{"src-uri":"amqp://","src-exchange":"amq.fanout","dest-uri":"amqp://"}`})
@@ -79,10 +90,31 @@ func TestALateRemovalSparesTheMessagesOfTheNextShovel(t *testing.T) {
 		c.SetParameter("shovel", "s", object{"src-uri": "amqp://", "src-exchange": "amq.fanout", "dest-uri": "amqp:///missing"})
 		awaitReason(c, "a former connection")
 		late.deliver(t)
-		nc.Close()
+		late.Conn.Close()
 		awaitReason(c, "cannot connect to the destination")
 		c.Publish("amq.fanout", "", "a")
 		c.SetParameter("shovel", "s", local(object{"src-exchange": "amq.fanout", "dest-queue": "out"}))
 		expect(t, c.Drain("out", 1), "a")
+	})
+}
+
+// A stopping pump cancels its consumer before it requeues, and if-empty counts only ready messages.
+func TestRemovalSparesTheMessagesOfAStoppingPump(t *testing.T) {
+	onNode(t, func(t *testing.T, c *linktest.Cluster) {
+		c.DeclareQueue("buffer", nil)
+		c.DeclareQueue("full", map[string]any{"x-max-length": 1, "x-overflow": "reject-publish"})
+		c.Publish("", "full", "first")
+		c.Publish("", "buffer", "a")
+		source, late := connect(t, c, basicNack)
+		other, _ := connect(t, c, basicNack)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		_ = pump.Run(ctx, oneConnection{}, &pump.Ends{Source: source, Destination: other},
+			pump.Config{Queue: "buffer", Buffer: true, ToQueue: "full", AtLeastOnce: true})
+		if pump.DeleteEmpty(t.Context(), other, "buffer") == nil {
+			t.Fatal("the queue was deleted")
+		}
+		late.deliver(t)
+		expect(t, c.Drain("buffer", 1), "a")
 	})
 }
