@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	mathrand "math/rand/v2"
-	"net/url"
 	"slices"
 
 	"warren/amqp/client"
@@ -42,20 +41,33 @@ func (l queueLink) connect(ctx context.Context) (_ *client.Conn, relayed bool, _
 		}
 	}
 	conn, err := l.service.dial(ctx, l.migration.Source, l.at.vhost, "link")
-	return conn, true, err
+	if err != nil {
+		return nil, false, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	if err := l.placement(ctx).ensureLedger(changer(ctx, conn)); err != nil {
+		conn.Close()
+		return nil, false, err
+	}
+	return conn, true, nil
 }
 
-// isDirect reports whether a connection ends at the node of the link's classic queues.
+// isDirect reports whether a connection ends at the node of the link's classic queues. If so, the ledger exists.
 func (l queueLink) isDirect(ctx context.Context, conn *client.Conn) (bool, error) {
-	if conn.Extended() {
-		return true, nil // a Warren node repeats a publish until the queue's leader has it
-	}
 	ctx, cancel := context.WithTimeout(ctx, 2*queryTimeout)
 	defer cancel()
-	return l.placement(ctx).isLocal(func(op mq.Op) error {
+	if conn.Extended() { // a Warren node repeats a publish until the queue's leader has it
+		return true, l.placement(ctx).ensureLedger(changer(ctx, conn))
+	}
+	return l.placement(ctx).isLocal(changer(ctx, conn))
+}
+
+func changer(ctx context.Context, conn *client.Conn) func(mq.Op) error {
+	return func(op mq.Op) error {
 		_, err := pump.Change(ctx, conn, op)
 		return err
-	})
+	}
 }
 
 // placement locates a link's queues in RabbitMQ.
@@ -69,7 +81,7 @@ type location struct{ Type, Node string }
 func (l queueLink) placement(ctx context.Context) placement {
 	remote := l.service.rabbitMQ(l.migration.Source)
 	return placement{l.at.name, l.ledger(), func(name string) (location, error) {
-		return get[location](ctx, remote, "/api/queues/"+url.PathEscape(l.at.vhost)+"/"+url.PathEscape(name)+"?disable_stats=true")
+		return get[location](ctx, remote, "/api/queues/"+place{l.at.vhost, name}.path()+"?disable_stats=true")
 	}}
 }
 
@@ -81,15 +93,48 @@ func (p placement) isLocal(change func(mq.Op) error) (bool, error) {
 		return false, err
 	}
 	local, err := p.shareNode(probe, p.queue)
-	if local { // RabbitMQ's queue leader locator may put a new ledger on any node
-		if err = change(rounds.DeclareLedger(p.ledger)); err == nil {
-			local, err = p.shareNode(probe, p.ledger)
-		}
+	if local {
+		local, err = p.placeLedger(change, probe)
 	}
 	if err != nil {
 		return false, err
 	}
 	return local, change(mq.QueueDelete{Name: probe})
+}
+
+// ensureLedger declares the ledger unless it exists, with whatever arguments.
+func (p placement) ensureLedger(change func(mq.Op) error) error {
+	err := change(mq.QueueDeclare{Name: p.ledger, Passive: true})
+	if pump.HasCode(err, mq.NotFound) {
+		return change(rounds.DeclareLedger(p.ledger))
+	}
+	return err
+}
+
+// placeLedger tries to have the ledger on the probe's node, and reports whether it is there.
+//
+// RabbitMQ's queue leader locator may put a new ledger on any node. Only such a ledger gets the argument
+// that overrides the locator, because earlier versions of Warren could not declare it again.
+func (p placement) placeLedger(change func(mq.Op) error, probe string) (bool, error) {
+	if err := p.ensureLedger(change); err != nil {
+		return false, err
+	}
+	if local, err := p.shareNode(probe, p.ledger); local || err != nil {
+		return local, err
+	}
+	if err := change(mq.QueueDelete{Name: p.ledger, IfUnused: true, IfEmpty: true}); pump.HasCode(err, mq.PreconditionFailed) {
+		return false, nil // it has a manifest
+	} else if err != nil {
+		return false, err
+	}
+	declare := rounds.DeclareLedger(p.ledger)
+	declare.Args = append(declare.Args, mq.Field{Key: "x-queue-leader-locator", Value: "client-local"})
+	if err := change(declare); pump.HasCode(err, mq.PreconditionFailed) {
+		return false, nil // RabbitMQ 3 has no such argument for classic queues
+	} else if err != nil {
+		return false, err
+	}
+	return p.shareNode(probe, p.ledger)
 }
 
 // shareNode reports whether the classic ones of some queues are on one node.

@@ -7,20 +7,25 @@ import (
 	"warren/mq"
 )
 
-func TestAConnectionIsDirectOnlyIfANewLedgerIsOnItsNode(t *testing.T) {
+func TestALedgerIsPlacedOnTheNodeOfItsConnection(t *testing.T) {
 	for _, c := range []struct {
 		queue      location
 		locator    string // the node that RabbitMQ chooses for a new queue
+		inUse      bool   // a ledger with a manifest is on that node
 		direct     bool
 		wantLedger bool
 	}{
-		{location{"classic", "a"}, "a", true, true},
-		{location{"quorum", "b"}, "a", true, true},
-		{location{"classic", "a"}, "b", false, true},
-		{location{"quorum", "a"}, "b", false, true},
-		{location{"classic", "b"}, "a", false, false}, // a connection to b has to declare it
+		{location{"classic", "a"}, "a", false, true, true},
+		{location{"quorum", "b"}, "a", false, true, true},
+		{location{"classic", "a"}, "b", false, true, true},
+		{location{"quorum", "a"}, "b", false, true, true},
+		{location{"quorum", "a"}, "b", true, false, true},
+		{location{"classic", "b"}, "a", false, false, false}, // a connection to b has to declare it
 	} {
 		queues := map[string]location{"orders": c.queue}
+		if c.inUse {
+			queues["ledger"] = location{"classic", c.locator}
+		}
 		p := placement{"orders", "ledger", func(name string) (location, error) {
 			if q, ok := queues[name]; ok {
 				return q, nil
@@ -28,10 +33,23 @@ func TestAConnectionIsDirectOnlyIfANewLedgerIsOnItsNode(t *testing.T) {
 			return location{}, errors.New("not found")
 		}}
 		direct, err := p.isLocal(func(op mq.Op) error { // on node a
-			if declare, ok := op.(mq.QueueDeclare); ok && declare.Exclusive {
-				queues[declare.Name] = location{"classic", "a"}
-			} else if ok {
-				queues[declare.Name] = location{"classic", c.locator}
+			switch op := op.(type) {
+			case mq.QueueDelete:
+				if c.inUse && op.IfEmpty {
+					return mq.Errorf(mq.PreconditionFailed, "not empty")
+				}
+				delete(queues, op.Name)
+			case mq.QueueDeclare:
+				_, exists := queues[op.Name]
+				switch locator, _ := op.Args.String("x-queue-leader-locator"); {
+				case exists:
+				case op.Passive:
+					return mq.Errorf(mq.NotFound, "no queue")
+				case op.Exclusive || locator == "client-local":
+					queues[op.Name] = location{"classic", "a"}
+				default:
+					queues[op.Name] = location{"classic", c.locator}
+				}
 			}
 			return nil
 		})

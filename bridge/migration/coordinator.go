@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"warren/bridge"
+	"warren/broker/arguments"
 	"warren/fsm/meta"
 	"warren/management/api"
 )
@@ -23,12 +24,19 @@ const (
 // coordinate follows RabbitMQ's definitions and the consumers of both brokers, until it fails.
 func (s *Service) coordinate(ctx context.Context, h bridge.Host, started *state) error {
 	var stop string
-	var stopSince time.Time
+	var stopSince, renewed time.Time
+	var expiring []string
 	for {
 		began := time.Now()
 		current, err := s.Metadata.Current(ctx)
 		if err != nil {
 			return err
+		}
+		if time.Since(renewed) >= renewEvery {
+			if expiring, err = s.renew(ctx, current.View(), started); err != nil {
+				expiring = []string{"queues may expire in RabbitMQ: " + err.Error()}
+			}
+			renewed, began = time.Now(), time.Now()
 		}
 		var problems []string
 		switch st := started.reread(current.View()); {
@@ -43,6 +51,7 @@ func (s *Service) coordinate(ctx context.Context, h bridge.Host, started *state)
 		if err != nil {
 			return err
 		}
+		problems = append(problems, expiring...)
 		h.Report(func(p *bridge.Progress) {
 			p.Running, p.Fields = true, map[string]string{fieldProblems: strings.Join(problems[:min(len(problems), problemsMax)], "\n")}
 		})
@@ -86,7 +95,7 @@ func (s *Service) synchronise(ctx context.Context, v *meta.View, st *state) (pro
 			ops = append(ops, replace(old.stored, next))
 		case !recorded && q != nil && q.Durable && !q.AutoDelete && d.isBridged():
 			next.Queue = at.name
-			ops = append(ops, meta.ParameterSwap{Parameter: parameter(at.vhost, queuePrefix+shortName(at.name), next)})
+			ops = append(ops, meta.ParameterSwap{Parameter: parameter(at.vhost, arguments.MigrationRecord(at.name), next)})
 		}
 	}
 	for _, r := range recordsOf(v) {

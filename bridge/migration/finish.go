@@ -117,7 +117,7 @@ func (s *Service) checkUnused(ctx context.Context, st *state, links uint32) erro
 		switch {
 		case err != nil:
 			uses = append(uses, fmt.Sprintf("%s cannot be checked: %v", q.place(), err))
-		case q.State != "" && q.State != "running" && q.State != "idle" && q.State != "flow": // its counts would read 0
+		case !q.isRunning(): // its counts would read 0
 			uses = append(uses, fmt.Sprintf("%s cannot be checked: its state is %s", q.place(), q.State))
 		case found.Messages > 0:
 			uses = append(uses, fmt.Sprintf("%s has %s", q.place(), count(int(found.Messages), "message")))

@@ -12,7 +12,6 @@ import (
 	"warren/bridge"
 	"warren/bridge/migration/rounds"
 	"warren/bridge/uri"
-	"warren/broker/arguments"
 	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/mq"
@@ -139,22 +138,20 @@ func (l queueLink) await(ctx context.Context, h bridge.Host, done func(wanted ro
 // config prepares a session. Its connections outlive ctx, so that it can complete its round.
 func (l queueLink) config(ctx context.Context, h bridge.Host) (rounds.Config, error) {
 	v, _ := h.View()
-	q := v.Queue(l.at.vhost, l.at.name)
-	if q == nil {
+	if v.Queue(l.at.vhost, l.at.name) == nil {
 		return rounds.Config{}, meta.NoQueue(l.at.vhost, l.at.name)
 	}
-	remote, warren, relayed := l.service.rabbitMQ(l.migration.Source), false, false
-	rules := arguments.RulesOf(q)
-	if rules.Refuse {
-		rules.MaxLength = -1 // the link keeps a refused message
+	remote, relayed := l.service.rabbitMQ(l.migration.Source), false
+	product, err := remote.product(ctx)
+	if err != nil {
+		return rounds.Config{}, err
 	}
 	mayClaim, err := remote.mayClaim(ctx)
 	return rounds.Config{
 		Queue: l.at.name, Ledger: l.ledger(), Window: client.Window(component, l.migration.ID), Epoch: h.Epoch(),
-		DeliveryLimit: rules.Deliveries, Capacity: rules.MaxLength, MayClaim: mayClaim, Begun: len(h.State()) > 0,
+		MayClaim: mayClaim, Begun: len(h.State()) > 0,
 		Remote: opener(func(ctx context.Context) (conn *client.Conn, err error) {
 			conn, relayed, err = l.connect(ctx)
-			warren = err == nil && conn.Extended()
 			return conn, err
 		}),
 		Local: opener(func(ctx context.Context) (*client.Conn, error) {
@@ -167,11 +164,20 @@ func (l queueLink) config(ctx context.Context, h bridge.Host) (rounds.Config, er
 			return wanted
 		},
 		Inspect: func(ctx context.Context) (rounds.Health, error) {
-			health, err := remote.health(ctx, l.at)
-			if health.Relayed = relayed; warren {
-				health.Leader = 0 // a Warren node completes a publish whichever node leads the queue
-			}
+			health, err := remote.health(ctx, product, l.at)
+			health.Relayed = relayed
 			return health, err
+		},
+		RemoteRules: func(ctx context.Context) (rounds.Rules, error) {
+			q, err := remote.queue(ctx, l.at)
+			if err != nil {
+				return rounds.Rules{}, err
+			}
+			return remote.rules(ctx, product, q)
+		},
+		LocalRules: func() rounds.Rules {
+			v, _ := h.View()
+			return localRules(v.Queue(l.at.vhost, l.at.name))
 		},
 		Record: func(ctx context.Context, doubtful int) error { return record(ctx, h, doubtful) },
 		Report: func(progress rounds.Progress) { h.Report(func(p *bridge.Progress) { report(p, progress) }) },

@@ -93,7 +93,7 @@ func (p pair) consume(c *linktest.Cluster, queue string) (*amqp.Connection, <-ch
 func TestThePlanNamesObstaclesAndChangesNothing(t *testing.T) {
 	run(t, func(p pair) {
 		p.old.Publish("", "orders", linktest.Numbered(5)...)
-		p.old.DeclareQueue("fragile", amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": 0})
+		p.old.DeclareQueue("fragile", amqp.Table{"x-expires": 60_000})
 		p.old.Do(http.MethodPut, "/api/queues/%2F/passing", linktest.Object{"durable": true, "auto_delete": true}, nil)
 		p.permit("^orders$")
 		conn, _ := p.consume(p.old, "fragile")
@@ -111,7 +111,7 @@ func TestThePlanNamesObstaclesAndChangesNothing(t *testing.T) {
 		if plan.DiskNeeded == 0 || len(plan.Clients) == 0 || plan.Queues[0].Consumers != 1 {
 			t.Errorf("the plan lacks the disk space or the client: %+v", plan)
 		}
-		p.refuses("start", p.source, "delivery limit 0")
+		p.refuses("start", p.source, "raise expires")
 		if exists(p.new, "/api/queues/%2F/orders") || exists(p.new, api.MigrationPath) {
 			t.Error("the plan or the refused start changed the cluster")
 		}
@@ -297,33 +297,6 @@ func TestFinishWaitsForMessagesThatAwaitARetry(t *testing.T) {
 		<-time.After(time.Minute)
 		p.new.AwaitReady("retried", 1)
 		p.do("finish", nil)
-	})
-}
-
-func TestThePlanAndSwitchWarnOfQueuesThatExpire(t *testing.T) {
-	run(t, func(p pair) {
-		p.old.DeclareQueue("brief", amqp.Table{"x-expires": 60_000})
-		var plan api.MigrationPlan
-		p.new.Do(http.MethodPost, api.MigrationPath+"/plan", p.source, &plan)
-		p.do("start", p.source)
-		for _, text := range []string{fmt.Sprint(plan.Obstacles), p.do("switch", api.MigrationSelection{}), p.do("back", api.MigrationSelection{})} {
-			if !strings.Contains(text, "queue 'brief'") || strings.Contains(text, "queue 'orders'") {
-				t.Errorf("want a warning for the queue 'brief' only: %s", text)
-			}
-		}
-	})
-}
-
-func TestALeftoverLengthLimitDoesNotDiscardTheBacklog(t *testing.T) {
-	run(t, func(p pair) {
-		p.old.SetPolicy("short", "^orders$", "queues", linktest.Object{"max-length": 5})
-		p.do("start", p.source)
-		p.old.Do(http.MethodDelete, "/api/policies/%2F/short", nil, nil)
-		p.old.Publish("", "orders", linktest.Numbered(20)...)
-		p.do("switch", api.MigrationSelection{})
-		p.new.Await("the reason", func() bool { return strings.Contains(p.status().Queues[0].Reason, "max-length") })
-		p.new.Do(http.MethodDelete, "/api/policies/%2F/short", nil, nil)
-		p.new.AwaitReady("orders", 20)
 	})
 }
 

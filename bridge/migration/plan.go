@@ -1,12 +1,14 @@
 package migration
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
 	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"warren/bridge/migration/rounds"
 	"warren/fsm/meta"
@@ -61,11 +63,13 @@ func (s *Service) plan(ctx context.Context, from api.MigrationSource, into defin
 	var nodes []remoteNode
 	var queues []remoteQueue
 	var policies []object
+	var broker product
 	var consumers map[place][]remoteConsumer
 	for _, ask := range []func(){
 		func() { p.definitions, err = remote.definitions(ctx) }, func() { nodes, err = remote.nodes(ctx) },
 		func() { queues, err = remote.queues(ctx) }, func() { consumers, err = remote.consumers(ctx) },
 		func() { p.Clients, err = remote.clients(ctx) }, func() { policies, err = remote.policies(ctx) },
+		func() { broker, err = remote.product(ctx) },
 	} {
 		if err == nil {
 			ask()
@@ -77,7 +81,11 @@ func (s *Service) plan(ctx context.Context, from api.MigrationSource, into defin
 	p.checkCluster(nodes)
 	p.checkDefinitions(into)
 	for _, q := range queues {
-		p.checkQueue(q, consumers[q.place()])
+		rules, err := remote.rules(ctx, broker, q)
+		if err != nil {
+			return nil, err
+		}
+		p.checkQueue(q, rules, consumers[q.place()])
 	}
 	if slices.ContainsFunc(queues, func(q remoteQueue) bool { return q.has("message-ttl", "") }) {
 		p.warn("some queues have a message TTL, which starts again when a message moves")
@@ -178,28 +186,43 @@ func reason(err error) string {
 // withoutLines removes the positions in a generated file, which has one line.
 func withoutLines(text string) string { return strings.ReplaceAll(text, " (line 1)", "") }
 
-func (p *plan) checkQueue(q remoteQueue, consumers []remoteConsumer) {
+func (p *plan) checkQueue(q remoteQueue, rules rounds.Rules, consumers []remoteConsumer) {
 	at := q.place()
 	switch {
 	case q.Type == "stream":
 		p.warn("%s is a stream: its %s stay in RabbitMQ", at, count(q.Messages, "message"))
+		return
+	case q.AutoDelete && q.Messages > 0:
+		p.warn("%s is auto-delete, and gets no link: let its consumers finish its %s, which RabbitMQ deletes when they leave", at, count(q.Messages, "message"))
 		return
 	case q.Exclusive || !q.Durable || q.AutoDelete || strings.HasPrefix(q.Name, "amq."):
 		p.warn("%s is exclusive, transient, auto-delete or server-named, and gets no link: move its publishers and consumers together", at)
 		return
 	}
 	p.Queues = append(p.Queues, api.MigrationBacklog{VHost: q.VHost, Name: q.Name, Messages: q.Messages, Bytes: q.Bytes, Consumers: len(consumers)})
-	if q.Type == "quorum" && q.has("delivery-limit", "0") {
-		p.block("%s has the delivery limit 0, so RabbitMQ would drop messages when the link's connection is cut: raise the limit", at)
-	}
-	if q.has("expires", "") {
-		p.warn("%s expires with its messages if it is unused on its side: move its consumers before you run switch or back", at)
-	}
+	p.checkRules(q, rules)
 	if q.has("overflow", "reject-publish") {
 		p.warn("%s refuses messages when it is full, so an interrupted round towards RabbitMQ is repeated", at)
 	}
 	if slices.ContainsFunc(consumers, func(c remoteConsumer) bool { return c.Exclusive }) {
 		p.warn("%s has an exclusive consumer, which the link's consumer would keep out: stop it, switch the queue, and then start it on Warren", at)
+	}
+}
+
+func (p *plan) checkRules(q remoteQueue, rules rounds.Rules) {
+	at := q.place()
+	if obstacle := cmp.Or(rules.NoDrain, rules.NoFill); obstacle != nil {
+		p.block("%s: %v", at, obstacle)
+		return
+	}
+	if rules.Deliveries > 0 {
+		p.warn("%s has the delivery limit %d: a cut connection during a message's last permitted delivery dead-letters it", at, rules.Deliveries)
+	}
+	if q.has("expires", "") {
+		p.warn("%s expires: the migration keeps it, unless Warren cannot reach RabbitMQ for %v", at, time.Duration(min(q.limit("expires"), math.MaxInt64/int64(time.Millisecond)))*time.Millisecond)
+	}
+	if rules.Length >= 0 || rules.Bytes >= 0 {
+		p.warn("%s discards messages when it is full, so its link waits for consumers to make room; with max-length-bytes, until it is empty", at)
 	}
 }
 

@@ -10,8 +10,8 @@ import (
 	"io"
 	"maps"
 	"net/http"
-	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -27,6 +27,8 @@ const (
 	responseBytesMax = 256 << 20
 	definitionsPath  = "/api/definitions"
 )
+
+var errNotFound = errors.New("status 404")
 
 // rabbitMQ is a client of RabbitMQ's management API.
 type rabbitMQ struct {
@@ -74,6 +76,9 @@ func (r rabbitMQ) requestAt(ctx context.Context, base, method, path string, body
 	text, err := io.ReadAll(io.LimitReader(resp.Body, responseBytesMax))
 	if resp.StatusCode == http.StatusUnauthorized {
 		return nil, fmt.Errorf("the login of '%s' was refused: check the password, and that the user has the tag administrator", r.source.User)
+	}
+	if resp.StatusCode == http.StatusNotFound {
+		return nil, errNotFound
 	}
 	if resp.StatusCode/100 != 2 {
 		var refusal struct{ Reason string }
@@ -149,11 +154,27 @@ func (q remoteQueue) place() place { return place{q.VHost, q.Name} }
 // waiting returns the number of messages that await an acknowledgement, a delayed retry or a dead-letter target.
 func (q remoteQueue) waiting() int64 { return q.Messages - q.Ready }
 
+func (q remoteQueue) isRunning() bool {
+	return slices.Contains([]string{"", "running", "idle", "flow"}, q.State)
+}
+
+// values returns the values that a queue's argument and policy give a key, in that order.
+func (q remoteQueue) values(key string) (all []string) {
+	for _, value := range []any{q.Arguments["x-"+key], q.Policy[key]} {
+		if value != nil {
+			all = append(all, fmt.Sprint(value))
+		}
+	}
+	return all
+}
+
 // has reports whether a queue's argument or policy gives a key a value that begins with prefix.
 func (q remoteQueue) has(key, prefix string) bool {
-	return slices.ContainsFunc([]string{q.Arguments.text("x-" + key), q.Policy.text(key)}, func(value string) bool {
-		return value != "" && strings.HasPrefix(value, prefix)
-	})
+	return slices.ContainsFunc(q.values(key), func(value string) bool { return strings.HasPrefix(value, prefix) })
+}
+
+func (r rabbitMQ) queue(ctx context.Context, at place) (remoteQueue, error) {
+	return get[remoteQueue](ctx, r, "/api/queues/"+at.path()+queueColumns)
 }
 
 // queues returns the applications' queues. Their counts are a few seconds old.
@@ -167,8 +188,8 @@ func (r rabbitMQ) queues(ctx context.Context) ([]remoteQueue, error) {
 func isOwn(name string) bool { return strings.HasPrefix(name, rounds.Prefix) }
 
 // health returns the state of RabbitMQ and of one queue.
-func (r rabbitMQ) health(ctx context.Context, at place) (h rounds.Health, _ error) {
-	q, err := get[remoteQueue](ctx, r, "/api/queues/"+url.PathEscape(at.vhost)+"/"+url.PathEscape(at.name)+queueColumns)
+func (r rabbitMQ) health(ctx context.Context, p product, at place) (h rounds.Health, _ error) {
+	q, err := r.queue(ctx, at)
 	if err != nil {
 		return h, err
 	}
@@ -182,8 +203,28 @@ func (r rabbitMQ) health(ctx context.Context, at place) (h rounds.Health, _ erro
 			h.Uptime = uptime
 		}
 	}
-	h.Bounded, h.Leader = q.has("overflow", "reject-publish"), client.Window(q.Leader)
+	if h.Bounded = q.has("overflow", "reject-publish"); p.isWarren() {
+		return h, err // a Warren node completes a publish whichever node leads the queue
+	}
+	if !q.isRunning() {
+		h.Uptime = 0
+	}
+	h.Leader = client.Window(q.Leader) + r.term(ctx, q)
 	return h, err
+}
+
+// term returns the Raft term of a quorum queue, or 0. Unlike the leader's name it is current, and it
+// changes when the leader's process restarts.
+func (r rabbitMQ) term(ctx context.Context, q remoteQueue) (term uint64) {
+	if q.Type != "quorum" {
+		return 0
+	}
+	members, _ := get[[]object](ctx, r, "/api/queues/quorum/"+q.place().path()+"/status") // older versions lack the route
+	for _, member := range members {
+		n, _ := strconv.ParseUint(member.text("Term"), 10, 64) // a member that is down has none
+		term = max(term, n)
+	}
+	return term
 }
 
 // policies returns the policies and the operator policies.

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"warren/bridge/dial"
-	"warren/broker/arguments"
 	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/management/definitions"
@@ -128,11 +127,11 @@ func removeRecords(v *meta.View) (ops []meta.Op) {
 
 // Switch makes this cluster the side of the selected queues.
 func (s *Service) Switch(ctx context.Context, selection api.MigrationSelection) (api.MigrationResult, error) {
-	v, _, err := s.running(ctx)
+	v, st, err := s.running(ctx)
 	if err != nil {
 		return api.MigrationResult{}, err
 	}
-	notes, err := s.setSide(ctx, v, selection, queueRecord{Side: api.SideWarren}, "Warren")
+	notes, err := s.setSide(ctx, v, st, selection, queueRecord{Side: api.SideWarren}, "Warren")
 	return api.MigrationResult{Notes: notes}, err
 }
 
@@ -151,13 +150,13 @@ func (s *Service) Back(ctx context.Context, selection api.MigrationSelection) (r
 	if v, _, err = s.running(ctx); err != nil {
 		return result, err
 	}
-	notes, err := s.setSide(ctx, v, selection, queueRecord{Side: api.SideRabbitMQ, Returning: true}, "RabbitMQ")
+	notes, err := s.setSide(ctx, v, st, selection, queueRecord{Side: api.SideRabbitMQ, Returning: true}, "RabbitMQ")
 	result.Notes = append(result.Notes, notes...)
 	return result, err
 }
 
 // setSide gives the selected queues the side of a record, and describes the result. broker names that side.
-func (s *Service) setSide(ctx context.Context, v *meta.View, selection api.MigrationSelection, to queueRecord, broker string) ([]string, error) {
+func (s *Service) setSide(ctx context.Context, v *meta.View, st *state, selection api.MigrationSelection, to queueRecord, broker string) ([]string, error) {
 	selected := slices.DeleteFunc(recordsOf(v), func(r queueRecord) bool {
 		return selection.VHost != "" && r.stored.VHost != selection.VHost || len(selection.Queues) > 0 && !slices.Contains(selection.Queues, r.Queue)
 	})
@@ -169,19 +168,15 @@ func (s *Service) setSide(ctx context.Context, v *meta.View, selection api.Migra
 	if selection.VHost != "" && v.VHost(selection.VHost) == nil {
 		return nil, meta.NoVHost(selection.VHost)
 	}
+	if obstacles := s.rabbitMQ(st.Source).obstacles(ctx, v, selected, to.direction()); len(obstacles) > 0 {
+		return nil, api.Refused(api.ExitUnavailable, "no side was changed, because messages could be lost:\n%s", list(obstacles))
+	}
 	var ops []meta.Op
-	var expiring []string
 	for _, r := range selected {
-		if q := v.Queue(r.stored.VHost, r.Queue); q != nil && arguments.Expires(q) >= 0 {
-			expiring = append(expiring, r.place().String())
-		}
 		to.Queue = r.Queue
 		ops = append(ops, meta.ParameterSet{Parameter: parameter(r.stored.VHost, r.stored.Name, to)})
 	}
 	notes := []string{fmt.Sprintf("The messages of %s now go to %s.", count(len(selected), "queue"), broker)}
-	if len(expiring) > 0 {
-		notes = append(notes, fmt.Sprintf("These queues expire with their messages unless a client uses them on %s:\n%s", broker, list(expiring)))
-	}
 	return notes, s.commit(ctx, ops)
 }
 

@@ -6,11 +6,13 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
+	"net/url"
 	"slices"
 	"strings"
 
 	"warren/bridge"
 	"warren/bridge/migration/rounds"
+	"warren/broker/arguments"
 	"warren/fsm/meta"
 	"warren/management/api"
 )
@@ -21,7 +23,7 @@ const (
 	component = string(bridge.Migration)
 
 	stateName   = "migration" // a state; package topology refuses to delete its vhost
-	queuePrefix = "queue-"    // a queueRecord, in the queue's vhost
+	queuePrefix = "queue-"    // a queueRecord, in the queue's vhost; see arguments.MigrationRecord
 	linkPrefix  = "link-"     // the definition of a paused shovel or upstream, in its vhost
 	seenPrefix  = "seen-"     // digests of the definitions that have been imported
 	knownPrefix = "known-"    // digests of the identities of all definitions that RabbitMQ has had
@@ -68,6 +70,9 @@ type place struct{ vhost, name string }
 
 func (at place) String() string { return fmt.Sprintf("queue '%s' in vhost '%s'", at.name, at.vhost) }
 
+// path returns the end of the queue's path in the management API.
+func (at place) path() string { return url.PathEscape(at.vhost) + "/" + url.PathEscape(at.name) }
+
 func (at place) compare(other place) int {
 	return cmp.Or(cmp.Compare(at.vhost, other.vhost), cmp.Compare(at.name, other.name))
 }
@@ -98,7 +103,7 @@ func parseRecord(p *meta.Parameter) (r queueRecord, ok bool) {
 }
 
 func recordOf(v *meta.View, at place) (queueRecord, bool) {
-	return parseRecord(v.Parameter(at.vhost, component, queuePrefix+shortName(at.name)))
+	return parseRecord(v.Parameter(at.vhost, component, arguments.MigrationRecord(at.name)))
 }
 
 // recordsOf returns the records of all queues, ordered by vhost and name.

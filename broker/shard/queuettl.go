@@ -10,7 +10,8 @@ import (
 
 // A queue with x-expires is deleted after that time without a consumer, a get or a declare (RabbitMQ,
 // "Queue TTL"). Publishing does not count as use. The leader uses the monotonic clock, so a change of
-// leader restarts the time, and a jump of the wall clock has no effect.
+// leader restarts the time, and a jump of the wall clock has no effect. A migration suspends the expiry,
+// and a full period follows its end.
 
 const (
 	// expireRetry is the delay before an expired queue is checked again while a node's report is missing.
@@ -30,6 +31,7 @@ type idleTime struct {
 	end         time.Time // zero while the time does not run
 	timer       *time.Timer
 	hadConsumer bool // since the time began
+	migrating   bool // when the time began
 }
 
 func (t *idleTime) isRunning() bool { return !t.end.IsZero() }
@@ -52,6 +54,7 @@ func (t *idleTime) endMs(nowMs func() int64) int64 {
 // restart restarts the idle time of a queue.
 func (qt *queueTTL) restart(q *ledQueue) {
 	if q.rules.ExpiresMs >= 0 && qt.l.queues[q.id] == q {
+		q.idle.migrating = arguments.IsMigrating(qt.host.View(), q.rec)
 		qt.expireAfter(q, time.Duration(min(q.rules.ExpiresMs, idleMsMax))*time.Millisecond)
 	}
 }
@@ -74,11 +77,15 @@ func (qt *queueTTL) expireQueue(q *ledQueue) {
 	q.idle.stop()
 	switch {
 	case q.deletion.begun || q.d.Consumers() > 0:
+	case q.idle.migrating || arguments.IsMigrating(qt.host.View(), q.rec):
+		qt.restart(q)
 	case !qt.l.resumes.knowsAllConsumers(qt.host.View(), q):
 		qt.expireAfter(q, expireRetry)
 	default:
 		ms := q.rules.ExpiresMs
-		qt.l.deletions.deleteUnused(q, func(rec *meta.Queue) bool { return arguments.Expires(rec) == ms && !q.idle.isRunning() })
+		qt.l.deletions.deleteUnused(q, func(rec *meta.Queue) bool {
+			return arguments.Expires(rec) == ms && !q.idle.isRunning() && !arguments.IsMigrating(qt.host.View(), rec)
+		})
 	}
 }
 

@@ -61,6 +61,9 @@ func newBench(t *testing.T) *bench {
 	b.request(http.MethodPut, "/api/vhosts/"+vhost, map[string]string{})
 	b.request(http.MethodPut, "/api/users/"+user, map[string]string{"password": password, "tags": "administrator"})
 	b.request(http.MethodPut, "/api/permissions/"+vhost+"/"+user, map[string]string{"configure": ".*", "write": ".*", "read": ".*"})
+	b.request(http.MethodPut, "/api/operator-policies/"+vhost+"/warren.migration.unlimited", map[string]any{
+		"pattern": ".*", "apply-to": "quorum_queues", "definition": map[string]int{"delivery-limit": -1},
+	})
 	t.Cleanup(func() {
 		b.request(http.MethodDelete, "/api/vhosts/"+vhost, nil)
 		b.request(http.MethodDelete, "/api/users/"+user, nil)

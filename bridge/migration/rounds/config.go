@@ -31,10 +31,9 @@ type Config struct {
 	Remote, Local func(context.Context) (Channel, error)
 	// Window and Epoch are the arguments of Channel.Deduplicate.
 	Window, Epoch uint64
-	// DeliveryLimit is that of the queue, or negative.
-	DeliveryLimit int64
-	// Capacity is the length beyond which the queue in this cluster discards messages, or negative.
-	Capacity int64
+	// RemoteRules and LocalRules return the present rules of the queue in RabbitMQ and in this cluster.
+	RemoteRules func(context.Context) (Rules, error)
+	LocalRules  func() Rules
 	// MayClaim reports whether RabbitMQ accepts a user_id from the link.
 	MayClaim func(userID string) bool
 
@@ -52,10 +51,10 @@ type Config struct {
 
 // Health is the state of RabbitMQ and of the queue there.
 type Health struct {
-	Uptime  time.Duration // the shortest of all nodes; 0 if one is down or cut off
+	Uptime  time.Duration // the shortest of all nodes; 0 if one is down or cut off, or the queue does not run
 	Alarm   bool          // publishers are blocked
 	Bounded bool          // the queue refuses messages when it is full
-	Leader  uint64        // changes with the queue's leader
+	Leader  uint64        // changes with the queue's leader, and with its Raft term
 	// Relayed says that the link's connection ends at another node than the ledger or a classic queue.
 	// RabbitMQ can then drop a publish or an acknowledgement for one of the two and not for the other,
 	// without closing the channel, so the ledger proves nothing.

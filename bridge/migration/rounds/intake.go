@@ -35,6 +35,12 @@ func (s *session) fill(ctx context.Context, draining bool) error {
 	if draining {
 		return s.cancel(ctx)
 	}
+	if s.barred != nil {
+		if err := s.cancel(ctx); err != nil || len(s.held) > 0 {
+			return err
+		}
+		return s.receive(ctx, tick)
+	}
 	if len(s.held) == 0 {
 		if err := s.consume(ctx); err != nil {
 			return err
@@ -64,7 +70,7 @@ func (s *session) fill(ctx context.Context, draining bool) error {
 func (s *session) prefetch() int {
 	largest := 1
 	for _, m := range s.held {
-		if s.DeliveryLimit >= 0 && 2*m.failures >= s.DeliveryLimit-1 {
+		if s.direction == Inward && s.remote.Deliveries >= 0 && 2*m.failures >= s.remote.Deliveries-1 {
 			return 1
 		}
 		largest = max(largest, len(m.content))
@@ -100,7 +106,7 @@ func (s *session) cancel(ctx context.Context) error {
 // release returns the held messages. Unlike a closed channel, that is no failed delivery in RabbitMQ 4.3.
 // Without a delivery limit it leaves them to the channel's end, which keeps their order.
 func (s *session) release(ctx context.Context) error {
-	if err := s.cancel(ctx); err != nil || len(s.held) == 0 || s.direction == Outward || s.DeliveryLimit < 0 {
+	if err := s.cancel(ctx); err != nil || len(s.held) == 0 || s.direction == Outward || s.remote.Deliveries < 0 {
 		return err
 	}
 	for _, m := range s.held {
@@ -131,7 +137,7 @@ func (s *session) measure(ctx context.Context) error {
 	if idle := in.backlog == 0 && in.moved == s.moved && s.refusal == nil; elapsed < measureEvery || idle && elapsed < refreshEvery {
 		return nil
 	}
-	found, err := s.source().Change(ctx, mq.QueueDeclare{Name: s.Queue, Passive: true})
+	found, err := s.lookUp(ctx, s.source())
 	if err != nil {
 		return err
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"fmt"
 	"slices"
 
 	"warren/amqp/client"
@@ -12,26 +11,11 @@ import (
 )
 
 func (s *session) prepareInward(ctx context.Context) error {
-	if err := s.checkCapacity(ctx); err != nil {
-		return err
-	}
 	s.ledger.transactional, s.ledger.migrated = true, s.hold
 	if err := s.ledger.SelectTx(ctx); err != nil {
 		return err
 	}
 	return s.openDestination(ctx) // before the first delivery, which a failure would return
-}
-
-// checkCapacity refuses a backlog that this cluster would discard, because only it has that length limit.
-func (s *session) checkCapacity(ctx context.Context) error {
-	if s.Capacity < 0 || s.Wanted() != Inward {
-		return nil
-	}
-	found, err := s.ledger.Change(ctx, mq.QueueDeclare{Name: s.Queue, Passive: true})
-	if err == nil && int64(found.Messages) > s.Capacity {
-		err = fmt.Errorf("RabbitMQ has %d messages, and max-length in this cluster would keep only %d: raise or remove that limit", found.Messages, s.Capacity)
-	}
-	return err
 }
 
 func (s *session) openDestination(ctx context.Context) error {
@@ -43,7 +27,7 @@ func (s *session) openDestination(ctx context.Context) error {
 		return err
 	}
 	s.local = local
-	if _, err := local.Change(ctx, mq.QueueDeclare{Name: s.Queue, Passive: true}); err != nil {
+	if _, err := s.lookUp(ctx, local); err != nil {
 		return err
 	}
 	if err := local.SelectConfirms(ctx); err != nil {
@@ -77,7 +61,7 @@ func (s *session) moveInward(ctx context.Context, round []*message) error {
 			return err
 		}
 	}
-	s.conclude(refusal)
+	s.conclude(s.recent, refusal)
 	return nil
 }
 
@@ -127,11 +111,11 @@ func (s *session) enqueue(ctx context.Context, round []*message) (err error) {
 // rescue publishes the messages that RabbitMQ removes when the channel ends, because this was their
 // last permitted delivery.
 func (s *session) rescue(ctx context.Context) {
-	if s.direction != Inward || s.DeliveryLimit < 0 {
+	if s.direction != Inward || s.remote.Deliveries < 0 {
 		return
 	}
 	_ = s.ledger.receive(ctx, 0) // the channel has usually failed, but keeps its last deliveries
-	last := slices.DeleteFunc(s.held, func(m *message) bool { return m.failures < s.DeliveryLimit })
+	last := slices.DeleteFunc(s.held, func(m *message) bool { return m.failures < s.remote.Deliveries })
 	if assignKeys(last); len(last) > 0 {
 		_ = step(ctx, func(ctx context.Context) error { // no other attempt is possible
 			return errors.Join(s.enqueue(ctx, last), s.Record(ctx, len(last))) // RabbitMQ may dead-letter its copies

@@ -16,6 +16,11 @@ const (
 	ledgerExpiry = 30 * 24 * time.Hour
 	// manifestWait is how long open waits for a manifest that should exist.
 	manifestWait = 3 * time.Second
+
+	// The headers of a manifest's message. Versions that do not know them read only its body.
+	lengthHeader = "length" // see manifest.length
+	// pairedHeader says that a transient copy follows. RabbitMQ drops that copy when the ledger's process restarts.
+	pairedHeader = "paired"
 )
 
 var errFenced = errors.New("RabbitMQ has not closed the link's previous connection yet")
@@ -31,10 +36,10 @@ type ledger struct {
 	migrated func(client.Delivery)
 	confirms []client.Confirm
 
-	tags     []uint64 // of the deliveries from the ledger
-	latest   []byte   // the body of the latest manifest
-	replaced int      // the number of tags before that manifest
-	arrivals int      // of manifests, since open or the latest write
+	tags     []uint64   // of the deliveries from the ledger
+	latest   mq.Content // the latest manifest
+	replaced int        // the number of tags before that manifest
+	arrivals int        // of manifests, since open or the latest write
 }
 
 // DeclareLedger returns the declaration of a ledger.
@@ -48,10 +53,10 @@ func DeclareLedger(name string) mq.QueueDeclare {
 	}}
 }
 
-// open locks the ledger and returns its latest manifest, or nil, and the number of receipts after it.
+// open locks the ledger, which must exist, and returns its latest manifest, or nil, and the number of receipts after it.
 // begun says that an earlier session has written a manifest.
 func (l *ledger) open(ctx context.Context, begun bool) (m *manifest, receipts int, err error) {
-	found, err := l.Change(ctx, DeclareLedger(l.name))
+	found, err := l.Change(ctx, mq.QueueDeclare{Name: l.name, Passive: true})
 	if err != nil {
 		return nil, 0, err
 	}
@@ -75,31 +80,57 @@ func (l *ledger) open(ctx context.Context, begun bool) (m *manifest, receipts in
 	if l.arrivals = 0; l.latest == nil {
 		return nil, 0, nil
 	}
-	m, err = parseManifest(l.latest)
+	if m, err = parseManifest(l.latest.Body()); err != nil {
+		return nil, 0, err
+	}
+	p, err := format.Decode(l.latest)
+	if length, ok := p.Headers.Int(lengthHeader); ok {
+		m.length = &length
+	}
+	_, m.unreliable = p.Headers.Get(pairedHeader)
 	return m, len(l.tags) - l.replaced - 1, err
 }
 
 // write replaces the ledger's contents. On a transactional channel it does so in one step with the
 // acknowledgements that precede it.
 func (l *ledger) write(ctx context.Context, m manifest) error {
-	content := format.Encode("", l.name, format.Properties{Present: format.HasDeliveryMode, DeliveryMode: 2}, m.encode())
-	if _, err := l.Publish(ctx, client.Publishing{Content: content}); err != nil {
-		return err
+	copies := l.messagesOf(m)
+	for _, content := range copies {
+		if _, err := l.Publish(ctx, client.Publishing{Content: content}); err != nil {
+			return err
+		}
 	}
 	if !l.transactional {
 		l.confirms = nil // of earlier manifests
 	} else if err := l.clear(ctx); err != nil {
 		return err
 	}
-	if err := l.await(ctx, func() bool { return l.arrivals > 0 }); err != nil {
+	if err := l.await(ctx, func() bool { return l.arrivals >= len(copies) }); err != nil {
 		return err
 	}
-	if l.arrivals > 1 || !bytes.Equal(l.latest, content.Body()) {
+	if l.arrivals > len(copies) || !bytes.Equal(l.latest.Body(), copies[0].Body()) {
 		return errFenced
 	}
 	l.arrivals = 0
-	l.remove(l.replaced)
+	l.remove(len(l.tags) - len(copies))
 	return nil
+}
+
+// messagesOf returns the messages that store a manifest.
+func (l *ledger) messagesOf(m manifest) []mq.Content {
+	const transient, persistent = 1, 2
+	body := m.encode()
+	message := func(mode uint8, headers mq.Table) mq.Content {
+		return format.Encode("", l.name, format.Properties{Present: format.HasDeliveryMode | format.HasHeaders, DeliveryMode: mode, Headers: headers}, body)
+	}
+	if l.Extended() {
+		return []mq.Content{message(persistent, nil)}
+	}
+	var headers mq.Table
+	if m.length != nil {
+		headers = mq.Table{{Key: lengthHeader, Value: *m.length}}
+	}
+	return []mq.Content{message(persistent, mq.Table{{Key: pairedHeader, Value: true}}), message(transient, headers)}
 }
 
 // clear empties the ledger, and commits.
@@ -131,7 +162,7 @@ func (l *ledger) receive(ctx context.Context, wait time.Duration) error {
 	for _, d := range deliveries {
 		switch {
 		case len(d.Content.Exchange()) == 0 && string(d.Content.RoutingKey()) == l.name:
-			l.latest, l.replaced = d.Content.Body(), len(l.tags)
+			l.latest, l.replaced = d.Content, len(l.tags)
 			l.arrivals++
 		case l.migrated != nil:
 			l.migrated(d)

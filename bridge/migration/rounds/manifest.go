@@ -25,6 +25,10 @@ type manifest struct {
 	open []entry
 	// sending are the messages that are published to RabbitMQ after this manifest, in their order.
 	sending []entry
+	// length is that of RabbitMQ's queue before those messages, if it had no consumers.
+	length *int64
+	// unreliable says that there is evidence of a restart of the ledger's or the queue's process. It is not stored.
+	unreliable bool
 }
 
 // header is stored in the order of its fields.
@@ -71,13 +75,13 @@ func parseManifest(b []byte) (*manifest, error) {
 // The ledger and the migrated queue change together only on one node that keeps running. An entry
 // that is wrongly believed loses a message, so every doubt is resolved towards a duplicate.
 func (m *manifest) recover(receipts int, now Health, identities bool) (certain []entry, doubtful int) {
-	steady := !m.Relayed && now.Uptime > time.Since(time.UnixMilli(m.WrittenMs))+clockMargin
+	steady := !m.unreliable && !m.Relayed && !now.Relayed && now.Uptime > time.Since(time.UnixMilli(m.WrittenMs))+clockMargin
 	switch {
 	case m.Direction == Inward && (steady || identities):
 		return m.open, 0
 	case m.Direction == Inward:
 		return nil, len(m.open) + int(m.Recent)
-	case !steady || m.Refusing || now.Bounded || now.Relayed || m.Leader != now.Leader:
+	case !steady || m.Refusing || now.Bounded || m.Leader != now.Leader:
 		return m.open, len(m.sending) // a receipt does not prove that the queue took its message
 	}
 	sent := min(receipts, len(m.sending))

@@ -26,10 +26,11 @@ var errCut = errors.New("cut")
 type faultKind int
 
 const (
-	lostFrame    faultKind = iota // the frame does not arrive, and its connection ends
-	lostResponse                  // the frame takes effect, and its connection ends
-	lateFrame                     // the link's node dies; RabbitMQ gets the frame after a successor has connected
-	crash                         // RabbitMQ restarts, with a part of the frame's effects
+	lostFrame     faultKind = iota // the frame does not arrive, and its connection ends
+	lostResponse                   // the frame takes effect, and its connection ends
+	lateFrame                      // the link's node dies; RabbitMQ gets the frame after a successor has connected
+	ledgerRestart                  // the frame takes effect except on the ledger, whose process restarts, and its connection ends
+	crash                          // RabbitMQ restarts, with a part of the frame's effects
 )
 
 type stored struct {
@@ -47,6 +48,11 @@ type modelQueue struct {
 	stopped  bool  // it refuses all messages
 	keys     map[[16]byte]bool
 	dropped  int
+	noDrain  error
+}
+
+func (q *modelQueue) rules() Rules {
+	return Rules{Length: -1, Bytes: -1, TTLMs: -1, Deliveries: q.limit, NoDrain: q.noDrain}
 }
 
 func (q *modelQueue) giveBack(m *stored, failed bool) {
@@ -107,8 +113,10 @@ func (w *world) config(wanted func() Direction) Config {
 		}
 	}
 	return Config{
-		Queue: queueName, Ledger: ledgerName, Remote: open(false), Local: open(true), DeliveryLimit: w.rabbit.limit, Capacity: -1,
-		MayClaim: func(id string) bool { return id == "link" }, Wanted: wanted, Begun: w.begun, Report: func(Progress) {},
+		Queue: queueName, Ledger: ledgerName, Remote: open(false), Local: open(true),
+		RemoteRules: func(context.Context) (Rules, error) { return w.rabbit.rules(), nil },
+		LocalRules:  func() Rules { return w.warren.rules() },
+		MayClaim:    func(id string) bool { return id == "link" }, Wanted: wanted, Begun: w.begun, Report: func(Progress) {},
 		Inspect: func(context.Context) (Health, error) {
 			return Health{Uptime: time.Since(w.started), Bounded: w.rabbit.capacity > 0, Alarm: w.alarm, Relayed: w.relayed}, nil
 		},
@@ -176,12 +184,35 @@ func (ch *modelChannel) frame(effect func()) error {
 				}
 			}
 		}
+	case kind == ledgerRestart:
+		ch.restartLedger(effect)
 	case kind == crash:
 		w.crash(ch, effect)
 		return errCut
 	}
 	ch.Disconnect()
 	return errCut
+}
+
+// restartLedger leaves the ledger with the persistent messages that it had before a frame.
+func (ch *modelChannel) restartLedger(effect func()) {
+	w, kept := ch.w, slices.Clone(ch.w.ledger.ready)
+	for _, other := range w.channels {
+		for _, h := range other.held {
+			if h.from == &w.ledger {
+				kept = append(kept, h.stored)
+			}
+		}
+	}
+	effect()
+	for _, other := range w.channels {
+		other.Disconnect()
+	}
+	slices.SortFunc(kept, func(a, b *stored) int { return int(a.serial) - int(b.serial) })
+	w.ledger.ready = slices.DeleteFunc(kept, func(m *stored) bool {
+		p, _ := format.Decode(m.content)
+		return p.DeliveryMode == 1
+	})
 }
 
 // crash keeps the effects that are dangerous: half of a transaction's acknowledgements without its

@@ -4,11 +4,46 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"warren/amqp/client"
 	"warren/mq"
 	"warren/mq/format"
 )
+
+// growthWait is how long RabbitMQ's queue may take to show the messages of an interrupted round.
+const growthWait = 5 * time.Second
+
+// verify marks a manifest as unreliable if the queue is too short for its receipts. A queue process that
+// restarts, or that is cut off, loses unconfirmed messages while the ledger keeps their receipts.
+func (s *session) verify(ctx context.Context, m *manifest, receipts int) error {
+	if m == nil || m.length == nil || receipts == 0 {
+		return nil
+	}
+	for until := time.Now().Add(growthWait); time.Now().Before(until); {
+		found, err := s.lookUp(ctx, s.ledger.Channel)
+		if err != nil || found.Consumers > 0 || int64(found.Messages) >= *m.length+int64(receipts) {
+			return err
+		}
+		if err := pause(ctx, tick); err != nil {
+			return err
+		}
+	}
+	m.unreliable = true
+	return nil
+}
+
+// noteLength sets the length for the next manifest.
+func (s *session) noteLength(ctx context.Context) error {
+	if s.length = nil; s.ledger.Extended() { // a Warren node repeats a publish until the queue has it
+		return nil
+	}
+	found, err := s.lookUp(ctx, s.ledger.Channel)
+	if found.Consumers == 0 {
+		s.length = new(int64(found.Messages))
+	}
+	return err
+}
 
 func (s *session) prepareOutward(ctx context.Context) (err error) {
 	if s.health.Alarm {
@@ -66,7 +101,7 @@ func (s *session) moveOutward(ctx context.Context, round []*message) error {
 		if err := s.local.Commit(ctx); err != nil {
 			return err
 		}
-		s.conclude(refusal)
+		s.conclude(s.recent, refusal)
 		return s.write(ctx, nil)
 	})
 }
@@ -78,6 +113,9 @@ func (s *session) send(ctx context.Context, sending []*message) (err error) {
 	}
 	// The ledger makes every message routable, so the flag mandatory cannot reveal a deleted queue.
 	if _, err := s.ledger.Change(ctx, mq.QueueBind{Queue: s.Queue, Exchange: s.Ledger}); err != nil {
+		return err
+	}
+	if err := s.noteLength(ctx); err != nil {
 		return err
 	}
 	if err := s.write(ctx, sending); err != nil {

@@ -1,6 +1,7 @@
 package rounds
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -43,12 +44,17 @@ type session struct {
 	local     Channel // inward it is nil after a refusal
 	intake    intake
 
+	remote    Rules     // of RabbitMQ's queue
+	refreshed time.Time // when they were read
+	barred    error     // why the link does not consume
+
 	carried []entry       // of earlier sessions; their messages have not been delivered again yet
 	waited  time.Duration // for the next of those messages
 	held    []*message
 	moved   uint64
 	recent  int // see header.Recent
 	written time.Time
+	length  *int64 // see manifest.length
 	// refusal is why the destination did not take the latest round, and refused is since when.
 	refusal error
 	refused time.Time
@@ -70,9 +76,6 @@ func Run(ctx context.Context, cfg Config) error {
 	defer remote.Disconnect()
 	s := &session{Config: cfg, ledger: ledger{Channel: remote, name: cfg.Ledger}}
 	defer s.closeLocal()
-	if remote.Extended() {
-		s.DeliveryLimit = -1 // a Warren does not count a link's deliveries
-	}
 	if err := step(ctx, s.begin); err != nil {
 		return err
 	}
@@ -105,6 +108,12 @@ func (s *session) begin(ctx context.Context) error {
 		return err
 	}
 	if s.health, err = s.Inspect(ctx); err != nil { // after open, so that it covers the previous channel's whole life
+		return err
+	}
+	if err := s.readRules(ctx); err != nil {
+		return err
+	}
+	if err := s.verify(ctx, last, receipts); err != nil {
 		return err
 	}
 	doubtful := s.resume(last, receipts)
@@ -162,6 +171,7 @@ func (s *session) advance(ctx context.Context) (done bool, err error) {
 	if err := step(ctx, func(ctx context.Context) error { return s.maintain(ctx, leaving) }); err != nil {
 		return false, err
 	}
+	s.checkSource(ctx, leaving)
 	draining := leaving && len(s.carried) == 0
 	if err := step(ctx, func(ctx context.Context) error { return s.fill(ctx, draining) }); err != nil {
 		return false, err
@@ -170,14 +180,37 @@ func (s *session) advance(ctx context.Context) (done bool, err error) {
 		s.report(0)
 		return draining, nil
 	}
-	move := s.moveInward
-	if s.direction == Outward {
-		move = s.moveOutward
-	}
-	if err := move(ctx, s.nextRound()); err != nil || s.refusal == nil {
+	if err := s.move(ctx); err != nil || s.refusal == nil {
 		return false, err
 	}
 	return false, s.backOff(ctx, leaving)
+}
+
+// checkSource notes whether the link may consume.
+func (s *session) checkSource(ctx context.Context, leaving bool) {
+	if s.barred != nil {
+		s.refreshRules(ctx, rulesMaxAge)
+	} else if s.direction == Inward {
+		s.refreshRules(ctx, refreshEvery)
+	}
+	source, _ := s.rules()
+	if s.barred = source.NoDrain; s.barred != nil && !leaving {
+		s.waited = 0
+	}
+}
+
+// move moves as much of the next round as the destination can take.
+func (s *session) move(ctx context.Context) error {
+	s.refreshRules(ctx, rulesMaxAge)
+	round, refusal := s.admit(ctx, s.nextRound())
+	switch {
+	case refusal != nil:
+		s.conclude(0, refusal)
+		return nil
+	case s.direction == Outward:
+		return s.moveOutward(ctx, round)
+	}
+	return s.moveInward(ctx, round)
 }
 
 // maintain does the periodic work between rounds.
@@ -258,6 +291,9 @@ func (s *session) write(ctx context.Context, sending []*message) error {
 			m.open = append(m.open, held.entry)
 		}
 	}
+	if len(sending) > 0 {
+		m.length = s.length
+	}
 	for _, next := range sending {
 		m.sending, m.Expiring = append(m.sending, next.entry), m.Expiring || next.expires()
 	}
@@ -265,12 +301,12 @@ func (s *session) write(ctx context.Context, sending []*message) error {
 }
 
 // conclude notes the outcome of a round: nil, or why the destination did not take all of it.
-func (s *session) conclude(refusal error) {
+func (s *session) conclude(forwarded int, refusal error) {
 	if s.refusal == nil {
 		s.refused = time.Now()
 	}
 	s.refusal = refusal
-	s.report(s.recent)
+	s.report(forwarded)
 }
 
 // backOff waits before refused messages are offered again. The link keeps them meanwhile, because
@@ -280,7 +316,7 @@ func (s *session) backOff(ctx context.Context, leaving bool) error {
 	switch waited := time.Since(s.refused); {
 	case leaving && waited > leavingWait:
 		return step(ctx, s.giveUp)
-	case waited > refusalWait && s.DeliveryLimit >= 0 && s.held[0].failures+1 >= s.DeliveryLimit:
+	case waited > refusalWait && s.direction == Inward && s.remote.Deliveries >= 0 && s.held[0].failures+1 >= s.remote.Deliveries:
 		return errors.Join(ErrDeliveryLimit, s.refusal, step(ctx, s.release))
 	default:
 		return pause(ctx, min(waited+linger, tick))
@@ -328,8 +364,8 @@ func (s *session) report(forwarded int) {
 	if len(s.held) > 0 {
 		p.Oldest = s.held[0].received
 	}
-	if s.refusal != nil {
-		p.Blocked = s.refusal.Error()
+	if reason := cmp.Or(s.refusal, s.barred); reason != nil {
+		p.Blocked = reason.Error()
 	}
 	s.Report(p)
 }

@@ -387,3 +387,56 @@ func TestTheEntriesOfCompletedRoundsDoNotDisplaceAnOpenRound(t *testing.T) {
 		}
 	})
 }
+
+func TestARestartOfTheLedgersProcessLosesNothing(t *testing.T) {
+	atEveryStep(t, func(t *testing.T, direction Direction, step int) {
+		w := filled(direction)
+		w.faults = map[int]faultKind{step: ledgerRestart}
+		w.move(t, direction)
+		_, destination := w.ends(direction)
+		wantAtLeastOnce(t, w, bodies(destination))
+	})
+}
+
+// The queue's process restarts during the round that a cut interrupts, so the link sees no refusal.
+func TestAReceiptProvesNothingIfTheQueueHasNotGrown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for step := 1; step < 60; step++ {
+			w := filled(Outward)
+			w.faults = map[int]faultKind{step: lostResponse}
+			w.onStep = func() { w.rabbit.stopped = w.steps == step }
+			w.move(t, Outward)
+			wantAtLeastOnce(t, w, bodies(&w.rabbit))
+		}
+	})
+}
+
+func TestALinkDoesNotConsumeWhileTheRulesForbidIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, began := filled(Inward), time.Now()
+		w.rabbit.noDrain = errors.New("delivery limit")
+		w.onStep = func() {
+			if time.Since(began) > time.Minute {
+				w.rabbit.noDrain = nil
+			} else if w.rabbit.unacked > 0 {
+				t.Fatal("the link has received a message")
+			}
+		}
+		if w.move(t, Inward); bodies(&w.warren) != sample {
+			t.Fatalf("got %q, want %q", bodies(&w.warren), sample)
+		}
+	})
+}
+
+func TestAManifestOfLevel11IsBelieved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := filled(Outward)
+		old := manifest{header: header{Direction: Outward, WrittenMs: time.Now().UnixMilli()}, sending: []entry{{ID: [16]byte{7: 1}}}}
+		w.enqueue(&w.ledger, format.Encode("", ledgerName, format.Properties{Present: format.HasDeliveryMode, DeliveryMode: 2}, old.encode()))
+		w.enqueue(&w.ledger, content("a"))
+		w.enqueue(&w.rabbit, content("a"))
+		if w.move(t, Outward); bodies(&w.rabbit) != sample || w.doubtful > 0 {
+			t.Fatalf("got %q with %d possible duplicates, want %q", bodies(&w.rabbit), w.doubtful, sample)
+		}
+	})
+}

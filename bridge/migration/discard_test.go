@@ -1,0 +1,129 @@
+package migration_test
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"warren/management/api"
+	"warren/test/sim/linktest"
+)
+
+// These tests cover the rules by which either broker discards messages.
+
+const expiry = 5 * time.Minute
+
+func (p pair) awaitReason(text string) {
+	p.t.Helper()
+	p.new.Await("a reason with "+text, func() bool { return strings.Contains(p.status().Queues[0].Reason, text) })
+}
+
+func TestALinkedQueueExpiresOnlyAFullPeriodAfterTheMigration(t *testing.T) {
+	run(t, func(p pair) {
+		p.old.Publish("", "orders", linktest.Numbered(3)...)
+		p.do("start", p.source)
+		p.new.SetPolicy("brief", "^orders$", "queues", linktest.Object{"expires": 20_000})
+		p.do("switch", api.MigrationSelection{})
+		<-time.After(55 * time.Second)
+		p.do("finish", nil)
+		<-time.After(19 * time.Second)
+		p.new.AwaitReady("orders", 3)
+		<-time.After(22 * time.Second)
+		if exists(p.new, "/api/queues/%2F/orders") {
+			t.Error("the queue does not expire after the migration")
+		}
+	})
+}
+
+func TestALinkedQueueDoesNotExpireAtTheSource(t *testing.T) {
+	run(t, func(p pair) {
+		p.old.SetPolicy("brief", "^orders$", "queues", linktest.Object{"expires": expiry.Milliseconds()})
+		p.old.Publish("", "orders", linktest.Numbered(3)...)
+		p.do("start", p.source)
+		<-time.After(expiry + 45*time.Second)
+		if !exists(p.old, "/api/queues/%2F/orders") {
+			t.Fatal("the queue has expired")
+		}
+	})
+}
+
+func TestNoMessageIsSentToAQueueThatCanExpireDuringAFailover(t *testing.T) {
+	run(t, func(p pair) {
+		brief := linktest.Object{"expires": expiry.Milliseconds() - 1}
+		p.old.SetPolicy("brief", "^orders$", "queues", brief)
+		p.refuses("start", p.source, "raise expires")
+		p.old.Do(http.MethodDelete, "/api/policies/%2F/brief", nil, nil)
+		p.do("start", p.source)
+		p.awaitSide("orders", api.SideRabbitMQ)
+		p.old.SetPolicy("brief", "^orders$", "queues", brief)
+		<-time.After(10 * time.Second)
+		p.refuses("back", api.MigrationSelection{}, "raise expires")
+		p.new.Publish("", "orders", "0")
+		p.awaitReason("raise expires")
+		p.do("switch", api.MigrationSelection{})
+		p.new.AwaitReady("orders", 1)
+	})
+}
+
+func TestALinkDoesNotConsumeFromAQueueThatHasBecomeAutoDelete(t *testing.T) {
+	run(t, func(p pair) {
+		p.do("start", p.source)
+		p.awaitSide("orders", api.SideRabbitMQ)
+		p.new.Do(http.MethodDelete, "/api/queues/%2F/orders", nil, nil)
+		p.new.Do(http.MethodPut, "/api/queues/%2F/orders", linktest.Object{"durable": true, "auto_delete": true}, nil)
+		p.new.Publish("", "orders", linktest.Numbered(3)...)
+		p.awaitReason("auto-delete")
+		p.do("abandon", nil)
+		p.new.AwaitReady("orders", 3)
+	})
+}
+
+func TestALimitAtTheDestinationDoesNotDiscardTheBacklog(t *testing.T) {
+	for key, value := range map[string]int{"max-length": 5, "max-length-bytes": 5, "message-ttl": 1000} {
+		for _, command := range []string{"switch", "back"} {
+			t.Run(key+" "+command, func(t *testing.T) {
+				run(t, func(p pair) {
+					p.do("start", p.source)
+					p.do(command, api.MigrationSelection{})
+					from, to, side := p.old, p.new, api.SideWarren
+					if command == "back" {
+						from, to, side = to, from, api.SideRabbitMQ
+					}
+					p.awaitSide("orders", side)
+					from.Publish("", "orders", linktest.Numbered(20)...)
+					to.AwaitReady("orders", 20)
+					to.Drain("orders", 20)
+
+					// The limit appears during a session. Only the destination has it.
+					to.SetPolicy("short", "^orders$", "queues", linktest.Object{key: value})
+					<-time.After(10 * time.Second)
+					if command == "back" {
+						from.Do(http.MethodDelete, "/api/policies/%2F/short", nil, nil)
+					}
+					from.Publish("", "orders", linktest.Numbered(20)...)
+					p.awaitReason(key)
+					to.Do(http.MethodDelete, "/api/policies/%2F/short", nil, nil)
+					to.AwaitReady("orders", 20)
+				})
+			})
+		}
+	}
+}
+
+func TestAFullQueueDoesNotDeadLetterEachRetry(t *testing.T) {
+	run(t, func(p pair) {
+		p.old.Publish("", "orders", linktest.Numbered(3)...)
+		p.do("start", p.source)
+		p.new.DeclareQueue("refused", amqp.Table{})
+		p.new.SetPolicy("short", "^orders$", "queues", linktest.Object{
+			"max-length": 1, "overflow": "reject-publish-dlx", "dead-letter-exchange": "", "dead-letter-routing-key": "refused",
+		})
+		p.do("switch", api.MigrationSelection{})
+		<-time.After(10 * time.Second)
+		p.new.AwaitReady("orders", 1)
+		p.new.AwaitReady("refused", 0)
+	})
+}

@@ -1,0 +1,72 @@
+package migration
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"time"
+
+	"warren/bridge/migration/rounds"
+	"warren/bridge/pump"
+	"warren/fsm/meta"
+	"warren/mq"
+)
+
+const (
+	// renewEvery is the interval at which the coordinator uses RabbitMQ's queues that expire.
+	renewEvery = 30 * time.Second
+	// expiryMin is the shortest expiry that leaves time for failovers and restarts between two renewals.
+	expiryMin = 5 * time.Minute
+)
+
+// renew keeps the linked queues in RabbitMQ from expiring, whatever their links are doing.
+// Package shard does the same for those in this cluster.
+func (s *Service) renew(ctx context.Context, v *meta.View, st *state) (problems []string, _ error) {
+	remote := s.rabbitMQ(st.Source)
+	p, err := remote.product(ctx)
+	if err != nil {
+		return nil, err
+	}
+	queues, err := remote.queues(ctx)
+	for _, q := range queues {
+		if _, linked := recordOf(v, q.place()); linked && q.limit("expires") >= 0 {
+			if err := s.use(ctx, st, p, q); err != nil {
+				problems = append(problems, fmt.Sprintf("%s may expire in RabbitMQ: %v", q.place(), err))
+			}
+		}
+	}
+	return problems, err
+}
+
+// use restarts the idle time of a queue. A declaration does that for a classic queue. A quorum queue
+// needs a consumer, which may receive one message and returns it.
+func (s *Service) use(ctx context.Context, st *state, p product, q remoteQueue) error {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	conn, err := s.dial(ctx, st.Source, q.VHost, "renew")
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	found, err := pump.Change(ctx, conn, mq.QueueDeclare{Name: q.Name, Passive: true})
+	if err != nil || found.Consumers > 0 || q.Type != "quorum" || p.isWarren() {
+		return err
+	}
+	if q.deliveryLimit(p) >= 0 { // the delivery could be the message's last
+		return q.rules(p, true).NoFill
+	}
+	ch, err := conn.Channel(ctx)
+	if err != nil {
+		return err
+	}
+	if err := ch.Consume(ctx, rounds.Prefix+"renew", mq.ConsumeSpec{Queue: q.Name, Prefetch: 1, Priority: -1}); err != nil {
+		return err
+	}
+	if err := ch.Cancel(ctx); err != nil {
+		return err
+	}
+	for _, d := range ch.Deliveries.Take(math.MaxInt) {
+		ch.Requeue(d.Tag, false)
+	}
+	return ch.Close(ctx)
+}

@@ -1,0 +1,121 @@
+package rounds
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"warren/mq"
+)
+
+// rulesMaxAge is how old the rules of RabbitMQ's queue may be when a round begins.
+const rulesMaxAge = 5 * time.Second
+
+// Rules are the ways in which a queue discards messages. A negative number means no limit.
+type Rules struct {
+	// Length and Bytes are the limits beyond which the queue drops or dead-letters messages.
+	Length, Bytes int64
+	TTLMs         int64
+	// Deliveries is the delivery limit, if a link's cut connection counts towards it.
+	Deliveries int64
+	// NoDrain says why a link must not consume from the queue, and NoFill why it must not publish to it.
+	NoDrain, NoFill error
+}
+
+// Obstacle returns why no message may move from one queue to another, or nil.
+func Obstacle(source, destination Rules) error {
+	return cmp.Or(source.NoDrain, destination.refuses(source))
+}
+
+func (r Rules) refuses(source Rules) error {
+	if r.TTLMs >= 0 && (source.TTLMs < 0 || source.TTLMs > r.TTLMs) {
+		return errors.New("the destination has a shorter message-ttl than the source, and would discard the backlog: set the same on both brokers")
+	}
+	return r.NoFill
+}
+
+// rules returns those of the source and of the destination.
+func (s *session) rules() (source, destination Rules) {
+	if s.direction == Inward {
+		return s.remote, s.LocalRules()
+	}
+	return s.LocalRules(), s.remote
+}
+
+// refreshRules reads the rules of RabbitMQ's queue if they are older than maxAge. A failure keeps the
+// previous ones, because the end of the session would count as a failed delivery.
+func (s *session) refreshRules(ctx context.Context, maxAge time.Duration) {
+	if time.Since(s.refreshed) >= maxAge {
+		_ = step(ctx, s.readRules)
+	}
+}
+
+func (s *session) readRules(ctx context.Context) error {
+	rules, err := s.RemoteRules(ctx)
+	if s.refreshed = time.Now(); err == nil {
+		s.remote = rules
+	}
+	return err
+}
+
+// admit returns the first messages of a round that the destination can take without discarding any.
+// If there are none, it returns the reason.
+func (s *session) admit(ctx context.Context, round []*message) (_ []*message, refusal error) {
+	source, destination := s.rules()
+	length, bytes := int64(len(round)), int64(-1)
+	if refusal = destination.refuses(source); refusal == nil && (destination.Length >= 0 || destination.Bytes >= 0) {
+		length, bytes, refusal = s.room(ctx, destination, length)
+	}
+	for i, m := range round {
+		if m.taken { // by RabbitMQ, in an earlier session
+			continue
+		}
+		size := int64(len(m.content.Body()))
+		switch {
+		case refusal != nil:
+		case length <= 0:
+			refusal = fmt.Errorf("the destination has reached its max-length of %d: consume from it, or raise or remove that limit", destination.Length)
+		case destination.Bytes >= 0 && size > bytes:
+			refusal = errors.New("the destination has max-length-bytes, so it gets only a round that fits, and only while it is empty: " +
+				"consume from it, remove that limit, or set overflow to reject-publish")
+		}
+		if refusal != nil && i == 0 {
+			return nil, refusal
+		} else if refusal != nil {
+			return round[:i], nil
+		}
+		length, bytes = length-1, bytes-size
+	}
+	return round, nil
+}
+
+// room returns how many messages and bytes the destination can take. AMQP reveals only a queue's
+// length, so its bytes are known only while it is empty.
+func (s *session) room(ctx context.Context, limits Rules, wanted int64) (length, bytes int64, err error) {
+	var found mq.Reply
+	err = step(ctx, func(ctx context.Context) (err error) {
+		if s.direction == Outward {
+			found, err = s.lookUp(ctx, s.ledger.Channel)
+		} else if err = s.openDestination(ctx); err == nil {
+			found, err = s.lookUp(ctx, s.local)
+		}
+		return err
+	})
+	if err != nil && s.direction == Inward {
+		s.closeLocal()
+	}
+	if length, bytes = wanted, -1; limits.Length >= 0 {
+		length = limits.Length - int64(found.Messages)
+	}
+	if found.Messages == 0 {
+		bytes = limits.Bytes
+	}
+	return length, bytes, err
+}
+
+// lookUp returns the numbers of ready messages and of consumers of the queue at one end.
+func (s *session) lookUp(ctx context.Context, end Channel) (mq.Reply, error) {
+	return end.Change(ctx, mq.QueueDeclare{Name: s.Queue, Passive: true})
+}

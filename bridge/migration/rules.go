@@ -1,0 +1,159 @@
+package migration
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"strconv"
+	"strings"
+
+	"warren/bridge/migration/rounds"
+	"warren/broker/arguments"
+	"warren/fsm/meta"
+)
+
+// defaultDeliveryLimit is that of a quorum queue, from RabbitMQ 4.0.
+const defaultDeliveryLimit = 20
+
+var errAutoDelete = errors.New("the queue is auto-delete on one broker, and would be deleted with its messages when the link disconnects: " +
+	"declare it in the same way on both")
+
+// localRules returns the rules of a queue in this cluster.
+func localRules(q *meta.Queue) rounds.Rules {
+	rules := rounds.Rules{Length: -1, Bytes: -1, TTLMs: -1, Deliveries: -1}
+	if q == nil { // the link fails when it uses the queue
+		return rules
+	}
+	if r := arguments.RulesOf(q); !r.Refuse || r.Bury { // a link keeps a refused message, but each retry would be dead-lettered
+		rules.Length, rules.Bytes = r.MaxLength, r.MaxBytes
+	}
+	if ttl, ok := q.Effective().Int("x-message-ttl"); ok {
+		rules.TTLMs = ttl
+	}
+	if q.AutoDelete {
+		rules.NoDrain, rules.NoFill = errAutoDelete, errAutoDelete
+	}
+	return rules
+}
+
+// product identifies the broker at the other end.
+type product struct {
+	Name    string `json:"product_name"`
+	Version string `json:"rabbitmq_version"`
+}
+
+func (p product) isWarren() bool { return p.Name == "Warren" }
+
+func (r rabbitMQ) product(ctx context.Context) (product, error) {
+	return get[product](ctx, r, "/api/overview?columns=product_name,rabbitmq_version")
+}
+
+// limit returns the lower of the values that a queue's argument and policy give a key, or -1.
+func (q remoteQueue) limit(key string) int64 {
+	limit := int64(-1)
+	for _, text := range q.values(key) {
+		if n, err := strconv.ParseInt(text, 10, 64); err == nil && n >= 0 && (limit < 0 || n < limit) {
+			limit = n
+		}
+	}
+	return limit
+}
+
+// deliveryLimit returns how many cut connections of a link a message survives, or -1.
+func (q remoteQueue) deliveryLimit(p product) int64 {
+	switch {
+	case q.Type != "quorum" || p.isWarren():
+		return -1
+	case len(q.values("delivery-limit")) == 0 && !strings.HasPrefix(p.Version, "3."):
+		return defaultDeliveryLimit
+	}
+	return q.limit("delivery-limit")
+}
+
+// rules returns the rules of a queue in RabbitMQ. deadLetters says that its dead letters have a route.
+func (q remoteQueue) rules(p product, deadLetters bool) rounds.Rules {
+	rules := rounds.Rules{Length: -1, Bytes: -1, TTLMs: q.limit("message-ttl"), Deliveries: q.deliveryLimit(p)}
+	if overflow := q.values("overflow"); len(overflow) == 0 || overflow[0] != "reject-publish" || overflow[len(overflow)-1] != "reject-publish" {
+		rules.Length, rules.Bytes = q.limit("max-length"), q.limit("max-length-bytes")
+	}
+	// A link learns a message's count only from a delivery, and that delivery may be the last.
+	if rules.Deliveries == 0 || rules.Deliveries > 0 && !deadLetters {
+		rules.NoDrain = fmt.Errorf("RabbitMQ counts a link's cut connection towards the delivery limit %d, and would drop messages: %s", rules.Deliveries, q.limitRemedy())
+	}
+	switch expires := q.limit("expires"); {
+	case q.AutoDelete:
+		rules.NoDrain, rules.NoFill = errAutoDelete, errAutoDelete
+	case expires >= 0 && expires < expiryMin.Milliseconds():
+		rules.NoFill = fmt.Errorf("RabbitMQ deletes the queue after %d ms without use, which a failover can exceed: "+
+			"raise expires to %d or remove it; an argument changes only if the queue is declared anew", expires, expiryMin.Milliseconds())
+	case expires >= 0 && rules.Deliveries >= 0:
+		rules.NoFill = errors.New("the queue expires in RabbitMQ, and only deliveries would prevent that: remove expires or the delivery limit")
+	}
+	return rules
+}
+
+func (q remoteQueue) limitRemedy() string {
+	if q.limit("delivery-limit") >= 0 {
+		return "remove that limit, or keep it above 0 and give the queue a dead-letter exchange with a binding"
+	}
+	return fmt.Sprintf(`lift it with rabbitmqctl set_operator_policy -p '%s' --apply-to quorum_queues %sunlimited '.*' '{"delivery-limit":-1}'`, q.VHost, rounds.Prefix)
+}
+
+// rules returns the rules of a queue that the API has listed.
+func (r rabbitMQ) rules(ctx context.Context, p product, q remoteQueue) (_ rounds.Rules, err error) {
+	deadLetters := false
+	if exchanges := q.values("dead-letter-exchange"); len(exchanges) > 0 && q.deliveryLimit(p) > 0 {
+		deadLetters, err = r.hasRoute(ctx, q, exchanges[0])
+	}
+	return q.rules(p, deadLetters), err
+}
+
+// hasRoute reports whether a queue's dead-letter exchange has a binding that may match.
+func (r rabbitMQ) hasRoute(ctx context.Context, q remoteQueue, exchange string) (bool, error) {
+	if exchange != "" {
+		bindings, err := get[[]object](ctx, r, "/api/exchanges/"+url.PathEscape(q.VHost)+"/"+url.PathEscape(exchange)+"/bindings/source")
+		return len(bindings) > 0, unlessNotFound(err)
+	}
+	keys := q.values("dead-letter-routing-key")
+	if len(keys) == 0 || keys[0] == q.Name {
+		return false, nil
+	}
+	_, err := r.queue(ctx, place{q.VHost, keys[0]})
+	return err == nil, unlessNotFound(err)
+}
+
+func unlessNotFound(err error) error {
+	if errors.Is(err, errNotFound) {
+		return nil
+	}
+	return err
+}
+
+// obstacles describes the queues whose messages cannot move in a direction. It finds none while RabbitMQ
+// does not respond, so that a side can still be changed. Each link checks its queue as well.
+func (r rabbitMQ) obstacles(ctx context.Context, v *meta.View, selected []queueRecord, direction rounds.Direction) (texts []string) {
+	p, err := r.product(ctx)
+	if err != nil {
+		return nil
+	}
+	queues, _ := r.queues(ctx)
+	wanted := map[place]bool{}
+	for _, record := range selected {
+		wanted[record.place()] = true
+	}
+	for _, q := range queues {
+		if !wanted[q.place()] {
+			continue
+		}
+		source, err := r.rules(ctx, p, q)
+		destination := localRules(v.Queue(q.VHost, q.Name))
+		if direction == rounds.Outward {
+			source, destination = destination, source
+		}
+		if obstacle := rounds.Obstacle(source, destination); obstacle != nil && err == nil {
+			texts = append(texts, fmt.Sprintf("%s: %v", q.place(), obstacle))
+		}
+	}
+	return texts
+}

@@ -1,0 +1,39 @@
+package migration
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func TestTheRulesOfARabbitMQQueue(t *testing.T) {
+	const unlimited = `"delivery-limit":-1`
+	for _, c := range []struct {
+		version, kind, args, policy string
+		deadLetters                 bool
+		noDrain, noFill             string
+		length                      int64
+	}{
+		{"4.3.6", "quorum", ``, ``, false, "set_operator_policy", "<nil>", -1},
+		{"3.13.7", "quorum", ``, ``, false, "<nil>", "<nil>", -1},
+		{"4.3.6", "quorum", ``, unlimited, false, "<nil>", "<nil>", -1},
+		{"4.3.6", "quorum", `"x-delivery-limit":5`, unlimited, false, "delivery limit 5", "<nil>", -1},
+		{"4.3.6", "quorum", `"x-delivery-limit":5`, ``, true, "<nil>", "<nil>", -1},
+		{"4.3.6", "quorum", `"x-delivery-limit":0`, ``, true, "delivery limit 0", "<nil>", -1},
+		{"4.3.6", "quorum", `"x-expires":300000`, ``, true, "<nil>", "remove expires or", -1},
+		{"4.3.6", "classic", `"x-expires":300000`, `"expires":1000`, false, "<nil>", "raise expires", -1},
+		{"4.3.6", "classic", `"x-max-length":9`, `"max-length":7`, false, "<nil>", "<nil>", 7},
+		{"4.3.6", "classic", `"x-max-length":9`, `"overflow":"reject-publish"`, false, "<nil>", "<nil>", -1},
+		{"4.3.6", "classic", `"x-max-length":9,"x-overflow":"drop-head"`, `"overflow":"reject-publish"`, false, "<nil>", "<nil>", 9},
+	} {
+		var q remoteQueue
+		if err := json.Unmarshal(fmt.Appendf(nil, `{"type":%q,"arguments":{%s},"effective_policy_definition":{%s}}`, c.kind, c.args, c.policy), &q); err != nil {
+			t.Fatal(err)
+		}
+		got := q.rules(product{"RabbitMQ", c.version}, c.deadLetters)
+		if !strings.Contains(fmt.Sprint(got.NoDrain), c.noDrain) || !strings.Contains(fmt.Sprint(got.NoFill), c.noFill) || got.Length != c.length {
+			t.Errorf("%+v: got %+v", c, got)
+		}
+	}
+}
