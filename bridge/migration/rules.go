@@ -102,6 +102,15 @@ func (q remoteQueue) limitRemedy() string {
 
 // rules returns the rules of a queue that the API has listed.
 func (r rabbitMQ) rules(ctx context.Context, p product, q remoteQueue) (_ rounds.Rules, err error) {
+	if q.Type == "quorum" && !p.isWarren() { // only this form of the request has the present policy, and only for this type
+		now, err := get[remoteQueue](ctx, r, "/api/queues/"+q.place().path()+"?disable_stats=true")
+		if err := unlessNotFound(err); err != nil {
+			return rounds.Rules{}, err
+		}
+		if now.Policy != nil {
+			q.Policy = now.Policy
+		}
+	}
 	deadLetters := false
 	if exchanges := q.values("dead-letter-exchange"); len(exchanges) > 0 && q.deliveryLimit(p) > 0 {
 		deadLetters, err = r.hasRoute(ctx, q, exchanges[0])
