@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"warren/bridge"
-	"warren/broker/arguments"
 	"warren/fsm/meta"
 	"warren/management/api"
 )
@@ -95,7 +94,7 @@ func (s *Service) synchronise(ctx context.Context, v *meta.View, st *state) (pro
 			ops = append(ops, replace(old.stored, next))
 		case !recorded && q != nil && q.Durable && !q.AutoDelete && d.isBridged():
 			next.Queue = at.name
-			ops = append(ops, meta.ParameterSwap{Parameter: parameter(at.vhost, arguments.MigrationRecord(at.name), next)})
+			ops = append(ops, meta.ParameterSwap{Parameter: parameter(at.vhost, queuePrefix+shortName(at.name), next)})
 		}
 	}
 	for _, r := range recordsOf(v) {

@@ -12,7 +12,6 @@ import (
 
 	"warren/bridge"
 	"warren/bridge/migration/rounds"
-	"warren/broker/arguments"
 	"warren/fsm/meta"
 	"warren/management/api"
 )
@@ -23,7 +22,7 @@ const (
 	component = string(bridge.Migration)
 
 	stateName   = "migration" // a state; package topology refuses to delete its vhost
-	queuePrefix = "queue-"    // a queueRecord, in the queue's vhost; see arguments.MigrationRecord
+	queuePrefix = "queue-"    // a queueRecord, in the queue's vhost; package shard then suspends its expiry
 	linkPrefix  = "link-"     // the definition of a paused shovel or upstream, in its vhost
 	seenPrefix  = "seen-"     // digests of the definitions that have been imported
 	knownPrefix = "known-"    // digests of the identities of all definitions that RabbitMQ has had
@@ -103,7 +102,7 @@ func parseRecord(p *meta.Parameter) (r queueRecord, ok bool) {
 }
 
 func recordOf(v *meta.View, at place) (queueRecord, bool) {
-	return parseRecord(v.Parameter(at.vhost, component, arguments.MigrationRecord(at.name)))
+	return parseRecord(v.Parameter(at.vhost, component, queuePrefix+shortName(at.name)))
 }
 
 // recordsOf returns the records of all queues, ordered by vhost and name.

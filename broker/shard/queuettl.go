@@ -1,6 +1,8 @@
 package shard
 
 import (
+	"crypto/sha256"
+	"encoding/hex"
 	"math"
 	"time"
 
@@ -54,7 +56,7 @@ func (t *idleTime) endMs(nowMs func() int64) int64 {
 // restart restarts the idle time of a queue.
 func (qt *queueTTL) restart(q *ledQueue) {
 	if q.rules.ExpiresMs >= 0 && qt.l.queues[q.id] == q {
-		q.idle.migrating = arguments.IsMigrating(qt.host.View(), q.rec)
+		q.idle.migrating = isMigrating(qt.host.View(), q.rec)
 		qt.expireAfter(q, time.Duration(min(q.rules.ExpiresMs, idleMsMax))*time.Millisecond)
 	}
 }
@@ -77,16 +79,23 @@ func (qt *queueTTL) expireQueue(q *ledQueue) {
 	q.idle.stop()
 	switch {
 	case q.deletion.begun || q.d.Consumers() > 0:
-	case q.idle.migrating || arguments.IsMigrating(qt.host.View(), q.rec):
+	case q.idle.migrating || isMigrating(qt.host.View(), q.rec):
 		qt.restart(q)
 	case !qt.l.resumes.knowsAllConsumers(qt.host.View(), q):
 		qt.expireAfter(q, expireRetry)
 	default:
 		ms := q.rules.ExpiresMs
 		qt.l.deletions.deleteUnused(q, func(rec *meta.Queue) bool {
-			return arguments.Expires(rec) == ms && !q.idle.isRunning() && !arguments.IsMigrating(qt.host.View(), rec)
+			return arguments.Expires(rec) == ms && !q.idle.isRunning() && !isMigrating(qt.host.View(), rec)
 		})
 	}
+}
+
+// isMigrating reports whether a queue has a migration link, so that its consumers may be on the other
+// broker. Package migration names that parameter.
+func isMigrating(v *meta.View, q *meta.Queue) bool {
+	sum := sha256.Sum256([]byte(q.Name))
+	return v.Parameter(q.VHost, "migration", "queue-"+hex.EncodeToString(sum[:12])) != nil
 }
 
 // startAll starts the idle time of queues that this leader has not touched.
