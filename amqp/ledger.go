@@ -97,7 +97,7 @@ func (o *outbox) got(ch *channel, d *mq.Delivery, noAck bool) {
 	}
 	o.add(item{
 		kind: itemGetOk, redelivered: d.Redelivered, noAck: noAck, channel: ch.number,
-		tag: l.lastTag, content: d.Content, remaining: d.Remaining,
+		tag: l.lastTag, content: d.Content, remaining: d.Remaining, queue: d.Queue, seq: d.Seq, origin: ch.link.origin,
 	})
 }
 

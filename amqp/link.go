@@ -71,14 +71,25 @@ func (c *conn) verdictAtClose(code mq.Code) mq.Verdict {
 	return c.VerdictAtClose(code)
 }
 
-// deliverToLink is deliver with the message's identity, if the consumer has asked for it. It omits the
-// delivery counts, so that a link forwards the same content in each attempt.
+// deliverToLink is deliver for a link's connection.
 func (w *writer) deliverToLink(it item) bool {
-	if o := it.consumer.origin; o != nil && it.seq != 0 { // a direct reply has no queue
+	w.prepareForLink(&it, it.consumer.origin)
+	return w.deliver(&it)
+}
+
+// gotByLink is got for a link's connection.
+func (w *writer) gotByLink(it item) bool {
+	w.prepareForLink(&it, it.origin)
+	return w.got(&it)
+}
+
+// prepareForLink writes the message's identity, if the link has asked for it. It removes the delivery
+// counts, so that a link forwards the same content in each attempt.
+func (w *writer) prepareForLink(it *item, o *origin) {
+	if o != nil && it.seq != 0 { // a direct reply has no queue
 		w.buf = wire.AppendIdentity(w.buf, it.channel, o.identity(it.queue, it.seq, it.content))
 	}
 	if it.redelivered {
 		it.content = format.WithoutCounts(it.content)
 	}
-	return w.deliver(&it)
 }

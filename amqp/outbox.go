@@ -70,6 +70,7 @@ type item struct {
 	content     mq.Content
 	memory      mq.Memory // of content; may be nil
 	consumer    *consumer
+	origin      *origin // of itemGetOk; nil unless it has an identity
 	confirms    *confirms
 	method      wire.Method
 }

@@ -128,8 +128,10 @@ func (w *writer) item(it *item) bool {
 		w.owe(it)
 	case itemGetOk:
 		w.plain += itemBytes + int64(len(it.content))
-		w.buf = wire.AppendGetOk(w.buf, it.channel, it.tag, it.redelivered, it.content.Exchange(), it.content.RoutingKey(), it.remaining)
-		return w.content(it)
+		if w.extended {
+			return w.gotByLink(*it)
+		}
+		return w.got(it)
 	case itemReturn:
 		w.plain += itemBytes + int64(len(it.content))
 		w.buf = wire.AppendReturn(w.buf, it.channel, mq.NoRoute, "NO_ROUTE", it.content.Exchange(), it.content.RoutingKey())
@@ -152,6 +154,12 @@ func (w *writer) item(it *item) bool {
 func (w *writer) deliver(it *item) bool {
 	it.consumer.ch.CountDelivery(it.consumer.noAck, it.redelivered)
 	w.buf = wire.AppendDeliver(w.buf, it.channel, it.consumer.tag, it.tag, it.redelivered, it.content.Exchange(), it.content.RoutingKey())
+	return w.content(it)
+}
+
+// got encodes a basic.get-ok with its message.
+func (w *writer) got(it *item) bool {
+	w.buf = wire.AppendGetOk(w.buf, it.channel, it.tag, it.redelivered, it.content.Exchange(), it.content.RoutingKey(), it.remaining)
 	return w.content(it)
 }
 

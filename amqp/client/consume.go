@@ -54,6 +54,16 @@ func (ch *Channel) Cancel(ctx context.Context) error {
 	return do[*wire.BasicCancelOk](ctx, ch, &wire.BasicCancel{ConsumerTag: *tag})
 }
 
+// Get fetches one message into Deliveries. It returns false if the queue is empty.
+func (ch *Channel) Get(ctx context.Context, queue string) (bool, error) {
+	if err := checkNames(nil, queue); err != nil {
+		return false, err
+	}
+	response, err := call[wire.Method](ctx, ch, &wire.BasicGet{Queue: queue})
+	_, found := response.(*wire.BasicGetOk)
+	return found, err
+}
+
 // Ack acknowledges a delivery, and with multiple all earlier ones. It does not wait.
 func (ch *Channel) Ack(tag uint64, multiple bool) {
 	ch.add(func(dst []byte) []byte { return wire.AppendAck(dst, ch.number, tag, multiple) })

@@ -98,6 +98,7 @@ func (c *Conn) checkReplies(m wire.Method) error {
 
 // incoming is a delivered or returned message whose frames are arriving.
 type incoming struct {
+	got           bool // it is the response to a basic.get
 	active        bool
 	returned      bool
 	exchange, key string
@@ -141,6 +142,9 @@ func (ch *Channel) receive(f wire.Frame) error {
 	} else {
 		ch.Deliveries.put(in.delivery)
 	}
+	if in.got {
+		ch.respond(&wire.BasicGetOk{})
+	}
 	*in = incoming{}
 	return nil
 }
@@ -150,9 +154,10 @@ func (ch *Channel) receiveMethod(m wire.Method) {
 	case *wire.LinkIdentity:
 		ch.identity = m.Identity
 	case *wire.BasicDeliver:
-		d := Delivery{Tag: m.DeliveryTag, Redelivered: m.Redelivered, Identity: ch.identity}
-		ch.identity = [16]byte{}
-		ch.incoming = incoming{active: true, exchange: string(m.Exchange), key: string(m.RoutingKey), delivery: d}
+		ch.beginDelivery(m.DeliveryTag, m.Redelivered, m.Exchange, m.RoutingKey)
+	case *wire.BasicGetOk:
+		ch.beginDelivery(m.DeliveryTag, m.Redelivered, m.Exchange, m.RoutingKey)
+		ch.incoming.got = true
 	case *wire.BasicReturn:
 		ch.incoming = incoming{active: true, exchange: string(m.Exchange), key: string(m.RoutingKey), returned: true}
 	case *wire.BasicAck:
@@ -174,9 +179,19 @@ func (ch *Channel) receiveMethod(m wire.Method) {
 		ch.conn.removeChannel(ch.number)
 		signal(ch.closed)
 	default:
-		select {
-		case ch.response <- m:
-		default: // no request waits for it
-		}
+		ch.respond(m)
+	}
+}
+
+func (ch *Channel) beginDelivery(tag uint64, redelivered bool, exchange, key []byte) {
+	d := Delivery{Tag: tag, Redelivered: redelivered, Identity: ch.identity}
+	ch.identity = [16]byte{}
+	ch.incoming = incoming{active: true, exchange: string(exchange), key: string(key), delivery: d}
+}
+
+func (ch *Channel) respond(m wire.Method) {
+	select {
+	case ch.response <- m:
+	default: // no request waits for it
 	}
 }

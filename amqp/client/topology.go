@@ -27,6 +27,24 @@ func (ch *Channel) Change(ctx context.Context, op mq.Op) (mq.Reply, error) {
 	return mq.Reply{}, ch.changeRouting(ctx, op)
 }
 
+// ChangeNoWait is Change, but does not wait for an exchange's binding or unbinding. If the server
+// refuses one, a later request fails.
+func (ch *Channel) ChangeNoWait(ctx context.Context, op mq.Op) (err error) {
+	switch o := op.(type) {
+	case mq.ExchangeBind:
+		if err = checkNames(o.Args, o.Destination, o.Source, o.RoutingKey); err == nil {
+			ch.send(&wire.ExchangeBind{Destination: o.Destination, Source: o.Source, RoutingKey: o.RoutingKey, Arguments: o.Args, NoWait: true})
+		}
+	case mq.ExchangeUnbind:
+		if err = checkNames(o.Args, o.Destination, o.Source, o.RoutingKey); err == nil {
+			ch.send(&wire.ExchangeUnbind{Destination: o.Destination, Source: o.Source, RoutingKey: o.RoutingKey, Arguments: o.Args, NoWait: true})
+		}
+	default:
+		_, err = ch.Change(ctx, op)
+	}
+	return err
+}
+
 func (ch *Channel) changeRouting(ctx context.Context, op mq.Op) (err error) {
 	switch o := op.(type) {
 	case mq.QueueBind:

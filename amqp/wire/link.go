@@ -13,7 +13,7 @@ const (
 	MethodMark     = 22
 )
 
-// LinkIdentify asks for a LinkIdentity before each later basic.deliver of the channel's new consumers.
+// LinkIdentify asks for a LinkIdentity before each basic.get-ok, and each basic.deliver of a new consumer.
 type LinkIdentify struct{ noArguments }
 
 // ID is 200, 10.
@@ -25,7 +25,7 @@ type LinkIdentifyOk struct{ noArguments }
 // ID is 200, 11.
 func (LinkIdentifyOk) ID() (class, method uint16) { return ClassLink, 11 }
 
-// LinkIdentity identifies the message of the basic.deliver that follows it.
+// LinkIdentity identifies the message of the basic.deliver or basic.get-ok that follows it.
 type LinkIdentity struct {
 	Identity [16]byte
 }
