@@ -178,3 +178,8 @@ func (p *parcelConfirms) Confirm(i uint64, o mq.Outcome) {
 		p.to.Confirm(p.tag, p.failed)
 	}
 }
+
+// ForDownstream is route.Router.ForDownstream.
+func (f *Forwarder) ForDownstream(v *meta.View, q *meta.Queue, c mq.Content) mq.Content {
+	return f.router.ForDownstream(v, q, c)
+}

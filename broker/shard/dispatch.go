@@ -372,7 +372,14 @@ func (dv *deliveries) rankAll(q *ledQueue, st *queue.Queue) {
 // prepareContent is a message as a consumer gets it: with its counts, if it has any, and without blind keys.
 func (dv *deliveries) prepareContent(q *ledQueue, seq mq.Seq, redelivered bool, c mq.Content) mq.Content {
 	n := dv.visibleCounts(q, seq, redelivered)
-	return format.WithCounts(format.HideBlindKeys(c), n.Failed, n.Acquired)
+	switch {
+	case !format.MayHaveBlindKeys(c):
+	case format.HasFederationPurpose(q.rec.Args):
+		c = dv.host.ForDownstream(dv.host.View(), q.rec, c)
+	default:
+		c = format.HideBlindKeys(c)
+	}
+	return format.WithCounts(c, n.Failed, n.Acquired)
 }
 
 // visibleCounts returns the counts of attempts that a consumer sees.

@@ -27,6 +27,8 @@ type Host interface {
 	handover.Node
 	// Held returns current metadata if that needs no request. Must not block.
 	Held() (meta.Current, bool)
+	// ForDownstream masks the blind keys of a message; see route.Router.ForDownstream. Must not block.
+	ForDownstream(v *meta.View, q *meta.Queue, c mq.Content) mq.Content
 	// Delete deletes a queue on every node if confirm agrees. It calls done with the outcome, or with an error
 	// after patience at the latest. Must not block.
 	Delete(id mq.QueueID, patience time.Duration, confirm func(meta.Current) bool, done func(gone bool, err error))

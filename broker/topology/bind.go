@@ -6,6 +6,7 @@ import (
 	"warren/broker/arguments"
 	"warren/fsm/meta"
 	"warren/mq"
+	"warren/mq/format"
 )
 
 func (t *Editor) binding(source, destination string, toExchange bool, key string, args mq.Table) meta.Binding {
@@ -51,6 +52,9 @@ func (t *Editor) bind(ctx context.Context, c meta.Current, b meta.Binding) error
 	r, err := t.propose(ctx, meta.Bind{Binding: b})
 	if err != nil || r.Value == false || x.Type != arguments.HistoryExchange || t.replay == nil {
 		return err
+	}
+	if _, ofLink := b.Args.Get(format.BoundFrom); ofLink { // its downstream has received the history as it was published
+		return nil
 	}
 	return t.replay(ctx, x, b)
 }

@@ -60,10 +60,23 @@ func appendKeys(keys [][]byte, list []any) [][]byte {
 // HideBlindKeys returns a stored message as a client may see it: without its BCC header, which
 // is stored for the routing of its dead letter. A message without one is not copied.
 func HideBlindKeys(c mq.Content) mq.Content {
-	if !bytes.Contains(peek(c.Properties(), HasHeaders), []byte(blindCarbonCopy)) {
+	return SenderKeys{blind: MayHaveBlindKeys(c)}.Strip(c)
+}
+
+// MayHaveBlindKeys is a quick test that is true for every message with a BCC header.
+func MayHaveBlindKeys(c mq.Content) bool {
+	return bytes.Contains(peek(c.Properties(), HasHeaders), []byte(blindCarbonCopy))
+}
+
+// BlindKeys returns the keys of the BCC header.
+func BlindKeys(headers mq.Table) [][]byte { return appendHeaderKeys(nil, headers, blindCarbonCopy) }
+
+// WithBlindKeys sets the BCC header, unless there are no keys.
+func WithBlindKeys(c mq.Content, keys []any) mq.Content {
+	if len(keys) == 0 {
 		return c
 	}
-	return SenderKeys{blind: true}.Strip(c)
+	return WithHeader(c, blindCarbonCopy, keys)
 }
 
 // Strip takes the BCC header off a message that has these keys.

@@ -2,6 +2,7 @@ package format
 
 import (
 	"slices"
+	"strings"
 
 	"warren/mq"
 )
@@ -37,4 +38,22 @@ func Hops(headers mq.Table) []any {
 // Admits reports whether an exchange link may bring a message with these hops to the site.
 func (s Site) Admits(hops []any, maxHops int64) bool {
 	return len(hops) == 0 || int64(len(hops)) < maxHops && !s.In(hops)
+}
+
+// BoundFrom is the argument of a binding that lists the links that it has passed, the latest first.
+const BoundFrom = "x-bound-from"
+
+// FederationPurpose is the argument that marks the queues and exchanges of federation links.
+var FederationPurpose = mq.Field{Key: "x-internal-purpose", Value: "federation"}
+
+// HasFederationPurpose reports whether the arguments contain FederationPurpose.
+func HasFederationPurpose(args mq.Table) bool {
+	purpose, _ := args.String(FederationPurpose.Key)
+	return purpose == FederationPurpose.Value
+}
+
+// IsRelayOf reports whether an exchange is one of the two through which a link's queue is bound.
+func IsRelayOf(exchange, queue string) bool {
+	letter, ok := strings.CutPrefix(exchange, queue)
+	return ok && (letter == " A" || letter == " B")
 }
