@@ -9,12 +9,13 @@ import (
 	"warren/mq/format"
 )
 
-// boundFrom is the argument that lists the links that a binding has passed, the latest first.
-const boundFrom = "x-bound-from"
+const boundFrom = format.BoundFrom
 
 // bindings keeps the bindings at the upstream equal to those of the local exchange.
 type bindings struct {
 	source, relay string      // the two exchanges at the upstream
+	queue         string      // behind the relay
+	guarded       bool        // the source has a sentinel
 	from, to      format.Site // of messages; bindings travel the other way
 	label         string      // of the local exchange in boundFrom
 	maxHops       int64
@@ -93,12 +94,10 @@ func (bs *bindings) arguments(b *meta.Binding) (args mq.Table, travels bool) {
 	return append(args, mq.Field{Key: boundFrom, Value: append([]any{entry}, path...)}), true
 }
 
-// sample returns operations that repeat up to limit arbitrary bindings.
-func (bs *bindings) sample(limit int) (ops []mq.Op) {
+// all returns operations that repeat all bindings.
+func (bs *bindings) all() (ops []mq.Op) {
 	for _, s := range bs.sent {
-		if ops = append(ops, s.op); len(ops) == limit {
-			break
-		}
+		ops = append(ops, s.op)
 	}
 	return ops
 }

@@ -15,12 +15,8 @@ import (
 	"warren/mq/format"
 )
 
-// AMQP does not announce that an exchange was deleted with its bindings. A link therefore checks its
-// relay and repeats some bindings periodically.
-const (
-	checkEvery    = 30 * time.Second
-	checkBindings = 100
-)
+// historyType is the type of exchange that repeats its latest messages to each new binding.
+const historyType = "x-recent-history"
 
 // exchangeLink copies the messages of an upstream exchange that match the bindings of a local exchange.
 type exchangeLink struct{ link }
@@ -32,7 +28,7 @@ func newExchangeLink(x *meta.Exchange, u upstream) *exchangeLink {
 
 func (l *exchangeLink) describe() bridge.Link {
 	d := l.link.describe()
-	if d.Run = l.run; l.cleanup != "never" && l.refusal == nil {
+	if d.Run = l.run; l.cleansUp() && l.refusal == nil {
 		d.Remove = l.remove
 	}
 	return d
@@ -56,11 +52,12 @@ func (l *exchangeLink) run(ctx context.Context, h bridge.Host) error {
 	if err := l.prepareSource(ctx, h, ends.Source, cfg.Queue); err != nil {
 		return fmt.Errorf("prepare the upstream exchange and queue: %w", err)
 	}
-	if err := l.replaceRelay(ctx, h, ends, cfg.Queue, bs); err != nil {
+	bs.queue, cfg.Buffer = cfg.Queue, true
+	if err := l.replaceRelay(ctx, h, ends, bs); err != nil {
 		return fmt.Errorf("bind at the upstream: %w", err)
 	}
 	cfg.Transform = l.transform(ends.SourceURI.String(), bs.from, bs.to)
-	return l.pumpWhile(ctx, h, ends, cfg, func(ctx context.Context) error { return l.followBindings(ctx, h, ends.Source, bs) })
+	return l.pumpWhile(ctx, h, ends, cfg, func(ctx context.Context) error { return l.followBindings(ctx, h, ends, bs) })
 }
 
 // localExchange returns the local exchange, and a channel that is closed when it may have changed.
@@ -94,7 +91,8 @@ func (l *exchangeLink) prepareSource(ctx context.Context, h bridge.Host, c *clie
 //
 // No message is missed wherever this is interrupted, because a relay is deleted only just after the other
 // one has been given all bindings. A message that passes both relays enters the queue once.
-func (l *exchangeLink) replaceRelay(ctx context.Context, h bridge.Host, ends *pump.Ends, queue string, bs *bindings) error {
+func (l *exchangeLink) replaceRelay(ctx context.Context, h bridge.Host, ends *pump.Ends, bs *bindings) error {
+	queue := bs.queue
 	if err := lock(ctx, ends.Source, queue); err != nil {
 		return err
 	}
@@ -105,12 +103,14 @@ func (l *exchangeLink) replaceRelay(ctx context.Context, h bridge.Host, ends *pu
 	}
 	hasA, errA := exists(ctx, ends.Source, passiveExchange(letterA.relay(queue)))
 	hasB, errB := exists(ctx, ends.Source, passiveExchange(letterB.relay(queue)))
-	if err := cmp.Or(errA, errB); err != nil {
+	guarded, errS := postSentinel(ctx, ends.Source, queue, l.remote) // before the bindings that it guards
+	if err := cmp.Or(errA, errB, errS); err != nil {
 		return err
 	}
+	bs.guarded = guarded
 	next := letterB
 	if hasA && hasB { // either may be incomplete
-		if err := l.switchTo(ctx, h, ends.Source, queue, letterA, bs); err != nil {
+		if err := l.switchTo(ctx, h, ends.Source, letterA, bs); err != nil {
 			return err
 		}
 	} else if hasB {
@@ -119,7 +119,7 @@ func (l *exchangeLink) replaceRelay(ctx context.Context, h bridge.Host, ends *pu
 	if err := l.declareRelay(ctx, h, ends, next.relay(queue), bs.to); err != nil {
 		return err
 	}
-	if err := l.switchTo(ctx, h, ends.Source, queue, next, bs); err != nil {
+	if err := l.switchTo(ctx, h, ends.Source, next, bs); err != nil {
 		return err
 	}
 	_, err := pump.Change(ctx, ends.Source, mq.QueueDelete{Name: lockName(queue)})
@@ -127,46 +127,76 @@ func (l *exchangeLink) replaceRelay(ctx context.Context, h bridge.Host, ends *pu
 }
 
 // switchTo gives an existing relay all bindings, and then deletes the other relay.
-func (l *exchangeLink) switchTo(ctx context.Context, h bridge.Host, c *client.Conn, queue string, to letter, bs *bindings) error {
-	bs.relay, bs.label = to.relay(queue), to.relay(l.id.VHost+":"+l.id.Name)
+//
+// A history exchange repeats its messages to each new binding, so the link's queue is bound last. RabbitMQ
+// closes the connection if those messages reach no queue, so the lock takes them.
+func (l *exchangeLink) switchTo(ctx context.Context, h bridge.Host, c *client.Conn, to letter, bs *bindings) error {
+	x, _, err := l.localExchange(h)
+	if err != nil {
+		return err
+	}
+	bs.relay, bs.label = to.relay(bs.queue), to.relay(l.id.VHost+":"+l.id.Name)
 	bs.local, bs.sent = nil, map[string]*sentBinding{}
-	if _, err := pump.Change(ctx, c, mq.QueueBind{Queue: queue, Exchange: bs.relay}); err != nil {
+	var ops []mq.Op
+	if !c.Extended() {
+		ops = append(ops, mq.QueueBind{Queue: lockName(bs.queue), Exchange: bs.relay})
+	}
+	ops = append(ops, bs.update(x)...)
+	return l.apply(ctx, c, bs, append(ops, mq.QueueBind{Queue: bs.queue, Exchange: bs.relay}, mq.ExchangeDelete{Name: to.other().relay(bs.queue)}))
+}
+
+// apply applies operations in order, and stops at the first refusal.
+func (l *exchangeLink) apply(ctx context.Context, c *client.Conn, bs *bindings, ops []mq.Op) error {
+	if !l.bindNoWait {
+		_, err := pump.Change(ctx, c, ops...)
 		return err
 	}
-	if _, err := l.sendBindings(ctx, h, c, bs); err != nil {
+	ch, err := c.Channel(ctx)
+	if err != nil {
 		return err
 	}
-	_, err := pump.Change(ctx, c, mq.ExchangeDelete{Name: to.other().relay(queue)})
-	return err
+	for _, op := range append(ops, passiveExchange(bs.relay)) { // the last one waits for the others
+		if err := ch.ChangeNoWait(ctx, op); err != nil {
+			return err
+		}
+	}
+	return ch.Close(ctx)
 }
 
 // sendBindings brings the upstream up to date. The channel is closed when there may be more to send.
-func (l *exchangeLink) sendBindings(ctx context.Context, h bridge.Host, c *client.Conn, bs *bindings) (<-chan struct{}, error) {
+func (l *exchangeLink) sendBindings(ctx context.Context, h bridge.Host, ends *pump.Ends, bs *bindings) (<-chan struct{}, error) {
 	x, changed, err := l.localExchange(h)
 	if err != nil {
 		return nil, err
 	}
-	if ops := bs.update(x); len(ops) > 0 {
-		_, err = pump.Change(ctx, c, ops...)
+	switch ops := bs.update(x); {
+	case len(ops) == 0:
+	case x.Type == historyType && !ends.Source.Extended(): // the upstream's type is unknown, but probably the same
+		err = l.replaceRelay(ctx, h, ends, bs)
+	default:
+		err = l.apply(ctx, ends.Source, bs, ops)
 	}
 	return changed, err
 }
 
 // followBindings sends each change of the local bindings until it fails.
-func (l *exchangeLink) followBindings(ctx context.Context, h bridge.Host, c *client.Conn, bs *bindings) error {
-	check := time.NewTicker(checkEvery)
-	defer check.Stop()
-	for h.ClusterName() == bs.to.Cluster {
-		changed, err := l.sendBindings(ctx, h, c, bs)
+func (l *exchangeLink) followBindings(ctx context.Context, h bridge.Host, ends *pump.Ends, bs *bindings) error {
+	period := checkEvery
+	if !bs.guarded {
+		period = repeatEvery
+	}
+	for check := time.After(period); h.ClusterName() == bs.to.Cluster; {
+		changed, err := l.sendBindings(ctx, h, ends, bs)
 		if err != nil {
 			return fmt.Errorf("bind at the upstream: %w", err)
 		}
 		select {
 		case <-changed:
-		case <-check.C:
-			if _, err := pump.Change(ctx, c, append(bs.sample(checkBindings), passiveExchange(bs.relay))...); err != nil {
+		case <-check:
+			if err := l.check(ctx, ends.Source, bs); err != nil {
 				return fmt.Errorf("check the upstream's exchanges: %w", err)
 			}
+			check = time.After(period)
 		case <-ctx.Done():
 			return ctx.Err()
 		}

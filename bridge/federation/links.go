@@ -12,6 +12,7 @@ import (
 	"warren/bridge/pump"
 	"warren/bridge/uri"
 	"warren/fsm/meta"
+	"warren/mq/format"
 )
 
 // Links returns the federation links that the metadata asks for.
@@ -53,8 +54,7 @@ func upstreamsByVHost(v *meta.View) map[string][]*meta.Parameter {
 
 // canFederate excludes the queues of downstream links, and queues whose generated name no upstream can have.
 func canFederate(q *meta.Queue, u *upstream) bool {
-	purpose, _ := q.Args.String(internalPurpose.Key)
-	return purpose != internalPurpose.Value && (u.queue != "" || !strings.HasPrefix(q.Name, "amq."))
+	return !format.HasFederationPurpose(q.Args) && (u.queue != "" || !strings.HasPrefix(q.Name, "amq."))
 }
 
 // link is the part that exchange links and queue links share.

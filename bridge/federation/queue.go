@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"warren/amqp/client"
 	"warren/bridge"
@@ -37,6 +38,9 @@ func (l *queueLink) describe() bridge.Link {
 	d := l.link.describe()
 	d.Definition += fmt.Sprint(uint64(l.local.ID))
 	d.Queue, d.Run = l.local.Name, l.run
+	if l.local.AutoDelete && l.queue == "" && l.cleansUp() && l.refusal == nil {
+		d.Remove = l.remove
+	}
 	return d
 }
 
@@ -50,24 +54,56 @@ func (l *queueLink) run(ctx context.Context, h bridge.Host) error {
 		return err
 	}
 	defer ends.Close()
-	if err := l.prepare(ctx, ends.Source); err != nil {
+	cfg := l.pumping()
+	if cfg.Poll, err = l.prepare(ctx, h, ends.Source); err != nil {
 		return fmt.Errorf("prepare the upstream queue: %w", err)
 	}
 	active := make(chan bool)
-	cfg := l.pumping()
 	cfg.Queue, cfg.ToQueue, cfg.Active = l.remote, l.local.Name, active
 	cfg.Args, cfg.Transform = mq.Table{{Key: "x-priority", Value: linkPriority}}, l.transform(ends.SourceURI.String())
 	return l.pumpWhile(ctx, h, ends, cfg, func(ctx context.Context) error { return l.followDemand(ctx, demands, active) })
 }
 
-// prepare declares the upstream queue like the local one, unless it exists.
-func (l *queueLink) prepare(ctx context.Context, c *client.Conn) error {
+// declaredState is the state of a link that has declared an auto-delete upstream queue.
+const declaredState = "declared"
+
+// prepare declares the upstream queue like the local one, unless it exists. It reports whether the
+// queue is auto-delete.
+func (l *queueLink) prepare(ctx context.Context, h bridge.Host, c *client.Conn) (autoDelete bool, _ error) {
+	args, _ := meta.CutGiven(l.local.Args)
+	declare := mq.QueueDeclare{Name: l.remote, Durable: l.local.Durable, AutoDelete: l.local.AutoDelete, Args: args}
 	found, err := exists(ctx, c, mq.QueueDeclare{Name: l.remote, Passive: true})
-	if !found && err == nil {
-		args, _ := meta.CutGiven(l.local.Args)
-		_, err = pump.Change(ctx, c, mq.QueueDeclare{Name: l.remote, Durable: l.local.Durable, AutoDelete: l.local.AutoDelete, Args: args})
+	switch {
+	case err != nil:
+		return false, err
+	case found:
+		return isAutoDelete(ctx, c, declare)
 	}
-	return err
+	if _, err = pump.Change(ctx, c, declare); err == nil && declare.AutoDelete {
+		err = h.Save(ctx, []byte(declaredState))
+	}
+	return declare.AutoDelete, err
+}
+
+// isAutoDelete reports whether an existing queue is auto-delete. AMQP reveals that only by refusing a
+// declaration: brokers compare durable, auto-delete and the arguments in that order. If the user may not
+// declare the queue, the guess is taken to be right.
+func isAutoDelete(ctx context.Context, c *client.Conn, guess mq.QueueDeclare) (bool, error) {
+	differsIn := func(err error, property string) bool {
+		return pump.HasCode(err, mq.PreconditionFailed) && strings.Contains(err.Error(), "inequivalent arg '"+property+"'")
+	}
+	_, err := pump.Change(ctx, c, guess)
+	if differsIn(err, "durable") {
+		guess.Durable = !guess.Durable
+		_, err = pump.Change(ctx, c, guess)
+	}
+	if differsIn(err, "auto_delete") {
+		return !guess.AutoDelete, nil
+	}
+	if pump.HasCode(err, mq.PreconditionFailed) || pump.HasCode(err, mq.AccessRefused) {
+		err = nil
+	}
+	return guess.AutoDelete, err
 }
 
 // followDemand sends each change of the local queue's demand to active.

@@ -18,7 +18,7 @@ import (
 // one with its stale bindings. The two are named like the queue, with a letter.
 
 // internalPurpose marks the queues and the relays.
-var internalPurpose = mq.Field{Key: "x-internal-purpose", Value: "federation"}
+var internalPurpose = format.FederationPurpose
 
 // letter distinguishes the two relays.
 type letter string

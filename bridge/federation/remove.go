@@ -2,17 +2,22 @@ package federation
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
+	"warren/amqp/client"
 	"warren/bridge"
 	"warren/bridge/pump"
 	"warren/bridge/uri"
 	"warren/mq"
 )
 
-// remove deletes the link's queue and relays, unless another link uses them. That is so when an upstream
-// has been renamed, or replaced by one with another address of the same cluster.
+// remove deletes the link's relays, and its queue if that is empty. The link's definition may be outdated,
+// and does not tell why the link has ended, so no backlog is ever discarded.
+//
+// Everything stays if another link uses it. That is so when an upstream has been renamed, or replaced by
+// one with another address of the same cluster.
 func (l *exchangeLink) remove(ctx context.Context, h bridge.Host) error {
 	if slices.ContainsFunc(l.possibleSuccessors(h), l.sharesAddress) {
 		return nil
@@ -39,13 +44,56 @@ func (l *exchangeLink) remove(ctx context.Context, h bridge.Host) error {
 	if err := h.Save(ctx, nil); err != nil {
 		return err
 	}
+	if l.mustKeep(h) {
+		return nil
+	}
 	for _, u := range l.possibleSuccessors(h) {
 		if shared, err := hasQueue(ctx, h, u, marker); shared || err != nil {
 			return err
 		}
 	}
-	_, err = pump.Change(ctx, c, mq.QueueDelete{Name: queue}, mq.ExchangeDelete{Name: letterA.relay(queue)}, mq.ExchangeDelete{Name: letterB.relay(queue)})
+	_, err = pump.Change(ctx, c,
+		mq.ExchangeDelete{Name: letterA.relay(queue)}, mq.ExchangeDelete{Name: letterB.relay(queue)}, mq.ExchangeDelete{Name: sentinelName(queue)})
+	if err != nil {
+		return err
+	}
+	return deleteEmpty(ctx, h, c, queue)
+}
+
+// remove deletes the auto-delete queue that the link has declared, once the local queue is gone. The
+// link was never its consumer, so the upstream would keep it.
+func (l *queueLink) remove(ctx context.Context, h bridge.Host) error {
+	if v, _ := h.View(); string(h.State()) != declaredState || v.Queue(l.id.VHost, l.id.Name) != nil || l.mustKeep(h) {
+		return nil
+	}
+	c, _, err := h.Dial(ctx, l.uris)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	return deleteEmpty(ctx, h, c, l.remote)
+}
+
+func deleteEmpty(ctx context.Context, h bridge.Host, c *client.Conn, queue string) error {
+	err := pump.DeleteEmpty(ctx, c, queue)
+	if errors.Is(err, pump.ErrNotEmpty) || errors.Is(err, pump.ErrUnconditional) {
+		h.Log().Warn("kept the upstream queue of a removed link; drain and delete it", "queue", queue, "reason", err)
+		return nil
+	}
 	return err
+}
+
+// mustKeep reports whether the link's upstream now forbids the clean-up, itself or in any set.
+func (l *link) mustKeep(h bridge.Host) bool {
+	v, _ := h.View()
+	s := newSelector(v, upstreamsByVHost(v)[l.id.VHost])
+	variants := s.named(l.name)
+	for set := range v.Parameters(SetComponent) {
+		if set.VHost == l.id.VHost {
+			variants = append(variants, s.members(set)...)
+		}
+	}
+	return slices.ContainsFunc(variants, func(u upstream) bool { return u.name == l.name && !u.cleansUp() })
 }
 
 // possibleSuccessors returns the upstreams of the local exchange that name the link's upstream exchange and vhost.

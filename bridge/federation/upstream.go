@@ -45,6 +45,7 @@ type upstream struct {
 	expiresMs       int64 // 0 means never
 	messageTTLMs    int64
 	trustUserID     bool
+	bindNoWait      bool
 }
 
 // object is a decoded JSON object.
@@ -68,10 +69,9 @@ func (u *upstream) settings() map[string]setting {
 		"expires":               integer(&u.expiresMs, 0, queuearg.DurationMsMax),
 		"message-ttl":           integer(&u.messageTTLMs, 0, queuearg.DurationMsMax),
 		"trust-user-id":         boolean(&u.trustUserID),
-		// These keys select how RabbitMQ does something, and not what happens to messages.
-		"bind-nowait":      boolean(new(bool)),
-		"channel-use-mode": oneOf(new(string), "multiple", "single"),
-		"ha-policy":        text(new(string)),
+		"bind-nowait":           boolean(&u.bindNoWait),
+		"channel-use-mode":      oneOf(new(string), "multiple", "single"), // bindings never share the channel of messages
+		"ha-policy":             text(new(string)),                        // neither Warren nor RabbitMQ 4 has mirrored queues
 	}
 }
 
@@ -121,6 +121,8 @@ func (u upstream) overridden(member object) (upstream, error) {
 	u.source += string(encoded)
 	return u, err
 }
+
+func (u *upstream) cleansUp() bool { return u.cleanup != "never" }
 
 // reconnectDelay is at least a second, so that a link to a dead upstream does not spin.
 func (u *upstream) reconnectDelay() time.Duration {

@@ -8,6 +8,7 @@ import (
 
 	"warren/amqp/client"
 	"warren/mq"
+	"warren/mq/format"
 )
 
 // A buffer is a queue that a link declares at its source. It holds confirmed messages, so a link
@@ -32,7 +33,8 @@ var (
 )
 
 func lockOf(buffer string) mq.QueueDeclare {
-	return mq.QueueDeclare{Name: buffer + " lock", Exclusive: true, Args: mq.Table{{Key: "x-queue-type", Value: "classic"}}}
+	// The purpose keeps policies from federating it.
+	return mq.QueueDeclare{Name: buffer + " lock", Exclusive: true, Args: mq.Table{format.FederationPurpose, {Key: "x-queue-type", Value: "classic"}}}
 }
 
 // Lock takes the lock of a buffer until c closes. It waits briefly for a connection that is closing.

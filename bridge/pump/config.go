@@ -42,6 +42,8 @@ type Config struct {
 	Args     mq.Table  // of the consumer
 	Prefetch uint16    // 0 means the maximum
 	AckMode  AckMode
+	// Poll makes the pump use basic.get, because the end of a consumer would delete an auto-delete Queue.
+	Poll bool
 	// Buffer says that Queue is a buffer, which DeleteEmpty may be asked to delete.
 	Buffer bool
 

@@ -103,6 +103,8 @@ func (p *pump) forward(ctx context.Context) (err error) {
 		case <-p.destination.retryTimer:
 			p.destination.retryTimer = nil
 			p.retry()
+		case <-p.source.getTimer:
+			p.source.getTimer = nil
 		case <-ticker.C:
 			err = p.tick()
 		case <-p.source.ch.Done():

@@ -20,6 +20,9 @@ type source struct {
 	consuming     bool
 	established   bool  // the pump has consumed, or has been paused from the start
 	failures      int64 // the delivery count of the first message
+
+	getDelay time.Duration // the last wait between two gets
+	getTimer <-chan time.Time
 }
 
 func sourceError(err error) error {
@@ -34,6 +37,8 @@ func (p *pump) subscribe() {
 	s := &p.source
 	s.established = s.established || s.consuming || !s.wanted
 	switch {
+	case p.Poll:
+		p.get()
 	case s.requesting || s.wanted == s.consuming:
 	case s.consuming:
 		p.cancelConsumer()

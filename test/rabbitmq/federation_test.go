@@ -103,10 +103,80 @@ func TestFederatedExchange(t *testing.T) {
 		}, up, down))
 
 		down.do(http.MethodDelete, "/api/policies/"+down.vhost+"/federate", nil, nil)
-		up.awaitReady(name, -1)
 		up.awaitRelayed()
 	})
 	expectAlike(t, traces)
+}
+
+// RabbitMQ needs the plugin rabbitmq_recent_history_exchange.
+func TestFederatedHistoryIsNotRepeated(t *testing.T) {
+	up, down := brokers(t)
+	for _, b := range []*broker{up, down} {
+		b.with(func(ch *amqp091.Channel) error {
+			return ch.ExchangeDeclare("x", "x-recent-history", true, false, false, false, nil)
+		})
+	}
+	down.declareQueue("out", nil)
+	down.with(func(ch *amqp091.Channel) error { return ch.QueueBind("out", "a", "x", false, nil) })
+	federate(down, up, "^x$", object{"bind-nowait": true})
+	up.publish("x", "a", numbered(3)...)
+	down.awaitReady("out", 3)
+	down.declareQueue("late", nil)
+	down.with(func(ch *amqp091.Channel) error { return ch.QueueBind("late", "b", "x", false, nil) })
+	harness.Await(t, "the next relay", func() bool {
+		var relayed []object
+		up.do(http.MethodGet, "/api/exchanges/"+up.vhost+"/x/bindings/source", nil, &relayed)
+		return len(relayed) == 2 && relayed[0]["destination"] == relayed[1]["destination"]
+	}, func() string { return "" })
+	up.publish("x", "a", amqp091.Publishing{Body: []byte("last")})
+	if got := down.take("out", 4); string(got[3].Body) != "last" {
+		t.Errorf("the fourth message is %q", got[3].Body)
+	}
+}
+
+func TestFederatedExchangeIsBoundAgainAfterItsDeletion(t *testing.T) {
+	up, down := brokers(t)
+	declare := func(ch *amqp091.Channel) error {
+		return ch.ExchangeDeclare("x", "topic", true, false, false, false, nil)
+	}
+	down.with(declare)
+	down.declareQueue("out", nil)
+	down.with(func(ch *amqp091.Channel) error { return ch.QueueBind("out", "k", "x", false, nil) })
+	federate(down, up, "^x$", object{})
+	up.with(func(ch *amqp091.Channel) error { return ch.ExchangeDelete("x", false, false) })
+	up.with(declare)
+	harness.Await(t, "the binding", func() bool {
+		var relayed []object
+		up.do(http.MethodGet, "/api/exchanges/"+up.vhost+"/x/bindings/source", nil, &relayed)
+		return len(relayed) > 0
+	}, func() string { return "" })
+	down.do(http.MethodDelete, "/api/policies/"+down.vhost+"/federate", nil, nil)
+	up.awaitReady("federation: x -> "+down.clusterName(), -1)
+}
+
+func TestFederatedQueueKeepsAnAutoDeleteUpstream(t *testing.T) {
+	up, down := brokers(t)
+	up.with(func(ch *amqp091.Channel) error {
+		_, err := ch.QueueDeclare("out", true, true, false, false, nil)
+		return err
+	})
+	up.publish("", "out", numbered(200)...)
+	down.declareQueue("out", nil)
+	federate(down, up, "^out$", object{"prefetch-count": 2})
+	down.with(func(ch *amqp091.Channel) error {
+		down.check(ch.Qos(1, 0, false))
+		deliveries, err := ch.Consume("out", "", false, false, false, false, nil)
+		for i := 0; i < 200 && err == nil; i++ {
+			select {
+			case d := <-deliveries:
+				err = d.Ack(false)
+			case <-time.After(time.Minute):
+				err = fmt.Errorf("only %d messages arrived", i)
+			}
+		}
+		return err
+	})
+	up.awaitReady("out", 0)
 }
 
 func TestFederatedQueue(t *testing.T) {

@@ -1,0 +1,225 @@
+package federation_test
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	amqp091 "github.com/rabbitmq/amqp091-go"
+
+	"warren/test/sim/linktest"
+	"warren/test/sim/network"
+)
+
+var slowLink = network.Impairment{Latency: 50 * time.Millisecond}
+
+func loginAs(c *linktest.Cluster, login string) string {
+	return strings.Replace(c.URIs()[0], "guest:guest", login, 1)
+}
+
+func clearPolicy(c *linktest.Cluster, name string) {
+	c.Do(http.MethodDelete, "/api/policies/%2F/"+name, nil, nil)
+}
+
+func TestTheEndOfALinkKeepsItsBacklog(t *testing.T) {
+	for name, end := range map[string]func(up, down *linktest.Cluster){
+		"another exchange": func(up, down *linktest.Cluster) { federate(down, up, object{"exchange": "y"}) },
+		"no policy":        func(_, down *linktest.Cluster) { clearPolicy(down, "federate") },
+		"no upstream": func(up, down *linktest.Cluster) {
+			federate(down, up, object{"resource-cleanup-mode": "never"})
+			down.ClearParameter("federation-upstream", "up")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
+				up, down := c[0], c[1]
+				subscribe(down, "k")
+				federate(down, up, object{})
+				down.AwaitFederation(1)
+				down.SetPolicy("full", "^out$", "queues", object{"max-length": 1, "overflow": "reject-publish"})
+				up.Publish("x", "k", linktest.Numbered(10)...)
+				<-time.After(time.Second)
+				end(up, down)
+				<-time.After(20 * time.Second)
+				if left, arrived := up.Ready("federation: x -> "+clusterName(down)), down.Ready("out"); left+arrived != 10 {
+					t.Errorf("%d messages are left and %d arrived, want 10 in all", left, arrived)
+				}
+			})
+		})
+	}
+}
+
+// The removal cannot connect before the mode is set, so the link's own definition lacks it.
+func TestARemovalObeysTheCurrentCleanupMode(t *testing.T) {
+	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
+		up, down := c[0], c[1]
+		subscribe(down, "k")
+		federate(down, up, object{})
+		down.AwaitFederation(1)
+		repair := down.Cut(up)
+		clearPolicy(down, "federate")
+		<-time.After(time.Second)
+		down.SetParameter("federation-upstream", "up", object{"uri": up.URIs(), "resource-cleanup-mode": "never"})
+		repair()
+		<-time.After(time.Minute)
+		up.Publish("x", "k", "m")
+		if got := up.Ready("federation: x -> " + clusterName(down)); got != 1 {
+			t.Errorf("%d messages wait at the upstream, want 1", got)
+		}
+	})
+}
+
+func declareAutoDelete(c *linktest.Cluster, durable bool) {
+	c.With(func(ch *amqp091.Channel) error {
+		_, err := ch.QueueDeclare("q", durable, true, false, false, nil)
+		return err
+	})
+}
+
+func TestAnAutoDeleteUpstreamQueueSurvivesPausesAndReconnects(t *testing.T) {
+	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
+		up, down := c[0], c[1]
+		declareAutoDelete(up, false)
+		down.DeclareQueue("q", nil)
+		up.Publish("", "q", linktest.Numbered(30)...)
+		federate(down, up, object{"prefetch-count": 2})
+		deliveries := consume(t, down, 0)
+		down.Impair(up.Cluster, slowLink)
+		var got []amqp091.Delivery
+		for i := range 10 {
+			got = append(got, receive(t, deliveries, 3)...)
+			<-time.After(time.Duration(i) * 35 * time.Millisecond)
+			down.Reset(up)
+		}
+		up.Publish("", "q", "last")
+		got = append(got, receive(t, deliveries, 1)...)
+		want := append(linktest.Numbered(30), "last")
+		if bodies := linktest.Bodies(got); !slices.Equal(slices.Sorted(slices.Values(bodies)), slices.Sorted(slices.Values(want))) {
+			t.Errorf("got %q", bodies)
+		}
+	})
+}
+
+func TestAnAutoDeleteQueueThatALinkDeclaredEndsWithTheLocalOne(t *testing.T) {
+	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
+		up, down := c[0], c[1]
+		declareAutoDelete(down, true)
+		federate(down, up, object{})
+		down.AwaitFederation(1)
+		down.With(func(ch *amqp091.Channel) error {
+			_, err := ch.QueueDelete("q", false, false, false)
+			return err
+		})
+		up.AwaitReady("q", -1)
+	})
+}
+
+func TestAPausedLinkKeepsItsUpstreamQueueFromExpiring(t *testing.T) {
+	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
+		up, down := c[0], c[1]
+		down.DeclareQueue("q", nil)
+		up.DeclareQueue("q", amqp091.Table{"x-expires": 3000})
+		federate(down, up, object{})
+		down.AwaitFederation(1)
+		<-time.After(15 * time.Second)
+		up.Publish("", "q", "m")
+		<-time.After(15 * time.Second)
+		receive(t, consume(t, down, 0), 1)
+	})
+}
+
+func TestAMessageThatMatchesByABlindKeyArrives(t *testing.T) {
+	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
+		up, down := c[0], c[1]
+		subscribe(down, "to.*")
+		federate(down, up, object{"resource-cleanup-mode": "never"})
+		down.AwaitFederation(1)
+		publish := func(key string) {
+			up.With(func(ch *amqp091.Channel) error {
+				m := amqp091.Publishing{Headers: amqp091.Table{"BCC": []any{"unrelated", "to.secret"}}}
+				return errors.Join(ch.Tx(), ch.Publish("x", key, false, false, m), ch.TxCommit())
+			})
+		}
+		publish("other")
+		if d := down.Drain("out", 1)[0]; d.RoutingKey != "other" || d.Headers["BCC"] != nil {
+			t.Errorf("got %+v", d)
+		}
+
+		// A reader of the link's queue learns only words that its own bindings contain.
+		clearPolicy(down, "federate")
+		<-time.After(5 * time.Second)
+		publish("other")
+		publish("to.all")
+		got := up.Drain("federation: x -> "+clusterName(down), 2)
+		if shown := fmt.Sprint(got[0].Headers["BCC"], got[1].Headers["BCC"]); shown != "[to.*] <nil>" {
+			t.Errorf("the queue shows the blind keys %s", shown)
+		}
+	})
+}
+
+func TestAHistoryExchangeRepeatsNothingToALink(t *testing.T) {
+	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
+		up, down := c[0], c[1]
+		up.DeclareExchange("x", "x-recent-history")
+		subscribe(down, "k")
+		federate(down, up, object{})
+		down.AwaitFederation(1)
+		up.Publish("x", "k", linktest.Numbered(3)...)
+		down.AwaitReady("out", 3)
+		down.Reset(up)
+		<-time.After(5 * time.Second)
+		down.Bind("out", "another", "x")
+		expectEachOnce(t, down, 3)
+	})
+}
+
+func TestARecreatedUpstreamExchangeGetsAllBindings(t *testing.T) {
+	for name, write := range map[string]string{"with a sentinel": ".*", "without write access": "^federation: "} {
+		t.Run(name, func(t *testing.T) {
+			linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
+				up, down := c[0], c[1]
+				keys := linktest.Numbered(120)
+				for _, key := range keys {
+					subscribe(down, key)
+				}
+				up.Do(http.MethodPut, "/api/users/link", object{"password": "p", "tags": ""}, nil)
+				up.Do(http.MethodPut, "/api/permissions/%2F/link", object{"configure": ".*", "write": write, "read": ".*"}, nil)
+				down.SetParameter("federation-upstream", "up", object{"uri": loginAs(up, "link:p"), "bind-nowait": true})
+				down.SetPolicy("federate", "^x$", "all", object{"federation-upstream": "up"})
+				down.AwaitFederation(1)
+				up.With(func(ch *amqp091.Channel) error { return ch.ExchangeDelete("x", false, false) })
+				up.DeclareExchange("x", "topic")
+				if write == ".*" {
+					<-time.After(10 * time.Second)
+				} else {
+					<-time.After(40 * time.Second)
+				}
+				for _, key := range keys {
+					up.Publish("x", key, "m")
+				}
+				expectEachOnce(t, down, len(keys))
+			})
+		})
+	}
+}
+
+func TestBindNowaitSavesTheRoundTrips(t *testing.T) {
+	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
+		const count = 100
+		up, down := c[0], c[1]
+		for _, key := range linktest.Numbered(count) {
+			subscribe(down, key)
+		}
+		down.Impair(up.Cluster, slowLink)
+		begun := time.Now()
+		federate(down, up, object{"bind-nowait": true})
+		down.AwaitFederation(1)
+		if took := time.Since(begun); took > count*2*slowLink.Latency {
+			t.Errorf("the link started in %v", took)
+		}
+	})
+}

@@ -1,0 +1,45 @@
+package federation
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"warren/amqp/client"
+	"warren/bridge/pump"
+	"warren/mq"
+)
+
+// AMQP does not announce that an exchange was deleted with its bindings. A link therefore binds an
+// auto-delete exchange, the sentinel, to the upstream exchange as its source. No message passes through it,
+// and it disappears with the upstream exchange. A link that may not make this binding repeats all of its own.
+const (
+	checkEvery  = 5 * time.Second
+	repeatEvery = 30 * time.Second
+)
+
+func sentinelName(queue string) string { return queue + " S" }
+
+// postSentinel declares and binds the sentinel. It returns false if the user may not write to the exchange.
+func postSentinel(ctx context.Context, c *client.Conn, queue, exchange string) (bool, error) {
+	name := sentinelName(queue)
+	_, err := pump.Change(ctx, c,
+		mq.ExchangeDeclare{Name: name, Type: "fanout", Durable: true, AutoDelete: true, Internal: true, Args: mq.Table{internalPurpose}},
+		mq.ExchangeBind{Source: name, Destination: exchange})
+	if pump.HasCode(err, mq.AccessRefused) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// check fails if the relay or the sentinel is gone. Without a sentinel, it repeats the bindings.
+func (l *exchangeLink) check(ctx context.Context, c *client.Conn, bs *bindings) error {
+	if !bs.guarded {
+		return l.apply(ctx, c, bs, append(bs.all(), passiveExchange(bs.relay)))
+	}
+	_, err := pump.Change(ctx, c, passiveExchange(bs.relay), passiveExchange(sentinelName(bs.queue)))
+	if pump.HasCode(err, mq.NotFound) {
+		return errors.New("the upstream exchange or the link's relay was deleted")
+	}
+	return err
+}
