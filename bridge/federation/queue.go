@@ -64,14 +64,18 @@ func (l *queueLink) run(ctx context.Context, h bridge.Host) error {
 	return l.pumpWhile(ctx, h, ends, cfg, func(ctx context.Context) error { return l.followDemand(ctx, demands, active) })
 }
 
-// declaredState is the state of a link that has declared an auto-delete upstream queue.
-const declaredState = "declared"
+// declaredState is the state of a link that has declared an auto-delete queue at this upstream.
+func (l *queueLink) declaredState() string { return "declared at " + l.uris[0].String() }
 
-// prepare declares the upstream queue like the local one, unless it exists. It reports whether the
-// queue is auto-delete.
-func (l *queueLink) prepare(ctx context.Context, h bridge.Host, c *client.Conn) (autoDelete bool, _ error) {
+// declaration declares the upstream queue like the local one.
+func (l *queueLink) declaration() mq.QueueDeclare {
 	args, _ := meta.CutGiven(l.local.Args)
-	declare := mq.QueueDeclare{Name: l.remote, Durable: l.local.Durable, AutoDelete: l.local.AutoDelete, Args: args}
+	return mq.QueueDeclare{Name: l.remote, Durable: l.local.Durable, AutoDelete: l.local.AutoDelete, Args: args}
+}
+
+// prepare declares the upstream queue unless it exists, and reports whether it is auto-delete.
+func (l *queueLink) prepare(ctx context.Context, h bridge.Host, c *client.Conn) (autoDelete bool, _ error) {
+	declare := l.declaration()
 	found, err := exists(ctx, c, mq.QueueDeclare{Name: l.remote, Passive: true})
 	switch {
 	case err != nil:
@@ -80,7 +84,7 @@ func (l *queueLink) prepare(ctx context.Context, h bridge.Host, c *client.Conn) 
 		return isAutoDelete(ctx, c, declare)
 	}
 	if _, err = pump.Change(ctx, c, declare); err == nil && declare.AutoDelete {
-		err = h.Save(ctx, []byte(declaredState))
+		err = h.Save(ctx, []byte(l.declaredState()))
 	}
 	return declare.AutoDelete, err
 }

@@ -63,7 +63,7 @@ func (l *exchangeLink) remove(ctx context.Context, h bridge.Host) error {
 // remove deletes the auto-delete queue that the link has declared, once the local queue is gone. The
 // link was never its consumer, so the upstream would keep it.
 func (l *queueLink) remove(ctx context.Context, h bridge.Host) error {
-	if v, _ := h.View(); string(h.State()) != declaredState || v.Queue(l.id.VHost, l.id.Name) != nil || l.mustKeep(h) {
+	if v, _ := h.View(); string(h.State()) != l.declaredState() || v.Queue(l.id.VHost, l.id.Name) != nil || l.mustKeep(h) {
 		return nil
 	}
 	c, _, err := h.Dial(ctx, l.uris)
@@ -71,6 +71,9 @@ func (l *queueLink) remove(ctx context.Context, h bridge.Host) error {
 		return err
 	}
 	defer c.Close()
+	if autoDelete, err := isAutoDelete(ctx, c, l.declaration()); !autoDelete || err != nil { // a client may have replaced it
+		return err
+	}
 	return deleteEmpty(ctx, h, c, l.remote)
 }
 
