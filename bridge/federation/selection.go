@@ -79,9 +79,8 @@ func (s *selector) members(set *meta.Parameter) (selected []upstream) {
 	}
 	members, _ := parseSet(set.Value)
 	for _, member := range members {
-		name, _ := member["upstream"].(string)
-		for _, u := range s.named(name) {
-			u, _ = u.overridden(member) // parseSet has checked it
+		for _, u := range s.named(member.upstream) {
+			u, _ = u.overridden(member.settings) // parseSet has checked it
 			if set.User != "" && u.user != "" && set.User != u.user {
 				u.refusal = fmt.Errorf("the user '%s' has set the upstream, and '%s' the set '%s': one of them, or an administrator, must set both", u.user, set.User, set.Name)
 			}

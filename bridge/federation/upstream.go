@@ -4,15 +4,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"math"
-	"slices"
 	"strings"
 	"time"
 
+	"warren/bridge/jsonkey"
 	"warren/bridge/pump"
 	"warren/bridge/uri"
-	"warren/internal/typo"
 	"warren/mq/fieldtable"
 	"warren/mq/queuearg"
 )
@@ -48,78 +46,100 @@ type upstream struct {
 	bindNoWait      bool
 }
 
-// object is a decoded JSON object.
-type object = map[string]any
-
-// setting reads the value of one key.
-type setting func(v any) error
-
-// settings returns the keys that both an upstream and a member of a set can have.
-func (u *upstream) settings() map[string]setting {
-	return map[string]setting{
-		"exchange":              text(&u.exchange),
-		"queue":                 text(&u.queue),
-		"consumer-tag":          text(&u.consumerTag),
-		"queue-type":            oneOf(&u.queueType, "classic", "quorum"),
-		"ack-mode":              oneOf(&u.ackMode, "on-confirm", "on-publish", "no-ack"),
-		"resource-cleanup-mode": oneOf(&u.cleanup, "default", "never"),
-		"prefetch-count":        integer(&u.prefetch, 0, math.MaxUint16),
-		"reconnect-delay":       integer(&u.delaySeconds, 0, math.MaxInt32),
-		"max-hops":              integer(&u.maxHops, 0, math.MaxInt16),
-		"expires":               integer(&u.expiresMs, 0, queuearg.DurationMsMax),
-		"message-ttl":           integer(&u.messageTTLMs, 0, queuearg.DurationMsMax),
-		"trust-user-id":         boolean(&u.trustUserID),
-		"bind-nowait":           boolean(&u.bindNoWait),
-		"channel-use-mode":      oneOf(new(string), "multiple", "single"), // bindings never share the channel of messages
-		"ha-policy":             text(new(string)),                        // neither Warren nor RabbitMQ 4 has mirrored queues
+// read applies the keys that both an upstream and a member of a set can have. Any other key is an error.
+func (u *upstream) read(o jsonkey.Object) {
+	text := func(to *string, key string) {
+		if s := o.Text(key); s != nil {
+			*to = *s
+		}
 	}
+	choice := func(to *string, key string, values ...string) {
+		_, given := o.Unread()[key]
+		if s := o.Choice(key, values...); given {
+			*to = s
+		}
+	}
+	integer := func(to *int64, key string, most int64) {
+		if n, ok := o.Integer(key, 0, most); ok {
+			*to = n
+		}
+	}
+	text(&u.exchange, "exchange")
+	text(&u.queue, "queue")
+	text(&u.consumerTag, "consumer-tag")
+	choice(&u.queueType, "queue-type", "classic", "quorum")
+	choice(&u.ackMode, "ack-mode", "on-confirm", "on-publish", "no-ack")
+	choice(&u.cleanup, "resource-cleanup-mode", "default", "never")
+	integer(&u.prefetch, "prefetch-count", math.MaxUint16)
+	integer(&u.delaySeconds, "reconnect-delay", math.MaxInt32)
+	integer(&u.maxHops, "max-hops", math.MaxInt16)
+	integer(&u.expiresMs, "expires", queuearg.DurationMsMax)
+	integer(&u.messageTTLMs, "message-ttl", queuearg.DurationMsMax)
+	u.trustUserID = o.Boolean("trust-user-id", u.trustUserID)
+	u.bindNoWait = o.Boolean("bind-nowait", u.bindNoWait)
+	o.Choice("channel-use-mode", "multiple", "single") // bindings never share the channel of messages
+	o.Text("ha-policy")                                // neither Warren nor RabbitMQ 4 has mirrored queues
+	o.Finish()
 }
 
 // parseUpstream reads the value of an UpstreamComponent in a vhost.
 func parseUpstream(vhost, name, value string) (u upstream, err error) {
-	var fields object
-	if json.Unmarshal([]byte(value), &fields) != nil {
+	o, isObject := jsonkey.Decode([]byte(value))
+	if !isObject {
 		return u, errors.New("the value must be a JSON object with the key uri")
 	}
 	u = upstream{
 		name: name, source: value, queueType: "classic", ackMode: "on-confirm",
 		prefetch: 1000, delaySeconds: 5, messageTTLMs: unset,
 	}
-	settings := u.settings()
-	settings["uri"] = func(v any) (err error) {
-		u.uris, err = uri.ParseList(v)
-		for i := range u.uris {
-			u.uris[i] = u.uris[i].WithDefaultVHost(vhost)
-		}
-		return err
+	addresses, given := o.Take("uri")
+	if u.read(o); !given {
+		o.Fail("uri", "the key is required")
+	} else if u.uris, err = uri.ParseList(addresses); err != nil {
+		o.Fail("uri", "%v", err)
 	}
-	err = read(fields, settings, "uri")
-	return u, err
+	for i := range u.uris {
+		u.uris[i] = u.uris[i].WithDefaultVHost(vhost)
+	}
+	return u, o.Err()
 }
 
-// parseSet reads the members of a SetComponent. Each names its upstream in the key "upstream".
-func parseSet(value string) (members []object, err error) {
-	if json.Unmarshal([]byte(value), &members) != nil || members == nil {
+// member is an item of a set.
+type member struct {
+	upstream string
+	settings json.RawMessage
+}
+
+// parseSet reads the members of a SetComponent.
+func parseSet(value string) (members []member, _ error) {
+	var items []json.RawMessage
+	if json.Unmarshal([]byte(value), &items) != nil || items == nil {
 		return nil, errors.New("the value must be a JSON list of objects with the key upstream")
 	}
-	for i, member := range members {
-		if _, err := (upstream{}).overridden(member); err != nil {
+	for i, item := range items {
+		u, err := upstream{}.overridden(item)
+		if err != nil {
 			return nil, fmt.Errorf("item %d: %w", i+1, err)
 		}
+		members = append(members, member{u.name, item})
 	}
 	return members, nil
 }
 
 // overridden returns the upstream with the settings of a member of a set.
-func (u upstream) overridden(member object) (upstream, error) {
-	settings := u.settings()
-	settings["upstream"] = text(&u.name)
-	if err := read(member, settings, "upstream"); err != nil {
-		return u, err
+func (u upstream) overridden(settings []byte) (upstream, error) {
+	o, isObject := jsonkey.Decode(settings)
+	if !isObject {
+		return u, errors.New("must be a JSON object with the key upstream")
 	}
-	encoded, err := json.Marshal(member)
-	u.source += string(encoded)
-	return u, err
+	name := o.Text("upstream")
+	if u.read(o); name == nil {
+		o.Fail("upstream", "the key is required")
+	} else {
+		u.name = *name
+	}
+	u.source += string(settings)
+	return u, o.Err()
 }
 
 func (u *upstream) cleansUp() bool { return u.cleanup != "never" }
@@ -138,72 +158,4 @@ func (u *upstream) pumping() pump.Config {
 		tag = strings.ToValidUTF8(tag[:min(len(tag), fieldtable.ShortStringMax)], "")
 	}
 	return pump.Config{Tag: tag, Prefetch: uint16(u.prefetch), AckMode: mode}
-}
-
-// read applies all fields. Its errors name the key, and never show a value.
-func read(fields object, settings map[string]setting, required string) error {
-	for _, key := range slices.Sorted(maps.Keys(fields)) {
-		set := settings[key]
-		if set == nil {
-			return unknownKey(key, slices.Sorted(maps.Keys(settings)))
-		}
-		if err := set(fields[key]); err != nil {
-			return fmt.Errorf("%s: %w", key, err)
-		}
-	}
-	if _, ok := fields[required]; !ok {
-		return fmt.Errorf("%s: the key is required", required)
-	}
-	return nil
-}
-
-func unknownKey(key string, known []string) error {
-	if meant := typo.Nearest(key, known); meant != "" {
-		return fmt.Errorf("%q: unknown key; did you mean %s?", key, meant)
-	}
-	return fmt.Errorf("%q: unknown key; use %s", key, strings.Join(known, ", "))
-}
-
-func text(to *string) setting {
-	return func(v any) error {
-		s, ok := v.(string)
-		if !ok || len(s) > fieldtable.ShortStringMax {
-			return fmt.Errorf("the value must be a string of at most %d bytes", fieldtable.ShortStringMax)
-		}
-		*to = s
-		return nil
-	}
-}
-
-func oneOf(to *string, values ...string) setting {
-	return func(v any) error {
-		s, _ := v.(string)
-		if !slices.Contains(values, s) {
-			return fmt.Errorf("the value must be one of %s", strings.Join(values, ", "))
-		}
-		*to = s
-		return nil
-	}
-}
-
-func integer(to *int64, least, most int64) setting {
-	return func(v any) error {
-		n, ok := v.(float64)
-		if !ok || n != math.Trunc(n) || n < float64(least) || n > float64(most) {
-			return fmt.Errorf("the value must be an integer from %d to %d, without quotes", least, most)
-		}
-		*to = int64(n)
-		return nil
-	}
-}
-
-func boolean(to *bool) setting {
-	return func(v any) error {
-		b, ok := v.(bool)
-		if !ok {
-			return errors.New("the value must be true or false, without quotes")
-		}
-		*to = b
-		return nil
-	}
 }

@@ -1,14 +1,18 @@
 package shovel
 
 import (
+	"errors"
 	"math"
 	"slices"
 	"time"
 
+	"warren/bridge/jsonkey"
 	"warren/bridge/pump"
 	"warren/bridge/uri"
 	"warren/broker/arguments"
+	"warren/management/api"
 	"warren/mq"
+	"warren/mq/fieldtable"
 	"warren/mq/format"
 )
 
@@ -78,104 +82,104 @@ func (e *end) address() (t mq.Table) {
 }
 
 func parse(value []byte) (*definition, error) {
-	o, err := decode(value)
-	if err != nil {
-		return nil, err
+	o, isObject := jsonkey.Decode(value)
+	if !isObject {
+		return nil, errors.New("a shovel's definition must be a JSON object")
 	}
 	d := &definition{source: parseEnd(o, "src-"), destination: parseEnd(o, "dest-"), reconnectDelay: reconnectDelayDefault}
-	d.ackMode, _ = pump.ParseAckMode(o.choice("ack-mode", pump.OnConfirm.String(), pump.OnPublish.String(), pump.NoAck.String()))
-	if seconds, ok := o.number("reconnect-delay", 0, secondsMax); ok {
+	d.ackMode, _ = pump.ParseAckMode(o.Choice("ack-mode", pump.OnConfirm.String(), pump.OnPublish.String(), pump.NoAck.String()))
+	if seconds, ok := o.Number("reconnect-delay", 0, secondsMax); ok {
 		d.reconnectDelay = time.Duration(seconds * float64(time.Second))
 	}
 	d.parseSource(o)
 	d.parseDestination(o)
-	o.finish()
+	o.Finish()
 	// A misspelled key is the likeliest cause of a missing one, so it is reported first.
 	if s := &d.source; s.protocol != amqp10 && s.queue == "" && (s.exchange == nil || *s.exchange == "") {
-		o.fail("src-queue", "set either this key or src-exchange, which cannot be the default exchange")
+		o.Fail("src-queue", "set either this key or src-exchange, which cannot be the default exchange")
 	}
-	return d, *o.err
+	return d, o.Err()
 }
 
-func parseEnd(o object, prefix string) end {
-	e := end{prefix: prefix, protocol: o.choice(prefix+"protocol", "amqp091", "local", amqp10)}
+func parseEnd(o jsonkey.Object, prefix string) end {
+	e := end{prefix: prefix, protocol: o.Choice(prefix+"protocol", "amqp091", "local", amqp10)}
 	var err error
-	if v, ok := o.take(prefix + "uri"); !ok {
-		o.fail(prefix+"uri", "this key is required; amqp:// means this cluster")
+	if v, ok := o.Take(prefix + "uri"); !ok {
+		o.Fail(prefix+"uri", "this key is required; amqp:// means this cluster")
 	} else if e.uris, err = uri.ParseList(v); err != nil {
-		o.fail(prefix+"uri", "%v", err)
+		o.Fail(prefix+"uri", "%v", err)
 	} else if e.uriTexts, ok = v.([]any); !ok {
 		e.uriTexts = []any{v}
 	}
 	if e.protocol == amqp10 {
-		if e.amqp10Address = o.name(prefix + "address"); e.amqp10Address == "" {
-			o.fail(prefix+"address", "this key is required for amqp10")
+		if e.amqp10Address = o.Name(prefix + "address"); e.amqp10Address == "" {
+			o.Fail(prefix+"address", "this key is required for amqp10")
 		}
 		return e
 	}
-	e.queue, e.exchange, e.key = o.name(prefix+"queue"), o.text(prefix+"exchange"), o.text(prefix+"exchange-key")
-	e.queueArgs, e.predeclared = o.table(prefix+"queue-args"), o.boolean(prefix+"predeclared", false)
+	e.queue, e.exchange, e.key = o.Name(prefix+"queue"), o.Text(prefix+"exchange"), o.Text(prefix+"exchange-key")
+	e.queueArgs, e.predeclared = table(o, prefix+"queue-args"), o.Boolean(prefix+"predeclared", false)
 	if e.queue != "" {
 		if e.exchange != nil {
-			o.fail(prefix+"exchange", "set either this key or %squeue", prefix)
+			o.Fail(prefix+"exchange", "set either this key or %squeue", prefix)
 		}
 		e.key = nil // RabbitMQ accepts the key, and gives the queue precedence
 	}
 	// Another broker may know arguments that this one refuses.
 	if i := slices.IndexFunc(e.uris, uri.URI.IsLocal); i >= 0 && !e.predeclared {
 		if err := arguments.CheckQueue(e.uris[i].VHost(), e.queue, e.queueArgs); err != nil {
-			o.fail(prefix+"queue-args", "%v", err)
+			o.Fail(prefix+"queue-args", "%v", err)
 		}
 	}
 	return e
 }
 
-func (d *definition) parseSource(o object) {
+func (d *definition) parseSource(o jsonkey.Object) {
 	d.prefetch = prefetchDefault
-	if n, ok := o.integer(o.orLegacy("src-prefetch-count", "prefetch-count"), 0, math.MaxInt32); ok {
+	if n, ok := o.Integer(o.OrLegacy("src-prefetch-count", "prefetch-count"), 0, math.MaxInt32); ok {
 		d.prefetch = uint16(min(n, math.MaxUint16))
 	}
-	if name := o.text("src-consumer-name"); name != nil {
+	if name := o.Text("src-consumer-name"); name != nil {
 		d.consumerName = *name
 	}
-	d.originalCluster = o.name("original-cluster-id")
-	d.consumerArgs = o.table("src-consumer-args")
-	if seconds, ok := o.integer("src-delete-after-duration", 1, secondsMax); ok {
+	d.originalCluster = o.Name("original-cluster-id")
+	d.consumerArgs = table(o, "src-consumer-args")
+	if seconds, ok := o.Integer("src-delete-after-duration", 1, secondsMax); ok {
 		d.lifetime = max(time.Duration(seconds)*time.Second, lifetimeMin)
 	}
 
-	key := o.orLegacy("src-delete-after", "delete-after")
+	key := o.OrLegacy("src-delete-after", "delete-after")
 	d.deleteAfter = never
-	if _, isWord := o.values[key].(string); isWord {
-		if word, _ := o.take(key); word == "queue-length" {
+	if _, isWord := o.Unread()[key].(string); isWord {
+		if word, _ := o.Take(key); word == "queue-length" {
 			d.deleteAfter = queueLength
 		} else if word != "never" {
-			o.fail(key, "must be never, queue-length or a number")
+			o.Fail(key, "must be never, queue-length or a number")
 		}
-	} else if n, ok := o.integer(key, 0, countMax); ok {
+	} else if n, ok := o.Integer(key, 0, countMax); ok {
 		if d.deleteAfter = n; d.ackMode == pump.NoAck {
-			o.fail(key, "a number needs the ack-mode on-confirm or on-publish")
+			o.Fail(key, "a number needs the ack-mode on-confirm or on-publish")
 		}
 	}
 }
 
-func (d *definition) parseDestination(o object) {
-	d.forwardHeaders = o.boolean(o.orLegacy("dest-add-forward-headers", "add-forward-headers"), false)
-	d.timestampHeader = o.boolean(o.orLegacy("dest-add-timestamp-header", "add-timestamp-header"), false)
+func (d *definition) parseDestination(o jsonkey.Object) {
+	d.forwardHeaders = o.Boolean(o.OrLegacy("dest-add-forward-headers", "add-forward-headers"), false)
+	d.timestampHeader = o.Boolean(o.OrLegacy("dest-add-timestamp-header", "add-timestamp-header"), false)
 	if d.destination.protocol == amqp10 { // the shovel does not run
 		for _, key := range []string{"dest-properties", "dest-application-properties", "dest-message-annotations"} {
-			o.take(key)
+			o.Take(key)
 		}
 		return
 	}
-	d.properties = parseProperties(o.nested(o.orLegacy("dest-publish-properties", "publish-properties")))
-	d.deduplicate, d.dedupKey = o.boolean("deduplicate", true), o.name("dedup-key")
+	d.properties = parseProperties(o.Nested(o.OrLegacy("dest-publish-properties", "publish-properties")))
+	d.deduplicate, d.dedupKey = o.Boolean("deduplicate", true), o.Name("dedup-key")
 	if d.dedupKey != "" && (!d.deduplicate || d.ackMode != pump.OnConfirm) {
-		o.fail("dedup-key", "needs the ack-mode on-confirm, and deduplicate must not be false")
+		o.Fail("dedup-key", "needs the ack-mode on-confirm, and deduplicate must not be false")
 	}
 }
 
-func parseProperties(o object) (p format.Properties) {
+func parseProperties(o jsonkey.Object) (p format.Properties) {
 	for _, x := range []struct {
 		key      string
 		property format.Property
@@ -186,25 +190,34 @@ func parseProperties(o object) (p format.Properties) {
 		{"expiration", format.HasExpiration, &p.Expiration}, {"message_id", format.HasMessageID, &p.MessageID},
 		{"type", format.HasType, &p.Type}, {"user_id", format.HasUserID, &p.UserID}, {"app_id", format.HasAppID, &p.AppID},
 	} {
-		if s := o.text(x.key); s != nil {
+		if s := o.Text(x.key); s != nil {
 			p.Present, *x.field = p.Present|x.property, *s
 		}
 	}
 	if p.Has(format.HasExpiration) && format.TTL(format.Encode("", "", p, nil)) < 0 {
-		o.fail("expiration", "must be a string with a number of milliseconds")
+		o.Fail("expiration", "must be a string with a number of milliseconds")
 	}
-	if s := o.text("cluster_id"); s != nil {
+	if s := o.Text("cluster_id"); s != nil {
 		p.SetClusterID(*s)
 	}
-	if n, ok := o.integer("delivery_mode", 1, 2); ok {
+	if n, ok := o.Integer("delivery_mode", 1, 2); ok {
 		p.Present, p.DeliveryMode = p.Present|format.HasDeliveryMode, uint8(n)
 	}
-	if n, ok := o.integer("priority", 0, math.MaxUint8); ok {
+	if n, ok := o.Integer("priority", 0, math.MaxUint8); ok {
 		p.Present, p.Priority = p.Present|format.HasPriority, uint8(n)
 	}
-	if n, ok := o.integer("timestamp", 0, countMax); ok {
+	if n, ok := o.Integer("timestamp", 0, countMax); ok {
 		p.Present, p.Timestamp = p.Present|format.HasTimestamp, time.Unix(n, 0)
 	}
-	o.finish()
+	o.Finish()
 	return p
+}
+
+// table returns a nested object as a field table.
+func table(o jsonkey.Object, key string) mq.Table {
+	t, _ := api.TableValue(o.Nested(key).Unread()).(mq.Table)
+	if err := fieldtable.CheckLimits(t); err != nil {
+		o.Fail(key, "%v", err)
+	}
+	return t
 }

@@ -132,12 +132,13 @@ var own = map[string][]string{
 	"test/sim/model":    {"test/fault", "test/sim/history", "test/sim/schedule"},           // none of the engine
 	"test":              {"test", "internal/tuning", "management", "auth/oauth/oauthtest"}, // management: what the harness reads off a node
 
-	"amqp/client": {"mq", "amqp/wire"},
-	"bridge":      {"mq", "fsm", "internal/safetext", "internal/fields", "amqp/client", "bridge"},
-	"bridge/dial": {"mq", "internal/textfile", "amqp", "frontend", "bridge/uri"},
-	"bridge/uri":  {},
+	"amqp/client":    {"mq", "amqp/wire"},
+	"bridge":         {"mq", "fsm", "internal/safetext", "internal/fields", "amqp/client", "bridge"},
+	"bridge/dial":    {"mq", "internal/textfile", "amqp", "frontend", "bridge/uri"},
+	"bridge/jsonkey": {"mq", "internal/typo"},
+	"bridge/uri":     {},
 
-	"bridge/federation":       {"mq", "fsm", "internal/typo", "amqp/client", "bridge"},
+	"bridge/federation":       {"mq", "fsm", "amqp/client", "bridge"},
 	"bridge/migration":        {"mq", "fsm", "amqp/client", "bridge", "broker/arguments", "management/api", "management/definitions"},
 	"bridge/migration/rounds": {"mq", "amqp/client"},
 

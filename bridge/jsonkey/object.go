@@ -1,0 +1,160 @@
+// Package jsonkey reads the keys of a link's parameter.
+package jsonkey
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+
+	"warren/internal/typo"
+	"warren/mq/fieldtable"
+)
+
+// Object reads the keys of a JSON object. Reading a key removes it, so the keys that remain are
+// unknown. The first error sticks. No error quotes a value, because that may be a password.
+type Object struct {
+	path   string // precedes the keys in errors
+	values map[string]any
+	known  map[string]bool // the keys that were asked for
+	err    *error
+}
+
+// Decode returns the object of a JSON text, or false if the text is no object.
+func Decode(value []byte) (Object, bool) {
+	o := Object{known: map[string]bool{}, err: new(error)}
+	d := json.NewDecoder(bytes.NewReader(value))
+	d.UseNumber()
+	ok := d.Decode(&o.values) == nil && o.values != nil
+	return o, ok
+}
+
+// Err returns the first error.
+func (o Object) Err() error { return *o.err }
+
+// Unread returns the keys that have not been read, with their values.
+func (o Object) Unread() map[string]any { return o.values }
+
+// Fail records an error of a key, unless there is an earlier one.
+func (o Object) Fail(key, format string, args ...any) {
+	if *o.err == nil {
+		*o.err = fmt.Errorf("%s%s: %s", o.path, key, fmt.Sprintf(format, args...))
+	}
+}
+
+// Take returns any value.
+func (o Object) Take(key string) (any, bool) {
+	o.known[key] = true
+	v, ok := o.values[key]
+	delete(o.values, key)
+	return v, ok
+}
+
+// OrLegacy returns the name under which a key is given. As in RabbitMQ, the current name wins.
+func (o Object) OrLegacy(key, legacy string) string {
+	if _, ok := o.values[key]; ok {
+		delete(o.values, legacy)
+		return key
+	}
+	return legacy
+}
+
+// Finish refuses the first unknown key.
+func (o Object) Finish() {
+	if len(o.values) == 0 {
+		return
+	}
+	key, advice := slices.Min(slices.Collect(maps.Keys(o.values))), "remove it or check its spelling"
+	if meant := typo.Nearest(key, slices.Sorted(maps.Keys(o.known))); meant != "" {
+		advice = "did you mean " + meant + "?"
+	}
+	o.Fail(fmt.Sprintf("%.64q", key), "unknown key; %s", advice)
+}
+
+// Text returns a short string, or nil if the key is absent.
+func (o Object) Text(key string) *string {
+	v, ok := o.Take(key)
+	if !ok {
+		return nil
+	}
+	s, ok := v.(string)
+	if !ok || len(s) > fieldtable.ShortStringMax {
+		o.Fail(key, "must be a string of at most %d bytes", fieldtable.ShortStringMax)
+	}
+	return &s
+}
+
+// Name returns a short string that is not empty, or "" if the key is absent.
+func (o Object) Name(key string) string {
+	s := o.Text(key)
+	if s == nil {
+		return ""
+	}
+	if *s == "" {
+		o.Fail(key, "must not be empty")
+	}
+	return *s
+}
+
+// Choice returns one of values. The first is the default.
+func (o Object) Choice(key string, values ...string) string {
+	v, ok := o.Take(key)
+	s, _ := v.(string)
+	if slices.Contains(values, s) {
+		return s
+	}
+	if ok {
+		o.Fail(key, "must be one of %s", strings.Join(values, ", "))
+	}
+	return values[0]
+}
+
+// Boolean returns true or false, or absent if the key is.
+func (o Object) Boolean(key string, absent bool) bool {
+	v, ok := o.Take(key)
+	if !ok {
+		return absent
+	}
+	b, ok := v.(bool)
+	if !ok {
+		o.Fail(key, "must be true or false")
+	}
+	return b
+}
+
+// Number returns a number within limits, and whether the key has one.
+func (o Object) Number(key string, least, most int64) (float64, bool) {
+	v, ok := o.Take(key)
+	if !ok {
+		return 0, false
+	}
+	text, _ := v.(json.Number)
+	n, err := text.Float64()
+	if err != nil || n < float64(least) || n > float64(most) {
+		o.Fail(key, "must be a number from %d to %d", least, most)
+		return 0, false
+	}
+	return n, true
+}
+
+// Integer is Number for a whole number.
+func (o Object) Integer(key string, least, most int64) (int64, bool) {
+	n, ok := o.Number(key, least, most)
+	if n != math.Trunc(n) {
+		o.Fail(key, "must be a whole number")
+	}
+	return int64(n), ok
+}
+
+// Nested returns an object within o. RabbitMQ exports an empty one as an empty list.
+func (o Object) Nested(key string) Object {
+	v, ok := o.Take(key)
+	values, isObject := v.(map[string]any)
+	if list, isList := v.([]any); ok && !isObject && (!isList || len(list) > 0) {
+		o.Fail(key, "must be a JSON object")
+	}
+	return Object{path: key + ".", values: values, known: map[string]bool{}, err: o.err}
+}
