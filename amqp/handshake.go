@@ -239,7 +239,7 @@ func (c *conn) serverProperties() mq.Table {
 		caps = append(caps, mq.Field{Key: name, Value: true})
 	}
 	if c.config.Lineage != "" {
-		caps = append(caps, mq.Field{Key: wire.LinkCapability, Value: true})
+		caps = append(caps, mq.Field{Key: wire.LinkCapability, Value: true}, mq.Field{Key: wire.EvidenceCapability, Value: true})
 	}
 	return mq.Table{
 		{Key: "capabilities", Value: caps},

@@ -24,7 +24,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // identity is the same for each delivery of a message, and differs from that of any other message.
 // A queue's id is never reused within a lineage, and its seqs only rise, also when it moves to
-// another group. The checksum separates most messages of a cluster whose disks were rolled back or copied.
+// another group. A restore from an older copy repeats seqs; see mq.Evidence.
 func (o *origin) identity(q mq.QueueID, seq mq.Seq, c mq.Content) (id [16]byte) {
 	sum := uint64(crc32.Checksum(c.Body(), castagnoli))
 	binary.BigEndian.PutUint64(id[:], binary.BigEndian.Uint64(o[:])^uint64(q))
@@ -57,7 +57,7 @@ func (s *slot) link(m wire.Method) error {
 			return mq.Errorf(mq.PreconditionFailed, "a publish with a key must follow link.deduplicate")
 		}
 		l.mark = &mq.Mark{Queue: m.Queue, Claim: l.claim}
-		l.mark.Claim.Key, l.mark.Claim.Number = m.Key, m.Number
+		l.mark.Claim.Key, l.mark.Claim.Number, l.mark.Claim.Evidence = m.Key, m.Number, m.Evidence
 	}
 	return nil
 }

@@ -66,6 +66,8 @@ type Host interface {
 	ClusterName() string
 	// Epoch grows whenever the link is assigned to a node. Destinations use it to refuse a former host.
 	Epoch() uint64
+	// Confirm returns nil if current metadata still assign the link to this host.
+	Confirm(ctx context.Context) error
 	// State returns the bytes of the link's last Save, on any node.
 	State() []byte
 	// Save replicates a few bytes of state. It fails if the link has been assigned to another node.

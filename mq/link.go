@@ -19,6 +19,19 @@ type Claim struct {
 	Keys   uint32
 	Number uint64
 	Key    [16]byte // zero for a message without a claim
+	Evidence
+}
+
+// Evidence lets a queue judge a claim although a cluster was restored from an older copy, which
+// repeats its keys and lowers its epochs. It is zero if the link or the cluster does not support it.
+type Evidence struct {
+	// Round starts at 1 in each channel. It rises when the link has had a nack, has no publish in
+	// flight, and has then confirmed that its node is still its host.
+	Round uint32
+	// Checksum separates messages with the same key. It is 0 for none.
+	Checksum uint32
+	// Fresh is set if the source had never delivered the message before.
+	Fresh bool
 }
 
 // Sender orders the channels that publish into one window. A queue refuses the messages of a sender

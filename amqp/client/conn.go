@@ -27,6 +27,7 @@ type Conn struct {
 	nc         net.Conn
 	server     mq.Table
 	extended   bool
+	evidence   bool
 	frameMax   uint32
 	channelMax uint16
 	heartbeat  time.Duration // 0 for none
@@ -67,8 +68,8 @@ func Open(ctx context.Context, nc net.Conn, config Config) (*Conn, error) {
 		c.life.end(err)
 		return nil, err
 	}
-	c.extended = hasExtension(c.server)
-	c.run.Store(config.Serial << serialShift)
+	c.extended, c.evidence = hasCapability(c.server, wire.LinkCapability), hasCapability(c.server, wire.EvidenceCapability)
+	c.run.Store(firstRun(config.Serial))
 	go func() { c.life.end(c.read()) }()
 	go func() { c.life.end(c.out.run(c.life.ctx, nc, c.heartbeat/2)) }()
 	return c, nil

@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 
 	"warren/amqp/wire"
 	"warren/mq"
@@ -20,10 +21,22 @@ const serialShift = 32
 // Extended reports whether the server has Warren's extension for links (ADR 0049).
 func (c *Conn) Extended() bool { return c.extended }
 
-func hasExtension(server mq.Table) bool {
+// TakesEvidence reports whether the server accepts Publishing.Evidence.
+func (c *Conn) TakesEvidence() bool { return c.evidence }
+
+// firstRun returns the number from which a connection counts its runs. The random part keeps a host
+// that was restored from a copy, and so repeats its epoch and serials, from continuing an earlier run.
+func firstRun(serial uint64) uint64 {
+	if serial == 0 {
+		return 0
+	}
+	return serial<<serialShift + rand.Uint64N(1<<(serialShift-1))
+}
+
+func hasCapability(server mq.Table, name string) bool {
 	value, _ := server.Get("capabilities")
 	capabilities, _ := value.(mq.Table)
-	value, _ = capabilities.Get(wire.LinkCapability)
+	value, _ = capabilities.Get(name)
 	has, _ := value.(bool)
 	return has
 }
@@ -62,6 +75,8 @@ func (c *Conn) checkMark(p *Publishing) error {
 		return nil
 	case !c.extended:
 		return errNotExtended
+	case !c.evidence && p.Evidence.Round != 0:
+		return errors.New("the peer does not accept evidence")
 	}
 	return checkNames(nil, p.Queue)
 }
@@ -71,5 +86,5 @@ func (p *Publishing) appendMark(dst []byte, channel uint16, seq uint64) []byte {
 	if !p.marked() {
 		return dst
 	}
-	return wire.AppendMark(dst, channel, wire.LinkMark{Key: p.Key, Number: cmp.Or(p.Number, seq), Queue: p.Queue})
+	return wire.AppendMark(dst, channel, wire.LinkMark{Key: p.Key, Number: cmp.Or(p.Number, seq), Queue: p.Queue, Evidence: p.Evidence})
 }

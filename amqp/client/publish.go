@@ -17,6 +17,8 @@ type Publishing struct {
 	Key    [16]byte // see Deduplicate; zero for none
 	Number uint64   // see Deduplicate; 0 for the sequence number of the publish
 	Queue  string   // receives the message without routing, and regardless of CC and BCC
+	// Evidence accompanies Key. It needs a connection that TakesEvidence.
+	Evidence mq.Evidence
 }
 
 // Confirm is the server's verdict on publishes: Confirmed or Rejected. A message that the server

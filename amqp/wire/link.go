@@ -1,10 +1,15 @@
 package wire
 
+import "warren/mq"
+
 // The class link is Warren's extension for links between clusters (ADR 0049). A peer may send its
 // methods only if both peers have announced LinkCapability.
 
 // LinkCapability is the extension's name in the capabilities of client and server.
 const LinkCapability = "warren.links"
+
+// EvidenceCapability is announced by a server that accepts a LinkMark with evidence.
+const EvidenceCapability = "warren.links.evidence"
 
 // The ids of the class link, and of its methods that are sent for each message.
 const (
@@ -60,11 +65,16 @@ type LinkDeduplicateOk struct{ noArguments }
 // ID is 200, 21.
 func (LinkDeduplicateOk) ID() (class, method uint16) { return ClassLink, 21 }
 
+// evidenceBytes is the encoded size of an mq.Evidence.
+const evidenceBytes = 9
+
 // LinkMark applies to the channel's next basic.publish; see mq.Mark.
 type LinkMark struct {
 	Key    [16]byte // zero for none
 	Number uint64
 	Queue  string // empty for a message that is routed
+	// Evidence is omitted if its Round is 0.
+	Evidence mq.Evidence
 }
 
 // ID is 200, 22.
@@ -73,10 +83,24 @@ func (LinkMark) ID() (class, method uint16) { return ClassLink, MethodMark }
 func (m *LinkMark) decode(d *decoder) {
 	copy(m.Key[:], d.take(len(m.Key)))
 	m.Number, m.Queue = d.longlong(), d.shortstr()
+	if len(d.b) >= evidenceBytes {
+		m.Evidence = mq.Evidence{Round: d.long(), Checksum: d.long(), Fresh: d.octet()&1 != 0}
+		if m.Evidence.Round == 0 {
+			d.fail("the round is 0")
+		}
+	}
 }
 
 func (m LinkMark) append(dst []byte) []byte {
-	return appendShortstr(appendLonglong(append(dst, m.Key[:]...), m.Number), m.Queue)
+	dst = appendShortstr(appendLonglong(append(dst, m.Key[:]...), m.Number), m.Queue)
+	if m.Evidence.Round == 0 {
+		return dst
+	}
+	var fresh byte
+	if m.Evidence.Fresh {
+		fresh = 1
+	}
+	return append(appendLong(appendLong(dst, m.Evidence.Round), m.Evidence.Checksum), fresh)
 }
 
 // AppendIdentity appends a link.identity frame without allocating.

@@ -2,6 +2,7 @@ package oncetest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"warren/bridge"
 	"warren/bridge/pump"
 	"warren/fsm/meta"
+	"warren/mq"
 	"warren/test/sim/linktest"
 )
 
@@ -102,12 +104,14 @@ type rig struct {
 	a, b      *linktest.Cluster
 	published []string
 	runs      uint64
+	epoch     atomic.Uint64 // the highest
+	level     int           // of the cluster that hosts the next run
 }
 
 func newRig(t *testing.T, c []*linktest.Cluster) *rig {
 	c[0].DeclareQueue("in", nil)
 	c[1].DeclareQueue("out", nil)
-	return &rig{t: t, a: c[0], b: c[1]}
+	return &rig{t: t, a: c[0], b: c[1], level: meta.LevelNewest}
 }
 
 func withRig(t *testing.T, size int, test func(r *rig)) {
@@ -157,21 +161,34 @@ func describe(c *linktest.Cluster, queue string) (q queueInfo) {
 // run is one run of a pump, and its host.
 type run struct {
 	bridge.Host
+	rig                 *rig
+	view                *meta.View
 	epoch               uint64
 	source, destination *valve
 	stop                func() // waits for the pump to end
 }
 
 func (r *run) Epoch() uint64                       { return r.epoch }
-func (r *run) View() (*meta.View, <-chan struct{}) { return meta.New().View(), nil }
+func (r *run) View() (*meta.View, <-chan struct{}) { return r.view, nil }
 func (r *run) Report(func(*bridge.Progress))       {}
+
+func (r *run) Confirm(context.Context) error {
+	if r.epoch < r.rig.epoch.Load() {
+		return errors.New("the link has another host")
+	}
+	return nil
+}
 
 func (r *rig) start(epoch uint64) *run { return r.startWith(epoch, pump.Config{ToQueue: "out"}) }
 
 func (r *rig) startWith(epoch uint64, cfg pump.Config) *run {
 	cfg.Queue, cfg.Prefetch = "in", prefetch
 	r.runs++
-	x, ends := &run{epoch: epoch}, &pump.Ends{}
+	r.epoch.Store(max(r.epoch.Load(), epoch))
+	state := meta.New()
+	_, _, err := state.Apply(1, 1, meta.AppendEntry(nil, 1, 0, meta.ClusterInit{ClusterID: "c1", Groups: [][]mq.NodeID{{"a1"}}}, meta.SettingPut{Name: meta.LevelSetting, Value: fmt.Sprint(r.level)}))
+	check(r.t, err)
+	x, ends := &run{rig: r, view: state.View(), epoch: epoch}, &pump.Ends{}
 	ends.Source, x.source = connect(r.t, r.a, "guest", r.runs)
 	ends.Destination, x.destination = connect(r.t, r.b, "guest", r.runs)
 	ctx, cancel := context.WithCancel(r.t.Context())

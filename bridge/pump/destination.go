@@ -63,6 +63,7 @@ func (p *pump) publish() {
 	publishings := make([]client.Publishing, len(batch))
 	for i, e := range batch {
 		publishings[i] = e.publishing
+		publishings[i].Evidence.Round = p.once.round
 	}
 	// Early acknowledgements need a destination that is known to accept messages. Otherwise each
 	// attempt of a broken link would lose some.
@@ -103,7 +104,7 @@ func (p *pump) confirm() error {
 			d.window, d.backoff, d.accepting = min(d.window+taken, int(p.Prefetch)), 0, true
 		}
 	}
-	if len(p.refused) > 0 && p.inFlight == 0 && d.retryTimer == nil {
+	if len(p.refused) > 0 && p.inFlight == 0 && d.retryTimer == nil && !p.once.confirming {
 		d.window, d.backoff = 1, min(max(2*d.backoff, backoffMin), backoffMax)
 		d.retryTimer = time.After(d.backoff)
 	}
@@ -121,6 +122,9 @@ func (p *pump) returnError(c mq.Content) error {
 func (p *pump) blocked() string {
 	if reason := p.ends.Destination.Blocked(); reason != "" {
 		return reason
+	}
+	if p.destination.backoff > 0 && p.once.enabled && p.once.round == 0 {
+		return "the destination rejects messages; a queue is full or unavailable, or this cluster was restored from a copy and the link must be renamed"
 	}
 	if p.destination.backoff > 0 {
 		return "the destination rejects messages; a queue is full or unavailable"

@@ -7,8 +7,10 @@ import (
 	"fmt"
 	"slices"
 	"sort"
+	"time"
 
 	"warren/amqp/client"
+	"warren/fsm/meta"
 	"warren/mq"
 	"warren/mq/fieldtable"
 	"warren/mq/format"
@@ -33,7 +35,14 @@ const _ = uint(mq.ClaimKeysMax - windowKeys*prefetchMax)
 type once struct {
 	enabled bool
 	scope   string // see dedupScope; empty with identities
+
+	round      uint32 // see mq.Evidence; 0 if the destination takes none
+	checksums  bool   // all later hosts of the link send them too
+	confirming bool   // a call of Host.Confirm is running
 }
+
+// confirmAfter is the backoff from which on the pump confirms its host before each retry.
+const confirmAfter = 500 * time.Millisecond
 
 // openOnce enables deduplication if both ends allow it. It fails if DedupKey requires it and they do not.
 func (p *pump) openOnce(ctx context.Context) error {
@@ -52,6 +61,9 @@ func (p *pump) openOnce(ctx context.Context) error {
 		return destinationError(err)
 	}
 	p.once.enabled, p.source.transactional = true, true
+	if p.ends.Destination.TakesEvidence() {
+		p.once.round, p.once.checksums = 1, view.Level() >= meta.LevelRefusals
+	}
 	if !identities {
 		p.once.scope = p.dedupScope()
 	} else if err := p.source.ch.RequestIdentities(ctx); err != nil {
@@ -76,6 +88,11 @@ func (p *pump) dedupScope() string {
 func (p *pump) identify(m *client.Publishing, d *client.Delivery) {
 	m.Key, m.Number = d.Identity, uint64(p.count.admitted)
 	if p.once.scope == "" {
+		m.Evidence.Fresh = !d.Redelivered
+		if p.once.checksums {
+			// Whether a delivery shows BCC depends on the source's version and bindings.
+			m.Evidence.Checksum = format.PropertiesChecksum(format.WithoutCopies(d.Content))
+		}
 		return
 	}
 	if value, ok := dedupValue(d.Content, p.DedupKey); ok {
@@ -92,6 +109,28 @@ func dedupValue(c mq.Content, name string) (value any, ok bool) {
 		value, _ = format.Headers(c).Get(name)
 	}
 	return value, value != nil && value != ""
+}
+
+// nextRound retries the refused messages. A nack does not say whether a queue is full or has fenced
+// the link, so after several the pump confirms its host, which lets it pass the fence of a host that
+// was lost in a restore. It publishes nothing meanwhile: each nack must precede the confirmation.
+func (p *pump) nextRound() {
+	if p.once.round == 0 || p.destination.backoff < confirmAfter {
+		p.retry()
+		return
+	}
+	var confirmed bool
+	p.start(&p.once.confirming, func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, backoffMax)
+		defer cancel()
+		confirmed = p.host.Confirm(ctx) == nil
+		return nil
+	}, func() {
+		if confirmed {
+			p.once.round++
+		}
+		p.retry()
+	})
 }
 
 // windowRoom returns how many of the waiting messages may be published before the next commit.

@@ -40,8 +40,8 @@ type pump struct {
 }
 
 // callKinds is the number of calls that can run at once: a publish, a request to the source,
-// a poll of the backlog and a checkpoint.
-const callKinds = 4
+// a poll of the backlog, a checkpoint and a confirmation of the host.
+const callKinds = 5
 
 // Run forwards messages until ctx ends, an end fails or the work is done, and then stops in order.
 // It returns the context's error, the failure or bridge.ErrFinished. Ends serve one Run.
@@ -102,7 +102,7 @@ func (p *pump) forward(ctx context.Context) (err error) {
 			}
 		case <-p.destination.retryTimer:
 			p.destination.retryTimer = nil
-			p.retry()
+			p.nextRound()
 		case <-p.source.getTimer:
 			p.source.getTimer = nil
 		case <-ticker.C:

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 
 	"warren/broker/directreply"
+	"warren/fsm/meta"
 	"warren/mq"
 )
 
@@ -21,6 +22,9 @@ func (s *Session) claimOf(p *mq.Publish) *mq.Claim {
 		return nil
 	}
 	p.Mark.Claim.Owner = s.owner
+	if s.home.meta.View().Level() < meta.LevelRefusals { // some replicas may be unable to apply it
+		p.Mark.Claim.Evidence = mq.Evidence{}
+	}
 	return &p.Mark.Claim
 }
 

@@ -29,7 +29,8 @@ import (
 //	10: declares of durable auto-delete queues are in the metadata log: QueueRedeclare;
 //	   arguments and policies have a note on how they were given: WithGiven
 //	11: parameters and the records of links; identities and deduplication for links
-//	12: a queue does not remember the deduplication keys of a message that it refuses
+//	12: a queue does not remember the deduplication keys of a message that it refuses;
+//	   claims of links have an mq.Evidence
 const LevelNewest = 12
 
 // LevelFenced is the level from which on queue.EnqueueFenced is used.
@@ -98,7 +99,7 @@ const LevelGiven = 10
 const LevelLinks = 11
 
 // LevelRefusals is the level from which on a queue does not remember the deduplication keys of a
-// message that it refuses and dead-letters: queue.AppendRefusingKeyless.
+// message that it refuses and dead-letters: queue.AppendRefusingKeyless. It also enables mq.Evidence.
 // The record of a deleted shovel also keeps its state: DeletedShovel.
 const LevelRefusals = 12
 

@@ -15,7 +15,8 @@ import (
 //     their messages much later, for example when it notices that a connection is dead.
 //   - An earlier sender's messages are refused, because their keys may be forgotten by then.
 //
-// Forgetting a key can cause a duplicate, but never a loss.
+// Forgetting a key can cause a duplicate, but never a loss. evidence.go has the rules for a cluster
+// that was restored from an older copy.
 
 const (
 	// claimsWeightMax bounds the memory of all claim windows of a queue, in keys: about 80 MiB.
@@ -74,14 +75,18 @@ func (q *Queue) checkClaim(c *mq.Claim) (taken, fenced bool) {
 		return false, false
 	}
 	w := q.claimWindows()[i]
-	if c.Sender.Before(w.sender) {
+	if c.Sender.Before(w.sender) && !w.yieldsTo(c) {
 		return false, true
 	}
-	return w.present.has(c.Key, 0) || w.earlier.has(c.Key, 0), false
+	_, taken = w.find(c)
+	return taken, false
 }
 
 // recordClaim remembers the key of a message that the queue has taken, now or earlier.
-func (q *Queue) recordClaim(c *mq.Claim) {
+func (q *Queue) recordClaim(c *mq.Claim) { q.changeClaimWindow(c, (*claimWindow).record) }
+
+// changeClaimWindow applies a change to a claim's window, which it creates if necessary.
+func (q *Queue) changeClaimWindow(c *mq.Claim, change func(*claimWindow, *mq.Claim)) {
 	all, i := &q.seldom().claims, q.findClaimWindow(c)
 	var w *claimWindow
 	if i < 0 {
@@ -91,7 +96,7 @@ func (q *Queue) recordClaim(c *mq.Claim) {
 		all.windows = slices.Delete(all.windows, i, i+1)
 		all.weight -= w.weight()
 	}
-	w.record(c)
+	change(w, c)
 	all.windows = append(all.windows, w)
 	for all.weight += w.weight(); all.weight > claimsWeightMax; {
 		all.evict()
@@ -99,7 +104,9 @@ func (q *Queue) recordClaim(c *mq.Claim) {
 }
 
 func (w *claimWindow) record(c *mq.Claim) {
+	key, _ := w.find(c)
 	if w.sender != c.Sender {
+		w.forgetRefusal(c)
 		for _, k := range w.present.seen {
 			if !k.forgotten {
 				w.earlier.add(k, mq.ClaimKeysMax, 0)
@@ -107,14 +114,14 @@ func (w *claimWindow) record(c *mq.Claim) {
 		}
 		w.sender, w.present = c.Sender, newKeyList()
 	}
-	if n, ok := w.earlier.byKey[c.Key]; ok {
+	if n, ok := w.earlier.byKey[key]; ok {
 		w.earlier.forget(n)
 	}
 	p, number := &w.present, mq.Seq(c.Number)
-	if n, ok := p.byKey[c.Key]; ok {
+	if n, ok := p.byKey[key]; ok {
 		number = max(number, p.seen[n-p.base].seq)
 	}
-	p.add(seenKey{key: c.Key, seq: number}, mq.ClaimKeysMax, 0)
+	p.add(seenKey{key: key, seq: number}, mq.ClaimKeysMax, 0)
 	for p.seen[0].seq < number && number-p.seen[0].seq >= mq.Seq(c.Keys) {
 		p.forget(p.base)
 	}
@@ -208,17 +215,17 @@ func parseClaimant(b []byte, c *mq.Claim) []byte {
 // AppendEnqueueClaimed appends an enqueue of a link's message. windows, which may be empty, are as
 // for AppendEnqueueOnce.
 //
-//	uvarint len | ...: uvarint owner | uvarint window | uvarint epoch | uvarint run | uvarint keys |
-//	                   uvarint number | key | the payload of an EnqueueFenced
+//	uvarint len | ...: uvarint owner | uvarint window | uvarint epoch | uvarint run | [evidence] |
+//	                   uvarint keys | uvarint number | key | the payload of an EnqueueFenced
 func AppendEnqueueClaimed(dst []byte, c *mq.Claim, nowMs int64, windows []Window, queues []mq.QueueID, flags, priority uint8, expiryMs int64, content []byte) []byte {
-	head := appendClaimant(make([]byte, 0, 96), c.Owner, c.Window, c.Sender)
+	head := appendEvidence(appendClaimant(make([]byte, 0, 96), c.Owner, c.Window, c.Sender), c.Evidence)
 	head = append(binary.AppendUvarint(binary.AppendUvarint(head, uint64(c.Keys)), c.Number), c.Key[:]...)
 	return appendGuarded(dst, EnqueueClaimed, appendWindows(head, nowMs, windows, true), queues, flags, priority, expiryMs, content)
 }
 
 // parseClaim returns nil if b is malformed.
 func parseClaim(b []byte, c *mq.Claim) []byte {
-	keys, b := uvarint(parseClaimant(b, c))
+	keys, b := uvarint(parseEvidence(parseClaimant(b, c), &c.Evidence))
 	if c.Number, b = uvarint(b); len(b) < KeyBytes || keys == 0 || keys > mq.ClaimKeysMax {
 		return nil
 	}

@@ -168,3 +168,60 @@ func TestAWindowReturnsTheMemoryOfForgottenClaims(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestEvidenceSeparatesMessagesWithTheSameKey(t *testing.T) {
+	c := newClaimant(t)
+	c.expect(1, 1, 1)
+	for i, step := range []struct {
+		successor bool
+		evidence  mq.Evidence
+		entered   int
+	}{
+		{true, mq.Evidence{Round: 1, Checksum: 7}, 0}, // the key has no checksum
+		{true, mq.Evidence{Round: 1, Checksum: 7, Fresh: true}, 1},
+		{false, mq.Evidence{Round: 2, Checksum: 7, Fresh: true}, 0}, // a retry
+		{true, mq.Evidence{Round: 1, Checksum: 7}, 0},
+	} {
+		if step.successor {
+			c = c.successor()
+		}
+		c.claim.Evidence = step.evidence
+		if entered, _ := c.publish(1, 1); entered != step.entered {
+			t.Errorf("step %d: %d entered, want %d", i, entered, step.entered)
+		}
+	}
+	c.expect(2, 2, 1)
+	c = c.successor()
+	c.claim.Checksum++
+	c.expect(2, 2, 1)
+}
+
+func TestOnlyAConfirmationAfterARefusalPassesAFence(t *testing.T) {
+	restored := newClaimant(t)
+	lost := restored
+	lost.claim.Sender.Epoch = 9
+	lost.expect(1, 1, 1)
+	refuse := func(round uint32) {
+		t.Helper()
+		restored.claim.Round = round
+		if _, refused := restored.publish(2, 2); !refused {
+			t.Fatalf("round %d passed the fence", round)
+		}
+	}
+	refuse(5) // earlier rounds were due to a full queue
+	refuse(5)
+	snapshot := New()
+	q := snapshot.make(1)
+	if rest := q.restoreClaims(append(restored.log.s.Queue(1).appendClaims(nil), 0)); len(rest) != 1 {
+		t.Fatal("a snapshot with a refusal cannot be restored")
+	}
+	restored.claim.Round = 6
+	if _, fenced := q.checkClaim(&restored.claim); fenced {
+		t.Error("the snapshot lost the refusal")
+	}
+	restored.expect(1, 2, 1)
+
+	successor := restored.successor()
+	successor.expect(3, 3, 1)
+	refuse(6)
+}

@@ -220,6 +220,7 @@ func (s *State) filter(q *Queue, place uint32, o *once, bury bool, fx *Effects) 
 	if o.claimed() {
 		taken, fenced := q.checkClaim(&o.claim)
 		if fenced {
+			q.recordFenced(&o.claim)
 			return false, true
 		}
 		if taken { // its link has sent it again, which is no removal

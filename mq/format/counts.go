@@ -2,6 +2,7 @@ package format
 
 import (
 	"bytes"
+	"hash/crc32"
 	"slices"
 
 	"warren/mq"
@@ -45,6 +46,19 @@ func WithoutCounts(c mq.Content) mq.Content {
 		p.Present &^= HasHeaders
 	}
 	return withProperties(c, AppendProperties(nil, p))
+}
+
+// PropertiesChecksum returns a checksum of a message's properties that is the same in each delivery.
+// It omits the delivery counts.
+func PropertiesChecksum(c mq.Content) uint32 {
+	p, err := Decode(c)
+	if err != nil {
+		return 0
+	}
+	if p.Headers = slices.DeleteFunc(p.Headers, isCount); len(p.Headers) == 0 {
+		p.Present &^= HasHeaders
+	}
+	return crc32.ChecksumIEEE(AppendProperties(make([]byte, 0, len(c.Properties())), p))
 }
 
 func isCount(f mq.Field) bool { return f.Key == acquiredCount || f.Key == deliveryCount }

@@ -62,6 +62,17 @@ func (h *host) Log() *slog.Logger { return h.log }
 // Epoch implements bridge.Host.
 func (h *host) Epoch() uint64 { return h.epoch }
 
+// Confirm implements bridge.Host.
+func (h *host) Confirm(ctx context.Context) error {
+	ctx, cancel := h.bound(ctx)
+	defer cancel()
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	_, err := h.confirm(ctx)
+	return err
+}
+
 // State implements bridge.Host.
 func (h *host) State() []byte {
 	if record := h.cfg.Metadata.View().Link(h.id); record != nil && record.State != "" {

@@ -101,3 +101,29 @@ func (c *Cluster) Kill(node int) (restart func()) {
 		c.end(d)
 	}
 }
+
+// Copy kills all members of a cluster, copies their data directories, and starts them again.
+// restore, which may be called once, does the same but puts the copies back.
+func Copy(c *Cluster) (restore func()) {
+	members := c.currentMembers()
+	whileDown := func(do func(i int, m *machine)) {
+		defer c.end(c.begin(fault.Fault{Kind: fault.KillAll}))
+		c.crash(killed, members...)
+		for i, m := range members {
+			c.mu.Lock()
+			do(i, m)
+			c.mu.Unlock()
+			c.release(m)
+		}
+	}
+	dirs, disks := make([]string, len(members)), make([]*disk, len(members))
+	whileDown(func(i int, m *machine) {
+		var err error
+		dirs[i] = m.dir + ".copy"
+		disks[i], err = m.disk.afterCrash(killed, m.dir, dirs[i])
+		if err = errors.Join(err, copyDir(m.dir, dirs[i])); err != nil {
+			panic(fmt.Sprintf("the simulator cannot copy the files of %s: %v", m.name, err))
+		}
+	})
+	return func() { whileDown(func(i int, m *machine) { m.dir, m.disk = dirs[i], disks[i] }) }
+}

@@ -1,0 +1,100 @@
+package oncetest
+
+import (
+	"fmt"
+	"testing"
+
+	amqp091 "github.com/rabbitmq/amqp091-go"
+
+	"warren/test/sim/cluster"
+	"warren/test/sim/linktest"
+)
+
+// publishAlike publishes messages with the same body, and the same id.
+func (r *rig) publishAlike(id string) {
+	want := r.a.Ready("in") + prefetch
+	r.a.With(func(ch *amqp091.Channel) (err error) {
+		for i := 0; i < prefetch && err == nil; i++ {
+			err = ch.Publish("", "in", false, false, amqp091.Publishing{MessageId: id, Body: []byte("{}")})
+		}
+		return err
+	})
+	r.a.AwaitReady("in", want)
+}
+
+// A restored source gives its sequence numbers to new messages.
+func TestNewMessagesOfARestoredSourceArrive(t *testing.T) {
+	for name, c := range map[string]struct {
+		id          string
+		redelivered bool
+	}{
+		"equal messages":             {id: "old"},
+		"redelivered, with other id": {id: "new", redelivered: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withRig(t, 1, func(r *rig) {
+				restore := cluster.Copy(r.a.Cluster)
+				check(r.t, r.a.Heal())
+				r.publishAlike("old")
+				first := r.start(1)
+				r.awaitSettled()
+				first.stop()
+
+				restore()
+				check(r.t, r.a.Heal())
+				r.publishAlike(c.id)
+				if c.redelivered {
+					peek(r.t, r.a)
+					r.a.AwaitReady("in", prefetch)
+				}
+				r.runs = 0 // a restored host repeats its epoch and its serials
+				r.start(1)
+				r.awaitSettled()
+				if got := r.b.Ready("out"); got != 2*prefetch {
+					r.t.Errorf("%d messages arrived, want %d", got, 2*prefetch)
+				}
+			})
+		})
+	}
+}
+
+// The restarts raise the link's epoch, and the restore lowers it.
+func TestAShovelOfARestoredClusterResumes(t *testing.T) {
+	withRig(t, 1, func(r *rig) {
+		r.a.SetParameter("shovel", "s", linktest.Object{
+			"src-uri": "amqp://", "src-queue": "in", "dest-uri": r.b.URIs(), "dest-queue": "out", "reconnect-delay": 1,
+		})
+		restore := cluster.Copy(r.a.Cluster)
+		for range 2 {
+			check(r.t, r.a.Heal())
+			r.a.Kill(r.a.Node(0))()
+		}
+		check(r.t, r.a.Heal())
+		r.forward(prefetch)
+		r.awaitSettled()
+
+		restore()
+		check(r.t, r.a.Heal())
+		r.forward(prefetch)
+		r.arrivedOnce()
+	})
+}
+
+// A host below meta.LevelRefusals sends no checksums, so its successor must find keys without one.
+func TestMessagesInDoubtDuringAnUpgradeArriveOnce(t *testing.T) {
+	for _, next := range []int{11, 12} {
+		t.Run(fmt.Sprint("level ", next), func(t *testing.T) {
+			withRig(t, 1, func(r *rig) {
+				r.level = 11
+				first := r.startWarm(1)
+				first.destination.deaf.Store(true)
+				r.forward(prefetch)
+				first.stop()
+
+				r.level = next
+				r.start(2)
+				r.arrivedOnce()
+			})
+		})
+	}
+}
