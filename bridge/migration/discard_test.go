@@ -127,3 +127,18 @@ func TestAFullQueueDoesNotDeadLetterEachRetry(t *testing.T) {
 		p.new.AwaitReady("refused", 0)
 	})
 }
+
+func TestALinkThatEndsDoesNotUseUpWarrensDeliveryLimit(t *testing.T) {
+	run(t, func(p pair) {
+		p.old.DeclareQueue("once", amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": 0})
+		p.do("start", p.source)
+		p.awaitSide("once", api.SideRabbitMQ)
+		p.old.SetPolicy("full", "^once$", "queues", linktest.Object{"max-length": 0})
+		<-time.After(10 * time.Second)
+		p.new.Do(http.MethodDelete, "/api/policies/%2F/full", nil, nil)
+		p.new.Publish("", "once", linktest.Numbered(3)...)
+		p.awaitReason("max-length")
+		p.do("abandon", nil)
+		p.new.AwaitReady("once", 3)
+	})
+}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/url"
 	"strconv"
 	"strings"
 
@@ -95,7 +94,8 @@ func (q remoteQueue) rules(p product, deadLetters bool) rounds.Rules {
 
 func (q remoteQueue) limitRemedy() string {
 	if q.limit("delivery-limit") >= 0 {
-		return "remove that limit, or keep it above 0 and give the queue a dead-letter exchange with a binding"
+		return "remove that limit, or keep it above 0 and route all dead letters to a queue that keeps them, " +
+			"through a fanout exchange or with a dead-letter-routing-key that a binding matches"
 	}
 	return fmt.Sprintf(`lift it with rabbitmqctl set_operator_policy -p '%s' --apply-to quorum_queues %sunlimited '.*' '{"delivery-limit":-1}'`, q.VHost, rounds.Prefix)
 }
@@ -112,24 +112,10 @@ func (r rabbitMQ) rules(ctx context.Context, p product, q remoteQueue) (_ rounds
 		}
 	}
 	deadLetters := false
-	if exchanges := q.values("dead-letter-exchange"); len(exchanges) > 0 && q.deliveryLimit(p) > 0 {
-		deadLetters, err = r.hasRoute(ctx, q, exchanges[0])
+	if q.deliveryLimit(p) > 0 {
+		deadLetters, err = r.keepsDeadLetters(ctx, q)
 	}
 	return q.rules(p, deadLetters), err
-}
-
-// hasRoute reports whether a queue's dead-letter exchange has a binding that may match.
-func (r rabbitMQ) hasRoute(ctx context.Context, q remoteQueue, exchange string) (bool, error) {
-	if exchange != "" {
-		bindings, err := get[[]object](ctx, r, "/api/exchanges/"+url.PathEscape(q.VHost)+"/"+url.PathEscape(exchange)+"/bindings/source")
-		return len(bindings) > 0, unlessNotFound(err)
-	}
-	keys := q.values("dead-letter-routing-key")
-	if len(keys) == 0 || keys[0] == q.Name {
-		return false, nil
-	}
-	_, err := r.queue(ctx, place{q.VHost, keys[0]})
-	return err == nil, unlessNotFound(err)
 }
 
 func unlessNotFound(err error) error {

@@ -139,7 +139,7 @@ var own = map[string][]string{
 	"bridge/uri":     {},
 
 	"bridge/federation":       {"mq", "fsm", "amqp/client", "bridge"},
-	"bridge/migration":        {"mq", "fsm", "amqp/client", "bridge", "broker/arguments", "management/api", "management/definitions"},
+	"bridge/migration":        {"mq", "fsm", "amqp/client", "bridge", "broker/arguments", "broker/exchange", "management/api", "management/definitions"},
 	"bridge/migration/rounds": {"mq", "amqp/client"},
 
 	"bridge/shovel": {"mq", "fsm", "internal/safetext", "amqp/client", "bridge", "broker/arguments", "management/api"},

@@ -1,0 +1,103 @@
+package migration
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"strings"
+
+	"warren/broker/exchange"
+)
+
+// deadLetterRoute is a search for a queue that receives every dead letter of another queue in RabbitMQ.
+type deadLetterRoute struct {
+	remote  rabbitMQ
+	from    remoteQueue
+	key     *string // nil if each message keeps its own routing key
+	visited map[string]bool
+}
+
+type remoteBinding struct {
+	Destination string
+	Kind        string `json:"destination_type"`
+	Key         string `json:"routing_key"`
+	Arguments   object
+}
+
+// keepsDeadLetters reports whether every dead letter of a queue has a route, whatever its key and headers.
+func (r rabbitMQ) keepsDeadLetters(ctx context.Context, q remoteQueue) (bool, error) {
+	exchanges := q.values("dead-letter-exchange")
+	if len(exchanges) == 0 {
+		return false, nil
+	}
+	route := deadLetterRoute{remote: r, from: q, visited: map[string]bool{}}
+	if keys := q.values("dead-letter-routing-key"); len(keys) > 0 {
+		route.key = &keys[0]
+	}
+	return route.throughExchange(ctx, exchanges[0])
+}
+
+// throughExchange ignores alternate exchanges, which get a message only if no binding has led to a queue.
+func (d deadLetterRoute) throughExchange(ctx context.Context, name string) (bool, error) {
+	switch {
+	case name == "" && d.key != nil:
+		return d.endsAt(ctx, *d.key)
+	case name == "" || d.visited[name]:
+		return false, nil
+	}
+	d.visited[name] = true
+	path := "/api/exchanges/" + place{d.from.VHost, name}.path()
+	x, err := get[struct{ Type string }](ctx, d.remote, path+"?disable_stats=true")
+	if err != nil {
+		return false, unlessNotFound(err)
+	}
+	bindings, err := get[[]remoteBinding](ctx, d.remote, path+"/bindings/source")
+	for _, b := range bindings {
+		if !d.matches(x.Type, b) {
+			continue
+		}
+		follow := d.endsAt
+		if b.Kind == "exchange" {
+			follow = d.throughExchange
+		}
+		if found, err := follow(ctx, b.Destination); found || err != nil {
+			return found, err
+		}
+	}
+	return false, unlessNotFound(err)
+}
+
+// endsAt reports whether a queue keeps dead letters. RabbitMQ drops a message that returns to a queue
+// without a rejection, so neither the queue itself nor a retry queue does.
+func (d deadLetterRoute) endsAt(ctx context.Context, name string) (bool, error) {
+	if name == "" || name == d.from.Name {
+		return false, nil
+	}
+	q, err := d.remote.queue(ctx, place{d.from.VHost, name})
+	retries := q.has("message-ttl", "") && q.has("dead-letter-exchange", "")
+	return err == nil && !retries, unlessNotFound(err)
+}
+
+// matches reports whether a binding of an exchange of some type matches every dead letter.
+func (d deadLetterRoute) matches(kind string, b remoteBinding) bool {
+	switch kind {
+	case "fanout":
+		return true
+	case "direct":
+		return d.key != nil && *d.key == b.Key
+	case "topic":
+		return b.Key == "#" || d.key != nil && topicMatches(b.Key, *d.key)
+	case "headers":
+		conditions := maps.Clone(b.Arguments)
+		delete(conditions, "x-match")
+		return len(conditions) == 0 && !strings.HasPrefix(b.Arguments.text("x-match"), "any")
+	}
+	return false
+}
+
+func topicMatches(pattern, key string) (matches bool) {
+	m, _ := exchange.New("topic", nil, cmp.Compare[int]) // the type is known
+	m = m.Change(func(yield func(exchange.Binding[int], bool) bool) { yield(exchange.Binding[int]{Key: pattern}, true) })
+	m.(exchange.Patterns[int]).MatchKey([]byte(key), func(int) { matches = true })
+	return matches
+}

@@ -1,0 +1,74 @@
+package migration
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"warren/management/api"
+)
+
+// fixedAPI answers requests from a table of paths.
+type fixedAPI map[string]string
+
+func (a fixedAPI) RoundTrip(r *http.Request) (*http.Response, error) {
+	w := httptest.NewRecorder()
+	body, found := a[r.URL.Path]
+	if !found {
+		w.WriteHeader(http.StatusNotFound)
+	}
+	fmt.Fprint(w, body)
+	return w.Result(), nil
+}
+
+func TestADeliveryLimitNeedsARouteForEveryDeadLetter(t *testing.T) {
+	const keyed = `,"x-dead-letter-routing-key":"a.b"`
+	for _, c := range []struct {
+		kind, args, key, conditions, to string
+		drains                          bool
+	}{
+		{"fanout", ``, "", ``, "queue dead", true},
+		{"fanout", ``, "", ``, "queue orders", false},
+		{"fanout", ``, "", ``, "queue retry", false},
+		{"fanout", ``, "", ``, "exchange bound", true},
+		{"fanout", ``, "", ``, "exchange unbound", false},
+		{"fanout", ``, "", ``, "exchange dlx", false},
+		{"direct", keyed, "a.b", ``, "queue dead", true},
+		{"direct", keyed, "a.c", ``, "queue dead", false},
+		{"direct", ``, "orders", ``, "queue dead", false},
+		{"topic", keyed, "*.b", ``, "queue dead", true},
+		{"topic", keyed, "*", ``, "queue dead", false},
+		{"topic", ``, "#", ``, "queue dead", true},
+		{"topic", ``, "a.#", ``, "queue dead", false},
+		{"headers", ``, "", `"x-match":"all"`, "queue dead", true},
+		{"headers", ``, "", `"x-match":"any"`, "queue dead", false},
+		{"headers", ``, "", `"colour":"red"`, "queue dead", false},
+		{"x-local-random", ``, "", ``, "queue dead", false},
+	} {
+		toKind, to, _ := strings.Cut(c.to, " ")
+		orders := `{"vhost":"v","name":"orders","type":"quorum","arguments":{"x-dead-letter-exchange":"dlx"` + c.args + `}}`
+		remote := rabbitMQ{api.MigrationSource{URLs: []string{"http://rabbit"}}, &http.Client{Transport: fixedAPI{
+			"/api/queues/v/orders": orders,
+			"/api/queues/v/dead":   `{}`,
+			"/api/queues/v/retry":  `{"arguments":{"x-message-ttl":1000,"x-dead-letter-exchange":""}}`,
+			"/api/exchanges/v/dlx": `{"type":"` + c.kind + `"}`,
+			"/api/exchanges/v/dlx/bindings/source": fmt.Sprintf(`[{"destination_type":%q,"destination":%q,"routing_key":%q,"arguments":{%s}}]`,
+				toKind, to, c.key, c.conditions),
+			"/api/exchanges/v/bound":                   `{"type":"fanout"}`,
+			"/api/exchanges/v/bound/bindings/source":   `[{"destination_type":"queue","destination":"dead"}]`,
+			"/api/exchanges/v/unbound":                 `{"type":"fanout"}`,
+			"/api/exchanges/v/unbound/bindings/source": `[]`,
+		}}}
+		var q remoteQueue
+		if err := json.Unmarshal([]byte(orders), &q); err != nil {
+			t.Fatal(err)
+		}
+		rules, err := remote.rules(t.Context(), product{"RabbitMQ", "4.3.6"}, q)
+		if err != nil || (rules.NoDrain == nil) != c.drains {
+			t.Errorf("%+v: got the obstacle %v and the error %v", c, rules.NoDrain, err)
+		}
+	}
+}
