@@ -6,6 +6,7 @@ import (
 	"net"
 	"slices"
 	"testing"
+	"time"
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
@@ -63,6 +64,34 @@ func TestDedupKeysOfAFormerDefinitionDiscardNoMessage(t *testing.T) {
 			if got := linktest.Bodies(host.Drain("out", 0)); !slices.Equal(got, step.want) {
 				t.Errorf("with %s, %v arrived, want %v", step.edit, got, step.want)
 			}
+		}
+	})
+}
+
+// The destination takes a message whose confirmation is lost, and the shovel is then edited.
+func TestDedupKeyHoldsForTheBacklogOfAFormerExchange(t *testing.T) {
+	plain := func(_ int, cfg *node.Config) { cfg.Network = plainNetwork{cfg.Network} }
+	linktest.RunWith(t, []int{1, 1}, plain, func(t *testing.T, c []*linktest.Cluster) {
+		host, source := c[0], c[1]
+		set := func(key, value string) {
+			host.SetParameter("shovel", "s", linktest.Object{
+				"src-uri": source.URIs(), key: value, "dest-uri": "amqp://", "dest-queue": "out", "dedup-key": "message-id",
+			})
+		}
+		set("src-exchange", "amq.fanout")
+		host.AwaitShovel("s", "running")
+		repair := host.Stall(source)
+		source.With(func(ch *amqp091.Channel) error {
+			return ch.Publish("amq.fanout", "", false, false, amqp091.Publishing{MessageId: "1", Body: []byte("a")})
+		})
+		host.AwaitReady("out", 1)
+		set("src-queue", "in")
+		<-time.After(10 * time.Second)
+		host.Reset(source)
+		repair()
+		<-time.After(time.Minute)
+		if got := linktest.Bodies(host.Drain("out", 1)); len(got) != 1 {
+			t.Errorf("%v arrived, want one message", got)
 		}
 	})
 }

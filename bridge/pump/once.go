@@ -81,7 +81,7 @@ func (p *pump) dedupScope() string {
 		addresses = append(addresses, u.Address())
 	}
 	slices.Sort(addresses)
-	return fmt.Sprintf("%q%q%q%q", addresses, p.ends.SourceURI.VHost(), p.Queue, p.DedupKey)
+	return fmt.Sprintf("%q%q%q%q", slices.Compact(addresses), p.ends.SourceURI.VHost(), p.Queue, p.DedupKey)
 }
 
 // identify gives the latest admitted message its number, and its key if it has one.

@@ -2,6 +2,7 @@ package pump
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"time"
@@ -25,11 +26,14 @@ type source struct {
 	getTimer <-chan time.Time
 }
 
+// ErrSource marks a failure of the source's channel.
+var ErrSource = errors.New("source")
+
 func sourceError(err error) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("source: %w", err)
+	return fmt.Errorf("%w: %w", ErrSource, err)
 }
 
 // subscribe starts or cancels the consumer.

@@ -82,9 +82,10 @@ func (p *pump) releaseSource(ctx context.Context) bool {
 	return p.await(ctx, &s.requesting)
 }
 
-// lockBuffer takes the lock of the source queue. A user who may not do so cannot delete the queue either.
+// lockBuffer takes the lock of the source queue. If permissions or a queue limit prevent that, they
+// prevent DeleteEmpty too, and the pump must still requeue its messages.
 func (p *pump) lockBuffer(ctx context.Context) error {
-	if _, err := Change(ctx, p.ends.Source, lockOf(p.Queue)); !HasCode(err, mq.AccessRefused) {
+	if _, err := Change(ctx, p.ends.Source, lockOf(p.Queue)); !HasCode(err, mq.AccessRefused) && !HasCode(err, mq.PreconditionFailed) {
 		return err
 	}
 	return nil

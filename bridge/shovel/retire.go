@@ -123,7 +123,10 @@ func (s *shovel) retire(ctx context.Context, h bridge.Host, b, present *buffer) 
 		return err
 	}
 	if messages > 0 {
-		if err := s.drain(ctx, h, uris, b.Queue, messages); !errors.Is(err, bridge.ErrFinished) {
+		switch err := s.drain(ctx, h, uris, b.Queue, messages); {
+		case errors.Is(err, pump.ErrSource) && isFinal(err):
+			return err // a backlog that the user may not read must not block the present source
+		case !errors.Is(err, bridge.ErrFinished):
 			return forwardError{fmt.Errorf("cannot forward the backlog in the queue %q: %w", b.Queue, err)}
 		}
 	}

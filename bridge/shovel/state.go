@@ -68,7 +68,11 @@ func (s *shovel) load(ctx context.Context, h bridge.Host) (*state, error) {
 	}
 	if st.Buffer == nil && st.Binding.Exchange != "" {
 		st.Former = append(st.Former, &buffer{URIs: s.source.storedURIs(), Queue: s.bufferName(h), Binding: st.Binding})
-		st.Binding = binding{}
+		st.Binding, st.User = binding{}, s.user
+		// Only the definition says where that queue is, and it may be edited before the source responds.
+		if err := st.save(ctx, h); err != nil {
+			return nil, err
+		}
 	}
 	terms := fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q %d %d", s.source.address(), s.deleteAfter, s.lifetime)))
 	if st.Terms == terms {
