@@ -1,6 +1,7 @@
 package rounds
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -45,6 +46,7 @@ type modelQueue struct {
 	unacked  int
 	limit    int64 // of deliveries, or negative
 	capacity int   // 0 is unlimited
+	length   int   // Rules.Length; 0 is unlimited
 	stopped  bool  // it refuses all messages
 	keys     map[[16]byte]bool
 	dropped  int
@@ -52,7 +54,7 @@ type modelQueue struct {
 }
 
 func (q *modelQueue) rules() Rules {
-	return Rules{Length: -1, Bytes: -1, TTLMs: -1, Deliveries: q.limit, NoDrain: q.noDrain}
+	return Rules{Length: int64(cmp.Or(q.length, -1)), Bytes: -1, TTLMs: -1, Deliveries: q.limit, NoDrain: q.noDrain}
 }
 
 func (q *modelQueue) giveBack(m *stored, failed bool) {

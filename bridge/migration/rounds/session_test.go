@@ -1,6 +1,7 @@
 package rounds
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -438,5 +439,19 @@ func TestAManifestOfLevel11IsBelieved(t *testing.T) {
 		if w.move(t, Outward); bodies(&w.rabbit) != sample || w.doubtful > 0 {
 			t.Fatalf("got %q with %d possible duplicates, want %q", bodies(&w.rabbit), w.doubtful, sample)
 		}
+	})
+}
+
+// The link cannot repeat the round, because a message that has not arrived would displace another.
+func TestATurnAtALengthLimitAfterACutCausesOnlyCountedDuplicates(t *testing.T) {
+	atEveryStep(t, func(t *testing.T, direction Direction, step int) {
+		w := filled(direction)
+		home, destination := w.ends(direction)
+		destination.length, w.faults = len(sample), map[int]faultKind{step: lostResponse}
+		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second) // the link may wait for room
+		defer cancel()
+		_ = Run(ctx, w.config(func() Direction { return direction }))
+		w.move(t, Inward+Outward-direction)
+		wantAtLeastOnce(t, w, bodies(home))
 	})
 }
