@@ -2,6 +2,7 @@ package federation
 
 import (
 	"slices"
+	"sync/atomic"
 
 	"warren/fsm/meta"
 	"warren/mq"
@@ -22,6 +23,9 @@ type bindings struct {
 
 	local *meta.Exchange // as of the last update
 	sent  map[string]*sentBinding
+
+	some atomic.Bool   // sent is not empty
+	lost chan struct{} // closed when a message shows that the upstream has none
 }
 
 // sentBinding is a binding at the upstream. Local bindings that differ only in their destinations share one.
@@ -65,6 +69,7 @@ func (bs *bindings) update(x *meta.Exchange) []mq.Op {
 			s.bound, binds = true, append(binds, s.op)
 		}
 	}
+	bs.some.Store(len(bs.sent) > 0)
 	return append(binds, unbinds...)
 }
 

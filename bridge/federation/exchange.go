@@ -41,7 +41,7 @@ func (l *exchangeLink) run(ctx context.Context, h bridge.Host) error {
 	}
 	defer ends.Close()
 	bs := &bindings{
-		source: l.remote, maxHops: l.maxHops,
+		source: l.remote, maxHops: l.maxHops, lost: make(chan struct{}),
 		from: format.Site{Cluster: ends.Source.ClusterName(), VHost: ends.SourceURI.VHost()},
 		to:   format.Site{Cluster: h.ClusterName(), VHost: l.id.VHost},
 	}
@@ -56,7 +56,7 @@ func (l *exchangeLink) run(ctx context.Context, h bridge.Host) error {
 	if err := l.replaceRelay(ctx, h, ends, bs); err != nil {
 		return fmt.Errorf("bind at the upstream: %w", err)
 	}
-	cfg.Transform = l.transform(ends.SourceURI.String(), bs.from, bs.to)
+	cfg.Transform = l.transform(ends.SourceURI.String(), ends.Source.Extended(), bs)
 	return l.pumpWhile(ctx, h, ends, cfg, func(ctx context.Context) error { return l.followBindings(ctx, h, ends, bs) })
 }
 
@@ -192,6 +192,8 @@ func (l *exchangeLink) followBindings(ctx context.Context, h bridge.Host, ends *
 		}
 		select {
 		case <-changed:
+		case <-bs.lost:
+			return errors.New("the upstream has lost the link's bindings")
 		case <-check:
 			if err := l.check(ctx, ends.Source, bs); err != nil {
 				return fmt.Errorf("check the upstream's exchanges: %w", err)

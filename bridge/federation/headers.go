@@ -23,13 +23,22 @@ func (l *link) withHops(c mq.Content, latest mq.Table, earlier []any) mq.Content
 
 // transform addresses messages to the local exchange. It drops those that would loop or travel too far,
 // because the upstream does not filter them if it lacks the type x-federation-upstream.
-func (l *exchangeLink) transform(address string, from, to format.Site) func(*pump.Message) bool {
+//
+// A message whose blind keys need the link's lost bindings ends the run, and stays at the upstream with
+// all later ones. The next run restores the bindings before it consumes.
+func (l *exchangeLink) transform(address string, extended bool, bs *bindings) func(*pump.Message) bool {
+	var hold bool
 	return func(m *pump.Message) bool {
-		hops := format.Hops(format.Headers(m.Content))
-		if !to.Admits(hops, l.maxHops) {
+		headers := format.Headers(m.Content)
+		if !hold && extended && format.AwaitsBindings(headers) && bs.some.Load() {
+			hold = true
+			close(bs.lost)
+		}
+		hops := format.Hops(headers)
+		if m.Hold = hold; hold || !bs.to.Admits(hops, l.maxHops) {
 			return false
 		}
-		c := l.withHops(m.Content, append(l.hop(address, m), from.Fields()...), hops)
+		c := l.withHops(m.Content, append(l.hop(address, m), bs.from.Fields()...), hops)
 		m.Content = format.WithAddress(c, l.id.Name, string(c.RoutingKey()))
 		return true
 	}

@@ -223,3 +223,50 @@ func TestBindNowaitSavesTheRoundTrips(t *testing.T) {
 		}
 	})
 }
+
+// The message reaches x by its routing key, and matches the link's binding by a blind key.
+func TestABlindKeyCountsWhicheverWayTheMessageCame(t *testing.T) {
+	for name, meanwhile := range map[string]func(*amqp091.Channel) error{
+		"the way remains": func(*amqp091.Channel) error { return nil },
+		"the way is gone": func(ch *amqp091.Channel) error { return ch.ExchangeDelete("entry", false, false) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
+				up, down := c[0], c[1]
+				subscribe(down, "to.*")
+				federate(down, up, object{})
+				down.AwaitFederation(1)
+				up.DeclareExchange("entry", "direct")
+				repair := down.Cut(up)
+				down.Reset(up)
+				up.With(func(ch *amqp091.Channel) error {
+					m := amqp091.Publishing{Headers: amqp091.Table{"BCC": []any{"to.secret"}}}
+					return errors.Join(ch.ExchangeBind("x", "k", "entry", false, nil),
+						ch.Tx(), ch.Publish("entry", "k", false, false, m), ch.TxCommit(), meanwhile(ch))
+				})
+				repair()
+				expectEachOnce(t, down, 1)
+			})
+		})
+	}
+}
+
+func TestABacklogKeepsItsBlindKeysWhenTheUpstreamExchangeIsDeleted(t *testing.T) {
+	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
+		const count = 20
+		up, down := c[0], c[1]
+		subscribe(down, "to.*")
+		federate(down, up, object{"prefetch-count": 2})
+		down.AwaitFederation(1)
+		down.Impair(up.Cluster, slowLink)
+		up.With(func(ch *amqp091.Channel) error {
+			err := ch.Tx()
+			for range count {
+				m := amqp091.Publishing{Headers: amqp091.Table{"BCC": []any{"to.secret"}}}
+				err = errors.Join(err, ch.Publish("x", "k", false, false, m))
+			}
+			return errors.Join(err, ch.TxCommit(), ch.ExchangeDelete("x", false, false))
+		})
+		expectEachOnce(t, down, count)
+	})
+}

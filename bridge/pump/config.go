@@ -77,4 +77,6 @@ type Message struct {
 	Content     mq.Content
 	Redelivered bool
 	Queue       string // see client.Publishing
+	// Hold, with the result false, leaves the message at the source. The caller must then end the run.
+	Hold bool
 }

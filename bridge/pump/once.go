@@ -46,7 +46,8 @@ const confirmAfter = 500 * time.Millisecond
 
 // openOnce enables deduplication if both ends allow it. It fails if DedupKey requires it and they do not.
 func (p *pump) openOnce(ctx context.Context) error {
-	identities := p.ends.Source.Extended()
+	// A source below level 12 identifies only the deliveries to a consumer.
+	identities := p.ends.Source.Extended() && (!p.Poll || p.ends.Source.TakesEvidence())
 	switch {
 	case p.AtLeastOnce || p.AckMode != OnConfirm || !identities && p.DedupKey == "":
 		return nil

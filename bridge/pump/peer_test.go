@@ -32,10 +32,10 @@ type peer struct {
 	length    uint32 // of the queue
 }
 
-func newPeer(t *testing.T, version string) (*peer, *client.Conn) {
+func newPeer(t *testing.T, version string, properties ...mq.Field) (*peer, *client.Conn) {
 	near, far := net.Pipe()
 	p := &peer{out: make(chan []byte, 1000), nc: far}
-	p.send(0, &wire.ConnectionStart{Mechanisms: "PLAIN", ServerProperties: mq.Table{{Key: "version", Value: version}}})
+	p.send(0, &wire.ConnectionStart{Mechanisms: "PLAIN", ServerProperties: append(mq.Table{{Key: "version", Value: version}}, properties...)})
 	go p.read()
 	go func() {
 		for {

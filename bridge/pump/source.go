@@ -84,7 +84,7 @@ func (p *pump) receive() {
 		case !p.admit():
 			p.track(e)
 		case p.Transform != nil && !p.Transform(&m):
-			e.released = true
+			e.released = !m.Hold
 			p.track(e)
 		default:
 			e.publishing = p.address(&m)

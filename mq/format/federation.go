@@ -2,7 +2,6 @@ package format
 
 import (
 	"slices"
-	"strings"
 
 	"warren/mq"
 )
@@ -52,8 +51,16 @@ func HasFederationPurpose(args mq.Table) bool {
 	return purpose == FederationPurpose.Value
 }
 
-// IsRelayOf reports whether an exchange is one of the two through which a link's queue is bound.
-func IsRelayOf(exchange, queue string) bool {
-	letter, ok := strings.CutPrefix(exchange, queue)
-	return ok && (letter == " A" || letter == " B")
+// RelaysOf returns the two exchanges through which a link's queue may be bound.
+func RelaysOf(queue string) []string { return []string{queue + " A", queue + " B"} }
+
+// AwaitingBindings returns a message for which AwaitsBindings is true. Its BCC header is empty.
+func AwaitingBindings(c mq.Content) mq.Content { return WithHeader(c, blindCarbonCopy, []any{}) }
+
+// AwaitsBindings reports whether a message from a link's queue has blind keys that the upstream
+// cannot show, because the link has no bindings there.
+func AwaitsBindings(headers mq.Table) bool {
+	v, _ := headers.Get(blindCarbonCopy)
+	keys, isArray := v.([]any)
+	return isArray && len(keys) == 0
 }
