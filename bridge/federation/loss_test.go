@@ -104,6 +104,23 @@ func TestAnAutoDeleteUpstreamQueueSurvivesPausesAndReconnects(t *testing.T) {
 	})
 }
 
+func TestALinkWithoutConfigureAccessKeepsAnAutoDeleteUpstreamQueue(t *testing.T) {
+	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
+		up, down := c[0], c[1]
+		declareAutoDelete(up, true)
+		down.DeclareQueue("q", nil)
+		up.Publish("", "q", linktest.Numbered(30)...)
+		up.Do(http.MethodPut, "/api/users/link", object{"password": "p", "tags": ""}, nil)
+		up.Do(http.MethodPut, "/api/permissions/%2F/link", object{"configure": "", "write": "", "read": ".*"}, nil)
+		down.SetParameter("federation-upstream", "up", object{"uri": loginAs(up, "link:p"), "prefetch-count": 2})
+		down.SetPolicy("federate", "^q$", "all", object{"federation-upstream": "up"})
+		down.Impair(up.Cluster, slowLink)
+		deliveries := consume(t, down, 0)
+		<-time.After(15 * time.Second) // the link pauses
+		receive(t, deliveries, 30)
+	})
+}
+
 func TestAnAutoDeleteQueueThatALinkDeclaredEndsWithTheLocalOne(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		up, down := c[0], c[1]

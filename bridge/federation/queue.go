@@ -91,7 +91,7 @@ func (l *queueLink) prepare(ctx context.Context, h bridge.Host, c *client.Conn) 
 
 // isAutoDelete reports whether an existing queue is auto-delete. AMQP reveals that only by refusing a
 // declaration: brokers compare durable, auto-delete and the arguments in that order. If the user may not
-// declare the queue, the guess is taken to be right.
+// declare the queue, it counts as auto-delete, because a consumer could destroy it.
 func isAutoDelete(ctx context.Context, c *client.Conn, guess mq.QueueDeclare) (bool, error) {
 	differsIn := func(err error, property string) bool {
 		return pump.HasCode(err, mq.PreconditionFailed) && strings.Contains(err.Error(), "inequivalent arg '"+property+"'")
@@ -104,7 +104,10 @@ func isAutoDelete(ctx context.Context, c *client.Conn, guess mq.QueueDeclare) (b
 	if differsIn(err, "auto_delete") {
 		return !guess.AutoDelete, nil
 	}
-	if pump.HasCode(err, mq.PreconditionFailed) || pump.HasCode(err, mq.AccessRefused) {
+	if pump.HasCode(err, mq.AccessRefused) {
+		return true, nil
+	}
+	if pump.HasCode(err, mq.PreconditionFailed) {
 		err = nil
 	}
 	return guess.AutoDelete, err
