@@ -108,6 +108,10 @@ func (s *session) room(ctx context.Context, limits Rules, wanted int64) (length,
 	}
 	if length, bytes = wanted, -1; limits.Length >= 0 {
 		length = limits.Length - int64(found.Messages)
+		// An interrupted round can be repeated only while a place is free, so the last place gets its own round.
+		if s.direction == Inward && length > 1 {
+			length--
+		}
 	}
 	if found.Messages == 0 {
 		bytes = limits.Bytes

@@ -202,6 +202,9 @@ func (s *session) checkSource(ctx context.Context, leaving bool) {
 // move moves as much of the next round as the destination can take.
 func (s *session) move(ctx context.Context) error {
 	s.refreshRules(ctx, rulesMaxAge)
+	if s.held[0].listed { // the rest of an interrupted round may be delivered only after this message has moved
+		s.waited = 0
+	}
 	round, refusal := s.admit(ctx, s.nextRound())
 	switch {
 	case refusal != nil:

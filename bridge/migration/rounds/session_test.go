@@ -442,8 +442,8 @@ func TestAManifestOfLevel11IsBelieved(t *testing.T) {
 	})
 }
 
-// The link cannot repeat the round, because a message that has not arrived would displace another.
-func TestATurnAtALengthLimitAfterACutCausesOnlyCountedDuplicates(t *testing.T) {
+// Only the message that takes the last place cannot be repeated, because it might displace another.
+func TestATurnAtALengthLimitAfterACutDoublesAtMostOneMessage(t *testing.T) {
 	atEveryStep(t, func(t *testing.T, direction Direction, step int) {
 		w := filled(direction)
 		home, destination := w.ends(direction)
@@ -452,6 +452,31 @@ func TestATurnAtALengthLimitAfterACutCausesOnlyCountedDuplicates(t *testing.T) {
 		defer cancel()
 		_ = Run(ctx, w.config(func() Direction { return direction }))
 		w.move(t, Inward+Outward-direction)
-		wantAtLeastOnce(t, w, bodies(home))
+		if wantAtLeastOnce(t, w, bodies(home)); len(home.ready) > len(sample)+1 {
+			t.Fatalf("faults %v: got %q, want %q", w.faults, bodies(home), sample)
+		}
+	})
+}
+
+func TestATurnAwaitsAnInterruptedRoundThatIsRepeatedSlowly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const backlog = 200
+		w := newWorld()
+		for i := range backlog {
+			w.enqueue(&w.rabbit, content(fmt.Sprint(i)))
+		}
+		w.warren.length = backlog + 1
+		w.onStep = func() {
+			if len(w.warren.ready) == backlog {
+				w.faults, w.onStep = map[int]faultKind{w.steps: lateFrame}, nil
+			}
+		}
+		if w.session(t, Inward) == nil {
+			t.Fatal("the connection was not cut")
+		}
+		w.onStep = func() { <-time.After(20 * time.Millisecond) }
+		if w.move(t, Outward); len(w.rabbit.ready) != backlog {
+			t.Fatalf("got %d messages, want %d", len(w.rabbit.ready), backlog)
+		}
 	})
 }
