@@ -143,7 +143,14 @@ type remoteQueue struct {
 	Ready                            int64 `json:"messages_ready"`
 	Bytes                            int64 `json:"message_bytes"`
 	Arguments                        object
-	Policy                           object `json:"effective_policy_definition"`
+	Policy                           object        `json:"effective_policy_definition"`
+	OperatorPolicy                   string        `json:"operator_policy"`
+	operatorPolicy                   *remotePolicy // of that name, if a remedy needs it
+}
+
+type remotePolicy struct {
+	Priority   int64
+	Definition object
 }
 
 const queueColumns = "?columns=vhost,name,type,leader,state,durable,exclusive,auto_delete,messages,messages_ready," +

@@ -2,8 +2,12 @@ package migration
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
+	"math"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -97,8 +101,25 @@ func (q remoteQueue) limitRemedy() string {
 		return "remove that limit, or keep it above 0 and route all dead letters to a queue that keeps them, " +
 			"through a fanout exchange or with a dead-letter-routing-key that a binding matches"
 	}
-	return fmt.Sprintf(`lift it with rabbitmqctl set_operator_policy -p '%s' --apply-to quorum_queues %sunlimited '.*' '{"delivery-limit":-1}'`, q.VHost, rounds.Prefix)
+	return "lift it with " + q.liftCommand()
 }
+
+// liftCommand returns a command that lifts the default delivery limit, and changes no other setting.
+// RabbitMQ applies only one operator policy to a queue. The policy for a whole vhost therefore yields to
+// all others, and a queue that has an operator policy gets a copy of it.
+func (q remoteQueue) liftCommand() string {
+	name, pattern, priority, definition := rounds.Prefix+"unlimited", ".*", int64(math.MinInt32), object{}
+	if present := q.operatorPolicy; present != nil {
+		name, pattern, priority = name+"."+shortName(q.Name), "^"+regexp.QuoteMeta(q.Name)+"$", present.Priority+1
+		maps.Copy(definition, present.Definition)
+	}
+	definition["delivery-limit"] = -1
+	text, _ := json.Marshal(definition) // it was JSON
+	return fmt.Sprintf("rabbitmqctl set_operator_policy --vhost=%s --priority=%d --apply-to quorum_queues %s %s %s",
+		shellWord(q.VHost), priority, name, shellWord(pattern), shellWord(string(text)))
+}
+
+func shellWord(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
 
 // rules returns the rules of a queue that the API has listed.
 func (r rabbitMQ) rules(ctx context.Context, p product, q remoteQueue) (_ rounds.Rules, err error) {
@@ -109,6 +130,9 @@ func (r rabbitMQ) rules(ctx context.Context, p product, q remoteQueue) (_ rounds
 		}
 		if now.Policy != nil {
 			q.Policy = now.Policy
+		}
+		if now.OperatorPolicy != "" && len(q.values("delivery-limit")) == 0 { // a failure affects only the remedy's text
+			q.operatorPolicy, _ = get[*remotePolicy](ctx, r, "/api/operator-policies/"+place{q.VHost, now.OperatorPolicy}.path())
 		}
 	}
 	deadLetters := false

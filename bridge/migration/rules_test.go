@@ -3,8 +3,11 @@ package migration
 import (
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"strings"
 	"testing"
+
+	"warren/management/api"
 )
 
 func TestTheRulesOfARabbitMQQueue(t *testing.T) {
@@ -34,6 +37,24 @@ func TestTheRulesOfARabbitMQQueue(t *testing.T) {
 		got := q.rules(product{"RabbitMQ", c.version}, c.deadLetters)
 		if !strings.Contains(fmt.Sprint(got.NoDrain), c.noDrain) || !strings.Contains(fmt.Sprint(got.NoFill), c.noFill) || got.Length != c.length {
 			t.Errorf("%+v: got %+v", c, got)
+		}
+	}
+}
+
+func TestTheCommandThatLiftsTheLimitIsQuotedAndKeepsOperatorPolicies(t *testing.T) {
+	remote := rabbitMQ{api.MigrationSource{URLs: []string{"http://rabbit"}}, &http.Client{Transport: fixedAPI{
+		"/api/queues/it's/plain":          `{"operator_policy":null}`,
+		"/api/queues/it's/a.'q":           `{"operator_policy":"cap"}`,
+		"/api/operator-policies/it's/cap": `{"priority":7,"definition":{"max-length":10000000}}`,
+	}}}
+	for name, want := range map[string]string{
+		"plain": `--priority=-2147483648 --apply-to quorum_queues warren.migration.unlimited '.*' '{"delivery-limit":-1}'`,
+		"a.'q": `--priority=8 --apply-to quorum_queues warren.migration.unlimited.` + shortName("a.'q") +
+			` '^a\.'\''q$' '{"delivery-limit":-1,"max-length":10000000}'`,
+	} {
+		rules, err := remote.rules(t.Context(), product{"RabbitMQ", "4.3.6"}, remoteQueue{VHost: "it's", Name: name, Type: "quorum"})
+		if want = `--vhost='it'\''s' ` + want; err != nil || !strings.HasSuffix(fmt.Sprint(rules.NoDrain), want) {
+			t.Errorf("got %v, %v; want the ending %s", rules.NoDrain, err, want)
 		}
 	}
 }
