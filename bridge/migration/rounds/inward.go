@@ -109,13 +109,16 @@ func (s *session) enqueue(ctx context.Context, round []*message) (err error) {
 }
 
 // rescue publishes the messages that RabbitMQ removes when the channel ends, because this was their
-// last permitted delivery.
+// last permitted delivery. It leaves those that would displace others to RabbitMQ's dead-letter route.
 func (s *session) rescue(ctx context.Context) {
 	if s.direction != Inward || s.remote.Deliveries < 0 {
 		return
 	}
 	_ = s.ledger.receive(ctx, 0) // the channel has usually failed, but keeps its last deliveries
 	last := slices.DeleteFunc(s.held, func(m *message) bool { return m.failures < s.remote.Deliveries })
+	if len(last) > 0 {
+		last, _ = s.admit(ctx, last) // the session's own error is reported
+	}
 	if assignKeys(last); len(last) > 0 {
 		_ = step(ctx, func(ctx context.Context) error { // no other attempt is possible
 			return errors.Join(s.enqueue(ctx, last), s.Record(ctx, len(last))) // RabbitMQ may dead-letter its copies

@@ -480,3 +480,24 @@ func TestATurnAwaitsAnInterruptedRoundThatIsRepeatedSlowly(t *testing.T) {
 		}
 	})
 }
+
+// RabbitMQ dead-letters the message instead, because a link consumes under a limit only with such a route.
+func TestAMessageAtItsLastDeliveryDisplacesNoOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld()
+		w.enqueue(&w.warren, content("old"))
+		w.enqueue(&w.rabbit, content("last"))
+		w.warren.length, w.rabbit.limit, w.rabbit.ready[0].failures = 1, 20, 20
+		w.onStep = func() {
+			if w.rabbit.unacked > 0 {
+				w.channels[0].Disconnect()
+			}
+		}
+		if err := w.session(t, Inward); err == nil || w.rabbit.dropped != 1 {
+			t.Fatalf("got %v and %d dead letters, want a cut and 1", err, w.rabbit.dropped)
+		}
+		if got := bodies(&w.warren); got != "old" {
+			t.Fatalf("a queue with the max-length 1 received %q", got)
+		}
+	})
+}
