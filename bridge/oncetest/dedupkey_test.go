@@ -3,6 +3,7 @@ package oncetest
 import (
 	"bytes"
 	"context"
+	"maps"
 	"net"
 	"slices"
 	"testing"
@@ -94,4 +95,48 @@ func TestDedupKeyHoldsForTheBacklogOfAFormerExchange(t *testing.T) {
 			t.Errorf("%v arrived, want one message", got)
 		}
 	})
+}
+
+// The values of a dedup-key are unique only in the source for which it was set.
+func TestAnEditedExchangeSourceDiscardsNoMessage(t *testing.T) {
+	type object = linktest.Object
+	keyed := func(key, value string) object { return object{key: value, "dedup-key": "message-id"} }
+	for name, c := range map[string]struct {
+		first, second object
+		exchange      string // of the second message; if empty, both are in the backlog
+	}{
+		"another exchange":       {keyed("src-exchange", "amq.fanout"), keyed("src-exchange", "amq.direct"), "amq.direct"},
+		"a backlog without keys": {object{"src-exchange": "amq.fanout", "dest-uri": "amqp:///missing"}, keyed("src-queue", "in"), ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			plain := func(_ int, cfg *node.Config) { cfg.Network = plainNetwork{cfg.Network} }
+			linktest.RunWith(t, []int{1, 1}, plain, func(t *testing.T, clusters []*linktest.Cluster) {
+				host, source := clusters[0], clusters[1]
+				set := func(keys object) {
+					definition := object{"src-uri": source.URIs(), "dest-uri": "amqp://", "dest-queue": "out"}
+					maps.Copy(definition, keys)
+					host.SetParameter("shovel", "s", definition)
+					<-time.After(5 * time.Second)
+				}
+				publish := func(exchange, body string) {
+					source.With(func(ch *amqp091.Channel) error {
+						return ch.Publish(exchange, "", false, false, amqp091.Publishing{MessageId: "1", Body: []byte(body)})
+					})
+					<-time.After(time.Second)
+				}
+				set(c.first)
+				publish("amq.fanout", "a")
+				if c.exchange == "" {
+					publish("amq.fanout", "b")
+				}
+				set(c.second)
+				if c.exchange != "" {
+					publish(c.exchange, "b")
+				}
+				if got := linktest.Bodies(host.Drain("out", 1)); !slices.Equal(got, []string{"a", "b"}) {
+					t.Errorf("%v arrived, want a and b", got)
+				}
+			})
+		})
+	}
 }

@@ -126,3 +126,22 @@ func TestAConsumerTimeoutDoesNotRepeatMessages(t *testing.T) {
 		r.arrivedOnce()
 	})
 }
+
+// The new host's message is fresh, so the destination does not look for it among a former host's keys.
+func TestAFormerHostDoesNotRepeatAMessageOfItsSuccessor(t *testing.T) {
+	withRig(t, 1, func(r *rig) {
+		former := r.startWarm(1)
+		successor := r.start(2)
+		<-time.After(time.Second)
+		successor.destination.hold()
+		r.publish(2) // one for each host
+		r.b.AwaitReady("out", len(r.published)-1)
+		successor.source.Conn.Close()
+		<-time.After(time.Second)
+		successor.destination.deliverHeld(r.t)
+		<-time.After(time.Second)
+		former.stop()
+		r.start(2)
+		r.arrivedOnce()
+	})
+}

@@ -1,6 +1,7 @@
 package pump
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -39,6 +40,10 @@ type once struct {
 	round      uint32 // see mq.Evidence; 0 if the destination takes none
 	checksums  bool   // all later hosts of the link send them too
 	confirming bool   // a call of Host.Confirm is running
+
+	// Numbers of redeliveries that await confirmRedeliveries: the lowest that may be one, and the latest.
+	heldFrom, heldTo uint64 // heldFrom is 0 if there is none
+	clearing         bool   // its call is running
 }
 
 // confirmAfter is the backoff from which on the pump confirms its host before each retry.
@@ -90,6 +95,9 @@ func (p *pump) identify(m *client.Publishing, d *client.Delivery) {
 	m.Key, m.Number = d.Identity, uint64(p.count.admitted)
 	if p.once.scope == "" {
 		m.Evidence.Fresh = !d.Redelivered
+		if d.Redelivered && p.once.enabled {
+			p.once.heldFrom, p.once.heldTo = cmp.Or(p.once.heldFrom, m.Number), m.Number
+		}
 		if p.once.checksums {
 			// Whether a delivery shows BCC depends on the source's version and bindings.
 			m.Evidence.Checksum = format.PropertiesChecksum(format.WithoutCopies(d.Content))
@@ -97,7 +105,11 @@ func (p *pump) identify(m *client.Publishing, d *client.Delivery) {
 		return
 	}
 	if value, ok := dedupValue(d.Content, p.DedupKey); ok {
-		sum := sha256.Sum256(fieldtable.Append([]byte(p.once.scope), mq.Table{{Value: value}}))
+		fields := mq.Table{{Value: value}}
+		if p.Buffer { // it keeps its name when it is bound to another exchange or key
+			fields = append(fields, mq.Field{Value: string(d.Content.Exchange())}, mq.Field{Value: string(d.Content.RoutingKey())})
+		}
+		sum := sha256.Sum256(fieldtable.Append([]byte(p.once.scope), fields))
 		m.Key = [16]byte(sum[:])
 	}
 }
@@ -134,11 +146,37 @@ func (p *pump) nextRound() {
 	})
 }
 
-// windowRoom returns how many of the waiting messages may be published before the next commit.
+// confirmRedeliveries confirms the host before it publishes a redelivered message. A successor may
+// have received that message as fresh, and the destination would then take it from both.
+func (p *pump) confirmRedeliveries() {
+	o := &p.once
+	if o.heldFrom == 0 || o.clearing {
+		return
+	}
+	covered := o.heldTo
+	p.start(&o.clearing, func(ctx context.Context) error {
+		for p.host.Confirm(ctx) != nil {
+			if !Sleep(ctx, confirmAfter) {
+				return ctx.Err()
+			}
+		}
+		return nil
+	}, func() {
+		if o.heldFrom = covered + 1; o.heldTo == covered {
+			o.heldFrom = 0
+		}
+	})
+}
+
+// windowRoom returns how many of the waiting messages may be published before the next commit
+// or confirmation of the host.
 func (p *pump) windowRoom() int {
 	if !p.once.enabled {
 		return len(p.waiting)
 	}
 	limit := uint64(p.count.settled) + leadMax*uint64(p.Prefetch)
+	if p.once.heldFrom > 0 {
+		limit = min(limit, p.once.heldFrom-1)
+	}
 	return sort.Search(len(p.waiting), func(i int) bool { return p.waiting[i].publishing.Number > limit })
 }

@@ -40,8 +40,8 @@ type pump struct {
 }
 
 // callKinds is the number of calls that can run at once: a publish, a request to the source,
-// a poll of the backlog, a checkpoint and a confirmation of the host.
-const callKinds = 5
+// a poll of the backlog, a checkpoint and two confirmations of the host.
+const callKinds = 6
 
 // Run forwards messages until ctx ends, an end fails or the work is done, and then stops in order.
 // It returns the context's error, the failure or bridge.ErrFinished. Ends serve one Run.
@@ -121,6 +121,7 @@ func (p *pump) forward(ctx context.Context) (err error) {
 // advance starts all work that the present state permits.
 func (p *pump) advance() {
 	p.receive()
+	p.confirmRedeliveries()
 	p.publish()
 	if !p.source.transactional {
 		p.acknowledge()

@@ -26,6 +26,8 @@ type buffer struct {
 	Queue   string    `json:"queue"`
 	Binding binding   `json:"binding"`
 	Failed  time.Time `json:"failed,omitzero"` // when retiring it first failed
+	// DedupKey is that of the last definition that read the buffer. It is not part of equal.
+	DedupKey string `json:"dedup_key,omitempty"`
 }
 
 // binding is the binding of a buffer.
@@ -56,7 +58,7 @@ func (s *shovel) buffer(h bridge.Host) *buffer {
 	if e.exchange == nil {
 		return nil
 	}
-	b := &buffer{URIs: e.storedURIs(), Queue: s.bufferName(h), Binding: binding{Exchange: *e.exchange}}
+	b := &buffer{URIs: e.storedURIs(), Queue: s.bufferName(h), Binding: binding{Exchange: *e.exchange}, DedupKey: s.dedupKey}
 	if e.key != nil {
 		b.Binding.Key = *e.key
 	}
@@ -121,7 +123,7 @@ func (s *shovel) bind(ctx context.Context, h bridge.Host, st *state) error {
 
 // record makes b the present buffer, and the one that it replaces a former buffer.
 func (s *shovel) record(ctx context.Context, h bridge.Host, st *state, b *buffer) error {
-	if b.equal(st.Buffer) && (st.User == s.user || b == nil && len(st.Former) == 0) {
+	if b.equal(st.Buffer) && (b == nil || b.DedupKey == st.Buffer.DedupKey) && (st.User == s.user || b == nil && len(st.Former) == 0) {
 		return nil
 	}
 	st.replace(b)

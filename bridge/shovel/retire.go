@@ -123,7 +123,7 @@ func (s *shovel) retire(ctx context.Context, h bridge.Host, b, present *buffer) 
 		return err
 	}
 	if messages > 0 {
-		switch err := s.drain(ctx, h, uris, b.Queue, messages); {
+		switch err := s.drain(ctx, h, uris, b, messages); {
 		case errors.Is(err, pump.ErrSource) && isFinal(err):
 			return err // a backlog that the user may not read must not block the present source
 		case !errors.Is(err, bridge.ErrFinished):
@@ -134,14 +134,17 @@ func (s *shovel) retire(ctx context.Context, h bridge.Host, b, present *buffer) 
 }
 
 // drain forwards the messages of a former buffer. They do not count towards src-delete-after.
-func (s *shovel) drain(ctx context.Context, h bridge.Host, uris []uri.URI, queue string, messages int64) error {
+func (s *shovel) drain(ctx context.Context, h bridge.Host, uris []uri.URI, b *buffer, messages int64) error {
 	ends, err := s.connect(ctx, h, uris)
 	if err != nil {
 		return err
 	}
 	defer ends.Close()
 	cfg := s.pumpConfig(h, ends)
-	cfg.Queue, cfg.Buffer, cfg.Args, cfg.Limit, cfg.UntilEmpty = queue, true, nil, messages, true
+	cfg.Queue, cfg.Buffer, cfg.Args, cfg.Limit, cfg.UntilEmpty = b.Queue, true, nil, messages, true
+	if cfg.DedupKey != b.DedupKey {
+		cfg.DedupKey = "" // its values need not be unique in a former source
+	}
 	defer h.Report(func(p *bridge.Progress) { p.Running, p.Remaining = false, -1 })
 	return pump.Run(ctx, h, ends, cfg)
 }

@@ -67,7 +67,7 @@ func (s *shovel) load(ctx context.Context, h bridge.Host) (*state, error) {
 		return nil, err
 	}
 	if st.Buffer == nil && st.Binding.Exchange != "" {
-		st.Former = append(st.Former, &buffer{URIs: s.source.storedURIs(), Queue: s.bufferName(h), Binding: st.Binding})
+		st.Former = append(st.Former, &buffer{URIs: s.source.storedURIs(), Queue: s.bufferName(h), Binding: st.Binding, DedupKey: s.dedupKey})
 		st.Binding, st.User = binding{}, s.user
 		// Only the definition says where that queue is, and it may be edited before the source responds.
 		if err := st.save(ctx, h); err != nil {
