@@ -79,6 +79,7 @@ func (q remoteQueue) rules(p product, deadLetters bool) rounds.Rules {
 	rules := rounds.Rules{Length: -1, Bytes: -1, TTLMs: q.limit("message-ttl"), Deliveries: q.deliveryLimit(p)}
 	if overflow := q.values("overflow"); len(overflow) == 0 || overflow[0] != "reject-publish" || overflow[len(overflow)-1] != "reject-publish" {
 		rules.Length, rules.Bytes = q.limit("max-length"), q.limit("max-length-bytes")
+		rules.CountsProperties = q.Type == "quorum" && !p.isWarren()
 	}
 	// A link learns a message's count only from a delivery, and that delivery may be the last.
 	if rules.Deliveries == 0 || rules.Deliveries > 0 && !deadLetters {

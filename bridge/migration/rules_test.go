@@ -35,7 +35,8 @@ func TestTheRulesOfARabbitMQQueue(t *testing.T) {
 			t.Fatal(err)
 		}
 		got := q.rules(product{"RabbitMQ", c.version}, c.deadLetters)
-		if !strings.Contains(fmt.Sprint(got.NoDrain), c.noDrain) || !strings.Contains(fmt.Sprint(got.NoFill), c.noFill) || got.Length != c.length {
+		if !strings.Contains(fmt.Sprint(got.NoDrain), c.noDrain) || !strings.Contains(fmt.Sprint(got.NoFill), c.noFill) || got.Length != c.length ||
+			got.CountsProperties != (c.kind == "quorum") {
 			t.Errorf("%+v: got %+v", c, got)
 		}
 	}

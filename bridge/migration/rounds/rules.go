@@ -17,7 +17,9 @@ const rulesMaxAge = 5 * time.Second
 type Rules struct {
 	// Length and Bytes are the limits beyond which the queue drops or dead-letters messages.
 	Length, Bytes int64
-	TTLMs         int64
+	// CountsProperties says that Bytes covers the properties of messages as well as their bodies.
+	CountsProperties bool
+	TTLMs            int64
 	// Deliveries is the delivery limit, if a link's cut connection counts towards it.
 	Deliveries int64
 	// NoDrain says why a link must not consume from the queue, and NoFill why it must not publish to it.
@@ -73,6 +75,9 @@ func (s *session) admit(ctx context.Context, round []*message) (_ []*message, re
 			continue
 		}
 		size := int64(len(m.content.Body()))
+		if destination.CountsProperties {
+			size = int64(len(m.content))
+		}
 		switch {
 		case refusal != nil:
 		case length <= 0:

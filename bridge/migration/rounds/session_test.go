@@ -501,3 +501,31 @@ func TestAMessageAtItsLastDeliveryDisplacesNoOther(t *testing.T) {
 		}
 	})
 }
+
+func TestARoundFitsAByteLimitThatCountsProperties(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const limit, size = 1000, 300
+		w := newWorld()
+		for range 9 {
+			w.enqueue(&w.warren, format.Encode("", "", format.Properties{
+				Present: format.HasHeaders, Headers: mq.Table{{Key: "trace", Value: strings.Repeat("x", size)}},
+			}, []byte("a")))
+		}
+		moved := 0
+		w.onStep = func() {
+			if n := len(w.rabbit.ready); n*size > limit {
+				t.Fatalf("a queue of %d bytes received %d messages of more than %d", limit, n, size)
+			}
+		}
+		cfg := w.config(func() Direction { return Outward })
+		cfg.RemoteRules = func(context.Context) (Rules, error) {
+			return Rules{Length: -1, Bytes: limit, CountsProperties: true, TTLMs: -1, Deliveries: -1}, nil
+		}
+		cfg.Report = func(Progress) { moved, w.rabbit.ready = moved+len(w.rabbit.ready), nil }
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		if _ = Run(ctx, cfg); moved != 9 {
+			t.Fatalf("moved %d messages, want 9", moved)
+		}
+	})
+}
