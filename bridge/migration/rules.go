@@ -8,6 +8,7 @@ import (
 	"maps"
 	"math"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -93,8 +94,15 @@ func (q remoteQueue) rules(p product, deadLetters bool) rounds.Rules {
 			"raise expires to %d or remove it; an argument changes only if the queue is declared anew", expires, expiryMin.Milliseconds())
 	case expires >= 0 && rules.Deliveries >= 0:
 		rules.NoFill = errors.New("the queue expires in RabbitMQ, and only deliveries would prevent that: remove expires or the delivery limit")
+	case (rules.Length >= 0 || rules.Bytes >= 0) && q.delaysRetries() && !p.isWarren():
+		rules.NoFill = errors.New("RabbitMQ counts messages that await a delayed retry towards the length limit, and a link cannot see them: " +
+			"set overflow to reject-publish, or remove the limit or the delay")
 	}
 	return rules
+}
+
+func (q remoteQueue) delaysRetries() bool {
+	return q.Type == "quorum" && slices.ContainsFunc(q.values("delayed-retry-type"), func(kind string) bool { return kind != "disabled" })
 }
 
 func (q remoteQueue) limitRemedy() string {
