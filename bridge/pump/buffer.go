@@ -2,12 +2,15 @@ package pump
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"warren/amqp/client"
 	"warren/mq"
+	"warren/mq/fieldtable"
 	"warren/mq/format"
 )
 
@@ -33,8 +36,13 @@ var (
 )
 
 func lockOf(buffer string) mq.QueueDeclare {
+	name := buffer + " lock"
+	if len(name) > fieldtable.ShortStringMax { // permissions usually depend on the beginning
+		suffix := fmt.Sprintf(" %x lock", sha256.Sum224([]byte(buffer)))
+		name = strings.ToValidUTF8(buffer[:fieldtable.ShortStringMax-len(suffix)], "") + suffix
+	}
 	// The purpose keeps policies from federating it.
-	return mq.QueueDeclare{Name: buffer + " lock", Exclusive: true, Args: mq.Table{format.FederationPurpose, {Key: "x-queue-type", Value: "classic"}}}
+	return mq.QueueDeclare{Name: name, Exclusive: true, Args: mq.Table{format.FederationPurpose, {Key: "x-queue-type", Value: "classic"}}}
 }
 
 // Lock takes the lock of a buffer until c closes. It waits briefly for a connection that is closing.
