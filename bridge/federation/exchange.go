@@ -174,7 +174,14 @@ func (l *exchangeLink) sendBindings(ctx context.Context, h bridge.Host, ends *pu
 	case x.Type == historyType && !ends.Source.Extended(): // the upstream's type is unknown, but probably the same
 		err = l.replaceRelay(ctx, h, ends, bs)
 	default:
-		err = l.apply(ctx, ends.Source, bs, ops)
+		// A recreated upstream exchange must not get only the new bindings: its broker would then hide
+		// the blind keys that waiting messages need for the lost ones.
+		if bs.guarded {
+			err = l.check(ctx, ends.Source, bs)
+		}
+		if err == nil {
+			err = l.apply(ctx, ends.Source, bs, ops)
+		}
 	}
 	return changed, err
 }

@@ -287,3 +287,66 @@ func TestABacklogKeepsItsBlindKeysWhenTheUpstreamExchangeIsDeleted(t *testing.T)
 		expectEachOnce(t, down, count)
 	})
 }
+
+func TestAnAutoDeleteQueueThatAppearsDuringAPauseSurvives(t *testing.T) {
+	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
+		up, down := c[0], c[1]
+		down.DeclareQueue("q", nil)
+		federate(down, up, object{"prefetch-count": 2})
+		down.AwaitFederation(1)
+		up.With(func(ch *amqp091.Channel) error {
+			_, err := ch.QueueDelete("q", false, false, false)
+			return err
+		})
+		declareAutoDelete(up, true)
+		up.Publish("", "q", linktest.Numbered(30)...)
+		down.Impair(up.Cluster, slowLink)
+		deliveries := consume(t, down, 0)
+		<-time.After(15 * time.Second) // the link pauses again
+		receive(t, deliveries, 30)
+	})
+}
+
+func TestALinkWithTheLongestQueueNameIsRemoved(t *testing.T) {
+	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
+		up, down := c[0], c[1]
+		subscribe(down, "k")
+		suffix := " -> " + clusterName(down) + ":x"
+		remote := strings.Repeat("y", 253-len("federation: ")-len(suffix))
+		federate(down, up, object{"exchange": remote})
+		down.AwaitFederation(1)
+		up.AwaitReady("federation: "+remote+suffix, 0)
+		clearPolicy(down, "federate")
+		up.AwaitReady("federation: "+remote+suffix, -1)
+	})
+}
+
+// publishBlind publishes messages to x that match "to.*" only by a blind key.
+func publishBlind(c *linktest.Cluster, count int) {
+	c.With(func(ch *amqp091.Channel) error {
+		err := ch.Tx()
+		for range count {
+			m := amqp091.Publishing{Headers: amqp091.Table{"BCC": []any{"to.secret"}}}
+			err = errors.Join(err, ch.Publish("x", "k", false, false, m))
+		}
+		return errors.Join(err, ch.TxCommit())
+	})
+}
+
+func TestANewBindingDoesNotHideThatTheOthersWereLost(t *testing.T) {
+	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
+		up, down := c[0], c[1]
+		subscribe(down, "to.*")
+		federate(down, up, object{"prefetch-count": 1})
+		down.AwaitFederation(1)
+		down.SetPolicy("full", "^out$", "queues", object{"max-length": 1, "overflow": "reject-publish"})
+		publishBlind(up, 10)
+		<-time.After(100 * time.Millisecond)
+		up.With(func(ch *amqp091.Channel) error { return ch.ExchangeDelete("x", false, false) })
+		up.DeclareExchange("x", "topic")
+		subscribe(down, "new")
+		<-time.After(100 * time.Millisecond)
+		clearPolicy(down, "full")
+		expectEachOnce(t, down, 10)
+	})
+}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"warren/amqp/client"
 	"warren/bridge"
@@ -60,6 +61,7 @@ func (l *queueLink) run(ctx context.Context, h bridge.Host) error {
 	}
 	active := make(chan bool)
 	cfg.Queue, cfg.ToQueue, cfg.Active = l.remote, l.local.Name, active
+	cfg.BeforeConsume = l.guard(ends.Source)
 	cfg.Args, cfg.Transform = mq.Table{{Key: "x-priority", Value: linkPriority}}, l.transform(ends.SourceURI.String())
 	return l.pumpWhile(ctx, h, ends, cfg, func(ctx context.Context) error { return l.followDemand(ctx, demands, active) })
 }
@@ -81,7 +83,8 @@ func (l *queueLink) prepare(ctx context.Context, h bridge.Host, c *client.Conn) 
 	case err != nil:
 		return false, err
 	case found:
-		return isAutoDelete(ctx, c, declare)
+		autoDelete, _, err = isAutoDelete(ctx, c, declare)
+		return autoDelete, err
 	}
 	if _, err = pump.Change(ctx, c, declare); err == nil && declare.AutoDelete {
 		err = h.Save(ctx, []byte(l.declaredState()))
@@ -92,25 +95,48 @@ func (l *queueLink) prepare(ctx context.Context, h bridge.Host, c *client.Conn) 
 // isAutoDelete reports whether an existing queue is auto-delete. AMQP reveals that only by refusing a
 // declaration: brokers compare durable, auto-delete and the arguments in that order. If the user may not
 // declare the queue, it counts as auto-delete, because a consumer could destroy it.
-func isAutoDelete(ctx context.Context, c *client.Conn, guess mq.QueueDeclare) (bool, error) {
+func isAutoDelete(ctx context.Context, c *client.Conn, guess mq.QueueDeclare) (autoDelete, refused bool, _ error) {
 	differsIn := func(err error, property string) bool {
 		return pump.HasCode(err, mq.PreconditionFailed) && strings.Contains(err.Error(), "inequivalent arg '"+property+"'")
 	}
 	_, err := pump.Change(ctx, c, guess)
+	refused = err != nil
 	if differsIn(err, "durable") {
 		guess.Durable = !guess.Durable
 		_, err = pump.Change(ctx, c, guess)
 	}
 	if differsIn(err, "auto_delete") {
-		return !guess.AutoDelete, nil
+		return !guess.AutoDelete, refused, nil
 	}
 	if pump.HasCode(err, mq.AccessRefused) {
-		return true, nil
+		return true, refused, nil
 	}
 	if pump.HasCode(err, mq.PreconditionFailed) {
 		err = nil
 	}
-	return guess.AutoDelete, err
+	return guess.AutoDelete, refused, err
+}
+
+// refusalInterval limits the refused declarations of a link, because the upstream logs each as an error.
+const refusalInterval = time.Second
+
+// guard returns a function that fails if the upstream queue has become auto-delete, so that the next run
+// polls it. A paused link has no consumer, and is not told when a client replaces the queue.
+func (l *queueLink) guard(c *client.Conn) func(context.Context) error {
+	var next time.Time
+	return func(ctx context.Context) error {
+		if time.Now().Before(next) {
+			return nil
+		}
+		autoDelete, refused, err := isAutoDelete(ctx, c, l.declaration())
+		if refused {
+			next = time.Now().Add(refusalInterval)
+		}
+		if autoDelete && err == nil {
+			return errors.New("the upstream queue is now auto-delete, or the link has lost configure access to it")
+		}
+		return err
+	}
 }
 
 // followDemand sends each change of the local queue's demand to active.

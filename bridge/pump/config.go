@@ -44,6 +44,8 @@ type Config struct {
 	AckMode  AckMode
 	// Poll makes the pump use basic.get, because the end of a consumer would delete an auto-delete Queue.
 	Poll bool
+	// BeforeConsume, if set, is called before each start of the consumer. An error ends the run.
+	BeforeConsume func(context.Context) error
 	// Buffer says that Queue is a buffer, which DeleteEmpty may be asked to delete.
 	Buffer bool
 

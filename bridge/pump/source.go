@@ -47,13 +47,21 @@ func (p *pump) subscribe() {
 	case s.consuming:
 		p.cancelConsumer()
 	case len(p.unacked) == 0: // a new consumer has new credit, which must not add to the old
-		spec := mq.ConsumeSpec{Queue: p.Queue, Prefetch: uint32(p.Prefetch), Args: p.Args}
-		if p.Limit > 0 {
-			spec.Prefetch = uint32(min(p.Limit, int64(p.Prefetch)))
-		}
-		p.start(&s.requesting, func(ctx context.Context) error { return sourceError(s.ch.Consume(ctx, p.Tag, spec)) },
-			func() { s.consuming, s.established = true, true })
+		p.start(&s.requesting, p.consume, func() { s.consuming, s.established = true, true })
 	}
+}
+
+func (p *pump) consume(ctx context.Context) error {
+	if p.BeforeConsume != nil {
+		if err := p.BeforeConsume(ctx); err != nil {
+			return sourceError(err)
+		}
+	}
+	spec := mq.ConsumeSpec{Queue: p.Queue, Prefetch: uint32(p.Prefetch), Args: p.Args}
+	if p.Limit > 0 {
+		spec.Prefetch = uint32(min(p.Limit, int64(p.Prefetch)))
+	}
+	return sourceError(p.source.ch.Consume(ctx, p.Tag, spec))
 }
 
 func (p *pump) cancelConsumer() {
