@@ -142,3 +142,31 @@ func TestALinkThatEndsDoesNotUseUpWarrensDeliveryLimit(t *testing.T) {
 		p.new.AwaitReady("once", 3)
 	})
 }
+
+func TestALinkDoesNotDisplaceMessagesThatAwaitARetry(t *testing.T) {
+	run(t, func(p pair) {
+		p.old.DeclareQueue("work", amqp.Table{"x-queue-type": "quorum"})
+		p.do("start", p.source)
+		p.do("switch", api.MigrationSelection{})
+		p.awaitSide("work", api.SideWarren)
+		p.new.SetPolicy("short", "^work$", "queues", linktest.Object{"max-length": 4, "delayed-retry-type": "all", "delayed-retry-min": 20_000})
+		p.new.Publish("", "work", linktest.Numbered(3)...)
+		conn := p.new.Connect()
+		defer conn.Close()
+		ch, err := conn.Channel()
+		if err != nil {
+			t.Fatal(err)
+		}
+		for range 3 {
+			if d, ok, err := ch.Get("work", false); !ok || d.Nack(false, true) != nil {
+				t.Fatalf("no message was returned: %v", err)
+			}
+		}
+		p.new.AwaitReady("work", 0)
+		p.old.Publish("", "work", linktest.Numbered(4)...)
+		<-time.After(10 * time.Second)
+		p.new.Do(http.MethodDelete, "/api/policies/%2F/short", nil, nil)
+		<-time.After(15 * time.Second)
+		p.new.AwaitReady("work", 7)
+	})
+}

@@ -23,13 +23,20 @@ const defaultDeliveryLimit = 20
 var errAutoDelete = errors.New("the queue is auto-delete on one broker, and would be deleted with its messages when the link disconnects: " +
 	"declare it in the same way on both")
 
+var errDelayed = errors.New("messages that await a delayed retry count towards the length limit, and a link cannot see them: " +
+	"set overflow to reject-publish, or remove the limit or the delay")
+
 // localRules returns the rules of a queue in this cluster.
 func localRules(q *meta.Queue) rounds.Rules {
 	rules := rounds.Rules{Length: -1, Bytes: -1, TTLMs: -1, Deliveries: -1}
 	if q == nil { // the link fails when it uses the queue
 		return rules
 	}
-	if r := arguments.RulesOf(q); !r.Refuse || r.Bury { // a link keeps a refused message, but each retry would be dead-lettered
+	r := arguments.RulesOf(q)
+	if r.DropsHead() && r.Retry.Any() {
+		rules.NoFill = errDelayed
+	}
+	if !r.Refuse || r.Bury { // a link keeps a refused message, but each retry would be dead-lettered
 		rules.Length, rules.Bytes = r.MaxLength, r.MaxBytes
 	}
 	if ttl, ok := q.Effective().Int("x-message-ttl"); ok {
@@ -94,15 +101,14 @@ func (q remoteQueue) rules(p product, deadLetters bool) rounds.Rules {
 			"raise expires to %d or remove it; an argument changes only if the queue is declared anew", expires, expiryMin.Milliseconds())
 	case expires >= 0 && rules.Deliveries >= 0:
 		rules.NoFill = errors.New("the queue expires in RabbitMQ, and only deliveries would prevent that: remove expires or the delivery limit")
-	case (rules.Length >= 0 || rules.Bytes >= 0) && q.delaysRetries() && !p.isWarren():
-		rules.NoFill = errors.New("RabbitMQ counts messages that await a delayed retry towards the length limit, and a link cannot see them: " +
-			"set overflow to reject-publish, or remove the limit or the delay")
+	case (rules.Length >= 0 || rules.Bytes >= 0) && q.delaysRetries():
+		rules.NoFill = errDelayed
 	}
 	return rules
 }
 
 func (q remoteQueue) delaysRetries() bool {
-	return q.Type == "quorum" && slices.ContainsFunc(q.values("delayed-retry-type"), func(kind string) bool { return kind != "disabled" })
+	return slices.ContainsFunc(q.values("delayed-retry-type"), func(kind string) bool { return kind != "disabled" })
 }
 
 func (q remoteQueue) limitRemedy() string {
