@@ -224,8 +224,42 @@ func (d definition) belongsTo(containers map[string]bool) bool {
 		containers[d.text("destination_type")+"s"+vhost+strconv.Quote(d.text("destination"))]
 }
 
+// policy returns the policy or operator policy that d defines, or nil.
+func (d definition) policy() object {
+	switch {
+	case d.section.name == "policies":
+		return d.object
+	case d.text("component") == definitions.PolicyComponent:
+		return d.child("value")
+	}
+	return nil
+}
+
+// limits reports whether d is a policy that could make one of the queues among some definitions discard messages.
+func (d definition) limits(all []definition) bool {
+	policy := d.policy()
+	if discardingKey(policy) == "" || policy.text("apply-to") == meta.ApplyToExchanges {
+		return false
+	}
+	pattern, err := meta.CompilePattern(policy.text("pattern"))
+	return slices.ContainsFunc(all, func(q definition) bool {
+		return q.section.name == "queues" && q.text("vhost") == d.text("vhost") && (err != nil || pattern.MatchString(q.text("name")))
+	})
+}
+
+// discardingKey returns a key of a policy that discards stored messages, or "".
+func discardingKey(policy object) string {
+	for _, key := range []string{"max-length", "max-length-bytes", "message-ttl", "expires"} {
+		if policy.child("definition")[key] != nil {
+			return key
+		}
+	}
+	return ""
+}
+
 // exportNew creates in RabbitMQ the definitions that only this cluster has. It changes none that exists there.
 // Of those that were deleted there, it restores only containers and their parts, which the messages need.
+// It omits policies that could discard a backlog there, which the links may have kept from this cluster's limits.
 func exportNew(ctx context.Context, v *meta.View, st *state, remote rabbitMQ) (notes []string, _ error) {
 	theirs, err := remote.definitions(ctx)
 	if err != nil {
@@ -250,6 +284,11 @@ func exportNew(ctx context.Context, v *meta.View, st *state, remote rabbitMQ) (n
 			if deleted++; d.section.name == "users" {
 				excluded = append(excluded, d.text("name"))
 			}
+			return true
+		}
+		if !exists[d.identity()] && d.limits(theirs) {
+			notes = append(notes, fmt.Sprintf("Did not create the policy '%s' in vhost '%s', because its %s could discard messages in RabbitMQ: set it there if you need it.",
+				d.text("name"), d.text("vhost"), discardingKey(d.policy())))
 			return true
 		}
 		user := d.text("user")

@@ -170,3 +170,24 @@ func TestALinkDoesNotDisplaceMessagesThatAwaitARetry(t *testing.T) {
 		p.new.AwaitReady("work", 7)
 	})
 }
+
+func TestBackExportsNoPolicyThatDiscardsTheBacklog(t *testing.T) {
+	for key, kind := range map[string]string{"max-length": "policies", "expires": "policies", "message-ttl": "operator-policies"} {
+		t.Run(key, func(t *testing.T) {
+			run(t, func(p pair) {
+				p.old.Publish("", "orders", linktest.Numbered(20)...)
+				p.do("start", p.source)
+				p.new.Do(http.MethodPut, "/api/"+kind+"/%2F/short", linktest.Object{"pattern": "^orders$", "apply-to": "queues", "definition": linktest.Object{key: 5}}, nil)
+				p.new.SetPolicy("other", "^later$", "queues", linktest.Object{key: 5})
+				_, response := p.new.Request(http.MethodPost, api.MigrationPath+"/back", api.MigrationSelection{})
+				<-time.After(5 * time.Second)
+				if !exists(p.old, "/api/queues/%2F/orders") || p.old.Ready("orders") != 20 {
+					t.Fatalf("the backlog was discarded: %s", response)
+				}
+				if !strings.Contains(string(response), "policy 'short'") || !exists(p.old, "/api/policies/%2F/other") {
+					t.Errorf("want a note on one policy, and the other exported: %s", response)
+				}
+			})
+		})
+	}
+}

@@ -233,12 +233,9 @@ func (p *plan) checkPolicy(policy object) {
 		!slices.Contains([]string{meta.ApplyToAll, meta.ApplyToQueues, meta.ApplyToClassic}, policy.text("apply-to")) {
 		return
 	}
-	for _, key := range []string{"max-length", "max-length-bytes", "message-ttl", "expires"} {
-		if policy.child("definition")[key] != nil {
-			p.warn("the policy '%s' in vhost '%s' also sets %s on the links' queues %s*, so an interrupted round may be repeated: narrow its pattern",
-				policy.text("name"), policy.text("vhost"), key, rounds.Prefix)
-			return
-		}
+	if key := discardingKey(policy); key != "" {
+		p.warn("the policy '%s' in vhost '%s' also sets %s on the links' queues %s*, so an interrupted round may be repeated: narrow its pattern",
+			policy.text("name"), policy.text("vhost"), key, rounds.Prefix)
 	}
 }
 
