@@ -77,6 +77,11 @@ func (r rabbitMQ) definitions(ctx context.Context) ([]definition, error) {
 	return parseDefinitions(file)
 }
 
+func localDefinitions(v *meta.View) ([]definition, error) {
+	file, _ := json.Marshal(definitions.Of(v)) // it consists of JSON's types
+	return parseDefinitions(file)
+}
+
 func fileOf(all []definition) []byte {
 	lists := map[string][]object{}
 	for _, d := range all {
@@ -269,8 +274,7 @@ func exportNew(ctx context.Context, v *meta.View, st *state, remote rabbitMQ) (n
 	for _, d := range theirs {
 		exists[d.identity()] = true
 	}
-	file, _ := json.Marshal(definitions.Of(v)) // it consists of JSON's types
-	ours, err := parseDefinitions(file)
+	ours, err := localDefinitions(v)
 	if err != nil {
 		return nil, err
 	}

@@ -191,3 +191,16 @@ func TestBackExportsNoPolicyThatDiscardsTheBacklog(t *testing.T) {
 		})
 	}
 }
+
+func TestStartImportsNoPolicyThatDiscardsThisClustersMessages(t *testing.T) {
+	run(t, func(p pair) {
+		p.new.DeclareQueue("orders", nil)
+		p.new.Publish("", "orders", linktest.Numbered(20)...)
+		p.old.SetPolicy("short", "^orders$", "queues", linktest.Object{"max-length": 5})
+		p.old.SetPolicy("other", "^later$", "queues", linktest.Object{"max-length": 5})
+		p.refuses("start", p.source, "policy 'short'")
+		p.new.AwaitReady("orders", 20)
+		p.new.SetPolicy("short", "^orders$", "queues", linktest.Object{"max-length": 5})
+		p.do("start", p.source)
+	})
+}

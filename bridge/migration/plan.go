@@ -159,6 +159,7 @@ func (p *plan) checkDefinitions(into definitions.Cluster) {
 	for _, text := range p.importing.LeftOut {
 		p.warn("not imported: %s", withoutLines(text))
 	}
+	p.checkNewLimits(into)
 	for _, d := range p.definitions {
 		what := fmt.Sprintf("exchange '%s' in vhost '%s'", d.text("name"), d.text("vhost"))
 		switch kind := d.text("type"); {
@@ -174,6 +175,23 @@ func (p *plan) checkDefinitions(into definitions.Cluster) {
 			p.warn("%s: its delayed messages move only when they are due, and finish cannot see them; wait for the longest delay", what)
 		case kind == "x-consistent-hash":
 			p.warn("%s: the brokers map keys to different queues; move its publishers together", what)
+		}
+	}
+}
+
+// checkNewLimits blocks the import of a policy that could discard messages that this cluster already has.
+func (p *plan) checkNewLimits(into definitions.Cluster) {
+	ours, err := localDefinitions(p.view)
+	if err != nil {
+		p.block("%v", err)
+	}
+	for _, d := range p.definitions {
+		if !d.limits(ours) {
+			continue
+		}
+		if alone, err := definitions.Read(fileOf([]definition{d}), into, "/"); err != nil || len(alone.Changes()) > 0 {
+			p.block("the policy '%s' in vhost '%s' sets %s on a queue that Warren already has, and could discard its messages: "+
+				"set the same policy on Warren first, or delete that queue there", d.text("name"), d.text("vhost"), discardingKey(d.policy()))
 		}
 	}
 }
