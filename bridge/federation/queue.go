@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"warren/amqp/client"
@@ -83,38 +82,13 @@ func (l *queueLink) prepare(ctx context.Context, h bridge.Host, c *client.Conn) 
 	case err != nil:
 		return false, err
 	case found:
-		autoDelete, _, err = isAutoDelete(ctx, c, declare)
+		autoDelete, _, err = pump.IsAutoDelete(ctx, c, declare)
 		return autoDelete, err
 	}
 	if _, err = pump.Change(ctx, c, declare); err == nil && declare.AutoDelete {
 		err = h.Save(ctx, []byte(l.declaredState()))
 	}
 	return declare.AutoDelete, err
-}
-
-// isAutoDelete reports whether an existing queue is auto-delete. AMQP reveals that only by refusing a
-// declaration: brokers compare durable, auto-delete and the arguments in that order. If the user may not
-// declare the queue, it counts as auto-delete, because a consumer could destroy it.
-func isAutoDelete(ctx context.Context, c *client.Conn, guess mq.QueueDeclare) (autoDelete, refused bool, _ error) {
-	differsIn := func(err error, property string) bool {
-		return pump.HasCode(err, mq.PreconditionFailed) && strings.Contains(err.Error(), "inequivalent arg '"+property+"'")
-	}
-	_, err := pump.Change(ctx, c, guess)
-	refused = err != nil
-	if differsIn(err, "durable") {
-		guess.Durable = !guess.Durable
-		_, err = pump.Change(ctx, c, guess)
-	}
-	if differsIn(err, "auto_delete") {
-		return !guess.AutoDelete, refused, nil
-	}
-	if pump.HasCode(err, mq.AccessRefused) {
-		return true, refused, nil
-	}
-	if pump.HasCode(err, mq.PreconditionFailed) {
-		err = nil
-	}
-	return guess.AutoDelete, refused, err
 }
 
 // refusalInterval limits the refused declarations of a link, because the upstream logs each as an error.
@@ -128,7 +102,7 @@ func (l *queueLink) guard(c *client.Conn) func(context.Context) error {
 		if time.Now().Before(next) {
 			return nil
 		}
-		autoDelete, refused, err := isAutoDelete(ctx, c, l.declaration())
+		autoDelete, refused, err := pump.IsAutoDelete(ctx, c, l.declaration())
 		if refused {
 			next = time.Now().Add(refusalInterval)
 		}

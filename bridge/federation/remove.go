@@ -71,7 +71,7 @@ func (l *queueLink) remove(ctx context.Context, h bridge.Host) error {
 		return err
 	}
 	defer c.Close()
-	if autoDelete, _, err := isAutoDelete(ctx, c, l.declaration()); !autoDelete || err != nil { // a client may have replaced it
+	if autoDelete, _, err := pump.IsAutoDelete(ctx, c, l.declaration()); !autoDelete || err != nil { // a client may have replaced it
 		return err
 	}
 	return deleteEmpty(ctx, h, c, l.remote)

@@ -105,8 +105,10 @@ func TestAnEditedExchangeSourceDiscardsNoMessage(t *testing.T) {
 		first, second object
 		exchange      string // of the second message; if empty, both are in the backlog
 	}{
-		"another exchange":       {keyed("src-exchange", "amq.fanout"), keyed("src-exchange", "amq.direct"), "amq.direct"},
-		"a backlog without keys": {object{"src-exchange": "amq.fanout", "dest-uri": "amqp:///missing"}, keyed("src-queue", "in"), ""},
+		"another exchange":                  {keyed("src-exchange", "amq.fanout"), keyed("src-exchange", "amq.direct"), "amq.direct"},
+		"an added key":                      {object{"src-exchange": "amq.fanout", "dest-uri": "amqp:///missing"}, keyed("src-exchange", "amq.fanout"), ""},
+		"an added key and another exchange": {object{"src-exchange": "amq.fanout", "dest-uri": "amqp:///missing"}, keyed("src-exchange", "amq.direct"), ""},
+		"a backlog without keys":            {object{"src-exchange": "amq.fanout", "dest-uri": "amqp:///missing"}, keyed("src-queue", "in"), ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			plain := func(_ int, cfg *node.Config) { cfg.Network = plainNetwork{cfg.Network} }
@@ -139,4 +141,29 @@ func TestAnEditedExchangeSourceDiscardsNoMessage(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAnAddedDedupKeyAppliesAfterTheBacklog(t *testing.T) {
+	plain := func(_ int, cfg *node.Config) { cfg.Network = plainNetwork{cfg.Network} }
+	linktest.RunWith(t, []int{1, 1}, plain, func(t *testing.T, c []*linktest.Cluster) {
+		host, source := c[0], c[1]
+		definition := linktest.Object{"src-uri": source.URIs(), "src-exchange": "amq.fanout", "dest-uri": "amqp:///missing", "dest-queue": "out"}
+		setAndPublish := func(id string, bodies ...string) {
+			host.SetParameter("shovel", "s", definition)
+			<-time.After(5 * time.Second)
+			for _, body := range bodies {
+				source.With(func(ch *amqp091.Channel) error {
+					return ch.Publish("amq.fanout", "", false, false, amqp091.Publishing{MessageId: id, Body: []byte(body)})
+				})
+			}
+			<-time.After(5 * time.Second)
+		}
+		setAndPublish("1", "a", "b")
+		maps.Copy(definition, linktest.Object{"dest-uri": "amqp://", "dedup-key": "message-id", "src-delete-after": 5})
+		setAndPublish("2", "c", "repeated", "repeated")
+		host.Await("the shovel to finish", func() bool { return len(host.Shovels()) == 0 })
+		if got := linktest.Bodies(host.Drain("out", 0)); !slices.Equal(got, []string{"a", "b", "c"}) {
+			t.Errorf("%v arrived, want a, b and c", got)
+		}
+	})
 }

@@ -2,7 +2,11 @@ package pump
 
 import (
 	"context"
+	"strings"
 	"time"
+
+	"warren/amqp/client"
+	"warren/mq"
 )
 
 // The bounds of the wait after a get has found the queue empty.
@@ -29,4 +33,29 @@ func (p *pump) get() {
 		s.getDelay = min(max(2*s.getDelay, getDelayMin), getDelayMax)
 		s.getTimer = time.After(s.getDelay)
 	})
+}
+
+// IsAutoDelete reports whether an existing queue is auto-delete. AMQP reveals that only by refusing a
+// declaration: brokers compare durable, auto-delete and the arguments in that order. If the user may not
+// declare the queue, it counts as auto-delete, because a consumer could destroy it.
+func IsAutoDelete(ctx context.Context, c *client.Conn, guess mq.QueueDeclare) (autoDelete, refused bool, _ error) {
+	differsIn := func(err error, property string) bool {
+		return HasCode(err, mq.PreconditionFailed) && strings.Contains(err.Error(), "inequivalent arg '"+property+"'")
+	}
+	_, err := Change(ctx, c, guess)
+	refused = err != nil
+	if differsIn(err, "durable") {
+		guess.Durable = !guess.Durable
+		_, err = Change(ctx, c, guess)
+	}
+	if differsIn(err, "auto_delete") {
+		return !guess.AutoDelete, refused, nil
+	}
+	if HasCode(err, mq.AccessRefused) {
+		return true, refused, nil
+	}
+	if HasCode(err, mq.PreconditionFailed) {
+		err = nil
+	}
+	return guess.AutoDelete, refused, err
 }

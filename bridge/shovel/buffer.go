@@ -26,7 +26,7 @@ type buffer struct {
 	Queue   string    `json:"queue"`
 	Binding binding   `json:"binding"`
 	Failed  time.Time `json:"failed,omitzero"` // when retiring it first failed
-	// DedupKey is that of the last definition that read the buffer. It is not part of equal.
+	// DedupKey is the dedup-key, if it was set before all messages in the queue arrived. It is not part of equal.
 	DedupKey string `json:"dedup_key,omitempty"`
 }
 
@@ -106,6 +106,13 @@ func (s *shovel) bind(ctx context.Context, h bridge.Host, st *state) error {
 		if locked, err := pump.IsLocked(ctx, c, b.Queue); locked {
 			return fmt.Errorf("a former connection still uses the queue %q", b.Queue)
 		} else if err != nil && !pump.HasCode(err, mq.AccessRefused) {
+			return fmt.Errorf("cannot inspect the queue of src-exchange: %w", err)
+		}
+	}
+	if b.DedupKey != "" && !st.recordsKey(b) {
+		if _, err := pump.Change(ctx, c, mq.QueueDeclare{Name: b.Queue, Passive: true}); err == nil {
+			b.DedupKey = "" // see forwardUnkeyed
+		} else if !pump.HasCode(err, mq.NotFound) {
 			return fmt.Errorf("cannot inspect the queue of src-exchange: %w", err)
 		}
 	}

@@ -70,3 +70,29 @@ func TestQueueLengthWaitsForTheDelayedMessagesOfAnExchange(t *testing.T) {
 		expect(t, c.Drain("out", 0), "a", "b")
 	})
 }
+
+func TestRetriesAtAFormerQueueSpareAnAutoDeleteSource(t *testing.T) {
+	onNode(t, func(t *testing.T, c *linktest.Cluster) {
+		queue, former := collect(c), c.Channel()
+		if _, err := former.Consume(queue, "", false, false, false, false, nil); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := c.Channel().QueueDeclare("in", true, true, false, false, nil); err != nil {
+			t.Fatal(err)
+		}
+		c.SetPolicy("limit", "^out$", "queues", object{"max-length": 1, "overflow": "reject-publish"})
+		c.Publish("", "in", "a", "b")
+		c.SetParameter("shovel", "s", local(object{"src-queue": "in", "dest-queue": "out"}))
+		<-time.After(30 * time.Second)
+		former.Close()
+		<-time.After(2 * time.Minute)
+		c.Do(http.MethodDelete, "/api/policies/%2F/limit", nil, nil)
+		expect(t, c.Drain("out", 2), "a", "b")
+
+		c.ClearParameter("shovel", "s")
+		c.Await("the source queue to end with the shovel", func() bool {
+			status, _ := c.Request(http.MethodGet, "/api/queues/%2F/in", nil)
+			return status == http.StatusNotFound
+		})
+	})
+}

@@ -1,6 +1,7 @@
 package shovel
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -67,6 +68,9 @@ func (s *shovel) forward(ctx context.Context, h bridge.Host, st *state) error {
 			})
 		}
 		err := s.read(reading, h, st)
+		if err == errKeyed {
+			err = s.read(reading, h, st)
+		}
 		if interrupt(nil); context.Cause(reading) != errRetire || !errors.Is(err, context.Canceled) {
 			return err
 		}
@@ -116,7 +120,42 @@ func (s *shovel) read(ctx context.Context, h bridge.Host, st *state) error {
 		}
 	}
 	cfg.Limit = max(st.Remaining, 0)
+	if cfg.Buffer && s.dedupKey != st.Buffer.DedupKey && !ends.Source.Extended() {
+		return s.forwardUnkeyed(ctx, h, st, ends, cfg)
+	}
+	if !cfg.Buffer && len(st.Former) > 0 {
+		// Each retry at a former buffer interrupts the pump, which must not delete its source.
+		if cfg.Poll, err = s.source.isAutoDelete(ctx, ends.Source); err != nil {
+			return fmt.Errorf("cannot inspect src-queue: %w", err)
+		}
+	}
 	return pump.Run(ctx, h, ends, cfg)
+}
+
+// errKeyed ends a read after which the dedup-key applies to the buffer.
+var errKeyed = errors.New("the messages that precede dedup-key have been forwarded")
+
+// forwardUnkeyed forwards the backlog of a buffer that is older than the dedup-key. It does not use
+// the key, because its values need not be unique in those messages.
+func (s *shovel) forwardUnkeyed(ctx context.Context, h bridge.Host, st *state, ends *pump.Ends, cfg pump.Config) error {
+	backlog, err := checkUnused(ctx, ends.Source, cfg.Queue)
+	if err != nil {
+		return err
+	}
+	if backlog > 0 {
+		if cfg.Limit == 0 {
+			cfg.Limit, cfg.Checkpoint = backlog, nil
+		} else if later := cfg.Limit - backlog; later > 0 {
+			store := cfg.Checkpoint
+			cfg.Limit, cfg.Checkpoint = backlog, func(ctx context.Context, remaining int64) error { return store(ctx, remaining+later) }
+		}
+		cfg.DedupKey, cfg.UntilEmpty = "", true
+		if err := pump.Run(ctx, h, ends, cfg); !errors.Is(err, bridge.ErrFinished) || st.Remaining == 0 {
+			return err
+		}
+	}
+	st.Buffer.DedupKey = s.dedupKey
+	return cmp.Or(st.save(ctx, h), errKeyed)
 }
 
 // connect connects to a source and to the destination, and declares the destination's queue.
@@ -152,4 +191,13 @@ func (e *end) declare(ctx context.Context, c *client.Conn) error {
 		return fmt.Errorf("cannot declare %squeue: %w", e.prefix, err)
 	}
 	return nil
+}
+
+// isAutoDelete reports whether the end's queue is auto-delete, or may be. It fails if the queue is missing.
+func (e *end) isAutoDelete(ctx context.Context, c *client.Conn) (bool, error) {
+	if _, err := pump.Change(ctx, c, mq.QueueDeclare{Name: e.queue, Passive: true}); err != nil {
+		return false, err
+	}
+	autoDelete, _, err := pump.IsAutoDelete(ctx, c, mq.QueueDeclare{Name: e.queue, Durable: true, Args: e.queueArgs})
+	return autoDelete, err
 }

@@ -59,6 +59,21 @@ func (st *state) replace(b *buffer) {
 	}
 }
 
+// recordsKey reports whether the state shows that b's queue has been filled only under b's DedupKey.
+func (st *state) recordsKey(b *buffer) (found bool) {
+	if b.equal(st.Buffer) {
+		return b.DedupKey == st.Buffer.DedupKey
+	}
+	for _, known := range append(slices.Clip(st.Former), st.Buffer) {
+		if known != nil && known.Queue == b.Queue {
+			if found = true; known.DedupKey != b.DedupKey {
+				return false
+			}
+		}
+	}
+	return found
+}
+
 // load returns the shovel's state. It stores a new deadline at once, so that no failure postpones it.
 func (s *shovel) load(ctx context.Context, h bridge.Host) (*state, error) {
 	stored := h.State()
