@@ -24,8 +24,9 @@ type bindings struct {
 	local *meta.Exchange // as of the last update
 	sent  map[string]*sentBinding
 
-	some atomic.Bool   // sent is not empty
-	lost chan struct{} // closed when a message shows that the upstream has none
+	some   atomic.Bool   // sent is not empty
+	masked atomic.Bool   // a message has come with blind keys, which the upstream masks by the bindings
+	lost   chan struct{} // closed when a message shows that the upstream has none
 }
 
 // sentBinding is a binding at the upstream. Local bindings that differ only in their destinations share one.

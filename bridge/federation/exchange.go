@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"warren/amqp/client"
@@ -34,7 +35,21 @@ func (l *exchangeLink) describe() bridge.Link {
 	return d
 }
 
+// errStaleMasks ends a connection whose waiting messages have blind keys that were masked for a removed
+// binding. The remaining bindings may need other words of those keys, so the link fetches the messages again.
+var errStaleMasks = errors.New("waiting messages were masked for a removed binding")
+
 func (l *exchangeLink) run(ctx context.Context, h bridge.Host) error {
+	for {
+		// The reconnect delay would also delay new bindings.
+		if err := l.forward(ctx, h); !errors.Is(err, errStaleMasks) {
+			return err
+		}
+	}
+}
+
+// forward connects, and forwards messages until it fails.
+func (l *exchangeLink) forward(ctx context.Context, h bridge.Host) error {
 	ends, err := l.connect(ctx, h)
 	if err != nil {
 		return err
@@ -171,6 +186,8 @@ func (l *exchangeLink) sendBindings(ctx context.Context, h bridge.Host, ends *pu
 	}
 	switch ops := bs.update(x); {
 	case len(ops) == 0:
+	case bs.masked.Load() && slices.ContainsFunc(ops, isUnbind) && isBlocked(h):
+		err = errStaleMasks
 	case x.Type == historyType && !ends.Source.Extended(): // the upstream's type is unknown, but probably the same
 		err = l.replaceRelay(ctx, h, ends, bs)
 	default:
@@ -184,6 +201,17 @@ func (l *exchangeLink) sendBindings(ctx context.Context, h bridge.Host, ends *pu
 		}
 	}
 	return changed, err
+}
+
+func isUnbind(op mq.Op) bool {
+	_, is := op.(mq.ExchangeUnbind)
+	return is
+}
+
+// isBlocked reports whether the link holds messages that its destination does not take.
+func isBlocked(h bridge.Host) (blocked bool) {
+	h.Report(func(p *bridge.Progress) { blocked = p.Blocked != "" && p.Pending > 0 })
+	return blocked
 }
 
 // followBindings sends each change of the local bindings until it fails.

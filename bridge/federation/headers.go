@@ -34,6 +34,9 @@ func (l *exchangeLink) transform(address string, extended bool, bs *bindings) fu
 			hold = true
 			close(bs.lost)
 		}
+		if len(format.BlindKeys(headers)) > 0 {
+			bs.masked.Store(true)
+		}
 		hops := format.Hops(headers)
 		if m.Hold = hold; hold || !bs.to.Admits(hops, l.maxHops) {
 			return false
