@@ -22,6 +22,7 @@ import (
 	"warren/broker/regroup"
 	"warren/broker/session"
 	"warren/broker/shard"
+	"warren/broker/streamlog"
 	"warren/broker/topology"
 	"warren/fsm/meta"
 	"warren/internal/tuning"
@@ -102,17 +103,25 @@ func New(lane peer.Lane, o Options) *Broker {
 // AddShard adds this node's replica of a queue group, which pages bodies out to
 // folder, and closes that in the end; with nil they stay in memory.
 func (b *Broker) AddShard(g mq.GroupID, folder *segment.Folder) *shard.Replica {
-	s := b.newShard(g, folder)
+	return b.addShard(b.newShard(g, folder, nil))
+}
+
+// AddStreamShard adds this node's replica of a stream group, which closes streams in the end.
+func (b *Broker) AddStreamShard(g mq.GroupID, streams *streamlog.Replica) *shard.Replica {
+	return b.addShard(b.newShard(g, nil, streams))
+}
+
+func (b *Broker) addShard(s *shard.Replica) *shard.Replica {
 	b.mu.Lock()
-	b.shards[g] = s
-	b.mu.Unlock()
+	defer b.mu.Unlock()
+	b.shards[s.Group()] = s
 	return s
 }
 
-func (b *Broker) newShard(g mq.GroupID, folder *segment.Folder) *shard.Replica {
+func (b *Broker) newShard(g mq.GroupID, folder *segment.Folder, streams *streamlog.Replica) *shard.Replica {
 	return shard.New(g, shard.Options{
 		Buffers: b.peers.Buffers(), Lane: b.peers, Host: shardHost{b.meta, b.Forwarder, b.peers}, NowMs: b.nowMs, Lent: b.peers.Lent,
-		Tails: b.Tails, Folder: folder, Log: b.slog, Limits: b.limits,
+		Tails: b.Tails, Folder: folder, Streams: streams, Log: b.slog, Limits: b.limits,
 	})
 }
 
@@ -200,7 +209,7 @@ func (b *Broker) BeginIncarnation(ctx context.Context, name, addr string) error 
 // startIncarnation creates the shard for transient queues, and resumes the consumers
 // that this node already has (after a partition).
 func (b *Broker) startIncarnation(number uint32, id mq.IncarnationID) {
-	local := b.newShard(mq.LocalGroup(id), nil)
+	local := b.newShard(mq.LocalGroup(id), nil, nil)
 	b.mu.Lock()
 	old := b.local
 	b.local = local

@@ -26,6 +26,13 @@ func (g GroupID) Local() (IncarnationID, bool) {
 	return IncarnationID(g &^ LocalBit), g&LocalBit != 0
 }
 
+// FirstStreamGroup is the lowest ID of a group that holds streams. A group holds either queues or
+// streams, and its ID says which, so a replica knows that before it has any metadata.
+const FirstStreamGroup GroupID = 10001
+
+// Streams reports whether g holds streams.
+func (g GroupID) Streams() bool { return g >= FirstStreamGroup && g&LocalBit == 0 }
+
 // LogValue implements slog.LogValuer. A local group is logged as "local": its number means nothing to an operator.
 func (g GroupID) LogValue() slog.Value {
 	if _, local := g.Local(); local {

@@ -104,9 +104,10 @@ func (p *prepared) build() (*Node, error) {
 		Rules: brokerRules(&cfg), VHosts: p.defaults, Log: n.slog, Fatal: n.fatal, Note: n.audit.Note, Watcher: n.events,
 	})
 	n.events.Broker = n.broker
-	n.pager = segment.NewPager(cmp.Or[vfs.FS](cfg.Files, vfs.OS{}), cfg.BodyMemory(), cfg.BodyMemoryCeiling(), shard.BodySense(), n.slog)
+	files := cmp.Or[vfs.FS](cfg.Files, vfs.OS{})
+	n.pager = segment.NewPager(files, cfg.BodyMemory(), cfg.BodyMemoryCeiling(), shard.BodySense(), n.slog)
 	n.pager.Tune(cfg.Tuning.Limits)
-	n.groups = groups.NewReplicas(c, n.broker, n.pager, n.fatal, n.slog)
+	n.groups = groups.NewReplicas(c, n.broker, n.pager, files, n.fatal, n.slog)
 	n.leaders, n.placer, n.spreader = groups.NewLeaders(n.groups), groups.NewPlacer(n.groups), groups.NewSpreader(n.groups)
 	n.raftMembers = groups.NewMembers(n.leaders)
 	n.logins.Attach(n.broker)

@@ -39,6 +39,10 @@ const (
 	CallStep                     // apply one step of a queue's move to this group
 	CallWithdraw                 // refuse an earlier CallGet that still waits
 	CallDemand                   // respond when a queue begins or ceases to want federated messages
+	CallStream                   // return a stream's figures, a publishing ID and a stored offset
+	CallStreamRead               // any replica: seek or read in a stream's files
+	CallStreamActive             // join or leave a group of single active consumers of a stream
+	CallStreamBackup             // capture a group's streams, or read a capture
 )
 
 // The first byte of a response.

@@ -292,6 +292,9 @@ func (ds *deletions) removeLate(fx *queue.Effects) {
 	for i := range fx.Enqueued {
 		note(fx.Enqueued[i].Queue)
 	}
+	for i := range fx.Streamed {
+		note(fx.Streamed[i].Queue)
+	}
 	for _, r := range fx.Regrouped {
 		if r.Step != queue.Left {
 			note(r.Queue)

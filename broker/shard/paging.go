@@ -63,10 +63,16 @@ func (s *Replica) Hurry() {
 	if s.folder != nil {
 		s.folder.Hurry()
 	}
+	if s.streams != nil {
+		s.streams.Hurry()
+	}
 }
 
 // Close releases the bodies and their folder.
 func (s *Replica) Close() {
+	if s.streams != nil {
+		s.streams.Close()
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.bodies.Close()

@@ -60,6 +60,8 @@ func (l *leader) serveRequest(a peer.Request, kind byte, id mq.QueueID, p *field
 		a.TryAgain() // another node may have committed more
 	case rec.Role != meta.ClientQueue:
 		l.internal.serveRequest(a, kind, rec, p)
+	case kind == peer.CallStream:
+		l.serveStream(a, rec, p)
 	case kind == peer.CallStat:
 		l.serveStat(a, rec, p)
 	case (kind == peer.CallPurge || kind == peer.CallRemove || kind == peer.CallBrowse) && !l.isUpToDate():

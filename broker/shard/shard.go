@@ -13,6 +13,7 @@ import (
 	"warren/broker/handover"
 	"warren/broker/peer"
 	"warren/broker/shard/timeline"
+	"warren/broker/streamlog"
 	"warren/broker/tail"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
@@ -61,9 +62,10 @@ type core struct {
 	slog     *slog.Logger
 	nowMs    func() int64
 	limits   tuning.Limits
-	lent     *peer.Bodies  // the node's
-	buffers  *buffer.Pool  // the node's
-	browsers chan struct{} // a semaphore for the browse requests that are reading messages
+	lent     *peer.Bodies       // the node's
+	buffers  *buffer.Pool       // the node's
+	streams  *streamlog.Replica // nil unless this is a stream group
+	browsers chan struct{}      // a semaphore for the browse requests that are reading messages
 
 	mu     sync.Mutex // held for one batch of entries or one frame, never over I/O
 	log    grouplog.Log
@@ -88,9 +90,11 @@ type Options struct {
 	Buffers *buffer.Pool // the lane's; with nil no memory is used again
 	// Folder is where bodies are paged out to; with nil they stay in memory.
 	Folder *segment.Folder
-	Tails  *tail.Hub // the node's; may be nil
-	Log    *slog.Logger
-	Limits tuning.Limits
+	// Streams is set for a stream group. The shard closes it.
+	Streams *streamlog.Replica
+	Tails   *tail.Hub // the node's; may be nil
+	Log     *slog.Logger
+	Limits  tuning.Limits
 }
 
 // New returns a shard with no messages and no log; Start gives it one.
@@ -100,6 +104,9 @@ func New(g mq.GroupID, o Options) *Replica {
 		browsers: make(chan struct{}, browsersMax), state: queue.New(), prioritized: map[mq.QueueID]bool{},
 	}}
 	s.bodies = s.newBodies()
+	if o.Streams != nil {
+		s.attachStreams(o.Streams)
+	}
 	return s
 }
 
@@ -129,6 +136,9 @@ func (s *Replica) Apply(batch []grouplog.Entry) {
 	if s.folder != nil {
 		s.folder.Ease() // waits while bodies far exceed their memory limit: a replay is faster than the disk
 	}
+	if s.streams != nil {
+		defer s.streams.Write() // after the unlock, while the entries' memory is still valid
+	}
 	s.lockForTerm(batch[len(batch)-1].Term)
 	defer s.mu.Unlock()
 	tailed := s.tails.Active()
@@ -148,6 +158,9 @@ func (s *Replica) Apply(batch []grouplog.Entry) {
 		// has each message once across a change of leader, and none from a replay of the log.
 		if tailed && e.Term == s.led {
 			s.tails.Enqueued(s.fx.Enqueued)
+		}
+		if s.streams != nil {
+			s.applyStreamsLocked(e)
 		}
 		s.storeBodiesLocked(e)
 		s.enqueued.Apply(queue.EntryTime(e.Data), &s.fx, s.state)

@@ -13,6 +13,7 @@ import (
 	"warren/broker/grouplog"
 	"warren/broker/shard/snapshot"
 	"warren/broker/shard/timeline"
+	"warren/fsm/queue"
 	"warren/mq"
 	"warren/storage/segment"
 )
@@ -25,6 +26,9 @@ type captured struct {
 
 // LinkedBytes is how much is in segments that some paged-out message is in.
 func (s *Replica) LinkedBytes() int64 {
+	if s.streams != nil {
+		return s.streams.Bytes()
+	}
 	if s.folder == nil {
 		return 0
 	}
@@ -33,6 +37,9 @@ func (s *Replica) LinkedBytes() int64 {
 
 // BodyBytes is how much the bodies of all live messages take, wherever they are.
 func (s *Replica) BodyBytes() int64 {
+	if s.streams != nil {
+		return s.streams.Bytes()
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.bodies.Total()
@@ -44,6 +51,9 @@ func (s *Replica) Snapshot() (grouplog.Snapshot, error) {
 	defer s.mu.Unlock()
 	if err := s.checkStateLocked(); err != nil {
 		return nil, err
+	}
+	if s.streams != nil {
+		return s.captureStreamsLocked()
 	}
 	return &captured{snapshot.Capture{State: s.state.Capture(), Prioritized: slices.Collect(maps.Keys(s.prioritized)), Bodies: s.bodies.View()}, s}, nil
 }
@@ -69,12 +79,19 @@ func (s *Replica) Capture() (*backup.Capture, error) {
 	}), nil
 }
 
-// WriteTo writes the captured state, in the background. That of a damaged
-// replica is refused: the snapshot before, and the log after it, may still have
-// what is lost.
+// refuseDamaged refuses the snapshot of a damaged replica: the previous snapshot, and the log after it,
+// may still have the lost data.
+func (s *Replica) refuseDamaged() error {
+	if err := s.Damaged(); err != nil {
+		return fmt.Errorf("this replica is damaged: %w", err)
+	}
+	return nil
+}
+
+// WriteTo writes the captured state, in the background.
 func (c *captured) WriteTo(w io.Writer) (n int64, err error) {
-	if err := c.shard.Damaged(); err != nil {
-		return 0, fmt.Errorf("this replica is damaged: %w", err)
+	if err := c.shard.refuseDamaged(); err != nil {
+		return 0, err
 	}
 	n, err = c.Write(w, c.shard.folder != nil)
 	if errors.Is(err, segment.ErrDamaged) {
@@ -95,8 +112,11 @@ func (s *Replica) Restore(r io.Reader) error {
 	if err := in.ReadState(r); err != nil {
 		return err
 	}
+	if s.streams != nil {
+		return s.restoreStreams(&in)
+	}
 	err := in.ReadBodies()
-	s.lockForTerm(math.MaxUint64)
+	s.lockForRestore()
 	defer s.mu.Unlock()
 	if err != nil {
 		if in.Bodies != nil {
@@ -105,15 +125,27 @@ func (s *Replica) Restore(r io.Reader) error {
 		return err
 	}
 	s.bodies.Close()
-	s.state, s.bodies, s.prioritized, s.marked, s.damaged = in.State, in.Bodies, in.Prioritized, 0, nil
-	s.digests, s.enqueued = consistency.Digests{}, timeline.Restored(s.nowMs())
+	s.bodies, s.prioritized, s.marked = in.Bodies, in.Prioritized, 0
+	s.installLocked(in.State)
 	return nil
+}
+
+func (s *Replica) lockForRestore() { s.lockForTerm(math.MaxUint64) }
+
+// installLocked replaces the state, and the observations of the former one.
+func (s *Replica) installLocked(state *queue.State) {
+	s.state, s.damaged = state, nil
+	s.digests, s.enqueued = consistency.Digests{}, timeline.Restored(s.nowMs())
 }
 
 // takeDigestLocked takes the digest of the state as it is before the entry at index is applied.
 func (s *Replica) takeDigestLocked(index uint64) {
 	if at, known := s.digests.Pass(index); known {
-		s.digests.Add(consistency.Digest{Index: at, Sum: s.state.Digest()})
+		sum := s.state.Digest()
+		if s.streams != nil {
+			sum += s.streams.Digest()
+		}
+		s.digests.Add(consistency.Digest{Index: at, Sum: sum})
 	}
 }
 

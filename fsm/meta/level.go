@@ -31,7 +31,8 @@ import (
 //	11: parameters and the records of links; identities and deduplication for links
 //	12: a queue does not remember the deduplication keys of a message that it refuses;
 //	   claims of links have an mq.Evidence
-const LevelNewest = 12
+//	13: stream groups, with their commands, snapshots and requests
+const LevelNewest = 13
 
 // LevelFenced is the level from which on queue.EnqueueFenced is used.
 const LevelFenced = 2
@@ -102,6 +103,9 @@ const LevelLinks = 11
 // message that it refuses and dead-letters: queue.AppendRefusingKeyless. It also enables mq.Evidence.
 // The record of a deleted shovel also keeps its state: DeletedShovel.
 const LevelRefusals = 12
+
+// LevelStreams is the first level with streams.
+const LevelStreams = 13
 
 // LevelSetting is the name of the cluster's level among the settings, which
 // builds of all levels can read.

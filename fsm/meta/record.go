@@ -77,6 +77,9 @@ type Queue struct {
 	effective mq.Table // set if applied is
 }
 
+// IsStream reports whether the queue is a stream.
+func (q *Queue) IsStream() bool { return q.Group.Streams() }
+
 // Binding leads from an exchange to a queue or to another exchange. All its
 // fields together are its identity.
 type Binding struct {

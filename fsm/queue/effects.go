@@ -86,6 +86,7 @@ type Effects struct {
 	Results   []Result
 	Filtered  uint64 // how often a message did not enter a queue, which remembers it
 	Enqueued  []Enqueued
+	Streamed  []Enqueued // instead of Enqueued after State.PassOn; they have no Seq
 	Placed    []Enqueued // in queues that arrive from another group: nobody gets them yet
 	Settled   []Range    // maximal runs that were live and are gone now
 	Removed   []Removed  // why they are gone, once the group counts
@@ -103,6 +104,8 @@ type Effects struct {
 func (fx *Effects) Reset() {
 	clear(fx.Enqueued)
 	clear(fx.Placed)
+	clear(fx.Streamed)
+	fx.Streamed = fx.Streamed[:0]
 	fx.Placed, fx.Regrouped = fx.Placed[:0], fx.Regrouped[:0]
 	fx.Filtered = 0
 	clear(fx.Moving)

@@ -19,6 +19,10 @@ const StatesPriority uint8 = 4
 // for all other messages.
 const Refusable uint8 = 8
 
+// StreamCommand is the bit of a message's flags that says that its body is a command of package stream.
+// It has a meaning only in a stream group, and no stored message has it.
+const StreamCommand uint8 = 128
+
 // HasPriority reports whether a stored message states a priority.
 func HasPriority(flags, priority uint8) bool { return flags&StatesPriority != 0 || priority != 0 }
 

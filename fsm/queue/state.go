@@ -19,6 +19,7 @@ type State struct {
 	dirty []*Queue // those that have changed since the last Digest
 	moves []move   // messages that are on their way to another queue, by queue and seq; below level 9
 
+	passesOn bool   // see PassOn
 	counting bool   // see Counting
 	source   uint64 // see Source
 	ticket   Ticket // the last that was issued
@@ -39,6 +40,10 @@ type node struct {
 func New() *State {
 	return &State{byID: map[mq.QueueID]*Queue{}}
 }
+
+// PassOn makes s the state of a stream group: a message that would enter a queue goes to
+// Effects.Streamed instead. Every replica calls it before the first entry, and after Restore.
+func (s *State) PassOn() { s.passesOn = true }
 
 // Apply applies one entry in the term that it was logged in and appends what
 // came of it to fx; what is appended shares the entry's bytes. An error means
@@ -203,6 +208,10 @@ func (s *State) enqueue(id mq.QueueID, place uint32, e *enqueue, o *once, bury b
 		if enters, late := s.filter(q, place, o, bury, fx); !enters {
 			return late
 		}
+	}
+	if s.passesOn {
+		fx.Streamed = append(fx.Streamed, Enqueued{Queue: id, Flags: e.flags, Content: e.content})
+		return false
 	}
 	seq := q.push(&s.spare)
 	if bury {

@@ -9,7 +9,8 @@ import (
 // room counts, and a room may import itself. Folders below a listed room are
 // listed with it, but for those below a walled one.
 var own = map[string][]string{
-	"mq":                    {},
+	"mq":                    {"mq/chunk"},
+	"mq/chunk":              {},
 	"mq/fieldtable":         {"mq"},
 	"mq/format":             {"mq"},
 	"mq/queuearg":           {"mq"},
@@ -79,7 +80,7 @@ var own = map[string][]string{
 	"broker/consistency": {"mq", "internal/fields", "fsm", "broker/peer"},
 	"broker/metadata":    {"mq", "internal/buffer", "internal/fields", "fsm", "broker/grouplog", "broker/peer", "broker/consistency"},
 	"broker/topology":    {"mq", "fsm", "broker/arguments", "broker/password", "broker/peer"},
-	"broker/shard":       {"mq", "internal/tuning", "internal/buffer", "internal/fields", "fsm", "storage", "broker/address", "broker/arguments", "broker/backup", "broker/browse", "broker/consistency", "broker/dispatch", "broker/grouplog", "broker/handover", "broker/peer", "broker/proposer", "broker/shard", "broker/tail"},
+	"broker/shard":       {"mq", "internal/tuning", "internal/buffer", "internal/fields", "fsm", "storage", "broker/address", "broker/arguments", "broker/backup", "broker/browse", "broker/consistency", "broker/dispatch", "broker/grouplog", "broker/handover", "broker/peer", "broker/proposer", "broker/shard", "broker/streamlog", "broker/tail"},
 	"broker/handover":    {"mq", "internal/tuning", "internal/cow", "fsm", "storage", "broker/address", "broker/arguments", "broker/peer", "broker/route"},
 	"broker/address":     {"mq", "internal/fields", "fsm", "broker/arguments", "broker/browse"},
 	"broker/session":     {"mq", "internal/tuning", "internal/buffer", "internal/fields", "fsm", "broker/alarm", "broker/arguments", "broker/directreply", "broker/dispatch", "broker/exchange", "broker/exchangestats", "broker/firehose", "broker/forward", "broker/grouplog", "broker/inbound", "broker/metadata", "broker/outbox", "broker/password", "broker/peer", "broker/permit", "broker/queueclient", "broker/route", "broker/topology", "broker/tail"},
@@ -147,7 +148,9 @@ var own = map[string][]string{
 	"broker/proposer":       {"mq", "internal/tuning", "internal/buffer", "fsm", "broker/grouplog"},
 	"broker/shard/bodysize": {"mq"},
 	"broker/shard/timeline": {"mq", "fsm"},
-	"broker/shard/snapshot": {"mq", "internal/fields", "fsm", "storage", "broker/peer"},
+	"broker/shard/snapshot": {"mq", "internal/fields", "fsm", "storage", "broker/peer", "broker/streamlog"},
+
+	"broker/streamlog": {"mq", "internal/fields", "fsm", "storage"},
 }
 
 // others says which rooms may import a module that is not ours. Tests have

@@ -93,3 +93,14 @@ func hasNumber(v any, text string) bool {
 	}
 	return fmt.Sprint(v) == text
 }
+
+// StreamFilter returns a message's filter value for streams, or nil.
+func StreamFilter(c mq.Content) []byte {
+	if !bytes.Contains(c.Properties(), []byte(mq.StreamFilterHeader)) {
+		return nil
+	}
+	if value, ok := Headers(c).String(mq.StreamFilterHeader); ok {
+		return append([]byte{}, value...)
+	}
+	return nil
+}

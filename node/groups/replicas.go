@@ -19,13 +19,18 @@ import (
 	"time"
 
 	"warren/broker"
+	"warren/broker/shard"
+	"warren/broker/streamlog"
 	"warren/cluster"
 	"warren/cluster/member"
 	"warren/cluster/placement"
 	"warren/cluster/raftgroup"
 	"warren/fsm/meta"
 	"warren/mq"
+	"warren/mq/chunk"
 	"warren/storage/segment"
+	"warren/storage/snapshot"
+	"warren/storage/vfs"
 )
 
 const (
@@ -35,6 +40,8 @@ const (
 	Max = 1024
 	// SegmentsDir is where a group's bodies are paged out to, in its folder.
 	SegmentsDir = "segments"
+	// StreamsDir has the segments of a stream group, in its folder.
+	StreamsDir = "streams"
 	// replication is how many nodes hold a queue group.
 	replication = 3
 	// Waits before a group that could not be opened is tried again: the first,
@@ -53,6 +60,7 @@ const (
 type Replicas struct {
 	host
 	pager  *segment.Pager
+	files  vfs.FS
 	fatal  func(error)
 	formed member.Formation // set by Begin, before anything else runs
 
@@ -77,9 +85,9 @@ type openFailure struct {
 }
 
 // NewReplicas returns a node's Replicas. Begin opens the first one.
-func NewReplicas(c *cluster.Cluster, b *broker.Broker, p *segment.Pager, fatal func(error), log *slog.Logger) *Replicas {
+func NewReplicas(c *cluster.Cluster, b *broker.Broker, p *segment.Pager, files vfs.FS, fatal func(error), log *slog.Logger) *Replicas {
 	return &Replicas{
-		host: host{c, b, log}, pager: p, fatal: fatal,
+		host: host{c, b, log}, pager: p, files: files, fatal: fatal,
 		open: map[mq.GroupID]*raftgroup.Group{}, opening: map[mq.GroupID]bool{}, failures: map[mq.GroupID]openFailure{},
 		stuck: map[mq.GroupID]error{}, given: map[mq.GroupID]bool{},
 	}
@@ -253,13 +261,12 @@ func (r *Replicas) tryOpenWith(id mq.GroupID, first []string, now time.Time) {
 }
 
 func (r *Replicas) openOne(id mq.GroupID, first []string) (*raftgroup.Group, error) {
-	folder, err := r.segments(id)
+	s, check, err := r.addShard(id)
 	if err != nil {
 		return nil, err
 	}
-	s := r.broker.AddShard(id, folder)
 	group, err := r.cluster.OpenGroup(uint64(id), shardMachine{s}, raftgroup.Options{
-		Bootstrap: first, CheckFile: segment.CheckFile,
+		Bootstrap: first, CheckFile: check,
 	})
 	if err != nil {
 		r.broker.RemoveShard(id)
@@ -270,9 +277,21 @@ func (r *Replicas) openOne(id mq.GroupID, first []string) (*raftgroup.Group, err
 	return group, nil
 }
 
-// segments empties the folder that a group's bodies are paged out to.
-func (r *Replicas) segments(id mq.GroupID) (*segment.Folder, error) {
-	return r.pager.Folder(filepath.Join(r.cluster.GroupDir(uint64(id)), SegmentsDir))
+// addShard adds an empty shard with an empty folder. It also returns the check for the group's kind of files.
+func (r *Replicas) addShard(id mq.GroupID) (*shard.Replica, snapshot.FileCheck, error) {
+	dir := r.cluster.GroupDir(uint64(id))
+	if id.Streams() {
+		streams, err := streamlog.Open(r.files, filepath.Join(dir, StreamsDir), r.slog.With("group", id))
+		if err != nil {
+			return nil, nil, err
+		}
+		return r.broker.AddStreamShard(id, streams), chunk.CheckSegment, nil
+	}
+	folder, err := r.pager.Folder(filepath.Join(dir, SegmentsDir))
+	if err != nil {
+		return nil, nil, err
+	}
+	return r.broker.AddShard(id, folder), segment.CheckFile, nil
 }
 
 // bootstrap is what a group begins with on this node: its first members, if

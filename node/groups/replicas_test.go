@@ -18,7 +18,7 @@ func TestNoGroupBeginsBeforeTheMetadataKnowIt(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close(t.Context())
-	k := NewReplicas(c, broker.New(nil, broker.Options{Log: log}), nil, nil, log)
+	k := NewReplicas(c, broker.New(nil, broker.Options{Log: log}), nil, nil, nil, log)
 	k.formed = member.Formation{Founders: []string{c.ID()}, Bootstrap: true}
 	if got := k.bootstrap(k.broker.View(), 7); got != nil {
 		t.Errorf("it begins with %v", got)

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"maps"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -96,7 +97,7 @@ func (r *Replicas) removeReplica(id mq.GroupID) error {
 	}
 	r.opening[id] = true // it must not be opened during the removal
 	r.mu.Unlock()
-	_, err := r.segments(id) // which empties the folder
+	err := r.emptyFolder(id)
 	if err == nil {
 		err = r.cluster.LeaveGroup(uint64(id))
 	}
@@ -141,4 +142,14 @@ func (r *Replicas) OnOutside(_ context.Context, from string, req []byte) ([]byte
 		}
 	}
 	return []byte{1}, nil
+}
+
+// emptyFolder removes the files that a group's shard has left.
+func (r *Replicas) emptyFolder(id mq.GroupID) error {
+	dir := r.cluster.GroupDir(uint64(id))
+	if id.Streams() {
+		return r.files.Remove(filepath.Join(dir, StreamsDir))
+	}
+	_, err := r.pager.Folder(filepath.Join(dir, SegmentsDir))
+	return err
 }

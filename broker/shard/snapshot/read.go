@@ -36,8 +36,8 @@ func (r *Reader) ReadState(source io.Reader) (err error) {
 	if r.version, err = r.in.ReadByte(); err != nil {
 		return fmt.Errorf("snapshot's head: %w", err)
 	}
-	if r.version != VersionInline && r.version != versionLinked {
-		return fmt.Errorf("the snapshot has format version %d, but this version of Warren reads only %d and %d", r.version, VersionInline, versionLinked)
+	if r.version < VersionInline || r.version > versionStreams {
+		return fmt.Errorf("the snapshot has format version %d, but this version of Warren reads only %d to %d", r.version, VersionInline, versionStreams)
 	}
 	raw, err := readSized(r.in)
 	if err != nil {
@@ -49,10 +49,13 @@ func (r *Reader) ReadState(source io.Reader) (err error) {
 
 // ReadBodies reads the rest into Bodies and Prioritized. The caller does not hold the Owner's lock.
 func (r *Reader) ReadBodies() (err error) {
-	if r.version == versionLinked {
-		err = r.openLinked()
-	} else {
+	switch r.version {
+	case VersionInline:
 		err = r.readInline()
+	case versionLinked:
+		err = r.openLinked()
+	default:
+		err = errors.New("the snapshot is of a stream group, and this is a queue group")
 	}
 	if err == nil {
 		_, err = io.Copy(io.Discard, r.in) // to the end, where damage shows
@@ -95,10 +98,12 @@ func readSized(in *bufio.Reader) ([]byte, error) {
 	return raw, err
 }
 
-// linkedFolder is a snapshot being read whose files are at hand.
-type linkedFolder interface {
-	// Folder is where they are, empty if the snapshot has none.
-	Folder() string
+// linkedFolder returns the folder of the snapshot's files; it is empty if there are none.
+func (r *Reader) linkedFolder() string {
+	if f, ok := r.source.(interface{ Folder() string }); ok {
+		return f.Folder()
+	}
+	return ""
 }
 
 // openLinked opens the segments of a snapshot. It reads no body, so damage shows when a body is needed.
@@ -120,11 +125,7 @@ func (r *Reader) openLinked() error {
 	if err != nil {
 		return err
 	}
-	linked := ""
-	if f, ok := r.source.(linkedFolder); ok {
-		linked = f.Folder()
-	}
-	bodies, err := r.Folder.Restore(r.Owner, manifest, linked)
+	bodies, err := r.Folder.Restore(r.Owner, manifest, r.linkedFolder())
 	if err != nil {
 		return err
 	}

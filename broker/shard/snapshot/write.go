@@ -13,6 +13,10 @@
 //	u64 bytes | manifest of the segments
 //	the segments, one after the other, if they could not be linked: it was sent
 //
+// Version 3 is that of a stream group, and links the segments of its streams:
+//
+//	u8 version | u64 bytes | state | u64 bytes | state of the streams
+//
 // The location of bodies is local to a node, and not part of the state.
 package snapshot
 
@@ -30,8 +34,9 @@ import (
 
 // Format versions.
 const (
-	VersionInline = 1
-	versionLinked = 2
+	VersionInline  = 1
+	versionLinked  = 2
+	versionStreams = 3
 )
 
 // linker is a snapshot being written that takes files as they are: the first
@@ -62,15 +67,20 @@ func (c *Capture) Write(w io.Writer, paged bool) (n int64, err error) {
 	return count.n, err
 }
 
-// writeState writes what both versions begin with. bufio keeps the first error
-// for Flush.
+// writeState writes the beginning of a snapshot. bufio keeps the first error for Flush.
 func (c *Capture) writeState(out *bufio.Writer, version byte) {
+	out.WriteByte(version)
+	writeSized(out, c.State...)
+}
+
+// writeSized writes pieces behind their total length.
+func writeSized(out *bufio.Writer, pieces ...[]byte) {
 	n := 0
-	for _, b := range c.State {
+	for _, b := range pieces {
 		n += len(b)
 	}
-	out.Write(binary.BigEndian.AppendUint64([]byte{version}, uint64(n)))
-	for _, b := range c.State {
+	out.Write(binary.BigEndian.AppendUint64(nil, uint64(n)))
+	for _, b := range pieces {
 		out.Write(b)
 	}
 }

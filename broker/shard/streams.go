@@ -1,0 +1,90 @@
+package shard
+
+import (
+	"io"
+
+	"warren/broker/grouplog"
+	"warren/broker/peer"
+	"warren/broker/shard/snapshot"
+	"warren/broker/streamlog"
+	"warren/fsm/meta"
+	"warren/fsm/queue"
+	"warren/fsm/stream"
+	"warren/internal/fields"
+)
+
+// In a stream group, queue.State removes duplicates as in any group, and passes every message on to
+// the streams instead of keeping it. The leader's queues therefore stay empty, and it never dispatches.
+
+// Streams returns the streams of a stream group, and nil for any other group.
+func (s *Replica) Streams() *streamlog.Replica { return s.streams }
+
+func (s *Replica) attachStreams(streams *streamlog.Replica) {
+	s.streams = streams
+	s.state.PassOn()
+	streams.OnDamage(func(err error) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.markDamaged(err)
+	})
+}
+
+// applyStreamsLocked runs before the results of an entry are sent, so that a request which follows a
+// confirm finds the message in the state.
+func (s *Replica) applyStreamsLocked(e *grouplog.Entry) {
+	s.streams.Apply(stream.LogEntry{Term: e.Term, Index: e.Index, NowMs: queue.EntryTime(e.Data)}, &s.fx)
+}
+
+// serveStream responds to a query about a stream. It needs the lease: a stale publishing ID would make
+// a publisher reuse IDs, and its new messages would be dropped as duplicates.
+func (l *leader) serveStream(a peer.Request, rec *meta.Queue, p *fields.Reader) {
+	if l.streams == nil {
+		a.Fail(peer.ErrFrame)
+	} else if !l.log.Lease() {
+		a.TryAgain()
+	} else if response, err := l.streams.Serve(rec.ID, p); err != nil {
+		a.Fail(err)
+	} else {
+		a.OK(response)
+	}
+}
+
+// capturedStreams is a snapshot of a stream group that has not been written yet.
+type capturedStreams struct {
+	state   [][]byte
+	streams *streamlog.Capture
+	shard   *Replica
+}
+
+func (s *Replica) captureStreamsLocked() (grouplog.Snapshot, error) {
+	streams, err := s.streams.Capture()
+	if err != nil {
+		return nil, err
+	}
+	return &capturedStreams{s.state.Capture(), streams, s}, nil
+}
+
+// WriteTo implements grouplog.Snapshot.
+func (c *capturedStreams) WriteTo(w io.Writer) (int64, error) {
+	if err := c.shard.refuseDamaged(); err != nil {
+		return 0, err
+	}
+	return snapshot.WriteStreams(w, c.state, c.streams)
+}
+
+// Release implements grouplog.Snapshot.
+func (c *capturedStreams) Release() { c.streams.Release() }
+
+func (s *Replica) restoreStreams(in *snapshot.Reader) error {
+	streams, err := in.ReadStreams(s.streams)
+	if err != nil {
+		return err
+	}
+	defer streams.Close()
+	in.State.PassOn()
+	s.lockForRestore()
+	defer s.mu.Unlock()
+	streams.Install()
+	s.installLocked(in.State)
+	return nil
+}

@@ -1,0 +1,131 @@
+// Package streamlog is one node's replica of the streams of a group. It applies their messages and
+// commands to the replicated state, writes the segment files, and serves reads of committed bytes.
+//
+// It does not know the leader, clients or the metadata. A shard drives it.
+package streamlog
+
+import (
+	"crypto/rand"
+	"fmt"
+	"log/slog"
+	"path/filepath"
+	"strings"
+	"sync"
+
+	"warren/fsm/queue"
+	"warren/fsm/stream"
+	"warren/mq"
+	"warren/storage/streamfile"
+	"warren/storage/vfs"
+)
+
+// Replica has the streams of one group. Apply, Write, Capture and Restore are called by the goroutine
+// that applies the log. The other methods are safe for concurrent use.
+type Replica struct {
+	files   vfs.FS
+	dir     string
+	log     *slog.Logger
+	damaged func(error) // called without mu
+	hurry   chan struct{}
+	hurried sync.Once
+
+	fx         stream.Effects // since the last Write
+	buf        []byte
+	incomplete error // a write was abandoned, so the files lack a part of the state
+
+	mu      sync.Mutex // never held during I/O
+	state   *stream.State
+	folder  *streamfile.Folder
+	written map[mq.QueueID]extent
+	waits   map[mq.QueueID]*wait
+	closed  bool
+}
+
+// Open returns an empty replica whose files are in dir, and discards the directory's former contents.
+func Open(files vfs.FS, dir string, log *slog.Logger) (*Replica, error) {
+	if err := files.Remove(dir); err != nil {
+		return nil, fmt.Errorf("empty the folder of streams: %w", err)
+	}
+	r := &Replica{
+		files: files, dir: dir, log: log, damaged: func(error) {}, hurry: make(chan struct{}),
+		state: stream.New(), written: map[mq.QueueID]extent{}, waits: map[mq.QueueID]*wait{},
+	}
+	var err error
+	r.folder, err = r.newFolder()
+	return r, err
+}
+
+// newFolder makes a folder for the files of one state. Its name is unique, because a capture keeps
+// its folder after a restore or after Close.
+func (r *Replica) newFolder() (*streamfile.Folder, error) {
+	return streamfile.Create(r.files, filepath.Join(r.dir, strings.ToLower(rand.Text()[:12])))
+}
+
+// OnDamage sets the callback for a file that is not as it was written. It must be called before any use.
+func (r *Replica) OnDamage(f func(error)) { r.damaged = f }
+
+// Apply applies the effects of one log entry to the state. The entry's memory must stay valid until Write.
+func (r *Replica) Apply(at stream.LogEntry, fx *queue.Effects) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for i := range fx.Streamed {
+		m := &fx.Streamed[i]
+		if m.Flags&queue.StreamCommand == 0 {
+			r.state.Add(at, m.Queue, m.Content, &r.fx)
+		} else if err := r.state.Command(at, m.Queue, m.Content, &r.fx); err != nil {
+			r.log.Error("ignored a command of a stream", "stream", uint64(m.Queue), "index", at.Index, "err", err)
+		}
+	}
+	for _, id := range fx.Deleted {
+		r.state.Delete(id, &r.fx)
+		delete(r.written, id)
+	}
+}
+
+// Inspect calls f with the state of a stream, which is nil if it has had no entry. The state includes
+// messages that are not written yet. f must not block or retain the stream.
+func (r *Replica) Inspect(id mq.QueueID, f func(*stream.Stream)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	f(r.state.Stream(id))
+}
+
+// Stats returns the figures of a stream, as far as this replica has applied the log.
+func (r *Replica) Stats(id mq.QueueID) (stats mq.StreamStats) {
+	r.Inspect(id, func(st *stream.Stream) { stats = st.Stats() })
+	return stats
+}
+
+// Digest returns the digest of the state.
+func (r *Replica) Digest() uint64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.state.Digest()
+}
+
+// Bytes returns the size of the files.
+func (r *Replica) Bytes() int64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.state.Bytes()
+}
+
+// Hurry permanently ends the retries of Write, because closing a group waits for it.
+func (r *Replica) Hurry() { r.hurried.Do(func() { close(r.hurry) }) }
+
+// Close ends all reads and removes the files. Snapshots keep their own links to them.
+func (r *Replica) Close() {
+	r.Hurry()
+	r.mu.Lock()
+	folder := r.folder
+	r.closed = true
+	r.wakeAllLocked()
+	r.mu.Unlock()
+	r.warnRemoval(folder.Close())
+}
+
+func (r *Replica) warnRemoval(err error) {
+	if err != nil {
+		r.log.Warn("failed to delete a stream's files", "err", err)
+	}
+}

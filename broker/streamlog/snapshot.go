@@ -1,0 +1,104 @@
+package streamlog
+
+import (
+	"errors"
+
+	"warren/fsm/stream"
+	"warren/mq"
+	"warren/storage/streamfile"
+)
+
+// Capture is the streams of a group at one log index. It keeps their files until Release.
+type Capture struct {
+	State    []byte // as stream.State.AppendTo wrote it
+	segments []stream.Segment
+	folder   *streamfile.Folder
+	replica  *Replica
+}
+
+// Capture captures the replica. Write must have followed the last Apply.
+func (r *Replica) Capture() (*Capture, error) {
+	if r.incomplete != nil {
+		return nil, r.incomplete
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.folder.Pin()
+	return &Capture{State: r.state.AppendTo(nil), segments: segmentsOf(r.state), folder: r.folder, replica: r}, nil
+}
+
+func segmentsOf(s *stream.State) (all []stream.Segment) {
+	for _, id := range s.Streams() {
+		all = append(all, s.Stream(id).Segments()...)
+	}
+	return all
+}
+
+// Link syncs each file, and then passes it to link. The order matters: once the snapshot is complete,
+// the log that could write the file again is cut.
+func (c *Capture) Link(link func(name, path string, bytes int64, id string) error) error {
+	for _, s := range c.segments {
+		err := c.folder.Sync(streamfile.File{Name: s.FileName(), Bytes: s.Bytes})
+		if errors.Is(err, streamfile.ErrSync) {
+			c.replica.damaged(err)
+		}
+		if err == nil {
+			err = link(s.FileName(), c.folder.Path(s.FileName()), s.Bytes, s.String())
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Release ends the capture.
+func (c *Capture) Release() { c.replica.warnRemoval(c.folder.Unpin()) }
+
+// Restored is a snapshot that is ready to replace a replica's contents.
+type Restored struct {
+	state   *stream.State
+	folder  *streamfile.Folder
+	replica *Replica
+}
+
+// Restore prepares the state of a snapshot whose files are in dir. It reads no file, so its time does not
+// depend on the streams' length. The replica is unchanged until Install, and Close must follow.
+//
+// Later writes extend the last segments, which the snapshot links too. They begin at the snapshot's
+// lengths, so they change none of its bytes. Bytes beyond those lengths are overwritten before they are read.
+func (r *Replica) Restore(encoded []byte, dir string) (*Restored, error) {
+	state, err := stream.Restore(encoded)
+	if err != nil {
+		return nil, err
+	}
+	folder, err := r.newFolder()
+	if err != nil {
+		return nil, err
+	}
+	var files []streamfile.File
+	for _, s := range segmentsOf(state) {
+		files = append(files, streamfile.File{Name: s.FileName(), Bytes: s.Bytes})
+	}
+	if err := folder.Adopt(dir, files); err != nil {
+		return nil, errors.Join(err, folder.Close())
+	}
+	return &Restored{state, folder, r}, nil
+}
+
+// Install replaces the replica's contents. It does no I/O.
+func (x *Restored) Install() {
+	r := x.replica
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.state, r.incomplete = x.state, nil
+	r.folder, x.folder = x.folder, r.folder
+	r.written = map[mq.QueueID]extent{}
+	for _, id := range r.state.Streams() {
+		r.written[id] = extentOf(r.state.Stream(id))
+	}
+	r.wakeAllLocked()
+}
+
+// Close removes the files that Install has replaced, or else those of x.
+func (x *Restored) Close() { x.replica.warnRemoval(x.folder.Close()) }

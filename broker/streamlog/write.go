@@ -1,0 +1,99 @@
+package streamlog
+
+import (
+	"fmt"
+	"time"
+
+	"warren/fsm/stream"
+	"warren/mq"
+	"warren/mq/chunk"
+	"warren/mq/format"
+)
+
+const (
+	// writeRetry is the delay before a failed write is repeated.
+	writeRetry = time.Second
+	// bufferKept bounds the write buffer that a replica keeps after a large message.
+	bufferKept = 2 << 20
+)
+
+// extent is the end of the written part of a stream. Earlier segments are complete.
+type extent struct {
+	next    uint64 // offset
+	lastMs  int64
+	segment chunk.SegmentID
+	end     int64 // position in that segment
+}
+
+func extentOf(st *stream.Stream) extent {
+	segments := st.Segments()
+	if len(segments) == 0 {
+		return extent{}
+	}
+	last := segments[len(segments)-1]
+	return extent{next: st.Stats().Next, lastMs: last.LastMs, segment: last.SegmentID, end: last.End}
+}
+
+// Write brings the files up to the state, and wakes the readers.
+//
+// It does not sync, and publishers may already have their confirms. That is safe: the messages are
+// synced in the log, and the log is cut only behind a snapshot, which syncs the files.
+func (r *Replica) Write() {
+	defer r.fx.Reset()
+	for i := 0; i < len(r.fx.Writes) && r.incomplete == nil; i++ {
+		r.incomplete = r.write(&r.fx.Writes[i])
+	}
+	if r.incomplete != nil {
+		return
+	}
+	r.mu.Lock()
+	for i := range r.fx.Writes {
+		id := mq.QueueID(r.fx.Writes[i].Segment.Stream)
+		if st := r.state.Stream(id); st != nil {
+			r.written[id] = extentOf(st)
+			r.wakeLocked(id)
+		}
+	}
+	r.mu.Unlock()
+	for _, s := range r.fx.Removed {
+		r.warnRemoval(r.folder.Remove(s.FileName()))
+	}
+}
+
+// write writes one chunk or footer. It retries until Hurry, which holds up the group's log on this
+// node: a full disk loses nothing, and the replica continues when there is room.
+func (r *Replica) write(w *stream.Write) error {
+	b := encode(r.buf[:0], w)
+	if cap(b) <= bufferKept {
+		r.buf = b
+	}
+	for failed := false; ; failed = true {
+		err := r.folder.WriteAt(w.Segment.FileName(), b, w.Position)
+		if err == nil {
+			return nil
+		}
+		if !failed {
+			r.log.Error("failed to write a stream's segment; retrying", "err", err)
+		}
+		select {
+		case <-time.After(writeRetry):
+		case <-r.hurry:
+			return fmt.Errorf("write a stream's segment: %w", err)
+		}
+	}
+}
+
+func encode(dst []byte, w *stream.Write) []byte {
+	if w.Footer != nil {
+		return chunk.AppendFooter(dst, w.Footer)
+	}
+	if w.Position == 0 {
+		dst = w.Segment.AppendHead(dst)
+	}
+	if w.Header.Kind == chunk.Content {
+		for i := range w.Records {
+			w.Records[i].Filter = format.StreamFilter(w.Records[i].Data)
+		}
+	}
+	return chunk.Append(dst, w.Header, w.Records)
+}

@@ -1,0 +1,122 @@
+package stream
+
+import (
+	"errors"
+
+	"warren/internal/fields"
+	"warren/mq"
+	"warren/mq/chunk"
+)
+
+// A command travels as the body of a message with the flag queue.StreamCommand. It therefore has the
+// guarantees of a message: it is applied once, in its node's order, and may be sent in parts.
+const (
+	commandPublish     = 1 // reference | { uvarint ID | u8 has filter | filter, if it has one | entry }*
+	commandStoreOffset = 2 // name | uvarint offset
+	commandConfigure   = 3 // uvarint segment bytes | u8 filter bytes
+	commandTrim        = 4 // uvarint first offset
+)
+
+// SegmentBytesMax is the largest configured size of a segment, as in RabbitMQ.
+const SegmentBytesMax = 3_000_000_000
+
+var errCommand = errors.New("stream command is malformed")
+
+func beginCommand(buf []byte, kind byte) []byte {
+	return append(mq.ContentIn(buf, "", "", nil), kind)
+}
+
+// Publish returns the command that appends entries, in the memory of buf. See mq.Stream.Append.
+func Publish(buf []byte, reference string, entries []mq.StreamEntry) mq.Content {
+	b := fields.AppendString(beginCommand(buf, commandPublish), reference)
+	for i := range entries {
+		e := &entries[i]
+		if b = fields.AppendBool(fields.AppendUint(b, e.ID), e.Filter != nil); e.Filter != nil {
+			b = fields.AppendBytes(b, e.Filter)
+		}
+		b = append(b, e.Entry...)
+	}
+	return b
+}
+
+// StoreOffset returns the command that stores an offset. The last one wins, even if it is lower.
+func StoreOffset(name string, offset uint64) mq.Content {
+	return fields.AppendUint(fields.AppendString(beginCommand(nil, commandStoreOffset), name), offset)
+}
+
+// Configure returns the command that sets the Config of later chunks.
+func Configure(c Config) mq.Content {
+	return append(fields.AppendUint(beginCommand(nil, commandConfigure), uint64(c.SegmentBytes)), c.FilterBytes)
+}
+
+// Trim returns the command that removes the sealed segments whose offsets are all below first.
+// Offsets are never reused, so it removes the same messages however late it is applied.
+func Trim(first uint64) mq.Content { return fields.AppendUint(beginCommand(nil, commandTrim), first) }
+
+// Command applies a command. A malformed one changes nothing. fx shares the bytes of command.
+func (s *State) Command(at LogEntry, id mq.QueueID, command mq.Content, fx *Effects) error {
+	p := fields.Read(command.Body())
+	switch p.Byte() {
+	case commandPublish:
+		if reference := p.Text(); p.Err() == nil && len(reference) <= mq.StreamNameBytesMax && eachEntry(p, func(mq.StreamEntry) {}) {
+			s.ensure(id).publish(at, reference, p, fx)
+			return nil
+		}
+	case commandStoreOffset:
+		if name, offset := p.Text(), p.Uint(); p.Done() == nil && len(name) <= mq.StreamNameBytesMax {
+			s.ensure(id).offsets.put(name, offset)
+			return nil
+		}
+	case commandConfigure:
+		if c := readConfig(&p); p.Done() == nil {
+			s.ensure(id).config = c
+			return nil
+		}
+	case commandTrim:
+		if first := p.Uint(); p.Done() == nil {
+			s.ensure(id).trim(first, fx)
+			return nil
+		}
+	}
+	return errCommand
+}
+
+func readConfig(p *fields.Reader) Config {
+	return Config{SegmentBytes: int64(p.UpTo(SegmentBytesMax)), FilterBytes: p.Byte()}
+}
+
+// eachEntry calls f for the entries of a publish, and reports whether all are well formed.
+func eachEntry(p fields.Reader, f func(mq.StreamEntry)) bool {
+	for p.More() {
+		e := mq.StreamEntry{ID: p.Uint()}
+		if p.Bool() {
+			if e.Filter = p.Bytes(); e.Filter == nil {
+				e.Filter = []byte{}
+			}
+		}
+		entry, rest, ok := chunk.SplitEntry(p.Rest())
+		if !ok {
+			return false
+		}
+		e.Entry = entry
+		f(e)
+		p.Skip(rest)
+	}
+	return p.Err() == nil
+}
+
+// publish appends entries, except for those that a named publisher has sent before. The check is here,
+// not at the home node, because only the log orders the publishes that two nodes make for one reference.
+func (st *Stream) publish(at LogEntry, reference string, entries fields.Reader, fx *Effects) {
+	highest, known := st.publishers.get(reference)
+	before := st.next
+	eachEntry(entries, func(e mq.StreamEntry) {
+		if reference == "" || !known || e.ID > highest {
+			highest, known = e.ID, true
+			st.add(at, chunk.Wire, chunk.Record{Data: e.Entry, Filter: e.Filter}, e.Entry.Records(), fx)
+		}
+	})
+	if reference != "" && st.next != before {
+		st.publishers.put(reference, highest)
+	}
+}

@@ -1,0 +1,53 @@
+package stream
+
+import (
+	"slices"
+
+	"warren/mq/chunk"
+)
+
+// Effects lists the changes of files that follow from the applied entries. The caller carries out the
+// writes in order, and then the removals. It must not call Reset between two calls for one log entry.
+type Effects struct {
+	Writes  []Write
+	Removed []chunk.SegmentID
+}
+
+// Write is one chunk or one footer. A write at position 0 creates the file, and begins with its head.
+type Write struct {
+	Segment  chunk.SegmentID
+	Position int64
+	Header   chunk.Header
+	Records  []chunk.Record // of a chunk; they share the bytes of the log entry
+	Footer   []chunk.Mark   // nil for a chunk
+}
+
+// writesKept bounds the memory that Reset keeps.
+const writesKept = 64
+
+// Reset empties fx and releases the log entries.
+func (fx *Effects) Reset() {
+	for i := range fx.Writes {
+		w := &fx.Writes[i]
+		clear(w.Records)
+		*w = Write{Records: w.Records[:0]}
+	}
+	if cap(fx.Writes) > writesKept {
+		fx.Writes = nil
+	}
+	fx.Writes, fx.Removed = fx.Writes[:0], nil
+}
+
+// write appends a Write. The pointer is valid until the next call.
+func (fx *Effects) write(s chunk.SegmentID, position int64) *Write {
+	fx.Writes = slices.Grow(fx.Writes, 1)[:len(fx.Writes)+1] // keeps the capacity of its Records
+	w := &fx.Writes[len(fx.Writes)-1]
+	w.Segment, w.Position = s, position
+	return w
+}
+
+func (fx *Effects) remove(segments []Segment) {
+	for _, s := range segments {
+		fx.Removed = append(fx.Removed, s.SegmentID)
+	}
+}

@@ -1,0 +1,89 @@
+package stream
+
+import (
+	"fmt"
+	"math"
+
+	"warren/internal/fields"
+	"warren/mq"
+	"warren/mq/chunk"
+)
+
+// The state as bytes, which are the same on every replica. Times are varints, and other numbers uvarints:
+//
+//	u8 version | streams, each: id | segment bytes | u8 filter bytes | next | last chunk
+//	  | segments, each: first | term | index | first time | last time | end | bytes
+//	  | marks, each: offset | time | position
+//	  | publishers | offsets
+const snapshotVersion = 1
+
+// AppendTo appends the state.
+func (s *State) AppendTo(dst []byte) []byte {
+	dst = appendUints(append(dst, snapshotVersion), uint64(len(s.byID)))
+	for _, id := range s.Streams() {
+		dst = s.byID[id].appendTo(dst)
+	}
+	return dst
+}
+
+func (st *Stream) appendTo(dst []byte) []byte {
+	dst = append(appendUints(dst, uint64(st.id), uint64(st.config.SegmentBytes)), st.config.FilterBytes)
+	dst = appendUints(dst, st.next, st.lastChunk, uint64(len(st.segments)))
+	for _, s := range st.segments {
+		dst = fields.AppendInt(fields.AppendInt(appendUints(dst, s.First, s.Term, s.Index), s.FirstMs), s.LastMs)
+		dst = appendUints(dst, uint64(s.End), uint64(s.Bytes))
+	}
+	dst = appendUints(dst, uint64(len(st.marks)))
+	for _, m := range st.marks {
+		dst = appendUints(fields.AppendInt(appendUints(dst, m.Offset), m.TimeMs), uint64(m.Position))
+	}
+	return st.offsets.appendTo(st.publishers.appendTo(dst))
+}
+
+func appendUints(dst []byte, values ...uint64) []byte {
+	for _, v := range values {
+		dst = fields.AppendUint(dst, v)
+	}
+	return dst
+}
+
+// Restore returns the state that AppendTo wrote.
+func Restore(b []byte) (*State, error) {
+	s, p := New(), fields.Read(b)
+	if version := p.Byte(); version != snapshotVersion {
+		return nil, fmt.Errorf("restore streams: the state has version %d, but this version of Warren reads only %d", version, snapshotVersion)
+	}
+	for n := p.Count(); n > 0 && p.Err() == nil; n-- {
+		st := &Stream{id: mq.QueueID(p.Uint()), config: readConfig(&p), next: p.Uint(), lastChunk: p.Uint()}
+		st.restoreFiles(&p)
+		st.publishers.restore(&p)
+		st.offsets.restore(&p)
+		if s.byID[st.id] != nil {
+			p.Fail()
+		}
+		s.byID[st.id] = st
+	}
+	if err := p.Done(); err != nil {
+		return nil, fmt.Errorf("restore streams: %w", err)
+	}
+	return s, nil
+}
+
+func (st *Stream) restoreFiles(p *fields.Reader) {
+	size := func() int64 { return int64(p.UpTo(math.MaxInt64)) }
+	for range p.Count() {
+		id := chunk.SegmentID{Stream: uint64(st.id), First: p.Uint(), Term: p.Uint(), Index: p.Uint()}
+		s := Segment{SegmentID: id, FirstMs: p.Int(), LastMs: p.Int(), End: size(), Bytes: size()}
+		if last := st.last(); last != nil && last.First >= s.First || s.First >= st.next || s.End > s.Bytes {
+			p.Fail()
+			return
+		}
+		st.segments, st.bytes = append(st.segments, s), st.bytes+s.Bytes
+	}
+	for range p.Count() {
+		st.marks = append(st.marks, chunk.Mark{Offset: p.Uint(), TimeMs: p.Int(), Position: size()})
+	}
+	if (len(st.marks) == 0) != (len(st.segments) == 0) {
+		p.Fail()
+	}
+}

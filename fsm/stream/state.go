@@ -1,0 +1,83 @@
+// Package stream is the replicated state of a stream group: for each stream its offsets, its segments,
+// the publishing IDs of its publishers and its stored offsets. It decides where chunks and segments end,
+// so all replicas write the same files.
+//
+// It is pure and total. It reads no clock and no policy, and does no I/O: Effects lists the writes.
+// Package queue has removed duplicate batches before a message arrives here.
+package stream
+
+import (
+	"maps"
+	"slices"
+
+	"warren/mq"
+	"warren/mq/chunk"
+)
+
+// State is the replicated state of one stream group. It belongs to one goroutine at a time.
+type State struct {
+	byID map[mq.QueueID]*Stream
+}
+
+// LogEntry describes the entry of the group's log that is being applied.
+type LogEntry struct {
+	Term, Index uint64
+	NowMs       int64 // the proposer's clock
+}
+
+// New returns the state before the first entry.
+func New() *State { return &State{byID: map[mq.QueueID]*Stream{}} }
+
+// Stream returns a stream, or nil if no entry has named it since its deletion.
+func (s *State) Stream(id mq.QueueID) *Stream { return s.byID[id] }
+
+// Streams returns the IDs of all streams in ascending order.
+func (s *State) Streams() []mq.QueueID { return slices.Sorted(maps.Keys(s.byID)) }
+
+func (s *State) ensure(id mq.QueueID) *Stream {
+	st := s.byID[id]
+	if st == nil {
+		st = &Stream{id: id, config: DefaultConfig}
+		s.byID[id] = st
+	}
+	return st
+}
+
+// Add appends a message that was routed to a stream. fx shares the bytes of content.
+func (s *State) Add(at LogEntry, id mq.QueueID, content mq.Content, fx *Effects) {
+	s.ensure(id).add(at, chunk.Content, chunk.Record{Data: content}, 1, fx)
+}
+
+// Delete removes a stream with its files.
+func (s *State) Delete(id mq.QueueID, fx *Effects) {
+	if st := s.byID[id]; st != nil {
+		fx.remove(st.segments)
+		delete(s.byID, id)
+	}
+}
+
+// Bytes returns the size of all files.
+func (s *State) Bytes() (n int64) {
+	for _, st := range s.byID {
+		n += st.bytes
+	}
+	return n
+}
+
+// Digest summarizes the state, for replicas to compare. It is 0 without streams.
+func (s *State) Digest() (sum uint64) {
+	for _, st := range s.byID {
+		stats := st.Stats()
+		sum += mix(uint64(st.id), stats.First, stats.Next, stats.LastChunk, uint64(stats.LastMs), uint64(stats.Bytes), uint64(stats.Segments),
+			uint64(len(st.marks)), uint64(st.config.SegmentBytes), uint64(st.config.FilterBytes), st.publishers.sum, st.offsets.sum)
+	}
+	return sum
+}
+
+func mix(values ...uint64) (h uint64) {
+	for _, v := range values {
+		h = (h ^ v + 1) * 0x9E3779B97F4A7C15
+		h ^= h >> 32
+	}
+	return h
+}

@@ -1,0 +1,158 @@
+package stream
+
+import (
+	"slices"
+
+	"warren/mq"
+	"warren/mq/chunk"
+)
+
+// These constants shape the files that a replay must write again. Changing one needs a feature level.
+const (
+	// chunkBytes is the most that the entries of a chunk take, unless it has only one.
+	chunkBytes = 512 << 10
+	// markBytes is the least distance between two marks of a segment.
+	markBytes = 1 << 20
+	// segmentShare keeps the number of files logarithmic in a stream's size: a segment is not sealed
+	// before it has this fraction of the stream.
+	segmentShare = 64
+)
+
+// Config has the settings that shape a stream's files. They come from the log, because the replicas'
+// metadata differ at the same entry.
+type Config struct {
+	SegmentBytes int64
+	FilterBytes  uint8
+}
+
+// DefaultConfig has RabbitMQ's defaults.
+var DefaultConfig = Config{SegmentBytes: 500_000_000, FilterBytes: chunk.FilterBytesMin}
+
+// Segment is one file of a stream. It has at least one chunk.
+type Segment struct {
+	chunk.SegmentID
+	FirstMs, LastMs int64 // the times of its first and its last chunk
+	End             int64 // the position after its last chunk
+	Bytes           int64 // End, and the footer of a sealed segment
+}
+
+// Stream is one stream of a State.
+type Stream struct {
+	id         mq.QueueID
+	config     Config
+	next       uint64       // offset
+	lastChunk  uint64       // the first offset of the last chunk
+	segments   []Segment    // all but the last are sealed
+	marks      []chunk.Mark // of the last segment
+	bytes      int64        // of all segments
+	publishers names        // the highest publishing ID of each reference
+	offsets    names
+
+	// The chunk that takes further messages of the same log entry. It is not part of the state.
+	openIndex uint64 // of that entry
+	openWrite int    // in Effects.Writes
+}
+
+// Config returns the stream's settings.
+func (st *Stream) Config() Config { return st.config }
+
+// Segments returns the stream's files, oldest first. The result is valid until the state changes.
+func (st *Stream) Segments() []Segment { return st.segments }
+
+// Marks returns the marks of the last segment. Later changes of the state do not affect the result.
+func (st *Stream) Marks() []chunk.Mark { return slices.Clip(st.marks) }
+
+// Sequence returns the highest publishing ID of a reference.
+func (st *Stream) Sequence(reference string) (uint64, bool) { return st.publishers.get(reference) }
+
+// Offset returns a stored offset.
+func (st *Stream) Offset(name string) (uint64, bool) { return st.offsets.get(name) }
+
+// Stats returns the stream's figures. st may be nil.
+func (st *Stream) Stats() mq.StreamStats {
+	if st == nil {
+		return mq.StreamStats{}
+	}
+	stats := mq.StreamStats{First: st.next, Next: st.next, LastChunk: st.lastChunk, Bytes: st.bytes, Segments: len(st.segments)}
+	if last := st.last(); last != nil {
+		stats.First, stats.FirstMs, stats.LastMs = st.segments[0].First, st.segments[0].FirstMs, last.LastMs
+	}
+	return stats
+}
+
+func (st *Stream) last() *Segment {
+	if len(st.segments) == 0 {
+		return nil
+	}
+	return &st.segments[len(st.segments)-1]
+}
+
+// add appends one entry with so many messages. A chunk never spans log entries, so a snapshot, which
+// lies between two entries, has only whole chunks.
+func (st *Stream) add(at LogEntry, kind chunk.Kind, r chunk.Record, messages int, fx *Effects) {
+	size := r.Size(kind)
+	if st.openIndex != at.Index || !fits(fx.Writes[st.openWrite].Header, kind, size) {
+		st.beginChunk(at, chunk.Header{Kind: kind, TimeMs: at.NowMs, Epoch: at.Term}, fx)
+	}
+	w := &fx.Writes[st.openWrite]
+	w.Records = append(w.Records, r)
+	w.Header.Entries++
+	w.Header.Records += uint32(messages)
+	w.Header.DataBytes += uint32(size)
+	st.next += uint64(messages)
+	st.grow(size)
+}
+
+func fits(h chunk.Header, kind chunk.Kind, size int) bool {
+	return h.Kind == kind && h.Entries < chunk.EntriesMax && int(h.DataBytes)+size <= chunkBytes
+}
+
+// beginChunk begins a chunk with the kind, time and epoch of h. Times never decrease, so that a reader
+// can search by time.
+func (st *Stream) beginChunk(at LogEntry, h chunk.Header, fx *Effects) {
+	h.First, h.FilterBytes = st.next, st.config.FilterBytes
+	s, position := st.last(), int64(0)
+	if s != nil {
+		h.TimeMs, position = max(h.TimeMs, s.LastMs), s.End
+	}
+	if s == nil || s.End >= max(st.config.SegmentBytes, st.bytes/segmentShare) {
+		s, position = st.beginSegment(at, h.TimeMs, fx), 0
+	}
+	if n := len(st.marks); n == 0 || s.End-st.marks[n-1].Position >= markBytes {
+		st.marks = append(st.marks, chunk.Mark{Offset: h.First, TimeMs: h.TimeMs, Position: s.End})
+	}
+	s.LastMs, st.lastChunk = h.TimeMs, h.First
+	fx.write(s.SegmentID, position).Header = h
+	st.openIndex, st.openWrite = at.Index, len(fx.Writes)-1
+	st.grow(h.Size())
+}
+
+// beginSegment seals the last segment, and adds one.
+func (st *Stream) beginSegment(at LogEntry, timeMs int64, fx *Effects) *Segment {
+	if s := st.last(); s != nil {
+		fx.write(s.SegmentID, s.End).Footer = st.marks
+		footer := int64(chunk.FooterBytes(len(st.marks)))
+		s.Bytes, st.bytes, st.marks = s.Bytes+footer, st.bytes+footer, nil
+	}
+	id := chunk.SegmentID{Stream: uint64(st.id), First: st.next, Term: at.Term, Index: at.Index}
+	st.segments = append(st.segments, Segment{SegmentID: id, FirstMs: timeMs})
+	st.grow(chunk.SegmentHeadBytes)
+	return st.last()
+}
+
+func (st *Stream) grow(bytes int) {
+	s := st.last()
+	s.End += int64(bytes)
+	s.Bytes = s.End
+	st.bytes += int64(bytes)
+}
+
+// trim removes the segments that have only offsets below first, but never the last one.
+func (st *Stream) trim(first uint64, fx *Effects) {
+	n := 0
+	for ; n+1 < len(st.segments) && st.segments[n+1].First <= first; n++ {
+		st.bytes -= st.segments[n].Bytes
+	}
+	fx.remove(st.segments[:n])
+	st.segments = slices.Delete(st.segments, 0, n)
+}

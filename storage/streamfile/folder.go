@@ -1,0 +1,228 @@
+// Package streamfile keeps the segment files of one replica of a stream group. It does not know their format.
+//
+// The folder is not durable: a start empties it, links the files of the latest snapshot back, and
+// replays the log, which writes the same bytes again. Only a snapshot syncs a file.
+package streamfile
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"path/filepath"
+	"sync"
+
+	"warren/storage/vfs"
+)
+
+// openMax is how many files a Folder keeps open, besides those in use.
+const openMax = 64
+
+// File is the first Bytes bytes of a file.
+type File struct {
+	Name  string
+	Bytes int64
+}
+
+// Folder is a directory of files that only grow. It is safe for concurrent use.
+type Folder struct {
+	fs  vfs.FS
+	dir string
+
+	mu      sync.Mutex // never held during a read, a write or a sync
+	open    map[string]*handle
+	synced  map[string]int64 // the durable length of each file
+	pins    int
+	removed []string // while the folder was pinned
+	closed  bool
+}
+
+type handle struct {
+	vfs.File
+	users int
+}
+
+// Create returns an empty Folder in dir, and discards the directory's former contents.
+func Create(files vfs.FS, dir string) (*Folder, error) {
+	if err := errors.Join(files.Remove(dir), files.MkdirAll(dir)); err != nil {
+		return nil, fmt.Errorf("prepare the folder of streams: %w", err)
+	}
+	return &Folder{fs: files, dir: dir, open: map[string]*handle{}, synced: map[string]int64{}}, nil
+}
+
+// Adopt links the durable files of a snapshot into the folder.
+func (f *Folder) Adopt(from string, files []File) error {
+	for _, file := range files {
+		if err := f.fs.Link(filepath.Join(from, file.Name), f.Path(file.Name)); err != nil {
+			return fmt.Errorf("link a stream's segment from its snapshot: %w", err)
+		}
+		f.mu.Lock()
+		f.synced[file.Name] = file.Bytes
+		f.mu.Unlock()
+	}
+	return nil
+}
+
+// Path returns the path of a file.
+func (f *Folder) Path(name string) string { return filepath.Join(f.dir, name) }
+
+// WriteAt writes to a file. A write at position 0 creates it.
+func (f *Folder) WriteAt(name string, b []byte, position int64) error {
+	if position == 0 {
+		file, err := f.fs.Create(f.Path(name))
+		if err != nil {
+			return err
+		}
+		if err := file.Close(); err != nil {
+			return err
+		}
+	}
+	return f.use(name, func(file vfs.File) error {
+		_, err := file.WriteAt(b, position)
+		return err
+	})
+}
+
+// ReadAt fills b. It returns io.ErrUnexpectedEOF if the file is too short.
+func (f *Folder) ReadAt(name string, b []byte, position int64) error {
+	return f.use(name, func(file vfs.File) error {
+		n, err := file.ReadAt(b, position)
+		if n == len(b) {
+			return nil
+		}
+		if errors.Is(err, io.EOF) {
+			return io.ErrUnexpectedEOF
+		}
+		return err
+	})
+}
+
+// ErrSync means that written bytes may be lost. A later sync would not report that again.
+var ErrSync = errors.New("failed to sync a stream's segment")
+
+// Sync makes a file's first bytes durable. The folder must be pinned.
+func (f *Folder) Sync(file File) error {
+	f.mu.Lock()
+	from := f.synced[file.Name]
+	f.mu.Unlock()
+	if from >= file.Bytes {
+		return nil
+	}
+	return f.use(file.Name, func(h vfs.File) error {
+		err := vfs.WriteOut(h, from, file.Bytes)
+		if err == nil {
+			err = h.Sync()
+		}
+		if err != nil {
+			return fmt.Errorf("%w: %s: %w", ErrSync, file.Name, err)
+		}
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		f.synced[file.Name] = max(file.Bytes, f.synced[file.Name])
+		return nil
+	})
+}
+
+// use calls do with an open file.
+func (f *Folder) use(name string, do func(vfs.File) error) error {
+	h, err := f.acquire(name)
+	if err != nil {
+		return err
+	}
+	defer f.release(name, h)
+	return do(h.File)
+}
+
+func (f *Folder) acquire(name string) (*handle, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.closed && f.pins == 0 {
+		return nil, fs.ErrNotExist
+	}
+	h := f.open[name]
+	if h == nil {
+		file, err := f.fs.Edit(f.Path(name))
+		if err != nil {
+			return nil, err
+		}
+		h = &handle{File: file}
+		f.open[name] = h
+	}
+	h.users++
+	return h, nil
+}
+
+func (f *Folder) release(name string, h *handle) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if h.users--; h.users == 0 && f.open[name] != h { // it was removed meanwhile
+		_ = h.Close()
+	}
+	for other := range f.open {
+		if len(f.open) <= openMax {
+			break
+		}
+		if other != name {
+			f.forgetLocked(other)
+		}
+	}
+}
+
+// forgetLocked closes a file once it is not in use. Close reports no error that the next Sync would not.
+func (f *Folder) forgetLocked(name string) {
+	if h := f.open[name]; h != nil && h.users == 0 {
+		_ = h.Close()
+	}
+	delete(f.open, name)
+}
+
+// Pin keeps all present files, also beyond Remove and Close, until Unpin.
+func (f *Folder) Pin() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.pins++
+}
+
+// Unpin ends one Pin.
+func (f *Folder) Unpin() error { return f.change(func() { f.pins-- }) }
+
+// Remove removes a file.
+func (f *Folder) Remove(name string) error {
+	return f.change(func() { f.removed = append(f.removed, name) })
+}
+
+// Close removes the folder.
+func (f *Folder) Close() error { return f.change(func() { f.closed = true }) }
+
+// change calls do with the lock, and then removes the files that are due unless the folder is pinned.
+func (f *Folder) change(do func()) (err error) {
+	f.mu.Lock()
+	do()
+	var due []string
+	if f.pins == 0 {
+		due, f.removed = f.removed, nil
+	}
+	closed := f.closed && f.pins == 0
+	f.mu.Unlock()
+	for _, name := range due {
+		f.forget(name) // some systems cannot remove an open file
+		err = errors.Join(err, f.fs.Remove(f.Path(name)))
+		f.forget(name) // a reader may have opened it again
+	}
+	if !closed {
+		return err
+	}
+	f.mu.Lock()
+	for name := range f.open {
+		f.forgetLocked(name)
+	}
+	f.mu.Unlock()
+	return errors.Join(err, f.fs.Remove(f.dir))
+}
+
+func (f *Folder) forget(name string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.forgetLocked(name)
+	delete(f.synced, name)
+}
