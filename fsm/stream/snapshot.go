@@ -20,8 +20,8 @@ const snapshotVersion = 1
 // AppendTo appends the state.
 func (s *State) AppendTo(dst []byte) []byte {
 	dst = appendUints(append(dst, snapshotVersion), uint64(len(s.byID)))
-	for _, id := range s.Streams() {
-		dst = s.byID[id].appendTo(dst)
+	for _, st := range s.order {
+		dst = st.appendTo(dst)
 	}
 	return dst
 }
@@ -61,7 +61,7 @@ func Restore(b []byte) (*State, error) {
 		if s.byID[st.id] != nil {
 			p.Fail()
 		}
-		s.byID[st.id] = st
+		s.insert(st)
 	}
 	if err := p.Done(); err != nil {
 		return nil, fmt.Errorf("restore streams: %w", err)

@@ -7,7 +7,7 @@
 package stream
 
 import (
-	"maps"
+	"cmp"
 	"slices"
 
 	"warren/mq"
@@ -16,7 +16,8 @@ import (
 
 // State is the replicated state of one stream group. It belongs to one goroutine at a time.
 type State struct {
-	byID map[mq.QueueID]*Stream
+	byID  map[mq.QueueID]*Stream
+	order []*Stream // the same, by ID
 }
 
 // LogEntry describes the entry of the group's log that is being applied.
@@ -32,15 +33,30 @@ func New() *State { return &State{byID: map[mq.QueueID]*Stream{}} }
 func (s *State) Stream(id mq.QueueID) *Stream { return s.byID[id] }
 
 // Streams returns the IDs of all streams in ascending order.
-func (s *State) Streams() []mq.QueueID { return slices.Sorted(maps.Keys(s.byID)) }
+func (s *State) Streams() []mq.QueueID {
+	ids := make([]mq.QueueID, len(s.order))
+	for i, st := range s.order {
+		ids[i] = st.id
+	}
+	return ids
+}
 
 func (s *State) ensure(id mq.QueueID) *Stream {
 	st := s.byID[id]
 	if st == nil {
 		st = &Stream{id: id, config: DefaultConfig}
-		s.byID[id] = st
+		s.insert(st)
 	}
 	return st
+}
+
+func (s *State) insert(st *Stream) {
+	s.byID[st.id], s.order = st, slices.Insert(s.order, s.place(st.id), st)
+}
+
+func (s *State) place(id mq.QueueID) int {
+	i, _ := slices.BinarySearchFunc(s.order, id, func(st *Stream, id mq.QueueID) int { return cmp.Compare(st.id, id) })
+	return i
 }
 
 // Add appends a message that was routed to a stream. fx shares the bytes of content.
@@ -53,12 +69,13 @@ func (s *State) Delete(id mq.QueueID, fx *Effects) {
 	if st := s.byID[id]; st != nil {
 		fx.remove(st.segments)
 		delete(s.byID, id)
+		s.order = slices.Delete(s.order, s.place(id), s.place(id)+1)
 	}
 }
 
 // Bytes returns the size of all files.
 func (s *State) Bytes() (n int64) {
-	for _, st := range s.byID {
+	for _, st := range s.order {
 		n += st.bytes
 	}
 	return n
@@ -66,7 +83,7 @@ func (s *State) Bytes() (n int64) {
 
 // Digest summarizes the state, for replicas to compare. It is 0 without streams.
 func (s *State) Digest() (sum uint64) {
-	for _, st := range s.byID {
+	for _, st := range s.order {
 		stats := st.Stats()
 		sum += mix(uint64(st.id), stats.First, stats.Next, stats.LastChunk, uint64(stats.LastMs), uint64(stats.Bytes), uint64(stats.Segments),
 			uint64(len(st.marks)), uint64(st.config.SegmentBytes), uint64(st.config.FilterBytes), st.publishers.sum, st.offsets.sum)

@@ -30,6 +30,7 @@ type SegmentID struct{ Stream, First, Term, Index uint64 }
 
 const segmentIDFormat = "s%x-%x-%x-%x"
 
+// String returns the identity under which a snapshot links the file.
 func (s SegmentID) String() string {
 	return fmt.Sprintf(segmentIDFormat, s.Stream, s.First, s.Term, s.Index)
 }
