@@ -155,7 +155,6 @@ func (a *Arrival) Finish(index int) error {
 }
 
 func (a *Arrival) finish(f *File) error {
-	place := a.place(f)
 	var err error
 	if a.store.check != nil {
 		err = a.store.check(a.part, f.Bytes, f.ID)
@@ -169,7 +168,7 @@ func (a *Arrival) finish(f *File) error {
 	if err := a.closePart(); err != nil {
 		return err
 	}
-	if err := a.store.fs.Rename(place+partSuffix, place); err != nil {
+	if err := a.store.fs.Rename(a.place(f)+partSuffix, a.complete(f)); err != nil {
 		return err
 	}
 	return a.store.fs.SyncDir(a.dir)
@@ -278,7 +277,7 @@ func (k *Sink) linkOffered() error {
 	}
 	for i := range o.arrival.files {
 		f := &o.arrival.files[i]
-		if err := k.Link(f.Name, o.arrival.place(f), f.Bytes, f.ID); err != nil {
+		if err := k.Link(f.Name, o.arrival.complete(f), f.Bytes, f.ID); err != nil {
 			return err
 		}
 	}

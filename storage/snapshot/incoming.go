@@ -8,6 +8,7 @@ import (
 	"io"
 	"io/fs"
 	"path/filepath"
+	"strconv"
 	"strings"
 
 	"warren/storage/vfs"
@@ -15,11 +16,13 @@ import (
 
 // What peers send of snapshots is gathered next to the folder of snapshots:
 //
-//	<dir>/../incoming/<hash of the ID>        a file: synced, as long as it was asked for
-//	                 /<hash of the ID>.part   its beginning
-//	                 /state                   the state, not synced
+//	<dir>/../incoming/<hash of the ID>-<bytes>   a file whose first bytes are synced
+//	                 /<hash of the ID>.part      its beginning
+//	                 /state                      the state, not synced
 //
-// A file counts here once it has lost its ".part": it is synced, then renamed.
+// A file counts here once it has lost its ".part": it is synced, then renamed. Its
+// name states its length, because its size does not: once a snapshot links the file,
+// a stream's replica appends to it without a sync.
 // It is linked into a snapshot under the name that the sender gives it, and goes
 // from here once Raft has that snapshot, or a later one. Files survive the end
 // of the process; beginnings of files do not, since what a crash leaves of them
@@ -113,30 +116,43 @@ func (a *Arrival) place(f *File) string {
 	return filepath.Join(a.dir, hex.EncodeToString(sum[:16]))
 }
 
+// complete is the name of a file that is here in full.
+func (a *Arrival) complete(f *File) string { return a.place(f) + "-" + strconv.FormatInt(f.Bytes, 10) }
+
+// sweep removes the files that are not needed any more, and returns the complete ones by their place.
+func (a *Arrival) sweep() (map[string]heldFile, error) {
+	wanted, complete := map[string]bool{}, map[string]heldFile{}
+	for i := range a.files {
+		wanted[a.place(&a.files[i])] = true
+	}
+	names, err := a.store.fs.List(a.dir)
+	for _, name := range names {
+		hash, length, _ := strings.Cut(strings.TrimSuffix(name, partSuffix), "-")
+		place, path := filepath.Join(a.dir, hash), filepath.Join(a.dir, name)
+		bytes, _ := strconv.ParseInt(length, 10, 64)
+		switch {
+		case wanted[place] && path == place+partSuffix:
+		case wanted[place] && bytes > 0 && complete[place].bytes == 0:
+			complete[place] = heldFile{path, bytes}
+		default:
+			err = errors.Join(err, a.store.fs.Remove(path))
+		}
+	}
+	return complete, err
+}
+
 // survey finds out what is here, and removes what nobody asks for any more. It
 // writes nothing before room has said that all that is to be written fits.
 func (a *Arrival) survey(room func(bytes int64) error) error {
-	wanted := map[string]bool{}
-	for i := range a.files {
-		at := filepath.Base(a.place(&a.files[i]))
-		wanted[at], wanted[at+partSuffix] = true, true
-	}
-	names, err := a.store.fs.List(a.dir)
+	complete, err := a.sweep()
 	if err != nil {
 		return err
-	}
-	for _, name := range names {
-		if !wanted[name] {
-			if err := a.store.fs.Remove(filepath.Join(a.dir, name)); err != nil {
-				return err
-			}
-		}
 	}
 	own := a.store.linkedByID()
 	begun := make([]begun, len(a.files))
 	need := int64(0)
 	for i := range a.files {
-		b, err := a.look(i, own[a.files[i].ID])
+		b, err := a.look(i, complete[a.place(&a.files[i])], own[a.files[i].ID])
 		if err != nil {
 			return err
 		}
@@ -159,6 +175,7 @@ type begun struct {
 	whole   bool     // or all of it is
 	part    int64    // bytes in the folder
 	shorter heldFile // the longest whole file of the same ID
+	stale   string   // a shorter file in the folder, to be removed
 	need    int64    // bytes that are to be written
 }
 
@@ -194,26 +211,26 @@ func (s *Store) linkedByID() map[string]heldFile {
 
 // look finds out how much of a file is here: in the folder, or in a snapshot of
 // this node's, from which all of it is linked.
-func (a *Arrival) look(i int, linked heldFile) (b begun, err error) {
+func (a *Arrival) look(i int, gathered, linked heldFile) (b begun, err error) {
 	f, place := &a.files[i], a.place(&a.files[i])
-	whole, err := a.size(place)
-	if err != nil || whole >= f.Bytes {
-		return begun{whole: true}, err
+	if gathered.bytes > f.Bytes {
+		return begun{whole: true}, a.store.fs.Rename(gathered.path, a.complete(f))
+	} else if gathered.bytes == f.Bytes {
+		return begun{whole: true}, nil
 	}
 	if err := a.checkHeld(linked, f.ID); err != nil {
 		a.store.log.Warn("cannot reuse a local file for an incoming snapshot", "file", linked.path, "err", err)
 		linked = heldFile{}
 	}
 	if linked.bytes >= f.Bytes {
-		err := errors.Join(a.store.fs.Remove(place), a.store.fs.Link(linked.path, place))
-		if !errors.Is(err, fs.ErrNotExist) {
-			return begun{whole: true}, err
+		if err := a.store.fs.Link(linked.path, a.complete(f)); !errors.Is(err, fs.ErrNotExist) {
+			return begun{whole: true, stale: gathered.path}, err
 		}
 		linked = heldFile{} // the snapshot was removed meanwhile
 	}
-	b.shorter = linked
-	if whole > b.shorter.bytes { // of an earlier snapshot, when it was shorter
-		b.shorter = heldFile{place, whole}
+	b.shorter, b.stale = linked, gathered.path
+	if gathered.bytes > b.shorter.bytes { // of an earlier snapshot, when it was shorter
+		b.shorter = gathered
 	}
 	b.part, err = a.size(place + partSuffix)
 	b.need = max(0, f.Bytes-b.part) // also if it is begun anew with a copy: that empties it
@@ -236,18 +253,18 @@ func (a *Arrival) checkHeld(held heldFile, id string) error {
 // folder or as the whole of a shorter one.
 func (a *Arrival) goOnWith(i int, b begun) (err error) {
 	f, place, from := &a.files[i], a.place(&a.files[i]), b.part
-	if b.whole {
-		a.noteHere(f.Bytes)
-		return nil
-	}
 	if from < b.shorter.bytes {
 		from, err = a.copyBeginning(b.shorter, place+partSuffix)
 	}
-	if err == nil {
-		err = a.store.fs.Remove(place)
+	if err == nil && b.stale != "" {
+		err = a.store.fs.Remove(b.stale)
 	}
 	if err != nil {
 		return err
+	}
+	if b.whole {
+		a.noteHere(f.Bytes)
+		return nil
 	}
 	if from >= f.Bytes { // it was to become longer; what is behind f.Bytes does no harm
 		a.noteHere(f.Bytes)

@@ -43,7 +43,7 @@ const (
 	stateFile = "state.bin"
 	metaFile  = "meta.json"
 	// metaBytesMax bounds what is read of a description.
-	metaBytesMax = 4 << 20
+	metaBytesMax = 64 << 20
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
