@@ -61,6 +61,9 @@ type Config struct {
 	// FetchBytesPerSecond is how much of snapshots' files this node gets from others
 	// or gives to them in a second. Default: 64 MiB.
 	FetchBytesPerSecond int64
+	// Retains, if set, reports whether a group's state keeps all that is written to it. The snapshots of
+	// such a group exceed FetchBytesPerSecond as far as a follower needs to catch up.
+	Retains func(gid uint64) bool
 	// Network is how nodes reach each other. Default: the operating system's.
 	Network port.Network
 	// Files is where logs, snapshots and messages are. What groups have in a bolt file, the

@@ -133,7 +133,7 @@ func (c *Cluster) newTransport(gid uint64, s *transport.Health, locked time.Time
 		CallMax: max(c.cfg.HeartbeatTimeout, time.Second), Log: c.log.With("group", gid),
 		Reachable: c.crashes.LaneUp, Voters: voters, Buffers: buffers,
 		Stamps:    func() bool { return c.cfg.Stamps > 0 && c.identity.Level() >= c.cfg.Stamps },
-		Snapshots: snapshots, Rate: c.bulkRate, Fetches: &c.fetches,
+		Snapshots: snapshots, Rate: c.bulkRate, Fetches: &c.fetches, KeepsUp: c.cfg.Retains != nil && c.cfg.Retains(gid),
 		FreeBytes: func() (uint64, error) { free, _, err := vfs.Space(c.cfg.DataDir); return free, err },
 		DialBulk:  func(ctx context.Context, id string) (net.Conn, error) { return c.dial(ctx, id, port.RoleBulk) },
 	})

@@ -58,6 +58,7 @@ func prepare(cfg Config, log *slog.Logger) (*prepared, error) {
 	n := &Node{cfg: cfg, slog: log.With("node", cfg.Name), started: time.Now(), ports: &listener.Set{}}
 	n.now.Store(&n.cfg) // reload stores a copy
 	p := &prepared{node: n, cluster: cluster.Config{
+		Retains: func(gid uint64) bool { return mq.GroupID(gid).Streams() },
 		DataDir: cfg.DataDir, Name: cfg.Name, Listen: cfg.ClusterListen, Advertise: cfg.ClusterAdvertise,
 		Join: cfg.Join, BootstrapExpect: cfg.BootstrapExpect, Access: cfg.Access, LogStore: cfg.LogStore, LogThread: cfg.LogThread,
 		Recognize: recognize(&cfg), Level: FeatureLevel, ShortLeases: meta.LevelShortLeases, Stamps: meta.LevelStamps, Network: cfg.Network, Files: cfg.Files, Fatal: n.fatal,

@@ -24,7 +24,9 @@ const (
 	// fetchTriesMax is how often in a row a wrong checksum is asked again.
 	fetchTriesMax = 3
 	// filesMax bounds the files of a snapshot.
-	filesMax = 32 << 10
+	filesMax = 512 << 10
+	// installBytesMax bounds the request that lists them.
+	installBytesMax = 64 << 20
 	// sumBytes of CRC-32C precede what the answer to a fetch brings.
 	sumBytes = 4
 )
@@ -116,7 +118,7 @@ type fetcher struct {
 	gid      uint64
 	arrival  *snapshot.Arrival
 	patience time.Duration
-	rate     *Limiter
+	rate     *Limiter // nil if only the sender limits the rate
 	figures  *Fetches
 
 	lacks []snapshot.Lack

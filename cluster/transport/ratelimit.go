@@ -3,13 +3,14 @@ package transport
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"warren/cluster/await"
 )
 
 // Limiter holds back what a node moves in bulk. Who takes more than there is
-// waits for it; the order of those who wait is that of their takes.
+// waits for it; the order of those who wait is that of their takes. A nil Limiter has no limit.
 type Limiter struct {
 	BytesPerSecond int64
 
@@ -19,6 +20,9 @@ type Limiter struct {
 
 // take waits until n bytes may be moved.
 func (l *Limiter) take(ctx context.Context, n int) error {
+	if l == nil || n == 0 {
+		return nil
+	}
 	now := time.Now()
 	l.mu.Lock()
 	l.paid = l.after(now, n)
@@ -32,6 +36,9 @@ func (l *Limiter) take(ctx context.Context, n int) error {
 
 // tryTake takes n bytes if nobody has to wait for them.
 func (l *Limiter) tryTake(n int) bool {
+	if l == nil {
+		return true
+	}
 	now := time.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -55,3 +62,22 @@ func (l *Limiter) after(now time.Time, n int) time.Time {
 
 // burst is for how long a limiter gathers what nobody takes.
 const burst = 50 * time.Millisecond
+
+// allowance exempts a snapshot's transfer from the Limiter by twice the bytes that its group replicates
+// meanwhile. The follower then gains on a stream of any rate, and each further snapshot that it needs
+// is less than half as large as the one before.
+type allowance struct {
+	replicated *atomic.Uint64
+	start      uint64 // of replicated
+	spent      uint64
+}
+
+// charge returns how many of n bytes the Limiter has to count.
+func (l *allowance) charge(n int) int {
+	if l == nil {
+		return n
+	}
+	free := min(uint64(n), 2*(l.replicated.Load()-l.start)-l.spent)
+	l.spent += free
+	return n - int(free)
+}

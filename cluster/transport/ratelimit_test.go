@@ -3,6 +3,7 @@ package transport
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -26,4 +27,16 @@ func TestABucketLetsThroughWhatItsRateSays(t *testing.T) {
 			t.Errorf("got %v", err)
 		}
 	})
+}
+
+func TestATransferIsExemptByTwiceTheReplicatedBytes(t *testing.T) {
+	var replicated atomic.Uint64
+	replicated.Store(5000) // before the transfer
+	l := &allowance{replicated: &replicated, start: replicated.Load()}
+	for i, step := range []struct{ replicated, sent, charged int }{{0, 100, 100}, {80, 100, 0}, {0, 100, 40}, {0, 100, 100}} {
+		replicated.Add(uint64(step.replicated))
+		if got := l.charge(step.sent); got != step.charged {
+			t.Errorf("step %d: charged %d bytes, want %d", i, got, step.charged)
+		}
+	}
 }

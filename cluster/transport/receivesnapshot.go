@@ -28,7 +28,7 @@ var errNoRoom = errors.New("not enough disk space on this node for the snapshot"
 func ServeBulk(c net.Conn, find func(gid uint64) *Transport) error {
 	defer c.Close()
 	c.SetReadDeadline(time.Now().Add(bulkPatience))
-	head, body, err := rpc.Read(c, rpc.CallBytesMax)
+	head, body, err := rpc.Read(c, installBytesMax)
 	if err != nil {
 		return fmt.Errorf("read snapshot header: %w", err)
 	}
@@ -134,6 +134,9 @@ func (t *Transport) gather(c net.Conn, cmd *raft.InstallSnapshotRequest, a *snap
 	if here+len(lacks) > 0 {
 		t.Log.Info("downloading a snapshot", "index", cmd.LastLogIndex, "files", len(lacks), "bytes", need, "reused_files", here, "reused_bytes", bytes)
 		p := fetcher{conn: c, gid: t.Group, arrival: a, patience: t.Patience, rate: t.Rate, figures: t.Fetches, lacks: lacks}
+		if t.KeepsUp {
+			p.rate = nil
+		}
 		if err := p.run(await.Closed(t.ended)); err != nil {
 			return err
 		}

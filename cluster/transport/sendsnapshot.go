@@ -47,6 +47,7 @@ type sender struct {
 	conn     net.Conn
 	patience time.Duration
 	rate     *Limiter
+	exempt   *allowance // may be nil
 	figures  *Fetches
 }
 
@@ -62,7 +63,7 @@ func (s *sender) send(ctx context.Context, gid uint64, q *raft.InstallSnapshotRe
 	if len(files) > 0 {
 		header = appendFiles(header, files)
 	}
-	if len(header) > rpc.CallBytesMax || len(files) > filesMax {
+	if len(header) > installBytesMax || len(files) > filesMax {
 		return nil, fmt.Errorf("%w: a snapshot of %d files", wire.ErrTooLong, len(files))
 	}
 	if err := s.write(rpc.Head{Type: rpc.TypeInstall, Group: gid}, header); err != nil {
@@ -121,7 +122,7 @@ func (s *sender) servePiece(ctx context.Context, open *openFile, h rpc.Head, bod
 	if err != nil {
 		return out, err
 	}
-	if err := s.rate.take(ctx, q.bytes); err != nil {
+	if err := s.rate.take(ctx, s.exempt.charge(q.bytes)); err != nil {
 		return out, err
 	}
 	out = out[:rpc.HeadBytes+sumBytes+q.bytes]

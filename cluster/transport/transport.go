@@ -57,6 +57,7 @@ var (
 // unless the transport has it.
 type Transport struct {
 	Options
+	replicated atomic.Uint64 // bytes of entries that followers have taken; counted only with KeepsUp
 
 	rpcs     chan raft.RPC
 	inbox    chan inbound
@@ -98,6 +99,7 @@ type Options struct {
 	Snapshots *snapshot.Store        // where what peers send arrives
 	Patience  time.Duration          // with a silent peer on a bulk connection; 0: bulkPatience
 	Rate      *Limiter               // of the node
+	KeepsUp   bool                   // the group keeps all that it is sent, so a transfer must outrun its writes: see allowance
 	Fetches   *Fetches               // of the node
 	FreeBytes func() (uint64, error) // on the disk
 }
@@ -307,6 +309,9 @@ func (t *Transport) AppendEntries(_ raft.ServerID, to raft.ServerAddress, a *raf
 		t.Votes.refusedBy.Store(r.Term)
 	}
 	if err == nil && r.Success && len(a.Entries) > 0 {
+		for i := 0; t.KeepsUp && i < len(a.Entries); i++ {
+			t.replicated.Add(uint64(len(a.Entries[i].Data)))
+		}
 		t.restIfSpare(string(to), a, mark)
 	}
 	return err
@@ -471,6 +476,9 @@ func (t *Transport) InstallSnapshot(_ raft.ServerID, to raft.ServerAddress, q *r
 	}
 	defer context.AfterFunc(await.Closed(t.ended), func() { c.Close() })()
 	s := sender{conn: c, patience: t.Patience, rate: t.Rate, figures: t.Fetches}
+	if t.KeepsUp {
+		s.exempt = &allowance{replicated: &t.replicated, start: t.replicated.Load()}
+	}
 	b, err := s.send(await.Closed(t.ended), t.Group, q, data)
 	c.Close()
 	if err != nil {

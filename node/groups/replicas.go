@@ -27,7 +27,6 @@ import (
 	"warren/cluster/raftgroup"
 	"warren/fsm/meta"
 	"warren/mq"
-	"warren/mq/chunk"
 	"warren/storage/segment"
 	"warren/storage/snapshot"
 	"warren/storage/vfs"
@@ -285,7 +284,7 @@ func (r *Replicas) addShard(id mq.GroupID) (*shard.Replica, snapshot.FileCheck, 
 		if err != nil {
 			return nil, nil, err
 		}
-		return r.broker.AddStreamShard(id, streams), chunk.CheckSegment, nil
+		return r.broker.AddStreamShard(id, streams), streamlog.CheckFile, nil
 	}
 	folder, err := r.pager.Folder(filepath.Join(dir, SegmentsDir))
 	if err != nil {

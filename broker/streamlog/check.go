@@ -1,0 +1,18 @@
+package streamlog
+
+import (
+	"fmt"
+	"io"
+
+	"warren/mq/chunk"
+)
+
+// CheckFile checks the head and the length of a segment for an incoming snapshot. It reads no chunk,
+// so the time to catch up does not grow with the segments that a follower already has. Readers check
+// the chunks.
+func CheckFile(f io.ReaderAt, bytes int64, id string) error {
+	if n, err := f.ReadAt(make([]byte, 1), bytes-1); n == 0 {
+		return fmt.Errorf("%w: segment %s has fewer than %d bytes: %w", chunk.ErrDamaged, id, bytes, err)
+	}
+	return chunk.CheckSegment(f, int64(chunk.SegmentHeadBytes), id)
+}
