@@ -45,9 +45,3 @@ func (fx *Effects) write(s chunk.SegmentID, position int64) *Write {
 	w.Segment, w.Position = s, position
 	return w
 }
-
-func (fx *Effects) remove(segments []Segment) {
-	for _, s := range segments {
-		fx.Removed = append(fx.Removed, s.SegmentID)
-	}
-}

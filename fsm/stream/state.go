@@ -18,6 +18,7 @@ import (
 type State struct {
 	byID  map[mq.QueueID]*Stream
 	order []*Stream // the same, by ID
+	files int       // segments of all streams
 }
 
 // LogEntry describes the entry of the group's log that is being applied.
@@ -51,6 +52,7 @@ func (s *State) ensure(id mq.QueueID) *Stream {
 }
 
 func (s *State) insert(st *Stream) {
+	st.group, s.files = s, s.files+len(st.segments)
 	s.byID[st.id], s.order = st, slices.Insert(s.order, s.place(st.id), st)
 }
 
@@ -67,9 +69,16 @@ func (s *State) Add(at LogEntry, id mq.QueueID, content mq.Content, fx *Effects)
 // Delete removes a stream with its files.
 func (s *State) Delete(id mq.QueueID, fx *Effects) {
 	if st := s.byID[id]; st != nil {
-		fx.remove(st.segments)
+		s.remove(st.segments, fx)
 		delete(s.byID, id)
 		s.order = slices.Delete(s.order, s.place(id), s.place(id)+1)
+	}
+}
+
+func (s *State) remove(segments []Segment, fx *Effects) {
+	s.files -= len(segments)
+	for _, segment := range segments {
+		fx.Removed = append(fx.Removed, segment.SegmentID)
 	}
 }
 

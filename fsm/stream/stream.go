@@ -16,6 +16,9 @@ const (
 	// segmentShare keeps the number of files logarithmic in a stream's size: a segment is not sealed
 	// before it has this fraction of the stream.
 	segmentShare = 64
+	// crowdedShare replaces it while the group has crowdedFiles files, because every snapshot links all of them.
+	crowdedShare = 2
+	crowdedFiles = 16 << 10
 )
 
 // Config has the settings that shape a stream's files. They come from the log, because the replicas'
@@ -38,6 +41,7 @@ type Segment struct {
 
 // Stream is one stream of a State.
 type Stream struct {
+	group      *State
 	id         mq.QueueID
 	config     Config
 	next       uint64       // offset
@@ -115,7 +119,7 @@ func (st *Stream) beginChunk(at LogEntry, h chunk.Header, fx *Effects) {
 	if s != nil {
 		h.TimeMs, position = max(h.TimeMs, s.LastMs), s.End
 	}
-	if s == nil || s.End >= max(st.config.SegmentBytes, st.bytes/segmentShare) {
+	if s == nil || s.End >= st.sealBytes() {
 		s, position = st.beginSegment(at, h.TimeMs, fx), 0
 	}
 	if n := len(st.marks); n == 0 || s.End-st.marks[n-1].Position >= markBytes {
@@ -127,6 +131,14 @@ func (st *Stream) beginChunk(at LogEntry, h chunk.Header, fx *Effects) {
 	st.grow(h.Size())
 }
 
+// sealBytes returns the size from which the last segment takes no more chunks.
+func (st *Stream) sealBytes() int64 {
+	if st.group.files >= crowdedFiles {
+		return max(st.config.SegmentBytes, st.bytes/crowdedShare)
+	}
+	return max(st.config.SegmentBytes, st.bytes/segmentShare)
+}
+
 // beginSegment seals the last segment, and adds one.
 func (st *Stream) beginSegment(at LogEntry, timeMs int64, fx *Effects) *Segment {
 	if s := st.last(); s != nil {
@@ -136,6 +148,7 @@ func (st *Stream) beginSegment(at LogEntry, timeMs int64, fx *Effects) *Segment 
 	}
 	id := chunk.SegmentID{Stream: uint64(st.id), First: st.next, Term: at.Term, Index: at.Index}
 	st.segments = append(st.segments, Segment{SegmentID: id, FirstMs: timeMs})
+	st.group.files++
 	st.grow(chunk.SegmentHeadBytes)
 	return st.last()
 }
@@ -153,6 +166,6 @@ func (st *Stream) trim(first uint64, fx *Effects) {
 	for ; n+1 < len(st.segments) && st.segments[n+1].First <= first; n++ {
 		st.bytes -= st.segments[n].Bytes
 	}
-	fx.remove(st.segments[:n])
+	st.group.remove(st.segments[:n], fx)
 	st.segments = slices.Delete(st.segments, 0, n)
 }

@@ -190,7 +190,7 @@ var testOthers = []string{"warren/internal/doctest", "pgregory.net/rapid", "gith
 
 // testsOf are modules and packages for _test.go files of some rooms, and of those below them.
 var testsOf = map[string][]string{
-	"github.com/hashicorp/raft":       {"cluster"},
+	"github.com/hashicorp/raft":       {"cluster", "broker/streamlog"},
 	"github.com/go-asn1-ber/asn1-ber": {"auth/ldap"},
 	"warren/test/sim/network":         {"cluster", "frontend/stomp", "bridge", "node/links"},
 	"warren/test/sim/cluster":         {"frontend/stomp", "bridge", "node/links"},

@@ -1,0 +1,231 @@
+package streamlog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"warren/fsm/queue"
+	"warren/fsm/stream"
+	"warren/mq"
+	"warren/mq/chunk"
+	"warren/storage/vfs"
+)
+
+const testStream mq.QueueID = 7
+
+// replica applies a log whose entries depend only on their index, so a test can replay it.
+type replica struct {
+	*Replica
+	t       *testing.T
+	fs      *vfs.Mem
+	index   uint64
+	damage  error
+	padding int // bytes of each message
+}
+
+func open(t *testing.T, fs *vfs.Mem) *replica {
+	r, err := Open(fs, "/group/streams", slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	x := &replica{Replica: r, t: t, fs: fs}
+	r.OnDamage(func(err error) { x.damage = err })
+	return x
+}
+
+func (r *replica) applyOnly(flags uint8, c mq.Content) {
+	r.index++
+	r.Apply(stream.LogEntry{Term: 1, Index: r.index, NowMs: 10 * int64(r.index)}, &queue.Effects{Streamed: []queue.Enqueued{{Queue: testStream, Flags: flags, Content: c}}})
+}
+
+func (r *replica) command(c mq.Content) {
+	r.applyOnly(queue.StreamCommand, c)
+	r.Write()
+}
+
+func (r *replica) segmentBytes(n int64) {
+	r.command(stream.Configure(stream.Config{SegmentBytes: n, FilterBytes: 16}))
+}
+
+func (r *replica) message(offset uint64) mq.Content {
+	return fmt.Appendf(mq.NewContent("", "", nil, 0), "%d%s", offset, strings.Repeat(".", r.padding))
+}
+
+func (r *replica) publish(n int) {
+	for range n {
+		r.applyOnly(0, r.message(r.Stats(testStream).Next))
+		r.Write()
+	}
+}
+
+// checkAll reads the stream as a cursor does, in pieces that end inside chunks.
+func (r *replica) checkAll() error {
+	ctx, stats := r.t.Context(), r.Stats(testStream)
+	for next := stats.First; next < stats.Next; {
+		at, _, err := r.Seek(ctx, testStream, Target{Offset: next})
+		for b, piece := []byte(nil), make([]byte, 100+r.padding); err == nil && next < stats.Next; {
+			var n int
+			n, err = r.ReadAt(ctx, at, piece)
+			b, at.Byte = append(b, piece[:n]...), at.Byte+int64(n)
+			for c, rest, bad := chunk.Parse(b); bad != chunk.ErrShort; c, rest, bad = chunk.Parse(b) {
+				if bad != nil {
+					return bad
+				}
+				for offset, e := range c.Entries() {
+					if offset != next || string(e.Data()) != string(r.message(next)) {
+						return fmt.Errorf("offset %d in place of %d", offset, next)
+					}
+					next++
+				}
+				b = rest
+			}
+		}
+		if err != nil && !errors.Is(err, ErrSeek) {
+			return err
+		}
+	}
+	return nil
+}
+
+func TestSeekFindsEveryOffsetAndTime(t *testing.T) {
+	r := open(t, vfs.NewMem())
+	r.padding = 100 << 10
+	r.segmentBytes(2500 << 10) // three marks
+	r.publish(60)
+	for offset := range uint64(60) {
+		timeMs := 10 * int64(offset+2)
+		for _, target := range []Target{{Offset: offset}, {TimeMs: timeMs}, {TimeMs: timeMs - 9}} {
+			if _, h, err := r.Seek(t.Context(), testStream, target); err != nil || h.First != offset {
+				t.Fatalf("%+v: found offset %d, want %d; %v", target, h.First, offset, err)
+			}
+		}
+	}
+	if err := r.checkAll(); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestAReaderThatRetentionOvertakesContinuesAtTheFirstChunk(t *testing.T) {
+	r := open(t, vfs.NewMem())
+	r.segmentBytes(1)
+	r.publish(5)
+	at, _, _ := r.Seek(t.Context(), testStream, Target{})
+	r.command(stream.Trim(3))
+	if _, err := r.ReadAt(t.Context(), at, make([]byte, 10)); !errors.Is(err, ErrSeek) {
+		t.Fatal(err)
+	}
+	if _, h, err := r.Seek(t.Context(), testStream, Target{}); err != nil || h.First != 3 || r.damage != nil {
+		t.Errorf("offset %d, %v, damage %v", h.First, err, r.damage)
+	}
+}
+
+func TestAReaderWaitsForTheWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := open(t, vfs.NewMem())
+		r.segmentBytes(1)
+		r.publish(1)
+		r.applyOnly(0, r.message(1)) // seals the first segment, whose footer is not written yet
+		var found atomic.Int32
+		for offset := range uint64(2) {
+			go func() {
+				if _, h, err := r.Seek(t.Context(), testStream, Target{Offset: offset}); err == nil && h.First == offset {
+					found.Add(1)
+				}
+			}()
+		}
+		synctest.Wait()
+		early := found.Load()
+		r.Write()
+		if synctest.Wait(); early != 0 || found.Load() != 2 || r.damage != nil {
+			t.Errorf("%d found before the write, %d after; damage %v", early, found.Load(), r.damage)
+		}
+	})
+}
+
+func TestAnAbandonedWaitLeavesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := open(t, vfs.NewMem())
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if _, _, err := r.Seek(ctx, testStream, Target{}); !errors.Is(err, context.DeadlineExceeded) || len(r.waits) > 0 {
+			t.Errorf("%v, %d waits", err, len(r.waits))
+		}
+	})
+}
+
+func fillDisk(fs *vfs.Mem) (full *atomic.Bool) {
+	full = new(atomic.Bool)
+	full.Store(true)
+	fs.Inject(func(op vfs.Op, _ string) error {
+		if op == vfs.OpWrite && full.Load() {
+			return syscall.ENOSPC
+		}
+		return nil
+	})
+	return full
+}
+
+func TestAWriteContinuesWhenTheDiskHasRoom(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := open(t, vfs.NewMem())
+		full := fillDisk(r.fs)
+		time.AfterFunc(time.Minute, func() { full.Store(false) })
+		r.publish(3)
+		if err := r.checkAll(); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestAReplicaThatAbandonedAWriteTakesNoSnapshot(t *testing.T) {
+	r := open(t, vfs.NewMem())
+	full := fillDisk(r.fs)
+	r.Hurry()
+	r.publish(1)
+	full.Store(false)
+	r.publish(1)
+	if _, err := r.Capture(); !errors.Is(err, syscall.ENOSPC) {
+		t.Error(err)
+	}
+}
+
+func TestVerifyReportsAWrongByte(t *testing.T) {
+	r := open(t, vfs.NewMem())
+	r.publish(3)
+	at, h, _ := r.Seek(t.Context(), testStream, Target{Offset: 1})
+	if err := r.Verify(at.Segment); err != nil {
+		t.Fatal(err)
+	}
+	if err := r.folder.WriteAt(at.Segment.FileName(), []byte("x"), at.Byte+int64(h.Size())-1); err != nil {
+		t.Fatal(err)
+	}
+	if err := r.Verify(at.Segment); err == nil || !errors.Is(r.damage, chunk.ErrDamaged) {
+		t.Errorf("%v, damage %v", err, r.damage)
+	}
+}
+
+func TestACaptureKeepsFilesUntilItsRelease(t *testing.T) {
+	r := open(t, vfs.NewMem())
+	r.publish(3)
+	c, err := r.Capture()
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.Apply(stream.LogEntry{}, &queue.Effects{Deleted: []mq.QueueID{testStream}})
+	r.Write()
+	if err := c.Link(func(name, path string, _ int64, _ string) error { return r.fs.Link(path, "/group/"+name) }); err != nil {
+		t.Fatal(err)
+	}
+	c.Release()
+	if names, _ := r.fs.List(r.folder.Path("")); len(names) > 0 || r.fs.Held() > 0 {
+		t.Errorf("files %q, %d open", names, r.fs.Held())
+	}
+}

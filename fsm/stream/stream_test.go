@@ -1,0 +1,183 @@
+package stream
+
+import (
+	"bytes"
+	"fmt"
+	"testing"
+
+	"warren/mq"
+	"warren/mq/chunk"
+)
+
+// group applies each call as one log entry.
+type group struct {
+	*State
+	t  testing.TB
+	at LogEntry
+	fx Effects
+}
+
+func newGroup(t testing.TB) *group {
+	return &group{State: New(), t: t, at: LogEntry{Term: 1, NowMs: 1000}}
+}
+
+func (g *group) apply(commands ...mq.Content) *Stream {
+	g.fx.Reset()
+	g.at.Index++
+	for _, c := range commands {
+		if err := g.Command(g.at, 1, c, &g.fx); err != nil {
+			g.t.Fatal(err)
+		}
+	}
+	return g.Stream(1)
+}
+
+func publishing(reference string, size int, ids ...uint64) mq.Content {
+	var entries []mq.StreamEntry
+	for _, id := range ids {
+		entries = append(entries, mq.StreamEntry{ID: id, Entry: chunk.AppendEntry(nil, make([]byte, size))})
+	}
+	return Publish(nil, reference, entries)
+}
+
+func TestOnlyANamedPublisherIsDeduplicated(t *testing.T) {
+	g := newGroup(t)
+	for _, step := range []struct {
+		reference string
+		ids       []uint64
+		next      uint64
+	}{{"a", []uint64{0, 0, 2, 1}, 2}, {"a", []uint64{2, 3}, 3}, {"b", []uint64{1}, 4}, {"", []uint64{1, 1}, 6}} {
+		if next := g.apply(publishing(step.reference, 1, step.ids...)).Stats().Next; next != step.next {
+			t.Fatalf("after %q %v the next offset is %d, want %d", step.reference, step.ids, next, step.next)
+		}
+	}
+	if id, _ := g.Stream(1).Sequence("a"); id != 3 {
+		t.Errorf("sequence %d", id)
+	}
+}
+
+func TestAChunkEndsAtItsSizeAtAnotherKindAndWithItsEntry(t *testing.T) {
+	g := newGroup(t)
+	g.apply(publishing("", 200<<10, 1, 2, 3), publishing("", 1, 4))
+	g.Add(g.at, 1, mq.NewContent("", "", nil, 0), &g.fx)
+	g.at.Index++
+	g.Add(g.at, 1, mq.NewContent("", "", nil, 0), &g.fx)
+	var entries []uint16
+	for _, w := range g.fx.Writes {
+		entries = append(entries, w.Header.Entries)
+	}
+	if fmt.Sprint(entries) != "[2 2 1 1]" {
+		t.Error(entries)
+	}
+}
+
+func TestTimesNeverDecrease(t *testing.T) {
+	g := newGroup(t)
+	g.apply(publishing("", 1, 1))
+	g.at.NowMs = 5
+	if last := g.apply(publishing("", 1, 1)).Stats().LastMs; last != 1000 {
+		t.Error(last)
+	}
+}
+
+func TestTrimRemovesWholeSegmentsButNeverTheLast(t *testing.T) {
+	g := newGroup(t)
+	g.apply(Configure(Config{SegmentBytes: 1, FilterBytes: 16}))
+	for range 3 {
+		g.apply(publishing("", 1, 1, 2))
+	}
+	for _, step := range []struct{ trim, first uint64 }{{1, 0}, {3, 2}, {0, 2}, {99, 4}} {
+		if first := g.apply(Trim(step.trim)).Stats().First; first != step.first {
+			t.Errorf("after a trim to %d the first offset is %d, want %d", step.trim, first, step.first)
+		}
+	}
+}
+
+func TestTinySegmentsDoNotMakeManyFiles(t *testing.T) {
+	g := newGroup(t)
+	g.apply(Configure(Config{SegmentBytes: 1}))
+	for range 20_000 {
+		g.apply(publishing("", 1, 1))
+	}
+	if g.files > 500 || g.files != g.Stream(1).Stats().Segments {
+		t.Errorf("%d files", g.files)
+	}
+}
+
+func TestTheNameUnchangedForLongestIsForgotten(t *testing.T) {
+	var ns names
+	for i := range NamesMax {
+		ns.put(fmt.Sprint(i), 1)
+	}
+	ns.put("0", 2)
+	ns.put("new", 1)
+	_, changed := ns.get("0")
+	if _, oldest := ns.get("1"); oldest || !changed {
+		t.Errorf("kept the oldest: %v; kept the changed one: %v", oldest, changed)
+	}
+}
+
+func sampleGroup(t testing.TB) *group {
+	g := newGroup(t)
+	g.apply(Configure(Config{SegmentBytes: 300, FilterBytes: 20}), StoreOffset("b", 1), StoreOffset("a", 7))
+	for id := range uint64(5) {
+		g.apply(publishing("p", 100, id))
+	}
+	return g
+}
+
+func TestARestoredStateContinuesAsTheOriginalDoes(t *testing.T) {
+	g := sampleGroup(t)
+	state, err := Restore(g.AppendTo(nil))
+	if err != nil {
+		t.Fatal(err)
+	}
+	restored := &group{State: state, t: t, at: g.at}
+	for _, x := range []*group{g, restored} {
+		x.apply(publishing("p", 100, 4, 5), Trim(2))
+		x.apply(publishing("p", 100, 6))
+	}
+	if !bytes.Equal(g.AppendTo(nil), restored.AppendTo(nil)) || g.Digest() != restored.Digest() || g.files != restored.files {
+		t.Error("the states differ")
+	}
+}
+
+func TestTheDigestCoversEveryCommand(t *testing.T) {
+	for i, c := range []mq.Content{publishing("", 1, 1), StoreOffset("a", 8), Configure(DefaultConfig), Trim(3)} {
+		g := sampleGroup(t)
+		before := g.Digest()
+		if g.apply(c); g.Digest() == before {
+			t.Errorf("command %d", i)
+		}
+	}
+}
+
+func FuzzAMalformedCommandChangesNothing(f *testing.F) {
+	for _, c := range []mq.Content{publishing("p", 3, 9, 10), StoreOffset("a", 8), Configure(DefaultConfig), Trim(3)} {
+		f.Add(c.Body())
+		f.Add(c.Body()[:len(c.Body())-1])
+	}
+	f.Fuzz(func(t *testing.T, body []byte) {
+		g := sampleGroup(t)
+		before := g.AppendTo(nil)
+		g.at.Index++
+		err := g.Command(g.at, 1, append(mq.NewContent("", "", nil, 0), body...), &g.fx)
+		if err != nil && !bytes.Equal(before, g.AppendTo(nil)) {
+			t.Fatal("the state has changed")
+		}
+		if _, err := Restore(g.AppendTo(nil)); err != nil {
+			t.Fatal(err)
+		}
+	})
+}
+
+func FuzzRestore(f *testing.F) {
+	f.Add(sampleGroup(f).AppendTo(nil))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		if s, err := Restore(b); err == nil {
+			if again, err := Restore(s.AppendTo(nil)); err != nil || again.Digest() != s.Digest() {
+				t.Fatalf("the state does not survive a second restore: %v", err)
+			}
+		}
+	})
+}

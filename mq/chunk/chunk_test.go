@@ -1,0 +1,119 @@
+package chunk
+
+import (
+	"bytes"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"testing"
+)
+
+var subBatch = []byte{0x90, 0, 3, 0, 0, 0, 9, 0, 0, 0, 2, 'z', 'z'} // three messages, gzip
+
+func build(first uint64, records ...Record) Chunk {
+	h := Header{Kind: Wire, FilterBytes: FilterBytesMin, TimeMs: 1000, Epoch: 2, First: first}
+	for _, r := range records {
+		h.Entries++
+		h.Records += uint32(Entry(r.Data).Records())
+		h.DataBytes += uint32(len(r.Data))
+	}
+	return Append(nil, h, records)
+}
+
+func sample(first uint64) Chunk {
+	return build(first, Record{Data: subBatch, Filter: []byte("eu")}, Record{Data: AppendEntry(nil, []byte("m"))})
+}
+
+// Stored streams must stay readable, and a replay must write the same bytes.
+func TestTheStoredFormatIsStable(t *testing.T) {
+	b := SegmentID{1, 7, 2, 3}.AppendHead(nil)
+	b = AppendFooter(append(b, sample(7)...), []Mark{{7, 1000, int64(SegmentHeadBytes)}})
+	const want = "57524e5354524d310000000000000001000000000000000700000000000000020000000000000003c4e19ec0e76cbb050110" +
+		"000001002000000200000000000000000000500000020000000400000000000003e800000000000000020000000000000007" +
+		"d92e71ac00000012000000000000000090000300000009000000027a7a000000016d57524e5354524d460000000100000000" +
+		"0000000700000000000003e8000000000000002c506014d8"
+	if got := hex.EncodeToString(b); got != want {
+		t.Errorf("got %s", got)
+	}
+}
+
+func TestEachMessageOfASubBatchHasAnOffset(t *testing.T) {
+	var offsets []uint64
+	for offset := range sample(7).Entries() {
+		offsets = append(offsets, offset)
+	}
+	if next := sample(7).Header().Next(); fmt.Sprint(offsets) != "[7 10]" || next != 11 {
+		t.Errorf("offsets %v, next %d", offsets, next)
+	}
+}
+
+func TestEveryFlippedBitOfASegmentIsFound(t *testing.T) {
+	id := SegmentID{1, 7, 2, 3}
+	b := append(append(id.AppendHead(nil), sample(7)...), sample(11)...)
+	b = AppendFooter(b, []Mark{{7, 1000, int64(SegmentHeadBytes)}})
+	check := func() error { return CheckSegment(bytes.NewReader(b), int64(len(b)), id.String()) }
+	if err := check(); err != nil {
+		t.Fatal(err)
+	}
+	for bit := range 8 * len(b) {
+		b[bit/8] ^= 1 << (bit % 8)
+		if !errors.Is(check(), ErrDamaged) {
+			t.Fatalf("bit %d", bit)
+		}
+		b[bit/8] ^= 1 << (bit % 8)
+	}
+}
+
+func TestAGapInOffsetsIsDamage(t *testing.T) {
+	id := SegmentID{First: 7}
+	b := append(append(id.AppendHead(nil), sample(7)...), sample(12)...)
+	if err := CheckSegment(bytes.NewReader(b), int64(len(b)), id.String()); !errors.Is(err, ErrDamaged) {
+		t.Error(err)
+	}
+}
+
+func TestAnIncompleteChunkIsShort(t *testing.T) {
+	c := sample(0)
+	for n := range len(c) {
+		if _, _, err := Parse(c[:n]); err != ErrShort {
+			t.Fatalf("%d bytes: %v", n, err)
+		}
+	}
+}
+
+func TestAFilterHasNoFalseNegativesAndFewFalsePositives(t *testing.T) {
+	wrong := 0
+	for i := range 1000 {
+		c := build(0, Record{Data: subBatch, Filter: fmt.Append(nil, "region-", i)})
+		if !c.Matches(Filter{Values: []string{"other", fmt.Sprint("region-", i)}}) {
+			t.Fatalf("value %d does not match", i)
+		}
+		if c.Matches(Filter{Values: []string{fmt.Sprint("region-", i+1)}, Unfiltered: true}) {
+			wrong++
+		}
+	}
+	if wrong > 5 {
+		t.Errorf("%d false positives", wrong)
+	}
+}
+
+func TestMessagesWithoutAValueMatchOnlyOnRequest(t *testing.T) {
+	c := build(0, Record{Data: subBatch})
+	if c.Matches(Filter{Values: []string{"eu"}}) || !c.Matches(Filter{Values: []string{"eu"}, Unfiltered: true}) || !c.Matches(Filter{}) {
+		t.Fail()
+	}
+}
+
+func FuzzParse(f *testing.F) {
+	f.Add([]byte(sample(0)))
+	f.Add(AppendFooter(nil, []Mark{{}}))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		_, _ = ParseFooter(b)
+		if e, rest, ok := SplitEntry(b); ok && (len(e)+len(rest) != len(b) || len(e.Data()) >= len(e)) {
+			t.Fatal("the entry and the rest are not the input")
+		}
+		if c, rest, err := Parse(b); err == nil && (len(c) != c.Header().Size() || len(c)+len(rest) != len(b)) {
+			t.Fatal("the chunk and the rest are not the input")
+		}
+	})
+}
