@@ -65,6 +65,8 @@ var own = map[string][]string{
 	"frontend/websocket":        {},
 	"frontend/stomp":            {"mq", "internal/buffer", "frontend"},
 	"frontend/stomp/wire":       {},
+	"frontend/stream":           {"mq", "internal/buffer", "frontend"},
+	"frontend/stream/wire":      {"mq", "internal/buffer"},
 	"management/page":           {},
 	"management/limit":          {},
 

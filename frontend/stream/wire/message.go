@@ -1,0 +1,112 @@
+package wire
+
+import (
+	"encoding/binary"
+
+	"warren/mq"
+	"warren/mq/chunk"
+)
+
+// Publish has the entries of one publisher.
+type Publish struct {
+	Publisher uint8
+	Filtered  bool // version 2, in which each entry has a filter value
+	Entries   []mq.StreamEntry
+}
+
+func (*Publish) Key() Key { return KeyPublish }
+
+func (m *Publish) fields(c *codec) {
+	c.secondVersion(&m.Filtered)
+	c.u8(&m.Publisher)
+	array(c, &m.Entries, streamEntry)
+}
+
+func streamEntry(c *codec, e *mq.StreamEntry) {
+	if u64(c, &e.ID); c.version == 2 {
+		c.shortBytes(&e.Filter)
+	}
+	if !c.decoding {
+		c.b = append(c.b, e.Entry...)
+		return
+	}
+	var ok bool
+	if e.Entry, c.b, ok = chunk.SplitEntry(c.b); !ok {
+		c.fail()
+	}
+}
+
+// secondVersion maps a flag to the frame's version.
+func (c *codec) secondVersion(v *bool) {
+	if c.decoding {
+		*v = c.version == 2
+	} else if *v {
+		c.version = 2
+	}
+}
+
+// PublishConfirm has the publishing IDs of entries that are stored.
+type PublishConfirm struct {
+	Publisher uint8
+	IDs       []uint64
+}
+
+func (*PublishConfirm) Key() Key { return KeyPublishConfirm }
+
+func (m *PublishConfirm) fields(c *codec) {
+	c.u8(&m.Publisher)
+	array(c, &m.IDs, u64[uint64])
+}
+
+// PublishError has the publishing IDs of entries that are refused.
+type PublishError struct {
+	Publisher uint8
+	Failures  []Failure
+}
+
+// Failure is one refused entry.
+type Failure struct {
+	ID   uint64
+	Code Code
+}
+
+func (*PublishError) Key() Key { return KeyPublishError }
+
+func (m *PublishError) fields(c *codec) {
+	c.u8(&m.Publisher)
+	array(c, &m.Failures, func(c *codec, f *Failure) {
+		u64(c, &f.ID)
+		u16(c, &f.Code)
+	})
+}
+
+// Deliver has one chunk for a subscription.
+type Deliver struct {
+	Subscription uint8
+	HasCommitted bool   // version 2
+	Committed    uint64 // the first offset of the stream's last chunk
+	Chunk        []byte // as chunk.Chunk.Deliver returns it
+}
+
+func (*Deliver) Key() Key { return KeyDeliver }
+
+func (m *Deliver) fields(c *codec) {
+	c.secondVersion(&m.HasCommitted)
+	if c.u8(&m.Subscription); m.HasCommitted {
+		u64(c, &m.Committed)
+	}
+	if !c.decoding {
+		c.b = append(c.b, m.Chunk...)
+	} else {
+		m.Chunk = c.take(max(len(c.b), chunk.DeliverHeaderBytes))
+	}
+}
+
+// First returns the offset of the chunk's first message.
+func (m *Deliver) First() uint64 { return binary.BigEndian.Uint64(m.Chunk[24:]) }
+
+// Records returns the number of the chunk's messages.
+func (m *Deliver) Records() uint32 { return binary.BigEndian.Uint32(m.Chunk[4:]) }
+
+// Entries returns the chunk's entries, which chunk.SplitEntry separates.
+func (m *Deliver) Entries() []byte { return m.Chunk[chunk.DeliverHeaderBytes:] }

@@ -1,0 +1,92 @@
+package wire
+
+import (
+	"encoding/binary"
+	"io"
+
+	"warren/internal/buffer"
+)
+
+const (
+	sizeBytes = 4
+	// The bounds of one read from the source, unless a frame is larger.
+	readBytesMin, readBytesMax = 4 << 10, 256 << 10
+)
+
+var readBuffers buffer.Pool
+
+// Reader splits a byte stream into frames. Its buffer grows with the input that arrives, not with
+// the sizes that frames state, and shrinks when the input slows down.
+type Reader struct {
+	// FrameBytesMax limits the size that a frame states.
+	FrameBytesMax int
+
+	source   io.Reader
+	buf      []byte
+	start    int // of the unread bytes in buf
+	lastRead int // bytes
+}
+
+// NewReader returns a Reader.
+func NewReader(source io.Reader, frameBytesMax int) *Reader {
+	return &Reader{source: source, FrameBytesMax: frameBytesMax}
+}
+
+// BufferBytes returns the size of the buffer.
+func (r *Reader) BufferBytes() int { return cap(r.buf) }
+
+// Next returns the next frame. All frames stay valid until the Reader next uses its source, which
+// Next does only if Buffered is false. An *Error means that the frame's size is invalid.
+func (r *Reader) Next() (Frame, error) {
+	for {
+		size, known := r.nextSize()
+		switch {
+		case known && size > int64(r.FrameBytesMax):
+			return Frame{}, Errorf(FrameTooLarge, "frame of %d bytes is larger than the limit of %d", size, r.FrameBytesMax)
+		case known && size < 4:
+			return Frame{}, Errorf(UnknownFrame, "frame of %d bytes has no key and version", size)
+		case r.Buffered():
+			b := r.buf[r.start+sizeBytes:][:size:size]
+			r.start += sizeBytes + len(b)
+			return Frame{Key: Key(binary.BigEndian.Uint16(b)), Version: binary.BigEndian.Uint16(b[2:]), Body: b[4:]}, nil
+		}
+		if err := r.fill(sizeBytes + int(size)); err != nil {
+			return Frame{}, err
+		}
+	}
+}
+
+// Buffered reports whether the buffer has a complete frame.
+func (r *Reader) Buffered() bool {
+	size, known := r.nextSize()
+	return known && size <= int64(len(r.buf)-r.start-sizeBytes)
+}
+
+func (r *Reader) nextSize() (size int64, known bool) {
+	if len(r.buf)-r.start < sizeBytes {
+		return 0, false
+	}
+	return int64(binary.BigEndian.Uint32(r.buf[r.start:])), true
+}
+
+// fill reads once, for a frame of frameBytes.
+func (r *Reader) fill(frameBytes int) error {
+	unread := r.buf[r.start:]
+	want := max(min(frameBytes, 8*len(unread)), len(unread)+min(max(4*r.lastRead, readBytesMin), readBytesMax))
+	if len(unread) == cap(r.buf) || want > 2*cap(r.buf) || len(unread) == 0 && cap(r.buf) > 8*want {
+		old := r.buf
+		r.buf = append(readBuffers.Get(want), unread...)
+		readBuffers.Put(old)
+	} else if r.start > 0 {
+		r.buf = append(r.buf[:0], unread...)
+	}
+	n, err := r.source.Read(r.buf[len(r.buf):cap(r.buf)])
+	r.buf, r.start, r.lastRead = r.buf[:len(r.buf)+n], 0, n
+	if n > 0 {
+		return nil
+	}
+	if err == io.EOF && len(r.buf) > 0 {
+		return io.ErrUnexpectedEOF
+	}
+	return err
+}

@@ -1,0 +1,89 @@
+package wire
+
+import "warren/mq"
+
+// Property is a pair of strings.
+type Property struct{ Key, Value string }
+
+// Properties are the protocol's maps, in the order of the frame.
+type Properties []Property
+
+func property(c *codec, p *Property) {
+	text(c, &p.Key)
+	text(c, &p.Value)
+}
+
+// Get returns the value of a key, or "".
+func (all Properties) Get(key string) string {
+	for _, p := range all {
+		if p.Key == key {
+			return p.Value
+		}
+	}
+	return ""
+}
+
+// Table converts the properties to a table of strings.
+func (all Properties) Table() (t mq.Table) {
+	for _, p := range all {
+		t = append(t, mq.Field{Key: p.Key, Value: p.Value})
+	}
+	return t
+}
+
+// VersionRange has the versions of one command.
+type VersionRange struct {
+	Key      Key
+	Min, Max uint16
+}
+
+func versionRange(c *codec, v *VersionRange) {
+	u16(c, &v.Key)
+	u16(c, &v.Min)
+	u16(c, &v.Max)
+}
+
+// Statistic is one figure of a stream.
+type Statistic struct {
+	Name  string
+	Value int64
+}
+
+// OffsetType selects where a subscription starts.
+type OffsetType uint16
+
+const (
+	OffsetNone OffsetType = iota // only in the response to ConsumerUpdate
+	OffsetFirst
+	OffsetLast
+	OffsetNext
+	OffsetAbsolute
+	OffsetTimestamp
+)
+
+// OffsetSpec is the start of a subscription.
+type OffsetSpec struct {
+	Type  OffsetType
+	Value uint64 // an offset, or signed milliseconds since 1970
+}
+
+func (o *OffsetSpec) fields(c *codec) {
+	if u16(c, &o.Type); o.Type == OffsetAbsolute || o.Type == OffsetTimestamp {
+		u64(c, &o.Value)
+	}
+}
+
+// Start converts the specification. It returns false for OffsetNone and for unknown types.
+func (o OffsetSpec) Start() (mq.StreamStart, bool) {
+	switch o.Type {
+	case OffsetFirst:
+		return mq.StreamStart{Kind: mq.StartFirst}, true
+	case OffsetLast:
+		return mq.StreamStart{Kind: mq.StartLast}, true
+	case OffsetAbsolute:
+		return mq.StreamStart{Kind: mq.StartOffset, Offset: o.Value}, true
+	case OffsetTimestamp:
+		return mq.StreamStart{Kind: mq.StartTime, TimeMs: int64(o.Value)}, true
+	}
+	return mq.StreamStart{Kind: mq.StartNext}, o.Type == OffsetNext
+}
