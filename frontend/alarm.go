@@ -18,6 +18,9 @@ func (s *Server) Unblock() {
 	}
 }
 
+// Alarmed reports whether Server.Block is in effect.
+func (c *Conn) Alarmed() bool { return c.server.alarm.Load() != nil }
+
 // Blocked marks the connection as blocked until its publish proceeds. It is the default for
 // mq.Publish.Waits.
 func (c *Conn) Blocked(reason string) { c.setBlocked(true, reason) }

@@ -151,6 +151,9 @@ func (ch *Channel) CountDelivery(noAck, redelivered bool) {
 	}
 }
 
+// CountStreamed counts messages that are sent to a reader of a stream, and need no acknowledgement.
+func (ch *Channel) CountStreamed(n int) { add(n, &ch.deliveredNoAck, &ch.total.deliveredAutoAck) }
+
 // CountGet counts a message that Session.Get returned.
 func (ch *Channel) CountGet(noAck, redelivered bool) {
 	if noAck {

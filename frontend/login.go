@@ -154,6 +154,11 @@ func (c *Conn) Renew(secret string) *mq.Error {
 	if c.user.Rights == nil {
 		return nil
 	}
+	return c.Reauthenticate(secret)
+}
+
+// Reauthenticate is Renew for a protocol in which an internal user's secret must be valid, too.
+func (c *Conn) Reauthenticate(secret string) *mq.Error {
 	creds := c.credentials
 	creds.Password = secret
 	ctx, cancel := context.WithTimeout(c.ctx, c.Config.SlowTimeout)

@@ -66,29 +66,35 @@ func (ch *Channel) PublishStaged(ctx context.Context, p *mq.Publish) (mq.Outcome
 	return outcome, err
 }
 
-// receive checks and counts a message, and marks its connection as blocked during an alarm.
+// receive checks and counts a message.
 func (ch *Channel) receive(p *mq.Publish) error {
 	c, bodyBytes := ch.conn, len(p.Content.Body())
 	if err := c.checkSize(uint64(bodyBytes)); err != nil {
 		return err
 	}
-	if reason := c.server.alarm.Load(); reason != nil {
-		c.Blocked(*reason)
-		c.unblockUnlessAlarm() // the alarm may have cleared meanwhile
+	ch.CountPublishes(1, bodyBytes, p.Confirm != nil)
+	return nil
+}
+
+// CountPublishes counts n > 0 messages by their total size, and marks the connection as blocked during
+// an alarm. A protocol calls it only for messages that do not pass Publish or Stage.
+func (ch *Channel) CountPublishes(n, bytes int, confirm bool) {
+	if reason := ch.conn.server.alarm.Load(); reason != nil {
+		ch.conn.Blocked(*reason)
+		ch.conn.unblockUnlessAlarm() // the alarm may have cleared meanwhile
 	}
-	if ch.published.Add(1) == 1 {
+	if ch.published.Add(uint64(n)) == uint64(n) {
 		ch.total.publishers.Add(1)
 	}
 	bucket := 0
-	for bucket < len(SizeBounds) && bodyBytes > SizeBounds[bucket] {
+	for bucket < len(SizeBounds) && int64(bytes) > int64(n)*int64(SizeBounds[bucket]) {
 		bucket++
 	}
-	ch.total.published[bucket].Add(1)
-	ch.total.publishedBytes.Add(uint64(bodyBytes))
-	if p.Confirm != nil {
-		ch.total.publishedConfirm.Add(1)
+	ch.total.published[bucket].Add(uint64(n))
+	ch.total.publishedBytes.Add(uint64(bytes))
+	if confirm {
+		ch.total.publishedConfirm.Add(uint64(n))
 	}
-	return nil
 }
 
 // expirationMsMax is the longest time to live of a message (RabbitMQ: ten years).

@@ -170,6 +170,9 @@ func hostPort(a net.Addr) (host string, port int) {
 	return a.String(), 0
 }
 
+// Endpoint returns the address that the client connected to. Behind a proxy, the PROXY header names it.
+func (c *Conn) Endpoint() (host string, port int) { return c.info.Host, c.info.Port }
+
 func (c *Conn) snapshot() ConnectionInfo {
 	info := c.info
 	info.State = "running"

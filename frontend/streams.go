@@ -1,0 +1,45 @@
+package frontend
+
+import (
+	"cmp"
+	"slices"
+)
+
+// StreamClient is a snapshot of a publisher or a subscription of the stream protocol.
+type StreamClient struct {
+	Connection          string // its name
+	Conn                uint64 // its ID
+	User, VHost, Stream string
+	ID                  uint8 // the client's number for the publisher or subscription
+	Publisher           bool
+	Reference           string // of a publisher; for a subscription, its property "name"
+
+	Published, Confirmed, Errored uint64 // entries of a publisher
+
+	Credits    int
+	Consumed   uint64 // messages
+	Offset     uint64 // of the next message to deliver
+	Active     bool
+	Status     string // up; for a single active consumer, single_active or waiting
+	Properties map[string]string
+}
+
+// StreamLister is a Client that has publishers and subscriptions of streams.
+type StreamLister interface {
+	// StreamClients returns them, without the fields that describe the connection.
+	StreamClients() []StreamClient
+}
+
+// StreamClients returns the publishers and subscriptions of all connections, oldest connection first.
+func (s *Server) StreamClients() (all []StreamClient) {
+	for _, c := range s.connections() {
+		if lister, ok := c.client.(StreamLister); ok && !c.Closing() {
+			for _, client := range lister.StreamClients() {
+				client.Connection, client.Conn, client.User, client.VHost = c.info.Name, c.info.ID, c.User(), c.VHost()
+				all = append(all, client)
+			}
+		}
+	}
+	slices.SortFunc(all, func(a, b StreamClient) int { return cmp.Or(cmp.Compare(a.Conn, b.Conn), cmp.Compare(a.ID, b.ID)) })
+	return all
+}
