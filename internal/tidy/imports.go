@@ -11,6 +11,8 @@ import (
 var own = map[string][]string{
 	"mq":                    {"mq/chunk"},
 	"mq/chunk":              {},
+	"mq/amqp10":             {"mq"},
+	"mq/chunk/convert":      {"mq"},
 	"mq/fieldtable":         {"mq"},
 	"mq/format":             {"mq"},
 	"mq/queuearg":           {"mq"},
@@ -176,6 +178,8 @@ var others = map[string][]string{
 	"github.com/go-ldap/ldap":                 {"auth/ldap"},
 	"github.com/go-jose/go-jose":              {"auth/oauth"},
 	"github.com/gobwas/ws":                    {"frontend/websocket"},
+	"github.com/klauspost/compress":           {"mq/chunk/convert"},
+	"github.com/pierrec/lz4":                  {"mq/chunk/convert"},
 	"github.com/pires/go-proxyproto":          {"node/listener"},
 	"golang.org/x/oauth2":                     {"auth/oauth"},
 	"github.com/google/go-containerregistry":  {"deploy/image"},

@@ -1,0 +1,132 @@
+package amqp10
+
+import "slices"
+
+// The descriptors of a message's sections (§3.2).
+const (
+	sectionHeader = 0x70 + iota
+	sectionDeliveryAnnotations
+	sectionAnnotations
+	sectionProperties
+	sectionApplication
+	sectionData
+	sectionSequence
+	sectionValue
+	sectionFooter
+)
+
+// sectionNames are the symbolic descriptors, in the same order.
+var sectionNames = []string{
+	"amqp:header:list", "amqp:delivery-annotations:map", "amqp:message-annotations:map", "amqp:properties:list",
+	"amqp:application-properties:map", "amqp:data:binary", "amqp:amqp-sequence:list", "amqp:amqp-value:*", "amqp:footer:map",
+}
+
+// The fields of the header section.
+const (
+	fieldDurable = iota
+	fieldPriority
+	fieldTTL
+	fieldFirstAcquirer
+	fieldDeliveryCount
+	headerFields
+)
+
+// The fields of the properties section, up to the last that AMQP 0-9-1 can hold.
+const (
+	fieldMessageID = iota
+	fieldUserID
+	_ // to
+	_ // subject
+	fieldReplyTo
+	fieldCorrelationID
+	fieldContentType
+	fieldContentEncoding
+	_ // absolute-expiry-time
+	fieldCreationTime
+	fieldGroupID
+	propertyFields
+)
+
+// The annotations that stand for a part of an AMQP 0-9-1 message.
+const (
+	annotationExchange   = "x-exchange"
+	annotationRoutingKey = "x-routing-key"
+	annotationCC         = "x-cc"
+	annotationType       = "x-basic-type"
+	annotationDeaths     = "x-opt-deaths"
+	annotationReceived   = "x-opt-rabbitmq-received-time"
+)
+
+// encodedType is the type property of an AMQP 0-9-1 message whose body consists of AMQP 1.0 sections.
+const encodedType = "amqp-1.0"
+
+// message is an AMQP 1.0 message, split into its sections. An absent section is the zero value.
+type message struct {
+	header, annotations, properties, application value
+
+	body    []byte // the body sections and the footer
+	encoded bool   // the body has other sections than data
+}
+
+// parse splits a message. It returns false unless b is a sequence of sections that ends with the body.
+func parse(b []byte) (m message, ok bool) {
+	for len(b) > 0 {
+		section, v, rest, ok := splitSection(b)
+		if !ok || section < sectionData && m.body != nil {
+			return message{}, false
+		}
+		if section >= sectionData && m.body == nil {
+			m.body = b
+		}
+		switch section {
+		case sectionHeader:
+			m.header = v
+		case sectionAnnotations:
+			m.annotations = v
+		case sectionProperties:
+			m.properties = v
+		case sectionApplication:
+			m.application = v
+		case sectionSequence, sectionValue:
+			m.encoded = true
+		}
+		b = rest
+	}
+	return m, true
+}
+
+// splitSection splits the first section off b.
+func splitSection(b []byte) (section uint64, v value, rest []byte, ok bool) {
+	if len(b) < 2 || b[0] != codeDescribed {
+		return 0, value{}, nil, false
+	}
+	descriptor, b, _ := splitData(b[1], b[2:])
+	switch descriptor.kind() {
+	case codeUlong:
+		section = descriptor.unsigned()
+	case codeSymbol:
+		section = uint64(sectionHeader + slices.Index(sectionNames, string(descriptor.data)))
+	}
+	v, rest, ok = split(b)
+	ok = ok && section >= sectionHeader && section <= sectionFooter && (section != sectionData || v.kind() == codeBinary)
+	return section, v, rest, ok
+}
+
+func appendDescriptor(dst []byte, section byte) []byte {
+	return append(dst, codeDescribed, codeSmallUlong, section)
+}
+
+// appendBody appends the body of the AMQP 0-9-1 message.
+func (m *message) appendBody(dst []byte) []byte {
+	if m.encoded {
+		return append(dst, m.body...)
+	}
+	for b := m.body; len(b) > 0; {
+		section, v, rest, _ := splitSection(b)
+		if section == sectionData {
+			dst = append(dst, v.data...)
+		}
+		b = rest
+	}
+	return dst
+}

@@ -1,0 +1,63 @@
+package amqp10
+
+import (
+	"encoding/hex"
+	"fmt"
+	"strings"
+)
+
+const (
+	uuidPrefix  = "urn:uuid:"
+	queuePrefix = "/queues/"
+)
+
+func formatUUID(b []byte) string {
+	return fmt.Sprintf("%s%x-%x-%x-%x-%x", uuidPrefix, b[:4], b[4:6], b[6:8], b[8:10], b[10:])
+}
+
+func parseUUID(urn string) (uuid []byte, ok bool) {
+	s, ok := strings.CutPrefix(urn, uuidPrefix)
+	if !ok || len(s) != 36 || s[8] != '-' || s[13] != '-' || s[18] != '-' || s[23] != '-' {
+		return nil, false
+	}
+	uuid, err := hex.DecodeString(s[:8] + s[9:13] + s[14:18] + s[19:23] + s[24:])
+	return uuid, err == nil
+}
+
+// queueAddress returns the address of a queue, in which the name is percent-encoded (RFC 3986).
+func queueAddress(name string) []byte {
+	const digits = "0123456789ABCDEF"
+	address := []byte(queuePrefix)
+	for _, c := range []byte(name) {
+		if 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || strings.IndexByte("-._~", c) >= 0 {
+			address = append(address, c)
+		} else {
+			address = append(address, '%', digits[c>>4], digits[c&15])
+		}
+	}
+	return address
+}
+
+// replyTo returns the name in a queue's address, and any other address unchanged.
+func replyTo(address string) (name string, ok bool) {
+	s, isQueue := strings.CutPrefix(address, queuePrefix)
+	if !isQueue {
+		return address, true
+	}
+	var b []byte
+	for i := 0; i < len(s); i++ {
+		switch s[i] {
+		case '/':
+			return "", false
+		case '%':
+			c, _ := hex.DecodeString(s[i+1 : min(i+3, len(s))])
+			if len(c) != 1 {
+				return "", false
+			}
+			b, i = append(b, c[0]), i+2
+		default:
+			b = append(b, s[i])
+		}
+	}
+	return string(b), true
+}
