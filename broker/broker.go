@@ -90,7 +90,7 @@ func New(lane peer.Lane, o Options) *Broker {
 		NowMs: o.NowMs, Log: o.Log, Level: cmp.Or(o.Level, meta.LevelNewest), Fatal: o.Fatal, Changed: b.changed, Note: o.Note,
 		Watched: func() bool { return b.watcher != nil && b.watcher.Enabled() },
 	})
-	b.Home = session.New(b.peers, b.meta, session.Options{NowMs: o.NowMs, Log: o.Log, Rules: o.Rules, Limits: o.Limits})
+	b.Home = session.New(b.peers, b.meta, session.Options{NowMs: o.NowMs, Log: o.Log, Rules: o.Rules, Limits: o.Limits, Streams: b.streamReplica})
 	b.Client, b.Table, b.Counters = b.Queues, b.Alarms, b.Exchanges
 	b.operator = topology.Operator{Catalog: b.meta, Queues: b.Queues, Placement: b.Placer, Incarnation: b.peers.IncarnationID, VHosts: o.VHosts}
 	b.mover, b.inbox = move.New(b, o.Limits), deadletter.New(b)
@@ -162,6 +162,14 @@ func (b *Broker) Shard(g mq.GroupID) *shard.Replica {
 		return nil
 	}
 	return b.shards[g]
+}
+
+// streamReplica returns this node's replica of a stream group, or nil.
+func (b *Broker) streamReplica(g mq.GroupID) *streamlog.Replica {
+	if s := b.Shard(g); s != nil {
+		return s.Streams()
+	}
+	return nil
 }
 
 func (b *Broker) allShards() []*shard.Replica {

@@ -45,6 +45,12 @@ type Session interface {
 	// Drained reports deliveries that were written to the socket or dropped, and their bytes of
 	// Content. It returns credit to the queue, which stops delivering without it. Batch these calls.
 	Drained(c mq.ConsumerID, messages, bytes int)
+	// OpenStream opens a stream, which the caller must close. It returns mq.AccessRefused without the
+	// permission for the stream's name, and mq.NotFound if no stream has that name.
+	OpenStream(ctx context.Context, name string, access mq.StreamAccess) (mq.Stream, error)
+	// FindStream returns the names of the nodes that have a stream, the leader first. It needs no
+	// permission, and returns mq.NotFound as OpenStream does.
+	FindStream(ctx context.Context, name string) (replicas []string, err error)
 }
 
 // BrokerSession is a Session with the methods that a protocol reaches only through Conn and

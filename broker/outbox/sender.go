@@ -67,6 +67,7 @@ type Sender struct {
 	took     time.Duration // from sending one of those to its answer
 	owed     int           // bytes gathering and in the window
 	large    partsQueue
+	losses   uint64               // how often all unanswered messages were dropped
 	free     [][]Waiter           // emptied slices to use again
 	usual    int                  // bytes of messages in the last batch
 	holds    map[mq.QueueID]*hold // queues that are about to leave the group; nil if none ever were
@@ -142,6 +143,7 @@ type Message struct {
 	Identity        *queue.Identity // of a message that another group hands over; nil of others
 	Claim           *mq.Claim       // of a message that a link publishes once; nil of others
 	Past            *queue.Past     // of a message out of a backup; nil of others
+	Chain           *Chain          // of a message to a stream group that must not outlive earlier ones; for Enqueue only
 }
 
 // Enqueue adds one message; it waits while the group owes too much. It keeps nothing of
@@ -158,6 +160,9 @@ func (b *Sender) Enqueue(ctx context.Context, m *Message, w Waiter) error {
 		if err := b.awaitHolds(ctx, m.Queues); err != nil {
 			return err
 		}
+	}
+	if m.Chain != nil && !m.Chain.extend(b.losses) {
+		return ErrBroken
 	}
 	if !b.ended && b.large.takes(m) {
 		return b.enqueueLarge(ctx, m, w)

@@ -1,6 +1,27 @@
 package outbox
 
-import "warren/mq"
+import (
+	"errors"
+
+	"warren/mq"
+)
+
+// ErrBroken refuses a message because an earlier one of its Chain may have been dropped.
+var ErrBroken = errors.New("an earlier message may have been dropped")
+
+// Chain links one publisher's messages to a stream group: none is committed after an earlier one was
+// dropped with an unreadable batch. The zero value is an empty Chain. Sender.mu guards it.
+type Chain struct {
+	begun  bool
+	losses uint64 // of the Sender, at the first message
+}
+
+func (c *Chain) extend(losses uint64) bool {
+	if !c.begun {
+		c.begun, c.losses = true, losses
+	}
+	return c.losses == losses
+}
 
 // Unreadable hears that a batch cannot be read. Its answer follows, to what is sent
 // instead of it.
@@ -10,18 +31,40 @@ func (b *Sender) Unreadable(seq uint64) {
 		b.mu.Unlock()
 		return
 	}
-	s := &b.window[seq-b.window[0].seq]
-	was := s.batch
-	b.forget(s)
-	s.batch = batch{}
-	if !s.answered {
-		b.transmit(s)
+	i := int(seq - b.window[0].seq)
+	dropped := b.empty(&b.window[i])
+	if b.group.Streams() {
+		dropped = append(dropped, b.dropFrom(i+1)...)
 	}
 	// If it had a part, the state machine may miss that: then it refuses the end.
 	b.feed()
 	b.send(false)
 	b.capacity.Broadcast()
 	b.mu.Unlock()
-	tell(was.settleWait, mq.Rejected)
-	tell(was.messageWait, mq.Rejected)
+	tell(dropped, mq.Rejected)
+}
+
+// empty replaces a batch with an empty one, and returns its waiters. Runs with mu held.
+func (b *Sender) empty(s *sentBatch) []Waiter {
+	waiters := append(s.settleWait, s.messageWait...)
+	b.forget(s)
+	s.batch = batch{}
+	if !s.answered {
+		b.transmit(s)
+	}
+	return waiters
+}
+
+// dropFrom drops the batches of the window from an index on, and all that is not sent yet. Their copies
+// in transit are ahead of the unreadable batch's replacement, so they meet a gap. Runs with mu held.
+func (b *Sender) dropFrom(i int) (waiters []Waiter) {
+	b.losses++
+	for ; i < len(b.window); i++ {
+		waiters = append(waiters, b.empty(&b.window[i])...)
+	}
+	waiters = append(append(waiters, b.settleWait...), b.messageWait...)
+	b.owed -= b.size()
+	b.large.busy -= b.parts
+	b.batch = batch{}
+	return append(waiters, b.endLarge()...)
 }

@@ -16,6 +16,7 @@ import (
 	"warren/broker/peer"
 	"warren/broker/queueclient"
 	"warren/broker/route"
+	"warren/broker/streamclient"
 	"warren/broker/tail"
 	"warren/broker/topology"
 	"warren/fsm/meta"
@@ -36,6 +37,7 @@ type Home struct {
 	Exchanges *exchangestats.Counters
 	Replies   *directreply.Hub
 	Tails     *tail.Hub
+	Streams   *streamclient.Client
 
 	sessions  *registry
 	consumers *consumers
@@ -55,10 +57,11 @@ type Home struct {
 
 // Options are the settings of a Home.
 type Options struct {
-	NowMs  func() int64 // wall clock in milliseconds
-	Log    *slog.Logger
-	Rules  Rules
-	Limits tuning.Limits
+	NowMs   func() int64 // wall clock in milliseconds
+	Log     *slog.Logger
+	Rules   Rules
+	Limits  tuning.Limits
+	Streams streamclient.Replicas
 }
 
 // Rules are the operator's restrictions on this node's clients. They can be reloaded.
@@ -88,6 +91,7 @@ func New(peers *peer.Peers, m *metadata.Replica, o Options) *Home {
 	h.tracker.outboxes, h.tracker.detacher = h.Outboxes, h.detacher
 	h.Placer = &Placer{peers: peers, view: m.View}
 	h.router = route.New(o.NowMs, h.Placer.locate)
+	h.Streams = streamclient.New(streamclient.Options{Peers: peers, Meta: m, Outboxes: h.Outboxes, Alarms: h.Alarms, Replicas: o.Streams, Log: o.Log})
 	h.Tails = tail.New(o.NowMs)
 	h.Forwarder = forward.New(h.router, h.Outboxes, h.Tails, m.View, o.NowMs, h.sessions.isClosed)
 	h.tracer = &firehose.Tracer{View: m.View, NodeName: h.nodeName, Forwarder: h.Forwarder, Log: o.Log}
@@ -167,6 +171,8 @@ func (h *Home) Serve(a peer.Request, kind byte, p *fields.Reader) bool {
 		h.Replies.ServeExists(a, p)
 	case peer.CallTally:
 		h.sessions.serveCount(a, p)
+	case peer.CallStreamRead:
+		h.Streams.Serve(a, p)
 	case peer.CallHold:
 		h.tracker.serveHold(a, p)
 	default:
@@ -183,6 +189,7 @@ func (h *Home) Changed(c meta.Change) {
 	case meta.QueueDeleted:
 		q := c.Queue
 		h.Outboxes.Forget(q.ID)
+		h.Streams.Deleted(q.ID)
 		h.tracker.keptReturns.take(q.ID)
 		for _, c := range h.consumers.inGroup(q.Group, func(c *consumer) bool { return c.queue.ID == q.ID }) {
 			c.endWithQueue()

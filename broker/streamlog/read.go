@@ -126,6 +126,28 @@ func (r *Replica) ReadAt(ctx context.Context, at Position, b []byte) (int, error
 	return len(b), nil
 }
 
+// Await waits as ReadAt does, and returns the number of bytes that can be read from a position.
+func (r *Replica) Await(ctx context.Context, at Position) (int64, error) {
+	var s span
+	var end error
+	err := r.await(ctx, mq.QueueID(at.Segment.Stream), func() (ready bool) { s, ready, end = r.readableLocked(at); return ready })
+	return s.End - at.Byte, errors.Join(err, end)
+}
+
+// Extent is the part of a stream that a replica has written.
+type Extent struct {
+	First, Next uint64 // offsets
+	LastMs      int64  // the time of the last chunk
+}
+
+// Extent returns the part of a stream that can be read now.
+func (r *Replica) Extent(id mq.QueueID) Extent {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	written := r.written[id]
+	return Extent{First: min(r.state.Stream(id).Stats().First, written.next), Next: written.next, LastMs: written.lastMs}
+}
+
 // readableLocked returns the written part of a position's segment, if it has bytes from there on.
 func (r *Replica) readableLocked(at Position) (s span, ready bool, end error) {
 	written := r.written[mq.QueueID(at.Segment.Stream)]

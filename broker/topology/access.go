@@ -157,6 +157,11 @@ func (a *Access) AllowPublish(v *meta.View, exchange string) error {
 	return a.check(a.at(v).write, "write", exchangeResource, exchange)
 }
 
+// AllowAppend is AllowPublish for a publish that names a stream instead of an exchange.
+func (a *Access) AllowAppend(v *meta.View, stream string) error {
+	return a.check(a.at(v).write, "write", QueueResource, stream)
+}
+
 // Configure refuses to make, change or delete a thing.
 func (a *Access) Configure(c meta.Current, kind, name string) error {
 	return a.check(a.at(c.View()).configure, "configure", kind, name)

@@ -313,3 +313,13 @@ func (s *session) Renew(mq.User) {
 	defer s.broker.mu.Unlock()
 	s.broker.renewed++
 }
+
+// OpenStream finds no stream: this broker has only queues.
+func (s *session) OpenStream(ctx context.Context, name string, _ mq.StreamAccess) (mq.Stream, error) {
+	_, err := s.FindStream(ctx, name)
+	return nil, err
+}
+
+func (s *session) FindStream(_ context.Context, name string) ([]string, error) {
+	return nil, mq.Errorf(mq.NotFound, "no stream '%s'", name)
+}

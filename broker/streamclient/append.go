@@ -1,0 +1,184 @@
+package streamclient
+
+import (
+	"cmp"
+	"context"
+	"sync/atomic"
+
+	"warren/broker/outbox"
+	"warren/broker/route"
+	"warren/fsm/stream"
+	"warren/mq"
+	"warren/mq/chunk"
+)
+
+const (
+	// commandBytes is the size at which a publish is split. It is below outbox.PartBytes, so only a
+	// single large entry is sent in parts.
+	commandBytes = 200 << 10
+	// entryOverhead bounds the bytes that a command has for an entry's ID and the length of its filter.
+	entryOverhead = 16
+)
+
+var (
+	errEarlierFailure = mq.Errorf(mq.InternalError, "an earlier publish to the stream has failed")
+	errEntry          = mq.Errorf(mq.PreconditionFailed, "an entry of the publish is malformed")
+)
+
+// Append implements mq.Stream.
+//
+// No entry may be stored after an earlier one was lost: its ID would make the publisher's repetition
+// look like a duplicate. The outbox can give up a message in these ways:
+//   - Enqueue returns an error, or the outbox ends. Nothing more is enqueued.
+//   - The deadline passes for a message in a batch. The batch keeps its place, so nothing is lost.
+//   - A message in parts is dropped or refused. The next command waits for its outcome.
+//   - The leader cannot read a batch. The outbox drops all later ones, and breaks the chain.
+func (s *Stream) Append(ctx context.Context, reference string, entries []mq.StreamEntry, c mq.Confirmer, tag uint64) (err error) {
+	defer func() {
+		if err != nil {
+			s.failed.Store(true)
+		}
+	}()
+	if err := cmp.Or(checkName(reference), checkEntries(entries)); err != nil {
+		return err
+	}
+	if err := s.admitAppend(ctx); err != nil {
+		return err
+	}
+	o, err := s.client.Outboxes.Open(s.queue.Group)
+	if err != nil {
+		return err
+	}
+	result := &joint{stream: s, to: c, tag: tag}
+	result.left.Store(1)
+	for len(entries) > 0 {
+		n, bytes := split(entries)
+		if err := s.send(ctx, o, reference, entries[:n], bytes, result); err != nil {
+			return s.client.Peers.Explain(ctx, s.queue.Group, err)
+		}
+		entries = entries[n:]
+	}
+	if s.user.Touch != nil {
+		s.user.Touch(o)
+	} else {
+		o.Flush()
+	}
+	result.Confirm(0, mq.Confirmed)
+	return nil
+}
+
+// checkEntries refuses entries that replicas would ignore, because the publish would be confirmed.
+func checkEntries(entries []mq.StreamEntry) error {
+	for i := range entries {
+		if _, rest, ok := chunk.SplitEntry(entries[i].Entry); !ok || len(rest) > 0 {
+			return errEntry
+		}
+	}
+	return nil
+}
+
+// admitAppend waits for alarms and for the routing lease, and checks the permission under that lease.
+func (s *Stream) admitAppend(ctx context.Context) error {
+	c := s.client
+	if s.failed.Load() {
+		return errEarlierFailure
+	}
+	if c.Alarms.Raised() {
+		if err := c.Alarms.AwaitAlarms(ctx, []route.Target{{Group: s.queue.Group}}, func(string) { s.flush() }); err != nil {
+			return err
+		}
+	}
+	if ok, _ := c.Meta.Lease.Use(); !ok {
+		s.flush()
+		if err := c.Meta.Lease.Await(ctx); err != nil {
+			return err
+		}
+	}
+	v := c.Meta.View()
+	if v.QueueByID(s.queue.ID) == nil {
+		return s.notFound()
+	}
+	if err := s.ended(); err != nil || s.user.Access == nil {
+		return err
+	}
+	return s.user.Access.AllowAppend(v, s.queue.Name)
+}
+
+// flush sends the session's earlier messages, which must not wait for a blocked one.
+func (s *Stream) flush() {
+	if s.user.Flush != nil {
+		s.user.Flush()
+	}
+}
+
+// split returns the number of entries in the next command, and a bound of their size.
+func split(entries []mq.StreamEntry) (n, bytes int) {
+	for ; n < len(entries); n++ {
+		size := entryOverhead + len(entries[n].Filter) + len(entries[n].Entry)
+		if n > 0 && bytes+size > commandBytes {
+			break
+		}
+		bytes += size
+	}
+	return n, bytes
+}
+
+// send enqueues one command.
+func (s *Stream) send(ctx context.Context, o *outbox.Sender, reference string, entries []mq.StreamEntry, bytes int, result *joint) error {
+	if s.failed.Load() {
+		return errEarlierFailure
+	}
+	pool := s.client.Peers.Buffers()
+	m := s.message(stream.Publish(pool.Get(bytes+len(reference)+2*entryOverhead), reference, entries))
+	defer pool.Put(m.Content)
+	m.Chain = &s.chain
+	result.left.Add(1)
+	if !o.Large(m.Content) {
+		return o.Enqueue(ctx, m, outbox.Waiter{Confirm: result})
+	}
+	s.flush()
+	if reference == "" {
+		return o.Enqueue(ctx, m, outbox.Waiter{Confirm: result})
+	}
+	outcome := make(awaited, 1)
+	if err := o.Enqueue(ctx, m, outbox.Waiter{Confirm: outcome}); err != nil {
+		return err
+	}
+	o.Flush()
+	select {
+	case got := <-outcome:
+		result.Confirm(0, got)
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// awaited receives one outcome.
+type awaited chan mq.Outcome
+
+func (a awaited) Confirm(_ uint64, o mq.Outcome) { a <- o }
+
+// joint joins the outcomes of the commands of one Append. Append itself counts as one of them, so
+// there is no outcome if it returns an error.
+type joint struct {
+	stream   *Stream
+	left     atomic.Int32
+	rejected atomic.Bool
+	to       mq.Confirmer // may be nil
+	tag      uint64
+}
+
+func (j *joint) Confirm(_ uint64, o mq.Outcome) {
+	if o != mq.Confirmed {
+		j.stream.failed.Store(true)
+		j.rejected.Store(true)
+	}
+	switch {
+	case j.left.Add(-1) > 0 || j.to == nil:
+	case j.rejected.Load():
+		j.to.Confirm(j.tag, mq.Rejected)
+	default:
+		j.to.Confirm(j.tag, mq.Confirmed)
+	}
+}
