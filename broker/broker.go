@@ -22,6 +22,7 @@ import (
 	"warren/broker/regroup"
 	"warren/broker/session"
 	"warren/broker/shard"
+	"warren/broker/streamactive"
 	"warren/broker/streamlog"
 	"warren/broker/topology"
 	"warren/fsm/meta"
@@ -48,6 +49,7 @@ type Broker struct {
 	inbox     *deadletter.Inbox
 	captures  *backup.Server
 	regrouper *regroup.Regrouper
+	active    *streamactive.Coordinator
 	lost      chan struct{}
 	churn     churn
 	watcher   Watcher // may be nil
@@ -96,6 +98,7 @@ func New(lane peer.Lane, o Options) *Broker {
 	b.mover, b.inbox = move.New(b, o.Limits), deadletter.New(b)
 	b.captures = backup.NewServer(b.capture, b.peers.Lent, o.Limits)
 	b.regrouper = regroup.New(regroupHost{b}, b.peers, o.Log)
+	b.active = streamactive.NewCoordinator(b.peers, b.meta.View, b.leasedTerm)
 	b.checker = consistency.New(b.peers, o.Log, b.groups, b.replica)
 	return b
 }
@@ -170,6 +173,14 @@ func (b *Broker) streamReplica(g mq.GroupID) *streamlog.Replica {
 		return s.Streams()
 	}
 	return nil
+}
+
+// leasedTerm implements streamactive.Leadership.
+func (b *Broker) leasedTerm(g mq.GroupID) (term uint64, began time.Time, ok bool) {
+	if s := b.Shard(g); s != nil {
+		return s.LeasedTerm()
+	}
+	return 0, began, false
 }
 
 func (b *Broker) allShards() []*shard.Replica {

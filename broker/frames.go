@@ -88,6 +88,8 @@ func (b *Broker) serve(from mq.NodeID, p *fields.Reader) {
 		b.peers.Lent.Serve(a, p)
 	case kind == peer.CallBackup:
 		b.captures.Serve(a, g, p)
+	case kind == peer.CallStreamActive && g.Streams():
+		b.active.Serve(a, g, p)
 	case kind == peer.CallRegroup:
 		b.regrouper.Serve(a, g, p)
 	case b.Home.Serve(a, kind, p):

@@ -23,6 +23,12 @@ type Broker interface {
 type Session interface {
 	// Change applies a topology operation. It returns when every live node has applied it.
 	Change(ctx context.Context, op mq.Op) (mq.Reply, error)
+	// Partitions returns the streams of a super stream, in order, or mq.NotFound.
+	Partitions(ctx context.Context, superStream string) ([]string, error)
+	// RouteToStreams returns the streams that a routing key reaches from a super stream, or mq.NotFound.
+	RouteToStreams(ctx context.Context, superStream, key string) ([]string, error)
+	// JoinStreamGroup adds a single active consumer to its group. The caller must call Leave.
+	JoinStreamGroup(ctx context.Context, spec mq.StreamGroupSpec) (mq.StreamMember, error)
 	// Flush sends the publishes and settlements that the session has batched. Call it before
 	// blocking on the socket, or they wait for the client's next frame.
 	Flush()

@@ -41,7 +41,7 @@ const (
 	CallDemand                   // respond when a queue begins or ceases to want federated messages
 	CallStream                   // return a stream's figures, a publishing ID and a stored offset
 	CallStreamRead               // any replica: seek or read in a stream's files
-	CallStreamActive             // join or leave a group of single active consumers of a stream
+	CallStreamActive             // report or list single active consumers of streams; any node: ask for a report
 	CallStreamBackup             // capture a group's streams, or read a capture
 )
 

@@ -16,6 +16,7 @@ import (
 	"warren/broker/peer"
 	"warren/broker/queueclient"
 	"warren/broker/route"
+	"warren/broker/streamactive"
 	"warren/broker/streamclient"
 	"warren/broker/tail"
 	"warren/broker/topology"
@@ -38,6 +39,8 @@ type Home struct {
 	Replies   *directreply.Hub
 	Tails     *tail.Hub
 	Streams   *streamclient.Client
+
+	StreamGroups *streamactive.Client
 
 	sessions  *registry
 	consumers *consumers
@@ -89,6 +92,7 @@ func New(peers *peer.Peers, m *metadata.Replica, o Options) *Home {
 	h.Queues = queueclient.New(peers, m, h.Outboxes, h.Alarms, o.NowMs, h.tracker.keptReturns.has)
 	h.detacher = &detacher{queues: h.Queues, outboxes: h.Outboxes, slog: o.Log, closed: h.sessions.isClosed}
 	h.tracker.outboxes, h.tracker.detacher = h.Outboxes, h.detacher
+	h.StreamGroups = streamactive.NewClient(peers, h.Outboxes.AwaitResults)
 	h.Placer = &Placer{peers: peers, view: m.View}
 	h.router = route.New(o.NowMs, h.Placer.locate)
 	h.Streams = streamclient.New(streamclient.Options{Peers: peers, Meta: m, Outboxes: h.Outboxes, Alarms: h.Alarms, Replicas: o.Streams, Log: o.Log})
@@ -169,6 +173,8 @@ func (h *Home) Serve(a peer.Request, kind byte, p *fields.Reader) bool {
 	switch kind {
 	case peer.CallRequester:
 		h.Replies.ServeExists(a, p)
+	case peer.CallStreamActive:
+		h.StreamGroups.Serve(a, p)
 	case peer.CallTally:
 		h.sessions.serveCount(a, p)
 	case peer.CallStreamRead:
@@ -226,7 +232,10 @@ func (h *Home) Stats() Stats {
 func (h *Home) Sweep() { h.sessions.sweep() }
 
 // Close refuses further sessions, and ends retries in the background.
-func (h *Home) Close() { h.sessions.close() }
+func (h *Home) Close() {
+	h.sessions.close()
+	h.StreamGroups.Close()
+}
 
 // Login authenticates a client.
 func (h *Home) Login(ctx context.Context, c mq.Credentials) (mq.User, error) {

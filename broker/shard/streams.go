@@ -2,6 +2,7 @@ package shard
 
 import (
 	"io"
+	"time"
 
 	"warren/broker/grouplog"
 	"warren/broker/peer"
@@ -33,6 +34,12 @@ func (s *Replica) attachStreams(streams *streamlog.Replica) {
 // confirm finds the message in the state.
 func (s *Replica) applyStreamsLocked(e *grouplog.Entry) {
 	s.streams.Apply(stream.LogEntry{Term: e.Term, Index: e.Index, NowMs: queue.EntryTime(e.Data)}, &s.fx)
+}
+
+// LeasedTerm returns the term in which this node leads, and its start, if the node holds the lease.
+func (s *Replica) LeasedTerm() (term uint64, began time.Time, ok bool) {
+	s.withLeader(func(l *leader) { term, began, ok = l.term, l.began, l.log.Lease() })
+	return term, began, ok
 }
 
 // serveStream responds to a query about a stream. It needs the lease: a stale publishing ID would make

@@ -135,6 +135,10 @@ func (t *Editor) change(ctx context.Context, c meta.Current, op mq.Op) (mq.Reply
 		return t.queueDelete(ctx, c, op)
 	case mq.QueuePurge:
 		return t.queuePurge(ctx, c, op)
+	case mq.SuperStreamDeclare:
+		return mq.Reply{}, t.superStreamDeclare(ctx, c, op)
+	case mq.SuperStreamDelete:
+		return mq.Reply{}, t.superStreamDelete(ctx, c, op)
 	case mq.QueueBind:
 		return mq.Reply{}, t.bind(ctx, c, t.binding(op.Exchange, op.Queue, false, op.RoutingKey, op.Args))
 	case mq.QueueUnbind:

@@ -87,7 +87,7 @@ var own = map[string][]string{
 	"broker/shard":       {"mq", "internal/tuning", "internal/buffer", "internal/fields", "fsm", "storage", "broker/address", "broker/arguments", "broker/backup", "broker/browse", "broker/consistency", "broker/dispatch", "broker/grouplog", "broker/handover", "broker/peer", "broker/proposer", "broker/shard", "broker/streamlog", "broker/tail"},
 	"broker/handover":    {"mq", "internal/tuning", "internal/cow", "fsm", "storage", "broker/address", "broker/arguments", "broker/peer", "broker/route"},
 	"broker/address":     {"mq", "internal/fields", "fsm", "broker/arguments", "broker/browse"},
-	"broker/session":     {"mq", "internal/tuning", "internal/buffer", "internal/fields", "fsm", "broker/alarm", "broker/arguments", "broker/directreply", "broker/dispatch", "broker/exchange", "broker/exchangestats", "broker/firehose", "broker/forward", "broker/grouplog", "broker/inbound", "broker/metadata", "broker/outbox", "broker/password", "broker/peer", "broker/permit", "broker/queueclient", "broker/route", "broker/streamclient", "broker/streamconsumer", "broker/topology", "broker/tail"},
+	"broker/session":     {"mq", "internal/tuning", "internal/buffer", "internal/fields", "fsm", "broker/alarm", "broker/arguments", "broker/directreply", "broker/dispatch", "broker/exchange", "broker/exchangestats", "broker/firehose", "broker/forward", "broker/grouplog", "broker/inbound", "broker/metadata", "broker/outbox", "broker/password", "broker/peer", "broker/permit", "broker/queueclient", "broker/route", "broker/streamactive", "broker/streamclient", "broker/streamconsumer", "broker/topology", "broker/tail"},
 	"broker/arguments":   {"internal/typo", "mq", "fsm", "broker/exchange"},
 	"broker/deadletter":  {"mq", "fsm", "broker/address", "broker/browse", "broker/peer"},
 	"broker/move":        {"mq", "internal/tuning", "fsm", "broker/browse", "broker/peer", "broker/permit"},
@@ -156,6 +156,7 @@ var own = map[string][]string{
 
 	"broker/streamclient": {"mq", "internal/fields", "fsm", "broker/alarm", "broker/metadata", "broker/outbox", "broker/peer", "broker/route", "broker/streamlog", "broker/topology"},
 	"broker/streamlog":    {"mq", "internal/fields", "fsm", "storage"},
+	"broker/streamactive": {"mq", "internal/fields", "fsm", "broker/peer"},
 }
 
 // others says which rooms may import a module that is not ours. Tests have

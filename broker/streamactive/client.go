@@ -1,0 +1,189 @@
+package streamactive
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"warren/broker/peer"
+	"warren/fsm/meta"
+	"warren/internal/fields"
+	"warren/mq"
+)
+
+// Client holds the single active consumers of this node. It is safe for concurrent use.
+type Client struct {
+	peers *peer.Peers
+	// committed waits for the results of all that this node has sent to a group.
+	committed func(context.Context, mq.GroupID) error
+	ctx       context.Context
+	stop      context.CancelFunc
+
+	mu        sync.Mutex // also guards the reporters and their members
+	reporters map[mq.GroupID]*reporter
+}
+
+// NewClient returns a Client without consumers.
+func NewClient(peers *peer.Peers, committed func(context.Context, mq.GroupID) error) *Client {
+	cl := &Client{peers: peers, committed: committed, reporters: map[mq.GroupID]*reporter{}}
+	cl.ctx, cl.stop = context.WithCancel(context.Background())
+	return cl
+}
+
+// Close ends all reports.
+func (cl *Client) Close() { cl.stop() }
+
+// Join adds a consumer of a stream in g, and returns when the leader has given it its rank.
+func (cl *Client) Join(ctx context.Context, g mq.GroupID, c Consumer) (mq.StreamMember, error) {
+	m := &member{Consumer: c, client: cl, joined: make(chan error, 1), turns: make(chan context.Context, 1)}
+	cl.mu.Lock()
+	m.reporter = cl.reportNowLocked(g)
+	m.reporter.members = append(m.reporter.members, m)
+	cl.mu.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, peer.AnswerDeadline)
+	defer cancel()
+	var err error
+	select {
+	case err = <-m.joined:
+	case <-ctx.Done():
+		err = cl.peers.Explain(ctx, g, ctx.Err())
+	}
+	if err != nil {
+		m.Leave()
+		return nil, err
+	}
+	return m, nil
+}
+
+// Serve responds to a leader's request for a report.
+func (cl *Client) Serve(a peer.Request, p *fields.Reader) {
+	kind, g := p.Byte(), mq.GroupID(p.Uint())
+	if p.Err() != nil || kind != callWake {
+		a.Fail(peer.ErrFrame)
+		return
+	}
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
+	cl.reportNowLocked(g)
+	a.OK(nil)
+}
+
+// Group is the consumers of one stream that have the same name, in the order in which they joined.
+type Group struct {
+	Stream    *meta.Queue
+	Consumers []*Consumer // at least one
+}
+
+// Groups returns the groups of a vhost in the whole cluster, ordered by stream and name.
+func (cl *Client) Groups(ctx context.Context, v *meta.View, vhost string) ([]Group, error) {
+	asked, groups := map[mq.GroupID]bool{}, map[groupKey]Group{}
+	for q := range v.EachQueue(vhost) {
+		if !q.Group.Streams() || asked[q.Group] {
+			continue
+		}
+		asked[q.Group] = true
+		response, err := cl.peers.CallLeader(ctx, peer.CallStreamActive, q.Group, []byte{callList})
+		if err != nil {
+			return nil, err
+		}
+		p := new(fields.Read(response))
+		for _, c := range readConsumers(p) {
+			if stream := v.QueueByID(c.Stream); stream != nil && stream.VHost == vhost {
+				groups[c.key()] = Group{stream, append(groups[c.key()].Consumers, c)}
+			}
+		}
+		if p.Err() != nil {
+			return nil, peer.ErrFrame
+		}
+	}
+	return slices.SortedFunc(maps.Values(groups), func(a, b Group) int {
+		return cmp.Or(cmp.Compare(a.Stream.Name, b.Stream.Name), cmp.Compare(a.Consumers[0].Name, b.Consumers[0].Name))
+	}), nil
+}
+
+// reporter sends the reports for one stream group, one at a time. It exists while there are members
+// or a report is due.
+type reporter struct {
+	client  *Client
+	group   mq.GroupID
+	due     chan struct{} // cap 1
+	members []*member
+}
+
+func (cl *Client) reportNowLocked(g mq.GroupID) *reporter {
+	r := cl.reporters[g]
+	if r == nil {
+		r = &reporter{client: cl, group: g, due: make(chan struct{}, 1)}
+		cl.reporters[g] = r
+		go r.run()
+	}
+	select {
+	case r.due <- struct{}{}:
+	default:
+	}
+	return r
+}
+
+func (r *reporter) run() {
+	for pause := reportEvery; ; {
+		select {
+		case <-r.due:
+		case <-time.After(pause):
+		case <-r.client.ctx.Done():
+			return
+		}
+		if pause = reportEvery; !r.report() {
+			pause = peer.CallRetryMin
+		}
+		if r.retire() {
+			return
+		}
+	}
+}
+
+// retire removes a reporter that has nothing to report. If its last report was lost, the leader
+// drops the one before when the lease is over.
+func (r *reporter) retire() bool {
+	r.client.mu.Lock()
+	defer r.client.mu.Unlock()
+	if len(r.members) > 0 || len(r.due) > 0 {
+		return false
+	}
+	delete(r.client.reporters, r.group)
+	return true
+}
+
+// report sends one report and applies the response. The response to an abandoned report is never
+// applied, so each report reflects all grants that this node will ever use from earlier ones.
+func (r *reporter) report() (responded bool) {
+	cl := r.client
+	ctx, cancel := context.WithTimeout(cl.ctx, reportWait)
+	defer cancel()
+	var sent time.Time
+	var members []*member
+	response, err := cl.peers.AskLeader(ctx, peer.CallStreamActive, r.group, func(mq.IncarnationID) []byte {
+		cl.mu.Lock()
+		defer cl.mu.Unlock()
+		sent, members = time.Now(), slices.Clone(r.members)
+		body := []byte{callReport}
+		for _, m := range members {
+			m.expireLocked()
+			m.reported, body = m.phase, appendConsumer(body, &m.Consumer)
+		}
+		return body
+	}, nil)
+	p := new(fields.Read(response))
+	verdicts := readVerdicts(p)
+	if err != nil || p.Err() != nil || len(verdicts) != len(members) {
+		return false
+	}
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
+	for i, m := range members {
+		m.applyLocked(verdicts[i], sent.Add(lease))
+	}
+	return true
+}

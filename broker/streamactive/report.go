@@ -1,0 +1,89 @@
+package streamactive
+
+import (
+	"time"
+
+	"warren/internal/fields"
+	"warren/mq"
+)
+
+const (
+	// reportEvery is the longest time between two reports of a node that has consumers.
+	reportEvery = time.Second
+	// reportWait is how long a node waits for a response before it sends a new report.
+	reportWait = 2 * time.Second
+	// lease is how long a grant lasts from the sending of its report. It outlasts an election.
+	lease = 6 * time.Second
+	// leaseOver is how long after a report a leader assumes that its grants have ended. The margin
+	// covers clocks of different speed, and a delivery in progress.
+	leaseOver = lease + time.Second
+)
+
+// The first byte of a peer.CallStreamActive.
+const (
+	callReport = iota // to a leader: all consumers of the sender; the response has a verdict for each
+	callList          // to a leader: return all consumers
+	callWake          // from a leader: report now on the group that follows
+)
+
+// NoPartition is the partition index of a consumer that names no super stream.
+const NoPartition = -1
+
+// phase is a consumer's position in its turn.
+type phase uint8
+
+const (
+	waiting  phase = iota
+	active         // it holds a lease
+	stopping       // its turn has ended, but it may still store an offset
+)
+
+// Consumer is a member of a group.
+type Consumer struct {
+	Stream       mq.QueueID
+	Name         string
+	Partition    int // the index in the super stream, or NoPartition
+	Connection   string
+	Subscription uint8
+
+	// rank orders the members by the time at which they joined. A leader assigns it, and the
+	// consumer's node keeps it across leaders. It is 0 before that.
+	rank  uint64
+	phase phase
+}
+
+// Active reports whether it is the consumer's turn.
+func (c *Consumer) Active() bool { return c.phase == active }
+
+func appendConsumer(dst []byte, c *Consumer) []byte {
+	dst = fields.AppendString(fields.AppendUint(dst, uint64(c.Stream)), c.Name)
+	dst = fields.AppendString(fields.AppendInt(dst, int64(c.Partition)), c.Connection)
+	return append(fields.AppendUint(dst, c.rank), c.Subscription, byte(c.phase))
+}
+
+func readConsumers(p *fields.Reader) (all []*Consumer) {
+	for p.More() {
+		all = append(all, &Consumer{
+			Stream: mq.QueueID(p.Uint()), Name: p.Text(), Partition: int(p.Int()), Connection: p.Text(),
+			rank: p.Uint(), Subscription: p.Byte(), phase: phase(p.Byte()),
+		})
+	}
+	return all
+}
+
+// verdict is the response for one consumer of a report.
+type verdict struct {
+	rank    uint64 // 0 refuses the consumer: its group has another partition index
+	granted bool
+}
+
+func appendVerdict(dst []byte, v verdict) []byte {
+	return fields.AppendBool(fields.AppendUint(dst, v.rank), v.granted)
+}
+
+func readVerdicts(p *fields.Reader) (all []verdict) {
+	for p.More() {
+		all = append(all, verdict{p.Uint(), p.Bool()})
+	}
+	return all
+}

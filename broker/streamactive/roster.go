@@ -1,0 +1,116 @@
+package streamactive
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"warren/mq"
+)
+
+// roster is the state of one term of a leader: the latest report of each node.
+type roster struct {
+	term     uint64
+	began    time.Time
+	lastRank uint64
+	// complete is set once every lease of an earlier leader is reported or over. Until then leases
+	// are only renewed.
+	complete bool
+	nodes    map[mq.NodeID]report
+}
+
+type report struct {
+	received  time.Time
+	consumers []*Consumer
+}
+
+func newRoster(term uint64, began time.Time) *roster {
+	return &roster{term: term, began: began, lastRank: term << 32, nodes: map[mq.NodeID]report{}}
+}
+
+type groupKey struct {
+	stream mq.QueueID
+	name   string
+}
+
+func (c *Consumer) key() groupKey { return groupKey{c.Stream, c.Name} }
+
+// group is the members of a group, by rank.
+type group []*Consumer
+
+// chosen returns the member that should be active.
+func (g group) chosen() *Consumer {
+	if index := g[0].Partition; index >= 0 {
+		return g[index%len(g)]
+	}
+	return g[max(slices.IndexFunc(g, (*Consumer).Active), 0)]
+}
+
+// grants reports whether a member may be active now. A turn begins only while all members wait.
+func (r *roster) grants(g group, c *Consumer) bool {
+	if c.phase == active {
+		return !r.complete || g.chosen() == c
+	}
+	return r.complete && g.chosen() == c && !slices.ContainsFunc(g, func(m *Consumer) bool { return m.phase != waiting })
+}
+
+func (r *roster) groups() map[groupKey]group {
+	groups := map[groupKey]group{}
+	for _, n := range r.nodes {
+		for _, c := range n.consumers {
+			if c.rank != 0 {
+				groups[c.key()] = append(groups[c.key()], c)
+			}
+		}
+	}
+	for _, g := range groups {
+		slices.SortFunc(g, func(a, b *Consumer) int { return cmp.Compare(a.rank, b.rank) })
+	}
+	return groups
+}
+
+// expire drops the reports of nodes whose leases are over.
+func (r *roster) expire(now time.Time, dead func(mq.NodeID) bool) {
+	maps.DeleteFunc(r.nodes, func(id mq.NodeID, n report) bool { return now.Sub(n.received) > leaseOver || dead(id) })
+}
+
+// missing returns the nodes that may hold unreported leases of an earlier leader.
+func (r *roster) missing(now time.Time, cluster []mq.NodeID, dead func(mq.NodeID) bool) []mq.NodeID {
+	if r.complete || now.Sub(r.began) > leaseOver {
+		return nil
+	}
+	return slices.DeleteFunc(cluster, func(id mq.NodeID) bool { _, reported := r.nodes[id]; return reported || dead(id) })
+}
+
+// receive takes a node's report. It returns a verdict for each consumer, and the other nodes that
+// should report now.
+func (r *roster) receive(from mq.NodeID, consumers []*Consumer, now time.Time, cluster []mq.NodeID, dead func(mq.NodeID) bool) (verdicts []verdict, wake []mq.NodeID) {
+	r.expire(now, dead)
+	r.nodes[from] = report{now, consumers}
+	wake = r.missing(now, cluster, dead)
+	r.complete = len(wake) == 0
+	groups := r.groups()
+	for _, c := range consumers {
+		if g := groups[c.key()]; c.rank == 0 && (g == nil || g[0].Partition == c.Partition) {
+			r.lastRank++
+			c.rank, groups[c.key()] = r.lastRank, append(g, c)
+		}
+	}
+	for _, c := range consumers {
+		granted := c.rank != 0 && r.grants(groups[c.key()], c)
+		if granted {
+			c.phase = active
+		} else if c.phase == active {
+			c.phase = stopping
+		}
+		verdicts = append(verdicts, verdict{c.rank, granted})
+	}
+	outdated := func(c *Consumer) bool { return c.rank != 0 && r.grants(groups[c.key()], c) != c.Active() }
+	for id, n := range r.nodes {
+		if id != from && slices.ContainsFunc(n.consumers, outdated) {
+			wake = append(wake, id)
+		}
+	}
+	return verdicts, wake
+}

@@ -1,0 +1,242 @@
+package topology
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"warren/broker/arguments"
+	"warren/fsm/meta"
+	"warren/mq"
+)
+
+// partitionOrder is the argument of a binding that holds the index of its partition.
+const partitionOrder = "x-stream-partition-order"
+
+// superStreamDeclare creates the exchange, the streams and the bindings in one entry, so that a crash
+// leaves no part behind, and a client that loses a race finds the whole super stream.
+func (t *Editor) superStreamDeclare(ctx context.Context, c meta.Current, op mq.SuperStreamDeclare) error {
+	op.Name, op.Partitions = Clean(op.Name), slices.Clone(op.Partitions)
+	for i, name := range op.Partitions {
+		op.Partitions[i] = Clean(name)
+	}
+	if err := checkSuperStreamName(op.Name); err != nil {
+		return err
+	}
+	if err := t.mayManageSuperStream(c, op.Name, op.Partitions); err != nil {
+		return err
+	}
+	if err := checkPartitions(op); err != nil {
+		return err
+	}
+	ops, err := t.superStreamOps(c, op)
+	if err != nil {
+		return err
+	}
+	results, err := proposeNoted(ctx, t.meta, ops...)
+	if err != nil {
+		return fmt.Errorf("propose: %w", err)
+	}
+	undo, failure := undoing(ops, results)
+	if failure == nil || len(undo) == 0 {
+		return failure
+	}
+	_, err = proposeNoted(ctx, t.meta, undo...)
+	return errors.Join(failure, err)
+}
+
+// mayManageSuperStream checks the permissions for declaring and binding all parts of a super stream.
+func (t *Editor) mayManageSuperStream(c meta.Current, name string, partitions []string) error {
+	err := cmp.Or(t.access.Configure(c, exchangeResource, name), t.access.Read(c, exchangeResource, name))
+	for _, p := range partitions {
+		if err == nil {
+			err = cmp.Or(t.access.Configure(c, QueueResource, p), t.access.Write(c, QueueResource, p))
+		}
+	}
+	return err
+}
+
+func checkSuperStreamName(name string) error {
+	if name == "" || reserved(name) || len(name) > math.MaxUint8 || !utf8.ValidString(name) {
+		return mq.Errorf(mq.PreconditionFailed, "the name of a super stream or partition must be 1 to 255 bytes of UTF-8, and must not begin with 'amq.'")
+	}
+	return nil
+}
+
+func checkPartitions(op mq.SuperStreamDeclare) error {
+	switch n := len(op.Partitions); {
+	case n == 0 || n > mq.PartitionsMax:
+		return mq.Errorf(mq.PreconditionFailed, "the number of partitions must be between 1 and %d", mq.PartitionsMax)
+	case n != len(op.BindingKeys):
+		return mq.Errorf(mq.PreconditionFailed, "there must be as many binding keys as partitions")
+	case n != len(slices.Compact(slices.Sorted(slices.Values(op.Partitions)))):
+		return mq.Errorf(mq.PreconditionFailed, "the names of the partitions must differ")
+	}
+	for i, name := range op.Partitions {
+		if key := op.BindingKeys[i]; len(key) > math.MaxUint8 || !utf8.ValidString(key) {
+			return mq.Errorf(mq.PreconditionFailed, "a binding key must be at most 255 bytes of UTF-8")
+		}
+		if err := checkSuperStreamName(name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func errNameTaken(kind, vhost, name string) error {
+	return mq.Errorf(mq.ResourceLocked, "%s '%s' in vhost '%s' already exists", kind, name, vhost)
+}
+
+// superStreamOps returns the operations that create a super stream, none of whose parts may exist.
+func (t *Editor) superStreamOps(c meta.Current, op mq.SuperStreamDeclare) ([]meta.Op, error) {
+	v, vhost := t.meta.View(), t.who.VHost
+	if v.Exchange(vhost, op.Name) != nil {
+		return nil, errNameTaken("exchange", vhost, op.Name)
+	}
+	if err := t.checkExchangeQuota(v, vhost, op.Name); err != nil {
+		return nil, err
+	}
+	ops := []meta.Op{meta.ExchangeDeclare{
+		VHost: vhost, Name: op.Name, Type: "direct", Durable: true, Args: mq.Table{{Key: "x-super-stream", Value: true}},
+	}}
+	for i, name := range op.Partitions {
+		if v.Queue(vhost, name) != nil {
+			return nil, errNameTaken("queue", vhost, name)
+		}
+		d := t.declaration(name, mq.QueueDeclare{Durable: true, Args: op.Args})
+		if err := cmp.Or(t.checkQueueQuota(v, vhost, name), arguments.CheckQueue(vhost, name, op.Args)); err != nil {
+			return nil, err
+		}
+		d.Group = t.place.GroupFor(vhost, name, v.PolicyArgs(vhost, name, op.Args))
+		v, _ = v.With(d) // so that the quota counts it
+		order := mq.Table{{Key: partitionOrder, Value: int64(i)}}
+		ops = append(append(ops, t.withoutMark(d)...), meta.Bind{Binding: t.binding(op.Name, name, false, op.BindingKeys[i], order)})
+	}
+	return ops, nil
+}
+
+// undoing returns the first failure of a creation, which a concurrent change has caused, and the
+// operations that remove what the creation has added. They name streams by ID, so they delete no other.
+func undoing(ops []meta.Op, results []meta.Result) (undo []meta.Op, failure error) {
+	for i, r := range results {
+		failure = cmp.Or(failure, r.Error())
+		if r.Error() != nil {
+			continue
+		}
+		switch op := ops[i].(type) {
+		case meta.ExchangeDeclare:
+			if r.Value == true {
+				undo = append(undo, meta.ExchangeDelete{VHost: op.VHost, Name: op.Name, IfUnused: true})
+			} else {
+				failure = cmp.Or(failure, errNameTaken("exchange", op.VHost, op.Name))
+			}
+		case meta.QueueDeclare:
+			if d, _ := r.Value.(meta.Declared); d.Created {
+				undo = append(undo, meta.QueueDelete{VHost: op.VHost, Name: op.Name, IfID: d.Queue.ID})
+			} else {
+				failure = cmp.Or(failure, errNameTaken("queue", op.VHost, op.Name))
+			}
+		case meta.Bind:
+			if r.Value == true {
+				undo = append(undo, meta.Unbind{Binding: op.Binding})
+			}
+		}
+	}
+	slices.Reverse(undo)
+	return undo, failure
+}
+
+// superStreamDelete deletes an exchange and its streams. Other queues that are bound to it remain.
+func (t *Editor) superStreamDelete(ctx context.Context, c meta.Current, op mq.SuperStreamDelete) error {
+	v, name := t.meta.View(), Clean(op.Name)
+	x := v.Exchange(t.who.VHost, name)
+	var ops []meta.Op
+	var names []string
+	if x != nil {
+		for _, q := range Partitions(v, x) {
+			ops, names = append(ops, meta.QueueDelete{VHost: q.VHost, Name: q.Name, IfID: q.ID}), append(names, q.Name)
+		}
+	}
+	if err := t.mayManageSuperStream(c, name, names); err != nil {
+		return err
+	}
+	if x == nil {
+		return meta.NoExchange(t.who.VHost, name)
+	}
+	if err := checkSuperStreamName(name); err != nil {
+		return err
+	}
+	ops = append(ops, meta.ExchangeDelete{VHost: x.VHost, Name: name}) // last, so that an interrupted deletion can be repeated
+	for some := range slices.Chunk(ops, mq.PartitionsMax+1) {
+		if _, err := propose(ctx, t.meta, some...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// SuperStream returns the exchange of a super stream, and a View that has it.
+func (t *Editor) SuperStream(ctx context.Context, name string) (*meta.View, *meta.Exchange, error) {
+	c, err := t.meta.Leased(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	if err := t.access.Any(c, exchangeResource, name); err != nil {
+		return nil, nil, err
+	}
+	if x := c.View().Exchange(t.who.VHost, name); x != nil {
+		return c.View(), x, nil
+	}
+	return nil, nil, meta.NoExchange(t.who.VHost, name)
+}
+
+// Partitions returns the streams that are bound to an exchange, once for each binding. Those without
+// an index come last.
+func Partitions(v *meta.View, x *meta.Exchange) (streams []*meta.Queue) {
+	position := func(b *meta.Binding) int {
+		if index, ok := bindingIndex(b); ok {
+			return index
+		}
+		return math.MaxInt
+	}
+	byPosition := func(a, b *meta.Binding) int { return cmp.Compare(position(a), position(b)) }
+	for _, b := range slices.SortedStableFunc(v.BindingsFrom(x.VHost, x.Name), byPosition) {
+		if q := v.Queue(x.VHost, b.Destination); !b.ToExchange && q != nil && q.Group.Streams() {
+			streams = append(streams, q)
+		}
+	}
+	return streams
+}
+
+// PartitionIndex returns the index of a stream in a super stream. As in RabbitMQ, the number at the
+// end of the stream's name stands in for an index that the binding lacks.
+func PartitionIndex(v *meta.View, superStream string, q *meta.Queue) (index int, ok bool) {
+	for b := range v.BindingsToQueue(q.VHost, q.Name) {
+		if b.Source != superStream {
+			continue
+		}
+		if index, ok := bindingIndex(b); ok {
+			return index, true
+		}
+		dash := strings.LastIndexByte(q.Name, '-')
+		index, err := strconv.Atoi(q.Name[dash+1:])
+		return index, dash >= 0 && err == nil
+	}
+	return 0, false
+}
+
+func bindingIndex(b *meta.Binding) (index int, ok bool) {
+	n, ok := b.Args.Int(partitionOrder)
+	if text, isText := b.Args.String(partitionOrder); isText {
+		var err error
+		n, err = strconv.ParseInt(text, 10, 64)
+		ok = err == nil
+	}
+	return int(n), ok && n >= 0
+}
