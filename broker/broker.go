@@ -51,6 +51,7 @@ type Broker struct {
 	regrouper *regroup.Regrouper
 	active    *streamactive.Coordinator
 	lost      chan struct{}
+	groupNews chan struct{}
 	churn     churn
 	watcher   Watcher // may be nil
 
@@ -73,6 +74,8 @@ type Options struct {
 	Note   func(mq.Event) // hears who has asked for which change; nil for nobody
 	// Watcher, if set, receives the changes of the metadata.
 	Watcher Watcher
+	// AddStreamGroups is called before the cluster's first stream; see session.Options.
+	AddStreamGroups func(context.Context) error
 }
 
 // Watcher observes the metadata. Its methods must not block.
@@ -86,13 +89,16 @@ type Watcher interface {
 // then BeginIncarnation makes it serve clients.
 func New(lane peer.Lane, o Options) *Broker {
 	b := &Broker{slog: o.Log, nowMs: o.NowMs, limits: o.Limits, shards: map[mq.GroupID]*shard.Replica{}, lost: make(chan struct{}, 1), watcher: o.Watcher}
+	b.groupNews = make(chan struct{}, 1)
 	b.peers = peer.New(lane, func(g mq.GroupID) bool { return b.meta.Gone(g) })
 	b.peers.Tune(o.Limits)
 	b.meta = metadata.New(b.peers, metadata.Options{
 		NowMs: o.NowMs, Log: o.Log, Level: cmp.Or(o.Level, meta.LevelNewest), Fatal: o.Fatal, Changed: b.changed, Note: o.Note,
 		Watched: func() bool { return b.watcher != nil && b.watcher.Enabled() },
 	})
-	b.Home = session.New(b.peers, b.meta, session.Options{NowMs: o.NowMs, Log: o.Log, Rules: o.Rules, Limits: o.Limits, Streams: b.streamReplica})
+	b.Home = session.New(b.peers, b.meta, session.Options{
+		NowMs: o.NowMs, Log: o.Log, Rules: o.Rules, Limits: o.Limits, Streams: b.streamReplica, AddStreamGroups: o.AddStreamGroups,
+	})
 	b.Client, b.Table, b.Counters = b.Queues, b.Alarms, b.Exchanges
 	b.operator = topology.Operator{Catalog: b.meta, Queues: b.Queues, Placement: b.Placer, Incarnation: b.peers.IncarnationID, VHosts: o.VHosts}
 	b.mover, b.inbox = move.New(b, o.Limits), deadletter.New(b)

@@ -83,6 +83,11 @@ func (b *Broker) changed(changes []meta.Change) {
 			for _, s := range b.allShards() {
 				s.IncarnationEnded(c.Incarnation)
 			}
+		case meta.GroupsChanged:
+			select {
+			case b.groupNews <- struct{}{}:
+			default:
+			}
 		case meta.SettingsChanged:
 			b.meta.CheckLevel()
 		}
@@ -92,6 +97,9 @@ func (b *Broker) changed(changes []meta.Change) {
 		}
 	}
 }
+
+// GroupsChanged signals to one receiver that a group was added or has other replicas.
+func (b *Broker) GroupsChanged() <-chan struct{} { return b.groupNews }
 
 func (b *Broker) isClosed() bool {
 	b.mu.RLock()

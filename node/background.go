@@ -23,6 +23,7 @@ func (n *Node) openGroups(ctx context.Context) {
 		}
 		select {
 		case <-every.C:
+		case <-n.broker.GroupsChanged(): // the declaration of the first stream waits for its group
 		case <-ctx.Done():
 			return
 		}

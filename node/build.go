@@ -103,6 +103,7 @@ func (p *prepared) build() (*Node, error) {
 	n.broker = broker.New(lane{c, n.leadsMetadata}, broker.Options{
 		NowMs: n.cfg.Tuning.NowMs, Limits: cfg.Tuning.Limits,
 		Rules: brokerRules(&cfg), VHosts: p.defaults, Log: n.slog, Fatal: n.fatal, Note: n.audit.Note, Watcher: n.events,
+		AddStreamGroups: func(ctx context.Context) error { return n.placer.AddStreamGroups(ctx) },
 	})
 	n.events.Broker = n.broker
 	files := cmp.Or[vfs.FS](cfg.Files, vfs.OS{})

@@ -106,7 +106,7 @@ func checkLocal(key string, q *meta.Queue) error {
 	if q == nil {
 		return invalid("Destination not found")
 	}
-	if kind, _ := q.Args.String("x-queue-type"); kind == "quorum" {
+	if kind, _ := q.Args.String("x-queue-type"); kind == "quorum" || kind == "stream" {
 		return invalid("Queue type %s not valid for this exchange type", fmt.Sprintf("rabbit_%s_queue", kind))
 	}
 	return nil

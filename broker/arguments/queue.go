@@ -17,21 +17,21 @@ const ShortStringMax = fieldtable.ShortStringMax
 // a feature that this version does not have.
 func CheckQueue(vhost, name string, args mq.Table) error {
 	queue := fmt.Sprintf("queue '%s' in vhost '%s'", name, vhost)
+	kind, _ := args.String("x-queue-type")
 	for _, f := range args {
-		if fault := queuearg.Argument(f.Key).Fault(f.Value, args); fault != "" {
-			return mq.Errorf(mq.PreconditionFailed, "invalid arg '%s' for %s: %s", f.Key, queue, fault)
+		row := queuearg.Argument(f.Key)
+		if kind == "stream" && !row.FitsStream() || kind != "stream" && row.Support == queuearg.StreamsOnly {
+			return invalid("invalid arg '%s' for %s of queue type rabbit_%s_queue", f.Key, queue, cmp.Or(kind, "classic"))
+		}
+		if err := checkStreamSize(row, f.Value); err != nil {
+			return err
+		}
+		if fault := row.Fault(f.Value, args); fault != "" {
+			return invalid("invalid arg '%s' for %s: %s", f.Key, queue, fault)
 		}
 	}
-	kind, _ := args.String("x-queue-type")
-	if kind == "stream" {
-		return notImplemented("queue type 'stream' of %s is not supported", queue)
-	}
 	for _, f := range args {
-		switch queuearg.Argument(f.Key).Support {
-		case queuearg.StreamsOnly:
-			return mq.Errorf(mq.PreconditionFailed, "invalid arg '%s' for %s of queue type rabbit_%s_queue",
-				f.Key, queue, cmp.Or(kind, "classic"))
-		case queuearg.Refused:
+		if queuearg.Argument(f.Key).Support == queuearg.Refused {
 			return notImplemented("argument '%s' of %s is not supported", f.Key, queue)
 		}
 	}

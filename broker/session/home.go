@@ -65,6 +65,8 @@ type Options struct {
 	Rules   Rules
 	Limits  tuning.Limits
 	Streams streamclient.Replicas
+	// AddStreamGroups returns once this node's View has a stream group.
+	AddStreamGroups func(context.Context) error
 }
 
 // Rules are the operator's restrictions on this node's clients. They can be reloaded.
@@ -78,6 +80,8 @@ type Rules struct {
 	ConnectionMax, ChannelMax int
 	// Quota bounds the queues and exchanges that clients of this node may add to the cluster.
 	Quota struct{ Queues, Exchanges int }
+	// NoStreams refuses the declaration of new streams.
+	NoStreams bool
 }
 
 // New returns a Home without clients.
@@ -93,7 +97,7 @@ func New(peers *peer.Peers, m *metadata.Replica, o Options) *Home {
 	h.detacher = &detacher{queues: h.Queues, outboxes: h.Outboxes, slog: o.Log, closed: h.sessions.isClosed}
 	h.tracker.outboxes, h.tracker.detacher = h.Outboxes, h.detacher
 	h.StreamGroups = streamactive.NewClient(peers, h.Outboxes.AwaitResults)
-	h.Placer = &Placer{peers: peers, view: m.View}
+	h.Placer = &Placer{peers: peers, view: m.View, rules: &h.rules, add: o.AddStreamGroups}
 	h.router = route.New(o.NowMs, h.Placer.locate)
 	h.Streams = streamclient.New(streamclient.Options{Peers: peers, Meta: m, Outboxes: h.Outboxes, Alarms: h.Alarms, Replicas: o.Streams, Log: o.Log})
 	h.Tails = tail.New(o.NowMs)

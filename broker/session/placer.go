@@ -1,6 +1,7 @@
 package session
 
 import (
+	"context"
 	"slices"
 	"sync/atomic"
 
@@ -14,14 +15,31 @@ import (
 type Placer struct {
 	peers *peer.Peers
 	view  func() *meta.View
+	rules *atomic.Pointer[Rules]
+	add   func(context.Context) error // see Options.AddStreamGroups
 	turn  atomic.Uint32
 }
 
-// GroupFor picks the group of a new durable queue, round-robin. It prefers groups that this node
+// PrepareStreams adds the stream groups before the cluster's first stream.
+func (p *Placer) PrepareStreams(ctx context.Context) error {
+	if p.rules.Load().NoStreams {
+		return mq.Errorf(mq.PreconditionFailed, "streams are disabled on this node: queue_types.stream.enabled is false")
+	}
+	v := p.view()
+	if err := meta.CheckStreamsLevel(v); err != nil || len(meta.StreamGroups(v)) > 0 {
+		return err
+	}
+	return p.add(ctx)
+}
+
+// GroupFor picks the group of a new durable queue or stream, round-robin. It prefers groups that this node
 // leads, so that a client's messages do not cross the network twice. With
 // x-queue-leader-locator=balanced it uses all groups that have a leader.
 func (p *Placer) GroupFor(_, _ string, args mq.Table) mq.GroupID {
-	groups := p.view().Groups()
+	groups := meta.QueueGroups(p.view())
+	if meta.DeclaresStream(args) {
+		groups = meta.StreamGroups(p.view())
+	}
 	if len(groups) == 0 {
 		return 0
 	}

@@ -123,6 +123,10 @@ func (l *leader) serveStat(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 		return
 	}
 	st := l.stat(rec.ID)
+	if l.streams != nil { // only here: statistics must not take a stream's length for a backlog
+		stats := l.streams.Stats(rec.ID)
+		st.Ready = stats.Next - stats.First
+	}
 	answer := fields.AppendUint(fields.AppendUint(fields.AppendUint(nil, st.Ready), st.Unacked), uint64(st.Consumers))
 	a.OK(fields.AppendUint(fields.AppendUint(answer, uint64(st.SingleActive.Incarnation)), uint64(st.SingleActive.Consumer)))
 }

@@ -40,7 +40,7 @@ func (t *Editor) declareQueue(ctx context.Context, c meta.Current, op mq.QueueDe
 		return mq.Reply{}, err
 	}
 	op.Args = withoutNamePrefix(op.Args)
-	op.Args = withQueueType(t.meta.View().VHost(t.who.VHost), op)
+	op.Name, op.Args = Clean(op.Name), withQueueType(t.meta.View().VHost(t.who.VHost), op)
 	if err := t.access.Configure(c, QueueResource, name); err != nil {
 		return mq.Reply{}, err
 	}
@@ -61,11 +61,11 @@ func (t *Editor) declareQueue(ctx context.Context, c meta.Current, op mq.QueueDe
 	if err := t.checkDeadLetter(c, name, op.Args); err != nil {
 		return mq.Reply{}, err
 	}
-	if err := arguments.CheckQueue(d.VHost, name, op.Args); err != nil {
+	if err := firstOf(arguments.CheckQueue(d.VHost, name, op.Args), arguments.CheckStreamProperties(d.VHost, op)); err != nil {
 		return mq.Reply{}, err
 	}
-	if d.Owner == 0 {
-		d.Group = t.place.GroupFor(d.VHost, name, t.meta.View().PolicyArgs(d.VHost, name, op.Args))
+	if err := t.chooseGroup(ctx, &d); err != nil {
+		return mq.Reply{}, err
 	}
 	r, err := t.propose(ctx, d)
 	if err != nil {
@@ -73,7 +73,7 @@ func (t *Editor) declareQueue(ctx context.Context, c meta.Current, op mq.QueueDe
 	}
 	declared := r.Value.(meta.Declared)
 	if declared.Created {
-		return mq.Reply{Queue: name}, nil
+		return mq.Reply{Queue: name}, t.queues.Created(ctx, declared.Queue)
 	}
 	// Somebody else was faster, and meant the same queue.
 	reply, err := t.declareOK(ctx, declared.Queue, false)
@@ -81,6 +81,19 @@ func (t *Editor) declareQueue(ctx context.Context, c meta.Current, op mq.QueueDe
 		return t.declareQueue(ctx, c, op)
 	}
 	return reply, err
+}
+
+// chooseGroup sets the group of a durable queue or a stream.
+func (t *Editor) chooseGroup(ctx context.Context, d *meta.QueueDeclare) error {
+	if meta.DeclaresStream(d.Args) {
+		if err := t.place.PrepareStreams(ctx); err != nil {
+			return err
+		}
+	}
+	if d.Owner == 0 {
+		d.Group = t.place.GroupFor(d.VHost, d.Name, t.meta.View().PolicyArgs(d.VHost, d.Name, d.Args))
+	}
+	return nil
 }
 
 // declaration is op as it is proposed. An exclusive queue is never durable:

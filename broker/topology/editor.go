@@ -33,6 +33,8 @@ type Catalog interface {
 // answered; any number of goroutines may use it.
 type Queues interface {
 	Stat(ctx context.Context, q *meta.Queue) (peer.QueueStat, error)
+	// Created prepares a new queue for its first message.
+	Created(ctx context.Context, q *meta.Queue) error
 	// Declared is Stat for somebody who declares q again, which counts as its use.
 	Declared(ctx context.Context, q *meta.Queue, passive bool) (peer.QueueStat, error)
 	// Deleting is Stat before q is deleted: it returns once the dead letters of q can outlive it.
@@ -44,10 +46,12 @@ type Queues interface {
 	Purge(ctx context.Context, q *meta.Queue) (uint32, error)
 }
 
-// Placement picks the Raft group in which a new durable queue will live. It
-// must not block.
+// Placement picks the Raft group in which a new durable queue or stream will live.
 type Placement interface {
+	// GroupFor must not block.
 	GroupFor(vhost, name string, args mq.Table) mq.GroupID
+	// PrepareStreams returns once the cluster has a stream group, or refuses new streams.
+	PrepareStreams(ctx context.Context) error
 }
 
 // Identity is who a session acts for.

@@ -93,6 +93,8 @@ func (f *fixedQueues) DeleteIf(ctx context.Context, q *meta.Queue, unused, empty
 	return s.Ready, err
 }
 
+func (f *fixedQueues) Created(context.Context, *meta.Queue) error { return nil }
+
 func (f *fixedQueues) Purge(_ context.Context, q *meta.Queue) (uint32, error) {
 	return uint32(f.stat[q.Name].Ready), f.err
 }
@@ -535,3 +537,5 @@ func TestFilesHearWhichExchangesNeedAPlugin(t *testing.T) {
 		}
 	}
 }
+
+func (firstGroup) PrepareStreams(context.Context) error { return nil }

@@ -213,7 +213,8 @@ func (o *Operator) SetMaintenance(ctx context.Context, name string, on bool) err
 func (o *Operator) CheckDeclaration(vhost string, op mq.Op) error {
 	switch op := op.(type) {
 	case mq.QueueDeclare:
-		return firstOf(checkGiven("queue", op.Name), checkQueueName(op.Name, op.Restored), arguments.CheckQueue(vhost, op.Name, op.Args))
+		return firstOf(checkGiven("queue", op.Name), checkQueueName(op.Name, op.Restored), arguments.CheckQueue(vhost, op.Name, op.Args),
+			arguments.CheckStreamProperties(vhost, op))
 	case mq.ExchangeDeclare:
 		x := meta.Exchange{VHost: vhost, Name: op.Name, Type: op.Type, Args: op.Args}
 		kind := arguments.CheckExchangeType(op.Type)

@@ -106,11 +106,11 @@ func (o *Operator) withDefaults(c meta.Current, op meta.Op, planned int) ([]meta
 }
 
 // withQueueType gives a queue that names no type that of its vhost, as RabbitMQ
-// does, if there is such a queue of type quorum. To say classic would say nothing.
+// does, if a quorum queue or a stream can have its properties. To say classic would say nothing.
 func withQueueType(h *meta.VHost, op mq.QueueDeclare) mq.Table {
 	const key = "x-queue-type"
 	_, named := op.Args.Get(key)
-	if named || h == nil || h.DefaultQueueType != "quorum" || !op.Durable || op.Exclusive || op.AutoDelete {
+	if named || h == nil || h.DefaultQueueType != "quorum" && h.DefaultQueueType != "stream" || !op.Durable || op.Exclusive || op.AutoDelete {
 		return op.Args
 	}
 	return append(slices.Clone(op.Args), mq.Field{Key: key, Value: h.DefaultQueueType})

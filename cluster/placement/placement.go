@@ -24,6 +24,8 @@ type Group struct {
 	ID       uint64
 	Replicas []string
 	Leader   string
+	// Streams is the group's kind. The replicas and leaders of each kind are spread among themselves.
+	Streams bool
 }
 
 // Kind says what a Move changes.
@@ -59,16 +61,22 @@ func Spread(founders []string, count, rf int) [][]string {
 	return out
 }
 
-// First are the rf nodes, or as many as there are, that a new group is to begin on: those that hold least.
-func First(nodes []Node, groups []Group, rf int) []string {
+// First are the rf nodes, or as many as there are, that a new group is to begin on: those that hold least
+// of its kind. If too few can take a replica now, those that rest and then those that are down fill the group.
+func First(nodes []Node, groups []Group, streams bool, rf int) []string {
 	p := newPlan(nodes, groups)
-	g := Group{}
+	g := Group{Streams: streams}
 	for len(g.Replicas) < rf {
 		id := p.spare(g)
 		if id == "" {
 			break
 		}
 		g.Replicas = append(g.Replicas, id)
+	}
+	for _, n := range slices.Backward(slices.SortedFunc(slices.Values(nodes), downFirst)) {
+		if !slices.Contains(g.Replicas, n.ID) && len(g.Replicas) < rf && (!n.Leaves || len(p.ids) == 0) {
+			g.Replicas = append(g.Replicas, n.ID)
+		}
 	}
 	slices.Sort(g.Replicas)
 	return g.Replicas
@@ -79,7 +87,7 @@ func First(nodes []Node, groups []Group, rf int) []string {
 // nodes that are alive. When none has to grow, one replica is moved: off a node
 // that leaves, or, if all nodes are there, from the one that holds most to the one
 // that holds least. Leaders are spread evenly over the live replicas: at
-// most one transfer is planned, from the node that leads most to the one of
+// most one transfer is planned for each kind, from the node that leads most to the one of
 // that group's replicas that leads least, if that makes the spread more even.
 func Plan(nodes []Node, groups []Group, rf int) []Move {
 	p := newPlan(nodes, groups)
@@ -96,8 +104,10 @@ func Plan(nodes []Node, groups []Group, rf int) []Move {
 			moves = append(moves, m)
 		}
 	}
-	if m, ok := p.even(); ok {
-		moves = append(moves, m)
+	for _, streams := range []bool{false, true} {
+		if m, ok := p.even(streams); ok {
+			moves = append(moves, m)
+		}
 	}
 	return moves
 }
@@ -110,7 +120,7 @@ func Lost(nodes []Node, groups []Group) (ids []string) {
 	for _, n := range nodes {
 		switch {
 		case n.Alive:
-		case holds[n.ID] > 0:
+		case holds[share{n.ID, false}]+holds[share{n.ID, true}] > 0:
 			holders = append(holders, n.ID)
 		default:
 			ids = append(ids, n.ID)
@@ -149,12 +159,20 @@ type plan struct {
 	all    bool     // these are all nodes
 	leaves []Node   // those that are down first
 	groups []Group  // by id
-	holds  map[string]int
-	leads  map[string]int
+	holds  map[share]int
+	leads  map[share]int
 }
 
+// share names a node's part of the groups of one kind.
+type share struct {
+	node    string
+	streams bool
+}
+
+func (g Group) on(node string) share { return share{node, g.Streams} }
+
 func newPlan(nodes []Node, groups []Group) *plan {
-	p := &plan{holds: map[string]int{}, leads: map[string]int{}, groups: slices.Clone(groups)}
+	p := &plan{holds: map[share]int{}, leads: map[share]int{}, groups: slices.Clone(groups)}
 	for _, n := range nodes {
 		if n.Alive && !n.Resting && !n.Leaves {
 			p.ids = append(p.ids, n.ID)
@@ -178,10 +196,10 @@ func newPlan(nodes []Node, groups []Group) *plan {
 	})
 	for _, g := range p.groups {
 		for _, r := range g.Replicas {
-			p.holds[r]++
+			p.holds[g.on(r)]++
 		}
 		if g.Leader != "" {
-			p.leads[g.Leader]++
+			p.leads[g.on(g.Leader)]++
 		}
 	}
 	return p
@@ -205,7 +223,7 @@ func (p *plan) grow(g Group, rf int) (Move, bool) {
 	if len(g.Replicas) >= rf || to == "" {
 		return Move{}, false
 	}
-	p.holds[to]++
+	p.holds[g.on(to)]++
 	return replicate(g, "", to), true
 }
 
@@ -231,7 +249,7 @@ func (p *plan) level() (Move, bool) {
 	for _, g := range p.groups {
 		for _, from := range g.Replicas {
 			to := p.spare(g)
-			d := p.holds[from] - p.holds[to]
+			d := p.holds[g.on(from)] - p.holds[g.on(to)]
 			if to != "" && (d > gap || d == gap && gap > 1 && leads && g.Leader != from) {
 				gap, leads, best = d, g.Leader == from, replicate(g, from, to)
 			}
@@ -243,7 +261,7 @@ func (p *plan) level() (Move, bool) {
 // spare is the node that holds least of those that could take a replica of a group; "" if there is none.
 func (p *plan) spare(g Group) (best string) {
 	for _, id := range p.ids {
-		if !slices.Contains(g.Replicas, id) && (best == "" || p.holds[id] < p.holds[best]) {
+		if !slices.Contains(g.Replicas, id) && (best == "" || p.holds[g.on(id)] < p.holds[g.on(best)]) {
 			best = id
 		}
 	}
@@ -265,16 +283,16 @@ func replicate(g Group, from, to string) Move {
 	return Move{Kind: Replicate, Group: g.ID, Replicas: replicas, From: from}
 }
 
-// even finds the transfer that evens leaders out most.
-func (p *plan) even() (Move, bool) {
+// even finds the transfer that evens out the leaders of one kind most.
+func (p *plan) even(streams bool) (Move, bool) {
 	var best Move
 	gap := 1 // moving one from a to b helps only if a leads at least two more
 	for _, g := range p.groups {
-		if !slices.Contains(p.ids, g.Leader) {
-			continue // nobody leads, or somebody who cannot hand over
+		if g.Streams != streams || !slices.Contains(p.ids, g.Leader) {
+			continue // also if the group has no leader that can hand over
 		}
 		for _, to := range p.ids {
-			d := p.leads[g.Leader] - p.leads[to]
+			d := p.leads[g.on(g.Leader)] - p.leads[g.on(to)]
 			if d > gap && slices.Contains(g.Replicas, to) {
 				gap, best = d, Move{Kind: Transfer, Group: g.ID, To: to}
 			}

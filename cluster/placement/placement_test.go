@@ -37,51 +37,51 @@ func TestPlan(t *testing.T) {
 		rf     int
 		want   string
 	}{
-		{"nothing to do", nodes("a", "b", "c"), []Group{{1, abc, "a"}, {2, abc, "b"}, {3, abc, "c"}}, 3, ""},
-		{"no nodes", nil, []Group{{1, abc, "a"}}, 3, ""},
-		{"one node holds all that there is", nodes("a"), []Group{{1, []string{"a"}, "a"}, {2, []string{"a"}, "a"}}, 3, ""},
-		{"a group grows by one node", nodes("a", "b", "c"), []Group{{1, []string{"a"}, "a"}}, 3, "1 on a b"},
+		{"nothing to do", nodes("a", "b", "c"), []Group{ofQueues(1, abc, "a"), ofQueues(2, abc, "b"), ofQueues(3, abc, "c")}, 3, ""},
+		{"no nodes", nil, []Group{ofQueues(1, abc, "a")}, 3, ""},
+		{"one node holds all that there is", nodes("a"), []Group{ofQueues(1, []string{"a"}, "a"), ofQueues(2, []string{"a"}, "a")}, 3, ""},
+		{"a group grows by one node", nodes("a", "b", "c"), []Group{ofQueues(1, []string{"a"}, "a")}, 3, "1 on a b"},
 		{"growth goes where least is held", nodes("a", "b", "c"),
-			[]Group{{1, []string{"a", "b"}, "a"}, {2, []string{"a"}, "b"}}, 2, "2 on a c"},
+			[]Group{ofQueues(1, []string{"a", "b"}, "a"), ofQueues(2, []string{"a"}, "b")}, 2, "2 on a c"},
 		{"growth is spread within one plan", nodes("a", "b", "c"),
-			[]Group{{1, []string{"a"}, ""}, {2, []string{"a"}, ""}}, 2, "1 on a b, 2 on a c"},
-		{"not onto a dead node", []Node{{ID: "a", Alive: true}, {ID: "b"}}, []Group{{1, []string{"a"}, "a"}}, 3, ""},
+			[]Group{ofQueues(1, []string{"a"}, ""), ofQueues(2, []string{"a"}, "")}, 2, "1 on a b, 2 on a c"},
+		{"not onto a dead node", []Node{{ID: "a", Alive: true}, {ID: "b"}}, []Group{ofQueues(1, []string{"a"}, "a")}, 3, ""},
 		{"leaders are evened out", nodes("a", "b", "c"),
-			[]Group{{1, abc, "a"}, {2, abc, "a"}, {3, abc, "a"}}, 3, "1 to b"},
+			[]Group{ofQueues(1, abc, "a"), ofQueues(2, abc, "a"), ofQueues(3, abc, "a")}, 3, "1 to b"},
 		{"a difference of one stays", nodes("a", "b"),
-			[]Group{{1, []string{"a", "b"}, "a"}}, 2, ""},
+			[]Group{ofQueues(1, []string{"a", "b"}, "a")}, 2, ""},
 		{"only replicas can lead", nodes("a", "b", "c")[:2],
-			[]Group{{1, []string{"a", "b"}, "a"}, {2, []string{"a", "b"}, "a"}}, 2, "1 to b"},
+			[]Group{ofQueues(1, []string{"a", "b"}, "a"), ofQueues(2, []string{"a", "b"}, "a")}, 2, "1 to b"},
 		{"not to a dead node", []Node{{ID: "a", Alive: true}, {ID: "b"}, {ID: "c"}},
-			[]Group{{1, abc, "a"}, {2, abc, "a"}}, 3, ""},
+			[]Group{ofQueues(1, abc, "a"), ofQueues(2, abc, "a")}, 3, ""},
 		{"not from a dead node", []Node{{ID: "a"}, {ID: "b", Alive: true}, {ID: "c", Alive: true}},
-			[]Group{{1, abc, "a"}, {2, abc, "a"}}, 3, ""},
+			[]Group{ofQueues(1, abc, "a"), ofQueues(2, abc, "a")}, 3, ""},
 		{"not to a node that rests", []Node{{ID: "a", Alive: true}, {ID: "b", Alive: true, Resting: true}, {ID: "c", Alive: true}},
-			[]Group{{1, abc, "a"}, {2, abc, "a"}}, 3, "1 to c"},
+			[]Group{ofQueues(1, abc, "a"), ofQueues(2, abc, "a")}, 3, "1 to c"},
 		{"a replica goes to where least is held, if its node does not lead the group", nodes("a", "b", "c"),
-			[]Group{{1, []string{"a", "b"}, "a"}, {2, []string{"a", "b"}, "b"}}, 2, "1 on a c"},
+			[]Group{ofQueues(1, []string{"a", "b"}, "a"), ofQueues(2, []string{"a", "b"}, "b")}, 2, "1 on a c"},
 		{"but not while a node is away", []Node{{ID: "a", Alive: true}, {ID: "b"}, {ID: "c", Alive: true}},
-			[]Group{{1, []string{"a", "b"}, "a"}, {2, []string{"a", "b"}, "a"}}, 2, ""},
+			[]Group{ofQueues(1, []string{"a", "b"}, "a"), ofQueues(2, []string{"a", "b"}, "a")}, 2, ""},
 		{"others get what a lost node had", []Node{{ID: "a", Alive: true}, {ID: "b", Leaves: true}, {ID: "c", Alive: true}},
-			[]Group{{1, []string{"a", "b"}, "a"}}, 2, "1 on a c"},
+			[]Group{ofQueues(1, []string{"a", "b"}, "a")}, 2, "1 on a c"},
 		{"if there are any", []Node{{ID: "a", Alive: true}, {ID: "b", Leaves: true}},
-			[]Group{{1, []string{"a", "b"}, "a"}}, 2, ""},
+			[]Group{ofQueues(1, []string{"a", "b"}, "a")}, 2, ""},
 		{"who leaves gives up all that others have", []Node{{ID: "a", Alive: true}, {ID: "b", Alive: true, Leaves: true}},
-			[]Group{{1, []string{"a", "b"}, "a"}}, 2, "1 on a"},
+			[]Group{ofQueues(1, []string{"a", "b"}, "a")}, 2, "1 on a"},
 		{"but not the last replica", []Node{{ID: "b", Alive: true, Leaves: true}},
-			[]Group{{1, []string{"b"}, "b"}}, 2, ""},
+			[]Group{ofQueues(1, []string{"b"}, "b")}, 2, ""},
 		{"and waits for who rests and could have its replica", append(nodes("a", "b"), Node{ID: "s", Alive: true, Leaves: true}, Node{ID: "z", Alive: true, Resting: true}),
-			[]Group{{1, []string{"a", "b", "s"}, "a"}}, 3, ""},
+			[]Group{ofQueues(1, []string{"a", "b", "s"}, "a")}, 3, ""},
 		{"or for who is down", append(nodes("a", "b"), Node{ID: "s", Alive: true, Leaves: true}, Node{ID: "z"}),
-			[]Group{{1, []string{"a", "b", "s"}, "a"}}, 3, ""},
+			[]Group{ofQueues(1, []string{"a", "b", "s"}, "a")}, 3, ""},
 		{"however long that is", append(nodes("a", "b"), Node{ID: "s", Alive: true, Leaves: true}, Node{ID: "z", Leaves: true}),
-			[]Group{{1, []string{"a", "b", "s"}, "a"}}, 3, ""},
+			[]Group{ofQueues(1, []string{"a", "b", "s"}, "a")}, 3, ""},
 		{"but not for another one that leaves", append(nodes("a", "b"), Node{ID: "s", Alive: true, Leaves: true}, Node{ID: "z", Alive: true, Leaves: true}),
-			[]Group{{1, []string{"a", "b", "s"}, "a"}}, 3, "1 on a b"},
+			[]Group{ofQueues(1, []string{"a", "b", "s"}, "a")}, 3, "1 on a b"},
 		{"a lost node is relieved before one that leaves", append(nodes("a", "z"), Node{ID: "s", Alive: true, Resting: true, Leaves: true}, Node{ID: "x", Leaves: true}),
-			[]Group{{1, []string{"a", "s", "x"}, "a"}}, 3, "1 on a s z"},
+			[]Group{ofQueues(1, []string{"a", "s", "x"}, "a")}, 3, "1 on a s z"},
 		{"an unknown leader is left alone", nodes("a", "b", "c"),
-			[]Group{{1, abc, ""}, {2, abc, ""}}, 3, ""},
+			[]Group{ofQueues(1, abc, ""), ofQueues(2, abc, "")}, 3, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			if got := read(Plan(c.nodes, c.groups, c.rf)); got != c.want {
@@ -112,7 +112,7 @@ func TestWhoLeavesWaitsForNodesThatOthersCannotReplace(t *testing.T) {
 			t.Errorf("%s: it waits for %s, want %s", c.name, got, c.want)
 		}
 	}
-	if got := Awaited(all[:4], []Group{{1, []string{"a", "b", "c", "s"}, "a"}}, "s"); len(got) > 0 {
+	if got := Awaited(all[:4], []Group{ofQueues(1, []string{"a", "b", "c", "s"}, "a")}, "s"); len(got) > 0 {
 		t.Errorf("all who stay have it, and it waits for %s", got)
 	}
 }
@@ -249,4 +249,8 @@ func TestSpread(t *testing.T) {
 			t.Errorf("%v: got %s, want %s", c.founders, got, c.want)
 		}
 	}
+}
+
+func ofQueues(id uint64, replicas []string, leader string) Group {
+	return Group{ID: id, Replicas: replicas, Leader: leader}
 }

@@ -56,18 +56,22 @@ func (v *View) PolicyArgs(vhost, name string, args mq.Table) mq.Table {
 
 // over adds the policies to the arguments that something was declared with.
 // The key of an argument is prefix and the policy's. If both set a key, its
-// queuearg.Merge rule selects the value.
+// queuearg.Merge rule selects the value; for a stream the policy wins.
 func (a applied) over(args mq.Table, prefix string) mq.Table {
 	if a.policy == nil && a.operator == nil {
 		return args
 	}
-	out := slices.Clone(args)
+	out, stream := slices.Clone(args), prefix != "" && DeclaresStream(args)
 	for _, f := range a.definition() {
 		key := prefix + f.Key
 		at := slices.IndexFunc(out, func(f mq.Field) bool { return f.Key == key })
-		if at < 0 {
+		switch {
+		case stream && queuearg.PolicyKey(f.Key).Streams != queuearg.StreamObeys:
+		case at < 0:
 			out = append(out, mq.Field{Key: key, Value: f.Value})
-		} else {
+		case stream:
+			out[at].Value = f.Value
+		default:
 			out[at].Value = queuearg.PolicyKey(f.Key).Merge.OfArgument(out[at].Value, f.Value)
 		}
 	}

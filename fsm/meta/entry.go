@@ -33,6 +33,7 @@ const (
 	opGroupSet         opcode = 6
 	opSettingPut       opcode = 7
 	opSettingDelete    opcode = 8
+	opStreamGroupAdd   opcode = 9
 	opVHostPut         opcode = 16
 	opVHostDelete      opcode = 17
 	opUserPut          opcode = 18
@@ -206,6 +207,8 @@ func (d *decoder) op(code opcode) Op {
 		return IncarnationEnd{Incarnation: d.runID()}
 	case opGroupSet:
 		return GroupSet(*d.group())
+	case opStreamGroupAdd:
+		return StreamGroupAdd(*d.group())
 	case opSettingPut:
 		return SettingPut(*d.setting())
 	case opSettingDelete:

@@ -26,7 +26,7 @@ func (q *Queue) Equivalent(op *QueueDeclare) *mq.Error {
 		return inequivalent("auto_delete", name, quoted(op.AutoDelete), quoted(q.AutoDelete))
 	}
 	for row := range queuearg.All() {
-		if !row.Compared {
+		if !row.Compared || q.IsStream() && !row.FitsStream() || !q.IsStream() && row.Support == queuearg.StreamsOnly {
 			continue
 		}
 		if err := equivalentArg(row.Name, name, q.Args, op.Args); err != nil {
@@ -59,6 +59,11 @@ func (q *Queue) NotEmpty() *mq.Error {
 	return mq.Errorf(mq.PreconditionFailed, "queue '%s' in vhost '%s' not empty", q.Name, q.VHost)
 }
 
+// NotForStreams refuses an operation on a stream, in RabbitMQ's words.
+func (q *Queue) NotForStreams(code mq.Code, operation string) *mq.Error {
+	return mq.Errorf(code, "%s not supported by stream queues queue '%s' in vhost '%s'", operation, q.Name, q.VHost)
+}
+
 // Equivalent checks a declaration of an exchange that exists (AMQP 0-9-1
 // §1.6.2.1) and returns RabbitMQ's 406 if they differ. alternate-exchange is
 // the only argument that counts.
@@ -88,6 +93,9 @@ func inequivalent(key, name, received, current string) *mq.Error {
 func equivalentArg(key, name string, current, received mq.Table) *mq.Error {
 	was, wasSet := current.Get(key)
 	is, isSet := received.Get(key)
+	if key == queuearg.MaxAge {
+		was, is = inMilliseconds(was), inMilliseconds(is)
+	}
 	switch {
 	case !wasSet && !isSet, wasSet && isSet && sameValue(was, is):
 		return nil
@@ -100,6 +108,15 @@ func equivalentArg(key, name string, current, received mq.Table) *mq.Error {
 		return inequivalent(key, name, quoted(is), quoted(was))
 	}
 	return inequivalent(key, name, typed(is, isSet), typed(was, wasSet))
+}
+
+// inMilliseconds returns a valid age as RabbitMQ compares and shows it, and any other value unchanged.
+func inMilliseconds(age any) any {
+	text, _ := age.(string)
+	if ms, ok := queuearg.ParseAge(text); ok {
+		return strconv.FormatInt(ms, 10)
+	}
+	return age
 }
 
 func oneEngine(v any, set bool) bool { return !set || v == "classic" || v == "quorum" }

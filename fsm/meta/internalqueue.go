@@ -45,7 +45,7 @@ func (d *decoder) exchangeDeclareKeeping() ExchangeDeclareKeeping {
 // exchangeDeclareKeeping adds exchange and queue in one step: no replica and
 // no crash can have one without the other.
 func (s *State) exchangeDeclareKeeping(op ExchangeDeclareKeeping) Result {
-	if err := s.checkHome(op.Group, 0); err != nil {
+	if err := s.checkHome(op.Group, 0, false); err != nil {
 		return refuse(err)
 	}
 	r := s.exchangeDeclare(op.ExchangeDeclare)

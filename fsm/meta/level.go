@@ -3,6 +3,8 @@ package meta
 import (
 	"fmt"
 	"strconv"
+
+	"warren/mq"
 )
 
 // Nodes of different builds can be in a cluster while it is upgraded, one after
@@ -106,6 +108,16 @@ const LevelRefusals = 12
 
 // LevelStreams is the first level with streams.
 const LevelStreams = 13
+
+// CheckStreamsLevel returns a 540 that closes only the channel if the cluster cannot have streams yet.
+func CheckStreamsLevel(v *View) error {
+	if v.Level() >= LevelStreams {
+		return nil
+	}
+	err := mq.Errorf(mq.NotImplemented, "streams need feature level %d, and the cluster is at level %d: upgrade all nodes", LevelStreams, v.Level())
+	err.ChannelOnly = true
+	return err
+}
 
 // LevelSetting is the name of the cluster's level among the settings, which
 // builds of all levels can read.

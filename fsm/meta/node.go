@@ -216,11 +216,44 @@ func firstMembersOf(id mq.GroupID) string {
 
 // AddGroup are the operations that add a group.
 func AddGroup(id mq.GroupID, first []mq.NodeID) []Op {
+	return []Op{putFirstMembers(id, first), GroupSet{ID: id, Replicas: first}}
+}
+
+func putFirstMembers(id mq.GroupID, first []mq.NodeID) SettingPut {
 	var names []string
 	for _, n := range first {
 		names = append(names, string(n))
 	}
-	return []Op{SettingPut{Name: firstMembersOf(id), Value: strings.Join(names, " ")}, GroupSet{ID: id, Replicas: first}}
+	return SettingPut{Name: firstMembersOf(id), Value: strings.Join(names, " ")}
+}
+
+// StreamGroupAdd adds a stream group whose first members are Replicas. It changes nothing if the group
+// exists, so any node may propose it at any time: a group never gets two sets of first members, which
+// could each elect a leader. The result's Value is whether the group is new. It needs LevelStreams.
+type StreamGroupAdd Group
+
+func (StreamGroupAdd) code() opcode                 { return opStreamGroupAdd }
+func (o StreamGroupAdd) appendTo(dst []byte) []byte { return (*Group)(&o).appendTo(dst) }
+
+func (s *State) streamGroupAdd(op StreamGroupAdd) Result {
+	if !op.ID.Streams() || len(op.Replicas) == 0 {
+		return refuse(mq.Errorf(mq.InternalError, "group %d with %d replicas cannot be a stream group", op.ID, len(op.Replicas)))
+	}
+	if _, exists := s.groups.get(numberKey(uint64(op.ID))); exists {
+		return Result{Value: false}
+	}
+	s.settingPut(putFirstMembers(op.ID, op.Replicas))
+	return s.groupSet(GroupSet(op))
+}
+
+// QueueGroups returns the groups that hold queues, by ID.
+func QueueGroups(v *View) []Group {
+	return slices.DeleteFunc(v.Groups(), func(g Group) bool { return g.ID.Streams() })
+}
+
+// StreamGroups returns the groups that hold streams, by ID.
+func StreamGroups(v *View) []Group {
+	return slices.DeleteFunc(v.Groups(), func(g Group) bool { return !g.ID.Streams() })
 }
 
 // GroupBegun is the operation that notes that all first members of a group have begun it.

@@ -7,6 +7,7 @@ import (
 
 	"warren/internal/fields"
 	"warren/mq"
+	"warren/mq/queuearg"
 )
 
 // What a policy applies to, in RabbitMQ's words. There is one queue engine:
@@ -36,6 +37,8 @@ type Policy struct {
 	// pattern is Pattern, compiled when the policy is set or restored. It is
 	// not part of the state's bytes.
 	pattern *Pattern
+	// These are derived in the same way: Definition has a key that only queues, or only streams, can have.
+	queueKeys, streamKeys bool
 }
 
 func (p *Policy) appendTo(dst []byte) []byte {
@@ -101,6 +104,11 @@ func (s *State) policyClear(op PolicyClear) Result {
 // proposer lets through, matches nothing.
 func (s *State) putPolicy(p *Policy) {
 	p.pattern, _ = CompilePattern(p.Pattern)
+	for _, f := range p.Definition {
+		row := queuearg.PolicyKey(f.Key)
+		p.queueKeys = p.queueKeys || row.Streams == queuearg.QueuesOnly
+		p.streamKeys = p.streamKeys || row.Support == queuearg.StreamsOnly
+	}
 	key := policyKey(p.VHost, p.Operator, p.Name)
 	old, _ := s.policies.get(key)
 	s.policies.put(key, p)
@@ -155,15 +163,22 @@ func (s *State) policiesOf(vhost string) policies {
 
 // kindOf is what a queue is to policies.
 func kindOf(args mq.Table) string {
-	if v, _ := args.String("x-queue-type"); v == "quorum" {
+	switch v, _ := args.String("x-queue-type"); v {
+	case "quorum":
 		return ApplyToQuorum
+	case "stream":
+		return ApplyToStreams
 	}
 	return ApplyToClassic
 }
 
 // matches reports whether a policy may count for something: kind is that of a
-// queue, or ApplyToExchanges.
+// queue, or ApplyToExchanges. As in RabbitMQ, a policy with a key for queues only matches
+// no stream, and the reverse. Keys for streams only are not proposed below LevelStreams.
 func (p *Policy) matches(kind, name string) bool {
+	if kind == ApplyToStreams && p.queueKeys || (kind == ApplyToClassic || kind == ApplyToQuorum) && p.streamKeys {
+		return false
+	}
 	of := p.ApplyTo == kind || p.ApplyTo == ApplyToAll || p.ApplyTo == ApplyToQueues && kind != ApplyToExchanges
 	return of && p.pattern.MatchString(name)
 }

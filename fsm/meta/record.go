@@ -80,6 +80,9 @@ type Queue struct {
 // IsStream reports whether the queue is a stream.
 func (q *Queue) IsStream() bool { return q.Group.Streams() }
 
+// DeclaresStream reports whether the arguments of a declaration ask for a stream.
+func DeclaresStream(args mq.Table) bool { return kindOf(args) == ApplyToStreams }
+
 // Binding leads from an exchange to a queue or to another exchange. All its
 // fields together are its identity.
 type Binding struct {
@@ -97,7 +100,7 @@ type Node struct {
 	Addr   string
 }
 
-// Group is a Raft group that holds durable queues, and who replicates it.
+// Group is a Raft group that holds durable queues or streams, and who replicates it.
 type Group struct {
 	ID       mq.GroupID
 	Replicas []mq.NodeID

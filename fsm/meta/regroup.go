@@ -101,6 +101,8 @@ func (s *State) queueLeave(op QueueLeave) Result {
 		return refuse(mq.Errorf(mq.NotFound, "queue was deleted"))
 	case q.Owner != 0 || q.Role != ClientQueue:
 		return refuse(mq.Errorf(mq.PreconditionFailed, "queue '%s' in vhost '%s' is not replicated: only durable queues belong to a group", q.Name, q.VHost))
+	case q.IsStream():
+		return refuse(q.NotForStreams(mq.PreconditionFailed, "moving to another group"))
 	case q.Leaving != nil && q.Leaving.To == op.To:
 		return Result{}
 	case q.Leaving != nil:
@@ -108,7 +110,7 @@ func (s *State) queueLeave(op QueueLeave) Result {
 	case q.Group == op.To:
 		return refuse(mq.Errorf(mq.PreconditionFailed, "queue '%s' in vhost '%s' is already in group %d", q.Name, q.VHost, uint64(op.To)))
 	}
-	if err := s.checkHome(op.To, 0); err != nil {
+	if err := s.checkHome(op.To, 0, false); err != nil {
 		return refuse(err)
 	}
 	next := *q

@@ -163,6 +163,8 @@ func (s *State) apply(op Op) Result {
 		return s.runEnd(op)
 	case GroupSet:
 		return s.groupSet(op)
+	case StreamGroupAdd:
+		return s.streamGroupAdd(op)
 	case SettingPut:
 		return s.settingPut(op)
 	case SettingDelete:

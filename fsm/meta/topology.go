@@ -61,7 +61,7 @@ func (s *State) queueDeclare(op QueueDeclare) Result {
 		}
 		return Result{Value: Declared{Queue: q}}
 	}
-	if err := s.checkHome(op.Group, op.Owner); err != nil {
+	if err := s.checkHome(op.Group, op.Owner, DeclaresStream(op.Args)); err != nil {
 		return refuse(err)
 	}
 	q := &Queue{
@@ -76,8 +76,15 @@ func (s *State) queueDeclare(op QueueDeclare) Result {
 }
 
 // checkHome makes sure that a new queue has a place to live: the memory of a
-// run that has not ended, or a group that exists.
-func (s *State) checkHome(g mq.GroupID, owner mq.IncarnationID) *mq.Error {
+// run that has not ended, or a group that exists and holds its kind. The check of the kind
+// changes no result below LevelStreams, where no node proposes a stream or a stream group.
+func (s *State) checkHome(g mq.GroupID, owner mq.IncarnationID, stream bool) *mq.Error {
+	switch {
+	case g.Streams() && !stream:
+		return mq.Errorf(mq.PreconditionFailed, "group %d holds only streams", g)
+	case !g.Streams() && stream:
+		return mq.Errorf(mq.PreconditionFailed, "group %d holds no streams", g)
+	}
 	if in, local := g.Local(); local || owner != 0 {
 		if _, ok := s.runIDs.get(numberKey(uint64(owner))); !ok || !local || in != owner {
 			return &mq.Error{Code: mq.InternalError, Text: "the node's session has ended", ChannelOnly: true}

@@ -209,7 +209,7 @@ func (v *View) IncarnationNode(id mq.IncarnationID) (mq.NodeID, bool) {
 	return "", false
 }
 
-// Groups returns the Raft queue groups by id.
+// Groups returns the Raft groups of queues and of streams, by ID.
 func (v *View) Groups() []Group {
 	groups := make([]Group, 0, v.groups.Len())
 	for g := range each(v.groups.Root(), nil) {

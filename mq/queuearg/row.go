@@ -32,10 +32,11 @@ type Row struct {
 	PolicyRange Range  // replaces Range in a policy if it is not zero
 	Noun        string // completes the policy error "VALUE is not a valid ..."
 
-	// Replicas act on these two columns and on the order of the compared rows. A change,
-	// including a new row that sets one, needs a feature level.
+	// Replicas act on these three columns, on StreamsOnly and on the order of the compared rows.
+	// A change, including a new row that sets one, needs a feature level.
 	Compared bool // a redeclaration must repeat the value
 	Merge    Merge
+	Streams  StreamSupport
 
 	Support     Support
 	Description string
@@ -51,6 +52,7 @@ const (
 	Integer
 	Text
 	Boolean
+	Age // a Text that ParseAge accepts
 )
 
 // Range is a range of integers that includes both ends.
@@ -90,6 +92,17 @@ const (
 	StreamsOnly         // refused with 406, as by RabbitMQ's other queue types
 )
 
+// StreamSupport is the behavior of streams that get an argument or a policy key.
+type StreamSupport uint8
+
+// The rules are RabbitMQ's.
+const (
+	QueuesOnly       StreamSupport = iota // the argument is refused with 406, and a policy with the key matches no stream
+	StreamObeys                           // and a policy wins over the argument
+	StreamIgnores                         // the argument is accepted, and a policy with the key matches
+	StreamIgnoresKey                      // the argument is refused, but a policy with the key matches
+)
+
 // All returns the rows in the order of the table.
 func All() iter.Seq[Row] { return slices.Values(table) }
 
@@ -115,6 +128,11 @@ func find(match func(*Row) bool) Row {
 // IsArgument reports whether a queue can be declared with the row's name.
 func (r Row) IsArgument() bool { return strings.HasPrefix(r.Name, "x-") }
 
+// FitsStream reports whether a stream can be declared with the argument.
+func (r Row) FitsStream() bool {
+	return r.Name == "" || r.Streams == StreamObeys || r.Streams == StreamIgnores
+}
+
 // Key returns the row's name in a policy.
 func (r Row) Key() string { return strings.TrimPrefix(r.Name, "x-") }
 
@@ -130,8 +148,12 @@ func (r Row) Fault(v any, args mq.Table) string {
 	case r.Type == Any:
 	case r.Type == Integer:
 		return r.integerFault(v)
-	case r.Type == Text && !isText, r.Type == Boolean && !isBoolean:
+	case (r.Type == Text || r.Type == Age) && !isText, r.Type == Boolean && !isBoolean:
 		return fmt.Sprintf("{unacceptable_type,%s}", mq.TypeName(v))
+	case r.Type == Age:
+		if _, ok := ParseAge(s); !ok {
+			return r.Invalid
+		}
 	case r.Values != nil && !slices.Contains(r.Values, s), r.Requires != "" && !hasRequired:
 		return strings.Replace(r.Invalid, "%v", s, 1)
 	case r.Range.Max > 0 && int64(len(s)) > r.Range.Max:

@@ -16,6 +16,14 @@ const (
 	UpstreamPattern = "federation-upstream-pattern"
 )
 
+// The arguments that streams obey.
+const (
+	MaxBytes     = "x-max-length-bytes"
+	MaxAge       = "x-max-age"
+	SegmentBytes = "x-stream-max-segment-size-bytes"
+	FilterBytes  = "x-stream-filter-size-bytes"
+)
+
 const (
 	unbounded = math.MaxInt64
 	noEffect  = "Accepted for compatibility; no effect"
@@ -24,7 +32,7 @@ const (
 // table has a row for each argument and policy key. A redeclaration reports the first difference
 // in this order. Run `make docs` after a change.
 var table = []Row{
-	{Name: "alternate-exchange", Type: Text, Policy: RegularPolicy, Noun: "alternate exchange name",
+	{Name: "alternate-exchange", Type: Text, Policy: RegularPolicy, Noun: "alternate exchange name", Streams: StreamIgnores,
 		Description: "Exchange that receives the messages that an exchange cannot route"},
 	{Name: "x-expires", Type: Integer, Range: Range{1, DurationMsMax}, Compared: true,
 		Policy: OperatorPolicy, Merge: LowestWins, Noun: "queue expiry",
@@ -43,9 +51,9 @@ var table = []Row{
 	{Name: "x-max-length", Type: Integer, Range: Range{0, unbounded}, Compared: true,
 		Policy: OperatorPolicy, Merge: LowestWins, Noun: "maximum length",
 		Description: "Maximum number of ready messages", Samples: []any{0, 1, 2, 5, 20}},
-	{Name: "x-max-length-bytes", Type: Integer, Range: Range{0, unbounded}, Compared: true,
+	{Name: MaxBytes, Type: Integer, Range: Range{0, unbounded}, Compared: true, Streams: StreamObeys,
 		Policy: OperatorPolicy, Merge: LowestWins, Noun: "maximum length in bytes",
-		Description: "Maximum total size of the ready messages", Samples: []any{100, 1000, 10_000}},
+		Description: "Maximum total size of a queue's ready messages, or of a stream", Samples: []any{100, 1000, 10_000}},
 	{Name: "x-max-in-memory-length", Type: Integer, Range: Range{0, unbounded}, Compared: true,
 		Policy: OperatorPolicy, Merge: LowestWins, Noun: "maximum memory in bytes", Support: Ignored, Description: noEffect, Samples: []any{1}},
 	{Name: "x-max-in-memory-bytes", Type: Integer, Range: Range{0, unbounded}, Compared: true,
@@ -63,19 +71,19 @@ var table = []Row{
 	{Name: "x-single-active-consumer", Type: Boolean, Compared: true,
 		Description: "Deliver to one consumer at a time", Samples: []any{true}},
 	{Name: "x-queue-type", Type: Text, Values: []string{"classic", "quorum", "stream"}, Invalid: `"unsupported queue type '%v'"`, Compared: true,
-		Description: "classic or quorum; both are replicated", Samples: []any{"quorum", "quorum", "classic"}},
+		Streams: StreamObeys, Description: "classic, quorum or stream; all are replicated", Samples: []any{"quorum", "quorum", "classic"}},
 	{Name: "x-delivery-limit", Type: Integer, Range: Range{math.MinInt64, unbounded}, Compared: true,
 		Policy: OperatorPolicy, Merge: LowestLimitWins, Noun: "delivery limit",
 		Description: "Number of redeliveries before a message is dead-lettered or dropped", Samples: []any{0, 0, 1, 2, 10, -1}},
 	{Name: "x-quorum-initial-group-size", Type: Integer, Range: Range{1, unbounded}, Compared: true,
 		Support: Ignored, Description: noEffect, Samples: []any{3}},
-	{Name: "x-quorum-target-group-size", Type: Integer, Range: Range{1, unbounded}, Exact: true,
+	{Name: "x-quorum-target-group-size", Type: Integer, Range: Range{1, unbounded}, Exact: true, Streams: StreamIgnores,
 		Support: Ignored, Description: noEffect, Samples: []any{3}},
 	{Name: "x-queue-leader-locator", Type: Text, Values: []string{"client-local", "balanced", "random", "least-leaders"},
-		Invalid: "invalid_queue_locator_arg", Compared: true, Policy: RegularPolicy, Noun: "queue leader locator value",
+		Invalid: "invalid_queue_locator_arg", Compared: true, Policy: RegularPolicy, Noun: "queue leader locator value", Streams: StreamObeys,
 		Description: "Node that leads a new queue: client-local (default) or balanced", Samples: []any{"client-local", "balanced"}},
 	{Name: "x-consumer-timeout", Type: Integer, Range: Range{0, unbounded}, Compared: true,
-		Policy: OperatorPolicy, PolicyRange: Range{0, DurationMsMax}, Merge: LowestWins, Noun: "consumer timeout",
+		Policy: OperatorPolicy, PolicyRange: Range{0, DurationMsMax}, Merge: LowestWins, Noun: "consumer timeout", Streams: StreamIgnoresKey,
 		Description: "Milliseconds within which a consumer must acknowledge a delivery", Samples: []any{100, 1000}},
 	{Name: "x-delayed-retry-type", Type: Text, Values: []string{"all", "failed", "returned", "disabled"}, Invalid: "invalid_delayed_retry_type",
 		Policy: OperatorPolicy, Merge: PolicyWins, Noun: "delayed retry type. Must be one of: all, failed, returned, disabled",
@@ -90,19 +98,28 @@ var table = []Row{
 	{Name: "x-message-deduplication", Type: Boolean,
 		Description: "Drop a message whose x-deduplication-header is already in the queue", Samples: []any{true}},
 
-	{Name: Upstream, Type: Text, Policy: RegularPolicy, Noun: "federation upstream name",
+	{Name: Upstream, Type: Text, Policy: RegularPolicy, Noun: "federation upstream name", Streams: StreamIgnores,
 		Description: "Upstream that an exchange or queue is federated with"},
-	{Name: UpstreamSet, Type: Text, Policy: RegularPolicy, Noun: "federation upstream set name",
+	{Name: UpstreamSet, Type: Text, Policy: RegularPolicy, Noun: "federation upstream set name", Streams: StreamIgnores,
 		Description: "Set of upstreams to federate with; the set all has every upstream of the vhost"},
-	{Name: UpstreamPattern, Type: Text, Policy: RegularPolicy, Noun: "federation upstream pattern",
+	{Name: UpstreamPattern, Type: Text, Policy: RegularPolicy, Noun: "federation upstream pattern", Streams: StreamIgnores,
 		Description: "Regular expression that selects upstreams by name"},
 
-	{Name: "x-member-placement-tag", Type: Text, Support: Refused},
+	{Name: "x-member-placement-tag", Type: Text, Support: Refused, Streams: StreamIgnores},
 	{Name: "x-consumer-disconnected-timeout", Type: Integer, Range: Range{0, unbounded}, Exact: true, Support: Refused},
-	{Name: "x-max-age", Support: StreamsOnly},
-	{Name: "x-stream-max-segment-size-bytes", Support: StreamsOnly},
-	{Name: "x-stream-filter-size-bytes", Support: StreamsOnly},
-	{Name: "x-initial-cluster-size", Support: StreamsOnly},
+
+	{Name: MaxAge, Type: Age, Invalid: "invalid_max_age", Compared: true, Support: StreamsOnly, Streams: StreamObeys,
+		Policy: RegularPolicy, Noun: "max age. Must be a number and one of the units Y, M, D, h, m, s, such as 7D",
+		Description: "Age at which a stream's segments are deleted, such as 7D (units: Y, M, D, h, m, s)"},
+	{Name: SegmentBytes, Type: Integer, Range: Range{0, 3_000_000_000}, Compared: true, Support: StreamsOnly, Streams: StreamObeys,
+		Policy: RegularPolicy, Noun: "segment size",
+		Description: "Size of a stream's segment files (default: 500000000)"},
+	{Name: FilterBytes, Type: Integer, Range: Range{16, math.MaxUint8}, Compared: true, Support: StreamsOnly, Streams: StreamObeys,
+		Policy: RegularPolicy, Noun: "filter size. Valid range is 16-255",
+		Description: "Size of the Bloom filter of a stream's chunks (default: 16)"},
+	{Name: "x-initial-cluster-size", Type: Integer, Range: Range{1, unbounded}, Compared: true, Support: StreamsOnly, Streams: StreamIgnores,
+		Policy: RegularPolicy, PolicyRange: Range{0, unbounded}, Noun: "cluster size",
+		Description: "Accepted for streams; no effect"},
 
 	// RabbitMQ 3 mirrors queues by these keys. Durable queues are replicated without them.
 	{Name: "ha-mode", Policy: RegularPolicy, Support: Ignored},

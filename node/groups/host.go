@@ -42,7 +42,7 @@ func (h host) nodes(v *meta.View) (out []placement.Node) {
 func (h host) placed(v *meta.View) (out []placement.Group) {
 	for _, rec := range v.Groups() {
 		leader, _, _ := h.broker.Leader(rec.ID)
-		out = append(out, placement.Group{ID: uint64(rec.ID), Replicas: IDs(rec.Replicas), Leader: string(leader)})
+		out = append(out, placement.Group{ID: uint64(rec.ID), Replicas: IDs(rec.Replicas), Leader: string(leader), Streams: rec.ID.Streams()})
 	}
 	return out
 }

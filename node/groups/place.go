@@ -20,7 +20,8 @@ type Wishes struct {
 	Groups int
 }
 
-// Placer decides, on the metadata leader, which nodes replicate each group. It is for one goroutine, except for Awaited.
+// Placer decides, on the metadata leader, which nodes replicate each group. It is for one goroutine, except for
+// Awaited and AddStreamGroups.
 type Placer struct {
 	host
 	replicas *Replicas
@@ -126,9 +127,7 @@ func (p *Placer) add(ctx context.Context, v *meta.View, w Wishes) []meta.Op {
 	if v.Level() < meta.LevelPlaces || slices.ContainsFunc(nodes, func(n placement.Node) bool { return !n.Alive || n.Resting }) {
 		return nil
 	}
-	last := mq.GroupID(0)
 	for _, g := range v.Groups() {
-		last = max(last, g.ID)
 		if first, _ := v.FirstMembers(g.ID); len(first) > 0 {
 			if slices.ContainsFunc(first, func(n mq.NodeID) bool { // whose replica has moved never begins
 				return slices.Contains(g.Replicas, n) && !p.cluster.HasBegun(ctx, string(n), uint64(g.ID))
@@ -138,10 +137,18 @@ func (p *Placer) add(ctx context.Context, v *meta.View, w Wishes) []meta.Op {
 			return []meta.Op{meta.GroupBegun(g.ID)}
 		}
 	}
-	if w.Groups > 0 || len(v.Groups()) >= min(groupsForNode*len(nodes), groupsOwnMax) {
-		return nil
+	groups := meta.QueueGroups(v)
+	if w.Groups > 0 || len(groups) >= min(groupsForNode*len(nodes), groupsOwnMax) {
+		if len(meta.StreamGroups(v)) == 0 {
+			return nil
+		}
+		return p.missingStreamGroups(v, nodes)
 	}
-	first := nodeIDs(placement.First(nodes, p.placed(v), replication))
+	last := mq.GroupID(0)
+	for _, g := range groups {
+		last = max(last, g.ID)
+	}
+	first := nodeIDs(placement.First(nodes, p.placed(v), false, replication))
 	p.slog.Info("adding a Raft group", "group", last+1, "replicas", first)
 	return meta.AddGroup(last+1, first)
 }

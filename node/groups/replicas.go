@@ -136,7 +136,7 @@ func (r *Replicas) Reopen(now time.Time) {
 		r.slog.Warn("failed to list the replicas in the data directory", "err", err)
 	}
 	for _, gid := range stored {
-		if gid < 1 || gid > Max {
+		if first := uint64(mq.FirstStreamGroup); (gid < 1 || gid > Max) && (gid < first || gid >= first+groupsOwnMax) {
 			continue
 		}
 		id := mq.GroupID(gid)

@@ -76,10 +76,10 @@ func (s *Spreader) spreadOne(ctx context.Context, c meta.Current) []meta.Op {
 	return nil
 }
 
-// queuesOf counts the queues of each group, without those that exchanges keep.
+// queuesOf counts the queues of each queue group, without those that exchanges keep.
 func queuesOf(v *meta.View) map[uint64]int {
 	count := map[uint64]int{}
-	for _, g := range v.Groups() {
+	for _, g := range meta.QueueGroups(v) {
 		count[uint64(g.ID)] = 0
 		for q := range v.QueuesOf(g.ID) {
 			if q.Role == meta.ClientQueue {

@@ -1,0 +1,50 @@
+package groups
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"warren/cluster/placement"
+	"warren/fsm/meta"
+	"warren/mq"
+)
+
+// AddStreamGroups gives the cluster its first stream groups, also while nodes are down. Several nodes
+// may call it at once: see meta.StreamGroupAdd. The cluster must be at meta.LevelStreams.
+func (p *Placer) AddStreamGroups(ctx context.Context) error {
+	v := p.broker.View()
+	if len(meta.StreamGroups(v)) > 0 {
+		return nil
+	}
+	if err := p.replicas.Propose(ctx, p.missingStreamGroups(v, p.withFounders(v))...); err != nil {
+		return fmt.Errorf("add the stream groups: %w", err)
+	}
+	return nil
+}
+
+// withFounders returns the members, and the founders that have not registered yet. Without those, a stream
+// that is declared during the cluster's first start would begin with fewer replicas than a queue.
+func (p *Placer) withFounders(v *meta.View) []placement.Node {
+	nodes := p.nodes(v)
+	for _, g := range v.Groups() {
+		for _, id := range IDs(g.Replicas) {
+			if !v.IsForgotten(mq.NodeID(id)) && !slices.ContainsFunc(nodes, func(n placement.Node) bool { return n.ID == id }) {
+				nodes = append(nodes, placement.Node{ID: id, Alive: id == p.cluster.ID() || slices.Contains(p.cluster.Peers(), id)})
+			}
+		}
+	}
+	return nodes
+}
+
+// missingStreamGroups returns the operations that add stream groups until there is one for each node.
+func (p *Placer) missingStreamGroups(v *meta.View, nodes []placement.Node) (ops []meta.Op) {
+	placed := p.placed(v)
+	for n := len(meta.StreamGroups(v)); n < min(len(nodes), groupsOwnMax); n++ {
+		id, first := mq.FirstStreamGroup+mq.GroupID(n), placement.First(nodes, placed, true, replication)
+		p.slog.Info("adding a Raft group for streams", "group", id, "replicas", first)
+		placed = append(placed, placement.Group{ID: uint64(id), Replicas: first, Streams: true})
+		ops = append(ops, meta.StreamGroupAdd{ID: id, Replicas: nodeIDs(first)})
+	}
+	return ops
+}
