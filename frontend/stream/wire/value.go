@@ -1,6 +1,10 @@
 package wire
 
-import "warren/mq"
+import (
+	"slices"
+
+	"warren/mq"
+)
 
 // Property is a pair of strings.
 type Property struct{ Key, Value string }
@@ -21,6 +25,15 @@ func (all Properties) Get(key string) string {
 		}
 	}
 	return ""
+}
+
+// Map converts the properties to a map.
+func (all Properties) Map() map[string]string {
+	m := make(map[string]string, len(all))
+	for _, p := range slices.Backward(all) { // the first of equal keys counts, as in Get
+		m[p.Key] = p.Value
+	}
+	return m
 }
 
 // Table converts the properties to a table of strings.

@@ -1,0 +1,199 @@
+package stream
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"os"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"warren/frontend"
+	"warren/frontend/stream/wire"
+	"warren/mq"
+)
+
+// connection is the state of one client.
+type connection struct {
+	// These do not change after the handshake.
+	conn      *frontend.Conn
+	config    *Config
+	session   frontend.Session
+	channel   *frontend.Channel
+	out       *outbox
+	mechanism string
+	loginName string // as the client sent it; a token may name another user
+
+	// These belong to the goroutine that reads the socket.
+	frames     *wire.Reader
+	batch      batch
+	command    wire.Key     // of the frame in hand
+	unanswered bool         // the last frame has no immediate response
+	warned     bool         // a failure has been logged
+	goodbye    wire.Command // the last frame to send, if any
+
+	mu            sync.Mutex // guards the next two, and orders their changes with the frames that report them
+	publishers    map[uint8]*publisher
+	subscriptions map[uint8]*subscription
+
+	tasks         sync.WaitGroup // of publishers and subscriptions
+	sendCommitted atomic.Bool    // the client accepts version 2 of Deliver
+	bufferBytes   atomic.Int64   // of frames
+	reason        atomic.Pointer[mq.Error]
+}
+
+// serve runs an open connection until it ends.
+func (c *connection) serve(heartbeat <-chan struct{}) {
+	written := make(chan bool, 1)
+	go func() {
+		ok := false
+		defer func() { written <- ok }()
+		defer c.conn.Recover("writer")
+		if ok = c.out.writeTo(c.conn, heartbeat) == nil; !ok {
+			// The reader still handles the frames that have arrived, unless it waits for the broker too long.
+			time.AfterFunc(c.conn.Config.SlowTimeout, c.conn.Dismiss)
+		}
+	}()
+	c.read()
+	c.finish()
+	if <-written {
+		c.conn.Linger()
+	}
+}
+
+// Read passes the gathered publishes to the broker, and then waits for the socket.
+func (c *connection) Read(b []byte) (int, error) {
+	if c.session != nil {
+		c.session.Flush()
+	}
+	if c.unanswered {
+		c.conn.QuickAck()
+	}
+	c.bufferBytes.Store(int64(c.frames.BufferBytes()))
+	return c.conn.Read(b)
+}
+
+// read handles frames until the connection closes.
+func (c *connection) read() {
+	defer c.conn.Recover("reader")
+	defer c.appendBatch()
+	for !c.conn.Closing() {
+		if !c.frames.Buffered() { // the next read invalidates the entries of the batch
+			c.appendBatch()
+			c.out.awaitClient(c.conn.Context(), c.session.Flush)
+		}
+		f, err := c.frames.Next()
+		if err == nil {
+			err = c.handle(f)
+		}
+		if err != nil {
+			c.handleReadError(err)
+			return
+		}
+	}
+}
+
+// handle executes a frame. An error closes the connection.
+func (c *connection) handle(f wire.Frame) error {
+	if c.unanswered = true; f.Key == wire.KeyPublish {
+		return c.publish(f)
+	}
+	c.appendBatch()
+	c.command = f.Key
+	cmd, err := wire.Decode(f)
+	if err != nil {
+		return err
+	}
+	switch m := cmd.(type) {
+	case *wire.Heartbeat:
+	case *wire.Credit:
+		c.credit(m)
+	case *wire.StoreOffset:
+		c.storeOffset(m)
+	case *wire.SaslAuthenticate:
+		c.updateSecret(m)
+	case *wire.Close:
+		c.goodbye = wire.ResponseTo(m, wire.OK)
+		c.conn.Interrupt()
+	case wire.Request:
+		c.unanswered = false
+		return c.request(m)
+	default:
+		return unexpected(cmd)
+	}
+	return nil
+}
+
+func unexpected(cmd wire.Command) error {
+	return wire.Errorf(wire.UnknownFrame, "unexpected %s frame", cmd.Key())
+}
+
+func (c *connection) handleReadError(err error) {
+	bad, isBad := errors.AsType[*wire.Error](err)
+	switch {
+	case isBad:
+		c.goodbye = &wire.Close{Code: bad.Code, Reason: bad.Reason}
+		c.Close(mq.Errorf(mq.FrameError, "%s", bad.Reason))
+	case errors.Is(err, frontend.ErrInterrupted):
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		c.conn.Log.Warn("missed heartbeats from client", "user", c.conn.User())
+	case errors.Is(err, io.EOF), errors.Is(err, net.ErrClosed):
+		c.conn.Log.Warn("client unexpectedly closed TCP connection", "user", c.conn.User())
+	default:
+		c.conn.Log.Warn("failed to read from the client connection", "err", err, "user", c.conn.User())
+	}
+}
+
+// Close implements frontend.Client. As in RabbitMQ, the client gets no Close frame: libraries take
+// that for a final decision, and reconnect only after the socket has closed without one.
+func (c *connection) Close(reason *mq.Error) {
+	c.reason.CompareAndSwap(nil, reason)
+	c.conn.Interrupt()
+}
+
+// Buffers implements frontend.Client.
+func (c *connection) Buffers() (allocated, pending int) {
+	pending = c.out.pendingBytes()
+	return int(c.bufferBytes.Load()) + pending, pending
+}
+
+func (c *connection) describe(s *frontend.ChannelState) {
+	s.Confirm = true
+	for _, p := range c.listPublishers() {
+		s.Unconfirmed += p.unconfirmed()
+	}
+}
+
+// finish sends the outstanding confirms, ends the session and queues the last frame.
+func (c *connection) finish() {
+	defer func() {
+		c.conn.Dismiss()
+		c.out.finish(c.goodbye)
+	}()
+	defer c.conn.Recover("finish")
+	c.conn.Interrupt()
+	c.awaitConfirms(c.listPublishers()...)
+	c.endMembers(func(*member) bool { return true })
+	c.tasks.Wait()
+	c.conn.CloseSession()
+	if reason := c.reason.Load(); reason != nil {
+		c.conn.ReportError(reason, c.command.String())
+	}
+}
+
+// exchangeVersions selects the version of Deliver.
+func (c *connection) exchangeVersions(m *wire.ExchangeCommandVersions, r *wire.Response) {
+	c.sendCommitted.Store(slices.ContainsFunc(m.Versions, func(v wire.VersionRange) bool {
+		return v.Key == wire.KeyDeliver && v.Min <= 2 && v.Max >= 2
+	}))
+	r.Versions = wire.Versions()
+}
+
+// slowContext is for a call that may wait for the cluster. It sends the gathered publishes first.
+func (c *connection) slowContext() (context.Context, context.CancelFunc) {
+	c.session.Flush()
+	return context.WithTimeout(c.conn.Context(), c.conn.Config.SlowTimeout)
+}

@@ -1,0 +1,223 @@
+package stream
+
+import (
+	"cmp"
+	"errors"
+	"net/netip"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+
+	"warren/frontend"
+	"warren/frontend/stream/wire"
+	"warren/mq"
+)
+
+const (
+	plain = "PLAIN"
+	// frameOverheadMax is the space beside the largest message in a frame without a negotiated limit.
+	frameOverheadMax = 64 << 10
+)
+
+// errRefused ends a handshake whose failure has been reported to the client and the log.
+var errRefused = errors.New("handshake refused")
+
+// handshake is a connection before Open has succeeded. The writer does not run yet.
+type handshake struct {
+	*connection
+	properties wire.Properties // the client's
+	tune       wire.Tune       // proposed, or negotiated
+}
+
+// run handles frames until a client that has logged in sends Open.
+func (h *handshake) run() (*wire.Open, error) {
+	for {
+		f, err := h.frames.Next()
+		if err != nil {
+			return nil, err
+		}
+		cmd, err := wire.Decode(f)
+		if err != nil {
+			return nil, err
+		}
+		if open, ok := cmd.(*wire.Open); ok && h.mechanism != "" {
+			return open, nil
+		}
+		if err := h.step(cmd); err != nil {
+			return nil, err
+		}
+	}
+}
+
+func (h *handshake) step(cmd wire.Command) error {
+	switch m := cmd.(type) {
+	case *wire.Heartbeat:
+		return nil
+	case *wire.PeerProperties:
+		r := wire.ResponseTo(m, wire.OK)
+		h.properties, r.Properties = m.Properties, h.serverProperties()
+		return h.write(r)
+	case *wire.SaslHandshake:
+		r := wire.ResponseTo(m, wire.OK)
+		r.Names = h.mechanisms()
+		return h.write(r)
+	case *wire.SaslAuthenticate:
+		if h.mechanism == "" {
+			return h.authenticate(m)
+		}
+	case *wire.Tune:
+		h.tune = wire.Tune{FrameBytesMax: lowerLimit(m.FrameBytesMax, h.proposal().FrameBytesMax), HeartbeatSeconds: m.HeartbeatSeconds}
+		return nil
+	case *wire.Close:
+		return h.reject(m, wire.OK)
+	}
+	return wire.Errorf(wire.UnknownFrame, "unexpected %s frame during the handshake", cmd.Key())
+}
+
+// lowerLimit returns the lower of two limits, of which 0 means none.
+func lowerLimit(a, b uint32) uint32 { return min(cmp.Or(a, b), cmp.Or(b, a)) }
+
+func (c *connection) proposal() wire.Tune {
+	return wire.Tune{FrameBytesMax: uint32(c.config.FrameBytesMax), HeartbeatSeconds: uint32(c.config.HeartbeatSeconds)}
+}
+
+func (h *handshake) serverProperties() wire.Properties {
+	return wire.Properties{
+		{Key: "cluster_name", Value: h.config.ClusterName()},
+		{Key: "copyright", Value: "The Warren authors"},
+		{Key: "information", Value: "Streams, replicated by Raft"},
+		{Key: "platform", Value: "Go " + runtime.Version()},
+		{Key: "product", Value: h.conn.Config.Product},
+		{Key: "version", Value: mq.RabbitMQVersion}, // clients enable their features by it
+		{Key: "warren_version", Value: h.conn.Config.Version},
+	}
+}
+
+func (h *handshake) mechanisms() (offered []string) {
+	configured := h.conn.Config.Mechanisms
+	if len(configured) == 0 || slices.ContainsFunc(configured, func(m string) bool { return m != frontend.External }) {
+		offered = append(offered, plain)
+	}
+	if h.conn.TLS() != nil && slices.Contains(configured, frontend.External) {
+		offered = append(offered, frontend.External)
+	}
+	return offered
+}
+
+func (h *handshake) authenticate(m *wire.SaslAuthenticate) error {
+	user, password, wellFormed := parsePlain(m.Data)
+	code := wire.AuthenticationFailure
+	var err error
+	switch {
+	case !slices.Contains(h.mechanisms(), m.Mechanism):
+		code, err = wire.MechanismNotSupported, h.conn.RejectLogin("unknown", mq.Errorf(mq.CommandInvalid, "the authentication mechanism is not offered"))
+	case m.Mechanism == plain && !wellFormed:
+		code, err = wire.SaslError, h.conn.RejectLogin(plain, mq.Errorf(mq.SyntaxError, "malformed credentials"))
+	default:
+		err = h.conn.Login(m.Mechanism, user, password)
+	}
+	if err == nil {
+		h.mechanism, h.loginName = m.Mechanism, user
+		return h.write(wire.ResponseTo(m, wire.OK), new(h.proposal()))
+	}
+	switch e := h.conn.ClientError(err, mq.ActionLogin); {
+	case e.Code == mq.InternalError:
+		code = wire.InternalError
+	case strings.HasSuffix(e.Why, "(loopback_users)"):
+		code = wire.AuthenticationFailureLoopback
+	}
+	return h.reject(m, code)
+}
+
+// parsePlain splits the credentials of the mechanism PLAIN (RFC 4616).
+func parsePlain(data []byte) (user, password string, ok bool) {
+	parts := strings.SplitN(string(data), "\x00", 3)
+	if len(parts) != 3 {
+		return "", "", false
+	}
+	return strings.Clone(parts[1]), parts[2], true
+}
+
+// open opens the session and its only channel. count includes this connection.
+func (h *handshake) open(m *wire.Open, count int) (err error) {
+	if most := h.config.ConnectionMax; most > 0 && count > most {
+		err = mq.Errorf(mq.NotAllowed, "the limit of stream.max_connections (%d) is reached", most)
+	} else if h.session, err = h.conn.Open(m.VHost, m.Key().String()); err == nil {
+		h.channel, err = h.conn.OpenChannel(1, h.describe)
+	}
+	if err != nil {
+		h.conn.Refuse(err, m.Key().String())
+		return h.reject(m, wire.VHostAccessFailure)
+	}
+	h.frames.FrameBytesMax = int(cmp.Or(int64(h.tune.FrameBytesMax), h.conn.Config.MaxMessageBytes+frameOverheadMax))
+	self, r := h.advertised(), wire.ResponseTo(m, wire.OK)
+	r.Properties = wire.Properties{{Key: "advertised_host", Value: self.Host}, {Key: "advertised_port", Value: strconv.Itoa(self.Port)}}
+	h.out.send(r) // written after Start, so that a client that has the response is listed
+	return nil
+}
+
+// advertised returns the address at which the client reaches this node. Unless it is configured, it
+// is the one that the client used, as far as TLS, a PROXY header or the socket show it.
+func (c *connection) advertised() Address {
+	host, port := c.conn.Endpoint()
+	if ip, _ := netip.ParseAddr(host); ip == netip.IPv6Loopback() || ip == netip.AddrFrom4([4]byte{127, 0, 0, 1}) {
+		host = "localhost"
+	}
+	configured := c.config.Advertised
+	if tls := c.conn.TLS(); tls != nil {
+		configured, host = c.config.AdvertisedTLS, cmp.Or(tls.ServerName, host)
+	}
+	return Address{Host: cmp.Or(configured.Host, host), Port: cmp.Or(configured.Port, port)}
+}
+
+func (h *handshake) write(commands ...wire.Command) error {
+	var b []byte
+	for _, cmd := range commands {
+		b = wire.Append(b, cmd)
+	}
+	_, err := h.conn.Write(b)
+	return err
+}
+
+// reject sends the last response of a handshake.
+func (h *handshake) reject(request wire.Request, code wire.Code) error {
+	return cmp.Or(h.write(wire.ResponseTo(request, code)), errRefused)
+}
+
+// refuse ends a handshake that failed.
+func (h *handshake) refuse(err error) {
+	if e, ok := errors.AsType[*wire.Error](err); ok {
+		h.conn.Refuse(mq.Errorf(mq.FrameError, "%s", e.Reason), "handshake")
+		err = cmp.Or(h.write(&wire.Close{Code: e.Code, Reason: e.Reason}), errRefused)
+	}
+	if err == errRefused {
+		h.conn.Linger()
+	} else {
+		h.conn.LogHandshakeFailure(err)
+	}
+}
+
+// updateSecret handles SaslAuthenticate on an open connection. A failure closes the connection.
+func (c *connection) updateSecret(m *wire.SaslAuthenticate) {
+	user, password, wellFormed := parsePlain(m.Data)
+	var code wire.Code
+	var reason *mq.Error
+	switch {
+	case m.Mechanism != c.mechanism:
+		code, reason = wire.CannotChangeMechanism, mq.Errorf(mq.NotAllowed, "a secret update cannot change the mechanism")
+	case m.Mechanism == plain && !wellFormed:
+		code, reason = wire.SaslError, mq.Errorf(mq.SyntaxError, "malformed credentials")
+	case m.Mechanism == plain && user != "" && user != c.loginName && user != c.conn.User():
+		code, reason = wire.CannotChangeUser, mq.Errorf(mq.NotAllowed, "a secret update cannot change the user")
+	default:
+		code, reason = wire.AuthenticationFailure, c.conn.Reauthenticate(password)
+	}
+	if reason != nil {
+		c.out.send(wire.ResponseTo(m, code))
+		c.Close(reason)
+		return
+	}
+	c.out.send(wire.ResponseTo(m, wire.OK))
+	c.recheckPermissions()
+}

@@ -1,0 +1,138 @@
+package stream
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"warren/frontend"
+	"warren/frontend/stream/wire"
+	"warren/mq"
+)
+
+// member is the part that publishers and subscriptions have in common.
+type member struct {
+	id     uint8
+	name   string // of the stream
+	access mq.StreamAccess
+	stream mq.Stream
+	ctx    context.Context // ends when the member is removed from its connection
+	cancel context.CancelFunc
+	failed chan struct{} // a signal that the member cannot continue
+}
+
+// openMember opens a stream for a new member. The caller passes it to watch, or calls discard.
+func (c *connection) openMember(ctx context.Context, id uint8, name string, access mq.StreamAccess) (member, error) {
+	stream, err := c.session.OpenStream(ctx, name, access)
+	if err != nil {
+		return member{}, err
+	}
+	m := member{id: id, name: name, access: access, stream: stream, failed: newSignal()}
+	m.ctx, m.cancel = context.WithCancel(c.conn.Context())
+	return m, nil
+}
+
+func (m *member) discard() {
+	m.cancel()
+	m.stream.Close()
+}
+
+// watch returns when a member has ended. It ends the member if that fails or its stream is deleted.
+func (c *connection) watch(m *member) {
+	defer c.conn.Recover("member")
+	select {
+	case <-m.ctx.Done():
+	case <-m.stream.Done():
+		c.abandon(m)
+	case <-m.failed:
+		c.abandon(m)
+	}
+}
+
+// abandon calls leaveStream for a member's stream, unless the member has ended.
+func (c *connection) abandon(m *member) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if m.ctx.Err() == nil {
+		c.leaveStreamLocked(m.name)
+	}
+}
+
+// leaveStream ends all publishers and subscriptions of a stream, and notifies the client, which
+// may create them again. The protocol cannot end only one of them.
+func (c *connection) leaveStream(name string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.leaveStreamLocked(name)
+}
+
+func (c *connection) leaveStreamLocked(name string) {
+	if c.endMembersLocked(func(m *member) bool { return m.name == name }) {
+		c.out.send(&wire.MetadataUpdate{Code: wire.StreamNotAvailable, Stream: name})
+	}
+}
+
+// endMembers removes the selected members, and reports whether there were any. They send no further frames.
+func (c *connection) endMembers(selected func(*member) bool) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.endMembersLocked(selected)
+}
+
+func (c *connection) endMembersLocked(selected func(*member) bool) (found bool) {
+	for id, p := range c.publishers {
+		if selected(&p.member) {
+			p.end()
+			delete(c.publishers, id)
+			found = true
+		}
+	}
+	for id, s := range c.subscriptions {
+		if selected(&s.member) {
+			s.cancel()
+			delete(c.subscriptions, id)
+			found = true
+		}
+	}
+	return found
+}
+
+// recheckPermissions ends the members whose access a new secret does not grant.
+func (c *connection) recheckPermissions() {
+	ctx, cancel := c.slowContext()
+	defer cancel()
+	recheck := func(m *member) {
+		if c.withStream(ctx, m.name, m.access, func(mq.Stream) error { return nil }) != nil {
+			c.abandon(m)
+		}
+	}
+	for _, p := range c.listPublishers() {
+		recheck(&p.member)
+	}
+	for _, s := range c.listSubscriptions() {
+		recheck(&s.member)
+	}
+}
+
+func (c *connection) listPublishers() []*publisher {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Collect(maps.Values(c.publishers))
+}
+
+func (c *connection) listSubscriptions() []*subscription {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Collect(maps.Values(c.subscriptions))
+}
+
+// StreamClients implements frontend.StreamLister.
+func (c *connection) StreamClients() (all []frontend.StreamClient) {
+	for _, p := range c.listPublishers() {
+		all = append(all, p.describe())
+	}
+	for _, s := range c.listSubscriptions() {
+		all = append(all, s.describe())
+	}
+	return all
+}

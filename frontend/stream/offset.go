@@ -1,0 +1,52 @@
+package stream
+
+import (
+	"context"
+
+	"warren/frontend/stream/wire"
+	"warren/mq"
+)
+
+// storeOffset passes an offset to the broker before the next frame is read. A failure is only logged,
+// because the command has no response.
+func (c *connection) storeOffset(m *wire.StoreOffset) {
+	ctx, cancel := c.slowContext()
+	defer cancel()
+	err := checkReference(m.Reference)
+	if err == nil {
+		err = c.withStream(ctx, m.Stream, mq.StreamRead, func(s mq.Stream) error { return s.StoreOffset(ctx, m.Reference, m.Offset) })
+	}
+	if err != nil {
+		c.refusal(err)
+	}
+}
+
+func (c *connection) queryOffset(ctx context.Context, m *wire.QueryOffset, r *wire.Response) error {
+	return c.withStream(ctx, m.Stream, mq.StreamRead, func(s mq.Stream) (err error) {
+		known := false
+		if r.Number, known, err = s.StoredOffset(ctx, m.Reference); err == nil && !known {
+			return wire.Errorf(wire.NoOffset, "no offset is stored")
+		}
+		return err
+	})
+}
+
+func (c *connection) resolveOffset(ctx context.Context, m *wire.ResolveOffsetSpec, r *wire.Response) error {
+	r.Offset.Type = wire.OffsetAbsolute
+	start, err := startOf(m.Offset)
+	if err != nil {
+		return err
+	}
+	return c.withStream(ctx, m.Stream, mq.StreamRead, func(s mq.Stream) (err error) {
+		r.Offset.Value, err = s.Resolve(ctx, start)
+		return err
+	})
+}
+
+func startOf(spec wire.OffsetSpec) (mq.StreamStart, error) {
+	start, ok := spec.Start()
+	if !ok {
+		return start, wire.Errorf(wire.PreconditionFailed, "unknown offset type %d", spec.Type)
+	}
+	return start, nil
+}

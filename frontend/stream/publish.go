@@ -1,0 +1,136 @@
+package stream
+
+import (
+	"warren/frontend/stream/wire"
+	"warren/mq"
+	"warren/mq/chunk"
+	"warren/mq/chunk/convert"
+)
+
+const (
+	// batchEntriesMax bounds the frames that are gathered, and the arrays that a connection keeps.
+	batchEntriesMax = 4096
+	// failureBytes is the size of an entry in PublishError, which is the largest response to it.
+	failureBytes = 10
+)
+
+// batch gathers the consecutive Publish frames of one publisher that one read has returned, so that
+// a client that sends each message in a frame of its own does not cause an Append for each.
+type batch struct {
+	publisher uint8
+	entries   []mq.StreamEntry // they refer to the reader's buffer
+	frame     wire.Publish     // scratch
+	ids       []uint64         // scratch
+}
+
+// publish adds a frame to the batch.
+func (c *connection) publish(f wire.Frame) error {
+	b := &c.batch
+	if err := wire.DecodeInto(f, &b.frame); err != nil {
+		return err
+	}
+	most := min(batchEntriesMax, c.frames.FrameBytesMax/(2*failureBytes))
+	if b.frame.Publisher != b.publisher || len(b.entries)+len(b.frame.Entries) > most {
+		c.appendBatch()
+	}
+	b.publisher, b.entries = b.frame.Publisher, append(b.entries, b.frame.Entries...)
+	b.frame.Entries = recycle(b.frame.Entries)
+	return nil
+}
+
+// recycle empties a scratch array, so that it keeps neither a buffer nor much memory alive.
+func recycle[T any](s []T) []T {
+	if cap(s) > 2*batchEntriesMax {
+		return nil
+	}
+	clear(s)
+	return s[:0]
+}
+
+// appendBatch passes the gathered entries to their stream.
+func (c *connection) appendBatch() {
+	entries := c.batch.entries
+	if len(entries) == 0 {
+		return
+	}
+	c.command, c.batch.entries = wire.KeyPublish, nil
+	defer func(all []mq.StreamEntry) { c.batch.entries = recycle(all) }(entries)
+	p := c.publisher(c.batch.publisher)
+	if p == nil {
+		c.sendPublishError(entries, wire.PublisherDoesNotExist)
+		return
+	}
+	for len(entries) > 0 {
+		valid, invalid := c.countValid(entries)
+		if valid > 0 && !c.append(p, entries[:valid]) || invalid == nil {
+			return
+		}
+		// A named publisher loses the following entries, too: once one of them is stored, a corrected
+		// entry with the refused ID would be confirmed and dropped as a duplicate.
+		refused := entries[valid : valid+1]
+		if p.reference != "" {
+			refused = entries[valid:]
+		}
+		p.countRefused(len(refused))
+		c.sendPublishError(refused, c.refusal(invalid))
+		if entries = entries[valid+len(refused):]; p.reference != "" {
+			c.endPublisher(p)
+		}
+	}
+}
+
+// countValid returns the number of entries before the first invalid one, and the error of that one.
+func (c *connection) countValid(entries []mq.StreamEntry) (int, error) {
+	for i := range entries {
+		if err := c.checkEntry(entries[i].Entry); err != nil {
+			return i, wire.Errorf(wire.PreconditionFailed, "%v", err)
+		}
+	}
+	return len(entries), nil
+}
+
+func (c *connection) checkEntry(e chunk.Entry) error {
+	if e.IsBatch() {
+		if _, plainBytes := e.Compression(); int64(plainBytes) > int64(c.config.BatchBytesMax) {
+			return mq.Errorf(mq.PreconditionFailed, "a sub-batch of %d bytes is larger than stream.max_uncompressed_sub_entry_batch_size", plainBytes)
+		}
+	}
+	return convert.CheckEntry(e, int(c.conn.Config.MaxMessageBytes))
+}
+
+// append appends valid entries, and reports whether the publisher can continue. It blocks during an alarm.
+func (c *connection) append(p *publisher, entries []mq.StreamEntry) bool {
+	ids, bytes := c.batch.ids, 0
+	for i := range entries {
+		ids, bytes = append(ids, entries[i].ID), bytes+len(entries[i].Entry.Data())
+	}
+	tag, ok := p.expect(ids)
+	if c.batch.ids = recycle(ids); !ok {
+		return false // MetadataUpdate tells the client
+	}
+	c.channel.CountPublishes(len(entries), bytes, true)
+	err := p.stream.Append(p.ctx, p.reference, entries, p, tag)
+	if err == nil {
+		return true
+	}
+	if p.settle(tag, false); p.ctx.Err() == nil && c.refusal(err) == wire.AccessRefused {
+		c.sendPublishError(entries, wire.AccessRefused)
+	}
+	c.endPublisher(p)
+	return false
+}
+
+// endPublisher abandons a publisher after the confirms of its earlier entries.
+func (c *connection) endPublisher(p *publisher) {
+	c.awaitConfirms(p)
+	c.abandon(&p.member)
+}
+
+// sendPublishError tells the client that some entries of the batch are not stored.
+func (c *connection) sendPublishError(entries []mq.StreamEntry, code wire.Code) {
+	m := &wire.PublishError{Publisher: c.batch.publisher, Failures: make([]wire.Failure, len(entries))}
+	for i := range entries {
+		m.Failures[i] = wire.Failure{ID: entries[i].ID, Code: code}
+	}
+	c.out.send(m)
+}

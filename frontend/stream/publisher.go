@@ -1,0 +1,189 @@
+package stream
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"warren/frontend"
+	"warren/frontend/stream/wire"
+	"warren/mq"
+)
+
+// publisher is a declared publisher. It implements mq.Confirmer.
+//
+// If the outcome of an entry is unknown, the publisher gets neither a confirm nor an error for it. It
+// ends, as it does in RabbitMQ after a change of the leader, and the client resends what is unconfirmed.
+// It appends nothing in between: a higher ID would turn the resent entries into duplicates.
+type publisher struct {
+	member
+	connection *connection
+	reference  string
+	settled    chan struct{} // a signal that pending has become empty
+
+	mu                            sync.Mutex
+	pending                       map[uint64]pendingConfirm // by tag
+	lastTag                       uint64
+	stopped                       bool // it has failed or ended
+	published, confirmed, errored uint64
+}
+
+// pendingConfirm is the encoded confirm of one Append.
+type pendingConfirm struct {
+	frame   []byte
+	entries int
+}
+
+func (c *connection) declarePublisher(ctx context.Context, m *wire.DeclarePublisher) error {
+	member, err := c.openMember(ctx, m.Publisher, m.Stream, mq.StreamWrite)
+	if err != nil {
+		return err
+	}
+	if err := c.checkPublisher(m); err != nil {
+		member.discard()
+		return err
+	}
+	p := &publisher{member: member, connection: c, reference: m.Reference, settled: newSignal(), pending: map[uint64]pendingConfirm{}}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.publishers[p.id] = p
+	c.out.send(wire.ResponseTo(m, wire.OK))
+	c.tasks.Go(func() {
+		defer p.discard()
+		c.watch(&p.member)
+	})
+	return errAnswered
+}
+
+func (c *connection) checkPublisher(m *wire.DeclarePublisher) error {
+	conflicts := func(p *publisher) bool {
+		return p.id == m.Publisher || p.reference != "" && p.reference == m.Reference && p.name == m.Stream
+	}
+	switch {
+	case c.conn.Alarmed():
+		return wire.Errorf(wire.PreconditionFailed, "publishers cannot be declared during an alarm")
+	case slices.ContainsFunc(c.listPublishers(), conflicts):
+		return wire.Errorf(wire.PreconditionFailed, "the connection has a publisher with this ID or reference")
+	}
+	return checkReference(m.Reference)
+}
+
+func (c *connection) deletePublisher(m *wire.DeletePublisher) error {
+	p := c.publisher(m.Publisher)
+	if p == nil {
+		return wire.Errorf(wire.PublisherDoesNotExist, "no publisher %d", m.Publisher)
+	}
+	c.awaitConfirms(p)
+	c.endMembers(func(m *member) bool { return m == &p.member })
+	return nil
+}
+
+// querySequence answers 0 for an unknown reference.
+func (c *connection) querySequence(ctx context.Context, m *wire.QueryPublisherSequence, r *wire.Response) error {
+	return c.withStream(ctx, m.Stream, mq.StreamWrite, func(s mq.Stream) (err error) {
+		r.Number, _, err = s.Sequence(ctx, m.Reference)
+		return err
+	})
+}
+
+// publisher returns nil for an unknown ID.
+func (c *connection) publisher(id uint8) *publisher {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.publishers[id]
+}
+
+// awaitConfirms waits, for up to CloseTimeout, until some publishers have the outcomes of all entries.
+func (c *connection) awaitConfirms(publishers ...*publisher) {
+	c.session.Flush()
+	timeout := time.NewTimer(c.conn.Config.CloseTimeout)
+	defer timeout.Stop()
+	for _, p := range publishers {
+		for p.unconfirmed() > 0 {
+			select {
+			case <-p.settled:
+			case <-timeout.C:
+				return
+			}
+		}
+	}
+}
+
+// expect registers the confirm of an Append. It returns false if the publisher has stopped.
+func (p *publisher) expect(ids []uint64) (tag uint64, ok bool) {
+	const headBytes = 13
+	frame := wire.Append(p.connection.out.buffers.Get(headBytes+8*len(ids)), &wire.PublishConfirm{Publisher: p.id, IDs: ids})
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.stopped {
+		return 0, false
+	}
+	p.lastTag++
+	p.pending[p.lastTag] = pendingConfirm{frame, len(ids)}
+	p.published += uint64(len(ids))
+	return p.lastTag, true
+}
+
+// Confirm implements mq.Confirmer.
+func (p *publisher) Confirm(tag uint64, o mq.Outcome) {
+	if p.settle(tag, o == mq.Confirmed); o != mq.Confirmed {
+		signal(p.failed)
+	}
+}
+
+// settle sends the confirm of an Append, or stops the publisher.
+func (p *publisher) settle(tag uint64, confirmed bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	confirm, ok := p.pending[tag]
+	if !ok {
+		return
+	}
+	c := p.connection
+	if c.channel.CountConfirms(confirmed, confirm.entries); confirmed {
+		c.out.sendEncoded(confirm.frame)
+		p.confirmed += uint64(confirm.entries)
+	} else {
+		p.stopped = true
+		p.errored += uint64(confirm.entries)
+	}
+	c.out.buffers.Put(confirm.frame)
+	if delete(p.pending, tag); len(p.pending) == 0 {
+		signal(p.settled)
+	}
+}
+
+// countRefused counts entries that were not appended.
+func (p *publisher) countRefused(n int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.published, p.errored = p.published+uint64(n), p.errored+uint64(n)
+	p.connection.channel.CountConfirms(false, n)
+}
+
+// end discards the outstanding confirms, which a later publisher with the same ID would take for its own.
+func (p *publisher) end() {
+	p.cancel()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.stopped, p.pending = true, nil
+	signal(p.settled)
+}
+
+func (p *publisher) unconfirmed() (entries int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, confirm := range p.pending {
+		entries += confirm.entries
+	}
+	return entries
+}
+
+func (p *publisher) describe() frontend.StreamClient {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return frontend.StreamClient{
+		Publisher: true, ID: p.id, Stream: p.name, Reference: p.reference, Published: p.published, Confirmed: p.confirmed, Errored: p.errored,
+	}
+}

@@ -1,0 +1,189 @@
+package stream
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"warren/frontend/stream/wire"
+	"warren/mq"
+)
+
+// streamNameBytesMax is the longest name of a queue in AMQP 0-9-1.
+const streamNameBytesMax = 255
+
+// errAnswered is the result of a handler that has queued its response itself.
+var errAnswered = errors.New("already answered")
+
+// request executes a request and responds to it. An error closes the connection.
+func (c *connection) request(m wire.Request) error {
+	ctx, cancel := c.slowContext()
+	defer cancel()
+	r := wire.ResponseTo(m, wire.OK)
+	switch err := c.answer(ctx, m, r); {
+	case err == errAnswered:
+		return nil
+	case wire.CodeOf(err) == wire.UnknownFrame:
+		return err
+	case err != nil:
+		r.Code = c.refusal(err)
+	}
+	c.out.send(r)
+	return nil
+}
+
+// answer executes a request, and fills in the response.
+func (c *connection) answer(ctx context.Context, request wire.Request, r *wire.Response) error {
+	switch m := request.(type) {
+	case *wire.DeclarePublisher:
+		return c.declarePublisher(ctx, m)
+	case *wire.DeletePublisher:
+		return c.deletePublisher(m)
+	case *wire.QueryPublisherSequence:
+		return c.querySequence(ctx, m, r)
+	case *wire.Subscribe:
+		return c.subscribe(ctx, m)
+	case *wire.Unsubscribe:
+		return c.unsubscribe(m)
+	case *wire.QueryOffset:
+		return c.queryOffset(ctx, m, r)
+	case *wire.ResolveOffsetSpec:
+		return c.resolveOffset(ctx, m, r)
+	case *wire.StreamStats:
+		return c.statistics(ctx, m, r)
+	case *wire.Create:
+		return c.create(ctx, m)
+	case *wire.Delete:
+		return c.delete(ctx, m)
+	case *wire.Metadata:
+		c.out.send(c.metadata(ctx, m))
+		return errAnswered
+	case *wire.ExchangeCommandVersions:
+		c.exchangeVersions(m, r)
+		return nil
+	}
+	return unexpected(request)
+}
+
+// refusal reports an error of the command in hand, and returns its code.
+func (c *connection) refusal(err error) wire.Code {
+	code := codeOf(err)
+	switch code {
+	case wire.StreamDoesNotExist, wire.StreamExists, wire.NoOffset: // clients use these to ask questions
+		return code
+	}
+	attrs := []any{"command", c.command.String(), "err", err.Error(), "user", c.conn.User()}
+	if e, ok := errors.AsType[*mq.Error](err); ok {
+		attrs = append(attrs, c.conn.Audit(e, c.command.String()))
+	}
+	if !c.warned && c.conn.Context().Err() == nil { // a client must not be able to flood the log
+		c.warned = true
+		c.conn.Log.Warn("refused a stream command; further refusals on this connection are not logged", attrs...)
+	}
+	return code
+}
+
+// codeOf converts an error of the broker or of this package.
+func codeOf(err error) wire.Code {
+	e, ok := errors.AsType[*mq.Error](err)
+	switch {
+	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
+		return wire.StreamNotAvailable
+	case !ok:
+		return wire.CodeOf(err)
+	case e.Code == mq.NotFound:
+		return wire.StreamDoesNotExist
+	case e.Code == mq.AccessRefused:
+		return wire.AccessRefused
+	case e.Code == mq.InternalError && e.ChannelOnly: // no majority; clients retry after this code
+		return wire.StreamNotAvailable
+	case e.Code == mq.InternalError:
+		return wire.InternalError
+	}
+	return wire.PreconditionFailed
+}
+
+// withStream opens a stream for one call.
+func (c *connection) withStream(ctx context.Context, name string, access mq.StreamAccess, use func(mq.Stream) error) error {
+	stream, err := c.session.OpenStream(ctx, name, access)
+	if err != nil {
+		return err
+	}
+	defer stream.Close()
+	return use(stream)
+}
+
+// checkReference checks the reference of a publisher, or the name of a stored offset.
+func checkReference(reference string) error {
+	if len(reference) > mq.StreamNameBytesMax {
+		return wire.Errorf(wire.PreconditionFailed, "the reference is longer than %d bytes", mq.StreamNameBytesMax)
+	}
+	return nil
+}
+
+// create declares a stream. As in RabbitMQ, other arguments for an existing stream fail the precondition.
+func (c *connection) create(ctx context.Context, m *wire.Create) error {
+	if strings.Trim(m.Stream, "\r\n") == "" || len(m.Stream) > streamNameBytesMax || strings.HasPrefix(m.Stream, "amq.") {
+		return wire.Errorf(wire.PreconditionFailed, "the name of a stream must have 1 to %d bytes, and must not begin with amq.", streamNameBytesMax)
+	}
+	args, err := mq.StreamArguments(m.Arguments.Map())
+	if err != nil {
+		return err
+	}
+	_, missing := c.session.FindStream(ctx, m.Stream)
+	if missing != nil && codeOf(missing) != wire.StreamDoesNotExist {
+		return missing
+	}
+	if _, err := c.session.Change(ctx, mq.QueueDeclare{Name: m.Stream, Durable: true, Args: args}); err != nil || missing != nil {
+		return err
+	}
+	return wire.Errorf(wire.StreamExists, "the stream exists")
+}
+
+func (c *connection) delete(ctx context.Context, m *wire.Delete) error {
+	if _, err := c.session.FindStream(ctx, m.Stream); err != nil { // QueueDelete would delete any kind of queue
+		return err
+	}
+	if _, err := c.session.Change(ctx, mq.QueueDelete{Name: m.Stream}); err != nil {
+		return err
+	}
+	c.out.send(wire.ResponseTo(m, wire.OK))
+	c.leaveStream(m.Stream)
+	return errAnswered
+}
+
+// metadata names this node as the leader of each stream, and no replicas. Every node serves every
+// stream, so a client never needs an address other than the one that it has reached.
+func (c *connection) metadata(ctx context.Context, m *wire.Metadata) *wire.MetadataResponse {
+	self := c.advertised()
+	r := &wire.MetadataResponse{Correlation: m.Correlation}
+	for _, name := range m.Streams {
+		s := wire.StreamMetadata{Name: name, Code: wire.OK}
+		if _, err := c.session.FindStream(ctx, name); err != nil {
+			s.Code, s.Leader = c.refusal(err), wire.NoLeader
+		} else if r.Brokers == nil {
+			r.Brokers = []wire.Broker{{Host: self.Host, Port: uint32(self.Port)}}
+		}
+		r.Streams = append(r.Streams, s)
+	}
+	return r
+}
+
+// statistics reports -1 for the offsets of an empty stream. Readers see only committed chunks.
+func (c *connection) statistics(ctx context.Context, m *wire.StreamStats, r *wire.Response) error {
+	return c.withStream(ctx, m.Stream, mq.StreamRead, func(stream mq.Stream) error {
+		s, err := stream.Stats(ctx)
+		if err != nil {
+			return err
+		}
+		first, lastChunk, last := int64(s.First), int64(s.LastChunk), int64(s.Next)-1
+		if s.First == s.Next {
+			first, lastChunk, last = -1, -1, -1
+		}
+		r.Statistics = []wire.Statistic{
+			{Name: "first_chunk_id", Value: first}, {Name: "last_chunk_id", Value: lastChunk},
+			{Name: "committed_chunk_id", Value: lastChunk}, {Name: "committed_offset", Value: last},
+		}
+		return nil
+	})
+}

@@ -1,0 +1,213 @@
+package stream
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"warren/frontend"
+	"warren/frontend/stream/wire"
+	"warren/mq"
+	"warren/mq/chunk"
+	"warren/mq/chunk/convert"
+)
+
+// propertyBytesMax bounds the memory that the properties of a subscription keep.
+const propertyBytesMax = 256 << 10
+
+// The values of frontend.StreamClient.Status.
+const (
+	statusUp      = "up"
+	statusWaiting = "waiting"
+)
+
+// subscription is a reader of a stream.
+type subscription struct {
+	member
+	connection *connection
+	properties wire.Properties
+	spec       mq.StreamReadSpec
+
+	credit   atomic.Int64  // chunks
+	credited chan struct{} // a signal that credit has risen
+
+	// These are for operators.
+	status           atomic.Value // string
+	consumed, offset atomic.Uint64
+
+	// These belong to the subscription's goroutine.
+	committed   uint64 // see wire.Deliver
+	committedAt time.Time
+}
+
+func (c *connection) subscribe(ctx context.Context, m *wire.Subscribe) error {
+	spec, err := readSpec(m)
+	if err != nil {
+		return err
+	}
+	member, err := c.openMember(ctx, m.Subscription, m.Stream, mq.StreamRead)
+	if err != nil {
+		return err
+	}
+	s := &subscription{member: member, connection: c, properties: m.Properties, spec: spec, credited: newSignal()}
+	s.credit.Store(int64(m.Credit))
+	s.status.Store(statusUp)
+	var run func() error
+	if c.subscription(s.id) != nil {
+		err = wire.Errorf(wire.SubscriptionIDExists, "subscription %d exists", s.id)
+	} else {
+		run, err = c.begin(ctx, s)
+	}
+	if err != nil {
+		s.discard()
+		return err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.subscriptions[s.id] = s
+	c.out.send(wire.ResponseTo(m, wire.OK))
+	c.tasks.Go(func() { c.watch(&s.member) })
+	c.tasks.Go(func() { s.run(run) })
+	return errAnswered
+}
+
+// readSpec interprets the start and the properties of a subscription.
+func readSpec(m *wire.Subscribe) (spec mq.StreamReadSpec, err error) {
+	const propertyOverhead = 32
+	bytes := 0
+	for _, p := range m.Properties {
+		if bytes += propertyOverhead + len(p.Key) + len(p.Value); strings.HasPrefix(p.Key, "filter.") {
+			spec.Filter.Values = append(spec.Filter.Values, p.Value)
+		}
+	}
+	if bytes > propertyBytesMax {
+		return spec, wire.Errorf(wire.PreconditionFailed, "the properties of the subscription are larger than %d bytes", propertyBytesMax)
+	}
+	spec.Name, spec.Filter.Unfiltered = m.Properties.Get("name"), m.Properties.Get("match-unfiltered") == "true"
+	if err := checkReference(spec.Name); err != nil {
+		return spec, err
+	}
+	spec.Start, err = startOf(m.Offset)
+	return spec, err
+}
+
+// begin prepares a subscription before the client gets its response, so that "next" includes all that
+// is published afterwards. It returns the work of the subscription's goroutine.
+func (c *connection) begin(ctx context.Context, s *subscription) (run func() error, err error) {
+	cursor, err := s.stream.Read(ctx, s.spec)
+	if err != nil {
+		return nil, err
+	}
+	return func() error {
+		defer cursor.Close()
+		return s.deliver(s.ctx, cursor)
+	}, nil
+}
+
+// run is the subscription's goroutine.
+func (s *subscription) run(work func() error) {
+	c := s.connection
+	defer c.conn.Recover("subscription")
+	defer s.discard()
+	if err := work(); err != nil && !errors.Is(err, context.Canceled) && codeOf(err) != wire.StreamDoesNotExist {
+		c.conn.Log.Warn("ending a subscription", "stream", s.name, "err", err.Error(), "user", c.conn.User())
+	}
+	c.abandon(&s.member)
+}
+
+func (c *connection) unsubscribe(m *wire.Unsubscribe) error {
+	s := c.subscription(m.Subscription)
+	if s == nil {
+		return wire.Errorf(wire.SubscriptionIDDoesNotExist, "no subscription %d", m.Subscription)
+	}
+	c.endMembers(func(m *member) bool { return m == &s.member })
+	return nil
+}
+
+func (c *connection) credit(m *wire.Credit) {
+	if s := c.subscription(m.Subscription); s != nil {
+		s.credit.Add(int64(m.Credit))
+		signal(s.credited)
+	} else {
+		c.out.send(&wire.CreditResponse{Code: wire.SubscriptionIDDoesNotExist, Subscription: m.Subscription})
+	}
+}
+
+// subscription returns nil for an unknown ID.
+func (c *connection) subscription(id uint8) *subscription {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.subscriptions[id]
+}
+
+// deliver sends a cursor's chunks as credit allows, until ctx ends or the cursor fails.
+func (s *subscription) deliver(ctx context.Context, cursor mq.StreamCursor) error {
+	s.offset.Store(cursor.Start())
+	for {
+		for s.credit.Load() <= 0 {
+			select {
+			case <-s.credited:
+			case <-ctx.Done():
+				return ctx.Err()
+			}
+		}
+		next, err := cursor.Next(ctx)
+		if err == nil {
+			err = s.send(ctx, next)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// send queues one chunk. A connection converts one chunk at a time, which bounds its memory.
+func (s *subscription) send(ctx context.Context, next chunk.Chunk) error {
+	c, h := s.connection, next.Header()
+	d := wire.Deliver{Subscription: s.id, Chunk: next.Deliver(), HasCommitted: c.sendCommitted.Load()}
+	if d.HasCommitted {
+		d.Committed = s.lastChunk(ctx, h)
+	}
+	if err := c.out.awaitTurn(ctx); err != nil {
+		return err
+	}
+	defer c.out.endTurn()
+	if h.Kind == chunk.Content {
+		d.Chunk = convert.AppendDeliver(c.out.buffers.Get(2*len(next)), next)
+		defer c.out.buffers.Put(d.Chunk)
+	}
+	if err := c.out.deliver(ctx, &d); err != nil {
+		return err
+	}
+	s.credit.Add(-1)
+	s.consumed.Add(uint64(h.Records))
+	s.offset.Store(h.Next())
+	c.channel.CountStreamed(int(h.Records))
+	return nil
+}
+
+// lastChunk returns a recent offset of the stream's last chunk, from which clients estimate their lag.
+// Reading needs no leader, so it does not wait long for one.
+func (s *subscription) lastChunk(ctx context.Context, current chunk.Header) uint64 {
+	const interval, timeout = time.Second, 100 * time.Millisecond
+	isBehind := time.Since(time.UnixMilli(current.TimeMs)) > interval
+	if s.committedAt.IsZero() || isBehind && time.Since(s.committedAt) > interval {
+		ctx, cancel := context.WithTimeout(ctx, timeout)
+		defer cancel()
+		if stats, err := s.stream.Stats(ctx); err == nil {
+			s.committed = stats.LastChunk
+		}
+		s.committedAt = time.Now()
+	}
+	return max(s.committed, current.First)
+}
+
+func (s *subscription) describe() frontend.StreamClient {
+	status := s.status.Load().(string)
+	return frontend.StreamClient{
+		ID: s.id, Stream: s.name, Reference: s.spec.Name, Properties: s.properties.Map(), Credits: int(s.credit.Load()),
+		Consumed: s.consumed.Load(), Offset: s.offset.Load(), Active: status != statusWaiting, Status: status,
+	}
+}
