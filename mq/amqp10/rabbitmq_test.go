@@ -1,0 +1,70 @@
+package amqp10
+
+import (
+	"bytes"
+	"encoding/hex"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"warren/mq"
+	"warren/mq/format"
+)
+
+// recorded returns the rows of a file of RabbitMQ's conversions.
+func recorded(t testing.TB, name string) (rows [][]string) {
+	text, err := os.ReadFile("testdata/" + name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for line := range strings.Lines(string(text)) {
+		if line[0] != '#' {
+			rows = append(rows, strings.Split(strings.TrimSpace(line), "|"))
+		}
+	}
+	return rows
+}
+
+func unhex(t testing.TB, s string) []byte {
+	b, err := hex.DecodeString(s)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return b
+}
+
+func TestToContentEqualsRabbitMQ(t *testing.T) {
+	for _, row := range recorded(t, "to-0-9-1.txt") {
+		t.Run(row[0], func(t *testing.T) {
+			p, err := format.ParseProperties(unhex(t, row[4]))
+			if err != nil {
+				t.Fatal(err)
+			}
+			// The delivery adds the offset, not the conversion.
+			p.Headers = slices.DeleteFunc(p.Headers, func(f mq.Field) bool { return f.Key == mq.StreamOffsetHeader })
+			if row[0] == "both" { // RabbitMQ passes on a BCC that it would refuse from a publisher
+				p.Headers = slices.DeleteFunc(p.Headers, func(f mq.Field) bool { return f.Key == "BCC" })
+			}
+			if len(p.Headers) == 0 {
+				p.Present &^= format.HasHeaders
+			}
+			want := format.Encode(row[2], row[3], p, unhex(t, row[5]))
+			if got := ToContent(unhex(t, row[1]), "s"); !bytes.Equal(got, want) {
+				t.Errorf("got  %q\nwant %q", got, want)
+			}
+		})
+	}
+}
+
+func TestAppendMessageEqualsRabbitMQ(t *testing.T) {
+	for _, row := range recorded(t, "to-1-0.txt") {
+		t.Run(row[0], func(t *testing.T) {
+			c := append(mq.NewContent("amq.direct", "key", unhex(t, row[1]), 0), unhex(t, row[2])...)
+			want := append([]byte("before"), unhex(t, row[3])...)
+			if got := AppendMessage([]byte("before"), c); !bytes.Equal(got, want) {
+				t.Errorf("got  %q\nwant %q", got, want)
+			}
+		})
+	}
+}

@@ -1,0 +1,225 @@
+package convert
+
+import (
+	"bytes"
+	"compress/gzip"
+	"encoding/binary"
+	"encoding/hex"
+	"hash/crc32"
+	"io"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/klauspost/compress/snappy"
+	"github.com/klauspost/compress/zstd"
+	"github.com/pierrec/lz4/v4"
+
+	"warren/mq"
+	"warren/mq/amqp10"
+	"warren/mq/chunk"
+	"warren/mq/format"
+)
+
+const (
+	first = 100 // the first offset of each chunk
+	limit = 1000
+)
+
+func message(body string) []byte {
+	return amqp10.AppendMessage(nil, format.Encode("", "s", format.Properties{}, []byte(body)))
+}
+
+func plain(bodies ...string) (b []byte) {
+	for _, body := range bodies {
+		b = chunk.AppendEntry(b, message(body))
+	}
+	return b
+}
+
+func compress(t testing.TB, codec byte, data []byte) []byte {
+	var b bytes.Buffer
+	var w io.WriteCloser
+	switch codec {
+	case codecNone:
+		return data
+	case codecGzip:
+		w = gzip.NewWriter(&b)
+	case codecSnappy:
+		w = snappy.NewBufferedWriter(&b)
+	case codecLZ4:
+		w = lz4.NewWriter(&b)
+	case codecZstd:
+		w, _ = zstd.NewWriter(&b)
+	}
+	if _, err := w.Write(data); err != nil || w.Close() != nil {
+		t.Fatal("cannot compress:", err)
+	}
+	return b.Bytes()
+}
+
+func batch(codec byte, records uint16, plainBytes uint32, data []byte) chunk.Entry {
+	head := binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint16([]byte{0x80 | codec<<4}, records), plainBytes)
+	return chunk.AppendEntry(head, data)
+}
+
+func makeChunk(kind chunk.Kind, entries ...[]byte) chunk.Chunk {
+	h := chunk.Header{Kind: kind, FilterBytes: 16, Entries: uint16(len(entries)), First: first, TimeMs: 5, Epoch: 6}
+	var records []chunk.Record
+	for _, e := range entries {
+		records = append(records, chunk.Record{Data: e})
+		if h.Records++; kind == chunk.Wire {
+			h.Records += uint32(chunk.Entry(e).Records() - 1)
+		}
+	}
+	return chunk.Append(nil, h, records)
+}
+
+// read returns the bodies of a chunk, with "!" for a substitute. It fails unless each offset has one message.
+func read(t *testing.T, c chunk.Chunk) (bodies []string) {
+	t.Helper()
+	for offset, content := range Contents(c, "s", limit) {
+		if want := first + uint64(len(bodies)); offset != want {
+			t.Fatalf("offset %d, want %d", offset, want)
+		}
+		body := string(content.Body())
+		if _, failed := format.Headers(content).Get(ErrorHeader); failed {
+			body += "!"
+		}
+		bodies = append(bodies, body)
+	}
+	if want := int(c.Header().Records); len(bodies) != want {
+		t.Fatalf("%d messages, want %d", len(bodies), want)
+	}
+	return bodies
+}
+
+func TestSubBatches(t *testing.T) {
+	two := plain("a", "b")
+	for codec := range byte(len(codecs)) {
+		packed := compress(t, codec, two)
+		cases := map[string]struct {
+			entry chunk.Entry
+			want  string
+		}{
+			"intact":           {batch(codec, 2, uint32(len(two)), packed), "a b"},
+			"wrong plain size": {batch(codec, 2, 1, packed), "a b"},
+			"fewer messages":   {batch(codec, 4, 0, packed), "a b ! !"},
+			"more messages":    {batch(codec, 1, 0, packed), "a"},
+			"truncated":        {batch(codec, 2, 0, packed[:20]), "! !"},
+			"empty":            {batch(codec, 2, 0, nil), "! !"},
+			"other data":       {batch(codec, 2, 0, []byte("neither compressed nor messages")), "! !"},
+			"unknown codec":    {batch(7, 2, 0, packed), "! !"},
+		}
+		for name, c := range cases {
+			// The second sub-batch shows that a decoder recovers from a failure.
+			got := strings.Join(read(t, makeChunk(chunk.Wire, plain("<"), c.entry, cases["intact"].entry, plain(">"))), " ")
+			if want := "< " + c.want + " a b >"; got != want {
+				t.Errorf("codec %d, %s: got %q, want %q", codec, name, got, want)
+			}
+		}
+	}
+}
+
+// These frames are from the Java client 1.13.1, whose libraries use other options than the Go packages.
+func TestFramesOfTheJavaClient(t *testing.T) {
+	for name, c := range map[string]struct {
+		codec byte
+		data  string
+	}{
+		"Snappy codec (xerial)": {codecSnappy, "ff060000734e6150705900210000ec22283f772400000069005375a06461fe01008a01002400000006005375a00162"},
+		"LZ4 codec":             {codecLZ4, "04224d1860408219000000af00000069005375a06461010050a000000006005375a0016200000000"},
+		"Zstd codec (JNI)":      {codecZstd, "28b52ffd0058d40000a000000069005375a0646100000006005375a001620100200548010000"},
+		"GZIP codec (JDK)":      {codecGzip, "1f8b08000000000000ff636060c864082e5d90924807c0c0c0c006b28c31090023c97d5877000000"},
+	} {
+		data, _ := hex.DecodeString(c.data)
+		want := []string{strings.Repeat("a", 100), "b"}
+		if got := read(t, makeChunk(chunk.Wire, batch(c.codec, 2, 0, data))); !slices.Equal(got, want) {
+			t.Errorf("%s: got %q", name, got)
+		}
+	}
+}
+
+func TestUnpackingStopsAtTheLimit(t *testing.T) {
+	for codec := byte(codecGzip); codec <= codecZstd; codec++ {
+		for size, want := range map[int]string{limit: strings.Repeat("a", limit), limit + 1: "!", 1 << 20: "!"} {
+			packed := compress(t, codec, chunk.AppendEntry(nil, bytes.Repeat([]byte("a"), size)))
+			if got := read(t, makeChunk(chunk.Wire, batch(codec, 1, 10, packed))); got[0] != want {
+				t.Errorf("codec %d, %d bytes: got a body of %d bytes, want %d", codec, size, len(got[0]), len(want))
+			}
+		}
+		// The error would differ if the decoder reached the damaged end.
+		damaged := append(compress(t, codec, make([]byte, 1<<20)), "damage"...)
+		if _, err := decompress(nil, codec, damaged, limit); err == nil || !strings.Contains(err.Error(), "unpacks to more than") {
+			t.Errorf("codec %d: %v", codec, err)
+		}
+	}
+}
+
+func TestAReaderCanStopAnywhere(t *testing.T) {
+	c := makeChunk(chunk.Wire, plain("a"), batch(codecNone, 3, 0, plain("b")), plain("c"))
+	for last := range uint64(c.Header().Records) {
+		calls := uint64(0)
+		Contents(c, "s", limit)(func(offset uint64, _ mq.Content) bool { calls++; return offset < first+last })
+		if calls != last+1 {
+			t.Errorf("%d calls after a stop at message %d", calls, last)
+		}
+	}
+}
+
+func TestCheckEntry(t *testing.T) {
+	for name, c := range map[string]struct {
+		entry chunk.Entry
+		want  string
+	}{
+		"largest message":   {chunk.AppendEntry(nil, make([]byte, limit)), ""},
+		"larger message":    {chunk.AppendEntry(nil, make([]byte, limit+1)), "message size 1001"},
+		"plain sub-batch":   {batch(codecNone, 2, 0, plain("a", "b")), ""},
+		"fewer messages":    {batch(codecNone, 3, 0, plain("a", "b")), "fewer messages"},
+		"more messages":     {batch(codecNone, 1, 0, plain("a", "b")), "after its last message"},
+		"nested sub-batch":  {batch(codecNone, 1, 0, batch(codecNone, 1, 0, plain("a"))), "fewer messages"},
+		"largest sub-batch": {batch(codecZstd, 2, limit+8, []byte("unread")), ""},
+		"larger sub-batch":  {batch(codecZstd, 2, limit+9, nil), "sub-batch size 1009"},
+		"larger data":       {batch(codecGzip, 2, 0, make([]byte, limit+9)), "sub-batch size 1009"},
+		"unknown codec":     {batch(5, 1, 0, nil), "unknown compression 5"},
+	} {
+		if err := CheckEntry(c.entry, limit); (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%s: got %v, want %q", name, err, c.want)
+		}
+	}
+}
+
+func TestContentChunks(t *testing.T) {
+	a, b := format.Encode("", "s", format.Properties{}, []byte("a")), format.Encode("", "s", format.Properties{}, []byte("b"))
+	c := makeChunk(chunk.Content, a, b)
+	if got := read(t, makeChunk(chunk.Content, a, []byte{9}, b)); !slices.Equal(got, []string{"a", "!", "b"}) {
+		t.Errorf("got %q", got)
+	}
+	wire := makeChunk(chunk.Wire, plain("a"), plain("b"))
+	for _, from := range []chunk.Chunk{c, wire} {
+		got := AppendDeliver([]byte("before"), from)
+		if want := append([]byte("before"), wire.Deliver()...); !bytes.Equal(got, want) {
+			t.Errorf("got  %q\nwant %q", got, want)
+		}
+		if d := got[len("before"):]; binary.BigEndian.Uint32(d[32:]) != crc32.ChecksumIEEE(d[chunk.DeliverHeaderBytes:]) {
+			t.Error("the CRC is not that of the entries")
+		}
+	}
+}
+
+func FuzzSubBatch(f *testing.F) {
+	for codec := range byte(len(codecs)) {
+		f.Add(codec, byte(1), compress(f, codec, plain("a", strings.Repeat("b", 200))))
+	}
+	f.Fuzz(func(t *testing.T, codec, records byte, data []byte) {
+		e := batch(codec&7, uint16(records)+1, 0, data)
+		accepted := CheckEntry(e, limit) == nil
+		size := 0
+		for _, body := range read(t, makeChunk(chunk.Wire, e)) {
+			size += len(body)
+		}
+		if accepted && size > plainBytesMax(e, limit)+e.Records() {
+			t.Fatalf("unpacked %d bytes", size)
+		}
+	})
+}
