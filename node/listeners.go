@@ -13,6 +13,7 @@ import (
 	"warren/frontend"
 	"warren/frontend/entrance"
 	"warren/frontend/stomp"
+	"warren/frontend/stream"
 	"warren/frontend/websocket"
 	"warren/fsm/meta"
 	"warren/management/api"
@@ -33,6 +34,7 @@ var clientListeners = []clientListener{
 	{use: listener.STOMP, name: "stomp", tlsName: "stomp/ssl", protocol: stompProtocol},
 	{use: listener.WebSTOMP, name: "http/web-stomp", tlsName: "https/web-stomp", protocol: stompProtocol, wrap: wrapWebSTOMP},
 	{use: listener.WebAMQP, name: "http/web-amqp", tlsName: "https/web-amqp", protocol: amqpProtocol, wrap: wrapWebAMQP},
+	{use: listener.Stream, name: "stream", tlsName: "stream/ssl", protocol: streamProtocol},
 }
 
 func amqpProtocol(n *Node) frontend.Protocol {
@@ -57,6 +59,10 @@ func (n *Node) lineage() string {
 func heartbeat(seconds uint16) time.Duration { return cmp.Or(time.Duration(seconds)*time.Second, -1) }
 
 func stompProtocol(n *Node) frontend.Protocol { return stomp.New(n.cfg.STOMP.Config) }
+
+func streamProtocol(n *Node) frontend.Protocol {
+	return stream.New(n.cfg.Stream.Config, n.reporter.UniqueClusterName)
+}
 
 func wrapWebSTOMP(c *Config, ln net.Listener) net.Listener {
 	o := c.WebSTOMP.Options

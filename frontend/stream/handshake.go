@@ -26,8 +26,9 @@ var errRefused = errors.New("handshake refused")
 // handshake is a connection before Open has succeeded. The writer does not run yet.
 type handshake struct {
 	*connection
-	properties wire.Properties // the client's
-	tune       wire.Tune       // proposed, or negotiated
+	clusterName string
+	properties  wire.Properties // the client's
+	tune        wire.Tune       // proposed, or negotiated
 }
 
 // run handles frames until a client that has logged in sends Open.
@@ -84,7 +85,7 @@ func (c *connection) proposal() wire.Tune {
 
 func (h *handshake) serverProperties() wire.Properties {
 	return wire.Properties{
-		{Key: "cluster_name", Value: h.config.ClusterName()},
+		{Key: "cluster_name", Value: h.clusterName},
 		{Key: "copyright", Value: "The Warren authors"},
 		{Key: "information", Value: "Streams, replicated by Raft"},
 		{Key: "platform", Value: "Go " + runtime.Version()},

@@ -33,8 +33,6 @@ type Config struct {
 	PartitionMax int
 	// ConnectionMax limits the open connections of the node. The default is no limit.
 	ConnectionMax int
-	// ClusterName is reported to clients.
-	ClusterName func() string
 }
 
 // Address is a host and a port. Either may be unset.
@@ -50,21 +48,21 @@ func (c Config) withDefaults() Config {
 	c.BatchBytesMax = cmp.Or(c.BatchBytesMax, 64<<20)
 	c.PartitionMax = cmp.Or(c.PartitionMax, 1000)
 	c.AdvertisedTLS.Host = cmp.Or(c.AdvertisedTLS.Host, c.Advertised.Host)
-	if c.ClusterName == nil {
-		c.ClusterName = func() string { return "" }
-	}
 	return c
 }
 
 // Protocol serves the connections of all stream listeners of a node. It implements frontend.Protocol.
 type Protocol struct {
-	config  Config
-	buffers buffer.Pool
-	open    atomic.Int64 // connections that have sent Open
+	config      Config
+	clusterName func() string
+	buffers     buffer.Pool
+	open        atomic.Int64 // connections that have sent Open
 }
 
-// New returns the protocol with its settings.
-func New(c Config) *Protocol { return &Protocol{config: c.withDefaults()} }
+// New returns the protocol with its settings. clusterName is reported to clients.
+func New(c Config, clusterName func() string) *Protocol {
+	return &Protocol{config: c.withDefaults(), clusterName: clusterName}
+}
 
 // Name implements frontend.Protocol.
 func (*Protocol) Name() string { return "stream" }
@@ -74,7 +72,7 @@ func (p *Protocol) Serve(conn *frontend.Conn) {
 	c := &connection{conn: conn, config: &p.config, out: newOutbox(&p.buffers)}
 	c.publishers, c.subscriptions = map[uint8]*publisher{}, map[uint8]*subscription{}
 	c.frames = wire.NewReader(c, p.config.InitialFrameBytesMax)
-	h := handshake{connection: c, tune: c.proposal()}
+	h := handshake{connection: c, clusterName: p.clusterName(), tune: c.proposal()}
 	open, err := h.run()
 	if err == nil {
 		defer p.open.Add(-1)

@@ -26,6 +26,7 @@ const (
 	STOMP      Use = "STOMP"
 	WebSTOMP   Use = "Web STOMP"
 	WebAMQP    Use = "Web AMQP"
+	Stream     Use = "stream"
 	HTTP       Use = "HTTP"
 	PublicHTTP Use = "public HTTP"
 	Metrics    Use = "metrics"

@@ -21,7 +21,7 @@ type tlsUse struct {
 
 func (c *Config) tlsUses() (all []tlsUse) {
 	for _, l := range c.tlsListeners() {
-		enabled := l.Listen != "" || l.Secure == &c.AMQPTLS && c.STOMP.TLSListen != ""
+		enabled := l.Listen != "" || l.Secure == &c.AMQPTLS && c.STOMP.TLSListen+c.Stream.TLSListen != ""
 		all = append(all, tlsUse{l.prefix, enabled, &l.Versions, l.Ciphers})
 	}
 	h, l := &c.HTTPLogins, &c.LDAPLogins

@@ -47,7 +47,8 @@ type Config struct {
 	Restrictions api.Restrictions
 	// ProxyProtocol requires a PROXY protocol header from AMQP clients.
 	ProxyProtocol bool
-	// STOMP, WebSTOMP and WebAMQP are the other client protocols.
+	// Stream, STOMP, WebSTOMP and WebAMQP are the other client protocols.
+	Stream            Stream
 	STOMP             STOMP
 	WebSTOMP, WebAMQP WebSocket
 

@@ -15,6 +15,7 @@ import (
 func (c *Config) Places() (all []listener.Place) {
 	proxied := map[listener.Use]bool{
 		listener.AMQP: c.ProxyProtocol, listener.STOMP: c.STOMP.ProxyProtocol, listener.WebSTOMP: c.WebSTOMP.ProxyProtocol, listener.WebAMQP: c.WebAMQP.ProxyProtocol,
+		listener.Stream: c.Stream.ProxyProtocol,
 	}
 	add := func(use listener.Use, addresses string, secure *certificate.Options) {
 		for address := range strings.SplitSeq(addresses, ",") {
@@ -36,6 +37,8 @@ func (c *Config) Places() (all []listener.Place) {
 	add(listener.WebSTOMP, c.WebSTOMP.TLS.Listen, &c.WebSTOMP.TLS.Options)
 	add(listener.WebAMQP, c.WebAMQP.Listen, nil)
 	add(listener.WebAMQP, c.WebAMQP.TLS.Listen, &c.WebAMQP.TLS.Options)
+	add(listener.Stream, c.Stream.Listen, nil)
+	add(listener.Stream, c.Stream.TLSListen, &c.AMQPTLS.Options)
 	add(listener.Metrics, c.MetricsListen, nil)
 	add(listener.Metrics, c.MetricsTLS.Listen, &c.MetricsTLS.Options)
 	return all

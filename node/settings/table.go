@@ -58,6 +58,7 @@ func (r *Reader) table() []Row {
 	}
 	add("Node and listeners", r.nodeRows(c))
 	add("HTTP", r.httpRows(c))
+	add("Stream protocol", r.streamRows(c))
 	add("STOMP", r.stompRows(c))
 	add("WebSocket", r.webSocketRows(c))
 	add("TLS", r.tlsRows(c))

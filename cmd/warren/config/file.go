@@ -66,7 +66,7 @@ func (r *configReader) apply(key, value string) error {
 }
 
 // closedFamily matches the prefixes under which a typo is corrected within the same family.
-var closedFamily = regexp.MustCompile(`^(ssl_options|(management|prometheus)\.ssl|stomp|web_stomp|web_amqp|auth_(backends|cache|http|ldap|oauth2))\.`)
+var closedFamily = regexp.MustCompile(`^(ssl_options|(management|prometheus)\.ssl|stream|stomp|web_stomp|web_amqp|auth_(backends|cache|http|ldap|oauth2))\.`)
 
 // familyKeys returns the documented keys in the family of a key, with its names for their placeholders.
 func (r *configReader) familyKeys(key string) (all []string) {

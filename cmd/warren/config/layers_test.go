@@ -118,8 +118,8 @@ func TestFilesAreFoundAsRabbitMQFindsThem(t *testing.T) {
 			files: vars{"advanced.config": `[{rabbitmq_event_exchange, [{vhost, <<"audit">>}]}].`}, want: "event_exchange.vhost = audit",
 		},
 		"plugins in a variable": {
-			files: vars{"enabled_plugins": "[rabbitmq_trust_store]."}, env: vars{"RABBITMQ_ENABLED_PLUGINS": "rabbitmq_management,rabbitmq_stream"},
-			want: "# the plugin rabbitmq_stream in RABBITMQ_ENABLED_PLUGINS is not supported",
+			files: vars{"enabled_plugins": "[rabbitmq_trust_store]."}, env: vars{"RABBITMQ_ENABLED_PLUGINS": "rabbitmq_management,rabbitmq_top"},
+			want: "# the plugin rabbitmq_top in RABBITMQ_ENABLED_PLUGINS is not supported",
 		},
 		"the file counts before Bitnami's variable": {
 			files: vars{"enabled_plugins": "[rabbitmq_trust_store]."}, env: vars{"RABBITMQ_PLUGINS": "rabbitmq_management"}, wrong: "rabbitmq_trust_store restricts access",

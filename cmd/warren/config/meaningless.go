@@ -45,7 +45,7 @@ log.user.** log.summarize_process_state log.error_logger_format_depth
 deprecated_features.permit.* net_ticktime distribution.listener.port_range.min distribution.listener.port_range.max sysmon_handler.**
 raft.segment_max_entries raft.wal_max_size_bytes raft.wal_max_entries raft.wal_hibernate_after raft.wal_max_batch_size
 raft.snapshot_chunk_size raft.data_dir raft.adaptive_failure_detector.*
-classic_queue.** quorum_queue.** stream.** runtime_parameters.limits.* message_interceptors.** amqp1_0.** amqp_client.**
+classic_queue.** quorum_queue.** runtime_parameters.limits.* message_interceptors.** amqp1_0.** amqp_client.**
 amqp10_client.** channel_interceptor.priorities.* credentials_obfuscation.* event_exchange.protocol
 mqtt.** web_mqtt.** web_stomp_examples.** web_mqtt_examples.**
 stomp.num_acceptors.ssl stomp.num_acceptors.tcp stomp.login_timeout stomp.max_frame_size_unauthenticated stomp.tcp_listen_options
@@ -55,6 +55,14 @@ stomp.tcp_listen_options.tos stomp.tcp_listen_options.high_msgq_watermark stomp.
 stomp.tcp_listen_options.low_msgq_watermark stomp.tcp_listen_options.low_watermark stomp.tcp_listen_options.send_timeout
 stomp.tcp_listen_options.send_timeout_close stomp.tcp_listen_options.keepalive stomp.tcp_listen_options.nodelay
 stomp.tcp_listen_options.linger.* stomp.tcp_listen_options.recbuf stomp.tcp_listen_options.sndbuf
+stream.num_acceptors.ssl stream.num_acceptors.tcp stream.initial_credits stream.credits_required_for_unblocking stream.ssl_cert_login
+stream.data_dir stream.read_ahead stream.read_ahead_limit stream.replication.** stream.tcp_listen_options
+stream.tcp_listen_options.backlog stream.tcp_listen_options.buffer stream.tcp_listen_options.delay_send stream.tcp_listen_options.dontroute
+stream.tcp_listen_options.exit_on_close stream.tcp_listen_options.fd stream.tcp_listen_options.port stream.tcp_listen_options.priority
+stream.tcp_listen_options.tos stream.tcp_listen_options.high_msgq_watermark stream.tcp_listen_options.high_watermark
+stream.tcp_listen_options.low_msgq_watermark stream.tcp_listen_options.low_watermark stream.tcp_listen_options.send_timeout
+stream.tcp_listen_options.send_timeout_close stream.tcp_listen_options.keepalive stream.tcp_listen_options.nodelay
+stream.tcp_listen_options.linger.* stream.tcp_listen_options.recbuf stream.tcp_listen_options.sndbuf
 web_stomp.num_acceptors.ssl web_stomp.num_acceptors.tcp web_stomp.tcp.backlog web_stomp.hsts.policy
 web_stomp.cowboy_opts.* web_stomp.ws_opts.* web_stomp.use_file_handle_cache
 federation.** shovel.** tracing.** aws.**
@@ -97,8 +105,8 @@ func consequences() []struct{ keys, values, text string } {
 		{"default_policies.operator.*.classic_queues.ha_mode", "", "every durable queue is replicated, regardless of its policy"},
 		{"cluster_partition_handling", "ignore autoheal", "in a partition, only the side with a majority serves durable queues"},
 		{"shovel.topology.predeclared", "true", "shovels declare missing queues, unless they have src-predeclared and dest-predeclared"},
-		{"mqtt.listeners.** stream.listeners.** web_mqtt.*.port", "", "this port is not opened"},
-		{"stomp.tcp_listen_options.**", "", "the keys under tcp_listen_options apply to all client protocols"},
+		{"mqtt.listeners.** web_mqtt.*.port", "", "this port is not opened"},
+		{"stomp.tcp_listen_options.** stream.tcp_listen_options.**", "", "the keys under tcp_listen_options apply to all client protocols"},
 		{"stomp.login_timeout", "", "handshake_timeout applies to all client protocols"},
 		{"stomp.max_frame_size_unauthenticated", "", "frames are limited to 64 KiB before the login"},
 		{"web_stomp.hsts.policy", "", "the WebSocket handshake has no Strict-Transport-Security header"},

@@ -28,6 +28,10 @@ var protocols = []protocol{
 		plugin: plugins.STOMP, prefix: "stomp.", ports: "stomp.listeners.*.**", servedBy: "web_stomp.",
 		defaultPort: entry{key: "stomp.listeners.tcp.default", value: "61613"}, replacedBy: "stomp.listeners.tcp",
 	},
+	{
+		plugin: plugins.Stream, prefix: "stream.", ports: "stream.listeners.*.**",
+		defaultPort: entry{key: "stream.listeners.tcp.default", value: "5552"}, replacedBy: "stream.listeners.tcp",
+	},
 }
 
 // selectProtocols adds the default ports of the enabled plugins to the entries of the files.

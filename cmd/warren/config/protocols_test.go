@@ -33,13 +33,18 @@ func TestSTOMPAndWebSocketPortsOpenOnlyIfConfiguredOrEnabled(t *testing.T) {
 		{text: "web_stomp.tcp.listener = none\nweb_stomp.tcp.ip = ::1\nweb_stomp.port = 2", want: ""},
 		{text: secure + "web_stomp.tcp.listener = none\nweb_stomp.port = 2\nweb_stomp.ssl.port = 6", want: "Web STOMP :6 TLS"},
 		{text: secure + "stomp.listeners.ssl.1 = 5\nweb_stomp.ssl.port = 6", plugins: "rabbitmq_web_stomp", want: "STOMP :61613, STOMP :5 TLS, Web STOMP :15674, Web STOMP :6 TLS"},
+		{text: "stream.frame_max = x\nstream.unknown = 1\nstream.advertised_host = a", want: ""},
+		{text: "stream.listeners.ssl.1 = 5551", plugins: "rabbitmq_management", want: ""},
+		{plugins: "rabbitmq_stream", want: "stream :5552"},
+		{plugins: "rabbitmq_stream_management", want: "stream :5552"},
+		{text: secure + "stream.listeners.tcp = none\nstream.listeners.ssl.1 = 5551\nstream.proxy_protocol = true", plugins: "rabbitmq_stream", want: "stream :5551 TLS PROXY"},
 		{text: both + "proxy_protocol = true\nweb_stomp.proxy_protocol = true", want: "STOMP :1, Web STOMP :2 PROXY"},
 	} {
 		env := vars{"RABBITMQ_ENABLED_PLUGINS": c.plugins, "WARREN_WEB_STOMP_LISTEN": c.env["WARREN_WEB_STOMP_LISTEN"]}
 		cfg, err := loadText(t, c.text, env)
 		var ports []string
 		for _, p := range cfg.Places() {
-			if use := string(p.Use); strings.Contains(use, "STOMP") || strings.HasPrefix(use, "Web") {
+			if use := string(p.Use); strings.Contains(use, "STOMP") || strings.HasPrefix(use, "Web") || use == "stream" {
 				ports = append(ports, use+" "+p.Address+map[bool]string{true: " TLS"}[p.TLS != nil]+map[bool]string{true: " PROXY"}[p.Proxied])
 			}
 		}
@@ -84,5 +89,16 @@ func TestSTOMPSettingsOfRabbitMQAreRead(t *testing.T) {
 		"no TCP listener": {files: vars{"advanced.config": "[{rabbitmq_web_stomp, [{tcp_config, []}]}].", "enabled_plugins": "[rabbitmq_web_stomp]."},
 			want: "stomp.listeners.tcp.default = :61613"},
 		"flag": {files: conf("stomp.default_vhost = v"), args: []string{"--stomp-listen", "1"}, want: "stomp.listeners.tcp.default = :1\nstomp.default_vhost = v"},
+	})
+}
+
+func TestStreamSettingsOfRabbitMQAreRead(t *testing.T) {
+	const erlang = `[{rabbitmq_stream, [{tcp_listeners, [{"127.0.0.1", 1}]}, {advertised_host, "a"}, {heartbeat, 0}, {initial_credits, 5}]}].`
+	runCases(t, map[string]sourceCase{
+		"Erlang terms": {files: vars{"advanced.config": erlang}, want: `stream.listeners.tcp.default = 127.0.0.1:1
+			stream.advertised_host = a
+			stream.heartbeat = 0`},
+		"typo":                 {files: vars{"rabbitmq.conf": "stream.listener.tcp.1 = 127.0.0.1:1", "enabled_plugins": "[rabbitmq_stream]."}, wrong: `"stream.listeners.tcp.1"`},
+		"error without a port": {files: vars{"advanced.config": "[{rabbitmq_stream, [{tcp_listeners, x}]}]."}, want: "heartbeat = 60"},
 	})
 }

@@ -54,6 +54,8 @@ func sections() []section {
 		{"Cluster formation", "The `cluster_formation` keys name hosts without ports, so all nodes must use the same cluster port. For several nodes on one host, use `cluster.join`. " +
 			"A node that is already a member stays in its cluster, regardless of these keys."},
 		{"Clients", "A value outside the supported range, such as `frame_max = 4096`, is replaced by the nearest supported value, with a warning."},
+		{"Stream protocol", "The [stream protocol](../develop/stream-protocol.md) has no port unless one is configured, or `enabled_plugins` lists `rabbitmq_stream`. " +
+			"If that file exists and omits the plugin, only the flag and the variable open a port. Without a port, these keys are ignored."},
 		{"STOMP", "STOMP has no port unless one is configured, or `enabled_plugins` lists `rabbitmq_stomp` or `rabbitmq_web_stomp`. " +
 			"If there is such a list and it omits both, the files open no port, as in RabbitMQ. A flag or a variable always opens one. " +
 			"Without a port, these keys are ignored. The options also apply to STOMP over WebSocket."},
@@ -65,7 +67,7 @@ func sections() []section {
 		{"HTTP", "Set the same values on all nodes. The public port (`management.public.listen`) uses the limits under `management.tcp`. " +
 			"An invalid path, origin, limit or timeout is ignored with a warning. " +
 			"The web UI always sends its own content security policy, `nosniff` and `no-referrer`. See also [Reverse proxies](../operate/proxies.md)."},
-		{"TLS", "`ssl_options` configures AMQP and STOMP, `management.ssl` the management port, `prometheus.ssl` the metrics port, and `web_stomp.ssl` and `web_amqp.ssl` the WebSocket ports. They share no settings except the default certificate. " +
+		{"TLS", "`ssl_options` configures AMQP, STOMP and the stream protocol, `management.ssl` the management port, `prometheus.ssl` the metrics port, and `web_stomp.ssl` and `web_amqp.ssl` the WebSocket ports. They share no settings except the default certificate. " +
 			"All files are in PEM format. Changing a path needs a restart, but a running node picks up new contents of the files. See [TLS](../security/tls.md)."},
 		{"Users and passwords", "Each node applies its own password settings, so set the same values on all nodes. See [Access control](../security/access-control.md)."},
 		{"Authentication backends", "AMQP and HTTP logins use the same backends. Set the same values on all nodes. See [LDAP and HTTP backends](../security/backends.md)."},
@@ -247,7 +249,7 @@ func (p *page) ignored() {
 	groups := map[string][]string{}
 	for _, key := range ignoredKeys() {
 		group, _, _ := strings.Cut(key, ".")
-		if !slices.Contains(strings.Fields("log management prometheus raft tcp_listen_options auth_oauth2 stomp web_stomp"), group) {
+		if !slices.Contains(strings.Fields("log management prometheus raft tcp_listen_options auth_oauth2 stream stomp web_stomp"), group) {
 			group = "other"
 		}
 		groups[group] = append(groups[group], strings.TrimPrefix(key, group+"."))

@@ -36,6 +36,8 @@ func companions(key string) (lines []string) {
 	owner := regexp.MustCompile(`^.*\.(certificates|scope_aliases|credentials)\.1\.|^auth_\w+\.ssl_options\.|^auth_ldap\.\w+_bind\.`).FindString(key)
 	for _, c := range [][2]string{
 		{`ssl|^listeners\.tcp$`, "listeners.ssl.default = 5674; ssl_options.certfile = c; ssl_options.keyfile = k"},
+		{`^stream\.`, "stream.listeners.tcp.9 = 9"},
+		{`^stream\.listeners\.(tcp|ssl)$`, key + ".2 = 2"},
 		{`^stomp\.`, "web_stomp.tcp.port = 1"},
 		{`^stomp\.listeners\.(tcp|ssl)$`, key + ".2 = 2"},
 		{`^web_`, family + ".tcp.port = 1"},

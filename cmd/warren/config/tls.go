@@ -29,7 +29,7 @@ func settleTLS(c, usual *node.Config) {
 			c.MetricsListen = ""
 		}
 	}
-	if c.AMQPTLS.On() && c.AMQPTLS.Listen+c.HTTPTLS.Listen+c.STOMP.TLSListen+c.WebSTOMP.TLS.Listen+c.WebAMQP.TLS.Listen == "" {
+	if c.AMQPTLS.On() && c.AMQPTLS.Listen+c.HTTPTLS.Listen+c.STOMP.TLSListen+c.Stream.TLSListen+c.WebSTOMP.TLS.Listen+c.WebAMQP.TLS.Listen == "" {
 		c.Advice = append(c.Advice, "a TLS certificate is configured, but no TLS listener: set listeners.ssl.default = 5671 to enable AMQP over TLS")
 	}
 	for _, s := range []*settings.Secure{&c.HTTPTLS, &c.MetricsTLS, &c.WebSTOMP.TLS, &c.WebAMQP.TLS} {

@@ -53,14 +53,14 @@ func TestTheListOfPluginsIsWhatWasLastAskedFor(t *testing.T) {
 		{"list -E --formatter json", 0, `{"format":"normal","plugins":[{"enabled":"enabled","name":"rabbitmq_management","running":true,"version":"V","running_version":"V"}],"status":"running"}` + "\n"},
 		{"is_enabled rabbitmq_web_dispatch", 0, "Plugin rabbitmq_web_dispatch is enabled\n"},
 		{"is_enabled rabbitmq_management rabbitmq_prometheus", 69, ""},
-		{"enable rabbitmq_prometheus rabbitmq_stream", 70, ""},
+		{"enable rabbitmq_prometheus rabbitmq_top", 70, ""},
 		{"enable --offline rabbitmq_trust_store", 70, ""},
-		{"enable --offline rabbitmq_stream rabbitmq_mqtt", 0, ""},
-		{"is_enabled rabbitmq_stream", 69, ""},
+		{"enable --offline rabbitmq_top rabbitmq_mqtt", 0, ""},
+		{"is_enabled rabbitmq_top", 69, ""},
 		{"disable rabbitmq_mqtt", 0, ""},
 		{"", 64, ""}, {"dig", 64, ""}, {"enable", 64, ""}, {"list (", 64, ""},
 	})
-	if b, err := os.ReadFile(filepath.Join(dir, "enabled_plugins")); string(b) != "[rabbitmq_management,rabbitmq_stream].\n" {
+	if b, err := os.ReadFile(filepath.Join(dir, "enabled_plugins")); string(b) != "[rabbitmq_management,rabbitmq_top].\n" {
 		t.Errorf("the file is %q, %v", b, err)
 	}
 }

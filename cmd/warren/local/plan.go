@@ -14,12 +14,13 @@ import (
 
 // Options say what cluster there shall be.
 type Options struct {
-	Nodes     int
-	DataDir   string // has a folder for each node
-	BasePort  int    // for AMQP, of the first node
-	STOMPPort int    // of the first node; 0 for none
-	LogLevel  string
-	TLS       *TLS // nil for none
+	Nodes      int
+	DataDir    string // has a folder for each node
+	BasePort   int    // for AMQP, of the first node
+	STOMPPort  int    // of the first node; 0 for none
+	StreamPort int    // likewise, for the stream protocol
+	LogLevel   string
+	TLS        *TLS // nil for none
 }
 
 // ballast is the room that a node of up keeps for the way out of a full disk: who
@@ -43,19 +44,30 @@ type Node struct {
 	HTTPS    string
 	STOMP    string // "" without STOMP, like the next one
 	WebSTOMP string
+	Stream   string   // "" without the stream protocol
 	args     []string // of the binary
+}
+
+func (o Options) check() error {
+	if o.Nodes < 1 || o.Nodes > nodesMax {
+		return fmt.Errorf("--nodes %d: must be between 1 and %d", o.Nodes, nodesMax)
+	}
+	if highest := 65535 - listener.ClusterPortOffset - (o.Nodes - 1); o.BasePort < 1 || o.BasePort > highest {
+		return fmt.Errorf("--base-port %d: must be between 1 and %d, because the inter-node ports are %d higher", o.BasePort, highest, listener.ClusterPortOffset)
+	}
+	if highest := 65535 - webSTOMPOffset - (o.Nodes - 1); o.STOMPPort < 0 || o.STOMPPort > highest {
+		return fmt.Errorf("--stomp=%d: must be between 1 and %d, because the Web STOMP ports are %d higher", o.STOMPPort, highest, webSTOMPOffset)
+	}
+	if highest := 65535 - (o.Nodes - 1); o.StreamPort < 0 || o.StreamPort > highest {
+		return fmt.Errorf("--streams=%d: must be between 1 and %d", o.StreamPort, highest)
+	}
+	return nil
 }
 
 // Plan lays nodes out over ports and folders.
 func Plan(o Options) ([]Node, error) {
-	if o.Nodes < 1 || o.Nodes > nodesMax {
-		return nil, fmt.Errorf("--nodes %d: must be between 1 and %d", o.Nodes, nodesMax)
-	}
-	if highest := 65535 - listener.ClusterPortOffset - (o.Nodes - 1); o.BasePort < 1 || o.BasePort > highest {
-		return nil, fmt.Errorf("--base-port %d: must be between 1 and %d, because the inter-node ports are %d higher", o.BasePort, highest, listener.ClusterPortOffset)
-	}
-	if highest := 65535 - webSTOMPOffset - (o.Nodes - 1); o.STOMPPort < 0 || o.STOMPPort > highest {
-		return nil, fmt.Errorf("--stomp=%d: must be between 1 and %d, because the Web STOMP ports are %d higher", o.STOMPPort, highest, webSTOMPOffset)
+	if err := o.check(); err != nil {
+		return nil, err
 	}
 	plan := make([]Node, o.Nodes)
 	var join []string
@@ -81,6 +93,9 @@ func Plan(o Options) ([]Node, error) {
 			offset := o.STOMPPort - o.BasePort
 			plan[i].STOMP, plan[i].WebSTOMP = at(offset), at(offset+webSTOMPOffset)
 		}
+		if o.StreamPort != 0 {
+			plan[i].Stream = at(o.StreamPort - o.BasePort)
+		}
 		if six {
 			plan[i].amqp6 = net.JoinHostPort("::1", strconv.Itoa(o.BasePort+i))
 		}
@@ -99,6 +114,9 @@ func Plan(o Options) ([]Node, error) {
 		}
 		if p.STOMP != "" {
 			p.args = append(p.args, "--stomp-listen", p.STOMP, "--web-stomp-listen", p.WebSTOMP)
+		}
+		if p.Stream != "" {
+			p.args = append(p.args, "--stream-listen", p.Stream)
 		}
 		if o.Nodes > 1 { // a node alone that had somebody to join would wait to be let in
 			p.args = append(p.args, "--join", strings.Join(join, ","), "--bootstrap-expect", strconv.Itoa(o.Nodes))
@@ -131,7 +149,7 @@ func CheckPorts(plan []Node) error {
 	for _, p := range plan {
 		for _, l := range []struct{ what, addr string }{
 			{"AMQP", p.AMQP}, {"AMQP", p.amqp6}, {"HTTP", p.http}, {"cluster", p.cluster}, {"AMQP over TLS", p.AMQPS}, {"HTTP over TLS", p.HTTPS},
-			{"STOMP", p.STOMP}, {"Web STOMP", p.WebSTOMP},
+			{"STOMP", p.STOMP}, {"Web STOMP", p.WebSTOMP}, {"streams", p.Stream},
 		} {
 			if l.addr == "" {
 				continue
@@ -157,6 +175,8 @@ func portError(what, name, addr string, err error) error {
 		flag := "--base-port"
 		if strings.HasSuffix(what, "STOMP") {
 			flag = "--stomp=PORT"
+		} else if what == "streams" {
+			flag = "--streams=PORT"
 		}
 		return fmt.Errorf("port %s (%s of %s) is in use: stop the process that uses it or choose a different %s", port, what, name, flag)
 	}

@@ -36,6 +36,10 @@ With --stomp, the nodes also use these ports. --stomp=PORT shifts them.
   STOMP                 61613  61614  61615
   STOMP over WebSocket  61713  61714  61715
 
+With --streams, the nodes also use these ports. --streams=PORT shifts them.
+
+  Stream protocol       5552   5553   5554
+
 Each node keeps its data and its log file, warren.log, in a subdirectory of
 --data-dir. The next "warren up" reuses the data.
 
@@ -87,6 +91,8 @@ func Command() *cobra.Command {
 	c.Flags().BoolVar(&secure, "tls", false, "also listen with TLS, using certificates that are generated at each start")
 	c.Flags().IntVar(&o.STOMPPort, "stomp", 0, "also serve STOMP, from this `port` upwards, and STOMP over WebSocket")
 	c.Flags().Lookup("stomp").NoOptDefVal = "61613"
+	c.Flags().IntVar(&o.StreamPort, "streams", 0, "also serve the stream protocol, from this `port` upwards")
+	c.Flags().Lookup("streams").NoOptDefVal = "5552"
 	return c
 }
 
@@ -158,6 +164,12 @@ func printNodes(out io.Writer, nodes []*local.Process, secure *local.TLS) {
 		fmt.Fprintln(w, "\nTLS\t\t\t\t")
 		for _, n := range nodes {
 			fmt.Fprintf(w, "%s\tamqps://%s\thttps://%s\t\t\n", n.Name, n.AMQPS, n.HTTPS)
+		}
+	}
+	if nodes[0].Stream != "" {
+		fmt.Fprintln(w, "\nNODE\tSTREAM PROTOCOL")
+		for _, n := range nodes {
+			fmt.Fprintf(w, "%s\trabbitmq-stream://%s\n", n.Name, n.Stream)
 		}
 	}
 	if nodes[0].STOMP != "" {

@@ -32,7 +32,7 @@ const harmlessApplications = `amqp_client amqp10_client aten cowboy credentials_
 	prometheus ra ranch sasl stdlib syslog sysmon_handler autocluster rabbitmq_clusterer rabbitmq_amqp1_0 rabbitmq_aws
 	rabbitmq_consistent_hash_exchange rabbitmq_delayed_message_exchange rabbitmq_exchange_federation
 	rabbitmq_federation* rabbitmq_message_deduplication rabbitmq_message_timestamp rabbitmq_mqtt rabbitmq_peer_discovery_*
-	rabbitmq_queue_federation rabbitmq_sharding rabbitmq_shovel* rabbitmq_stream* rabbitmq_top rabbitmq_tracing
+	rabbitmq_queue_federation rabbitmq_sharding rabbitmq_shovel* rabbitmq_stream_* rabbitmq_top rabbitmq_tracing
 	rabbitmq_web_mqtt* rabbitmq_web_stomp_examples`
 
 // applications are those whose parameters can restrict access.
@@ -73,6 +73,16 @@ func applications() map[string]application {
 				"default_user": {"stomp.default_user stomp.default_pass", stompUser}, "tcp_listen_options": {"stomp.tcp_listen_options", socketOptions},
 			},
 			harmless: "num_tcp_acceptors num_ssl_acceptors num_conns_sups trailing_lf",
+		},
+		"rabbitmq_stream": {
+			prefix: "stream.", optional: true,
+			scalars: `advertised_host advertised_port advertised_tls_host advertised_tls_port frame_max initial_frame_max heartbeat proxy_protocol
+				max_connections max_super_stream_partitions max_uncompressed_sub_entry_batch_size`,
+			rules: map[string]rule{
+				"tcp_listeners": {"stream.listeners.tcp", orNone(numbered(listener))}, "ssl_listeners": {"stream.listeners.ssl", orNone(numbered(listener))},
+				"tcp_listen_options": {"stream.tcp_listen_options", socketOptions},
+			},
+			harmless: "num_tcp_acceptors num_ssl_acceptors initial_credits credits_required_for_unblocking connection_negotiation_step_timeout ssl_cert_login",
 		},
 		"rabbitmq_web_stomp": {
 			prefix: "web_stomp.", optional: true, scalars: "port ws_path ws_frame use_http_auth proxy_protocol max_connections",

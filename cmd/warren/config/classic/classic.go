@@ -108,7 +108,7 @@ func translate(app, name string, value *erlang.Term) (Setting, error) {
 func mayRestrict(app, name string, value *erlang.Term) bool {
 	var known []string
 	for _, a := range applications() {
-		if !a.optional || strings.HasSuffix(app, "stomp") {
+		if !a.optional || strings.HasSuffix(app, "stomp") || app == "rabbitmq_stream" {
 			known = slices.AppendSeq(append(known, strings.Fields(a.scalars)...), maps.Keys(a.rules))
 		}
 	}

@@ -25,6 +25,7 @@ func (p Plugin) AlwaysRuns() bool { return p.Key == "" && !p.Listens }
 const (
 	STOMP    = "rabbitmq_stomp"
 	WebSTOMP = "rabbitmq_web_stomp"
+	Stream   = "rabbitmq_stream"
 )
 
 // Enables reports whether a list enables a plugin, directly or as a dependency.
@@ -78,6 +79,8 @@ func BuiltIn() []Plugin {
 		{Name: shovel + "_management", Description: "The status of shovels in the HTTP API", Needs: []string{shovel, management}},
 		{Name: shovel + "_prometheus", Description: "Metrics of shovels", Needs: []string{shovel, prometheus}},
 		{Name: STOMP, Description: "STOMP 1.0 to 1.2", Listens: true},
+		{Name: Stream, Description: "The stream protocol", Listens: true},
+		{Name: Stream + "_management", Description: "Stream clients in the HTTP API", Needs: []string{Stream, management}, Listens: true},
 		{Name: "rabbitmq_web_dispatch", Description: "The HTTP listeners"},
 		{Name: WebSTOMP, Description: "STOMP over WebSocket", Needs: []string{STOMP}, Listens: true},
 	}
@@ -109,7 +112,6 @@ func Consequence(name string) string {
 		{"mqtt web_mqtt", "MQTT clients cannot connect"},
 		{"web_amqp", "AMQP 1.0 clients cannot connect; web_amqp.tcp.port opens a WebSocket port for AMQP 0-9-1"},
 		{"web_stomp_examples", "the example pages are not served"},
-		{"stream", "streams are not available"},
 		{"sharding", "exchanges of the type x-modulus-hash work, but their queues must be declared and bound by clients"},
 		{"jms_topic_exchange lvc_exchange", "its exchange type cannot be declared"},
 		{"peer_discovery", "nodes discover each other only through cluster.join, DNS or a StatefulSet"},
