@@ -30,7 +30,7 @@ func (s *Session) JoinStreamGroup(ctx context.Context, spec mq.StreamGroupSpec) 
 
 // Partitions returns the streams of a super stream, in order.
 func (s *Session) Partitions(ctx context.Context, superStream string) (names []string, err error) {
-	v, x, err := s.topology.SuperStream(ctx, superStream)
+	v, x, err := s.topology.SuperStream(ctx, superStream, false)
 	if err != nil {
 		return nil, err
 	}
@@ -42,7 +42,7 @@ func (s *Session) Partitions(ctx context.Context, superStream string) (names []s
 
 // RouteToStreams returns the streams that a routing key reaches from a super stream.
 func (s *Session) RouteToStreams(ctx context.Context, superStream, key string) (names []string, err error) {
-	v, x, err := s.topology.SuperStream(ctx, superStream)
+	v, x, err := s.topology.SuperStream(ctx, superStream, true)
 	if err != nil || len(key) > math.MaxUint8 { // no binding has a longer key
 		return nil, err
 	}

@@ -223,19 +223,28 @@ func (t *Editor) withoutMark(op meta.Op) []meta.Op {
 
 // propose commits operations in one entry, and returns the result of the first.
 func propose(ctx context.Context, m Catalog, ops ...meta.Op) (meta.Result, error) {
+	results, err := proposeAll(ctx, m, ops...)
+	if err != nil {
+		return meta.Result{}, err
+	}
+	if err := results[0].Err; err != nil {
+		return meta.Result{}, err
+	}
+	return results[0], nil
+}
+
+// proposeAll commits operations in one entry, and returns their results.
+func proposeAll(ctx context.Context, m Catalog, ops ...meta.Op) ([]meta.Result, error) {
 	for range staleTriesMax {
 		results, err := proposeNoted(ctx, m, ops...)
 		if err != nil {
-			return meta.Result{}, fmt.Errorf("propose: %w", err)
+			return nil, fmt.Errorf("propose: %w", err)
 		}
-		if r := results[0]; !r.Stale {
-			if r.Err != nil {
-				return meta.Result{}, r.Err
-			}
-			return r, nil
+		if !results[0].Stale {
+			return results, nil
 		}
 	}
-	return meta.Result{}, &mq.Error{
+	return nil, &mq.Error{
 		Code: mq.InternalError, ChannelOnly: true,
 		Text: "the metadata leader changed repeatedly during the operation: try again",
 	}

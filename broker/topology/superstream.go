@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"math"
 	"slices"
 	"strconv"
@@ -16,8 +15,10 @@ import (
 	"warren/mq"
 )
 
-// partitionOrder is the argument of a binding that holds the index of its partition.
-const partitionOrder = "x-stream-partition-order"
+const (
+	partitionOrder = "x-stream-partition-order" // the argument of a binding that holds the index of its partition
+	leaderLocator  = "x-queue-leader-locator"
+)
 
 // superStreamDeclare creates the exchange, the streams and the bindings in one entry, so that a crash
 // leaves no part behind, and a client that loses a race finds the whole super stream.
@@ -25,6 +26,9 @@ func (t *Editor) superStreamDeclare(ctx context.Context, c meta.Current, op mq.S
 	op.Name, op.Partitions = Clean(op.Name), slices.Clone(op.Partitions)
 	for i, name := range op.Partitions {
 		op.Partitions[i] = Clean(name)
+	}
+	if _, ok := op.Args.Get(leaderLocator); !ok {
+		op.Args = append(slices.Clone(op.Args), mq.Field{Key: leaderLocator, Value: "balanced"})
 	}
 	if err := checkSuperStreamName(op.Name); err != nil {
 		return err
@@ -39,24 +43,23 @@ func (t *Editor) superStreamDeclare(ctx context.Context, c meta.Current, op mq.S
 	if err != nil {
 		return err
 	}
-	results, err := proposeNoted(ctx, t.meta, ops...)
+	results, err := proposeAll(ctx, t.meta, ops...)
 	if err != nil {
-		return fmt.Errorf("propose: %w", err)
+		return err
 	}
 	undo, failure := undoing(ops, results)
-	if failure == nil || len(undo) == 0 {
-		return failure
+	if failure != nil && len(undo) > 0 {
+		_, err = proposeAll(ctx, t.meta, undo...)
 	}
-	_, err = proposeNoted(ctx, t.meta, undo...)
 	return errors.Join(failure, err)
 }
 
 // mayManageSuperStream checks the permissions for declaring and binding all parts of a super stream.
 func (t *Editor) mayManageSuperStream(c meta.Current, name string, partitions []string) error {
-	err := cmp.Or(t.access.Configure(c, exchangeResource, name), t.access.Read(c, exchangeResource, name))
+	err := firstOf(t.access.Configure(c, exchangeResource, name), t.access.Read(c, exchangeResource, name))
 	for _, p := range partitions {
 		if err == nil {
-			err = cmp.Or(t.access.Configure(c, QueueResource, p), t.access.Write(c, QueueResource, p))
+			err = firstOf(t.access.Configure(c, QueueResource, p), t.access.Write(c, QueueResource, p))
 		}
 	}
 	return err
@@ -110,7 +113,7 @@ func (t *Editor) superStreamOps(c meta.Current, op mq.SuperStreamDeclare) ([]met
 			return nil, errNameTaken("queue", vhost, name)
 		}
 		d := t.declaration(name, mq.QueueDeclare{Durable: true, Args: op.Args})
-		if err := cmp.Or(t.checkQueueQuota(v, vhost, name), arguments.CheckQueue(vhost, name, op.Args)); err != nil {
+		if err := firstOf(t.checkQueueQuota(v, vhost, name), arguments.CheckQueue(vhost, name, op.Args)); err != nil {
 			return nil, err
 		}
 		d.Group = t.place.GroupFor(vhost, name, v.PolicyArgs(vhost, name, op.Args))
@@ -125,7 +128,7 @@ func (t *Editor) superStreamOps(c meta.Current, op mq.SuperStreamDeclare) ([]met
 // operations that remove what the creation has added. They name streams by ID, so they delete no other.
 func undoing(ops []meta.Op, results []meta.Result) (undo []meta.Op, failure error) {
 	for i, r := range results {
-		failure = cmp.Or(failure, r.Error())
+		failure = firstOf(failure, r.Error())
 		if r.Error() != nil {
 			continue
 		}
@@ -134,13 +137,13 @@ func undoing(ops []meta.Op, results []meta.Result) (undo []meta.Op, failure erro
 			if r.Value == true {
 				undo = append(undo, meta.ExchangeDelete{VHost: op.VHost, Name: op.Name, IfUnused: true})
 			} else {
-				failure = cmp.Or(failure, errNameTaken("exchange", op.VHost, op.Name))
+				failure = firstOf(failure, errNameTaken("exchange", op.VHost, op.Name))
 			}
 		case meta.QueueDeclare:
 			if d, _ := r.Value.(meta.Declared); d.Created {
 				undo = append(undo, meta.QueueDelete{VHost: op.VHost, Name: op.Name, IfID: d.Queue.ID})
 			} else {
-				failure = cmp.Or(failure, errNameTaken("queue", op.VHost, op.Name))
+				failure = firstOf(failure, errNameTaken("queue", op.VHost, op.Name))
 			}
 		case meta.Bind:
 			if r.Value == true {
@@ -156,20 +159,15 @@ func undoing(ops []meta.Op, results []meta.Result) (undo []meta.Op, failure erro
 func (t *Editor) superStreamDelete(ctx context.Context, c meta.Current, op mq.SuperStreamDelete) error {
 	v, name := t.meta.View(), Clean(op.Name)
 	x := v.Exchange(t.who.VHost, name)
+	if x == nil {
+		return firstOf(t.access.Configure(c, exchangeResource, name), meta.NoExchange(t.who.VHost, name))
+	}
 	var ops []meta.Op
 	var names []string
-	if x != nil {
-		for _, q := range Partitions(v, x) {
-			ops, names = append(ops, meta.QueueDelete{VHost: q.VHost, Name: q.Name, IfID: q.ID}), append(names, q.Name)
-		}
+	for _, q := range Partitions(v, x) {
+		ops, names = append(ops, meta.QueueDelete{VHost: q.VHost, Name: q.Name, IfID: q.ID}), append(names, q.Name)
 	}
-	if err := t.mayManageSuperStream(c, name, names); err != nil {
-		return err
-	}
-	if x == nil {
-		return meta.NoExchange(t.who.VHost, name)
-	}
-	if err := checkSuperStreamName(name); err != nil {
+	if err := firstOf(t.mayManageSuperStream(c, name, names), checkSuperStreamName(name)); err != nil {
 		return err
 	}
 	ops = append(ops, meta.ExchangeDelete{VHost: x.VHost, Name: name}) // last, so that an interrupted deletion can be repeated
@@ -181,13 +179,14 @@ func (t *Editor) superStreamDelete(ctx context.Context, c meta.Current, op mq.Su
 	return nil
 }
 
-// SuperStream returns the exchange of a super stream, and a View that has it.
-func (t *Editor) SuperStream(ctx context.Context, name string) (*meta.View, *meta.Exchange, error) {
+// SuperStream returns the exchange of a super stream, and a View that has it. It needs write
+// permission on the exchange. Unless the caller is a publisher, read permission is enough.
+func (t *Editor) SuperStream(ctx context.Context, name string, publisher bool) (*meta.View, *meta.Exchange, error) {
 	c, err := t.meta.Leased(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := t.access.Any(c, exchangeResource, name); err != nil {
+	if err := t.access.Write(c, exchangeResource, name); err != nil && (publisher || t.access.ReadExchange(c, name) != nil) {
 		return nil, nil, err
 	}
 	if x := c.View().Exchange(t.who.VHost, name); x != nil {

@@ -32,6 +32,8 @@ type Node struct {
 	Alarms      Alarms
 	Process     Process
 	Doctor      *diagnosis.Doctor
+	// ConsumerGroups asks the leaders of the streams.
+	ConsumerGroups ConsumerGroups
 	// Refusals returns the refusals of all nodes that respond, the latest first.
 	Refusals func(context.Context) []api.Refusal
 }

@@ -1,0 +1,212 @@
+package command
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"strconv"
+
+	"warren/management/api"
+	"warren/mq"
+)
+
+// ConsumerGroups lists the groups of single active consumers of a vhost's streams, in the whole cluster.
+type ConsumerGroups func(ctx context.Context, vhost string) ([]api.ConsumerGroup, error)
+
+// groupTask runs the commands for groups of single active consumers.
+type groupTask struct {
+	*task
+	groups ConsumerGroups
+}
+
+func (groupTask) Bind(t *task, n *Node) groupTask { return groupTask{t, n.ConsumerGroups} }
+
+// partitionsDefault is the number of partitions that add_super_stream creates without an option.
+const partitionsDefault = 3
+
+func superStreams() []Command {
+	return []Command{
+		{
+			Name: "add_super_stream", Group: GroupStreams, Args: "<name>",
+			Help:     "Create a super stream",
+			Details:  "A super stream is a direct exchange that is bound to one stream, NAME-KEY, for each binding key.",
+			Examples: []string{"add_super_stream invoices --partitions 3", "add_super_stream orders --binding-keys amer,emea,apac --max-age P7D"},
+			Takes:    Count{1, 1},
+			Options: []Option{
+				{Name: "partitions", Whole: true, Value: "<n>", Help: "Number of partitions, with the binding keys 0, 1 and so on; 3 by default"},
+				{Name: "binding-keys", Value: "<keys>", Help: "Comma-separated binding keys, instead of --partitions"},
+				{Name: "routing-keys", Value: "<keys>", Help: "Same as --binding-keys"},
+				{Name: "max-length-bytes", Value: "<size>", Help: "Maximum size of each partition, such as 20GB"},
+				{Name: "max-age", Value: "<duration>", Help: "Maximum age of messages, as an ISO 8601 duration such as P5DT8H"},
+				{Name: "stream-max-segment-size-bytes", Value: "<size>", Help: "Size of the segment files, such as 500MB"},
+				{Name: "leader-locator", Value: "balanced|client-local", Help: "Placement of the partitions; balanced by default"},
+				{Name: "initial-cluster-size", Whole: true, Value: "<n>", Help: "The argument x-initial-cluster-size of each partition"},
+			},
+			Do:     do((*task).addSuperStream, vhostExists),
+			Banner: says("Adding a super stream..."),
+		},
+		{
+			Name: "delete_super_stream", Group: GroupStreams, Args: "<name>",
+			Help:     "Delete a super stream with its partitions and their messages",
+			Examples: []string{"delete_super_stream invoices"},
+			Takes:    Count{1, 1},
+			Do:       do((*task).deleteSuperStream, vhostExists),
+			Banner:   says("Deleting a super stream..."),
+		},
+	}
+}
+
+func consumerGroups() []Command {
+	return []Command{
+		{
+			Name: "list_stream_consumer_groups", Group: GroupStreams, Args: "[<column> ...]",
+			Help:     "List the groups of single active consumers of a vhost's streams",
+			Examples: []string{"list_stream_consumer_groups --vhost shop"},
+			Takes:    Count{0, -1},
+			Do:       do(groupTask.listGroups, vhostExists),
+			Columns: []Term{
+				{"stream", "Stream name"},
+				{"reference", "Name that the consumers share"},
+				{"partition_index", "Index of the stream in its super stream, or -1"},
+				{"consumers", "Number of consumers"},
+			},
+			Banner: says("Listing stream consumer groups ..."),
+		},
+		{
+			Name: "list_stream_group_consumers", Group: GroupStreams, Args: "[<column> ...]",
+			Help:     "List the consumers of one group of single active consumers",
+			Examples: []string{"list_stream_group_consumers --stream invoices-0 --reference billing"},
+			Takes:    Count{0, -1},
+			Options: []Option{
+				{Name: "stream", Value: "<stream>", Help: "Stream of the group; required"},
+				{Name: "reference", Value: "<name>", Help: "Name that the consumers share; required"},
+			},
+			Do: do(groupTask.listMembers, vhostExists),
+			Columns: []Term{
+				{"subscription_id", "Subscription ID on the connection"},
+				{"connection_name", "Connection name"},
+				{"state", "active (connected) or waiting (connected)"},
+			},
+			Banner: says("Listing group consumers ..."),
+		},
+	}
+}
+
+func (t *task) addSuperStream(ctx context.Context) (r api.Reply, err error) {
+	op, err := t.superStream()
+	if err == nil {
+		op.Args, err = t.partitionArguments()
+	}
+	if err == nil {
+		err = t.metadata.Declare(ctx, t.operator.Name, t.VHost, op)
+	}
+	if err != nil {
+		return r, err
+	}
+	return api.Reply{Message: fmt.Sprintf("Super stream %s has been created", op.Name)}, nil
+}
+
+func (t *task) superStream() (op mq.SuperStreamDeclare, err error) {
+	n, given := partitionsDefault, 0
+	for _, option := range []string{"partitions", "binding-keys", "routing-keys"} {
+		if _, ok := t.Options[option]; ok {
+			given++
+		}
+	}
+	_, numbered := t.Options["partitions"]
+	switch {
+	case given > 1:
+		return op, api.Refused(api.ExitUsage, "Specify --partitions or --binding-keys, not both.")
+	case numbered:
+		if n, err = t.number("partitions"); err != nil {
+			return op, err
+		}
+	case given == 1:
+		return mq.KeyedSuperStream(t.arg(0), cmp.Or(t.Options["binding-keys"], t.Options["routing-keys"])), nil
+	}
+	return mq.NumberedSuperStream(t.arg(0), n)
+}
+
+func (t *task) partitionArguments() (mq.Table, error) {
+	arguments := map[string]string{}
+	for option, value := range t.Options {
+		switch option {
+		case "max-length-bytes", "stream-max-segment-size-bytes":
+			size, err := api.ParseSize(value)
+			if err != nil {
+				return nil, api.Refused(api.ExitUsage, "--%s: %v", option, err)
+			}
+			arguments[option] = strconv.FormatUint(size, 10)
+		case "max-age":
+			seconds := isoSeconds(value)
+			if seconds == 0 {
+				return nil, api.Refused(api.ExitUsage, "--max-age must be a positive ISO 8601 duration, such as PT10M30S or P5DT8H")
+			}
+			arguments[option] = fmt.Sprintf("%ds", seconds)
+		case "leader-locator":
+			arguments["queue-leader-locator"] = value
+		case "initial-cluster-size":
+			arguments[option] = value
+		}
+	}
+	return mq.StreamArguments(arguments)
+}
+
+var isoDuration = regexp.MustCompile(`^P(?:(\d{1,9})Y)?(?:(\d{1,9})M)?(?:(\d{1,9})D)?(?:T(?:(\d{1,9})H)?(?:(\d{1,9})M)?(?:(\d{1,9})S)?)?$`)
+
+// isoSeconds returns the length of an ISO 8601 duration, or 0 if it is invalid.
+func isoSeconds(text string) (seconds int64) {
+	const day = 24 * 3600
+	if found := isoDuration.FindStringSubmatch(text); found != nil {
+		for i, unit := range []int64{365 * day, 30 * day, day, 3600, 60, 1} {
+			n, _ := strconv.ParseInt(found[i+1], 10, 64) // 0 for a missing part
+			seconds += n * unit
+		}
+	}
+	return seconds
+}
+
+func (t *task) deleteSuperStream(ctx context.Context) (r api.Reply, err error) {
+	err = t.metadata.Declare(ctx, t.operator.Name, t.VHost, mq.SuperStreamDelete{Name: t.arg(0)})
+	if e := (*mq.Error)(nil); errors.As(err, &e) && e.Code == mq.NotFound {
+		return r, api.Refused(api.ExitUnavailable, "no super stream '%s' in vhost '%s'", t.arg(0), t.VHost)
+	} else if err != nil {
+		return r, err
+	}
+	return api.Reply{Message: fmt.Sprintf("Super stream %s has been deleted", t.arg(0))}, nil
+}
+
+func (t groupTask) listGroups(ctx context.Context) (r api.Reply, err error) {
+	groups, err := t.groups(ctx, t.VHost)
+	for _, g := range groups {
+		r.Rows = append(r.Rows, api.Row{"stream": g.Stream, "reference": g.Name, "partition_index": g.Partition, "consumers": len(g.Consumers)})
+	}
+	return r, err
+}
+
+func (t groupTask) listMembers(ctx context.Context) (r api.Reply, err error) {
+	stream := t.Options["stream"]
+	name, named := t.Options["reference"]
+	if stream == "" || !named {
+		return r, api.Refused(api.ExitUsage, "--stream and --reference are required")
+	}
+	groups, err := t.groups(ctx, t.VHost)
+	for _, g := range groups {
+		if g.Stream != stream || g.Name != name {
+			continue
+		}
+		for _, c := range g.Consumers {
+			state := "waiting (connected)"
+			if c.Active {
+				state = "active (connected)"
+			}
+			r.Rows = append(r.Rows, api.Row{"subscription_id": int(c.Subscription), "connection_name": c.Connection, "state": state})
+		}
+	}
+	if err == nil && r.Rows == nil {
+		err = api.Refused(api.ExitUnavailable, "The group does not exist")
+	}
+	return r, err
+}
