@@ -15,6 +15,9 @@ import (
 // External is the SASL mechanism of a login with a client certificate.
 const External = "EXTERNAL"
 
+// Name returns the name by which operators know the connection.
+func (c *Conn) Name() string { return c.info.Name }
+
 // User returns the name with which the client logged in, or tried to.
 func (c *Conn) User() string { return c.info.User }
 

@@ -109,6 +109,7 @@ func (all expectations) ofObjects() {
 	all.add(expectation{needs: persona.uses}, "DELETE queues/{vhost}/{queue}", "DELETE exchanges/{vhost}/{exchange}", "DELETE "+toQueue+"/{key}", "DELETE "+toExchange+"/{key}")
 	all.add(expectation{needs: persona.uses, more: `{"durable":true,"arguments":{"x-queue-type":"quorum"}}`}, "PUT queues/{vhost}/{queue}")
 	all.add(expectation{needs: persona.uses, more: `{"durable":true,"type":"x-delayed-message","arguments":{"x-delayed-type":"direct"}}`}, "PUT exchanges/{vhost}/{exchange}")
+	all.add(expectation{needs: persona.uses, more: `{"partitions":1}`}, "PUT stream/super-streams/{vhost}/{name}")
 	all.add(expectation{needs: persona.uses, more: `{"routing_key":"k"}`, status: 201}, "POST "+toQueue, "POST "+toExchange)
 }
 
@@ -189,4 +190,5 @@ list_user_topic_permissions list_users list_vhosts move_messages move_queue peek
 report restore revive send_delayed_message set_cluster_name set_disk_free_limit set_global_parameter set_log_level set_operator_policy set_parameter
 set_permissions_globally set_user_limits set_user_tags set_vhost_tags set_vm_memory_high_watermark shrink shutdown start_app status stop
 stop_app tail trace_off trace_on trace_route update_vhost_metadata version wait why
-delete_shovel federation_status restart_federation_link restart_shovel shovel_status`
+delete_shovel federation_status restart_federation_link restart_shovel shovel_status
+add_super_stream delete_super_stream list_stream_consumer_groups list_stream_group_consumers`

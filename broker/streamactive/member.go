@@ -81,9 +81,8 @@ func (m *member) AwaitTurn(ctx context.Context) (context.Context, error) {
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	case turn := <-m.turns:
-		both, cancel := context.WithCancel(turn)
-		stop := context.AfterFunc(ctx, cancel)
-		context.AfterFunc(turn, func() { stop() })
+		both, cancel := context.WithCancel(ctx)
+		context.AfterFunc(turn, cancel)
 		return both, nil
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"unicode/utf8"
 
 	"warren/broker/arguments"
@@ -39,7 +40,7 @@ func (t *Editor) superStreamDeclare(ctx context.Context, c meta.Current, op mq.S
 	if err := checkPartitions(op); err != nil {
 		return err
 	}
-	ops, err := t.superStreamOps(c, op)
+	ops, err := t.superStreamOps(ctx, op)
 	if err != nil {
 		return err
 	}
@@ -48,10 +49,26 @@ func (t *Editor) superStreamDeclare(ctx context.Context, c meta.Current, op mq.S
 		return err
 	}
 	undo, failure := undoing(ops, results)
-	if failure != nil && len(undo) > 0 {
+	if failure == nil {
+		return t.preparePartitions(ctx, results)
+	}
+	if len(undo) > 0 {
 		_, err = proposeAll(ctx, t.meta, undo...)
 	}
 	return errors.Join(failure, err)
+}
+
+// preparePartitions prepares the new streams concurrently, so that they share commits.
+func (t *Editor) preparePartitions(ctx context.Context, results []meta.Result) error {
+	errs := make([]error, len(results))
+	var all sync.WaitGroup
+	for i, r := range results {
+		if d, ok := r.Value.(meta.Declared); ok {
+			all.Go(func() { errs[i] = t.queues.Created(ctx, d.Queue) })
+		}
+	}
+	all.Wait()
+	return firstOf(errs...)
 }
 
 // mayManageSuperStream checks the permissions for declaring and binding all parts of a super stream.
@@ -97,7 +114,10 @@ func errNameTaken(kind, vhost, name string) error {
 }
 
 // superStreamOps returns the operations that create a super stream, none of whose parts may exist.
-func (t *Editor) superStreamOps(c meta.Current, op mq.SuperStreamDeclare) ([]meta.Op, error) {
+func (t *Editor) superStreamOps(ctx context.Context, op mq.SuperStreamDeclare) ([]meta.Op, error) {
+	if err := t.place.PrepareStreams(ctx); err != nil {
+		return nil, err
+	}
 	v, vhost := t.meta.View(), t.who.VHost
 	if v.Exchange(vhost, op.Name) != nil {
 		return nil, errNameTaken("exchange", vhost, op.Name)

@@ -35,9 +35,10 @@ type connection struct {
 	warned     bool         // a failure has been logged
 	goodbye    wire.Command // the last frame to send, if any
 
-	mu            sync.Mutex // guards the next two, and orders their changes with the frames that report them
+	mu            sync.Mutex // guards the next three, and orders their changes with the frames that report them
 	publishers    map[uint8]*publisher
 	subscriptions map[uint8]*subscription
+	updates       uint32 // the correlation ID of the last ConsumerUpdate
 
 	tasks         sync.WaitGroup // of publishers and subscriptions
 	sendCommitted atomic.Bool    // the client accepts version 2 of Deliver
@@ -118,6 +119,8 @@ func (c *connection) handle(f wire.Frame) error {
 	case *wire.Close:
 		c.goodbye = wire.ResponseTo(m, wire.OK)
 		c.conn.Interrupt()
+	case *wire.Response:
+		return c.updated(m)
 	case wire.Request:
 		c.unanswered = false
 		return c.request(m)

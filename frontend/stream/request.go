@@ -55,6 +55,14 @@ func (c *connection) answer(ctx context.Context, request wire.Request, r *wire.R
 		return c.create(ctx, m)
 	case *wire.Delete:
 		return c.delete(ctx, m)
+	case *wire.CreateSuperStream:
+		return c.createSuperStream(ctx, m)
+	case *wire.DeleteSuperStream:
+		return c.deleteSuperStream(ctx, m)
+	case *wire.Partitions:
+		return c.partitions(ctx, m, r)
+	case *wire.Route:
+		return c.route(ctx, m, r)
 	case *wire.Metadata:
 		c.out.send(c.metadata(ctx, m))
 		return errAnswered

@@ -20,6 +20,7 @@ const propertyBytesMax = 256 << 10
 // The values of frontend.StreamClient.Status.
 const (
 	statusUp      = "up"
+	statusActive  = "single_active"
 	statusWaiting = "waiting"
 )
 
@@ -29,6 +30,8 @@ type subscription struct {
 	connection *connection
 	properties wire.Properties
 	spec       mq.StreamReadSpec
+
+	pending *pendingUpdate // guarded by connection.mu
 
 	credit   atomic.Int64  // chunks
 	credited chan struct{} // a signal that credit has risen
@@ -96,6 +99,9 @@ func readSpec(m *wire.Subscribe) (spec mq.StreamReadSpec, err error) {
 // begin prepares a subscription before the client gets its response, so that "next" includes all that
 // is published afterwards. It returns the work of the subscription's goroutine.
 func (c *connection) begin(ctx context.Context, s *subscription) (run func() error, err error) {
+	if s.properties.Get("single-active-consumer") == "true" {
+		return c.joinGroup(ctx, s)
+	}
 	cursor, err := s.stream.Read(ctx, s.spec)
 	if err != nil {
 		return nil, err
@@ -130,6 +136,9 @@ func (c *connection) credit(m *wire.Credit) {
 	if s := c.subscription(m.Subscription); s != nil {
 		s.credit.Add(int64(m.Credit))
 		signal(s.credited)
+		if s.status.Load() == statusWaiting { // as in RabbitMQ, the credit still counts
+			c.out.send(&wire.CreditResponse{Code: wire.PreconditionFailed, Subscription: m.Subscription})
+		}
 	} else {
 		c.out.send(&wire.CreditResponse{Code: wire.SubscriptionIDDoesNotExist, Subscription: m.Subscription})
 	}

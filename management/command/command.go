@@ -105,6 +105,7 @@ const (
 	GroupVHosts      Group = "Vhosts"
 	GroupPolicies    Group = "Policies, limits and parameters"
 	GroupQueues      Group = "Queues and exchanges"
+	GroupStreams     Group = "Streams"
 	GroupMessages    Group = "Messages"
 	GroupConnections Group = "Connections"
 	GroupLinks       Group = "Shovels and federation"
@@ -117,7 +118,7 @@ const (
 // Groups returns the groups in the order of the help.
 func Groups() []Group {
 	return []Group{
-		GroupCluster, GroupNode, GroupUsers, GroupVHosts, GroupPolicies, GroupQueues, GroupMessages,
+		GroupCluster, GroupNode, GroupUsers, GroupVHosts, GroupPolicies, GroupQueues, GroupStreams, GroupMessages,
 		GroupConnections, GroupLinks, GroupBackup, GroupDiagnostics, GroupChecks, GroupCompat,
 	}
 }
@@ -130,6 +131,7 @@ func All() []Command {
 		policies(), limits(), userLimits(), parameters(), vhosts(), existingVHosts(), tracing(),
 		queues(), queueContents(), exchanges(), messages(), liveTail(), moves(), delayedMessages(), connections(), closing(),
 		links(), backups(), definitionFiles(), upgrades(), diagnoses(), explanations(), history(),
+		superStreams(), consumerGroups(),
 	)
 }
 

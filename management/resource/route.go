@@ -91,7 +91,7 @@ func routes() []route {
 	return slices.Concat(
 		overview(), nodes(), health(), vhosts(), users(), permissions(), exchanges(), queues(), bindings(), messages(), browsing(), liveTails(), moves(),
 		policies(), explanations(), delayedMessages(), parameters(), limits(), clients(), definitionFiles(), features(), replicas(), internals(),
-		groups(), links(),
+		groups(), links(), superStreams(),
 	)
 }
 

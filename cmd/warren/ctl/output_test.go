@@ -36,7 +36,8 @@ func sampleArguments(dir string) map[string]string {
 		"list_messages purge_queue quorum_status check_for_quorum_queues_without_an_elected_leader": "q", "move_messages": "--delete q",
 		"close_all_connections set_cluster_name hash_password": "text", "close_all_user_connections": "u text",
 		"export_definitions import_definitions": dir + "/definitions", "backup restore": dir + "/backup", "check_protocol_listener": "amqp",
-		"enable_feature_flag": "all", "eval": "node().", "eval_file": dir + "/expression", "grow": "node1 all",
+		"add_super_stream delete_super_stream": "s",
+		"enable_feature_flag":                  "all", "eval": "node().", "eval_file": dir + "/expression", "grow": "node1 all",
 	} {
 		for _, name := range strings.Fields(names) {
 			all[name] = args
@@ -47,7 +48,7 @@ func sampleArguments(dir string) map[string]string {
 
 // mocked are the commands that need what a node of the test lacks, or that would end it.
 const mocked = `stop shutdown shrink forget_cluster_node peek cancel_move cancel_delayed_message send_delayed_message close_connection
-	delete_queue move_queue check_port_listener join_cluster restart_shovel delete_shovel restart_federation_link`
+	delete_queue move_queue check_port_listener join_cluster restart_shovel delete_shovel restart_federation_link list_stream_group_consumers`
 
 func TestStandardOutputHasDataAloneInEveryCommand(t *testing.T) {
 	dir := t.TempDir()

@@ -1,0 +1,108 @@
+package stream
+
+import (
+	"context"
+	"time"
+
+	"warren/frontend/stream/wire"
+	"warren/mq"
+)
+
+// updateTimeout is how long a client may take to respond to a ConsumerUpdate, as in RabbitMQ.
+const updateTimeout = time.Minute
+
+// pendingUpdate is a ConsumerUpdate that awaits its response.
+type pendingUpdate struct {
+	correlation uint32
+	response    chan wire.OffsetSpec // cap 1
+}
+
+// joinGroup is begin for a single active consumer.
+func (c *connection) joinGroup(ctx context.Context, s *subscription) (run func() error, err error) {
+	if _, named := s.properties.Map()["name"]; !named {
+		return nil, wire.Errorf(wire.PreconditionFailed, "a single active consumer needs the property 'name'")
+	}
+	membership, err := c.session.JoinStreamGroup(ctx, mq.StreamGroupSpec{
+		Stream: s.name, Name: s.spec.Name, SuperStream: s.properties.Get("super-stream"), Connection: c.conn.Name(), Subscription: s.id,
+	})
+	if err != nil {
+		return nil, err
+	}
+	s.status.Store(statusWaiting)
+	return func() error {
+		defer membership.Leave()
+		for {
+			turn, err := membership.AwaitTurn(s.ctx)
+			if err == nil && turn.Err() == nil {
+				err = s.takeTurn(turn)
+			}
+			if err != nil {
+				return err
+			}
+			membership.Release()
+		}
+	}, nil
+}
+
+// takeTurn activates the client's consumer, delivers until turn ends, and deactivates the consumer.
+func (s *subscription) takeTurn(turn context.Context) error {
+	s.status.Store(statusActive)
+	offset, err := s.update(true)
+	if err != nil {
+		return err
+	}
+	spec := s.spec
+	if start, ok := offset.Start(); ok {
+		spec.Start = start
+	}
+	cursor, err := s.stream.Read(turn, spec)
+	if err == nil {
+		err = s.deliver(turn, cursor)
+		cursor.Close()
+	}
+	if turn.Err() == nil {
+		return err
+	}
+	s.status.Store(statusWaiting)
+	_, err = s.update(false)
+	return err
+}
+
+// update sends a ConsumerUpdate, and returns the offset of the response. It closes the connection of a
+// client that does not respond, which would otherwise block its group.
+func (s *subscription) update(active bool) (wire.OffsetSpec, error) {
+	c := s.connection
+	p := &pendingUpdate{response: make(chan wire.OffsetSpec, 1)}
+	c.mu.Lock()
+	if s.ctx.Err() == nil { // no frame follows the end of a subscription
+		c.updates++
+		p.correlation, s.pending = c.updates, p
+		c.out.send(&wire.ConsumerUpdate{Header: wire.Header{Correlation: p.correlation}, Subscription: s.id, Active: active})
+	}
+	c.mu.Unlock()
+	select {
+	case offset := <-p.response:
+		return offset, nil
+	case <-s.ctx.Done():
+	case <-time.After(updateTimeout):
+		c.Close(mq.Errorf(mq.ConnectionForced, "no response to the consumer update of subscription %d within %v", s.id, updateTimeout))
+		s.cancel()
+	}
+	return wire.OffsetSpec{}, context.Canceled
+}
+
+// updated handles a client's response. As in RabbitMQ, its code is ignored, and so is a late response.
+func (c *connection) updated(m *wire.Response) error {
+	if m.To != wire.KeyConsumerUpdate {
+		return unexpected(m)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, s := range c.subscriptions {
+		if s.pending != nil && s.pending.correlation == m.Correlation {
+			s.pending.response <- m.Offset
+			s.pending = nil
+		}
+	}
+	return nil
+}
