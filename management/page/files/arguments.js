@@ -40,6 +40,12 @@ export function valueOf(key, given) {
 	return key.endsWith('bytes') ? bytes(value) : exact(value);
 }
 
+/** @param {Obj} all the effective settings of a stream */
+function retention(all) {
+	const limits = [all['max-age'], all['max-length-bytes'] !== undefined && bytes(all['max-length-bytes'])].filter(Boolean).join(t(' or '));
+	return limits ? t('removes old segments beyond {limits}', { limits }) : t('keeps all messages');
+}
+
 /** What a queue does, in words. @param {Obj} q @returns {string[]} */
 export function inWords(q) {
 	/** @type {Obj} */
@@ -49,6 +55,7 @@ export function inWords(q) {
 	if (n > 1) out.push(t('{n} replicas, leader: {leader}', { n, leader: q.leader || t('none') }));
 	else if (q.durable) out.push(t('1 replica, on {leader}', { leader: q.leader || t('an unreachable node') }));
 	else out.push(t('transient, in memory on {leader}', { leader: q.leader || t('a node') }));
+	if (q.type === 'stream') return [t('stream'), ...out, retention(all)];
 	const limits = [
 		all['max-length'] !== undefined && exact(all['max-length']),
 		all['max-length-bytes'] !== undefined && bytes(all['max-length-bytes']),

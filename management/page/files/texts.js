@@ -17,6 +17,7 @@ const subjects = [
 	'overview',
 	'policies',
 	'queues',
+	'streams',
 	'tail',
 ];
 

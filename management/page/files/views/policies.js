@@ -137,7 +137,7 @@ function policyForm(c, operator) {
 				label: t('Apply to'),
 				kind: 'choice',
 				options: Object.entries(targets()).filter(
-					([to]) => to !== 'streams' && (!operator || (to !== 'all' && to !== 'exchanges')),
+					([to]) => !operator || (to !== 'all' && to !== 'exchanges'),
 				),
 			},
 			{ name: 'priority', label: t('Priority'), kind: 'number' },

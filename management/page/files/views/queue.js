@@ -16,6 +16,7 @@ import { loadMessages, showMessages } from '../messages.js';
 import { deleteWarning, lifetime, perSecond, purgeWarning, refreshDiagnosis, troubles } from '../queuestate.js';
 import { removals } from '../removals.js';
 import { administers, toThe } from '../role.js';
+import { isStream, loadReaders, loadStream, showReaders, showStream, streamFigures } from '../stream.js';
 import { small } from '../table.js';
 import { liveTail } from '../tail.js';
 import { t } from '../texts.js';
@@ -35,7 +36,7 @@ export const title = (c) => c.path[1];
  */
 
 /** @returns {Tab[]} */
-const tabs = () => [
+const queueTabs = () => [
 	{ id: 'messages', label: t('Messages'), load: loadMessages, show: showMessages },
 	{ id: 'tail', label: t('Live tail'), show: (c, q) => liveTail(c, 'queue', q) },
 	{
@@ -50,21 +51,31 @@ const tabs = () => [
 	{ id: 'replicas', label: t('Replicas'), load: (c) => (c.may('monitoring') ? maybe('warren/groups') : null), show: replicas },
 ];
 
-/** @param {Context} c */
-const openTab = (c) => tabs().find((tab) => tab.id === c.query.tab) ?? tabs()[0];
+/** @returns {Tab[]} */
+const streamTabs = () => [
+	{ id: 'messages', label: t('Messages'), load: loadStream, show: showStream },
+	{ id: 'readers', label: t('Readers'), load: loadReaders, show: showReaders },
+	...queueTabs().filter((tab) => ['bindings', 'settings', 'replicas'].includes(tab.id)),
+];
+
+/** @param {Obj} q */
+const tabs = (q) => (isStream(q) ? streamTabs() : queueTabs());
+
+/** @param {Context} c @param {Obj} q */
+const openTab = (c, q) => tabs(q).find((tab) => tab.id === c.query.tab) ?? tabs(q)[0];
 
 /** @param {Context} c */
 export async function load(c) {
 	const [vhost, name] = c.path;
 	refreshDiagnosis(c, vhost);
 	const queue = await get(at`queues/${vhost}/${name}`, samples(c.query, 'lengths', 'msg_rates'));
-	const tab = openTab(c);
+	const tab = openTab(c, queue);
 	return { queue, id: tab.id, rest: await tab.load?.(c, queue) };
 }
 
 /** @param {Context} c @param {{queue: Obj, id: string, rest: any}} data */
 export function show(c, { queue: q, id, rest }) {
-	const open = openTab(c);
+	const open = openTab(c, q);
 	/** @param {Tab} tab */
 	const anchor = (tab) =>
 		h(
@@ -84,8 +95,8 @@ export function show(c, { queue: q, id, rest }) {
 			h('p.words', null, `${inWords(q).join(t('; '))}${t('.')}`),
 		),
 		figures(q),
-		h('div.queue-strips', null, charts(c, q, true)),
-		h('nav.tabs.queue-tabs', { 'aria-label': t('About this queue') }, tabs().map(anchor)),
+		!isStream(q) && h('div.queue-strips', null, charts(c, q, true)),
+		h('nav.tabs.queue-tabs', { 'aria-label': t('About this queue') }, tabs(q).map(anchor)),
 		id === open.id && h('section', { key: id }, open.show(c, q, rest)),
 	];
 }
@@ -94,6 +105,12 @@ export function show(c, { queue: q, id, rest }) {
 function figures(q) {
 	/** @param {string} tag @param {string} name @param {import('../dom.js').Child} value */
 	const figure = (tag, name, value) => h(tag, null, h('dt', null, name), h('dd', null, value));
+	if (isStream(q))
+		return h(
+			'dl.queue-figures',
+			null,
+			streamFigures(q).map(([name, value]) => figure('div', name, value)),
+		);
 	const empty = h('span.muted', null, t('none'));
 	return h(
 		'dl.queue-figures',
@@ -135,8 +152,8 @@ function actions(c, q) {
 	};
 	const all = [
 		{ key: 'purge', label: t('Purge queue'), quiet: true, ...purgeWarning([q]), run: purge },
-		{ key: 'delete', label: t('Delete queue'), quiet: true, ...deleteWarning([q]), run: remove },
-	];
+		{ key: 'delete', label: isStream(q) ? t('Delete stream') : t('Delete queue'), quiet: true, ...deleteWarning([q]), run: remove },
+	].filter((d) => d.key !== 'purge' || !isStream(q));
 	// A confirmation replaces its button. Disabled copies keep the buttons in their places meanwhile.
 	const asking = all.find((d) => c.acts[d.key]?.stage === 'ask');
 	return h(

@@ -11,6 +11,7 @@ import { examples } from '../examples.js';
 import { amount, size } from '../format.js';
 import { argumentsOf, form, opener, usualVHost, vhostField } from '../form.js';
 import { deleteWarning, lifetime, perSecond, purgeWarning, refreshDiagnosis, troubles } from '../queuestate.js';
+import { isStream, streamAge } from '../stream.js';
 import { list, table } from '../table.js';
 import { t } from '../texts.js';
 
@@ -53,8 +54,8 @@ function columns(c) {
 		{ id: 'name', label: t('Name'), sort: 'name', show: name },
 		count('ready', t('Ready'), 'messages_ready'),
 		count('unacked', t('Unacked'), 'messages_unacknowledged'),
-		{ id: 'age', label: t('Oldest'), number: true, sort: 'oldest_message_age', show: age },
-		{ id: 'trend', label: t('Trend'), number: true, sort: 'backlog_rate', show: trend },
+		{ id: 'age', label: t('Oldest'), number: true, sort: 'oldest_message_age', show: (q) => (isStream(q) ? streamAge(q) : age(q)) },
+		{ id: 'trend', label: t('Trend'), number: true, sort: 'backlog_rate', show: (q) => (isStream(q) ? null : trend(q)) },
 		{ id: 'spark', label: t('10 min'), phone: false, show: (q) => spark(depths(q.messages_details)) },
 		rate('in', t('In'), 'publish'),
 		rate('out', t('Out'), 'deliver_get'),
@@ -81,6 +82,7 @@ function features(q) {
 	return h(
 		'span.queue-features',
 		null,
+		isStream(q) && h('span.mark', null, t('stream')),
 		lifetime(q),
 		q.policy && h('span.mark.queue-policy', { title: t('policy {name}', { name: q.policy }) }, q.policy),
 		mark('TTL', 'message-ttl', 'expires'),
@@ -149,17 +151,24 @@ function newQueue(c) {
 	return {
 		key: 'queue',
 		open: t('Add queue'),
-		values: { vhost: usualVHost(c), durable: true, type: '' },
+		values: { vhost: usualVHost(c), durable: true },
 		fields: [
 			{ name: 'name', label: t('Name'), needed: true },
 			...vhostField(c),
 			{
+				name: 'stream',
+				label: t('Stream'),
+				kind: 'check',
+				help: t('A stream keeps its messages after they are read, until x-max-age or x-max-length-bytes removes them.'),
+			},
+			{
 				name: 'durable',
+				when: (v) => !v.stream,
 				label: t('Durable'),
 				kind: 'check',
 				help: t('A durable queue is replicated and survives restarts. Other queues exist only in the memory of one node.'),
 			},
-			{ name: 'auto_delete', label: t('Auto-delete when the last consumer leaves'), kind: 'check' },
+			{ name: 'auto_delete', label: t('Auto-delete when the last consumer leaves'), kind: 'check', when: (v) => !v.stream },
 			{ name: 'arguments', label: t('Arguments'), kind: 'arguments', known: queueArguments() },
 		],
 		run: async (v) => {
@@ -167,9 +176,9 @@ function newQueue(c) {
 			if (await maybe(path, { disable_stats: true, columns: 'name' }))
 				throw new Error(t('Queue {name} already exists. Choose another name.', { name: v.name }));
 			await ask('PUT', path, {
-				durable: Boolean(v.durable),
-				auto_delete: Boolean(v.auto_delete),
-				arguments: argumentsOf(v.arguments),
+				durable: Boolean(v.durable || v.stream),
+				auto_delete: Boolean(v.auto_delete && !v.stream),
+				arguments: { ...argumentsOf(v.arguments), ...(v.stream ? { 'x-queue-type': 'stream' } : {}) },
 			});
 			return t('Queue {name} was added.', { name: v.name });
 		},

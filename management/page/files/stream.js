@@ -1,0 +1,178 @@
+// The parts of a queue's view that only a stream has: its figures, its readers, and its messages by offset or time.
+
+import { h } from './dom.js';
+import { at, get } from './api.js';
+import { why } from './action.js';
+import { link } from './address.js';
+import { amount, bytes, duration, exact, moment, size } from './format.js';
+import { form, opener } from './form.js';
+import { detail, preview } from './message.js';
+import { publishForm } from './publish.js';
+import { small } from './table.js';
+import { t } from './texts.js';
+
+/** @typedef {import('./app.js').Context} Context */
+/** @typedef {import('./api.js').Obj} Obj */
+
+const pageSize = 50;
+const rowsMax = 200;
+
+/** @param {Obj} q */
+export const isStream = (q) => q.type === 'stream';
+
+/** The age of the oldest retained message, or null if there is none. @param {Obj} q */
+export const streamAge = (q) => (q.messages ? h('span.number', null, duration(Date.now() - q.first_timestamp)) : null);
+
+/** @param {Obj} q @returns {[string, import('./dom.js').Child][]} */
+export function streamFigures(q) {
+	const none = h('span.muted', null, t('none'));
+	return [
+		[t('Messages'), amount(q.messages)],
+		[t('Size'), size(q.message_bytes)],
+		[t('Oldest message'), streamAge(q) ?? none],
+		[t('Offsets'), q.messages ? h('span.number', null, `${exact(q.first_offset)} – ${exact(q.next_offset - 1)}`) : none],
+		[t('Segments'), amount(q.segments)],
+		[t('Readers'), amount(q.consumers)],
+	];
+}
+
+/** A refusal, such as for a missing read permission, replaces only its own part of the view. @param {Promise<any>} request */
+const orRefusal = (request) => request.catch((error) => ({ refusal: why(error) }));
+
+/** @param {Context} _ @param {Obj} q */
+export async function loadReaders(_, q) {
+	const [readers, tracking] = await Promise.all([
+		get(at`warren/streams/${q.vhost}/${q.name}/readers`, { sort: 'lag', sort_reverse: true, page: 1, page_size: rowsMax }),
+		orRefusal(get(at`stream/${q.vhost}/${q.name}/tracking`, { type: 'offset' })),
+	]);
+	return { readers, tracking };
+}
+
+/** @param {Context} _ @param {Obj} q @param {{readers: Obj, tracking: Obj}} data */
+export function showReaders(_, q, { readers, tracking }) {
+	const stored = Object.entries(tracking.offsets ?? {});
+	const cut = (/** @type {number} */ all) => all > rowsMax && h('p.muted', null, t('{n} of {all} are shown.', { n: rowsMax, all: exact(all) }));
+	const after = (/** @type {any} */ offset) => Math.max(0, q.next_offset - Math.max(Number(offset) + 1, q.first_offset));
+	return [
+		small(
+			[t('Name'), t('Connection'), t('Protocol'), t('Next offset'), t('Lag')],
+			readers.items.map((/** @type {Obj} */ r) => [
+				r.name || '–',
+				r.connection ? h('a', { href: link(['connections', r.connection]) }, r.connection) : '–',
+				r.protocol,
+				r.active ? exact(r.next_offset) : h('span.muted', null, t('standby')),
+				amount(r.lag),
+			]),
+			t('This stream has no readers.'),
+		),
+		cut(readers.total_count),
+		h('h2', null, t('Stored offsets')),
+		tracking.refusal
+			? h('p.muted', null, tracking.refusal)
+			: small(
+					[t('Name'), t('Offset'), t('Lag')],
+					stored.slice(0, rowsMax).map(([name, offset]) => [name, exact(offset), amount(after(offset))]),
+					t('No offset is stored.'),
+				),
+		cut(stored.length),
+	];
+}
+
+/** @param {Context} c @param {Obj} q */
+export function loadStream(c, q) {
+	const { offset, time } = c.query;
+	return orRefusal(get(at`warren/streams/${q.vhost}/${q.name}/messages`, { offset, time, count: pageSize }));
+}
+
+/** @param {Context} c @param {Obj} q @param {Obj} page */
+export function showStream(c, q, page) {
+	/** @param {{offset?: string, time?: string}} start */
+	const go = (start) => c.set({ offset: null, time: null, at: null, ...start });
+	/** @type {Obj[]} */
+	const items = page.items ?? [];
+	const open = items.find((m) => String(m.offset) === c.query.at);
+	const from = items[0]?.offset ?? q.next_offset;
+	const publish = publishForm(q.vhost, '', q.name);
+	const seek = seekForm(go);
+	/** @param {string} label @param {boolean} possible @param {{offset?: string}} start */
+	const step = (label, possible, start) => h('button', { type: 'button', disabled: !possible, onclick: () => go(start) }, label);
+	return [
+		h(
+			'div.tools',
+			null,
+			step(t('Oldest'), from > q.first_offset, { offset: '0' }),
+			step(t('Earlier'), from > q.first_offset, { offset: String(Math.max(0, from - pageSize)) }),
+			step(t('Later'), Boolean(page.next), { offset: String(page.next) }),
+			step(t('Newest'), Boolean(c.query.offset || c.query.time), {}),
+			opener(c, seek),
+			h('span.space'),
+			opener(c, publish),
+		),
+		form(c, seek),
+		form(c, publish),
+		items.length === 0
+			? h('div.empty', null, page.refusal ?? (q.messages ? t('There are no more messages.') : t('The stream is empty.')))
+			: h(
+					'div.split',
+					{ class: open ? 'two' : '' },
+					rows(c, items),
+					open && detail(c, open, { title: t('Message {n}', { n: open.offset }), close: () => c.set({ at: null }) }),
+				),
+	];
+}
+
+/** @param {(start: {offset?: string, time?: string}) => void} go @returns {import('./form.js').Form} */
+function seekForm(go) {
+	return {
+		key: 'seek',
+		open: t('Go to offset or time'),
+		submit: t('Show messages'),
+		minor: true,
+		silent: true,
+		fields: [{ name: 'start', label: t('Offset or local time'), needed: true, help: t('For example 1200, or 2026-05-17 14:30') }],
+		run: async (v) => {
+			const text = v.start.trim();
+			if (/^\d+$/.test(text)) return go({ offset: text });
+			const [, day, clock = '00:00'] = /^(\d{4}-\d\d-\d\d)(?:[ T](\S+))?$/.exec(text) ?? [];
+			const ms = Date.parse(`${day}T${clock}`);
+			if (!day || !(ms >= 0)) throw new Error(t('Enter an offset, or a time such as 2026-05-17 14:30.'));
+			go({ time: String(ms) });
+		},
+	};
+}
+
+/** @param {Context} c @param {Obj[]} items */
+function rows(c, items) {
+	return h(
+		'ol.messages.stream-messages',
+		null,
+		h(
+			'li.messages-head',
+			{ key: 'head', 'aria-hidden': 'true' },
+			h('span.position', null, t('Offset')),
+			h('span.time', null, t('Time')),
+			h('span.key', null, t('Routing key')),
+			h('span.start-head', null, t('Body')),
+			h('span.bytes', null, t('Size')),
+		),
+		items.map((m) => {
+			const key = String(m.offset);
+			const on = c.query.at === key;
+			// Opening a message fixes the page, which would otherwise follow the newest messages.
+			const stay = c.query.time ? null : String(items[0].offset);
+			return h(
+				'li',
+				{ key, class: on ? 'on' : '' },
+				h(
+					'button.row',
+					{ type: 'button', 'aria-expanded': String(on), onclick: () => c.set({ at: on ? null : key, offset: stay }) },
+					h('span.position', null, key),
+					h('span.time', null, moment(m.time)),
+					h('span.key', null, m.routing_key || '–'),
+					h('span.start', null, preview(m)),
+					h('small.bytes', null, bytes(m.payload_bytes)),
+				),
+			);
+		}),
+	);
+}
