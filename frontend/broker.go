@@ -63,6 +63,8 @@ type Session interface {
 // Channel, which apply the limits and keep the lists and counters.
 type BrokerSession interface {
 	Session
+	// ID is the number by which the broker's lists refer to the session.
+	ID() uint64
 	// Publish routes a message. It returns mq.Pending, mq.Unroutable, or mq.Confirmed for a direct
 	// reply. It blocks while an outbox is full, while an alarm is raised, and while this node
 	// refreshes its metadata; in the last case p.Prompt makes it return mq.Postponed instead.

@@ -117,7 +117,7 @@ func (c *Conn) Open(vhost, action string) (Session, error) {
 	if err != nil {
 		return nil, c.Refuse(err, action)
 	}
-	c.session = session
+	c.session, c.info.SessionID = session, session.ID()
 	c.Log.Info("connection opened", "user", c.User(), "vhost", vhost)
 	c.Config.Audit(mq.Event{Action: mq.ActionLogin, By: c.author(), VHost: vhost, Result: mq.EventDone})
 	return session, nil

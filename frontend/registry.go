@@ -23,8 +23,9 @@ type Details struct {
 // ConnectionInfo is a snapshot of an open connection.
 type ConnectionInfo struct {
 	Details
-	ID   uint64 // unique in the Server, in the order of arrival
-	Name string // the client's address and the node's: "127.0.0.1:46202 -> 127.0.0.1:5672"
+	ID        uint64 // unique in the Server, in the order of arrival
+	SessionID uint64 // see BrokerSession.ID
+	Name      string // the client's address and the node's: "127.0.0.1:46202 -> 127.0.0.1:5672"
 
 	PeerHost, Host string
 	PeerPort, Port int

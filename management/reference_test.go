@@ -54,6 +54,10 @@ func (fullNode) OwnFigures() api.NodeInfo {
 	}
 }
 
+func (fullNode) OwnShares(ids []mq.QueueID) []api.StreamShare {
+	return []api.StreamShare{{ID: ids[0], Replica: &mq.StreamStats{Next: 1}, Slowest: new(uint64(0))}}
+}
+
 // scraped is a metric as the page shows it.
 type scraped struct{ kind, labels, help string }
 
@@ -66,7 +70,7 @@ type metricsReference struct {
 
 func newMetricsReference(t *testing.T) *metricsReference {
 	n := managementtest.Burrow()
-	n.Form()
+	n.DeclareStream("events")
 	n.Led = []api.LedQueue{{VHost: "/", Name: "orders", Removals: api.Removals{Removed: mq.Removals{1}}}}
 	n.Led[0].Messages.Publish, n.Led[0].Backlog = 1, &api.Backlog{Trend: api.Steady}
 	n.Open = []api.Connection{{SendPend: new(0)}}

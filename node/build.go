@@ -36,6 +36,7 @@ import (
 	"warren/node/recovery"
 	"warren/node/report"
 	"warren/node/statistics"
+	"warren/node/streams"
 	"warren/storage/segment"
 	"warren/storage/vfs"
 )
@@ -142,6 +143,9 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 	}
 	n.statistics = statistics.New(statistics.Sources{Node: c.ID(), Figures: n.reporter.Info, Peers: c.Peers, Broker: b, Clients: n.clients})
 	history := statistics.History{Sampler: n.statistics, Peers: network}
+	streamReports := &streams.Reporter{
+		ID: mq.NodeID(c.ID()), Name: n.cfg.Name, Broker: b, Frontend: n.clients, Peers: network, MaxMessageBytes: func() int { return int(config().MaxMessageBytes) },
+	}
 	clients := &report.Clients{ID: c.ID(), Name: n.cfg.Name, Frontend: n.clients, Broker: b, Peers: network}
 	migrator.Metadata, migrator.Manager, migrator.Clients, migrator.Cluster = n.metadata, n.links, clients, n.reporter
 	flows := report.Flows{Clients: clients, Trends: n.statistics.Trends, Members: func() int { return len(b.View().Nodes()) }}
@@ -149,21 +153,22 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 	tails := admin.Tails{ID: mq.NodeID(c.ID()), Broker: b, Peers: network}
 	logins := &login.Operators{Backends: n.logins, Replicas: n.groups, Config: config, Starting: n.starting}
 	refusals := n.audit.ShareRefusals(network)
-	for _, service := range []interface{ HandlePeers() }{n.recovery, n.members, n.reporter, history, clients, flows, moves, tails, n.links} {
+	for _, service := range []interface{ HandlePeers() }{n.recovery, n.members, n.reporter, history, clients, flows, moves, tails, n.links, streamReports} {
 		service.HandlePeers()
 	}
 	n.source = management.Source{
 		Commands: command.Node{
 			Status: n.reporter, Logins: logins, Queues: queues, History: history, Messages: messages, Tails: tails, Moves: moves, Clients: clients,
 			Explainer: explainer, Members: n.members, Maintenance: n.maintenance, Alarms: n.alarm, Process: n, Refusals: refusals, Links: n.links,
-			ConsumerGroups: queues.ConsumerGroups,
+			Streams: streamReports, ConsumerGroups: queues.ConsumerGroups,
 		},
 		API: resource.Node{
 			Status: n.reporter, Queues: queues, History: history, Messages: messages, Tails: tails, Moves: moves, Clients: clients,
 			Explainer: explainer, Environment: n.Environment, Restrictions: n.Restrictions, Note: n.audit.Note, Refusals: refusals, Flows: flows.List,
-			Links: n.links,
+			Links: n.links, Streams: streamReports,
 		},
-		Metadata: n.metadata, Logins: logins, Backups: n.metadata, Metrics: report.Local{Reporter: n.reporter, Clients: clients, Sampler: n.statistics},
+		Metadata: n.metadata, Logins: logins, Backups: n.metadata,
+		Metrics:   report.Local{Reporter: n.reporter, Clients: clients, Sampler: n.statistics, Streams: streamReports},
 		Migration: migrator, ControlSecret: func() string { return n.secret },
 	}
 }

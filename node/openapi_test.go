@@ -24,6 +24,7 @@ type apiCall struct {
 
 func apiCalls() []apiCall {
 	const queue, delayed = "/api/warren/queues/{vhost}/{queue}", "/api/warren/delayed/{vhost}/{exchange}"
+	const stream = "/api/warren/streams/{vhost}/{stream}"
 	return []apiCall{
 		{"GET /healthz", "", 200}, {"GET /readyz", "", 200},
 		{"GET /metrics", "", 200}, {"GET /metrics/per-object", "", 200}, {"GET /metrics/memory-breakdown", "", 200},
@@ -55,6 +56,8 @@ func apiCalls() []apiCall {
 		{"GET /api/warren/changes", "", 200}, {"GET /api/warren/changes", "vhost={vhost}&page=1&page_size=2&sort=user&sort_reverse=true", 200},
 		{"GET /api/warren/refusals", "", 200}, {"GET /api/warren/refusals", "user=guest&page=1&name=g&use_regex=true&columns=reason", 200},
 		{"GET /api/warren/links", "", 200}, {"GET /api/warren/links/{vhost}", "page=1", 200}, {"POST /api/warren/links/{vhost}/{link}/restart", "", 204},
+		{"GET " + stream + "/readers", "", 200}, {"GET " + stream + "/readers", "page=1&sort=lag", 200}, {"GET " + stream + "/messages", "", 200},
+		{"GET " + stream + "/messages", "offset=0&count=1&truncate=2", 200}, {"GET " + stream + "/messages", "offset=0&time=0", 400},
 		{"GET /api/warren/administrators", "", 200},
 		{"PUT /api/warren/users/{user}/password", `{"password":"next","keep_old":"7d"}`, 204},
 		{"DELETE /api/warren/users/{user}/old-password", "", 204}, {"DELETE /api/warren/users/{user}/old-password", "", 404},

@@ -79,7 +79,7 @@ func (o operation) places() []place {
 	has := func(names ...string) bool {
 		return slices.ContainsFunc(names, func(name string) bool { return strings.Contains(text, name) })
 	}
-	first, second := has("{first}", "{exchange}", "{source}", "{id}"), has("{queue}", "{destination}")
+	first, second := has("{first}", "{exchange}", "{source}", "{id}"), has("{queue}", "{stream}", "{destination}")
 	switch {
 	case second && strings.Contains(o.path+o.more, "{first}") || has("{source}"):
 		return []place{home(), side(), far(), hidden(), {"homevh", "own1", "hidden"}, {"homevh", "hidden", "own1"}}
@@ -143,7 +143,7 @@ func (b *rolesBench) try(a attempt) response {
 		method, path, body = "POST", api.ControlPath, string(text)
 	}
 	got := b.send(a.who.name, method, path, body)
-	ofClients := strings.Contains(a.path, "/channels") || strings.Contains(a.path, "/consumers")
+	ofClients := strings.Contains(a.path, "/channels") || strings.Contains(a.path, "/consumers") || strings.Contains(a.path, "/publishers")
 	for _, p := range []place{home(), side(), hidden(), far()} {
 		for name, mayHear := range map[string]bool{
 			p.vhost:             a.who.knows(p),
@@ -258,6 +258,9 @@ func TestEachRoleReachesWhatTheDocsSay(t *testing.T) {
 func (b *rolesBench) restore(a attempt) {
 	if a.method == "DELETE" && strings.HasPrefix(a.path, "/api/connections/") {
 		await(b.t, fmt.Sprint(a, " to close the connection"), b.clients[a.first].IsClosed)
+	}
+	if a.method == "DELETE" && strings.Contains(a.path, "/connections/") {
+		b.forgetClosedStreamClient(a)
 	}
 	switch {
 	case strings.Contains(a.path, "global-parameters"):

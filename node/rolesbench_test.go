@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -72,6 +73,7 @@ type rolesBench struct {
 	*running
 	clients map[string]*amqp091.Connection // by the first prefix of a place
 	moves   map[string]string              // IDs, by the same
+	streams map[string]net.Conn            // of the stream protocol, by the same
 }
 
 // answerForOutsiders is the HTTP backend of the personas from outside.
@@ -98,7 +100,8 @@ func startRolesBench(t *testing.T) *rolesBench {
 	cfg.CachedLogins.Backend = settings.AuthStep{Authn: settings.AuthHTTP}
 	cfg.HTTPLogins.User, cfg.HTTPLogins.VHost = backend.URL+"/user", backend.URL+"/vhost"
 	cfg.HTTPLogins.Resource, cfg.HTTPLogins.Topic = backend.URL+"/resource", backend.URL+"/topic"
-	b := &rolesBench{start(t, cfg).awaitReady(), map[string]*amqp091.Connection{}, map[string]string{}}
+	cfg.Stream.Listen = "127.0.0.1:0"
+	b := &rolesBench{start(t, cfg).awaitReady(), map[string]*amqp091.Connection{}, map[string]string{}, map[string]net.Conn{}}
 	b.furnish(home())
 	b.furnish(side())
 	for _, who := range personas() {
@@ -172,6 +175,7 @@ const furniture = `{
 		"value": {"pattern": "none", "apply-to": "queues", "priority": 0, "definition": {"max-length": 5}}}],
 "queues": [
 	{"vhost": "{vhost}", "name": "{first}.q", "durable": true, "auto_delete": false, "arguments": {"x-queue-type": "quorum"}},
+	{"vhost": "{vhost}", "name": "{first}.s", "durable": true, "auto_delete": false, "arguments": {"x-queue-type": "stream"}},
 	{"vhost": "{vhost}", "name": "{first}.idle", "durable": true, "auto_delete": false, "arguments": {}}],
 "exchanges": [
 	{"vhost": "{vhost}", "name": "{first}.x", "type": "x-delayed-message", "durable": true, "auto_delete": false, "arguments": {"x-delayed-type": "direct"}},
@@ -203,6 +207,9 @@ func (b *rolesBench) furnish(p place) {
 	}
 	if c := b.clients[p.first]; c == nil || c.IsClosed() {
 		b.clients[p.first] = b.connect(p.vhost+"-client", p.vhost, p.first+".idle")
+	}
+	if b.streams[p.first] == nil {
+		b.streams[p.first] = b.useStream(p)
 	}
 }
 
@@ -281,6 +288,7 @@ func (b *rolesBench) fill(text string, p place) string {
 		"{vhost}", p.vhost, "{first}", p.first, "{second}", p.second, "{user}", p.vhost+"-client", "{id}", cmp.Or(b.moves[p.first], "none"),
 		"{queue}", p.second+".q", "{exchange}", p.first+".x", "{source}", p.first+".x", "{destination}", p.second+".y", "{key}", "k",
 		"connections/{name}", "connections/"+connection, "channels/{name}", "channels/"+connection+"%20(1)",
+		"{stream}", p.second+".s", "{connection}", url.PathEscape(streamConnectionName(b.streams[p.first])),
 		"{component}", "vhost-limits", "{limit}", "max-queues",
 		"{link}", link.Handle(api.LinkID{Kind: link.ExchangeFederation, VHost: p.vhost, Name: "amq.match", Upstream: "up"}),
 		"global-parameters/{name}", "global-parameters/shared", "{name}", p.vhost+"-policy",

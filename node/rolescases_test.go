@@ -36,6 +36,7 @@ func allExpectations() expectations {
 	all.ofObjects()
 	all.ofMessages()
 	all.ofClients()
+	all.ofStreams()
 	all.ofLinks()
 	all.ofCommands()
 	return all
@@ -146,6 +147,20 @@ func (all expectations) ofClients() {
 	all.add(expectation{needs: persona.administers, empty: true}, "DELETE connections/username/{user}")
 }
 
+func (all expectations) ofStreams() {
+	const connection, stream = "stream/connections/{vhost}/{connection}", "warren/streams/{vhost}/{stream}/"
+	all.add(expectation{needs: persona.anywhere, shows: "{user}", to: persona.watches}, "GET stream/connections", "GET stream/publishers", "GET stream/consumers")
+	all.add(expectation{needs: persona.knows, shows: "{user}", to: persona.watches},
+		"GET stream/connections/{vhost}", "GET stream/publishers/{vhost}", "GET stream/consumers/{vhost}")
+	all.add(expectation{needs: func(r persona, p place) bool { return r.monitors() || r.shown(p) }, shows: "{user}", to: persona.watches},
+		"GET stream/publishers/{vhost}/{stream}", "GET stream/consumers/{vhost}/{stream}")
+	all.add(expectation{needs: persona.watches, shows: "{user}", tells: true}, "GET "+connection, "GET "+connection+"/publishers", "GET "+connection+"/consumers")
+	all.add(expectation{needs: persona.administers, tells: true}, "DELETE "+connection)
+	all.add(expectation{needs: persona.uses, shows: "{first}.name"}, "GET stream/{vhost}/{stream}/tracking")
+	all.add(expectation{needs: persona.uses, shows: "{first}.text"}, "GET "+stream+"messages")
+	all.add(expectation{needs: persona.shown, shows: "{user}", to: persona.watches}, "GET "+stream+"readers")
+}
+
 func (all expectations) ofLinks() {
 	const named = `"vhost":"{vhost}"`
 	oversees := func(r persona, p place) bool { return r.follows(p) || r.regulates(p) }
@@ -191,4 +206,5 @@ report restore revive send_delayed_message set_cluster_name set_disk_free_limit 
 set_permissions_globally set_user_limits set_user_tags set_vhost_tags set_vm_memory_high_watermark shrink shutdown start_app status stop
 stop_app tail trace_off trace_on trace_route update_vhost_metadata version wait why
 delete_shovel federation_status restart_federation_link restart_shovel shovel_status
-add_super_stream delete_super_stream list_stream_consumer_groups list_stream_group_consumers`
+add_super_stream delete_super_stream list_stream_consumer_groups list_stream_group_consumers
+list_stream_connections list_stream_consumers list_stream_publishers list_stream_tracking reset_offset stream_status`

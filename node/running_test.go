@@ -77,6 +77,7 @@ type running struct {
 	t      *testing.T
 	amqp   string
 	http   string
+	stream string // "" unless the stream protocol is enabled
 	cancel context.CancelFunc
 	ended  chan error
 }
@@ -102,6 +103,9 @@ func startWith(t *testing.T, cfg Config, change func(*Node)) *running {
 	}
 	change(n)
 	r := &running{Node: n, t: t, amqp: l.For(listener.AMQP)[0].Addr().String(), http: "http://" + l.For(listener.HTTP)[0].Addr().String(), ended: make(chan error, 1)}
+	for _, port := range l.For(listener.Stream) {
+		r.stream = port.Addr().String()
+	}
 	var ctx context.Context
 	ctx, r.cancel = context.WithCancel(context.Background())
 	go func() {

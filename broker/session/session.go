@@ -231,3 +231,6 @@ func (s *Session) deleteExclusive(ctx context.Context) error {
 	}
 	return h.sessions.deleteQueues(ctx, own)
 }
+
+// ID returns the session's number, which is unique on this node and never 0.
+func (s *Session) ID() uint64 { return s.conn }

@@ -52,7 +52,7 @@ func main() {
 // commands and, in the image, those of rabbitmqadmin and curl.
 func commandFor(path string) *cobra.Command {
 	switch name := strings.TrimSuffix(filepath.Base(path), ".exe"); name {
-	case "rabbitmqctl", "rabbitmq-diagnostics", "rabbitmq-queues", "rabbitmq-upgrade":
+	case "rabbitmqctl", "rabbitmq-diagnostics", "rabbitmq-queues", "rabbitmq-streams", "rabbitmq-upgrade":
 		return container.Client(ctl.Command(name))
 	case "rabbitmq-plugins":
 		return ctl.Plugins(name)

@@ -35,7 +35,7 @@ func TestVersionAndHelpAreThere(t *testing.T) {
 }
 
 func TestScriptsForRabbitMQFindItsCommands(t *testing.T) {
-	for _, path := range []string{"/usr/sbin/rabbitmqctl", "rabbitmq-diagnostics", "rabbitmq-queues.exe", "rabbitmq-plugins.exe"} {
+	for _, path := range []string{"/usr/sbin/rabbitmqctl", "rabbitmq-diagnostics", "rabbitmq-streams", "rabbitmq-queues.exe", "rabbitmq-plugins.exe"} {
 		if got := commandFor(path); got.Name() == "warren" {
 			t.Errorf("%s is warren", path)
 		}

@@ -39,7 +39,7 @@ const applets = `[ arch ash awk base64 basename cat chgrp chmod chown clear cmp 
 	uname uniq unzip uptime vi watch wc which whoami xargs xxd yes zcat`
 
 // names are those under which the program is another command: see commandFor in cmd/warren.
-const names = "rabbitmq-server rabbitmqctl rabbitmq-diagnostics rabbitmq-queues rabbitmq-upgrade rabbitmq-plugins rabbitmqadmin curl"
+const names = "rabbitmq-server rabbitmqctl rabbitmq-diagnostics rabbitmq-queues rabbitmq-streams rabbitmq-upgrade rabbitmq-plugins rabbitmqadmin curl"
 
 // baseFiles are the files that complete Debian's to a system.
 func baseFiles() []file {

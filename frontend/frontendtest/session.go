@@ -323,3 +323,5 @@ func (s *session) OpenStream(ctx context.Context, name string, _ mq.StreamAccess
 func (s *session) FindStream(_ context.Context, name string) ([]string, error) {
 	return nil, mq.Errorf(mq.NotFound, "no stream '%s'", name)
 }
+
+func (s *session) ID() uint64 { return 0 }

@@ -33,6 +33,14 @@ func (ns *names) get(name string) (uint64, bool) {
 	return 0, false
 }
 
+func (ns *names) all(yield func(string, uint64) bool) {
+	for e := ns.order.Front(); e != nil; e = e.Next() {
+		if n := e.Value.(*named); !yield(n.name, n.value) {
+			return
+		}
+	}
+}
+
 func (ns *names) put(name string, value uint64) {
 	if e := ns.byName[name]; e != nil {
 		ns.remove(e)

@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"iter"
 	"slices"
 
 	"warren/mq"
@@ -71,6 +72,12 @@ func (st *Stream) Sequence(reference string) (uint64, bool) { return st.publishe
 
 // Offset returns a stored offset.
 func (st *Stream) Offset(name string) (uint64, bool) { return st.offsets.get(name) }
+
+// Sequences yields each reference with its highest publishing ID.
+func (st *Stream) Sequences() iter.Seq2[string, uint64] { return st.publishers.all }
+
+// Offsets yields the stored offsets with their names.
+func (st *Stream) Offsets() iter.Seq2[string, uint64] { return st.offsets.all }
 
 // Stats returns the stream's figures. st may be nil.
 func (st *Stream) Stats() mq.StreamStats {

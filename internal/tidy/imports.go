@@ -107,6 +107,7 @@ var own = map[string][]string{
 	"node":                 {"internal/safetext", "mq", "internal/buffer", "internal/fields", "internal/tuning", "auth", "frontend", "amqp", "fsm", "storage", "cluster", "management", "broker", "bridge", "node"},
 	"cmd":                  {"internal/safetext", "internal/typo", "node", "auth", "management", "internal/textfile", "internal/erlang", "deploy", "cmd"}, // management: what `ctl` reads off a node
 	"node/audit":           {"internal/safetext", "mq", "management/api", "node/peers"},
+	"node/streams":         {"mq", "fsm", "broker", "frontend", "management/api", "node/peers"},
 	"node/admin":           {"mq", "fsm", "broker", "management/api", "management/definitions", "management/role", "node/groups", "node/peers", "node/settings"},
 	"node/alarm":           {"cluster/await", "cluster/raftgroup", "storage", "management/api", "node/memory", "node/settings"},
 	"node/events":          {"internal/safetext", "mq", "fsm", "broker", "cluster/await", "frontend", "management/api", "management/definitions", "node/certificate", "node/logging", "node/settings"},

@@ -55,7 +55,7 @@ type Logins struct {
 // LedQueue is a queue as the node that leads it knows it.
 type LedQueue struct {
 	VHost, Name    string
-	Type           string // classic or quorum
+	Type           string // classic, quorum or stream
 	Ready, Unacked uint64
 	Consumers      uint32
 	Persistent     bool // it outlives its node

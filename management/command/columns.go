@@ -89,7 +89,7 @@ func queueColumns() []Term {
 		{"policy", "Policy that applies"},
 		{"operator_policy", "Operator policy that applies"},
 		{"effective_policy_definition", "Combined definition of the policy and the operator policy"},
-		{"type", "Declared queue type: classic or quorum"},
+		{"type", "Declared queue type: classic, quorum or stream"},
 		{"group", "Raft group; empty if the queue is not replicated"},
 		{"leader", "Node that leads the queue"},
 		{"state", "running, or down if the leader does not respond"},

@@ -131,7 +131,7 @@ func All() []Command {
 		policies(), limits(), userLimits(), parameters(), vhosts(), existingVHosts(), tracing(),
 		queues(), queueContents(), exchanges(), messages(), liveTail(), moves(), delayedMessages(), connections(), closing(),
 		links(), backups(), definitionFiles(), upgrades(), diagnoses(), explanations(), history(),
-		superStreams(), consumerGroups(),
+		streams(), streamClients(), superStreams(), consumerGroups(),
 	)
 }
 

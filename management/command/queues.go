@@ -36,9 +36,12 @@ type queueTask struct {
 	*task
 	queues  Queues
 	history History
+	streams api.Streams
 }
 
-func (queueTask) Bind(t *task, n *Node) queueTask { return queueTask{t, n.Queues, n.History} }
+func (queueTask) Bind(t *task, n *Node) queueTask {
+	return queueTask{t, n.Queues, n.History, n.Streams}
+}
 
 // queues are the commands that list queues.
 func queues() []Command {
@@ -150,6 +153,7 @@ func (t queueTask) listQueues(ctx context.Context) (r api.Reply, err error) {
 	}
 	asking.Wait()
 	t.addSizes(ctx, r.Rows)
+	t.addStreams(ctx, r.Rows)
 	r.Rows = t.selectQueues(r.Rows)
 	return r, ctx.Err()
 }

@@ -25,6 +25,7 @@ type Node struct {
 	Tails       Tails
 	Moves       Mover
 	Links       api.Links
+	Streams     api.Streams
 	Clients     Clients
 	Explainer   Explainer
 	Members     Members

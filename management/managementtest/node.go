@@ -40,6 +40,7 @@ type Node struct {
 
 	Restricted api.Restrictions
 	Links      Links
+	Streams    Streams
 
 	Provider api.SignIn // of SignIn
 	Secret   string

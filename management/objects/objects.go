@@ -12,6 +12,7 @@ import (
 
 	"warren/fsm/meta"
 	"warren/management/api"
+	"warren/mq"
 )
 
 // Node is what is on the node that is asked. No method asks another one.
@@ -24,6 +25,8 @@ type Node interface {
 	OwnExchange(vhost, name string) uint64
 	// OwnQueues tells of the queues that the node leads, and looks at some at a time.
 	OwnQueues(tell func(*api.LedQueue))
+	// OwnShares returns the node's replicas and readers of some streams.
+	OwnShares(streams []mq.QueueID) []api.StreamShare
 }
 
 // The beginnings of metrics' names, by where they are asked for.
@@ -65,8 +68,8 @@ func (q *Query) hasVHost(name string) bool {
 	return len(q.vhosts) == 0 || slices.Contains(q.vhosts, name)
 }
 
-func (q *Query) has(x *api.LedQueue) bool {
-	return q.hasVHost(x.VHost) && (q.queues == nil || q.queues.MatchString(x.Name))
+func (q *Query) has(vhost, queue string) bool {
+	return q.hasVHost(vhost) && (q.queues == nil || q.queues.MatchString(queue))
 }
 
 // WriteDetailed writes the families that a query names.
@@ -86,14 +89,14 @@ func WriteDetailed(out io.Writer, n Node, q *Query) error {
 func WriteAll(out io.Writer, n Node) error {
 	w := newWriter(out, plainPrefix)
 	q := Query{families: slices.Concat(slices.Sorted(maps.Keys(connectionFamilies)), slices.Sorted(maps.Keys(channelFamilies)),
-		[]string{exchangeFamily, removalFamily, backlogFamily}, slices.Sorted(maps.Keys(queueFamilies)))}
+		[]string{exchangeFamily, removalFamily, backlogFamily, streamFamily, streamConsumerFamily}, slices.Sorted(maps.Keys(queueFamilies)))}
 	write(w, n, &q)
 	return w.w.Flush()
 }
 
 // Families returns the sorted names of the families that a query can select.
 func Families() []string {
-	all := []string{loginFamily, exchangeFamily, removalFamily, backlogFamily}
+	all := []string{loginFamily, exchangeFamily, removalFamily, backlogFamily, streamFamily, streamConsumerFamily}
 	for _, names := range []iter.Seq[string]{
 		maps.Keys(queueFamilies), maps.Keys(connectionFamilies), maps.Keys(channelFamilies), maps.Keys(nodeFamilies), maps.Keys(clusterFamilies),
 	} {
@@ -169,6 +172,7 @@ func write(w *writer, n Node, q *Query) {
 		})
 	}
 	writeQueues(w, n, q)
+	writeStreams(w, n, q)
 }
 
 func writeQueues(w *writer, n Node, q *Query) {
@@ -181,7 +185,7 @@ func writeQueues(w *writer, n Node, q *Query) {
 	var used []usedQueue
 	backlogs := newTable(backlogMetrics)
 	n.OwnQueues(func(x *api.LedQueue) {
-		if !q.has(x) {
+		if !q.has(x.VHost, x.Name) {
 			return
 		}
 		if withRemovals && x.Removals.Enqueued() > 0 {

@@ -103,6 +103,10 @@ func closeConnection(q *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	return q.close(c)
+}
+
+func (q *request) close(c *api.Connection) (any, error) {
 	if !q.node.Clients.CloseConnection(q.ctx, *c, api.CloseReason(q.Header.Get("X-Reason"))) {
 		return nil, notFound() // it went meanwhile
 	}

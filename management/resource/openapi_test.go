@@ -40,6 +40,7 @@ func TestSchemasHaveTheFieldsOfTheGoTypes(t *testing.T) {
 		"MigrationSource": api.MigrationSource{}, "MigrationSelection": api.MigrationSelection{}, "MigrationPlan": api.MigrationPlan{},
 		"MigrationBacklog": api.MigrationBacklog{}, "MigrationClient": api.MigrationClient{}, "MigrationObstacle": api.MigrationObstacle{},
 		"MigrationStatus": api.MigrationStatus{}, "MigrationQueue": api.MigrationQueue{}, "MigrationResult": api.MigrationResult{},
+		"StreamPage": api.StreamPage{}, "StreamMessage": api.StreamMessage{},
 		"PolicyChange": command.PolicyChange{}, "ArgumentChange": command.ArgumentChange{},
 	} {
 		schema, typ := d.Components.Schemas.Get(name), reflect.TypeOf(value)

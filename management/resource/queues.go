@@ -91,7 +91,8 @@ func (q *request) queuesOf(vhosts []*meta.VHost) (any, error) {
 		return nil, err
 	}
 	return listed(q, all, list[*meta.Queue]{
-		name: func(x *meta.Queue) string { return x.Name }, show: q.queueObjects, rank: q.rankQueues,
+		name: func(x *meta.Queue) string { return x.Name }, show: q.queueObjects,
+		rank: func(column string) func(*meta.Queue) any { return q.rankQueues(column, all) },
 	})
 }
 
@@ -99,7 +100,7 @@ func (q *request) queuesOf(vhosts []*meta.VHost) (any, error) {
 // the filters on counts, because its counts are unknown rather than 0.
 func filterQueues(q *request, all []*meta.Queue) ([]*meta.Queue, error) {
 	having := func(column string, wanted bool) []*meta.Queue {
-		counts := q.node.History.Rank(q.ctx, column)
+		counts := q.rankWithStreams(column, all)
 		return slices.DeleteFunc(all, func(x *meta.Queue) bool { return (counts[x.ID] > 0) != wanted && q.node.Queues.Leader(x) != "" })
 	}
 	switch only := q.URL.Query().Get("only"); only {
@@ -132,6 +133,11 @@ func (q *request) queueObjects(all []*meta.Queue) ([]object, error) {
 	if !q.flag("disable_stats") {
 		q.askLeaders(begun.Add(leadersWait), all, trends)
 	}
+	var shares map[mq.QueueID]api.StreamShares
+	withCounts := !q.flag("disable_stats") || q.flag("enable_queue_totals")
+	if withCounts {
+		shares = api.SharesOfStreams(q.ctx, q.node.Streams, all)
+	}
 	names, alive := q.nodeNames(), q.alive()
 	out := make([]object, len(all))
 	for i, x := range all {
@@ -151,16 +157,20 @@ func (q *request) queueObjects(all []*meta.Queue) ([]object, error) {
 		}
 		series.AddTrends(o, trends[i], &ranges)
 		addPersistent(o, x)
+		if !q.flag("disable_stats") {
+			addRemovals(o, trends[i].Removals())
+			series.AddState(o, trends[i])
+			if !counted(trends[i]) {
+				o["state"] = "down"
+			}
+		}
+		if withCounts && x.IsStream() {
+			addStream(o, shares[x.ID])
+		}
 		if q.flag("disable_stats") {
 			maps.DeleteFunc(o, func(name string, _ any) bool {
 				return strings.HasPrefix(name, "message_") || strings.HasSuffix(name, "_details") || name == "messages_ram" || name == "messages_persistent"
 			})
-			continue
-		}
-		addRemovals(o, trends[i].Removals())
-		series.AddState(o, trends[i])
-		if !counted(trends[i]) {
-			o["state"] = "down"
 		}
 	}
 	return out, nil
@@ -238,12 +248,12 @@ func (q *request) nodeNames() map[mq.NodeID]string {
 }
 
 // rankQueues is what a column is for queues, if their leaders know it.
-func (q *request) rankQueues(column string) func(*meta.Queue) any {
+func (q *request) rankQueues(column string, all []*meta.Queue) func(*meta.Queue) any {
 	if column == "leader" || column == "node" {
 		names := q.nodeNames()
 		return func(x *meta.Queue) any { return names[q.node.Queues.Leader(x)] }
 	}
-	if values := q.node.History.Rank(q.ctx, column); values != nil {
+	if values := q.rankWithStreams(column, all); values != nil {
 		return func(x *meta.Queue) any { return values[x.ID] }
 	}
 	return func(x *meta.Queue) any { return field(queueObject(x), column) }

@@ -20,6 +20,7 @@ type Node struct {
 	Clients   command.Clients
 	Moves     command.Mover
 	Links     api.Links
+	Streams   api.Streams
 	Tails     command.Tails
 	Explainer command.Explainer
 	Status    Status
@@ -91,7 +92,7 @@ func routes() []route {
 	return slices.Concat(
 		overview(), nodes(), health(), vhosts(), users(), permissions(), exchanges(), queues(), bindings(), messages(), browsing(), liveTails(), moves(),
 		policies(), explanations(), delayedMessages(), parameters(), limits(), clients(), definitionFiles(), features(), replicas(), internals(),
-		groups(), links(), superStreams(),
+		groups(), links(), streams(), superStreams(),
 	)
 }
 

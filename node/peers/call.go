@@ -34,6 +34,9 @@ const (
 	Flows                                 // the publishers and consumers of a vhost
 	Links                                 // a page of the links that the node runs
 	LinkOffer                             // whether the node can take links
+	StreamShares                          // the node's replicas and readers of some streams
+	StreamClients                         // a page of the publishers and readers of streams
+	StreamTracking                        // a page of a stream's stored offsets and publishing IDs
 )
 
 // ErrMalformed is the error for a request or a response that cannot be decoded.

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
+	"maps"
 	"slices"
 
 	"warren/broker"
@@ -186,7 +188,25 @@ func (cs *Clients) ownConsumers(ctx context.Context, vhost, queue string) (out [
 			Client: all[i].Client, Unacked: new(c.Unacked),
 		})
 	}
+	for _, c := range cs.Frontend.StreamClients() {
+		if !c.Publisher && c.VHost == vhost && (queue == "" || c.Stream == queue) {
+			out = append(out, cs.describeSubscription(&c))
+		}
+	}
 	return out
+}
+
+// describeSubscription converts a subscription of the stream protocol to a consumer, with RabbitMQ's tag.
+func (cs *Clients) describeSubscription(c *frontend.StreamClient) api.Consumer {
+	arguments := [][3]any{}
+	for _, key := range slices.Sorted(maps.Keys(c.Properties)) {
+		arguments = append(arguments, [3]any{key, "longstr", c.Properties[key]})
+	}
+	encoded, _ := json.Marshal(arguments) // texts have a JSON form
+	return api.Consumer{
+		VHost: c.VHost, Queue: c.Stream, Connection: c.Connection, Node: cs.Name, User: c.User, Tag: fmt.Sprint("stream.subid-", c.ID),
+		Active: c.Active, Arguments: encoded, Exclusive: new(false), TimeoutMs: new(uint64(0)), Status: c.Status,
+	}
 }
 
 // activity is RabbitMQ's word for whether a consumer gets messages.

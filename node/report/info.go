@@ -17,6 +17,7 @@ import (
 	"warren/node/memory"
 	"warren/node/peers"
 	"warren/node/statistics"
+	"warren/node/streams"
 )
 
 const (
@@ -235,7 +236,11 @@ type Local struct {
 	*Reporter
 	*Clients
 	Sampler *statistics.Sampler
+	Streams *streams.Reporter
 }
+
+// OwnShares returns this node's replicas and readers of some streams.
+func (l Local) OwnShares(ids []mq.QueueID) []api.StreamShare { return l.Streams.OwnShares(ids) }
 
 // View is the newest metadata that this node has applied.
 func (l Local) View() *meta.View { return l.Reporter.Broker.View() }

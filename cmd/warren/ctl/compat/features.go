@@ -16,7 +16,7 @@ func features() []command.Command {
 		{
 			Name: "list_feature_flags", Group: command.GroupCompat, Args: "[<column> ...]",
 			Help: "List RabbitMQ's feature flags",
-			Details: "All flags of RabbitMQ 4.3 are reported as enabled, including those for streams, which Warren does not support. " +
+			Details: "All flags of RabbitMQ 4.3 are reported as enabled. " +
 				"Warren's own features need no flags: they are enabled automatically once every node has been upgraded.",
 			Examples: []string{"list_feature_flags name stability"},
 			Takes:    arguments(0, -1),

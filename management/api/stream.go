@@ -1,0 +1,169 @@
+package api
+
+import (
+	"context"
+	"slices"
+
+	"warren/fsm/meta"
+	"warren/mq"
+)
+
+// StreamProtocol is the Protocol of a Connection that speaks the stream protocol.
+const StreamProtocol = "stream"
+
+// Streams reports on the streams of the whole cluster. The lists omit a node that does not respond.
+type Streams interface {
+	// Shares returns each node's share of some streams.
+	Shares(ctx context.Context, streams []*meta.Queue) map[mq.QueueID]StreamShares
+	// Clients returns the readers, and the publishers of the stream protocol. An empty vhost or stream selects all.
+	Clients(ctx context.Context, vhost, stream string) []StreamClient
+	// Tracking asks the leader for a stream's stored offsets and publishing IDs, sorted by kind and name.
+	Tracking(ctx context.Context, q *meta.Queue) ([]StreamTracking, error)
+	// ResetOffset stores the offset 0 under a name. It reports false if no offset was stored under it.
+	ResetOffset(ctx context.Context, q *meta.Queue, name string) (bool, error)
+	// Browse reads messages. It checks no permission.
+	Browse(ctx context.Context, q *meta.Queue, ask StreamBrowse) (StreamPage, error)
+}
+
+// StreamShare is one node's replica and readers of a stream.
+type StreamShare struct {
+	ID      mq.QueueID      `json:"id"`
+	Node    string          `json:"node"`
+	Leads   bool            `json:"leads,omitempty"`
+	Replica *mq.StreamStats `json:"replica,omitempty"` // nil if the node has none
+	Readers int             `json:"readers,omitempty"`
+	// Slowest is the lowest offset that a reader on the node reads next. It is nil if none is active.
+	Slowest *uint64 `json:"slowest,omitempty"`
+}
+
+// StreamShares are the shares of one stream, sorted by node.
+type StreamShares []StreamShare
+
+// Stats returns the figures of the leader's replica, or nil if the leader has not responded.
+func (all StreamShares) Stats() *mq.StreamStats {
+	if at := slices.IndexFunc(all, func(s StreamShare) bool { return s.Leads }); at >= 0 {
+		return all[at].Replica
+	}
+	return nil
+}
+
+// Counts returns a stream's values of a queue's columns, or nil if its leader has not responded. The statistics
+// of queues have 0 for these, so that retained messages count as no backlog in totals and findings.
+func (all StreamShares) Counts() map[string]int64 {
+	stats := all.Stats()
+	if stats == nil {
+		return nil
+	}
+	n, readers := int64(stats.Next-stats.First), 0
+	for _, s := range all {
+		readers += s.Readers
+	}
+	return map[string]int64{
+		"messages": n, "messages_ready": n, "messages_persistent": n, "messages_unacknowledged": 0, "consumers": int64(readers),
+		"message_bytes": stats.Bytes, "message_bytes_ready": stats.Bytes, "message_bytes_persistent": stats.Bytes,
+	}
+}
+
+// SharesOfStreams asks for the shares of those queues that are streams. Without a stream it sends no request.
+func SharesOfStreams(ctx context.Context, from Streams, queues []*meta.Queue) map[mq.QueueID]StreamShares {
+	var streams []*meta.Queue
+	for _, q := range queues {
+		if q.IsStream() {
+			streams = append(streams, q)
+		}
+	}
+	if streams == nil {
+		return nil
+	}
+	return from.Shares(ctx, streams)
+}
+
+// StreamLag returns how many retained messages lie at and after a reader's next offset.
+func StreamLag(stats *mq.StreamStats, next uint64) uint64 {
+	return stats.Next - min(max(next, stats.First), stats.Next)
+}
+
+// StreamClient is a reader of a stream, or a publisher of the stream protocol.
+type StreamClient struct {
+	VHost      string `json:"vhost"`
+	Stream     string `json:"stream"`
+	Node       string `json:"node"`
+	Connection string `json:"connection"` // its name
+	Protocol   string `json:"protocol"`
+	User       string `json:"user"`
+	Publisher  bool   `json:"publisher,omitempty"`
+	Name       string `json:"name,omitempty"` // a publisher's reference, or a reader's name or consumer tag
+	// Status is up, single_active or waiting. A reader that waits has no position.
+	Status string  `json:"status,omitempty"`
+	Next   uint64  `json:"next,omitempty"` // the offset that a reader reads next
+	Lag    *uint64 `json:"-"`              // nil if the stream's leader has not responded, or the reader waits
+
+	// The rest is known for the stream protocol only.
+	ID         uint8             `json:"id,omitempty"`
+	Published  uint64            `json:"published,omitempty"`
+	Confirmed  uint64            `json:"confirmed,omitempty"`
+	Errored    uint64            `json:"errored,omitempty"`
+	Consumed   uint64            `json:"consumed,omitempty"`
+	Credits    int               `json:"credits,omitempty"`
+	Properties map[string]string `json:"properties,omitempty"`
+}
+
+// Active reports whether a reader receives messages.
+func (c *StreamClient) Active() bool { return c.Status != "waiting" }
+
+// Row returns the fields that RabbitMQ's API has for a publisher or a subscription of the stream protocol.
+func (c *StreamClient) Row() Row {
+	if c.Publisher {
+		return Row{"publisher_id": c.ID, "reference": c.Name, "published": c.Published, "confirmed": c.Confirmed, "errored": c.Errored}
+	}
+	properties, lag := map[string]any{}, uint64(0)
+	for key, v := range c.Properties {
+		properties[key] = v
+	}
+	if c.Lag != nil {
+		lag = *c.Lag
+	}
+	return Row{
+		"subscription_id": c.ID, "consumed": c.Consumed, "credits": c.Credits, "offset": max(c.Next, 1) - 1, "offset_lag": lag,
+		"active": c.Active(), "activity_status": c.Status, "properties": properties,
+	}
+}
+
+// The kinds of a StreamTracking, as RabbitMQ names them.
+const (
+	TrackedOffset = "offset"
+	TrackedWriter = "writer"
+)
+
+// StreamTracking is a stored offset, or the highest publishing ID of a publisher's reference.
+type StreamTracking struct {
+	Kind  string `json:"kind"`
+	Name  string `json:"name"`
+	Value uint64 `json:"value"`
+}
+
+// StreamBrowse selects messages of a stream.
+type StreamBrowse struct {
+	Start     mq.StreamStart // the zero value selects the newest messages
+	Count     int            // messages at most
+	BodyBytes int            // of each payload at most
+}
+
+// StreamPage is consecutive messages of a stream.
+type StreamPage struct {
+	Items []StreamMessage `json:"items"`
+	Next  *uint64         `json:"next"` // offset; nil at the end of the stream
+}
+
+// StreamMessage is a message of a stream, converted as for a consumer of AMQP 0-9-1.
+type StreamMessage struct {
+	Offset          uint64         `json:"offset"`
+	TimeMs          int64          `json:"time"`
+	Exchange        string         `json:"exchange"`
+	RoutingKey      string         `json:"routing_key"`
+	Properties      map[string]any `json:"properties"`
+	PayloadBytes    int            `json:"payload_bytes"`
+	Payload         string         `json:"payload"`
+	PayloadEncoding string         `json:"payload_encoding"`
+	Truncated       bool           `json:"truncated"`
+}

@@ -1,0 +1,236 @@
+package command
+
+import (
+	"context"
+	"slices"
+
+	"warren/fsm/meta"
+	"warren/management/api"
+)
+
+// streamTask runs the commands of rabbitmq-streams.
+type streamTask struct {
+	clientTask
+	streams api.Streams
+}
+
+func (streamTask) Bind(t *task, n *Node) streamTask {
+	return streamTask{clientTask{t, n.Clients}, n.Streams}
+}
+
+func streams() []Command {
+	return []Command{
+		{
+			Name: "stream_status", Group: GroupStreams, Args: "<stream>",
+			Help:     "Show the replicas and readers of a stream on each node",
+			Examples: []string{"stream_status --vhost shop events"},
+			Takes:    Count{1, 1},
+			Do:       do(streamTask.status, vhostExists),
+			Columns: []Term{
+				{"role", "writer, replica, down if the node does not respond, or reader if it has readers and no replica"},
+				{"node", "Node name"},
+				{"offset", "Offset of the last message; -1 if there has been none"},
+				{"committed_offset", "Same as offset, because replicas store only committed messages"},
+				{"first_offset", "Offset of the oldest retained message"},
+				{"readers", "Readers that are connected to the node"},
+				{"segments", "Number of segment files"},
+				{"bytes", "Size of the segment files"},
+			},
+			Banner: says("Status of stream %s in vhost %s ...", arg(0), inVHost),
+		},
+		{
+			Name: "list_stream_tracking", Group: GroupStreams, Args: "<stream>",
+			Help:     "List the stored offsets and publishing IDs of a stream",
+			Examples: []string{"list_stream_tracking --offset events"},
+			Takes:    Count{1, 1},
+			Options: []Option{
+				{Name: "all", Default: false, Help: "List both kinds (the default)"},
+				{Name: api.TrackedOffset, Default: false, Help: "List the stored offsets"},
+				{Name: api.TrackedWriter, Default: false, Help: "List the publishing IDs"},
+			},
+			Do: do(streamTask.listTracking, vhostExists),
+			Columns: []Term{
+				{"type", "offset or writer"}, {"name", "Consumer name or publisher reference"}, {"tracking_value", "Stored offset, or highest publishing ID"},
+			},
+			Banner: says("Listing tracking information for stream %s ...", arg(0)),
+		},
+		{
+			Name: "reset_offset", Group: GroupStreams,
+			Help:     "Set a consumer's stored offset to 0",
+			Details:  "Stop the consumer first, or it stores its offset again.",
+			Examples: []string{"reset_offset --stream events --reference billing"},
+			Options: []Option{
+				{Name: "stream", Value: "<stream>", Help: "Name of the stream (required)"},
+				{Name: "reference", Value: "<name>", Help: "Name under which the offset is stored (required)"},
+			},
+			Do:     do(streamTask.resetOffset, vhostExists),
+			Banner: says("Resetting the stored offset ..."),
+		},
+	}
+}
+
+func streamClients() []Command {
+	connection, stream := Term{"connection_pid", "Connection identifier, for close_connection"}, Term{"stream", "Stream name"}
+	where := []Term{{"node", "Node that the client is connected to"}}
+	return []Command{
+		{
+			Name: "list_stream_connections", Group: GroupStreams, Args: "[<column> ...]",
+			Help:     "List the connections of the stream protocol on all nodes",
+			Examples: []string{"list_stream_connections conn_name user subscriptions"},
+			Takes:    Count{0, -1},
+			Do:       do(streamTask.listConnections),
+			Columns:  []Term{{"conn_name", "Connection name (client and server addresses), for close_connection"}},
+			Optional: slices.Concat([]Term{
+				{"user", "User name"}, {"peer_host", "Client address"}, {"peer_port", "Client port"}, {"connection_state", "running or blocked"},
+				{"heartbeat", "Same as timeout"}, {"subscriptions", "Number of subscriptions"},
+			}, slices.DeleteFunc(connectionColumns(), func(c Term) bool { return slices.Contains([]string{"name", "channels", "channel_max"}, c.Name) })),
+			Empty:  connectionTexts(),
+			Banner: says("Listing stream connections ..."),
+		},
+		{
+			Name: "list_stream_consumers", Group: GroupStreams, Args: "[<column> ...]",
+			Help:     "List the subscriptions of the stream protocol in a vhost",
+			Details:  "list_consumers also lists the consumers of other protocols.",
+			Examples: []string{"list_stream_consumers stream offset offset_lag"},
+			Takes:    Count{0, -1},
+			Do:       do(streamTask.listConsumers, vhostExists),
+			Columns: []Term{
+				connection, {"subscription_id", "ID within the connection"}, stream, {"messages_consumed", "Messages delivered"},
+				{"offset", "Offset of the last delivered message"}, {"offset_lag", "Messages that have not been delivered yet"},
+				{"credits", "Chunks that the client is ready to receive"}, {"active", "False while another consumer is the single active consumer"},
+				{"activity_status", "up, single_active or waiting"}, {"properties", "Properties of the subscription"},
+			},
+			Optional: where,
+			Banner:   says("Listing stream consumers in vhost %s ...", inVHost),
+		},
+		{
+			Name: "list_stream_publishers", Group: GroupStreams, Args: "[<column> ...]",
+			Help:     "List the publishers of the stream protocol in a vhost",
+			Examples: []string{"list_stream_publishers stream reference messages_confirmed"},
+			Takes:    Count{0, -1},
+			Do:       do(streamTask.listPublishers, vhostExists),
+			Columns: []Term{
+				connection, {"publisher_id", "ID within the connection"}, stream, {"reference", "Name for deduplication"},
+				{"messages_published", "Messages received"}, {"messages_confirmed", "Messages confirmed"}, {"messages_errored", "Messages refused"},
+			},
+			Optional: where,
+			Banner:   says("Listing stream publishers in vhost %s ...", inVHost),
+		},
+	}
+}
+
+func (t streamTask) find(name string) (*meta.Queue, error) {
+	q := t.view.Queue(t.VHost, name)
+	switch {
+	case q == nil:
+		return nil, api.Refused(api.ExitData, "The stream does not exist: '%s' in vhost '%s'", name, t.VHost)
+	case !q.IsStream():
+		return nil, api.Refused(api.ExitData, "queue '%s' is not a stream. Use quorum_status or list_queues", name)
+	}
+	return q, nil
+}
+
+func (t streamTask) status(ctx context.Context) (r api.Reply, err error) {
+	q, err := t.find(t.arg(0))
+	if err != nil {
+		return r, err
+	}
+	shares := t.streams.Shares(ctx, []*meta.Queue{q})[q.ID]
+	for _, s := range shares {
+		row := api.Row{"role": "reader", "node": s.Node, "readers": s.Readers}
+		if x := s.Replica; x != nil {
+			row["offset"], row["committed_offset"], row["first_offset"] = int64(x.Next)-1, int64(x.Next)-1, x.First
+			if row["role"], row["segments"], row["bytes"] = "replica", x.Segments, x.Bytes; s.Leads {
+				row["role"] = "writer"
+			}
+		}
+		r.Rows = append(r.Rows, row)
+	}
+	for _, n := range t.view.Nodes() {
+		g := t.view.Group(q.Group)
+		if g != nil && slices.Contains(g.Replicas, n.ID) && !slices.ContainsFunc(shares, func(s api.StreamShare) bool { return s.Node == n.Name }) {
+			r.Rows = append(r.Rows, api.Row{"role": "down", "node": n.Name})
+		}
+	}
+	return r, nil
+}
+
+func (t streamTask) listTracking(ctx context.Context) (r api.Reply, err error) {
+	q, err := t.find(t.arg(0))
+	if err != nil {
+		return r, err
+	}
+	all, err := t.streams.Tracking(ctx, q)
+	both := t.Options["all"] != "" || t.Options[api.TrackedOffset] == "" && t.Options[api.TrackedWriter] == ""
+	for _, x := range all {
+		if both || t.Options[x.Kind] != "" {
+			r.Rows = append(r.Rows, api.Row{"type": x.Kind, "name": x.Name, "tracking_value": x.Value})
+		}
+	}
+	return r, err
+}
+
+func (t streamTask) resetOffset(ctx context.Context) (r api.Reply, err error) {
+	stream, name := t.Options["stream"], t.Options["reference"]
+	if stream == "" || name == "" {
+		return r, api.Refused(api.ExitUsage, "--stream and --reference are required")
+	}
+	q, err := t.find(stream)
+	if err != nil {
+		return r, err
+	}
+	known, err := t.streams.ResetOffset(ctx, q, name)
+	if err == nil && !known {
+		err = api.Refused(api.ExitData, "no offset is stored under '%s'. Use list_stream_tracking to see the names", name)
+	}
+	return r, err
+}
+
+func (t streamTask) listConnections(ctx context.Context) (api.Reply, error) {
+	r, err := t.clientTask.listConnections(ctx)
+	r.Rows = slices.DeleteFunc(r.Rows, func(row api.Row) bool { return row["protocol"] != api.StreamProtocol })
+	subscriptions := map[any]int{}
+	for _, c := range t.streams.Clients(ctx, "", "") {
+		if !c.Publisher {
+			subscriptions[c.Connection]++
+		}
+	}
+	for _, row := range r.Rows {
+		row["conn_name"], row["connection_state"], row["heartbeat"] = row["name"], row["state"], row["timeout"]
+		row["subscriptions"] = subscriptions[row["name"]]
+	}
+	return r, err
+}
+
+func (t streamTask) listConsumers(ctx context.Context) (api.Reply, error) {
+	return t.listClients(ctx, false), nil
+}
+
+func (t streamTask) listPublishers(ctx context.Context) (api.Reply, error) {
+	return t.listClients(ctx, true), nil
+}
+
+func (t streamTask) listClients(ctx context.Context, publishers bool) (r api.Reply) {
+	for _, c := range t.streams.Clients(ctx, t.VHost, "") {
+		if c.Protocol != api.StreamProtocol || c.Publisher != publishers {
+			continue
+		}
+		row := c.Row()
+		row["connection_pid"], row["stream"], row["node"] = pid(c.Node, c.Connection, 0), c.Stream, c.Node
+		row["messages_published"], row["messages_confirmed"], row["messages_errored"] = c.Published, c.Confirmed, c.Errored
+		row["messages_consumed"] = c.Consumed
+		r.Rows = append(r.Rows, row)
+	}
+	return r
+}
+
+// addStreams replaces the counts in the rows of the vhost's streams by those of their leaders.
+func (t queueTask) addStreams(ctx context.Context, rows []api.Row) {
+	all := slices.Collect(t.view.EachQueue(t.VHost))
+	shares := api.SharesOfStreams(ctx, t.streams, all)
+	for i, q := range all {
+		for column, n := range shares[q.ID].Counts() {
+			rows[i][column] = n
+		}
+	}
+}

@@ -1,0 +1,87 @@
+package objects
+
+import (
+	"slices"
+	"time"
+
+	"warren/fsm/meta"
+	"warren/management/api"
+	"warren/mq"
+)
+
+// Each node reports its own replica of a stream, and its own readers.
+const (
+	streamFamily         = "stream_metrics"
+	streamConsumerFamily = "stream_consumer_metrics"
+)
+
+var rabbitStreamFamilies = map[string][]metric[api.StreamShare]{
+	streamFamily: {{"stream_segments", gauge, "Segment files of a stream", ofReplica(func(s *mq.StreamStats) float64 { return float64(s.Segments) })}},
+	streamConsumerFamily: {{"stream_consumer_max_offset_lag", gauge, "Messages that the slowest reader on this node has not read yet", func(s *api.StreamShare) float64 {
+		if s.Slowest == nil || s.Replica == nil {
+			return absent
+		}
+		return float64(api.StreamLag(s.Replica, *s.Slowest))
+	}}},
+}
+
+var warrenStreamFamilies = map[string][]metric[api.StreamShare]{
+	streamFamily: {
+		{"stream_bytes", gauge, "Size of a stream's segment files", ofReplica(func(s *mq.StreamStats) float64 { return float64(s.Bytes) })},
+		{"stream_first_offset", gauge, "Offset of the oldest retained message", ofReplica(func(s *mq.StreamStats) float64 { return float64(s.First) })},
+		{"stream_next_offset", counter, "Offset that the next message will get", ofReplica(func(s *mq.StreamStats) float64 { return float64(s.Next) })},
+		{"stream_oldest_message_age_seconds", gauge, "Age of the oldest retained message", ofReplica(func(s *mq.StreamStats) float64 {
+			if s.First == s.Next {
+				return absent
+			}
+			return max(0, time.Since(time.UnixMilli(s.FirstMs)).Seconds())
+		})},
+	},
+	streamConsumerFamily: {
+		{"stream_readers", gauge, "Readers of a stream on this node", func(s *api.StreamShare) float64 { return float64(s.Readers) }},
+		{"stream_slowest_reader_offset", gauge, "Offset that the slowest reader on this node reads next", func(s *api.StreamShare) float64 {
+			if s.Slowest == nil {
+				return absent
+			}
+			return float64(*s.Slowest)
+		}},
+	},
+}
+
+func ofReplica(value func(*mq.StreamStats) float64) func(*api.StreamShare) float64 {
+	return func(s *api.StreamShare) float64 {
+		if s.Replica == nil {
+			return absent
+		}
+		return value(s.Replica)
+	}
+}
+
+func writeStreams(w *writer, n Node, q *Query) {
+	if !slices.Contains(q.families, streamFamily) && !slices.Contains(q.families, streamConsumerFamily) {
+		return
+	}
+	v := n.View()
+	var ids []mq.QueueID
+	for _, g := range v.Groups() {
+		if !g.ID.Streams() {
+			continue
+		}
+		for x := range v.QueuesOf(g.ID) {
+			if x.Role == meta.ClientQueue && q.has(x.VHost, x.Name) {
+				ids = append(ids, x.ID)
+			}
+		}
+	}
+	if ids == nil {
+		return
+	}
+	rabbits, warrens := newTable(chosen(q, rabbitStreamFamilies)), newTable(chosen(q, warrenStreamFamilies))
+	for _, s := range n.OwnShares(ids) {
+		x := v.QueueByID(s.ID)
+		rabbits.add(&s, "vhost", x.VHost, "queue", x.Name)
+		warrens.add(&s, "vhost", x.VHost, "queue", x.Name)
+	}
+	rabbits.write(w)
+	warrens.write(w.warren())
+}

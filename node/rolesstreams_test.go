@@ -1,0 +1,56 @@
+package node
+
+import (
+	"net"
+	"strings"
+
+	"warren/frontend/stream/wire"
+	"warren/mq"
+	"warren/mq/chunk"
+)
+
+// useStream opens a connection of the stream protocol with a publisher and a subscription. The place's
+// stream then has a message and a stored offset.
+func (b *rolesBench) useStream(p place) net.Conn {
+	b.t.Helper()
+	must := func(_ any, err error) {
+		b.t.Helper()
+		if err != nil {
+			b.t.Fatal(err)
+		}
+	}
+	conn, err := net.Dial("tcp", b.stream)
+	must(conn, err)
+	b.t.Cleanup(func() { conn.Close() })
+	c, err := wire.Connect(conn, p.vhost+"-client", p.vhost+"-client", p.vhost)
+	must(c, err)
+	stream, name := p.first+".s", p.first+".name"
+	must(c.Call(&wire.DeclarePublisher{Stream: stream, Reference: name}))
+	must(nil, c.Send(
+		&wire.Publish{Entries: []mq.StreamEntry{{ID: 1, Entry: chunk.AppendEntry(nil, []byte(p.first+".text"))}}},
+		&wire.StoreOffset{Stream: stream, Reference: name}))
+	must(c.Call(&wire.QueryOffset{Stream: stream, Reference: name}))
+	must(c.Call(&wire.Subscribe{Stream: stream, Offset: wire.OffsetSpec{Type: wire.OffsetNext}, Credit: 1}))
+	await(b.t, "the confirm", func() bool {
+		return strings.Contains(b.must("GET", "/api/stream/publishers/"+p.vhost+"/"+stream, ""), `"confirmed":1`)
+	})
+	return conn
+}
+
+func streamConnectionName(c net.Conn) string {
+	if c == nil {
+		return "none"
+	}
+	return c.LocalAddr().String() + " -> " + c.RemoteAddr().String()
+}
+
+// forgetClosedStreamClient waits for the end of a connection of the stream protocol, if an attempt has closed it.
+func (b *rolesBench) forgetClosedStreamClient(a attempt) {
+	if a.path == "/api/connections/{name}" {
+		return
+	}
+	await(b.t, "the connection of the stream protocol to close", func() bool {
+		return b.send("guest", "GET", b.fill("/api/stream/connections/{vhost}/{connection}", a.place), "").status == 404
+	})
+	delete(b.streams, a.first)
+}

@@ -1,0 +1,68 @@
+package streams
+
+import (
+	"context"
+	"slices"
+
+	"warren/fsm/meta"
+	"warren/management/api"
+	"warren/mq"
+	"warren/mq/chunk/convert"
+)
+
+// pageBytesMax ends a page. It counts the properties, and the shown parts of the payloads.
+const pageBytesMax = 4 << 20
+
+// Browse implements api.Streams. It ends at the last message that existed when it began, so it never
+// waits for a publisher.
+func (r *Reporter) Browse(ctx context.Context, q *meta.Queue, ask api.StreamBrowse) (api.StreamPage, error) {
+	s := r.Broker.Streams.Open(q)
+	defer s.Close()
+	page := api.StreamPage{Items: []api.StreamMessage{}}
+	stats, err := s.Stats(ctx)
+	if err != nil {
+		return page, err
+	}
+	if ask.Start == (mq.StreamStart{}) {
+		ask.Start = mq.StreamStart{Kind: mq.StartOffset, Offset: stats.Next - min(stats.Next, uint64(ask.Count))}
+	}
+	cursor, err := s.Read(ctx, mq.StreamReadSpec{Start: ask.Start})
+	if err != nil {
+		return page, err
+	}
+	defer cursor.Close()
+	for next, size := cursor.Start(), 0; next < stats.Next; {
+		c, err := cursor.Next(ctx)
+		if err != nil {
+			return page, err
+		}
+		head := c.Header()
+		for offset, content := range convert.Contents(c, q.Name, r.MaxMessageBytes()) {
+			switch {
+			case ctx.Err() != nil: // a chunk of compressed sub-batches can take long
+				return page, ctx.Err()
+			case offset < next:
+				continue
+			case len(page.Items) == ask.Count || size >= pageBytesMax:
+				page.Next = &offset
+				return page, nil
+			}
+			m := describe(content, ask.BodyBytes)
+			m.Offset, m.TimeMs = offset, head.TimeMs
+			page.Items, size = append(page.Items, m), size+len(content.Head())+len(m.Payload)
+		}
+		next = max(next, head.First+uint64(head.Records))
+	}
+	return page, nil
+}
+
+// describe copies a message, with at most bodyBytes of its body.
+func describe(c mq.Content, bodyBytes int) api.StreamMessage {
+	body := c.Body()
+	m := api.StreamMessage{
+		Exchange: string(c.Exchange()), RoutingKey: string(c.RoutingKey()), Properties: api.MessageProperties(slices.Clone(c.Head())),
+		PayloadBytes: len(body), Truncated: len(body) > bodyBytes,
+	}
+	m.Payload, m.PayloadEncoding = api.PayloadStart(body[:min(len(body), bodyBytes)], len(body))
+	return m
+}

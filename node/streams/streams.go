@@ -1,0 +1,109 @@
+// Package streams reports on the cluster's streams for operators: their replicas, clients, stored offsets
+// and messages. It does not know HTTP or permissions.
+package streams
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"warren/broker"
+	"warren/frontend"
+	"warren/fsm/meta"
+	"warren/management/api"
+	"warren/mq"
+	"warren/node/peers"
+)
+
+const (
+	askShares    = peers.Call[[]mq.QueueID, []api.StreamShare](peers.StreamShares)
+	listClients  = peers.List[api.StreamClient](peers.StreamClients)
+	listTracking = peers.List[api.StreamTracking](peers.StreamTracking)
+)
+
+const (
+	// peersWait is how long the other nodes may take to respond. A slower one is omitted.
+	peersWait = 2 * time.Second
+	// sharesAtOnce keeps a response below peers.PageBytesMax.
+	sharesAtOnce = 2000
+)
+
+// Reporter implements api.Streams.
+type Reporter struct {
+	ID              mq.NodeID // of this node
+	Name            string
+	Broker          *broker.Broker
+	Frontend        *frontend.Server
+	Peers           peers.Network
+	MaxMessageBytes func() int
+}
+
+// HandlePeers registers the handlers for other nodes' requests.
+func (r *Reporter) HandlePeers() {
+	askShares.Handle(r.Peers, func(_ context.Context, _ string, ids []mq.QueueID) ([]api.StreamShare, error) {
+		return r.OwnShares(ids), nil
+	})
+	listClients.Handle(r.Peers, func(_ context.Context, f peers.Filter) []api.StreamClient { return r.ownClients(f) })
+	listTracking.Handle(r.Peers, func(_ context.Context, f peers.Filter) []api.StreamTracking {
+		return r.ownTracking(r.Broker.View().Queue(f.VHost, f.Queue))
+	})
+}
+
+// Shares implements api.Streams.
+func (r *Reporter) Shares(ctx context.Context, streams []*meta.Queue) map[mq.QueueID]api.StreamShares {
+	ctx, cancel := context.WithTimeout(ctx, peersWait)
+	defer cancel()
+	ids := make([]mq.QueueID, len(streams))
+	for i, q := range streams {
+		ids[i] = q.ID
+	}
+	all := r.OwnShares(ids)
+	peers.AskAll(r.Peers, func(peer string) (theirs []api.StreamShare, err error) {
+		for some := range slices.Chunk(ids, sharesAtOnce) {
+			more, err := askShares.Ask(ctx, r.Peers, peer, some)
+			if err != nil {
+				return theirs, err
+			}
+			theirs = append(theirs, more...)
+		}
+		return theirs, nil
+	}, func(_ string, theirs []api.StreamShare, _ error) { all = append(all, theirs...) })
+	slices.SortFunc(all, func(a, b api.StreamShare) int { return cmp.Compare(a.Node, b.Node) })
+	byStream := map[mq.QueueID]api.StreamShares{}
+	for _, s := range all {
+		byStream[s.ID] = append(byStream[s.ID], s)
+	}
+	return byStream
+}
+
+// OwnShares returns this node's shares of those streams of which it has a replica or a reader.
+func (r *Reporter) OwnShares(ids []mq.QueueID) (all []api.StreamShare) {
+	v, shares := r.Broker.View(), map[mq.QueueID]api.StreamShare{}
+	for _, c := range r.ownClients(peers.Filter{}) {
+		q := v.Queue(c.VHost, c.Stream)
+		if q == nil || c.Publisher {
+			continue
+		}
+		s := shares[q.ID]
+		if s.Readers++; c.Active() && (s.Slowest == nil || c.Next < *s.Slowest) {
+			s.Slowest = new(c.Next)
+		}
+		shares[q.ID] = s
+	}
+	for _, id := range ids {
+		q, s := v.QueueByID(id), shares[id]
+		if q == nil || !q.IsStream() {
+			continue
+		}
+		if shard := r.Broker.Shard(q.Group); shard != nil {
+			_, s.Leads = shard.Leading()
+			s.Replica = new(shard.Streams().Stats(id))
+		}
+		if s.Replica != nil || s.Readers > 0 {
+			s.ID, s.Node = id, r.Name
+			all = append(all, s)
+		}
+	}
+	return all
+}
