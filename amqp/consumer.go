@@ -104,6 +104,9 @@ func (s *slot) consume(m *wire.BasicConsume) error {
 	spec := mq.ConsumeSpec{
 		Queue: queue, NoAck: m.NoAck, Exclusive: m.Exclusive, Prefetch: uint32(s.ch.prefetch), Args: m.Arguments,
 	}
+	if s.conn.extended() {
+		takeOffsetName(&spec)
+	}
 	if v, ok := m.Arguments.Get("x-priority"); ok {
 		n, whole := mq.Int(v)
 		if !whole || n != int64(int32(n)) {

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"hash/crc32"
+	"slices"
 
 	"warren/amqp/wire"
 	"warren/mq"
@@ -60,6 +61,12 @@ func (s *slot) link(m wire.Method) error {
 		l.mark.Claim.Key, l.mark.Claim.Number, l.mark.Claim.Evidence = m.Key, m.Number, m.Evidence
 	}
 	return nil
+}
+
+// takeOffsetName moves the name of a link's offset out of its consumer's arguments.
+func takeOffsetName(spec *mq.ConsumeSpec) {
+	spec.OffsetName, _ = spec.Args.String(mq.LinkOffsetArg)
+	spec.Args = slices.DeleteFunc(spec.Args, func(f mq.Field) bool { return f.Key == mq.LinkOffsetArg })
 }
 
 // verdictAtClose is frontend.Conn.VerdictAtClose, except that the end of a link's channel is not a

@@ -87,6 +87,7 @@ func (ch *Channel) countClosed() bool {
 
 // Consume starts a consumer and lists it under the client's tag; see BrokerSession.Consume.
 func (ch *Channel) Consume(ctx context.Context, tag string, spec mq.ConsumeSpec, to mq.Sink) (mq.ConsumerID, error) {
+	spec.Tag, spec.MaxMessageBytes = tag, int(ch.conn.Config.MaxMessageBytes)
 	return ch.addConsumer(tag, spec, func() (mq.ConsumerID, error) { return ch.conn.session.Consume(ctx, spec, to) })
 }
 

@@ -112,7 +112,15 @@ type ConsumeSpec struct {
 	Credit    uint32 // its credit under a channel-wide prefetch limit; 0 means no limit, NoCredit none
 	Priority  int32  // x-priority
 	Args      Table
+
+	// Only streams use these.
+	Tag             string // the client's name of the consumer
+	OffsetName      string // if set, the offset is tracked under this name, unless Args state otherwise
+	MaxMessageBytes int    // bounds the unpacking of a sub-batch
 }
+
+// LinkOffsetArg is the argument with which a link's consumer sets ConsumeSpec.OffsetName.
+const LinkOffsetArg = "x-link-offset-name"
 
 // Sink receives the deliveries of one consumer. Calls are in delivery order and never overlap, but
 // they may begin before Consume has returned. Its methods must not block or call the session.

@@ -57,7 +57,7 @@ func (p *pump) consume(ctx context.Context) error {
 			return sourceError(err)
 		}
 	}
-	spec := mq.ConsumeSpec{Queue: p.Queue, Prefetch: uint32(p.Prefetch), Args: p.Args}
+	spec := mq.ConsumeSpec{Queue: p.Queue, Prefetch: uint32(p.Prefetch), Args: p.consumerArgs()}
 	if p.Limit > 0 {
 		spec.Prefetch = uint32(min(p.Limit, int64(p.Prefetch)))
 	}
@@ -81,6 +81,9 @@ func (p *pump) receive() {
 	p.backlog.changed = true
 	if first := &deliveries[0]; first.Tag == 1 && first.Redelivered {
 		p.source.failures, _ = format.Headers(first.Content).Int("x-delivery-count")
+	}
+	if deliveries[0].Tag == 1 {
+		p.warnOfForeignStream(deliveries[0].Content)
 	}
 	entries, now := make([]entry, len(deliveries)), time.Now()
 	var m Message

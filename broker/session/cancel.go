@@ -30,7 +30,7 @@ const formerLeaderWait = time.Second
 // delivered as many of them as consumers have credit for.
 func (s *Session) AwaitPublishes(ctx context.Context, id mq.ConsumerID) error {
 	c, h := s.consumer(id), s.home
-	if c == nil {
+	if c == nil || c.stream != nil { // a stream keeps its messages for the next consumer
 		return nil
 	}
 	if err := h.Outboxes.AwaitPublishes(ctx, c.group()); err != nil {
@@ -47,6 +47,10 @@ func (s *Session) AwaitPublishes(ctx context.Context, id mq.ConsumerID) error {
 func (s *Session) Pause(ctx context.Context, id mq.ConsumerID) error {
 	c := s.consumer(id)
 	if c == nil || !c.pause() {
+		return nil
+	}
+	if c.stream != nil {
+		c.stream.stop()
 		return nil
 	}
 	if c.spec.NoAck {
@@ -98,6 +102,10 @@ func (s *Session) Cancel(ctx context.Context, id mq.ConsumerID) error {
 		s.removeRequester(id) // or its queue was deleted, and it has ended already
 		return nil
 	}
+	if c.stream != nil {
+		c.cancelStream(ctx)
+		return nil
+	}
 	err := s.Pause(ctx, id)
 	if !c.spec.NoAck {
 		c.set(&c.leaving)
@@ -118,6 +126,10 @@ func (s *Session) Cancel(ctx context.Context, id mq.ConsumerID) error {
 
 // endWithSession detaches the consumer of a closed session. Its unacknowledged deliveries count as failed.
 func (c *consumer) endWithSession(ctx context.Context) {
+	if c.stream != nil {
+		c.leaveStream(ctx)
+		return
+	}
 	how := requeueHeld
 	if !c.idle() {
 		how = failHeld

@@ -21,6 +21,13 @@ func (s *Session) Consume(ctx context.Context, spec mq.ConsumeSpec, to mq.Sink) 
 		if err != nil {
 			return 0, err
 		}
+		if q.Group.Streams() {
+			id, err := s.consumeStream(ctx, q, spec, to)
+			if s.topology.Vanished(q, err) {
+				continue
+			}
+			return id, err
+		}
 		if kind, _ := q.Args.String("x-queue-type"); spec.Exclusive && arguments.SingleActive(q) && kind != "quorum" { // as in RabbitMQ
 			return 0, q.InExclusiveUse()
 		}
@@ -100,8 +107,13 @@ func (s *Session) Resize(ctx context.Context, id mq.ConsumerID, prefetch, credit
 	}
 	c.mu.Lock()
 	c.prefetch, c.credit = prefetch, credit
+	if c.stream != nil {
+		c.stream.SetLimit(c.limitLocked())
+	}
 	c.mu.Unlock()
-	c.updateLeader(ctx)
+	if c.stream == nil {
+		c.updateLeader(ctx)
+	}
 }
 
 // updateLeader sends the consumer's settings to its leader. If ctx ends first, it continues in the
@@ -168,9 +180,12 @@ func (s *Session) traceDelivery(queue string, d *mq.Delivery) {
 
 // Drained returns the link credit of deliveries that the client's socket has taken.
 func (s *Session) Drained(id mq.ConsumerID, messages, bytes int) {
-	if c := s.home.consumers.get(id); c != nil {
-		s.home.tracker.returnCredit(c, messages, bytes)
-	} else {
+	switch c := s.home.consumers.get(id); {
+	case c == nil:
 		s.home.Replies.Drained(id, messages, bytes)
+	case c.stream != nil:
+		c.stream.Drained(messages, bytes)
+	default:
+		s.home.tracker.returnCredit(c, messages, bytes)
 	}
 }

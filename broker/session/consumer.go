@@ -20,6 +20,7 @@ type consumer struct {
 	queue   *meta.Queue
 	spec    mq.ConsumeSpec
 	sink    mq.Sink       // nil for the holder of the messages of basic.get
+	stream  *streamReader // nil unless its queue is a stream
 	groupID atomic.Uint64 // its queue's group; changes with tracker.resuming held
 	arrived atomic.Uint64 // the queue's meta.Queue.Arrived; changes with groupID
 
@@ -189,6 +190,7 @@ func (c *consumer) pause() bool {
 // end stops deliveries, and reports whether this call ended an attached consumer. It drops the
 // pending deliveries, although the leader may still count them as held.
 func (c *consumer) end() (ended bool) {
+	c.stream.stop()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	ended = c.attached && !c.ended
@@ -217,7 +219,14 @@ func (c *consumer) markAttached() bool {
 func (c *consumer) idle() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.ended && c.unacked.live == 0
+	return c.ended && c.unsettledLocked() == 0
+}
+
+func (c *consumer) unsettledLocked() int {
+	if c.stream != nil {
+		return c.stream.Unsettled()
+	}
+	return c.unacked.live
 }
 
 // attachment returns the consumer's settings and progress for its leader.

@@ -133,7 +133,7 @@ func (h *Home) Consumers(ctx context.Context, vhost, queue string) (all []Consum
 		if c.activeLocked() && !c.paused {
 			all = append(all, Consumer{
 				ID: c.id, Queue: c.queue, NoAck: c.spec.NoAck, Prefetch: c.prefetch, Args: c.spec.Args, Waiting: c.pending.Len(),
-				Active: !single, Exclusive: c.spec.Exclusive, Single: single, TimeoutMs: c.timeoutMs, Unacked: c.unacked.live,
+				Active: !single, Exclusive: c.spec.Exclusive, Single: single, TimeoutMs: c.timeoutMs, Unacked: c.unsettledLocked(),
 			})
 		}
 		c.mu.Unlock()

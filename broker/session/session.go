@@ -21,19 +21,20 @@ var errSessionClosed = mq.Errorf(mq.ConnectionForced, "the connection is closed"
 
 // Session is one client connection. It is safe for concurrent use.
 type Session struct {
-	home      *Home
-	vhost     string
-	user      string
-	external  atomic.Bool // the user comes from a backend outside the cluster
-	conn      uint64
-	owner     uint64 // of its claims
-	topology  *topology.Editor
-	forced    func(*mq.Error) // closes the connection
-	forcing   sync.Once
-	routes    routeCache
-	exchanges exchangestats.Cache
-	traced    atomic.Bool // copies of its messages go to the firehose
-	channels  atomic.Int64
+	home         *Home
+	vhost        string
+	user         string
+	external     atomic.Bool // the user comes from a backend outside the cluster
+	conn         uint64
+	owner        uint64 // of its claims
+	topology     *topology.Editor
+	forced       func(*mq.Error) // closes the connection
+	forcing      sync.Once
+	routes       routeCache
+	exchanges    exchangestats.Cache
+	traced       atomic.Bool // copies of its messages go to the firehose
+	channels     atomic.Int64
+	readsStreams atomic.Bool // it has had a consumer of a stream
 
 	mu         sync.Mutex
 	expiry     *time.Timer      // of the user's login; nil if it does not expire

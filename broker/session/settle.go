@@ -15,6 +15,9 @@ import (
 
 // Settle acknowledges, rejects or requeues deliveries.
 func (s *Session) Settle(_ context.Context, st mq.Settlement) error {
+	if s.readsStreams.Load() {
+		st.Held = s.settleStreams(st.Verdict, st.Held)
+	}
 	kind := s.returnFrame(st.Verdict)
 	if kind != 0 {
 		s.requeue(kind, st.Held)

@@ -2,8 +2,11 @@ package session
 
 import (
 	"context"
+	"time"
 
 	"warren/broker/streamclient"
+	"warren/broker/streamconsumer"
+	"warren/fsm/meta"
 	"warren/mq"
 )
 
@@ -30,4 +33,119 @@ func (s *Session) FindStream(ctx context.Context, name string) ([]string, error)
 
 func (s *Session) streamUser() streamclient.User {
 	return streamclient.User{Conn: s.conn, Access: s.topology.Access(), Touch: s.touch, Flush: s.Flush}
+}
+
+// countWait is how long the start or end of a stream's consumer waits for the leader to count it.
+const countWait = time.Second
+
+// streamReader is the part of a consumer that reads a stream. The consumer is also attached to the
+// stream's leader, but only to be counted, so it starts and ends without one.
+type streamReader struct {
+	*streamconsumer.Consumer
+	cancelAttach context.CancelFunc
+	attachEnded  chan struct{}
+}
+
+// stop ends the deliveries. r may be nil.
+func (r *streamReader) stop() {
+	if r != nil {
+		r.cancelAttach()
+		r.Stop()
+	}
+}
+
+// consumeStream is Consume for a stream.
+func (s *Session) consumeStream(ctx context.Context, q *meta.Queue, spec mq.ConsumeSpec, to mq.Sink) (mq.ConsumerID, error) {
+	h := s.home
+	reader, err := streamconsumer.Open(ctx, h.Streams.OpenFor(q, s.streamUser()), q, &spec, h.nowMs())
+	if err != nil {
+		return 0, err
+	}
+	spec.Exclusive = false // RabbitMQ ignores it too
+	attaching, cancel := context.WithCancel(context.Background())
+	c := &consumer{session: s, queue: q, spec: spec, prefetch: spec.Prefetch, credit: spec.Credit, sink: to}
+	c.stream = &streamReader{reader, cancel, make(chan struct{})}
+	reader.SetLimit(c.limitLocked())
+	s.readsStreams.Store(true)
+	if err := s.addStreamConsumer(c); err != nil {
+		close(c.stream.attachEnded)
+		s.forget(c)
+		return 0, err
+	}
+	go func() { // ends with a leader's response, or with the consumer
+		defer close(c.stream.attachEnded)
+		_ = c.requestAttach(attaching, false)
+	}()
+	reader.Start(c.id, c.passToSink)
+	ctx, stop := c.briefly(ctx)
+	defer stop()
+	select {
+	case <-c.stream.attachEnded:
+	case <-ctx.Done():
+	}
+	return c.id, nil
+}
+
+func (s *Session) addStreamConsumer(c *consumer) error {
+	s.home.tracker.add(c)
+	s.mu.Lock()
+	closed := s.closed
+	s.consumers[c.id] = c
+	s.mu.Unlock()
+	if closed {
+		return errSessionClosed
+	}
+	// Home.Changed may have handled the deletion before the consumer was added.
+	if s.home.meta.View().QueueByID(c.queue.ID) == nil || !c.markAttached() {
+		return meta.NoQueue(c.queue.VHost, c.queue.Name)
+	}
+	return nil
+}
+
+// briefly limits a wait for the stream's leader to countWait, or to nothing if none is known.
+func (c *consumer) briefly(ctx context.Context) (context.Context, context.CancelFunc) {
+	if _, known := c.session.home.peers.Leader(c.group()); !known {
+		return context.WithTimeout(ctx, 0)
+	}
+	return context.WithTimeout(ctx, countWait)
+}
+
+// cancelStream is Cancel for a consumer of a stream.
+func (c *consumer) cancelStream(ctx context.Context) {
+	c.end()
+	c.leaveStream(ctx)
+	c.forgetIfIdle()
+}
+
+// leaveStream detaches an ended consumer. It first waits for its last stored offset, which a successor
+// on another node would otherwise miss.
+func (c *consumer) leaveStream(ctx context.Context) {
+	h := c.session.home
+	ctx, cancel := c.briefly(ctx)
+	defer cancel()
+	<-c.stream.attachEnded // it is cancelled, and must not follow the detach
+	if c.stream.Tracks() {
+		_ = h.Outboxes.AwaitResults(ctx, c.group())
+	}
+	if c.detach(ctx, requeueHeld) != nil {
+		h.detacher.detachLater(c.asEnded(), requeueHeld)
+	}
+}
+
+// settleStreams settles the deliveries that are from streams, and returns the others.
+func (s *Session) settleStreams(v mq.Verdict, held []mq.Held) (others []mq.Held) {
+	for len(held) > 0 {
+		n := 1
+		for n < len(held) && held[n].Consumer == held[0].Consumer {
+			n++
+		}
+		if !held[0].Group.Streams() {
+			others = append(others, held[:n]...)
+		} else if c := s.home.consumers.get(held[0].Consumer); c != nil && c.stream != nil {
+			c.stream.Settle(v, held[:n])
+			c.forgetIfIdle()
+		}
+		held = held[n:]
+	}
+	return others
 }

@@ -35,6 +35,13 @@ type cursor struct {
 
 func (c *cursor) Start() uint64 { return c.start }
 
+// Rewind makes Next continue with the chunk of an offset.
+func (c *cursor) Rewind(offset uint64) {
+	c.discard()
+	c.placed = false
+	c.next.Store(offset)
+}
+
 func (c *cursor) Close() {
 	if c.closed {
 		return

@@ -101,6 +101,7 @@ func consumerOf(f *wire.Frame) (mode ackMode, spec mq.ConsumeSpec, err error) {
 		spec.Priority = int32(values.integer("x-priority", math.MinInt32, math.MaxInt32))
 		spec.Args = mq.Table{{Key: "x-priority", Value: spec.Priority}}
 	}
+	spec.Args = append(spec.Args, streamArgumentsOf(&values)...)
 	return mode, spec, values.err
 }
 

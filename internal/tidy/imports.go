@@ -155,9 +155,10 @@ var own = map[string][]string{
 	"broker/shard/timeline": {"mq", "fsm"},
 	"broker/shard/snapshot": {"mq", "internal/fields", "fsm", "storage", "broker/peer", "broker/streamlog"},
 
-	"broker/streamclient": {"mq", "internal/fields", "fsm", "broker/alarm", "broker/metadata", "broker/outbox", "broker/peer", "broker/route", "broker/streamlog", "broker/topology"},
-	"broker/streamlog":    {"mq", "internal/fields", "fsm", "storage"},
-	"broker/streamactive": {"mq", "internal/fields", "fsm", "broker/peer"},
+	"broker/streamclient":   {"mq", "internal/fields", "fsm", "broker/alarm", "broker/metadata", "broker/outbox", "broker/peer", "broker/route", "broker/streamlog", "broker/topology"},
+	"broker/streamconsumer": {"mq", "fsm", "broker/dispatch"},
+	"broker/streamlog":      {"mq", "internal/fields", "fsm", "storage"},
+	"broker/streamactive":   {"mq", "internal/fields", "fsm", "broker/peer"},
 }
 
 // others says which rooms may import a module that is not ours. Tests have

@@ -1,0 +1,33 @@
+package pump
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"slices"
+
+	"warren/mq"
+	"warren/mq/fieldtable"
+	"warren/mq/format"
+)
+
+// consumerArgs returns the arguments of the consumer. If the source is a stream of Warren, one of them
+// makes it store the link's offset. Otherwise each reconnection would start at x-stream-offset again,
+// and skip or repeat messages. The name depends on that argument, so a change of it takes effect.
+func (p *pump) consumerArgs() mq.Table {
+	if !p.ends.Source.Extended() {
+		return p.Args
+	}
+	view, _ := p.host.View()
+	start, _ := p.Args.Get(mq.StreamOffsetHeader)
+	sum := sha256.Sum256(fieldtable.Append(nil, mq.Table{
+		{Value: view.ClusterID()}, {Value: p.ID.VHost}, {Value: p.ID.Name}, {Value: p.ID.Upstream}, {Value: start},
+	}))
+	return append(slices.Clip(p.Args), mq.Field{Key: mq.LinkOffsetArg, Value: string(p.ID.Kind) + "-" + hex.EncodeToString(sum[:12])})
+}
+
+// warnOfForeignStream warns if a run's first message is from a stream that cannot store the link's offset.
+func (p *pump) warnOfForeignStream(first mq.Content) {
+	if offset, ok := format.Headers(first).Int(mq.StreamOffsetHeader); ok && !p.ends.Source.Extended() {
+		p.host.Log().Warn("the source seems to be a stream of another broker: each connection starts at x-stream-offset, and may skip or repeat messages", "offset", offset)
+	}
+}

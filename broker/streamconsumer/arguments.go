@@ -1,0 +1,127 @@
+package streamconsumer
+
+import (
+	"fmt"
+	"math"
+	"strings"
+	"time"
+
+	"warren/fsm/meta"
+	"warren/mq"
+	"warren/mq/queuearg"
+)
+
+// The arguments of a stream's consumer, beside mq.StreamOffsetHeader.
+const (
+	filterArg     = "x-stream-filter"
+	unfilteredArg = "x-stream-match-unfiltered"
+	trackingArg   = "x-stream-automatic-offset-tracking"
+)
+
+// generatedTagPrefix begins the tags that the broker has chosen.
+const generatedTagPrefix = "amq.ctag-"
+
+// options are the checked arguments of a consumer.
+type options struct {
+	read       mq.StreamReadSpec
+	offsetName string // empty without tracking
+}
+
+// parse checks a consumer's parameters. It accepts what RabbitMQ accepts, and has its errors.
+func parse(q *meta.Queue, spec *mq.ConsumeSpec, nowMs int64) (o options, err error) {
+	for _, key := range [...]string{"x-priority", "x-consumer-timeout"} {
+		if _, ok := spec.Args.Get(key); ok {
+			return o, mq.Errorf(mq.PreconditionFailed, "invalid arg '%s' for queue '%s' in vhost '%s' of queue type rabbit_stream_queue", key, q.Name, q.VHost)
+		}
+	}
+	invalid := func(key, why string) (options, error) {
+		return o, mq.Errorf(mq.PreconditionFailed, "invalid arg '%s' for queue '%s' in vhost '%s': %s", key, q.Name, q.VHost, why)
+	}
+	var ok bool
+	if o.read.Start, ok = startOf(spec.Args, nowMs); !ok {
+		return invalid(mq.StreamOffsetHeader, "invalid_stream_offset_arg: expected first, last, next, an integer, a timestamp, or an age such as 1h")
+	}
+	if o.read.Filter.Values, ok = filterOf(spec.Args); !ok {
+		return invalid(filterArg, "the list has no text")
+	}
+	unfiltered, _ := spec.Args.Get(unfilteredArg)
+	o.read.Filter.Unfiltered, o.read.Name = unfiltered == true, spec.Tag
+	var fault string
+	if o.offsetName, fault = offsetNameOf(spec); fault != "" {
+		return invalid(trackingArg, fault)
+	}
+	switch {
+	case spec.Prefetch == 0 && spec.Credit == 0:
+		return o, mq.Errorf(mq.PreconditionFailed, "consumer prefetch count is not set for stream queue '%s' in vhost '%s'", q.Name, q.VHost)
+	case spec.NoAck:
+		return o, mq.Errorf(mq.NotImplemented, "automatic acknowledgement not supported by stream queue '%s' in vhost '%s'", q.Name, q.VHost)
+	}
+	return o, nil
+}
+
+func startOf(args mq.Table, nowMs int64) (mq.StreamStart, bool) {
+	v, stated := args.Get(mq.StreamOffsetHeader)
+	switch v := v.(type) {
+	case nil:
+		return mq.StreamStart{Kind: mq.StartNext}, !stated
+	case string:
+		return startOfText(v, nowMs)
+	case []byte:
+		return startOfText(string(v), nowMs)
+	case time.Time:
+		return mq.StreamStart{Kind: mq.StartTime, TimeMs: 1000 * min(max(v.Unix(), 0), math.MaxInt64/1000)}, true
+	case uint64:
+		return mq.StreamStart{Kind: mq.StartOffset, Offset: v}, true
+	}
+	n, ok := mq.Int(v)
+	return mq.StreamStart{Kind: mq.StartOffset, Offset: uint64(max(n, 0))}, ok
+}
+
+func startOfText(text string, nowMs int64) (mq.StreamStart, bool) {
+	switch text {
+	case "first":
+		return mq.StreamStart{Kind: mq.StartFirst}, true
+	case "last":
+		return mq.StreamStart{Kind: mq.StartLast}, true
+	case "next":
+		return mq.StreamStart{Kind: mq.StartNext}, true
+	}
+	ms, _ := queuearg.ParseAge(text)
+	return mq.StreamStart{Kind: mq.StartTime, TimeMs: max(nowMs-ms, 0)}, ms > 0
+}
+
+// filterOf returns the filter values. It ignores those that are not text, as RabbitMQ does.
+func filterOf(args mq.Table) (values []string, ok bool) {
+	switch v, _ := args.Get(filterArg); v := v.(type) {
+	case string:
+		return []string{v}, true
+	case []any:
+		for _, item := range v {
+			if text, ok := item.(string); ok {
+				values = append(values, text)
+			}
+		}
+		return values, len(values) > 0
+	}
+	return nil, true
+}
+
+// offsetNameOf returns the name under which the consumer's offset is stored, or "" if it is not.
+func offsetNameOf(spec *mq.ConsumeSpec) (name, fault string) {
+	switch v, stated := spec.Args.Get(trackingArg); {
+	case !stated:
+		return spec.OffsetName, ""
+	case v == false || v == "false":
+		return "", ""
+	case v != true && v != "true":
+		return "", "expected true or false"
+	case spec.Tag == "" || strings.HasPrefix(spec.Tag, generatedTagPrefix):
+		if spec.OffsetName != "" {
+			return spec.OffsetName, ""
+		}
+		return "", "the offset is stored under the consumer tag, so the client must choose one"
+	case len(spec.Tag) > mq.StreamNameBytesMax:
+		return "", fmt.Sprintf("the consumer tag is longer than %d bytes", mq.StreamNameBytesMax)
+	}
+	return spec.Tag, ""
+}

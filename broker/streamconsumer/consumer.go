@@ -1,0 +1,238 @@
+// Package streamconsumer delivers a stream's messages one by one, to a consumer of a protocol that has
+// acknowledgements: AMQP 0-9-1 or STOMP. It applies prefetch and link credit, and tracks offsets.
+//
+// A consumer lives on its client's node alone, so an election does not affect it. The package does not
+// know replicas or protocols.
+package streamconsumer
+
+import (
+	"context"
+	"sync"
+
+	"warren/broker/dispatch"
+	"warren/fsm/meta"
+	"warren/mq"
+	"warren/mq/chunk/convert"
+	"warren/mq/format"
+)
+
+// Stream is the part of a streamclient.Stream that a consumer uses.
+type Stream interface {
+	StoredOffset(ctx context.Context, name string) (offset uint64, known bool, err error)
+	Track(name string, offset uint64, c mq.Confirmer, tag uint64) error
+	Read(ctx context.Context, spec mq.StreamReadSpec) (mq.StreamCursor, error)
+	Close()
+}
+
+// rewinder is the cursor of a Stream.
+type rewinder interface {
+	mq.StreamCursor
+	Rewind(offset uint64)
+}
+
+// Consumer is one consumer of a stream. It is safe for concurrent use.
+type Consumer struct {
+	queue           *meta.Queue
+	stream          Stream
+	cursor          rewinder
+	maxMessageBytes int
+
+	// passing is held around a delivery, which takes the sink's lock. mu is not, because the sink may
+	// hold its lock around a settlement.
+	passing sync.Mutex
+
+	mu        sync.Mutex
+	changed   sync.Cond // there may be credit, or a reason to stop waiting for it
+	interrupt func()    // ends the present read
+	started   bool
+	stopped   bool
+	rewind    bool   // a message was returned since the cursor was last moved
+	limit     uint32 // of unsettled deliveries; see SetLimit
+	unread    struct{ messages, bytes int }
+	ledger    ledger
+	tracker   tracker
+}
+
+// Open checks a consumer's parameters and resolves its start. It closes s if it fails. Otherwise Stop
+// must follow.
+func Open(ctx context.Context, s Stream, q *meta.Queue, spec *mq.ConsumeSpec, nowMs int64) (_ *Consumer, err error) {
+	defer func() {
+		if err != nil {
+			s.Close()
+		}
+	}()
+	o, err := parse(q, spec, nowMs)
+	if err != nil {
+		return nil, err
+	}
+	cursor, err := openCursor(ctx, s, o)
+	if err != nil {
+		return nil, err
+	}
+	c := &Consumer{queue: q, stream: s, cursor: cursor.(rewinder), maxMessageBytes: spec.MaxMessageBytes, interrupt: func() {}}
+	c.changed.L, c.ledger.next = &c.mu, cursor.Start()
+	c.tracker = tracker{name: o.offsetName, sent: cursor.Start()}
+	return c, nil
+}
+
+// Start begins the deliveries, unless the consumer is stopped. deliver must not block.
+func (c *Consumer) Start(id mq.ConsumerID, deliver func(mq.Delivery)) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.started = !c.stopped; c.started {
+		go c.run(id, deliver)
+	}
+}
+
+// Stop ends the deliveries: none follows its return. Those that were made can still be settled.
+func (c *Consumer) Stop() {
+	c.mu.Lock()
+	if !c.stopped && !c.started {
+		c.close()
+	}
+	c.stopped = true
+	c.interrupt()
+	c.changed.Signal()
+	c.storeLocked()
+	c.mu.Unlock()
+	c.passing.Lock()
+	defer c.passing.Unlock()
+}
+
+func (c *Consumer) close() {
+	c.cursor.Close()
+	c.stream.Close()
+}
+
+// run ends at Stop, or with the stream.
+func (c *Consumer) run(id mq.ConsumerID, deliver func(mq.Delivery)) {
+	defer c.close()
+	d := mq.Delivery{Consumer: id, Group: c.queue.Group, Queue: c.queue.ID}
+	for {
+		ctx, ok := c.beginPass()
+		if !ok || c.pass(ctx, d, deliver) != nil && ctx.Err() == nil {
+			return
+		}
+	}
+}
+
+// beginPass moves the cursor back to the first message that is due. The result ends when that has to
+// be done again.
+func (c *Consumer) beginPass() (_ context.Context, ok bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.stopped {
+		return nil, false
+	}
+	if c.rewind {
+		c.rewind = false
+		c.cursor.Rewind(c.ledger.due())
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	c.interrupt = cancel
+	return ctx, true
+}
+
+// pass delivers messages until ctx ends or the stream is deleted.
+func (c *Consumer) pass(ctx context.Context, d mq.Delivery, deliver func(mq.Delivery)) error {
+	for {
+		next, err := c.cursor.Next(ctx)
+		if err != nil {
+			return err
+		}
+		for offset, content := range convert.Contents(next, c.queue.Name, c.maxMessageBytes) {
+			due, ok := c.awaitCredit(offset)
+			if !ok {
+				return context.Canceled
+			}
+			if due {
+				d.Seq, d.Content = seqOf(offset), format.WithStreamOffset(content, offset)
+				c.send(d, deliver)
+			}
+		}
+	}
+}
+
+// A delivery's Seq is its offset plus 1, because 0 means that a message is from no queue.
+func seqOf(offset uint64) mq.Seq { return mq.Seq(offset + 1) }
+func offsetOf(seq mq.Seq) uint64 { return uint64(seq) - 1 }
+
+// awaitCredit reports whether a message is to be delivered, and then waits until it may be. ok is false
+// if the pass has ended.
+func (c *Consumer) awaitCredit(offset uint64) (due, ok bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for !c.stopped && !c.rewind {
+		if !c.ledger.reach(offset) {
+			return false, true
+		}
+		if c.hasCreditLocked() {
+			return true, true
+		}
+		c.changed.Wait()
+	}
+	return false, false
+}
+
+func (c *Consumer) hasCreditLocked() bool {
+	return c.limit != mq.NoCredit && (c.limit == 0 || c.ledger.unsettled < int(c.limit)) &&
+		c.unread.messages < dispatch.LinkMessages && c.unread.bytes < dispatch.LinkBytes
+}
+
+// send delivers a message, unless the pass has ended meanwhile.
+func (c *Consumer) send(d mq.Delivery, deliver func(mq.Delivery)) {
+	c.passing.Lock()
+	defer c.passing.Unlock()
+	c.mu.Lock()
+	if c.stopped || c.rewind {
+		c.mu.Unlock()
+		return
+	}
+	d.Redelivered = c.ledger.deliver(offsetOf(d.Seq))
+	c.unread.messages++
+	c.unread.bytes += len(d.Content)
+	c.mu.Unlock()
+	deliver(d)
+}
+
+// SetLimit sets the number of unsettled deliveries. 0 means no limit, and mq.NoCredit none.
+func (c *Consumer) SetLimit(limit uint32) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.limit = limit
+	c.changed.Signal()
+}
+
+// Drained returns the link credit of deliveries that have left the sink.
+func (c *Consumer) Drained(messages, bytes int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.unread.messages, c.unread.bytes = max(0, c.unread.messages-messages), max(0, c.unread.bytes-bytes)
+	c.changed.Signal()
+}
+
+// Unsettled returns the number of deliveries that await a settlement.
+func (c *Consumer) Unsettled() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.ledger.unsettled
+}
+
+// Settle returns the credit of deliveries. As in RabbitMQ, a requeue does no more than that. With
+// tracking, however, it must not let the offset pass the message, so the message is delivered again.
+// So is one that the client has never received.
+func (c *Consumer) Settle(v mq.Verdict, held []mq.Held) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	again := v == mq.Unsent || c.tracker.name != "" && (v == mq.Requeue || v == mq.Fail)
+	for i := range held {
+		offset := offsetOf(held[i].Seq)
+		if repeated, ok := c.ledger.settle(offset); ok && again {
+			c.ledger.repeat(offset, repeated || v != mq.Unsent)
+			c.rewind = true
+			c.interrupt()
+		}
+	}
+	c.changed.Signal()
+	c.storeLocked()
+}

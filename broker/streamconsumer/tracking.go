@@ -1,0 +1,84 @@
+package streamconsumer
+
+import (
+	"context"
+
+	"warren/mq"
+)
+
+// With tracking, the stream stores the ledger's floor under the consumer's name. A store may be late or
+// lost, which repeats messages. None is skipped, because every value that is sent was a floor, and the
+// start is committed before the first delivery.
+
+// tracker is the state of a consumer's stores.
+type tracker struct {
+	name     string // empty without tracking
+	sent     uint64 // the last offset
+	inFlight int
+}
+
+var errStartNotStored = &mq.Error{Code: mq.InternalError, ChannelOnly: true,
+	Text: "failed to store the consumer's offset: check that a majority of the stream's nodes is running"}
+
+// Tracks reports whether the consumer stores its offset.
+func (c *Consumer) Tracks() bool { return c.tracker.name != "" }
+
+// openCursor starts at the consumer's stored offset if it has one, and stores the start. That also
+// opens the outbox, which later stores must not do while they hold a lock.
+func openCursor(ctx context.Context, s Stream, o options) (mq.StreamCursor, error) {
+	if o.offsetName == "" {
+		return s.Read(ctx, o.read)
+	}
+	stored, known, err := s.StoredOffset(ctx, o.offsetName)
+	if err != nil {
+		return nil, err
+	}
+	if known {
+		o.read.Start = mq.StreamStart{Kind: mq.StartOffset, Offset: stored}
+	}
+	cursor, err := s.Read(ctx, o.read)
+	if err != nil {
+		return nil, err
+	}
+	outcome := make(awaited, 1)
+	if err = s.Track(o.offsetName, cursor.Start(), outcome, 0); err == nil {
+		select {
+		case got := <-outcome:
+			if got == mq.Confirmed {
+				return cursor, nil
+			}
+		case <-ctx.Done():
+		}
+		err = errStartNotStored
+	}
+	cursor.Close()
+	return nil, err
+}
+
+// awaited receives one outcome.
+type awaited chan mq.Outcome
+
+func (a awaited) Confirm(_ uint64, o mq.Outcome) { a <- o }
+
+// storeLocked sends the floor if it has risen. A running consumer has one store in flight. A stopped one
+// does not wait, so that its successor on this node finds the offset; its unsettled deliveries bound that.
+func (c *Consumer) storeLocked() {
+	t := &c.tracker
+	if t.name == "" || t.inFlight > 0 && !c.stopped {
+		return
+	}
+	if floor := c.ledger.floor(); floor > t.sent && c.stream.Track(t.name, floor, storeOutcome{c}, 0) == nil {
+		t.sent = floor
+		t.inFlight++
+	}
+}
+
+// storeOutcome receives the outcomes of a consumer's stores. A failed one is made up for by the next.
+type storeOutcome struct{ *Consumer }
+
+func (c storeOutcome) Confirm(uint64, mq.Outcome) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.tracker.inFlight--
+	c.storeLocked()
+}

@@ -1,0 +1,33 @@
+package format
+
+import (
+	"bytes"
+	"encoding/binary"
+
+	"warren/mq"
+)
+
+// offsetField is the encoded header mq.StreamOffsetHeader, up to its value.
+const offsetField = string(rune(len(mq.StreamOffsetHeader))) + mq.StreamOffsetHeader + "l"
+
+// WithStreamOffset returns a copy of a stream's message as a consumer gets it: with its offset, and
+// without blind keys. It allocates once, unless the message has one of these two headers.
+func WithStreamOffset(c mq.Content, offset uint64) mq.Content {
+	if table := peek(c.Properties(), HasHeaders); bytes.Contains(table, []byte(mq.StreamOffsetHeader)) || bytes.Contains(table, []byte(blindCarbonCopy)) {
+		c = editHeaders(c, nil, mq.StreamOffsetHeader, blindCarbonCopy)
+	}
+	be, old := binary.BigEndian, c.Properties()
+	r := newReader(old)
+	present := r.unread | HasHeaders
+	contentType, encoding, fields := r.encoded(HasContentType), r.encoded(HasContentEncoding), r.encoded(HasHeaders)
+	fields = fields[min(4, len(fields)):]
+	tableBytes := len(fields) + len(offsetField) + 8
+	size := 2 + len(contentType) + len(encoding) + 4 + tableBytes + len(r.rest)
+	address := c[:len(c)-len(c.Body())-len(old)-4]
+
+	b := append(make([]byte, 0, len(address)+4+size+len(c.Body())), address...)
+	b = be.AppendUint16(be.AppendUint32(b, uint32(size)), uint16(present))
+	b = be.AppendUint32(append(append(b, contentType...), encoding...), uint32(tableBytes))
+	b = be.AppendUint64(append(append(b, fields...), offsetField...), offset)
+	return append(append(b, r.rest...), c.Body()...)
+}
