@@ -90,6 +90,8 @@ func (b *Broker) serve(from mq.NodeID, p *fields.Reader) {
 		b.captures.Serve(a, g, p)
 	case kind == peer.CallStreamActive && g.Streams():
 		b.active.Serve(a, g, p)
+	case kind == peer.CallStreamBackup:
+		b.captures.ServeStreams(a, p)
 	case kind == peer.CallRegroup:
 		b.regrouper.Serve(a, g, p)
 	case b.Home.Serve(a, kind, p):

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"warren/fsm/meta"
+	"warren/fsm/stream"
 	"warren/management/api"
 	"warren/management/backup"
 	"warren/mq"
@@ -22,6 +23,9 @@ type Backups interface {
 	// RestoreMessages puts messages out of a backup into a queue, each once: from names the
 	// queue that they were in. It returns how many entered when that is committed.
 	RestoreMessages(ctx context.Context, to *meta.Queue, from uint64, all []mq.Stored) (entered int, err error)
+	// RestoreStream does the same for consecutive parts of a stream. complete is false if the stream
+	// cannot take them all, because it has other messages or lacks earlier parts.
+	RestoreStream(ctx context.Context, to *meta.Queue, from uint64, parts []stream.Part) (entered int, complete bool, err error)
 }
 
 const (
@@ -156,7 +160,7 @@ func (s *Server) serveRestore(w http.ResponseWriter, r *http.Request, o *operato
 	p.Renew(time.Now().UnixMilli())
 	ctx, cancel := context.WithTimeout(r.Context(), pieceTimeout)
 	defer cancel()
-	entered, err := s.source.Backups.RestoreMessages(ctx, to, binary.LittleEndian.Uint64(p.ID[:])^from.ID, p.Messages)
+	result, err := s.restorePiece(ctx, p, to)
 	if err != nil {
 		s.log.Warn("failed to restore messages", "vhost", from.VHost, "queue", from.Name, "operator", o.Name, "err", err)
 		if errors.Is(err, context.DeadlineExceeded) {
@@ -166,5 +170,23 @@ func (s *Server) serveRestore(w http.ResponseWriter, r *http.Request, o *operato
 		writeControlError(w, code, shown)
 		return
 	}
-	writeJSON(w, http.StatusOK, api.Restored{Entered: entered})
+	writeJSON(w, http.StatusOK, result)
+}
+
+func (s *Server) restorePiece(ctx context.Context, p *backup.Taken, to *meta.Queue) (r api.Restored, err error) {
+	source := binary.LittleEndian.Uint64(p.ID[:]) ^ p.Queue.ID
+	switch isStream := p.Queue.Keeps == backup.KeepsStream; {
+	case isStream && !to.IsStream():
+		r.Conflict = "the cluster has a queue of that name"
+	case !isStream && to.IsStream():
+		r.Conflict = "the cluster has a stream of that name"
+	case isStream:
+		var complete bool
+		if r.Entered, complete, err = s.source.Backups.RestoreStream(ctx, to, source, p.Parts); !complete {
+			r.Conflict = "it has messages that are not from this backup, or was recreated during the restore"
+		}
+	default:
+		r.Entered, err = s.source.Backups.RestoreMessages(ctx, to, source, p.Messages)
+	}
+	return r, err
 }

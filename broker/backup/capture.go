@@ -1,8 +1,10 @@
 package backup
 
 import (
+	"context"
 	"errors"
 
+	"warren/broker/streamlog"
 	"warren/fsm/queue"
 	"warren/mq"
 	"warren/storage/segment"
@@ -17,7 +19,9 @@ const memoryMax = 64 << 20
 
 // Capture is what was in the queues of a group at one index of its log.
 type Capture struct {
-	Index  uint64
+	Index   uint64
+	streams *streamlog.Export // of a stream group, which has none of the other fields
+
 	bodies *segment.View
 	queues map[mq.QueueID]standing
 	// Damaged hears that a message cannot be read.
@@ -62,6 +66,11 @@ func Of(index uint64, state *queue.State, lives func(mq.QueueID) bool, bodies *s
 
 // settle makes the capture ready to be kept for long.
 func (c *Capture) settle() error {
+	if c.streams != nil {
+		ctx, cancel := context.WithTimeout(context.Background(), captureWait)
+		defer cancel()
+		return c.streams.Await(ctx)
+	}
 	if c.bodies.InMemory() <= memoryMax {
 		return nil
 	}
@@ -138,6 +147,10 @@ func (c *Capture) leave() {
 
 // release lets go of what the capture holds.
 func (c *Capture) release() {
+	if c.streams != nil {
+		c.streams.Release()
+		return
+	}
 	c.leave()
 	c.bodies.Release()
 }

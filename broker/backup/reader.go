@@ -162,10 +162,13 @@ type place struct {
 	seq   mq.Seq
 }
 
-// Each calls f with every message, by group, queue and position, until f answers an error.
+// Each calls f with every message of the queues, by group, queue and position, until f answers an error.
 // What f gets is its own.
 func (r *Reader) Each(ctx context.Context, f func(mq.QueueID, *mq.Stored) error) error {
 	for _, c := range r.all {
+		if c.group.Streams() {
+			continue
+		}
 		own := func(id mq.QueueID, m *mq.Stored) error {
 			if q := r.homes.QueueByID(id); q != nil && q.Group != c.group {
 				return nil // a copy of a queue that lives in another group

@@ -79,22 +79,29 @@ func (s *Server) Serve(a peer.Request, g mq.GroupID, p *fields.Reader) {
 		a.Fail(peer.ErrFrame)
 		return
 	}
-	s.mu.Lock()
-	x := s.kept[number]
-	s.mu.Unlock()
-	switch {
+	switch x := s.use(number); {
 	case kind == askRelease:
 		go func() { // ends with the disk: an operator may give up while a page is read
 			s.release(number)
 			a.OK(nil)
 		}()
-	case x == nil || !x.idle.Reset(idleMax): // it is being released
+	case x == nil:
 		a.Fail(errGone)
 	case kind == askKeep:
 		a.OK(nil)
 	default:
 		go s.page(a, x, q, seq) // ends with the disk
 	}
+}
+
+// use returns a capture and restarts its idle timer. It returns nil if the capture is gone or being released.
+func (s *Server) use(number uint64) *kept {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if x := s.kept[number]; x != nil && x.idle.Reset(idleMax) {
+		return x
+	}
+	return nil
 }
 
 // take captures a group.
@@ -172,7 +179,7 @@ func (s *Server) Close() {
 func (s *Server) page(a peer.Request, x *kept, q mq.QueueID, seq mq.Seq) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if x.capture == nil {
+	if x.capture == nil || x.capture.streams != nil {
 		a.Fail(errGone)
 		return
 	}

@@ -42,7 +42,7 @@ const (
 	CallStream                   // return a stream's figures, a publishing ID and a stored offset
 	CallStreamRead               // any replica: seek or read in a stream's files
 	CallStreamActive             // report or list single active consumers of streams; any node: ask for a report
-	CallStreamBackup             // capture a group's streams, or read a capture
+	CallStreamBackup             // read the capture of a stream group
 )
 
 // The first byte of a response.

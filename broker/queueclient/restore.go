@@ -20,6 +20,8 @@ var (
 	errMoved          = errors.New("the queue moved to another group during the restore")
 )
 
+var errNoQueue = errors.New("the messages of a queue cannot be restored into a stream")
+
 // Restore puts messages from a backup straight into a queue, in order, and returns how many entered
 // it once they are committed. It bypasses exchanges, refusals by length limit, and new TTLs.
 //
@@ -32,24 +34,39 @@ func (c *Client) Restore(ctx context.Context, q *meta.Queue, from uint64, all []
 	if now := c.meta.View().QueueByID(q.ID); now != nil {
 		q = now
 	}
-	g := q.Group
-	targets := []route.Target{{Group: g, Queues: []mq.QueueID{q.ID}}}
-	if err := c.alarms.AwaitAlarms(ctx, targets, func(string) {}); err != nil {
-		return 0, err
+	if q.IsStream() {
+		return 0, errNoQueue
 	}
-	o, err := c.outboxes.Open(g)
-	if err != nil {
-		return 0, err
-	}
-	result := &restoring{done: make(chan struct{}), left: len(all) + 1}
-	// Patient: if one message timed out and a later one did not, the queue's position
-	// would cover the missing one.
-	for i := range all {
-		m := restored(targets[0].Queues, from, &all[i])
+	entered, err = c.enqueueAll(ctx, q, len(all), func(i int) outbox.Message {
+		m := restored(from, &all[i])
 		if c.meta.View().Level() < meta.LevelBlindKeys { // a leader of an older build would deliver them
 			m.Content = format.HideBlindKeys(m.Content)
 		}
 		m.NowMs = c.nowMs()
+		return m
+	})
+	if err != nil {
+		return entered, err
+	}
+	return entered, c.checkRestored(ctx, q, entered < len(all))
+}
+
+// enqueueAll sends n messages to a queue, waits for their outcomes, and returns how many were confirmed.
+func (c *Client) enqueueAll(ctx context.Context, q *meta.Queue, n int, message func(i int) outbox.Message) (int, error) {
+	targets := []route.Target{{Group: q.Group, Queues: []mq.QueueID{q.ID}}}
+	if err := c.alarms.AwaitAlarms(ctx, targets, func(string) {}); err != nil {
+		return 0, err
+	}
+	o, err := c.outboxes.Open(q.Group)
+	if err != nil {
+		return 0, err
+	}
+	result := &restoring{done: make(chan struct{}), left: n + 1}
+	// Patient: if one message timed out and a later one did not, the queue's position
+	// would cover the missing one.
+	for i := range n {
+		m := message(i)
+		m.Queues = targets[0].Queues
 		if err := o.Enqueue(ctx, &m, outbox.Waiter{Confirm: result, Patient: true}); errors.Is(err, outbox.ErrElsewhere) {
 			return 0, errMoved
 		} else if err != nil {
@@ -66,7 +83,7 @@ func (c *Client) Restore(ctx context.Context, q *meta.Queue, from uint64, all []
 	if result.failed {
 		return result.entered, errRestoreTimeout
 	}
-	return result.entered, c.checkRestored(ctx, q, result.entered < len(all))
+	return result.entered, nil
 }
 
 // checkRestored is nil if a group's responses mean that the messages are in a queue. A group takes
@@ -95,9 +112,9 @@ func (c *Client) checkRestored(ctx context.Context, q *meta.Queue, refused bool)
 const sources = 1 << 63
 
 // restored is a message on its way back.
-func restored(into []mq.QueueID, from uint64, x *mq.Stored) outbox.Message {
+func restored(from uint64, x *mq.Stored) outbox.Message {
 	m := outbox.Message{
-		Queues: into, Flags: x.Flags &^ queue.Refusable, Priority: x.Priority, ExpiryMs: x.ExpiryMs, Content: x.Content,
+		Flags: x.Flags &^ (queue.Refusable | queue.StreamCommand), Priority: x.Priority, ExpiryMs: x.ExpiryMs, Content: x.Content,
 		Windows: []queue.Window{{ID: from | sources, Term: uint64(x.Seq)}},
 	}
 	binary.BigEndian.PutUint64(m.Windows[0].Key[:], uint64(x.Seq))

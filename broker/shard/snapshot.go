@@ -70,6 +70,9 @@ func (s *Replica) Capture() (*backup.Capture, error) {
 	if err := s.checkStateLocked(); err != nil {
 		return nil, err
 	}
+	if s.streams != nil {
+		return backup.OfStreams(s.applied, s.streams.Export()), nil
+	}
 	v := s.host.View()
 	lives := func(id mq.QueueID) bool { return !s.state.Queue(id).Arriving() && !s.livesElsewhere(v, id) }
 	return backup.Of(s.applied, s.state, lives, s.bodies, func(err error) {

@@ -17,6 +17,7 @@ type Response struct {
 	Stats                  mq.StreamStats
 	Sequence, Offset       uint64 // of the publisher with that reference, and stored under that name
 	HasSequence, HasOffset bool
+	Imported               stream.Imported
 }
 
 var errQuery = errors.New("query of a stream is malformed")
@@ -35,12 +36,14 @@ func (r *Replica) Serve(id mq.QueueID, query *fields.Reader) ([]byte, error) {
 		if x.Stats = st.Stats(); st != nil {
 			x.Sequence, x.HasSequence = st.Sequence(name)
 			x.Offset, x.HasOffset = st.Offset(name)
+			x.Imported = st.Imported()
 		}
 	})
 	var b []byte
 	for _, v := range [...]uint64{x.Stats.First, x.Stats.Next, x.Stats.LastChunk, uint64(x.Stats.Segments), x.Sequence, x.Offset} {
 		b = fields.AppendUint(b, v)
 	}
+	b = fields.AppendUint(fields.AppendUint(fields.AppendUint(b, x.Imported.Source), x.Imported.Steps), x.Imported.Next)
 	b = fields.AppendInt(fields.AppendInt(fields.AppendInt(b, x.Stats.FirstMs), x.Stats.LastMs), x.Stats.Bytes)
 	return fields.AppendBool(fields.AppendBool(b, x.HasSequence), x.HasOffset), nil
 }
@@ -50,6 +53,7 @@ func ParseResponse(b []byte) (x Response, err error) {
 	p := fields.Read(b)
 	x.Stats = mq.StreamStats{First: p.Uint(), Next: p.Uint(), LastChunk: p.Uint(), Segments: int(p.Uint())}
 	x.Sequence, x.Offset = p.Uint(), p.Uint()
+	x.Imported = stream.Imported{Source: p.Uint(), Steps: p.Uint(), Next: p.Uint()}
 	x.Stats.FirstMs, x.Stats.LastMs, x.Stats.Bytes = p.Int(), p.Int(), p.Int()
 	x.HasSequence, x.HasOffset = p.Bool(), p.Bool()
 	return x, p.Err()

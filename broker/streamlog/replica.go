@@ -79,6 +79,7 @@ func (r *Replica) Apply(at stream.LogEntry, fx *queue.Effects) {
 	for _, id := range fx.Deleted {
 		r.state.Delete(id, &r.fx)
 		delete(r.written, id)
+		r.wakeLocked(id)
 	}
 }
 

@@ -90,6 +90,9 @@ func encode(dst []byte, w *stream.Write) []byte {
 	if w.Position == 0 {
 		dst = w.Segment.AppendHead(dst)
 	}
+	if w.Chunk != nil {
+		return append(dst, w.Chunk...)
+	}
 	if w.Header.Kind == chunk.Content {
 		for i := range w.Records {
 			w.Records[i].Filter = format.StreamFilter(w.Records[i].Data)

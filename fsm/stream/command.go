@@ -15,6 +15,7 @@ const (
 	commandStoreOffset = 2 // name | uvarint offset
 	commandConfigure   = 3 // uvarint segment bytes | u8 filter bytes
 	commandTrim        = 4 // uvarint first offset
+	commandImport      = 5 // uvarint source | Part
 )
 
 // SegmentBytesMax is the largest configured size of a segment, as in RabbitMQ.
@@ -75,6 +76,12 @@ func (s *State) Command(at LogEntry, id mq.QueueID, command mq.Content, fx *Effe
 	case commandTrim:
 		if first := p.Uint(); p.Done() == nil {
 			s.ensure(id).trim(first, fx)
+			return nil
+		}
+	case commandImport:
+		source := p.Uint()
+		if part, err := ParsePart(p.Rest()); err == nil {
+			s.ensure(id).take(at, source, part, fx)
 			return nil
 		}
 	}

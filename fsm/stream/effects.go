@@ -19,6 +19,7 @@ type Write struct {
 	Position int64
 	Header   chunk.Header
 	Records  []chunk.Record // of a chunk; they share the bytes of the log entry
+	Chunk    chunk.Chunk    // instead of Records, if the chunk is imported; it shares the bytes of the log entry
 	Footer   []chunk.Mark   // nil for a chunk
 }
 

@@ -14,6 +14,7 @@ import (
 //	u8 version | streams, each: id | segment bytes | u8 filter bytes | next | last chunk
 //	  | segments, each: first | term | index | first time | last time | end | bytes
 //	  | marks, each: offset | time | position
+//	  | imported: source | steps | next
 //	  | publishers | offsets
 const snapshotVersion = 1
 
@@ -37,6 +38,7 @@ func (st *Stream) appendTo(dst []byte) []byte {
 	for _, m := range st.marks {
 		dst = appendUints(fields.AppendInt(appendUints(dst, m.Offset), m.TimeMs), uint64(m.Position))
 	}
+	dst = appendUints(dst, st.imported.Source, st.imported.Steps, st.imported.Next)
 	return st.offsets.appendTo(st.publishers.appendTo(dst))
 }
 
@@ -56,6 +58,7 @@ func Restore(b []byte) (*State, error) {
 	for n := p.Count(); n > 0 && p.Err() == nil; n-- {
 		st := &Stream{id: mq.QueueID(p.Uint()), config: readConfig(&p), next: p.Uint(), lastChunk: p.Uint()}
 		st.restoreFiles(&p)
+		st.imported = Imported{Source: p.Uint(), Steps: p.Uint(), Next: p.Uint()}
 		st.publishers.restore(&p)
 		st.offsets.restore(&p)
 		if s.byID[st.id] != nil {

@@ -95,7 +95,8 @@ func (s *State) Digest() (sum uint64) {
 	for _, st := range s.order {
 		stats := st.Stats()
 		sum += mix(uint64(st.id), stats.First, stats.Next, stats.LastChunk, uint64(stats.LastMs), uint64(stats.Bytes), uint64(stats.Segments),
-			uint64(len(st.marks)), uint64(st.config.SegmentBytes), uint64(st.config.FilterBytes), st.publishers.sum, st.offsets.sum)
+			uint64(len(st.marks)), uint64(st.config.SegmentBytes), uint64(st.config.FilterBytes), st.publishers.sum, st.offsets.sum,
+			st.imported.Source, st.imported.Steps, st.imported.Next)
 	}
 	return sum
 }

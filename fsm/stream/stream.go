@@ -52,6 +52,7 @@ type Stream struct {
 	bytes      int64        // of all segments
 	publishers names        // the highest publishing ID of each reference
 	offsets    names
+	imported   Imported
 
 	// The chunk that takes further messages of the same log entry. It is not part of the state.
 	openIndex uint64 // of that entry
@@ -103,7 +104,7 @@ func (st *Stream) last() *Segment {
 func (st *Stream) add(at LogEntry, kind chunk.Kind, r chunk.Record, messages int, fx *Effects) {
 	size := r.Size(kind)
 	if st.openIndex != at.Index || !fits(fx.Writes[st.openWrite].Header, kind, size) {
-		st.beginChunk(at, chunk.Header{Kind: kind, TimeMs: at.NowMs, Epoch: at.Term}, fx)
+		st.beginChunk(at, chunk.Header{Kind: kind, FilterBytes: st.config.FilterBytes, TimeMs: at.NowMs, Epoch: at.Term}, fx)
 	}
 	w := &fx.Writes[st.openWrite]
 	w.Records = append(w.Records, r)
@@ -118,10 +119,10 @@ func fits(h chunk.Header, kind chunk.Kind, size int) bool {
 	return h.Kind == kind && h.Entries < chunk.EntriesMax && int(h.DataBytes)+size <= chunkBytes
 }
 
-// beginChunk begins a chunk with the kind, time and epoch of h. Times never decrease, so that a reader
+// beginChunk begins a chunk with the header h at the next offset. Times never decrease, so that a reader
 // can search by time.
 func (st *Stream) beginChunk(at LogEntry, h chunk.Header, fx *Effects) {
-	h.First, h.FilterBytes = st.next, st.config.FilterBytes
+	h.First = st.next
 	s, position := st.last(), int64(0)
 	if s != nil {
 		h.TimeMs, position = max(h.TimeMs, s.LastMs), s.End

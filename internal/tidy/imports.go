@@ -76,7 +76,7 @@ var own = map[string][]string{
 	"broker/exchange":    {"mq", "internal/cow"},
 	"broker/dispatch":    {"mq", "internal/tuning"},
 	"broker/grouplog":    {"internal/buffer"},
-	"broker/backup":      {"mq", "internal/tuning", "internal/buffer", "internal/fields", "fsm", "storage", "broker/peer"},
+	"broker/backup":      {"mq", "internal/tuning", "internal/buffer", "internal/fields", "fsm", "storage", "broker/peer", "broker/streamlog"},
 	"broker/browse":      {"mq", "internal/fields"},
 	"broker/peer":        {"mq", "internal/tuning", "internal/buffer", "internal/fields", "fsm", "broker/dispatch"},
 	"broker/outbox":      {"mq", "internal/tuning", "internal/buffer", "internal/fields", "fsm", "broker/metadata", "broker/peer"},
@@ -102,7 +102,7 @@ var own = map[string][]string{
 	"broker/forward":       {"mq", "fsm", "broker/address", "broker/outbox", "broker/route", "broker/tail"},
 	"broker/tail":          {"mq", "fsm", "broker/browse", "broker/exchange", "broker/route"},
 	"broker/inbound":       {"mq", "broker/peer"},
-	"broker/queueclient":   {"mq", "internal/fields", "fsm", "broker/alarm", "broker/arguments", "broker/browse", "broker/metadata", "broker/move", "broker/outbox", "broker/peer", "broker/route"},
+	"broker/queueclient":   {"mq", "internal/fields", "fsm", "broker/alarm", "broker/arguments", "broker/browse", "broker/metadata", "broker/move", "broker/outbox", "broker/peer", "broker/route", "broker/streamlog"},
 	"auth":                 {"internal/safetext", "mq", "internal/textfile", "internal/erlang", "internal/recent", "auth"},
 	"node":                 {"internal/safetext", "mq", "internal/buffer", "internal/fields", "internal/tuning", "auth", "frontend", "amqp", "fsm", "storage", "cluster", "management", "broker", "bridge", "node"},
 	"cmd":                  {"internal/safetext", "internal/typo", "node", "auth", "management", "internal/textfile", "internal/erlang", "deploy", "cmd"}, // management: what `ctl` reads off a node

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"hash/crc32"
 
+	"warren/fsm/queue"
+	"warren/fsm/stream"
 	"warren/internal/fields"
 	"warren/mq"
 )
@@ -17,35 +19,41 @@ import (
 //	head:   "WRNBCKUP" | u32 version | 16 random bytes | i64 milliseconds since 1970 | u32 CRC-32C of all that
 //	record: u32 bytes of the payload | u8 kind | payload | u32 CRC-32C of all that
 const (
-	magic       = "WRNBCKUP"
-	version     = 1
-	headBytes   = len(magic) + 4 + IDBytes + 8 + 4
-	recordHead  = 5
-	sumBytes    = 4
-	payloadsMax = 1 << 30
+	magic         = "WRNBCKUP"
+	versionQueues = 1 // of a backup without streams
+	version       = 2
+	headBytes     = len(magic) + 4 + IDBytes + 8 + 4
+	recordHead    = 5
+	sumBytes      = 4
+	payloadsMax   = 1 << 30
 	// IDBytes is how long the name of a backup is, which no other has.
 	IDBytes = 16
 )
 
-// The kinds of records, in the order in which they come: definitions, then queues, each with
-// its messages behind it, then the end.
+// The kinds of records, in the order in which they come: definitions, then streams and queues, each
+// with its parts or messages behind it, then the end.
 const (
 	kindDefinitions = 1 // a definitions file, in JSON
 	kindQueue       = 2 // a Queue
 	kindMessage     = 3 // an mq.Stored with its content
 	kindEnd         = 4 // u64 messages | SHA-256 of all before this record
 	kindBroken      = 5 // instead of the end: why there is none
+	kindPart        = 6 // a stream.Part
 )
 
 // Head is what a backup begins with.
 type Head struct {
-	ID     [IDBytes]byte
-	MadeMs int64 // wall clock, in milliseconds since 1970
+	ID      [IDBytes]byte
+	MadeMs  int64 // wall clock, in milliseconds since 1970
+	Streams bool  // the backup has streams, and therefore version 2
 }
 
 func (h *Head) append(dst []byte) []byte {
-	at := len(dst)
-	dst = binary.LittleEndian.AppendUint32(append(dst, magic...), version)
+	at, v := len(dst), uint32(versionQueues)
+	if h.Streams {
+		v = version
+	}
+	dst = binary.LittleEndian.AppendUint32(append(dst, magic...), v)
 	dst = binary.LittleEndian.AppendUint64(append(dst, h.ID[:]...), uint64(h.MadeMs))
 	return binary.LittleEndian.AppendUint32(dst, crc32.Checksum(dst[at:], castagnoli))
 }
@@ -64,7 +72,8 @@ func readHead(b []byte) (h Head, err error) {
 		return h, damaged("its header is truncated")
 	}
 	// The version is looked at first: a later one may have another head.
-	if v := binary.LittleEndian.Uint32(b[len(magic):]); v > version {
+	v := binary.LittleEndian.Uint32(b[len(magic):])
+	if v > version {
 		return h, fmt.Errorf("the backup has format %d, but this version reads formats up to %d: use a newer version of Warren", v, version)
 	}
 	if len(b) < headBytes {
@@ -74,6 +83,7 @@ func readHead(b []byte) (h Head, err error) {
 		return h, damaged("checksum mismatch in its header")
 	}
 	rest := b[len(magic)+4:]
+	h.Streams = v > versionQueues
 	copy(h.ID[:], rest)
 	h.MadeMs = int64(binary.LittleEndian.Uint64(rest[IDBytes:]))
 	return h, nil
@@ -97,7 +107,19 @@ const (
 	KeepsOwn     Keeps = iota // a client's queue
 	KeepsDelayed              // messages that wait in the x-delayed-message exchange of that name
 	KeepsRecent               // the history of the x-recent-history exchange of that name
+	KeepsStream               // a stream
 )
+
+// OfClient reports whether the name is that of a queue or a stream, and not of an exchange.
+func (k Keeps) OfClient() bool { return k == KeepsOwn || k == KeepsStream }
+
+// kind returns the kind of the records that follow the queue's.
+func (k Keeps) kind() byte {
+	if k == KeepsStream {
+		return kindPart
+	}
+	return kindMessage
+}
 
 // Queue is where the messages that follow were.
 type Queue struct {
@@ -111,7 +133,7 @@ type Queue struct {
 
 // String names the queue for operators.
 func (q *Queue) String() string {
-	kind := [...]string{"queue", "delayed exchange", "history of exchange"}[min(q.Keeps, KeepsRecent)]
+	kind := [...]string{"queue", "delayed exchange", "history of exchange", "stream"}[min(q.Keeps, KeepsStream)]
 	return fmt.Sprintf("%s '%s' in vhost '%s'", kind, q.Name, q.VHost)
 }
 
@@ -119,10 +141,10 @@ func (q *Queue) append(dst []byte) []byte {
 	return append(fields.AppendString(fields.AppendString(fields.AppendUint(dst, q.ID), q.VHost), q.Name), byte(q.Keeps))
 }
 
-func readQueue(b []byte) (q Queue, err error) {
+func (h *Head) readQueue(b []byte) (q Queue, err error) {
 	p := fields.Read(b)
 	q = Queue{ID: p.Uint(), VHost: p.Text(), Name: p.Text(), Keeps: Keeps(p.Byte())}
-	if p.Done() != nil || q.Keeps > KeepsRecent {
+	if p.Done() != nil || q.Keeps > KeepsStream || q.Keeps == KeepsStream && !h.Streams {
 		return q, damaged("a queue record is malformed")
 	}
 	return q, nil
@@ -133,10 +155,35 @@ func readMessage(b []byte) (m mq.Stored, err error) {
 	if ok {
 		m.Content, ok = mq.ParseContent(rest)
 	}
-	if !ok {
+	if !ok || m.Flags&queue.StreamCommand != 0 || len(m.Content) > queue.WholeBytesMax {
 		return m, damaged("a message record is malformed")
 	}
 	return m, nil
+}
+
+// partReader reads consecutive parts of one stream.
+type partReader struct {
+	begun  bool
+	step   uint64 // of the next part
+	next   uint64 // the offset after the last chunk; 0 before the first
+	lastMs int64
+}
+
+func (r *partReader) read(b []byte) (stream.Part, error) {
+	p, err := stream.ParsePart(b)
+	if err != nil {
+		return p, damaged("%v", err)
+	}
+	ordered := !r.begun || p.Step == r.step
+	if p.Chunk != nil {
+		h := p.Chunk.Header()
+		ordered = ordered && (r.next == 0 || h.First == r.next && h.TimeMs >= r.lastMs)
+		r.next, r.lastMs = h.Next(), h.TimeMs
+	}
+	if r.begun, r.step = true, p.Step+1; !ordered {
+		return p, damaged("the parts of a stream are not in order")
+	}
+	return p, nil
 }
 
 // appendRecord appends a record whose payload append makes.

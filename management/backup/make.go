@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"warren/fsm/meta"
+	"warren/fsm/stream"
 	"warren/management/api"
 	"warren/management/definitions"
 	"warren/mq"
@@ -53,30 +54,52 @@ func (m *Making) Close(ctx context.Context) { m.all.Close(ctx) }
 // Write writes the backup. If it returns an error, what it has written has no end, and no
 // Reader takes it for a backup.
 func (m *Making) Write(ctx context.Context, out io.Writer) (messages uint64, err error) {
-	w := NewWriter(out, time.Now().UnixMilli())
+	w := NewHead(time.Now().UnixMilli(), hasStreams(m.view)).Writer(out)
 	if err := w.Definitions(m.definitions); err != nil {
 		return 0, err
 	}
 	last, known := mq.QueueID(0), false
-	if err := m.all.Each(ctx, func(id mq.QueueID, x *mq.Stored) error {
+	// begin writes a queue's record before its first message. It returns false if the queue has been
+	// deleted since, or keeps nothing that can be restored.
+	begin := func(id mq.QueueID) bool {
 		if id != last {
-			last = id
 			q := queueOf(m.view.QueueByID(id))
-			if known = q != nil; known {
-				if err := w.Queue(q); err != nil {
-					return err
-				}
+			if last, known = id, q != nil; known {
+				_ = w.Queue(q) // the next record returns the same error
 			}
 		}
-		if !known {
-			return nil // it has been deleted since, or keeps nothing that can be restored
+		return known
+	}
+	// Streams come first, because a restored queue may send dead letters to a stream, and a stream
+	// that has other messages cannot be restored.
+	err = m.all.EachPart(ctx, func(id mq.QueueID, p stream.Part) error {
+		if !begin(id) {
+			return nil
 		}
-		return w.Message(x)
-	}); err != nil {
+		return w.Part(p)
+	})
+	if err == nil {
+		err = m.all.Each(ctx, func(id mq.QueueID, x *mq.Stored) error {
+			if !begin(id) {
+				return nil
+			}
+			return w.Message(x)
+		})
+	}
+	if err != nil {
 		w.Break(err)
 		return 0, err
 	}
 	return w.End()
+}
+
+func hasStreams(v *meta.View) bool {
+	for q := range v.AllQueues() {
+		if q.IsStream() {
+			return true
+		}
+	}
+	return false
 }
 
 // queueOf is a queue as a backup names it, nil if its messages are not in one.
@@ -87,6 +110,9 @@ func queueOf(q *meta.Queue) *Queue {
 	x := &Queue{ID: uint64(q.ID), VHost: q.VHost, Name: q.Name}
 	switch q.Role {
 	case meta.ClientQueue:
+		if q.IsStream() {
+			x.Keeps = KeepsStream
+		}
 	case meta.KeepsDelayed:
 		x.Keeps = KeepsDelayed
 	case meta.KeepsRecent:
@@ -98,9 +124,9 @@ func queueOf(q *meta.Queue) *Queue {
 }
 
 // Find is the queue of a cluster that takes the messages of one in a backup, nil if there is
-// none.
+// none. It may be a stream where the backup has a queue, or the reverse.
 func (q *Queue) Find(v *meta.View) *meta.Queue {
-	if q.Keeps == KeepsOwn {
+	if q.Keeps.OfClient() {
 		x := v.Queue(q.VHost, q.Name)
 		if x != nil && (!x.Durable || x.Exclusive) {
 			return nil // it ends with a node or a client

@@ -4,14 +4,16 @@ import (
 	"encoding/binary"
 	"hash/crc32"
 
+	"warren/fsm/stream"
 	"warren/mq"
 )
 
-// Piece is some messages of one queue on their way to a node that restores them: the head of
+// Piece is some messages of one queue, or parts of one stream, on their way to a node that restores them: the head of
 // the backup, and records as a backup has them.
 type Piece struct {
 	b        []byte
 	Messages int
+	Records  int // messages of a queue, or parts of a stream
 }
 
 const (
@@ -30,6 +32,14 @@ func NewPiece(h *Head, q *Queue) *Piece {
 func (p *Piece) Add(m *mq.Stored) {
 	p.b = appendRecord(p.b, kindMessage, func(b []byte) []byte { return append(m.AppendHead(b), m.Content...) })
 	p.Messages++
+	p.Records++
+}
+
+// AddPart adds the next part of a stream.
+func (p *Piece) AddPart(part stream.Part) {
+	p.b = appendRecord(p.b, kindPart, part.Append)
+	p.Messages += part.Messages()
+	p.Records++
 }
 
 // Bytes is the piece.
@@ -40,6 +50,7 @@ type Taken struct {
 	Head
 	Queue    Queue
 	Messages []mq.Stored
+	Parts    []stream.Part // instead of Messages, for a stream
 }
 
 // ReadPiece takes a piece apart. The messages share its bytes.
@@ -50,7 +61,8 @@ func ReadPiece(b []byte) (*Taken, error) {
 	}
 	t := &Taken{Head: h}
 	b = b[headBytes:]
-	for wanted := byte(kindQueue); len(b) > 0; wanted = kindMessage {
+	var parts partReader
+	for wanted := byte(kindQueue); len(b) > 0; wanted = t.Queue.Keeps.kind() {
 		if len(b) < recordHead+sumBytes {
 			return nil, damaged("it is truncated")
 		}
@@ -62,11 +74,17 @@ func ReadPiece(b []byte) (*Taken, error) {
 			return nil, damaged("checksum mismatch in a record")
 		}
 		payload := b[recordHead:end:end]
-		var m mq.Stored
-		if kind == kindQueue {
-			t.Queue, err = readQueue(payload)
-		} else if m, err = readMessage(payload); err == nil {
+		switch kind {
+		case kindQueue:
+			t.Queue, err = h.readQueue(payload)
+		case kindMessage:
+			var m mq.Stored
+			m, err = readMessage(payload)
 			t.Messages = append(t.Messages, m)
+		case kindPart:
+			var p stream.Part
+			p, err = parts.read(payload)
+			t.Parts = append(t.Parts, p)
 		}
 		if err != nil {
 			return nil, err

@@ -11,6 +11,7 @@ import (
 	"hash/crc32"
 	"io"
 
+	"warren/fsm/stream"
 	"warren/mq"
 )
 
@@ -21,8 +22,10 @@ type Reader struct {
 	in       *bufio.Reader
 	sum      hash.Hash
 	messages uint64
-	last     mq.Seq // of the queue
-	before   byte   // the kind of the record before
+	last     mq.Seq     // of the queue
+	parts    partReader // of the stream
+	contents byte       // the kind of the queue's or the stream's records
+	before   byte       // the kind of the record before
 	buf      bytes.Buffer
 }
 
@@ -31,6 +34,7 @@ type Record struct {
 	Definitions []byte // valid until the next record is read, like a message's content
 	Queue       *Queue
 	Message     *mq.Stored
+	Part        *stream.Part // valid until the next record is read
 }
 
 // NewReader reads the head of a backup.
@@ -55,7 +59,7 @@ func (r *Reader) Next() (x Record, err error) {
 		return x, cutShort(err)
 	}
 	size, kind := binary.LittleEndian.Uint32(head), head[4]
-	if size > payloadsMax || !follows(r.before, kind) {
+	if size > payloadsMax || !r.expects(kind) {
 		return x, damaged("invalid record header")
 	}
 	r.buf.Reset()
@@ -79,17 +83,17 @@ func (r *Reader) Next() (x Record, err error) {
 	return r.record(kind, payload)
 }
 
-// follows reports whether a record of a kind may come after one of another; 0 is the head.
-func follows(before, kind byte) bool {
+// expects reports whether a record of a kind may come next.
+func (r *Reader) expects(kind byte) bool {
 	switch kind {
 	case kindDefinitions:
-		return before == 0
+		return r.before == 0
 	case kindBroken:
 		return true
 	case kindQueue, kindEnd:
-		return before != 0
-	case kindMessage:
-		return before == kindQueue || before == kindMessage
+		return r.before != 0
+	case kindMessage, kindPart:
+		return kind == r.contents
 	}
 	return false
 }
@@ -100,8 +104,13 @@ func (r *Reader) record(kind byte, payload []byte) (x Record, err error) {
 		x.Definitions = payload
 	case kindQueue:
 		var q Queue
-		q, err = readQueue(payload)
-		x.Queue, r.last = &q, 0
+		q, err = r.readQueue(payload)
+		x.Queue, r.last, r.parts, r.contents = &q, 0, partReader{begun: true}, q.Keeps.kind()
+	case kindPart:
+		var p stream.Part
+		p, err = r.parts.read(payload)
+		x.Part = &p
+		r.messages += uint64(p.Messages())
 	case kindMessage:
 		var m mq.Stored
 		if m, err = readMessage(payload); err == nil && m.Seq <= r.last {
@@ -139,7 +148,7 @@ func cutShort(err error) error {
 type Contents struct {
 	Head
 	Definitions []byte
-	Queues      []Queue // that have messages
+	Queues      []Queue // that have messages, and streams that have messages or names
 	Messages    uint64
 }
 
@@ -161,6 +170,9 @@ func Check(in io.Reader) (*Contents, error) {
 			c.Definitions = bytes.Clone(x.Definitions)
 		case x.Queue != nil:
 			c.Queues = append(c.Queues, *x.Queue)
+		case x.Part != nil:
+			c.Queues[len(c.Queues)-1].Messages += uint64(x.Part.Messages())
+			c.Messages += uint64(x.Part.Messages())
 		default:
 			c.Queues[len(c.Queues)-1].Messages++
 			c.Messages++

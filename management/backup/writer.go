@@ -7,6 +7,7 @@ import (
 	"hash"
 	"io"
 
+	"warren/fsm/stream"
 	"warren/mq"
 )
 
@@ -22,13 +23,19 @@ type Writer struct {
 // writeBytes is how much is gathered before it is written.
 const writeBytes = 256 << 10
 
-// NewWriter begins a backup that is made at a time.
-func NewWriter(out io.Writer, nowMs int64) *Writer {
-	h := Head{MadeMs: nowMs}
+// NewWriter begins a backup without streams that is made at a time.
+func NewWriter(out io.Writer, nowMs int64) *Writer { return NewHead(nowMs, false).Writer(out) }
+
+// NewHead returns the head of a new backup.
+func NewHead(nowMs int64, streams bool) *Head {
+	h := &Head{MadeMs: nowMs, Streams: streams}
 	rand.Read(h.ID[:]) // never fails
-	w := &Writer{out: out, sum: sha256.New()}
-	w.buf = h.append(nil)
-	return w
+	return h
+}
+
+// Writer begins the backup.
+func (h *Head) Writer(out io.Writer) *Writer {
+	return &Writer{out: out, sum: sha256.New(), buf: h.append(nil)}
 }
 
 // Definitions adds the definitions file.
@@ -43,6 +50,12 @@ func (w *Writer) Queue(q *Queue) error { return w.record(kindQueue, q.append) }
 func (w *Writer) Message(m *mq.Stored) error {
 	w.messages++
 	return w.record(kindMessage, func(b []byte) []byte { return append(m.AppendHead(b), m.Content...) })
+}
+
+// Part adds the stream's next part.
+func (w *Writer) Part(p stream.Part) error {
+	w.messages += uint64(p.Messages())
+	return w.record(kindPart, p.Append)
 }
 
 // End completes the backup, and returns how many messages are in it.

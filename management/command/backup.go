@@ -46,7 +46,7 @@ func backups() []Command {
 	return []Command{
 		{
 			Name: "backup", Group: GroupBackup, Args: "<path>",
-			Help: "Back up definitions and the messages of durable queues",
+			Help: "Back up definitions and the messages of durable queues and streams",
 			Details: "The backup covers the entire cluster and runs while clients keep working. It contains password hashes and the passwords of links, " +
 				"so the file is created readable only by its owner.\n" +
 				"<path> is a file, an existing directory, or - for standard output. In a directory, the file is named warren-DATE.backup.",
@@ -68,7 +68,8 @@ func backups() []Command {
 				"Shovels and federation upstreams are restored only with --links, because they consume from their peers at once.\n" +
 				"If the node is still starting, the command waits for it.\n" +
 				"An interrupted restore can be repeated: it resumes without duplicating messages. However, if you restore into the cluster that was backed up, " +
-				"messages that are still queued there are duplicated.",
+				"messages that are still queued there are duplicated.\n" +
+				"A stream keeps its offsets, so it is restored only if it has no other messages.",
 			Examples: []string{"restore all.backup", "restore --dry-run all.backup", "restore --vhost shop all.backup orders invoices"},
 			Takes:    Count{1, argsMax / 2},
 			Options: []Option{
@@ -124,11 +125,28 @@ func writeBackup(ctx context.Context, l *Line) error {
 		return client.Fail(api.ExitUnavailable, "%v\nNo backup was written.", err)
 	}
 	l.Print.Say("Backed up all definitions, and %s from %s, to %s (%.1f MiB)",
-		plural(all.Messages, "message"), plural(uint64(len(all.Queues)), "non-empty queue"), path, float64(bytes)/(1<<20))
+		plural(all.Messages, "message"), describeSources(all), path, float64(bytes)/(1<<20))
 	if keep > 0 {
 		return removeOldBackups(folder, keep)
 	}
 	return nil
+}
+
+// describeSources counts the queues and streams that have messages in a backup.
+func describeSources(all *backup.Contents) string {
+	var queues, streams uint64
+	for _, q := range all.Queues {
+		if q.Keeps != backup.KeepsStream {
+			queues++
+		} else if q.Messages > 0 {
+			streams++
+		}
+	}
+	text := plural(queues, "non-empty queue")
+	if all.Streams {
+		text += " and " + plural(streams, "non-empty stream")
+	}
+	return text
 }
 
 // saveBackup writes a file that has its name only once it is whole and on the disk. It has
@@ -247,10 +265,23 @@ func restoreBackup(ctx context.Context, l *Line) error {
 	if err := r.links(ctx, all.Definitions); err != nil {
 		return err
 	}
+	return r.skipped()
+}
+
+// skipped returns an error that lists the queues and streams that lack messages of the backup, if any do.
+func (r *restore) skipped() error {
+	var lines []string
 	if len(r.missing) > 0 {
-		return client.Fail(api.ExitData, "The messages of these queues and exchanges were skipped, because they do not exist in the cluster:\n%s", strings.Join(r.missing, "\n"))
+		lines = append([]string{"The messages of these queues and exchanges were skipped, because they do not exist in the cluster:"}, r.missing...)
 	}
-	return nil
+	if len(r.conflicts) > 0 {
+		lines = append(lines, "These were not restored completely. To restore one, stop its publishers, delete it, and repeat the command:")
+		lines = append(lines, r.conflicts...)
+	}
+	if len(lines) == 0 {
+		return nil
+	}
+	return client.Fail(api.ExitData, "%s", strings.Join(lines, "\n"))
 }
 
 // notAFile refuses a directory in place of a backup, and names the newest backup in it.
@@ -343,28 +374,29 @@ type restore struct {
 	queues        []string
 	sent, entered int
 	missing       []string // queues that are not there
+	conflicts     []string // queues and streams that cannot take their messages, with the reasons
 }
 
 func (r *restore) wants(q *backup.Queue) bool {
-	return r.all || q.VHost == r.line.vhost() && (len(r.queues) == 0 || q.Keeps == backup.KeepsOwn && slices.Contains(r.queues, q.Name))
+	return r.all || q.VHost == r.line.vhost() && (len(r.queues) == 0 || q.Keeps.OfClient() && slices.Contains(r.queues, q.Name))
 }
 
-// warnOfDuplicates warns if queues that are about to get messages already have some. A queue that cannot
+// warnOfDuplicates warns if queues or streams that are about to get messages already have some. A queue that cannot
 // be counted in time is assumed to be empty, because a warning must not fail or delay a restore.
 func (r *restore) warnOfDuplicates(ctx context.Context, queues []backup.Queue) {
-	targets := map[string]map[string]bool{} // by vhost and name
+	targets := map[string]map[string]backup.Keeps{} // by vhost and name
 	for _, q := range queues {
-		if q.Keeps == backup.KeepsOwn && r.wants(&q) {
+		if q.Keeps.OfClient() && r.wants(&q) {
 			if targets[q.VHost] == nil {
-				targets[q.VHost] = map[string]bool{}
+				targets[q.VHost] = map[string]backup.Keeps{}
 			}
-			targets[q.VHost][q.Name] = true
+			targets[q.VHost][q.Name] = q.Keeps
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, warningPatience)
 	defer cancel()
 	vhosts, _ := r.line.VHosts(ctx)
-	filled := uint64(0)
+	filled := map[backup.Keeps]uint64{}
 	for _, vhost := range vhosts {
 		if targets[vhost] == nil {
 			continue
@@ -372,14 +404,18 @@ func (r *restore) warnOfDuplicates(ctx context.Context, queues []backup.Queue) {
 		rows, _ := r.line.List(ctx, "list_queues", vhost, "name", "messages")
 		for _, row := range rows {
 			name, _ := row["name"].(string)
-			if n, known := row["messages"].(json.Number); known && n != "0" && targets[vhost][name] {
-				filled++
+			keeps, wanted := targets[vhost][name]
+			if n, known := row["messages"].(json.Number); known && n != "0" && wanted {
+				filled[keeps]++
 			}
 		}
 	}
-	if filled > 0 {
+	if n := filled[backup.KeepsOwn]; n > 0 {
 		r.line.warn("the cluster already has messages in %s. If the backup was taken from this cluster, "+
-			"restoring it duplicates every message that is still in its queue.", plural(filled, "target queue"))
+			"restoring it duplicates every message that is still in its queue.", plural(n, "target queue"))
+	}
+	if n := filled[backup.KeepsStream]; n > 0 {
+		r.line.warn("the cluster already has messages in %s. Such a stream is skipped, unless its messages were restored from this backup.", plural(n, "target stream"))
 	}
 }
 
@@ -502,13 +538,13 @@ func (r *restore) messages(ctx context.Context, from io.Reader) error {
 		if err != nil && !end {
 			return client.Fail(api.ExitData, "the backup file changed during the restore: %v", err)
 		}
-		if p != nil && p.Messages > 0 && (end || x.Queue != nil || len(p.Bytes()) >= backup.PieceBytes) {
-			there, err := r.send(ctx, p)
+		if p != nil && p.Records > 0 && (end || x.Queue != nil || len(p.Bytes()) >= backup.PieceBytes) {
+			taken, err := r.send(ctx, q, p)
 			if err != nil {
 				return err
 			}
-			if p = backup.NewPiece(&in.Head, q); !there {
-				r.missing, q, p = append(r.missing, q.String()), nil, nil
+			if p = backup.NewPiece(&in.Head, q); !taken {
+				q, p = nil, nil
 			}
 		}
 		switch {
@@ -520,13 +556,15 @@ func (r *restore) messages(ctx context.Context, from io.Reader) error {
 			}
 		case x.Message != nil && q != nil:
 			p.Add(x.Message)
+		case x.Part != nil && q != nil:
+			p.AddPart(*x.Part)
 		}
 	}
 }
 
 // send sends a piece until its messages are in the queue: it may come twice, for each of them
-// enters once. there is false if the queue is not.
-func (r *restore) send(ctx context.Context, p *backup.Piece) (there bool, err error) {
+// enters once. taken is false if the queue is missing, or cannot take the piece.
+func (r *restore) send(ctx context.Context, q *backup.Queue, p *backup.Piece) (taken bool, err error) {
 	again := time.NewTicker(restoreRetry)
 	defer again.Stop()
 	var answer []byte
@@ -548,11 +586,16 @@ func (r *restore) send(ctx context.Context, p *backup.Piece) (there bool, err er
 	if err := json.Unmarshal(answer, &became); err != nil {
 		return false, client.Fail(api.ExitSoftware, "the node's response is malformed: %v", err)
 	}
-	if became.Missing {
-		return false, nil
+	r.entered += became.Entered
+	switch {
+	case became.Missing:
+		r.missing = append(r.missing, q.String())
+	case became.Conflict != "":
+		r.sent, r.conflicts = r.sent+became.Entered, append(r.conflicts, q.String()+": "+became.Conflict)
+	default:
+		r.sent, taken = r.sent+p.Messages, true
 	}
-	r.sent, r.entered = r.sent+p.Messages, r.entered+became.Entered
-	return true, nil
+	return taken, nil
 }
 
 // restoreTopology makes what the definitions of a backup have. After them come a vhost, and

@@ -2,8 +2,10 @@ package managementtest
 
 import (
 	"context"
+	"errors"
 
 	"warren/fsm/meta"
+	"warren/fsm/stream"
 	"warren/management/api"
 	"warren/mq"
 )
@@ -26,6 +28,13 @@ func (c captured) Each(_ context.Context, f func(mq.QueueID, *mq.Stored) error) 
 		}
 	}
 	return c.n.Broken
+}
+
+func (captured) EachPart(context.Context, func(mq.QueueID, stream.Part) error) error { return nil }
+
+// RestoreStream fails, because a Node keeps no streams.
+func (n *Node) RestoreStream(context.Context, *meta.Queue, uint64, []stream.Part) (int, bool, error) {
+	return 0, false, errors.ErrUnsupported
 }
 
 func (captured) Close(context.Context) {}

@@ -9,6 +9,7 @@ import (
 	"warren/broker"
 	"warren/broker/topology"
 	"warren/fsm/meta"
+	"warren/fsm/stream"
 	"warren/management/api"
 	"warren/management/definitions"
 	"warren/mq"
@@ -56,4 +57,9 @@ func (m Metadata) Capture(ctx context.Context) (api.Captured, error) {
 // RestoreMessages puts messages out of a backup into a queue.
 func (m Metadata) RestoreMessages(ctx context.Context, to *meta.Queue, from uint64, all []mq.Stored) (int, error) {
 	return m.Broker.Restore(ctx, to, from, all)
+}
+
+// RestoreStream imports parts of a backup into a stream.
+func (m Metadata) RestoreStream(ctx context.Context, to *meta.Queue, from uint64, parts []stream.Part) (int, bool, error) {
+	return m.Broker.RestoreStream(ctx, to, from, parts)
 }

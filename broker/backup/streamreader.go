@@ -1,0 +1,127 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"warren/broker/peer"
+	"warren/fsm/stream"
+	"warren/internal/fields"
+	"warren/mq"
+	"warren/mq/chunk"
+)
+
+// EachPart calls f with the parts of every stream, one stream after the other, until f returns an error.
+// A part is valid only during the call.
+func (r *Reader) EachPart(ctx context.Context, f func(mq.QueueID, stream.Part) error) error {
+	for _, c := range r.all {
+		if !c.group.Streams() {
+			continue
+		}
+		if err := r.eachStream(ctx, c, f); err != nil {
+			return fmt.Errorf("group %d: %w", c.group, err)
+		}
+	}
+	return ctx.Err()
+}
+
+func (r *Reader) eachStream(ctx context.Context, c captured, f func(mq.QueueID, stream.Part) error) error {
+	for s := (streamReader{Reader: r, at: c, yield: f}); ; s.id++ {
+		response, err := s.ask(ctx, askStream, 0)
+		if err != nil || len(response) == 0 {
+			return err
+		}
+		p := fields.Read(response)
+		id, first, next := mq.QueueID(p.Uint()), p.Uint(), p.Uint()
+		if p.Err() != nil || id < s.id {
+			return peer.ErrFrame
+		}
+		s.id, s.step = id, 0
+		q := r.homes.QueueByID(id)
+		if q == nil {
+			continue // it was deleted during the backup
+		}
+		if err = s.chunks(ctx, first, next); err == nil {
+			err = s.names(ctx)
+		}
+		if err != nil {
+			return fmt.Errorf("stream '%s' in vhost '%s': %w", q.Name, q.VHost, err)
+		}
+	}
+}
+
+// streamReader reads one stream of a capture.
+type streamReader struct {
+	*Reader
+	at    captured
+	id    mq.QueueID
+	step  uint64
+	yield func(mq.QueueID, stream.Part) error
+}
+
+// ask repeats its question after a lost connection.
+func (s *streamReader) ask(ctx context.Context, question byte, position int64) ([]byte, error) {
+	request := fields.AppendUint(fields.AppendUint([]byte{question}, s.at.number), uint64(s.id))
+	request = fields.AppendUint(request, uint64(position))
+	for began := time.Now(); ; {
+		response, err := s.peers.Ask(ctx, s.at.node, peer.CallStreamBackup, request)
+		if err == nil {
+			return response, nil
+		}
+		if err = s.lost(ctx, orLost(err), began); err != nil {
+			return nil, err
+		}
+	}
+}
+
+func (s *streamReader) emit(p stream.Part) error {
+	p.Step = s.step
+	s.step++
+	return s.yield(s.id, p)
+}
+
+// chunks emits the chunks from one offset up to another, and fails unless each is intact and follows
+// its predecessor. It holds one chunk and one page at a time.
+func (s *streamReader) chunks(ctx context.Context, offset, end uint64) error {
+	var buf, unread []byte
+	for position := int64(0); offset < end; { // the position of unread
+		c, rest, err := chunk.Parse(unread)
+		if errors.Is(err, chunk.ErrShort) {
+			page, err := s.ask(ctx, askChunks, position+int64(len(unread)))
+			if err != nil {
+				return err
+			}
+			if len(page) > 0 {
+				if len(unread) < len(buf) {
+					buf = append(buf[:0], unread...)
+				}
+				buf = append(buf, page...)
+				unread = buf
+				continue
+			}
+		}
+		if err != nil || c.Header().First != offset {
+			_, _ = s.ask(ctx, askVerify, position) // marks the replica, so that it is rebuilt
+			return fmt.Errorf("%w at offset %d on node %s: run the backup again when that replica has been rebuilt", chunk.ErrDamaged, offset, s.at.node)
+		}
+		if err := s.emit(stream.Part{Chunk: c}); err != nil {
+			return err
+		}
+		offset, position, unread = c.Header().Next(), position+int64(len(c)), rest
+	}
+	return nil
+}
+
+func (s *streamReader) names(ctx context.Context) error {
+	for i := int64(0); ; i++ {
+		names, err := s.ask(ctx, askNames, i)
+		if err != nil || len(names) == 0 {
+			return err
+		}
+		if err := s.emit(stream.Part{Names: names}); err != nil {
+			return err
+		}
+	}
+}

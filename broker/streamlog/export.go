@@ -1,0 +1,103 @@
+package streamlog
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"warren/fsm/stream"
+	"warren/mq"
+	"warren/mq/chunk"
+	"warren/storage/streamfile"
+)
+
+// Export is the streams of a group at one log index, for a backup. It keeps their files until Release.
+// Unlike a Capture, it may be taken by any goroutine, and therefore between an Apply and its Write.
+type Export struct {
+	Streams []Exported // by ID
+	folder  *streamfile.Folder
+	replica *Replica
+}
+
+// Exported is one stream of an Export.
+type Exported struct {
+	ID          mq.QueueID
+	First, Next uint64 // offsets
+	Names       []stream.Names
+	segments    []stream.Segment
+}
+
+var errReplaced = errors.New("a snapshot replaced the replica during its capture: run the backup again")
+
+// Export captures the replica without I/O. Await must succeed before a read.
+func (r *Replica) Export() *Export {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.folder.Pin()
+	x := &Export{folder: r.folder, replica: r}
+	for _, id := range r.state.Streams() {
+		st := r.state.Stream(id)
+		stats := st.Stats()
+		x.Streams = append(x.Streams, Exported{id, stats.First, stats.Next, st.Names(), slices.Clone(st.Segments())})
+	}
+	return x
+}
+
+// Await waits until the files have all captured chunks. It drops the streams that are deleted meanwhile.
+func (x *Export) Await(ctx context.Context) error {
+	r := x.replica
+	var written []Exported
+	for _, s := range x.Streams {
+		var replaced, deleted bool
+		if err := r.await(ctx, s.ID, func() bool {
+			replaced, deleted = r.folder != x.folder, r.state.Stream(s.ID) == nil
+			return replaced || deleted || r.written[s.ID].next >= s.Next
+		}); err != nil {
+			return err
+		}
+		if replaced {
+			return errReplaced
+		}
+		if !deleted {
+			written = append(written, s)
+		}
+	}
+	x.Streams = written
+	return nil
+}
+
+// locate maps a position in the concatenated chunks of a stream to a file. ok is false at the end.
+func (x *Export) locate(s *Exported, position int64) (in span, at int64, ok bool) {
+	for _, segment := range s.segments {
+		if at = position + int64(chunk.SegmentHeadBytes); at < segment.End {
+			return span{Segment: segment, folder: x.folder}, at, true
+		}
+		position = at - segment.End
+	}
+	return span{}, 0, false
+}
+
+// ReadAt reads from a position in the concatenated chunks of a stream, and returns 0 at their end. The
+// bytes may end inside a chunk, and are not checked.
+func (x *Export) ReadAt(s *Exported, position int64, b []byte) (int, error) {
+	in, at, ok := x.locate(s, position)
+	if !ok {
+		return 0, nil
+	}
+	n, err := in.ReadAt(b[:min(int64(len(b)), in.End-at)], at)
+	if err != nil {
+		_ = x.replica.judge(in, err) // marks the replica, if it still has the file
+	}
+	return n, err
+}
+
+// Verify is Replica.Verify for the segment at a position of ReadAt.
+func (x *Export) Verify(s *Exported, position int64) error {
+	if in, _, ok := x.locate(s, position); ok {
+		return x.replica.Verify(in.SegmentID)
+	}
+	return nil
+}
+
+// Release ends the export.
+func (x *Export) Release() { x.replica.warnRemoval(x.folder.Unpin()) }

@@ -1,0 +1,63 @@
+package stream
+
+import (
+	"warren/internal/fields"
+	"warren/mq"
+)
+
+// Imported is the progress of a restore into a stream.
+type Imported struct {
+	Source uint64 // identifies the backup, and the stream in it
+	Steps  uint64 // the number of parts taken
+	Next   uint64 // the stream's next offset after the last of them
+}
+
+// Import returns the command that restores one part of a source, in the memory of buf. A stream ignores
+// the command unless it is the next step, so the sender must read the outcome from Stream.Imported.
+func Import(buf []byte, source uint64, p Part) mq.Content {
+	return p.Append(fields.AppendUint(beginCommand(buf, commandImport), source))
+}
+
+// Imported returns the progress of the stream's restore. It is zero if there has been none.
+func (st *Stream) Imported() Imported { return st.imported }
+
+// Admits reports whether a stream with this progress and a next offset can take further parts of a
+// source: all messages that it has ever had came from that source. Retention does not affect the result.
+func (i Imported) Admits(source, next uint64) bool {
+	return next == i.Next && (i.Steps == 0 || i.Source == source)
+}
+
+// take applies a part if it is the next step. Steps therefore proves that every earlier part is in the
+// stream, once and at its original offsets, whatever was repeated, lost or published in between.
+func (st *Stream) take(at LogEntry, source uint64, p Part, fx *Effects) {
+	if !st.imported.Admits(source, st.next) || p.Step != st.imported.Steps {
+		return
+	}
+	if p.Chunk == nil {
+		p.Names.each(st.takeName)
+	} else if !st.takeChunk(at, p, fx) {
+		return
+	}
+	st.imported = Imported{Source: source, Steps: p.Step + 1, Next: st.next}
+}
+
+func (st *Stream) takeChunk(at LogEntry, p Part, fx *Effects) bool {
+	h := p.Chunk.Header()
+	if last := st.last(); last != nil && (h.First != st.next || h.TimeMs < last.LastMs) {
+		return false
+	}
+	st.next = h.First // the first chunk may begin at any offset
+	st.beginChunk(at, h, fx)
+	fx.Writes[st.openWrite].Chunk = p.Chunk
+	st.next, st.openIndex = h.Next(), 0 // the chunk takes no further message
+	return true
+}
+
+// takeName keeps an offset that a reader has stored in the meantime: the backup's could skip messages.
+func (st *Stream) takeName(kind byte, name string, value uint64) {
+	if kind == namePublisher {
+		st.publishers.put(name, value)
+	} else if _, stored := st.offsets.get(name); !stored {
+		st.offsets.put(name, value)
+	}
+}

@@ -1,0 +1,102 @@
+package backup
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"os"
+	"testing"
+
+	"warren/fsm/queue"
+	"warren/fsm/stream"
+	"warren/mq/chunk"
+)
+
+func part(step, first uint64) stream.Part {
+	h := chunk.Header{Kind: chunk.Wire, FilterBytes: 16, Entries: 1, Records: 1, TimeMs: 900, Epoch: 2, First: first}
+	return stream.Part{Step: step, Chunk: chunk.Append(nil, h, []chunk.Record{{Data: chunk.AppendEntry(nil, []byte("m"))}})}
+}
+
+func write(h *Head, records []Record) []byte {
+	var out bytes.Buffer
+	w := h.Writer(&out) // a Buffer returns no errors
+	for _, x := range records {
+		switch {
+		case x.Queue != nil:
+			_ = w.Queue(x.Queue)
+		case x.Message != nil:
+			_ = w.Message(x.Message)
+		case x.Part != nil:
+			_ = w.Part(*x.Part)
+		default:
+			_ = w.Definitions(x.Definitions)
+		}
+	}
+	_, _ = w.End()
+	return out.Bytes()
+}
+
+// The files were written by the first builds with their versions, and must never be regenerated.
+func TestStoredBackupsAreReadAndWrittenAlike(t *testing.T) {
+	for name, streams := range map[string]bool{"testdata/version1.backup": false, "testdata/version2.backup": true} {
+		file, err := os.ReadFile(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		all, err := Check(bytes.NewReader(file))
+		if err != nil || all.Streams != streams || all.Messages != 3 {
+			t.Fatalf("%s: %+v, %v", name, all, err)
+		}
+		var records []Record
+		for n := 1; ; n++ { // a record is valid only until its Reader's next one
+			r, _ := NewReader(bytes.NewReader(file))
+			var x Record
+			for range n {
+				x, err = r.Next()
+			}
+			if errors.Is(err, io.EOF) {
+				break
+			}
+			records = append(records, x)
+		}
+		if !bytes.Equal(write(&all.Head, records), file) {
+			t.Errorf("%s is written differently now", name)
+		}
+	}
+}
+
+func TestCraftedRecordsAreRefusedInFilesAndPieces(t *testing.T) {
+	q, s := &Queue{Name: "q"}, &Queue{Name: "s", Keeps: KeepsStream}
+	command, wrong := stored(1, "c"), part(0, 5)
+	command.Flags |= queue.StreamCommand
+	wrong.Chunk[len(wrong.Chunk)-1]++
+	for name, tt := range map[string]struct {
+		streams bool
+		queue   *Queue
+		records []Record
+		valid   bool
+	}{
+		"valid":               {true, s, []Record{{Part: new(part(0, 5))}, {Part: new(part(1, 6))}}, true},
+		"stream in version 1": {false, s, nil, false},
+		"command":             {true, q, []Record{{Message: &command}}, false},
+		"message of a stream": {true, s, []Record{{Message: new(stored(1, "m"))}}, false},
+		"part of a queue":     {true, q, []Record{{Part: new(part(0, 5))}}, false},
+		"invalid chunk":       {true, s, []Record{{Part: &wrong}}, false},
+		"missing step":        {true, s, []Record{{Part: new(part(0, 5))}, {Part: new(part(2, 6))}}, false},
+		"missing offset":      {true, s, []Record{{Part: new(part(0, 5))}, {Part: new(part(1, 7))}}, false},
+	} {
+		h := NewHead(1, tt.streams)
+		p := NewPiece(h, tt.queue)
+		for _, x := range tt.records {
+			if x.Part != nil {
+				p.AddPart(*x.Part)
+			} else {
+				p.Add(x.Message)
+			}
+		}
+		_, inFile := Check(bytes.NewReader(write(h, append([]Record{{Definitions: []byte("{}")}, {Queue: tt.queue}}, tt.records...))))
+		if _, inPiece := ReadPiece(p.Bytes()); (inFile == nil) != tt.valid || (inPiece == nil) != tt.valid {
+			t.Errorf("%s: in a file %v, in a piece %v", name, inFile, inPiece)
+		}
+	}
+}

@@ -1,0 +1,124 @@
+package node
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	amqp091 "github.com/rabbitmq/amqp091-go"
+
+	"warren/fsm/meta"
+	"warren/fsm/stream"
+	"warren/management/backup"
+	"warren/mq"
+	"warren/mq/chunk"
+)
+
+// savedStreams makes a backup, and returns its file and the parts of each stream.
+func (r *running) savedStreams() (file string, parts map[string][]stream.Part) {
+	r.t.Helper()
+	file, parts = filepath.Join(r.t.TempDir(), "all.backup"), map[string][]stream.Part{}
+	if said, err := r.operate("backup", map[string]string{"rate": "0"}, file); err != nil {
+		r.t.Fatal(said, err)
+	}
+	b, _ := os.ReadFile(file) // NewReader refuses an empty file
+	in, err := backup.NewReader(bytes.NewReader(b))
+	for name := ""; err == nil; {
+		var x backup.Record
+		if x, err = in.Next(); x.Queue != nil {
+			name = x.Queue.Name
+		} else if x.Part != nil {
+			parts[name] = append(parts[name], stream.Part{Step: x.Part.Step, Chunk: slices.Clone(x.Part.Chunk), Names: slices.Clone(x.Part.Names)})
+		}
+	}
+	if !errors.Is(err, io.EOF) {
+		r.t.Fatal(err)
+	}
+	return file, parts
+}
+
+func (r *running) declareStream(name string, args amqp091.Table) mq.Stream {
+	r.t.Helper()
+	await(r.t, "the cluster to know streams", func() bool { return r.broker.View().Level() >= meta.LevelStreams })
+	args["x-queue-type"] = "stream"
+	if _, err := r.channel().QueueDeclare(name, true, false, false, false, args); err != nil {
+		r.t.Fatal(err)
+	}
+	s := r.broker.Streams.Open(r.broker.View().Queue("/", name))
+	r.t.Cleanup(s.Close)
+	return s
+}
+
+// appendTo appends one chunk of each size as the publisher "p", and waits for their commits.
+func appendTo(ctx context.Context, s mq.Stream, sizes ...int) error {
+	id, _, err := s.Sequence(ctx, "p")
+	for _, size := range sizes {
+		if err == nil {
+			err = s.Append(ctx, "p", []mq.StreamEntry{{ID: id + 1, Entry: chunk.AppendEntry(nil, make([]byte, size))}}, nil, 0)
+		}
+		if err == nil {
+			id, _, err = s.Sequence(ctx, "p")
+		}
+	}
+	return err
+}
+
+func TestStreamsAreRestoredAsTheyWereOrReportedAsSkipped(t *testing.T) {
+	t.Parallel()
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	ctx, one := t.Context(), start(t, alone(t, "one")).awaitReady()
+	long := one.declareStream("long", amqp091.Table{})
+	must(appendTo(ctx, long, 10, 3<<20, 1<<20, 100, 1<<20)) // more than a page, a part of the log, and a piece
+	publish(t, one.channel(), "long", "over 0-9-1")
+	must(long.StoreOffset(ctx, "reader", 2))
+	trimmed := one.declareStream("trimmed", amqp091.Table{"x-stream-max-segment-size-bytes": 1000})
+	late := chunk.Append(nil, chunk.Header{Kind: chunk.Wire, Entries: 1, Records: 1, First: 500}, []chunk.Record{{Data: chunk.AppendEntry(nil, nil)}})
+	_, _, err := one.broker.RestoreStream(ctx, one.broker.View().Queue("/", "trimmed"), 1, []stream.Part{{Chunk: late}})
+	must(errors.Join(err, appendTo(ctx, trimmed, 1000, 1000, 1000)))
+	one.declareStream("empty", amqp091.Table{})
+	must(appendTo(ctx, one.declareStream("taken", amqp091.Table{}), 1))
+	must(appendTo(ctx, one.declareStream("now a queue", amqp091.Table{}), 1))
+	declare(t, one.channel(), "now a stream")
+	publish(t, one.channel(), "now a stream", "m")
+	_, _, err = long.StoredOffset(ctx, "reader")
+	must(err)
+	file, want := one.savedStreams()
+	if len(want["long"]) != 7 || want["trimmed"][0].Chunk.Header().First != 500 {
+		t.Fatalf("the backup has %d parts of the long stream, and the trimmed one from %+v", len(want["long"]), want["trimmed"][0].Chunk.Header())
+	}
+
+	other := start(t, alone(t, "other")).awaitReady()
+	must(appendTo(ctx, other.declareStream("taken", amqp091.Table{}), 2))
+	other.declareStream("now a stream", amqp091.Table{})
+	declare(t, other.channel(), "now a queue")
+	if said, err := other.operate("restore", nil, file, "long"); err != nil || !strings.Contains(said, "6 messages restored") {
+		t.Fatal(said, err)
+	}
+	said, err := other.operate("restore", nil, file)
+	for _, conflict := range []string{"'taken' in vhost '/': it has messages", "'now a queue' in vhost '/': the cluster has a queue", "'now a stream' in vhost '/': the cluster has a stream"} {
+		if err == nil || !strings.Contains(err.Error(), conflict) || !strings.Contains(said, "6 skipped") {
+			t.Errorf("said %q and %v, want %q", said, err, conflict)
+		}
+	}
+	_, got := other.savedStreams()
+	for _, name := range []string{"long", "trimmed"} {
+		if !reflect.DeepEqual(got[name], want[name]) {
+			t.Errorf("the %s stream has changed", name)
+		}
+	}
+	if q := other.broker.View().Queue("/", "empty"); q == nil || !q.IsStream() || len(got["now a stream"]) > 0 {
+		t.Errorf("the empty stream is %+v, and a queue's messages made %d parts", q, len(got["now a stream"]))
+	}
+}
