@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -20,6 +22,7 @@ import (
 	"warren/broker/peer"
 	"warren/broker/queueclient"
 	"warren/broker/regroup"
+	"warren/broker/retention"
 	"warren/broker/session"
 	"warren/broker/shard"
 	"warren/broker/streamactive"
@@ -55,10 +58,11 @@ type Broker struct {
 	churn     churn
 	watcher   Watcher // may be nil
 
-	mu     sync.RWMutex
-	local  *shard.Replica // queues in this node's memory, for its present incarnation
-	shards map[mq.GroupID]*shard.Replica
-	closed bool
+	mu      sync.RWMutex
+	local   *shard.Replica // queues in this node's memory, for its present incarnation
+	shards  map[mq.GroupID]*shard.Replica
+	keepers map[mq.GroupID]*retention.Keeper
+	closed  bool
 }
 
 // Options are what a Broker needs besides its Lane.
@@ -89,7 +93,7 @@ type Watcher interface {
 // then BeginIncarnation makes it serve clients.
 func New(lane peer.Lane, o Options) *Broker {
 	b := &Broker{slog: o.Log, nowMs: o.NowMs, limits: o.Limits, shards: map[mq.GroupID]*shard.Replica{}, lost: make(chan struct{}, 1), watcher: o.Watcher}
-	b.groupNews = make(chan struct{}, 1)
+	b.groupNews, b.keepers = make(chan struct{}, 1), map[mq.GroupID]*retention.Keeper{}
 	b.peers = peer.New(lane, func(g mq.GroupID) bool { return b.meta.Gone(g) })
 	b.peers.Tune(o.Limits)
 	b.meta = metadata.New(b.peers, metadata.Options{
@@ -117,7 +121,10 @@ func (b *Broker) AddShard(g mq.GroupID, folder *segment.Folder) *shard.Replica {
 
 // AddStreamShard adds this node's replica of a stream group, which closes streams in the end.
 func (b *Broker) AddStreamShard(g mq.GroupID, streams *streamlog.Replica) *shard.Replica {
-	return b.addShard(b.newShard(g, nil, streams))
+	b.stopKeeper(g) // of a replica that this one replaces
+	s := b.addShard(b.newShard(g, nil, streams))
+	b.startKeeper(s)
+	return s
 }
 
 func (b *Broker) addShard(s *shard.Replica) *shard.Replica {
@@ -151,6 +158,7 @@ func (h shardHost) Leased(ctx context.Context) (meta.Current, error) {
 
 // RemoveShard forgets the replica of a group that this node no longer has.
 func (b *Broker) RemoveShard(g mq.GroupID) {
+	b.stopKeeper(g)
 	b.mu.Lock()
 	s := b.shards[g]
 	delete(b.shards, g)
@@ -308,8 +316,11 @@ func (b *Broker) Propose(ctx context.Context, ops ...meta.Op) ([]meta.Result, er
 func (b *Broker) Close() {
 	b.mu.Lock()
 	b.closed = true
-	local := b.local
+	local, kept := b.local, slices.Collect(maps.Keys(b.keepers))
 	b.mu.Unlock()
+	for _, g := range kept {
+		b.stopKeeper(g)
+	}
 	b.mover.Close()
 	b.regrouper.Close()
 	b.captures.Close()

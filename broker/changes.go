@@ -61,6 +61,10 @@ func (b *Broker) changed(changes []meta.Change) {
 	b.queuesCreated(changes)
 	for _, c := range changes {
 		switch c := c.(type) {
+		case meta.QueueCreated:
+			b.wakeKeeper(c.Queue)
+		case meta.QueueChanged:
+			b.wakeKeeper(c.Queue)
 		case meta.QueueDeleted:
 			if s := b.Shard(c.Queue.Group); s != nil {
 				s.QueueDeleted(c.Queue)

@@ -156,7 +156,7 @@ func TestRefusalsHaveRabbitMQsWordsAndExitCodes(t *testing.T) {
 		{"set_user_tags", []string{"eve", "x"}, api.ExitNoUser, `User "eve" does not exist`},
 		{"authenticate_user", []string{"guest", "x"}, api.ExitData, "Error: failed to authenticate user \"guest\"\nuser 'guest' - invalid credentials"},
 		{"delete_vhost", []string{"v"}, api.ExitData, "Virtual host 'v' does not exist"},
-		{"add_vhost", []string{"v", "--default-queue-type=stream"}, api.ExitUsage, "Unsupported queue type: stream"},
+		{"add_vhost", []string{"v", "--default-queue-type=lazy"}, api.ExitUsage, "Unsupported queue type: lazy"},
 		{"trace_on", []string{"-p v"}, api.ExitData, "Virtual host 'v' does not exist"},
 		{"set_permissions", []string{"-p v", "guest", "", "", ""}, api.ExitData, "Virtual host 'v' does not exist"},
 		{"set_permissions", []string{"eve", "", "", ""}, api.ExitNoUser, `User "eve" does not exist`},

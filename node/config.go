@@ -55,7 +55,7 @@ func (n *Node) Restrictions() api.Restrictions { return n.now.Load().Restriction
 func brokerRules(c *Config) session.Rules {
 	return session.Rules{
 		LoopbackUsers: c.LoopbackUsers, ConsumerTimeoutMs: c.ConsumerTimeoutMs,
-		ConnectionMax: c.ConnectionMax, ChannelMax: c.NodeChannelMax, Quota: c.Quota,
+		ConnectionMax: c.ConnectionMax, ChannelMax: c.NodeChannelMax, Quota: c.Quota, NoStreams: c.NoStreams,
 	}
 }
 

@@ -52,9 +52,9 @@ func upstreamsByVHost(v *meta.View) map[string][]*meta.Parameter {
 	return parameters
 }
 
-// canFederate excludes the queues of downstream links, and queues whose generated name no upstream can have.
+// canFederate excludes streams, the queues of downstream links, and queues whose generated name no upstream can have.
 func canFederate(q *meta.Queue, u *upstream) bool {
-	return !format.HasFederationPurpose(q.Args) && (u.queue != "" || !strings.HasPrefix(q.Name, "amq."))
+	return !q.IsStream() && !format.HasFederationPurpose(q.Args) && (u.queue != "" || !strings.HasPrefix(q.Name, "amq."))
 }
 
 // link is the part that exchange links and queue links share.

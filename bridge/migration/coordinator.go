@@ -92,7 +92,7 @@ func (s *Service) synchronise(ctx context.Context, v *meta.View, st *state) (pro
 		switch q := now.Queue(at.vhost, at.name); {
 		case recorded && next != old:
 			ops = append(ops, replace(old.stored, next))
-		case !recorded && q != nil && q.Durable && !q.AutoDelete && d.isBridged():
+		case !recorded && q != nil && q.Durable && !q.AutoDelete && !q.IsStream() && d.isBridged():
 			next.Queue = at.name
 			ops = append(ops, meta.ParameterSwap{Parameter: parameter(at.vhost, queuePrefix+shortName(at.name), next)})
 		}

@@ -254,7 +254,7 @@ func (d definition) limits(all []definition) bool {
 
 // discardingKey returns a key of a policy that discards stored messages, or "".
 func discardingKey(policy object) string {
-	for _, key := range []string{"max-length", "max-length-bytes", "message-ttl", "expires"} {
+	for _, key := range []string{"max-length", "max-length-bytes", "message-ttl", "expires", "max-age"} {
 		if policy.child("definition")[key] != nil {
 			return key
 		}

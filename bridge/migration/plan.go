@@ -206,9 +206,14 @@ func withoutLines(text string) string { return strings.ReplaceAll(text, " (line 
 
 func (p *plan) checkQueue(q remoteQueue, rules rounds.Rules, consumers []remoteConsumer) {
 	at := q.place()
+	ours := p.view.Queue(q.VHost, q.Name)
 	switch {
+	case ours != nil && ours.IsStream() != (q.Type == "stream"):
+		p.block("%s is a stream on only one of the brokers: delete it on Warren", at)
+		return
 	case q.Type == "stream":
-		p.warn("%s is a stream: its %s stay in RabbitMQ", at, count(q.Messages, "message"))
+		p.warn("%s is a stream, and gets no link: its %s and its consumers' offsets stay in RabbitMQ; move its publishers and consumers together",
+			at, count(q.Messages, "message"))
 		return
 	case q.AutoDelete && q.Messages > 0:
 		p.warn("%s is auto-delete, and gets no link: let its consumers finish its %s, which RabbitMQ deletes when they leave", at, count(q.Messages, "message"))
@@ -251,7 +256,7 @@ func (p *plan) checkPolicy(policy object) {
 		!slices.Contains([]string{meta.ApplyToAll, meta.ApplyToQueues, meta.ApplyToClassic}, policy.text("apply-to")) {
 		return
 	}
-	if key := discardingKey(policy); key != "" {
+	if key := discardingKey(policy); key != "" && key != "max-age" { // that key is for streams only
 		p.warn("the policy '%s' in vhost '%s' also sets %s on the links' queues %s*, so an interrupted round may be repeated: narrow its pattern",
 			policy.text("name"), policy.text("vhost"), key, rounds.Prefix)
 	}
@@ -259,7 +264,10 @@ func (p *plan) checkPolicy(policy object) {
 
 func (p *plan) checkClients() {
 	for _, c := range p.Clients {
-		if !strings.Contains(c.Protocol, "0-9-1") && !strings.Contains(c.Protocol, "STOMP") && c.Protocol != "" {
+		switch {
+		case strings.EqualFold(c.Protocol, "stream"):
+			p.warn("%s uses the stream protocol: enable that listener on Warren", describeClient(c))
+		case !strings.Contains(c.Protocol, "0-9-1") && !strings.Contains(c.Protocol, "STOMP") && c.Protocol != "":
 			p.warn("%s uses %s, which Warren does not support", describeClient(c), c.Protocol)
 		}
 	}

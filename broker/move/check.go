@@ -18,7 +18,10 @@ func (o *Order) Check(ctx context.Context) (*permit.Grant, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := g.Take(ctx, o.Queue); err != nil || o.Delete {
+	if err = g.Take(ctx, o.Queue); err == nil && o.Queue.IsStream() {
+		err = o.Queue.NotForStreams(mq.NotImplemented, "basic.get")
+	}
+	if err != nil || o.Delete {
 		return g, err
 	}
 	// Exchange is "" for a move to a queue.

@@ -24,6 +24,9 @@ var errOldLeader = errors.New("the queue's leader runs an older version that can
 // Browse returns messages of a queue without affecting its consumers. It requests pages until it
 // has enough or reaches a bound. Then Next is the position to continue from, even if nothing matched.
 func (c *Client) Browse(ctx context.Context, q *meta.Queue, ask browse.Question) (all browse.Page, err error) {
+	if q.IsStream() {
+		return all, q.NotForStreams(mq.NotImplemented, "basic.get")
+	}
 	if err := c.outboxes.AwaitResults(ctx, c.GroupOf(q)); err != nil {
 		return all, err
 	}

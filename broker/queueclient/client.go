@@ -112,6 +112,9 @@ func (c *Client) stat(ctx context.Context, q *meta.Queue, why statReason) (peer.
 
 // Purge drops a queue's ready messages and returns their number.
 func (c *Client) Purge(ctx context.Context, q *meta.Queue) (uint32, error) {
+	if q.IsStream() {
+		return 0, q.NotForStreams(mq.NotImplemented, "queue.purge")
+	}
 	p, err := c.callAfterResults(ctx, peer.CallPurge, q, nil)
 	if err != nil {
 		return 0, err
@@ -122,6 +125,9 @@ func (c *Client) Purge(ctx context.Context, q *meta.Queue) (uint32, error) {
 // DeleteIf deletes a queue if it has no consumers (unused), no ready messages (empty), or both.
 // It returns the number of deleted messages.
 func (c *Client) DeleteIf(ctx context.Context, q *meta.Queue, unused, empty bool) (uint64, error) {
+	if q.IsStream() { // its leader does not know its readers. RabbitMQ ignores both conditions, and deletes the stream.
+		return 0, q.NotForStreams(mq.PreconditionFailed, "queue.delete with if-unused or if-empty")
+	}
 	p, err := c.callAfterResults(ctx, peer.CallRemove, q, fields.AppendBool(fields.AppendBool(nil, unused), empty))
 	if err != nil {
 		return 0, UnlessDeleted(err) // by another client, or by a duplicate of this request

@@ -28,6 +28,7 @@ type Replica struct {
 	damaged func(error) // called without mu
 	hurry   chan struct{}
 	hurried sync.Once
+	sealed  chan struct{}
 
 	fx         stream.Effects // since the last Write
 	buf        []byte
@@ -47,7 +48,7 @@ func Open(files vfs.FS, dir string, log *slog.Logger) (*Replica, error) {
 		return nil, fmt.Errorf("empty the folder of streams: %w", err)
 	}
 	r := &Replica{
-		files: files, dir: dir, log: log, damaged: func(error) {}, hurry: make(chan struct{}),
+		files: files, dir: dir, log: log, damaged: func(error) {}, hurry: make(chan struct{}), sealed: make(chan struct{}, 1),
 		state: stream.New(), written: map[mq.QueueID]extent{}, waits: map[mq.QueueID]*wait{},
 	}
 	var err error

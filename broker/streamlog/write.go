@@ -53,12 +53,21 @@ func (r *Replica) Write() {
 			r.written[id] = extentOf(st)
 			r.wakeLocked(id)
 		}
+		if r.fx.Writes[i].Footer != nil {
+			select {
+			case r.sealed <- struct{}{}:
+			default:
+			}
+		}
 	}
 	r.mu.Unlock()
 	for _, s := range r.fx.Removed {
 		r.warnRemoval(r.folder.Remove(s.FileName()))
 	}
 }
+
+// Sealed signals to one receiver that a segment was sealed.
+func (r *Replica) Sealed() <-chan struct{} { return r.sealed }
 
 // write writes one chunk or footer. It retries until Hurry, which holds up the group's log on this
 // node: a full disk loses nothing, and the replica continues when there is room.

@@ -40,7 +40,8 @@ func (t *Editor) declareQueue(ctx context.Context, c meta.Current, op mq.QueueDe
 		return mq.Reply{}, err
 	}
 	op.Args = withoutNamePrefix(op.Args)
-	op.Name, op.Args = Clean(op.Name), withQueueType(t.meta.View().VHost(t.who.VHost), op)
+	op.Name = Clean(op.Name)
+	op.Args = t.typed(op)
 	if err := t.access.Configure(c, QueueResource, name); err != nil {
 		return mq.Reply{}, err
 	}
@@ -81,6 +82,19 @@ func (t *Editor) declareQueue(ctx context.Context, c meta.Current, op mq.QueueDe
 		return t.declareQueue(ctx, c, op)
 	}
 	return reply, err
+}
+
+// typed returns the arguments with the vhost's default type. A queue that is older than the default
+// type stream can still be redeclared without a type.
+func (t *Editor) typed(op mq.QueueDeclare) mq.Table {
+	v := t.meta.View()
+	args := withQueueType(v.VHost(t.who.VHost), op)
+	if meta.DeclaresStream(args) {
+		if q := v.Queue(t.who.VHost, op.Name); q != nil && !q.IsStream() {
+			return op.Args
+		}
+	}
+	return args
 }
 
 // chooseGroup sets the group of a durable queue or a stream.

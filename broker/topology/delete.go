@@ -55,9 +55,6 @@ func (t *Editor) queuePurge(ctx context.Context, c meta.Current, op mq.QueuePurg
 	if err != nil {
 		return mq.Reply{}, err
 	}
-	if q.IsStream() {
-		return mq.Reply{}, q.NotForStreams(mq.NotImplemented, "queue.purge")
-	}
 	n, err := t.queues.Purge(ctx, q)
 	if err != nil {
 		return mq.Reply{}, err

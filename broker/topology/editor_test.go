@@ -278,7 +278,6 @@ func TestQueueArgumentsAreCheckedNotIgnored(t *testing.T) {
 	}{
 		{"x-queue-type", "classic", ""},
 		{"x-queue-type", "quorum", ""},
-		{"x-queue-type", "stream", "NOT_IMPLEMENTED - queue type 'stream' of queue 'new' in vhost '/' is not supported"},
 		{"x-queue-type", "odd", fmt.Sprintf(invalid, "x-queue-type", `"unsupported queue type 'odd'"`)},
 		{"x-queue-type", int32(1), fmt.Sprintf(invalid, "x-queue-type", "{unacceptable_type,signedint}")},
 		{"x-single-active-consumer", true, ""},

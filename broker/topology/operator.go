@@ -167,7 +167,7 @@ func (o *Operator) CheckChange(op meta.Op) error {
 	if err := checkAdministration(op); err != nil {
 		return err
 	}
-	return firstOf(checkSize(op), checkLookAround(o.Catalog.View(), op), checkPassword(o.Catalog.View(), op), checkParameterLevel(o.Catalog.View(), op))
+	return firstOf(checkSize(op), checkLookAround(o.Catalog.View(), op), checkPassword(o.Catalog.View(), op), checkLevel(o.Catalog.View(), op))
 }
 
 // ForgetNode removes a node for good.
@@ -365,9 +365,13 @@ func checkParameter(p meta.Parameter) error {
 	return firstOf(checkGiven("component", p.Component), checkGiven("parameter", p.Name), checkSettingValue(p.Value))
 }
 
-// checkParameterLevel keeps operations on parameters out of a log that an older node reads.
-func checkParameterLevel(v *meta.View, op meta.Op) error {
-	switch op.(type) {
+// checkLevel refuses a change that some node of the cluster could not apply.
+func checkLevel(v *meta.View, op meta.Op) error {
+	switch op := op.(type) {
+	case meta.PolicySet:
+		if arguments.HasStreamKeys(&op.Policy) {
+			return meta.CheckStreamsLevel(v)
+		}
 	case meta.ParameterSet, meta.ParameterClear, meta.ParameterSwap:
 		return meta.CheckLinksLevel(v)
 	}

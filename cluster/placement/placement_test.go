@@ -254,3 +254,20 @@ func TestSpread(t *testing.T) {
 func ofQueues(id uint64, replicas []string, leader string) Group {
 	return Group{ID: id, Replicas: replicas, Leader: leader}
 }
+
+func TestKindsOfGroupsAreSpreadAmongThemselves(t *testing.T) {
+	ab := []string{"a", "b"}
+	groups := []Group{ofQueues(1, ab, "a"), ofQueues(2, ab, "a"), {10001, ab, "b", true}, {10002, ab, "b", true}}
+	if got := read(Plan(nodes("a", "b"), groups, 2)); got != "1 to b, 10001 to a" {
+		t.Errorf("the plan is %q", got)
+	}
+}
+
+func TestUnavailableNodesOnlyFillANewGroup(t *testing.T) {
+	some := append(nodes("a"), Node{ID: "down"}, Node{ID: "leaves", Alive: true, Leaves: true}, Node{ID: "rests", Alive: true, Resting: true})
+	for rf, want := range []string{"", "a", "a rests", "a down rests", "a down rests"} {
+		if got := strings.Join(First(some, nil, true, rf), " "); got != want {
+			t.Errorf("%d replicas: got %q, want %q", rf, got, want)
+		}
+	}
+}

@@ -105,7 +105,7 @@ func policyColumns() []Term {
 func policyOptions() []Option {
 	return []Option{
 		{Name: "priority", Whole: true, Value: "<n>", Help: "Priority among matching policies (default 0)"},
-		{Name: "apply-to", Value: "all|queues|classic_queues|quorum_queues|exchanges", Help: "Kind of object that the policy applies to (default all)"},
+		{Name: "apply-to", Value: "all|queues|classic_queues|quorum_queues|streams|exchanges", Help: "Kind of object that the policy applies to (default all)"},
 	}
 }
 

@@ -118,7 +118,7 @@ func vhostOptions() []Option {
 	return []Option{
 		{Name: "description", Value: "<text>", Help: "Description of the vhost"},
 		{Name: "tags", Value: "<tag>,...", Help: "Tags, separated by commas"},
-		{Name: "default-queue-type", Value: "classic|quorum", Help: "Queue type to use if a client sets no x-queue-type"},
+		{Name: "default-queue-type", Value: "classic|quorum|stream", Help: "Queue type to use if a client sets no x-queue-type"},
 		{Name: protection, OneOf: "true false", Value: "true|false", Help: "Whether the vhost is protected from deletion"},
 	}
 }
@@ -158,7 +158,7 @@ func (t *task) putVHost(ctx context.Context, old *meta.VHost, options map[string
 		op.Tags = definitions.NewTags(old, api.ParseList(text))
 	}
 	if kind, ok := options["default-queue-type"]; ok {
-		if !slices.Contains([]string{"", "classic", "quorum"}, kind) {
+		if !slices.Contains([]string{"", "classic", "quorum", "stream"}, kind) {
 			return api.Reply{}, api.Refused(api.ExitUsage, "Unsupported queue type: %s", kind)
 		}
 		op.DefaultQueueType = kind

@@ -197,7 +197,7 @@ Skipped: key 'ha-mode' of policy 'both' in vhost '/': Warren ignores this key; t
 Skipped: policy 'away' in vhost '/': Warren supports none of its keys: consumer-disconnected-timeout (line 3)
 Skipped: exchange 'jms' in vhost '/': there are no exchanges of type 'x-jms-topic' here (line 7)
 Skipped: queue 'amq.gen-1' in vhost '/': the queue is server-named; its client will declare a new one (line 4)
-Skipped: queue 'log' in vhost '/': Warren does not support streams (line 4)
+Skipped: queue 'log' in vhost '/': streams are unavailable until all nodes are upgraded (line 4)
 Skipped: binding from 'amq.fanout' to 'amq.gen-1' in vhost '/': 'amq.gen-1' does not exist and is not created by this import (line 5)
 Skipped: binding from 'amq.fanout' to 'nobody' in vhost '/': 'nobody' does not exist and is not created by this import (line 5)
 Skipped: binding from 'jms' to 'q' in vhost '/': 'jms' does not exist and is not created by this import (line 6)`

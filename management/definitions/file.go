@@ -198,7 +198,7 @@ func kindOf(q *meta.Queue) string {
 // its vhost's default: made again it would be of that type, and drop what fails too often.
 func (d *File) queue(h *meta.VHost, q *meta.Queue) queueDefinition {
 	args, given := meta.CutGiven(q.Args)
-	if _, named := args.Get(queueType); !named && defaultsToQuorum(h) {
+	if _, named := args.Get(queueType); !named && (defaultsToQuorum(h) || defaultsToStream(h)) {
 		args = append(slices.Clip(args), mq.Field{Key: queueType, Value: "classic"})
 		given = append(slices.Clip(given), mq.Field{Key: queueType})
 	}

@@ -116,6 +116,8 @@ func QueueArguments(v *meta.View, vhost string, args mq.Table) mq.Table {
 
 func defaultsToQuorum(h *meta.VHost) bool { return h != nil && h.DefaultQueueType == "quorum" }
 
+func defaultsToStream(h *meta.VHost) bool { return h != nil && h.DefaultQueueType == "stream" }
+
 // queueArguments is QueueArguments with the note of a file. typed says that the broker adds a missing type.
 func queueArguments(v *meta.View, args, earlier mq.Table, typed bool) mq.Table {
 	args, inside := meta.CutGiven(args) // as an older build exports it

@@ -14,6 +14,7 @@ import (
 
 	"warren/fsm/meta"
 	"warren/mq"
+	"warren/mq/queuearg"
 )
 
 // An import is planned before anything is made, so that a file with a fault
@@ -374,6 +375,9 @@ func (p *Plan) policy(r *record, name, vhost string, operator bool, given mq.Tab
 	policy.Definition = slices.DeleteFunc(policy.Definition, func(f mq.Field) bool {
 		// A policy can be set with the keys of mirroring. They do nothing, but the policy hides those of lower priority.
 		drop := foreign(f.Key) && (!p.own || operator || !strings.HasPrefix(f.Key, "ha-"))
+		if queuearg.PolicyKey(f.Key).Support == queuearg.StreamsOnly && !operator {
+			drop = p.view.Level() < meta.LevelStreams
+		}
 		drop = drop || strings.HasPrefix(f.Key, "federation-") && p.view.Level() < meta.LevelLinks // as for the upstreams
 		if drop {
 			unknown = append(unknown, f.Key)
@@ -433,16 +437,19 @@ func (p *Plan) queue(r *record) {
 	}
 	h := cmp.Or(p.vhosts[at.vhost], p.view.VHost(at.vhost))
 	args := queueArguments(p.view, p.arguments(r), r.table(givenField), defaultsToQuorum(h))
-	kind, _ := args.String(queueType)
+	durable, autoDelete := r.flag("durable", true), r.flag("auto_delete", false)
+	if _, named := args.Get(queueType); !named && defaultsToStream(h) && durable && !autoDelete { // so that its arguments are checked as a stream's
+		args = append(mq.Table{{Key: queueType, Value: "stream"}}, args...)
+	}
 	generated := strings.HasPrefix(at.name, "amq.")
 	switch {
 	case generated && !p.backup:
 		p.leave(r, "%s: the queue is server-named; its client will declare a new one", r.what)
-	case kind == "stream":
-		p.leave(r, "%s: Warren does not support streams", r.what)
+	case meta.DeclaresStream(args) && p.view.Level() < meta.LevelStreams:
+		p.leave(r, "%s: streams are unavailable until all nodes are upgraded", r.what)
 	default:
 		p.declare(r, &p.queues, p.hasQueue, at, mq.QueueDeclare{
-			Name: at.name, Durable: r.flag("durable", true), AutoDelete: r.flag("auto_delete", false), Args: args, Restored: generated,
+			Name: at.name, Durable: durable, AutoDelete: autoDelete, Args: args, Restored: generated,
 		})
 	}
 }

@@ -116,7 +116,7 @@ func putVHost(q *request, b *definitions.Object) (any, error) {
 	if h.DefaultQueueType == "undefined" { // RabbitMQ 3.13 shows that for a vhost without a type, and tools send it back
 		h.DefaultQueueType = ""
 	}
-	if !slices.Contains([]string{"", "classic", "quorum"}, h.DefaultQueueType) {
+	if !slices.Contains([]string{"", "classic", "quorum", "stream"}, h.DefaultQueueType) {
 		return nil, badRequest("%s is not a valid queue type", h.DefaultQueueType)
 	}
 	v, err := q.change(h, old != nil)

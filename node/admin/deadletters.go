@@ -17,6 +17,7 @@ import (
 // set, it only probes the queues that no dead-letter exchange reaches.
 func (s Messages) DeadLetters(ctx context.Context, by api.Caller, queues []*meta.Queue, named bool) (api.Inbox, error) {
 	out := api.Inbox{Groups: []api.DeadLetterGroup{}, Queues: []api.DeadLetterQueue{}, Complete: true}
+	queues = slices.DeleteFunc(slices.Clone(queues), (*meta.Queue).IsStream) // their messages cannot be taken out
 	readable, refused, err := s.readable(ctx, by, queues)
 	if err != nil {
 		return out, err

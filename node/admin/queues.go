@@ -23,6 +23,12 @@ func (s Queues) RegroupQueue(ctx context.Context, q *meta.Queue, group uint64) e
 		return api.Refused(api.ExitData, "queue %s is not replicated: only durable queues belong to a group", q.Name)
 	}
 	to := mq.GroupID(group)
+	switch {
+	case q.IsStream():
+		return api.Refused(api.ExitData, "%s is a stream: a stream cannot move to another group", q.Name)
+	case to.Streams():
+		return api.Refused(api.ExitData, "group %d holds only streams", group)
+	}
 	if group == 0 {
 		if to = groups.Emptiest(s.Broker.View(), q.Group); to == 0 {
 			return api.Refused(api.ExitUnavailable, "there is no other group")

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"warren/fsm/meta"
 	"warren/management/definitions"
 )
 
@@ -71,9 +72,16 @@ func (all Files) Names() (sum definitions.Names) {
 	return sum
 }
 
-// mayHaveLinks reports whether the files mention shovels or federation.
-func (all Files) mayHaveLinks() bool {
-	return slices.ContainsFunc(all, func(f File) bool {
-		return bytes.Contains(f.Content, []byte(`"shovel"`)) || bytes.Contains(f.Content, []byte(`"federation-upstream`))
-	})
+// usefulLevel returns the feature level below which an import may skip links or streams of the files.
+func (all Files) usefulLevel() int {
+	mention := func(text string) bool {
+		return slices.ContainsFunc(all, func(f File) bool { return bytes.Contains(f.Content, []byte(text)) })
+	}
+	switch {
+	case mention(`"stream`), mention(`"max-age"`), mention(`"initial-cluster-size"`):
+		return meta.LevelStreams
+	case mention(`"shovel"`), mention(`"federation-upstream`):
+		return meta.LevelLinks
+	}
+	return 0
 }

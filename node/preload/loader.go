@@ -66,10 +66,10 @@ func (l *Loader) Import(ctx context.Context) error {
 	}
 	l.loading.Store(new(NotLoaded))
 	l.awaitGroups(ctx)
-	// A new cluster is about to reach the level of links. One that is being upgraded needs this node
-	// to become ready first, so the import then goes on without the links.
-	if l.Broker.View().Level() < meta.LevelLinks && files.mayHaveLinks() {
-		l.awaitLevelAbove(ctx, meta.LevelLinks-1)
+	// A new cluster is about to reach the level of links and streams. One that is being upgraded needs
+	// this node to become ready first, so the import then goes on without them.
+	if level := files.usefulLevel(); l.Broker.View().Level() < level {
+		l.awaitLevelAbove(ctx, level-1)
 	}
 	for refusals := 0; ; {
 		level := l.Broker.View().Level()

@@ -30,6 +30,8 @@ func clientRows(c *Config) []Row {
 			Text: "The maximum number of queues in the cluster. Further declarations fail with code 406, except in a definitions import or a restore. Set the same value on all nodes."},
 		{Key: "cluster_exchange_limit", Value: limit(&c.Quota.Exchanges), Effect: OnReload, Default: "infinity", Example: "1000",
 			Text: "The maximum number of exchanges in the cluster, including the predeclared ones. It is enforced like `cluster_queue_limit`."},
+		{Key: "queue_types.stream.enabled", Value: negated(&c.NoStreams), Effect: OnReload, Default: "true", Example: "false",
+			Text: "With `false`, the node refuses to declare new streams, with code 406. Set the same value on all nodes."},
 		{Key: "connection_max_per_address", Value: limit(&c.AddressConnectionMax), Effect: ForNewConnections, Default: "infinity", Example: "100",
 			Text: "The maximum number of connections from one IP address to this node."},
 		{Key: "connection_rate_max", Value: limit(&c.ConnectionRate), Effect: ForNewConnections, Default: "infinity", Example: "200",

@@ -99,6 +99,8 @@ type Config struct {
 	ConnectionMax, NodeChannelMax int
 	// Quota limits the cluster's queues and exchanges.
 	Quota struct{ Queues, Exchanges int }
+	// NoStreams refuses the declaration of new streams.
+	NoStreams bool
 	// AddressConnectionMax limits the connections from one address, and ConnectionRate the new
 	// connections per second.
 	AddressConnectionMax, ConnectionRate int

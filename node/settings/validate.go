@@ -117,9 +117,9 @@ func (c *Config) defaultsErrors() (errs []error) {
 	may := c.DefaultPermissions
 	patterns("default permissions", may.Configure, may.Write, may.Read)
 	switch c.NewVHosts.QueueType {
-	case "", "classic", "quorum":
+	case "", "classic", "quorum", "stream":
 	default:
-		check("default queue type", fmt.Errorf("%q is neither classic nor quorum", c.NewVHosts.QueueType))
+		check("default queue type", fmt.Errorf("%q is not classic, quorum or stream", c.NewVHosts.QueueType))
 	}
 	for _, l := range c.NewVHosts.Limits {
 		patterns("default limits "+l.Name, l.VHostPattern)

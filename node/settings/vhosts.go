@@ -51,7 +51,7 @@ func vhostRows(h *NewVHosts) []Row {
 	policies.accepts = func(name string) bool { return !strings.HasSuffix(name, ".classic_queues") } // RabbitMQ's options of mirroring
 	return slices.Concat([]Row{
 		{Key: "default_queue_type", Env: "WARREN_DEFAULT_QUEUE_TYPE", Value: queueType(&h.QueueType).ifSet(), Effect: ForNewVHosts, Example: "quorum",
-			Text: "The default queue type of a vhost that is created without one: `classic` or `quorum`. With `quorum`, a durable queue without a type is declared as a quorum queue, unless it is exclusive or auto-delete."},
+			Text: "The default queue type of a vhost that is created without one: `classic`, `quorum` or `stream`. A durable queue without a type gets it, unless it is exclusive or auto-delete."},
 		{Key: "vhost_max", Value: limit(&h.Most), Default: "infinity", Example: "100",
 			Text: "The maximum number of vhosts in the cluster."},
 	},
@@ -132,10 +132,7 @@ func argument(m *map[string]int64, name string, parse func(string) (int64, error
 // queueType takes a queue type by its name, or by that of RabbitMQ's module.
 func queueType(p *string) value {
 	return setter(p, func(text string) error {
-		if *p = strings.TrimSuffix(strings.TrimPrefix(text, "rabbit_"), "_queue"); *p == "stream" {
-			*p = ""
-			return errIgnored
-		}
+		*p = strings.TrimSuffix(strings.TrimPrefix(text, "rabbit_"), "_queue")
 		return nil
 	}).as(*p)
 }

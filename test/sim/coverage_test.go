@@ -27,7 +27,10 @@ func excuses() map[string][]string {
 	return map[string][]string{
 		"the broker refuses it as not implemented": {
 			"x-member-placement-tag", "x-consumer-disconnected-timeout",
+		},
+		"it is for streams only": {
 			"x-max-age", "x-stream-max-segment-size-bytes", "x-stream-filter-size-bytes", "x-initial-cluster-size",
+			"policy max-age", "policy stream-max-segment-size-bytes", "policy stream-filter-size-bytes", "policy initial-cluster-size",
 		},
 		"it is accepted and has no effect": {
 			"policy ha-mode", "policy ha-params", "policy ha-sync-mode", "policy ha-sync-batch-size",

@@ -237,7 +237,7 @@ func (p *page) refused() {
 		rows = append(rows, []string{r.setting, r.advice})
 	}
 	p.table("Setting | What to do", rows)
-	p.text("The following keys are accepted with any Boolean value, and so is `anonymous_login_user = none`. Warren has no streams, no API reference page and no anonymous logins. " +
+	p.text("The following keys are accepted with any Boolean value, and so is `anonymous_login_user = none`. Warren has no API reference page and no anonymous logins. " +
 		"It always refuses tokens that do not expire, and always uses HTTPS for a remote identity provider.")
 	p.text(code(always, ", "))
 }

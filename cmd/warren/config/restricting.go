@@ -46,16 +46,16 @@ func restrictions() []restriction {
 		},
 		{
 			`queue_types.classic.enabled queue_types.quorum.enabled exchange_types.local_random.enabled`,
-			"true", "queue and exchange types cannot be disabled: remove this key, and restrict declarations with the configure permission",
+			"true", "these queue and exchange types cannot be disabled: remove this key, and restrict declarations with the configure permission",
 		},
 		{
 			`prevent_startup_if_node_was_reset`,
 			"false", "remove this key; to stop an empty node from bootstrapping a new cluster, set cluster.join and cluster.bootstrap_expect = 0",
 		},
-		// Every node meets both values of these: it has no streams and no API reference page, it refuses a
+		// Every node meets both values of these: it has no API reference page, it refuses a
 		// token without exp, and it reaches a provider on another host only by HTTPS.
 		{
-			`queue_types.stream.enabled management.require_auth_for_api_reference auth_oauth2.require_exp auth_oauth2.resource_servers.*.require_exp
+			`management.require_auth_for_api_reference auth_oauth2.require_exp auth_oauth2.resource_servers.*.require_exp
 			auth_oauth2.discovery.verify_https_endpoints auth_oauth2.oauth_providers.*.discovery.verify_https_endpoints`,
 			"true false", "the value must be true or false",
 		},

@@ -21,6 +21,7 @@ export const typeField = () => ({
 	options: [
 		['classic', 'classic'],
 		['quorum', 'quorum'],
+		['stream', 'stream'],
 	],
 });
 

@@ -1,0 +1,64 @@
+package broker
+
+import (
+	"context"
+
+	"warren/broker/queueclient"
+	"warren/broker/retention"
+	"warren/broker/shard"
+	"warren/broker/streamlog"
+	"warren/fsm/meta"
+	"warren/mq"
+)
+
+// keptGroup implements retention.Group.
+type keptGroup struct {
+	*streamlog.Replica
+	shard  *shard.Replica
+	client *queueclient.Client
+}
+
+func (g keptGroup) Leads() bool {
+	_, leads := g.shard.Leading()
+	return leads
+}
+
+func (g keptGroup) Send(id mq.QueueID, command mq.Content) error {
+	return g.client.SendCommand(g.shard.Group(), id, command)
+}
+
+func (g keptGroup) AwaitSent(ctx context.Context) error {
+	return g.client.AwaitCommands(ctx, g.shard.Group())
+}
+
+// startKeeper begins the retention of a stream group.
+func (b *Broker) startKeeper(s *shard.Replica) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !b.closed {
+		b.keepers[s.Group()] = retention.Start(s.Group(), keptGroup{s.Streams(), s, b.Queues}, b.meta, b.nowMs, b.slog)
+	}
+}
+
+// stopKeeper ends the retention of a group, if it has any.
+func (b *Broker) stopKeeper(g mq.GroupID) {
+	b.mu.Lock()
+	k := b.keepers[g]
+	delete(b.keepers, g)
+	b.mu.Unlock()
+	if k != nil {
+		k.Stop()
+	}
+}
+
+// wakeKeeper has the settings of a new or changed stream applied.
+func (b *Broker) wakeKeeper(q *meta.Queue) {
+	if !q.IsStream() {
+		return
+	}
+	b.mu.RLock()
+	defer b.mu.RUnlock()
+	if k := b.keepers[q.Group]; k != nil {
+		k.Wake()
+	}
+}

@@ -1,0 +1,149 @@
+package retention
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"testing"
+
+	"warren/fsm/meta"
+	"warren/fsm/stream"
+	"warren/mq"
+)
+
+// fixture is a group with one stream, whose segments have one message each. It implements Group and Metadata.
+type fixture struct {
+	t        *testing.T
+	keeper   Keeper
+	metadata *meta.State
+	streams  *stream.State
+	id       mq.QueueID
+	index    uint64
+	nowMs    int64
+	follows  bool
+	requests int          // for a Current
+	confirm  func() error // runs during such a request
+}
+
+func newFixture(t *testing.T) *fixture {
+	f := &fixture{t: t, metadata: meta.New(), streams: stream.New(), confirm: func() error { return nil }}
+	f.keeper = Keeper{id: mq.FirstStreamGroup, group: f, meta: f, nowMs: func() int64 { return f.nowMs }, log: slog.Default()}
+	f.change(meta.VHostPut{Name: "/"})
+	f.change(meta.StreamGroupAdd{ID: mq.FirstStreamGroup, Replicas: []mq.NodeID{"n"}})
+	f.change(meta.QueueDeclare{VHost: "/", Name: "s", Durable: true, Group: mq.FirstStreamGroup, Args: mq.Table{
+		{Key: "x-queue-type", Value: "stream"}, {Key: "x-stream-max-segment-size-bytes", Value: int64(1)},
+	}})
+	f.id = f.View().Queue("/", "s").ID
+	f.check()
+	return f
+}
+
+func (f *fixture) change(op meta.Op) {
+	f.index++
+	if r, _, err := f.metadata.Apply(f.index, 1, meta.AppendEntry(nil, 1, 0, op)); err != nil || r[0].Err != nil {
+		f.t.Fatal(err, r)
+	}
+}
+
+func (f *fixture) setPolicy(key string, value any) {
+	f.change(meta.PolicySet{Policy: meta.Policy{VHost: "/", Name: "p", ApplyTo: meta.ApplyToStreams, Definition: mq.Table{{Key: key, Value: value}}}})
+}
+
+func (f *fixture) entry() stream.LogEntry {
+	f.index++
+	return stream.LogEntry{Term: 1, Index: f.index, NowMs: f.nowMs}
+}
+
+// publish appends messages, one a second.
+func (f *fixture) publish(count int) {
+	for range count {
+		f.streams.Add(f.entry(), f.id, append(mq.ContentIn(nil, "", "", nil), "body"...), new(stream.Effects))
+		f.nowMs += 1000
+	}
+}
+
+func (f *fixture) check() { _ = f.keeper.check(f.t.Context()) }
+
+func (f *fixture) wantFirst(want uint64) {
+	f.t.Helper()
+	if f.check(); f.streams.Stream(f.id).Stats().First != want {
+		f.t.Errorf("got %+v, want the first offset %d", f.streams.Stream(f.id).Stats(), want)
+	}
+}
+
+func (f *fixture) Leads() bool                                    { return !f.follows }
+func (f *fixture) Inspect(id mq.QueueID, do func(*stream.Stream)) { do(f.streams.Stream(id)) }
+func (f *fixture) Sealed() <-chan struct{}                        { return nil }
+func (f *fixture) AwaitSent(context.Context) error                { return nil }
+func (f *fixture) View() *meta.View                               { return f.metadata.View() }
+
+func (f *fixture) Send(id mq.QueueID, command mq.Content) error {
+	return f.streams.Command(f.entry(), id, command, new(stream.Effects))
+}
+
+func (f *fixture) Current(context.Context) (meta.Current, error) {
+	f.requests++
+	err := f.confirm()
+	return meta.Certify(f.View()), err
+}
+
+func TestTrimsToTheSizeLimit(t *testing.T) {
+	f := newFixture(t)
+	f.publish(5)
+	s := f.streams.Stream(f.id).Segments()
+	three := s[2].Bytes + s[3].Bytes + s[4].Bytes
+	f.setPolicy("max-length-bytes", three)
+	f.wantFirst(2)
+	f.setPolicy("max-length-bytes", three-1)
+	f.wantFirst(3)
+	f.setPolicy("max-length-bytes", int64(0))
+	f.wantFirst(4)
+}
+
+func TestTrimsByAge(t *testing.T) {
+	f := newFixture(t)
+	f.setPolicy("max-age", "3s")
+	f.publish(5)
+	f.wantFirst(2)
+	f.nowMs += 1_000_000
+	f.wantFirst(4)
+}
+
+func TestTrimsOnlyByConfirmedSettings(t *testing.T) {
+	f := newFixture(t)
+	f.setPolicy("max-age", "1s")
+	f.publish(5)
+	f.confirm = func() error { return errors.New("no metadata leader") }
+	f.wantFirst(0)
+	f.confirm = func() error { f.change(meta.PolicyClear{VHost: "/", Name: "p"}); return nil }
+	f.wantFirst(0)
+}
+
+// The policy may have been removed before these messages were published.
+func TestKeepsSegmentsThatAreSealedDuringTheConfirmation(t *testing.T) {
+	f := newFixture(t)
+	f.setPolicy("max-length-bytes", int64(0))
+	f.publish(3)
+	f.confirm = func() error { f.publish(3); return nil }
+	f.wantFirst(2)
+}
+
+func TestConfiguresByPolicy(t *testing.T) {
+	f := newFixture(t)
+	f.setPolicy("stream-filter-size-bytes", int64(32))
+	if f.check(); f.streams.Stream(f.id).Config() != (stream.Config{SegmentBytes: 1, FilterBytes: 32}) {
+		t.Errorf("got %+v", f.streams.Stream(f.id).Config())
+	}
+}
+
+func TestIsQuietWithoutWork(t *testing.T) {
+	f := newFixture(t)
+	f.setPolicy("max-age", "1h")
+	f.publish(3)
+	f.requests = 0
+	f.check()
+	f.follows, f.nowMs = true, 1e9
+	if f.check(); f.requests != 0 {
+		t.Errorf("%d requests to the metadata leader", f.requests)
+	}
+}
