@@ -1,4 +1,4 @@
-package retention_test
+package groups_test
 
 import (
 	"errors"
@@ -145,7 +145,7 @@ func TestMessagesReachAStreamAndQueuePoliciesDoNot(t *testing.T) {
 		c.AwaitReady("s", 1)
 		c.DeclareQueue("source", nil)
 		c.Publish("", "source", "moved")
-		if code, body := c.Request(http.MethodPost, api.ControlPath, api.Request{Verb: "move_messages", Args: []string{"source", "s"}, VHost: "/"}); code != http.StatusOK {
+		if code, body := c.Request(http.MethodPost, api.ControlPath, api.Request{Verb: "move_messages", Args: []string{"source"}, Options: map[string]string{"to-queue": "s"}, VHost: "/"}); code != http.StatusOK {
 			t.Fatalf("%d %s", code, body)
 		}
 		c.AwaitReady("s", 2)
