@@ -108,7 +108,7 @@ func TestWhoLeavesWaitsForNodesThatOthersCannotReplace(t *testing.T) {
 		{"one more replica is missing", []string{"a", "s", "x"}, "[x]"},
 		{"it has none", []string{"a", "b", "c"}, "[]"},
 	} {
-		if got := fmt.Sprint(Awaited(all, []Group{{1, c.replicas, "a"}}, "s")); got != c.want {
+		if got := fmt.Sprint(Awaited(all, []Group{ofQueues(1, c.replicas, "a")}, "s")); got != c.want {
 			t.Errorf("%s: it waits for %s, want %s", c.name, got, c.want)
 		}
 	}
@@ -129,7 +129,7 @@ func TestALostNodeIsMadeUpForUnlessAnotherOneWithReplicasIsDown(t *testing.T) {
 		for i := range all {
 			all[i].Alive = !strings.Contains(c.down, all[i].ID)
 		}
-		if got := fmt.Sprint(Lost(all, []Group{{1, strings.Fields(c.replicas), "a"}})); got != c.want {
+		if got := fmt.Sprint(Lost(all, []Group{ofQueues(1, strings.Fields(c.replicas), "a")})); got != c.want {
 			t.Errorf("%s: got %s, want %s", c.name, got, c.want)
 		}
 	}
@@ -139,7 +139,7 @@ func TestCarryingPlansOutComesToRest(t *testing.T) {
 	ns := nodes("a", "b", "c", "d", "e")
 	var groups []Group
 	for id := uint64(1); id <= 12; id++ {
-		groups = append(groups, Group{id, []string{"a"}, "a"})
+		groups = append(groups, ofQueues(id, []string{"a"}, "a"))
 	}
 	for step := 0; ; step++ {
 		moves := Plan(ns, groups, 3)
