@@ -128,6 +128,7 @@ var own = map[string][]string{
 	"test/sim/cluster":     {"node", "cluster", "internal/tuning", "storage/vfs", "management", "test"},
 	"test/sim/linktest":    {"management/api", "node", "test"},
 
+	"test/sim/streamgroup":  {"mq", "frontend/stream/wire", "node", "management/api", "test"},
 	"test/sim/linkschedule": {"internal/tuning", "test/fault"},
 	"test/sim/linkmodel":    {"test/fault", "test/sim/linkschedule"}, // none of the engine
 	"test/sim/linkrun":      {"mq", "amqp/wire", "cluster/port", "node", "management/api", "test"},

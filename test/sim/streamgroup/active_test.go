@@ -1,0 +1,137 @@
+package streamgroup
+
+import (
+	"testing"
+	"time"
+
+	"warren/frontend/stream/wire"
+	"warren/test/fault"
+)
+
+// soon is less than the interval of the nodes' reports, so a change within it did not wait for one.
+const soon = 300 * time.Millisecond
+
+// create makes the super stream s, and returns the node that leads its partition s-1, and the other two.
+func (w *world) create() (leader, second, third int) {
+	if _, ok := w.ctl("add_super_stream", "s"); !ok {
+		w.t.Fatal("add_super_stream failed")
+	}
+	<-time.After(5 * time.Second) // the new groups spread their leaders
+	leader = w.leader("s-1")
+	return leader, leader%3 + 1, (leader+1)%3 + 1
+}
+
+func TestConsumersTakeTurnsInOrder(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		must(w.connect(1).Call(&wire.Create{Stream: "s"}))
+		w.publish(1, "s")
+		a, b := w.consume("a", 2, "s", "", 0), w.consume("b", 1, "s", "", 0)
+		w.consume("c", 3, "s", "", 0)
+		w.expect(soon, "a+ a0")
+		w.equal("groups", w.rows("stream reference partition_index consumers", "list_stream_consumer_groups"), "s group -1 3")
+		w.equal("members", w.rows("state", "list_stream_group_consumers", "stream=s", "reference=group"),
+			"active (connected); waiting (connected); waiting (connected)")
+		w.publish(1, "s")
+		w.expect(20*time.Second, "a1")
+		must(0, a.Send(&wire.StoreOffset{Reference: "group", Stream: "s", Offset: 0}, &wire.Unsubscribe{}))
+		w.expect(soon, "b+ b1")
+		b.socket.Close()
+		w.expect(soon, "c+ c1")
+	})
+}
+
+func TestPartitionGoesToItsIndexAfterTheResponse(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		leader, second, third := w.create()
+		w.publish(leader, "s-1")
+		w.consume("a", second, "s-1", "s", 10*time.Second)
+		w.expect(soon, "a+ a0")
+		b := w.consume("b", third, "s-1", "s", never)
+		w.expect(soon, "a-")
+		w.publish(leader, "s-1")
+		w.expect(7*time.Second, "")
+		w.expect(time.Second, "b+ b1")
+		w.consume("c", leader, "s-1", "s", 0)
+		w.expect(3*time.Second, "") // 1 modulo 3 is still b
+		w.equal("a consumer without the super stream", code(w.connect(1), subscription("s-1", "")), wire.PreconditionFailed)
+		b.socket.Close()
+		w.expect(soon, "c+ c1")
+	})
+}
+
+func TestSilentConsumerIsReplacedAfterTheTimeout(t *testing.T) {
+	simulate(t, 1, func(w *world) {
+		w.ctl("add_super_stream", "s")
+		w.consume("a", 1, "s-1", "s", never)
+		w.expect(soon, "a+")
+		w.consume("b", 1, "s-1", "s", 0)
+		w.expect(59*time.Second, "a-")
+		w.expect(2*time.Second, "b+")
+	})
+}
+
+// The predecessor's node is slow to commit, but the successor must still find the offset.
+func TestSuccessorSeesTheStoredOffset(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		leader, second, third := w.create()
+		w.publish(leader, "s-1")
+		w.consume("a", second, "s-1", "s", 0)
+		w.expect(soon, "a+ a0")
+		w.publish(leader, "s-1")
+		w.expect(soon, "a1")
+		go w.Inject(fault.Fault{Kind: fault.StallDisk, Node: second - 1, Lasts: 2 * time.Second})
+		go w.Inject(fault.Fault{Kind: fault.StallDisk, Node: third - 1, Lasts: 2 * time.Second})
+		<-time.After(time.Millisecond)
+		w.consume("b", leader, "s-1", "s", 0)
+		w.expect(5*time.Second, "a- b+")
+		w.publish(leader, "s-1")
+		w.expect(soon, "b2")
+	})
+}
+
+func TestActiveConsumerOutlastsTheLeader(t *testing.T) {
+	for _, kind := range []fault.Kind{fault.Kill, fault.Isolate, fault.Drain} {
+		t.Run(string(kind), func(t *testing.T) {
+			simulate(t, 3, func(w *world) {
+				leader, second, third := w.create()
+				w.consume("a", third, "s-1", "s", 0)
+				w.expect(soon, "a+")
+				w.consume("b", second, "s-1", "s", 0)
+				w.expect(soon, "a- b+")
+				go w.Inject(fault.Fault{Kind: kind, Node: leader - 1, Lasts: 15 * time.Second})
+				w.expect(12*time.Second, "")
+				w.publish(second, "s-1")
+				w.expect(20*time.Second, "b0")
+			})
+		})
+	}
+}
+
+func TestConsumerOfALostNodeIsReplaced(t *testing.T) {
+	for name, c := range map[string]struct {
+		kind  fault.Kind
+		leads bool
+		want  string
+	}{
+		"killed leader":     {fault.Kill, true, "b+"},
+		"isolated follower": {fault.Isolate, false, "a- b+"},
+		"isolated leader":   {fault.Isolate, true, "a- b+"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, 3, func(w *world) {
+				leader, lost, other := w.create()
+				if c.leads {
+					lost = leader
+				}
+				w.consume("a", lost, "s-1", "", 0)
+				w.consume("b", other, "s-1", "", 0)
+				w.expect(soon, "a+")
+				go w.Inject(fault.Fault{Kind: c.kind, Node: lost - 1, Lasts: 15 * time.Second})
+				w.expect(12*time.Second, c.want)
+				w.expect(15*time.Second, "") // the node's return changes nothing
+				w.publish(other, "s-1")
+				w.expect(soon, "b0")
+			})
+		})
+	}
+}

@@ -1,0 +1,228 @@
+package streamgroup
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"warren/frontend/stream/wire"
+	"warren/management/api"
+	"warren/mq"
+	"warren/mq/chunk"
+	"warren/node"
+	"warren/test/sim/cluster"
+)
+
+const streamPort = 5552
+
+// TestMain uses one thread, because the race detector cannot share a bubble's timers between two.
+func TestMain(m *testing.M) {
+	runtime.GOMAXPROCS(1)
+	m.Run()
+}
+
+// world is a cluster, and the history of its consumers.
+type world struct {
+	*cluster.Cluster
+	t       *testing.T
+	sockets []net.Conn
+
+	mu     sync.Mutex
+	events []string // "a+" for an activation, "a-" for a deactivation, "a7" for a message
+}
+
+func simulate(t *testing.T, nodes int, test func(*world)) {
+	synctest.Test(t, func(t *testing.T) {
+		w := &world{t: t, Cluster: must(cluster.Start(cluster.Config{Seed: 1, Nodes: nodes, Groups: 1, Configure: func(cfg *node.Config) {
+			cfg.Stream.Listen = strings.Replace(cfg.AMQPListen, ":5672", fmt.Sprint(":", streamPort), 1)
+		}}))}
+		defer func() {
+			for _, s := range w.sockets {
+				s.Close()
+			}
+			if w.Stop(); strings.Contains(w.Log(), "panic") {
+				t.Error(w.Log())
+			}
+		}()
+		test(w)
+	})
+}
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+func (w *world) equal(what string, got, want any) {
+	w.t.Helper()
+	if fmt.Sprint(got) != fmt.Sprint(want) {
+		w.t.Errorf("%s: got %v, want %v", what, got, want)
+	}
+}
+
+func (w *world) request(node int, method, path, body string) (status int, response []byte) {
+	web, base := w.HTTP(node)
+	req := must(http.NewRequest(method, base+path, strings.NewReader(body)))
+	req.SetBasicAuth("guest", "guest")
+	resp := must(web.Do(req))
+	defer resp.Body.Close()
+	return resp.StatusCode, must(io.ReadAll(resp.Body))
+}
+
+// ctl runs a command on node 1. The words that have an equals sign are options.
+func (w *world) ctl(verb string, words ...string) (r api.Reply, ok bool) {
+	req := api.Request{Verb: verb, VHost: "/", Options: map[string]string{}}
+	for _, word := range words {
+		if option, value, found := strings.Cut(word, "="); found {
+			req.Options[option] = value
+		} else {
+			req.Args = append(req.Args, word)
+		}
+	}
+	status, response := w.request(1, "POST", api.ControlPath, string(must(json.Marshal(req))))
+	return r, json.Unmarshal(response, &r) == nil && status == http.StatusOK
+}
+
+// rows returns some columns of a list.
+func (w *world) rows(columns, verb string, words ...string) string {
+	r, _ := w.ctl(verb, words...)
+	var rows []string
+	for _, row := range r.Rows {
+		var values []string
+		for _, column := range strings.Fields(columns) {
+			values = append(values, fmt.Sprint(row[column]))
+		}
+		rows = append(rows, strings.Join(values, " "))
+	}
+	return strings.Join(rows, "; ")
+}
+
+// leader returns the node that leads a stream.
+func (w *world) leader(stream string) (node int) {
+	var q struct{ Leader string }
+	_, response := w.request(1, "GET", "/api/queues/%2F/"+stream, "")
+	if json.Unmarshal(response, &q) != nil {
+		w.t.Fatalf("%s", response)
+	}
+	must(fmt.Sscanf(strings.TrimPrefix(q.Leader, "rabbit@"), "node%d", &node))
+	return node
+}
+
+func (w *world) login(node int, user string) (*wire.Client, net.Conn) {
+	socket := must(w.Dial(w.t.Context(), node, streamPort))
+	w.sockets = append(w.sockets, socket)
+	return must(wire.Connect(socket, user, user, "/")), socket
+}
+
+func (w *world) connect(node int) *wire.Client {
+	c, _ := w.login(node, "guest")
+	return c
+}
+
+func code(c *wire.Client, r wire.Request) wire.Code {
+	response, err := c.Call(r)
+	if response == nil {
+		panic(err)
+	}
+	return response.Code
+}
+
+// publish appends one message, and waits until the followers have heard of its commit.
+func (w *world) publish(node int, stream string) {
+	c := w.connect(node)
+	must(c.Call(&wire.DeclarePublisher{Stream: stream}))
+	must(0, c.Send(&wire.Publish{Entries: []mq.StreamEntry{{ID: 1, Entry: chunk.AppendEntry(nil, []byte("m"))}}}))
+	w.equal("the response to a publish", must(c.Next()).Key(), wire.KeyPublishConfirm)
+	<-time.After(2 * time.Second)
+}
+
+func (w *world) record(event string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.events = append(w.events, event)
+}
+
+// expect checks the events since the last call, after some time.
+func (w *world) expect(after time.Duration, want string) {
+	w.t.Helper()
+	<-time.After(after)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.equal("events", strings.Join(w.events, " "), want)
+	w.events = nil
+}
+
+// consumer acts as client libraries do: it resumes after the stored offset, and stores its own before
+// it responds to a deactivation.
+type consumer struct {
+	*wire.Client
+	socket       net.Conn
+	name, stream string
+	stopsAfter   time.Duration // its delay in responding to a deactivation
+}
+
+func subscription(stream, superStream string) *wire.Subscribe {
+	properties := wire.Properties{{Key: "single-active-consumer", Value: "true"}, {Key: "name", Value: "group"}}
+	if superStream != "" {
+		properties = append(properties, wire.Property{Key: "super-stream", Value: superStream})
+	}
+	return &wire.Subscribe{Stream: stream, Offset: wire.OffsetSpec{Type: wire.OffsetFirst}, Credit: 100, Properties: properties}
+}
+
+func (w *world) consume(name string, node int, stream, superStream string, stopsAfter time.Duration) *consumer {
+	c := &consumer{name: name, stream: stream, stopsAfter: stopsAfter}
+	c.Client, c.socket = w.login(node, "guest")
+	must(c.Call(subscription(stream, superStream)))
+	go c.run(w)
+	return c
+}
+
+// run ends when the socket fails. It ignores the errors of writes, because the next read fails too.
+func (c *consumer) run(w *world) {
+	var activation *wire.Response
+	var store []wire.Command
+	for {
+		cmd, err := c.Next()
+		if err != nil {
+			return
+		}
+		switch m := cmd.(type) {
+		case *wire.Deliver:
+			w.record(fmt.Sprint(c.name, m.First()))
+			store = []wire.Command{&wire.StoreOffset{Reference: "group", Stream: c.stream, Offset: m.First()}}
+		case *wire.Response:
+			if m.To != wire.KeyQueryOffset {
+				continue
+			}
+			if m.Code == wire.OK {
+				activation.Offset = wire.OffsetSpec{Type: wire.OffsetAbsolute, Value: m.Number + 1}
+			}
+			_ = c.Send(activation)
+		case *wire.ConsumerUpdate:
+			if m.Active {
+				w.record(c.name + "+")
+				activation = wire.ResponseTo(m, wire.OK)
+				_ = c.Send(&wire.QueryOffset{Reference: "group", Stream: c.stream})
+				continue
+			}
+			w.record(c.name + "-")
+			if c.stopsAfter != never {
+				<-time.After(c.stopsAfter)
+				_ = c.Send(slices.Concat(store, []wire.Command{wire.ResponseTo(m, wire.OK)})...)
+			}
+		}
+	}
+}
+
+const never time.Duration = -1

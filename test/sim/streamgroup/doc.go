@@ -1,0 +1,2 @@
+// Package streamgroup tests single active consumers and super streams on simulated clusters.
+package streamgroup
