@@ -48,7 +48,7 @@ func (r *Reader) streamRows(c *Config) []Row {
 		{Key: "stream.max_connections", Value: limit(&s.ConnectionMax), Default: "infinity", Example: "1000",
 			Text: "The most connections of stream clients to this node."},
 		{Key: "stream.max_super_stream_partitions", Value: number(&s.PartitionMax, word("infinity", math.MaxInt32, parseLimit)), Default: "1000", Example: "100",
-			Text: "The most partitions of a super stream that a stream client creates."},
+			Text: "The most partitions of a super stream that a stream client creates. No super stream can have more than 1000."},
 		{Key: "stream.max_uncompressed_sub_entry_batch_size", Value: number(&s.BatchBytesMax, parseLimit), Default: "67108864", Example: "1048576",
 			Text: "The largest size in bytes of a sub-batch before compression. `max_message_size` also limits it."},
 	})
