@@ -22,7 +22,7 @@ section long windows "RabbitMQ's tutorials against warren.exe under Wine"
 section long node 'amqplib for Node.js'
 section long java "RabbitMQ's Java client and PerfTest"
 section long ruby 'Bunny for Ruby'
-section long python 'kombu and aio-pika'
+section long python 'kombu, aio-pika and rstream'
 section long celery 'Celery, with killed workers and nodes'
 section long stomp "STOMP: stomp.py, stomp.js in Chromium and Spring's relay, with killed nodes"
 section long examples 'the programs in examples/, with a killed node'
@@ -134,7 +134,7 @@ install_linters() { once install_pika && pip_install -r test/lint-requirements.t
 
 install_python_clients() {
 	once install_pika || return
-	pip_install -r $CLIENTS/requirements.txt || "$PYTHON" -c 'import aio_pika, celery, kombu'
+	pip_install -r $CLIENTS/requirements.txt || "$PYTHON" -c 'import aio_pika, celery, kombu, rstream'
 }
 
 # npm_install DIRECTORY installs the locked packages unless they are up to date.
@@ -321,7 +321,7 @@ section_ruby() {
 	pytest_in $CLIENTS test_ruby.py
 }
 
-section_python() { once install_python_clients && pytest_in $CLIENTS test_kombu.py test_aio_pika.py; }
+section_python() { once install_python_clients && pytest_in $CLIENTS test_kombu.py test_aio_pika.py test_rstream.py; }
 
 section_celery() { once install_python_clients && pytest_in $CLIENTS test_celery.py; }
 
