@@ -135,6 +135,9 @@ stomp-rabbitmq: ## run the STOMP tests on three temporary RabbitMQ nodes; RABBIT
 	@test -n "$(RABBITMQ)" || { echo 'RABBITMQ is not set; for example: make stomp-rabbitmq RABBITMQ=/usr/lib/rabbitmq/bin/rabbitmq-server' >&2; exit 2; }
 	RABBITMQ_SERVER='$(RABBITMQ)' ./test.sh stomp
 
+stream-js: build ## run the test suite of npm's rabbitmq-stream-js-client on three nodes; needs root, npm and openssl
+	python3 -B test/streamclients/js.py bin/warren bin/stream-js
+
 contract: ## record the HTTP API responses of a newly installed RABBITMQ=http://host:15672 for test/contract
 	@test -n "$(RABBITMQ)" || { echo 'RABBITMQ is not set; for example: make contract RABBITMQ=http://host:15672' >&2; exit 2; }
 	CONTRACT_RABBITMQ='$(RABBITMQ)' go test -count=1 ./test/contract
@@ -168,4 +171,4 @@ fuzz: ## run every fuzz test for FUZZTIME=60s
 		done; \
 	done
 
-.PHONY: help docs screenshot ansible simulate simulate-links simulate-rabbitmq replay alerts build test test-all nightly failover bench bench-backlog bench-queues bench-connections bench-delays bench-large bench-compare clients-full chaos partition torture bitrot amplification upgrade-test growth fixtures landed conform conform-rabbitmq migration stomp-rabbitmq contract package package-test chart chart-test fuzz
+.PHONY: help docs screenshot ansible simulate simulate-links simulate-rabbitmq replay alerts build test test-all nightly failover bench bench-backlog bench-queues bench-connections bench-delays bench-large bench-compare clients-full chaos partition torture bitrot amplification upgrade-test growth fixtures landed conform conform-rabbitmq migration stomp-rabbitmq stream-js contract package package-test chart chart-test fuzz

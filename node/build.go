@@ -23,6 +23,7 @@ import (
 	"warren/management/resource"
 	"warren/mq"
 	"warren/node/admin"
+	"warren/node/advertise"
 	"warren/node/alarm"
 	"warren/node/audit"
 	"warren/node/events"
@@ -153,7 +154,8 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 	tails := admin.Tails{ID: mq.NodeID(c.ID()), Broker: b, Peers: network}
 	logins := &login.Operators{Backends: n.logins, Replicas: n.groups, Config: config, Starting: n.starting}
 	refusals := n.audit.ShareRefusals(network)
-	for _, service := range []interface{ HandlePeers() }{n.recovery, n.members, n.reporter, history, clients, flows, moves, tails, n.links, streamReports} {
+	n.advertised = &advertise.Directory{Transport: c, Own: n.streamAddresses}
+	for _, service := range []interface{ HandlePeers() }{n.recovery, n.members, n.reporter, history, clients, flows, moves, tails, n.links, streamReports, n.advertised} {
 		service.HandlePeers()
 	}
 	n.source = management.Source{

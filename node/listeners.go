@@ -17,6 +17,7 @@ import (
 	"warren/frontend/websocket"
 	"warren/fsm/meta"
 	"warren/management/api"
+	"warren/node/advertise"
 	"warren/node/listener"
 )
 
@@ -61,7 +62,23 @@ func heartbeat(seconds uint16) time.Duration { return cmp.Or(time.Duration(secon
 func stompProtocol(n *Node) frontend.Protocol { return stomp.New(n.cfg.STOMP.Config) }
 
 func streamProtocol(n *Node) frontend.Protocol {
-	return stream.New(n.cfg.Stream.Config, n.reporter.UniqueClusterName)
+	p := stream.New(n.cfg.Stream.Config, n.reporter.UniqueClusterName)
+	p.Peers = n.advertised.Peers
+	return p
+}
+
+// streamAddresses returns the addresses to which other nodes may send stream clients.
+func (n *Node) streamAddresses() advertise.Node {
+	own := advertise.Node{Name: n.cfg.Name}
+	if !n.serving.Load() || n.maintenance.Reason() != nil {
+		return own
+	}
+	for _, l := range n.ports.For(listener.Stream) {
+		if addr, ok := l.Addr().(*net.TCPAddr); ok {
+			own.Add(n.cfg.Stream.Config, l.TLS != nil, addr.Port)
+		}
+	}
+	return own
 }
 
 func wrapWebSTOMP(c *Config, ln net.Listener) net.Listener {

@@ -17,6 +17,7 @@ import (
 	"warren/fsm/meta"
 	"warren/management"
 	"warren/node/admin"
+	"warren/node/advertise"
 	"warren/node/alarm"
 	"warren/node/audit"
 	"warren/node/events"
@@ -82,6 +83,7 @@ type Node struct {
 	maintenance *membership.Maintenance
 	links       *links.Manager
 	reporter    *report.Reporter
+	advertised  *advertise.Directory
 	statistics  *statistics.Sampler
 	source      management.Source
 

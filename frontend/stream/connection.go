@@ -21,6 +21,7 @@ type connection struct {
 	// These do not change after the handshake.
 	conn      *frontend.Conn
 	config    *Config
+	peers     Peers
 	session   frontend.Session
 	channel   *frontend.Channel
 	out       *outbox

@@ -6,6 +6,7 @@ package stream
 
 import (
 	"cmp"
+	"context"
 	"sync/atomic"
 	"time"
 
@@ -41,6 +42,9 @@ type Address struct {
 	Port int
 }
 
+// Peers returns the advertised addresses of the other nodes that accept clients, by node name.
+type Peers func(ctx context.Context, tls bool) map[string]Address
+
 func (c Config) withDefaults() Config {
 	c.FrameBytesMax = max(cmp.Or(c.FrameBytesMax, 1<<20), 0)
 	c.InitialFrameBytesMax = cmp.Or(c.InitialFrameBytesMax, 8<<10)
@@ -53,6 +57,9 @@ func (c Config) withDefaults() Config {
 
 // Protocol serves the connections of all stream listeners of a node. It implements frontend.Protocol.
 type Protocol struct {
+	// Peers may be set before Serve is called.
+	Peers Peers
+
 	config      Config
 	clusterName func() string
 	buffers     buffer.Pool
@@ -69,7 +76,7 @@ func (*Protocol) Name() string { return "stream" }
 
 // Serve implements frontend.Protocol.
 func (p *Protocol) Serve(conn *frontend.Conn) {
-	c := &connection{conn: conn, config: &p.config, out: newOutbox(&p.buffers)}
+	c := &connection{conn: conn, config: &p.config, peers: p.Peers, out: newOutbox(&p.buffers)}
 	c.publishers, c.subscriptions = map[uint8]*publisher{}, map[uint8]*subscription{}
 	c.frames = wire.NewReader(c, p.config.InitialFrameBytesMax)
 	h := handshake{connection: c, clusterName: p.clusterName(), tune: c.proposal()}

@@ -160,23 +160,6 @@ func (c *connection) delete(ctx context.Context, m *wire.Delete) error {
 	return errAnswered
 }
 
-// metadata names this node as the leader of each stream, and no replicas. Every node serves every
-// stream, so a client never needs an address other than the one that it has reached.
-func (c *connection) metadata(ctx context.Context, m *wire.Metadata) *wire.MetadataResponse {
-	self := c.advertised()
-	r := &wire.MetadataResponse{Correlation: m.Correlation}
-	for _, name := range m.Streams {
-		s := wire.StreamMetadata{Name: name, Code: wire.OK}
-		if _, err := c.session.FindStream(ctx, name); err != nil {
-			s.Code, s.Leader = c.refusal(err), wire.NoLeader
-		} else if r.Brokers == nil {
-			r.Brokers = []wire.Broker{{Host: self.Host, Port: uint32(self.Port)}}
-		}
-		r.Streams = append(r.Streams, s)
-	}
-	return r
-}
-
 // statistics reports -1 for the offsets of an empty stream. Readers see only committed chunks.
 func (c *connection) statistics(ctx context.Context, m *wire.StreamStats, r *wire.Response) error {
 	return c.withStream(ctx, m.Stream, mq.StreamRead, func(stream mq.Stream) error {

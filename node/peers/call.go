@@ -37,6 +37,7 @@ const (
 	StreamShares                          // the node's replicas and readers of some streams
 	StreamClients                         // a page of the publishers and readers of streams
 	StreamTracking                        // a page of a stream's stored offsets and publishing IDs
+	StreamAddresses                       // the addresses that the node advertises to stream clients
 )
 
 // ErrMalformed is the error for a request or a response that cannot be decoded.

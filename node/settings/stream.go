@@ -32,7 +32,7 @@ func (r *Reader) streamRows(c *Config) []Row {
 		{Key: "stream.proxy_protocol", Value: boolean(&s.ProxyProtocol), Default: "false", Example: "true",
 			Text: "Like `proxy_protocol`, for the ports under `stream.listeners`."},
 		{Key: "stream.advertised_host", Value: text(&s.Advertised.Host).ifSet(), Unset: "the address that the client reached", Example: "streams.example.com",
-			Text: "The host to which clients open further connections."},
+			Text: "The host to which clients open further connections. If the nodes advertise different addresses, clients are sent to the leader and the replicas of a stream."},
 		{Key: "stream.advertised_port", Value: port(&s.Advertised.Port), Unset: "the port that the client reached", Example: "15552",
 			Text: "The port to which clients open further connections without TLS."},
 		{Key: "stream.advertised_tls_host", Value: text(&s.AdvertisedTLS.Host).ifSet(), Unset: "`stream.advertised_host`, or the client's TLS server name", Example: "streams.example.com",

@@ -1,0 +1,88 @@
+// Package advertise exchanges the addresses that the nodes advertise to stream clients.
+package advertise
+
+import (
+	"cmp"
+	"context"
+	"sync"
+	"time"
+
+	"warren/frontend/stream"
+	"warren/node/peers"
+)
+
+const (
+	askAddresses = peers.Call[struct{}, Node](peers.StreamAddresses)
+	// askMax is how long a client waits for a node that does not respond.
+	askMax = time.Second
+	// ageMax is how long responses are reused, and so how long clients may be sent to a node that has failed.
+	ageMax = time.Second
+)
+
+// Node has the addresses of one node. An address is zero unless the node advertises a host and accepts clients there.
+type Node struct {
+	Name  string         `json:"name"`
+	Plain stream.Address `json:"plain"`
+	TLS   stream.Address `json:"tls"`
+}
+
+// Add adds a listener. The first one of its kind provides the port, unless that is configured.
+func (n *Node) Add(c stream.Config, tls bool, port int) {
+	address, configured := &n.Plain, c.Advertised
+	if tls {
+		address, configured = &n.TLS, c.AdvertisedTLS
+	}
+	if host := cmp.Or(configured.Host, c.Advertised.Host); host != "" && address.Host == "" {
+		*address = stream.Address{Host: host, Port: cmp.Or(configured.Port, port)}
+	}
+}
+
+// Directory asks the other nodes for their addresses when a client needs them. It has no goroutine.
+type Directory struct {
+	Transport peers.Transport
+	Own       func() Node
+
+	mu    sync.Mutex
+	nodes []Node
+	asked time.Time
+}
+
+// HandlePeers registers the handler for the other nodes' directories.
+func (d *Directory) HandlePeers() {
+	askAddresses.Handle(d.Transport, func(context.Context, string, struct{}) (Node, error) { return d.Own(), nil })
+}
+
+// Peers implements stream.Peers. It omits the nodes that do not respond.
+func (d *Directory) Peers(ctx context.Context, tls bool) map[string]stream.Address {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if time.Since(d.asked) > ageMax {
+		d.nodes = d.ask(ctx)
+		d.asked = time.Now()
+	}
+	addresses := map[string]stream.Address{}
+	for _, n := range d.nodes {
+		address := n.Plain
+		if tls {
+			address = n.TLS
+		}
+		if address != (stream.Address{}) {
+			addresses[n.Name] = address
+		}
+	}
+	return addresses
+}
+
+func (d *Directory) ask(ctx context.Context) (nodes []Node) {
+	// Other clients use the result too, so it must not depend on this client's connection.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), askMax)
+	defer cancel()
+	peers.AskAll(d.Transport, func(peer string) (Node, error) {
+		return askAddresses.Ask(ctx, d.Transport, peer, struct{}{})
+	}, func(_ string, n Node, err error) {
+		if err == nil {
+			nodes = append(nodes, n)
+		}
+	})
+	return nodes
+}

@@ -1,0 +1,64 @@
+package advertise
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"warren/cluster/rpc"
+	"warren/frontend/stream"
+)
+
+// network connects a directory to the handlers of its peers. A peer without one does not respond.
+type network struct {
+	handlers map[string]rpc.Handler
+	own      string
+}
+
+func (n network) Peers() []string               { return slices.Collect(maps.Keys(n.handlers)) }
+func (n network) OnCall(_ uint8, h rpc.Handler) { n.handlers[n.own] = h }
+
+func (n network) Call(ctx context.Context, peer string, _ uint8, request []byte) ([]byte, error) {
+	if h := n.handlers[peer]; h != nil {
+		return h(ctx, n.own, request)
+	}
+	<-ctx.Done()
+	return nil, ctx.Err()
+}
+
+func TestPeersAreTheNodesThatAdvertiseAHost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		handlers := map[string]rpc.Handler{"frozen": nil}
+		for name, c := range map[string]stream.Config{
+			"default": {},
+			"host":    {Advertised: stream.Address{Host: "a"}},
+			"all":     {Advertised: stream.Address{Host: "b", Port: 1}, AdvertisedTLS: stream.Address{Host: "c", Port: 2}},
+		} {
+			own := Node{Name: name}
+			own.Add(c, false, 5552)
+			own.Add(c, true, 5551)
+			own.Add(c, false, 6000)
+			(&Directory{Transport: network{handlers, name}, Own: func() Node { return own }}).HandlePeers()
+		}
+		d := Directory{Transport: network{handlers: handlers}}
+		expect := func(tls bool, want map[string]stream.Address) {
+			t.Helper()
+			if got := d.Peers(t.Context(), tls); !maps.Equal(got, want) {
+				t.Errorf("got %v, want %v", got, want)
+			}
+		}
+		start := time.Now()
+		expect(false, map[string]stream.Address{"host": {Host: "a", Port: 5552}, "all": {Host: "b", Port: 1}})
+		expect(true, map[string]stream.Address{"host": {Host: "a", Port: 5551}, "all": {Host: "c", Port: 2}})
+		if waited := time.Since(start); waited != askMax {
+			t.Errorf("two clients waited %v for a frozen node", waited)
+		}
+
+		delete(handlers, "all")
+		<-time.After(2 * ageMax)
+		expect(false, map[string]stream.Address{"host": {Host: "a", Port: 5552}})
+	})
+}
