@@ -100,7 +100,9 @@ func (in *intake) admit(from mq.NodeID, x batch) {
 	})
 	if err != nil {
 		in.slog.Error("rejected a batch that cannot be applied", "peer", from, "seq", o.Seq, "err", err)
-		if !in.reportUnreadable(from, o) {
+		// In a stream group the number stays unused until the node has dropped its later batches too:
+		// their publishing IDs would make the repetition of this one look like a duplicate.
+		if !in.reportUnreadable(from, o) || in.group.Streams() {
 			return
 		}
 		x.Ops = queue.SoundPart(ops) // its settlements are already recorded

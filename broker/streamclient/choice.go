@@ -29,7 +29,8 @@ const (
 type choice struct {
 	node     mq.NodeID
 	remote   remote
-	failures int // since the last good chunk or quiet poll
+	reached  uint64 // the end of the replica for which it last left another
+	failures int    // since the last good chunk or quiet poll
 	failedAt map[mq.NodeID]time.Time
 }
 
@@ -65,10 +66,10 @@ func (c *cursor) shuns(node mq.NodeID) bool {
 	return failed && time.Since(at) < shunTime
 }
 
-// preferLocal returns to this node's replica once that has reached the cursor.
+// preferLocal returns to this node's replica once that has caught up.
 func (c *cursor) preferLocal() {
 	if self := c.client.Peers.Self(); c.node != self && !c.shuns(self) {
-		if r := c.client.Replicas(c.queue.Group); r != nil && r.Extent(c.queue.ID).Next >= c.next.Load() {
+		if r := c.client.Replicas(c.queue.Group); r != nil && r.Extent(c.queue.ID).Next >= max(c.next.Load(), c.reached) {
 			c.use(self)
 		}
 	}
@@ -143,7 +144,7 @@ func (c *cursor) overtake() {
 	for node, has := range c.client.extents(c.shared) {
 		ahead := has.Next > c.next.Load() && has.LastMs >= c.target.TimeMs
 		if ahead && node != c.node && (best == "" || c.shuns(best)) {
-			best = node
+			best, c.reached = node, has.Next
 		}
 	}
 	if best != "" {

@@ -1,0 +1,169 @@
+package broker
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"warren/broker/dispatch"
+	"warren/mq"
+	"warren/mq/format"
+)
+
+var (
+	offsetFirst = mq.Field{Key: mq.StreamOffsetHeader, Value: "first"}
+	tracking    = mq.Field{Key: "x-stream-automatic-offset-tracking", Value: true}
+)
+
+func (h *streamRig) consume(node int, prefetch uint32, args ...mq.Field) (*client, mq.ConsumerID, *inbox) {
+	h.t.Helper()
+	s, in := h.nodes[node].open(h.t), newInbox()
+	return s, s.mustConsume(h.t, mq.ConsumeSpec{Queue: "s", Tag: "t", Prefetch: prefetch, Args: args}, in), in
+}
+
+// wantStreamed requires the offsets of all deliveries, once nothing more happens.
+func wantStreamed(t *testing.T, in *inbox, want ...int64) []mq.Delivery {
+	t.Helper()
+	<-time.After(5 * time.Second)
+	var got []int64
+	for _, d := range in.all() {
+		offset, _ := format.Headers(d.Content).Int(mq.StreamOffsetHeader)
+		got = append(got, offset)
+	}
+	if !slices.Equal(got, want) {
+		t.Fatalf("got the offsets %v, want %v", got, want)
+	}
+	return in.all()
+}
+
+func TestEverySettlementOfAStreamIsCredit(t *testing.T) {
+	onStreamRig(t, func(t *testing.T, h *streamRig) {
+		h.add(0, 9, 1)
+		s, id, in := h.consume(1, 2, mq.Field{Key: mq.StreamOffsetHeader, Value: int32(1)})
+		got := wantStreamed(t, in, 1, 2)
+		s.settle(t, mq.Requeue, got[1])
+		s.settle(t, mq.Requeue, got[1])
+		got = wantStreamed(t, in, 1, 2, 3)
+		s.settle(t, mq.Unsent, got[0])
+		if got = wantStreamed(t, in, 1, 2, 3, 1); got[3].Redelivered {
+			t.Error("a message that the client never had is marked as redelivered")
+		}
+		s.Resize(t.Context(), id, 3, 0)
+		got = wantStreamed(t, in, 1, 2, 3, 1, 4)
+		if c := h.nodes[1].consumer(t, id); c == nil || c.Unacked != 3 {
+			t.Errorf("listed as %+v", c)
+		}
+		if err := s.Pause(t.Context(), id); err != nil {
+			t.Fatal(err)
+		}
+		s.settle(t, mq.Ack, got[2:]...)
+		wantStreamed(t, in, 1, 2, 3, 1, 4)
+	})
+}
+
+func TestLinkCreditBoundsAStreamsDeliveries(t *testing.T) {
+	onStreamRig(t, func(t *testing.T, h *streamRig) {
+		h.add(0, 4, dispatch.LinkBytes/2)
+		s, id, in := h.consume(1, 100, offsetFirst)
+		got := wantStreamed(t, in, 0, 1)
+		s.Drained(id, 1, len(got[0].Content))
+		wantStreamed(t, in, 0, 1, 2)
+	})
+}
+
+func TestTrackedOffsetSkipsNoMessage(t *testing.T) {
+	onStreamRig(t, func(t *testing.T, h *streamRig) {
+		h.add(0, 2, 1)
+		s, _, _ := h.consume(1, 3, tracking)
+		s.Close() // without a delivery: the start must have been stored
+		h.add(2, 5, 1)
+
+		s, _, in := h.consume(2, 3, tracking, offsetFirst)
+		got := wantStreamed(t, in, 2, 3, 4)
+		s.settle(t, mq.Discard, got[0])
+		s.settle(t, mq.Ack, got[2])
+		wantStreamed(t, in, 2, 3, 4, 5, 6)
+		s.settle(t, mq.Fail, got[1])
+		if got = wantStreamed(t, in, 2, 3, 4, 5, 6, 3); !got[5].Redelivered {
+			t.Error("the repetition is not marked")
+		}
+		h.end(h.nodes[2])
+
+		s, id, in := h.consume(1, 9, tracking)
+		got = wantStreamed(t, in, 3, 4, 5, 6)
+		h.slowDown(mq.FirstStreamGroup, 100*time.Millisecond)
+		s.settle(t, mq.Ack, got[0])
+		s.settle(t, mq.Ack, got[1])
+		s.settle(t, mq.Requeue, got[2])
+		s.settle(t, mq.Ack, got[3])
+		if err := s.Cancel(t.Context(), id); err != nil {
+			t.Fatal(err)
+		}
+		_, _, in = h.consume(0, 9, tracking)
+		wantStreamed(t, in, 5, 6)
+	})
+}
+
+func TestStreamConsumersNeedNoLeaderAndAreCountedByTheNext(t *testing.T) {
+	onStreamRig(t, func(t *testing.T, h *streamRig) {
+		h.add(0, 1, 1)
+		s, id, before := h.consume(1, 9, offsetFirst)
+		wantConsumers := func(want uint32) {
+			t.Helper()
+			synctest.Wait()
+			if r, err := s.Change(t.Context(), mq.QueueDeclare{Name: "s", Passive: true}); r.Consumers != want || err != nil {
+				t.Fatalf("got %d consumers, %v; want %d", r.Consumers, err, want)
+			}
+		}
+		wantConsumers(1)
+		h.lead(mq.MetadataGroup, h.nodes[1])
+		h.lead(1, h.nodes[1])
+		h.end(h.nodes[0])
+		_, _, during := h.consume(2, 9, offsetFirst)
+		wantStreamed(t, during, 0)
+
+		h.lead(mq.FirstStreamGroup, h.nodes[2])
+		s.mustPublish(t, "s", "m", nil, 0)
+		wantStreamed(t, before, 0, 1)
+		wantConsumers(2)
+		if err := s.Cancel(t.Context(), id); err != nil {
+			t.Fatal(err)
+		}
+		wantConsumers(1)
+		s.mustChange(t, mq.QueueDelete{Name: "s"})
+		synctest.Wait()
+		wantCode(t, during.cancelled, mq.NotFound, "no queue 's'")
+		if readers := h.nodes[2].Streams.Readers(); len(readers) > 0 {
+			t.Errorf("cursors are left: %v", readers)
+		}
+	})
+}
+
+func TestRefusedStreamConsumers(t *testing.T) {
+	onStreamRig(t, func(t *testing.T, h *streamRig) {
+		s := h.nodes[1].open(t)
+		with := func(key string, value any) mq.ConsumeSpec {
+			return mq.ConsumeSpec{Prefetch: 1, Tag: "amq.ctag-x", Args: mq.Table{{Key: key, Value: value}}}
+		}
+		for text, spec := range map[string]mq.ConsumeSpec{
+			"prefetch count is not set":     {NoAck: true},
+			"automatic acknowledgement":     {NoAck: true, Prefetch: 1},
+			"invalid_stream_offset_arg":     with(mq.StreamOffsetHeader, "0s"),
+			"invalid arg 'x-stream-offset'": with(mq.StreamOffsetHeader, true),
+			"invalid arg 'x-stream-filter'": with("x-stream-filter", []any{}),
+			"invalid arg 'x-priority'":      with("x-priority", int32(1)),
+			"the client must choose one":    with(tracking.Key, true),
+			"expected true or false":        with(tracking.Key, "yes"),
+		} {
+			spec.Queue = "s"
+			_, err := s.Consume(t.Context(), spec, newInbox())
+			if strings.HasPrefix(text, "automatic") {
+				wantCode(t, err, mq.NotImplemented, text)
+			} else {
+				wantCode(t, err, mq.PreconditionFailed, text)
+			}
+		}
+	})
+}
