@@ -5,7 +5,6 @@ import (
 	"math"
 
 	"warren/broker/streamactive"
-	"warren/broker/topology"
 	"warren/fsm/meta"
 	"warren/mq"
 )
@@ -22,22 +21,15 @@ func (s *Session) JoinStreamGroup(ctx context.Context, spec mq.StreamGroupSpec) 
 	c := streamactive.Consumer{
 		Stream: q.ID, Name: spec.Name, Partition: streamactive.NoPartition, Connection: spec.Connection, Subscription: spec.Subscription,
 	}
-	if index, ok := topology.PartitionIndex(s.home.meta.View(), spec.SuperStream, q); ok {
+	if index, ok := s.topology.PartitionIndex(spec.SuperStream, q); ok {
 		c.Partition = index
 	}
 	return s.home.StreamGroups.Join(ctx, q.Group, c)
 }
 
 // Partitions returns the streams of a super stream, in order.
-func (s *Session) Partitions(ctx context.Context, superStream string) (names []string, err error) {
-	v, x, err := s.topology.SuperStream(ctx, superStream, false)
-	if err != nil {
-		return nil, err
-	}
-	for _, q := range topology.Partitions(v, x) {
-		names = append(names, q.Name)
-	}
-	return names, nil
+func (s *Session) Partitions(ctx context.Context, superStream string) ([]string, error) {
+	return s.topology.Partitions(ctx, superStream)
 }
 
 // RouteToStreams returns the streams that a routing key reaches from a super stream.

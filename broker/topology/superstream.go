@@ -184,7 +184,7 @@ func (t *Editor) superStreamDelete(ctx context.Context, c meta.Current, op mq.Su
 	}
 	var ops []meta.Op
 	var names []string
-	for _, q := range Partitions(v, x) {
+	for _, q := range partitions(v, x) {
 		ops, names = append(ops, meta.QueueDelete{VHost: q.VHost, Name: q.Name, IfID: q.ID}), append(names, q.Name)
 	}
 	if err := firstOf(t.mayManageSuperStream(c, name, names), checkSuperStreamName(name)); err != nil {
@@ -215,9 +215,21 @@ func (t *Editor) SuperStream(ctx context.Context, name string, publisher bool) (
 	return nil, nil, meta.NoExchange(t.who.VHost, name)
 }
 
-// Partitions returns the streams that are bound to an exchange, once for each binding. Those without
+// Partitions returns the names of a super stream's partitions, in order.
+func (t *Editor) Partitions(ctx context.Context, superStream string) (names []string, err error) {
+	v, x, err := t.SuperStream(ctx, superStream, false)
+	if err != nil {
+		return nil, err
+	}
+	for _, q := range partitions(v, x) {
+		names = append(names, q.Name)
+	}
+	return names, nil
+}
+
+// partitions returns the streams that are bound to an exchange, once for each binding. Those without
 // an index come last.
-func Partitions(v *meta.View, x *meta.Exchange) (streams []*meta.Queue) {
+func partitions(v *meta.View, x *meta.Exchange) (streams []*meta.Queue) {
 	position := func(b *meta.Binding) int {
 		if index, ok := bindingIndex(b); ok {
 			return index
@@ -235,8 +247,8 @@ func Partitions(v *meta.View, x *meta.Exchange) (streams []*meta.Queue) {
 
 // PartitionIndex returns the index of a stream in a super stream. As in RabbitMQ, the number at the
 // end of the stream's name stands in for an index that the binding lacks.
-func PartitionIndex(v *meta.View, superStream string, q *meta.Queue) (index int, ok bool) {
-	for b := range v.BindingsToQueue(q.VHost, q.Name) {
+func (t *Editor) PartitionIndex(superStream string, q *meta.Queue) (index int, ok bool) {
+	for b := range t.meta.View().BindingsToQueue(q.VHost, q.Name) {
 		if b.Source != superStream {
 			continue
 		}
