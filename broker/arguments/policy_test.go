@@ -28,7 +28,8 @@ func TestAPolicyWithATypoGetsAdvice(t *testing.T) {
 	}{
 		{"delivery-limt", int64(2), `"delivery-limt". Did you mean "delivery-limit"?`},
 		{"x-mesage_ttl", int64(2), `Did you mean "message-ttl"?`},
-		{"max-age", "1D", `"max-age".`},
+		{"colour", "red", `"colour".`},
+		{"max-age", "1d", "such as 7D"},
 		{"delivery-limit", "2", `"2" is not a valid delivery limit. Use a number without quotes: 2`},
 		{"expires", "0", `"0" is not a valid queue expiry`},
 		{"overflow", "2", "reject-publish-dlx"},

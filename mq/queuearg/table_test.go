@@ -25,16 +25,42 @@ func TestReplicatedColumnsArePinned(t *testing.T) {
 	}
 	want := "expires message-ttl dead-letter-exchange dead-letter-routing-key dead-letter-strategy max-length max-length-bytes " +
 		"max-in-memory-length max-in-memory-bytes max-priority overflow queue-mode single-active-consumer queue-type " +
-		"delivery-limit quorum-initial-group-size queue-leader-locator consumer-timeout"
+		"delivery-limit quorum-initial-group-size queue-leader-locator consumer-timeout " +
+		"max-age stream-max-segment-size-bytes stream-filter-size-bytes initial-cluster-size" // only of streams, from level 13
 	if got := strings.Join(compared, " "); got != want {
 		t.Errorf("Compared has changed. %s\ngot  %s\nwant %s", advice, got, want)
 	}
 	want = fmt.Sprint(map[Merge][]string{
-		PolicyWins: {"delayed-retry-type"}, LowestLimitWins: {"delivery-limit"}, HigherPolicyWins: {"delayed-retry-min"},
+		PolicyWins:      strings.Fields("delayed-retry-type initial-cluster-size max-age stream-filter-size-bytes stream-max-segment-size-bytes"),
+		LowestLimitWins: {"delivery-limit"}, HigherPolicyWins: {"delayed-retry-min"},
 		LowestWins: strings.Fields("consumer-timeout delayed-retry-max expires max-in-memory-bytes max-in-memory-length max-length max-length-bytes message-ttl"),
 	})
 	if got := fmt.Sprint(merged); got != want {
 		t.Errorf("Merge has changed. %s\ngot  %s\nwant %s", advice, got, want)
+	}
+}
+
+func TestStreamColumnsArePinned(t *testing.T) {
+	keys := map[StreamSupport]string{}
+	var only string
+	for r := range All() {
+		if r.Streams != QueuesOnly {
+			keys[r.Streams] += " " + r.Key()
+		}
+		if r.Support == StreamsOnly {
+			only += " " + r.Key()
+		}
+	}
+	for _, c := range [][2]string{
+		{only, " max-age stream-max-segment-size-bytes stream-filter-size-bytes initial-cluster-size"},
+		{keys[StreamObeys], " max-length-bytes queue-type queue-leader-locator max-age stream-max-segment-size-bytes stream-filter-size-bytes"},
+		{keys[StreamIgnores], " alternate-exchange quorum-target-group-size federation-upstream federation-upstream-set federation-upstream-pattern" +
+			" member-placement-tag initial-cluster-size"},
+		{keys[StreamIgnoresKey], " consumer-timeout"},
+	} {
+		if c[0] != c[1] {
+			t.Errorf("got%s, want%s. Replicas match policies by these rows: a change needs a feature level.", c[0], c[1])
+		}
 	}
 }
 
@@ -63,7 +89,7 @@ func TestRowsAreComplete(t *testing.T) {
 		for fault, found := range map[string]bool{
 			"has two rows":                          seen[r.Key()],
 			"is neither an argument nor a key":      !r.IsArgument() && r.Policy == NoPolicy,
-			"is refused, but a policy may set it":   r.Support >= Refused && r.Policy != NoPolicy,
+			"is refused, but a policy may set it":   r.Support == Refused && r.Policy != NoPolicy,
 			"needs a Description":                   r.Support == Obeyed && !r.Documented(),
 			"needs a Range":                         r.Type == Integer && r.Range == Range{},
 			"needs an Invalid text":                 r.Type != Any && (r.Values != nil || r.Requires != "") && r.Invalid == "",
