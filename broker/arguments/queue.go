@@ -38,6 +38,18 @@ func CheckQueue(vhost, name string, args mq.Table) error {
 	return nil
 }
 
+// checkStreamSize checks the range of the two arguments for which RabbitMQ has errors of their own.
+func checkStreamSize(row queuearg.Row, v any) error {
+	switch n, ok := mq.Int(v); {
+	case !ok || n < 0 || n >= row.Range.Min && n <= row.Range.Max:
+	case row.Name == queuearg.SegmentBytes:
+		return invalid("Exceeded max value for %s", row.Name)
+	case row.Name == queuearg.FilterBytes:
+		return invalid("Invalid value for %s", row.Name)
+	}
+	return nil
+}
+
 // notImplemented returns a 540 that closes only the channel.
 func notImplemented(format string, args ...any) *mq.Error {
 	err := mq.Errorf(mq.NotImplemented, format, args...)

@@ -3,8 +3,8 @@ package queueclient
 import (
 	"context"
 
-	"warren/broker/arguments"
 	"warren/broker/outbox"
+	"warren/broker/streamargs"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/fsm/stream"
@@ -17,7 +17,7 @@ func (c *Client) Created(ctx context.Context, q *meta.Queue) error {
 	if !q.IsStream() {
 		return nil
 	}
-	config := arguments.StreamSettingsOf(q).Config
+	config := streamargs.Of(q).Config
 	if config == stream.DefaultConfig {
 		return nil
 	}

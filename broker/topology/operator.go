@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"warren/broker/arguments"
+	"warren/broker/streamargs"
 	"warren/fsm/meta"
 	"warren/mq"
 )
@@ -214,7 +215,7 @@ func (o *Operator) CheckDeclaration(vhost string, op mq.Op) error {
 	switch op := op.(type) {
 	case mq.QueueDeclare:
 		return firstOf(checkGiven("queue", op.Name), checkQueueName(op.Name, op.Restored), arguments.CheckQueue(vhost, op.Name, op.Args),
-			arguments.CheckStreamProperties(vhost, op))
+			streamargs.CheckProperties(vhost, op))
 	case mq.ExchangeDeclare:
 		x := meta.Exchange{VHost: vhost, Name: op.Name, Type: op.Type, Args: op.Args}
 		kind := arguments.CheckExchangeType(op.Type)
@@ -369,7 +370,7 @@ func checkParameter(p meta.Parameter) error {
 func checkLevel(v *meta.View, op meta.Op) error {
 	switch op := op.(type) {
 	case meta.PolicySet:
-		if arguments.HasStreamKeys(&op.Policy) {
+		if streamargs.InPolicy(&op.Policy) {
 			return meta.CheckStreamsLevel(v)
 		}
 	case meta.ParameterSet, meta.ParameterClear, meta.ParameterSwap:

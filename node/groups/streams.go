@@ -13,7 +13,15 @@ import (
 // AddStreamGroups gives the cluster its first stream groups, also while nodes are down. Several nodes
 // may call it at once: see meta.StreamGroupAdd. The cluster must be at meta.LevelStreams.
 func (p *Placer) AddStreamGroups(ctx context.Context) error {
-	v := p.broker.View()
+	c, err := p.broker.Current(ctx)
+	if err != nil {
+		return err
+	}
+	return p.addStreamGroups(ctx, c)
+}
+
+func (p *Placer) addStreamGroups(ctx context.Context, c meta.Current) error {
+	v := c.View()
 	if len(meta.StreamGroups(v)) > 0 {
 		return nil
 	}

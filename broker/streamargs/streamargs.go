@@ -1,0 +1,61 @@
+// Package streamargs reads the effective settings of a stream, and has the checks that only streams need.
+// Package arguments validates the values. Both are deterministic.
+package streamargs
+
+import (
+	"slices"
+
+	"warren/fsm/meta"
+	"warren/fsm/stream"
+	"warren/mq"
+	"warren/mq/queuearg"
+)
+
+// Settings are the effective settings of a stream.
+type Settings struct {
+	Config   stream.Config
+	MaxBytes int64 // negative means no limit
+	MaxAgeMs int64 // 0 means no limit
+}
+
+// Of reads the arguments and policies of a stream.
+func Of(q *meta.Queue) Settings {
+	s := Settings{Config: stream.DefaultConfig, MaxBytes: -1}
+	if n, ok := q.Effective().Int(queuearg.MaxBytes); ok {
+		s.MaxBytes = n
+	}
+	if n, ok := q.Effective().Int(queuearg.SegmentBytes); ok {
+		s.Config.SegmentBytes = n
+	}
+	if n, ok := q.Effective().Int(queuearg.FilterBytes); ok {
+		s.Config.FilterBytes = uint8(n)
+	}
+	age, _ := q.Effective().String(queuearg.MaxAge)
+	s.MaxAgeMs, _ = queuearg.ParseAge(age)
+	return s
+}
+
+// CheckProperties refuses a declaration of a stream that is not named, durable and permanent.
+func CheckProperties(vhost string, op mq.QueueDeclare) error {
+	var property string
+	switch {
+	case !meta.DeclaresStream(op.Args):
+		return nil
+	case op.Name == "":
+		return mq.Errorf(mq.PreconditionFailed, "Cannot declare a server-named queue for type rabbit_stream_queue")
+	case op.AutoDelete:
+		property = "auto-delete"
+	case op.Exclusive:
+		property = "exclusive-owner"
+	case !op.Durable:
+		property = "non-durable"
+	default:
+		return nil
+	}
+	return mq.Errorf(mq.PreconditionFailed, "invalid property '%s' for queue '%s' in vhost '%s'", property, op.Name, vhost)
+}
+
+// InPolicy reports whether a policy has a key that nodes below meta.LevelStreams do not know.
+func InPolicy(p *meta.Policy) bool {
+	return slices.ContainsFunc(p.Definition, func(f mq.Field) bool { return queuearg.PolicyKey(f.Key).Support == queuearg.StreamsOnly })
+}
