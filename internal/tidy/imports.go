@@ -83,7 +83,7 @@ var own = map[string][]string{
 	"broker/route":       {"mq", "fsm", "broker/address", "broker/arguments", "broker/browse", "broker/exchange"},
 	"broker/consistency": {"mq", "internal/fields", "fsm", "broker/peer"},
 	"broker/metadata":    {"mq", "internal/buffer", "internal/fields", "fsm", "broker/grouplog", "broker/peer", "broker/consistency"},
-	"broker/topology":    {"mq", "fsm", "broker/arguments", "broker/password", "broker/peer"},
+	"broker/topology":    {"mq", "fsm", "broker/arguments", "broker/password", "broker/peer", "broker/streamargs"},
 	"broker/shard":       {"mq", "internal/tuning", "internal/buffer", "internal/fields", "fsm", "storage", "broker/address", "broker/arguments", "broker/backup", "broker/browse", "broker/consistency", "broker/dispatch", "broker/grouplog", "broker/handover", "broker/peer", "broker/proposer", "broker/shard", "broker/streamlog", "broker/tail"},
 	"broker/handover":    {"mq", "internal/tuning", "internal/cow", "fsm", "storage", "broker/address", "broker/arguments", "broker/peer", "broker/route"},
 	"broker/address":     {"mq", "internal/fields", "fsm", "broker/arguments", "broker/browse"},
@@ -91,7 +91,8 @@ var own = map[string][]string{
 	"broker/arguments":   {"internal/typo", "mq", "fsm", "broker/exchange"},
 	"broker/deadletter":  {"mq", "fsm", "broker/address", "broker/browse", "broker/peer"},
 	"broker/move":        {"mq", "internal/tuning", "fsm", "broker/browse", "broker/peer", "broker/permit"},
-	"broker/retention":   {"mq", "fsm", "broker/arguments"},
+	"broker/retention":   {"mq", "fsm", "broker/streamargs"},
+	"broker/streamargs":  {"mq", "fsm"},
 	"broker/permit":      {"mq", "fsm", "broker/route", "broker/topology"},
 	"broker/regroup":     {"mq", "internal/fields", "fsm", "broker/peer"},
 	"broker/password":    {"fsm", "internal/recent"},
@@ -103,7 +104,7 @@ var own = map[string][]string{
 	"broker/forward":       {"mq", "fsm", "broker/address", "broker/outbox", "broker/route", "broker/tail"},
 	"broker/tail":          {"mq", "fsm", "broker/browse", "broker/exchange", "broker/route"},
 	"broker/inbound":       {"mq", "broker/peer"},
-	"broker/queueclient":   {"mq", "internal/fields", "fsm", "broker/alarm", "broker/arguments", "broker/browse", "broker/metadata", "broker/move", "broker/outbox", "broker/peer", "broker/route", "broker/streamlog"},
+	"broker/queueclient":   {"mq", "internal/fields", "fsm", "broker/alarm", "broker/browse", "broker/metadata", "broker/move", "broker/outbox", "broker/peer", "broker/route", "broker/streamlog", "broker/streamargs"},
 	"auth":                 {"internal/safetext", "mq", "internal/textfile", "internal/erlang", "internal/recent", "auth"},
 	"node":                 {"internal/safetext", "mq", "internal/buffer", "internal/fields", "internal/tuning", "auth", "frontend", "amqp", "fsm", "storage", "cluster", "management", "broker", "bridge", "node"},
 	"cmd":                  {"internal/safetext", "internal/typo", "node", "auth", "management", "internal/textfile", "internal/erlang", "deploy", "cmd"}, // management: what `ctl` reads off a node
@@ -216,9 +217,9 @@ var testsOf = map[string][]string{
 	"warren/cluster/rpc":              {"node/admin", "node/advertise"},
 	"github.com/gobwas/ws":            {"node"},
 	"github.com/gobwas/ws/wsutil":     {"node"},
-	"warren/node":                     {"frontend/stomp", "bridge"},
+	"warren/node":                     {"frontend/stomp", "bridge", "node/groups"},
 	"warren/node/certificate":         {"frontend/stomp"},
-	"warren/management/api":           {"frontend/stomp", "bridge"},
+	"warren/management/api":           {"frontend/stomp", "bridge", "node/groups"},
 }
 
 // socketless are rooms that know no sockets.
