@@ -49,10 +49,11 @@ chaos: build ## kill, freeze and restart real nodes for ROUNDS=20 rounds; SEED=n
 
 simulate: ## run the model checker from SEED=1, for TIME=2m or for SCHEDULES=n schedules
 simulate-links: ## like simulate, for shovels, federation and migrations between two clusters
-simulate simulate-links: TIME = $(if $(SCHEDULES),,2m)
-simulate simulate-links:
+simulate-streams: ## like simulate, for streams
+simulate simulate-links simulate-streams: TIME = $(if $(SCHEDULES),,2m)
+simulate simulate-links simulate-streams:
 	@go test -c -o bin/sim.test ./test/sim
-	@SEED=$(SEED) TIME=$(TIME) SCHEDULES=$(SCHEDULES) bash -o pipefail -c 'bin/sim.test -test.run ^Test$(if $(findstring links,$@),Link)Schedules$$ | grep --line-buffered -vx PASS'
+	@SEED=$(SEED) TIME=$(TIME) SCHEDULES=$(SCHEDULES) bash -o pipefail -c 'bin/sim.test -test.run ^Test$(if $(findstring links,$@),Link)$(if $(findstring streams,$@),Stream)Schedules$$ | grep --line-buffered -vx PASS'
 
 simulate-rabbitmq: ## check the model with SCHEDULES=20 fault-free schedules on RABBITMQ=host:5672/host:15672
 	@test -n "$(RABBITMQ)" || { echo 'RABBITMQ is not set; for example: make simulate-rabbitmq RABBITMQ=host:5672/host:15672' >&2; exit 2; }
@@ -109,6 +110,10 @@ bench-large: build ## measure how MESSAGES=8 messages of BYTES=134217728 delay o
 bench-shovel: ROUNDS = 3
 bench-shovel: build ## shovel MESSAGES=200000 between two clusters; also from RABBITMQ_URL= and RABBITMQ_HTTP= to RABBITMQ_DESTINATION=
 	WARREN_BINARY=$(CURDIR)/bin/warren MESSAGES=$(or $(MESSAGES),200000) ROUNDS=$(ROUNDS) $(SCALE) -run TestAShovel ./test/scale
+
+bench-streams: TIME = 10s
+bench-streams: build ## measure streams, with one of LENGTH=2000000000 bytes; PARTS=rates,readers,length; other brokers: BROKER=host:5552,… BROKER_PIDS=
+	WARREN_BINARY=$(CURDIR)/bin/warren LENGTH=$(or $(LENGTH),2000000000) TIME=$(TIME) $(SCALE) -run TestStreams ./test/scale
 
 bench-compare: ROUNDS = 3
 bench-compare: TIME = 8s
@@ -171,4 +176,4 @@ fuzz: ## run every fuzz test for FUZZTIME=60s
 		done; \
 	done
 
-.PHONY: help docs screenshot ansible simulate simulate-links simulate-rabbitmq replay alerts build test test-all nightly failover bench bench-backlog bench-queues bench-connections bench-delays bench-large bench-compare clients-full chaos partition torture bitrot amplification upgrade-test growth fixtures landed conform conform-rabbitmq migration stomp-rabbitmq stream-js contract package package-test chart chart-test fuzz
+.PHONY: help docs screenshot ansible simulate simulate-links simulate-streams simulate-rabbitmq replay alerts build test test-all nightly failover bench bench-backlog bench-queues bench-connections bench-delays bench-large bench-streams bench-compare clients-full chaos partition torture bitrot amplification upgrade-test growth fixtures landed conform conform-rabbitmq migration stomp-rabbitmq stream-js contract package package-test chart chart-test fuzz

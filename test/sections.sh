@@ -275,6 +275,7 @@ section_simulate() {
 	SEED=41 SCHEDULES=260 SHRINK=0s go_test -v -count=1 -timeout 15m -run TestSchedules ./test/sim &&
 		SEED=301 SCHEDULES=10 SHRINK=0s go_test -v -race -count=1 -timeout 10m -run TestSchedules ./test/sim &&
 		SEED=7 SCHEDULES=50 SHRINK=0s go_test -v -count=1 -timeout 10m -run TestLinkSchedules ./test/sim &&
+		SEED=1 SCHEDULES=24 SHRINK=0s go_test -v -count=1 -timeout 10m -run TestStreamSchedules ./test/sim &&
 		go_test -count=1 -timeout 10m -skip "$INDIRECT_TESTS|$RACE_TESTS" ./test/sim/cluster ./test/sim/search
 }
 
@@ -387,5 +388,5 @@ section_scale() { TIME='' AMPLIFICATION=100000 process_test -p 1 -timeout 1h ./t
 
 # The first seed is derived from the date, so that each night covers different schedules.
 section_search() {
-	SEED=${SEED:-$(date +%y%m%d)00000} TIME=${TIME:-20m} go_test -v -count=1 -timeout 0 -run 'Test(Link)?Schedules' ./test/sim
+	SEED=${SEED:-$(date +%y%m%d)00000} TIME=${TIME:-20m} go_test -v -count=1 -timeout 0 -run 'Test(Link|Stream)?Schedules' ./test/sim
 }

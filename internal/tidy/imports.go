@@ -130,14 +130,19 @@ var own = map[string][]string{
 	"test/sim/cluster":     {"node", "cluster", "internal/tuning", "storage/vfs", "management", "test"},
 	"test/sim/linktest":    {"management/api", "node", "test"},
 
-	"test/sim/streamgroup":  {"mq", "frontend/stream/wire", "node", "management/api", "test"},
-	"test/sim/linkschedule": {"internal/tuning", "test/fault"},
+	"test/sim/streamgroup":    {"mq", "frontend/stream/wire", "node", "management/api", "test"},
+	"test/sim/streamschedule": {"internal/tuning", "test/fault", "test/sim/lines"},
+	"test/sim/streammodel":    {"test/sim/streamschedule"}, // none of the engine
+	"test/sim/streamrun":      {"mq", "amqp/wire", "frontend/stream/wire", "node", "management", "test"},
+	"test/sim/remote":         {"mq", "amqp/wire", "test/sim/cluster"},
+
+	"test/sim/linkschedule": {"internal/tuning", "test/fault", "test/sim/lines"},
 	"test/sim/linkmodel":    {"test/fault", "test/sim/linkschedule"}, // none of the engine
 	"test/sim/linkrun":      {"mq", "amqp/wire", "cluster/port", "node", "management/api", "test"},
 
 	"test/sim/network":  {"cluster/port", "test/fault"},
 	"test/sim/client":   {"mq", "amqp/wire", "management", "test"},
-	"test/sim/schedule": {"internal/tuning", "mq/queuearg", "test/fault"},
+	"test/sim/schedule": {"internal/tuning", "mq/queuearg", "test/fault", "test/sim/lines"},
 	"test/sim/history":  {"test/fault", "test/sim/schedule"},
 	"test/sim/model":    {"test/fault", "test/sim/history", "test/sim/schedule"},           // none of the engine
 	"test":              {"test", "internal/tuning", "management", "auth/oauth/oauthtest"}, // management: what the harness reads off a node

@@ -99,17 +99,22 @@ const ticksPerSecond = 100
 // processor is the time that each node has computed since it was started.
 func (m *meter) processor() (used [nodes]time.Duration) {
 	for i := range used {
-		b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", m.c.Node(i+1).PID()))
-		if err != nil {
-			continue
-		}
-		_, rest, _ := strings.Cut(string(b), ") ") // the name may hold anything
-		f := strings.Fields(rest)
-		user, _ := strconv.ParseInt(f[11], 10, 64)
-		system, _ := strconv.ParseInt(f[12], 10, 64)
-		used[i] = time.Duration(user+system) * time.Second / ticksPerSecond
+		used[i] = processorTime(m.c.Node(i + 1).PID())
 	}
 	return used
+}
+
+// processorTime returns the time that a process has computed, or 0 if it does not run.
+func processorTime(pid int) time.Duration {
+	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	if err != nil {
+		return 0
+	}
+	_, rest, _ := strings.Cut(string(b), ") ") // the name may hold anything
+	f := strings.Fields(rest)
+	user, _ := strconv.ParseInt(f[11], 10, 64)
+	system, _ := strconv.ParseInt(f[12], 10, 64)
+	return time.Duration(user+system) * time.Second / ticksPerSecond
 }
 
 // idle is the share of a core that each node takes over a while.

@@ -15,6 +15,7 @@ import (
 	"warren/test/sim/linkschedule"
 	"warren/test/sim/schedule"
 	"warren/test/sim/search"
+	"warren/test/sim/streamschedule"
 )
 
 const (
@@ -49,6 +50,10 @@ func TestLinkSchedules(t *testing.T) {
 		return linkTrial{s}
 	})
 	fmt.Println("links:", strings.Trim(strings.TrimPrefix(fmt.Sprint(kinds), "map"), "[]"))
+}
+
+func TestStreamSchedules(t *testing.T) {
+	searchSeeds(t, "simulate-streams", func(seed uint64) trial { return streamTrial{streamschedule.Generate(seed)} })
 }
 
 // searchSeeds runs the schedules of consecutive seeds, from SEED on. It ends after SCHEDULES of them,

@@ -8,9 +8,11 @@ import (
 	"warren/test/sim/linkschedule"
 	"warren/test/sim/schedule"
 	"warren/test/sim/search"
+	"warren/test/sim/streamrun"
+	"warren/test/sim/streamschedule"
 )
 
-// trial is a schedule for one cluster, or for links between two.
+// trial is a schedule for queues, for streams, or for links between two clusters.
 type trial interface {
 	Marshal() []byte
 	// run is called in a bubble.
@@ -26,6 +28,10 @@ func parseTrial(text []byte) (trial, error) {
 	if linkschedule.Recognizes(text) {
 		s, err := linkschedule.Parse(text)
 		return linkTrial{s}, err
+	}
+	if streamschedule.Recognizes(text) {
+		s, err := streamschedule.Parse(text)
+		return streamTrial{s}, err
 	}
 	s, err := schedule.Parse(text)
 	return clusterTrial{s}, err
@@ -52,6 +58,19 @@ func (s linkTrial) reseed() { s.Seed++ }
 
 func (s linkTrial) shrink(fails func([]byte) bool, budget time.Duration) {
 	program := func(step linkschedule.Step) (int, bool) { return step.Program, !step.IsFault() }
+	shrinkSteps(&s.Steps, program, func() bool { return fails(s.Marshal()) }, budget)
+}
+
+type streamTrial struct{ *streamschedule.Schedule }
+
+func (s streamTrial) run() search.Result { return streamrun.Run(s.Schedule) }
+
+func (s streamTrial) steps() int { return len(s.Steps) }
+
+func (s streamTrial) reseed() { s.Seed++ }
+
+func (s streamTrial) shrink(fails func([]byte) bool, budget time.Duration) {
+	program := func(step streamschedule.Step) (int, bool) { return step.Program, step.Op != streamschedule.Inject }
 	shrinkSteps(&s.Steps, program, func() bool { return fails(s.Marshal()) }, budget)
 }
 

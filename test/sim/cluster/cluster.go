@@ -62,7 +62,7 @@ type Cluster struct {
 	founded      bool                 // Start has succeeded
 	watching     bool                 // watchRecovery runs
 	unsettled    bool                 // a change of members did not finish
-	groups       int                  // of queues, at the last health check
+	groups       []uint32             // of queues and streams, at the last health check
 	violations   []string
 }
 

@@ -88,7 +88,10 @@ func (c *Cluster) checkHealth(committed *map[uint64]uint64) error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.groups = len(all[0].Groups) - 1
+	c.groups = nil
+	for _, g := range all[0].Groups[1:] {
+		c.groups = append(c.groups, uint32(g.ID))
+	}
 	for _, d := range c.disturbances {
 		if d.To.IsZero() && !d.over.IsZero() && !d.over.After(began) {
 			d.To = time.Now()

@@ -69,14 +69,14 @@ func (c *Cluster) affected(f fault.Fault, m *machine) []*machine {
 
 func (c *Cluster) lagLog(f fault.Fault, m *machine) {
 	defer c.end(c.begin(f))
-	group := 0
+	var group uint32
 	if f.Kind == fault.LagGroup {
 		c.mu.Lock()
-		group = 1 + modulo(f.Group, c.groups)
+		group = c.groups[modulo(f.Group, len(c.groups))]
 		c.mu.Unlock()
 	}
 	for _, m := range c.affected(f, m) {
-		defer c.removeLag(m, c.addLag(m, uint32(group), f.Amount, make(chan struct{})))
+		defer c.removeLag(m, c.addLag(m, group, f.Amount, make(chan struct{})))
 	}
 	c.sleep(f.Lasts)
 }

@@ -40,7 +40,7 @@ func (c *Cluster) fire(event fault.Event, m *machine, group string) (fired bool)
 				f.Node, f.Peer = f.Node+at, f.Peer+at
 			}
 			if n, _ := strconv.Atoi(group); n > 0 && f.Kind == fault.LagGroup {
-				f.Group = n - 1
+				f.Group = slices.Index(c.groups, uint32(n))
 			}
 			fired = true
 			c.fired.Add(1)

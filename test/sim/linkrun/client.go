@@ -12,6 +12,7 @@ import (
 	"warren/mq/format"
 	"warren/test/sim/linkmodel"
 	"warren/test/sim/linkschedule"
+	"warren/test/sim/remote"
 )
 
 func milliseconds(n int) time.Duration { return time.Duration(n) * time.Millisecond }
@@ -21,7 +22,12 @@ func body(m *linkmodel.Message) []byte {
 	return bytes.Repeat(fmt.Appendf(nil, "%d;", m.ID), m.Bytes)[:m.Bytes]
 }
 
-func (p *program) appendPublish(frames []byte, m *linkmodel.Message) []byte {
+// connect opens a session in the program's vhost, and calls the methods.
+func (p *program) connect(side, node int, methods ...wire.Method) (*remote.Session, error) {
+	return remote.Connect(p.clusters[side], node, p.vhost, methods...)
+}
+
+func (p *program) send(s *remote.Session, m *linkmodel.Message) {
 	exchange, key := "", p.Origin().Queue
 	if p.Routed() {
 		exchange, key = linkschedule.Source, m.Key
@@ -30,9 +36,7 @@ func (p *program) appendPublish(frames []byte, m *linkmodel.Message) []byte {
 		Present:   format.HasMessageID | format.HasDeliveryMode | format.HasPriority | format.HasHeaders,
 		MessageID: strconv.Itoa(m.ID), DeliveryMode: 2, Priority: uint8(m.Priority), Headers: mq.Table{{Key: "vhost", Value: p.vhost}},
 	}
-	frames = wire.AppendMethod(frames, 1, wire.BasicPublish{Exchange: []byte(exchange), RoutingKey: []byte(key)})
-	frames = wire.AppendHeader(frames, 1, classBasic, uint64(m.Bytes), format.AppendProperties(nil, properties))
-	return wire.AppendBody(frames, 1, body(m), frameMax)
+	s.Publish(exchange, key, properties, body(m))
 }
 
 // publish sends messages at once, or with a gap after each confirm. It ends with its connection.
@@ -52,7 +56,7 @@ func (p *program) publish(step linkschedule.Step) {
 			m.ID, h.Messages = len(h.Messages), append(h.Messages, m)
 			m.Stream = sent[0].ID
 		})
-		if s.write(p.appendPublish(nil, m)); step.GapMs > 0 && p.awaitConfirms(s, unconfirmed) != nil {
+		if p.send(s, m); step.GapMs > 0 && p.awaitConfirms(s, unconfirmed) != nil {
 			return
 		}
 		time.Sleep(milliseconds(step.GapMs))
@@ -60,26 +64,12 @@ func (p *program) publish(step linkschedule.Step) {
 	_ = p.awaitConfirms(s, unconfirmed) // the other messages stay unconfirmed
 }
 
-func (p *program) awaitConfirms(s *session, unconfirmed map[uint64]*linkmodel.Message) error {
-	for len(unconfirmed) > 0 {
-		s.allow(responseWait)
-		method, err := s.next()
-		if err != nil {
-			return err
+func (p *program) awaitConfirms(s *remote.Session, unconfirmed map[uint64]*linkmodel.Message) error {
+	return remote.AwaitConfirms(s, unconfirmed, func(m *linkmodel.Message, stored bool) {
+		if stored {
+			p.record(func(*linkmodel.History) { m.To = p.now() })
 		}
-		ack, stored := method.(*wire.BasicAck)
-		if nack, ok := method.(*wire.BasicNack); ok {
-			ack = &wire.BasicAck{DeliveryTag: nack.DeliveryTag, Multiple: nack.Multiple}
-		}
-		for tag, m := range unconfirmed {
-			if ack != nil && (tag == ack.DeliveryTag || ack.Multiple && tag < ack.DeliveryTag) {
-				if delete(unconfirmed, tag); stored {
-					p.record(func(*linkmodel.History) { m.To = p.now() })
-				}
-			}
-		}
-	}
-	return nil
+	})
 }
 
 // consume receives messages until ctx or its connection ends. It acknowledges them in transactions,
@@ -91,15 +81,15 @@ func (p *program) consume(ctx context.Context, q linkschedule.Place, node, prefe
 		return
 	}
 	defer s.Close()
-	s.allow(time.Hour)
+	s.Allow(time.Hour)
 	defer context.AfterFunc(ctx, func() {
-		s.allow(responseWait)
-		s.send(0, wire.ConnectionClose{ReplyCode: 200})
+		s.Allow(remote.ResponseWait)
+		s.Send(0, wire.ConnectionClose{ReplyCode: 200})
 	})()
 	var held, committing []*linkmodel.Delivery
 	var lastTag uint64
 	for {
-		switch m, _ := s.next(); m := m.(type) {
+		switch m, _ := s.Next(); m := m.(type) {
 		case nil:
 			return
 		case *wire.BasicDeliver:
@@ -114,7 +104,7 @@ func (p *program) consume(ctx context.Context, q linkschedule.Place, node, prefe
 		if len(committing) == 0 && len(held) > 0 && ctx.Err() == nil {
 			committing, held = held, nil
 			p.update(committing, func(d *linkmodel.Delivery) { d.Acked = true })
-			s.write(wire.AppendMethod(wire.AppendAck(nil, 1, lastTag, true), 1, wire.TxCommit{}))
+			s.Put(wire.AppendMethod(wire.AppendAck(nil, 1, lastTag, true), 1, wire.TxCommit{}))
 		}
 	}
 }
@@ -128,8 +118,8 @@ func (p *program) update(all []*linkmodel.Delivery, change func(*linkmodel.Deliv
 }
 
 // receive reads the content of a delivery, and records the delivery.
-func (p *program) receive(s *session, d *linkmodel.Delivery) error {
-	properties, received, err := s.content()
+func (p *program) receive(s *remote.Session, d *linkmodel.Delivery) error {
+	properties, received, err := s.Content()
 	if err != nil {
 		return err
 	}
@@ -149,11 +139,7 @@ func (p *program) receive(s *session, d *linkmodel.Delivery) error {
 
 // change calls methods on a new connection.
 func (p *program) change(side, node int, methods ...wire.Method) error {
-	s, err := p.connect(side, node, methods...)
-	if err != nil {
-		return err
-	}
-	return s.Close()
+	return remote.Change(p.clusters[side], node, p.vhost, methods...)
 }
 
 // arguments returns the arguments of a queue. Their values are strings and integers.

@@ -1,18 +1,15 @@
 package linkrun
 
 import (
-	"bytes"
-	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 
 	"warren/management/api"
 	"warren/test/sim/cluster"
 	"warren/test/sim/linkschedule"
+	"warren/test/sim/remote"
 )
 
 // The user that links log in as at the other side.
@@ -20,38 +17,9 @@ const user, password = "link", "password-of-the-link"
 
 type object = map[string]any
 
-var errNotFound = errors.New("not found")
-
 // request sends a request to the HTTP API of a member, and decodes the response into result unless that is nil.
 func (w *world) request(side, node int, method, path string, body, result any) error {
-	ctx, cancel := context.WithTimeout(context.Background(), responseWait)
-	defer cancel()
-	var encoded []byte
-	if body != nil {
-		encoded, _ = json.Marshal(body) // plain data
-	}
-	web, base := w.clusters[side].HTTP(w.clusters[side].Node(node))
-	req, err := http.NewRequestWithContext(ctx, method, base+path, bytes.NewReader(encoded))
-	if err != nil {
-		return err
-	}
-	req.SetBasicAuth("guest", "guest")
-	req.Header.Set("Content-Type", "application/json")
-	resp, err := web.Do(req)
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
-	text, err := io.ReadAll(resp.Body)
-	switch {
-	case resp.StatusCode == http.StatusNotFound:
-		return fmt.Errorf("%s %s: %w", method, path, errNotFound)
-	case resp.StatusCode >= http.StatusMultipleChoices:
-		return fmt.Errorf("%s %s: status %d: %s", method, path, resp.StatusCode, bytes.TrimSpace(text))
-	case err == nil && result != nil:
-		return json.Unmarshal(text, result)
-	}
-	return err
+	return remote.Request(w.clusters[side], node, method, path, body, result)
 }
 
 func (p *program) put(side, node int, path string, body object) error {
@@ -60,10 +28,7 @@ func (p *program) put(side, node int, path string, body object) error {
 
 // remove succeeds if the object is gone afterwards.
 func (p *program) remove(side, node int, path string) error {
-	if err := p.request(side, node, http.MethodDelete, path, nil, nil); !errors.Is(err, errNotFound) {
-		return err
-	}
-	return nil
+	return remote.Remove(p.clusters[side], node, path)
 }
 
 func (p *program) control(side, node int, verb string, args ...string) error {

@@ -6,12 +6,12 @@ package linkschedule
 
 import (
 	"bytes"
-	"encoding/json"
+	"errors"
 	"fmt"
-	"io"
 
 	"warren/internal/tuning"
 	"warren/test/fault"
+	"warren/test/sim/lines"
 )
 
 // Schedule is the input of one run. Its programs share the clusters and their faults.
@@ -100,45 +100,22 @@ func (s *Schedule) Used(program int) bool {
 }
 
 // Marshal returns the schedule as JSON lines: the clusters and the programs, then one line for each step.
-func (s *Schedule) Marshal() []byte {
-	var b bytes.Buffer
-	e := json.NewEncoder(&b)
-	_ = e.Encode(s) // all fields are plain data
-	for i := range s.Steps {
-		_ = e.Encode(&s.Steps[i])
-	}
-	return b.Bytes()
-}
+func (s *Schedule) Marshal() []byte { return lines.Marshal(s, s.Steps) }
 
 // Recognizes reports whether text is a link schedule, and not one for a single cluster.
 func Recognizes(text []byte) bool { return bytes.Contains(text, []byte(`"Clusters":`)) }
 
-// Parse reads the format of Marshal. Lines that begin with # are comments.
-func Parse(text []byte) (*Schedule, error) {
-	var data []byte
-	for line := range bytes.Lines(text) {
-		if !bytes.HasPrefix(line, []byte("#")) {
-			data = append(data, line...)
-		}
-	}
-	d := json.NewDecoder(bytes.NewReader(data))
-	d.DisallowUnknownFields()
-	s := new(Schedule)
-	if err := d.Decode(s); err != nil {
-		return nil, fmt.Errorf("first line of the schedule: %w", err)
-	}
-	for {
-		var step Step
-		switch err := d.Decode(&step); {
-		case err == io.EOF:
-			return s, nil
-		case err != nil:
-			return nil, fmt.Errorf("step %d: %w", len(s.Steps)+1, err)
+// Parse reads the format of Marshal.
+func Parse(text []byte) (s *Schedule, err error) {
+	s = new(Schedule)
+	s.Steps, err = lines.Parse(text, s, func(step *Step) error {
+		switch {
 		case step.Program < 0 || step.Program >= len(s.Programs):
-			return nil, fmt.Errorf("step %d: there is no program %d", len(s.Steps)+1, step.Program)
+			return fmt.Errorf("there is no program %d", step.Program)
 		case step.Side != 0 && step.Side != 1:
-			return nil, fmt.Errorf("step %d: the side must be 0 or 1", len(s.Steps)+1)
+			return errors.New("the side must be 0 or 1")
 		}
-		s.Steps = append(s.Steps, step)
-	}
+		return nil
+	})
+	return s, err
 }

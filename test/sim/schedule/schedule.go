@@ -5,13 +5,11 @@
 package schedule
 
 import (
-	"bytes"
-	"encoding/json"
 	"fmt"
-	"io"
 	"slices"
 
 	"warren/internal/tuning"
+	"warren/test/sim/lines"
 )
 
 // Schedule is the input of one run. It has independent programs in several vhosts, which share the
@@ -51,43 +49,19 @@ func (s *Schedule) VHosts() (all []int) {
 }
 
 // Marshal returns the schedule as JSON lines: the cluster and the clients, then one line for each step.
-func (s *Schedule) Marshal() []byte {
-	var b bytes.Buffer
-	e := json.NewEncoder(&b)
-	e.SetEscapeHTML(false)
-	_ = e.Encode(s) // all fields are plain data
-	for i := range s.Steps {
-		_ = e.Encode(&s.Steps[i])
-	}
-	return b.Bytes()
-}
+func (s *Schedule) Marshal() []byte { return lines.Marshal(s, s.Steps) }
 
-// Parse reads the format of Marshal. Lines that begin with # are comments.
-func Parse(text []byte) (*Schedule, error) {
-	var data []byte
-	for line := range bytes.Lines(text) {
-		if !bytes.HasPrefix(line, []byte("#")) {
-			data = append(data, line...)
-		}
-	}
-	d := json.NewDecoder(bytes.NewReader(data))
-	d.DisallowUnknownFields()
-	s := new(Schedule)
-	if err := d.Decode(s); err != nil {
-		return nil, fmt.Errorf("first line of the schedule: %w", err)
-	}
-	for {
-		var step Step
-		switch err := d.Decode(&step); {
-		case err == io.EOF:
-			return s, nil
-		case err != nil:
-			return nil, fmt.Errorf("step %d: %w", len(s.Steps)+1, err)
+// Parse reads the format of Marshal.
+func Parse(text []byte) (s *Schedule, err error) {
+	s = new(Schedule)
+	s.Steps, err = lines.Parse(text, s, func(step *Step) error {
+		switch {
 		case step.Client < 0 || step.Client >= len(s.Clients):
-			return nil, fmt.Errorf("step %d: there is no client %d", len(s.Steps)+1, step.Client)
+			return fmt.Errorf("there is no client %d", step.Client)
 		case s.Clients[step.Client].STOMP != "" && !step.existsInSTOMP():
-			return nil, fmt.Errorf("step %d: client %d speaks STOMP, which has no such step; use an AMQP client", len(s.Steps)+1, step.Client)
+			return fmt.Errorf("client %d speaks STOMP, which has no such step; use an AMQP client", step.Client)
 		}
-		s.Steps = append(s.Steps, step)
-	}
+		return nil
+	})
+	return s, err
 }

@@ -1,0 +1,208 @@
+//go:build unix
+
+package scale
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"fmt"
+	"net"
+	"os"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"warren/frontend/stream/wire"
+	"warren/mq"
+	"warren/mq/chunk"
+)
+
+const (
+	// A publisher sends frames of frameMessages, and has at most framesInFlight unconfirmed.
+	frameMessages, framesInFlight = 200, 50
+	chunkCredit                   = 10
+	streamPatience                = time.Minute
+)
+
+// streamBroker is the nodes of any broker that speaks the stream protocol.
+type streamBroker struct {
+	t         *testing.T
+	addresses []string
+	pids      []int
+}
+
+type streamConn struct {
+	*wire.Client
+	net.Conn
+}
+
+// connect sends a request to a node on a new connection. It repeats that while a new stream is not ready.
+func (b *streamBroker) connect(node int, request wire.Request) streamConn {
+	user, password, _ := strings.Cut(cmp.Or(os.Getenv("BROKER_LOGIN"), "guest:guest"), ":")
+	for deadline := time.Now().Add(streamPatience); ; <-time.After(50 * time.Millisecond) {
+		conn, err := net.Dial("tcp", b.addresses[node%len(b.addresses)])
+		if err != nil {
+			b.t.Fatal(err)
+		}
+		_ = conn.SetDeadline(deadline)
+		c, err := wire.Connect(conn, user, password, "/")
+		if err == nil {
+			_, err = c.Call(request)
+		}
+		if err == nil {
+			_ = conn.SetDeadline(time.Time{})
+			return streamConn{c, conn}
+		}
+		if conn.Close(); wire.CodeOf(err) != wire.StreamNotAvailable || time.Now().After(deadline) {
+			b.t.Fatalf("%s: %v", request.Key(), err)
+		}
+	}
+}
+
+// create creates a stream whose leader is on a node. With keep 0 it has no limit.
+func (b *streamBroker) create(node int, keep int) (name string, remove func()) {
+	name = fmt.Sprintf("bench-%d", time.Now().UnixNano())
+	args := wire.Properties{{Key: "queue-leader-locator", Value: "client-local"}}
+	if keep > 0 {
+		args = append(args, wire.Property{Key: "max-length-bytes", Value: fmt.Sprint(keep)}, wire.Property{Key: "stream-max-segment-size-bytes", Value: fmt.Sprint(keep / 4)})
+	}
+	b.connect(node, &wire.Create{Stream: name, Arguments: args}).Close()
+	return name, func() { b.connect(node, &wire.Delete{Stream: name}).Close() }
+}
+
+// streamLoad is a set of clients that run until stop.
+type streamLoad struct {
+	*streamBroker
+	ctx                            context.Context
+	cancel                         context.CancelFunc
+	clients                        sync.WaitGroup
+	confirmed, delivered, received atomic.Int64 // messages, messages and bytes
+}
+
+func (b *streamBroker) newLoad() *streamLoad {
+	l := &streamLoad{streamBroker: b}
+	l.ctx, l.cancel = context.WithCancel(context.Background())
+	b.t.Cleanup(l.stop)
+	return l
+}
+
+func (l *streamLoad) stop() {
+	l.cancel()
+	l.clients.Wait()
+}
+
+// run repeats a step of a client until the load stops.
+func (l *streamLoad) run(c streamConn, step func() error) {
+	context.AfterFunc(l.ctx, func() { c.Close() })
+	l.clients.Go(func() {
+		var err error
+		for err == nil && l.ctx.Err() == nil {
+			err = step()
+		}
+		if l.ctx.Err() == nil {
+			l.t.Error(err)
+			l.cancel()
+		}
+	})
+}
+
+// nextFrame decodes the next frame into cmd. Any other command but a heartbeat is an error.
+func (c streamConn) nextFrame(cmd wire.Command) error {
+	f, err := c.Frames.Next()
+	switch {
+	case err != nil:
+		return err
+	case f.Key == wire.KeyHeartbeat:
+		return c.nextFrame(cmd)
+	case f.Key != cmd.Key():
+		return fmt.Errorf("received %s instead of %s", f.Key, cmd.Key())
+	}
+	return wire.DecodeInto(f, cmd)
+}
+
+// publish adds a publisher of AMQP 1.0 messages with bodies of a size.
+func (l *streamLoad) publish(node int, stream string, bodyBytes int) {
+	c := l.connect(node, &wire.DeclarePublisher{Stream: stream})
+	entry := chunk.AppendEntry(nil, append(binary.BigEndian.AppendUint32([]byte("\x00\x53\x75\xb0"), uint32(bodyBytes)), make([]byte, bodyBytes)...))
+	frame, window := &wire.Publish{Entries: make([]mq.StreamEntry, frameMessages)}, make(chan struct{}, framesInFlight)
+	var id uint64
+	l.run(c, func() error {
+		select {
+		case window <- struct{}{}:
+		case <-l.ctx.Done():
+		}
+		for i := range frame.Entries {
+			id++
+			frame.Entries[i] = mq.StreamEntry{ID: id, Entry: entry}
+		}
+		return c.Send(frame)
+	})
+	confirm, surplus := new(wire.PublishConfirm), 0
+	l.run(c, func() error {
+		if err := c.nextFrame(confirm); err != nil {
+			return err
+		}
+		l.confirmed.Add(int64(len(confirm.IDs)))
+		for surplus += len(confirm.IDs); surplus >= frameMessages && l.ctx.Err() == nil; surplus -= frameMessages {
+			<-window
+		}
+		return nil
+	})
+}
+
+// read adds a reader that checks the offsets. It takes at most rate bytes per second, unless that is 0.
+// At the offset end, unless that is 0, it starts again.
+func (l *streamLoad) read(node int, stream string, end uint64, rate int) {
+	subscribe := &wire.Subscribe{Stream: stream, Offset: wire.OffsetSpec{Type: wire.OffsetFirst}}
+	c, began, d := l.connect(node, subscribe), time.Now(), new(wire.Deliver)
+	var next uint64
+	var bytes int64
+	_ = c.Send(&wire.Credit{Credit: chunkCredit}) // a failure shows in the next read
+	l.run(c, func() error {
+		if err := c.nextFrame(d); err != nil {
+			return err
+		}
+		if d.First() < next {
+			return fmt.Errorf("%s delivers offset %d after %d", stream, d.First(), next)
+		}
+		next, bytes = d.First()+uint64(d.Records()), bytes+int64(len(d.Chunk))
+		l.delivered.Add(int64(d.Records()))
+		if l.received.Add(int64(len(d.Chunk))); rate > 0 {
+			<-time.After(time.Duration(float64(bytes)/float64(rate)*1e9) - time.Since(began))
+		}
+		if end == 0 || next < end {
+			return c.Send(&wire.Credit{Subscription: subscribe.Subscription, Credit: 1})
+		}
+		if _, err := c.Call(&wire.Unsubscribe{}); err != nil {
+			return err
+		}
+		next = 0
+		if _, err := c.Call(subscribe); err != nil {
+			return err
+		}
+		return c.Send(&wire.Credit{Credit: chunkCredit})
+	})
+}
+
+// rates are those of a load, per second, and the brokers' processor time for each confirmed message.
+type rates struct{ in, out, outBytes, microseconds float64 }
+
+// measure lets the load warm up for a second, and then measures it.
+func (l *streamLoad) measure(lasts time.Duration) rates {
+	sample := func() (all [4]float64) {
+		all = [4]float64{float64(l.confirmed.Load()), float64(l.delivered.Load()), float64(l.received.Load())}
+		for _, pid := range l.pids {
+			all[3] += float64(processorTime(pid).Microseconds())
+		}
+		return all
+	}
+	<-time.After(time.Second)
+	before, began := sample(), time.Now()
+	<-time.After(lasts)
+	after, seconds := sample(), time.Since(began).Seconds()
+	in := after[0] - before[0]
+	return rates{in / seconds, (after[1] - before[1]) / seconds, (after[2] - before[2]) / seconds, (after[3] - before[3]) / in}
+}

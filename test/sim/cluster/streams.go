@@ -1,0 +1,52 @@
+package cluster
+
+import (
+	"io"
+	"path/filepath"
+
+	"warren/cluster/identity"
+	"warren/cluster/raftgroup"
+	"warren/node/groups"
+	"warren/storage/vfs"
+)
+
+// StreamFiles returns the contents of the segment files that the members serve, by node name. The inner
+// keys are the folder of a group and the name of a file. Files that only snapshots hold are left out.
+func StreamFiles(c *Cluster) map[string]map[[2]string]string {
+	all := map[string]map[[2]string]string{}
+	c.quiesce(func() {
+		for _, m := range c.members {
+			all[m.name] = map[[2]string]string{}
+			for _, id := range c.groups {
+				dir := raftgroup.Folder(filepath.Join(m.dir, identity.GroupsDir)).Dir(uint64(id))
+				for _, path := range below(m.disk, below(m.disk, filepath.Join(dir, groups.StreamsDir))...) {
+					all[m.name][[2]string{filepath.Base(dir), filepath.Base(path)}] = contents(m.disk, path)
+				}
+			}
+		}
+	})
+	return all
+}
+
+// below returns the paths of the entries of directories, which need not exist.
+func below(files vfs.FS, dirs ...string) (paths []string) {
+	for _, dir := range dirs {
+		names, _ := files.List(dir)
+		for _, name := range names {
+			paths = append(paths, filepath.Join(dir, name))
+		}
+	}
+	return paths
+}
+
+// contents returns the bytes of a file, or the text of the error.
+func contents(files vfs.FS, path string) string {
+	f, err := files.Open(path)
+	if err != nil {
+		return err.Error()
+	}
+	defer f.Close()
+	size, _ := f.Size() // a file in memory cannot fail
+	b, _ := io.ReadAll(io.NewSectionReader(f, 0, size))
+	return string(b)
+}

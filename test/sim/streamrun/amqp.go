@@ -1,0 +1,170 @@
+package streamrun
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"warren/amqp/wire"
+	"warren/mq"
+	"warren/mq/format"
+	"warren/test/sim/remote"
+	"warren/test/sim/streammodel"
+	"warren/test/sim/streamschedule"
+)
+
+// publishAMQP sends batches at once, or with a gap after the confirms of each. It ends with its connection.
+func (p *program) publishAMQP(step streamschedule.Step) error {
+	var mode wire.Method = wire.ConfirmSelect{}
+	if step.Transaction {
+		mode = wire.TxSelect{}
+	}
+	s, err := remote.Connect(p.cluster, step.Node, p.vhost, mode)
+	if err != nil {
+		return err
+	}
+	defer s.Close()
+	var first *streammodel.Message
+	unconfirmed := map[uint64]*streammodel.Message{}
+	for sent := 1; sent <= step.Count && err == nil; sent++ {
+		m := p.newMessage(step, first)
+		if unconfirmed[uint64(sent)] = m; first == nil {
+			first = m
+		}
+		if send(s, m); sent%step.Batch != 0 && sent < step.Count {
+			continue
+		}
+		if step.Transaction {
+			err = p.endTransaction(s, unconfirmed, sent/step.Batch%3 == 2)
+		} else if step.GapMs > 0 || sent == step.Count {
+			err = p.awaitConfirms(s, unconfirmed)
+		}
+		time.Sleep(milliseconds(step.GapMs))
+	}
+	return err
+}
+
+func send(s *remote.Session, m *streammodel.Message) {
+	exchange, key := "", streamName
+	if m.Route == streamschedule.Fanout {
+		exchange = exchangeName
+	} else if m.Route == streamschedule.DeadLetter {
+		key = expiringName
+	}
+	properties := format.Properties{Present: format.HasDeliveryMode, DeliveryMode: 2}
+	if m.Filter != "" {
+		properties.Present |= format.HasHeaders
+		properties.Headers = mq.Table{{Key: "x-stream-filter-value", Value: m.Filter}}
+	}
+	s.Publish(exchange, key, properties, body(m))
+}
+
+func (p *program) awaitConfirms(s *remote.Session, unconfirmed map[uint64]*streammodel.Message) (nacked error) {
+	err := remote.AwaitConfirms(s, unconfirmed, func(m *streammodel.Message, stored bool) {
+		if stored {
+			p.confirm(m)
+		} else {
+			nacked = errors.New("a message was nacked")
+		}
+	})
+	return errors.Join(err, nacked)
+}
+
+func (p *program) endTransaction(s *remote.Session, messages map[uint64]*streammodel.Message, rollBack bool) error {
+	defer clear(messages)
+	if s.Allow(remote.ResponseWait); rollBack {
+		for _, m := range messages {
+			p.record(func(*streammodel.History) { m.RolledBack = true })
+		}
+		return s.Call(wire.TxRollback{})
+	}
+	if err := s.Call(wire.TxCommit{}); err != nil {
+		return err
+	}
+	for _, m := range messages {
+		p.confirm(m)
+	}
+	return nil
+}
+
+func (p *program) consumeArguments(r *streammodel.Reading) mq.Table {
+	args := mq.Table{{Key: "x-stream-offset", Value: string(r.Step.Start)}}
+	switch r.Step.Start {
+	case streamschedule.Offset:
+		args[0].Value = int64(r.Step.Offset)
+	case streamschedule.Time:
+		args[0].Value = p.start.Add(r.Since)
+	case streamschedule.Tracked:
+		args = mq.Table{{Key: "x-stream-offset", Value: "first"}, {Key: "x-stream-automatic-offset-tracking", Value: true}}
+	}
+	if r.Step.Filter != "" {
+		args = append(args, mq.Field{Key: "x-stream-filter", Value: r.Step.Filter}, mq.Field{Key: "x-stream-match-unfiltered", Value: r.Step.Unfiltered})
+	}
+	return args
+}
+
+func (p *program) readAMQP(ctx context.Context, r *streammodel.Reading) error {
+	consume := wire.BasicConsume{Queue: streamName, ConsumerTag: r.Step.Name, Arguments: p.consumeArguments(r)}
+	s, err := remote.Connect(p.cluster, r.Step.Node, p.vhost, wire.BasicQos{PrefetchCount: uint16(r.Step.Credit)}, consume)
+	if err != nil {
+		return err
+	}
+	defer s.Close()
+	p.accept(r)
+	s.Allow(time.Hour)
+	defer context.AfterFunc(ctx, func() {
+		s.Allow(remote.ResponseWait)
+		p.record(func(*streammodel.History) { s.Send(0, wire.ConnectionClose{ReplyCode: 200}) })
+	})()
+	for count := 1; ; count++ {
+		method, err := s.Next()
+		delivery, ok := method.(*wire.BasicDeliver)
+		if !ok {
+			return errors.Join(errors.New("the consumer has ended"), err)
+		}
+		properties, received, err := s.Content()
+		if err != nil {
+			return err
+		}
+		header, _ := properties.Headers.Get("x-stream-offset")
+		offset, ok := header.(int64)
+		if !ok || delivery.Redelivered {
+			received = nil // no message is like this
+		}
+		p.deliver(r, int(offset), received)
+		p.record(func(*streammodel.History) { // the lock keeps the acknowledgement before the close
+			if ctx.Err() != nil || count == r.Step.Count {
+				return
+			}
+			if s.Put(wire.AppendAck(nil, 1, delivery.DeliveryTag, false)); r.Step.Count == 0 || count < r.Step.Count {
+				r.Acked = int(offset) + 1
+			}
+		})
+	}
+}
+
+// drainQueue marks the messages that are in the queue.
+func (p *program) drainQueue() error {
+	s, err := remote.Connect(p.cluster, 0, p.vhost)
+	if err != nil {
+		return err
+	}
+	defer s.Close()
+	for {
+		s.Allow(remote.ResponseWait)
+		s.Send(1, wire.BasicGet{Queue: queueName, NoAck: true})
+		method, err := s.Next()
+		if _, ok := method.(*wire.BasicGetOk); !ok {
+			return err
+		}
+		_, received, err := s.Content()
+		if err != nil {
+			return err
+		}
+		p.record(func(h *streammodel.History) {
+			if id := identify(h, received); id >= 0 {
+				h.Messages[id].Queued = true
+			}
+		})
+	}
+}
