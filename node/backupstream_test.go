@@ -99,13 +99,13 @@ func TestStreamsAreRestoredAsTheyWereOrReportedAsSkipped(t *testing.T) {
 		t.Fatalf("the backup has %d parts of the long stream, and the trimmed one from %+v", len(want["long"]), want["trimmed"][0].Chunk.Header())
 	}
 
-	other := start(t, alone(t, "other")).awaitReady()
-	must(appendTo(ctx, other.declareStream("taken", amqp091.Table{}), 2))
-	other.declareStream("now a stream", amqp091.Table{})
-	declare(t, other.channel(), "now a queue")
+	other := start(t, alone(t, "other")).awaitReady() // its feature level may still be low
 	if said, err := other.operate("restore", nil, file, "long"); err != nil || !strings.Contains(said, "6 messages restored") {
 		t.Fatal(said, err)
 	}
+	must(appendTo(ctx, other.declareStream("taken", amqp091.Table{}), 2))
+	other.declareStream("now a stream", amqp091.Table{})
+	declare(t, other.channel(), "now a queue")
 	said, err := other.operate("restore", nil, file)
 	for _, conflict := range []string{"'taken' in vhost '/': it has messages", "'now a queue' in vhost '/': the cluster has a queue", "'now a stream' in vhost '/': the cluster has a stream"} {
 		if err == nil || !strings.Contains(err.Error(), conflict) || !strings.Contains(said, "6 skipped") {

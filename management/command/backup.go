@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/management/backup"
 	"warren/management/client"
@@ -239,6 +240,11 @@ func restoreBackup(ctx context.Context, l *Line) error {
 	if err := l.awaitStartingNode(ctx); err != nil {
 		return err
 	}
+	if all.Streams {
+		if err := l.awaitStreams(ctx); err != nil {
+			return err
+		}
+	}
 	r := restore{line: l, queues: l.Args[1:], all: len(l.Args) == 1 && !l.Typed["vhost"]}
 	r.warnOfDuplicates(ctx, all.Queues)
 	if err := r.topology(ctx, all.Definitions); err != nil {
@@ -318,6 +324,23 @@ func (l *Line) awaitStartingNode(ctx context.Context) error {
 		return err
 	}
 	return nil
+}
+
+// awaitStreams waits for a new cluster to raise its feature level. Below it, the import of the
+// definitions would skip the streams.
+func (l *Line) awaitStreams(ctx context.Context) error {
+	bounded, cancel := context.WithTimeout(ctx, launchPatience)
+	defer cancel()
+	var failure error
+	err := Await(bounded, func() error {
+		var st api.Status
+		var text []byte
+		if text, failure = l.status(ctx, 0); failure == nil && (json.Unmarshal(text, &st) != nil || st.Level < meta.LevelStreams) {
+			return client.Fail(api.ExitUnavailable, "The backup has streams, which are unavailable until all nodes are upgraded.\nNothing was changed.")
+		}
+		return nil
+	})
+	return cmp.Or(failure, err)
 }
 
 // launched fails while there is no node to send a request to. Other errors do not go away by waiting, and
