@@ -3,6 +3,7 @@
 The binary is WARREN_BINARY; without it, one is built.
 """
 
+import base64
 import json
 import os
 import pathlib
@@ -100,6 +101,12 @@ class Nodes:
     def status(self, i):
         """What `warren ctl status --json` prints, as node i sees it."""
         return json.loads(self._get(i, "/api/warren/status"))
+
+    def stored_offsets(self, stream):
+        url = f"http://127.0.0.1:{self.port(0) + HTTP_ABOVE}/api/stream/%2F/{stream}/tracking"
+        request = urllib.request.Request(url, headers={"Authorization": "Basic " + base64.b64encode(b"guest:guest").decode()})
+        with urllib.request.urlopen(request, timeout=ASK_SECONDS) as answer:
+            return json.load(answer)["offsets"]
 
     def queue(self, name, i=0):
         """A queue in the status of node i, or None."""

@@ -117,7 +117,21 @@ def test_a_deleted_queue_is_declared_again(nodes, start):
     consumer.await_line("handled third")
 
 
-@pytest.mark.parametrize("page", ["guide.md", "dead-letters.md"])
+def test_a_reader_of_a_stream_continues_at_its_stored_offset(nodes, run):
+    def start(node, *events):
+        return run(sys.executable, "-B", "-u", EXAMPLES / "python" / "stream.py", *events, env={"AMQP_URLS": nodes.urls[node]})
+
+    first = start(0, "created", "paid")
+    first.await_line("1 paid")
+    programs.until(lambda: nodes.stored_offsets("events") == {"billing": 2}, "the offset is stored")
+    first.kill()
+
+    second = start(1, "shipped")
+    second.await_line("2 shipped")
+    assert "1 paid" not in second.lines
+
+
+@pytest.mark.parametrize("page", ["guide.md", "dead-letters.md", "streams.md"])
 def test_the_python_excerpts_match_their_files(page):
     sections = pages.sections(cluster.ROOT / "docs" / "develop" / page).values()
     excerpts = [text.split("\n", 1) for blocks in sections for _, text in blocks if text.startswith("# examples/")]

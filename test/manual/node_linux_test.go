@@ -23,6 +23,17 @@ func useCtl(l *lab) {
 	}))
 }
 
+func operateStreams(l *lab) {
+	l.install("node1")
+	l.must(l.withChannel("node1", guest, amqp.Config{}, func(ch *amqp.Channel) error {
+		_, err := ch.QueueDeclare("events", true, false, false, false, amqp.Table{"x-queue-type": "stream"})
+		return err
+	}))
+	l.section("operate/streams.md#retention").run("node1")
+	l.sh("node1", "warren ctl list_queues name policy | grep 'events.*retention'")
+	l.section("operate/streams.md#monitor").run("node1").prints(`writer\s+warren@node1\s+-1\b`)
+}
+
 func configure(l *lab) {
 	l.install("node1")
 	l.section("operate/monitoring.md#health-checks").run("node1")

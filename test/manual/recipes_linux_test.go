@@ -32,6 +32,7 @@ var recipes = []struct {
 	{"WithoutPackage", createClusterWithoutPackage},
 	{"Users", manageUsers},
 	{"Ctl", useCtl},
+	{"Streams", operateStreams},
 	{"Configuration", configure},
 	{"Migration", migrate},
 	{"Service", installService},

@@ -70,7 +70,7 @@ export function showReaders(_, q, { readers, tracking }) {
 		tracking.refusal
 			? h('p.muted', null, tracking.refusal)
 			: small(
-					[t('Name'), t('Offset'), t('Lag')],
+					[t('Name'), t('Offset'), t('Later messages')],
 					stored.slice(0, rowsMax).map(([name, offset]) => [name, exact(offset), amount(after(offset))]),
 					t('No offset is stored.'),
 				),

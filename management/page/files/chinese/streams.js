@@ -9,6 +9,7 @@ export default {
 	'For example 1200, or 2026-05-17 14:30': '例如 1200 或 2026-05-17 14:30',
 	'Go to offset or time': '跳转到偏移量或时间',
 	'Later': '更晚',
+	'Later messages': '之后的消息',
 	'Newest': '最新',
 	'Next offset': '下一个偏移量',
 	'No offset is stored.': '没有已保存的偏移量。',
