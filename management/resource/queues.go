@@ -100,7 +100,7 @@ func (q *request) queuesOf(vhosts []*meta.VHost) (any, error) {
 // the filters on counts, because its counts are unknown rather than 0.
 func filterQueues(q *request, all []*meta.Queue) ([]*meta.Queue, error) {
 	having := func(column string, wanted bool) []*meta.Queue {
-		counts := q.rankWithStreams(column, all)
+		counts := rankWithStreams(q, column, all)
 		return slices.DeleteFunc(all, func(x *meta.Queue) bool { return (counts[x.ID] > 0) != wanted && q.node.Queues.Leader(x) != "" })
 	}
 	switch only := q.URL.Query().Get("only"); only {
@@ -253,7 +253,7 @@ func (q *request) rankQueues(column string, all []*meta.Queue) func(*meta.Queue)
 		names := q.nodeNames()
 		return func(x *meta.Queue) any { return names[q.node.Queues.Leader(x)] }
 	}
-	if values := q.rankWithStreams(column, all); values != nil {
+	if values := rankWithStreams(q, column, all); values != nil {
 		return func(x *meta.Queue) any { return values[x.ID] }
 	}
 	return func(x *meta.Queue) any { return field(queueObject(x), column) }

@@ -17,14 +17,14 @@ func streams() []route {
 		{"GET /api/stream/connections", watchers, streamConnections},
 		{"GET /api/stream/connections/{vhost}", watchers, streamConnections},
 		{"GET " + connection, watchers, func(q *request) (any, error) {
-			c, err := q.streamConnection(q.mayWatch)
+			c, err := streamConnection(q, q.mayWatch)
 			if err != nil {
 				return nil, err
 			}
 			return oneFigured(q, *c, connectionRef, connectionObject)
 		}},
 		{"DELETE " + connection, watchers, func(q *request) (any, error) {
-			c, err := q.streamConnection(q.mayClose)
+			c, err := streamConnection(q, q.mayClose)
 			if err != nil {
 				return nil, err
 			}
@@ -38,14 +38,14 @@ func streams() []route {
 		{"GET /api/stream/consumers", watchers, consumers},
 		{"GET /api/stream/consumers/{vhost}", watchers, consumers},
 		{"GET /api/stream/consumers/{vhost}/{stream}", watchers, consumers},
-		{"GET /api/stream/{vhost}/{stream}/tracking", operators, with((*request).readableStream, streamTracking)},
-		{"GET /api/warren/streams/{vhost}/{stream}/readers", operators, with((*request).stream, streamReaders)},
-		{"GET /api/warren/streams/{vhost}/{stream}/messages", operators, with((*request).readableStream, browseStream)},
+		{"GET /api/stream/{vhost}/{stream}/tracking", operators, with(readableStream, streamTracking)},
+		{"GET /api/warren/streams/{vhost}/{stream}/readers", operators, with(streamOfPath, streamReaders)},
+		{"GET /api/warren/streams/{vhost}/{stream}/messages", operators, with(readableStream, browseStream)},
 	}
 }
 
-// stream is the one that the path names.
-func (q *request) stream() (*meta.Queue, error) {
+// streamOfPath is the one that the path names.
+func streamOfPath(q *request) (*meta.Queue, error) {
 	x := q.view.Queue(q.PathValue("vhost"), q.PathValue("stream"))
 	switch {
 	case x == nil:
@@ -56,9 +56,9 @@ func (q *request) stream() (*meta.Queue, error) {
 	return x, nil
 }
 
-// readableStream is stream for a request that needs the permission to read it.
-func (q *request) readableStream() (*meta.Queue, error) {
-	x, err := q.stream()
+// readableStream is streamOfPath for a request that needs the permission to read it.
+func readableStream(q *request) (*meta.Queue, error) {
+	x, err := streamOfPath(q)
 	if err != nil {
 		return nil, err
 	}
@@ -73,7 +73,7 @@ func streamConnections(q *request) (any, error) {
 }
 
 // streamConnection is the one that the path names, if may admits the operator.
-func (q *request) streamConnection(may func(*api.Connection) bool) (*api.Connection, error) {
+func streamConnection(q *request, may func(*api.Connection) bool) (*api.Connection, error) {
 	found := q.allClients.Connections(q.ctx, q.PathValue("connection"))
 	switch {
 	case len(found) == 0 || found[0].Protocol != api.StreamProtocol || found[0].VHost != q.PathValue("vhost"):
@@ -94,7 +94,7 @@ func listStreamClients(publishers bool) func(*request) (any, error) {
 			return nil, notFound()
 		}
 		if connection != "" {
-			if _, err := q.streamConnection(q.mayWatch); err != nil {
+			if _, err := streamConnection(q, q.mayWatch); err != nil {
 				return nil, err
 			}
 		}
@@ -193,7 +193,7 @@ func addStream(o object, shares api.StreamShares) {
 }
 
 // rankWithStreams is History.Rank, with the counts of the streams among some queues.
-func (q *request) rankWithStreams(column string, all []*meta.Queue) map[mq.QueueID]float64 {
+func rankWithStreams(q *request, column string, all []*meta.Queue) map[mq.QueueID]float64 {
 	values := q.node.History.Rank(q.ctx, column)
 	if values == nil {
 		return nil
