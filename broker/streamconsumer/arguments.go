@@ -30,7 +30,8 @@ type options struct {
 // parse checks a consumer's parameters. It accepts what RabbitMQ accepts, and has its errors.
 func parse(q *meta.Queue, spec *mq.ConsumeSpec, nowMs int64) (o options, err error) {
 	for _, key := range [...]string{"x-priority", "x-consumer-timeout"} {
-		if _, ok := spec.Args.Get(key); ok {
+		// A link may state a timeout for any source. A stream's consumer has none.
+		if _, ok := spec.Args.Get(key); ok && (key == "x-priority" || spec.OffsetName == "") {
 			return o, mq.Errorf(mq.PreconditionFailed, "invalid arg '%s' for queue '%s' in vhost '%s' of queue type rabbit_stream_queue", key, q.Name, q.VHost)
 		}
 	}
