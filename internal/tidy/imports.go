@@ -126,6 +126,7 @@ var own = map[string][]string{
 	"examples":             {"examples"},                  // an application knows nothing of the broker's code
 	"test/manual":          {"cmd", "management", "test"}, // cmd: the commands and flags that the pages print
 	"test/links":           {"node/certificate", "test"},
+	"test/scale":           {"mq", "frontend/stream/wire", "internal/tuning", "management", "test"},
 	"test/sim":             {"mq/queuearg", "management", "test"},
 	"test/sim/cluster":     {"node", "cluster", "internal/tuning", "storage/vfs", "management", "test"},
 	"test/sim/linktest":    {"management/api", "node", "test"},
