@@ -265,6 +265,9 @@ func (b *rolesBench) restore(a attempt) {
 	switch {
 	case strings.Contains(a.path, "global-parameters"):
 		b.must("PUT", "/api/global-parameters/shared", `{"value":1}`)
+	case strings.Contains(a.path, "/super-streams/"):
+		b.must("DELETE", b.fill("/api/exchanges/{vhost}/{first}.super", a.place), "")
+		b.must("DELETE", b.fill("/api/queues/{vhost}/{first}.super-0", a.place), "")
 	case a.method == "POST" && strings.HasSuffix(a.path, "/moves"):
 		await(b.t, "the move to end", func() bool {
 			return !slices.ContainsFunc(b.source.API.Moves.Moves(b.t.Context()), func(m api.Move) bool { return !m.Ended() })

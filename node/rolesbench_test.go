@@ -295,6 +295,7 @@ func (b *rolesBench) fill(text string, p place) string {
 		"{node}", "one", "{port}", port, "{protocol}", "amqp", "{within}", "1", "{unit}", "days", "{size}", "1", "{pattern}", "q", "{password}", "x",
 	).Replace(strings.NewReplacer(
 		"{component}/{vhost}/{name}", "vhost-limits/{vhost}/limits", "{user}/{exchange}", "{user}/amq.topic",
+		"super-streams/{vhost}/{name}", "super-streams/{vhost}/{first}.super",
 	).Replace(text))
 }
 
