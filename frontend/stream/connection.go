@@ -39,7 +39,8 @@ type connection struct {
 	mu            sync.Mutex // guards the next three, and orders their changes with the frames that report them
 	publishers    map[uint8]*publisher
 	subscriptions map[uint8]*subscription
-	updates       uint32 // the correlation ID of the last ConsumerUpdate
+	revoked       [256]bool // by ID: a MetadataUpdate has ended the subscription
+	updates       uint32    // the correlation ID of the last ConsumerUpdate
 
 	tasks         sync.WaitGroup // of publishers and subscriptions
 	sendCommitted atomic.Bool    // the client accepts version 2 of Deliver

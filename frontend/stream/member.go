@@ -67,6 +67,9 @@ func (c *connection) leaveStream(name string) {
 }
 
 func (c *connection) leaveStreamLocked(name string) {
+	for id, s := range c.subscriptions {
+		c.revoked[id] = s.name == name
+	}
 	if c.endMembersLocked(func(m *member) bool { return m.name == name }) {
 		c.out.send(&wire.MetadataUpdate{Code: wire.StreamNotAvailable, Stream: name})
 	}

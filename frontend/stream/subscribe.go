@@ -69,7 +69,7 @@ func (c *connection) subscribe(ctx context.Context, m *wire.Subscribe) error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.subscriptions[s.id] = s
+	c.subscriptions[s.id], c.revoked[s.id] = s, false
 	c.out.send(wire.ResponseTo(m, wire.OK))
 	c.tasks.Go(func() { c.watch(&s.member) })
 	c.tasks.Go(func() { s.run(run) })
@@ -123,12 +123,18 @@ func (s *subscription) run(work func() error) {
 	c.abandon(&s.member)
 }
 
+// unsubscribe also succeeds, once, for a subscription that a MetadataUpdate has ended. The JavaScript
+// client sends it if another node still lists the deleted stream, and leaks the consumer after an error.
 func (c *connection) unsubscribe(m *wire.Unsubscribe) error {
-	s := c.subscription(m.Subscription)
-	if s == nil {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s, revoked := c.subscriptions[m.Subscription], c.revoked[m.Subscription]
+	c.revoked[m.Subscription] = false
+	if s != nil {
+		c.endMembersLocked(func(m *member) bool { return m == &s.member })
+	} else if !revoked {
 		return wire.Errorf(wire.SubscriptionIDDoesNotExist, "no subscription %d", m.Subscription)
 	}
-	c.endMembers(func(m *member) bool { return m == &s.member })
 	return nil
 }
 
