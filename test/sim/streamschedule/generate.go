@@ -25,6 +25,9 @@ func Generate(seed uint64) *Schedule {
 	if g.chance(0.6) { // a short absence makes a replica need a snapshot
 		s.Limits.QueueSnapshotEntries, s.Limits.QueueTrailingEntries = pick(g, 2, 5, 20), pick(g, 1, 2, 8)
 	}
+	if s.Limits.BackupPageBytes > 0 { // or a backup of large messages takes longer than its request may
+		s.Limits.BackupPageBytes = max(s.Limits.BackupPageBytes, 1024)
+	}
 	for range pick(g, 1, 2, 3, 4) {
 		s.Streams = append(s.Streams, g.program())
 	}
