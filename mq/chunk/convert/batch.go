@@ -23,7 +23,7 @@ func CheckEntry(e chunk.Entry, maxMessageBytes int) error {
 		return nil
 	}
 	codec, plainBytes := e.Compression()
-	if int(codec) >= len(codecs) {
+	if codec >= codecCount {
 		return mq.Errorf(mq.PreconditionFailed, "the sub-batch has the unknown compression %d", codec)
 	}
 	if size := max(int64(plainBytes), int64(len(e.Data()))); size > int64(plainBytesMax(e, maxMessageBytes)) {

@@ -3,9 +3,9 @@ package convert
 import (
 	"bytes"
 	"compress/gzip"
+	"errors"
 	"fmt"
 	"io"
-	"sync"
 
 	"github.com/klauspost/compress/snappy"
 	"github.com/klauspost/compress/zstd"
@@ -19,64 +19,64 @@ const (
 	codecSnappy
 	codecLZ4
 	codecZstd
+	codecCount
 )
 
 // zstdWindowMax bounds the memory that a Zstandard frame can demand. Levels up to 20 stay within it.
 const zstdWindowMax = 32 << 20
 
-// decoder is a decompressor that can be used again.
-type decoder struct {
-	io.Reader
-	reset func(io.Reader) error
+// decompressor reuses its decoders and its buffer for the sub-batches of one chunk.
+type decompressor struct {
+	gzip   *gzip.Reader
+	snappy *snappy.Reader
+	lz4    *lz4.Reader
+	zstd   *zstd.Decoder
+	plain  bytes.Buffer
 }
 
-var codecs = [...]struct {
-	name     string
-	decoders sync.Pool
-}{
-	codecGzip: {"gzip", sync.Pool{New: func() any {
-		r := new(gzip.Reader)
-		return &decoder{r, r.Reset}
-	}}},
-	codecSnappy: {"snappy", sync.Pool{New: func() any {
-		r := snappy.NewReader(nil)
-		return &decoder{r, func(src io.Reader) error { r.Reset(src); return nil }}
-	}}},
-	codecLZ4: {"lz4", sync.Pool{New: func() any {
-		r := lz4.NewReader(nil)
-		return &decoder{r, func(src io.Reader) error { r.Reset(src); return nil }}
-	}}},
-	codecZstd: {"zstd", sync.Pool{New: func() any {
-		// With a concurrency of 1 the decoder starts no goroutine, and needs no Close.
-		r, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(zstdWindowMax))
-		if err != nil {
-			panic(err) // the options are constant
-		}
-		return &decoder{r, r.Reset}
-	}}},
-}
-
-// decompress appends the plain form of data to an empty buffer. It stops as soon as that exceeds limit.
-func decompress(buf []byte, codec uint8, data []byte, limit int) ([]byte, error) {
-	if int(codec) >= len(codecs) {
-		return buf, fmt.Errorf("the sub-batch has the unknown compression %d", codec)
-	}
-	c := &codecs[codec]
-	d := c.decoders.Get().(*decoder)
-	defer c.decoders.Put(d)
+// decompress returns the plain form of data, which is valid until the next call. It stops as soon as that exceeds limit.
+func (d *decompressor) decompress(codec uint8, data []byte, limit int) ([]byte, error) {
+	d.plain.Reset()
 	// Not a bytes.Buffer: the Zstandard decoder would decode all of that at once, without the limit.
-	src := bytes.NewReader(data)
-	defer src.Reset(nil) // an idle decoder must not retain the chunk
-	plain := bytes.NewBuffer(buf)
-	err := d.reset(src)
+	r, err := d.open(codec, bytes.NewReader(data))
 	if err == nil {
-		_, err = plain.ReadFrom(io.LimitReader(d, int64(limit)+1))
+		_, err = d.plain.ReadFrom(io.LimitReader(r, int64(limit)+1))
 	}
 	switch {
 	case err != nil:
-		return buf, fmt.Errorf("the sub-batch is not valid %s data: %w", c.name, err)
-	case plain.Len() > limit:
-		return buf, fmt.Errorf("the sub-batch unpacks to more than %d bytes", limit)
+		return nil, fmt.Errorf("cannot unpack the sub-batch with compression %d: %w", codec, err)
+	case d.plain.Len() > limit:
+		return nil, fmt.Errorf("the sub-batch unpacks to more than %d bytes", limit)
 	}
-	return plain.Bytes(), nil
+	return d.plain.Bytes(), nil
+}
+
+func (d *decompressor) open(codec uint8, src io.Reader) (_ io.Reader, err error) {
+	switch codec {
+	case codecGzip:
+		if d.gzip == nil {
+			d.gzip = new(gzip.Reader)
+		}
+		return d.gzip, d.gzip.Reset(src)
+	case codecSnappy:
+		if d.snappy == nil {
+			d.snappy = snappy.NewReader(nil)
+		}
+		d.snappy.Reset(src)
+		return d.snappy, nil
+	case codecLZ4:
+		if d.lz4 == nil {
+			d.lz4 = lz4.NewReader(nil)
+		}
+		d.lz4.Reset(src)
+		return d.lz4, nil
+	case codecZstd:
+		if d.zstd != nil {
+			return d.zstd, d.zstd.Reset(src)
+		}
+		// With a concurrency of 1 the decoder starts no goroutine, and needs no Close.
+		d.zstd, err = zstd.NewReader(src, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(zstdWindowMax))
+		return d.zstd, err
+	}
+	return nil, errors.New("unknown compression")
 }

@@ -46,7 +46,8 @@ type reader struct {
 	maxMessageBytes int
 	yield           func(uint64, mq.Content) bool
 
-	content, plain []byte // reused for each message, and for each sub-batch
+	content []byte // reused for each message
+	decompressor
 }
 
 func (r *reader) message(offset uint64, message []byte) bool {
@@ -58,8 +59,7 @@ func (r *reader) batch(offset uint64, e chunk.Entry) bool {
 	end := offset + uint64(e.Records())
 	rest, err := e.Data(), error(nil)
 	if codec, _ := e.Compression(); codec != codecNone {
-		r.plain, err = decompress(r.plain[:0], codec, e.Data(), plainBytesMax(e, r.maxMessageBytes))
-		rest = r.plain
+		rest, err = r.decompress(codec, e.Data(), plainBytesMax(e, r.maxMessageBytes))
 	}
 	for ; err == nil && offset < end; offset++ {
 		var message []byte

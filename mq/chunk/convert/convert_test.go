@@ -96,7 +96,7 @@ func read(t *testing.T, c chunk.Chunk) (bodies []string) {
 
 func TestSubBatches(t *testing.T) {
 	two := plain("a", "b")
-	for codec := range byte(len(codecs)) {
+	for codec := range byte(codecCount) {
 		packed := compress(t, codec, two)
 		cases := map[string]struct {
 			entry chunk.Entry
@@ -150,7 +150,7 @@ func TestUnpackingStopsAtTheLimit(t *testing.T) {
 		}
 		// The error would differ if the decoder reached the damaged end.
 		damaged := append(compress(t, codec, make([]byte, 1<<20)), "damage"...)
-		if _, err := decompress(nil, codec, damaged, limit); err == nil || !strings.Contains(err.Error(), "unpacks to more than") {
+		if _, err := new(decompressor).decompress(codec, damaged, limit); err == nil || !strings.Contains(err.Error(), "unpacks to more than") {
 			t.Errorf("codec %d: %v", codec, err)
 		}
 	}
@@ -208,7 +208,7 @@ func TestContentChunks(t *testing.T) {
 }
 
 func FuzzSubBatch(f *testing.F) {
-	for codec := range byte(len(codecs)) {
+	for codec := range byte(codecCount) {
 		f.Add(codec, byte(1), compress(f, codec, plain("a", strings.Repeat("b", 200))))
 	}
 	f.Fuzz(func(t *testing.T, codec, records byte, data []byte) {
