@@ -136,6 +136,9 @@ migration: build ## migrate QUEUES=100 with MESSAGES=200000 from an unused Rabbi
 	@test -n "$(RABBITMQ_URL)" -a -n "$(RABBITMQ_HTTP)" || { echo 'set RABBITMQ_URL and RABBITMQ_HTTP; see test/migration/doc.go' >&2; exit 2; }
 	WARREN_BINARY=$(CURDIR)/bin/warren QUEUES=$(or $(QUEUES),100) MESSAGES=$(or $(MESSAGES),200000) go test -count=1 -v -timeout 1h ./test/migration
 
+stream-go-client: build ## run the tests of RabbitMQ's Go stream client on a temporary three-node cluster
+	WARREN_BINARY=$(CURDIR)/bin/warren test/streamclients/go.sh
+
 stomp-rabbitmq: ## run the STOMP tests on three temporary RabbitMQ nodes; RABBITMQ=/usr/lib/rabbitmq/bin/rabbitmq-server
 	@test -n "$(RABBITMQ)" || { echo 'RABBITMQ is not set; for example: make stomp-rabbitmq RABBITMQ=/usr/lib/rabbitmq/bin/rabbitmq-server' >&2; exit 2; }
 	RABBITMQ_SERVER='$(RABBITMQ)' ./test.sh stomp
@@ -176,4 +179,4 @@ fuzz: ## run every fuzz test for FUZZTIME=60s
 		done; \
 	done
 
-.PHONY: help docs screenshot ansible simulate simulate-links simulate-streams simulate-rabbitmq replay alerts build test test-all nightly failover bench bench-backlog bench-queues bench-connections bench-delays bench-large bench-streams bench-compare clients-full chaos partition torture bitrot amplification upgrade-test growth fixtures landed conform conform-rabbitmq migration stomp-rabbitmq stream-js contract package package-test chart chart-test fuzz
+.PHONY: help docs screenshot ansible simulate simulate-links simulate-streams simulate-rabbitmq replay alerts build test test-all nightly failover bench bench-backlog bench-queues bench-connections bench-delays bench-large bench-streams bench-compare clients-full chaos partition torture bitrot amplification upgrade-test growth fixtures landed conform conform-rabbitmq migration stream-go-client stomp-rabbitmq stream-js contract package package-test chart chart-test fuzz

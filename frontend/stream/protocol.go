@@ -63,7 +63,7 @@ type Protocol struct {
 	config      Config
 	clusterName func() string
 	buffers     buffer.Pool
-	open        atomic.Int64 // connections that have sent Open
+	open        atomic.Int64 // connections that are open or opening
 }
 
 // New returns the protocol with its settings. clusterName is reported to clients.
@@ -82,13 +82,15 @@ func (p *Protocol) Serve(conn *frontend.Conn) {
 	h := handshake{connection: c, clusterName: p.clusterName(), tune: c.proposal()}
 	open, err := h.run()
 	if err == nil {
-		defer p.open.Add(-1)
-		err = h.open(open, int(p.open.Add(1)))
+		if err = h.open(open, int(p.open.Add(1))); err != nil {
+			p.open.Add(-1)
+		}
 	}
 	if err != nil {
 		h.refuse(err)
 		return
 	}
+	defer p.open.Add(-1)
 	heartbeat := time.Duration(h.tune.HeartbeatSeconds) * time.Second
 	conn.Start(c, frontend.Details{
 		Protocol: p.Name(), ClientProperties: h.properties.Table(), FrameMax: h.tune.FrameBytesMax, ChannelMax: 1, Heartbeat: heartbeat,

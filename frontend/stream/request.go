@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"unicode/utf8"
 
 	"warren/frontend/stream/wire"
 	"warren/mq"
@@ -131,18 +132,19 @@ func checkReference(reference string) error {
 
 // create declares a stream. As in RabbitMQ, other arguments for an existing stream fail the precondition.
 func (c *connection) create(ctx context.Context, m *wire.Create) error {
-	if strings.Trim(m.Stream, "\r\n") == "" || len(m.Stream) > streamNameBytesMax || strings.HasPrefix(m.Stream, "amq.") {
-		return wire.Errorf(wire.PreconditionFailed, "the name of a stream must have 1 to %d bytes, and must not begin with amq.", streamNameBytesMax)
+	name := strings.NewReplacer("\r", "", "\n", "").Replace(m.Stream) // as the broker does
+	if name == "" || len(name) > streamNameBytesMax || !utf8.ValidString(name) || strings.HasPrefix(name, "amq.") {
+		return wire.Errorf(wire.PreconditionFailed, "the name of a stream must have 1 to %d bytes of UTF-8, and not the prefix amq", streamNameBytesMax)
 	}
 	args, err := mq.StreamArguments(m.Arguments.Map())
 	if err != nil {
 		return err
 	}
-	_, missing := c.session.FindStream(ctx, m.Stream)
+	_, missing := c.session.FindStream(ctx, name)
 	if missing != nil && codeOf(missing) != wire.StreamDoesNotExist {
 		return missing
 	}
-	if _, err := c.session.Change(ctx, mq.QueueDeclare{Name: m.Stream, Durable: true, Args: args}); err != nil || missing != nil {
+	if _, err := c.session.Change(ctx, mq.QueueDeclare{Name: name, Durable: true, Args: args}); err != nil || missing != nil {
 		return err
 	}
 	return wire.Errorf(wire.StreamExists, "the stream exists")

@@ -212,8 +212,8 @@ var testOthers = []string{"warren/internal/doctest", "pgregory.net/rapid", "gith
 var testsOf = map[string][]string{
 	"github.com/hashicorp/raft":       {"cluster", "broker/streamlog"},
 	"github.com/go-asn1-ber/asn1-ber": {"auth/ldap"},
-	"warren/test/sim/network":         {"cluster", "frontend/stomp", "bridge", "node/links"},
-	"warren/test/sim/cluster":         {"frontend/stomp", "bridge", "node/links"},
+	"warren/test/sim/network":         {"cluster", "frontend/stomp", "frontend/stream", "bridge", "node/links"},
+	"warren/test/sim/cluster":         {"frontend/stomp", "frontend/stream", "bridge", "node/links"},
 	"warren/test/sim/linktest":        {"bridge", "node", "amqp/client", "cmd/warren/migrate"},
 	"warren/test/fault":               {"frontend/stomp", "bridge", "node/groups", "node/links"},
 	"warren/amqp/wire":                {"bridge/pump", "bridge/oncetest"},
@@ -223,7 +223,7 @@ var testsOf = map[string][]string{
 	"warren/cluster/rpc":              {"node/admin", "node/advertise"},
 	"github.com/gobwas/ws":            {"node"},
 	"github.com/gobwas/ws/wsutil":     {"node"},
-	"warren/node":                     {"frontend/stomp", "bridge", "node/groups"},
+	"warren/node":                     {"frontend/stomp", "frontend/stream", "bridge", "node/groups"},
 	"warren/node/certificate":         {"frontend/stomp"},
 	"warren/management/api":           {"frontend/stomp", "bridge", "node/groups"},
 }

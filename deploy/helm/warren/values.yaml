@@ -18,6 +18,10 @@ existingSecret: ""
 # Name of a Secret with a server certificate (tls.crt, tls.key). It enables AMQP over TLS on port 5671.
 tlsSecret: ""
 
+# Serve the stream protocol on port 5552, and with tlsSecret also on port 5551. For clients outside
+# Kubernetes, set stream.advertised_host in the configuration.
+streams: false
+
 # Additional configuration, in the syntax of rabbitmq.conf.
 configuration: ""
 # Definitions in JSON, as RabbitMQ exports them. They are imported when a node starts.

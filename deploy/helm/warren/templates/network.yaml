@@ -13,6 +13,10 @@ spec:
         {{- range list 5671 5672 15672 15692 }}
         - port: {{ . }}
         {{- end }}
+        {{- if .Values.streams }}
+        - port: 5551
+        - port: 5552
+        {{- end }}
         {{- if .Values.ingress.host }}
         - port: 15680
         {{- end }}

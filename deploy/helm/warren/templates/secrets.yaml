@@ -29,6 +29,12 @@ stringData:
     ssl_options.certfile = /etc/warren-tls/tls.crt
     ssl_options.keyfile = /etc/warren-tls/tls.key
     {{- end }}
+    {{- if .Values.streams }}
+    stream.listeners.tcp.default = 5552
+    {{- if .Values.tlsSecret }}
+    stream.listeners.ssl.default = 5551
+    {{- end }}
+    {{- end }}
     {{- if .Values.ingress.host }}
     management.public.listen = 15680
     {{- end }}

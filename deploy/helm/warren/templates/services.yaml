@@ -19,6 +19,16 @@ spec:
       port: 5671
       targetPort: amqps
     {{- end }}
+    {{- if .Values.streams }}
+    - name: stream
+      port: 5552
+      targetPort: stream
+    {{- if .Values.tlsSecret }}
+    - name: streams
+      port: 5551
+      targetPort: streams
+    {{- end }}
+    {{- end }}
     - name: http
       port: 15672
       targetPort: http

@@ -88,6 +88,14 @@ spec:
             - name: amqps
               containerPort: 5671
             {{- end }}
+            {{- if .Values.streams }}
+            - name: stream
+              containerPort: 5552
+            {{- if .Values.tlsSecret }}
+            - name: streams
+              containerPort: 5551
+            {{- end }}
+            {{- end }}
             - name: http
               containerPort: 15672
             {{- if .Values.ingress.host }}

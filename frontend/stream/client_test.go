@@ -1,0 +1,228 @@
+package stream_test
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"reflect"
+	"runtime"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"warren/frontend/stream/wire"
+	"warren/mq"
+	"warren/mq/chunk"
+	"warren/node"
+	"warren/test/sim/cluster"
+	"warren/test/sim/network"
+)
+
+const (
+	streamPort = 5552
+	patience   = time.Minute // of simulated time
+)
+
+// TestMain uses one thread, because the race detector cannot share a bubble's timers between two.
+func TestMain(m *testing.M) {
+	runtime.GOMAXPROCS(1)
+	m.Run()
+}
+
+// broker is a cluster of real nodes on a simulated network, in simulated time.
+type broker struct {
+	*cluster.Cluster
+	t *testing.T
+}
+
+// onCluster runs a test against some nodes. configure may be nil.
+func onCluster(t *testing.T, nodes int, configure func(*node.Config), test func(broker)) {
+	synctest.Test(t, func(t *testing.T) {
+		c, err := cluster.Start(cluster.Config{Seed: 1, Nodes: nodes, Groups: 1, Configure: func(cfg *node.Config) {
+			cfg.Stream.Listen = strings.Replace(cfg.AMQPListen, ":5672", fmt.Sprint(":", streamPort), 1)
+			cfg.Network.(*network.Host).SetWindow(streamPort, 64<<10)
+			if configure != nil {
+				configure(cfg)
+			}
+		}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer func() {
+			if c.Stop(); t.Failed() || strings.Contains(c.Log(), "panic") {
+				t.Error(c.Log())
+			}
+		}()
+		test(broker{c, t})
+	})
+}
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+func equal[T any](t *testing.T, what string, got, want T) {
+	t.Helper()
+	if !reflect.DeepEqual(got, want) {
+		t.Fatalf("%s: got %+v, want %+v", what, got, want)
+	}
+}
+
+// http calls the HTTP API of node 1.
+func (b broker) http(method, path, body string) {
+	b.t.Helper()
+	web, base := b.HTTP(1)
+	req := must(http.NewRequest(method, base+"/api/"+path, strings.NewReader(body)))
+	req.SetBasicAuth("guest", "guest")
+	resp := must(web.Do(req))
+	defer resp.Body.Close()
+	if resp.StatusCode >= 300 {
+		b.t.Fatalf("%s: %s", path, must(io.ReadAll(resp.Body)))
+	}
+}
+
+func (b broker) dial(node int) net.Conn {
+	conn := must(b.Dial(b.t.Context(), node, streamPort))
+	b.t.Cleanup(func() { conn.Close() })
+	return conn
+}
+
+func (b broker) connect(node int) *client { return connectAs(b.t, b.dial(node), "guest") }
+
+// client fails the test if the server does not send what the test expects.
+type client struct {
+	*wire.Client
+	t     *testing.T
+	conn  net.Conn
+	early []wire.Command // frames that arrived before a response
+}
+
+// connectAs logs in as a user whose password is its name.
+func connectAs(t *testing.T, conn net.Conn, user string) *client {
+	c := &client{Client: must(wire.Connect(conn, user, user, "/")), t: t, conn: conn}
+	c.OnFrame = func(cmd wire.Command) {
+		if d, ok := cmd.(*wire.Deliver); ok {
+			d.Chunk = bytes.Clone(d.Chunk)
+		}
+		c.early = append(c.early, cmd)
+	}
+	return c
+}
+
+func (c *client) call(want wire.Code, request wire.Request) *wire.Response {
+	c.t.Helper()
+	c.conn.SetReadDeadline(time.Now().Add(patience))
+	r, err := c.Call(request)
+	if r == nil || r.Code != want {
+		c.t.Fatalf("%s %+v: got %v, want code %d", request.Key(), request, err, want)
+	}
+	return r
+}
+
+func (c *client) send(commands ...wire.Command) {
+	c.t.Helper()
+	if err := c.Send(commands...); err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+func (c *client) next() (cmd wire.Command, err error) {
+	if len(c.early) > 0 {
+		cmd, c.early = c.early[0], c.early[1:]
+		return cmd, nil
+	}
+	c.conn.SetReadDeadline(time.Now().Add(patience))
+	return c.Next()
+}
+
+func receive[T wire.Command](c *client) T {
+	c.t.Helper()
+	cmd, err := c.next()
+	typed, ok := cmd.(T)
+	if !ok {
+		c.t.Fatalf("got %T %+v, %v; want %T", cmd, cmd, err, typed)
+	}
+	return typed
+}
+
+func (c *client) expect(want wire.Command) {
+	c.t.Helper()
+	equal(c.t, "frame", receive[wire.Command](c), want)
+}
+
+func (c *client) expectEnded(stream string) {
+	c.t.Helper()
+	c.expect(&wire.MetadataUpdate{Code: wire.StreamNotAvailable, Stream: stream})
+}
+
+func (c *client) expectError(want error) {
+	c.t.Helper()
+	if cmd, err := c.next(); !errors.Is(err, want) {
+		c.t.Fatalf("got %T %+v, %v; want %v", cmd, cmd, err, want)
+	}
+}
+
+func (c *client) expectSilence() {
+	c.t.Helper()
+	c.expectError(os.ErrDeadlineExceeded)
+}
+
+// expectChunk receives a chunk, given as its first offset and its messages.
+func (c *client) expectChunk(want string) *wire.Deliver {
+	c.t.Helper()
+	d := receive[*wire.Deliver](c)
+	got := fmt.Sprint(d.First(), ":")
+	for e, rest, ok := chunk.SplitEntry(d.Entries()); ok; e, rest, ok = chunk.SplitEntry(rest) {
+		got += " " + string(e.Data())
+	}
+	equal(c.t, "chunk", got, want)
+	return d
+}
+
+// produce creates the stream "s" with the publisher 0.
+func (c *client) produce(reference string) *client {
+	c.t.Helper()
+	c.call(wire.OK, &wire.Create{Stream: "s"})
+	c.call(wire.OK, &wire.DeclarePublisher{Stream: "s", Reference: reference})
+	return c
+}
+
+// publish sends one frame of the publisher 0, and waits for its confirm.
+func (c *client) publish(firstID uint64, messages ...string) {
+	c.t.Helper()
+	frame := publishing(firstID, messages...)
+	c.send(frame)
+	confirm := &wire.PublishConfirm{}
+	for _, e := range frame.Entries {
+		confirm.IDs = append(confirm.IDs, e.ID)
+	}
+	c.expect(confirm)
+}
+
+func publishing(firstID uint64, messages ...string) *wire.Publish {
+	frame := &wire.Publish{}
+	for i, m := range messages {
+		frame.Entries = append(frame.Entries, mq.StreamEntry{ID: firstID + uint64(i), Entry: chunk.AppendEntry(nil, []byte(m))})
+	}
+	return frame
+}
+
+func failures(code wire.Code, ids ...uint64) *wire.PublishError {
+	frame := &wire.PublishError{}
+	for _, id := range ids {
+		frame.Failures = append(frame.Failures, wire.Failure{ID: id, Code: code})
+	}
+	return frame
+}
+
+func fromFirst(credit uint16, properties ...wire.Property) *wire.Subscribe {
+	return &wire.Subscribe{Stream: "s", Offset: wire.OffsetSpec{Type: wire.OffsetFirst}, Credit: credit, Properties: properties}
+}
