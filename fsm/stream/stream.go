@@ -12,6 +12,9 @@ import (
 const (
 	// chunkBytes is the most that the entries of a chunk take, unless it has only one.
 	chunkBytes = 512 << 10
+	// firstChunkEntries is the most entries of a stream's first chunk. Later chunks may double the stream's
+	// length, much as RabbitMQ's do, so that credit and the offset "last" can also divide a short stream.
+	firstChunkEntries = 64
 	// markBytes is the least distance between two marks of a segment.
 	markBytes = 1 << 20
 	// segmentShare keeps the number of files logarithmic in a stream's size: a segment is not sealed
@@ -116,7 +119,8 @@ func (st *Stream) add(at LogEntry, kind chunk.Kind, r chunk.Record, messages int
 }
 
 func fits(h chunk.Header, kind chunk.Kind, size int) bool {
-	return h.Kind == kind && h.Entries < chunk.EntriesMax && int(h.DataBytes)+size <= chunkBytes
+	entriesMax := uint16(min(max(h.First, firstChunkEntries), chunk.EntriesMax))
+	return h.Kind == kind && h.Entries < entriesMax && int(h.DataBytes)+size <= chunkBytes
 }
 
 // beginChunk begins a chunk with the header h at the next offset. Times never decrease, so that a reader

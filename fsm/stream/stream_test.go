@@ -71,6 +71,18 @@ func TestAChunkEndsAtItsSizeAtAnotherKindAndWithItsEntry(t *testing.T) {
 	}
 }
 
+func TestChunksGrowWithTheStream(t *testing.T) {
+	g := newGroup(t)
+	g.apply(publishing("", 1, make([]uint64, 600)...))
+	var entries []uint16
+	for _, w := range g.fx.Writes {
+		entries = append(entries, w.Header.Entries)
+	}
+	if fmt.Sprint(entries) != "[64 64 128 256 88]" {
+		t.Error(entries)
+	}
+}
+
 func TestTimesNeverDecrease(t *testing.T) {
 	g := newGroup(t)
 	g.apply(publishing("", 1, 1))
