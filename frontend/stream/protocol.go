@@ -79,6 +79,7 @@ func (p *Protocol) Serve(conn *frontend.Conn) {
 	c := &connection{conn: conn, config: &p.config, peers: p.Peers, out: newOutbox(&p.buffers)}
 	c.publishers, c.subscriptions = map[uint8]*publisher{}, map[uint8]*subscription{}
 	c.frames = wire.NewReader(c, p.config.InitialFrameBytesMax)
+	c.frames.Buffers = &p.buffers
 	h := handshake{connection: c, clusterName: p.clusterName(), tune: c.proposal()}
 	open, err := h.run()
 	if err == nil {

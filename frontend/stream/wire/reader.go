@@ -13,13 +13,13 @@ const (
 	readBytesMin, readBytesMax = 4 << 10, 256 << 10
 )
 
-var readBuffers buffer.Pool
-
 // Reader splits a byte stream into frames. Its buffer grows with the input that arrives, not with
 // the sizes that frames state, and shrinks when the input slows down.
 type Reader struct {
 	// FrameBytesMax limits the size that a frame states.
 	FrameBytesMax int
+	// Buffers, if set, recycles the buffers of several Readers.
+	Buffers *buffer.Pool
 
 	source   io.Reader
 	buf      []byte
@@ -75,8 +75,8 @@ func (r *Reader) fill(frameBytes int) error {
 	want := max(min(frameBytes, 8*len(unread)), len(unread)+min(max(4*r.lastRead, readBytesMin), readBytesMax))
 	if len(unread) == cap(r.buf) || want > 2*cap(r.buf) || len(unread) == 0 && cap(r.buf) > 8*want {
 		old := r.buf
-		r.buf = append(readBuffers.Get(want), unread...)
-		readBuffers.Put(old)
+		r.buf = append(r.Buffers.Get(want), unread...)
+		r.Buffers.Put(old)
 	} else if r.start > 0 {
 		r.buf = append(r.buf[:0], unread...)
 	}
