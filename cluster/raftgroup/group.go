@@ -339,7 +339,7 @@ func (g *Group) afterApply(entries int, last *raft.Log) {
 	if g.outgrown() {
 		await.Wake(g.logGrown)
 	}
-	if g.opts.Meta && entries > 0 {
+	if (g.opts.Meta || g.opts.FollowerReads) && entries > 0 {
 		g.spreadCommit(last)
 	}
 	g.committed.raise(entryID{last.Index, last.Term})

@@ -30,6 +30,8 @@ type Options struct {
 	// Meta marks the metadata group: followers apply an entry within a round
 	// trip instead of with the next one, and the log keeps more of its past.
 	Meta bool
+	// FollowerReads marks a group whose followers serve readers, so they too apply an entry within a round trip.
+	FollowerReads bool
 }
 
 // Transport is what a group needs of the wire: Raft's transport, and what

@@ -265,7 +265,7 @@ func (r *Replicas) openOne(id mq.GroupID, first []string) (*raftgroup.Group, err
 		return nil, err
 	}
 	group, err := r.cluster.OpenGroup(uint64(id), shardMachine{s}, raftgroup.Options{
-		Bootstrap: first, CheckFile: check,
+		Bootstrap: first, CheckFile: check, FollowerReads: id.Streams(),
 	})
 	if err != nil {
 		r.broker.RemoveShard(id)

@@ -144,7 +144,7 @@ func (w *world) publish(node int, stream string) {
 	must(c.Call(&wire.DeclarePublisher{Stream: stream}))
 	must(0, c.Send(&wire.Publish{Entries: []mq.StreamEntry{{ID: 1, Entry: chunk.AppendEntry(nil, []byte("m"))}}}))
 	w.equal("the response to a publish", must(c.Next()).Key(), wire.KeyPublishConfirm)
-	<-time.After(2 * time.Second)
+	<-time.After(100 * time.Millisecond) // for its delivery, also by a follower
 }
 
 func (w *world) record(event string) {

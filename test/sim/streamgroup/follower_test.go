@@ -1,0 +1,26 @@
+package streamgroup
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"warren/frontend/stream/wire"
+)
+
+// Raft alone tells a follower of the last commit only after 500 ms or more.
+func TestAReaderOnAnyNodeGetsTheLastMessageAtOnce(t *testing.T) {
+	for node := 1; node <= 3; node++ {
+		simulate(t, 3, func(w *world) {
+			must(w.connect(1).Call(&wire.Create{Stream: "s"}))
+			<-time.After(5 * time.Second) // the new groups spread their leaders
+			w.publish(1, "s")
+			w.consume("a", node, "s", "", 0)
+			w.expect(soon, "a+ a0")
+			for offset := 1; offset <= 3; offset++ {
+				w.publish(1, "s")
+				w.expect(0, fmt.Sprint("a", offset))
+			}
+		})
+	}
+}
