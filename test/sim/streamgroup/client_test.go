@@ -140,11 +140,16 @@ func code(c *wire.Client, r wire.Request) wire.Code {
 
 // publish appends one message, and waits until the followers have heard of its commit.
 func (w *world) publish(node int, stream string) {
+	w.confirm(node, stream)
+	<-time.After(2 * time.Second)
+}
+
+// confirm publishes a message, and returns with its confirm.
+func (w *world) confirm(node int, stream string) {
 	c := w.connect(node)
 	must(c.Call(&wire.DeclarePublisher{Stream: stream}))
 	must(0, c.Send(&wire.Publish{Entries: []mq.StreamEntry{{ID: 1, Entry: chunk.AppendEntry(nil, []byte("m"))}}}))
 	w.equal("the response to a publish", must(c.Next()).Key(), wire.KeyPublishConfirm)
-	<-time.After(100 * time.Millisecond) // for its delivery, also by a follower
 }
 
 func (w *world) record(event string) {

@@ -18,8 +18,8 @@ func TestAReaderOnAnyNodeGetsTheLastMessageAtOnce(t *testing.T) {
 			w.consume("a", node, "s", "", 0)
 			w.expect(soon, "a+ a0")
 			for offset := 1; offset <= 3; offset++ {
-				w.publish(1, "s")
-				w.expect(0, fmt.Sprint("a", offset))
+				w.confirm(1, "s")
+				w.expect(100*time.Millisecond, fmt.Sprint("a", offset))
 			}
 		})
 	}
