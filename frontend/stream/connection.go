@@ -125,6 +125,7 @@ func (c *connection) handle(f wire.Frame) error {
 		return c.updated(m)
 	case wire.Request:
 		c.unanswered = false
+		defer c.out.awaitClient(c.conn.Context(), c.session.Flush) // a response can be far larger than its request
 		return c.request(m)
 	default:
 		return unexpected(cmd)

@@ -20,6 +20,7 @@ import (
 	"warren/mq/chunk"
 	"warren/node"
 	"warren/test/sim/cluster"
+	"warren/test/sim/network"
 )
 
 const streamPort = 5552
@@ -44,6 +45,7 @@ func simulate(t *testing.T, nodes int, test func(*world)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{t: t, Cluster: must(cluster.Start(cluster.Config{Seed: 1, Nodes: nodes, Groups: 1, Configure: func(cfg *node.Config) {
 			cfg.Stream.Listen = strings.Replace(cfg.AMQPListen, ":5672", fmt.Sprint(":", streamPort), 1)
+			cfg.Network.(*network.Host).SetWindow(streamPort, 64<<10)
 		}}))}
 		defer func() {
 			for _, s := range w.sockets {

@@ -3,9 +3,11 @@ package streamgroup
 import (
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"warren/frontend/stream/wire"
 )
@@ -142,5 +144,26 @@ func TestOperatorsCreateSuperStreams(t *testing.T) {
 		}
 		w.ctl("delete_super_stream", "h")
 		w.equal("queues after a deletion", w.queues(), "c-0")
+	})
+}
+
+// One read from the socket can have thousands of small requests, whose responses are large.
+func TestLargeResponsesWaitForTheClient(t *testing.T) {
+	simulate(t, 1, func(w *world) {
+		const requests = 2000
+		c, s := w.connect(1), &wire.CreateSuperStream{Name: "s"}
+		for i := range 16 {
+			s.Partitions, s.BindingKeys = append(s.Partitions, fmt.Sprintf("%0255d", i)), append(s.BindingKeys, "k")
+		}
+		must(c.Call(s))
+		large := wire.Property{Key: "ignored", Value: strings.Repeat("x", 30000)} // enlarges the node's next read
+		must(c.Call(&wire.Create{Stream: "first", Arguments: slices.Repeat(wire.Properties{large}, 4)}))
+		must(0, c.Send(append(slices.Repeat([]wire.Command{&wire.Partitions{SuperStream: "s"}}, requests), &wire.Create{Stream: "last"})...))
+		<-time.After(time.Second)
+		w.equal("the last request ran before 8 MB of responses were read", strings.Contains(w.queues(), "last"), false)
+		for range requests + 1 {
+			must(c.Next())
+		}
+		w.equal("it ran afterwards", strings.Contains(w.queues(), "last"), true)
 	})
 }
