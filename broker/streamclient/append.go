@@ -33,6 +33,7 @@ var (
 //   - The deadline passes for a message in a batch. The batch keeps its place, so nothing is lost.
 //   - A message in parts is dropped or refused. The next command waits for its outcome.
 //   - The leader cannot read a batch. The outbox drops all later ones, and breaks the chain.
+//   - A later publisher has fenced this one. The stream refuses all later commands, too.
 func (s *Stream) Append(ctx context.Context, reference string, entries []mq.StreamEntry, c mq.Confirmer, tag uint64) (err error) {
 	defer func() {
 		if err != nil {
@@ -131,7 +132,7 @@ func (s *Stream) send(ctx context.Context, o *outbox.Sender, reference string, e
 	pool := s.client.Peers.Buffers()
 	m := s.message(stream.Publish(pool.Get(bytes+len(reference)+2*entryOverhead), reference, entries))
 	defer pool.Put(m.Content)
-	m.Chain = &s.chain
+	m.Chain, m.Claim = &s.chain, s.claim(reference)
 	result.left.Add(1)
 	if !o.Large(m.Content) {
 		return o.Enqueue(ctx, m, outbox.Waiter{Confirm: result})
@@ -140,18 +141,11 @@ func (s *Stream) send(ctx context.Context, o *outbox.Sender, reference string, e
 	if reference == "" {
 		return o.Enqueue(ctx, m, outbox.Waiter{Confirm: result})
 	}
-	outcome := make(awaited, 1)
-	if err := o.Enqueue(ctx, m, outbox.Waiter{Confirm: outcome}); err != nil {
-		return err
+	outcome, err := commit(ctx, o, m)
+	if err == nil {
+		result.Confirm(0, outcome)
 	}
-	o.Flush()
-	select {
-	case got := <-outcome:
-		result.Confirm(0, got)
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	return err
 }
 
 // awaited receives one outcome.

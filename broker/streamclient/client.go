@@ -9,8 +9,10 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"warren/broker/alarm"
 	"warren/broker/metadata"
@@ -39,6 +41,9 @@ type Client struct {
 	Options
 	server server
 
+	claimSalt uint64        // random; the first half of each claim's key
+	claims    atomic.Uint64 // the second half
+
 	mu        sync.Mutex
 	open      map[mq.QueueID]*shared
 	cursors   map[*cursor]struct{}
@@ -52,11 +57,14 @@ type shared struct {
 	end    context.CancelFunc
 	users  int // guarded by Client.mu
 	survey survey
+
+	lastSender atomic.Pointer[mq.Sender] // of the last successful Fence
 }
 
 // New returns a Client without open streams.
 func New(o Options) *Client {
 	c := &Client{Options: o, open: map[mq.QueueID]*shared{}, cursors: map[*cursor]struct{}{}, transfers: map[mq.NodeID]chan struct{}{}}
+	c.claimSalt = rand.Uint64()
 	c.server.init(o.Replicas, o.Log)
 	return c
 }

@@ -36,6 +36,7 @@ type Stream struct {
 
 	failed atomic.Bool // an Append has failed
 	chain  outbox.Chain
+	sender *mq.Sender // set by Fence
 }
 
 var errClosed = errors.New("the stream's handle is closed")

@@ -18,6 +18,7 @@ type Response struct {
 	Sequence, Offset       uint64 // of the publisher with that reference, and stored under that name
 	HasSequence, HasOffset bool
 	Imported               stream.Imported
+	Applied                uint64 // the index of the last applied entry; 0 if none has followed a snapshot
 }
 
 var errQuery = errors.New("query of a stream is malformed")
@@ -33,14 +34,14 @@ func (r *Replica) Serve(id mq.QueueID, query *fields.Reader) ([]byte, error) {
 	}
 	var x Response
 	r.Inspect(id, func(st *stream.Stream) {
-		if x.Stats = st.Stats(); st != nil {
+		if x.Stats, x.Applied = st.Stats(), r.applied; st != nil {
 			x.Sequence, x.HasSequence = st.Sequence(name)
 			x.Offset, x.HasOffset = st.Offset(name)
 			x.Imported = st.Imported()
 		}
 	})
 	var b []byte
-	for _, v := range [...]uint64{x.Stats.First, x.Stats.Next, x.Stats.LastChunk, uint64(x.Stats.Segments), x.Sequence, x.Offset} {
+	for _, v := range [...]uint64{x.Stats.First, x.Stats.Next, x.Stats.LastChunk, uint64(x.Stats.Segments), x.Sequence, x.Offset, x.Applied} {
 		b = fields.AppendUint(b, v)
 	}
 	b = fields.AppendUint(fields.AppendUint(fields.AppendUint(b, x.Imported.Source), x.Imported.Steps), x.Imported.Next)
@@ -52,7 +53,7 @@ func (r *Replica) Serve(id mq.QueueID, query *fields.Reader) ([]byte, error) {
 func ParseResponse(b []byte) (x Response, err error) {
 	p := fields.Read(b)
 	x.Stats = mq.StreamStats{First: p.Uint(), Next: p.Uint(), LastChunk: p.Uint(), Segments: int(p.Uint())}
-	x.Sequence, x.Offset = p.Uint(), p.Uint()
+	x.Sequence, x.Offset, x.Applied = p.Uint(), p.Uint(), p.Uint()
 	x.Imported = stream.Imported{Source: p.Uint(), Steps: p.Uint(), Next: p.Uint()}
 	x.Stats.FirstMs, x.Stats.LastMs, x.Stats.Bytes = p.Int(), p.Int(), p.Int()
 	x.HasSequence, x.HasOffset = p.Bool(), p.Bool()

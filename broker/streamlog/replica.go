@@ -36,6 +36,7 @@ type Replica struct {
 
 	mu      sync.Mutex // never held during I/O
 	state   *stream.State
+	applied uint64 // the index of the last Apply
 	folder  *streamfile.Folder
 	written map[mq.QueueID]extent
 	waits   map[mq.QueueID]*wait
@@ -69,6 +70,7 @@ func (r *Replica) OnDamage(f func(error)) { r.damaged = f }
 func (r *Replica) Apply(at stream.LogEntry, fx *queue.Effects) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.applied = at.Index
 	for i := range fx.Streamed {
 		m := &fx.Streamed[i]
 		if m.Flags&queue.StreamCommand == 0 {

@@ -35,12 +35,22 @@ type pendingConfirm struct {
 	entries int
 }
 
+// fencer is a replicated mq.Stream, for which another node may still hold entries of a reference.
+type fencer interface {
+	// Fence makes the stream refuse those entries, which would turn new ones into duplicates.
+	Fence(ctx context.Context, reference string) error
+}
+
 func (c *connection) declarePublisher(ctx context.Context, m *wire.DeclarePublisher) error {
 	member, err := c.openMember(ctx, m.Publisher, m.Stream, mq.StreamWrite)
 	if err != nil {
 		return err
 	}
-	if err := c.checkPublisher(m); err != nil {
+	err = c.checkPublisher(m)
+	if f, ok := member.stream.(fencer); ok && err == nil && m.Reference != "" {
+		err = f.Fence(ctx, m.Reference)
+	}
+	if err != nil {
 		member.discard()
 		return err
 	}

@@ -1,0 +1,72 @@
+package streamgroup
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"warren/frontend/stream/wire"
+	"warren/mq"
+	"warren/mq/chunk"
+	"warren/test/fault"
+)
+
+// A publisher that continues after the queried sequence must lose no message to entries that its
+// predecessor has left on an isolated node.
+func TestLateEntriesDoNotDisplaceNewOnes(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		_, second, third := w.create()
+		send := func(c *wire.Client, id uint64, text string) {
+			must(0, c.Send(&wire.Publish{Entries: []mq.StreamEntry{{ID: id, Entry: chunk.AppendEntry(nil, []byte(text))}}}))
+		}
+		confirmed := func(c *wire.Client, id uint64, text string) {
+			send(c, id, text)
+			w.equal(text, must(c.Next()).Key(), wire.KeyPublishConfirm)
+		}
+		old, socket := w.login(second, "guest")
+		must(old.Call(&wire.DeclarePublisher{Stream: "s-1", Reference: "p"}))
+		confirmed(old, 1, "old1")
+		go w.Inject(fault.Fault{Kind: fault.Isolate, Node: second - 1, Lasts: 60 * time.Second})
+		<-time.After(time.Millisecond)
+		for id := range uint64(3) {
+			send(old, 2+id, "stale")
+		}
+		socket.Close()
+		<-time.After(30 * time.Second)
+		c := w.connect(third)
+		must(c.Call(&wire.DeclarePublisher{Stream: "s-1", Reference: "p"}))
+		w.equal("sequence", must(c.Call(&wire.QueryPublisherSequence{Stream: "s-1", Reference: "p"})).Number, 1)
+		confirmed(c, 2, "new2")
+		<-time.After(60 * time.Second)
+		confirmed(c, 3, "new3")
+		confirmed(c, 4, "new4")
+		confirmed(c, 5, "new5")
+		must(c.Call(&wire.Subscribe{Stream: "s-1", Offset: wire.OffsetSpec{Type: wire.OffsetFirst}, Credit: 100}))
+		var got []string
+		for len(got) == 0 || got[len(got)-1] != "new5" {
+			for b := must(c.Next()).(*wire.Deliver).Entries(); len(b) > 0; {
+				var e chunk.Entry
+				e, b, _ = chunk.SplitEntry(b)
+				got = append(got, string(e.Data()))
+			}
+		}
+		w.equal("messages", got, "[old1 new2 new3 new4 new5]")
+
+		// A publisher on the same node shares the reference. One on another node ends both.
+		same, other := w.connect(third), w.connect(second)
+		must(same.Call(&wire.DeclarePublisher{Stream: "s-1", Reference: "p"}))
+		must(c.Call(&wire.Unsubscribe{}))
+		confirmed(same, 6, "same node")
+		confirmed(c, 7, "still valid")
+		must(other.Call(&wire.DeclarePublisher{Stream: "s-1", Reference: "p"}))
+		confirmed(other, 8, strings.Repeat("large", 150_000))
+		for _, text := range []string{"small", strings.Repeat("large", 150_000)} {
+			send(c, 9, text)
+			w.equal("the response to a fenced publisher", must(c.Next()).Key(), wire.KeyMetadataUpdate)
+			must(c.Call(&wire.DeclarePublisher{Stream: "s-1", Reference: "p"}))
+			w.equal("sequence", must(c.Call(&wire.QueryPublisherSequence{Stream: "s-1", Reference: "p"})).Number, 8)
+			c, other = other, c
+		}
+		confirmed(other, 9, "after a new declaration")
+	})
+}
