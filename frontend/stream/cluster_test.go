@@ -40,7 +40,7 @@ func TestEveryNodeServesTheStream(t *testing.T) {
 		second.call(wire.OK, &wire.Delete{Stream: "s"})
 		second.expectEnded("s")
 		third.expectEnded("s") // also without credit
-		third.call(wire.SubscriptionIDDoesNotExist, &wire.Unsubscribe{})
+		third.call(wire.OK, &wire.Unsubscribe{})
 	})
 }
 
