@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"warren/broker/exchange"
 	"warren/broker/peer"
@@ -15,6 +16,7 @@ import (
 type Placer struct {
 	peers *peer.Peers
 	view  func() *meta.View
+	watch func() (*meta.View, <-chan struct{})
 	rules *atomic.Pointer[Rules]
 	add   func(context.Context) error // see Options.AddStreamGroups
 	turn  atomic.Uint32
@@ -25,11 +27,32 @@ func (p *Placer) PrepareStreams(ctx context.Context) error {
 	if p.rules.Load().NoStreams {
 		return mq.Errorf(mq.PreconditionFailed, "streams are disabled on this node: queue_types.stream.enabled is false")
 	}
-	v := p.view()
+	v := p.awaitFirstLevel(ctx)
 	if err := meta.CheckStreamsLevel(v); err != nil || len(meta.StreamGroups(v)) > 0 {
 		return err
 	}
 	return p.add(ctx)
+}
+
+// firstLevelWait bounds the wait for a new cluster's feature level.
+const firstLevelWait = 5 * time.Second
+
+// awaitFirstLevel returns the View once the cluster has left level 1, or after firstLevelWait. The
+// followers of a new cluster can admit clients before its leader has raised the level.
+func (p *Placer) awaitFirstLevel(ctx context.Context) *meta.View {
+	ctx, cancel := context.WithTimeout(ctx, firstLevelWait)
+	defer cancel()
+	for {
+		v, changed := p.watch()
+		if v.Level() > 1 {
+			return v
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return v
+		}
+	}
 }
 
 // GroupFor picks the group of a new durable queue or stream, round-robin. It prefers groups that this node

@@ -36,7 +36,9 @@ type Plan struct {
 	LeftOut []string
 	// HeldLinks describes the links of the file that are not imported, for any reason.
 	HeldLinks []string
-	faults    faults
+	// HeldStreams is set if streams, or keys of their policies, are left out because of the feature level.
+	HeldStreams bool
+	faults      faults
 
 	accounts                    []planned // users, vhosts and what is said of them
 	exchanges, queues, bindings []planned
@@ -377,6 +379,7 @@ func (p *Plan) policy(r *record, name, vhost string, operator bool, given mq.Tab
 		drop := foreign(f.Key) && (!p.own || operator || !strings.HasPrefix(f.Key, "ha-"))
 		if queuearg.PolicyKey(f.Key).Support == queuearg.StreamsOnly && !operator {
 			drop = p.view.Level() < meta.LevelStreams
+			p.HeldStreams = p.HeldStreams || drop
 		}
 		drop = drop || strings.HasPrefix(f.Key, "federation-") && p.view.Level() < meta.LevelLinks // as for the upstreams
 		if drop {
@@ -446,6 +449,7 @@ func (p *Plan) queue(r *record) {
 	case generated && !p.backup:
 		p.leave(r, "%s: the queue is server-named; its client will declare a new one", r.what)
 	case meta.DeclaresStream(args) && p.view.Level() < meta.LevelStreams:
+		p.HeldStreams = true
 		p.leave(r, "%s: streams are unavailable until all nodes are upgraded", r.what)
 	default:
 		p.declare(r, &p.queues, p.hasQueue, at, mq.QueueDeclare{

@@ -33,8 +33,12 @@ const (
 	definitionsDigest = "definitions_digest"
 	// levelWait is how long an attempt waits for a higher feature level.
 	levelWait = 2 * time.Second
-	pollEvery = 50 * time.Millisecond
+	// foundersWait is how long the import of streams waits for a new cluster's first feature level.
+	foundersWait = time.Minute
+	pollEvery    = 50 * time.Millisecond
 )
+
+var errNoLevel = errors.New("streams need a feature level, which requires all nodes to be running")
 
 // Loader writes the configured initial contents to the metadata: the founding entry, and the definitions.
 type Loader struct {
@@ -71,15 +75,18 @@ func (l *Loader) Import(ctx context.Context) error {
 	if level := files.usefulLevel(); l.Broker.View().Level() < level {
 		l.awaitLevelAbove(ctx, level-1)
 	}
-	for refusals := 0; ; {
+	for refusals, began := 0, time.Now(); ; {
 		level := l.Broker.View().Level()
-		err := l.importFiles(ctx, files)
+		// Without its streams and their bindings, a new cluster (at level 1) would drop the messages of its first clients.
+		err := l.importFiles(ctx, files, level == 1 && time.Since(began) < foundersWait)
 		if err == nil {
 			l.loading.Store(nil)
 			return nil
 		}
 		var refused *api.Error
 		switch {
+		case errors.Is(err, errNoLevel):
+			l.loading.Store(new(NotLoaded + ": " + err.Error()))
 		case !errors.As(err, &refused) || refused.Exit != api.ExitData:
 		case l.needsHigherLevel(files, level):
 			l.loading.Store(new(NotLoaded + ": they need a higher feature level, which requires all nodes to be upgraded and running"))
@@ -125,8 +132,8 @@ func (l *Loader) awaitGroups(ctx context.Context) {
 	})
 }
 
-// importFiles makes one attempt.
-func (l *Loader) importFiles(ctx context.Context, files Files) error {
+// importFiles makes one attempt. With needStreams it fails if it has to skip streams.
+func (l *Loader) importFiles(ctx context.Context, files Files, needStreams bool) error {
 	ctx, cancel := context.WithTimeout(ctx, importWait)
 	defer cancel()
 	c, err := l.Broker.Current(ctx) // the import compares the files with Views that are at least as new
@@ -144,10 +151,13 @@ func (l *Loader) importFiles(ctx context.Context, files Files) error {
 		if err != nil {
 			return fmt.Errorf("%s: %w", f.Path, err)
 		}
+		if plan.HeldStreams && needStreams {
+			return errNoLevel
+		}
 		for _, what := range plan.LeftOut {
 			l.Log.Warn("skipped part of the definitions", "file", f.Path, "skipped", what)
 		}
-		if len(plan.HeldLinks) > 0 {
+		if len(plan.HeldLinks) > 0 || plan.HeldStreams {
 			digest = "" // the next start tries again, at a higher feature level or with other keys for links
 		}
 		l.Log.Info("definitions loaded", "file", f.Path)
