@@ -95,6 +95,9 @@ func (p *pump) identify(m *client.Publishing, d *client.Delivery) {
 	m.Key, m.Number = d.Identity, uint64(p.count.admitted)
 	if p.once.scope == "" {
 		m.Evidence.Fresh = !d.Redelivered
+		if isStreamed(d.Content) {
+			p.identifyStreamed(m)
+		}
 		if d.Redelivered && p.once.enabled {
 			p.once.heldFrom, p.once.heldTo = cmp.Or(p.once.heldFrom, m.Number), m.Number
 		}

@@ -1,10 +1,12 @@
 package pump
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"encoding/hex"
 	"slices"
 
+	"warren/amqp/client"
 	"warren/mq"
 	"warren/mq/fieldtable"
 	"warren/mq/format"
@@ -23,6 +25,27 @@ func (p *pump) consumerArgs() mq.Table {
 		{Value: view.ClusterID()}, {Value: p.ID.VHost}, {Value: p.ID.Name}, {Value: p.ID.Upstream}, {Value: start},
 	}))
 	return append(slices.Clip(p.Args), mq.Field{Key: mq.LinkOffsetArg, Value: string(p.ID.Kind) + "-" + hex.EncodeToString(sum[:12])})
+}
+
+// isStreamed reports whether a message may be from a stream. One that an earlier link has moved from a
+// stream to the source queue looks the same.
+func isStreamed(c mq.Content) bool {
+	if !bytes.Contains(c.Properties(), []byte(mq.StreamOffsetHeader)) { // avoids decoding the headers
+		return false
+	}
+	_, ok := format.Headers(c).Int(mq.StreamOffsetHeader)
+	return ok
+}
+
+// identifyStreamed amends the claim of a stream's message. That is never fresh: a stream does not know
+// what other consumers have received, so it does not flag their messages as redelivered. The key depends
+// on x-stream-offset, so that the destination takes the replay that a change of that argument asks for.
+func (p *pump) identifyStreamed(m *client.Publishing) {
+	m.Evidence.Fresh = false
+	if start, ok := p.Args.Get(mq.StreamOffsetHeader); ok && m.Key != [16]byte{} {
+		sum := sha256.Sum256(fieldtable.Append(m.Key[:], mq.Table{{Value: start}}))
+		m.Key = [16]byte(sum[:])
+	}
 }
 
 // warnOfForeignStream warns if a run's first message is from a stream that cannot store the link's offset.
