@@ -129,22 +129,22 @@ func (s *Stream) StoreOffset(ctx context.Context, name string, offset uint64) er
 	if err := s.admit(ctx, mq.StreamRead); err != nil {
 		return err
 	}
-	err := s.store(name, offset, func(o *outbox.Sender, m *outbox.Message) error { return o.Enqueue(ctx, m, outbox.Waiter{}) })
+	err := s.store(name, stream.StoreOffset(name, offset), func(o *outbox.Sender, m *outbox.Message) error { return o.Enqueue(ctx, m, outbox.Waiter{}) })
 	return s.client.Peers.Explain(ctx, s.queue.Group, err)
 }
 
-// Track is StoreOffset for a consumer that was admitted earlier. It never blocks, so the caller must
+// Track raises the offset of a consumer that was admitted earlier. It never blocks, so the caller must
 // bound the stores that await their outcome. Unless it returns an error, c gets that outcome.
 func (s *Stream) Track(name string, offset uint64, c mq.Confirmer, tag uint64) error {
 	if s.client.Meta.View().QueueByID(s.queue.ID) == nil {
 		return s.notFound()
 	}
-	return s.store(name, offset, func(o *outbox.Sender, m *outbox.Message) error {
+	return s.store(name, stream.RaiseOffset(name, offset), func(o *outbox.Sender, m *outbox.Message) error {
 		return o.Forward(m, outbox.Waiter{Confirm: c, Tag: tag, Patient: true})
 	})
 }
 
-func (s *Stream) store(name string, offset uint64, put func(*outbox.Sender, *outbox.Message) error) error {
+func (s *Stream) store(name string, command mq.Content, put func(*outbox.Sender, *outbox.Message) error) error {
 	if err := checkName(name); err != nil {
 		return err
 	}
@@ -153,7 +153,7 @@ func (s *Stream) store(name string, offset uint64, put func(*outbox.Sender, *out
 		return err
 	}
 	defer o.Flush()
-	return put(o, s.message(stream.StoreOffset(name, offset)))
+	return put(o, s.message(command))
 }
 
 func (s *Stream) message(command mq.Content) *outbox.Message {

@@ -16,6 +16,7 @@ const (
 	commandConfigure   = 3 // uvarint segment bytes | u8 filter bytes
 	commandTrim        = 4 // uvarint first offset
 	commandImport      = 5 // uvarint source | Part
+	commandRaiseOffset = 6 // name | uvarint offset
 )
 
 // SegmentBytesMax is the largest configured size of a segment, as in RabbitMQ.
@@ -45,6 +46,12 @@ func StoreOffset(name string, offset uint64) mq.Content {
 	return fields.AppendUint(fields.AppendString(beginCommand(nil, commandStoreOffset), name), offset)
 }
 
+// RaiseOffset is StoreOffset for a consumer's progress. It does not lower an offset, unless that is beyond
+// the end of the stream, so a late store of a former consumer cannot rewind its successor.
+func RaiseOffset(name string, offset uint64) mq.Content {
+	return fields.AppendUint(fields.AppendString(beginCommand(nil, commandRaiseOffset), name), offset)
+}
+
 // Configure returns the command that sets the Config of later chunks.
 func Configure(c Config) mq.Content {
 	return append(fields.AppendUint(beginCommand(nil, commandConfigure), uint64(c.SegmentBytes)), c.FilterBytes)
@@ -57,15 +64,18 @@ func Trim(first uint64) mq.Content { return fields.AppendUint(beginCommand(nil, 
 // Command applies a command. A malformed one changes nothing. fx shares the bytes of command.
 func (s *State) Command(at LogEntry, id mq.QueueID, command mq.Content, fx *Effects) error {
 	p := fields.Read(command.Body())
-	switch p.Byte() {
+	switch kind := p.Byte(); kind {
 	case commandPublish:
 		if reference := p.Text(); p.Err() == nil && len(reference) <= mq.StreamNameBytesMax && eachEntry(p, func(mq.StreamEntry) {}) {
 			s.ensure(id).publish(at, reference, p, fx)
 			return nil
 		}
-	case commandStoreOffset:
+	case commandStoreOffset, commandRaiseOffset:
 		if name, offset := p.Text(), p.Uint(); p.Done() == nil && len(name) <= mq.StreamNameBytesMax {
-			s.ensure(id).offsets.put(name, offset)
+			st := s.ensure(id)
+			if stored, _ := st.offsets.get(name); kind == commandStoreOffset || offset >= stored || stored > st.next {
+				st.offsets.put(name, offset)
+			}
 			return nil
 		}
 	case commandConfigure:

@@ -129,6 +129,19 @@ func TestTheNameUnchangedForLongestIsForgotten(t *testing.T) {
 	}
 }
 
+func TestRaiseOffsetLowersOnlyAnOffsetBeyondTheEnd(t *testing.T) {
+	g := newGroup(t)
+	g.apply(publishing("", 1, 1, 2, 3))
+	for i, step := range []struct {
+		command mq.Content
+		stored  uint64
+	}{{RaiseOffset("a", 2), 2}, {RaiseOffset("a", 1), 2}, {StoreOffset("a", 9), 9}, {RaiseOffset("a", 3), 3}, {StoreOffset("a", 0), 0}} {
+		if stored, _ := g.apply(step.command).Offset("a"); stored != step.stored {
+			t.Errorf("step %d: stored %d, want %d", i, stored, step.stored)
+		}
+	}
+}
+
 func sampleGroup(t testing.TB) *group {
 	g := newGroup(t)
 	g.apply(Configure(Config{SegmentBytes: 300, FilterBytes: 20}), StoreOffset("b", 1), StoreOffset("a", 7))
