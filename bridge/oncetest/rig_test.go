@@ -83,6 +83,14 @@ func (v *valve) deliverHeld(t *testing.T) {
 	check(t, err)
 }
 
+// release sends the delayed bytes, and ends the delay.
+func (v *valve) release(t *testing.T) {
+	v.deliverHeld(t)
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.holding, v.held = false, nil
+}
+
 // connect logs in as a user whose password is its name.
 func connect(t *testing.T, c *linktest.Cluster, user string, serial uint64) (*client.Conn, *valve) {
 	t.Helper()

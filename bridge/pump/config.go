@@ -48,6 +48,8 @@ type Config struct {
 	BeforeConsume func(context.Context) error
 	// Buffer says that Queue is a buffer, which DeleteEmpty may be asked to delete.
 	Buffer bool
+	// OriginalCluster, if set, replaces this cluster's ID in the name of the offset that a stream stores.
+	OriginalCluster string
 
 	// Transform, if set, may edit a message. It is called once per delivery, in order.
 	// If it returns false, the message is acknowledged without being published.

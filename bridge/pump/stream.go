@@ -2,6 +2,7 @@ package pump
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"slices"
@@ -22,9 +23,13 @@ func (p *pump) consumerArgs() mq.Table {
 	view, _ := p.host.View()
 	start, _ := p.Args.Get(mq.StreamOffsetHeader)
 	sum := sha256.Sum256(fieldtable.Append(nil, mq.Table{
-		{Value: view.ClusterID()}, {Value: p.ID.VHost}, {Value: p.ID.Name}, {Value: p.ID.Upstream}, {Value: start},
+		{Value: cmp.Or(p.OriginalCluster, view.ClusterID())}, {Value: p.ID.VHost}, {Value: p.ID.Name}, {Value: p.ID.Upstream}, {Value: start},
 	}))
-	return append(slices.Clip(p.Args), mq.Field{Key: mq.LinkOffsetArg, Value: string(p.ID.Kind) + "-" + hex.EncodeToString(sum[:12])})
+	args := slices.Clip(p.Args)
+	if p.Buffer && start == nil { // a vhost's default queue type can make it a stream
+		args = append(args, mq.Field{Key: mq.StreamOffsetHeader, Value: "first"})
+	}
+	return append(args, mq.Field{Key: mq.LinkOffsetArg, Value: string(p.ID.Kind) + "-" + hex.EncodeToString(sum[:12])})
 }
 
 // isStreamed reports whether a message may be from a stream. One that an earlier link has moved from a

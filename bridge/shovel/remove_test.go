@@ -72,9 +72,10 @@ func (h oneConnection) Dial(_ context.Context, uris []uri.URI) (*client.Conn, ur
 	return h.conn, uris[0], nil
 }
 
-func (oneConnection) Report(func(*bridge.Progress))      {}
-func (oneConnection) State() []byte                      { return nil }
-func (oneConnection) Save(context.Context, []byte) error { return nil }
+func (oneConnection) View() (*meta.View, <-chan struct{}) { return meta.New().View(), nil }
+func (oneConnection) Report(func(*bridge.Progress))       {}
+func (oneConnection) State() []byte                       { return nil }
+func (oneConnection) Save(context.Context, []byte) error  { return nil }
 
 // The new shovel has no consumer, because its destination is down.
 func TestALateRemovalSparesTheMessagesOfTheNextShovel(t *testing.T) {

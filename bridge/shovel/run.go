@@ -178,7 +178,7 @@ func (s *shovel) pumpConfig(h bridge.Host, ends *pump.Ends) pump.Config {
 	return pump.Config{
 		ID: s.id, Tag: s.consumerName, Args: s.consumerArgs, Prefetch: s.prefetch, AckMode: s.ackMode,
 		Transform: s.transform(h.ClusterName(), ends), ToQueue: s.destination.queue,
-		DedupKey: s.dedupKey, AtLeastOnce: !s.deduplicate,
+		DedupKey: s.dedupKey, AtLeastOnce: !s.deduplicate, OriginalCluster: s.originalCluster,
 	}
 }
 

@@ -42,6 +42,8 @@ func (h *storedHost) Save(_ context.Context, state []byte) error {
 	return nil
 }
 
+func (*storedHost) View() (*meta.View, <-chan struct{}) { return meta.New().View(), nil }
+
 func (h *storedHost) State() []byte               { return h.state }
 func (*storedHost) Report(func(*bridge.Progress)) {}
 func (*storedHost) ClusterName() string           { return "" }

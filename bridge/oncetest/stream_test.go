@@ -1,0 +1,97 @@
+package oncetest
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	amqp091 "github.com/rabbitmq/amqp091-go"
+
+	"warren/fsm/meta"
+	"warren/test/sim/linktest"
+)
+
+var streamType = amqp091.Table{"x-queue-type": "stream"}
+
+// withStream is like withRig, but "in" is a stream. It starts the first run.
+func withStream(t *testing.T, test func(r *rig, first *run)) {
+	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
+		c[0].DeclareQueue("in", streamType)
+		c[1].DeclareQueue("out", nil)
+		r := &rig{t: t, a: c[0], b: c[1], level: meta.LevelNewest}
+		first := r.start(1)
+		idle()
+		r.forward(2 * prefetch)
+		idle()
+		test(r, first)
+	})
+}
+
+// idle lets the clusters finish their work. The length of a stream does not show a reader's progress.
+func idle() { <-time.After(time.Second) }
+
+// streamedOnce is arrivedOnce for a stream.
+func (r *rig) streamedOnce() {
+	r.t.Helper()
+	r.forward(1)
+	idle()
+	if got := linktest.Bodies(r.b.Drain("out", 0)); !slices.Equal(got, r.published) {
+		r.t.Errorf("%d messages arrived, want %d: %v", len(got), len(r.published), got)
+	}
+}
+
+func TestAStreamsMessagesInDoubtArriveOnce(t *testing.T) {
+	withStream(t, func(r *rig, first *run) {
+		first.destination.deaf.Store(true)
+		r.forward(prefetch)
+		first.stop()
+		r.start(1)
+		r.streamedOnce()
+	})
+}
+
+// Unlike a queue, a stream gives each message to both hosts.
+func TestAStreamsMessagesArriveOnceWhileAFormerHostRuns(t *testing.T) {
+	withStream(t, func(r *rig, _ *run) {
+		second := r.start(2)
+		idle()
+		second.destination.hold()
+		r.forward(prefetch)
+		second.destination.release(t)
+		r.streamedOnce()
+	})
+}
+
+func TestALateAcknowledgementDoesNotRewindAStream(t *testing.T) {
+	withStream(t, func(r *rig, first *run) {
+		first.source.hold()
+		r.forward(prefetch)
+		first.stop()
+
+		second := r.start(1)
+		r.forward(manyWindows)
+		idle()
+		second.stop()
+		first.source.deliverHeld(t)
+		idle()
+		r.start(1)
+		r.streamedOnce()
+	})
+}
+
+func TestMessagesInDoubtEnterAStreamOnce(t *testing.T) {
+	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
+		c[0].DeclareQueue("in", nil)
+		c[1].DeclareQueue("out", streamType)
+		r := &rig{t: t, a: c[0], b: c[1], level: meta.LevelNewest}
+		first := r.startWarm(1)
+		first.destination.deaf.Store(true)
+		r.forward(prefetch)
+		first.stop()
+		r.b.Kill(r.b.Node(0))()
+		check(t, r.b.Heal())
+		r.start(1)
+		r.awaitSettled()
+		r.b.AwaitReady("out", len(r.published))
+	})
+}
