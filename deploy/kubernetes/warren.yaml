@@ -4,7 +4,7 @@
 #   kubectl create secret generic warren --from-literal=username=admin \
 #     --from-literal=password=… --from-literal=cluster-secret=… # 16 characters or more
 #
-# Chart: 809bb2ae0847ddbef46038c86125b08acf3258539218fe5f378b412142d2f00d
+# Chart: 813117ef24988e17456667d58bc5ee7742c781701fa6932fea776e90bbd5176c
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -56,7 +56,6 @@ spec:
     - name: http
       port: 15672
       targetPort: http
-
 ---
 # For Prometheus and for peer discovery. It includes pods that are not ready yet.
 apiVersion: v1
