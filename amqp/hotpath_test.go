@@ -37,6 +37,7 @@ func (s *nullSession) Settle(_ context.Context, t mq.Settlement) error {
 	return nil
 }
 func (s *nullSession) Drained(_ mq.ConsumerID, messages, _ int) { s.drained += messages }
+func (s *nullSession) ID() uint64                               { return 1 }
 func (s *nullSession) Flush()                                   {}
 func (s *nullSession) OpenChannel(context.Context) error        { return nil }
 func (s *nullSession) Close() error                             { return nil }

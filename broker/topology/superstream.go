@@ -167,7 +167,7 @@ func undoing(ops []meta.Op, results []meta.Result) (undo []meta.Op, failure erro
 			}
 		case meta.Bind:
 			if r.Value == true {
-				undo = append(undo, meta.Unbind{Binding: op.Binding})
+				undo = append(undo, meta.Unbind(op))
 			}
 		}
 	}

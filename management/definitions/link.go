@@ -164,12 +164,12 @@ func OnlyLinks(file []byte, vhost *string) (links []byte, names []string, err er
 	return links, names, err
 }
 
-// withOriginalCluster adds the id of a backup's cluster to a shovel that reads an exchange, unless it
-// has one. The name of its queue at a remote source depends on that id.
+// withOriginalCluster adds the id of a backup's cluster to a shovel, unless it has one. The names of
+// its queue at a remote exchange, and of its offset in a stream, depend on that id.
 func withOriginalCluster(parameter json.RawMessage, id string) json.RawMessage {
 	const key = "original-cluster-id"
 	var fields, value map[string]json.RawMessage
-	if json.Unmarshal(parameter, &fields) != nil || json.Unmarshal(fields["value"], &value) != nil || value["src-exchange"] == nil || value[key] != nil {
+	if json.Unmarshal(parameter, &fields) != nil || json.Unmarshal(fields["value"], &value) != nil || value["src-uri"] == nil || value[key] != nil {
 		return parameter
 	}
 	value[key], _ = json.Marshal(id) // strings and valid JSON always encode

@@ -17,7 +17,7 @@ import rstream
 RABBITMQ = os.environ.get("RABBITMQ_URL")
 SECONDS = 30  # until a message must have arrived
 
-TIME = datetime.datetime(2023, 11, 14, 22, 13, 20, tzinfo=datetime.timezone.utc)
+TIME = datetime.datetime(2023, 11, 14, 22, 13, 20, tzinfo=datetime.UTC)
 TIME_MS = 1_700_000_000_000
 UUID = uuid.UUID("00010203-0405-0607-0809-0a0b0c0d0e0f")
 

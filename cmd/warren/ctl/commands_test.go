@@ -529,7 +529,8 @@ func watchConsumer(t *testing.T, dir string, ch *amqp091.Channel) {
 	}
 	file := filepath.Join(dir, "definitions.json")
 	for _, v := range command.All() {
-		if !v.TakesColumns() {
+		// list_stream_group_consumers needs an existing group; test/sim/streamgroup runs it.
+		if !v.TakesColumns() || v.Name == "list_stream_group_consumers" {
 			continue
 		}
 		columns := slices.Concat(v.ColumnNames(), v.Empty)

@@ -16,7 +16,8 @@ import (
 )
 
 const definitions = `{"users":[{"name":"u","password_hash":"","tags":[]}],"vhosts":[{"name":"v"}],
-"queues":[{"vhost":"/","name":"q","durable":true}],"exchanges":[{"vhost":"/","name":"x","type":"x-delayed-message","arguments":{"x-delayed-type":"direct"}}]}`
+"queues":[{"vhost":"/","name":"q","durable":true},{"vhost":"/","name":"log","durable":true,"arguments":{"x-queue-type":"stream"}}],
+"exchanges":[{"vhost":"/","name":"x","type":"x-delayed-message","arguments":{"x-delayed-type":"direct"}}]}`
 
 // sampleArguments are for the commands that need some, in a cluster with the definitions above.
 func sampleArguments(dir string) map[string]string {
@@ -36,8 +37,8 @@ func sampleArguments(dir string) map[string]string {
 		"list_messages purge_queue quorum_status check_for_quorum_queues_without_an_elected_leader": "q", "move_messages": "--delete q",
 		"close_all_connections set_cluster_name hash_password": "text", "close_all_user_connections": "u text",
 		"export_definitions import_definitions": dir + "/definitions", "backup restore": dir + "/backup", "check_protocol_listener": "amqp",
-		"add_super_stream delete_super_stream": "s",
-		"enable_feature_flag":                  "all", "eval": "node().", "eval_file": dir + "/expression", "grow": "node1 all",
+		"add_super_stream delete_super_stream": "s", "stream_status list_stream_tracking": "log",
+		"enable_feature_flag": "all", "eval": "node().", "eval_file": dir + "/expression", "grow": "node1 all",
 	} {
 		for _, name := range strings.Fields(names) {
 			all[name] = args
@@ -48,7 +49,7 @@ func sampleArguments(dir string) map[string]string {
 
 // mocked are the commands that need what a node of the test lacks, or that would end it.
 const mocked = `stop shutdown shrink forget_cluster_node peek cancel_move cancel_delayed_message send_delayed_message close_connection
-	delete_queue move_queue check_port_listener join_cluster restart_shovel delete_shovel restart_federation_link list_stream_group_consumers`
+	delete_queue move_queue check_port_listener join_cluster restart_shovel delete_shovel restart_federation_link list_stream_group_consumers reset_offset`
 
 func TestStandardOutputHasDataAloneInEveryCommand(t *testing.T) {
 	dir := t.TempDir()

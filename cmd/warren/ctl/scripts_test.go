@@ -101,7 +101,7 @@ func TestCommandsOfSetUpScripts(t *testing.T) {
 	} {
 		s.check(t, dir)
 	}
-	if _, exit, said := ctlOf(t, definitions, "--data-dir", dir, "import_definitions"); exit != 0 {
+	if _, exit, said := ctlOf(t, `{"queues":[{"vhost":"/","name":"q","durable":true}]}`, "--data-dir", dir, "import_definitions"); exit != 0 {
 		t.Fatal(said)
 	}
 	for option, want := range map[string]string{"--online": "q", "--local": "q", "--offline": ""} {
