@@ -95,3 +95,28 @@ func TestMessagesInDoubtEnterAStreamOnce(t *testing.T) {
 		r.b.AwaitReady("out", len(r.published))
 	})
 }
+
+// A replica serves its messages without a majority, but cannot store the offset.
+func TestAStreamsMessagesArriveOnceIfItsOffsetCannotBeStored(t *testing.T) {
+	linktest.Run(t, []int{3, 1}, func(t *testing.T, c []*linktest.Cluster) {
+		c[0].DeclareQueue("in", streamType)
+		c[1].DeclareQueue("out", nil)
+		r := &rig{t: t, a: c[0], b: c[1], level: meta.LevelNewest}
+		first := r.start(1)
+		idle()
+		first.destination.hold()
+		r.publish(manyWindows)
+		idle()
+		restarts := []func(){r.a.Kill(r.a.Node(1)), r.a.Kill(r.a.Node(2))}
+		first.destination.release(t)
+		idle()
+		restarts = append(restarts, r.a.Kill(r.a.Node(0)))
+		first.stop()
+		for _, restart := range restarts {
+			restart()
+		}
+		check(t, r.a.Heal())
+		r.start(1)
+		r.streamedOnce()
+	})
+}

@@ -41,7 +41,7 @@ func (p *pump) pollBacklog() {
 	var reply mq.Reply
 	var err error
 	p.start(&b.polling, func(ctx context.Context) error {
-		reply, err = b.ask(ctx, p.ends.Source, p.Queue)
+		reply, err = b.ask(ctx, p.ends.Source, p.Inspection(p.host, p.ends.Source))
 		return nil
 	}, func() {
 		b.messages, b.forbidden = int64(reply.Messages), HasCode(err, mq.AccessRefused)
@@ -52,12 +52,12 @@ func (p *pump) pollBacklog() {
 	})
 }
 
-func (b *backlog) ask(ctx context.Context, c *client.Conn, queue string) (reply mq.Reply, err error) {
+func (b *backlog) ask(ctx context.Context, c *client.Conn, inspection mq.QueueDeclare) (reply mq.Reply, err error) {
 	if b.ch == nil {
 		b.ch, err = c.Channel(ctx)
 	}
 	if err == nil {
-		reply, err = b.ch.Change(ctx, mq.QueueDeclare{Name: queue, Passive: true})
+		reply, err = b.ch.Change(ctx, inspection)
 	}
 	if err != nil {
 		b.ch = nil

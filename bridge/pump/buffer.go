@@ -68,7 +68,7 @@ func IsLocked(ctx context.Context, c *client.Conn, buffer string) (bool, error) 
 }
 
 // DeleteEmpty deletes a buffer that the caller has unbound, unless it has messages or consumers.
-// It takes the buffer's lock. After ErrUnconditional, c is closed.
+// It takes the buffer's lock. After ErrUnconditional, c may be closed.
 func DeleteEmpty(ctx context.Context, c *client.Conn, buffer string) error {
 	if err := Lock(ctx, c, buffer); err != nil {
 		return err
@@ -78,6 +78,8 @@ func DeleteEmpty(ctx context.Context, c *client.Conn, buffer string) error {
 	}
 	_, err := Change(ctx, c, mq.QueueDelete{Name: buffer, IfUnused: true, IfEmpty: true})
 	switch {
+	case HasCode(err, mq.PreconditionFailed) && strings.Contains(err.Error(), "if-empty not supported by stream queues"):
+		return ErrUnconditional
 	case HasCode(err, mq.PreconditionFailed):
 		return ErrNotEmpty
 	case HasCode(err, mq.NotImplemented): // RabbitMQ's quorum queues

@@ -57,7 +57,7 @@ func (p *pump) consume(ctx context.Context) error {
 			return sourceError(err)
 		}
 	}
-	spec := mq.ConsumeSpec{Queue: p.Queue, Prefetch: uint32(p.Prefetch), Args: p.consumerArgs()}
+	spec := mq.ConsumeSpec{Queue: p.Queue, Prefetch: uint32(p.Prefetch), Args: p.consumerArgs(p.host, p.ends.Source)}
 	if p.Limit > 0 {
 		spec.Prefetch = uint32(min(p.Limit, int64(p.Prefetch)))
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"warren/amqp/client"
+	"warren/bridge"
 	"warren/mq"
 	"warren/mq/fieldtable"
 	"warren/mq/format"
@@ -16,20 +17,42 @@ import (
 // consumerArgs returns the arguments of the consumer. If the source is a stream of Warren, one of them
 // makes it store the link's offset. Otherwise each reconnection would start at x-stream-offset again,
 // and skip or repeat messages. The name depends on that argument, so a change of it takes effect.
-func (p *pump) consumerArgs() mq.Table {
-	if !p.ends.Source.Extended() {
-		return p.Args
+func (c *Config) consumerArgs(h bridge.Host, source *client.Conn) mq.Table {
+	if !source.Extended() {
+		return c.Args
 	}
-	view, _ := p.host.View()
-	start, _ := p.Args.Get(mq.StreamOffsetHeader)
+	view, _ := h.View()
+	start, _ := c.streamStart()
 	sum := sha256.Sum256(fieldtable.Append(nil, mq.Table{
-		{Value: cmp.Or(p.OriginalCluster, view.ClusterID())}, {Value: p.ID.VHost}, {Value: p.ID.Name}, {Value: p.ID.Upstream}, {Value: start},
+		{Value: cmp.Or(c.OriginalCluster, view.ClusterID())}, {Value: c.ID.VHost}, {Value: c.ID.Name}, {Value: c.ID.Upstream}, {Value: start},
 	}))
-	args := slices.Clip(p.Args)
-	if p.Buffer && start == nil { // a vhost's default queue type can make it a stream
+	args := slices.Clone(c.Args)
+	if c.Buffer { // a vhost's default queue type can make it a stream
+		args = slices.DeleteFunc(args, func(f mq.Field) bool {
+			return f.Key == mq.StreamOffsetHeader || f.Key == "x-stream-automatic-offset-tracking"
+		})
 		args = append(args, mq.Field{Key: mq.StreamOffsetHeader, Value: "first"})
 	}
-	return append(args, mq.Field{Key: mq.LinkOffsetArg, Value: string(p.ID.Kind) + "-" + hex.EncodeToString(sum[:12])})
+	return append(args, mq.Field{Key: mq.LinkOffsetArg, Value: string(c.ID.Kind) + "-" + hex.EncodeToString(sum[:12])})
+}
+
+// streamStart returns the argument x-stream-offset. It does not apply to a buffer, which must keep its
+// offset when it is drained under another definition.
+func (c *Config) streamStart() (start any, ok bool) {
+	if c.Buffer {
+		return nil, false
+	}
+	return c.Args.Get(mq.StreamOffsetHeader)
+}
+
+// Inspection returns the passive declaration of the source queue. For a stream of Warren, its reply
+// counts only the messages that the link has yet to forward.
+func (c *Config) Inspection(h bridge.Host, source *client.Conn) mq.QueueDeclare {
+	d := mq.QueueDeclare{Name: c.Queue, Passive: true}
+	if source.Extended() {
+		d.Args = c.consumerArgs(h, source)
+	}
+	return d
 }
 
 // isStreamed reports whether a message may be from a stream. One that an earlier link has moved from a
@@ -47,7 +70,7 @@ func isStreamed(c mq.Content) bool {
 // on x-stream-offset, so that the destination takes the replay that a change of that argument asks for.
 func (p *pump) identifyStreamed(m *client.Publishing) {
 	m.Evidence.Fresh = false
-	if start, ok := p.Args.Get(mq.StreamOffsetHeader); ok && m.Key != [16]byte{} {
+	if start, ok := p.streamStart(); ok && m.Key != [16]byte{} {
 		sum := sha256.Sum256(fieldtable.Append(m.Key[:], mq.Table{{Value: start}}))
 		m.Key = [16]byte(sum[:])
 	}

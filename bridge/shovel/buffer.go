@@ -168,8 +168,8 @@ func repeat(ctx context.Context, c *client.Conn, op mq.Op) {
 
 // checkUnused fails while a former connection consumes from the buffer. The source has not yet
 // requeued the messages of that connection, so its length does not include them.
-func checkUnused(ctx context.Context, c *client.Conn, queue string) (messages int64, _ error) {
-	reply, err := pump.Change(ctx, c, mq.QueueDeclare{Name: queue, Passive: true})
+func checkUnused(ctx context.Context, c *client.Conn, inspection mq.QueueDeclare) (messages int64, _ error) {
+	reply, err := pump.Change(ctx, c, inspection)
 	if err != nil {
 		return 0, fmt.Errorf("cannot inspect the queue of src-exchange: %w", err)
 	}

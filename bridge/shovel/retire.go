@@ -112,7 +112,8 @@ func (s *shovel) retire(ctx context.Context, h bridge.Host, b, present *buffer) 
 			return err
 		}
 		if err = b.unbind(ctx, c); err == nil && !shared {
-			messages, err = checkUnused(ctx, c, b.Queue)
+			reader := pump.Config{ID: s.id, Queue: b.Queue, Buffer: true, OriginalCluster: s.originalCluster}
+			messages, err = checkUnused(ctx, c, reader.Inspection(h, c))
 		}
 		return err
 	})

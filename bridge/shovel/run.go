@@ -103,12 +103,12 @@ func (s *shovel) read(ctx context.Context, h bridge.Host, st *state) error {
 		cfg.Queue, cfg.Buffer = st.Buffer.Queue, true
 	}
 	if cfg.Buffer && s.deleteAfter != never {
-		if _, err := checkUnused(ctx, ends.Source, cfg.Queue); err != nil {
+		if _, err := checkUnused(ctx, ends.Source, cfg.Inspection(h, ends.Source)); err != nil {
 			return err
 		}
 	}
 	if st.Remaining == queueLength {
-		reply, err := pump.Change(ctx, ends.Source, mq.QueueDeclare{Name: cfg.Queue, Passive: true})
+		reply, err := pump.Change(ctx, ends.Source, cfg.Inspection(h, ends.Source))
 		if err != nil {
 			return fmt.Errorf("cannot read the length of the source queue: %w", err)
 		}
@@ -138,7 +138,7 @@ var errKeyed = errors.New("the messages that precede dedup-key have been forward
 // forwardUnkeyed forwards the backlog of a buffer that is older than the dedup-key. It does not use
 // the key, because its values need not be unique in those messages.
 func (s *shovel) forwardUnkeyed(ctx context.Context, h bridge.Host, st *state, ends *pump.Ends, cfg pump.Config) error {
-	backlog, err := checkUnused(ctx, ends.Source, cfg.Queue)
+	backlog, err := checkUnused(ctx, ends.Source, cfg.Inspection(h, ends.Source))
 	if err != nil {
 		return err
 	}

@@ -82,3 +82,45 @@ func TestAStreamThatCollectsAnExchangeIsReadFromItsStart(t *testing.T) {
 		expect(t, c.Drain("out", 1), "backlog")
 	})
 }
+
+func TestAnEditForwardsOnlyTheUnreadMessagesOfAStreamThatCollectsAnExchange(t *testing.T) {
+	for name, args := range map[string]object{"default": {}, "first": {"x-stream-offset": "first"}} {
+		t.Run(name, func(t *testing.T) {
+			onNode(t, func(t *testing.T, c *linktest.Cluster) {
+				collecting := func(destination string) {
+					c.SetParameter("shovel", "s", object{
+						"src-uri": "amqp://", "src-exchange": "amq.fanout", "src-queue-args": object{"x-queue-type": "stream"},
+						"src-consumer-args": args, "dest-uri": destination, "dest-queue": "out",
+					})
+				}
+				collecting("amqp://")
+				c.AwaitShovel("s", "running")
+				c.Publish("amq.fanout", "", "read")
+				expect(t, c.Drain("out", 1), "read")
+				collecting("amqp:///missing")
+				awaitReason(c, "cannot connect to the destination")
+				c.Publish("amq.fanout", "", "unread")
+
+				c.DeclareQueue("in", nil)
+				c.Publish("", "in", "new")
+				c.SetParameter("shovel", "s", local(object{"src-queue": "in", "dest-queue": "out"}))
+				c.AwaitReady("in", 0)
+				expect(t, c.Drain("out", 2), "unread", "new")
+			})
+		})
+	}
+}
+
+func TestQueueLengthCountsTheUnreadMessagesOfAStream(t *testing.T) {
+	onNode(t, func(t *testing.T, c *linktest.Cluster) {
+		c.DeclareQueue("in", amqp091.Table{"x-queue-type": "stream"})
+		for _, body := range []string{"a", "b"} {
+			c.Publish("", "in", body)
+			c.SetParameter("shovel", "s", local(object{
+				"src-queue": "in", "src-consumer-args": object{"x-stream-offset": "first"}, "dest-queue": "out", "src-delete-after": "queue-length",
+			}))
+			awaitDeletion(c)
+			expect(t, c.Drain("out", 1), body)
+		}
+	})
+}

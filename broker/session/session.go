@@ -132,6 +132,8 @@ func (s *Session) Change(ctx context.Context, op mq.Op) (mq.Reply, error) {
 	r, err := s.topology.Change(ctx, op)
 	if d, ok := op.(mq.QueueDeclare); ok && !d.Passive && err == nil {
 		s.home.queuesDeclared.Add(1)
+	} else if ok && err == nil {
+		err = s.countUnread(ctx, d, &r)
 	}
 	return r, err
 }

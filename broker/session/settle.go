@@ -16,7 +16,7 @@ import (
 // Settle acknowledges, rejects or requeues deliveries.
 func (s *Session) Settle(_ context.Context, st mq.Settlement) error {
 	if s.readsStreams.Load() {
-		st.Held = s.settleStreams(st.Verdict, st.Held)
+		st = s.settleStreams(st)
 	}
 	kind := s.returnFrame(st.Verdict)
 	if kind != 0 {

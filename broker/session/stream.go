@@ -2,8 +2,10 @@ package session
 
 import (
 	"context"
+	"math"
 	"time"
 
+	"warren/broker/outbox"
 	"warren/broker/streamclient"
 	"warren/broker/streamconsumer"
 	"warren/fsm/meta"
@@ -132,9 +134,11 @@ func (c *consumer) leaveStream(ctx context.Context) {
 	}
 }
 
-// settleStreams settles the deliveries that are from streams, and returns the others.
-func (s *Session) settleStreams(v mq.Verdict, held []mq.Held) (others []mq.Held) {
-	for len(held) > 0 {
+// settleStreams settles the deliveries that are from streams, and returns the settlement of the others.
+// For a link, the confirmation includes the stored offset: its destination then forgets these messages.
+func (s *Session) settleStreams(st mq.Settlement) mq.Settlement {
+	var others []mq.Held
+	for held := st.Held; len(held) > 0; {
 		n := 1
 		for n < len(held) && held[n].Consumer == held[0].Consumer {
 			n++
@@ -142,10 +146,45 @@ func (s *Session) settleStreams(v mq.Verdict, held []mq.Held) (others []mq.Held)
 		if !held[0].Group.Streams() {
 			others = append(others, held[:n]...)
 		} else if c := s.home.consumers.get(held[0].Consumer); c != nil && c.stream != nil {
-			c.stream.Settle(v, held[:n])
+			c.stream.Settle(st.Verdict, held[:n])
+			if st.Confirm != nil && c.spec.OffsetName != "" {
+				both := outbox.Join(2, outbox.Waiter{Confirm: st.Confirm, Tag: st.Tag})
+				st.Confirm, st.Tag = both.Confirm, both.Tag
+				c.stream.Store(both.Confirm, both.Tag)
+			}
 			c.forgetIfIdle()
 		}
 		held = held[n:]
 	}
-	return others
+	st.Held = others
+	return st
+}
+
+// countUnread replaces the length of a stream in the reply to a link's passive declaration. Its arguments
+// are those of the link's consumer, and the reply counts the messages which that has not acknowledged.
+func (s *Session) countUnread(ctx context.Context, d mq.QueueDeclare, r *mq.Reply) error {
+	name, _ := d.Args.String(mq.LinkOffsetArg)
+	if name == "" {
+		return nil
+	}
+	q := s.home.meta.View().Queue(s.vhost, r.Queue)
+	if q == nil || !q.IsStream() {
+		return nil
+	}
+	stream := s.home.Streams.OpenFor(q, s.streamUser())
+	defer stream.Close()
+	start, err := streamconsumer.StartOf(ctx, stream, q, &mq.ConsumeSpec{Args: d.Args, OffsetName: name, Prefetch: 1}, s.home.nowMs())
+	if err != nil {
+		return err
+	}
+	first, err := stream.Resolve(ctx, start)
+	if err != nil {
+		return err
+	}
+	stats, err := stream.Stats(ctx)
+	if start.Kind == mq.StartNext {
+		first = stats.Next
+	}
+	r.Messages = uint32(min(stats.Next-min(first, stats.Next), math.MaxUint32))
+	return err
 }

@@ -3,6 +3,7 @@ package streamconsumer
 import (
 	"context"
 
+	"warren/fsm/meta"
 	"warren/mq"
 )
 
@@ -23,18 +24,33 @@ var errStartNotStored = &mq.Error{Code: mq.InternalError, ChannelOnly: true,
 // Tracks reports whether the consumer stores its offset.
 func (c *Consumer) Tracks() bool { return c.tracker.name != "" }
 
+// StartOf returns where a consumer would start.
+func StartOf(ctx context.Context, s Stream, q *meta.Queue, spec *mq.ConsumeSpec, nowMs int64) (mq.StreamStart, error) {
+	o, err := parse(q, spec, nowMs)
+	if err != nil || o.offsetName == "" {
+		return o.read.Start, err
+	}
+	return o.start(ctx, s)
+}
+
+// start returns the start of a consumer with tracking.
+func (o *options) start(ctx context.Context, s Stream) (mq.StreamStart, error) {
+	stored, known, err := s.StoredOffset(ctx, o.offsetName)
+	if known {
+		return mq.StreamStart{Kind: mq.StartOffset, Offset: stored}, err
+	}
+	return o.read.Start, err
+}
+
 // openCursor starts at the consumer's stored offset if it has one, and stores the start. That also
 // opens the outbox, which later stores must not do while they hold a lock.
 func openCursor(ctx context.Context, s Stream, o options) (mq.StreamCursor, error) {
 	if o.offsetName == "" {
 		return s.Read(ctx, o.read)
 	}
-	stored, known, err := s.StoredOffset(ctx, o.offsetName)
-	if err != nil {
+	var err error
+	if o.read.Start, err = o.start(ctx, s); err != nil {
 		return nil, err
-	}
-	if known {
-		o.read.Start = mq.StreamStart{Kind: mq.StartOffset, Offset: stored}
 	}
 	cursor, err := s.Read(ctx, o.read)
 	if err != nil {
@@ -70,6 +86,18 @@ func (c *Consumer) storeLocked() {
 	if floor := c.ledger.floor(); floor > t.sent && c.stream.Track(t.name, floor, storeOutcome{c}, 0) == nil {
 		t.sent = floor
 		t.inFlight++
+	}
+}
+
+// Store stores the floor, and gives the outcome to a confirmer. The caller bounds the calls that await one.
+func (c *Consumer) Store(to mq.Confirmer, tag uint64) {
+	c.mu.Lock()
+	floor := c.ledger.floor()
+	c.mu.Unlock()
+	if !c.Tracks() {
+		to.Confirm(tag, mq.Confirmed)
+	} else if c.stream.Track(c.tracker.name, floor, to, tag) != nil {
+		to.Confirm(tag, mq.Rejected)
 	}
 }
 
