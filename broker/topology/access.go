@@ -220,6 +220,10 @@ func (a *Access) check(p *pattern, permission, kind, name string) error {
 // uses more pays for the regular expression again.
 const decidedMax = 512
 
+// cachedNameBytesMax is the longest name for which a permission is cached. No queue or exchange has a
+// longer one, but a client of the stream protocol can ask about it.
+const cachedNameBytesMax = 255
+
 // pattern is a regular expression over names. It matches anywhere in a name,
 // and the empty pattern matches the empty name only, as in RabbitMQ.
 type pattern struct {
@@ -260,7 +264,9 @@ func (p *pattern) matches(name string) bool {
 	if known {
 		return ok
 	}
-	ok = p.regexp.MatchString(name)
+	if ok = p.regexp.MatchString(name); len(name) > cachedNameBytesMax {
+		return ok
+	}
 	p.mu.Lock()
 	if len(p.decided) >= decidedMax {
 		clear(p.decided)

@@ -83,6 +83,18 @@ func TestPatternRemembersABoundedNumberOfNames(t *testing.T) {
 	}
 }
 
+// The stream protocol has names of up to 32 KiB.
+func TestOverlongNamesAreNotRemembered(t *testing.T) {
+	name := fmt.Sprintf("%0256d", 0)
+	p, a := newPattern("^0"), &answers{rights: &someRights{allowed: map[string]bool{"read queue " + name + " in /": true}}}
+	if !p.matches(name) || a.to(question{"read", QueueResource, name, ""}, "/") != "" {
+		t.Error("the name is refused")
+	}
+	if len(p.decided) > 0 || len(a.known) > 0 {
+		t.Errorf("the pattern remembers %d names, and the backend's cache %d", len(p.decided), len(a.known))
+	}
+}
+
 func TestPermissionsCountFromTheNextViewOn(t *testing.T) {
 	f := newTopo(t)
 	a := newAccess(mq.User{Name: "bob"}, "/")

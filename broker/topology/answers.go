@@ -41,6 +41,9 @@ func (a *answers) to(q question, vhost string) (why string) {
 	if err != nil {
 		return err.Error()
 	}
+	if len(q.name) > cachedNameBytesMax {
+		return ""
+	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if len(a.known) >= answersMax || a.known == nil {
