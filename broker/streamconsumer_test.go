@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -70,6 +71,31 @@ func TestLinkCreditBoundsAStreamsDeliveries(t *testing.T) {
 		got := wantStreamed(t, in, 0, 1)
 		s.Drained(id, 1, len(got[0].Content))
 		wantStreamed(t, in, 0, 1, 2)
+	})
+}
+
+func TestStalledConsumersOfAStreamFreeTheirBuffers(t *testing.T) {
+	liveBytes := func() int64 {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.GC() // empties the pools
+		runtime.ReadMemStats(&m)
+		return int64(m.HeapAlloc)
+	}
+	onStreamRig(t, func(t *testing.T, h *streamRig) {
+		h.add(0, 3, 1)
+		h.add(3, 1, 200<<10)
+		s, _, in := h.consume(0, 1, offsetFirst)
+		got, before := wantStreamed(t, in, 0), liveBytes()
+		for range 64 {
+			h.consume(0, 1, offsetFirst)
+		}
+		<-time.After(10 * time.Second)
+		if grown := liveBytes() - before; grown > 6<<20 {
+			t.Errorf("the consumers keep %d KiB", grown>>10)
+		}
+		s.settle(t, mq.Ack, got[0])
+		wantStreamed(t, in, 0, 1)
 	})
 }
 

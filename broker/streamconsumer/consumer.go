@@ -8,6 +8,7 @@ package streamconsumer
 import (
 	"context"
 	"sync"
+	"time"
 
 	"warren/broker/dispatch"
 	"warren/fsm/meta"
@@ -15,6 +16,9 @@ import (
 	"warren/mq/chunk/convert"
 	"warren/mq/format"
 )
+
+// stallTime is how long a consumer without credit keeps the bytes that it has read and unpacked.
+const stallTime = 5 * time.Second
 
 // Stream is the part of a streamclient.Stream that a consumer uses.
 type Stream interface {
@@ -46,7 +50,7 @@ type Consumer struct {
 	interrupt func()    // ends the present read
 	started   bool
 	stopped   bool
-	rewind    bool   // a message was returned since the cursor was last moved
+	rewind    bool   // the pass has ended, because a message was returned or the consumer has stalled
 	limit     uint32 // of unsettled deliveries; see SetLimit
 	unread    struct{ messages, bytes int }
 	ledger    ledger
@@ -116,21 +120,36 @@ func (c *Consumer) run(id mq.ConsumerID, deliver func(mq.Delivery)) {
 	}
 }
 
-// beginPass moves the cursor back to the first message that is due. The result ends when that has to
-// be done again.
+// beginPass moves the cursor back to the first message that is due, which frees its buffer, and waits
+// for credit. The result ends when that has to be done again.
 func (c *Consumer) beginPass() (_ context.Context, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.stopped {
-		return nil, false
+	for ; !c.stopped; c.changed.Wait() {
+		if c.rewind {
+			c.rewind = false
+			c.cursor.Rewind(c.ledger.due())
+		}
+		if c.hasCreditLocked() {
+			ctx, cancel := context.WithCancel(context.Background())
+			c.interrupt = cancel
+			return ctx, true
+		}
 	}
-	if c.rewind {
-		c.rewind = false
-		c.cursor.Rewind(c.ledger.due())
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	c.interrupt = cancel
-	return ctx, true
+	return nil, false
+}
+
+// endPass makes the consumer begin a new pass.
+func (c *Consumer) endPass() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.endPassLocked()
+}
+
+func (c *Consumer) endPassLocked() {
+	c.rewind = true
+	c.interrupt()
+	c.changed.Signal()
 }
 
 // pass delivers messages until ctx ends or the stream is deleted.
@@ -169,7 +188,9 @@ func (c *Consumer) awaitCredit(offset uint64) (due, ok bool) {
 		if c.hasCreditLocked() {
 			return true, true
 		}
+		stalled := time.AfterFunc(stallTime, c.endPass)
 		c.changed.Wait()
+		stalled.Stop()
 	}
 	return false, false
 }
@@ -229,8 +250,7 @@ func (c *Consumer) Settle(v mq.Verdict, held []mq.Held) {
 		offset := offsetOf(held[i].Seq)
 		if repeated, ok := c.ledger.settle(offset); ok && again {
 			c.ledger.repeat(offset, repeated || v != mq.Unsent)
-			c.rewind = true
-			c.interrupt()
+			c.endPassLocked()
 		}
 	}
 	c.changed.Signal()

@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -16,6 +17,18 @@ import (
 
 // propertyBytesMax bounds the memory that the properties of a subscription keep.
 const propertyBytesMax = 256 << 10
+
+// stallTime is how long a subscription keeps the bytes that it has read while it waits for its client.
+const stallTime = 5 * time.Second
+
+// errStalled means that a chunk was not sent, because the client has not read for stallTime.
+var errStalled = errors.New("the client does not read")
+
+// rewinder is the cursor of a replicated mq.Stream.
+type rewinder interface {
+	// Rewind frees the buffer, and makes Next continue with the chunk of an offset.
+	Rewind(offset uint64)
+}
 
 // The values of frontend.StreamClient.Status.
 const (
@@ -161,20 +174,45 @@ func (c *connection) subscription(id uint8) *subscription {
 func (s *subscription) deliver(ctx context.Context, cursor mq.StreamCursor) error {
 	s.offset.Store(cursor.Start())
 	for {
-		for s.credit.Load() <= 0 {
-			select {
-			case <-s.credited:
-			case <-ctx.Done():
-				return ctx.Err()
-			}
+		if err := s.awaitCredit(ctx, cursor); err != nil {
+			return err
 		}
 		next, err := cursor.Next(ctx)
 		if err == nil {
 			err = s.send(ctx, next)
 		}
+		if err == errStalled {
+			s.release(cursor)
+			if err = s.connection.out.awaitTurn(ctx); err == nil {
+				s.connection.out.endTurn()
+			}
+		}
 		if err != nil {
 			return err
 		}
+	}
+}
+
+func (s *subscription) awaitCredit(ctx context.Context, cursor mq.StreamCursor) error {
+	if s.credit.Load() > 0 {
+		return nil
+	}
+	for stalled := time.After(stallTime); s.credit.Load() <= 0; {
+		select {
+		case <-s.credited:
+		case <-stalled:
+			s.release(cursor)
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+// release frees the bytes that a cursor has read ahead. It will read them again.
+func (s *subscription) release(cursor mq.StreamCursor) {
+	if r, ok := cursor.(rewinder); ok {
+		r.Rewind(s.offset.Load())
 	}
 }
 
@@ -185,8 +223,10 @@ func (s *subscription) send(ctx context.Context, next chunk.Chunk) error {
 	if d.HasCommitted {
 		d.Committed = s.lastChunk(ctx, h)
 	}
-	if err := c.out.awaitTurn(ctx); err != nil {
-		return err
+	brief, cancel := context.WithTimeout(ctx, stallTime)
+	defer cancel()
+	if c.out.awaitTurn(brief) != nil {
+		return cmp.Or(ctx.Err(), errStalled)
 	}
 	defer c.out.endTurn()
 	if h.Kind == chunk.Content {

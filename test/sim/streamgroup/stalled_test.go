@@ -1,0 +1,55 @@
+package streamgroup
+
+import (
+	"runtime"
+	"testing"
+	"time"
+
+	"warren/frontend/stream/wire"
+	"warren/mq"
+	"warren/mq/chunk"
+)
+
+// liveBytes excludes pooled buffers, which take two collections.
+func liveBytes() int64 {
+	var m runtime.MemStats
+	runtime.GC()
+	runtime.GC()
+	runtime.ReadMemStats(&m)
+	return int64(m.HeapAlloc)
+}
+
+func TestStalledSubscriptionsFreeTheirBuffers(t *testing.T) {
+	const subscriptions, chunks = 64, 4
+	simulate(t, 1, func(w *world) {
+		c := w.connect(1)
+		must(c.Call(&wire.Create{Stream: "s"}))
+		must(c.Call(&wire.DeclarePublisher{Stream: "s"}))
+		for range chunks {
+			must(0, c.Send(&wire.Publish{Entries: []mq.StreamEntry{{Entry: chunk.AppendEntry(nil, make([]byte, 70<<10))}}}))
+			must(c.Next())
+		}
+		for id := range uint8(subscriptions) {
+			must(c.Call(&wire.Subscribe{Subscription: id, Stream: "s", Offset: wire.OffsetSpec{Type: wire.OffsetFirst}}))
+		}
+		before, next := liveBytes(), [subscriptions]uint64{}
+		stall := func(cause string) {
+			<-time.After(10 * time.Second)
+			if grown := liveBytes() - before; grown > 4<<20 {
+				t.Errorf("subscriptions without %s keep %d KiB", cause, grown>>10)
+			}
+		}
+		for _, credit := range []uint16{1, chunks - 1} {
+			for id := range uint8(subscriptions) {
+				must(0, c.Send(&wire.Credit{Subscription: id, Credit: credit}))
+			}
+			stall("room in the socket")
+			for range subscriptions * credit {
+				d := must(c.Next()).(*wire.Deliver)
+				w.equal("offset", d.First(), next[d.Subscription])
+				next[d.Subscription]++
+			}
+			stall("credit")
+		}
+	})
+}
