@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 
 	"warren/broker/outbox"
+	"warren/fsm/queue"
 	"warren/fsm/stream"
 	"warren/mq"
 	"warren/mq/chunk"
@@ -19,12 +20,8 @@ import (
 // a sender once it has applied a command of a later one. The publishers of one node share their sender
 // while the stream accepts it, because their outbox and Sequence already order them.
 
-const (
-	// referenceOwner is the mq.Claim.Owner of all references. The owners of links are hashes of user names.
-	referenceOwner = 1
-	// fenceAttempts bounds the races that Fence may lose against other nodes.
-	fenceAttempts = 8
-)
+// fenceAttempts bounds the races that Fence may lose against other nodes.
+const fenceAttempts = 8
 
 var errNotFenced = &mq.Error{Code: mq.InternalError, ChannelOnly: true,
 	Text: "failed to register the publisher's reference: check that a majority of the stream's nodes is running"}
@@ -69,7 +66,7 @@ func (s *Stream) claim(reference string) *mq.Claim {
 	if s.sender == nil {
 		return nil
 	}
-	c := &mq.Claim{Owner: referenceOwner, Window: chunk.Hash(reference), Sender: *s.sender, Keys: 1, Number: s.client.claims.Add(1)}
+	c := &mq.Claim{Owner: queue.ReferenceOwner, Window: chunk.Hash(reference), Sender: *s.sender, Keys: 1, Number: s.client.claims.Add(1)}
 	binary.BigEndian.PutUint64(c.Key[:], s.client.claimSalt)
 	binary.BigEndian.PutUint64(c.Key[8:], c.Number)
 	return c

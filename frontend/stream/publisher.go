@@ -48,7 +48,9 @@ func (c *connection) declarePublisher(ctx context.Context, m *wire.DeclarePublis
 	}
 	err = c.checkPublisher(m)
 	if f, ok := member.stream.(fencer); ok && err == nil && m.Reference != "" {
-		err = f.Fence(ctx, m.Reference)
+		if err = f.Fence(ctx, m.Reference); err == nil {
+			err = c.checkQueried(ctx, member.stream, sequenceKey{m.Stream, m.Reference})
+		}
 	}
 	if err != nil {
 		member.discard()
@@ -87,14 +89,6 @@ func (c *connection) deletePublisher(m *wire.DeletePublisher) error {
 	c.awaitConfirms(p)
 	c.endMembers(func(m *member) bool { return m == &p.member })
 	return nil
-}
-
-// querySequence answers 0 for an unknown reference.
-func (c *connection) querySequence(ctx context.Context, m *wire.QueryPublisherSequence, r *wire.Response) error {
-	return c.withStream(ctx, m.Stream, mq.StreamWrite, func(s mq.Stream) (err error) {
-		r.Number, _, err = s.Sequence(ctx, m.Reference)
-		return err
-	})
 }
 
 // publisher returns nil for an unknown ID.

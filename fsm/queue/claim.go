@@ -23,14 +23,43 @@ const (
 	claimsWeightMax = 1 << 20
 	// windowWeight is the weight of a window without its keys, and the number of keys that one eviction removes.
 	windowWeight = 1 << 10
+	// referenceWeight replaces it for the ReferenceOwner. Those windows have one or two keys, so a stream
+	// keeps the fences of as many references as it keeps sequences for.
+	referenceWeight = 14
 	// claimedKeys is the window.id of the key lists below. It only has to differ from OwnWindow.
 	claimedKeys = 1
 )
+
+// ReferenceOwner is the mq.Claim.Owner of a stream's named publishers. Since level 13. The owners of
+// links are hashes of user names.
+const ReferenceOwner = 1
 
 // claims are a queue's claim windows.
 type claims struct {
 	windows []*claimWindow // the most recently used is last
 	weight  int            // of all windows
+	byKey   map[claimWindowKey]*claimWindow
+}
+
+type claimWindowKey struct{ owner, id uint64 }
+
+// add adds a window as the most recently used.
+func (all *claims) add(w *claimWindow) {
+	if all.byKey == nil {
+		all.byKey = map[claimWindowKey]*claimWindow{}
+	}
+	all.windows, all.byKey[claimWindowKey{w.owner, w.id}] = append(all.windows, w), w
+	all.weight += w.weight()
+}
+
+func (all *claims) remove(w *claimWindow) {
+	i := len(all.windows) - 1
+	for all.windows[i] != w {
+		i--
+	}
+	all.windows = slices.Delete(all.windows, i, i+1)
+	delete(all.byKey, claimWindowKey{w.owner, w.id})
+	all.weight -= w.weight()
 }
 
 // claimWindow holds the keys of one link. In its lists, seenKey.seq is the claim's number.
@@ -47,7 +76,13 @@ func newClaimWindow(owner, id uint64) *claimWindow {
 
 func newKeyList() window { return window{id: claimedKeys, byKey: map[Key]uint64{}} }
 
-func (w *claimWindow) weight() int { return windowWeight + len(w.present.byKey) + len(w.earlier.byKey) }
+func (w *claimWindow) weight() int {
+	keys := len(w.present.byKey) + len(w.earlier.byKey)
+	if w.owner == ReferenceOwner {
+		return referenceWeight + keys
+	}
+	return windowWeight + keys
+}
 
 func (q *Queue) claimWindows() []*claimWindow {
 	if q.rare == nil {
@@ -58,23 +93,20 @@ func (q *Queue) claimWindows() []*claimWindow {
 
 func (q *Queue) hasClaims() bool { return len(q.claimWindows()) > 0 }
 
-// findClaimWindow returns the index of a claim's window, or -1.
-func (q *Queue) findClaimWindow(c *mq.Claim) int {
-	for i, w := range slices.Backward(q.claimWindows()) {
-		if w.owner == c.Owner && w.id == c.Window {
-			return i
-		}
+// findClaimWindow returns a claim's window, or nil.
+func (q *Queue) findClaimWindow(c *mq.Claim) *claimWindow {
+	if q.rare == nil {
+		return nil
 	}
-	return -1
+	return q.rare.claims.byKey[claimWindowKey{c.Owner, c.Window}]
 }
 
 // checkClaim reports whether the queue has taken the message, or else whether it refuses the sender.
 func (q *Queue) checkClaim(c *mq.Claim) (taken, fenced bool) {
-	i := q.findClaimWindow(c)
-	if i < 0 {
+	w := q.findClaimWindow(c)
+	if w == nil {
 		return false, false
 	}
-	w := q.claimWindows()[i]
 	if c.Sender.Before(w.sender) && !w.yieldsTo(c) {
 		return false, true
 	}
@@ -87,18 +119,14 @@ func (q *Queue) recordClaim(c *mq.Claim) { q.changeClaimWindow(c, (*claimWindow)
 
 // changeClaimWindow applies a change to a claim's window, which it creates if necessary.
 func (q *Queue) changeClaimWindow(c *mq.Claim, change func(*claimWindow, *mq.Claim)) {
-	all, i := &q.seldom().claims, q.findClaimWindow(c)
-	var w *claimWindow
-	if i < 0 {
+	all, w := &q.seldom().claims, q.findClaimWindow(c)
+	if w == nil {
 		w = newClaimWindow(c.Owner, c.Window)
 	} else {
-		w = all.windows[i]
-		all.windows = slices.Delete(all.windows, i, i+1)
-		all.weight -= w.weight()
+		all.remove(w)
 	}
 	change(w, c)
-	all.windows = append(all.windows, w)
-	for all.weight += w.weight(); all.weight > claimsWeightMax; {
+	for all.add(w); all.weight > claimsWeightMax; {
 		all.evict()
 	}
 }
@@ -142,8 +170,7 @@ func (all *claims) evict() {
 		}
 	}
 	if len(victim.earlier.byKey) == 0 {
-		all.windows = slices.Delete(all.windows, at, at+1)
-		all.weight -= victim.weight()
+		all.remove(victim)
 		return
 	}
 	for range min(windowWeight, len(victim.earlier.byKey)) {
@@ -186,13 +213,12 @@ func (q *Queue) restoreClaims(b []byte) []byte {
 		var c mq.Claim
 		b = parseClaimant(b, &c)
 		w := newClaimWindow(c.Owner, c.Window)
-		if b = w.earlier.restoreKeys(w.present.restoreKeys(b, q), q); b == nil || q.findClaimWindow(&c) >= 0 {
+		if b = w.earlier.restoreKeys(w.present.restoreKeys(b, q), q); b == nil || q.findClaimWindow(&c) != nil {
 			return nil
 		}
 		w.sender, w.present.sum, w.earlier.sum = c.Sender, w.present.allKeys(), w.earlier.allKeys()
 		all := &q.seldom().claims
-		all.windows = append(all.windows, w)
-		if all.weight += w.weight(); all.weight > claimsWeightMax {
+		if all.add(w); all.weight > claimsWeightMax {
 			return nil
 		}
 	}

@@ -1,6 +1,7 @@
 package streamgroup
 
 import (
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -68,5 +69,58 @@ func TestLateEntriesDoNotDisplaceNewOnes(t *testing.T) {
 			c, other = other, c
 		}
 		confirmed(other, 9, "after a new declaration")
+	})
+}
+
+// strand leaves the IDs 2 to 4 of the reference "p" on a node that is isolated for another 30 seconds.
+// It returns a client of another node.
+func (w *world) strand() *wire.Client {
+	_, second, third := w.create()
+	old, socket := w.login(second, "guest")
+	must(old.Call(&wire.DeclarePublisher{Stream: "s-1", Reference: "p"}))
+	send := func(id uint64) {
+		must(0, old.Send(&wire.Publish{Entries: []mq.StreamEntry{{ID: id, Entry: chunk.AppendEntry(nil, []byte("old"))}}}))
+	}
+	send(1)
+	w.equal("the response to a publish", must(old.Next()).Key(), wire.KeyPublishConfirm)
+	go w.Inject(fault.Fault{Kind: fault.Isolate, Node: second - 1, Lasts: 60 * time.Second})
+	<-time.After(time.Millisecond)
+	for id := range uint64(3) {
+		send(2 + id)
+	}
+	socket.Close()
+	<-time.After(30 * time.Second)
+	return w.connect(third)
+}
+
+func sequence(c *wire.Client) uint64 {
+	return must(c.Call(&wire.QueryPublisherSequence{Stream: "s-1", Reference: "p"})).Number
+}
+
+// The Go client queries the sequence first, and continues after it once the declaration has succeeded.
+func TestDeclarationFailsAfterAnOutdatedSequence(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		c, declare := w.strand(), &wire.DeclarePublisher{Stream: "s-1", Reference: "p"}
+		<-time.After(29 * time.Second)
+		w.equal("the sequence during the isolation", sequence(c), 1)
+		for other := w.connect(w.leader("s-1")); sequence(other) < 4; {
+			<-time.After(100 * time.Millisecond)
+		}
+		w.equal("the first declaration", code(c, declare), wire.StreamNotAvailable)
+		w.equal("the sequence", sequence(c), 4)
+		w.equal("the second declaration", code(c, declare), wire.OK)
+	})
+}
+
+func TestFenceOutlastsOtherReferences(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		c := w.strand()
+		must(c.Call(&wire.DeclarePublisher{Stream: "s-1", Reference: "p"}))
+		for i := range 1100 {
+			must(c.Call(&wire.DeclarePublisher{Publisher: 1, Stream: "s-1", Reference: strconv.Itoa(i)}))
+			must(c.Call(&wire.DeletePublisher{Publisher: 1}))
+		}
+		<-time.After(60 * time.Second)
+		w.equal("the sequence", sequence(c), 1)
 	})
 }
