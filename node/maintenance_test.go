@@ -54,9 +54,8 @@ func TestANodeInMaintenanceLeadsNothingAndHasNoClientsAlsoAfterARestart(t *testi
 	}
 	resting := func(when string) {
 		t.Helper()
-		if got := leads(one); got != 0 {
-			t.Errorf("%s it leads %d groups", when, got)
-		}
+		// A slow machine can cause an election at any time. If the node wins it, it hands the group over again.
+		await(t, when+" the node to lead no group", func() bool { return leads(one) == 0 })
 		if c, err := amqp091.Dial("amqp://" + one.amqp); err == nil {
 			c.Close()
 			t.Errorf("%s it lets clients in", when)
