@@ -15,7 +15,8 @@ import (
 	"warren/test/harness"
 )
 
-const queue = "torture"
+// Each message goes through the exchange to both the queue and the stream.
+const exchange, queue, stream = "amq.fanout", "torture", "torture-stream"
 
 // tracedNode runs a node under strace, which is a process of its own: the one
 // that the harness knows is the node's.
@@ -90,14 +91,23 @@ func ended(path string) bool {
 	return err == nil && bytes.HasPrefix(last, []byte(filepath.Ext(path)[1:]+" ")) && bytes.Contains(last, []byte("+++ "))
 }
 
-// declare makes the queue.
 func (r *recorder) declare() {
 	r.t.Helper()
-	ch := channel(r.t, r.cluster.Node(1))
-	if _, err := ch.QueueDeclare(queue, true, false, false, false, nil); err != nil {
-		r.t.Fatal(err)
-	}
+	declare(r.t, channel(r.t, r.cluster.Node(1)))
 	r.past.declared = time.Now()
+}
+
+// declare creates and binds the queue and the stream. A segment of the stream holds a few messages.
+func declare(t testing.TB, ch *amqp091.Channel) {
+	t.Helper()
+	for name, args := range map[string]amqp091.Table{queue: nil, stream: {"x-queue-type": "stream", "x-stream-max-segment-size-bytes": 500}} {
+		if _, err := ch.QueueDeclare(name, true, false, false, false, args); err != nil {
+			t.Fatal(err)
+		}
+		if err := ch.QueueBind(name, "", exchange, false, nil); err != nil {
+			t.Fatal(err)
+		}
+	}
 }
 
 // publish has so many messages confirmed, one after the other.
@@ -118,7 +128,7 @@ func confirm(t testing.TB, ch *amqp091.Channel, body string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
 	defer cancel()
-	c, err := ch.PublishWithDeferredConfirmWithContext(ctx, "", queue, true, false, amqp091.Publishing{Body: []byte(body)})
+	c, err := ch.PublishWithDeferredConfirmWithContext(ctx, exchange, "", true, false, amqp091.Publishing{Body: []byte(body)})
 	if err != nil {
 		t.Fatal(err)
 	}

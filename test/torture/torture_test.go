@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	amqp091 "github.com/rabbitmq/amqp091-go"
+
 	"warren/test/harness"
 )
 
@@ -154,31 +156,42 @@ func (p past) crash(t *testing.T, crash crashed, flags []string) {
 	}
 	c.WaitReady()
 	ch := channel(t, c.Node(1))
-	if _, err := ch.QueueDeclare(queue, true, false, false, false, nil); err != nil {
-		t.Fatal(err)
-	}
+	declare(t, ch)
 	if err := ch.Confirm(false); err != nil {
 		t.Fatal(err)
 	}
-	const last = "the last one"
-	confirm(t, ch, last)
-	deliveries, err := ch.Consume(queue, "", true, false, false, false, nil)
+	confirm(t, ch, lastBody)
+	p.check(t, crash, ch, queue, nil)
+	for i := range p.nodes { // a replica reads its own files
+		p.check(t, crash, channel(t, c.Node(i+1)), stream, amqp091.Table{"x-stream-offset": "first"})
+	}
+}
+
+// lastBody is published after a crash, to mark the end of the messages.
+const lastBody = "the last one"
+
+// check reads a queue or a stream. It must have each message that was confirmed before the crash, once.
+func (p past) check(t *testing.T, crash crashed, ch *amqp091.Channel, name string, args amqp091.Table) {
+	if err := ch.Qos(len(p.kept)+1, 0, false); err != nil {
+		t.Fatal(err)
+	}
+	deliveries, err := ch.Consume(name, "", false, false, false, false, args)
 	if err != nil {
 		t.Fatal(err)
 	}
 	var got []string
 	for d := range deliveries {
-		if string(d.Body) == last {
+		if string(d.Body) == lastBody {
 			break
 		}
 		got = append(got, string(d.Body))
 	}
 	for i, m := range p.kept {
 		if m.at.Before(crash.at) && (i >= len(got) || got[i] != m.body) {
-			t.Fatalf("%q was confirmed, and there are %q", m.body, got)
+			t.Fatalf("%q was confirmed, and %s has %q", m.body, name, got)
 		}
 	}
 	if slices.Sort(got); len(slices.Compact(slices.Clone(got))) != len(got) {
-		t.Errorf("some are there twice: %q", got)
+		t.Errorf("%s has duplicates: %q", name, got)
 	}
 }
