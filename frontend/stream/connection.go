@@ -36,6 +36,7 @@ type connection struct {
 	warned     bool                   // a failure has been logged
 	goodbye    wire.Command           // the last frame to send, if any
 	queried    map[sequenceKey]uint64 // the sequences that no declaration has followed yet
+	storedIn   []string               // the streams whose stored offsets may not be committed yet
 
 	mu            sync.Mutex // guards the next three, and orders their changes with the frames that report them
 	publishers    map[uint8]*publisher
@@ -120,6 +121,7 @@ func (c *connection) handle(f wire.Frame) error {
 	case *wire.SaslAuthenticate:
 		c.updateSecret(m)
 	case *wire.Close:
+		c.awaitOffsets()
 		c.goodbye = wire.ResponseTo(m, wire.OK)
 		c.conn.Interrupt()
 	case *wire.Response:

@@ -2,9 +2,18 @@ package stream
 
 import (
 	"context"
+	"slices"
+	"time"
 
 	"warren/frontend/stream/wire"
 	"warren/mq"
+)
+
+const (
+	// offsetsWaitMax is how long stored offsets may delay the response to Unsubscribe or Close.
+	offsetsWaitMax = 2 * time.Second
+	// storedInMax bounds connection.storedIn.
+	storedInMax = 256
 )
 
 // storeOffset passes an offset to the broker before the next frame is read. A failure is only logged,
@@ -18,7 +27,28 @@ func (c *connection) storeOffset(m *wire.StoreOffset) {
 	}
 	if err != nil {
 		c.refusal(err)
+		return
 	}
+	if !slices.Contains(c.storedIn, m.Stream) {
+		c.storedIn = append(c.storedIn, m.Stream)
+	}
+	if len(c.storedIn) > storedInMax {
+		c.awaitOffsets()
+	}
+}
+
+// awaitOffsets waits until the offsets that the connection has stored are committed, so that a consumer's
+// successor finds them through any node. A client can still leave a node that has no majority.
+func (c *connection) awaitOffsets() {
+	ctx, cancel := context.WithTimeout(c.conn.Context(), offsetsWaitMax)
+	defer cancel()
+	for _, name := range c.storedIn {
+		_ = c.withStream(ctx, name, mq.StreamRead, func(s mq.Stream) error {
+			_, err := s.Stats(ctx) // follows all that this node has sent to the stream
+			return err
+		})
+	}
+	c.storedIn = nil
 }
 
 func (c *connection) queryOffset(ctx context.Context, m *wire.QueryOffset, r *wire.Response) error {

@@ -45,6 +45,7 @@ func (c *connection) answer(ctx context.Context, request wire.Request, r *wire.R
 	case *wire.Subscribe:
 		return c.subscribe(ctx, m)
 	case *wire.Unsubscribe:
+		c.awaitOffsets()
 		return c.unsubscribe(m)
 	case *wire.QueryOffset:
 		return c.queryOffset(ctx, m, r)

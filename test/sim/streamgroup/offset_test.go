@@ -1,0 +1,32 @@
+package streamgroup
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"warren/frontend/stream/wire"
+	"warren/test/fault"
+)
+
+// A consumer stores its offset and leaves, and its successor starts on another node. The first node's
+// isolation delays the store.
+func TestAnOffsetIsVisibleEverywhereAfterItsConsumerHasLeft(t *testing.T) {
+	for _, leave := range []wire.Request{&wire.Unsubscribe{}, &wire.Close{Code: wire.OK}} {
+		simulate(t, 3, func(w *world) {
+			_, second, third := w.create()
+			c, successor := w.connect(second), w.connect(third)
+			must(c.Call(&wire.Subscribe{Stream: "s-1", Offset: wire.OffsetSpec{Type: wire.OffsetNext}}))
+			go w.Inject(fault.Fault{Kind: fault.Isolate, Node: second - 1, Lasts: 200 * time.Millisecond})
+			<-time.After(time.Millisecond)
+			must(0, c.Send(&wire.StoreOffset{Stream: "s-1", Reference: "r", Offset: 7}))
+			must(c.Call(leave))
+			stored, err := successor.Call(&wire.QueryOffset{Stream: "s-1", Reference: "r"})
+			if err != nil {
+				t.Errorf("after %s: %v", leave.Key(), err)
+				return
+			}
+			w.equal(fmt.Sprint("the offset after ", leave.Key()), stored.Number, 7)
+		})
+	}
+}
