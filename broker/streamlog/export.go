@@ -16,6 +16,7 @@ import (
 type Export struct {
 	Streams []Exported // by ID
 	folder  *streamfile.Folder
+	unpin   func() error
 	replica *Replica
 }
 
@@ -33,8 +34,7 @@ var errReplaced = errors.New("a snapshot replaced the replica during its capture
 func (r *Replica) Export() *Export {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.folder.Pin()
-	x := &Export{folder: r.folder, replica: r}
+	x := &Export{folder: r.folder, unpin: r.pinLocked(segmentsOf(r.state)), replica: r}
 	for _, id := range r.state.Streams() {
 		st := r.state.Stream(id)
 		stats := st.Stats()
@@ -100,4 +100,4 @@ func (x *Export) Verify(s *Exported, position int64) error {
 }
 
 // Release ends the export.
-func (x *Export) Release() { x.replica.warnRemoval(x.folder.Unpin()) }
+func (x *Export) Release() { x.replica.warnRemoval(x.unpin()) }

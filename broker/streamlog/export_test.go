@@ -70,3 +70,17 @@ func TestAnExportWaitsForTheWriteOrTheDeletion(t *testing.T) {
 		})
 	}
 }
+
+// A backup can take hours, in which a stream with a size limit must not fill the disk.
+func TestAnExportKeepsNoLaterSegment(t *testing.T) {
+	r := open(t, vfs.NewMem())
+	r.segmentBytes(1)
+	r.publish(2)
+	x := r.Export()
+	defer x.Release()
+	r.publish(20)
+	r.command(stream.Trim(21))
+	if names, err := r.fs.List(r.folder.Path("")); len(names) != 3 {
+		t.Errorf("%d files, want the export's 2 and the last one; %v", len(names), err)
+	}
+}

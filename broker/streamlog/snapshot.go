@@ -13,6 +13,7 @@ type Capture struct {
 	State    []byte // as stream.State.AppendTo wrote it
 	segments []stream.Segment
 	folder   *streamfile.Folder
+	unpin    func() error
 	replica  *Replica
 }
 
@@ -23,8 +24,17 @@ func (r *Replica) Capture() (*Capture, error) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.folder.Pin()
-	return &Capture{State: r.state.AppendTo(nil), segments: segmentsOf(r.state), folder: r.folder, replica: r}, nil
+	segments := segmentsOf(r.state)
+	return &Capture{State: r.state.AppendTo(nil), segments: segments, folder: r.folder, unpin: r.pinLocked(segments), replica: r}, nil
+}
+
+// pinLocked keeps the files of segments. Retention still removes later ones.
+func (r *Replica) pinLocked(segments []stream.Segment) (unpin func() error) {
+	names := make([]string, len(segments))
+	for i, s := range segments {
+		names[i] = s.FileName()
+	}
+	return r.folder.Pin(names)
 }
 
 func segmentsOf(s *stream.State) (all []stream.Segment) {
@@ -39,7 +49,7 @@ func segmentsOf(s *stream.State) (all []stream.Segment) {
 func (c *Capture) Link(link func(name, path string, bytes int64, id string) error) error {
 	for _, s := range c.segments {
 		err := c.folder.Sync(streamfile.File{Name: s.FileName(), Bytes: s.Bytes})
-		if errors.Is(err, streamfile.ErrSync) {
+		if errors.Is(err, streamfile.ErrLost) {
 			c.replica.damaged(err)
 		}
 		if err == nil {
@@ -53,7 +63,7 @@ func (c *Capture) Link(link func(name, path string, bytes int64, id string) erro
 }
 
 // Release ends the capture.
-func (c *Capture) Release() { c.replica.warnRemoval(c.folder.Unpin()) }
+func (c *Capture) Release() { c.replica.warnRemoval(c.unpin()) }
 
 // Restored is a snapshot that is ready to replace a replica's contents.
 type Restored struct {

@@ -27,6 +27,8 @@ type Options struct {
 	// CheckFile, if set, says whether a file that another node sent for a snapshot
 	// is the one that its id promises, at least as many bytes of it.
 	CheckFile func(f io.ReaderAt, bytes int64, id string) error
+	// Verifier checks the contents of the files that a snapshot's transfer copies.
+	Verifier snapshot.Verifier
 	// Meta marks the metadata group: followers apply an entry within a round
 	// trip instead of with the next one, and the log keeps more of its past.
 	Meta bool
@@ -103,6 +105,7 @@ func Open(ctx context.Context, env Environment, gid uint64, m Machine, o Options
 		return nil, fmt.Errorf("open group %d: %w", gid, err)
 	}
 	stores.snapshots.CheckFiles(o.CheckFile)
+	stores.snapshots.VerifyFiles(o.Verifier)
 	ctx, halt := context.WithCancel(context.WithoutCancel(ctx))
 	g := &Group{
 		gid: gid, opts: o, env: env, log: log, machine: m, stores: stores,

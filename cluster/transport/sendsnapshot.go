@@ -8,6 +8,7 @@ import (
 	"hash/crc32"
 	"io"
 	"net"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -85,9 +86,13 @@ func (s *sender) write(h rpc.Head, body []byte) error {
 }
 
 // serveFiles answers the receiver until it asks for the state.
-func (s *sender) serveFiles(ctx context.Context, src *snapshot.Reader, files []snapshot.File) error {
+func (s *sender) serveFiles(ctx context.Context, src *snapshot.Reader, files []snapshot.File) (err error) {
 	open := openFile{src: src, files: files}
-	defer open.close()
+	defer func() {
+		if open.close(); err != nil {
+			err = errors.Join(err, open.verifyRecent(ctx))
+		}
+	}()
 	out := make([]byte, 0, rpc.HeadBytes+sumBytes+FetchBytesMax)
 	asked := time.Now()
 	for {
@@ -149,13 +154,25 @@ type sentAnswer struct {
 
 // openFile keeps the file open that was read from last.
 type openFile struct {
-	src   *snapshot.Reader
-	files []snapshot.File
-	file  *snapshot.FileReader
-	at    int // in files, of open
+	src    *snapshot.Reader
+	files  []snapshot.File
+	file   *snapshot.FileReader
+	at     int   // in files, of open
+	recent []int // the files of the pieces that the receiver may not have accepted yet
+}
+
+// verifyRecent checks the files that can have made the receiver give up. Its error does not always arrive.
+func (o *openFile) verifyRecent(ctx context.Context) error {
+	for _, file := range slices.Compact(o.recent) {
+		if err := o.src.Verify(ctx, file); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (o *openFile) read(q fetchRequest, b []byte) error {
+	o.recent = append(o.recent[max(0, len(o.recent)-fetchesInFlight):], q.file)
 	if o.file == nil || o.at != q.file {
 		o.close()
 		f, err := o.src.OpenFile(q.file)

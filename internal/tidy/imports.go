@@ -213,7 +213,7 @@ var testsOf = map[string][]string{
 	"github.com/hashicorp/raft":       {"cluster", "broker/streamlog"},
 	"github.com/go-asn1-ber/asn1-ber": {"auth/ldap"},
 	"warren/test/sim/network":         {"cluster", "frontend/stomp", "frontend/stream", "bridge", "node/links"},
-	"warren/test/sim/cluster":         {"frontend/stomp", "frontend/stream", "bridge", "node/links"},
+	"warren/test/sim/cluster":         {"frontend/stomp", "frontend/stream", "bridge", "node/links", "node/groups"},
 	"warren/test/sim/linktest":        {"bridge", "node", "amqp/client", "cmd/warren/migrate"},
 	"warren/test/fault":               {"frontend/stomp", "bridge", "node/groups", "node/links"},
 	"warren/amqp/wire":                {"bridge/pump", "bridge/oncetest"},

@@ -264,9 +264,11 @@ func (r *Replicas) openOne(id mq.GroupID, first []string) (*raftgroup.Group, err
 	if err != nil {
 		return nil, err
 	}
-	group, err := r.cluster.OpenGroup(uint64(id), shardMachine{s}, raftgroup.Options{
-		Bootstrap: first, CheckFile: check, FollowerReads: id.Streams(),
-	})
+	o := raftgroup.Options{Bootstrap: first, CheckFile: check}
+	if id.Streams() {
+		o.FollowerReads, o.Verifier = true, s.Streams().Verifier()
+	}
+	group, err := r.cluster.OpenGroup(uint64(id), shardMachine{s}, o)
 	if err != nil {
 		r.broker.RemoveShard(id)
 		return nil, err

@@ -155,10 +155,7 @@ func (a *Arrival) Finish(index int) error {
 }
 
 func (a *Arrival) finish(f *File) error {
-	var err error
-	if a.store.check != nil {
-		err = a.store.check(a.part, f.Bytes, f.ID)
-	}
+	err := a.store.checkAll(a.part, f.Bytes, f.ID)
 	if err == nil {
 		err = a.part.Sync()
 	}

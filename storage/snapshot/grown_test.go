@@ -1,6 +1,8 @@
 package snapshot
 
 import (
+	"bytes"
+	"io"
 	"path"
 	"testing"
 )
@@ -32,4 +34,25 @@ func TestBytesAppendedToAGatheredFileAreNotTrusted(t *testing.T) {
 		t.Errorf("pulled %d bytes, want 1500; %v", pulled, err)
 	}
 	wantReceived(t, s, 100)
+}
+
+// Otherwise each attempt would copy the damage, and fail the check of the complete file.
+func TestADamagedBeginningIsDownloadedAgain(t *testing.T) {
+	fs := newFS(t)
+	s := open(t, fs)
+	s.VerifyFiles(Verifier{Check: func(f io.ReaderAt, n int64, id string) error {
+		b := make([]byte, n)
+		if _, err := f.ReadAt(b, 0); err != nil || !bytes.Equal(b, content(File{Bytes: n, ID: id})) {
+			return errInject
+		}
+		return nil
+	}})
+	if _, err := receive(s, 10, 100, sent(1, 1000)); err != nil {
+		t.Fatal(err)
+	}
+	metas, _ := s.List()
+	rewrite(t, fs, path.Join(dir, metas[0].ID, sent(1, 1000).Name), func(b []byte) []byte { b[7] ^= 1; return b })
+	if pulled, err := receive(s, 20, 100, sent(1, 2500)); err != nil || pulled != 2500 {
+		t.Errorf("pulled %d bytes, want 2500; %v", pulled, err)
+	}
 }

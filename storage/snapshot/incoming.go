@@ -218,7 +218,7 @@ func (a *Arrival) look(i int, gathered, linked heldFile) (b begun, err error) {
 	} else if gathered.bytes == f.Bytes {
 		return begun{whole: true}, nil
 	}
-	if err := a.checkHeld(linked, f.ID); err != nil {
+	if err := a.checkHeld(linked, f); err != nil {
 		a.store.log.Warn("cannot reuse a local file for an incoming snapshot", "file", linked.path, "err", err)
 		linked = heldFile{}
 	}
@@ -237,16 +237,21 @@ func (a *Arrival) look(i int, gathered, linked heldFile) (b begun, err error) {
 	return b, err
 }
 
-// checkHeld checks a file in a snapshot of this node's, if there is one.
-func (a *Arrival) checkHeld(held heldFile, id string) error {
-	if a.store.check == nil || held.bytes == 0 {
+// checkHeld checks a file in a snapshot of this node's, if there is one. A file that is to be extended
+// is checked in full: its damage would make every download fail.
+func (a *Arrival) checkHeld(held heldFile, f *File) error {
+	check := a.store.check
+	if held.bytes < f.Bytes {
+		check = a.store.checkAll
+	}
+	if check == nil || held.bytes == 0 {
 		return nil
 	}
 	in, err := a.store.fs.Open(held.path)
 	if err != nil {
 		return err
 	}
-	return errors.Join(a.store.check(in, held.bytes, id), in.Close())
+	return errors.Join(check(in, held.bytes, f.ID), in.Close())
 }
 
 // goOnWith notes what there is of a file: all of it, or its beginning, in the

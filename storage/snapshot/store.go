@@ -61,9 +61,10 @@ type Store struct {
 	mu       sync.Mutex // guards moving and removing folders
 	pins     map[string]pin
 	check    FileCheck // of files that arrive; nil: none
-	arriving bool      // an Arrival is open
-	offered  *offer    // the one that Raft is about to make a snapshot of; nil: none
-	landed   string    // a peer's snapshot that is not restored yet; "": none
+	verifier Verifier
+	arriving bool   // an Arrival is open
+	offered  *offer // the one that Raft is about to make a snapshot of; nil: none
+	landed   string // a peer's snapshot that is not restored yet; "": none
 
 	lost chan struct{} // cap 1
 }

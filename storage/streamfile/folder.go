@@ -33,7 +33,8 @@ type Folder struct {
 	open    map[string]*handle
 	synced  map[string]int64 // the durable length of each file
 	pins    int
-	removed []string // while the folder was pinned
+	pinned  map[string]int  // the number of pins of each file
+	removed map[string]bool // pinned files that go with their last pin
 	closed  bool
 }
 
@@ -47,7 +48,9 @@ func Create(files vfs.FS, dir string) (*Folder, error) {
 	if err := errors.Join(files.Remove(dir), files.MkdirAll(dir)); err != nil {
 		return nil, fmt.Errorf("prepare the folder of streams: %w", err)
 	}
-	return &Folder{fs: files, dir: dir, open: map[string]*handle{}, synced: map[string]int64{}}, nil
+	return &Folder{
+		fs: files, dir: dir, open: map[string]*handle{}, synced: map[string]int64{}, pinned: map[string]int{}, removed: map[string]bool{},
+	}, nil
 }
 
 // Adopt links the durable files of a snapshot into the folder.
@@ -97,11 +100,15 @@ func (f *Folder) ReadAt(name string, b []byte, position int64) error {
 	})
 }
 
-// ErrSync means that written bytes may be lost. A later sync would not report that again.
-var ErrSync = errors.New("failed to sync a stream's segment")
+// ErrLost means that a file lacks bytes that were written to it, or may after a failed sync. A later
+// sync would not report that again.
+var ErrLost = errors.New("a stream's segment has lost data")
 
-// Sync makes a file's first bytes durable. The folder must be pinned.
+// Sync makes the first bytes of a pinned file durable, and checks that the file still has that many.
 func (f *Folder) Sync(file File) error {
+	if err := f.checkSize(file); err != nil {
+		return err
+	}
 	f.mu.Lock()
 	from := f.synced[file.Name]
 	f.mu.Unlock()
@@ -114,13 +121,28 @@ func (f *Folder) Sync(file File) error {
 			err = h.Sync()
 		}
 		if err != nil {
-			return fmt.Errorf("%w: %s: %w", ErrSync, file.Name, err)
+			return fmt.Errorf("%w: sync %s: %w", ErrLost, file.Name, err)
 		}
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		f.synced[file.Name] = max(file.Bytes, f.synced[file.Name])
 		return nil
 	})
+}
+
+// checkSize opens the file anew, because an open file outlives its name.
+func (f *Folder) checkSize(file File) error {
+	h, err := f.fs.Open(f.Path(file.Name))
+	if errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%w: %w", ErrLost, err)
+	} else if err != nil {
+		return err
+	}
+	size, err := h.Size()
+	if err == nil && size < file.Bytes {
+		err = fmt.Errorf("%w: %s has %d of %d bytes", ErrLost, file.Name, size, file.Bytes)
+	}
+	return errors.Join(err, h.Close())
 }
 
 // use calls do with an open file.
@@ -176,32 +198,50 @@ func (f *Folder) forgetLocked(name string) {
 	delete(f.open, name)
 }
 
-// Pin keeps all present files, also beyond Remove and Close, until Unpin.
-func (f *Folder) Pin() {
+// Pin keeps some files, also beyond Remove and Close, until unpin is called. They need not exist yet.
+func (f *Folder) Pin(names []string) (unpin func() error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.pins++
+	for _, name := range names {
+		f.pinned[name]++
+	}
+	return func() error { return f.change(func() []string { return f.unpinLocked(names) }) }
 }
 
-// Unpin ends one Pin.
-func (f *Folder) Unpin() error { return f.change(func() { f.pins-- }) }
+func (f *Folder) unpinLocked(names []string) (due []string) {
+	f.pins--
+	for _, name := range names {
+		if f.pinned[name]--; f.pinned[name] > 0 {
+			continue
+		}
+		if f.removed[name] {
+			due = append(due, name)
+		}
+		delete(f.pinned, name)
+		delete(f.removed, name)
+	}
+	return due
+}
 
 // Remove removes a file.
 func (f *Folder) Remove(name string) error {
-	return f.change(func() { f.removed = append(f.removed, name) })
+	return f.change(func() []string {
+		if f.pinned[name] == 0 {
+			return []string{name}
+		}
+		f.removed[name] = true
+		return nil
+	})
 }
 
 // Close removes the folder.
-func (f *Folder) Close() error { return f.change(func() { f.closed = true }) }
+func (f *Folder) Close() error { return f.change(func() []string { f.closed = true; return nil }) }
 
-// change calls do with the lock, and then removes the files that are due unless the folder is pinned.
-func (f *Folder) change(do func()) (err error) {
+// change calls do with the lock. It then removes the files that do returns, and a closed folder without pins.
+func (f *Folder) change(do func() (due []string)) (err error) {
 	f.mu.Lock()
-	do()
-	var due []string
-	if f.pins == 0 {
-		due, f.removed = f.removed, nil
-	}
+	due := do()
 	closed := f.closed && f.pins == 0
 	f.mu.Unlock()
 	for _, name := range due {

@@ -1,0 +1,139 @@
+package groups_test
+
+import (
+	"errors"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"warren/cluster/identity"
+	"warren/cluster/raftgroup"
+	"warren/mq/chunk"
+	"warren/node"
+	"warren/node/groups"
+	"warren/storage/vfs"
+	"warren/test/fault"
+	"warren/test/sim/cluster"
+	"warren/test/sim/linktest"
+)
+
+// damageCluster has one stream of several segments, which only snapshots can give to another node.
+type damageCluster struct {
+	*linktest.Cluster
+	t       *testing.T
+	configs *sync.Map // *node.Config by name
+	group   uint64
+	leader  string
+	first   [2]string // the key of the first segment in cluster.StreamFiles
+	intact  string    // its contents
+}
+
+func withStream(t *testing.T, test func(c *damageCluster)) {
+	configs := new(sync.Map)
+	linktest.RunWith(t, []int{3}, func(_ int, cfg *node.Config) {
+		cfg.Tuning.Limits.QueueSnapshotEntries, cfg.Tuning.Limits.QueueTrailingEntries = 4, 2
+		configs.Store(cfg.Name, cfg)
+	}, func(t *testing.T, all []*linktest.Cluster) {
+		c := &damageCluster{Cluster: all[0], t: t, configs: configs}
+		c.DeclareQueue("s", streamArgs("x-stream-max-segment-size-bytes", 1))
+		awaitStreamGroups(c.Cluster, 3)
+		c.publish(16)
+		if err := c.Heal(); err != nil {
+			t.Fatal(err)
+		}
+		s := status(c.Cluster)
+		c.group = s.Queues[0].Group
+		for _, m := range s.Members {
+			if m.ID == s.Queues[0].Leader {
+				c.leader = m.Name
+			}
+		}
+		files := cluster.StreamFiles(c.Cluster.Cluster)[c.leader]
+		c.first = slices.MinFunc(slices.Collect(maps.Keys(files)), func(a, b [2]string) int { return strings.Compare(a[1], b[1]) })
+		c.intact = files[c.first]
+		test(c)
+	})
+}
+
+func (c *damageCluster) publish(entries int) {
+	for range entries {
+		c.Publish("", "s", "message")
+	}
+}
+
+// damage changes the first segment of the leader.
+func (c *damageCluster) damage(change func(files vfs.FS, path string) error) {
+	stored, _ := c.configs.Load(c.leader)
+	cfg := stored.(*node.Config)
+	dir := filepath.Join(raftgroup.Folder(filepath.Join(cfg.DataDir, identity.GroupsDir)).Dir(c.group), groups.StreamsDir)
+	names, err := cfg.Files.List(dir)
+	for _, name := range names {
+		err = errors.Join(err, change(cfg.Files, filepath.Join(dir, name, c.first[1])))
+	}
+	if err != nil || len(names) == 0 {
+		c.t.Fatal(names, err)
+	}
+}
+
+func (c *damageCluster) awaitIntact() {
+	c.Await("an intact segment on three nodes", func() bool {
+		intact := 0
+		for _, files := range cluster.StreamFiles(c.Cluster.Cluster) {
+			if files[c.first] == c.intact {
+				intact++
+			}
+		}
+		return intact == 3
+	})
+}
+
+func (c *damageCluster) index(name string) (i int) {
+	for c.Name(c.Node(i)) != name {
+		i++
+	}
+	return i
+}
+
+func emptyFile(files vfs.FS, path string) error {
+	f, err := files.Create(path)
+	if err != nil {
+		return err
+	}
+	return f.Close()
+}
+
+func changeByte(files vfs.FS, path string) error {
+	f, err := files.Edit(path)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteAt([]byte{0xFF}, int64(chunk.SegmentHeadBytes)+80)
+	return errors.Join(err, f.Close())
+}
+
+func TestASnapshotFindsThatASegmentIsLost(t *testing.T) {
+	for name, change := range map[string]func(vfs.FS, string) error{"removed": vfs.FS.Remove, "emptied": emptyFile} {
+		t.Run(name, func(t *testing.T) {
+			withStream(t, func(c *damageCluster) {
+				c.damage(change)
+				c.publish(8)
+				c.awaitIntact()
+			})
+		})
+	}
+}
+
+func TestANewNodeDoesNotCopyADamagedSegment(t *testing.T) {
+	for name, change := range map[string]func(vfs.FS, string) error{"changed": changeByte, "emptied": emptyFile} {
+		t.Run(name, func(t *testing.T) {
+			withStream(t, func(c *damageCluster) {
+				c.damage(change)
+				inject(t, c.Cluster, fault.Fault{Kind: fault.Forget, Node: c.index(c.leader) + 1})
+				c.awaitIntact()
+			})
+		})
+	}
+}
