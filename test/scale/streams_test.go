@@ -184,24 +184,27 @@ func (b *streamBench) measureLength(stream string, before int64) {
 	b.say("resident memory of the largest node: %d MB after the start, %d MB %v later", started, b.resident(), b.lasts)
 }
 
+// measureOldReaders alternates between publishers alone and publishers with readers of old data.
 func (b *streamBench) measureOldReaders(stream string, messages uint64) {
-	alone := b.rate(1024).in
-	for _, limit := range []int{oldReaderRate, 0} {
-		l, began := b.newLoad(), time.Now()
-		for i := range oldReaders {
-			l.read(i, stream, messages, limit)
+	for range amount("ROUNDS", 3) {
+		alone := b.rate(1024).in
+		for _, limit := range []int{oldReaderRate, 0} {
+			l, began := b.newLoad(), time.Now()
+			for i := range oldReaders {
+				l.read(i, stream, messages, limit)
+			}
+			beside := b.rate(1024).in
+			read := float64(l.received.Load()) / time.Since(began).Seconds()
+			l.stop()
+			b.say("%d readers of old data, %s, take %.0f MB/s: publishers of 1 KiB get %.0f instead of %.0f messages/s (%+.0f %%)",
+				oldReaders, map[bool]string{true: "paced", false: "at full speed"}[limit > 0], read/1e6, beside, alone, 100*(beside/alone-1))
 		}
-		beside := b.rate(1024).in
-		read := float64(l.received.Load()) / time.Since(began).Seconds()
-		l.stop()
-		b.say("%d readers of old data, %s, take %.0f MB/s: publishers of 1 KiB get %.0f instead of %.0f messages/s (%+.0f %%)",
-			oldReaders, map[bool]string{true: "paced", false: "at full speed"}[limit > 0], read/1e6, beside, alone, 100*(beside/alone-1))
 	}
 }
 
 // measureDeletion waits until the nodes have returned most of a deleted stream's space.
 func (b *streamBench) measureDeletion(length int64) {
-	const logs = 400e6 // the preallocated and the recent part of a node's log
+	const logs = 800e6 // a node's reserved space, and the preallocated and the recent part of its log
 	began := time.Now()
 	used := b.disk()
 	for ; slices.Max(used[:]) > logs+length/20 && time.Since(began) < streamPatience; used = b.disk() {
