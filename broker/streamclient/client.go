@@ -57,8 +57,6 @@ type shared struct {
 	end    context.CancelFunc
 	users  int // guarded by Client.mu
 	survey survey
-
-	lastSender atomic.Pointer[mq.Sender] // of the last successful Fence
 }
 
 // New returns a Client without open streams.

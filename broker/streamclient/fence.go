@@ -17,16 +17,16 @@ import (
 // dropped as duplicates.
 //
 // A named publisher's commands therefore carry an mq.Claim, as a link's messages do. The stream refuses
-// a sender once it has applied a command of a later one. The publishers of one node share their sender
-// while the stream accepts it, because their outbox and Sequence already order them.
+// a sender once it has applied a command of a later one. Each declaration is a new sender, also on the
+// same node: a proxy can deliver the frames of a dead connection after its successor has begun.
 
-// fenceAttempts bounds the races that Fence may lose against other nodes.
+// fenceAttempts bounds the races that Fence may lose against other publishers.
 const fenceAttempts = 8
 
 var errNotFenced = &mq.Error{Code: mq.InternalError, ChannelOnly: true,
 	Text: "failed to register the publisher's reference: check that a majority of the stream's nodes is running"}
 
-// Fence makes the stream refuse all further entries of a reference's earlier publishers on other nodes.
+// Fence makes the stream refuse all further entries of a reference's earlier publishers.
 // It must precede the handle's first Append.
 func (s *Stream) Fence(ctx context.Context, reference string) error {
 	if err := s.admit(ctx, mq.StreamWrite); err != nil {
@@ -36,22 +36,18 @@ func (s *Stream) Fence(ctx context.Context, reference string) error {
 	if err != nil {
 		return err
 	}
-	s.sender = s.lastSender.Load()
-	for attempt := range fenceAttempts {
-		if s.sender == nil || attempt > 0 {
-			r, err := s.ask(ctx, "")
-			if err != nil {
-				return err
-			}
-			s.sender = &mq.Sender{Epoch: r.Applied, Run: uint64(o.Origin.Node)}
+	for range fenceAttempts {
+		r, err := s.ask(ctx, "")
+		if err != nil {
+			return err
 		}
+		s.sender = &mq.Sender{Epoch: r.Applied, Run: uint64(o.Origin.Node)}
 		m := s.message(stream.Publish(nil, reference, nil))
 		m.Claim = s.claim(reference)
 		switch outcome, err := commit(ctx, o, m); {
 		case err != nil:
 			return s.client.Peers.Explain(ctx, s.queue.Group, err)
 		case outcome == mq.Confirmed:
-			s.lastSender.Store(s.sender)
 			return nil
 		case outcome != mq.Refused:
 			return errNotFenced

@@ -35,7 +35,7 @@ type pendingConfirm struct {
 	entries int
 }
 
-// fencer is a replicated mq.Stream, for which another node may still hold entries of a reference.
+// fencer is a replicated mq.Stream, for which another connection or node may still hold entries of a reference.
 type fencer interface {
 	// Fence makes the stream refuse those entries, which would turn new ones into duplicates.
 	Fence(ctx context.Context, reference string) error

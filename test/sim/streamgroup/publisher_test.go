@@ -53,12 +53,9 @@ func TestLateEntriesDoNotDisplaceNewOnes(t *testing.T) {
 		}
 		w.equal("messages", got, "[old1 new2 new3 new4 new5]")
 
-		// A publisher on the same node shares the reference. One on another node ends both.
-		same, other := w.connect(third), w.connect(second)
-		must(same.Call(&wire.DeclarePublisher{Stream: "s-1", Reference: "p"}))
+		// A later declaration ends the publisher.
+		other := w.connect(second)
 		must(c.Call(&wire.Unsubscribe{}))
-		confirmed(same, 6, "same node")
-		confirmed(c, 7, "still valid")
 		must(other.Call(&wire.DeclarePublisher{Stream: "s-1", Reference: "p"}))
 		confirmed(other, 8, strings.Repeat("large", 150_000))
 		for _, text := range []string{"small", strings.Repeat("large", 150_000)} {
@@ -109,6 +106,27 @@ func TestDeclarationFailsAfterAnOutdatedSequence(t *testing.T) {
 		w.equal("the first declaration", code(c, declare), wire.StreamNotAvailable)
 		w.equal("the sequence", sequence(c), 4)
 		w.equal("the second declaration", code(c, declare), wire.OK)
+	})
+}
+
+// A proxy or a retransmission can deliver the frames of a dead connection after its successor has begun.
+func TestLateFramesOnTheSameNodeDoNotDisplaceNewOnes(t *testing.T) {
+	simulate(t, 1, func(w *world) {
+		publish := func(id uint64) *wire.Publish {
+			return &wire.Publish{Entries: []mq.StreamEntry{{ID: id, Entry: chunk.AppendEntry(nil, []byte("m"))}}}
+		}
+		old, socket := w.login(1, "guest")
+		must(old.Call(&wire.Create{Stream: "s-1"}))
+		must(old.Call(&wire.DeclarePublisher{Stream: "s-1", Reference: "p"}))
+		c := w.connect(1)
+		must(c.Call(&wire.DeclarePublisher{Stream: "s-1", Reference: "p"}))
+		next := sequence(c) + 1
+		must(0, old.Send(publish(1), publish(2), publish(3)))
+		socket.Close()
+		<-time.After(time.Second)
+		must(0, c.Send(publish(next)))
+		w.equal("the response to a publish", must(c.Next()).Key(), wire.KeyPublishConfirm)
+		w.equal("the last stored ID", sequence(c), next)
 	})
 }
 
