@@ -95,8 +95,8 @@ func TestStreamsAreRestoredAsTheyWereOrReportedAsSkipped(t *testing.T) {
 	_, _, err = long.StoredOffset(ctx, "reader")
 	must(err)
 	file, want := one.savedStreams()
-	if len(want["long"]) != 7 || want["trimmed"][0].Chunk.Header().First != 500 {
-		t.Fatalf("the backup has %d parts of the long stream, and the trimmed one from %+v", len(want["long"]), want["trimmed"][0].Chunk.Header())
+	if len(want["long"]) != 7 || want["trimmed"][1].Chunk.Header().First != 500 {
+		t.Fatalf("the backup has %d parts of the long stream, and the trimmed one from %+v", len(want["long"]), want["trimmed"][1].Chunk.Header())
 	}
 
 	other := start(t, alone(t, "other")).awaitReady() // its feature level may still be low
@@ -120,5 +120,35 @@ func TestStreamsAreRestoredAsTheyWereOrReportedAsSkipped(t *testing.T) {
 	}
 	if q := other.broker.View().Queue("/", "empty"); q == nil || !q.IsStream() || len(got["now a stream"]) > 0 {
 		t.Errorf("the empty stream is %+v, and a queue's messages made %d parts", q, len(got["now a stream"]))
+	}
+}
+
+// Consumers reconnect as soon as their stream exists, which is long before it has all of its messages.
+func TestAConsumerThatConnectsDuringARestoreSkipsNothing(t *testing.T) {
+	t.Parallel()
+	ctx, n := t.Context(), start(t, alone(t, "one")).awaitReady()
+	original := n.declareStream("original", amqp091.Table{})
+	if err := errors.Join(original.StoreOffset(ctx, "reader", 1), appendTo(ctx, original, 1, 1, 1, 1, 1)); err != nil {
+		t.Fatal(err)
+	}
+	_, saved := n.savedStreams()
+	n.declareStream("restored", amqp091.Table{})
+	restore := func(parts []stream.Part) {
+		if _, complete, err := n.broker.RestoreStream(ctx, n.broker.View().Queue("/", "restored"), 1, parts); !complete {
+			t.Fatal("the restore failed:", err)
+		}
+	}
+	restore(saved["original"][:4])
+	ch := n.channel()
+	if err := ch.Qos(1, 0, false); err != nil {
+		t.Fatal(err)
+	}
+	deliveries, err := ch.Consume("restored", "reader", false, false, false, false, amqp091.Table{"x-stream-automatic-offset-tracking": true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	restore(saved["original"])
+	if offset := (<-deliveries).Headers[mq.StreamOffsetHeader]; offset != int64(1) {
+		t.Errorf("the consumer resumed at offset %v, want 1", offset)
 	}
 }

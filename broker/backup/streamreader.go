@@ -43,8 +43,10 @@ func (r *Reader) eachStream(ctx context.Context, c captured, f func(mq.QueueID, 
 		if q == nil {
 			continue // it was deleted during the backup
 		}
-		if err = s.chunks(ctx, first, next); err == nil {
-			err = s.names(ctx)
+		// The names come first. A consumer that connected during a restore and found messages but not its
+		// stored offset would start after them.
+		if err = s.names(ctx); err == nil {
+			err = s.chunks(ctx, first, next)
 		}
 		if err != nil {
 			return fmt.Errorf("stream '%s' in vhost '%s': %w", q.Name, q.VHost, err)

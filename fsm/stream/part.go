@@ -10,8 +10,8 @@ import (
 	"warren/mq/chunk"
 )
 
-// Part is one step of a stream's backup. The chunks come first, in the order of their offsets, and then
-// the names. A Part has either a Chunk or Names.
+// Part is one step of a stream's backup. It has either a Chunk or Names. Chunks are in the order of
+// their offsets.
 type Part struct {
 	Step  uint64 // counted from 0 in each stream
 	Chunk chunk.Chunk
