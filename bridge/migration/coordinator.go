@@ -108,8 +108,11 @@ func (s *Service) synchronise(ctx context.Context, v *meta.View, st *state) (pro
 // isBridged reports whether the queue that d defines gets a link. RabbitMQ would delete an auto-delete
 // queue, with its messages, when the link's connection is cut.
 func (d definition) isBridged() bool {
-	return d.text("durable") == "true" && d.text("auto_delete") != "true" && !strings.HasPrefix(d.text("name"), "amq.") &&
-		d.text("type") != "stream" && d.child("arguments").text("x-queue-type") != "stream"
+	return d.text("durable") == "true" && d.text("auto_delete") != "true" && !strings.HasPrefix(d.text("name"), "amq.") && !d.isStream()
+}
+
+func (d definition) isStream() bool {
+	return d.text("type") == "stream" || d.child("arguments").text("x-queue-type") == "stream"
 }
 
 // follow returns the record that suits the numbers of a queue's consumers.

@@ -111,7 +111,7 @@ func digestOf(text []byte) digest {
 func (d definition) contentDigest() digest  { return digestOf(fileOf([]definition{d})) }
 func (d definition) identityDigest() digest { return digestOf([]byte(d.identity())) }
 
-// isLink reports whether d defines a shovel or federation, which stays paused until the migration finishes.
+// isLink reports whether d defines a shovel or federation, which importLink imports.
 func (d definition) isLink() bool {
 	return d.section.name == "parameters" && definitions.IsLink(d.text("component"))
 }
@@ -166,11 +166,18 @@ func (s *Service) importChanges(ctx context.Context, v *meta.View, st *state, al
 			return err != nil
 		})
 	}
-	for _, d := range changed {
-		if d.isLink() && !d.isTemporary() && s.Metadata.View().VHost(d.text("vhost")) != nil {
-			ops = append(ops, meta.ParameterSet{Parameter: parameter(d.text("vhost"), linkPrefix+shortName(d.identity()), d.object)})
+	changed = slices.DeleteFunc(changed, func(d definition) bool {
+		if !d.isLink() || d.isTemporary() || s.Metadata.View().VHost(d.text("vhost")) == nil {
+			return false
 		}
-	}
+		op, err := s.importLink(ctx, d, all)
+		if err != nil {
+			problems = append(problems, d.describeLink()+" could not be started: "+reason(err))
+		} else {
+			ops = append(ops, op)
+		}
+		return err != nil
+	})
 	seen, known := map[digest]bool{}, readDigests(s.Metadata.View(), knownPrefix)
 	for _, d := range append(imported, changed...) {
 		seen[d.contentDigest()], known[d.identityDigest()] = true, true
@@ -301,7 +308,7 @@ func exportNew(ctx context.Context, v *meta.View, st *state, remote rabbitMQ) (n
 				excluded, notes = append(excluded, user), append(notes, fmt.Sprintf("RabbitMQ cannot check the password of the user '%s': create that user there.", user))
 			}
 		}
-		return exists[d.identity()] || d.isLink() || d.section.name == "global_parameters" || slices.Contains(excluded, user)
+		return exists[d.identity()] || d.isLink() || d.isShovelBuffer() || d.section.name == "global_parameters" || slices.Contains(excluded, user)
 	})
 	if deleted > 0 {
 		notes = append(notes, fmt.Sprintf("Did not restore %s that RabbitMQ had earlier.", count(deleted, "deleted definition")))

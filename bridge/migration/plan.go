@@ -166,7 +166,14 @@ func (p *plan) checkDefinitions(into definitions.Cluster) {
 		case d.isTemporary():
 			p.warn("not imported: %s deletes itself; let it finish on RabbitMQ", d.describeLink())
 		case d.isLink():
-			p.PausedLinks = append(p.PausedLinks, d.describeLink())
+			if d.runsOnBoth(p.definitions) {
+				p.warn("%s reads an exchange or a stream, so it also runs on Warren from the start", d.describeLink())
+			} else {
+				p.PausedLinks = append(p.PausedLinks, d.describeLink())
+				if d.readsCopies(p.definitions) {
+					p.warn("%s misses the messages that are published while it is paused: if its source is this RabbitMQ, remove the host from its src-uri", d.describeLink())
+				}
+			}
 			vhost := definition{object{"name": d.text("vhost")}, section{name: "vhosts"}}
 			if _, err := definitions.Read(fileOf([]definition{vhost, d}), into, "/"); err != nil {
 				p.warn("cannot start on Warren: %s", reason(err))

@@ -16,6 +16,9 @@ import (
 	"warren/mq"
 )
 
+// BufferPrefix begins the names of the queues through which shovels read exchanges.
+const BufferPrefix = "shovel: "
+
 // rebindEvery is how soon a shovel binds to an exchange that was deleted and declared again.
 const rebindEvery = 2 * time.Second
 
@@ -86,7 +89,7 @@ func (s *shovel) bufferName(h bridge.Host) string {
 		cluster = cmp.Or(s.originalCluster, view.ClusterID())
 	}
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q", cluster, s.id.VHost, s.id.Name))
-	return fmt.Sprintf("shovel: %.50s %x", s.id.Name, sum[:8])
+	return fmt.Sprintf("%s%.50s %x", BufferPrefix, s.id.Name, sum[:8])
 }
 
 // bind records, declares and binds the buffer of the definition, if it has one. It does so before

@@ -1,0 +1,51 @@
+package migration
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"warren/bridge/shovel"
+	"warren/bridge/uri"
+	"warren/fsm/meta"
+)
+
+// readsCopies reports whether d is a shovel from an exchange, or from a stream among the definitions.
+// No queue keeps their messages for a paused shovel.
+func (d definition) readsCopies(all []definition) bool {
+	value := d.child("value")
+	uris, err := uri.ParseList(value["src-uri"])
+	if d.text("component") != shovel.Component || err != nil {
+		return false
+	}
+	source := place{uris[0].VHost(), value.text("src-queue")}
+	return value.text("src-exchange") != "" || slices.ContainsFunc(all, func(q definition) bool {
+		return q.section.name == "queues" && q.place() == source && q.isStream()
+	})
+}
+
+// runsOnBoth reports whether d is a shovel that reads an exchange or a stream of its own broker. No link
+// carries those messages, so each broker forwards the ones that are published to it.
+func (d definition) runsOnBoth(all []definition) bool {
+	uris, _ := uri.ParseList(d.child("value")["src-uri"])
+	return !slices.ContainsFunc(uris, func(u uri.URI) bool { return !u.IsLocal() }) && d.readsCopies(all)
+}
+
+// importLink starts a shovel that runs on both brokers. It returns the change that pauses any other
+// link until the migration finishes, as it does one that this cluster refuses.
+func (s *Service) importLink(ctx context.Context, d definition, all []definition) (meta.Op, error) {
+	paused := parameter(d.text("vhost"), linkPrefix+shortName(d.identity()), d.object)
+	if d.runsOnBoth(all) {
+		if err := s.importAll(ctx, []definition{d}); !isFault(err) {
+			return meta.ParameterClear{VHost: paused.VHost, Component: component, Name: paused.Name}, err
+		}
+	}
+	return meta.ParameterSet{Parameter: paused}, nil
+}
+
+// isShovelBuffer reports whether d is the queue of a shovel's src-exchange, or its binding. A link would
+// take the backlog away from the shovel.
+func (d definition) isShovelBuffer() bool {
+	return d.section.name == "queues" && strings.HasPrefix(d.text("name"), shovel.BufferPrefix) ||
+		d.text("destination_type") == "queue" && strings.HasPrefix(d.text("destination"), shovel.BufferPrefix)
+}

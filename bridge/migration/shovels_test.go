@@ -1,0 +1,74 @@
+package migration_test
+
+import (
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"warren/management/api"
+	"warren/test/sim/linktest"
+)
+
+// shovelQueues returns the paths of the queues that shovels have declared.
+func shovelQueues(c *linktest.Cluster) (paths []string) {
+	var queues []struct{ Name string }
+	c.Do(http.MethodGet, "/api/queues", nil, &queues)
+	for _, q := range queues {
+		if strings.HasPrefix(q.Name, "shovel: ") {
+			paths = append(paths, "/api/queues/%2F/"+url.PathEscape(q.Name))
+		}
+	}
+	return paths
+}
+
+func TestAShovelOfAnExchangeOrStreamMissesNoMessageOfAMovedPublisher(t *testing.T) {
+	for key, source := range map[string]string{"src-exchange": "amq.fanout", "src-queue": "events"} {
+		t.Run(key, func(t *testing.T) {
+			run(t, func(p pair) {
+				p.old.DeclareQueue("events", amqp.Table{"x-queue-type": "stream"})
+				p.old.Bind("events", "", "amq.fanout")
+				p.old.SetParameter("shovel", "s", linktest.Object{
+					"src-uri": "amqp://", key: source, "dest-uri": "amqp://", "dest-queue": "orders", "reconnect-delay": 0,
+				})
+				p.old.AwaitShovel("s", "running")
+				for _, path := range shovelQueues(p.old) { // RabbitMQ's are not among its definitions
+					p.old.Do(http.MethodDelete, path, nil, nil)
+				}
+				p.do("start", p.source)
+				p.do("switch", api.MigrationSelection{})
+				p.awaitSide("orders", api.SideWarren)
+				<-time.After(time.Second)
+				p.new.Publish("amq.fanout", "", "during")
+				p.old.ClearParameter("shovel", "s")
+				<-time.After(10 * time.Second)
+				p.do("finish", nil)
+				p.new.AwaitShovel("s", "running")
+				p.new.Publish("amq.fanout", "", "after")
+				if got := linktest.Bodies(p.new.Drain("orders", 2)); !slices.Equal(got, []string{"during", "after"}) {
+					t.Errorf("got %q", got)
+				}
+			})
+		})
+	}
+}
+
+func TestBackLeavesAShovelItsBacklog(t *testing.T) {
+	run(t, func(p pair) {
+		forwardTo := func(uri string) {
+			p.new.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-exchange": "amq.fanout", "dest-uri": uri, "dest-queue": "out"})
+		}
+		p.do("start", p.source)
+		forwardTo("amqp:///missing")
+		p.new.AwaitShovel("s", "terminated")
+		p.new.Publish("amq.fanout", "", "backlog")
+		p.do("back", api.MigrationSelection{})
+		<-time.After(10 * time.Second)
+		forwardTo("amqp://")
+		p.new.AwaitReady("out", 1)
+	})
+}
