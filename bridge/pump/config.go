@@ -50,6 +50,9 @@ type Config struct {
 	Buffer bool
 	// OriginalCluster, if set, replaces this cluster's ID in the name of the offset that a stream stores.
 	OriginalCluster string
+	// Resumed says that Queue has been inspected before. A stream without the link's offset has
+	// then replaced that queue, and is read from its start.
+	Resumed bool
 
 	// Transform, if set, may edit a message. It is called once per delivery, in order.
 	// If it returns false, the message is acknowledged without being published.

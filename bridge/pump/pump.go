@@ -86,6 +86,9 @@ func (p *pump) forward(ctx context.Context) (err error) {
 		if p.finished() {
 			return bridge.ErrFinished
 		}
+		if p.source.unreadable != nil && p.pending() == 0 {
+			return p.source.unreadable
+		}
 		var deliveries <-chan struct{}
 		if !p.full() {
 			deliveries = p.source.ch.Deliveries.Ready()

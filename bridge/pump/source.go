@@ -21,6 +21,7 @@ type source struct {
 	consuming     bool
 	established   bool  // the pump has consumed, or has been paused from the start
 	failures      int64 // the delivery count of the first message
+	unreadable    error // ends the run once the earlier messages are forwarded; see holdsBack
 
 	getDelay time.Duration // the last wait between two gets
 	getTimer <-chan time.Time
@@ -92,7 +93,7 @@ func (p *pump) receive() {
 		e.tag, e.received, e.repeated = d.Tag, now, d.Redelivered
 		m = Message{Content: d.Content, Redelivered: d.Redelivered}
 		switch {
-		case !p.admit():
+		case !p.admit() || p.holdsBack(d.Content):
 			p.track(e)
 		case p.Transform != nil && !p.Transform(&m):
 			e.released = !m.Hold

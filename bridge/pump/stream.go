@@ -5,14 +5,19 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
+	"fmt"
 	"slices"
 
 	"warren/amqp/client"
 	"warren/bridge"
 	"warren/mq"
+	"warren/mq/chunk/convert"
 	"warren/mq/fieldtable"
 	"warren/mq/format"
 )
+
+// trackingArg makes a stream store a consumer's offset under its tag, or not at all.
+const trackingArg = "x-stream-automatic-offset-tracking"
 
 // consumerArgs returns the arguments of the consumer. If the source is a stream of Warren, one of them
 // makes it store the link's offset. Otherwise each reconnection would start at x-stream-offset again,
@@ -27,10 +32,9 @@ func (c *Config) consumerArgs(h bridge.Host, source *client.Conn) mq.Table {
 		{Value: cmp.Or(c.OriginalCluster, view.ClusterID())}, {Value: c.ID.VHost}, {Value: c.ID.Name}, {Value: c.ID.Upstream}, {Value: start},
 	}))
 	args := slices.Clone(c.Args)
-	if c.Buffer { // a vhost's default queue type can make it a stream
-		args = slices.DeleteFunc(args, func(f mq.Field) bool {
-			return f.Key == mq.StreamOffsetHeader || f.Key == "x-stream-automatic-offset-tracking"
-		})
+	_, ownTracking := args.Get(trackingArg)
+	if c.Buffer || c.Resumed && !ownTracking { // a vhost's default queue type can make a buffer a stream
+		args = slices.DeleteFunc(args, func(f mq.Field) bool { return f.Key == mq.StreamOffsetHeader || f.Key == trackingArg })
 		args = append(args, mq.Field{Key: mq.StreamOffsetHeader, Value: "first"})
 	}
 	return append(args, mq.Field{Key: mq.LinkOffsetArg, Value: string(c.ID.Kind) + "-" + hex.EncodeToString(sum[:12])})
@@ -46,7 +50,7 @@ func (c *Config) streamStart() (start any, ok bool) {
 }
 
 // Inspection returns the passive declaration of the source queue. For a stream of Warren, its reply
-// counts only the messages that the link has yet to forward.
+// counts only the messages that the link has yet to forward. A stream without the link's offset stores its start.
 func (c *Config) Inspection(h bridge.Host, source *client.Conn) mq.QueueDeclare {
 	d := mq.QueueDeclare{Name: c.Queue, Passive: true}
 	if source.Extended() {
@@ -74,6 +78,17 @@ func (p *pump) identifyStreamed(m *client.Publishing) {
 		sum := sha256.Sum256(fieldtable.Append(m.Key[:], mq.Table{{Value: start}}))
 		m.Key = [16]byte(sum[:])
 	}
+}
+
+// holdsBack reports whether a delivery must stay at the source, because it is or follows the substitute for
+// a message that a stream cannot unpack. Acknowledging the substitute would skip that message.
+func (p *pump) holdsBack(c mq.Content) bool {
+	if reason, ok := convert.Unreadable(c, p.Queue); ok && p.source.unreadable == nil {
+		offset, _ := format.Headers(c).Int(mq.StreamOffsetHeader)
+		p.source.unreadable = sourceError(fmt.Errorf("the message at offset %d is unreadable: %.200q; "+
+			"raise the source's max_message_size, or skip the message with a later x-stream-offset", offset, reason))
+	}
+	return p.source.unreadable != nil
 }
 
 // warnOfForeignStream warns if a run's first message is from a stream that cannot store the link's offset.

@@ -112,8 +112,7 @@ func (s *shovel) retire(ctx context.Context, h bridge.Host, b, present *buffer) 
 			return err
 		}
 		if err = b.unbind(ctx, c); err == nil && !shared {
-			reader := pump.Config{ID: s.id, Queue: b.Queue, Buffer: true, OriginalCluster: s.originalCluster}
-			messages, err = checkUnused(ctx, c, reader.Inspection(h, c))
+			messages, err = s.backlogOf(ctx, h, c, b)
 		}
 		return err
 	})
@@ -131,7 +130,21 @@ func (s *shovel) retire(ctx context.Context, h bridge.Host, b, present *buffer) 
 			return forwardError{fmt.Errorf("cannot forward the backlog in the queue %q: %w", b.Queue, err)}
 		}
 	}
-	return with(ctx, h, uris, func(c *client.Conn) error { return deleteEmpty(ctx, h, c, b.Queue) })
+	return with(ctx, h, uris, func(c *client.Conn) error {
+		err := deleteEmpty(ctx, h, c, b.Queue)
+		if errors.Is(err, pump.ErrUnconditional) && c.Extended() { // a stream, which may have gained messages since the count
+			if late, failure := s.backlogOf(ctx, h, c, b); failure != nil || late > 0 {
+				return cmp.Or(failure, pump.ErrNotEmpty)
+			}
+		}
+		return err
+	})
+}
+
+// backlogOf returns the number of messages in a former buffer that the shovel has yet to forward.
+func (s *shovel) backlogOf(ctx context.Context, h bridge.Host, c *client.Conn, b *buffer) (int64, error) {
+	reader := pump.Config{ID: s.id, Queue: b.Queue, Buffer: true, OriginalCluster: s.originalCluster}
+	return checkUnused(ctx, c, reader.Inspection(h, c))
 }
 
 // drain forwards the messages of a former buffer. They do not count towards src-delete-after.

@@ -48,6 +48,9 @@ func (s *shovel) forward(ctx context.Context, h bridge.Host, st *state) error {
 	if err := s.bind(ctx, h, st); err != nil {
 		return err
 	}
+	if err := s.startEarly(ctx, h, st); err != nil {
+		return err
+	}
 	var helpers sync.WaitGroup
 	defer helpers.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -90,6 +93,12 @@ func (s *shovel) read(ctx context.Context, h bridge.Host, st *state) error {
 	if err := s.source.declare(ctx, ends.Source); err != nil {
 		return err
 	}
+	if err := s.fixStart(ctx, h, st, ends.Source); err != nil {
+		return err
+	}
+	if err := s.checkLoop(ctx, h, ends); err != nil {
+		return err
+	}
 	cfg := s.pumpConfig(h, ends)
 	cfg.Checkpoint = func(ctx context.Context, remaining int64) error {
 		st.Remaining = remaining
@@ -98,6 +107,7 @@ func (s *shovel) read(ctx context.Context, h bridge.Host, st *state) error {
 	if st.Buffer == nil {
 		// Messages may expire or go to other consumers, so the count alone might never be reached.
 		cfg.Queue, cfg.UntilEmpty = s.source.queue, s.deleteAfter == queueLength
+		cfg.Resumed = st.Started == s.sourceHash()
 	} else {
 		// A buffer has no other consumers, and looks empty while its messages await a retry.
 		cfg.Queue, cfg.Buffer = st.Buffer.Queue, true

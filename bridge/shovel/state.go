@@ -21,6 +21,8 @@ type state struct {
 	Terms     string    `json:"terms"`
 	Remaining int64     `json:"remaining"` // a count, never or queueLength
 	Deadline  time.Time `json:"deadline,omitzero"`
+	// Started is the sourceHash of the latest src-queue that has stored the shovel's start. Since meta.LevelStreams.
+	Started string `json:"started,omitempty"`
 
 	Buffer *buffer   `json:"buffer,omitempty"` // of the latest definition that has reached its source
 	Former []*buffer `json:"former,omitempty"` // not yet retired, oldest first
@@ -40,7 +42,7 @@ func decodeState(stored []byte) (*state, error) {
 		return nil, fmt.Errorf("the shovel's state is unreadable; delete the shovel and create it again: %w", err)
 	}
 	if deleted {
-		st.Terms = ""
+		st.Terms, st.Started = "", ""
 		if st.Buffer != nil {
 			st.replace(nil)
 		}

@@ -2,16 +2,23 @@ package shovel_test
 
 import (
 	"bytes"
+	"compress/gzip"
+	"encoding/binary"
 	"encoding/json"
 	"net/http"
 	"slices"
+	"strings"
 	"testing"
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
+	"warren/frontend/stream/wire"
 	"warren/management/api"
 	"warren/management/backup"
 	"warren/management/definitions"
+	"warren/mq"
+	"warren/mq/chunk"
+	"warren/node"
 	"warren/test/sim/linktest"
 )
 
@@ -122,5 +129,111 @@ func TestQueueLengthCountsTheUnreadMessagesOfAStream(t *testing.T) {
 			awaitDeletion(c)
 			expect(t, c.Drain("out", 1), body)
 		}
+	})
+}
+
+func TestAStreamThatReplacesTheSourceIsReadFromItsStart(t *testing.T) {
+	for _, former := range []string{"stream", "classic"} {
+		t.Run(former, func(t *testing.T) {
+			onNode(t, func(t *testing.T, c *linktest.Cluster) {
+				c.DeclareQueue("in", amqp091.Table{"x-queue-type": former})
+				c.SetParameter("shovel", "s", local(object{"src-queue": "in", "src-predeclared": true, "dest-queue": "out"}))
+				c.AwaitShovel("s", "running")
+				c.Do(http.MethodDelete, "/api/queues/%2F/in", nil, nil)
+				c.AwaitShovel("s", "terminated")
+				c.DeclareQueue("in", amqp091.Table{"x-queue-type": "stream"})
+				c.Publish("", "in", "early")
+				c.AwaitShovel("s", "running")
+				c.Publish("", "in", "late")
+				expect(t, c.Drain("out", 2), "early", "late")
+
+				c.DeclareQueue("other", amqp091.Table{"x-queue-type": "stream"})
+				c.Publish("", "other", "history")
+				c.SetParameter("shovel", "s", local(object{"src-queue": "other", "dest-queue": "out"}))
+				c.Await("the edit", func() bool { return c.AwaitShovel("s", "running")["src_queue"] == "other" })
+				c.Publish("", "other", "new")
+				expect(t, c.Drain("out", 1), "new")
+			})
+		})
+	}
+}
+
+func TestAFormerStreamsLateMessagesAreForwarded(t *testing.T) {
+	onNode(t, func(t *testing.T, c *linktest.Cluster) {
+		c.Do(http.MethodPut, "/api/vhosts/%2F", object{"default_queue_type": "stream"}, nil)
+		former := collect(c)
+		c.DeclareQueue("out", amqp091.Table{"x-queue-type": "classic"})
+		c.Publish("amq.fanout", "", "backlog")
+		c.SetParameter("shovel", "s", local(object{"src-queue": "in", "dest-queue": "out"}))
+		expect(t, c.Drain("out", 1), "backlog")
+		c.Publish("", former, "late") // as if it had been routed before the unbinding
+		expect(t, c.Drain("out", 1), "late")
+	})
+}
+
+// publishCompressed appends a sub-batch with one message to the stream "in".
+func publishCompressed(t *testing.T, c *linktest.Cluster, body string) {
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	be := binary.BigEndian
+	plain := chunk.AppendEntry(nil, append(be.AppendUint32([]byte("\x00\x53\x75\xb0"), uint32(len(body))), body...))
+	var packed bytes.Buffer
+	w := gzip.NewWriter(&packed)
+	w.Write(plain)
+	check(w.Close())
+	entry := append(be.AppendUint32(be.AppendUint32([]byte{0x90, 0, 1}, uint32(len(plain))), uint32(packed.Len())), packed.Bytes()...)
+
+	conn, err := c.Dial(t.Context(), c.Node(0), 5552)
+	check(err)
+	defer conn.Close()
+	publisher, err := wire.Connect(conn, "guest", "guest", "/")
+	check(err)
+	_, err = publisher.Call(&wire.DeclarePublisher{Stream: "in"})
+	check(err)
+	before := c.Ready("in")
+	check(publisher.Send(&wire.Publish{Entries: []mq.StreamEntry{{ID: 1, Entry: entry}}}))
+	c.AwaitReady("in", before+1)
+}
+
+func TestAMessageThatTheSourceCannotUnpackBlocksTheShovel(t *testing.T) {
+	var limit uint64 = 2000
+	configure := func(_ int, cfg *node.Config) {
+		cfg.Stream.Listen, cfg.MaxMessageBytes = strings.Replace(cfg.AMQPListen, ":5672", ":5552", 1), limit
+	}
+	linktest.RunWith(t, []int{1}, configure, func(t *testing.T, clusters []*linktest.Cluster) {
+		c, large := clusters[0], strings.Repeat("x", 1500)
+		restartWith := func(bytes uint64) {
+			limit = bytes
+			c.Kill(c.Node(0))()
+			if err := c.Heal(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		c.DeclareQueue("in", amqp091.Table{"x-queue-type": "stream"})
+		c.Publish("", "in", "before")
+		publishCompressed(t, c, large)
+		c.Publish("", "in", "after")
+		restartWith(1000)
+		c.SetParameter("shovel", "s", local(object{"src-queue": "in", "src-consumer-args": object{"x-stream-offset": "first"}, "dest-queue": "out"}))
+		awaitReason(c, "offset 1")
+		c.AwaitReady("out", 1)
+		restartWith(2000)
+		expect(t, c.Drain("out", 3), "before", large, "after")
+	})
+}
+
+func TestANewShovelSkipsNothingWhileItsDestinationIsDown(t *testing.T) {
+	onNode(t, func(t *testing.T, c *linktest.Cluster) {
+		c.DeclareQueue("in", amqp091.Table{"x-queue-type": "stream"})
+		c.Publish("", "in", "history")
+		c.SetParameter("shovel", "s", object{"src-uri": "amqp://", "src-queue": "in", "dest-uri": "amqp:///missing", "dest-queue": "out"})
+		awaitReason(c, "cannot connect to the destination")
+		c.Publish("", "in", "meanwhile")
+		c.SetParameter("shovel", "s", local(object{"src-queue": "in", "dest-queue": "out"}))
+		expect(t, c.Drain("out", 1), "meanwhile")
 	})
 }

@@ -162,6 +162,7 @@ func (s *Session) settleStreams(st mq.Settlement) mq.Settlement {
 
 // countUnread replaces the length of a stream in the reply to a link's passive declaration. Its arguments
 // are those of the link's consumer, and the reply counts the messages which that has not acknowledged.
+// It also stores the start of a link without an offset.
 func (s *Session) countUnread(ctx context.Context, d mq.QueueDeclare, r *mq.Reply) error {
 	name, _ := d.Args.String(mq.LinkOffsetArg)
 	if name == "" {

@@ -24,22 +24,21 @@ var errStartNotStored = &mq.Error{Code: mq.InternalError, ChannelOnly: true,
 // Tracks reports whether the consumer stores its offset.
 func (c *Consumer) Tracks() bool { return c.tracker.name != "" }
 
-// StartOf returns where a consumer would start.
+// StartOf returns where a consumer will start. With tracking, it stores that offset if there is none.
 func StartOf(ctx context.Context, s Stream, q *meta.Queue, spec *mq.ConsumeSpec, nowMs int64) (mq.StreamStart, error) {
 	o, err := parse(q, spec, nowMs)
 	if err != nil || o.offsetName == "" {
 		return o.read.Start, err
 	}
-	return o.start(ctx, s)
-}
-
-// start returns the start of a consumer with tracking.
-func (o *options) start(ctx context.Context, s Stream) (mq.StreamStart, error) {
-	stored, known, err := s.StoredOffset(ctx, o.offsetName)
-	if known {
+	if stored, known, err := s.StoredOffset(ctx, o.offsetName); known || err != nil {
 		return mq.StreamStart{Kind: mq.StartOffset, Offset: stored}, err
 	}
-	return o.read.Start, err
+	cursor, err := openCursor(ctx, s, o)
+	if err != nil {
+		return o.read.Start, err
+	}
+	defer cursor.Close()
+	return mq.StreamStart{Kind: mq.StartOffset, Offset: cursor.Start()}, nil
 }
 
 // openCursor starts at the consumer's stored offset if it has one, and stores the start. That also
@@ -48,9 +47,10 @@ func openCursor(ctx context.Context, s Stream, o options) (mq.StreamCursor, erro
 	if o.offsetName == "" {
 		return s.Read(ctx, o.read)
 	}
-	var err error
-	if o.read.Start, err = o.start(ctx, s); err != nil {
+	if stored, known, err := s.StoredOffset(ctx, o.offsetName); err != nil {
 		return nil, err
+	} else if known {
+		o.read.Start = mq.StreamStart{Kind: mq.StartOffset, Offset: stored}
 	}
 	cursor, err := s.Read(ctx, o.read)
 	if err != nil {

@@ -218,6 +218,7 @@ var testsOf = map[string][]string{
 	"warren/test/fault":               {"frontend/stomp", "bridge", "node/groups", "node/links"},
 	"warren/amqp/wire":                {"bridge/pump", "bridge/oncetest"},
 	"warren/cluster/port":             {"bridge/oncetest"},
+	"warren/frontend/stream/wire":     {"bridge/shovel"},
 	"warren/management/backup":        {"bridge/shovel"},
 	"warren/management/definitions":   {"bridge/shovel"},
 	"warren/cluster/rpc":              {"node/admin", "node/advertise"},

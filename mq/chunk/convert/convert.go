@@ -93,3 +93,15 @@ func substitute(stream string, reason error) mq.Content {
 	headers := mq.Table{{Key: ErrorHeader, Value: reason.Error()}}
 	return format.Encode("", stream, format.Properties{Present: format.HasHeaders, Headers: headers}, nil)
 }
+
+// Unreadable reports whether a message that a consumer got from a stream is a substitute, and gives the reason.
+func Unreadable(c mq.Content, stream string) (reason string, ok bool) {
+	if len(c.Body()) > 0 || len(c.Exchange()) > 0 || string(c.RoutingKey()) != stream {
+		return "", false
+	}
+	headers := format.Headers(c)
+	if len(headers) != 2 || headers[1].Key != mq.StreamOffsetHeader {
+		return "", false
+	}
+	return headers.String(ErrorHeader)
+}

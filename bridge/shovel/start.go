@@ -1,0 +1,64 @@
+package shovel
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+
+	"warren/amqp/client"
+	"warren/bridge"
+	"warren/bridge/pump"
+	"warren/fsm/meta"
+	"warren/mq"
+)
+
+// A src-queue may be a stream, in which x-stream-offset selects only the shovel's first start. The stream
+// stores that start when the shovel inspects it, and the state then records that it has. A stream that
+// later lacks the offset has replaced the source, and all of its messages are new.
+
+// sourceHash covers the settings that select the source queue and the shovel's offset in it.
+func (s *shovel) sourceHash() string {
+	start, _ := s.consumerArgs.Get(mq.StreamOffsetHeader)
+	text := fmt.Appendf(nil, "%q %q %#v", s.source.queue, s.originalCluster, start)
+	for _, u := range s.source.uris {
+		text = fmt.Appendf(text, " %q %q", u.Address(), u.VHost())
+	}
+	return fmt.Sprintf("%.16x", sha256.Sum256(text))
+}
+
+func (s *shovel) needsStart(h bridge.Host, st *state) bool {
+	view, _ := h.View()
+	return s.source.queue != "" && st.Started != s.sourceHash() && view.Level() >= meta.LevelStreams
+}
+
+// startEarly fixes the start before the shovel connects to its destination, which may be down.
+func (s *shovel) startEarly(ctx context.Context, h bridge.Host, st *state) error {
+	if !s.needsStart(h, st) {
+		return nil
+	}
+	c, _, err := h.Dial(ctx, s.source.uris)
+	switch {
+	case err == nil:
+		defer c.Close()
+		return s.fixStart(ctx, h, st, c)
+	case len(st.Former) > 0:
+		return nil // their backlog does not wait for this source
+	}
+	return fmt.Errorf("cannot connect to the source: %w", err)
+}
+
+// fixStart makes the source store the shovel's start, and records that. If the source refuses, so that
+// nothing is recorded, the consumer stores its start or reports the reason.
+func (s *shovel) fixStart(ctx context.Context, h bridge.Host, st *state, source *client.Conn) error {
+	if !s.needsStart(h, st) {
+		return nil
+	}
+	if source.Extended() {
+		reader := pump.Config{ID: s.id, Queue: s.source.queue, Args: s.consumerArgs, OriginalCluster: s.originalCluster}
+		if _, err := pump.Change(ctx, source, reader.Inspection(h, source)); err != nil {
+			return ctx.Err()
+		}
+	}
+	st.Started = s.sourceHash()
+	return st.save(ctx, h)
+}
