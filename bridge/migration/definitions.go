@@ -151,7 +151,7 @@ func (s *Service) importChanges(ctx context.Context, v *meta.View, st *state, al
 	var ops []meta.Op
 	var imported, changed []definition
 	for _, d := range all {
-		if seen[d.contentDigest()] {
+		if seen[d.contentDigest()] && !s.mayResume(d, all) {
 			imported = append(imported, d)
 		} else {
 			changed = append(changed, d)

@@ -8,6 +8,7 @@ import (
 	"warren/bridge/shovel"
 	"warren/bridge/uri"
 	"warren/fsm/meta"
+	"warren/management/definitions"
 )
 
 // readsCopies reports whether d is a shovel from an exchange, or from a stream among the definitions.
@@ -31,10 +32,23 @@ func (d definition) runsOnBoth(all []definition) bool {
 	return !slices.ContainsFunc(uris, func(u uri.URI) bool { return !u.IsLocal() }) && d.readsCopies(all)
 }
 
+// mayResume reports whether d is a paused shovel that can now run on both brokers. Its stream, or a vhost
+// that it needs, may be newer than the shovel.
+func (s *Service) mayResume(d definition, all []definition) bool {
+	if !d.isLink() || s.Metadata.View().Parameter(d.text("vhost"), component, d.pausedName()) == nil || !d.runsOnBoth(all) {
+		return false
+	}
+	_, err := definitions.Read(fileOf([]definition{d}), s.Metadata, "/")
+	return err == nil
+}
+
+// pausedName returns the name of the parameter that keeps a paused link.
+func (d definition) pausedName() string { return linkPrefix + shortName(d.identity()) }
+
 // importLink starts a shovel that runs on both brokers. It returns the change that pauses any other
 // link until the migration finishes, as it does one that this cluster refuses.
 func (s *Service) importLink(ctx context.Context, d definition, all []definition) (meta.Op, error) {
-	paused := parameter(d.text("vhost"), linkPrefix+shortName(d.identity()), d.object)
+	paused := parameter(d.text("vhost"), d.pausedName(), d.object)
 	if d.runsOnBoth(all) {
 		if err := s.importAll(ctx, []definition{d}); !isFault(err) {
 			return meta.ParameterClear{VHost: paused.VHost, Component: component, Name: paused.Name}, err

@@ -72,3 +72,18 @@ func TestBackLeavesAShovelItsBacklog(t *testing.T) {
 		p.new.AwaitReady("out", 1)
 	})
 }
+
+func TestAPausedShovelStartsWhenItsSourceProvesToBeAStream(t *testing.T) {
+	run(t, func(p pair) {
+		p.old.SetParameter("shovel", "s", linktest.Object{
+			"src-uri": "amqp://", "src-queue": "events", "src-predeclared": true, "dest-uri": "amqp://", "dest-queue": "orders",
+		})
+		p.do("start", p.source)
+		p.do("switch", api.MigrationSelection{})
+		p.old.DeclareQueue("events", amqp.Table{"x-queue-type": "stream"})
+		p.new.Await("the stream", func() bool { return exists(p.new, "/api/queues/%2F/events") })
+		<-time.After(time.Second)
+		p.new.Publish("", "events", "during")
+		p.new.AwaitReady("orders", 1)
+	})
+}
