@@ -16,8 +16,8 @@ import (
 	"warren/mq/format"
 )
 
-// trackingArg makes a stream store a consumer's offset under its tag, or not at all.
-const trackingArg = "x-stream-automatic-offset-tracking"
+// TrackingArg makes a stream store a consumer's offset under its tag, or not at all.
+const TrackingArg = "x-stream-automatic-offset-tracking"
 
 // consumerArgs returns the arguments of the consumer. If the source is a stream of Warren, one of them
 // makes it store the link's offset. Otherwise each reconnection would start at x-stream-offset again,
@@ -31,13 +31,17 @@ func (c *Config) consumerArgs(h bridge.Host, source *client.Conn) mq.Table {
 	sum := sha256.Sum256(fieldtable.Append(nil, mq.Table{
 		{Value: cmp.Or(c.OriginalCluster, view.ClusterID())}, {Value: c.ID.VHost}, {Value: c.ID.Name}, {Value: c.ID.Upstream}, {Value: start},
 	}))
-	args := slices.Clone(c.Args)
-	_, ownTracking := args.Get(trackingArg)
-	if c.Buffer || c.Resumed && !ownTracking { // a vhost's default queue type can make a buffer a stream
-		args = slices.DeleteFunc(args, func(f mq.Field) bool { return f.Key == mq.StreamOffsetHeader || f.Key == trackingArg })
+	args, name := slices.Clone(c.Args), string(c.ID.Kind)+"-"+hex.EncodeToString(sum[:12])
+	tracking, stated := args.Get(TrackingArg)
+	byTag := tracking == true || tracking == "true"
+	if byTag && !c.Buffer {
+		name = cmp.Or(c.Tag, name) // an inspection has no tag
+	}
+	if c.Buffer || c.Resumed && (byTag || !stated) { // a vhost's default queue type can make a buffer a stream
+		args = slices.DeleteFunc(args, func(f mq.Field) bool { return f.Key == mq.StreamOffsetHeader || c.Buffer && f.Key == TrackingArg })
 		args = append(args, mq.Field{Key: mq.StreamOffsetHeader, Value: "first"})
 	}
-	return append(args, mq.Field{Key: mq.LinkOffsetArg, Value: string(c.ID.Kind) + "-" + hex.EncodeToString(sum[:12])})
+	return append(args, mq.Field{Key: mq.LinkOffsetArg, Value: name})
 }
 
 // streamStart returns the argument x-stream-offset. It does not apply to a buffer, which must keep its

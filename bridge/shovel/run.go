@@ -70,9 +70,9 @@ func (s *shovel) forward(ctx context.Context, h bridge.Host, st *state) error {
 				}
 			})
 		}
-		err := s.read(reading, h, st)
-		if err == errKeyed {
-			err = s.read(reading, h, st)
+		err := s.read(reading, h, st, len(st.Former) > 0)
+		if err == errKeyed || err == errStream {
+			err = s.read(reading, h, st, false)
 		}
 		if interrupt(nil); context.Cause(reading) != errRetire || !errors.Is(err, context.Canceled) {
 			return err
@@ -83,8 +83,8 @@ func (s *shovel) forward(ctx context.Context, h bridge.Host, st *state) error {
 	}
 }
 
-// read forwards the messages of the present source.
-func (s *shovel) read(ctx context.Context, h bridge.Host, st *state) error {
+// read forwards the messages of the present source. mayPoll lets it read an auto-delete src-queue with basic.get.
+func (s *shovel) read(ctx context.Context, h bridge.Host, st *state, mayPoll bool) error {
 	ends, err := s.connect(ctx, h, s.source.uris)
 	if err != nil {
 		return err
@@ -133,14 +133,21 @@ func (s *shovel) read(ctx context.Context, h bridge.Host, st *state) error {
 	if cfg.Buffer && s.dedupKey != st.Buffer.DedupKey && !ends.Source.Extended() {
 		return s.forwardUnkeyed(ctx, h, st, ends, cfg)
 	}
-	if !cfg.Buffer && len(st.Former) > 0 {
+	if !cfg.Buffer && mayPoll {
 		// Each retry at a former buffer interrupts the pump, which must not delete its source.
 		if cfg.Poll, err = s.source.isAutoDelete(ctx, ends.Source); err != nil {
 			return fmt.Errorf("cannot inspect src-queue: %w", err)
 		}
 	}
-	return pump.Run(ctx, h, ends, cfg)
+	err = pump.Run(ctx, h, ends, cfg)
+	if cfg.Poll && errors.Is(err, pump.ErrSource) && pump.HasCode(err, mq.NotImplemented) {
+		return errStream
+	}
+	return err
 }
+
+// errStream ends a read whose source refuses basic.get. That is a stream, which cannot be auto-delete.
+var errStream = errors.New("src-queue is a stream")
 
 // errKeyed ends a read after which the dedup-key applies to the buffer.
 var errKeyed = errors.New("the messages that precede dedup-key have been forwarded")

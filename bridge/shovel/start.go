@@ -13,8 +13,8 @@ import (
 )
 
 // A src-queue may be a stream, in which x-stream-offset selects only the shovel's first start. The stream
-// stores that start when the shovel inspects it, and the state then records that it has. A stream that
-// later lacks the offset has replaced the source, and all of its messages are new.
+// stores that start when the shovel inspects it, and the state then records that it has. It also records
+// that the source is missing. A stream that later lacks the offset is newer, and so are all of its messages.
 
 // sourceHash covers the settings that select the source queue and the shovel's offset in it.
 func (s *shovel) sourceHash() string {
@@ -22,6 +22,9 @@ func (s *shovel) sourceHash() string {
 	text := fmt.Appendf(nil, "%q %q %#v", s.source.queue, s.originalCluster, start)
 	for _, u := range s.source.uris {
 		text = fmt.Appendf(text, " %q %q", u.Address(), u.VHost())
+	}
+	if tracking, stated := s.consumerArgs.Get(pump.TrackingArg); stated {
+		text = fmt.Appendf(text, " %v %q", tracking, s.consumerName)
 	}
 	return fmt.Sprintf("%.16x", sha256.Sum256(text))
 }
@@ -54,8 +57,8 @@ func (s *shovel) fixStart(ctx context.Context, h bridge.Host, st *state, source 
 		return nil
 	}
 	if source.Extended() {
-		reader := pump.Config{ID: s.id, Queue: s.source.queue, Args: s.consumerArgs, OriginalCluster: s.originalCluster}
-		if _, err := pump.Change(ctx, source, reader.Inspection(h, source)); err != nil {
+		reader := pump.Config{ID: s.id, Queue: s.source.queue, Tag: s.consumerName, Args: s.consumerArgs, OriginalCluster: s.originalCluster}
+		if _, err := pump.Change(ctx, source, reader.Inspection(h, source)); err != nil && !pump.HasCode(err, mq.NotFound) {
 			return ctx.Err()
 		}
 	}
