@@ -8,6 +8,7 @@ import (
 	"warren/amqp/client"
 	"warren/bridge"
 	"warren/bridge/pump"
+	"warren/fsm/meta"
 	"warren/mq"
 )
 
@@ -20,7 +21,7 @@ var errLoop = errors.New("dest-uri leads to this cluster, so the shovel would co
 func (s *shovel) checkLoop(ctx context.Context, h bridge.Host, ends *pump.Ends) error {
 	from, to := ends.SourceURI, ends.DestinationURI
 	if !from.IsLocal() || to.IsLocal() || from.VHost() != to.VHost() || s.deleteAfter != never ||
-		!ends.Destination.Extended() || ends.Destination.ClusterName() != h.ClusterName() || !s.keepsAddress(h, from.VHost()) {
+		!ends.Destination.Extended() || ends.Destination.ClusterName() != h.ClusterName() || !s.feedsSource(h, from.VHost()) {
 		return nil
 	}
 	// Two clusters can have one name, but not one lock.
@@ -41,16 +42,32 @@ func (s *shovel) checkLoop(ctx context.Context, h bridge.Host, ends *pump.Ends) 
 	return err
 }
 
-// keepsAddress reports whether the source is an exchange or a stream, and the destination has the same names.
-func (s *shovel) keepsAddress(h bridge.Host, vhost string) bool {
-	from, to := &s.source, &s.destination
-	keeps := func(source, destination *string) bool {
-		return destination == nil || source != nil && *source == *destination
-	}
-	if from.exchange != nil {
-		return to.queue == "" && keeps(from.exchange, to.exchange) && keeps(from.key, to.key)
-	}
+// feedsSource reports whether the source is an exchange or a stream that the destination's names lead to
+// in this cluster. It does not follow bindings between exchanges.
+func (s *shovel) feedsSource(h bridge.Host, vhost string) bool {
 	view, _ := h.View()
-	q := view.Queue(vhost, from.queue)
-	return q != nil && q.IsStream() && (to.queue == from.queue || to.queue == "" && to.exchange == nil && to.key == nil)
+	from, to := &s.source, &s.destination
+	if from.exchange != nil {
+		return to.queue == "" && (to.exchange == nil || *to.exchange == *from.exchange) &&
+			to.mayMatch(view.Exchange(vhost, *from.exchange), s.buffer(h).Binding.Key)
+	}
+	switch q := view.Queue(vhost, from.queue); {
+	case q == nil || !q.IsStream():
+		return false
+	case to.queue != "":
+		return to.queue == from.queue
+	case to.exchange == nil || *to.exchange == "":
+		return to.key == nil || *to.key == from.queue
+	}
+	for b := range view.BindingsFrom(vhost, *to.exchange) {
+		if !b.ToExchange && b.Destination == from.queue && to.mayMatch(view.Exchange(vhost, b.Source), b.Key) {
+			return true
+		}
+	}
+	return false
+}
+
+// mayMatch reports whether the destination's messages keep their routing keys, or get one that matches a binding of x.
+func (e *end) mayMatch(x *meta.Exchange, bindingKey string) bool {
+	return e.key == nil || *e.key == bindingKey || x != nil && (x.Type == "fanout" || x.Type == "topic" && bindingKey == "#")
 }
