@@ -41,7 +41,7 @@ type Client struct {
 	Options
 	server server
 
-	claimSalt uint64        // random; the first half of each claim's key
+	claimSalt uint64        // random; the first half of each claim's key, and the base of senders' runs
 	claims    atomic.Uint64 // the second half
 
 	mu        sync.Mutex

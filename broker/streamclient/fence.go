@@ -41,7 +41,8 @@ func (s *Stream) Fence(ctx context.Context, reference string) error {
 		if err != nil {
 			return err
 		}
-		s.sender = &mq.Sender{Epoch: r.Applied, Run: uint64(o.Origin.Node)}
+		// Simultaneous declarations have the same epoch, so a unique run decides which of them remains.
+		s.sender = &mq.Sender{Epoch: r.Applied, Run: s.client.claimSalt + s.client.claims.Add(1)}
 		m := s.message(stream.Publish(nil, reference, nil))
 		m.Claim = s.claim(reference)
 		switch outcome, err := commit(ctx, o, m); {

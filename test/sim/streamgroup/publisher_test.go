@@ -3,6 +3,7 @@ package streamgroup
 import (
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -140,5 +141,29 @@ func TestFenceOutlastsOtherReferences(t *testing.T) {
 		}
 		<-time.After(60 * time.Second)
 		w.equal("the sequence", sequence(c), 1)
+	})
+}
+
+// Simultaneous declarations get the same epoch from the leader. If both stayed valid, the messages of
+// one publisher would be confirmed and dropped as duplicates of the other's.
+func TestSimultaneousDeclarationsLeaveOnePublisher(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		_, second, _ := w.create()
+		clients := []*wire.Client{w.connect(second), w.connect(second)}
+		var declarations sync.WaitGroup
+		for _, c := range clients {
+			declarations.Go(func() {
+				w.equal("a declaration", code(c, &wire.DeclarePublisher{Stream: "s-1", Reference: "p"}), wire.OK)
+			})
+		}
+		declarations.Wait()
+		confirms := 0
+		for _, c := range clients {
+			must(0, c.Send(&wire.Publish{Entries: []mq.StreamEntry{{ID: 1, Entry: chunk.AppendEntry(nil, []byte("m"))}}}))
+			if must(c.Next()).Key() == wire.KeyPublishConfirm {
+				confirms++
+			}
+		}
+		w.equal("the confirms of ID 1", confirms, 1)
 	})
 }
