@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"weak"
 
 	"github.com/klauspost/compress/snappy"
 	"github.com/klauspost/compress/zstd"
@@ -27,18 +28,29 @@ const zstdWindowMax = 32 << 20
 
 // decompressor reuses its decoders and its buffer for the sub-batches of one chunk.
 type decompressor struct {
+	// The pointer is weak, because a reader can wait long for its consumer, and a decoder keeps the whole
+	// window that a frame states, however small the frame is.
+	decoders weak.Pointer[decoders]
+	plain    bytes.Buffer
+}
+
+type decoders struct {
 	gzip   *gzip.Reader
 	snappy *snappy.Reader
 	lz4    *lz4.Reader
 	zstd   *zstd.Decoder
-	plain  bytes.Buffer
 }
 
 // decompress returns the plain form of data, which is valid until the next call. It stops as soon as that exceeds limit.
 func (d *decompressor) decompress(codec uint8, data []byte, limit int) ([]byte, error) {
+	all := d.decoders.Value()
+	if all == nil {
+		all = new(decoders)
+		d.decoders = weak.Make(all)
+	}
 	d.plain.Reset()
 	// Not a bytes.Buffer: the Zstandard decoder would decode all of that at once, without the limit.
-	r, err := d.open(codec, bytes.NewReader(data))
+	r, err := all.open(codec, bytes.NewReader(data))
 	if err == nil {
 		_, err = d.plain.ReadFrom(io.LimitReader(r, int64(limit)+1))
 	}
@@ -51,7 +63,7 @@ func (d *decompressor) decompress(codec uint8, data []byte, limit int) ([]byte, 
 	return d.plain.Bytes(), nil
 }
 
-func (d *decompressor) open(codec uint8, src io.Reader) (_ io.Reader, err error) {
+func (d *decoders) open(codec uint8, src io.Reader) (_ io.Reader, err error) {
 	switch codec {
 	case codecGzip:
 		if d.gzip == nil {

@@ -7,6 +7,8 @@ import (
 	"encoding/hex"
 	"hash/crc32"
 	"io"
+	"iter"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -152,6 +154,38 @@ func TestUnpackingStopsAtTheLimit(t *testing.T) {
 		damaged := append(compress(t, codec, make([]byte, 1<<20)), "damage"...)
 		if _, err := new(decompressor).decompress(codec, damaged, limit); err == nil || !strings.Contains(err.Error(), "unpacks to more than") {
 			t.Errorf("codec %d: %v", codec, err)
+		}
+	}
+}
+
+// A consumer waits for credit inside Contents. The frame of a tiny sub-batch can demand megabytes to decode.
+func TestAWaitingReaderKeepsNoLargeDecoder(t *testing.T) {
+	const readers, bytesMax = 20, 256 << 10
+	heap := func() int64 {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.GC() // empties the libraries' pools
+		runtime.ReadMemStats(&m)
+		return int64(m.HeapAlloc)
+	}
+	data := plain("a", "b")
+	// One raw block, in a frame with a window of 32 MiB.
+	wide := append([]byte{0x28, 0xb5, 0x2f, 0xfd, 0, 15 << 3, byte(len(data)<<3 | 1), byte(len(data) >> 5), 0}, data...)
+	for codec := byte(codecGzip); codec <= codecZstd; codec++ {
+		packed := compress(t, codec, data)
+		if codec == codecZstd {
+			packed = wide
+		}
+		c, before := makeChunk(chunk.Wire, batch(codec, 2, 0, packed)), heap()
+		for range readers {
+			next, stop := iter.Pull2(Contents(c, "s", limit))
+			defer stop()
+			if _, content, _ := next(); string(content.Body()) != "a" {
+				t.Fatalf("codec %d: got %q", codec, content)
+			}
+		}
+		if each := (heap() - before) / readers; each > bytesMax {
+			t.Errorf("codec %d: each reader of a sub-batch of %d bytes keeps %d bytes", codec, len(packed), each)
 		}
 	}
 }
