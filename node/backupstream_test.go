@@ -95,8 +95,8 @@ func TestStreamsAreRestoredAsTheyWereOrReportedAsSkipped(t *testing.T) {
 	_, _, err = long.StoredOffset(ctx, "reader")
 	must(err)
 	file, want := one.savedStreams()
-	if len(want["long"]) != 7 || want["trimmed"][1].Chunk.Header().First != 500 {
-		t.Fatalf("the backup has %d parts of the long stream, and the trimmed one from %+v", len(want["long"]), want["trimmed"][1].Chunk.Header())
+	if len(want["long"]) != 8 || want["trimmed"][0].Chunk.Header().First != 500 {
+		t.Fatalf("the backup has %d parts of the long stream, and the trimmed one from %+v", len(want["long"]), want["trimmed"][0].Chunk.Header())
 	}
 
 	other := start(t, alone(t, "other")).awaitReady() // its feature level may still be low
@@ -150,5 +150,26 @@ func TestAConsumerThatConnectsDuringARestoreSkipsNothing(t *testing.T) {
 	restore(saved["original"])
 	if offset := (<-deliveries).Headers[mq.StreamOffsetHeader]; offset != int64(1) {
 		t.Errorf("the consumer resumed at offset %v, want 1", offset)
+	}
+}
+
+// After an abandoned restore, a publisher sends the missing messages again.
+func TestAnIncompleteRestoreDropsNoMessageAsADuplicate(t *testing.T) {
+	t.Parallel()
+	ctx, n := t.Context(), start(t, alone(t, "one")).awaitReady()
+	original := n.declareStream("original", amqp091.Table{})
+	if err := errors.Join(original.StoreOffset(ctx, "reader", 1), appendTo(ctx, original, 1, 1, 1)); err != nil {
+		t.Fatal(err)
+	}
+	_, saved := n.savedStreams()
+	restored := n.declareStream("restored", amqp091.Table{})
+	if _, _, err := n.broker.RestoreStream(ctx, n.broker.View().Queue("/", "restored"), 1, saved["original"][:3]); err != nil {
+		t.Fatal(err)
+	}
+	if err := restored.Append(ctx, "p", []mq.StreamEntry{{ID: 3, Entry: chunk.AppendEntry(nil, []byte("m"))}}, nil, 0); err != nil {
+		t.Fatal(err)
+	}
+	if stats, err := restored.Stats(ctx); err != nil || stats.Next != 3 {
+		t.Errorf("the stream has %d messages (%v), want the 2 restored ones and the published one", stats.Next, err)
 	}
 }

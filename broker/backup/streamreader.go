@@ -43,12 +43,7 @@ func (r *Reader) eachStream(ctx context.Context, c captured, f func(mq.QueueID, 
 		if q == nil {
 			continue // it was deleted during the backup
 		}
-		// The names come first. A consumer that connected during a restore and found messages but not its
-		// stored offset would start after them.
-		if err = s.names(ctx); err == nil {
-			err = s.chunks(ctx, first, next)
-		}
-		if err != nil {
+		if err := s.parts(ctx, first, next); err != nil {
 			return fmt.Errorf("stream '%s' in vhost '%s': %w", q.Name, q.VHost, err)
 		}
 	}
@@ -84,6 +79,25 @@ func (s *streamReader) emit(p stream.Part) error {
 	return s.yield(s.id, p)
 }
 
+// parts emits the stream in an order that is safe if its restore is incomplete. The stored offsets come
+// first: a consumer that found messages but not its offset would start after them. The publishing IDs
+// come last: they would turn a publisher's repetition of the missing messages into duplicates.
+func (s *streamReader) parts(ctx context.Context, first, next uint64) error {
+	sequences, err := s.offsets(ctx)
+	if err != nil {
+		return err
+	}
+	if err := s.chunks(ctx, first, next); err != nil {
+		return err
+	}
+	for _, names := range sequences {
+		if err := s.emit(stream.Part{Names: names}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // chunks emits the chunks from one offset up to another, and fails unless each is intact and follows
 // its predecessor. It holds one chunk and one page at a time.
 func (s *streamReader) chunks(ctx context.Context, offset, end uint64) error {
@@ -116,14 +130,24 @@ func (s *streamReader) chunks(ctx context.Context, offset, end uint64) error {
 	return nil
 }
 
-func (s *streamReader) names(ctx context.Context) error {
+// offsets emits the stored offsets, and returns the publishing IDs, of which there are at most stream.NamesMax.
+func (s *streamReader) offsets(ctx context.Context) (rest []stream.Names, _ error) {
 	for i := int64(0); ; i++ {
 		names, err := s.ask(ctx, askNames, i)
 		if err != nil || len(names) == 0 {
-			return err
+			return rest, err
 		}
-		if err := s.emit(stream.Part{Names: names}); err != nil {
-			return err
+		sequences, offsets, ok := stream.Names(names).Split()
+		if !ok {
+			return nil, peer.ErrFrame
+		}
+		if len(sequences) > 0 {
+			rest = append(rest, sequences)
+		}
+		if len(offsets) > 0 {
+			if err := s.emit(stream.Part{Names: offsets}); err != nil {
+				return nil, err
+			}
 		}
 	}
 }

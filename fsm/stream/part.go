@@ -106,6 +106,22 @@ func (ns Names) each(f func(kind byte, name string, value uint64)) bool {
 	return true
 }
 
+// Split separates the publishing IDs from the stored offsets. ok is false if the list is malformed.
+func (ns Names) Split() (sequences, offsets Names, ok bool) {
+	ok = ns.each(func(kind byte, name string, value uint64) {
+		if kind == namePublisher {
+			sequences = sequences.with(kind, name, value)
+		} else {
+			offsets = offsets.with(kind, name, value)
+		}
+	})
+	return sequences, offsets, ok
+}
+
+func (ns Names) with(kind byte, name string, value uint64) Names {
+	return fields.AppendUint(fields.AppendString(append(ns, kind), name), value)
+}
+
 // Names returns a copy of the publishing IDs and the stored offsets, each in the order of their last change.
 func (st *Stream) Names() (lists []Names) {
 	add := func(kind byte, ns *names) {
@@ -114,7 +130,7 @@ func (st *Stream) Names() (lists []Names) {
 				lists = append(lists, nil)
 			}
 			n, last := e.Value.(*named), &lists[len(lists)-1]
-			*last = fields.AppendUint(fields.AppendString(append(*last, kind), n.name), n.value)
+			*last = last.with(kind, n.name, n.value)
 		}
 	}
 	add(namePublisher, &st.publishers)
