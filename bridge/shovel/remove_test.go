@@ -119,3 +119,17 @@ func TestRemovalSparesTheMessagesOfAStoppingPump(t *testing.T) {
 		expect(t, c.Drain("buffer", 1), "a")
 	})
 }
+
+func TestANewShovelOfAQueueForwardsTheBacklogOfItsDeletedNamesake(t *testing.T) {
+	onNode(t, func(t *testing.T, c *linktest.Cluster) {
+		c.SetParameter("shovel", "s", object{"src-uri": "amqp://", "src-exchange": "amq.fanout", "dest-uri": "amqp:///missing", "dest-queue": "out"})
+		awaitReason(c, "cannot connect to the destination")
+		c.Publish("amq.fanout", "", "backlog")
+		c.ClearParameter("shovel", "s")
+		<-time.After(time.Minute)
+		c.SetParameter("shovel", "s", local(object{"src-queue": "in", "dest-queue": "out"}))
+		c.AwaitShovel("s", "running")
+		c.Publish("", "in", "new")
+		expect(t, c.Drain("out", 2), "backlog", "new")
+	})
+}

@@ -34,6 +34,17 @@ var errRetire = errors.New("a former queue can be retired")
 // forwardError is a failure to forward a buffer's messages. Unlike others, it ends the run.
 type forwardError struct{ error }
 
+// inherit makes a new shovel of a local queue retire the buffer that a deleted one of its name has left.
+// A shovel of an exchange reads that buffer as its own.
+func (s *shovel) inherit(h bridge.Host, st *state) {
+	view, _ := h.View()
+	from, name := s.source.uris[0], s.bufferName(h)
+	if s.source.exchange == nil && from.IsLocal() && view.Queue(from.VHost(), name) != nil &&
+		!slices.ContainsFunc(st.Former, func(b *buffer) bool { return b.Queue == name }) {
+		st.Former = append(st.Former, &buffer{URIs: s.source.storedURIs(), Queue: name})
+	}
+}
+
 // retireAll retires the former buffers. It skips those that have failed before, unless again is set.
 func (s *shovel) retireAll(ctx context.Context, h bridge.Host, st *state, again bool) error {
 	for _, b := range slices.Clone(st.Former) {
@@ -206,6 +217,9 @@ func deleteEmpty(ctx context.Context, h bridge.Host, c *client.Conn, queue strin
 }
 
 func (b *buffer) unbind(ctx context.Context, c *client.Conn) error {
+	if b.Binding.Exchange == "" { // see inherit
+		return nil
+	}
 	_, err := pump.Change(ctx, c, mq.QueueUnbind{Queue: b.Queue, Exchange: b.Binding.Exchange, RoutingKey: b.Binding.Key})
 	if pump.HasCode(err, mq.NotFound) {
 		return nil

@@ -91,6 +91,9 @@ func (s *shovel) load(ctx context.Context, h bridge.Host) (*state, error) {
 			return nil, err
 		}
 	}
+	if st.Terms == "" {
+		s.inherit(h, st)
+	}
 	terms := fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q %d %d", s.source.address(), s.deleteAfter, s.lifetime)))
 	if st.Terms == terms {
 		return st, nil
