@@ -170,11 +170,11 @@ func (s *Service) importChanges(ctx context.Context, v *meta.View, st *state, al
 		if !d.isLink() || d.isTemporary() || s.Metadata.View().VHost(d.text("vhost")) == nil {
 			return false
 		}
-		op, err := s.importLink(ctx, d, all)
+		changes, err := s.importLink(ctx, d, all)
 		if err != nil {
 			problems = append(problems, d.describeLink()+" could not be started: "+reason(err))
 		} else {
-			ops = append(ops, op)
+			ops = append(ops, changes...)
 		}
 		return err != nil
 	})

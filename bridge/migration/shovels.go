@@ -2,6 +2,7 @@ package migration
 
 import (
 	"context"
+	"encoding/json"
 	"slices"
 	"strings"
 
@@ -45,16 +46,33 @@ func (s *Service) mayResume(d definition, all []definition) bool {
 // pausedName returns the name of the parameter that keeps a paused link.
 func (d definition) pausedName() string { return linkPrefix + shortName(d.identity()) }
 
-// importLink starts a shovel that runs on both brokers. It returns the change that pauses any other
+// importLink starts a shovel that runs on both brokers. It returns the changes that pause any other
 // link until the migration finishes, as it does one that this cluster refuses.
-func (s *Service) importLink(ctx context.Context, d definition, all []definition) (meta.Op, error) {
+func (s *Service) importLink(ctx context.Context, d definition, all []definition) (ops []meta.Op, _ error) {
 	paused := parameter(d.text("vhost"), d.pausedName(), d.object)
 	if d.runsOnBoth(all) {
 		if err := s.importAll(ctx, []definition{d}); !isFault(err) {
-			return meta.ParameterClear{VHost: paused.VHost, Component: component, Name: paused.Name}, err
+			return []meta.Op{meta.ParameterClear{VHost: paused.VHost, Component: component, Name: paused.Name}}, err
 		}
+	} else if s.wasStarted(d, all) {
+		// The former definition would forward messages that a link also carries to the new source.
+		ops = append(ops, meta.ParameterClear{VHost: paused.VHost, Component: shovel.Component, Name: d.text("name")})
 	}
-	return meta.ParameterSet{Parameter: paused}, nil
+	return append(ops, meta.ParameterSet{Parameter: paused}), nil
+}
+
+// wasStarted reports whether the former definition of the shovel d was one that runs on both brokers.
+// Otherwise a shovel of that name is this cluster's own.
+func (s *Service) wasStarted(d definition, all []definition) bool {
+	v := s.Metadata.View()
+	if d.text("component") != shovel.Component || v.Parameter(d.text("vhost"), shovel.Component, d.text("name")) == nil {
+		return false
+	}
+	if p := v.Parameter(d.text("vhost"), component, d.pausedName()); p != nil {
+		var former definition // if this cluster refused it, its predecessor still runs
+		return json.Unmarshal([]byte(p.Value), &former.object) == nil && former.runsOnBoth(all)
+	}
+	return readDigests(v, knownPrefix)[d.identityDigest()]
 }
 
 // isShovelBuffer reports whether d is the queue of a shovel's src-exchange, or its binding. A link would

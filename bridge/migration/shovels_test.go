@@ -87,3 +87,39 @@ func TestAPausedShovelStartsWhenItsSourceProvesToBeAStream(t *testing.T) {
 		p.new.AwaitReady("orders", 1)
 	})
 }
+
+func TestAShovelThatIsEditedToReadAQueueIsPaused(t *testing.T) {
+	run(t, func(p pair) {
+		readFrom := func(key, source string) {
+			p.old.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", key: source, "dest-uri": "amqp://", "dest-queue": "orders"})
+		}
+		readFrom("src-exchange", "amq.fanout")
+		p.old.AwaitShovel("s", "running")
+		for _, path := range shovelQueues(p.old) { // RabbitMQ's are not among its definitions
+			p.old.Do(http.MethodDelete, path, nil, nil)
+		}
+		p.do("start", p.source)
+		p.new.AwaitShovel("s", "running")
+		p.old.DeclareQueue("in", nil)
+		p.old.Bind("in", "", "amq.fanout")
+		readFrom("src-queue", "in")
+		<-time.After(time.Minute)
+		p.new.Publish("amq.fanout", "", "once")
+		<-time.After(10 * time.Second)
+		p.old.Publish("", "orders", "last")
+		if got := linktest.Bodies(p.old.Drain("orders", 2)); !slices.Equal(got, []string{"once", "last"}) {
+			t.Errorf("got %q", got)
+		}
+	})
+}
+
+func TestAPausedShovelDoesNotStopWarrensOwnOfThatName(t *testing.T) {
+	run(t, func(p pair) {
+		p.new.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-exchange": "amq.fanout", "dest-uri": "amqp://", "dest-queue": "out"})
+		p.old.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "in", "dest-uri": "amqp://", "dest-queue": "orders"})
+		p.do("start", p.source)
+		if !exists(p.new, "/api/parameters/shovel/%2F/s") {
+			t.Error("the shovel was deleted")
+		}
+	})
+}
