@@ -122,6 +122,9 @@ type ConsumeSpec struct {
 // LinkOffsetArg is the argument with which a link's consumer sets ConsumeSpec.OffsetName.
 const LinkOffsetArg = "x-link-offset-name"
 
+// StreamTrackingArg is the argument that makes a stream store a consumer's offset under its tag, or not at all.
+const StreamTrackingArg = "x-stream-automatic-offset-tracking"
+
 // Sink receives the deliveries of one consumer. Calls are in delivery order and never overlap, but
 // they may begin before Consume has returned. Its methods must not block or call the session.
 type Sink interface {

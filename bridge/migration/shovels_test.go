@@ -10,20 +10,20 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"warren/bridge/shovel"
 	"warren/management/api"
 	"warren/test/sim/linktest"
 )
 
-// shovelQueues returns the paths of the queues that shovels have declared.
-func shovelQueues(c *linktest.Cluster) (paths []string) {
+// deleteShovelQueues deletes the queues that shovels have declared. RabbitMQ's are not among its definitions.
+func deleteShovelQueues(c *linktest.Cluster) {
 	var queues []struct{ Name string }
 	c.Do(http.MethodGet, "/api/queues", nil, &queues)
 	for _, q := range queues {
-		if strings.HasPrefix(q.Name, "shovel: ") {
-			paths = append(paths, "/api/queues/%2F/"+url.PathEscape(q.Name))
+		if strings.HasPrefix(q.Name, shovel.BufferPrefix) {
+			c.Do(http.MethodDelete, "/api/queues/%2F/"+url.PathEscape(q.Name), nil, nil)
 		}
 	}
-	return paths
 }
 
 func TestAShovelOfAnExchangeOrStreamMissesNoMessageOfAMovedPublisher(t *testing.T) {
@@ -36,9 +36,7 @@ func TestAShovelOfAnExchangeOrStreamMissesNoMessageOfAMovedPublisher(t *testing.
 					"src-uri": "amqp://", key: source, "dest-uri": "amqp://", "dest-queue": "orders", "reconnect-delay": 0,
 				})
 				p.old.AwaitShovel("s", "running")
-				for _, path := range shovelQueues(p.old) { // RabbitMQ's are not among its definitions
-					p.old.Do(http.MethodDelete, path, nil, nil)
-				}
+				deleteShovelQueues(p.old)
 				p.do("start", p.source)
 				p.do("switch", api.MigrationSelection{})
 				p.awaitSide("orders", api.SideWarren)
@@ -95,9 +93,7 @@ func TestAShovelThatIsEditedToReadAQueueIsPaused(t *testing.T) {
 		}
 		readFrom("src-exchange", "amq.fanout")
 		p.old.AwaitShovel("s", "running")
-		for _, path := range shovelQueues(p.old) { // RabbitMQ's are not among its definitions
-			p.old.Do(http.MethodDelete, path, nil, nil)
-		}
+		deleteShovelQueues(p.old)
 		p.do("start", p.source)
 		p.new.AwaitShovel("s", "running")
 		p.old.DeclareQueue("in", nil)

@@ -16,9 +16,6 @@ import (
 	"warren/mq/format"
 )
 
-// TrackingArg makes a stream store a consumer's offset under its tag, or not at all.
-const TrackingArg = "x-stream-automatic-offset-tracking"
-
 // consumerArgs returns the arguments of the consumer. If the source is a stream of Warren, one of them
 // makes it store the link's offset. Otherwise each reconnection would start at x-stream-offset again,
 // and skip or repeat messages. The name depends on that argument, so a change of it takes effect.
@@ -32,13 +29,15 @@ func (c *Config) consumerArgs(h bridge.Host, source *client.Conn) mq.Table {
 		{Value: cmp.Or(c.OriginalCluster, view.ClusterID())}, {Value: c.ID.VHost}, {Value: c.ID.Name}, {Value: c.ID.Upstream}, {Value: start},
 	}))
 	args, name := slices.Clone(c.Args), string(c.ID.Kind)+"-"+hex.EncodeToString(sum[:12])
-	tracking, stated := args.Get(TrackingArg)
+	tracking, stated := args.Get(mq.StreamTrackingArg)
 	byTag := tracking == true || tracking == "true"
 	if byTag && !c.Buffer {
 		name = cmp.Or(c.Tag, name) // an inspection has no tag
 	}
 	if c.Buffer || c.Resumed && (byTag || !stated) { // a vhost's default queue type can make a buffer a stream
-		args = slices.DeleteFunc(args, func(f mq.Field) bool { return f.Key == mq.StreamOffsetHeader || c.Buffer && f.Key == TrackingArg })
+		args = slices.DeleteFunc(args, func(f mq.Field) bool {
+			return f.Key == mq.StreamOffsetHeader || c.Buffer && f.Key == mq.StreamTrackingArg
+		})
 		args = append(args, mq.Field{Key: mq.StreamOffsetHeader, Value: "first"})
 	}
 	return append(args, mq.Field{Key: mq.LinkOffsetArg, Value: name})

@@ -23,7 +23,7 @@ func (s *shovel) sourceHash() string {
 	for _, u := range s.source.uris {
 		text = fmt.Appendf(text, " %q %q", u.Address(), u.VHost())
 	}
-	if tracking, stated := s.consumerArgs.Get(pump.TrackingArg); stated {
+	if tracking, stated := s.consumerArgs.Get(mq.StreamTrackingArg); stated {
 		text = fmt.Appendf(text, " %v %q", tracking, s.consumerName)
 	}
 	return fmt.Sprintf("%.16x", sha256.Sum256(text))

@@ -174,7 +174,7 @@ func (s *Session) countUnread(ctx context.Context, d mq.QueueDeclare, r *mq.Repl
 	}
 	stream := s.home.Streams.OpenFor(q, s.streamUser())
 	defer stream.Close()
-	start, err := streamconsumer.StartOf(ctx, stream, q, &mq.ConsumeSpec{Args: d.Args, OffsetName: name, Prefetch: 1}, s.home.nowMs())
+	start, err := streamconsumer.EnsureStart(ctx, stream, q, &mq.ConsumeSpec{Args: d.Args, OffsetName: name, Prefetch: 1}, s.home.nowMs())
 	if err != nil {
 		return err
 	}

@@ -15,7 +15,6 @@ import (
 const (
 	filterArg     = "x-stream-filter"
 	unfilteredArg = "x-stream-match-unfiltered"
-	trackingArg   = "x-stream-automatic-offset-tracking"
 )
 
 // generatedTagPrefix begins the tags that the broker has chosen.
@@ -49,7 +48,7 @@ func parse(q *meta.Queue, spec *mq.ConsumeSpec, nowMs int64) (o options, err err
 	o.read.Filter.Unfiltered, o.read.Name = unfiltered == true, spec.Tag
 	var fault string
 	if o.offsetName, fault = offsetNameOf(spec); fault != "" {
-		return invalid(trackingArg, fault)
+		return invalid(mq.StreamTrackingArg, fault)
 	}
 	switch {
 	case spec.Prefetch == 0 && spec.Credit == 0:
@@ -109,7 +108,7 @@ func filterOf(args mq.Table) (values []string, ok bool) {
 
 // offsetNameOf returns the name under which the consumer's offset is stored, or "" if it is not.
 func offsetNameOf(spec *mq.ConsumeSpec) (name, fault string) {
-	switch v, stated := spec.Args.Get(trackingArg); {
+	switch v, stated := spec.Args.Get(mq.StreamTrackingArg); {
 	case !stated:
 		return spec.OffsetName, ""
 	case v == false || v == "false":

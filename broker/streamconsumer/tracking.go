@@ -24,8 +24,8 @@ var errStartNotStored = &mq.Error{Code: mq.InternalError, ChannelOnly: true,
 // Tracks reports whether the consumer stores its offset.
 func (c *Consumer) Tracks() bool { return c.tracker.name != "" }
 
-// StartOf returns where a consumer will start. With tracking, it stores that offset if there is none.
-func StartOf(ctx context.Context, s Stream, q *meta.Queue, spec *mq.ConsumeSpec, nowMs int64) (mq.StreamStart, error) {
+// EnsureStart returns where a consumer will start. With tracking, it stores that offset if there is none.
+func EnsureStart(ctx context.Context, s Stream, q *meta.Queue, spec *mq.ConsumeSpec, nowMs int64) (mq.StreamStart, error) {
 	o, err := parse(q, spec, nowMs)
 	if err != nil || o.offsetName == "" {
 		return o.read.Start, err

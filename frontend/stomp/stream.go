@@ -25,7 +25,7 @@ func streamArgumentsOf(values *headerValues) (args mq.Table) {
 		}
 		args = append(args, mq.Field{Key: "x-stream-filter", Value: list})
 	}
-	for _, name := range [...]string{"x-stream-match-unfiltered", "x-stream-automatic-offset-tracking"} {
+	for _, name := range [...]string{"x-stream-match-unfiltered", mq.StreamTrackingArg} {
 		if _, ok := f.Lookup(name); ok {
 			args = append(args, mq.Field{Key: name, Value: values.boolean(name, false)})
 		}
