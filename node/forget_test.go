@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"errors"
-	"net"
 	"slices"
 	"strings"
 	"testing"
@@ -13,6 +12,7 @@ import (
 	"warren/node/groups"
 	"warren/node/listener"
 	"warren/node/membership"
+	"warren/test/harness"
 )
 
 func TestALostNodeIsForgottenAndReplacedByANewOne(t *testing.T) {
@@ -120,12 +120,7 @@ func founders(t *testing.T, names ...string) (all []Config) {
 	t.Helper()
 	var addresses []string
 	for _, name := range names {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer l.Close()
-		addresses = append(addresses, l.Addr().String())
+		addresses = append(addresses, harness.FreeAddress(t))
 		all = append(all, alone(t, name))
 	}
 	for i := range all {

@@ -17,6 +17,7 @@ import (
 	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/node/listener"
+	"warren/test/harness"
 )
 
 func TestAConfirmedMessageOutlivesTheNode(t *testing.T) {
@@ -137,13 +138,8 @@ func TestADataDirectoryInUseEndsTheStart(t *testing.T) {
 }
 
 func TestClientsAreRefusedUntilTheNodeServes(t *testing.T) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
 	cfg := alone(t, "one")
-	cfg.AMQPListen = ln.Addr().String()
-	ln.Close()
+	cfg.AMQPListen = harness.FreeAddress(t)
 	cfg.BootstrapExpect, cfg.Join = 2, []string{"127.0.0.1:1"}
 	n := start(t, cfg)
 	if _, err := net.Dial("tcp", n.amqp); !errors.Is(err, syscall.ECONNREFUSED) {

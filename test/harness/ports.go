@@ -44,6 +44,13 @@ func (a *allocator) address(t testing.TB) string {
 	return ""
 }
 
+// FreeAddress returns an address of loopback that no other test of this process gets. Unlike a released
+// ephemeral port, it cannot be taken by an outgoing connection or by a listener on port 0.
+func FreeAddress(t testing.TB) string {
+	t.Helper()
+	return ports.address(t)
+}
+
 // BasePort is a port for `warren up --base-port`: those of n nodes are free, and so
 // are these nodes' others, 10000 and 20000 above.
 func BasePort(t testing.TB, n int) int {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"warren/management/api"
+	"warren/test/harness"
 )
 
 // replying leaves the control file of a node that has a fixed list of rows for each command, and
@@ -32,7 +33,7 @@ func replying(t *testing.T, rows map[string][]api.Row) (dir string) {
 
 // unhealthy is a node with every fault that a check looks for.
 func unhealthy(t *testing.T) (dir string) {
-	_, closed, _ := net.SplitHostPort(freeAddress(t))
+	_, closed, _ := net.SplitHostPort(harness.FreeAddress(t))
 	return replying(t, map[string][]api.Row{
 		"status": {{
 			"node": "a", "node_id": "1", "not_ready": "group 1 has no leader",

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"io"
 	"log/slog"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -26,6 +25,7 @@ import (
 	"warren/management/client"
 	"warren/management/command"
 	"warren/node"
+	"warren/test/harness"
 )
 
 // ctlOf runs a command line of rabbitmqctl and returns what it prints and
@@ -54,7 +54,7 @@ func startOne(t *testing.T, dir string, changes ...func(*node.Config)) (amqp str
 	t.Helper()
 	cfg := node.Default()
 	cfg.DataDir, cfg.Name = filepath.Join(dir, "node1"), "node1"
-	cfg.AMQPListen, cfg.HTTPListen, cfg.ClusterListen = freeAddress(t), freeAddress(t), freeAddress(t)
+	cfg.AMQPListen, cfg.HTTPListen, cfg.ClusterListen = harness.FreeAddress(t), harness.FreeAddress(t), harness.FreeAddress(t)
 	cfg.MetricsListen = ""
 	for _, change := range changes {
 		change(&cfg)
@@ -88,17 +88,6 @@ func startOne(t *testing.T, dir string, changes ...func(*node.Config)) (amqp str
 		}
 	}
 	return cfg.AMQPListen
-}
-
-// freeAddress was free a moment ago.
-func freeAddress(t *testing.T) string {
-	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
-	return ln.Addr().String()
 }
 
 // step is a command line and what comes of it. Output stands for itself, or

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"warren/management/api"
+	"warren/test/harness"
 )
 
 // fails checks the exit code of a command line, and that its error contains a text.
@@ -86,7 +87,7 @@ func TestAClosedConnectionPointsToTheClusterPort(t *testing.T) {
 func TestAMissingLoginIsDistinguishedFromAMissingNode(t *testing.T) {
 	_, url := mockNode(t, func(http.ResponseWriter, *http.Request) {})
 	fails(t, "list_queues --node "+url, api.ExitUnavailable, "this command needs a login")
-	fails(t, "list_queues --node "+freeAddress(t), api.ExitUnavailable, "is it running?")
+	fails(t, "list_queues --node "+harness.FreeAddress(t), api.ExitUnavailable, "is it running?")
 }
 
 func TestTheNameOfARemoteNodeLeadsToItsAddress(t *testing.T) {

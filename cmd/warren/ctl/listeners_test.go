@@ -8,6 +8,7 @@ import (
 
 	"warren/node"
 	"warren/node/certificate"
+	"warren/test/harness"
 )
 
 func TestPortsOfAllKindsAreTold(t *testing.T) {
@@ -22,7 +23,7 @@ func TestPortsOfAllKindsAreTold(t *testing.T) {
 	}
 	ports := map[string]string{} // by the protocol
 	free := func(protocol string) string {
-		address := freeAddress(t)
+		address := harness.FreeAddress(t)
 		_, ports[protocol], _ = net.SplitHostPort(address)
 		return address
 	}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"warren/management/api"
+	"warren/test/harness"
 )
 
 // answering runs command lines against a node that has one reply to all of them.
@@ -57,7 +58,7 @@ func TestCSVHasNoFormulas(t *testing.T) {
 }
 
 func TestThePasswordInANodesAddressIsNotShown(t *testing.T) {
-	address := freeAddress(t)
+	address := harness.FreeAddress(t)
 	for _, login := range []string{"http://u:hidden@", "u:hidden@", "http://u:hidden /%@", "http://u:1/hidden@"} {
 		for _, verb := range []string{"list_queues", "ping", "cluster_status"} {
 			out, exit, said := ctlOf(t, "", "--data-dir", t.TempDir(), "--node", login+address, "--user", "u", "--password", "p", verb)

@@ -126,8 +126,12 @@ class Relay {
     fromSession.send(MessageBuilder.createMessage(body, accessor.getMessageHeaders()));
   }
 
-  private void receive(Message<?> message) {
+  /** Reports a frame. A session has its own connection, which can still deliver frames after CLOSED. */
+  private synchronized void receive(Message<?> message) {
     var accessor = StompHeaderAccessor.wrap(message);
+    if (!accessor.getSessionId().equals(session)) {
+      return;
+    }
     byte[] body = (byte[]) message.getPayload();
     if (accessor.getCommand() == StompCommand.ERROR && body.length == 0) {
       endSession(); // the relay's own error for a lost connection
