@@ -78,7 +78,7 @@ func (a Audit) located() Audit {
 
 // Audits are the latest AuditsKept, the latest first.
 func (v *View) Audits() (all []Audit) {
-	for _, s := range slices.Backward(slices.Collect(each(v.settings.Root(), []byte(auditPrefix)))) {
+	for _, s := range slices.Backward(slices.Collect(v.settings.each([]byte(auditPrefix)))) {
 		var stored storedAudit
 		if len(all) >= AuditsKept || json.Unmarshal([]byte(s.Value), &stored) != nil {
 			continue
@@ -96,11 +96,11 @@ func (v *View) Audits() (all []Audit) {
 // has one. chance is any number. Many clients can change something at once, and know
 // nothing of each other's changes: few of them make room, and each forgets others.
 func (v *View) ForgetAudits(chance uint64) (ops []Op) {
-	if chance%forgetEvery != 0 || v.settings.Len() <= AuditsKept {
+	if chance%forgetEvery != 0 || v.settings.len() <= AuditsKept {
 		return nil
 	}
 	var names []string
-	for s := range each(v.settings.Root(), []byte(auditPrefix)) {
+	for s := range v.settings.each([]byte(auditPrefix)) {
 		names = append(names, s.Name)
 	}
 	over := names[:max(0, len(names)-AuditsKept)]

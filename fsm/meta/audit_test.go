@@ -30,14 +30,14 @@ func TestAuditsOfManyAtOnceStayFew(t *testing.T) {
 		for range atOnce {
 			change(v) // none has seen what the others do
 		}
-		if n := s.settings.freeze().Len(); n > AuditsKept+5*atOnce || forgets > 4*int(number) {
+		if n := s.settings.len(); n > AuditsKept+5*atOnce || forgets > 4*int(number) {
 			t.Fatalf("%d audits after %d changes, which forgot %d", n, number, forgets)
 		}
 	}
 	for range 5 * atOnce {
 		change(s.View())
 	}
-	if n := s.settings.freeze().Len(); n > AuditsKept+atOnce {
+	if n := s.settings.len(); n > AuditsKept+atOnce {
 		t.Errorf("%d are kept", n)
 	}
 	if n := len(s.View().Audits()); n != AuditsKept {

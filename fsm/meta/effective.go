@@ -50,7 +50,7 @@ func (x *Exchange) apply(a applied) {
 // PolicyArgs are the arguments that a queue of that name would work by if it
 // were declared with args.
 func (v *View) PolicyArgs(vhost, name string, args mq.Table) mq.Table {
-	ps, _ := v.ranked.Get([]byte(vhost))
+	ps, _ := v.ranked.get([]byte(vhost))
 	return ps.of(kindOf(args), name).over(args, "x-")
 }
 

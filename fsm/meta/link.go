@@ -63,15 +63,15 @@ type (
 func (v *View) Link(id LinkID) *Link { return find(v.links, id.key()) }
 
 // Links iterates over the records of all links.
-func (v *View) Links() iter.Seq[*Link] { return each(v.links.Root(), nil) }
+func (v *View) Links() iter.Seq[*Link] { return v.links.each(nil) }
 
 // HasLinks reports whether there is a parameter or the record of a link.
-func (v *View) HasLinks() bool { return v.parameters.Len() > 0 || v.links.Len() > 0 }
+func (v *View) HasLinks() bool { return v.parameters.len() > 0 || v.links.len() > 0 }
 
 // LinkChanges reports in constant time which inputs of links may differ between two Views:
 // the rules (parameters and policies), and the topology (queues, exchanges and bindings).
 func LinkChanges(a, b *View) (rules, topology bool) {
-	return a.parameters != b.parameters || a.policies != b.policies, a.queues != b.queues || a.exchanges != b.exchanges
+	return !a.parameters.same(&b.parameters) || !a.policies.same(&b.policies), !a.queues.same(&b.queues) || !a.exchanges.same(&b.exchanges)
 }
 
 // epoch returns the epoch of an assignment in the present entry. Index and term never fall within

@@ -166,7 +166,7 @@ func (v *View) IsForgotten(id mq.NodeID) bool {
 // Forgotten goes through the nodes that were removed for good.
 func (v *View) Forgotten() iter.Seq[mq.NodeID] {
 	return func(yield func(mq.NodeID) bool) {
-		for s := range each(v.settings.Root(), []byte(forgottenPrefix)) {
+		for s := range v.settings.each([]byte(forgottenPrefix)) {
 			if !yield(mq.NodeID(strings.TrimPrefix(s.Name, forgottenPrefix))) {
 				return
 			}

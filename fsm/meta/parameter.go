@@ -51,9 +51,9 @@ func (v *View) Parameter(vhost, component, name string) *Parameter {
 // With an empty component it iterates over all parameters.
 func (v *View) Parameters(component string) iter.Seq[*Parameter] {
 	if component == "" {
-		return each(v.parameters.Root(), nil)
+		return v.parameters.each(nil)
 	}
-	return each(v.parameters.Root(), fields.AppendString(nil, component))
+	return v.parameters.each(fields.AppendString(nil, component))
 }
 
 func parameterKey(vhost, component, name string) []byte {

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"hash/crc64"
 
-	iradix "github.com/hashicorp/go-immutable-radix/v2"
-
 	"warren/internal/fields"
 )
 
@@ -45,7 +43,7 @@ func (v *View) AppendTo(dst []byte) []byte {
 		version = snapshotVersionLinks
 	case len(redeclared) > 0:
 		version = snapshotVersionRedeclared
-	case v.oldPasswords.Len() > 0:
+	case v.oldPasswords.len() > 0:
 		version = snapshotVersionOld
 	}
 	dst = append(dst, snapshotMagic, version)
@@ -83,7 +81,7 @@ func (v *View) AppendTo(dst []byte) []byte {
 
 // redeclared returns the queues that have a Redeclared. A queue's own record has no flag left for it.
 func (v *View) redeclared() (all []*Queue) {
-	for q := range each(v.queues.Root(), nil) {
+	for q := range v.queues.each(nil) {
 		if q.Redeclared != 0 {
 			all = append(all, q)
 		}
@@ -190,14 +188,14 @@ func (s *State) restoreAdministration(d *decoder) {
 }
 
 // appendRecords appends the records of some tables as one.
-func appendRecords[T record](dst []byte, tables ...*iradix.Tree[T]) []byte {
+func appendRecords[T record](dst []byte, tables ...tree[T]) []byte {
 	n := 0
 	for _, t := range tables {
-		n += t.Len()
+		n += t.len()
 	}
 	dst = fields.AppendUint(dst, uint64(n))
 	for _, t := range tables {
-		for r := range each(t.Root(), nil) {
+		for r := range t.each(nil) {
 			dst = r.appendTo(dst)
 		}
 	}

@@ -1,97 +1,106 @@
 package meta
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/binary"
 	"iter"
-
-	iradix "github.com/hashicorp/go-immutable-radix/v2"
-
-	"warren/internal/fields"
+	"slices"
 
 	"warren/internal/cow"
+	"warren/internal/fields"
 	"warren/mq"
 )
 
-// table is an ordered map that a View can share: writes go to a transaction,
-// which freeze turns into an immutable tree without copying.
-type table[T any] struct {
-	tree *iradix.Tree[T]
-	txn  *iradix.Txn[T] // nil when nothing was written since the last freeze
-	// edited, if set, receives each change, with the zero value for a key that is absent.
-	edited func(old, next T)
+// tree is a map in the order of its keys. Its copies share their nodes.
+type tree[T any] struct{ items cow.Set[keyed[T]] }
+
+type keyed[T any] struct {
+	key   []byte
+	value T
 }
 
-func newTable[T any]() table[T] { return table[T]{tree: iradix.New[T]()} }
+func (t *tree[T]) len() int { return t.items.Len() }
 
-// thaw is the table of a View's tree, which stays as it is.
-func thaw[T any](tree *iradix.Tree[T]) table[T] { return table[T]{tree: tree} }
+// same reports whether two frozen trees are one, without a write in between.
+func (t *tree[T]) same(other *tree[T]) bool { return t.items.Same(&other.items) }
 
-func (t *table[T]) root() *iradix.Node[T] {
-	if t.txn != nil {
-		return t.txn.Root()
-	}
-	return t.tree.Root()
+func (t *tree[T]) get(key []byte) (T, bool) {
+	item, ok := t.items.Search(func(item keyed[T]) int { return bytes.Compare(item.key, key) })
+	return item.value, ok
 }
 
-func (t *table[T]) get(key []byte) (T, bool) { return t.root().Get(key) }
-
-func (t *table[T]) put(key []byte, v T) {
-	if t.txn == nil {
-		t.txn = t.tree.Txn()
-	}
-	if old, _ := t.txn.Insert(key, v); t.edited != nil {
-		t.edited(old, v)
-	}
-}
-
-func (t *table[T]) delete(key []byte) {
-	if t.txn == nil {
-		t.txn = t.tree.Txn()
-	}
-	if old, existed := t.txn.Delete(key); existed && t.edited != nil {
-		var none T
-		t.edited(old, none)
-	}
-}
-
-// Any reports whether there is a key with the prefix.
-func (t *table[T]) any(prefix []byte) bool {
-	for range each(t.root(), prefix) {
-		return true
-	}
-	return false
-}
-
-// list copies out what has the prefix, so that the caller may write meanwhile.
-func (t *table[T]) list(prefix []byte) []T {
-	var vs []T
-	for v := range each(t.root(), prefix) {
-		vs = append(vs, v)
-	}
-	return vs
-}
-
-func (t *table[T]) freeze() *iradix.Tree[T] {
-	if t.txn != nil {
-		t.tree = t.txn.CommitOnly()
-		t.txn = nil
-	}
-	return t.tree
-}
-
-// each goes through what has the prefix, in the order of keys.
-func each[T any](root *iradix.Node[T], prefix []byte) iter.Seq[T] {
+// each returns the values whose keys have a prefix, in the order of the keys.
+func (t *tree[T]) each(prefix []byte) iter.Seq[T] {
 	return func(yield func(T) bool) {
-		it := root.Iterator()
-		it.SeekPrefix(prefix)
-		for _, v, ok := it.Next(); ok; _, v, ok = it.Next() {
-			if !yield(v) {
+		for item := range t.items.From(keyed[T]{key: prefix}) {
+			if !bytes.HasPrefix(item.key, prefix) || !yield(item.value) {
 				return
 			}
 		}
 	}
 }
+
+// table is a tree that is being written. A write copies the nodes that a frozen tree has too.
+type table[T any] struct {
+	tree[T]
+	edit *cow.Edit // of the writes since the last freeze
+	// edited, if set, receives each change, with the zero value for a key that is absent.
+	edited func(old, next T)
+}
+
+func newTable[T any]() table[T] {
+	return thaw(tree[T]{cow.NewSet(func(a, b keyed[T]) int { return bytes.Compare(a.key, b.key) })})
+}
+
+// thaw returns a table with the contents of a View's tree, which stays as it is.
+func thaw[T any](t tree[T]) table[T] { return table[T]{tree: t} }
+
+// freeze returns a tree that later writes do not change.
+func (t *table[T]) freeze() tree[T] {
+	t.edit = nil
+	return t.tree
+}
+
+func (t *table[T]) editing() *cow.Edit {
+	if t.edit == nil {
+		t.edit = new(cow.Edit)
+	}
+	return t.edit
+}
+
+// put sets the value of a key, which the caller must not change afterwards.
+func (t *table[T]) put(key []byte, v T) {
+	var old T
+	if t.edited != nil {
+		old, _ = t.get(key)
+	}
+	if t.items.Put(t.editing(), keyed[T]{key, v}); t.edited != nil {
+		t.edited(old, v)
+	}
+}
+
+func (t *table[T]) delete(key []byte) {
+	old, existed := t.get(key)
+	if !existed {
+		return
+	}
+	if t.items.Delete(t.editing(), keyed[T]{key: key}); t.edited != nil {
+		var none T
+		t.edited(old, none)
+	}
+}
+
+// any reports whether there is a key with the prefix.
+func (t *table[T]) any(prefix []byte) bool {
+	for range t.each(prefix) {
+		return true
+	}
+	return false
+}
+
+// list copies the values whose keys have a prefix, so that the caller may write meanwhile.
+func (t *table[T]) list(prefix []byte) []T { return slices.Collect(t.each(prefix)) }
 
 // Keys are strings with their length before them, so that no name can run
 // into the next, and numbers in big-endian order. A name that comes last has
@@ -128,9 +137,8 @@ func toKey(b *Binding) []byte {
 	return appendTable(fields.AppendString(fields.AppendString(k, b.Source), b.Key), b.Args)
 }
 
-// numberedQueue is a queue in a set by group and number, or by number only. Queues are
-// many, and their numbers short: next to each other in a cow.Set they take a tenth of
-// what a table needs, which has four allocations for each.
+// numberedQueue is a queue in a set by group and number, or by number only. Unlike a table, such a set
+// needs no allocation for a key.
 type numberedQueue struct {
 	group mq.GroupID // 0 in a set by number only
 	id    mq.QueueID

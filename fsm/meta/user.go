@@ -190,7 +190,7 @@ func (v *View) OldPassword(user string, nowMs int64) *OldPassword {
 // OldPasswords goes through those that let their users in, by name.
 func (v *View) OldPasswords(nowMs int64) iter.Seq[*OldPassword] {
 	return func(yield func(*OldPassword) bool) {
-		for p := range each(v.oldPasswords.Root(), nil) {
+		for p := range v.oldPasswords.each(nil) {
 			if !p.ended(nowMs) && !yield(p) {
 				return
 			}
@@ -226,7 +226,7 @@ const oldPasswordsAtOnce = 1000
 
 // ForgetOldPasswords are the operations that take passwords away which have ended.
 func (v *View) ForgetOldPasswords(nowMs int64) (ops []Op) {
-	for p := range each(v.oldPasswords.Root(), nil) {
+	for p := range v.oldPasswords.each(nil) {
 		if p.ended(nowMs) && len(ops) < oldPasswordsAtOnce {
 			ops = append(ops, OldPasswordPut{OldPassword{User: p.User, UntilMs: nowMs}})
 		}

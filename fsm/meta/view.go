@@ -4,8 +4,6 @@ import (
 	"iter"
 	"slices"
 
-	iradix "github.com/hashicorp/go-immutable-radix/v2"
-
 	"warren/internal/cow"
 	"warren/mq"
 )
@@ -19,31 +17,31 @@ type View struct {
 	clusterID string
 	nodesUsed uint32 // the highest node number ever given out
 
-	vhosts       *iradix.Tree[*VHost]
-	users        *iradix.Tree[*User]
-	oldPasswords *iradix.Tree[*OldPassword]
-	permissions  *iradix.Tree[*Permission]
-	exchanges    *iradix.Tree[*Exchange]
-	queues       *iradix.Tree[*Queue]
+	vhosts       tree[*VHost]
+	users        tree[*User]
+	oldPasswords tree[*OldPassword]
+	permissions  tree[*Permission]
+	exchanges    tree[*Exchange]
+	queues       tree[*Queue]
 	queueIDs     numberedQueues // including internal queues
-	internal     *iradix.Tree[*Queue]
+	internal     tree[*Queue]
 	queueGroups  numberedQueues
 	leaving      numberedQueues
-	bindings     *iradix.Tree[*Binding] // by source
-	bindingsTo   *iradix.Tree[*Binding] // by destination
-	nodes        *iradix.Tree[*Node]
-	runs         *iradix.Tree[*nodeIncarnation] // by node
-	runIDs       *iradix.Tree[*nodeIncarnation]
-	groups       *iradix.Tree[*Group]
-	settings     *iradix.Tree[*Setting]
+	bindings     tree[*Binding] // by source
+	bindingsTo   tree[*Binding] // by destination
+	nodes        tree[*Node]
+	runs         tree[*nodeIncarnation] // by node
+	runIDs       tree[*nodeIncarnation]
+	groups       tree[*Group]
+	settings     tree[*Setting]
 
-	topicPermissions *iradix.Tree[*TopicPermission]
-	policies         *iradix.Tree[*Policy]
-	ranked           *iradix.Tree[policies]
-	tracing          *iradix.Tree[*Tracing]
+	topicPermissions tree[*TopicPermission]
+	policies         tree[*Policy]
+	ranked           tree[policies]
+	tracing          tree[*Tracing]
 
-	parameters *iradix.Tree[*Parameter]
-	links      *iradix.Tree[*Link]
+	parameters tree[*Parameter]
+	links      tree[*Link]
 }
 
 // Index is the log index of the last entry that is in the view.
@@ -62,13 +60,13 @@ func (v *View) ClusterID() string { return v.clusterID }
 func (v *View) VHost(name string) *VHost { return find(v.vhosts, []byte(name)) }
 
 // VHosts goes through the vhosts by name.
-func (v *View) VHosts() iter.Seq[*VHost] { return each(v.vhosts.Root(), nil) }
+func (v *View) VHosts() iter.Seq[*VHost] { return v.vhosts.each(nil) }
 
 // User returns a user, nil if there is none.
 func (v *View) User(name string) *User { return find(v.users, []byte(name)) }
 
 // Users goes through the users by name.
-func (v *View) Users() iter.Seq[*User] { return each(v.users.Root(), nil) }
+func (v *View) Users() iter.Seq[*User] { return v.users.each(nil) }
 
 // Permission returns what a user may do in a vhost, nil if it has no access.
 func (v *View) Permission(user, vhost string) *Permission {
@@ -76,12 +74,12 @@ func (v *View) Permission(user, vhost string) *Permission {
 }
 
 // Permissions goes through all permissions by user and vhost.
-func (v *View) Permissions() iter.Seq[*Permission] { return each(v.permissions.Root(), nil) }
+func (v *View) Permissions() iter.Seq[*Permission] { return v.permissions.each(nil) }
 
 // TopicPermission returns which routing keys a user may use at an exchange,
 // nil if all.
 func (v *View) TopicPermission(user, vhost, exchange string) *TopicPermission {
-	if v.topicPermissions.Len() == 0 {
+	if v.topicPermissions.len() == 0 {
 		return nil // a publish need not even make the key
 	}
 	return find(v.topicPermissions, topicPermissionKey(user, vhost, exchange))
@@ -89,7 +87,7 @@ func (v *View) TopicPermission(user, vhost, exchange string) *TopicPermission {
 
 // TopicPermissions goes through all topic permissions by user, vhost and exchange.
 func (v *View) TopicPermissions() iter.Seq[*TopicPermission] {
-	return each(v.topicPermissions.Root(), nil)
+	return v.topicPermissions.each(nil)
 }
 
 // Policy returns a policy, nil if there is none.
@@ -99,7 +97,7 @@ func (v *View) Policy(vhost, name string) *Policy {
 
 // Policies goes through the policies of a vhost by name.
 func (v *View) Policies(vhost string) iter.Seq[*Policy] {
-	return each(v.policies.Root(), policyPrefix(vhost, false))
+	return v.policies.each(policyPrefix(vhost, false))
 }
 
 // OperatorPolicy returns an operator policy, nil if there is none.
@@ -109,7 +107,7 @@ func (v *View) OperatorPolicy(vhost, name string) *Policy {
 
 // OperatorPolicies goes through the operator policies of a vhost by name.
 func (v *View) OperatorPolicies(vhost string) iter.Seq[*Policy] {
-	return each(v.policies.Root(), policyPrefix(vhost, true))
+	return v.policies.each(policyPrefix(vhost, true))
 }
 
 // Tracing reports whether a vhost's messages are traced.
@@ -122,7 +120,7 @@ func (v *View) Exchange(vhost, name string) *Exchange {
 
 // EachExchange goes through the exchanges of a vhost by name.
 func (v *View) EachExchange(vhost string) iter.Seq[*Exchange] {
-	return each(v.exchanges.Root(), vhostPrefix(vhost))
+	return v.exchanges.each(vhostPrefix(vhost))
 }
 
 // Queue returns a queue by its name, nil if there is none.
@@ -136,7 +134,7 @@ func (v *View) QueueByID(id mq.QueueID) *Queue {
 
 // EachQueue goes through the queues of a vhost by name.
 func (v *View) EachQueue(vhost string) iter.Seq[*Queue] {
-	return each(v.queues.Root(), vhostPrefix(vhost))
+	return v.queues.each(vhostPrefix(vhost))
 }
 
 // QueuesOf goes through the queues that live in a group by age.
@@ -145,20 +143,20 @@ func (v *View) QueuesOf(g mq.GroupID) iter.Seq[*Queue] {
 }
 
 // QueueCount is the number of queues in all vhosts.
-func (v *View) QueueCount() int { return v.queues.Len() }
+func (v *View) QueueCount() int { return v.queues.len() }
 
 // ExchangeCount is the number of exchanges in all vhosts.
-func (v *View) ExchangeCount() int { return v.exchanges.Len() }
+func (v *View) ExchangeCount() int { return v.exchanges.len() }
 
 // BindingCount is the number of bindings in all vhosts, without the implicit
 // ones of default exchanges.
-func (v *View) BindingCount() int { return v.bindings.Len() }
+func (v *View) BindingCount() int { return v.bindings.len() }
 
 // BindingsFrom goes through the bindings of a source exchange: those to
 // queues by queue name, then those to exchanges. The default exchange's
 // implicit bindings are not among them.
 func (v *View) BindingsFrom(vhost, exchange string) iter.Seq[*Binding] {
-	return each(v.bindings.Root(), fromPrefix(vhost, exchange))
+	return v.bindings.each(fromPrefix(vhost, exchange))
 }
 
 // Bound reports whether there is a binding with this identity.
@@ -169,22 +167,22 @@ func (v *View) Bound(b Binding) bool {
 
 // BindingsToQueue goes through the bindings of a destination queue.
 func (v *View) BindingsToQueue(vhost, queue string) iter.Seq[*Binding] {
-	return each(v.bindingsTo.Root(), toPrefix(vhost, queue, false))
+	return v.bindingsTo.each(toPrefix(vhost, queue, false))
 }
 
 // BindingsToExchange goes through the bindings of a destination exchange.
 func (v *View) BindingsToExchange(vhost, exchange string) iter.Seq[*Binding] {
-	return each(v.bindingsTo.Root(), toPrefix(vhost, exchange, true))
+	return v.bindingsTo.each(toPrefix(vhost, exchange, true))
 }
 
 // EachBinding goes through the bindings of a vhost by source.
 func (v *View) EachBinding(vhost string) iter.Seq[*Binding] {
-	return each(v.bindings.Root(), vhostPrefix(vhost))
+	return v.bindings.each(vhostPrefix(vhost))
 }
 
 // Nodes returns the nodes by number.
 func (v *View) Nodes() []*Node {
-	nodes := slices.Collect(each(v.nodes.Root(), nil))
+	nodes := slices.Collect(v.nodes.each(nil))
 	slices.SortFunc(nodes, func(a, b *Node) int { return int(a.Number) - int(b.Number) })
 	return nodes
 }
@@ -211,8 +209,8 @@ func (v *View) IncarnationNode(id mq.IncarnationID) (mq.NodeID, bool) {
 
 // Groups returns the Raft groups of queues and of streams, by ID.
 func (v *View) Groups() []Group {
-	groups := make([]Group, 0, v.groups.Len())
-	for g := range each(v.groups.Root(), nil) {
+	groups := make([]Group, 0, v.groups.len())
+	for g := range v.groups.each(nil) {
 		groups = append(groups, *g)
 	}
 	return groups
@@ -230,10 +228,10 @@ func (v *View) Setting(name string) (string, bool) {
 }
 
 // Settings goes through the cluster settings by name.
-func (v *View) Settings() iter.Seq[*Setting] { return each(v.settings.Root(), nil) }
+func (v *View) Settings() iter.Seq[*Setting] { return v.settings.each(nil) }
 
-func find[T any](t *iradix.Tree[*T], key []byte) *T {
-	v, _ := t.Get(key)
+func find[T any](t tree[*T], key []byte) *T {
+	v, _ := t.get(key)
 	return v
 }
 

@@ -3,6 +3,7 @@ package cow
 import (
 	"iter"
 	"slices"
+	"sort"
 )
 
 // Set keeps items in order, in a B-tree. The zero Set has no order and cannot be
@@ -33,6 +34,9 @@ func (s *Set[T]) Len() int {
 	}
 	return s.root.count
 }
+
+// Same reports whether two sets are copies of one, without a change since.
+func (s *Set[T]) Same(other *Set[T]) bool { return s.root == other.root }
 
 // At returns the item that has i others before it.
 func (s *Set[T]) At(i int) T {
@@ -118,8 +122,13 @@ func singly[T any](yield func(T) bool) func([]T) bool {
 
 // Find returns the item that is equal to v, and whether there is one.
 func (s *Set[T]) Find(v T) (found T, ok bool) {
+	return s.Search(func(item T) int { return s.compare(item, v) })
+}
+
+// Search is Find for an item that the caller need not build. compare orders an item against it.
+func (s *Set[T]) Search(compare func(item T) int) (found T, ok bool) {
 	for n := s.root; n != nil; {
-		at, there := slices.BinarySearchFunc(n.items, v, s.compare)
+		at, there := sort.Find(len(n.items), func(i int) int { return -compare(n.items[i]) })
 		switch {
 		case n.parts == nil && there:
 			return n.items[at], true
