@@ -156,6 +156,7 @@ type membership struct {
 	grows     bool     // only the nodes in gone are removed
 	gone      []string // permanently removed from the cluster
 	up        []string // the others within reach
+	leaving   []string // being removed from the cluster by an operator
 	lost      []string // unreachable for long; they should have no vote
 }
 
@@ -175,6 +176,11 @@ func (ms *Members) membership(v *meta.View, w Wishes, id uint64, servers []raftg
 	}
 	if rec := v.Group(mq.GroupID(id)); rec != nil {
 		m.want = IDs(rec.Replicas)
+	}
+	for _, s := range servers {
+		if node := mq.NodeID(s.ID); v.NodeByID(node) == nil || v.Leaves(node) {
+			m.leaving = append(m.leaving, s.ID)
+		}
 	}
 	return m
 }
@@ -235,7 +241,7 @@ func (m *membership) next(caughtUp func(id string) bool) change {
 			continue
 		}
 		if s.ID != m.self {
-			if s.Voter && !m.spares(s.ID, caughtUp) {
+			if s.Voter && (m.awaitsReplacement(s.ID) || !m.spares(s.ID, caughtUp)) {
 				continue
 			}
 			return change{changeRemove, s.ID}
@@ -245,6 +251,12 @@ func (m *membership) next(caughtUp func(id string) bool) change {
 		}
 	}
 	return change{}
+}
+
+// awaitsReplacement reports whether a working voter has to stay, because the group has too few desired members.
+// That happens when the node that was to replace it is removed from the cluster during the move.
+func (m *membership) awaitsReplacement(id string) bool {
+	return len(m.want) < m.votersMax && slices.Contains(m.up, id) && !slices.Contains(m.leaving, id) && !slices.Contains(m.gone, id)
 }
 
 // spares reports whether a voter may go: a majority of those who stay has caught up. Otherwise nothing could be

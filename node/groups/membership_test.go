@@ -29,7 +29,9 @@ func TestMembersChangeStepByStep(t *testing.T) {
 		{"one that is behind keeps no other back", "a b- c-", "a b c", "c", 3, false, change{changePromote, "c"}},
 		{"nobody goes before the new one votes", "a b c d-", "a b d", "", 3, false, change{}},
 		{"then it goes", "a b c d", "a b d", "b", 3, false, change{changeRemove, "c"}},
-		{"unless the others are behind", "a b c", "a b", "", 3, false, change{}},
+		{"unless the others are behind", "a b e", "a b", "", 3, false, change{}},
+		{"a voter stays if its replacement is gone", "a b c x-", "a b", "b", 3, false, change{changeRemove, "x"}},
+		{"unless an operator removes it", "a b e", "a b", "b", 3, false, change{changeRemove, "e"}},
 		{"when one of three is, two are enough", "a b c d", "a b d", "d", 3, false, change{changeRemove, "c"}},
 		{"who has no vote is not needed", "a b c-", "a b", "", 3, false, change{changeRemove, "c"}},
 		{"nor who is down for good", "a b x", "a b", "", 3, false, change{changeRemove, "x"}},
@@ -47,7 +49,7 @@ func TestMembersChangeStepByStep(t *testing.T) {
 		{"of three it may be needed again", "a b z", "a b z", "", 5, true, change{}},
 		{"but one that was removed for good", "a b c x", "a b c", "", 5, true, change{changeRemove, "x"}},
 	} {
-		m := membership{gone: []string{"x", "y"}, up: []string{"b", "c", "d", "e", "y"}, lost: []string{"z"}, servers: servers(tt.has), want: strings.Fields(tt.want), self: "a", votersMax: tt.votersMax, grows: tt.grows}
+		m := membership{gone: []string{"x", "y"}, up: []string{"b", "c", "d", "e", "y"}, leaving: []string{"e"}, lost: []string{"z"}, servers: servers(tt.has), want: strings.Fields(tt.want), self: "a", votersMax: tt.votersMax, grows: tt.grows}
 		got := m.next(func(id string) bool { return strings.Contains(tt.caughtUp, id) })
 		if got != tt.next {
 			t.Errorf("%s: got %v, want %v", tt.name, got, tt.next)
