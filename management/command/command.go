@@ -130,7 +130,7 @@ func All() []Command {
 		users(), passwords(), userTags(), permissions(), topicPermissions(),
 		policies(), limits(), userLimits(), parameters(), vhosts(), existingVHosts(), tracing(),
 		queues(), queueContents(), exchanges(), messages(), liveTail(), moves(), delayedMessages(), connections(), closing(),
-		links(), backups(), definitionFiles(), upgrades(), diagnoses(), explanations(), history(),
+		links(), backups(), restores(), definitionFiles(), upgrades(), diagnoses(), explanations(), history(),
 		streams(), streamClients(), superStreams(), consumerGroups(),
 	)
 }

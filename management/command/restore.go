@@ -1,0 +1,496 @@
+package command
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"warren/fsm/meta"
+	"warren/management/api"
+	"warren/management/backup"
+	"warren/management/client"
+	"warren/management/definitions"
+)
+
+const (
+	// restorePatience is how long a node may fail to take messages before a restore gives up,
+	// and restoreRetry how soon it is asked again.
+	restorePatience = time.Minute
+	restoreRetry    = time.Second
+	// A restore waits launchPatience for a node's process to respond, and readyPatience for the node to
+	// become ready. The first is short, because a wrong --data-dir looks like a node that has yet to start.
+	launchPatience = 15 * time.Second
+	readyPatience  = 2 * time.Minute
+	// warningPatience bounds the requests that a restore makes only to decide on a warning.
+	warningPatience = 5 * time.Second
+	// definitionsPiece is about how much of a backup's definitions goes into one request. Quoting may
+	// double it, and a node takes 64 MiB.
+	definitionsPiece = 16 << 20
+)
+
+// restores are the commands that load a backup into the cluster.
+func restores() []Command {
+	return []Command{
+		{
+			Name: "restore", Group: GroupBackup, Args: "<path> [<queue> ...]",
+			Help: "Restore an entire backup, or only one vhost or selected queues",
+			Details: "<path> is a backup file, or - for standard input. The file is verified before anything is changed. With --vhost, only that " +
+				"vhost is restored. With queue names, only those queues are restored.\n" +
+				"Shovels and federation upstreams are restored only with --links, because they consume from their peers at once.\n" +
+				"If the node is still starting, the command waits for it.\n" +
+				"An interrupted restore can be repeated: it resumes without duplicating messages. However, if you restore into the cluster that was backed up, " +
+				"messages that are still queued there are duplicated.\n" +
+				"A stream keeps its offsets, so it is restored only if it has no other messages.",
+			Examples: []string{"restore all.backup", "restore --dry-run all.backup", "restore --vhost shop all.backup orders invoices"},
+			Takes:    Count{1, argsMax / 2},
+			Options: []Option{
+				{Name: "dry-run", Default: false, Help: "Show the planned changes without applying them"},
+				{Name: "links", Default: false, Help: "Also restore shovels and federation upstreams, after the messages"},
+			},
+			Do: do((*task).restoreTopology), Sends: &Count{1, argsMax},
+			Seconds: backupSeconds, Lasting: true,
+			Local: restoreBackup,
+		},
+	}
+}
+
+// restoreBackup looks the whole file through before anything is changed. Then the cluster
+// gets the topology, and after it the messages.
+func restoreBackup(ctx context.Context, l *Line) error {
+	if l.Switch("links") && len(l.Args) > 1 {
+		return client.Fail(api.ExitUsage, "--links cannot be combined with queue names")
+	}
+	if at, err := os.Stat(l.Args[0]); err == nil && at.IsDir() && l.Args[0] != standard {
+		return notAFile(l.Args[0])
+	}
+	f, done, err := seekable(l)
+	if err != nil {
+		return client.Fail(api.ExitData, "%v", err)
+	}
+	defer done()
+	all, err := backup.Check(f)
+	if err != nil {
+		return client.Fail(api.ExitData, "%s: %v\nNothing was changed.", l.Args[0], err)
+	}
+	if err := l.awaitStartingNode(ctx); err != nil {
+		return err
+	}
+	if all.Streams {
+		if err := l.awaitStreams(ctx); err != nil {
+			return err
+		}
+	}
+	r := restore{line: l, queues: l.Args[1:], all: len(l.Args) == 1 && !l.Typed["vhost"]}
+	r.warnOfDuplicates(ctx, all.Queues)
+	if err := r.topology(ctx, all.Definitions); err != nil {
+		return err
+	}
+	if l.option("dry-run") == "true" {
+		count := uint64(0)
+		for i := range all.Queues {
+			if r.wants(&all.Queues[i]) {
+				count += all.Queues[i].Messages
+			}
+		}
+		l.Print.Say("%d messages would be restored, except any that were already restored from this backup.", count)
+		return r.links(ctx, all.Definitions)
+	}
+	if _, err := f.Seek(0, io.SeekStart); err != nil {
+		return client.Fail(api.ExitData, "%v", err)
+	}
+	if err := r.messages(ctx, f); err != nil {
+		return err
+	}
+	l.Print.Say("%d messages restored; %d skipped as already restored.", r.entered, r.sent-r.entered)
+	r.warnOfGuest(ctx, all.Definitions)
+	if err := r.links(ctx, all.Definitions); err != nil {
+		return err
+	}
+	return r.skipped()
+}
+
+// skipped returns an error that lists the queues and streams that lack messages of the backup, if any do.
+func (r *restore) skipped() error {
+	var lines []string
+	if len(r.missing) > 0 {
+		lines = append([]string{"The messages of these queues and exchanges were skipped, because they do not exist in the cluster:"}, r.missing...)
+	}
+	if len(r.conflicts) > 0 {
+		lines = append(lines, "These were not restored completely. To restore one, stop its publishers, delete it, and repeat the command:")
+		lines = append(lines, r.conflicts...)
+		lines = append(lines, "Read any new messages before you delete one. They can include dead letters and delayed messages of this backup, which are not restored twice.")
+	}
+	if len(lines) == 0 {
+		return nil
+	}
+	return client.Fail(api.ExitData, "%s", strings.Join(lines, "\n"))
+}
+
+// notAFile refuses a directory in place of a backup, and names the newest backup in it.
+func notAFile(dir string) error {
+	entries, _ := os.ReadDir(dir) // an unreadable directory gets no hint
+	hint, newest := "", time.Time{}
+	for _, e := range entries {
+		if at, err := e.Info(); err == nil && !e.IsDir() && strings.HasSuffix(e.Name(), backupSuffix) && !at.ModTime().Before(newest) {
+			hint, newest = " The newest one in this directory is "+filepath.Join(dir, e.Name()), at.ModTime()
+		}
+	}
+	return client.Fail(api.ExitData, "%s is a directory. Name a backup file.%s", dir, hint)
+}
+
+// awaitStartingNode waits for a node that was started just before the command. A node that does not become
+// ready in time still gets the requests: readiness covers all of its groups, and a restore may need only some.
+func (l *Line) awaitStartingNode(ctx context.Context) error {
+	wait := func(patience time.Duration, what string, check func(context.Context) error) error {
+		bounded, cancel := context.WithTimeout(ctx, patience)
+		defer cancel()
+		if check(bounded) == nil {
+			return nil
+		}
+		l.Print.Remark("Waiting up to %.0f s for the node to %s ...", patience.Seconds(), what)
+		return Await(bounded, func() error { return check(bounded) })
+	}
+	if err := wait(launchPatience, "start", l.launched); err != nil {
+		return err
+	}
+	if l.Nodes.Alive(ctx) != nil {
+		return nil // the first request reports the cause
+	}
+	if err := wait(readyPatience, "become ready", l.acceptsRestore); ctx.Err() != nil {
+		return err
+	}
+	return nil
+}
+
+// awaitStreams waits for a new cluster to raise its feature level. Below it, the import of the
+// definitions would skip the streams.
+func (l *Line) awaitStreams(ctx context.Context) error {
+	bounded, cancel := context.WithTimeout(ctx, launchPatience)
+	defer cancel()
+	var failure error
+	err := Await(bounded, func() error {
+		var st api.Status
+		var text []byte
+		if text, failure = l.status(ctx, 0); failure == nil && (json.Unmarshal(text, &st) != nil || st.Level < meta.LevelStreams) {
+			return client.Fail(api.ExitUnavailable, "The backup has streams, which are unavailable until all nodes are upgraded.\nNothing was changed.")
+		}
+		return nil
+	})
+	return cmp.Or(failure, err)
+}
+
+// launched fails while there is no node to send a request to. Other errors do not go away by waiting, and
+// are left to the first request.
+func (l *Line) launched(ctx context.Context) error {
+	nodes, err := l.Nodes.Find()
+	if err == nil && nodes[0].Secret == "" && l.Nodes.User == "" {
+		return client.Fail(api.ExitUnavailable, "No running node was found in %s. Check --data-dir. For a node on another host, use --node, --user and --password.", l.Nodes.DataDir)
+	}
+	if err == nil {
+		err = l.Nodes.Alive(ctx)
+	}
+	if e := (*client.Error)(nil); errors.As(err, &e) && e.Down {
+		return err
+	}
+	return nil
+}
+
+// acceptsRestore fails until the node has started. After stop_app it refuses only AMQP clients.
+func (l *Line) acceptsRestore(ctx context.Context) error {
+	if err := l.started(ctx); err != nil && !strings.Contains(err.Error(), api.AppStopped) {
+		return err
+	}
+	return nil
+}
+
+// seekable is the file that a command line names, and what to call in the end. What comes
+// from the standard input goes to disk first.
+func seekable(l *Line) (f *os.File, done func(), err error) {
+	if l.Args[0] != standard {
+		f, err = os.Open(l.Args[0])
+		return f, func() { f.Close() }, err
+	}
+	if f, err = os.CreateTemp("", "warren-restore-*"); err != nil {
+		return nil, nil, err
+	}
+	done = func() {
+		f.Close()
+		os.Remove(f.Name())
+	}
+	if _, err = io.Copy(f, l.In); err == nil {
+		_, err = f.Seek(0, io.SeekStart)
+	}
+	if err != nil {
+		done()
+	}
+	return f, done, err
+}
+
+// restore is messages on their way back.
+type restore struct {
+	line          *Line
+	all           bool // else some of a vhost: its queues, or all if none are named
+	queues        []string
+	sent, entered int
+	missing       []string // queues that are not there
+	conflicts     []string // queues and streams that cannot take their messages, with the reasons
+}
+
+func (r *restore) wants(q *backup.Queue) bool {
+	return r.all || q.VHost == r.line.vhost() && (len(r.queues) == 0 || q.Keeps.OfClient() && slices.Contains(r.queues, q.Name))
+}
+
+// warnOfDuplicates warns if queues or streams that are about to get messages already have some. A queue that cannot
+// be counted in time is assumed to be empty, because a warning must not fail or delay a restore.
+func (r *restore) warnOfDuplicates(ctx context.Context, queues []backup.Queue) {
+	targets := map[string]map[string]backup.Keeps{} // by vhost and name
+	for _, q := range queues {
+		if q.Keeps.OfClient() && r.wants(&q) {
+			if targets[q.VHost] == nil {
+				targets[q.VHost] = map[string]backup.Keeps{}
+			}
+			targets[q.VHost][q.Name] = q.Keeps
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, warningPatience)
+	defer cancel()
+	vhosts, _ := r.line.VHosts(ctx)
+	filled := map[backup.Keeps]uint64{}
+	for _, vhost := range vhosts {
+		if targets[vhost] == nil {
+			continue
+		}
+		rows, _ := r.line.List(ctx, "list_queues", vhost, "name", "messages")
+		for _, row := range rows {
+			name, _ := row["name"].(string)
+			keeps, wanted := targets[vhost][name]
+			if n, known := row["messages"].(json.Number); known && n != "0" && wanted {
+				filled[keeps]++
+			}
+		}
+	}
+	if n := filled[backup.KeepsOwn]; n > 0 {
+		r.line.warn("the cluster already has messages in %s. If the backup was taken from this cluster, "+
+			"restoring it duplicates every message that is still in its queue.", plural(n, "target queue"))
+	}
+	if n := filled[backup.KeepsStream]; n > 0 {
+		r.line.warn("the cluster already has messages in %s. Such a stream is skipped, unless its messages were restored from this backup.", plural(n, "target stream"))
+	}
+}
+
+// warnOfGuest warns if a full restore leaves the default user of a new cluster as an administrator.
+func (r *restore) warnOfGuest(ctx context.Context, file []byte) {
+	type user struct{ Name string }
+	var saved struct{ Users []user }
+	if !r.all || json.Unmarshal(file, &saved) != nil || slices.Contains(saved.Users, user{"guest"}) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, warningPatience)
+	defer cancel()
+	rows, _ := r.line.List(ctx, "list_users", r.line.vhost()) // the restore has succeeded in any case
+	for _, row := range rows {
+		if tags, _ := row["tags"].([]any); row["user"] == "guest" && slices.Contains(tags, any("administrator")) {
+			r.line.warn("the default user guest is not in the backup, but is still an administrator of this cluster. "+
+				"To remove it, run '%s delete_user guest'.", r.line.Program)
+		}
+	}
+}
+
+// links restores the links of the backup if the operator asked for them, and otherwise warns that they are
+// missing. A copy of a cluster would take messages from the peers of the original.
+func (r *restore) links(ctx context.Context, file []byte) error {
+	l := r.line
+	var only *string
+	if !r.all {
+		only = new(l.vhost())
+	}
+	links, names, err := definitions.OnlyLinks(file, only)
+	switch {
+	case err != nil:
+		return client.Fail(api.ExitData, "The links of the backup cannot be read: %v", err)
+	case len(names) == 0 || len(r.queues) > 0:
+	case !l.Switch("links"):
+		l.warn("these links of the backup are skipped, because they would consume from their peers at once: %s. "+
+			"If this cluster replaces the original one, repeat the command with --links.", strings.Join(names, ", "))
+	case l.Switch("dry-run"):
+		l.Print.Say("These links would be activated: %s", strings.Join(names, ", "))
+	default:
+		reply, err := l.Ask(ctx, &api.Request{Verb: "import_definitions", VHost: l.vhost(), Args: []string{string(links)}})
+		if reply.Message != "" {
+			l.Print.Say("%s", reply.Message)
+		}
+		return err
+	}
+	return nil
+}
+
+// topology sends the definitions. Several pieces are all checked before the first is imported, so
+// that a fault in any of them changes nothing.
+func (r *restore) topology(ctx context.Context, file []byte) error {
+	pieces := []definitions.Piece{{File: file, Queues: r.queues}}
+	if len(file) > definitionsPiece {
+		var only *string
+		if !r.all {
+			only = new(r.line.vhost())
+		}
+		var err error
+		if pieces, err = definitions.Split(file, definitionsPiece, only, r.queues); err != nil {
+			return client.Fail(api.ExitData, "The backup cannot be restored: %v", err)
+		}
+	}
+	if len(pieces) > 1 && r.line.option("dry-run") != "true" {
+		check := *r.line
+		check.Options, check.Typed = maps.Clone(check.Options), maps.Clone(check.Typed)
+		check.Options["dry-run"], check.Typed["dry-run"] = "true", true
+		if _, err := r.sendPieces(ctx, check, pieces); err != nil {
+			return err
+		}
+	}
+	lines, err := r.sendPieces(ctx, *r.line, pieces)
+	if err != nil || len(lines) == 0 {
+		return err
+	}
+	r.line.Print.Say("%s", strings.Join(lines, "\n"))
+	return nil
+}
+
+// sendPieces returns the lines of the responses. Pieces overlap, so of equal lines the last one stays.
+func (r *restore) sendPieces(ctx context.Context, l Line, pieces []definitions.Piece) (lines []string, err error) {
+	for _, p := range pieces {
+		l.Args = []string{string(p.File)}
+		if !r.all {
+			l.Args = append(l.Args, l.vhost())
+		}
+		if len(r.queues) > 0 {
+			l.Args = append(l.Args, p.Queues...)
+		}
+		reply, err := l.send(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if reply.Message != "" {
+			lines = append(lines, strings.Split(reply.Message, "\n")...)
+		}
+	}
+	left := map[string]int{}
+	for _, line := range lines {
+		left[line]++
+	}
+	return slices.DeleteFunc(lines, func(line string) bool {
+		left[line]--
+		return len(pieces) > 1 && left[line] > 0
+	}), nil
+}
+
+// messages sends those of the wanted queues, one piece after the other: so each queue gets
+// them in order.
+func (r *restore) messages(ctx context.Context, from io.Reader) error {
+	in, err := backup.NewReader(from)
+	if err != nil {
+		return client.Fail(api.ExitData, "%v", err)
+	}
+	var q *backup.Queue // nil if its messages are not wanted
+	var p *backup.Piece
+	for {
+		x, err := in.Next()
+		end := errors.Is(err, io.EOF)
+		if err != nil && !end {
+			return client.Fail(api.ExitData, "the backup file changed during the restore: %v", err)
+		}
+		if p != nil && p.Records > 0 && (end || x.Queue != nil || len(p.Bytes()) >= backup.PieceBytes) {
+			taken, err := r.send(ctx, q, p)
+			if err != nil {
+				return err
+			}
+			if p = backup.NewPiece(&in.Head, q); !taken {
+				q, p = nil, nil
+			}
+		}
+		switch {
+		case end:
+			return nil
+		case x.Queue != nil:
+			if q, p = nil, nil; r.wants(x.Queue) {
+				q, p = x.Queue, backup.NewPiece(&in.Head, x.Queue)
+			}
+		case x.Message != nil && q != nil:
+			p.Add(x.Message)
+		case x.Part != nil && q != nil:
+			p.AddPart(*x.Part)
+		}
+	}
+}
+
+// send sends a piece until its messages are in the queue: it may come twice, for each of them
+// enters once. taken is false if the queue is missing, or cannot take the piece.
+func (r *restore) send(ctx context.Context, q *backup.Queue, p *backup.Piece) (taken bool, err error) {
+	again := time.NewTicker(restoreRetry)
+	defer again.Stop()
+	var answer []byte
+	for began := time.Now(); ; {
+		answer, err = r.line.Nodes.Upload(ctx, api.RestorePath, p.Bytes())
+		var said *client.Error
+		if err == nil || !errors.As(err, &said) || said.Exit != api.ExitUnavailable || ctx.Err() != nil || time.Since(began) > restorePatience {
+			break
+		}
+		select {
+		case <-again.C:
+		case <-ctx.Done():
+		}
+	}
+	if err != nil {
+		return false, client.Fail(api.ExitUnavailable, "%v\n%d messages were restored. Run the command again: it resumes without duplicating messages.", strings.TrimPrefix(err.Error(), "Error:\n"), r.entered)
+	}
+	var became api.Restored
+	if err := json.Unmarshal(answer, &became); err != nil {
+		return false, client.Fail(api.ExitSoftware, "the node's response is malformed: %v", err)
+	}
+	r.entered += became.Entered
+	switch {
+	case became.Missing:
+		r.missing = append(r.missing, q.String())
+	case became.Conflict != "":
+		r.sent, r.conflicts = r.sent+became.Entered, append(r.conflicts, q.String()+": "+became.Conflict)
+	default:
+		r.sent, taken = r.sent+p.Messages, true
+	}
+	return taken, nil
+}
+
+// restoreTopology makes what the definitions of a backup have. After them come a vhost, and
+// queues in it, if only those are wanted. The operator stays as it is: with the password of
+// the backup, the messages that come next would not be let in.
+func (t *task) restoreTopology(ctx context.Context) (r api.Reply, err error) {
+	b := []byte(t.Args[0])
+	if len(t.Args) > 1 {
+		b, err = definitions.Part(b, t.view.Whole(), t.Args[1], t.Args[2:])
+	} else if t.view.User(t.operator.Name) != nil {
+		b, err = definitions.WithoutUser(b, t.operator.Name)
+	}
+	if err != nil {
+		return r, api.Refused(api.ExitData, "The backup cannot be restored: %v", err)
+	}
+	p, err := definitions.ReadBackup(b, t.metadata, t.VHost)
+	if err != nil {
+		return r, err
+	}
+	if len(t.Args) <= 2 || t.Options["dry-run"] != "" {
+		return t.carryOut(ctx, p)
+	}
+	before, after := definitions.Marks(t.view.Whole(), t.Args[1], t.Args[2:])
+	if _, err = t.metadata.AdministerAll(ctx, before); err != nil {
+		return r, err
+	}
+	if r, err = t.carryOut(ctx, p); err == nil {
+		_, err = t.metadata.AdministerAll(ctx, after)
+	}
+	return r, err
+}
