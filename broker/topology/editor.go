@@ -6,6 +6,7 @@ import (
 
 	"warren/broker/peer"
 	"warren/fsm/meta"
+	"warren/internal/combine"
 	"warren/mq"
 )
 
@@ -83,6 +84,7 @@ type Editor struct {
 	unlocked bool // the exclusive queues of all connections are open to it
 	// restores says that it declares a queue of a backup.
 	restores bool
+	shared   *proposals // nil if its proposals go alone
 }
 
 // New returns the Topology of one connection. replay, if it is not nil, gives what
@@ -116,7 +118,7 @@ func (t *Editor) readable(ctx context.Context, c meta.Current, name string) (*me
 // Change carries op out. When it returns without an error, every live node
 // has applied the change.
 func (t *Editor) Change(ctx context.Context, op mq.Op) (mq.Reply, error) {
-	c, err := t.meta.Current(ctx)
+	c, err := t.meta.Leased(ctx)
 	if err != nil {
 		return mq.Reply{}, err
 	}
@@ -206,8 +208,23 @@ func (t *Editor) missing(ctx context.Context) error { return t.meta.Seen(ctx, t.
 const staleTriesMax = 16
 
 func (t *Editor) propose(ctx context.Context, op meta.Op) (meta.Result, error) {
-	return propose(ctx, t.meta, t.withoutMark(op)...)
+	ops := t.withoutMark(op)
+	if t.shared == nil {
+		return propose(ctx, t.meta, ops...)
+	}
+	// The operations have passed their checks, and the state machine gives each its own result.
+	author, _ := mq.AuthorOf(ctx)
+	weight := max(len(meta.AppendOps(nil, ops...)), changeBytesMax/administerStep)
+	return firstResult(t.shared.Do(ctx, sharedLimits, author, ops, weight, func(all []meta.Op) ([]meta.Result, error) {
+		return proposeAll(ctx, t.meta, all...)
+	}))
 }
+
+// proposals lets the concurrent declarations of an import share proposals, and so their audits.
+type proposals = combine.Calls[mq.Author, meta.Op, meta.Result]
+
+// sharedLimits lets each declaration of a small import keep its own audit.
+var sharedLimits = combine.Limits{Running: 32, Weight: changeBytesMax}
 
 // withoutMark adds to the declaration of a new queue the removal of a mark that an interrupted restore has left
 // under its name. A later restore would take the queue for its own, and give it the bindings of the backup.
@@ -223,7 +240,10 @@ func (t *Editor) withoutMark(op meta.Op) []meta.Op {
 
 // propose commits operations in one entry, and returns the result of the first.
 func propose(ctx context.Context, m Catalog, ops ...meta.Op) (meta.Result, error) {
-	results, err := proposeAll(ctx, m, ops...)
+	return firstResult(proposeAll(ctx, m, ops...))
+}
+
+func firstResult(results []meta.Result, err error) (meta.Result, error) {
 	if err != nil {
 		return meta.Result{}, err
 	}

@@ -1,6 +1,7 @@
 package topology
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,6 +35,8 @@ type Operator struct {
 	Placement   Placement
 	Incarnation func() mq.IncarnationID // this node's present one
 	VHosts      VHostDefaults
+
+	declarations proposals // of DeclareAs
 }
 
 // Access tells what a user may do in a vhost.
@@ -139,20 +142,30 @@ func (o *Operator) AdministerAll(ctx context.Context, all []meta.Op) (made int, 
 	return made, nil
 }
 
-// steps divides changes into those that are committed together.
+// steps divides changes into those that are committed together. A step ends among consecutive policies of a
+// vhost only if they do not fit into one: without a policy of higher priority, a limit could discard messages.
 func steps(ops []meta.Op) iter.Seq[[]meta.Op] {
 	return func(yield func([]meta.Op) bool) {
 		for len(ops) > 0 {
-			n := 0
-			for size := 0; n < min(len(ops), administerStep) && size < changeBytesMax; n++ {
-				size += len(meta.AppendOps(nil, ops[n]))
+			end, safeEnd := 0, 0
+			for size := 0; end < min(len(ops), administerStep) && size < changeBytesMax; {
+				size += len(meta.AppendOps(nil, ops[end]))
+				if end++; end == len(ops) || !arePoliciesOfOneVHost(ops[end-1], ops[end]) {
+					safeEnd = end
+				}
 			}
-			if !yield(ops[:n:n]) {
+			if end = cmp.Or(safeEnd, end); !yield(ops[:end:end]) {
 				return
 			}
-			ops = ops[n:]
+			ops = ops[end:]
 		}
 	}
+}
+
+func arePoliciesOfOneVHost(a, b meta.Op) bool {
+	p, first := a.(meta.PolicySet)
+	q, second := b.(meta.PolicySet)
+	return first && second && p.VHost == q.VHost
 }
 
 func checkSize(op meta.Op) error {
@@ -384,7 +397,7 @@ func checkLevel(v *meta.View, op meta.Op) error {
 // op says of it, as RabbitMQ imports definitions.
 func (o *Operator) DeclareAs(ctx context.Context, operator, vhost string, op mq.Op) error {
 	who := Identity{User: mq.User{Name: operator}, VHost: vhost, Incarnation: o.Incarnation}
-	c, err := o.Catalog.Current(ctx)
+	c, err := o.Catalog.Leased(ctx)
 	if err != nil {
 		return err
 	}
@@ -393,7 +406,7 @@ func (o *Operator) DeclareAs(ctx context.Context, operator, vhost string, op mq.
 		return meta.NoVHost(vhost)
 	}
 	t := New(o.Catalog, o.Queues, o.Placement, who, nil)
-	t.access.all = true
+	t.access.all, t.shared = true, &o.declarations
 	switch op := op.(type) {
 	case mq.QueueDeclare:
 		if q := v.Queue(vhost, op.Name); q != nil {

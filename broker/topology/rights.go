@@ -5,7 +5,7 @@ import "warren/fsm/meta"
 // Rights tells what a user may do with an exchange or a queue of a name, and by which pattern:
 // configure, write and read it, and write-key and read-key if the user has topic permissions
 // for the exchange. It tells nothing of who has no access to the vhost.
-func (Operator) Rights(v *meta.View, user, vhost, name, key string, tell func(does, pattern string, granted bool)) {
+func (*Operator) Rights(v *meta.View, user, vhost, name, key string, tell func(does, pattern string, granted bool)) {
 	p := v.Permission(user, vhost)
 	if p == nil {
 		return

@@ -37,3 +37,25 @@ func TestManyLargeChangesAreCommittedInSeveralEntries(t *testing.T) {
 		t.Errorf("%d of %d changes are committed", n, len(ops))
 	}
 }
+
+func TestStepsKeepThePoliciesOfAVHostTogether(t *testing.T) {
+	policies := func(vhost string, n int) []meta.Op {
+		return slices.Repeat([]meta.Op{meta.PolicySet{Policy: meta.Policy{VHost: vhost}}}, n)
+	}
+	for name, c := range map[string]struct {
+		ops  []meta.Op
+		want []int
+	}{
+		"in turn":                {slices.Concat(policies("a", 600), policies("b", 600)), []int{600, 600}},
+		"after a default policy": {slices.Concat(policies("new", 1), policies("a", 998), policies("b", 2), policies("new", 1)), []int{999, 3}},
+		"too many":               {slices.Concat(policies("a", 1), policies("b", 1500)), []int{1, 1000, 500}},
+	} {
+		var got []int
+		for some := range steps(c.ops) {
+			got = append(got, len(some))
+		}
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%s: the steps have %v changes, want %v", name, got, c.want)
+		}
+	}
+}

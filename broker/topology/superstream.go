@@ -14,6 +14,7 @@ import (
 	"warren/broker/arguments"
 	"warren/fsm/meta"
 	"warren/mq"
+	"warren/mq/fieldtable"
 )
 
 const (
@@ -90,9 +91,11 @@ func checkSuperStreamName(name string) error {
 }
 
 func checkPartitions(op mq.SuperStreamDeclare) error {
-	switch n := len(op.Partitions); {
+	switch n, argumentBytes := len(op.Partitions), len(fieldtable.Append(nil, op.Args)); {
 	case n == 0 || n > mq.PartitionsMax:
 		return mq.Errorf(mq.PreconditionFailed, "the number of partitions must be between 1 and %d", mq.PartitionsMax)
+	case argumentBytes > changeBytesMax/n: // the entry has a copy for each partition
+		return mq.Errorf(mq.PreconditionFailed, "the arguments have %d bytes, the limit for %d partitions is %d", argumentBytes, n, changeBytesMax/n)
 	case n != len(op.BindingKeys):
 		return mq.Errorf(mq.PreconditionFailed, "there must be as many binding keys as partitions")
 	case n != len(slices.Compact(slices.Sorted(slices.Values(op.Partitions)))):

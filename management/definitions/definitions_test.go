@@ -192,9 +192,9 @@ func TestWhatIsNotHereIsLeftOutAndSaid(t *testing.T) {
 "exchanges":[{"name":"jms","type":"x-jms-topic"}]}`)
 
 	want := `Skipped: parameter 's' of component 'sharding': Warren does not support this component (line 1)
-Skipped: policy 'ha' in vhost '/': Warren supports none of its keys: ha-mode (line 2)
+Skipped: policy 'ha' in vhost '/': Warren supports none of its keys: ha-mode; policies of lower priority apply instead (line 2)
 Skipped: key 'ha-mode' of policy 'both' in vhost '/': Warren ignores this key; the rest of the policy applies (line 3)
-Skipped: policy 'away' in vhost '/': Warren supports none of its keys: consumer-disconnected-timeout (line 3)
+Skipped: policy 'away' in vhost '/': Warren supports none of its keys: consumer-disconnected-timeout; policies of lower priority apply instead (line 3)
 Skipped: exchange 'jms' in vhost '/': there are no exchanges of type 'x-jms-topic' here (line 7)
 Skipped: queue 'amq.gen-1' in vhost '/': the queue is server-named; its client will declare a new one (line 4)
 Skipped: queue 'log' in vhost '/': streams are unavailable until all nodes are upgraded (line 4)

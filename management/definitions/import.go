@@ -18,7 +18,7 @@ import (
 
 const (
 	// importersMax is how many queues, exchanges or bindings are made at once.
-	importersMax = 128
+	importersMax = 1024
 	// faultsShown is how many faults of a file are told at once.
 	faultsShown = 20
 )
@@ -30,6 +30,7 @@ type Cluster interface {
 	View() *meta.View
 	// AdministerAll checks and commits changes that only add something. It
 	// returns how many were made, in their order, before the first error.
+	// Consecutive policies of a vhost are committed together, if they fit into one log entry.
 	AdministerAll(ctx context.Context, all []meta.Op) (made int, err error)
 	// Passwords are how the node keeps new ones.
 	Passwords() *Passwords
@@ -68,6 +69,12 @@ func Read(file []byte, cluster Cluster, vhost string) (*Plan, error) {
 // ReadWithoutLinks is Read, but neither checks nor plans the parameters of shovels and upstreams.
 func ReadWithoutLinks(file []byte, cluster Cluster, vhost string) (*Plan, error) {
 	return read(file, &Plan{cluster: cluster, vhost: vhost, linkPolicy: noLinks})
+}
+
+// ReadRanked is Read, but keeps a policy of which Warren supports no key. As in RabbitMQ, that policy
+// then hides those of lower priority.
+func ReadRanked(file []byte, cluster Cluster) (*Plan, error) {
+	return read(file, &Plan{cluster: cluster, vhost: "/", ranked: true})
 }
 
 // ReadBackup is ReadWithoutLinks for the definitions of a backup. It also plans the queues that the server has
@@ -174,7 +181,7 @@ func (p *Plan) changeAll(ctx context.Context, all []planned) (made int, err erro
 	for i := range ops {
 		ops[i] = all[i].change
 	}
-	if made, err = p.cluster.AdministerAll(ctx, ops); err != nil {
+	if made, err = p.cluster.AdministerAll(ctx, ops); err != nil && len(ops) > 0 { // the cluster can also fail without a change
 		err = fmt.Errorf("%s: %w", all[min(made, len(ops)-1)].what, err)
 	}
 	return made, err
@@ -192,12 +199,36 @@ func stopped(ctx context.Context, err error, made, total int) error {
 	return api.Refused(exit, "%v\n%d of %d objects were imported. Run the command again to import the rest.", err, made, total)
 }
 
+// importers returns how many of the objects may be declared at once. Concurrent declarations all pass the
+// check of a vhost's max-queues, so queues that would exceed that limit are declared one at a time.
+func importers(v *meta.View, all []planned) int {
+	queues := map[string]int64{} // by vhost
+	for _, x := range all {
+		if q, ok := x.op.(mq.QueueDeclare); ok && v.Queue(x.vhost, q.Name) == nil {
+			queues[x.vhost]++
+		}
+	}
+	for vhost, count := range queues {
+		limit, limited := v.VHostQueues(vhost)
+		if !limited {
+			continue
+		}
+		for range v.EachQueue(vhost) {
+			count++
+		}
+		if count > limit {
+			return 1
+		}
+	}
+	return importersMax
+}
+
 // declareAll makes things that do not need each other, until one fails. It returns how many
 // there are now.
 func (p *Plan) declareAll(ctx context.Context, operator string, all []planned) (made int, err error) {
 	var done atomic.Int64
 	work, failed := errgroup.WithContext(ctx)
-	work.SetLimit(importersMax)
+	work.SetLimit(importers(p.cluster.View(), all))
 	for _, x := range all {
 		if failed.Err() != nil {
 			break // what has begun goes on

@@ -28,6 +28,7 @@ type Plan struct {
 	vhost   string // for files of one vhost, which do not name it
 	into    bool   // whatever the file says: all is for that vhost
 	backup  bool   // the file is a backup's, and messages follow
+	ranked  bool   // see ReadRanked
 	own     bool   // the file was exported by Warren
 
 	linkPolicy linkPolicy
@@ -110,7 +111,15 @@ func (p *Plan) read(text string) error {
 			s.plan(r)
 		}
 	}
+	slices.SortStableFunc(p.accounts, func(a, b planned) int { return cmp.Compare(a.policyVHost(), b.policyVHost()) })
 	return nil
+}
+
+// policyVHost returns the vhost of a policy, and "" for any other change. Sorted by it, the policies of each
+// vhost are consecutive, so that Cluster.AdministerAll commits them together.
+func (x planned) policyVHost() string {
+	op, _ := x.change.(meta.PolicySet)
+	return op.VHost
 }
 
 // account plans a change.
@@ -388,8 +397,12 @@ func (p *Plan) policy(r *record, name, vhost string, operator bool, given mq.Tab
 		return drop
 	})
 	if len(unknown) > 0 && len(policy.Definition) == 0 {
-		p.leave(r, "%s: Warren supports none of its keys: %s", r.what, strings.Join(unknown, ", "))
-		return
+		if !p.ranked {
+			p.leave(r, "%s: Warren supports none of its keys: %s; policies of lower priority apply instead", r.what, strings.Join(unknown, ", "))
+			return
+		}
+		// A policy cannot be empty. This key has no effect, and operator policies accept it too.
+		policy.Definition, policy.Given = mq.Table{{Key: "max-in-memory-length", Value: int64(0)}}, nil
 	}
 	for _, key := range unknown {
 		p.leave(r, "key '%s' of %s: Warren ignores this key; the rest of the policy applies", key, r.what)

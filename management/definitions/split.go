@@ -3,6 +3,7 @@ package definitions
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 )
 
 // The definitions of a backup can be larger than a request may be. They are then restored in
@@ -74,11 +75,9 @@ func Split(file []byte, size int, vhost *string, queues []string) ([]Piece, erro
 			return nil, err
 		}
 	default:
-		for _, e := range all {
-			if vhost == nil || e.section == "vhosts" && e.Name == *vhost || e.needs() != nil && e.VHost == *vhost {
-				steps = append(steps, step{entries: []*entry{e}})
-			}
-		}
+		steps = s.withPoliciesTogether(slices.DeleteFunc(all, func(e *entry) bool {
+			return vhost != nil && (e.section != "vhosts" || e.Name != *vhost) && (e.needs() == nil || e.VHost != *vhost)
+		}))
 	}
 	return s.pack(steps)
 }
@@ -125,6 +124,30 @@ type splitter struct {
 	sections map[string][]json.RawMessage
 	queues   []string
 	bytes    int
+}
+
+// policyStepBytes bounds a step of policies. It is more than an import commits together.
+const policyStepBytes = 4 << 20
+
+// withPoliciesTogether returns a step for each entry, except that the policies of a vhost share one. A restore
+// can fail between two pieces, and without a policy of higher priority, a limit could discard messages.
+func (s *splitter) withPoliciesTogether(all []*entry) (steps []step) {
+	type policyStep struct{ index, bytes int }
+	open := map[string]*policyStep{} // by vhost
+	for _, e := range all {
+		if e.section != "policies" && e.Component != PolicyComponent {
+			steps = append(steps, step{entries: []*entry{e}})
+			continue
+		}
+		at := open[e.VHost]
+		if at == nil || at.bytes >= min(s.size, policyStepBytes) {
+			at = &policyStep{index: len(steps)}
+			open[e.VHost], steps = at, append(steps, step{})
+		}
+		steps[at.index].entries = append(steps[at.index].entries, e)
+		at.bytes += len(e.text)
+	}
+	return steps
 }
 
 // withBindings returns each queue with its bindings: Part restores these only with a queue that is

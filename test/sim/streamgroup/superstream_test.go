@@ -167,3 +167,14 @@ func TestLargeResponsesWaitForTheClient(t *testing.T) {
 		w.equal("it ran afterwards", strings.Contains(w.queues(), "last"), true)
 	})
 }
+
+// The entry repeats the arguments for each partition, so a small request could take gigabytes of memory.
+func TestArgumentsOfAllPartitionsAreBounded(t *testing.T) {
+	simulate(t, 1, func(w *world) {
+		for partitions, want := range map[int]int{2: http.StatusNoContent, 20: http.StatusBadRequest} {
+			body := fmt.Sprintf(`{"partitions":%d,"arguments":{"max-age":"%0*dD"}}`, partitions, 64<<10, 1)
+			status, _ := w.request(1, "PUT", fmt.Sprintf("/api/stream/super-streams/%%2F/s%d", partitions), body)
+			w.equal(fmt.Sprint(partitions, " partitions"), status, want)
+		}
+	})
+}

@@ -1,0 +1,115 @@
+package topology
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"warren/fsm/meta"
+	"warren/mq"
+)
+
+// slowCatalog is a straightCatalog for concurrent callers, whose proposals wait until open is closed.
+type slowCatalog struct {
+	Catalog
+	mu   sync.Mutex
+	open chan struct{}
+}
+
+func (c *slowCatalog) View() *meta.View {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.Catalog.View()
+}
+
+func (c *slowCatalog) Leased(context.Context) (meta.Current, error) {
+	return meta.Certify(c.View()), nil
+}
+
+func (c *slowCatalog) Note(e mq.Event) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.Catalog.Note(e)
+}
+
+func (c *slowCatalog) ProposeOnce(ctx context.Context, ops ...meta.Op) ([]meta.Result, error) {
+	select {
+	case <-c.open:
+	case <-ctx.Done():
+	}
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.Catalog.ProposeOnce(ctx, ops...)
+}
+
+// busyOperator is an Operator whose further declarations have to wait for a turn.
+type busyOperator struct {
+	Operator
+	catalog  *slowCatalog
+	declared int
+}
+
+func newBusyOperator(f *topo) *busyOperator {
+	o := &busyOperator{catalog: &slowCatalog{Catalog: f.catalog, open: make(chan struct{})}}
+	o.Catalog, o.Incarnation = o.catalog, func() mq.IncarnationID { return f.incarnation }
+	for range sharedLimits.Running {
+		o.declare(f.t.Context())
+	}
+	return o
+}
+
+// declare starts the declaration of a new exchange, and returns when it is blocked.
+func (o *busyOperator) declare(ctx context.Context) <-chan error {
+	o.declared++
+	op, done := mq.ExchangeDeclare{Name: fmt.Sprint("x", o.declared), Type: "direct", Durable: true}, make(chan error, 1)
+	go func() { done <- o.DeclareAs(mq.By(ctx, mq.Author{User: "joe", Via: "ctl"}), "joe", "/", op) }()
+	synctest.Wait()
+	return done
+}
+
+func TestACancelledImportDoesNotFailAnotherOfTheSameAuthor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newTopo(t)
+		o := newBusyOperator(f)
+		ctx, cancel := context.WithCancel(t.Context())
+		o.declare(ctx)
+		others := []<-chan error{o.declare(t.Context()), o.declare(t.Context())}
+		cancel()
+		close(o.catalog.open)
+		for _, done := range others {
+			if err := <-done; err != nil {
+				t.Errorf("the other import failed: %v", err)
+			}
+		}
+		synctest.Wait()
+		if got, want := f.catalog.entries, sharedLimits.Running+1; got != want {
+			t.Errorf("%d entries, want %d: the other import's declarations share one", got, want)
+		}
+	})
+}
+
+func TestADeclarationThatWaitsForATurnKeepsItsDeadline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := newBusyOperator(newTopo(t))
+		defer close(o.catalog.open)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		for _, done := range []<-chan error{o.declare(ctx), o.declare(ctx)} {
+			select {
+			case err := <-done:
+				if !errors.Is(err, context.DeadlineExceeded) {
+					t.Errorf("got %v, want the deadline", err)
+				}
+			case <-time.After(2 * time.Second):
+				t.Error("the declaration still waits after its deadline")
+			}
+		}
+	})
+}

@@ -1,0 +1,98 @@
+// Package combine limits concurrent calls, and merges the calls that wait for their turn.
+package combine
+
+import (
+	"context"
+	"slices"
+	"sync"
+)
+
+// Limits must be the same in all uses of one Calls.
+type Limits struct {
+	Running int // the number of calls that run at once
+	Weight  int // a waiting call takes no more inputs once it has this weight
+}
+
+// Calls merges calls that have the same key and are cancelled together. Its zero value is ready for use.
+type Calls[Key comparable, In, Out any] struct {
+	mu      sync.Mutex
+	running int
+	waiting []*call[Key, In, Out] // oldest first
+}
+
+type call[Key comparable, In, Out any] struct {
+	key        Key
+	cancelled  <-chan struct{} // of the context of all its callers
+	in         []In
+	weight     int
+	turn, done chan struct{}
+	out        []Out
+	err        error
+}
+
+// Do returns the outputs for in. They come from run, or from that of a concurrent caller with the same key,
+// which then gets the inputs of both. run returns one output for each input, or an error for all.
+// The end of ctx ends the wait for a turn.
+func (c *Calls[Key, In, Out]) Do(ctx context.Context, l Limits, key Key, in []In, weight int, run func([]In) ([]Out, error)) ([]Out, error) {
+	shared, at, first := c.join(ctx, l, key, in, weight)
+	if first {
+		if shared.err = c.awaitTurn(ctx, shared); shared.err == nil {
+			shared.out, shared.err = run(shared.in)
+			c.pass()
+		}
+		close(shared.done)
+	}
+	if <-shared.done; shared.err != nil {
+		return nil, shared.err
+	}
+	return shared.out[at : at+len(in)], nil
+}
+
+// join adds inputs to a waiting call at the returned position, or is the first to add some to a new one.
+func (c *Calls[Key, In, Out]) join(ctx context.Context, l Limits, key Key, in []In, weight int) (_ *call[Key, In, Out], at int, first bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, w := range c.waiting {
+		if w.key == key && w.cancelled == ctx.Done() && w.weight < l.Weight {
+			at, w.in, w.weight = len(w.in), append(w.in, in...), w.weight+weight
+			return w, at, false
+		}
+	}
+	next := &call[Key, In, Out]{key: key, cancelled: ctx.Done(), in: slices.Clip(in), weight: weight, turn: make(chan struct{}), done: make(chan struct{})}
+	if c.running < l.Running {
+		c.running++
+		close(next.turn)
+	} else {
+		c.waiting = append(c.waiting, next)
+	}
+	return next, 0, true
+}
+
+// awaitTurn returns nil when a call has its turn, or withdraws the call when ctx ends.
+func (c *Calls[Key, In, Out]) awaitTurn(ctx context.Context, w *call[Key, In, Out]) error {
+	select {
+	case <-w.turn:
+		return nil
+	case <-ctx.Done():
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	at := slices.Index(c.waiting, w)
+	if at < 0 { // it got its turn meanwhile, and has to pass it on
+		return nil
+	}
+	c.waiting = slices.Delete(c.waiting, at, at+1)
+	return ctx.Err()
+}
+
+// pass gives the turn of a finished call to the oldest waiting one.
+func (c *Calls[Key, In, Out]) pass() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.waiting) == 0 {
+		c.running--
+		return
+	}
+	close(c.waiting[0].turn)
+	c.waiting = slices.Delete(c.waiting, 0, 1)
+}

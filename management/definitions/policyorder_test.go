@@ -1,0 +1,60 @@
+package definitions_test
+
+import (
+	"bytes"
+	"context"
+	"slices"
+	"testing"
+
+	"warren/fsm/meta"
+	"warren/management/definitions"
+	"warren/management/managementtest"
+)
+
+// An import can fail between two of its steps or pieces. If these divided the policies of a vhost, a limit
+// would apply without the policy that exempts a stream from it.
+const interleavedPolicies = `{"vhosts":[{"name":"a"},{"name":"b"}],
+"parameters":[{"component":"operator_policy","vhost":"a","name":"a-operator","value":{"pattern":"","definition":{"max-length":5}}},
+{"component":"operator_policy","vhost":"b","name":"b-operator","value":{"pattern":"","definition":{"max-length":5}}}],
+"global_parameters":[{"name":"g","value":1}],
+"policies":[{"vhost":"a","name":"a-limit","pattern":"","definition":{"max-length-bytes":1}},
+{"vhost":"b","name":"b-limit","pattern":"","definition":{"max-length-bytes":1}},
+{"vhost":"a","name":"a-exempt","pattern":"s","priority":1,"definition":{"max-length-bytes":1000}}]}`
+
+// orderNode records the changes in their order: the vhost of a policy, and "" for any other change.
+type orderNode struct {
+	*managementtest.Node
+	vhosts []string
+}
+
+func (n *orderNode) AdministerAll(ctx context.Context, all []meta.Op) (int, error) {
+	for _, op := range all {
+		p, _ := op.(meta.PolicySet)
+		n.vhosts = append(n.vhosts, p.VHost)
+	}
+	return n.Node.AdministerAll(ctx, all)
+}
+
+func TestPoliciesOfAVHostAreImportedConsecutively(t *testing.T) {
+	n := &orderNode{Node: &managementtest.Node{}}
+	if _, err := definitions.Import(t.Context(), n, []byte(interleavedPolicies)); err != nil {
+		t.Fatal(err)
+	}
+	if want := []string{"", "", "", "a", "a", "a", "b", "b"}; !slices.Equal(n.vhosts, want) {
+		t.Errorf("the changes are for the vhosts %q, want %q", n.vhosts, want)
+	}
+}
+
+func TestPoliciesOfAVHostStayInOnePiece(t *testing.T) {
+	for size := 300; size < len(interleavedPolicies); size += 50 { // the policies of either vhost fit
+		pieces, err := definitions.Split([]byte(interleavedPolicies), size, nil, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for prefix, want := range map[string]int{`"a-`: 3, `"b-`: 2} {
+			if !slices.ContainsFunc(pieces, func(p definitions.Piece) bool { return bytes.Count(p.File, []byte(prefix)) == want }) {
+				t.Errorf("size %d: no piece has all %d policies that begin with %s", size, want, prefix)
+			}
+		}
+	}
+}
