@@ -177,12 +177,9 @@ func (c *conn) controlFrame(f wire.Frame) {
 		c.askedByIt = true
 		c.Interrupt()
 	case *wire.ConnectionUpdateSecret:
-		if err := c.Renew(m.NewSecret); err != nil {
+		if err := c.updateSecret(m); err != nil {
 			c.fail(err, class, method)
-			return
 		}
-		c.Log.Info("secret updated", "user", c.User(), "reason", m.Reason)
-		c.out.method(0, &wire.ConnectionUpdateSecretOk{})
 	case *wire.ConnectionCloseOk:
 		if c.Closing() { // the answer to our close came before the reader was stopped for it
 			c.lost = true

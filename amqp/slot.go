@@ -264,6 +264,9 @@ func (s *slot) frame(f wire.Frame) error {
 		return s.closingFrame(f)
 	}
 	if f.Type != wire.FrameMethod {
+		if f.Type == frameRecheck {
+			return s.recheckConsumers()
+		}
 		if s.ch == nil {
 			s.class, s.method = 0, 0
 			return s.unopened(f)

@@ -48,7 +48,9 @@ func TestAConnectionLastsAsLongAsItsLoginAndGoesByTheNewestOne(t *testing.T) {
 			t.Error("the first login does not count")
 		}
 		<-time.After(50 * time.Second)
-		s.Renew(login("amq.fanout"))
+		if err := s.Renew(login("amq.fanout")); err != nil {
+			t.Fatal(err)
+		}
 		if mayPublish("amq.direct") || !mayPublish("amq.fanout") {
 			t.Error("the second login does not count")
 		}

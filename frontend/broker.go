@@ -46,6 +46,9 @@ type Session interface {
 	Pause(ctx context.Context, c mq.ConsumerID) error
 	// Cancel ends a consumer. Its unacknowledged deliveries can still be settled.
 	Cancel(ctx context.Context, c mq.ConsumerID) error
+	// CheckConsumer returns mq.AccessRefused if the user may no longer read a consumer's queue. It may
+	// wait for an authorization backend.
+	CheckConsumer(c mq.ConsumerID) error
 	// Settle acknowledges, requeues or discards deliveries. Blocked publishes never delay it.
 	Settle(ctx context.Context, s mq.Settlement) error
 	// Drained reports deliveries that were written to the socket or dropped, and their bytes of
@@ -78,7 +81,8 @@ type BrokerSession interface {
 	// exchange with name as their routing key. It does not block.
 	Replies(to mq.Sink) (c mq.ConsumerID, name string, err error)
 	// Renew replaces the session's permissions after the client has presented a new token.
-	Renew(user mq.User)
+	// It returns mq.NotAllowed if the user has no access to the vhost.
+	Renew(user mq.User) error
 	// OpenChannel counts a channel. It returns mq.NotAllowed at the user's or the node's limit.
 	OpenChannel(ctx context.Context) error
 	// CloseChannel reverses OpenChannel.

@@ -152,10 +152,10 @@ func (c *Conn) LogHandshakeFailure(err error) {
 }
 
 // Renew replaces the token of an open session before it expires. As in RabbitMQ, it accepts any
-// secret from an internal user, whose login does not expire.
+// secret from an internal user, whose login does not expire. Every user must still have access to the vhost.
 func (c *Conn) Renew(secret string) *mq.Error {
 	if c.user.Rights == nil {
-		return nil
+		return c.renewSession(c.user)
 	}
 	return c.Reauthenticate(secret)
 }
@@ -173,8 +173,14 @@ func (c *Conn) Reauthenticate(secret string) *mq.Error {
 	if err != nil {
 		return mq.Errorf(mq.NotAllowed, "New secret was refused by one of the backends").Because("%s", c.ClientError(err, mq.ActionLogin).Why)
 	}
-	c.session.Renew(user)
-	c.recordTags(&user)
+	return c.renewSession(&user)
+}
+
+func (c *Conn) renewSession(user *mq.User) *mq.Error {
+	if err := c.session.Renew(*user); err != nil {
+		return c.ClientError(err, mq.ActionLogin)
+	}
+	c.recordTags(user)
 	return nil
 }
 

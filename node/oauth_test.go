@@ -88,6 +88,59 @@ func TestClientsLogInWithATokenAndRenewIt(t *testing.T) {
 	}
 }
 
+// As in RabbitMQ 4.3, a new token ends the consumers that it does not permit, or the connection.
+func TestANewTokenAppliesToRunningConsumers(t *testing.T) {
+	t.Parallel()
+	r, p := startWithTokens(t)
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	token := func(scope string) string {
+		return p.Token(map[string]any{"sub": "app", "exp": time.Now().Add(time.Hour).Unix(), "scope": scope})
+	}
+	r.declareStream("stream", amqp091.Table{})
+	c, err := r.dialWith(token("rabbitmq.configure:*/* rabbitmq.write:*/* rabbitmq.read:*/*"))
+	must(err)
+	defer c.Close()
+	ch, err := c.Channel()
+	must(errors.Join(err, ch.Qos(10, 0, false)))
+	cancels, deliveries := ch.NotifyCancel(make(chan string, 4)), map[string]<-chan amqp091.Delivery{}
+	for _, name := range []string{"kept", "queue", "stream", "amq.rabbitmq.reply-to"} {
+		if name == "kept" || name == "queue" {
+			_, err = ch.QueueDeclare(name, true, false, false, false, nil)
+			must(err)
+		}
+		deliveries[name], err = ch.Consume(name, name, strings.HasPrefix(name, "amq."), false, false, false, nil)
+		must(err)
+	}
+	must(ch.Publish("", "queue", false, false, amqp091.Publishing{}))
+	held := <-deliveries["queue"]
+
+	must(c.UpdateSecret(token("rabbitmq.write:*/* rabbitmq.read:*/kept"), "fewer permissions"))
+	await(t, "two consumers to be cancelled", func() bool { return len(cancels) == 2 })
+	if got := <-cancels + " " + <-cancels; got != "queue stream" && got != "stream queue" {
+		t.Errorf("cancelled: %s", got)
+	}
+	must(errors.Join(held.Ack(false), ch.Publish("", "kept", false, false, amqp091.Publishing{})))
+	if _, ok := <-deliveries["kept"]; !ok || len(cancels) > 0 {
+		t.Error("a permitted consumer has ended")
+	}
+	if q, err := ch.QueueDeclarePassive("queue", true, false, false, false, nil); err != nil || q.Consumers+q.Messages > 0 {
+		t.Errorf("the queue of the cancelled consumer: %+v, %v", q, err)
+	}
+
+	closed := c.NotifyClose(make(chan *amqp091.Error, 1))
+	if c.UpdateSecret(token("rabbitmq.read:other/*"), "another vhost") == nil {
+		t.Fatal("a token for another vhost was accepted")
+	}
+	if e := <-closed; e.Reason != "NOT_ALLOWED - access to vhost '/' refused for user 'app'" {
+		t.Errorf("closed with %v", e)
+	}
+}
+
 func TestAConnectionEndsWithItsToken(t *testing.T) {
 	r, p := startWithTokens(t)
 	for life := 2 * time.Second; ; life *= 2 { // a busy machine may take longer to log in

@@ -56,10 +56,23 @@ func (s *Session) start(conn uint64, user mq.User) {
 	s.setPermissions(user)
 }
 
-// Renew applies the permissions and the expiry time of a renewed login.
-func (s *Session) Renew(user mq.User) {
+// Renew applies the permissions and the expiry time of a renewed login, unless that has no access to the vhost.
+func (s *Session) Renew(user mq.User) error {
+	if err := s.topology.Access().AllowRenewal(s.home.meta.View(), user); err != nil {
+		return err
+	}
 	s.setPermissions(user)
 	s.scheduleExpiry(user)
+	return nil
+}
+
+// CheckConsumer returns an error if the user may no longer read a consumer's queue.
+func (s *Session) CheckConsumer(id mq.ConsumerID) error {
+	c := s.consumer(id)
+	if c == nil {
+		return nil // it has ended, or it consumes direct replies
+	}
+	return s.topology.Access().AllowConsumer(s.home.meta.View(), c.queue.Name)
 }
 
 func (s *Session) setPermissions(user mq.User) {

@@ -76,7 +76,11 @@ func CheckVHost(ctx context.Context, m Catalog, user mq.User, vhost string) erro
 	if err != nil {
 		return err
 	}
-	if c.View().VHost(vhost) == nil {
+	return checkVHost(c.View(), user, vhost)
+}
+
+func checkVHost(v *meta.View, user mq.User, vhost string) error {
+	if v.VHost(vhost) == nil {
 		return mq.Errorf(mq.NotAllowed, "vhost %s not found", vhost)
 	}
 	refused := mq.Errorf(mq.NotAllowed, "access to vhost '%s' refused for user '%s'", vhost, user.Name)
@@ -86,7 +90,7 @@ func CheckVHost(ctx context.Context, m Catalog, user mq.User, vhost string) erro
 		}
 		return nil
 	}
-	if c.View().Permission(user.Name, vhost) == nil {
+	if v.Permission(user.Name, vhost) == nil {
 		return refused.Because("the user has no permissions in the vhost")
 	}
 	return nil
@@ -160,6 +164,14 @@ func (a *Access) AllowPublish(v *meta.View, exchange string) error {
 // AllowAppend is AllowPublish for a publish that names a stream instead of an exchange.
 func (a *Access) AllowAppend(v *meta.View, stream string) error {
 	return a.check(a.at(v).write, "write", QueueResource, stream)
+}
+
+// AllowRenewal is CheckVHost for the new login of a connected client. It grants nothing new, so any View will do.
+func (a *Access) AllowRenewal(v *meta.View, user mq.User) error { return checkVHost(v, user, a.vhost) }
+
+// AllowConsumer is Read for a consumer that is already running. It grants nothing new, so any View will do.
+func (a *Access) AllowConsumer(v *meta.View, queue string) error {
+	return a.check(a.at(v).read, "read", QueueResource, queue)
 }
 
 // Configure refuses to make, change or delete a thing.

@@ -154,7 +154,7 @@ func TestRights(t *testing.T) {
 		{"jim", "q", "", ""},
 	} {
 		got := ""
-		Operator{}.Rights(s.View(), tt.user, "/", tt.name, tt.key, func(does, _ string, granted bool) { got += fmt.Sprintf("%s=%t ", does, granted) })
+		new(Operator).Rights(s.View(), tt.user, "/", tt.name, tt.key, func(does, _ string, granted bool) { got += fmt.Sprintf("%s=%t ", does, granted) })
 		if got != tt.want {
 			t.Errorf("%s at %q: %s, want %s", tt.user, tt.name, got, tt.want)
 		}

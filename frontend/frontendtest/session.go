@@ -308,11 +308,15 @@ func (q *queue) settle(seq mq.Seq, v mq.Verdict) {
 }
 
 // Renew implements frontend.BrokerSession.
-func (s *session) Renew(mq.User) {
+func (s *session) Renew(mq.User) error {
 	s.broker.mu.Lock()
 	defer s.broker.mu.Unlock()
 	s.broker.renewed++
+	return nil
 }
+
+// CheckConsumer implements frontend.Session.
+func (s *session) CheckConsumer(mq.ConsumerID) error { return nil }
 
 // OpenStream finds no stream: this broker has only queues.
 func (s *session) OpenStream(ctx context.Context, name string, _ mq.StreamAccess) (mq.Stream, error) {

@@ -1,0 +1,68 @@
+package amqp
+
+import (
+	"context"
+	"errors"
+
+	"warren/amqp/wire"
+	"warren/mq"
+)
+
+// frameRecheck is the type of an internal frame that makes a channel recheck its consumers. It waits in
+// a busy channel's backlog, so it also covers a basic.consume that the former secret has admitted.
+// A client cannot send it, because wire.Reader refuses unknown types.
+const frameRecheck = 0xFF
+
+// updateSecret handles connection.update-secret. As in RabbitMQ, the response does not wait for the
+// end of the consumers that the new secret does not permit.
+func (c *conn) updateSecret(m *wire.ConnectionUpdateSecret) *mq.Error {
+	if err := c.Renew(m.NewSecret); err != nil {
+		return err
+	}
+	c.Log.Info("secret updated", "user", c.User(), "reason", m.Reason)
+	c.out.method(0, &wire.ConnectionUpdateSecretOk{})
+	for number := range c.slots {
+		c.channelFrame(wire.Frame{Type: frameRecheck, Channel: number})
+	}
+	return nil
+}
+
+// recheckConsumers cancels the channel's consumers of queues that the user may no longer read. The
+// channel stays open, and the client can still settle their deliveries.
+func (s *slot) recheckConsumers() error {
+	if s.ch == nil {
+		return nil
+	}
+	consumers := s.conn.out.allConsumers(s.ch)
+	if len(consumers) == 0 {
+		return nil
+	}
+	return s.unhurried(func(ctx context.Context) error {
+		for _, k := range consumers {
+			if refusal := s.conn.session.CheckConsumer(k.id); refusal != nil {
+				if err := s.revoke(ctx, k, refusal); err != nil {
+					return err
+				}
+			}
+		}
+		return nil
+	})
+}
+
+// revoke cancels a consumer and notifies its client. The deliveries end even if the queue has no leader.
+func (s *slot) revoke(ctx context.Context, k *consumer, refusal error) error {
+	const action = "basic.consume"
+	c := s.conn
+	e := c.ClientError(refusal, action)
+	c.Log.Warn("cancelling consumer after a secret update", "chan", s.number, "tag", k.tag, "err", e.Error(), "user", c.User(), c.Audit(e, action))
+	ctx, cancel := s.limited(ctx)
+	defer cancel()
+	paused := c.session.Pause(ctx, k.id)
+	c.out.orphanParked(k)
+	returned := s.returnOrphans()
+	if err := errors.Join(paused, c.session.Cancel(ctx, k.id)); err != nil {
+		c.Log.Warn("failed to cancel a consumer after a secret update", "chan", s.number, "err", err)
+	}
+	k.Cancelled(refusal)
+	return returned
+}
