@@ -80,14 +80,29 @@ type ConsumerInfo struct {
 func (s *Server) register(c *Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.conns[c] = struct{}{}
+	s.conns[c.info.Name] = append(s.conns[c.info.Name], c)
 }
 
 // connections returns the registered connections, in no order.
 func (s *Server) connections() []*Conn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.Collect(maps.Keys(s.conns))
+	return s.connectionsLocked()
+}
+
+func (s *Server) connectionsLocked() []*Conn {
+	all := make([]*Conn, 0, len(s.conns))
+	for _, named := range s.conns {
+		all = append(all, named...)
+	}
+	return all
+}
+
+// named returns the connections with a name. There can be several behind a proxy.
+func (s *Server) named(name string) []*Conn {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.conns[name])
 }
 
 // Connections returns the connections that are past their handshake and not closing, oldest first.
@@ -106,12 +121,10 @@ func (s *Server) Connections() (all []ConnectionInfo) {
 // CloseConnection closes the connection with a name, and reports whether there is one.
 // It does not wait for the client.
 func (s *Server) CloseConnection(name, reason string) (found bool) {
-	for _, c := range s.connections() {
-		if c.info.Name == name {
-			found = true
-			c.Log.Info("closing connection at an operator's request", "reason", reason, "user", c.User())
-			c.force(&mq.Error{Code: mq.ConnectionForced, Text: reason})
-		}
+	for _, c := range s.named(name) {
+		found = true
+		c.Log.Info("closing connection at an operator's request", "reason", reason, "user", c.User())
+		c.force(&mq.Error{Code: mq.ConnectionForced, Text: reason})
 	}
 	return found
 }

@@ -37,13 +37,13 @@ type Server struct {
 	wheel  wheel.Wheel // runs heartbeats
 
 	mu    sync.Mutex         // guards the next two
-	conns map[*Conn]struct{} // past the handshake
+	conns map[string][]*Conn // past the handshake, by name
 	ended map[string]Traffic // of connections that have ended, by vhost
 }
 
 // New returns a Server for a broker. It starts no goroutine.
 func New(b Broker, c Config, log *slog.Logger) *Server {
-	s := &Server{broker: b, log: log, conns: map[*Conn]struct{}{}, ended: map[string]Traffic{}}
+	s := &Server{broker: b, log: log, conns: map[string][]*Conn{}, ended: map[string]Traffic{}}
 	s.Configure(c)
 	return s
 }

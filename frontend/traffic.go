@@ -23,7 +23,7 @@ type Traffic struct {
 func (s *Server) EachTraffic(sample bool, visit func(*Traffic)) {
 	s.mu.Lock()
 	ended := maps.Clone(s.ended)
-	conns := slices.Collect(maps.Keys(s.conns))
+	conns := s.connectionsLocked()
 	s.mu.Unlock()
 	for vhost, t := range ended {
 		t.VHost = vhost
@@ -31,6 +31,13 @@ func (s *Server) EachTraffic(sample bool, visit func(*Traffic)) {
 	}
 	for _, c := range conns {
 		c.eachTraffic(sample, visit)
+	}
+}
+
+// TrafficOf visits the connections with a name, each followed by its channels.
+func (s *Server) TrafficOf(name string, visit func(*Traffic)) {
+	for _, c := range s.named(name) {
+		c.eachTraffic(false, visit)
 	}
 }
 
@@ -57,7 +64,10 @@ func (s *Server) unregister(c *Conn) {
 	c.eachTraffic(false, all.Add)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.conns, c)
+	name := c.info.Name
+	if s.conns[name] = slices.DeleteFunc(s.conns[name], func(other *Conn) bool { return other == c }); len(s.conns[name]) == 0 {
+		delete(s.conns, name)
+	}
 	sum := s.ended[c.VHost()]
 	sum.Add(&all)
 	s.ended[c.VHost()] = sum

@@ -81,13 +81,21 @@ func (l List[T]) AppendAll(ctx context.Context, n Network, own []T, f Filter) []
 	return own
 }
 
-// Handle serves this node's list. It calls list for each page.
+// Handle serves this node's list.
 func (l List[T]) Handle(t Transport, list func(context.Context, Filter) []T) {
-	Call[listRequest, listPage[json.RawMessage]](l).Handle(t, func(ctx context.Context, _ string, r listRequest) (p listPage[json.RawMessage], err error) {
-		all := list(ctx, r.Filter)
-		rest := all[min(r.After, uint64(len(all))):]
-		if p.Items, err = FillPage(len(rest), func(i int) any { return rest[i] }); len(p.Items) < len(rest) {
+	type reading struct {
+		peer string
+		listRequest
+	}
+	var remainders Remainders[reading, T]
+	Call[listRequest, listPage[json.RawMessage]](l).Handle(t, func(ctx context.Context, from string, r listRequest) (p listPage[json.RawMessage], err error) {
+		rest := remainders.Take(reading{from, r}, func() []T {
+			all := list(ctx, r.Filter)
+			return all[min(r.After, uint64(len(all))):]
+		})
+		if p.Items, err = FillPage(len(rest), func(i int) any { return rest[i] }); err == nil && len(p.Items) < len(rest) {
 			p.Next = r.After + uint64(len(p.Items))
+			remainders.Keep(reading{from, listRequest{r.Filter, p.Next}}, rest[len(p.Items):])
 		}
 		return p, err
 	})

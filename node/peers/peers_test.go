@@ -90,3 +90,18 @@ func TestListHandlerChecksRequest(t *testing.T) {
 		t.Errorf("cursor beyond the end: got %s, %v", b, err)
 	}
 }
+
+func TestListIsBuiltOnceForAllPages(t *testing.T) {
+	const list = List[string](1)
+	var l loopback
+	built := 0
+	list.Handle(&l, func(context.Context, Filter) []string {
+		built++
+		return slices.Repeat([]string{strings.Repeat("x", PageBytesMax)}, 3)
+	})
+	for request := 1; request <= 2; request++ {
+		if got, err := list.Ask(t.Context(), &l, "up", Filter{}); err != nil || len(got) != 3 || built != request {
+			t.Fatalf("request %d: got %d items and %v, after building the list %d times", request, len(got), err, built)
+		}
+	}
+}

@@ -49,8 +49,18 @@ type Clients struct {
 
 // HandlePeers registers the handlers for other nodes' requests.
 func (cs *Clients) HandlePeers() {
-	askConnections.Handle(cs.Peers, func(_ context.Context, _ string, r connectionsRequest) (connectionsPage, error) {
-		return cs.fillPage(cs.Frontend.Connections(), r)
+	type reading struct {
+		peer string
+		connectionsRequest
+	}
+	var remainders peers.Remainders[reading, frontend.ConnectionInfo]
+	askConnections.Handle(cs.Peers, func(_ context.Context, from string, r connectionsRequest) (connectionsPage, error) {
+		all := remainders.Take(reading{from, r}, cs.Frontend.Connections)
+		p, rest, err := cs.fillPage(all, r)
+		if p.Next != 0 {
+			remainders.Keep(reading{from, connectionsRequest{r.Name, p.Next}}, rest)
+		}
+		return p, err
 	})
 	closeConnection.Handle(cs.Peers, func(_ context.Context, _ string, r closeRequest) (bool, error) {
 		return cs.Frontend.CloseConnection(r.Name, r.Reason), nil
@@ -97,14 +107,14 @@ func (cs *Clients) connectionsOf(ctx context.Context, peer, name string) ([]api.
 	})
 }
 
-// fillPage returns the requested page of all, which is sorted by ID.
-func (cs *Clients) fillPage(all []frontend.ConnectionInfo, r connectionsRequest) (p connectionsPage, err error) {
+// fillPage returns the requested page of all, which is sorted by ID, and the connections after it.
+func (cs *Clients) fillPage(all []frontend.ConnectionInfo, r connectionsRequest) (p connectionsPage, rest []frontend.ConnectionInfo, err error) {
 	all = slices.DeleteFunc(all, func(c frontend.ConnectionInfo) bool { return c.ID <= r.After || r.Name != "" && r.Name != c.Name })
 	p.Connections, err = peers.FillPage(len(all), func(i int) any { return cs.describe(&all[i]) })
 	if err == nil && len(p.Connections) < len(all) {
-		p.Next = all[len(p.Connections)-1].ID
+		p.Next, rest = all[len(p.Connections)-1].ID, all[len(p.Connections):]
 	}
-	return p, err
+	return p, rest, err
 }
 
 // CloseConnection closes a connection on any node.

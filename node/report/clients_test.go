@@ -21,7 +21,7 @@ func TestConnectionsArePagedByID(t *testing.T) {
 	var got []string
 	pages := 0
 	for ask := (connectionsRequest{}); ; pages++ {
-		p, err := cs.fillPage(slices.Clone(all), ask)
+		p, _, err := cs.fillPage(slices.Clone(all), ask)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -44,7 +44,7 @@ func TestConnectionsArePagedByID(t *testing.T) {
 	if len(got) != len(all) || got[0] != "c1" || got[299] != "c300" || pages < 5 {
 		t.Errorf("%d connections on %d pages", len(got), pages+1)
 	}
-	if p, err := cs.fillPage(slices.Clone(all), connectionsRequest{Name: "c7"}); err != nil || len(p.Connections) != 1 || p.Next != 0 {
+	if p, _, err := cs.fillPage(slices.Clone(all), connectionsRequest{Name: "c7"}); err != nil || len(p.Connections) != 1 || p.Next != 0 {
 		t.Errorf("by name: %d connections, next %d, %v", len(p.Connections), p.Next, err)
 	}
 }

@@ -127,24 +127,18 @@ func (s *Sampler) pastOf(k key, since int64, still []int64, idle bool) finder {
 // finder returns the best series for samples that begin at the tick from, and are step ticks apart.
 type finder func(from, step int64) *series
 
-// clientRows are the numbers of those of some objects that are connections and channels
-// of this node.
+// clientRows returns the numbers of this node's connections that the objects name, and of their channels.
 func (s *Sampler) clientRows(objects []api.ObjectRef) map[key][]int64 {
-	rows := map[key][]int64{}
+	rows, visited := map[key][]int64{}, map[string]bool{}
 	for _, t := range objects {
-		if t.Kind == api.ObjectConnection || t.Kind == api.ObjectChannel {
-			rows[key{Kind: byte(t.Kind), ID: t.ID, Name: t.Name}] = nil
+		if (t.Kind == api.ObjectConnection || t.Kind == api.ObjectChannel) && !visited[t.Name] {
+			visited[t.Name] = true
+			s.from.Clients.TrafficOf(t.Name, func(t *frontend.Traffic) {
+				k, row := trafficRow(t)
+				rows[k] = row
+			})
 		}
 	}
-	if len(rows) == 0 {
-		return nil
-	}
-	s.from.Clients.EachTraffic(false, func(t *frontend.Traffic) {
-		k, row := trafficRow(t)
-		if _, asked := rows[k]; asked {
-			rows[k] = row
-		}
-	})
 	return rows
 }
 
