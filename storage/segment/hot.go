@@ -37,11 +37,12 @@ type hot struct {
 	own, seen uint64 // bit i: block i was made here; a reader may have kept some of it
 
 	bytes int64 // of memory, as the store has counted it
-	// The store's ring of what may be paged out, oldest first.
+	// Its place in one of the store's rings.
 	prev, next *hot
 	chunk      *chunk
 	queue      *queue
 	loaded     bool // it came back from disk, and is counted in Pager.loaded
+	backlog    bool // it is in Store.backlog, and counted in Pager.backlog
 }
 
 func (h *hot) addRec(s *Store, r rec) {
@@ -132,7 +133,7 @@ func (c *chunk) reset(s *Store) {
 	}
 }
 
-// ring is a list of hot chunks in the order in which they came to memory.
+// ring is a list of hot chunks in the order in which they were added.
 type ring struct{ root hot }
 
 func (r *ring) init() { r.root.prev, r.root.next = &r.root, &r.root }
@@ -142,7 +143,8 @@ func (r *ring) push(h *hot) {
 	h.prev.next, r.root.prev = h, h
 }
 
-func (r *ring) remove(h *hot) {
+// unlink removes a chunk from its ring.
+func (h *hot) unlink() {
 	h.prev.next, h.next.prev = h.next, h.prev
 	h.prev, h.next = nil, nil
 }

@@ -56,6 +56,7 @@ func newMeddled(t *rapid.T) *meddled {
 	}
 	x.desk = newDesk(t, x.fs, 256<<10)
 	x.pager.fileBytes = 256 << 10
+	x.pager.backlogMax.Store(rapid.SampledFrom([]int64{0, 1, 64 << 10}).Draw(t, "backlog"))
 	x.owner = x.newOwner()
 	x.fs.Inject(func(op vfs.Op, _ string) error {
 		if x.mayMeddle(4) {
@@ -147,7 +148,7 @@ func (x *meddled) anything() {
 			if x.rand.IntN(4) == 0 {
 				x.pageAllOut()
 			}
-			x.pager.pageOutOf(x.Store)
+			x.pager.pageOutOf(x.Store, (*Store).victims)
 		})
 	case 5:
 		x.asWriter(func() { x.pager.endEmpty(); x.pager.compactOne(); x.compactAny() })

@@ -9,7 +9,7 @@ type victim struct {
 	move  bool // it has an extent already, in a file that is to go
 }
 
-// victims chooses chunks of bytes of memory, oldest first. It lets those go at
+// victims chooses chunks of bytes of memory, the backlog and then the oldest first. It lets those go at
 // once that have an extent or hold no message; the others it returns, to be
 // written. The first time round it spares what a reader is at or comes to next,
 // and tails that may be written to; if there is nothing else, these go as well.
@@ -18,32 +18,37 @@ func (s *Store) victims(bytes int64) (batch []victim) {
 		return nil
 	}
 	for _, sparing := range []bool{true, false} {
-		for h := s.ring.root.next; h != &s.ring.root && bytes > 0; {
-			next := h.next
-			c, qu := h.chunk, h.queue
-			switch {
-			case c.writing:
-			case sparing && qu.spares(c):
-			case c.live == 0: // a tail: others go with their last message
-				bytes -= h.bytes
-				s.release(qu, c)
-				qu.chunks = qu.chunks[:len(qu.chunks)-1]
-			case c.file != nil:
-				bytes -= h.bytes
-				s.pageDown(qu, c)
-			default:
-				c.sealed, c.writing = true, true
-				v := victim{queue: qu, chunk: c, view: c.capture()}
-				v.view.mark(s.folder.pager.sense.Flags)
-				c.alike, c.marks = v.view.alike, v.view.marks
-				bytes -= h.bytes
-				batch = append(batch, v)
+		for _, r := range []*ring{&s.backlog, &s.ring} {
+			for h := r.root.next; h != &r.root && bytes > 0; {
+				next := h.next
+				if !h.chunk.writing && !(sparing && h.queue.spares(h.chunk)) {
+					bytes -= h.bytes
+					batch = s.choose(h, batch)
+				}
+				h = next
 			}
-			h = next
 		}
 		if len(batch) > 0 || bytes <= 0 {
 			return batch
 		}
+	}
+	return batch
+}
+
+// choose takes a chunk out of memory if it needs no write, and otherwise adds it to a batch.
+func (s *Store) choose(h *hot, batch []victim) []victim {
+	switch c, qu := h.chunk, h.queue; {
+	case c.live == 0: // a tail: others go with their last message
+		s.release(qu, c)
+		qu.chunks = qu.chunks[:len(qu.chunks)-1]
+	case c.file != nil:
+		s.pageDown(qu, c)
+	default:
+		c.sealed, c.writing = true, true
+		v := victim{queue: qu, chunk: c, view: c.capture()}
+		v.view.mark(s.folder.pager.sense.Flags)
+		c.alike, c.marks = v.view.alike, v.view.marks
+		batch = append(batch, v)
 	}
 	return batch
 }

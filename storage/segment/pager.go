@@ -42,6 +42,9 @@ type Pager struct {
 	failing bool   // the last write was an error; the writer's
 	index   []byte // the reader's, for one index
 
+	backlog    atomic.Int64 // bytes of memory of the chunks that are backlog
+	backlogMax atomic.Int64 // 0 if only the budget limits them
+
 	mu      sync.Mutex
 	changed *sync.Cond // wants, passes or stopped
 	stores  []*Store
@@ -166,7 +169,7 @@ func (p *Pager) discard(f *file) {
 	p.wake()
 }
 
-// Ease waits while memory is well over the budget and paging out helps. Whoever
+// Ease waits while memory is well over a limit and paging out helps. Whoever
 // fills a store calls it, without the owner's lock: it is what bounds memory
 // when more comes in than the disk takes.
 //
@@ -177,7 +180,7 @@ func (p *Pager) discard(f *file) {
 // and would be killed for its memory over and over.
 func (f *Folder) Ease() {
 	p := f.pager
-	for p.hot.Load() > p.budget+p.budget/2 {
+	for p.hot.Load() > p.budget+p.budget/2 || p.backlogOver(1.5) {
 		p.mu.Lock()
 		if !p.refused {
 			p.wake() // else it is tried again in a while
@@ -237,15 +240,24 @@ func (p *Pager) writeOn() {
 	}
 }
 
-// shrink pages out until an eighth of the budget is free, if it was exceeded.
-// It answers false if that cannot be done now.
+// shrink pages out until an eighth of each exceeded limit is free. It returns false if that
+// cannot be done now.
 func (p *Pager) shrink() bool {
-	if p.hot.Load() <= p.budget {
-		return true
+	if p.hot.Load() > p.budget && !p.pageOutWhile(func() bool { return p.hot.Load() > p.budget-p.budget/8 }, (*Store).victims) {
+		return false
 	}
-	for p.hot.Load() > p.budget-p.budget/8 {
-		if p.isStopped() || !p.pageOut() {
-			return false
+	// The budget comes first, so the loop for the backlog ends when the budget is exceeded again.
+	return !p.backlogOver(1) || p.pageOutWhile(func() bool { return p.backlogOver(7.0/8) && p.hot.Load() <= p.budget }, (*Store).backlogVictims)
+}
+
+// selector chooses chunks of a store that take about so many bytes of memory.
+type selector func(s *Store, bytes int64) []victim
+
+// pageOutWhile pages out while a condition holds. It returns false if it cannot continue.
+func (p *Pager) pageOutWhile(over func() bool, victims selector) bool {
+	for over() {
+		if p.isStopped() || !p.pageOut(victims) {
+			return !over()
 		}
 		p.mu.Lock() // who waits in Ease need not wait for all of it
 		p.passes++
@@ -263,9 +275,9 @@ func (p *Pager) isStopped() bool {
 }
 
 // pageOut frees some memory of the store that has most of what can be freed.
-func (p *Pager) pageOut() bool {
+func (p *Pager) pageOut(victims selector) bool {
 	for _, s := range p.largest() {
-		if p.pageOutOf(s) {
+		if p.pageOutOf(s, victims) {
 			return true
 		}
 	}
@@ -285,10 +297,10 @@ func (p *Pager) largest() []*Store {
 	return stores
 }
 
-func (p *Pager) pageOutOf(s *Store) bool {
+func (p *Pager) pageOutOf(s *Store, victims selector) bool {
 	s.owner.Lock()
 	before := s.bytes.Load()
-	batch := s.victims(pageOutBytes)
+	batch := victims(s, pageOutBytes)
 	freed := before - s.bytes.Load()
 	s.owner.Unlock()
 	err := p.writeAll(s, batch)

@@ -58,7 +58,7 @@ type fataler interface{ Fatalf(string, ...any) }
 
 // pageAllOut has everything written that is in memory.
 func (d *desk) pageAllOut() {
-	for d.pager.pageOutOf(d.Store) {
+	for d.pager.pageOutOf(d.Store, (*Store).victims) {
 	}
 }
 
@@ -82,6 +82,7 @@ func TestAPagingStoreDoesWhatAMapWould(t *testing.T) {
 		fs := vfs.NewMem()
 		d, m, highest := newDesk(t, fs, 1<<20), model{}, map[uint64]uint64{}
 		d.pager.fileBytes = 1 << 20
+		d.pager.backlogMax.Store(rapid.SampledFrom([]int64{0, 1, 300 << 10}).Draw(t, "backlog"))
 		type past struct {
 			view *View
 			was  model
@@ -210,8 +211,10 @@ func (d *desk) checkAll(t fataler, m model, highest map[uint64]uint64) {
 // checkMemory compares what is counted with what is there.
 func (d *desk) checkMemory(t fataler) {
 	memory := int64(0)
-	for h := d.ring.root.next; h != &d.ring.root; h = h.next {
-		memory += h.bytes
+	for _, r := range []*ring{&d.ring, &d.backlog} {
+		for h := r.root.next; h != &r.root; h = h.next {
+			memory += h.bytes
+		}
 	}
 	if got := d.pager.hot.Load(); got != memory || d.bytes.Load() != memory {
 		t.Fatalf("the pager counts %d bytes, the store %d, its chunks %d", got, d.bytes.Load(), memory)
@@ -231,6 +234,9 @@ func (d *desk) checkEmptied(t fataler, fs vfs.FS, highest map[uint64]uint64) {
 	}
 	if d.pager.hot.Load() != 0 || d.Total() != 0 {
 		t.Fatalf("%d bytes of memory and %d of bodies are left", d.pager.hot.Load(), d.Total())
+	}
+	if left := d.pager.backlog.Load(); left != 0 {
+		t.Fatalf("%d bytes are counted as backlog", left)
 	}
 }
 

@@ -47,12 +47,13 @@ type Store struct {
 	chunkBytes int64 // of bodies that close a chunk
 
 	// What follows is for a Store that pages; without a folder all is in memory.
-	folder *Folder
-	owner  Owner
-	ring   ring         // hot chunks
-	bytes  atomic.Int64 // of their memory; changed under the owner's lock
-	paged  int          // chunks that are on disk only
-	closed bool
+	folder  *Folder
+	owner   Owner
+	ring    ring         // hot chunks, except for the backlog
+	backlog ring         // hot chunks that are backlog
+	bytes   atomic.Int64 // of the memory of both; changed under the owner's lock
+	paged   int          // chunks that are on disk only
+	closed  bool
 
 	// recent is the queue of the last call: messages come in runs.
 	recent *queue
@@ -71,6 +72,7 @@ func (f *Folder) NewStore(owner Owner) *Store {
 	s := NewStore(f.pager.sense.Weigh)
 	s.folder, s.owner, s.chunkBytes = f, owner, f.pager.chunkBytes
 	s.ring.init()
+	s.backlog.init()
 	f.pager.add(s)
 	return s
 }
@@ -134,6 +136,8 @@ func (s *Store) grow(qu *queue, seq uint64) *chunk {
 	if old := qu.tail(); old != nil && old.live == 0 {
 		s.release(qu, old)
 		qu.chunks = qu.chunks[:len(qu.chunks)-1]
+	} else if old != nil {
+		s.beginBacklog(old)
 	}
 	c := &chunk{first: seq}
 	s.heat(qu, c, &hot{current: -1})
@@ -158,7 +162,7 @@ func (s *Store) cool(c *chunk) {
 	}
 	s.account(h, -h.bytes)
 	if s.folder != nil {
-		s.ring.remove(h)
+		h.unlink()
 	}
 	c.hot = nil
 }
@@ -169,6 +173,9 @@ func (s *Store) account(h *hot, bytes int64) {
 	if s.folder != nil {
 		s.bytes.Add(bytes)
 		s.folder.pager.account(bytes)
+	}
+	if h.backlog {
+		s.folder.pager.backlog.Add(bytes)
 	}
 }
 

@@ -1,0 +1,62 @@
+package segment
+
+// A chunk becomes backlog when its queue begins the next one: it is full, and some of its messages
+// still wait. Few consumers need such a chunk soon, so a Pager may keep less of them than its budget
+// allows. Other chunks are at the end of a queue or at a reader, where paging out would only cause a read.
+// The backlog has a ring of its own, so that choosing from it does not visit the tail of every queue.
+
+// backlogChunks is how many full chunks of backlog stay in memory. Consumers that are this close
+// behind their publishers cause no second write of a body.
+const backlogChunks = 32
+
+// LimitBacklog makes the Pager page a backlog out even while it is within its budget. It must be called
+// after Tune, and before the Pager has a store.
+func (p *Pager) LimitBacklog() { p.backlogMax.Store(backlogChunks * p.chunkBytes) }
+
+// beginBacklog counts a chunk that has stopped being its queue's tail.
+func (s *Store) beginBacklog(c *chunk) {
+	if s.folder == nil || c.hot == nil || c.hot.loaded || c.hot.backlog {
+		return
+	}
+	if p := s.folder.pager; p.backlogMax.Load() > 0 {
+		c.sealed, c.hot.backlog = true, true // so it is not reset, which would lose the count
+		c.hot.unlink()
+		s.backlog.push(c.hot)
+		if p.backlog.Add(c.hot.bytes); p.backlogOver(1) {
+			p.wake()
+		}
+	}
+}
+
+// endBacklog stops counting a chunk that a reader has reached.
+func (s *Store) endBacklog(h *hot) {
+	h.backlog = false
+	h.unlink()
+	s.ring.push(h)
+	s.folder.pager.backlog.Add(-h.bytes)
+}
+
+// backlogOver reports whether the backlog in memory exceeds a multiple of its limit.
+func (p *Pager) backlogOver(times float64) bool {
+	return float64(p.backlog.Load()) > times*float64(p.backlogMax.Load())
+}
+
+// backlogVictims is victims for the backlog alone. A chunk that a reader is about to use stays in memory.
+func (s *Store) backlogVictims(bytes int64) (batch []victim) {
+	if s.closed {
+		return nil
+	}
+	for h := s.backlog.root.next; h != &s.backlog.root && bytes > 0; {
+		next := h.next
+		switch {
+		case h.chunk.writing:
+		case h.queue.spares(h.chunk):
+			s.endBacklog(h)
+		default:
+			bytes -= h.bytes
+			batch = s.choose(h, batch)
+		}
+		h = next
+	}
+	return batch
+}
