@@ -13,6 +13,7 @@ import (
 
 	"warren/broker/alarm"
 	"warren/broker/backup"
+	"warren/broker/catchup"
 	"warren/broker/consistency"
 	"warren/broker/deadletter"
 	"warren/broker/exchangestats"
@@ -80,6 +81,8 @@ type Options struct {
 	Watcher Watcher
 	// AddStreamGroups is called before the cluster's first stream; see session.Options.
 	AddStreamGroups func(context.Context) error
+	// Absent, if set, shortens the wait for the single active consumers of crashed nodes.
+	Absent streamactive.Absence
 }
 
 // Watcher observes the metadata. Its methods must not block.
@@ -102,13 +105,14 @@ func New(lane peer.Lane, o Options) *Broker {
 	})
 	b.Home = session.New(b.peers, b.meta, session.Options{
 		NowMs: o.NowMs, Log: o.Log, Rules: o.Rules, Limits: o.Limits, Streams: b.streamReplica, AddStreamGroups: o.AddStreamGroups,
+		Pacer: catchup.NewPacer(catchup.Contention(b.appliedEntries)),
 	})
 	b.Client, b.Table, b.Counters = b.Queues, b.Alarms, b.Exchanges
 	b.operator = topology.Operator{Catalog: b.meta, Queues: b.Queues, Placement: b.Placer, Incarnation: b.peers.IncarnationID, VHosts: o.VHosts}
 	b.mover, b.inbox = move.New(b, o.Limits), deadletter.New(b)
 	b.captures = backup.NewServer(b.capture, b.peers.Lent, o.Limits)
 	b.regrouper = regroup.New(regroupHost{b}, b.peers, o.Log)
-	b.active = streamactive.NewCoordinator(b.peers, b.meta.View, b.leasedTerm)
+	b.active = streamactive.NewCoordinator(b.peers, b.meta.Current, b.leasedTerm, o.Absent)
 	b.checker = consistency.New(b.peers, o.Log, b.groups, b.replica)
 	return b
 }
@@ -195,6 +199,14 @@ func (b *Broker) leasedTerm(g mq.GroupID) (term uint64, began time.Time, ok bool
 		return s.LeasedTerm()
 	}
 	return 0, began, false
+}
+
+// appliedEntries returns the sum of the shards' applied indexes.
+func (b *Broker) appliedEntries() (sum uint64) {
+	for _, s := range b.allShards() {
+		sum += s.Applied()
+	}
+	return sum
 }
 
 func (b *Broker) allShards() []*shard.Replica {

@@ -94,6 +94,7 @@ func (b *Broker) changed(changes []meta.Change) {
 			}
 		case meta.SettingsChanged:
 			b.meta.CheckLevel()
+			b.active.NoteRemovals(b.meta.View())
 		}
 		b.Home.Changed(c)
 		if c, ok := c.(meta.IncarnationEnded); ok && c.Node == b.peers.Self() && c.Incarnation == b.peers.IncarnationID() && !b.isClosed() {

@@ -195,6 +195,9 @@ func TestStartsResolveOnAReplicaThatIsBehind(t *testing.T) {
 
 func TestCursorContinuesBehindRetention(t *testing.T) {
 	onStreamRig(t, func(t *testing.T, h *streamRig) {
+		for _, n := range h.nodes {
+			n.stopKeeper(mq.FirstStreamGroup) // it would restore the declared segment size
+		}
 		h.command(stream.Configure(stream.Config{SegmentBytes: 100, FilterBytes: 16}))
 		for i := range uint64(4) {
 			h.add(i, 1, 200)
@@ -202,6 +205,8 @@ func TestCursorContinuesBehindRetention(t *testing.T) {
 		c := h.cursor(1, fromFirst)
 		wantOffsets(t, c, 0, 1)
 		h.command(stream.Trim(3))
+		replica, id := h.nodes[1].streamReplica(mq.FirstStreamGroup), h.nodes[1].View().Queue("/", "s").ID
+		eventually(t, "the trim on the cursor's replica", func() bool { return replica.Extent(id).First == 3 })
 		wantOffsets(t, c, 3, 4)
 	})
 }

@@ -474,6 +474,9 @@ func (c *Cluster) checkLeaders() {
 // Dead reports whether a node's process has ended, for certain.
 func (c *Cluster) Dead(id string) bool { return c.crashes.HasCrashed(id) }
 
+// Absent reports whether a node is Dead, and a new probe shows that it has not restarted.
+func (c *Cluster) Absent(ctx context.Context, id string) bool { return c.crashes.IsAbsent(ctx, id) }
+
 // Silence is for how long this node has had no connection to another one, by
 // whatever way; 0 if it has one. Of a node that has ended before this one began it
 // is all that is known.

@@ -24,7 +24,7 @@ type Backups interface {
 	// queue that they were in. It returns how many entered when that is committed.
 	RestoreMessages(ctx context.Context, to *meta.Queue, from uint64, all []mq.Stored) (entered int, err error)
 	// RestoreStream does the same for consecutive parts of a stream. complete is false if the stream
-	// cannot take them all, because it has other messages or lacks earlier parts.
+	// cannot take them all, because it has other messages or publishers, or lacks earlier parts.
 	RestoreStream(ctx context.Context, to *meta.Queue, from uint64, parts []stream.Part) (entered int, complete bool, err error)
 }
 
@@ -183,7 +183,7 @@ func (s *Server) restorePiece(ctx context.Context, p *backup.Taken, to *meta.Que
 	case isStream:
 		var complete bool
 		if r.Entered, complete, err = s.source.Backups.RestoreStream(ctx, to, source, p.Parts); !complete {
-			r.Conflict = "it has messages that are not from this backup, or was recreated during the restore"
+			r.Conflict = "it has messages that are not from this backup, a named publisher has queried its publishing ID, or it was recreated during the restore"
 		}
 	default:
 		r.Entered, err = s.source.Backups.RestoreMessages(ctx, to, source, p.Messages)

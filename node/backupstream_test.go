@@ -107,7 +107,7 @@ func TestStreamsAreRestoredAsTheyWereOrReportedAsSkipped(t *testing.T) {
 	other.declareStream("now a stream", amqp091.Table{})
 	declare(t, other.channel(), "now a queue")
 	said, err := other.operate("restore", nil, file)
-	for _, conflict := range []string{"'taken' in vhost '/': it has messages", "'now a queue' in vhost '/': the cluster has a queue", "'now a stream' in vhost '/': the cluster has a stream"} {
+	for _, conflict := range []string{"'taken' in vhost '/': it has messages", "'now a queue' in vhost '/': the cluster has a queue", "'now a stream' in vhost '/': the cluster has a stream", "not restored twice"} {
 		if err == nil || !strings.Contains(err.Error(), conflict) || !strings.Contains(said, "6 skipped") {
 			t.Errorf("said %q and %v, want %q", said, err, conflict)
 		}

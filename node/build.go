@@ -106,11 +106,15 @@ func (p *prepared) build() (*Node, error) {
 		NowMs: n.cfg.Tuning.NowMs, Limits: cfg.Tuning.Limits,
 		Rules: brokerRules(&cfg), VHosts: p.defaults, Log: n.slog, Fatal: n.fatal, Note: n.audit.Note, Watcher: n.events,
 		AddStreamGroups: func(ctx context.Context) error { return n.placer.AddStreamGroups(ctx) },
+		Absent:          func(ctx context.Context, id mq.NodeID) bool { return c.Absent(ctx, string(id)) },
 	})
 	n.events.Broker = n.broker
 	files := cmp.Or[vfs.FS](cfg.Files, vfs.OS{})
 	n.pager = segment.NewPager(files, cfg.BodyMemory(), cfg.BodyMemoryCeiling(), shard.BodySense(), n.slog)
 	n.pager.Tune(cfg.Tuning.Limits)
+	if cfg.BodyMemoryBytes == 0 {
+		n.pager.LimitBacklog()
+	}
 	n.groups = groups.NewReplicas(c, n.broker, n.pager, files, n.fatal, n.slog)
 	n.leaders, n.placer, n.spreader = groups.NewLeaders(n.groups), groups.NewPlacer(n.groups), groups.NewSpreader(n.groups)
 	n.raftMembers = groups.NewMembers(n.leaders)

@@ -76,6 +76,7 @@ type Part struct {
 	Ops      []byte
 	Frame    []byte // contains Ops, and returns to the pool when they are in an entry; may be nil
 	Refusals []queue.Refusal
+	After    []byte // operations of the leader that follow a node's batch in its entry, and are not repeated
 	Keyless  bool   // the cluster's feature level allows queue.AppendRefusingKeyless
 	Own      bool   // the operations are the leader's
 	Idle     bool   // no client waits for the commit: settlements only, or a mark that is not needed yet
@@ -192,7 +193,7 @@ func (p *Proposer) nextEntry() (entry []byte, own []Part) {
 	}
 	n, size, most := 0, 0, tuning.Lower(p.o.Limits.EntryBytes, entryBytes)
 	for n < len(p.parts) && (n == 0 || size+len(p.parts[n].Ops) <= most) {
-		size += len(p.parts[n].Ops) + 40 + refusalBytes*len(p.parts[n].Refusals)
+		size += len(p.parts[n].Ops) + len(p.parts[n].After) + 40 + refusalBytes*len(p.parts[n].Refusals)
 		if n++; p.parts[n-1].Last {
 			break
 		}
@@ -217,6 +218,7 @@ func (p *Proposer) nextEntry() (entry []byte, own []Part) {
 		default:
 			entry = queue.AppendBatch(entry, x.Origin, x.Ops)
 		}
+		entry = append(entry, x.After...)
 		p.o.Buffers.Put(x.Frame) // after a refusal its node sends it again
 	}
 	rest := copy(p.parts, p.parts[n:])

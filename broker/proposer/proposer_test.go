@@ -3,6 +3,7 @@ package proposer
 import (
 	"errors"
 	"log/slog"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -192,4 +193,39 @@ func TestHurriedPartDoesNotWait(t *testing.T) {
 			t.Errorf("%d parts went, and %d count as urgent", len(own), p.urgent)
 		}
 	})
+}
+
+func TestOwnPartsAreRepeatedInOrderAfterAFailureInAFullPipeline(t *testing.T) {
+	const roundTrip = 20 * time.Millisecond
+	for failing := range entriesBusy {
+		synctest.Test(t, func(t *testing.T) {
+			resends := 0
+			p := pacedProposer(1, roundTrip)
+			p.o.Resend = func() { resends++ }
+			var applied []int
+			var flying [][]Part
+			for i := range entriesBusy + 1 {
+				p.Add(Part{Ops: queue.AppendDrop(nil, 6, 1, 1), Own: true, Applied: func() { applied = append(applied, i) }})
+				if entry, own := p.nextEntry(); entry != nil {
+					flying = append(flying, own)
+				}
+			}
+			if len(flying) != entriesBusy {
+				t.Fatalf("%d entries in flight, want %d", len(flying), entriesBusy)
+			}
+			for i, own := range flying {
+				var err error
+				if i == failing {
+					err = errors.New("refused")
+				}
+				p.finishEntry(own, time.Now().Add(-roundTrip), err)
+			}
+			<-time.After(proposeRetryMax)
+			_, own := p.nextEntry()
+			p.finishEntry(own, time.Now(), nil)
+			if !slices.Equal(applied, []int{0, 1, 2}) || resends != 1 {
+				t.Errorf("entry %d failed: applied %v, with %d resends", failing, applied, resends)
+			}
+		})
+	}
 }

@@ -19,7 +19,8 @@ var errNoStream = errors.New("the parts of a stream cannot be restored into a qu
 // entered it. source names the backup's stream. A part enters once, however often it is restored.
 //
 // complete is true if the stream's leader, under its lease, reports all parts up to the last as taken.
-// It is false if the stream cannot take them, because it has other messages or lacks earlier parts.
+// It is false if the stream cannot take them, because it has other messages, lacks earlier parts, or has
+// told a publisher that its reference is unknown.
 func (c *Client) RestoreStream(ctx context.Context, q *meta.Queue, source uint64, parts []stream.Part) (entered int, complete bool, err error) {
 	if !q.IsStream() {
 		return 0, false, errNoStream
@@ -37,7 +38,11 @@ func (c *Client) RestoreStream(ctx context.Context, q *meta.Queue, source uint64
 	var command mq.Content
 	if _, err := c.enqueueAll(ctx, q, len(parts), func(i int) outbox.Message {
 		command = stream.Import(command, source, parts[i])
-		return outbox.Message{Flags: queue.StreamCommand, Content: command}
+		m := outbox.Message{Flags: queue.StreamCommand, Content: command}
+		if sequences, _, _ := parts[i].Names.Split(); len(sequences) > 0 {
+			m.Claim = streamlog.RestoreClaim(parts[i].Step)
+		}
+		return m
 	}); err != nil {
 		return 0, false, err
 	}

@@ -12,12 +12,28 @@ import (
 	"warren/mq"
 )
 
-// consumers indexes a node's consumers by ID and by group.
+// consumers indexes a node's consumers by ID, by group and by queue.
 type consumers struct {
 	mu      sync.RWMutex
 	lastID  mq.ConsumerID
 	byID    map[mq.ConsumerID]*consumer
-	byGroup map[mq.GroupID]map[mq.ConsumerID]*consumer
+	byGroup index[mq.GroupID]
+	byQueue index[mq.QueueID]
+}
+
+type index[Key comparable] map[Key]map[mq.ConsumerID]*consumer
+
+func (x index[Key]) add(key Key, c *consumer) {
+	if x[key] == nil {
+		x[key] = map[mq.ConsumerID]*consumer{}
+	}
+	x[key][c.id] = c
+}
+
+func (x index[Key]) remove(key Key, c *consumer) {
+	if delete(x[key], c.id); len(x[key]) == 0 {
+		delete(x, key)
+	}
 }
 
 func (r *consumers) nextID() mq.ConsumerID {
@@ -33,6 +49,7 @@ func (r *consumers) add(c *consumer, q *meta.Queue) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.byID[c.id] = c
+	r.byQueue.add(c.queue.ID, c)
 	r.joinGroupLocked(c, q)
 }
 
@@ -40,32 +57,23 @@ func (r *consumers) remove(c *consumer) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.byID, c.id)
-	r.leaveGroupLocked(c)
+	r.byQueue.remove(c.queue.ID, c)
+	r.byGroup.remove(c.group(), c)
 }
 
 func (r *consumers) joinGroupLocked(c *consumer, q *meta.Queue) {
 	c.groupID.Store(uint64(q.Group))
 	c.arrived.Store(q.Arrived)
-	if r.byGroup[q.Group] == nil {
-		r.byGroup[q.Group] = map[mq.ConsumerID]*consumer{}
-	}
-	r.byGroup[q.Group][c.id] = c
-}
-
-func (r *consumers) leaveGroupLocked(c *consumer) {
-	g := c.group()
-	if delete(r.byGroup[g], c.id); len(r.byGroup[g]) == 0 {
-		delete(r.byGroup, g)
-	}
+	r.byGroup.add(q.Group, c)
 }
 
 // regroup moves a queue's consumers to its new group, and returns them, the oldest first.
 func (r *consumers) regroup(q *meta.Queue) []*consumer {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	moved := oldestFirst(r.byID, func(c *consumer) bool { return c.queue.ID == q.ID })
+	moved := oldestFirst(r.byQueue[q.ID], nil)
 	for _, c := range moved {
-		r.leaveGroupLocked(c)
+		r.byGroup.remove(c.group(), c)
 		r.joinGroupLocked(c, q)
 	}
 	return moved
@@ -95,6 +103,13 @@ func (r *consumers) inGroup(g mq.GroupID, match func(*consumer) bool) []*consume
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	return oldestFirst(r.byGroup[g], match)
+}
+
+// ofQueue lists the consumers of one queue.
+func (r *consumers) ofQueue(id mq.QueueID) []*consumer {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return oldestFirst(r.byQueue[id], nil)
 }
 
 // oldestFirst sorts by age, so that under a new leader too the oldest consumer is the next single active one.

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"warren/broker/alarm"
+	"warren/broker/catchup"
 	"warren/broker/directreply"
 	"warren/broker/exchangestats"
 	"warren/broker/firehose"
@@ -65,6 +66,7 @@ type Options struct {
 	Rules   Rules
 	Limits  tuning.Limits
 	Streams streamclient.Replicas
+	Pacer   *catchup.Pacer // for readers of streams
 	// AddStreamGroups returns once this node's View has a stream group.
 	AddStreamGroups func(context.Context) error
 }
@@ -89,7 +91,7 @@ func New(peers *peer.Peers, m *metadata.Replica, o Options) *Home {
 	h := &Home{peers: peers, meta: m, slog: o.Log, nowMs: o.NowMs, passwords: password.New(o.NowMs)}
 	h.rules.Store(&o.Rules)
 	h.sessions = &registry{peers: peers, meta: m, slog: o.Log, byConn: map[uint64]*Session{}}
-	h.consumers = &consumers{byID: map[mq.ConsumerID]*consumer{}, byGroup: map[mq.GroupID]map[mq.ConsumerID]*consumer{}}
+	h.consumers = &consumers{byID: map[mq.ConsumerID]*consumer{}, byGroup: index[mq.GroupID]{}, byQueue: index[mq.QueueID]{}}
 	h.tracker = &tracker{peers: peers, meta: m, slog: o.Log, consumers: h.consumers, resumes: map[mq.GroupID]uint64{}}
 	h.Outboxes = outbox.NewSet(peers, m, o.Limits, &h.tracker.resuming)
 	h.Alarms, h.Exchanges, h.Replies = alarm.New(peers), exchangestats.New(), directreply.New(peers, m.View, o.Log, o.Limits)
@@ -99,7 +101,9 @@ func New(peers *peer.Peers, m *metadata.Replica, o Options) *Home {
 	h.StreamGroups = streamactive.NewClient(peers, h.Outboxes.AwaitResults)
 	h.Placer = &Placer{peers: peers, view: m.View, watch: m.Watch, rules: &h.rules, add: o.AddStreamGroups}
 	h.router = route.New(o.NowMs, h.Placer.locate)
-	h.Streams = streamclient.New(streamclient.Options{Peers: peers, Meta: m, Outboxes: h.Outboxes, Alarms: h.Alarms, Replicas: o.Streams, Log: o.Log})
+	h.Streams = streamclient.New(streamclient.Options{
+		Peers: peers, Meta: m, Outboxes: h.Outboxes, Alarms: h.Alarms, Replicas: o.Streams, Pacer: o.Pacer, Log: o.Log,
+	})
 	h.Tails = tail.New(o.NowMs)
 	h.Forwarder = forward.New(h.router, h.Outboxes, h.Tails, m.View, o.NowMs, h.sessions.isClosed)
 	h.tracer = &firehose.Tracer{View: m.View, NodeName: h.nodeName, Forwarder: h.Forwarder, Log: o.Log}
@@ -201,7 +205,7 @@ func (h *Home) Changed(c meta.Change) {
 		h.Outboxes.Forget(q.ID)
 		h.Streams.Deleted(q.ID)
 		h.tracker.keptReturns.take(q.ID)
-		for _, c := range h.consumers.inGroup(q.Group, func(c *consumer) bool { return c.queue.ID == q.ID }) {
+		for _, c := range h.consumers.ofQueue(q.ID) {
 			c.endWithQueue()
 		}
 		h.sessions.queueDeleted(q)

@@ -59,7 +59,7 @@ func (r *streamReader) stop() {
 // consumeStream is Consume for a stream.
 func (s *Session) consumeStream(ctx context.Context, q *meta.Queue, spec mq.ConsumeSpec, to mq.Sink) (mq.ConsumerID, error) {
 	h := s.home
-	reader, err := streamconsumer.Open(ctx, h.Streams.OpenFor(q, s.streamUser()), q, &spec, h.nowMs())
+	reader, err := streamconsumer.Open(ctx, h.Streams.OpenFor(q, s.streamUser()), h.Streams.Unpacker, q, &spec, h.nowMs())
 	if err != nil {
 		return 0, err
 	}

@@ -333,6 +333,10 @@ func (in *intake) propose(x batch) {
 		x.Keyless = in.host.View().Level() >= meta.LevelRefusals // the level never falls, so an old View is safe
 		in.stats.Refused += uint64(len(x.Refusals))
 	}
+	if in.group.Streams() {
+		x.After = appendStreamDeletions(nil, in.host.View(), x.Ops)
+		x.Last = x.After != nil
+	}
 	in.l.proposer.Add(x.Part)
 }
 

@@ -2,6 +2,7 @@ package shard
 
 import (
 	"io"
+	"slices"
 	"time"
 
 	"warren/broker/grouplog"
@@ -12,6 +13,7 @@ import (
 	"warren/fsm/queue"
 	"warren/fsm/stream"
 	"warren/internal/fields"
+	"warren/mq"
 )
 
 // In a stream group, queue.State removes duplicates as in any group, and passes every message on to
@@ -34,6 +36,21 @@ func (s *Replica) attachStreams(streams *streamlog.Replica) {
 // confirm finds the message in the state.
 func (s *Replica) applyStreamsLocked(e *grouplog.Entry) {
 	s.streams.Apply(stream.LogEntry{Term: e.Term, Index: e.Index, NowMs: queue.EntryTime(e.Data)}, &s.fx)
+}
+
+// appendStreamDeletions appends a deletion of each deleted stream that a checked batch adds to. Such a
+// batch begins the stream again at offset 0, and a node with old metadata would deliver its messages under
+// offsets that others have had. A deletion in the same entry removes them before they can be read.
+func appendStreamDeletions(dst []byte, view *meta.View, ops []byte) []byte {
+	var seen []mq.QueueID
+	_ = queue.CheckOps(ops, func(op queue.Op) {
+		for _, id := range op.Queues {
+			if view.IsDeleted(id) && !slices.Contains(seen, id) {
+				dst, seen = queue.AppendDelete(dst, id), append(seen, id)
+			}
+		}
+	})
+	return dst
 }
 
 // LeasedTerm returns the term in which this node leads, and its start, if the node holds the lease.

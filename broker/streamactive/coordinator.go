@@ -2,6 +2,7 @@ package streamactive
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -15,21 +16,30 @@ import (
 // the node holds the group's lease, which proves that no other node grants anything.
 type Leadership func(mq.GroupID) (term uint64, began time.Time, ok bool)
 
+// Absence probes a node, and reports whether it certainly has no process.
+type Absence func(context.Context, mq.NodeID) bool
+
 // Coordinator chooses the active consumers in the stream groups that this node leads. It has no
 // timers, because each waiting consumer causes a report every second. It is safe for concurrent use.
 type Coordinator struct {
-	peers *peer.Peers
-	view  func() *meta.View
-	leads Leadership
+	peers   *peer.Peers
+	current func(context.Context) (meta.Current, error)
+	leads   Leadership
+	absent  Absence // may be nil
+	removed removals
 
 	mu      sync.Mutex
 	rosters map[mq.GroupID]*roster
 }
 
 // NewCoordinator returns a Coordinator without consumers.
-func NewCoordinator(peers *peer.Peers, view func() *meta.View, leads Leadership) *Coordinator {
-	return &Coordinator{peers: peers, view: view, leads: leads, rosters: map[mq.GroupID]*roster{}}
+func NewCoordinator(peers *peer.Peers, current func(context.Context) (meta.Current, error), leads Leadership, absent Absence) *Coordinator {
+	return &Coordinator{peers: peers, current: current, leads: leads, absent: absent, rosters: map[mq.GroupID]*roster{}}
 }
+
+// NoteRemovals must be called after a change of the metadata that may have removed a node. Otherwise the
+// next election takes an old removal for a recent one, and waits for that node.
+func (co *Coordinator) NoteRemovals(v *meta.View) { co.removed.note(v) }
 
 // Serve responds to a peer.CallStreamActive for the leader of g.
 func (co *Coordinator) Serve(a peer.Request, g mq.GroupID, p *fields.Reader) {
@@ -49,22 +59,47 @@ func (co *Coordinator) Serve(a peer.Request, g mq.GroupID, p *fields.Reader) {
 	if r == nil || r.term != term {
 		r = newRoster(term, began)
 		co.rosters[g] = r
+		if time.Since(began) <= leaseOver {
+			go co.readCluster(r, g)
+		}
 	}
 	if kind == callList {
 		a.OK(co.list(r))
 		return
 	}
-	var cluster []mq.NodeID
-	for _, n := range co.view().Nodes() {
-		cluster = append(cluster, n.ID)
-	}
-	verdicts, wake := r.receive(a.From, consumers, time.Now(), cluster, co.peers.Dead)
+	verdicts, wake := r.receive(a.From, consumers, time.Now(), co.peers.Dead)
 	var response []byte
 	for _, v := range verdicts {
 		response = appendVerdict(response, v)
 	}
 	a.OK(response)
 	for _, id := range wake {
+		go co.wake(id, g)
+	}
+}
+
+// readCluster tells a new roster the nodes to wait for, and asks them for reports. It needs current
+// metadata, because an earlier leader may have granted a lease to a node that has just joined.
+// A node that has just been removed may hold one too.
+//
+// A node that is absent now holds no such lease. Peers.Dead does not prove that: the node may have
+// restarted since its crash, and have reached only the earlier leader.
+func (co *Coordinator) readCluster(r *roster, g mq.GroupID) {
+	ctx, cancel := context.WithDeadline(context.Background(), r.began.Add(leaseOver))
+	defer cancel()
+	c, err := co.current(ctx)
+	if err != nil {
+		return // the roster waits until all earlier leases are over
+	}
+	cluster := co.removed.note(c.View())
+	for _, n := range c.View().Nodes() {
+		cluster = append(cluster, n.ID)
+	}
+	cluster = slices.DeleteFunc(cluster, func(id mq.NodeID) bool { return co.absent != nil && co.absent(ctx, id) })
+	co.mu.Lock()
+	defer co.mu.Unlock()
+	r.cluster = cluster
+	for _, id := range cluster {
 		go co.wake(id, g)
 	}
 }

@@ -17,6 +17,7 @@ type roster struct {
 	// complete is set once every lease of an earlier leader is reported or over. Until then leases
 	// are only renewed.
 	complete bool
+	cluster  []mq.NodeID // includes all nodes that may hold such a lease; nil while they are unknown
 	nodes    map[mq.NodeID]report
 }
 
@@ -75,21 +76,22 @@ func (r *roster) expire(now time.Time, dead func(mq.NodeID) bool) {
 	maps.DeleteFunc(r.nodes, func(id mq.NodeID, n report) bool { return now.Sub(n.received) > leaseOver || dead(id) })
 }
 
-// missing returns the nodes that may hold unreported leases of an earlier leader.
-func (r *roster) missing(now time.Time, cluster []mq.NodeID, dead func(mq.NodeID) bool) []mq.NodeID {
+// missing returns the known nodes that may hold unreported leases of an earlier leader, and whether
+// there is certainly no such lease.
+func (r *roster) missing(now time.Time) (nodes []mq.NodeID, complete bool) {
 	if r.complete || now.Sub(r.began) > leaseOver {
-		return nil
+		return nil, true
 	}
-	return slices.DeleteFunc(cluster, func(id mq.NodeID) bool { _, reported := r.nodes[id]; return reported || dead(id) })
+	nodes = slices.DeleteFunc(slices.Clone(r.cluster), func(id mq.NodeID) bool { _, reported := r.nodes[id]; return reported })
+	return nodes, r.cluster != nil && len(nodes) == 0
 }
 
 // receive takes a node's report. It returns a verdict for each consumer, and the other nodes that
 // should report now.
-func (r *roster) receive(from mq.NodeID, consumers []*Consumer, now time.Time, cluster []mq.NodeID, dead func(mq.NodeID) bool) (verdicts []verdict, wake []mq.NodeID) {
+func (r *roster) receive(from mq.NodeID, consumers []*Consumer, now time.Time, dead func(mq.NodeID) bool) (verdicts []verdict, wake []mq.NodeID) {
 	r.expire(now, dead)
 	r.nodes[from] = report{now, consumers}
-	wake = r.missing(now, cluster, dead)
-	r.complete = len(wake) == 0
+	wake, r.complete = r.missing(now)
 	groups := r.groups()
 	for _, c := range consumers {
 		if g := groups[c.key()]; c.rank == 0 && (g == nil || g[0].Partition == c.Partition) {

@@ -15,12 +15,14 @@ import (
 	"sync/atomic"
 
 	"warren/broker/alarm"
+	"warren/broker/catchup"
 	"warren/broker/metadata"
 	"warren/broker/outbox"
 	"warren/broker/peer"
 	"warren/broker/streamlog"
 	"warren/fsm/meta"
 	"warren/mq"
+	"warren/mq/chunk/convert"
 )
 
 // Replicas returns this node's replica of a stream group, or nil.
@@ -33,13 +35,15 @@ type Options struct {
 	Outboxes *outbox.Set
 	Alarms   *alarm.Table
 	Replicas Replicas
+	Pacer    *catchup.Pacer
 	Log      *slog.Logger
 }
 
 // Client opens streams. It is safe for concurrent use, and has no goroutine while none is read.
 type Client struct {
 	Options
-	server server
+	Unpacker *convert.Unpacker // for all readers of this node
+	server   server
 
 	claimSalt uint64        // random; the first half of each claim's key, and the base of senders' runs
 	claims    atomic.Uint64 // the second half
@@ -62,7 +66,7 @@ type shared struct {
 // New returns a Client without open streams.
 func New(o Options) *Client {
 	c := &Client{Options: o, open: map[mq.QueueID]*shared{}, cursors: map[*cursor]struct{}{}, transfers: map[mq.NodeID]chan struct{}{}}
-	c.claimSalt = rand.Uint64()
+	c.Unpacker, c.claimSalt = convert.NewUnpacker(), rand.Uint64()
 	c.server.init(o.Replicas, o.Log)
 	return c
 }

@@ -24,6 +24,7 @@ type cursor struct {
 	next   atomic.Uint64 // the first offset that Next has neither returned nor skipped
 	closed bool
 	choice
+	pacing
 
 	target   streamlog.Target   // of a seek
 	placed   bool               // at and expected are valid
@@ -116,6 +117,9 @@ func (c *cursor) fill(ctx context.Context) error {
 		c.discard()
 		c.preferLocal()
 	}
+	if err := c.pace(ctx); err != nil {
+		return err
+	}
 	if !c.placed {
 		if err := c.seek(ctx); err != nil {
 			return err
@@ -147,6 +151,6 @@ func (c *cursor) extend(n int) []byte {
 		c.discard()
 		c.buf, c.unread = buf, buf
 	}
-	c.unread = c.unread[:len(c.unread)+n]
+	c.unread, c.fullRead = c.unread[:len(c.unread)+n], n == readBytes
 	return c.unread[len(c.unread)-n:]
 }

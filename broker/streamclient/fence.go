@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 
 	"warren/broker/outbox"
+	"warren/broker/streamlog"
 	"warren/fsm/queue"
 	"warren/fsm/stream"
 	"warren/mq"
@@ -55,6 +56,21 @@ func (s *Stream) Fence(ctx context.Context, reference string) error {
 		}
 	}
 	return errNotFenced
+}
+
+// fenceRestores makes the stream refuse all further publishing IDs from backups.
+func (s *Stream) fenceRestores(ctx context.Context) error {
+	o, err := s.client.Outboxes.Open(s.queue.Group)
+	if err != nil {
+		return err
+	}
+	m := s.message(stream.Publish(nil, "", nil))
+	m.Claim = streamlog.QueryClaim()
+	outcome, err := commit(ctx, o, m)
+	if err == nil && outcome != mq.Confirmed && outcome != mq.Refused {
+		return errNotFenced
+	}
+	return s.client.Peers.Explain(ctx, s.queue.Group, err)
 }
 
 // claim returns the claim of the next command, or nil without a Fence. Its key is unique, or the stream

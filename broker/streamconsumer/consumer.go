@@ -39,6 +39,7 @@ type Consumer struct {
 	queue           *meta.Queue
 	stream          Stream
 	cursor          rewinder
+	unpacker        *convert.Unpacker
 	maxMessageBytes int
 
 	// passing is held around a delivery, which takes the sink's lock. mu is not, because the sink may
@@ -59,7 +60,7 @@ type Consumer struct {
 
 // Open checks a consumer's parameters and resolves its start. It closes s if it fails. Otherwise Stop
 // must follow.
-func Open(ctx context.Context, s Stream, q *meta.Queue, spec *mq.ConsumeSpec, nowMs int64) (_ *Consumer, err error) {
+func Open(ctx context.Context, s Stream, u *convert.Unpacker, q *meta.Queue, spec *mq.ConsumeSpec, nowMs int64) (_ *Consumer, err error) {
 	defer func() {
 		if err != nil {
 			s.Close()
@@ -73,7 +74,7 @@ func Open(ctx context.Context, s Stream, q *meta.Queue, spec *mq.ConsumeSpec, no
 	if err != nil {
 		return nil, err
 	}
-	c := &Consumer{queue: q, stream: s, cursor: cursor.(rewinder), maxMessageBytes: spec.MaxMessageBytes, interrupt: func() {}}
+	c := &Consumer{queue: q, stream: s, cursor: cursor.(rewinder), unpacker: u, maxMessageBytes: spec.MaxMessageBytes, interrupt: func() {}}
 	c.changed.L, c.ledger.next = &c.mu, cursor.Start()
 	c.tracker = tracker{name: o.offsetName, sent: cursor.Start()}
 	return c, nil
@@ -159,7 +160,7 @@ func (c *Consumer) pass(ctx context.Context, d mq.Delivery, deliver func(mq.Deli
 		if err != nil {
 			return err
 		}
-		for offset, content := range convert.Contents(next, c.queue.Name, c.maxMessageBytes) {
+		for offset, content := range c.unpacker.Contents(next, c.queue.Name, c.maxMessageBytes) {
 			due, ok := c.awaitCredit(offset)
 			if !ok {
 				return context.Canceled

@@ -47,12 +47,7 @@ func openCursor(ctx context.Context, s Stream, o options) (mq.StreamCursor, erro
 	if o.offsetName == "" {
 		return s.Read(ctx, o.read)
 	}
-	if stored, known, err := s.StoredOffset(ctx, o.offsetName); err != nil {
-		return nil, err
-	} else if known {
-		o.read.Start = mq.StreamStart{Kind: mq.StartOffset, Offset: stored}
-	}
-	cursor, err := s.Read(ctx, o.read)
+	cursor, err := resume(ctx, s, o)
 	if err != nil {
 		return nil, err
 	}
@@ -69,6 +64,27 @@ func openCursor(ctx context.Context, s Stream, o options) (mq.StreamCursor, erro
 	}
 	cursor.Close()
 	return nil, err
+}
+
+// resume opens a cursor at the stored offset, or else at the consumer's own start. It looks for the offset
+// again after resolving that start, because a restore may have added the offset and later messages meanwhile.
+func resume(ctx context.Context, s Stream, o options) (mq.StreamCursor, error) {
+	stored, known, err := s.StoredOffset(ctx, o.offsetName)
+	if err == nil && !known {
+		var cursor mq.StreamCursor
+		if cursor, err = s.Read(ctx, o.read); err != nil {
+			return nil, err
+		}
+		if stored, known, err = s.StoredOffset(ctx, o.offsetName); err == nil && !known {
+			return cursor, nil
+		}
+		cursor.Close()
+	}
+	if err != nil {
+		return nil, err
+	}
+	o.read.Start = mq.StreamStart{Kind: mq.StartOffset, Offset: stored}
+	return s.Read(ctx, o.read)
 }
 
 // awaited receives one outcome.

@@ -60,9 +60,17 @@ func (r *Replica) Seek(ctx context.Context, id mq.QueueID, t Target) (Position, 
 	}
 }
 
+// visibleLocked returns the part of a stream that readers may get.
+func (r *Replica) visibleLocked(id mq.QueueID) extent {
+	if _, deleted := r.deleted.Get(id); deleted {
+		return extent{}
+	}
+	return r.written[id]
+}
+
 // findLocked returns the segment with a target's chunk, if that chunk and the segment's marks can be read.
 func (r *Replica) findLocked(id mq.QueueID, t Target) (span, bool) {
-	written := r.written[id]
+	written := r.visibleLocked(id)
 	if written.next <= t.Offset || written.lastMs < t.TimeMs {
 		return span{}, false
 	}
@@ -144,13 +152,13 @@ type Extent struct {
 func (r *Replica) Extent(id mq.QueueID) Extent {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	written := r.written[id]
+	written := r.visibleLocked(id)
 	return Extent{First: min(r.state.Stream(id).Stats().First, written.next), Next: written.next, LastMs: written.lastMs}
 }
 
 // readableLocked returns the written part of a position's segment, if it has bytes from there on.
 func (r *Replica) readableLocked(at Position) (s span, ready bool, end error) {
-	written := r.written[mq.QueueID(at.Segment.Stream)]
+	written := r.visibleLocked(mq.QueueID(at.Segment.Stream))
 	if written.next <= at.Segment.First {
 		return s, false, nil // this replica is behind the one that gave the position
 	}

@@ -11,12 +11,22 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"time"
 
 	"warren/fsm/queue"
 	"warren/fsm/stream"
+	"warren/internal/recent"
 	"warren/mq"
 	"warren/storage/streamfile"
 	"warren/storage/vfs"
+)
+
+// A late batch begins a deleted stream again at offset 0, until a leader that knows of the deletion repeats
+// it. A replica therefore hides recently deleted streams from readers, whose metadata may be old too. That
+// changes no replicated state. It ends, because a disaster recovery can return to metadata that have the stream.
+const (
+	deletedMax = 1 << 14
+	deletedFor = 10 * time.Minute
 )
 
 // Replica has the streams of one group. Apply, Write, Capture and Restore are called by the goroutine
@@ -39,6 +49,7 @@ type Replica struct {
 	applied uint64 // the index of the last Apply
 	folder  *streamfile.Folder
 	written map[mq.QueueID]extent
+	deleted recent.Map[mq.QueueID, struct{}]
 	waits   map[mq.QueueID]*wait
 	closed  bool
 }
@@ -51,6 +62,7 @@ func Open(files vfs.FS, dir string, log *slog.Logger) (*Replica, error) {
 	r := &Replica{
 		files: files, dir: dir, log: log, damaged: func(error) {}, hurry: make(chan struct{}), sealed: make(chan struct{}, 1),
 		state: stream.New(), written: map[mq.QueueID]extent{}, waits: map[mq.QueueID]*wait{},
+		deleted: recent.New[mq.QueueID, struct{}](deletedMax, deletedFor),
 	}
 	var err error
 	r.folder, err = r.newFolder()
@@ -82,6 +94,7 @@ func (r *Replica) Apply(at stream.LogEntry, fx *queue.Effects) {
 	for _, id := range fx.Deleted {
 		r.state.Delete(id, &r.fx)
 		delete(r.written, id)
+		r.deleted.Put(id, struct{}{})
 		r.wakeLocked(id)
 	}
 }

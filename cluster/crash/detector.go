@@ -58,6 +58,12 @@ func (d *Detector) HasCrashed(id string) bool {
 	return d.hasCrashed[id]
 }
 
+// IsAbsent reports whether a node has crashed and still has no process. Unlike HasCrashed, it probes the
+// node, which may have restarted out of this node's reach.
+func (d *Detector) IsAbsent(ctx context.Context, id string) bool {
+	return d.HasCrashed(id) && d.refuses(ctx, id)
+}
+
 // Silence is for how long there has been no lane to a peer; 0 if there is one.
 func (d *Detector) Silence(id string) time.Duration {
 	d.mu.Lock()

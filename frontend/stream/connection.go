@@ -31,12 +31,12 @@ type connection struct {
 	// These belong to the goroutine that reads the socket.
 	frames     *wire.Reader
 	batch      batch
-	command    wire.Key               // of the frame in hand
-	unanswered bool                   // the last frame has no immediate response
-	warned     bool                   // a failure has been logged
-	goodbye    wire.Command           // the last frame to send, if any
-	queried    map[sequenceKey]uint64 // the sequences that no declaration has followed yet
-	storedIn   []string               // the streams whose stored offsets may not be committed yet
+	command    wire.Key     // of the frame in hand
+	unanswered bool         // the last frame has no immediate response
+	warned     bool         // a failure has been logged
+	goodbye    wire.Command // the last frame to send, if any
+	queried    []queried    // the sequences that no declaration has followed yet, oldest first
+	storedIn   []string     // the streams whose stored offsets may not be committed yet
 
 	mu            sync.Mutex // guards the next three, and orders their changes with the frames that report them
 	publishers    map[uint8]*publisher

@@ -2,9 +2,11 @@ package stream_test
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"io"
 	"log/slog"
+	"math"
 	"net"
 	"strings"
 	"sync"
@@ -213,6 +215,22 @@ func TestSilentClientIsClosed(t *testing.T) {
 		must(io.Copy(io.Discard, c.conn))
 		if d := time.Since(begin); d < 8*time.Second || d > 12*time.Second {
 			t.Errorf("closed after %v", d)
+		}
+	})
+}
+
+func TestClientCannotNegotiateAnUnlimitedFrame(t *testing.T) {
+	onFake(t, stream.Config{FrameBytesMax: stream.Off}, func(f *fake) {
+		for _, tune := range []uint32{0, math.MaxUint32} {
+			c := f.unauthenticated()
+			c.call(wire.OK, plain("guest", "guest"))
+			c.expect(&wire.Tune{HeartbeatSeconds: 60})
+			c.send(&wire.Tune{FrameBytesMax: tune})
+			c.call(wire.OK, &wire.Open{VHost: "/"})
+			c.call(wire.OK, &wire.DeclarePublisher{Stream: "s"})
+			c.publish(1, strings.Repeat("x", 2<<20))
+			must(c.conn.Write(binary.BigEndian.AppendUint32(nil, 17<<20))) // above max_message_size
+			equal(t, "code", receive[*wire.Close](c).Code, wire.FrameTooLarge)
 		}
 	})
 }

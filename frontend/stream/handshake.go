@@ -18,6 +18,8 @@ const (
 	plain = "PLAIN"
 	// frameOverheadMax is the space beside the largest message in a frame without a negotiated limit.
 	frameOverheadMax = 64 << 10
+	// frameBytesDefault is the default limit of a frame, here and in client libraries.
+	frameBytesDefault = 1 << 20
 )
 
 // errRefused ends a handshake whose failure has been reported to the client and the log.
@@ -151,11 +153,21 @@ func (h *handshake) open(m *wire.Open, count int) (err error) {
 		h.conn.Refuse(err, m.Key().String())
 		return h.reject(m, wire.VHostAccessFailure)
 	}
-	h.frames.FrameBytesMax = int(cmp.Or(int64(h.tune.FrameBytesMax), h.conn.Config.MaxMessageBytes+frameOverheadMax))
+	h.frames.FrameBytesMax = h.frameLimit()
 	self, r := h.advertised(), wire.ResponseTo(m, wire.OK)
 	r.Properties = wire.Properties{{Key: "advertised_host", Value: self.Host}, {Key: "advertised_port", Value: strconv.Itoa(self.Port)}}
 	h.out.send(r) // written after Start, so that a client that has the response is listed
 	return nil
+}
+
+// frameLimit returns the size of the largest frame after Open. If the node proposes no limit, the client's
+// applies only up to the largest message. The default stays allowed, because clients fill it with small messages.
+func (h *handshake) frameLimit() int {
+	negotiated, largest := int64(h.tune.FrameBytesMax), h.conn.Config.MaxMessageBytes+frameOverheadMax
+	if negotiated == 0 {
+		return int(largest)
+	}
+	return int(min(negotiated, cmp.Or(int64(h.config.FrameBytesMax), max(largest, frameBytesDefault))))
 }
 
 // advertised returns the address at which the client reaches this node. Unless it is configured, it

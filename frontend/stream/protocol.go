@@ -46,7 +46,7 @@ type Address struct {
 type Peers func(ctx context.Context, tls bool) map[string]Address
 
 func (c Config) withDefaults() Config {
-	c.FrameBytesMax = max(cmp.Or(c.FrameBytesMax, 1<<20), 0)
+	c.FrameBytesMax = max(cmp.Or(c.FrameBytesMax, frameBytesDefault), 0)
 	c.InitialFrameBytesMax = cmp.Or(c.InitialFrameBytesMax, 8<<10)
 	c.HeartbeatSeconds = max(cmp.Or(c.HeartbeatSeconds, 60), 0)
 	c.BatchBytesMax = cmp.Or(c.BatchBytesMax, 64<<20)

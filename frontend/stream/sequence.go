@@ -18,6 +18,21 @@ const queriedMax = 256
 
 type sequenceKey struct{ stream, reference string }
 
+func (k sequenceKey) matches(q queried) bool { return q.key == k }
+
+// queried is a sequence that the client has been told.
+type queried struct {
+	key       sequenceKey
+	sequence  uint64
+	declared  *publisher // the connection's publisher of the reference at that time, or nil
+	published uint64     // its number of entries at that time
+}
+
+// used reports whether the client has published since the query, and so has raised the sequence itself.
+func (q queried) used() bool {
+	return q.declared != nil && q.declared.describe().Published != q.published
+}
+
 // querySequence answers 0 for an unknown reference.
 func (c *connection) querySequence(ctx context.Context, m *wire.QueryPublisherSequence, r *wire.Response) error {
 	return c.withStream(ctx, m.Stream, mq.StreamWrite, func(s mq.Stream) (err error) {
@@ -28,29 +43,33 @@ func (c *connection) querySequence(ctx context.Context, m *wire.QueryPublisherSe
 	})
 }
 
-// recordQueried remembers a sequence for the next declaration, unless the publisher is already declared.
+// recordQueried remembers a sequence for the next declaration, at the expense of the oldest one.
 func (c *connection) recordQueried(key sequenceKey, sequence uint64) {
-	declared := func(p *publisher) bool { return key == sequenceKey{p.name, p.reference} }
-	if checkReference(key.reference) != nil || slices.ContainsFunc(c.listPublishers(), declared) {
+	if checkReference(key.reference) != nil {
 		return
 	}
-	if c.queried == nil || len(c.queried) >= queriedMax {
-		c.queried = map[sequenceKey]uint64{}
+	q := queried{key: key, sequence: sequence}
+	for _, p := range c.listPublishers() {
+		if key == (sequenceKey{p.name, p.reference}) {
+			q.declared, q.published = p, p.describe().Published
+		}
 	}
-	c.queried[key] = sequence
+	c.queried = append(slices.DeleteFunc(c.queried, key.matches), q)
+	c.queried = slices.Delete(c.queried, 0, max(0, len(c.queried)-queriedMax))
 }
 
 // checkQueried fails, once, if the sequence of a fenced reference has risen since the client queried it.
 func (c *connection) checkQueried(ctx context.Context, s mq.Stream, key sequenceKey) error {
-	queried, ok := c.queried[key]
-	if !ok {
+	i := slices.IndexFunc(c.queried, key.matches)
+	if i < 0 || c.queried[i].used() {
 		return nil
 	}
+	told := c.queried[i].sequence
 	sequence, _, err := s.Sequence(ctx, key.reference)
 	if err != nil {
 		return err
 	}
-	if delete(c.queried, key); sequence > queried {
+	if c.queried = slices.Delete(c.queried, i, i+1); sequence > told {
 		return wire.Errorf(wire.StreamNotAvailable, "the publisher's sequence has risen since it was queried: query it again")
 	}
 	return nil

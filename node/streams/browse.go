@@ -7,7 +7,6 @@ import (
 	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/mq"
-	"warren/mq/chunk/convert"
 )
 
 // pageBytesMax ends a page. It counts the properties, and the shown parts of the payloads.
@@ -37,7 +36,7 @@ func (r *Reporter) Browse(ctx context.Context, q *meta.Queue, ask api.StreamBrow
 			return page, err
 		}
 		head := c.Header()
-		for offset, content := range convert.Contents(c, q.Name, r.MaxMessageBytes()) {
+		for offset, content := range r.Broker.Streams.Unpacker.Contents(c, q.Name, r.MaxMessageBytes()) {
 			switch {
 			case ctx.Err() != nil: // a chunk of compressed sub-batches can take long
 				return page, ctx.Err()

@@ -6,11 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"runtime"
 	"weak"
 
 	"github.com/klauspost/compress/snappy"
 	"github.com/klauspost/compress/zstd"
 	"github.com/pierrec/lz4/v4"
+
+	"warren/mq/chunk"
 )
 
 // The compressions of a sub-batch. Snappy and LZ4 use their frame formats.
@@ -26,12 +29,24 @@ const (
 // zstdWindowMax bounds the memory that a Zstandard frame can demand. Levels up to 20 stay within it.
 const zstdWindowMax = 32 << 20
 
-// decompressor reuses its decoders and its buffer for the sub-batches of one chunk.
-type decompressor struct {
-	// The pointer is weak, because a reader can wait long for its consumer, and a decoder keeps the whole
-	// window that a frame states, however small the frame is.
-	decoders weak.Pointer[decoders]
-	plain    bytes.Buffer
+// decodingMax is the most sub-batches that a node decodes at once.
+const decodingMax = 8
+
+// Unpacker bounds the memory of a node's decoders. Its readers take turns, and none keeps a turn while
+// it waits for its consumer. It is safe for concurrent use.
+type Unpacker struct {
+	// The pointers are weak, because a decoder keeps the whole window that a frame states, however small
+	// the frame is.
+	turns chan weak.Pointer[decoders]
+}
+
+// NewUnpacker returns the Unpacker of a node.
+func NewUnpacker() *Unpacker {
+	u := &Unpacker{make(chan weak.Pointer[decoders], min(runtime.GOMAXPROCS(0), decodingMax))}
+	for range cap(u.turns) {
+		u.turns <- weak.Pointer[decoders]{}
+	}
+	return u
 }
 
 type decoders struct {
@@ -41,26 +56,25 @@ type decoders struct {
 	zstd   *zstd.Decoder
 }
 
-// decompress returns the plain form of data, which is valid until the next call. It stops as soon as that exceeds limit.
-func (d *decompressor) decompress(codec uint8, data []byte, limit int) ([]byte, error) {
-	all := d.decoders.Value()
+// decode waits for a turn, and calls read with the plain form of a compressed sub-batch.
+func (u *Unpacker) decode(e chunk.Entry, read func(io.Reader) error) error {
+	turn := <-u.turns
+	defer func() { u.turns <- turn }()
+	all := turn.Value()
 	if all == nil {
 		all = new(decoders)
-		d.decoders = weak.Make(all)
+		turn = weak.Make(all)
 	}
-	d.plain.Reset()
-	// Not a bytes.Buffer: the Zstandard decoder would decode all of that at once, without the limit.
-	r, err := all.open(codec, bytes.NewReader(data))
+	codec, _ := e.Compression()
+	// Not a bytes.Buffer: the Zstandard decoder would decode all of that at once, without a limit.
+	r, err := all.open(codec, bytes.NewReader(e.Data()))
 	if err == nil {
-		_, err = d.plain.ReadFrom(io.LimitReader(r, int64(limit)+1))
+		err = read(r)
 	}
-	switch {
-	case err != nil:
-		return nil, fmt.Errorf("cannot unpack the sub-batch with compression %d: %w", codec, err)
-	case d.plain.Len() > limit:
-		return nil, fmt.Errorf("the sub-batch unpacks to more than %d bytes", limit)
+	if err != nil {
+		return fmt.Errorf("cannot unpack the sub-batch with compression %d: %w", codec, err)
 	}
-	return d.plain.Bytes(), nil
+	return nil
 }
 
 func (d *decoders) open(codec uint8, src io.Reader) (_ io.Reader, err error) {

@@ -3,6 +3,7 @@
 package convert
 
 import (
+	"bytes"
 	"errors"
 	"iter"
 
@@ -15,13 +16,16 @@ import (
 // ErrorHeader marks an empty message that stands in for one that cannot be read. Its value is the reason.
 const ErrorHeader = "x-stream-error"
 
+// publishedErrorHeader replaces the ErrorHeader of an empty message that a client has published.
+const publishedErrorHeader = "x-original-stream-error"
+
 // Contents yields each message of a chunk with its offset. A content is valid until the next step.
 //
 // It yields exactly one message for each offset: a message that cannot be unpacked within
 // maxMessageBytes is replaced by an empty one with the ErrorHeader.
-func Contents(c chunk.Chunk, stream string, maxMessageBytes int) iter.Seq2[uint64, mq.Content] {
+func (u *Unpacker) Contents(c chunk.Chunk, stream string, maxMessageBytes int) iter.Seq2[uint64, mq.Content] {
 	return func(yield func(uint64, mq.Content) bool) {
-		r := reader{stream: stream, maxMessageBytes: maxMessageBytes, yield: yield}
+		r := reader{stream: stream, maxMessageBytes: maxMessageBytes, yield: yield, window: window{unpacker: u}}
 		kind := c.Header().Kind
 		for offset, e := range c.Entries() {
 			var more bool
@@ -47,23 +51,20 @@ type reader struct {
 	yield           func(uint64, mq.Content) bool
 
 	content []byte // reused for each message
-	decompressor
+	window  window
 }
 
 func (r *reader) message(offset uint64, message []byte) bool {
 	r.content = amqp10.ToContentIn(r.content, message, r.stream)
-	return r.yield(offset, r.content)
+	return r.yield(offset, unlikeSubstitute(r.content))
 }
 
 func (r *reader) batch(offset uint64, e chunk.Entry) bool {
 	end := offset + uint64(e.Records())
-	rest, err := e.Data(), error(nil)
-	if codec, _ := e.Compression(); codec != codecNone {
-		rest, err = r.decompress(codec, e.Data(), plainBytesMax(e, r.maxMessageBytes))
-	}
+	err := r.window.open(e, plainBytesMax(e, r.maxMessageBytes))
 	for ; err == nil && offset < end; offset++ {
 		var message []byte
-		if message, rest, err = splitMessage(rest); err != nil {
+		if message, err = r.window.next(); err != nil {
 			break
 		}
 		if !r.message(offset, message) {
@@ -84,9 +85,20 @@ func (r *reader) batch(offset uint64, e chunk.Entry) bool {
 // content returns the message in an entry of a Content chunk. Only a forged backup has a malformed one.
 func content(e chunk.Entry, stream string) mq.Content {
 	if c, ok := mq.ParseContent(e.Data()); ok {
-		return c
+		return unlikeSubstitute(c)
 	}
 	return substitute(stream, errors.New("the stored message is malformed"))
+}
+
+// unlikeSubstitute returns a published message in a form that no consumer can take for a substitute.
+func unlikeSubstitute(c mq.Content) mq.Content {
+	if len(c.Body()) > 0 || !bytes.Contains(c.Properties(), []byte(ErrorHeader)) {
+		return c
+	}
+	if value, ok := format.Headers(c).Get(ErrorHeader); ok {
+		return format.WithHeader(format.WithoutHeader(c, ErrorHeader), publishedErrorHeader, value)
+	}
+	return c
 }
 
 func substitute(stream string, reason error) mq.Content {

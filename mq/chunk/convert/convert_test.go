@@ -11,7 +11,11 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"weak"
 
 	"github.com/klauspost/compress/snappy"
 	"github.com/klauspost/compress/zstd"
@@ -78,9 +82,16 @@ func makeChunk(kind chunk.Kind, entries ...[]byte) chunk.Chunk {
 }
 
 // read returns the bodies of a chunk, with "!" for a substitute. It fails unless each offset has one message.
-func read(t *testing.T, c chunk.Chunk) (bodies []string) {
+func read(t *testing.T, c chunk.Chunk) []string {
 	t.Helper()
-	for offset, content := range Contents(c, "s", limit) {
+	return readUpTo(t, c, limit)
+}
+
+func readUpTo(t *testing.T, c chunk.Chunk, maxMessageBytes int) (bodies []string) {
+	t.Helper()
+	u := &Unpacker{make(chan weak.Pointer[decoders], 1)} // the sub-batches share one decoder
+	u.turns <- weak.Pointer[decoders]{}
+	for offset, content := range u.Contents(c, "s", maxMessageBytes) {
 		if want := first + uint64(len(bodies)); offset != want {
 			t.Fatalf("offset %d, want %d", offset, want)
 		}
@@ -152,22 +163,25 @@ func TestUnpackingStopsAtTheLimit(t *testing.T) {
 		}
 		// The error would differ if the decoder reached the damaged end.
 		damaged := append(compress(t, codec, make([]byte, 1<<20)), "damage"...)
-		if _, err := new(decompressor).decompress(codec, damaged, limit); err == nil || !strings.Contains(err.Error(), "unpacks to more than") {
+		w := window{unpacker: NewUnpacker()}
+		if err := w.open(batch(codec, 1, 0, damaged), limit); err == nil || !strings.Contains(err.Error(), "unpacks to more than") {
 			t.Errorf("codec %d: %v", codec, err)
 		}
 	}
 }
 
+func heap() int64 {
+	var m runtime.MemStats
+	runtime.GC()
+	runtime.GC() // empties the libraries' pools
+	runtime.ReadMemStats(&m)
+	return int64(m.HeapAlloc)
+}
+
 // A consumer waits for credit inside Contents. The frame of a tiny sub-batch can demand megabytes to decode.
 func TestAWaitingReaderKeepsNoLargeDecoder(t *testing.T) {
 	const readers, bytesMax = 20, 256 << 10
-	heap := func() int64 {
-		var m runtime.MemStats
-		runtime.GC()
-		runtime.GC() // empties the libraries' pools
-		runtime.ReadMemStats(&m)
-		return int64(m.HeapAlloc)
-	}
+	u := NewUnpacker()
 	data := plain("a", "b")
 	// One raw block, in a frame with a window of 32 MiB.
 	wide := append([]byte{0x28, 0xb5, 0x2f, 0xfd, 0, 15 << 3, byte(len(data)<<3 | 1), byte(len(data) >> 5), 0}, data...)
@@ -178,7 +192,7 @@ func TestAWaitingReaderKeepsNoLargeDecoder(t *testing.T) {
 		}
 		c, before := makeChunk(chunk.Wire, batch(codec, 2, 0, packed)), heap()
 		for range readers {
-			next, stop := iter.Pull2(Contents(c, "s", limit))
+			next, stop := iter.Pull2(u.Contents(c, "s", limit))
 			defer stop()
 			if _, content, _ := next(); string(content.Body()) != "a" {
 				t.Fatalf("codec %d: got %q", codec, content)
@@ -190,11 +204,75 @@ func TestAWaitingReaderKeepsNoLargeDecoder(t *testing.T) {
 	}
 }
 
+func TestAWaitingReaderKeepsOneWindow(t *testing.T) {
+	const readers, messages = 3, 60
+	data := bytes.Repeat(plain(strings.Repeat("a", windowBytes/10)), messages)
+	c := makeChunk(chunk.Wire, batch(codecSnappy, messages, 0, compress(t, codecSnappy, data)))
+	u, before := NewUnpacker(), heap()
+	for range readers {
+		next, stop := iter.Pull2(u.Contents(c, "s", 16<<20))
+		defer stop()
+		if _, content, _ := next(); len(content.Body()) != windowBytes/10 {
+			t.Fatalf("got %d bytes", len(content.Body()))
+		}
+	}
+	if each := (heap() - before) / readers; each > 3*windowBytes {
+		t.Errorf("each reader keeps %d bytes", each)
+	}
+}
+
+func TestReadersTakeTurnsToDecode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		u, e, proceed := NewUnpacker(), batch(codecSnappy, 1, 0, nil), make(chan struct{})
+		var decoding atomic.Int32
+		var readers sync.WaitGroup
+		for range 2 * decodingMax {
+			readers.Go(func() { _ = u.decode(e, func(io.Reader) error { decoding.Add(1); <-proceed; return nil }) })
+		}
+		if synctest.Wait(); decoding.Load() > decodingMax {
+			t.Errorf("%d readers decode at once", decoding.Load())
+		}
+		close(proceed)
+		readers.Wait()
+	})
+}
+
+func TestSubBatchesLargerThanAWindow(t *testing.T) {
+	// sized returns a body whose message takes n bytes of a sub-batch.
+	sized := func(letter string, n int) string {
+		return strings.Repeat(letter, n-(len(plain(strings.Repeat("x", 300)))-300))
+	}
+	for i, c := range []struct {
+		name    string
+		bodies  []string
+		tail    string // follows the messages
+		missing int
+	}{
+		{name: "exactly one window", bodies: []string{sized("a", windowBytes)}, missing: 1},
+		{name: "a message ends with the window", bodies: []string{sized("a", windowBytes), "b"}},
+		{name: "the window splits a length", bodies: []string{sized("a", windowBytes-2), "b", "c"}},
+		{name: "a message is larger than the window", bodies: []string{"a", sized("b", windowBytes+9), "c", sized("d", windowBytes), "e"}},
+		{name: "a length exceeds the rest", bodies: []string{sized("a", windowBytes-4)}, tail: "\xff\xff\xff\xffrest", missing: 2},
+	} {
+		codec := byte(codecGzip + i%4)
+		e := batch(codec, uint16(len(c.bodies)+c.missing), 0, compress(t, codec, append(plain(c.bodies...), c.tail...)))
+		got := readUpTo(t, makeChunk(chunk.Wire, e, batch(codec, 1, 0, compress(t, codec, plain("z")))), 16<<20)
+		if want := slices.Concat(c.bodies, slices.Repeat([]string{"!"}, c.missing), []string{"z"}); !slices.Equal(got, want) {
+			t.Errorf("%s: got %.3q", c.name, got)
+		}
+	}
+	damaged := compress(t, codecGzip, plain("a", sized("b", 2*windowBytes)))
+	damaged[len(damaged)-5]++ // the checksum
+	if got := readUpTo(t, makeChunk(chunk.Wire, batch(codecGzip, 2, 0, damaged)), 16<<20); !slices.Equal(got, []string{"!", "!"}) {
+		t.Errorf("damage after the first window: got %.3q", got)
+	}
+}
+
 func TestAReaderCanStopAnywhere(t *testing.T) {
 	c := makeChunk(chunk.Wire, plain("a"), batch(codecNone, 3, 0, plain("b")), plain("c"))
 	for last := range uint64(c.Header().Records) {
 		calls := uint64(0)
-		Contents(c, "s", limit)(func(offset uint64, _ mq.Content) bool { calls++; return offset < first+last })
+		NewUnpacker().Contents(c, "s", limit)(func(offset uint64, _ mq.Content) bool { calls++; return offset < first+last })
 		if calls != last+1 {
 			t.Errorf("%d calls after a stop at message %d", calls, last)
 		}

@@ -1,10 +1,13 @@
 package streamgroup
 
 import (
+	"encoding/json"
+	"net/http"
 	"testing"
 	"time"
 
 	"warren/frontend/stream/wire"
+	"warren/management/api"
 	"warren/test/fault"
 )
 
@@ -111,11 +114,12 @@ func TestConsumerOfALostNodeIsReplaced(t *testing.T) {
 	for name, c := range map[string]struct {
 		kind  fault.Kind
 		leads bool
+		after time.Duration
 		want  string
 	}{
-		"killed leader":     {fault.Kill, true, "b+"},
-		"isolated follower": {fault.Isolate, false, "a- b+"},
-		"isolated leader":   {fault.Isolate, true, "a- b+"},
+		"killed leader":     {fault.Kill, true, 3 * time.Second, "b+"},
+		"isolated follower": {fault.Isolate, false, 12 * time.Second, "a- b+"},
+		"isolated leader":   {fault.Isolate, true, 12 * time.Second, "a- b+"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, 3, func(w *world) {
@@ -127,11 +131,80 @@ func TestConsumerOfALostNodeIsReplaced(t *testing.T) {
 				w.consume("b", other, "s-1", "", 0)
 				w.expect(soon, "a+")
 				go w.Inject(fault.Fault{Kind: c.kind, Node: lost - 1, Lasts: 15 * time.Second})
-				w.expect(12*time.Second, c.want)
-				w.expect(15*time.Second, "") // the node's return changes nothing
+				w.expect(c.after, c.want)
+				w.expect(27*time.Second-c.after, "") // the node's return changes nothing
 				w.publish(other, "s-1")
 				w.expect(soon, "b0")
 			})
 		})
 	}
+}
+
+// The new leader's metadata lack the node of the active consumer, and that node cannot report.
+func TestNewLeaderWaitsForANodeThatHasJustJoined(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		const joined, lasts = 4, 15 * time.Second
+		leader, lagging, other := w.create()
+		w.consume("b", other, "s-1", "s", 0)
+		w.expect(soon, "b+")
+		go w.Inject(fault.Fault{Kind: fault.LagMetadata, Node: lagging - 1, Amount: lasts, Lasts: lasts})
+		go w.Inject(fault.Fault{Kind: fault.Grow})
+		for w.Size() < joined {
+			<-time.After(soon)
+		}
+		w.consume("a", joined, "s-1", "s", 0)
+		w.expect(soon, "b- a+")
+
+		// The other node misses an entry, so that the lagging one wins the election.
+		c := w.connect(leader)
+		go w.Inject(fault.Fault{Kind: fault.Isolate, Node: other - 1, Lasts: 100 * time.Millisecond})
+		<-time.After(time.Millisecond)
+		must(0, c.Send(&wire.StoreOffset{Stream: "s-1", Reference: "unrelated"}))
+		<-time.After(90 * time.Millisecond)
+		go w.Inject(fault.Fault{Kind: fault.Kill, Node: leader - 1, Lasts: lasts})
+		go w.Inject(fault.Fault{Kind: fault.Isolate, Node: joined - 1, Lasts: lasts})
+		w.expect(12*time.Second, "a- b+")
+		<-time.After(lasts) // until the faults have ended
+	})
+}
+
+// The new leader has seen the active consumer's node crash, but has missed its restart.
+func TestNewLeaderWaitsForANodeThatHasRestartedUnseen(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		const apart, lasts = 16 * time.Second, 15 * time.Second // apart outlasts an election and the wait after it
+		leader, successor, restarted := w.create()
+		go w.Inject(fault.Fault{Kind: fault.Kill, Node: restarted - 1, Lasts: 2 * time.Second})
+		<-time.After(time.Second)
+		go w.Inject(fault.Fault{Kind: fault.Isolate, Node: successor - 1, Lasts: apart})
+		<-time.After(apart - time.Second)
+		w.consume("a", restarted, "s-1", "", 0)
+		w.expect(900*time.Millisecond, "a+")
+		go w.Inject(fault.Fault{Kind: fault.Isolate, Node: restarted - 1, Lasts: lasts})
+		<-time.After(200 * time.Millisecond)
+		go w.Inject(fault.Fault{Kind: fault.Drain, Node: leader - 1, Lasts: lasts})
+		w.consume("c", successor, "s-1", "", 0)
+		w.expect(12*time.Second, "a- c+")
+		<-time.After(lasts) // until the faults have ended
+	})
+}
+
+// The operator removes the leader, which is only cut off, while its consumer still has a lease.
+func TestNewLeaderWaitsForANodeThatHasJustBeenRemoved(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		lost, second, third := w.create()
+		w.consume("a", lost, "s-1", "", 0)
+		w.expect(soon, "a+")
+		healed := make(chan struct{})
+		go func() {
+			w.Inject(fault.Fault{Kind: fault.Isolate, Node: lost - 1, Lasts: 12 * time.Second})
+			close(healed)
+		}()
+		forget := must(json.Marshal(api.Request{Verb: "forget_cluster_node", Args: []string{w.Name(lost)}}))
+		for status := 0; status != http.StatusOK; status, _ = w.request(second, "POST", api.ControlPath, string(forget)) {
+			<-time.After(soon)
+		}
+		w.consume("b", third, "s-1", "", 0)
+		w.expect(9*time.Second, "a- b+")
+		<-healed
+	})
 }

@@ -1,0 +1,42 @@
+package catchup
+
+import (
+	"runtime/metrics"
+	"time"
+)
+
+// waitMax is the mean wait of a runnable goroutine above which the node is short of CPU time.
+const waitMax = 500 * time.Microsecond
+
+// Contention returns a function that reports whether, since its last call, the node has applied log
+// entries and has been short of CPU time. applied returns a number that changes with each entry.
+//
+// It measures the Go scheduler's latency. Unlike the machine's load, that rises only if this process
+// waits, whether for its own goroutines, for other processes or for a container's quota.
+func Contention(applied func() uint64) func() bool {
+	sample := []metrics.Sample{{Name: "/sched/latencies:seconds"}}
+	var last waits
+	var lastApplied uint64
+	return func() bool {
+		metrics.Read(sample)
+		now, nowApplied := sumWaits(sample[0].Value.Float64Histogram()), applied()
+		contended := nowApplied != lastApplied && now.seconds-last.seconds > float64(now.count-last.count)*waitMax.Seconds()
+		last, lastApplied = now, nowApplied
+		return contended
+	}
+}
+
+// waits is a number of waits for a CPU, and their total time.
+type waits struct {
+	count   uint64
+	seconds float64
+}
+
+// sumWaits counts each wait with the lower bound of its bucket.
+func sumWaits(h *metrics.Float64Histogram) (sum waits) {
+	for i, count := range h.Counts {
+		sum.count += count
+		sum.seconds += float64(count) * max(0, h.Buckets[i])
+	}
+	return sum
+}

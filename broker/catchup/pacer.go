@@ -1,0 +1,82 @@
+// Package catchup slows the readers of a stream's old data while publishers wait for a CPU.
+//
+// A reader of old data is limited only by the CPU, so a few of them would take most of it from the
+// publishers. The package does not know streams: readers report their bytes, and get a delay.
+package catchup
+
+import (
+	"sync"
+	"time"
+)
+
+const (
+	// RateMin is the least rate that the readers of one node share, in bytes per second.
+	RateMin = 16 << 20
+	// period is the least time between two adjustments of the rate.
+	period = 100 * time.Millisecond
+	// growth multiplies the rate after each period without contention. Contention halves it.
+	growth = 1.25
+	// forgetAfter is the time without a read after which the limit is lifted.
+	forgetAfter = 5 * time.Second
+	// burst is the time for which unused rate is saved, so that late timers do not lower the rate.
+	burst = 20 * time.Millisecond
+	// delayMax bounds one wait. Readers that are cancelled while they wait would otherwise leave a debt
+	// that grows without limit.
+	delayMax = time.Second
+)
+
+// Pacer limits the total rate of a node's readers of old data. It has no goroutine, and is safe for
+// concurrent use.
+type Pacer struct {
+	contended func() bool
+
+	mu    sync.Mutex
+	rate  float64   // bytes per second; 0 is unlimited
+	due   time.Time // when the rate has paid for all reads so far
+	began time.Time // of this period
+	bytes int       // read in this period
+}
+
+// NewPacer returns a Pacer without a limit. contended reports whether publishers have waited for a CPU
+// since its last call, and is never called concurrently.
+func NewPacer(contended func() bool) *Pacer { return &Pacer{contended: contended} }
+
+// Charge records a read, and returns the time that the reader must wait before its next one.
+func (p *Pacer) Charge(bytes int) time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	now := time.Now()
+	if elapsed := now.Sub(p.began); elapsed >= period {
+		p.adjust(elapsed)
+		p.began, p.bytes = now, 0
+	}
+	p.bytes += bytes
+	if p.rate == 0 {
+		return 0
+	}
+	if earliest := now.Add(-burst); p.due.Before(earliest) {
+		p.due = earliest
+	}
+	p.due = p.due.Add(time.Duration(float64(bytes) / p.rate * float64(time.Second)))
+	if latest := now.Add(delayMax); p.due.After(latest) {
+		p.due = latest
+	}
+	return max(0, p.due.Sub(now))
+}
+
+// adjust sets the rate for the next period from the one that has ended.
+func (p *Pacer) adjust(elapsed time.Duration) {
+	contended, used := p.contended(), float64(p.bytes)/elapsed.Seconds()
+	switch {
+	case elapsed > forgetAfter:
+		p.rate = 0
+	case contended && p.rate == 0:
+		p.rate = max(RateMin, used/2)
+	case contended:
+		p.rate = max(RateMin, min(p.rate, used)/2)
+	case p.rate > 4*max(used, RateMin): // the readers no longer reach the limit
+		p.rate = 0
+	default:
+		p.rate *= growth
+	}
+}

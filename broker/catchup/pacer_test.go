@@ -1,0 +1,83 @@
+package catchup
+
+import (
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// unpacedRate is the rate of the tests' reader when it does not wait.
+const unpacedRate = 1 << 30
+
+// read reads for a time, and returns the bytes per second.
+func read(p *Pacer, lasts time.Duration) float64 {
+	const size = 256 << 10
+	began, bytes := time.Now(), 0
+	for ; time.Since(began) < lasts; bytes += size {
+		<-time.After(size*time.Second/unpacedRate + p.Charge(size))
+	}
+	return float64(bytes) / time.Since(began).Seconds()
+}
+
+func wantRate(t *testing.T, got, want float64) {
+	t.Helper()
+	if got < 0.95*want || got > 1.05*want {
+		t.Errorf("read %.0f bytes/s, want %.0f", got, want)
+	}
+}
+
+func TestRateFollowsContention(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		contended := false
+		p := NewPacer(func() bool { return contended })
+		wantRate(t, read(p, time.Second), unpacedRate)
+		contended = true
+		read(p, time.Second)
+		wantRate(t, read(p, 5*time.Second), RateMin)
+		contended = false
+		read(p, 3*time.Second)
+		wantRate(t, read(p, time.Second), unpacedRate)
+	})
+}
+
+func TestLimitEndsWithTheReaders(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := NewPacer(func() bool { return true })
+		read(p, time.Second)
+		<-time.After(2 * forgetAfter)
+		if delay := p.Charge(RateMin); delay != 0 {
+			t.Errorf("the first read after a pause waits %v", delay)
+		}
+	})
+}
+
+// saturate makes goroutines wait for each other, for several times waitMax.
+func saturate() {
+	var busy sync.WaitGroup
+	for range 8 * runtime.GOMAXPROCS(0) {
+		busy.Go(func() {
+			for range 16 { // the runtime samples one wait in 8
+				for began := time.Now(); time.Since(began) < waitMax; {
+				}
+				runtime.Gosched()
+			}
+		})
+	}
+	busy.Wait()
+}
+
+func TestContentionNeedsEntriesAndWaits(t *testing.T) {
+	var applied atomic.Uint64
+	contended := Contention(applied.Load)
+	contended()
+	if saturate(); contended() {
+		t.Error("a busy node that applies no entries reports contention")
+	}
+	applied.Add(1)
+	if saturate(); !contended() {
+		t.Error("a busy node that applies entries reports no contention")
+	}
+}

@@ -1,0 +1,37 @@
+package streamactive
+
+import (
+	"sync"
+	"time"
+
+	"warren/fsm/meta"
+	"warren/mq"
+)
+
+// removedFor is how long a node may hold a lease after its removal from the cluster. An operator can
+// remove a node that is only cut off. The second period covers a leader that learns of the removal late.
+const removedFor = 2 * leaseOver
+
+// removals records when this node learnt of each removed node. It is safe for concurrent use.
+type removals struct {
+	mu    sync.Mutex
+	noted map[mq.NodeID]time.Time
+}
+
+// note records the removals in v, and returns the removed nodes that may still hold a lease.
+func (r *removals) note(v *meta.View) (recent []mq.NodeID) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.noted == nil {
+		r.noted = map[mq.NodeID]time.Time{}
+	}
+	for id := range v.Forgotten() {
+		if r.noted[id].IsZero() {
+			r.noted[id] = time.Now()
+		}
+		if time.Since(r.noted[id]) <= removedFor {
+			recent = append(recent, id)
+		}
+	}
+	return recent
+}

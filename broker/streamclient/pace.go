@@ -1,0 +1,69 @@
+package streamclient
+
+import (
+	"context"
+	"time"
+
+	"warren/mq/chunk"
+)
+
+// pacing is a cursor's state for the node's catchup.Pacer.
+type pacing struct {
+	fullRead bool   // the last read had readBytes, so more bytes probably follow
+	limited  bool   // the pacer has asked for a wait at least once
+	leastLag uint64 // in messages, since then; 0 if unknown
+}
+
+// pace waits before a read of old data, if the pacer asks for it. A cursor begins to check its lag, which
+// may take a request to another node, only at the pacer's first demand.
+func (c *cursor) pace(ctx context.Context) error {
+	if !c.fullRead {
+		return nil
+	}
+	c.fullRead = false
+	if c.limited {
+		if ok, err := c.catchesUp(ctx); !ok {
+			return err
+		}
+	}
+	delay := c.client.Pacer.Charge(readBytes)
+	if delay == 0 {
+		return nil
+	}
+	if !c.limited {
+		c.limited = true
+		if ok, err := c.catchesUp(ctx); !ok {
+			return err
+		}
+	}
+	select {
+	case <-time.After(delay):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// catchesUp reports whether the cursor is before the newest chunk, and closer to the end of the stream than
+// ever before. Pacing therefore neither delays a large new message, nor makes a reader of a fast stream
+// fall behind.
+//
+// Retention can remove old messages faster than new ones arrive, and so overtake a cursor whose lag falls.
+// Once it has begun, the cursor must therefore also be in the newer half of the stream.
+func (c *cursor) catchesUp(ctx context.Context) (bool, error) {
+	has, err := c.source().extent(ctx)
+	end := c.next.Load()
+	if h, err := chunk.ParseHeader(c.unread); err == nil {
+		end = h.Next()
+	}
+	if err != nil || has.Next <= end {
+		return false, err
+	}
+	lag := has.Next - c.next.Load()
+	nearRetention := has.First > 0 && c.next.Load() < has.First+lag
+	if nearRetention || c.leastLag != 0 && lag > c.leastLag {
+		return false, nil
+	}
+	c.leastLag = lag
+	return true, nil
+}

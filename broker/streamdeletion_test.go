@@ -1,0 +1,58 @@
+package broker
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"warren/mq"
+)
+
+// Messages that arrive after a deletion begin the stream again at offset 0. A reader on a node that has
+// not learnt of the deletion must not get them for the offsets that it has had, or has yet to read.
+func TestLateMessagesDoNotReuseTheOffsetsOfADeletedStream(t *testing.T) {
+	t.Run("the leader knows", func(t *testing.T) { checkLateMessages(t, false) })
+	t.Run("a new leader has old metadata", func(t *testing.T) { checkLateMessages(t, true) })
+}
+
+func checkLateMessages(t *testing.T, staleLeader bool) {
+	onStreamRig(t, func(t *testing.T, h *streamRig) {
+		h.add(0, 3, 0)
+		finished, slow := h.cursor(2, fromFirst), h.cursor(2, fromFirst)
+		wantOffsets(t, finished, 0, 3)
+		publisher, st := h.openStream(2)
+		acks := newConfirms()
+		if err := st.Append(t.Context(), "", numberedEntries(100, 10, 0), acks, 1); err != nil {
+			t.Fatal(err)
+		}
+		defer h.lag(mq.MetadataGroup, h.nodes[2])()
+		if _, err := h.nodes[0].open(t).Change(t.Context(), mq.QueueDelete{Name: "s"}); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		if staleLeader {
+			h.lead(mq.FirstStreamGroup, h.nodes[2])
+			synctest.Wait()
+		}
+		h.slowDown(mq.FirstStreamGroup, 10*time.Millisecond)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		for name, c := range map[string]mq.StreamCursor{"finished": finished, "slow": slow} {
+			go func() {
+				if next, err := c.Next(ctx); err == nil {
+					for offset, e := range next.Entries() {
+						t.Errorf("the %s reader got %q at offset %d", name, e.Data(), offset)
+						break
+					}
+				}
+			}()
+		}
+		publisher.Flush()
+		<-ctx.Done()
+		synctest.Wait()
+		if got := acks.of(1); got != mq.Confirmed {
+			t.Errorf("the late publish has the outcome %v", got)
+		}
+	})
+}

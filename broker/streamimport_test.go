@@ -1,0 +1,48 @@
+package broker
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	"warren/fsm/meta"
+	"warren/mq"
+)
+
+// A large import is committed in steps, and can fail after any of them. If one ended between two policies,
+// a limit would apply without the policy that exempts a stream from it.
+func TestImportDoesNotTrimAStreamByAPartOfItsPolicies(t *testing.T) {
+	onStreamRig(t, func(t *testing.T, h *streamRig) {
+		policy := func(name string, priority, maxBytes int64) meta.Op {
+			return meta.PolicySet{Policy: meta.Policy{
+				VHost: "/", Name: name, Pattern: "^s$", ApplyTo: meta.ApplyToStreams, Priority: priority, Definition: mq.Table{{Key: "max-length-bytes", Value: maxBytes}},
+			}}
+		}
+		args := mq.Table{{Key: "x-queue-type", Value: "stream"}, {Key: "x-stream-max-segment-size-bytes", Value: int64(1000)}}
+		s := h.nodes[0].open(t)
+		if _, err := s.Change(t.Context(), mq.QueueDelete{Name: "s"}); err != nil {
+			t.Fatal(err)
+		}
+		s.mustDeclare(t, mq.QueueDeclare{Name: "s", Durable: true, Args: args})
+		for id := range uint64(3) {
+			h.add(id, 1, 2000)
+		}
+		var ops []meta.Op
+		for i := range 499 { // two changes each, so a step has room for two more
+			ops = append(ops, meta.UserPut{Name: fmt.Sprint("user", i)})
+		}
+		ops = append(ops, policy("all", 0, 1), policy("most", 1, 1), policy("exempt", 2, 1<<30))
+		log := h.groups[mq.MetadataGroup]
+		refuse := func(f func() bool) { log.mu.Lock(); defer log.mu.Unlock(); log.refuse = f }
+		refuse(func() bool { return h.nodes[0].View().User("user0") != nil })
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if _, err := h.nodes[0].Operator().AdministerAll(ctx, ops); err == nil || h.nodes[0].View().User("user0") == nil {
+			t.Fatal("the import was not interrupted after its first step:", err)
+		}
+		refuse(nil)
+		<-time.After(time.Minute)
+		wantOffsets(t, h.cursor(0, fromFirst), 0, 3)
+	})
+}

@@ -1,0 +1,29 @@
+package streamlog
+
+import (
+	"crypto/rand"
+
+	"warren/fsm/queue"
+	"warren/mq"
+	"warren/mq/chunk"
+)
+
+// A publisher continues after the publishing ID that it has queried. If a restore then raised that ID,
+// the new messages would be confirmed and dropped as duplicates. Queries and restores therefore share
+// a claim window, in which a query is the later sender: once the log has a query's claim, the stream
+// refuses the publishing IDs of a restore. The window is that of the empty reference, which is never fenced.
+
+// QueryClaim returns the claim that must be committed before a stream that could still be restored
+// reports a reference as unknown. All queries have the same key, so the window does not grow.
+func QueryClaim() *mq.Claim {
+	return &mq.Claim{Owner: queue.ReferenceOwner, Window: chunk.Hash(""), Sender: mq.Sender{Epoch: 1}, Keys: 1, Key: [16]byte{1}}
+}
+
+// RestoreClaim returns the claim of a restore's step that has publishing IDs. Its key is unique, because
+// a step that the stream has ignored must be repeatable.
+func RestoreClaim(step uint64) *mq.Claim {
+	c := QueryClaim()
+	c.Sender, c.Number = mq.Sender{}, step
+	rand.Read(c.Key[:]) // never fails
+	return c
+}

@@ -1,0 +1,109 @@
+package broker
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"time"
+
+	"warren/broker/catchup"
+	"warren/fsm/stream"
+	"warren/mq"
+)
+
+// pacedBytes is the size of these tests' messages. Each is a chunk, and takes two full reads.
+const pacedBytes = 512 << 10
+
+// contend makes a node limit its readers of old data to the least rate.
+func (h *streamRig) contend(node int) {
+	pacer := catchup.NewPacer(func() bool { return true })
+	pacer.Charge(0)
+	<-time.After(time.Second)
+	h.nodes[node].Streams.Pacer = pacer
+}
+
+func TestOldDataIsPacedUnderContention(t *testing.T) {
+	onStreamRig(t, func(t *testing.T, h *streamRig) {
+		const messages = 8
+		h.add(0, messages, pacedBytes)
+		h.contend(1)
+		began := time.Now()
+		wantOffsets(t, h.cursor(1, fromFirst), 0, messages)
+		if took, want := time.Since(began), messages*pacedBytes*time.Second/catchup.RateMin; took < want/2 || took > 2*want {
+			t.Errorf("the read took %v, want about %v", took, want)
+		}
+	})
+}
+
+func TestReaderThatFallsBehindIsNotPaced(t *testing.T) {
+	onStreamRig(t, func(t *testing.T, h *streamRig) {
+		h.add(0, 4, pacedBytes)
+		h.contend(1)
+		c := h.cursor(1, fromFirst)
+		wantOffsets(t, c, 0, 3)
+		h.add(4, 6, pacedBytes)
+		wantOffsets(t, h.cursor(1, mq.StreamStart{Kind: mq.StartOffset, Offset: 9}), 9, 10) // the replica has them
+		began := time.Now()
+		if wantOffsets(t, c, 3, 8); time.Since(began) > 0 {
+			t.Errorf("a reader that had fallen behind waited %v", time.Since(began))
+		}
+	})
+}
+
+// Under a maximum age, data expire as fast as they were once written, even if the stream no longer grows.
+func TestPacingDoesNotLetRetentionOvertakeAReader(t *testing.T) {
+	onStreamRig(t, func(t *testing.T, h *streamRig) {
+		const messages = 12
+		for _, n := range h.nodes {
+			n.stopKeeper(mq.FirstStreamGroup) // it would restore the declared segment size
+		}
+		h.command(stream.Configure(stream.Config{SegmentBytes: 100, FilterBytes: 16}))
+		for i := range uint64(messages) {
+			h.add(i, 1, pacedBytes)
+		}
+		h.command(stream.Trim(1))
+		h.contend(1)
+		c := h.cursor(1, fromFirst)
+		var retention sync.WaitGroup
+		defer retention.Wait()
+		retention.Go(func() {
+			for first := uint64(2); first < messages; first++ {
+				<-time.After(pacedBytes * time.Second / catchup.RateMin * 2 / 3)
+				h.command(stream.Trim(first))
+			}
+		})
+		wantOffsets(t, c, 1, messages)
+	})
+}
+
+func TestNewestChunkIsNotPaced(t *testing.T) {
+	onStreamRig(t, func(t *testing.T, h *streamRig) {
+		h.add(0, 1, 4*pacedBytes)
+		wantOffsets(t, h.cursor(1, fromFirst), 0, 1) // the replica has it
+		h.contend(1)
+		c, began := h.cursor(1, fromFirst), time.Now()
+		if wantOffsets(t, c, 0, 1); time.Since(began) > 0 {
+			t.Errorf("a reader of the newest message waited %v", time.Since(began))
+		}
+	})
+}
+
+// A reader that is cancelled while it waits has been charged, but does not serve its delay.
+func TestCancelledReadersDoNotStallOthers(t *testing.T) {
+	onStreamRig(t, func(t *testing.T, h *streamRig) {
+		h.add(0, 2, pacedBytes)
+		wantOffsets(t, h.cursor(1, fromFirst), 0, 2) // the replica has them
+		h.contend(1)
+		for range 600 {
+			c := h.cursor(1, fromFirst)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+			_, _ = c.Next(ctx)
+			cancel()
+			c.Close()
+		}
+		began := time.Now()
+		if wantOffsets(t, h.cursor(1, fromFirst), 0, 2); time.Since(began) > 3*time.Second {
+			t.Errorf("the only reader waited %v", time.Since(began))
+		}
+	})
+}

@@ -1,0 +1,51 @@
+package broker
+
+import (
+	"testing"
+
+	"warren/fsm/stream"
+	"warren/mq"
+	"warren/mq/chunk"
+)
+
+// A publisher continues after the publishing ID that it was told. A restore that raised the ID
+// afterwards would turn its new messages into duplicates.
+func TestRestoreDoesNotRaiseAQueriedPublishingID(t *testing.T) {
+	var original stream.Effects
+	saved := stream.New()
+	if err := saved.Command(stream.LogEntry{Term: 1, Index: 1}, 1, stream.Publish(nil, "p", numberedEntries(1, 3, 0)), &original); err != nil {
+		t.Fatal(err)
+	}
+	w := original.Writes[0]
+	parts := []stream.Part{{Chunk: chunk.Append(nil, w.Header, w.Records)}, {Step: 1, Names: saved.Stream(1).Names()[0]}}
+	for name, taken := range map[string]int{"before": 0, "during": 1, "after": 2} {
+		t.Run(name, func(t *testing.T) {
+			onStreamRig(t, func(t *testing.T, h *streamRig) {
+				restore := func(parts []stream.Part) bool {
+					_, complete, err := h.nodes[1].RestoreStream(t.Context(), h.nodes[1].View().Queue("/", "s"), 1, parts)
+					if err != nil {
+						t.Fatal(err)
+					}
+					return complete
+				}
+				restore(parts[:taken])
+				var id uint64
+				var st mq.Stream
+				for node := range h.nodes { // the query can be repeated
+					var err error
+					_, st = h.openStream(node)
+					if id, _, err = st.Sequence(t.Context(), "p"); err != nil {
+						t.Fatal(err)
+					}
+				}
+				if complete := restore(parts); complete != (taken == len(parts)) {
+					t.Errorf("the restore reported complete = %v", complete)
+				}
+				h.add(id+1, 1, 0)
+				if stats, err := st.Stats(t.Context()); err != nil || stats.Next != 4 {
+					t.Errorf("the stream has %d messages (%v), want the 3 restored ones and the confirmed one", stats.Next, err)
+				}
+			})
+		})
+	}
+}

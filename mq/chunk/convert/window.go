@@ -1,0 +1,88 @@
+package convert
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"slices"
+
+	"warren/mq/chunk"
+)
+
+// A reader can wait long for its consumer, and a sub-batch of a few kilobytes can unpack to many megabytes.
+// The reader therefore keeps only a window of the plain form, and decodes the sub-batch again to move it.
+const (
+	// windowBytes is the size of a window. A sub-batch that fits in it is decoded once.
+	windowBytes = 1 << 20
+	// movesMax bounds the repeated decoding: the windows of a very large sub-batch are larger.
+	movesMax = 16
+)
+
+// window yields the messages of one sub-batch at a time, and reuses its buffer.
+type window struct {
+	unpacker *Unpacker
+	buf      []byte
+
+	entry     chunk.Entry
+	unread    []byte // the plain bytes before end
+	end, size int64  // of the window, and of the whole plain form
+}
+
+// open begins a sub-batch. It decodes all of it, so that no message of a damaged one is delivered, but
+// stops as soon as the plain form exceeds limit.
+func (w *window) open(e chunk.Entry, limit int) error {
+	w.entry, w.unread, w.end, w.size = e, e.Data(), 0, 0
+	if codec, _ := e.Compression(); codec == codecNone {
+		return nil
+	}
+	err := w.unpacker.decode(e, func(r io.Reader) error {
+		r = io.LimitReader(r, int64(limit)+1)
+		b := bytes.NewBuffer(w.buf[:0])
+		n, err := b.ReadFrom(io.LimitReader(r, windowBytes))
+		if w.buf, w.end, w.size = b.Bytes(), n, n; err == nil && n == windowBytes {
+			n, err = io.Copy(io.Discard, r)
+			w.size += n
+		}
+		return err
+	})
+	if w.unread = w.buf; err == nil && w.size > int64(limit) {
+		return fmt.Errorf("the sub-batch unpacks to more than %d bytes", limit)
+	}
+	return err
+}
+
+// next returns the next message, which is valid until the next call.
+func (w *window) next() ([]byte, error) {
+	for {
+		message, rest, err := splitMessage(w.unread)
+		if err == nil || w.end == w.size {
+			w.unread = rest
+			return message, err
+		}
+		if err := w.move(); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// move makes the window begin with the next message, and reach beyond it if its length is known.
+func (w *window) move() error {
+	start, length := w.end-int64(len(w.unread)), int64(0)
+	if len(w.unread) >= lengthBytes {
+		length = lengthBytes + int64(binary.BigEndian.Uint32(w.unread))
+	}
+	if start+length > w.size {
+		return errIncomplete
+	}
+	n := int(min(length+max(windowBytes, w.size/movesMax), w.size-start))
+	return w.unpacker.decode(w.entry, func(r io.Reader) error {
+		if _, err := io.CopyN(io.Discard, r, start); err != nil {
+			return err
+		}
+		w.buf = slices.Grow(w.buf[:0], n)[:n]
+		w.unread, w.end = w.buf, start+int64(n)
+		_, err := io.ReadFull(r, w.buf)
+		return err
+	})
+}
