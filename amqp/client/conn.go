@@ -92,6 +92,9 @@ func (c *Conn) Blocked() string {
 	return ""
 }
 
+// Congested reports whether the inboxes are full. A request would then read all deliveries that the server has sent.
+func (c *Conn) Congested() bool { return c.flow.bytes.Load() >= untakenBytesMax }
+
 // Done is closed when the connection has ended.
 func (c *Conn) Done() <-chan struct{} { return c.life.ctx.Done() }
 

@@ -216,12 +216,14 @@ func isBlocked(h bridge.Host) (blocked bool) {
 
 // followBindings sends each change of the local bindings until it fails.
 func (l *exchangeLink) followBindings(ctx context.Context, h bridge.Host, ends *pump.Ends, bs *bindings) error {
+	requests := control{host: h, pumping: ends}
+	defer requests.close()
 	period := checkEvery
 	if !bs.guarded {
 		period = repeatEvery
 	}
 	for check := time.After(period); h.ClusterName() == bs.to.Cluster; {
-		changed, err := l.sendBindings(ctx, h, ends, bs)
+		changed, err := l.sendBindings(ctx, h, requests.ends(ctx), bs)
 		if err != nil {
 			return fmt.Errorf("bind at the upstream: %w", err)
 		}
@@ -230,7 +232,7 @@ func (l *exchangeLink) followBindings(ctx context.Context, h bridge.Host, ends *
 		case <-bs.lost:
 			return errors.New("the upstream has lost the link's bindings")
 		case <-check:
-			if err := l.check(ctx, ends.Source, bs); err != nil {
+			if err := l.check(ctx, requests.ends(ctx).Source, bs); err != nil {
 				return fmt.Errorf("check the upstream's exchanges: %w", err)
 			}
 			check = time.After(period)

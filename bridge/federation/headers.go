@@ -53,7 +53,7 @@ func (l *queueLink) transform(address string) func(*pump.Message) bool {
 	return func(m *pump.Message) bool {
 		c := m.Content
 		hops := format.Hops(format.Headers(c))
-		if len(hops) == 0 {
+		if !slices.ContainsFunc(hops, isQueueHop) { // an exchange link keeps the routing key
 			c = format.WithHeader(c, "x-original-exchange", string(c.Exchange()))
 			c = format.WithHeader(c, "x-original-routing-key", string(c.RoutingKey()))
 		}
@@ -71,4 +71,10 @@ func (l *queueLink) transform(address string) func(*pump.Message) bool {
 		m.Content = l.withHops(c, append(l.hop(address, m), mq.Field{Key: "visit-count", Value: visits + 1}), hops)
 		return true
 	}
+}
+
+func isQueueHop(hop any) bool {
+	entry, _ := hop.(mq.Table)
+	_, is := entry.Get("queue")
+	return is
 }

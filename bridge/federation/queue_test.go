@@ -122,3 +122,22 @@ func TestAQueueLinkFailsOverWithItsQueue(t *testing.T) {
 		}
 	})
 }
+
+func TestAQueueLinkRecordsTheAddressOfAMessageFromAnExchangeLink(t *testing.T) {
+	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
+		a, b := c[0], c[1]
+		b.DeclareExchange("x", "topic")
+		b.DeclareQueue("q", nil)
+		b.Bind("q", "#", "x")
+		b.SetParameter("federation-upstream", "up", object{"uri": a.URIs()})
+		b.SetPolicy("federate", "^x$", "exchanges", object{"federation-upstream": "up"})
+		b.AwaitFederation(1)
+		a.Publish("x", "key", "a")
+		a.DeclareQueue("q", nil)
+		a.SetParameter("federation-upstream", "up", object{"uri": b.URIs()})
+		a.SetPolicy("federate", "^q$", "queues", object{"federation-upstream": "up"})
+		if h := receive(t, consume(t, a, 0), 1)[0].Headers; h["x-original-exchange"] != "x" || h["x-original-routing-key"] != "key" {
+			t.Errorf("got the headers %v", h)
+		}
+	})
+}

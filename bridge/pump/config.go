@@ -50,7 +50,7 @@ type Config struct {
 	Buffer bool
 	// OriginalCluster, if set, replaces this cluster's ID in the name of the offset that a stream stores.
 	OriginalCluster string
-	// Resumed says that Queue has been inspected before. A stream without the link's offset has
+	// Resumed says that StoreStart has been called for Queue. A stream without the link's offset has
 	// then replaced that queue, and is read from its start.
 	Resumed bool
 
@@ -59,6 +59,9 @@ type Config struct {
 	Transform func(*Message) (forward bool)
 	// ToQueue, if set, is the only queue that receives the messages, through the default exchange.
 	ToQueue string
+	// Check, if set, sees each message as it would be published. An error leaves that message and all
+	// later ones at the source, and ends the run.
+	Check func(mq.Content) error
 	// Active, if set, makes the pump start paused, and consume only while the latest value is true.
 	// A paused pump still forwards the messages that it has received.
 	Active <-chan bool

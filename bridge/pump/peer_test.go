@@ -15,6 +15,7 @@ import (
 	"warren/amqp/client"
 	"warren/amqp/wire"
 	"warren/bridge"
+	"warren/fsm/meta"
 	"warren/mq"
 	"warren/mq/format"
 )
@@ -151,6 +152,8 @@ type rig struct {
 	mu       sync.Mutex
 	reported bridge.Progress
 }
+
+func (*rig) View() (*meta.View, <-chan struct{}) { return nil, nil }
 
 func (r *rig) Report(update func(*bridge.Progress)) {
 	r.mu.Lock()

@@ -86,8 +86,8 @@ func (p *pump) forward(ctx context.Context) (err error) {
 		if p.finished() {
 			return bridge.ErrFinished
 		}
-		if p.source.unreadable != nil && p.pending() == 0 {
-			return p.source.unreadable
+		if p.source.obstacle != nil && p.pending() == 0 {
+			return p.source.obstacle
 		}
 		var deliveries <-chan struct{}
 		if !p.full() {

@@ -21,7 +21,8 @@ type source struct {
 	consuming     bool
 	established   bool  // the pump has consumed, or has been paused from the start
 	failures      int64 // the delivery count of the first message
-	unreadable    error // ends the run once the earlier messages are forwarded; see holdsBack
+	notStream     bool  // see checkReadable
+	obstacle      error // why a message and all later ones stay at the source; ends the run once the earlier ones are forwarded
 
 	getDelay time.Duration // the last wait between two gets
 	getTimer <-chan time.Time
@@ -58,7 +59,8 @@ func (p *pump) consume(ctx context.Context) error {
 			return sourceError(err)
 		}
 	}
-	spec := mq.ConsumeSpec{Queue: p.Queue, Prefetch: uint32(p.Prefetch), Args: p.consumerArgs(p.host, p.ends.Source)}
+	view, _ := p.host.View()
+	spec := mq.ConsumeSpec{Queue: p.Queue, Prefetch: uint32(p.Prefetch), Args: p.consumerArgs(view, p.ends.Source)}
 	if p.Limit > 0 {
 		spec.Prefetch = uint32(min(p.Limit, int64(p.Prefetch)))
 	}
@@ -93,17 +95,30 @@ func (p *pump) receive() {
 		e.tag, e.received, e.repeated = d.Tag, now, d.Redelivered
 		m = Message{Content: d.Content, Redelivered: d.Redelivered}
 		switch {
-		case !p.admit() || p.holdsBack(d.Content):
+		case !p.admit() || p.holdsBack(d.Content, p.checkReadable):
 			p.track(e)
 		case p.Transform != nil && !p.Transform(&m):
 			e.released = !m.Hold
 			p.track(e)
 		default:
-			e.publishing = p.address(&m)
+			publishing := p.address(&m)
+			if p.holdsBack(publishing.Content, p.Check) {
+				p.track(e)
+				continue
+			}
+			e.publishing = publishing
 			p.identify(&e.publishing, d)
 			p.add(e)
 		}
 	}
+}
+
+// holdsBack reports whether a message must stay at the source, because it or an earlier one has failed a check.
+func (p *pump) holdsBack(c mq.Content, check func(mq.Content) error) bool {
+	if p.source.obstacle == nil && check != nil {
+		p.source.obstacle = check(c)
+	}
+	return p.source.obstacle != nil
 }
 
 // acknowledge settles the released deliveries.

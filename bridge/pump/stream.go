@@ -3,27 +3,32 @@ package pump
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
 	"slices"
+	"time"
 
 	"warren/amqp/client"
 	"warren/bridge"
+	"warren/fsm/meta"
 	"warren/mq"
 	"warren/mq/chunk/convert"
 	"warren/mq/fieldtable"
 	"warren/mq/format"
 )
 
+// probeWait limits how long the pump stands still while it asks whether its source is a stream.
+const probeWait = 5 * time.Second
+
 // consumerArgs returns the arguments of the consumer. If the source is a stream of Warren, one of them
 // makes it store the link's offset. Otherwise each reconnection would start at x-stream-offset again,
 // and skip or repeat messages. The name depends on that argument, so a change of it takes effect.
-func (c *Config) consumerArgs(h bridge.Host, source *client.Conn) mq.Table {
+func (c *Config) consumerArgs(view *meta.View, source *client.Conn) mq.Table {
 	if !source.Extended() {
 		return c.Args
 	}
-	view, _ := h.View()
 	start, _ := c.streamStart()
 	sum := sha256.Sum256(fieldtable.Append(nil, mq.Table{
 		{Value: cmp.Or(c.OriginalCluster, view.ClusterID())}, {Value: c.ID.VHost}, {Value: c.ID.Name}, {Value: c.ID.Upstream}, {Value: start},
@@ -53,13 +58,44 @@ func (c *Config) streamStart() (start any, ok bool) {
 }
 
 // Inspection returns the passive declaration of the source queue. For a stream of Warren, its reply
-// counts only the messages that the link has yet to forward. A stream without the link's offset stores its start.
+// counts only the messages that the link has yet to forward.
 func (c *Config) Inspection(h bridge.Host, source *client.Conn) mq.QueueDeclare {
 	d := mq.QueueDeclare{Name: c.Queue, Passive: true}
 	if source.Extended() {
-		d.Args = c.consumerArgs(h, source)
+		view, _ := h.View()
+		d.Args = c.consumerArgs(view, source)
 	}
 	return d
+}
+
+// isStream reports whether a queue is a stream of Warren. Only that checks the arguments of an inspection.
+func isStream(ctx context.Context, source *client.Conn, queue string) (bool, error) {
+	if !source.Extended() {
+		return false, nil
+	}
+	_, err := Change(ctx, source, mq.QueueDeclare{Name: queue, Passive: true, Args: mq.Table{
+		{Key: mq.LinkOffsetArg, Value: "probe"}, {Key: mq.StreamOffsetHeader, Value: "probe"},
+	}})
+	if HasCode(err, mq.PreconditionFailed) {
+		return true, nil
+	}
+	return false, err
+}
+
+// StoreStart makes a stream of Warren store the link's start, unless it has the link's offset. It opens
+// a consumer and acknowledges nothing, because not every version stores the start for an inspection.
+func (c *Config) StoreStart(ctx context.Context, view *meta.View, source *client.Conn) error {
+	if stream, err := isStream(ctx, source, c.Queue); !stream {
+		return err
+	}
+	ch, err := source.Channel(ctx)
+	if err != nil {
+		return err
+	}
+	if err := ch.Consume(ctx, c.Tag, mq.ConsumeSpec{Queue: c.Queue, Prefetch: 1, Args: c.consumerArgs(view, source)}); err != nil {
+		return err
+	}
+	return ch.Close(ctx)
 }
 
 // isStreamed reports whether a message may be from a stream. One that an earlier link has moved from a
@@ -83,15 +119,22 @@ func (p *pump) identifyStreamed(m *client.Publishing) {
 	}
 }
 
-// holdsBack reports whether a delivery must stay at the source, because it is or follows the substitute for
-// a message that a stream cannot unpack. Acknowledging the substitute would skip that message.
-func (p *pump) holdsBack(c mq.Content) bool {
-	if reason, ok := convert.Unreadable(c, p.Queue); ok && p.source.unreadable == nil {
-		offset, _ := format.Headers(c).Int(mq.StreamOffsetHeader)
-		p.source.unreadable = sourceError(fmt.Errorf("the message at offset %d is unreadable: %.200q; "+
-			"raise the source's max_message_size, or skip the message with a later x-stream-offset", offset, reason))
+// checkReadable fails for a stream's substitute for a message that it cannot unpack. Acknowledging the
+// substitute would skip that message. In any other queue, a message that resembles one is a publisher's.
+func (p *pump) checkReadable(c mq.Content) error {
+	reason, ok := convert.Unreadable(c, p.Queue)
+	if !ok || p.source.notStream {
+		return nil
 	}
-	return p.source.unreadable != nil
+	ctx, cancel := context.WithTimeout(p.life, probeWait)
+	defer cancel()
+	if stream, err := isStream(ctx, p.ends.Source, p.Queue); !stream {
+		p.source.notStream = err == nil
+		return sourceError(err)
+	}
+	offset, _ := format.Headers(c).Int(mq.StreamOffsetHeader)
+	return sourceError(fmt.Errorf("the message at offset %d is unreadable: %.200q; "+
+		"raise the source's max_message_size, or skip the message with a later x-stream-offset", offset, reason))
 }
 
 // warnOfForeignStream warns if a run's first message is from a stream that cannot store the link's offset.

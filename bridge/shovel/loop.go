@@ -1,31 +1,79 @@
 package shovel
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
+	"slices"
+	"time"
 
 	"warren/amqp/client"
 	"warren/bridge"
 	"warren/bridge/pump"
+	"warren/broker/exchange"
+	"warren/broker/route"
 	"warren/fsm/meta"
 	"warren/mq"
+	"warren/mq/format"
 )
 
 // A shovel that copied an exchange or a stream from another broker to this cluster may be imported here
-// with that broker's definitions. It would then copy each message without end.
+// with that broker's definitions. It would then copy each message without end. Routing depends on the
+// message, so the shovel routes each one before it publishes it, and stops at the first that would return.
 
-var errLoop = errors.New("dest-uri leads to this cluster, so the shovel would copy messages into its own source: delete the shovel, or change its destination")
+var errLoop = errors.New("the shovel would copy a message into its own source without end: delete the shovel, or change its destination")
 
-// checkLoop fails if the destination's address leads back to a local source that keeps or copies its messages.
-func (s *shovel) checkLoop(ctx context.Context, h bridge.Host, ends *pump.Ends) error {
-	from, to := ends.SourceURI, ends.DestinationURI
-	if !from.IsLocal() || to.IsLocal() || from.VHost() != to.VHost() || s.deleteAfter != never ||
-		!ends.Destination.Extended() || ends.Destination.ClusterName() != h.ClusterName() || !s.feedsSource(h, from.VHost()) {
-		return nil
+// loopDraws is how often a message must be routed to the source, because a random exchange may let it escape.
+const loopDraws = 64
+
+// loopCheck returns the pump's Check. It is nil unless the source is an exchange or a stream in the destination's vhost.
+func (s *shovel) loopCheck(ctx context.Context, h bridge.Host, ends *pump.Ends) (func(mq.Content) error, error) {
+	vhost, queue := ends.SourceURI.VHost(), cmp.Or(s.source.queue, s.bufferName(h))
+	if !ends.SourceURI.IsLocal() || ends.DestinationURI.VHost() != vhost || s.deleteAfter != never || cmp.Or(s.destination.queue, queue) != queue {
+		return nil, nil
+	}
+	view, _ := h.View()
+	if q := view.Queue(vhost, queue); s.source.exchange == nil && (q == nil || !q.IsStream()) {
+		return nil, nil
+	}
+	if same, err := s.leadsHere(ctx, h, ends); !same {
+		return nil, err
+	}
+	router := route.New(func() int64 { return time.Now().UnixMilli() }, func(*meta.Queue) exchange.Place { return exchange.Here })
+	return func(c mq.Content) error {
+		view, _ := h.View()
+		for range loopDraws {
+			if !reaches(router, view, c, view.Queue(vhost, queue)) {
+				return nil
+			}
+		}
+		return errLoop
+	}, nil
+}
+
+// reaches reports whether a message is routed to q, past no deduplication that would end a loop.
+func reaches(router *route.Router, view *meta.View, c mq.Content, q *meta.Queue) bool {
+	if q == nil {
+		return false
+	}
+	x := view.Exchange(q.VHost, string(c.Exchange()))
+	if x == nil {
+		return false
+	}
+	to, _, err := router.Route(view, x, c, format.RoutingKeys(c, format.Headers(c)))
+	return err == nil && slices.ContainsFunc(to.Targets, func(t route.Target) bool { return len(t.Windows) == 0 && slices.Contains(t.Queues, q.ID) })
+}
+
+// leadsHere reports whether the destination is known to be this cluster.
+func (s *shovel) leadsHere(ctx context.Context, h bridge.Host, ends *pump.Ends) (same bool, _ error) {
+	if ends.DestinationURI.IsLocal() {
+		return true, nil
+	}
+	if !ends.Destination.Extended() || ends.Destination.ClusterName() != h.ClusterName() {
+		return false, nil
 	}
 	// Two clusters can have one name, but not one lock.
-	var same bool
 	probe := s.bufferName(h) + " " + rand.Text()
 	err := with(ctx, h, s.source.uris, func(c *client.Conn) (err error) {
 		if err = pump.Lock(ctx, c, probe); err == nil {
@@ -33,41 +81,8 @@ func (s *shovel) checkLoop(ctx context.Context, h bridge.Host, ends *pump.Ends) 
 		}
 		return err
 	})
-	switch {
-	case same:
-		return errLoop
-	case pump.HasCode(err, mq.AccessRefused) || pump.HasCode(err, mq.PreconditionFailed):
-		return nil // permissions or a queue limit prevent the check
+	if pump.HasCode(err, mq.AccessRefused) || pump.HasCode(err, mq.PreconditionFailed) {
+		return false, nil // permissions or a queue limit prevent the check
 	}
-	return err
-}
-
-// feedsSource reports whether the source is an exchange or a stream that the destination's names lead to
-// in this cluster. It does not follow bindings between exchanges.
-func (s *shovel) feedsSource(h bridge.Host, vhost string) bool {
-	view, _ := h.View()
-	from, to := &s.source, &s.destination
-	if from.exchange != nil {
-		return to.queue == "" && (to.exchange == nil || *to.exchange == *from.exchange) &&
-			to.mayMatch(view.Exchange(vhost, *from.exchange), s.buffer(h).Binding.Key)
-	}
-	switch q := view.Queue(vhost, from.queue); {
-	case q == nil || !q.IsStream():
-		return false
-	case to.queue != "":
-		return to.queue == from.queue
-	case to.exchange == nil || *to.exchange == "":
-		return to.key == nil || *to.key == from.queue
-	}
-	for b := range view.BindingsFrom(vhost, *to.exchange) {
-		if !b.ToExchange && b.Destination == from.queue && to.mayMatch(view.Exchange(vhost, b.Source), b.Key) {
-			return true
-		}
-	}
-	return false
-}
-
-// mayMatch reports whether the destination's messages keep their routing keys, or get one that matches a binding of x.
-func (e *end) mayMatch(x *meta.Exchange, bindingKey string) bool {
-	return e.key == nil || *e.key == bindingKey || x != nil && (x.Type == "fanout" || x.Type == "topic" && bindingKey == "#")
+	return same, err
 }

@@ -1,7 +1,11 @@
 package shovel_test
 
 import (
+	"errors"
+	"fmt"
 	"net/http"
+	"slices"
+	"strings"
 	"testing"
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
@@ -33,6 +37,8 @@ func TestAShovelDoesNotCopyIntoItsOwnSource(t *testing.T) {
 
 				keys["dest-uri"] = c.URIs()
 				c.SetParameter("shovel", "s", keys)
+				c.Await("the edit", func() bool { return strings.Contains(fmt.Sprint(c.Shovels()[0]["dest_uri"]), hostOf(c)) })
+				c.Publish("amq.fanout", "", "looped")
 				awaitReason(c, "its own source")
 			})
 		})
@@ -58,4 +64,90 @@ func TestAShovelMayRepublishUnderAKeyThatItDoesNotRead(t *testing.T) {
 			})
 		})
 	}
+}
+
+func hostOf(c *linktest.Cluster) string {
+	_, host, _ := strings.Cut(c.URIs()[0], "@")
+	host, _, _ = strings.Cut(host, ":")
+	return host + ":"
+}
+
+// declareRoutes declares the stream "in", and exchanges that lead to it in different ways.
+func declareRoutes(c *linktest.Cluster) {
+	c.DeclareQueue("in", amqp091.Table{"x-queue-type": "stream"})
+	c.DeclareQueue("out", nil)
+	c.Bind("in", "", "amq.fanout")
+	c.Bind("in", "copy.*", "amq.topic")
+	c.Bind("in", "copy", "amq.direct")
+	c.Bind("out", "in", "amq.direct")
+	c.DeclareExchange("front", "fanout")
+	c.With(func(ch *amqp091.Channel) error {
+		return errors.Join(ch.QueueBind("in", "", "amq.headers", false, amqp091.Table{"x-match": "all"}),
+			ch.QueueBind("in", "in", "amq.match", false, amqp091.Table{"absent": "header"}), ch.QueueBind("out", "", "amq.match", false, nil),
+			ch.ExchangeBind("amq.fanout", "", "front", false, nil))
+	})
+}
+
+func TestALoopIsFoundOnAnyRoute(t *testing.T) {
+	onNode(t, func(t *testing.T, c *linktest.Cluster) {
+		declareRoutes(c)
+		c.Publish("", "in", "a")
+		for name, keys := range map[string]object{
+			"pattern": {"dest-exchange": "amq.topic", "dest-exchange-key": "copy.a"},
+			"headers": {"dest-exchange": "amq.headers", "dest-exchange-key": "other"},
+			"chain":   {"dest-exchange": "front"},
+			"name":    {"dest-queue": "in"},
+		} {
+			keys["src-queue"], keys["src-consumer-args"] = "in", object{"x-stream-offset": "first"}
+			c.SetParameter("shovel", name, local(keys))
+			c.Await("the end of "+name, func() bool {
+				if n := c.Ready("in"); n > 1 {
+					t.Fatalf("%s: the stream has %d messages", name, n)
+				}
+				return slices.ContainsFunc(c.Shovels(), func(s object) bool {
+					return s["name"] == name && strings.Contains(fmt.Sprint(s["reason"]), "its own source")
+				})
+			})
+		}
+	})
+}
+
+func TestABindingThatTheMessagesDoNotMatchIsNoLoop(t *testing.T) {
+	onNode(t, func(t *testing.T, c *linktest.Cluster) {
+		declareRoutes(c)
+		c.Publish("", "in", "a")
+		for _, exchange := range []string{"amq.direct", "amq.match"} {
+			c.SetParameter("shovel", exchange, object{
+				"src-uri": "amqp://", "src-queue": "in", "src-consumer-args": object{"x-stream-offset": "first"},
+				"dest-uri": c.URIs(), "dest-exchange": exchange,
+			})
+			expect(t, c.Drain("out", 1), "a")
+		}
+	})
+}
+
+func TestARandomExchangeThatMayChooseTheSourceIsNoLoop(t *testing.T) {
+	onNode(t, func(t *testing.T, c *linktest.Cluster) {
+		declareRoutes(c)
+		c.DeclareExchange("random", "x-random")
+		c.Bind("in", "", "random")
+		c.Bind("out", "", "random")
+		c.Publish("", "in", linktest.Numbered(20)...)
+		c.SetParameter("shovel", "s", local(object{
+			"src-queue": "in", "src-consumer-args": object{"x-stream-offset": "first"}, "dest-exchange": "random", "reconnect-delay": 0,
+		}))
+		c.Drain("out", 20)
+	})
+}
+
+func TestAShovelForwardsTheMessagesThatALoopHeldBack(t *testing.T) {
+	onNode(t, func(t *testing.T, c *linktest.Cluster) {
+		c.SetParameter("shovel", "s", local(object{"src-exchange": "amq.fanout"}))
+		c.AwaitShovel("s", "running")
+		c.Publish("amq.fanout", "", "a", "b")
+		awaitReason(c, "its own source")
+		c.SetParameter("shovel", "s", local(object{"src-exchange": "amq.fanout", "dest-queue": "out"}))
+		c.Await("the edit", func() bool { return c.AwaitShovel("s", "running")["dest_queue"] == "out" })
+		expect(t, c.Drain("out", 2), "a", "b")
+	})
 }

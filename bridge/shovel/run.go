@@ -96,10 +96,10 @@ func (s *shovel) read(ctx context.Context, h bridge.Host, st *state, mayPoll boo
 	if err := s.fixStart(ctx, h, st, ends.Source); err != nil {
 		return err
 	}
-	if err := s.checkLoop(ctx, h, ends); err != nil {
+	cfg := s.pumpConfig(h, ends)
+	if cfg.Check, err = s.loopCheck(ctx, h, ends); err != nil {
 		return err
 	}
-	cfg := s.pumpConfig(h, ends)
 	cfg.Checkpoint = func(ctx context.Context, remaining int64) error {
 		st.Remaining = remaining
 		return st.save(ctx, h)

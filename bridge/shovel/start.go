@@ -13,7 +13,7 @@ import (
 )
 
 // A src-queue may be a stream, in which x-stream-offset selects only the shovel's first start. The stream
-// stores that start when the shovel inspects it, and the state then records that it has. It also records
+// stores that start at the shovel's request, and the state then records that it has. It also records
 // that the source is missing. A stream that later lacks the offset is newer, and so are all of its messages.
 
 // sourceHash covers the settings that select the source queue and the shovel's offset in it.
@@ -56,12 +56,30 @@ func (s *shovel) fixStart(ctx context.Context, h bridge.Host, st *state, source 
 	if !s.needsStart(h, st) {
 		return nil
 	}
-	if source.Extended() {
-		reader := pump.Config{ID: s.id, Queue: s.source.queue, Tag: s.consumerName, Args: s.consumerArgs, OriginalCluster: s.originalCluster}
-		if _, err := pump.Change(ctx, source, reader.Inspection(h, source)); err != nil && !pump.HasCode(err, mq.NotFound) {
-			return ctx.Err()
-		}
+	view, _ := h.View()
+	if err := s.reader().StoreStart(ctx, view, source); err != nil && !pump.HasCode(err, mq.NotFound) {
+		return ctx.Err()
 	}
 	st.Started = s.sourceHash()
 	return st.save(ctx, h)
+}
+
+// reader returns the settings that select the shovel's offset in its src-queue.
+func (s *shovel) reader() *pump.Config {
+	return &pump.Config{ID: s.id, Queue: s.source.queue, Tag: s.consumerName, Args: s.consumerArgs, OriginalCluster: s.originalCluster}
+}
+
+// StoreStart fixes the start in a stream for a shovel that is yet to be set, unless the stream has its offset.
+// If the stream is newer than the shovel, that is its first message. An invalid definition has no start.
+func StoreStart(ctx context.Context, view *meta.View, source *client.Conn, p meta.Parameter, newer bool) error {
+	d, err := parse([]byte(p.Value))
+	if err != nil {
+		return nil
+	}
+	reader := (&shovel{id: bridge.ID{Kind: bridge.Shovel, VHost: p.VHost, Name: p.Name}, definition: d}).reader()
+	reader.Resumed = newer
+	if err := reader.StoreStart(ctx, view, source); !pump.HasCode(err, mq.PreconditionFailed) {
+		return err
+	}
+	return nil // the shovel reports its invalid src-consumer-args
 }

@@ -12,12 +12,16 @@ import (
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
+	"warren/amqp/client"
+	"warren/bridge/uri"
 	"warren/frontend/stream/wire"
 	"warren/management/api"
 	"warren/management/backup"
 	"warren/management/definitions"
 	"warren/mq"
 	"warren/mq/chunk"
+	"warren/mq/chunk/convert"
+	"warren/mq/format"
 	"warren/node"
 	"warren/test/sim/linktest"
 )
@@ -236,4 +240,41 @@ func TestANewShovelSkipsNothingWhileItsDestinationIsDown(t *testing.T) {
 		c.SetParameter("shovel", "s", local(object{"src-queue": "in", "dest-queue": "out"}))
 		expect(t, c.Drain("out", 1), "meanwhile")
 	})
+}
+
+func TestAMessageThatResemblesAnUnreadableOneIsForwarded(t *testing.T) {
+	for _, kind := range []string{"stream", "classic"} {
+		t.Run(kind, func(t *testing.T) {
+			onNode(t, func(t *testing.T, c *linktest.Cluster) {
+				c.DeclareQueue("in", amqp091.Table{"x-queue-type": kind})
+				c.DeclareQueue("out", nil)
+				publishInOrder(t, c, mq.Table{{Key: convert.ErrorHeader, Value: "copied"}, {Key: mq.StreamOffsetHeader, Value: int64(0)}})
+				c.Publish("", "in", "after")
+				c.SetParameter("shovel", "s", local(object{"src-queue": "in", "src-consumer-args": object{"x-stream-offset": "first"}, "dest-queue": "out"}))
+				expect(t, c.Drain("out", 2), "", "after")
+			})
+		})
+	}
+}
+
+// publishInOrder publishes an empty message to the queue "in". Unlike amqp091, it keeps the order of the headers.
+func publishInOrder(t *testing.T, c *linktest.Cluster, headers mq.Table) {
+	conn, _, err := (&storedHost{cluster: c}).Dial(t.Context(), localURIs())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	ch, err := conn.Channel(t.Context())
+	if err == nil {
+		_, err = ch.Publish(t.Context(), client.Publishing{Content: format.Encode("", "in", format.Properties{Present: format.HasHeaders, Headers: headers}, nil)})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.AwaitReady("in", 1)
+}
+
+func localURIs() []uri.URI {
+	uris, _ := uri.ParseList("amqp://")
+	return uris
 }

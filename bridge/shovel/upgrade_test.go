@@ -1,13 +1,19 @@
 package shovel_test
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"log/slog"
+	"net"
 	"net/http"
+	"strconv"
 	"testing"
 	"time"
+
+	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"warren/amqp/client"
 	"warren/bridge"
@@ -23,6 +29,8 @@ type storedHost struct {
 	cluster *linktest.Cluster
 	state   []byte
 	down    bool
+	view    *meta.View              // nil means empty metadata
+	wrap    func(net.Conn) net.Conn // of each connection; may be nil
 }
 
 func (h *storedHost) Dial(ctx context.Context, uris []uri.URI) (*client.Conn, uri.URI, error) {
@@ -33,6 +41,9 @@ func (h *storedHost) Dial(ctx context.Context, uris []uri.URI) (*client.Conn, ur
 	if err != nil {
 		return nil, uris[0], err
 	}
+	if h.wrap != nil {
+		nc = h.wrap(nc)
+	}
 	conn, err := client.Open(ctx, nc, client.Config{VHost: uris[0].VHost(), User: "guest", Password: "guest"})
 	return conn, uris[0], err
 }
@@ -42,7 +53,9 @@ func (h *storedHost) Save(_ context.Context, state []byte) error {
 	return nil
 }
 
-func (*storedHost) View() (*meta.View, <-chan struct{}) { return meta.New().View(), nil }
+func (h *storedHost) View() (*meta.View, <-chan struct{}) {
+	return cmp.Or(h.view, meta.New().View()), nil
+}
 
 func (h *storedHost) State() []byte               { return h.state }
 func (*storedHost) Report(func(*bridge.Progress)) {}
@@ -51,9 +64,13 @@ func (*storedHost) Log() *slog.Logger             { return slog.New(slog.Discard
 
 // run runs a shovel from amq.fanout until it fails or is idle.
 func (h *storedHost) run(t *testing.T, source, destination string) {
+	h.runWith(t, `"src-uri":"`+source+`","src-exchange":"amq.fanout"`, destination)
+}
+
+func (h *storedHost) runWith(t *testing.T, sourceKeys, destination string) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
-	value := `{"src-uri":"` + source + `","src-exchange":"amq.fanout","dest-uri":"` + destination + `","dest-queue":"out","deduplicate":false}`
+	value := `{` + sourceKeys + `,"dest-uri":"` + destination + `","dest-queue":"out","deduplicate":false}`
 	t.Log(shovel.NewLink(&meta.Parameter{VHost: "/", Name: "s", Value: value}).Run(ctx, h))
 }
 
@@ -76,5 +93,33 @@ func TestUpgradeWhileTheSourceIsDownRemembersItsQueue(t *testing.T) {
 		h.down = false
 		h.run(t, "amqp:///other", "amqp://")
 		expect(t, c.Drain("out", 0), "backlog")
+	})
+}
+
+// earlyNode imitates a node that stores no start for a passive declaration. It changes the offset's name in those.
+type earlyNode struct{ net.Conn }
+
+func (c earlyNode) Write(frames []byte) (int, error) {
+	const queueDeclare = "\x00\x32\x00\x0a"
+	if bytes.Contains(frames, []byte(queueDeclare)) {
+		frames = bytes.ReplaceAll(frames, []byte("shovel-"), []byte("unused-"))
+	}
+	return c.Conn.Write(frames)
+}
+
+func TestTheStartInAStreamDoesNotDependOnTheSourcesVersion(t *testing.T) {
+	onNode(t, func(t *testing.T, c *linktest.Cluster) {
+		metadata := meta.New()
+		level := meta.SettingPut{Name: meta.LevelSetting, Value: strconv.Itoa(meta.LevelStreams)}
+		if _, _, err := metadata.Apply(1, 1, meta.AppendEntry(nil, 1, 0, level)); err != nil {
+			t.Fatal(err)
+		}
+		h := &storedHost{cluster: c, view: metadata.View(), wrap: func(nc net.Conn) net.Conn { return earlyNode{nc} }}
+		c.DeclareQueue("in", amqp091.Table{"x-queue-type": "stream"})
+		c.Publish("", "in", "history")
+		h.runWith(t, `"src-uri":"amqp://","src-queue":"in"`, "amqp:///missing")
+		c.Publish("", "in", "meanwhile")
+		h.runWith(t, `"src-uri":"amqp://","src-queue":"in"`, "amqp://")
+		expect(t, c.Drain("out", 0), "meanwhile")
 	})
 }
