@@ -2,6 +2,7 @@ package migration
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"time"
 
@@ -37,11 +38,11 @@ func (s *Service) coordinate(ctx context.Context, h bridge.Host, started *state)
 			}
 			renewed, began = time.Now(), time.Now()
 		}
-		var problems []string
+		var polled outcome
 		switch st := started.reread(current.View()); {
 		case st == nil || st.Finished: // the host is about to end this link
 		case st.Stop == "":
-			problems, err = s.synchronise(ctx, current.View(), st)
+			polled, err = s.synchronise(ctx, current.View(), st)
 		case st.Stop != stop:
 			stop, stopSince = st.Stop, began
 		case time.Since(stopSince) > stopMax:
@@ -50,7 +51,7 @@ func (s *Service) coordinate(ctx context.Context, h bridge.Host, started *state)
 		if err != nil {
 			return err
 		}
-		problems = append(problems, expiring...)
+		problems := append(polled.problems, expiring...)
 		h.Report(func(p *bridge.Progress) {
 			p.Running, p.Fields = true, map[string]string{fieldProblems: strings.Join(problems[:min(len(problems), problemsMax)], "\n")}
 		})
@@ -62,23 +63,23 @@ func (s *Service) coordinate(ctx context.Context, h bridge.Host, started *state)
 
 // synchronise imports RabbitMQ's changes, and updates the records of the queues. v must be older than
 // the call, so that a record is never removed for a queue that RabbitMQ has gained since the poll.
-func (s *Service) synchronise(ctx context.Context, v *meta.View, st *state) (problems []string, _ error) {
+func (s *Service) synchronise(ctx context.Context, v *meta.View, st *state) (o outcome, _ error) {
 	remote := s.rabbitMQ(st.Source)
 	all, err := remote.definitions(ctx)
 	if err != nil {
-		return nil, err
+		return o, err
 	}
 	theirs, err := remote.consumers(ctx)
 	if err != nil {
-		return nil, err
+		return o, err
 	}
-	if now := st.reread(s.Metadata.View()); now == nil || now.Stop != "" {
-		return nil, nil
+	if now := st.reread(s.Metadata.View()); now == nil || now.Finished || now.Stop != st.Stop {
+		return o, nil
 	}
-	if problems, err = s.importChanges(ctx, v, st, all); err != nil {
-		return nil, err
+	if o, err = s.importChanges(ctx, v, st, all); err != nil {
+		return o, err
 	}
-	ours, now := s.consumers(ctx), s.Metadata.View()
+	ours, now, policies := s.consumers(ctx), s.Metadata.View(), onlyPolicies(all)
 	var ops []meta.Op
 	exists := map[place]bool{}
 	for _, d := range all {
@@ -88,8 +89,12 @@ func (s *Service) synchronise(ctx context.Context, v *meta.View, st *state) (pro
 		at := d.place()
 		exists[at] = true
 		old, recorded := recordOf(v, at)
-		next := old.follow(len(theirs[at]), ours[at])
+		next := old
+		next.Held = old.Side != api.SideWarren && slices.Contains(o.failed, at.vhost) && d.mayDeadLetter(policies)
+		next = next.follow(len(theirs[at]), ours[at])
 		switch q := now.Queue(at.vhost, at.name); {
+		case d.isStream() && at.isStream(now): // it may have replaced a linked queue since the last poll
+			delete(exists, at)
 		case recorded && next != old:
 			ops = append(ops, replace(old.stored, next))
 		case !recorded && q != nil && q.Durable && !q.AutoDelete && !q.IsStream() && d.isBridged():
@@ -102,7 +107,7 @@ func (s *Service) synchronise(ctx context.Context, v *meta.View, st *state) (pro
 			ops = append(ops, replace(r.stored, nil))
 		}
 	}
-	return problems, s.commit(ctx, ops)
+	return o, s.commit(ctx, ops)
 }
 
 // isBridged reports whether the queue that d defines gets a link. RabbitMQ would delete an auto-delete
@@ -120,7 +125,7 @@ func (r queueRecord) follow(onRabbitMQ, onWarren int) queueRecord {
 	switch {
 	case r.Returning:
 		r.Returning = onWarren > 0 || onRabbitMQ == 0
-	case onWarren > 0 && onRabbitMQ == 0:
+	case onWarren > 0 && onRabbitMQ == 0 && !r.Held:
 		r.Side = api.SideWarren
 	case r.Side == "":
 		r.Side = api.SideRabbitMQ

@@ -1,7 +1,6 @@
 package migration
 
 import (
-	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -10,6 +9,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 
 	"warren/fsm/meta"
 	"warren/management/definitions"
@@ -36,10 +36,14 @@ func sections() []section {
 	return []section{
 		{"users", []string{"name"}}, {"vhosts", []string{"name"}},
 		{"permissions", []string{"vhost", "user"}}, {"topic_permissions", []string{"vhost", "user", "exchange"}},
-		{"parameters", []string{"vhost", "component", "name"}}, {"global_parameters", []string{"name"}},
+		parametersSection(), {"global_parameters", []string{"name"}},
 		{"policies", []string{"vhost", "name"}}, {"exchanges", []string{"vhost", "name"}}, {"queues", []string{"vhost", "name"}},
 		{"bindings", []string{"vhost", "source", "destination", "destination_type", "routing_key", "arguments"}},
 	}
+}
+
+func parametersSection() section {
+	return section{"parameters", []string{"vhost", "component", "name"}}
 }
 
 // definition is an entry of a definitions file.
@@ -66,6 +70,9 @@ func parseDefinitions(file []byte) (all []definition, _ error) {
 			}
 		}
 	}
+	if string(lists["product_name"]) != `"Warren"` {
+		narrowPolicies(all, strings.Trim(string(lists["rabbit_version"]), `"`))
+	}
 	return all, nil
 }
 
@@ -78,7 +85,9 @@ func (r rabbitMQ) definitions(ctx context.Context) ([]definition, error) {
 }
 
 func localDefinitions(v *meta.View) ([]definition, error) {
-	file, _ := json.Marshal(definitions.Of(v)) // it consists of JSON's types
+	own := definitions.Of(v)
+	own.Product = "Warren"       // its policies are not narrowed
+	file, _ := json.Marshal(own) // it consists of JSON's types
 	return parseDefinitions(file)
 }
 
@@ -111,7 +120,7 @@ func digestOf(text []byte) digest {
 func (d definition) contentDigest() digest  { return digestOf(fileOf([]definition{d})) }
 func (d definition) identityDigest() digest { return digestOf([]byte(d.identity())) }
 
-// isLink reports whether d defines a shovel or federation, which importLink imports.
+// isLink reports whether d defines a shovel or federation.
 func (d definition) isLink() bool {
 	return d.section.name == "parameters" && definitions.IsLink(d.text("component"))
 }
@@ -128,100 +137,12 @@ func (d definition) describeLink() string {
 	return fmt.Sprintf("%s '%s' in vhost '%s'", d.text("component"), d.text("name"), d.text("vhost"))
 }
 
+func onlyLinks(all []definition) []definition {
+	return slices.DeleteFunc(slices.Clone(all), func(d definition) bool { return !d.isLink() })
+}
+
 func withoutLinks(all []definition) []definition {
 	return slices.DeleteFunc(slices.Clone(all), definition.isLink)
-}
-
-// pausedLinks returns the shovels and federation that start when the migration finishes.
-func pausedLinks(v *meta.View) (all []definition, names []string) {
-	names = []string{}
-	for _, p := range parameters(v, linkPrefix) {
-		if d := (definition{section: section{name: "parameters"}}); json.Unmarshal([]byte(p.Value), &d.object) == nil {
-			all, names = append(all, d), append(names, d.describeLink())
-		}
-	}
-	return all, names
-}
-
-// importChanges imports the definitions that are new or changed since the last call, on any node.
-// Each is imported once, so a user or a binding that is then deleted in this cluster stays deleted.
-// problems describes those that this cluster cannot have; the next call tries them again.
-func (s *Service) importChanges(ctx context.Context, v *meta.View, st *state, all []definition) (problems []string, err error) {
-	seen := readDigests(v, seenPrefix)
-	var ops []meta.Op
-	var imported, changed []definition
-	for _, d := range all {
-		if seen[d.contentDigest()] && !s.mayResume(d, all) {
-			imported = append(imported, d)
-		} else {
-			changed = append(changed, d)
-		}
-	}
-	if err := s.importAll(ctx, withoutLinks(changed)); err != nil {
-		changed = slices.DeleteFunc(changed, func(d definition) bool { // one fault must not hold up the others
-			err := s.importAll(ctx, withoutLinks([]definition{d}))
-			if err != nil {
-				problems = append(problems, "a definition could not be imported: "+reason(err))
-			}
-			return err != nil
-		})
-	}
-	changed = slices.DeleteFunc(changed, func(d definition) bool {
-		if !d.isLink() || d.isTemporary() || s.Metadata.View().VHost(d.text("vhost")) == nil {
-			return false
-		}
-		changes, err := s.importLink(ctx, d, all)
-		if err != nil {
-			problems = append(problems, d.describeLink()+" could not be started: "+reason(err))
-		} else {
-			ops = append(ops, changes...)
-		}
-		return err != nil
-	})
-	seen, known := map[digest]bool{}, readDigests(s.Metadata.View(), knownPrefix)
-	for _, d := range append(imported, changed...) {
-		seen[d.contentDigest()], known[d.identityDigest()] = true, true
-	}
-	return problems, s.commit(ctx, slices.Concat(ops, writeDigests(v, st, knownPrefix, known), writeDigests(v, st, seenPrefix, seen)))
-}
-
-func (s *Service) importAll(ctx context.Context, all []definition) error {
-	if len(all) == 0 {
-		return nil
-	}
-	plan, err := definitions.Read(fileOf(all), s.Metadata, "/")
-	if err != nil || len(plan.Changes()) == 0 {
-		return err
-	}
-	return plan.CarryOut(ctx, importer)
-}
-
-func readDigests(v *meta.View, prefix string) map[digest]bool {
-	all := map[digest]bool{}
-	for _, p := range parameters(v, prefix) {
-		var digests []byte
-		_ = json.Unmarshal([]byte(p.Value), &digests) // writeDigests wrote it
-		for d := range slices.Chunk(digests, digestBytes) {
-			all[digest(d)] = true
-		}
-	}
-	return all
-}
-
-// writeDigests returns the changes that record the digests. A new definition changes one parameter.
-func writeDigests(v *meta.View, st *state, prefix string, all map[digest]bool) (ops []meta.Op) {
-	var shares [seenParameters][][]byte
-	for d := range all {
-		shares[d[0]%seenParameters] = append(shares[d[0]%seenParameters], d[:])
-	}
-	for i, share := range shares {
-		slices.SortFunc(share, bytes.Compare)
-		p := parameter(st.stored.VHost, prefix+strconv.Itoa(i), bytes.Join(share, nil))
-		if old := v.Parameter(p.VHost, component, p.Name); old == nil && len(share) > 0 || old != nil && old.Value != p.Value {
-			ops = append(ops, meta.ParameterSet{Parameter: p})
-		}
-	}
-	return ops
 }
 
 // isContainer reports whether d defines a vhost, an exchange or a queue.
@@ -253,10 +174,7 @@ func (d definition) limits(all []definition) bool {
 	if discardingKey(policy) == "" || policy.text("apply-to") == meta.ApplyToExchanges {
 		return false
 	}
-	pattern, err := meta.CompilePattern(policy.text("pattern"))
-	return slices.ContainsFunc(all, func(q definition) bool {
-		return q.section.name == "queues" && q.text("vhost") == d.text("vhost") && (err != nil || pattern.MatchString(q.text("name")))
-	})
+	return slices.ContainsFunc(all, d.matcher())
 }
 
 // discardingKey returns a key of a policy that discards stored messages, or "".
@@ -277,6 +195,10 @@ func exportNew(ctx context.Context, v *meta.View, st *state, remote rabbitMQ) (n
 	if err != nil {
 		return nil, err
 	}
+	broker, err := remote.product(ctx)
+	if err != nil {
+		return nil, err
+	}
 	exists := map[string]bool{}
 	for _, d := range theirs {
 		exists[d.identity()] = true
@@ -290,17 +212,18 @@ func exportNew(ctx context.Context, v *meta.View, st *state, remote rabbitMQ) (n
 	for _, d := range ours {
 		restored[d.identity()] = d.isContainer() && !exists[d.identity()]
 	}
-	ours = slices.DeleteFunc(ours, func(d definition) bool {
+	ours = slices.DeleteFunc(slices.Clone(ours), func(d definition) bool {
 		if !exists[d.identity()] && known[d.identityDigest()] && !d.isContainer() && !d.belongsTo(restored) {
 			if deleted++; d.section.name == "users" {
 				excluded = append(excluded, d.text("name"))
 			}
 			return true
 		}
-		if !exists[d.identity()] && d.limits(theirs) {
-			notes = append(notes, fmt.Sprintf("Did not create the policy '%s' in vhost '%s', because its %s could discard messages in RabbitMQ: set it there if you need it.",
-				d.text("name"), d.text("vhost"), discardingKey(d.policy())))
-			return true
+		if !exists[d.identity()] && d.policy() != nil {
+			if why := d.exportObstacle(broker, ours, theirs); why != "" {
+				notes = append(notes, fmt.Sprintf("Did not create the policy '%s' in vhost '%s', because %s.", d.text("name"), d.text("vhost"), why))
+				return true
+			}
 		}
 		user := d.text("user")
 		if d.section.name == "users" {

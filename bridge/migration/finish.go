@@ -29,17 +29,21 @@ func (s *Service) Finish(ctx context.Context) (result api.MigrationResult, _ err
 		return result, err
 	}
 	if !st.Finished {
-		if result.Notes, err = s.synchronise(ctx, v, st); err != nil {
+		o, err := s.synchronise(ctx, v, st)
+		if err != nil {
 			return result, err
+		}
+		if result.Notes = o.problems; o.incomplete() {
+			return result, api.Refused(api.ExitUnavailable, "the migration goes on, because Warren could discard messages that RabbitMQ routes; "+
+				"remove the cause, or delete the definition on RabbitMQ:\n%s", list(o.problems))
 		}
 		if st, err = s.stopForGood(ctx, st, &result); err != nil {
 			return result, err
 		}
 	}
-	paused, _ := pausedLinks(s.Metadata.View())
-	for _, d := range paused {
-		note := "Started " + d.describeLink() + "."
-		if err := s.importAll(ctx, []definition{d}); isFault(err) {
+	for _, l := range pausedLinks(s.Metadata.View()) {
+		note := "Started " + l.describeLink() + "."
+		if err := s.startLink(ctx, l); isFault(err) {
 			note = "Not started; correct it and set it again: " + reason(err)
 		} else if err != nil {
 			return result, fmt.Errorf("run warren migrate finish again: %w", err)

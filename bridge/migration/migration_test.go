@@ -327,3 +327,18 @@ func TestThePlanWarnsOfPoliciesThatCanDiscardALedger(t *testing.T) {
 		}
 	})
 }
+
+func TestABindingIsImportedAfterAFailedImportOfItsQueue(t *testing.T) {
+	run(t, func(p pair) {
+		const limit = "/api/vhost-limits/%2F/max-queues"
+		p.do("start", p.source)
+		p.new.Do(http.MethodPut, limit, linktest.Object{"value": 1}, nil)
+		p.old.DeclareQueue("audit", nil)
+		p.old.Bind("audit", "", "amq.fanout")
+		p.new.Await("the failure", func() bool { return len(p.status().Problems) > 0 })
+		p.new.Do(http.MethodDelete, limit, nil, nil)
+		p.awaitSide("audit", api.SideRabbitMQ)
+		p.new.Publish("amq.fanout", "", "routed")
+		p.old.AwaitReady("audit", 1)
+	})
+}

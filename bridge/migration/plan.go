@@ -151,7 +151,7 @@ func (p *plan) checkDefinitions(into definitions.Cluster) {
 		p.block("RabbitMQ has %d definitions, and a migration can follow %d", len(p.definitions), definitionsMax)
 	}
 	var err error
-	if p.importing, err = definitions.Read(fileOf(withoutLinks(p.definitions)), into, "/"); err != nil {
+	if p.importing, err = definitions.ReadRanked(fileOf(withoutLinks(p.definitions)), into); err != nil {
 		p.block("the definitions cannot be imported: %s", reason(err))
 		return
 	}
@@ -166,11 +166,11 @@ func (p *plan) checkDefinitions(into definitions.Cluster) {
 		case d.isTemporary():
 			p.warn("not imported: %s deletes itself; let it finish on RabbitMQ", d.describeLink())
 		case d.isLink():
-			if d.runsOnBoth(p.definitions) {
+			if d.runsOnBoth(p.definitions, p.view) {
 				p.warn("%s reads an exchange or a stream, so it also runs on Warren from the start", d.describeLink())
 			} else {
 				p.PausedLinks = append(p.PausedLinks, d.describeLink())
-				if d.readsCopies(p.definitions) {
+				if d.readsCopies(p.definitions, p.view) {
 					p.warn("%s misses the messages that are published while it is paused: if its source is this RabbitMQ, remove the host from its src-uri", d.describeLink())
 				}
 			}
@@ -192,13 +192,44 @@ func (p *plan) checkNewLimits(into definitions.Cluster) {
 	if err != nil {
 		p.block("%v", err)
 	}
-	for _, d := range p.definitions {
+	p.checkOwnPolicies(ours)
+	for _, d := range onlyPolicies(p.definitions) {
+		if err := d.checkQueueType(p.definitions); err != nil {
+			p.block("%v", err)
+		}
+		if name := d.exposes(p.view, ours); name != "" {
+			p.block("the policy '%s' in vhost '%s' would replace one that hides a limit from Warren's queue '%s': "+
+				"give Warren's policy another name, or delete that queue there", d.text("name"), d.text("vhost"), name)
+		}
+		if key := d.displaces(p.view, ours); key != "" {
+			p.block("the policy '%s' in vhost '%s' would change %s, which could then discard messages: "+
+				"give Warren's policy another name and a higher priority, or delete it", d.text("name"), d.text("vhost"), key)
+		}
 		if !d.limits(ours) {
 			continue
 		}
 		if alone, err := definitions.Read(fileOf([]definition{d}), into, "/"); err != nil || len(alone.Changes()) > 0 {
 			p.block("the policy '%s' in vhost '%s' sets %s on a queue that Warren already has, and could discard its messages: "+
-				"set the same policy on Warren first, or delete that queue there", d.text("name"), d.text("vhost"), discardingKey(d.policy()))
+				"set the same policy on Warren first, with apply-to %s, or delete that queue there",
+				d.text("name"), d.text("vhost"), discardingKey(d.policy()), d.applyTo())
+		}
+	}
+}
+
+// checkOwnPolicies blocks a policy of this cluster that could make a new queue or exchange discard messages that RabbitMQ keeps.
+func (p *plan) checkOwnPolicies(ours []definition) {
+	arriving := slices.DeleteFunc(slices.Clone(p.definitions), func(d definition) bool { return d.isIn(p.view) })
+	replaced := map[string]bool{}
+	for _, d := range onlyPolicies(arriving) {
+		replaced[d.identity()] = true
+	}
+	for _, d := range onlyPolicies(ours) {
+		if replaced[d.identity()] {
+			continue
+		}
+		if key := d.hides(arriving); key != "" {
+			p.block("Warren's policy '%s' in vhost '%s' would hide %s, which could then discard messages: narrow its pattern, or lower its priority",
+				d.text("name"), d.text("vhost"), key)
 		}
 	}
 }

@@ -33,6 +33,7 @@ func localRules(q *meta.Queue) rounds.Rules {
 		return rules
 	}
 	r := arguments.RulesOf(q)
+	rules.DeadLetters = r.DeadLetter
 	if r.DropsHead() && r.Retry.Any() {
 		rules.NoFill = errDelayed
 	}
@@ -85,6 +86,7 @@ func (q remoteQueue) deliveryLimit(p product) int64 {
 // rules returns the rules of a queue in RabbitMQ. deadLetters says that its dead letters have a route.
 func (q remoteQueue) rules(p product, deadLetters bool) rounds.Rules {
 	rules := rounds.Rules{Length: -1, Bytes: -1, TTLMs: q.limit("message-ttl"), Deliveries: q.deliveryLimit(p)}
+	rules.DeadLetters = q.has("dead-letter-exchange", "")
 	if overflow := q.values("overflow"); len(overflow) == 0 || overflow[0] != "reject-publish" || overflow[len(overflow)-1] != "reject-publish" {
 		rules.Length, rules.Bytes = q.limit("max-length"), q.limit("max-length-bytes")
 		rules.CountsProperties = q.Type == "quorum" && !p.isWarren()

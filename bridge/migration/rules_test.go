@@ -63,3 +63,31 @@ func TestTheCommandThatLiftsTheLimitIsQuotedAndKeepsOperatorPolicies(t *testing.
 		}
 	}
 }
+
+func TestAPolicyReachesOnlyTheQueuesThatItHasInRabbitMQ(t *testing.T) {
+	for _, c := range []struct{ source, applyTo, keys, want string }{
+		{`"rabbit_version":"4.3.6"`, "all", `"target-group-size":3`, "quorum_queues ^q"},
+		{`"rabbit_version":"4.3.6"`, "queues", `"delivery-limit":5,"max-length":1`, "quorum_queues ^q"},
+		{`"rabbit_version":"3.13.7"`, "all", `"ha-mode":"all"`, "classic_queues ^q"},
+		{`"rabbit_version":"3.13.7"`, "all", `"ha-mode":"all","delivery-limit":5`, "exchanges ^q"},
+		{`"rabbit_version":"3.13.7"`, "quorum_queues", `"queue-mode":"lazy"`, "quorum_queues " + noName},
+		{`"rabbit_version":"3.13.7"`, "all", `"ha-mode":"all","alternate-exchange":"x"`, "refused"},
+		{`"rabbit_version":"4.3.6"`, "all", `"delivery-limit":5,"alternate-exchange":"x"`, "all ^q"},
+		{`"rabbit_version":"4.3.6"`, "all", `"max-length":1`, "all ^q"},
+		{`"rabbit_version":"3.9.0"`, "all", `"delivery-limit":5`, "all ^q"},
+		{`"product_name":"Warren"`, "all", `"delivery-limit":5`, "all ^q"},
+	} {
+		all, err := parseDefinitions([]byte(`{` + c.source + `,"vhosts":[],"queues":[{"vhost":"/","name":"q","type":"quorum"}],
+			"policies":[{"vhost":"/","name":"p","pattern":"^q","apply-to":"` + c.applyTo + `","definition":{` + c.keys + `}}]}`))
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := all[0].applyTo() + " " + all[0].text("pattern")
+		if all[0].checkQueueType(all) != nil {
+			got = "refused"
+		}
+		if got != c.want {
+			t.Errorf("%+v: got %s", c, got)
+		}
+	}
+}

@@ -85,6 +85,9 @@ func (s *Service) Start(ctx context.Context, from api.MigrationSource, into defi
 		if err := s.commit(ctx, removeRecords(v)); err != nil {
 			return result, err
 		}
+		if err := s.pauseLinks(ctx, p.view, homeVHost(v), onlyLinks(p.definitions)); err != nil {
+			return result, err
+		}
 	}
 	created, err := s.Metadata.Administer(ctx, meta.ParameterSwap{Parameter: parameter(homeVHost(v), stateName, st)})
 	if err != nil {
@@ -95,7 +98,9 @@ func (s *Service) Start(ctx context.Context, from api.MigrationSource, into defi
 	}
 	v, started, err := s.running(ctx)
 	if err == nil {
-		result.Notes, err = s.synchronise(ctx, v, started)
+		var o outcome
+		o, err = s.synchronise(ctx, v, started)
+		result.Notes = o.problems
 	}
 	if err != nil {
 		return result, fmt.Errorf("the migration has started, but its links have not yet; see warren migrate status: %w", err)
@@ -168,7 +173,13 @@ func (s *Service) setSide(ctx context.Context, v *meta.View, st *state, selectio
 	if selection.VHost != "" && v.VHost(selection.VHost) == nil {
 		return nil, meta.NoVHost(selection.VHost)
 	}
-	if obstacles := s.rabbitMQ(st.Source).obstacles(ctx, v, selected, to.direction()); len(obstacles) > 0 {
+	obstacles := s.rabbitMQ(st.Source).obstacles(ctx, v, selected, to.direction())
+	for _, r := range selected {
+		if r.Held && to.Side == api.SideWarren {
+			obstacles = append(obstacles, fmt.Sprintf("%s: its dead letters may have no route on Warren until the failed imports succeed; see warren migrate status", r.place()))
+		}
+	}
+	if len(obstacles) > 0 {
 		return nil, api.Refused(api.ExitUnavailable, "no side was changed, because messages could be lost:\n%s", list(obstacles))
 	}
 	var ops []meta.Op

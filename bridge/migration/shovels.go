@@ -1,78 +1,66 @@
 package migration
 
 import (
-	"context"
-	"encoding/json"
 	"slices"
 	"strings"
 
 	"warren/bridge/shovel"
 	"warren/bridge/uri"
 	"warren/fsm/meta"
-	"warren/management/definitions"
 )
 
-// readsCopies reports whether d is a shovel from an exchange, or from a stream among the definitions.
-// No queue keeps their messages for a paused shovel.
-func (d definition) readsCopies(all []definition) bool {
+// sourceQueue returns the src-queue of a shovel.
+func (d definition) sourceQueue() place {
 	value := d.child("value")
 	uris, err := uri.ParseList(value["src-uri"])
 	if d.text("component") != shovel.Component || err != nil {
+		return place{}
+	}
+	return place{uris[0].VHost(), value.text("src-queue")}
+}
+
+// hasLocalSource reports whether the shovel d reads from the broker that runs it.
+func (d definition) hasLocalSource() bool {
+	uris, _ := uri.ParseList(d.child("value")["src-uri"])
+	return !slices.ContainsFunc(uris, func(u uri.URI) bool { return !u.IsLocal() })
+}
+
+// lacksSource reports whether d is a shovel whose src-queue is not in v.
+func (d definition) lacksSource(v *meta.View) bool {
+	source := d.sourceQueue()
+	return source.name != "" && v.Queue(source.vhost, source.name) == nil
+}
+
+// lacksDestination reports whether d is a shovel whose dest-queue is among all, but not in v.
+func (d definition) lacksDestination(all []definition, v *meta.View) bool {
+	value := d.child("value")
+	uris, err := uri.ParseList(value["dest-uri"])
+	return err == nil && slices.ContainsFunc(all, func(q definition) bool {
+		return q.section.name == "queues" && q.place() == place{uris[0].VHost(), value.text("dest-queue")} && !q.isIn(v)
+	})
+}
+
+func (p place) isStream(v *meta.View) bool {
+	q := v.Queue(p.vhost, p.name)
+	return q != nil && q.IsStream()
+}
+
+// readsCopies reports whether d is a shovel from an exchange, or from a stream of either broker.
+// No queue keeps their messages for a paused shovel.
+func (d definition) readsCopies(all []definition, v *meta.View) bool {
+	source := d.sourceQueue()
+	if source == (place{}) {
 		return false
 	}
-	source := place{uris[0].VHost(), value.text("src-queue")}
-	return value.text("src-exchange") != "" || slices.ContainsFunc(all, func(q definition) bool {
+	return d.child("value").text("src-exchange") != "" || source.isStream(v) || slices.ContainsFunc(all, func(q definition) bool {
 		return q.section.name == "queues" && q.place() == source && q.isStream()
 	})
 }
 
 // runsOnBoth reports whether d is a shovel that reads an exchange or a stream of its own broker. No link
 // carries those messages, so each broker forwards the ones that are published to it.
-func (d definition) runsOnBoth(all []definition) bool {
-	uris, _ := uri.ParseList(d.child("value")["src-uri"])
-	return !slices.ContainsFunc(uris, func(u uri.URI) bool { return !u.IsLocal() }) && d.readsCopies(all)
-}
-
-// mayResume reports whether d is a paused shovel that can now run on both brokers. Its stream, or a vhost
-// that it needs, may be newer than the shovel.
-func (s *Service) mayResume(d definition, all []definition) bool {
-	if !d.isLink() || s.Metadata.View().Parameter(d.text("vhost"), component, d.pausedName()) == nil || !d.runsOnBoth(all) {
-		return false
-	}
-	_, err := definitions.Read(fileOf([]definition{d}), s.Metadata, "/")
-	return err == nil
-}
-
-// pausedName returns the name of the parameter that keeps a paused link.
-func (d definition) pausedName() string { return linkPrefix + shortName(d.identity()) }
-
-// importLink starts a shovel that runs on both brokers. It returns the changes that pause any other
-// link until the migration finishes, as it does one that this cluster refuses.
-func (s *Service) importLink(ctx context.Context, d definition, all []definition) (ops []meta.Op, _ error) {
-	paused := parameter(d.text("vhost"), d.pausedName(), d.object)
-	if d.runsOnBoth(all) {
-		if err := s.importAll(ctx, []definition{d}); !isFault(err) {
-			return []meta.Op{meta.ParameterClear{VHost: paused.VHost, Component: component, Name: paused.Name}}, err
-		}
-	} else if s.wasStarted(d, all) {
-		// The former definition would forward messages that a link also carries to the new source.
-		ops = append(ops, meta.ParameterClear{VHost: paused.VHost, Component: shovel.Component, Name: d.text("name")})
-	}
-	return append(ops, meta.ParameterSet{Parameter: paused}), nil
-}
-
-// wasStarted reports whether the former definition of the shovel d was one that runs on both brokers.
-// Otherwise a shovel of that name is this cluster's own.
-func (s *Service) wasStarted(d definition, all []definition) bool {
-	v := s.Metadata.View()
-	if d.text("component") != shovel.Component || v.Parameter(d.text("vhost"), shovel.Component, d.text("name")) == nil {
-		return false
-	}
-	if p := v.Parameter(d.text("vhost"), component, d.pausedName()); p != nil {
-		var former definition // if this cluster refused it, its predecessor still runs
-		return json.Unmarshal([]byte(p.Value), &former.object) == nil && former.runsOnBoth(all)
-	}
-	return readDigests(v, knownPrefix)[d.identityDigest()]
+func (d definition) runsOnBoth(all []definition, v *meta.View) bool {
+	return d.hasLocalSource() && d.readsCopies(all, v)
 }
 
 // isShovelBuffer reports whether d is the queue of a shovel's src-exchange, or its binding. A link would

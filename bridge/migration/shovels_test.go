@@ -1,6 +1,7 @@
 package migration_test
 
 import (
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -114,8 +115,289 @@ func TestAPausedShovelDoesNotStopWarrensOwnOfThatName(t *testing.T) {
 		p.new.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-exchange": "amq.fanout", "dest-uri": "amqp://", "dest-queue": "out"})
 		p.old.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "in", "dest-uri": "amqp://", "dest-queue": "orders"})
 		p.do("start", p.source)
-		if !exists(p.new, "/api/parameters/shovel/%2F/s") {
+		if !exists(p.new, shovelPath) {
 			t.Error("the shovel was deleted")
 		}
 	})
+}
+
+// exchangeShovel returns a shovel from amq.fanout to orders, with more keys.
+func exchangeShovel(keys linktest.Object) linktest.Object {
+	definition := linktest.Object{"src-uri": "amqp://", "src-exchange": "amq.fanout", "dest-uri": "amqp://", "dest-queue": "orders"}
+	maps.Copy(definition, keys)
+	return definition
+}
+
+const shovelPath = "/api/parameters/shovel/%2F/s"
+
+func TestAStreamThatIsNewerThanItsShovelIsReadFromItsStart(t *testing.T) {
+	for name, onBoth := range map[string]bool{"on both brokers": true, "on Warren only": false} {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(p pair) {
+				p.old.SetParameter("shovel", "s", linktest.Object{
+					"src-uri": "amqp://", "src-queue": "events", "src-predeclared": true, "dest-uri": "amqp://", "dest-queue": "orders",
+				})
+				p.do("start", p.source)
+				p.do("switch", api.MigrationSelection{})
+				if onBoth {
+					p.old.DeclareQueue("events", amqp.Table{"x-queue-type": "stream"})
+				}
+				p.new.DeclareQueue("events", amqp.Table{"x-queue-type": "stream"})
+				p.new.Publish("", "events", "first")
+				p.new.AwaitShovel("s", "running")
+				p.new.Publish("", "events", "second")
+				if got := linktest.Bodies(p.new.Drain("orders", 2)); !slices.Equal(got, []string{"first", "second"}) {
+					t.Errorf("got %q", got)
+				}
+			})
+		})
+	}
+}
+
+func TestAShovelThatIsNewerThanItsStreamReplaysNoHistory(t *testing.T) {
+	run(t, func(p pair) {
+		p.old.DeclareQueue("events", amqp.Table{"x-queue-type": "stream"})
+		p.do("start", p.source)
+		p.do("switch", api.MigrationSelection{})
+		p.new.Publish("", "events", "history")
+		p.old.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "events", "dest-uri": "amqp://", "dest-queue": "orders"})
+		p.new.AwaitShovel("s", "running")
+		p.new.Publish("", "events", "new")
+		if got := linktest.Bodies(p.new.Drain("orders", 1)); !slices.Equal(got, []string{"new"}) {
+			t.Errorf("got %q", got)
+		}
+	})
+}
+
+func TestAShovelThatIsEditedToDeleteItselfEndsOnBothBrokers(t *testing.T) {
+	run(t, func(p pair) {
+		p.old.SetParameter("shovel", "s", exchangeShovel(nil))
+		p.old.AwaitShovel("s", "running")
+		deleteShovelQueues(p.old)
+		p.do("start", p.source)
+		p.do("switch", api.MigrationSelection{})
+		p.new.AwaitShovel("s", "running")
+		p.old.SetParameter("shovel", "s", exchangeShovel(linktest.Object{"src-delete-after": 1}))
+		<-time.After(10 * time.Second)
+		p.new.Publish("amq.fanout", "", "last")
+		p.new.AwaitReady("orders", 1)
+		<-time.After(10 * time.Second)
+		if exists(p.new, shovelPath) {
+			t.Error("the shovel still exists")
+		}
+	})
+}
+
+func TestAPausedShovelThatIsEditedToDeleteItselfNeverStarts(t *testing.T) {
+	run(t, func(p pair) {
+		definition := linktest.Object{"src-uri": "amqp://", "src-queue": "in", "dest-uri": "amqp://", "dest-queue": "orders"}
+		p.old.SetParameter("shovel", "s", definition)
+		p.do("start", p.source)
+		definition["src-delete-after"] = 1
+		p.old.SetParameter("shovel", "s", definition)
+		<-time.After(10 * time.Second)
+		if paused := p.status().PausedLinks; len(paused) > 0 {
+			t.Errorf("finish would start %q", paused)
+		}
+	})
+}
+
+func TestEditsOfAShovelThatWasNeverImportedSpareWarrensOwn(t *testing.T) {
+	run(t, func(p pair) {
+		p.new.SetParameter("shovel", "s", exchangeShovel(linktest.Object{"dest-queue": "out"}))
+		definition := linktest.Object{"src-uri": "amqp://", "src-queue": "in", "dest-uri": "amqp://", "dest-queue": "orders", "src-delete-after": 1}
+		p.old.SetParameter("shovel", "s", definition)
+		p.do("start", p.source)
+		definition["src-delete-after"] = "never"
+		p.old.SetParameter("shovel", "s", definition)
+		p.new.Await("the paused shovel", func() bool { return len(p.status().PausedLinks) > 0 })
+		if !exists(p.new, shovelPath) {
+			t.Error("the shovel was deleted")
+		}
+	})
+}
+
+func TestFinishReadsAStreamThatIsNewerThanAPausedShovelFromItsStart(t *testing.T) {
+	run(t, func(p pair) {
+		p.old.SetParameter("shovel", "s", linktest.Object{
+			"src-uri": "amqp://", "src-queue": "events", "src-predeclared": true, "dest-uri": "amqp://", "dest-queue": "orders",
+		})
+		p.do("start", p.source)
+		p.do("switch", api.MigrationSelection{})
+		p.old.ClearParameter("shovel", "s")
+		<-time.After(10 * time.Second)
+		p.new.DeclareQueue("events", amqp.Table{"x-queue-type": "stream"})
+		p.new.Publish("", "events", "first")
+		p.do("finish", nil)
+		p.new.AwaitShovel("s", "running")
+		p.new.Publish("", "events", "second")
+		if got := linktest.Bodies(p.new.Drain("orders", 2)); !slices.Equal(got, []string{"first", "second"}) {
+			t.Errorf("got %q", got)
+		}
+	})
+}
+
+func TestANewStreamIsReadFromItsStartAfterAFailedImportOfItsShovel(t *testing.T) {
+	run(t, func(p pair) {
+		const limit = "/api/vhost-limits/%2F/max-connections"
+		p.do("start", p.source)
+		p.do("switch", api.MigrationSelection{})
+		p.new.Do(http.MethodPut, limit, linktest.Object{"value": 0}, nil)
+		p.old.DeclareQueue("events", amqp.Table{"x-queue-type": "stream"})
+		p.old.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "events", "dest-uri": "amqp://", "dest-queue": "orders"})
+		p.new.Await("the failure", func() bool { return strings.Contains(strings.Join(p.status().Problems, "\n"), "could not be started") })
+		p.new.Do(http.MethodDelete, limit, nil, nil)
+		p.new.Publish("", "events", "first")
+		p.new.AwaitShovel("s", "running")
+		p.new.Publish("", "events", "second")
+		if got := linktest.Bodies(p.new.Drain("orders", 1)); len(got) == 0 || got[0] != "first" {
+			t.Errorf("got %q", got)
+		}
+	})
+}
+
+func TestAPausedShovelThatIsEditedAsItsStreamAppearsReadsItFromItsStart(t *testing.T) {
+	run(t, func(p pair) {
+		definition := linktest.Object{"src-uri": "amqp://", "src-queue": "events", "src-predeclared": true, "dest-uri": "amqp://", "dest-queue": "orders"}
+		p.old.SetParameter("shovel", "s", definition)
+		p.do("start", p.source)
+		p.do("switch", api.MigrationSelection{})
+		definition["src-prefetch-count"] = 10
+		p.old.SetParameter("shovel", "s", definition)
+		p.new.DeclareQueue("events", amqp.Table{"x-queue-type": "stream"})
+		p.new.Publish("", "events", "first")
+		p.new.AwaitShovel("s", "running")
+		p.new.Publish("", "events", "second")
+		if got := linktest.Bodies(p.new.Drain("orders", 1)); len(got) == 0 || got[0] != "first" {
+			t.Errorf("got %q", got)
+		}
+	})
+}
+
+func TestAStreamIsReadFromItsStartAfterItsShovelFailedToStartWithTheMigration(t *testing.T) {
+	run(t, func(p pair) {
+		const limit = "/api/vhost-limits/%2F/max-connections"
+		p.old.DeclareQueue("events", amqp.Table{"x-queue-type": "stream"})
+		p.old.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "events", "dest-uri": "amqp://", "dest-queue": "orders"})
+		p.new.Do(http.MethodPut, limit, linktest.Object{"value": 0}, nil)
+		if notes := p.do("start", p.source); !strings.Contains(notes, "could not be started") {
+			t.Fatalf("the shovel started: %s", notes)
+		}
+		p.do("switch", api.MigrationSelection{})
+		p.new.Await("the failure", func() bool { return strings.Contains(strings.Join(p.status().Problems, "\n"), "could not be started") })
+		p.new.Do(http.MethodDelete, limit, nil, nil)
+		p.new.Publish("", "events", "first")
+		p.new.AwaitShovel("s", "running")
+		p.new.Publish("", "events", "second")
+		if got := linktest.Bodies(p.new.Drain("orders", 1)); len(got) == 0 || got[0] != "first" {
+			t.Errorf("got %q", got)
+		}
+	})
+}
+
+func TestAShovelDoesNotDeclareAQueueInPlaceOfAStreamWhoseImportFailed(t *testing.T) {
+	run(t, func(p pair) {
+		const limit = "/api/vhost-limits/%2F/max-queues"
+		p.do("start", p.source)
+		p.do("switch", api.MigrationSelection{})
+		p.new.Do(http.MethodPut, limit, linktest.Object{"value": 1}, nil)
+		p.old.DeclareQueue("events", amqp.Table{"x-queue-type": "stream"})
+		p.old.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "events", "dest-uri": "amqp://", "dest-queue": "orders"})
+		<-time.After(10 * time.Second)
+		repair := p.new.Cut(p.old) // the shovel retries before the import does
+		p.new.Do(http.MethodDelete, limit, nil, nil)
+		<-time.After(10 * time.Second)
+		repair()
+		p.new.AwaitShovel("s", "running")
+		p.new.Publish("", "events", "first")
+		p.new.AwaitReady("orders", 1)
+		var events struct{ Type string }
+		if p.new.Do(http.MethodGet, "/api/queues/%2F/events", nil, &events); events.Type != "stream" {
+			t.Errorf("the source is a %s queue, so the shovel takes its messages from the stream's other readers", events.Type)
+		}
+	})
+}
+
+func TestFinishWaitsForTheStreamOfAPausedShovel(t *testing.T) {
+	run(t, func(p pair) {
+		const limit = "/api/vhost-limits/%2F/max-queues"
+		p.do("start", p.source)
+		p.do("switch", api.MigrationSelection{})
+		p.new.Do(http.MethodPut, limit, linktest.Object{"value": 1}, nil)
+		p.old.DeclareQueue("events", amqp.Table{"x-queue-type": "stream"})
+		p.old.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "events", "dest-uri": "amqp://", "dest-queue": "orders"})
+		p.new.Await("the paused shovel", func() bool { return len(p.status().PausedLinks) > 0 })
+		p.old.ClearParameter("shovel", "s")
+		<-time.After(10 * time.Second)
+		p.refuses("finish", nil, "queue limit")
+		p.new.Do(http.MethodDelete, limit, nil, nil)
+		p.do("finish", nil)
+		p.new.Publish("", "events", "first")
+		p.new.AwaitReady("orders", 1)
+	})
+}
+
+func TestAQueueThatIsReplacedByAStreamLosesItsLink(t *testing.T) {
+	for _, side := range []string{api.SideRabbitMQ, api.SideWarren} {
+		t.Run(side, func(t *testing.T) {
+			run(t, func(p pair) {
+				p.old.DeclareQueue("events", nil)
+				p.do("start", p.source)
+				if side == api.SideWarren {
+					p.do("switch", api.MigrationSelection{})
+				}
+				p.awaitSide("events", side)
+				for _, c := range []*linktest.Cluster{p.old, p.new} {
+					c.Do(http.MethodDelete, "/api/queues/%2F/events", nil, nil)
+					c.DeclareQueue("events", amqp.Table{"x-queue-type": "stream"})
+				}
+				p.old.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "events", "dest-uri": "amqp://", "dest-queue": "orders"})
+				p.new.AwaitShovel("s", "running")
+				<-time.After(10 * time.Second)
+				p.old.Publish("", "events", "old")
+				p.new.Publish("", "events", "new")
+				<-time.After(10 * time.Second)
+				if n := p.old.Ready("orders") + p.new.Ready("orders"); n != 2 {
+					t.Errorf("2 messages became %d", n)
+				}
+				if queues := p.status().Queues; len(queues) != 1 {
+					t.Errorf("the stream has a link: %+v", queues)
+				}
+				p.old.ClearParameter("shovel", "s")
+				p.do("switch", api.MigrationSelection{})
+				<-time.After(10 * time.Second)
+				p.do("finish", nil)
+			})
+		})
+	}
+}
+
+func TestAShovelOfAStreamWaitsForTheImportOfItsDestination(t *testing.T) {
+	for key, destination := range map[string]string{"dest-exchange": "amq.fanout", "dest-queue": "audit"} {
+		t.Run(key, func(t *testing.T) {
+			run(t, func(p pair) {
+				const limit = "/api/vhost-limits/%2F/max-queues"
+				p.old.DeclareQueue("events", amqp.Table{"x-queue-type": "stream"})
+				p.do("start", p.source)
+				p.new.Do(http.MethodPut, limit, linktest.Object{"value": 2}, nil)
+				p.old.DeclareQueue("audit", amqp.Table{"x-queue-type": "stream"})
+				p.old.Bind("audit", "", "amq.fanout")
+				p.old.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "events", "dest-uri": "amqp://", key: destination})
+				<-time.After(10 * time.Second)
+				p.new.Publish("", "events", "first")
+				p.refuses("finish", nil, "queue 'audit'")
+				repair := p.new.Cut(p.old) // the shovel retries before the import does
+				p.new.Do(http.MethodDelete, limit, nil, nil)
+				<-time.After(10 * time.Second)
+				repair()
+				p.new.Await("the destination", func() bool { return exists(p.new, "/api/queues/%2F/audit") })
+				<-time.After(10 * time.Second)
+				var audit struct{ Type string }
+				p.new.Do(http.MethodGet, "/api/queues/%2F/audit", nil, &audit)
+				if n := p.new.Ready("audit"); audit.Type != "stream" || n != 1 {
+					t.Errorf("the destination is a %s queue with %d messages", audit.Type, n)
+				}
+			})
+		})
+	}
 }

@@ -21,11 +21,12 @@ import (
 const (
 	component = string(bridge.Migration)
 
-	stateName   = "migration" // a state; package topology refuses to delete its vhost
-	queuePrefix = "queue-"    // a queueRecord, in the queue's vhost; package shard then suspends its expiry
-	linkPrefix  = "link-"     // the definition of a paused shovel or upstream, in its vhost
-	seenPrefix  = "seen-"     // digests of the definitions that have been imported
-	knownPrefix = "known-"    // digests of the identities of all definitions that RabbitMQ has had
+	stateName     = "migration" // a state; package topology refuses to delete its vhost
+	queuePrefix   = "queue-"    // a queueRecord, in the queue's vhost; package shard then suspends its expiry
+	linkPrefix    = "link-"     // a pausedLink
+	startedPrefix = "started-"  // marks a shovel that the migration has set in this cluster, in its vhost
+	seenPrefix    = "seen-"     // digests of the definitions that have been imported
+	knownPrefix   = "known-"    // digests of the identities of all definitions that RabbitMQ has had
 )
 
 // state is the record of the migration itself.
@@ -82,6 +83,8 @@ type queueRecord struct {
 	Side  string `json:"side"`
 	// Returning keeps the side at RabbitMQ after warren migrate back, until the consumers have followed.
 	Returning bool `json:"returning,omitempty"`
+	// Held keeps the side at RabbitMQ while this cluster may lack the route of the queue's dead letters.
+	Held bool `json:"held,omitempty"`
 
 	stored *meta.Parameter
 }

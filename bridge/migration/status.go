@@ -22,7 +22,10 @@ func (s *Service) Status(ctx context.Context) (api.MigrationStatus, error) {
 		return api.MigrationStatus{}, err
 	}
 	status := api.MigrationStatus{Source: st.Source.URLs, Queues: []api.MigrationQueue{}, Clients: []api.MigrationClient{}, Problems: problemsOf(st, coordinator)}
-	_, status.PausedLinks = pausedLinks(v)
+	status.PausedLinks = []string{}
+	for _, l := range pausedLinks(v) {
+		status.PausedLinks = append(status.PausedLinks, l.describeLink())
+	}
 	remote := s.rabbitMQ(st.Source)
 	theirs, err := remote.consumers(ctx)
 	if err == nil {

@@ -20,11 +20,16 @@ type Rules struct {
 	// CountsProperties says that Bytes covers the properties of messages as well as their bodies.
 	CountsProperties bool
 	TTLMs            int64
+	// DeadLetters says that the queue has a dead-letter exchange for its expired messages.
+	DeadLetters bool
 	// Deliveries is the delivery limit, if a link's cut connection counts towards it.
 	Deliveries int64
 	// NoDrain says why a link must not consume from the queue, and NoFill why it must not publish to it.
 	NoDrain, NoFill error
 }
+
+var errNoDeadLetters = errors.New("only the source has a dead-letter-exchange, so the destination would discard the messages that expire: " +
+	"set the same on both brokers")
 
 // Obstacle returns why no message may move from one queue to another, or nil.
 func Obstacle(source, destination Rules) error {
@@ -35,8 +40,14 @@ func (r Rules) refuses(source Rules) error {
 	if r.TTLMs >= 0 && (source.TTLMs < 0 || source.TTLMs > r.TTLMs) {
 		return errors.New("the destination has a shorter message-ttl than the source, and would discard the backlog: set the same on both brokers")
 	}
+	if r.TTLMs >= 0 && r.dropsExpired(source) {
+		return errNoDeadLetters
+	}
 	return r.NoFill
 }
+
+// dropsExpired reports whether the queue drops expired messages that the source would dead-letter.
+func (r Rules) dropsExpired(source Rules) bool { return source.DeadLetters && !r.DeadLetters }
 
 // rules returns those of the source and of the destination.
 func (s *session) rules() (source, destination Rules) {
@@ -80,6 +91,8 @@ func (s *session) admit(ctx context.Context, round []*message) (_ []*message, re
 		}
 		switch {
 		case refusal != nil:
+		case destination.dropsExpired(source) && m.expires():
+			refusal = errNoDeadLetters
 		case length <= 0:
 			refusal = fmt.Errorf("the destination has reached its max-length of %d: consume from it, or raise or remove that limit", destination.Length)
 		case destination.Bytes >= 0 && size > bytes:

@@ -1,0 +1,150 @@
+package migration
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+
+	"warren/bridge/shovel"
+	"warren/fsm/meta"
+	"warren/management/managementtest"
+)
+
+// crashingNode refuses all changes once it has a shovel, until it has restarted.
+type crashingNode struct {
+	*managementtest.Node
+	restarted bool
+}
+
+func (n *crashingNode) hasShovel() bool { return n.View().Parameter("/", shovel.Component, "s") != nil }
+
+func (n *crashingNode) AdministerAll(ctx context.Context, ops []meta.Op) (int, error) {
+	if n.hasShovel() && !n.restarted {
+		return 0, errors.New("crashed")
+	}
+	return n.Node.AdministerAll(ctx, ops)
+}
+
+func TestAnEditPausesAShovelWhoseImportWasInterrupted(t *testing.T) {
+	n := &crashingNode{Node: &managementtest.Node{}}
+	n.AllowLinks()
+	poll := func(source string) error {
+		all, err := parseDefinitions([]byte(`{"vhosts":[],"parameters":[{"vhost":"/","component":"shovel","name":"s",
+			"value":{"src-uri":"amqp://","dest-uri":"amqp://","dest-queue":"out",` + source + `}}]}`))
+		if err == nil {
+			_, err = (&Service{Metadata: n}).importChanges(t.Context(), n.View(), &state{stored: &meta.Parameter{VHost: "/"}}, all)
+		}
+		return err
+	}
+	if err := poll(`"src-exchange":"amq.fanout"`); err == nil || !n.hasShovel() {
+		t.Fatalf("the first poll did not crash after the import: %v", err)
+	}
+	n.restarted = true
+	if err := poll(`"src-queue":"in"`); err != nil || n.hasShovel() {
+		t.Errorf("the former definition still runs; error: %v", err)
+	}
+}
+
+// fullNode refuses new vhosts until it has room.
+type fullNode struct {
+	*managementtest.Node
+	hasRoom bool
+}
+
+func (n *fullNode) AdministerAll(ctx context.Context, ops []meta.Op) (int, error) {
+	for _, op := range ops {
+		if _, is := op.(meta.VHostPut); is && !n.hasRoom {
+			return 0, errors.New("too many vhosts")
+		}
+	}
+	return n.Node.AdministerAll(ctx, ops)
+}
+
+func TestAShovelIsImportedAfterAFailedImportOfItsVHost(t *testing.T) {
+	n := &fullNode{Node: &managementtest.Node{}}
+	n.AllowLinks()
+	all, err := parseDefinitions([]byte(`{"vhosts":[{"name":"new"}],"parameters":[{"vhost":"new","component":"shovel","name":"s",
+		"value":{"src-uri":"amqp:///new","src-exchange":"amq.fanout","dest-uri":"amqp:///new","dest-queue":"out"}}]}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, n.hasRoom = range []bool{false, true} {
+		o, err := (&Service{Metadata: n}).importChanges(t.Context(), n.View(), &state{stored: &meta.Parameter{VHost: "/"}}, all)
+		if err != nil || (len(o.problems) == 0) != n.hasRoom {
+			t.Fatalf("with room %v: problems %q, error %v", n.hasRoom, o.problems, err)
+		}
+	}
+	if n.View().Parameter("new", shovel.Component, "s") == nil {
+		t.Error("the shovel was not imported")
+	}
+}
+
+// limitedNode refuses all policies.
+type limitedNode struct{ *managementtest.Node }
+
+func (limitedNode) CheckChange(op meta.Op) error {
+	if _, is := op.(meta.PolicySet); is {
+		return errors.New("unsupported")
+	}
+	return nil
+}
+
+func TestAPollReportsEachMissingRoute(t *testing.T) {
+	for _, c := range []struct {
+		section, problem string
+		incomplete       bool
+	}{
+		{`"exchanges":[{"vhost":"/","name":"x","type":"x-jms-topic"}]`, "exchange 'x'", false},
+		{`"bindings":[{"vhost":"/","source":"amq.fanout","destination":"q","destination_type":"queue"}]`, "'q' does not exist", false},
+		{`"policies":[{"vhost":"/","name":"p","pattern":"","definition":{"alternate-exchange":"x"}}]`, "policy 'p'", true},
+	} {
+		n := limitedNode{&managementtest.Node{}}
+		n.AllowLinks()
+		all, err := parseDefinitions([]byte(`{"vhosts":[],` + c.section + `}`))
+		if err != nil {
+			t.Fatal(err)
+		}
+		o, err := (&Service{Metadata: n}).importChanges(t.Context(), n.View(), &state{stored: &meta.Parameter{VHost: "/"}}, all)
+		problems := strings.Join(o.problems, "\n")
+		if err != nil || !strings.Contains(problems, c.problem) || o.incomplete() != c.incomplete {
+			t.Errorf("%s: got %+v, error %v", c.section, o, err)
+		}
+	}
+}
+
+// stoppingNode refuses all changes after the next change of a policy, once it is told to stop.
+type stoppingNode struct {
+	*managementtest.Node
+	stops, stopped bool
+}
+
+func (n *stoppingNode) AdministerAll(ctx context.Context, ops []meta.Op) (int, error) {
+	if n.stopped {
+		return 0, errors.New("crashed")
+	}
+	for _, op := range ops {
+		if _, is := op.(meta.PolicySet); is {
+			n.stopped = n.stops
+		}
+	}
+	return n.Node.AdministerAll(ctx, ops)
+}
+
+func TestALimitThatIsRevertedAfterAnInterruptedImportIsImportedAgain(t *testing.T) {
+	n := &stoppingNode{Node: &managementtest.Node{}}
+	n.AllowLinks()
+	for _, limit := range []string{"1000", "1", "1000"} {
+		n.stops, n.stopped = limit == "1", false
+		all, err := parseDefinitions([]byte(`{"vhosts":[],"policies":[{"vhost":"/","name":"p","pattern":"","definition":{"max-length":` + limit + `}}]}`))
+		if err == nil {
+			_, err = (&Service{Metadata: n}).importChanges(t.Context(), n.View(), &state{stored: &meta.Parameter{VHost: "/"}}, all)
+		}
+		if n.stopped != n.stops || err != nil && !n.stops {
+			t.Fatalf("the import of the limit %s: error %v", limit, err)
+		}
+	}
+	if limit, _ := n.View().Policy("/", "p").Definition.Int("max-length"); limit != 1000 {
+		t.Errorf("the limit is %d", limit)
+	}
+}

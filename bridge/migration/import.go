@@ -1,0 +1,159 @@
+package migration
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"slices"
+	"strconv"
+
+	"warren/fsm/meta"
+	"warren/management/definitions"
+)
+
+// outcome is the result of a poll's import.
+type outcome struct {
+	problems []string
+	// failed lists the vhosts in which an exchange, a queue, a binding or a policy has failed, or the vhost itself.
+	// This cluster may then discard messages that RabbitMQ would route, so links wait if they can, and so does finish.
+	failed []string
+}
+
+func (o outcome) incomplete() bool { return len(o.failed) > 0 }
+
+// importChanges imports the definitions that are new or changed since the last call, on any node.
+// Each is imported once, so a user or a binding that is then deleted in this cluster stays deleted.
+// The next call tries the others again. The bindings of an exchange or a queue that has changed or is
+// missing count as new: they were deleted with it, and no poll may have seen RabbitMQ without them.
+func (s *Service) importChanges(ctx context.Context, v *meta.View, st *state, all []definition) (o outcome, _ error) {
+	seen := readDigests(v, seenPrefix)
+	var imported, links, policies, others []definition
+	unbound, local := map[string]bool{}, s.Metadata.View()
+	for _, d := range all { // exchanges and queues precede the bindings
+		isSeen, hasVHost := seen[d.contentDigest()], local.VHost(d.text("vhost")) != nil
+		if (d.section.name == "exchanges" || d.section.name == "queues") && (!isSeen || hasVHost && !d.isIn(local)) {
+			unbound[d.identity()] = true
+		}
+		switch {
+		case isSeen && !d.belongsTo(unbound):
+			imported = append(imported, d)
+		case d.isLink():
+			links = append(links, d)
+		case d.policy() != nil:
+			policies = append(policies, d)
+		default:
+			others = append(others, d)
+		}
+	}
+	if len(links)+len(policies)+len(others) > 0 {
+		// The former versions are forgotten first. RabbitMQ may return to one after a crash has ended this call.
+		if err := s.commit(ctx, writeDigests(s.Metadata.View(), st, seenPrefix, contentDigests(imported))); err != nil {
+			return o, err
+		}
+	}
+	if err := s.pauseLinks(ctx, v, st.stored.VHost, links); err != nil {
+		return o, err
+	}
+	leftOut, err := s.importAll(ctx, others)
+	if err != nil || len(leftOut) > 0 {
+		others, leftOut = s.importSingly(ctx, others, &o)
+	}
+	for _, d := range all {
+		if err := d.checkQueueType(all); err != nil {
+			o.problems, o.failed = append(o.problems, err.Error()), append(o.failed, d.text("vhost"))
+		}
+	}
+	policies = s.importPolicies(ctx, policies, &o)
+	o.problems = slices.Concat(o.problems, s.advanceLinks(ctx, all, o.incomplete()), leftOut)
+	now := s.Metadata.View() // another poll may have recorded a definition that this one has overwritten
+	seen, known := map[digest]bool{}, readDigests(now, knownPrefix)
+	for _, d := range slices.Concat(imported, links, policies, others) {
+		seen[d.contentDigest()], known[d.identityDigest()] = true, true
+	}
+	return o, s.commit(ctx, append(writeDigests(now, st, knownPrefix, known), writeDigests(now, st, seenPrefix, seen)...))
+}
+
+// importAll imports definitions. leftOut describes those that it has omitted, wholly or in part.
+func (s *Service) importAll(ctx context.Context, all []definition) (leftOut []string, _ error) {
+	if len(all) == 0 {
+		return nil, nil
+	}
+	plan, err := definitions.Read(fileOf(all), s.Metadata, "/")
+	if err != nil {
+		return nil, err
+	}
+	if len(plan.Changes()) > 0 {
+		err = plan.CarryOut(ctx, importer)
+	}
+	return plan.LeftOut, err
+}
+
+// importSingly imports one definition at a time, so that one fault does not delay the others.
+// It returns those that need no further attempt, and describes the exchanges, queues and bindings that were left out.
+func (s *Service) importSingly(ctx context.Context, all []definition, o *outcome) (done []definition, missing []string) {
+	for _, d := range all {
+		routes := d.isContainer() || d.section.name == "bindings"
+		switch leftOut, err := s.importAll(ctx, []definition{d}); {
+		case err != nil:
+			o.problems = append(o.problems, "a definition could not be imported: "+reason(err))
+			if routes {
+				o.failed = append(o.failed, cmp.Or(d.text("vhost"), d.text("name")))
+			}
+		case len(leftOut) == 0 || !routes || d.isIn(s.Metadata.View()):
+			done = append(done, d)
+		default:
+			missing = append(missing, "not imported: "+withoutLines(leftOut[0]))
+		}
+	}
+	return done, missing
+}
+
+// isIn reports whether v has the vhost, exchange or queue that d defines.
+func (d definition) isIn(v *meta.View) bool {
+	switch at := d.place(); d.section.name {
+	case "vhosts":
+		return v.VHost(at.name) != nil
+	case "exchanges":
+		return v.Exchange(at.vhost, at.name) != nil
+	case "queues":
+		return v.Queue(at.vhost, at.name) != nil
+	}
+	return false
+}
+
+func contentDigests(all []definition) map[digest]bool {
+	digests := map[digest]bool{}
+	for _, d := range all {
+		digests[d.contentDigest()] = true
+	}
+	return digests
+}
+
+func readDigests(v *meta.View, prefix string) map[digest]bool {
+	all := map[digest]bool{}
+	for _, p := range parameters(v, prefix) {
+		var digests []byte
+		_ = json.Unmarshal([]byte(p.Value), &digests) // writeDigests wrote it
+		for d := range slices.Chunk(digests, digestBytes) {
+			all[digest(d)] = true
+		}
+	}
+	return all
+}
+
+// writeDigests returns the changes that record the digests. A new definition changes one parameter.
+func writeDigests(v *meta.View, st *state, prefix string, all map[digest]bool) (ops []meta.Op) {
+	var shares [seenParameters][][]byte
+	for d := range all {
+		shares[d[0]%seenParameters] = append(shares[d[0]%seenParameters], d[:])
+	}
+	for i, share := range shares {
+		slices.SortFunc(share, bytes.Compare)
+		p := parameter(st.stored.VHost, prefix+strconv.Itoa(i), bytes.Join(share, nil))
+		if old := v.Parameter(p.VHost, component, p.Name); old == nil && len(share) > 0 || old != nil && old.Value != p.Value {
+			ops = append(ops, meta.ParameterSet{Parameter: p})
+		}
+	}
+	return ops
+}

@@ -1,0 +1,241 @@
+package migration
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"maps"
+	"net/url"
+	"strconv"
+
+	"warren/bridge/dial"
+	"warren/bridge/migration/rounds"
+	"warren/bridge/shovel"
+	"warren/bridge/uri"
+	"warren/fsm/meta"
+	"warren/management/definitions"
+)
+
+// Every new or edited shovel or upstream is first recorded as paused, together with the one fact that
+// cannot be found out later: whether its source already existed. Links start only from those records.
+// A failure, a crash or a later change in RabbitMQ therefore only delays a start, and does not alter it.
+
+// olderSourceKey holds the ID of the src-queue that this cluster had when it first saw a paused shovel.
+// A stream with another ID is newer than the shovel, and so are all of its messages.
+const olderSourceKey = "older_source"
+
+// runningKey is in the record of a shovel that runs meanwhile: with its former definition, or without its dest-queue.
+// If that shovel is missing although it has its mark, an operator has deleted it.
+const runningKey = "running"
+
+// pausedLink is a definition of RabbitMQ that has yet to be set in this cluster.
+type pausedLink struct {
+	definition
+	stored *meta.Parameter
+}
+
+func parsePaused(p *meta.Parameter) (l pausedLink, ok bool) {
+	l.section, l.stored = parametersSection(), p
+	ok = p != nil && json.Unmarshal([]byte(p.Value), &l.object) == nil
+	return l, ok
+}
+
+func pausedLinks(v *meta.View) (all []pausedLink) {
+	for _, p := range parameters(v, linkPrefix) {
+		if l, ok := parsePaused(p); ok {
+			all = append(all, l)
+		}
+	}
+	return all
+}
+
+func idOf(q *meta.Queue) string { return strconv.FormatUint(uint64(q.ID), 10) }
+
+// pauseLinks records changed links. before must be older than the import of the definitions that came with them.
+// A record is in its link's vhost, and so is deleted with it. If that vhost is yet to be imported, it is in home.
+func (s *Service) pauseLinks(ctx context.Context, before *meta.View, home string, links []definition) error {
+	var ops []meta.Op
+	v := s.Metadata.View()
+	for _, d := range links {
+		vhost, name := d.text("vhost"), linkPrefix+shortName(d.identity())
+		if v.VHost(vhost) == nil || v.Parameter(home, component, name) != nil {
+			vhost = home
+		}
+		record, source := maps.Clone(d.object), d.sourceQueue()
+		if former, ok := parsePaused(v.Parameter(vhost, component, name)); ok && former.sourceQueue() == source {
+			record[olderSourceKey] = former.text(olderSourceKey)
+		} else if q := before.Queue(source.vhost, source.name); q != nil {
+			record[olderSourceKey] = idOf(q)
+		}
+		if former, ok := (pausedLink{definition: d}).running(v); ok && !former.isTemporary() {
+			record[runningKey] = true
+		}
+		ops = append(ops, meta.ParameterSet{Parameter: parameter(vhost, name, record)})
+	}
+	return s.commit(ctx, ops)
+}
+
+// advanceLinks starts the paused shovels that run on both brokers. all are RabbitMQ's definitions.
+func (s *Service) advanceLinks(ctx context.Context, all []definition, incomplete bool) (problems []string) {
+	for _, l := range pausedLinks(s.Metadata.View()) {
+		if err := s.advance(ctx, l, all, incomplete); err != nil {
+			problems = append(problems, l.describeLink()+" could not be started: "+reason(err))
+		}
+	}
+	return problems
+}
+
+// advance starts a paused link, or else stops its former definition. A shovel that deletes itself
+// starts only as an edit of a running one, and is never left for the end of the migration.
+func (s *Service) advance(ctx context.Context, l pausedLink, all []definition, incomplete bool) (reported error) {
+	v := s.Metadata.View()
+	former, running := l.running(v)
+	switch {
+	case l.text(runningKey) != "" && !running && l.isMarked(v):
+		return s.commit(ctx, []meta.Op{replace(l.stored, nil)})
+	case !l.runsOnBoth(all, v) || l.isTemporary() && !running:
+	case l.lacksSource(v): // the shovel would declare an ordinary queue
+		reported = errors.New("this cluster lacks its stream")
+	case incomplete && !l.isTemporary() && !l.sourceQueue().isStream(v) && l.lacksDestination(all, v):
+		// The shovel collects the exchange's messages, but must not declare the queue without its arguments.
+		err := s.setLink(ctx, l.withPredeclaredDestination(), meta.ParameterSet{Parameter: l.mark()})
+		if err == nil && l.text(runningKey) == "" {
+			err = s.commit(ctx, []meta.Op{l.recordRunning(true)})
+		}
+		return cmp.Or(err, errors.New("it waits for the import of its dest-queue"))
+	default:
+		reported = s.storeStart(ctx, l)
+		stored := reported == nil
+		waits := stored && incomplete && l.sourceQueue().isStream(v) && s.isValid(l.definition)
+		if waits { // unlike an exchange, a stream keeps the messages meanwhile
+			reported = errors.New("it waits for the definitions that could not be imported")
+		} else if stored {
+			reported = s.setLink(ctx, l, meta.ParameterSet{Parameter: l.mark()})
+		}
+		if reported == nil {
+			return s.commit(ctx, []meta.Op{replace(l.stored, nil)})
+		}
+		stops := former.sourceQueue() != l.sourceQueue() && l.hasFixedStart(v, stored)
+		if l.isTemporary() && !waits {
+			stops = isFault(reported)
+		}
+		if !stops {
+			return reported
+		}
+	}
+	var ops []meta.Op
+	if mark := l.mark(); running {
+		// The former definition would run for ever, or forward messages that also reach the new source.
+		ops = append(ops, meta.ParameterClear{VHost: mark.VHost, Component: shovel.Component, Name: l.text("name")},
+			meta.ParameterClear{VHost: mark.VHost, Component: component, Name: mark.Name})
+	}
+	if l.isTemporary() {
+		ops = append(ops, replace(l.stored, nil))
+	} else if l.text(runningKey) != "" {
+		ops = append(ops, l.recordRunning(false))
+	}
+	return errors.Join(reported, s.commit(ctx, ops))
+}
+
+// recordRunning returns the change that adds or removes runningKey.
+func (l pausedLink) recordRunning(running bool) meta.Op {
+	record := maps.Clone(l.object)
+	if delete(record, runningKey); running {
+		record[runningKey] = true
+	}
+	return replace(l.stored, record)
+}
+
+// hasFixedStart reports whether the shovel will forward the messages that reach its stream from now on,
+// however late it starts. stored says that storeStart has succeeded, which does nothing for a malformed shovel.
+func (l pausedLink) hasFixedStart(v *meta.View, stored bool) bool {
+	_, malformed := shovel.Check("", "", []byte(l.parameter().Value))
+	return l.sourceQueue().isStream(v) && (l.hasNewerSource(v) || stored && malformed == nil)
+}
+
+// hasNewerSource reports whether the src-queue, which must be in v, is newer than the shovel.
+func (l pausedLink) hasNewerSource(v *meta.View) bool {
+	source := l.sourceQueue()
+	return l.text(olderSourceKey) != idOf(v.Queue(source.vhost, source.name))
+}
+
+func (l pausedLink) withPredeclaredDestination() pausedLink {
+	value := maps.Clone(l.child("value"))
+	value["dest-predeclared"] = true
+	l.object = maps.Clone(l.object)
+	l.object["value"] = map[string]any(value)
+	return l
+}
+
+func (l pausedLink) parameter() meta.Parameter {
+	return parameter(l.text("vhost"), l.text("name"), l.child("value"))
+}
+
+func (s *Service) isValid(d definition) bool {
+	_, err := definitions.Read(fileOf([]definition{d}), s.Metadata, "/")
+	return err == nil
+}
+
+// mark returns the parameter that tells a shovel of the migration from this cluster's own of that name.
+func (l pausedLink) mark() meta.Parameter {
+	return parameter(l.text("vhost"), startedPrefix+shortName(l.identity()), true)
+}
+
+func (l pausedLink) isMarked(v *meta.View) bool {
+	mark := l.mark()
+	return v.Parameter(mark.VHost, component, mark.Name) != nil
+}
+
+// running returns the former definition of the shovel, if the migration has set one.
+func (l pausedLink) running(v *meta.View) (_ definition, ok bool) {
+	p := v.Parameter(l.text("vhost"), shovel.Component, l.text("name"))
+	var value map[string]any
+	if p == nil || !l.isMarked(v) || json.Unmarshal([]byte(p.Value), &value) != nil {
+		return definition{}, false
+	}
+	return definition{object{"component": shovel.Component, "value": value}, l.section}, true
+}
+
+func (s *Service) startLink(ctx context.Context, l pausedLink) error {
+	if err := s.storeStart(ctx, l); err != nil {
+		return err
+	}
+	return s.setLink(ctx, l)
+}
+
+// setLink sets a paused link in this cluster. If the link is valid, it commits first before that.
+func (s *Service) setLink(ctx context.Context, l pausedLink, first ...meta.Op) error {
+	plan, err := definitions.Read(fileOf([]definition{l.definition}), s.Metadata, "/")
+	if err != nil {
+		return err
+	}
+	if err := s.commit(ctx, first); err != nil {
+		return err
+	}
+	return plan.CarryOut(ctx, importer)
+}
+
+// storeStart fixes where a shovel starts in this cluster's stream, so that it skips no message that is
+// published before it runs. A shovel that already reads that stream keeps track of its own start.
+func (s *Service) storeStart(ctx context.Context, l pausedLink) error {
+	v, source := s.Metadata.View(), l.sourceQueue()
+	if !l.hasLocalSource() || !source.isStream(v) {
+		return nil
+	}
+	if former, ok := l.running(v); ok && former.hasLocalSource() && former.sourceQueue() == source {
+		return nil
+	}
+	local, err := uri.Parse("amqp:///" + url.PathEscape(source.vhost))
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	conn, _, err := s.Dialer.Dial(ctx, []uri.URI{local}, dial.As{Name: rounds.Prefix + "start"})
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	return shovel.StoreStart(ctx, v, conn, l.parameter(), l.hasNewerSource(v))
+}

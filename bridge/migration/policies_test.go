@@ -1,0 +1,269 @@
+package migration_test
+
+import (
+	"fmt"
+	"net/http"
+	"testing"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"warren/management/api"
+	"warren/test/sim/linktest"
+)
+
+// exemptOrders gives RabbitMQ a length limit for all queues, which a policy of higher priority hides from orders.
+func (p pair) exemptOrders(definition linktest.Object) {
+	p.old.Do(http.MethodPut, "/api/policies/%2F/orders", linktest.Object{"pattern": "^orders$", "priority": 1, "definition": definition}, nil)
+	p.old.SetPolicy("all", "^[^w]", "queues", linktest.Object{"max-length": 1})
+}
+
+func TestPoliciesArriveTogetherWhileAnotherImportFails(t *testing.T) {
+	run(t, func(p pair) {
+		p.do("start", p.source)
+		p.do("switch", api.MigrationSelection{})
+		p.old.Publish("", "orders", linktest.Numbered(20)...)
+		p.new.AwaitReady("orders", 20)
+		p.old.Do(http.MethodPut, "/api/users/leaver", linktest.Object{"password": "x", "tags": ""}, nil)
+		p.new.Await("the user", func() bool { return exists(p.new, "/api/users/leaver") })
+		<-time.After(time.Second)
+		p.new.Do(http.MethodDelete, "/api/users/leaver", nil, nil)
+		p.old.Do(http.MethodPut, "/api/permissions/%2F/leaver", linktest.Object{"configure": "", "write": "", "read": ""}, nil)
+		p.exemptOrders(linktest.Object{"max-length": 1000})
+		p.checkExemption()
+	})
+}
+
+func TestAPolicyWithoutSupportedKeysStillHidesALimit(t *testing.T) {
+	unsupported := linktest.Object{"ha-mode": "all"}
+	for name, changes := range map[string]struct{ before, during func(pair) }{
+		"before the start": {func(p pair) { p.exemptOrders(unsupported) }, func(pair) {}},
+		"with the limit":   {func(pair) {}, func(p pair) { p.exemptOrders(unsupported) }},
+		"by an edit of its pattern": {
+			func(p pair) { p.setRanked(p.old, "orders", "^invoices$", 1, unsupported) },
+			func(p pair) { p.exemptOrders(unsupported) },
+		},
+		"by an edit of its keys": {
+			func(p pair) { p.exemptOrders(linktest.Object{"ha-mode": "all", "max-length": 1}) },
+			func(p pair) { p.exemptOrders(unsupported) },
+		},
+		"above a limit in force": {
+			func(p pair) { p.old.SetPolicy("all", "^[^w]", "queues", linktest.Object{"max-length": 1}) },
+			func(p pair) { p.exemptOrders(unsupported) },
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(p pair) {
+				changes.before(p)
+				p.do("start", p.source)
+				p.do("switch", api.MigrationSelection{})
+				changes.during(p)
+				<-time.After(10 * time.Second)
+				p.new.Publish("", "orders", linktest.Numbered(20)...)
+				p.checkExemption()
+				p.do("finish", nil)
+			})
+		})
+	}
+}
+
+// checkExemption waits for the limit of exemptOrders, and requires that orders keeps its 20 messages.
+func (p pair) checkExemption() {
+	p.t.Helper()
+	p.new.Await("the limit's policy", func() bool { return exists(p.new, "/api/policies/%2F/all") })
+	<-time.After(10 * time.Second)
+	if n := p.new.Ready("orders"); n != 20 {
+		p.t.Errorf("%d of 20 messages are left", n)
+	}
+}
+
+func TestALimitArrivesAfterTheQueueForItsDeadLetters(t *testing.T) {
+	for name, queuesMax := range map[string]int{"in one poll": -1, "after a failed import": 1} {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(p pair) {
+				const limit = "/api/vhost-limits/%2F/max-queues"
+				p.do("start", p.source)
+				p.do("switch", api.MigrationSelection{})
+				p.new.Publish("", "orders", linktest.Numbered(20)...)
+				p.new.Do(http.MethodPut, limit, linktest.Object{"value": queuesMax}, nil)
+				repair := p.new.Cut(p.old)
+				p.old.DeclareExchange("dead", "fanout")
+				p.old.DeclareQueue("dead", nil)
+				p.old.Bind("dead", "", "dead")
+				p.old.SetPolicy("ttl", "^orders$", "queues", linktest.Object{"max-length": 0, "dead-letter-exchange": "dead"})
+				repair()
+				<-time.After(time.Minute)
+				p.new.Do(http.MethodDelete, limit, nil, nil)
+				p.old.AwaitReady("dead", 20)
+			})
+		})
+	}
+}
+
+// failAnImport makes the import of a queue fail from now on.
+func (p pair) failAnImport() {
+	p.new.Do(http.MethodPut, "/api/vhost-limits/%2F/max-queues", linktest.Object{"value": 0}, nil)
+	p.old.DeclareQueue("unrelated", nil)
+}
+
+func (p pair) setRanked(c *linktest.Cluster, name, pattern string, priority int, definition linktest.Object) {
+	c.Do(http.MethodPut, "/api/policies/%2F/"+name, linktest.Object{"pattern": pattern, "priority": priority, "definition": definition}, nil)
+}
+
+func TestAVHostKeepsItsPoliciesWhileAnImportFails(t *testing.T) {
+	run(t, func(p pair) {
+		p.old.Do(http.MethodPut, "/api/vhosts/other", nil, nil)
+		p.do("start", p.source)
+		p.failAnImport()
+		p.exemptOrders(linktest.Object{"dead-letter-exchange": "amq.fanout"})
+		p.old.Do(http.MethodPut, "/api/policies/other/p", linktest.Object{"pattern": "^q", "definition": linktest.Object{"max-length": 1}}, nil)
+		p.new.Await("the policy of the other vhost", func() bool { return exists(p.new, "/api/policies/other/p") })
+		p.refuses("finish", nil, "vhost '/' keeps its former policies")
+		if exists(p.new, "/api/policies/%2F/orders") || exists(p.new, "/api/policies/%2F/all") {
+			t.Error("a policy has arrived")
+		}
+		p.new.Do(http.MethodDelete, "/api/vhost-limits/%2F/max-queues", nil, nil)
+		p.new.Await("the policies", func() bool { return exists(p.new, "/api/policies/%2F/all") })
+	})
+}
+
+func TestAnExemptionStaysWhileTheEditOfItsLimitWaits(t *testing.T) {
+	run(t, func(p pair) {
+		exempt := linktest.Object{"dead-letter-exchange": "amq.fanout"}
+		p.old.DeclareQueue("logs", nil)
+		p.exemptOrders(exempt)
+		p.do("start", p.source)
+		p.do("switch", api.MigrationSelection{})
+		p.new.Publish("", "orders", linktest.Numbered(20)...)
+		p.failAnImport()
+		p.setRanked(p.old, "all", "^logs$", 0, linktest.Object{"max-length": 0})
+		p.setRanked(p.old, "orders", "^invoices$", 1, exempt)
+		p.checkExemption()
+	})
+}
+
+func TestPoliciesAreNotImportedInSeveralSteps(t *testing.T) {
+	run(t, func(p pair) {
+		const policiesPerStep = 1000
+		p.do("start", p.source)
+		p.do("switch", api.MigrationSelection{})
+		p.new.Publish("", "orders", linktest.Numbered(20)...)
+		policy := func(name, pattern string, priority, limit int) linktest.Object {
+			return linktest.Object{"vhost": "/", "name": name, "pattern": pattern, "priority": priority, "definition": linktest.Object{"max-length": limit}}
+		}
+		policies := []linktest.Object{policy("orders", "^orders$", 1, 1000), policy("all", "^[^w]", 0, 1)}
+		for i := range policiesPerStep {
+			policies = append(policies, policy(fmt.Sprint("logs", i), "^logs$", 0, 1))
+		}
+		repair := p.new.Cut(p.old)
+		p.old.Do(http.MethodPost, "/api/definitions", linktest.Object{"policies": policies}, nil)
+		repair()
+		p.refuses("finish", nil, "1002 changes are too many")
+		if n := p.new.Ready("orders"); n != 20 {
+			t.Errorf("%d of 20 messages are left", n)
+		}
+	})
+}
+
+func TestStartKeepsAnExemptionOfWarrensBacklog(t *testing.T) {
+	run(t, func(p pair) {
+		exempt := linktest.Object{"dead-letter-exchange": "amq.fanout"}
+		p.setRanked(p.new, "exempt", "^audit$", 1, exempt)
+		p.setRanked(p.new, "all", "^audit", 0, linktest.Object{"max-length": 1})
+		p.new.DeclareQueue("audit", nil)
+		p.new.Publish("", "audit", linktest.Numbered(20)...)
+		p.setRanked(p.old, "exempt", "^orders$", 1, exempt)
+		p.refuses("start", p.source, "hides a limit")
+		<-time.After(10 * time.Second)
+		if n := p.new.Ready("audit"); n != 20 {
+			t.Errorf("%d of 20 messages are left", n)
+		}
+	})
+}
+
+func TestStartKeepsTheDeadLetterExchangeOfWarrensBacklog(t *testing.T) {
+	for _, name := range []string{"ha", "dead-letters"} { // the policy hides Warren's, or replaces it
+		t.Run(name, func(t *testing.T) {
+			run(t, func(p pair) {
+				p.setRanked(p.new, "dead-letters", "^retry$", 0, linktest.Object{"dead-letter-exchange": "amq.fanout"})
+				p.new.DeclareQueue("retry", amqp.Table{"x-message-ttl": 30_000})
+				p.new.DeclareQueue("work", nil)
+				p.new.Bind("work", "", "amq.fanout")
+				p.new.Publish("", "retry", linktest.Numbered(20)...)
+				p.setRanked(p.old, name, ".*", 1, linktest.Object{"ha-mode": "all"})
+				_, response := p.new.Request(http.MethodPost, api.MigrationPath+"/start", p.source)
+				<-time.After(time.Minute)
+				if n := p.new.Ready("work"); n != 20 {
+					t.Errorf("%d of 20 messages are left after the response %s", n, response)
+				}
+			})
+		})
+	}
+}
+
+// declareRetry declares a queue whose policy leads its expired messages to orders.
+func (p pair) declareRetry(c *linktest.Cluster, args amqp.Table, policy linktest.Object) {
+	policy["dead-letter-exchange"] = "amq.fanout"
+	p.setRanked(c, "dead-letters", "^(retry|audit)$", 0, policy)
+	c.DeclareQueue("retry", args)
+	c.Bind("orders", "", "amq.fanout")
+}
+
+// checkRetried requires that 20 messages reach orders.
+func (p pair) checkRetried() {
+	p.t.Helper()
+	<-time.After(2 * time.Minute)
+	if n := p.old.Ready("orders") + p.new.Ready("orders"); n != 20 {
+		p.t.Errorf("%d of 20 messages are left", n)
+	}
+}
+
+func TestBackKeepsTheDeadLetterExchangeOfRabbitMQsBacklog(t *testing.T) {
+	run(t, func(p pair) {
+		p.declareRetry(p.old, amqp.Table{"x-message-ttl": 30_000}, linktest.Object{})
+		p.do("start", p.source)
+		p.old.Publish("", "retry", linktest.Numbered(20)...)
+		p.setRanked(p.new, "own", ".*", 1, linktest.Object{"overflow": "reject-publish"})
+		p.do("back", api.MigrationSelection{Queues: []string{"orders"}})
+		p.checkRetried()
+	})
+}
+
+func TestWarrensPolicyDoesNotHideAnImportedDeadLetterExchange(t *testing.T) {
+	run(t, func(p pair) {
+		p.declareRetry(p.old, amqp.Table{"x-message-ttl": 30_000}, linktest.Object{})
+		p.setRanked(p.new, "own", ".*", 1, linktest.Object{"overflow": "reject-publish"})
+		p.refuses("start", p.source, "would hide the dead-letter-exchange")
+		p.setRanked(p.new, "own", "^own", 1, linktest.Object{"overflow": "reject-publish"})
+		p.do("start", p.source)
+		p.new.Publish("", "retry", linktest.Numbered(20)...)
+		p.checkRetried()
+	})
+}
+
+func TestExpiringMessagesDoNotMoveToAQueueWithoutTheirDeadLetterExchange(t *testing.T) {
+	for name, args := range map[string]amqp.Table{"message-ttl": {"x-message-ttl": 30_000}, "expiration": nil} {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(p pair) {
+				p.old.DeclareQueue("audit", nil)
+				p.do("start", p.source)
+				p.declareRetry(p.new, args, linktest.Object{"max-length": 1000}) // back omits it, because it would limit audit
+				var message amqp.Publishing
+				if args == nil {
+					message.Expiration = "30000"
+				}
+				ch := p.new.Channel()
+				for range 20 {
+					if err := ch.Publish("", "retry", false, false, message); err != nil {
+						t.Fatal(err)
+					}
+				}
+				p.new.AwaitReady("retry", 20)
+				p.new.Request(http.MethodPost, api.MigrationPath+"/back", api.MigrationSelection{})
+				<-time.After(time.Minute)
+				p.do("abandon", nil) // the waiting link holds one message
+				p.checkRetried()
+			})
+		})
+	}
+}

@@ -1,0 +1,150 @@
+package migration_test
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"slices"
+	"testing"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"warren/management/api"
+	"warren/test/sim/linktest"
+)
+
+var seeds = flag.Uint64("seeds", 10, "the number of schedules in TestShovelSchedules")
+
+// shovelModel follows a shovel from the stream events to the queue orders, and knows which of the
+// messages in Warren's stream it must forward.
+type shovelModel struct {
+	pair
+	random *rand.Rand
+
+	defined   bool // RabbitMQ has the shovel
+	refusing  bool // Warren refuses connections
+	known     bool // Warren has listed it
+	owed      bool // it was known before Warren had the stream, or it has run
+	published []string
+	required  []string
+}
+
+func (m *shovelModel) hasStream() bool { return exists(m.new, "/api/queues/%2F/events") }
+
+func (m *shovelModel) observe() {
+	running := exists(m.new, shovelPath)
+	m.known = m.known || running || len(m.status().PausedLinks) > 0
+	m.owed = m.owed || running || m.known && !m.hasStream()
+}
+
+func (m *shovelModel) define() {
+	m.defined = true
+	m.old.SetParameter("shovel", "s", linktest.Object{
+		"src-uri": "amqp://", "src-queue": "events", "src-predeclared": true, "dest-uri": "amqp://", "dest-queue": "orders",
+		"src-prefetch-count": 1 + m.random.IntN(10), "reconnect-delay": 1 + m.random.IntN(10),
+	})
+}
+
+func (m *shovelModel) undefine() {
+	if m.defined {
+		m.defined = false
+		m.old.ClearParameter("shovel", "s")
+	}
+}
+
+func (m *shovelModel) declare(c *linktest.Cluster) {
+	c.DeclareQueue("events", amqp.Table{"x-queue-type": "stream"})
+}
+
+func (m *shovelModel) publish() {
+	if !m.hasStream() {
+		return
+	}
+	body := fmt.Sprint(len(m.published))
+	if m.refusing {
+		m.limit("max-connections", -1)
+		defer m.limit("max-connections", 0)
+	}
+	m.new.Publish("", "events", body)
+	if m.published = append(m.published, body); m.owed {
+		m.required = append(m.required, body)
+	}
+}
+
+func (m *shovelModel) limit(name string, value int) {
+	m.new.Do(http.MethodPut, "/api/vhost-limits/%2F/"+name, linktest.Object{"value": value}, nil)
+}
+
+func (m *shovelModel) lift() {
+	m.refusing = false
+	m.limit("max-connections", -1)
+	m.limit("max-queues", -1)
+}
+
+func (m *shovelModel) wait() { <-time.After(time.Duration(m.random.IntN(4000)) * time.Millisecond) }
+
+func (m *shovelModel) step() {
+	steps := []struct {
+		name string
+		do   func()
+	}{
+		{"set or edit the shovel", m.define}, {"set or edit the shovel", m.define}, {"delete the shovel", m.undefine},
+		{"declare the stream on RabbitMQ", func() { m.declare(m.old) }},
+		{"declare the stream on Warren", func() { m.lift(); m.declare(m.new) }},
+		{"refuse connections", func() { m.refusing = true; m.limit("max-connections", 0) }},
+		{"refuse queues", func() { m.limit("max-queues", 1) }}, {"lift the limits", m.lift},
+		{"publish", m.publish}, {"publish", m.publish}, {"wait", m.wait}, {"wait", m.wait}, {"wait", m.wait},
+		{"cut the brokers apart", func() { defer m.new.Cut(m.old)(); m.wait() }},
+		{"crash Warren", func() {
+			m.new.Kill(m.new.Node(0))()
+			if err := m.new.Heal(); err != nil {
+				m.t.Fatal(err)
+			}
+		}},
+	}
+	s := steps[m.random.IntN(len(steps))]
+	m.t.Log(s.name)
+	s.do()
+	m.observe()
+}
+
+// In any order of edits, failed imports and crashes, a shovel forwards each message once, from the time
+// that it has run. If Warren knew the shovel before it had the stream, that includes all messages.
+func TestShovelSchedules(t *testing.T) {
+	for seed := range *seeds {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			run(t, func(p pair) {
+				m := &shovelModel{pair: p, random: rand.New(rand.NewPCG(seed, 0))}
+				p.do("start", p.source)
+				p.do("switch", api.MigrationSelection{})
+				for range 25 {
+					m.step()
+				}
+				m.lift()
+				if !m.known {
+					m.define()
+					p.new.Await("the shovel", func() bool { m.observe(); return m.known })
+				}
+				m.declare(p.new)
+				m.publish()
+				m.undefine()
+				p.new.Await("finish", func() bool {
+					status, _ := p.new.Request(http.MethodPost, api.MigrationPath+"/finish", nil)
+					return status == http.StatusOK
+				})
+				m.observe()
+				m.publish()
+				var got []string
+				p.new.Await("the last message", func() bool {
+					got = append(got, linktest.Bodies(p.new.Drain("orders", 0))...)
+					return slices.Contains(got, m.published[len(m.published)-1])
+				})
+				if len(got) < len(m.required) || len(got) > len(m.published) || !slices.Equal(got, m.published[len(m.published)-len(got):]) {
+					t.Errorf("the shovel forwarded %q, want an end of %q that includes %q", got, m.published, m.required)
+				}
+			})
+		})
+	}
+}
