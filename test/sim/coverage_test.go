@@ -31,16 +31,17 @@ func excuses() map[string][]string {
 		"the stream schedules generate it": {
 			"x-max-age", "x-stream-max-segment-size-bytes", "x-stream-filter-size-bytes", "policy max-age", "x-stream-offset",
 			"x-stream-filter", "x-stream-filter-value", "x-stream-match-unfiltered", "x-stream-automatic-offset-tracking",
+			"command reset_offset",
 		},
 		"the stream schedules set it by its argument only": {"policy stream-max-segment-size-bytes", "policy stream-filter-size-bytes"},
 		"it changes no stream's replicas":                  {"x-initial-cluster-size", "policy initial-cluster-size"},
-		"it stores an offset as the stream protocol does":  {"command reset_offset"},
-		"no schedule has super streams, or a link that reads a stream": {
-			"x-super-stream", "x-stream-partition-order", "command add_super_stream", "command delete_super_stream", "x-link-offset-name",
+		"the stream schedules create super streams by the stream protocol, and delete them with their vhost": {
+			"x-super-stream", "x-stream-partition-order", "command add_super_stream", "command delete_super_stream",
 		},
 		"it belongs to the conversion from and to AMQP 1.0, of which the model checks only the body": {
 			"x-basic-delivery-mode", "x-basic-expiration", "x-basic-priority", "x-basic-type", "x-cc", "x-correlation-id", "x-exchange",
 			"x-message-id", "x-opt-deaths", "x-opt-rabbitmq-received-time", "x-routing-key", "x-stream-error",
+			"x-original-stream-error",
 		},
 		"it is accepted and has no effect": {
 			"policy ha-mode", "policy ha-params", "policy ha-sync-mode", "policy ha-sync-batch-size",
@@ -48,7 +49,7 @@ func excuses() map[string][]string {
 		},
 		"the link schedules generate it, some of it through the HTTP API": {
 			"policy federation-upstream", "exchange x-federation-upstream", "x-federation-upstream",
-			"x-max-hops", "x-downstream-name", "x-downstream-vhost", "x-received-from", "x-bound-from", "x-internal-purpose",
+			"x-max-hops", "x-downstream-name", "x-downstream-vhost", "x-received-from", "x-bound-from", "x-internal-purpose", "x-link-offset-name",
 			"command restart_shovel", "command delete_shovel", "command restart_federation_link", "command set_parameter", "command clear_parameter",
 		},
 		"it selects upstreams as the key federation-upstream does": {"policy federation-upstream-set", "policy federation-upstream-pattern"},

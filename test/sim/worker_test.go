@@ -11,6 +11,7 @@ import (
 
 	"warren/test/sim/cluster"
 	"warren/test/sim/model"
+	"warren/test/sim/network"
 	"warren/test/sim/search"
 )
 
@@ -38,6 +39,9 @@ func (s clusterTrial) run() search.Result {
 		return search.Result{Violations: []search.Violation{{Property: string(model.Progress), Text: err.Error()}}}
 	}
 	defer c.Stop()
+	if s.LatencyMs > 0 {
+		c.Impair(c, network.Impairment{Latency: time.Duration(s.LatencyMs) * time.Millisecond})
+	}
 	warren := model.Broker{
 		Latency:         300 * time.Millisecond,
 		DeadLettersKept: cmp.Or(s.Limits.RefusedMax, deadLettersKept),

@@ -10,6 +10,7 @@ import (
 	"warren/amqp/wire"
 	"warren/mq"
 	"warren/test/sim/history"
+	"warren/test/sim/remote"
 	"warren/test/sim/schedule"
 )
 
@@ -38,10 +39,10 @@ type receipt struct {
 }
 
 func (c *stomp) handshake(user, password string) error {
-	c.write(appendSTOMP(nil, "CONNECT", nil, "accept-version:"+c.version, "host:"+c.driver.name, "login:"+user, "passcode:"+password))
-	f, err := readSTOMP(c.reader)
-	switch text := string(f.body); {
-	case err != nil || f.command == "CONNECTED":
+	c.write(remote.AppendSTOMP(nil, "CONNECT", nil, "accept-version:"+c.version, "host:"+c.driver.name, "login:"+user, "passcode:"+password))
+	f, err := remote.ReadSTOMP(c.reader)
+	switch text := string(f.Body); {
+	case err != nil || f.Command == "CONNECTED":
 		return err
 	case strings.Contains(text, "Access refused") || strings.Contains(text, "access denied"):
 		return fmt.Errorf("%w: %s", errRefused, text)
@@ -65,17 +66,17 @@ func (c *stomp) send(_ uint16, m wire.Method) {
 	case wire.ChannelOpen, wire.ConfirmSelect, wire.BasicQos: // these need no frame
 		answer.then()
 	case wire.TxSelect:
-		c.write(appendSTOMP(nil, "BEGIN", nil, transactionHeader, c.requestReceipt(answer)))
+		c.write(remote.AppendSTOMP(nil, "BEGIN", nil, transactionHeader, c.requestReceipt(answer)))
 	case wire.TxCommit:
-		c.write(appendSTOMP(appendSTOMP(nil, "COMMIT", nil, transactionHeader, c.requestReceipt(answer)), "BEGIN", nil, transactionHeader))
+		c.write(remote.AppendSTOMP(remote.AppendSTOMP(nil, "COMMIT", nil, transactionHeader, c.requestReceipt(answer)), "BEGIN", nil, transactionHeader))
 	case wire.TxRollback:
-		c.write(appendSTOMP(appendSTOMP(nil, "ABORT", nil, transactionHeader, c.requestReceipt(answer)), "BEGIN", nil, transactionHeader))
+		c.write(remote.AppendSTOMP(remote.AppendSTOMP(nil, "ABORT", nil, transactionHeader, c.requestReceipt(answer)), "BEGIN", nil, transactionHeader))
 	case wire.BasicConsume:
 		c.subscribe(m.ConsumerTag, ch.pending.request.Step)
 	case wire.BasicCancel:
-		c.write(appendSTOMP(nil, "UNSUBSCRIBE", nil, "id:"+m.ConsumerTag, c.requestReceipt(answer)))
+		c.write(remote.AppendSTOMP(nil, "UNSUBSCRIBE", nil, "id:"+m.ConsumerTag, c.requestReceipt(answer)))
 	case wire.ConnectionClose:
-		c.write(appendSTOMP(nil, "DISCONNECT", nil, c.requestReceipt(receipt{then: func() {
+		c.write(remote.AppendSTOMP(nil, "DISCONNECT", nil, c.requestReceipt(receipt{then: func() {
 			if ch != nil { // a login probe has none
 				ch.confirm(ch.published, true, history.Done)
 			}
@@ -105,7 +106,7 @@ func (c *stomp) subscribe(id string, s schedule.Step) {
 		headers = append(headers, destination("", s.Queue))
 	}
 	answer := receipt{then: func() { ch.answer(history.Done) }, refusable: !s.SubscribesToExchange()}
-	c.write(appendSTOMP(nil, "SUBSCRIBE", nil, append(headers, c.requestReceipt(answer))...))
+	c.write(remote.AppendSTOMP(nil, "SUBSCRIBE", nil, append(headers, c.requestReceipt(answer))...))
 }
 
 func (c *stomp) appendMessage(frames []byte, m *history.Message) []byte {
@@ -115,7 +116,7 @@ func (c *stomp) appendMessage(frames []byte, m *history.Message) []byte {
 	} else if !m.NoReceipt {
 		headers = append(headers, c.requestReceipt(receipt{then: func() { ch.confirm(tag, false, history.Done) }}))
 	}
-	return appendSTOMP(frames, "SEND", body(m), headers...)
+	return remote.AppendSTOMP(frames, "SEND", body(m), headers...)
 }
 
 // appendSettlements sends one frame for consecutive deliveries of a cumulative subscription that are
@@ -137,43 +138,43 @@ func (c *stomp) appendSettlements(frames []byte, all []held) []byte {
 			}}))
 		}
 		if h.settlement == schedule.Ack {
-			frames = appendSTOMP(frames, "ACK", nil, headers...)
+			frames = remote.AppendSTOMP(frames, "ACK", nil, headers...)
 		} else {
-			frames = appendSTOMP(frames, "NACK", nil, append(headers, optional(h.settlement == schedule.Reject, "requeue", false))...)
+			frames = remote.AppendSTOMP(frames, "NACK", nil, append(headers, optional(h.settlement == schedule.Reject, "requeue", false))...)
 		}
 	}
 	return frames
 }
 
 func (c *stomp) next() (handle func() error, err error) {
-	f, err := readSTOMP(c.reader)
-	if errors.Is(err, errNoNUL) {
+	f, err := remote.ReadSTOMP(c.reader)
+	if errors.Is(err, remote.ErrNoNUL) {
 		return func() error { return c.violation("%v", err) }, nil
 	}
 	return func() error { return c.handle(f) }, err
 }
 
-func (c *stomp) handle(f stompFrame) error {
+func (c *stomp) handle(f remote.STOMPFrame) error {
 	ch := c.channel
 	switch {
-	case f.command == "MESSAGE" && ch != nil:
-		id := "id:" + f.headers["ack"]
+	case f.Command == "MESSAGE" && ch != nil:
+		id := "id:" + f.Headers["ack"]
 		if c.version == "1.1" {
-			id = "message-id:" + f.headers["message-id"] + "\nsubscription:" + f.headers["subscription"]
+			id = "message-id:" + f.Headers["message-id"] + "\nsubscription:" + f.Headers["subscription"]
 		}
-		m := &wire.BasicDeliver{ConsumerTag: f.headers["subscription"], DeliveryTag: uint64(len(c.ackIDs)), Redelivered: f.headers["redelivered"] == "true"}
+		m := &wire.BasicDeliver{ConsumerTag: f.Headers["subscription"], DeliveryTag: uint64(len(c.ackIDs)), Redelivered: f.Headers["redelivered"] == "true"}
 		c.ackIDs = append(c.ackIDs, id)
-		return ch.receive(&incoming{method: m, properties: f.properties(), body: f.body})
-	case f.command == "RECEIPT", f.headers["message"] == "No subscription found": // the broker cancelled it before the UNSUBSCRIBE
-		if len(c.awaited) == 0 || c.awaited[0].id != f.headers["receipt-id"] {
-			return c.violation("receipt %q is out of order", f.headers["receipt-id"])
+		return ch.receive(&incoming{method: m, properties: propertiesOf(f), body: f.Body})
+	case f.Command == "RECEIPT", f.Headers["message"] == "No subscription found": // the broker cancelled it before the UNSUBSCRIBE
+		if len(c.awaited) == 0 || c.awaited[0].id != f.Headers["receipt-id"] {
+			return c.violation("receipt %q is out of order", f.Headers["receipt-id"])
 		}
 		r := c.awaited[0]
 		c.awaited = c.awaited[1:]
 		r.then()
-	case f.headers["message"] == "Server cancelled subscription" && ch != nil:
+	case f.Headers["message"] == "Server cancelled subscription" && ch != nil:
 		now := c.driver.now()
-		ch.endConsumer(f.headers["subscription"], history.Revoked, history.Span{From: now - noticeDelay, To: now})
+		ch.endConsumer(f.Headers["subscription"], history.Revoked, history.Span{From: now - noticeDelay, To: now})
 	default:
 		return c.closedByBroker(f)
 	}
@@ -182,9 +183,9 @@ func (c *stomp) handle(f stompFrame) error {
 
 // closedByBroker handles the ERROR that ends a connection. An error that would close only an AMQP
 // channel, or that replaces a basic.nack, counts as caused by the client.
-func (c *stomp) closedByBroker(f stompFrame) error {
-	message, ch := f.headers["message"], c.channel
-	c.record.Error = message + ": " + strings.TrimSpace(string(f.body))
+func (c *stomp) closedByBroker(f remote.STOMPFrame) error {
+	message, ch := f.Headers["message"], c.channel
+	c.record.Error = message + ": " + strings.TrimSpace(string(f.Body))
 	code := map[string]mq.Code{
 		"access_refused": mq.AccessRefused, "not_found": mq.NotFound, "resource_locked": mq.ResourceLocked, "precondition_failed": mq.PreconditionFailed,
 	}[message]
@@ -193,15 +194,15 @@ func (c *stomp) closedByBroker(f stompFrame) error {
 		r := c.driver.request(schedule.Step{Op: schedule.CloseConnection}, nil)
 		r.To, r.Error = r.From, history.NoResponse
 	case message == "Message rejected":
-	case f.command != "ERROR" || message != strings.ToLower(message) || strings.Contains(c.record.Error, "unknown delivery tag"):
-		return c.violation("%s for a valid frame: %s", f.command, c.record.Error)
+	case f.Command != "ERROR" || message != strings.ToLower(message) || strings.Contains(c.record.Error, "unknown delivery tag"):
+		return c.violation("%s for a valid frame: %s", f.Command, c.record.Error)
 	case code == 0:
 		return errors.New(c.record.Error)
 	}
 	// The broker may have stopped reading at any frame that has no receipt yet.
 	from := c.driver.now() - noticeDelay
 	for _, r := range c.awaited {
-		if from = min(from, r.sent); r.refusable && code != 0 && r.id == f.headers["receipt-id"] {
+		if from = min(from, r.sent); r.refusable && code != 0 && r.id == f.Headers["receipt-id"] {
 			ch.pending.request.Code, ch.pending.request.Error = int(code), c.record.Error
 			ch.answer(history.Refused)
 		}

@@ -99,7 +99,6 @@ func (c *Cluster) nodeConfig(m *machine, p *process) node.Config {
 	cfg.Access, cfg.LoopbackUsers = c.nextAccess(m), nil
 	cfg.DiskFreeLimitBytes, cfg.BallastBytes = 1, 1 // these concern the real disk
 	cfg.MemoryHighWatermark = 1                     // all nodes share one process
-	cfg.BodyMemoryBytes = 64 << 20
 	cfg.Network, cfg.Files = p.host, p.disk
 	cfg.Tuning = tuning.Tuning{
 		Limits:      c.cfg.Limits,

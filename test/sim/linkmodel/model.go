@@ -53,6 +53,7 @@ func Check(h *History) []Violation {
 	j := newJudge(h)
 	for _, d := range h.Deliveries {
 		j.checkOrigin(d)
+		j.checkStart(d)
 	}
 	for _, m := range h.Messages {
 		for _, r := range h.routes(m) {
@@ -61,6 +62,7 @@ func Check(h *History) []Violation {
 			j.checkOrder(m, r)
 		}
 	}
+	j.checkStreamOrder()
 	j.checkCount()
 	j.checkHosts()
 	return j.found

@@ -72,6 +72,23 @@ func federate(h *History) {
 	deliver(h, 1, h.Program.Origin())
 }
 
+// fromStream gives the shovel a stream as its source, and creates it at a time.
+func fromStream(at time.Duration) func(*History) {
+	return func(h *History) {
+		h.Program.FromStream, h.Program.Late = true, at > 0
+		request(linkschedule.SetLink, at)(h)
+	}
+}
+
+func loseFirst(h *History) { h.Deliveries = h.Deliveries[1:] }
+
+func lateSource(at time.Duration) func(*History) {
+	return func(h *History) {
+		h.Program.LateSource = true
+		h.Requests = append(h.Requests, &Request{Span: Span{at, at}, Step: linkschedule.Step{Op: linkschedule.DeclareQueue, Queue: linkschedule.In}})
+	}
+}
+
 func twoHosts(h *History) {
 	h.Connections = []*Connection{{Span: Span{0, 15 * time.Second}, Node: "node1"}, {Span: Span{time.Second, Never}, Node: "node2"}}
 }
@@ -102,6 +119,13 @@ func TestCheck(t *testing.T) {
 		"a corrupt message":                      {changes{func(h *History) { deliver(h, -1, h.Program.Destination()) }}, Origin},
 		"delete-after that is met":               {changes{leave, deleteAfter(1)}, ""},
 		"delete-after that is exceeded":          {changes{deleteAfter(1)}, Count},
+		"a stream's first message is skipped":    {changes{fromStream(0), loseFirst}, Conservation},
+		"a late shovel starts late":              {changes{fromStream(time.Second), loseFirst}, ""},
+		"a late shovel skips a message":          {changes{fromStream(time.Second), lose}, Conservation},
+		"a late shovel starts early":             {changes{fromStream(3 * time.Second)}, Origin},
+		"a loss from a late source":              {changes{fromStream(0), lateSource(time.Second), loseFirst}, Conservation},
+		"a message before its source":            {changes{fromStream(0), lateSource(2 * time.Second), loseFirst}, ""},
+		"a swap from a stream in a fault":        {changes{fromStream(0), swap, suffer(fault.Kill)}, Order},
 		"two hosts in a partition":               {changes{twoHosts, suffer(fault.Isolate)}, Hosts},
 		"two hosts with old metadata":            {changes{twoHosts, suffer(fault.LagMetadata)}, ""},
 	} {

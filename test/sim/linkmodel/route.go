@@ -80,7 +80,7 @@ func (h *History) lossy() bool {
 
 // lapsed reports whether the bindings on a route may have been missing after they had existed.
 func (h *History) lapsed(m *Message, r route) bool {
-	return h.Program.Routed() && (slices.ContainsFunc(h.Faults, func(f Fault) bool { return f.LosesData }) ||
+	return h.Program.Routed() && (h.recovered() ||
 		h.requested(linkschedule.Unbind, func(u *Request) bool { return u.Side == r.end.Side && u.Key == m.Key }) ||
 		r.linked && h.requested(linkschedule.DeleteLink, func(d *Request) bool { return d.Scheduled }))
 }
@@ -92,6 +92,8 @@ func (j *judge) owed(m *Message, r route) bool {
 	switch {
 	case !m.confirmed() || j.erased(m) || unreliable && m.From < j.Healed:
 		return false
+	case p.ReadsStream():
+		return j.owedFromStream(m, r)
 	case !unreliable && (!p.Routed() || m.Key == linkschedule.FirstKey && !(r.linked && p.Late)):
 		return true
 	}

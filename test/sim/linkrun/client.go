@@ -75,8 +75,11 @@ func (p *program) awaitConfirms(s *remote.Session, unconfirmed map[uint64]*linkm
 // consume receives messages until ctx or its connection ends. It acknowledges them in transactions,
 // so that the model knows which messages are gone.
 func (p *program) consume(ctx context.Context, q linkschedule.Place, node, prefetch int, leftover bool) {
-	since := p.now()
-	s, err := p.connect(q.Side, node, wire.TxSelect{}, wire.BasicQos{PrefetchCount: uint16(prefetch)}, wire.BasicConsume{Queue: q.Queue})
+	since, consume := p.now(), wire.BasicConsume{Queue: q.Queue}
+	if p.IsStream(q) {
+		consume.Arguments = mq.Table{{Key: mq.StreamOffsetHeader, Value: p.unread}}
+	}
+	s, err := p.connect(q.Side, node, wire.TxSelect{}, wire.BasicQos{PrefetchCount: uint16(prefetch)}, consume)
 	if err != nil {
 		return
 	}
@@ -123,6 +126,9 @@ func (p *program) receive(s *remote.Session, d *linkmodel.Delivery) error {
 	if err != nil {
 		return err
 	}
+	if offset, _ := properties.Headers.Int(mq.StreamOffsetHeader); p.IsStream(d.Place) {
+		p.unread = offset + 1
+	}
 	header, _ := properties.Headers.Get("x-received-from")
 	hops, _ := header.([]any)
 	vhost, _ := properties.Headers.String("vhost")
@@ -150,6 +156,7 @@ func (p *program) arguments(q linkschedule.Place) (args mq.Table) {
 		}
 	}
 	length := map[linkschedule.Place]int{p.Origin(): p.FromLength, p.Destination(): p.ToLength}[q]
+	add(p.IsStream(q), "x-queue-type", "stream")
 	add(length > 0, "x-max-length", int64(length))
 	add(length > 0, "x-overflow", "reject-publish")
 	add(p.Priorities, "x-max-priority", int64(2))

@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"strings"
 
 	"warren/management/api"
+	"warren/mq"
 	"warren/test/sim/cluster"
 	"warren/test/sim/linkschedule"
 	"warren/test/sim/remote"
@@ -36,12 +38,17 @@ func (p *program) control(side, node int, verb string, args ...string) error {
 }
 
 // uris returns how a link on the side host reaches a side.
-func (p *program) uris(host, side int) (all []string) {
+func (p *program) uris(host, side int) []string {
 	if host == side {
 		return []string{"amqp:///" + p.vhost}
 	}
+	return p.remoteURIs(side, amqpPort)
+}
+
+func (p *program) remoteURIs(side int, port string) (all []string) {
 	for _, node := range p.nodes[side] {
-		all = append(all, fmt.Sprintf("amqp://%s:%s@%s/%s", user, password, cluster.AMQPAddress(node), p.vhost))
+		host := strings.TrimSuffix(cluster.AMQPAddress(node), amqpPort)
+		all = append(all, fmt.Sprintf("amqp://%s:%s@%s%s/%s", user, password, host, port, p.vhost))
 	}
 	return all
 }
@@ -63,6 +70,12 @@ func (p *program) shovel(prefetch int) object {
 	} else {
 		value["src-queue"] = linkschedule.In
 	}
+	if p.FromStream {
+		p.addStreamKeys(value)
+	}
+	if p.LateDestination {
+		value["dest-uri"] = p.remoteURIs(p.To, fmt.Sprint(":", p.gate))
+	}
 	if p.ToExchange {
 		value["dest-exchange"] = linkschedule.Target
 	} else {
@@ -78,6 +91,22 @@ func (p *program) shovel(prefetch int) object {
 		value["src-delete-after"] = p.DeleteAfter
 	}
 	return value
+}
+
+// addStreamKeys adds the keys of a shovel whose source is a stream.
+func (p *program) addStreamKeys(value object) {
+	value["src-queue-args"] = object{"x-queue-type": "stream"}
+	if p.FromExchange {
+		return
+	}
+	args := object{}
+	if p.Start != "" {
+		args[mq.StreamOffsetHeader] = p.Start
+	}
+	if p.Tracked {
+		args[mq.StreamTrackingArg], value["src-consumer-name"] = true, "shovel"
+	}
+	value["src-consumer-args"], value["src-predeclared"] = args, p.LateSource
 }
 
 func (p *program) setLink(host, node, prefetch int) error {

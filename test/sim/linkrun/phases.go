@@ -21,6 +21,8 @@ const (
 	drainMax = 5 * time.Minute
 	// quiet is how long consumers wait for late duplicates.
 	quiet = time.Second
+	// startMax is how long a new link may take to connect to its source while the clusters are healthy.
+	startMax = 2 * time.Second
 )
 
 // await polls until try succeeds, and otherwise returns its last error.
@@ -48,7 +50,9 @@ func (p *program) setUp() (err error) {
 		}
 	}
 	for _, q := range p.Queues() {
-		err = errors.Join(err, p.change(q.Side, 0, p.declaration(q)...))
+		if !p.LateSource || q != p.Origin() {
+			err = errors.Join(err, p.change(q.Side, 0, p.declaration(q)...))
+		}
 	}
 	if p.FromExchange {
 		err = errors.Join(err, p.change(p.From, 0, wire.ExchangeDeclare{Exchange: linkschedule.Source, Type: "direct", Durable: true}))
@@ -58,6 +62,10 @@ func (p *program) setUp() (err error) {
 	}
 	if err := p.perform(linkschedule.Step{Op: linkschedule.SetLink, Prefetch: p.Prefetch}, false); err != nil {
 		return err
+	}
+	if p.LateSource || p.LateDestination { // the link cannot run yet
+		time.Sleep(startMax)
+		return nil
 	}
 	return p.await(func() error { return p.checkLinks(1) })
 }
@@ -87,6 +95,7 @@ func (p *program) finish() error {
 	p.record(func(h *linkmodel.History) { h.Healed = p.now() })
 	sources := slices.DeleteFunc(p.Queues(), func(q linkschedule.Place) bool { return p.Routed() || q != p.Origin() })
 	ends := slices.DeleteFunc(p.Queues(), func(q linkschedule.Place) bool { return slices.Contains(sources, q) })
+	sources = slices.DeleteFunc(sources, p.IsStream) // a stream keeps the messages that the link has forwarded
 	stop := p.drain(ends, false)
 	err := p.await(p.probe)
 	if err == nil && p.DeleteAfter == 0 {
@@ -111,6 +120,7 @@ func (p *program) repair() (err error) {
 	if p.Kind == linkschedule.Migration {
 		return p.repairMigration()
 	}
+	p.opened.Store(true)
 	set, needed := linkschedule.Step{Op: linkschedule.SetLink, Prefetch: p.Prefetch}, true
 	p.record(func(h *linkmodel.History) {
 		for _, r := range h.Requests {
@@ -121,7 +131,7 @@ func (p *program) repair() (err error) {
 		}
 	})
 	for _, q := range p.Queues() {
-		if p.Kind == linkschedule.ExchangeFederation || p.Predeclared {
+		if p.Kind == linkschedule.ExchangeFederation || p.Predeclared || p.LateSource && q == p.Origin() {
 			err = errors.Join(err, p.change(q.Side, 0, p.declaration(q)...))
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync/atomic"
 
 	"warren/amqp/wire"
 	"warren/test/sim/linkmodel"
@@ -20,11 +21,17 @@ type program struct {
 	failure error // of the set-up or the end, when no fault lasts
 	// latest has the end of the latest consumer of each queue. The zero Place stands for the requests.
 	latest map[linkschedule.Place]<-chan struct{}
+	// gate is the port at which the link reaches a LateDestination, once opened is set.
+	gate   int
+	opened atomic.Bool
+	// unread is the next offset of a destination stream. Only the final consumer uses it.
+	unread int64
 }
 
-func newProgram(w *world, p linkschedule.Program, vhost string) *program {
+func newProgram(w *world, p linkschedule.Program, number int) *program {
 	return &program{
-		world: w, Program: p, vhost: vhost, latest: map[linkschedule.Place]<-chan struct{}{},
+		world: w, Program: p, vhost: fmt.Sprintf("program-%d-vhost", number), gate: firstGate + number,
+		latest:  map[linkschedule.Place]<-chan struct{}{},
 		history: linkmodel.History{Program: p, Healed: linkmodel.Never},
 	}
 }
@@ -94,6 +101,8 @@ func (p *program) perform(s linkschedule.Step, scheduled bool) (err error) {
 		err = p.change(s.Side, s.Node, wire.QueueDelete{Queue: s.Queue})
 	case linkschedule.MoveQueue:
 		err = p.control(s.Side, s.Node, "move_queue", s.Queue)
+	case linkschedule.OpenDestination:
+		p.opened.Store(true)
 	default:
 		err = p.operate(s)
 	}

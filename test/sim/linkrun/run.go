@@ -42,7 +42,7 @@ func Run(s *linkschedule.Schedule) (result search.Result) {
 	w := &world{start: time.Now(), programs: map[int]*program{}}
 	for i, p := range s.Programs {
 		if s.Used(i) {
-			w.programs[i] = newProgram(w, p, fmt.Sprintf("program-%d-vhost", i))
+			w.programs[i] = newProgram(w, p, i)
 		}
 	}
 	if err := w.startClusters(s); err != nil {

@@ -3,11 +3,19 @@ package linkrun
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"net"
 	"strings"
+	"syscall"
 
 	"warren/cluster/port"
 	"warren/test/sim/linkmodel"
+)
+
+const (
+	amqpPort = ":5672"
+	// firstGate is the gate of the first program. A tap forwards an open gate to the AMQP port.
+	firstGate = 6000
 )
 
 // tap is the network of one process. It records the AMQP connections that the process opens. They
@@ -21,8 +29,16 @@ type tap struct {
 
 // Dial implements port.Network.
 func (t tap) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	for _, p := range t.world.programs {
+		if host, gated := strings.CutSuffix(addr, fmt.Sprint(":", p.gate)); gated {
+			if !p.opened.Load() {
+				return nil, &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}
+			}
+			addr = host + amqpPort
+		}
+	}
 	conn, err := t.Network.Dial(ctx, addr)
-	if err != nil || !strings.HasSuffix(addr, ":5672") {
+	if err != nil || !strings.HasSuffix(addr, amqpPort) {
 		return conn, err
 	}
 	return &tapped{Conn: conn, tap: t}, nil

@@ -44,10 +44,14 @@ func Generate(seed uint64) *Schedule {
 		}
 	}
 	for range pick(g, 0, 1, 2, 2, 3, 4, 5) {
-		g.addFault(s)
+		g.addFault(s, g.place(s))
 	}
 	for range pick(g, 0, 0, 2, 5) {
-		g.addDoubt(s)
+		g.addDoubt(s, g.place(s))
+	}
+	// A second generator leaves the rest of a seed's schedule independent of this part.
+	if g := (generator{rand.New(rand.NewPCG(seed, 7))}); s.Programs[0].Kind != Migration && g.chance(0.6) {
+		g.addStreamShovel(s)
 	}
 	return s
 }
@@ -164,10 +168,9 @@ func (g generator) place(s *Schedule) int {
 	return at
 }
 
-// addDoubt holds back one direction during a publish, and then resets the connections. Usually
+// addDoubt holds back one direction during a step, and then resets the connections. Usually
 // the messages arrive, and their confirms or acknowledgements are lost.
-func (g generator) addDoubt(s *Schedule) {
-	at := g.place(s)
+func (g generator) addDoubt(s *Schedule, at int) {
 	next := &s.Steps[at]
 	hold := fault.Fault{Kind: fault.HoldLink, Lasts: time.Duration(pick(g, 15, 40, 150)) * time.Millisecond}
 	step := Step{Op: Impair, Side: pick(g, 1-next.Side, 1-next.Side, next.Side), Fault: hold, Reset: true, Async: true, PauseMs: next.PauseMs + 100}
@@ -175,9 +178,8 @@ func (g generator) addDoubt(s *Schedule) {
 	s.Steps = slices.Insert(s.Steps, at, step)
 }
 
-// addFault inserts a fault. Most begin just after a publish, while its messages cross the link.
-func (g generator) addFault(s *Schedule) {
-	at := g.place(s)
+// addFault inserts a fault just after a step, while the messages of a publish cross the link.
+func (g generator) addFault(s *Schedule, at int) {
 	before := &s.Steps[at]
 	step := Step{Program: before.Program, Side: g.rnd.IntN(2), Async: g.chance(0.8), PauseMs: g.rnd.IntN(1 + pick(g, 8, 20, 100))}
 	before.Async = true

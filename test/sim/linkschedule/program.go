@@ -33,6 +33,12 @@ const (
 	FirstKey = "a" // is bound from the start
 )
 
+// The values of Program.Start.
+const (
+	First = "first"
+	Next  = "next"
+)
+
 // QueueLength is the value of Program.DeleteAfter that stands for "queue-length".
 const QueueLength = -1
 
@@ -57,6 +63,17 @@ type Program struct {
 	// Predeclared keeps a shovel from declaring its destination queue.
 	Predeclared bool `json:",omitempty"`
 
+	// FromStream makes a stream of In, or of the queue that collects the exchange. ToStream makes one of Out.
+	FromStream bool `json:",omitempty"`
+	ToStream   bool `json:",omitempty"`
+	// Start is the shovel's x-stream-offset, if it has one. Tracked stores its offset under its consumer tag.
+	Start   string `json:",omitempty"`
+	Tracked bool   `json:",omitempty"`
+	// LateSource leaves the declaration of the stream In to a step.
+	LateSource bool `json:",omitempty"`
+	// LateDestination makes the destination refuse the shovel's connections until a step opens it.
+	LateDestination bool `json:",omitempty"`
+
 	Priorities bool `json:",omitempty"`
 	// DeliveryLimit applies to the queue In.
 	DeliveryLimit int `json:",omitempty"`
@@ -76,6 +93,14 @@ func (p Place) String() string { return fmt.Sprintf("%s@%d", p.Queue, p.Side) }
 
 // Routed reports whether clients publish to the exchange Source, and not to a queue.
 func (p *Program) Routed() bool { return p.FromExchange || p.Kind == ExchangeFederation }
+
+// ReadsStream reports whether clients publish directly to a stream that the link reads.
+func (p *Program) ReadsStream() bool { return p.FromStream && !p.FromExchange }
+
+// IsStream reports whether a queue is a stream.
+func (p *Program) IsStream(q Place) bool {
+	return p.FromStream && q == p.Origin() || p.ToStream && q == p.Destination()
+}
 
 // Origin returns the queue at the link's source. A shovel with FromExchange has none.
 func (p *Program) Origin() Place {

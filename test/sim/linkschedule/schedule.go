@@ -51,6 +51,8 @@ const (
 	MoveQueue   Op = "move_queue"  // to another Raft group
 	Switch      Op = "switch"      // the consumers' side of a migration to Program.To
 	Back        Op = "back"        // and to Program.From
+
+	OpenDestination Op = "open_destination" // see Program.LateDestination
 )
 
 // Faults. They belong to no program.

@@ -1,4 +1,4 @@
-// Package remote has the small AMQP and HTTP clients with which schedules reach a simulated cluster.
+// Package remote has the small AMQP, STOMP and HTTP clients with which schedules reach a simulated cluster.
 package remote
 
 import (

@@ -57,6 +57,7 @@ func Generate(seed uint64) *Schedule {
 	addUserMoves(s, generators, setUpSteps)
 	addSTOMP(s, generators, setUpSteps)
 	addTails(s, generators, setUpSteps)
+	addDistance(s, generators, setUpSteps)
 	return s
 }
 

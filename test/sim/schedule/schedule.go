@@ -20,6 +20,8 @@ type Schedule struct {
 	Nodes, Groups int
 	Limits        tuning.Limits `json:",omitzero"`
 	Clients       []Client
+	// LatencyMs is the mean one-way delay between nodes. With 0 they are on a local network.
+	LatencyMs int `json:",omitempty"`
 	// QuietMs is how long the run waits for late duplicates after the last delivery.
 	QuietMs int
 	Steps   []Step `json:"-"`

@@ -26,6 +26,8 @@ type History struct {
 	Program  streamschedule.Program
 	Messages []*Message // by ID
 	Readings []*Reading
+	// Members are the subscriptions of single active consumers. Their turns are in Readings.
+	Members  []*Reading
 	Numbers  []*Number
 	Policies []*Policy
 	Breaks   []*Break
@@ -76,6 +78,8 @@ type Reading struct {
 	Acked int
 	// Activated is when a single active consumer got its turn.
 	Activated time.Duration
+	// Deactivated says that the broker ended the turn.
+	Deactivated bool
 	// Ended is when the client gave up the subscription or lost it, or Never.
 	Ended time.Duration
 }
@@ -94,6 +98,7 @@ type NumberOp string
 // The operations. A Store ends when a query has returned its value, which no other Store has.
 const (
 	Store         NumberOp = "store"
+	Reset         NumberOp = "reset" // stores 0
 	QueryOffset   NumberOp = "query offset"
 	QuerySequence NumberOp = "query sequence"
 )
@@ -119,6 +124,8 @@ type Break struct {
 	Recovery bool
 	// Backup is when the backup was taken that the next life is restored from.
 	Backup *Span
+	// Abandoned says that a publisher ended the restore before its last piece.
+	Abandoned bool
 }
 
 // Failure is an operation that the broker refused, broke off or did not answer.
@@ -146,6 +153,9 @@ func (h *History) Timeline() string {
 		for _, d := range r.Deliveries {
 			add(Span{From: d.At}, "reader %d gets message %d at offset %d", i, d.ID, d.Offset)
 		}
+	}
+	for _, m := range h.Members {
+		add(m.Span, "a consumer joins %q, accepted %v, ended %v", m.Step.Name, m.To, m.Ended)
 	}
 	for _, n := range h.Numbers {
 		add(n.Span, "%+v", *n)

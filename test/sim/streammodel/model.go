@@ -198,31 +198,3 @@ func (l *life) hasPlace(m *Message) bool {
 	}
 	return false
 }
-
-// checkRestore compares a restored life with the life of its backup.
-func (l *life) checkRestore(lives []*life) {
-	if l.born == nil || l.born.Backup == nil {
-		return
-	}
-	taken := *l.born.Backup
-	i := slices.IndexFunc(lives, func(source *life) bool { return source.contains(taken) })
-	if i < 0 {
-		return
-	}
-	end := 0 // of the restored part
-	for offset, m := range l.log {
-		if m.From > l.born.From {
-			continue
-		}
-		if original := lives[i].log[offset]; original != nil && original != m {
-			l.violate(Offsets, "offset %d has message %d after the restore, and had %d", offset, m.ID, original.ID)
-		}
-		end = max(end, offset+1)
-	}
-	for offset, m := range lives[i].log {
-		if l.Complete && len(l.retentions(Never)) == 0 && offset >= end && m.From > lives[i].From && m.stored() < taken.From {
-			l.violate(Conservation, "message %d was confirmed before the backup, and was not restored", m.ID)
-			return
-		}
-	}
-}

@@ -46,31 +46,57 @@ func TestEachViolationIsFound(t *testing.T) {
 		return func(h *History) { h.Readings[0].Step.Start = s }
 	}
 	secondReader := func(h *History) { h.Readings = append(h.Readings, correct().Readings...) }
+	// restored makes the reader's life the restore of a backup that has all five messages.
+	restored := func(abandoned bool) func(*History) {
+		return func(h *History) {
+			original, backup := correct().Readings[0], second(6)
+			original.Span = second(5)
+			h.Readings, h.Breaks = append(h.Readings, original), []*Break{{Span: second(7), Backup: &backup, Abandoned: abandoned}}
+			h.Messages[4].Reference, h.Messages[4].Sequence = "name", 5
+		}
+	}
+	// partitioned has two consumers of partition 1, of which one is active.
+	partitioned := func(active int) func(*History) {
+		return func(h *History) {
+			h.Program.Partition = 1
+			for at := range time.Duration(2) {
+				h.Members = append(h.Members, &Reading{Span: second(at), Step: streamschedule.Step{Start: streamschedule.Active, Name: "group", Super: true}, Ended: 9 * time.Second})
+			}
+			h.Readings = append(h.Readings, h.Members[active])
+		}
+	}
 	for name, c := range map[string]struct {
 		changes
 		want string
 	}{
-		"correct":               {nil, ""},
-		"lost":                  {changes{reads(0, 1, 3, 4)}, Conservation},
-		"last one lost":         {changes{reads(0, 1, 2, 3)}, Conservation},
-		"unconfirmed and lost":  {changes{reads(0, 1, 3, 4), func(h *History) { h.Messages[2].To = Never }}, ""},
-		"stored twice":          {changes{reads(0, 1, 2, 3, 4, 4)}, Uniqueness},
-		"swapped":               {changes{reads(0, 2, 1, 3, 4)}, Order},
-		"corrupt":               {changes{reads(0, 1, -1, 3, 4)}, Origin},
-		"readers disagree":      {changes{reads(0, 1, 2, 4), secondReader}, Offsets},
-		"gap":                   {changes{reads(0, 1, -2, 3, 4)}, Skip},
-		"no retention":          {changes{trimmed}, Skip},
-		"old enough":            {changes{trimmed, policy(0, streamschedule.Retention{Seconds: 5})}, ""},
-		"too young":             {changes{trimmed, policy(0, streamschedule.Retention{Seconds: 60})}, Skip},
-		"too small":             {changes{trimmed, policy(0, streamschedule.Retention{Bytes: 1e6})}, Skip},
-		"policy cleared before": {changes{trimmed, policy(-2, streamschedule.Retention{Bytes: 1}), policy(-1, streamschedule.Retention{})}, Skip},
-		"next is early":         {changes{start(streamschedule.Next)}, Offsets},
-		"last is early":         {changes{start(streamschedule.Last)}, Offsets},
-		"tracked skips":         {changes{trimmed, start(streamschedule.Tracked)}, Skip},
-		"stale offset":          {changes{number(1, Store, 7), number(2, Store, 8), number(3, QueryOffset, 7)}, Numbers},
-		"stale sequence":        {changes{number(3, QuerySequence, 0), func(h *History) { h.Messages[1].Reference, h.Messages[1].Sequence = "name", 2 }}, Numbers},
-		"survives a deletion":   {changes{func(h *History) { h.Breaks = []*Break{{Span: second(6)}} }}, Origin},
-		"failure without fault": {changes{func(h *History) { h.Failures = []Failure{{Span: second(6)}} }}, Progress},
+		"correct":                  {nil, ""},
+		"lost":                     {changes{reads(0, 1, 3, 4)}, Conservation},
+		"last one lost":            {changes{reads(0, 1, 2, 3)}, Conservation},
+		"unconfirmed and lost":     {changes{reads(0, 1, 3, 4), func(h *History) { h.Messages[2].To = Never }}, ""},
+		"stored twice":             {changes{reads(0, 1, 2, 3, 4, 4)}, Uniqueness},
+		"swapped":                  {changes{reads(0, 2, 1, 3, 4)}, Order},
+		"corrupt":                  {changes{reads(0, 1, -1, 3, 4)}, Origin},
+		"readers disagree":         {changes{reads(0, 1, 2, 4), secondReader}, Offsets},
+		"gap":                      {changes{reads(0, 1, -2, 3, 4)}, Skip},
+		"no retention":             {changes{trimmed}, Skip},
+		"old enough":               {changes{trimmed, policy(0, streamschedule.Retention{Seconds: 5})}, ""},
+		"too young":                {changes{trimmed, policy(0, streamschedule.Retention{Seconds: 60})}, Skip},
+		"too small":                {changes{trimmed, policy(0, streamschedule.Retention{Bytes: 1e6})}, Skip},
+		"policy cleared before":    {changes{trimmed, policy(-2, streamschedule.Retention{Bytes: 1}), policy(-1, streamschedule.Retention{})}, Skip},
+		"next is early":            {changes{start(streamschedule.Next)}, Offsets},
+		"last is early":            {changes{start(streamschedule.Last)}, Offsets},
+		"tracked skips":            {changes{trimmed, start(streamschedule.Tracked)}, Skip},
+		"stale offset":             {changes{number(1, Store, 7), number(2, Store, 8), number(3, QueryOffset, 7)}, Numbers},
+		"stale sequence":           {changes{number(3, QuerySequence, 0), func(h *History) { h.Messages[1].Reference, h.Messages[1].Sequence = "name", 2 }}, Numbers},
+		"reset":                    {changes{number(1, Store, 7), number(2, Reset, 0), number(3, QueryOffset, 0)}, ""},
+		"reset is lost":            {changes{number(1, Store, 7), number(2, Reset, 0), number(3, QueryOffset, 7)}, Numbers},
+		"restored in part":         {changes{reads(0, 1), restored(false)}, Conservation},
+		"abandoned restore":        {changes{reads(0, 1), restored(true), number(8, QuerySequence, 0)}, ""},
+		"ID without its message":   {changes{reads(0, 1), restored(true), number(8, QuerySequence, 5)}, Numbers},
+		"the partition's consumer": {changes{partitioned(1)}, ""},
+		"another consumer":         {changes{partitioned(0)}, Active},
+		"survives a deletion":      {changes{func(h *History) { h.Breaks = []*Break{{Span: second(6)}} }}, Origin},
+		"failure without fault":    {changes{func(h *History) { h.Failures = []Failure{{Span: second(6)}} }}, Progress},
 	} {
 		h := correct()
 		for _, change := range c.changes {

@@ -31,17 +31,19 @@ func (l *life) checkSequence(query *Number) {
 	}
 }
 
-// mayHold reports whether the value of a query was stored, and not certainly replaced before the query.
+// mayHold reports whether the value of a query was written, and not certainly replaced before the query.
 func (l *life) mayHold(query *Number) bool {
-	written := Span{-1, -1}
-	if query.Value != 0 {
-		i := slices.IndexFunc(l.Numbers, func(n *Number) bool { return n.Op == Store && n.Name == query.Name && n.Value == query.Value })
-		if i < 0 || l.born != nil && l.Numbers[i].To < l.born.From && !l.inherits() {
-			return false
-		}
-		written = l.Numbers[i].Span
+	writes := slices.DeleteFunc(slices.Clone(l.Numbers), func(n *Number) bool { return n.Name != query.Name || n.Op != Store && n.Op != Reset })
+	lasts := func(written Span) bool {
+		return !slices.ContainsFunc(writes, func(n *Number) bool { return l.contains(n.Span) && written.To < n.From && n.To < query.From })
 	}
-	return !slices.ContainsFunc(l.Numbers, func(n *Number) bool {
-		return n.Op == Store && n.Name == query.Name && l.contains(n.Span) && written.To < n.From && n.To < query.From
+	return query.Value == 0 && lasts(Span{-1, -1}) || slices.ContainsFunc(writes, func(n *Number) bool {
+		deleted := l.born != nil && n.To < l.born.From && !l.inherits()
+		return n.Value == query.Value && n.From <= query.To && !deleted && lasts(n.Span)
 	})
+}
+
+// Resets returns the attempts to reset the offset of a name.
+func (h *History) Resets(name string) []*Number {
+	return slices.DeleteFunc(slices.Clone(h.Numbers), func(n *Number) bool { return n.Op != Reset || n.Name != name })
 }

@@ -48,7 +48,7 @@ func (l *life) latestStart(r *Reading) int {
 	case streamschedule.Tracked:
 		acked := 0
 		for _, other := range l.Readings {
-			if other != r && other.Step.Name == r.Step.Name && other.From < r.To && (other.To > l.From || l.inherits()) {
+			if other != r && other.Step.Name == r.Step.Name && other.From < r.To && (other.To > l.From || l.inherits()) && !l.rewound(other, r) {
 				acked = max(acked, other.Acked)
 			}
 		}
@@ -66,6 +66,12 @@ func (l *life) latestStart(r *Reading) int {
 		}
 	}
 	return l.firstSentAfter(r, r.To)
+}
+
+// rewound reports whether a reset has certainly replaced the offset of one tracked reader before another began.
+func (l *life) rewound(earlier, later *Reading) bool {
+	return !l.disturbed(Span{earlier.From, later.To}) &&
+		slices.ContainsFunc(l.Resets(later.Step.Name), func(n *Number) bool { return earlier.Ended <= n.From && n.To <= later.From })
 }
 
 // firstSentAfter returns the lowest offset of the messages sent after a time, or else the reader's first.
@@ -127,22 +133,11 @@ func (l *life) early(r *Reading, offset int) bool {
 func (l *life) certainlyTracked(r *Reading) (offset int) {
 	for _, other := range l.Readings {
 		if other.Step.Name == r.Step.Name && other.From < r.From {
-			if offset = other.Acked; !l.contains(other.Span) || l.disturbed(Span{0, r.To}) {
+			reset := slices.ContainsFunc(l.Resets(r.Step.Name), func(n *Number) bool { return n.overlaps(Span{other.From, r.To}) })
+			if offset = other.Acked; reset || !l.contains(other.Span) || l.disturbed(Span{0, r.To}) {
 				offset = 0
 			}
 		}
 	}
 	return offset
-}
-
-// checkActive requires that the turns of single active consumers overlap only during faults.
-func (c *checker) checkActive() {
-	for i, a := range c.Readings {
-		for j, b := range c.Readings[:i] {
-			single := a.Step.Start == streamschedule.Active && a.Step.Name == b.Step.Name
-			if single && a.Activated < b.Ended && b.Activated < a.Ended && !c.disturbed(Span{b.From, a.Activated}) {
-				c.violate(Active, "%s became active at %v, while %s was", a.name(i), a.Activated, b.name(j))
-			}
-		}
-	}
 }

@@ -36,7 +36,7 @@ func (p *program) publishAMQP(step streamschedule.Step) error {
 		}
 		if step.Transaction {
 			err = p.endTransaction(s, unconfirmed, sent/step.Batch%3 == 2)
-		} else if step.GapMs > 0 || sent == step.Count {
+		} else if step.GapMs > 0 && len(unconfirmed) > step.Ahead || sent == step.Count {
 			err = p.awaitConfirms(s, unconfirmed)
 		}
 		time.Sleep(milliseconds(step.GapMs))
@@ -95,7 +95,10 @@ func (p *program) consumeArguments(r *streammodel.Reading) mq.Table {
 	case streamschedule.Time:
 		args[0].Value = p.start.Add(r.Since)
 	case streamschedule.Tracked:
-		args = mq.Table{{Key: "x-stream-offset", Value: "first"}, {Key: "x-stream-automatic-offset-tracking", Value: true}}
+		if args[0].Value = "first"; r.Step.OrNext {
+			args[0].Value = "next"
+		}
+		args = append(args, mq.Field{Key: "x-stream-automatic-offset-tracking", Value: true})
 	}
 	if r.Step.Filter != "" {
 		args = append(args, mq.Field{Key: "x-stream-filter", Value: r.Step.Filter}, mq.Field{Key: "x-stream-match-unfiltered", Value: r.Step.Unfiltered})
@@ -116,7 +119,7 @@ func (p *program) readAMQP(ctx context.Context, r *streammodel.Reading) error {
 		s.Allow(remote.ResponseWait)
 		p.record(func(*streammodel.History) { s.Send(0, wire.ConnectionClose{ReplyCode: 200}) })
 	})()
-	for count := 1; ; count++ {
+	for {
 		method, err := s.Next()
 		delivery, ok := method.(*wire.BasicDeliver)
 		if !ok {
@@ -132,14 +135,7 @@ func (p *program) readAMQP(ctx context.Context, r *streammodel.Reading) error {
 			received = nil // no message is like this
 		}
 		p.deliver(r, int(offset), received)
-		p.record(func(*streammodel.History) { // the lock keeps the acknowledgement before the close
-			if ctx.Err() != nil || count == r.Step.Count {
-				return
-			}
-			if s.Put(wire.AppendAck(nil, 1, delivery.DeliveryTag, false)); r.Step.Count == 0 || count < r.Step.Count {
-				r.Acked = int(offset) + 1
-			}
-		})
+		p.acknowledge(ctx, r, func() { s.Put(wire.AppendAck(nil, 1, delivery.DeliveryTag, false)) })
 	}
 }
 

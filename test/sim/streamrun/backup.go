@@ -2,9 +2,13 @@ package streamrun
 
 import (
 	"bytes"
+	"cmp"
+	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
+	"time"
 
 	"warren/management/api"
 	"warren/management/backup"
@@ -56,23 +60,69 @@ func (p *program) takeBackup(node int) error {
 	}
 }
 
-// restore replaces the stream with that of the latest backup, and reads it. Each piece is sent twice,
-// as by a restore that is repeated.
+// restore replaces the stream with that of the latest backup, and reads it.
 func (p *program) restore() error {
 	b := p.backup
 	if b == nil {
 		return nil
 	}
-	err := p.replace(streamschedule.Step{}, &streammodel.Break{Backup: &b.Span}, func(node int) error {
+	born := &streammodel.Break{Backup: &b.Span}
+	err := p.replace(streamschedule.Step{}, born, func(node int) error {
 		definitions := api.Request{Verb: "restore", Args: []string{b.definitions, p.vhost, streamName}}
-		err := remote.Request(p.cluster, node, http.MethodPost, api.ControlPath, definitions, nil)
-		for i := 0; i < 2*len(b.pieces) && err == nil; i++ {
-			_, err = remote.Exchange(p.cluster, node+i, http.MethodPost, api.RestorePath, b.pieces[i%len(b.pieces)].Bytes())
-		}
-		return err
+		return remote.Request(p.cluster, node, http.MethodPost, api.ControlPath, definitions, nil)
 	})
-	if err != nil {
-		return err
+	ended := make(chan error, len(p.visitors))
+	if err == nil {
+		err = p.sendPieces(born, ended)
 	}
-	return p.readAll()
+	if err == nil {
+		err = p.readAll()
+	}
+	for len(ended) > 0 {
+		err = errors.Join(err, <-ended)
+	}
+	return err
+}
+
+// sendPieces sends each piece twice, as by a restore that is repeated, and starts the visitors in between.
+func (p *program) sendPieces(born *streammodel.Break, ended chan<- error) error {
+	pieces := p.backup.pieces
+	for i := range 2 * len(pieces) {
+		for _, s := range p.visitors {
+			if s.RestoredPercent*len(pieces)/100 != i {
+				continue
+			}
+			if s.Op == streamschedule.Publish && i < len(pieces) {
+				p.record(func(*streammodel.History) { born.Abandoned = true })
+			}
+			p.visit(s, ended)
+		}
+		var result api.Restored
+		err := await(func() error {
+			text, err := remote.Exchange(p.cluster, i, http.MethodPost, api.RestorePath, pieces[i%len(pieces)].Bytes())
+			return cmp.Or(err, json.Unmarshal(text, &result))
+		})
+		switch refused := result.Conflict != ""; {
+		case err != nil || refused && born.Abandoned:
+			return err
+		case refused || result.Missing || born.Abandoned:
+			return fmt.Errorf("piece %d of %d has the result %+v (after a publisher: %t)", i, len(pieces), result, born.Abandoned)
+		}
+	}
+	return nil
+}
+
+// visit starts a client during the restore. A reader continues until the restored stream has been read.
+func (p *program) visit(s streamschedule.Step, ended chan<- error) {
+	if s.Op == streamschedule.Publish {
+		ended <- p.perform(s)
+		return
+	}
+	p.record(func(h *streammodel.History) {
+		s.OrNext = s.OrNext && p.doubted == streammodel.Never && h.Tracks(s.Name, p.backup.Span)
+	})
+	p.readers.Go(func() { ended <- p.perform(s) })
+	if time.Sleep(milliseconds(s.PauseMs)); !s.Async {
+		time.Sleep(pollEvery)
+	}
 }

@@ -74,6 +74,9 @@ func (n *native) next() (c wire.Command, err error) {
 	} else {
 		c, err = n.Next()
 	}
+	if late, ok := c.(*wire.CreditResponse); ok && late.Code == wire.PreconditionFailed {
+		return n.next() // the credit arrived after the consumer's deactivation
+	}
 	switch c.(type) {
 	case *wire.Close, *wire.MetadataUpdate, *wire.PublishError, *wire.CreditResponse:
 		return nil, fmt.Errorf("%s: %+v", c.Key(), c)
@@ -111,11 +114,13 @@ func (p *program) useOffset(s streamschedule.Step) error {
 		_ = n.Send(&wire.StoreOffset{Reference: s.Name, Stream: streamName, Offset: store.Value}) // a failure shows in the query
 	}
 	value, err := p.query(n, streammodel.QueryOffset, s.Name, &wire.QueryOffset{Reference: s.Name, Stream: streamName})
-	if err == nil && value == store.Value {
-		p.record(func(*streammodel.History) { store.To = p.now() })
-	} else if err == nil && store.Value != 0 && value == 0 {
-		return errors.New("the stored offset is unknown")
-	}
+	p.record(func(h *streammodel.History) {
+		if err == nil && value == store.Value {
+			store.To = p.now()
+		} else if err == nil && store.Value != 0 && value == 0 && len(h.Resets(s.Name)) == 0 {
+			err = errors.New("the stored offset is unknown")
+		}
+	})
 	return err
 }
 
@@ -167,13 +172,13 @@ func (b *publisher) run() error {
 			frame.Entries = append(frame.Entries, b.newEntry())
 		}
 		if _ = n.Send(frame); s.GapMs > 0 { // a failure shows in the next read
-			if err := b.awaitConfirms(n, from); err != nil {
+			if err := b.awaitConfirms(n, from, s.Ahead); err != nil {
 				return err
 			}
 			time.Sleep(milliseconds(s.GapMs))
 		}
 	}
-	return b.awaitConfirms(n, from)
+	return b.awaitConfirms(n, from, 0)
 }
 
 // resend returns the index of the first entry that it has sent again.
@@ -213,9 +218,9 @@ func (b *publisher) newEntry() mq.StreamEntry {
 	return e.StreamEntry
 }
 
-// awaitConfirms waits until this connection has confirmed the entries from an index on.
-func (b *publisher) awaitConfirms(n *native, from int) error {
-	for len(b.confirmed) < len(b.entries)-from {
+// awaitConfirms waits until this connection has confirmed the entries from an index on, but for ahead of them.
+func (b *publisher) awaitConfirms(n *native, from, ahead int) error {
+	for len(b.confirmed) < len(b.entries)-from-ahead {
 		n.allow(remote.ResponseWait)
 		c, err := n.next()
 		confirm, ok := c.(*wire.PublishConfirm)
@@ -244,6 +249,9 @@ func (p *program) subscription(r *streammodel.Reading) *wire.Subscribe {
 	}[s.Start]}
 	if s.Start == streamschedule.Active {
 		request.Properties = wire.Properties{{Key: "single-active-consumer", Value: "true"}, {Key: "name", Value: s.Name}}
+		if s.Super {
+			request.Properties = append(request.Properties, wire.Property{Key: "super-stream", Value: superName})
+		}
 	} else if s.Filter != "" {
 		request.Properties = wire.Properties{{Key: "filter.0", Value: s.Filter}, {Key: "match-unfiltered", Value: strconv.FormatBool(s.Unfiltered)}}
 	}
@@ -257,7 +265,11 @@ func (p *program) readNative(ctx context.Context, subscribed *streammodel.Readin
 	}
 	defer n.conn.Close()
 	r, single := subscribed, subscribed.Step.Start == streamschedule.Active
-	if !single {
+	if single {
+		member := &streammodel.Reading{Span: streammodel.Span{From: r.From, To: p.now()}, Step: r.Step, Ended: streammodel.Never}
+		p.record(func(h *streammodel.History) { h.Members = append(h.Members, member) })
+		defer p.end(member)
+	} else {
 		p.accept(r)
 	}
 	defer func() { p.end(r) }()
@@ -267,6 +279,7 @@ func (p *program) readNative(ctx context.Context, subscribed *streammodel.Readin
 		var c wire.Command
 		switch c, err = n.next(); c := c.(type) {
 		case *wire.ConsumerUpdate:
+			p.record(func(*streammodel.History) { r.Deactivated = !c.Active })
 			p.end(r)
 			r, err = p.takeTurn(n, c, subscribed)
 		case *wire.Deliver:

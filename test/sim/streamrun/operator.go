@@ -4,10 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 	"time"
 
 	amqp "warren/amqp/wire"
 	"warren/frontend/stream/wire"
+	"warren/management/api"
 	"warren/mq"
 	"warren/test/sim/remote"
 	"warren/test/sim/streammodel"
@@ -36,17 +38,35 @@ func (p *program) arguments(prefix string) mq.Table {
 	if p.FilterBytes > 0 {
 		all = append(all, mq.Field{Key: prefix + "stream-filter-size-bytes", Value: int64(p.FilterBytes)})
 	}
+	if p.Partition > 0 { // the default of partitions, which a later declaration has to repeat
+		all = append(all, mq.Field{Key: prefix + "queue-leader-locator", Value: "balanced"})
+	}
 	return all
+}
+
+// properties returns the arguments as the stream protocol has them.
+func (p *program) properties() (all wire.Properties) {
+	for _, f := range p.arguments("") {
+		all = append(all, wire.Property{Key: f.Key, Value: fmt.Sprint(f.Value)})
+	}
+	return all
+}
+
+// createSuperStream creates the stream after some idle partitions.
+func (p *program) createSuperStream() error {
+	create := &wire.CreateSuperStream{Name: superName, Arguments: p.properties()}
+	for i := range p.Partition {
+		create.Partitions = append(create.Partitions, fmt.Sprint("unused-", i))
+	}
+	create.Partitions = append(create.Partitions, streamName)
+	create.BindingKeys = create.Partitions
+	return errors.Join(p.call(0, create, wire.StreamExists), p.declare(0, streamschedule.Native))
 }
 
 // declare creates the stream by a protocol, and the other objects of the vhost.
 func (p *program) declare(node int, route streamschedule.Route) error {
 	if route == streamschedule.Native {
-		create := &wire.Create{Stream: streamName}
-		for _, f := range p.arguments("") {
-			create.Arguments = append(create.Arguments, wire.Property{Key: f.Key, Value: fmt.Sprint(f.Value)})
-		}
-		if err := p.call(node, create, wire.StreamExists); err != nil {
+		if err := p.call(node, &wire.Create{Stream: streamName, Arguments: p.properties()}, wire.StreamExists); err != nil {
 			return err
 		}
 	}
@@ -110,6 +130,23 @@ func (p *program) replace(s streamschedule.Step, b *streammodel.Break, create fu
 
 func (p *program) redeclare(s streamschedule.Step) error {
 	return p.replace(s, new(streammodel.Break), func(node int) error { return p.declare(node, s.Route) })
+}
+
+// resetOffset runs the command reset_offset. Its refusal of an unknown name counts as a query.
+func (p *program) resetOffset(s streamschedule.Step) error {
+	reset := &streammodel.Number{Span: p.begin(), Op: streammodel.Reset, Name: s.Name}
+	p.record(func(h *streammodel.History) { h.Numbers = append(h.Numbers, reset) })
+	request := api.Request{Verb: "reset_offset", VHost: p.vhost, Options: map[string]string{"stream": streamName, "reference": s.Name}}
+	err := remote.Request(p.cluster, s.Node, http.MethodPost, api.ControlPath, request, nil)
+	p.record(func(*streammodel.History) {
+		if err != nil && strings.Contains(err.Error(), "no offset is stored") {
+			reset.Op, err = streammodel.QueryOffset, nil
+		}
+		if err == nil {
+			reset.To = p.now()
+		}
+	})
+	return err
 }
 
 // setPolicy sets the stream's policy, or clears it if there are no limits.

@@ -38,8 +38,12 @@ func (p *program) setUp() error {
 	err := errors.Join(
 		remote.Request(p.cluster, 0, http.MethodPut, "/api/vhosts/"+p.vhost, object{}, nil),
 		remote.Request(p.cluster, 0, http.MethodPut, "/api/permissions/"+p.vhost+"/guest", object{"configure": ".*", "write": ".*", "read": ".*"}, nil),
-		p.declare(0, streamschedule.Direct),
 	)
+	if p.Partition > 0 {
+		err = errors.Join(err, p.createSuperStream())
+	} else {
+		err = errors.Join(err, p.declare(0, streamschedule.Direct))
+	}
 	if err == nil && p.Witness {
 		p.follow([]streamschedule.Route{streamschedule.Native, streamschedule.Direct}[len(p.programs)%2], 1)
 	}

@@ -17,6 +17,7 @@ import (
 // The objects in a program's vhost.
 const (
 	streamName   = "stream"
+	superName    = "super" // has the stream as its last partition
 	exchangeName = "fanout"
 	queueName    = "queue"    // bound to the exchange, as the stream is
 	expiringName = "expiring" // dead-letters into the stream
@@ -31,6 +32,8 @@ type program struct {
 	// latest has the end of the latest step of each lane.
 	latest map[string]<-chan struct{}
 	backup *savedBackup
+	// visitors are the steps that run during the restore.
+	visitors []streamschedule.Step
 	// readers have no end of their own. They read until reading ends.
 	readers sync.WaitGroup
 	reading context.Context
@@ -78,7 +81,7 @@ func (p *program) enqueue(s streamschedule.Step, done <-chan struct{}) (work fun
 	switch {
 	case s.Op == streamschedule.Publish, s.Start == streamschedule.Tracked:
 		lane = s.Name
-	case s.Op == streamschedule.Read, s.Op == streamschedule.StoreOffset, s.Op == streamschedule.QueryOffset:
+	case s.Op == streamschedule.Read, s.Op == streamschedule.StoreOffset, s.Op == streamschedule.QueryOffset, s.Op == streamschedule.ResetOffset:
 		lane = ""
 	}
 	previous := p.latest[lane]
@@ -108,6 +111,8 @@ func (p *program) perform(s streamschedule.Step) error {
 		return p.read(ctx, s, new(streammodel.Reading))
 	case streamschedule.StoreOffset, streamschedule.QueryOffset:
 		return p.useOffset(s)
+	case streamschedule.ResetOffset:
+		return p.resetOffset(s)
 	case streamschedule.SetPolicy, streamschedule.ClearPolicy:
 		return p.setPolicy(s.Node, s.Retention)
 	case streamschedule.Redeclare:
@@ -159,8 +164,11 @@ func (p *program) read(ctx context.Context, s streamschedule.Step, r *streammode
 	*r = streammodel.Reading{Span: p.begin(), Step: s, Ended: streammodel.Never}
 	since := time.Now().Add(-milliseconds(s.AgoMs))
 	subscribe := p.readNative
-	if s.Route != streamschedule.Native {
+	switch s.Route {
+	case streamschedule.Direct:
 		subscribe, since = p.readAMQP, since.Truncate(time.Second)
+	case streamschedule.STOMP:
+		subscribe, since = p.readSTOMP, since.Truncate(time.Second)
 	}
 	r.Since = since.Sub(p.start)
 	err := subscribe(ctx, r)
@@ -185,6 +193,19 @@ func (p *program) deliver(r *streammodel.Reading, offset int, body []byte) {
 			r.To = p.now()
 		}
 		r.Deliveries = append(r.Deliveries, streammodel.Delivery{At: p.now(), Offset: offset, ID: identify(h, body)})
+	})
+}
+
+// acknowledge calls send for the latest delivery, unless the reader has ended or withholds that one.
+func (p *program) acknowledge(ctx context.Context, r *streammodel.Reading, send func()) {
+	p.record(func(*streammodel.History) { // the lock keeps the acknowledgement before the close
+		count := len(r.Deliveries)
+		if ctx.Err() != nil || count == r.Step.Count {
+			return
+		}
+		if send(); r.Step.Count == 0 || count < r.Step.Count {
+			r.Acked = r.Deliveries[count-1].Offset + 1
+		}
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"warren/test/sim/cluster"
+	"warren/test/sim/network"
 	"warren/test/sim/search"
 	"warren/test/sim/streammodel"
 	"warren/test/sim/streamschedule"
@@ -39,6 +40,9 @@ func Run(s *streamschedule.Schedule) (result search.Result) {
 		return search.Result{Violations: []search.Violation{{Property: streammodel.Progress, Text: err.Error()}}}
 	}
 	defer w.cluster.Stop()
+	if s.LatencyMs > 0 {
+		w.cluster.Impair(w.cluster, network.Impairment{Latency: milliseconds(s.LatencyMs)})
+	}
 	for i, p := range s.Streams {
 		if s.Used(i) {
 			w.programs[i] = newProgram(w, p, fmt.Sprint("program", i))
@@ -69,6 +73,10 @@ func (w *world) perform(steps []streamschedule.Step) []search.Violation {
 	}
 	time.Sleep(400 * time.Millisecond) // after the pause, no fault can undo the set-up
 	for _, s := range steps {
+		if p := w.programs[s.Program]; s.RestoredPercent > 0 {
+			p.visitors = append(p.visitors, s)
+			continue
+		}
 		time.Sleep(milliseconds(s.PauseMs))
 		w.launch(s)
 	}

@@ -47,6 +47,12 @@ func Generate(seed uint64) *Schedule {
 	for range pick(g, 0, 1, 2, 2, 3, 4, 5) {
 		g.addFault(s)
 	}
+	// A second generator leaves the rest of a seed's schedule independent of this part.
+	g = generator{rand.New(rand.NewPCG(seed, 7))}
+	for at := range s.Streams {
+		g.extend(s, at)
+	}
+	addDistance(s)
 	return s
 }
 

@@ -21,7 +21,9 @@ type Schedule struct {
 	Nodes   int
 	Limits  tuning.Limits `json:",omitzero"`
 	Streams []Program
-	Steps   []Step `json:"-"`
+	// LatencyMs is the mean one-way delay between nodes. With 0 they are on a local network.
+	LatencyMs int    `json:",omitempty"`
+	Steps     []Step `json:"-"`
 }
 
 // Program is one stream in a vhost of its own.
@@ -33,6 +35,8 @@ type Program struct {
 	Witness bool `json:",omitempty"`
 	// Trimmed ends the program with a policy that must leave one segment.
 	Trimmed bool `json:",omitempty"`
+	// Partition is the stream's index in a super stream. With 0, there is no super stream.
+	Partition int `json:",omitempty"`
 }
 
 // Retention limits a stream. A field that is 0 sets no limit.
@@ -50,6 +54,7 @@ const (
 	Read        Op = "read"         // for LastsMs, or with 0 until the end of the run
 	StoreOffset Op = "store_offset" // under Name, followed by a query
 	QueryOffset Op = "query_offset"
+	ResetOffset Op = "reset_offset" // with the start Tracked, between the readers called Name
 	SetPolicy   Op = "set_policy"
 	ClearPolicy Op = "clear_policy"
 	Redeclare   Op = "redeclare" // deletes the stream, and declares it again
@@ -60,13 +65,17 @@ const (
 // Route is the way of a message into the stream.
 type Route string
 
-// The routes. All but Native use AMQP 0-9-1.
+// The routes. All but Native and STOMP use AMQP 0-9-1.
 const (
 	Native     Route = "native" // the stream protocol
 	Direct     Route = "direct"
 	Fanout     Route = "fanout"      // through an exchange that also reaches a queue
 	DeadLetter Route = "dead-letter" // into a queue in which it expires at once
+	STOMP      Route = "stomp"       // only for readers
 )
+
+// STOMPTagPrefix turns the ID of a STOMP subscription into its consumer tag.
+const STOMPTagPrefix = "T_"
 
 // Start is where a reader begins.
 type Start string
@@ -94,8 +103,11 @@ type Step struct {
 	// PauseMs passes before the step. The next step waits for this one unless it is Async.
 	PauseMs int  `json:",omitempty"`
 	Async   bool `json:",omitempty"`
+	// RestoredPercent postpones the step until the final restore has sent that share of its pieces, rounded down.
+	// PauseMs then passes after the step has begun. A publisher ends the restore.
+	RestoredPercent int `json:",omitempty"`
 
-	// Route is also the protocol of a reader: Native or Direct.
+	// Route is also the protocol of a reader: Native, Direct or STOMP.
 	Route Route `json:",omitempty"`
 	// Name is that of a publisher, which then resends after a failure, of a consumer or of an offset.
 	Name  string `json:",omitempty"`
@@ -103,6 +115,8 @@ type Step struct {
 	Batch int    `json:",omitempty"`
 	GapMs int    `json:",omitempty"`
 	Bytes int    `json:",omitempty"`
+	// Ahead is the number of entries that may stay unconfirmed during a gap.
+	Ahead int `json:",omitempty"`
 	// Transaction commits each batch, except that it rolls back every third.
 	Transaction bool `json:",omitempty"`
 	// SubBatch is the number of messages in one entry, and Gzip compresses them.
@@ -117,6 +131,10 @@ type Step struct {
 	AgoMs   int   `json:",omitempty"`
 	Credit  int   `json:",omitempty"`
 	LastsMs int   `json:",omitempty"`
+	// OrNext starts a Tracked reader without a stored offset at Next instead of First.
+	OrNext bool `json:",omitempty"`
+	// Super makes an Active reader name the super stream.
+	Super bool `json:",omitempty"`
 
 	Retention Retention   `json:",omitzero"`
 	Fault     fault.Fault `json:",omitzero"`

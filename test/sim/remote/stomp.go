@@ -1,0 +1,57 @@
+package remote
+
+import (
+	"bufio"
+	"errors"
+	"io"
+	"strconv"
+	"strings"
+)
+
+// STOMPFrame is a received frame. Its headers keep their escape sequences: the client only compares
+// plain values, and returns the others as they are.
+type STOMPFrame struct {
+	Command string
+	Headers map[string]string
+	Body    []byte
+}
+
+// ErrNoNUL is a violation of the protocol, unlike the other errors of ReadSTOMP.
+var ErrNoNUL = errors.New("a frame does not end where its content-length declares")
+
+// ReadSTOMP reads a frame that has content-length if it has a body.
+func ReadSTOMP(r *bufio.Reader) (f STOMPFrame, err error) {
+	f.Headers = map[string]string{}
+	for {
+		line, err := r.ReadString('\n')
+		if err != nil {
+			return f, err
+		}
+		line = strings.TrimSuffix(line, "\n")
+		if f.Command == "" {
+			f.Command = line
+		} else if line == "" {
+			break
+		} else if name, value, _ := strings.Cut(line, ":"); f.Headers[name] == "" {
+			f.Headers[name] = value
+		}
+	}
+	size, _ := strconv.Atoi(f.Headers["content-length"])
+	rest := make([]byte, size+1)
+	if _, err = io.ReadFull(r, rest); err == nil && rest[size] != 0 {
+		err = ErrNoNUL
+	}
+	f.Body = rest[:size]
+	return f, err
+}
+
+// AppendSTOMP appends a frame. Each header is "name:value", or empty to be omitted.
+func AppendSTOMP(frames []byte, command string, body []byte, headers ...string) []byte {
+	frames = append(frames, command+"\n"...)
+	for _, h := range headers {
+		if h != "" {
+			frames = append(frames, h+"\n"...)
+		}
+	}
+	return append(append(append(frames, '\n'), body...), 0)
+}

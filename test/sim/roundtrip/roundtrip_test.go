@@ -1,0 +1,74 @@
+package roundtrip
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"warren/test/sim/linktest"
+	"warren/test/sim/network"
+)
+
+const roundTrip = 20 * time.Millisecond
+
+func TestMain(m *testing.M) { linktest.Main(m) }
+
+// limit fails if the median time of an operation exceeds a number of round trips through any node.
+func limit(t *testing.T, roundTrips float64, measure func(*testing.T, *amqp.Channel) []time.Duration) {
+	linktest.Run(t, []int{3}, func(t *testing.T, all []*linktest.Cluster) {
+		c := all[0]
+		c.DeclareQueue("q", nil)
+		defer c.Impair(c.Cluster, network.Impairment{Latency: roundTrip / 2})()
+		for c.Via = range c.Size() {
+			c.With(func(ch *amqp.Channel) error {
+				times := measure(t, ch)
+				slices.Sort(times)
+				if got := float64(times[len(times)/2]) / float64(roundTrip); got > roundTrips {
+					t.Errorf("through node %d: %.2f round trips, want at most %.2f", c.Via+1, got, roundTrips)
+				}
+				return nil
+			})
+		}
+	})
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// One round trip goes to the leader, and one to its followers.
+func TestAConfirmTakesTwoRoundTripsAtMost(t *testing.T) {
+	limit(t, 2.5, func(t *testing.T, ch *amqp.Channel) (times []time.Duration) {
+		check(t, ch.Confirm(false))
+		for range 51 {
+			began := time.Now()
+			confirm, err := ch.PublishWithDeferredConfirm("", "q", false, false, amqp.Publishing{})
+			check(t, err)
+			confirm.Wait()
+			times = append(times, time.Since(began))
+		}
+		return times
+	})
+}
+
+// Each of the three changes goes to the leader, is committed, and is then applied on all nodes.
+// Without the lease on the View, each would take two more round trips.
+func TestAShortLivedSubscriberReadsTheMetadataLocally(t *testing.T) {
+	limit(t, 11, func(t *testing.T, ch *amqp.Channel) (times []time.Duration) {
+		for range 15 {
+			began := time.Now()
+			q, err := ch.QueueDeclare("", false, false, true, false, nil)
+			check(t, err)
+			check(t, ch.QueueBind(q.Name, "key", "amq.topic", false, nil))
+			_, err = ch.QueueDelete(q.Name, false, false, false)
+			check(t, err)
+			times = append(times, time.Since(began))
+		}
+		return times
+	})
+}
