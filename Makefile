@@ -92,14 +92,28 @@ amplification: build ## measure the bytes written to disk per message byte, for 
 bitrot: ## flip one bit in every file of a stopped node, TRIALS=200 times; SEED=n repeats a run
 	TRIALS=$(TRIALS) go test -count=1 -v -timeout 12h -run TestFlippedBitsInEveryFile ./node
 
-bench-backlog: build ## measure memory, rates, restart time and disk use with MESSAGES=10000000 in one queue
-	WARREN_BINARY=$(CURDIR)/bin/warren MESSAGES=$(or $(MESSAGES),10000000) $(SCALE) -run TestADeepQueue ./test/scale
+bench-backlog: build ## measure memory, rates, restart time and disk use with MESSAGES=20000000 of BYTES=100 in one queue
+	WARREN_BINARY=$(CURDIR)/bin/warren MESSAGES=$(or $(MESSAGES),20000000) $(SCALE) -run TestADeepQueue ./test/scale
 
 bench-queues: build ## measure declare rate, memory, idle CPU and restart time with QUEUES=50000 durable queues
 	WARREN_BINARY=$(CURDIR)/bin/warren QUEUES=$(or $(QUEUES),50000) $(SCALE) -run TestManyQueues ./test/scale
 
+bench-drain: ROUNDS = 3
+bench-drain: build ## compare draining MESSAGES=2000000 of BYTES=100 from disk and from memory
+	WARREN_BINARY=$(CURDIR)/bin/warren MESSAGES=$(or $(MESSAGES),2000000) ROUNDS=$(ROUNDS) $(SCALE) -run TestAColdBacklog ./test/scale
+
+bench-import: build ## measure import time, restart time and memory with QUEUES=100000 durable queues and as many bindings
+	WARREN_BINARY=$(CURDIR)/bin/warren QUEUES=$(or $(QUEUES),100000) $(SCALE) -run TestImportOfManyQueues ./test/scale
+
+bench-churn: TIME = 6s
+bench-churn: build ## measure short-lived subscribers, and how SUBSCRIBERS=10000 that reconnect slow a publisher
+	WARREN_BINARY=$(CURDIR)/bin/warren SUBSCRIBERS=$(or $(SUBSCRIBERS),10000) TIME=$(TIME) $(SCALE) -run 'TestShortLived|TestAStorm' ./test/scale
+
 bench-connections: build ## measure CPU and memory with CONNECTIONS=10000 idle connections to one node
 	WARREN_BINARY=$(CURDIR)/bin/warren CONNECTIONS=$(or $(CONNECTIONS),10000) $(SCALE) -run TestIdleConnections ./test/scale
+
+bench-lists: build ## measure the CPU time of the HTTP API's lists with LISTED=15000 clients, and with a tenth of them
+	WARREN_BINARY=$(CURDIR)/bin/warren LISTED=$(or $(LISTED),15000) $(SCALE) -run TestListsOfClients ./test/scale
 
 bench-delays: build ## measure restart time, lateness and memory with MESSAGES=1000000 delayed messages
 	WARREN_BINARY=$(CURDIR)/bin/warren MESSAGES=$(or $(MESSAGES),1000000) $(SCALE) -run TestDelayedMessages ./test/scale
@@ -114,6 +128,12 @@ bench-shovel: build ## shovel MESSAGES=200000 between two clusters; also from RA
 bench-streams: TIME = 10s
 bench-streams: build ## measure streams, with one of LENGTH=2000000000 bytes; PARTS=rates,readers,length; other brokers: BROKER=host:5552,… BROKER_PIDS=
 	WARREN_BINARY=$(CURDIR)/bin/warren LENGTH=$(or $(LENGTH),2000000000) TIME=$(TIME) $(SCALE) -run TestStreams ./test/scale
+
+bench-network: ROUNDS = 3
+bench-network: TIME = 4s
+bench-network: RTT = 0,1ms,10ms
+bench-network: build ## run the SCENARIOS= of bench-compare with round-trip times of RTT=0,1ms,10ms between the nodes; needs Linux
+	WARREN_BINARY=$(CURDIR)/bin/warren RTT=$(RTT) ROUNDS=$(ROUNDS) TIME=$(TIME) SCENARIOS='$(SCENARIOS)' $(SCALE) -run TestLoadsOnADelayed ./test/scale
 
 bench-compare: ROUNDS = 3
 bench-compare: TIME = 8s
@@ -179,4 +199,4 @@ fuzz: ## run every fuzz test for FUZZTIME=60s
 		done; \
 	done
 
-.PHONY: help docs screenshot ansible simulate simulate-links simulate-streams simulate-rabbitmq replay alerts build test test-all nightly failover bench bench-backlog bench-queues bench-connections bench-delays bench-large bench-streams bench-compare clients-full chaos partition torture bitrot amplification upgrade-test growth fixtures landed conform conform-rabbitmq migration stream-go-client stomp-rabbitmq stream-js contract package package-test chart chart-test fuzz
+.PHONY: help docs screenshot ansible simulate simulate-links simulate-streams simulate-rabbitmq replay alerts build test test-all nightly failover bench bench-backlog bench-queues bench-connections bench-lists bench-delays bench-large bench-streams bench-compare clients-full chaos partition torture bitrot amplification upgrade-test growth fixtures landed conform conform-rabbitmq migration stream-go-client stomp-rabbitmq stream-js contract package package-test chart chart-test fuzz

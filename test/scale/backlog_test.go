@@ -4,27 +4,33 @@ package scale
 
 import (
 	"fmt"
+	"os"
+	"slices"
 	"testing"
 	"time"
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
+
+	"warren/test/harness"
 )
 
 const (
 	backlogOrdinary = 20_000
-	backlogBytes    = 1024
 	drainPrefetch   = 2000
 	drainAcks       = 500
 	diskFor         = time.Minute
 	diskEvery       = 5 * time.Second
 )
 
+// backlogBytes returns the size of the messages.
+func backlogBytes() int { return amount("BYTES", 100) }
+
 func TestADeepQueueTakesBoundedMemoryAndComesOutInOrder(t *testing.T) {
 	c := cluster(t)
 	m := newMeter(t, c)
 	m.watch()
 	count := amount(messagesEnv, backlogOrdinary)
-	m.say("%d messages of %d bytes; memory of empty nodes %s", count, backlogBytes, mib(m.memory()))
+	m.say("%d messages of %d bytes; memory of empty nodes %s", count, backlogBytes(), mib(m.memory()))
 
 	first, last := m.publishBacklog(c.URLs()[0], count)
 	m.say("published; memory %s, disk %s", mib(m.memory()), mib(m.disk()))
@@ -35,12 +41,38 @@ func TestADeepQueueTakesBoundedMemoryAndComesOutInOrder(t *testing.T) {
 
 	m.drainBacklog(c.URLs()[1], count)
 	m.say("drained; memory %s, disk %s", mib(m.memory()), mib(m.disk()))
-	m.goal("highest memory until the restart", fmt.Sprintf("%d MiB", before>>20), "<= 600 MB", before <= 600e6)
+	m.goal("highest memory until the restart", fmt.Sprintf("%d MiB", before>>20), "<= 200 MiB", before <= 200<<20)
 	after := m.peak()
-	m.goal("highest memory in all", fmt.Sprintf("%d MiB", after>>20), "<= 600 MB", after <= 600e6)
+	m.goal("highest memory in all", fmt.Sprintf("%d MiB", after>>20), "<= 200 MiB", after <= 200<<20)
 	if count > backlogOrdinary {
 		m.diskAfter()
 	}
+}
+
+func TestAColdBacklogDrainsLikeAHotOne(t *testing.T) {
+	if os.Getenv(roundsEnv) == "" {
+		t.Skip("run make bench-drain")
+	}
+	count, rates := amount(messagesEnv, backlogOrdinary), map[string][]float64{}
+	for range amount(roundsEnv, 1) {
+		for _, kind := range []string{"hot", "cold"} {
+			if !t.Run(kind, func(t *testing.T) {
+				flags := nodeFlags()
+				if kind == "hot" {
+					flags = append(flags, "--body-memory", "4GiB")
+				}
+				c := harness.Start(t, nodes, flags...)
+				m := newMeter(t, c)
+				m.publishBacklog(c.URLs()[0], count)
+				rates[kind] = append(rates[kind], m.drainBacklog(c.URLs()[0], count))
+				slices.Sort(rates[kind])
+			}) {
+				t.FailNow()
+			}
+		}
+	}
+	hot, cold := rates["hot"], rates["cold"]
+	fmt.Printf("messages/s: hot %.0f, cold %.0f; ratio of the medians %.2f, goal 0.8\n", hot, cold, cold[len(cold)/2]/hot[len(hot)/2])
 }
 
 // publishBacklog publishes messages with confirms and tells how it goes. It
@@ -50,7 +82,7 @@ func (m *meter) publishBacklog(url string, count int) (first, last float64) {
 	if _, err := p.ch.QueueDeclare("deep", true, false, false, false, nil); err != nil {
 		m.t.Fatal(err)
 	}
-	body := make([]byte, backlogBytes)
+	body := make([]byte, backlogBytes())
 	tenth := count / 10
 	used := m.processor()
 	for part := range 10 {
@@ -79,12 +111,13 @@ func (m *meter) publishBacklog(url string, count int) (first, last float64) {
 	return first, last
 }
 
-// drainBacklog takes all messages, which have to come in order.
-func (m *meter) drainBacklog(url string, count int) {
+// drainBacklog takes all messages, which have to come in order. It returns their rate.
+func (m *meter) drainBacklog(url string, count int) (rate float64) {
 	ch := channel(m.t, url)
 	if err := ch.Qos(drainPrefetch, 0, false); err != nil {
 		m.t.Fatal(err)
 	}
+	size := backlogBytes()
 	deliveries, err := ch.ConsumeWithContext(m.t.Context(), "deep", "", false, false, false, false, nil)
 	if err != nil {
 		m.t.Fatal(err)
@@ -94,7 +127,7 @@ func (m *meter) drainBacklog(url string, count int) {
 	for n := 0; n < count; n++ {
 		select {
 		case d, ok := <-deliveries:
-			if !ok || number(d.Body) != n || len(d.Body) != backlogBytes {
+			if !ok || number(d.Body) != n || len(d.Body) != size {
 				m.t.Fatalf("message %d came in the place of %d", number(d.Body), n)
 			}
 			if (n+1)%drainAcks == 0 || n == count-1 {
@@ -110,7 +143,9 @@ func (m *meter) drainBacklog(url string, count int) {
 			m.say("took %d, %.0f msg/s; memory %s", n+1, float64(n+1)/time.Since(begin).Seconds(), mib(m.memory()))
 		}
 	}
+	rate = float64(count) / time.Since(begin).Seconds()
 	m.awaitEmpty(ch)
+	return rate
 }
 
 // awaitEmpty waits until the last acknowledgements count.

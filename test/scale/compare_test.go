@@ -4,6 +4,7 @@ package scale
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -63,16 +64,10 @@ func TestTwoBuildsBearTheSameLoads(t *testing.T) {
 	needsProc(t)
 	now := harness.Binary(t)
 	before := &build{name: "itself", exe: now}
-	chosen, rounds, lasts := scenarios[:1], amount(roundsEnv, 1), timeOrdinary
+	chosen, rounds, lasts := scenarios[:1], amount(roundsEnv, 1), loadTime(t)
 	if rev := os.Getenv(oldEnv); rev != "" {
 		chosen = choose(t, os.Getenv(scenariosEnv)) // first: a build takes long
 		before = &build{name: rev, exe: harness.Revision(t, rev)}
-	}
-	if s := os.Getenv(timeEnv); s != "" {
-		var err error
-		if lasts, err = time.ParseDuration(s); err != nil {
-			t.Fatalf("%s: %v", timeEnv, err)
-		}
 	}
 	after := &build{name: "this build", exe: now}
 	var rows []string
@@ -81,7 +76,7 @@ func TestTwoBuildsBearTheSameLoads(t *testing.T) {
 		for round := range rounds {
 			for _, b := range []*build{before, after} {
 				ok := t.Run(fmt.Sprintf("%s, %s, round %d", s.name, b.name, round+1), func(t *testing.T) { // its cluster and data end with it
-					b.runs = append(b.runs, bear(t, b.exe, now, s, lasts))
+					b.runs = append(b.runs, bear(t, clusterOf(t, b.exe), now, s, lasts))
 				})
 				if !ok {
 					t.FailNow()
@@ -109,14 +104,28 @@ func choose(t *testing.T, names string) (chosen []scenario) {
 	return chosen
 }
 
-// bear puts a load on a new cluster of exe, by the bench of another binary.
-func bear(t *testing.T, exe, bench string, s scenario, lasts time.Duration) figures {
+// loadTime returns how long one load lasts.
+func loadTime(t *testing.T) time.Duration {
+	lasts, err := time.ParseDuration(cmp.Or(os.Getenv(timeEnv), timeOrdinary.String()))
+	if err != nil {
+		t.Fatalf("%s: %v", timeEnv, err)
+	}
+	return lasts
+}
+
+// clusterOf starts a cluster of the binary exe.
+func clusterOf(t *testing.T, exe string) *harness.Cluster {
 	c := harness.New(t, nodes, nodeFlags()...)
 	for i := range nodes {
 		c.Node(i + 1).Use(exe)
 		c.Node(i + 1).Start()
 	}
 	c.WaitReady()
+	return c
+}
+
+// bear puts a load on a new cluster, with the command bench of the given binary.
+func bear(t *testing.T, c *harness.Cluster, bench string, s scenario, lasts time.Duration) figures {
 	m := newMeter(t, c)
 	load(t, c, bench, s, warmUp)
 	before := m.processor()

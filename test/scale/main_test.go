@@ -4,9 +4,8 @@
 // much of something: a deep queue, many queues, idle connections, delayed messages, large ones;
 // and what an older build takes beside this one.
 // Each test prints its figures beside the goals, and fails only for what is wrong
-// however slow the machine is. By themselves they run with little; `make
-// bench-backlog`, `bench-queues`, `bench-connections`, `bench-delays`, `bench-large` and
-// `bench-compare` say how much.
+// however slow the machine is. By default they run with small amounts; the Makefile's
+// bench targets set large ones.
 package scale
 
 import (
@@ -32,10 +31,8 @@ func amount(env string, ordinary int) int {
 // for a reason: --pprof-listen 127.0.0.1:0
 const nodeFlagsEnv = "NODE_FLAGS"
 
-// cluster is three nodes that keep 128 MiB of messages in memory.
-func cluster(t *testing.T) *harness.Cluster {
-	return harness.Start(t, nodes, append([]string{"--body-memory", "128MiB"}, nodeFlags()...)...)
-}
+// cluster starts three nodes with the default settings.
+func cluster(t *testing.T) *harness.Cluster { return harness.Start(t, nodes, nodeFlags()...) }
 
 func nodeFlags() []string {
 	return append([]string{"--log-level", "warning"}, strings.Fields(os.Getenv(nodeFlagsEnv))...)

@@ -1,0 +1,119 @@
+//go:build unix
+
+package scale
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	amqp091 "github.com/rabbitmq/amqp091-go"
+)
+
+const subscribersEnv = "SUBSCRIBERS"
+
+// bindExclusive declares an exclusive queue and binds it, as a subscriber or an RPC client does.
+func bindExclusive(ch *amqp091.Channel) (queue string, _ error) {
+	q, err := ch.QueueDeclare("", false, false, true, false, nil)
+	if err != nil {
+		return "", err
+	}
+	return q.Name, ch.QueueBind(q.Name, "key", "amq.topic", false, nil)
+}
+
+func TestShortLivedSubscribers(t *testing.T) {
+	c := cluster(t)
+	m, lasts := newMeter(t, c), loadTime(t)
+	for _, clients := range []int{1, 8} {
+		for node, url := range c.URLs() {
+			var count atomic.Int64
+			var all sync.WaitGroup
+			end := time.Now().Add(lasts / nodes)
+			for range clients {
+				ch := channel(t, url)
+				all.Go(func() {
+					for ; time.Now().Before(end); count.Add(1) {
+						queue, err := bindExclusive(ch)
+						if err == nil {
+							_, err = ch.QueueDelete(queue, false, false, false)
+						}
+						if err != nil {
+							t.Error(err)
+							return
+						}
+					}
+				})
+			}
+			all.Wait()
+			m.say("%d clients of node %d: %.0f queues declared, bound and deleted per second", clients, node+1, float64(count.Load())/(lasts/nodes).Seconds())
+		}
+	}
+}
+
+func subscribe(url string) (*amqp091.Connection, error) {
+	conn, err := amqp091.DialConfig(url, amqp091.Config{Heartbeat: time.Minute, Locale: "en_US", Dial: amqp091.DefaultDial(time.Minute)})
+	if err != nil {
+		return nil, err
+	}
+	var queue string
+	ch, err := conn.Channel()
+	if err == nil {
+		queue, err = bindExclusive(ch)
+	}
+	if err == nil {
+		_, err = ch.Consume(queue, "", true, true, false, false, nil)
+	}
+	return conn, err
+}
+
+// reconnect closes the subscribers' connections, and subscribes anew. A thousand do so at a time.
+func reconnect(urls []string, subscribers []*amqp091.Connection) error {
+	var all sync.WaitGroup
+	errs := make([]error, min(1000, len(subscribers)))
+	for worker := range errs {
+		all.Go(func() {
+			for i := worker; i < len(subscribers) && errs[worker] == nil; i += len(errs) {
+				if subscribers[i] != nil {
+					subscribers[i].Close()
+				}
+				subscribers[i], errs[worker] = subscribe(urls[i%len(urls)])
+			}
+		})
+	}
+	all.Wait()
+	return errors.Join(errs...)
+}
+
+func TestAStormOfSubscribers(t *testing.T) {
+	if os.Getenv(subscribersEnv) == "" {
+		t.Skip("run make bench-churn")
+	}
+	c := cluster(t)
+	m, bench, subscribers := newMeter(t, c), c.Node(1).Exe(), make([]*amqp091.Connection, amount(subscribersEnv, 1))
+	if err := reconnect(c.URLs(), subscribers); err != nil {
+		t.Fatal(err)
+	}
+	for _, s := range choose(t, "rate3000,one") {
+		calm := load(t, c, bench, s, loadTime(t))
+		var lasted time.Duration
+		done := make(chan error, 1)
+		go func() {
+			began := time.Now()
+			err := reconnect(c.URLs(), subscribers)
+			lasted = time.Since(began)
+			done <- err
+		}()
+		storm := load(t, c, bench, s, loadTime(t))
+		if err := <-done; err != nil {
+			t.Fatal(err)
+		}
+		m.say("%s: %d subscribers reconnected in %v; confirm p50 %.1f ms, before %.1f; p99 %.1f ms, before %.1f", s.name, len(subscribers),
+			lasted.Round(100*time.Millisecond), storm.ConfirmMs.P50, calm.ConfirmMs.P50, storm.ConfirmMs.P99, calm.ConfirmMs.P99)
+		ratio := float64(storm.Consumed) / storm.Seconds / (float64(calm.Consumed) / calm.Seconds)
+		m.goal("rate of "+s.name+" during the storm", fmt.Sprintf("%.2f", ratio), ">= 0.8", ratio >= 0.8)
+	}
+}

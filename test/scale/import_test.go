@@ -1,0 +1,56 @@
+//go:build unix
+
+package scale
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+)
+
+// definitionsFile writes durable queues with one binding each, and returns the file's path.
+func definitionsFile(t *testing.T, count int) string {
+	type object = map[string]any
+	file := map[string][]object{}
+	for i := range count {
+		name := queueName(i)
+		file["queues"] = append(file["queues"], object{"vhost": "/", "name": name, "durable": true, "auto_delete": false, "arguments": object{}})
+		file["bindings"] = append(file["bindings"], object{
+			"vhost": "/", "source": "amq.direct", "destination": name, "destination_type": "queue", "routing_key": name, "arguments": object{},
+		})
+	}
+	path := filepath.Join(t.TempDir(), "definitions.json")
+	text, err := json.Marshal(file)
+	if err == nil {
+		err = os.WriteFile(path, text, 0o600)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+func TestImportOfManyQueues(t *testing.T) {
+	c := cluster(t)
+	m, count := newMeter(t, c), amount(queuesEnv, queuesOrdinary)
+	path := definitionsFile(t, count)
+	began := time.Now()
+	if out, err := c.Node(1).Ctl("import_definitions", path); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	took := time.Since(began)
+	m.say("%d queues with a binding each; memory after the import %s", count, mib(m.memory()))
+	m.goal("import", took.Round(100*time.Millisecond).String(), "<= 10s", took <= 10*time.Second)
+	ready := m.restart()
+	m.goal("restart to ready", ready.Round(10*time.Millisecond).String(), "<= 3s", ready <= 3*time.Second)
+	if _, err := channel(t, c.URLs()[1]).QueueDeclarePassive(queueName(count-1), true, false, false, false, nil); err != nil {
+		t.Fatal(err)
+	}
+	if count > queuesOrdinary {
+		<-time.After(settleFor)
+	}
+	memory := m.memory()
+	m.goal("memory of an idle node", mib(memory), "<= 200 MiB", max(memory[0], memory[1], memory[2]) <= 200<<20)
+}

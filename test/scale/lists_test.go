@@ -1,0 +1,64 @@
+//go:build unix
+
+package scale
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"testing"
+	"time"
+)
+
+// The CPU time of a list must grow with its length, and not with the square of it.
+func TestListsOfClients(t *testing.T) {
+	most := amount("LISTED", 0)
+	if most == 0 {
+		t.Skip("run it with make bench-lists")
+	}
+	c := cluster(t)
+	m := newMeter(t, c)
+	if _, err := channel(t, c.URLs()[0]).QueueDeclare("q", true, false, false, false, nil); err != nil {
+		t.Fatal(err)
+	}
+	connect := func(count int) {
+		share(count, func(_, i int) {
+			if _, err := channel(t, c.URLs()[i%nodes]).Consume("q", "", true, false, false, false, nil); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	paths, few := []string{"/api/connections", "/api/channels", "/api/consumers"}, map[string]time.Duration{}
+	connect(most / 10)
+	for _, path := range paths {
+		few[path] = m.listTime(path, most/10, 30)
+	}
+	connect(most - most/10)
+	for _, path := range paths {
+		many := m.listTime(path, most, 3)
+		m.say("%s takes %v of CPU time for %d clients, and %v for %d", path, few[path], most/10, many, most)
+		m.goal("growth of "+path, fmt.Sprintf("%.1f", many.Seconds()/few[path].Seconds()), "<= 12", many <= 12*few[path])
+	}
+}
+
+// listTime returns the CPU time of all nodes for one request of a list that has at least so many items.
+func (m *meter) listTime(path string, items, rounds int) (used time.Duration) {
+	before := m.processor()
+	for range rounds {
+		request, _ := http.NewRequestWithContext(m.t.Context(), http.MethodGet, m.c.Node(1).HTTP()+path, nil)
+		request.SetBasicAuth("guest", "guest")
+		response, err := http.DefaultClient.Do(request)
+		if err != nil {
+			m.t.Fatal(err)
+		}
+		var list []struct{}
+		err = json.NewDecoder(response.Body).Decode(&list)
+		if response.Body.Close(); err != nil || len(list) < items {
+			m.t.Fatalf("%s has %d items instead of %d: %v", path, len(list), items, err)
+		}
+	}
+	for i, after := range m.processor() {
+		used += after - before[i]
+	}
+	return (used / time.Duration(rounds)).Round(100 * time.Microsecond)
+}

@@ -1,0 +1,145 @@
+package scale
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"strings"
+	"syscall"
+	"testing"
+	"text/tabwriter"
+	"time"
+
+	"warren/test/harness"
+)
+
+// roundTripsEnv lists the round-trip times between the nodes, separated by commas.
+const roundTripsEnv = "RTT"
+
+// A relay in front of each cluster port delays the traffic between the nodes, because not every kernel has
+// netem. The relay costs CPU time, so compare each figure with that of the round-trip time 0.
+func TestLoadsOnADelayedNetwork(t *testing.T) {
+	if os.Getenv(roundTripsEnv) == "" {
+		t.Skip("run make bench-network")
+	}
+	var builds []*build
+	var roundTrips []time.Duration
+	for text := range strings.SplitSeq(os.Getenv(roundTripsEnv), ",") {
+		d, err := time.ParseDuration(text)
+		if err != nil {
+			t.Fatalf("%s: %v", roundTripsEnv, err)
+		}
+		builds, roundTrips = append(builds, &build{name: text, exe: harness.Binary(t)}), append(roundTrips, d)
+	}
+	w := tabwriter.NewWriter(os.Stdout, 0, 0, 3, ' ', tabwriter.AlignRight)
+	defer w.Flush()
+	fmt.Fprintln(w, "scenario\tround trip\tmessages/s\tratio\tCPU µs\tconfirm p50 ms\tconfirm p99 ms\t")
+	for _, s := range choose(t, os.Getenv(scenariosEnv)) {
+		for round := range amount(roundsEnv, 1) {
+			for i, b := range builds {
+				if round == 0 {
+					b.runs = nil
+				}
+				if !t.Run(fmt.Sprintf("%s, %s, round %d", s.name, b.name, round+1), func(t *testing.T) {
+					b.runs = append(b.runs, bear(t, delayedCluster(t, roundTrips[i]/2), b.exe, s, loadTime(t)))
+				}) {
+					t.FailNow()
+				}
+			}
+		}
+		for _, b := range builds {
+			m := b.medians()
+			fmt.Fprintf(w, "%s\t%s\t%.0f\t%.2f\t%.1f\t%.2f\t%.2f\t\n", s.name, b.name, m[0], m[0]/builds[0].medians()[0], m[1], m[3], m[4])
+		}
+	}
+}
+
+// delayedCluster starts nodes whose connections to each other take oneWay in each direction.
+func delayedCluster(t *testing.T, oneWay time.Duration) *harness.Cluster {
+	c := harness.New(t, nodes, nodeFlags()...)
+	for i := range nodes {
+		n, front := c.Node(i+1), harness.FreeAddress(t)
+		relayStreams(t, front, n.Cluster(), oneWay)
+		relayGossip(t, front, n.Cluster())
+		n.Flags("--cluster-advertise", front)
+		n.Start()
+	}
+	c.WaitReady()
+	return c
+}
+
+func relayStreams(t *testing.T, front, back string, oneWay time.Duration) {
+	listener, err := net.Listen("tcp", front)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { listener.Close() })
+	go func() {
+		for {
+			near, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			far, err := net.Dial("tcp", back)
+			if err != nil {
+				near.Close()
+				continue
+			}
+			go copyLate(far, near, oneWay)
+			go copyLate(near, far, oneWay)
+		}
+	}()
+}
+
+// copyLate copies a stream with a delay, and without a limit on its rate.
+func copyLate(to, from net.Conn, delay time.Duration) {
+	type piece struct {
+		data []byte
+		due  time.Time
+	}
+	pieces := make(chan piece, 4096)
+	go func() {
+		defer to.Close()
+		for p := range pieces {
+			for left := time.Until(p.due); left > 0; left = time.Until(p.due) {
+				wait := syscall.NsecToTimespec(int64(left)) // Go's timers round up to a millisecond
+				_ = syscall.Nanosleep(&wait, nil)
+			}
+			_, _ = to.Write(p.data) // after a failure, the other direction ends the connection
+		}
+	}()
+	defer close(pieces)
+	for free := []byte{}; ; {
+		if len(free) < 64<<10 {
+			free = make([]byte, 1<<20)
+		}
+		n, err := from.Read(free)
+		if err != nil {
+			return
+		}
+		pieces <- piece{free[:n], time.Now().Add(delay)}
+		free = free[n:]
+	}
+}
+
+// relayGossip forwards datagrams at once. Replies go to the sender's advertised address.
+func relayGossip(t *testing.T, front, back string) {
+	conn, err := net.ListenPacket("udp", front)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { conn.Close() })
+	to, err := net.ResolveUDPAddr("udp", back)
+	if err != nil {
+		t.Fatal(err)
+	}
+	go func() {
+		for datagram := make([]byte, 64<<10); ; {
+			n, _, err := conn.ReadFrom(datagram)
+			if err != nil {
+				return
+			}
+			_, _ = conn.WriteTo(datagram[:n], to) // gossip tolerates losses
+		}
+	}()
+}
