@@ -24,7 +24,7 @@ type publisher struct {
 
 	mu                            sync.Mutex
 	pending                       map[uint64]pendingConfirm // by tag
-	lastTag                       uint64
+	lastTag, confirmedTag         uint64
 	stopped                       bool // it has failed or ended
 	published, confirmed, errored uint64
 }
@@ -147,7 +147,7 @@ func (p *publisher) settle(tag uint64, confirmed bool) {
 	c := p.connection
 	if c.channel.CountConfirms(confirmed, confirm.entries); confirmed {
 		c.out.sendEncoded(confirm.frame)
-		p.confirmed += uint64(confirm.entries)
+		p.confirmed, p.confirmedTag = p.confirmed+uint64(confirm.entries), max(p.confirmedTag, tag)
 	} else {
 		p.stopped = true
 		p.errored += uint64(confirm.entries)
@@ -182,6 +182,13 @@ func (p *publisher) unconfirmed() (entries int) {
 		entries += confirm.entries
 	}
 	return entries
+}
+
+// tags returns the tags of the last Append, and of the last one that is confirmed.
+func (p *publisher) tags() (last, confirmed uint64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.lastTag, p.confirmedTag
 }
 
 func (p *publisher) describe() frontend.StreamClient {

@@ -22,15 +22,20 @@ func (k sequenceKey) matches(q queried) bool { return q.key == k }
 
 // queried is a sequence that the client has been told.
 type queried struct {
-	key       sequenceKey
-	sequence  uint64
-	declared  *publisher // the connection's publisher of the reference at that time, or nil
-	published uint64     // its number of entries at that time
+	key      sequenceKey
+	sequence uint64
+	declared *publisher // the connection's publisher of the reference at that time, or nil
+	lastTag  uint64     // of its last entry at that time
 }
 
 // used reports whether the client has published since the query, and so has raised the sequence itself.
+// Only a confirm proves that: another publisher of the reference may have fenced this one.
 func (q queried) used() bool {
-	return q.declared != nil && q.declared.describe().Published != q.published
+	if q.declared == nil {
+		return false
+	}
+	_, confirmed := q.declared.tags()
+	return confirmed > q.lastTag
 }
 
 // querySequence answers 0 for an unknown reference.
@@ -51,7 +56,8 @@ func (c *connection) recordQueried(key sequenceKey, sequence uint64) {
 	q := queried{key: key, sequence: sequence}
 	for _, p := range c.listPublishers() {
 		if key == (sequenceKey{p.name, p.reference}) {
-			q.declared, q.published = p, p.describe().Published
+			q.declared = p
+			q.lastTag, _ = p.tags()
 		}
 	}
 	c.queried = append(slices.DeleteFunc(c.queried, key.matches), q)

@@ -42,3 +42,16 @@ func TestQueriedSequenceCountsUntilTheDeclaredPublisherUsesIt(t *testing.T) {
 		c.call(wire.StreamNotAvailable, declare)
 	})
 }
+
+func TestAFencedPublishDoesNotUseTheQueriedSequence(t *testing.T) {
+	onCluster(t, 1, nil, func(b broker) {
+		declare := &wire.DeclarePublisher{Stream: "s", Reference: "p"}
+		c, other := b.connect(1).produce("p"), b.connect(1)
+		other.call(wire.OK, declare)
+		equal(t, "sequence", c.sequence("p"), 0)
+		other.publish(1, "a")
+		c.send(publishing(1, "fenced"))
+		c.expectEnded("s")
+		c.call(wire.StreamNotAvailable, declare)
+	})
+}
