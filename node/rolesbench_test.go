@@ -318,7 +318,7 @@ func steady(r response, a attempt) response {
 		return r
 	}
 	unsteady := []string{"connection_created", "connection_closed", "channel_created", "channel_closed", "Commit Index", "Last Applied", "Last Log Index", "Last Written",
-		"idle_since", "consumer_utilisation", "consumer_capacity", "oldest_message_age", "backlog_trend", "backlog_rate", "time_to_empty", "cursor", "rate_out", "group"}
+		"idle_since", "consumer_utilisation", "consumer_capacity", "oldest_message_age", "backlog_trend", "backlog_rate", "time_to_empty", "cursor", "rate_out"}
 	if !a.who.restricted() || strings.Contains(a.path, "/connections") {
 		unsteady = append(unsteady, "churn_rates", "recv_oct", "send_oct")
 	}

@@ -19,7 +19,9 @@ type Placer struct {
 	watch func() (*meta.View, <-chan struct{})
 	rules *atomic.Pointer[Rules]
 	add   func(context.Context) error // see Options.AddStreamGroups
-	turn  atomic.Uint32
+
+	// With a shared counter, a client that alternates streams and queues would fill every second group.
+	queueTurn, streamTurn atomic.Uint32
 }
 
 // PrepareStreams adds the stream groups before the cluster's first stream.
@@ -59,9 +61,9 @@ func (p *Placer) awaitFirstLevel(ctx context.Context) *meta.View {
 // leads, so that a client's messages do not cross the network twice. With
 // x-queue-leader-locator=balanced it uses all groups that have a leader.
 func (p *Placer) GroupFor(_, _ string, args mq.Table) mq.GroupID {
-	groups := meta.QueueGroups(p.view())
+	groups, turn := meta.QueueGroups(p.view()), &p.queueTurn
 	if meta.DeclaresStream(args) {
-		groups = meta.StreamGroups(p.view())
+		groups, turn = meta.StreamGroups(p.view()), &p.streamTurn
 	}
 	if len(groups) == 0 {
 		return 0
@@ -70,7 +72,7 @@ func (p *Placer) GroupFor(_, _ string, args mq.Table) mq.GroupID {
 	if locator, _ := args.String("x-queue-leader-locator"); locator != "balanced" {
 		groups = p.prefer(groups, func(leader mq.NodeID) bool { return leader == p.peers.Self() })
 	}
-	return groups[int(p.turn.Add(1))%len(groups)].ID
+	return groups[int(turn.Add(1))%len(groups)].ID
 }
 
 // prefer returns the groups whose leader matches, or all groups if none does.

@@ -3,6 +3,7 @@ package groups_test
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -225,5 +226,23 @@ func TestStreamsCanBeDisabled(t *testing.T) {
 		_, err := c[0].Channel().QueueDeclare("s", true, false, false, false, streamArgs())
 		wantRefusal(t, err, 406, "queue_types.stream.enabled")
 		awaitStreamGroups(c[0], 0)
+	})
+}
+
+func TestQueuesAreSpreadEvenlyBetweenStreams(t *testing.T) {
+	onCluster(t, 1, func(t *testing.T, c *linktest.Cluster) {
+		for i := range 8 {
+			c.DeclareQueue(fmt.Sprint("s", i), streamArgs())
+			c.DeclareQueue(fmt.Sprint("q", i), nil)
+		}
+		queues := map[mq.GroupID]int{}
+		for _, q := range status(c).Queues {
+			if g := mq.GroupID(q.Group); !g.Streams() {
+				queues[g]++
+			}
+		}
+		if counts := slices.Collect(maps.Values(queues)); !slices.Equal(counts, []int{4, 4}) {
+			t.Errorf("the queues of each group: %v", queues)
+		}
 	})
 }
