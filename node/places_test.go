@@ -58,6 +58,7 @@ func TestANodeLeavesAndOthersHaveAllThatItHad(t *testing.T) {
 	if err := one.members.Shrink(t.Context(), "four"); err != nil {
 		t.Fatal(err)
 	}
+	await(t, "the node that was removed to close its clients", four.Node.clients.Draining)
 	await(t, "the node that was removed to end, and to let nobody in until then", func() bool {
 		if !four.Node.clients.Draining() {
 			t.Fatal("a node that was removed lets clients in")
@@ -68,8 +69,14 @@ func TestANodeLeavesAndOthersHaveAllThatItHad(t *testing.T) {
 		t.Errorf("the node that was removed ends with %v", err)
 	}
 	close(four.ended)
-	if each, all := replicas(t, nodes[:3]); slices.Min(each) != all {
-		t.Errorf("of %d groups the nodes that stay have %v", all, each)
+	for _, g := range one.broker.View().Groups() {
+		var who []string // only a leader reports them, and leaderships are being balanced
+		await(t, "a leader of each group", func() bool { who = voters(t, nodes[:3], g.ID); return who != nil })
+		for _, n := range nodes[:3] {
+			if !slices.Contains(who, n.cluster.ID()) {
+				t.Errorf("group %d has the voters %v, without %s", g.ID, who, n.cluster.ID())
+			}
+		}
 	}
 	for i := range 20 {
 		if got := get(t, ch, "kept"); got != fmt.Sprint(i) {
