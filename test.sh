@@ -21,6 +21,7 @@ END
 
 SKIP=77 # the exit status of a section that cannot run on this machine
 FAILURE='^ *--- FAIL|^FAIL\b|^panic:|WARNING: DATA RACE|^(FAILED|ERROR) '
+ROUTINE=' level=(DEBUG|INFO|WARN) |^=== |^ *--- PASS'
 SKIPS_SHOWN=5 # per section, in the summary
 
 names=() groups=() titles=()
@@ -108,9 +109,10 @@ outcome() {
 }
 
 # explain LOG repeats the failures of a section, which later output has pushed off the screen.
+# It omits the nodes' routine log lines, which would separate a failure from its message.
 explain() {
 	if grep -aqE "$FAILURE" "$1"; then
-		grep -aE -B 12 -A 25 "$FAILURE" "$1" | tail -n 200
+		grep -avE "$ROUTINE" "$1" | grep -aE -B 40 -A 25 "$FAILURE" | tail -n 200
 	else
 		tail -n 60 "$1"
 	fi
