@@ -51,7 +51,15 @@ func (x *Exchange) apply(a applied) {
 // were declared with args.
 func (v *View) PolicyArgs(vhost, name string, args mq.Table) mq.Table {
 	ps, _ := v.ranked.get([]byte(vhost))
-	return ps.of(kindOf(args), name).over(args, "x-")
+	return ps.of(KindOf(args), name).over(args, "x-")
+}
+
+// ArgsUnder returns the effective arguments of a queue or an exchange of some kind. Either policy may be nil.
+func ArgsUnder(policy, operator *Policy, kind string, args mq.Table) mq.Table {
+	if kind == ApplyToExchanges {
+		return applied{policy, operator}.over(args, "")
+	}
+	return applied{policy, operator}.over(args, "x-")
 }
 
 // over adds the policies to the arguments that something was declared with.

@@ -100,15 +100,21 @@ func (s *State) policyClear(op PolicyClear) Result {
 	return Result{Value: true}
 }
 
-// putPolicy notes a policy. One whose pattern does not compile, which no
-// proposer lets through, matches nothing.
-func (s *State) putPolicy(p *Policy) {
-	p.pattern, _ = CompilePattern(p.Pattern)
+// Compile prepares a policy for Suits and Matches. After an error, the policy matches nothing.
+func (p *Policy) Compile() (err error) {
+	p.queueKeys, p.streamKeys = false, false
 	for _, f := range p.Definition {
 		row := queuearg.PolicyKey(f.Key)
 		p.queueKeys = p.queueKeys || row.Streams == queuearg.QueuesOnly
 		p.streamKeys = p.streamKeys || row.Support == queuearg.StreamsOnly
 	}
+	p.pattern, err = CompilePattern(p.Pattern)
+	return err
+}
+
+// putPolicy stores a policy.
+func (s *State) putPolicy(p *Policy) {
+	_ = p.Compile() // the proposer has checked the pattern
 	key := policyKey(p.VHost, p.Operator, p.Name)
 	old, _ := s.policies.get(key)
 	s.policies.put(key, p)
@@ -161,8 +167,8 @@ func (s *State) policiesOf(vhost string) policies {
 	return ps
 }
 
-// kindOf is what a queue is to policies.
-func kindOf(args mq.Table) string {
+// KindOf returns the apply-to that selects a queue by its type.
+func KindOf(args mq.Table) string {
 	switch v, _ := args.String("x-queue-type"); v {
 	case "quorum":
 		return ApplyToQuorum
@@ -172,20 +178,21 @@ func kindOf(args mq.Table) string {
 	return ApplyToClassic
 }
 
-// matches reports whether a policy may count for something: kind is that of a
-// queue, or ApplyToExchanges. As in RabbitMQ, a policy with a key for queues only matches
-// no stream, and the reverse. Keys for streams only are not proposed below LevelStreams.
-func (p *Policy) matches(kind, name string) bool {
+// Suits reports whether a policy is for a kind of queue, or for ApplyToExchanges. As in RabbitMQ, a policy
+// with a key for queues only suits no stream, and the reverse. Keys for streams only are not proposed below LevelStreams.
+func (p *Policy) Suits(kind string) bool {
 	if kind == ApplyToStreams && p.queueKeys || (kind == ApplyToClassic || kind == ApplyToQuorum) && p.streamKeys {
 		return false
 	}
-	of := p.ApplyTo == kind || p.ApplyTo == ApplyToAll || p.ApplyTo == ApplyToQueues && kind != ApplyToExchanges
-	return of && p.pattern.MatchString(name)
+	return p.ApplyTo == kind || p.ApplyTo == ApplyToAll || p.ApplyTo == ApplyToQueues && kind != ApplyToExchanges
 }
+
+// Matches reports whether a policy applies to a queue or an exchange, unless another policy precedes it.
+func (p *Policy) Matches(kind, name string) bool { return p.Suits(kind) && p.pattern.MatchString(name) }
 
 func firstMatch(ps []*Policy, kind, name string) *Policy {
 	for _, p := range ps {
-		if p.matches(kind, name) {
+		if p.Matches(kind, name) {
 			return p
 		}
 	}
@@ -220,7 +227,7 @@ func (s *State) replacePolicy(old, next *Policy) {
 			now = &a.operator
 		}
 		switch counted := *now != nil && *now == old; {
-		case next != nil && (*now == nil || counted && !old.before(next) || next.before(*now)) && next.matches(kind, name):
+		case next != nil && (*now == nil || counted && !old.before(next) || next.before(*now)) && next.Matches(kind, name):
 			*now = next
 		case counted:
 			*now = firstMatch(ps, kind, name)
@@ -232,7 +239,7 @@ func (s *State) replacePolicy(old, next *Policy) {
 // refit asks for everything in a vhost which policies count for it now.
 func (s *State) refit(vhost string, now func(before applied, kind, name string) applied) {
 	for _, q := range s.queues.list(vhostPrefix(vhost)) {
-		a := now(q.applied, kindOf(q.Args), q.Name)
+		a := now(q.applied, KindOf(q.Args), q.Name)
 		if a == q.applied {
 			continue
 		}

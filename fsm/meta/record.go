@@ -81,7 +81,7 @@ type Queue struct {
 func (q *Queue) IsStream() bool { return q.Group.Streams() }
 
 // DeclaresStream reports whether the arguments of a declaration ask for a stream.
-func DeclaresStream(args mq.Table) bool { return kindOf(args) == ApplyToStreams }
+func DeclaresStream(args mq.Table) bool { return KindOf(args) == ApplyToStreams }
 
 // Binding leads from an exchange to a queue or to another exchange. All its
 // fields together are its identity.

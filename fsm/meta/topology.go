@@ -69,7 +69,7 @@ func (s *State) queueDeclare(op QueueDeclare) Result {
 		Durable: op.Durable, Exclusive: op.Exclusive, AutoDelete: op.AutoDelete,
 		Args: op.Args, Group: op.Group, Owner: op.Owner, OwnerConn: op.OwnerConn,
 	}
-	q.apply(s.policiesOf(q.VHost).of(kindOf(q.Args), q.Name))
+	q.apply(s.policiesOf(q.VHost).of(KindOf(q.Args), q.Name))
 	s.indexQueue(q)
 	s.changed(QueueCreated{q})
 	return Result{Value: Declared{Queue: q, Created: true}}

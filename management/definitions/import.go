@@ -124,6 +124,16 @@ func (p *Plan) Changes() (lines []string) {
 	return lines
 }
 
+// Policies returns the policies and operator policies that CarryOut would create or update.
+func (p *Plan) Policies() (all []meta.Policy) {
+	for _, x := range p.accounts {
+		if op, ok := x.change.(meta.PolicySet); ok {
+			all = append(all, op.Policy)
+		}
+	}
+	return all
+}
+
 // updates reports whether op changes an object that exists in v.
 func updates(v *meta.View, op meta.Op) bool {
 	switch op := op.(type) {
