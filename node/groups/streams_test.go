@@ -230,7 +230,8 @@ func TestStreamsCanBeDisabled(t *testing.T) {
 }
 
 func TestQueuesAreSpreadEvenlyBetweenStreams(t *testing.T) {
-	onCluster(t, 1, func(t *testing.T, c *linktest.Cluster) {
+	linktest.RunWith(t, []int{1}, func(_ int, cfg *node.Config) { cfg.Groups = 2 }, func(t *testing.T, all []*linktest.Cluster) {
+		c := all[0]
 		for i := range 8 {
 			c.DeclareQueue(fmt.Sprint("s", i), streamArgs())
 			c.DeclareQueue(fmt.Sprint("q", i), nil)
