@@ -2,11 +2,13 @@ package migration
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"warren/bridge"
+	"warren/bridge/migration/policy"
 	"warren/fsm/meta"
 	"warren/management/api"
 )
@@ -65,7 +67,7 @@ func (s *Service) coordinate(ctx context.Context, h bridge.Host, started *state)
 // the call, so that a record is never removed for a queue that RabbitMQ has gained since the poll.
 func (s *Service) synchronise(ctx context.Context, v *meta.View, st *state) (o outcome, _ error) {
 	remote := s.rabbitMQ(st.Source)
-	all, err := remote.definitions(ctx)
+	inv, err := remote.definitions(ctx)
 	if err != nil {
 		return o, err
 	}
@@ -76,13 +78,18 @@ func (s *Service) synchronise(ctx context.Context, v *meta.View, st *state) (o o
 	if now := st.reread(s.Metadata.View()); now == nil || now.Finished || now.Stop != st.Stop {
 		return o, nil
 	}
-	if o, err = s.importChanges(ctx, v, st, all); err != nil {
+	if o, err = s.importChanges(ctx, v, st, inv.all); err != nil {
 		return o, err
 	}
-	ours, now, policies := s.consumers(ctx), s.Metadata.View(), onlyPolicies(all)
+	ours, now, policies := s.consumers(ctx), s.Metadata.View(), inv.policies()
+	for _, risk := range inv.differences(now, policy.Of(now)) {
+		if !risk.Default {
+			o.problems = append(o.problems, fmt.Sprintf("Warren can discard messages that RabbitMQ would keep, because of %s", risk))
+		}
+	}
 	var ops []meta.Op
 	exists := map[place]bool{}
-	for _, d := range all {
+	for _, d := range inv.all {
 		if d.section.name != "queues" {
 			continue
 		}
@@ -90,7 +97,8 @@ func (s *Service) synchronise(ctx context.Context, v *meta.View, st *state) (o o
 		exists[at] = true
 		old, recorded := recordOf(v, at)
 		next := old
-		next.Held = old.Side != api.SideWarren && slices.Contains(o.failed, at.vhost) && d.mayDeadLetter(policies)
+		next.Held = old.Side != api.SideWarren && slices.Contains(o.failed, at.vhost) &&
+			slices.ContainsFunc(policies.Apply(d.target()), policy.Settings.DeadLetters)
 		next = next.follow(len(theirs[at]), ours[at])
 		switch q := now.Queue(at.vhost, at.name); {
 		case d.isStream() && at.isStream(now): // it may have replaced a linked queue since the last poll

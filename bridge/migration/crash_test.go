@@ -30,10 +30,10 @@ func TestAnEditPausesAShovelWhoseImportWasInterrupted(t *testing.T) {
 	n := &crashingNode{Node: &managementtest.Node{}}
 	n.AllowLinks()
 	poll := func(source string) error {
-		all, err := parseDefinitions([]byte(`{"vhosts":[],"parameters":[{"vhost":"/","component":"shovel","name":"s",
+		theirs, err := parseDefinitions([]byte(`{"vhosts":[],"parameters":[{"vhost":"/","component":"shovel","name":"s",
 			"value":{"src-uri":"amqp://","dest-uri":"amqp://","dest-queue":"out",` + source + `}}]}`))
 		if err == nil {
-			_, err = (&Service{Metadata: n}).importChanges(t.Context(), n.View(), &state{stored: &meta.Parameter{VHost: "/"}}, all)
+			_, err = (&Service{Metadata: n}).importChanges(t.Context(), n.View(), &state{stored: &meta.Parameter{VHost: "/"}}, theirs.all)
 		}
 		return err
 	}
@@ -64,13 +64,13 @@ func (n *fullNode) AdministerAll(ctx context.Context, ops []meta.Op) (int, error
 func TestAShovelIsImportedAfterAFailedImportOfItsVHost(t *testing.T) {
 	n := &fullNode{Node: &managementtest.Node{}}
 	n.AllowLinks()
-	all, err := parseDefinitions([]byte(`{"vhosts":[{"name":"new"}],"parameters":[{"vhost":"new","component":"shovel","name":"s",
+	theirs, err := parseDefinitions([]byte(`{"vhosts":[{"name":"new"}],"parameters":[{"vhost":"new","component":"shovel","name":"s",
 		"value":{"src-uri":"amqp:///new","src-exchange":"amq.fanout","dest-uri":"amqp:///new","dest-queue":"out"}}]}`))
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, n.hasRoom = range []bool{false, true} {
-		o, err := (&Service{Metadata: n}).importChanges(t.Context(), n.View(), &state{stored: &meta.Parameter{VHost: "/"}}, all)
+		o, err := (&Service{Metadata: n}).importChanges(t.Context(), n.View(), &state{stored: &meta.Parameter{VHost: "/"}}, theirs.all)
 		if err != nil || (len(o.problems) == 0) != n.hasRoom {
 			t.Fatalf("with room %v: problems %q, error %v", n.hasRoom, o.problems, err)
 		}
@@ -101,11 +101,11 @@ func TestAPollReportsEachMissingRoute(t *testing.T) {
 	} {
 		n := limitedNode{&managementtest.Node{}}
 		n.AllowLinks()
-		all, err := parseDefinitions([]byte(`{"vhosts":[],` + c.section + `}`))
+		theirs, err := parseDefinitions([]byte(`{"vhosts":[],` + c.section + `}`))
 		if err != nil {
 			t.Fatal(err)
 		}
-		o, err := (&Service{Metadata: n}).importChanges(t.Context(), n.View(), &state{stored: &meta.Parameter{VHost: "/"}}, all)
+		o, err := (&Service{Metadata: n}).importChanges(t.Context(), n.View(), &state{stored: &meta.Parameter{VHost: "/"}}, theirs.all)
 		problems := strings.Join(o.problems, "\n")
 		if err != nil || !strings.Contains(problems, c.problem) || o.incomplete() != c.incomplete {
 			t.Errorf("%s: got %+v, error %v", c.section, o, err)
@@ -136,9 +136,9 @@ func TestALimitThatIsRevertedAfterAnInterruptedImportIsImportedAgain(t *testing.
 	n.AllowLinks()
 	for _, limit := range []string{"1000", "1", "1000"} {
 		n.stops, n.stopped = limit == "1", false
-		all, err := parseDefinitions([]byte(`{"vhosts":[],"policies":[{"vhost":"/","name":"p","pattern":"","definition":{"max-length":` + limit + `}}]}`))
+		theirs, err := parseDefinitions([]byte(`{"vhosts":[],"policies":[{"vhost":"/","name":"p","pattern":"","definition":{"max-length":` + limit + `}}]}`))
 		if err == nil {
-			_, err = (&Service{Metadata: n}).importChanges(t.Context(), n.View(), &state{stored: &meta.Parameter{VHost: "/"}}, all)
+			_, err = (&Service{Metadata: n}).importChanges(t.Context(), n.View(), &state{stored: &meta.Parameter{VHost: "/"}}, theirs.all)
 		}
 		if n.stopped != n.stops || err != nil && !n.stops {
 			t.Fatalf("the import of the limit %s: error %v", limit, err)

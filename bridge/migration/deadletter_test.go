@@ -66,7 +66,7 @@ func TestADeliveryLimitNeedsARouteForEveryDeadLetter(t *testing.T) {
 		if err := json.Unmarshal([]byte(orders), &q); err != nil {
 			t.Fatal(err)
 		}
-		rules, err := remote.rules(t.Context(), product{"RabbitMQ", "4.3.6"}, q)
+		rules, err := remote.rules(t.Context(), product{"RabbitMQ", "4.3.6"}, q, nil)
 		if err != nil || (rules.NoDrain == nil) != c.drains {
 			t.Errorf("%+v: got the obstacle %v and the error %v", c, rules.NoDrain, err)
 		}

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"warren/bridge/migration/policy"
 	"warren/fsm/meta"
 	"warren/management/definitions"
 )
@@ -52,34 +53,39 @@ type definition struct {
 	section section
 }
 
-// parseDefinitions returns a file's entries, except those of the migration and those that identify the cluster.
-func parseDefinitions(file []byte) (all []definition, _ error) {
+// inventory has a broker's definitions, except those of the migration and those that identify the cluster.
+type inventory struct {
+	broker policy.Broker
+	all    []definition
+}
+
+func parseDefinitions(file []byte) (inv inventory, _ error) {
 	var lists map[string]json.RawMessage
 	if err := json.Unmarshal(file, &lists); err != nil || lists["vhosts"] == nil {
-		return nil, errors.New("the response is not a definitions file")
+		return inv, errors.New("the response is not a definitions file")
 	}
 	for _, s := range sections() {
 		var entries []object
 		if text := lists[s.name]; text != nil && json.Unmarshal(text, &entries) != nil {
-			return nil, fmt.Errorf("the definitions' %s are not a list", s.name)
+			return inv, fmt.Errorf("the definitions' %s are not a list", s.name)
 		}
 		for _, o := range entries {
 			name := o.text("name")
 			if !isOwn(name) && !isOwn(o.text("source")) && (s.name != "global_parameters" || name != "cluster_name" && name != "internal_cluster_id") {
-				all = append(all, definition{o, s})
+				inv.all = append(inv.all, definition{o, s})
 			}
 		}
 	}
-	if string(lists["product_name"]) != `"Warren"` {
-		narrowPolicies(all, strings.Trim(string(lists["rabbit_version"]), `"`))
-	}
-	return all, nil
+	text := func(key string) string { return strings.Trim(string(lists[key]), `"`) }
+	inv.broker = product{text("product_name"), text("rabbit_version")}.broker()
+	inv.narrowPolicies()
+	return inv, nil
 }
 
-func (r rabbitMQ) definitions(ctx context.Context) ([]definition, error) {
+func (r rabbitMQ) definitions(ctx context.Context) (inventory, error) {
 	file, err := r.request(ctx, http.MethodGet, definitionsPath, nil)
 	if err != nil {
-		return nil, err
+		return inventory{}, err
 	}
 	return parseDefinitions(file)
 }
@@ -88,7 +94,8 @@ func localDefinitions(v *meta.View) ([]definition, error) {
 	own := definitions.Of(v)
 	own.Product = "Warren"       // its policies are not narrowed
 	file, _ := json.Marshal(own) // it consists of JSON's types
-	return parseDefinitions(file)
+	inv, err := parseDefinitions(file)
+	return inv.all, err
 }
 
 func fileOf(all []definition) []byte {
@@ -103,11 +110,19 @@ func fileOf(all []definition) []byte {
 func (d definition) place() place { return place{d.text("vhost"), d.text("name")} }
 
 func (d definition) identity() string {
-	id := d.section.name
+	var values []string
 	for _, key := range d.section.keys {
-		id += strconv.Quote(d.text(key))
+		values = append(values, d.text(key))
 	}
-	return id
+	return identity(d.section.name, values...)
+}
+
+// identity returns the identity of the definition in a section whose keys have some values.
+func identity(section string, values ...string) string {
+	for _, value := range values {
+		section += strconv.Quote(value)
+	}
+	return section
 }
 
 type digest [digestBytes]byte
@@ -152,93 +167,7 @@ func (d definition) isContainer() bool {
 
 // belongsTo reports whether d's vhost, or an end of the binding d, is in a set of identities.
 func (d definition) belongsTo(containers map[string]bool) bool {
-	vhost := strconv.Quote(d.text("vhost"))
-	return containers["vhosts"+vhost] || containers["exchanges"+vhost+strconv.Quote(d.text("source"))] ||
-		containers[d.text("destination_type")+"s"+vhost+strconv.Quote(d.text("destination"))]
-}
-
-// policy returns the policy or operator policy that d defines, or nil.
-func (d definition) policy() object {
-	switch {
-	case d.section.name == "policies":
-		return d.object
-	case d.text("component") == definitions.PolicyComponent:
-		return d.child("value")
-	}
-	return nil
-}
-
-// limits reports whether d is a policy that could make one of the queues among some definitions discard messages.
-func (d definition) limits(all []definition) bool {
-	policy := d.policy()
-	if discardingKey(policy) == "" || policy.text("apply-to") == meta.ApplyToExchanges {
-		return false
-	}
-	return slices.ContainsFunc(all, d.matcher())
-}
-
-// discardingKey returns a key of a policy that discards stored messages, or "".
-func discardingKey(policy object) string {
-	for _, key := range []string{"max-length", "max-length-bytes", "message-ttl", "expires", "max-age"} {
-		if policy.child("definition")[key] != nil {
-			return key
-		}
-	}
-	return ""
-}
-
-// exportNew creates in RabbitMQ the definitions that only this cluster has. It changes none that exists there.
-// Of those that were deleted there, it restores only containers and their parts, which the messages need.
-// It omits policies that could discard a backlog there, which the links may have kept from this cluster's limits.
-func exportNew(ctx context.Context, v *meta.View, st *state, remote rabbitMQ) (notes []string, _ error) {
-	theirs, err := remote.definitions(ctx)
-	if err != nil {
-		return nil, err
-	}
-	broker, err := remote.product(ctx)
-	if err != nil {
-		return nil, err
-	}
-	exists := map[string]bool{}
-	for _, d := range theirs {
-		exists[d.identity()] = true
-	}
-	ours, err := localDefinitions(v)
-	if err != nil {
-		return nil, err
-	}
-	excluded, known, deleted := slices.Clone(st.OwnUsers), readDigests(v, knownPrefix), 0
-	restored := map[string]bool{}
-	for _, d := range ours {
-		restored[d.identity()] = d.isContainer() && !exists[d.identity()]
-	}
-	ours = slices.DeleteFunc(slices.Clone(ours), func(d definition) bool {
-		if !exists[d.identity()] && known[d.identityDigest()] && !d.isContainer() && !d.belongsTo(restored) {
-			if deleted++; d.section.name == "users" {
-				excluded = append(excluded, d.text("name"))
-			}
-			return true
-		}
-		if !exists[d.identity()] && d.policy() != nil {
-			if why := d.exportObstacle(broker, ours, theirs); why != "" {
-				notes = append(notes, fmt.Sprintf("Did not create the policy '%s' in vhost '%s', because %s.", d.text("name"), d.text("vhost"), why))
-				return true
-			}
-		}
-		user := d.text("user")
-		if d.section.name == "users" {
-			if user = d.text("name"); !exists[d.identity()] && d.text("hashing_algorithm") == meta.HashPBKDF2 && !slices.Contains(excluded, user) {
-				excluded, notes = append(excluded, user), append(notes, fmt.Sprintf("RabbitMQ cannot check the password of the user '%s': create that user there.", user))
-			}
-		}
-		return exists[d.identity()] || d.isLink() || d.isShovelBuffer() || d.section.name == "global_parameters" || slices.Contains(excluded, user)
-	})
-	if deleted > 0 {
-		notes = append(notes, fmt.Sprintf("Did not restore %s that RabbitMQ had earlier.", count(deleted, "deleted definition")))
-	}
-	if len(ours) == 0 {
-		return notes, nil
-	}
-	_, err = remote.request(ctx, http.MethodPost, definitionsPath, fileOf(ours))
-	return append(notes, fmt.Sprintf("Created %s in RabbitMQ.", count(len(ours), "definition"))), err
+	vhost := d.text("vhost")
+	return containers[identity("vhosts", vhost)] || containers[identity("exchanges", vhost, d.text("source"))] ||
+		containers[identity(d.text("destination_type")+"s", vhost, d.text("destination"))]
 }

@@ -100,9 +100,6 @@ func TestALimitAtTheDestinationDoesNotDiscardTheBacklog(t *testing.T) {
 					// The limit appears during a session. Only the destination has it.
 					to.SetPolicy("short", "^orders$", "queues", linktest.Object{key: value})
 					<-time.After(10 * time.Second)
-					if command == "back" {
-						from.Do(http.MethodDelete, "/api/policies/%2F/short", nil, nil)
-					}
 					from.Publish("", "orders", linktest.Numbered(20)...)
 					p.awaitReason(key)
 					to.Do(http.MethodDelete, "/api/policies/%2F/short", nil, nil)
@@ -135,7 +132,6 @@ func TestALinkThatEndsDoesNotUseUpWarrensDeliveryLimit(t *testing.T) {
 		p.awaitSide("once", api.SideRabbitMQ)
 		p.old.SetPolicy("full", "^once$", "queues", linktest.Object{"max-length": 0})
 		<-time.After(10 * time.Second)
-		p.new.Do(http.MethodDelete, "/api/policies/%2F/full", nil, nil)
 		p.new.Publish("", "once", linktest.Numbered(3)...)
 		p.awaitReason("max-length")
 		p.do("abandon", nil)

@@ -29,11 +29,11 @@ func (o outcome) incomplete() bool { return len(o.failed) > 0 }
 func (s *Service) importChanges(ctx context.Context, v *meta.View, st *state, all []definition) (o outcome, _ error) {
 	seen := readDigests(v, seenPrefix)
 	var imported, links, policies, others []definition
-	unbound, local := map[string]bool{}, s.Metadata.View()
+	unbound, arrived, local := map[string]bool{}, map[string]bool{}, s.Metadata.View()
 	for _, d := range all { // exchanges and queues precede the bindings
 		isSeen, hasVHost := seen[d.contentDigest()], local.VHost(d.text("vhost")) != nil
 		if (d.section.name == "exchanges" || d.section.name == "queues") && (!isSeen || hasVHost && !d.isIn(local)) {
-			unbound[d.identity()] = true
+			unbound[d.identity()], arrived[d.identity()] = true, !d.isIn(local)
 		}
 		switch {
 		case isSeen && !d.belongsTo(unbound):
@@ -64,7 +64,7 @@ func (s *Service) importChanges(ctx context.Context, v *meta.View, st *state, al
 			o.problems, o.failed = append(o.problems, err.Error()), append(o.failed, d.text("vhost"))
 		}
 	}
-	policies = s.importPolicies(ctx, policies, &o)
+	policies = s.importPolicies(ctx, policies, arrived, &o)
 	o.problems = slices.Concat(o.problems, s.advanceLinks(ctx, all, o.incomplete()), leftOut)
 	now := s.Metadata.View() // another poll may have recorded a definition that this one has overwritten
 	seen, known := map[digest]bool{}, readDigests(now, knownPrefix)

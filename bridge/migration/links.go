@@ -173,7 +173,7 @@ func (l queueLink) config(ctx context.Context, h bridge.Host) (rounds.Config, er
 			if err != nil {
 				return rounds.Rules{}, err
 			}
-			return remote.rules(ctx, product, q)
+			return remote.rules(ctx, product, q, remote.policySet(ctx, product, q.VHost))
 		},
 		LocalRules: func() rounds.Rules {
 			v, _ := h.View()

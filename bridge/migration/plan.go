@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"warren/bridge/migration/policy"
 	"warren/bridge/migration/rounds"
 	"warren/fsm/meta"
 	"warren/management/api"
@@ -30,10 +31,10 @@ const (
 // plan is a MigrationPlan with the facts that it was made from.
 type plan struct {
 	api.MigrationPlan
-	source      api.MigrationSource // with its AMQP addresses
-	view        *meta.View
-	definitions []definition
-	importing   *definitions.Plan // nil if the definitions have a fault
+	source    api.MigrationSource // with its AMQP addresses
+	view      *meta.View
+	theirs    inventory
+	importing *definitions.Plan // nil if the definitions have a fault
 }
 
 // Plan describes what Start would do. It changes nothing on either broker.
@@ -62,13 +63,13 @@ func (s *Service) plan(ctx context.Context, from api.MigrationSource, into defin
 	remote := s.rabbitMQ(p.source)
 	var nodes []remoteNode
 	var queues []remoteQueue
-	var policies []object
+	var policies []meta.Policy
 	var broker product
 	var consumers map[place][]remoteConsumer
 	for _, ask := range []func(){
-		func() { p.definitions, err = remote.definitions(ctx) }, func() { nodes, err = remote.nodes(ctx) },
+		func() { p.theirs, err = remote.definitions(ctx) }, func() { nodes, err = remote.nodes(ctx) },
 		func() { queues, err = remote.queues(ctx) }, func() { consumers, err = remote.consumers(ctx) },
-		func() { p.Clients, err = remote.clients(ctx) }, func() { policies, err = remote.policies(ctx) },
+		func() { p.Clients, err = remote.clients(ctx) }, func() { policies, err = remote.policies(ctx, "") },
 		func() { broker, err = remote.product(ctx) },
 	} {
 		if err == nil {
@@ -80,8 +81,9 @@ func (s *Service) plan(ctx context.Context, from api.MigrationSource, into defin
 	}
 	p.checkCluster(nodes)
 	p.checkDefinitions(into)
+	present := policy.NewSet(broker.broker(), policies...)
 	for _, q := range queues {
-		rules, err := remote.rules(ctx, broker, q)
+		rules, err := remote.rules(ctx, broker, q, func() (policy.Set, error) { return present, nil })
 		if err != nil {
 			return nil, err
 		}
@@ -90,8 +92,8 @@ func (s *Service) plan(ctx context.Context, from api.MigrationSource, into defin
 	if slices.ContainsFunc(queues, func(q remoteQueue) bool { return q.has("message-ttl", "") }) {
 		p.warn("some queues have a message TTL, which starts again when a message moves")
 	}
-	for _, policy := range policies {
-		p.checkPolicy(policy)
+	for _, listed := range policies {
+		p.checkPolicy(broker.broker(), listed)
 	}
 	p.checkClients()
 	p.checkDisk(s.Cluster.Figures(ctx))
@@ -119,7 +121,7 @@ func (p *plan) blocking() (texts []string) {
 // ownUsers returns the users that this cluster has and RabbitMQ does not.
 func (p *plan) ownUsers() (names []string) {
 	for u := range p.view.Users() {
-		if !slices.ContainsFunc(p.definitions, func(d definition) bool { return d.section.name == "users" && d.text("name") == u.Name }) {
+		if !slices.ContainsFunc(p.theirs.all, func(d definition) bool { return d.section.name == "users" && d.text("name") == u.Name }) {
 			names = append(names, u.Name)
 		}
 	}
@@ -147,11 +149,11 @@ func (p *plan) checkCluster(nodes []remoteNode) {
 }
 
 func (p *plan) checkDefinitions(into definitions.Cluster) {
-	if len(p.definitions) > definitionsMax {
-		p.block("RabbitMQ has %d definitions, and a migration can follow %d", len(p.definitions), definitionsMax)
+	if len(p.theirs.all) > definitionsMax {
+		p.block("RabbitMQ has %d definitions, and a migration can follow %d", len(p.theirs.all), definitionsMax)
 	}
 	var err error
-	if p.importing, err = definitions.ReadRanked(fileOf(withoutLinks(p.definitions)), into); err != nil {
+	if p.importing, err = definitions.ReadRanked(fileOf(withoutLinks(p.theirs.all)), into); err != nil {
 		p.block("the definitions cannot be imported: %s", reason(err))
 		return
 	}
@@ -159,18 +161,21 @@ func (p *plan) checkDefinitions(into definitions.Cluster) {
 	for _, text := range p.importing.LeftOut {
 		p.warn("not imported: %s", withoutLines(text))
 	}
-	p.checkNewLimits(into)
-	for _, d := range p.definitions {
+	p.checkSettings()
+	for _, d := range p.theirs.all {
+		if err := d.checkQueueType(p.theirs.all); err != nil {
+			p.block("%v", err)
+		}
 		what := fmt.Sprintf("exchange '%s' in vhost '%s'", d.text("name"), d.text("vhost"))
 		switch kind := d.text("type"); {
 		case d.isTemporary():
 			p.warn("not imported: %s deletes itself; let it finish on RabbitMQ", d.describeLink())
 		case d.isLink():
-			if d.runsOnBoth(p.definitions, p.view) {
+			if d.runsOnBoth(p.theirs.all, p.view) {
 				p.warn("%s reads an exchange or a stream, so it also runs on Warren from the start", d.describeLink())
 			} else {
 				p.PausedLinks = append(p.PausedLinks, d.describeLink())
-				if d.readsCopies(p.definitions, p.view) {
+				if d.readsCopies(p.theirs.all, p.view) {
 					p.warn("%s misses the messages that are published while it is paused: if its source is this RabbitMQ, remove the host from its src-uri", d.describeLink())
 				}
 			}
@@ -186,51 +191,30 @@ func (p *plan) checkDefinitions(into definitions.Cluster) {
 	}
 }
 
-// checkNewLimits blocks the import of a policy that could discard messages that this cluster already has.
-func (p *plan) checkNewLimits(into definitions.Cluster) {
-	ours, err := localDefinitions(p.view)
-	if err != nil {
-		p.block("%v", err)
-	}
-	p.checkOwnPolicies(ours)
-	for _, d := range onlyPolicies(p.definitions) {
-		if err := d.checkQueueType(p.definitions); err != nil {
-			p.block("%v", err)
-		}
-		if name := d.exposes(p.view, ours); name != "" {
-			p.block("the policy '%s' in vhost '%s' would replace one that hides a limit from Warren's queue '%s': "+
-				"give Warren's policy another name, or delete that queue there", d.text("name"), d.text("vhost"), name)
-		}
-		if key := d.displaces(p.view, ours); key != "" {
-			p.block("the policy '%s' in vhost '%s' would change %s, which could then discard messages: "+
-				"give Warren's policy another name and a higher priority, or delete it", d.text("name"), d.text("vhost"), key)
-		}
-		if !d.limits(ours) {
-			continue
-		}
-		if alone, err := definitions.Read(fileOf([]definition{d}), into, "/"); err != nil || len(alone.Changes()) > 0 {
-			p.block("the policy '%s' in vhost '%s' sets %s on a queue that Warren already has, and could discard its messages: "+
-				"set the same policy on Warren first, with apply-to %s, or delete that queue there",
-				d.text("name"), d.text("vhost"), discardingKey(d.policy()), d.applyTo())
+// checkSettings blocks an import after which a queue or exchange would discard more than it does now,
+// on either broker.
+func (p *plan) checkSettings() {
+	for vhost := range p.view.VHosts() {
+		for _, risk := range importRisks(p.view, p.importing, localTargets(p.view, vhost.Name)) {
+			p.block("the import would change %s, and could discard messages that Warren already has: "+
+				"set the policies that you intend on Warren first, or delete the %s there", risk, risk.Target)
 		}
 	}
-}
-
-// checkOwnPolicies blocks a policy of this cluster that could make a new queue or exchange discard messages that RabbitMQ keeps.
-func (p *plan) checkOwnPolicies(ours []definition) {
-	arriving := slices.DeleteFunc(slices.Clone(p.definitions), func(d definition) bool { return d.isIn(p.view) })
-	replaced := map[string]bool{}
-	for _, d := range onlyPolicies(arriving) {
-		replaced[d.identity()] = true
+	defaults := 0
+	for _, risk := range p.theirs.differences(p.view, policy.Of(p.view).With(p.importing.Policies()...)) {
+		switch _, exists := localTarget(p.view, risk.Target); {
+		case risk.Default:
+			defaults++
+		case exists:
+			p.warn("Warren can discard messages that RabbitMQ would keep, because of %s", risk)
+		default:
+			p.block("Warren could discard messages that RabbitMQ keeps, because of %s: narrow or delete Warren's own policies, "+
+				"and give overlapping policies different priorities", risk)
+		}
 	}
-	for _, d := range onlyPolicies(ours) {
-		if replaced[d.identity()] {
-			continue
-		}
-		if key := d.hides(arriving); key != "" {
-			p.block("Warren's policy '%s' in vhost '%s' would hide %s, which could then discard messages: narrow its pattern, or lower its priority",
-				d.text("name"), d.text("vhost"), key)
-		}
+	if defaults > 0 {
+		p.warn("Warren gives %s the default delivery limit %d, which this RabbitMQ does not have: set delivery-limit to -1 on Warren to keep that",
+			count(defaults, "quorum queue"), policy.Warren.DeliveryLimit())
 	}
 }
 
@@ -288,15 +272,16 @@ func (p *plan) checkRules(q remoteQueue, rules rounds.Rules) {
 }
 
 // checkPolicy warns of a limit on the ledgers. No argument overrides it, because RabbitMQ applies the lower value.
-func (p *plan) checkPolicy(policy object) {
-	pattern, err := meta.CompilePattern(policy.text("pattern"))
-	if err != nil || !pattern.MatchString(sampleLedger) ||
-		!slices.Contains([]string{meta.ApplyToAll, meta.ApplyToQueues, meta.ApplyToClassic}, policy.text("apply-to")) {
+func (p *plan) checkPolicy(broker policy.Broker, listed meta.Policy) {
+	if len(broker.Reached(listed, []policy.Target{{VHost: listed.VHost, Name: sampleLedger, Kind: meta.ApplyToClassic}})) == 0 {
 		return
 	}
-	if key := discardingKey(policy); key != "" && key != "max-age" { // that key is for streams only
-		p.warn("the policy '%s' in vhost '%s' also sets %s on the links' queues %s*, so an interrupted round may be repeated: narrow its pattern",
-			policy.text("name"), policy.text("vhost"), key, rounds.Prefix)
+	for _, key := range policy.LimitKeys() {
+		if _, sets := listed.Definition.Get(key); sets {
+			p.warn("the policy '%s' in vhost '%s' also sets %s on the links' queues %s*, so an interrupted round may be repeated: narrow its pattern",
+				listed.Name, listed.VHost, key, rounds.Prefix)
+			return
+		}
 	}
 }
 
@@ -366,7 +351,7 @@ func (s *Service) checkAccess(ctx context.Context, p *plan) {
 // permits reports whether the permissions that RabbitMQ lists allow the links of some queues.
 // It cannot judge a user of an external backend.
 func (p *plan) permits(vhost string, queues []string) bool {
-	i := slices.IndexFunc(p.definitions, func(d definition) bool {
+	i := slices.IndexFunc(p.theirs.all, func(d definition) bool {
 		return d.section.name == "permissions" && d.text("vhost") == vhost && d.text("user") == p.source.User
 	})
 	if i < 0 {
@@ -375,7 +360,7 @@ func (p *plan) permits(vhost string, queues []string) bool {
 	for permission, names := range map[string][]string{
 		"configure": {sampleLedger}, "write": append([]string{sampleLedger, "amq.default"}, queues...), "read": append([]string{sampleLedger}, queues...),
 	} {
-		text := p.definitions[i].text(permission)
+		text := p.theirs.all[i].text(permission)
 		pattern, err := meta.CompilePattern(text)
 		if text == "" || err == nil && slices.ContainsFunc(names, func(name string) bool { return !pattern.MatchString(name) }) {
 			return false

@@ -3,19 +3,23 @@ package migration
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
+	"warren/bridge/migration/policy"
 	"warren/fsm/meta"
 	"warren/management/definitions"
+	"warren/mq"
 )
 
-// Only the matching policy with the highest priority applies to a queue, and a limit needs the queue for
-// its dead letters. A part of RabbitMQ's changes can therefore discard messages that neither the former nor
-// the new definitions would. So a vhost's changed policies arrive in one log entry, after its exchanges,
-// queues and bindings. If anything fails, the vhost keeps all of its former policies.
+// A copied policy never makes an existing queue or exchange discard more messages. The operator who sets a limit
+// on one broker may not know the other's backlog, and a poll can see half of an edit of several policies.
+// Such a policy waits until it is set here too.
+//
+// A vhost's changed policies arrive in one log entry, after its exchanges, queues and bindings, because a limit
+// needs its exemptions and the queue for its dead letters. If anything fails, the vhost keeps its former policies.
 
 // These bounds fit into one log entry.
 const (
@@ -24,7 +28,8 @@ const (
 )
 
 // importPolicies imports changed policies, and returns those that need no further attempt.
-func (s *Service) importPolicies(ctx context.Context, changed []definition, o *outcome) (done []definition) {
+// arrived has the identities of the queues and exchanges that this poll has created.
+func (s *Service) importPolicies(ctx context.Context, changed []definition, arrived map[string]bool, o *outcome) (done []definition) {
 	byVHost := map[string][]definition{}
 	for _, d := range changed {
 		byVHost[d.text("vhost")] = append(byVHost[d.text("vhost")], d)
@@ -32,7 +37,7 @@ func (s *Service) importPolicies(ctx context.Context, changed []definition, o *o
 	for _, vhost := range slices.Sorted(maps.Keys(byVHost)) {
 		if slices.Contains(o.failed, vhost) {
 			o.problems = append(o.problems, fmt.Sprintf("vhost '%s' keeps its former policies until its other definitions are imported", vhost))
-		} else if err := s.importTogether(ctx, byVHost[vhost]); err != nil {
+		} else if err := s.importTogether(ctx, vhost, byVHost[vhost], arrived); err != nil {
 			o.problems = append(o.problems, fmt.Sprintf("vhost '%s' keeps its former policies: %s", vhost, reason(err)))
 			o.failed = append(o.failed, vhost)
 		} else {
@@ -42,7 +47,7 @@ func (s *Service) importPolicies(ctx context.Context, changed []definition, o *o
 	return done
 }
 
-func (s *Service) importTogether(ctx context.Context, policies []definition) error {
+func (s *Service) importTogether(ctx context.Context, vhost string, policies []definition, arrived map[string]bool) error {
 	file := fileOf(policies)
 	plan, err := definitions.ReadRanked(file, s.Metadata)
 	if err != nil {
@@ -51,151 +56,135 @@ func (s *Service) importTogether(ctx context.Context, policies []definition) err
 	if n := len(plan.Changes()); n > policyChangesMax || n > 1 && len(file) > policyBytesMax {
 		return fmt.Errorf("%d changes are too many for one step: set the same policies on Warren", n)
 	}
+	v := s.Metadata.View()
+	existing := slices.DeleteFunc(localTargets(v, vhost), func(t policy.Target) bool { return arrived[identityOf(t)] })
+	if risks := importRisks(v, plan, existing); len(risks) > 0 {
+		return fmt.Errorf("they would change %s, and could discard messages; if you intend that, set the same policies on Warren", risks[0])
+	}
 	return plan.CarryOut(ctx, importer)
+}
+
+// importRisks returns the risks that an import's policies have for some targets of v.
+func importRisks(v *meta.View, plan *definitions.Plan, targets []policy.Target) []policy.Risk {
+	before := policy.Of(v)
+	return before.RisksOf(before.With(plan.Policies()...), targets)
+}
+
+// differences returns the risks of RabbitMQ's queues and exchanges in this cluster, which has v with the policies ours.
+// A target that v lacks is taken to be declared as in RabbitMQ.
+func (theirs inventory) differences(v *meta.View, ours policy.Set) (risks []policy.Risk) {
+	policies := theirs.policies()
+	for _, t := range targetsOf(theirs.all) {
+		here, _ := localTarget(v, t)
+		if risk, found := policy.Compare(here, ours.Apply(here), policies.Apply(t)); found {
+			risks = append(risks, risk)
+		}
+	}
+	return risks
+}
+
+// policies returns RabbitMQ's policies. Narrowing does not change how RabbitMQ would apply their limits and routes.
+func (theirs inventory) policies() policy.Set {
+	var all []meta.Policy
+	for _, d := range onlyPolicies(theirs.all) {
+		all = append(all, d.asPolicy())
+	}
+	return policy.NewSet(theirs.broker, all...)
 }
 
 func onlyPolicies(all []definition) []definition {
 	return slices.DeleteFunc(slices.Clone(all), func(d definition) bool { return d.policy() == nil })
 }
 
-func (d definition) applyTo() string { return cmp.Or(d.policy().text("apply-to"), meta.ApplyToAll) }
+// policy returns the policy or operator policy that d defines, or nil.
+func (d definition) policy() object {
+	switch {
+	case d.section.name == "policies":
+		return d.object
+	case d.text("component") == definitions.PolicyComponent:
+		return d.child("value")
+	}
+	return nil
+}
 
-// matcher returns a function that reports whether the policy d has the vhost of a queue, and a pattern that may match it.
-func (d definition) matcher() func(q definition) bool {
-	pattern, err := meta.CompilePattern(d.policy().text("pattern"))
-	return func(q definition) bool {
-		return q.section.name == "queues" && q.text("vhost") == d.text("vhost") && (err != nil || pattern.MatchString(q.text("name")))
+func (d definition) asPolicy() meta.Policy {
+	p := d.policy().asPolicy(d.section.name != "policies")
+	p.VHost, p.Name = d.text("vhost"), d.text("name")
+	return p
+}
+
+// asPolicy converts a policy of the management API.
+func (o object) asPolicy(operator bool) meta.Policy {
+	priority, _ := json.Number(o.text("priority")).Int64() // the default is 0
+	return meta.Policy{
+		VHost: o.text("vhost"), Name: o.text("name"), Operator: operator, Pattern: o.text("pattern"),
+		ApplyTo: cmp.Or(o.text("apply-to"), meta.ApplyToAll), Priority: priority, Definition: o.child("definition").table(),
 	}
 }
 
-// mayDeadLetter reports whether an argument or one of the policies may give the queue d a dead-letter exchange.
-func (d definition) mayDeadLetter(policies []definition) bool {
-	return d.child("arguments")["x-dead-letter-exchange"] != nil || slices.ContainsFunc(policies, func(p definition) bool {
-		return p.policy().child("definition")["dead-letter-exchange"] != nil && p.matcher()(d)
-	})
-}
-
-// exposes returns the name of a queue that the import of the policy d may leave to another policy's limit, or "".
-// ours are the definitions of v.
-func (d definition) exposes(v *meta.View, ours []definition) string {
-	old := v.Policy(d.text("vhost"), d.text("name"))
-	if d.section.name != "policies" {
-		old = v.OperatorPolicy(d.text("vhost"), d.text("name"))
-	}
-	if old == nil || old.Pattern == d.policy().text("pattern") && old.ApplyTo == d.applyTo() &&
-		fmt.Sprint(old.Priority) == cmp.Or(d.policy().text("priority"), "0") {
-		return ""
-	}
-	others := slices.DeleteFunc(onlyPolicies(ours), func(p definition) bool { return p.section.name != d.section.name || p.place() == d.place() })
-	for _, q := range ours {
-		if now := v.Queue(q.text("vhost"), q.text("name")); q.section.name == "queues" && now != nil && (now.Policy() == old || now.OperatorPolicy() == old) &&
-			slices.ContainsFunc(others, func(p definition) bool { return p.limits([]definition{q}) }) {
-			return now.Name
-		}
-	}
-	return ""
-}
-
-// displaces describes a queue or an exchange of v that the import of the policy d may deprive of a key that
-// keeps messages, or returns "". ours are the definitions of v.
-func (d definition) displaces(v *meta.View, ours []definition) string {
-	reached, policies := map[string]bool{}, map[place]definition{}
-	for _, x := range d.reached(ours) {
-		reached[x.identity()] = true
-	}
-	for _, p := range onlyPolicies(ours) {
-		if p.section.name == d.section.name {
-			policies[p.place()] = p
-		}
-	}
-	for _, x := range ours {
-		now := x.policyIn(v, d.section.name != "policies")
-		if now == nil || now.VHost != d.text("vhost") {
-			continue
-		}
-		old, matches := policies[place{now.VHost, now.Name}], reached[x.identity()]
-		precedes := d.mayHide(old) && (!old.mayHide(d) || d.text("name") < now.Name)
-		if d.text("name") != now.Name && !(matches && precedes) {
-			continue
-		}
-		successor := d
-		if !matches {
-			successor = definition{}
-		}
-		if key := old.keyLostTo(successor, x); key != "" {
-			return fmt.Sprintf("the %s of Warren's %s", key, x.describe())
-		}
-	}
-	return ""
-}
-
-// hides describes a queue or an exchange among RabbitMQ's definitions that this cluster's policy d may
-// deprive of a key that keeps messages, or returns "".
-func (d definition) hides(theirs []definition) string {
-	reached := d.reached(theirs)
-	policies := slices.DeleteFunc(onlyPolicies(theirs), func(p definition) bool { return p.section.name != d.section.name })
-	for _, p := range policies {
-		if !d.mayHide(p) {
-			continue
-		}
-		for _, x := range p.reached(reached) {
-			precedes := func(other definition) bool {
-				return other.mayHide(p) && !p.mayHide(other) && len(other.reached([]definition{x})) > 0
-			}
-			if key := p.keyLostTo(d, x); key != "" && !slices.ContainsFunc(policies, precedes) {
-				return fmt.Sprintf("the %s of RabbitMQ's %s", key, x.describe())
+// table converts arguments or the keys of a policy. Values other than integers become text.
+func (o object) table() (t mq.Table) {
+	for _, key := range slices.Sorted(maps.Keys(o)) {
+		f := mq.Field{Key: key, Value: o.text(key)}
+		if number, is := o[key].(json.Number); is {
+			if n, err := number.Int64(); err == nil {
+				f.Value = n
 			}
 		}
+		t = append(t, f)
 	}
-	return ""
+	return t
 }
 
-// keyLostTo returns a key with which the policy d keeps messages of the queue or exchange x, and which
-// another policy lacks or sets differently, or "".
-func (d definition) keyLostTo(other, x definition) string {
-	keys := []string{"dead-letter-exchange", "dead-letter-routing-key", "overflow", "delivery-limit"}
-	if x.section.name == "exchanges" {
-		keys = []string{"alternate-exchange"}
+// target returns the queue or exchange that d defines.
+func (d definition) target() policy.Target {
+	args := d.child("arguments")
+	t := policy.Target{VHost: d.text("vhost"), Name: d.text("name"), Kind: meta.ApplyToExchanges, Args: args.table()}
+	if d.section.name == "queues" {
+		t.Kind = kindOf(cmp.Or(args.text("x-queue-type"), d.text("type")))
 	}
-	for _, key := range keys {
-		if value := d.policy().child("definition")[key]; value != nil && fmt.Sprint(value) != fmt.Sprint(other.policy().child("definition")[key]) {
-			return key
+	return t
+}
+
+// kindOf returns the apply-to that selects a type of queue.
+func kindOf(queueType string) string {
+	return meta.KindOf(mq.Table{{Key: "x-queue-type", Value: queueType}})
+}
+
+func targetsOf(all []definition) (targets []policy.Target) {
+	for _, d := range all {
+		if d.section.name == "queues" || d.section.name == "exchanges" {
+			targets = append(targets, d.target())
 		}
 	}
-	return ""
+	return targets
 }
 
-// describe names the queue or exchange d.
-func (d definition) describe() string {
-	return fmt.Sprintf("%s '%s'", strings.TrimSuffix(d.section.name, "s"), d.text("name"))
+// identityOf returns the identity of a target's definition.
+func identityOf(t policy.Target) string {
+	if t.Kind == meta.ApplyToExchanges {
+		return identity("exchanges", t.VHost, t.Name)
+	}
+	return identity("queues", t.VHost, t.Name)
 }
 
-// policyIn returns the policy or operator policy in force for the queue or exchange d, or nil.
-func (d definition) policyIn(v *meta.View, operator bool) *meta.Policy {
-	switch at := d.place(); {
-	case d.section.name == "exchanges" && d.isIn(v) && !operator:
-		return v.Exchange(at.vhost, at.name).Policy()
-	case d.section.name != "queues" || !d.isIn(v):
-		return nil
-	case operator:
-		return v.Queue(at.vhost, at.name).OperatorPolicy()
-	default:
-		return v.Queue(at.vhost, at.name).Policy()
+// localTarget returns the queue or exchange of v that has the name of t, or else t.
+func localTarget(v *meta.View, t policy.Target) (_ policy.Target, exists bool) {
+	if x := v.Exchange(t.VHost, t.Name); x != nil && t.Kind == meta.ApplyToExchanges {
+		t.Args, exists = x.Args, true
+	} else if q := v.Queue(t.VHost, t.Name); q != nil && t.Kind != meta.ApplyToExchanges {
+		t.Kind, t.Args, exists = meta.KindOf(q.Args), q.Args, true
 	}
+	return t, exists
 }
 
-// exportObstacle returns the reason not to create the policy d in RabbitMQ, or "".
-func (d definition) exportObstacle(broker product, ours, theirs []definition) string {
-	if d.limits(theirs) {
-		return fmt.Sprintf("its %s could discard messages in RabbitMQ: set it there if you need it", discardingKey(d.policy()))
+// localTargets returns all queues and exchanges of a vhost.
+func localTargets(v *meta.View, vhost string) (all []policy.Target) {
+	for q := range v.EachQueue(vhost) {
+		all = append(all, policy.Target{VHost: vhost, Name: q.Name, Kind: meta.KindOf(q.Args), Args: q.Args})
 	}
-	if key := d.hides(theirs); key != "" {
-		return fmt.Sprintf("it would hide %s, which could then discard messages", key)
+	for x := range v.EachExchange(vhost) {
+		all = append(all, policy.Target{VHost: vhost, Name: x.Name, Kind: meta.ApplyToExchanges, Args: x.Args})
 	}
-	// The next poll would import the narrowed policy, and leave that queue to policies of lower priority.
-	only, _ := d.queueType(broker.Version)
-	if q, ok := d.otherType(only, ours); ok && !broker.isWarren() {
-		return fmt.Sprintf("RabbitMQ would not apply it to the %s: give each type of queue a policy with keys for that type", q.place())
-	}
-	return ""
+	return all
 }

@@ -1,14 +1,19 @@
 package migration_test
 
 import (
+	"bytes"
+	"context"
 	"fmt"
+	"net"
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"warren/management/api"
+	"warren/node"
 	"warren/test/sim/linktest"
 )
 
@@ -29,7 +34,7 @@ func TestPoliciesArriveTogetherWhileAnotherImportFails(t *testing.T) {
 		<-time.After(time.Second)
 		p.new.Do(http.MethodDelete, "/api/users/leaver", nil, nil)
 		p.old.Do(http.MethodPut, "/api/permissions/%2F/leaver", linktest.Object{"configure": "", "write": "", "read": ""}, nil)
-		p.exemptOrders(linktest.Object{"max-length": 1000})
+		p.exemptOrders(linktest.Object{"dead-letter-exchange": "amq.fanout"})
 		p.checkExemption()
 	})
 }
@@ -77,27 +82,40 @@ func (p pair) checkExemption() {
 	}
 }
 
-func TestALimitArrivesAfterTheQueueForItsDeadLetters(t *testing.T) {
-	for name, queuesMax := range map[string]int{"in one poll": -1, "after a failed import": 1} {
-		t.Run(name, func(t *testing.T) {
-			run(t, func(p pair) {
-				const limit = "/api/vhost-limits/%2F/max-queues"
-				p.do("start", p.source)
-				p.do("switch", api.MigrationSelection{})
-				p.new.Publish("", "orders", linktest.Numbered(20)...)
-				p.new.Do(http.MethodPut, limit, linktest.Object{"value": queuesMax}, nil)
-				repair := p.new.Cut(p.old)
-				p.old.DeclareExchange("dead", "fanout")
-				p.old.DeclareQueue("dead", nil)
-				p.old.Bind("dead", "", "dead")
-				p.old.SetPolicy("ttl", "^orders$", "queues", linktest.Object{"max-length": 0, "dead-letter-exchange": "dead"})
-				repair()
-				<-time.After(time.Minute)
-				p.new.Do(http.MethodDelete, limit, nil, nil)
-				p.old.AwaitReady("dead", 20)
-			})
-		})
-	}
+func TestALimitForAnExistingQueueWaitsUntilItIsSetOnWarren(t *testing.T) {
+	run(t, func(p pair) {
+		limit := linktest.Object{"max-length": 5}
+		p.do("start", p.source)
+		p.do("switch", api.MigrationSelection{})
+		p.new.Publish("", "orders", linktest.Numbered(20)...)
+		p.old.SetPolicy("short", "^orders$", "queues", limit)
+		p.refuses("finish", nil, "would change the max-length of queue 'orders'")
+		if n := p.new.Ready("orders"); n != 20 {
+			t.Errorf("%d of 20 messages are left", n)
+		}
+		p.new.SetPolicy("short", "^orders$", "queues", limit)
+		p.do("finish", nil)
+	})
+}
+
+func TestALimitArrivesWithItsNewQueue(t *testing.T) {
+	run(t, func(p pair) {
+		p.do("start", p.source)
+		repair := p.new.Cut(p.old)
+		p.old.DeclareQueue("logs", nil)
+		p.old.SetPolicy("short", "^logs$", "queues", linktest.Object{"max-length": 5})
+		repair()
+		p.new.Await("the policy", func() bool { return exists(p.new, "/api/policies/%2F/short") })
+	})
+}
+
+func TestStatusNamesAQueueThatDiscardsMoreOnWarren(t *testing.T) {
+	run(t, func(p pair) {
+		p.old.SetPolicy("short", "^orders$", "queues", linktest.Object{"max-length": 5})
+		p.do("start", p.source)
+		p.old.Do(http.MethodDelete, "/api/policies/%2F/short", nil, nil)
+		p.new.Await("the problem", func() bool { return strings.Contains(fmt.Sprint(p.status()), "the max-length of queue 'orders'") })
+	})
 }
 
 // failAnImport makes the import of a queue fail from now on.
@@ -173,7 +191,7 @@ func TestStartKeepsAnExemptionOfWarrensBacklog(t *testing.T) {
 		p.new.DeclareQueue("audit", nil)
 		p.new.Publish("", "audit", linktest.Numbered(20)...)
 		p.setRanked(p.old, "exempt", "^orders$", 1, exempt)
-		p.refuses("start", p.source, "hides a limit")
+		p.refuses("start", p.source, "would change the max-length of queue 'audit'")
 		<-time.After(10 * time.Second)
 		if n := p.new.Ready("audit"); n != 20 {
 			t.Errorf("%d of 20 messages are left", n)
@@ -233,7 +251,7 @@ func TestWarrensPolicyDoesNotHideAnImportedDeadLetterExchange(t *testing.T) {
 	run(t, func(p pair) {
 		p.declareRetry(p.old, amqp.Table{"x-message-ttl": 30_000}, linktest.Object{})
 		p.setRanked(p.new, "own", ".*", 1, linktest.Object{"overflow": "reject-publish"})
-		p.refuses("start", p.source, "would hide the dead-letter-exchange")
+		p.refuses("start", p.source, "because of the dead-letter-exchange of queue 'retry'")
 		p.setRanked(p.new, "own", "^own", 1, linktest.Object{"overflow": "reject-publish"})
 		p.do("start", p.source)
 		p.new.Publish("", "retry", linktest.Numbered(20)...)
@@ -266,4 +284,73 @@ func TestExpiringMessagesDoNotMoveToAQueueWithoutTheirDeadLetterExchange(t *test
 			})
 		})
 	}
+}
+
+type network interface {
+	Listen(ctx context.Context, addr string) (net.Listener, error)
+	ListenPacket(ctx context.Context, addr string) (net.PacketConn, error)
+	Dial(ctx context.Context, addr string) (net.Conn, error)
+}
+
+// toVersion3 is a network on which the management API of another cluster identifies itself as RabbitMQ 3.
+type toVersion3 struct{ network }
+
+func (n toVersion3) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	conn, err := n.network.Dial(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	return fromVersion3{conn}, nil
+}
+
+type fromVersion3 struct{ net.Conn }
+
+func (c fromVersion3) Write(b []byte) (int, error) { // Read needs uncompressed responses
+	return c.Conn.Write(bytes.ReplaceAll(b, []byte("Accept-Encoding: gzip"), []byte("Accept-Encoding: none")))
+}
+
+func (c fromVersion3) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	copy(b, bytes.ReplaceAll(b[:n], []byte(`"product_name":"Warren"`), []byte(`"product_name":"Rabbit"`)))
+	copy(b, bytes.ReplaceAll(b[:n], []byte(`_version":"4.3.5"`), []byte(`_version":"3.12."`)))
+	return n, err
+}
+
+func runFromVersion3(t *testing.T, test func(pair)) {
+	linktest.RunWith(t, []int{1, 1}, func(cluster int, cfg *node.Config) {
+		if cluster == 1 {
+			cfg.Network = toVersion3{cfg.Network}
+		}
+	}, func(t *testing.T, c []*linktest.Cluster) { test(newPair(t, c)) })
+}
+
+func TestBackKeepsAnExemptionThatRabbitMQWouldNotApply(t *testing.T) {
+	runFromVersion3(t, func(p pair) {
+		p.old.DeclareQueue("audit", nil)
+		p.old.SetPolicy("all", "^orders$", "queues", linktest.Object{"max-length": 1})
+		p.do("start", p.source)
+		p.do("switch", api.MigrationSelection{})
+		p.setRanked(p.new, "exempt", "^orders$", 1, linktest.Object{"delivery-limit": 5})
+		p.new.Publish("", "orders", linktest.Numbered(20)...)
+		p.do("back", api.MigrationSelection{Queues: []string{"audit"}})
+		p.checkExemption()
+	})
+}
+
+func TestALeaderLocatorOfVersion3KeepsAPolicyFromClassicQueues(t *testing.T) {
+	limit := linktest.Object{"queue-leader-locator": "balanced", "max-length-bytes": 5}
+	runFromVersion3(t, func(p pair) {
+		p.setRanked(p.old, "all", "^orders", 0, limit)
+		p.old.DeclareQueue("orders.log", amqp.Table{"x-queue-type": "stream"})
+		if status, _ := p.new.Request(http.MethodPost, api.MigrationPath+"/start", p.source); status < 400 {
+			t.Error("a policy that must reach a stream, but not a classic queue, was accepted")
+			p.do("abandon", nil)
+		}
+		p.old.Do(http.MethodDelete, "/api/queues/%2F/orders.log", nil, nil)
+		p.do("start", p.source)
+		p.do("switch", api.MigrationSelection{})
+		<-time.After(10 * time.Second)
+		p.new.Publish("", "orders", linktest.Numbered(20)...)
+		p.checkExemption()
+	})
 }

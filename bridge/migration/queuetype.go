@@ -1,13 +1,12 @@
 package migration
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 
+	"warren/bridge/migration/policy"
 	"warren/fsm/meta"
-	"warren/mq/queuearg"
 )
 
 // RabbitMQ applies a policy only to the types of queue that support all of its keys, and gives other queues the
@@ -17,142 +16,70 @@ import (
 const (
 	// queueTypeKey holds the type in a policy that must keep its apply-to. The import ignores the key.
 	queueTypeKey = "warren_queue_type"
-	// noType is the type of a policy with keys for different types, and noName a pattern that never matches.
-	noType = "no_queues"
+	// noName is a pattern that never matches.
 	noName = "a^"
 )
 
-// typeOfKey returns the only type of queue, as an apply-to, for which a version of RabbitMQ accepts a key, or "".
-// Warren itself matches the keys for streams in that way.
-func typeOfKey(key, version string) string {
-	switch key {
-	case "queue-mode", "queue-master-locator", "ha-mode", "ha-params", "ha-sync-mode", "ha-promote-on-shutdown", "ha-promote-on-failure":
-		return meta.ApplyToClassic
-	case "delivery-limit", "dead-letter-strategy", "target-group-size", "max-in-memory-length", "max-in-memory-bytes":
-		if !slices.ContainsFunc([]string{"3.8.", "3.9.", "3.10."}, func(old string) bool { return strings.HasPrefix(version, old) }) {
-			return meta.ApplyToQuorum
-		}
-	}
-	return ""
-}
-
-// queueType returns the only type of queue, apart from streams, to which a version of RabbitMQ applies the
-// policy d, or "". streamsToo says that it also applies to streams, which no apply-to can express.
-func (d definition) queueType(version string) (only string, streamsToo bool) {
-	keys := d.policy().child("definition")
-	for key := range keys {
-		if kind := typeOfKey(key, version); only == "" {
-			only = kind
-		} else if kind != "" && kind != only {
-			only = noType
-		}
-	}
-	switch {
-	case keys["queue-leader-locator"] == nil || !strings.HasPrefix(version, "3.") || !d.hasKeysFor(meta.ApplyToQuorum):
-	case only == "":
-		return meta.ApplyToQuorum, d.hasKeysFor(meta.ApplyToStreams)
-	case only == meta.ApplyToClassic:
-		only = noType
-	}
-	return only, false
-}
-
-// kind returns the apply-to that selects the queue or exchange d by its type.
-func (d definition) kind() string {
-	switch {
-	case d.section.name == "exchanges":
-		return meta.ApplyToExchanges
-	case d.isStream():
-		return meta.ApplyToStreams
-	}
-	return cmp.Or(d.child("arguments").text("x-queue-type"), d.text("type"), "classic") + "_queues"
-}
-
-// hasKeysFor reports whether Warren accepts all keys of the policy d for a kind of queue or exchange.
-func (d definition) hasKeysFor(kind string) bool {
-	for key := range d.policy().child("definition") {
-		row := queuearg.PolicyKey(key)
-		if kind == meta.ApplyToStreams && row.Streams == queuearg.QueuesOnly ||
-			kind != meta.ApplyToStreams && kind != meta.ApplyToExchanges && row.Support == queuearg.StreamsOnly {
-			return false
-		}
-	}
-	return true
-}
-
-// reached returns the queues and exchanges among all that the policy d may match in Warren.
-func (d definition) reached(all []definition) (matches []definition) {
-	pattern, err := meta.CompilePattern(d.policy().text("pattern"))
-	to := d.applyTo()
-	for _, x := range all {
-		if x.section.name != "queues" && x.section.name != "exchanges" || x.text("vhost") != d.text("vhost") {
-			continue
-		}
-		selected := to == x.kind() || to == meta.ApplyToAll || to == meta.ApplyToQueues && x.section.name == "queues"
-		if selected && d.hasKeysFor(x.kind()) && (err != nil || pattern.MatchString(x.text("name"))) {
-			matches = append(matches, x)
-		}
-	}
-	return matches
-}
-
-// otherType returns a classic or quorum queue among all that the policy d may match, and whose kind is not only.
-func (d definition) otherType(only string, all []definition) (_ definition, ok bool) {
+// otherType returns a classic or quorum queue among all that Warren may give a policy, and whose kind is not only.
+func otherType(p meta.Policy, only string, all []policy.Target) (_ policy.Target, ok bool) {
 	if only != "" {
-		for _, q := range d.reached(all) {
-			if q.section.name == "queues" && !q.isStream() && q.kind() != only {
-				return q, true
+		for _, t := range policy.Warren.Reached(p, all) {
+			if t.Kind != only && (t.Kind == meta.ApplyToClassic || t.Kind == meta.ApplyToQuorum) {
+				return t, true
 			}
 		}
 	}
-	return definition{}, false
+	return policy.Target{}, false
 }
 
-// narrowPolicies restricts the policies among RabbitMQ's definitions to the queues that they can have there.
-func narrowPolicies(all []definition, version string) {
-	forExchanges := slices.DeleteFunc(onlyPolicies(all), func(d definition) bool { return !d.changesExchanges() })
-	for _, d := range onlyPolicies(all) {
-		policy := d.policy()
-		only, streamsToo := d.queueType(version)
-		switch to := d.applyTo(); {
+// narrowPolicies restricts RabbitMQ's policies to the queues that they can have there.
+func (theirs inventory) narrowPolicies() {
+	targets := targetsOf(theirs.all)
+	var forExchanges []meta.Policy
+	for _, d := range onlyPolicies(theirs.all) {
+		if p := d.asPolicy(); changesExchanges(p) {
+			forExchanges = append(forExchanges, p)
+		}
+	}
+	for _, d := range onlyPolicies(theirs.all) {
+		p, narrowed := d.asPolicy(), d.policy()
+		mayHide := func(other meta.Policy) bool {
+			return p.VHost == other.VHost && p.Operator == other.Operator && p.Priority >= other.Priority
+		}
+		only, streamsToo := theirs.broker.QueueType(p)
+		switch to := p.ApplyTo; {
 		case only == "" || to == only || to == meta.ApplyToExchanges || streamsToo && to == meta.ApplyToStreams:
-		case streamsToo && slices.ContainsFunc(d.reached(all), func(q definition) bool { return q.kind() == meta.ApplyToStreams }):
-			policy[queueTypeKey] = only
-		case to == meta.ApplyToAll && only == noType && d.section.name == "policies":
-			policy["apply-to"] = meta.ApplyToExchanges
-		case to == meta.ApplyToAll && slices.ContainsFunc(forExchanges, d.mayHide):
-			policy[queueTypeKey] = only
-		case only != noType && (to == meta.ApplyToAll || to == meta.ApplyToQueues):
-			policy["apply-to"] = only
+		case streamsToo && slices.ContainsFunc(policy.Warren.Reached(p, targets), func(t policy.Target) bool { return t.Kind == meta.ApplyToStreams }),
+			to == meta.ApplyToAll && only != policy.NoType && slices.ContainsFunc(forExchanges, mayHide):
+			narrowed[queueTypeKey] = only
+		case to == meta.ApplyToAll && only == policy.NoType && !p.Operator:
+			narrowed["apply-to"] = meta.ApplyToExchanges
+		case only != policy.NoType && (to == meta.ApplyToAll || to == meta.ApplyToQueues):
+			narrowed["apply-to"] = only
 		default:
-			policy["pattern"] = noName
+			narrowed["pattern"] = noName
 		}
 	}
 }
 
-func (d definition) changesExchanges() bool {
-	for key := range d.policy().child("definition") {
-		if key == "alternate-exchange" || strings.HasPrefix(key, "federation-") {
-			return d.applyTo() == meta.ApplyToAll || d.applyTo() == meta.ApplyToExchanges
+func changesExchanges(p meta.Policy) bool {
+	for _, f := range p.Definition {
+		if f.Key == "alternate-exchange" || strings.HasPrefix(f.Key, "federation-") {
+			return p.ApplyTo == meta.ApplyToAll || p.ApplyTo == meta.ApplyToExchanges
 		}
 	}
 	return false
 }
 
-// mayHide reports whether the policy d is another, or may take precedence over it.
-func (d definition) mayHide(other definition) bool {
-	priority := func(d definition) (n int64) {
-		_, _ = fmt.Sscan(d.policy().text("priority"), &n) // the default is 0
-		return n
-	}
-	return d.section.name == other.section.name && d.text("vhost") == other.text("vhost") && priority(d) >= priority(other)
-}
-
 // checkQueueType refuses a policy that could not be narrowed, if it would reach another type of queue among all.
 func (d definition) checkQueueType(all []definition) error {
-	if q, ok := d.otherType(d.policy().text(queueTypeKey), all); ok {
+	only := d.policy().text(queueTypeKey)
+	if only == "" {
+		return nil
+	}
+	if t, ok := otherType(d.asPolicy(), only, targetsOf(all)); ok {
 		return fmt.Errorf("RabbitMQ does not apply the policy '%s' to the %s %s, but Warren would: set its apply-to to one type of queue, "+
-			"and give exchanges and streams policies of their own", d.text("name"), strings.TrimSuffix(q.kind(), "_queues"), q.place())
+			"and give exchanges and streams policies of their own", d.text("name"), strings.TrimSuffix(t.Kind, "_queues"), t)
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"io"
 	"maps"
 	"net/http"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,6 +18,7 @@ import (
 
 	"warren/amqp/client"
 	"warren/bridge/migration/rounds"
+	"warren/fsm/meta"
 	"warren/management/api"
 )
 
@@ -234,14 +236,22 @@ func (r rabbitMQ) term(ctx context.Context, q remoteQueue) (term uint64) {
 	return term
 }
 
-// policies returns the policies and the operator policies.
-func (r rabbitMQ) policies(ctx context.Context) ([]object, error) {
-	users, err := get[[]object](ctx, r, "/api/policies")
-	if err != nil {
-		return nil, err
+// policies returns the policies and the operator policies of a vhost, or of all for "".
+func (r rabbitMQ) policies(ctx context.Context, vhost string) (all []meta.Policy, _ error) {
+	for _, path := range []string{"/api/policies", "/api/operator-policies"} {
+		operator := path != "/api/policies"
+		if vhost != "" {
+			path += "/" + url.PathEscape(vhost)
+		}
+		listed, err := get[[]object](ctx, r, path)
+		if err != nil {
+			return nil, err
+		}
+		for _, o := range listed {
+			all = append(all, o.asPolicy(operator))
+		}
 	}
-	operators, err := get[[]object](ctx, r, "/api/operator-policies")
-	return append(users, operators...), err
+	return all, nil
 }
 
 type remoteConsumer struct {

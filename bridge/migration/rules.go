@@ -1,6 +1,7 @@
 package migration
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -11,20 +12,22 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
+	"warren/bridge/migration/policy"
 	"warren/bridge/migration/rounds"
 	"warren/broker/arguments"
 	"warren/fsm/meta"
 )
-
-// defaultDeliveryLimit is that of a quorum queue, from RabbitMQ 4.0.
-const defaultDeliveryLimit = 20
 
 var errAutoDelete = errors.New("the queue is auto-delete on one broker, and would be deleted with its messages when the link disconnects: " +
 	"declare it in the same way on both")
 
 var errDelayed = errors.New("messages that await a delayed retry count towards the length limit, and a link cannot see them: " +
 	"set overflow to reject-publish, or remove the limit or the delay")
+
+var errUnknownPolicy = errors.New("several policies of equal priority match the queue, and RabbitMQ has not reported its choice: " +
+	"wait a minute, or give them different priorities")
 
 // localRules returns the rules of a queue in this cluster.
 func localRules(q *meta.Queue) rounds.Rules {
@@ -33,7 +36,10 @@ func localRules(q *meta.Queue) rounds.Rules {
 		return rules
 	}
 	r := arguments.RulesOf(q)
-	rules.DeadLetters = r.DeadLetter
+	rules.DeadLetters = deadLettersOf(func(key string) any {
+		value, _ := q.Effective().Get("x-" + key)
+		return value
+	})
 	if r.DropsHead() && r.Retry.Any() {
 		rules.NoFill = errDelayed
 	}
@@ -49,6 +55,18 @@ func localRules(q *meta.Queue) rounds.Rules {
 	return rules
 }
 
+// deadLettersOf describes the route of a queue's dead letters, or returns "" if it has none.
+func deadLettersOf(setting func(key string) any) string {
+	exchange, key := setting("dead-letter-exchange"), setting("dead-letter-routing-key")
+	switch {
+	case exchange == nil:
+		return ""
+	case key == nil:
+		return fmt.Sprintf("the exchange '%v'", exchange)
+	}
+	return fmt.Sprintf("the exchange '%v' with the routing key '%v'", exchange, key)
+}
+
 // product identifies the broker at the other end.
 type product struct {
 	Name    string `json:"product_name"`
@@ -56,6 +74,13 @@ type product struct {
 }
 
 func (p product) isWarren() bool { return p.Name == "Warren" }
+
+func (p product) broker() policy.Broker {
+	if p.isWarren() {
+		return policy.Warren
+	}
+	return policy.Broker(cmp.Or(p.Version, "unknown"))
+}
 
 func (r rabbitMQ) product(ctx context.Context) (product, error) {
 	return get[product](ctx, r, "/api/overview?columns=product_name,rabbitmq_version")
@@ -77,8 +102,8 @@ func (q remoteQueue) deliveryLimit(p product) int64 {
 	switch {
 	case q.Type != "quorum" || p.isWarren():
 		return -1
-	case len(q.values("delivery-limit")) == 0 && !strings.HasPrefix(p.Version, "3."):
-		return defaultDeliveryLimit
+	case len(q.values("delivery-limit")) == 0:
+		return p.broker().DeliveryLimit()
 	}
 	return q.limit("delivery-limit")
 }
@@ -86,7 +111,7 @@ func (q remoteQueue) deliveryLimit(p product) int64 {
 // rules returns the rules of a queue in RabbitMQ. deadLetters says that its dead letters have a route.
 func (q remoteQueue) rules(p product, deadLetters bool) rounds.Rules {
 	rules := rounds.Rules{Length: -1, Bytes: -1, TTLMs: q.limit("message-ttl"), Deliveries: q.deliveryLimit(p)}
-	rules.DeadLetters = q.has("dead-letter-exchange", "")
+	rules.DeadLetters = deadLettersOf(func(key string) any { return cmp.Or(q.Arguments["x-"+key], q.Policy[key]) })
 	if overflow := q.values("overflow"); len(overflow) == 0 || overflow[0] != "reject-publish" || overflow[len(overflow)-1] != "reject-publish" {
 		rules.Length, rules.Bytes = q.limit("max-length"), q.limit("max-length-bytes")
 		rules.CountsProperties = q.Type == "quorum" && !p.isWarren()
@@ -138,25 +163,65 @@ func (q remoteQueue) liftCommand() string {
 
 func shellWord(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
 
-// rules returns the rules of a queue that the API has listed.
-func (r rabbitMQ) rules(ctx context.Context, p product, q remoteQueue) (_ rounds.Rules, err error) {
-	if q.Type == "quorum" && !p.isWarren() { // only this form of the request has the present policy, and only for this type
-		now, err := get[remoteQueue](ctx, r, "/api/queues/"+q.place().path()+"?disable_stats=true")
-		if err := unlessNotFound(err); err != nil {
-			return rounds.Rules{}, err
-		}
-		if now.Policy != nil {
-			q.Policy = now.Policy
-		}
-		if now.OperatorPolicy != "" && len(q.values("delivery-limit")) == 0 { // a failure affects only the remedy's text
-			q.operatorPolicy, _ = get[*remotePolicy](ctx, r, "/api/operator-policies/"+place{q.VHost, now.OperatorPolicy}.path())
+// rules returns the rules of a queue that the API has listed. policies returns those of its vhost.
+func (r rabbitMQ) rules(ctx context.Context, p product, q remoteQueue, policies func() (policy.Set, error)) (_ rounds.Rules, err error) {
+	known := true
+	switch {
+	case p.isWarren():
+	case q.Type == "quorum":
+		err = r.readPolicy(ctx, &q)
+	default:
+		var present policy.Set
+		if present, err = policies(); err == nil {
+			known = q.derivePolicy(present)
 		}
 	}
 	deadLetters := false
-	if q.deliveryLimit(p) > 0 {
+	if err == nil && q.deliveryLimit(p) > 0 {
 		deadLetters, err = r.keepsDeadLetters(ctx, q)
 	}
-	return q.rules(p, deadLetters), err
+	rules := q.rules(p, deadLetters)
+	if !known {
+		rules.NoDrain, rules.NoFill = errUnknownPolicy, errUnknownPolicy
+	}
+	return rules, err
+}
+
+// policySet returns a function that reads the policies of a vhost, or of all for "", at its first call.
+func (r rabbitMQ) policySet(ctx context.Context, p product, vhost string) func() (policy.Set, error) {
+	return sync.OnceValues(func() (policy.Set, error) {
+		all, err := r.policies(ctx, vhost)
+		return policy.NewSet(p.broker(), all...), err
+	})
+}
+
+// readPolicy gives a quorum queue its present policy. Only this form of the request has it, and only for this type.
+func (r rabbitMQ) readPolicy(ctx context.Context, q *remoteQueue) error {
+	now, err := get[remoteQueue](ctx, r, "/api/queues/"+q.place().path()+"?disable_stats=true")
+	if now.Policy != nil {
+		q.Policy = now.Policy
+	}
+	if now.OperatorPolicy != "" && len(q.values("delivery-limit")) == 0 { // a failure affects only the remedy's text
+		q.operatorPolicy, _ = get[*remotePolicy](ctx, r, "/api/operator-policies/"+place{q.VHost, now.OperatorPolicy}.path())
+	}
+	return unlessNotFound(err)
+}
+
+// derivePolicy gives a queue its present policy, and reports whether that is known. The API's value is from
+// the statistics, which are up to 40 s old, and have no policy for a new queue. It decides only among equal priorities.
+func (q *remoteQueue) derivePolicy(present policy.Set) (known bool) {
+	possible := present.Apply(policy.Target{VHost: q.VHost, Name: q.Name, Kind: kindOf(q.Type)})
+	for _, settings := range possible {
+		derived := object{}
+		for _, f := range settings.Definition() {
+			derived[f.Key] = f.Value
+		}
+		if len(possible) == 1 || maps.EqualFunc(derived, q.Policy, func(a, b any) bool { return fmt.Sprint(a) == fmt.Sprint(b) }) {
+			q.Policy = derived
+			return true
+		}
+	}
+	return false
 }
 
 func unlessNotFound(err error) error {
@@ -174,7 +239,7 @@ func (r rabbitMQ) obstacles(ctx context.Context, v *meta.View, selected []queueR
 		return nil
 	}
 	queues, _ := r.queues(ctx)
-	wanted := map[place]bool{}
+	wanted, policies := map[place]bool{}, r.policySet(ctx, p, "")
 	for _, record := range selected {
 		wanted[record.place()] = true
 	}
@@ -182,7 +247,7 @@ func (r rabbitMQ) obstacles(ctx context.Context, v *meta.View, selected []queueR
 		if !wanted[q.place()] {
 			continue
 		}
-		source, err := r.rules(ctx, p, q)
+		source, err := r.rules(ctx, p, q, policies)
 		destination := localRules(v.Queue(q.VHost, q.Name))
 		if direction == rounds.Outward {
 			source, destination = destination, source

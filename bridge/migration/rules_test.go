@@ -57,7 +57,7 @@ func TestTheCommandThatLiftsTheLimitIsQuotedAndKeepsOperatorPolicies(t *testing.
 		"a.'q": `--priority=8 --apply-to quorum_queues warren.migration.unlimited.` + shortName("a.'q") +
 			` '^a\.'\''q$' '{"delivery-limit":-1,"max-length":10000000}'`,
 	} {
-		rules, err := remote.rules(t.Context(), product{"RabbitMQ", "4.3.6"}, remoteQueue{VHost: "it's", Name: name, Type: "quorum"})
+		rules, err := remote.rules(t.Context(), product{"RabbitMQ", "4.3.6"}, remoteQueue{VHost: "it's", Name: name, Type: "quorum"}, nil)
 		if want = `--vhost='it'\''s' ` + want; err != nil || !strings.HasSuffix(fmt.Sprint(rules.NoDrain), want) {
 			t.Errorf("got %v, %v; want the ending %s", rules.NoDrain, err, want)
 		}
@@ -77,17 +77,45 @@ func TestAPolicyReachesOnlyTheQueuesThatItHasInRabbitMQ(t *testing.T) {
 		{`"rabbit_version":"3.9.0"`, "all", `"delivery-limit":5`, "all ^q"},
 		{`"product_name":"Warren"`, "all", `"delivery-limit":5`, "all ^q"},
 	} {
-		all, err := parseDefinitions([]byte(`{` + c.source + `,"vhosts":[],"queues":[{"vhost":"/","name":"q","type":"quorum"}],
+		theirs, err := parseDefinitions([]byte(`{` + c.source + `,"vhosts":[],"queues":[{"vhost":"/","name":"q","type":"quorum"}],
 			"policies":[{"vhost":"/","name":"p","pattern":"^q","apply-to":"` + c.applyTo + `","definition":{` + c.keys + `}}]}`))
 		if err != nil {
 			t.Fatal(err)
 		}
-		got := all[0].applyTo() + " " + all[0].text("pattern")
+		all := theirs.all
+		got := all[0].text("apply-to") + " " + all[0].text("pattern")
 		if all[0].checkQueueType(all) != nil {
 			got = "refused"
 		}
 		if got != c.want {
 			t.Errorf("%+v: got %s", c, got)
+		}
+	}
+}
+
+func TestALinkKnowsThePresentPolicyOfAClassicQueue(t *testing.T) {
+	const limit, other = `{"vhost":"v","name":"b","pattern":"^q","definition":{"max-length":5}}`, `{"vhost":"v","name":"a","pattern":"","definition":{"ha-mode":"all"}}`
+	for name, c := range map[string]struct {
+		policies, statistics string
+		length               int64
+		unknown              bool
+	}{
+		"a new queue":          {limit, `[]`, 5, false},
+		"a deleted policy":     {``, `{"max-length":5}`, -1, false},
+		"a tie":                {limit + "," + other, `{"max-length":5}`, 5, false},
+		"a tie in a new queue": {limit + "," + other, `[]`, -1, true},
+	} {
+		remote := rabbitMQ{api.MigrationSource{URLs: []string{"http://rabbit"}}, &http.Client{Transport: fixedAPI{
+			"/api/policies/v": "[" + c.policies + "]", "/api/operator-policies/v": `[]`,
+			"/api/queues/v/q": `{"vhost":"v","name":"q","type":"classic","effective_policy_definition":` + c.statistics + `}`,
+		}}}
+		q, err := remote.queue(t.Context(), place{"v", "q"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		p := product{"RabbitMQ", "4.3.6"}
+		if rules, err := remote.rules(t.Context(), p, q, remote.policySet(t.Context(), p, "v")); err != nil || rules.Length != c.length || (rules.NoFill != nil) != c.unknown {
+			t.Errorf("%s: got %+v, %v", name, rules, err)
 		}
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"warren/test/sim/linktest"
 )
 
-var seeds = flag.Uint64("seeds", 10, "the number of schedules in TestShovelSchedules")
+var seeds = flag.Uint64("seeds", 10, "the number of schedules in TestShovelSchedules and TestPolicySchedules")
 
 // shovelModel follows a shovel from the stream events to the queue orders, and knows which of the
 // messages in Warren's stream it must forward.
@@ -85,6 +85,13 @@ func (m *shovelModel) lift() {
 
 func (m *shovelModel) wait() { <-time.After(time.Duration(m.random.IntN(4000)) * time.Millisecond) }
 
+func (p pair) crashWarren() {
+	p.new.Kill(p.new.Node(0))()
+	if err := p.new.Heal(); err != nil {
+		p.t.Fatal(err)
+	}
+}
+
 func (m *shovelModel) step() {
 	steps := []struct {
 		name string
@@ -97,12 +104,7 @@ func (m *shovelModel) step() {
 		{"refuse queues", func() { m.limit("max-queues", 1) }}, {"lift the limits", m.lift},
 		{"publish", m.publish}, {"publish", m.publish}, {"wait", m.wait}, {"wait", m.wait}, {"wait", m.wait},
 		{"cut the brokers apart", func() { defer m.new.Cut(m.old)(); m.wait() }},
-		{"crash Warren", func() {
-			m.new.Kill(m.new.Node(0))()
-			if err := m.new.Heal(); err != nil {
-				m.t.Fatal(err)
-			}
-		}},
+		{"crash Warren", m.crashWarren},
 	}
 	s := steps[m.random.IntN(len(steps))]
 	m.t.Log(s.name)
@@ -143,6 +145,76 @@ func TestShovelSchedules(t *testing.T) {
 				})
 				if len(got) < len(m.required) || len(got) > len(m.published) || !slices.Equal(got, m.published[len(m.published)-len(got):]) {
 					t.Errorf("the shovel forwarded %q, want an end of %q that includes %q", got, m.published, m.required)
+				}
+			})
+		})
+	}
+}
+
+// policyModel edits the policies of one broker, while the other broker has a backlog in each queue.
+type policyModel struct {
+	pair
+	random *rand.Rand
+	edited *linktest.Cluster
+}
+
+func pick[T any](r *rand.Rand, from ...T) T { return from[r.IntN(len(from))] }
+
+func (m *policyModel) path() string {
+	return "/api/" + pick(m.random, "policies", "policies", "operator-policies") + "/%2F/" + pick(m.random, "all", "orders", "a", "z")
+}
+
+func (m *policyModel) set() {
+	definition := pick(m.random,
+		linktest.Object{"max-length": 1}, linktest.Object{"max-length": 1000}, linktest.Object{"message-ttl": 1000},
+		linktest.Object{"max-length-bytes": 3}, linktest.Object{"max-length": 1, "overflow": "reject-publish"},
+		linktest.Object{"dead-letter-exchange": "amq.fanout"}, linktest.Object{"ha-mode": "all"}, linktest.Object{"delivery-limit": 50})
+	m.edited.Request(http.MethodPut, m.path(), linktest.Object{ // an operator policy refuses some of the keys
+		"pattern": pick(m.random, "^[^w]", "^orders", "^orders$", "quorum$", "^logs$"), "priority": m.random.IntN(3),
+		"apply-to": pick(m.random, "all", "queues", "classic_queues", "quorum_queues"), "definition": definition,
+	})
+}
+
+func (m *policyModel) wait() { <-time.After(time.Duration(m.random.IntN(6000)) * time.Millisecond) }
+
+func (m *policyModel) step() {
+	pick(m.random, m.set, m.set, m.set, m.wait, m.wait, m.crashWarren,
+		func() { m.edited.Request(http.MethodDelete, m.path(), nil) },
+		func() { defer m.new.Cut(m.old)(); m.set(); m.set() },
+		func() { m.edited.DeclareQueue(pick(m.random, "logs", "orders.new"), nil) },
+		func() {
+			m.new.Request(http.MethodPost, api.MigrationPath+"/back", api.MigrationSelection{Queues: []string{"idle"}})
+		},
+	)()
+}
+
+// No edit of one broker's policies discards a message that the other broker holds.
+func TestPolicySchedules(t *testing.T) {
+	queues := []string{"orders", "orders.quorum"}
+	for seed := range *seeds {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			run(t, func(p pair) {
+				m, holder := &policyModel{p, rand.New(rand.NewPCG(seed, 0)), p.new}, p.old
+				p.old.DeclareQueue("idle", nil)
+				p.old.DeclareQueue("orders.quorum", amqp.Table{"x-queue-type": "quorum"})
+				p.setRanked(p.old, "orders", "^orders", 1, linktest.Object{"dead-letter-exchange": "amq.fanout"})
+				p.setRanked(p.old, "all", "^[^w]", 0, linktest.Object{"max-length": 1})
+				p.do("start", p.source)
+				if seed%2 == 0 {
+					p.do("switch", api.MigrationSelection{})
+					m.edited, holder = p.old, p.new
+				}
+				for _, queue := range queues {
+					holder.Publish("", queue, linktest.Numbered(20)...)
+				}
+				for range 25 {
+					m.step()
+				}
+				<-time.After(10 * time.Second)
+				for _, queue := range queues {
+					if n := holder.Ready(queue); n != 20 {
+						t.Errorf("%s has %d of 20 messages", queue, n)
+					}
 				}
 			})
 		})

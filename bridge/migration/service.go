@@ -85,7 +85,7 @@ func (s *Service) Start(ctx context.Context, from api.MigrationSource, into defi
 		if err := s.commit(ctx, removeRecords(v)); err != nil {
 			return result, err
 		}
-		if err := s.pauseLinks(ctx, p.view, homeVHost(v), onlyLinks(p.definitions)); err != nil {
+		if err := s.pauseLinks(ctx, p.view, homeVHost(v), onlyLinks(p.theirs.all)); err != nil {
 			return result, err
 		}
 	}

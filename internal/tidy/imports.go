@@ -158,6 +158,7 @@ var own = map[string][]string{
 
 	"bridge/federation":       {"mq", "fsm", "amqp/client", "bridge"},
 	"bridge/migration":        {"mq", "fsm", "amqp/client", "bridge", "broker/arguments", "broker/exchange", "management/api", "management/definitions", "management/managementtest"},
+	"bridge/migration/policy": {"mq", "fsm"},
 	"bridge/migration/rounds": {"mq", "amqp/client"},
 
 	"bridge/shovel": {"mq", "fsm", "internal/safetext", "amqp/client", "bridge", "broker/arguments", "broker/exchange", "broker/route", "management/api"},

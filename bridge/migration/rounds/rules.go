@@ -20,16 +20,13 @@ type Rules struct {
 	// CountsProperties says that Bytes covers the properties of messages as well as their bodies.
 	CountsProperties bool
 	TTLMs            int64
-	// DeadLetters says that the queue has a dead-letter exchange for its expired messages.
-	DeadLetters bool
+	// DeadLetters describes the route of the queue's dead letters; "" if it has none.
+	DeadLetters string
 	// Deliveries is the delivery limit, if a link's cut connection counts towards it.
 	Deliveries int64
 	// NoDrain says why a link must not consume from the queue, and NoFill why it must not publish to it.
 	NoDrain, NoFill error
 }
-
-var errNoDeadLetters = errors.New("only the source has a dead-letter-exchange, so the destination would discard the messages that expire: " +
-	"set the same on both brokers")
 
 // Obstacle returns why no message may move from one queue to another, or nil.
 func Obstacle(source, destination Rules) error {
@@ -40,14 +37,12 @@ func (r Rules) refuses(source Rules) error {
 	if r.TTLMs >= 0 && (source.TTLMs < 0 || source.TTLMs > r.TTLMs) {
 		return errors.New("the destination has a shorter message-ttl than the source, and would discard the backlog: set the same on both brokers")
 	}
-	if r.TTLMs >= 0 && r.dropsExpired(source) {
-		return errNoDeadLetters
+	if source.DeadLetters != "" && r.DeadLetters != source.DeadLetters {
+		return fmt.Errorf("the source's dead letters go to %s, and the destination could discard them: "+
+			"set the same dead-letter-exchange and dead-letter-routing-key on both brokers", source.DeadLetters)
 	}
 	return r.NoFill
 }
-
-// dropsExpired reports whether the queue drops expired messages that the source would dead-letter.
-func (r Rules) dropsExpired(source Rules) bool { return source.DeadLetters && !r.DeadLetters }
 
 // rules returns those of the source and of the destination.
 func (s *session) rules() (source, destination Rules) {
@@ -91,8 +86,6 @@ func (s *session) admit(ctx context.Context, round []*message) (_ []*message, re
 		}
 		switch {
 		case refusal != nil:
-		case destination.dropsExpired(source) && m.expires():
-			refusal = errNoDeadLetters
 		case length <= 0:
 			refusal = fmt.Errorf("the destination has reached its max-length of %d: consume from it, or raise or remove that limit", destination.Length)
 		case destination.Bytes >= 0 && size > bytes:

@@ -1,0 +1,113 @@
+package migration
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+
+	"warren/bridge/migration/policy"
+	"warren/fsm/meta"
+)
+
+// exportNew creates in RabbitMQ the definitions that only this cluster has. It changes none that exists there.
+func exportNew(ctx context.Context, v *meta.View, st *state, remote rabbitMQ) (notes []string, _ error) {
+	theirs, err := remote.definitions(ctx)
+	if err != nil {
+		return nil, err
+	}
+	present, err := remote.policies(ctx, "") // with the policies that lift the delivery limit
+	if err != nil {
+		return nil, err
+	}
+	ours, err := localDefinitions(v)
+	if err != nil {
+		return nil, err
+	}
+	missing, notes := selectNew(v, st, ours, theirs.all)
+	policies, omitted := selectPolicies(onlyPolicies(missing), policy.NewSet(theirs.broker, present...), theirs, ours)
+	// RabbitMQ does not import a file atomically. Each policy therefore gets its own request, before any new
+	// queue can receive messages without it.
+	var first, last []definition
+	for _, d := range missing {
+		if d.section.name == "vhosts" {
+			first = append(first, d)
+		} else if d.policy() == nil {
+			last = append(last, d)
+		}
+	}
+	created := 0
+	for _, step := range slices.Concat([][]definition{first}, slices.Collect(slices.Chunk(policies, 1)), [][]definition{last}) {
+		if len(step) == 0 {
+			continue
+		}
+		if _, err := remote.request(ctx, http.MethodPost, definitionsPath, fileOf(step)); err != nil {
+			return nil, err
+		}
+		created += len(step)
+	}
+	if notes = append(notes, omitted...); created > 0 {
+		notes = append(notes, fmt.Sprintf("Created %s in RabbitMQ.", count(created, "definition")))
+	}
+	return notes, nil
+}
+
+// selectNew returns those of this cluster's definitions that RabbitMQ lacks and can have. Of those that were
+// deleted there, it returns only containers and their parts, which the messages need.
+func selectNew(v *meta.View, st *state, ours, theirs []definition) (missing []definition, notes []string) {
+	exists, restored := map[string]bool{}, map[string]bool{}
+	for _, d := range theirs {
+		exists[d.identity()] = true
+	}
+	for _, d := range ours {
+		restored[d.identity()] = d.isContainer() && !exists[d.identity()]
+	}
+	excluded, known, deleted := slices.Clone(st.OwnUsers), readDigests(v, knownPrefix), 0
+	for _, d := range ours { // users precede their permissions
+		user, isUser := d.text("user"), d.section.name == "users"
+		if isUser {
+			user = d.text("name")
+		}
+		switch {
+		case exists[d.identity()]:
+		case known[d.identityDigest()] && !d.isContainer() && !d.belongsTo(restored):
+			if deleted++; isUser {
+				excluded = append(excluded, user)
+			}
+		case d.isLink() || d.isShovelBuffer() || d.section.name == "global_parameters" || slices.Contains(excluded, user):
+		case isUser && d.text("hashing_algorithm") == meta.HashPBKDF2:
+			excluded = append(excluded, user)
+			notes = append(notes, fmt.Sprintf("RabbitMQ cannot check the password of the user '%s': create that user there.", user))
+		default:
+			missing = append(missing, d)
+		}
+	}
+	if deleted > 0 {
+		notes = append(notes, fmt.Sprintf("Did not restore %s that RabbitMQ had earlier.", count(deleted, "deleted definition")))
+	}
+	return missing, notes
+}
+
+// selectPolicies returns the policies to create, in order. None makes a queue or exchange of RabbitMQ discard more
+// than under the present policies and those before it, so the export may stop after any of them.
+func selectPolicies(missing []definition, present policy.Set, theirs inventory, ours []definition) (selected []definition, notes []string) {
+	slices.SortStableFunc(missing, func(a, b definition) int { return cmp.Compare(b.asPolicy().Priority, a.asPolicy().Priority) })
+	there, here := targetsOf(theirs.all), targetsOf(ours)
+	for _, d := range missing {
+		p, why := d.asPolicy(), ""
+		next := present.With(p)
+		only, _ := theirs.broker.QueueType(p)
+		if risks := present.RisksOf(next, theirs.broker.Reached(p, there)); len(risks) > 0 {
+			why = fmt.Sprintf("it would change the %s of RabbitMQ's %s, and could discard messages: set it there if you need it", risks[0].Key, risks[0].Target)
+		} else if t, ok := otherType(p, only, here); ok { // the next poll would find it narrowed
+			why = fmt.Sprintf("RabbitMQ would not apply it to the %s: give each type of queue a policy with keys for that type", t)
+		}
+		if why != "" {
+			notes = append(notes, fmt.Sprintf("Did not create the policy '%s' in vhost '%s', because %s.", p.Name, p.VHost, why))
+			continue
+		}
+		selected, present = append(selected, d), next
+	}
+	return selected, notes
+}

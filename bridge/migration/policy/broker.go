@@ -1,0 +1,72 @@
+package policy
+
+import (
+	"slices"
+	"strings"
+
+	"warren/fsm/meta"
+)
+
+// Broker is a version of RabbitMQ, or Warren.
+type Broker string
+
+// Warren is the Broker whose classic and quorum queues accept each other's keys.
+const Warren Broker = ""
+
+// NoType is the queue type of a policy that has keys for different types.
+const NoType = "no_queues"
+
+// defaultDeliveryLimit is that of a quorum queue in Warren, and in RabbitMQ from 4.0.
+const defaultDeliveryLimit = 20
+
+func (b Broker) isBefore4() bool { return strings.HasPrefix(string(b), "3.") }
+
+// DeliveryLimit returns the delivery limit of a quorum queue that sets none, or -1.
+func (b Broker) DeliveryLimit() int64 {
+	if b.isBefore4() {
+		return -1
+	}
+	return defaultDeliveryLimit
+}
+
+// typeOfKey returns the only type of queue, as an apply-to, for which RabbitMQ accepts a key, or "".
+// The keys for streams are left to meta.Policy.Suits.
+func (b Broker) typeOfKey(key string) string {
+	switch key {
+	case "queue-mode", "queue-master-locator", "ha-mode", "ha-params", "ha-sync-mode", "ha-promote-on-shutdown", "ha-promote-on-failure":
+		return meta.ApplyToClassic
+	case "delivery-limit", "dead-letter-strategy", "target-group-size", "max-in-memory-length", "max-in-memory-bytes":
+		if !slices.ContainsFunc([]string{"3.8.", "3.9.", "3.10."}, func(old string) bool { return strings.HasPrefix(string(b), old) }) {
+			return meta.ApplyToQuorum
+		}
+	}
+	return ""
+}
+
+// QueueType returns the only type of queue, apart from streams, that supports all keys of a policy, or "".
+// RabbitMQ gives other queues the next policy. streamsToo says that streams support the keys as well.
+func (b Broker) QueueType(p meta.Policy) (only string, streamsToo bool) {
+	if b == Warren {
+		return "", false
+	}
+	for _, f := range p.Definition {
+		if kind := b.typeOfKey(f.Key); only == "" {
+			only = kind
+		} else if kind != "" && kind != only {
+			only = NoType
+		}
+	}
+	if _, locates := p.Definition.Get("queue-leader-locator"); !locates || !b.isBefore4() {
+		return only, false
+	}
+	p.ApplyTo, p.Pattern = meta.ApplyToAll, ""
+	_ = p.Compile() // the empty pattern is valid
+	switch {
+	case !p.Suits(meta.ApplyToQuorum):
+	case only == "":
+		return meta.ApplyToQuorum, p.Suits(meta.ApplyToStreams)
+	case only == meta.ApplyToClassic:
+		only = NoType
+	}
+	return only, false
+}

@@ -1,0 +1,82 @@
+package policy
+
+import (
+	"testing"
+
+	"warren/fsm/meta"
+	"warren/mq"
+)
+
+func table(pairs ...any) (t mq.Table) {
+	for i := 0; i < len(pairs); i += 2 {
+		value := pairs[i+1]
+		if n, is := value.(int); is {
+			value = int64(n)
+		}
+		t = append(t, mq.Field{Key: pairs[i].(string), Value: value})
+	}
+	return t
+}
+
+func named(name, pattern string, priority int64, pairs ...any) meta.Policy {
+	return meta.Policy{Name: name, Pattern: pattern, ApplyTo: meta.ApplyToAll, Priority: priority, Definition: table(pairs...)}
+}
+
+func TestRisksOfAChange(t *testing.T) {
+	const rabbit4, rabbit3 Broker = "4.3.6", "3.13.7"
+	classic, quorum := Target{Name: "q", Kind: meta.ApplyToClassic}, Target{Name: "q", Kind: meta.ApplyToQuorum}
+	exchange, stream := Target{Name: "q", Kind: meta.ApplyToExchanges}, Target{Name: "q", Kind: meta.ApplyToStreams}
+	short := Target{Name: "q", Kind: meta.ApplyToClassic, Args: table("x-max-length", 5)}
+	limit, exempt := named("limit", "", 0, "max-length", 1), named("exempt", "^q", 1, "queue-version", 2)
+	dead := named("dead", "", 0, "dead-letter-exchange", "x")
+	operator := func(p meta.Policy) meta.Policy { p.Operator = true; return p }
+	type policies = []meta.Policy
+	for name, c := range map[string]struct {
+		broker  Broker
+		target  Target
+		before  policies
+		changed meta.Policy
+		want    string
+	}{
+		"a new limit":                  {Warren, classic, nil, limit, "max-length"},
+		"a hidden limit":               {Warren, classic, policies{exempt}, limit, ""},
+		"a higher limit":               {Warren, classic, policies{limit}, named("limit", "", 0, "max-length", 2), ""},
+		"a limit above the argument":   {Warren, short, nil, named("limit", "", 0, "max-length", 6), ""},
+		"a shorter age":                {Warren, stream, policies{named("age", "", 0, "max-age", "1D")}, named("age", "", 0, "max-age", "23h"), "max-age"},
+		"an exemption that moves away": {Warren, classic, policies{exempt, limit}, named("exempt", "^other", 1, "queue-version", 2), "max-length"},
+		"an operator's limit":          {Warren, classic, policies{exempt}, operator(limit), "max-length"},
+		"a new dead-letter exchange":   {Warren, classic, nil, dead, ""},
+		"a hidden one":                 {Warren, classic, policies{dead}, exempt, "dead-letter-exchange"},
+		"a new key for dead letters":   {Warren, classic, policies{dead}, named("dead", "", 0, "dead-letter-exchange", "x", "dead-letter-routing-key", "k"), "dead-letter-routing-key"},
+		"a hidden overflow":            {Warren, short, policies{named("full", "", 0, "overflow", "reject-publish")}, exempt, "overflow"},
+		"a hidden alternate exchange":  {Warren, exchange, policies{named("rest", "", 0, "alternate-exchange", "x")}, exempt, "alternate-exchange"},
+		"a limit on an exchange":       {Warren, exchange, nil, limit, ""},
+		"a hidden lift of the default": {rabbit4, quorum, policies{named("lift", "", 0, "delivery-limit", -1)}, named("other", "", 1, "overflow", "drop-head"), "delivery-limit"},
+		"a limit above the default":    {rabbit4, quorum, nil, named("limit", "", 0, "delivery-limit", 50), ""},
+		"the same without a default":   {rabbit3, quorum, nil, named("limit", "", 0, "delivery-limit", 50), "delivery-limit"},
+		"a key of another type":        {rabbit4, classic, nil, named("limit", "", 0, "delivery-limit", 5, "max-length", 1), ""},
+		"the same on Warren":           {Warren, classic, nil, named("limit", "", 0, "delivery-limit", 5, "max-length", 1), "max-length"},
+		"a tie on Warren":              {Warren, classic, policies{named("a", "", 0, "queue-version", 2)}, limit, ""},
+		"a tie on RabbitMQ":            {rabbit4, classic, policies{named("a", "", 0, "queue-version", 2)}, limit, "max-length"},
+		"a pattern for RabbitMQ only":  {rabbit4, classic, policies{named("a", `(.)\1`, 1, "queue-version", 2)}, limit, "max-length"},
+	} {
+		before := NewSet(c.broker, c.before...)
+		got := ""
+		for _, risk := range before.RisksOf(before.With(c.changed), []Target{c.target}) {
+			got = risk.Key
+		}
+		if got != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestADefaultDeliveryLimitHidesNoOtherRisk(t *testing.T) {
+	q := Target{Name: "q", Kind: meta.ApplyToQuorum}
+	if risk, _ := Compare(q, NewSet(Warren).Apply(q), NewSet("3.13.7").Apply(q)); !risk.Default {
+		t.Errorf("without policies: %+v", risk)
+	}
+	if risk, _ := Compare(q, NewSet(Warren).Apply(q), NewSet("3.13.7", named("dead", "", 0, "dead-letter-exchange", "x")).Apply(q)); risk.Default || risk.Key == "" {
+		t.Errorf("with a dead-letter exchange on RabbitMQ only: %+v", risk)
+	}
+}

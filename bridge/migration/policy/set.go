@@ -1,0 +1,129 @@
+package policy
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"warren/fsm/meta"
+	"warren/mq"
+)
+
+// Target is a queue or an exchange.
+type Target struct {
+	VHost, Name string
+	Kind        string // the apply-to that selects its type
+	Args        mq.Table
+}
+
+// String names the target and its vhost.
+func (t Target) String() string {
+	noun := "queue"
+	if t.Kind == meta.ApplyToExchanges {
+		noun = "exchange"
+	}
+	return fmt.Sprintf("%s '%s' in vhost '%s'", noun, t.Name, t.VHost)
+}
+
+// Set has the policies and operator policies of a broker. It is immutable.
+type Set struct {
+	broker Broker
+	ranked map[rank][]*rule // by descending priority, and then by name
+}
+
+// rank identifies the policies that compete for a target.
+type rank struct {
+	vhost    string
+	operator bool
+}
+
+type rule struct {
+	meta.Policy
+	only   string // see Broker.QueueType
+	unsure bool   // only RabbitMQ can evaluate the pattern
+}
+
+// NewSet returns the set of some policies.
+func NewSet(b Broker, all ...meta.Policy) Set {
+	return Set{broker: b, ranked: map[rank][]*rule{}}.With(all...)
+}
+
+// Of returns the policies of this cluster.
+func Of(v *meta.View) Set {
+	var all []meta.Policy
+	for vhost := range v.VHosts() {
+		for _, p := range slices.AppendSeq(slices.Collect(v.Policies(vhost.Name)), v.OperatorPolicies(vhost.Name)) {
+			all = append(all, *p)
+		}
+	}
+	return NewSet(Warren, all...)
+}
+
+// With returns the set in which some policies are added, or replace those of the same name.
+func (s Set) With(changed ...meta.Policy) Set {
+	s.ranked = maps.Clone(s.ranked)
+	byRank := map[rank]map[string]*rule{}
+	for _, p := range changed {
+		at, r := rank{p.VHost, p.Operator}, &rule{Policy: p}
+		r.only, _ = s.broker.QueueType(p)
+		r.unsure = r.Compile() != nil
+		if byRank[at] == nil {
+			byRank[at] = map[string]*rule{}
+			for _, old := range s.ranked[at] {
+				byRank[at][old.Name] = old
+			}
+		}
+		byRank[at][p.Name] = r
+	}
+	for at, rules := range byRank {
+		s.ranked[at] = slices.SortedFunc(maps.Values(rules), func(a, b *rule) int {
+			return cmp.Or(cmp.Compare(b.Priority, a.Priority), cmp.Compare(a.Name, b.Name))
+		})
+	}
+	return s
+}
+
+func (r *rule) mayMatch(t Target) bool {
+	if r.only != "" && r.only != t.Kind && (t.Kind == meta.ApplyToClassic || t.Kind == meta.ApplyToQuorum) {
+		return false
+	}
+	return r.Matches(t.Kind, t.Name) || r.unsure && r.Suits(t.Kind)
+}
+
+// Reached returns the targets that a policy may match.
+func (b Broker) Reached(p meta.Policy, all []Target) []Target {
+	r := NewSet(b, p).ranked[rank{p.VHost, p.Operator}][0]
+	return slices.DeleteFunc(slices.Clone(all), func(t Target) bool { return t.VHost != p.VHost || !r.mayMatch(t) })
+}
+
+// candidates returns the policies that may apply to a target; nil stands for none. Among equal priorities
+// Warren chooses by name, and RabbitMQ's choice is undefined.
+func (s Set) candidates(t Target, operator bool) (all []*meta.Policy) {
+	var certain *rule
+	for _, r := range s.ranked[rank{t.VHost, operator}] {
+		if certain != nil && (s.broker == Warren || r.Priority < certain.Priority) {
+			break
+		}
+		if r.mayMatch(t) {
+			if all = append(all, &r.Policy); !r.unsure {
+				certain = r
+			}
+		}
+	}
+	if certain == nil {
+		all = append(all, nil)
+	}
+	return all
+}
+
+// Apply returns the settings that a target may get. Only RabbitMQ can have several.
+func (s Set) Apply(t Target) (all []Settings) {
+	operators := s.candidates(t, true)
+	for _, p := range s.candidates(t, false) {
+		for _, operator := range operators {
+			all = append(all, Settings{s.broker, t.Kind, meta.ArgsUnder(p, operator, t.Kind, t.Args), p, operator})
+		}
+	}
+	return all
+}

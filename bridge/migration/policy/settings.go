@@ -1,0 +1,146 @@
+package policy
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"warren/fsm/meta"
+	"warren/mq"
+	"warren/mq/queuearg"
+)
+
+// LimitKeys returns the keys by which a queue discards stored messages, whether or not it has consumers.
+func LimitKeys() []string {
+	return []string{"max-length", "max-length-bytes", "message-ttl", "expires", "max-age"}
+}
+
+const deliveryLimit = "delivery-limit"
+
+// Settings are the arguments of a queue or an exchange, merged with its policies.
+type Settings struct {
+	broker           Broker
+	kind             string
+	args             mq.Table
+	policy, operator *meta.Policy
+}
+
+// Definition returns the merged keys of the policy and the operator policy.
+func (s Settings) Definition() mq.Table {
+	return meta.ArgsUnder(s.policy, s.operator, meta.ApplyToExchanges, nil)
+}
+
+// DeadLetters reports whether a queue has a dead-letter exchange.
+func (s Settings) DeadLetters() bool { return s.value("dead-letter-exchange") != nil }
+
+func (s Settings) value(key string) any {
+	if s.kind != meta.ApplyToExchanges {
+		key = "x-" + key
+	}
+	value, _ := s.args.Get(key)
+	return value
+}
+
+// limit returns a negative number for no limit.
+func (s Settings) limit(key string) int64 {
+	value := s.value(key)
+	if age, is := value.(string); is {
+		ms, _ := queuearg.ParseAge(age)
+		return ms
+	}
+	if n, ok := mq.Int(value); ok {
+		return n
+	}
+	if key == deliveryLimit && s.kind == meta.ApplyToQuorum {
+		return s.broker.DeliveryLimit()
+	}
+	return -1
+}
+
+// dropsHead reports whether a full queue discards messages instead of refusing them.
+// RabbitMQ's quorum queues take reject-publish-dlx for drop-head.
+func (s Settings) dropsHead() bool {
+	overflow := s.value("overflow")
+	refuses := overflow == "reject-publish" || overflow == "reject-publish-dlx" && (s.broker == Warren || s.kind != meta.ApplyToQuorum)
+	return !refuses && (s.limit("max-length") >= 0 || s.limit("max-length-bytes") >= 0)
+}
+
+// exceeding returns the keys by which s can discard a message that other would keep.
+func (s Settings) exceeding(other Settings) (keys []string) {
+	differs := func(key string) bool { return fmt.Sprint(s.value(key)) != fmt.Sprint(other.value(key)) }
+	if s.kind == meta.ApplyToExchanges {
+		routes := []string{"alternate-exchange", queuearg.Upstream, queuearg.UpstreamSet, queuearg.UpstreamPattern}
+		return slices.DeleteFunc(routes, func(key string) bool { return other.value(key) == nil || !differs(key) })
+	}
+	for _, key := range append(LimitKeys(), deliveryLimit) {
+		if limit := s.limit(key); limit >= 0 && (other.limit(key) < 0 || limit < other.limit(key)) {
+			keys = append(keys, key)
+		}
+	}
+	if s.dropsHead() && !other.dropsHead() {
+		keys = append(keys, "overflow")
+	}
+	for _, key := range []string{"dead-letter-exchange", "dead-letter-routing-key", "dead-letter-strategy"} {
+		if other.DeadLetters() && differs(key) && (key != "dead-letter-strategy" || other.value(key) == "at-least-once") {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
+
+// source names the policy that sets a key, or else the one that may hide it.
+func (s Settings) source(key string) string {
+	p := cmp.Or(s.policy, s.operator)
+	if s.operator != nil {
+		if _, sets := s.operator.Definition.Get(key); sets {
+			p = s.operator
+		}
+	}
+	if p == nil {
+		return ""
+	}
+	return p.Name
+}
+
+// Risk is a setting by which a target can discard messages that it would otherwise keep.
+type Risk struct {
+	Target Target
+	Key    string
+	Policy string // in force for the target; "" if there is none
+	// Default says that the brokers differ only in their default delivery limits.
+	Default bool
+}
+
+// String names the setting, its target and its policy.
+func (r Risk) String() string {
+	if r.Policy == "" {
+		return fmt.Sprintf("the %s of %s", r.Key, r.Target)
+	}
+	return fmt.Sprintf("the %s of %s, under the policy '%s'", r.Key, r.Target, r.Policy)
+}
+
+// Compare returns a risk if any of a target's settings can discard more than any of some others.
+// It prefers a risk that is not Default.
+func Compare(t Target, settings, others []Settings) (risk Risk, found bool) {
+	for _, s := range settings {
+		for _, other := range others {
+			for _, key := range s.exceeding(other) {
+				risk, found = Risk{t, key, s.source(key), key == deliveryLimit && s.value(key) == nil && other.value(key) == nil}, true
+				if !risk.Default {
+					return risk, true
+				}
+			}
+		}
+	}
+	return risk, found
+}
+
+// RisksOf returns the risks that a change from s to next has for some targets.
+func (s Set) RisksOf(next Set, targets []Target) (risks []Risk) {
+	for _, t := range targets {
+		if risk, found := Compare(t, next.Apply(t), s.Apply(t)); found {
+			risks = append(risks, risk)
+		}
+	}
+	return risks
+}
