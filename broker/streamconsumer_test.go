@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"context"
 	"runtime"
 	"slices"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"warren/broker/dispatch"
+	"warren/broker/peer"
 	"warren/mq"
 	"warren/mq/format"
 )
@@ -192,4 +194,44 @@ func TestRefusedStreamConsumers(t *testing.T) {
 			}
 		}
 	})
+}
+
+// A node keeps the start of a failed consumer for as long as it cannot reach the leader. That start must
+// not raise the offset of a later consumer, which may have begun before it.
+func TestALateStartDoesNotRaiseATrackedOffset(t *testing.T) {
+	for name, passed := range map[string]int{"first batch": 0, "second batch": 1} {
+		t.Run(name, func(t *testing.T) {
+			onStreamRig(t, func(t *testing.T, h *streamRig) {
+				h.add(0, 3, 1)
+				left := passed
+				h.mu.Lock()
+				h.loses = func(from, _ mq.NodeID, frame []byte) bool {
+					if from != h.nodes[1].id || frame[0] != peer.FrameBatch {
+						return false
+					}
+					left--
+					return left < 0
+				}
+				h.mu.Unlock()
+				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+				defer cancel()
+				failed := h.nodes[1].open(t)
+				if _, err := failed.Consume(ctx, mq.ConsumeSpec{Queue: "s", Tag: "t", Prefetch: 9, Args: mq.Table{tracking}}, newInbox()); err == nil {
+					t.Fatal("the consumer started without storing its offset")
+				}
+				s, _, in := h.consume(2, 9, tracking, offsetFirst)
+				wantStreamed(t, in, 0, 1, 2)
+				h.mu.Lock()
+				h.loses = nil
+				h.mu.Unlock()
+				h.lead(mq.FirstStreamGroup, h.nodes[2])
+				if err := h.nodes[1].Outboxes.AwaitResults(t.Context(), mq.FirstStreamGroup); err != nil {
+					t.Fatal(err)
+				}
+				s.Close()
+				_, _, in = h.consume(2, 9, tracking, offsetFirst)
+				wantStreamed(t, in, 0, 1, 2)
+			})
+		})
+	}
 }

@@ -132,7 +132,7 @@ func (s *Stream) send(ctx context.Context, o *outbox.Sender, reference string, e
 	pool := s.client.Peers.Buffers()
 	m := s.message(stream.Publish(pool.Get(bytes+len(reference)+2*entryOverhead), reference, entries))
 	defer pool.Put(m.Content)
-	m.Chain, m.Claim = &s.chain, s.claim(reference)
+	m.Chain, m.Claim = &s.chain, s.claim(s.sender, chunk.Hash(reference))
 	result.left.Add(1)
 	if !o.Large(m.Content) {
 		return o.Enqueue(ctx, m, outbox.Waiter{Confirm: result})

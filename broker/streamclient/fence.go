@@ -21,65 +21,90 @@ import (
 // a sender once it has applied a command of a later one. Each declaration is a new sender, also on the
 // same node: a proxy can deliver the frames of a dead connection after its successor has begun.
 
-// fenceAttempts bounds the races that Fence may lose against other publishers.
+// fenceAttempts bounds the races that a sender may lose against others.
 const fenceAttempts = 8
 
 var errNotFenced = &mq.Error{Code: mq.InternalError, ChannelOnly: true,
-	Text: "failed to register the publisher's reference: check that a majority of the stream's nodes is running"}
+	Text: "failed to register the name of the publisher or consumer: check that a majority of the stream's nodes is running"}
 
 // Fence makes the stream refuse all further entries of a reference's earlier publishers.
 // It must precede the handle's first Append.
-func (s *Stream) Fence(ctx context.Context, reference string) error {
+func (s *Stream) Fence(ctx context.Context, reference string) (err error) {
 	if err := s.admit(ctx, mq.StreamWrite); err != nil {
 		return err
 	}
-	o, err := s.client.Outboxes.Open(s.queue.Group)
-	if err != nil {
-		return err
-	}
+	s.sender, err = s.fence(ctx, chunk.Hash(reference))
+	return err
+}
+
+// fence returns a new sender, once the stream refuses all earlier senders of a claim window.
+func (s *Stream) fence(ctx context.Context, window uint64) (*mq.Sender, error) {
 	for range fenceAttempts {
 		r, err := s.ask(ctx, "")
 		if err != nil {
-			return err
+			return nil, err
 		}
 		// Simultaneous declarations have the same epoch, so a unique run decides which of them remains.
-		s.sender = &mq.Sender{Epoch: r.Applied, Run: s.client.claimSalt + s.client.claims.Add(1)}
-		m := s.message(stream.Publish(nil, reference, nil))
-		m.Claim = s.claim(reference)
-		switch outcome, err := commit(ctx, o, m); {
-		case err != nil:
-			return s.client.Peers.Explain(ctx, s.queue.Group, err)
-		case outcome == mq.Confirmed:
-			return nil
-		case outcome != mq.Refused:
-			return errNotFenced
+		sender := &mq.Sender{Epoch: r.Applied, Run: s.client.claimSalt + s.client.claims.Add(1)}
+		if taken, err := s.commitClaimed(ctx, stream.Publish(nil, "", nil), s.claim(sender, window)); taken || err != nil {
+			return sender, err
 		}
 	}
-	return errNotFenced
+	return nil, errNotFenced
+}
+
+// StoreStart stores an offset under a name that has none, and returns the name's offset.
+//
+// It first fences the starts of the name's earlier consumers. An outbox may still hold one, which would
+// later raise the offset beyond messages that this consumer has not acknowledged.
+func (s *Stream) StoreStart(ctx context.Context, name string, offset uint64) (uint64, error) {
+	window := ^chunk.Hash(name) // not that of a publisher with this name
+	for range fenceAttempts {
+		sender, err := s.fence(ctx, window)
+		if err != nil {
+			return 0, err
+		}
+		if stored, known, err := s.StoredOffset(ctx, name); known || err != nil {
+			return stored, err
+		}
+		if taken, err := s.commitClaimed(ctx, stream.RaiseOffset(name, offset), s.claim(sender, window)); taken || err != nil {
+			return offset, err
+		}
+	}
+	return 0, errNotFenced
 }
 
 // fenceRestores makes the stream refuse all further publishing IDs from backups.
 func (s *Stream) fenceRestores(ctx context.Context) error {
-	o, err := s.client.Outboxes.Open(s.queue.Group)
-	if err != nil {
-		return err
-	}
-	m := s.message(stream.Publish(nil, "", nil))
-	m.Claim = streamlog.QueryClaim()
-	outcome, err := commit(ctx, o, m)
-	if err == nil && outcome != mq.Confirmed && outcome != mq.Refused {
-		return errNotFenced
-	}
-	return s.client.Peers.Explain(ctx, s.queue.Group, err)
+	_, err := s.commitClaimed(ctx, stream.Publish(nil, "", nil), streamlog.QueryClaim())
+	return err
 }
 
-// claim returns the claim of the next command, or nil without a Fence. Its key is unique, or the stream
+// commitClaimed commits a command. taken is false if the stream has refused the claim's sender.
+func (s *Stream) commitClaimed(ctx context.Context, command mq.Content, c *mq.Claim) (taken bool, err error) {
+	o, err := s.client.Outboxes.Open(s.queue.Group)
+	if err != nil {
+		return false, err
+	}
+	m := s.message(command)
+	m.Claim = c
+	outcome, err := commit(ctx, o, m)
+	if err != nil {
+		return false, s.client.Peers.Explain(ctx, s.queue.Group, err)
+	}
+	if outcome != mq.Confirmed && outcome != mq.Refused {
+		return false, errNotFenced
+	}
+	return outcome == mq.Confirmed, nil
+}
+
+// claim returns the claim of a sender's next command, or nil without a sender. Its key is unique, or the stream
 // would take the command for a repetition.
-func (s *Stream) claim(reference string) *mq.Claim {
-	if s.sender == nil {
+func (s *Stream) claim(sender *mq.Sender, window uint64) *mq.Claim {
+	if sender == nil {
 		return nil
 	}
-	c := &mq.Claim{Owner: queue.ReferenceOwner, Window: chunk.Hash(reference), Sender: *s.sender, Keys: 1, Number: s.client.claims.Add(1)}
+	c := &mq.Claim{Owner: queue.ReferenceOwner, Window: window, Sender: *sender, Keys: 1, Number: s.client.claims.Add(1)}
 	binary.BigEndian.PutUint64(c.Key[:], s.client.claimSalt)
 	binary.BigEndian.PutUint64(c.Key[8:], c.Number)
 	return c

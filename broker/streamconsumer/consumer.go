@@ -23,6 +23,8 @@ const stallTime = 5 * time.Second
 // Stream is the part of a streamclient.Stream that a consumer uses.
 type Stream interface {
 	StoredOffset(ctx context.Context, name string) (offset uint64, known bool, err error)
+	StoreStart(ctx context.Context, name string, offset uint64) (stored uint64, err error)
+	Resolve(ctx context.Context, start mq.StreamStart) (offset uint64, err error)
 	Track(name string, offset uint64, c mq.Confirmer, tag uint64) error
 	Read(ctx context.Context, spec mq.StreamReadSpec) (mq.StreamCursor, error)
 	Close()

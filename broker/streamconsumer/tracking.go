@@ -30,15 +30,7 @@ func EnsureStart(ctx context.Context, s Stream, q *meta.Queue, spec *mq.ConsumeS
 	if err != nil || o.offsetName == "" {
 		return o.read.Start, err
 	}
-	if stored, known, err := s.StoredOffset(ctx, o.offsetName); known || err != nil {
-		return mq.StreamStart{Kind: mq.StartOffset, Offset: stored}, err
-	}
-	cursor, err := openCursor(ctx, s, o)
-	if err != nil {
-		return o.read.Start, err
-	}
-	defer cursor.Close()
-	return mq.StreamStart{Kind: mq.StartOffset, Offset: cursor.Start()}, nil
+	return storedStart(ctx, s, o)
 }
 
 // openCursor starts at the consumer's stored offset if it has one, and stores the start. That also
@@ -47,7 +39,11 @@ func openCursor(ctx context.Context, s Stream, o options) (mq.StreamCursor, erro
 	if o.offsetName == "" {
 		return s.Read(ctx, o.read)
 	}
-	cursor, err := resume(ctx, s, o)
+	var err error
+	if o.read.Start, err = storedStart(ctx, s, o); err != nil {
+		return nil, err
+	}
+	cursor, err := s.Read(ctx, o.read)
 	if err != nil {
 		return nil, err
 	}
@@ -66,25 +62,16 @@ func openCursor(ctx context.Context, s Stream, o options) (mq.StreamCursor, erro
 	return nil, err
 }
 
-// resume opens a cursor at the stored offset, or else at the consumer's own start. It looks for the offset
-// again after resolving that start, because a restore may have added the offset and later messages meanwhile.
-func resume(ctx context.Context, s Stream, o options) (mq.StreamCursor, error) {
-	stored, known, err := s.StoredOffset(ctx, o.offsetName)
+// storedStart returns the stored offset, or else stores the consumer's own start. StoreStart looks for the
+// offset again, because a restore may have added it and later messages while that start was resolved.
+func storedStart(ctx context.Context, s Stream, o options) (mq.StreamStart, error) {
+	offset, known, err := s.StoredOffset(ctx, o.offsetName)
 	if err == nil && !known {
-		var cursor mq.StreamCursor
-		if cursor, err = s.Read(ctx, o.read); err != nil {
-			return nil, err
+		if offset, err = s.Resolve(ctx, o.read.Start); err == nil {
+			offset, err = s.StoreStart(ctx, o.offsetName, offset)
 		}
-		if stored, known, err = s.StoredOffset(ctx, o.offsetName); err == nil && !known {
-			return cursor, nil
-		}
-		cursor.Close()
 	}
-	if err != nil {
-		return nil, err
-	}
-	o.read.Start = mq.StreamStart{Kind: mq.StartOffset, Offset: stored}
-	return s.Read(ctx, o.read)
+	return mq.StreamStart{Kind: mq.StartOffset, Offset: offset}, err
 }
 
 // awaited receives one outcome.
