@@ -173,3 +173,34 @@ func TestAnIncompleteRestoreDropsNoMessageAsADuplicate(t *testing.T) {
 		t.Errorf("the stream has %d messages (%v), want the 2 restored ones and the published one", stats.Next, err)
 	}
 }
+
+// The operator must delete a stream that is in conflict, and restore it again. A link would meanwhile move
+// messages from its source into that stream, and its first message would end the next restore too.
+func TestLinksAreNotRestoredUntilTheStreamsAre(t *testing.T) {
+	t.Parallel()
+	ctx, one, other := t.Context(), start(t, alone(t, "one")).awaitReady(), start(t, alone(t, "other")).awaitReady()
+	for _, n := range []*running{one, other} {
+		if err := appendTo(ctx, n.declareStream("s", amqp091.Table{}), 1); err != nil {
+			t.Fatal(err)
+		}
+		declare(t, n.channel(), "in")
+	}
+	const shovel = `{"src-uri":"amqp://","src-queue":"in","dest-uri":"amqp://","dest-queue":"s"}`
+	if said, err := one.operate("set_parameter", nil, "shovel", "feed", shovel); err != nil {
+		t.Fatal(said, err)
+	}
+	file, _ := one.savedStreams()
+	publish(t, other.channel(), "in", "m")
+	links := map[string]string{"links": "true"}
+	if said, err := other.operate("restore", links, file); err == nil || other.broker.View().Parameter("/", "shovel", "feed") != nil {
+		t.Fatalf("the shovel feeds a stream that must be deleted: %s: %v", said, err)
+	}
+	if _, err := other.channel().QueueDelete("s", false, false, false); err != nil {
+		t.Fatal(err)
+	}
+	if said, err := other.operate("restore", links, file); err != nil {
+		t.Fatal(said, err)
+	}
+	s := other.declareStream("s", amqp091.Table{})
+	await(t, "the restored message and the shovel's", func() bool { stats, _ := s.Stats(ctx); return stats.Next == 2 })
+}

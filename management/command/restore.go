@@ -320,6 +320,8 @@ func (r *restore) links(ctx context.Context, file []byte) error {
 	case !l.Switch("links"):
 		l.warn("these links of the backup are skipped, because they would consume from their peers at once: %s. "+
 			"If this cluster replaces the original one, repeat the command with --links.", strings.Join(names, ", "))
+	case len(r.conflicts) > 0: // a link could move messages into a stream that must be deleted
+		l.warn("these links of the backup are skipped until all queues and streams are restored: %s.", strings.Join(names, ", "))
 	case l.Switch("dry-run"):
 		l.Print.Say("These links would be activated: %s", strings.Join(names, ", "))
 	default:
