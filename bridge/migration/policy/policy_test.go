@@ -27,6 +27,7 @@ func TestRisksOfAChange(t *testing.T) {
 	classic, quorum := Target{Name: "q", Kind: meta.ApplyToClassic}, Target{Name: "q", Kind: meta.ApplyToQuorum}
 	exchange, stream := Target{Name: "q", Kind: meta.ApplyToExchanges}, Target{Name: "q", Kind: meta.ApplyToStreams}
 	short := Target{Name: "q", Kind: meta.ApplyToClassic, Args: table("x-max-length", 5)}
+	refusing := Target{Name: "q", Kind: meta.ApplyToQuorum, Args: table("x-max-length", 5, "x-overflow", "reject-publish")}
 	limit, exempt := named("limit", "", 0, "max-length", 1), named("exempt", "^q", 1, "queue-version", 2)
 	dead := named("dead", "", 0, "dead-letter-exchange", "x")
 	operator := func(p meta.Policy) meta.Policy { p.Operator = true; return p }
@@ -49,6 +50,8 @@ func TestRisksOfAChange(t *testing.T) {
 		"a hidden one":                 {Warren, classic, policies{dead}, exempt, "dead-letter-exchange"},
 		"a new key for dead letters":   {Warren, classic, policies{dead}, named("dead", "", 0, "dead-letter-exchange", "x", "dead-letter-routing-key", "k"), "dead-letter-routing-key"},
 		"a hidden overflow":            {Warren, short, policies{named("full", "", 0, "overflow", "reject-publish")}, exempt, "overflow"},
+		"an overflow over an argument": {rabbit4, refusing, nil, named("full", "", 0, "overflow", "drop-head"), "overflow"},
+		"an argument over an overflow": {Warren, refusing, nil, named("full", "", 0, "overflow", "drop-head"), ""},
 		"a hidden alternate exchange":  {Warren, exchange, policies{named("rest", "", 0, "alternate-exchange", "x")}, exempt, "alternate-exchange"},
 		"a limit on an exchange":       {Warren, exchange, nil, limit, ""},
 		"a hidden lift of the default": {rabbit4, quorum, policies{named("lift", "", 0, "delivery-limit", -1)}, named("other", "", 1, "overflow", "drop-head"), "delivery-limit"},

@@ -58,9 +58,14 @@ func (s Settings) limit(key string) int64 {
 }
 
 // dropsHead reports whether a full queue discards messages instead of refusing them.
-// RabbitMQ's quorum queues take reject-publish-dlx for drop-head.
+// RabbitMQ's quorum queues take reject-publish-dlx for drop-head, and prefer a policy to the argument.
 func (s Settings) dropsHead() bool {
 	overflow := s.value("overflow")
+	if s.broker != Warren && s.kind == meta.ApplyToQuorum {
+		if byPolicy, sets := s.Definition().Get("overflow"); sets {
+			overflow = byPolicy
+		}
+	}
 	refuses := overflow == "reject-publish" || overflow == "reject-publish-dlx" && (s.broker == Warren || s.kind != meta.ApplyToQuorum)
 	return !refuses && (s.limit("max-length") >= 0 || s.limit("max-length-bytes") >= 0)
 }
