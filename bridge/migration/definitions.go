@@ -82,12 +82,37 @@ func parseDefinitions(file []byte) (inv inventory, _ error) {
 	return inv, nil
 }
 
+// definitions returns RabbitMQ's definitions file, and the applications' internal exchanges, which it omits.
 func (r rabbitMQ) definitions(ctx context.Context) (inventory, error) {
 	file, err := r.request(ctx, http.MethodGet, definitionsPath, nil)
 	if err != nil {
 		return inventory{}, err
 	}
-	return parseDefinitions(file)
+	inv, err := parseDefinitions(file)
+	if err != nil || inv.broker == policy.Warren {
+		return inv, err
+	}
+	exchanges, err := r.listed(ctx, "exchanges")
+	exchanges = slices.DeleteFunc(exchanges, func(d definition) bool {
+		return d.text("internal") != "true" || strings.HasPrefix(d.text("name"), "amq.") || d.text("type") == "x-federation-upstream"
+	})
+	afterExchanges := slices.IndexFunc(inv.all, func(d definition) bool { return d.section.name == "queues" || d.section.name == "bindings" })
+	if afterExchanges < 0 {
+		afterExchanges = len(inv.all)
+	}
+	inv.all = slices.Insert(inv.all, afterExchanges, exchanges...)
+	return inv, err
+}
+
+// listed returns all "exchanges" or "queues" but the migration's, including those that a definitions file omits.
+func (r rabbitMQ) listed(ctx context.Context, kind string) (all []definition, _ error) {
+	entries, err := get[[]object](ctx, r, "/api/"+kind+"?disable_stats=true&columns=vhost,name,type,durable,auto_delete,internal,arguments")
+	for _, o := range entries {
+		if name := o.text("name"); name != "" && !isOwn(name) {
+			all = append(all, definition{o, section{kind, []string{"vhost", "name"}}})
+		}
+	}
+	return all, err
 }
 
 func localDefinitions(v *meta.View) ([]definition, error) {

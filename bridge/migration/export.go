@@ -21,12 +21,20 @@ func exportNew(ctx context.Context, v *meta.View, st *state, remote rabbitMQ) (n
 	if err != nil {
 		return nil, err
 	}
+	exchanges, err := remote.listed(ctx, "exchanges") // policies also reach built-in exchanges and exclusive queues
+	if err != nil {
+		return nil, err
+	}
+	queues, err := remote.listed(ctx, "queues")
+	if err != nil {
+		return nil, err
+	}
 	ours, err := localDefinitions(v)
 	if err != nil {
 		return nil, err
 	}
 	missing, notes := selectNew(v, st, ours, theirs.all)
-	policies, omitted := selectPolicies(onlyPolicies(missing), policy.NewSet(theirs.broker, present...), theirs, ours)
+	policies, omitted := selectPolicies(onlyPolicies(missing), policy.NewSet(theirs.broker, present...), inventory{theirs.broker, append(exchanges, queues...)}, ours)
 	// RabbitMQ does not import a file atomically. Each policy therefore gets its own request, before any new
 	// queue can receive messages without it.
 	var first, last []definition

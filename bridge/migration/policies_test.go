@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -303,6 +304,9 @@ func (n toVersion3) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return fromVersion3{conn}, nil
 }
 
+// internalExchanges matches a definitions file's exchanges if there is only an internal one, which RabbitMQ omits.
+var internalExchanges = regexp.MustCompile(`"exchanges":\[\{[^{]*"internal":true,"arguments":\{\}\}\]`)
+
 type fromVersion3 struct{ net.Conn }
 
 func (c fromVersion3) Write(b []byte) (int, error) { // Read needs uncompressed responses
@@ -313,6 +317,7 @@ func (c fromVersion3) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	copy(b, bytes.ReplaceAll(b[:n], []byte(`"product_name":"Warren"`), []byte(`"product_name":"Rabbit"`)))
 	copy(b, bytes.ReplaceAll(b[:n], []byte(`_version":"4.3.5"`), []byte(`_version":"3.12."`)))
+	copy(b, internalExchanges.ReplaceAllFunc(b[:n], func(list []byte) []byte { return fmt.Appendf(nil, "%-*s", len(list), `"exchanges":[]`) }))
 	return n, err
 }
 
@@ -352,5 +357,46 @@ func TestALeaderLocatorOfVersion3KeepsAPolicyFromClassicQueues(t *testing.T) {
 		<-time.After(10 * time.Second)
 		p.new.Publish("", "orders", linktest.Numbered(20)...)
 		p.checkExemption()
+	})
+}
+
+func TestAnInternalDeadLetterExchangeIsImported(t *testing.T) {
+	runFromVersion3(t, func(p pair) {
+		p.old.Do(http.MethodPut, "/api/exchanges/%2F/dead", linktest.Object{"type": "fanout", "durable": true, "internal": true}, nil)
+		p.old.Bind("orders", "", "dead")
+		p.old.DeclareQueue("retry", amqp.Table{"x-message-ttl": 30_000, "x-dead-letter-exchange": "dead"})
+		p.old.Publish("", "retry", linktest.Numbered(20)...)
+		p.do("start", p.source)
+		p.do("switch", api.MigrationSelection{})
+		p.checkRetried()
+	})
+}
+
+func TestBackDoesNotLimitAnExclusiveQueue(t *testing.T) {
+	run(t, func(p pair) {
+		p.do("start", p.source)
+		ch := p.old.Channel()
+		if _, err := ch.QueueDeclare("replies", false, false, true, false, nil); err != nil {
+			t.Fatal(err)
+		}
+		p.old.Publish("", "replies", linktest.Numbered(20)...)
+		p.new.SetPolicy("short", "^replies", "queues", linktest.Object{"max-length": 1})
+		p.do("back", api.MigrationSelection{})
+		<-time.After(10 * time.Second)
+		if q, err := ch.QueueDeclarePassive("replies", false, false, true, false, nil); q.Messages != 20 {
+			t.Errorf("%d of 20 messages are left: %v", q.Messages, err)
+		}
+	})
+}
+
+func TestBackKeepsTheAlternateExchangeOfABuiltInExchange(t *testing.T) {
+	run(t, func(p pair) {
+		p.old.SetPolicy("rest", `^amq\.topic$`, "exchanges", linktest.Object{"alternate-exchange": "amq.fanout"})
+		p.old.Bind("orders", "", "amq.fanout")
+		p.do("start", p.source)
+		p.setRanked(p.new, "own", ".*", 1, linktest.Object{"overflow": "reject-publish"})
+		p.do("back", api.MigrationSelection{})
+		p.old.Publish("amq.topic", "unbound", linktest.Numbered(20)...)
+		p.checkRetried()
 	})
 }
