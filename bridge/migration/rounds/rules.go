@@ -52,8 +52,8 @@ func (s *session) rules() (source, destination Rules) {
 	return s.LocalRules(), s.remote
 }
 
-// refreshRules reads the rules of RabbitMQ's queue if they are older than maxAge. A failure keeps the
-// previous ones, because the end of the session would count as a failed delivery.
+// refreshRules reads the rules of RabbitMQ's queue if they are older than maxAge. A failure does not
+// end the session, because that would count as a failed delivery. The link only stops filling the queue.
 func (s *session) refreshRules(ctx context.Context, maxAge time.Duration) {
 	if time.Since(s.refreshed) >= maxAge {
 		_ = step(ctx, s.readRules)
@@ -64,6 +64,8 @@ func (s *session) readRules(ctx context.Context) error {
 	rules, err := s.RemoteRules(ctx)
 	if s.refreshed = time.Now(); err == nil {
 		s.remote = rules
+	} else {
+		s.remote.NoFill = fmt.Errorf("the queue's limits are unknown while RabbitMQ's management API does not respond: %w", err)
 	}
 	return err
 }

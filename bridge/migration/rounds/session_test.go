@@ -529,3 +529,31 @@ func TestARoundFitsAByteLimitThatCountsProperties(t *testing.T) {
 		}
 	})
 }
+
+func TestALinkSendsNothingToAQueueWhoseLimitsAreUnknown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const outage = time.Minute
+		w, began := newWorld(), time.Now()
+		cfg := w.config(func() Direction { return Outward })
+		cfg.RemoteRules = func(context.Context) (Rules, error) {
+			if since := time.Since(began); since > 0 && since < outage {
+				return Rules{}, errCut
+			}
+			return w.rabbit.rules(), nil
+		}
+		queued := false
+		w.onStep = func() {
+			if since := time.Since(began); !queued && since > 2*rulesMaxAge {
+				queued = true
+				w.enqueue(&w.warren, format.Encode("", "", format.Properties{}, []byte("a")))
+			} else if since < outage && len(w.rabbit.ready) > 0 {
+				t.Fatalf("a message has moved after %v", since)
+			}
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 2*outage)
+		defer cancel()
+		if _ = Run(ctx, cfg); len(w.rabbit.ready) != 1 {
+			t.Fatalf("%d messages have moved after the outage, want 1", len(w.rabbit.ready))
+		}
+	})
+}
