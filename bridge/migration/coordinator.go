@@ -88,7 +88,7 @@ func (s *Service) synchronise(ctx context.Context, v *meta.View, st *state) (o o
 		}
 	}
 	var ops []meta.Op
-	exists := map[place]bool{}
+	exists, broken := map[place]bool{}, inv.brokenRoutes(now, policies)
 	for _, d := range inv.all {
 		if d.section.name != "queues" {
 			continue
@@ -97,8 +97,8 @@ func (s *Service) synchronise(ctx context.Context, v *meta.View, st *state) (o o
 		exists[at] = true
 		old, recorded := recordOf(v, at)
 		next := old
-		next.Held = old.Side != api.SideWarren && slices.Contains(o.failed, at.vhost) &&
-			slices.ContainsFunc(policies.Apply(d.target()), policy.Settings.DeadLetters)
+		next.Held = old.Side != api.SideWarren &&
+			slices.ContainsFunc(routesOf(d, policies), func(to string) bool { return broken[to] || slices.Contains(o.failed, at.vhost) })
 		next = next.follow(len(theirs[at]), ours[at])
 		switch q := now.Queue(at.vhost, at.name); {
 		case d.isStream() && at.isStream(now): // it may have replaced a linked queue since the last poll

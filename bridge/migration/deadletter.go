@@ -6,7 +6,9 @@ import (
 	"maps"
 	"strings"
 
+	"warren/bridge/migration/policy"
 	"warren/broker/exchange"
+	"warren/fsm/meta"
 )
 
 // deadLetterRoute is a search for a queue that receives every dead letter of another queue in RabbitMQ.
@@ -100,4 +102,46 @@ func topicMatches(pattern, key string) (matches bool) {
 	m = m.Change(func(yield func(exchange.Binding[int], bool) bool) { yield(exchange.Binding[int]{Key: pattern}, true) })
 	m.(exchange.Patterns[int]).MatchKey([]byte(key), func(int) { matches = true })
 	return matches
+}
+
+// brokenRoutes returns the identities of RabbitMQ's exchanges and durable queues that v lacks, and of the
+// exchanges from which bindings or alternate exchanges lead to them.
+func (theirs inventory) brokenRoutes(v *meta.View, policies policy.Set) map[string]bool {
+	var pending []string
+	sources := map[string][]string{} // by destination
+	for _, d := range theirs.all {
+		vhost := d.text("vhost")
+		switch d.section.name {
+		case "bindings":
+			to := identity(d.text("destination_type")+"s", vhost, d.text("destination"))
+			sources[to] = append(sources[to], identity("exchanges", vhost, d.text("source")))
+		case "exchanges":
+			for _, to := range routesOf(d, policies) {
+				sources[to] = append(sources[to], d.identity())
+			}
+		}
+		if (d.section.name == "exchanges" || d.section.name == "queues" && (d.isBridged() || d.isStream())) && !d.isIn(v) {
+			pending = append(pending, d.identity())
+		}
+	}
+	broken := map[string]bool{}
+	for ; len(pending) > 0; pending = pending[1:] {
+		if next := pending[0]; !broken[next] {
+			broken[next], pending = true, append(pending, sources[next]...)
+		}
+	}
+	return broken
+}
+
+// routesOf returns the identities of the exchanges or queues that may get the messages that d's queue
+// or exchange cannot deliver.
+func routesOf(d definition, policies policy.Set) (routes []string) {
+	for _, settings := range policies.Apply(d.target()) {
+		if exchange, key, ok := settings.Route(); ok && exchange == "" {
+			routes = append(routes, identity("queues", d.text("vhost"), key))
+		} else if ok {
+			routes = append(routes, identity("exchanges", d.text("vhost"), exchange))
+		}
+	}
+	return routes
 }

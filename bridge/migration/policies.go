@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"warren/bridge/migration/policy"
 	"warren/fsm/meta"
@@ -73,8 +74,18 @@ func importRisks(v *meta.View, plan *definitions.Plan, targets []policy.Target) 
 // differences returns the risks of RabbitMQ's queues and exchanges in this cluster, which has v with the policies ours.
 // A target that v lacks is taken to be declared as in RabbitMQ.
 func (theirs inventory) differences(v *meta.View, ours policy.Set) (risks []policy.Risk) {
-	policies := theirs.policies()
-	for _, t := range targetsOf(theirs.all) {
+	policies, targets := theirs.policies(), targetsOf(theirs.all)
+	for _, d := range theirs.all {
+		if d.section.name != "vhosts" {
+			continue
+		}
+		for x := range v.EachExchange(d.text("name")) {
+			if strings.HasPrefix(x.Name, "amq.") { // a definitions file omits them
+				targets = append(targets, policy.Target{VHost: x.VHost, Name: x.Name, Kind: meta.ApplyToExchanges})
+			}
+		}
+	}
+	for _, t := range targets {
 		here, _ := localTarget(v, t)
 		if risk, found := policy.Compare(here, ours.Apply(here), policies.Apply(t)); found {
 			risks = append(risks, risk)

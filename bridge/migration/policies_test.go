@@ -372,6 +372,37 @@ func TestAnInternalDeadLetterExchangeIsImported(t *testing.T) {
 	})
 }
 
+func TestAQueueDoesNotSwitchWhileWarrenLacksTheRouteOfItsDeadLetters(t *testing.T) {
+	for _, missing := range []string{"exchanges/%2F/dead", "exchanges/%2F/rest", "queues/%2F/kept"} {
+		t.Run(missing, func(t *testing.T) {
+			run(t, func(p pair) {
+				p.old.DeclareExchange("dead", "direct")
+				p.old.DeclareExchange("rest", "fanout")
+				p.old.SetPolicy("rest", "^dead$", "exchanges", linktest.Object{"alternate-exchange": "rest"})
+				p.old.DeclareQueue("kept", nil)
+				p.old.Bind("kept", "", "rest")
+				p.old.DeclareQueue("retry", amqp.Table{"x-message-ttl": 30_000, "x-dead-letter-exchange": "dead"})
+				p.do("start", p.source)
+				p.new.Do(http.MethodDelete, "/api/"+missing, nil, nil)
+				<-time.After(10 * time.Second)
+				p.refuses("switch", api.MigrationSelection{Queues: []string{"retry"}}, "a definition is missing")
+				p.do("switch", api.MigrationSelection{Queues: []string{"orders"}})
+			})
+		})
+	}
+}
+
+func TestStatusNamesAHiddenAlternateExchangeOfABuiltInExchange(t *testing.T) {
+	run(t, func(p pair) {
+		p.old.SetPolicy("rest", `^amq\.topic$`, "exchanges", linktest.Object{"alternate-exchange": "amq.fanout"})
+		p.do("start", p.source)
+		p.setRanked(p.new, "own", "^amq", 1, linktest.Object{"max-length": 1})
+		p.new.Await("the problem", func() bool {
+			return strings.Contains(fmt.Sprint(p.status()), "the alternate-exchange of exchange 'amq.topic'")
+		})
+	})
+}
+
 func TestBackDoesNotLimitAnExclusiveQueue(t *testing.T) {
 	run(t, func(p pair) {
 		p.do("start", p.source)

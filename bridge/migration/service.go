@@ -176,7 +176,8 @@ func (s *Service) setSide(ctx context.Context, v *meta.View, st *state, selectio
 	obstacles := s.rabbitMQ(st.Source).obstacles(ctx, v, selected, to.direction())
 	for _, r := range selected {
 		if r.Held && to.Side == api.SideWarren {
-			obstacles = append(obstacles, fmt.Sprintf("%s: its dead letters may have no route on Warren until the failed imports succeed; see warren migrate status", r.place()))
+			obstacles = append(obstacles, fmt.Sprintf("%s: its dead letters may have no route on Warren, because a definition is missing: "+
+				"create it on Warren, or delete it on RabbitMQ; see warren migrate status", r.place()))
 		}
 	}
 	if len(obstacles) > 0 {

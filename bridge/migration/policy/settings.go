@@ -30,8 +30,17 @@ func (s Settings) Definition() mq.Table {
 	return meta.ArgsUnder(s.policy, s.operator, meta.ApplyToExchanges, nil)
 }
 
-// DeadLetters reports whether a queue has a dead-letter exchange.
-func (s Settings) DeadLetters() bool { return s.value("dead-letter-exchange") != nil }
+// Route returns the exchange for a queue's dead letters or an exchange's unroutable messages, and the
+// routing key that they get.
+func (s Settings) Route() (exchange, key string, ok bool) {
+	if s.kind == meta.ApplyToExchanges {
+		exchange, ok = s.value("alternate-exchange").(string)
+		return exchange, "", ok
+	}
+	exchange, ok = s.value("dead-letter-exchange").(string)
+	key, _ = s.value("dead-letter-routing-key").(string)
+	return exchange, key, ok
+}
 
 func (s Settings) value(key string) any {
 	if s.kind != meta.ApplyToExchanges {
@@ -86,7 +95,7 @@ func (s Settings) exceeding(other Settings) (keys []string) {
 		keys = append(keys, "overflow")
 	}
 	for _, key := range []string{"dead-letter-exchange", "dead-letter-routing-key", "dead-letter-strategy"} {
-		if other.DeadLetters() && differs(key) && (key != "dead-letter-strategy" || other.value(key) == "at-least-once") {
+		if other.value("dead-letter-exchange") != nil && differs(key) && (key != "dead-letter-strategy" || other.value(key) == "at-least-once") {
 			keys = append(keys, key)
 		}
 	}
