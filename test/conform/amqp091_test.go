@@ -44,17 +44,13 @@ func TestAMQP091GoIntegration(t *testing.T) {
 		t.Skip("is for a Warren of its own")
 	}
 	dir := copyModule(t, amqp091Module)
-	list := integrationTests(t, dir, "-list", ".")
-	out, err := list.Output()
-	if err != nil {
-		t.Fatalf("list the tests of %s: %v\n%s", amqp091Module, err, out)
-	}
+	// The unit tests do not use the broker, and some of them fail on a busy machine.
+	unit := listTests(t, dir, "-tags=")
 	parts := map[string][]string{}
-	for line := range strings.Lines(string(out)) {
-		test := strings.TrimSpace(line)
+	for _, test := range listTests(t, dir) {
 		part := otherTests
 		switch {
-		case !strings.HasPrefix(test, "Test") && !strings.HasPrefix(test, "Example"):
+		case slices.Contains(unit, test):
 			continue
 		case strings.HasPrefix(test, "TestConnectionRecovery") && len(parts["recovery"]) <= len(parts["more recovery"]):
 			part = "recovery"
@@ -73,6 +69,18 @@ func TestAMQP091GoIntegration(t *testing.T) {
 			runIntegrationTests(t, tests, args...)
 		})
 	}
+}
+
+// listTests returns the names of the tests and examples of the copied module in dir.
+func listTests(t *testing.T, dir string, args ...string) []string {
+	t.Helper()
+	out, err := integrationTests(t, dir, append(args, "-list", ".")...).Output()
+	if err != nil {
+		t.Fatalf("list the tests of %s: %v\n%s", amqp091Module, err, out)
+	}
+	return slices.DeleteFunc(strings.Split(string(out), "\n"), func(line string) bool {
+		return !strings.HasPrefix(line, "Test") && !strings.HasPrefix(line, "Example")
+	})
 }
 
 // integrationTests is `go test` of the copied module in dir.
