@@ -11,6 +11,7 @@ import (
 
 	"warren/broker/dispatch"
 	"warren/broker/peer"
+	"warren/broker/streamclient"
 	"warren/mq"
 	"warren/mq/format"
 )
@@ -233,5 +234,60 @@ func TestALateStartDoesNotRaiseATrackedOffset(t *testing.T) {
 				wantStreamed(t, in, 0, 1, 2)
 			})
 		})
+	}
+}
+
+// A node also keeps the last store of a stopped consumer. That store must not undo an operator's reset.
+func TestALateStoreDoesNotUndoAReset(t *testing.T) {
+	onStreamRig(t, func(t *testing.T, h *streamRig) {
+		h.add(0, 3, 1)
+		s, _, in := h.consume(1, 9, tracking, offsetFirst)
+		got := wantStreamed(t, in, 0, 1, 2)
+		h.mu.Lock()
+		h.loses = func(from, _ mq.NodeID, frame []byte) bool {
+			return from == h.nodes[1].id && frame[0] == peer.FrameBatch
+		}
+		h.mu.Unlock()
+		s.settle(t, mq.Ack, got...)
+		s.Close()
+		h.resetOffset()
+
+		h.mu.Lock()
+		h.loses = nil
+		h.mu.Unlock()
+		h.lead(mq.FirstStreamGroup, h.nodes[2])
+		if err := h.nodes[1].Outboxes.AwaitResults(t.Context(), mq.FirstStreamGroup); err != nil {
+			t.Fatal(err)
+		}
+		_, _, in = h.consume(1, 9, tracking)
+		wantStreamed(t, in, 0, 1, 2)
+	})
+}
+
+func TestARunningConsumerStoresAfterAResetAndAfterASuccessor(t *testing.T) {
+	onStreamRig(t, func(t *testing.T, h *streamRig) {
+		h.add(0, 3, 1)
+		s, _, in := h.consume(1, 9, tracking, offsetFirst)
+		got := wantStreamed(t, in, 0, 1, 2)
+		h.resetOffset()
+		for i, left := range [][]int64{{1, 2}, {2}} {
+			s.settle(t, mq.Ack, got[i])
+			synctest.Wait()
+			successor, _, in := h.consume(2, 9, tracking)
+			wantStreamed(t, in, left...)
+			successor.Close()
+		}
+	})
+}
+
+func (h *streamRig) resetOffset() {
+	h.t.Helper()
+	st := h.nodes[0].Streams.OpenFor(h.nodes[0].View().Queue("/", "s"), streamclient.User{})
+	defer st.Close()
+	if err := st.ResetOffset(h.t.Context(), "t"); err != nil {
+		h.t.Fatal(err)
+	}
+	if offset, _, err := st.StoredOffset(h.t.Context(), "t"); offset != 0 || err != nil {
+		h.t.Fatalf("got the offset %d, %v", offset, err)
 	}
 }

@@ -58,7 +58,7 @@ func (s *Stream) fence(ctx context.Context, window uint64) (*mq.Sender, error) {
 // It first fences the starts of the name's earlier consumers. An outbox may still hold one, which would
 // later raise the offset beyond messages that this consumer has not acknowledged.
 func (s *Stream) StoreStart(ctx context.Context, name string, offset uint64) (uint64, error) {
-	window := ^chunk.Hash(name) // not that of a publisher with this name
+	window := offsetWindow(name)
 	for range fenceAttempts {
 		sender, err := s.fence(ctx, window)
 		if err != nil {

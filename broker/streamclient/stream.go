@@ -36,7 +36,8 @@ type Stream struct {
 
 	failed atomic.Bool // an Append has failed
 	chain  outbox.Chain
-	sender *mq.Sender // set by Fence
+	sender *mq.Sender    // set by Fence
+	readAt atomic.Uint64 // the log index at the last StoredOffset; see Track
 }
 
 var errClosed = errors.New("the stream's handle is closed")
@@ -120,6 +121,9 @@ func (s *Stream) Sequence(ctx context.Context, reference string) (uint64, bool, 
 // StoredOffset implements mq.Stream.
 func (s *Stream) StoredOffset(ctx context.Context, name string) (uint64, bool, error) {
 	r, err := s.query(ctx, mq.StreamRead, name)
+	if err == nil {
+		s.readAt.Store(r.Applied)
+	}
 	return r.Offset, r.HasOffset, err
 }
 
@@ -136,17 +140,6 @@ func (s *Stream) StoreOffset(ctx context.Context, name string, offset uint64) er
 	}
 	err := s.store(name, stream.StoreOffset(name, offset), func(o *outbox.Sender, m *outbox.Message) error { return o.Enqueue(ctx, m, outbox.Waiter{}) })
 	return s.client.Peers.Explain(ctx, s.queue.Group, err)
-}
-
-// Track raises the offset of a consumer that was admitted earlier. It never blocks, so the caller must
-// bound the stores that await their outcome. Unless it returns an error, c gets that outcome.
-func (s *Stream) Track(name string, offset uint64, c mq.Confirmer, tag uint64) error {
-	if s.client.Meta.View().QueueByID(s.queue.ID) == nil {
-		return s.notFound()
-	}
-	return s.store(name, stream.RaiseOffset(name, offset), func(o *outbox.Sender, m *outbox.Message) error {
-		return o.Forward(m, outbox.Waiter{Confirm: c, Tag: tag, Patient: true})
-	})
 }
 
 func (s *Stream) store(name string, command mq.Content, put func(*outbox.Sender, *outbox.Message) error) error {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 
+	"warren/broker/streamclient"
 	"warren/fsm/meta"
 	"warren/fsm/stream"
 	"warren/management/api"
@@ -57,12 +58,12 @@ func (r *Reporter) ownTracking(q *meta.Queue) (all []api.StreamTracking) {
 
 // ResetOffset implements api.Streams.
 func (r *Reporter) ResetOffset(ctx context.Context, q *meta.Queue, name string) (bool, error) {
-	s := r.Broker.Streams.Open(q)
+	s := r.Broker.Streams.OpenFor(q, streamclient.User{})
 	defer s.Close()
 	if _, known, err := s.StoredOffset(ctx, name); err != nil || !known {
 		return false, err
 	}
-	if err := s.StoreOffset(ctx, name, 0); err != nil {
+	if err := s.ResetOffset(ctx, name); err != nil {
 		return false, err
 	}
 	offset, _, err := s.StoredOffset(ctx, name) // waits for the commit
