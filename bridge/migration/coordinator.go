@@ -87,8 +87,12 @@ func (s *Service) synchronise(ctx context.Context, v *meta.View, st *state) (o o
 			o.problems = append(o.problems, fmt.Sprintf("Warren can discard messages that RabbitMQ would keep, because of %s", risk))
 		}
 	}
+	local, err := localDefinitions(now)
+	if err != nil {
+		return o, err
+	}
 	var ops []meta.Op
-	exists, broken := map[place]bool{}, inv.brokenRoutes(now, policies)
+	exists, stranded := map[place]bool{}, inv.routing().stranded(local.routing())
 	for _, d := range inv.all {
 		if d.section.name != "queues" {
 			continue
@@ -98,7 +102,10 @@ func (s *Service) synchronise(ctx context.Context, v *meta.View, st *state) (o o
 		old, recorded := recordOf(v, at)
 		next := old
 		next.Held = old.Side != api.SideWarren &&
-			slices.ContainsFunc(routesOf(d, policies), func(to string) bool { return broken[to] || slices.Contains(o.failed, at.vhost) })
+			(stranded[at] != "" || slices.Contains(o.failed, at.vhost) && len(routesOf(d, policies)) > 0)
+		if next.Held && stranded[at] != "" {
+			o.problems = append(o.problems, fmt.Sprintf("Warren lacks %s for the dead letters of %s", stranded[at], at))
+		}
 		next = next.follow(len(theirs[at]), ours[at])
 		switch q := now.Queue(at.vhost, at.name); {
 		case d.isStream() && at.isStream(now): // it may have replaced a linked queue since the last poll

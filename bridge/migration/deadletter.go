@@ -3,12 +3,14 @@ package migration
 import (
 	"cmp"
 	"context"
+	"encoding/json"
+	"fmt"
 	"maps"
+	"slices"
 	"strings"
 
 	"warren/bridge/migration/policy"
 	"warren/broker/exchange"
-	"warren/fsm/meta"
 )
 
 // deadLetterRoute is a search for a queue that receives every dead letter of another queue in RabbitMQ.
@@ -104,33 +106,98 @@ func topicMatches(pattern, key string) (matches bool) {
 	return matches
 }
 
-// brokenRoutes returns the identities of RabbitMQ's exchanges and durable queues that v lacks, and of the
-// exchanges from which bindings or alternate exchanges lead to them.
-func (theirs inventory) brokenRoutes(v *meta.View, policies policy.Set) map[string]bool {
-	var pending []string
-	sources := map[string][]string{} // by destination
-	for _, d := range theirs.all {
-		vhost := d.text("vhost")
+// routing is a broker's exchanges, queues and bindings, with its policies.
+type routing struct {
+	all      []definition
+	byID     map[string]definition
+	policies policy.Set
+}
+
+func (inv inventory) routing() routing {
+	r := routing{byID: map[string]definition{}, policies: inv.policies()}
+	for _, d := range inv.all {
 		switch d.section.name {
-		case "bindings":
-			to := identity(d.text("destination_type")+"s", vhost, d.text("destination"))
-			sources[to] = append(sources[to], identity("exchanges", vhost, d.text("source")))
-		case "exchanges":
-			for _, to := range routesOf(d, policies) {
-				sources[to] = append(sources[to], d.identity())
+		case "vhosts": // a definitions file omits the built-in exchanges
+			for _, name := range []string{"amq.direct", "amq.fanout", "amq.topic", "amq.headers", "amq.match"} {
+				r.all = append(r.all, definition{object{"vhost": d.text("name"), "name": name}, section{"exchanges", []string{"vhost", "name"}}})
+			}
+		case "exchanges", "queues", "bindings":
+			if !d.isShovelBuffer() && d.text("type") != "x-federation-upstream" { // each broker's links have their own
+				r.all = append(r.all, d.normalised())
 			}
 		}
-		if (d.section.name == "exchanges" || d.section.name == "queues" && (d.isBridged() || d.isStream())) && !d.isIn(v) {
-			pending = append(pending, d.identity())
+	}
+	for _, d := range r.all {
+		r.byID[d.identity()] = d
+	}
+	return r
+}
+
+// normalised gives a binding the same identity on both brokers. Erlang writes 1000.0 as 1.0e3, and no arguments as a list.
+func (d definition) normalised() definition {
+	if d.section.name == "bindings" {
+		var args map[string]any
+		text, _ := json.Marshal(d.child("arguments")) // it was JSON
+		_ = json.Unmarshal(text, &args)               // makes each number a float64
+		d.object = maps.Clone(d.object)
+		d.object["arguments"] = args
+	}
+	return d
+}
+
+// stranded returns the queues whose dead letters could be lost on another broker. For each it names an exchange,
+// a durable queue, a binding or an alternate exchange that they can reach here, and that the other broker lacks.
+func (r routing) stranded(other routing) map[place]string {
+	var pending []string
+	lacks, sources := map[string]string{}, map[string][]string{} // sources is by destination
+	mark := func(id, missing string) {
+		if lacks[id] == "" {
+			lacks[id], pending = missing, append(pending, id)
 		}
 	}
-	broken := map[string]bool{}
+	for _, d := range r.all {
+		id, vhost := d.identity(), d.text("vhost")
+		twin, exists := other.byID[id]
+		switch d.section.name {
+		case "bindings":
+			from, to := identity("exchanges", vhost, d.text("source")), identity(d.text("destination_type")+"s", vhost, d.text("destination"))
+			sources[to] = append(sources[to], from)
+			if _, hasEnd := other.byID[to]; hasEnd && !exists {
+				mark(from, fmt.Sprintf("a binding from '%s' to '%s'", d.text("source"), d.text("destination")))
+			}
+		case "exchanges":
+			if !exists {
+				mark(id, fmt.Sprintf("the exchange '%s'", d.text("name")))
+				continue
+			}
+			for _, to := range routesOf(d, r.policies) {
+				if sources[to] = append(sources[to], id); !slices.Contains(routesOf(twin, other.policies), to) {
+					mark(id, fmt.Sprintf("the alternate-exchange of '%s'", d.text("name")))
+				}
+			}
+		case "queues":
+			if !exists && (d.isBridged() || d.isStream()) {
+				mark(id, fmt.Sprintf("the queue '%s'", d.text("name")))
+			}
+		}
+	}
 	for ; len(pending) > 0; pending = pending[1:] {
-		if next := pending[0]; !broken[next] {
-			broken[next], pending = true, append(pending, sources[next]...)
+		for _, from := range sources[pending[0]] {
+			mark(from, lacks[pending[0]])
 		}
 	}
-	return broken
+	queues := map[place]string{}
+	for _, d := range r.all {
+		if d.section.name != "queues" {
+			continue
+		}
+		for _, to := range routesOf(d, r.policies) {
+			if lacks[to] != "" {
+				queues[d.place()] = lacks[to]
+			}
+		}
+	}
+	return queues
 }
 
 // routesOf returns the identities of the exchanges or queues that may get the messages that d's queue

@@ -72,3 +72,20 @@ func TestADeliveryLimitNeedsARouteForEveryDeadLetter(t *testing.T) {
 		}
 	}
 }
+
+func TestTheNotationOfABindingsArgumentsBreaksNoRoute(t *testing.T) {
+	with := func(arguments string) routing {
+		inv, err := parseDefinitions([]byte(`{"vhosts":[{"name":"v"}],
+			"queues":[{"vhost":"v","name":"q","arguments":{"x-dead-letter-exchange":"amq.match"}}],
+			"bindings":[{"vhost":"v","source":"amq.match","destination":"q","destination_type":"queue","arguments":` + arguments + `}]}`))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return inv.routing()
+	}
+	for pair, want := range map[[2]string]int{{`{"n":1.0e3}`, `{"n":1000.0}`}: 0, {`[]`, `{}`}: 0, {`{"n":1}`, `{"n":2}`}: 1} {
+		if got := with(pair[0]).stranded(with(pair[1])); len(got) != want {
+			t.Errorf("%s: got %v", pair, got)
+		}
+	}
+}

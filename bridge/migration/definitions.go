@@ -115,12 +115,11 @@ func (r rabbitMQ) listed(ctx context.Context, kind string) (all []definition, _ 
 	return all, err
 }
 
-func localDefinitions(v *meta.View) ([]definition, error) {
+func localDefinitions(v *meta.View) (inventory, error) {
 	own := definitions.Of(v)
 	own.Product = "Warren"       // its policies are not narrowed
 	file, _ := json.Marshal(own) // it consists of JSON's types
-	inv, err := parseDefinitions(file)
-	return inv.all, err
+	return parseDefinitions(file)
 }
 
 func fileOf(all []definition) []byte {

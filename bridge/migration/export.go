@@ -33,8 +33,8 @@ func exportNew(ctx context.Context, v *meta.View, st *state, remote rabbitMQ) (n
 	if err != nil {
 		return nil, err
 	}
-	missing, notes := selectNew(v, st, ours, theirs.all)
-	policies, omitted := selectPolicies(onlyPolicies(missing), policy.NewSet(theirs.broker, present...), inventory{theirs.broker, append(exchanges, queues...)}, ours)
+	missing, notes := selectNew(v, st, ours.all, theirs.all)
+	policies, omitted := selectPolicies(onlyPolicies(missing), policy.NewSet(theirs.broker, present...), inventory{theirs.broker, append(exchanges, queues...)}, ours.all)
 	// RabbitMQ does not import a file atomically. Each policy therefore gets its own request, before any new
 	// queue can receive messages without it.
 	var first, last []definition

@@ -136,7 +136,13 @@ func (s *Service) Switch(ctx context.Context, selection api.MigrationSelection) 
 	if err != nil {
 		return api.MigrationResult{}, err
 	}
-	notes, err := s.setSide(ctx, v, st, selection, queueRecord{Side: api.SideWarren}, "Warren")
+	poll, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	_, _ = s.synchronise(poll, v, st) // if RabbitMQ does not respond, the last poll decides which queues are held
+	if v, st, err = s.running(ctx); err != nil {
+		return api.MigrationResult{}, err
+	}
+	notes, err := s.setSide(ctx, v, st, selection, queueRecord{Side: api.SideWarren}, "Warren", nil)
 	return api.MigrationResult{Notes: notes}, err
 }
 
@@ -155,13 +161,25 @@ func (s *Service) Back(ctx context.Context, selection api.MigrationSelection) (r
 	if v, _, err = s.running(ctx); err != nil {
 		return result, err
 	}
-	notes, err := s.setSide(ctx, v, st, selection, queueRecord{Side: api.SideRabbitMQ, Returning: true}, "RabbitMQ")
+	theirs, err := s.rabbitMQ(st.Source).definitions(ctx)
+	if err != nil {
+		return result, err
+	}
+	ours, err := localDefinitions(v)
+	if err != nil {
+		return result, err
+	}
+	stranded := ours.routing().stranded(theirs.routing())
+	notes, err := s.setSide(ctx, v, st, selection, queueRecord{Side: api.SideRabbitMQ, Returning: true}, "RabbitMQ", stranded)
 	result.Notes = append(result.Notes, notes...)
 	return result, err
 }
 
 // setSide gives the selected queues the side of a record, and describes the result. broker names that side.
-func (s *Service) setSide(ctx context.Context, v *meta.View, st *state, selection api.MigrationSelection, to queueRecord, broker string) ([]string, error) {
+// stranded has the queues that must not leave this cluster, and what their dead letters would lack.
+func (s *Service) setSide(ctx context.Context, v *meta.View, st *state, selection api.MigrationSelection,
+	to queueRecord, broker string, stranded map[place]string,
+) ([]string, error) {
 	selected := slices.DeleteFunc(recordsOf(v), func(r queueRecord) bool {
 		return selection.VHost != "" && r.stored.VHost != selection.VHost || len(selection.Queues) > 0 && !slices.Contains(selection.Queues, r.Queue)
 	})
@@ -179,13 +197,16 @@ func (s *Service) setSide(ctx context.Context, v *meta.View, st *state, selectio
 			obstacles = append(obstacles, fmt.Sprintf("%s: its dead letters may have no route on Warren, because a definition is missing: "+
 				"create it on Warren, or delete it on RabbitMQ; see warren migrate status", r.place()))
 		}
+		if missing := stranded[r.place()]; missing != "" && r.Side == api.SideWarren {
+			obstacles = append(obstacles, fmt.Sprintf("%s: RabbitMQ lacks %s for its dead letters: create it there, or delete it on Warren", r.place(), missing))
+		}
 	}
 	if len(obstacles) > 0 {
 		return nil, api.Refused(api.ExitUnavailable, "no side was changed, because messages could be lost:\n%s", list(obstacles))
 	}
 	var ops []meta.Op
 	for _, r := range selected {
-		to.Queue = r.Queue
+		to.Queue, to.Held = r.Queue, r.Held
 		ops = append(ops, meta.ParameterSet{Parameter: parameter(r.stored.VHost, r.stored.Name, to)})
 	}
 	notes := []string{fmt.Sprintf("The messages of %s now go to %s.", count(len(selected), "queue"), broker)}
