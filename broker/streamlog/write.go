@@ -1,7 +1,9 @@
 package streamlog
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"time"
 
 	"warren/fsm/stream"
@@ -70,7 +72,8 @@ func (r *Replica) Write() {
 func (r *Replica) Sealed() <-chan struct{} { return r.sealed }
 
 // write writes one chunk or footer. It retries until Hurry, which holds up the group's log on this
-// node: a full disk loses nothing, and the replica continues when there is room.
+// node: a full disk loses nothing, and the replica continues when there is room. A missing file does
+// not return, so the replica is marked as damaged, and applies the log without writing until it is rebuilt.
 func (r *Replica) write(w *stream.Write) error {
 	b := encode(r.buf[:0], w)
 	if cap(b) <= bufferKept {
@@ -81,13 +84,18 @@ func (r *Replica) write(w *stream.Write) error {
 		if err == nil {
 			return nil
 		}
+		wrapped := fmt.Errorf("write a stream's segment: %w", err)
+		if errors.Is(err, fs.ErrNotExist) {
+			r.damaged(wrapped)
+			return wrapped
+		}
 		if !failed {
 			r.log.Error("failed to write a stream's segment; retrying", "err", err)
 		}
 		select {
 		case <-time.After(writeRetry):
 		case <-r.hurry:
-			return fmt.Errorf("write a stream's segment: %w", err)
+			return wrapped
 		}
 	}
 }

@@ -137,3 +137,13 @@ func TestANewNodeDoesNotCopyADamagedSegment(t *testing.T) {
 		})
 	}
 }
+
+// A write that waited for a missing file would stop the leader's log, and with it the snapshot that finds the loss.
+func TestAWriteFindsThatASegmentIsLost(t *testing.T) {
+	withStream(t, func(c *damageCluster) {
+		c.damage(func(files vfs.FS, path string) error { return files.Remove(filepath.Dir(path)) })
+		c.publish(8)
+		c.awaitIntact()
+		c.AwaitReady("s", 24)
+	})
+}
