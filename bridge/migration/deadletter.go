@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -106,7 +107,7 @@ func topicMatches(pattern, key string) (matches bool) {
 	return matches
 }
 
-// routing is a broker's exchanges, queues and bindings, with its policies.
+// routing is a broker's exchanges, queues, bindings and the shovels that read its exchanges, with its policies.
 type routing struct {
 	all      []definition
 	byID     map[string]definition
@@ -125,6 +126,10 @@ func (inv inventory) routing() routing {
 			if !d.isShovelBuffer() && d.text("type") != "x-federation-upstream" { // each broker's links have their own
 				r.all = append(r.all, d.normalised())
 			}
+		case "parameters":
+			if d.sourceExchange().name != "" && d.hasLocalSource() && !d.isTemporary() {
+				r.all = append(r.all, d)
+			}
 		}
 	}
 	for _, d := range r.all {
@@ -132,6 +137,9 @@ func (inv inventory) routing() routing {
 	}
 	return r
 }
+
+// relayName matches the exchange before the queue of a federation link. Its letter changes with each connection.
+var relayName = regexp.MustCompile(`^(federation: .* -> .*) [AB]$`)
 
 // normalised gives a binding the same identity on both brokers. Erlang writes 1000.0 as 1.0e3, and no arguments as a list.
 func (d definition) normalised() definition {
@@ -141,12 +149,15 @@ func (d definition) normalised() definition {
 		_ = json.Unmarshal(text, &args)               // makes each number a float64
 		d.object = maps.Clone(d.object)
 		d.object["arguments"] = args
+		for _, end := range []string{"source", "destination"} {
+			d.object[end] = relayName.ReplaceAllString(d.text(end), "$1 A/B")
+		}
 	}
 	return d
 }
 
 // stranded returns the queues whose dead letters could be lost on another broker. For each it names an exchange,
-// a durable queue, a binding or an alternate exchange that they can reach here, and that the other broker lacks.
+// a durable queue, a binding, an alternate exchange or a shovel that they can reach here, and that the other broker lacks.
 func (r routing) stranded(other routing) map[place]string {
 	var pending []string
 	lacks, sources := map[string]string{}, map[string][]string{} // sources is by destination
@@ -166,8 +177,8 @@ func (r routing) stranded(other routing) map[place]string {
 				mark(from, fmt.Sprintf("a binding from '%s' to '%s'", d.text("source"), d.text("destination")))
 			}
 		case "exchanges":
-			if !exists {
-				mark(id, fmt.Sprintf("the exchange '%s'", d.text("name")))
+			if !exists || twin.text("type") != d.text("type") {
+				mark(id, fmt.Sprintf("the %s exchange '%s'", cmp.Or(d.text("type"), "built-in"), d.text("name")))
 				continue
 			}
 			for _, to := range routesOf(d, r.policies) {
@@ -178,6 +189,13 @@ func (r routing) stranded(other routing) map[place]string {
 		case "queues":
 			if !exists && (d.isBridged() || d.isStream()) {
 				mark(id, fmt.Sprintf("the queue '%s'", d.text("name")))
+			}
+			for _, to := range routesOf(d, r.policies) { // a dead letter can expire again before a link moves it
+				sources[to] = append(sources[to], id)
+			}
+		case "parameters":
+			if from := d.sourceExchange(); twin.sourceExchange() != from {
+				mark(identity("exchanges", from.vhost, from.name), fmt.Sprintf("the shovel '%s'", d.text("name")))
 			}
 		}
 	}
@@ -198,6 +216,23 @@ func (r routing) stranded(other routing) map[place]string {
 		}
 	}
 	return queues
+}
+
+// lacking describes the part of a queue's dead-letter route that RabbitMQ lacks.
+func lacking(at place, missing string) string {
+	return fmt.Sprintf("%s: RabbitMQ lacks %s for its dead letters: create it there, or delete it on Warren", at, missing)
+}
+
+// strandedAmong describes those of RabbitMQ's queues whose links would move this cluster's messages away from
+// the route of their dead letters. A new link leads to RabbitMQ without a change of side.
+func (ours inventory) strandedAmong(queues []definition, theirs inventory) (obstacles []string) {
+	stranded := ours.routing().stranded(theirs.routing())
+	for _, d := range queues {
+		if missing := stranded[d.place()]; missing != "" && d.section.name == "queues" && d.isBridged() {
+			obstacles = append(obstacles, lacking(d.place(), missing))
+		}
+	}
+	return obstacles
 }
 
 // routesOf returns the identities of the exchanges or queues that may get the messages that d's queue

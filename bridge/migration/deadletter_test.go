@@ -89,3 +89,20 @@ func TestTheNotationOfABindingsArgumentsBreaksNoRoute(t *testing.T) {
 		}
 	}
 }
+
+func TestTheLetterOfAFederationRelayBreaksNoRoute(t *testing.T) {
+	with := func(letter string) routing {
+		const queue = "federation: amq.fanout -> west"
+		inv, err := parseDefinitions([]byte(`{"vhosts":[{"name":"v"}],
+			"queues":[{"vhost":"v","name":"q","arguments":{"x-dead-letter-exchange":"amq.fanout"}},{"vhost":"v","name":"` + queue + `"}],
+			"bindings":[{"vhost":"v","source":"amq.fanout","destination":"` + queue + letter + `","destination_type":"exchange"},
+				{"vhost":"v","source":"` + queue + letter + `","destination":"` + queue + `","destination_type":"queue"}]}`))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return inv.routing()
+	}
+	if got := with(" B").stranded(with(" A")); len(got) != 0 {
+		t.Errorf("got %v", got)
+	}
+}

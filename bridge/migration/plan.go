@@ -81,6 +81,13 @@ func (s *Service) plan(ctx context.Context, from api.MigrationSource, into defin
 	}
 	p.checkCluster(nodes)
 	p.checkDefinitions(into)
+	ours, err := localDefinitions(p.view)
+	if err != nil {
+		return nil, err
+	}
+	for _, obstacle := range ours.strandedAmong(p.theirs.all, p.theirs) {
+		p.block("%s", obstacle)
+	}
 	present := policy.NewSet(broker.broker(), policies...)
 	for _, q := range queues {
 		rules, err := remote.rules(ctx, broker, q, func() (policy.Set, error) { return present, nil })

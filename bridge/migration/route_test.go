@@ -66,3 +66,103 @@ func TestBackWaitsForTheRouteOfTheDeadLetters(t *testing.T) {
 		p.old.AwaitReady("kept", 3)
 	})
 }
+
+var deadShovel = linktest.Object{"src-uri": "amqp://", "src-exchange": "dead", "src-exchange-key": "retry", "dest-uri": "amqp://", "dest-queue": "kept"}
+
+// keepsDeadLetters sends a request, which may be refused, and expects 3 dead letters in either queue kept.
+func (p pair) keepsDeadLetters(action string, body any) {
+	p.t.Helper()
+	status, text := p.new.Request(http.MethodPost, api.MigrationPath+"/"+action, body)
+	<-time.After(90 * time.Second)
+	if kept := max(p.old.Ready("kept"), 0) + p.new.Ready("kept"); kept != 3 {
+		p.t.Errorf("%d of 3 dead letters were kept; %s: %d %s", kept, action, status, text)
+	}
+}
+
+func declareRetries(c *linktest.Cluster, kind string) {
+	c.DeclareExchange("dead", kind)
+	c.DeclareQueue("kept", nil)
+	c.DeclareQueue("retry", amqp.Table{"x-message-ttl": 60_000, "x-dead-letter-exchange": "dead"})
+}
+
+func TestBackKeepsDeadLettersThatOnlyWarrenRoutes(t *testing.T) {
+	for name, change := range map[string]func(pair){
+		"shovel": func(p pair) {
+			p.new.SetParameter("shovel", "s", deadShovel)
+			p.new.AwaitShovel("s", "running")
+		},
+		"type of exchange": func(p pair) {
+			p.new.Do(http.MethodDelete, "/api/exchanges/%2F/dead", nil, nil)
+			p.new.DeclareExchange("dead", "fanout")
+			p.new.Bind("kept", "", "dead")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(p pair) {
+				declareRetries(p.old, "direct")
+				p.do("start", p.source)
+				p.do("switch", api.MigrationSelection{})
+				change(p)
+				p.new.Publish("", "retry", linktest.Numbered(3)...)
+				p.keepsDeadLetters("back", api.MigrationSelection{})
+			})
+		})
+	}
+}
+
+func TestAShovelOnBothBrokersIsARouteForDeadLetters(t *testing.T) {
+	run(t, func(p pair) {
+		declareRetries(p.old, "fanout")
+		p.old.SetParameter("shovel", "s", deadShovel)
+		p.old.AwaitShovel("s", "running")
+		p.do("start", p.source)
+		p.do("switch", api.MigrationSelection{})
+		p.do("back", api.MigrationSelection{})
+	})
+}
+
+func TestStartKeepsTheDeadLettersOfWarrensBacklog(t *testing.T) {
+	run(t, func(p pair) {
+		declareRetries(p.old, "fanout")
+		declareRetries(p.new, "fanout")
+		p.new.Bind("kept", "", "dead")
+		p.new.Publish("", "retry", linktest.Numbered(3)...)
+		p.keepsDeadLetters("start", p.source)
+	})
+}
+
+func TestBackKeepsTheDeadLettersOfAQueueThatItExports(t *testing.T) {
+	run(t, func(p pair) {
+		p.old.DeclareExchange("dead", "direct")
+		p.do("start", p.source)
+		p.new.Do(http.MethodDelete, "/api/exchanges/%2F/dead", nil, nil)
+		p.new.With(func(ch *amqp.Channel) error {
+			return ch.ExchangeDeclare("dead", "direct", true, false, false, false, amqp.Table{"alternate-exchange": "amq.fanout"})
+		})
+		p.new.DeclareQueue("kept", nil)
+		p.new.Bind("kept", "", "amq.fanout")
+		p.new.DeclareQueue("retry", amqp.Table{"x-message-ttl": 60_000, "x-dead-letter-exchange": "dead"})
+		p.new.Publish("", "retry", linktest.Numbered(3)...)
+		p.keepsDeadLetters("back", api.MigrationSelection{})
+	})
+}
+
+func TestASwitchKeepsDeadLettersThatExpireTwice(t *testing.T) {
+	run(t, func(p pair) {
+		declareRetries(p.old, "fanout")
+		p.old.Bind("kept", "key", "dead")
+		p.old.DeclareQueue("first", amqp.Table{"x-message-ttl": 30_000, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "retry"})
+		p.do("start", p.source)
+		p.new.Do(http.MethodDelete, "/api/bindings/%2F/e/dead/q/kept/key", nil, nil)
+		p.old.Publish("", "first", linktest.Numbered(3)...)
+		status, text := p.new.Request(http.MethodPost, api.MigrationPath+"/switch", api.MigrationSelection{Queues: []string{"first"}})
+		<-time.After(10 * time.Second)
+		repair := p.new.Cut(p.old)
+		<-time.After(2 * time.Minute)
+		repair()
+		<-time.After(2 * time.Minute)
+		if kept := p.old.Ready("kept"); kept != 3 {
+			t.Errorf("%d of 3 dead letters were kept; switch: %d %s", kept, status, text)
+		}
+	})
+}

@@ -198,7 +198,7 @@ func (s *Service) setSide(ctx context.Context, v *meta.View, st *state, selectio
 				"create it on Warren, or delete it on RabbitMQ; see warren migrate status", r.place()))
 		}
 		if missing := stranded[r.place()]; missing != "" && r.Side == api.SideWarren {
-			obstacles = append(obstacles, fmt.Sprintf("%s: RabbitMQ lacks %s for its dead letters: create it there, or delete it on Warren", r.place(), missing))
+			obstacles = append(obstacles, lacking(r.place(), missing))
 		}
 	}
 	if len(obstacles) > 0 {

@@ -19,6 +19,14 @@ func (d definition) sourceQueue() place {
 	return place{uris[0].VHost(), value.text("src-queue")}
 }
 
+// sourceExchange returns the src-exchange of a shovel.
+func (d definition) sourceExchange() place {
+	if vhost := d.sourceQueue().vhost; vhost != "" {
+		return place{vhost, d.child("value").text("src-exchange")}
+	}
+	return place{}
+}
+
 // hasLocalSource reports whether the shovel d reads from the broker that runs it.
 func (d definition) hasLocalSource() bool {
 	uris, _ := uri.ParseList(d.child("value")["src-uri"])
