@@ -3,12 +3,12 @@ package migration
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
 	"warren/bridge"
 	"warren/bridge/migration/policy"
+	"warren/bridge/migration/rounds"
 	"warren/fsm/meta"
 	"warren/management/api"
 )
@@ -81,7 +81,7 @@ func (s *Service) synchronise(ctx context.Context, v *meta.View, st *state) (o o
 	if o, err = s.importChanges(ctx, v, st, inv.all); err != nil {
 		return o, err
 	}
-	ours, now, policies := s.consumers(ctx), s.Metadata.View(), inv.policies()
+	ours, now := s.consumers(ctx), s.Metadata.View()
 	for _, risk := range inv.differences(now, policy.Of(now)) {
 		if !risk.Default {
 			o.problems = append(o.problems, fmt.Sprintf("Warren can discard messages that RabbitMQ would keep, because of %s", risk))
@@ -92,7 +92,7 @@ func (s *Service) synchronise(ctx context.Context, v *meta.View, st *state) (o o
 		return o, err
 	}
 	var ops []meta.Op
-	exists, stranded := map[place]bool{}, inv.routing().stranded(local.routing())
+	exists, routes := map[place]bool{}, compareRoutes(local, inv)
 	for _, d := range inv.all {
 		if d.section.name != "queues" {
 			continue
@@ -101,10 +101,8 @@ func (s *Service) synchronise(ctx context.Context, v *meta.View, st *state) (o o
 		exists[at] = true
 		old, recorded := recordOf(v, at)
 		next := old
-		next.Held = old.Side != api.SideWarren &&
-			(stranded[at] != "" || slices.Contains(o.failed, at.vhost) && len(routesOf(d, policies)) > 0)
-		if next.Held && stranded[at] != "" {
-			o.problems = append(o.problems, fmt.Sprintf("Warren lacks %s for the dead letters of %s", stranded[at], at))
+		if next.Lacks = routes(at); next.Lacks.Warren != "" {
+			o.problems = append(o.problems, fmt.Sprintf("%s: %v", at, next.Lacks.obstacle(rounds.Inward)))
 		}
 		next = next.follow(len(theirs[at]), ours[at])
 		switch q := now.Queue(at.vhost, at.name); {
@@ -140,7 +138,7 @@ func (r queueRecord) follow(onRabbitMQ, onWarren int) queueRecord {
 	switch {
 	case r.Returning:
 		r.Returning = onWarren > 0 || onRabbitMQ == 0
-	case onWarren > 0 && onRabbitMQ == 0 && !r.Held:
+	case onWarren > 0 && onRabbitMQ == 0 && r.Lacks.Warren == "":
 		r.Side = api.SideWarren
 	case r.Side == "":
 		r.Side = api.SideRabbitMQ

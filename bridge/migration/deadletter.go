@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"warren/bridge/migration/policy"
+	"warren/bridge/migration/rounds"
 	"warren/broker/exchange"
 )
 
@@ -218,21 +219,29 @@ func (r routing) stranded(other routing) map[place]string {
 	return queues
 }
 
-// lacking describes the part of a queue's dead-letter route that RabbitMQ lacks.
-func lacking(at place, missing string) string {
-	return fmt.Sprintf("%s: RabbitMQ lacks %s for its dead letters: create it there, or delete it on Warren", at, missing)
+// lacks names a part of a queue's dead-letter route that each broker lacks. No message may move to such a broker.
+type lacks struct {
+	Warren   string `json:"warren,omitempty"`
+	RabbitMQ string `json:"rabbitmq,omitempty"`
 }
 
-// strandedAmong describes those of RabbitMQ's queues whose links would move this cluster's messages away from
-// the route of their dead letters. A new link leads to RabbitMQ without a change of side.
-func (ours inventory) strandedAmong(queues []definition, theirs inventory) (obstacles []string) {
-	stranded := ours.routing().stranded(theirs.routing())
-	for _, d := range queues {
-		if missing := stranded[d.place()]; missing != "" && d.section.name == "queues" && d.isBridged() {
-			obstacles = append(obstacles, lacking(d.place(), missing))
-		}
+// compareRoutes returns a function that compares a queue's dead-letter routes on both brokers.
+func compareRoutes(ours, theirs inventory) func(place) lacks {
+	here, there := ours.routing(), theirs.routing()
+	inward, outward := there.stranded(here), here.stranded(there)
+	return func(at place) lacks { return lacks{Warren: inward[at], RabbitMQ: outward[at]} }
+}
+
+// obstacle returns why no message may move in a direction, or nil.
+func (l lacks) obstacle(direction rounds.Direction) error {
+	missing, to, from := l.Warren, "Warren", "RabbitMQ"
+	if direction == rounds.Outward {
+		missing, to, from = l.RabbitMQ, from, to
 	}
-	return obstacles
+	if missing == "" {
+		return nil
+	}
+	return fmt.Errorf("%s lacks %s for its dead letters: create it there, or delete it on %s", to, missing, from)
 }
 
 // routesOf returns the identities of the exchanges or queues that may get the messages that d's queue

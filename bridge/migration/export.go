@@ -9,7 +9,6 @@ import (
 
 	"warren/bridge/migration/policy"
 	"warren/fsm/meta"
-	"warren/management/api"
 )
 
 // exportNew creates in RabbitMQ the definitions that only this cluster has. It changes none that exists there.
@@ -45,10 +44,6 @@ func exportNew(ctx context.Context, v *meta.View, st *state, remote rabbitMQ) (n
 		} else if d.policy() == nil {
 			last = append(last, d)
 		}
-	}
-	theirs.all = slices.Concat(theirs.all, first, policies, last)
-	if obstacles := ours.strandedAmong(last, theirs); len(obstacles) > 0 {
-		return nil, api.Refused(api.ExitUnavailable, "no side was changed, because messages could be lost:\n%s", list(obstacles))
 	}
 	created := 0
 	for _, step := range slices.Concat([][]definition{first}, slices.Collect(slices.Chunk(policies, 1)), [][]definition{last}) {

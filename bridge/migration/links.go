@@ -1,6 +1,7 @@
 package migration
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -173,15 +174,25 @@ func (l queueLink) config(ctx context.Context, h bridge.Host) (rounds.Config, er
 			if err != nil {
 				return rounds.Rules{}, err
 			}
-			return remote.rules(ctx, product, q, remote.policySet(ctx, product, q.VHost))
+			rules, err := remote.rules(ctx, product, q, remote.policySet(ctx, product, q.VHost))
+			return l.withRoute(h, rules, rounds.Outward, rounds.Inward), err
 		},
 		LocalRules: func() rounds.Rules {
 			v, _ := h.View()
-			return localRules(v.Queue(l.at.vhost, l.at.name))
+			return l.withRoute(h, localRules(v.Queue(l.at.vhost, l.at.name)), rounds.Inward, rounds.Outward)
 		},
 		Record: func(ctx context.Context, doubtful int) error { return record(ctx, h, doubtful) },
 		Report: func(progress rounds.Progress) { h.Report(func(p *bridge.Progress) { report(p, progress) }) },
 	}, err
+}
+
+// withRoute adds the obstacles of the dead letters' route to the rules of one end. fills and drains are
+// the directions to and from that end.
+func (l queueLink) withRoute(h bridge.Host, rules rounds.Rules, fills, drains rounds.Direction) rounds.Rules {
+	v, _ := h.View()
+	r, _ := recordOf(v, l.at)
+	rules.NoFill, rules.NoDrain = cmp.Or(rules.NoFill, r.Lacks.obstacle(fills)), cmp.Or(rules.NoDrain, r.Lacks.obstacle(drains))
+	return rules
 }
 
 // opener returns a function that opens a channel on a new connection. Its context limits only the opening.

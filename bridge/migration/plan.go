@@ -85,8 +85,11 @@ func (s *Service) plan(ctx context.Context, from api.MigrationSource, into defin
 	if err != nil {
 		return nil, err
 	}
-	for _, obstacle := range ours.strandedAmong(p.theirs.all, p.theirs) {
-		p.block("%s", obstacle)
+	routes := compareRoutes(ours, p.theirs)
+	for _, d := range p.theirs.all {
+		if err := routes(d.place()).obstacle(rounds.Outward); err != nil && d.section.name == "queues" && d.isBridged() {
+			p.block("%s: %v", d.place(), err)
+		}
 	}
 	present := policy.NewSet(broker.broker(), policies...)
 	for _, q := range queues {

@@ -385,7 +385,7 @@ func TestAQueueDoesNotSwitchWhileWarrenLacksTheRouteOfItsDeadLetters(t *testing.
 				p.do("start", p.source)
 				p.new.Do(http.MethodDelete, "/api/"+missing, nil, nil)
 				<-time.After(10 * time.Second)
-				p.refuses("switch", api.MigrationSelection{Queues: []string{"retry"}}, "a definition is missing")
+				p.refuses("switch", api.MigrationSelection{Queues: []string{"retry"}}, "Warren lacks")
 				p.do("switch", api.MigrationSelection{Queues: []string{"orders"}})
 			})
 		})

@@ -166,3 +166,29 @@ func TestASwitchKeepsDeadLettersThatExpireTwice(t *testing.T) {
 		}
 	})
 }
+
+func TestALinkWaitsWhileItsDestinationLacksARoute(t *testing.T) {
+	for _, command := range []string{"switch", "back"} {
+		t.Run(command, func(t *testing.T) {
+			run(t, func(p pair) {
+				declareRetries(p.old, "fanout")
+				p.old.Bind("kept", "key", "dead")
+				p.do("start", p.source)
+				p.do(command, api.MigrationSelection{})
+				from, to := p.old, p.new
+				if command == "back" {
+					from, to = to, from
+				}
+				to.Do(http.MethodDelete, "/api/bindings/%2F/e/dead/q/kept/key", nil, nil)
+				<-time.After(10 * time.Second)
+				from.Publish("", "retry", linktest.Numbered(3)...)
+				<-time.After(10 * time.Second)
+				if n := to.Ready("retry"); n != 0 {
+					t.Fatalf("%d messages have moved", n)
+				}
+				to.Bind("kept", "key", "dead")
+				to.AwaitReady("retry", 3)
+			})
+		})
+	}
+}

@@ -138,11 +138,11 @@ func (s *Service) Switch(ctx context.Context, selection api.MigrationSelection) 
 	}
 	poll, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	_, _ = s.synchronise(poll, v, st) // if RabbitMQ does not respond, the last poll decides which queues are held
+	_, _ = s.synchronise(poll, v, st) // if RabbitMQ does not respond, the routes of the last poll apply
 	if v, st, err = s.running(ctx); err != nil {
 		return api.MigrationResult{}, err
 	}
-	notes, err := s.setSide(ctx, v, st, selection, queueRecord{Side: api.SideWarren}, "Warren", nil)
+	notes, err := s.setSide(ctx, v, st, selection, queueRecord{Side: api.SideWarren}, "Warren")
 	return api.MigrationResult{Notes: notes}, err
 }
 
@@ -161,25 +161,13 @@ func (s *Service) Back(ctx context.Context, selection api.MigrationSelection) (r
 	if v, _, err = s.running(ctx); err != nil {
 		return result, err
 	}
-	theirs, err := s.rabbitMQ(st.Source).definitions(ctx)
-	if err != nil {
-		return result, err
-	}
-	ours, err := localDefinitions(v)
-	if err != nil {
-		return result, err
-	}
-	stranded := ours.routing().stranded(theirs.routing())
-	notes, err := s.setSide(ctx, v, st, selection, queueRecord{Side: api.SideRabbitMQ, Returning: true}, "RabbitMQ", stranded)
+	notes, err := s.setSide(ctx, v, st, selection, queueRecord{Side: api.SideRabbitMQ, Returning: true}, "RabbitMQ")
 	result.Notes = append(result.Notes, notes...)
 	return result, err
 }
 
 // setSide gives the selected queues the side of a record, and describes the result. broker names that side.
-// stranded has the queues that must not leave this cluster, and what their dead letters would lack.
-func (s *Service) setSide(ctx context.Context, v *meta.View, st *state, selection api.MigrationSelection,
-	to queueRecord, broker string, stranded map[place]string,
-) ([]string, error) {
+func (s *Service) setSide(ctx context.Context, v *meta.View, st *state, selection api.MigrationSelection, to queueRecord, broker string) ([]string, error) {
 	selected := slices.DeleteFunc(recordsOf(v), func(r queueRecord) bool {
 		return selection.VHost != "" && r.stored.VHost != selection.VHost || len(selection.Queues) > 0 && !slices.Contains(selection.Queues, r.Queue)
 	})
@@ -193,12 +181,8 @@ func (s *Service) setSide(ctx context.Context, v *meta.View, st *state, selectio
 	}
 	obstacles := s.rabbitMQ(st.Source).obstacles(ctx, v, selected, to.direction())
 	for _, r := range selected {
-		if r.Held && to.Side == api.SideWarren {
-			obstacles = append(obstacles, fmt.Sprintf("%s: its dead letters may have no route on Warren, because a definition is missing: "+
-				"create it on Warren, or delete it on RabbitMQ; see warren migrate status", r.place()))
-		}
-		if missing := stranded[r.place()]; missing != "" && r.Side == api.SideWarren {
-			obstacles = append(obstacles, lacking(r.place(), missing))
+		if err := r.Lacks.obstacle(to.direction()); err != nil && r.Side != to.Side {
+			obstacles = append(obstacles, fmt.Sprintf("%s: %v", r.place(), err))
 		}
 	}
 	if len(obstacles) > 0 {
@@ -206,7 +190,7 @@ func (s *Service) setSide(ctx context.Context, v *meta.View, st *state, selectio
 	}
 	var ops []meta.Op
 	for _, r := range selected {
-		to.Queue, to.Held = r.Queue, r.Held
+		to.Queue, to.Lacks = r.Queue, r.Lacks
 		ops = append(ops, meta.ParameterSet{Parameter: parameter(r.stored.VHost, r.stored.Name, to)})
 	}
 	notes := []string{fmt.Sprintf("The messages of %s now go to %s.", count(len(selected), "queue"), broker)}

@@ -83,8 +83,8 @@ type queueRecord struct {
 	Side  string `json:"side"`
 	// Returning keeps the side at RabbitMQ after warren migrate back, until the consumers have followed.
 	Returning bool `json:"returning,omitempty"`
-	// Held keeps the side at RabbitMQ while this cluster may lack the route of the queue's dead letters.
-	Held bool `json:"held,omitempty"`
+	// Lacks names the part of the dead letters' route that only one broker had at the last poll.
+	Lacks lacks `json:"lacks,omitzero"`
 
 	stored *meta.Parameter
 }
