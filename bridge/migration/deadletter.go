@@ -158,13 +158,22 @@ func (d definition) normalised() definition {
 }
 
 // stranded returns the queues whose dead letters could be lost on another broker. For each it names an exchange,
-// a durable queue, a binding, an alternate exchange or a shovel that they can reach here, and that the other broker lacks.
+// a durable queue, a binding, a further route or a shovel that they can reach here, and that the other broker lacks.
 func (r routing) stranded(other routing) map[place]string {
 	var pending []string
 	lacks, sources := map[string]string{}, map[string][]string{} // sources is by destination
 	mark := func(id, missing string) {
 		if lacks[id] == "" {
 			lacks[id], pending = missing, append(pending, id)
+		}
+	}
+	follow := func(d definition, setting string) {
+		id := d.identity()
+		twin, exists := other.byID[id]
+		for _, next := range routesOf(d, r.policies) {
+			if sources[next.to] = append(sources[next.to], id); exists && !slices.Contains(routesOf(twin, other.policies), next) {
+				mark(id, fmt.Sprintf("the %s of '%s'", setting, d.text("name")))
+			}
 		}
 	}
 	for _, d := range r.all {
@@ -180,22 +189,16 @@ func (r routing) stranded(other routing) map[place]string {
 		case "exchanges":
 			if !exists || twin.text("type") != d.text("type") {
 				mark(id, fmt.Sprintf("the %s exchange '%s'", cmp.Or(d.text("type"), "built-in"), d.text("name")))
-				continue
 			}
-			for _, to := range routesOf(d, r.policies) {
-				if sources[to] = append(sources[to], id); !slices.Contains(routesOf(twin, other.policies), to) {
-					mark(id, fmt.Sprintf("the alternate-exchange of '%s'", d.text("name")))
-				}
-			}
+			follow(d, "alternate-exchange")
 		case "queues":
 			if !exists && (d.isBridged() || d.isStream()) {
 				mark(id, fmt.Sprintf("the queue '%s'", d.text("name")))
 			}
-			for _, to := range routesOf(d, r.policies) { // a dead letter can expire again before a link moves it
-				sources[to] = append(sources[to], id)
-			}
+			sources[id] = append(sources[id], identity("queues", vhost, "")) // see route
+			follow(d, "dead-letter-exchange or key")                         // a dead letter can expire again on that broker
 		case "parameters":
-			if from := d.sourceExchange(); twin.sourceExchange() != from {
+			if from := d.sourceExchange(); twin.sourceExchange() != from || twin.sourceKey() != d.sourceKey() {
 				mark(identity("exchanges", from.vhost, from.name), fmt.Sprintf("the shovel '%s'", d.text("name")))
 			}
 		}
@@ -205,14 +208,19 @@ func (r routing) stranded(other routing) map[place]string {
 			mark(from, lacks[pending[0]])
 		}
 	}
+	return r.queuesBefore(lacks)
+}
+
+// queuesBefore returns the queues whose dead letters go to an identity in lacks, each with its value there.
+func (r routing) queuesBefore(lacks map[string]string) map[place]string {
 	queues := map[place]string{}
 	for _, d := range r.all {
 		if d.section.name != "queues" {
 			continue
 		}
-		for _, to := range routesOf(d, r.policies) {
-			if lacks[to] != "" {
-				queues[d.place()] = lacks[to]
+		for _, next := range routesOf(d, r.policies) {
+			if lacks[next.to] != "" {
+				queues[d.place()] = lacks[next.to]
 			}
 		}
 	}
@@ -244,14 +252,17 @@ func (l lacks) obstacle(direction rounds.Direction) error {
 	return fmt.Errorf("%s lacks %s for its dead letters: create it there, or delete it on %s", to, missing, from)
 }
 
-// routesOf returns the identities of the exchanges or queues that may get the messages that d's queue
-// or exchange cannot deliver.
-func routesOf(d definition, policies policy.Set) (routes []string) {
+// route is the identity of an exchange or a queue, and the routing key that messages get on their way to it.
+// The queue without a name stands for all queues, which the default exchange selects by each message's own key.
+type route struct{ to, key string }
+
+// routesOf returns the possible routes of the messages that d's queue or exchange cannot deliver.
+func routesOf(d definition, policies policy.Set) (routes []route) {
 	for _, settings := range policies.Apply(d.target()) {
 		if exchange, key, ok := settings.Route(); ok && exchange == "" {
-			routes = append(routes, identity("queues", d.text("vhost"), key))
+			routes = append(routes, route{identity("queues", d.text("vhost"), key), key})
 		} else if ok {
-			routes = append(routes, identity("exchanges", d.text("vhost"), exchange))
+			routes = append(routes, route{identity("exchanges", d.text("vhost"), exchange), key})
 		}
 	}
 	return routes

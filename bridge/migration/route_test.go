@@ -1,6 +1,7 @@
 package migration_test
 
 import (
+	"maps"
 	"net/http"
 	"testing"
 	"time"
@@ -9,6 +10,7 @@ import (
 
 	"warren/management/api"
 	"warren/test/sim/linktest"
+	simnet "warren/test/sim/network"
 )
 
 // startWithRetries starts a migration whose source has 3 messages in the queue retry. After a minute
@@ -74,7 +76,7 @@ func (p pair) keepsDeadLetters(action string, body any) {
 	p.t.Helper()
 	status, text := p.new.Request(http.MethodPost, api.MigrationPath+"/"+action, body)
 	<-time.After(90 * time.Second)
-	if kept := max(p.old.Ready("kept"), 0) + p.new.Ready("kept"); kept != 3 {
+	if kept := max(p.old.Ready("kept"), 0) + max(p.new.Ready("kept"), 0); kept != 3 {
 		p.t.Errorf("%d of 3 dead letters were kept; %s: %d %s", kept, action, status, text)
 	}
 }
@@ -191,4 +193,74 @@ func TestALinkWaitsWhileItsDestinationLacksARoute(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestASwitchKeepsDeadLettersThatTheDefaultExchangeRoutesByTheirOwnKey(t *testing.T) {
+	run(t, func(p pair) {
+		p.old.DeclareQueue("kept", nil)
+		p.old.DeclareQueue("retry", amqp.Table{"x-message-ttl": 60_000, "x-dead-letter-exchange": ""})
+		p.old.Bind("retry", "", "amq.fanout")
+		p.do("start", p.source)
+		p.new.Do(http.MethodDelete, "/api/queues/%2F/kept", nil, nil)
+		p.old.Publish("amq.fanout", "kept", linktest.Numbered(3)...)
+		p.keepsDeadLetters("switch", api.MigrationSelection{Queues: []string{"retry"}})
+	})
+}
+
+func TestALinkWaitsWhileALaterQueueLacksItsDeadLetterExchange(t *testing.T) {
+	run(t, func(p pair) {
+		p.old.DeclareQueue("kept", nil)
+		p.old.DeclareQueue("retry", amqp.Table{"x-message-ttl": 30_000})
+		p.old.DeclareQueue("first", amqp.Table{"x-message-ttl": 30_000, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "retry"})
+		p.do("start", p.source)
+		p.do("switch", api.MigrationSelection{})
+		p.setRanked(p.new, "own", "^retry$", 1, linktest.Object{"max-length": 1000})
+		p.old.SetPolicy("dead", "^retry$", "queues", linktest.Object{"dead-letter-exchange": "", "dead-letter-routing-key": "kept"})
+		<-time.After(10 * time.Second)
+		p.old.Publish("", "first", linktest.Numbered(3)...)
+		<-time.After(90 * time.Second)
+		p.new.Do(http.MethodDelete, "/api/policies/%2F/own", nil, nil)
+		p.keepsDeadLetters("switch", api.MigrationSelection{Queues: []string{"kept"}})
+	})
+}
+
+func TestBackKeepsDeadLettersThatAShovelReadsByAnotherKey(t *testing.T) {
+	run(t, func(p pair) {
+		declareRetries(p.old, "direct")
+		former := maps.Clone(deadShovel)
+		former["src-exchange-key"] = "former"
+		p.old.SetParameter("shovel", "s", former)
+		p.old.AwaitShovel("s", "running")
+		p.do("start", p.source)
+		p.do("switch", api.MigrationSelection{})
+		p.new.SetParameter("shovel", "s", deadShovel)
+		<-time.After(10 * time.Second)
+		p.new.Publish("", "retry", linktest.Numbered(3)...)
+		p.keepsDeadLetters("back", api.MigrationSelection{})
+	})
+}
+
+func TestAMissingRouteDoesNotRepeatAnInterruptedRound(t *testing.T) {
+	run(t, func(p pair) {
+		p.old.DeclareQueue("work", amqp.Table{"x-dead-letter-exchange": "amq.fanout"})
+		p.do("start", p.source)
+		<-time.After(time.Minute) // a link distrusts the receipts of a broker that has just started
+		p.old.Impair(p.new.Cluster, simnet.Impairment{Latency: 50 * time.Millisecond}) // delays the confirm
+		p.new.Publish("", "work", "one")
+		for p.old.Ready("work") == 0 {
+			<-time.After(time.Millisecond)
+		}
+		repair := p.new.Cut(p.old)
+		p.new.Bind("orders", "", "amq.fanout")
+		<-time.After(2 * time.Minute)
+		if p.new.Ready("work") != 1 {
+			t.Fatal("the cut has interrupted no round")
+		}
+		repair()
+		p.do("switch", api.MigrationSelection{})
+		<-time.After(2 * time.Minute)
+		if n := p.old.Ready("work") + p.new.Ready("work"); n != 1 {
+			t.Errorf("the brokers have %d copies of one message", n)
+		}
+	})
 }

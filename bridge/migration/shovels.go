@@ -27,6 +27,8 @@ func (d definition) sourceExchange() place {
 	return place{}
 }
 
+func (d definition) sourceKey() string { return d.child("value").text("src-exchange-key") }
+
 // hasLocalSource reports whether the shovel d reads from the broker that runs it.
 func (d definition) hasLocalSource() bool {
 	uris, _ := uri.ParseList(d.child("value")["src-uri"])
