@@ -191,7 +191,7 @@ func (l queueLink) config(ctx context.Context, h bridge.Host) (rounds.Config, er
 func (l queueLink) withRoute(h bridge.Host, rules rounds.Rules, fills, drains rounds.Direction) rounds.Rules {
 	v, _ := h.View()
 	r, _ := recordOf(v, l.at)
-	rules.NoFill, rules.NoDrain = cmp.Or(rules.NoFill, r.Lacks.obstacle(fills)), cmp.Or(rules.NoDrain, r.Lacks.obstacle(drains))
+	rules.NoFill, rules.NoRoute = cmp.Or(rules.NoFill, r.Lacks.obstacle(fills)), r.Lacks.obstacle(drains)
 	return rules
 }
 

@@ -26,6 +26,8 @@ type Rules struct {
 	Deliveries int64
 	// NoDrain says why a link must not consume from the queue, and NoFill why it must not publish to it.
 	NoDrain, NoFill error
+	// NoRoute says why the queue's messages must stay in it. Unlike NoDrain, it makes consuming useless but not harmful.
+	NoRoute error
 }
 
 // Obstacle returns why no message may move from one queue to another, or nil.

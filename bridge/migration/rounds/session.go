@@ -194,7 +194,10 @@ func (s *session) checkSource(ctx context.Context, leaving bool) {
 		s.refreshRules(ctx, refreshEvery)
 	}
 	source, _ := s.rules()
-	if s.barred = source.NoDrain; s.barred != nil && !leaving {
+	if s.direction == Outward && len(s.carried) > 0 { // RabbitMQ has those messages, so they only need an acknowledgement
+		source.NoRoute = nil
+	}
+	if s.barred = cmp.Or(source.NoDrain, source.NoRoute); s.barred != nil && !leaving {
 		s.waited = 0
 	}
 }
