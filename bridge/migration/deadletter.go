@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"regexp"
-	"slices"
 	"strings"
 
 	"warren/bridge/migration/policy"
@@ -158,7 +157,7 @@ func (d definition) normalised() definition {
 }
 
 // stranded returns the queues whose dead letters could be lost on another broker. For each it names an exchange,
-// a durable queue, a binding, a further route or a shovel that they can reach here, and that the other broker lacks.
+// a durable queue, a binding, a setting or a shovel that they can reach here, and that the other broker lacks.
 func (r routing) stranded(other routing) map[place]string {
 	var pending []string
 	lacks, sources := map[string]string{}, map[string][]string{} // sources is by destination
@@ -167,12 +166,14 @@ func (r routing) stranded(other routing) map[place]string {
 			lacks[id], pending = missing, append(pending, id)
 		}
 	}
-	follow := func(d definition, setting string) {
+	follow := func(d definition) { // a dead letter is subject to the settings of each exchange and queue on its way
 		id := d.identity()
-		twin, exists := other.byID[id]
-		for _, next := range routesOf(d, r.policies) {
-			if sources[next.to] = append(sources[next.to], id); exists && !slices.Contains(routesOf(twin, other.policies), next) {
-				mark(id, fmt.Sprintf("the %s of '%s'", setting, d.text("name")))
+		for _, to := range routesOf(d, r.policies) {
+			sources[to] = append(sources[to], id)
+		}
+		if twin, exists := other.byID[id]; exists {
+			if risk, found := policy.Compare(d.target(), other.policies.Apply(twin.target()), r.policies.Apply(d.target())); found && !risk.Default {
+				mark(id, fmt.Sprintf("the same %s of '%s'", risk.Key, d.text("name")))
 			}
 		}
 	}
@@ -190,13 +191,13 @@ func (r routing) stranded(other routing) map[place]string {
 			if !exists || twin.text("type") != d.text("type") {
 				mark(id, fmt.Sprintf("the %s exchange '%s'", cmp.Or(d.text("type"), "built-in"), d.text("name")))
 			}
-			follow(d, "alternate-exchange")
+			follow(d)
 		case "queues":
 			if !exists && (d.isBridged() || d.isStream()) {
 				mark(id, fmt.Sprintf("the queue '%s'", d.text("name")))
 			}
-			sources[id] = append(sources[id], identity("queues", vhost, "")) // see route
-			follow(d, "dead-letter-exchange or key")                         // a dead letter can expire again on that broker
+			sources[id] = append(sources[id], identity("queues", vhost, "")) // see routesOf
+			follow(d)
 		case "parameters":
 			if from := d.sourceExchange(); twin.sourceExchange() != from || twin.sourceKey() != d.sourceKey() {
 				mark(identity("exchanges", from.vhost, from.name), fmt.Sprintf("the shovel '%s'", d.text("name")))
@@ -218,9 +219,9 @@ func (r routing) queuesBefore(lacks map[string]string) map[place]string {
 		if d.section.name != "queues" {
 			continue
 		}
-		for _, next := range routesOf(d, r.policies) {
-			if lacks[next.to] != "" {
-				queues[d.place()] = lacks[next.to]
+		for _, to := range routesOf(d, r.policies) {
+			if lacks[to] != "" {
+				queues[d.place()] = lacks[to]
 			}
 		}
 	}
@@ -242,27 +243,24 @@ func compareRoutes(ours, theirs inventory) func(place) lacks {
 
 // obstacle returns why no message may move in a direction, or nil.
 func (l lacks) obstacle(direction rounds.Direction) error {
-	missing, to, from := l.Warren, "Warren", "RabbitMQ"
+	missing, to := l.Warren, "Warren"
 	if direction == rounds.Outward {
-		missing, to, from = l.RabbitMQ, from, to
+		missing, to = l.RabbitMQ, "RabbitMQ"
 	}
 	if missing == "" {
 		return nil
 	}
-	return fmt.Errorf("%s lacks %s for its dead letters: create it there, or delete it on %s", to, missing, from)
+	return fmt.Errorf("%s lacks %s for its dead letters: give both brokers the same definitions", to, missing)
 }
 
-// route is the identity of an exchange or a queue, and the routing key that messages get on their way to it.
-// The queue without a name stands for all queues, which the default exchange selects by each message's own key.
-type route struct{ to, key string }
-
-// routesOf returns the possible routes of the messages that d's queue or exchange cannot deliver.
-func routesOf(d definition, policies policy.Set) (routes []route) {
+// routesOf returns the identities of the exchanges or queues that may get the messages that d's queue or exchange
+// cannot deliver. The queue without a name stands for all, which the default exchange selects by each message's own key.
+func routesOf(d definition, policies policy.Set) (routes []string) {
 	for _, settings := range policies.Apply(d.target()) {
 		if exchange, key, ok := settings.Route(); ok && exchange == "" {
-			routes = append(routes, route{identity("queues", d.text("vhost"), key), key})
+			routes = append(routes, identity("queues", d.text("vhost"), key))
 		} else if ok {
-			routes = append(routes, route{identity("exchanges", d.text("vhost"), exchange), key})
+			routes = append(routes, identity("exchanges", d.text("vhost"), exchange))
 		}
 	}
 	return routes

@@ -244,7 +244,7 @@ func TestAMissingRouteDoesNotRepeatAnInterruptedRound(t *testing.T) {
 	run(t, func(p pair) {
 		p.old.DeclareQueue("work", amqp.Table{"x-dead-letter-exchange": "amq.fanout"})
 		p.do("start", p.source)
-		<-time.After(time.Minute) // a link distrusts the receipts of a broker that has just started
+		<-time.After(time.Minute)                                                      // a link distrusts the receipts of a broker that has just started
 		p.old.Impair(p.new.Cluster, simnet.Impairment{Latency: 50 * time.Millisecond}) // delays the confirm
 		p.new.Publish("", "work", "one")
 		for p.old.Ready("work") == 0 {
@@ -262,5 +262,15 @@ func TestAMissingRouteDoesNotRepeatAnInterruptedRound(t *testing.T) {
 		if n := p.old.Ready("work") + p.new.Ready("work"); n != 1 {
 			t.Errorf("the brokers have %d copies of one message", n)
 		}
+	})
+}
+
+func TestASwitchWaitsWhileWarrenLimitsTheQueueOfTheDeadLetters(t *testing.T) {
+	run(t, func(p pair) {
+		declareRetries(p.old, "fanout")
+		p.old.Bind("kept", "", "dead")
+		p.do("start", p.source)
+		p.new.SetPolicy("short", "^kept$", "queues", linktest.Object{"message-ttl": 1})
+		p.refuses("switch", api.MigrationSelection{Queues: []string{"retry"}}, "the same message-ttl of 'kept'")
 	})
 }
