@@ -86,7 +86,7 @@ func (r *Replica) write(w *stream.Write) error {
 		}
 		wrapped := fmt.Errorf("write a stream's segment: %w", err)
 		if errors.Is(err, fs.ErrNotExist) {
-			r.damaged(wrapped)
+			r.damaged(fmt.Errorf("%w; unless the replica is rebuilt, restart this node", wrapped))
 			return wrapped
 		}
 		if !failed {
