@@ -3,7 +3,6 @@ package topology
 import (
 	"cmp"
 	"context"
-	"errors"
 	"math"
 	"slices"
 	"strconv"
@@ -23,7 +22,7 @@ const (
 )
 
 // superStreamDeclare creates the exchange, the streams and the bindings in one entry, so that a crash
-// leaves no part behind, and a client that loses a race finds the whole super stream.
+// leaves no part behind, and a client that loses a race adds nothing and finds the whole super stream.
 func (t *Editor) superStreamDeclare(ctx context.Context, c meta.Current, op mq.SuperStreamDeclare) error {
 	op.Name, op.Partitions = Clean(op.Name), slices.Clone(op.Partitions)
 	for i, name := range op.Partitions {
@@ -49,14 +48,28 @@ func (t *Editor) superStreamDeclare(ctx context.Context, c meta.Current, op mq.S
 	if err != nil {
 		return err
 	}
-	undo, failure := undoing(ops, results)
-	if failure == nil {
-		return t.preparePartitions(ctx, results)
+	return firstOf(firstFailure(ops, results), t.preparePartitions(ctx, results))
+}
+
+// firstFailure returns the first failure of a creation. Below meta.LevelFreeNames, the loser of a race may
+// have added partitions. They remain, because they can already have confirmed messages.
+func firstFailure(ops []meta.Op, results []meta.Result) error {
+	for i, r := range results {
+		if r.Err != nil {
+			return r.Err
+		}
+		switch op := ops[i].(type) {
+		case meta.ExchangeDeclare:
+			if r.Value != true {
+				return meta.NameTaken("exchange", op.VHost, op.Name)
+			}
+		case meta.QueueDeclare:
+			if d, _ := r.Value.(meta.Declared); !d.Created {
+				return meta.NameTaken("queue", op.VHost, op.Name)
+			}
+		}
 	}
-	if len(undo) > 0 {
-		_, err = proposeAll(ctx, t.meta, undo...)
-	}
-	return errors.Join(failure, err)
+	return nil
 }
 
 // preparePartitions prepares the new streams concurrently, so that they share commits.
@@ -64,7 +77,7 @@ func (t *Editor) preparePartitions(ctx context.Context, results []meta.Result) e
 	errs := make([]error, len(results))
 	var all sync.WaitGroup
 	for i, r := range results {
-		if d, ok := r.Value.(meta.Declared); ok {
+		if d, _ := r.Value.(meta.Declared); d.Created {
 			all.Go(func() { errs[i] = t.queues.Created(ctx, d.Queue) })
 		}
 	}
@@ -112,10 +125,6 @@ func checkPartitions(op mq.SuperStreamDeclare) error {
 	return nil
 }
 
-func errNameTaken(kind, vhost, name string) error {
-	return mq.Errorf(mq.ResourceLocked, "%s '%s' in vhost '%s' already exists", kind, name, vhost)
-}
-
 // superStreamOps returns the operations that create a super stream, none of whose parts may exist.
 func (t *Editor) superStreamOps(ctx context.Context, op mq.SuperStreamDeclare) ([]meta.Op, error) {
 	if err := t.place.PrepareStreams(ctx); err != nil {
@@ -123,7 +132,7 @@ func (t *Editor) superStreamOps(ctx context.Context, op mq.SuperStreamDeclare) (
 	}
 	v, vhost := t.meta.View(), t.who.VHost
 	if v.Exchange(vhost, op.Name) != nil {
-		return nil, errNameTaken("exchange", vhost, op.Name)
+		return nil, meta.NameTaken("exchange", vhost, op.Name)
 	}
 	if err := t.checkExchangeQuota(v, vhost, op.Name); err != nil {
 		return nil, err
@@ -133,7 +142,7 @@ func (t *Editor) superStreamOps(ctx context.Context, op mq.SuperStreamDeclare) (
 	}}
 	for i, name := range op.Partitions {
 		if v.Queue(vhost, name) != nil {
-			return nil, errNameTaken("queue", vhost, name)
+			return nil, meta.NameTaken("queue", vhost, name)
 		}
 		d := t.declaration(name, mq.QueueDeclare{Durable: true, Args: op.Args})
 		if err := firstOf(t.checkQueueQuota(v, vhost, name), arguments.CheckQueue(vhost, name, op.Args)); err != nil {
@@ -144,38 +153,11 @@ func (t *Editor) superStreamOps(ctx context.Context, op mq.SuperStreamDeclare) (
 		order := mq.Table{{Key: partitionOrder, Value: int64(i)}}
 		ops = append(append(ops, t.withoutMark(d)...), meta.Bind{Binding: t.binding(op.Name, name, false, op.BindingKeys[i], order)})
 	}
-	return ops, nil
-}
-
-// undoing returns the first failure of a creation, which a concurrent change has caused, and the
-// operations that remove what the creation has added. They name streams by ID, so they delete no other.
-func undoing(ops []meta.Op, results []meta.Result) (undo []meta.Op, failure error) {
-	for i, r := range results {
-		failure = firstOf(failure, r.Error())
-		if r.Error() != nil {
-			continue
-		}
-		switch op := ops[i].(type) {
-		case meta.ExchangeDeclare:
-			if r.Value == true {
-				undo = append(undo, meta.ExchangeDelete{VHost: op.VHost, Name: op.Name, IfUnused: true})
-			} else {
-				failure = firstOf(failure, errNameTaken("exchange", op.VHost, op.Name))
-			}
-		case meta.QueueDeclare:
-			if d, _ := r.Value.(meta.Declared); d.Created {
-				undo = append(undo, meta.QueueDelete{VHost: op.VHost, Name: op.Name, IfID: d.Queue.ID})
-			} else {
-				failure = firstOf(failure, errNameTaken("queue", op.VHost, op.Name))
-			}
-		case meta.Bind:
-			if r.Value == true {
-				undo = append(undo, meta.Unbind(op))
-			}
-		}
+	if v.Level() < meta.LevelFreeNames {
+		return ops, nil
 	}
-	slices.Reverse(undo)
-	return undo, failure
+	free := meta.IfNamesFree{VHost: vhost, Exchange: op.Name, Queues: op.Partitions, Count: uint64(len(ops))}
+	return slices.Insert(ops, 0, meta.Op(free)), nil
 }
 
 // superStreamDelete deletes an exchange and its streams. Other queues that are bound to it remain.

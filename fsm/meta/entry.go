@@ -62,6 +62,7 @@ const (
 	opQueueDeleteIf    opcode = 41
 	opQueueRedeclare   opcode = 42
 	opDeleteRedeclared opcode = 43
+	opIfNamesFree      opcode = 44
 	opDeclareKeeping   opcode = 48
 	opParameterSet     opcode = 64
 	opParameterClear   opcode = 65
@@ -267,6 +268,8 @@ func (d *decoder) op(code opcode) Op {
 		return QueueDeleteIf{Expected: d.expected(), ExpiresMs: d.Int(), Redeclared: d.Uint()}
 	case opQueueRedeclare:
 		return QueueRedeclare{ID: d.queueID()}
+	case opIfNamesFree:
+		return IfNamesFree{VHost: d.Text(), Exchange: d.Text(), Queues: d.strs(), Count: d.Uint()}
 	case opQueueRegroup:
 		return d.queueRegroup()
 	case opUnbind:

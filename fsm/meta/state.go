@@ -140,10 +140,16 @@ func (s *State) Apply(index, term uint64, entry []byte) (results []Result, chang
 	s.term, s.opened = term, false
 	s.changes = nil
 	users := authors(ops)
-	for i, op := range ops {
+	for i := 0; i < len(ops); i++ {
 		s.stamp, s.author = index<<12|uint64(i), users[i]
-		results[i] = s.apply(op)
+		results[i] = s.apply(ops[i])
 		s.deleteOrphans()
+		if condition, ok := ops[i].(IfNamesFree); ok && results[i].Err != nil {
+			for range min(condition.Count, uint64(len(ops)-1-i)) {
+				i++
+				results[i] = results[i-1]
+			}
+		}
 	}
 	changes, s.changes = s.changes, nil
 	return results, changes, nil
@@ -219,6 +225,8 @@ func (s *State) apply(op Op) Result {
 		return s.queueDeleteIf(op)
 	case QueueRedeclare:
 		return s.queueRedeclare(op)
+	case IfNamesFree:
+		return s.ifNamesFree(op)
 	case QueueRegroup:
 		return s.queueRegroup(op)
 	case Bind:

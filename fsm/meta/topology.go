@@ -1,6 +1,41 @@
 package meta
 
-import "warren/mq"
+import (
+	"warren/internal/fields"
+	"warren/mq"
+)
+
+// IfNamesFree is refused if the exchange or one of the queues exists. The Count operations after it
+// then change nothing, and have the same result. It needs LevelFreeNames.
+type IfNamesFree struct {
+	VHost, Exchange string
+	Queues          []string
+	Count           uint64
+}
+
+func (IfNamesFree) code() opcode { return opIfNamesFree }
+
+func (o IfNamesFree) appendTo(dst []byte) []byte {
+	dst = appendStrings(fields.AppendString(fields.AppendString(dst, o.VHost), o.Exchange), o.Queues)
+	return fields.AppendUint(dst, o.Count)
+}
+
+// NameTaken is the refusal of a creation whose exchange or queue exists.
+func NameTaken(kind, vhost, name string) *mq.Error {
+	return mq.Errorf(mq.ResourceLocked, "%s '%s' in vhost '%s' already exists", kind, name, vhost)
+}
+
+func (s *State) ifNamesFree(op IfNamesFree) Result {
+	if _, ok := s.exchanges.get(nameKey(op.VHost, op.Exchange)); ok {
+		return refuse(NameTaken("exchange", op.VHost, op.Exchange))
+	}
+	for _, name := range op.Queues {
+		if _, ok := s.queues.get(nameKey(op.VHost, name)); ok {
+			return refuse(NameTaken("queue", op.VHost, name))
+		}
+	}
+	return Result{}
+}
 
 func (s *State) exchangeDeclare(op ExchangeDeclare) Result {
 	if err := checkName("exchange", op.Name); err != nil {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"warren/frontend/stream/wire"
+	"warren/test/fault"
 )
 
 func superStream(name, partitions, keys string) *wire.CreateSuperStream {
@@ -83,6 +84,32 @@ func TestLoserOfARaceLeavesTheWinnersStreams(t *testing.T) {
 		}
 		w.equal("queues", w.queues(), queues)
 		w.equal("winners", strings.Count(queues, "shared"), 1)
+	})
+}
+
+// Clients would publish to a partition of the loser, and lose confirmed messages when it is removed again.
+func TestLoserOfARaceAddsNoPartition(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		const lag = 300 * time.Millisecond
+		winner, loser, c := w.connect(2), w.connect(1), w.connect(2)
+		must(c.Call(&wire.Create{Stream: "first"}))
+		<-time.After(5 * time.Second)
+		var all sync.WaitGroup
+		all.Go(func() { w.Inject(fault.Fault{Kind: fault.LagMetadata, Amount: lag, Lasts: 10 * time.Second}) })
+		<-time.After(time.Millisecond)
+		all.Go(func() { w.equal("the winner", code(winner, superStream("s", "s-0", "0")), wire.OK) })
+		<-time.After(lag / 10)
+		all.Go(func() { w.equal("the loser", code(loser, superStream("s", "s-0 s-1", "0 1")), wire.StreamExists) })
+		for range 100 {
+			if r, _ := c.Call(&wire.Partitions{SuperStream: "s"}); slices.Contains(r.Names, "s-1") {
+				w.confirm(2, "s-1")
+				t.Error("the loser's partition has confirmed a message")
+				break
+			}
+			<-time.After(lag / 10)
+		}
+		all.Wait()
+		w.equal("queues", w.queues(), "first; s-0")
 	})
 }
 
