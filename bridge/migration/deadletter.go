@@ -196,11 +196,14 @@ func (r routing) stranded(other routing) map[place]string {
 			if !exists && (d.isBridged() || d.isStream()) {
 				mark(id, fmt.Sprintf("the queue '%s'", d.text("name")))
 			}
-			sources[id] = append(sources[id], identity("queues", vhost, "")) // see routesOf
+			sources[id] = append(sources[id], identity("queues", vhost, "")) // see routeTo
 			follow(d)
 		case "parameters":
-			if from := d.sourceExchange(); twin.sourceExchange() != from || twin.sourceKey() != d.sourceKey() {
-				mark(identity("exchanges", from.vhost, from.name), fmt.Sprintf("the shovel '%s'", d.text("name")))
+			source, to := d.sourceExchange(), d.localDestination()
+			from := identity("exchanges", source.vhost, source.name)
+			sources[to] = append(sources[to], from)
+			if twin.sourceExchange() != source || twin.sourceKey() != d.sourceKey() || twin.localDestination() != to {
+				mark(from, fmt.Sprintf("the shovel '%s'", d.text("name")))
 			}
 		}
 	}
@@ -253,15 +256,21 @@ func (l lacks) obstacle(direction rounds.Direction) error {
 	return fmt.Errorf("%s lacks %s for its dead letters: give both brokers the same definitions", to, missing)
 }
 
-// routesOf returns the identities of the exchanges or queues that may get the messages that d's queue or exchange
-// cannot deliver. The queue without a name stands for all, which the default exchange selects by each message's own key.
+// routesOf returns the identities of the exchanges or queues that may get the messages that d's queue or exchange cannot deliver.
 func routesOf(d definition, policies policy.Set) (routes []string) {
 	for _, settings := range policies.Apply(d.target()) {
-		if exchange, key, ok := settings.Route(); ok && exchange == "" {
-			routes = append(routes, identity("queues", d.text("vhost"), key))
-		} else if ok {
-			routes = append(routes, identity("exchanges", d.text("vhost"), exchange))
+		if exchange, key, ok := settings.Route(); ok {
+			routes = append(routes, routeTo(d.text("vhost"), exchange, key))
 		}
 	}
 	return routes
+}
+
+// routeTo returns the identity of an exchange, or of the queue that the default exchange selects by a key.
+// The queue without a name stands for all, which it selects by each message's own key.
+func routeTo(vhost, exchange, key string) string {
+	if exchange == "" {
+		return identity("queues", vhost, key)
+	}
+	return identity("exchanges", vhost, exchange)
 }

@@ -274,3 +274,37 @@ func TestASwitchWaitsWhileWarrenLimitsTheQueueOfTheDeadLetters(t *testing.T) {
 		p.refuses("switch", api.MigrationSelection{Queues: []string{"retry"}}, "the same message-ttl of 'kept'")
 	})
 }
+
+func TestASwitchKeepsDeadLettersBehindAShovel(t *testing.T) {
+	toExchange := maps.Clone(deadShovel)
+	delete(toExchange, "dest-queue")
+	toExchange["dest-exchange"] = "amq.fanout"
+	for name, c := range map[string]struct {
+		shovel linktest.Object
+		change func(pair)
+	}{
+		"intact route":    {toExchange, func(p pair) { p.do("switch", api.MigrationSelection{Queues: []string{"retry"}}) }},
+		"missing binding": {toExchange, func(p pair) { p.new.Do(http.MethodDelete, "/api/bindings/%2F/e/amq.fanout/q/kept/key", nil, nil) }},
+		"limit":           {deadShovel, func(p pair) { p.new.SetPolicy("short", "^kept$", "queues", linktest.Object{"message-ttl": 1}) }},
+		"other destination": {deadShovel, func(p pair) {
+			other := maps.Clone(toExchange)
+			other["dest-exchange"] = "amq.topic"
+			p.new.SetParameter("shovel", "s", other)
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(p pair) {
+				declareRetries(p.old, "fanout")
+				p.old.Bind("kept", "key", "amq.fanout")
+				p.old.SetParameter("shovel", "s", c.shovel)
+				p.old.AwaitShovel("s", "running")
+				p.do("start", p.source)
+				p.new.AwaitShovel("s", "running")
+				p.old.Publish("", "retry", linktest.Numbered(3)...)
+				c.change(p)
+				<-time.After(10 * time.Second)
+				p.keepsDeadLetters("switch", api.MigrationSelection{Queues: []string{"retry"}})
+			})
+		})
+	}
+}

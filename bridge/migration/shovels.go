@@ -29,6 +29,23 @@ func (d definition) sourceExchange() place {
 
 func (d definition) sourceKey() string { return d.child("value").text("src-exchange-key") }
 
+// localDestination returns the identity of the queue or exchange that the shovel d publishes to, or "" if that is on another broker.
+func (d definition) localDestination() string {
+	value := d.child("value")
+	uris, err := uri.ParseList(value["dest-uri"])
+	if err != nil || !uris[0].IsLocal() {
+		return ""
+	}
+	exchange := value.text("dest-exchange")
+	if value["dest-exchange"] == nil {
+		exchange = value.text("src-exchange")
+	}
+	if queue := value.text("dest-queue"); queue != "" {
+		return identity("queues", uris[0].VHost(), queue)
+	}
+	return routeTo(uris[0].VHost(), exchange, value.text("dest-exchange-key"))
+}
+
 // hasLocalSource reports whether the shovel d reads from the broker that runs it.
 func (d definition) hasLocalSource() bool {
 	uris, _ := uri.ParseList(d.child("value")["src-uri"])
