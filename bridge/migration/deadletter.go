@@ -253,7 +253,7 @@ func (l lacks) obstacle(direction rounds.Direction) error {
 	if missing == "" {
 		return nil
 	}
-	return fmt.Errorf("%s lacks %s for its dead letters: give both brokers the same definitions", to, missing)
+	return fmt.Errorf("%s lacks %s for its dead letters: give both brokers the same definitions; if they have them, see the obstacles in the migration guide", to, missing)
 }
 
 // routesOf returns the identities of the exchanges or queues that may get the messages that d's queue or exchange cannot deliver.
