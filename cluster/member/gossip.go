@@ -103,6 +103,8 @@ type Gossip struct {
 	list *memberlist.Memberlist
 	wire *gossipWire
 
+	announcing sync.Mutex // memberlist's UpdateNode is not safe for concurrent use
+
 	mu      sync.Mutex
 	members map[string]Member // without self
 	changed chan struct{}     // closed at the next change
@@ -142,6 +144,8 @@ func StartGossip(id *identity.Identity, self Member, p *port.Port, advertise net
 
 // announce spreads this node's meta after its identity changed.
 func (g *Gossip) announce() {
+	g.announcing.Lock()
+	defer g.announcing.Unlock()
 	if err := g.list.UpdateNode(leaveTimeout); err != nil {
 		g.log.Debug("announce", "err", err) // the next push/pull carries it
 	}

@@ -1,8 +1,10 @@
 package member
 
 import (
+	"io"
 	"net"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/hashicorp/memberlist"
@@ -21,4 +23,23 @@ func TestWhatANodeTellsOfItselfIsReadWhateverItsLength(t *testing.T) {
 			}
 		}
 	}
+}
+
+// The race detector fails this test if two announcements run at once.
+func TestAnnouncementsMayBeConcurrent(t *testing.T) {
+	c := memberlist.DefaultLocalConfig()
+	c.Transport, c.LogOutput = new(memberlist.MockNetwork).NewTransport(c.Name), io.Discard
+	list, err := memberlist.Create(c)
+	clustertest.Must(t, err)
+	defer list.Shutdown()
+	g := &Gossip{list: list, log: clustertest.Log(t)}
+	var all sync.WaitGroup
+	for range 4 {
+		all.Go(func() {
+			for range 1000 {
+				g.announce()
+			}
+		})
+	}
+	all.Wait()
 }
