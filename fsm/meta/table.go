@@ -13,11 +13,13 @@ import (
 )
 
 // tree is a map in the order of its keys. Its copies share their nodes.
-type tree[T any] struct{ items cow.Set[keyed[T]] }
+type tree[T any] struct{ items cow.Set[keyed] }
 
-type keyed[T any] struct {
+// keyed is not generic, because each package that imports View would compile a B-tree for each type of
+// value. That took about 5 s of CPU per package.
+type keyed struct {
 	key   []byte
-	value T
+	value any
 }
 
 func (t *tree[T]) len() int { return t.items.Len() }
@@ -26,15 +28,16 @@ func (t *tree[T]) len() int { return t.items.Len() }
 func (t *tree[T]) same(other *tree[T]) bool { return t.items.Same(&other.items) }
 
 func (t *tree[T]) get(key []byte) (T, bool) {
-	item, ok := t.items.Search(func(item keyed[T]) int { return bytes.Compare(item.key, key) })
-	return item.value, ok
+	item, ok := t.items.Search(func(item keyed) int { return bytes.Compare(item.key, key) })
+	value, _ := item.value.(T) // the zero value for a key that is absent
+	return value, ok
 }
 
 // each returns the values whose keys have a prefix, in the order of the keys.
 func (t *tree[T]) each(prefix []byte) iter.Seq[T] {
 	return func(yield func(T) bool) {
-		for item := range t.items.From(keyed[T]{key: prefix}) {
-			if !bytes.HasPrefix(item.key, prefix) || !yield(item.value) {
+		for item := range t.items.From(keyed{key: prefix}) {
+			if !bytes.HasPrefix(item.key, prefix) || !yield(item.value.(T)) {
 				return
 			}
 		}
@@ -50,7 +53,7 @@ type table[T any] struct {
 }
 
 func newTable[T any]() table[T] {
-	return thaw(tree[T]{cow.NewSet(func(a, b keyed[T]) int { return bytes.Compare(a.key, b.key) })})
+	return thaw(tree[T]{cow.NewSet(func(a, b keyed) int { return bytes.Compare(a.key, b.key) })})
 }
 
 // thaw returns a table with the contents of a View's tree, which stays as it is.
@@ -75,7 +78,7 @@ func (t *table[T]) put(key []byte, v T) {
 	if t.edited != nil {
 		old, _ = t.get(key)
 	}
-	if t.items.Put(t.editing(), keyed[T]{key, v}); t.edited != nil {
+	if t.items.Put(t.editing(), keyed{key, v}); t.edited != nil {
 		t.edited(old, v)
 	}
 }
@@ -85,7 +88,7 @@ func (t *table[T]) delete(key []byte) {
 	if !existed {
 		return
 	}
-	if t.items.Delete(t.editing(), keyed[T]{key: key}); t.edited != nil {
+	if t.items.Delete(t.editing(), keyed{key: key}); t.edited != nil {
 		var none T
 		t.edited(old, none)
 	}
