@@ -48,28 +48,36 @@ func (t *Editor) superStreamDeclare(ctx context.Context, c meta.Current, op mq.S
 	if err != nil {
 		return err
 	}
-	return firstOf(firstFailure(ops, results), t.preparePartitions(ctx, results))
+	undo, failure := undoing(ops, results)
+	if len(undo) > 0 {
+		_, err = proposeAll(ctx, t.meta, undo...)
+	}
+	return firstOf(failure, err, t.preparePartitions(ctx, results))
 }
 
-// firstFailure returns the first failure of a creation. Below meta.LevelFreeNames, the loser of a race may
-// have added partitions. They remain, because they can already have confirmed messages.
-func firstFailure(ops []meta.Op, results []meta.Result) error {
+// undoing returns the first failure of a creation. Below meta.LevelFreeNames, the loser of a race may have
+// bound another client's stream, which undo reverts. Its own streams remain, because they can already have messages.
+func undoing(ops []meta.Op, results []meta.Result) (undo []meta.Op, failure error) {
+	created := false // the last stream
 	for i, r := range results {
-		if r.Err != nil {
-			return r.Err
-		}
+		failure = firstOf(failure, r.Error())
 		switch op := ops[i].(type) {
 		case meta.ExchangeDeclare:
 			if r.Value != true {
-				return meta.NameTaken("exchange", op.VHost, op.Name)
+				failure = firstOf(failure, meta.NameTaken("exchange", op.VHost, op.Name))
 			}
 		case meta.QueueDeclare:
-			if d, _ := r.Value.(meta.Declared); !d.Created {
-				return meta.NameTaken("queue", op.VHost, op.Name)
+			d, _ := r.Value.(meta.Declared)
+			if created = d.Created; !created {
+				failure = firstOf(failure, meta.NameTaken("queue", op.VHost, op.Name))
+			}
+		case meta.Bind:
+			if r.Value == true && !created {
+				undo = append(undo, meta.Unbind(op))
 			}
 		}
 	}
-	return nil
+	return undo, failure
 }
 
 // preparePartitions prepares the new streams concurrently, so that they share commits.

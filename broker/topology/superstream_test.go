@@ -38,3 +38,27 @@ func TestTheLoserOfARaceAddsAPartitionOnlyBelowItsFeatureLevel(t *testing.T) {
 		}
 	}
 }
+
+func TestARefusedSuperStreamDoesNotAdoptAnotherStream(t *testing.T) {
+	for _, level := range []int{meta.LevelFreeNames - 1, meta.LevelFreeNames} {
+		f := newTopo(t)
+		args := mq.Table{{Key: "x-queue-type", Value: "stream"}}
+		if _, err := f.catalog.ProposeOnce(t.Context(), meta.SettingPut{Name: meta.LevelSetting, Value: strconv.Itoa(level)},
+			meta.StreamGroupAdd{ID: mq.FirstStreamGroup, Replicas: []mq.NodeID{"n1"}}); err != nil {
+			t.Fatal(err)
+		}
+		editor := func(race func()) *Editor { return New(f.catalog, f.queues, racingPlacer{race}, f.who, nil) }
+		_, err := editor(func() {
+			if _, err := editor(func() {}).Change(t.Context(), mq.QueueDeclare{Name: "s-0", Durable: true, Args: args}); err != nil {
+				t.Fatal(err)
+			}
+		}).Change(t.Context(), mq.SuperStreamDeclare{Name: "s", Partitions: []string{"s-0"}, BindingKeys: []string{"0"}, Args: args})
+		if err == nil {
+			t.Fatal("the creation succeeded")
+		}
+		_, _ = editor(nil).Change(t.Context(), mq.SuperStreamDelete{Name: "s"})
+		if f.catalog.View().Queue("/", "s-0") == nil {
+			t.Errorf("level %d: the other client's stream is deleted", level)
+		}
+	}
+}
