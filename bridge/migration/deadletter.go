@@ -110,7 +110,7 @@ func topicMatches(pattern, key string) (matches bool) {
 // routing is a broker's exchanges, queues, bindings and the shovels that read its exchanges, with its policies.
 type routing struct {
 	all      []definition
-	byID     map[string]definition
+	byID     map[string]definition // without the shovels that Warren has stored but not bound
 	policies policy.Set
 }
 
@@ -127,13 +127,15 @@ func (inv inventory) routing() routing {
 				r.all = append(r.all, d.normalised())
 			}
 		case "parameters":
-			if d.sourceExchange().name != "" && d.hasLocalSource() && !d.isTemporary() {
+			if d.sourceExchange().name != "" && (d.hasLocalSource() || inv.isBound(d)) { // a host can name this broker
 				r.all = append(r.all, d)
 			}
 		}
 	}
 	for _, d := range r.all {
-		r.byID[d.identity()] = d
+		if d.section.name != "parameters" || inv.broker != policy.Warren || inv.isBound(d) {
+			r.byID[d.identity()] = d
+		}
 	}
 	return r
 }
@@ -191,6 +193,7 @@ func (r routing) stranded(other routing) map[place]string {
 			if !exists || twin.text("type") != d.text("type") {
 				mark(id, fmt.Sprintf("the %s exchange '%s'", cmp.Or(d.text("type"), "built-in"), d.text("name")))
 			}
+			sources[id] = append(sources[id], identity("exchanges", vhost, "")) // see localDestination
 			follow(d)
 		case "queues":
 			if !exists && (d.isBridged() || d.isStream()) {
@@ -202,7 +205,7 @@ func (r routing) stranded(other routing) map[place]string {
 			source, to := d.sourceExchange(), d.localDestination()
 			from := identity("exchanges", source.vhost, source.name)
 			sources[to] = append(sources[to], from)
-			if twin.sourceExchange() != source || twin.sourceKey() != d.sourceKey() || twin.localDestination() != to {
+			if twin.shovelRoute() != d.shovelRoute() {
 				mark(from, fmt.Sprintf("the shovel '%s'", d.text("name")))
 			}
 		}

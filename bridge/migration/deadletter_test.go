@@ -106,3 +106,38 @@ func TestTheLetterOfAFederationRelayBreaksNoRoute(t *testing.T) {
 		t.Errorf("got %v", got)
 	}
 }
+
+func TestAShovelThatWarrenDoesNotRunIsAMissingRoute(t *testing.T) {
+	with := func(product, settings, boundQueue string) routing {
+		var shovel, binding string
+		if settings != "" {
+			shovel = `{"vhost":"/","component":"shovel","name":"s","value":{"src-exchange":"amq.fanout","dest-uri":"amqp://west",` + settings + `}}`
+		}
+		if boundQueue != "" {
+			binding = `{"vhost":"/","source":"amq.fanout","destination":"` + boundQueue + `","routing_key":"` + boundQueue + `","destination_type":"queue"}`
+		}
+		inv, err := parseDefinitions([]byte(`{"product_name":"` + product + `","vhosts":[{"name":"/"}],
+			"queues":[{"vhost":"/","name":"q","arguments":{"x-dead-letter-exchange":"amq.fanout"}}],
+			"parameters":[` + shovel + `],"bindings":[` + binding + `]}`))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return inv.routing()
+	}
+	const local, host = `"src-uri":"amqp://"`, `"src-uri":"amqp://rabbit"`
+	const amqp10 = local + `,"dest-protocol":"amqp10"`
+	for name, c := range map[string]struct {
+		rabbitMQ, warren routing
+		stranded         int
+	}{
+		"runs on both":         {with("RabbitMQ", local, "amq.gen-1"), with("Warren", local, "shovel: s 1"), 0},
+		"reads another broker": {with("RabbitMQ", host, ""), with("Warren", "", ""), 0},
+		"names its own host":   {with("RabbitMQ", host, "amq.gen-1"), with("Warren", "", ""), 1},
+		"deletes itself":       {with("RabbitMQ", local+`,"src-delete-after":9`, "amq.gen-1"), with("Warren", "", ""), 1},
+		"AMQP 1.0":             {with("RabbitMQ", amqp10, "amq.gen-1"), with("Warren", amqp10, ""), 1},
+	} {
+		if got := c.rabbitMQ.stranded(c.warren); len(got) != c.stranded {
+			t.Errorf("%s: got %v", name, got)
+		}
+	}
+}

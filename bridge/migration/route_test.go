@@ -308,3 +308,43 @@ func TestASwitchKeepsDeadLettersBehindAShovel(t *testing.T) {
 		})
 	}
 }
+
+func TestASwitchKeepsDeadLettersThatAShovelReaddresses(t *testing.T) {
+	byKey := linktest.Object{"src-uri": "amqp://", "src-exchange": "dead", "dest-uri": "amqp://", "dest-exchange": "amq.direct", "dest-exchange-key": "key"}
+	run(t, func(p pair) {
+		declareRetries(p.old, "fanout")
+		p.old.Bind("kept", "key", "amq.direct")
+		p.old.SetParameter("shovel", "s", byKey)
+		p.old.AwaitShovel("s", "running")
+		p.do("start", p.source)
+		p.new.AwaitShovel("s", "running")
+		p.old.Publish("", "retry", linktest.Numbered(3)...)
+		other := maps.Clone(byKey)
+		other["dest-exchange-key"] = "other"
+		p.new.SetParameter("shovel", "s", other)
+		<-time.After(10 * time.Second)
+		p.keepsDeadLetters("switch", api.MigrationSelection{Queues: []string{"retry"}})
+	})
+}
+
+func TestASwitchKeepsDeadLettersThatAShovelPublishesToTheirOwnExchange(t *testing.T) {
+	run(t, func(p pair) {
+		declareRetries(p.old, "fanout")
+		p.old.Do(http.MethodPost, "/api/bindings/%2F/e/dead/e/amq.fanout", linktest.Object{}, nil)
+		p.old.Do(http.MethodPut, "/api/vhosts/far", linktest.Object{}, nil)
+		p.old.Do(http.MethodPut, "/api/permissions/far/mover", linktest.Object{"configure": ".*", "write": ".*", "read": ".*"}, nil)
+		p.old.Do(http.MethodPut, "/api/permissions/far/guest", linktest.Object{"configure": ".*", "write": ".*", "read": ".*"}, nil)
+		p.old.Do(http.MethodPut, "/api/exchanges/far/dead", linktest.Object{"type": "fanout", "durable": true}, nil)
+		p.old.Do(http.MethodPut, "/api/queues/far/kept", linktest.Object{"durable": true}, nil)
+		p.old.Do(http.MethodPost, "/api/bindings/far/e/dead/q/kept", linktest.Object{"routing_key": "key"}, nil)
+		p.old.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-exchange": "amq.fanout", "dest-uri": "amqp:///far"})
+		p.old.AwaitShovel("s", "running")
+		p.do("start", p.source)
+		p.new.AwaitShovel("s", "running")
+		p.old.SetParameter("shovel", "home", linktest.Object{"src-uri": "amqp:///far", "src-queue": "kept", "dest-uri": "amqp://", "dest-queue": "kept"})
+		p.old.Publish("", "retry", linktest.Numbered(3)...)
+		p.new.Do(http.MethodDelete, "/api/bindings/far/e/dead/q/kept/key", nil, nil)
+		<-time.After(10 * time.Second)
+		p.keepsDeadLetters("switch", api.MigrationSelection{Queues: []string{"retry"}})
+	})
+}

@@ -1,9 +1,11 @@
 package migration
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
+	"warren/bridge/migration/policy"
 	"warren/bridge/shovel"
 	"warren/bridge/uri"
 	"warren/fsm/meta"
@@ -30,20 +32,39 @@ func (d definition) sourceExchange() place {
 func (d definition) sourceKey() string { return d.child("value").text("src-exchange-key") }
 
 // localDestination returns the identity of the queue or exchange that the shovel d publishes to, or "" if that is on another broker.
+// The exchange without a name stands for all: without dest-exchange, each message keeps the one that it was published to.
 func (d definition) localDestination() string {
 	value := d.child("value")
 	uris, err := uri.ParseList(value["dest-uri"])
 	if err != nil || !uris[0].IsLocal() {
 		return ""
 	}
-	exchange := value.text("dest-exchange")
-	if value["dest-exchange"] == nil {
-		exchange = value.text("src-exchange")
-	}
 	if queue := value.text("dest-queue"); queue != "" {
 		return identity("queues", uris[0].VHost(), queue)
 	}
-	return routeTo(uris[0].VHost(), exchange, value.text("dest-exchange-key"))
+	if value["dest-exchange"] == nil {
+		return identity("exchanges", uris[0].VHost(), "")
+	}
+	return routeTo(uris[0].VHost(), value.text("dest-exchange"), value.text("dest-exchange-key"))
+}
+
+// shovelRoute returns the settings that decide which messages the shovel d reads, and where it publishes them.
+func (d definition) shovelRoute() [4]any {
+	value := d.child("value")
+	return [4]any{d.sourceExchange(), d.sourceKey(), d.localDestination(), fmt.Sprint(value["dest-exchange-key"])}
+}
+
+// isBound reports whether this broker has a binding through which the shovel d reads its src-exchange.
+// RabbitMQ's shovels use server-named queues, whose name replaces an empty key.
+func (inv inventory) isBound(d definition) bool {
+	source, queue := d.sourceExchange(), "amq.gen-"
+	if inv.broker == policy.Warren {
+		queue = fmt.Sprintf("%s%.50s ", shovel.BufferPrefix, d.text("name"))
+	}
+	return slices.ContainsFunc(inv.all, func(b definition) bool {
+		to, key := b.text("destination"), b.text("routing_key")
+		return place{b.text("vhost"), b.text("source")} == source && strings.HasPrefix(to, queue) && (key == d.sourceKey() || key == to)
+	})
 }
 
 // hasLocalSource reports whether the shovel d reads from the broker that runs it.
