@@ -67,6 +67,11 @@ func (inv inventory) isBound(d definition) bool {
 	})
 }
 
+func (d definition) usesAMQP10() bool {
+	value := d.child("value")
+	return d.isLink() && (value.text("src-protocol") == "amqp10" || value.text("dest-protocol") == "amqp10")
+}
+
 // hasLocalSource reports whether the shovel d reads from the broker that runs it.
 func (d definition) hasLocalSource() bool {
 	uris, _ := uri.ParseList(d.child("value")["src-uri"])

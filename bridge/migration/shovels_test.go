@@ -1,6 +1,7 @@
 package migration_test
 
 import (
+	"fmt"
 	"maps"
 	"net/http"
 	"net/url"
@@ -400,4 +401,17 @@ func TestAShovelOfAStreamWaitsForTheImportOfItsDestination(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestThePlanNamesAShovelThatUsesAMQP10(t *testing.T) {
+	run(t, func(p pair) {
+		p.old.SetParameter("shovel", "s", linktest.Object{
+			"src-uri": "amqp://", "src-exchange": "amq.fanout", "dest-protocol": "amqp10", "dest-uri": "amqp://far", "dest-address": "a",
+		})
+		var plan api.MigrationPlan
+		p.new.Do(http.MethodPost, api.MigrationPath+"/plan", p.source, &plan)
+		if text := fmt.Sprint(plan.Obstacles); !strings.Contains(text, "uses AMQP 1.0") || strings.Contains(text, "also runs on Warren") {
+			t.Errorf("the obstacles are %s", text)
+		}
+	})
 }
