@@ -133,6 +133,7 @@ func TestAShovelThatWarrenDoesNotRunIsAMissingRoute(t *testing.T) {
 		"runs on both":         {with("RabbitMQ", local, "amq.gen-1"), with("Warren", local, "shovel: s 1"), 0},
 		"reads another broker": {with("RabbitMQ", host, ""), with("Warren", "", ""), 0},
 		"names its own host":   {with("RabbitMQ", host, "amq.gen-1"), with("Warren", "", ""), 1},
+		"local protocol":       {with("RabbitMQ", host+`,"src-protocol":"local"`, "local.shovel.src.exchange.s"), with("Warren", "", ""), 1},
 		"deletes itself":       {with("RabbitMQ", local+`,"src-delete-after":9`, "amq.gen-1"), with("Warren", "", ""), 1},
 		"AMQP 1.0":             {with("RabbitMQ", amqp10, "amq.gen-1"), with("Warren", amqp10, ""), 1},
 	} {

@@ -71,6 +71,9 @@ func parseDefinitions(file []byte) (inv inventory, _ error) {
 		}
 		for _, o := range entries {
 			name := o.text("name")
+			if s.name == "queues" && strings.HasPrefix(name, localShovelPrefix) {
+				continue // like the exclusive queues of other shovels, which the file omits
+			}
 			if !isOwn(name) && !isOwn(o.text("source")) && (s.name != "global_parameters" || name != "cluster_name" && name != "internal_cluster_id") {
 				inv.all = append(inv.all, definition{o, s})
 			}

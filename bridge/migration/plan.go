@@ -249,6 +249,9 @@ func (p *plan) checkQueue(q remoteQueue, rules rounds.Rules, consumers []remoteC
 		p.warn("%s is a stream, and gets no link: its %s and its consumers' offsets stay in RabbitMQ; move its publishers and consumers together",
 			at, count(q.Messages, "message"))
 		return
+	case strings.HasPrefix(q.Name, localShovelPrefix):
+		p.warn("%s belongs to a shovel, and gets no link: delete that shovel only after its publishers have moved and the queue is empty", at)
+		return
 	case q.AutoDelete && q.Messages > 0:
 		p.warn("%s is auto-delete, and gets no link: let its consumers finish its %s, which RabbitMQ deletes when they leave", at, count(q.Messages, "message"))
 		return

@@ -11,6 +11,10 @@ import (
 	"warren/fsm/meta"
 )
 
+// localShovelPrefix begins the name of the durable queue through which RabbitMQ's shovel reads an exchange if its
+// src-protocol is local. A link would give that shovel copies of what Warren's forwards, or take its messages away.
+const localShovelPrefix = "local.shovel.src.exchange."
+
 // sourceQueue returns the src-queue of a shovel.
 func (d definition) sourceQueue() place {
 	value := d.child("value")
@@ -55,11 +59,13 @@ func (d definition) shovelRoute() [4]any {
 }
 
 // isBound reports whether this broker has a binding through which the shovel d reads its src-exchange.
-// RabbitMQ's shovels use server-named queues, whose name replaces an empty key.
+// RabbitMQ's AMQP shovels use server-named queues, whose name replaces an empty key.
 func (inv inventory) isBound(d definition) bool {
 	source, queue := d.sourceExchange(), "amq.gen-"
 	if inv.broker == policy.Warren {
 		queue = fmt.Sprintf("%s%.50s ", shovel.BufferPrefix, d.text("name"))
+	} else if d.child("value").text("src-protocol") == "local" {
+		queue = localShovelPrefix + d.text("name")
 	}
 	return slices.ContainsFunc(inv.all, func(b definition) bool {
 		to, key := b.text("destination"), b.text("routing_key")

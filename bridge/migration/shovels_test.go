@@ -415,3 +415,33 @@ func TestThePlanNamesAShovelThatUsesAMQP10(t *testing.T) {
 		}
 	})
 }
+
+// RabbitMQ 4.3 reads an exchange through a durable queue if src-protocol is local.
+func TestTheQueueOfALocalProtocolShovelGetsNoLink(t *testing.T) {
+	const queue = "local.shovel.src.exchange.s"
+	for _, side := range []string{api.SideRabbitMQ, api.SideWarren} {
+		t.Run(side, func(t *testing.T) {
+			run(t, func(p pair) {
+				p.old.SetParameter("shovel", "s", exchangeShovel(linktest.Object{"src-protocol": "local", "reconnect-delay": 0}))
+				p.old.AwaitShovel("s", "running")
+				deleteShovelQueues(p.old)
+				p.old.DeclareQueue(queue, nil)
+				p.old.Bind(queue, "", "amq.fanout")
+				p.do("start", p.source)
+				p.new.AwaitShovel("s", "running")
+				if side == api.SideWarren {
+					p.do("switch", api.MigrationSelection{})
+				}
+				p.old.Publish("amq.fanout", "", "old")
+				p.new.Publish("amq.fanout", "", "new")
+				<-time.After(10 * time.Second)
+				if n := p.old.Ready(queue); n != 1 {
+					t.Errorf("RabbitMQ's shovel would forward %d messages, want only the one that was published there", n)
+				}
+				if n := p.old.Ready("orders") + p.new.Ready("orders"); n != 1 {
+					t.Errorf("Warren's shovel has forwarded %d messages, want 1", n)
+				}
+			})
+		})
+	}
+}
