@@ -183,9 +183,16 @@ func (t *Editor) superStreamDelete(ctx context.Context, c meta.Current, op mq.Su
 	if err := firstOf(t.mayManageSuperStream(c, name, names), checkSuperStreamName(name)); err != nil {
 		return err
 	}
-	ops = append(ops, meta.ExchangeDelete{VHost: x.VHost, Name: name}) // last, so that an interrupted deletion can be repeated
+	// The exchange is last, so that an interrupted deletion can be repeated. It has no ID, but if only these
+	// streams are bound to it, a remaining binding shows that another client has recreated or extended it.
+	onlyStreams := len(slices.Collect(v.BindingsFrom(x.VHost, name))) == len(ops)
+	ops = append(ops, meta.ExchangeDelete{VHost: x.VHost, Name: name, IfUnused: onlyStreams})
 	for some := range slices.Chunk(ops, mq.PartitionsMax+1) {
-		if _, err := propose(ctx, t.meta, some...); err != nil {
+		results, err := proposeAll(ctx, t.meta, some...)
+		if err != nil {
+			return err
+		}
+		if err := results[len(some)-1].Error(); err != nil {
 			return err
 		}
 	}

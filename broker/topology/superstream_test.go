@@ -62,3 +62,42 @@ func TestARefusedSuperStreamDoesNotAdoptAnotherStream(t *testing.T) {
 		}
 	}
 }
+
+// overtakenCatalog calls race once, while a proposal is on its way to the leader.
+type overtakenCatalog struct {
+	Catalog
+	race func()
+}
+
+func (c *overtakenCatalog) ProposeOnce(ctx context.Context, ops ...meta.Op) ([]meta.Result, error) {
+	race := c.race
+	c.race = func() {}
+	race()
+	return c.Catalog.ProposeOnce(ctx, ops...)
+}
+
+func TestADelayedDeletionLeavesARecreatedSuperStreamWhole(t *testing.T) {
+	f := newTopo(t)
+	if _, err := f.catalog.ProposeOnce(t.Context(), meta.SettingPut{Name: meta.LevelSetting, Value: strconv.Itoa(meta.LevelFreeNames)},
+		meta.StreamGroupAdd{ID: mq.FirstStreamGroup, Replicas: []mq.NodeID{"n1"}}); err != nil {
+		t.Fatal(err)
+	}
+	f.Editor = New(f.catalog, f.queues, racingPlacer{func() {}}, f.who, nil)
+	create := mq.SuperStreamDeclare{Name: "s", Partitions: []string{"s-0"}, BindingKeys: []string{"0"}, Args: mq.Table{{Key: "x-queue-type", Value: "stream"}}}
+	remove := mq.SuperStreamDelete{Name: "s"}
+	f.must(create)
+	slow := &overtakenCatalog{f.catalog, func() { f.must(remove); f.must(create) }}
+	_, err := New(slow, f.queues, firstGroup{}, f.who, nil).Change(t.Context(), remove)
+	if names, err := f.Partitions(t.Context(), "s"); len(names) != 1 {
+		t.Fatalf("the new super stream has the partitions %v (%v), and s-0 exists: %v", names, err, f.catalog.View().Queue("/", "s-0") != nil)
+	}
+	wantText(t, err, "PRECONDITION_FAILED - exchange 's' in vhost '/' in use")
+
+	f.Editor = New(f.catalog, f.queues, firstGroup{}, f.who, nil)
+	f.must(mq.QueueDeclare{Name: "q", Durable: true})
+	f.must(mq.QueueBind{Exchange: "s", Queue: "q"})
+	f.must(remove)
+	if v := f.catalog.View(); v.Exchange("/", "s") != nil || v.Queue("/", "s-0") != nil || v.Queue("/", "q") == nil {
+		t.Error("a deletion must remove the exchange and the stream, and keep the queue")
+	}
+}
