@@ -103,7 +103,9 @@ type Gossip struct {
 	list *memberlist.Memberlist
 	wire *gossipWire
 
-	announcing sync.Mutex // memberlist's UpdateNode is not safe for concurrent use
+	// announcing serializes UpdateNode, which is not safe for concurrent use and waits for a timer.
+	// Waiting for a mutex would stop the virtual clock of a simulation.
+	announcing chan struct{}
 
 	mu      sync.Mutex
 	members map[string]Member // without self
@@ -116,7 +118,10 @@ func StartGossip(id *identity.Identity, self Member, p *port.Port, advertise net
 	wire := newGossipWire(p, advertise)
 	p.Accept[port.RoleGossip] = wire.acceptStream
 	wire.work.Go(wire.receive)
-	g := &Gossip{id: id, log: log, self: self, wire: wire, members: map[string]Member{}, changed: make(chan struct{})}
+	g := &Gossip{
+		id: id, log: log, self: self, wire: wire, announcing: make(chan struct{}, 1),
+		members: map[string]Member{}, changed: make(chan struct{}),
+	}
 	c := memberlist.DefaultLANConfig()
 	c.Name = self.ID
 	c.Transport = wire
@@ -144,8 +149,8 @@ func StartGossip(id *identity.Identity, self Member, p *port.Port, advertise net
 
 // announce spreads this node's meta after its identity changed.
 func (g *Gossip) announce() {
-	g.announcing.Lock()
-	defer g.announcing.Unlock()
+	g.announcing <- struct{}{}
+	defer func() { <-g.announcing }()
 	if err := g.list.UpdateNode(leaveTimeout); err != nil {
 		g.log.Debug("announce", "err", err) // the next push/pull carries it
 	}
