@@ -19,6 +19,9 @@ import (
 const (
 	partitionOrder = "x-stream-partition-order" // the argument of a binding that holds the index of its partition
 	leaderLocator  = "x-queue-leader-locator"
+
+	// deletionsMax lets one entry delete the largest super stream with its exchange.
+	deletionsMax = mq.PartitionsMax + 1
 )
 
 // superStreamDeclare creates the exchange, the streams and the bindings in one entry, so that a crash
@@ -187,7 +190,11 @@ func (t *Editor) superStreamDelete(ctx context.Context, c meta.Current, op mq.Su
 	// streams are bound to it, a remaining binding shows that another client has recreated or extended it.
 	onlyStreams := len(slices.Collect(v.BindingsFrom(x.VHost, name))) == len(ops)
 	ops = append(ops, meta.ExchangeDelete{VHost: x.VHost, Name: name, IfUnused: onlyStreams})
-	for some := range slices.Chunk(ops, mq.PartitionsMax+1) {
+	if v.Level() >= meta.LevelFreeNames { // the condition also covers other bindings, and its refusal deletes nothing
+		same := meta.IfSameExchange{VHost: x.VHost, Name: name, Version: x.Version, Count: uint64(min(len(ops), deletionsMax))}
+		ops = slices.Insert(ops, 0, meta.Op(same))
+	}
+	for some := range slices.Chunk(ops, 1+deletionsMax) {
 		results, err := proposeAll(ctx, t.meta, some...)
 		if err != nil {
 			return err

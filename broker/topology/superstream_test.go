@@ -76,27 +76,51 @@ func (c *overtakenCatalog) ProposeOnce(ctx context.Context, ops ...meta.Op) ([]m
 	return c.Catalog.ProposeOnce(ctx, ops...)
 }
 
-func TestADelayedDeletionLeavesARecreatedSuperStreamWhole(t *testing.T) {
-	f := newTopo(t)
-	if _, err := f.catalog.ProposeOnce(t.Context(), meta.SettingPut{Name: meta.LevelSetting, Value: strconv.Itoa(meta.LevelFreeNames)},
+// newSuperStream returns a fixture at a feature level, and a function that creates the super stream s.
+func newSuperStream(t *testing.T, level int) (f *topo, create func()) {
+	f = newTopo(t)
+	if _, err := f.catalog.ProposeOnce(t.Context(), meta.SettingPut{Name: meta.LevelSetting, Value: strconv.Itoa(level)},
 		meta.StreamGroupAdd{ID: mq.FirstStreamGroup, Replicas: []mq.NodeID{"n1"}}); err != nil {
 		t.Fatal(err)
 	}
-	f.Editor = New(f.catalog, f.queues, racingPlacer{func() {}}, f.who, nil)
-	create := mq.SuperStreamDeclare{Name: "s", Partitions: []string{"s-0"}, BindingKeys: []string{"0"}, Args: mq.Table{{Key: "x-queue-type", Value: "stream"}}}
-	remove := mq.SuperStreamDelete{Name: "s"}
-	f.must(create)
-	slow := &overtakenCatalog{f.catalog, func() { f.must(remove); f.must(create) }}
-	_, err := New(slow, f.queues, firstGroup{}, f.who, nil).Change(t.Context(), remove)
-	if names, err := f.Partitions(t.Context(), "s"); len(names) != 1 {
-		t.Fatalf("the new super stream has the partitions %v (%v), and s-0 exists: %v", names, err, f.catalog.View().Queue("/", "s-0") != nil)
-	}
-	wantText(t, err, "PRECONDITION_FAILED - exchange 's' in vhost '/' in use")
-
 	f.Editor = New(f.catalog, f.queues, firstGroup{}, f.who, nil)
 	f.must(mq.QueueDeclare{Name: "q", Durable: true})
-	f.must(mq.QueueBind{Exchange: "s", Queue: "q"})
-	f.must(remove)
+	f.Editor = New(f.catalog, f.queues, racingPlacer{func() {}}, f.who, nil)
+	return f, func() {
+		f.must(mq.SuperStreamDeclare{Name: "s", Partitions: []string{"s-0"}, BindingKeys: []string{"0"}, Args: mq.Table{{Key: "x-queue-type", Value: "stream"}}})
+	}
+}
+
+// deleteLate deletes the super stream s, and calls race before the deletion is committed.
+func deleteLate(t *testing.T, f *topo, race func()) error {
+	_, err := New(&overtakenCatalog{f.catalog, race}, f.queues, firstGroup{}, f.who, nil).Change(t.Context(), mq.SuperStreamDelete{Name: "s"})
+	return err
+}
+
+func TestADelayedDeletionLeavesARecreatedSuperStreamWhole(t *testing.T) {
+	for _, c := range []struct {
+		level    int
+		hadQueue bool
+	}{{meta.LevelFreeNames - 1, false}, {meta.LevelFreeNames, false}, {meta.LevelFreeNames, true}} {
+		f, create := newSuperStream(t, c.level)
+		if create(); c.hadQueue {
+			f.must(mq.QueueBind{Exchange: "s", Queue: "q"})
+		}
+		refusal := deleteLate(t, f, func() { f.must(mq.SuperStreamDelete{Name: "s"}); create() })
+		if names, err := f.Partitions(t.Context(), "s"); len(names) != 1 || refusal == nil {
+			t.Errorf("%+v: the deletion returned %v, and the new super stream has the partitions %v (%v)", c, refusal, names, err)
+		}
+	}
+}
+
+func TestARefusedDeletionKeepsThePartitions(t *testing.T) {
+	f, create := newSuperStream(t, meta.LevelFreeNames)
+	create()
+	err := deleteLate(t, f, func() { f.must(mq.QueueBind{Exchange: "s", Queue: "q"}) })
+	if kept := f.catalog.View().Queue("/", "s-0") != nil; kept != (err != nil) {
+		t.Fatalf("the deletion returned %v, and s-0 exists: %v", err, kept)
+	}
+	f.must(mq.SuperStreamDelete{Name: "s"})
 	if v := f.catalog.View(); v.Exchange("/", "s") != nil || v.Queue("/", "s-0") != nil || v.Queue("/", "q") == nil {
 		t.Error("a deletion must remove the exchange and the stream, and keep the queue")
 	}

@@ -63,6 +63,7 @@ const (
 	opQueueRedeclare   opcode = 42
 	opDeleteRedeclared opcode = 43
 	opIfNamesFree      opcode = 44
+	opIfSameExchange   opcode = 45
 	opDeclareKeeping   opcode = 48
 	opParameterSet     opcode = 64
 	opParameterClear   opcode = 65
@@ -270,6 +271,8 @@ func (d *decoder) op(code opcode) Op {
 		return QueueRedeclare{ID: d.queueID()}
 	case opIfNamesFree:
 		return IfNamesFree{VHost: d.Text(), Exchange: d.Text(), Queues: d.strs(), Count: d.Uint()}
+	case opIfSameExchange:
+		return IfSameExchange{VHost: d.Text(), Name: d.Text(), Version: d.Uint(), Count: d.Uint()}
 	case opQueueRegroup:
 		return d.queueRegroup()
 	case opUnbind:

@@ -34,7 +34,7 @@ import (
 //	12: a queue does not remember the deduplication keys of a message that it refuses;
 //	   claims of links have an mq.Evidence
 //	13: stream groups, with their commands, snapshots and requests
-//	14: IfNamesFree
+//	14: IfNamesFree, IfSameExchange
 const LevelNewest = 14
 
 // LevelFenced is the level from which on queue.EnqueueFenced is used.
@@ -110,7 +110,7 @@ const LevelRefusals = 12
 // LevelStreams is the first level with streams.
 const LevelStreams = 13
 
-// LevelFreeNames is the first level with IfNamesFree.
+// LevelFreeNames is the first level with IfNamesFree and IfSameExchange.
 const LevelFreeNames = 14
 
 // CheckStreamsLevel returns a 540 that closes only the channel if the cluster cannot have streams yet.

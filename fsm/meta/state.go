@@ -144,8 +144,8 @@ func (s *State) Apply(index, term uint64, entry []byte) (results []Result, chang
 		s.stamp, s.author = index<<12|uint64(i), users[i]
 		results[i] = s.apply(ops[i])
 		s.deleteOrphans()
-		if condition, ok := ops[i].(IfNamesFree); ok && results[i].Err != nil {
-			for range min(condition.Count, uint64(len(ops)-1-i)) {
+		if c, ok := ops[i].(condition); ok && results[i].Err != nil {
+			for range min(c.guarded(), uint64(len(ops)-1-i)) {
 				i++
 				results[i] = results[i-1]
 			}
@@ -227,6 +227,8 @@ func (s *State) apply(op Op) Result {
 		return s.queueRedeclare(op)
 	case IfNamesFree:
 		return s.ifNamesFree(op)
+	case IfSameExchange:
+		return s.ifSameExchange(op)
 	case QueueRegroup:
 		return s.queueRegroup(op)
 	case Bind:

@@ -5,15 +5,19 @@ import (
 	"warren/mq"
 )
 
-// IfNamesFree is refused if the exchange or one of the queues exists. The Count operations after it
-// then change nothing, and have the same result. It needs LevelFreeNames.
+// condition is an operation that guards some of those after it. If it is refused, they change nothing,
+// and have the same result. It needs LevelFreeNames.
+type condition interface{ guarded() uint64 }
+
+// IfNamesFree is a condition for Count operations. It is refused if the exchange or one of the queues exists.
 type IfNamesFree struct {
 	VHost, Exchange string
 	Queues          []string
 	Count           uint64
 }
 
-func (IfNamesFree) code() opcode { return opIfNamesFree }
+func (IfNamesFree) code() opcode      { return opIfNamesFree }
+func (o IfNamesFree) guarded() uint64 { return o.Count }
 
 func (o IfNamesFree) appendTo(dst []byte) []byte {
 	dst = appendStrings(fields.AppendString(fields.AppendString(dst, o.VHost), o.Exchange), o.Queues)
@@ -33,6 +37,27 @@ func (s *State) ifNamesFree(op IfNamesFree) Result {
 		if _, ok := s.queues.get(nameKey(op.VHost, name)); ok {
 			return refuse(NameTaken("queue", op.VHost, name))
 		}
+	}
+	return Result{}
+}
+
+// IfSameExchange is a condition for Count operations. It is refused if the exchange exists with another Version.
+type IfSameExchange struct {
+	VHost, Name    string
+	Version, Count uint64
+}
+
+func (IfSameExchange) code() opcode      { return opIfSameExchange }
+func (o IfSameExchange) guarded() uint64 { return o.Count }
+
+func (o IfSameExchange) appendTo(dst []byte) []byte {
+	dst = fields.AppendString(fields.AppendString(dst, o.VHost), o.Name)
+	return fields.AppendUint(fields.AppendUint(dst, o.Version), o.Count)
+}
+
+func (s *State) ifSameExchange(op IfSameExchange) Result {
+	if x, ok := s.exchanges.get(nameKey(op.VHost, op.Name)); ok && x.Version != op.Version {
+		return refuse(mq.Errorf(mq.PreconditionFailed, "exchange '%s' in vhost '%s' changed during the operation: try again", op.Name, op.VHost))
 	}
 	return Result{}
 }
