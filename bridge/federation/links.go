@@ -10,6 +10,7 @@ import (
 
 	"warren/bridge"
 	"warren/bridge/pump"
+	"warren/bridge/shovel"
 	"warren/bridge/uri"
 	"warren/fsm/meta"
 	"warren/mq/format"
@@ -52,9 +53,11 @@ func upstreamsByVHost(v *meta.View) map[string][]*meta.Parameter {
 	return parameters
 }
 
-// canFederate excludes streams, the queues of downstream links, and queues whose generated name no upstream can have.
+// canFederate excludes streams, the queues of downstream links, and queues with generated names. An upstream lacks such
+// a queue, or has one that belongs to its own shovel.
 func canFederate(q *meta.Queue, u *upstream) bool {
-	return !q.IsStream() && !format.HasFederationPurpose(q.Args) && (u.queue != "" || !strings.HasPrefix(q.Name, "amq."))
+	generated := strings.HasPrefix(q.Name, "amq.") || strings.HasPrefix(q.Name, shovel.BufferPrefix)
+	return !q.IsStream() && !format.HasFederationPurpose(q.Args) && (u.queue != "" || !generated)
 }
 
 // link is the part that exchange links and queue links share.

@@ -141,3 +141,28 @@ func TestAQueueLinkRecordsTheAddressOfAMessageFromAnExchangeLink(t *testing.T) {
 		}
 	})
 }
+
+// Shovels of one name read local exchanges through queues of one name, in any cluster.
+func TestAPolicyDoesNotFederateTheQueueOfAShovel(t *testing.T) {
+	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
+		up, down := c[0], c[1]
+		forward := func(c *linktest.Cluster, uri, state string) {
+			c.SetParameter("shovel", "s", object{"src-uri": "amqp://", "src-exchange": "x", "src-exchange-key": "#", "dest-uri": uri, "dest-queue": "out"})
+			c.AwaitShovel("s", state)
+		}
+		up.DeclareExchange("x", "topic")
+		down.DeclareExchange("x", "topic")
+		forward(up, "amqp:///missing", "terminated")
+		forward(down, "amqp://", "running")
+		federate(down, up, object{})
+		down.SetPolicy("federate", `^(?!amq\.)`, "all", object{"federation-upstream-set": "all"})
+		awaitRelayed(up, "#")
+		up.Publish("x", "k", linktest.Numbered(10)...)
+		<-time.After(10 * time.Second)
+		forward(up, "amqp://", "running")
+		<-time.After(10 * time.Second)
+		if a, b := up.Ready("out"), down.Ready("out"); a != 10 || b != 10 {
+			t.Errorf("of 10 messages, the upstream's shovel has forwarded %d, and the downstream's %d", a, b)
+		}
+	})
+}
