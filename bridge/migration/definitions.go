@@ -85,7 +85,8 @@ func parseDefinitions(file []byte) (inv inventory, _ error) {
 	return inv, nil
 }
 
-// definitions returns RabbitMQ's definitions file, and the applications' internal exchanges, which it omits.
+// definitions returns RabbitMQ's definitions file, and the internal exchanges, which it omits. Those include the
+// relays through which downstream brokers get the messages of federated exchanges.
 func (r rabbitMQ) definitions(ctx context.Context) (inventory, error) {
 	file, err := r.request(ctx, http.MethodGet, definitionsPath, nil)
 	if err != nil {
@@ -97,7 +98,7 @@ func (r rabbitMQ) definitions(ctx context.Context) (inventory, error) {
 	}
 	exchanges, err := r.listed(ctx, "exchanges")
 	exchanges = slices.DeleteFunc(exchanges, func(d definition) bool {
-		return d.text("internal") != "true" || strings.HasPrefix(d.text("name"), "amq.") || d.text("type") == "x-federation-upstream"
+		return d.text("internal") != "true" || strings.HasPrefix(d.text("name"), "amq.")
 	})
 	afterExchanges := slices.IndexFunc(inv.all, func(d definition) bool { return d.section.name == "queues" || d.section.name == "bindings" })
 	if afterExchanges < 0 {
