@@ -220,7 +220,7 @@ func (p *plan) checkSettings() {
 		case exists:
 			p.warn("Warren can discard messages that RabbitMQ would keep, because of %s", risk)
 		default:
-			p.block("Warren could discard messages that RabbitMQ keeps, because of %s: narrow or delete Warren's own policies, "+
+			p.block("Warren could discard messages that RabbitMQ keeps, because of %s: narrow or delete the policy on the broker that has it, "+
 				"and give overlapping policies different priorities", risk)
 		}
 	}

@@ -91,6 +91,15 @@ func (theirs inventory) differences(v *meta.View, ours policy.Set) (risks []poli
 			risks = append(risks, risk)
 		}
 	}
+	for _, d := range theirs.all {
+		if here, there, ok := theirs.buffers(d); ok {
+			here, _ = localTarget(v, here)
+			// A shovel's retries do not count towards Warren's delivery limit.
+			if risk, found := policy.Compare(here, ours.Apply(here), policies.Apply(there)); found && risk.Key != "delivery-limit" {
+				risks = append(risks, risk)
+			}
+		}
+	}
 	return risks
 }
 

@@ -305,7 +305,7 @@ func (n toVersion3) Dial(ctx context.Context, addr string) (net.Conn, error) {
 }
 
 // internalExchanges matches a definitions file's exchanges if there is only an internal one, which RabbitMQ omits.
-var internalExchanges = regexp.MustCompile(`"exchanges":\[\{[^{]*"internal":true,"arguments":\{\}\}\]`)
+var internalExchanges = regexp.MustCompile(`"exchanges":\[\{[^{]*"internal":true,"arguments":\{[^}]*\}\}\]`)
 
 type fromVersion3 struct{ net.Conn }
 

@@ -1,6 +1,7 @@
 package migration
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -58,15 +59,40 @@ func (d definition) shovelRoute() [4]any {
 	return [4]any{d.sourceExchange(), d.sourceKey(), d.localDestination(), fmt.Sprint(value["dest-exchange-key"])}
 }
 
+// bufferPrefix begins the name of the queue through which this broker's shovel d reads its src-exchange.
+func (inv inventory) bufferPrefix(d definition) string {
+	switch {
+	case inv.broker == policy.Warren:
+		return fmt.Sprintf("%s%.50s ", shovel.BufferPrefix, d.text("name"))
+	case d.child("value").text("src-protocol") == "local":
+		return localShovelPrefix + d.text("name")
+	}
+	return "amq.gen-"
+}
+
+// buffers returns the queues through which the shovel d reads an exchange of its own broker, in this cluster and
+// in RabbitMQ. Their names differ, so they can get different policies.
+func (theirs inventory) buffers(d definition) (here, there policy.Target, ok bool) {
+	source := d.sourceExchange()
+	if source.name == "" || !d.hasLocalSource() || d.isTemporary() || d.usesAMQP10() || theirs.broker == policy.Warren {
+		return here, there, false
+	}
+	args := d.child("value").child("src-queue-args")
+	queueType := args.text("x-queue-type")
+	for _, vhost := range theirs.all {
+		if queueType == "" && vhost.section.name == "vhosts" && vhost.text("name") == source.vhost {
+			queueType = cmp.Or(vhost.text("default_queue_type"), vhost.child("metadata").text("default_queue_type"))
+		}
+	}
+	here = policy.Target{VHost: source.vhost, Name: shovel.BufferName("", d.text("vhost"), d.text("name")), Kind: kindOf(queueType), Args: args.table()}
+	there = policy.Target{VHost: source.vhost, Name: theirs.bufferPrefix(d), Kind: meta.ApplyToClassic, Args: here.Args}
+	return here, there, true
+}
+
 // isBound reports whether this broker has a binding through which the shovel d reads its src-exchange.
 // RabbitMQ's AMQP shovels use server-named queues, whose name replaces an empty key.
 func (inv inventory) isBound(d definition) bool {
-	source, queue := d.sourceExchange(), "amq.gen-"
-	if inv.broker == policy.Warren {
-		queue = fmt.Sprintf("%s%.50s ", shovel.BufferPrefix, d.text("name"))
-	} else if d.child("value").text("src-protocol") == "local" {
-		queue = localShovelPrefix + d.text("name")
-	}
+	source, queue := d.sourceExchange(), inv.bufferPrefix(d)
 	return slices.ContainsFunc(inv.all, func(b definition) bool {
 		to, key := b.text("destination"), b.text("routing_key")
 		return place{b.text("vhost"), b.text("source")} == source && strings.HasPrefix(to, queue) && (key == d.sourceKey() || key == to)

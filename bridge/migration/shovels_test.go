@@ -1,6 +1,7 @@
 package migration_test
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -444,4 +445,48 @@ func TestTheQueueOfALocalProtocolShovelGetsNoLink(t *testing.T) {
 			})
 		})
 	}
+}
+
+// RabbitMQ's shovel reads an exchange through a server-named queue, which a common pattern exempts.
+func TestAPolicyDoesNotLimitOnlyWarrensQueueOfAShovel(t *testing.T) {
+	runFromVersion3(t, func(p pair) {
+		p.old.SetParameter("shovel", "s", exchangeShovel(linktest.Object{"dest-uri": "amqp:///later", "reconnect-delay": 0}))
+		p.old.AwaitShovel("s", "terminated")
+		deleteShovelQueues(p.old)
+		p.old.SetPolicy("limit", `^(?!amq\.)`, "queues", linktest.Object{"max-length": 5})
+		if status, response := p.new.Request(http.MethodPost, api.MigrationPath+"/start", p.source); status >= 400 {
+			if !strings.Contains(string(response), "the max-length of queue 'shovel: s ") {
+				t.Fatalf("status %d, %s", status, response)
+			}
+			p.old.SetPolicy("limit", `^(?!amq\.|shovel: )`, "queues", linktest.Object{"max-length": 5})
+			p.do("start", p.source)
+		}
+		p.new.AwaitShovel("s", "terminated")
+		p.new.Publish("amq.fanout", "", linktest.Numbered(20)...)
+		p.new.SetPolicy("limit", "^orders$", "queues", linktest.Object{"max-length": 5})
+		p.new.SetParameter("shovel", "s", exchangeShovel(linktest.Object{"dest-queue": "out"}))
+		<-time.After(10 * time.Second)
+		if n := p.new.Ready("out"); n != 20 {
+			t.Errorf("the shovel has forwarded %d of 20 messages", n)
+		}
+	})
+}
+
+func TestADownstreamMissesNoMessageOfAMovedPublisher(t *testing.T) {
+	const queue, relay = "federation: amq.fanout -> west", "federation: amq.fanout -> west B"
+	runFromVersion3(t, func(p pair) {
+		p.old.DeclareQueue(queue, amqp.Table{"x-internal-purpose": "federation"})
+		p.old.With(func(ch *amqp.Channel) error {
+			args := amqp.Table{"x-internal-purpose": "federation", "x-max-hops": 1, "x-downstream-name": "west"}
+			return errors.Join(ch.ExchangeDeclare(relay, "x-federation-upstream", true, true, true, false, args),
+				ch.ExchangeBind(relay, "", "amq.fanout", false, nil), ch.QueueBind(queue, "", relay, false, nil))
+		})
+		p.do("start", p.source)
+		p.old.Publish("amq.fanout", "", "old")
+		p.new.Publish("amq.fanout", "", "moved")
+		<-time.After(10 * time.Second)
+		if n := p.old.Ready(queue); n != 2 {
+			t.Errorf("the downstream gets %d of 2 messages", n)
+		}
+	})
 }

@@ -88,8 +88,13 @@ func (s *shovel) bufferName(h bridge.Host) string {
 		view, _ := h.View()
 		cluster = cmp.Or(s.originalCluster, view.ClusterID())
 	}
-	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q", cluster, s.id.VHost, s.id.Name))
-	return fmt.Sprintf("%s%.50s %x", BufferPrefix, s.id.Name, sum[:8])
+	return BufferName(cluster, s.id.VHost, s.id.Name)
+}
+
+// BufferName returns the name of the queue through which a shovel reads an exchange. cluster is "" for a local source.
+func BufferName(cluster, vhost, name string) string {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q", cluster, vhost, name))
+	return fmt.Sprintf("%s%.50s %x", BufferPrefix, name, sum[:8])
 }
 
 // bind records, declares and binds the buffer of the definition, if it has one. It does so before
