@@ -36,6 +36,7 @@ type (
 	QueueDelete struct {
 		Name              string
 		IfUnused, IfEmpty bool
+		IfStream          bool // any other kind of queue is NotFound
 	}
 	QueuePurge struct{ Name string }
 	QueueBind  struct {

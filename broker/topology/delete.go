@@ -18,6 +18,9 @@ func (t *Editor) queueDelete(ctx context.Context, c meta.Current, op mq.QueueDel
 	if q == nil {
 		return mq.Reply{}, t.missing(ctx)
 	}
+	if op.IfStream && !q.IsStream() {
+		return mq.Reply{}, mq.Errorf(mq.NotFound, "no stream '%s' in vhost '%s'", name, q.VHost)
+	}
 	if !t.mayUse(q) {
 		if t.outlives(ctx, q) {
 			return t.queueDelete(ctx, c, op)

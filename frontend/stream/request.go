@@ -152,10 +152,10 @@ func (c *connection) create(ctx context.Context, m *wire.Create) error {
 }
 
 func (c *connection) delete(ctx context.Context, m *wire.Delete) error {
-	if _, err := c.session.FindStream(ctx, m.Stream); err != nil { // QueueDelete would delete any kind of queue
+	if _, err := c.session.FindStream(ctx, m.Stream); err != nil { // QueueDelete succeeds if the name is free
 		return err
 	}
-	if _, err := c.session.Change(ctx, mq.QueueDelete{Name: m.Stream}); err != nil {
+	if _, err := c.session.Change(ctx, mq.QueueDelete{Name: m.Stream, IfStream: true}); err != nil {
 		return err
 	}
 	c.out.send(wire.ResponseTo(m, wire.OK))
