@@ -93,6 +93,7 @@ func (s *Service) synchronise(ctx context.Context, v *meta.View, st *state) (o o
 	}
 	var ops []meta.Op
 	exists, routes := map[place]bool{}, compareRoutes(local, inv)
+	shovels := inv.shovelsKeepingExchanges()
 	for _, d := range inv.all {
 		if d.section.name != "queues" {
 			continue
@@ -101,6 +102,7 @@ func (s *Service) synchronise(ctx context.Context, v *meta.View, st *state) (o o
 		exists[at] = true
 		old, recorded := recordOf(v, at)
 		next := old
+		next.Shovel = shovels[at]
 		if next.Lacks = routes(at); next.Lacks.Warren != "" {
 			o.problems = append(o.problems, fmt.Sprintf("%s: %v", at, next.Lacks.obstacle(rounds.Inward)))
 		}

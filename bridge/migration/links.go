@@ -81,6 +81,9 @@ func (l queueLink) ledger() string {
 	return rounds.Prefix + l.migration.ID + "." + shortName(l.at.name)
 }
 
+// exchange differs between vhosts, because federation joins exchanges of one name.
+func (l queueLink) exchange() string { return l.ledger() + "." + shortName(l.at.vhost) }
+
 // wanted returns the link's direction, and the state's Stop.
 func (l queueLink) wanted(v *meta.View) (_ rounds.Direction, stop string) {
 	st := l.migration.reread(v)
@@ -149,7 +152,7 @@ func (l queueLink) config(ctx context.Context, h bridge.Host) (rounds.Config, er
 	}
 	mayClaim, err := remote.mayClaim(ctx)
 	return rounds.Config{
-		Queue: l.at.name, Ledger: l.ledger(), Window: client.Window(component, l.migration.ID), Epoch: h.Epoch(),
+		Queue: l.at.name, Ledger: l.ledger(), Exchange: l.exchange(), Window: client.Window(component, l.migration.ID), Epoch: h.Epoch(),
 		MayClaim: mayClaim, Begun: len(h.State()) > 0,
 		Remote: opener(func(ctx context.Context) (conn *client.Conn, err error) {
 			conn, relayed, err = l.connect(ctx)
@@ -186,12 +189,12 @@ func (l queueLink) config(ctx context.Context, h bridge.Host) (rounds.Config, er
 	}, err
 }
 
-// withRoute adds the obstacles of the dead letters' route to the rules of one end. fills and drains are
+// withRoute adds the obstacles of the messages' further route to the rules of one end. fills and drains are
 // the directions to and from that end.
 func (l queueLink) withRoute(h bridge.Host, rules rounds.Rules, fills, drains rounds.Direction) rounds.Rules {
 	v, _ := h.View()
 	r, _ := recordOf(v, l.at)
-	rules.NoFill, rules.NoRoute = cmp.Or(rules.NoFill, r.Lacks.obstacle(fills)), r.Lacks.obstacle(drains)
+	rules.NoFill, rules.NoRoute = cmp.Or(rules.NoFill, r.obstacle(fills)), r.obstacle(drains)
 	return rules
 }
 
@@ -233,7 +236,7 @@ func report(p *bridge.Progress, from rounds.Progress) {
 	}
 }
 
-// remove deletes the link's exchange and ledger in RabbitMQ.
+// remove deletes the link's exchange and ledger in RabbitMQ. Older nodes name the exchange like the ledger.
 func (l queueLink) remove(ctx context.Context, _ bridge.Host) error {
 	conn, err := l.service.dial(ctx, l.migration.Source, l.at.vhost, "cleanup")
 	if err != nil {
@@ -241,7 +244,7 @@ func (l queueLink) remove(ctx context.Context, _ bridge.Host) error {
 	}
 	defer conn.Close()
 	ch, err := conn.Channel(ctx)
-	for _, op := range []mq.Op{mq.ExchangeDelete{Name: l.ledger()}, mq.QueueDelete{Name: l.ledger()}} {
+	for _, op := range []mq.Op{mq.ExchangeDelete{Name: l.exchange()}, mq.ExchangeDelete{Name: l.ledger()}, mq.QueueDelete{Name: l.ledger()}} {
 		if err == nil {
 			_, err = ch.Change(ctx, op)
 		}

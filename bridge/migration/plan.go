@@ -191,6 +191,9 @@ func (p *plan) checkDefinitions(into definitions.Cluster) {
 					p.warn("%s misses the messages that are published while it is paused: if its source is this RabbitMQ, remove the host from its src-uri", d.describeLink())
 				}
 			}
+			if d.keepsExchange() {
+				p.warn("%s has no dest-exchange or dest-queue, so the messages that reach its queue on Warren wait there until finish", d.describeLink())
+			}
 			vhost := definition{object{"name": d.text("vhost")}, section{name: "vhosts"}}
 			if _, err := definitions.Read(fileOf([]definition{vhost, d}), into, "/"); err != nil {
 				p.warn("cannot start on Warren: %s", reason(err))

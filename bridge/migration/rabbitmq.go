@@ -193,8 +193,11 @@ func (r rabbitMQ) queues(ctx context.Context) ([]remoteQueue, error) {
 	return slices.DeleteFunc(all, func(q remoteQueue) bool { return isOwn(q.Name) }), err
 }
 
-// isOwn reports whether a migration has made the queue, exchange or consumer of a name.
-func isOwn(name string) bool { return strings.HasPrefix(name, rounds.Prefix) }
+// isOwn reports whether a migration has made the queue, exchange or consumer of a name, or federation
+// has made it for such an exchange. Linking those queues would add exchanges, and so queues, without end.
+func isOwn(name string) bool {
+	return strings.HasPrefix(strings.TrimPrefix(name, "federation: "), rounds.Prefix)
+}
 
 // health returns the state of RabbitMQ and of one queue.
 func (r rabbitMQ) health(ctx context.Context, p product, at place) (h rounds.Health, _ error) {

@@ -181,7 +181,7 @@ func (s *Service) setSide(ctx context.Context, v *meta.View, st *state, selectio
 	}
 	obstacles := s.rabbitMQ(st.Source).obstacles(ctx, v, selected, to.direction())
 	for _, r := range selected {
-		if err := r.Lacks.obstacle(to.direction()); err != nil && r.Side != to.Side {
+		if err := r.obstacle(to.direction()); err != nil && r.Side != to.Side {
 			obstacles = append(obstacles, fmt.Sprintf("%s: %v", r.place(), err))
 		}
 	}
@@ -190,7 +190,7 @@ func (s *Service) setSide(ctx context.Context, v *meta.View, st *state, selectio
 	}
 	var ops []meta.Op
 	for _, r := range selected {
-		to.Queue, to.Lacks = r.Queue, r.Lacks
+		to.Queue, to.Lacks, to.Shovel = r.Queue, r.Lacks, r.Shovel
 		ops = append(ops, meta.ParameterSet{Parameter: parameter(r.stored.VHost, r.stored.Name, to)})
 	}
 	notes := []string{fmt.Sprintf("The messages of %s now go to %s.", count(len(selected), "queue"), broker)}

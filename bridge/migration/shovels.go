@@ -53,6 +53,24 @@ func (d definition) localDestination() string {
 	return routeTo(uris[0].VHost(), value.text("dest-exchange"), value.text("dest-exchange-key"))
 }
 
+// keepsExchange reports whether d is a shovel that republishes the messages of a queue of its own broker to their
+// exchange. A message that moves to RabbitMQ has the link's exchange instead, so it must not move to that queue.
+func (d definition) keepsExchange() bool {
+	value := d.child("value")
+	return d.sourceQueue().name != "" && d.hasLocalSource() && !d.usesAMQP10() && value.text("dest-queue") == "" && value["dest-exchange"] == nil
+}
+
+// shovelsKeepingExchanges returns the name of one such shovel for each source queue.
+func (inv inventory) shovelsKeepingExchanges() map[place]string {
+	names := map[place]string{}
+	for _, d := range onlyLinks(inv.all) {
+		if d.keepsExchange() {
+			names[d.sourceQueue()] = max(names[d.sourceQueue()], d.text("name"))
+		}
+	}
+	return names
+}
+
 // shovelRoute returns the settings that decide which messages the shovel d reads, and where it publishes them.
 func (d definition) shovelRoute() [4]any {
 	value := d.child("value")

@@ -490,3 +490,81 @@ func TestADownstreamMissesNoMessageOfAMovedPublisher(t *testing.T) {
 		}
 	})
 }
+
+// addVHost gives the source the vhost b, with the queue orders.
+func (p pair) addVHost() {
+	p.old.Do(http.MethodPut, "/api/vhosts/b", linktest.Object{}, nil)
+	for _, user := range []string{"mover", "guest"} {
+		p.old.Do(http.MethodPut, "/api/permissions/b/"+user, linktest.Object{"configure": ".*", "write": ".*", "read": ".*"}, nil)
+	}
+	p.old.Do(http.MethodPut, "/api/queues/b/orders", linktest.Object{"durable": true}, nil)
+}
+
+// federateVHost federates the exchanges of a vhost of the source with those of another. Both are escaped.
+func (p pair) federateVHost(down, up, pattern string) {
+	p.old.Do(http.MethodPut, "/api/parameters/federation-upstream/"+down+"/up", linktest.Object{"value": linktest.Object{"uri": "amqp:///" + up}}, nil)
+	p.old.Do(http.MethodPut, "/api/policies/"+down+"/federate", linktest.Object{
+		"pattern": pattern, "apply-to": "exchanges", "definition": linktest.Object{"federation-upstream-set": "all"},
+	}, nil)
+}
+
+// takeOrders empties the queue orders of the vhost b, and returns the bodies.
+func takeOrders(c *linktest.Cluster) (bodies []string) {
+	var messages []struct{ Payload string }
+	c.Do(http.MethodPost, "/api/queues/b/orders/get", linktest.Object{"count": 100, "ackmode": "ack_requeue_false", "encoding": "auto"}, &messages)
+	for _, m := range messages {
+		bodies = append(bodies, m.Payload)
+	}
+	return bodies
+}
+
+func TestAShovelThatKeepsTheExchangeLosesNoMessageOfAMovedPublisher(t *testing.T) {
+	run(t, func(p pair) {
+		p.addVHost()
+		p.old.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "orders", "dest-uri": "amqp:///b"})
+		p.old.AwaitShovel("s", "running")
+		p.do("start", p.source)
+		p.old.Publish("", "orders", "old")
+		p.new.Publish("", "orders", "moved")
+		<-time.After(10 * time.Second)
+		p.do("switch", api.MigrationSelection{})
+		p.old.ClearParameter("shovel", "s")
+		<-time.After(10 * time.Second)
+		p.do("finish", nil)
+		<-time.After(10 * time.Second)
+		if got := takeOrders(p.new); !slices.Equal(got, []string{"old", "moved"}) {
+			t.Errorf("got %q", got)
+		}
+	})
+}
+
+func TestFederationDoesNotCopyAMovedMessageToAQueueOfTheSameName(t *testing.T) {
+	run(t, func(p pair) {
+		p.addVHost()
+		p.federateVHost("b", "%2F", `^(?!amq\.)`)
+		p.do("start", p.source)
+		p.new.Do(http.MethodPost, "/api/exchanges/b/amq.default/publish", linktest.Object{
+			"routing_key": "orders", "payload": "own", "payload_encoding": "string", "properties": linktest.Object{},
+		}, nil)
+		<-time.After(10 * time.Second)
+		p.new.Publish("", "orders", "foreign")
+		<-time.After(10 * time.Second)
+		if got := takeOrders(p.old); !slices.Equal(got, []string{"own"}) {
+			t.Errorf("got %q", got)
+		}
+	})
+}
+
+// Each link has an exchange, for which federation declares a queue in the other vhost.
+func TestFederationOfTheLinksExchangesAddsNoLinks(t *testing.T) {
+	run(t, func(p pair) {
+		p.addVHost()
+		p.federateVHost("b", "%2F", `^(?!amq\.)`)
+		p.federateVHost("%2F", "b", `^(?!amq\.)`)
+		p.do("start", p.source)
+		<-time.After(6 * time.Second)
+		if n := len(p.status().Queues); n != 2 {
+			t.Errorf("%d queues have a link, want 2", n)
+		}
+	})
+}

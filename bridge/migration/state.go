@@ -85,6 +85,8 @@ type queueRecord struct {
 	Returning bool `json:"returning,omitempty"`
 	// Lacks names the part of the dead letters' route that only one broker had at the last poll.
 	Lacks lacks `json:"lacks,omitzero"`
+	// Shovel names a shovel of RabbitMQ that read the queue at the last poll, and needs each message's exchange.
+	Shovel string `json:"shovel,omitempty"`
 
 	stored *meta.Parameter
 }
@@ -96,6 +98,15 @@ func (r queueRecord) direction() rounds.Direction {
 		return rounds.Inward
 	}
 	return rounds.Outward
+}
+
+// obstacle returns why no message may move in a direction, or nil.
+func (r queueRecord) obstacle(direction rounds.Direction) error {
+	if direction == rounds.Outward && r.Shovel != "" {
+		return fmt.Errorf("RabbitMQ's shovel '%s' needs each message's exchange, which a move does not keep: "+
+			"set its dest-exchange or dest-queue, or switch the queue before you delete the shovel", r.Shovel)
+	}
+	return r.Lacks.obstacle(direction)
 }
 
 func parseRecord(p *meta.Parameter) (r queueRecord, ok bool) {

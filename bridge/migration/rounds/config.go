@@ -25,8 +25,8 @@ var ErrDeliveryLimit = errors.New("this cluster refuses a message that is about 
 // Config describes the link of one queue.
 type Config struct {
 	Queue string
-	// Ledger names the link's queue and its exchange at RabbitMQ.
-	Ledger string
+	// Ledger names the link's queue at RabbitMQ, and Exchange the exchange that routes to Ledger and Queue.
+	Ledger, Exchange string
 	// Remote connects to RabbitMQ, and Local to this cluster.
 	Remote, Local func(context.Context) (Channel, error)
 	// Window and Epoch are the arguments of Channel.Deduplicate.

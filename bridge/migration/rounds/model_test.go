@@ -115,7 +115,7 @@ func (w *world) config(wanted func() Direction) Config {
 		}
 	}
 	return Config{
-		Queue: queueName, Ledger: ledgerName, Remote: open(false), Local: open(true),
+		Queue: queueName, Ledger: ledgerName, Exchange: ledgerName, Remote: open(false), Local: open(true),
 		RemoteRules: func(context.Context) (Rules, error) { return w.rabbit.rules(), nil },
 		LocalRules:  func() Rules { return w.warren.rules() },
 		MayClaim:    func(id string) bool { return id == "link" }, Wanted: wanted, Begun: w.begun, Report: func(Progress) {},

@@ -54,8 +54,8 @@ func (s *session) prepareOutward(ctx context.Context) (err error) {
 		return err
 	}
 	for _, op := range []mq.Op{
-		mq.ExchangeDeclare{Name: s.Ledger, Type: "fanout", Durable: true},
-		mq.QueueBind{Queue: s.Ledger, Exchange: s.Ledger},
+		mq.ExchangeDeclare{Name: s.Exchange, Type: "fanout", Durable: true},
+		mq.QueueBind{Queue: s.Ledger, Exchange: s.Exchange},
 		mq.QueueDeclare{Name: s.Queue, Passive: true},
 	} {
 		if _, err := s.ledger.Change(ctx, op); err != nil {
@@ -112,7 +112,7 @@ func (s *session) send(ctx context.Context, sending []*message) (err error) {
 		return nil
 	}
 	// The ledger makes every message routable, so the flag mandatory cannot reveal a deleted queue.
-	if _, err := s.ledger.Change(ctx, mq.QueueBind{Queue: s.Queue, Exchange: s.Ledger}); err != nil {
+	if _, err := s.ledger.Change(ctx, mq.QueueBind{Queue: s.Queue, Exchange: s.Exchange}); err != nil {
 		return err
 	}
 	if err := s.noteLength(ctx); err != nil {
@@ -122,7 +122,7 @@ func (s *session) send(ctx context.Context, sending []*message) (err error) {
 		return err
 	}
 	for _, m := range sending {
-		content := format.WithAddress(m.content, s.Ledger, string(m.content.RoutingKey()))
+		content := format.WithAddress(m.content, s.Exchange, string(m.content.RoutingKey()))
 		if id := format.UserID(content); id != nil && !s.MayClaim(string(id)) {
 			content = format.WithoutProperty(content, format.HasUserID)
 		}
