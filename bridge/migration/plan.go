@@ -191,6 +191,10 @@ func (p *plan) checkDefinitions(into definitions.Cluster) {
 					p.warn("%s misses the messages that are published while it is paused: if its source is this RabbitMQ, remove the host from its src-uri", d.describeLink())
 				}
 			}
+			if d.isLocalUpstream() {
+				p.warn("%s reads this RabbitMQ, so the backlog of its exchange links waits in federation: queues from switch until finish; "+
+					"give Warren RabbitMQ's cluster name before finish, so that its links resume from those queues", d.describeLink())
+			}
 			if d.keepsExchange() {
 				p.warn("%s has no dest-exchange or dest-queue, so the messages that reach its queue on Warren wait there until finish", d.describeLink())
 			}

@@ -128,6 +128,12 @@ func (d definition) hasLocalSource() bool {
 	return !slices.ContainsFunc(uris, func(u uri.URI) bool { return !u.IsLocal() })
 }
 
+// isLocalUpstream reports whether d is a federation upstream in the broker that has it.
+func (d definition) isLocalUpstream() bool {
+	uris, err := uri.ParseList(d.child("value")["uri"])
+	return err == nil && slices.ContainsFunc(uris, uri.URI.IsLocal)
+}
+
 // lacksSource reports whether d is a shovel whose src-queue is not in v.
 func (d definition) lacksSource(v *meta.View) bool {
 	source := d.sourceQueue()

@@ -568,3 +568,31 @@ func TestFederationOfTheLinksExchangesAddsNoLinks(t *testing.T) {
 		}
 	})
 }
+
+// The name of a federation link's queue contains that of its cluster.
+func TestFederationBetweenVHostsResumesUnderRabbitMQsClusterName(t *testing.T) {
+	runFromVersion3(t, func(p pair) {
+		p.addVHost()
+		p.old.Do(http.MethodPut, "/api/cluster-name", linktest.Object{"name": "east"}, nil)
+		p.old.Do(http.MethodPost, "/api/bindings/b/e/amq.fanout/q/orders", linktest.Object{}, nil)
+		p.federateVHost("b", "%2F", `^amq\.fanout$`)
+		<-time.After(5 * time.Second)
+		var plan api.MigrationPlan
+		if p.new.Do(http.MethodPost, api.MigrationPath+"/plan", p.source, &plan); !strings.Contains(fmt.Sprint(plan.Obstacles), "cluster name") {
+			t.Errorf("the plan does not mention the cluster name: %v", plan.Obstacles)
+		}
+		p.do("start", p.source)
+		p.do("switch", api.MigrationSelection{})
+		<-time.After(5 * time.Second)
+		p.new.Publish("amq.fanout", "", "during")
+		p.old.Do(http.MethodDelete, "/api/parameters/federation-upstream/b/up", nil, nil)
+		p.new.Do(http.MethodPut, "/api/cluster-name", linktest.Object{"name": "east"}, nil)
+		<-time.After(10 * time.Second)
+		p.do("finish", nil)
+		p.new.Publish("amq.fanout", "", "after")
+		<-time.After(10 * time.Second)
+		if got := takeOrders(p.new); !slices.Equal(got, []string{"during", "after"}) {
+			t.Errorf("got %q", got)
+		}
+	})
+}
