@@ -94,7 +94,7 @@ func (d *decoders) open(codec uint8, src io.Reader) (_ io.Reader, err error) {
 		if d.lz4 == nil {
 			d.lz4 = lz4.NewReader(nil)
 		}
-		d.lz4.Reset(src)
+		d.lz4.Reset(&lz4Source{Reader: src})
 		return d.lz4, nil
 	case codecZstd:
 		if d.zstd != nil {
@@ -105,4 +105,24 @@ func (d *decoders) open(codec uint8, src io.Reader) (_ io.Reader, err error) {
 		return d.zstd, err
 	}
 	return nil, errors.New("unknown compression")
+}
+
+// lz4LegacyMagic begins a frame of LZ4's legacy format, which no stream client writes.
+const lz4LegacyMagic = "\x02\x21\x4C\x18"
+
+// lz4Source fails at an empty legacy frame that another follows. The decoder recurses for each of those,
+// so a long run would overflow the stack. It reads each magic number by itself, and each block whole.
+type lz4Source struct {
+	io.Reader
+	afterMagic bool
+}
+
+func (s *lz4Source) Read(b []byte) (int, error) {
+	n, err := s.Reader.Read(b)
+	isMagic := string(b[:n]) == lz4LegacyMagic
+	if isMagic && s.afterMagic {
+		return 0, errors.New("empty legacy frame")
+	}
+	s.afterMagic = isMagic
+	return n, err
 }

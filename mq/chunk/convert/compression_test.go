@@ -1,0 +1,30 @@
+package convert
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+
+	"warren/mq/chunk"
+)
+
+// The LZ4 decoder recurses for each empty legacy frame. A stack overflow ends the process, and the stored
+// sub-batch would end it again at each read.
+func TestEmptyLZ4FramesDoNotOverflowTheStack(t *testing.T) {
+	const maxMessageBytes = 16 << 20 // the default
+	frames := batch(codecLZ4, 1, 1, bytes.Repeat([]byte{0x02, 0x21, 0x4C, 0x18}, maxMessageBytes/4))
+	if err := CheckEntry(frames, maxMessageBytes); err != nil {
+		t.Fatal(err)
+	}
+	intact := batch(codecLZ4, 1, 1, compress(t, codecLZ4, plain("a")))
+	if got := strings.Join(readUpTo(t, makeChunk(chunk.Wire, frames, intact), maxMessageBytes), " "); got != "! a" {
+		t.Errorf("got %q, want a substitute and the next message", got)
+	}
+}
+
+func TestAMessageMayContainTheLZ4LegacyMagic(t *testing.T) {
+	body := strings.Repeat("\x02\x21\x4C\x18", 2)
+	if got := read(t, makeChunk(chunk.Wire, batch(codecLZ4, 1, 1, compress(t, codecLZ4, plain(body))))); got[0] != body {
+		t.Errorf("got %q, want %q", got[0], body)
+	}
+}
