@@ -177,6 +177,13 @@ unit_test() {
 	return $failed
 }
 
+# lint COMMAND... runs a linter on all packages. A linter compiles the tests, so with RACE=1 it uses the race
+# detector's build, which the unit section then reuses. Two packages have other files in a normal build.
+lint() {
+	[ "${RACE:-}" = 1 ] && command -v "$(go env CC)" >/dev/null || { "$@" ./...; return; }
+	GOFLAGS="$GOFLAGS -race" "$@" ./... && "$@" ./internal/buffer ./internal/socket
+}
+
 # before_section NAME runs in the main shell. The cross-compilation for the systems section
 # starts early and at low priority, because the sections from page on are mostly idle.
 before_section() {
@@ -213,10 +220,11 @@ section_tools() {
 
 section_build() { once build_warren && "$WARREN_BINARY" version; }
 
-section_vet() { go vet ./...; }
+section_vet() { lint go vet; }
 
 section_staticcheck() {
-	STATICCHECK_CACHE=${STATICCHECK_CACHE:-$(go env GOCACHE)/staticcheck} with_module_cache go run "$STATICCHECK" ./...
+	GOBIN=$LOGS with_module_cache go install "$STATICCHECK" &&
+		STATICCHECK_CACHE=${STATICCHECK_CACHE:-$(go env GOCACHE)/staticcheck} lint "$LOGS/staticcheck"
 }
 
 section_ruff() {
