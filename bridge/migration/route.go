@@ -1,0 +1,183 @@
+package migration
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"regexp"
+
+	"warren/bridge/migration/policy"
+	"warren/bridge/migration/rounds"
+)
+
+// routing is a broker's exchanges, queues, bindings and the shovels that read its exchanges, with its policies.
+type routing struct {
+	all      []definition
+	byID     map[string]definition // without the shovels that Warren has stored but not bound
+	policies policy.Set
+}
+
+func (inv inventory) routing() routing {
+	r := routing{byID: map[string]definition{}, policies: inv.policies()}
+	for _, d := range inv.all {
+		switch d.section.name {
+		case "vhosts": // a definitions file omits the built-in exchanges
+			for _, name := range []string{"amq.direct", "amq.fanout", "amq.topic", "amq.headers", "amq.match"} {
+				r.all = append(r.all, definition{object{"vhost": d.text("name"), "name": name}, section{"exchanges", []string{"vhost", "name"}}})
+			}
+		case "exchanges", "queues", "bindings":
+			if !d.isShovelBuffer() && d.text("type") != "x-federation-upstream" { // each broker's links have their own
+				r.all = append(r.all, d.normalised())
+			}
+		case "parameters":
+			if d.sourceExchange().name != "" && (d.hasLocalSource() || inv.isBound(d)) { // a host can name this broker
+				r.all = append(r.all, d)
+			}
+		}
+	}
+	for _, d := range r.all {
+		if d.section.name != "parameters" || inv.broker != policy.Warren || inv.isBound(d) {
+			r.byID[d.identity()] = d
+		}
+	}
+	return r
+}
+
+// relayName matches the exchange before the queue of a federation link. Its letter changes with each connection.
+var relayName = regexp.MustCompile(`^(federation: .* -> .*) [AB]$`)
+
+// normalised gives a binding the same identity on both brokers. Erlang writes 1000.0 as 1.0e3, and no arguments as a list.
+func (d definition) normalised() definition {
+	if d.section.name == "bindings" {
+		var args map[string]any
+		text, _ := json.Marshal(d.child("arguments")) // it was JSON
+		_ = json.Unmarshal(text, &args)               // makes each number a float64
+		d.object = maps.Clone(d.object)
+		d.object["arguments"] = args
+		for _, end := range []string{"source", "destination"} {
+			d.object[end] = relayName.ReplaceAllString(d.text(end), "$1 A/B")
+		}
+	}
+	return d
+}
+
+// stranded returns the queues whose dead letters could be lost on another broker. For each it names an exchange,
+// a durable queue, a binding, a setting or a shovel that they can reach here, and that the other broker lacks.
+func (r routing) stranded(other routing) map[place]string {
+	var pending []string
+	lacks, sources := map[string]string{}, map[string][]string{} // sources is by destination
+	mark := func(id, missing string) {
+		if lacks[id] == "" {
+			lacks[id], pending = missing, append(pending, id)
+		}
+	}
+	follow := func(d definition) { // a dead letter is subject to the settings of each exchange and queue on its way
+		id := d.identity()
+		for _, to := range routesOf(d, r.policies) {
+			sources[to] = append(sources[to], id)
+		}
+		if twin, exists := other.byID[id]; exists {
+			if risk, found := policy.Compare(d.target(), other.policies.Apply(twin.target()), r.policies.Apply(d.target())); found && !risk.Default {
+				mark(id, fmt.Sprintf("the same %s of '%s'", risk.Key, d.text("name")))
+			}
+		}
+	}
+	for _, d := range r.all {
+		id, vhost := d.identity(), d.text("vhost")
+		twin, exists := other.byID[id]
+		switch d.section.name {
+		case "bindings":
+			from, to := identity("exchanges", vhost, d.text("source")), identity(d.text("destination_type")+"s", vhost, d.text("destination"))
+			sources[to] = append(sources[to], from)
+			if _, hasEnd := other.byID[to]; hasEnd && !exists {
+				mark(from, fmt.Sprintf("a binding from '%s' to '%s'", d.text("source"), d.text("destination")))
+			}
+		case "exchanges":
+			if !exists || twin.text("type") != d.text("type") {
+				mark(id, fmt.Sprintf("the %s exchange '%s'", cmp.Or(d.text("type"), "built-in"), d.text("name")))
+			}
+			sources[id] = append(sources[id], identity("exchanges", vhost, "")) // see localDestination
+			follow(d)
+		case "queues":
+			if !exists && (d.isBridged() || d.isStream()) {
+				mark(id, fmt.Sprintf("the queue '%s'", d.text("name")))
+			}
+			sources[id] = append(sources[id], identity("queues", vhost, "")) // see routeTo
+			follow(d)
+		case "parameters":
+			source, to := d.sourceExchange(), d.localDestination()
+			from := identity("exchanges", source.vhost, source.name)
+			sources[to] = append(sources[to], from)
+			if twin.shovelRoute() != d.shovelRoute() {
+				mark(from, fmt.Sprintf("the shovel '%s'", d.text("name")))
+			}
+		}
+	}
+	for ; len(pending) > 0; pending = pending[1:] {
+		for _, from := range sources[pending[0]] {
+			mark(from, lacks[pending[0]])
+		}
+	}
+	return r.queuesBefore(lacks)
+}
+
+// queuesBefore returns the queues whose dead letters go to an identity in lacks, each with its value there.
+func (r routing) queuesBefore(lacks map[string]string) map[place]string {
+	queues := map[place]string{}
+	for _, d := range r.all {
+		if d.section.name != "queues" {
+			continue
+		}
+		for _, to := range routesOf(d, r.policies) {
+			if lacks[to] != "" {
+				queues[d.place()] = lacks[to]
+			}
+		}
+	}
+	return queues
+}
+
+// lacks names a part of a queue's dead-letter route that each broker lacks. No message may move to such a broker.
+type lacks struct {
+	Warren   string `json:"warren,omitempty"`
+	RabbitMQ string `json:"rabbitmq,omitempty"`
+}
+
+// compareRoutes returns a function that compares a queue's dead-letter routes on both brokers.
+func compareRoutes(ours, theirs inventory) func(place) lacks {
+	here, there := ours.routing(), theirs.routing()
+	inward, outward := there.stranded(here), here.stranded(there)
+	return func(at place) lacks { return lacks{Warren: inward[at], RabbitMQ: outward[at]} }
+}
+
+// obstacle returns why no message may move in a direction, or nil.
+func (l lacks) obstacle(direction rounds.Direction) error {
+	missing, to := l.Warren, "Warren"
+	if direction == rounds.Outward {
+		missing, to = l.RabbitMQ, "RabbitMQ"
+	}
+	if missing == "" {
+		return nil
+	}
+	return fmt.Errorf("%s lacks %s for its dead letters: give both brokers the same definitions; if they have them, see the obstacles in the migration guide", to, missing)
+}
+
+// routesOf returns the identities of the exchanges or queues that may get the messages that d's queue or exchange cannot deliver.
+func routesOf(d definition, policies policy.Set) (routes []string) {
+	for _, settings := range policies.Apply(d.target()) {
+		if exchange, key, ok := settings.Route(); ok {
+			routes = append(routes, routeTo(d.text("vhost"), exchange, key))
+		}
+	}
+	return routes
+}
+
+// routeTo returns the identity of an exchange, or of the queue that the default exchange selects by a key.
+// The queue without a name stands for all, which it selects by each message's own key.
+func routeTo(vhost, exchange, key string) string {
+	if exchange == "" {
+		return identity("queues", vhost, key)
+	}
+	return identity("exchanges", vhost, exchange)
+}
