@@ -222,13 +222,7 @@ func TestALateStartDoesNotRaiseATrackedOffset(t *testing.T) {
 				}
 				s, _, in := h.consume(2, 9, tracking, offsetFirst)
 				wantStreamed(t, in, 0, 1, 2)
-				h.mu.Lock()
-				h.loses = nil
-				h.mu.Unlock()
-				h.lead(mq.FirstStreamGroup, h.nodes[2])
-				if err := h.nodes[1].Outboxes.AwaitResults(t.Context(), mq.FirstStreamGroup); err != nil {
-					t.Fatal(err)
-				}
+				h.deliverLateCommands()
 				s.Close()
 				_, _, in = h.consume(2, 9, tracking, offsetFirst)
 				wantStreamed(t, in, 0, 1, 2)
@@ -252,13 +246,7 @@ func TestALateStoreDoesNotUndoAReset(t *testing.T) {
 		s.Close()
 		h.resetOffset()
 
-		h.mu.Lock()
-		h.loses = nil
-		h.mu.Unlock()
-		h.lead(mq.FirstStreamGroup, h.nodes[2])
-		if err := h.nodes[1].Outboxes.AwaitResults(t.Context(), mq.FirstStreamGroup); err != nil {
-			t.Fatal(err)
-		}
+		h.deliverLateCommands()
 		_, _, in = h.consume(1, 9, tracking)
 		wantStreamed(t, in, 0, 1, 2)
 	})
@@ -289,5 +277,17 @@ func (h *streamRig) resetOffset() {
 	}
 	if offset, _, err := st.StoredOffset(h.t.Context(), "t"); offset != 0 || err != nil {
 		h.t.Fatalf("got the offset %d, %v", offset, err)
+	}
+}
+
+// deliverLateCommands ends the loss of frames, and waits until a new leader has the second node's commands.
+func (h *streamRig) deliverLateCommands() {
+	h.t.Helper()
+	h.mu.Lock()
+	h.loses = nil
+	h.mu.Unlock()
+	h.lead(mq.FirstStreamGroup, h.nodes[2])
+	if err := h.nodes[1].Outboxes.AwaitResults(h.t.Context(), mq.FirstStreamGroup); err != nil {
+		h.t.Fatal(err)
 	}
 }

@@ -53,27 +53,6 @@ func (s *Stream) fence(ctx context.Context, window uint64) (*mq.Sender, error) {
 	return nil, errNotFenced
 }
 
-// StoreStart stores an offset under a name that has none, and returns the name's offset.
-//
-// It first fences the starts of the name's earlier consumers. An outbox may still hold one, which would
-// later raise the offset beyond messages that this consumer has not acknowledged.
-func (s *Stream) StoreStart(ctx context.Context, name string, offset uint64) (uint64, error) {
-	window := offsetWindow(name)
-	for range fenceAttempts {
-		sender, err := s.fence(ctx, window)
-		if err != nil {
-			return 0, err
-		}
-		if stored, known, err := s.StoredOffset(ctx, name); known || err != nil {
-			return stored, err
-		}
-		if taken, err := s.commitClaimed(ctx, stream.RaiseOffset(name, offset), s.claim(sender, window)); taken || err != nil {
-			return offset, err
-		}
-	}
-	return 0, errNotFenced
-}
-
 // fenceRestores makes the stream refuse all further publishing IDs from backups.
 func (s *Stream) fenceRestores(ctx context.Context) error {
 	_, err := s.commitClaimed(ctx, stream.Publish(nil, "", nil), streamlog.QueryClaim())

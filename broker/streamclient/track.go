@@ -16,6 +16,27 @@ import (
 // offsetWindow returns the claim window of a stored offset. It is not that of a publisher with this name.
 func offsetWindow(name string) uint64 { return ^chunk.Hash(name) }
 
+// StoreStart stores an offset under a name that has none, and returns the name's offset.
+//
+// It first fences the starts of the name's earlier consumers. An outbox may still hold one, which would
+// later raise the offset beyond messages that this consumer has not acknowledged.
+func (s *Stream) StoreStart(ctx context.Context, name string, offset uint64) (uint64, error) {
+	window := offsetWindow(name)
+	for range fenceAttempts {
+		sender, err := s.fence(ctx, window)
+		if err != nil {
+			return 0, err
+		}
+		if stored, known, err := s.StoredOffset(ctx, name); known || err != nil {
+			return stored, err
+		}
+		if taken, err := s.commitClaimed(ctx, stream.RaiseOffset(name, offset), s.claim(sender, window)); taken || err != nil {
+			return offset, err
+		}
+	}
+	return 0, errNotFenced
+}
+
 // ResetOffset stores the offset 0, after fencing the tracked stores of the name's stopped consumers.
 func (s *Stream) ResetOffset(ctx context.Context, name string) error {
 	if _, err := s.fence(ctx, offsetWindow(name)); err != nil {

@@ -18,7 +18,7 @@ type Response struct {
 	Sequence, Offset       uint64 // of the publisher with that reference, and stored under that name
 	HasSequence, HasOffset bool
 	Imported               stream.Imported
-	Applied                uint64 // the index of the last applied entry; 0 if none has followed a snapshot
+	Applied                uint64 // the index of the last applied entry, which a snapshot does not raise
 }
 
 var errQuery = errors.New("query of a stream is malformed")
