@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"warren/bridge/shovel"
 	"warren/management/api"
 )
 
@@ -130,7 +131,7 @@ func TestAShovelThatWarrenDoesNotRunIsAMissingRoute(t *testing.T) {
 		rabbitMQ, warren routing
 		stranded         int
 	}{
-		"runs on both":         {with("RabbitMQ", local, "amq.gen-1"), with("Warren", local, "shovel: s 1"), 0},
+		"runs on both":         {with("RabbitMQ", local, "amq.gen-1"), with("Warren", local, shovel.BufferName("", "/", "s")), 0},
 		"reads another broker": {with("RabbitMQ", host, ""), with("Warren", "", ""), 0},
 		"names its own host":   {with("RabbitMQ", host, "amq.gen-1"), with("Warren", "", ""), 1},
 		"local protocol":       {with("RabbitMQ", host+`,"src-protocol":"local"`, "local.shovel.src.exchange.s"), with("Warren", "", ""), 1},

@@ -348,3 +348,22 @@ func TestASwitchKeepsDeadLettersThatAShovelPublishesToTheirOwnExchange(t *testin
 		p.keepsDeadLetters("switch", api.MigrationSelection{Queues: []string{"retry"}})
 	})
 }
+
+func TestTheQueueOfAnotherShovelIsNoRouteForDeadLetters(t *testing.T) {
+	run(t, func(p pair) {
+		const limit = "/api/vhost-limits/%2F/max-queues"
+		declareRetries(p.old, "fanout")
+		other := maps.Clone(deadShovel)
+		other["dest-queue"] = "orders"
+		p.old.SetParameter("shovel", "s 2", other)
+		p.old.AwaitShovel("s 2", "running")
+		p.do("start", p.source)
+		p.new.AwaitShovel("s 2", "running")
+		p.new.Do(http.MethodPut, limit, linktest.Object{"value": 1}, nil)
+		p.old.SetParameter("shovel", "s", deadShovel)
+		p.old.AwaitShovel("s", "running")
+		p.new.AwaitShovel("s", "terminated")
+		p.old.Publish("", "retry", linktest.Numbered(3)...)
+		p.keepsDeadLetters("switch", api.MigrationSelection{Queues: []string{"retry"}})
+	})
+}

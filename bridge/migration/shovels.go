@@ -80,7 +80,9 @@ func (d definition) shovelRoute() [4]any {
 // bufferPrefix begins the name of the queue through which this broker's shovel d reads its src-exchange.
 func (inv inventory) bufferPrefix(d definition) string {
 	switch {
-	case inv.broker == policy.Warren:
+	case inv.broker == policy.Warren && d.hasLocalSource():
+		return shovel.BufferName("", d.text("vhost"), d.text("name"))
+	case inv.broker == policy.Warren: // the rest depends on the cluster's ID
 		return fmt.Sprintf("%s%.50s ", shovel.BufferPrefix, d.text("name"))
 	case d.child("value").text("src-protocol") == "local":
 		return localShovelPrefix + d.text("name")
