@@ -196,7 +196,7 @@ func (r rabbitMQ) queues(ctx context.Context) ([]remoteQueue, error) {
 // isOwn reports whether a migration has made the queue, exchange or consumer of a name, or federation
 // has made it for such an exchange. Linking those queues would add exchanges, and so queues, without end.
 func isOwn(name string) bool {
-	return strings.HasPrefix(strings.TrimPrefix(name, "federation: "), rounds.Prefix)
+	return strings.HasPrefix(name, rounds.Prefix) || strings.HasPrefix(name, "federation: ") && strings.Contains(name, rounds.Prefix)
 }
 
 // health returns the state of RabbitMQ and of one queue.

@@ -502,9 +502,13 @@ func (p pair) addVHost() {
 
 // federateVHost federates the exchanges of a vhost of the source with those of another. Both are escaped.
 func (p pair) federateVHost(down, up, pattern string) {
-	p.old.Do(http.MethodPut, "/api/parameters/federation-upstream/"+down+"/up", linktest.Object{"value": linktest.Object{"uri": "amqp:///" + up}}, nil)
-	p.old.Do(http.MethodPut, "/api/policies/"+down+"/federate", linktest.Object{
-		"pattern": pattern, "apply-to": "exchanges", "definition": linktest.Object{"federation-upstream-set": "all"},
+	p.federate(down, "exchanges", pattern, linktest.Object{"uri": "amqp:///" + up})
+}
+
+func (p pair) federate(vhost, applyTo, pattern string, upstream linktest.Object) {
+	p.old.Do(http.MethodPut, "/api/parameters/federation-upstream/"+vhost+"/up", linktest.Object{"value": upstream}, nil)
+	p.old.Do(http.MethodPut, "/api/policies/"+vhost+"/federate", linktest.Object{
+		"pattern": pattern, "apply-to": applyTo, "definition": linktest.Object{"federation-upstream-set": "all"},
 	}, nil)
 }
 
@@ -593,6 +597,71 @@ func TestFederationBetweenVHostsResumesUnderRabbitMQsClusterName(t *testing.T) {
 		<-time.After(10 * time.Second)
 		if got := takeOrders(p.new); !slices.Equal(got, []string{"during", "after"}) {
 			t.Errorf("got %q", got)
+		}
+	})
+}
+
+func TestALedgerTakesNoMessageFromAnUpstreamQueue(t *testing.T) {
+	run(t, func(p pair) {
+		p.addVHost()
+		p.federate("b", "queues", `^(?!amq\.)`, linktest.Object{"uri": "amqp:///%2F", "queue": "orders"})
+		p.old.Publish("", "orders", linktest.Numbered(3)...)
+		p.do("start", p.source)
+		<-time.After(2 * time.Minute)
+		if n := p.old.Ready("orders") + p.new.Ready("orders") + len(takeOrders(p.old)) + len(takeOrders(p.new)); n != 3 {
+			t.Errorf("%d of 3 messages are left", n)
+		}
+	})
+}
+
+// Queues of the same name have ledgers of the same name.
+func TestFederationDoesNotConsumeALedger(t *testing.T) {
+	run(t, func(p pair) {
+		const limit = "/api/vhost-limits/%2F/max-connections"
+		p.addVHost()
+		p.federate("b", "queues", `^(?!amq\.)`, linktest.Object{"uri": "amqp:///%2F"})
+		p.do("start", p.source)
+		<-time.After(time.Minute)
+		p.new.Do(http.MethodPut, limit, linktest.Object{"value": 0}, nil) // delays one link
+		p.new.Reset(p.old)
+		<-time.After(time.Minute)
+		p.new.Do(http.MethodDelete, limit, nil, nil)
+		p.new.Publish("", "orders", "moved")
+		<-time.After(time.Minute)
+		if status := p.status(); p.old.Ready("orders") != 1 || status.Queues[0].InDoubt+status.Queues[1].InDoubt > 0 {
+			t.Errorf("the message has not moved, or a manifest is lost: %+v", status.Queues)
+		}
+	})
+}
+
+func TestALinksExchangeGetsNoMessageFromAnUpstreamExchange(t *testing.T) {
+	run(t, func(p pair) {
+		p.addVHost()
+		p.old.Do(http.MethodPut, "/api/exchanges/b/events", linktest.Object{"type": "fanout", "durable": true}, nil)
+		p.old.Do(http.MethodPost, "/api/bindings/b/e/events/q/orders", linktest.Object{}, nil)
+		p.federate("b", "exchanges", `^(?!amq\.)`, linktest.Object{"uri": "amqp:///%2F", "exchange": "amq.fanout"})
+		p.do("start", p.source)
+		p.new.Do(http.MethodPost, "/api/exchanges/b/amq.default/publish", linktest.Object{
+			"routing_key": "orders", "payload": "moved", "payload_encoding": "string", "properties": linktest.Object{},
+		}, nil)
+		<-time.After(10 * time.Second)
+		p.old.Publish("amq.fanout", "", "federated")
+		<-time.After(10 * time.Second)
+		if got := takeOrders(p.old); !slices.Equal(got, []string{"moved", "federated"}) {
+			t.Errorf("got %q", got)
+		}
+	})
+}
+
+func TestFederationFromANamedExchangeAddsNoLinks(t *testing.T) {
+	run(t, func(p pair) {
+		p.addVHost()
+		p.federate("b", "exchanges", `^(?!amq\.)`, linktest.Object{"uri": "amqp:///%2F", "exchange": "amq.fanout"})
+		p.federate("%2F", "exchanges", `^(?!amq\.)`, linktest.Object{"uri": "amqp:///b", "exchange": "amq.fanout"})
+		p.do("start", p.source)
+		<-time.After(6 * time.Second)
+		if n := len(p.status().Queues); n != 2 {
+			t.Errorf("%d queues have a link, want 2", n)
 		}
 	})
 }

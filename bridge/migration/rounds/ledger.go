@@ -50,6 +50,7 @@ func DeclareLedger(name string) mq.QueueDeclare {
 		// These override a policy, which could send expired receipts to an application's queue.
 		{Key: "x-dead-letter-exchange", Value: ""},
 		{Key: "x-dead-letter-routing-key", Value: "amq.none"},
+		format.FederationPurpose, // exempts it from federation, which would fill and drain it
 	}}
 }
 

@@ -45,6 +45,14 @@ func (s *session) noteLength(ctx context.Context) error {
 	return err
 }
 
+// binding binds a queue to the link's exchange. It has no hops left, so federation does not pass it to an
+// upstream, whose messages would reach the queue and count as receipts.
+func (s *session) binding(queue string) mq.Op {
+	return mq.QueueBind{Queue: queue, Exchange: s.Exchange, Args: mq.Table{
+		{Key: format.BoundFrom, Value: []any{mq.Table{{Key: "hops", Value: int16(1)}}}},
+	}}
+}
+
 func (s *session) prepareOutward(ctx context.Context) (err error) {
 	if s.health.Alarm {
 		return errAlarm
@@ -55,7 +63,7 @@ func (s *session) prepareOutward(ctx context.Context) (err error) {
 	}
 	for _, op := range []mq.Op{
 		mq.ExchangeDeclare{Name: s.Exchange, Type: "fanout", Durable: true},
-		mq.QueueBind{Queue: s.Ledger, Exchange: s.Exchange},
+		s.binding(s.Ledger),
 		mq.QueueDeclare{Name: s.Queue, Passive: true},
 	} {
 		if _, err := s.ledger.Change(ctx, op); err != nil {
@@ -112,7 +120,7 @@ func (s *session) send(ctx context.Context, sending []*message) (err error) {
 		return nil
 	}
 	// The ledger makes every message routable, so the flag mandatory cannot reveal a deleted queue.
-	if _, err := s.ledger.Change(ctx, mq.QueueBind{Queue: s.Queue, Exchange: s.Exchange}); err != nil {
+	if _, err := s.ledger.Change(ctx, s.binding(s.Queue)); err != nil {
 		return err
 	}
 	if err := s.noteLength(ctx); err != nil {
