@@ -18,7 +18,11 @@ import (
 	"warren/mq"
 )
 
-const reconnectDelay = time.Second
+const (
+	reconnectDelay = time.Second
+	// topicSuffix tells a link's exchange from the fanout exchange that older nodes declare.
+	topicSuffix = ".topic"
+)
 
 // The fields that links add to their status.
 const (
@@ -82,7 +86,7 @@ func (l queueLink) ledger() string {
 }
 
 // exchange differs between vhosts, because federation joins exchanges of one name.
-func (l queueLink) exchange() string { return l.ledger() + "." + shortName(l.at.vhost) }
+func (l queueLink) exchange() string { return l.ledger() + "." + shortName(l.at.vhost) + topicSuffix }
 
 // wanted returns the link's direction, and the state's Stop.
 func (l queueLink) wanted(v *meta.View) (_ rounds.Direction, stop string) {
@@ -236,7 +240,7 @@ func report(p *bridge.Progress, from rounds.Progress) {
 	}
 }
 
-// remove deletes the link's exchange and ledger in RabbitMQ. Older nodes name the exchange like the ledger.
+// remove deletes the link's exchange and ledger in RabbitMQ, and the exchanges that older nodes declare.
 func (l queueLink) remove(ctx context.Context, _ bridge.Host) error {
 	conn, err := l.service.dial(ctx, l.migration.Source, l.at.vhost, "cleanup")
 	if err != nil {
@@ -244,7 +248,10 @@ func (l queueLink) remove(ctx context.Context, _ bridge.Host) error {
 	}
 	defer conn.Close()
 	ch, err := conn.Channel(ctx)
-	for _, op := range []mq.Op{mq.ExchangeDelete{Name: l.exchange()}, mq.ExchangeDelete{Name: l.ledger()}, mq.QueueDelete{Name: l.ledger()}} {
+	for _, op := range []mq.Op{
+		mq.ExchangeDelete{Name: l.exchange()}, mq.ExchangeDelete{Name: strings.TrimSuffix(l.exchange(), topicSuffix)},
+		mq.ExchangeDelete{Name: l.ledger()}, mq.QueueDelete{Name: l.ledger()},
+	} {
 		if err == nil {
 			_, err = ch.Change(ctx, op)
 		}

@@ -367,3 +367,31 @@ func TestTheQueueOfAnotherShovelIsNoRouteForDeadLetters(t *testing.T) {
 		p.keepsDeadLetters("switch", api.MigrationSelection{Queues: []string{"retry"}})
 	})
 }
+
+// A consumer may retry a message by publishing it to the exchange that it came from.
+func TestARepublishedMessageIsNoReceipt(t *testing.T) {
+	for cut := 100 * time.Millisecond; cut <= 300*time.Millisecond; cut += 50 * time.Millisecond {
+		t.Run(cut.String(), func(t *testing.T) {
+			run(t, func(p pair) {
+				p.do("start", p.source)
+				<-time.After(time.Minute) // a link distrusts the receipts of a broker that has just started
+				p.new.Publish("", "orders", "retried")
+				d := p.old.Drain("orders", 1)[0]
+				p.old.Impair(p.new.Cluster, simnet.Impairment{Latency: 50 * time.Millisecond})
+				p.new.Impair(p.old.Cluster, simnet.Impairment{Latency: 50 * time.Millisecond})
+				p.new.Publish("", "orders", "next")
+				<-time.After(cut)
+				repair := p.new.Cut(p.old)
+				p.old.With(func(ch *amqp.Channel) error {
+					return ch.Publish(d.Exchange, d.RoutingKey, false, false, amqp.Publishing{Headers: d.Headers, Body: d.Body})
+				})
+				<-time.After(2 * time.Minute)
+				repair()
+				<-time.After(2 * time.Minute)
+				if n := p.old.Ready("orders") + p.new.Ready("orders"); n != 2 {
+					t.Errorf("2 messages became %d", n)
+				}
+			})
+		})
+	}
+}

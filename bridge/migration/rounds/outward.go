@@ -14,6 +14,10 @@ import (
 // growthWait is how long RabbitMQ's queue may take to show the messages of an interrupted round.
 const growthWait = 5 * time.Second
 
+// receiptKey routes a publish to the ledger. The link puts it in BCC, which consumers do not see, so a message
+// that they republish to its exchange leaves no receipt. Dead letters keep the key, so it is too long for *.*.*.
+const receiptKey = Prefix + "receipt._._._._._._._._._._._._._"
+
 // verify marks a manifest as unreliable if the queue is too short for its receipts. A queue process that
 // restarts, or that is cut off, loses unconfirmed messages while the ledger keeps their receipts.
 func (s *session) verify(ctx context.Context, m *manifest, receipts int) error {
@@ -47,8 +51,8 @@ func (s *session) noteLength(ctx context.Context) error {
 
 // binding binds a queue to the link's exchange. It has no hops left, so federation does not pass it to an
 // upstream, whose messages would reach the queue and count as receipts.
-func (s *session) binding(queue string) mq.Op {
-	return mq.QueueBind{Queue: queue, Exchange: s.Exchange, Args: mq.Table{
+func (s *session) binding(queue, key string) mq.Op {
+	return mq.QueueBind{Queue: queue, Exchange: s.Exchange, RoutingKey: key, Args: mq.Table{
 		{Key: format.BoundFrom, Value: []any{mq.Table{{Key: "hops", Value: int16(1)}}}},
 	}}
 }
@@ -62,8 +66,8 @@ func (s *session) prepareOutward(ctx context.Context) (err error) {
 		return err
 	}
 	for _, op := range []mq.Op{
-		mq.ExchangeDeclare{Name: s.Exchange, Type: "fanout", Durable: true},
-		s.binding(s.Ledger),
+		mq.ExchangeDeclare{Name: s.Exchange, Type: "topic", Durable: true},
+		s.binding(s.Ledger, receiptKey),
 		mq.QueueDeclare{Name: s.Queue, Passive: true},
 	} {
 		if _, err := s.ledger.Change(ctx, op); err != nil {
@@ -120,7 +124,7 @@ func (s *session) send(ctx context.Context, sending []*message) (err error) {
 		return nil
 	}
 	// The ledger makes every message routable, so the flag mandatory cannot reveal a deleted queue.
-	if _, err := s.ledger.Change(ctx, s.binding(s.Queue)); err != nil {
+	if _, err := s.ledger.Change(ctx, s.binding(s.Queue, "#")); err != nil {
 		return err
 	}
 	if err := s.noteLength(ctx); err != nil {
@@ -131,6 +135,7 @@ func (s *session) send(ctx context.Context, sending []*message) (err error) {
 	}
 	for _, m := range sending {
 		content := format.WithAddress(m.content, s.Exchange, string(m.content.RoutingKey()))
+		content = format.WithHeader(content, "BCC", []any{receiptKey})
 		if id := format.UserID(content); id != nil && !s.MayClaim(string(id)) {
 			content = format.WithoutProperty(content, format.HasUserID)
 		}
