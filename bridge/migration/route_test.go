@@ -395,3 +395,24 @@ func TestARepublishedMessageIsNoReceipt(t *testing.T) {
 		})
 	}
 }
+
+func TestACutDoublesNothingInAQueueThatDelaysRetries(t *testing.T) {
+	for name, delayMs := range map[string]int{"back": 120_000, "switch": 20_000} {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(p pair) {
+				p.old.DeclareQueue("work", amqp.Table{"x-queue-type": "quorum", "x-delayed-retry-type": "all", "x-delayed-retry-min": delayMs})
+				p.do("start", p.source)
+				<-time.After(time.Minute)                                                       // a link distrusts the receipts of a broker that has just started
+				p.old.Impair(p.new.Cluster, simnet.Impairment{Latency: 500 * time.Millisecond}) // delays the confirm
+				p.new.Publish("", "work", "once")
+				p.old.AwaitReady("work", 1)
+				p.new.Reset(p.old)
+				p.do(name, api.MigrationSelection{})
+				<-time.After(5 * time.Minute)
+				if n := p.old.Ready("work") + p.new.Ready("work"); n != 1 {
+					t.Errorf("1 message became %d", n)
+				}
+			})
+		})
+	}
+}

@@ -18,6 +18,7 @@ import (
 	"warren/bridge/migration/rounds"
 	"warren/broker/arguments"
 	"warren/fsm/meta"
+	"warren/mq/queuearg"
 )
 
 var errAutoDelete = errors.New("the queue is auto-delete on one broker, and would be deleted with its messages when the link disconnects: " +
@@ -40,6 +41,7 @@ func localRules(q *meta.Queue) rounds.Rules {
 		value, _ := q.Effective().Get("x-" + key)
 		return value
 	})
+	rules.DelayMs = max(r.Retry.DelayMs(math.MaxUint32, true), r.Retry.DelayMs(math.MaxUint32, false))
 	if r.DropsHead() && r.Retry.Any() {
 		rules.NoFill = errDelayed
 	}
@@ -110,7 +112,7 @@ func (q remoteQueue) deliveryLimit(p product) int64 {
 
 // rules returns the rules of a queue in RabbitMQ. deadLetters says that its dead letters have a route.
 func (q remoteQueue) rules(p product, deadLetters bool) rounds.Rules {
-	rules := rounds.Rules{Length: -1, Bytes: -1, TTLMs: q.limit("message-ttl"), Deliveries: q.deliveryLimit(p)}
+	rules := rounds.Rules{Length: -1, Bytes: -1, TTLMs: q.limit("message-ttl"), Deliveries: q.deliveryLimit(p), DelayMs: q.retryDelayMs()}
 	rules.DeadLetters = deadLettersOf(func(key string) any { return cmp.Or(q.Arguments["x-"+key], q.Policy[key]) })
 	if overflow := q.values("overflow"); len(overflow) == 0 || overflow[0] != "reject-publish" || overflow[len(overflow)-1] != "reject-publish" {
 		rules.Length, rules.Bytes = q.limit("max-length"), q.limit("max-length-bytes")
@@ -136,6 +138,18 @@ func (q remoteQueue) rules(p product, deadLetters bool) rounds.Rules {
 
 func (q remoteQueue) delaysRetries() bool {
 	return slices.ContainsFunc(q.values("delayed-retry-type"), func(kind string) bool { return kind != "disabled" })
+}
+
+// retryDelayMs returns an upper bound of the delay of a retry.
+func (q remoteQueue) retryDelayMs() (longest int64) {
+	if !q.delaysRetries() {
+		return 0
+	}
+	for _, text := range append(q.values("delayed-retry-min"), q.values("delayed-retry-max")...) {
+		n, _ := strconv.ParseInt(text, 10, 64)
+		longest = max(longest, min(n, queuearg.DurationMsMax))
+	}
+	return longest
 }
 
 func (q remoteQueue) limitRemedy() string {

@@ -119,3 +119,19 @@ func TestALinkKnowsThePresentPolicyOfAClassicQueue(t *testing.T) {
 		}
 	}
 }
+
+func TestTheRulesHaveTheLongestRetryDelay(t *testing.T) {
+	for args, want := range map[string]int64{
+		`"x-delayed-retry-type":"failed","x-delayed-retry-min":500`:                            500,
+		`"x-delayed-retry-type":"all","x-delayed-retry-min":500,"x-delayed-retry-max":3600000`: 3600000,
+		`"x-delayed-retry-type":"disabled","x-delayed-retry-min":500`:                          0,
+	} {
+		var q remoteQueue
+		if err := json.Unmarshal(fmt.Appendf(nil, `{"type":"quorum","arguments":{%s}}`, args), &q); err != nil {
+			t.Fatal(err)
+		}
+		if got := q.rules(product{"RabbitMQ", "4.3.6"}, false).DelayMs; got != want {
+			t.Errorf("%s: got %d, want %d", args, got, want)
+		}
+	}
+}

@@ -39,6 +39,7 @@ type stored struct {
 	serial      uint64
 	redelivered bool
 	failures    int64
+	due         time.Time // of its next delivery
 }
 
 type modelQueue struct {
@@ -51,14 +52,16 @@ type modelQueue struct {
 	keys     map[[16]byte]bool
 	dropped  int
 	noDrain  error
+	delay    time.Duration // of a redelivery
 }
 
 func (q *modelQueue) rules() Rules {
-	return Rules{Length: int64(cmp.Or(q.length, -1)), Bytes: -1, TTLMs: -1, Deliveries: q.limit, NoDrain: q.noDrain}
+	return Rules{Length: int64(cmp.Or(q.length, -1)), Bytes: -1, TTLMs: -1, Deliveries: q.limit, DelayMs: q.delay.Milliseconds(), NoDrain: q.noDrain}
 }
 
 func (q *modelQueue) giveBack(m *stored, failed bool) {
 	q.unacked--
+	m.due = time.Now().Add(q.delay)
 	if m.redelivered = true; failed && q.limit >= 0 {
 		if m.failures++; m.failures > q.limit {
 			q.dropped++
@@ -340,7 +343,7 @@ func (ch *modelChannel) Publish(_ context.Context, p client.Publishing) (uint64,
 func (ch *modelChannel) Receive(ctx context.Context, wait time.Duration) (deliveries []client.Delivery, confirms []client.Confirm, _ error) {
 	err := ch.frame(func() {
 		for _, c := range ch.consumers {
-			for len(c.queue.ready) > 0 && (c.prefetch == 0 || c.unacked < c.prefetch) {
+			for len(c.queue.ready) > 0 && !c.queue.ready[0].due.After(time.Now()) && (c.prefetch == 0 || c.unacked < c.prefetch) {
 				deliveries = append(deliveries, ch.deliver(c))
 			}
 		}

@@ -24,6 +24,8 @@ type Rules struct {
 	DeadLetters string
 	// Deliveries is the delivery limit, if a link's cut connection counts towards it.
 	Deliveries int64
+	// DelayMs is the longest that a message waits before it is delivered again.
+	DelayMs int64
 	// NoDrain says why a link must not consume from the queue, and NoFill why it must not publish to it.
 	NoDrain, NoFill error
 	// NoRoute says why the queue's messages must stay in it. Unlike NoDrain, it makes consuming useless but not harmful.

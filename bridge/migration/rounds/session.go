@@ -221,7 +221,7 @@ func (s *session) move(ctx context.Context) error {
 
 // maintain does the periodic work between rounds.
 func (s *session) maintain(ctx context.Context, leaving bool) error {
-	if len(s.carried) > 0 && (s.waited > returnWait || leaving && s.waited > leavingWait) {
+	if len(s.carried) > 0 && s.waited.Milliseconds() > s.patienceMs(leaving) {
 		// The messages have expired or gone to another consumer, or they come too late.
 		if err := s.Record(ctx, len(s.carried)); err != nil {
 			return err
@@ -239,6 +239,16 @@ func (s *session) maintain(ctx context.Context, leaving bool) error {
 	}
 	s.recent = 0
 	return s.write(ctx, nil)
+}
+
+// patienceMs returns how long the session expects another message of an interrupted round. A cut starts
+// the source's retry delay. A session that has to end waits out only a short one, because it holds up the turn.
+func (s *session) patienceMs(leaving bool) int64 {
+	source, _ := s.rules()
+	if leaving {
+		return leavingWait.Milliseconds() + min(source.DelayMs, returnWait.Milliseconds())
+	}
+	return returnWait.Milliseconds() + source.DelayMs
 }
 
 // hold accepts a delivery from the source, and recognises it if an earlier session left it open.

@@ -557,3 +557,18 @@ func TestALinkSendsNothingToAQueueWhoseLimitsAreUnknown(t *testing.T) {
 		}
 	})
 }
+
+func TestACutDoublesNothingIfTheSourceDelaysRedeliveries(t *testing.T) {
+	atEveryStep(t, func(t *testing.T, direction Direction, step int) {
+		for then, delay := range map[Direction]time.Duration{direction: 2 * returnWait, Inward + Outward - direction: returnWait} {
+			w := filled(direction)
+			source, _ := w.ends(direction)
+			source.delay, w.faults = delay, map[int]faultKind{step: lostResponse}
+			_ = w.session(t, direction)
+			w.move(t, then)
+			if got := bodies(&w.rabbit) + bodies(&w.warren); len(got) != len(sample) {
+				t.Fatalf("faults %v, delay %v: got %q, want %q", w.faults, delay, got, sample)
+			}
+		}
+	})
+}
