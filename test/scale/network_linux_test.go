@@ -54,6 +54,13 @@ func TestLoadsOnADelayedNetwork(t *testing.T) {
 	}
 }
 
+// The login takes longer than the run, so a clock that starts before it leaves no time to publish.
+func TestBenchDoesNotCountTheTimeToConnect(t *testing.T) {
+	c, front := cluster(t), harness.FreeAddress(t)
+	relayStreams(t, front, c.Node(1).AMQP(), 60*time.Millisecond)
+	load(t, c, c.Node(1).Exe(), scenario{flags: "--rate 10 --url amqp://" + front}, 500*time.Millisecond) // fails if it consumes nothing
+}
+
 // delayedCluster starts nodes whose connections to each other take oneWay in each direction.
 func delayedCluster(t *testing.T, oneWay time.Duration) *harness.Cluster {
 	c := harness.New(t, nodes, nodeFlags()...)

@@ -172,6 +172,10 @@ func bench(ctx context.Context, o options, out io.Writer, terminal bool) error {
 	if err := run.startConsumers(); err != nil {
 		return err
 	}
+	publishers, err := run.connectPublishers()
+	if err != nil {
+		return err
+	}
 	begin := time.Now()
 	printed := make(chan struct{})
 	printing, donePrinting := context.WithCancel(context.WithoutCancel(ctx))
@@ -179,7 +183,7 @@ func bench(ctx context.Context, o options, out io.Writer, terminal bool) error {
 		defer close(printed)
 		printLive(printing, run, begin, o.progress(out), terminal)
 	}()
-	err := run.publish(ctx, begin)
+	err = run.publish(ctx, publishers, begin)
 	published := time.Since(begin)
 	if err == nil && o.consumers > 0 {
 		run.drain(ctx)

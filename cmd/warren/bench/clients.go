@@ -84,33 +84,46 @@ func (r *run) delivered(body []byte) {
 	r.tally.seen(int(binary.BigEndian.Uint32(body)), binary.BigEndian.Uint64(body[4:]))
 }
 
-// publish runs the publishers until the time is up.
-func (r *run) publish(ctx context.Context, begin time.Time) error {
-	ctx, cancel := context.WithDeadline(ctx, begin.Add(r.time))
-	defer cancel()
-	start := begin.Sub(r.tally.begin)
+// publisher is a connected publisher. window is nil without confirms.
+type publisher struct {
+	channel *amqp091.Channel
+	window  *window
+}
+
+// eachPublisher calls do concurrently with the number of each publisher.
+func (r *run) eachPublisher(do func(id int) error) error {
 	errs := make([]error, r.publishers)
 	var all sync.WaitGroup
-	for i := range r.publishers {
-		all.Go(func() { errs[i] = r.publisher(ctx, i, start) })
+	for id := range r.publishers {
+		all.Go(func() { errs[id] = do(id) })
 	}
 	all.Wait()
 	return errors.Join(errs...)
 }
 
-// publisher is one publisher, from its connection to its last confirm. start
-// is when its first message was due.
-func (r *run) publisher(ctx context.Context, id int, start time.Duration) error {
-	ch, err := r.connect(id, fmt.Sprintf("warren bench publisher %d", id))
-	if err != nil {
-		return err
-	}
-	var w *window
-	if r.window > 0 {
-		if w, err = openWindow(ch, r, id); err != nil {
-			return err
+// connectPublishers runs before the clock starts, so that slow logins do not count as latency.
+func (r *run) connectPublishers() ([]publisher, error) {
+	all := make([]publisher, r.publishers)
+	err := r.eachPublisher(func(id int) (err error) {
+		p := &all[id]
+		if p.channel, err = r.connect(id, fmt.Sprintf("warren bench publisher %d", id)); err == nil && r.window > 0 {
+			p.window, err = openWindow(p.channel, r, id)
 		}
-	}
+		return err
+	})
+	return all, err
+}
+
+// publish runs the publishers until the time is up.
+func (r *run) publish(ctx context.Context, all []publisher, begin time.Time) error {
+	ctx, cancel := context.WithDeadline(ctx, begin.Add(r.time))
+	defer cancel()
+	return r.eachPublisher(func(id int) error { return r.runPublisher(ctx, all[id], id, begin.Sub(r.tally.begin)) })
+}
+
+// runPublisher publishes until ctx ends, and waits for the last confirm. start is when the first message is due.
+func (r *run) runPublisher(ctx context.Context, p publisher, id int, start time.Duration) error {
+	ch, w := p.channel, p.window
 	msg := amqp091.Publishing{Body: make([]byte, r.sizeBytes), DeliveryMode: amqp091.Transient}
 	if r.durable {
 		msg.DeliveryMode = amqp091.Persistent
