@@ -12,6 +12,8 @@ import (
 	"time"
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
+
+	"warren/test/harness"
 )
 
 const subscribersEnv = "SUBSCRIBERS"
@@ -88,6 +90,12 @@ func reconnect(urls []string, subscribers []*amqp091.Connection) error {
 	return errors.Join(errs...)
 }
 
+// received returns the number of messages that were published to the first node, or 0 if it does not respond.
+func received(c *harness.Cluster) float64 {
+	count, _ := c.Metric(1, "rabbitmq_global_messages_received_total")
+	return count
+}
+
 func TestAStormOfSubscribers(t *testing.T) {
 	if os.Getenv(subscribersEnv) == "" {
 		t.Skip("run make bench-churn")
@@ -100,8 +108,11 @@ func TestAStormOfSubscribers(t *testing.T) {
 	for _, s := range choose(t, "rate3000,one") {
 		calm := load(t, c, bench, s, loadTime(t))
 		var lasted time.Duration
-		done := make(chan error, 1)
+		done, before := make(chan error, 1), received(c)
 		go func() {
+			for tick := time.Tick(10 * time.Millisecond); received(c) <= before && t.Context().Err() == nil; {
+				<-tick // otherwise the publisher would connect in the storm
+			}
 			began := time.Now()
 			err := reconnect(c.URLs(), subscribers)
 			lasted = time.Since(began)
