@@ -2,8 +2,12 @@ package migration
 
 import (
 	"errors"
+	"io"
+	"net/http"
+	"strings"
 	"testing"
 
+	"warren/management/api"
 	"warren/mq"
 )
 
@@ -56,5 +60,44 @@ func TestALedgerIsPlacedOnTheNodeOfItsConnection(t *testing.T) {
 		if _, ledger := queues["ledger"]; err != nil || direct != c.direct || ledger != c.wantLedger {
 			t.Errorf("%+v: got direct %v, ledger %v, error %v", c, direct, ledger, err)
 		}
+	}
+}
+
+// cutAPI loses the connection of each request whose URL contains lost.
+type cutAPI struct {
+	fixedAPI
+	lost string
+}
+
+func (a cutAPI) RoundTrip(r *http.Request) (*http.Response, error) {
+	if strings.Contains(r.URL.String(), a.lost) {
+		return nil, io.ErrUnexpectedEOF
+	}
+	return a.fixedAPI.RoundTrip(r)
+}
+
+// A link repeats its interrupted round if Health.Leader has changed.
+func TestACutRequestIsNoChangeOfLeader(t *testing.T) {
+	const status = "/api/queues/quorum/v/q/status"
+	paths := fixedAPI{
+		"/api/queues/v/q": `{"vhost":"v","name":"q","type":"quorum","leader":"rabbit@a"}`,
+		"/api/nodes":      `[{"running":true,"uptime":3600000}]`,
+		status:            `[{"Term":3}]`,
+	}
+	leader := func(lost string) (uint64, error) {
+		remote := rabbitMQ{api.MigrationSource{URLs: []string{"http://a", "http://b"}}, &http.Client{Transport: cutAPI{paths, lost}}}
+		h, err := remote.health(t.Context(), product{"RabbitMQ", "4.3.6"}, place{"v", "q"})
+		return h.Leader, err
+	}
+	before, _ := leader("//b")
+	if after, err := leader("//a"); err != nil || after != before {
+		t.Errorf("through the second node: got the leader %d and the error %v, want %d", after, err, before)
+	}
+	if after, err := leader(status); err == nil && after != before {
+		t.Errorf("a cut request changed the leader from %d to %d", before, after)
+	}
+	delete(paths, status)
+	if _, err := leader("//b"); err != nil {
+		t.Errorf("a version without the route, with one node down: %v", err)
 	}
 }

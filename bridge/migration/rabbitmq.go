@@ -32,6 +32,11 @@ const (
 
 var errNotFound = errors.New("status 404")
 
+// unanswered is the error of a request to which no node has given a complete response.
+type unanswered struct{ error }
+
+func (e unanswered) Unwrap() error { return e.error }
+
 // rabbitMQ is a client of RabbitMQ's management API.
 type rabbitMQ struct {
 	source api.MigrationSource
@@ -47,17 +52,22 @@ func (s *Service) rabbitMQ(source api.MigrationSource) rabbitMQ {
 
 // request tries the URLs in their order, and returns the first successful response.
 func (r rabbitMQ) request(ctx context.Context, method, path string, body []byte) (response []byte, err error) {
+	answered := false
 	for _, base := range r.source.URLs {
-		if response, err = r.requestAt(ctx, base, method, path, body); err == nil {
+		var refused bool
+		if response, refused, err = r.requestAt(ctx, base, method, path, body); err == nil {
 			return response, nil
 		}
 		path, _, _ := strings.Cut(path, "?")
-		err = fmt.Errorf("%s %s%s: %w", method, base, path, err)
+		answered, err = answered || refused, fmt.Errorf("%s %s%s: %w", method, base, path, err)
+	}
+	if err != nil && !answered {
+		err = unanswered{err}
 	}
 	return nil, err
 }
 
-func (r rabbitMQ) requestAt(ctx context.Context, base, method, path string, body []byte) ([]byte, error) {
+func (r rabbitMQ) requestAt(ctx context.Context, base, method, path string, body []byte) (_ []byte, refused bool, _ error) {
 	timeout := queryTimeout
 	if path == definitionsPath {
 		timeout = transferTimeout
@@ -66,28 +76,28 @@ func (r rabbitMQ) requestAt(ctx context.Context, base, method, path string, body
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, method, base+path, bytes.NewReader(body))
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	req.SetBasicAuth(r.source.User, r.source.Password)
 	req.Header.Set("Content-Type", "application/json")
 	resp, err := r.http.Do(req)
 	if err != nil {
-		return nil, cmp.Or(errors.Unwrap(err), err) // without the URL
+		return nil, false, cmp.Or(errors.Unwrap(err), err) // without the URL
 	}
 	defer resp.Body.Close()
 	text, err := io.ReadAll(io.LimitReader(resp.Body, responseBytesMax))
 	if resp.StatusCode == http.StatusUnauthorized {
-		return nil, fmt.Errorf("the login of '%s' was refused: check the password, and that the user has the tag administrator", r.source.User)
+		return nil, true, fmt.Errorf("the login of '%s' was refused: check the password, and that the user has the tag administrator", r.source.User)
 	}
 	if resp.StatusCode == http.StatusNotFound {
-		return nil, errNotFound
+		return nil, true, errNotFound
 	}
 	if resp.StatusCode/100 != 2 {
 		var refusal struct{ Reason string }
 		_ = json.Unmarshal(text, &refusal) // the status must do without it
-		return nil, fmt.Errorf("status %d %.300s", resp.StatusCode, refusal.Reason)
+		return nil, true, fmt.Errorf("status %d %.300s", resp.StatusCode, refusal.Reason)
 	}
-	return text, err
+	return text, false, err
 }
 
 func get[T any](ctx context.Context, r rabbitMQ, path string) (result T, _ error) {
@@ -221,22 +231,26 @@ func (r rabbitMQ) health(ctx context.Context, p product, at place) (h rounds.Hea
 	if !q.isRunning() {
 		h.Uptime = 0
 	}
-	h.Leader = client.Window(q.Leader) + r.term(ctx, q)
-	return h, err
+	term, failure := r.term(ctx, q)
+	h.Leader = client.Window(q.Leader) + term
+	return h, cmp.Or(err, failure)
 }
 
 // term returns the Raft term of a quorum queue, or 0. Unlike the leader's name it is current, and it
-// changes when the leader's process restarts.
-func (r rabbitMQ) term(ctx context.Context, q remoteQueue) (term uint64) {
+// changes when the leader's process restarts. It fails if no node responds, because 0 would pass for a change.
+func (r rabbitMQ) term(ctx context.Context, q remoteQueue) (term uint64, _ error) {
 	if q.Type != "quorum" {
-		return 0
+		return 0, nil
 	}
-	members, _ := get[[]object](ctx, r, "/api/queues/quorum/"+q.place().path()+"/status") // older versions lack the route
+	members, err := get[[]object](ctx, r, "/api/queues/quorum/"+q.place().path()+"/status")
+	if _, silent := errors.AsType[unanswered](err); silent { // a refusal is no failure: older versions lack the route
+		return 0, err
+	}
 	for _, member := range members {
 		n, _ := strconv.ParseUint(member.text("Term"), 10, 64) // a member that is down has none
 		term = max(term, n)
 	}
-	return term
+	return term, nil
 }
 
 // policies returns the policies and the operator policies of a vhost, or of all for "".
