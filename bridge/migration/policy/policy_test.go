@@ -74,12 +74,16 @@ func TestRisksOfAChange(t *testing.T) {
 	}
 }
 
-func TestADefaultDeliveryLimitHidesNoOtherRisk(t *testing.T) {
+func TestADeliveryLimitHidesNoOtherRisk(t *testing.T) {
 	q := Target{Name: "q", Kind: meta.ApplyToQuorum}
 	if risk, _ := Compare(q, NewSet(Warren).Apply(q), NewSet("3.13.7").Apply(q)); !risk.Default {
 		t.Errorf("without policies: %+v", risk)
 	}
 	if risk, _ := Compare(q, NewSet(Warren).Apply(q), NewSet("3.13.7", named("dead", "", 0, "dead-letter-exchange", "x")).Apply(q)); risk.Default || risk.Key == "" {
 		t.Errorf("with a dead-letter exchange on RabbitMQ only: %+v", risk)
+	}
+	limited := NewSet(Warren, named("limit", "", 0, "delivery-limit", 5))
+	if risk, _ := Compare(q, limited.Apply(q), NewSet("4.3.6", named("dead", "", 0, "dead-letter-exchange", "x")).Apply(q)); risk.Key != "dead-letter-exchange" {
+		t.Errorf("with a limit on Warren, too: %+v", risk)
 	}
 }

@@ -134,14 +134,16 @@ func (r Risk) String() string {
 }
 
 // Compare returns a risk if any of a target's settings can discard more than any of some others.
-// It prefers a risk that is not Default.
+// Some callers ignore the delivery limit, so it prefers any other key, and then a risk that is not Default.
 func Compare(t Target, settings, others []Settings) (risk Risk, found bool) {
 	for _, s := range settings {
 		for _, other := range others {
 			for _, key := range s.exceeding(other) {
-				risk, found = Risk{t, key, s.source(key), key == deliveryLimit && s.value(key) == nil && other.value(key) == nil}, true
-				if !risk.Default {
-					return risk, true
+				if key != deliveryLimit {
+					return Risk{t, key, s.source(key), false}, true
+				}
+				if !found || risk.Default {
+					risk, found = Risk{t, key, s.source(key), s.value(key) == nil && other.value(key) == nil}, true
 				}
 			}
 		}
