@@ -5,10 +5,11 @@ import (
 	"net"
 	"os"
 	"strings"
-	"syscall"
 	"testing"
 	"text/tabwriter"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"warren/test/harness"
 )
@@ -107,11 +108,10 @@ func copyLate(to, from net.Conn, delay time.Duration) {
 	pieces := make(chan piece, 4096)
 	go func() {
 		defer to.Close()
+		timer := newFineTimer()
+		defer timer.Close()
 		for p := range pieces {
-			for left := time.Until(p.due); left > 0; left = time.Until(p.due) {
-				wait := syscall.NsecToTimespec(int64(left)) // Go's timers round up to a millisecond
-				_ = syscall.Nanosleep(&wait, nil)
-			}
+			timer.waitUntil(p.due)
 			_, _ = to.Write(p.data) // after a failure, the other direction ends the connection
 		}
 	}()
@@ -126,6 +126,29 @@ func copyLate(to, from net.Conn, delay time.Duration) {
 		}
 		pieces <- piece{free[:n], time.Now().Add(delay)}
 		free = free[n:]
+	}
+}
+
+// fineTimer waits in Go's poller. Go's own timers round up to a millisecond, and a sleeping system call
+// keeps its processor from the other relays for up to 10 ms.
+type fineTimer struct {
+	*os.File
+	fd int
+}
+
+func newFineTimer() fineTimer {
+	fd, err := unix.TimerfdCreate(unix.CLOCK_MONOTONIC, unix.TFD_NONBLOCK|unix.TFD_CLOEXEC)
+	if err != nil {
+		panic(err)
+	}
+	return fineTimer{os.NewFile(uintptr(fd), "timer"), fd}
+}
+
+func (t fineTimer) waitUntil(due time.Time) {
+	for left := time.Until(due); left > 0; left = time.Until(due) { // it repeats after a failure
+		if unix.TimerfdSettime(t.fd, 0, &unix.ItimerSpec{Value: unix.NsecToTimespec(int64(left))}, nil) == nil {
+			_, _ = t.Read(make([]byte, 8))
+		}
 	}
 }
 
