@@ -6,18 +6,22 @@ import (
 	"time"
 
 	"warren/fsm/queue"
+	"warren/internal/pipeline"
 	"warren/mq"
 )
 
-func TestFewerBatchesAreOnTheirWayWhereAnswersTakeLong(t *testing.T) {
+func TestBatchesInFlightDependOnLoadAndLatency(t *testing.T) {
 	for _, c := range []struct {
-		group  mq.GroupID
-		answer time.Duration
-		want   int
+		group   mq.GroupID
+		answers []time.Duration
+		want    int
 	}{
-		{1, quickAnswer / 2, batchesQuick},
-		{1, quickAnswer, batchesBusy},
-		{mq.LocalGroup(1), 0, batchesBusy},
+		{1, []time.Duration{quickAnswer / 2}, batchesQuick},
+		{1, []time.Duration{0, quickAnswer}, batchesBusy},
+		{1, []time.Duration{pipeline.Slow, 2 * pipeline.Slow}, pipeline.DepthMax},
+		{1, []time.Duration{pipeline.Slow, 0, pipeline.Slow}, batchesBusy},
+		{mq.LocalGroup(1), []time.Duration{0}, batchesBusy},
+		{mq.LocalGroup(1), []time.Duration{pipeline.Slow}, batchesBusy},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			lane := &recordedLane{}
@@ -30,15 +34,17 @@ func TestFewerBatchesAreOnTheirWayWhereAnswersTakeLong(t *testing.T) {
 				}
 				b.Flush()
 			}
-			put()
-			<-time.After(c.answer)
-			b.Result(1, queue.Applied, nil)
+			for i, answer := range c.answers {
+				put()
+				<-time.After(answer)
+				b.Result(uint64(i+1), queue.Applied, nil)
+			}
 			lane.sent = 0
-			for range 2 * batchesQuick {
+			for range 2 * pipeline.DepthMax {
 				put()
 			}
 			if lane.sent != c.want {
-				t.Errorf("group %d answers after %v: %d batches are on their way, want %d", c.group, c.answer, lane.sent, c.want)
+				t.Errorf("group %d answers after %v: %d batches are on their way, want %d", c.group, c.answers, lane.sent, c.want)
 			}
 		})
 	}

@@ -8,6 +8,7 @@ import (
 	"warren/broker/peer"
 	"warren/fsm/queue"
 	"warren/internal/fields"
+	"warren/internal/pipeline"
 	"warren/internal/tuning"
 	"warren/mq"
 )
@@ -26,7 +27,7 @@ const (
 	batchesBusy = 1
 	// batchesQuick is batchesBusy while the leader answers within quickAnswer: it has
 	// them share an entry, whose pace is a part of the answer's time. Where it takes
-	// longer, a few large batches cost all nodes less.
+	// longer because of load, a few large batches cost all nodes less.
 	batchesQuick = 4
 	quickAnswer  = 4 * time.Millisecond
 	// batchesMax is how many may be in flight at all, but for those of
@@ -65,6 +66,7 @@ type Sender struct {
 	window   []sentBatch   // not all answered, in order
 	busy     int           // how many of them hold messages, and not only parts of one
 	took     time.Duration // from sending one of those to its answer
+	path     pipeline.Path // to the leader
 	owed     int           // bytes gathering and in the window
 	large    partsQueue
 	losses   uint64               // how often all unanswered messages were dropped
@@ -321,10 +323,13 @@ func (b *Sender) send(full bool) {
 
 // most is how many batches with messages may be in flight. Runs with mu held.
 func (b *Sender) most() int {
-	if _, memory := b.group.Local(); !memory && b.took < quickAnswer {
+	switch _, memory := b.group.Local(); {
+	case memory:
+		return batchesBusy
+	case b.took < quickAnswer:
 		return batchesQuick
 	}
-	return batchesBusy
+	return b.path.Depth(batchesBusy)
 }
 
 // seal is SendAll. Runs with mu held.
@@ -377,7 +382,7 @@ func (b *Sender) transmit(s *sentBatch) {
 func (b *Sender) Lead(node mq.NodeID, term uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.to, b.term = node, term
+	b.to, b.term, b.path = node, term, pipeline.Path{}
 	b.resend(0)
 	b.seal()
 }
@@ -478,6 +483,7 @@ func (b *Sender) forget(s *sentBatch) {
 	if s.count > 0 {
 		b.busy--
 		b.took = time.Since(s.sent)
+		b.path.Observe(b.took)
 	}
 }
 

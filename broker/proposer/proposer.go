@@ -12,6 +12,7 @@ import (
 	"warren/broker/grouplog"
 	"warren/fsm/queue"
 	"warren/internal/buffer"
+	"warren/internal/pipeline"
 	"warren/internal/tuning"
 	"warren/mq"
 )
@@ -19,7 +20,9 @@ import (
 const (
 	// entryBytes is the size at which an entry is full.
 	entryBytes = 768 << 10
-	// entriesBusy is the number of entries in flight. Parts that arrive meanwhile share the next entry.
+	// entriesBusy is the number of entries in flight, unless the path to the followers is slow. Parts that arrive
+	// meanwhile share the next entry. Safety does not depend on the number: outcomes arrive in order, and
+	// after one failure all later parts are repeated.
 	entriesBusy = 2
 	// settleWait is how long idle parts wait to share an entry. Settlements outside a transaction are
 	// idle, because their credit is returned before the commit. With an enqueue they cost no extra fsync.
@@ -60,6 +63,7 @@ type Proposer struct {
 	urgent   int       // number of parts that are not idle
 	since    time.Time // arrival of the oldest idle part; zero if there is none
 	inFlight int
+	path     pipeline.Path // of a commit
 	pace     pace
 	alarm    *time.Timer   // ends the wait of the pace; nil until it is needed
 	refused  bool          // nothing is proposed until the next retry
@@ -181,7 +185,7 @@ func (p *Proposer) Run() {
 func (p *Proposer) nextEntry() (entry []byte, own []Part) {
 	p.o.Mu.Lock()
 	defer p.o.Mu.Unlock()
-	if p.stopped || p.refused || p.inFlight >= tuning.Lower(p.o.Limits.EntriesInFlight, entriesBusy) || len(p.parts) == 0 {
+	if p.stopped || p.refused || p.inFlight >= tuning.Lower(p.o.Limits.EntriesInFlight, p.path.Depth(entriesBusy)) || len(p.parts) == 0 {
 		return nil, nil
 	}
 	if p.urgent == 0 && len(p.parts) < settleCrowd && time.Since(p.since) < settleWait {
@@ -260,6 +264,7 @@ func (p *Proposer) finishEntry(own []Part, began time.Time, err error) {
 		p.again = append(p.again, own...)
 	} else {
 		p.retries = 0
+		p.path.Observe(time.Since(began))
 		for _, x := range own {
 			if x.Applied != nil {
 				x.Applied()

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"warren/fsm/queue"
+	"warren/internal/pipeline"
 	"warren/mq"
 )
 
@@ -197,21 +198,22 @@ func TestHurriedPartDoesNotWait(t *testing.T) {
 
 func TestOwnPartsAreRepeatedInOrderAfterAFailureInAFullPipeline(t *testing.T) {
 	const roundTrip = 20 * time.Millisecond
-	for failing := range entriesBusy {
+	for failing := range pipeline.DepthMax {
 		synctest.Test(t, func(t *testing.T) {
 			resends := 0
 			p := pacedProposer(1, roundTrip)
 			p.o.Resend = func() { resends++ }
-			var applied []int
+			var added, applied []int
 			var flying [][]Part
-			for i := range entriesBusy + 1 {
+			for i := range pipeline.DepthMax + 1 {
+				added = append(added, i)
 				p.Add(Part{Ops: queue.AppendDrop(nil, 6, 1, 1), Own: true, Applied: func() { applied = append(applied, i) }})
 				if entry, own := p.nextEntry(); entry != nil {
 					flying = append(flying, own)
 				}
 			}
-			if len(flying) != entriesBusy {
-				t.Fatalf("%d entries in flight, want %d", len(flying), entriesBusy)
+			if len(flying) != pipeline.DepthMax {
+				t.Fatalf("%d entries in flight, want %d", len(flying), pipeline.DepthMax)
 			}
 			for i, own := range flying {
 				var err error
@@ -223,9 +225,25 @@ func TestOwnPartsAreRepeatedInOrderAfterAFailureInAFullPipeline(t *testing.T) {
 			<-time.After(proposeRetryMax)
 			_, own := p.nextEntry()
 			p.finishEntry(own, time.Now(), nil)
-			if !slices.Equal(applied, []int{0, 1, 2}) || resends != 1 {
+			if !slices.Equal(applied, added) || resends != 1 {
 				t.Errorf("entry %d failed: applied %v, with %d resends", failing, applied, resends)
 			}
 		})
 	}
+}
+
+func TestLoadDoesNotDeepenThePipeline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := pacedProposer(1, pipeline.Slow/2)
+		p.Add(batchOf(1))
+		p.nextEntry()
+		p.finishEntry(nil, time.Now().Add(-10*pipeline.Slow), nil)
+		for range pipeline.DepthMax {
+			p.Add(batchOf(1))
+			p.nextEntry()
+		}
+		if p.inFlight != entriesBusy {
+			t.Errorf("%d entries in flight, want %d", p.inFlight, entriesBusy)
+		}
+	})
 }

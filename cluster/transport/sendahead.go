@@ -9,6 +9,7 @@ import (
 
 	"warren/cluster/port"
 	"warren/cluster/rpc"
+	"warren/internal/pipeline"
 )
 
 // Raft v1.8.0 has a leader write an entry to its disk, and send it to the others only
@@ -28,7 +29,7 @@ import (
 //     out as ever.
 const (
 	// aheadMax is how many requests are ahead of Raft's own at most, for each follower.
-	aheadMax = 4
+	aheadMax = pipeline.DepthMax
 	// aheadWaitingMax is how many bytes may wait for a follower that is sent something
 	// ahead. One that does not keep up gets more at once, by Raft's own requests.
 	aheadWaitingMax = pieceBytesMax

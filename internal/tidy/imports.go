@@ -24,6 +24,7 @@ var own = map[string][]string{
 	"internal/combine":      {},
 	"internal/doctest":      {},
 	"internal/safetext":     {},
+	"internal/pipeline":     {},
 	"internal/recent":       {},
 	"internal/socket":       {},
 	"internal/tuning":       {},
@@ -51,7 +52,7 @@ var own = map[string][]string{
 	"cluster/lane":        {"internal/buffer", "cluster/clustertest", "cluster/wire"},
 	"cluster/crash":       {"cluster/await", "cluster/clustertest", "cluster/port"},
 	"cluster/member":      {"internal/fields", "cluster/await", "cluster/clustertest", "cluster/identity", "cluster/port", "cluster/rpc", "cluster/wire"},
-	"cluster/transport":   {"internal/buffer", "internal/fields", "cluster/await", "cluster/clustertest", "cluster/port", "cluster/rpc", "cluster/wire", "storage/snapshot", "storage/vfs"},
+	"cluster/transport":   {"internal/buffer", "internal/pipeline", "internal/fields", "cluster/await", "cluster/clustertest", "cluster/port", "cluster/rpc", "cluster/wire", "storage/snapshot", "storage/vfs"},
 	"cluster/raftgroup":   {"internal/tuning", "internal/buffer", "internal/fields", "cluster/await", "cluster/clustertest", "cluster/transport", "cluster/wire", "storage/raftlog", "storage/snapshot", "storage/vfs"},
 
 	"management":                {"mq", "fsm", "management"},
@@ -80,7 +81,7 @@ var own = map[string][]string{
 	"broker/backup":      {"mq", "internal/tuning", "internal/buffer", "internal/fields", "fsm", "storage", "broker/peer", "broker/streamlog"},
 	"broker/browse":      {"mq", "internal/fields"},
 	"broker/peer":        {"mq", "internal/tuning", "internal/buffer", "internal/fields", "fsm", "broker/dispatch"},
-	"broker/outbox":      {"mq", "internal/tuning", "internal/buffer", "internal/fields", "fsm", "broker/metadata", "broker/peer"},
+	"broker/outbox":      {"mq", "internal/pipeline", "internal/tuning", "internal/buffer", "internal/fields", "fsm", "broker/metadata", "broker/peer"},
 	"broker/route":       {"mq", "fsm", "broker/address", "broker/arguments", "broker/browse", "broker/exchange"},
 	"broker/consistency": {"mq", "internal/fields", "fsm", "broker/peer"},
 	"broker/metadata":    {"mq", "internal/buffer", "internal/fields", "fsm", "broker/grouplog", "broker/peer", "broker/consistency"},
@@ -163,7 +164,7 @@ var own = map[string][]string{
 
 	"bridge/shovel": {"mq", "fsm", "internal/safetext", "amqp/client", "bridge", "broker/arguments", "broker/exchange", "broker/route", "management/api"},
 
-	"broker/proposer":       {"mq", "internal/tuning", "internal/buffer", "fsm", "broker/grouplog"},
+	"broker/proposer":       {"mq", "internal/pipeline", "internal/tuning", "internal/buffer", "fsm", "broker/grouplog"},
 	"broker/shard/bodysize": {"mq"},
 	"broker/shard/timeline": {"mq", "fsm"},
 	"broker/shard/snapshot": {"mq", "internal/fields", "fsm", "storage", "broker/peer", "broker/streamlog"},
@@ -200,7 +201,7 @@ var others = map[string][]string{
 	"github.com/pires/go-proxyproto":         {"node/listener"},
 	"golang.org/x/oauth2":                    {"auth/oauth"},
 	"github.com/google/go-containerregistry": {"deploy/image"},
-	"golang.org/x/sys":                       {"storage/vfs", "cluster/port", "node", "cmd/warren/service", "cmd/warren/container", "test/manual", "test/nemesis"},
+	"golang.org/x/sys":                       {"storage/vfs", "cluster/port", "node", "cmd/warren/service", "cmd/warren/container", "test/manual", "test/nemesis", "test/scale"},
 	"golang.org/x/sync":                      {"management"},
 	"golang.org/x/term":                      {"cmd"},
 	"golang.org/x/text":                      {"auth"},
