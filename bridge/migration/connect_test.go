@@ -101,3 +101,38 @@ func TestACutRequestIsNoChangeOfLeader(t *testing.T) {
 		t.Errorf("a version without the route, with one node down: %v", err)
 	}
 }
+
+// statusAPI responds to one path with an error status.
+type statusAPI struct {
+	fixedAPI
+	path   string
+	status int
+}
+
+func (a statusAPI) RoundTrip(r *http.Request) (*http.Response, error) {
+	response, err := a.fixedAPI.RoundTrip(r)
+	if r.URL.Path == a.path {
+		response.StatusCode = a.status
+	}
+	return response, err
+}
+
+// A proxy reports a cut connection to RabbitMQ by a status.
+func TestAFailedRequestIsNoChangeOfLeader(t *testing.T) {
+	const path = "/api/queues/quorum/v/q/status"
+	leader := func(status int) (uint64, error) {
+		remote := rabbitMQ{api.MigrationSource{URLs: []string{"http://proxy"}}, &http.Client{Transport: statusAPI{fixedAPI{
+			"/api/queues/v/q": `{"vhost":"v","name":"q","type":"quorum","leader":"rabbit@a"}`,
+			"/api/nodes":      `[{"running":true,"uptime":3600000}]`,
+			path:              `[{"Term":3}]`,
+		}, path, status}}}
+		h, err := remote.health(t.Context(), product{"RabbitMQ", "4.3.6"}, place{"v", "q"})
+		return h.Leader, err
+	}
+	before, _ := leader(http.StatusOK)
+	for _, status := range []int{http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout} {
+		if after, err := leader(status); err == nil && after != before {
+			t.Errorf("status %d changed the leader from %d to %d", status, before, after)
+		}
+	}
+}

@@ -95,7 +95,8 @@ func (r rabbitMQ) requestAt(ctx context.Context, base, method, path string, body
 	if resp.StatusCode/100 != 2 {
 		var refusal struct{ Reason string }
 		_ = json.Unmarshal(text, &refusal) // the status must do without it
-		return nil, true, fmt.Errorf("status %d %.300s", resp.StatusCode, refusal.Reason)
+		byProxy := resp.StatusCode >= http.StatusBadGateway && resp.StatusCode <= http.StatusGatewayTimeout
+		return nil, !byProxy, fmt.Errorf("status %d %.300s", resp.StatusCode, refusal.Reason)
 	}
 	return text, false, err
 }
