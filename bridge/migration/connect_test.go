@@ -136,3 +136,35 @@ func TestAFailedRequestIsNoChangeOfLeader(t *testing.T) {
 		}
 	}
 }
+
+// A link believes the receipts of an interrupted round unless Rules.Bounded is set, and a refused message
+// has a receipt too. The statistics lack the policy of a new queue, and are slow to show a new policy.
+func TestALinkKnowsAtOnceThatAQueueRefusesMessages(t *testing.T) {
+	const definition = `{"max-length":5,"overflow":"reject-publish"}`
+	for _, kind := range []string{"classic", "quorum"} {
+		remote := rabbitMQ{api.MigrationSource{URLs: []string{"http://rabbit"}}, &http.Client{Transport: currentAPI{fixedAPI{
+			"/api/policies/v": `[{"vhost":"v","name":"p","pattern":"^q","definition":` + definition + `}]`, "/api/operator-policies/v": `[]`,
+			"/api/queues/v/q": `{"vhost":"v","name":"q","type":"` + kind + `","effective_policy_definition":[]}`,
+			"current":         `{"effective_policy_definition":` + definition + `}`,
+		}}}}
+		q, err := remote.queue(t.Context(), place{"v", "q"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		p := product{"RabbitMQ", "4.3.6"}
+		if rules, err := remote.rules(t.Context(), p, q, remote.policySet(t.Context(), p, "v")); err != nil || !rules.Bounded {
+			t.Errorf("%s: got %+v, %v", kind, rules, err)
+		}
+	}
+}
+
+// currentAPI has the path "current" for requests that bypass the statistics.
+type currentAPI struct{ fixedAPI }
+
+func (a currentAPI) RoundTrip(r *http.Request) (*http.Response, error) {
+	if r.URL.Query().Has("disable_stats") {
+		r = r.Clone(r.Context())
+		r.URL.Path = "current"
+	}
+	return a.fixedAPI.RoundTrip(r)
+}

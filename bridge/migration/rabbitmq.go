@@ -226,7 +226,7 @@ func (r rabbitMQ) health(ctx context.Context, p product, at place) (h rounds.Hea
 			h.Uptime = uptime
 		}
 	}
-	if h.Bounded = q.has("overflow", "reject-publish"); p.isWarren() {
+	if p.isWarren() {
 		return h, err // a Warren node completes a publish whichever node leads the queue
 	}
 	if !q.isRunning() {

@@ -114,6 +114,7 @@ func (q remoteQueue) deliveryLimit(p product) int64 {
 func (q remoteQueue) rules(p product, deadLetters bool) rounds.Rules {
 	rules := rounds.Rules{Length: -1, Bytes: -1, TTLMs: q.limit("message-ttl"), Deliveries: q.deliveryLimit(p), DelayMs: q.retryDelayMs()}
 	rules.DeadLetters = deadLettersOf(func(key string) any { return cmp.Or(q.Arguments["x-"+key], q.Policy[key]) })
+	rules.Bounded = q.has("overflow", "reject-publish")
 	if overflow := q.values("overflow"); len(overflow) == 0 || overflow[0] != "reject-publish" || overflow[len(overflow)-1] != "reject-publish" {
 		rules.Length, rules.Bytes = q.limit("max-length"), q.limit("max-length-bytes")
 		rules.CountsProperties = q.Type == "quorum" && !p.isWarren()
@@ -196,7 +197,7 @@ func (r rabbitMQ) rules(ctx context.Context, p product, q remoteQueue, policies 
 	}
 	rules := q.rules(p, deadLetters)
 	if !known {
-		rules.NoDrain, rules.NoFill = errUnknownPolicy, errUnknownPolicy
+		rules.NoDrain, rules.NoFill, rules.Bounded = errUnknownPolicy, errUnknownPolicy, true
 	}
 	return rules, err
 }

@@ -51,10 +51,9 @@ type Config struct {
 
 // Health is the state of RabbitMQ and of the queue there.
 type Health struct {
-	Uptime  time.Duration // the shortest of all nodes; 0 if one is down or cut off, or the queue does not run
-	Alarm   bool          // publishers are blocked
-	Bounded bool          // the queue refuses messages when it is full
-	Leader  uint64        // changes with the queue's leader, and with its Raft term
+	Uptime time.Duration // the shortest of all nodes; 0 if one is down or cut off, or the queue does not run
+	Alarm  bool          // publishers are blocked
+	Leader uint64        // changes with the queue's leader, and with its Raft term
 	// Relayed says that the link's connection ends at another node than the ledger or a classic queue.
 	// RabbitMQ can then drop a publish or an acknowledgement for one of the two and not for the other,
 	// without closing the channel, so the ledger proves nothing.

@@ -35,7 +35,7 @@ type manifest struct {
 type header struct {
 	Version   uint8
 	Direction Direction
-	Refusing  bool   // the queue is bounded (see Health), or has refused the previous round
+	Refusing  bool   // the queue is bounded (see Rules), or has refused the previous round
 	Relayed   bool   // see Health
 	Expiring  bool   // a message in sending has a TTL, so its receipt may disappear
 	Leader    uint64 // see Health
@@ -81,7 +81,7 @@ func (m *manifest) recover(receipts int, now Health, identities bool) (certain [
 		return m.open, 0
 	case m.Direction == Inward:
 		return nil, len(m.open) + int(m.Recent)
-	case !steady || m.Refusing || now.Bounded || m.Leader != now.Leader:
+	case !steady || m.Refusing || m.Leader != now.Leader:
 		return m.open, len(m.sending) // a receipt does not prove that the queue took its message
 	}
 	sent := min(receipts, len(m.sending))

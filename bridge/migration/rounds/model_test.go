@@ -56,7 +56,10 @@ type modelQueue struct {
 }
 
 func (q *modelQueue) rules() Rules {
-	return Rules{Length: int64(cmp.Or(q.length, -1)), Bytes: -1, TTLMs: -1, Deliveries: q.limit, DelayMs: q.delay.Milliseconds(), NoDrain: q.noDrain}
+	return Rules{
+		Length: int64(cmp.Or(q.length, -1)), Bytes: -1, Bounded: q.capacity > 0, TTLMs: -1,
+		Deliveries: q.limit, DelayMs: q.delay.Milliseconds(), NoDrain: q.noDrain,
+	}
 }
 
 func (q *modelQueue) giveBack(m *stored, failed bool) {
@@ -123,7 +126,7 @@ func (w *world) config(wanted func() Direction) Config {
 		LocalRules:  func() Rules { return w.warren.rules() },
 		MayClaim:    func(id string) bool { return id == "link" }, Wanted: wanted, Begun: w.begun, Report: func(Progress) {},
 		Inspect: func(context.Context) (Health, error) {
-			return Health{Uptime: time.Since(w.started), Bounded: w.rabbit.capacity > 0, Alarm: w.alarm, Relayed: w.relayed}, nil
+			return Health{Uptime: time.Since(w.started), Alarm: w.alarm, Relayed: w.relayed}, nil
 		},
 		Record: func(_ context.Context, doubtful int) error {
 			if w.dead {

@@ -104,7 +104,7 @@ func (s *session) moveOutward(ctx context.Context, round []*message) error {
 		refusal = errors.New("the queue in RabbitMQ refuses messages; it may be full")
 	}
 	return step(ctx, func(ctx context.Context) error {
-		if refusal != nil || s.health.Bounded || s.health.Relayed {
+		if refusal != nil || s.remote.Bounded || s.health.Relayed {
 			if err := s.correct(ctx, sending); err != nil {
 				return err
 			}
@@ -158,7 +158,7 @@ func (s *session) correct(ctx context.Context, sent []*message) error {
 			refused++
 		}
 	}
-	if err := s.write(ctx, nil); err != nil || refused == 0 || s.health.Bounded || s.refusal != nil {
+	if err := s.write(ctx, nil); err != nil || refused == 0 || s.remote.Bounded || s.refusal != nil {
 		return err
 	}
 	return s.Record(ctx, refused) // a queue that fails may have stored a message that it refused

@@ -17,6 +17,8 @@ const rulesMaxAge = 5 * time.Second
 type Rules struct {
 	// Length and Bytes are the limits beyond which the queue drops or dead-letters messages.
 	Length, Bytes int64
+	// Bounded says that RabbitMQ's queue may refuse messages when it is full.
+	Bounded bool
 	// CountsProperties says that Bytes covers the properties of messages as well as their bodies.
 	CountsProperties bool
 	TTLMs            int64

@@ -145,8 +145,9 @@ func (s *session) resume(last *manifest, receipts int) (doubtful int) {
 		}
 		return 0
 	}
-	s.carried, doubtful = last.recover(receipts, s.health, s.ledger.Extended())
 	s.refusing = last.Refusing
+	last.Refusing = last.Refusing || s.remote.Bounded // the limit may be newer than the manifest
+	s.carried, doubtful = last.recover(receipts, s.health, s.ledger.Extended())
 	// The oldest entries are the most likely to belong to rounds that the source has acknowledged.
 	dropped := max(0, len(s.carried)-carriedMax)
 	// Only the inward direction works during an alarm, and it may be the way to end the alarm.
@@ -299,7 +300,7 @@ func (s *session) write(ctx context.Context, sending []*message) error {
 		return s.ledger.clear(ctx)
 	}
 	m := manifest{open: slices.Clone(s.carried), header: header{
-		Direction: s.direction, Refusing: s.health.Bounded || s.refusing, Relayed: s.health.Relayed, Leader: s.health.Leader,
+		Direction: s.direction, Refusing: s.remote.Bounded || s.refusing, Relayed: s.health.Relayed, Leader: s.health.Leader,
 		WrittenMs: s.written.UnixMilli(), Moved: s.moved, Recent: uint32(s.recent),
 	}}
 	for _, held := range s.held {
@@ -375,7 +376,7 @@ func (s *session) closeLocal() {
 func (s *session) report(forwarded int) {
 	p := Progress{
 		Direction: s.direction, Moved: s.moved, Forwarded: forwarded, Pending: len(s.held),
-		Backlog: s.intake.backlog, Rate: s.intake.rate, Once: !s.health.Alarm && !s.health.Relayed && (s.direction == Inward || !s.health.Bounded),
+		Backlog: s.intake.backlog, Rate: s.intake.rate, Once: !s.health.Alarm && !s.health.Relayed && (s.direction == Inward || !s.remote.Bounded),
 	}
 	if len(s.held) > 0 {
 		p.Oldest = s.held[0].received

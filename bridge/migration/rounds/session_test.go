@@ -572,3 +572,27 @@ func TestACutDoublesNothingIfTheSourceDelaysRedeliveries(t *testing.T) {
 		}
 	})
 }
+
+// The queue has a consumer, so its length does not reveal the refusals.
+func TestACutLosesNothingAtALimitThatIsNewerThanTheSession(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for step := 1; step < 60; step++ {
+			w := filled(Outward)
+			w.channels = []*modelChannel{{w: w, consumers: []*consumer{{queue: &w.rabbit}}}}
+			w.onStep = func() {
+				if w.faults == nil && len(w.rabbit.ready) > 0 {
+					w.rabbit.capacity, w.faults = 3, map[int]faultKind{w.steps + step: lostResponse}
+				}
+			}
+			_ = w.session(t, Outward)
+			lift := time.Now().Add(time.Minute)
+			w.onStep = func() {
+				if time.Now().After(lift) {
+					w.rabbit.capacity = 0
+				}
+			}
+			w.move(t, Outward)
+			wantAtLeastOnce(t, w, bodies(&w.rabbit))
+		}
+	})
+}
