@@ -95,7 +95,7 @@ func newLeader(c *core, term uint64) *leader {
 	l.retries = addFeature(l, &retries{})
 	l.exits = addFeature(l, &exits{})
 	l.expiries = addFeature(l, &expiries{})
-	l.lengths = addFeature(l, &lengthLimits{admitted: map[queue.Origin][]admitted{}})
+	l.lengths = addFeature(l, &lengthLimits{admitted: map[queue.Origin]admission{}})
 	l.policies = addFeature(l, &policies{waiting: map[*ledQueue]bool{}})
 	l.handovers = addFeature(l, &handovers{Locker: &c.mu, removed: map[mq.QueueID][]removal{}})
 	l.moves = addFeature(l, &moves{active: map[uint64]*moveJob{}, waiting: map[place]*moveJob{}, outcomes: map[place]byte{}})
@@ -289,7 +289,7 @@ func (l *leader) ensureQueue(rec *meta.Queue) *ledQueue {
 // applyEffects passes the effects of one entry to the features.
 func (l *leader) applyEffects(fx *queue.Effects) {
 	for i := range fx.Results {
-		l.lengths.discharge(fx.Results[i].Origin)
+		l.lengths.applyResult(&fx.Results[i])
 		l.intake.addResult(&fx.Results[i])
 	}
 	l.stats.Enqueued += uint64(len(fx.Enqueued))

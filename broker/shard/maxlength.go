@@ -13,8 +13,8 @@ import (
 // lengthLimits enforces max-length and max-length-bytes, by dropping heads or refusing publishes.
 type lengthLimits struct {
 	featureBase
-	admissions uint64                      // number of the latest
-	admitted   map[queue.Origin][]admitted // into queues that refuse, and not applied yet
+	admissions uint64                     // number of the latest
+	admitted   map[queue.Origin]admission // into queues that refuse, and not applied yet
 }
 
 type queueLength struct {
@@ -135,6 +135,12 @@ func (q *ledQueue) declaredLimits() limits {
 	return limitsOf(arguments.RulesOf(&meta.Queue{Args: q.rec.Args}))
 }
 
+// admission is the capacity that a batch takes. A batch that is resent can be in several entries in flight.
+type admission struct {
+	queues []admitted // as decided for the latest copy
+	copies int        // that are proposed and have no result yet
+}
+
 // admitted counts the messages that one batch puts into one queue.
 type admitted struct {
 	id                      mq.QueueID
@@ -147,6 +153,7 @@ func (ll *lengthLimits) decideRefusals(b *batch) (refusals []queue.Refusal) {
 	if ll.state.Seen(o) {
 		return nil // a duplicate, which gets the recorded result
 	}
+	a := admission{copies: ll.admitted[o].copies + 1}
 	ll.discharge(o) // a duplicate that was not applied
 	ll.admissions++
 	var into []*ledQueue
@@ -185,7 +192,8 @@ func (ll *lengthLimits) decideRefusals(b *batch) (refusals []queue.Refusal) {
 	})
 	for _, q := range into {
 		q.length.admitted.add(&q.length.capacity.taken, 1)
-		ll.admitted[o] = append(ll.admitted[o], q.length.capacity.taken)
+		a.queues = append(a.queues, q.length.capacity.taken)
+		ll.admitted[o] = a
 	}
 	return refusals
 }
@@ -265,12 +273,22 @@ func (a *admitted) add(b *admitted, sign int64) {
 	a.buried += sign * b.buried
 }
 
+// applyResult ends the admission of a batch, unless the log has skipped this copy and may apply a later one.
+func (ll *lengthLimits) applyResult(r *queue.Result) {
+	if a := ll.admitted[r.Origin]; r.Code == queue.Gap && a.copies > 1 {
+		a.copies--
+		ll.admitted[r.Origin] = a
+		return
+	}
+	ll.discharge(r.Origin)
+}
+
 // discharge ends the admission of a batch that is applied, or has arrived again.
 func (ll *lengthLimits) discharge(o queue.Origin) {
 	if len(ll.admitted) == 0 {
 		return
 	}
-	for _, a := range ll.admitted[o] {
+	for _, a := range ll.admitted[o].queues {
 		if q := ll.l.queues[a.id]; q != nil {
 			q.length.admitted.add(&a, -1)
 		}
