@@ -137,6 +137,16 @@ func TestAFailedRequestIsNoChangeOfLeader(t *testing.T) {
 	}
 }
 
+func TestALinkDoesNotWaitForTheTermWhileANodeIsDown(t *testing.T) {
+	remote := rabbitMQ{api.MigrationSource{URLs: []string{"http://proxy"}}, &http.Client{Transport: statusAPI{fixedAPI{
+		"/api/queues/v/q": `{"vhost":"v","name":"q","type":"quorum","leader":"rabbit@a"}`,
+		"/api/nodes":      `[{"running":true,"uptime":3600000},{"running":false}]`,
+	}, "/api/queues/quorum/v/q/status", http.StatusGatewayTimeout}}}
+	if h, err := remote.health(t.Context(), product{"RabbitMQ", "4.3.6"}, place{"v", "q"}); err != nil || h.Uptime != 0 {
+		t.Errorf("got %+v, %v", h, err)
+	}
+}
+
 // A link believes the receipts of an interrupted round unless Rules.Bounded is set, and a refused message
 // has a receipt too. The statistics lack the policy of a new queue, and are slow to show a new policy.
 func TestALinkKnowsAtOnceThatAQueueRefusesMessages(t *testing.T) {

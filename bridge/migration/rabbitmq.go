@@ -232,9 +232,12 @@ func (r rabbitMQ) health(ctx context.Context, p product, at place) (h rounds.Hea
 	if !q.isRunning() {
 		h.Uptime = 0
 	}
-	term, failure := r.term(ctx, q)
+	var term uint64
+	if err == nil && h.Uptime > 0 { // otherwise no receipt is believed, and a node that is down can delay the response
+		term, err = r.term(ctx, q)
+	}
 	h.Leader = client.Window(q.Leader) + term
-	return h, cmp.Or(err, failure)
+	return h, err
 }
 
 // term returns the Raft term of a quorum queue, or 0. Unlike the leader's name it is current, and it
