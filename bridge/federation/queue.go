@@ -130,7 +130,7 @@ func (l *queueLink) followDemand(ctx context.Context, h DemandHost, active chan<
 // exists sends a passive declaration.
 func exists(ctx context.Context, c *client.Conn, passive mq.Op) (bool, error) {
 	_, err := pump.Change(ctx, c, passive)
-	if pump.HasCode(err, mq.NotFound) {
+	if pump.IsAbsent(err) {
 		return false, nil
 	}
 	return err == nil, err

@@ -38,7 +38,7 @@ func (l *exchangeLink) check(ctx context.Context, c *client.Conn, bs *bindings) 
 		return l.apply(ctx, c, bs, append(bs.all(), passiveExchange(bs.relay)))
 	}
 	_, err := pump.Change(ctx, c, passiveExchange(bs.relay), passiveExchange(sentinelName(bs.queue)))
-	if pump.HasCode(err, mq.NotFound) {
+	if pump.IsAbsent(err) {
 		return errors.New("the upstream exchange or the link's relay was deleted")
 	}
 	return err

@@ -105,7 +105,7 @@ func (p placement) isLocal(change func(mq.Op) error) (bool, error) {
 // ensureLedger declares the ledger unless it exists, with whatever arguments.
 func (p placement) ensureLedger(change func(mq.Op) error) error {
 	err := change(mq.QueueDeclare{Name: p.ledger, Passive: true})
-	if pump.HasCode(err, mq.NotFound) {
+	if pump.IsAbsent(err) {
 		return change(rounds.DeclareLedger(p.ledger))
 	}
 	return err

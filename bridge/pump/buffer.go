@@ -61,7 +61,7 @@ func Lock(ctx context.Context, c *client.Conn, buffer string) error {
 // IsLocked reports whether a connection other than c holds the lock of a buffer.
 func IsLocked(ctx context.Context, c *client.Conn, buffer string) (bool, error) {
 	_, err := Change(ctx, c, mq.QueueDeclare{Name: lockOf(buffer).Name, Passive: true})
-	if HasCode(err, mq.ResourceLocked) || HasCode(err, mq.NotFound) {
+	if HasCode(err, mq.ResourceLocked) || IsAbsent(err) {
 		return HasCode(err, mq.ResourceLocked), nil
 	}
 	return false, err
@@ -84,7 +84,7 @@ func DeleteEmpty(ctx context.Context, c *client.Conn, buffer string) error {
 		return ErrNotEmpty
 	case HasCode(err, mq.NotImplemented): // RabbitMQ's quorum queues
 		return ErrUnconditional
-	case HasCode(err, mq.NotFound):
+	case IsAbsent(err):
 		return nil
 	}
 	return err

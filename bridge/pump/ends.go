@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"sync"
 
 	"warren/amqp/client"
@@ -69,11 +70,20 @@ func Change(ctx context.Context, c *client.Conn, ops ...mq.Op) (reply mq.Reply, 
 // EnsureQueue declares a durable queue unless it exists. An existing queue may have other arguments.
 func EnsureQueue(ctx context.Context, c *client.Conn, name string, args mq.Table) (mq.Reply, error) {
 	reply, err := Change(ctx, c, mq.QueueDeclare{Name: name, Passive: true})
-	if HasCode(err, mq.NotFound) {
+	if IsAbsent(err) {
 		return Change(ctx, c, mq.QueueDeclare{Name: name, Durable: true, Args: args})
 	}
 	return reply, err
 }
+
+// IsAbsent reports whether err says that a queue or an exchange does not exist. RabbitMQ also responds
+// with 404 for a queue that is only unavailable, and still has its messages.
+func IsAbsent(err error) bool {
+	refusal, ok := errors.AsType[*mq.Error](err)
+	return ok && refusal.Code == mq.NotFound && !unavailable.MatchString(refusal.Text)
+}
+
+var unavailable = regexp.MustCompile(`^(home node|failed to perform operation) |(stopped by supervisor|failed to restart)$`)
 
 // HasCode reports whether err is a peer's refusal with the given code.
 func HasCode(err error, code mq.Code) bool {

@@ -120,7 +120,7 @@ func (s *shovel) bind(ctx context.Context, h bridge.Host, st *state) error {
 	if b.DedupKey != "" && !st.recordsKey(b) {
 		if _, err := pump.Change(ctx, c, mq.QueueDeclare{Name: b.Queue, Passive: true}); err == nil {
 			b.DedupKey = "" // see forwardUnkeyed
-		} else if !pump.HasCode(err, mq.NotFound) {
+		} else if !pump.IsAbsent(err) {
 			return fmt.Errorf("cannot inspect the queue of src-exchange: %w", err)
 		}
 	}

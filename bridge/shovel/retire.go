@@ -127,7 +127,7 @@ func (s *shovel) retire(ctx context.Context, h bridge.Host, b, present *buffer) 
 		}
 		return err
 	})
-	if pump.HasCode(err, mq.NotFound) {
+	if pump.IsAbsent(err) {
 		return nil
 	}
 	if err != nil || shared {
@@ -221,7 +221,7 @@ func (b *buffer) unbind(ctx context.Context, c *client.Conn) error {
 		return nil
 	}
 	_, err := pump.Change(ctx, c, mq.QueueUnbind{Queue: b.Queue, Exchange: b.Binding.Exchange, RoutingKey: b.Binding.Key})
-	if pump.HasCode(err, mq.NotFound) {
+	if pump.IsAbsent(err) {
 		return nil
 	}
 	return err

@@ -57,7 +57,7 @@ func (s *shovel) fixStart(ctx context.Context, h bridge.Host, st *state, source 
 		return nil
 	}
 	view, _ := h.View()
-	if err := s.reader().StoreStart(ctx, view, source); err != nil && !pump.HasCode(err, mq.NotFound) {
+	if err := s.reader().StoreStart(ctx, view, source); err != nil && !pump.IsAbsent(err) {
 		return ctx.Err()
 	}
 	st.Started = s.sourceHash()

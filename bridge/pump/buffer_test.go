@@ -1,0 +1,26 @@
+package pump
+
+import (
+	"testing"
+	"testing/synctest"
+)
+
+func TestAnUnavailableBufferDoesNotCountAsDeleted(t *testing.T) {
+	for text, absent := range map[string]bool{
+		"no queue 'q' in vhost '/'":                                                 true,
+		"no queue 'stopped by supervisor' in vhost '/'":                             true,
+		"home node 'r@a' of durable queue 'q' in vhost '/' is down or inaccessible": false,
+		"failed to perform operation on queue 'q' in vhost '/' due to timeout":      false,
+		"queue 'q' in vhost '/' process is stopped by supervisor":                   false,
+		"queue 'q' in vhost '/' has crashed and failed to restart":                  false,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			p, c := newPeer(t, "4.3.0")
+			defer c.Close()
+			p.locked(func() { p.notFound = text })
+			if err := DeleteEmpty(t.Context(), c, "q"); (err == nil) != absent {
+				t.Errorf("%s: got %v", text, err)
+			}
+		})
+	}
+}
