@@ -76,7 +76,8 @@ func DeleteEmpty(ctx context.Context, c *client.Conn, buffer string) error {
 	if !Sleep(ctx, routeWait) {
 		return ctx.Err()
 	}
-	_, err := Change(ctx, c, mq.QueueDelete{Name: buffer, IfUnused: true, IfEmpty: true})
+	// RabbitMQ ignores the conditions if the queue or its node is stopped, but then refuses the declaration.
+	_, err := Change(ctx, c, mq.QueueDeclare{Name: buffer, Passive: true}, mq.QueueDelete{Name: buffer, IfUnused: true, IfEmpty: true})
 	switch {
 	case HasCode(err, mq.PreconditionFailed) && strings.Contains(err.Error(), "if-empty not supported by stream queues"):
 		return ErrUnconditional

@@ -1,11 +1,13 @@
 package pump
 
 import (
+	"slices"
 	"testing"
 	"testing/synctest"
 )
 
-func TestAnUnavailableBufferDoesNotCountAsDeleted(t *testing.T) {
+// RabbitMQ 4.3 deletes a classic queue whose node is stopped with all its messages, in spite of if-empty.
+func TestAnUnavailableBufferIsNeitherDeletedNorTakenForDeleted(t *testing.T) {
 	for text, absent := range map[string]bool{
 		"no queue 'q' in vhost '/'":                                                 true,
 		"no queue 'stopped by supervisor' in vhost '/'":                             true,
@@ -13,6 +15,7 @@ func TestAnUnavailableBufferDoesNotCountAsDeleted(t *testing.T) {
 		"failed to perform operation on queue 'q' in vhost '/' due to timeout":      false,
 		"queue 'q' in vhost '/' process is stopped by supervisor":                   false,
 		"queue 'q' in vhost '/' has crashed and failed to restart":                  false,
+		"queue 'a long name' in vhost '/' process is st...":                         false,
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			p, c := newPeer(t, "4.3.0")
@@ -21,6 +24,11 @@ func TestAnUnavailableBufferDoesNotCountAsDeleted(t *testing.T) {
 			if err := DeleteEmpty(t.Context(), c, "q"); (err == nil) != absent {
 				t.Errorf("%s: got %v", text, err)
 			}
+			p.locked(func() {
+				if !absent && slices.Contains(p.events, "delete") {
+					t.Errorf("%s: the queue was deleted", text)
+				}
+			})
 		})
 	}
 }

@@ -83,7 +83,8 @@ func IsAbsent(err error) bool {
 	return ok && refusal.Code == mq.NotFound && !unavailable.MatchString(refusal.Text)
 }
 
-var unavailable = regexp.MustCompile(`^(home node|failed to perform operation) |(stopped by supervisor|failed to restart)$`)
+// unavailable matches only the beginning, because RabbitMQ shortens a text with long names.
+var unavailable = regexp.MustCompile(`^(home node |failed to perform operation |queue ')`)
 
 // HasCode reports whether err is a peer's refusal with the given code.
 func HasCode(err error, code mq.Code) bool {

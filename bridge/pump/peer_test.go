@@ -31,7 +31,7 @@ type peer struct {
 	published []mq.Content
 	written   int    // bytes that the pump has read
 	length    uint32 // of the queue
-	notFound  string // the text with which a deletion is refused
+	notFound  string // the text with which a passive declaration is refused
 }
 
 func newPeer(t *testing.T, version string, properties ...mq.Field) (*peer, *client.Conn) {
@@ -123,9 +123,13 @@ func (p *peer) handle(m wire.Method) wire.Method {
 	case *wire.BasicQos:
 		return &wire.BasicQosOk{}
 	case *wire.QueueDeclare:
+		if m.Passive && p.notFound != "" {
+			return &wire.ChannelClose{ReplyCode: mq.NotFound, ReplyText: "NOT_FOUND - " + p.notFound}
+		}
 		return &wire.QueueDeclareOk{MessageCount: p.length, ConsumerCount: 1}
 	case *wire.QueueDelete:
-		return &wire.ChannelClose{ReplyCode: mq.NotFound, ReplyText: "NOT_FOUND - " + p.notFound}
+		p.events = append(p.events, "delete")
+		return &wire.QueueDeleteOk{}
 	case *wire.BasicConsume:
 		p.events = append(p.events, "consume")
 		return &wire.BasicConsumeOk{ConsumerTag: "tag"}

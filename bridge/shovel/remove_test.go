@@ -80,6 +80,7 @@ func (oneConnection) Save(context.Context, []byte) error  { return nil }
 // The new shovel has no consumer, because its destination is down.
 func TestALateRemovalSparesTheMessagesOfTheNextShovel(t *testing.T) {
 	onNode(t, func(t *testing.T, c *linktest.Cluster) {
+		c.DeclareQueue(shovel.BufferName("", "/", "s"), nil)
 		conn, late := connect(t, c, queueDelete)
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
