@@ -147,6 +147,25 @@ func TestALinkDoesNotWaitForTheTermWhileANodeIsDown(t *testing.T) {
 	}
 }
 
+// A session writes the leader that it began with into each manifest, also long after the node has returned.
+func TestAFollowersAbsenceIsNoChangeOfLeader(t *testing.T) {
+	leader := func(running string) uint64 {
+		remote := rabbitMQ{api.MigrationSource{URLs: []string{"http://rabbit"}}, &http.Client{Transport: fixedAPI{
+			"/api/queues/v/q":               `{"vhost":"v","name":"q","type":"quorum","leader":"rabbit@a"}`,
+			"/api/nodes":                    `[{"running":true,"uptime":3600000},{"running":` + running + `,"uptime":3600000}]`,
+			"/api/queues/quorum/v/q/status": `[{"Term":3}]`,
+		}}}
+		h, err := remote.health(t.Context(), product{"RabbitMQ", "4.3.6"}, place{"v", "q"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return h.Leader
+	}
+	if before, after := leader("false"), leader("true"); before != after {
+		t.Errorf("the node's return changed the leader from %d to %d", before, after)
+	}
+}
+
 // A link believes the receipts of an interrupted round unless Rules.Bounded is set, and a refused message
 // has a receipt too. The statistics lack the policy of a new queue, and are slow to show a new policy.
 func TestALinkKnowsAtOnceThatAQueueRefusesMessages(t *testing.T) {

@@ -28,6 +28,8 @@ const (
 	transferTimeout  = 2 * time.Minute
 	responseBytesMax = 256 << 20
 	definitionsPath  = "/api/definitions"
+	// termWait limits the request for a queue's term while a node is down.
+	termWait = 2 * time.Second
 )
 
 var errNotFound = errors.New("status 404")
@@ -233,7 +235,12 @@ func (r rabbitMQ) health(ctx context.Context, p product, at place) (h rounds.Hea
 		h.Uptime = 0
 	}
 	var term uint64
-	if err == nil && h.Uptime > 0 { // otherwise no receipt is believed, and a node that is down can delay the response
+	if h.Uptime == 0 {
+		// No receipt is believed now, so the term serves only the next session. A node that is down can delay it.
+		ctx, cancel := context.WithTimeout(ctx, termWait)
+		defer cancel()
+		term, _ = r.term(ctx, q)
+	} else if err == nil {
 		term, err = r.term(ctx, q)
 	}
 	h.Leader = client.Window(q.Leader) + term
