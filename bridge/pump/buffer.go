@@ -69,15 +69,31 @@ func IsLocked(ctx context.Context, c *client.Conn, buffer string) (bool, error) 
 
 // DeleteEmpty deletes a buffer that the caller has unbound, unless it has messages or consumers.
 // It takes the buffer's lock. After ErrUnconditional, c may be closed.
+//
+// RabbitMQ ignores the conditions of a deletion if the queue's node has stopped, so it is asked to delete
+// only a queue that it has just reported as empty and unused.
 func DeleteEmpty(ctx context.Context, c *client.Conn, buffer string) error {
+	return deleteIf(ctx, c, buffer, func(found mq.Reply) bool { return c.Extended() || found.Messages == 0 && found.Consumers == 0 })
+}
+
+// DeleteDrained is DeleteEmpty for a buffer whose messages the caller has forwarded. A stream still counts them.
+func DeleteDrained(ctx context.Context, c *client.Conn, buffer string) error {
+	return deleteIf(ctx, c, buffer, func(mq.Reply) bool { return true })
+}
+
+func deleteIf(ctx context.Context, c *client.Conn, buffer string, mayAsk func(found mq.Reply) bool) error {
 	if err := Lock(ctx, c, buffer); err != nil {
 		return err
 	}
 	if !Sleep(ctx, routeWait) {
 		return ctx.Err()
 	}
-	// RabbitMQ ignores the conditions if the queue or its node is stopped, but then refuses the declaration.
-	_, err := Change(ctx, c, mq.QueueDeclare{Name: buffer, Passive: true}, mq.QueueDelete{Name: buffer, IfUnused: true, IfEmpty: true})
+	found, err := Change(ctx, c, mq.QueueDeclare{Name: buffer, Passive: true}) // fails if the queue's node has stopped
+	if err == nil && !mayAsk(found) {
+		return ErrNotEmpty
+	} else if err == nil {
+		_, err = Change(ctx, c, mq.QueueDelete{Name: buffer, IfUnused: true, IfEmpty: true})
+	}
 	switch {
 	case HasCode(err, mq.PreconditionFailed) && strings.Contains(err.Error(), "if-empty not supported by stream queues"):
 		return ErrUnconditional

@@ -1,6 +1,7 @@
 package pump
 
 import (
+	"errors"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -31,4 +32,15 @@ func TestAnUnavailableBufferIsNeitherDeletedNorTakenForDeleted(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestRabbitMQIsNotAskedToDeleteABufferWithMessages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, c := newPeer(t, "4.3.0")
+		defer c.Close()
+		p.locked(func() { p.length = 1 })
+		if err := DeleteEmpty(t.Context(), c, "q"); !errors.Is(err, ErrNotEmpty) || slices.Contains(p.takeEvents(), "delete") {
+			t.Errorf("got %v, want the queue to be kept", err)
+		}
+	})
 }
