@@ -69,29 +69,15 @@ func IsLocked(ctx context.Context, c *client.Conn, buffer string) (bool, error) 
 
 // DeleteEmpty deletes a buffer that the caller has unbound, unless it has messages or consumers.
 // It takes the buffer's lock. After ErrUnconditional, c may be closed.
-//
-// RabbitMQ ignores the conditions of a deletion if the queue's node has stopped, so it is asked to delete
-// only a queue that it has just reported as empty and unused.
 func DeleteEmpty(ctx context.Context, c *client.Conn, buffer string) error {
-	return deleteIf(ctx, c, buffer, func(found mq.Reply) bool { return c.Extended() || found.Messages == 0 && found.Consumers == 0 })
-}
-
-// DeleteDrained is DeleteEmpty for a buffer whose messages the caller has forwarded. A stream still counts them.
-func DeleteDrained(ctx context.Context, c *client.Conn, buffer string) error {
-	return deleteIf(ctx, c, buffer, func(mq.Reply) bool { return true })
-}
-
-func deleteIf(ctx context.Context, c *client.Conn, buffer string, mayAsk func(found mq.Reply) bool) error {
 	if err := Lock(ctx, c, buffer); err != nil {
 		return err
 	}
 	if !Sleep(ctx, routeWait) {
 		return ctx.Err()
 	}
-	found, err := Change(ctx, c, mq.QueueDeclare{Name: buffer, Passive: true}) // fails if the queue's node has stopped
-	if err == nil && !mayAsk(found) {
-		return ErrNotEmpty
-	} else if err == nil {
+	err := checkDeletable(ctx, c, buffer)
+	if err == nil {
 		_, err = Change(ctx, c, mq.QueueDelete{Name: buffer, IfUnused: true, IfEmpty: true})
 	}
 	switch {
@@ -99,10 +85,34 @@ func deleteIf(ctx context.Context, c *client.Conn, buffer string, mayAsk func(fo
 		return ErrUnconditional
 	case HasCode(err, mq.PreconditionFailed):
 		return ErrNotEmpty
-	case HasCode(err, mq.NotImplemented): // RabbitMQ's quorum queues
+	case HasCode(err, mq.NotImplemented): // RabbitMQ's quorum queues and streams
 		return ErrUnconditional
 	case IsAbsent(err):
 		return nil
+	}
+	return err
+}
+
+// checkDeletable fails unless the peer may be asked to delete a buffer. RabbitMQ ignores the conditions of a
+// deletion if the queue is a stream or its node has stopped.
+func checkDeletable(ctx context.Context, c *client.Conn, buffer string) error {
+	found, err := Change(ctx, c, mq.QueueDeclare{Name: buffer, Passive: true}) // fails if the queue's node has stopped
+	if err != nil || c.Extended() {
+		return err
+	}
+	if found.Messages > 0 || found.Consumers > 0 {
+		return ErrNotEmpty
+	}
+	ch, err := c.Channel(ctx)
+	if err != nil {
+		return err
+	}
+	late, err := ch.Get(ctx, buffer) // fails for a stream, whose count is some seconds old
+	if err == nil {
+		err = ch.Close(ctx) // returns a late message
+	}
+	if late {
+		return ErrNotEmpty
 	}
 	return err
 }

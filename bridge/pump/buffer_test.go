@@ -38,9 +38,24 @@ func TestRabbitMQIsNotAskedToDeleteABufferWithMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, c := newPeer(t, "4.3.0")
 		defer c.Close()
-		p.locked(func() { p.length = 1 })
+		p.locked(func() { p.length, p.unused = 1, true })
 		if err := DeleteEmpty(t.Context(), c, "q"); !errors.Is(err, ErrNotEmpty) || slices.Contains(p.takeEvents(), "delete") {
 			t.Errorf("got %v, want the queue to be kept", err)
 		}
 	})
+}
+
+// RabbitMQ 4.3 ignores if-empty for a stream, whose count lacks the messages of the last seconds.
+func TestRabbitMQIsNotAskedToDeleteAStream(t *testing.T) {
+	for stream, want := range map[bool]error{true: ErrUnconditional, false: nil} {
+		synctest.Test(t, func(t *testing.T) {
+			p, c := newPeer(t, "4.3.0")
+			defer c.Close()
+			p.locked(func() { p.stream, p.unused = stream, true })
+			err := DeleteEmpty(t.Context(), c, "q")
+			if deleted := slices.Contains(p.takeEvents(), "delete"); !errors.Is(err, want) || deleted == stream {
+				t.Errorf("stream %v: got %v, deleted %v", stream, err, deleted)
+			}
+		})
+	}
 }

@@ -31,6 +31,8 @@ type peer struct {
 	published []mq.Content
 	written   int    // bytes that the pump has read
 	length    uint32 // of the queue
+	unused    bool   // the queue has no consumer
+	stream    bool   // the queue refuses basic.get
 	notFound  string // the text with which a passive declaration is refused
 }
 
@@ -126,7 +128,15 @@ func (p *peer) handle(m wire.Method) wire.Method {
 		if m.Passive && p.notFound != "" {
 			return &wire.ChannelClose{ReplyCode: mq.NotFound, ReplyText: "NOT_FOUND - " + p.notFound}
 		}
+		if p.unused {
+			return &wire.QueueDeclareOk{MessageCount: p.length}
+		}
 		return &wire.QueueDeclareOk{MessageCount: p.length, ConsumerCount: 1}
+	case *wire.BasicGet:
+		if p.stream {
+			return &wire.ChannelClose{ReplyCode: mq.NotImplemented, ReplyText: "NOT_IMPLEMENTED - basic.get not supported by stream queues"}
+		}
+		return &wire.BasicGetEmpty{}
 	case *wire.QueueDelete:
 		p.events = append(p.events, "delete")
 		return &wire.QueueDeleteOk{}

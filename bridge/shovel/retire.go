@@ -142,7 +142,7 @@ func (s *shovel) retire(ctx context.Context, h bridge.Host, b, present *buffer) 
 		}
 	}
 	return with(ctx, h, uris, func(c *client.Conn) error {
-		err := deleteDrained(ctx, h, c, b.Queue)
+		err := deleteEmpty(ctx, h, c, b.Queue)
 		if errors.Is(err, pump.ErrUnconditional) && c.Extended() { // a stream, which may have gained messages since the count
 			if late, failure := s.backlogOf(ctx, h, c, b); failure != nil || late > 0 {
 				return cmp.Or(failure, pump.ErrNotEmpty)
@@ -209,11 +209,11 @@ func lock(ctx context.Context, h bridge.Host, c *client.Conn, queue string) erro
 	return h.Save(ctx, h.State())
 }
 
-func deleteDrained(ctx context.Context, h bridge.Host, c *client.Conn, queue string) error {
+func deleteEmpty(ctx context.Context, h bridge.Host, c *client.Conn, queue string) error {
 	if err := lock(ctx, h, c, queue); err != nil {
 		return err
 	}
-	return pump.DeleteDrained(ctx, c, queue)
+	return pump.DeleteEmpty(ctx, c, queue)
 }
 
 func (b *buffer) unbind(ctx context.Context, c *client.Conn) error {
