@@ -53,6 +53,7 @@ type modelQueue struct {
 	dropped  int
 	noDrain  error
 	delay    time.Duration // of a redelivery
+	quorum   bool          // a returned message waits behind those that were returned earlier
 }
 
 func (q *modelQueue) rules() Rules {
@@ -72,6 +73,11 @@ func (q *modelQueue) giveBack(m *stored, failed bool) {
 		}
 	}
 	at, _ := slices.BinarySearchFunc(q.ready, m, func(a, b *stored) int { return int(a.serial) - int(b.serial) })
+	if q.quorum {
+		if at = slices.IndexFunc(q.ready, func(m *stored) bool { return !m.redelivered }); at < 0 {
+			at = len(q.ready)
+		}
+	}
 	q.ready = slices.Insert(q.ready, at, m)
 }
 

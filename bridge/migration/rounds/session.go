@@ -50,6 +50,7 @@ type session struct {
 
 	carried []entry       // of earlier sessions; their messages have not been delivered again yet
 	waited  time.Duration // for the next of those messages
+	fresh   bool          // the source has delivered a message for the first time
 	held    []*message
 	moved   uint64
 	recent  int // see header.Recent
@@ -259,6 +260,10 @@ func (s *session) patienceMs(leaving bool) int64 {
 func (s *session) hold(d client.Delivery) {
 	m := newMessage(d)
 	s.held = append(s.held, m)
+	// A quorum queue of RabbitMQ puts an interrupted round behind all messages that were returned before it.
+	if s.fresh = s.fresh || !d.Redelivered; !s.fresh && s.direction == Inward {
+		s.waited = 0
+	}
 	if !d.Redelivered && !m.identified {
 		return
 	}

@@ -481,6 +481,38 @@ func TestATurnAwaitsAnInterruptedRoundThatIsRepeatedSlowly(t *testing.T) {
 	})
 }
 
+// The applications' consumers have returned their prefetch, and RabbitMQ puts the interrupted round behind that.
+func TestASessionAwaitsAnInterruptedRoundBehindReturnedMessages(t *testing.T) {
+	for _, then := range []Direction{Inward, Outward} {
+		synctest.Test(t, func(t *testing.T) {
+			const backlog = 130 * roundMax
+			w := newWorld()
+			for i := range backlog {
+				w.enqueue(&w.rabbit, content(fmt.Sprint(i)))
+				w.rabbit.ready[i].redelivered = true
+			}
+			w.rabbit.quorum = true
+			w.onStep = func() {
+				if len(w.warren.ready) == 5 {
+					w.faults, w.onStep = map[int]faultKind{w.steps: lateFrame}, nil
+				}
+			}
+			if w.session(t, Inward) == nil {
+				t.Fatal("the connection was not cut")
+			}
+			w.onStep = func() {
+				if w.steps%roundMax == 0 {
+					<-time.After(tick)
+				}
+			}
+			w.move(t, then)
+			if got := len(w.rabbit.ready) + len(w.warren.ready); got != backlog {
+				t.Errorf("direction %d: got %d messages, want %d", then, got, backlog)
+			}
+		})
+	}
+}
+
 // RabbitMQ dead-letters the message instead, because a link consumes under a limit only with such a route.
 func TestAMessageAtItsLastDeliveryDisplacesNoOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
