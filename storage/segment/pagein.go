@@ -203,6 +203,10 @@ func (p *Pager) readChunk(w *want) {
 	case err != nil:
 		c.loading = unreadable // nobody asks for it again
 		s.owner.Damaged(err)
+	case c.loading != askedFor:
+		// No reader waits for it. One that was woken would request its own chunk again if that has been
+		// evicted, and the next ones with it, so two stalled readers could evict each other without end.
+		s.install(w.queue, c, l)
 	default:
 		s.install(w.queue, c, l)
 		s.owner.Arrived(w.queue.id)

@@ -288,8 +288,8 @@ func TestWhatAReaderComesToIsReadAhead(t *testing.T) {
 	}
 	for d.pager.readNext() {
 	}
-	if d.ear.arrived[1] != 1+aheadChunks {
-		t.Errorf("%d chunks have arrived", d.ear.arrived[1])
+	if read := d.pager.stats.in.Load(); read != 1+aheadChunks || d.ear.arrived[1] != 1 {
+		t.Errorf("%d chunks were read, and the owner was told of %d", read, d.ear.arrived[1])
 	}
 	for seq := uint64(1); seq <= 3000; seq++ {
 		if !d.Here(1, seq) {

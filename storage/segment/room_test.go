@@ -51,8 +51,8 @@ func TestWhatIsReadAheadGetsNoRoomMade(t *testing.T) {
 	d.Here(1, 1)
 	for d.pager.makeRoom() && d.pager.readNext() {
 	}
-	if d.ear.arrived[1] != 1 || d.pager.hot.Load() > 2<<20 {
-		t.Fatalf("%d chunks came, %d bytes", d.ear.arrived[1], d.pager.hot.Load())
+	if read := d.pager.stats.in.Load(); read != 1 || d.pager.hot.Load() > 2<<20 {
+		t.Fatalf("%d chunks came, %d bytes", read, d.pager.hot.Load())
 	}
 	if d.Here(1, 1025) || !d.pager.makeRoom() || !d.pager.readNext() || !d.Here(1, 1025) {
 		t.Error("what was not read ahead does not come when it is asked for")
@@ -222,5 +222,32 @@ func TestOneMessageIsFetchedWithoutItsChunk(t *testing.T) {
 	}
 	if !errors.Is(d.ear.damaged, ErrDamaged) {
 		t.Errorf("damaged: %v", d.ear.damaged)
+	}
+}
+
+// stalledEar is an Owner whose consumers cannot take the first message yet, so each dispatch requests it again.
+type stalledEar struct {
+	*ear
+	store *Store
+}
+
+func (e *stalledEar) Arrived(q uint64) { e.store.Here(q, 1) }
+
+// The first chunks of the two queues do not fit into memory together.
+func TestReadingAheadDoesNotMakeTwoQueuesEvictEachOtherForEver(t *testing.T) {
+	d := newDesk(t, vfs.NewMem(), 7000)
+	d.owner = &stalledEar{d.ear, d.Store}
+	for i, sizes := range [][2]int{{4000, 3000}, {3000, 4000}, {3000, 1000}} {
+		seq := uint64(i + 1)
+		d.Put(1, seq, 0, 0, 0, body(1, seq, sizes[0]))
+		d.Put(2, seq, 0, 0, 0, body(2, seq, sizes[1]))
+		d.pageAllOut() // ends the chunks
+	}
+	d.Here(1, 1)
+	d.Here(2, 1)
+	for reads := 0; d.pager.makeRoom() && d.pager.readNext(); reads++ {
+		if reads == 100 {
+			t.Fatalf("the pager still reads after %d chunks", reads)
+		}
 	}
 }
