@@ -513,6 +513,33 @@ func TestASessionAwaitsAnInterruptedRoundBehindReturnedMessages(t *testing.T) {
 	}
 }
 
+func TestManyCutsBeforeARedeliveryDoubleNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const backlog, cuts = 60 * roundMax, 16
+		w := newWorld()
+		for i := range backlog {
+			w.enqueue(&w.rabbit, content(fmt.Sprint(i)))
+			w.rabbit.ready[i].redelivered = true
+		}
+		w.rabbit.quorum = true
+		for range cuts {
+			before := len(w.warren.ready)
+			w.onStep = func() {
+				if len(w.warren.ready) == before+2*roundMax {
+					w.faults, w.onStep = map[int]faultKind{w.steps: lateFrame}, nil
+				}
+			}
+			if w.session(t, Inward) == nil {
+				t.Fatal("the connection was not cut")
+			}
+		}
+		w.move(t, Inward)
+		if got := len(w.rabbit.ready) + len(w.warren.ready); got != backlog {
+			t.Errorf("got %d messages, want %d", got, backlog)
+		}
+	})
+}
+
 // RabbitMQ dead-letters the message instead, because a link consumes under a limit only with such a route.
 func TestAMessageAtItsLastDeliveryDisplacesNoOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
