@@ -135,6 +135,35 @@ func TestAnAutoDeleteQueueThatALinkDeclaredEndsWithTheLocalOne(t *testing.T) {
 	})
 }
 
+// A polling link is no consumer, so the upstream queue looks empty and unused while it holds a message.
+func TestARemovalKeepsAQueueWhoseMessageALostConnectionHolds(t *testing.T) {
+	linktest.Run(t, []int{1, 1, 1}, func(t *testing.T, c []*linktest.Cluster) {
+		up, declarer, holder := c[0], c[1], c[2]
+		for _, down := range c[1:] {
+			declareAutoDelete(down, true)
+			federate(down, up, object{})
+			down.AwaitFederation(1)
+		}
+		deliveries := consume(t, holder, 0)
+		<-time.After(5 * time.Second)
+		up.Publish("", "q", "m")
+		repair := up.Stall(holder)
+		up.AwaitReady("q", 0)
+		declarer.With(func(ch *amqp091.Channel) error {
+			_, err := ch.QueueDelete("q", false, false, false)
+			return err
+		})
+		<-time.After(5 * time.Second)
+		up.Reset(holder)
+		repair()
+		receive(t, deliveries, 1)
+
+		clearPolicy(holder, "federate")
+		up.AwaitReady("q", -1)
+		up.AwaitReady("q lock", -1)
+	})
+}
+
 func TestAPausedLinkKeepsItsUpstreamQueueFromExpiring(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		up, down := c[0], c[1]

@@ -58,6 +58,11 @@ func (l *queueLink) run(ctx context.Context, h bridge.Host) error {
 	if cfg.Poll, err = l.prepare(ctx, h, ends.Source); err != nil {
 		return fmt.Errorf("prepare the upstream queue: %w", err)
 	}
+	if cfg.Poll { // without a consumer, the queue looks empty and unused while the link holds its messages
+		if err := pump.ShareLock(ctx, ends.Source, l.remote); err != nil {
+			return fmt.Errorf("lock the upstream queue: %w", err)
+		}
+	}
 	active := make(chan bool)
 	cfg.Queue, cfg.ToQueue, cfg.Active = l.remote, l.local.Name, active
 	cfg.BeforeConsume = l.guard(ends.Source)

@@ -27,6 +27,8 @@ const (
 
 	lockAttempts = 10
 	lockDelay    = 200 * time.Millisecond
+	// sharedExpiry removes a shared lock that never got its consumer.
+	sharedExpiry = time.Minute
 )
 
 // The reasons why DeleteEmpty keeps a queue.
@@ -56,6 +58,25 @@ func Lock(ctx context.Context, c *client.Conn, buffer string) error {
 			return fmt.Errorf("a former connection still uses the queue %q: %w", buffer, err)
 		}
 	}
+}
+
+// ShareLock keeps others from taking the lock of a queue until c closes. Several connections can share it:
+// they consume from an auto-delete queue with the lock's name. A refusal is ignored if it also prevents Lock.
+func ShareLock(ctx context.Context, c *client.Conn, queue string) error {
+	shared := lockOf(queue)
+	shared.Exclusive, shared.Durable, shared.AutoDelete = false, true, true
+	shared.Args = append(shared.Args, mq.Field{Key: "x-expires", Value: sharedExpiry.Milliseconds()})
+	ch, err := c.Channel(ctx)
+	if err != nil {
+		return err
+	}
+	if _, err = ch.Change(ctx, shared); err == nil {
+		err = ch.Consume(ctx, "", mq.ConsumeSpec{Queue: shared.Name, Prefetch: 1})
+	}
+	if HasCode(err, mq.AccessRefused) || HasCode(err, mq.PreconditionFailed) || HasCode(err, mq.NotFound) && !IsAbsent(err) {
+		return nil
+	}
+	return err
 }
 
 // IsLocked reports whether a connection other than c holds the lock of a buffer.
