@@ -276,8 +276,13 @@ func (s *session) hold(d client.Delivery) {
 // nextRound returns the oldest messages. After a refusal it returns one, which keeps the others in order.
 // A cut adds the round to the carried entries, so rounds shrink while those fill up: fifty cuts fit.
 func (s *session) nextRound() []*message {
-	n, bytes := 1, len(s.held[0].content)
-	for ; s.refusal == nil && n < min(len(s.held), (carriedMax-len(s.carried))*roundMax/carriedMax); n++ {
+	n, bytes, room := 1, len(s.held[0].content), carriedMax-len(s.carried)
+	for _, m := range s.held {
+		if m.listed { // a cut carries it again
+			room--
+		}
+	}
+	for ; s.refusal == nil && n < min(len(s.held), room*roundMax/carriedMax); n++ {
 		if bytes += len(s.held[n].content); bytes > roundBytesMax {
 			break
 		}
