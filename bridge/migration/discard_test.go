@@ -10,6 +10,7 @@ import (
 
 	"warren/management/api"
 	"warren/test/sim/linktest"
+	simnet "warren/test/sim/network"
 )
 
 // These tests cover the rules by which either broker discards messages.
@@ -198,5 +199,37 @@ func TestStartImportsNoPolicyThatDiscardsThisClustersMessages(t *testing.T) {
 		p.new.AwaitReady("orders", 20)
 		p.new.SetPolicy("short", "^orders$", "queues", linktest.Object{"max-length": 5})
 		p.do("start", p.source)
+	})
+}
+
+// A queue remembers 65536 keys of closed channels, so a link must not close its channel at each refusal.
+func TestRefusalsBeforeADelayedRedeliveryDoubleNothing(t *testing.T) {
+	run(t, func(p pair) {
+		const count, delay = 80_000, 10 * time.Minute
+		p.old.DeclareQueue("retried", amqp.Table{"x-queue-type": "quorum", "x-delayed-retry-type": "all", "x-delayed-retry-min": delay.Milliseconds()})
+		p.do("start", p.source)
+		p.do("switch", api.MigrationSelection{})
+		p.awaitSide("retried", api.SideWarren)
+		conn, deliveries := p.consume(p.new, "retried")
+		repair := p.new.Impair(p.old.Cluster, simnet.Impairment{Latency: time.Second})
+		p.old.Publish("", "retried", "first")
+		<-deliveries
+		p.new.Reset(p.old) // before the acknowledgement arrives
+		repair()
+		conn.Close()
+
+		p.new.SetPolicy("full", "^retried$", "queues", linktest.Object{"max-length": 400, "overflow": "reject-publish"})
+		p.old.Publish("", "retried", linktest.Numbered(count)...)
+		ch, arrived := p.new.Channel(), 0
+		for until := time.Now().Add(delay / 2); arrived < count && time.Now().Before(until); <-time.After(200 * time.Millisecond) {
+			n, err := ch.QueuePurge("retried", false)
+			if arrived += n; err != nil {
+				t.Fatal(err)
+			}
+		}
+		<-time.After(delay + time.Minute)
+		if again, left := p.new.Ready("retried"), p.old.Ready("retried"); arrived != count || again+left > 0 {
+			t.Errorf("%d of %d messages arrived, %d came again and %d are left: %+v", arrived, count, again, left, p.status().Queues)
+		}
 	})
 }

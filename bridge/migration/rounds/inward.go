@@ -10,6 +10,8 @@ import (
 	"warren/mq"
 )
 
+var errRefused = errors.New("the queue in this cluster refuses messages; it may be full")
+
 func (s *session) prepareInward(ctx context.Context) error {
 	s.ledger.transactional, s.ledger.migrated = true, s.hold
 	if err := s.ledger.SelectTx(ctx); err != nil {
@@ -53,8 +55,9 @@ func (s *session) moveInward(ctx context.Context, round []*message) error {
 		}
 	}
 	refusal := step(ctx, func(ctx context.Context) error { return s.enqueue(ctx, round) })
-	if refusal != nil {
-		s.closeLocal() // the queue keeps the keys of a closed channel, however long the retries take
+	// Each closed channel leaves its keys in the queue, where they displace those of an interrupted round.
+	if refusal != nil && !errors.Is(refusal, errRefused) {
+		s.closeLocal()
 	}
 	if s.acknowledge(round); s.recent > 0 {
 		if err := step(ctx, write); err != nil {
@@ -82,13 +85,16 @@ func assignKeys(round []*message) (assigned bool) {
 // enqueue publishes a round in this cluster, and marks the messages that the queue has taken.
 func (s *session) enqueue(ctx context.Context, round []*message) (err error) {
 	for _, m := range round {
-		m.seq = 0
+		if m.seq = 0; m.number == 0 { // a retry keeps its number, so the queue keeps the keys of its round
+			s.number++
+			m.number = s.number
+		}
 	}
 	if err := s.openDestination(ctx); err != nil {
 		return err
 	}
 	for _, m := range round {
-		if m.seq, err = s.local.Publish(ctx, client.Publishing{Content: m.content, Mandatory: true, Key: m.Key, Queue: s.Queue}); err != nil {
+		if m.seq, err = s.local.Publish(ctx, client.Publishing{Content: m.content, Mandatory: true, Key: m.Key, Number: m.number, Queue: s.Queue}); err != nil {
 			return err
 		}
 	}
@@ -103,7 +109,7 @@ func (s *session) enqueue(ctx context.Context, round []*message) (err error) {
 		}
 	}
 	if !allTaken(round) {
-		return errors.New("the queue in this cluster refuses messages; it may be full")
+		return errRefused
 	}
 	return nil
 }

@@ -27,6 +27,7 @@ type message struct {
 	received   time.Time
 
 	listed bool   // manifests have its entry among the open ones
+	number uint64 // inward: see client.Publishing; 0 before its first publish
 	seq    uint64 // of the publish that awaits its confirm, or 0
 	taken  bool   // by the destination
 }

@@ -41,7 +41,7 @@ type session struct {
 	direction Direction
 	health    Health
 	ledger    ledger
-	local     Channel // inward it is nil after a refusal
+	local     Channel // inward it is nil after a failure
 	intake    intake
 
 	remote    Rules     // of RabbitMQ's queue
@@ -52,6 +52,7 @@ type session struct {
 	waited  time.Duration // for the next of those messages
 	fresh   bool          // the source has delivered a message for the first time
 	held    []*message
+	number  uint64 // the latest of a message
 	moved   uint64
 	recent  int // see header.Recent
 	written time.Time
@@ -275,6 +276,7 @@ func (s *session) hold(d client.Delivery) {
 
 // nextRound returns the oldest messages. After a refusal it returns one, which keeps the others in order.
 // A cut adds the round to the carried entries, so rounds shrink while those fill up: fifty cuts fit.
+// New messages never join the rest of a refused round, because their numbers would displace its keys.
 func (s *session) nextRound() []*message {
 	n, bytes, room := 1, len(s.held[0].content), carriedMax-len(s.carried)
 	for _, m := range s.held {
@@ -283,7 +285,7 @@ func (s *session) nextRound() []*message {
 		}
 	}
 	for ; s.refusal == nil && n < min(len(s.held), room*roundMax/carriedMax); n++ {
-		if bytes += len(s.held[n].content); bytes > roundBytesMax {
+		if bytes += len(s.held[n].content); bytes > roundBytesMax || s.held[0].number > 0 && s.held[n].number == 0 {
 			break
 		}
 	}
