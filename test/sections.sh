@@ -57,7 +57,7 @@ SHORT_TESTS='^(TestAWallClockCanBeSet|TestTheManifestIsMadeOfTheChartAsItIs)$'
 INDIRECT_TESTS='^(TestWorker|TestFatalChild|TestTortureChild|TestTheModelAgainstRabbitMQ)$'
 # Tests that another section runs:
 SECTION_TESTS='^(TestTorture.*|Test(Stored|Link)?Schedules|TestFlippedBitsInEveryFile.*|TestRecipes)$'
-EXHAUSTIVE_TESTS='^TestABackupWithMoreDefinitionsThanARequestHoldsIsRestored$'
+EXHAUSTIVE_TESTS='^(TestABackupWithMoreDefinitionsThanARequestHoldsIsRestored|TestRefusalsBeforeADelayedRedeliveryDoubleNothing)$'
 RACE_TESTS='^TestAFailedJobDoesNotEndTheSearch$/^race$'
 # The slowest unit tests, which the race section runs and the quick run omits:
 SLOW_TESTS='^(TestADamagedReplicaHandsItsLeadershipOverAndIsRebuilt|TestANodeKeepsADeepQueueOnDiskAndOverARestart'
