@@ -61,7 +61,8 @@ func Lock(ctx context.Context, c *client.Conn, buffer string) error {
 }
 
 // ShareLock keeps others from taking the lock of a queue until c closes. Several connections can share it:
-// they consume from an auto-delete queue with the lock's name. A refusal is ignored if it also prevents Lock.
+// they consume from an auto-delete queue with the lock's name. A link that is refused the lock, by
+// permissions or a limit, runs without it, because the upstream would otherwise never be read.
 func ShareLock(ctx context.Context, c *client.Conn, queue string) error {
 	shared := lockOf(queue)
 	shared.Exclusive, shared.Durable, shared.AutoDelete = false, true, true
