@@ -38,6 +38,8 @@ func (s *Service) renew(ctx context.Context, v *meta.View, st *state) (problems 
 	return problems, err
 }
 
+func (q remoteQueue) isRenewedByDelivery(p product) bool { return q.Type == "quorum" && !p.isWarren() }
+
 // use restarts the idle time of a queue. A declaration does that for a classic queue. A quorum queue
 // needs a consumer, which may receive one message and returns it.
 func (s *Service) use(ctx context.Context, st *state, p product, q remoteQueue) error {
@@ -49,7 +51,7 @@ func (s *Service) use(ctx context.Context, st *state, p product, q remoteQueue) 
 	}
 	defer conn.Close()
 	found, err := pump.Change(ctx, conn, mq.QueueDeclare{Name: q.Name, Passive: true})
-	if err != nil || found.Consumers > 0 || q.Type != "quorum" || p.isWarren() {
+	if err != nil || found.Consumers > 0 || !q.isRenewedByDelivery(p) {
 		return err
 	}
 	if q.deliveryLimit(p) >= 0 { // the delivery could be the message's last

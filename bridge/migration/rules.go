@@ -133,6 +133,9 @@ func (q remoteQueue) rules(p product, deadLetters bool) rounds.Rules {
 		rules.NoFill = errors.New("the queue expires in RabbitMQ, and only deliveries would prevent that: remove expires or the delivery limit")
 	case (rules.Length >= 0 || rules.Bytes >= 0) && q.delaysRetries():
 		rules.NoFill = errDelayed
+	case (rules.Length >= 0 || rules.Bytes >= 0) && expires >= 0 && q.isRenewedByDelivery(p):
+		rules.NoFill = errors.New("the queue expires in RabbitMQ, and the deliveries that prevent that hide its length from a link: " +
+			"set overflow to reject-publish, or remove expires or the length limit")
 	}
 	return rules
 }

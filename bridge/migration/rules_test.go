@@ -29,6 +29,10 @@ func TestTheRulesOfARabbitMQQueue(t *testing.T) {
 		{"4.3.6", "quorum", `"x-max-length-bytes":9`, unlimited + `,"delayed-retry-type":"failed"`, false, "<nil>", "delayed retry", -1},
 		{"4.3.6", "quorum", `"x-max-length":9,"x-delayed-retry-type":"disabled"`, unlimited, false, "<nil>", "<nil>", 9},
 		{"4.3.6", "quorum", `"x-delayed-retry-type":"all"`, unlimited, false, "<nil>", "<nil>", -1},
+		{"4.3.6", "quorum", `"x-max-length":9,"x-expires":300000`, unlimited, false, "<nil>", "hide its length", 9},
+		{"4.3.6", "quorum", `"x-max-length-bytes":9`, unlimited + `,"expires":300000`, false, "<nil>", "hide its length", -1},
+		{"4.3.6", "quorum", `"x-max-length":9,"x-expires":300000,"x-overflow":"reject-publish"`, unlimited, false, "<nil>", "<nil>", -1},
+		{"4.3.6", "classic", `"x-max-length":9,"x-expires":300000`, ``, false, "<nil>", "<nil>", 9},
 		{"4.3.6", "classic", `"x-expires":300000`, `"expires":1000`, false, "<nil>", "raise expires", -1},
 		{"4.3.6", "classic", `"x-max-length":9`, `"max-length":7`, false, "<nil>", "<nil>", 7},
 		{"4.3.6", "classic", `"x-max-length":9`, `"overflow":"reject-publish"`, false, "<nil>", "<nil>", -1},
@@ -40,7 +44,7 @@ func TestTheRulesOfARabbitMQQueue(t *testing.T) {
 		}
 		got := q.rules(product{"RabbitMQ", c.version}, c.deadLetters)
 		if !strings.Contains(fmt.Sprint(got.NoDrain), c.noDrain) || !strings.Contains(fmt.Sprint(got.NoFill), c.noFill) || got.Length != c.length ||
-			got.CountsProperties != (c.kind == "quorum") {
+			got.CountsProperties != (c.kind == "quorum" && !got.Bounded) {
 			t.Errorf("%+v: got %+v", c, got)
 		}
 	}

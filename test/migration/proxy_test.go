@@ -5,11 +5,13 @@ import (
 	"net"
 	"sync/atomic"
 	"testing"
+	"time"
 )
 
 // cutter proxies connections. While it is armed, it cuts each one at a random byte.
 type cutter struct {
 	spacing int64 // the most bytes that a connection carries
+	latency time.Duration
 	armed   atomic.Bool
 	cuts    atomic.Int64
 }
@@ -47,7 +49,7 @@ func (c *cutter) copy(to, from net.Conn, budget *atomic.Int64) {
 	buffer := make([]byte, 16<<10)
 	for {
 		n, err := from.Read(buffer)
-		if c.armed.Load() {
+		if <-time.After(c.latency); c.armed.Load() {
 			if left := budget.Add(-int64(n)); left <= 0 && -left < int64(n) {
 				c.cuts.Add(1)
 				n, err = n+int(left), net.ErrClosed
