@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"warren/fsm/meta"
+	"warren/mq"
 )
 
 // Broker is a version of RabbitMQ, or Warren.
@@ -43,6 +44,20 @@ func (b Broker) typeOfKey(key string) string {
 	return ""
 }
 
+// anyTypeKeys do not keep RabbitMQ from applying a policy to any queue or stream, although some types ignore them.
+var anyTypeKeys = []string{
+	"stream-filter-size-bytes", "queue-version", "consumer-disconnected-timeout", "delayed-retry-type", "delayed-retry-min", "delayed-retry-max",
+}
+
+// compile makes a policy suit queues and streams as it does on the broker.
+func (b Broker) compile(p *meta.Policy) error {
+	if all := p.Definition; b != Warren {
+		defer func() { p.Definition = all }()
+		p.Definition = slices.DeleteFunc(slices.Clone(all), func(f mq.Field) bool { return slices.Contains(anyTypeKeys, f.Key) })
+	}
+	return p.Compile()
+}
+
 // QueueType returns the only type of queue, apart from streams, that supports all keys of a policy, or "".
 // RabbitMQ gives other queues the next policy. streamsToo says that streams support the keys as well.
 func (b Broker) QueueType(p meta.Policy) (only string, streamsToo bool) {
@@ -60,7 +75,7 @@ func (b Broker) QueueType(p meta.Policy) (only string, streamsToo bool) {
 		return only, false
 	}
 	p.ApplyTo, p.Pattern = meta.ApplyToAll, ""
-	_ = p.Compile() // the empty pattern is valid
+	_ = b.compile(&p) // the empty pattern is valid
 	switch {
 	case !p.Suits(meta.ApplyToQuorum):
 	case only == "":

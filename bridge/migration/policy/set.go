@@ -67,7 +67,7 @@ func (s Set) With(changed ...meta.Policy) Set {
 	for _, p := range changed {
 		at, r := rank{p.VHost, p.Operator}, &rule{Policy: p}
 		r.only, _ = s.broker.QueueType(p)
-		r.unsure = r.Compile() != nil
+		r.unsure = s.broker.compile(&r.Policy) != nil
 		if byRank[at] == nil {
 			byRank[at] = map[string]*rule{}
 			for _, old := range s.ranked[at] {

@@ -1,0 +1,42 @@
+package migration
+
+import (
+	"net/http"
+	"os"
+	"testing"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"warren/management/api"
+)
+
+// RabbitMQ applies a policy with stream-filter-size-bytes to classic queues too, and Warren does not.
+func TestALinkObeysTheLimitOfAPolicyThatWasMeantForStreams(t *testing.T) {
+	if os.Getenv("RABBITMQ_URL") == "" {
+		t.Skip("only RabbitMQ applies the policy to the queue")
+	}
+	b, q := newBench(t), newQueue(t, "q", 1, false)
+	b.cutter.spacing = 1
+	b.request(http.MethodPut, "/api/policies/"+vhost+"/retention", map[string]any{
+		"pattern": "^q", "apply-to": "queues", "definition": map[string]int{"max-length-bytes": 4000, "stream-filter-size-bytes": 32},
+	})
+	source := channel(t, b.connect(b.sourceAMQP[0].Host))
+	check(t, source.ExchangeDeclare(exchange, "direct", true, false, false, false, nil))
+	_, err := source.QueueDeclare(q.name, true, false, false, false, amqp.Table{"x-queue-type": "classic"})
+	check(t, err)
+	check(t, source.QueueBind(q.name, q.name, exchange, false, nil))
+	b.migrate(append([]string{"start"}, b.source()...)...)
+	b.awaitQueues("the link runs", func(api.MigrationQueue) bool { return true })
+	warren := channel(t, b.connect(b.cluster.Node(1).AMQP()))
+	check(t, q.publish(warren, 1000))
+	b.await("the link rests", func() bool {
+		link := b.status().Queues[0]
+		return link.Reason != "" || link.Moved == 1000
+	})
+	b.migrate("abandon")
+	q.drain(source)
+	q.drain(warren)
+	if confirmed, lost, _ := q.tally(); lost > 0 {
+		t.Errorf("%d of %d confirmed messages were lost", lost, confirmed)
+	}
+}
