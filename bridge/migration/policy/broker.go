@@ -3,6 +3,7 @@ package policy
 import (
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"warren/fsm/meta"
 	"warren/mq"
@@ -49,10 +50,24 @@ var anyTypeKeys = []string{
 	"stream-filter-size-bytes", "queue-version", "consumer-disconnected-timeout", "delayed-retry-type", "delayed-retry-min", "delayed-retry-max",
 }
 
-// compile makes a policy suit queues and streams as it does on the broker.
+// characters returns a pattern or a name as the broker's regular expressions read it.
+// For RabbitMQ, each byte is a character.
+func (b Broker) characters(text string) string {
+	if b == Warren || utf8.RuneCountInString(text) == len(text) {
+		return text
+	}
+	each := make([]rune, len(text))
+	for i := range each {
+		each[i] = rune(text[i])
+	}
+	return string(each)
+}
+
+// compile makes a policy suit queues and streams as it does on the broker, and match the characters of their names.
 func (b Broker) compile(p *meta.Policy) error {
-	if all := p.Definition; b != Warren {
-		defer func() { p.Definition = all }()
+	if all, pattern := p.Definition, p.Pattern; b != Warren {
+		defer func() { p.Definition, p.Pattern = all, pattern }()
+		p.Pattern = b.characters(pattern)
 		p.Definition = slices.DeleteFunc(slices.Clone(all), func(f mq.Field) bool { return slices.Contains(anyTypeKeys, f.Key) })
 	}
 	return p.Compile()

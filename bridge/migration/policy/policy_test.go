@@ -28,6 +28,7 @@ func TestRisksOfAChange(t *testing.T) {
 	exchange, stream := Target{Name: "q", Kind: meta.ApplyToExchanges}, Target{Name: "q", Kind: meta.ApplyToStreams}
 	short := Target{Name: "q", Kind: meta.ApplyToClassic, Args: table("x-max-length", 5)}
 	refusing := Target{Name: "q", Kind: meta.ApplyToQuorum, Args: table("x-max-length", 5, "x-overflow", "reject-publish")}
+	accented := Target{Name: "größe", Kind: meta.ApplyToClassic}
 	limit, exempt := named("limit", "", 0, "max-length", 1), named("exempt", "^q", 1, "queue-version", 2)
 	dead := named("dead", "", 0, "dead-letter-exchange", "x")
 	operator := func(p meta.Policy) meta.Policy { p.Operator = true; return p }
@@ -64,6 +65,10 @@ func TestRisksOfAChange(t *testing.T) {
 		"an age that a version hides":    {rabbit4, stream, policies{exempt}, named("age", "", 0, "max-age", "1D"), ""},
 		"that version on Warren":         {Warren, stream, policies{exempt}, named("age", "", 0, "max-age", "1D"), "max-age"},
 		"an age that a delay hides":      {rabbit4, stream, policies{named("a", "", 1, "delayed-retry-type", "all", "delayed-retry-min", 1)}, named("age", "", 0, "max-age", "1D"), ""},
+		"a pattern that counts bytes":    {rabbit4, accented, nil, named("limit", "^.{7}$", 0, "max-length", 1), "max-length"},
+		"that pattern on Warren":         {Warren, accented, nil, named("limit", "^.{7}$", 0, "max-length", 1), ""},
+		"a literal accent":               {rabbit4, accented, nil, named("limit", "^grö", 0, "max-length", 1), "max-length"},
+		"an accent in another case":      {rabbit4, accented, nil, named("limit", "(?i)^GRÖ", 0, "max-length", 1), ""},
 		"a tie on Warren":                {Warren, classic, policies{named("a", "", 0, "queue-version", 2)}, limit, ""},
 		"a tie on RabbitMQ":              {rabbit4, classic, policies{named("a", "", 0, "queue-version", 2)}, limit, "max-length"},
 		"a pattern for RabbitMQ only":    {rabbit4, classic, policies{named("a", `(.)\1`, 1, "queue-version", 2)}, limit, "max-length"},

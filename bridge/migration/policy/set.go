@@ -84,17 +84,17 @@ func (s Set) With(changed ...meta.Policy) Set {
 	return s
 }
 
-func (r *rule) mayMatch(t Target) bool {
+func (r *rule) mayMatch(b Broker, t Target) bool {
 	if r.only != "" && r.only != t.Kind && (t.Kind == meta.ApplyToClassic || t.Kind == meta.ApplyToQuorum) {
 		return false
 	}
-	return r.Matches(t.Kind, t.Name) || r.unsure && r.Suits(t.Kind)
+	return r.Matches(t.Kind, b.characters(t.Name)) || r.unsure && r.Suits(t.Kind)
 }
 
 // Reached returns the targets that a policy may match.
 func (b Broker) Reached(p meta.Policy, all []Target) []Target {
 	r := NewSet(b, p).ranked[rank{p.VHost, p.Operator}][0]
-	return slices.DeleteFunc(slices.Clone(all), func(t Target) bool { return t.VHost != p.VHost || !r.mayMatch(t) })
+	return slices.DeleteFunc(slices.Clone(all), func(t Target) bool { return t.VHost != p.VHost || !r.mayMatch(b, t) })
 }
 
 // candidates returns the policies that may apply to a target; nil stands for none. Among equal priorities
@@ -105,7 +105,7 @@ func (s Set) candidates(t Target, operator bool) (all []*meta.Policy) {
 		if certain != nil && (s.broker == Warren || r.Priority < certain.Priority) {
 			break
 		}
-		if r.mayMatch(t) {
+		if r.mayMatch(s.broker, t) {
 			if all = append(all, &r.Policy); !r.unsure {
 				certain = r
 			}
