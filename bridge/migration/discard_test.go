@@ -233,3 +233,18 @@ func TestRefusalsBeforeADelayedRedeliveryDoubleNothing(t *testing.T) {
 		}
 	})
 }
+
+// RabbitMQ accepts the argument without the plugin, and then keeps the repetitions.
+func TestThePlanWarnsOfADeduplicatingQueue(t *testing.T) {
+	run(t, func(p pair) {
+		p.old.DeclareQueue("unique", amqp.Table{"x-message-deduplication": true})
+		var plan api.MigrationPlan
+		p.new.Do(http.MethodPost, api.MigrationPath+"/plan", p.source, &plan)
+		for _, o := range plan.Obstacles {
+			if strings.Contains(o.Text, "'unique'") && strings.Contains(o.Text, "deduplicates") {
+				return
+			}
+		}
+		t.Errorf("got the obstacles %+v", plan.Obstacles)
+	})
+}

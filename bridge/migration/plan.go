@@ -271,6 +271,10 @@ func (p *plan) checkQueue(q remoteQueue, rules rounds.Rules, consumers []remoteC
 	if q.has("overflow", "reject-publish") {
 		p.warn("%s refuses messages when it is full, so an interrupted round towards RabbitMQ is repeated", at)
 	}
+	if q.has("message-deduplication", "true") {
+		p.warn("%s deduplicates on Warren: unless it does so on RabbitMQ too, let its consumers empty it first, "+
+			"because moved messages that repeat an x-deduplication-header are dropped", at)
+	}
 	if slices.ContainsFunc(consumers, func(c remoteConsumer) bool { return c.Exclusive }) {
 		p.warn("%s has an exclusive consumer, which the link's consumer would keep out: stop it, switch the queue, and then start it on Warren", at)
 	}
