@@ -64,6 +64,17 @@ func TestAnExcuseCoversOnlyItsOwnCase(t *testing.T) {
 			m.Exchange, m.DedupKey, m.DelayMs = "filter", "k", 60_000
 			s.get("q", m.ID, schedule.Ack)
 		}},
+		{"a dead letter may pass a filter while its publish is on the way", Conservation, func(s *script, wrong bool) {
+			s.declare("q", nil)
+			s.declare("full", schedule.Table{"x-max-length": 0, "x-dead-letter-exchange": "filter"})
+			s.do(schedule.Step{Op: schedule.DeclareExchange, Exchange: "filter", Type: dedupExchange})
+			s.do(schedule.Step{Op: schedule.Bind, Exchange: "filter", ToQueue: "q"})
+			s.do(schedule.Step{Op: schedule.Bind, Exchange: "filter", ToQueue: "full"})
+			m := s.publish("")
+			if m.Exchange, m.DedupKey = "filter", "k"; !wrong {
+				s.get("q", m.ID, schedule.Ack, history.Death{Queue: "full", Reason: maxLength, Count: 1})
+			}
+		}},
 		{"only a message that the queue has taken leaves a key", Conservation, func(s *script, wrong bool) {
 			s.declare("q", schedule.Table{"x-max-length": 1, "x-overflow": "reject-publish-dlx"})
 			s.do(schedule.Step{Op: schedule.DeclareExchange, Exchange: "filter", Type: dedupExchange})

@@ -163,9 +163,10 @@ func (f *fate) duplicate(s *stay) bool {
 		return true
 	}
 	if s.filtered && slices.ContainsFunc(f.inQueue[s.name], func(other *stay) bool {
-		return other.message == s.message && other.filtered && other.enter.From < s.enter.From
+		overtook := other.parent != nil && other.enter.From <= s.enter.To && f.proved(other)
+		return other.message == s.message && other.filtered && (other.enter.From < s.enter.From || overtook)
 	}) {
-		return true // the message passes a filter again after a delay, and the queue has had it that way
+		return true // the message passes a filter twice, after a delay or as a dead letter, and the queue takes the first copy
 	}
 	if !f.mayHave(s.name, s.enter, has(dedupExchange)) {
 		return false
