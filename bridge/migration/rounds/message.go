@@ -38,7 +38,9 @@ func newMessage(d client.Delivery) *message {
 		return m
 	}
 	p, _ := format.Decode(d.Content) // malformed properties are left for the destination to refuse
-	m.failures, _ = p.Headers.Int(deliveryCount)
+	if d.Redelivered {               // in a first delivery, the header is the publisher's
+		m.failures, _ = p.Headers.Int(deliveryCount)
+	}
 	p.Headers = slices.DeleteFunc(p.Headers, func(f mq.Field) bool {
 		added := f.Key == deliveryCount || f.Key == acquiredCount
 		if added {

@@ -372,7 +372,7 @@ func (ch *modelChannel) deliver(c *consumer) client.Delivery {
 	c.queue.ready, c.queue.unacked, c.unacked, ch.tag = c.queue.ready[1:], c.queue.unacked+1, c.unacked+1, ch.tag+1
 	ch.held[ch.tag] = held{m, c.queue, c}
 	ch.w.maxHeld = max(ch.w.maxHeld, c.unacked*len(m.content))
-	d := client.Delivery{Tag: ch.tag, Redelivered: m.redelivered, Content: m.content}
+	d := client.Delivery{Tag: ch.tag, Redelivered: m.redelivered || m.failures > 0, Content: m.content}
 	if ch.local {
 		binary.BigEndian.PutUint64(d.Identity[:], m.serial)
 	} else if m.failures > 0 {

@@ -216,6 +216,22 @@ func TestAMessageAtItsLastDeliveryIsPublishedDespiteACut(t *testing.T) {
 	})
 }
 
+// An application has republished the messages with their headers, which RabbitMQ keeps in a first delivery.
+func TestACutDoublesNoMessageThatWasPublishedWithADeliveryCount(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for step := 1; step < 100; step++ {
+			w := newWorld()
+			w.rabbit.limit, w.faults = 20, map[int]faultKind{step: lostFrame}
+			for _, body := range sample {
+				w.enqueue(&w.rabbit, format.WithCounts(content(string(body)), 20, 20))
+			}
+			if w.move(t, Inward); bodies(&w.warren) != sample {
+				t.Fatalf("cut at step %d: got %q, want %q", step, bodies(&w.warren), sample)
+			}
+		}
+	})
+}
+
 func TestALinkGivesUpARefusedMessageBeforeItsDeliveryLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := filled(Inward)
