@@ -35,11 +35,12 @@ type message struct {
 func newMessage(d client.Delivery) *message {
 	m := &message{entry: entry{ID: d.Identity}, tag: d.Tag, content: d.Content, received: time.Now()}
 	if m.identified = m.ID != [16]byte{}; m.identified {
+		m.content = format.WithoutCounts(m.content) // RabbitMQ would present them as its own
 		return m
 	}
 	p, _ := format.Decode(d.Content) // malformed properties are left for the destination to refuse
-	if d.Redelivered {               // in a first delivery, the header is the publisher's
-		m.failures, _ = p.Headers.Int(deliveryCount)
+	if d.Redelivered {               // in a first delivery, the headers are the publisher's
+		m.failures = failuresIn(p.Headers)
 	}
 	p.Headers = slices.DeleteFunc(p.Headers, func(f mq.Field) bool {
 		added := f.Key == deliveryCount || f.Key == acquiredCount
@@ -56,6 +57,16 @@ func newMessage(d client.Delivery) *message {
 	hash.Write(d.Content.Body())
 	copy(m.ID[:], hash.Sum(nil))
 	return m
+}
+
+// failuresIn returns the most failed deliveries that a redelivered message can have had. RabbitMQ 4.3 keeps
+// the publisher's delivery count until a delivery fails, but always sets the number of all deliveries.
+func failuresIn(headers mq.Table) int64 {
+	failures, _ := headers.Int(deliveryCount)
+	if acquired, ok := headers.Int(acquiredCount); ok {
+		return min(failures, acquired)
+	}
+	return failures
 }
 
 // confirm applies the destination's verdicts to a round, and reports whether all have arrived.

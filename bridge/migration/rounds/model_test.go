@@ -39,6 +39,7 @@ type stored struct {
 	serial      uint64
 	redelivered bool
 	failures    int64
+	requeues    int64     // returns that were no failure
 	due         time.Time // of its next delivery
 }
 
@@ -71,6 +72,8 @@ func (q *modelQueue) giveBack(m *stored, failed bool) {
 			q.dropped++
 			return
 		}
+	} else if q.limit >= 0 {
+		m.requeues++
 	}
 	at, _ := slices.BinarySearchFunc(q.ready, m, func(a, b *stored) int { return int(a.serial) - int(b.serial) })
 	if q.quorum {
@@ -376,7 +379,9 @@ func (ch *modelChannel) deliver(c *consumer) client.Delivery {
 	if ch.local {
 		binary.BigEndian.PutUint64(d.Identity[:], m.serial)
 	} else if m.failures > 0 {
-		d.Content = format.WithCounts(m.content, uint32(m.failures), uint32(m.failures))
+		d.Content = format.WithCounts(m.content, uint32(m.failures), uint32(m.failures+m.requeues))
+	} else if m.requeues > 0 { // RabbitMQ 4.3 keeps the publisher's delivery count
+		d.Content = format.WithHeader(m.content, acquiredCount, m.requeues)
 	}
 	return d
 }

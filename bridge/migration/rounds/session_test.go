@@ -216,18 +216,32 @@ func TestAMessageAtItsLastDeliveryIsPublishedDespiteACut(t *testing.T) {
 	})
 }
 
-// An application has republished the messages with their headers, which RabbitMQ keeps in a first delivery.
+// An application has republished the messages with their headers. RabbitMQ keeps the count until a delivery fails.
 func TestACutDoublesNoMessageThatWasPublishedWithADeliveryCount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for step := 1; step < 100; step++ {
-			w := newWorld()
-			w.rabbit.limit, w.faults = 20, map[int]faultKind{step: lostFrame}
-			for _, body := range sample {
-				w.enqueue(&w.rabbit, format.WithCounts(content(string(body)), 20, 20))
+		for _, requeues := range []int64{0, 1, 19} {
+			for step := 1; step < 100; step++ {
+				w := newWorld()
+				w.rabbit.limit, w.faults = 20, map[int]faultKind{step: lostFrame}
+				for i, body := range sample {
+					w.enqueue(&w.rabbit, format.WithCounts(content(string(body)), 20, 20))
+					w.rabbit.ready[i].requeues, w.rabbit.ready[i].redelivered = requeues, requeues > 0
+				}
+				if w.move(t, Inward); bodies(&w.warren) != sample {
+					t.Fatalf("%d requeues, cut at step %d: got %q, want %q", requeues, step, bodies(&w.warren), sample)
+				}
 			}
-			if w.move(t, Inward); bodies(&w.warren) != sample {
-				t.Fatalf("cut at step %d: got %q, want %q", step, bodies(&w.warren), sample)
-			}
+		}
+	})
+}
+
+func TestAMessageMovesToRabbitMQWithoutItsCounts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld()
+		w.enqueue(&w.warren, format.WithCounts(content("a"), 2, 3))
+		w.move(t, Outward)
+		if c := w.rabbit.ready[0].content; strings.Contains(string(c), deliveryCount) || strings.Contains(string(c), acquiredCount) {
+			t.Fatalf("RabbitMQ got the headers %v", format.Headers(c))
 		}
 	})
 }
