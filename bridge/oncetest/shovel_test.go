@@ -2,6 +2,9 @@ package oncetest
 
 import (
 	"testing"
+	"time"
+
+	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"warren/test/sim/linktest"
 )
@@ -41,4 +44,29 @@ func TestAShovelForwardsOnceWhileNodesAreKilled(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The deletion begins at various times around the arrival of the messages. The shovel declares the queue again.
+func TestDeletingAnEmptyDestinationLosesNoMessage(t *testing.T) {
+	withRig(t, 3, func(r *rig) {
+		r.a.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "in", "dest-uri": r.b.URIs(), "dest-queue": "out"})
+		for round := range 40 {
+			r.a.AwaitShovel("s", "running")
+			r.b.Via = round % 3
+			publisher, operator, done := r.a.Channel(), r.b.Channel(), make(chan struct{})
+			go func() {
+				defer close(done)
+				<-time.After(time.Duration(round) * time.Millisecond)
+				_, _ = operator.QueueDelete("out", false, true, false) // fails if a message has arrived
+			}()
+			<-time.After(10 * time.Millisecond)
+			r.published = linktest.Numbered(10)
+			for _, body := range r.published {
+				check(t, publisher.Publish("", "in", false, false, amqp091.Publishing{Body: []byte(body)}))
+			}
+			<-done
+			<-time.After(10 * time.Second)
+			r.arrivedOnce()
+		}
+	})
 }

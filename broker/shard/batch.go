@@ -46,7 +46,7 @@ func (s *Replica) Batch(from mq.NodeID, frame []byte, p *fields.Reader) {
 // batch is a node's batch that is not proposed yet.
 type batch struct {
 	proposer.Part
-	refusable   bool // a length limit may refuse some of its messages
+	refusable   bool // some of its messages may be refused
 	unconfirmed bool // the policies cannot be confirmed, so only a queue's arguments refuse a message
 }
 
@@ -82,7 +82,7 @@ func (in *intake) deferIfBlocked(from mq.NodeID, o queue.Origin, ops []byte) boo
 func (in *intake) admit(from mq.NodeID, x batch) {
 	// Checked before it is proposed: a bad peer must not get bytes into the
 	// log that no replica can apply.
-	o, ops, flags := x.Origin, x.Ops, uint8(0)
+	o, ops := x.Origin, x.Ops
 	refusing := map[*ledQueue]bool{}
 	err := queue.CheckOps(ops, func(op queue.Op) {
 		if op.Kind == queue.Settle {
@@ -90,8 +90,8 @@ func (in *intake) admit(from mq.NodeID, x batch) {
 			in.beginSettlement(from, op, o.Incarnation)
 		} else {
 			x.Idle = false
-			flags |= op.Flags
 			for _, id := range op.Queues {
+				x.refusable = x.refusable || op.Flags&queue.Refusable != 0 || in.isLateForLink(&op, id)
 				if q := in.l.lengths.refusingQueue(id, op.Flags); q != nil { // the wait for the reports of a moved queue begins with its ledQueue
 					refusing[q] = true
 				}
@@ -109,13 +109,18 @@ func (in *intake) admit(from mq.NodeID, x batch) {
 	}
 	in.origins[o.Node] = from
 	in.l.canRecord() // so that the batch is counted
-	x.refusable = flags&queue.Refusable != 0
 	if in.deferIfBlocked(from, o, x.Ops) || in.deferForLimits(from, &x, refusing) {
 		return
 	}
 	if !in.deferUntilOpen(x) {
 		in.propose(x)
 	}
+}
+
+// isLateForLink reports whether a link's message is for a deleted queue, which may have been deleted because
+// it was empty. A refusal keeps the message at the link's source. Streams have no conditional deletion.
+func (c *core) isLateForLink(op *queue.Op, id mq.QueueID) bool {
+	return op.Claimed() && !c.group.Streams() && c.host.View().IsDeleted(id)
 }
 
 // beginSettlement returns the credit for a range whose settlement is not committed yet. An earlier

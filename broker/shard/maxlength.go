@@ -164,6 +164,10 @@ func (ll *lengthLimits) decideRefusals(b *batch) (refusals []queue.Refusal) {
 			return
 		}
 		for place, id := range op.Queues {
+			if ll.isLateForLink(&op, id) {
+				refusals = append(refusals, queue.Refusal{Message: message, Queue: uint32(place)})
+				continue
+			}
 			q := ll.refusingQueue(id, op.Flags)
 			if q == nil {
 				continue
