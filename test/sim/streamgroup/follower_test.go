@@ -13,7 +13,7 @@ func TestAReaderOnAnyNodeGetsTheLastMessageAtOnce(t *testing.T) {
 	for node := 1; node <= 3; node++ {
 		simulate(t, 3, func(w *world) {
 			must(w.connect(1).Call(&wire.Create{Stream: "s"}))
-			<-time.After(5 * time.Second) // the new groups spread their leaders
+			<-time.After(10 * time.Second) // until the new groups have spread their leaders, and earlier leases are over
 			w.publish(1, "s")
 			w.consume("a", node, "s", "", 0)
 			w.expect(soon, "a+ a0")
