@@ -62,6 +62,11 @@ func request(op linkschedule.Op, at time.Duration) func(*History) {
 	}
 }
 
+func deleteIfEmpty(h *History) {
+	request(linkschedule.DeleteQueue, 3*time.Second)(h)
+	h.Requests[0].IfEmpty, h.Requests[0].Side = true, 0
+}
+
 // federate makes the link a two-way federation of an exchange.
 func federate(h *History) {
 	h.Program.Kind, h.Program.TwoWay = linkschedule.ExchangeFederation, true
@@ -107,6 +112,8 @@ func TestCheck(t *testing.T) {
 		"a loss with no-ack in a fault":          {changes{lose, noAck, suffer(fault.Kill)}, ""},
 		"a loss after the queue's deletion":      {changes{lose, request(linkschedule.DeleteQueue, 0)}, Conservation},
 		"a loss before the queue's deletion":     {changes{lose, request(linkschedule.DeleteQueue, 3*time.Second)}, ""},
+		"a loss before a conditional deletion":   {changes{lose, deleteIfEmpty}, Conservation},
+		"the same in a fault":                    {changes{lose, deleteIfEmpty, suffer(fault.Kill)}, ""},
 		"a loss in a federation that restarts":   {changes{lose, federate, request(linkschedule.RestartLink, 0)}, Conservation},
 		"a loss in a federation after an unbind": {changes{lose, federate, request(linkschedule.Unbind, 0)}, ""},
 		"a message that stays in the source":     {changes{leave}, Progress},

@@ -68,9 +68,21 @@ func (h *History) interrupted() bool {
 
 // erased reports whether a recovery, or the deletion of its destination, may have removed a message
 // or the record of its arrival.
-func (h *History) erased(m *Message) bool {
+func (h *History) erased(m *Message) bool { return h.erasedBy(m, func(*Request) bool { return true }) }
+
+// erasedBy is like erased, for the deletions that counts selects.
+func (h *History) erasedBy(m *Message, counts func(deletion *Request) bool) bool {
 	return slices.ContainsFunc(h.Faults, func(f Fault) bool { return f.LosesData && m.From <= f.To }) ||
-		h.requested(linkschedule.DeleteQueue, func(r *Request) bool { return m.From <= min(r.To, h.Healed) })
+		h.requested(linkschedule.DeleteQueue, func(r *Request) bool { return m.From <= min(r.To, h.Healed) && counts(r) })
+}
+
+// discarded reports whether a message may have been removed. A conditional deletion removes only messages that
+// clients hold, unless the queue's leader fails during it.
+func (j *judge) discarded(m *Message) bool {
+	return j.erasedBy(m, func(r *Request) bool {
+		return !r.IfEmpty || len(j.deliveries[m.ID]) > 0 ||
+			slices.ContainsFunc(j.Faults, func(f Fault) bool { return !f.Between && f.Side == r.Side && r.overlaps(f.Span) })
+	})
 }
 
 // lossy reports whether the link's mode lets it lose messages in this history.
@@ -90,7 +102,7 @@ func (j *judge) owed(m *Message, r route) bool {
 	p := &j.Program
 	unreliable := j.lapsed(m, r) || r.linked && j.lossy()
 	switch {
-	case !m.confirmed() || j.erased(m) || unreliable && m.From < j.Healed:
+	case !m.confirmed() || j.discarded(m) || unreliable && m.From < j.Healed:
 		return false
 	case p.ReadsStream():
 		return j.owedFromStream(m, r)

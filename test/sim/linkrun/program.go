@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync/atomic"
 
 	"warren/amqp/wire"
@@ -98,7 +99,7 @@ func (p *program) perform(s linkschedule.Step, scheduled bool) (err error) {
 	case linkschedule.DeclareQueue:
 		err = p.change(s.Side, s.Node, p.declaration(linkschedule.Place{Side: s.Side, Queue: s.Queue})...)
 	case linkschedule.DeleteQueue:
-		err = p.change(s.Side, s.Node, wire.QueueDelete{Queue: s.Queue})
+		err = p.change(s.Side, s.Node, wire.QueueDelete{Queue: s.Queue, IfEmpty: s.IfEmpty})
 	case linkschedule.MoveQueue:
 		err = p.control(s.Side, s.Node, "move_queue", s.Queue)
 	case linkschedule.OpenDestination:
@@ -106,11 +107,14 @@ func (p *program) perform(s linkschedule.Step, scheduled bool) (err error) {
 	default:
 		err = p.operate(s)
 	}
-	p.record(func(*linkmodel.History) {
-		if err != nil {
-			r.Error = err.Error()
-		} else {
+	p.record(func(h *linkmodel.History) {
+		switch {
+		case err == nil:
 			r.To = p.now()
+		case s.IfEmpty && strings.Contains(err.Error(), "PRECONDITION_FAILED"): // it has certainly had no effect
+			h.Requests = slices.DeleteFunc(h.Requests, func(other *linkmodel.Request) bool { return other == r })
+		default:
+			r.Error = err.Error()
 		}
 	})
 	return err

@@ -53,6 +53,11 @@ func Generate(seed uint64) *Schedule {
 	if g := (generator{rand.New(rand.NewPCG(seed, 7))}); s.Programs[0].Kind != Migration && g.chance(0.6) {
 		g.addStreamShovel(s)
 	}
+	for at := range s.Programs {
+		if g := (generator{rand.New(rand.NewPCG(seed, 11+uint64(at)))}); g.chance(0.3) {
+			g.addConditionalDeletions(s, at)
+		}
+	}
 	return s
 }
 
@@ -155,6 +160,22 @@ func (g generator) publish(p *Program, s Step) Step {
 		s.Priority = g.rnd.IntN(3)
 	}
 	return s
+}
+
+// addConditionalDeletions deletes a shovel's destination, if it is empty, while published messages are on their way to it.
+func (g generator) addConditionalDeletions(s *Schedule, program int) {
+	p := &s.Programs[program]
+	if p.Kind != Shovel || p.ToExchange || p.ToStream || p.DeleteAfter != 0 {
+		return
+	}
+	for at, step := range slices.Backward(s.Steps) {
+		if step.Program == program && step.Op == Publish {
+			s.Steps[at].Async = true
+			s.Steps = slices.Insert(s.Steps, at+1, Step{
+				Op: DeleteQueue, IfEmpty: true, Program: program, Side: p.To, Queue: Out, Node: g.rnd.IntN(3), PauseMs: g.rnd.IntN(8), Async: true,
+			})
+		}
+	}
 }
 
 // place returns the index of a step, which is nearly always a publish.

@@ -80,6 +80,8 @@ type Step struct {
 	Priority int    `json:",omitempty"`
 	Prefetch int    `json:",omitempty"`
 	LastsMs  int    `json:",omitempty"`
+	// IfEmpty makes a DeleteQueue conditional.
+	IfEmpty bool `json:",omitempty"`
 
 	Fault fault.Fault `json:",omitzero"`
 	// AtHost replaces Fault.Node with the node of Side that last connected for the link of Program.
