@@ -63,6 +63,16 @@ func (s *slot) link(m wire.Method) error {
 	return nil
 }
 
+// takeMark returns the mark of the next publish. Each publish of a link has one, which may be empty.
+func (s *slot) takeMark() *mq.Mark {
+	mark := s.ch.link.mark
+	s.ch.link.mark = nil
+	if mark == nil && s.conn.extended() {
+		return &mq.Mark{}
+	}
+	return mark
+}
+
 // takeOffsetName moves the name of a link's offset out of its consumer's arguments.
 func takeOffsetName(spec *mq.ConsumeSpec) {
 	spec.OffsetName, _ = spec.Args.String(mq.LinkOffsetArg)

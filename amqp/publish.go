@@ -128,9 +128,8 @@ func (s *slot) header(payload []byte) error {
 	}
 	a.publish = mq.Publish{
 		Mandatory: a.mandatory, Persistent: deliveryMode == 2, Priority: priority, ExpirationMs: expirationMs, Fault: fault,
-		Content: s.newContent(properties, int(min(bodyBytes, eagerBytes))), Mark: s.ch.link.mark,
+		Content: s.newContent(properties, int(min(bodyBytes, eagerBytes))), Mark: s.takeMark(),
 	}
-	s.ch.link.mark = nil
 	a.missing = bodyBytes
 	a.stage = stageBody
 	if bodyBytes == 0 {

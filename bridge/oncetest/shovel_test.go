@@ -46,10 +46,15 @@ func TestAShovelForwardsOnceWhileNodesAreKilled(t *testing.T) {
 	}
 }
 
-// The deletion begins at various times around the arrival of the messages. The shovel declares the queue again.
 func TestDeletingAnEmptyDestinationLosesNoMessage(t *testing.T) {
+	t.Run("with keys", func(t *testing.T) { deleteEmptyDestination(t, true) })
+	t.Run("without keys", func(t *testing.T) { deleteEmptyDestination(t, false) }) // as from RabbitMQ
+}
+
+// The deletion begins at various times around the arrival of the messages. The shovel declares the queue again.
+func deleteEmptyDestination(t *testing.T, deduplicate bool) {
 	withRig(t, 3, func(r *rig) {
-		r.a.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "in", "dest-uri": r.b.URIs(), "dest-queue": "out"})
+		r.a.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "in", "dest-uri": r.b.URIs(), "dest-queue": "out", "deduplicate": deduplicate})
 		for round := range 40 {
 			r.a.AwaitShovel("s", "running")
 			r.b.Via = round % 3

@@ -114,7 +114,7 @@ const sources = 1 << 63
 // restored is a message on its way back.
 func restored(from uint64, x *mq.Stored) outbox.Message {
 	m := outbox.Message{
-		Flags: x.Flags &^ (queue.Refusable | queue.StreamCommand), Priority: x.Priority, ExpiryMs: x.ExpiryMs, Content: x.Content,
+		Flags: x.Flags &^ (queue.Refusable | queue.FromLink | queue.StreamCommand), Priority: x.Priority, ExpiryMs: x.ExpiryMs, Content: x.Content,
 		Windows: []queue.Window{{ID: from | sources, Term: uint64(x.Seq)}},
 	}
 	binary.BigEndian.PutUint64(m.Windows[0].Key[:], uint64(x.Seq))

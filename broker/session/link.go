@@ -6,6 +6,7 @@ import (
 
 	"warren/broker/directreply"
 	"warren/fsm/meta"
+	"warren/fsm/queue"
 	"warren/mq"
 )
 
@@ -26,6 +27,14 @@ func (s *Session) claimOf(p *mq.Publish) *mq.Claim {
 		p.Mark.Claim.Evidence = mq.Evidence{}
 	}
 	return &p.Mark.Claim
+}
+
+// linkFlag returns queue.FromLink for a link's publish.
+func linkFlag(p *mq.Publish) uint8 {
+	if p.Mark != nil {
+		return queue.FromLink
+	}
+	return 0
 }
 
 // isReply reports whether a publish is addressed to a consumer of direct replies.

@@ -120,7 +120,8 @@ func (in *intake) admit(from mq.NodeID, x batch) {
 // isLateForLink reports whether a link's message is for a deleted queue, which may have been deleted because
 // it was empty. A refusal keeps the message at the link's source. Streams have no conditional deletion.
 func (c *core) isLateForLink(op *queue.Op, id mq.QueueID) bool {
-	return op.Claimed() && !c.group.Streams() && c.host.View().IsDeleted(id)
+	fromLink := op.Flags&queue.FromLink != 0 || op.Claimed() // older nodes do not set the flag
+	return fromLink && !c.group.Streams() && c.host.View().IsDeleted(id)
 }
 
 // beginSettlement returns the credit for a range whose settlement is not committed yet. An earlier

@@ -19,6 +19,10 @@ const StatesPriority uint8 = 4
 // for all other messages.
 const Refusable uint8 = 8
 
+// FromLink is the bit of a message's flags that says that a link has published it, and keeps it
+// if it is refused. Only a leader acts on it, before it proposes the message.
+const FromLink uint8 = 16
+
 // StreamCommand is the bit of a message's flags that says that its body is a command of package stream.
 // It has a meaning only in a stream group, and no stored message has it.
 const StreamCommand uint8 = 128
