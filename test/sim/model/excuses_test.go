@@ -46,6 +46,15 @@ func TestAnExcuseCoversOnlyItsOwnCase(t *testing.T) {
 				unbind.From = reject.SettledAt
 			}
 		}},
+		{"dead letters without a destination clog only a queue that keeps them", Conservation, func(s *script, wrong bool) {
+			s.declare("q", schedule.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"})
+			s.declare("dead", schedule.Table{
+				"x-max-length": 9, "x-overflow": "reject-publish", "x-dead-letter-exchange": "missing",
+				"x-dead-letter-strategy": either(wrong, "at-least-once", "at-most-once"),
+			})
+			s.get("dead", s.publish("dead").ID, schedule.Reject)
+			s.get("q", s.publish("q").ID, schedule.Reject)
+		}},
 		{"a purge explains no earlier loss", Conservation, func(s *script, wrong bool) {
 			s.declare("q", nil)
 			if s.publish("q"); wrong {

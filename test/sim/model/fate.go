@@ -136,17 +136,25 @@ func (f *fate) keptOut(s *stay) bool {
 }
 
 // mayBeClogged reports whether a queue may refuse messages for ever, because its room is taken by
-// dead letters that a full queue refuses, such as itself.
+// dead letters that have no destination, or that a full queue refuses, such as itself.
 func (m *model) mayBeClogged(queue string) bool {
 	refuses := func(name string) bool { return m.mayHave(name, always(), setting.refuses) }
 	if !refuses(queue) {
 		return false
 	}
-	blocked := 0
+	blocked, routed := 0, map[place]bool{}
 	for name, stays := range m.inQueue {
-		if refuses(name) {
-			blocked += len(slices.DeleteFunc(slices.Clone(stays), func(s *stay) bool { return s.parent == nil || s.parent.name != queue }))
+		for _, s := range stays {
+			if s.parent == nil || s.parent.name != queue {
+				continue
+			}
+			if routed[s.parent.place] = true; refuses(name) {
+				blocked++
+			}
 		}
+	}
+	if m.mayHave(queue, always(), setting.keepsDeadLetters) {
+		blocked += len(slices.DeleteFunc(slices.Clone(m.inQueue[queue]), func(s *stay) bool { return routed[s.place] }))
 	}
 	return blocked > m.broker.DeadLettersFree
 }
