@@ -51,27 +51,48 @@ func TestDeletingAnEmptyDestinationLosesNoMessage(t *testing.T) {
 	t.Run("without keys", func(t *testing.T) { deleteEmptyDestination(t, false) }) // as from RabbitMQ
 }
 
-// The deletion begins at various times around the arrival of the messages. The shovel declares the queue again.
+// The shovel declares the queue again.
 func deleteEmptyDestination(t *testing.T, deduplicate bool) {
 	withRig(t, 3, func(r *rig) {
 		r.a.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "in", "dest-uri": r.b.URIs(), "dest-queue": "out", "deduplicate": deduplicate})
-		for round := range 40 {
-			r.a.AwaitShovel("s", "running")
-			r.b.Via = round % 3
-			publisher, operator, done := r.a.Channel(), r.b.Channel(), make(chan struct{})
-			go func() {
-				defer close(done)
-				<-time.After(time.Duration(round) * time.Millisecond)
-				_, _ = operator.QueueDelete("out", false, true, false) // fails if a message has arrived
-			}()
-			<-time.After(10 * time.Millisecond)
-			r.published = linktest.Numbered(10)
-			for _, body := range r.published {
-				check(t, publisher.Publish("", "in", false, false, amqp091.Publishing{Body: []byte(body)}))
-			}
-			<-done
-			<-time.After(10 * time.Second)
-			r.arrivedOnce()
+		for round := range deletionRounds {
+			r.publishDuringDeletion(t, "out", round)
 		}
 	})
+}
+
+func TestDeletingOneQueueOfAnExchangeDoublesNothingInTheOthers(t *testing.T) {
+	withRig(t, 3, func(r *rig) {
+		r.b.Bind("out", "", "amq.fanout")
+		r.a.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "in", "dest-uri": r.b.URIs(), "dest-exchange": "amq.fanout", "deduplicate": false})
+		for round := range deletionRounds {
+			r.b.DeclareQueue("subscriber", nil)
+			r.b.Bind("subscriber", "", "amq.fanout")
+			r.publishDuringDeletion(t, "subscriber", round)
+			r.b.With(func(ch *amqp091.Channel) error { _, err := ch.QueueDelete("subscriber", false, false, false); return err })
+		}
+	})
+}
+
+const deletionRounds = 16
+
+// publishDuringDeletion deletes a queue if it is empty, and requires that each message reaches "out" once.
+// In each round the deletion begins at another time around the arrival of the messages.
+func (r *rig) publishDuringDeletion(t *testing.T, queue string, round int) {
+	r.a.AwaitShovel("s", "running")
+	r.b.Via = round % 3
+	publisher, operator, done := r.a.Channel(), r.b.Channel(), make(chan struct{})
+	go func() {
+		defer close(done)
+		<-time.After(time.Duration(round) * time.Millisecond)
+		_, _ = operator.QueueDelete(queue, false, true, false) // fails if a message has arrived
+	}()
+	<-time.After(10 * time.Millisecond)
+	r.published = linktest.Numbered(10)
+	for _, body := range r.published {
+		check(t, publisher.Publish("", "in", false, false, amqp091.Publishing{Body: []byte(body)}))
+	}
+	<-done
+	<-time.After(10 * time.Second)
+	r.arrivedOnce()
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 
 	"warren/broker/directreply"
+	"warren/broker/route"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/mq"
@@ -29,9 +30,10 @@ func (s *Session) claimOf(p *mq.Publish) *mq.Claim {
 	return &p.Mark.Claim
 }
 
-// linkFlag returns queue.FromLink for a link's publish.
-func linkFlag(p *mq.Publish) uint8 {
-	if p.Mark != nil {
+// linkFlag returns queue.FromLink for a link's publish to a single queue. With several queues, a refusal
+// by one would double the message in the others.
+func linkFlag(p *mq.Publish, targets []route.Target) uint8 {
+	if p.Mark != nil && len(targets) == 1 && len(targets[0].Queues) == 1 {
 		return queue.FromLink
 	}
 	return 0

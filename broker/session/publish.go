@@ -110,7 +110,7 @@ func (s *Session) Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, error
 			return 0, err
 		}
 	}
-	m := route.Message{Flags: priorityFlag(p.Content) | linkFlag(p), Priority: p.Priority, TTLMs: p.ExpirationMs, Claim: s.claimOf(p)}
+	m := route.Message{Flags: priorityFlag(p.Content) | linkFlag(p, targets), Priority: p.Priority, TTLMs: p.ExpirationMs, Claim: s.claimOf(p)}
 	if p.Persistent {
 		m.Flags |= queue.Persistent
 	}

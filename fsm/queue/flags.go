@@ -19,8 +19,8 @@ const StatesPriority uint8 = 4
 // for all other messages.
 const Refusable uint8 = 8
 
-// FromLink is the bit of a message's flags that says that a link has published it, and keeps it
-// if it is refused. Only a leader acts on it, before it proposes the message.
+// FromLink is the bit of a message's flags that says that a link has published it to a single queue,
+// and keeps it if it is refused. Only a leader acts on it, before it proposes the message.
 const FromLink uint8 = 16
 
 // StreamCommand is the bit of a message's flags that says that its body is a command of package stream.
