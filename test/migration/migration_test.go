@@ -45,6 +45,8 @@ func TestThereAndBackUnderLoadWithCutsAndKills(t *testing.T) {
 		c, l, d := q.tally()
 		if confirmed, lost, doubled = confirmed+c, lost+l, doubled+d; l > 0 || d > 0 && !q.overlaps || d > inDoubt[q.name] {
 			t.Errorf("%s: %d lost, %d doubled, %d reported as possible duplicates", q.name, l, d, inDoubt[q.name])
+		} else if inDoubt[q.name] > 0 {
+			t.Logf("%s: %d possible duplicates; a consumer competed with the link: %t", q.name, inDoubt[q.name], q.overlaps)
 		}
 	}
 	if b.cutter.cuts.Load() == 0 {
