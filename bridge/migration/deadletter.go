@@ -68,14 +68,15 @@ func (d deadLetterRoute) throughExchange(ctx context.Context, name string) (bool
 }
 
 // endsAt reports whether a queue keeps dead letters. RabbitMQ drops a message that returns to a queue
-// without a rejection, so neither the queue itself nor a retry queue does.
+// without a rejection, so neither the queue itself nor a retry queue does. A queue with a length limit may be full.
 func (d deadLetterRoute) endsAt(ctx context.Context, name string) (bool, error) {
 	if name == "" || name == d.from.Name {
 		return false, nil
 	}
 	q, err := d.remote.queue(ctx, place{d.from.VHost, name})
 	retries := q.has("message-ttl", "") && q.has("dead-letter-exchange", "")
-	return err == nil && !retries, unlessNotFound(err)
+	limited := q.limit("max-length") >= 0 || q.limit("max-length-bytes") >= 0
+	return err == nil && !retries && !limited, unlessNotFound(err)
 }
 
 // matches reports whether a binding of an exchange of some type matches every dead letter.
