@@ -4,17 +4,20 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"slices"
 	"strings"
 
+	"warren/bridge/migration/policy"
 	"warren/broker/exchange"
 )
 
 // deadLetterRoute is a search for a queue that receives every dead letter of another queue in RabbitMQ.
 type deadLetterRoute struct {
-	remote  rabbitMQ
-	from    remoteQueue
-	key     *string // nil if each message keeps its own routing key
-	visited map[string]bool
+	remote   rabbitMQ
+	policies func() (policy.Set, error)
+	from     remoteQueue
+	key      *string // nil if each message keeps its own routing key
+	visited  map[string]bool
 }
 
 type remoteBinding struct {
@@ -25,12 +28,12 @@ type remoteBinding struct {
 }
 
 // keepsDeadLetters reports whether every dead letter of a queue has a route, whatever its key and headers.
-func (r rabbitMQ) keepsDeadLetters(ctx context.Context, q remoteQueue) (bool, error) {
+func (r rabbitMQ) keepsDeadLetters(ctx context.Context, q remoteQueue, policies func() (policy.Set, error)) (bool, error) {
 	exchanges := q.values("dead-letter-exchange")
 	if len(exchanges) == 0 {
 		return false, nil
 	}
-	route := deadLetterRoute{remote: r, from: q, visited: map[string]bool{}}
+	route := deadLetterRoute{remote: r, policies: policies, from: q, visited: map[string]bool{}}
 	if keys := q.values("dead-letter-routing-key"); len(keys) > 0 {
 		route.key = &keys[0]
 	}
@@ -67,16 +70,19 @@ func (d deadLetterRoute) throughExchange(ctx context.Context, name string) (bool
 	return false, unlessNotFound(err)
 }
 
-// endsAt reports whether a queue keeps dead letters. RabbitMQ drops a message that returns to a queue
-// without a rejection, so neither the queue itself nor a retry queue does. A queue with a length limit may be full.
+// endsAt reports whether a queue keeps dead letters until they are consumed. The queue that they come
+// from does not, because RabbitMQ drops a message that returns to a queue without a rejection.
 func (d deadLetterRoute) endsAt(ctx context.Context, name string) (bool, error) {
 	if name == "" || name == d.from.Name {
 		return false, nil
 	}
 	q, err := d.remote.queue(ctx, place{d.from.VHost, name})
-	retries := q.has("message-ttl", "") && q.has("dead-letter-exchange", "")
-	limited := q.limit("max-length") >= 0 || q.limit("max-length-bytes") >= 0
-	return err == nil && !retries && !limited, unlessNotFound(err)
+	if err != nil || !q.Durable || q.Exclusive || q.AutoDelete {
+		return false, unlessNotFound(err)
+	}
+	known, err := d.remote.refreshPolicy(ctx, &q, d.policies)
+	limited := slices.ContainsFunc(policy.LimitKeys(), func(key string) bool { return q.has(key, "") })
+	return err == nil && known && !limited, err
 }
 
 // matches reports whether a binding of an exchange of some type matches every dead letter.

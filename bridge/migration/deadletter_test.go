@@ -36,6 +36,14 @@ func TestADeliveryLimitNeedsARouteForEveryDeadLetter(t *testing.T) {
 		{"fanout", ``, "", ``, "queue retry", false},
 		{"fanout", ``, "", ``, "queue short", false},
 		{"fanout", ``, "", ``, "queue small", false},
+		{"fanout", ``, "", ``, "queue capped", false},
+		{"fanout", ``, "", ``, "queue tied", false},
+		{"fanout", ``, "", ``, "queue freed", true},
+		{"fanout", ``, "", ``, "queue brief", false},
+		{"fanout", ``, "", ``, "queue expiring", false},
+		{"fanout", ``, "", ``, "queue transient", false},
+		{"fanout", ``, "", ``, "queue exclusive", false},
+		{"fanout", ``, "", ``, "queue auto", false},
 		{"fanout", ``, "", ``, "exchange bound", true},
 		{"fanout", ``, "", ``, "exchange unbound", false},
 		{"fanout", ``, "", ``, "exchange dlx", false},
@@ -54,11 +62,22 @@ func TestADeliveryLimitNeedsARouteForEveryDeadLetter(t *testing.T) {
 		toKind, to, _ := strings.Cut(c.to, " ")
 		orders := `{"vhost":"v","name":"orders","type":"quorum","arguments":{"x-dead-letter-exchange":"dlx"` + c.args + `}}`
 		remote := rabbitMQ{api.MigrationSource{URLs: []string{"http://rabbit"}}, &http.Client{Transport: fixedAPI{
-			"/api/queues/v/orders": orders,
-			"/api/queues/v/dead":   `{}`,
-			"/api/queues/v/retry":  `{"arguments":{"x-message-ttl":1000,"x-dead-letter-exchange":""}}`,
-			"/api/queues/v/short":  `{"arguments":{"x-max-length":10,"x-overflow":"reject-publish"}}`,
-			"/api/queues/v/small":  `{"effective_policy_definition":{"max-length-bytes":1000}}`,
+			"/api/queues/v/orders":     orders,
+			"/api/queues/v/dead":       `{"durable":true}`,
+			"/api/queues/v/retry":      `{"durable":true,"arguments":{"x-message-ttl":1000,"x-dead-letter-exchange":""}}`,
+			"/api/queues/v/short":      `{"durable":true,"arguments":{"x-max-length":10,"x-overflow":"reject-publish"}}`,
+			"/api/queues/v/small":      `{"durable":true,"type":"quorum","effective_policy_definition":{"max-length-bytes":1000}}`,
+			"/api/queues/v/capped":     `{"durable":true,"vhost":"v","name":"capped"}`, // the statistics lag behind the policies
+			"/api/queues/v/tied":       `{"durable":true,"vhost":"v","name":"tied"}`,
+			"/api/queues/v/freed":      `{"durable":true,"effective_policy_definition":{"max-length":1}}`,
+			"/api/queues/v/brief":      `{"durable":true,"arguments":{"x-message-ttl":1000}}`,
+			"/api/queues/v/expiring":   `{"durable":true,"arguments":{"x-expires":1000}}`,
+			"/api/queues/v/transient":  `{}`,
+			"/api/queues/v/exclusive":  `{"durable":true,"exclusive":true}`,
+			"/api/queues/v/auto":       `{"durable":true,"auto_delete":true}`,
+			"/api/operator-policies/v": `[]`,
+			"/api/policies/v": `[{"vhost":"v","name":"a","pattern":"capped|tied","definition":{"max-length":1}},
+				{"vhost":"v","name":"b","pattern":"tied","definition":{"queue-version":2}}]`,
 			"/api/exchanges/v/dlx": `{"type":"` + c.kind + `"}`,
 			"/api/exchanges/v/dlx/bindings/source": fmt.Sprintf(`[{"destination_type":%q,"destination":%q,"routing_key":%q,"arguments":{%s}}]`,
 				toKind, to, c.key, c.conditions),
@@ -71,7 +90,8 @@ func TestADeliveryLimitNeedsARouteForEveryDeadLetter(t *testing.T) {
 		if err := json.Unmarshal([]byte(orders), &q); err != nil {
 			t.Fatal(err)
 		}
-		rules, err := remote.rules(t.Context(), product{"RabbitMQ", "4.3.6"}, q, nil)
+		p := product{"RabbitMQ", "4.3.6"}
+		rules, err := remote.rules(t.Context(), p, q, remote.policySet(t.Context(), p, "v"))
 		if err != nil || (rules.NoDrain == nil) != c.drains {
 			t.Errorf("%+v: got the obstacle %v and the error %v", c, rules.NoDrain, err)
 		}

@@ -158,7 +158,7 @@ func (q remoteQueue) retryDelayMs() (longest int64) {
 
 func (q remoteQueue) limitRemedy() string {
 	if q.limit("delivery-limit") >= 0 {
-		return "remove that limit, or keep it above 0 and route all dead letters to a queue without a length limit that keeps them, " +
+		return "remove that limit, or keep it above 0 and route all dead letters to a durable queue without a length limit, TTL, expiry or auto-delete, " +
 			"through a fanout exchange or with a dead-letter-routing-key that a binding matches"
 	}
 	return "lift it with " + q.liftCommand()
@@ -184,19 +184,12 @@ func shellWord(text string) string { return "'" + strings.ReplaceAll(text, "'", 
 // rules returns the rules of a queue that the API has listed. policies returns those of its vhost.
 func (r rabbitMQ) rules(ctx context.Context, p product, q remoteQueue, policies func() (policy.Set, error)) (_ rounds.Rules, err error) {
 	known := true
-	switch {
-	case p.isWarren():
-	case q.Type == "quorum":
-		err = r.readPolicy(ctx, &q)
-	default:
-		var present policy.Set
-		if present, err = policies(); err == nil {
-			known = q.derivePolicy(present)
-		}
+	if !p.isWarren() {
+		known, err = r.refreshPolicy(ctx, &q, policies)
 	}
 	deadLetters := false
 	if err == nil && q.deliveryLimit(p) > 0 {
-		deadLetters, err = r.keepsDeadLetters(ctx, q)
+		deadLetters, err = r.keepsDeadLetters(ctx, q, policies)
 	}
 	rules := q.rules(p, deadLetters)
 	if !known {
@@ -211,6 +204,15 @@ func (r rabbitMQ) policySet(ctx context.Context, p product, vhost string) func()
 		all, err := r.policies(ctx, vhost)
 		return policy.NewSet(p.broker(), all...), err
 	})
+}
+
+// refreshPolicy gives a queue of RabbitMQ its present policy, and reports whether that is known.
+func (r rabbitMQ) refreshPolicy(ctx context.Context, q *remoteQueue, policies func() (policy.Set, error)) (known bool, _ error) {
+	if q.Type == "quorum" {
+		return true, r.readPolicy(ctx, q)
+	}
+	present, err := policies()
+	return err == nil && q.derivePolicy(present), err
 }
 
 // readPolicy gives a quorum queue its present policy. Only this form of the request has it, and only for this type.
