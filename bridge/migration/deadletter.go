@@ -70,10 +70,10 @@ func (d deadLetterRoute) throughExchange(ctx context.Context, name string) (bool
 	return false, unlessNotFound(err)
 }
 
-// endsAt reports whether a queue keeps dead letters until they are consumed. The queue that they come
-// from does not, because RabbitMQ drops a message that returns to a queue without a rejection.
+// endsAt reports whether a queue keeps dead letters until they are consumed. One that has dead letters of its own
+// may not: a message may have come from it, and RabbitMQ drops one that returns to a queue without a rejection.
 func (d deadLetterRoute) endsAt(ctx context.Context, name string) (bool, error) {
-	if name == "" || name == d.from.Name {
+	if name == "" {
 		return false, nil
 	}
 	q, err := d.remote.queue(ctx, place{d.from.VHost, name})
@@ -82,7 +82,7 @@ func (d deadLetterRoute) endsAt(ctx context.Context, name string) (bool, error) 
 	}
 	known, err := d.remote.refreshPolicy(ctx, &q, d.policies)
 	limited := slices.ContainsFunc(policy.LimitKeys(), func(key string) bool { return q.has(key, "") })
-	return err == nil && known && !limited, err
+	return err == nil && known && !limited && !q.has("dead-letter-exchange", ""), err
 }
 
 // matches reports whether a binding of an exchange of some type matches every dead letter.

@@ -34,6 +34,8 @@ func TestADeliveryLimitNeedsARouteForEveryDeadLetter(t *testing.T) {
 		{"fanout", ``, "", ``, "queue dead", true},
 		{"fanout", ``, "", ``, "queue orders", false},
 		{"fanout", ``, "", ``, "queue retry", false},
+		{"fanout", ``, "", ``, "queue delay", false},
+		{"fanout", ``, "", ``, "queue partner", false},
 		{"fanout", ``, "", ``, "queue short", false},
 		{"fanout", ``, "", ``, "queue small", false},
 		{"fanout", ``, "", ``, "queue capped", false},
@@ -60,11 +62,13 @@ func TestADeliveryLimitNeedsARouteForEveryDeadLetter(t *testing.T) {
 		{"x-local-random", ``, "", ``, "queue dead", false},
 	} {
 		toKind, to, _ := strings.Cut(c.to, " ")
-		orders := `{"vhost":"v","name":"orders","type":"quorum","arguments":{"x-dead-letter-exchange":"dlx"` + c.args + `}}`
+		orders := `{"vhost":"v","name":"orders","type":"quorum","durable":true,"arguments":{"x-dead-letter-exchange":"dlx"` + c.args + `}}`
 		remote := rabbitMQ{api.MigrationSource{URLs: []string{"http://rabbit"}}, &http.Client{Transport: fixedAPI{
 			"/api/queues/v/orders":     orders,
 			"/api/queues/v/dead":       `{"durable":true}`,
 			"/api/queues/v/retry":      `{"durable":true,"arguments":{"x-message-ttl":1000,"x-dead-letter-exchange":""}}`,
+			"/api/queues/v/delay":      `{"durable":true,"arguments":{"x-dead-letter-exchange":""}}`, // for messages with their own TTL
+			"/api/queues/v/partner":    `{"durable":true,"type":"quorum","effective_policy_definition":{"dead-letter-exchange":"dlx"}}`,
 			"/api/queues/v/short":      `{"durable":true,"arguments":{"x-max-length":10,"x-overflow":"reject-publish"}}`,
 			"/api/queues/v/small":      `{"durable":true,"type":"quorum","effective_policy_definition":{"max-length-bytes":1000}}`,
 			"/api/queues/v/capped":     `{"durable":true,"vhost":"v","name":"capped"}`, // the statistics lag behind the policies
