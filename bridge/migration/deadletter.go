@@ -77,7 +77,7 @@ func (d deadLetterRoute) endsAt(ctx context.Context, name string) (bool, error) 
 		return false, nil
 	}
 	q, err := d.remote.queue(ctx, place{d.from.VHost, name})
-	if err != nil || !q.Durable || q.Exclusive || q.AutoDelete {
+	if err != nil || !q.Durable || q.Exclusive || q.AutoDelete || !q.isRunning() || q.Type == "stream" { // no link moves a stream's messages
 		return false, unlessNotFound(err)
 	}
 	known, err := d.remote.refreshPolicy(ctx, &q, d.policies)

@@ -158,8 +158,9 @@ func (q remoteQueue) retryDelayMs() (longest int64) {
 
 func (q remoteQueue) limitRemedy() string {
 	if q.limit("delivery-limit") >= 0 {
-		return "remove that limit, or keep it above 0 and route all dead letters to a durable queue without a length limit, TTL, expiry, auto-delete or dead-letter exchange, " +
-			"through a fanout exchange or with a dead-letter-routing-key that a binding matches"
+		return "remove that limit, or keep it above 0 and route all dead letters to a running, durable classic or quorum queue " +
+			"without a length limit, TTL, expiry, auto-delete or dead-letter exchange, through a fanout exchange " +
+			"or with a dead-letter-routing-key that a binding matches"
 	}
 	return "lift it with " + q.liftCommand()
 }
