@@ -80,6 +80,11 @@ func (d deadLetterRoute) endsAt(ctx context.Context, name string) (bool, error) 
 	if err != nil || !q.Durable || q.Exclusive || q.AutoDelete || !q.isRunning() || q.Type == "stream" { // no link moves a stream's messages
 		return false, unlessNotFound(err)
 	}
+	// Only a list of queues reports a classic queue as down after its node has crashed.
+	nodes, err := d.remote.nodes(ctx)
+	if err != nil || slices.ContainsFunc(nodes, func(n remoteNode) bool { return n.Name == q.Node && !n.Running }) {
+		return false, err
+	}
 	known, err := d.remote.refreshPolicy(ctx, &q, d.policies)
 	limited := slices.ContainsFunc(policy.LimitKeys(), func(key string) bool { return q.has(key, "") })
 	return err == nil && known && !limited && !q.has("dead-letter-exchange", ""), err

@@ -47,6 +47,7 @@ func TestADeliveryLimitNeedsARouteForEveryDeadLetter(t *testing.T) {
 		{"fanout", ``, "", ``, "queue exclusive", false},
 		{"fanout", ``, "", ``, "queue auto", false},
 		{"fanout", ``, "", ``, "queue down", false},
+		{"fanout", ``, "", ``, "queue killed", false},
 		{"fanout", ``, "", ``, "queue stream", false},
 		{"fanout", ``, "", ``, "exchange bound", true},
 		{"fanout", ``, "", ``, "exchange unbound", false},
@@ -67,7 +68,8 @@ func TestADeliveryLimitNeedsARouteForEveryDeadLetter(t *testing.T) {
 		orders := `{"vhost":"v","name":"orders","type":"quorum","durable":true,"arguments":{"x-dead-letter-exchange":"dlx"` + c.args + `}}`
 		remote := rabbitMQ{api.MigrationSource{URLs: []string{"http://rabbit"}}, &http.Client{Transport: fixedAPI{
 			"/api/queues/v/orders":     orders,
-			"/api/queues/v/dead":       `{"durable":true}`,
+			"/api/queues/v/dead":       `{"durable":true,"node":"up"}`,
+			"/api/queues/v/killed":     `{"durable":true,"node":"down","state":"running"}`,
 			"/api/queues/v/retry":      `{"durable":true,"arguments":{"x-message-ttl":1000,"x-dead-letter-exchange":""}}`,
 			"/api/queues/v/delay":      `{"durable":true,"arguments":{"x-dead-letter-exchange":""}}`, // for messages with their own TTL
 			"/api/queues/v/partner":    `{"durable":true,"type":"quorum","effective_policy_definition":{"dead-letter-exchange":"dlx"}}`,
@@ -83,6 +85,7 @@ func TestADeliveryLimitNeedsARouteForEveryDeadLetter(t *testing.T) {
 			"/api/queues/v/auto":       `{"durable":true,"auto_delete":true}`,
 			"/api/queues/v/down":       `{"durable":true,"state":"down"}`,
 			"/api/queues/v/stream":     `{"durable":true,"type":"stream"}`,
+			"/api/nodes":               `[{"name":"up","running":true},{"name":"down"}]`,
 			"/api/operator-policies/v": `[]`,
 			"/api/policies/v": `[{"vhost":"v","name":"a","pattern":"capped|tied","definition":{"max-length":1}},
 				{"vhost":"v","name":"b","pattern":"tied","definition":{"queue-version":2}}]`,

@@ -152,6 +152,7 @@ func (r rabbitMQ) nodes(ctx context.Context) ([]remoteNode, error) {
 
 type remoteQueue struct {
 	VHost, Name, Type, Leader, State string
+	Node                             string
 	Durable, Exclusive               bool
 	AutoDelete                       bool `json:"auto_delete"`
 	Messages                         int64
@@ -168,7 +169,7 @@ type remotePolicy struct {
 	Definition object
 }
 
-const queueColumns = "?columns=vhost,name,type,leader,state,durable,exclusive,auto_delete,messages,messages_ready," +
+const queueColumns = "?columns=vhost,name,type,node,leader,state,durable,exclusive,auto_delete,messages,messages_ready," +
 	"message_bytes,arguments,effective_policy_definition"
 
 func (q remoteQueue) place() place { return place{q.VHost, q.Name} }
