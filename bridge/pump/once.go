@@ -124,7 +124,17 @@ func dedupValue(c mq.Content, name string) (value any, ok bool) {
 	} else {
 		value, _ = format.Headers(c).Get(name)
 	}
-	return value, value != nil && value != ""
+	switch v := value.(type) {
+	case string:
+		return v, v != ""
+	case []byte:
+		return v, len(v) > 0
+	case []any:
+		return v, len(v) > 0
+	case mq.Table:
+		return v, len(v) > 0
+	}
+	return value, value != nil
 }
 
 // nextRound retries the refused messages. A nack does not say whether a queue is full or has fenced
