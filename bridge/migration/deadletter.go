@@ -77,7 +77,8 @@ func (d deadLetterRoute) endsAt(ctx context.Context, name string) (bool, error) 
 		return false, nil
 	}
 	q, err := d.remote.queue(ctx, place{d.from.VHost, name})
-	if err != nil || !q.Durable || q.Exclusive || q.AutoDelete || !q.isRunning() || q.Type == "stream" { // no link moves a stream's messages
+	linked := q.Durable && !q.Exclusive && !q.AutoDelete && q.Type != "stream" // or its messages would stay behind
+	if err != nil || !linked || !q.isRunning() {
 		return false, unlessNotFound(err)
 	}
 	// Only a list of queues reports a classic queue as down after its node has crashed.
