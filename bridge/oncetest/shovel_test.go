@@ -69,7 +69,10 @@ func TestDeletingOneQueueOfAnExchangeDoublesNothingInTheOthers(t *testing.T) {
 			r.b.DeclareQueue("subscriber", nil)
 			r.b.Bind("subscriber", "", "amq.fanout")
 			r.publishDuringDeletion(t, "subscriber", round)
-			r.b.With(func(ch *amqp091.Channel) error { _, err := ch.QueueDelete("subscriber", false, false, false); return err })
+			r.b.With(func(ch *amqp091.Channel) error {
+				_, err := ch.QueueDelete("subscriber", false, false, false)
+				return err
+			})
 		}
 	})
 }
