@@ -208,6 +208,16 @@ func TestSettlementsKeepTheirEffectAndOrder(t *testing.T) {
 			s.fault(fault.PowerOff)
 			s.get("q", 0, schedule.Ack).Redelivered = true
 		}},
+		{"a cancelled consumer hides a requeued message only until its end", Order, func(s *script, wrong bool) {
+			s.declare("q", nil)
+			s.get("q", s.publish("q").ID, schedule.Requeue)
+			consumer := &history.Consumer{Start: s.do(schedule.Step{Op: schedule.Consume, Queue: "q"}), Ending: history.Cancelled, End: s.next()}
+			s.Consumers = append(s.Consumers, consumer)
+			if s.get("q", s.publish("q").ID, schedule.Ack); !wrong {
+				consumer.End = s.next()
+			}
+			s.get("q", 0, schedule.Ack).Redelivered = true
+		}},
 		{"dead letters keep the order of their rejects", Order, func(s *script, wrong bool) {
 			s.declareWithDeadLetters()
 			s.get("q", s.publish("q").ID, schedule.Reject)

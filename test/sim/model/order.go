@@ -132,9 +132,10 @@ func (m *model) readyFor(w wait, ch *history.Channel, t moment) bool {
 	}
 	returned := p.Settlement != schedule.Hold && p.tookEffectBefore(connection, t) ||
 		p.Settlement == schedule.Hold && p.channel.Ending == history.Closed && m.faults.deadline(p.channel.End.To) < t
-	// Only a consumer that ends with its channel can have had the message without a trace.
+	// Only a consumer that ends can have had the message without a trace. A cancelled one has returned it by cancel-ok.
 	return returned && !slices.ContainsFunc(m.consumers[w.name], func(c *history.Consumer) bool {
-		return c.Ending > history.Cancelled && m.faults.effect(c.End, history.Unknown).Overlaps(span{From: min(t, p.SettledAt), To: w.next.At}) ||
+		return c.Ending == history.Cancelled && c.End.Overlaps(span{From: t, To: w.next.At}) ||
+			c.Ending > history.Cancelled && m.faults.effect(c.End, history.Unknown).Overlaps(span{From: min(t, p.SettledAt), To: w.next.At}) ||
 			c.Ending > history.Cancelled && c.Start.From < w.next.At && c.End.To > p.At && c.Start.Channel != p.channel
 	})
 }
