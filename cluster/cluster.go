@@ -498,6 +498,9 @@ func (c *Cluster) Forget(id string) {
 	c.crashes.Alive(id)
 }
 
+// Remember durably records a member's address, so that this node dials and admits it after a restart.
+func (c *Cluster) Remember(id string) error { return c.addresses.Remember(id) }
+
 // Meet opens the lane to a member. Gossip does not tell of one that has ended before this node began.
 func (c *Cluster) Meet(id string) { c.openLane(id) }
 

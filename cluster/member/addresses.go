@@ -136,22 +136,34 @@ func (a *Addresses) Run(ctx context.Context, members func(id string) bool) {
 		case <-ctx.Done():
 			return
 		}
-		known := map[string]string{}
-		for id, addrs := range a.All() {
-			if members(id) {
-				known[id] = addrs[0]
-			}
-		}
-		err := a.id.Update(func(f *identity.File) bool {
-			if f.ClusterID == "" || maps.Equal(f.Members, known) {
-				return false
-			}
-			f.Members = known
-			return true
-		})
-		if err != nil {
+		if err := a.save(slices.DeleteFunc(slices.Collect(maps.Keys(a.All())), func(id string) bool { return !members(id) })); err != nil {
 			a.log.Error("failed to save the addresses of the cluster members", "err", err)
 		}
 		await.For(ctx, saveEvery)
 	}
+}
+
+// Remember returns when node.json has an address of a member, unless none is known.
+func (a *Addresses) Remember(id string) error {
+	if _, saved := a.id.Get().Members[id]; saved {
+		return nil
+	}
+	return a.save([]string{id})
+}
+
+// save adds members to node.json, updates the addresses there, and removes the forgotten nodes.
+func (a *Addresses) save(members []string) error {
+	return a.id.Update(func(f *identity.File) bool {
+		known := map[string]string{}
+		for _, id := range slices.AppendSeq(members, maps.Keys(f.Members)) {
+			if addrs := a.Find(id); len(addrs) > 0 {
+				known[id] = addrs[0]
+			}
+		}
+		if f.ClusterID == "" || maps.Equal(f.Members, known) {
+			return false
+		}
+		f.Members = known
+		return true
+	})
 }

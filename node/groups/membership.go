@@ -136,6 +136,10 @@ func (ms *Members) changeMembers(ctx context.Context, c meta.Current, w Wishes, 
 	case changeAdd:
 		return group.AddNonvoter(ctx, step.id, index)
 	case changePromote:
+		// After a restart this node may need the new vote to read the metadata, which alone would name the voter.
+		if err := ms.cluster.Remember(step.id); err != nil {
+			return err
+		}
 		return group.AddVoter(ctx, step.id, index)
 	case changeDemote:
 		return group.DemoteVoter(ctx, step.id, index)
