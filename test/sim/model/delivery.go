@@ -87,7 +87,9 @@ func (m *model) judgeSettlement(d *delivery, timeouts bool) {
 	case d.Settlement == schedule.Hold || timeouts || d.processed == never:
 	case d.CommittedAt != 0: // a fault that begins after tx.commit-ok cannot undo it
 		d.sure = m.faults.connected(span{From: dispatched, To: max(dispatched, d.CommittedAt-m.broker.Latency)})
-	case d.Request.NoAck || closed && d.processed > d.channel.End.From:
+	case d.Request.NoAck: // a new leader repeats the delivery unless its removal was committed
+		d.sure = m.faults.calm(span{From: dispatched - rebalanceWait, To: d.processed})
+	case closed && d.processed > d.channel.End.From:
 		d.sure = m.faults.calm(during)
 	default:
 		d.sure = d.processed <= d.channel.End.From && m.faults.connected(during)

@@ -208,6 +208,15 @@ func TestSettlementsKeepTheirEffectAndOrder(t *testing.T) {
 			s.fault(fault.PowerOff)
 			s.get("q", 0, schedule.Ack).Redelivered = true
 		}},
+		{"a delivery without ack can be repeated only soon after a fault", Uniqueness, func(s *script, wrong bool) {
+			s.declare("q", nil)
+			s.publish("q")
+			s.fault(fault.Grow)
+			s.now -= either(wrong, 5*time.Second, 0)
+			s.get("q", 0, schedule.Ack).Request.NoAck = true
+			again := s.get("q", 0, schedule.Ack)
+			again.Redelivered, again.Request.NoAck = true, true
+		}},
 		{"a cancelled consumer hides a requeued message only until its end", Order, func(s *script, wrong bool) {
 			s.declare("q", nil)
 			s.get("q", s.publish("q").ID, schedule.Requeue)

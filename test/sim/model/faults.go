@@ -13,6 +13,9 @@ import (
 // the other nodes to claim their deliveries.
 const aftermath = 2500 * time.Millisecond
 
+// rebalanceWait is how long after the aftermath the cluster may still hand over leaderships to even them out.
+const rebalanceWait = 5 * time.Second
+
 // faultSpans holds the spans that faults touch, and bounds the time at which a request takes effect.
 //
 // In a disturbance, requests may be delayed. In a breakdown, nodes or links may also fail and lose
