@@ -425,3 +425,28 @@ func TestAccessWarnings(t *testing.T) {
 		}
 	}
 }
+
+func TestANodeFindsAMemberThatWasDownWhenItJoined(t *testing.T) {
+	l := newLAN(t)
+	nodes := l.grown(3, Access{})
+	a, b, absent := nodes[0], nodes[1], nodes[2]
+	absent.stop(t)
+	clustertest.Eventually(t, "gossip reports the node as down", func() bool {
+		x, _ := a.gossip.Member(absent.id)
+		y, _ := b.gossip.Member(absent.id)
+		return !x.Alive && !y.Alive
+	})
+	a.gate.Allow(network.Address(4))
+	late, _ := l.start(l.config(4, 1))
+	late.formed(t)
+	l.settle([]*node{a, b, late})
+	clustertest.Eventually(t, "the new node has the address", func() bool { return len(late.addresses.Find(absent.id)) > 0 })
+	if err := late.Meet(absent.id); err != nil { // the metadata name it
+		t.Fatal(err)
+	}
+	a.stop(t)
+	b.stop(t)
+	late = l.restart(late, func(*Config) {})
+	absent, _ = l.start(absent.cfg)
+	meshed(t, []*node{late, absent})
+}

@@ -498,11 +498,16 @@ func (c *Cluster) Forget(id string) {
 	c.crashes.Alive(id)
 }
 
-// Remember durably records a member's address, so that this node dials and admits it after a restart.
-func (c *Cluster) Remember(id string) error { return c.addresses.Remember(id) }
-
-// Meet opens the lane to a member. Gossip does not tell of one that has ended before this node began.
-func (c *Cluster) Meet(id string) { c.openLane(id) }
+// Meet opens the lane to a member, and durably records its address if that is known. Gossip does not report a
+// member that stopped before this node started. After a restart, this node may need that member's vote to read
+// the metadata, so it has to dial and admit it by node.json alone.
+func (c *Cluster) Meet(id string) error {
+	if id == c.id {
+		return nil
+	}
+	c.openLane(id)
+	return c.addresses.Remember(id)
+}
 
 // HasForgotten reports whether Forget was called for a node.
 func (c *Cluster) HasForgotten(id string) bool { return c.addresses.IsForgotten(id) }

@@ -45,7 +45,7 @@ func (n *Node) tend(ctx context.Context) {
 			if !n.broker.View().Initialized() {
 				continue
 			}
-			n.raftMembers.MeetMembers()
+			n.warnFailed("saving the addresses of members", n.raftMembers.MeetMembers())
 			n.warnFailed("releasing the resources of nodes that are down", n.raftMembers.EndDead(ctx))
 			n.warnFailed("recording unreachable new members", n.raftMembers.NoteUnserved(ctx))
 			n.warnFailed("cleaning up abandoned queue moves", n.broker.EndAbandoned(ctx))

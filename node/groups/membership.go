@@ -136,8 +136,7 @@ func (ms *Members) changeMembers(ctx context.Context, c meta.Current, w Wishes, 
 	case changeAdd:
 		return group.AddNonvoter(ctx, step.id, index)
 	case changePromote:
-		// After a restart this node may need the new vote to read the metadata, which alone would name the voter.
-		if err := ms.cluster.Remember(step.id); err != nil {
+		if err := ms.cluster.Meet(step.id); err != nil { // a restart right after the change must find the voter
 			return err
 		}
 		return group.AddVoter(ctx, step.id, index)
@@ -299,10 +298,11 @@ func those(ids []string, is func(id string) bool) (out []string) {
 }
 
 // MeetMembers has this node look for all other members. One that it has never met would never be missed.
-func (ms *Members) MeetMembers() {
+func (ms *Members) MeetMembers() (err error) {
 	for _, n := range ms.broker.View().Nodes() {
-		ms.cluster.Meet(string(n.ID))
+		err = errors.Join(err, ms.cluster.Meet(string(n.ID)))
 	}
+	return err
 }
 
 // DropForgotten ends what this node keeps up for nodes that were removed. One that votes on the metadata stays

@@ -35,7 +35,7 @@ func (ms *Members) unserved(c meta.Current) ([]meta.Op, error) {
 		if v.NodeByID(id) != nil || v.IsForgotten(id) || s.ID == ms.cluster.ID() {
 			continue
 		}
-		ms.cluster.Meet(s.ID) // or it would never be missed
+		_ = ms.cluster.Meet(s.ID) // or it would never be missed; the next call repeats a failed save
 		if ms.cluster.Silence(s.ID) > unservedAfter {
 			name := cmp.Or(ms.heard[s.ID].Name, s.ID)
 			ms.slog.Warn("a member became unreachable before it finished its first start", "peer", s.ID, "name", name)
