@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -74,7 +75,7 @@ func TestEveryCheckCanFail(t *testing.T) {
 		if hasNoSubject := exit == 0 && strings.Contains(out, "Warren has no "); hasNoSubject {
 			continue
 		}
-		if exit != api.ExitUnavailable || out != "" || nodes[c.Name] == "" && strings.Contains(said, "503") {
+		if exit != api.ExitUnavailable || out != "" || nodes[c.Name] == "" && regexp.MustCompile(`\b503\b`).MatchString(said) {
 			t.Errorf("%s: exit %d, %s%s", c.Name, exit, out, said)
 		}
 	}
