@@ -77,7 +77,7 @@ func TestDeletingOneQueueOfAnExchangeDoublesNothingInTheOthers(t *testing.T) {
 	})
 }
 
-const deletionRounds = 16
+const deletionRounds = 40
 
 // publishDuringDeletion deletes a queue if it is empty, and requires that each message reaches "out" once.
 // In each round the deletion begins at another time around the arrival of the messages.
