@@ -136,14 +136,20 @@ func (a *Addresses) Run(ctx context.Context, members func(id string) bool) {
 		case <-ctx.Done():
 			return
 		}
-		if err := a.save(slices.DeleteFunc(slices.Collect(maps.Keys(a.All())), func(id string) bool { return !members(id) })); err != nil {
+		var ids []string
+		for id := range a.All() {
+			if members(id) {
+				ids = append(ids, id)
+			}
+		}
+		if err := a.save(ids); err != nil {
 			a.log.Error("failed to save the addresses of the cluster members", "err", err)
 		}
 		await.For(ctx, saveEvery)
 	}
 }
 
-// Remember returns when node.json has an address of a member, unless none is known.
+// Remember durably adds a member to node.json. It does nothing if the member has no known address.
 func (a *Addresses) Remember(id string) error {
 	if _, saved := a.id.Get().Members[id]; saved {
 		return nil
