@@ -20,10 +20,11 @@ func (ch *channel) publish(s schedule.Step) {
 	d := ch.driver
 	d.mu.Lock()
 	var to requester
-	if s.Key == schedule.ReplyQueue {
+	isReply := s.Key == schedule.ReplyQueue
+	if isReply {
 		to, s.Key = d.requester, d.requester.address
 	}
-	if ch.record.Ending != history.Open || s.Key == "" {
+	if ch.record.Ending != history.Open || isReply && to.address == "" {
 		d.mu.Unlock()
 		return
 	}
