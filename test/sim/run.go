@@ -178,6 +178,12 @@ func queuesOf(steps []schedule.Step) (queues []string, refusing map[string]bool)
 		if step.Op == schedule.DeclareQueue || step.SubscribesToExchange() {
 			declared[step.Queue] = true
 		}
+		if step.Op == schedule.Import {
+			imported, _ := queuesOf(step.Declarations())
+			for _, q := range imported {
+				declared[q] = true
+			}
+		}
 	}
 	for _, step := range steps {
 		for q := range declared {

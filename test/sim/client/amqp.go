@@ -27,8 +27,12 @@ func (c *amqp) handshake(user, password string) error {
 		switch m := m.(type) {
 		case *wire.ConnectionStart:
 			capabilities := mq.Table{{Key: "consumer_cancel_notify", Value: true}, {Key: "authentication_failure_close", Value: true}}
+			properties := mq.Table{{Key: "capabilities", Value: capabilities}}
+			if c.client != nil && c.client.connectionName != "" {
+				properties = append(properties, mq.Field{Key: "connection_name", Value: c.client.connectionName})
+			}
 			c.send(0, wire.ConnectionStartOk{
-				ClientProperties: mq.Table{{Key: "capabilities", Value: capabilities}},
+				ClientProperties: properties,
 				Mechanism:        "PLAIN", Response: "\x00" + user + "\x00" + password, Locale: "en_US",
 			})
 		case *wire.ConnectionTune:

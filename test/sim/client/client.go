@@ -21,6 +21,8 @@ type client struct {
 	idle       <-chan struct{} // closed when the steps so far have ended
 	blocked    <-chan struct{} // the latest step that took too long to wait for; only Perform uses it
 	connection *connection     // nil while it has none
+	// connectionName is the client property connection_name, if it is not empty.
+	connectionName string
 }
 
 // enqueue runs work after the client's earlier steps. The driver's mutex is held.

@@ -51,7 +51,7 @@ func outcome(op schedule.Op, err error) history.Outcome {
 		return history.Done
 	case errors.Is(err, errNothingToDo):
 		return history.Refused
-	case op == schedule.Restore: // consists of several requests
+	case op == schedule.Restore || op == schedule.Import: // can fail halfway
 		return history.Unknown
 	case errors.As(err, &dial) && dial.Op == "dial",
 		errors.As(err, &refusal) && (refusal.Exit == api.ExitUsage || refusal.Exit == api.ExitData || refusal.Exit == api.ExitNoUser):
@@ -72,6 +72,8 @@ func (d *Driver) run(node int, r *history.Request) error {
 		return d.makeBackup(node, r)
 	case schedule.Restore:
 		return d.restore(node, r)
+	case schedule.Import:
+		return d.importDefinitions(node, r.Step)
 	case schedule.CancelMove:
 		return d.onFirst(node, api.Request{Verb: "list_moves"}, "id", r.Op)
 	case schedule.CancelDelayed, schedule.SendDelayed:

@@ -108,6 +108,8 @@ func (d *Driver) begin(s schedule.Step) <-chan struct{} {
 		return d.after(nil, func() { d.broker.Inject(s.Fault) })
 	case s.Op == schedule.Tail:
 		return d.after(nil, func() { d.tail(s) })
+	case s.Op == schedule.List:
+		return d.after(nil, func() { d.list(s) })
 	case s.Op == schedule.Login || s.Op == schedule.HTTPLogin:
 		return d.after(nil, func() { d.logins(s) })
 	case s.Op == schedule.MoveQueue || s.Op == schedule.MoveMessages || s.Op == schedule.Backup && s.Async:

@@ -46,6 +46,7 @@ type History struct {
 	Consumers  []*Consumer
 	Deliveries []*Delivery
 	Tails      []*Tail
+	Listed     []Listed
 	Faults     []Fault
 	// ProtocolErrors describe frames that no broker may send.
 	ProtocolErrors []string
@@ -189,6 +190,14 @@ type Tailed struct {
 	Message  int
 	Position uint64
 	HasBCC   bool
+}
+
+// Listed says how often a list of the HTTP API has shown a channel, or its connection.
+type Listed struct {
+	Span
+	List    string
+	Channel *Channel
+	Times   int
 }
 
 // Fault lasts from its injection until the cluster was healthy again.

@@ -108,6 +108,7 @@ func Check(h *history.History, b Broker) []Violation {
 	m.checkReplies()
 	m.checkBackups()
 	m.checkTails()
+	m.checkLists()
 	m.checkAccess()
 	m.checkProgress()
 	return m.violations

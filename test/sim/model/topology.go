@@ -38,6 +38,10 @@ func (m *model) buildTopology() {
 			userDeletions = append(userDeletions, w)
 		case r.Op == schedule.Restore:
 			m.restore(r, w)
+		case r.Op == schedule.Import:
+			for _, declaration := range r.Declarations() {
+				m.apply(&history.Request{Step: declaration}, w)
+			}
 		default:
 			m.apply(r, w)
 		}

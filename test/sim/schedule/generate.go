@@ -58,6 +58,7 @@ func Generate(seed uint64) *Schedule {
 	addSTOMP(s, generators, setUpSteps)
 	addTails(s, generators, setUpSteps)
 	addDistance(s, generators, setUpSteps)
+	addBulk(s, generators[0], setUpSteps)
 	return s
 }
 

@@ -40,6 +40,7 @@ const (
 	Login     Op = "connection.open" // Count attempts as the restricted user
 	HTTPLogin Op = "http.login"
 	Tail      Op = "http.tail" // Count polls of a live tail of Queue, or of Exchange with the pattern Key
+	List      Op = "http.list" // of many connections of its own, and of their channels
 	Inject    Op = "cluster.fault"
 )
 
@@ -75,6 +76,7 @@ const (
 	CancelMove           Op = "cancel_move"
 	CancelDelayed        Op = "cancel_delayed_message"
 	SendDelayed          Op = "send_delayed_message"
+	Import               Op = "import_definitions" // of Count queues that are bound to a fanout Exchange
 	Backup               Op = "backup"
 	Restore              Op = "restore" // the latest backup: of Queue, or else of the vhost
 )
