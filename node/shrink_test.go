@@ -2,7 +2,8 @@ package node
 
 import (
 	"context"
-	"encoding/binary"
+	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -12,11 +13,15 @@ import (
 	"warren/fsm/meta"
 	"warren/mq"
 	"warren/node/groups"
+	"warren/node/membership"
 	"warren/node/peers"
 )
 
+// allNodes stands for the IDs of all nodes in threeOneBehind.
+const allNodes = "*"
+
 // threeOneBehind is a cluster of three nodes that vote on everything. The first leads the queues, and the one whose id
-// is in behind says that it has none of their log yet.
+// is in behind says that it has applied no entry yet. The metadata log is still too short for that to matter.
 func threeOneBehind(t *testing.T) (nodes []*running, behind *atomic.Value) {
 	t.Helper()
 	behind = new(atomic.Value)
@@ -24,7 +29,7 @@ func threeOneBehind(t *testing.T) (nodes []*running, behind *atomic.Value) {
 		cfg.Groups, cfg.MoveReplicasAfter = 1, time.Hour
 		return startWith(t, cfg, func(n *Node) {
 			n.cluster.OnCall(peers.Applied, func(ctx context.Context, from string, req []byte) ([]byte, error) {
-				if binary.BigEndian.Uint64(req) == 1 && behind.Load() == n.cluster.ID() {
+				if id := behind.Load(); id == n.cluster.ID() || id == allNodes {
 					return make([]byte, 8), nil
 				}
 				return n.groups.OnApplied(ctx, from, req)
@@ -65,7 +70,38 @@ func TestANodeLeavesOnlyWhenTheOthersHaveCaughtUp(t *testing.T) {
 	if err := leader.members.Shrink(t.Context(), goes.cfg.Name); err != nil {
 		t.Error(err)
 	}
+	if slices.Contains(voters(t, nodes[:2], groups.Metadata), goes.cluster.ID()) {
+		t.Error("the command has ended, but the node still votes on the metadata")
+	}
 	<-goes.ended // it was removed
+	close(goes.ended)
+}
+
+// The metadata record a removal before their group takes the node's vote. Until then, the others may need it.
+func TestAForgottenNodeMustKeepRunningWhileItVotes(t *testing.T) {
+	t.Parallel() // it waits most of its time
+	nodes, behind := threeOneBehind(t)
+	ch := nodes[0].channel()
+	for i := range 2 * groups.CatchUpEntries {
+		declare(t, ch, fmt.Sprint("q", i))
+	}
+	stays, goes := nodes[0], nodes[2]
+	behind.Store(allNodes) // so that no leader takes the vote
+	if err := stays.broker.Operator().ForgetNode(t.Context(), mq.NodeID(goes.cluster.ID())); err != nil {
+		t.Fatal(err)
+	}
+	if gone, err := peers.Call[struct{}, bool](peers.Expelled).Ask(t.Context(), goes.cluster, stays.cluster.ID(), struct{}{}); gone || err != nil {
+		t.Errorf("the node is told to exit: %v, %v", gone, err)
+	}
+	soon, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+	defer cancel()
+	if err := stays.members.Shrink(soon, goes.cfg.Name); err == nil || !strings.Contains(err.Error(), "keep it running") {
+		t.Errorf("a repeated shrink: %v", err)
+	}
+	behind.Store("")
+	if err := <-goes.ended; !errors.Is(err, membership.ErrExpelled) {
+		t.Errorf("the node ends with %v", err)
+	}
 	close(goes.ended)
 }
 

@@ -305,14 +305,10 @@ func (ms *Members) MeetMembers() (err error) {
 	return err
 }
 
-// DropForgotten ends what this node keeps up for nodes that were removed. One that votes on the metadata stays
-// within reach until that is over: of two nodes, neither could remove the other without it. Any View will do:
-// a node that was removed never becomes a member again.
+// DropForgotten closes the connections to nodes whose removal is complete.
 func (ms *Members) DropForgotten() {
-	members, _, err := ms.replicas.Get(Metadata).Servers()
 	for id := range ms.broker.View().Forgotten() {
-		votes := slices.Contains(members, raftgroup.Server{ID: string(id), Voter: true})
-		if err == nil && !votes && !ms.cluster.HasForgotten(string(id)) {
+		if !ms.cluster.HasForgotten(string(id)) && ms.replicas.IsRemoved(id) {
 			ms.cluster.Forget(string(id))
 		}
 	}

@@ -47,6 +47,18 @@ func (r *Replicas) caughtUp(ctx context.Context, group *raftgroup.Group, id stri
 	return err == nil && applied+CatchUpEntries >= committed
 }
 
+// IsRemoved reports whether a node's removal is complete: the metadata have forgotten it, and a committed
+// configuration of their group has taken its vote. Between those two steps, the node must keep running and stay
+// connected: of two nodes, neither can be elected alone. Any View will do, because no removal is undone.
+func (r *Replicas) IsRemoved(id mq.NodeID) bool {
+	group := r.Get(Metadata)
+	if group == nil || !r.broker.View().IsForgotten(id) {
+		return false
+	}
+	servers, _, err := group.Servers()
+	return err == nil && !slices.Contains(servers, raftgroup.Server{ID: string(id), Voter: true})
+}
+
 // CanDoWithout is nil if a group goes on once a node is no member of it any more: a majority of those who stay is
 // whole, and has what is committed. Any node can tell, also one without the group.
 func (r *Replicas) CanDoWithout(ctx context.Context, id mq.GroupID, node string) error {

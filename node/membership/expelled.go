@@ -44,23 +44,36 @@ func (m *Manager) AwaitExpulsion(ctx context.Context) error {
 				continue
 			}
 		}
-		for _, peer := range m.Cluster.Members() {
-			if peer.ID == m.Cluster.ID() {
-				continue
-			}
-			ask, cancel := context.WithTimeout(ctx, doubtMax)
-			gone, err := askExpelled.Ask(ask, m.Cluster, peer.ID, struct{}{})
-			cancel()
-			if err == nil && gone {
-				return removed
-			}
+		if m.isExpelled(ctx) {
+			return removed
 		}
 	}
+}
+
+// isExpelled reports whether another node knows that this one's removal is complete.
+func (m *Manager) isExpelled(ctx context.Context) bool {
+	select {
+	case <-m.Cluster.Expelled():
+		return true
+	default:
+	}
+	for _, peer := range m.Cluster.Members() {
+		if peer.ID == m.Cluster.ID() {
+			continue
+		}
+		ask, cancel := context.WithTimeout(ctx, doubtMax)
+		gone, err := askExpelled.Ask(ask, m.Cluster, peer.ID, struct{}{})
+		cancel()
+		if err == nil && gone {
+			return true
+		}
+	}
+	return false
 }
 
 // HandlePeers registers the handler for other nodes' AwaitExpulsion.
 func (m *Manager) HandlePeers() {
 	askExpelled.Handle(m.Cluster, func(_ context.Context, from string, _ struct{}) (bool, error) {
-		return m.Broker.View().IsForgotten(mq.NodeID(from)), nil
+		return m.Replicas.IsRemoved(mq.NodeID(from)), nil
 	})
 }

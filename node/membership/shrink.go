@@ -20,13 +20,19 @@ const shrinkPoll = 200 * time.Millisecond
 const neededMax = time.Second
 
 // Shrink takes a node out of the cluster: others get its replicas as far as there are enough of them,
-// and then it is removed for good. One that is down is removed as ForgetNode does it.
+// and then it is removed for good. It succeeds only when the node may be switched off.
+// One that is down is removed as ForgetNode does it.
 func (m *Manager) Shrink(ctx context.Context, node string) error {
 	if _, err := m.Broker.Current(ctx); err != nil { // the Views below are at least as new
 		return err
 	}
 	up, down := m.findByName(node)
 	switch {
+	case len(up)+len(down) == 0: // an interrupted command may have removed it, and the metadata keep no name
+		if err := m.awaitRemoval(ctx, node, slices.Collect(m.Broker.View().Forgotten())...); err != nil {
+			return err
+		}
+		return m.ForgetNode(ctx, node)
 	case len(up) == 0:
 		return m.ForgetNode(ctx, node)
 	case len(up)+len(down) > 1:
@@ -47,6 +53,36 @@ func (m *Manager) Shrink(ctx context.Context, node string) error {
 		return err
 	}
 	m.Log.Info("moving replicas off a node before removing it", "id", id, "name", node)
+	if err := m.forgetOnceSpared(ctx, id, node); err != nil {
+		return err
+	}
+	return m.awaitRemoval(ctx, node, id)
+}
+
+// awaitRemoval waits until forgotten nodes have lost their vote on the metadata. A leader does not tell a node
+// that its removal is committed, so this node asks the others about itself.
+func (m *Manager) awaitRemoval(ctx context.Context, node string, ids ...mq.NodeID) error {
+	votes := func(id mq.NodeID) bool {
+		if string(id) == m.Cluster.ID() {
+			return !m.isExpelled(ctx)
+		}
+		return !m.Replicas.IsRemoved(id)
+	}
+	tick := time.NewTicker(shrinkPoll)
+	defer tick.Stop()
+	for slices.ContainsFunc(ids, votes) {
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return api.Refused(api.ExitUnavailable, "the metadata group may still need the vote of node %s: keep it running until it exits, "+
+				"and start or remove the nodes that are down", node)
+		}
+	}
+	return nil
+}
+
+// forgetOnceSpared forgets a leaving node when it has no replica of a queue group, and the metadata group can spare it.
+func (m *Manager) forgetOnceSpared(ctx context.Context, id mq.NodeID, node string) error {
 	tick := time.NewTicker(shrinkPoll)
 	defer tick.Stop()
 	for {
