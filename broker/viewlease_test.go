@@ -463,3 +463,30 @@ func TestWhatIsBeingDeclaredIsThereForNobodyBeforeItIsForAll(t *testing.T) {
 		})
 	}
 }
+
+// A lease covers the changes that were acknowledged, and a queue's leader acts on a deletion before that.
+func TestADeclareUnderALeaseReplacesAQueueThatIsBeingDeleted(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := newLeasedCluster(t, 3)
+		at, elsewhere := h.nodes[2].open(t), h.nodes[1].open(t)
+		at.mustDeclare(t, durable)
+		synctest.Wait()
+		catchUp := h.lag(mq.MetadataGroup, h.nodes[2])
+		var clients sync.WaitGroup
+		change := func(s *client, op mq.Op) {
+			clients.Go(func() {
+				if _, err := s.Change(t.Context(), op); err != nil {
+					t.Errorf("%T: %v", op, err)
+				}
+			})
+			synctest.Wait()
+		}
+		change(elsewhere, mq.QueueDelete{Name: durable.Name})
+		change(at, durable)
+		catchUp()
+		clients.Wait()
+		if h.nodes[0].View().Queue("/", durable.Name) == nil {
+			t.Error("the queue was not declared again")
+		}
+	})
+}

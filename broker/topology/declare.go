@@ -148,12 +148,12 @@ func (t *Editor) Vanished(q *meta.Queue, err error) bool {
 	return errors.As(err, &e) && e.Code == mq.NotFound && t.meta.View().QueueByID(q.ID) == nil
 }
 
-// vanished is Vanished also if the queue's leader has heard of the deletion before this
-// node.
+// vanished is Vanished also if the queue's leader has applied the deletion before this node.
+// ReadIndex is not enough: the deletion may not be acknowledged yet. An empty proposal is applied behind it.
 func (t *Editor) vanished(ctx context.Context, q *meta.Queue, err error) bool {
 	var e *mq.Error
 	if errors.As(err, &e) && e.Code == mq.NotFound && !t.Vanished(q, err) {
-		_ = t.meta.ReadIndex(ctx) // without an answer, the queue counts as there
+		_, _ = t.meta.ProposeOnce(ctx) // without an answer, the queue counts as there
 	}
 	return t.Vanished(q, err)
 }
