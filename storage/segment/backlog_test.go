@@ -3,6 +3,8 @@ package segment
 import (
 	"bytes"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"warren/storage/vfs"
 )
@@ -74,4 +76,48 @@ func TestBacklogRingHasOnlyTheBacklog(t *testing.T) {
 	if counted := d.pager.backlog.Load(); inRing != counted || counted == 0 {
 		t.Errorf("the ring has %d bytes, and the pager counts %d", inRing, counted)
 	}
+}
+
+// A replica that applies faster than its disk writes never gets its backlog under the limit.
+func TestDiskSpaceIsFreedWhilePagingOutNeverEnds(t *testing.T) {
+	t.Run("consumed files", func(t *testing.T) { outrunTheDisk(t, false) })
+	t.Run("sparse files", func(t *testing.T) { outrunTheDisk(t, true) })
+}
+
+// outrunTheDisk passes messages through a queue of constant depth. With sparse, a second queue keeps
+// a few messages in every file.
+func outrunTheDisk(t *testing.T, sparse bool) {
+	const messages, depth = 2560, 320 // 160 MiB and 20 MiB
+	synctest.Test(t, func(t *testing.T) {
+		fs := vfs.NewMem()
+		fs.Inject(func(op vfs.Op, _ string) error {
+			if op == vfs.OpWrite {
+				<-time.After(time.Second / 2)
+			}
+			return nil
+		})
+		d := newDesk(t, fs, 1<<30)
+		d.pager.chunkBytes, d.chunkBytes, d.pager.fileBytes = 256<<10, 256<<10, 8<<20
+		d.pager.LimitBacklog()
+		d.pager.work.Go(d.pager.writeOn)
+		defer d.pager.Close()
+		content, peak, queued := make([]byte, bigBody), int64(0), int64(0)
+		for seq := uint64(1); seq <= messages; seq++ {
+			d.folder.Ease()
+			d.ear.Lock()
+			d.Put(1, seq, 0, 0, 0, content)
+			if sparse && seq%16 == 0 {
+				d.Put(2, seq, 0, 0, 0, content)
+			}
+			if seq > depth {
+				d.Drop(1, seq-depth, seq-depth)
+			}
+			queued = d.Total()
+			d.ear.Unlock()
+			peak = max(peak, d.folder.Bytes())
+		}
+		if peak > 2*queued {
+			t.Errorf("files take %d MiB for %d MiB of messages", peak>>20, queued>>20)
+		}
+	})
 }

@@ -42,6 +42,8 @@ type Pager struct {
 	failing bool   // the last write was an error; the writer's
 	index   []byte // the reader's, for one index
 
+	compactDue <-chan time.Time // the writer's
+
 	backlog    atomic.Int64 // bytes of memory of the chunks that are backlog
 	backlogMax atomic.Int64 // 0 if only the budget limits them
 
@@ -207,14 +209,14 @@ func (p *Pager) writeOn() {
 	defer retry.Stop()
 	compact := time.NewTicker(compactEvery)
 	defer compact.Stop()
+	p.compactDue = compact.C
 	var paused time.Time // until then nothing is written, after an error
 	for {
 		select {
 		case <-p.kick:
 		case <-retry.C:
-		case <-compact.C:
-			p.endEmpty()
-			p.compactOne()
+		case <-p.compactDue:
+			p.compactFiles()
 		}
 		p.removeWaste()
 		if time.Now().Before(paused) && !p.isStopped() {
@@ -264,8 +266,25 @@ func (p *Pager) pageOutWhile(over func() bool, victims selector) bool {
 		p.stuck, p.refused = false, false
 		p.changed.Broadcast()
 		p.mu.Unlock()
+		p.freeDisk() // this loop does not end while bodies arrive faster than the disk takes them
 	}
 	return true
+}
+
+// freeDisk does the writer's other work that is due.
+func (p *Pager) freeDisk() {
+	select {
+	case <-p.compactDue:
+		p.compactFiles()
+	default:
+	}
+	p.removeWaste()
+}
+
+// compactFiles gives up the files that are empty, and one that is sparse.
+func (p *Pager) compactFiles() {
+	p.endEmpty()
+	p.compactOne()
 }
 
 func (p *Pager) isStopped() bool {
