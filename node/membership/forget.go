@@ -17,7 +17,16 @@ import (
 
 // ForgetNode removes a node that is permanently down, by its name or its ID. Its replicas move to other
 // nodes, as far as there are enough of them. A running node is refused, because Shrink can copy its data.
+// It succeeds only when the node no longer counts against the majority of the metadata group.
 func (m *Manager) ForgetNode(ctx context.Context, node string) error {
+	if err := m.forgetDown(ctx, node); err != nil {
+		return err
+	}
+	return m.awaitRemoval(ctx, node, slices.Collect(m.Broker.View().Forgotten())...)
+}
+
+// forgetDown records the removal of a node that is down. The metadata leader takes its vote later.
+func (m *Manager) forgetDown(ctx context.Context, node string) error {
 	up, down := m.findByName(node)
 	switch {
 	case !m.Recovered(): // the survivors would take the removal of a lost node for its last step
@@ -96,7 +105,7 @@ func (m *Manager) forgetReplaced(ctx context.Context, c meta.Current) error {
 	}
 	for _, peer := range v.Nodes() {
 		if up[peer.Name] && !alive[string(peer.ID)] && m.Cluster.Silence(string(peer.ID)) > replaceAfter {
-			return m.ForgetNode(ctx, string(peer.ID))
+			return m.forgetDown(ctx, string(peer.ID)) // must not wait: the same goroutine takes the vote
 		}
 	}
 	return nil

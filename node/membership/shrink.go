@@ -74,8 +74,8 @@ func (m *Manager) awaitRemoval(ctx context.Context, node string, ids ...mq.NodeI
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return api.Refused(api.ExitUnavailable, "the metadata group may still need the vote of node %s: keep it running until it exits, "+
-				"and start or remove the nodes that are down", node)
+			return api.Refused(api.ExitUnavailable, "node %s may still have a vote in the metadata group: if it is up, keep it running until it exits; "+
+				"start or remove the other nodes that are down", node)
 		}
 	}
 	return nil

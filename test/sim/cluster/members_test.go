@@ -3,6 +3,7 @@ package cluster
 import (
 	"fmt"
 	"testing"
+	"time"
 )
 
 // An operator may switch a node off as soon as shrink has succeeded, on that node or on the other one.
@@ -24,5 +25,28 @@ func TestTheLastNodeNeedsNoNodeThatShrinkHasRemoved(t *testing.T) {
 				})
 			})
 		}
+	}
+}
+
+// Of four voters, two are no majority. Of the three that stay, they are.
+func TestARemovedNodeThatIsDownCountsAgainstNoMajority(t *testing.T) {
+	for _, verb := range []string{"shrink", "forget_cluster_node"} {
+		t.Run(verb, func(t *testing.T) {
+			simulate(t, Config{Seed: 1, Nodes: 4, Groups: 1}, func(t *testing.T, c *Cluster) {
+				via, fails, goes := c.member(0), c.member(1), c.member(3)
+				c.retire(goes)
+				c.crash(killed, goes)
+				c.sleep(20 * time.Second)
+				if err := c.command(via, verb, goes.name); err != nil {
+					t.Fatal(err)
+				}
+				c.crash(killed, fails)
+				defer c.release(fails)
+				c.sleep(20 * time.Second)
+				if err := c.command(via, "add_vhost", "new"); err != nil {
+					t.Errorf("with two of three nodes running: %v", err)
+				}
+			})
+		})
 	}
 }
