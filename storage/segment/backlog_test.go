@@ -2,6 +2,7 @@ package segment
 
 import (
 	"bytes"
+	"cmp"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -80,13 +81,14 @@ func TestBacklogRingHasOnlyTheBacklog(t *testing.T) {
 
 // A replica that applies faster than its disk writes never gets its backlog under the limit.
 func TestDiskSpaceIsFreedWhilePagingOutNeverEnds(t *testing.T) {
-	t.Run("consumed files", func(t *testing.T) { outrunTheDisk(t, false) })
-	t.Run("sparse files", func(t *testing.T) { outrunTheDisk(t, true) })
+	t.Run("consumed files", func(t *testing.T) { outrunTheDisk(t, 0, false) })
+	t.Run("sparse files", func(t *testing.T) { outrunTheDisk(t, 0, true) })
+	t.Run("sparse files over the budget", func(t *testing.T) { outrunTheDisk(t, 8<<20, true) })
 }
 
 // outrunTheDisk passes messages through a queue of constant depth. With sparse, a second queue keeps
 // a few messages in every file.
-func outrunTheDisk(t *testing.T, sparse bool) {
+func outrunTheDisk(t *testing.T, budget int64, sparse bool) {
 	const messages, depth = 2560, 320 // 160 MiB and 20 MiB
 	synctest.Test(t, func(t *testing.T) {
 		fs := vfs.NewMem()
@@ -96,9 +98,11 @@ func outrunTheDisk(t *testing.T, sparse bool) {
 			}
 			return nil
 		})
-		d := newDesk(t, fs, 1<<30)
+		d := newDesk(t, fs, cmp.Or(budget, 1<<30))
 		d.pager.chunkBytes, d.chunkBytes, d.pager.fileBytes = 256<<10, 256<<10, 8<<20
-		d.pager.LimitBacklog()
+		if budget == 0 { // none is configured
+			d.pager.LimitBacklog()
+		}
 		d.pager.work.Go(d.pager.writeOn)
 		defer d.pager.Close()
 		content, peak, queued := make([]byte, bigBody), int64(0), int64(0)

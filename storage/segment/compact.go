@@ -28,8 +28,8 @@ func (p *Pager) endEmpty() {
 // to the current file of its folder. The file goes when the last who reads it
 // lets go of it.
 func (p *Pager) compactOne() {
-	if p.hot.Load() > p.budget {
-		return // memory first
+	if p.failing && p.hot.Load() > p.budget {
+		return // any disk space that becomes free is for paging out
 	}
 	for _, s := range p.largest() {
 		if sparse := s.sparsest(); sparse != nil {
