@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -19,10 +20,35 @@ import (
 // nodes, as far as there are enough of them. A running node is refused, because Shrink can copy its data.
 // It succeeds only when the node no longer counts against the majority of the metadata group.
 func (m *Manager) ForgetNode(ctx context.Context, node string) error {
-	if err := m.forgetDown(ctx, node); err != nil {
+	up, down := m.findByName(node)
+	err := m.forgetDown(ctx, node)
+	if err != nil && len(up)+len(down) > 0 {
 		return err
 	}
-	return m.awaitRemoval(ctx, node, slices.Collect(m.Broker.View().Forgotten())...)
+	// An unknown name may be that of a node which an interrupted command has forgotten. The metadata keep only its ID.
+	return cmp.Or(m.awaitRemoval(ctx, node, slices.Collect(m.Broker.View().Forgotten())...), err)
+}
+
+// awaitRemoval waits until forgotten nodes have lost their vote on the metadata. A leader does not tell a node
+// that its removal is committed, so this node asks the others about itself.
+func (m *Manager) awaitRemoval(ctx context.Context, node string, ids ...mq.NodeID) error {
+	votes := func(id mq.NodeID) bool {
+		if string(id) == m.Cluster.ID() {
+			return !m.isExpelled(ctx)
+		}
+		return !m.Replicas.IsRemoved(id)
+	}
+	tick := time.NewTicker(shrinkPoll)
+	defer tick.Stop()
+	for slices.ContainsFunc(ids, votes) {
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return api.Refused(api.ExitUnavailable, "node %s may still have a vote in the metadata group: if it is up, keep it running until it exits; "+
+				"start or remove the other nodes that are down", node)
+		}
+	}
+	return nil
 }
 
 // forgetDown records the removal of a node that is down. The metadata leader takes its vote later.

@@ -13,7 +13,7 @@ import (
 	"warren/node/groups"
 )
 
-// shrinkPoll is how often Shrink checks its progress.
+// shrinkPoll is how often the removal of a node checks its progress.
 const shrinkPoll = 200 * time.Millisecond
 
 // neededMax is how long Shrink may take to explain a timeout.
@@ -28,11 +28,6 @@ func (m *Manager) Shrink(ctx context.Context, node string) error {
 	}
 	up, down := m.findByName(node)
 	switch {
-	case len(up)+len(down) == 0: // an interrupted command may have removed it, and the metadata keep no name
-		if err := m.awaitRemoval(ctx, node, slices.Collect(m.Broker.View().Forgotten())...); err != nil {
-			return err
-		}
-		return m.ForgetNode(ctx, node)
 	case len(up) == 0:
 		return m.ForgetNode(ctx, node)
 	case len(up)+len(down) > 1:
@@ -57,28 +52,6 @@ func (m *Manager) Shrink(ctx context.Context, node string) error {
 		return err
 	}
 	return m.awaitRemoval(ctx, node, id)
-}
-
-// awaitRemoval waits until forgotten nodes have lost their vote on the metadata. A leader does not tell a node
-// that its removal is committed, so this node asks the others about itself.
-func (m *Manager) awaitRemoval(ctx context.Context, node string, ids ...mq.NodeID) error {
-	votes := func(id mq.NodeID) bool {
-		if string(id) == m.Cluster.ID() {
-			return !m.isExpelled(ctx)
-		}
-		return !m.Replicas.IsRemoved(id)
-	}
-	tick := time.NewTicker(shrinkPoll)
-	defer tick.Stop()
-	for slices.ContainsFunc(ids, votes) {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return api.Refused(api.ExitUnavailable, "node %s may still have a vote in the metadata group: if it is up, keep it running until it exits; "+
-				"start or remove the other nodes that are down", node)
-		}
-	}
-	return nil
 }
 
 // forgetOnceSpared forgets a leaving node when it has no replica of a queue group, and the metadata group can spare it.
