@@ -232,7 +232,7 @@ func (m *membership) next(caughtUp func(id string) bool) change {
 		case voter || voters >= m.votersMax:
 		case caughtUp(id):
 			return change{changePromote, id}
-		default:
+		case !m.grows || slices.Contains(m.up, id): // the metadata group does not wait for a node that is down
 			waits = true
 		}
 	}

@@ -50,3 +50,30 @@ func TestARemovedNodeThatIsDownCountsAgainstNoMajority(t *testing.T) {
 		})
 	}
 }
+
+// The sixth node has no vote on the metadata, and cannot take one over while it is down.
+func TestARemovalDoesNotWaitForANonvoterThatIsDown(t *testing.T) {
+	for _, verb := range []string{"shrink", "forget_cluster_node"} {
+		t.Run(verb, func(t *testing.T) {
+			simulate(t, Config{Seed: 1, Nodes: 5, Groups: 1}, func(t *testing.T, c *Cluster) {
+				c.join(1)
+				via, goes, nonvoter := c.member(0), c.member(4), c.member(5)
+				c.sleep(5 * time.Second)
+				c.crash(killed, nonvoter)
+				defer c.release(nonvoter)
+				c.mu.Lock()
+				goes.leaving = true
+				c.mu.Unlock()
+				if verb != "shrink" {
+					c.crash(killed, goes)
+				}
+				c.sleep(20 * time.Second)
+				if err := c.command(via, verb, goes.name); err != nil {
+					t.Error(err)
+				}
+				c.retire(goes)
+				c.stop(goes)
+			})
+		})
+	}
+}
