@@ -69,7 +69,7 @@ func (m *Manager) forgetDown(ctx context.Context, node string) error {
 		if !slices.Contains(g.Replicas, id) && !m.Cluster.Votes(ctx, uint64(g.ID), string(id)) {
 			continue
 		}
-		if err := m.Cluster.CanDoWithout(ctx, uint64(g.ID), string(id)); err != nil {
+		if err := m.Cluster.CanForget(ctx, uint64(g.ID), string(id)); err != nil {
 			return api.Refused(api.ExitUnavailable, "group %d still needs node %s: %s; %s", g.ID, node, err, remedy(err, m.names(g.Replicas)))
 		}
 	}

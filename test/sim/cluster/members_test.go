@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 )
@@ -76,4 +77,22 @@ func TestARemovalDoesNotWaitForANonvoterThatIsDown(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A leader notices only after a timeout that it has lost its majority. A removal that began meanwhile would be
+// committed when the node returns, and leave a group of two with a voter that may be switched off.
+func TestOneOfTwoVotersIsNotForgottenWhileItIsDown(t *testing.T) {
+	simulate(t, Config{Seed: 1, Nodes: 2, Groups: 1}, func(t *testing.T, c *Cluster) {
+		stays, goes := c.member(0), c.member(1)
+		if err := c.command(goes, "drain"); err != nil { // so that the other node leads
+			t.Fatal(err)
+		}
+		c.crash(killed, goes)
+		c.sleep(100 * time.Millisecond)
+		if err := c.command(stays, "forget_cluster_node", goes.name); err == nil || !strings.Contains(err.Error(), "group 1 still needs") {
+			t.Errorf("got %v, want a refusal", err)
+		}
+		c.release(goes)
+		c.retry("revive", func() error { return c.command(goes, "revive") })
+	})
 }
