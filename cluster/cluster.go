@@ -498,14 +498,19 @@ func (c *Cluster) Forget(id string) {
 	c.crashes.Alive(id)
 }
 
-// Meet opens the lane to a member, and durably records its address if that is known. Gossip does not report a
-// member that stopped before this node started. After a restart, this node may need that member's vote to read
-// the metadata, so it has to dial and admit it by node.json alone.
+// Meet opens the lane to a member, and remembers it. Gossip does not report a member that stopped before this
+// node started.
 func (c *Cluster) Meet(id string) error {
+	c.openLane(id)
+	return c.Remember(id)
+}
+
+// Remember durably records a member's address, if that is known. After a restart, this node may need that member's
+// vote to read the metadata, so it has to dial and admit it by node.json alone.
+func (c *Cluster) Remember(id string) error {
 	if id == c.id {
 		return nil
 	}
-	c.openLane(id)
 	return c.addresses.Remember(id)
 }
 

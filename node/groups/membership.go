@@ -63,17 +63,18 @@ func (ms *Members) Admit(ctx context.Context, who member.Joiner) error {
 	if err != nil {
 		return err
 	}
-	if slices.ContainsFunc(servers, func(s raftgroup.Server) bool { return s.ID == who.ID }) {
-		return nil
+	if !slices.ContainsFunc(servers, func(s raftgroup.Server) bool { return s.ID == who.ID }) {
+		if err := ms.checkName(ctx, c.View(), servers, who); err != nil {
+			return err
+		}
+		if err := group.AddNonvoter(ctx, who.ID, index); err != nil {
+			return err
+		}
+		ms.slog.Info("node is joining the cluster", "id", who.ID, "name", who.Name, "addr", who.Addr)
 	}
-	if err := ms.checkName(ctx, c.View(), servers, who); err != nil {
-		return err
-	}
-	if err := group.AddNonvoter(ctx, who.ID, index); err != nil {
-		return err
-	}
-	ms.slog.Info("node is joining the cluster", "id", who.ID, "name", who.Name, "addr", who.Addr)
-	return nil
+	// The record precedes the response: a node that has joined does not ask again, and without a secret it would
+	// be refused after a restart of this one. It follows the commit, so that only members are recorded.
+	return ms.cluster.Remember(who.ID)
 }
 
 // EndDead ends the incarnations of nodes that are down.

@@ -96,3 +96,27 @@ func TestOneOfTwoVotersIsNotForgottenWhileItIsDown(t *testing.T) {
 		c.retry("revive", func() error { return c.command(goes, "revive") })
 	})
 }
+
+// Without a secret, a node admits the members that it has recorded. It forgets allow_join when it restarts.
+func TestAJoinSurvivesTheCrashOfTheOnlyMember(t *testing.T) {
+	simulate(t, Config{Seed: 2, Nodes: 1, Groups: 1}, func(t *testing.T, c *Cluster) {
+		if c.secrecy != noSecret {
+			t.Fatalf("the seed gives the cluster %s", c.secrecy)
+		}
+		first := c.member(0)
+		c.mu.Lock()
+		joiner := c.addMachine(0)
+		c.mu.Unlock()
+		c.allowJoin(joiner, first)
+		c.mu.Lock()
+		c.startProcess(joiner)
+		c.members = append(c.members, joiner)
+		c.mu.Unlock()
+		for !strings.Contains(c.Log(), "node is joining the cluster") {
+			c.sleep(10 * time.Millisecond)
+		}
+		c.sleep(10 * time.Millisecond) // the response arrives
+		c.crash(killed, first)
+		c.release(first)
+	})
+}
