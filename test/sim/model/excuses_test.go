@@ -227,6 +227,17 @@ func TestSettlementsKeepTheirEffectAndOrder(t *testing.T) {
 			}
 			s.get("q", 0, schedule.Ack).Redelivered = true
 		}},
+		{"a committed reject follows a later policy only during a fault", Origin, func(s *script, wrong bool) {
+			s.declare("q", nil)
+			s.declare("dead", nil)
+			rejection := s.get("q", s.publish("q").ID, schedule.Reject)
+			if rejection.CommittedAt = rejection.SettledAt + 1; !wrong {
+				s.fault(fault.LagMetadata)
+			}
+			s.now -= 9 * time.Second
+			s.do(schedule.Step{Op: schedule.SetPolicy, Pattern: "^q$", Args: schedule.Table{"dead-letter-exchange": "", "dead-letter-routing-key": "dead"}})
+			s.get("dead", 0, schedule.Ack, rejectedIn("q"))
+		}},
 		{"dead letters keep the order of their rejects", Order, func(s *script, wrong bool) {
 			s.declareWithDeadLetters()
 			s.get("q", s.publish("q").ID, schedule.Reject)

@@ -73,6 +73,8 @@ func (m *model) deaths(s *stay, reason string, during span, applies func(setting
 			candidates = append(candidates, m.settingsOf(s, since(x.From))...)
 		} else if reason == maxLength && x.refuses() { // the address is chosen once the refusal is committed
 			candidates = append(candidates, m.settingsOf(s, span{From: x.From, To: m.faults.deadline(min(x.To, s.enter.To))})...)
+		} else if reason == rejected && !m.faults.calm(during) { // a lagging leader routes it long after the reject is committed
+			candidates = append(candidates, m.settingsOf(s, span{From: x.From, To: m.faults.deadline(during.To)})...)
 		}
 		for _, x := range candidates {
 			key := fmt.Sprint(x.Table["x-dead-letter-exchange"], " ", x.Table["x-dead-letter-routing-key"], x.keepsDeadLetters())
