@@ -50,7 +50,7 @@ var scenarios = []scenario{
 var measures = [...]struct {
 	name     string
 	decimals int
-}{{"messages a second", 0}, {"processor µs a message", 1}, {"memory MiB", 0}, {"confirm p50 ms", 2}, {"confirm p99 ms", 2}}
+}{{"messages a second", 0}, {"processor µs a message", 1}, {"memory MiB", 0}, {"confirm p50 ms", 2}, {"confirm p99 ms", 2}, {"delivery p50 ms", 2}}
 
 type figures [len(measures)]float64
 
@@ -142,14 +142,16 @@ func bear(t *testing.T, c *harness.Cluster, bench string, s scenario, lasts time
 		float64(resident) / 1024,
 		r.ConfirmMs.P50,
 		r.ConfirmMs.P99,
+		r.EndToEndMs.P50,
 	}
 }
 
 // result is what counts here of what `warren bench --json` prints.
 type result struct {
-	Consumed  uint64
-	Seconds   float64
-	ConfirmMs struct{ P50, P99 float64 } `json:"confirm_ms"`
+	Consumed   uint64
+	Seconds    float64
+	ConfirmMs  struct{ P50, P99 float64 } `json:"confirm_ms"`
+	EndToEndMs struct{ P50 float64 }      `json:"end_to_end_ms"`
 }
 
 // load runs bench, which fails if a message is lost.
