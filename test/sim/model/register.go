@@ -31,7 +31,8 @@ type version struct {
 }
 
 // versions returns all values. A value may be current from the start of its write until the end
-// of a certain write that began after it.
+// of a certain write that began after it. It omits a version whose span lies within that of an equal one:
+// settings multiply the versions of several registers.
 func (r register) versions() (all []version) {
 	initial := write{span: span{From: -never, To: -never}}
 	for _, w := range append(register{initial}, r...) {
@@ -41,7 +42,9 @@ func (r register) versions() (all []version) {
 				v.To = min(v.To, later.To)
 			}
 		}
-		all = append(all, v)
+		if !slices.ContainsFunc(all, func(other version) bool { return other.value == v.value && other.Intersect(v.span) == v.span }) {
+			all = append(all, v)
+		}
 	}
 	return all
 }
