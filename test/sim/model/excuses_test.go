@@ -19,6 +19,12 @@ func either[T any](wrong bool, right, otherwise T) T {
 
 func TestAnExcuseCoversOnlyItsOwnCase(t *testing.T) {
 	checkTwins(t, []twin{
+		{"a tail shows two messages at one position only if the queue was replaced", Uniqueness, func(s *script, wrong bool) {
+			if s.declare("q", nil); !wrong {
+				s.do(schedule.Step{Op: schedule.DeleteQueue, Queue: "q"})
+			}
+			s.Tails = []*history.Tail{{Step: schedule.Step{Queue: "q"}, Shown: []history.Tailed{{Message: 0, Position: 1}, {Message: 1, Position: 1}}}}
+		}},
 		{"a transient queue that has outlived a fault keeps its messages", Conservation, func(s *script, wrong bool) {
 			s.do(schedule.Step{Op: schedule.DeclareQueue, Queue: "q", Transient: true})
 			s.next()

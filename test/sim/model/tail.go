@@ -11,17 +11,18 @@ import (
 func (m *model) checkTails() {
 	reusesPositions := slices.ContainsFunc(m.Faults, func(f history.Fault) bool { return f.LosesData })
 	for _, t := range m.Tails {
-		subject, positions := t.Queue+t.Exchange, map[uint64]bool{}
+		subject, positions := t.Queue+t.Exchange, map[uint64]int{} // with the message at each
+		replaced := len(m.queues[t.Queue].deletions()) > 0         // a new queue of the name has the same positions
 		for _, x := range t.Shown {
-			switch {
+			switch earlier, shown := positions[x.Position]; {
 			case x.Message < 0:
 				m.violate(Origin, "the tail of %s shows a message that was not published", subject)
 			case x.HasBCC:
 				m.violate(Access, "the tail of %s shows the BCC header of message %d", subject, x.Message)
-			case t.Queue != "" && positions[x.Position] && !reusesPositions:
+			case t.Queue != "" && shown && !reusesPositions && (!replaced || earlier == x.Message):
 				m.violate(Uniqueness, "the tail of %s shows position %d twice", subject, x.Position)
 			}
-			positions[x.Position] = true
+			positions[x.Position] = x.Message
 		}
 	}
 }
