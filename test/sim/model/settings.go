@@ -1,6 +1,7 @@
 package model
 
 import (
+	"cmp"
 	"maps"
 	"regexp"
 	"slices"
@@ -67,6 +68,8 @@ func (m *model) combine(name string, declarations register, prefix string) (all 
 			}
 		}
 	}
+	// Of equal ways into a queue, only the first counts towards its length, so that must be the earliest.
+	slices.SortStableFunc(all, func(a, b setting) int { return cmp.Compare(a.From, b.From) })
 	return all
 }
 
