@@ -25,6 +25,21 @@ func TestAnExcuseCoversOnlyItsOwnCase(t *testing.T) {
 			}
 			s.Tails = []*history.Tail{{Step: schedule.Step{Queue: "q"}, Shown: []history.Tailed{{Message: 0, Position: 1}, {Message: 1, Position: 1}}}}
 		}},
+		{"a dead letter reaches two queues of x-random only if another exchange may have routed it", Uniqueness, func(s *script, wrong bool) {
+			s.declare("q", nil)
+			for _, x := range []string{"fanout", "x-random"} {
+				s.do(schedule.Step{Op: schedule.DeclareExchange, Exchange: x, Type: x})
+				for _, q := range []string{"a", "b"} {
+					s.declare(q, nil)
+					s.do(schedule.Step{Op: schedule.Bind, Exchange: x, ToQueue: q})
+				}
+			}
+			s.do(schedule.Step{Op: schedule.SetPolicy, Pattern: "^q$", Args: schedule.Table{"dead-letter-exchange": either(wrong, "fanout", "x-random")}})
+			s.do(schedule.Step{Op: schedule.SetPolicy, Pattern: "^q$", Args: schedule.Table{"dead-letter-exchange": "x-random"}}).Outcome = history.Unknown
+			s.get("q", s.publish("q").ID, schedule.Reject)
+			s.get("a", 0, schedule.Ack, rejectedIn("q"))
+			s.get("b", 0, schedule.Ack, rejectedIn("q"))
+		}},
 		{"a transient queue that has outlived a fault keeps its messages", Conservation, func(s *script, wrong bool) {
 			s.do(schedule.Step{Op: schedule.DeclareQueue, Queue: "q", Transient: true})
 			s.next()

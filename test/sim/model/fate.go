@@ -52,7 +52,8 @@ func (f *fate) explore(from fork) {
 			present = span{From: min(old.From, present.From), To: max(old.To, present.To)}
 		}
 		f.reached[s.place] = present
-		if s.chosenBy != "" && f.proved(s) {
+		otherWay := func(other *stay) bool { return other.chosenBy != s.chosenBy }
+		if s.chosenBy != "" && f.proved(s) && !slices.ContainsFunc(f.stays[s.place], otherWay) {
 			if other := chosen[s.chosenBy]; other != nil {
 				f.violate(Uniqueness, "%s chooses one queue, but there are %v and %v", s.chosenBy, other.place, s.place)
 			}
