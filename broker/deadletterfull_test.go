@@ -8,6 +8,7 @@ import (
 	"warren/broker/address"
 	"warren/broker/arguments"
 	"warren/broker/handover"
+	"warren/fsm/meta"
 	"warren/mq"
 	"warren/mq/format"
 )
@@ -182,6 +183,23 @@ func TestADeadLetterThatItsDestinationDeadLettersArrivesOnce(t *testing.T) {
 			s.settle(t, mq.Discard, s.mustGet(t, "q"))
 			pass(time.Minute)
 			s.wantReady(t, "last", 1)
+		})
+	}
+}
+
+func TestADeadLetterThatItsDestinationDeadLettersStaysOutWhenTheLimitEnds(t *testing.T) {
+	for _, durable := range []bool{true, false} {
+		atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
+			s := h.nodes[0].open(t)
+			s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: durable, Exclusive: !durable, Args: toDead()}, mq.QueueDeclare{Name: "last", Durable: true},
+				mq.QueueDeclare{Name: "dead", Durable: true, Args: args("x-dead-letter-exchange", "", "x-dead-letter-routing-key", "last")})
+			h.administer(policyOf("^dead$", "max-length", int64(0), "overflow", "reject-publish-dlx"))
+			s.publishTo(t, "", "q", "m", -1)
+			s.settle(t, mq.Discard, s.mustGet(t, "q"))
+			eventually(t, "the second dead letter", func() bool { return s.ready(t, "last") == 1 })
+			h.administer(meta.PolicyClear{VHost: "/", Name: "p"}) // before the source retries
+			pass(time.Minute)
+			s.wantReady(t, "dead", 0)
 		})
 	}
 }

@@ -365,6 +365,7 @@ func (c *Courier) sendReady() {
 		now := time.Now()
 		for _, x := range c.ready {
 			if !x.gone {
+				x.refusable = x.refusable || x.parcel.Refusable()
 				x.parcel.Tag, x.parcel.Receipt, x.sent = x.tag, c.receipt(x), now
 				parcels, x.parcel = append(parcels, x.parcel), route.Parcel{Targets: x.parcel.Targets}
 				if c.stalls.awaits(x) {
@@ -385,11 +386,12 @@ func (c *Courier) sendReady() {
 // receipt is the identity of a letter for its queues.
 //
 // A group in a node's memory has no second leader, so it sends a letter again only to a queue that
-// has refused it. Such a queue may have dead-lettered it (reject-publish-dlx), and must not do so
-// again. Other queues need not remember each run of each node, and older builds read no receipts.
+// has refused it. Such a queue may have dead-lettered it (reject-publish-dlx), and must not take it
+// again, even if it has lost its limit since. Other queues need not remember each run of each
+// node, and older builds read no receipts.
 func (c *Courier) receipt(x *Letter) *queue.Receipt {
 	_, local := c.group.Local()
-	if !x.Recorded || local && (!x.parcel.Refusable() || c.node.View().Level() < meta.LevelHandovers) {
+	if !x.Recorded || local && (!x.refusable || c.node.View().Level() < meta.LevelHandovers) {
 		return nil
 	}
 	r := &queue.Receipt{Source: c.state.Source(), Ticket: x.Ticket, After: make(map[mq.QueueID]queue.Ticket, len(x.Owed))}

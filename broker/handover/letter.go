@@ -34,6 +34,9 @@ type Letter struct {
 	ended    bool   // the Shard has been told its Outcome
 	gone     bool   // the message is no longer leaving, and every list skips the letter
 
+	// refusable says that some attempt went to a queue that could refuse it.
+	refusable bool
+
 	// unasked are the queues that may have it and have not responded: those of an earlier leader's route
 	// until they refuse it, and those that have ended with their node. The slice is shared, and never changed.
 	unasked []mq.QueueID
