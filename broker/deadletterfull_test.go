@@ -7,7 +7,9 @@ import (
 
 	"warren/broker/address"
 	"warren/broker/arguments"
+	"warren/broker/browse"
 	"warren/broker/handover"
+	"warren/broker/move"
 	"warren/fsm/meta"
 	"warren/mq"
 	"warren/mq/format"
@@ -202,4 +204,32 @@ func TestADeadLetterThatItsDestinationDeadLettersStaysOutWhenTheLimitEnds(t *tes
 			s.wantReady(t, "dead", 0)
 		})
 	}
+}
+
+func TestAMoveThatItsDestinationDeadLettersLeavesWhenTheLimitEnds(t *testing.T) {
+	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
+		n := h.nodes[0]
+		owner, s := h.nodes[2].open(t), n.open(t)
+		owner.mustChange(t, mq.QueueDeclare{Name: "q", Exclusive: true}, mq.QueueDeclare{Name: "last", Durable: true},
+			mq.QueueDeclare{Name: "full", Durable: true, Args: args("x-dead-letter-exchange", "", "x-dead-letter-routing-key", "last")})
+		h.administer(policyOf("^full$", "max-length", int64(0), "overflow", "reject-publish"))
+		owner.publishTo(t, "", "q", "m", -1)
+		if _, err := n.Mover().Begin(&move.Order{Queue: n.View().Queue("/", "q"), To: browse.Destination{Queue: "full"}}); err != nil {
+			t.Fatal(err)
+		}
+		eventually(t, "all refusals but the last", func() bool { return n.Shard(1).Stats().Refused >= 2 })
+		pass(50 * time.Millisecond)
+		h.administer(policyOf("^full$", "max-length", int64(0), "overflow", "reject-publish-dlx"))
+		h.loseResults(h.nodes[2], 1)
+		eventually(t, "the dead letter", func() bool { return s.ready(t, "last") == 1 })
+		h.administer(meta.PolicyClear{VHost: "/", Name: "p"}) // before the source learns of the refusal
+		h.mu.Lock()
+		h.loses = nil
+		h.mu.Unlock()
+		h.lead(1, h.nodes[1])
+		pass(time.Minute)
+		owner.wantReady(t, "q", 0)
+		s.wantReady(t, "full", 0)
+		s.wantReady(t, "last", 1)
+	})
 }

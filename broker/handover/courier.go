@@ -366,6 +366,7 @@ func (c *Courier) sendReady() {
 		for _, x := range c.ready {
 			if !x.gone {
 				x.refusable = x.refusable || x.parcel.Refusable()
+				c.noteBurying(x)
 				x.parcel.Tag, x.parcel.Receipt, x.sent = x.tag, c.receipt(x), now
 				parcels, x.parcel = append(parcels, x.parcel), route.Parcel{Targets: x.parcel.Targets}
 				if c.stalls.awaits(x) {

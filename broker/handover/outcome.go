@@ -78,8 +78,7 @@ func (c *Courier) answered(x *Letter, a answer) {
 func (c *Courier) refused(x *Letter) {
 	x.refusals++
 	x.unasked = slices.DeleteFunc(slices.Clone(x.unasked), func(id mq.QueueID) bool { return slices.Contains(x.Owed, id) })
-	// A queue with reject-publish-dlx may have dead-lettered the message. Only the next attempt tells.
-	x.unsure = x.unsure || x.Why == address.Moved && slices.ContainsFunc(x.Owed, c.buries)
+	c.noteBurying(x)
 	switch {
 	case x.To != nil && x.refusals < moveRefusals:
 		c.after(retryMin<<(x.refusals-1), func() { c.resume(x) })
@@ -98,6 +97,13 @@ func (c *Courier) refused(x *Letter) {
 		c.lossy++
 		c.parkOwed(x)
 	}
+}
+
+// noteBurying marks a move as unsure if one of its queues has reject-publish-dlx: a refusal may have
+// dead-lettered the message, and only the next attempt tells. A policy can change during an attempt,
+// so this runs at its start and at its refusal.
+func (c *Courier) noteBurying(x *Letter) {
+	x.unsure = x.unsure || x.Why == address.Moved && slices.ContainsFunc(x.Owed, c.buries)
 }
 
 // buries reports whether a queue dead-letters the messages that it refuses.
