@@ -304,3 +304,16 @@ func parent(name string) string {
 	}
 	return name[:at]
 }
+
+// walled lists the packages whose subpackages each need their own row in the import table.
+var walled = []string{"broker", "cluster"}
+
+// inner reports whether a package lies below one in walled.
+func inner(room string) bool {
+	for _, w := range walled {
+		if strings.HasPrefix(room, w+"/") {
+			return true
+		}
+	}
+	return false
+}

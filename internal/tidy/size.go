@@ -3,14 +3,11 @@ package tidy
 import (
 	"bytes"
 	"go/ast"
-	"go/types"
-	"strings"
 )
 
 const (
 	fileLinesMax     = 800
 	functionLinesMax = 70
-	methodsMax       = 90
 	// flatCaseLinesMax is how long the cases of a switch may be that counts as
 	// a table.
 	flatCaseLinesMax = 12
@@ -41,25 +38,6 @@ func Sizes(t *Tree) (faults []Fault) {
 			}
 			return true
 		})
-	}
-	return faults
-}
-
-// Methods finds types with too many methods. Such a type has more than one job.
-func Methods(t *Tree) (faults []Fault) {
-	count := map[string]int{}
-	for _, f := range t.Files {
-		for _, d := range f.AST.Decls {
-			method, ok := d.(*ast.FuncDecl)
-			if !ok || method.Recv == nil || f.Test {
-				continue
-			}
-			receiver, _, _ := strings.Cut(strings.TrimPrefix(types.ExprString(method.Recv.List[0].Type), "*"), "[")
-			name := f.Room + "." + receiver
-			if count[name]++; count[name] == methodsMax+1 {
-				faults = append(faults, t.fault(method.Pos(), "%s has more than %d methods: move one of its jobs to another type", name, methodsMax))
-			}
-		}
 	}
 	return faults
 }

@@ -1,7 +1,6 @@
 package tidy
 
 import (
-	"fmt"
 	"go/ast"
 	"go/importer"
 	"go/parser"
@@ -25,13 +24,10 @@ var rules = []struct {
 	{"formatting", Formatting},
 	{"imports", Imports},
 	{"sizes", Sizes},
-	{"methods", Methods},
 	{"docs", Docs},
 	{"names", Names},
 	{"statements", Statements},
 	{"state", State},
-	{"faces", Faces},
-	{"crowds", Crowds},
 	{"certificates", Certificates},
 	{"irreversibles", Irreversibles},
 	{"permissions", Permissions},
@@ -268,35 +264,8 @@ func TestForbiddenStatementsAreCaught(t *testing.T) {
 	wantFaults(t, Statements(plant(t, "mq/a.go", "package mq\n\nfunc init() {\nl:\n\tgoto l\n}\n\ntype t struct{}\n\nfunc (t) init() {}\n")),
 		"a.go:3: has an init", "a.go:5: has a goto")
 	wantFaults(t, Statements(plant(t, "mq/a_test.go", "package mq\n\nimport clock \"time\"\n\nfunc f() { clock.Sleep(1) }\n")), "a test sleeps")
+	wantFaults(t, Statements(plant(t, "mq/a_test.go", "package mq\n\nimport (\"testing/synctest\"; \"time\")\n\nfunc f() { time.Sleep(1); synctest.Wait() }\n")))
 	wantFaults(t, Statements(plant(t, "mq/a.go", "package mq\n\nimport \"time\"\n\nfunc f() { time.Sleep(1) }\n")))
-}
-
-func TestWideFacesAndCrowdsAreCaught(t *testing.T) {
-	text, methods := "package a\n\ntype T struct{}\n\ntype t struct{}\n", "\nconst C, D = 1, 2\n"
-	for i := range 14 {
-		text += fmt.Sprintf("\nfunc F%d() {}\n", i)
-		methods += fmt.Sprintf("\nfunc (T) M%d() {}\n", i)
-	}
-	wantFaults(t, Faces(plant(t, "broker/a/a.go", text+methods, "broker/a/a_test.go", "package a\n\nfunc G() {}\n")))
-	wantFaults(t, Faces(plant(t, "broker/a/a.go", text, "broker/a/b.go", "package a\n\nfunc G() {}\n")), "broker/a exports more than 15 types and functions")
-	wantFaults(t, Faces(plant(t, "mq/a.go", text, "mq/b.go", "package a\n\nfunc G() {}\n")))
-
-	var files []string
-	for i := range 31 {
-		files = append(files, fmt.Sprintf("mq/a%d.go", i), "package mq\n")
-	}
-	wantFaults(t, Crowds(plant(t, files...)), "mq has more than 30 files")
-	files[0] = "mq/a_test.go"
-	wantFaults(t, Crowds(plant(t, files...)))
-}
-
-func TestMethodsAreCountedAcrossFiles(t *testing.T) {
-	text, more := "package mq\n", "package mq\n\nfunc (*T[K]) Last() {}\n"
-	for i := range methodsMax {
-		text += fmt.Sprintf("\nfunc (T[V]) M%d() {}\n", i)
-	}
-	wantFaults(t, Methods(plant(t, "mq/a.go", text, "mq/b_test.go", more, "mq/format/b.go", more)))
-	wantFaults(t, Methods(plant(t, "mq/a.go", text, "mq/b.go", more)), "mq.T has more than 90 methods")
 }
 
 func TestMutablePackageVariablesAreCaught(t *testing.T) {

@@ -29,10 +29,11 @@ func Names(t *Tree) (faults []Fault) {
 }
 
 // Statements finds goto and init everywhere, and time.Sleep in tests: a test
-// waits for a condition, or runs on fake time.
+// waits for a condition, or runs on fake time. A file that imports testing/synctest may sleep.
 func Statements(t *Tree) (faults []Fault) {
 	for _, f := range t.Files {
 		clock := importName(f.AST, "time")
+		realTime := f.Test && importName(f.AST, "testing/synctest") == ""
 		ast.Inspect(f.AST, func(n ast.Node) bool {
 			switch n := n.(type) {
 			case *ast.BranchStmt:
@@ -45,7 +46,7 @@ func Statements(t *Tree) (faults []Fault) {
 				}
 			case *ast.SelectorExpr:
 				x, ok := n.X.(*ast.Ident)
-				if ok && f.Test && clock != "" && x.Name == clock && x.Obj == nil && n.Sel.Name == "Sleep" {
+				if ok && realTime && clock != "" && x.Name == clock && x.Obj == nil && n.Sel.Name == "Sleep" {
 					faults = append(faults, t.fault(n.Pos(), "a test sleeps: wait for the condition, or use testing/synctest"))
 				}
 			}
