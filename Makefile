@@ -26,6 +26,9 @@ test: ## run the quick tests; ./test.sh --list shows the sections
 test-all: ## run the quick and the long tests, as CI does
 	./test.sh all
 
+fresh: ## run the README's two commands in a clone, as an unprivileged user with empty caches; SECTIONS='cluster tools'
+	test/fresh $(SECTIONS)
+
 nightly: ## run the tests that are too slow for CI
 	./test.sh nightly
 
@@ -199,4 +202,4 @@ fuzz: ## run every fuzz test for FUZZTIME=60s
 		done; \
 	done
 
-.PHONY: help docs screenshot ansible simulate simulate-links simulate-streams simulate-rabbitmq replay alerts build test test-all nightly failover bench bench-backlog bench-queues bench-connections bench-lists bench-delays bench-large bench-streams bench-compare clients-full chaos partition torture bitrot amplification upgrade-test growth fixtures landed conform conform-rabbitmq migration stream-go-client stomp-rabbitmq stream-js contract package package-test chart chart-test fuzz
+.PHONY: help docs screenshot ansible simulate simulate-links simulate-streams simulate-rabbitmq replay alerts build test test-all fresh nightly failover bench bench-backlog bench-queues bench-connections bench-lists bench-delays bench-large bench-streams bench-compare clients-full chaos partition torture bitrot amplification upgrade-test growth fixtures landed conform conform-rabbitmq migration stream-go-client stomp-rabbitmq stream-js contract package package-test chart chart-test fuzz

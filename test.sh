@@ -72,20 +72,24 @@ selected() {
 # As root on Linux, the script restarts itself in new PID and mount namespaces. When it exits
 # for any reason, the kernel kills all processes that the tests started and removes their mounts.
 ISOLATE=(setpriv --pdeathsig KILL unshare --mount --pid --fork --kill-child --mount-proc)
-if [ -z "${WARREN_TEST_LOGS:-}" ]; then
-	LOGS=$(mktemp -d) || exit 1
-	trap 'rm -rf "$LOGS"' EXIT
+if [ -z "${WARREN_TEST_RUN:-}" ]; then
+	RUN=$(mktemp -d) || exit 1
+	trap 'rm -rf "$RUN"' EXIT
 	if "${ISOLATE[@]}" true 2>/dev/null; then
 		set -m # without job control, background processes ignore Ctrl-C
-		WARREN_TEST_LOGS=$LOGS "${ISOLATE[@]}" "$BASH" ./test.sh "$@" </dev/null &
+		WARREN_TEST_RUN=$RUN "${ISOLATE[@]}" "$BASH" ./test.sh "$@" </dev/null &
 		trap 'kill -KILL $!; exit 130' INT
 		trap 'kill -KILL $!; exit 143' TERM HUP
 		wait $!
 		exit
 	fi
 else
-	LOGS=$WARREN_TEST_LOGS
+	RUN=$WARREN_TEST_RUN
 fi
+# LOGS has one file for each section, and only this script writes there. Sections install programs
+# in TOOLS, and keep other files in SCRATCH.
+LOGS=$RUN/logs TOOLS=$RUN/tools SCRATCH=$RUN/scratch
+mkdir "$LOGS" "$TOOLS" "$SCRATCH" || exit 1
 
 bold='' plain=''
 if [ -t 1 ]; then bold=$'\e[1m' plain=$'\e[0m'; fi

@@ -90,7 +90,7 @@ installs() {
 }
 
 # once FUNCTION calls the function unless it has already succeeded in this run.
-once() { [ -e "$LOGS/$1.done" ] || { "$1" && touch "$LOGS/$1.done"; }; }
+once() { [ -e "$SCRATCH/$1.done" ] || { "$1" && touch "$SCRATCH/$1.done"; }; }
 
 # with_module_cache COMMAND... lets go use the module cache if the proxy is unreachable.
 with_module_cache() {
@@ -101,14 +101,14 @@ with_module_cache() {
 
 build_warren() { go build -o "$WARREN_BINARY" ./cmd/warren; }
 
-build_report() { go build -o "$LOGS/report" ./test/report; }
+build_report() { go build -o "$TOOLS/report" ./test/report; }
 
 # go_test [-v] ARGUMENT... runs go test and reports its skipped tests. The vet section covers vet.
 go_test() (
 	set -o pipefail
 	verbose=false
 	if [ "$1" = -v ]; then verbose=true && shift; fi
-	once build_report && go test -json -vet=off "$@" | "$LOGS/report" -v=$verbose
+	once build_report && go test -json -vet=off "$@" | "$TOOLS/report" -v=$verbose
 )
 
 # process_test ARGUMENT... runs Go tests that start bin/warren.
@@ -152,7 +152,7 @@ maven_install() {
 }
 
 # optionally COMMAND... runs an installer for tests that report their own skip if its tools are missing.
-optionally() { "$@" >"$LOGS/install.output" || [ $? -eq "$SKIP" ] || { cat "$LOGS/install.output" && return 1; }; }
+optionally() { "$@" >"$SCRATCH/install.output" || [ $? -eq "$SKIP" ] || { cat "$SCRATCH/install.output" && return 1; }; }
 
 # pytest_in DIRECTORY ARGUMENT... runs Python tests against bin/warren.
 pytest_in() {
@@ -188,11 +188,11 @@ lint() {
 # starts early and at low priority, because the sections from page on are mostly idle.
 before_section() {
 	[ "$1" = page ] && selected systems || return 0
-	touch "$LOGS/systems.output"
+	touch "$SCRATCH/systems.output"
 	(
 		renice -n 19 -p "$BASHPID" >/dev/null
-		cross_compile >"$LOGS/systems.output" 2>&1
-		echo $? >"$LOGS/systems.status"
+		cross_compile >"$SCRATCH/systems.output" 2>&1
+		echo $? >"$SCRATCH/systems.status"
 	) &
 }
 
@@ -223,8 +223,8 @@ section_build() { once build_warren && "$WARREN_BINARY" version; }
 section_vet() { lint go vet; }
 
 section_staticcheck() {
-	GOBIN=$LOGS with_module_cache go install "$STATICCHECK" &&
-		STATICCHECK_CACHE=${STATICCHECK_CACHE:-$(go env GOCACHE)/staticcheck} lint "$LOGS/staticcheck"
+	GOBIN=$TOOLS with_module_cache go install "$STATICCHECK" &&
+		STATICCHECK_CACHE=${STATICCHECK_CACHE:-$(go env GOCACHE)/staticcheck} lint "$TOOLS/staticcheck"
 }
 
 section_ruff() {
@@ -256,9 +256,9 @@ section_pika() {
 
 # Fails if the code can reach a known vulnerability in a module or in Go itself.
 section_vulnerabilities() {
-	go mod verify && GOBIN=$LOGS with_module_cache go install "$GOVULNCHECK" || return 1
-	local status=0 output=$LOGS/govulncheck.txt
-	"$LOGS/govulncheck" ./... >"$output" 2>&1 || status=$?
+	go mod verify && GOBIN=$TOOLS with_module_cache go install "$GOVULNCHECK" || return 1
+	local status=0 output=$SCRATCH/govulncheck.txt
+	"$TOOLS/govulncheck" ./... >"$output" 2>&1 || status=$?
 	if [ $status -ne 0 ] && grep -q '^govulncheck: fetching vulnerabilities: Get ' "$output"; then
 		skip govulncheck 'https://vuln.go.dev is unreachable'
 		return
@@ -350,10 +350,10 @@ section_conform() { process_test -timeout 20m ./test/conform; }
 section_contract() { once build_warren && go_test -count=1 -timeout 10m ./test/contract; }
 
 section_systems() {
-	[ -e "$LOGS/systems.output" ] || { cross_compile; return; }
-	until [ -s "$LOGS/systems.status" ]; do sleep 1; done
-	cat "$LOGS/systems.output"
-	return "$(cat "$LOGS/systems.status")"
+	[ -e "$SCRATCH/systems.output" ] || { cross_compile; return; }
+	until [ -s "$SCRATCH/systems.status" ]; do sleep 1; done
+	cat "$SCRATCH/systems.output"
+	return "$(cat "$SCRATCH/systems.status")"
 }
 
 # Each recipe runs up to five nodes. More than three recipes at once overload two CPUs.
