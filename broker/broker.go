@@ -30,6 +30,7 @@ import (
 	"warren/broker/streamlog"
 	"warren/broker/topology"
 	"warren/fsm/meta"
+	"warren/internal/budget"
 	"warren/internal/tuning"
 	"warren/mq"
 	"warren/storage/segment"
@@ -45,6 +46,7 @@ type Broker struct {
 	slog      *slog.Logger
 	nowMs     func() int64
 	limits    tuning.Limits
+	budget    *budget.Budget
 	peers     *peer.Peers
 	meta      *metadata.Replica
 	checker   *consistency.Checker
@@ -72,6 +74,7 @@ type Options struct {
 	Log    *slog.Logger
 	Rules  session.Rules // until SetRules
 	Limits tuning.Limits
+	Budget *budget.Budget // nil is unlimited
 	// VHosts are what vhosts begin with that this node is asked for.
 	VHosts topology.VHostDefaults
 	Level  int            // 0: Level; a lower one is how an older build behaves
@@ -95,7 +98,7 @@ type Watcher interface {
 // New returns a broker that is not yet part of anything: groups are added,
 // then BeginIncarnation makes it serve clients.
 func New(lane peer.Lane, o Options) *Broker {
-	b := &Broker{slog: o.Log, nowMs: o.NowMs, limits: o.Limits, shards: map[mq.GroupID]*shard.Replica{}, lost: make(chan struct{}, 1), watcher: o.Watcher}
+	b := &Broker{slog: o.Log, nowMs: o.NowMs, limits: o.Limits, budget: o.Budget, shards: map[mq.GroupID]*shard.Replica{}, lost: make(chan struct{}, 1), watcher: o.Watcher}
 	b.groupNews, b.keepers = make(chan struct{}, 1), map[mq.GroupID]*retention.Keeper{}
 	b.peers = peer.New(lane, func(g mq.GroupID) bool { return b.meta.Gone(g) })
 	b.peers.Tune(o.Limits)
@@ -104,7 +107,7 @@ func New(lane peer.Lane, o Options) *Broker {
 		Watched: func() bool { return b.watcher != nil && b.watcher.Enabled() },
 	})
 	b.Home = session.New(b.peers, b.meta, session.Options{
-		NowMs: o.NowMs, Log: o.Log, Rules: o.Rules, Limits: o.Limits, Streams: b.streamReplica, AddStreamGroups: o.AddStreamGroups,
+		NowMs: o.NowMs, Log: o.Log, Rules: o.Rules, Limits: o.Limits, Budget: o.Budget, Streams: b.streamReplica, AddStreamGroups: o.AddStreamGroups,
 		Pacer: catchup.NewPacer(catchup.Contention(b.appliedEntries)),
 	})
 	b.Client, b.Table, b.Counters = b.Queues, b.Alarms, b.Exchanges
@@ -141,7 +144,7 @@ func (b *Broker) addShard(s *shard.Replica) *shard.Replica {
 func (b *Broker) newShard(g mq.GroupID, folder *segment.Folder, streams *streamlog.Replica) *shard.Replica {
 	return shard.New(g, shard.Options{
 		Buffers: b.peers.Buffers(), Lane: b.peers, Host: shardHost{b.meta, b.Forwarder, b.peers}, NowMs: b.nowMs, Lent: b.peers.Lent,
-		Tails: b.Tails, Folder: folder, Streams: streams, Log: b.slog, Limits: b.limits,
+		Tails: b.Tails, Folder: folder, Streams: streams, Log: b.slog, Limits: b.limits, Budget: b.budget,
 	})
 }
 

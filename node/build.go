@@ -103,7 +103,7 @@ func (p *prepared) build() (*Node, error) {
 	n.cluster = c
 	n.events = &events.Publisher{Config: n.now.Load, Started: n.started, Log: n.slog}
 	n.broker = broker.New(lane{c, n.leadsMetadata}, broker.Options{
-		NowMs: n.cfg.Tuning.NowMs, Limits: cfg.Tuning.Limits,
+		NowMs: n.cfg.Tuning.NowMs, Limits: cfg.Tuning.Limits, Budget: n.alarm.Budget,
 		Rules: brokerRules(&cfg), VHosts: p.defaults, Log: n.slog, Fatal: n.fatal, Note: n.audit.Note, Watcher: n.events,
 		AddStreamGroups: func(ctx context.Context) error { return n.placer.AddStreamGroups(ctx) },
 		Absent:          func(ctx context.Context, id mq.NodeID) bool { return c.Absent(ctx, string(id)) },

@@ -22,6 +22,7 @@ import (
 	"warren/broker/tail"
 	"warren/broker/topology"
 	"warren/fsm/meta"
+	"warren/internal/budget"
 	"warren/internal/fields"
 	"warren/internal/tuning"
 	"warren/mq"
@@ -65,6 +66,7 @@ type Options struct {
 	Log     *slog.Logger
 	Rules   Rules
 	Limits  tuning.Limits
+	Budget  *budget.Budget
 	Streams streamclient.Replicas
 	Pacer   *catchup.Pacer // for readers of streams
 	// AddStreamGroups returns once this node's View has a stream group.

@@ -17,6 +17,7 @@ import (
 	"warren/broker/tail"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
+	"warren/internal/budget"
 	"warren/internal/buffer"
 	"warren/internal/tuning"
 	"warren/mq"
@@ -62,6 +63,7 @@ type core struct {
 	slog     *slog.Logger
 	nowMs    func() int64
 	limits   tuning.Limits
+	budget   *budget.Budget     // the node's
 	lent     *peer.Bodies       // the node's
 	buffers  *buffer.Pool       // the node's
 	streams  *streamlog.Replica // nil unless this is a stream group
@@ -95,12 +97,13 @@ type Options struct {
 	Tails   *tail.Hub // the node's; may be nil
 	Log     *slog.Logger
 	Limits  tuning.Limits
+	Budget  *budget.Budget // the node's
 }
 
 // New returns a shard with no messages and no log; Start gives it one.
 func New(g mq.GroupID, o Options) *Replica {
 	s := &Replica{ready: make(chan struct{}), folder: o.Folder, tails: o.Tails, core: core{
-		group: g, lane: o.Lane, host: o.Host, slog: o.Log.With("group", g), nowMs: o.NowMs, limits: o.Limits, lent: o.Lent, buffers: o.Buffers,
+		group: g, lane: o.Lane, host: o.Host, slog: o.Log.With("group", g), nowMs: o.NowMs, limits: o.Limits, budget: o.Budget, lent: o.Lent, buffers: o.Buffers,
 		browsers: make(chan struct{}, browsersMax), state: queue.New(), prioritized: map[mq.QueueID]bool{},
 	}}
 	s.bodies = s.newBodies()

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"warren/cluster/await"
+	"warren/internal/budget"
 	"warren/management/api"
 	"warren/node/memory"
 	"warren/node/settings"
@@ -34,7 +35,9 @@ const (
 	garbageShare = 0.85
 	// garbageMin is the least such share for which it hurries: a limit below that
 	// is set to have publishers wait, and what counts is all that there is.
-	garbageMin = 256 << 20
+	garbageMin = 64 << 20
+	// unknownWatermark sizes the budget if the amount of memory is unknown.
+	unknownWatermark = 2 << 30
 )
 
 // Monitor raises an alarm while this node is low on memory or disk space.
@@ -54,6 +57,9 @@ type Monitor struct {
 	ballastFailed time.Time // when the ballast could not be made, which was logged
 	hold          func(bytes uint64)
 
+	// Budget is the node's memory for messages. It follows the memory high watermark.
+	Budget *budget.Budget
+
 	// MemoryUsed and DiskSpace measure in bytes, and return false if they fail. Tests replace them before Run.
 	MemoryUsed func() (uint64, bool)
 	DiskSpace  func(dir string) (free, size uint64, ok bool)
@@ -66,7 +72,7 @@ type shortages struct{ memory, disk, unread bool }
 func New(c *settings.Config, log *slog.Logger) *Monitor {
 	a := &Monitor{
 		dir: c.DataDir, slog: log, ballast: newBallast(c.DataDir, c.BodyMemory(), c.BallastBytes), total: c.TotalMemory(),
-		MemoryUsed: memory.Used, DiskSpace: diskFree, hold: c.HoldMemory, wake: make(chan struct{}, 1),
+		MemoryUsed: memory.Used, DiskSpace: diskFree, hold: c.HoldMemory, wake: make(chan struct{}, 1), Budget: budget.New(unknownWatermark),
 	}
 	a.Configure(c)
 	return a
@@ -163,10 +169,13 @@ func (a *Monitor) setMemory(share float64, bytes uint64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.memoryShare, a.memoryBytes = share, bytes
+	limit, known := a.memoryLimitLocked()
+	if known {
+		a.Budget.SetWatermark(limit)
+	}
 	if a.hold == nil {
 		return
 	}
-	limit, _ := a.memoryLimitLocked()
 	if limit = uint64(garbageShare * float64(limit)); limit < garbageMin {
 		limit = uint64(garbageShare * float64(a.total))
 	}

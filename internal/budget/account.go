@@ -1,0 +1,174 @@
+package budget
+
+import (
+	"container/list"
+	"context"
+	"math"
+	"sync"
+	"sync/atomic"
+)
+
+// Account counts the bytes of one holder. It is safe for concurrent use, and takes a lock only while
+// it is full or callers wait.
+type Account struct {
+	used, limit atomic.Int64
+	waiting     atomic.Int32 // the length of waiters
+	pressure    chan struct{}
+
+	mu      sync.Mutex
+	waiters list.List // of *waiter, in the order of arrival
+}
+
+type waiter struct {
+	bytes   int64
+	granted chan struct{}
+}
+
+// NewAccount returns an account that is not part of a Budget, for tests and for parts of an account's limit.
+func NewAccount(limit int64) *Account {
+	a := &Account{}
+	a.init(limit)
+	return a
+}
+
+func (a *Account) init(limit int64) {
+	a.pressure = make(chan struct{}, 1)
+	a.limit.Store(limit)
+}
+
+// Limit returns the use at which the account is full.
+func (a *Account) Limit() int64 {
+	if a == nil {
+		return math.MaxInt64
+	}
+	return a.limit.Load()
+}
+
+// SetLimit changes the limit, which must be positive.
+func (a *Account) SetLimit(limit int64) {
+	a.limit.Store(limit)
+	a.grant()
+	a.signalPressure()
+}
+
+// Used returns the bytes that are reserved.
+func (a *Account) Used() int64 {
+	if a == nil {
+		return 0
+	}
+	return a.used.Load()
+}
+
+// Waiting returns the number of callers that wait for space.
+func (a *Account) Waiting() int {
+	if a == nil {
+		return 0
+	}
+	return int(a.waiting.Load())
+}
+
+// Full reports whether Reserve would wait.
+func (a *Account) Full() bool { return a.Used() >= a.Limit() || a.Waiting() > 0 }
+
+// UnderPressure reports whether three quarters of the limit are in use. A holder that can free memory
+// by itself begins then, so that the account seldom fills.
+func (a *Account) UnderPressure() bool { return a.Used() > a.Limit()/4*3 }
+
+// Pressure returns a channel for one receiver. It has a value after a reservation under pressure.
+func (a *Account) Pressure() <-chan struct{} {
+	if a == nil {
+		return nil
+	}
+	return a.pressure
+}
+
+func (a *Account) signalPressure() {
+	if a.UnderPressure() {
+		select {
+		case a.pressure <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// Add reserves bytes even if the account is full. It is for bytes that are in memory already, and whose
+// producer checks Full or calls WaitForSpace.
+func (a *Account) Add(bytes int64) {
+	if a != nil {
+		a.used.Add(bytes)
+		a.signalPressure()
+	}
+}
+
+// Release returns reserved bytes.
+func (a *Account) Release(bytes int64) {
+	if a != nil && a.used.Add(-bytes) < a.limit.Load() && a.waiting.Load() > 0 {
+		a.grant()
+	}
+}
+
+// TryReserve reserves bytes unless the account is full.
+func (a *Account) TryReserve(bytes int64) bool {
+	return a == nil || a.waiting.Load() == 0 && a.addIfBelowLimit(bytes)
+}
+
+func (a *Account) addIfBelowLimit(bytes int64) bool {
+	for used := a.used.Load(); used < a.limit.Load(); used = a.used.Load() {
+		if a.used.CompareAndSwap(used, used+bytes) {
+			a.signalPressure()
+			return true
+		}
+	}
+	return false
+}
+
+// Reserve waits until the account is below its limit, and reserves bytes. Callers are served in the order
+// of arrival. A caller must not hold bytes of this account that only its own progress frees.
+func (a *Account) Reserve(ctx context.Context, bytes int64) error {
+	if a.TryReserve(bytes) {
+		return nil
+	}
+	w := &waiter{bytes, make(chan struct{})}
+	a.mu.Lock()
+	element := a.waiters.PushBack(w)
+	a.waiting.Add(1)
+	a.grantLocked() // a Release since TryReserve may have seen no waiter
+	a.mu.Unlock()
+	select {
+	case <-w.granted:
+		return nil
+	case <-ctx.Done():
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	select {
+	case <-w.granted:
+		return nil
+	default:
+		a.waiters.Remove(element)
+		a.waiting.Add(-1)
+		return ctx.Err()
+	}
+}
+
+// WaitForSpace is Reserve without a reservation. All such callers may continue at once, so each must
+// add only a small amount before it waits again.
+func (a *Account) WaitForSpace(ctx context.Context) error { return a.Reserve(ctx, 0) }
+
+func (a *Account) grant() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.grantLocked()
+}
+
+func (a *Account) grantLocked() {
+	for first := a.waiters.Front(); first != nil; first = a.waiters.Front() {
+		w := first.Value.(*waiter)
+		if !a.addIfBelowLimit(w.bytes) {
+			return
+		}
+		a.waiters.Remove(first)
+		a.waiting.Add(-1)
+		close(w.granted)
+	}
+}

@@ -1,0 +1,110 @@
+// Package budget divides a node's memory for messages among the components that hold them.
+//
+// Each [Holder] has an [Account] with a fixed share of the budget. A holder therefore waits only for
+// bytes that it holds itself, and the stages of a message's path cannot deadlock each other. An account
+// admits a reservation of any size while it is below its limit, so the largest message always
+// proceeds, and an account exceeds its limit by at most one reservation.
+//
+// A nil *Budget has nil accounts, and a nil *Account is unlimited and counts nothing.
+package budget
+
+import "math"
+
+// Holder identifies a component that keeps message bytes in memory.
+type Holder uint8
+
+// The holders, in the order of a message's path.
+const (
+	Publishes    Holder = iota // messages that are being read from clients
+	Transactions               // messages of uncommitted transactions
+	Outboxes                   // batches that wait for their commit
+	Bodies                     // the page cache of durable queues
+	MemoryQueues               // transient and exclusive queues
+	Handovers                  // dead letters, delayed and moved messages in transit
+	StreamReads                // chunks that readers of streams have loaded
+	Deliveries                 // messages that wait for a client's socket
+	Links                      // messages in shovels, federation links and migrations
+	holderCount
+)
+
+// holders has each holder's name, which operators see, and its percentage of the budget. A holder without
+// a share is only counted: the memory alarm limits it.
+var holders = [holderCount]struct {
+	name    string
+	percent int64
+}{
+	Publishes:    {"publishes", 10},
+	Transactions: {"transactions", 10},
+	Outboxes:     {"outboxes", 10},
+	Bodies:       {"bodies", 35},
+	MemoryQueues: {"memory_queues", 0},
+	Handovers:    {"handovers", 5},
+	StreamReads:  {"stream_reads", 5},
+	Deliveries:   {"deliveries", 15},
+	Links:        {"links", 10},
+}
+
+func (h Holder) String() string { return holders[h].name }
+
+const (
+	// watermarkPercent is the budget's part of the memory high watermark. The rest is for connections,
+	// queues, indexes and garbage.
+	watermarkPercent = 60
+	// minBytes keeps consumers working after an operator has lowered the watermark to block publishers.
+	minBytes = 32 << 20
+)
+
+// Budget is the memory that one node may use for messages. It is safe for concurrent use.
+type Budget struct{ accounts [holderCount]Account }
+
+// New returns a budget for a memory high watermark in bytes.
+func New(watermark uint64) *Budget {
+	b := &Budget{}
+	for i := range b.accounts {
+		b.accounts[i].init(math.MaxInt64)
+	}
+	b.SetWatermark(watermark)
+	return b
+}
+
+// SetWatermark resizes the accounts. Holders keep what they have reserved.
+func (b *Budget) SetWatermark(watermark uint64) {
+	if b == nil {
+		return
+	}
+	total := max(int64(watermark/100*watermarkPercent), minBytes)
+	for h, holder := range holders {
+		if holder.percent > 0 {
+			b.accounts[h].SetLimit(total / 100 * holder.percent)
+		}
+	}
+}
+
+// Account returns a holder's account.
+func (b *Budget) Account(h Holder) *Account {
+	if b == nil {
+		return nil
+	}
+	return &b.accounts[h]
+}
+
+// Usage is the state of one account.
+type Usage struct {
+	Holder  Holder
+	Used    int64 // bytes
+	Limit   int64 // bytes; 0 if only the memory alarm limits the holder
+	Waiting int   // callers of Reserve and WaitForSpace
+}
+
+// Usage returns the state of all accounts.
+func (b *Budget) Usage() []Usage {
+	all := make([]Usage, holderCount)
+	for h := range holderCount {
+		a := b.Account(h)
+		all[h] = Usage{Holder: h, Used: a.Used(), Waiting: a.Waiting()}
+		if holders[h].percent > 0 {
+			all[h].Limit = a.Limit()
+		}
+	}
+	return all
+}
