@@ -151,7 +151,8 @@ func TestGarbageIsHeldBelowTheLimitOfMemory(t *testing.T) {
 		{0.6, 0, 1020},
 		{0.6, 1000 << 20, 850},
 		{0, 0, 1700},
-		{0.6, 100 << 20, 1700},
+		{0.6, 100 << 20, 85},
+		{0.6, 50 << 20, 1700},
 	} {
 		if a.setMemory(c.share, c.bytes); held>>20 != c.wantMiB {
 			t.Errorf("with a limit of %v or %d bytes it is held below %d MiB, want %d", c.share, c.bytes, held>>20, c.wantMiB)
