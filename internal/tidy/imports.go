@@ -23,6 +23,8 @@ var own = map[string][]string{
 	"internal/textfile":     {},
 	"internal/erlang":       {},
 	"internal/combine":      {},
+	"internal/costtest":     {},
+	"internal/ordered":      {},
 	"internal/doctest":      {},
 	"internal/safetext":     {},
 	"internal/pipeline":     {},
@@ -77,7 +79,7 @@ var own = map[string][]string{
 
 	"broker":             {"mq", "internal/tuning", "internal/buffer", "internal/fields", "fsm", "storage", "broker"},
 	"broker/exchange":    {"mq", "internal/cow"},
-	"broker/dispatch":    {"mq", "internal/tuning"},
+	"broker/dispatch":    {"mq", "internal/ordered", "internal/tuning"},
 	"broker/grouplog":    {"internal/buffer"},
 	"broker/backup":      {"mq", "internal/tuning", "internal/buffer", "internal/fields", "fsm", "storage", "broker/peer", "broker/streamlog"},
 	"broker/browse":      {"mq", "internal/fields"},
@@ -87,10 +89,10 @@ var own = map[string][]string{
 	"broker/consistency": {"mq", "internal/fields", "fsm", "broker/peer"},
 	"broker/metadata":    {"mq", "internal/buffer", "internal/fields", "fsm", "broker/grouplog", "broker/peer", "broker/consistency"},
 	"broker/topology":    {"internal/combine", "mq", "fsm", "broker/arguments", "broker/password", "broker/peer", "broker/streamargs"},
-	"broker/shard":       {"mq", "internal/tuning", "internal/buffer", "internal/fields", "fsm", "storage", "broker/address", "broker/arguments", "broker/backup", "broker/browse", "broker/consistency", "broker/dispatch", "broker/grouplog", "broker/handover", "broker/peer", "broker/proposer", "broker/shard", "broker/streamlog", "broker/tail"},
+	"broker/shard":       {"mq", "internal/ordered", "internal/tuning", "internal/buffer", "internal/fields", "fsm", "storage", "broker/address", "broker/arguments", "broker/backup", "broker/browse", "broker/consistency", "broker/dispatch", "broker/grouplog", "broker/handover", "broker/peer", "broker/proposer", "broker/shard", "broker/streamlog", "broker/tail"},
 	"broker/handover":    {"mq", "internal/tuning", "internal/cow", "fsm", "storage", "broker/address", "broker/arguments", "broker/peer", "broker/route"},
 	"broker/address":     {"mq", "internal/fields", "fsm", "broker/arguments", "broker/browse"},
-	"broker/session":     {"mq", "internal/tuning", "internal/buffer", "internal/fields", "fsm", "broker/alarm", "broker/arguments", "broker/catchup", "broker/directreply", "broker/dispatch", "broker/exchange", "broker/exchangestats", "broker/firehose", "broker/forward", "broker/grouplog", "broker/inbound", "broker/metadata", "broker/outbox", "broker/password", "broker/peer", "broker/permit", "broker/queueclient", "broker/route", "broker/streamactive", "broker/streamclient", "broker/streamconsumer", "broker/topology", "broker/tail"},
+	"broker/session":     {"mq", "internal/ordered", "internal/tuning", "internal/buffer", "internal/fields", "fsm", "broker/alarm", "broker/arguments", "broker/catchup", "broker/directreply", "broker/dispatch", "broker/exchange", "broker/exchangestats", "broker/firehose", "broker/forward", "broker/grouplog", "broker/inbound", "broker/metadata", "broker/outbox", "broker/password", "broker/peer", "broker/permit", "broker/queueclient", "broker/route", "broker/streamactive", "broker/streamclient", "broker/streamconsumer", "broker/topology", "broker/tail"},
 	"broker/arguments":   {"internal/typo", "mq", "fsm", "broker/exchange"},
 	"broker/deadletter":  {"mq", "fsm", "broker/address", "broker/browse", "broker/peer"},
 	"broker/move":        {"mq", "internal/tuning", "fsm", "broker/browse", "broker/peer", "broker/permit"},
@@ -211,7 +213,7 @@ var others = map[string][]string{
 
 // testOthers are modules and packages for _test.go files of any room: the manual, properties, and a
 // client to put a server to the test.
-var testOthers = []string{"warren/internal/doctest", "pgregory.net/rapid", "github.com/rabbitmq/amqp091-go", "github.com/anishathalye/porcupine"}
+var testOthers = []string{"warren/internal/costtest", "warren/internal/doctest", "pgregory.net/rapid", "github.com/rabbitmq/amqp091-go", "github.com/anishathalye/porcupine"}
 
 // testsOf are modules and packages for _test.go files of some rooms, and of those below them.
 var testsOf = map[string][]string{

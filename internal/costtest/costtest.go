@@ -1,0 +1,42 @@
+// Package costtest checks that the cost of an operation does not grow with the state around it.
+package costtest
+
+import (
+	"testing"
+	"time"
+)
+
+const (
+	// parts is into how many small runs the large one is divided. Quadratic work takes this many
+	// times as long in one run.
+	parts = 32
+	// ratioMax leaves room for caches and logarithms.
+	ratioMax = 5
+	// attempts is how often the ratio must be exceeded for a failure.
+	attempts = 4
+)
+
+// Linear fails the test if work of size n takes much longer than the same amount in small runs.
+// prepare sets up a run of a size, and returns the work to be timed. Both sides take about as
+// long if the work is linear, so a busy machine slows them alike.
+func Linear(t testing.TB, n int, prepare func(n int) (work func())) {
+	t.Helper()
+	var small, large time.Duration
+	for range attempts {
+		small = 0
+		for range parts {
+			small += timed(prepare(n / parts))
+		}
+		if large = timed(prepare(n)); large <= ratioMax*small {
+			t.Logf("one run of %d took %v, and %d runs of %d took %v", n, large, parts, n/parts, small)
+			return
+		}
+	}
+	t.Errorf("one run of %d took %v, but %d runs of %d only %v", n, large, parts, n/parts, small)
+}
+
+func timed(work func()) time.Duration {
+	began := time.Now()
+	work()
+	return time.Since(began)
+}
