@@ -9,6 +9,7 @@ import (
 	"warren/broker/inbound"
 	"warren/broker/peer"
 	"warren/fsm/meta"
+	"warren/internal/ordered"
 	"warren/mq"
 )
 
@@ -30,13 +31,13 @@ type consumer struct {
 	unreached atomic.Bool   // its leader did not respond when it was paused or cancelled
 
 	mu        sync.Mutex
-	timeoutMs uint64 // how long it may hold a delivery; 0 is unlimited
-	prefetch  uint32 // spec.Prefetch, until Resize
-	credit    uint32 // its share of the channel's limit: spec.Credit, until Resize
-	unacked   unacked
-	pending   inbound.Queue // behind a body that is being fetched
-	receiving chan struct{} // closed when the goroutine that empties pending ends; nil if there is none
-	unread    inbound.Count // pending, or in the sink and not yet written to the socket
+	timeoutMs uint64                        // how long it may hold a delivery; 0 is unlimited
+	prefetch  uint32                        // spec.Prefetch, until Resize
+	credit    uint32                        // its share of the channel's limit: spec.Credit, until Resize
+	unacked   ordered.Map[mq.Seq, struct{}] // delivered, and not settled by its client
+	pending   inbound.Queue                 // behind a body that is being fetched
+	receiving chan struct{}                 // closed when the goroutine that empties pending ends; nil if there is none
+	unread    inbound.Count                 // pending, or in the sink and not yet written to the socket
 	latest    dispatch.Latest
 	endedAt   uint64 // the metadata index at which it began to end
 	attached  bool   // a leader has accepted it, so the next one must
@@ -64,7 +65,7 @@ func (c *consumer) deliver(d mq.Delivery, term uint64) bool {
 	case waits:
 		c.pending.Add(inbound.New(d, nil, nil))
 	case !c.spec.NoAck:
-		c.unacked.add(d.Seq)
+		c.unacked.Set(d.Seq, struct{}{})
 	}
 	c.mu.Unlock()
 	if accepted && !waits {
@@ -157,9 +158,7 @@ func (c *consumer) awaitPending(ctx context.Context) error {
 // release removes settled messages from unacked.
 func (c *consumer) release(first, last mq.Seq) {
 	c.mu.Lock()
-	for s := first; s <= last; s++ {
-		c.unacked.remove(s)
-	}
+	c.unacked.DeleteRange(first, last)
 	c.mu.Unlock()
 }
 
@@ -226,7 +225,7 @@ func (c *consumer) unsettledLocked() int {
 	if c.stream != nil {
 		return c.stream.Unsettled()
 	}
-	return c.unacked.live
+	return c.unacked.Len()
 }
 
 // attachment returns the consumer's settings and progress for its leader.
@@ -271,7 +270,7 @@ func (c *consumer) prepareResume() (active bool, held []mq.Seq) {
 			c.unread.Sub(1, d.Bytes())
 		}
 	}
-	return c.activeLocked(), c.unacked.all()
+	return c.activeLocked(), c.unacked.Keys()
 }
 
 // asEnded returns the arguments of its detach request.

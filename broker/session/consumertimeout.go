@@ -66,13 +66,17 @@ func (t *tracker) handleRecall(from mq.NodeID, p *fields.Reader) {
 
 // recallLocked forgets recalled deliveries, and reports the unacknowledged ones to the sink.
 func (t *tracker) recallLocked(c *consumer, seqs []mq.Seq) {
+	seqs = slices.Sorted(slices.Values(seqs))
 	c.passing.Lock()
 	defer c.passing.Unlock()
 	c.mu.Lock()
-	dropped := c.pending.Drop(func(d *inbound.Delivery) bool { return slices.Contains(seqs, d.Seq) })
+	dropped := c.pending.Drop(func(d *inbound.Delivery) bool {
+		_, found := slices.BinarySearch(seqs, d.Seq)
+		return found
+	})
 	gone := make([]mq.Seq, 0, len(seqs))
 	for _, seq := range seqs {
-		if c.unacked.remove(seq) {
+		if c.unacked.Delete(seq) {
 			gone = append(gone, seq)
 		}
 	}

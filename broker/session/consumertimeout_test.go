@@ -19,7 +19,7 @@ func TestRecallReportsOnlyUnsettledDeliveries(t *testing.T) {
 	if got := in.taken; !slices.Equal(got, []mq.Seq{1, 4}) {
 		t.Errorf("told of %v", got)
 	}
-	if held := c.unacked.all(); !slices.Equal(held, []mq.Seq{5}) {
+	if held := c.unacked.Keys(); !slices.Equal(held, []mq.Seq{5}) {
 		t.Errorf("holds %v", held)
 	}
 }

@@ -96,7 +96,7 @@ func (t *tracker) hold(c *consumer, g mq.GroupID, from mq.NodeID, seq mq.Seq) bo
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.unacked.add(seq)
+	c.unacked.Set(seq, struct{}{})
 	return true
 }
 
@@ -124,7 +124,7 @@ func (t *tracker) passPending(c *consumer, d *inbound.Delivery) {
 	}
 	c.pending.PinFirst()
 	if !c.spec.NoAck {
-		c.unacked.add(d.Seq)
+		c.unacked.Set(d.Seq, struct{}{})
 	}
 	c.mu.Unlock()
 	c.passToSink(d.Delivery)

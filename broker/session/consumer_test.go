@@ -1,0 +1,30 @@
+package session
+
+import (
+	"testing"
+
+	"warren/internal/costtest"
+	"warren/mq"
+)
+
+type discardingSink struct{ mq.Sink }
+
+func (discardingSink) Deliver(mq.Delivery) {}
+
+func TestOneHeldMessageDoesNotSlowLaterAcks(t *testing.T) {
+	const running = 20
+	costtest.Linear(t, 100_000, func(n int) func() {
+		c := &consumer{session: &Session{}, sink: discardingSink{}}
+		return func() {
+			for seq := mq.Seq(1); seq <= mq.Seq(n); seq++ {
+				c.deliver(mq.Delivery{Seq: seq}, 1)
+				if seq > running+1 {
+					c.release(seq-running, seq-running)
+				}
+			}
+			if held := c.unsettledLocked(); held != running+1 {
+				t.Fatalf("%d messages are held, want %d", held, running+1)
+			}
+		}
+	})
+}
