@@ -24,7 +24,7 @@ func (q *Queue) Attach(c Consumer) error {
 		q.dequeue(i)
 	}
 	if h.attached {
-		q.leaveLevel(h)
+		q.uncount(i)
 	} else {
 		q.ages++
 		h.age, h.attached = q.ages, true
@@ -32,8 +32,7 @@ func (q *Queue) Attach(c Consumer) error {
 		q.loose -= h.held
 	}
 	h.Consumer, h.messages, h.bytes = c, q.linkMessages, LinkBytes
-	q.level(c.Priority).attached++
-	q.wanted += h.mayHold()
+	q.count(i)
 	q.refresh(i)
 	q.elect()
 	return nil
@@ -63,12 +62,7 @@ func (q *Queue) SetTimeout(k Key, patience uint32) {
 
 // taken reports whether a consumer other than k has the queue for itself.
 func (q *Queue) taken(k Key) bool {
-	for i := range q.holders {
-		if h := &q.holders[i]; h.attached && h.Exclusive && h.Key != k {
-			return true
-		}
-	}
-	return false
+	return q.exclusive != nobody && q.holders[q.exclusive].Key != k
 }
 
 // Detach ends a consumer, and says whether there was one. With requeue what k
@@ -103,19 +97,32 @@ func (q *Queue) leave(i int32) {
 		h.attached = false
 		q.attached--
 		q.loose += h.held
-		q.leaveLevel(h)
+		q.uncount(i)
 	}
 	h.NoAck = false // what it claims from now on is to be settled
 	q.release(i)
 }
 
-// leaveLevel notes that a consumer is gone from its level; an empty level goes.
-func (q *Queue) leaveLevel(h *holder) {
-	q.wanted -= h.mayHold()
-	l := q.level(h.Priority)
-	if l.attached--; l.attached == 0 {
-		q.levels = slices.DeleteFunc(q.levels, func(l level) bool { return l.priority == h.Priority })
+// count enters the settings of an attached consumer in the queue's sums and indexes.
+func (q *Queue) count(i int32) {
+	h := &q.holders[i]
+	q.wanted += h.mayHold()
+	if h.Exclusive {
+		q.exclusive = i
 	}
+	if q.singleActive {
+		q.standby.add(h, i)
+	}
+}
+
+// uncount undoes count.
+func (q *Queue) uncount(i int32) {
+	h := &q.holders[i]
+	q.wanted -= h.mayHold()
+	if q.exclusive == i {
+		q.exclusive = nobody
+	}
+	q.standby.remove(h)
 }
 
 // DropIncarnation ends all that an incarnation of a node has here, for good; what it holds

@@ -72,6 +72,9 @@ type holder struct {
 	messages  int    // link credit
 	bytes     int
 
+	seqs    heldList
+	counted int // its part of Queue.credit
+
 	queued     bool // in the ring of its level
 	prev, next int32
 }
@@ -101,71 +104,66 @@ func (h *holder) mayHold() uint64 {
 	return uint64(h.Prefetch)
 }
 
-// level is the ring of the able consumers of one priority. first is whose turn
-// it is, nobody if it is negative.
+// level is the ring of the able consumers of one priority, which exists while there are
+// any. first is whose turn it is.
 type level struct {
 	priority int32
 	first    int32
-	able     int
-	attached int
 }
 
 const nobody = -1
 
-// level returns the level of a priority, made if need be. Highest first.
-func (q *Queue) level(priority int32) *level {
-	i := 0
-	for i < len(q.levels) && q.levels[i].priority > priority {
-		i++
+// findLevel returns the place of a priority in q.levels.
+func (q *Queue) findLevel(priority int32) (at int, found bool) {
+	if len(q.levels) == 0 || q.levels[0].priority <= priority {
+		return 0, len(q.levels) > 0 && q.levels[0].priority == priority
 	}
-	if i == len(q.levels) || q.levels[i].priority != priority {
-		q.levels = slices.Insert(q.levels, i, level{priority: priority, first: nobody})
-	}
-	return &q.levels[i]
+	return slices.BinarySearchFunc(q.levels, priority, func(l level, p int32) int { return cmp.Compare(p, l.priority) })
 }
 
 // refresh puts holder i into its ring, or out of it, as it is able. Whatever
 // changes credit calls it.
 func (q *Queue) refresh(i int32) {
 	h := &q.holders[i]
-	if able := h.able(); able == h.queued {
-		return
-	} else if !able {
-		q.dequeue(i)
+	if !h.able() {
+		if h.queued {
+			q.dequeue(i)
+		}
 		return
 	}
-	l := q.level(h.Priority)
-	if l.first == nobody {
+	credit := h.credit()
+	q.credit, h.counted = q.credit+credit-h.counted, credit
+	if h.queued {
+		return
+	}
+	if at, found := q.findLevel(h.Priority); !found {
 		h.prev, h.next = i, i
-		l.first = i
+		q.levels = slices.Insert(q.levels, at, level{h.Priority, i})
 	} else { // before the first: the last in turn
-		h.next, h.prev = l.first, q.holders[l.first].prev
+		first := q.levels[at].first
+		h.next, h.prev = first, q.holders[first].prev
 		q.holders[h.prev].next, q.holders[h.next].prev = i, i
 	}
 	h.queued = true
-	l.able++
-	q.able++
 }
 
 func (q *Queue) dequeue(i int32) {
 	h := &q.holders[i]
-	l := q.level(h.Priority)
-	if h.next == i {
-		l.first = nobody
+	if at, _ := q.findLevel(h.Priority); h.next == i {
+		q.levels = slices.Delete(q.levels, at, at+1)
 	} else {
 		q.holders[h.prev].next, q.holders[h.next].prev = h.next, h.prev
-		if l.first == i {
-			l.first = h.next
+		if q.levels[at].first == i {
+			q.levels[at].first = h.next
 		}
 	}
-	h.queued = false
-	l.able--
-	q.able--
+	q.credit -= h.counted
+	h.queued, h.counted = false, 0
 }
 
 // turn returns who gets the next message.
 func (q *Queue) turn() int32 {
-	if q.able == 0 {
+	if len(q.levels) == 0 {
 		return nobody
 	}
 	if q.singleActive {
@@ -177,12 +175,7 @@ func (q *Queue) turn() int32 {
 		}
 		return nobody
 	}
-	for i := range q.levels {
-		if q.levels[i].able > 0 {
-			return q.levels[i].first
-		}
-	}
-	return nobody
+	return q.levels[0].first
 }
 
 // elect chooses the single active consumer: the one of highest priority, and
@@ -191,21 +184,10 @@ func (q *Queue) elect() {
 	if !q.singleActive {
 		return
 	}
-	best := int32(nobody)
-	if q.active != nobody && q.holders[q.active].attached {
-		best = q.active
+	best, a := q.standby.first(), q.active
+	if a == nobody || !q.holders[a].attached || q.holders[a].Priority < q.holders[best].Priority {
+		q.active = best
 	}
-	for i := range q.holders {
-		h := &q.holders[i]
-		if !h.attached {
-			continue
-		}
-		if best == nobody || h.Priority > q.holders[best].Priority ||
-			h.Priority == q.holders[best].Priority && best != q.active && h.age < q.holders[best].age {
-			best = int32(i)
-		}
-	}
-	q.active = best
 }
 
 // holder returns the place of k, made if need be.

@@ -504,14 +504,14 @@ func TestAStragglerDoesNotKeepTheTableLarge(t *testing.T) {
 			q.Settled(seq-1, seq-1)
 		}
 	}
-	if len(q.out.ring) > slotsMax || len(q.out.old) > 64 {
-		t.Errorf("ring %d, list %d", len(q.out.ring), len(q.out.old))
+	if len(q.out.ring) > slotsMax || q.out.old.Len() > 64 {
+		t.Errorf("ring %d, list %d", len(q.out.ring), q.out.old.Len())
 	}
 	if got := q.HeldSeqs(); !slices.Equal(got, []mq.Seq{1, 2, mq.Seq(n)}) {
 		t.Errorf("holds %v", got)
 	}
 	q.Settled(1, mq.Seq(n))
-	if q.Unacked() != 0 || q.out.ring != nil {
+	if q.Unacked() != 0 || len(q.out.ring) > slotsKept {
 		t.Errorf("%d checked out, ring %d", q.Unacked(), len(q.out.ring))
 	}
 }

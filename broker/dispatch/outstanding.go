@@ -1,9 +1,7 @@
 package dispatch
 
 import (
-	"cmp"
-	"slices"
-
+	"warren/internal/ordered"
 	"warren/mq"
 )
 
@@ -37,27 +35,23 @@ func (s slot) held() (holder int32, ok bool) {
 
 // Limits of the ring: the table keeps up to slotsKept when nothing is
 // outstanding, and grows to slotsMax (256 KiB) before the oldest seqs move out.
+// Beyond slotsSparse it grows only while one slot in slotsPerSeq is in use.
 const (
-	slotsMin  = 16
-	slotsKept = 4096
-	slotsMax  = 1 << 16
+	slotsMin    = 16
+	slotsSparse = 256
+	slotsPerSeq = 8
+	slotsKept   = 4096
+	slotsMax    = 1 << 16
 )
 
 // outstanding is a table of slots by seq. The seqs in use are close together,
-// so they are in a ring; a seq that stays behind moves to a sorted list. None
-// of it allocates in steady state.
+// so they are in a ring, which does not allocate in steady state. A seq that
+// stays behind moves to a sorted map.
 type outstanding struct {
 	ring []slot // of the seqs base..base+len-1, at seq modulo len; a power of two
 	base mq.Seq
-	n    int // slots in use in the ring
-	old  []oldSlot
-	dead int // of old, that are none by now
-}
-
-// oldSlot is a seq below base.
-type oldSlot struct {
-	seq mq.Seq
-	slot
+	n    int                       // slots in use in the ring
+	old  ordered.Map[mq.Seq, slot] // seqs below base
 }
 
 func (o *outstanding) get(seq mq.Seq) slot {
@@ -67,10 +61,8 @@ func (o *outstanding) get(seq mq.Seq) slot {
 		}
 		return none
 	}
-	if i, ok := o.findOld(seq); ok {
-		return o.old[i].slot
-	}
-	return none
+	s, _ := o.old.Get(seq)
+	return s
 }
 
 // set changes the slot of seq; none removes it.
@@ -79,11 +71,11 @@ func (o *outstanding) set(seq mq.Seq, s slot) {
 		o.remove(seq)
 		return
 	}
-	if o.n == 0 && (seq >= o.base || len(o.old) == 0) {
+	if o.n == 0 && (seq >= o.base || o.old.Len() == 0) {
 		o.base = seq
 	}
 	if seq < o.base {
-		o.setOld(seq, s)
+		o.old.Set(seq, s)
 		return
 	}
 	if seq-o.base >= mq.Seq(len(o.ring)) {
@@ -110,7 +102,7 @@ func (o *outstanding) reach(seq mq.Seq) {
 		return
 	}
 	size := max(slotsMin, len(o.ring))
-	for mq.Seq(size) < need && size < slotsMax {
+	for mq.Seq(size) < need && size < slotsMax && size < max(slotsSparse, slotsPerSeq*o.n) {
 		size *= 2
 	}
 	if size > len(o.ring) {
@@ -126,7 +118,7 @@ func (o *outstanding) reach(seq mq.Seq) {
 			return
 		}
 		if at := &o.ring[int(o.base)&(size-1)]; *at != none {
-			o.setOld(o.base, *at)
+			o.old.Set(o.base, *at)
 			*at = none
 			o.n--
 		}
@@ -136,14 +128,7 @@ func (o *outstanding) reach(seq mq.Seq) {
 
 func (o *outstanding) remove(seq mq.Seq) {
 	if seq < o.base {
-		if i, ok := o.findOld(seq); ok && o.old[i].slot != none {
-			o.old[i].slot = none
-			o.dead++
-			if o.dead > 32 && o.dead > len(o.old)/2 {
-				o.old = slices.DeleteFunc(o.old, func(s oldSlot) bool { return s.slot == none })
-				o.dead = 0
-			}
-		}
+		o.old.Delete(seq)
 		return
 	}
 	if seq-o.base >= mq.Seq(len(o.ring)) {
@@ -160,43 +145,17 @@ func (o *outstanding) remove(seq mq.Seq) {
 	}
 }
 
-func (o *outstanding) setOld(seq mq.Seq, s slot) {
-	i, ok := o.findOld(seq)
-	switch {
-	case !ok:
-		o.old = slices.Insert(o.old, i, oldSlot{seq, s})
-	case o.old[i].slot == none:
-		o.dead--
-		fallthrough
-	default:
-		o.old[i].slot = s
-	}
-}
-
-func (o *outstanding) findOld(seq mq.Seq) (int, bool) {
-	if n := len(o.old); n == 0 || o.old[n-1].seq < seq {
-		return n, false
-	}
-	return slices.BinarySearchFunc(o.old, seq, func(s oldSlot, seq mq.Seq) int { return cmp.Compare(s.seq, seq) })
-}
-
 // each calls f with every slot in use between first and last, in order of seq,
 // until f returns false. f may set the slot that it is called with to none or
 // to another value, and no other.
 func (o *outstanding) each(first, last mq.Seq, f func(mq.Seq, slot) bool) {
-	if first < o.base && len(o.old) > 0 {
-		at, _ := o.findOld(first)
-		for at < len(o.old) && o.old[at].seq <= last {
-			s := o.old[at]
-			if s.slot != none && !f(s.seq, s.slot) {
-				return
-			}
-			if at < len(o.old) && o.old[at].seq == s.seq {
-				at++
-			} else { // f's removal packed the list
-				at, _ = o.findOld(s.seq)
-			}
-		}
+	more := true
+	o.old.Ascend(first, func(seq mq.Seq, s slot) bool {
+		more = seq <= last && f(seq, s)
+		return more
+	})
+	if !more {
+		return
 	}
 	left := o.n
 	for seq := max(first, o.base); left > 0 && seq <= last && seq-o.base < mq.Seq(len(o.ring)); seq++ {

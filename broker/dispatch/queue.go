@@ -49,9 +49,11 @@ type Queue struct {
 
 	byKey     map[Key]int32 // never ranged over
 	holders   []holder
-	free      []int32 // of holders
-	levels    []level
-	able      int // consumers in rings
+	free      []int32    // of holders
+	levels    []level    // highest priority first
+	credit    int        // of the consumers in rings
+	exclusive int32      // the consumer that has the queue for itself, or nobody
+	standby   succession // empty unless singleActive
 	attached  int
 	wanted    uint64 // sum of what the attached ones may hold
 	ages      uint64
@@ -64,7 +66,7 @@ type Queue struct {
 // New returns the dispatcher of a queue for a leader that begins, for messages
 // that are all of one priority.
 func New(singleActive bool) *Queue {
-	return &Queue{singleActive: singleActive, cursor: 1, active: nobody, byKey: map[Key]int32{}, linkMessages: LinkMessages, reserveMax: reserveMax}
+	return &Queue{singleActive: singleActive, cursor: 1, active: nobody, exclusive: nobody, byKey: map[Key]int32{}, linkMessages: LinkMessages, reserveMax: reserveMax}
 }
 
 // Tune lowers the link credit and the reservation. It must be called before a consumer is attached.
@@ -99,7 +101,8 @@ func (q *Queue) Next(live Live, limit mq.Seq) (seq mq.Seq, k Key, noAck, redeliv
 	redelivered = q.overtaken(i, seq) || redelivered
 	q.checkOut(seq, i, h.NoAck, redelivered)
 	if h.queued { // still able: to the end of its ring
-		q.level(h.Priority).first = h.next
+		at, _ := q.findLevel(h.Priority)
+		q.levels[at].first = h.next
 	}
 	return seq, h.Key, h.NoAck, redelivered, true
 }
@@ -158,7 +161,8 @@ func (q *Queue) pick(live Live, limit mq.Seq) (seq mq.Seq, redelivered, ok bool)
 func (q *Queue) fresh(live Live) (seq mq.Seq, ok bool) {
 	seq, ok = live.Next(q.cursor)
 	for ok && q.out.get(seq) != none { // claimed or withdrawn before the cursor came by
-		seq, ok = live.Next(seq + 1)
+		q.cursor = seq + 1
+		seq, ok = live.Next(q.cursor)
 	}
 	if ok {
 		q.cursor = seq
@@ -221,6 +225,7 @@ func (q *Queue) checkOut(seq mq.Seq, i int32, noAck, before bool) {
 	q.noteTime(seq)
 	q.held++
 	h.held++
+	q.listHeld(i, seq)
 	if q.OnHold != nil {
 		q.OnHold(seq, true)
 	}
@@ -232,7 +237,9 @@ func (q *Queue) checkIn(seq mq.Seq, s slot) {
 	i, _ := s.held()
 	h := &q.holders[i]
 	q.held--
-	h.held--
+	if h.held--; h.held == 0 {
+		h.seqs.reset()
+	}
 	if !h.attached {
 		q.loose--
 	}
@@ -440,21 +447,6 @@ func (q *Queue) Reconcile(k Key, held []mq.Seq) {
 		if _, listed := slices.BinarySearch(held, seq); !listed && s&settling == 0 {
 			q.giveBack(seq, s)
 		}
-	})
-}
-
-// eachOf calls f with all that holder i holds.
-func (q *Queue) eachOf(i int32, f func(mq.Seq, slot)) {
-	left := q.holders[i].held
-	if left == 0 {
-		return
-	}
-	q.out.each(0, math.MaxUint64, func(seq mq.Seq, s slot) bool {
-		if s.of(i) {
-			f(seq, s)
-			left--
-		}
-		return left > 0
 	})
 }
 

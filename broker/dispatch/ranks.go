@@ -190,19 +190,23 @@ func (q *Queue) head(rank int, live Live) (seq mq.Seq, back, ok bool) {
 // it passes is gone, or outstanding: that does not become fresh again.
 func (r *ranks) freshOf(rank int, live Live, out *outstanding) (mq.Seq, bool) {
 	fresh := &r.by[rank].fresh
+	var seq mq.Seq // the last that live has named: one search serves all the spans that it passed
 	for x := fresh.first(); x != nil; x = fresh.first() {
-		for {
-			seq, ok := live.Next(x.first)
-			if !ok || seq > x.last {
+		if seq < x.first {
+			var ok bool
+			if seq, ok = live.Next(x.first); !ok {
+				fresh.clear()
 				break
 			}
-			x.first = seq
-			if out.get(seq) == none {
-				return seq, true
-			}
-			x.first++
 		}
-		fresh.pop()
+		if seq > x.last {
+			fresh.pop()
+			continue
+		}
+		if x.first = seq; out.get(seq) == none {
+			return seq, true
+		}
+		fresh.advance()
 	}
 	return 0, false
 }

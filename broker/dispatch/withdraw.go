@@ -171,17 +171,12 @@ func (q *Queue) heldBy(k Key) int {
 func (q *Queue) Able() bool { return q.turn() != nobody }
 
 // Credit is how many messages the consumers would take if they were ready.
-func (q *Queue) Credit() (n int) {
+func (q *Queue) Credit() int {
 	if q.turn() == nobody {
 		return 0
 	}
 	if q.singleActive {
 		return q.holders[q.active].credit()
 	}
-	for i := range q.holders {
-		if h := &q.holders[i]; h.queued {
-			n += h.credit()
-		}
-	}
-	return n
+	return q.credit
 }

@@ -1,0 +1,159 @@
+package dispatch
+
+import (
+	"testing"
+
+	"warren/internal/costtest"
+	"warren/mq"
+)
+
+// countingLive has the seqs 1..kept and from..last, and counts the seqs that it is asked about or passes.
+type countingLive struct {
+	kept, from, last mq.Seq
+	steps            int
+}
+
+func (l *countingLive) Next(from mq.Seq) (mq.Seq, bool) {
+	l.steps++
+	if from > l.kept && from < l.from {
+		l.steps += int(l.from - from)
+		from = l.from
+	}
+	return from, from <= l.last
+}
+
+func alternatingRanks(n int) *Queue {
+	rankOf := func(seq mq.Seq) uint8 { return uint8(seq % 2) }
+	q := NewRanked(false, Ranks{N: 3, Usual: 2, Of: rankOf})
+	for seq := range mq.Seq(n) {
+		q.Enqueued(seq+1, rankOf(seq+1))
+	}
+	return q
+}
+
+func TestPurgedRanksArePassedOnce(t *testing.T) {
+	const n = 10_000
+	for _, later := range []mq.Seq{0, 1} {
+		q, live := alternatingRanks(n+int(later)), &countingLive{kept: 1, from: n + 1, last: n + later}
+		q.Trim(live)
+		if live.steps > 4*n {
+			t.Errorf("%d steps for %d purged messages, with %d behind them", live.steps, n, later)
+		}
+	}
+}
+
+func TestClaimedMessagesArePassedOnce(t *testing.T) {
+	const n = 1000
+	q, live := New(false), &countingLive{last: n}
+	attach(t, q, Consumer{Key: key(1, 1)})
+	for seq := range mq.Seq(n) {
+		q.Claim(key(1, 1), []mq.Seq{seq + 1}, live)
+	}
+	live.steps = 0
+	for range 100 {
+		drain(q, live, everything)
+	}
+	if live.steps > 2*n {
+		t.Errorf("%d steps beside %d claimed messages", live.steps, n)
+	}
+}
+
+func TestHoldingMessagesOfSeveralRanksIsLinear(t *testing.T) {
+	costtest.Linear(t, 200_000, func(n int) func() {
+		q, live := alternatingRanks(n), &run{last: mq.Seq(n)}
+		return func() {
+			for range n {
+				q.Take(live, everything, key(1, 1), false)
+			}
+		}
+	})
+}
+
+func TestOneHeldMessageDoesNotGrowTheRing(t *testing.T) {
+	q, live := New(false), &run{last: 100_000}
+	for range live.last {
+		if seq, _, _ := q.Take(live, everything, key(1, 1), false); seq > 1 {
+			q.Settled(seq, seq)
+		}
+	}
+	if len(q.out.ring) > slotsSparse || !q.Held(1) {
+		t.Errorf("the ring has %d slots; the first message is held: %v", len(q.out.ring), q.Held(1))
+	}
+}
+
+// withConsumers returns a queue with n consumers, which hold each deliveries each.
+func withConsumers(t *testing.T, n, each int) *Queue {
+	q := New(false)
+	for i := range n {
+		attach(t, q, Consumer{Key: key(1, i), Prefetch: uint32(each)})
+	}
+	drain(q, &run{last: mq.Seq(n * each)}, everything)
+	return q
+}
+
+func TestEndingConsumersThatHoldMessagesIsLinear(t *testing.T) {
+	for name, end := range map[string]func(q *Queue, k Key){
+		"detach":      func(q *Queue, k Key) { q.Detach(k, true) },
+		"reconcile":   func(q *Queue, k Key) { q.Reconcile(k, nil) },
+		"withdraw":    func(q *Queue, k Key) { q.WithdrawAll(k, func(mq.Seq) {}) },
+		"incarnation": func(q *Queue, k Key) { q.DropIncarnation(k.Incarnation) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			costtest.Linear(t, 3200, func(n int) func() {
+				q := withConsumers(t, n, 20)
+				return func() {
+					for i := 0; i < n && q.Consumers() > 0; i++ {
+						end(q, key(1, i))
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestAttachingAndDetachingIsLinear(t *testing.T) {
+	for name, single := range map[string]bool{"shared": false, "single active": true} {
+		t.Run(name, func(t *testing.T) {
+			costtest.Linear(t, 16_000, func(n int) func() {
+				return func() {
+					q := New(single)
+					for i := range n {
+						if err := q.Attach(Consumer{Key: key(1, i)}); err != nil {
+							t.Fatal(err)
+						}
+					}
+					for i := range n {
+						q.Detach(key(1, i), true)
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestDeliveriesDoNotSlowWithOtherConsumers(t *testing.T) {
+	for name, other := range map[string]func(i int) Consumer{
+		"of higher priorities without credit": func(i int) Consumer {
+			return Consumer{Key: key(2, i), Priority: int32(i + 1), Prefetch: mq.NoCredit}
+		},
+		"of lower priorities": func(i int) Consumer { return Consumer{Key: key(2, i), Priority: int32(-i - 1)} },
+	} {
+		t.Run(name, func(t *testing.T) {
+			costtest.Linear(t, 3200, func(n int) func() {
+				q, live := New(false), &run{last: everything}
+				attach(t, q, Consumer{Key: key(1, 1), Prefetch: 1})
+				for i := range n {
+					attach(t, q, other(i))
+				}
+				return func() {
+					for range 10 * n {
+						seq, k, _, _, _ := q.Next(live, everything)
+						q.Link(k, 1, 0)
+						q.Settled(seq, seq)
+						q.Credit()
+					}
+				}
+			})
+		})
+	}
+}

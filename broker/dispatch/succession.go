@@ -1,0 +1,34 @@
+package dispatch
+
+import "warren/internal/ordered"
+
+// succession orders the attached consumers of a queue with a single active consumer: by falling
+// priority, and then the oldest first.
+type succession struct {
+	levels ordered.Map[int32, *ordered.Map[uint64, int32]] // holders by inverted priority and age
+}
+
+func (s *succession) add(h *holder, i int32) {
+	level, ok := s.levels.Get(^h.Priority)
+	if !ok {
+		level = new(ordered.Map[uint64, int32])
+		s.levels.Set(^h.Priority, level)
+	}
+	level.Set(h.age, i)
+}
+
+func (s *succession) remove(h *holder) {
+	if level, ok := s.levels.Get(^h.Priority); ok && level.Delete(h.age) && level.Len() == 0 {
+		s.levels.Delete(^h.Priority)
+	}
+}
+
+// first returns the holder that comes first, or nobody.
+func (s *succession) first() int32 {
+	_, level, ok := s.levels.First()
+	if !ok {
+		return nobody
+	}
+	_, i, _ := level.First()
+	return i
+}
