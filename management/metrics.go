@@ -280,6 +280,20 @@ func collectProcess(out chan<- prometheus.Metric, f *api.NodeInfo) {
 	}
 }
 
+// collectBudget adds the use of the memory budget by holder.
+func collectBudget(out chan<- prometheus.Metric, accounts []api.BudgetAccount) {
+	for _, a := range accounts {
+		holder := prometheus.Labels{"holder": a.Holder}
+		out <- sample("warren_budget_used_bytes", "Memory that a holder has reserved from the node's budget", gauge, float64(a.Used), holder)
+		if a.Limit == 0 {
+			continue
+		}
+		out <- sample("warren_budget_limit_bytes", "A holder's share of the budget; absent if only the memory alarm limits it", gauge, float64(a.Limit), holder)
+		out <- sample("warren_budget_waiting", "Operations that wait for space in a holder's share", gauge, float64(a.Waiting), holder)
+		out <- sample("warren_budget_stalled_seconds", "Time for which a holder's share has been full without freeing memory", gauge, float64(a.StalledMs)/1000, holder)
+	}
+}
+
 // collectLetters adds the dead letters by reason. As in RabbitMQ, the strategy "disabled" counts
 // the messages that a queue without a dead-letter exchange has dropped.
 func collectLetters(out chan<- prometheus.Metric, s *api.Stats) {
@@ -314,6 +328,7 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 		out <- prometheus.MustNewConstMetric(c.figures[i], gauge, m.value(&f))
 	}
 	collectProcess(out, &f)
+	collectBudget(out, f.Budget)
 	collectLetters(out, &s)
 	if c.endpoint == aggregated {
 		objects.EachChannelSum(c.source.OwnChannels(), func(name, help string, sum float64) { out <- sample(name, help, gauge, sum, nil) })

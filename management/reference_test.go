@@ -51,6 +51,7 @@ func (fullNode) OwnFigures() api.NodeInfo {
 	return api.NodeInfo{
 		Stats:     api.Stats{Groups: []api.GroupStats{{}}, Removed: &mq.Removals{}},
 		Listeners: []api.Listener{{Certificates: []api.Certificate{{}}}}, Scheduler: &api.Scheduler{}, Logins: &api.Logins{},
+		Budget: []api.BudgetAccount{{Limit: 1}},
 	}
 }
 

@@ -1,8 +1,12 @@
 package node
 
 import (
+	"slices"
 	"strings"
 	"testing"
+
+	"warren/internal/budget"
+	"warren/management/api"
 )
 
 func TestMemoryIsCountedForThoseWhoHoldIt(t *testing.T) {
@@ -27,5 +31,20 @@ func TestMemoryIsCountedForThoseWhoHoldIt(t *testing.T) {
 	}
 	if got["connections"] == 0 {
 		t.Error("a connection has no buffer")
+	}
+}
+
+func TestTheBudgetIsReportedByHolder(t *testing.T) {
+	t.Parallel()
+	n := start(t, alone(t, "one")).awaitReady()
+	links := n.alarm.Budget.Account(budget.Links)
+	links.Add(1234)
+	want := api.BudgetAccount{Holder: "links", Used: 1234, Limit: links.Limit()}
+	status, err := n.reporter.Status(t.Context(), 0)
+	if err != nil || !slices.Contains(status.Budget, want) {
+		t.Errorf("the status has %+v, %v, want %+v among them", status.Budget, err, want)
+	}
+	if got := n.reporter.Info().Budget; !slices.Contains(got, want) {
+		t.Errorf("the node's figures have %+v, want %+v among them", got, want)
 	}
 }

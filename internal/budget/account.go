@@ -6,6 +6,7 @@ import (
 	"math"
 	"sync"
 	"sync/atomic"
+	"time"
 )
 
 // Account counts the bytes of one holder. It is safe for concurrent use, and takes a lock only while
@@ -14,6 +15,7 @@ type Account struct {
 	used, limit atomic.Int64
 	waiting     atomic.Int32 // the length of waiters
 	pressure    chan struct{}
+	fullSince   atomic.Pointer[time.Time] // when it filled, or last released bytes while full; nil below the limit
 
 	mu      sync.Mutex
 	waiters list.List // of *waiter, in the order of arrival
@@ -47,6 +49,7 @@ func (a *Account) Limit() int64 {
 // SetLimit changes the limit, which must be positive.
 func (a *Account) SetLimit(limit int64) {
 	a.limit.Store(limit)
+	a.noteProgress()
 	a.grant()
 	a.signalPressure()
 }
@@ -84,10 +87,37 @@ func (a *Account) Pressure() <-chan struct{} {
 
 func (a *Account) signalPressure() {
 	if a.UnderPressure() {
+		a.noteFull()
 		select {
 		case a.pressure <- struct{}{}:
 		default:
 		}
+	}
+}
+
+// Stalled returns for how long the account has been at its limit without a Release.
+func (a *Account) Stalled() time.Duration {
+	if a.Used() < a.Limit() {
+		return 0
+	}
+	a.noteFull() // a Release may have raced with the reservation that filled the account
+	if since := a.fullSince.Load(); since != nil {
+		return time.Since(*since)
+	}
+	return 0
+}
+
+func (a *Account) noteFull() {
+	if a.Used() >= a.Limit() && a.fullSince.Load() == nil {
+		a.fullSince.CompareAndSwap(nil, new(time.Now()))
+	}
+}
+
+// noteProgress restarts the time that Stalled reports. Below the limit it costs one load.
+func (a *Account) noteProgress() {
+	if a.fullSince.Load() != nil {
+		a.fullSince.Store(nil)
+		a.noteFull()
 	}
 }
 
@@ -102,7 +132,12 @@ func (a *Account) Add(bytes int64) {
 
 // Release returns reserved bytes.
 func (a *Account) Release(bytes int64) {
-	if a != nil && a.used.Add(-bytes) < a.limit.Load() && a.waiting.Load() > 0 {
+	if a == nil || bytes == 0 {
+		return
+	}
+	used := a.used.Add(-bytes)
+	a.noteProgress()
+	if used < a.limit.Load() && a.waiting.Load() > 0 {
 		a.grant()
 	}
 }

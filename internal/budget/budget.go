@@ -8,7 +8,10 @@
 // A nil *Budget has nil accounts, and a nil *Account is unlimited and counts nothing.
 package budget
 
-import "math"
+import (
+	"math"
+	"time"
+)
 
 // Holder identifies a component that keeps message bytes in memory.
 type Holder uint8
@@ -91,9 +94,10 @@ func (b *Budget) Account(h Holder) *Account {
 // Usage is the state of one account.
 type Usage struct {
 	Holder  Holder
-	Used    int64 // bytes
-	Limit   int64 // bytes; 0 if only the memory alarm limits the holder
-	Waiting int   // callers of Reserve and WaitForSpace
+	Used    int64         // bytes
+	Limit   int64         // bytes; 0 if only the memory alarm limits the holder
+	Waiting int           // callers of Reserve and WaitForSpace
+	Stalled time.Duration // see Account.Stalled
 }
 
 // Usage returns the state of all accounts.
@@ -101,7 +105,7 @@ func (b *Budget) Usage() []Usage {
 	all := make([]Usage, holderCount)
 	for h := range holderCount {
 		a := b.Account(h)
-		all[h] = Usage{Holder: h, Used: a.Used(), Waiting: a.Waiting()}
+		all[h] = Usage{Holder: h, Used: a.Used(), Waiting: a.Waiting(), Stalled: a.Stalled()}
 		if holders[h].percent > 0 {
 			all[h].Limit = a.Limit()
 		}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 	"testing/synctest"
+	"time"
 )
 
 func TestSharesAddUpToTheBudget(t *testing.T) {
@@ -99,4 +100,28 @@ func TestMeterReturnsAllThatItReserved(t *testing.T) {
 	if used := m.Account.Used(); used != 0 {
 		t.Errorf("used = %d, want 0", used)
 	}
+}
+
+func TestStalledIsTheTimeAtTheLimitWithoutARelease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := NewAccount(100)
+		for _, step := range []struct {
+			name string
+			do   func()
+			want time.Duration
+		}{
+			{"below the limit", func() { a.Add(99) }, 0},
+			{"filled", func() { a.TryReserve(50) }, time.Minute},
+			{"more added", func() { a.Add(1) }, 2 * time.Minute},
+			{"released, and still full", func() { a.Release(10) }, time.Minute},
+			{"released below the limit", func() { a.Release(100) }, 0},
+			{"limit lowered", func() { a.SetLimit(40) }, time.Minute},
+		} {
+			step.do()
+			time.Sleep(time.Minute)
+			if got := a.Stalled(); got != step.want {
+				t.Errorf("%s: Stalled() = %v, want %v", step.name, got, step.want)
+			}
+		}
+	})
 }

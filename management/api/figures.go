@@ -33,11 +33,12 @@ type NodeInfo struct {
 	Warnings  []string   `json:"warnings,omitempty"` // about the protection of the cluster port
 
 	// An older node does not tell the rest.
-	Scheduler        *Scheduler `json:"scheduler,omitempty"`
-	Logins           *Logins    `json:"logins,omitempty"`
-	Mechanisms       []string   `json:"mechanisms,omitempty"` // of AMQP logins
-	LogFiles         []string   `json:"log_files,omitempty"`
-	DefaultQueueType string     `json:"-"` // of new vhosts; of the own node only
+	Scheduler        *Scheduler      `json:"scheduler,omitempty"`
+	Logins           *Logins         `json:"logins,omitempty"`
+	Mechanisms       []string        `json:"mechanisms,omitempty"` // of AMQP logins
+	LogFiles         []string        `json:"log_files,omitempty"`
+	Budget           []BudgetAccount `json:"budget,omitempty"`
+	DefaultQueueType string          `json:"-"` // of new vhosts; of the own node only
 }
 
 // Scheduler is how busy a node's CPUs are.

@@ -22,6 +22,11 @@ type Status struct {
 	Groups      []Group  `json:"groups"`              // by id
 	Queues      []Queue  `json:"queues"`              // by vhost and name
 	QueuesTotal int      `json:"queues_total"`        // Queues may hold fewer
+
+	// These describe the node that answered. An older node omits them.
+	Budget   []BudgetAccount `json:"memory_budget,omitempty"`
+	Files    int             `json:"fd_used,omitempty"`
+	FilesMax uint64          `json:"fd_total,omitempty"`
 }
 
 // Critical are the groups that lose their majority if the node that answered ends. Of the other nodes those

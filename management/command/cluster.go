@@ -41,8 +41,8 @@ func cluster() []Command {
 		{
 			Name: "status", Group: GroupCluster,
 			Help: "Show the cluster's members, Raft groups and queues",
-			Details: "The output has three tables: members with their state, Raft groups with their leaders and replicas, and queues with their " +
-				"message counts. On the node's own machine, this command needs no login.",
+			Details: "The output has four tables: members with their state, Raft groups with their leaders and replicas, the node's memory budget " +
+				"by holder, and queues with their message counts. On the node's own machine, this command needs no login.",
 			Examples: []string{"status", "status --memory"},
 			Options: []Option{
 				{Name: "json", Default: false, Help: "Print JSON; the same as --formatter json"},

@@ -13,6 +13,8 @@ import (
 const (
 	// electionTime is how long after the start or the loss of a node a missing leader is expected.
 	electionTime = 15 * time.Second
+	// budgetStallTime is how long a share of the memory budget is full without progress before it is reported.
+	budgetStallTime = 30 * time.Second
 	// certificateNotice is how long before its expiry a certificate is reported, as by the Prometheus alert.
 	certificateNotice = 14 * 24 * time.Hour
 )
@@ -228,6 +230,12 @@ func (s *State) runningNode(m *api.Member) (all []Finding) {
 	}
 	if damaged > 0 {
 		all = append(all, aboutNode(m, ReplicaDamaged, Warning, textDamaged, Values{"n": damaged}).advise(adviceDamaged, ""))
+	}
+	for _, a := range n.Budget {
+		if a.StalledMs >= budgetStallTime.Milliseconds() {
+			v := Values{"holder": a.Holder, "stalled_ms": a.StalledMs, "used_bytes": uint64(a.Used), "limit_bytes": uint64(a.Limit)}
+			all = append(all, aboutNode(m, BudgetStalled, Warning, textBudgetStalled, v).advise(adviceBudgetStalled, ctl("status")))
+		}
 	}
 	all = append(all, s.certificate(m, n.Listeners)...)
 	if len(n.Warnings) > 0 {

@@ -105,6 +105,12 @@ func TestClusterFindings(t *testing.T) {
 		{"damage and an open port", 3, func(s *State) {
 			s.Nodes[0].Stats.Groups, s.Nodes[0].Warnings = []api.GroupStats{{Group: 1, Damaged: true}, {Group: 2}}, []string{"no secret"}
 		}, []string{"warning: node1 has 1 damaged replica.", "warning replica_damaged: =", "warning cluster_port: The cluster port of node1 is not fully protected."}},
+		{"a share of the budget without progress", 3, func(s *State) {
+			s.Nodes[0].Budget = []api.BudgetAccount{
+				{Holder: "links", Used: 9 << 20, Limit: 8 << 20, StalledMs: 45_000}, {Holder: "outboxes", Used: 8 << 20, Limit: 8 << 20, StalledMs: 2000},
+			}
+		}, []string{
+			"warning: On node1, the memory for links has been full for 45 s without progress: 9 MiB of 8 MiB.", "warning budget_stalled: = $ warren ctl status"}},
 		{"a certificate that expires soon", 3, func(s *State) {
 			s.certify(api.Certificate{File: "a.pem", Ends: s.Now.Add(9 * day)}, api.Certificate{File: "b.pem", Ends: s.Now.Add(3 * day)})
 		}, []string{"warning: The TLS certificate b.pem on node1 expires in 3 days.", "warning certificate: = $ warren ctl reload_tls"}},

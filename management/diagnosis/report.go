@@ -42,6 +42,7 @@ const (
 	DiskAlarm        Kind = "disk_alarm"
 	NoLeader         Kind = "no_leader"
 	ReplicaDamaged   Kind = "replica_damaged"
+	BudgetStalled    Kind = "budget_stalled"
 	Maintenance      Kind = "maintenance"
 	Certificate      Kind = "certificate"
 	ClusterPort      Kind = "cluster_port"

@@ -33,6 +33,8 @@ const (
 	textMemoryAlarm      = "{node} has a memory alarm. Publishers are blocked."
 	textMemoryAlarmUse   = "{node} has a memory alarm: it uses {used_bytes} of {limit_bytes}. Publishers are blocked."
 	adviceMemoryAlarm    = "Consume the backlog, or give the node more memory. On that node, this command shows its memory use:"
+	textBudgetStalled    = "On {node}, the memory for {holder} has been full for {stalled_ms} without progress: {used_bytes} of {limit_bytes}."
+	adviceBudgetStalled  = "Work that needs this memory waits. Look for clients that do not read or commit, and for unavailable queues. On that node, this command shows all holders:"
 	textDiskAlarm        = "{node} has a disk alarm. Publishers are blocked."
 	textDiskAlarmFree    = "{node} has a disk alarm: {free_bytes} are free, and the limit is {limit_bytes}. Publishers are blocked."
 	adviceDiskAlarm      = "Free disk space, or consume the backlog. Publishing resumes automatically."

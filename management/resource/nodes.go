@@ -136,6 +136,9 @@ func nodeObject(m member) object {
 		o["run_queue"], o["context_switches"] = s.Runnable, s.Switches
 		o["auth_mechanisms"], o["log_files"] = mechanisms(f.Mechanisms), append([]string{}, f.LogFiles...)
 	}
+	if len(f.Budget) > 0 {
+		o["memory_budget"] = f.Budget
+	}
 	if len(f.Warnings) > 0 {
 		o["warnings"] = f.Warnings
 	}

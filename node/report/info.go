@@ -53,7 +53,7 @@ func (r *Reporter) Info() api.NodeInfo {
 	f := api.NodeInfo{
 		Stats: r.Stats(), UptimeMs: time.Since(r.Started).Milliseconds(), PID: os.Getpid(), Version: r.Version,
 		Processors: runtime.NumCPU(), Goroutines: runtime.NumGoroutine(), DataDir: r.Config().DataDir,
-		Listeners: r.Listeners(), Runtime: runtimeFigures(), Warnings: r.Members.Warnings(),
+		Listeners: r.Listeners(), Runtime: runtimeFigures(), Warnings: r.Members.Warnings(), Budget: r.budgetAccounts(),
 	}
 	f.Files, f.FilesMax = openFiles()
 	clients, now := r.Frontend.Stats(), r.Config()
@@ -75,6 +75,16 @@ func (r *Reporter) Info() api.NodeInfo {
 	}
 	r.Alarm.Describe(&f)
 	return f
+}
+
+// budgetAccounts returns the use of this node's memory budget.
+func (r *Reporter) budgetAccounts() (all []api.BudgetAccount) {
+	for _, u := range r.Alarm.Budget.Usage() {
+		all = append(all, api.BudgetAccount{
+			Holder: u.Holder.String(), Used: u.Used, Limit: u.Limit, Waiting: u.Waiting, StalledMs: u.Stalled.Milliseconds(),
+		})
+	}
+	return all
 }
 
 // runnable is how many goroutines wait for a CPU.

@@ -127,8 +127,9 @@ func (r *Reporter) Status(ctx context.Context, maxQueues int) (api.Status, error
 	s := api.Status{
 		Node: r.Config().Name, NodeID: r.Cluster.ID(), Cluster: r.ClusterName(), ClusterID: v.ClusterID(),
 		Version: r.Version, Level: v.Level(), UptimeMs: time.Since(r.Started).Milliseconds(), QueuesTotal: v.QueueCount(),
-		Members: r.Members.List(v), Groups: r.groupStatus(v), Warnings: r.Members.Warnings(),
+		Members: r.Members.List(v), Groups: r.groupStatus(v), Warnings: r.Members.Warnings(), Budget: r.budgetAccounts(),
 	}
+	s.Files, s.FilesMax = openFiles()
 	s.Warnings = append(s.Warnings, api.ReplacementWarnings(s.Members)...)
 	if err := r.CaughtUp(); err != nil {
 		s.NotReady = err.Error()

@@ -12,7 +12,7 @@ import (
 	"warren/management/api"
 )
 
-// Status prints three tables; nodes are shown by name.
+// Status prints the tables of a status; nodes are shown by name.
 func Status(out io.Writer, st api.Status) error {
 	slices.SortFunc(st.Members, func(a, b api.Member) int { return strings.Compare(a.Name, b.Name) })
 	names, down := map[string]string{}, map[string]bool{}
@@ -34,6 +34,9 @@ func Status(out io.Writer, st api.Status) error {
 		fmt.Fprintf(out, "feature level %d\n", st.Level)
 	}
 	fmt.Fprintf(out, "RabbitMQ version: %s\n", api.RabbitMQVersion) // Ansible chooses by this line how to read lists
+	if st.FilesMax > 0 {
+		fmt.Fprintf(out, "open files: %d of %d\n", st.Files, st.FilesMax)
+	}
 	if st.NotReady != "" {
 		fmt.Fprintf(out, "not ready: %s\n", st.NotReady)
 	}
@@ -69,6 +72,7 @@ func Status(out io.Writer, st api.Status) error {
 		slices.Sort(replicas)
 		fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%d\t%s\n", id, name(g.Leader), g.Term, g.CommitIndex, g.AppliedIndex, strings.Join(replicas, " "))
 	}
+	printBudget(w, st.Budget)
 	fmt.Fprintln(w, "\nVHOST\tQUEUE\tKIND\tGROUP\tLEADER\tREADY\tUNACKED\tCONSUMERS")
 	for _, q := range st.Queues {
 		group := "-"
@@ -82,6 +86,20 @@ func Status(out io.Writer, st api.Status) error {
 		fmt.Fprintf(w, "... and %d more queues; use --queues to show them\n", more)
 	}
 	return w.Flush()
+}
+
+// printBudget prints the use of the memory budget, unless the node is too old to report it.
+func printBudget(w io.Writer, accounts []api.BudgetAccount) {
+	if len(accounts) > 0 {
+		fmt.Fprintln(w, "\nMEMORY HOLDER\tUSED MiB\tLIMIT MiB\tWAITING")
+	}
+	for _, a := range accounts {
+		limit := "-"
+		if a.Limit > 0 {
+			limit = fmt.Sprintf("%.1f", float64(a.Limit)/(1<<20))
+		}
+		fmt.Fprintf(w, "%s\t%.1f\t%s\t%d\n", a.Holder, float64(a.Used)/(1<<20), limit, a.Waiting)
+	}
 }
 
 func kind(q api.Queue) string {

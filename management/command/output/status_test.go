@@ -11,6 +11,7 @@ import (
 func TestStatusShowsNodesByName(t *testing.T) {
 	st := api.Status{
 		Node: "node1", Cluster: "warren", ClusterID: "c1", Version: "0.1.0", Level: 5, UptimeMs: 61500, QueuesTotal: 3,
+		Files: 12, FilesMax: 1024, Budget: []api.BudgetAccount{{Holder: "links", Used: 3 << 19, Limit: 8 << 20, Waiting: 2}, {Holder: "memory_queues"}},
 		Members: []api.Member{{ID: "a1", Name: "node1", Address: "127.0.0.1:25672", Alive: true}, {ID: "b2", Name: "node2", Address: "127.0.0.1:25673"},
 			{ID: "c3", Name: "node3", Address: "127.0.0.1:25674", Alive: true, Via: "b2"}},
 		Groups: []api.Group{{ID: 0, Leader: "a1", Term: 3, CommitIndex: 42, AppliedIndex: 41, Replicas: []string{"a1", "b2"}}, {ID: 1, Leader: "", Replicas: []string{"zz"}}},
@@ -30,6 +31,8 @@ func TestStatusShowsNodesByName(t *testing.T) {
 		"node3 c3 127.0.0.1:25674 up, relayed through node2",
 		"0 (metadata) node1 3 42 41 node1 node2(down) 1",
 		"1 - 0 0 0 zz",
+		"open files: 12 of 1024",
+		"links 1.5 8.0 2 memory_queues 0.0 - 0",
 		"/ orders durable 1 node2 5 2 1",
 		`/ "bad\x1b[2J" exclusive - node1 ? ? ?`,
 		"... and 1 more queues",

@@ -22,10 +22,12 @@ export default {
 	'Group': '组',
 	'Groups': '组',
 	'Groups with a replica here': '在此有副本的组',
+	'Holder': '占用方',
 	'Import': '导入',
 	'Imported {name} ({size}).': '已导入 {name}（{size}）。',
 	'Indexes, metadata and buffers': '索引、元数据和缓冲区',
 	'Listeners': '监听器',
+	'Memory budget': '内存预算',
 	'Memory use': '内存用量',
 	'Message bodies': '消息体',
 	'Open files': '打开的文件',
@@ -53,4 +55,5 @@ export default {
 	'{name} will transfer its leaderships, close its client connections and refuse new ones until maintenance ends.': '{name} 将移交领导权、关闭客户端连接，并在维护结束前拒绝新连接。',
 	'{n} behind': '落后 {n}',
 	'{used}; alarm above {limit}': '{used}；超过 {limit} 时告警',
+	'Waiting operations': '等待中的操作',
 };

@@ -53,6 +53,8 @@ export default {
 	'Check that the nodes can reach each other, and read their logs. This command lists the groups:': '请检查节点之间能否互通，并查看其日志。此命令会列出各组：',
 	'{node} has {n} damaged {n|replica|replicas}.': '{node} 有 {n} 个副本已损坏。',
 	'The other nodes rebuild damaged replicas automatically. Keep them running, and check the disk of this node.': '其他节点会自动重建损坏的副本。请保持它们运行，并检查此节点的磁盘。',
+	'On {node}, the memory for {holder} has been full for {stalled_ms} without progress: {used_bytes} of {limit_bytes}.': '{node} 上供 {holder} 使用的内存已满 {stalled_ms}，且没有进展：已用 {used_bytes}，上限 {limit_bytes}。',
+	'Work that needs this memory waits. Look for clients that do not read or commit, and for unavailable queues. On that node, this command shows all holders:': '需要这部分内存的操作正在等待。请查找不读取或不提交的客户端，以及不可用的队列。在该节点上，此命令会显示所有占用方：',
 	'{node} has a memory alarm. Publishers are blocked.': '{node} 触发了内存告警。发布者已被阻塞。',
 	'{node} has a memory alarm: it uses {used_bytes} of {limit_bytes}. Publishers are blocked.': '{node} 触发了内存告警：已用 {used_bytes}，上限 {limit_bytes}。发布者已被阻塞。',
 	'Consume the backlog, or give the node more memory. On that node, this command shows its memory use:': '请消费积压的消息，或为节点增加内存。在该节点上，此命令会显示内存用量：',

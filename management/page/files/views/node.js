@@ -49,6 +49,7 @@ export function show(c, { node: n, groups, diagnosis }) {
 						h('section', null, h('h2', null, t('Details')), facts(n)),
 						h('section', null, h('h2', null, t('Memory use')), memory(n.memory)),
 					),
+					n.memory_budget && h('section', { key: 'budget' }, h('h2', null, t('Memory budget')), budget(n.memory_budget)),
 					h('section', { key: 'listeners' }, h('h2', null, t('Listeners')), listeners(c, n)),
 				]
 			: h('p.words', null, t('The node does not respond. Its cluster address is {address}.', { address: n.cluster_address || '–' })),
@@ -138,6 +139,17 @@ function memory(m) {
 		]),
 		h('dt', null, t('Allocated in total')),
 		h('dd', null, size(m.total?.allocated)),
+	);
+}
+
+/** @param {Obj[]} accounts */
+function budget(accounts) {
+	/** @param {Obj} a */
+	const use = (a) =>
+		a.limit ? gauge(a.used, a.limit, false, t('{used} of {limit}', { used: bytes(a.used), limit: bytes(a.limit) })) : bytes(a.used);
+	return small(
+		[t('Holder'), t('Memory use'), t('Waiting operations')],
+		accounts.map((a) => [h('code', null, a.holder), use(a), amount(a.waiting)]),
 	);
 }
 
