@@ -67,7 +67,7 @@ type capabilities struct {
 }
 
 func newConn(p *Protocol, base *frontend.Conn) *conn {
-	c := &conn{Conn: base, protocol: p, config: p.config().withDefaults(), out: newOutbox(&p.items), slots: map[uint16]*slot{}, slotsMax: slotsKept}
+	c := &conn{Conn: base, protocol: p, config: p.config().withDefaults(), out: newOutbox(&p.items, base.OutputMemory()), slots: map[uint16]*slot{}, slotsMax: slotsKept}
 	c.halts = func(reason string) {
 		c.beforeWaiting()
 		c.Blocked(reason)

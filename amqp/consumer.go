@@ -137,6 +137,7 @@ func (s *slot) consume(m *wire.BasicConsume) error {
 	return s.slowly(func(ctx context.Context) error {
 		id, err := s.ch.Consume(ctx, k.tag, spec, k)
 		if err != nil {
+			s.conn.out.clearEarly(k)
 			return err
 		}
 		var ok wire.Method

@@ -50,8 +50,9 @@ func (o *outbox) deliver(c *consumer, d *mq.Delivery) {
 		}
 	case !c.started: // before basic.consume-ok
 		c.early = append(c.early, *d)
+		o.memory.Add(memoryBytes(d.Content))
 	case l.mustPark(c):
-		l.park(c, d)
+		o.park(c, d)
 	default:
 		o.send(c, d)
 	}
@@ -64,7 +65,9 @@ func (l *ledger) mustPark(c *consumer) bool {
 }
 
 // park keeps a delivery until there is room under the limit.
-func (l *ledger) park(c *consumer, d *mq.Delivery) {
+func (o *outbox) park(c *consumer, d *mq.Delivery) {
+	l := &c.ch.ledger
+	o.memory.Add(memoryBytes(d.Content))
 	l.parked = append(l.parked, parkedDelivery{c, *d, time.Now()})
 	if len(l.parked) == 1 {
 		l.signal()
@@ -106,6 +109,7 @@ func (o *outbox) release(l *ledger) {
 	n := 0
 	for n < len(l.parked) && !l.closed && (l.limit == 0 || l.unacked.counted < l.limit) {
 		o.send(l.parked[n].consumer, &l.parked[n].delivery)
+		o.uncount(&l.parked[n].delivery)
 		n++
 	}
 	if n > 0 {
@@ -210,9 +214,13 @@ func (o *outbox) isRecalled(c *consumer, tag uint64) bool {
 	return found
 }
 
-// drop gives back the link credit of a delivery that does not go out. mu is held.
+// uncount releases the memory of a delivery that is no longer early or parked.
+func (o *outbox) uncount(d *mq.Delivery) { o.memory.Release(memoryBytes(d.Content)) }
+
+// drop gives back the link credit of an early or parked delivery that does not go out. mu is held.
 func (o *outbox) drop(c *consumer, d *mq.Delivery) {
 	o.add(item{kind: itemDropped, link: d.Consumer, content: d.Content, consumer: c})
+	o.uncount(d)
 }
 
 // takeOrphans empties the orphans.
@@ -233,6 +241,7 @@ func (o *outbox) drainLedger(ch *channel) (held, unsent []mq.Held) {
 	held = l.unacked.drain()
 	for _, p := range l.parked {
 		unsent = append(unsent, p.delivery.Held())
+		o.uncount(&p.delivery)
 	}
 	unsent = append(unsent, l.orphans...)
 	l.parked, l.orphans = nil, nil
@@ -245,6 +254,7 @@ func (o *outbox) start(c *consumer, id mq.ConsumerID, ok wire.Method) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if c.ch.ledger.closed {
+		o.clearEarlyLocked(c)
 		return
 	}
 	l := &c.ch.ledger
@@ -258,12 +268,12 @@ func (o *outbox) start(c *consumer, id mq.ConsumerID, ok wire.Method) {
 	}
 	for i := range c.early {
 		if d := &c.early[i]; l.mustPark(c) {
-			l.park(c, d)
+			o.park(c, d)
 		} else {
 			o.send(c, d)
 		}
 	}
-	c.early = nil
+	o.clearEarlyLocked(c)
 	if c.lost {
 		o.lose(c)
 	}
@@ -328,21 +338,37 @@ func (o *outbox) removeConsumer(c *consumer) {
 			l.orphans = append(l.orphans, c.early[i].Held())
 		}
 	}
+	o.clearEarlyLocked(c)
+	o.orphanParkedLocked(c)
+}
+
+// clearEarly forgets the deliveries to a consumer whose start has failed.
+func (o *outbox) clearEarly(c *consumer) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.clearEarlyLocked(c)
+}
+
+func (o *outbox) clearEarlyLocked(c *consumer) {
+	for i := range c.early {
+		o.uncount(&c.early[i])
+	}
 	c.early = nil
-	l.orphanParked(c)
 }
 
 // orphanParked makes orphans of a consumer's parked deliveries.
 func (o *outbox) orphanParked(c *consumer) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	c.ch.ledger.orphanParked(c)
+	o.orphanParkedLocked(c)
 }
 
-func (l *ledger) orphanParked(c *consumer) {
+func (o *outbox) orphanParkedLocked(c *consumer) {
+	l := &c.ch.ledger
 	l.parked = slices.DeleteFunc(l.parked, func(p parkedDelivery) bool {
 		if p.consumer == c {
 			l.orphans = append(l.orphans, p.delivery.Held())
+			o.uncount(&p.delivery)
 		}
 		return p.consumer == c
 	})

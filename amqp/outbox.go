@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"warren/amqp/wire"
+	"warren/internal/budget"
 	"warren/mq"
 )
 
@@ -28,10 +29,11 @@ const (
 // Its mutex also guards what depends on the order of deliveries: each
 // channel's ledger. So a delivery gets its tag and its place in one step.
 type outbox struct {
-	wake  chan struct{} // size 1; a full one says what is to be said
-	rooms *sync.Pool    // *[]item, of all connections
-	plain atomic.Int64  // bytes that no link credit bounds
-	full  atomic.Bool   // the reader waits for plain to shrink
+	wake   chan struct{} // size 1; a full one says what is to be said
+	rooms  *sync.Pool    // *[]item, of all connections
+	memory *budget.Meter // counts the items, and the deliveries that wait to become items
+	plain  atomic.Int64  // bytes that no link credit bounds
+	full   atomic.Bool   // the reader waits for plain to shrink
 
 	mu    sync.Mutex // guards all below, and ledgers
 	room  sync.Cond  // on mu: plain has shrunk, or dead
@@ -81,8 +83,8 @@ func (it *item) settled() bool {
 	return it.kind == itemGetOk && it.noAck || (it.kind == itemDeliver || it.kind == itemMethod) && it.consumer != nil && it.consumer.noAck
 }
 
-func newOutbox(rooms *sync.Pool) *outbox {
-	o := &outbox{rooms: rooms, wake: make(chan struct{}, 1)}
+func newOutbox(rooms *sync.Pool, memory *budget.Meter) *outbox {
+	o := &outbox{rooms: rooms, memory: memory, wake: make(chan struct{}, 1)}
 	o.room.L = &o.mu
 	return o
 }
@@ -103,8 +105,12 @@ func (o *outbox) add(it item) {
 	}
 	o.items = append(o.items, it)
 	o.waiting += len(it.content)
+	o.memory.Add(memoryBytes(it.content))
 	o.rouse()
 }
+
+// memoryBytes is what an item or a delivery counts for in the node's budget.
+func memoryBytes(c mq.Content) int64 { return itemBytes + int64(len(c)) }
 
 // rouse wakes the writer if it sleeps. mu is held.
 func (o *outbox) rouse() {
@@ -226,13 +232,24 @@ func (o *outbox) take(last []item, park bool) (batch []item, parked, over bool) 
 	o.taken, o.waiting = o.waiting, 0
 	if len(o.items) == 0 {
 		if o.idle = park && !o.done; o.idle {
-			o.items, o.spare = o.shed(o.items), o.shed(o.spare)
+			o.shedRoomsLocked()
 		}
 		return nil, o.idle, o.done
 	}
 	batch, o.items, o.spare = o.items, o.spare, nil
 	return batch, false, false
 }
+
+// shedRooms frees the memory of an empty outbox whose writer is about to wait for a stalled client.
+func (o *outbox) shedRooms() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if len(o.items) == 0 {
+		o.shedRoomsLocked()
+	}
+}
+
+func (o *outbox) shedRoomsLocked() { o.items, o.spare = o.shed(o.items), o.shed(o.spare) }
 
 // shed gives an empty room for items to other connections, unless it is small.
 func (o *outbox) shed(room []item) (kept []item) {
@@ -259,7 +276,23 @@ func (o *outbox) written(n int64) {
 func (o *outbox) finish() { o.end(&o.done) }
 
 // kill makes the writer end at once; what is queued is dropped.
-func (o *outbox) kill() { o.end(&o.dead) }
+func (o *outbox) kill() {
+	o.end(&o.dead)
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.releaseItems(o.items)
+	o.items = nil
+}
+
+// releaseItems frees the memory of items that are encoded or dropped.
+func (o *outbox) releaseItems(items []item) {
+	var bytes int64
+	for i := range items {
+		bytes += memoryBytes(items[i].content)
+		items[i].content, items[i].memory = nil, nil
+	}
+	o.memory.Release(bytes)
+}
 
 func (o *outbox) end(how *bool) {
 	o.mu.Lock()

@@ -48,7 +48,7 @@ func (w *writer) run() bool {
 	var batch []item
 	for {
 		var parked, over bool
-		batch, parked, over = w.out.take(batch, len(w.buf) == 0 && len(w.loose) == 0 && len(w.owed) == 0)
+		batch, parked, over = w.out.take(batch, len(w.buf) == 0 && len(w.loose) == 0 && len(w.owed) == 0 && w.plain == 0 && !w.conn.Spooled())
 		switch {
 		case len(batch) > 0:
 			if !w.encode(batch) {
@@ -66,6 +66,13 @@ func (w *writer) run() bool {
 			if !w.flush() {
 				return false
 			}
+			if w.conn.Spooled() {
+				if !w.flushSpool() {
+					return false
+				}
+				continue
+			}
+			w.reportPlain()
 			w.report(true)
 			if over {
 				return true
@@ -87,16 +94,37 @@ func (w *writer) heartbeat() {
 func (w *writer) encode(batch []item) bool {
 	w.acquire()
 	w.spoke = true
-	for i := range batch {
-		if !w.item(&batch[i]) {
-			return false
+	for len(batch) > 0 {
+		n, ok := 0, true
+		for ; ok && n < len(batch) && len(w.buf) < writeBytes; n++ {
+			ok = w.item(&batch[n])
 		}
-		if len(w.buf) >= writeBytes && !w.flush() {
+		w.out.releaseItems(batch[:n])
+		if batch = batch[n:]; !ok || len(w.buf) >= writeBytes && !w.flush() {
+			w.out.releaseItems(batch)
 			return false
 		}
 	}
+	if !w.conn.Spooled() {
+		w.reportPlain()
+	}
+	return true
+}
+
+// reportPlain lets the reader cause more output.
+func (w *writer) reportPlain() {
 	w.out.written(w.plain)
 	w.plain = 0
+}
+
+// flushSpool waits for the socket to take spooled output. False means that the socket failed.
+func (w *writer) flushSpool() bool {
+	w.release()
+	w.out.shedRooms()
+	if w.conn.FlushSpool() != nil {
+		w.conn.CloseSocket()
+		return false
+	}
 	return true
 }
 
@@ -223,13 +251,15 @@ func (w *writer) flush() bool {
 	if len(w.buf) == 0 {
 		return true
 	}
-	_, err := w.conn.Write(w.buf)
+	err := w.conn.WriteOutput(w.buf)
 	w.buf = w.buf[:0]
 	if err != nil {
 		w.conn.CloseSocket() // the reader says what became of the connection
 		return false
 	}
-	w.report(false)
+	if !w.conn.Spooled() {
+		w.report(false)
+	}
 	return true
 }
 

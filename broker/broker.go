@@ -75,6 +75,8 @@ type Options struct {
 	Rules  session.Rules // until SetRules
 	Limits tuning.Limits
 	Budget *budget.Budget // nil is unlimited
+	// SpooledBytes, if set, returns how much output for this node's clients waits on disk.
+	SpooledBytes func() int64
 	// VHosts are what vhosts begin with that this node is asked for.
 	VHosts topology.VHostDefaults
 	Level  int            // 0: Level; a lower one is how an older build behaves
@@ -102,6 +104,7 @@ func New(lane peer.Lane, o Options) *Broker {
 	b.groupNews, b.keepers = make(chan struct{}, 1), map[mq.GroupID]*retention.Keeper{}
 	b.peers = peer.New(lane, func(g mq.GroupID) bool { return b.meta.Gone(g) })
 	b.peers.Tune(o.Limits)
+	b.peers.Flow.FlowOptions = peer.FlowOptions{Account: o.Budget.Account(budget.Deliveries), SpooledBytes: o.SpooledBytes, WindowBytes: o.Limits.WindowBytes}
 	b.meta = metadata.New(b.peers, metadata.Options{
 		NowMs: o.NowMs, Log: o.Log, Level: cmp.Or(o.Level, meta.LevelNewest), Fatal: o.Fatal, Changed: b.changed, Note: o.Note,
 		Watched: func() bool { return b.watcher != nil && b.watcher.Enabled() },
@@ -143,7 +146,7 @@ func (b *Broker) addShard(s *shard.Replica) *shard.Replica {
 
 func (b *Broker) newShard(g mq.GroupID, folder *segment.Folder, streams *streamlog.Replica) *shard.Replica {
 	return shard.New(g, shard.Options{
-		Buffers: b.peers.Buffers(), Lane: b.peers, Host: shardHost{b.meta, b.Forwarder, b.peers}, NowMs: b.nowMs, Lent: b.peers.Lent,
+		Buffers: b.peers.Buffers(), Lane: b.peers, Host: shardHost{b.meta, b.Forwarder, b.peers}, NowMs: b.nowMs, Lent: b.peers.Lent, Flow: b.peers.Flow,
 		Tails: b.Tails, Folder: folder, Streams: streams, Log: b.slog, Limits: b.limits, Budget: b.budget,
 	})
 }

@@ -191,13 +191,13 @@ func TestRepliesDoNotWaitForEverForARequesterThatDoesNotRead(t *testing.T) {
 		<-time.After(time.Minute)
 		p.reply(t, address, "3", true)
 		synctest.Wait()
-		if st := h.nodes[1].Home.Stats(); st.Replies != 1 || st.RepliesDropped != 2 {
-			t.Errorf("%d replies are kept and %d dropped, want 1 and 2", st.Replies, st.RepliesDropped)
+		if st := h.nodes[1].Home.Stats(); st.Replies != 2 || st.RepliesDropped != 1 {
+			t.Errorf("%d replies are kept and %d dropped, want 2 and 1", st.Replies, st.RepliesDropped)
 		}
 		h.wantNoLoans(t)
 		s.readReplies(id, in, 0)
 		p.reply(t, address, "4", true)
-		wantDelivered(t, in, "1", "4")
+		wantDelivered(t, in, "1", "2", "4")
 	})
 }
 

@@ -175,31 +175,16 @@ func TestReplyNamesAreNoQueues(t *testing.T) {
 	}
 }
 
-func TestRequesterThatDoesNotReadGetsSoMuchAndNoMore(t *testing.T) {
+func TestRepliesBeyondLinkCreditGoToTheConnection(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s, in := h.nodes[0].open(t), newInbox()
-	id, name := s.mustReplies(t, in)
-	for range dispatch.LinkMessages + 10 {
+	_, name := s.mustReplies(t, in)
+	const replies = dispatch.LinkMessages + 10
+	for range replies {
 		s.reply(t, name, "x", false)
 	}
-	if n := len(in.all()); n != dispatch.LinkMessages {
-		t.Fatalf("got %d", n)
-	}
-	s.Drained(id, 5, 0)
-	for range 10 {
-		s.reply(t, name, "x", false)
-	}
-	if n := len(in.all()); n != dispatch.LinkMessages+5 {
-		t.Errorf("got %d after the socket took 5", n)
-	}
-	in = newInbox()
-	_, name = s.mustReplies(t, in)
-	big := strings.Repeat("x", 1<<20)
-	for range dispatch.LinkBytes>>20 + 2 {
-		s.reply(t, name, big, false)
-	}
-	if n := len(in.all()); n != dispatch.LinkBytes>>20 {
-		t.Errorf("got %d of 1 MiB", n)
+	if n := len(in.all()); n != replies {
+		t.Errorf("sink has %d replies, want %d", n, replies)
 	}
 }
 

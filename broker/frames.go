@@ -86,6 +86,8 @@ func (b *Broker) serve(from mq.NodeID, p *fields.Reader) {
 		b.checker.Serve(a, p)
 	case kind == peer.CallFetch:
 		b.peers.Lent.Serve(a, p)
+	case kind == peer.CallWindow:
+		b.peers.Flow.ServeWindow(a)
 	case kind == peer.CallBackup:
 		b.captures.Serve(a, g, p)
 	case kind == peer.CallStreamActive && g.Streams():

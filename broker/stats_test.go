@@ -2,6 +2,7 @@ package broker
 
 import (
 	"testing"
+	"time"
 
 	"warren/broker/arguments"
 	"warren/broker/dispatch"
@@ -33,7 +34,10 @@ func whatIsTurnedAwayIsCounted(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for range dispatch.LinkMessages + 2 {
+	for i := range dispatch.LinkMessages + 3 {
+		if i == dispatch.LinkMessages+1 {
+			<-time.After(time.Minute) // the requester counts as stalled
+		}
 		p := &mq.Publish{Content: mq.NewContent("", name, []byte{0, 0}, 0), ExpirationMs: -1}
 		if _, err := s.Publish(t.Context(), p); err != nil {
 			t.Fatal(err)

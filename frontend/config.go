@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"warren/frontend/entrance"
+	"warren/frontend/spool"
 	"warren/frontend/stamp"
 	"warren/mq"
 )
@@ -26,6 +27,9 @@ type Config struct {
 	TxMessageMax    int   // publishes of one transaction, which the protocol counts; no limit
 	Entrance        entrance.Limits
 	Socket          Socket
+	// Spool takes the output of clients that do not read; none. A listener that adds layers such as TLS must
+	// have Spool.Listener below them.
+	Spool *spool.Spool
 
 	Stamps stamp.Options // added to each published message; none
 	Node   string        // this node's name in stamps

@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"warren/internal/socket"
+	"warren/frontend/spool"
 	"warren/mq"
 )
 
@@ -71,7 +71,12 @@ func newConn(shutdown context.Context, s *Server, config *Config, nc net.Conn, p
 	c.describeAddresses()
 	c.Log = s.log.With("conn", c.info.ID, "peer", nc.RemoteAddr().String())
 	c.ctx, c.cancel = context.WithCancel(context.WithoutCancel(shutdown))
-	c.in = input{nc: socket.Quick(nc), begin: time.Now(), deadline: deadline, quickAck: quickAck(rawSocket(nc))}
+	var found bool
+	if c.out.spooled, found = findLayer[*spool.Conn](nc); !found {
+		c.out.spooled = config.Spool.Wrap(nc)
+		nc = c.out.spooled
+	}
+	c.in = input{nc: nc, begin: time.Now(), deadline: deadline, quickAck: quickAck(rawSocket(nc))}
 	c.onBlocked = c.Blocked
 	c.SetWriteDeadline(deadline)
 	return c
@@ -167,6 +172,7 @@ func (c *Conn) release() {
 		defer c.Log.Info("connection closed", "user", c.User(), "vhost", c.VHost())
 		defer c.server.unregister(c)
 	}
+	defer c.out.spooled.Memory.ReleaseAll()
 	defer c.Recover("close")
 	c.cancel()
 	c.stopHeartbeats()

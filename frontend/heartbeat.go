@@ -48,7 +48,7 @@ type heartbeatMonitor struct {
 	period     time.Duration // the longest time between checks
 	due        chan struct{}
 	nextDue    time.Time
-	sent       uint64    // Conn.sent at progressAt
+	sent       uint64    // the connection's output at progressAt
 	progressAt time.Time // when the client last read, or the reader was last not stalled
 }
 
@@ -86,7 +86,7 @@ func (m *heartbeatMonitor) signalIfDue(now time.Time) {
 }
 
 func (m *heartbeatMonitor) closeIfStalled(now time.Time) {
-	if sent := m.conn.sent.Load(); sent != m.sent || m.Timeout == 0 || m.Stalled == nil || !m.Stalled() {
+	if sent := m.conn.sent.Load() + m.conn.out.spooled.Flushed(); sent != m.sent || m.Timeout == 0 || m.Stalled == nil || !m.Stalled() {
 		m.sent, m.progressAt = sent, now
 	} else if now.Sub(m.progressAt) >= m.Timeout {
 		m.conn.CloseSocket()

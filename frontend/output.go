@@ -4,12 +4,17 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"warren/frontend/spool"
+	"warren/internal/budget"
 )
 
 // output is the state of a connection's writes. After Dismiss, only the time inside Write counts
 // against CloseTimeout. The broker may take longer to stop a consumer, and its last deliveries
 // without acknowledgement would be lost although the client reads.
 type output struct {
+	spooled *spool.Conn // a layer of the connection
+
 	mu        sync.Mutex    // orders the changes of the socket's deadline with those of dismissed
 	dismissed atomic.Bool   // Dismiss has set the current deadline
 	blocked   time.Duration // in Write since Dismiss; the writer owns it
@@ -18,8 +23,7 @@ type output struct {
 // Write implements io.Writer, for one goroutine at a time.
 func (c *Conn) Write(b []byte) (int, error) {
 	if c.out.dismissed.Load() {
-		begin := c.renewWriteDeadline()
-		defer func() { c.out.blocked += time.Since(begin) }()
+		defer c.countBlocked(c.renewWriteDeadline())
 	}
 	n, err := c.in.nc.Write(b)
 	c.server.count.bytesSent.Add(uint64(n))
@@ -27,12 +31,41 @@ func (c *Conn) Write(b []byte) (int, error) {
 	return n, err
 }
 
+// WriteOutput is Write for the goroutine that writes a connection's queue. It counts the buffer in
+// OutputMemory, and may spool the bytes; see Spooled.
+func (c *Conn) WriteOutput(b []byte) error {
+	c.OutputMemory().Add(int64(cap(b)))
+	defer c.OutputMemory().Release(int64(cap(b)))
+	_, err := c.Write(b)
+	return err
+}
+
+// OutputMemory counts the messages that wait for the writer in the node's budget. The protocol adds and
+// releases them. The rest is released when Protocol.Serve returns, and nothing may be added afterwards.
+func (c *Conn) OutputMemory() *budget.Meter { return &c.out.spooled.Memory }
+
+// Spooled reports whether written bytes are on disk, because the client does not read and memory is short.
+// The writer then continues to write what is queued, but returns no credit for it. When its queue is empty,
+// it releases its buffers and calls FlushSpool.
+func (c *Conn) Spooled() bool { return c.out.spooled.Spooled() }
+
+// FlushSpool waits until the socket has taken the spooled bytes, or further output should be spooled.
+// Only the goroutine that writes calls it.
+func (c *Conn) FlushSpool() error {
+	if c.out.dismissed.Load() {
+		defer c.countBlocked(c.renewWriteDeadline())
+	}
+	return c.out.spooled.Flush()
+}
+
+func (c *Conn) countBlocked(since time.Time) { c.out.blocked += time.Since(since) }
+
 // renewWriteDeadline gives a dismissed connection the rest of its CloseTimeout, from now.
 func (c *Conn) renewWriteDeadline() (now time.Time) {
 	c.out.mu.Lock()
 	defer c.out.mu.Unlock()
 	if now = time.Now(); c.out.dismissed.Load() {
-		_ = c.nc.SetWriteDeadline(now.Add(c.Config.CloseTimeout - c.out.blocked)) // the write reports a failure
+		_ = c.in.nc.SetWriteDeadline(now.Add(c.Config.CloseTimeout - c.out.blocked)) // the write reports a failure
 	}
 	return now
 }
@@ -44,5 +77,5 @@ func (c *Conn) setWriteDeadline(t time.Time, dismissed bool) {
 	c.out.mu.Lock()
 	defer c.out.mu.Unlock()
 	c.out.dismissed.Store(dismissed)
-	_ = c.nc.SetWriteDeadline(t) // the next write reports a failure
+	_ = c.in.nc.SetWriteDeadline(t) // the next write reports a failure
 }

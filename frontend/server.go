@@ -112,6 +112,7 @@ func (s *Server) ServeConn(ctx context.Context, nc net.Conn, p Protocol) {
 	s.count.connectionsOpened.Add(1)
 	defer s.count.connectionsClosed.Add(1)
 	c := newConn(ctx, s, config, nc, p.Name(), deadline)
+	defer c.CloseSocket()
 	defer context.AfterFunc(ctx, func() { c.force(errShutdown) })()
 	defer c.release()
 	defer c.Recover("connection")

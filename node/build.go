@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -17,7 +18,9 @@ import (
 	"warren/cluster"
 	"warren/cluster/member"
 	"warren/frontend"
+	"warren/frontend/spool"
 	"warren/fsm/meta"
+	"warren/internal/budget"
 	"warren/management"
 	"warren/management/command"
 	"warren/management/resource"
@@ -41,6 +44,9 @@ import (
 	"warren/storage/segment"
 	"warren/storage/vfs"
 )
+
+// spoolFile is the name of the spool.Spool in the data directory.
+const spoolFile = "spool"
 
 // prepared is a node as far as it can be built without a side effect.
 type prepared struct {
@@ -101,9 +107,11 @@ func (p *prepared) build() (*Node, error) {
 		return nil, err
 	}
 	n.cluster = c
+	n.alarm.Budget.Lower(budget.Deliveries, cfg.Tuning.Limits.DeliveryMemoryBytes)
+	n.spool = spool.New(filepath.Join(cfg.DataDir, spoolFile), n.alarm.Budget.Account(budget.Deliveries), n.slog)
 	n.events = &events.Publisher{Config: n.now.Load, Started: n.started, Log: n.slog}
 	n.broker = broker.New(lane{c, n.leadsMetadata}, broker.Options{
-		NowMs: n.cfg.Tuning.NowMs, Limits: cfg.Tuning.Limits, Budget: n.alarm.Budget,
+		NowMs: n.cfg.Tuning.NowMs, Limits: cfg.Tuning.Limits, Budget: n.alarm.Budget, SpooledBytes: n.spool.Bytes,
 		Rules: brokerRules(&cfg), VHosts: p.defaults, Log: n.slog, Fatal: n.fatal, Note: n.audit.Note, Watcher: n.events,
 		AddStreamGroups: func(ctx context.Context) error { return n.placer.AddStreamGroups(ctx) },
 		Absent:          func(ctx context.Context, id mq.NodeID) bool { return c.Absent(ctx, string(id)) },

@@ -96,7 +96,7 @@ func wrapWebAMQP(c *Config, ln net.Listener) net.Listener {
 // frontendConfig returns the settings that all protocols share.
 func (n *Node) frontendConfig(c *Config) frontend.Config {
 	return frontend.Config{
-		Version: Version, MaxMessageBytes: int64(c.MaxMessageBytes), HandshakeTimeout: c.HandshakeTimeout, Socket: c.Socket,
+		Version: Version, MaxMessageBytes: int64(c.MaxMessageBytes), HandshakeTimeout: c.HandshakeTimeout, Socket: c.Socket, Spool: n.spool,
 		Entrance:    entrance.Limits{PerAddress: c.AddressConnectionMax, PerSecond: c.ConnectionRate},
 		ConsumerMax: c.ConsumerMax, TxMessageMax: c.TxMessageMax, Stamps: c.Stamps, Node: c.Name,
 		Mechanisms: c.Mechanisms, CertificateUser: c.Certificates.Of, Audit: n.audit.Note, Observe: n.events.Observe,
@@ -111,7 +111,7 @@ func (n *Node) serveAll(ctx context.Context) (first error) {
 	for _, kind := range clientListeners {
 		protocol := kind.protocol(n)
 		for _, l := range n.ports.For(kind.use) {
-			ln := l.Secure(l)
+			ln := l.Secure(n.spool.Listener(l))
 			if kind.wrap != nil {
 				ln = kind.wrap(&n.cfg, ln)
 			}

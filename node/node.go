@@ -14,6 +14,7 @@ import (
 	"warren/cluster"
 	poll "warren/cluster/await"
 	"warren/frontend"
+	"warren/frontend/spool"
 	"warren/fsm/meta"
 	"warren/management"
 	"warren/node/admin"
@@ -69,6 +70,7 @@ type Node struct {
 	events  *events.Publisher
 	alarm   *alarm.Monitor
 	clients *frontend.Server
+	spool   *spool.Spool
 
 	groups      *groups.Replicas
 	leaders     *groups.Leaders
@@ -184,6 +186,7 @@ func (n *Node) run(ctx context.Context, ports *listener.Set) error {
 		work.Go(func() { n.logStopError("pprof", management.RunPprof(web, l, n.slog)) })
 	}
 	work.Go(func() { ports.WatchCertificates(web) })
+	work.Go(func() { n.spool.Run(web) })
 	err := n.live(ctx, end)
 	if ctx.Err() == nil {
 		return err

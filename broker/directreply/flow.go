@@ -11,8 +11,8 @@ import (
 	"warren/mq"
 )
 
-// Bounds of the replies in flight to one node. The receiver never blocks, so they are reached
-// only while the node or the network is slow.
+// Bounds of the replies in flight to one node. They are reached while the node or the network is slow, or
+// the node has no memory for deliveries.
 const (
 	inFlightBytesMax = 8 << 20         // sent and not reported as received; then publishers wait
 	reportBytes      = 256 << 10       // received between two reports
@@ -21,8 +21,9 @@ const (
 
 // flow is the flow control of replies between this node and its peers.
 type flow struct {
-	lane    peer.Lane
-	dropped atomic.Uint64 // replies
+	lane      peer.Lane
+	whenSpace func(func())  // see peer.Flow
+	dropped   atomic.Uint64 // replies
 
 	mu         sync.Mutex
 	credit     *sync.Cond        // on mu: inFlight has fallen
@@ -30,8 +31,8 @@ type flow struct {
 	unreported map[mq.NodeID]int // bytes from a peer that were not reported to it
 }
 
-func newFlow(lane peer.Lane) *flow {
-	f := &flow{lane: lane, inFlight: map[mq.NodeID]int{}, unreported: map[mq.NodeID]int{}}
+func newFlow(lane peer.Lane, whenSpace func(func())) *flow {
+	f := &flow{lane: lane, whenSpace: whenSpace, inFlight: map[mq.NodeID]int{}, unreported: map[mq.NodeID]int{}}
 	f.credit = sync.NewCond(&f.mu)
 	return f
 }
@@ -78,7 +79,7 @@ func (f *flow) countReceived(from mq.NodeID, bytes int) {
 	f.unreported[from] += bytes
 	if n := f.unreported[from]; n >= reportBytes {
 		f.unreported[from] = 0
-		f.lane.Send(from, fields.AppendUint([]byte{peer.FrameDirectTaken}, uint64(n)))
+		f.whenSpace(func() { f.lane.Send(from, fields.AppendUint([]byte{peer.FrameDirectTaken}, uint64(n))) })
 	}
 }
 

@@ -29,8 +29,8 @@ type Hub struct {
 	lendAbove int
 	*flow
 
-	backlogBytes atomic.Int64  // see backlogBytesMax
-	dropped      atomic.Uint64 // replies
+	unreadBytes atomic.Int64  // see unreadBytesMax
+	dropped     atomic.Uint64 // replies
 
 	mu   sync.RWMutex
 	byID map[mq.ConsumerID]*requester
@@ -40,7 +40,7 @@ type Hub struct {
 func New(peers *peer.Peers, view func() *meta.View, log *slog.Logger, l tuning.Limits) *Hub {
 	return &Hub{
 		peers: peers, view: view, slog: log, lendAbove: tuning.Lower(l.LendAboveBytes, peer.LendAbove),
-		flow: newFlow(peers), byID: map[mq.ConsumerID]*requester{},
+		flow: newFlow(peers, peers.Flow.WhenSpace), byID: map[mq.ConsumerID]*requester{},
 	}
 }
 
@@ -143,7 +143,9 @@ func (h *Hub) Send(ctx context.Context, vhost string, c mq.Content, more [][]byt
 				return true, err
 			}
 		} else if r := h.find(vhost, a.consumer, a.key[:]); r != nil {
-			r.deliver(c, nil)
+			if err := h.peers.Flow.Account.WithSpace(ctx, int64(len(c)), func() { r.deliver(c, nil) }); err != nil {
+				return true, err
+			}
 		}
 	}
 	return routed, nil

@@ -11,16 +11,16 @@ import (
 	"warren/mq"
 )
 
-// A requester's sink holds as much as link credit gives any consumer. Further replies wait in the
-// requester's backlog, so that a large reply or a burst loses nothing. A reply is dropped if the
-// node's backlogs are full, or if its requester has stopped reading.
+// Replies go to the requester's connection at once, which spools what its client does not read. A requester
+// may always have as much unread as link credit gives any consumer. Beyond that a reply is dropped if the
+// node has too many unread replies, or if the requester has stopped reading.
 const (
-	sinkMessagesMax = dispatch.LinkMessages
-	sinkBytesMax    = dispatch.LinkBytes
-	// backlogBytesMax bounds all backlogs of a node. Each reply counts overheadBytes more than its size.
-	backlogBytesMax = 256 << 20
-	overheadBytes   = 256
-	// stallTimeout is how long a socket may take no reply while a backlog waits.
+	creditMessages = dispatch.LinkMessages
+	creditBytes    = dispatch.LinkBytes
+	// unreadBytesMax bounds the unread replies of a node. Each counts overheadBytes more than its size.
+	unreadBytesMax = 256 << 20
+	overheadBytes  = 256
+	// stallTimeout is how long a socket may take no reply while its requester is beyond its credit.
 	stallTimeout = 30 * time.Second
 )
 
@@ -33,12 +33,11 @@ type requester struct {
 
 	messages, bytes atomic.Int64 // in the backlog and the sink
 
-	mu       sync.Mutex // held around Deliver: replies come from several nodes at once
-	inSink   inbound.Count
-	backlog  inbound.Queue
-	fetching bool        // the first body of the backlog is being fetched
-	stall    *time.Timer // set while the backlog waits for the socket
-	stalled  bool        // the socket has taken nothing for stallTimeout
+	mu       sync.Mutex    // held around Deliver: replies come from several nodes at once
+	backlog  inbound.Queue // behind a body that is being fetched
+	fetching bool          // the first body of the backlog is being fetched
+	stall    *time.Timer   // set while the requester is beyond its credit
+	stalled  bool          // the socket has taken nothing for stallTimeout
 	ended    bool
 }
 
@@ -50,79 +49,69 @@ func (r *requester) deliver(c mq.Content, body *peer.Body) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	within := r.messages.Load() < sinkMessagesMax && r.bytes.Load() < sinkBytesMax
-	if r.ended || r.stalled || !within && r.hub.backlogBytes.Load() >= backlogBytesMax {
+	within := r.messages.Load() < creditMessages && r.bytes.Load() < creditBytes
+	if r.ended || r.stalled || !within && r.hub.unreadBytes.Load() >= unreadBytesMax {
 		r.hub.drop(body)
 		return
 	}
-	r.messages.Add(1)
-	r.bytes.Add(int64(bytes))
-	if body == nil && r.backlog.Len() == 0 && r.hasCreditLocked() {
-		r.passLocked(d)
+	if !within {
+		r.startStallTimerLocked()
+	}
+	r.countLocked(1, bytes)
+	if body == nil && r.backlog.Len() == 0 {
+		r.sink.Deliver(d)
 		return
 	}
 	r.backlog.Add(inbound.New(d, body, r.hub.peers))
-	r.hub.backlogBytes.Add(int64(bytes + overheadBytes))
 	r.advanceLocked()
 }
 
-func (r *requester) hasCreditLocked() bool {
-	return r.inSink.Messages < sinkMessagesMax && r.inSink.Bytes < sinkBytesMax
+// countLocked changes the count of unread replies.
+func (r *requester) countLocked(messages, bytes int) {
+	r.messages.Add(int64(messages))
+	r.bytes.Add(int64(bytes))
+	r.hub.unreadBytes.Add(int64(bytes + messages*overheadBytes))
 }
 
-func (r *requester) passLocked(d mq.Delivery) {
-	r.inSink.Add(len(d.Content))
-	r.sink.Deliver(d)
-}
-
-// advanceLocked passes replies on until the sink is full or a body has to be fetched.
+// advanceLocked passes replies on until a body has to be fetched.
 func (r *requester) advanceLocked() {
 	for r.backlog.Len() > 0 && !r.fetching {
-		switch d := r.backlog.First(); {
-		case !r.hasCreditLocked():
-			r.startStallTimerLocked()
-			return
-		case d.Body != nil:
+		if d := r.backlog.First(); d.Body != nil {
 			r.fetching = true
 			go r.fetch(d) // ends with the requester, or after PieceWait without progress
-		default:
-			r.passLocked(r.shiftLocked().Delivery)
+		} else {
+			r.sink.Deliver(r.backlog.Shift().Delivery)
 		}
 	}
 }
 
-func (r *requester) shiftLocked() *inbound.Delivery {
-	d := r.backlog.Shift()
-	r.hub.backlogBytes.Add(-int64(d.Bytes() + overheadBytes))
-	return d
-}
-
 func (r *requester) dropFirstLocked() {
-	d := r.shiftLocked()
+	d := r.backlog.Shift()
 	d.Discard()
-	r.messages.Add(-1)
-	r.bytes.Add(-int64(d.Bytes()))
+	r.countLocked(-1, -d.Bytes())
 	r.hub.dropped.Add(1)
 }
 
 // fetch completes the first reply. It drops the reply if the publisher's node is lost.
 func (r *requester) fetch(d *inbound.Delivery) {
-	err := d.Fetch()
+	err := d.Fetch(func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		if !r.ended {
+			r.sink.Deliver(r.backlog.Shift().Delivery)
+		}
+	})
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.fetching = false
-	switch {
-	case r.ended:
-	case err != nil:
+	if err != nil && !r.ended {
 		r.dropFirstLocked()
 		r.hub.slog.Warn("dropped a large direct reply that could not be fetched", "peer", d.Body.Lender, "bytes", d.Bytes(), "err", err)
-	default:
-		r.passLocked(r.shiftLocked().Delivery)
 	}
+	r.fetching = false
 	r.advanceLocked()
 }
 
-// startStallTimerLocked drops the backlog unless the socket takes a reply within stallTimeout.
+// startStallTimerLocked drops further replies unless the socket takes one within stallTimeout.
 func (r *requester) startStallTimerLocked() {
 	if r.stall != nil {
 		return
@@ -131,12 +120,10 @@ func (r *requester) startStallTimerLocked() {
 	stall = time.AfterFunc(stallTimeout, func() {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		if r.stall != stall {
-			return
+		if r.stall == stall {
+			r.hub.slog.Warn("dropping direct replies because the requesting client is not reading them", "vhost", r.vhost, "user", r.user)
+			r.stalled = true
 		}
-		r.hub.slog.Warn("dropping direct replies because the requesting client is not reading them", "vhost", r.vhost, "user", r.user, "replies", r.backlog.Len())
-		r.stalled = true
-		r.dropBacklogLocked()
 	})
 	r.stall = stall
 }
@@ -148,28 +135,24 @@ func (r *requester) stopStallTimerLocked() {
 	}
 }
 
-func (r *requester) dropBacklogLocked() {
-	r.stopStallTimerLocked()
-	for r.backlog.Len() > 0 {
-		r.dropFirstLocked()
-	}
-}
-
-// drained returns the credit of replies that the socket has taken.
+// drained counts replies that the socket has taken.
 func (r *requester) drained(messages, bytes int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.messages.Add(-int64(messages))
-	r.bytes.Add(-int64(bytes))
-	r.inSink.Sub(messages, bytes)
-	r.stalled = false
-	r.stopStallTimerLocked()
-	r.advanceLocked()
+	if !r.ended {
+		r.countLocked(-messages, -bytes)
+		r.stalled = false
+		r.stopStallTimerLocked()
+	}
 }
 
 func (r *requester) end() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.ended = true
-	r.dropBacklogLocked()
+	r.stopStallTimerLocked()
+	for r.backlog.Len() > 0 {
+		r.dropFirstLocked()
+	}
+	r.countLocked(-int(r.messages.Load()), -int(r.bytes.Load()))
 }

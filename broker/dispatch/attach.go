@@ -192,10 +192,12 @@ func (q *Queue) Unread(k Key, messages, bytes int) {
 }
 
 // Sent takes the size of a delivery off its consumer's link credit, which may
-// go below zero: the last message before it is used up may be of any size.
-func (q *Queue) Sent(k Key, bytes int) {
+// go below zero: the last message before it is used up may be of any size. The consumer
+// gets the next one when less than linkBytes, at most LinkBytes, is unread.
+func (q *Queue) Sent(k Key, bytes, linkBytes int) {
 	if i, ok := q.byKey[k]; ok {
 		q.holders[i].bytes -= bytes
+		q.holders[i].withheld = LinkBytes - linkBytes
 		q.refresh(i)
 	}
 }

@@ -63,6 +63,7 @@ type holder struct {
 	Consumer
 	attached  bool
 	suspended bool
+	throttled bool
 	served    bool   // got something from this leader
 	age       uint64 // order of attaching
 	latest    mq.Seq // see Queue.latestOf
@@ -71,6 +72,7 @@ type holder struct {
 	unsettled int    // of these, that use its prefetch
 	messages  int    // link credit
 	bytes     int
+	withheld  int // of bytes, that it may not use; see Queue.Sent
 
 	seqs    heldList
 	counted int // its part of Queue.credit
@@ -80,8 +82,10 @@ type holder struct {
 }
 
 // able reports whether h may get a message.
-func (h *holder) able() bool {
-	return h.attached && !h.suspended && h.messages > 0 && h.bytes > 0 && h.Prefetch != mq.NoCredit &&
+func (h *holder) able() bool { return !h.throttled && h.hasCredit() }
+
+func (h *holder) hasCredit() bool {
+	return h.attached && !h.suspended && h.messages > 0 && h.bytes > h.withheld && h.Prefetch != mq.NoCredit &&
 		(h.Prefetch == 0 || h.NoAck || h.unsettled < int(h.Prefetch))
 }
 

@@ -225,7 +225,7 @@ func TestLinkCredit(t *testing.T) {
 	q.Link(k, 2, 0)
 	wantSeqs(t, "two more", drain(q, l, everything), LinkMessages+1, LinkMessages+2)
 	q.Link(k, 5, 0)
-	q.Sent(k, LinkBytes+100)
+	q.Sent(k, LinkBytes+100, LinkBytes)
 	wantSeqs(t, "no bytes left", drain(q, l, everything))
 	q.Link(k, 0, 100)
 	wantSeqs(t, "still none", drain(q, l, everything))
@@ -551,7 +551,7 @@ func turn(t testing.TB, q *Queue, settled mq.Seq) mq.Seq {
 		if !ok {
 			break
 		}
-		q.Sent(k, 1000)
+		q.Sent(k, 1000, LinkBytes)
 		q.Link(k, 1, 1000)
 	}
 	settled++

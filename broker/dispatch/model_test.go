@@ -203,7 +203,7 @@ func (m *model) next(t *rapid.T, limit mq.Seq) {
 	m.checkOut(t, seq, k, noAck, redelivered)
 	m.consumers[k].messages--
 	bytes := rapid.SampledFrom([]int{0, 100, 3 << 20}).Draw(t, "bytes")
-	m.q.Sent(k, bytes)
+	m.q.Sent(k, bytes, LinkBytes)
 	m.consumers[k].bytes -= bytes
 	i := slices.Index(m.turns, k)
 	m.turns = append(slices.Delete(m.turns, i, i+1), k)

@@ -60,6 +60,7 @@ type Queue struct {
 	active    int32
 	fetched   mq.Seq // see latestOf
 	suspended []mq.IncarnationID
+	throttled []int32 // of holders
 	waiting   waiting
 }
 

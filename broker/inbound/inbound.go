@@ -38,13 +38,18 @@ func (d *Delivery) Bytes() int {
 	return len(d.Content)
 }
 
-// Fetch completes the content.
-func (d *Delivery) Fetch() (err error) {
-	if d.Body != nil {
-		defer d.cancel()
-		d.Content, err = d.peers.Fetch(d.ctx, d.Body)
+// Fetch completes the content when the node has memory for it, and then calls pass, which should give
+// the delivery to its sink.
+func (d *Delivery) Fetch(pass func()) error {
+	if d.Body == nil {
+		pass()
+		return nil
 	}
-	return err
+	defer d.cancel()
+	return d.peers.FetchDelivery(d.ctx, d.Body, func(c mq.Content) {
+		d.Content = c
+		pass()
+	})
 }
 
 // Discard cancels the fetch and releases the body.

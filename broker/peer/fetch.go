@@ -114,6 +114,22 @@ func (ps *Peers) Fetch(ctx context.Context, m *Body) (mq.Content, error) {
 	return out, nil
 }
 
+// FetchDelivery is Fetch for a message that goes to a client. It waits for space in the node's account for
+// deliveries, and keeps it reserved until use returns.
+func (ps *Peers) FetchDelivery(ctx context.Context, m *Body, use func(mq.Content)) error {
+	account, bytes := ps.Flow.Account, int64(m.Size())
+	if err := account.Reserve(ctx, bytes); err != nil {
+		ps.Release(m)
+		return err
+	}
+	defer account.Release(bytes)
+	c, err := ps.Fetch(ctx, m)
+	if err == nil {
+		use(c)
+	}
+	return err
+}
+
 // fetchInto fetches a body in pieces, several at once. The first fault ends all
 // of them.
 func (ps *Peers) fetchInto(ctx context.Context, m *Body, body []byte) error {

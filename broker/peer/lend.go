@@ -25,8 +25,8 @@ const (
 var errNotLent = mq.Errorf(mq.NotFound, "no such body is lent to this node")
 
 // Bodies are the bodies that this node lends. A loan holds its body in memory,
-// whatever becomes of the message, until its borrower is done or is lost. Link
-// credit, or that of direct replies, bounds what a borrower can have.
+// whatever becomes of the message, until its borrower is done or is lost. A Window,
+// or the credit of direct replies, bounds what a borrower can have.
 type Bodies struct {
 	mu   sync.Mutex
 	last uint64
@@ -37,6 +37,7 @@ type Bodies struct {
 type loan struct {
 	borrower mq.NodeID
 	content  mq.Content // nobody changes it
+	window   *Window    // counts the loan; may be nil
 }
 
 // newBodies begins with a number of its own, so that nobody who still asks for
@@ -48,11 +49,17 @@ func newBodies() *Bodies {
 }
 
 // Lend keeps a message's body for a node.
-func (l *Bodies) Lend(to mq.NodeID, c mq.Content) (number uint64) {
+func (l *Bodies) Lend(to mq.NodeID, c mq.Content) (number uint64) { return l.LendWithin(nil, to, c) }
+
+// LendWithin is Lend for a loan that counts in a window while it lasts. w may be nil.
+func (l *Bodies) LendWithin(w *Window, to mq.NodeID, c mq.Content) (number uint64) {
+	if w != nil {
+		w.add(len(c))
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.last++
-	l.open[l.last] = loan{to, c}
+	l.open[l.last] = loan{to, c, w}
 	return l.last
 }
 
@@ -110,6 +117,9 @@ func (l *Bodies) Lost(by mq.NodeID) {
 
 // end runs with mu held.
 func (l *Bodies) end(number uint64) {
+	if x := l.open[number]; x.window != nil {
+		x.window.add(-len(x.content))
+	}
 	if delete(l.open, number); len(l.open) == 0 {
 		l.idle.Broadcast()
 	}

@@ -16,6 +16,7 @@ import (
 type Peers struct {
 	Lane
 	Lent *Bodies // by this node
+	Flow *Flow
 
 	gone    func(mq.GroupID) bool // whether a group was the memory of an incarnation that has ended
 	present atomic.Pointer[incarnation]
@@ -37,6 +38,7 @@ type incarnation struct {
 // the memory of an incarnation that has ended.
 func New(lane Lane, gone func(mq.GroupID) bool) *Peers {
 	ps := &Peers{Lane: lane, Lent: newBodies(), gone: gone, leaders: newLeaders(), calls: newCalls(lane), fetches: newFetches(), pieceBytes: PieceBytes}
+	ps.Flow = &Flow{calls: ps.calls}
 	ps.present.Store(&incarnation{over: make(chan struct{})})
 	return ps
 }

@@ -43,6 +43,7 @@ const (
 	CallStreamRead               // any replica: seek or read in a stream's files
 	CallStreamActive             // report or list single active consumers of streams; any node: ask for a report
 	CallStreamBackup             // read the capture of a stream group
+	CallWindow                   // any node: respond when it has memory for more deliveries; see Flow
 )
 
 // The first byte of a response.
@@ -99,8 +100,9 @@ type calls struct {
 
 type pendingCall struct {
 	to    mq.NodeID
-	reply chan []byte // cap 1; receives nil if the connection is lost. nil once the caller has timed out
-	on    *OnReply    // may be nil
+	reply chan []byte                      // cap 1; receives nil if the connection is lost. nil once the caller has timed out
+	on    *OnReply                         // may be nil
+	done  func(response []byte, err error) // of askAsync, instead of reply
 }
 
 // OnReply holds callbacks for a successful response. They run before the peer's next frame is handled.
@@ -120,17 +122,8 @@ func newCalls(lane Lane) *calls { return &calls{lane: lane, pending: map[uint64]
 // ask sends one request and waits for its response or the loss of the peer. e may be nil.
 func (c *calls) ask(ctx context.Context, to mq.NodeID, kind byte, g mq.GroupID, body []byte, e *OnReply) ([]byte, error) {
 	reply := make(chan []byte, 1)
-	c.mu.Lock()
-	c.next++
-	id := c.next
-	c.pending[id] = pendingCall{to: to, reply: reply, on: e}
-	c.mu.Unlock()
-	f := append(make([]byte, 0, 24+len(body)), FrameCall)
-	f = fields.AppendUint(f, id)
-	f = append(f, kind)
-	f = fields.AppendUint(f, uint64(g))
-	f = append(f, body...)
-	if !c.lane.Send(to, f) {
+	id, sent := c.send(pendingCall{to: to, reply: reply, on: e}, kind, g, body)
+	if !sent {
 		c.forget(id)
 		return nil, errRetry
 	}
@@ -146,6 +139,27 @@ func (c *calls) ask(ctx context.Context, to mq.NodeID, kind byte, g mq.GroupID, 
 		}
 		return nil, ctx.Err()
 	}
+}
+
+// askAsync sends a request without a body, and calls done once: with the response, or when the peer is
+// lost. done must not block.
+func (c *calls) askAsync(to mq.NodeID, kind byte, g mq.GroupID, done func(response []byte, err error)) {
+	if id, sent := c.send(pendingCall{to: to, done: done}, kind, g, nil); !sent && c.forget(id) {
+		done(nil, errRetry)
+	}
+}
+
+func (c *calls) send(call pendingCall, kind byte, g mq.GroupID, body []byte) (id uint64, sent bool) {
+	c.mu.Lock()
+	c.next++
+	id = c.next
+	c.pending[id] = call
+	c.mu.Unlock()
+	f := append(make([]byte, 0, 24+len(body)), FrameCall)
+	f = fields.AppendUint(f, id)
+	f = append(f, kind)
+	f = fields.AppendUint(f, uint64(g))
+	return id, c.lane.Send(call.to, append(f, body...))
 }
 
 // withdraw returns when a request has its response, or its node is silent. An older build refuses the
@@ -167,11 +181,13 @@ func (c *calls) giveUp(id uint64) bool {
 	return waits
 }
 
-// forget drops a request that was not sent.
-func (c *calls) forget(id uint64) {
+// forget drops a request that was not sent. It returns false if the loss of the peer has failed it already.
+func (c *calls) forget(id uint64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	_, pending := c.pending[id]
 	delete(c.pending, id)
+	return pending
 }
 
 // openReply decodes a response into its payload or its error.
@@ -206,6 +222,8 @@ func (c *calls) handleReply(p *fields.Reader) {
 	c.mu.Unlock()
 	switch {
 	case !ok:
+	case w.done != nil:
+		w.done(openReply(p.Rest()))
 	case w.reply != nil:
 		w.reply <- w.accept(p.Rest())
 	default:
@@ -225,14 +243,20 @@ func (w *pendingCall) accept(reply []byte) []byte {
 
 // failAll fails every request to a peer whose connection is gone.
 func (c *calls) failAll(peer mq.NodeID) {
+	var failed []pendingCall
 	c.mu.Lock()
-	defer c.mu.Unlock()
 	for id, w := range c.pending {
 		if w.to == peer {
 			delete(c.pending, id)
-			if w.reply != nil {
-				w.reply <- nil
-			}
+			failed = append(failed, w)
+		}
+	}
+	c.mu.Unlock()
+	for _, w := range failed {
+		if w.done != nil {
+			w.done(nil, errRetry)
+		} else if w.reply != nil {
+			w.reply <- nil
 		}
 	}
 }

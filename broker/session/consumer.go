@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"warren/broker/dispatch"
 	"warren/broker/inbound"
@@ -29,6 +30,8 @@ type consumer struct {
 	outdated  atomic.Bool   // its settings are being sent in the background
 	resumed   atomic.Bool   // more than one leader may have delivered to it
 	unreached atomic.Bool   // its leader did not respond when it was paused or cancelled
+	// unreadSince is when the first delivery came since the socket last took any, in Unix nanoseconds, or 0.
+	unreadSince atomic.Int64
 
 	mu        sync.Mutex
 	timeoutMs uint64                        // how long it may hold a delivery; 0 is unlimited
@@ -53,6 +56,19 @@ type consumer struct {
 
 // group returns its queue's group.
 func (c *consumer) group() mq.GroupID { return mq.GroupID(c.groupID.Load()) }
+
+// stalledAfter is how long a consumer's socket may take nothing before the consumer counts as stalled.
+const stalledAfter = 50 * time.Millisecond
+
+// isStalled records that a delivery has arrived, and reports whether earlier ones have waited for long.
+func (c *consumer) isStalled(now time.Time) bool {
+	since := c.unreadSince.Load()
+	if since == 0 {
+		c.unreadSince.Store(now.UnixNano())
+		return false
+	}
+	return now.UnixNano()-since > int64(stalledAfter)
+}
 
 // deliver passes a message to the sink, behind the pending ones. It returns false if the consumer
 // has ended. Calls do not overlap: only the present leader's frames come this far, one at a time.
@@ -80,7 +96,7 @@ func (c *consumer) deliverRef(d mq.Delivery, term uint64, body *peer.Body) bool 
 	c.mu.Lock()
 	waits := c.pending.Len() > 0
 	c.mu.Unlock()
-	if !waits { // and pending stays empty: calls do not overlap
+	if !waits && !h.peers.Flow.Account.Full() { // and pending stays empty: calls do not overlap
 		if content, ok := h.peers.Own(body); ok {
 			d.Content = content
 			return c.deliver(d, term)

@@ -2,6 +2,7 @@ package session
 
 import (
 	"slices"
+	"time"
 
 	"warren/broker/inbound"
 	"warren/broker/peer"
@@ -21,6 +22,7 @@ func (t *tracker) handleDeliver(from mq.NodeID, frame []byte, p *fields.Reader) 
 	former := t.isFormerLeader(g, from, term)
 	var refused []peer.Unacked
 	var c *consumer
+	now := time.Now()
 	for p.More() {
 		q, id, seq := mq.QueueID(p.Uint()), mq.ConsumerID(p.Uint()), mq.Seq(p.Uint())
 		redelivered, content := p.Bool(), p.Bytes()
@@ -36,8 +38,13 @@ func (t *tracker) handleDeliver(from mq.NodeID, frame []byte, p *fields.Reader) 
 		if late && !c.acceptsLate() {
 			continue // the resume to the queue's present leader did not list it
 		}
-		d := mq.Delivery{Consumer: id, Group: g, Queue: q, Seq: seq, Redelivered: redelivered || late, Content: body, Memory: memory}
-		memory.Hold()
+		d := mq.Delivery{Consumer: id, Group: g, Queue: q, Seq: seq, Redelivered: redelivered || late, Content: body}
+		if c != nil && c.isStalled(now) {
+			d.Content = slices.Clone(body) // or a small message would keep the whole frame in memory
+		} else {
+			d.Memory = memory
+			memory.Hold()
+		}
 		if (c == nil || !c.deliver(d, term)) && !late {
 			refused = append(refused, peer.Unacked{Queue: q, Consumer: id, Seqs: []mq.Seq{seq}})
 			t.refuse(c, &d)
@@ -103,10 +110,8 @@ func (t *tracker) hold(c *consumer, g mq.GroupID, from mq.NodeID, seq mq.Seq) bo
 // receivePending fetches a consumer's pending deliveries and passes them on, until none is left.
 func (t *tracker) receivePending(c *consumer) {
 	for d := c.nextPending(); d != nil; d = c.nextPending() {
-		if err := d.Fetch(); err != nil {
+		if err := d.Fetch(func() { t.passPending(c, d) }); err != nil {
 			t.abandonPending(c, d, err)
-		} else {
-			t.passPending(c, d)
 		}
 	}
 }
@@ -203,6 +208,7 @@ func (t *tracker) returnCreditLocked(c *consumer, messages, bytes int) {
 	c.mu.Lock()
 	c.unread.Sub(messages, bytes)
 	c.mu.Unlock()
+	c.unreadSince.Store(0)
 	g := c.group()
 	k, ok := t.peers.Leader(g)
 	if !ok {

@@ -106,7 +106,7 @@ func (s *Session) fetchBody(ctx context.Context, r *getResult, noAck bool) (err 
 		ctx, stop = withoutDeadline(ctx)
 		defer stop()
 	}
-	if r.d.Content, err = s.home.peers.Fetch(ctx, r.body); err != nil {
+	if err = s.home.peers.FetchDelivery(ctx, r.body, func(c mq.Content) { r.d.Content = c }); err != nil {
 		s.home.slog.Debug("large message not fetched", "err", err)
 		s.undoGet(s.home.consumers.get(r.d.Consumer), r, noAck)
 	}

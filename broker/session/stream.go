@@ -78,7 +78,7 @@ func (s *Session) consumeStream(ctx context.Context, q *meta.Queue, spec mq.Cons
 		defer close(c.stream.attachEnded)
 		_ = c.requestAttach(attaching, false)
 	}()
-	reader.Start(c.id, c.passToSink)
+	reader.Start(c.id, h.peers.Flow, c.passToSink)
 	ctx, stop := c.briefly(ctx)
 	defer stop()
 	select {

@@ -31,8 +31,16 @@ const (
 // deliveries sends the messages of a queue to consumers and gets.
 type deliveries struct {
 	featureBase
-	frames     map[mq.NodeID][]byte // gathered during one dispatch
-	frameBytes int                  // the expected size of such a frame
+	outputs    map[mq.NodeID]*output
+	frameBytes int // the expected size of a frame
+}
+
+// output holds the deliveries that one dispatch has gathered for a node.
+type output struct {
+	*peer.Destination
+	node     mq.NodeID
+	frame    []byte // nil if there are none
+	messages int
 }
 
 // queueMark is a queue's delivered high-water mark, as far as it is proposed.
@@ -41,7 +49,16 @@ type queueMark struct {
 	idle     bool // the proposal may still wait to share an entry
 }
 
-func (dv *deliveries) forgetNode(id mq.NodeID) { delete(dv.frames, id) }
+func (dv *deliveries) forgetNode(id mq.NodeID) { delete(dv.outputs, id) }
+
+func (dv *deliveries) outputTo(node mq.NodeID) *output {
+	out := dv.outputs[node]
+	if out == nil {
+		out = &output{Destination: dv.flow.To(node), node: node}
+		dv.outputs[node] = out
+	}
+	return out
+}
 
 // dispatch makes the possible deliveries of every touched queue.
 func (l *leader) dispatch() {
@@ -94,15 +111,20 @@ func (l *leader) dispatchLater() {
 
 // flushAll sends the gathered deliveries.
 func (dv *deliveries) flushAll() {
-	for node, f := range dv.frames {
-		dv.flush(node, f)
+	for _, out := range dv.outputs {
+		dv.flush(out)
 	}
 }
 
-func (dv *deliveries) flush(node mq.NodeID, f []byte) {
-	dv.frameBytes = max(len(f), dv.frameBytes-dv.frameBytes/8)
-	dv.lane.Give(node, f)
-	delete(dv.frames, node)
+func (dv *deliveries) flush(out *output) {
+	bytes := len(out.frame)
+	if bytes == 0 {
+		return
+	}
+	dv.frameBytes = max(bytes, dv.frameBytes-dv.frameBytes/8)
+	dv.lane.Give(out.node, out.frame)
+	out.Sent(out.messages, bytes)
+	out.frame, out.messages = nil, 0
 }
 
 func (dv *deliveries) dispatchQueue(q *ledQueue) {
@@ -137,13 +159,34 @@ func (dv *deliveries) dispatchQueue(q *ledQueue) {
 		dv.respondToGets(q, st)
 	}
 	now := dv.nowMs()
+	if !paused {
+		dv.deliverReady(q, st, now)
+	}
+	if !q.awaitsReturn(st) {
+		dv.l.expiries.removeHeads(q, st, now)
+	}
+	q.d.Trim(st)
+	q.d.Dispatched(now, st.Count())
+	dv.reserve(q, st)
+	dv.l.exits.commit(q)
+	if q.timeout.shortest > 0 {
+		dv.l.timeouts.watch(q)
+	}
+}
+
+// deliverReady sends ready messages to consumers, as far as their credit and their nodes' windows allow.
+func (dv *deliveries) deliverReady(q *ledQueue, st *queue.Queue, now int64) {
 	paged := dv.bodies.Paged(uint64(q.id))
-	for !paused && !dv.l.exits.isThrottled(q) && !q.awaitsReturn(st) { // or rejections pile up faster than they are sent
+	for !dv.l.exits.isThrottled(q) && !q.awaitsReturn(st) { // or rejections pile up faster than they are sent
+		if dv.flow.AnyClosed() && dv.throttleNextConsumer(q, st) {
+			continue
+		}
 		if paged && q.d.Able() && !dv.isHeadInMemory(q, st) {
 			break // touched when it is
 		}
 		seq, k, noAck, redelivered, ok := q.d.Next(st, st.HighWater())
 		if !ok {
+			q.turns.endTurns()
 			break
 		}
 		rec := mustExist(dv.bodies.Peek(uint64(q.id), uint64(seq))) // nothing is dropped before deliver has copied it
@@ -162,16 +205,6 @@ func (dv *deliveries) dispatchQueue(q *ledQueue) {
 			q.stats.Deliver++
 		}
 	}
-	if !q.awaitsReturn(st) {
-		dv.l.expiries.removeHeads(q, st, now)
-	}
-	q.d.Trim(st)
-	q.d.Dispatched(now, st.Count())
-	dv.reserve(q, st)
-	dv.l.exits.commit(q)
-	if q.timeout.shortest > 0 {
-		dv.l.timeouts.watch(q)
-	}
 }
 
 // loadRecord returns the message at seq, which must be in memory.
@@ -189,13 +222,13 @@ func mustExist(rec segment.Record, ok bool) segment.Record {
 
 // deliver sends one message to its consumer's node. It keeps no reference to c.
 func (dv *deliveries) deliver(q *ledQueue, k dispatch.Key, seq mq.Seq, redelivered bool, c mq.Content) {
-	node, bytes := dv.l.resumes.nodeOf[k.Incarnation], 0
-	if len(c) > dv.lendAbove() && dv.canLend(node) {
-		bytes = dv.sendLent(node, q, k, seq, redelivered, dv.loadRecord(q, seq).Body)
+	out, bytes := dv.outputTo(dv.l.resumes.nodeOf[k.Incarnation]), 0
+	if dv.isLent(c, out.node) {
+		bytes = dv.sendLent(out, q, k, seq, redelivered, dv.loadRecord(q, seq).Body)
 	} else {
-		bytes = dv.appendDelivery(node, q, k, seq, redelivered, dv.prepareContent(q, seq, redelivered, c))
+		bytes = dv.appendDelivery(out, q, k, seq, redelivered, dv.prepareContent(q, seq, redelivered, c))
 	}
-	q.d.Sent(k, bytes)
+	q.d.Sent(k, bytes, out.LinkBytes())
 	dv.stats.Delivered++
 	if redelivered {
 		dv.stats.Redelivered++
@@ -204,11 +237,8 @@ func (dv *deliveries) deliver(q *ledQueue, k dispatch.Key, seq mq.Seq, redeliver
 }
 
 // sendLent sends a large message without its body, behind the deliveries gathered for that node.
-func (dv *deliveries) sendLent(node mq.NodeID, q *ledQueue, k dispatch.Key, seq mq.Seq, redelivered bool, c mq.Content) (bytes int) {
-	if gathered := dv.frames[node]; gathered != nil {
-		dv.lane.Give(node, gathered)
-		delete(dv.frames, node)
-	}
+func (dv *deliveries) sendLent(out *output, q *ledQueue, k dispatch.Key, seq mq.Seq, redelivered bool, c mq.Content) (bytes int) {
+	dv.flush(out)
 	head, bodyBytes := dv.prepareContent(q, seq, redelivered, c.Head()), len(c.Body())
 	f := fields.AppendUint(append(make([]byte, 0, 64+len(head)), peer.FrameBodyRef), uint64(dv.group))
 	f = fields.AppendUint(f, dv.l.term)
@@ -216,16 +246,16 @@ func (dv *deliveries) sendLent(node mq.NodeID, q *ledQueue, k dispatch.Key, seq 
 	f = fields.AppendUint(f, uint64(k.Consumer))
 	f = fields.AppendUint(f, uint64(seq))
 	f = fields.AppendBool(f, redelivered)
-	lent := peer.Body{Number: dv.lent.Lend(node, c), Head: head, BodyBytes: bodyBytes}
-	if !dv.lane.Send(node, lent.Append(f)) {
-		dv.lent.Release(node, lent.Number)
+	lent := peer.Body{Number: dv.lent.LendWithin(&out.Loans, out.node, c), Head: head, BodyBytes: bodyBytes}
+	if !dv.lane.Send(out.node, lent.Append(f)) {
+		dv.lent.Release(out.node, lent.Number)
 	}
 	return len(head) + bodyBytes
 }
 
 // appendDelivery adds one message to the frame for a node.
-func (dv *deliveries) appendDelivery(node mq.NodeID, q *ledQueue, k dispatch.Key, seq mq.Seq, redelivered bool, content []byte) (bytes int) {
-	f := dv.frames[node]
+func (dv *deliveries) appendDelivery(out *output, q *ledQueue, k dispatch.Key, seq mq.Seq, redelivered bool, content []byte) (bytes int) {
+	f := out.frame
 	if f == nil {
 		f = dv.buffers.Get(max(min(dv.frameBytes, 3*deliverBytes/2), 2*deliveryHeadBytes+len(content)))
 		f = fields.AppendUint(append(f, peer.FrameDeliver), uint64(dv.group))
@@ -236,11 +266,10 @@ func (dv *deliveries) appendDelivery(node mq.NodeID, q *ledQueue, k dispatch.Key
 	f = fields.AppendUint(f, uint64(k.Consumer))
 	f = fields.AppendUint(f, uint64(seq))
 	f = fields.AppendBool(f, redelivered)
-	f = fields.AppendBytes(f, content)
-	if len(f) >= deliverBytes {
-		dv.flush(node, f)
-	} else {
-		dv.frames[node] = f
+	out.frame = fields.AppendBytes(f, content)
+	out.messages++
+	if len(out.frame) >= deliverBytes {
+		dv.flush(out)
 	}
 	return len(content)
 }
@@ -252,6 +281,9 @@ func (dv *deliveries) respondToGets(q *ledQueue, st *queue.Queue) {
 		var seq mq.Seq
 		var redelivered, ok bool
 		if st != nil {
+			if dv.flow.AnyClosed() && !dv.admitHead(q, st, g.From) {
+				break // touched at its turn
+			}
 			if q.awaitsReturn(st) || dv.bodies.Paged(uint64(q.id)) && !dv.isHeadInMemory(q, st) {
 				break // touched when it is
 			}
@@ -292,7 +324,7 @@ func (dv *deliveries) respondToGets(q *ledQueue, st *queue.Queue) {
 // respondToGet responds with a message, or with a reference to its body.
 func (dv *deliveries) respondToGet(q *ledQueue, a peer.Request, seq mq.Seq, redelivered bool, c mq.Content) {
 	kind, content := byte(peer.GotWhole), mq.Content(nil)
-	if len(c) > dv.lendAbove() && dv.canLend(a.From) {
+	if dv.isLent(c, a.From) {
 		kind, content = peer.GotLent, dv.prepareContent(q, seq, redelivered, c.Head())
 	} else {
 		content = dv.prepareContent(q, seq, redelivered, c)
@@ -301,11 +333,13 @@ func (dv *deliveries) respondToGet(q *ledQueue, a peer.Request, seq mq.Seq, rede
 	b = fields.AppendUint(b, uint64(seq))
 	b = fields.AppendBool(b, redelivered)
 	b = fields.AppendUint(b, min(dv.l.stat(q.id).Ready, math.MaxUint32))
+	to := dv.flow.To(a.From)
 	if kind == peer.GotWhole {
 		a.OK(append(b, content...))
+		to.Sent(1, len(content))
 		return
 	}
-	lent := peer.Body{Number: dv.lent.Lend(a.From, c), Head: content, BodyBytes: len(c.Body())}
+	lent := peer.Body{Number: dv.lent.LendWithin(&to.Loans, a.From, c), Head: content, BodyBytes: len(c.Body())}
 	if !a.OK(lent.Append(b)) {
 		dv.lent.Release(a.From, lent.Number)
 	}
@@ -331,6 +365,11 @@ func (dv *deliveries) reserve(q *ledQueue, st *queue.Queue) {
 
 // lendAbove is the longest message that is sent in one frame.
 func (c *core) lendAbove() int { return tuning.Lower(c.limits.LendAboveBytes, peer.LendAbove) }
+
+// isLent reports whether a node gets a reference to a message's body instead of the body.
+func (c *core) isLent(m mq.Content, to mq.NodeID) bool {
+	return len(m) > c.lendAbove() && c.canLend(to)
+}
 
 // canLend reports whether a node can fetch lent bodies.
 func (c *core) canLend(to mq.NodeID) bool {

@@ -60,9 +60,9 @@ func (ex *expiries) removeHeads(q *ledQueue, st *queue.Queue, nowMs int64) {
 	if !q.expiry.possible && !over.any() {
 		return
 	}
-	// A consumer that still has credit waits for the commit of the high-water mark, and will take the ready
-	// messages.
-	able := q.d.Able()
+	// A consumer that still has credit waits for the commit of the high-water mark or for its node's
+	// window, and will take the ready messages.
+	able := q.d.Able() || q.d.ThrottledTakeAll(st.Count())
 	soonestMs := ex.expireHeads(q, st, nowMs, able, &over)
 	for over.any() && !able && ex.l.lengths.dropHead(q, st, &over) {
 		soonestMs = ex.expireHeads(q, st, nowMs, able, &over)

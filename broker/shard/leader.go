@@ -89,7 +89,7 @@ func newLeader(c *core, term uint64) *leader {
 	l.resumes = addFeature(l, newResumes())
 	l.lag = addFeature(l, &metadataLag{ahead: map[mq.NodeID]*ahead{}})
 	l.consumers = addFeature(l, &consumers{})
-	l.deliveries = addFeature(l, &deliveries{frames: map[mq.NodeID][]byte{}})
+	l.deliveries = addFeature(l, &deliveries{outputs: map[mq.NodeID]*output{}})
 	l.timeouts = addFeature(l, &timeouts{})
 	l.returns = addFeature(l, &returns{})
 	l.retries = addFeature(l, &retries{})
@@ -127,6 +127,7 @@ type ledQueue struct {
 	blocked   bool              // intake: batches for it wait
 	refused   []refusedConsumer // consumers
 	mark      queueMark         // deliveries
+	turns     windowTurns       // deliveries
 	timeout   queueTimeout      // timeouts
 	returning returning         // returns
 	retries   *delayedRetries   // retries; nil until a message is delayed

@@ -27,7 +27,7 @@ func (l replyLane) Send(_ mq.NodeID, frame []byte) bool {
 
 func newLoneLeader(t *testing.T) *Replica {
 	host := &overtakenHost{view: meta.New().View()}
-	s := New(1, Options{Lane: loneLane{}, Host: host, NowMs: func() int64 { return 0 }, Log: slog.New(slog.DiscardHandler)})
+	s := New(1, Options{Lane: loneLane{}, Flow: peer.New(loneLane{}, nil).Flow, Host: host, NowMs: func() int64 { return 0 }, Log: slog.New(slog.DiscardHandler)})
 	s.StartLocal(1)
 	t.Cleanup(s.Follow)
 	return s

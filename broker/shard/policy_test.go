@@ -51,7 +51,7 @@ func TestConfirmationDoesNotRestoreClearedPolicy(t *testing.T) {
 		rec := apply(meta.PolicySet{Policy: meta.Policy{
 			VHost: "/", Name: "p", Pattern: "q", ApplyTo: meta.ApplyToAll, Definition: args("max-length", int64(0), "overflow", "reject-publish"),
 		}})
-		s := New(1, Options{Lane: loneLane{}, Host: host, NowMs: func() int64 { return 0 }, Log: slog.New(slog.DiscardHandler)})
+		s := New(1, Options{Lane: loneLane{}, Flow: peer.New(loneLane{}, nil).Flow, Host: host, NowMs: func() int64 { return 0 }, Log: slog.New(slog.DiscardHandler)})
 		s.StartLocal(1)
 		defer s.Follow()
 		host.change = func() { s.QueuesChanged([]*meta.Queue{apply(meta.PolicyClear{VHost: "/", Name: "p"})}) }

@@ -65,6 +65,7 @@ type core struct {
 	limits   tuning.Limits
 	budget   *budget.Budget     // the node's
 	lent     *peer.Bodies       // the node's
+	flow     *peer.Flow         // the node's
 	buffers  *buffer.Pool       // the node's
 	streams  *streamlog.Replica // nil unless this is a stream group
 	browsers chan struct{}      // a semaphore for the browse requests that are reading messages
@@ -89,6 +90,7 @@ type Options struct {
 	Host    Host
 	NowMs   func() int64 // wall clock in milliseconds
 	Lent    *peer.Bodies // the node's
+	Flow    *peer.Flow   // the node's
 	Buffers *buffer.Pool // the lane's; with nil no memory is used again
 	// Folder is where bodies are paged out to; with nil they stay in memory.
 	Folder *segment.Folder
@@ -103,7 +105,7 @@ type Options struct {
 // New returns a shard with no messages and no log; Start gives it one.
 func New(g mq.GroupID, o Options) *Replica {
 	s := &Replica{ready: make(chan struct{}), folder: o.Folder, tails: o.Tails, core: core{
-		group: g, lane: o.Lane, host: o.Host, slog: o.Log.With("group", g), nowMs: o.NowMs, limits: o.Limits, budget: o.Budget, lent: o.Lent, buffers: o.Buffers,
+		group: g, lane: o.Lane, host: o.Host, slog: o.Log.With("group", g), nowMs: o.NowMs, limits: o.Limits, budget: o.Budget, lent: o.Lent, flow: o.Flow, buffers: o.Buffers,
 		browsers: make(chan struct{}, browsersMax), state: queue.New(), prioritized: map[mq.QueueID]bool{},
 	}}
 	s.bodies = s.newBodies()

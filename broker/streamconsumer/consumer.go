@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"warren/broker/dispatch"
+	"warren/broker/peer"
 	"warren/fsm/meta"
 	"warren/mq"
 	"warren/mq/chunk/convert"
@@ -43,6 +44,7 @@ type Consumer struct {
 	cursor          rewinder
 	unpacker        *convert.Unpacker
 	maxMessageBytes int
+	flow            *peer.Flow // set by Start
 
 	// passing is held around a delivery, which takes the sink's lock. mu is not, because the sink may
 	// hold its lock around a settlement.
@@ -83,9 +85,10 @@ func Open(ctx context.Context, s Stream, u *convert.Unpacker, q *meta.Queue, spe
 }
 
 // Start begins the deliveries, unless the consumer is stopped. deliver must not block.
-func (c *Consumer) Start(id mq.ConsumerID, deliver func(mq.Delivery)) {
+func (c *Consumer) Start(id mq.ConsumerID, flow *peer.Flow, deliver func(mq.Delivery)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.flow = flow
 	if c.started = !c.stopped; c.started {
 		go c.run(id, deliver)
 	}
@@ -167,9 +170,16 @@ func (c *Consumer) pass(ctx context.Context, d mq.Delivery, deliver func(mq.Deli
 			if !ok {
 				return context.Canceled
 			}
-			if due {
+			if !due {
+				continue
+			}
+			err := c.flow.Account.WithSpace(ctx, int64(len(content)), func() {
 				d.Seq, d.Content = seqOf(offset), format.WithStreamOffset(content, offset)
 				c.send(d, deliver)
+				d.Content = nil
+			})
+			if err != nil {
+				return err
 			}
 		}
 	}
@@ -200,7 +210,7 @@ func (c *Consumer) awaitCredit(offset uint64) (due, ok bool) {
 
 func (c *Consumer) hasCreditLocked() bool {
 	return c.limit != mq.NoCredit && (c.limit == 0 || c.ledger.unsettled < int(c.limit)) &&
-		c.unread.messages < dispatch.LinkMessages && c.unread.bytes < dispatch.LinkBytes
+		c.unread.messages < dispatch.LinkMessages && c.unread.bytes < c.flow.LinkBytes()
 }
 
 // send delivers a message, unless the pass has ended meanwhile.

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"math"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -22,9 +23,6 @@ import (
 
 // Limits and times of lanes.
 const (
-	// laneBytesMax is what may wait for one peer; beyond it the lane is cut, and
-	// both sides start afresh with what they still have.
-	laneBytesMax = 64 << 20
 	// FrameBytesMax is the longest frame that Send takes and a peer may announce.
 	FrameBytesMax = 32 << 20
 	// frameStepBytes is what is allocated for a frame before it has arrived.
@@ -63,12 +61,11 @@ type Stats struct {
 	FramesSent, FramesReceived uint64
 	BytesSent, BytesReceived   uint64
 	Ups, Downs                 uint64
-	Cut                        uint64 // lanes that ended because too much was waiting
-	WaitingBytes               int64  // now
+	WaitingBytes               int64 // now
 }
 
 type laneCounters struct {
-	framesSent, framesReceived, bytesSent, bytesReceived, ups, downs, cut atomic.Uint64
+	framesSent, framesReceived, bytesSent, bytesReceived, ups, downs atomic.Uint64
 }
 
 // Lanes are the broker's connections: one per pair of nodes, dialled by the
@@ -128,7 +125,7 @@ func (ls *Lanes) Add(ctx context.Context, id string) {
 	l.silence.Store(int64(SilenceUnsaid))
 	ls.peers[id] = l
 	if id == ls.self {
-		l.out.Store(wire.NewSendQueue(laneBytesMax)) // a node can always talk to itself
+		l.out.Store(newSendQueue()) // a node can always talk to itself
 		ls.work.Go(func() { l.loop(ctx) })
 		return
 	}
@@ -184,8 +181,12 @@ func (ls *Lanes) Send(to string, frame []byte) bool { return ls.send(to, frame, 
 func (ls *Lanes) Give(to string, frame []byte) bool { return ls.send(to, frame, &ls.Buffers) }
 
 func (ls *Lanes) send(to string, frame []byte, pool *buffer.Pool) bool {
+	if len(frame) > FrameBytesMax {
+		ls.log.Error("dropped an inter-node frame that is too long", "peer", to, "bytes", len(frame), "kind", frame[0])
+		return false
+	}
 	l := ls.get(to)
-	if l == nil || len(frame) > FrameBytesMax {
+	if l == nil {
 		return false
 	}
 	out := l.out.Load()
@@ -194,12 +195,7 @@ func (ls *Lanes) send(to string, frame []byte, pool *buffer.Pool) bool {
 	}
 	f := wire.Frame{HeadBytes: 4, Body: frame, Pool: pool}
 	binary.BigEndian.PutUint32(f.Head[:], uint32(len(frame)))
-	ok, full := out.PushNow(f)
-	if full {
-		ls.counters.cut.Add(1)
-		ls.log.Warn("closing inter-node connection: the send buffer is full", "peer", to, "limit_bytes", laneBytesMax)
-		l.cutOff(out)
-	}
+	ok, _ := out.PushNow(f)
 	if ok {
 		ls.counters.framesSent.Add(1)
 		ls.counters.bytesSent.Add(uint64(len(frame)))
@@ -291,7 +287,7 @@ func (ls *Lanes) Stats() Stats {
 	s := Stats{
 		FramesSent: c.framesSent.Load(), FramesReceived: c.framesReceived.Load(),
 		BytesSent: c.bytesSent.Load(), BytesReceived: c.bytesReceived.Load(),
-		Ups: c.ups.Load(), Downs: c.downs.Load(), Cut: c.cut.Load(),
+		Ups: c.ups.Load(), Downs: c.downs.Load(),
 	}
 	ls.mu.RLock()
 	defer ls.mu.RUnlock()
@@ -326,14 +322,6 @@ func (l *lane) current() net.Conn {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.conn
-}
-
-// cutOff ends the lane that out belongs to, and lets go of what waits in it.
-func (l *lane) cutOff(out *wire.SendQueue) {
-	if l.out.CompareAndSwap(out, nil) {
-		out.Close()
-		l.cut()
-	}
 }
 
 func (l *lane) run(ctx context.Context) {
@@ -390,7 +378,7 @@ func (l *lane) connect(ctx context.Context, wait time.Duration) net.Conn {
 
 // serve is one epoch: from PeerUp to PeerDown.
 func (l *lane) serve(ctx context.Context, c net.Conn) {
-	out := wire.NewSendQueue(laneBytesMax)
+	out := newSendQueue()
 	l.mu.Lock()
 	l.conn = c
 	l.mu.Unlock()
@@ -429,6 +417,10 @@ func (l *lane) serve(ctx context.Context, c net.Conn) {
 	l.own.Handler.PeerDown(l.id)
 }
 
+// newSendQueue returns a queue without a limit. The senders have windows, and a peer that stops reading is
+// cut by the write timeout. To cut a lane for being full would lose frames between healthy nodes.
+func newSendQueue() *wire.SendQueue { return wire.NewSendQueue(math.MaxInt) }
+
 func pingFrame() wire.Frame {
 	f := wire.Frame{HeadBytes: 4}
 	binary.BigEndian.PutUint32(f.Head[:], lanePing)
@@ -461,26 +453,19 @@ func (l *lane) read(c net.Conn) error {
 
 // loop is the node's lane to itself: the same promises without a socket.
 func (l *lane) loop(ctx context.Context) {
-	defer context.AfterFunc(ctx, func() {
-		if out := l.out.Load(); out != nil {
-			l.cutOff(out)
-		}
-	})()
-	for ctx.Err() == nil {
-		out := l.out.Load()
-		if out == nil { // cut because too much was waiting: start afresh
-			out = wire.NewSendQueue(laneBytesMax)
-			l.out.Store(out)
-			if ctx.Err() != nil {
-				break
-			}
-		}
-		l.own.counters.ups.Add(1)
-		l.own.Handler.PeerUp(l.id)
-		l.pump(out)
-		l.own.counters.downs.Add(1)
-		l.own.Handler.PeerDown(l.id)
+	out := l.out.Load()
+	context.AfterFunc(ctx, func() {
+		l.out.Store(nil)
+		out.Close()
+	})
+	if ctx.Err() != nil {
+		return
 	}
+	l.own.counters.ups.Add(1)
+	l.own.Handler.PeerUp(l.id)
+	l.pump(out)
+	l.own.counters.downs.Add(1)
+	l.own.Handler.PeerDown(l.id)
 }
 
 // pump hands what is pushed to the handler until the queue is closed.

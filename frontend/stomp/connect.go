@@ -74,7 +74,7 @@ func (c *connection) connect(f *wire.Frame, respond bool) error {
 	if err := c.login(f); err != nil {
 		return err
 	}
-	c.out = newOutbox(version, c.close)
+	c.out = newOutbox(version, c.conn.OutputMemory(), c.close)
 	if err := c.open(strings.Clone(f.Get("host", c.config.DefaultVHost))); err != nil {
 		return err
 	}

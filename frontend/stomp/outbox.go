@@ -6,6 +6,7 @@ import (
 
 	"warren/frontend"
 	"warren/frontend/stomp/wire"
+	"warren/internal/budget"
 	"warren/mq"
 )
 
@@ -31,6 +32,7 @@ type outbox struct {
 	fail         func(*fault)  // closes the connection; called without mu
 	wake         chan struct{} // size 1; to the writer
 	controlBytes atomic.Int64
+	memory       *budget.Meter // counts items
 
 	mu           sync.Mutex // guards all below
 	changed      sync.Cond  // on mu: responses were released or written, or the connection is closing
@@ -56,8 +58,13 @@ type item struct {
 	unacked      *unacked // nil with ack:auto
 }
 
-func newOutbox(v wire.Version, fail func(*fault)) *outbox {
-	o := &outbox{version: v, fail: fail, wake: make(chan struct{}, 1)}
+// memoryBytes is what the item counts for in the node's budget.
+func (it *item) memoryBytes() int64 {
+	return int64(itemBytes + len(it.frame) + len(it.delivery.Content))
+}
+
+func newOutbox(v wire.Version, memory *budget.Meter, fail func(*fault)) *outbox {
+	o := &outbox{version: v, memory: memory, fail: fail, wake: make(chan struct{}, 1)}
 	o.changed.L = &o.mu
 	return o
 }
@@ -68,6 +75,7 @@ func (o *outbox) addLocked(it item) {
 	}
 	o.items = append(o.items, it)
 	o.queuedBytes += len(it.delivery.Content)
+	o.memory.Add(it.memoryBytes())
 	if len(o.items) == 1 {
 		o.wakeWriter()
 	}
@@ -80,21 +88,26 @@ func (o *outbox) wakeWriter() {
 	}
 }
 
-// take returns the queued items in exchange for the previous ones, which are written. It reports
-// whether more may follow.
-func (o *outbox) take(written []item) (items []item, more bool) {
-	released := 0
-	for i := range written {
-		released += written[i].controlBytes
+// release lets the reader continue after responses have reached the socket.
+func (o *outbox) release(controlBytes int) {
+	if controlBytes == 0 {
+		return
 	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.controlBytes.Add(-int64(controlBytes)); o.readerWaits {
+		o.changed.Broadcast()
+	}
+}
+
+// take returns the queued items in exchange for the previous ones, which are written or spooled. It reports
+// whether more may follow.
+func (o *outbox) take(written []item, spooled bool) (items []item, more bool) {
 	clear(written)
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.controlBytes.Add(-int64(released)); o.readerWaits {
-		o.changed.Broadcast()
-	}
 	items, o.items = o.items, written[:0]
-	o.writing, o.writingBytes, o.queuedBytes = len(items) > 0, o.queuedBytes, 0
+	o.writing, o.writingBytes, o.queuedBytes = len(items) > 0 || spooled, o.queuedBytes, 0
 	if len(items) == 0 && cap(items)+cap(written) > itemsKept {
 		items, o.items = nil, nil
 	}
@@ -142,11 +155,12 @@ func (o *outbox) finish(last []byte) {
 	o.wakeWriter()
 }
 
-// discard drops all output after the socket has failed.
+// discard drops all output after the socket has failed and the writer has ended.
 func (o *outbox) discard() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.items, o.queuedBytes, o.writingBytes = nil, 0, 0
+	o.memory.ReleaseAll()
 	o.closing, o.finished = true, true
 	o.changed.Broadcast()
 }

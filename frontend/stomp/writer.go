@@ -27,11 +27,12 @@ type writer struct {
 	// framePerWrite is set for WebSocket, whose clients expect one frame in each message.
 	framePerWrite bool
 
-	buf     []byte
-	headers []wire.Header // scratch
-	wrote   bool
-	credits map[mq.ConsumerID]credit // of the messages since the last report
-	owed    int                      // bytes of these messages
+	buf          []byte
+	headers      []wire.Header // scratch
+	wrote        bool
+	credits      map[mq.ConsumerID]credit // of the messages since the last report
+	owed         int                      // bytes of these messages
+	controlBytes int                      // of the responses since the last report
 }
 
 // credit counts messages of one consumer that have left the outbox.
@@ -40,18 +41,24 @@ type credit struct{ messages, bytes int }
 // run writes until the outbox is finished or the socket fails.
 func (w *writer) run() error {
 	var items []item
-	for more := true; more || len(items) > 0; {
-		if items, more = w.out.take(items); len(items) > 0 {
-			if err := w.writeItems(items); err != nil {
-				return err
-			}
-		} else if more {
-			if err := w.wait(); err != nil {
-				return err
-			}
+	for {
+		var more bool
+		var err error
+		switch items, more = w.out.take(items, w.conn.Spooled()); {
+		case len(items) > 0:
+			err = w.writeItems(items)
+		case w.conn.Spooled():
+			err = w.conn.FlushSpool()
+			w.returnCredit()
+		case more:
+			err = w.wait()
+		default:
+			return nil
+		}
+		if err != nil {
+			return err
 		}
 	}
-	return nil
 }
 
 // wait blocks until there is an item or a heartbeat is due.
@@ -71,15 +78,20 @@ func (w *writer) writeItems(items []item) error {
 	w.buf = w.buffers.Get(2 * writeBytes)
 	defer func() { w.buffers.Put(w.buf); w.buf = nil }() // an idle connection has no buffer
 	for i := range items {
-		if it := &items[i]; it.subscription == nil {
+		it := &items[i]
+		bytes := it.memoryBytes()
+		if it.subscription == nil {
 			w.buf = append(w.buf, it.frame...)
 		} else {
 			w.appendDelivery(it)
 		}
+		w.controlBytes += it.controlBytes
+		*it = item{}
+		w.out.memory.Release(bytes)
 		last := i == len(items)-1
 		if len(w.buf) > 0 && (last || w.framePerWrite || len(w.buf) >= writeBytes) {
 			// While the socket blocks, no credit is returned, so deliveries stop.
-			if _, err := w.conn.Write(w.buf); err != nil {
+			if err := w.conn.WriteOutput(w.buf); err != nil {
 				return err
 			}
 			w.buf, w.wrote = w.buf[:0], true
@@ -107,7 +119,6 @@ func (w *writer) appendDelivery(it *item) {
 	if d.Memory != nil {
 		d.Memory.Release()
 	}
-	d.Content = nil
 }
 
 func (w *writer) appendMessage(it *item) {
@@ -135,11 +146,16 @@ func (w *writer) appendMessage(it *item) {
 	}
 }
 
-// returnCredit lets the broker send more messages in place of those that the socket has taken.
+// returnCredit lets the broker send more messages in place of those that the socket has taken, and the
+// reader cause more responses. It does nothing while output is spooled.
 func (w *writer) returnCredit() {
+	if w.conn.Spooled() {
+		return
+	}
+	w.out.release(w.controlBytes)
 	for consumer, c := range w.credits {
 		w.session.Drained(consumer, c.messages, c.bytes)
 	}
 	clear(w.credits)
-	w.owed = 0
+	w.owed, w.controlBytes = 0, 0
 }

@@ -2,11 +2,12 @@ package stream
 
 import (
 	"context"
-	"io"
 	"sync"
 	"sync/atomic"
 
+	"warren/frontend"
 	"warren/frontend/stream/wire"
+	"warren/internal/budget"
 	"warren/internal/buffer"
 )
 
@@ -23,6 +24,7 @@ const (
 // outbox has the frames that wait for the socket, in order. It is safe for concurrent use.
 type outbox struct {
 	buffers *buffer.Pool
+	memory  *budget.Meter // counts buf
 	turn    chan struct{} // held by the subscription that delivers next; the others queue for it
 	// These have a capacity of 1, and one receiver at a time.
 	filled, deliveryRoom, responseRoom chan struct{}
@@ -30,12 +32,13 @@ type outbox struct {
 
 	mu            sync.Mutex
 	buf           []byte // nil while there is no output
-	responseBytes int    // of buf
+	responseBytes int    // of buf, and of the spooled output
+	spooled       bool   // earlier output is on disk, so deliveries wait
 	closed        bool   // further frames are discarded
 }
 
-func newOutbox(buffers *buffer.Pool) *outbox {
-	return &outbox{buffers: buffers, turn: newSignal(), filled: newSignal(), deliveryRoom: newSignal(), responseRoom: newSignal()}
+func newOutbox(buffers *buffer.Pool, memory *budget.Meter) *outbox {
+	return &outbox{buffers: buffers, memory: memory, turn: newSignal(), filled: newSignal(), deliveryRoom: newSignal(), responseRoom: newSignal()}
 }
 
 func newSignal() chan struct{} { return make(chan struct{}, 1) }
@@ -58,10 +61,16 @@ func (o *outbox) sendEncoded(frame []byte) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if !o.closed {
-		o.buf = append(o.buffers.Grow(o.buf, len(frame)), frame...)
+		o.setBufLocked(append(o.buffers.Grow(o.buf, len(frame)), frame...))
 		o.responseBytes += len(frame)
 		signal(o.filled)
 	}
+}
+
+// setBufLocked replaces buf by one that is at least as large.
+func (o *outbox) setBufLocked(b []byte) {
+	o.memory.Add(int64(cap(b) - cap(o.buf)))
+	o.buf = b
 }
 
 // awaitTurn waits until a chunk may be delivered. Unless it fails, the caller must call endTurn.
@@ -71,7 +80,7 @@ func (o *outbox) awaitTurn(ctx context.Context) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	for o.pendingBytes() >= deliveryBytesMax {
+	for o.isFull() {
 		select {
 		case <-o.deliveryRoom:
 		case <-ctx.Done():
@@ -80,6 +89,12 @@ func (o *outbox) awaitTurn(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+func (o *outbox) isFull() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.spooled || len(o.buf) >= deliveryBytesMax
 }
 
 func (o *outbox) endTurn() { <-o.turn }
@@ -95,7 +110,7 @@ func (o *outbox) deliver(ctx context.Context, d *wire.Deliver) error {
 		return context.Canceled
 	}
 	const headBytesMax = 17
-	o.buf = wire.Append(o.buffers.Grow(o.buf, headBytesMax+len(d.Chunk)), d)
+	o.setBufLocked(wire.Append(o.buffers.Grow(o.buf, headBytesMax+len(d.Chunk)), d))
 	signal(o.filled)
 	return nil
 }
@@ -136,35 +151,45 @@ func (o *outbox) finish(last wire.Command) {
 	signal(o.filled)
 }
 
-// take removes all output.
-func (o *outbox) take() (b []byte, closed bool) {
+// take removes all output. Subscriptions and the reader continue unless earlier output is spooled.
+func (o *outbox) take(spooled bool) (b []byte, closed bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	b, o.buf, o.responseBytes = o.buf, nil, 0
-	signal(o.deliveryRoom)
-	signal(o.responseRoom)
+	b, o.buf, o.spooled = o.buf, nil, spooled
+	o.memory.Release(int64(cap(b))) // WriteOutput counts it
+	if !spooled {
+		o.responseBytes = 0
+		signal(o.deliveryRoom)
+		signal(o.responseRoom)
+	}
 	return b, o.closed
 }
 
-// writeTo writes until the outbox is finished or w fails. It sends a heartbeat at each tick.
-func (o *outbox) writeTo(w io.Writer, tick <-chan struct{}) error {
-	defer o.take()
+// writeTo writes until the outbox is finished or the socket fails. It sends a heartbeat at each tick.
+func (o *outbox) writeTo(conn *frontend.Conn, tick <-chan struct{}) error {
+	defer o.take(false)
 	defer o.finish(nil)
 	for {
-		select {
-		case <-o.filled:
-		case <-tick:
-			o.send(&wire.Heartbeat{})
-		}
-		b, closed := o.take()
-		if len(b) > 0 {
-			if _, err := w.Write(b); err != nil {
-				return err
-			}
+		spooled := conn.Spooled()
+		b, closed := o.take(spooled)
+		var err error
+		switch {
+		case len(b) > 0:
+			err = conn.WriteOutput(b)
 			o.buffers.Put(b)
-		}
-		if closed {
+		case spooled:
+			err = conn.FlushSpool()
+		case closed:
 			return nil
+		default:
+			select {
+			case <-o.filled:
+			case <-tick:
+				o.send(&wire.Heartbeat{})
+			}
+		}
+		if err != nil {
+			return err
 		}
 	}
 }

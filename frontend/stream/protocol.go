@@ -76,7 +76,7 @@ func (*Protocol) Name() string { return "stream" }
 
 // Serve implements frontend.Protocol.
 func (p *Protocol) Serve(conn *frontend.Conn) {
-	c := &connection{conn: conn, config: &p.config, peers: p.Peers, out: newOutbox(&p.buffers)}
+	c := &connection{conn: conn, config: &p.config, peers: p.Peers, out: newOutbox(&p.buffers, conn.OutputMemory())}
 	c.publishers, c.subscriptions = map[uint8]*publisher{}, map[uint8]*subscription{}
 	c.frames = wire.NewReader(c, p.config.InitialFrameBytesMax)
 	c.frames.Buffers = &p.buffers

@@ -229,11 +229,17 @@ func (s *subscription) send(ctx context.Context, next chunk.Chunk) error {
 		return cmp.Or(ctx.Err(), errStalled)
 	}
 	defer c.out.endTurn()
-	if h.Kind == chunk.Content {
-		d.Chunk = convert.AppendDeliver(c.out.buffers.Get(2*len(next)), next)
-		defer c.out.buffers.Put(d.Chunk)
+	var err error
+	if c.out.memory.Account.WithSpace(brief, int64(len(next)), func() {
+		if h.Kind == chunk.Content {
+			d.Chunk = convert.AppendDeliver(c.out.buffers.Get(2*len(next)), next)
+			defer c.out.buffers.Put(d.Chunk)
+		}
+		err = c.out.deliver(ctx, &d)
+	}) != nil {
+		return cmp.Or(ctx.Err(), errStalled)
 	}
-	if err := c.out.deliver(ctx, &d); err != nil {
+	if err != nil {
 		return err
 	}
 	s.credit.Add(-1)

@@ -190,6 +190,22 @@ func (a *Account) Reserve(ctx context.Context, bytes int64) error {
 // add only a small amount before it waits again.
 func (a *Account) WaitForSpace(ctx context.Context) error { return a.Reserve(ctx, 0) }
 
+// WithSpace waits until the account has space, and calls produce, which adds about bytes to it. Unless they
+// are few and no wait is needed, they are reserved meanwhile, so that other callers continue to wait.
+func (a *Account) WithSpace(ctx context.Context, bytes int64, produce func()) error {
+	if bytes > unreservedBytesMax || a.Full() {
+		if err := a.Reserve(ctx, bytes); err != nil {
+			return err
+		}
+		defer a.Release(bytes)
+	}
+	produce()
+	return nil
+}
+
+// unreservedBytesMax is how much each running caller of WithSpace can add beyond the limit.
+const unreservedBytesMax = 16 << 10
+
 func (a *Account) grant() {
 	a.mu.Lock()
 	defer a.mu.Unlock()

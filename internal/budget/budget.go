@@ -9,6 +9,7 @@
 package budget
 
 import (
+	"cmp"
 	"math"
 	"time"
 )
@@ -58,7 +59,10 @@ const (
 )
 
 // Budget is the memory that one node may use for messages. It is safe for concurrent use.
-type Budget struct{ accounts [holderCount]Account }
+type Budget struct {
+	accounts [holderCount]Account
+	lowered  [holderCount]int64 // see Lower
+}
 
 // New returns a budget for a memory high watermark in bytes.
 func New(watermark uint64) *Budget {
@@ -78,8 +82,16 @@ func (b *Budget) SetWatermark(watermark uint64) {
 	total := max(int64(watermark/100*watermarkPercent), minBytes)
 	for h, holder := range holders {
 		if holder.percent > 0 {
-			b.accounts[h].SetLimit(total / 100 * holder.percent)
+			b.accounts[h].SetLimit(cmp.Or(b.lowered[h], total/100*holder.percent))
 		}
+	}
+}
+
+// Lower fixes a holder's limit for a test, unless bytes is 0. It must be called before the budget is shared.
+func (b *Budget) Lower(h Holder, bytes int) {
+	if bytes > 0 {
+		b.lowered[h] = int64(bytes)
+		b.accounts[h].SetLimit(int64(bytes))
 	}
 }
 

@@ -34,7 +34,8 @@ var own = map[string][]string{
 	"internal/typo":         {},
 	"amqp/wire":             {"mq"},
 	"amqp":                  {"mq", "internal/buffer", "frontend", "amqp"},
-	"frontend":              {"mq", "internal/socket", "frontend/entrance", "frontend/wheel", "frontend/stamp", "frontend/frontendtest"},
+	"frontend":              {"mq", "internal/socket", "frontend/entrance", "frontend/wheel", "frontend/stamp", "frontend/spool", "frontend/frontendtest"},
+	"frontend/spool":        {"internal/buffer", "internal/socket"},
 	"frontend/entrance":     {},
 	"frontend/wheel":        {},
 	"frontend/stamp":        {"mq"},
@@ -174,7 +175,7 @@ var own = map[string][]string{
 
 	"broker/catchup":        {},
 	"broker/streamclient":   {"mq", "internal/fields", "fsm", "broker/alarm", "broker/catchup", "broker/metadata", "broker/outbox", "broker/peer", "broker/route", "broker/streamlog", "broker/topology"},
-	"broker/streamconsumer": {"mq", "fsm", "broker/dispatch"},
+	"broker/streamconsumer": {"mq", "fsm", "broker/dispatch", "broker/peer"},
 	"broker/streamlog":      {"mq", "internal/recent", "internal/fields", "fsm", "storage"},
 	"broker/streamactive":   {"mq", "internal/fields", "fsm", "broker/peer"},
 }

@@ -75,6 +75,11 @@ type Limits struct {
 	MoveStepMessages int
 	// BackupPageBytes is how much of a backup one request reads. Least: 1.
 	BackupPageBytes int
+	// WindowBytes is how many bytes of deliveries may be on their way from one node to another. Least: 1.
+	WindowBytes int
+	// DeliveryMemoryBytes is the memory for the deliveries that wait for a node's sockets. Beyond it
+	// they are spooled to disk, and consumers get less link credit. Least: 1.
+	DeliveryMemoryBytes int
 }
 
 // Lower returns the value in effect for a field of Limits.
@@ -117,6 +122,8 @@ func (l *Limits) fields() []field {
 		{"RegroupPageBytes", &l.RegroupPageBytes, 1, 4 << 10},
 		{"MoveStepMessages", &l.MoveStepMessages, 1, 8},
 		{"BackupPageBytes", &l.BackupPageBytes, 1, 4 << 10},
+		{"WindowBytes", &l.WindowBytes, 1, 4 << 10},
+		{"DeliveryMemoryBytes", &l.DeliveryMemoryBytes, 1, 64 << 10},
 	}
 }
 

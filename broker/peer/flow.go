@@ -1,0 +1,149 @@
+package peer
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+
+	"warren/broker/dispatch"
+	"warren/internal/budget"
+	"warren/internal/fields"
+	"warren/internal/tuning"
+	"warren/mq"
+)
+
+// Link credit bounds the deliveries of one consumer. Flow bounds their sum, as the connection's window
+// does in HTTP/2. After each quarter of a window, the sending node puts a CallWindow behind the
+// deliveries. The receiving node responds when its account for deliveries has space, and the response
+// frees that quarter. Neither the lane nor the receiver's memory therefore holds more than a window of
+// each sender beyond the account.
+//
+// Any response frees the bytes, and so does the loss of the connection. An older node refuses the call at
+// once, which still paces the sender by the lane.
+const (
+	// The window is a part of the receiver's account, within these bounds.
+	windowsPerAccount = 8
+	windowBytesMin    = 1 << 20
+	windowBytesMax    = 16 << 20
+	callsPerWindow    = 4
+	// deliveryOverheadBytes is what a delivery takes at its receiver in addition to its content.
+	deliveryOverheadBytes = 128
+	// narrowLinkBytes is each consumer's link credit while clients leave much output unread.
+	narrowLinkBytes = 256 << 10
+)
+
+// FlowOptions describe the memory of this node's clients.
+type FlowOptions struct {
+	Account *budget.Account // of the deliveries that wait for sockets
+	// SpooledBytes returns how much output waits on disk instead. It may be nil.
+	SpooledBytes func() int64
+	WindowBytes  int // lowers the window; see tuning.Limits
+}
+
+// Flow is both sides of a node's flow control for deliveries. It is safe for concurrent use.
+type Flow struct {
+	FlowOptions // must not change after the first delivery
+
+	calls        *calls
+	closedCount  atomic.Int32
+	destinations sync.Map // mq.NodeID to *Destination
+}
+
+// AnyClosed reports whether a window is full or has waiters. If not, a leader need not look at any.
+func (f *Flow) AnyClosed() bool { return f.closedCount.Load() > 0 }
+
+// To returns the sending side for a node.
+func (f *Flow) To(node mq.NodeID) *Destination {
+	if d, ok := f.destinations.Load(node); ok {
+		return d.(*Destination)
+	}
+	d := &Destination{node: node, calls: f.calls}
+	d.Frames.closedCount, d.Loans.closedCount = &f.closedCount, &f.closedCount
+	d.resize(f.windowBytes(), dispatch.LinkBytes) // until it responds, the node is taken to be like this one
+	stored, _ := f.destinations.LoadOrStore(node, d)
+	return stored.(*Destination)
+}
+
+// ServeWindow responds to a CallWindow once the account has space.
+func (f *Flow) ServeWindow(a Request) {
+	f.WhenSpace(func() {
+		a.OK(fields.AppendUint(fields.AppendUint(nil, uint64(f.windowBytes())), uint64(f.LinkBytes())))
+	})
+}
+
+// WhenSpace calls grant once the account has space, so that a peer may send more. It does not block.
+func (f *Flow) WhenSpace(grant func()) {
+	if !f.Account.Full() {
+		grant()
+		return
+	}
+	go func() { // a peer's window bounds their number, and the account empties when the connections close
+		_ = f.Account.WaitForSpace(context.Background())
+		grant()
+	}()
+}
+
+func (f *Flow) windowBytes() int {
+	bytes := int(min(max(f.Account.Limit()/windowsPerAccount, windowBytesMin), windowBytesMax))
+	return tuning.Lower(f.WindowBytes, bytes)
+}
+
+// LinkBytes returns how many bytes may be unread for each consumer on this node. It shrinks when the unread
+// output nears the account's limit, so that each further stalled consumer costs little disk.
+func (f *Flow) LinkBytes() int {
+	unread := f.Account.Used()
+	if f.SpooledBytes != nil {
+		unread += f.SpooledBytes()
+	}
+	if unread > f.Account.Limit()/4*3 {
+		return narrowLinkBytes
+	}
+	return dispatch.LinkBytes
+}
+
+// Destination is the flow control of the deliveries to one node.
+type Destination struct {
+	// Frames limits the messages that travel in frames, and Loans the large ones until their bodies are
+	// fetched. They are separate, so that a large message does not delay small ones.
+	Frames, Loans Window
+
+	node      mq.NodeID
+	calls     *calls
+	linkBytes atomic.Int64
+	callBytes atomic.Int64 // how much is sent between two calls
+	uncalled  atomic.Int64 // bytes in Frames that no call follows yet
+}
+
+// LinkBytes returns the node's latest Flow.LinkBytes.
+func (d *Destination) LinkBytes() int { return int(d.linkBytes.Load()) }
+
+// Sent counts deliveries that were passed to the lane.
+func (d *Destination) Sent(messages, bytes int) {
+	bytes += messages * deliveryOverheadBytes
+	d.Frames.add(bytes)
+	d.uncalled.Add(int64(bytes))
+	d.callIfDue()
+}
+
+func (d *Destination) callIfDue() {
+	bytes := d.uncalled.Load()
+	// If the swap fails, the goroutine that has changed the count comes here too.
+	if bytes < d.callBytes.Load() || !d.uncalled.CompareAndSwap(bytes, 0) {
+		return
+	}
+	d.calls.askAsync(d.node, CallWindow, mq.MetadataGroup, func(response []byte, err error) {
+		p := fields.Read(response)
+		if window, link := p.Uint(), p.Uint(); err == nil && p.Err() == nil {
+			d.resize(int(min(max(window, 1), windowBytesMax)), int(min(max(link, 1), dispatch.LinkBytes)))
+		}
+		d.Frames.add(-int(bytes))
+		d.callIfDue() // the window may have shrunk below the bytes that no call follows
+	})
+}
+
+func (d *Destination) resize(windowBytes, linkBytes int) {
+	d.linkBytes.Store(int64(linkBytes))
+	d.callBytes.Store(int64(max(windowBytes/callsPerWindow, 1)))
+	d.Frames.setLimit(windowBytes)
+	d.Loans.setLimit(windowBytes)
+}

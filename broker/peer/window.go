@@ -1,0 +1,88 @@
+package peer
+
+import (
+	"sync"
+	"sync/atomic"
+)
+
+// Window limits the bytes of deliveries that all leaders of this node have on their way to one node.
+// Queues that find it closed wait, and get their turns in the order of arrival. It is safe for
+// concurrent use.
+type Window struct {
+	closedCount *atomic.Int32 // of the node's windows
+
+	mu      sync.Mutex
+	used    int
+	limit   int
+	waiters []func()
+	closed  bool // it is full, or has waiters
+	serving bool // a goroutine calls the waiters
+}
+
+// State reports whether the window is full, and whether queues wait for it. A queue may send if neither
+// is true, or during its turn while the window is not full. One message of any size may then follow.
+func (w *Window) State() (full, contended bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.used >= w.limit, len(w.waiters) > 0
+}
+
+// Wait calls turn once, on another goroutine, when the window has space and earlier waiters have had
+// their turns.
+func (w *Window) Wait(turn func()) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.waiters = append(w.waiters, turn)
+	w.updateLocked()
+}
+
+// add counts bytes that were sent, or that have arrived if it is negative.
+func (w *Window) add(bytes int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.used += bytes
+	w.updateLocked()
+}
+
+func (w *Window) setLimit(limit int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.limit = limit
+	w.updateLocked()
+}
+
+// updateLocked follows every change of used, limit or waiters.
+func (w *Window) updateLocked() {
+	full := w.used >= w.limit
+	switch closed := full || len(w.waiters) > 0; {
+	case closed && !w.closed:
+		w.closed = true
+		w.closedCount.Add(1)
+	case !closed && w.closed:
+		w.closed = false
+		w.closedCount.Add(-1)
+	}
+	if !full && len(w.waiters) > 0 && !w.serving {
+		w.serving = true
+		go w.serveWaiters()
+	}
+}
+
+// serveWaiters gives turns until the window is full or no waiter is left.
+func (w *Window) serveWaiters() {
+	for turn := w.nextWaiter(); turn != nil; turn = w.nextWaiter() {
+		turn()
+	}
+}
+
+func (w *Window) nextWaiter() (turn func()) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.serving = w.used < w.limit && len(w.waiters) > 0; !w.serving {
+		return nil
+	}
+	turn, w.waiters[0] = w.waiters[0], nil
+	w.waiters = w.waiters[1:]
+	w.updateLocked()
+	return turn
+}

@@ -1,0 +1,82 @@
+package shard
+
+import (
+	"warren/broker/peer"
+	"warren/fsm/queue"
+	"warren/mq"
+)
+
+// turnBytes is how much a queue may send in one turn while other queues wait for the same window.
+const turnBytes = 64 << 10
+
+// windowTurns is a queue's standing at the windows that it has found closed: the bytes left of its turn,
+// or awaitingTurn.
+type windowTurns map[*peer.Window]int
+
+const awaitingTurn = -1
+
+// endTurns gives up the rest of the queue's turns, when it has nothing more to send.
+func (t windowTurns) endTurns() {
+	for w, left := range t {
+		if left != awaitingTurn {
+			delete(t, w)
+		}
+	}
+}
+
+// throttleNextConsumer throttles the consumer that is next if its node's window does not admit the next
+// message, and reports whether it did.
+func (dv *deliveries) throttleNextConsumer(q *ledQueue, st *queue.Queue) bool {
+	k, ok := q.d.NextConsumer()
+	if !ok || dv.admitHead(q, st, dv.l.resumes.nodeOf[k.Incarnation]) {
+		return false
+	}
+	q.d.Throttle(k)
+	return true
+}
+
+// admitHead reports whether the queue's next message may be sent to a node now. If not, the queue is
+// dispatched again at its turn. A message on disk counts as small until it is in memory, so that it is
+// not read before the node takes messages.
+func (dv *deliveries) admitHead(q *ledQueue, st *queue.Queue, node mq.NodeID) bool {
+	seq, ok := q.d.First(st)
+	if !ok {
+		return true
+	}
+	rec, _ := dv.bodies.Glance(uint64(q.id), uint64(seq))
+	to := dv.flow.To(node)
+	w := &to.Frames
+	if dv.isLent(rec.Body, node) {
+		w = &to.Loans
+	}
+	full, contended := w.State()
+	switch left := q.turns[w]; {
+	case left == awaitingTurn:
+		return false
+	case !full && left > 0:
+		q.turns[w] = max(0, left-len(rec.Body)-deliveryHeadBytes)
+		return true
+	case !full && !contended:
+		return true
+	}
+	dv.awaitTurn(q, w)
+	return false
+}
+
+func (dv *deliveries) awaitTurn(q *ledQueue, w *peer.Window) {
+	if q.turns == nil {
+		q.turns = windowTurns{}
+	}
+	q.turns[w] = awaitingTurn
+	l := dv.l
+	w.Wait(func() {
+		l.ifLeading(func() {
+			if l.serves(q) {
+				q.turns[w] = turnBytes
+				q.d.Unthrottle()
+				l.touch(q)
+				l.dispatch()
+			}
+		})
+	})
+}

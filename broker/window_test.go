@@ -1,0 +1,159 @@
+package broker
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"warren/broker/peer"
+	"warren/internal/budget"
+	"warren/mq"
+)
+
+// smallWindowBytes is the window of a node with a small account.
+const smallWindowBytes = 1 << 20
+
+// limitDeliveries gives all nodes a small account for deliveries. Test sinks do not reserve from it.
+func (h *testCluster) limitDeliveries() {
+	for _, n := range h.nodes {
+		n.peers.Flow.Account = budget.NewAccount(smallWindowBytes)
+	}
+}
+
+// exhaustDeliveries fills a node's account until release is called.
+func (n *testNode) exhaustDeliveries() (release func()) {
+	account := n.peers.Flow.Account
+	account.Add(account.Limit())
+	return func() { account.Release(account.Limit()) }
+}
+
+// consumeBacklogs declares queues with a backlog, and consumes each of them into one inbox.
+func (s *client) consumeBacklogs(t *testing.T, queues, messages, bytes int) *inbox {
+	t.Helper()
+	in := newInbox()
+	for i := range queues {
+		name := fmt.Sprint("backlog", i)
+		s.mustDeclare(t, mq.QueueDeclare{Name: name, Durable: true})
+		s.fill(t, name, messages, strings.Repeat("m", bytes))
+		s.mustConsume(t, mq.ConsumeSpec{Queue: name, NoAck: true}, in)
+	}
+	synctest.Wait()
+	return in
+}
+
+func TestDeliveriesPauseWhileTheirNodeHasNoMemory(t *testing.T) {
+	for name, bytes := range map[string]int{"in frames": 50_000, "lent": 300_000} {
+		for home, where := range []string{"on the leader's node", "on another node"} {
+			t.Run(name+" "+where, func(t *testing.T) {
+				bubble(t, func(t *testing.T) {
+					const queues, messages = 50, 2
+					h := newLendingCluster(t, 2)
+					h.limitDeliveries()
+					release := h.nodes[home].exhaustDeliveries()
+					in := h.nodes[home].open(t).consumeBacklogs(t, queues, messages, bytes)
+					sent := len(in.all()) + h.nodes[0].peers.Lent.Count()
+					if most := smallWindowBytes/bytes + 1; sent > most {
+						t.Errorf("%d messages were sent, want at most %d", sent, most)
+					}
+					release()
+					eventually(t, "all deliveries", func() bool { return len(in.all()) == queues*messages })
+				})
+			})
+		}
+	}
+}
+
+func TestQueuesTakeTurnsAtAClosedWindow(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		const queues, messages = 3, 100
+		h := newCluster(t, 2, 1)
+		h.limitDeliveries()
+		s, release := h.nodes[1].open(t), h.nodes[1].exhaustDeliveries()
+		in := s.consumeBacklogs(t, queues, messages, 20_000)
+		s.mustDeclare(t, durable)
+		s.fill(t, "q", 1, "last to wait")
+		id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
+		synctest.Wait()
+		before := len(in.all())
+		release()
+		eventually(t, "all deliveries", func() bool { return len(in.all()) == queues*messages+1 })
+		for i, d := range in.all()[before:] {
+			if most := 4 * queues; d.Consumer == id && i > most { // a turn is four of these messages
+				t.Errorf("the short queue waited for %d deliveries, want at most %d", i, most)
+			}
+		}
+	})
+}
+
+func TestClosedWindowDoesNotDelayConsumersOnOtherNodes(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := newCluster(t, 2, 1)
+		h.limitDeliveries()
+		defer h.nodes[1].exhaustDeliveries()()
+		throttled, other, in := h.nodes[1].open(t), h.nodes[0].open(t), newInbox()
+		throttled.consumeBacklogs(t, 1, 30, 50_000)
+		other.mustDeclare(t, durable)
+		throttled.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
+		other.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
+		other.fill(t, "q", 10, "m")
+		eventually(t, "all messages at the other consumer", func() bool { return len(in.all()) == 10 })
+	})
+}
+
+func TestClosedWindowDropsNothingThatAConsumerHasCreditFor(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := newCluster(t, 1, 1)
+		h.limitDeliveries()
+		s, in, release := h.nodes[0].open(t), newInbox(), h.nodes[0].exhaustDeliveries()
+		s.consumeBacklogs(t, 1, 30, 50_000)
+		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-max-length", int32(1))})
+		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 10}, in)
+		s.fill(t, "q", 10, "m")
+		release()
+		eventually(t, "all deliveries", func() bool { return len(in.all()) == 10 })
+	})
+}
+
+func TestOlderNodeOpensTheWindowByRefusingTheCall(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := newCluster(t, 2, 1)
+		h.limitDeliveries()
+		defer h.nodes[1].exhaustDeliveries()()
+		h.mu.Lock()
+		h.alter = func(_, _ mq.NodeID, frame []byte) []byte {
+			if kind := len(frame) - 2; frame[0] == peer.FrameCall && frame[kind] == peer.CallWindow && frame[kind+1] == 0 {
+				frame[kind] = 0xff // which no build knows
+			}
+			return frame
+		}
+		h.mu.Unlock()
+		in := h.nodes[1].open(t).consumeBacklogs(t, 1, 100, 50_000)
+		eventually(t, "all deliveries", func() bool { return len(in.all()) == 100 })
+	})
+}
+
+func TestLinkCreditShrinksWhileOutputIsSpooled(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := newCluster(t, 2, 1)
+		h.limitDeliveries()
+		h.nodes[1].peers.Flow.SpooledBytes = func() int64 { return 1 << 30 }
+		s := h.nodes[1].open(t)
+		s.consumeBacklogs(t, 1, 30, 50_000) // the leader learns of it from a response
+		s.mustDeclare(t, durable)
+		s.fill(t, "q", 100, strings.Repeat("m", 50_000))
+		in := newInbox()
+		s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
+		synctest.Wait()
+		if got, want := len(in.all()), 6; got != want {
+			t.Errorf("%d messages of 50 kB are unread, want %d", got, want)
+		}
+		for done := 0; done < 100; synctest.Wait() {
+			if now := s.read(in, done, 1); now > done {
+				done = now
+			} else {
+				t.Fatalf("deliveries stopped after %d", done)
+			}
+		}
+	})
+}

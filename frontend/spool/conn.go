@@ -1,0 +1,177 @@
+package spool
+
+import (
+	"errors"
+	"net"
+	"os"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"warren/internal/budget"
+)
+
+// probeBytes is the first write of a flush, and so all the memory that a stalled connection keeps.
+const probeBytes = 1 << 10
+
+// Conn is a connection whose writes can be diverted to the spool. Once that has happened, Write stores all
+// bytes until the next Flush. The writer must call Flush before it waits for more output, and before Close.
+type Conn struct {
+	net.Conn
+	// Memory counts the connection's output that is in memory. The protocol maintains it.
+	Memory budget.Meter
+
+	inner   net.Conn
+	spool   *Spool
+	stored  atomic.Bool   // backlog is not empty
+	flushed atomic.Uint64 // bytes that went from the backlog to the socket
+
+	writeMu  sync.Mutex // held for a Write or Flush; guards the next two
+	backlog  backlog
+	diverted bool
+
+	mu          sync.Mutex // guards the rest, and orders changes of the socket's write deadline
+	deadline    time.Time  // the caller's
+	writing     bool
+	interrupted bool // the socket has a deadline in the past instead of the caller's
+}
+
+// NetConn returns the underlying connection.
+func (c *Conn) NetConn() net.Conn { return c.inner }
+
+// Spooled reports whether bytes that Write has accepted are still on disk.
+func (c *Conn) Spooled() bool { return c.stored.Load() }
+
+// Flushed returns the total of the spooled bytes that the socket has taken.
+func (c *Conn) Flushed() uint64 { return c.flushed.Load() }
+
+// Write sends b behind the spooled bytes, or stores it. If the disk refuses it, Write waits for the socket.
+func (c *Conn) Write(b []byte) (int, error) {
+	c.writeMu.Lock()
+	defer c.writeMu.Unlock()
+	for rest := b; ; {
+		if c.diverted {
+			rest = rest[c.backlog.append(&c.spool.file, rest):]
+			c.stored.Store(!c.backlog.isEmpty())
+		}
+		if len(rest) == 0 {
+			return len(b), nil
+		}
+		if err := c.flushLocked(); err != nil {
+			return len(b) - len(rest), err
+		}
+		if !c.diverted {
+			n, err := c.writeSocket(rest)
+			if rest = rest[n:]; err != nil {
+				return len(b) - len(rest), err
+			}
+		}
+	}
+}
+
+// Flush writes the spooled bytes to the socket. It returns early, and Spooled stays true, if the connection's
+// output in memory should be spooled first.
+func (c *Conn) Flush() error {
+	c.writeMu.Lock()
+	defer c.writeMu.Unlock()
+	return c.flushLocked()
+}
+
+func (c *Conn) flushLocked() error {
+	if c.diverted = false; c.backlog.isEmpty() {
+		return nil
+	}
+	if err := c.flushPiece(make([]byte, probeBytes)); err != nil {
+		return err
+	}
+	buf := c.spool.buffers.Get(blockBytes)[:blockBytes]
+	defer c.spool.buffers.Put(buf)
+	c.Memory.Add(blockBytes)
+	defer c.Memory.Release(blockBytes)
+	for !c.backlog.isEmpty() && !c.diverted {
+		if err := c.flushPiece(buf); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *Conn) flushPiece(buf []byte) error {
+	piece, err := c.backlog.peek(&c.spool.file, buf)
+	if err != nil {
+		return err
+	}
+	n, err := c.writeSocket(piece)
+	c.backlog.discard(&c.spool.file, n)
+	c.stored.Store(!c.backlog.isEmpty())
+	c.flushed.Add(uint64(n))
+	return err
+}
+
+// writeSocket writes b. After an interruption it has written less, and sets diverted.
+func (c *Conn) writeSocket(b []byte) (int, error) {
+	c.mu.Lock()
+	c.writing = true
+	c.mu.Unlock()
+	n, err := c.Conn.Write(b)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.writing = false; !c.interrupted {
+		return n, err
+	}
+	c.interrupted = false
+	_ = c.Conn.SetWriteDeadline(c.deadline) // the next write reports a failure
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		c.diverted = true
+		return n, nil
+	}
+	return n, err
+}
+
+// interruptWrite ends a write to the socket that is in progress.
+func (c *Conn) interruptWrite() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.writing && !c.interrupted {
+		c.interrupted = true
+		_ = c.Conn.SetWriteDeadline(time.Unix(1, 0)) // it fails only if the write does too
+	}
+}
+
+// SetWriteDeadline implements net.Conn.
+func (c *Conn) SetWriteDeadline(t time.Time) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.deadline = t; c.interrupted {
+		return nil
+	}
+	return c.Conn.SetWriteDeadline(t)
+}
+
+// SetDeadline implements net.Conn.
+func (c *Conn) SetDeadline(t time.Time) error {
+	return errors.Join(c.SetReadDeadline(t), c.SetWriteDeadline(t))
+}
+
+// CloseWrite closes the sending side, if the underlying connection has one.
+func (c *Conn) CloseWrite() error {
+	if t, ok := c.inner.(interface{ CloseWrite() error }); ok {
+		return t.CloseWrite()
+	}
+	return nil
+}
+
+// Close closes the socket, and discards the spooled bytes.
+func (c *Conn) Close() error {
+	err := c.Conn.Close() // first, because it ends a Write that holds writeMu
+	if c.spool == nil {
+		return err
+	}
+	c.spool.forget(c)
+	c.writeMu.Lock()
+	defer c.writeMu.Unlock()
+	c.backlog.clear(&c.spool.file)
+	c.diverted = false
+	c.stored.Store(false)
+	return err
+}

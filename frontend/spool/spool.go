@@ -1,0 +1,109 @@
+// Package spool keeps clients that do not read from holding a node's memory.
+//
+// Output that waits for a socket counts in one account. While that account is under pressure, a write that
+// blocks is interrupted, and the connection's output goes to a file instead. The protocol then drops its
+// messages from memory as if they were written, but returns their credit only when the socket has taken
+// the spooled bytes. Credit therefore bounds the file, and the client sees nothing but its own delay.
+//
+// The spool is the lowest layer of a connection, so the bytes of a TLS connection are stored encrypted.
+// The package knows no protocol.
+package spool
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"sync"
+	"time"
+
+	"warren/internal/budget"
+	"warren/internal/buffer"
+	"warren/internal/socket"
+)
+
+// checkInterval is how long memory may be under pressure before blocked writes are interrupted. A client
+// that reads gets the time to take its messages from memory.
+const checkInterval = 5 * time.Millisecond
+
+// Spool is the file and the connections of one node. It is safe for concurrent use. With a nil *Spool,
+// output stays in memory and is not counted.
+type Spool struct {
+	account *budget.Account
+	file    blockFile
+	buffers buffer.Pool
+
+	mu    sync.Mutex
+	conns map[*Conn]struct{}
+}
+
+// New returns a Spool that creates its file at path when it needs one.
+func New(path string, account *budget.Account, log *slog.Logger) *Spool {
+	return &Spool{account: account, file: blockFile{path: path, log: log}, conns: map[*Conn]struct{}{}}
+}
+
+// Bytes returns how much output is on disk.
+func (s *Spool) Bytes() int64 { return s.file.stored.Load() }
+
+// Run interrupts blocked writes while memory is under pressure, until ctx ends. It first deletes the file
+// of an earlier process.
+func (s *Spool) Run(ctx context.Context) {
+	s.file.removeIfUnused()
+	for {
+		select {
+		case <-s.account.Pressure():
+		case <-ctx.Done():
+			return
+		}
+		for s.account.UnderPressure() && ctx.Err() == nil {
+			time.Sleep(checkInterval)
+			s.interruptWrites()
+		}
+	}
+}
+
+func (s *Spool) interruptWrites() {
+	if !s.account.UnderPressure() {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for c := range s.conns {
+		if c.Memory.Bytes() > 0 {
+			c.interruptWrite()
+		}
+	}
+}
+
+// Wrap returns a connection that can spool its output. It must be closed.
+func (s *Spool) Wrap(nc net.Conn) *Conn {
+	c := &Conn{Conn: socket.Quick(nc), inner: nc, spool: s}
+	if s != nil {
+		c.Memory.Account = s.account
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.conns[c] = struct{}{}
+	}
+	return c
+}
+
+func (s *Spool) forget(c *Conn) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.conns, c)
+}
+
+// Listener wraps each connection that ln accepts.
+func (s *Spool) Listener(ln net.Listener) net.Listener { return listener{ln, s} }
+
+type listener struct {
+	net.Listener
+	spool *Spool
+}
+
+func (l listener) Accept() (net.Conn, error) {
+	nc, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	return l.spool.Wrap(nc), nil
+}

@@ -1,0 +1,147 @@
+package spool
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"log/slog"
+	"math/rand/v2"
+	"net"
+	"os"
+	"path/filepath"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"warren/internal/budget"
+)
+
+const accountBytes = 1 << 20
+
+func start(t *testing.T, path string) *Spool {
+	s := New(path, budget.NewAccount(accountBytes), slog.New(slog.DiscardHandler))
+	done := make(chan struct{})
+	go func() { s.Run(t.Context()); close(done) }()
+	t.Cleanup(func() { <-done })
+	return s
+}
+
+// connect returns both ends of a connection without a buffer.
+func connect(t *testing.T, s *Spool) (server *Conn, client net.Conn) {
+	near, far := net.Pipe()
+	server = s.Wrap(near)
+	t.Cleanup(func() { server.Close(); far.Close() })
+	return server, far
+}
+
+func randomBytes(seed uint64, n int) []byte {
+	b := make([]byte, n)
+	_, _ = rand.NewChaCha8([32]byte{byte(seed)}).Read(b)
+	return b
+}
+
+// send writes as a protocol does: all of b counts as memory until it is written or spooled.
+func send(c *Conn, b []byte, pieceBytes int) error {
+	c.Memory.Add(int64(len(b)))
+	defer c.Memory.ReleaseAll()
+	for len(b) > 0 {
+		n := min(len(b), pieceBytes)
+		if _, err := c.Write(b[:n]); err != nil {
+			return err
+		}
+		b = b[n:]
+	}
+	return nil
+}
+
+func flush(c *Conn) (err error) {
+	for c.Spooled() && err == nil {
+		err = c.Flush()
+	}
+	return err
+}
+
+func TestStalledConnectionsGetTheirBytesInOrder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		path := filepath.Join(t.TempDir(), "spool")
+		s, outputs := start(t, path), map[net.Conn][]byte{}
+		for i := range 5 {
+			server, client := connect(t, s)
+			b := randomBytes(uint64(i), accountBytes+i*12345)
+			outputs[client] = b
+			go func() {
+				if err := errors.Join(send(server, b, 1000+i*30_000), flush(server), server.Close()); err != nil {
+					t.Error(err)
+				}
+			}()
+		}
+		time.Sleep(time.Second)
+		if used := s.account.Used(); used != 0 {
+			t.Errorf("stalled connections hold %d bytes of memory, want 0", used)
+		}
+		for client, want := range outputs {
+			if got, err := io.ReadAll(client); err != nil || !bytes.Equal(got, want) {
+				t.Errorf("read %d bytes (error %v) that differ from the %d written", len(got), err, len(want))
+			}
+		}
+		if _, err := os.Stat(path); !errors.Is(err, os.ErrNotExist) || s.Bytes() != 0 {
+			t.Errorf("the file is left with %d bytes: Stat = %v", s.Bytes(), err)
+		}
+	})
+}
+
+func TestNothingIsSpooledWithoutPressure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := start(t, filepath.Join(t.TempDir(), "spool"))
+		server, _ := connect(t, s)
+		go func() { _ = send(server, make([]byte, accountBytes/2), 1000) }()
+		time.Sleep(time.Minute)
+		if s.Bytes() != 0 {
+			t.Errorf("%d bytes are spooled, want 0", s.Bytes())
+		}
+	})
+}
+
+func TestWriteWaitsForTheSocketIfTheDiskFails(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server, client := connect(t, start(t, filepath.Join(t.TempDir(), "missing", "spool")))
+		want := randomBytes(1, accountBytes)
+		go func() { _ = errors.Join(send(server, want, 100_000), server.Close()) }()
+		time.Sleep(100 * time.Millisecond)
+		if got, err := io.ReadAll(client); err != nil || !bytes.Equal(got, want) {
+			t.Errorf("read %d bytes (error %v) that differ from the %d written", len(got), err, len(want))
+		}
+	})
+}
+
+func TestWriteDeadlineSurvivesAnInterruption(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server, _ := connect(t, start(t, filepath.Join(t.TempDir(), "spool")))
+		deadline := time.Now().Add(time.Second)
+		if err := errors.Join(server.SetWriteDeadline(deadline), send(server, make([]byte, accountBytes), 1000)); err != nil {
+			t.Fatal(err)
+		}
+		if err := flush(server); !errors.Is(err, os.ErrDeadlineExceeded) || !time.Now().Equal(deadline) {
+			t.Errorf("Flush = %v, %v after the deadline, want a timeout at the deadline", err, time.Since(deadline))
+		}
+	})
+}
+
+func TestClosedConnectionFreesItsBlocks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		path := filepath.Join(t.TempDir(), "spool")
+		s := start(t, path)
+		stays, _ := connect(t, s)
+		leaves, _ := connect(t, s)
+		if err := errors.Join(send(stays, make([]byte, accountBytes), blockBytes), send(leaves, make([]byte, 24<<20), blockBytes), leaves.Close()); err != nil {
+			t.Fatal(err)
+		}
+		info, err := os.Stat(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if s.Bytes() != accountBytes || info.Size() > accountBytes+truncateBlocks*blockBytes {
+			t.Errorf("%d bytes are spooled in a file of %d, want %d in a truncated file", s.Bytes(), info.Size(), accountBytes)
+		}
+	})
+}
