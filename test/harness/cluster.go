@@ -35,7 +35,7 @@ func New(t testing.TB, n int, flags ...string) *Cluster {
 	t.Helper()
 	hosts := make([]Host, n)
 	for i := range hosts {
-		hosts[i] = loopback(t)
+		hosts[i] = Loopback(t)
 	}
 	c := NewOn(t, hosts, t.TempDir(), flags...)
 	c.shown = true

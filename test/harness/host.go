@@ -21,8 +21,8 @@ type Host struct {
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 }
 
-// loopback is a host with ports of this machine that are free.
-func loopback(t testing.TB) Host {
+// Loopback is a host with ports of this machine that are free.
+func Loopback(t testing.TB) Host {
 	t.Helper()
 	return Host{AMQP: ports.address(t), HTTP: ports.address(t), Cluster: ports.address(t)}
 }

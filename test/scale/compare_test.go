@@ -134,7 +134,7 @@ func bear(t *testing.T, c *harness.Cluster, bench string, s scenario, lasts time
 	var resident int64
 	for i, after := range m.processor() {
 		used += after - before[i]
-		resident += kilobytes(c.Node(i+1).PID(), "VmHWM:") // at its peak
+		resident += harness.Memory(c.Node(i+1).PID(), "VmHWM") >> 10 // at its peak
 	}
 	return figures{
 		float64(r.Consumed) / r.Seconds,

@@ -6,14 +6,11 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"io/fs"
 	"net/http"
 	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -61,7 +58,7 @@ func (m *meter) watch() {
 // memory is what each node has resident, in bytes; 0 if it does not run.
 func (m *meter) memory() (resident [nodes]int64) {
 	for i := range resident {
-		resident[i] = kilobytes(m.c.Node(i+1).PID(), "VmRSS:") << 10
+		resident[i] = harness.Memory(m.c.Node(i+1).PID(), "VmRSS")
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -82,39 +79,12 @@ func (m *meter) peak() (most int64) {
 	return most
 }
 
-// kilobytes is a line of a process's status.
-func kilobytes(pid int, line string) int64 {
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-	if err != nil {
-		return 0
-	}
-	_, rest, _ := strings.Cut(string(b), line)
-	n, _ := strconv.ParseInt(strings.Fields(rest + " 0")[0], 10, 64)
-	return n
-}
-
-// ticksPerSecond is what Linux counts processor time in.
-const ticksPerSecond = 100
-
 // processor is the time that each node has computed since it was started.
 func (m *meter) processor() (used [nodes]time.Duration) {
 	for i := range used {
-		used[i] = processorTime(m.c.Node(i + 1).PID())
+		used[i] = harness.CPUTime(m.c.Node(i + 1).PID())
 	}
 	return used
-}
-
-// processorTime returns the time that a process has computed, or 0 if it does not run.
-func processorTime(pid int) time.Duration {
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	if err != nil {
-		return 0
-	}
-	_, rest, _ := strings.Cut(string(b), ") ") // the name may hold anything
-	f := strings.Fields(rest)
-	user, _ := strconv.ParseInt(f[11], 10, 64)
-	system, _ := strconv.ParseInt(f[12], 10, 64)
-	return time.Duration(user+system) * time.Second / ticksPerSecond
 }
 
 // idle is the share of a core that each node takes over a while.
@@ -131,24 +101,7 @@ func (m *meter) idle(while time.Duration) (share [nodes]float64) {
 // disk is what each node's folder takes; a file with two names counts once.
 func (m *meter) disk() (used [nodes]int64) {
 	for i := range used {
-		seen := map[uint64]bool{}
-		err := filepath.WalkDir(m.c.Node(i+1).Dir(), func(_ string, e fs.DirEntry, err error) error {
-			if err != nil {
-				return nil // removed meanwhile
-			}
-			info, err := e.Info()
-			if err != nil {
-				return nil
-			}
-			if st, ok := info.Sys().(*syscall.Stat_t); ok && !seen[st.Ino] {
-				seen[st.Ino] = true
-				used[i] += st.Blocks * 512
-			}
-			return nil
-		})
-		if err != nil {
-			m.t.Fatal(err)
-		}
+		used[i] = harness.DiskUsage(m.c.Node(i + 1).Dir())
 	}
 	return used
 }

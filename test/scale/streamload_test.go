@@ -18,6 +18,7 @@ import (
 	"warren/frontend/stream/wire"
 	"warren/mq"
 	"warren/mq/chunk"
+	"warren/test/harness"
 )
 
 const (
@@ -195,7 +196,7 @@ func (l *streamLoad) measure(lasts time.Duration) rates {
 	sample := func() (all [4]float64) {
 		all = [4]float64{float64(l.confirmed.Load()), float64(l.delivered.Load()), float64(l.received.Load())}
 		for _, pid := range l.pids {
-			all[3] += float64(processorTime(pid).Microseconds())
+			all[3] += float64(harness.CPUTime(pid).Microseconds())
 		}
 		return all
 	}

@@ -100,7 +100,7 @@ func (b *streamBench) notePIDs() {
 // resident returns the memory of the largest process of the broker, in MB.
 func (b *streamBench) resident() (most int64) {
 	for _, pid := range b.pids {
-		most = max(most, kilobytes(pid, "VmRSS:")<<10/1e6)
+		most = max(most, harness.Memory(pid, "VmRSS")/1e6)
 	}
 	return most
 }

@@ -1,0 +1,49 @@
+package harness
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// ticksPerSecond is the unit of CPU time in /proc.
+const ticksPerSecond = 100
+
+// Memory returns a field of a process's status in bytes, such as "RssAnon". Like the other functions that read
+// /proc, it returns 0 if the process does not run.
+func Memory(pid int, field string) int64 {
+	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	_, rest, _ := strings.Cut(string(b), field+":")
+	return numberAt(rest, 0) << 10
+}
+
+// CPUTime returns the CPU time that a process has used.
+func CPUTime(pid int) time.Duration {
+	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	_, rest, _ := strings.Cut(string(b), ") ") // the name may contain spaces
+	return time.Duration(numberAt(rest, 11)+numberAt(rest, 12)) * time.Second / ticksPerSecond
+}
+
+// CPUWait returns the total time for which the threads of a process were runnable, but had no CPU.
+func CPUWait(pid int) (wait time.Duration) {
+	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", pid))
+	for _, file := range threads {
+		b, _ := os.ReadFile(file)
+		wait += time.Duration(numberAt(string(b), 1))
+	}
+	return wait
+}
+
+// numberAt returns the number in a field of a text, or 0.
+func numberAt(text string, index int) int64 {
+	for field := range strings.FieldsSeq(text) {
+		if index--; index < 0 {
+			n, _ := strconv.ParseInt(field, 10, 64)
+			return n
+		}
+	}
+	return 0
+}
