@@ -65,6 +65,14 @@ simulate-rabbitmq: ## check the model with SCHEDULES=20 fault-free schedules on 
 replay: ## run the saved schedule SCHEDULE=file in the model checker, RUNS=3 times
 	SCHEDULE=$(abspath $(SCHEDULE)) go test -count=1 -v -run TestStoredSchedules ./test/sim
 
+envelope: ## run loads on nodes of 256 MiB from SEED=1, for TIME=2m or LOADS=n, JOBS=3 at a time; LOAD='…', OLD=revision or WARREN_BINARY=
+envelope-growth: ## like envelope, and check that ten times a dimension costs at most 15 times the CPU time
+envelope envelope-growth: TIME = $(if $(LOADS)$(LOAD),,2m)
+envelope envelope-growth: $(if $(WARREN_BINARY),,build)
+	@go test -c -o bin/envelope.test ./test/envelope
+	@cd test/envelope && WARREN_BINARY=$(abspath $(or $(WARREN_BINARY),bin/warren)) OLD='$(OLD)' SEED=$(SEED) TIME=$(TIME) LOADS=$(LOADS) LOAD='$(LOAD)' JOBS=$(JOBS) \
+		bash -o pipefail -c '../../bin/envelope.test -test.run ^Test$(if $(findstring growth,$@),Growth,Loads)$$ | grep --line-buffered -vE "^(PASS|FAIL|--- FAIL)"'
+
 partition: build ## run SEEDS=20 schedules of network and node faults, JOBS=3 at a time; needs root; NODES=3, SEED=n, KINDS=flap,loss
 	WARREN_BINARY=$(CURDIR)/bin/warren SEEDS=$(SEEDS) JOBS=$(JOBS) NODES=$(NODES) SEED=$(SEED) KINDS=$(KINDS) go test -count=1 -v -timeout 24h -run TestSchedules ./test/partition
 
@@ -202,4 +210,4 @@ fuzz: ## run every fuzz test for FUZZTIME=60s
 		done; \
 	done
 
-.PHONY: help docs screenshot ansible simulate simulate-links simulate-streams simulate-rabbitmq replay alerts build test test-all fresh nightly failover bench bench-backlog bench-queues bench-connections bench-lists bench-delays bench-large bench-streams bench-compare clients-full chaos partition torture bitrot amplification upgrade-test growth fixtures landed conform conform-rabbitmq migration stream-go-client stomp-rabbitmq stream-js contract package package-test chart chart-test fuzz
+.PHONY: help docs screenshot ansible simulate simulate-links simulate-streams simulate-rabbitmq replay alerts build test test-all fresh nightly failover bench bench-backlog bench-queues bench-connections bench-lists bench-delays bench-large bench-streams bench-compare clients-full chaos envelope envelope-growth partition torture bitrot amplification upgrade-test growth fixtures landed conform conform-rabbitmq migration stream-go-client stomp-rabbitmq stream-js contract package package-test chart chart-test fuzz

@@ -35,6 +35,7 @@ section long migrate 'warren migrate between two Warren clusters, with cut conne
 section long crashes 'real nodes under kills and power loss at any write (needs strace)'
 section long partition 'network faults between real nodes (needs root)'
 section long links 'a shovel between two clusters of real nodes, with killed nodes'
+section long envelope 'the load suite: two minutes from seed 1, on nodes of 256 MiB'
 section long chaos 'real nodes that are killed, frozen and restarted'
 
 section nightly exhaustive 'unit tests without -short: more crash points and larger inputs'
@@ -42,6 +43,7 @@ section nightly bitrot 'flipped bits in every file of a node (TRIALS=20)'
 section nightly restart 'a rolling restart under load'
 section nightly growth 'a cluster that grows, shrinks and replaces a lost node'
 section nightly scale 'the scale and write amplification benchmarks, at small sizes'
+section nightly loads 'the load suite: new seeds each day (TIME=20m), and the growth of CPU time'
 section nightly search 'the model checker: new seeds each day (TIME=20m, and as long for links)'
 
 STATICCHECK=honnef.co/go/tools/cmd/staticcheck@v0.8.2
@@ -50,8 +52,8 @@ PYTHON=$PWD/.venv/bin/python
 CLIENTS=test/clients
 
 # The unit sections omit the following tests, so that any skip that they report is a real gap.
-# Packages whose tests start real nodes, except for the tests in SHORT_TESTS:
-PROCESS_PACKAGES='amplification|chaos|conform|contract|failover|growth|image|links|migration|nemesis|page|partition|rabbitmq|scale|torture|up|upgrade'
+# Packages whose tests start real nodes, except for the tests in SHORT_TESTS and the unit tests of envelope:
+PROCESS_PACKAGES='amplification|chaos|conform|contract|envelope|failover|growth|image|links|migration|nemesis|page|partition|rabbitmq|scale|torture|up|upgrade'
 SHORT_TESTS='^(TestAWallClockCanBeSet|TestTheManifestIsMadeOfTheChartAsItIs)$'
 # Entry points of child processes, and a test that needs a RabbitMQ server:
 INDIRECT_TESTS='^(TestWorker|TestFatalChild|TestTortureChild|TestTheModelAgainstRabbitMQ)$'
@@ -174,6 +176,7 @@ unit_test() {
 	local failed=0
 	go_test "$1" -short -p 4 -parallel 8 -timeout 15m -skip "$INDIRECT_TESTS|$SECTION_TESTS|$2" "${@:3}" || failed=1
 	go_test "$1" -short -run "$SHORT_TESTS" ./test/nemesis ./test/up || failed=1
+	go_test "$1" -short -skip '^Test(Loads|Growth)$' ./test/envelope || failed=1
 	return $failed
 }
 
@@ -377,6 +380,8 @@ section_partition() {
 
 section_links() { process_test -timeout 10m ./test/links; }
 
+section_envelope() { SEED=1 TIME=2m LOADS='' LOAD='' OLD='' process_test -timeout 30m -run TestLoads ./test/envelope; }
+
 section_chaos() { process_test -p 1 -parallel 4 -timeout 45m ./test/chaos ./test/failover; }
 
 # Nightly sections
@@ -393,6 +398,13 @@ section_growth() { process_test -timeout 30m ./test/growth; }
 
 # TIME is meant for the search section, but test/scale reads it too.
 section_scale() { TIME='' AMPLIFICATION=100000 process_test -p 1 -timeout 1h ./test/scale ./test/amplification; }
+
+section_loads() {
+	local failed=0 seed=${SEED:-$(date +%y%m%d)000}
+	SEED=$seed TIME=${TIME:-20m} process_test -timeout 0 -run TestLoads ./test/envelope || failed=1
+	SEED=$seed TIME=5m process_test -timeout 0 -run TestGrowth ./test/envelope || failed=1
+	return $failed
+}
 
 # The first seed is derived from the date, so that each night covers different schedules.
 section_search() {

@@ -131,6 +131,7 @@ var own = map[string][]string{
 	"deploy":               {},
 	"examples":             {"examples"},                  // an application knows nothing of the broker's code
 	"test/manual":          {"cmd", "management", "test"}, // cmd: the commands and flags that the pages print
+	"test/envelope":        {"mq", "amqp/wire", "frontend/stomp/wire", "frontend/stream/wire", "test"},
 	"test/links":           {"node/certificate", "test"},
 	"test/scale":           {"mq", "frontend/stream/wire", "internal/tuning", "management", "test"},
 	"test/sim":             {"mq/queuearg", "management", "test"},

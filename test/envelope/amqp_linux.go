@@ -1,0 +1,237 @@
+package envelope
+
+import (
+	"fmt"
+	"io"
+	"strconv"
+	"sync/atomic"
+
+	"warren/amqp/wire"
+	"warren/mq"
+	"warren/mq/format"
+)
+
+const classBasic = 60
+
+// amqpConn is an AMQP connection without goroutines or buffers of its own, so its user decides when the socket is read.
+type amqpConn struct {
+	io.Writer
+	frames  *wire.Reader
+	blocked func(bool) // if set, it is called for connection.blocked and connection.unblocked
+}
+
+// openAMQP runs the handshake, and opens channel 1.
+func openAMQP(socket io.ReadWriter, vhost string) (*amqpConn, error) {
+	c := &amqpConn{Writer: socket, frames: wire.NewReader(socket, 0)}
+	if _, err := io.WriteString(c, wire.ProtocolHeader); err != nil {
+		return nil, err
+	}
+	if _, err := c.nextMethod(); err != nil {
+		return nil, err
+	}
+	capabilities := mq.Table{{Key: "connection.blocked", Value: true}, {Key: "consumer_cancel_notify", Value: true}}
+	login := &wire.ConnectionStartOk{Mechanism: "PLAIN", Response: "\x00guest\x00guest", Locale: "en_US", ClientProperties: mq.Table{{Key: "capabilities", Value: capabilities}}}
+	if err := c.call(0, login); err != nil {
+		return nil, err
+	}
+	if _, err := c.Write(wire.AppendMethod(nil, 0, &wire.ConnectionTuneOk{ChannelMax: 2047, FrameMax: wire.FrameMaxDefault})); err != nil {
+		return nil, err
+	}
+	if err := c.call(0, &wire.ConnectionOpen{VirtualHost: vhost}); err != nil {
+		return nil, err
+	}
+	return c, c.call(1, &wire.ChannelOpen{})
+}
+
+// call sends each request, and waits for its response.
+func (c *amqpConn) call(channel uint16, requests ...wire.Method) error {
+	for _, m := range requests {
+		if _, err := c.Write(wire.AppendMethod(nil, channel, m)); err != nil {
+			return err
+		}
+		if _, err := c.nextMethod(); err != nil {
+			return fmt.Errorf("%s: %w", wire.MethodName(m.ID()), err)
+		}
+	}
+	return nil
+}
+
+// nextMethod returns the next method, and skips content.
+func (c *amqpConn) nextMethod() (wire.Method, error) {
+	for {
+		f, err := c.frames.Next()
+		if err != nil {
+			return nil, err
+		}
+		if m, err := c.parse(f); m != nil || err != nil {
+			return m, err
+		}
+	}
+}
+
+// parse returns nil for a frame that needs no further handling, and an error if the server closes anything.
+func (c *amqpConn) parse(f wire.Frame) (wire.Method, error) {
+	if f.Type != wire.FrameMethod {
+		return nil, nil
+	}
+	m, err := wire.ParseMethod(f.Payload)
+	switch m := m.(type) {
+	case *wire.ConnectionClose:
+		return nil, fmt.Errorf("the node closed the connection: %s", m.ReplyText)
+	case *wire.ChannelClose:
+		return nil, fmt.Errorf("the node closed the channel: %s", m.ReplyText)
+	case *wire.ConnectionBlocked, *wire.ConnectionUnblocked:
+		if _, blocked := m.(*wire.ConnectionBlocked); c.blocked != nil {
+			c.blocked(blocked)
+		}
+		return nil, nil
+	}
+	return m, err
+}
+
+func appendPublishHead(dst []byte, exchange, key string, size int, p format.Properties) []byte {
+	dst = wire.AppendMethod(dst, 1, &wire.BasicPublish{Exchange: []byte(exchange), RoutingKey: []byte(key)})
+	return wire.AppendHeader(dst, 1, classBasic, uint64(size), format.AppendProperties(nil, p))
+}
+
+type amqpSender struct {
+	*amqpConn
+	messages
+	heads      [highPriority + 1][]byte
+	committing atomic.Int64
+}
+
+func newAMQPSender(socket io.ReadWriter, m messages) (sender, error) {
+	c, err := openAMQP(socket, m.load.sourceVHost())
+	if err != nil {
+		return nil, err
+	}
+	s := &amqpSender{amqpConn: c, messages: m}
+	for priority := range s.heads {
+		s.heads[priority] = appendPublishHead(nil, inputExchange, "", m.load.Size, m.properties(uint8(priority)))
+	}
+	switch m.load.Publishing {
+	case confirms:
+		err = c.call(1, &wire.ConfirmSelect{})
+	case transactions:
+		err = c.call(1, &wire.TxSelect{})
+	}
+	return s, err
+}
+
+func (s *amqpSender) appendMessage(dst []byte, number, _ int) []byte {
+	start, head := len(dst), s.heads[s.priority(number)]
+	dst = wire.AppendBody(append(dst, head...), 1, s.body, wire.FrameMaxDefault)
+	s.stamp(dst[start:], len(head)+wire.FrameOverhead-1, number)
+	return dst
+}
+
+func (s *amqpSender) appendCommit(dst []byte, sequence int) []byte {
+	s.committing.Store(int64(sequence))
+	if s.load.Publishing == transactions {
+		return wire.AppendMethod(dst, 1, &wire.TxCommit{})
+	}
+	return wire.AppendMethod(dst, 1, &wire.ChannelClose{ReplyCode: 200})
+}
+
+func (s *amqpSender) nextReceipt() (receipt, error) {
+	m, err := s.nextMethod()
+	switch m := m.(type) {
+	case nil:
+		return receipt{}, err
+	case *wire.BasicAck:
+		return receipt{sequence: int(m.DeliveryTag), cumulative: m.Multiple}, nil
+	case *wire.BasicNack:
+		return receipt{sequence: int(m.DeliveryTag), cumulative: m.Multiple, refused: true}, nil
+	case *wire.TxCommitOk, *wire.ChannelCloseOk:
+		return receipt{sequence: int(s.committing.Load()), cumulative: true}, nil
+	}
+	return receipt{}, fmt.Errorf("unexpected %s", wire.MethodName(m.ID()))
+}
+
+// amqpReceiver has a channel for each subscription.
+type amqpReceiver struct {
+	*amqpConn
+	messages
+	*consumer
+}
+
+func newAMQPReceiver(socket io.ReadWriter, c *consumer) (receiver, error) {
+	conn, err := openAMQP(socket, "/")
+	declared := map[int]bool{}
+	for i := 0; err == nil && i < len(c.subscriptions); i++ {
+		var requests []wire.Method
+		if i > 0 {
+			requests = append(requests, &wire.ChannelOpen{})
+		}
+		if queue := c.subscriptions[i].queue; c.run.load.Kind == exclusive && queue != deadQueue && !declared[queue] {
+			declared[queue] = true
+			requests = append(requests, c.run.load.declarations(queue)...)
+		}
+		err = conn.call(uint16(i+1), append(requests, &wire.BasicQos{PrefetchCount: uint16(c.prefetch)})...)
+		c.run.advance()
+	}
+	return &amqpReceiver{conn, c.run.messages, c}, err
+}
+
+func (r *amqpReceiver) appendSubscribe(dst []byte, index int) []byte {
+	m := &wire.BasicConsume{Queue: r.subscriptions[index].name(), ConsumerTag: "c", NoAck: r.acks == automatic}
+	if r.load.Kind == stream {
+		m.Arguments = mq.Table{{Key: "x-stream-offset", Value: "first"}}
+	}
+	return wire.AppendMethod(dst, uint16(index+1), m)
+}
+
+func (r *amqpReceiver) nextDelivery() (delivery, error) {
+	for {
+		f, err := r.frames.Next()
+		if err != nil {
+			return delivery{}, err
+		}
+		m, err := r.parse(f)
+		switch m := m.(type) {
+		case *wire.BasicConsumeOk:
+			r.subscribed()
+		case *wire.BasicCancel:
+			err = r.cancelled(int(f.Channel) - 1)
+		case *wire.BasicDeliver:
+			d := delivery{subscription: int(f.Channel) - 1, tag: m.DeliveryTag}
+			if r.subscriptions[d.subscription].queue == deadQueue {
+				d.origin, _ = strconv.Atoi(string(m.RoutingKey))
+			}
+			d.number, err = r.readContent()
+			return d, err
+		}
+		if err != nil {
+			return delivery{}, err
+		}
+	}
+}
+
+// readContent checks the content of a delivery, and returns its number. Warren does not interleave it with other frames.
+func (r *amqpReceiver) readContent() (number int, err error) {
+	f, err := r.frames.Next()
+	if err != nil {
+		return 0, err
+	}
+	_, size, properties, err := wire.ParseHeader(f.Payload)
+	if err == nil {
+		number, err = r.number(properties)
+	}
+	if err == nil {
+		err = r.checkSize(number, int(size))
+	}
+	for offset := 0; err == nil && offset < int(size); offset += len(f.Payload) {
+		if f, err = r.frames.Next(); err == nil {
+			err = r.checkBody(number, offset, f.Payload)
+		}
+	}
+	return number, err
+}
+
+func (r *amqpReceiver) appendAck(dst []byte, d delivery) []byte {
+	if r.acks == rejecting {
+		return wire.AppendNack(dst, uint16(d.subscription+1), d.tag, false, false)
+	}
+	return wire.AppendAck(dst, uint16(d.subscription+1), d.tag, r.acks == multiple)
+}

@@ -1,0 +1,233 @@
+package envelope
+
+import (
+	"math"
+	"math/rand/v2"
+	"slices"
+	"time"
+)
+
+const (
+	costMax = 5 * time.Second // of a generated load
+
+	linksMax         = 100
+	streamIDs        = 256       // publishers or subscriptions on one connection of the stream protocol
+	streamSizeMax    = 1_000_000 // below stream.frame_max
+	stompSizeMax     = 4_000_000 // below stomp.max_frame_size
+	transactionBytes = 16 << 20  // well below the limit of 64 MiB, which includes the overhead
+	overheadBytes    = 256       // of a message
+	prefetchMax      = 1<<15 - 1 // fits the credit of the stream protocol
+	waitingLimitMin  = 100       // see feasible
+)
+
+// dimension is a number that a seed can make large.
+type dimension struct {
+	name               string
+	of                 func(*Load) *int
+	small, large, most int // a small value is at most small, and a large one is from large to most
+	weight             int
+}
+
+var dimensions = []dimension{
+	{"size", func(l *Load) *int { return &l.Size }, 2000, 8 << 10, 16 << 20, 5},
+	{"messages", func(l *Load) *int { return &l.Messages }, 300, 3000, 1_000_000, 5},
+	{"queues", func(l *Load) *int { return &l.Queues }, 3, 30, 2000, 3},
+	{"consumers", func(l *Load) *int { return &l.Consumers }, 3, 30, 2000, 2},
+	{"connections", func(l *Load) *int { return &l.Connections }, 8, 50, 2000, 1},
+	{"publishers", func(l *Load) *int { return &l.Publishers }, 2, 10, 200, 1},
+}
+
+type chooser struct{ *rand.Rand }
+
+// between draws a number on a logarithmic scale. Both ends are more likely than their neighbours, because limits are there.
+func (c chooser) between(least, most int) int {
+	share := min(max(c.Float64()*1.2-0.1, 0), 1)
+	return int(math.Round(float64(least) * math.Pow(float64(most)/float64(least), share)))
+}
+
+func (c chooser) oneIn(n int) bool { return c.IntN(n) == 0 }
+
+// pick returns one of the values. Repeat a value to make it more likely.
+func (c chooser) pick(values ...string) string { return values[c.IntN(len(values))] }
+
+// Generate returns the load of a seed.
+func Generate(seed uint64) Load {
+	c := chooser{rand.New(rand.NewPCG(seed, 0x656e76656c6f7065))}
+	l := c.options()
+	for _, d := range dimensions {
+		*d.of(&l) = c.between(1, d.small)
+	}
+	l.Messages = c.between(10, 300)
+	if c.oneIn(10) {
+		l.Size = 0
+	}
+	large := c.largeDimensions()
+	for _, d := range large {
+		*d.of(&l) = c.between(d.large, d.most)
+	}
+	for l.feasible().cost() > costMax {
+		// Shrink the large dimensions while they stay large, the first one last. Then shrink the messages.
+		large = slices.DeleteFunc(large, func(d dimension) bool { return *d.of(&l) <= d.large })
+		n := &l.Messages
+		switch {
+		case len(large) > 1:
+			n = large[1+c.IntN(len(large)-1)].of(&l)
+		case len(large) == 1:
+			n = large[0].of(&l)
+		case l.Messages == 1:
+			n = &l.Size
+		}
+		*n = *n * 3 / 4
+	}
+	return l.feasible()
+}
+
+func (c chooser) largeDimensions() (large []dimension) {
+	var urn []dimension
+	for _, d := range dimensions {
+		urn = append(urn, slices.Repeat([]dimension{d}, d.weight)...)
+	}
+	for range 2 + c.IntN(2) {
+		d := urn[c.IntN(len(urn))]
+		large = append(large, d)
+		urn = slices.DeleteFunc(urn, func(other dimension) bool { return other.name == d.name })
+	}
+	return large
+}
+
+// options draws everything but the dimensions.
+func (c chooser) options() Load {
+	l := smallest()
+	if c.oneIn(3) {
+		l.Nodes = 3
+	}
+	l.Kind = c.pick(durable, durable, durable, durable, transient, exclusive, stream, stream)
+	l.Via, l.Protocol = c.pick(amqp, amqp, amqp, stomp), c.pick(amqp, amqp, amqp, stomp)
+	if l.Kind == stream {
+		l.Via, l.Protocol = c.pick(l.Via, stream), c.pick(l.Protocol, stream)
+	}
+	l.Publishing, l.Batch = c.pick(confirms, confirms, unconfirmed, transactions), c.between(10, 100_000)
+	l.Start = c.pick(early, early, late)
+	l.Reading = c.pick(fast, fast, fast, slow, stalled, stalled, reconnecting, leaving)
+	l.Acks = c.pick(single, multiple, automatic, automatic, reversed, rejecting, holding, holding)
+	if !c.oneIn(3) {
+		l.Prefetch = c.between(1, prefetchMax)
+	}
+	if c.oneIn(4) {
+		l.Urgent = c.between(2, 100)
+	}
+	if c.oneIn(6) {
+		l.TTL = c.between(1, 2000)
+	}
+	if c.oneIn(5) {
+		l.Limit, l.Overflow = c.between(1, 10_000), c.pick(dropHead, rejectPublish)
+	}
+	if c.oneIn(8) {
+		l.Delay = c.between(100, 3000)
+	}
+	if c.oneIn(6) {
+		l.Link = c.pick(shovel, shovel, federation)
+	}
+	l.Dead = c.pick(none, durable, durable, transient)
+	l.Event = c.pick(none, none, none, purge, purge, deletion, backup, restart, restartAll)
+	if l.Nodes == 3 && c.oneIn(12) {
+		l.Event = pause
+	}
+	return l
+}
+
+// feasible returns the nearest load that the protocols can express and a correct broker can complete.
+func (l Load) feasible() Load {
+	l.fitQueues()
+	l.fitPublishers()
+	l.fitConsumers()
+	// A queue in memory is lost with its node, and only its owner can purge or delete an exclusive queue.
+	if l.failsNode() && l.inMemory() || l.Kind == exclusive && l.Event != backup || l.Kind == stream && l.Event == purge {
+		l.Event = none
+	}
+	// Links and stream publishers address a queue directly, and would fail or declare it again.
+	if l.Event == deletion && (l.Link != none || l.Via == stream) {
+		l.Event = none
+	}
+	if l.Nodes == 1 && (l.Event == restartAll || l.Event == pause) {
+		l.Event = restart
+	}
+	return l
+}
+
+func (l *Load) fitQueues() {
+	if l.Kind == stream {
+		l.Urgent, l.TTL, l.Limit, l.Queues = 0, 0, 0, min(l.Queues, streamIDs)
+		if l.Acks == automatic || l.Acks == rejecting {
+			l.Acks = single
+		}
+	} else {
+		l.Via, l.Protocol = replace(l.Via, stream, amqp), replace(l.Protocol, stream, amqp)
+	}
+	if l.Via == stream {
+		l.Link, l.Delay = none, 0
+	}
+	if l.Kind == exclusive {
+		l.Link = replace(l.Link, shovel, federation)
+	}
+	if l.Link != none {
+		l.Queues = min(l.Queues, linksMax)
+	}
+	if l.Link == federation {
+		l.Delay = 0
+	}
+	if l.Limit == 0 {
+		l.Overflow = dropHead
+	}
+	if l.Overflow == rejectPublish && !l.refuses() {
+		// Links and delayed exchanges retry after a pause, and may move only one queue length each time.
+		l.Limit = max(l.Limit, waitingLimitMin, l.Messages/4)
+	}
+	if l.TTL == 0 && l.Acks != rejecting && (l.Limit == 0 || l.Overflow != dropHead) {
+		l.Dead = none
+	}
+}
+
+func (l *Load) fitPublishers() {
+	if l.refuses() { // only a confirm can report the refusal of one message
+		l.Via, l.Publishing = amqp, confirms
+	}
+	switch l.Via {
+	case stream:
+		l.Size, l.Publishing = min(l.Size, streamSizeMax), confirms
+	case stomp:
+		l.Size = min(l.Size, stompSizeMax)
+	}
+	l.Publishers = min(l.Publishers, l.Messages)
+	l.Batch = max(1, min(l.Batch, l.Messages, transactionBytes/(l.Size+overheadBytes)))
+	if l.Publishing != transactions {
+		l.Batch = 1
+	}
+}
+
+func (l *Load) fitConsumers() {
+	if l.Kind == exclusive {
+		l.Protocol = amqp
+		if l.disconnects() {
+			l.Reading = slow
+		}
+	}
+	if l.Protocol == stream {
+		l.Acks, l.Size = single, min(l.Size, streamSizeMax)
+	}
+	switch {
+	case l.Acks == automatic:
+		l.Prefetch = 0
+	case l.Kind == stream && l.Prefetch == 0:
+		l.Prefetch = prefetchMax
+	case l.Acks == holding && l.Prefetch == 1:
+		l.Prefetch = 2
+	}
+}
+
+func replace(value, old, with string) string {
+	if value == old {
+		return with
+	}
+	return value
+}

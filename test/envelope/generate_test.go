@@ -1,0 +1,62 @@
+package envelope
+
+import (
+	"testing"
+)
+
+const testedSeeds = 2000
+
+func TestGeneratedLoadsAreFeasibleAndCheap(t *testing.T) {
+	for seed := range uint64(testedSeeds) {
+		l := Generate(seed)
+		if parsed, err := Parse(l.String()); err != nil || parsed != l {
+			t.Fatalf("seed %d: %q is parsed as %q: %v", seed, l, parsed, err)
+		}
+		if l.cost() > costMax {
+			t.Fatalf("seed %d: %q costs %v", seed, l, l.cost())
+		}
+		if Generate(seed) != l {
+			t.Fatalf("seed %d has more than one load", seed)
+		}
+	}
+}
+
+// The suite's 200 seeds must include every option, and values near the end of every dimension.
+func TestFewSeedsCoverEveryOptionAndDimension(t *testing.T) {
+	drawn, highest := map[string]bool{}, map[string]int{}
+	for seed := range uint64(200) {
+		l := Generate(seed + 1)
+		for _, f := range l.fields() {
+			if f.option != nil {
+				drawn[f.name+"="+*f.option] = true
+			} else {
+				highest[f.name] = max(highest[f.name], *f.number)
+			}
+		}
+	}
+	for _, f := range new(Load).fields() {
+		for _, value := range f.values {
+			if !drawn[f.name+"="+value] {
+				t.Errorf("no load has %s=%s", f.name, value)
+			}
+		}
+		if f.number != nil && highest[f.name] == f.least {
+			t.Errorf("no load sets %s", f.name)
+		}
+	}
+	for _, d := range dimensions {
+		if highest[d.name] < d.most/2 {
+			t.Errorf("%s reaches only %d of %d", d.name, highest[d.name], d.most)
+		}
+	}
+}
+
+func TestParseRefusesInvalidLoads(t *testing.T) {
+	for _, line := range []string{"colour=red", "queues=0", "size=large", "kind=lazy", "kind=transient event=restart", "acks=holding prefetch=1"} {
+		t.Run(line, func(t *testing.T) {
+			if l, err := Parse(line); err == nil {
+				t.Errorf("accepted as %q", l)
+			}
+		})
+	}
+}

@@ -1,0 +1,92 @@
+package envelope
+
+import (
+	"fmt"
+	"math/bits"
+	"sync/atomic"
+)
+
+// bitset is a set of message numbers. It is safe for concurrent use.
+type bitset []atomic.Uint64
+
+func newBitset(n int) bitset { return make(bitset, (n+63)/64) }
+
+// add reports whether the number is new.
+func (s bitset) add(number int) bool {
+	bit := uint64(1) << (number % 64)
+	return s[number/64].Or(bit)&bit == 0
+}
+
+// without returns how many numbers of s are not in other, and the lowest of them.
+func (s bitset) without(other bitset) (count, first int) {
+	for i := range s {
+		rest := s[i].Load() &^ other[i].Load()
+		if count == 0 {
+			first = i*64 + bits.TrailingZeros64(rest)
+		}
+		count += bits.OnesCount64(rest)
+	}
+	return count, first
+}
+
+// ledger records which messages the broker has accepted, and which have arrived. It is safe for concurrent use.
+type ledger struct {
+	load     Load
+	accepted bitset
+	arrived  []bitset // for each sink, including its dead letters
+	arrivals atomic.Int64
+}
+
+func newLedger(l Load) *ledger {
+	g := &ledger{load: l, accepted: newBitset(l.Messages), arrived: make([]bitset, l.sinks())}
+	for i := range g.arrived {
+		g.arrived[i] = newBitset(l.Messages)
+	}
+	return g
+}
+
+// arrive records a delivery, and reports whether it is the first of this message in the sink.
+func (g *ledger) arrive(sink, number int) bool {
+	first := g.arrived[sink].add(number)
+	if first {
+		g.arrivals.Add(1)
+	}
+	return first
+}
+
+// removals are the broker's counters, by queue name and reason.
+type removals map[string]map[string]int
+
+func (r removals) total() (sum int) {
+	for _, reasons := range r {
+		for _, n := range reasons {
+			sum += n
+		}
+	}
+	return sum
+}
+
+// deficit describes the accepted messages that have neither arrived nor a valid removal reason. It is empty if there are none.
+func (g *ledger) deficit(removed removals) string {
+	var total, sinks int
+	var example string
+	for sink, arrived := range g.arrived {
+		queue := sink % g.load.Queues
+		missing, first := g.accepted.without(arrived)
+		for _, reason := range g.load.reasons() {
+			missing -= removed[queueName(queue)][reason]
+		}
+		if missing <= 0 || g.load.deletes(queue) {
+			continue
+		}
+		if total, sinks = total+missing, sinks+1; example == "" {
+			example = fmt.Sprintf("%s lacks %d from message %d on, and its removals are %v", queueName(queue), missing, first, removed[queueName(queue)])
+		}
+	}
+	if total == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%d deliveries are missing in %d of %d queues or readers, and %d arrived; %s", total, sinks, len(g.arrived), g.arrivals.Load(), example)
+}
+
+func queueName(queue int) string { return fmt.Sprint("q", queue) }

@@ -1,0 +1,58 @@
+package envelope
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestDeficitNeedsAValidReasonForEachMissingMessage(t *testing.T) {
+	const messages, missing = 100, 70 // the first sink lacks this one and the next
+	for _, c := range []struct {
+		load      string
+		removed   removals
+		explained bool
+	}{
+		{"", nil, false},
+		{"", removals{"q0": {"acknowledged": 100, "expired": 2, "purged": 2, "max_length": 2}}, false},
+		{"ttl=5", removals{"q0": {"expired": 2}}, true},
+		{"ttl=5", removals{"q0": {"expired": 1}}, false},
+		{"ttl=5", removals{"q1": {"expired": 2}}, false},
+		{"ttl=5 dead=durable", removals{"q0": {"expired": 2, "dead_lettered": 2}}, false},
+		{"limit=5 event=purge", removals{"q0": {"max_length": 1, "purged": 1}}, true},
+		{"limit=5 overflow=reject-publish", removals{"q0": {"max_length": 2}}, false},
+		{"acks=automatic", removals{"q0": {"delivered_without_ack": 100}}, false},
+		{"acks=automatic event=restart", removals{"q0": {"delivered_without_ack": 100}}, true},
+		{"event=delete", nil, true},
+		{"kind=stream prefetch=1 consumers=4", nil, false},
+	} {
+		l, err := Parse("messages=101 queues=2 " + c.load)
+		if err != nil {
+			t.Fatal(err)
+		}
+		g := newLedger(l)
+		for number := range messages { // the last message is not accepted, and need not arrive
+			g.accepted.add(number)
+			for sink := range l.sinks() {
+				if sink > 0 || number != missing && number != missing+1 {
+					g.arrive(sink, number)
+					g.arrive(sink, number) // a duplicate does not replace another message
+				}
+			}
+		}
+		if deficit := g.deficit(c.removed); (deficit == "") != c.explained || !c.explained && !strings.Contains(deficit, "from message 70") {
+			t.Errorf("%q with removals %v: the deficit is %q", c.load, c.removed, deficit)
+		}
+	}
+}
+
+func TestDeletionExcusesOnlyTheDeletedQueues(t *testing.T) {
+	l, err := Parse("queues=2 event=delete")
+	if err != nil {
+		t.Fatal(err)
+	}
+	g := newLedger(l)
+	g.accepted.add(0)
+	if deficit := g.deficit(nil); !strings.Contains(deficit, "q1 lacks 1") {
+		t.Errorf("the deficit is %q", deficit)
+	}
+}

@@ -1,0 +1,236 @@
+package envelope
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// Load describes one run. Publishers send Messages to an exchange that copies each to all Queues.
+type Load struct {
+	Nodes       int
+	Size        int // of a body, in bytes
+	Messages    int
+	Queues      int
+	Consumers   int // in total; each queue has at least one
+	Connections int // of the consumers; those beyond the number of consumers are idle
+	Publishers  int
+	Prefetch    int // 0 is unlimited
+	Batch       int // messages in a transaction
+	Urgent      int // one message in so many has a high priority; 0 disables priorities
+	TTL         int // in milliseconds; 0 for none
+	Limit       int // of each queue's length; 0 for none
+	Delay       int // in milliseconds; 0 for none
+
+	Kind       string
+	Overflow   string
+	Dead       string // the kind of the dead-letter queue
+	Link       string // feeds each queue from another vhost
+	Publishing string
+	Via        string // the publishers' protocol
+	Protocol   string // the consumers' protocol
+	Start      string // of the consumers and shovels
+	Reading    string // until the peak; afterwards, all consumers are fast
+	Acks       string
+	Event      string // at the peak
+}
+
+// The values of a Load's options.
+const (
+	none = "none"
+
+	durable, transient, exclusive, stream = "durable", "transient", "exclusive", "stream"
+	dropHead, rejectPublish               = "drop-head", "reject-publish"
+	shovel, federation                    = "shovel", "federation"
+	confirms, unconfirmed, transactions   = "confirms", "unconfirmed", "transactions"
+	amqp, stomp                           = "amqp", "stomp"
+	early, late                           = "early", "late" // before or after publishing
+
+	fast, slow, stalled = "fast", "slow", "stalled"
+	reconnecting        = "reconnecting" // slow, and all reconnect at the peak
+	leaving             = "leaving"      // take a few messages and disconnect
+
+	single, multiple, automatic = "single", "multiple", "automatic"
+	reversed, rejecting         = "reversed", "rejecting"
+	holding                     = "holding" // single, but the first delivery is acknowledged last
+
+	purge, deletion, backup    = "purge", "delete", "backup"
+	restart, restartAll, pause = "restart", "restart-all", "pause"
+)
+
+// field is a number or an option of a Load. The first of an option's values is its default.
+type field struct {
+	name   string
+	number *int
+	least  int // also the default
+	option *string
+	values []string
+}
+
+func (l *Load) fields() []field {
+	number := func(name string, p *int, least int) field { return field{name: name, number: p, least: least} }
+	option := func(name string, p *string, values ...string) field {
+		return field{name: name, option: p, values: values}
+	}
+	return []field{
+		number("nodes", &l.Nodes, 1), number("messages", &l.Messages, 1), number("size", &l.Size, 0),
+		number("publishers", &l.Publishers, 1), option("via", &l.Via, amqp, stomp, stream),
+		option("publishing", &l.Publishing, confirms, unconfirmed, transactions), number("batch", &l.Batch, 1),
+		number("delay", &l.Delay, 0), option("link", &l.Link, none, shovel, federation),
+		number("queues", &l.Queues, 1), option("kind", &l.Kind, durable, transient, exclusive, stream),
+		number("urgent", &l.Urgent, 0), number("ttl", &l.TTL, 0), number("limit", &l.Limit, 0),
+		option("overflow", &l.Overflow, dropHead, rejectPublish), option("dead", &l.Dead, none, durable, transient),
+		number("consumers", &l.Consumers, 1), number("connections", &l.Connections, 1),
+		option("protocol", &l.Protocol, amqp, stomp, stream), number("prefetch", &l.Prefetch, 0),
+		option("start", &l.Start, early, late), option("reading", &l.Reading, fast, slow, stalled, reconnecting, leaving),
+		option("acks", &l.Acks, single, multiple, automatic, reversed, rejecting, holding),
+		option("event", &l.Event, none, purge, deletion, backup, restart, restartAll, pause),
+	}
+}
+
+// smallest returns the load in which every field has its default.
+func smallest() (l Load) {
+	for _, f := range l.fields() {
+		if f.number != nil {
+			*f.number = f.least
+		} else {
+			*f.option = f.values[0]
+		}
+	}
+	return l
+}
+
+// String lists the fields that differ from their defaults, in the form that Parse reads.
+func (l Load) String() string {
+	var words []string
+	for _, f := range l.fields() {
+		if f.number != nil && (*f.number != f.least || f.number == &l.Nodes) {
+			words = append(words, fmt.Sprintf("%s=%d", f.name, *f.number))
+		} else if f.option != nil && *f.option != f.values[0] {
+			words = append(words, f.name+"="+*f.option)
+		}
+	}
+	return strings.Join(words, " ")
+}
+
+// Parse reads the result of String. It refuses a load that a correct broker cannot complete.
+func Parse(line string) (Load, error) {
+	l := smallest()
+	fields := l.fields()
+	for word := range strings.FieldsSeq(line) {
+		name, value, _ := strings.Cut(word, "=")
+		i := slices.IndexFunc(fields, func(f field) bool { return f.name == name })
+		if i < 0 {
+			return l, fmt.Errorf("a load has no field %q", name)
+		}
+		switch n, err := strconv.Atoi(value); {
+		case fields[i].number != nil && err == nil && n >= fields[i].least:
+			*fields[i].number = n
+		case slices.Contains(fields[i].values, value):
+			*fields[i].option = value
+		default:
+			return l, fmt.Errorf("%q is not a valid value of %s", value, name)
+		}
+	}
+	if valid := l.feasible(); valid != l {
+		return l, fmt.Errorf("the fields contradict each other; the nearest valid load is %q", valid)
+	}
+	return l, nil
+}
+
+func (l Load) consumers() int { return max(l.Consumers, l.Queues) }
+
+// consumerConnections returns the number of connections that have consumers.
+func (l Load) consumerConnections() int {
+	if l.Kind == exclusive {
+		return min(l.Connections, l.Queues)
+	}
+	n := min(l.Connections, l.consumers())
+	if l.Protocol == stream {
+		n = max(n, (l.consumers()+streamIDs-1)/streamIDs)
+	}
+	return n
+}
+
+// sinks returns how many times each message must arrive: once in a queue, and once at each reader of a stream.
+func (l Load) sinks() int {
+	if l.Kind == stream {
+		return l.consumers()
+	}
+	return l.Queues
+}
+
+// inMemory reports whether the load has queues that cannot be paged out. They may block publishers until they are drained.
+func (l Load) inMemory() bool {
+	return l.Kind == transient || l.Kind == exclusive || l.Dead == transient
+}
+
+// failsNode reports whether the event makes a node fail.
+func (l Load) failsNode() bool {
+	return l.Event == restart || l.Event == restartAll || l.Event == pause
+}
+
+// disconnects reports whether consumers close their connections with deliveries in transit.
+func (l Load) disconnects() bool { return l.Reading == reconnecting || l.Reading == leaving }
+
+// refuses reports whether a full queue can refuse a publisher's message.
+func (l Load) refuses() bool { return l.Overflow == rejectPublish && l.Delay == 0 && l.Link == none }
+
+// deletes reports whether the event deletes a queue. The other queues must not be affected.
+func (l Load) deletes(queue int) bool { return l.Event == deletion && queue%2 == 0 }
+
+// reasons returns the removal reasons that explain why a message did not arrive.
+func (l Load) reasons() (reasons []string) {
+	add := func(reason string, applies bool) {
+		if applies {
+			reasons = append(reasons, reason)
+		}
+	}
+	add("expired", l.TTL > 0 && l.Dead == none)
+	add("max_length", l.Limit > 0 && l.Overflow == dropHead && l.Dead == none)
+	add("purged", l.Event == purge)
+	add("delivered_without_ack", l.Acks == automatic && (l.failsNode() || l.disconnects()))
+	return reasons
+}
+
+// cost estimates the CPU time that the nodes need for the load. It is linear in each dimension.
+func (l Load) cost() time.Duration {
+	const (
+		publish, store, deliver, transfer = 2000, 1000, 1500, 12_000 // nanoseconds for each message
+		storeByte, deliverByte            = 3, 1.5
+		queue, connection, consumer, link = 500_000, 300_000, 100_000, 10_000_000
+		roundTrip                         = 100_000 // a commit, or an acknowledgement that the next delivery waits for
+	)
+	nodes, size, messages := float64(l.Nodes), float64(l.Size), float64(l.Messages)
+	copies, deliveries := messages*float64(l.Queues), messages*float64(l.sinks())
+	hops := 1 + (nodes-1)/2 // between nodes
+	stored := nodes * (store + size*storeByte)
+	total := messages*publish*hops + copies*stored + deliveries*hops*(deliver+size*deliverByte)
+	if l.Delay > 0 {
+		total += messages * (transfer*hops + stored)
+	}
+	if l.Dead != none {
+		total += copies * (transfer*hops + stored)
+	}
+	if l.Link != none {
+		total += copies*(transfer*hops+stored) + float64(l.Queues)*link
+	}
+	if l.Publishing == transactions {
+		total += messages / float64(l.Batch) * roundTrip * nodes
+	}
+	if window := l.window(); window > 0 {
+		total += deliveries / float64(window) * roundTrip * hops / min(float64(l.consumers()), 8)
+	}
+	total += float64(l.Queues)*queue*nodes + float64(l.Connections+l.Publishers)*connection + float64(l.consumers())*consumer*hops
+	return time.Duration(total)
+}
+
+// window returns how many messages can pass through a queue for each round trip, or 0 if there is no limit.
+func (l Load) window() int {
+	if l.Overflow == rejectPublish && (l.Prefetch == 0 || l.Limit < l.Prefetch) {
+		return l.Limit
+	}
+	return l.Prefetch
+}

@@ -1,0 +1,183 @@
+package envelope
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"warren/test/harness"
+)
+
+const (
+	memoryLimit = 256 << 20
+	filesMin    = 1024
+	dumpTimeout = 5 * time.Second
+)
+
+// node is a node of the harness, with what the suite observes of it.
+type node struct {
+	*harness.Node
+	listeners map[string]string // by protocol
+	profiles  string
+	pid       atomic.Int64 // 0 while it has no process
+	down      atomic.Bool  // the event has stopped it, and it is not ready again
+
+	// The times on the run's clock at which the bystander and ctl were last served or excused.
+	served, answered atomic.Int64
+	blocked          atomic.Bool            // the bystander has received connection.blocked
+	lastError        atomic.Pointer[string] // of the bystander or ctl
+}
+
+// files returns a limit of open files that has room for the connections with work, but not for many idle ones.
+func (l Load) files() int {
+	return max(filesMin, filesMin/2+2*(l.consumerConnections()+l.Publishers)/l.Nodes)
+}
+
+// createNodes prepares the nodes in the run's directory. They have the default settings, apart from their memory.
+func (r *run) createNodes(binary string) {
+	config := filepath.Join(r.dir, "warren.conf")
+	if err := os.WriteFile(config, fmt.Appendf(nil, "total_memory_available_override_value = %d\n", memoryLimit), 0o600); err != nil {
+		r.Fatal(err)
+	}
+	hosts := make([]harness.Host, r.load.Nodes)
+	for i := range hosts {
+		hosts[i] = harness.Loopback(r)
+		hosts[i].Run = []string{"sh", "-c", fmt.Sprintf(`ulimit -n %d && exec "$@"`, r.load.files()), "sh"}
+	}
+	cluster := harness.NewOn(r, hosts, r.dir, "--config", config, "--disk-ballast", "1MiB")
+	for i := range hosts {
+		n := &node{Node: cluster.Node(i + 1), profiles: harness.FreeAddress(r)}
+		n.listeners = map[string]string{amqp: n.AMQP(), stomp: harness.FreeAddress(r), stream: harness.FreeAddress(r)}
+		n.Use(binary)
+		if len(hosts) == 1 {
+			n.Flags("--join", "")
+		}
+		n.Flags("--stomp-listen", n.listeners[stomp], "--stream-listen", n.listeners[stream], "--pprof-listen", n.profiles)
+		n.down.Store(true)
+		r.nodes = append(r.nodes, n)
+	}
+}
+
+// startNodes starts some nodes, and waits until all are ready.
+func (r *run) startNodes(nodes ...*node) {
+	for _, n := range nodes {
+		n.Start()
+		n.pid.Store(int64(n.PID()))
+	}
+	r.awaitReady()
+}
+
+func (r *run) awaitReady() {
+	for _, n := range r.nodes {
+		r.await(func() bool {
+			code, _, _ := n.Site().Readiness()
+			return code == http.StatusOK
+		})
+		r.advance()
+	}
+	for _, n := range r.nodes {
+		n.down.Store(false)
+	}
+}
+
+// dial returns a connection that is closed when ctx ends.
+func (r *run) dial(ctx context.Context, node int, protocol string) (net.Conn, error) {
+	socket, err := new(net.Dialer).DialContext(ctx, "tcp", r.nodes[node].listeners[protocol])
+	if err == nil {
+		context.AfterFunc(ctx, func() { socket.Close() })
+	}
+	return socket, err
+}
+
+func (r *run) dialAMQP(ctx context.Context, node int, vhost string) (*amqpConn, error) {
+	socket, err := r.dial(ctx, node, amqp)
+	if err != nil {
+		return nil, err
+	}
+	return openAMQP(socket, vhost)
+}
+
+// alarm returns the name of a node that has a resource alarm, or "".
+func (r *run) alarm() string {
+	for _, n := range r.nodes {
+		if n.down.Load() {
+			continue
+		}
+		if _, metrics, _ := n.Site().Get("/metrics"); alarmSample.Match(metrics) {
+			return n.Name()
+		}
+	}
+	return ""
+}
+
+var (
+	alarmSample = regexp.MustCompile(`\nrabbitmq_alarms_\w+ 1\n`)
+	labelPair   = regexp.MustCompile(`(\w+)="([^"]*)"`)
+)
+
+// queueState is what the nodes report of the load's queues.
+type queueState struct {
+	messages int // ready or unacknowledged, except in streams
+	removed  removals
+}
+
+func (r *run) readQueues() (queueState, error) {
+	state := queueState{removed: removals{}}
+	for _, n := range r.nodes {
+		code, text, err := n.Site().Get("/metrics/detailed?family=queue_coarse_metrics&family=queue_removal_metrics")
+		if err != nil || code != http.StatusOK {
+			return state, fmt.Errorf("%s serves no metrics: status %d, %v", n.Name(), code, err)
+		}
+		for line := range strings.Lines(string(text)) {
+			state.add(line, r.load)
+		}
+	}
+	return state, nil
+}
+
+func (s *queueState) add(sample string, l Load) {
+	name, rest, _ := strings.Cut(sample, "{")
+	isLength := name == "rabbitmq_detailed_queue_messages"
+	if !isLength && name != "warren_detailed_queue_messages_removed_total" {
+		return
+	}
+	labels := map[string]string{}
+	for _, pair := range labelPair.FindAllStringSubmatch(rest, -1) {
+		labels[pair[1]] = pair[2]
+	}
+	value, _ := strconv.ParseFloat(strings.TrimSpace(rest[strings.LastIndexByte(rest, ' ')+1:]), 64)
+	switch queue, local := labels["queue"], labels["vhost"] == "/"; {
+	case strings.HasPrefix(queue, bystanderQueue):
+	case isLength && (l.Kind != stream || !local):
+		s.messages += int(value)
+	case !isLength && local:
+		if s.removed[queue] == nil {
+			s.removed[queue] = map[string]int{}
+		}
+		s.removed[queue][labels["reason"]] = int(value)
+	}
+}
+
+// saveState writes a node's profiles and metrics to a directory, as far as the node responds.
+func (n *node) saveState(dir string) {
+	client := http.Client{Timeout: dumpTimeout, Transport: &http.Transport{DisableKeepAlives: true}}
+	profiles := "http://" + n.profiles + "/debug/pprof/"
+	for _, file := range [][2]string{{"heap.pprof", profiles + "heap?gc=1"}, {"goroutines.txt", profiles + "goroutine?debug=1"}, {"metrics.txt", n.HTTP() + "/metrics"}} {
+		response, err := client.Get(file[1])
+		if err != nil {
+			return
+		}
+		content, _ := io.ReadAll(response.Body) // a part is better than nothing
+		response.Body.Close()
+		_ = os.WriteFile(filepath.Join(dir, n.Name()+"-"+file[0]), content, 0o600)
+	}
+}

@@ -1,0 +1,251 @@
+package envelope
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"warren/amqp/wire"
+	"warren/test/harness"
+)
+
+const (
+	pauseTime = 30 * time.Second
+	// The peak is reached when the nodes use less than quietShare of a CPU each, or after fillTimeMax.
+	quietShare, fillTimeMax = 0.15, 4 * time.Second
+	// Publishers count as blocked by queues in memory after this time without a write.
+	blockedAfter = time.Second
+
+	// What a node may keep after the load.
+	idleMemoryMax, idleDiskMax = memoryLimit / 2, 320 << 20
+)
+
+type phase struct {
+	name string
+	run  func()
+}
+
+func (r *run) phases() []phase {
+	return []phase{
+		{"starting", r.start},
+		{"declaring", r.declare},
+		{"connecting", r.connect},
+		{"publishing", r.publish},
+		{"filling buffers", r.fill},
+		{"running the event", r.runEvent},
+		{"draining", r.drain},
+		{"cleaning up", r.cleanUp},
+	}
+}
+
+func (r *run) start() {
+	r.watchers.Go(r.watchMemory)
+	r.watchers.Go(r.watchProgress)
+	r.startNodes(r.nodes...)
+	var starting sync.WaitGroup
+	for i, n := range r.nodes {
+		n.lastError.Store(new(none))
+		n.served.Store(int64(r.now()))
+		n.answered.Store(int64(r.now()))
+		starting.Add(1)
+		r.watchers.Go(func() { r.runBystander(i, sync.OnceFunc(starting.Done)) })
+		r.watchers.Go(func() { r.runCtl(n) })
+		r.watchers.Go(func() { r.watchService(n) })
+	}
+	starting.Wait()
+}
+
+func (r *run) connect() {
+	r.startConsumers()
+	if r.load.Link == federation {
+		r.startFederation()
+	} else if r.load.Link == shovel && r.load.Start == early {
+		r.startShovels()
+	}
+	r.startPublishers()
+}
+
+// publish returns halfway if consumers keep up, so that the event hits a moving load. Otherwise it waits for the whole backlog,
+// which must not depend on consumers unless it is in memory.
+func (r *run) publish() {
+	l := r.load
+	closeIdle := r.openIdleConnections()
+	defer closeIdle()
+	r.publishing.open()
+	sent, sentAt := int64(0), r.now()
+	r.await(func() bool {
+		if n := r.sent.Load(); n != sent {
+			sent, sentAt = n, r.now()
+		}
+		return r.publishersLeft.Load() == 0 || l.keepsUp() && sent > int64(l.Messages/2) || l.inMemory() && r.now()-sentAt > blockedAfter
+	})
+}
+
+func (l Load) keepsUp() bool { return l.Start == early && l.Reading == fast && l.Event != none }
+
+// openIdleConnections connects until the load has all its connections, or a node refuses one.
+// The function that it returns closes them, and waits until the nodes accept connections again.
+func (r *run) openIdleConnections() (closeAll func()) {
+	ctx, cancel := context.WithCancel(r.ctx)
+	var err error
+	for i := r.load.consumerConnections(); i < r.load.Connections && err == nil; i++ {
+		_, err = r.dialAMQP(ctx, i%r.load.Nodes, "/")
+		r.advance()
+	}
+	return func() {
+		cancel()
+		for _, n := range r.nodes {
+			r.await(func() bool {
+				open, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", n.pid.Load()))
+				return r.load.Connections == r.load.consumerConnections() || len(open) < r.load.files()*2/3
+			})
+		}
+	}
+}
+
+// fill starts what is late, and lets the nodes work until their buffers are as full as the consumers allow.
+func (r *run) fill() {
+	l := r.load
+	if l.Link == shovel && l.Start == late {
+		r.startShovels()
+	}
+	if l.keepsUp() {
+		return
+	}
+	sleep(r.ctx, time.Duration(max(l.Delay, l.TTL))*time.Millisecond)
+	if l.Start == late && (l.Link != none || l.Delay > 0 || l.Dead != none) {
+		r.awaitQuiet()
+	}
+	r.consuming.open()
+	if l.Reading == fast {
+		return
+	}
+	r.awaitQuiet()
+	if !l.inMemory() {
+		r.obstacle.Store(&Violation{Kind: "alarm", Detail: "an alarm stays although the backlog can be paged out"})
+		r.await(func() bool { return r.alarm() == "" })
+	}
+}
+
+func (r *run) awaitQuiet() {
+	for began := r.now(); r.now()-began < fillTimeMax; {
+		cpu, at := r.cpu.Load(), r.now()
+		if !r.await(func() bool { return r.now()-at >= clockPeriod }) || float64(r.cpu.Load()-cpu) < quietShare*float64(r.load.Nodes)*float64(r.now()-at) {
+			break
+		}
+	}
+	r.advance()
+}
+
+func (r *run) runEvent() {
+	l := r.load
+	victims := r.nodes[l.Messages%l.Nodes:][:1]
+	switch l.Event {
+	case purge:
+		r.callForQueues("/", l.Queues, func(queue int) []wire.Method { return []wire.Method{&wire.QueuePurge{Queue: queueName(queue)}} })
+	case deletion:
+		r.deleting.open()
+		r.callForQueues("/", (l.Queues+1)/2, func(i int) []wire.Method { return []wire.Method{&wire.QueueDelete{Queue: queueName(2 * i)}} })
+		r.deleted.open()
+	case backup:
+		if out, err := victims[0].Ctl("backup", filepath.Join(r.dir, "load.backup")); err != nil {
+			r.fail("service", "ctl backup: %v: %s", err, out)
+		}
+	case restartAll:
+		victims = r.nodes
+		fallthrough
+	case restart:
+		r.disrupt(victims)
+		for _, n := range victims {
+			n.pid.Store(0)
+			n.Kill()
+		}
+		r.startNodes(victims...)
+	case pause:
+		r.disrupt(victims)
+		victims[0].Pause()
+		for end := time.Now().Add(pauseTime); time.Now().Before(end) && sleep(r.ctx, time.Second); {
+			r.advance()
+		}
+		victims[0].Resume()
+		r.awaitReady()
+	}
+}
+
+func (r *run) disrupt(victims []*node) {
+	r.disrupted.Store(true)
+	for _, n := range victims {
+		n.down.Store(true)
+	}
+}
+
+// drain lets all consumers read, and waits until every accepted message is accounted for and the queues are empty.
+func (r *run) drain() {
+	r.draining.open()
+	r.await(func() bool { return r.publishersLeft.Load() == 0 })
+	var arrivals int64
+	removedMax := 0
+	r.await(func() bool {
+		if n := r.ledger.arrivals.Load(); n != arrivals {
+			arrivals = n
+			return false // metrics cost CPU time, so they are read only between deliveries
+		}
+		state, err := r.readQueues()
+		if err != nil {
+			r.obstacle.Store(&Violation{Kind: "service", Detail: err.Error()})
+			return false
+		}
+		if n := state.removed.total(); n > removedMax {
+			removedMax = n
+			r.advance()
+		}
+		deficit := r.ledger.deficit(state.removed)
+		switch {
+		case deficit == "" && state.messages == 0:
+			return true
+		case deficit == "":
+			r.release()
+			r.obstacle.Store(&Violation{Kind: "progress", Detail: fmt.Sprintf("all messages arrived, but the queues still hold %d", state.messages)})
+		case state.messages == 0 && r.load.Kind != stream:
+			r.obstacle.Store(&Violation{Kind: "conservation", Detail: "the queues are empty, but " + deficit})
+		default:
+			r.obstacle.Store(&Violation{Kind: "progress", Detail: fmt.Sprintf("the queues hold %d messages; %s", state.messages, deficit)})
+		}
+		sleep(r.ctx, min(time.Second, time.Duration(r.load.Queues)*time.Millisecond))
+		return false
+	})
+}
+
+func (r *run) release() {
+	r.releasing.open()
+	for _, c := range r.consumers {
+		c.release()
+	}
+}
+
+// cleanUp disconnects the clients, deletes the queues, and waits until the nodes have released their resources.
+func (r *run) cleanUp() {
+	r.stopClients()
+	r.clients.Wait()
+	r.deleteAll()
+	for _, n := range r.nodes {
+		lowest := int64(1 << 62)
+		r.await(func() bool {
+			memory, disk := harness.Memory(int(n.pid.Load()), "RssAnon"), harness.DiskUsage(n.Dir())
+			if mib := (memory + disk) >> 20; mib < lowest {
+				lowest = mib
+				r.advance()
+			}
+			r.obstacle.Store(&Violation{Kind: "release", Detail: fmt.Sprintf("%s keeps %d MiB of memory and %d MiB of disk without messages", n.Name(), memory>>20, disk>>20)})
+			return memory <= idleMemoryMax && disk <= idleDiskMax
+		})
+	}
+	r.obstacle.Store(&Violation{Kind: "alarm", Detail: "an alarm stays without messages"})
+	r.await(func() bool { return r.alarm() == "" })
+	r.obstacle.Store(&Violation{Kind: "service", Detail: "an unrelated client stays blocked without an alarm"})
+	for _, n := range r.nodes {
+		r.await(func() bool { return !n.blocked.Load() })
+	}
+}

@@ -1,0 +1,157 @@
+package envelope
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+	"sync/atomic"
+)
+
+const writeBytes = 64 << 10 // a publisher writes when it has encoded so much
+
+// sender is a publisher's protocol. One goroutine appends while another calls nextReceipt.
+// Sequence numbers count the messages of a connection, from 1.
+type sender interface {
+	appendMessage(dst []byte, number, sequence int) []byte
+	// appendCommit ends a transaction, or a run of messages without confirms. It causes a cumulative receipt.
+	appendCommit(dst []byte, sequence int) []byte
+	nextReceipt() (receipt, error)
+}
+
+type receipt struct {
+	sequence            int
+	cumulative, refused bool
+}
+
+var senders = map[string]func(io.ReadWriter, messages) (sender, error){amqp: newAMQPSender, stomp: newSTOMPSender, stream: newStreamSender}
+
+// publisher sends a range of messages as fast as its socket allows. After a failure it continues with the next message.
+type publisher struct {
+	run       *run
+	node      int
+	next, end int
+	connected func()
+}
+
+func (r *run) startPublishers() {
+	l := r.load
+	var connecting sync.WaitGroup
+	r.publishersLeft.Store(int64(l.Publishers))
+	for i := range l.Publishers {
+		connecting.Add(1)
+		p := &publisher{run: r, node: i % l.Nodes, next: l.Messages * i / l.Publishers, end: l.Messages * (i + 1) / l.Publishers, connected: sync.OnceFunc(connecting.Done)}
+		r.clients.Go(func() {
+			defer p.connected()
+			r.retry(fmt.Sprintf("publisher %d", i), p.publish)
+			r.publishersLeft.Add(-1)
+		})
+	}
+	connecting.Wait()
+}
+
+// publish uses one connection, and returns when all its messages have receipts.
+func (p *publisher) publish(ctx context.Context) error {
+	r := p.run
+	socket, err := r.dial(ctx, p.node, r.load.Via)
+	if err != nil {
+		return err
+	}
+	s, err := senders[r.load.Via](socket, r.messages)
+	if err != nil {
+		return err
+	}
+	r.advance()
+	p.connected()
+	if !r.publishing.wait(ctx) {
+		return ctx.Err()
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	window := &receipts{run: r, first: p.next, count: p.end - p.next, changed: make(chan struct{}, 1)}
+	r.clients.Go(func() {
+		if err := window.read(s); err != nil {
+			cancel(err)
+			socket.Close()
+		}
+	})
+	if err := p.write(ctx, socket, s, window); err != nil {
+		return errors.Join(context.Cause(ctx), err)
+	}
+	return nil
+}
+
+func (p *publisher) write(ctx context.Context, socket io.Writer, s sender, window *receipts) error {
+	l := p.run.load
+	var out []byte
+	for sequence := 1; p.next < p.end; sequence++ {
+		out = s.appendMessage(out, p.next, sequence)
+		p.next++
+		p.run.sent.Add(1)
+		waits := p.next == p.end || l.Publishing == transactions && sequence%l.Batch == 0
+		if waits && l.Publishing != confirms {
+			out = s.appendCommit(out, sequence)
+		}
+		if waits || len(out) >= writeBytes {
+			if _, err := socket.Write(out); err != nil {
+				return err
+			}
+			out = out[:0]
+			p.run.advance()
+		}
+		for waits && int(window.settled.Load()) < sequence {
+			select {
+			case <-window.changed:
+			case <-ctx.Done():
+				return ctx.Err()
+			}
+		}
+	}
+	return nil
+}
+
+// receipts tracks the outcomes of one connection's messages.
+type receipts struct {
+	run          *run
+	first, count int // of the message numbers
+	settled      atomic.Int64
+	changed      chan struct{}
+}
+
+// read enters receipts in the ledger until all messages have one.
+func (w *receipts) read(s sender) error {
+	r, settled, lowest := w.run, newBitset(w.count+1), 1
+	// Closing a channel does not promise that its unconfirmed messages survive a crash.
+	binding := r.load.Publishing != unconfirmed || r.load.Event != restart && r.load.Event != restartAll
+	for int(w.settled.Load()) < w.count {
+		got, err := s.nextReceipt()
+		switch {
+		case err != nil:
+			return err
+		case got.sequence < 1 || got.sequence > w.count:
+			return corruption(fmt.Sprintf("a receipt is for message %d of %d", got.sequence, w.count))
+		case got.refused && !r.load.refuses() && !r.disrupted.Load():
+			return fmt.Errorf("the node refused message %d, although no queue is full", w.first+got.sequence-1)
+		}
+		from := got.sequence
+		if got.cumulative {
+			from, lowest = lowest, max(lowest, got.sequence+1)
+		}
+		var added int64
+		for sequence := from; sequence <= got.sequence; sequence++ {
+			if settled.add(sequence) {
+				if added++; binding && !got.refused {
+					r.ledger.accepted.add(w.first + sequence - 1)
+				}
+			}
+		}
+		w.settled.Add(added)
+		r.advance()
+		select {
+		case w.changed <- struct{}{}:
+		default:
+		}
+	}
+	return nil
+}

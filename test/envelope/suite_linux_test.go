@@ -1,0 +1,162 @@
+package envelope
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"sync"
+	"testing"
+	"time"
+
+	"warren/test/harness"
+)
+
+const (
+	// Ten times a dimension may cost growthMax times the CPU time, and growthSlack for noise.
+	growthMax, growthSlack = 15, 500 * time.Millisecond
+	growthRounds           = 3 // that must all exceed the bound
+)
+
+func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
+
+// TestLoads is make envelope.
+func TestLoads(t *testing.T) {
+	s := newSuite(t, "envelope")
+	s.each(func(l Load, reportDir string) (string, *Violation) {
+		result := Run(t, s.binary, l, reportDir)
+		return fmt.Sprintf("%.1f s of CPU (estimate %.1f), %d MiB", result.CPU.Seconds(), l.cost().Seconds(), result.PeakMemory>>20), result.Violation
+	})
+}
+
+// TestGrowth is make envelope-growth. It compares each load with those that have a tenth of one large dimension.
+func TestGrowth(t *testing.T) {
+	s := newSuite(t, "envelope-growth")
+	s.each(func(l Load, reportDir string) (summary string, _ *Violation) {
+		if l.failsNode() { // the cost of a failure depends on its timing
+			l.Event = none
+		}
+		whole := Run(t, s.binary, l, reportDir)
+		summary = fmt.Sprintf("%.1f s of CPU", whole.CPU.Seconds())
+		for _, d := range dimensions {
+			if *d.of(&l) < d.large || whole.Violation != nil {
+				continue
+			}
+			smaller := l
+			*d.of(&smaller) /= 10
+			var tenth Result
+			for round := 1; ; round++ {
+				if tenth = Run(t, s.binary, smaller.feasible(), reportDir); tenth.Violation != nil {
+					return summary + ", with a tenth of the " + d.name, tenth.Violation
+				}
+				if whole.CPU <= growthMax*tenth.CPU+growthSlack {
+					break
+				}
+				if round == growthRounds {
+					return summary, &Violation{"growth", fmt.Sprintf("ten times the %s raise the CPU time from %v to %v", d.name, tenth.CPU, whole.CPU)}
+				}
+				if whole = Run(t, s.binary, l, reportDir); whole.Violation != nil {
+					return summary, whole.Violation
+				}
+			}
+			summary += fmt.Sprintf(", %s ×%.1f", d.name, float64(whole.CPU)/float64(tenth.CPU))
+		}
+		return summary, whole.Violation
+	})
+}
+
+// suite hands out seeds to jobs, as the environment specifies, and reports their results.
+type suite struct {
+	t       *testing.T
+	target  string // of make
+	binary  string
+	options string // that the command to repeat a load needs
+	given   *Load  // replaces the generated loads
+
+	mu                sync.Mutex
+	next, end         uint64
+	deadline          time.Time
+	loads, violations int
+}
+
+func newSuite(t *testing.T, target string) *suite {
+	s := &suite{t: t, target: target, binary: harness.Binary(t), next: number(t, "SEED", 1)}
+	if revision := os.Getenv("OLD"); revision != "" {
+		s.binary, s.options = harness.Revision(t, revision), " OLD="+revision
+	} else if filepath.Base(s.binary) != "warren" {
+		s.options = " " + harness.BinaryEnv + "=" + s.binary
+	}
+	if line := os.Getenv("LOAD"); line != "" {
+		l, err := Parse(line)
+		if err != nil {
+			t.Fatalf("LOAD: %v", err)
+		}
+		s.given = &l
+	}
+	count := uint64(1)
+	if text := os.Getenv("TIME"); text != "" {
+		limit, err := time.ParseDuration(text)
+		if err != nil {
+			t.Fatalf("TIME: %v", err)
+		}
+		s.deadline, count = time.Now().Add(limit), 1<<32
+	}
+	s.end = s.next + number(t, "LOADS", count)
+	return s
+}
+
+func number(t *testing.T, variable string, fallback uint64) uint64 {
+	n, err := strconv.ParseUint(cmp.Or(os.Getenv(variable), fmt.Sprint(fallback)), 10, 63)
+	if err != nil {
+		t.Fatalf("%s: %v", variable, err)
+	}
+	return n
+}
+
+func (s *suite) takeSeed() (seed uint64, ok bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.next++
+	return s.next - 1, s.next <= s.end && (s.deadline.IsZero() || time.Now().Before(s.deadline))
+}
+
+// each checks the loads, and fails the test if any has a violation.
+func (s *suite) each(check func(l Load, reportDir string) (summary string, _ *Violation)) {
+	reports := cmp.Or(os.Getenv("REPORTS"), filepath.Join(os.TempDir(), "warren-envelope"))
+	var jobs sync.WaitGroup
+	for range max(1, number(s.t, "JOBS", 3)) {
+		jobs.Go(func() {
+			for seed, ok := s.takeSeed(); ok; seed, ok = s.takeSeed() {
+				l, name, repeat := Generate(seed), fmt.Sprint("seed ", seed), fmt.Sprintf("SEED=%d LOADS=1", seed)
+				if s.given != nil {
+					l, name, repeat = *s.given, fmt.Sprint("run ", seed), fmt.Sprintf("LOAD='%s'", s.given)
+				}
+				dir, began := filepath.Join(reports, fmt.Sprintf("%d-%d", os.Getpid(), seed)), time.Now()
+				summary, v := check(l, dir)
+				text := fmt.Sprintf("%s: %s: %.0f s, %s\n", name, l, time.Since(began).Seconds(), summary)
+				if v != nil {
+					text += fmt.Sprintf("    VIOLATION %s: %s\n    repeat: make %s %s%s\n", v.Kind, v.Detail, s.target, repeat, s.options)
+				}
+				if _, err := os.Stat(dir); err == nil {
+					text += "    logs and profiles: " + dir + "\n"
+				}
+				s.report(text, v != nil)
+			}
+		})
+	}
+	jobs.Wait()
+	fmt.Printf("%d loads, %d violations\n", s.loads, s.violations)
+	if s.violations > 0 {
+		s.t.Fail()
+	}
+}
+
+func (s *suite) report(text string, violated bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	fmt.Print(text)
+	if s.loads++; violated {
+		s.violations++
+	}
+}

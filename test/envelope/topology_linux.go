@@ -1,0 +1,192 @@
+package envelope
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"strconv"
+	"sync"
+
+	"warren/amqp/wire"
+	"warren/mq"
+)
+
+const (
+	inputExchange = "input"
+	deadExchange  = "dead"
+	linkVHost     = "source"
+	declarers     = 12 // connections that declare, purge or delete queues at once
+)
+
+// object is a JSON object of the HTTP API.
+type object = map[string]any
+
+// sourceVHost returns the vhost of the publishers.
+func (l Load) sourceVHost() string {
+	if l.Link != none {
+		return linkVHost
+	}
+	return "/"
+}
+
+// declarations returns the requests that create a queue and bind it.
+func (l Load) declarations(queue int) []wire.Method {
+	name := queueName(queue)
+	declare := &wire.QueueDeclare{Queue: name, Durable: l.Kind == durable || l.Kind == stream, Exclusive: l.Kind == exclusive}
+	add := func(applies bool, key string, value any) {
+		if applies {
+			declare.Arguments = append(declare.Arguments, mq.Field{Key: key, Value: value})
+		}
+	}
+	add(l.Kind == stream, "x-queue-type", "stream")
+	add(l.Urgent > 0, "x-max-priority", int64(highPriority))
+	add(l.TTL > 0, "x-message-ttl", int64(l.TTL))
+	add(l.Limit > 0, "x-max-length", int64(l.Limit))
+	add(l.Limit > 0, "x-overflow", l.Overflow)
+	add(l.Dead != none, "x-dead-letter-exchange", deadExchange)
+	add(l.Dead != none, "x-dead-letter-routing-key", strconv.Itoa(queue))
+	switch l.Link {
+	case shovel:
+		return []wire.Method{declare}
+	case federation:
+		return []wire.Method{declare, &wire.ExchangeDeclare{Exchange: "federated-" + name, Type: "fanout", Durable: true}, &wire.QueueBind{Queue: name, Exchange: "federated-" + name}}
+	}
+	return []wire.Method{declare, &wire.QueueBind{Queue: name, Exchange: inputExchange}}
+}
+
+// declare creates the exchanges, and the queues that are not exclusive.
+func (r *run) declare() {
+	l := r.load
+	if l.Link != none {
+		r.request(http.MethodPut, "vhosts/"+linkVHost, object{}, nil)
+		r.request(http.MethodPut, "permissions/"+linkVHost+"/guest", object{"configure": ".*", "write": ".*", "read": ".*"}, nil)
+	}
+	input := &wire.ExchangeDeclare{Exchange: inputExchange, Type: "fanout", Durable: true}
+	if l.Delay > 0 {
+		input.Type, input.Arguments = "x-delayed-message", mq.Table{{Key: "x-delayed-type", Value: "fanout"}}
+	}
+	r.call(l.sourceVHost(), input)
+	if dead := (subscription{queue: deadQueue}).name(); l.Dead != none {
+		r.call("/", &wire.ExchangeDeclare{Exchange: deadExchange, Type: "fanout", Durable: true},
+			&wire.QueueDeclare{Queue: dead, Durable: l.Dead == durable}, &wire.QueueBind{Queue: dead, Exchange: deadExchange})
+	}
+	if l.Kind != exclusive {
+		r.callForQueues("/", l.Queues, l.declarations)
+	}
+	if l.Link == shovel {
+		r.callForQueues(linkVHost, l.Queues, func(queue int) []wire.Method {
+			return []wire.Method{&wire.QueueDeclare{Queue: queueName(queue), Durable: true}, &wire.QueueBind{Queue: queueName(queue), Exchange: inputExchange}}
+		})
+	}
+}
+
+func (r *run) startShovels() {
+	for queue := range r.load.Queues {
+		name := queueName(queue)
+		r.request(http.MethodPut, "parameters/shovel/%2F/"+name, object{"value": object{
+			"src-uri": "amqp:///" + linkVHost, "src-queue": name, "src-predeclared": true,
+			"dest-uri": "amqp://", "dest-queue": name, "dest-predeclared": true, "reconnect-delay": 1,
+		}}, nil)
+	}
+}
+
+// startFederation returns when every link has bound its upstream queue.
+func (r *run) startFederation() {
+	r.request(http.MethodPut, "parameters/federation-upstream/%2F/source", object{"value": object{"uri": "amqp:///" + linkVHost, "exchange": inputExchange, "reconnect-delay": 1}}, nil)
+	r.request(http.MethodPut, "policies/%2F/federate", object{"pattern": "^federated-", "apply-to": "exchanges", "definition": object{"federation-upstream": "source"}}, nil)
+	most := 0
+	r.await(func() bool {
+		var links []struct{ Status string }
+		r.request(http.MethodGet, "federation-links", nil, &links)
+		running := 0
+		for _, link := range links {
+			if link.Status == "running" {
+				running++
+			}
+		}
+		if running > most {
+			most = running
+			r.advance()
+		}
+		return running == r.load.Queues
+	})
+}
+
+// deleteAll removes the links and queues that remain after the clients have gone.
+func (r *run) deleteAll() {
+	l := r.load
+	if l.Link == federation {
+		r.request(http.MethodDelete, "policies/%2F/federate", nil, nil)
+	}
+	for queue := 0; l.Link == shovel && queue < l.Queues; queue++ {
+		r.request(http.MethodDelete, "parameters/shovel/%2F/"+queueName(queue), nil, nil)
+	}
+	if l.Kind != exclusive {
+		r.callForQueues("/", l.Queues, func(queue int) []wire.Method { return []wire.Method{&wire.QueueDelete{Queue: queueName(queue)}} })
+	}
+}
+
+// call sends AMQP requests that must succeed.
+func (r *run) call(vhost string, requests ...wire.Method) {
+	r.callForQueues(vhost, 1, func(int) []wire.Method { return requests })
+}
+
+// callForQueues sends the requests of each queue, through all nodes.
+func (r *run) callForQueues(vhost string, queues int, requests func(queue int) []wire.Method) {
+	ctx, cancel := context.WithCancel(r.ctx)
+	defer cancel()
+	var workers sync.WaitGroup
+	for worker := range min(declarers, queues) {
+		workers.Go(func() {
+			c, err := r.dialAMQP(ctx, worker%r.load.Nodes, vhost)
+			for queue := worker; err == nil && queue < queues; queue += declarers {
+				err = c.call(1, requests(queue)...)
+				r.advance()
+			}
+			if err != nil {
+				r.fail("service", "%v", err)
+			}
+		})
+	}
+	workers.Wait()
+}
+
+// request sends a request to the HTTP API that must succeed.
+func (r *run) request(method, path string, body, response any) {
+	if err := r.tryRequest(method, path, body, response); err != nil {
+		r.fail("service", "%s /api/%s: %v", method, path, err)
+	}
+	if method != http.MethodGet {
+		r.advance()
+	}
+}
+
+func (r *run) tryRequest(method, path string, body, response any) error {
+	var encoded []byte
+	if body != nil {
+		encoded, _ = json.Marshal(body) // it has only strings, numbers and booleans
+	}
+	site := r.nodes[0].Site()
+	request, err := http.NewRequestWithContext(r.ctx, method, site.URL+"/api/"+path, bytes.NewReader(encoded))
+	if err != nil {
+		return err
+	}
+	request.SetBasicAuth("guest", "guest")
+	request.Header.Set("Content-Type", "application/json")
+	got, err := site.Web.Do(request)
+	if err != nil {
+		return err
+	}
+	defer got.Body.Close()
+	text, err := io.ReadAll(got.Body)
+	if err == nil && got.StatusCode >= 300 {
+		err = fmt.Errorf("%s: %s", got.Status, text)
+	}
+	if err == nil && response != nil {
+		err = json.Unmarshal(text, response)
+	}
+	return err
+}

@@ -1,0 +1,173 @@
+package envelope
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"warren/amqp/wire"
+	"warren/mq/format"
+	"warren/test/harness"
+)
+
+const (
+	memoryPeriod    = 20 * time.Millisecond
+	clockPeriod     = 200 * time.Millisecond
+	bystanderPeriod = 500 * time.Millisecond
+	ctlPeriod       = 3 * time.Second
+	bystanderQueue  = "bystander"
+
+	// These two are measured on the run's clock.
+	progressPatience = 20 * time.Second
+	servicePatience  = 15 * time.Second
+
+	// The nodes may use cpuFactor times the estimated CPU time, and cpuSlack. Idle nodes and the checks use idleShare of a CPU.
+	cpuFactor, cpuSlack, idleShare = 6, 5 * time.Second, 0.1
+)
+
+// now returns the time on the run's clock, which omits the time for which the nodes waited for a CPU.
+// A busy machine therefore extends all deadlines.
+func (r *run) now() time.Duration { return time.Duration(r.clock.Load()) }
+
+// unhindered returns the part of an interval that counts on the run's clock, given a node's CPU time and waiting time in it.
+func unhindered(interval, used, waited time.Duration) time.Duration {
+	interval = min(interval, 2*clockPeriod) // the rest was a delay of the suite itself
+	if waited <= 0 {
+		return interval
+	}
+	return max(interval-waited, time.Duration(float64(interval)*float64(used)/float64(used+waited)))
+}
+
+// watchMemory fails the run if a node exceeds its memory.
+func (r *run) watchMemory() {
+	for sleep(r.ctx, memoryPeriod) {
+		for _, n := range r.nodes {
+			used := harness.Memory(int(n.pid.Load()), "RssAnon")
+			r.peakMemory.Store(max(r.peakMemory.Load(), used))
+			if used > memoryLimit {
+				r.fail("memory", "%s uses %d MiB of %d MiB", n.Name(), used>>20, memoryLimit>>20)
+			}
+		}
+	}
+}
+
+// watchProgress advances the clock, and fails the run if it makes no progress or uses too much CPU time.
+func (r *run) watchProgress() {
+	type usage struct{ used, waited time.Duration }
+	seen := map[int]usage{}
+	var progress int64
+	var progressAt time.Duration
+	began := time.Now()
+	for last := began; sleep(r.ctx, clockPeriod); {
+		interval := time.Since(last)
+		last = last.Add(interval)
+		counted, used := interval, time.Duration(0)
+		for _, n := range r.nodes {
+			pid := int(n.pid.Load())
+			if now := (usage{harness.CPUTime(pid), harness.CPUWait(pid)}); now.used > 0 {
+				used += now.used - seen[pid].used
+				counted = min(counted, unhindered(interval, now.used-seen[pid].used, now.waited-seen[pid].waited))
+				seen[pid] = now
+			}
+		}
+		r.clock.Add(int64(counted))
+		if p := r.progress.Load(); p != progress {
+			progress, progressAt = p, r.now()
+		} else if r.now()-progressAt > progressPatience {
+			r.failStalled()
+		}
+		idle := time.Duration(idleShare * float64(r.load.Nodes) * float64(time.Since(began)))
+		if total, bound := time.Duration(r.cpu.Add(int64(used))), cpuFactor*r.load.cost()+cpuSlack+idle; total > bound {
+			r.fail("cost", "the nodes have used %.1f s of CPU time for a load that is estimated at %.1f s", total.Seconds(), r.load.cost().Seconds())
+		}
+	}
+}
+
+func (r *run) failStalled() {
+	kind, detail := "progress", fmt.Sprintf("%d of %d messages are sent, and %d deliveries arrived", r.sent.Load(), r.load.Messages, r.ledger.arrivals.Load())
+	if v := r.obstacle.Load(); v != nil {
+		kind, detail = v.Kind, v.Detail
+	}
+	if name := r.alarm(); name != "" {
+		detail += "; " + name + " has an alarm"
+	}
+	if err := r.clientError.Load(); err != nil {
+		detail += "; the last client error was: " + *err
+	}
+	r.fail(kind, "no progress for %v: %s", progressPatience, detail)
+}
+
+// watchService fails the run if a node does not serve ctl, or does not serve the bystander although there is no alarm.
+func (r *run) watchService(n *node) {
+	for sleep(r.ctx, clockPeriod) {
+		now := r.now()
+		if n.down.Load() {
+			n.answered.Store(int64(now))
+		}
+		waited := now - time.Duration(n.served.Load())
+		if n.down.Load() || n.blocked.Load() || waited > servicePatience/3 && r.alarm() != "" {
+			n.served.Store(int64(now))
+		} else if waited > servicePatience {
+			r.fail("service", "%s has not served an unrelated client for %v, without an alarm; last error: %s", n.Name(), servicePatience, *n.lastError.Load())
+		}
+		if now-time.Duration(n.answered.Load()) > servicePatience+ctlPeriod {
+			r.fail("service", "%s has not answered ctl for %v; last error: %s", n.Name(), servicePatience, *n.lastError.Load())
+		}
+	}
+}
+
+// runCtl asks for a node's status regularly.
+func (r *run) runCtl(n *node) {
+	for sleep(r.ctx, ctlPeriod) {
+		if out, err := n.Ctl("status"); err != nil {
+			n.lastError.Store(new(fmt.Sprintf("ctl: %v: %s", err, strings.TrimSpace(out))))
+		} else {
+			n.answered.Store(int64(r.now()))
+		}
+	}
+}
+
+// runBystander sends small messages through a durable queue that has nothing to do with the load.
+func (r *run) runBystander(index int, ready func()) {
+	defer ready()
+	for n := r.nodes[index]; r.ctx.Err() == nil; sleep(r.ctx, bystanderPeriod) {
+		ctx, cancel := context.WithCancel(r.ctx)
+		err := r.exchangeMessages(ctx, index, ready)
+		cancel()
+		n.blocked.Store(false)
+		n.lastError.Store(new(fmt.Sprint(err)))
+	}
+}
+
+func (r *run) exchangeMessages(ctx context.Context, index int, ready func()) error {
+	n, queue := r.nodes[index], fmt.Sprint(bystanderQueue, index)
+	c, err := r.dialAMQP(ctx, index, "/")
+	if err != nil {
+		return err
+	}
+	c.blocked = n.blocked.Store
+	err = c.call(1, &wire.QueueDeclare{Queue: queue, Durable: true}, &wire.ConfirmSelect{}, &wire.BasicConsume{Queue: queue})
+	publish := appendPublishHead(nil, "", queue, 0, format.Properties{})
+	for ; err == nil && ctx.Err() == nil; sleep(ctx, bystanderPeriod) {
+		_, err = c.Write(publish)
+		for confirmed, delivered := false, false; err == nil && !(confirmed && delivered); {
+			var m wire.Method
+			switch m, err = c.nextMethod(); m := m.(type) {
+			case nil:
+			case *wire.BasicAck:
+				confirmed = true
+			case *wire.BasicDeliver:
+				delivered = true
+				_, err = c.Write(wire.AppendAck(nil, 1, m.DeliveryTag, false))
+			default:
+				err = fmt.Errorf("the node sent %s", wire.MethodName(m.ID()))
+			}
+		}
+		if err == nil {
+			n.served.Store(int64(r.now()))
+			ready()
+		}
+	}
+	return err
+}
