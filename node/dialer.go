@@ -4,9 +4,12 @@ import (
 	"context"
 	"crypto/tls"
 	"net"
+	"path/filepath"
 
+	"warren/amqp/client"
 	"warren/bridge/dial"
 	"warren/bridge/uri"
+	"warren/internal/budget"
 	"warren/node/certificate"
 )
 
@@ -22,6 +25,7 @@ func (n *Node) newDialer() *dial.Dialer {
 		Serve:   func(nc net.Conn) { n.clients.ServeConn(context.Background(), nc, protocol) },
 		TLS:     linkTLS,
 		Network: n.cfg.Network,
+		Memory:  client.Memory{Account: n.alarm.Budget.Account(budget.Links), Spool: client.NewSpool(filepath.Join(n.cfg.DataDir, "links.spool"))},
 	}
 }
 

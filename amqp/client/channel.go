@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"sync/atomic"
 
 	"warren/amqp/wire"
@@ -24,6 +25,7 @@ type Channel struct {
 	response chan wire.Method
 	closed   chan struct{}          // receives a value after channel.close-ok
 	consumer atomic.Pointer[string] // its tag
+	discards atomic.Bool            // see DiscardContent
 	incoming incoming               // belongs to the connection's reader
 	identity [16]byte               // of the next delivery; likewise
 
@@ -34,7 +36,7 @@ type Channel struct {
 
 func newChannel(c *Conn, number uint16) *Channel {
 	return &Channel{
-		Deliveries: newInbox[Delivery](c.flow), Confirms: newInbox[Confirm](c.flow),
+		Deliveries: newInbox[Delivery](), Confirms: newInbox[Confirm](),
 		conn: c, number: number, life: newLifetime(c.life.ctx),
 		turn: make(chan struct{}, 1), response: make(chan wire.Method, 1), closed: make(chan struct{}, 1),
 	}
@@ -47,7 +49,13 @@ func (ch *Channel) Done() <-chan struct{} { return ch.life.ctx.Done() }
 func (ch *Channel) Err() error { return context.Cause(ch.life.ctx) }
 
 // Close closes the channel, and waits until the server has processed its earlier frames.
+// It discards the deliveries that have not been taken.
 func (ch *Channel) Close(ctx context.Context) error {
+	defer func() {
+		for _, d := range ch.Deliveries.Take(math.MaxInt) {
+			d.Lease.Release()
+		}
+	}()
 	defer ch.conn.flow.override()()
 	if ch.Err() != nil || !ch.finish(ErrClosed, &wire.ChannelClose{ReplyCode: replySuccess, ReplyText: "closed"}) {
 		return ch.Err()
@@ -69,7 +77,8 @@ func (ch *Channel) finish(reason error, last wire.Method) (first bool) {
 		return wire.AppendMethod(dst, ch.number, last)
 	})
 	ch.life.end(reason)
-	ch.Deliveries.detach()
+	ch.Deliveries.detach() // first, so that no user finds a delivery without content
+	ch.DiscardContent()
 	ch.Confirms.detach()
 	return first
 }
@@ -100,7 +109,9 @@ func call[Response wire.Method](ctx context.Context, ch *Channel, request wire.M
 	if err := ch.Err(); err != nil {
 		return none, err
 	}
-	defer ch.conn.flow.override()()
+	if ctx.Value(behindDeliveriesKey{}) == nil {
+		defer ch.conn.flow.override()() // the response may follow deliveries
+	}
 	ch.send(request)
 	var err error
 	select {

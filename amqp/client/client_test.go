@@ -60,6 +60,10 @@ func (p *peer) deliver(tag uint64, properties, body []byte) error {
 
 // connected runs a test with a connection whose channel 1 is open.
 func connected(t *testing.T, test func(*testing.T, *peer, *Conn, *Channel)) {
+	connectedWith(t, Memory{}, test)
+}
+
+func connectedWith(t *testing.T, memory Memory, test func(*testing.T, *peer, *Conn, *Channel)) {
 	synctest.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()
 		defer far.Close()
@@ -72,7 +76,7 @@ func connected(t *testing.T, test func(*testing.T, *peer, *Conn, *Channel)) {
 			p.respond(&wire.ConnectionOpenOk{})
 			p.respond(&wire.ChannelOpenOk{})
 		}()
-		c, err := Open(t.Context(), near, Config{})
+		c, err := Open(t.Context(), near, Config{Memory: memory})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -115,22 +119,24 @@ func (p *peer) flood(messages int, then func()) *atomic.Int64 {
 	return sent
 }
 
-func TestTheReaderStopsUntilDeliveriesAreTaken(t *testing.T) {
+func TestTheReaderStopsUntilDeliveriesAreReleased(t *testing.T) {
 	connected(t, func(t *testing.T, p *peer, _ *Conn, ch *Channel) {
-		sent := p.flood(12, func() {})
-		if n := sent.Load(); n != untakenBytesMax>>20 {
+		sent := p.flood(24, func() {})
+		if n := sent.Load(); n != windowMax>>20 {
 			t.Fatalf("the client read %d MiB", n)
 		}
-		ch.Deliveries.Take(5)
-		if synctest.Wait(); sent.Load() != 12 {
-			t.Errorf("the client read %d of 12 messages after 5 were taken", sent.Load())
+		for _, d := range ch.Deliveries.Take(5) {
+			d.Lease.Release()
+		}
+		if synctest.Wait(); sent.Load() != 24 {
+			t.Errorf("the client read %d of 24 messages after 5 were released", sent.Load())
 		}
 	})
 }
 
 func TestAResponseIsNotHeldBackByUntakenDeliveries(t *testing.T) {
 	connected(t, func(t *testing.T, p *peer, _ *Conn, ch *Channel) {
-		p.flood(12, func() { p.respond(&wire.TxCommitOk{}) })
+		p.flood(24, func() { p.respond(&wire.TxCommitOk{}) })
 		if err := ch.Commit(t.Context()); err != nil {
 			t.Error(err)
 		}
@@ -141,7 +147,7 @@ func TestPublishWaitsForAServerThatDoesNotRead(t *testing.T) {
 	connected(t, func(t *testing.T, _ *peer, _ *Conn, ch *Channel) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		message := append(mq.NewContent("", "q", nil, 0), make([]byte, unsentBytesMax/4)...)
+		message := append(mq.NewContent("", "q", nil, 0), make([]byte, unsentBodyBytesMax/4)...)
 		for range 20 {
 			if _, err := ch.Publish(ctx, Publishing{Content: message}); errors.Is(err, context.DeadlineExceeded) {
 				return
@@ -161,7 +167,7 @@ func TestAServerThatDoesNotReadCannotPileUpReplies(t *testing.T) {
 			}
 			_, _ = p.nc.Write(bytes.Repeat(wire.AppendMethod(nil, 1, request), 10_000))
 			synctest.Wait()
-			if n := len(c.out.take(nil)); n > 1<<10 {
+			if n := c.out.meter.Bytes(); n > 1<<10 {
 				t.Errorf("%T: %d bytes of replies are buffered", request, n)
 			}
 		})
@@ -179,7 +185,7 @@ func TestAHugeFrameIsRefusedWhateverTheServerOffers(t *testing.T) {
 
 func TestDeliveriesBeforeAResponseAreBounded(t *testing.T) {
 	connected(t, func(t *testing.T, p *peer, c *Conn, ch *Channel) {
-		c.flow.bytes.Store(overrunBytesMax - 1<<20) // as if they had arrived
+		c.flow.meter.Add(overrunBytesMax - 1<<20) // as if they had arrived
 		p.flood(4, func() { p.respond(&wire.TxCommitOk{}) })
 		if err := ch.Commit(t.Context()); err == nil || !strings.Contains(err.Error(), "prefetch") {
 			t.Errorf("got %v", err)

@@ -1,6 +1,6 @@
 // Package client is the AMQP 0-9-1 client of links. Unlike a general client, it passes the bytes
-// of properties through unchanged, and bounds its buffers in bytes. Its types are safe for
-// concurrent use.
+// of properties through unchanged, and keeps messages within the node's budget. Its types
+// are safe for concurrent use, unless they say otherwise.
 package client
 
 import (
@@ -57,7 +57,7 @@ func newLifetime(parent context.Context) lifetime {
 // Open performs the handshake on nc, which it then owns. ctx limits only the handshake.
 func Open(ctx context.Context, nc net.Conn, config Config) (*Conn, error) {
 	c := &Conn{nc: nc, channels: map[uint16]*Channel{}, life: newLifetime(context.Background())}
-	c.in, c.out, c.flow = wire.NewReader(timedReader{c}, 0), newWriter(), newFlow()
+	c.in, c.out, c.flow = wire.NewReader(timedReader{c}, 0), newWriter(config.Memory.Account), newFlow(config.Memory, c.life.end)
 	context.AfterFunc(c.life.ctx, func() { nc.Close() })
 	stop := context.AfterFunc(ctx, func() { c.life.end(context.Cause(ctx)) })
 	err := c.handshake(config)
@@ -71,7 +71,7 @@ func Open(ctx context.Context, nc net.Conn, config Config) (*Conn, error) {
 	c.extended, c.evidence = hasCapability(c.server, wire.LinkCapability), hasCapability(c.server, wire.EvidenceCapability)
 	c.run.Store(firstRun(config.Serial))
 	go func() { c.life.end(c.read()) }()
-	go func() { c.life.end(c.out.run(c.life.ctx, nc, c.heartbeat/2)) }()
+	go func() { c.life.end(c.out.run(c.life.ctx, nc, c.heartbeat/2, c.frameMax)) }()
 	return c, nil
 }
 
@@ -92,9 +92,6 @@ func (c *Conn) Blocked() string {
 	return ""
 }
 
-// Congested reports whether the inboxes are full. A request would then read all deliveries that the server has sent.
-func (c *Conn) Congested() bool { return c.flow.bytes.Load() >= untakenBytesMax }
-
 // Done is closed when the connection has ended.
 func (c *Conn) Done() <-chan struct{} { return c.life.ctx.Done() }
 
@@ -102,9 +99,9 @@ func (c *Conn) Done() <-chan struct{} { return c.life.ctx.Done() }
 func (c *Conn) Err() error { return context.Cause(c.life.ctx) }
 
 // Close sends the frames that are still buffered, and closes the connection. It waits at most
-// closeTimeout for the server.
+// closeTimeout for the server. It releases all leases, so it must also be called after a failure.
 func (c *Conn) Close() {
-	defer c.flow.override()()
+	c.flow.close()
 	c.out.finish(&wire.ConnectionClose{ReplyCode: replySuccess, ReplyText: "closed"})
 	timeout := time.NewTimer(closeTimeout)
 	defer timeout.Stop()

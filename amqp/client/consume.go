@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"math"
+	"slices"
 	"time"
 
 	"warren/amqp/wire"
@@ -13,15 +14,31 @@ import (
 // acknowledgement without notice and delivers the message again, so a link would forward it twice.
 const consumerTimeout = 365 * 24 * time.Hour
 
-// Delivery is a message from the channel's consumer. The receiver owns its Content.
+// Delivery is a message from the channel's consumer. The receiver owns its Content, and must release its Lease.
 type Delivery struct {
 	Tag         uint64
 	Redelivered bool
-	Content     mq.Content
+	Content     mq.Content // lacks the body if that is Lease.Spooled; nil after DiscardContent
+	Lease       Lease
 	Identity    [16]byte // zero without RequestIdentities
 }
 
-func (d Delivery) size() int { return itemBytes + len(d.Content) }
+// Load returns the complete message in memory, for a caller that needs a body of a known, moderate size.
+func (d *Delivery) Load() (mq.Content, error) {
+	spooled := d.Lease.Spooled()
+	if spooled == nil {
+		return d.Content, nil
+	}
+	content := append(slices.Clip(d.Content), make([]byte, spooled.Len())...)
+	_, err := spooled.ReadAt(content.Body(), 0)
+	return content, err
+}
+
+// DiscardContent makes further deliveries arrive without Content. They then need no room in the window.
+func (ch *Channel) DiscardContent() {
+	ch.discards.Store(true)
+	signal(ch.conn.flow.wake)
+}
 
 // Consume starts a consumer. The server chooses the tag if it is empty.
 func (ch *Channel) Consume(ctx context.Context, tag string, spec mq.ConsumeSpec) error {

@@ -28,6 +28,7 @@ type Config struct {
 	FrameMax              uint32
 	ChannelMax            uint16
 	Serial                uint64 // rises with each connection of a link within an epoch; see Deduplicate
+	Memory                Memory
 }
 
 func (c *Conn) handshake(config Config) error {

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"bytes"
 	"context"
 
 	"warren/amqp/wire"
@@ -11,7 +12,8 @@ const classBasic = 60
 
 // Publishing is a message to publish to its Content's exchange and routing key.
 type Publishing struct {
-	Content   mq.Content // Publish does not retain it
+	Content   mq.Content   // must not change after Publish
+	Spooled   *SpooledBody // the body, if Content lacks it
 	Mandatory bool
 	// The other fields need an Extended connection.
 	Key    [16]byte // see Deduplicate; zero for none
@@ -27,10 +29,8 @@ type Confirm struct {
 	Seq      uint64
 	Multiple bool // it also covers all earlier publishes that have no verdict
 	Outcome  mq.Outcome
-	Returned mq.Content
+	Returned mq.Content // only the exchange and the routing key
 }
-
-func (c Confirm) size() int { return itemBytes + len(c.Returned) }
 
 // SelectConfirms requests a Confirm for each publish. It must precede the first Publish.
 func (ch *Channel) SelectConfirms(ctx context.Context) error {
@@ -58,10 +58,19 @@ func (ch *Channel) Publish(ctx context.Context, p Publishing) (seq uint64, _ err
 		ch.published++
 		seq = ch.published
 		body := p.Content.Body()
+		size := len(body) + p.Spooled.Len()
 		dst = p.appendMark(dst, ch.number, seq)
 		dst = wire.AppendMethod(dst, ch.number, &wire.BasicPublish{Exchange: p.Content.Exchange(), RoutingKey: p.Content.RoutingKey(), Mandatory: p.Mandatory})
-		dst = wire.AppendHeader(dst, ch.number, classBasic, uint64(len(body)), p.Content.Properties())
-		return wire.AppendBody(dst, ch.number, body, ch.conn.frameMax)
+		dst = wire.AppendHeader(dst, ch.number, classBasic, uint64(size), p.Content.Properties())
+		switch {
+		case p.Spooled != nil:
+			ch.conn.out.insertLocked(largeBody{at: len(dst), channel: ch.number, size: size, from: p.Spooled})
+		case size > smallBodyBytes:
+			ch.conn.out.insertLocked(largeBody{at: len(dst), channel: ch.number, size: size, from: bytes.NewReader(body)})
+		default:
+			dst = wire.AppendBody(dst, ch.number, body, ch.conn.frameMax)
+		}
+		return dst
 	})
 	if seq == 0 { // the channel is being closed
 		<-ch.Done()

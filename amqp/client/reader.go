@@ -14,8 +14,8 @@ import (
 const (
 	// bodyBytesMax is the highest max_message_size of RabbitMQ and Warren.
 	bodyBytesMax = 512 << 20
-	// bodyBytesAhead is the most memory that is allocated for body frames that have not arrived.
-	bodyBytesAhead = 4 << 20
+	// untakenConfirmsMax is far above the number of publishes that a link leaves unconfirmed.
+	untakenConfirmsMax = 1 << 17
 	// frameBytesMax is the highest frame_max. The reader accepts it whatever has been negotiated,
 	// because a server cannot split a content header.
 	frameBytesMax = 1 << 20
@@ -44,9 +44,6 @@ func readError(err error) error {
 // read dispatches frames until the connection ends.
 func (c *Conn) read() error {
 	for {
-		if err := c.flow.await(c.life.ctx); err != nil {
-			return err
-		}
 		f, err := c.in.Next()
 		switch {
 		case err != nil:
@@ -85,11 +82,16 @@ func (c *Conn) receive(f wire.Frame) error {
 	return nil
 }
 
-// checkReplies fails if the server keeps sending requests without reading the replies.
-func (c *Conn) checkReplies(m wire.Method) error {
+// checkReplies fails if the server keeps sending requests without reading the replies, or keeps
+// answering publishes that were not made.
+func (ch *Channel) checkReplies(m wire.Method) error {
 	switch m.(type) {
+	case *wire.BasicAck, *wire.BasicNack, *wire.BasicReturn:
+		if ch.Confirms.Len() > untakenConfirmsMax {
+			return protocolError("it sends more confirms than there are publishes")
+		}
 	case *wire.ChannelFlow, *wire.ChannelClose:
-		if c.out.replies.Add(1) > unsentRepliesMax {
+		if ch.conn.out.replies.Add(1) > unsentRepliesMax {
 			return protocolError("it does not read the replies to its requests")
 		}
 	}
@@ -102,7 +104,8 @@ type incoming struct {
 	active        bool
 	returned      bool
 	exchange, key string
-	delivery      Delivery // its Content is nil before the content header
+	inBody        bool     // the content header has arrived
+	delivery      Delivery // its Content is nil if that is discarded
 	missing       uint64   // bytes of the body
 }
 
@@ -114,39 +117,62 @@ func (ch *Channel) receive(f wire.Frame) error {
 		if err != nil {
 			return protocolError(err)
 		}
-		*in = incoming{} // a method aborts the content before it
+		in.delivery.Lease.Release() // a method aborts the content before it
+		*in = incoming{}
 		ch.receiveMethod(m)
-		return ch.conn.checkReplies(m)
-	case !in.active || (f.Type == wire.FrameHeader) != (in.delivery.Content == nil):
+		return ch.checkReplies(m)
+	case !in.active || (f.Type == wire.FrameHeader) == in.inBody:
 		return protocolError("unexpected content frame")
 	case f.Type == wire.FrameHeader:
-		_, size, properties, err := wire.ParseHeader(f.Payload)
-		if err != nil {
-			return protocolError(err)
+		if err := ch.receiveHeader(f.Payload); err != nil {
+			return err
 		}
-		if size > bodyBytesMax {
-			return protocolError(fmt.Sprintf("a message of %d bytes", size))
-		}
-		in.delivery.Content, in.missing = mq.NewContent(in.exchange, in.key, properties, int(min(size, bodyBytesAhead))), size
 	case uint64(len(f.Payload)) > in.missing:
 		return protocolError("a body is longer than its header says")
 	default:
-		in.delivery.Content = append(in.delivery.Content, f.Payload...)
+		if spooled := in.delivery.Lease.spooled; spooled != nil {
+			// Conn.Close releases the body, and still awaits its response.
+			if err := spooled.append(f.Payload); err != nil && err != errReleased {
+				return err
+			}
+		} else if in.delivery.Content != nil {
+			in.delivery.Content = append(in.delivery.Content, f.Payload...)
+		}
 		in.missing -= uint64(len(f.Payload))
 	}
 	if in.missing > 0 {
 		return nil
 	}
 	if in.returned {
-		ch.Confirms.put(Confirm{Outcome: mq.Unroutable, Returned: in.delivery.Content})
-	} else {
-		ch.Deliveries.put(in.delivery)
+		ch.Confirms.put(Confirm{Outcome: mq.Unroutable, Returned: mq.NewContent(in.exchange, in.key, nil, 0)})
+	} else if closing := in.delivery.Content == nil && !ch.discards.Load(); closing || !ch.Deliveries.put(in.delivery) {
+		in.delivery.Lease.Release()
 	}
 	if in.got {
 		ch.respond(&wire.BasicGetOk{})
 	}
 	*in = incoming{}
 	return nil
+}
+
+// receiveHeader reserves the space for a delivery. The reader pauses only here, so it reads all
+// confirms, responses and heartbeats that precede the next delivery.
+func (ch *Channel) receiveHeader(payload []byte) error {
+	in := &ch.incoming
+	_, size, properties, err := wire.ParseHeader(payload)
+	if err != nil {
+		return protocolError(err)
+	}
+	if size > bodyBytesMax {
+		return protocolError(fmt.Sprintf("a message of %d bytes", size))
+	}
+	in.inBody, in.missing = true, size
+	wanted := func() bool { return !in.returned && !ch.discards.Load() }
+	lease, err := ch.conn.flow.admit(ch.conn.life.ctx, mq.HeadBytes(in.exchange, in.key, properties), int(size), wanted)
+	if lease != (Lease{}) {
+		in.delivery.Lease, in.delivery.Content = lease, mq.NewContent(in.exchange, in.key, properties, int(size)-lease.spooled.Len())
+	}
+	return err
 }
 
 func (ch *Channel) receiveMethod(m wire.Method) {

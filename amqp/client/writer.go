@@ -4,15 +4,38 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"warren/amqp/wire"
+	"warren/internal/budget"
 )
 
-// unsentBytesMax is the size of the buffer at which publishes wait.
-const unsentBytesMax = 1 << 20
+const (
+	// unsentBytesMax is the size of the buffer at which publishes wait.
+	unsentBytesMax = 64 << 10
+	// unsentBodyBytesMax is the same for large bodies, which the buffer only refers to.
+	unsentBodyBytesMax = 1 << 20
+	// writeBytes is the size of the writes in which large bodies are sent.
+	writeBytes = 64 << 10
+)
+
+// batch is the frames of a writer's next write.
+type batch struct {
+	frames    *[]byte // nil if the batch is empty
+	bodies    []largeBody
+	bodyBytes int
+}
+
+// largeBody is a body that is divided into frames only as it is written.
+type largeBody struct {
+	at      int // its place in the batch's frames
+	channel uint16
+	size    int
+	from    io.ReaderAt
+}
 
 // unsentRepliesMax limits the replies in the buffer, because the reader adds them without waiting.
 const unsentRepliesMax = 64
@@ -20,15 +43,32 @@ const unsentRepliesMax = 64
 // writer sends frames on its own goroutine. Frames that are added during a write share the next.
 type writer struct {
 	wake    chan struct{}
+	buffers sync.Pool    // of *[]byte; the collector empties it, so an idle connection has none
 	replies atomic.Int32 // to the server's requests, since unsent was taken
 
 	mu       sync.Mutex
-	unsent   []byte
+	unsent   batch
+	meter    budget.Meter  // counts the frames until they are written
 	room     chan struct{} // closed when unsent is taken; nil unless a publish waits
 	finished bool          // the last frame has been added
 }
 
-func newWriter() *writer { return &writer{wake: make(chan struct{}, 1)} }
+func newWriter(account *budget.Account) *writer {
+	return &writer{wake: make(chan struct{}, 1), meter: budget.Meter{Account: account}}
+}
+
+func (w *writer) buffer() *[]byte {
+	if buffer, ok := w.buffers.Get().(*[]byte); ok {
+		return buffer
+	}
+	return new([]byte)
+}
+
+func (w *writer) recycle(buffer *[]byte) {
+	if *buffer = (*buffer)[:0]; cap(*buffer) <= 2*unsentBytesMax {
+		w.buffers.Put(buffer)
+	}
+}
 
 // add appends frames without waiting. Calls of the function do not overlap.
 func (w *writer) add(frames func(dst []byte) []byte) {
@@ -37,10 +77,19 @@ func (w *writer) add(frames func(dst []byte) []byte) {
 	if w.finished {
 		return
 	}
-	if len(w.unsent) == 0 {
+	if w.unsent.frames == nil {
+		w.unsent.frames = w.buffer()
 		signal(w.wake)
 	}
-	w.unsent = frames(w.unsent)
+	before := *w.unsent.frames
+	*w.unsent.frames = frames(before)
+	w.meter.Add(int64(len(*w.unsent.frames) - len(before)))
+}
+
+// insertLocked adds a large body. Only the function that is passed to add may call it.
+func (w *writer) insertLocked(body largeBody) {
+	w.unsent.bodies = append(w.unsent.bodies, body)
+	w.unsent.bodyBytes += body.size
 }
 
 // finish adds the last frame of the connection.
@@ -55,13 +104,13 @@ func (w *writer) finish(m wire.Method) {
 func (w *writer) full() <-chan struct{} {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if len(w.unsent) >= unsentBytesMax && w.room == nil {
+	if b := &w.unsent; w.room == nil && b.frames != nil && (len(*b.frames) >= unsentBytesMax || b.bodyBytes >= unsentBodyBytesMax) {
 		w.room = make(chan struct{})
 	}
 	return w.room
 }
 
-func (w *writer) take(spare []byte) []byte {
+func (w *writer) take() batch {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.room != nil {
@@ -70,39 +119,86 @@ func (w *writer) take(spare []byte) []byte {
 	}
 	w.replies.Store(0)
 	taken := w.unsent
-	w.unsent = spare[:0]
+	w.unsent = batch{}
 	return taken
+}
+
+// discard drops the unsent frames, and all that are added later.
+func (w *writer) discard() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.unsent, w.finished = batch{}, true
+	w.meter.ReleaseAll()
 }
 
 // run writes until ctx ends or a write fails. Writes have no deadline, because a server with a
 // resource alarm stops reading. The reader detects a dead server by its missing heartbeats.
-func (w *writer) run(ctx context.Context, to io.Writer, heartbeat time.Duration) error {
+func (w *writer) run(ctx context.Context, to io.Writer, heartbeat time.Duration, frameMax uint32) error {
+	defer w.discard()
 	var beat <-chan time.Time
 	if heartbeat > 0 {
 		ticker := time.NewTicker(heartbeat)
 		defer ticker.Stop()
 		beat = ticker.C
 	}
-	var batch []byte
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-beat:
-			batch = nil // an idle connection keeps no large buffer
 			w.add(wire.AppendHeartbeat)
 		case <-w.wake:
 		}
-		if batch = w.take(batch); len(batch) == 0 {
+		b := w.take()
+		if b.frames == nil {
 			continue
 		}
-		if _, err := to.Write(batch); err != nil {
-			return fmt.Errorf("the connection was lost: %w", err)
+		if err := w.write(to, b, frameMax); err != nil {
+			return err
 		}
-		if cap(batch) > 2*unsentBytesMax {
-			batch = nil
+		w.meter.Release(int64(len(*b.frames)))
+		w.recycle(b.frames)
+	}
+}
+
+// write sends a batch. If a body cannot be read, the connection ends within that message, so the server discards it.
+func (w *writer) write(to io.Writer, b batch, frameMax uint32) error {
+	if len(b.bodies) == 0 {
+		return writeFrames(to, *b.frames)
+	}
+	buffer := w.buffer()
+	defer w.recycle(buffer)
+	out, copied := slices.Grow(*buffer, writeBytes), 0
+	*buffer = out
+	for i, body := range b.bodies {
+		b.bodies[i] = largeBody{} // its lease may end before the batch does
+		out, copied = append(out, (*b.frames)[copied:body.at]...), body.at
+		for offset := 0; offset < body.size; {
+			if len(out) > writeBytes-smallBodyBytes {
+				if err := writeFrames(to, out); err != nil {
+					return err
+				}
+				out = out[:0]
+			}
+			n := min(body.size-offset, min(writeBytes-len(out), int(frameMax))-wire.FrameOverhead)
+			payload := out[:cap(out)][len(out)+wire.FrameOverhead-1:][:n] // its place in the frame, within the capacity
+			if _, err := body.from.ReadAt(payload, int64(offset)); err != nil {
+				return err
+			}
+			out, offset = wire.AppendBody(out, body.channel, payload, frameMax), offset+n
 		}
 	}
+	return writeFrames(to, append(out, (*b.frames)[copied:]...))
+}
+
+func writeFrames(to io.Writer, frames []byte) error {
+	if len(frames) == 0 {
+		return nil
+	}
+	if _, err := to.Write(frames); err != nil {
+		return fmt.Errorf("the connection was lost: %w", err)
+	}
+	return nil
 }
 
 // signal wakes the receiver of a channel with a capacity of one.

@@ -33,6 +33,8 @@ type Dialer struct {
 	Serve func(net.Conn)
 	// TLS reads the files of a URI, whose paths have been checked.
 	TLS func(uri.TLS) (*tls.Config, error)
+	// Memory holds the messages of all links.
+	Memory client.Memory
 	// Network replaces the operating system's network, if it is set.
 	Network interface {
 		Dial(ctx context.Context, address string) (net.Conn, error)
@@ -80,6 +82,7 @@ func (d *Dialer) dial(ctx context.Context, u uri.URI, as As) (*client.Conn, erro
 	config := client.Config{
 		VHost: u.VHost(), User: cmp.Or(o.User, "guest"), Password: cmp.Or(o.Password, "guest"), Name: as.Name,
 		Mechanisms: o.Mechanisms, Heartbeat: o.Heartbeat, FrameMax: o.FrameMax, ChannelMax: o.ChannelMax, Serial: d.serial.Add(1),
+		Memory: d.Memory,
 	}
 	if u.IsLocal() {
 		config.Heartbeat = -1 // the connection cannot fail silently

@@ -61,6 +61,7 @@ func (s *Service) use(ctx context.Context, st *state, p product, q remoteQueue) 
 	if err != nil {
 		return err
 	}
+	ch.DiscardContent()
 	if err := ch.Consume(ctx, rounds.Prefix+"renew", mq.ConsumeSpec{Queue: q.Name, Prefetch: 1, Priority: -1}); err != nil {
 		return err
 	}

@@ -71,6 +71,7 @@ func ShareLock(ctx context.Context, c *client.Conn, queue string) error {
 	if err != nil {
 		return err
 	}
+	ch.DiscardContent() // a message in the lock would keep its part of the connection's window
 	if _, err = ch.Change(ctx, shared); err == nil {
 		err = ch.Consume(ctx, "", mq.ConsumeSpec{Queue: shared.Name, Prefetch: 1})
 	}
@@ -129,6 +130,7 @@ func checkDeletable(ctx context.Context, c *client.Conn, buffer string) error {
 	if err != nil {
 		return err
 	}
+	ch.DiscardContent()
 	late, err := ch.Get(ctx, buffer) // fails for a stream, whose count is some seconds old
 	if err == nil {
 		err = ch.Close(ctx) // returns a late message

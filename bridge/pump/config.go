@@ -34,6 +34,13 @@ func (m AckMode) String() string { return ackModeNames[m] }
 // prefetchMax replaces a higher or unlimited prefetch.
 const prefetchMax = 16384
 
+// prefetchLimit returns the highest prefetch for links that share the given memory. Brokers keep state for each
+// unacknowledged message and each deduplication key, so a small node allows little more than the default.
+func prefetchLimit(memory int64) uint16 {
+	const floor, bytesPerMessage = 1000, 8 << 10
+	return uint16(min(max(memory/bytesPerMessage, floor), prefetchMax))
+}
+
 // Config describes what a pump forwards.
 type Config struct {
 	ID       bridge.ID // names the destination's deduplication window
@@ -84,7 +91,7 @@ type Config struct {
 // Message is a message between the source and the destination. It is published to the exchange
 // and routing key of its Content. A message for the default exchange or for Queue is mandatory.
 type Message struct {
-	Content     mq.Content
+	Content     mq.Content // lacks the body if that is on disk
 	Redelivered bool
 	Queue       string // see client.Publishing
 	// Hold, with the result false, leaves the message at the source. The caller must then end the run.

@@ -35,7 +35,7 @@ func (p *pump) finished() bool {
 	if p.pending() > 0 {
 		return false
 	}
-	return p.remaining() == 0 || p.UntilEmpty && p.backlog.drained && !p.backlog.changed && len(p.unacked) == 0
+	return p.remaining() == 0 || p.UntilEmpty && p.backlog.drained && !p.backlog.changed && p.unsettled() == 0
 }
 
 func (p *pump) checkpoints() bool { return p.Limit > 0 && p.Checkpoint != nil }

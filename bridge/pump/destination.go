@@ -77,7 +77,8 @@ func (p *pump) publish() {
 	}
 	releaseIn(NoAck)
 	p.start(&d.publishing, func(ctx context.Context) error {
-		for _, m := range publishings {
+		for i, m := range publishings {
+			publishings[i] = client.Publishing{} // its lease may end before the batch does
 			if _, err := d.ch.Publish(ctx, m); err != nil {
 				return destinationError(err)
 			}

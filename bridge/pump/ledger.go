@@ -8,16 +8,19 @@ import (
 	"warren/amqp/client"
 )
 
-// entryBytes is the memory that a message is charged in addition to its content.
-const entryBytes = 160
-
 // entry is one delivery.
 type entry struct {
 	tag        uint64
 	received   time.Time
 	publishing client.Publishing
-	repeated   bool // the destination may already have a copy
-	released   bool // it may be acknowledged
+	lease      client.Lease // of a pending message
+	repeated   bool         // the destination may already have a copy
+	released   bool         // it may be acknowledged
+}
+
+func (e *entry) dropContent() {
+	e.publishing.Content, e.publishing.Spooled = nil, nil
+	e.lease.Release()
 }
 
 // ledger tracks deliveries on two independent ways: to the destination's confirm, and to their
@@ -26,17 +29,19 @@ type ledger struct {
 	waiting []*entry // not yet published, by tag
 	sent    []*entry // by publish sequence number; nil once answered
 	refused []*entry // nacked
-	unacked []*entry // by tag
+	unacked []*entry // by tag; follows the prefix
+
+	// The prefix is the released deliveries that precede all others. They need no entries while they await a commit.
+	prefixCount int
+	prefixTag   uint64
 
 	answered uint64 // sequence number before sent[0]
 	inFlight int    // entries in sent
-	bytes    int    // of pending messages
 }
 
 // add appends a message that is to be published.
 func (l *ledger) add(e *entry) {
 	l.waiting = append(l.waiting, e)
-	l.bytes += len(e.publishing.Content) + entryBytes
 	l.track(e)
 }
 
@@ -44,6 +49,18 @@ func (l *ledger) add(e *entry) {
 func (l *ledger) track(e *entry) { l.unacked = append(l.unacked, e) }
 
 func (l *ledger) pending() int { return len(l.waiting) + l.inFlight + len(l.refused) }
+
+// unsettled returns the number of deliveries that have not been acknowledged.
+func (l *ledger) unsettled() int { return l.prefixCount + len(l.unacked) }
+
+// dropContents frees the pending messages, which can then no longer be published.
+func (l *ledger) dropContents() {
+	for _, e := range slices.Concat(l.refused, l.sent, l.waiting) {
+		if e != nil {
+			e.dropContent()
+		}
+	}
+}
 
 // oldest returns the pending message with the lowest tag, or nil.
 func (l *ledger) oldest() (first *entry) {
@@ -88,8 +105,8 @@ func (l *ledger) answer(seq uint64, multiple, nacked bool) (taken, doubtful int)
 		if e.repeated && e.publishing.Key == [16]byte{} {
 			doubtful++
 		}
-		l.bytes -= len(e.publishing.Content) + entryBytes
-		e.publishing.Content, e.released = nil, true
+		e.dropContent()
+		e.released = true
 	}
 	clear(l.sent[from:end])
 	for len(l.sent) > 0 && l.sent[0] == nil {
@@ -104,14 +121,19 @@ func (l *ledger) retry() {
 	l.waiting, l.refused = append(l.refused, l.waiting...), nil
 }
 
+// extendPrefix moves the released deliveries at the front of unacked into the prefix.
+func (l *ledger) extendPrefix() {
+	for len(l.unacked) > 0 && l.unacked[0].released {
+		l.prefixCount, l.prefixTag = l.prefixCount+1, l.unacked[0].tag
+		l.unacked[0], l.unacked = nil, l.unacked[1:]
+	}
+}
+
 // takePrefix removes the released deliveries at the front. It returns their number and last tag.
 func (l *ledger) takePrefix() (n int, last uint64) {
-	for n < len(l.unacked) && l.unacked[n].released {
-		last = l.unacked[n].tag
-		n++
-	}
-	l.unacked = l.unacked[n:]
-	return n, last
+	l.extendPrefix()
+	n, l.prefixCount = l.prefixCount, 0
+	return n, l.prefixTag
 }
 
 // takeReleased removes all released deliveries, and returns their tags.

@@ -181,13 +181,21 @@ func (p *pump) confirmRedeliveries() {
 	})
 }
 
+// awaitsCommit reports whether the first waiting message may be published only after more have been settled.
+func (p *pump) awaitsCommit() bool {
+	return p.once.enabled && (p.waiting[0].publishing.Number > p.leadLimit() || p.unsavedRoom() <= 0 && !p.count.saving)
+}
+
+// leadLimit returns the highest number that may be published before the next commit.
+func (p *pump) leadLimit() uint64 { return uint64(p.count.settled) + leadMax*uint64(p.Prefetch) }
+
 // windowRoom returns how many of the waiting messages may be published before the next commit
 // or confirmation of the host.
 func (p *pump) windowRoom() int {
 	if !p.once.enabled {
 		return len(p.waiting)
 	}
-	limit := uint64(p.count.settled) + leadMax*uint64(p.Prefetch)
+	limit := p.leadLimit()
 	if p.once.heldFrom > 0 {
 		limit = min(limit, p.once.heldFrom-1)
 	}

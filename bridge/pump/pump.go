@@ -7,12 +7,11 @@ import (
 	"sync"
 	"time"
 
+	"warren/amqp/client"
 	"warren/bridge"
 )
 
 const (
-	// bytesMax is the size of the pending messages at which the pump stops taking deliveries.
-	bytesMax = 8 << 20
 	// tickInterval is the period of the checks that no event triggers.
 	tickInterval = time.Second
 	// stallMax is how long a message may wait for the destination. It is below RabbitMQ's default
@@ -46,7 +45,7 @@ const callKinds = 6
 // Run forwards messages until ctx ends, an end fails or the work is done, and then stops in order.
 // It returns the context's error, the failure or bridge.ErrFinished. Ends serve one Run.
 func Run(ctx context.Context, h bridge.Host, ends *Ends, cfg Config) error {
-	cfg.Prefetch = min(cmp.Or(cfg.Prefetch, prefetchMax), prefetchMax)
+	cfg.Prefetch = min(cmp.Or(cfg.Prefetch, prefetchMax), prefetchLimit(ends.Source.MemoryLimit()))
 	life, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	p := &pump{Config: cfg, host: h, ends: ends, life: life, results: make(chan func() error, callKinds)}
 	defer p.calls.Wait()
@@ -56,6 +55,7 @@ func Run(ctx context.Context, h bridge.Host, ends *Ends, cfg Config) error {
 	}
 	err := p.forward(ctx)
 	p.stop()
+	p.dropContents()
 	if ctx.Err() == nil && p.nearDeliveryLimit() {
 		return p.park(ctx, err)
 	}
@@ -89,12 +89,8 @@ func (p *pump) forward(ctx context.Context) (err error) {
 		if p.source.obstacle != nil && p.pending() == 0 {
 			return p.source.obstacle
 		}
-		var deliveries <-chan struct{}
-		if !p.full() {
-			deliveries = p.source.ch.Deliveries.Ready()
-		}
 		select {
-		case <-deliveries:
+		case <-p.source.ch.Deliveries.Ready():
 		case <-p.destination.ch.Confirms.Ready():
 			err = p.confirm()
 		case result := <-p.results:
@@ -129,21 +125,15 @@ func (p *pump) advance() {
 	if !p.source.transactional {
 		p.acknowledge()
 	}
-	// While a request waits for its response, the connection reads up to 1 GiB of deliveries.
-	// Requests are therefore made only when receive has just emptied the inbox and has room for more.
-	if !p.full() {
-		p.subscribe()
-		p.pollBacklog()
-	}
-	// A full pump that publishes nothing may be waiting for the commit, so that one is not put off.
-	if p.source.transactional && (!p.full() || p.inFlight+len(p.refused) == 0) {
+	p.subscribe()
+	p.pollBacklog()
+	if p.source.transactional {
 		p.acknowledge()
 	}
 	p.checkpoint()
+	p.readAheadIfStuck()
 	p.report()
 }
-
-func (p *pump) full() bool { return p.bytes >= bytesMax }
 
 func (p *pump) tick() error {
 	p.backlog.age++
@@ -157,11 +147,11 @@ func (p *pump) tick() error {
 }
 
 // start runs a call on another goroutine. *busy is true until the loop has received the result.
-// If the call succeeds, the loop then runs done.
+// If the call succeeds, the loop then runs done. The loop keeps forwarding, so a response can wait behind deliveries.
 func (p *pump) start(busy *bool, call func(context.Context) error, done func()) {
 	*busy = true
 	p.calls.Go(func() {
-		err := call(p.life)
+		err := call(client.BehindDeliveries(p.life))
 		p.results <- func() error {
 			if *busy = false; err == nil {
 				done()

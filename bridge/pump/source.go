@@ -24,6 +24,8 @@ type source struct {
 	notStream     bool  // see checkReadable
 	obstacle      error // why a message and all later ones stay at the source; ends the run once the earlier ones are forwarded
 
+	stopReadAhead func() // see readAheadIfStuck; nil unless the connection reads ahead
+
 	getDelay time.Duration // the last wait between two gets
 	getTimer <-chan time.Time
 }
@@ -48,7 +50,7 @@ func (p *pump) subscribe() {
 	case s.requesting || s.wanted == s.consuming:
 	case s.consuming:
 		p.cancelConsumer()
-	case len(p.unacked) == 0: // a new consumer has new credit, which must not add to the old
+	case p.unsettled() == 0: // a new consumer has new credit, which must not add to the old
 		p.start(&s.requesting, p.consume, func() { s.consuming, s.established = true, true })
 	}
 }
@@ -72,11 +74,8 @@ func (p *pump) cancelConsumer() {
 	p.start(&s.requesting, func(ctx context.Context) error { return sourceError(s.ch.Cancel(ctx)) }, func() { s.consuming = false })
 }
 
-// receive moves the deliveries from the channel's inbox to the ledger, if that has room.
+// receive moves the deliveries from the channel's inbox to the ledger. The connection bounds their size.
 func (p *pump) receive() {
-	if p.full() {
-		return
-	}
 	deliveries := p.source.ch.Deliveries.Take(math.MaxInt)
 	if len(deliveries) == 0 {
 		return
@@ -94,8 +93,12 @@ func (p *pump) receive() {
 		d, e := &deliveries[i], &entries[i]
 		e.tag, e.received, e.repeated = d.Tag, now, d.Redelivered
 		m = Message{Content: d.Content, Redelivered: d.Redelivered}
+		check := p.checkReadable
+		if d.Lease.Spooled() != nil { // a stream's substitute has no body
+			check = nil
+		}
 		switch {
-		case !p.admit() || p.holdsBack(d.Content, p.checkReadable):
+		case !p.admit() || p.holdsBack(d.Content, check):
 			p.track(e)
 		case p.Transform != nil && !p.Transform(&m):
 			e.released = !m.Hold
@@ -104,12 +107,35 @@ func (p *pump) receive() {
 			publishing := p.address(&m)
 			if p.holdsBack(publishing.Content, p.Check) {
 				p.track(e)
-				continue
+				break
 			}
-			e.publishing = publishing
+			e.publishing, e.lease, d.Lease = publishing, d.Lease, client.Lease{}
+			e.publishing.Spooled = e.lease.Spooled()
+			e.lease.Grow(len(publishing.Content) - len(d.Content))
 			p.identify(&e.publishing, d)
 			p.add(e)
 		}
+		d.Lease.Release()
+		*d = client.Delivery{}
+	}
+}
+
+// readAheadIfStuck lets the source's connection exceed its window while the pump can publish nothing before
+// a response arrives. The source's credit normally prevents that (see leadMax), but not if it repeats deliveries.
+func (p *pump) readAheadIfStuck() {
+	s := &p.source
+	stuck := s.requesting && len(p.waiting) > 0 && p.inFlight+len(p.refused) == 0 && p.awaitsCommit()
+	if stuck && s.stopReadAhead == nil {
+		s.stopReadAhead = p.ends.Source.ReadAhead()
+	} else if !stuck {
+		s.endReadAhead()
+	}
+}
+
+func (s *source) endReadAhead() {
+	if s.stopReadAhead != nil {
+		s.stopReadAhead()
+		s.stopReadAhead = nil
 	}
 }
 
@@ -125,6 +151,7 @@ func (p *pump) holdsBack(c mq.Content, check func(mq.Content) error) bool {
 func (p *pump) acknowledge() {
 	s := &p.source
 	if s.transactional && s.requesting {
+		p.extendPrefix()
 		return
 	}
 	// A message that is being retried must not keep the confirmed ones behind it in doubt.

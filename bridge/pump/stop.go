@@ -18,6 +18,9 @@ const stopWait = 2 * time.Second
 // stop ends a run so that the next one repeats as little as possible. Its calls may fail: the
 // source then requeues the unacknowledged messages when the connection closes.
 func (p *pump) stop() {
+	p.source.ch.DiscardContent()
+	p.source.endReadAhead()
+	p.discardDeliveries()
 	p.awaitConfirms()
 	ctx, cancel := context.WithTimeout(p.life, stopWait)
 	defer cancel()
@@ -108,7 +111,11 @@ func (p *pump) await(ctx context.Context, busy *bool) bool {
 
 // discardDeliveries frees the memory of the deliveries that will be requeued.
 func (p *pump) discardDeliveries() {
-	if deliveries := p.source.ch.Deliveries.Take(math.MaxInt); len(deliveries) > 0 {
+	deliveries := p.source.ch.Deliveries.Take(math.MaxInt)
+	for i := range deliveries {
+		deliveries[i].Lease.Release()
+	}
+	if len(deliveries) > 0 {
 		p.track(&entry{tag: deliveries[len(deliveries)-1].Tag})
 	}
 }

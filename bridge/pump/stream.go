@@ -92,6 +92,7 @@ func (c *Config) StoreStart(ctx context.Context, view *meta.View, source *client
 	if err != nil {
 		return err
 	}
+	ch.DiscardContent()
 	if err := ch.Consume(ctx, c.Tag, mq.ConsumeSpec{Queue: c.Queue, Prefetch: 1, Args: c.consumerArgs(view, source)}); err != nil {
 		return err
 	}
@@ -126,7 +127,7 @@ func (p *pump) checkReadable(c mq.Content) error {
 	if !ok || p.source.notStream {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(p.life, probeWait)
+	ctx, cancel := context.WithTimeout(p.life, probeWait) // the pump releases nothing meanwhile
 	defer cancel()
 	if stream, err := isStream(ctx, p.ends.Source, p.Queue); !stream {
 		p.source.notStream = err == nil

@@ -28,6 +28,8 @@ type Channel interface {
 
 	// Extended reports whether the broker is a Warren.
 	Extended() bool
+	// Share is that of client.Conn.
+	Share() int
 	// Receive returns the deliveries and confirms that have arrived. If there are none, it waits
 	// for at most wait. It may return both items and an error.
 	Receive(ctx context.Context, wait time.Duration) ([]client.Delivery, []client.Confirm, error)
@@ -42,6 +44,9 @@ func Open(ctx context.Context, conn *client.Conn) (Channel, error) {
 		conn.Close()
 		return nil, err
 	}
+	// A session awaits its manifests behind deliveries, so the reader must never pause. The prefetch count
+	// limits the deliveries, and those beyond the connection's window wait on disk.
+	conn.ReadAhead()
 	return &connection{ch, conn}, nil
 }
 
@@ -51,6 +56,8 @@ type connection struct {
 }
 
 func (c *connection) Extended() bool { return c.conn.Extended() }
+
+func (c *connection) Share() int { return c.conn.Share() }
 
 func (c *connection) Receive(ctx context.Context, wait time.Duration) ([]client.Delivery, []client.Confirm, error) {
 	timer := time.NewTimer(wait)

@@ -68,14 +68,14 @@ func (s *session) fill(ctx context.Context, draining bool) error {
 // prefetch returns the count that suits the held messages. It bounds memory by their size. It is 1
 // near the delivery limit, so that a lost connection counts against a single message.
 func (s *session) prefetch() int {
-	largest := 1
+	largest, largestInMemory := 1, 1
 	for _, m := range s.held {
 		if s.direction == Inward && s.remote.Deliveries >= 0 && 2*m.failures >= s.remote.Deliveries-1 {
 			return 1
 		}
-		largest = max(largest, len(m.content))
+		largest, largestInMemory = max(largest, m.size()), max(largestInMemory, m.lease.Bytes())
 	}
-	n := max(1, min(2*roundBytesMax/largest, roundMax, growth*s.intake.prefetch))
+	n := max(1, min(2*roundBytesMax/largest, s.source().Share()/largestInMemory, roundMax, growth*s.intake.prefetch))
 	if len(s.held) < s.intake.prefetch {
 		return min(n, s.intake.prefetch) // the present count is not exhausted
 	}

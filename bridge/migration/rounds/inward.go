@@ -94,7 +94,7 @@ func (s *session) enqueue(ctx context.Context, round []*message) (err error) {
 		return err
 	}
 	for _, m := range round {
-		if m.seq, err = s.local.Publish(ctx, client.Publishing{Content: m.content, Mandatory: true, Key: m.Key, Number: m.number, Queue: s.Queue}); err != nil {
+		if m.seq, err = s.local.Publish(ctx, client.Publishing{Content: m.content, Spooled: m.lease.Spooled(), Mandatory: true, Key: m.Key, Number: m.number, Queue: s.Queue}); err != nil {
 			return err
 		}
 	}

@@ -163,12 +163,17 @@ func (l *ledger) receive(ctx context.Context, wait time.Duration) error {
 	for _, d := range deliveries {
 		switch {
 		case len(d.Content.Exchange()) == 0 && string(d.Content.RoutingKey()) == l.name:
-			l.latest, l.replaced = d.Content, len(l.tags)
+			content, failure := d.Load()
+			if failure != nil {
+				return failure
+			}
+			l.latest, l.replaced = content, len(l.tags)
 			l.arrivals++
 		case l.migrated != nil:
 			l.migrated(d)
 			continue
 		}
+		d.Lease.Release()
 		l.tags = append(l.tags, d.Tag)
 	}
 	return err

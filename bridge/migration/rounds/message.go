@@ -2,6 +2,7 @@ package rounds
 
 import (
 	"crypto/sha256"
+	"io"
 	"slices"
 	"strings"
 	"time"
@@ -22,7 +23,8 @@ type message struct {
 	entry
 	identified bool // ID is an identity
 	tag        uint64
-	content    mq.Content
+	content    mq.Content // lacks the body if that is spooled
+	lease      client.Lease
 	failures   int64 // deliveries that the source has counted towards its limit
 	received   time.Time
 
@@ -33,7 +35,7 @@ type message struct {
 }
 
 func newMessage(d client.Delivery) *message {
-	m := &message{entry: entry{ID: d.Identity}, tag: d.Tag, content: d.Content, received: time.Now()}
+	m := &message{entry: entry{ID: d.Identity}, tag: d.Tag, content: d.Content, lease: d.Lease, received: time.Now()}
 	if m.identified = m.ID != [16]byte{}; m.identified {
 		m.content = format.WithoutCounts(m.content) // RabbitMQ would present them as its own
 		return m
@@ -55,9 +57,16 @@ func newMessage(d client.Delivery) *message {
 	hash := sha256.New()
 	hash.Write(format.Encode(string(d.Content.Exchange()), string(d.Content.RoutingKey()), p, nil))
 	hash.Write(d.Content.Body())
+	if body := d.Lease.Spooled(); body != nil {
+		// A failure ends the source's connection, so the ledger never records the wrong ID.
+		_, _ = io.Copy(hash, io.NewSectionReader(body, 0, int64(body.Len())))
+	}
 	copy(m.ID[:], hash.Sum(nil))
 	return m
 }
+
+// size returns the length of the complete content.
+func (m *message) size() int { return len(m.content) + m.lease.Spooled().Len() }
 
 // failuresIn returns the most failed deliveries that a redelivered message can have had. RabbitMQ 4.3 keeps
 // the publisher's delivery count until a delivery fails, but always sets the number of all deliveries.

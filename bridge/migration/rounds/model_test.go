@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -385,6 +386,8 @@ func (ch *modelChannel) deliver(c *consumer) client.Delivery {
 	}
 	return d
 }
+
+func (*modelChannel) Share() int { return math.MaxInt }
 
 func (ch *modelChannel) Disconnect() {
 	if ch.cut = true; ch.lingering {

@@ -139,7 +139,7 @@ func (s *session) send(ctx context.Context, sending []*message) (err error) {
 		if id := format.UserID(content); id != nil && !s.MayClaim(string(id)) {
 			content = format.WithoutProperty(content, format.HasUserID)
 		}
-		if m.seq, err = s.ledger.Publish(ctx, client.Publishing{Content: content}); err != nil {
+		if m.seq, err = s.ledger.Publish(ctx, client.Publishing{Content: content, Spooled: m.lease.Spooled()}); err != nil {
 			return err
 		}
 	}

@@ -88,9 +88,9 @@ func (s *session) admit(ctx context.Context, round []*message) (_ []*message, re
 		if m.taken { // by RabbitMQ, in an earlier session
 			continue
 		}
-		size := int64(len(m.content.Body()))
-		if destination.CountsProperties {
-			size = int64(len(m.content))
+		size := int64(m.size())
+		if !destination.CountsProperties {
+			size -= int64(len(m.content.Head()))
 		}
 		switch {
 		case refusal != nil:

@@ -278,14 +278,14 @@ func (s *session) hold(d client.Delivery) {
 // A cut adds the round to the carried entries, so rounds shrink while those fill up: fifty cuts fit.
 // New messages never join the rest of a refused round, because their numbers would displace its keys.
 func (s *session) nextRound() []*message {
-	n, bytes, room := 1, len(s.held[0].content), carriedMax-len(s.carried)
+	n, bytes, room := 1, s.held[0].size(), carriedMax-len(s.carried)
 	for _, m := range s.held {
 		if m.listed { // a cut carries it again
 			room--
 		}
 	}
 	for ; s.refusal == nil && n < min(len(s.held), room*roundMax/carriedMax); n++ {
-		if bytes += len(s.held[n].content); bytes > roundBytesMax || s.held[0].number > 0 && s.held[n].number == 0 {
+		if bytes += s.held[n].size(); bytes > roundBytesMax || s.held[0].number > 0 && s.held[n].number == 0 {
 			break
 		}
 	}
@@ -298,6 +298,8 @@ func (s *session) acknowledge(round []*message) {
 	for _, m := range round {
 		if m.taken {
 			s.source().Ack(m.tag, false)
+			m.content = nil
+			m.lease.Release()
 			s.recent++
 		}
 	}

@@ -1,0 +1,209 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"sync"
+
+	"warren/internal/budget"
+)
+
+const (
+	// windowMin is the memory that a connection may use even if other connections have filled the account.
+	windowMin = 32 << 10
+	// windowMax exceeds the default max_message_size, so that one such message is read while another is forwarded.
+	windowMax = 20 << 20
+	// spoolWindow is the size of a connection's spooled bodies at which its reader pauses.
+	spoolWindow = 2 << 20
+	// overrunBytesMax is the size of the held deliveries at which a reader that may not pause fails.
+	overrunBytesMax = 2 * bodyBytesMax
+
+	// smallBodyBytes is the size up to which a body is always in memory, and is copied when it is published.
+	smallBodyBytes = 4 << 10
+	// deliveryBytes is the memory with which the client and a link track a delivery.
+	deliveryBytes = 400
+)
+
+var errOverrun = errors.New("the server sent more than 1 GiB of messages before it answered a request: lower the prefetch count")
+
+// Memory is where the connections of a node keep messages. The zero value is unlimited.
+type Memory struct {
+	Account *budget.Account
+	Spool   *Spool // if nil, bodies that do not fit exceed the account
+}
+
+// flow bounds the deliveries that a connection's user holds.
+//
+// A connection's window is the free part of the account, so n busy connections get 1/(n+1) of it each.
+// The reader pauses before a delivery while the window is used, and TCP slows the server down. It thus
+// waits only for its own user, never for another connection: a body that does not fit in the account
+// goes to the spool. Stalled links therefore cannot stop others, and no message must be given back.
+type flow struct {
+	Memory
+	fail func(error) // ends the connection
+	wake chan struct{}
+
+	mu        sync.Mutex
+	meter     budget.Meter
+	bodies    map[*SpooledBody]struct{}
+	spooled   int64 // bytes of bodies on disk
+	overrides int
+	paused    bool
+	closed    bool
+}
+
+func newFlow(m Memory, fail func(error)) *flow {
+	return &flow{Memory: m, fail: fail, wake: make(chan struct{}, 1), meter: budget.Meter{Account: m.Account}, bodies: map[*SpooledBody]struct{}{}}
+}
+
+func (f *flow) window() int64 {
+	return min(max(f.Account.Limit()-f.Account.Used(), windowMin), windowMax)
+}
+
+func (f *flow) fullLocked() bool { return f.meter.Bytes() >= f.window() || f.spooled >= spoolWindow }
+
+func (f *flow) congested() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.paused || f.fullLocked()
+}
+
+// override keeps the reader running until the returned function is called.
+func (f *flow) override() func() {
+	change := func(by int) {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		f.overrides += by
+	}
+	change(1)
+	signal(f.wake)
+	return func() { change(-1) }
+}
+
+// admit waits until the connection may hold another delivery, and reserves its space. The Lease is zero
+// if the delivery is no longer wanted. A change of that must be followed by a signal on wake.
+func (f *flow) admit(ctx context.Context, headBytes, bodyBytes int, wanted func() bool) (Lease, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for wanted() && !f.closed {
+		if f.overrides > 0 || !f.fullLocked() {
+			if f.meter.Bytes()+f.spooled > overrunBytesMax {
+				return Lease{}, errOverrun
+			}
+			return f.reserveLocked(headBytes, bodyBytes), nil
+		}
+		f.paused = true
+		f.mu.Unlock()
+		select {
+		case <-f.wake:
+		case <-ctx.Done():
+		}
+		f.mu.Lock()
+		if f.paused = false; ctx.Err() != nil {
+			return Lease{}, ctx.Err()
+		}
+	}
+	return Lease{}, nil
+}
+
+func (f *flow) reserveLocked(headBytes, bodyBytes int) Lease {
+	inWindow := f.meter.Bytes() < f.window()
+	l := Lease{flow: f, bytes: deliveryBytes + headBytes + bodyBytes}
+	f.meter.Add(int64(l.bytes)) // before the check, so that two connections cannot count on the same free bytes
+	if bodyBytes <= smallBodyBytes || f.Spool == nil || inWindow && f.Account.Used() <= f.Account.Limit() {
+		return l
+	}
+	f.meter.Release(int64(bodyBytes))
+	l.bytes -= bodyBytes
+	l.spooled = &SpooledBody{spool: f.Spool, size: bodyBytes, fail: f.fail}
+	f.bodies[l.spooled] = struct{}{}
+	f.spooled += l.spooled.diskBytes()
+	return l
+}
+
+// close releases all leases.
+func (f *flow) close() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.closed = true
+	f.meter.ReleaseAll()
+	for body := range f.bodies {
+		body.release()
+	}
+	f.bodies, f.spooled = nil, 0
+	signal(f.wake)
+}
+
+// Lease is the memory and the disk space of one delivery. Its connection reads only a window of deliveries
+// whose leases have not been released. Conn.Close releases them all. The zero value holds nothing.
+// A Lease is not safe for concurrent use, and only one of its copies may be used.
+type Lease struct {
+	flow    *flow
+	bytes   int
+	spooled *SpooledBody
+}
+
+// Bytes returns the leased memory.
+func (l *Lease) Bytes() int { return l.bytes }
+
+// Spooled returns the delivery's body if that is on disk, or else nil.
+func (l *Lease) Spooled() *SpooledBody { return l.spooled }
+
+// Grow charges the bytes by which the holder has enlarged the message.
+func (l *Lease) Grow(bytes int) {
+	f := l.flow
+	if f == nil || bytes <= 0 {
+		return
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !f.closed {
+		l.bytes += bytes
+		f.meter.Add(int64(bytes))
+	}
+}
+
+// Release ends the lease. Further calls have no effect.
+func (l *Lease) Release() {
+	f, held := l.flow, *l
+	if *l = (Lease{}); f == nil {
+		return
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.closed {
+		return
+	}
+	f.meter.Release(int64(held.bytes))
+	if held.spooled != nil {
+		held.spooled.release()
+		delete(f.bodies, held.spooled)
+		f.spooled -= held.spooled.diskBytes()
+	}
+	if f.paused {
+		signal(f.wake)
+	}
+}
+
+type behindDeliveriesKey struct{}
+
+// BehindDeliveries returns a context for requests whose responses wait behind the deliveries that precede
+// them. The caller must keep releasing leases meanwhile. Any other request makes the connection read ahead.
+func BehindDeliveries(ctx context.Context) context.Context {
+	return context.WithValue(ctx, behindDeliveriesKey{}, true)
+}
+
+// ReadAhead makes the connection read deliveries beyond its window, until the returned function is
+// called. Their bodies go to the spool.
+func (c *Conn) ReadAhead() (stop func()) { return c.flow.override() }
+
+// Congested reports whether the window is used. A request would then read all deliveries that the server has sent.
+func (c *Conn) Congested() bool { return c.flow.congested() }
+
+// Share returns the memory that the connection can expect for its deliveries.
+func (c *Conn) Share() int {
+	return int(max((c.flow.meter.Bytes()+c.flow.window())/2, windowMin))
+}
+
+// MemoryLimit returns the memory that the connection shares with the node's other links.
+func (c *Conn) MemoryLimit() int64 { return c.flow.Account.Limit() }

@@ -1,0 +1,177 @@
+package client
+
+import (
+	"bytes"
+	"errors"
+	"math"
+	"math/rand/v2"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"warren/amqp/wire"
+	"warren/internal/budget"
+	"warren/mq"
+)
+
+func memoryOf(t *testing.T, limit int64) Memory {
+	return Memory{Account: budget.NewAccount(limit), Spool: NewSpool(filepath.Join(t.TempDir(), "spool"))}
+}
+
+func randomBytes(n int) []byte {
+	b := make([]byte, n)
+	_, _ = rand.NewChaCha8([32]byte{byte(n)}).Read(b)
+	return b
+}
+
+// readBody returns the body of the next publish, or the error that interrupted it.
+func (p *peer) readBody() (body []byte, _ error) {
+	for size := uint64(math.MaxUint64); uint64(len(body)) < size; {
+		switch f, err := p.in.Next(); {
+		case err != nil:
+			return nil, err
+		case f.Type == wire.FrameHeader:
+			_, size, _, _ = wire.ParseHeader(f.Payload)
+		case f.Type == wire.FrameBody:
+			body = append(body, f.Payload...)
+		}
+	}
+	return body, nil
+}
+
+func TestBodiesPassUnchangedWhetherOrNotTheAccountIsFull(t *testing.T) {
+	for _, others := range []int64{0, 8 << 20} {
+		memory := memoryOf(t, 8<<20)
+		memory.Account.Add(others)
+		connectedWith(t, memory, func(t *testing.T, p *peer, _ *Conn, ch *Channel) {
+			var bodies [][]byte
+			for _, size := range []int{0, 1, smallBodyBytes, smallBodyBytes + 1, blockBytes, 7, writeBytes + 1, 3<<20 + 5} {
+				bodies = append(bodies, randomBytes(size))
+				_ = p.deliver(1, nil, bodies[len(bodies)-1])
+			}
+			synctest.Wait()
+			if used := memory.Account.Used(); used > memory.Account.Limit()+windowMin {
+				t.Errorf("%d bytes are in memory", used)
+			}
+			deliveries := ch.Deliveries.Take(math.MaxInt)
+			go func() {
+				for _, d := range deliveries {
+					_, _ = ch.Publish(t.Context(), Publishing{Content: d.Content, Spooled: d.Lease.Spooled()})
+				}
+			}()
+			for i, want := range bodies {
+				if got, err := p.readBody(); err != nil || !bytes.Equal(got, want) {
+					t.Errorf("a body of %d bytes was published with %d: %v", len(want), len(got), err)
+				}
+				if loaded, err := deliveries[i].Load(); err != nil || !bytes.Equal(loaded.Body(), want) {
+					t.Errorf("a body of %d bytes was loaded wrongly: %v", len(want), err)
+				}
+			}
+			synctest.Wait()
+			for _, d := range deliveries {
+				d.Lease.Release()
+			}
+			if used := memory.Account.Used(); used != others || memory.Spool.file != nil {
+				t.Errorf("%d bytes and %d blocks remain", used-others, len(memory.Spool.used))
+			}
+		})
+	}
+}
+
+func TestAConnectionLeavesHalfOfTheAccountToOthers(t *testing.T) {
+	memory := memoryOf(t, 8<<20)
+	connectedWith(t, memory, func(t *testing.T, p *peer, _ *Conn, _ *Channel) {
+		if sent := p.flood(8, func() {}); sent.Load() != 4 {
+			t.Errorf("the client read %d MiB", sent.Load())
+		}
+	})
+}
+
+func TestAResponseBehindDeliveriesWaitsForTheirRelease(t *testing.T) {
+	connectedWith(t, memoryOf(t, 1<<20), func(t *testing.T, p *peer, _ *Conn, ch *Channel) {
+		sent := p.flood(4, func() { p.respond(&wire.TxCommitOk{}) })
+		result := make(chan error)
+		go func() { result <- ch.Commit(BehindDeliveries(t.Context())) }()
+		if synctest.Wait(); sent.Load() != spoolWindow>>20 {
+			t.Errorf("the client read %d MiB", sent.Load())
+		}
+		for _, d := range ch.Deliveries.Take(math.MaxInt) {
+			d.Lease.Release()
+		}
+		if err := <-result; err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestClosingFreesTheAccountAndTheSpool(t *testing.T) {
+	for name, closeIt := range map[string]func(*testing.T, *Conn, *Channel){
+		"connection": func(_ *testing.T, c *Conn, _ *Channel) { c.Close() },
+		"channel":    func(t *testing.T, _ *Conn, ch *Channel) { _ = ch.Close(t.Context()) },
+	} {
+		memory := memoryOf(t, 3<<20)
+		connectedWith(t, memory, func(t *testing.T, p *peer, c *Conn, ch *Channel) {
+			stop := c.ReadAhead()
+			p.flood(8, func() { p.respond(&wire.ChannelCloseOk{}) })
+			if stop(); memory.Account.Used() > 3<<20 || len(memory.Spool.used) == 0 {
+				t.Fatalf("reading ahead took %d bytes and %d blocks", memory.Account.Used(), len(memory.Spool.used))
+			}
+			closeIt(t, c, ch)
+			if synctest.Wait(); memory.Account.Used() != 0 || memory.Spool.file != nil {
+				t.Errorf("%s: %d bytes and %d blocks remain", name, memory.Account.Used(), len(memory.Spool.used))
+			}
+		})
+	}
+}
+
+func TestAReleasedBodyIsNotPublishedWithItsSuccessorsBytes(t *testing.T) {
+	connectedWith(t, memoryOf(t, 1), func(t *testing.T, p *peer, _ *Conn, ch *Channel) {
+		_ = p.deliver(1, nil, randomBytes(blockBytes))
+		_ = p.deliver(2, nil, randomBytes(blockBytes)) // keeps the file open
+		synctest.Wait()
+		d := ch.Deliveries.Take(1)[0]
+		stale := Publishing{Content: d.Content, Spooled: d.Lease.Spooled()}
+		d.Lease.Release()
+		_ = p.deliver(3, nil, randomBytes(blockBytes))
+		_, _ = ch.Publish(t.Context(), stale)
+		if _, err := p.readBody(); err == nil || !errors.Is(ch.Err(), errReleased) {
+			t.Errorf("the server got %v, and the channel has %v", err, ch.Err())
+		}
+	})
+}
+
+func TestAnUnusableSpoolEndsTheConnection(t *testing.T) {
+	memory := Memory{Account: budget.NewAccount(1), Spool: NewSpool(filepath.Join(t.TempDir(), "missing", "spool"))}
+	connectedWith(t, memory, func(t *testing.T, p *peer, c *Conn, ch *Channel) {
+		p.flood(1, func() {})
+		if err := c.Err(); err == nil || !strings.Contains(err.Error(), "cannot be kept on disk") || ch.Deliveries.Len() > 0 {
+			t.Errorf("got %v and %d deliveries", err, ch.Deliveries.Len())
+		}
+	})
+}
+
+func TestASpoolReusesBlocksAndShrinks(t *testing.T) {
+	spool := memoryOf(t, 1).Spool
+	write := func(size int) *SpooledBody {
+		b := &SpooledBody{spool: spool, size: size}
+		if err := b.append(randomBytes(size)); err != nil {
+			t.Fatal(err)
+		}
+		return b
+	}
+	first, second := write(blockBytes), write(blockBytes+1)
+	first.release()
+	third := write(3 * blockBytes) // on both sides of the second
+	for _, b := range []*SpooledBody{second, third} {
+		d := Delivery{Content: mq.NewContent("", "", nil, 0), Lease: Lease{spooled: b}}
+		if got, err := d.Load(); err != nil || !bytes.Equal(got.Body(), randomBytes(b.size)) {
+			t.Errorf("the body of %d bytes has changed: %v", b.size, err)
+		}
+	}
+	third.release()
+	if info, err := spool.file.Stat(); err != nil || info.Size() != 3*blockBytes {
+		t.Errorf("got %+v, %v", info, err)
+	}
+	second.release()
+}
