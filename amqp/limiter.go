@@ -102,13 +102,12 @@ func (o *outbox) nextStep(l *ledger, now time.Time) (s step) {
 		return s
 	}
 	l.tight = s.overdue
-	holds := l.unacked.holds()
 	for _, k := range l.consumers {
 		if k.noAck {
 			continue
 		}
 		before := k.credit.room
-		switch room := uint32(min(l.limit, holds[k.id]+free)); {
+		switch room := uint32(min(l.limit, l.unacked.holds(k.id)+free)); {
 		case s.overdue:
 			k.credit.room = mq.NoCredit
 		case before == mq.NoCredit || before < room:

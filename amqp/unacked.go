@@ -20,7 +20,12 @@ type unacked struct {
 	// counted is how many entries that are not gone came from consumers; the
 	// channel-wide prefetch limit is about these.
 	counted int
-	taken   []uint64 // tags marked by take, until sweep or untake
+	// byConsumer divides counted among the consumers. It is nil until holds is called.
+	byConsumer map[mq.ConsumerID]int
+	taken      []uint64 // tags marked by take, until sweep or untake
+	// takenBelow is a tag before which no entry is live. A transaction leaves its settlements
+	// marked, and the next one with multiple must not pass them again.
+	takenBelow uint64
 	// recalled is the highest tag that the broker took back. What is not
 	// outstanding up to it may be such a one, and to settle it is no error.
 	recalled uint64
@@ -48,7 +53,17 @@ func (u *unacked) push(tag uint64, h mq.Held, counted bool) {
 	}
 	u.entries = append(u.entries, unackedEntry{tag: tag, held: h, counted: counted})
 	if counted {
-		u.counted++
+		u.count(h.Consumer, 1)
+	}
+}
+
+func (u *unacked) count(c mq.ConsumerID, n int) {
+	u.counted += n
+	if u.byConsumer == nil {
+		return
+	}
+	if u.byConsumer[c] += n; u.byConsumer[c] == 0 {
+		delete(u.byConsumer, c)
 	}
 }
 
@@ -83,6 +98,12 @@ func (u *unacked) take(tag uint64, multiple bool, dst []mq.Held) ([]mq.Held, boo
 			first = at
 		}
 	}
+	if multiple && first <= last {
+		if u.takenBelow > u.entries[first].tag {
+			first, _ = u.find(u.takenBelow)
+		}
+		u.takenBelow = max(u.takenBelow, u.entries[last].tag+1)
+	}
 	for i := first; i <= last; i++ {
 		if e := &u.entries[i]; e.state == stateLive {
 			e.state = stateTaken
@@ -113,7 +134,7 @@ func (u *unacked) forget(at int) {
 	e.state = stateGone
 	u.gone++
 	if e.counted {
-		u.counted--
+		u.count(e.held.Consumer, -1)
 	}
 	for u.head < len(u.entries) && u.entries[u.head].state == stateGone {
 		u.head++
@@ -139,7 +160,7 @@ func (u *unacked) tidy() {
 // recall forgets what a consumer has of seqs, which are sorted, unless its
 // client has settled it: the broker took it back. It returns those tags.
 func (u *unacked) recall(c mq.ConsumerID, seqs []mq.Seq) (tags []uint64) {
-	for at := u.head; at < len(u.entries); at++ {
+	for at := u.head; at < len(u.entries) && len(tags) < len(seqs); at++ {
 		e := &u.entries[at]
 		if e.state != stateLive || e.held.Consumer != c {
 			continue
@@ -161,18 +182,20 @@ func (u *unacked) untake() {
 			u.entries[at].state = stateLive
 		}
 	}
-	u.taken = u.taken[:0]
+	u.taken, u.takenBelow = u.taken[:0], 0
 }
 
-// holds is how many of what is counted each consumer has.
-func (u *unacked) holds() map[mq.ConsumerID]int {
-	holds := map[mq.ConsumerID]int{}
-	for _, e := range u.entries[u.head:] {
-		if e.counted && e.state != stateGone {
-			holds[e.held.Consumer]++
+// holds is how many of what is counted a consumer has.
+func (u *unacked) holds(c mq.ConsumerID) int {
+	if u.byConsumer == nil {
+		u.byConsumer = map[mq.ConsumerID]int{}
+		for _, e := range u.entries[u.head:] {
+			if e.counted && e.state != stateGone {
+				u.byConsumer[e.held.Consumer]++
+			}
 		}
 	}
-	return holds
+	return u.byConsumer[c]
 }
 
 // drain empties u and returns all that was in it, taken or not, oldest first.

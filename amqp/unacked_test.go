@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"warren/internal/costtest"
 	"warren/mq"
 )
 
@@ -69,6 +70,9 @@ func TestUnackedBehavesLikeAMap(t *testing.T) {
 			for k := range taken {
 				counted += int(1 - k%2)
 			}
+			if sum := u.holds(0) + u.holds(1) + u.holds(2); sum != counted {
+				t.Fatalf("seed %d: the consumers hold %d, want %d", seed, sum, counted)
+			}
 			if u.counted != counted || u.empty() != (len(live)+len(taken) == 0) {
 				t.Fatalf("seed %d: counted %d want %d, empty %v", seed, u.counted, counted, u.empty())
 			}
@@ -113,5 +117,32 @@ func TestUnackedForgetsWhatLiesBehindAnOldTag(t *testing.T) {
 	}
 	if cap(u.entries) > 4096 || u.counted != 1 {
 		t.Errorf("room for %d, counted %d", cap(u.entries), u.counted)
+	}
+}
+
+func TestSettlementsDoNotSlowWithOtherDeliveries(t *testing.T) {
+	ack := func(u *unacked, tag uint64) {
+		u.take(tag, false, nil)
+		u.sweep(1)
+	}
+	for name, settle := range map[string]func(u *unacked, i, n uint64){
+		"in reverse":                func(u *unacked, i, n uint64) { ack(u, n+1-i) },
+		"multiple in a transaction": func(u *unacked, i, _ uint64) { u.take(i, true, nil) },
+		"under a channel's limit":   func(u *unacked, i, _ uint64) { ack(u, i); u.holds(1) },
+		"recalled":                  func(u *unacked, i, _ uint64) { u.recall(1, []mq.Seq{mq.Seq(i)}) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			costtest.Linear(t, 32_000, func(n int) func() {
+				var u unacked
+				for tag := range uint64(n) {
+					u.push(tag+1, mq.Held{Consumer: 1, Seq: mq.Seq(tag + 1)}, true)
+				}
+				return func() {
+					for i := range uint64(n) {
+						settle(&u, i+1, uint64(n))
+					}
+				}
+			})
+		})
 	}
 }

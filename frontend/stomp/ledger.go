@@ -85,12 +85,13 @@ func (s *subscription) Recalled(seqs []mq.Seq) {
 	s.out.mu.Lock()
 	defer s.out.mu.Unlock()
 	var next *unacked
-	for u := s.oldest; u != nil; u = next {
+	for u, left := s.oldest, len(seqs); u != nil && left > 0; u = next {
 		next = u.next
 		if _, found := slices.BinarySearch(seqs, u.held.Seq); found {
 			u.claimed.Store(true)
 			l.recalled = max(l.recalled, u.tag)
 			l.remove(u)
+			left--
 		}
 	}
 }
