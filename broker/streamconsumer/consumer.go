@@ -209,7 +209,7 @@ func (c *Consumer) awaitCredit(offset uint64) (due, ok bool) {
 }
 
 func (c *Consumer) hasCreditLocked() bool {
-	return c.limit != mq.NoCredit && (c.limit == 0 || c.ledger.unsettled < int(c.limit)) &&
+	return c.limit != mq.NoCredit && (c.limit == 0 || c.ledger.unsettled.Len() < int(c.limit)) &&
 		c.unread.messages < dispatch.LinkMessages && c.unread.bytes < c.flow.LinkBytes()
 }
 
@@ -249,7 +249,7 @@ func (c *Consumer) Drained(messages, bytes int) {
 func (c *Consumer) Unsettled() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.ledger.unsettled
+	return c.ledger.unsettled.Len()
 }
 
 // Settle returns the credit of deliveries. As in RabbitMQ, a requeue does no more than that. With

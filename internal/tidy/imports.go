@@ -78,7 +78,7 @@ var own = map[string][]string{
 	"management/page":           {},
 	"management/limit":          {},
 
-	"broker":             {"mq", "internal/tuning", "internal/buffer", "internal/fields", "fsm", "storage", "broker"},
+	"broker":             {"mq", "internal/ordered", "internal/tuning", "internal/buffer", "internal/fields", "fsm", "storage", "broker"},
 	"broker/exchange":    {"mq", "internal/cow"},
 	"broker/dispatch":    {"mq", "internal/ordered", "internal/tuning"},
 	"broker/grouplog":    {"internal/buffer"},
