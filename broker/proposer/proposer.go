@@ -60,8 +60,9 @@ type Options struct {
 type Proposer struct {
 	o        Options
 	parts    []Part
-	urgent   int       // number of parts that are not idle
-	since    time.Time // arrival of the oldest idle part; zero if there is none
+	queued   summary                   // of parts
+	batches  map[queue.Origin]struct{} // the nodes' batches in parts
+	since    time.Time                 // arrival of the oldest idle part; zero if there is none
 	inFlight int
 	path     pipeline.Path // of a commit
 	pace     pace
@@ -85,12 +86,12 @@ type Part struct {
 	Own      bool   // the operations are the leader's
 	Idle     bool   // no client waits for the commit: settlements only, or a mark that is not needed yet
 	Applied  func() // called when this own part and all earlier parts are applied
-	Last     bool   // ends its entry: it deletes a queue, and an entry has no order between that and an enqueue
+	Last     bool   // ends its entry: it is slow to apply, or deletes a queue, which has no order with an enqueue in one entry
 }
 
 // New returns a Proposer, which proposes nothing until Run is called.
 func New(o Options) *Proposer {
-	return &Proposer{o: o, pace: pace{memory: o.Local}, kick: make(chan struct{}, 1), done: make(chan struct{})}
+	return &Proposer{o: o, batches: map[queue.Origin]struct{}{}, pace: pace{memory: o.Local}, kick: make(chan struct{}, 1), done: make(chan struct{})}
 }
 
 // Stop ends Run. No callback is called afterwards.
@@ -101,7 +102,7 @@ func (p *Proposer) Stop() {
 
 // Backlog returns the number of parts that wait for an entry, how many are not idle, and their size.
 func (p *Proposer) Backlog() (parts, urgent, bytes int) {
-	return len(p.parts), p.urgent, summarize(p.parts).bytes
+	return len(p.parts), p.queued.urgent(), p.queued.bytes
 }
 
 // Propose queues operations of the leader.
@@ -110,9 +111,12 @@ func (p *Proposer) Propose(ops []byte) { p.Add(Part{Ops: ops, Own: true}) }
 // Add queues a part.
 func (p *Proposer) Add(x Part) {
 	p.parts = append(p.parts, x)
+	p.queued.add(&x, 1)
+	if !x.Own {
+		p.batches[x.Origin] = struct{}{}
+	}
 	switch {
 	case !x.Idle:
-		p.urgent++
 		p.wake()
 	case p.since.IsZero():
 		p.startIdleWait()
@@ -126,7 +130,7 @@ func (p *Proposer) HurryOwn() {
 	for i := range p.parts {
 		if x := &p.parts[i]; x.Own && x.Idle {
 			x.Idle = false
-			p.urgent++
+			p.queued.own++
 			p.wake()
 		}
 	}
@@ -134,12 +138,8 @@ func (p *Proposer) HurryOwn() {
 
 // Has reports whether a node's batch is queued and in no entry yet.
 func (p *Proposer) Has(o queue.Origin) bool {
-	for i := range p.parts {
-		if x := &p.parts[i]; x.Origin == o && !x.Own {
-			return true
-		}
-	}
-	return false
+	_, queued := p.batches[o]
+	return queued
 }
 
 func (p *Proposer) startIdleWait() {
@@ -188,10 +188,10 @@ func (p *Proposer) nextEntry() (entry []byte, own []Part) {
 	if p.stopped || p.refused || p.inFlight >= tuning.Lower(p.o.Limits.EntriesInFlight, p.path.Depth(entriesBusy)) || len(p.parts) == 0 {
 		return nil, nil
 	}
-	if p.urgent == 0 && len(p.parts) < settleCrowd && time.Since(p.since) < settleWait {
+	if p.queued.urgent() == 0 && len(p.parts) < settleCrowd && time.Since(p.since) < settleWait {
 		return nil, nil
 	}
-	if left := p.pace.delay(p.parts, p.inFlight); left > 0 && p.urgent > 0 {
+	if left := p.pace.delay(p.queued, p.inFlight); left > 0 && p.queued.urgent() > 0 {
 		p.wakeAfter(left)
 		return nil, nil
 	}
@@ -205,11 +205,12 @@ func (p *Proposer) nextEntry() (entry []byte, own []Part) {
 	// The term makes decisions of this leader void in any other term: an entry
 	// can wait inside Raft while leadership is lost and won again.
 	entry = queue.AppendEntry(p.allocate(size+32), p.o.Term, p.o.NowMs())
-	p.pace.begin(p.parts[:n], p.parts[n:])
+	before := p.queued
 	for i := range p.parts[:n] {
 		x := &p.parts[i]
-		if !x.Idle {
-			p.urgent--
+		p.queued.add(x, -1)
+		if !x.Own {
+			delete(p.batches, x.Origin)
 		}
 		switch {
 		case x.Own:
@@ -225,15 +226,25 @@ func (p *Proposer) nextEntry() (entry []byte, own []Part) {
 		entry = append(entry, x.After...)
 		p.o.Buffers.Put(x.Frame) // after a refusal its node sends it again
 	}
-	rest := copy(p.parts, p.parts[n:])
-	clear(p.parts[rest:])
-	p.parts = p.parts[:rest]
+	p.pace.begin(before.batches-p.queued.batches, p.queued)
+	p.dropParts(n)
 	p.since = time.Time{}
-	if rest > p.urgent {
+	if len(p.parts) > p.queued.urgent() {
 		p.startIdleWait()
 	}
 	p.inFlight++
 	return entry, own
+}
+
+// dropParts removes the first n parts. It moves the others only if they are few: each deletion of a
+// queue takes an entry, and thousands can be queued.
+func (p *Proposer) dropParts(n int) {
+	if len(p.parts)-n > max(n, settleCrowd) {
+		clear(p.parts[:n])
+		p.parts = p.parts[n:]
+	} else {
+		p.parts = slices.Delete(p.parts, 0, n)
+	}
 }
 
 // allocate returns memory for an entry. A local log returns it to the pool; Raft gives no such signal.
@@ -252,7 +263,7 @@ func (p *Proposer) finishEntry(own []Part, began time.Time, err error) {
 		return
 	}
 	p.inFlight--
-	p.pace.end(began, p.parts)
+	p.pace.end(began, p.queued)
 	if err != nil {
 		if !p.refused {
 			p.o.Logger.Warn("Raft proposal failed; the nodes will resend their batches", "term", p.o.Term, "err", err)
@@ -291,10 +302,12 @@ func (p *Proposer) retry() {
 	// The nodes also resend the batches that are queued here: two copies would become four.
 	own := slices.DeleteFunc(p.parts, func(x Part) bool { return !x.Own })
 	p.parts = append(p.again, own...)
+	p.queued, p.since = summary{}, time.Time{}
+	clear(p.batches)
 	for i := range p.parts {
 		p.parts[i].Idle = false
+		p.queued.add(&p.parts[i], 1)
 	}
-	p.urgent, p.since = len(p.parts), time.Time{}
 	p.again, p.refused = nil, false
 	p.o.Resend()
 	p.wake()
@@ -313,48 +326,45 @@ type pace struct {
 }
 
 // delay returns how long an entry of these parts waits for more.
-func (p *pace) delay(parts []Part, inFlight int) time.Duration {
+func (p *pace) delay(here summary, inFlight int) time.Duration {
 	if p.memory || p.full || p.took >= quickCommit {
 		return 0
 	}
-	here := summarize(parts)
 	alone := inFlight == 0 || p.batches == 0 // a batch does not wait for settlements
-	if here.bytes >= paceBytes || alone && (here.own || here.batches >= p.expected) {
+	if here.bytes >= paceBytes || alone && (here.own > 0 || here.batches >= p.expected) {
 		return 0
 	}
 	return entryPace - time.Since(p.began)
 }
 
-// begin records an entry of parts; rest did not fit.
-func (p *pace) begin(parts, rest []Part) {
-	p.began, p.batches = time.Now(), summarize(parts).batches
-	left := summarize(rest)
-	p.full = left.own || left.batches > 0
+// begin records an entry with a number of urgent batches; rest did not fit.
+func (p *pace) begin(batches int, rest summary) {
+	p.began, p.batches, p.full = time.Now(), batches, rest.urgent() > 0
 }
 
-// end records the commit of an entry; parts are queued.
-func (p *pace) end(began time.Time, parts []Part) {
-	p.took, p.expected = time.Since(began), p.batches+summarize(parts).batches
+// end records the commit of an entry.
+func (p *pace) end(began time.Time, queued summary) {
+	p.took, p.expected = time.Since(began), p.batches+queued.batches
 }
 
 // summary describes a list of parts.
 type summary struct {
-	batches int  // urgent batches of nodes
-	own     bool // one of the leader's parts is urgent: a delivery may depend on it
+	batches int // urgent batches of nodes
+	own     int // urgent parts of the leader: a delivery may depend on them
 	bytes   int
 }
 
-func summarize(parts []Part) (g summary) {
-	for i := range parts {
-		x := &parts[i]
-		g.bytes += len(x.Ops)
-		switch {
-		case x.Idle:
-		case x.Own:
-			g.own = true
-		default:
-			g.batches++
-		}
+// urgent returns the number of parts that are not idle.
+func (g summary) urgent() int { return g.batches + g.own }
+
+// add counts a part, or with -1 takes it out.
+func (g *summary) add(x *Part, sign int) {
+	g.bytes += sign * len(x.Ops)
+	switch {
+	case x.Idle:
+	case x.Own:
+		g.own += sign
+	default:
+		g.batches += sign
 	}
-	return g
 }

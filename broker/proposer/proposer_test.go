@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"warren/fsm/queue"
+	"warren/internal/costtest"
 	"warren/internal/pipeline"
 	"warren/mq"
 )
@@ -18,12 +19,32 @@ func TestDeletionEndsItsEntry(t *testing.T) {
 	p := newProposer(1, nil)
 	del := Part{Ops: queue.AppendDelete(nil, 5), Own: true, Last: true}
 	drop := Part{Ops: queue.AppendDrop(nil, 6, 1, 1), Own: true}
-	p.parts = []Part{drop, del, drop, drop}
+	for _, x := range []Part{drop, del, drop, drop} {
+		p.Add(x)
+	}
 	for _, want := range []int{2, 2} {
 		if _, own := p.nextEntry(); len(own) != want {
 			t.Fatalf("an entry of %d parts, want %d", len(own), want)
 		}
 	}
+}
+
+func TestDeletingManyQueuesIsLinear(t *testing.T) {
+	costtest.Linear(t, 9600, func(n int) func() {
+		p := newProposer(mq.LocalGroup(1), nil)
+		for id := range mq.QueueID(n) {
+			p.Add(Part{Ops: queue.AppendDelete(nil, id), Own: true, Last: true})
+		}
+		return func() {
+			for range n {
+				_, own := p.nextEntry()
+				if len(own) != 1 || p.Has(queue.Origin{}) {
+					t.Fatalf("an entry of %d parts, or a batch is queued", len(own))
+				}
+				p.finishEntry(own, time.Now(), nil)
+			}
+		}
+	})
 }
 
 func newProposer(g mq.GroupID, resend func()) *Proposer {
@@ -190,8 +211,8 @@ func TestHurriedPartDoesNotWait(t *testing.T) {
 		}
 		p.HurryOwn()
 		<-p.kick
-		if _, own := p.nextEntry(); len(own) != 1 || p.urgent != 0 {
-			t.Errorf("%d parts went, and %d count as urgent", len(own), p.urgent)
+		if _, own := p.nextEntry(); len(own) != 1 || p.queued.urgent() != 0 {
+			t.Errorf("%d parts went, and %d count as urgent", len(own), p.queued.urgent())
 		}
 	})
 }
