@@ -224,9 +224,7 @@ func (e *queueExits) dropLimit(seq mq.Seq) bool {
 // applyRejected takes a reject that the log has recorded. It overrides each withdrawal that can be undone,
 // a pending return or a limit: the log records no second reject of the message.
 func (xs *exits) applyRejected(q *ledQueue, seq mq.Seq) {
-	if _, returning := q.returning.of[seq]; returning {
-		q.returning.remove(seq)
-	} else if q.d.IsWithdrawn(seq) && !q.exits.dropLimit(seq) {
+	if !q.returning.remove(seq) && q.d.IsWithdrawn(seq) && !q.exits.dropLimit(seq) {
 		return
 	}
 	xs.withdraw(q, seq, address.Rejected)

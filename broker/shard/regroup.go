@@ -217,7 +217,7 @@ func (rg *regroups) canLeave(id mq.QueueID) bool {
 	}
 	q := rg.l.queues[id]
 	st := rg.state.Queue(id)
-	return !rg.state.AnyLeaves(id) && (st == nil || !st.HandsOver()) && (q == nil || q.d.Withdrawn() == 0 && len(q.returning.of) == 0 && !q.deletion.begun)
+	return !rg.state.AnyLeaves(id) && (st == nil || !st.HandsOver()) && (q == nil || q.d.Withdrawn() == 0 && q.returning.of.Len() == 0 && !q.deletion.begun)
 }
 
 // serveStep proposes a step of a queue's move to this group. Requests and steps may be repeated.

@@ -8,8 +8,10 @@ import (
 	"warren/broker/address"
 	"warren/broker/dispatch"
 	"warren/broker/peer"
+	"warren/broker/proposer"
 	"warren/fsm/queue"
 	"warren/internal/fields"
+	"warren/internal/ordered"
 	"warren/mq"
 )
 
@@ -22,73 +24,69 @@ import (
 // Clients do not see that interval. The message keeps its place: no later message is delivered or fetched,
 // and a request that reads or changes the queue waits for the returns that came before it.
 
+// returnsAtOnce is how many returns fill a log entry, and how many delayed retries one dispatch
+// releases. It bounds the time for which they hold the lock.
+const returnsAtOnce = 1 << 14
+
 // returns requeues the messages that consumers return, and counts their delivery attempts.
 type returns struct{ featureBase }
 
 // returning are the messages of a queue whose counts are proposed and not committed.
 type returning struct {
-	of       map[mq.Seq]pendingReturn
-	proposed uint64 // number of the last proposal
-	// first is the lowest of them that goes back to its place without a delay, and oldest the
-	// lowest number of a proposal; both are the maximum if there is none. Valid if known is set.
-	first  mq.Seq
-	oldest uint64
-	known  bool
+	of        ordered.Map[mq.Seq, pendingReturn]
+	undelayed ordered.Map[mq.Seq, struct{}] // those that go back to their place at once
+	open      ordered.Map[uint64, int]      // how many are left of each proposal
+	proposed  uint64                        // number of the last proposal
 	// unchecked is set until the messages that an earlier leader counted are compared with the delivery limit.
 	unchecked bool
 }
 
 // pendingReturn holds the proposed counts of a message.
 type pendingReturn struct {
-	queue.Returned
-	proposal uint64
+	failed, acquired uint32
+	proposal         uint64
 }
 
 // add notes the messages of one proposal.
 func (r *returning) add(back []queue.Returned) {
-	if r.of == nil {
-		r.of = map[mq.Seq]pendingReturn{}
-	}
 	r.proposed++
 	for _, x := range back {
-		r.of[x.Seq] = pendingReturn{x, r.proposed}
-		r.include(r.of[x.Seq])
+		r.remove(x.Seq)
+		r.of.Set(x.Seq, pendingReturn{x.Failed, x.Acquired, r.proposed})
+		if x.DueMs == 0 {
+			r.undelayed.Set(x.Seq, struct{}{})
+		}
 	}
+	r.open.Set(r.proposed, len(back))
 }
 
-func (r *returning) include(x pendingReturn) {
-	r.oldest = min(r.oldest, x.proposal)
-	if x.DueMs == 0 {
-		r.first = min(r.first, x.Seq)
+// remove forgets a message whose return is committed, or that is gone. It reports whether it had it.
+func (r *returning) remove(seq mq.Seq) bool {
+	x, ok := r.of.Get(seq)
+	if !ok {
+		return false
 	}
+	r.of.Delete(seq)
+	r.undelayed.Delete(seq)
+	if left, _ := r.open.Get(x.proposal); left > 1 {
+		r.open.Set(x.proposal, left-1)
+	} else {
+		r.open.Delete(x.proposal)
+	}
+	return true
 }
 
-// remove forgets a message whose return is committed, or that is gone.
-func (r *returning) remove(seq mq.Seq) {
-	delete(r.of, seq)
-	r.known = false
-}
-
-// refresh makes first and oldest valid.
-func (r *returning) refresh() {
-	if r.known {
-		return
-	}
-	r.first, r.oldest, r.known = math.MaxUint64, math.MaxUint64, true
-	for _, x := range r.of {
-		r.include(x)
-	}
+// awaits reports whether a proposal up to a number is not committed.
+func (r *returning) awaits(proposal uint64) bool {
+	oldest, _, ok := r.open.First()
+	return ok && oldest <= proposal
 }
 
 // awaitsReturn reports whether the next message of the queue may be one whose return is not
 // committed. The commit touches the queue.
 func (q *ledQueue) awaitsReturn(st *queue.Queue) bool {
-	r := &q.returning
-	if len(r.of) == 0 {
-		return false
-	}
-	r.refresh()
-	return r.first != math.MaxUint64 && !q.d.NextIsBefore(st, r.first)
+	first, _, ok := q.returning.undelayed.First()
+	return ok && !q.d.NextIsBefore(st, first)
 }
 
 // requeue makes those of seqs that k holds ready again, and counts the attempts if the queue does.
@@ -143,12 +141,14 @@ func (rt *returns) proposeCounts(q *ledQueue, failed bool, withdraw func(each fu
 		return
 	}
 	slices.SortFunc(back, func(a, b queue.Returned) int { return int(int64(a.Seq) - int64(b.Seq)) })
-	q.returning.add(back)
 	ops := queue.AppendReturn
 	if rule.Any() {
 		ops = queue.AppendReturnLater
 	}
-	rt.l.proposer.Propose(ops(nil, q.id, back))
+	for some := range slices.Chunk(back, returnsAtOnce) {
+		q.returning.add(some)
+		rt.l.proposer.Add(proposer.Part{Ops: ops(nil, q.id, some), Own: true, Last: len(some) == returnsAtOnce})
+	}
 }
 
 // applyReturned handles the committed counts of a message: it is requeued, delayed, or over its delivery
@@ -158,8 +158,8 @@ func (rt *returns) applyReturned(r *queue.Returned) {
 	if q == nil {
 		return
 	}
-	want, waits := q.returning.of[r.Seq]
-	if !waits || r.Acquired < want.Acquired || r.Failed < want.Failed {
+	want, waits := q.returning.of.Get(r.Seq)
+	if !waits || r.Acquired < want.acquired || r.Failed < want.failed {
 		return
 	}
 	q.returning.remove(r.Seq)
@@ -182,17 +182,7 @@ func (rt *returns) restore(q *ledQueue, seq mq.Seq) {
 
 // forgetReturns forgets returns of messages that are gone.
 func (q *ledQueue) forgetReturns(first, last mq.Seq) {
-	if last-first < mq.Seq(len(q.returning.of)) {
-		for seq := first; seq <= last; seq++ {
-			q.returning.remove(seq)
-		}
-		return
-	}
-	for seq := range q.returning.of {
-		if seq >= first && seq <= last {
-			q.returning.remove(seq)
-		}
-	}
+	q.returning.of.Ascend(first, func(seq mq.Seq, _ pendingReturn) bool { return seq <= last && q.returning.remove(seq) })
 }
 
 // inherit continues an earlier leader's work on refused, counted and delayed messages. The delivery limit
@@ -324,7 +314,7 @@ func (re *retries) releaseDue(q *ledQueue, st *queue.Queue) {
 		})
 	}
 	w.compact(q, st, waitsSlack)
-	for len(w.due) > 0 {
+	for n := 0; n < returnsAtOnce && len(w.due) > 0; n++ { // the timer continues at once
 		next := w.due[0]
 		over := next.isStale(q, st)
 		if !over && next.dueMs > nowMs {

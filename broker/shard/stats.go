@@ -159,7 +159,7 @@ func (s *Replica) Status(id mq.QueueID) (st Status) {
 	}
 	st.DeadLettering, st.DeadLettersDone = l.courier.Backlog()
 	if q := l.queues[id]; q != nil {
-		st.Known, st.Gets, st.Deleting, st.Withdrawn, st.Returning = true, len(l.requests.of(id, getRequest)), q.deletion.begun, q.d.Withdrawn(), len(q.returning.of)
+		st.Known, st.Gets, st.Deleting, st.Withdrawn, st.Returning = true, len(l.requests.of(id, getRequest)), q.deletion.begun, q.d.Withdrawn(), q.returning.of.Len()
 		st.Delayed, st.RetryAtMs, st.ExpiresAtMs = q.d.Deferred(), q.expiry.retryMs, q.idle.endMs(s.nowMs)
 	}
 	return st

@@ -100,8 +100,7 @@ func (ws *waiters) mustWait(q *ledQueue, w *waiter) bool {
 			w.reserved = min(q.mark.proposed, st.Last())
 		}
 	}
-	q.returning.refresh()
-	if st := ws.state.Queue(q.id); w.committing || q.returning.oldest <= w.returns || st != nil && st.HighWater() < w.reserved {
+	if st := ws.state.Queue(q.id); w.committing || q.returning.awaits(w.returns) || st != nil && st.HighWater() < w.reserved {
 		return true
 	}
 	if ws.l.isPurging(q) {
