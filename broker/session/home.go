@@ -92,7 +92,7 @@ type Rules struct {
 func New(peers *peer.Peers, m *metadata.Replica, o Options) *Home {
 	h := &Home{peers: peers, meta: m, slog: o.Log, nowMs: o.NowMs, passwords: password.New(o.NowMs)}
 	h.rules.Store(&o.Rules)
-	h.sessions = &registry{peers: peers, meta: m, slog: o.Log, byConn: map[uint64]*Session{}}
+	h.sessions = &registry{peers: peers, meta: m, slog: o.Log, byConn: map[uint64]*Session{}, counts: map[scope]int64{}}
 	h.consumers = &consumers{byID: map[mq.ConsumerID]*consumer{}, byGroup: index[mq.GroupID]{}, byQueue: index[mq.QueueID]{}}
 	h.tracker = &tracker{peers: peers, meta: m, slog: o.Log, consumers: h.consumers, resumes: map[mq.GroupID]uint64{}}
 	h.Outboxes = outbox.NewSet(peers, m, o.Limits, &h.tracker.resuming)

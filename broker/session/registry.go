@@ -25,6 +25,7 @@ type registry struct {
 
 	mu       sync.RWMutex
 	byConn   map[uint64]*Session
+	counts   map[scope]int64 // of the sessions in byConn
 	lastConn uint64
 	closed   bool
 }
@@ -46,13 +47,28 @@ func (r *registry) add(s *Session, user mq.User) error {
 	}
 	s.traced.Store(v.Tracing(s.vhost))
 	r.byConn[s.conn] = s
+	r.countLocked(s, false, 1)
 	return nil
 }
 
 func (r *registry) remove(s *Session) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	delete(r.byConn, s.conn)
+	if r.byConn[s.conn] == s {
+		delete(r.byConn, s.conn)
+		r.countLocked(s, false, -1)
+		r.countLocked(s, true, -s.channels)
+	}
+}
+
+// addChannels changes the number of a session's channels.
+func (r *registry) addChannels(s *Session, n int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.byConn[s.conn] == s {
+		s.channels += n
+		r.countLocked(s, true, n)
+	}
 }
 
 func (r *registry) get(conn uint64) *Session {
@@ -103,18 +119,23 @@ type scope struct {
 	channels    bool
 }
 
-// count counts on this node.
-func (r *registry) count(of scope) (n int64) {
-	r.each(func(s *Session) {
-		switch {
-		case of.vhost != "" && s.vhost != of.vhost || of.user != "" && s.user != of.user:
-		case of.channels:
-			n += s.channels.Load()
-		default:
-			n++
+// countLocked adds connections or channels to every scope that selects a session.
+func (r *registry) countLocked(s *Session, channels bool, n int64) {
+	for _, vhost := range slices.Compact([]string{"", s.vhost}) {
+		for _, user := range slices.Compact([]string{"", s.user}) {
+			of := scope{vhost, user, channels}
+			if r.counts[of] += n; r.counts[of] == 0 {
+				delete(r.counts, of)
+			}
 		}
-	})
-	return n
+	}
+}
+
+// count counts on this node.
+func (r *registry) count(of scope) int64 {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return r.counts[of]
 }
 
 // countTimeout is how long other nodes have to report their counts. A silent node counts as zero.

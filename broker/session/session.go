@@ -32,9 +32,10 @@ type Session struct {
 	forcing      sync.Once
 	routes       routeCache
 	exchanges    exchangestats.Cache
-	traced       atomic.Bool // copies of its messages go to the firehose
-	channels     atomic.Int64
-	readsStreams atomic.Bool // it has had a consumer of a stream
+	traced       atomic.Bool  // copies of its messages go to the firehose
+	channels     int64        // guarded by registry.mu
+	rejects      atomic.Int64 // since it last waited for their commit
+	readsStreams atomic.Bool  // it has had a consumer of a stream
 
 	mu         sync.Mutex
 	expiry     *time.Timer      // of the user's login; nil if it does not expire
@@ -118,21 +119,21 @@ func (s *Session) checkConnectionLimits(ctx context.Context) error {
 
 // OpenChannel counts a channel, unless it exceeds the limit of the node or the user.
 func (s *Session) OpenChannel(ctx context.Context) error {
-	s.channels.Add(1)
+	s.home.sessions.addChannels(s, 1)
 	if limit := s.home.rules.Load().ChannelMax; limit > 0 && s.home.sessions.count(scope{channels: true}) > int64(limit) {
-		s.channels.Add(-1)
+		s.CloseChannel()
 		return mq.Errorf(mq.NotAllowed, "number of channels opened on node '%s' has reached the maximum allowed limit of (%d)", s.home.nodeName(), limit)
 	}
 	limit, ok := s.home.meta.View().UserChannels(s.user)
 	if !ok || s.home.sessions.countCluster(ctx, scope{user: s.user, channels: true}) <= limit {
 		return nil
 	}
-	s.channels.Add(-1)
+	s.CloseChannel()
 	return mq.Errorf(mq.NotAllowed, "number of channels opened for user '%s' has reached the maximum allowed user limit of (%d)", s.user, limit)
 }
 
 // CloseChannel undoes OpenChannel.
-func (s *Session) CloseChannel() { s.channels.Add(-1) }
+func (s *Session) CloseChannel() { s.home.sessions.addChannels(s, -1) }
 
 // Exchanges returns the exchanges that the session has published to.
 func (s *Session) Exchanges() []string { return s.exchanges.Names() }

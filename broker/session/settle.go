@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
 
 	"warren/broker/arguments"
 	"warren/broker/outbox"
@@ -14,7 +15,7 @@ import (
 )
 
 // Settle acknowledges, rejects or requeues deliveries.
-func (s *Session) Settle(_ context.Context, st mq.Settlement) error {
+func (s *Session) Settle(ctx context.Context, st mq.Settlement) error {
 	if s.readsStreams.Load() {
 		st = s.settleStreams(st)
 	}
@@ -32,18 +33,42 @@ func (s *Session) Settle(_ context.Context, st mq.Settlement) error {
 	if st.Confirm != nil {
 		w = outbox.Join(countRanges(st.Held), outbox.Waiter{Confirm: st.Confirm, Tag: st.Tag})
 	}
+	paced := st.Verdict == mq.Discard
 	for rest := st.Held; len(rest) > 0; {
 		n := rangeLength(rest)
-		s.settleRange(st.Verdict, rest[:n], w)
+		if o := s.settleRange(st.Verdict, rest[:n], w); paced && o != nil {
+			paced = s.paceRejects(ctx, o, n)
+		}
 		rest = rest[n:]
 	}
 	return nil
 }
 
+const (
+	// rangeMax is how many deliveries are settled as one range, and how many rejects a session
+	// sends before it waits for their commit.
+	rangeMax = 1 << 13
+	// rejectsWait bounds that wait, because settlements must proceed without a leader too.
+	rejectsWait = time.Second
+)
+
+// paceRejects counts rejects that are in an outbox, and waits for it after every rangeMax. A range
+// takes a few bytes, but each replica records its messages one by one, under the lock of the shard.
+// It returns false if the wait has failed.
+func (s *Session) paceRejects(ctx context.Context, o *outbox.Sender, n int) bool {
+	if s.rejects.Add(int64(n)) < rangeMax {
+		return true
+	}
+	s.rejects.Store(0)
+	ctx, cancel := context.WithTimeout(ctx, rejectsWait)
+	defer cancel()
+	return o.Answered(ctx) == nil
+}
+
 // rangeLength counts the leading deliveries that have one consumer and consecutive sequence numbers.
 func rangeLength(h []mq.Held) int {
 	n := 1
-	for n < len(h) && h[n].Consumer == h[0].Consumer && h[n].Queue == h[0].Queue && h[n].Seq == h[n-1].Seq+1 {
+	for n < min(len(h), rangeMax) && h[n].Consumer == h[0].Consumer && h[n].Queue == h[0].Queue && h[n].Seq == h[n-1].Seq+1 {
 		n++
 	}
 	return n
@@ -56,7 +81,8 @@ func countRanges(h []mq.Held) (n int) {
 	return n
 }
 
-func (s *Session) settleRange(v mq.Verdict, held []mq.Held, w outbox.Waiter) {
+// settleRange returns the outbox that has the range, or nil.
+func (s *Session) settleRange(v mq.Verdict, held []mq.Held, w outbox.Waiter) *outbox.Sender {
 	h, first := s.home, &held[0]
 	c := h.consumers.get(first.Consumer)
 	rejected := v == mq.Discard && h.meta.View().Level() >= meta.LevelHandovers // the leader decides its fate
@@ -72,6 +98,7 @@ func (s *Session) settleRange(v mq.Verdict, held []mq.Held, w outbox.Waiter) {
 		w.Confirm.Confirm(w.Tag, mq.Confirmed)
 	}
 	c.forgetIfIdle()
+	return o
 }
 
 // settle puts a range into its group's outbox and removes it from c, which may be nil. A new leader
