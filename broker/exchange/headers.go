@@ -13,7 +13,16 @@ import (
 // headers matches the message's headers against the bindings' arguments
 // (AMQP 0-9-1 §3.1.3.4). x-match says how; all-with-x and any-with-x are
 // RabbitMQ's, which otherwise leaves keys that begin with "x-" out.
-type headers[D any] struct{ bindings cow.Set[headersBinding[D]] }
+//
+// A message is compared only with the bindings that are filed under one of its headers. A binding
+// that needs any of its conditions is filed under each, and one that needs all under the rarest.
+type headers[D any] struct {
+	filed cow.Map[cow.Set[headersBinding[D]]] // by conditionHash
+	order func(a, b D) int
+}
+
+// unconditional is where the bindings are filed that match every message.
+const unconditional = 0
 
 type headersBinding[D any] struct {
 	any  bool // else all; all of no conditions match everything, any of none nothing
@@ -21,14 +30,12 @@ type headersBinding[D any] struct {
 	dest D
 }
 
-func newHeaders[D any](order func(a, b D) int) *headers[D] {
-	return &headers[D]{cow.NewSet(func(a, b headersBinding[D]) int { return order(a.dest, b.dest) })}
-}
+func newHeaders[D any](order func(a, b D) int) *headers[D] { return &headers[D]{order: order} }
 
 // Change implements Matcher.
 func (h headers[D]) Change(changes iter.Seq2[Binding[D], bool]) Matcher[D] { return edit(&h, changes) }
 
-func (h *headers[D]) add(e *cow.Edit, b *Binding[D]) {
+func parseHeadersBinding[D any](b *Binding[D]) headersBinding[D] {
 	match, _ := b.Args.String("x-match") // anything else is all
 	c := headersBinding[D]{any: match == "any" || match == "any-with-x", dest: b.Dest}
 	withX := match == "all-with-x" || match == "any-with-x"
@@ -37,32 +44,102 @@ func (h *headers[D]) add(e *cow.Edit, b *Binding[D]) {
 			c.want = append(c.want, f)
 		}
 	}
-	h.bindings.Put(e, c)
+	return c
+}
+
+// conditionHash is the same for a condition and for the headers that meet it. Of the values,
+// it takes only whole numbers and bytes.
+func conditionHash(key string, value any) uint64 {
+	switch value.(type) {
+	case string, []byte:
+	default:
+		if _, whole := mq.Int(value); !whole {
+			return hash(key)
+		}
+	}
+	return mix(hash(key)) ^ hashValue(value)
+}
+
+// places returns where the binding may be filed.
+func (b *headersBinding[D]) places() (all []uint64) {
+	if len(b.want) == 0 && !b.any {
+		return []uint64{unconditional}
+	}
+	for _, f := range b.want {
+		all = append(all, conditionHash(f.Key, f.Value))
+	}
+	return all
+}
+
+func (h *headers[D]) add(e *cow.Edit, b *Binding[D]) {
+	c, order := parseHeadersBinding(b), h.order
+	places := c.places()
+	if !c.any {
+		places = []uint64{slices.MinFunc(places, func(a, b uint64) int {
+			x, _ := h.filed.Get(a)
+			y, _ := h.filed.Get(b)
+			return x.Len() - y.Len()
+		})}
+	}
+	for _, at := range places {
+		bindings, known := h.filed.Get(at)
+		if !known {
+			bindings = cow.NewSet(func(a, b headersBinding[D]) int { return order(a.dest, b.dest) })
+		}
+		bindings.Put(e, c)
+		h.filed.Put(e, at, bindings)
+	}
 }
 
 func (h *headers[D]) remove(e *cow.Edit, b *Binding[D]) {
-	h.bindings.Delete(e, headersBinding[D]{dest: b.Dest})
+	c := parseHeadersBinding(b)
+	for _, at := range c.places() {
+		bindings, known := h.filed.Get(at)
+		if !known {
+			continue
+		}
+		if bindings.Delete(e, c); bindings.Len() > 0 {
+			h.filed.Put(e, at, bindings)
+		} else {
+			h.filed.Delete(e, at)
+		}
+	}
 }
 
-// Match implements Matcher.
+// Match implements Matcher. It names each destination once, in their order.
 func (h *headers[D]) Match(m Message[D], hit func(D)) {
-	var have mq.Table
-	if h.bindings.Len() > 0 {
-		have = m.Headers()
+	if h.filed.Len() == 0 {
+		return
 	}
+	have := m.Headers()
+	places := append(make([]uint64, 0, 1+2*walkMax), unconditional)
+	for _, f := range have {
+		places = append(places, conditionHash(f.Key, nil), conditionHash(f.Key, f.Value))
+	}
+	slices.Sort(places)
 	get := have.Get
 	if len(have) > walkMax {
 		have = sortedByKey(have)
 		get = func(key string) (any, bool) { return search(have, key) }
 	}
-	h.bindings.Runs(func(bindings []headersBinding[D]) bool {
-		for i := range bindings {
-			if bindings[i].matches(get) {
-				hit(bindings[i].dest)
+	var dests []D
+	for _, at := range slices.Compact(places) {
+		filed, _ := h.filed.Get(at)
+		filed.Runs(func(bindings []headersBinding[D]) bool {
+			for i := range bindings {
+				if bindings[i].matches(get) {
+					dests = append(dests, bindings[i].dest)
+				}
 			}
+			return true
+		})
+	}
+	slices.SortFunc(dests, h.order)
+	for i, dest := range dests {
+		if i == 0 || h.order(dests[i-1], dest) != 0 {
+			hit(dest)
 		}
-		return true
-	})
+	}
 }
 
 func (b *headersBinding[D]) matches(get func(string) (any, bool)) bool {

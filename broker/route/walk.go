@@ -87,7 +87,8 @@ type walk struct {
 	trail     Trail
 	seenQueue map[mq.QueueID]bool
 	targets   []Target
-	tell      func(Step) // hears of each step; nil for messages
+	byClass   map[targetClass][]int // places in targets, beyond the first targetsScanned
+	tell      func(Step)            // hears of each step; nil for messages
 }
 
 func (r *Router) walk(v *meta.View, vhost string, c mq.Content, keys [][]byte) *walk {
@@ -223,12 +224,40 @@ func (w *walk) reach(q *meta.Queue) {
 	if refuses {
 		flags = queue.Refusable
 	}
-	for i := range w.targets {
-		if t := &w.targets[i]; t.Group == q.Group && t.ttlMs == ttlMs && t.KeepMs == notKept && slices.Equal(t.Windows, windows) {
-			t.Queues = append(t.Queues, q.ID)
-			t.Flags |= flags
-			return
+	t := w.targetFor(targetClass{q.Group, ttlMs}, windows)
+	t.Queues = append(t.Queues, q.ID)
+	t.Flags |= flags
+}
+
+// targetClass is what the queues of a Target have in common, apart from their windows.
+type targetClass struct {
+	group mq.GroupID
+	ttlMs int64
+}
+
+// targetsScanned is how many targets are searched without an index.
+const targetsScanned = 32
+
+// targetFor returns the target for a client's queue, and adds it if necessary.
+func (w *walk) targetFor(class targetClass, windows []queue.Window) *Target {
+	fits := func(t Target) bool {
+		return class == targetClass{t.Group, t.ttlMs} && t.KeepMs == notKept && slices.Equal(t.Windows, windows)
+	}
+	if at := slices.IndexFunc(w.targets[:min(len(w.targets), targetsScanned)], fits); at >= 0 {
+		return &w.targets[at]
+	}
+	for _, at := range w.byClass[class] {
+		if fits(w.targets[at]) {
+			return &w.targets[at]
 		}
 	}
-	w.targets = append(w.targets, Target{Group: q.Group, ttlMs: ttlMs, Flags: flags, Queues: []mq.QueueID{q.ID}, Windows: windows})
+	at := len(w.targets)
+	if at >= targetsScanned {
+		if w.byClass == nil {
+			w.byClass = map[targetClass][]int{}
+		}
+		w.byClass[class] = append(w.byClass[class], at)
+	}
+	w.targets = append(w.targets, Target{Group: class.group, ttlMs: class.ttlMs, Windows: windows})
+	return &w.targets[at]
 }

@@ -13,6 +13,7 @@ import (
 
 	"warren/broker/exchange"
 	"warren/fsm/meta"
+	"warren/internal/costtest"
 	"warren/mq"
 )
 
@@ -268,6 +269,23 @@ func TestAMessageGoesThroughEachExchangeOfARingOnce(t *testing.T) {
 
 // BenchmarkBind is a bind or an unbind, and the next publish. BenchmarkWalk is the
 // publish alone.
+func TestRoutingToQueuesWithManyTTLsIsLinear(t *testing.T) {
+	costtest.Linear(t, 12_800, func(n int) func() {
+		r := newRouted(t)
+		r.apply(meta.ExchangeDeclare{VHost: "/", Name: "e", Type: "fanout"})
+		for i := range n {
+			b := bound("fanout", i)
+			r.apply(meta.QueueDeclare{VHost: "/", Name: b.Destination, Durable: true, Group: 1, Args: args("x-message-ttl", int64(i%(n/2)))}, meta.Bind{Binding: b})
+		}
+		r.walk(r.state.View(), nil) // compiles the exchange
+		return func() {
+			if targets := r.walk(r.state.View(), nil); len(targets) != n/2 {
+				t.Fatalf("%d targets, want %d", len(targets), n/2)
+			}
+		}
+	})
+}
+
 func BenchmarkBind(b *testing.B) {
 	for _, kind := range exchangeTypes {
 		for _, n := range []int{1000, 20000} {
