@@ -303,16 +303,7 @@ func (t *Editor) declaring(d meta.ExchangeDeclare) meta.Op {
 // checkQueueLimit refuses a queue that would be one too many in its vhost.
 func checkQueueLimit(v *meta.View, vhost, queue string) error {
 	limit, ok := v.VHostQueues(vhost)
-	if !ok {
-		return nil
-	}
-	n := int64(0)
-	for range v.EachQueue(vhost) {
-		if n++; n >= limit {
-			break
-		}
-	}
-	if n < limit {
+	if !ok || int64(v.QueueCountIn(vhost)) < limit {
 		return nil
 	}
 	return mq.Errorf(mq.PreconditionFailed, "cannot declare queue '%s': queue limit in vhost '%s' (%d) is reached", queue, vhost, limit)

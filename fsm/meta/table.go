@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"iter"
 	"slices"
+	"sort"
 
 	"warren/internal/cow"
 	"warren/internal/fields"
@@ -42,6 +43,15 @@ func (t *tree[T]) each(prefix []byte) iter.Seq[T] {
 			}
 		}
 	}
+}
+
+// count returns how many keys have a prefix, without visiting them.
+func (t *tree[T]) count(prefix []byte) int {
+	compare := func(i int) int {
+		key := t.items.At(i).key
+		return bytes.Compare(key[:min(len(key), len(prefix))], prefix)
+	}
+	return sort.Search(t.len(), func(i int) bool { return compare(i) > 0 }) - sort.Search(t.len(), func(i int) bool { return compare(i) >= 0 })
 }
 
 // table is a tree that is being written. A write copies the nodes that a frozen tree has too.

@@ -145,6 +145,9 @@ func (v *View) QueuesOf(g mq.GroupID) iter.Seq[*Queue] {
 // QueueCount is the number of queues in all vhosts.
 func (v *View) QueueCount() int { return v.queues.len() }
 
+// QueueCountIn is the number of queues in a vhost.
+func (v *View) QueueCountIn(vhost string) int { return v.queues.count(vhostPrefix(vhost)) }
+
 // ExchangeCount is the number of exchanges in all vhosts.
 func (v *View) ExchangeCount() int { return v.exchanges.len() }
 

@@ -1,0 +1,21 @@
+package meta
+
+import (
+	"fmt"
+	"testing"
+)
+
+func TestCountTakesOnlyTheKeysOfAPrefix(t *testing.T) {
+	names := newTable[int]()
+	sizes := map[string]int{"": 2, "a": 300, "ab": 1, "b": 70, "empty": 0}
+	for vhost, n := range sizes {
+		for i := range n {
+			names.put(nameKey(vhost, fmt.Sprint("b", i)), i)
+		}
+	}
+	for vhost, want := range sizes {
+		if got := names.count(vhostPrefix(vhost)); got != want {
+			t.Errorf("vhost %q has %d, want %d", vhost, got, want)
+		}
+	}
+}
