@@ -57,7 +57,8 @@ func (q *queue) search(seq uint64) int {
 }
 
 func (q *queue) remove(at int) {
-	if at == 0 { // without moving the others; append moves them when it needs room
+	if at <= len(q.chunks)/2 { // moves the fewer: a chunk that stays at the front must not make a purge quadratic
+		copy(q.chunks[1:], q.chunks[:at])
 		q.chunks[0] = nil
 		q.chunks = q.chunks[1:]
 	} else {

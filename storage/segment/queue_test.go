@@ -1,0 +1,25 @@
+package segment
+
+import (
+	"testing"
+
+	"warren/internal/costtest"
+)
+
+func TestRemovingChunksBehindAHeldOneIsLinear(t *testing.T) {
+	costtest.Linear(t, 64_000, func(n int) func() {
+		held, other := new(chunk), new(chunk)
+		q := &queue{chunks: []*chunk{held}}
+		for range n {
+			q.chunks = append(q.chunks, other)
+		}
+		return func() {
+			for range n {
+				q.remove(1)
+			}
+			if len(q.chunks) != 1 || q.chunks[0] != held {
+				t.Fatalf("%d chunks are left, or not the held one", len(q.chunks))
+			}
+		}
+	})
+}
