@@ -70,10 +70,7 @@ func TestUnackedBehavesLikeAMap(t *testing.T) {
 			for k := range taken {
 				counted += int(1 - k%2)
 			}
-			if sum := u.holds(0) + u.holds(1) + u.holds(2); sum != counted {
-				t.Fatalf("seed %d: the consumers hold %d, want %d", seed, sum, counted)
-			}
-			if u.counted != counted || u.empty() != (len(live)+len(taken) == 0) {
+			if u.counted != counted || u.holds(0)+u.holds(1)+u.holds(2) != counted || u.empty() != (len(live)+len(taken) == 0) {
 				t.Fatalf("seed %d: counted %d want %d, empty %v", seed, u.counted, counted, u.empty())
 			}
 		}

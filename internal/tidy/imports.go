@@ -78,7 +78,7 @@ var own = map[string][]string{
 	"management/page":           {},
 	"management/limit":          {},
 
-	"broker":             {"mq", "internal/ordered", "internal/tuning", "internal/buffer", "internal/fields", "fsm", "storage", "broker"},
+	"broker":             {"mq", "internal/tuning", "internal/buffer", "internal/fields", "fsm", "storage", "broker"},
 	"broker/exchange":    {"mq", "internal/cow"},
 	"broker/dispatch":    {"mq", "internal/ordered", "internal/tuning"},
 	"broker/grouplog":    {"internal/buffer"},
@@ -176,7 +176,7 @@ var own = map[string][]string{
 
 	"broker/catchup":        {},
 	"broker/streamclient":   {"mq", "internal/fields", "fsm", "broker/alarm", "broker/catchup", "broker/metadata", "broker/outbox", "broker/peer", "broker/route", "broker/streamlog", "broker/topology"},
-	"broker/streamconsumer": {"mq", "fsm", "broker/dispatch", "broker/peer"},
+	"broker/streamconsumer": {"mq", "internal/ordered", "fsm", "broker/dispatch", "broker/peer"},
 	"broker/streamlog":      {"mq", "internal/recent", "internal/fields", "fsm", "storage"},
 	"broker/streamactive":   {"mq", "internal/fields", "fsm", "broker/peer"},
 }
