@@ -1,0 +1,49 @@
+package amqp_test
+
+import (
+	"fmt"
+	"log/slog"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"warren/amqp/amqptest"
+	"warren/amqp/wire"
+	"warren/frontend"
+	"warren/frontend/frontendtest"
+	"warren/frontend/spool"
+	"warren/internal/budget"
+	"warren/mq/format"
+)
+
+func TestSpooledDeliveriesFreeMemoryAndReturnCreditOnceRead(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		const messages = 20
+		b, account := frontendtest.New(), budget.NewAccount(100_000)
+		s := spool.New(filepath.Join(t.TempDir(), "spool"), account, slog.New(slog.DiscardHandler))
+		go s.Run(t.Context())
+		config := amqptest.Config{Frontend: frontend.Config{Spool: s}}
+		publisher, stalled := amqptest.Pipe(t, b, config).Open(1), amqptest.Pipe(t, b, config).Open(1)
+		stalled.Declare(1, "q")
+		stalled.Send(1, &wire.BasicConsume{Queue: "q", NoAck: true})
+		amqptest.Expect[wire.BasicConsumeOk](stalled)
+		body := func(i int) string { return fmt.Sprint(i, strings.Repeat("m", 100_000)) }
+		for i := range messages {
+			publisher.Publish(1, wire.BasicPublish{RoutingKey: "q"}, format.Properties{}, body(i))
+		}
+		<-time.After(time.Second)
+		if account.Used() != 0 || b.Undrained() != messages {
+			t.Errorf("stalled: %d bytes in memory and %d messages without credit, want 0 and %d", account.Used(), b.Undrained(), messages)
+		}
+		for i := range messages {
+			if _, got := amqptest.ExpectContent[wire.BasicDeliver](stalled); got.Body != body(i) {
+				t.Fatalf("delivery %d has the body %.10q", i, got.Body)
+			}
+		}
+		<-time.After(time.Second)
+		if s.Bytes() != 0 || b.Undrained() != 0 {
+			t.Errorf("after reading: %d bytes on disk and %d messages without credit, want none", s.Bytes(), b.Undrained())
+		}
+	})
+}

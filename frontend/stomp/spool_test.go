@@ -1,0 +1,32 @@
+package stomp_test
+
+import (
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"warren/node"
+)
+
+func TestStalledSubscribersDoNotKeepMemoryFromAnother(t *testing.T) {
+	small := func(c *node.Config) { c.Tuning.Limits.DeliveryMemoryBytes = 200_000 }
+	onNode(t, small, func(t *testing.T, b broker) {
+		const messages = 40
+		body := func(i int) string { return strconv.Itoa(i) + strings.Repeat(" ", 50_000) }
+		subscribers := []*client{b.connect(), b.connect(), b.connect()}
+		for _, c := range subscribers {
+			c.do("SUBSCRIBE", "", "destination:/topic/news")
+		}
+		publisher := b.connect()
+		for i := range messages {
+			publisher.do("SEND", body(i), "destination:/topic/news")
+		}
+		<-time.After(time.Second)
+		for _, c := range subscribers { // each reads while the later ones are stalled
+			for i := range messages {
+				c.receive(body(i))
+			}
+		}
+	})
+}
