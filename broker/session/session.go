@@ -34,8 +34,9 @@ type Session struct {
 	exchanges    exchangestats.Cache
 	traced       atomic.Bool  // copies of its messages go to the firehose
 	channels     int64        // guarded by registry.mu
-	rejects      atomic.Int64 // since it last waited for their commit
-	readsStreams atomic.Bool  // it has had a consumer of a stream
+	rejects      atomic.Int64 // see pace
+	requeues     atomic.Int64
+	readsStreams atomic.Bool // it has had a consumer of a stream
 
 	mu         sync.Mutex
 	expiry     *time.Timer      // of the user's login; nil if it does not expire

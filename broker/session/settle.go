@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"warren/broker/arguments"
@@ -21,7 +22,7 @@ func (s *Session) Settle(ctx context.Context, st mq.Settlement) error {
 	}
 	kind := s.returnFrame(st.Verdict)
 	if kind != 0 {
-		s.requeue(kind, st.Held)
+		s.requeue(ctx, kind, st.Held)
 	}
 	if kind != 0 || len(st.Held) == 0 {
 		if st.Confirm != nil {
@@ -37,7 +38,7 @@ func (s *Session) Settle(ctx context.Context, st mq.Settlement) error {
 	for rest := st.Held; len(rest) > 0; {
 		n := rangeLength(rest)
 		if o := s.settleRange(st.Verdict, rest[:n], w); paced && o != nil {
-			paced = s.paceRejects(ctx, o, n)
+			paced = pace(ctx, &s.rejects, n, func(ctx context.Context) { _ = o.Answered(ctx) })
 		}
 		rest = rest[n:]
 	}
@@ -45,24 +46,25 @@ func (s *Session) Settle(ctx context.Context, st mq.Settlement) error {
 }
 
 const (
-	// rangeMax is how many deliveries are settled as one range, and how many rejects a session
-	// sends before it waits for their commit.
+	// rangeMax is how many deliveries are settled as one range, and how many a session rejects or
+	// requeues before it waits for their leader.
 	rangeMax = 1 << 13
-	// rejectsWait bounds that wait, because settlements must proceed without a leader too.
-	rejectsWait = time.Second
+	// paceWait bounds that wait, because settlements must proceed without a leader too.
+	paceWait = time.Second
 )
 
-// paceRejects counts rejects that are in an outbox, and waits for it after every rangeMax. A range
-// takes a few bytes, but each replica records its messages one by one, under the lock of the shard.
-// It returns false if the wait has failed.
-func (s *Session) paceRejects(ctx context.Context, o *outbox.Sender, n int) bool {
-	if s.rejects.Add(int64(n)) < rangeMax {
+// pace adds n rejected or requeued messages to a count, and calls wait after every rangeMax. They
+// are cheap to send, but the shard handles them one by one while the work of other clients waits.
+// It returns false if the wait has timed out.
+func pace(ctx context.Context, count *atomic.Int64, n int, wait func(context.Context)) bool {
+	if count.Add(int64(n)) < rangeMax {
 		return true
 	}
-	s.rejects.Store(0)
-	ctx, cancel := context.WithTimeout(ctx, rejectsWait)
+	count.Store(0)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), paceWait) // a connection that ends has a short deadline
 	defer cancel()
-	return o.Answered(ctx) == nil
+	wait(ctx)
+	return ctx.Err() == nil
 }
 
 // rangeLength counts the leading deliveries that have one consumer and consecutive sequence numbers.
@@ -165,11 +167,11 @@ const returnsMax = 1 << 14
 
 // requeue puts messages back to their place. The leader delivers after each frame, so the
 // messages go in the order of their queue, in as few frames as that allows.
-func (s *Session) requeue(kind byte, held []mq.Held) {
+func (s *Session) requeue(ctx context.Context, kind byte, held []mq.Held) {
 	held = slices.SortedFunc(slices.Values(held), func(a, b mq.Held) int {
 		return cmp.Or(cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Seq, b.Seq))
 	})
-	for len(held) > 0 {
+	for paced := true; len(held) > 0; {
 		n := 1
 		for n < min(len(held), returnsMax) && held[n].Queue == held[0].Queue && held[n].Consumer == held[0].Consumer {
 			n++
@@ -177,7 +179,16 @@ func (s *Session) requeue(kind byte, held []mq.Held) {
 		c := s.home.consumers.get(held[0].Consumer)
 		s.home.tracker.giveBack(returned{kind, c, held[:n]})
 		c.forgetIfIdle()
+		paced = paced && pace(ctx, &s.requeues, n, func(ctx context.Context) { s.home.tracker.awaitLeader(ctx, c, &held[0]) })
 		held = held[n:]
+	}
+}
+
+// awaitLeader waits until the leader of a delivery's queue, if there is one, has handled the frames sent so far.
+func (t *tracker) awaitLeader(ctx context.Context, c *consumer, d *mq.Held) {
+	g := t.groupOfHeld(c, d)
+	if k, ok := t.peers.Leader(g); ok {
+		t.peers.Barrier(ctx, k.Node, g)
 	}
 }
 

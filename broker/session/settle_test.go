@@ -8,26 +8,34 @@ import (
 	"warren/mq"
 )
 
-func TestManyRejectsWaitForTheirCommitButNotForEver(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const n = 3 * rangeMax
-		h := newHome(noLane{}, Rules{})
-		h.Begin(1, 1)
-		defer h.Outboxes.End(1)
-		s, q := addSession(t, h), h.meta.View().Queue("/", "q")
-		c := s.getter(q)
-		var held []mq.Held
-		for seq := range mq.Seq(n) {
-			c.unacked.Set(seq+1, struct{}{})
-			held = append(held, mq.Held{Consumer: c.id, Group: q.Group, Queue: q.ID, Seq: seq + 1})
-		}
-		go s.Settle(t.Context(), mq.Settlement{Verdict: mq.Discard, Held: held})
-		for _, want := range []int{n - rangeMax, 0} {
-			synctest.Wait()
-			if _, left := c.prepareResume(); len(left) != want {
-				t.Errorf("%d rejects are not sent, want %d", len(left), want)
+// silentLane takes frames, and never has a response.
+type silentLane struct{ noLane }
+
+func (silentLane) Send(mq.NodeID, []byte) bool { return true }
+
+func TestManySettlementsWaitForTheirLeaderButNotForEver(t *testing.T) {
+	const n = 3 * returnsMax
+	for verdict, first := range map[mq.Verdict]int{mq.Discard: rangeMax, mq.Requeue: returnsMax, mq.Ack: n} {
+		synctest.Test(t, func(t *testing.T) {
+			h := newHome(silentLane{}, Rules{})
+			h.Begin(1, 1)
+			h.peers.Leads(1, "node", 1)
+			defer h.Outboxes.End(1)
+			s, q := addSession(t, h), h.meta.View().Queue("/", "q")
+			c := s.getter(q)
+			var held []mq.Held
+			for seq := range mq.Seq(n) {
+				c.unacked.Set(seq+1, struct{}{})
+				held = append(held, mq.Held{Consumer: c.id, Group: q.Group, Queue: q.ID, Seq: seq + 1})
 			}
-			<-time.After(rejectsWait)
-		}
-	})
+			go s.Settle(t.Context(), mq.Settlement{Verdict: verdict, Held: held})
+			for _, want := range []int{n - first, 0} {
+				synctest.Wait()
+				if _, left := c.prepareResume(); len(left) != want {
+					t.Errorf("verdict %v: %d messages are not sent, want %d", verdict, len(left), want)
+				}
+				<-time.After(paceWait)
+			}
+		})
+	}
 }

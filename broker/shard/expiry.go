@@ -18,6 +18,9 @@ import (
 // of the wall clock, so this bounds how late messages are after one. A group has one timer.
 const expiryWaitMax = time.Second
 
+// dueAtOnce is about how many messages one run of that timer may remove, from all queues together.
+const dueAtOnce = 4 * WithdrawnMax
+
 // expiries removes expired messages. One timer watches the heads and delayed retries of all queues.
 type expiries struct {
 	featureBase
@@ -148,8 +151,11 @@ func (ex *expiries) stop() {
 func (ex *expiries) touchDue() {
 	now := ex.nowMs()
 	ex.armedMs = 0
-	for len(ex.heads) > 0 && ex.heads[0].expiry.dueMs <= now {
+	for work := 0; work < dueAtOnce && len(ex.heads) > 0 && ex.heads[0].expiry.dueMs <= now; { // the timer continues at once
 		q := ex.heads[0]
+		if st := ex.state.Queue(q.id); st != nil {
+			work += int(min(st.Count(), WithdrawnMax))
+		}
 		if q.expiry.headMs != 0 && q.expiry.headMs <= now {
 			ex.watchHead(q, 0)
 			ex.l.touch(q)

@@ -1,12 +1,14 @@
 package shard
 
 import (
+	"fmt"
 	"log/slog"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"warren/broker/dispatch"
+	"warren/broker/peer"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/internal/costtest"
@@ -41,32 +43,51 @@ func (l *returnCountingLog) Propose(entry []byte, done func(any, error)) {
 	l.shard.withLeader(func(*leader) { l.most = max(l.most, len(l.shard.fx.Returned)) })
 }
 
-// endHolderOfAll makes a queue of n messages, and ends a consumer that holds them all. It needs simulated time.
-func endHolderOfAll(t *testing.T, n int, arguments mq.Table) (*returnCountingLog, *ledQueue) {
+// currentHost has metadata that never change.
+type currentHost struct {
+	Host
+	view *meta.View
+}
+
+func (h currentHost) View() *meta.View           { return h.view }
+func (h currentHost) Held() (meta.Current, bool) { return meta.Certify(h.view), true }
+
+// newFilledLeader returns the leader of some queues, each with n messages of one expiry. It needs simulated time.
+func newFilledLeader(t *testing.T, queues, n int, expiryMs int64, arguments mq.Table) (*returnCountingLog, []mq.QueueID) {
 	state := meta.New()
-	_, _, err := state.Apply(1, 1, meta.AppendEntry(nil, 1, 0,
-		meta.ClusterInit{ClusterID: "test", DefaultUser: "guest", DefaultVHost: "/", Groups: [][]mq.NodeID{{"node"}}},
-		meta.QueueDeclare{VHost: "/", Name: "q", Durable: true, Group: 1, Args: arguments}))
-	if err != nil {
+	changes := []meta.Op{meta.ClusterInit{ClusterID: "test", DefaultUser: "guest", DefaultVHost: "/", Groups: [][]mq.NodeID{{"node"}}}}
+	for i := range queues {
+		changes = append(changes, meta.QueueDeclare{VHost: "/", Name: fmt.Sprint(i), Durable: true, Group: 1, Args: arguments})
+	}
+	if _, _, err := state.Apply(1, 1, meta.AppendEntry(nil, 1, 0, changes...)); err != nil {
 		t.Fatal(err)
 	}
-	rec := state.View().Queue("/", "q")
+	var ids []mq.QueueID
+	for rec := range state.View().QueuesOf(1) {
+		ids = append(ids, rec.ID)
+	}
 	s := New(1, Options{
-		Lane: loneLane{}, Host: &overtakenHost{view: state.View()}, NowMs: func() int64 { return time.Now().UnixMilli() }, Log: slog.New(slog.DiscardHandler),
+		Lane: loneLane{}, Flow: peer.New(loneLane{}, nil).Flow, Host: currentHost{view: state.View()},
+		NowMs: func() int64 { return time.Now().UnixMilli() }, Log: slog.New(slog.DiscardHandler),
 	})
 	log := &returnCountingLog{localLog: localLog{shard: s, term: 1}}
 	s.Start(log)
 	var ops []byte
 	for range n {
-		ops = queue.AppendEnqueue(ops, []mq.QueueID{rec.ID}, 0, 0, 0, mq.NewContent("", "q", []byte{0, 0}, 0))
+		ops = queue.AppendEnqueue(ops, ids, 0, 0, expiryMs, mq.NewContent("", "q", []byte{0, 0}, 0))
 	}
 	log.Propose(queue.AppendBatch(queue.AppendEntry(nil, 1, 0), queue.Origin{Node: 1, Incarnation: 1, Seq: 1}, ops), func(any, error) {})
 	s.Lead(1)
 	t.Cleanup(s.Follow)
 	<-time.After(2 * ResumeWait)
-	var q *ledQueue
-	s.withLeader(func(l *leader) {
-		q = l.ensureQueue(rec)
+	return log, ids
+}
+
+// endHolderOfAll makes a queue of n messages, and ends a consumer that holds them all.
+func endHolderOfAll(t *testing.T, n int, arguments mq.Table) (log *returnCountingLog, q *ledQueue) {
+	log, ids := newFilledLeader(t, 1, n, 0, arguments)
+	log.shard.withLeader(func(l *leader) {
+		q = l.findQueue(ids[0])
 		holder := dispatch.Key{Incarnation: 1, Consumer: 1}
 		for range n {
 			q.d.Take(l.state.Queue(q.id), mq.Seq(n), holder, false)
