@@ -16,6 +16,7 @@ const (
 	slowPause    = 5 * time.Millisecond // after each delivery
 	leavingShare = 50                   // leaving consumers take one delivery in so many
 	deadPrefetch = 1000
+	heldMax      = 20
 	repeatsMax   = 4 // times that each delivery can be repeated and still count as progress
 )
 
@@ -59,7 +60,7 @@ type consumer struct {
 	socket   net.Conn
 	receiver receiver
 	pending  []delivery // to acknowledge before the next read
-	held     map[int]delivery
+	held     map[int][]delivery
 	out      []byte
 }
 
@@ -130,7 +131,7 @@ func (c *consumer) subscribe(ctx context.Context) error {
 		return err
 	}
 	c.mu.Lock()
-	c.socket, c.receiver, c.held = socket, receiver, map[int]delivery{}
+	c.socket, c.receiver, c.held = socket, receiver, map[int][]delivery{}
 	c.mu.Unlock()
 	if c.run.load.Start == late {
 		c.ready()
@@ -178,15 +179,25 @@ func (c *consumer) record(d delivery) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.acks == holding && !r.releasing.isOpen() {
-		if _, holds := c.held[d.subscription]; !holds {
-			c.held[d.subscription] = d
+		held := append(c.held[d.subscription], d)
+		if c.held[d.subscription] = held; len(held) <= c.heldMax() {
 			return
 		}
+		d = held[1]
+		c.held[d.subscription] = slices.Delete(held, 1, 2)
 	}
 	if last := len(c.pending) - 1; c.acks == multiple && last >= 0 && c.pending[last].subscription == d.subscription {
 		c.pending = c.pending[:last]
 	}
 	c.pending = append(c.pending, d)
+}
+
+// heldMax returns how many deliveries a holding subscription keeps: its first, and the latest ones, which it is working on.
+func (c *consumer) heldMax() int {
+	if c.prefetch == 0 {
+		return heldMax
+	}
+	return min(heldMax, c.prefetch/2)
 }
 
 // pace applies the load's way of reading after a delivery.
@@ -233,8 +244,8 @@ func (c *consumer) acknowledge() error {
 // release acknowledges the held deliveries.
 func (c *consumer) release() {
 	c.mu.Lock()
-	for _, d := range c.held {
-		c.pending = append(c.pending, d)
+	for _, held := range c.held {
+		c.pending = append(c.pending, held...)
 	}
 	clear(c.held)
 	c.mu.Unlock()

@@ -29,9 +29,9 @@ type dimension struct {
 }
 
 var dimensions = []dimension{
-	{"size", func(l *Load) *int { return &l.Size }, 2000, 8 << 10, 16 << 20, 5},
-	{"messages", func(l *Load) *int { return &l.Messages }, 300, 3000, 1_000_000, 5},
-	{"queues", func(l *Load) *int { return &l.Queues }, 3, 30, 2000, 3},
+	{"size", func(l *Load) *int { return &l.Size }, 2000, 4 << 10, 16 << 20, 5},
+	{"messages", func(l *Load) *int { return &l.Messages }, 300, 1000, 1_000_000, 4},
+	{"queues", func(l *Load) *int { return &l.Queues }, 3, 30, 2000, 4},
 	{"consumers", func(l *Load) *int { return &l.Consumers }, 3, 30, 2000, 2},
 	{"connections", func(l *Load) *int { return &l.Connections }, 8, 50, 2000, 1},
 	{"publishers", func(l *Load) *int { return &l.Publishers }, 2, 10, 200, 1},
@@ -57,11 +57,14 @@ func Generate(seed uint64) Load {
 	for _, d := range dimensions {
 		*d.of(&l) = c.between(1, d.small)
 	}
-	l.Messages = c.between(10, 300)
+	l.Messages = max(l.Messages, c.between(1, 300)) // a single message shows little
 	if c.oneIn(10) {
 		l.Size = 0
 	}
 	large := c.largeDimensions()
+	if c.oneIn(4) { // an unlimited prefetch is the second large dimension
+		large, l.Prefetch = large[:1], 0
+	}
 	for _, d := range large {
 		*d.of(&l) = c.between(d.large, d.most)
 	}

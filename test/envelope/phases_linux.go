@@ -55,6 +55,7 @@ func (r *run) start() {
 		r.watchers.Go(func() { r.watchService(n) })
 	}
 	starting.Wait()
+	r.startCPU = time.Duration(r.cpu.Load())
 }
 
 func (r *run) connect() {

@@ -21,15 +21,24 @@ import (
 const (
 	pollPeriod  = 50 * time.Millisecond
 	retryPeriod = 250 * time.Millisecond
+
+	// A load is run again if it lost a port, or had a timeout while its clock ran starvedFactor times slower than real time.
+	attemptsMax, starvedFactor = 3, 2
+	stalledDiskExit            = "exit status 75"
 )
 
 // Violation is the first thing that went wrong in a run.
 type Violation struct{ Kind, Detail string }
 
+// isTimeout reports whether a node may have run into one of its own deadlines, which ignore a lack of CPU time.
+func (v *Violation) isTimeout() bool {
+	return v.Kind == "service" || v.Kind == "crash" && strings.HasSuffix(v.Detail, stalledDiskExit)
+}
+
 // Result is the outcome of a run.
 type Result struct {
 	Violation  *Violation
-	CPU        time.Duration // of all nodes
+	CPU        time.Duration // of all nodes, after their start
 	PeakMemory int64         // of any node
 }
 
@@ -70,6 +79,7 @@ type run struct {
 	nodes     []*node
 	consumers []*consumer
 	cleanups  []func()
+	startCPU  time.Duration
 
 	ctx, clientCtx    context.Context
 	stop, stopClients context.CancelFunc
@@ -94,12 +104,16 @@ func Run(t testing.TB, binary string, l Load, reportDir string) Result {
 		r.ctx, r.stop = context.WithCancel(t.Context())
 		r.clientCtx, r.stopClients = context.WithCancel(r.ctx)
 		r.phase.Store(new("preparing"))
+		began := time.Now()
 		var executing sync.WaitGroup
 		executing.Go(func() { r.execute(binary) }) // Fatal ends this goroutine
 		executing.Wait()
-		if lostPort := r.finish(); !lostPort || attempt == 3 {
-			return Result{Violation: r.violation.Load(), CPU: time.Duration(r.cpu.Load()), PeakMemory: r.peakMemory.Load()}
+		starved := r.now() < time.Since(began)/starvedFactor
+		lostPort, v := r.finish(), r.violation.Load()
+		if v == nil || attempt == attemptsMax || !lostPort && !(starved && v.isTimeout()) {
+			return Result{Violation: v, CPU: time.Duration(r.cpu.Load()) - r.startCPU, PeakMemory: r.peakMemory.Load()}
 		}
+		fmt.Printf("running %q again, because other processes may have caused this: %s\n", l, v.Detail)
 	}
 }
 

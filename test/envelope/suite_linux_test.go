@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// Ten times a dimension may cost growthMax times the CPU time, and growthSlack for noise.
-	growthMax, growthSlack = 15, 500 * time.Millisecond
+	// Ten times a dimension may cost growthMax times the CPU time, but less than growthFloor cannot be measured.
+	growthMax, growthFloor = 15, 150 * time.Millisecond
 	growthRounds           = 3 // that must all exceed the bound
 )
 
@@ -50,7 +50,7 @@ func TestGrowth(t *testing.T) {
 				if tenth = Run(t, s.binary, smaller.feasible(), reportDir); tenth.Violation != nil {
 					return summary + ", with a tenth of the " + d.name, tenth.Violation
 				}
-				if whole.CPU <= growthMax*tenth.CPU+growthSlack {
+				if whole.CPU <= growthMax*max(tenth.CPU, growthFloor) {
 					break
 				}
 				if round == growthRounds {
@@ -60,7 +60,7 @@ func TestGrowth(t *testing.T) {
 					return summary, whole.Violation
 				}
 			}
-			summary += fmt.Sprintf(", %s ×%.1f", d.name, float64(whole.CPU)/float64(tenth.CPU))
+			summary += fmt.Sprintf(", %s ×%.1f", d.name, float64(whole.CPU)/float64(max(tenth.CPU, growthFloor)))
 		}
 		return summary, whole.Violation
 	})

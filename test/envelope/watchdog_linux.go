@@ -23,7 +23,7 @@ const (
 	servicePatience  = 15 * time.Second
 
 	// The nodes may use cpuFactor times the estimated CPU time, and cpuSlack. Idle nodes and the checks use idleShare of a CPU.
-	cpuFactor, cpuSlack, idleShare = 6, 5 * time.Second, 0.1
+	cpuFactor, cpuSlack, idleShare = 6, 4 * time.Second, 0.05
 )
 
 // now returns the time on the run's clock, which omits the time for which the nodes waited for a CPU.
