@@ -105,9 +105,13 @@ func (c *consumer) consume(ctx context.Context) error {
 	}
 	wasDraining := r.draining.isOpen()
 	err := c.subscribe(ctx)
+	order := newOrder(r.load)
 	for taken := 1; err == nil; taken++ {
 		var d delivery
 		if d, err = c.receiver.nextDelivery(); err == nil {
+			if s := c.subscriptions[d.subscription]; s.queue != deadQueue && !order.follows(d.subscription, d.number) {
+				r.fail("order", "%s delivered message %d after a later one of the same publisher", s.name(), d.number)
+			}
 			c.record(d)
 			err = c.pace(ctx, taken, wasDraining)
 		}

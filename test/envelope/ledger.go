@@ -89,4 +89,31 @@ func (g *ledger) deficit(removed removals) string {
 	return fmt.Sprintf("%d deliveries are missing in %d of %d queues or readers, and %d arrived; %s", total, sinks, len(g.arrived), g.arrivals.Load(), example)
 }
 
+// order checks the deliveries of one connection.
+type order struct {
+	load Load
+	next map[int][]int32 // for each subscription and publisher, the lowest number that may arrive; nil if the load has no order
+}
+
+func newOrder(l Load) *order {
+	if !l.ordered() {
+		return &order{}
+	}
+	return &order{l, map[int][]int32{}}
+}
+
+// follows records a delivery, and reports whether it is in order.
+func (o *order) follows(subscription, number int) bool {
+	if o.next == nil {
+		return true
+	}
+	if o.next[subscription] == nil {
+		o.next[subscription] = make([]int32, o.load.Publishers)
+	}
+	next := &o.next[subscription][o.load.publisherOf(number)]
+	inOrder := int32(number) >= *next
+	*next = int32(number) + 1
+	return inOrder
+}
+
 func queueName(queue int) string { return fmt.Sprint("q", queue) }

@@ -56,3 +56,26 @@ func TestDeletionExcusesOnlyTheDeletedQueues(t *testing.T) {
 		t.Errorf("the deficit is %q", deficit)
 	}
 }
+
+func TestOrderIsPerSubscriptionAndPublisher(t *testing.T) {
+	l, err := Parse("messages=10 publishers=3 queues=2")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for publisher := range l.Publishers {
+		for number := l.firstMessage(publisher); number < l.firstMessage(publisher+1); number++ {
+			if got := l.publisherOf(number); got != publisher {
+				t.Errorf("message %d is of publisher %d, not %d", number, publisher, got)
+			}
+		}
+	}
+	o := newOrder(l)
+	for _, d := range []struct {
+		subscription, number int
+		want                 bool
+	}{{0, 9, true}, {0, 0, true}, {0, 2, true}, {1, 1, true}, {0, 1, false}, {1, 1, false}} {
+		if o.follows(d.subscription, d.number) != d.want {
+			t.Errorf("%+v has the opposite result", d)
+		}
+	}
+}

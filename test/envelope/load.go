@@ -181,6 +181,25 @@ func (l Load) refuses() bool { return l.Overflow == rejectPublish && l.Delay == 
 // deletes reports whether the event deletes a queue. The other queues must not be affected.
 func (l Load) deletes(queue int) bool { return l.Event == deletion && queue%2 == 0 }
 
+// ordered reports whether each consumer must receive a publisher's messages in order. It is false if anything can requeue them.
+func (l Load) ordered() bool {
+	if l.Delay > 0 || l.Link != none || l.Urgent > 0 {
+		return false
+	}
+	if l.Kind == stream {
+		return !l.failsNode() // a message of a lost connection can be stored after those of the next
+	}
+	return l.Nodes == 1 && l.Consumers <= l.Queues && !l.disconnects() && l.Event != deletion
+}
+
+// firstMessage returns the number of a publisher's first message. Its others follow without gaps.
+func (l Load) firstMessage(publisher int) int {
+	return (l.Messages*publisher + l.Publishers - 1) / l.Publishers
+}
+
+// publisherOf returns the publisher of a message.
+func (l Load) publisherOf(number int) int { return number * l.Publishers / l.Messages }
+
 // reasons returns the removal reasons that explain why a message did not arrive.
 func (l Load) reasons() (reasons []string) {
 	add := func(reason string, applies bool) {

@@ -41,7 +41,7 @@ func (r *run) startPublishers() {
 	r.publishersLeft.Store(int64(l.Publishers))
 	for i := range l.Publishers {
 		connecting.Add(1)
-		p := &publisher{run: r, node: i % l.Nodes, next: l.Messages * i / l.Publishers, end: l.Messages * (i + 1) / l.Publishers, connected: sync.OnceFunc(connecting.Done)}
+		p := &publisher{run: r, node: i % l.Nodes, next: l.firstMessage(i), end: l.firstMessage(i + 1), connected: sync.OnceFunc(connecting.Done)}
 		r.clients.Go(func() {
 			defer p.connected()
 			r.retry(fmt.Sprintf("publisher %d", i), p.publish)
