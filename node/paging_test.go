@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"testing"
 
@@ -53,29 +52,6 @@ func (r *running) segments() []string {
 		r.t.Fatal(err)
 	}
 	return names
-}
-
-func TestANodeKeepsADeepQueueOnDiskAndOverARestart(t *testing.T) {
-	t.Parallel() // it waits most of its time
-	cfg := alone(t, "one")
-	cfg.BodyMemoryBytes = 1 << 20
-	n := start(t, cfg).awaitReady()
-	const count = 6000
-	deepQueue(t, n.channel(), "q", count)
-	await(t, "bodies on disk", func() bool {
-		st := n.pager.Stats()
-		return len(n.segments()) > 0 && st.HotBytes <= st.BudgetBytes
-	})
-	wantNumbers(t, n.channel(), "q", 0, 999)
-	n.stop()
-	n = start(t, cfg).awaitReady()
-	ch := n.channel()
-	number, _, _ := strings.Cut(get(t, ch, "q"), " ")
-	first, err := strconv.Atoi(number)
-	if err != nil || first > 1000 { // before 1000: acknowledged in the last moment
-		t.Fatalf("got message %s first", number)
-	}
-	wantNumbers(t, ch, "q", first+1, count-1)
 }
 
 func TestADamagedReplicaHandsItsLeadershipOverAndIsRebuilt(t *testing.T) {

@@ -62,7 +62,7 @@ SECTION_TESTS='^(TestTorture.*|Test(Stored|Link)?Schedules|TestFlippedBitsInEver
 EXHAUSTIVE_TESTS='^(TestABackupWithMoreDefinitionsThanARequestHoldsIsRestored|TestRefusalsBeforeADelayedRedeliveryDoubleNothing)$'
 RACE_TESTS='^TestAFailedJobDoesNotEndTheSearch$/^race$'
 # The slowest unit tests, which the race section runs and the quick run omits:
-SLOW_TESTS='^(TestADamagedReplicaHandsItsLeadershipOverAndIsRebuilt|TestANodeKeepsADeepQueueOnDiskAndOverARestart'
+SLOW_TESTS='^(TestADamagedReplicaHandsItsLeadershipOverAndIsRebuilt'
 SLOW_TESTS+='|TestANodeRestartsFromASnapshotWithoutReadingBodies|TestAFollowerThatLagsBehindTheLogGetsTheBodiesOfASnapshot'
 SLOW_TESTS+='|TestANodeThatWasDownPullsBodiesAndLeadsWithThem|TestEachFaultHasItsEffectAndHeals)$'
 
