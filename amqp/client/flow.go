@@ -18,6 +18,10 @@ const (
 	// overrunBytesMax is the size of the held deliveries at which a reader that may not pause fails.
 	overrunBytesMax = 2 * bodyBytesMax
 
+	// The bounds of transferBytes.
+	transferBytesMin = 2 * smallBodyBytes
+	transferBytesMax = 128 << 10
+
 	// smallBodyBytes is the size up to which a body is always in memory, and is copied when it is published.
 	smallBodyBytes = 4 << 10
 	// deliveryBytes is the memory with which the client and a link track a delivery.
@@ -58,6 +62,12 @@ func newFlow(m Memory, fail func(error)) *flow {
 
 func (f *flow) window() int64 {
 	return min(max(f.Account.Limit()-f.Account.Used(), windowMin), windowMax)
+}
+
+// transferBytes returns the size of a connection's reads and writes. The buffers at both of its ends grow
+// to that size, so it is small while many links share the account.
+func transferBytes(account *budget.Account) int {
+	return int(min(max((account.Limit()-account.Used())/16, transferBytesMin), transferBytesMax))
 }
 
 func (f *flow) fullLocked() bool { return f.meter.Bytes() >= f.window() || f.spooled >= spoolWindow }

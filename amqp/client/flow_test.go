@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math"
 	"math/rand/v2"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -16,7 +17,17 @@ import (
 )
 
 func memoryOf(t *testing.T, limit int64) Memory {
-	return Memory{Account: budget.NewAccount(limit), Spool: NewSpool(filepath.Join(t.TempDir(), "spool"))}
+	memory, _ := watchedMemoryOf(t, limit)
+	return memory
+}
+
+// watchedMemoryOf also returns a function that reports whether the spool holds a body.
+func watchedMemoryOf(t *testing.T, limit int64) (_ Memory, spools func() bool) {
+	path := filepath.Join(t.TempDir(), "spool")
+	return Memory{Account: budget.NewAccount(limit), Spool: NewSpool(path)}, func() bool {
+		_, err := os.Stat(path)
+		return err == nil
+	}
 }
 
 func randomBytes(n int) []byte {
@@ -42,11 +53,11 @@ func (p *peer) readBody() (body []byte, _ error) {
 
 func TestBodiesPassUnchangedWhetherOrNotTheAccountIsFull(t *testing.T) {
 	for _, others := range []int64{0, 8 << 20} {
-		memory := memoryOf(t, 8<<20)
+		memory, spools := watchedMemoryOf(t, 8<<20)
 		memory.Account.Add(others)
 		connectedWith(t, memory, func(t *testing.T, p *peer, _ *Conn, ch *Channel) {
 			var bodies [][]byte
-			for _, size := range []int{0, 1, smallBodyBytes, smallBodyBytes + 1, blockBytes, 7, writeBytes + 1, 3<<20 + 5} {
+			for _, size := range []int{0, 1, smallBodyBytes, smallBodyBytes + 1, blockBytes, 7, transferBytesMax + 1, 3<<20 + 5} {
 				bodies = append(bodies, randomBytes(size))
 				_ = p.deliver(1, nil, bodies[len(bodies)-1])
 			}
@@ -72,8 +83,8 @@ func TestBodiesPassUnchangedWhetherOrNotTheAccountIsFull(t *testing.T) {
 			for _, d := range deliveries {
 				d.Lease.Release()
 			}
-			if used := memory.Account.Used(); used != others || memory.Spool.file != nil {
-				t.Errorf("%d bytes and %d blocks remain", used-others, len(memory.Spool.used))
+			if used := memory.Account.Used(); used != others || spools() {
+				t.Errorf("%d bytes remain; spooled: %t", used-others, spools())
 			}
 		})
 	}
@@ -110,16 +121,16 @@ func TestClosingFreesTheAccountAndTheSpool(t *testing.T) {
 		"connection": func(_ *testing.T, c *Conn, _ *Channel) { c.Close() },
 		"channel":    func(t *testing.T, _ *Conn, ch *Channel) { _ = ch.Close(t.Context()) },
 	} {
-		memory := memoryOf(t, 3<<20)
+		memory, spools := watchedMemoryOf(t, 3<<20)
 		connectedWith(t, memory, func(t *testing.T, p *peer, c *Conn, ch *Channel) {
 			stop := c.ReadAhead()
 			p.flood(8, func() { p.respond(&wire.ChannelCloseOk{}) })
-			if stop(); memory.Account.Used() > 3<<20 || len(memory.Spool.used) == 0 {
-				t.Fatalf("reading ahead took %d bytes and %d blocks", memory.Account.Used(), len(memory.Spool.used))
+			if stop(); memory.Account.Used() > 3<<20 || !spools() {
+				t.Fatalf("reading ahead took %d bytes; spooled: %t", memory.Account.Used(), spools())
 			}
 			closeIt(t, c, ch)
-			if synctest.Wait(); memory.Account.Used() != 0 || memory.Spool.file != nil {
-				t.Errorf("%s: %d bytes and %d blocks remain", name, memory.Account.Used(), len(memory.Spool.used))
+			if synctest.Wait(); memory.Account.Used() != 0 || spools() {
+				t.Errorf("%s: %d bytes remain; spooled: %t", name, memory.Account.Used(), spools())
 			}
 		})
 	}
@@ -151,7 +162,7 @@ func TestAnUnusableSpoolEndsTheConnection(t *testing.T) {
 	})
 }
 
-func TestASpoolReusesBlocksAndShrinks(t *testing.T) {
+func TestSpooledBodiesMayInterleave(t *testing.T) {
 	spool := memoryOf(t, 1).Spool
 	write := func(size int) *SpooledBody {
 		b := &SpooledBody{spool: spool, size: size}
@@ -170,8 +181,5 @@ func TestASpoolReusesBlocksAndShrinks(t *testing.T) {
 		}
 	}
 	third.release()
-	if info, err := spool.file.Stat(); err != nil || info.Size() != 3*blockBytes {
-		t.Errorf("got %+v, %v", info, err)
-	}
 	second.release()
 }

@@ -28,7 +28,7 @@ func (r timedReader) Read(p []byte) (int, error) {
 	if r.c.heartbeat > 0 {
 		_ = r.c.nc.SetReadDeadline(time.Now().Add(2 * r.c.heartbeat)) // Read reports the failure
 	}
-	return r.c.nc.Read(p)
+	return r.c.nc.Read(p[:min(len(p), transferBytes(r.c.flow.Account))])
 }
 
 func readError(err error) error {

@@ -13,14 +13,8 @@ import (
 	"warren/internal/budget"
 )
 
-const (
-	// unsentBytesMax is the size of the buffer at which publishes wait.
-	unsentBytesMax = 64 << 10
-	// unsentBodyBytesMax is the same for large bodies, which the buffer only refers to.
-	unsentBodyBytesMax = 1 << 20
-	// writeBytes is the size of the writes in which large bodies are sent.
-	writeBytes = 64 << 10
-)
+// unsentBodyBytesMax is the size of the unsent large bodies at which publishes wait. The buffer only refers to those.
+const unsentBodyBytesMax = 1 << 20
 
 // batch is the frames of a writer's next write.
 type batch struct {
@@ -65,7 +59,7 @@ func (w *writer) buffer() *[]byte {
 }
 
 func (w *writer) recycle(buffer *[]byte) {
-	if *buffer = (*buffer)[:0]; cap(*buffer) <= 2*unsentBytesMax {
+	if *buffer = (*buffer)[:0]; cap(*buffer) <= 2*transferBytes(w.meter.Account) {
 		w.buffers.Put(buffer)
 	}
 }
@@ -104,7 +98,7 @@ func (w *writer) finish(m wire.Method) {
 func (w *writer) full() <-chan struct{} {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if b := &w.unsent; w.room == nil && b.frames != nil && (len(*b.frames) >= unsentBytesMax || b.bodyBytes >= unsentBodyBytesMax) {
+	if b := &w.unsent; w.room == nil && b.frames != nil && (len(*b.frames) >= transferBytes(w.meter.Account) || b.bodyBytes >= unsentBodyBytesMax) {
 		w.room = make(chan struct{})
 	}
 	return w.room
@@ -168,6 +162,7 @@ func (w *writer) write(to io.Writer, b batch, frameMax uint32) error {
 	}
 	buffer := w.buffer()
 	defer w.recycle(buffer)
+	writeBytes := transferBytes(w.meter.Account)
 	out, copied := slices.Grow(*buffer, writeBytes), 0
 	*buffer = out
 	for i, body := range b.bodies {

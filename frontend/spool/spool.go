@@ -16,6 +16,7 @@ import (
 	"sync"
 	"time"
 
+	"warren/internal/blockfile"
 	"warren/internal/budget"
 	"warren/internal/buffer"
 	"warren/internal/socket"
@@ -38,7 +39,7 @@ type Spool struct {
 
 // New returns a Spool that creates its file at path when it needs one.
 func New(path string, account *budget.Account, log *slog.Logger) *Spool {
-	return &Spool{account: account, file: blockFile{path: path, log: log}, conns: map[*Conn]struct{}{}}
+	return &Spool{account: account, file: blockFile{File: blockfile.New(path, blockBytes), log: log}, conns: map[*Conn]struct{}{}}
 }
 
 // Bytes returns how much output is on disk.
@@ -47,7 +48,7 @@ func (s *Spool) Bytes() int64 { return s.file.stored.Load() }
 // Run interrupts blocked writes while memory is under pressure, until ctx ends. It first deletes the file
 // of an earlier process.
 func (s *Spool) Run(ctx context.Context) {
-	s.file.removeIfUnused()
+	s.file.RemoveIfUnused()
 	for {
 		select {
 		case <-s.account.Pressure():

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"warren/internal/blockfile"
 	"warren/internal/budget"
 )
 
@@ -140,7 +141,7 @@ func TestClosedConnectionFreesItsBlocks(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if s.Bytes() != accountBytes || info.Size() > accountBytes+truncateBlocks*blockBytes {
+		if s.Bytes() != accountBytes || info.Size() > accountBytes+blockfile.TruncateBlocks*blockBytes {
 			t.Errorf("%d bytes are spooled in a file of %d, want %d in a truncated file", s.Bytes(), info.Size(), accountBytes)
 		}
 	})

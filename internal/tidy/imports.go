@@ -18,6 +18,7 @@ var own = map[string][]string{
 	"mq/queuearg":           {"mq"},
 	"internal/fields":       {},
 	"internal/buffer":       {},
+	"internal/blockfile":    {},
 	"internal/budget":       {},
 	"internal/cow":          {},
 	"internal/textfile":     {},
@@ -35,7 +36,7 @@ var own = map[string][]string{
 	"amqp/wire":             {"mq"},
 	"amqp":                  {"mq", "internal/buffer", "frontend", "amqp"},
 	"frontend":              {"mq", "internal/socket", "frontend/entrance", "frontend/wheel", "frontend/stamp", "frontend/spool", "frontend/frontendtest"},
-	"frontend/spool":        {"internal/buffer", "internal/socket"},
+	"frontend/spool":        {"internal/blockfile", "internal/buffer", "internal/socket"},
 	"frontend/entrance":     {},
 	"frontend/wheel":        {},
 	"frontend/stamp":        {"mq"},
@@ -156,7 +157,7 @@ var own = map[string][]string{
 	"test/sim/model":    {"test/fault", "test/sim/history", "test/sim/schedule"},           // none of the engine
 	"test":              {"test", "internal/tuning", "management", "auth/oauth/oauthtest"}, // management: what the harness reads off a node
 
-	"amqp/client":    {"mq", "amqp/wire"},
+	"amqp/client":    {"mq", "internal/blockfile", "amqp/wire"},
 	"bridge":         {"mq", "fsm", "internal/safetext", "internal/fields", "amqp/client", "bridge"},
 	"bridge/dial":    {"mq", "internal/textfile", "amqp", "frontend", "bridge/uri"},
 	"bridge/jsonkey": {"mq", "internal/typo"},

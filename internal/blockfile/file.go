@@ -1,0 +1,95 @@
+// Package blockfile keeps temporary data on disk instead of in memory.
+package blockfile
+
+import (
+	"errors"
+	"math/bits"
+	"os"
+	"sync"
+)
+
+// TruncateBlocks is how many free blocks at the end of the file are worth a truncation.
+const TruncateBlocks = 256
+
+// File is one file whose blocks its users borrow, so that any number of them needs one descriptor.
+// It is never synced, and exists only while a block is in use. It is safe for concurrent use.
+type File struct {
+	path       string
+	blockBytes int
+
+	mu     sync.Mutex
+	file   *os.File // does not change while a block is in use
+	used   []uint64 // a bit for each block; the last word is not zero
+	free   int      // no earlier word of used has a free block
+	blocks int      // the file's size
+}
+
+// New returns a File that is created at path when a block is needed.
+func New(path string, blockBytes int) *File { return &File{path: path, blockBytes: blockBytes} }
+
+// Allocate returns the lowest free block, so that the file shrinks as blocks are released.
+func (f *File) Allocate() (block int, err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.file == nil {
+		if f.file, err = os.OpenFile(f.path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600); err != nil {
+			return 0, err
+		}
+	}
+	for f.free < len(f.used) && ^f.used[f.free] == 0 {
+		f.free++
+	}
+	if f.free == len(f.used) {
+		f.used = append(f.used, 0)
+	}
+	bit := bits.TrailingZeros64(^f.used[f.free])
+	f.used[f.free] |= 1 << bit
+	block = 64*f.free + bit
+	f.blocks = max(f.blocks, block+1)
+	return block, nil
+}
+
+// Release frees a block. No read or write of it may be in progress.
+func (f *File) Release(block int) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.used[block/64] &^= 1 << (block % 64)
+	for n := len(f.used); n > 0 && f.used[n-1] == 0; n-- {
+		f.used = f.used[:n-1]
+	}
+	f.free = min(f.free, block/64, len(f.used))
+	// A failure below leaves unused space in the file, until it is deleted or created again.
+	switch needed := 64 * len(f.used); {
+	case needed == 0:
+		_ = errors.Join(f.file.Close(), os.Remove(f.path))
+		f.file, f.blocks = nil, 0
+	case needed+TruncateBlocks <= f.blocks:
+		_ = f.file.Truncate(f.offset(needed, 0))
+		f.blocks = needed
+	}
+}
+
+// RemoveIfUnused deletes the file that a crashed process has left.
+func (f *File) RemoveIfUnused() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.file == nil {
+		_ = os.Remove(f.path) // usually there is none
+	}
+}
+
+// Write stores b at an offset within an allocated block.
+func (f *File) Write(b []byte, block, within int) error {
+	_, err := f.file.WriteAt(b, f.offset(block, within))
+	return err
+}
+
+// Read fills b from an offset within an allocated block.
+func (f *File) Read(b []byte, block, within int) error {
+	_, err := f.file.ReadAt(b, f.offset(block, within))
+	return err
+}
+
+func (f *File) offset(block, within int) int64 {
+	return int64(block)*int64(f.blockBytes) + int64(within)
+}
