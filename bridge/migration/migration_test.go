@@ -342,3 +342,26 @@ func TestABindingIsImportedAfterAFailedImportOfItsQueue(t *testing.T) {
 		p.old.AwaitReady("audit", 1)
 	})
 }
+
+func TestMessagesAboveTheBudgetOfLinksMoveInBothDirections(t *testing.T) {
+	run(t, func(p pair) {
+		watermark := func(fraction string) {
+			p.new.Do(http.MethodPost, api.ControlPath, api.Request{Verb: "set_vm_memory_high_watermark", Args: []string{fraction}, VHost: "/"}, nil)
+		}
+		bodies := []string{strings.Repeat("0123456", 600_000), "small", strings.Repeat("abc", 20_000)}
+		p.do("start", p.source)
+		p.old.Publish("", "orders", bodies...)
+		watermark("0") // gives the smallest budget, and blocks the link
+		p.do("switch", api.MigrationSelection{Queues: []string{"orders"}})
+		p.old.Await("the first delivery", func() bool { return p.old.Ready("orders") < len(bodies) })
+		<-time.After(time.Second)
+		watermark("1")
+		p.new.AwaitReady("orders", len(bodies))
+
+		watermark("0")
+		p.do("back", api.MigrationSelection{})
+		if got := linktest.Bodies(p.old.Drain("orders", len(bodies))); !slices.Equal(got, bodies) {
+			t.Errorf("%d messages returned, and differ from those that left", len(got))
+		}
+	})
+}

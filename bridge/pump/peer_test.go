@@ -20,7 +20,7 @@ import (
 	"warren/mq/format"
 )
 
-// peer is a scripted broker without Warren's extension. It responds to requests, and records the
+// peer is a scripted broker. It responds to requests, and records the
 // rest. The pump's own channel has the number 1.
 type peer struct {
 	out chan []byte
@@ -122,6 +122,14 @@ func (p *peer) handle(m wire.Method) wire.Method {
 		return &wire.ChannelOpenOk{}
 	case *wire.ConfirmSelect:
 		return &wire.ConfirmSelectOk{}
+	case *wire.LinkIdentify:
+		return &wire.LinkIdentifyOk{}
+	case *wire.LinkDeduplicate:
+		return &wire.LinkDeduplicateOk{}
+	case *wire.TxSelect:
+		return &wire.TxSelectOk{}
+	case *wire.TxCommit: // the test responds
+		p.events = append(p.events, "commit")
 	case *wire.BasicQos:
 		return &wire.BasicQosOk{}
 	case *wire.QueueDeclare:
@@ -170,7 +178,9 @@ type rig struct {
 	reported bridge.Progress
 }
 
-func (*rig) View() (*meta.View, <-chan struct{}) { return nil, nil }
+func (*rig) View() (*meta.View, <-chan struct{}) { return new(meta.View), nil }
+
+func (*rig) Epoch() uint64 { return 1 }
 
 func (r *rig) Report(update func(*bridge.Progress)) {
 	r.mu.Lock()
@@ -179,12 +189,12 @@ func (r *rig) Report(update func(*bridge.Progress)) {
 }
 
 // withRig runs a test in a bubble. It makes the configuration there, because that may have a channel.
-func withRig(t *testing.T, version string, configure func(*Config), test func(r *rig)) {
+func withRig(t *testing.T, version string, configure func(*Config), test func(r *rig), properties ...mq.Field) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		r, ends := &rig{t: t, cancel: cancel, result: make(chan error, 1)}, &Ends{}
-		r.source, ends.Source = newPeer(t, version)
-		r.destination, ends.Destination = newPeer(t, version)
+		r.source, ends.Source = newPeer(t, version, properties...)
+		r.destination, ends.Destination = newPeer(t, version, properties...)
 		var cfg Config
 		configure(&cfg)
 		var running sync.WaitGroup

@@ -252,6 +252,24 @@ func TestMemoryIsBoundedWhileTheDestinationIsSilent(t *testing.T) {
 	}
 }
 
+func TestACommitIsReadBehindMoreDeliveriesThanThePumpMayPublish(t *testing.T) {
+	extended := mq.Field{Key: "capabilities", Value: mq.Table{{Key: wire.LinkCapability, Value: true}}}
+	withRig(t, "", func(c *Config) { c.Prefetch = 1 }, func(r *rig) {
+		r.deliver("a")
+		r.confirm(1)
+		r.sourceSaw("ack ..1", "commit")
+		r.deliver("bc") // beyond the credit, as after a change of the source's leader
+		large := message(strings.Repeat("x", 1<<20))
+		for range 24 {
+			r.deliverContent(large, false)
+		}
+		r.source.send(1, &wire.TxCommitOk{})
+		r.published("ab")
+		r.confirm(2)
+		r.published("c")
+	}, extended)
+}
+
 func TestBlockedDestinationGetsNothingAndMessagesReturnBeforeAConsumerTimeout(t *testing.T) {
 	run(t, Config{}, func(r *rig) {
 		r.warmUp()
