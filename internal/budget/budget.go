@@ -22,6 +22,7 @@ const (
 	Publishes    Holder = iota // messages that are being read from clients
 	Transactions               // messages of uncommitted transactions
 	Outboxes                   // batches that wait for their commit
+	RaftLog                    // entries that are cached or wait to be applied, and incomplete large messages
 	Bodies                     // the page cache of durable queues
 	MemoryQueues               // transient and exclusive queues
 	Handovers                  // dead letters, delayed and moved messages in transit
@@ -40,7 +41,8 @@ var holders = [holderCount]struct {
 	Publishes:    {"publishes", 10},
 	Transactions: {"transactions", 10},
 	Outboxes:     {"outboxes", 10},
-	Bodies:       {"bodies", 35},
+	Bodies:       {"bodies", 28},
+	RaftLog:      {"raft_log", 7},
 	MemoryQueues: {"memory_queues", 0},
 	Handovers:    {"handovers", 5},
 	StreamReads:  {"stream_reads", 5},
@@ -61,7 +63,7 @@ const (
 // Budget is the memory that one node may use for messages. It is safe for concurrent use.
 type Budget struct {
 	accounts [holderCount]Account
-	lowered  [holderCount]int64 // see Lower
+	fixed    [holderCount]int64 // see Override
 }
 
 // New returns a budget for a memory high watermark in bytes.
@@ -82,16 +84,21 @@ func (b *Budget) SetWatermark(watermark uint64) {
 	total := max(int64(watermark/100*watermarkPercent), minBytes)
 	for h, holder := range holders {
 		if holder.percent > 0 {
-			b.accounts[h].SetLimit(cmp.Or(b.lowered[h], total/100*holder.percent))
+			b.accounts[h].SetLimit(cmp.Or(b.fixed[h], total/100*holder.percent))
 		}
 	}
+}
+
+// Override replaces a holder's share by a fixed limit. It must not run concurrently with SetWatermark.
+func (b *Budget) Override(h Holder, limit int64) {
+	b.fixed[h] = limit
+	b.accounts[h].SetLimit(limit)
 }
 
 // Lower fixes a holder's limit for a test, unless bytes is 0. It must be called before the budget is shared.
 func (b *Budget) Lower(h Holder, bytes int) {
 	if bytes > 0 {
-		b.lowered[h] = int64(bytes)
-		b.accounts[h].SetLimit(int64(bytes))
+		b.Override(h, int64(bytes))
 	}
 }
 
