@@ -22,7 +22,7 @@ func (s *Store) beginBacklog(c *chunk) {
 		c.sealed, c.hot.backlog = true, true // so it is not reset, which would lose the count
 		c.hot.unlink()
 		s.backlog.push(c.hot)
-		if p.backlog.Add(c.hot.bytes); p.backlogOver(1) {
+		if p.backlog.Add(c.hot.memory()); p.backlogOver(1) {
 			p.wake()
 		}
 	}
@@ -33,7 +33,7 @@ func (s *Store) endBacklog(h *hot) {
 	h.backlog = false
 	h.unlink()
 	s.ring.push(h)
-	s.folder.pager.backlog.Add(-h.bytes)
+	s.folder.pager.backlog.Add(-h.memory())
 }
 
 // backlogOver reports whether the backlog in memory exceeds a multiple of its limit.
@@ -53,7 +53,7 @@ func (s *Store) backlogVictims(bytes int64) (batch []victim) {
 		case h.queue.spares(h.chunk):
 			s.endBacklog(h)
 		default:
-			bytes -= h.bytes
+			bytes -= h.pageOutCost()
 			batch = s.choose(h, batch)
 		}
 		h = next

@@ -77,21 +77,20 @@ func (s *Store) freeBlock(h *hot, i int) {
 	if b == nil {
 		return
 	}
-	if h.own&^h.seen&(1<<i) != 0 {
+	h.blocks[i] = nil
+	seen := h.seen&(1<<i) != 0
+	if h.own&(1<<i) == 0 {
+		s.releaseRef(h, i, seen)
+		return
+	}
+	if !seen {
 		s.free.put(b)
 	}
-	if i < len(h.borrowed) && h.borrowed[i] != nil {
-		if h.seen&(1<<i) == 0 {
-			h.borrowed[i].Release()
-		}
-		h.borrowed[i] = nil
-	}
 	s.account(h, -int64(len(b)))
-	h.blocks[i] = nil
 }
 
 // freeFront frees the blocks before that of a chunk's first live message. Bodies are copied into
-// one block after the other, so that all in these is dead. A big body says nothing of that: the
+// one block after the other, so that all in these is dead. A shared body says nothing of that: the
 // block before it is still being filled.
 func (c *chunk) freeFront(s *Store) {
 	h := c.hot

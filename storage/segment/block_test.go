@@ -104,7 +104,7 @@ func TestBigBodiesOfABacklogKeepNoEntriesAlive(t *testing.T) {
 			inPlace += bigBody
 		}
 	}
-	if inPlace != inPlaceBytes {
+	if 2*inPlace != inPlaceBytes { // each keeps twice its size alive
 		t.Errorf("%d bytes are kept where they were", inPlace)
 	}
 }

@@ -77,6 +77,7 @@ const (
 	notAsked   loading = iota
 	readAhead          // nobody needs it yet
 	askedFor           // somebody waits for it
+	awaited            // somebody waits to read a body
 	unreadable         // it is damaged
 )
 
@@ -95,24 +96,15 @@ func (c *chunk) hasRoom(seq uint64, n int, most int64) bool {
 	return seq-c.first < chunkSlots && h.putBytes+int64(n) <= most && len(h.blocks) < blocksMax
 }
 
-func (c *chunk) put(s *Store, seq uint64, r rec, body []byte) {
-	h := c.hot
+// skipTo makes seq the chunk's next slot.
+func (c *chunk) skipTo(s *Store, seq uint64) {
 	if c.slots == 0 {
 		c.first = seq
 	}
 	for uint64(c.slots) < seq-c.first { // settled before the snapshot that this comes from
 		c.kill(int(c.slots))
-		h.addRec(s, rec{hole: true})
+		c.hot.addRec(s, rec{hole: true})
 		c.slots++
-	}
-	h.addBody(s, &r, body)
-	h.addRec(s, r)
-	c.outgrow()
-	c.slots++
-	c.live++
-	c.volume.add(volume{int64(len(body)), int64(r.weight)})
-	if r.expiryMs != 0 {
-		c.expires = true
 	}
 }
 
@@ -196,8 +188,10 @@ func (c *chunk) dropHot(s *Store, from, to int) (freed volume) {
 		} else {
 			c.kill(slot)
 		}
-		if h.own&(1<<r.block) == 0 && !c.shared { // a big body's own
-			s.freeBlock(h, int(r.block))
+		if use := h.refOf(int(r.block)); use != nil {
+			if use.live--; use.live == 0 && !c.shared {
+				s.freeBlock(h, int(r.block))
+			}
 		}
 	}
 	return freed

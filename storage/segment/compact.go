@@ -28,7 +28,7 @@ func (p *Pager) endEmpty() {
 // to the current file of its folder. The file goes when the last who reads it
 // lets go of it.
 func (p *Pager) compactOne() {
-	if p.failing && p.hot.Load() > p.budget {
+	if p.failing && p.hot.Load() > p.budget() {
 		return // any disk space that becomes free is for paging out
 	}
 	for _, s := range p.largest() {

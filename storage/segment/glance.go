@@ -26,7 +26,7 @@ func (s *Store) Memory(q uint64) (bytes int64) {
 	}
 	for _, c := range qu.chunks {
 		if c.hot != nil {
-			bytes += c.hot.bytes
+			bytes += c.hot.memory()
 		}
 	}
 	return bytes + int64(unsafe.Sizeof(*qu)) + int64(len(qu.chunks))*int64(unsafe.Sizeof(chunk{}))

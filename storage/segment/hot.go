@@ -1,6 +1,6 @@
 package segment
 
-import "warren/internal/buffer"
+import "time"
 
 // rec is one message's place. It holds no pointer, so the collector does not
 // look at a chunk's records.
@@ -27,8 +27,7 @@ const (
 type hot struct {
 	recs   []rec
 	blocks [][]byte // bodies; no block ever moves, or changes its length
-	// borrowed is, by block, the memory of a big body that is to be released. It may end early.
-	borrowed []*buffer.Shared
+	refs   []ref    // by block, of those that are in a share; it may end early
 
 	putBytes int64 // of all bodies since the chunk began
 	current  int   // the block being filled; -1 if there is none
@@ -36,11 +35,17 @@ type hot struct {
 
 	own, seen uint64 // bit i: block i was made here; a reader may have kept some of it
 
-	bytes int64 // of memory, as the store has counted it
+	bytes     int64 // of its own memory, as the store has counted it
+	part      int64 // of the shares' memory
+	unwritten int64 // its part of Pager.unwritten
+	// reservedUntil is, on the Pager's clock, until when it stays for the reader that waited for it; 0 once it is read.
+	reservedUntil time.Duration
+
 	// Its place in one of the store's rings.
 	prev, next *hot
 	chunk      *chunk
 	queue      *queue
+	aliased    bool // recs belong to a run
 	loaded     bool // it came back from disk, and is counted in Pager.loaded
 	backlog    bool // it is in Store.backlog, and counted in Pager.backlog
 }
@@ -52,21 +57,18 @@ func (h *hot) addRec(s *Store, r rec) {
 			more = max(recsMin, cap(h.recs)/2)
 		}
 		h.recs = append(make([]rec, 0, cap(h.recs)+more), h.recs...)
+		if h.aliased {
+			more, h.aliased = cap(h.recs), false
+		}
 		s.account(h, int64(more)*recBytes)
 	}
 	h.recs = append(h.recs, r)
 }
 
-// addBody keeps a body and notes its place in r.
+// addBody copies a body and notes its place in r.
 func (h *hot) addBody(s *Store, r *rec, body []byte) {
 	r.bytes = uint32(len(body))
 	h.putBytes += int64(len(body))
-	if len(body) >= bigBody {
-		r.block = uint8(len(h.blocks))
-		h.blocks = append(h.blocks, body[:len(body):len(body)])
-		s.account(h, int64(len(body)))
-		return
-	}
 	if h.current < 0 || len(h.blocks[h.current])-h.used < len(body) {
 		h.current, h.used = len(h.blocks), 0
 		h.own |= 1 << h.current
@@ -79,17 +81,11 @@ func (h *hot) addBody(s *Store, r *rec, body []byte) {
 	h.used += copy(h.blocks[h.current][h.used:], body)
 }
 
-// borrow holds the memory of the big body that was added last.
-func (h *hot) borrow(memory *buffer.Shared) {
-	for len(h.borrowed) < len(h.blocks) {
-		h.borrowed = append(h.borrowed, nil)
-	}
-	memory.Hold()
-	h.borrowed[len(h.blocks)-1] = memory
-}
+// keepsShare reports whether some block was not made here.
+func (h *hot) keepsShare() bool { return h.own != 1<<len(h.blocks)-1 }
 
-// keepsBig reports whether some body was kept as it is: a block that was not made here.
-func (h *hot) keepsBig() bool { return h.own != 1<<len(h.blocks)-1 }
+// memory is what the chunk takes, with its part of the shares.
+func (h *hot) memory() int64 { return h.bytes + h.part }
 
 // record shows a message to a reader, who may keep its body or not.
 func (h *hot) record(slot int, keep bool) Record {
@@ -118,6 +114,10 @@ func (c *chunk) reset(s *Store) {
 		}
 	}
 	clear(h.blocks)
+	if h.aliased {
+		h.recs = nil
+	}
+	s.countUnwritten(h, -h.unwritten)
 	bytes := int64(cap(h.recs))*recBytes + int64(len(keep))
 	s.account(h, bytes-h.bytes)
 	if c.file != nil {
@@ -125,7 +125,7 @@ func (c *chunk) reset(s *Store) {
 	}
 	*c = chunk{hot: h}
 	*h = hot{
-		recs: h.recs[:0], blocks: h.blocks[:0], current: -1,
+		recs: h.recs[:0], blocks: h.blocks[:0], refs: h.refs[:0], current: -1,
 		bytes: h.bytes, prev: h.prev, next: h.next, chunk: c, queue: h.queue,
 	}
 	if keep != nil {

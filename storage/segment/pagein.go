@@ -44,11 +44,11 @@ func (s *Store) Here(q, seq uint64) bool {
 		return true
 	}
 	here := qu.chunks[at].hot != nil
-	s.want(qu, qu.chunks[at], askedFor)
+	s.want(qu, qu.chunks[at], awaited)
 	if qu.hint != at || !qu.reading {
 		qu.hint, qu.reading = at, true
 	}
-	if s.folder.pager.hot.Load() > s.folder.pager.budget {
+	if s.folder.pager.hot.Load() > s.folder.pager.budget() {
 		return here // no room to read ahead
 	}
 	for _, c := range qu.chunks[at+1 : min(at+1+aheadChunks, len(qu.chunks))] {
@@ -105,8 +105,10 @@ func (s *Store) want(qu *queue, c *chunk, how loading) {
 	if c.hot != nil || c.loading >= how || s.closed {
 		return
 	}
-	c.loading = how
-	s.folder.pager.ask(want{store: s, queue: qu, chunk: c, view: c.capture(), ahead: how == readAhead})
+	queued := c.loading == askedFor
+	if c.loading = how; !queued {
+		s.folder.pager.ask(want{store: s, queue: qu, chunk: c, view: c.capture(), ahead: how == readAhead})
+	}
 }
 
 func (p *Pager) ask(w want) {
@@ -203,7 +205,7 @@ func (p *Pager) readChunk(w *want) {
 	case err != nil:
 		c.loading = unreadable // nobody asks for it again
 		s.owner.Damaged(err)
-	case c.loading != askedFor:
+	case c.loading < askedFor:
 		// No reader waits for it. One that was woken would request its own chunk again if that has been
 		// evicted, and the next ones with it, so two stalled readers could evict each other without end.
 		s.install(w.queue, c, l)
@@ -216,6 +218,9 @@ func (p *Pager) readChunk(w *want) {
 // install puts a chunk back in memory.
 func (s *Store) install(qu *queue, c *chunk, l loaded) {
 	h := &hot{recs: l.recs, blocks: l.blocks, current: -1, loaded: true}
+	if p := s.folder.pager; c.loading == awaited {
+		h.reservedUntil = p.now() + p.reserveFor<<qu.missed
+	}
 	c.loading = notAsked
 	for slot := range c.expiries {
 		c.expiries[slot] = h.recs[slot].expiryMs

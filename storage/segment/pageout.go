@@ -21,8 +21,8 @@ func (s *Store) victims(bytes int64) (batch []victim) {
 		for _, r := range []*ring{&s.backlog, &s.ring} {
 			for h := r.root.next; h != &r.root && bytes > 0; {
 				next := h.next
-				if !h.chunk.writing && !(sparing && h.queue.spares(h.chunk)) {
-					bytes -= h.bytes
+				if !h.chunk.writing && !s.isReserved(h) && !(sparing && h.queue.spares(h.chunk)) {
+					bytes -= h.pageOutCost()
 					batch = s.choose(h, batch)
 				}
 				h = next
@@ -34,6 +34,9 @@ func (s *Store) victims(bytes int64) (batch []victim) {
 	}
 	return batch
 }
+
+// pageOutCost is the memory that a chunk frees, or the bytes to be written if it shares them.
+func (h *hot) pageOutCost() int64 { return max(h.memory(), h.chunk.volume.bytes) }
 
 // choose takes a chunk out of memory if it needs no write, and otherwise adds it to a batch.
 func (s *Store) choose(h *hot, batch []victim) []victim {
@@ -73,6 +76,9 @@ func (s *Store) pageDown(qu *queue, c *chunk) {
 	if c.headMs = headUnknown; c.prefix < c.slots {
 		c.headMs = c.hot.recs[c.prefix].expiryMs
 	}
+	if c.hot.reservedUntil != 0 {
+		qu.missed = min(qu.missed+1, missedMax)
+	}
 	s.cool(c)
 	qu.paged++
 	s.paged++
@@ -92,10 +98,18 @@ func (s *Store) written(v *victim) {
 			c.file.letGo()
 		}
 		c.file, c.at, c.size, c.stored = v.view.file, v.view.at, v.view.size, v.view.stored
+		s.countWritten(c)
 		// A reader may have come to it meanwhile: then it stays, and can go any time.
 		if c.hot != nil && !v.move && !v.queue.readingIn(c) {
 			s.pageDown(v.queue, c)
 		}
+	}
+}
+
+// countWritten notes that a chunk has an extent now.
+func (s *Store) countWritten(c *chunk) {
+	if c.hot != nil {
+		s.countUnwritten(c.hot, -c.hot.unwritten)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"warren/internal/budget"
 	"warren/internal/tuning"
 	"warren/storage/vfs"
 )
@@ -27,15 +28,21 @@ const (
 // Safe for concurrent use.
 type Pager struct {
 	fs         vfs.FS
-	budget     int64
-	most       int64 // that memory may come to while nothing can be written
-	fileBytes  int64 // from which no more is written to a file
-	chunkBytes int64 // of bodies that close a chunk
+	cache      int64           // see Limits
+	memory     *budget.Account // may be nil
+	most       int64           // that memory may come to while nothing can be written
+	fileBytes  int64           // from which no more is written to a file
+	chunkBytes int64           // of bodies that close a chunk
+	reserveFor time.Duration   // see room.go
+	began      time.Time
 	sense      Sense
 	log        *slog.Logger
 
-	hot     atomic.Int64  // bytes of memory of all stores
-	loaded  atomic.Int64  // those of them that came back from disk
+	hot    atomic.Int64 // bytes of memory of all stores
+	loaded atomic.Int64 // those of them that came back from disk
+	// unwritten is by how much the extents of the chunks in memory will exceed that memory, because they share bodies.
+	unwritten atomic.Int64
+
 	kick    chan struct{} // cap 1: for the writer
 	ending  chan struct{} // closed when stopped is set
 	stats   pagerCounters
@@ -84,8 +91,29 @@ type Sense struct {
 // stores take more than budget bytes, and that lets them take no more than most
 // while it cannot: see Ease.
 func NewPager(fs vfs.FS, budget, most int64, sense Sense, log *slog.Logger) *Pager {
-	p := newPager(fs, budget, sense, log)
-	p.most = max(most, budget+budget/2)
+	return NewPagerWithin(fs, Limits{CacheBytes: budget, MostBytes: most}, sense, log)
+}
+
+// Limits bound the memory of a Pager.
+type Limits struct {
+	// Account counts the memory. It may be nil if CacheBytes is set.
+	Account *budget.Account
+	// CacheBytes is the memory from which bodies are paged out. With 0 it follows the Account's limit.
+	CacheBytes int64
+	// MostBytes is what the memory may come to while nothing can be written: see Ease.
+	MostBytes int64
+}
+
+// LimitOfCache returns the memory at which Ease waits, for a cache of a size.
+func LimitOfCache(bytes int64) int64 { return bytes + bytes/2 }
+
+// CacheOfLimit is the inverse of LimitOfCache.
+func CacheOfLimit(bytes int64) int64 { return bytes / 3 * 2 }
+
+// NewPagerWithin is NewPager for a Pager that counts in an account.
+func NewPagerWithin(fs vfs.FS, l Limits, sense Sense, log *slog.Logger) *Pager {
+	p := newPager(fs, l.CacheBytes, sense, log)
+	p.memory, p.most, p.reserveFor = l.Account, l.MostBytes, reserveFor
 	p.work.Go(p.writeOn) // these two end with Close
 	p.work.Go(p.readOn)
 	return p
@@ -94,12 +122,24 @@ func NewPager(fs vfs.FS, budget, most int64, sense Sense, log *slog.Logger) *Pag
 // newPager is a Pager whose work somebody else does.
 func newPager(fs vfs.FS, budget int64, sense Sense, log *slog.Logger) *Pager {
 	p := &Pager{
-		fs: fs, budget: budget, most: math.MaxInt64, fileBytes: fileBytes, chunkBytes: chunkBytes, sense: sense, log: log,
+		fs: fs, cache: budget, began: time.Now(), most: math.MaxInt64, fileBytes: fileBytes, chunkBytes: chunkBytes, sense: sense, log: log,
 		kick: make(chan struct{}, 1), ending: make(chan struct{}),
 	}
 	p.changed = sync.NewCond(&p.mu)
 	return p
 }
+
+// budget returns the memory from which bodies are paged out.
+func (p *Pager) budget() int64 {
+	if p.cache > 0 {
+		return p.cache
+	}
+	return CacheOfLimit(p.memory.Limit())
+}
+
+// Unwritten returns the disk space that the bodies in memory will need beyond their size there. A body that
+// several queues share is written once for each.
+func (p *Pager) Unwritten() int64 { return p.unwritten.Load() }
 
 // Tune lowers the size of chunks. It must be called before the Pager has a store.
 func (p *Pager) Tune(l tuning.Limits) { p.chunkBytes = tuning.Lower(l.ChunkBytes, p.chunkBytes) }
@@ -130,7 +170,7 @@ func (p *Pager) Hurry() {
 // Stats returns the figures.
 func (p *Pager) Stats() PagerStats {
 	return PagerStats{
-		HotBytes: p.hot.Load(), BudgetBytes: p.budget,
+		HotBytes: p.hot.Load(), BudgetBytes: p.budget(),
 		ChunksOut: p.stats.out.Load(), ChunksIn: p.stats.in.Load(),
 		BytesOut: p.stats.bytesOut.Load(), BytesIn: p.stats.bytesIn.Load(),
 	}
@@ -151,7 +191,8 @@ func (p *Pager) remove(s *Store) {
 // account counts memory. It runs on the way of every new block of bodies, under
 // a store's owner's lock, and must not wait.
 func (p *Pager) account(bytes int64) {
-	if p.hot.Add(bytes) > p.budget && bytes > 0 {
+	adjust(p.memory, bytes)
+	if p.hot.Add(bytes) > p.budget() && bytes > 0 {
 		p.wake()
 	}
 }
@@ -182,7 +223,7 @@ func (p *Pager) discard(f *file) {
 // and would be killed for its memory over and over.
 func (f *Folder) Ease() {
 	p := f.pager
-	for p.hot.Load() > p.budget+p.budget/2 || p.backlogOver(1.5) {
+	for f.Full() {
 		p.mu.Lock()
 		if !p.refused {
 			p.wake() // else it is tried again in a while
@@ -198,9 +239,16 @@ func (f *Folder) Ease() {
 	}
 }
 
+// Full reports whether memory is so far over a limit that Ease may wait. It takes no lock.
+func (f *Folder) Full() bool {
+	return f.pager.hot.Load() > LimitOfCache(f.pager.budget()) || f.pager.backlogOver(1.5)
+}
+
 // letsGo reports whether there is memory to go on with while nothing can be
 // written. Runs with mu held.
-func (p *Pager) letsGo() bool { return p.refused && p.hot.Load() <= p.most }
+func (p *Pager) letsGo() bool {
+	return p.refused && p.hot.Load() <= max(p.most, LimitOfCache(p.budget()))
+}
 
 // writeOn is the writer: it pages out when it is woken, removes files, and
 // writes sparse ones anew.
@@ -214,6 +262,7 @@ func (p *Pager) writeOn() {
 	for {
 		select {
 		case <-p.kick:
+		case <-p.memory.Pressure(): // the limit may have been lowered
 		case <-retry.C:
 		case <-p.compactDue:
 			p.compactFiles()
@@ -245,11 +294,11 @@ func (p *Pager) writeOn() {
 // shrink pages out until an eighth of each exceeded limit is free. It returns false if that
 // cannot be done now.
 func (p *Pager) shrink() bool {
-	if p.hot.Load() > p.budget && !p.pageOutWhile(func() bool { return p.hot.Load() > p.budget-p.budget/8 }, (*Store).victims) {
+	if p.hot.Load() > p.budget() && !p.pageOutWhile(func() bool { return p.hot.Load() > p.budget()-p.budget()/8 }, (*Store).victims) {
 		return false
 	}
 	// The budget comes first, so the loop for the backlog ends when the budget is exceeded again.
-	return !p.backlogOver(1) || p.pageOutWhile(func() bool { return p.backlogOver(7.0/8) && p.hot.Load() <= p.budget }, (*Store).backlogVictims)
+	return !p.backlogOver(1) || p.pageOutWhile(func() bool { return p.backlogOver(7.0/8) && p.hot.Load() <= p.budget() }, (*Store).backlogVictims)
 }
 
 // selector chooses chunks of a store that take about so many bytes of memory.

@@ -89,8 +89,10 @@ func TestAPagingStoreDoesWhatAMapWould(t *testing.T) {
 		}
 		var views []past
 		for range rapid.IntRange(1, 60).Draw(t, "steps") {
-			q := rapid.Uint64Range(1, 3).Draw(t, "queue")
-			switch rapid.IntRange(0, 13).Draw(t, "step") {
+			q := rapid.Uint64Range(1, shareQueues+1).Draw(t, "queue")
+			switch rapid.IntRange(0, 16).Draw(t, "step") {
+			case 14, 15, 16:
+				d.drawFanout(t, m, highest)
 			case 13:
 				if len(views) > 0 {
 					p := views[rapid.IntRange(0, len(views)-1).Draw(t, "view")]
@@ -210,10 +212,16 @@ func (d *desk) checkAll(t fataler, m model, highest map[uint64]uint64) {
 
 // checkMemory compares what is counted with what is there.
 func (d *desk) checkMemory(t fataler) {
-	memory := int64(0)
+	memory, shares := int64(0), map[*share]bool{nil: true}
 	for _, r := range []*ring{&d.ring, &d.backlog} {
 		for h := r.root.next; h != &r.root; h = h.next {
 			memory += h.bytes
+			for _, use := range h.refs {
+				if !shares[use.share] {
+					shares[use.share] = true
+					memory += use.share.bytes
+				}
+			}
 		}
 	}
 	if got := d.pager.hot.Load(); got != memory || d.bytes.Load() != memory {
@@ -237,6 +245,9 @@ func (d *desk) checkEmptied(t fataler, fs vfs.FS, highest map[uint64]uint64) {
 	}
 	if left := d.pager.backlog.Load(); left != 0 {
 		t.Fatalf("%d bytes are counted as backlog", left)
+	}
+	if left := d.pager.Unwritten(); left != 0 || len(d.runs) > 0 {
+		t.Fatalf("%d bytes are counted as unwritten, and %d runs are left", left, len(d.runs))
 	}
 }
 
@@ -630,5 +641,23 @@ func TestDamageThatCompactionMeetsIsTold(t *testing.T) {
 	flip(t, fs, filepath.Join(pagedDir, c.file.name), int64(c.at)*extentAlign+int64(c.size)-extentAlign)
 	if err := d.pager.compact(d.Store, c.file); !errors.Is(err, ErrDamaged) || !errors.Is(d.ear.damaged, ErrDamaged) {
 		t.Errorf("compaction: %v, told: %v", err, d.ear.damaged)
+	}
+}
+
+// drawFanout puts a run of messages into several queues, with sets of queues that may alternate.
+func (d *desk) drawFanout(t *rapid.T, m model, highest map[uint64]uint64) {
+	n := rapid.IntRange(1, 1200).Draw(t, "run")
+	size := rapid.SampledFrom([]int{0, 600, 20_000, bigBody}).Draw(t, "size")
+	n = min(n, 2<<20/(size+1))
+	other := rapid.SampledFrom([]int{2, 500, 5000}).Draw(t, "every so many go to fewer queues")
+	for i := 1; i <= n; i++ {
+		r := Record{Flags: uint8(i), Priority: uint8(i), ExpiryMs: int64(i % 2), Body: body(0, highest[1]+uint64(i), size)}
+		var targets []Target
+		for q := uint64(1); q <= shareQueues || q == shareQueues+1 && i%other != 0; q++ {
+			highest[q]++
+			targets = append(targets, Target{q, highest[q]})
+			m.put(q, highest[q], r)
+		}
+		d.PutAll(Source{}, targets, r)
 	}
 }

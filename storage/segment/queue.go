@@ -13,6 +13,7 @@ type queue struct {
 	volume  volume   // of what lives
 	paged   int      // chunks that are on disk only
 	reading bool     // somebody has read, at hint
+	missed  uint8    // chunks in a row that were evicted before the reader that waited for them came
 }
 
 func (q *queue) tail() *chunk {

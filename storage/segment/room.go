@@ -7,8 +7,11 @@ import "time"
 // on disk as well. What only the writer can make room for it does not wait
 // for: a share of the budget is the reader's, and one chunk may always come,
 // so that whoever waits for a message gets it, whatever the rest is full of.
-// No chunk is reserved for its requester beyond Owner.Arrived: the requester
-// may not need it any more, and all other reads would wait.
+//
+// A requester may be unable to take its message when the chunk arrives. The chunk
+// is therefore reserved until it is read, but only for a time: the requester may
+// not need it any more, and all other reads wait meanwhile. The time doubles
+// whenever a queue has come too late.
 
 const (
 	// readShare of the budget may be taken by what has come back, even if the
@@ -18,8 +21,11 @@ const (
 	// looked through for every chunk.
 	evictShare = 16
 	// roomAgain is how soon the reader looks again for room, while the chunks
-	// that it would evict are being written.
+	// that it would evict are being written or reserved.
 	roomAgain = 10 * time.Millisecond
+	// reserveFor is how long a chunk is reserved at first, and missedMax how often that doubles.
+	reserveFor = 25 * time.Millisecond
+	missedMax  = 6
 )
 
 // makeRoom reports whether there is room for what is to be read next, after it
@@ -38,7 +44,7 @@ func (p *Pager) makeRoom() bool {
 	if p.hasRoom(bytes) {
 		return true
 	}
-	p.evict(max(bytes, p.budget/evictShare), true)
+	p.evict(max(bytes, p.budget()/evictShare), true)
 	if !p.hasRoom(bytes) {
 		p.evict(bytes, false)
 	}
@@ -48,7 +54,7 @@ func (p *Pager) makeRoom() bool {
 // hasRoom reports whether a chunk of so many bytes may come.
 func (p *Pager) hasRoom(bytes int64) bool {
 	loaded := p.loaded.Load()
-	return loaded == 0 || p.hot.Load()+bytes <= p.budget || loaded+bytes <= p.budget/readShare
+	return loaded == 0 || p.hot.Load()+bytes <= p.budget() || loaded+bytes <= p.budget()/readShare
 }
 
 // pause waits a moment.
@@ -80,7 +86,7 @@ func (s *Store) evict(bytes int64, sparing bool) (freed int64) {
 	for h := s.ring.root.next; h != &s.ring.root && freed < bytes; {
 		next := h.next
 		c := h.chunk
-		if h.loaded && !c.writing && !(sparing && h.queue.spares(c)) {
+		if h.loaded && !c.writing && !s.isReserved(h) && !(sparing && h.queue.spares(c)) {
 			freed += h.bytes
 			s.pageDown(h.queue, c)
 		}
@@ -88,6 +94,14 @@ func (s *Store) evict(bytes int64, sparing bool) (freed int64) {
 	}
 	return freed
 }
+
+// isReserved reports whether a chunk stays in memory for the reader that waited for it.
+func (s *Store) isReserved(h *hot) bool {
+	return h.reservedUntil != 0 && s.folder.pager.now() < h.reservedUntil
+}
+
+// now reads the Pager's clock.
+func (p *Pager) now() time.Duration { return time.Since(p.began) }
 
 // stands reports whether a chunk is to be read still. One that is to be read
 // ahead is not if there is no room: somebody may ask for it later.
@@ -104,7 +118,7 @@ func (w *want) stands() bool {
 	if c.loading != readAhead {
 		return false // it has been asked for meanwhile
 	}
-	if p := s.folder.pager; p.hot.Load()+w.memory() > p.budget {
+	if p := s.folder.pager; p.hot.Load()+w.memory() > p.budget() {
 		c.loading = notAsked
 		return false
 	}

@@ -89,7 +89,7 @@ func (s *Store) save(w *writer, batch []saving) error {
 	}
 	s.owner.Lock()
 	for i := range batch {
-		batch[i].saved()
+		batch[i].saved(s)
 	}
 	s.owner.Unlock()
 	return failed
@@ -148,7 +148,7 @@ func (x *saving) write(w *writer) error {
 
 // saved gives the new extent to the chunk as well, if it is what it was. If nothing
 // lives in it any more, it is to keep no file.
-func (x *saving) saved() {
+func (x *saving) saved(s *Store) {
 	if !x.claimed {
 		return
 	}
@@ -163,6 +163,7 @@ func (x *saving) saved() {
 	c.file, c.at, c.size, c.stored = v.file, v.at, v.size, v.stored
 	c.alike, c.marks = v.alike, v.marks
 	c.file.hold()
+	s.countWritten(c)
 }
 
 // savedFile is a file that a View refers to, and how much of it is durable.

@@ -7,11 +7,10 @@
 package segment
 
 import (
-	"bytes"
 	"sync"
 	"sync/atomic"
 
-	"warren/internal/buffer"
+	"warren/internal/budget"
 )
 
 // Record is a message as it was put.
@@ -51,12 +50,18 @@ type Store struct {
 	owner   Owner
 	ring    ring         // hot chunks, except for the backlog
 	backlog ring         // hot chunks that are backlog
-	bytes   atomic.Int64 // of the memory of both; changed under the owner's lock
+	bytes   atomic.Int64 // of the memory of both, and of the shares; changed under the owner's lock
 	paged   int          // chunks that are on disk only
 	closed  bool
 
 	// recent is the queue of the last call: messages come in runs.
 	recent *queue
+
+	runs        map[uint64]*share // the last run of each set of queues, while it is in use
+	source      *share            // of the last big body, while it is in use
+	sharedBytes int64             // of all shares
+
+	memory *budget.Account // counts the memory of a store that does not page; may be nil
 
 	free    blockPool
 	drained drainedRing
@@ -64,8 +69,11 @@ type Store struct {
 
 // NewStore returns an empty store that keeps everything in memory. weigh is as in Sense.
 func NewStore(weigh func(body []byte) uint32) *Store {
-	return &Store{queues: make(map[uint64]*queue), weigh: weigh, chunkBytes: chunkBytes}
+	return &Store{queues: make(map[uint64]*queue), runs: make(map[uint64]*share), weigh: weigh, chunkBytes: chunkBytes}
 }
+
+// CountIn has an empty store that does not page count its memory in an account, until it is closed.
+func (s *Store) CountIn(a *budget.Account) { s.memory = a }
 
 // NewStore returns an empty store that pages out to the folder.
 func (f *Folder) NewStore(owner Owner) *Store {
@@ -95,40 +103,52 @@ func (s *Store) Put(q, seq uint64, flags, prio uint8, expiryMs int64, body []byt
 	s.PutFrom(Source{}, q, seq, flags, prio, expiryMs, body)
 }
 
-// Source is the memory that a body lies in, with others.
-type Source struct {
-	Bytes int
-	// Memory is set if it will be used again. The store holds it for as long as it keeps the body there.
-	Memory *buffer.Shared
+// PutFrom is Put for a body that lies in more memory than it takes.
+func (s *Store) PutFrom(from Source, q, seq uint64, flags, prio uint8, expiryMs int64, body []byte) {
+	s.PutAll(from, []Target{{q, seq}}, Record{Flags: flags, Priority: prio, ExpiryMs: expiryMs, Body: body})
 }
 
-// PutFrom is Put for a body that lies in more memory than it takes. A big one keeps all of that alive,
-// and only its own bytes are counted. So it is copied after all where messages wait.
-func (s *Store) PutFrom(from Source, q, seq uint64, flags, prio uint8, expiryMs int64, body []byte) {
-	qu := s.queue(q)
-	if qu == nil {
-		qu = &queue{id: q}
-		s.queues[q], s.recent = qu, qu
-	}
-	if seq <= qu.last && qu.begun {
+// putCopy copies a message into one queue.
+func (s *Store) putCopy(t Target, m *Record) {
+	qu, c := s.chunkFor(t, len(m.Body))
+	if c == nil {
 		return
 	}
+	r := rec{expiryMs: m.ExpiryMs, flags: m.Flags, prio: m.Priority, weight: s.weigh(m.Body)}
+	c.skipTo(s, t.Seq)
+	c.hot.addBody(s, &r, m.Body)
+	c.hot.addRec(s, r)
+	s.countMessage(qu, c, t.Seq, &r)
+}
+
+// chunkFor returns the chunk that takes a message of a size, or nil if the message is known already.
+func (s *Store) chunkFor(t Target, size int) (*queue, *chunk) {
+	qu := s.queue(t.Queue)
+	if qu == nil {
+		qu = &queue{id: t.Queue}
+		s.queues[t.Queue], s.recent = qu, qu
+	}
+	if t.Seq <= qu.last && qu.begun {
+		return qu, nil
+	}
 	c := qu.tail()
-	if c == nil || !c.hasRoom(seq, len(body), s.chunkBytes) {
-		c = s.grow(qu, seq)
+	if c == nil || !c.hasRoom(t.Seq, size, s.chunkBytes) {
+		c = s.grow(qu, t.Seq)
 	}
-	big := len(body) >= bigBody
-	if big && s.total.bytes >= inPlaceBytes && from.Bytes > len(body)+len(body)/8 {
-		body, from = bytes.Clone(body), Source{}
-	}
-	weight := s.weigh(body)
-	c.put(s, seq, rec{expiryMs: expiryMs, flags: flags, prio: prio, weight: weight}, body)
-	if big && from.Memory != nil {
-		c.hot.borrow(from.Memory)
-	}
+	return qu, c
+}
+
+// countMessage counts the message whose record was added to a chunk last.
+func (s *Store) countMessage(qu *queue, c *chunk, seq uint64, r *rec) {
+	v := volume{int64(r.bytes), int64(r.weight)}
+	c.outgrow()
+	c.slots++
+	c.live++
+	c.expires = c.expires || r.expiryMs != 0
+	c.volume.add(v)
 	qu.last, qu.begun = seq, true
-	qu.volume.add(volume{int64(len(body)), int64(weight)})
-	s.total.add(volume{int64(len(body)), int64(weight)})
+	qu.volume.add(v)
+	s.total.add(v)
 }
 
 // grow begins a new tail chunk, and lets the old one go if nothing in it lives.
@@ -160,6 +180,10 @@ func (s *Store) cool(c *chunk) {
 	if h.loaded {
 		s.folder.pager.loaded.Add(-h.bytes)
 	}
+	for i := range h.refs {
+		s.releaseRef(h, i, true)
+	}
+	s.countUnwritten(h, -h.unwritten)
 	s.account(h, -h.bytes)
 	if s.folder != nil {
 		h.unlink()
@@ -170,12 +194,28 @@ func (s *Store) cool(c *chunk) {
 // account counts memory that a chunk takes or gives back.
 func (s *Store) account(h *hot, bytes int64) {
 	h.bytes += bytes
-	if s.folder != nil {
-		s.bytes.Add(bytes)
-		s.folder.pager.account(bytes)
-	}
+	s.countMemory(bytes)
 	if h.backlog {
 		s.folder.pager.backlog.Add(bytes)
+	}
+}
+
+// countMemory counts memory that the store takes or gives back.
+func (s *Store) countMemory(bytes int64) {
+	if s.folder == nil {
+		adjust(s.memory, bytes)
+		return
+	}
+	s.bytes.Add(bytes)
+	s.folder.pager.account(bytes)
+}
+
+// adjust adds bytes to an account, or releases them if they are negative.
+func adjust(a *budget.Account, bytes int64) {
+	if bytes > 0 {
+		a.Add(bytes)
+	} else if bytes < 0 {
+		a.Release(-bytes)
 	}
 }
 
@@ -196,6 +236,9 @@ func (s *Store) get(q, seq uint64, keep bool) (Record, bool) {
 		return Record{}, false
 	}
 	qu.reading = true
+	if c.hot.reservedUntil != 0 {
+		c.hot.reservedUntil, qu.missed = 0, 0
+	}
 	return c.hot.record(int(seq-c.first), keep), true
 }
 
@@ -227,12 +270,12 @@ func (s *Store) Drop(q, first, last uint64) {
 // drain handles a tail chunk without live messages. If no reader has seen it,
 // it begins anew in place; otherwise it goes on, and the memory of its dead
 // bodies stays with it until it is full or until many other queues have drained.
-// With a big body that would be too much: such a chunk goes.
+// With a share that would be too much: such a chunk goes.
 func (s *Store) drain(qu *queue, c *chunk) {
 	switch {
 	case !c.shared && c.hot.seen == 0:
 		c.reset(s)
-	case c.hot.keepsBig():
+	case c.hot.keepsShare():
 		s.release(qu, c)
 		qu.chunks = qu.chunks[:len(qu.chunks)-1]
 		return

@@ -1,0 +1,291 @@
+package segment
+
+import (
+	"bytes"
+
+	"warren/internal/buffer"
+)
+
+// A message for many queues is kept once. Its body lies in a share, which the queues' chunks refer to and
+// which is counted once. A share is either the memory of big bodies, or a run: the small bodies of
+// successive messages for the same set of queues. A chunk that holds nothing but a part of one long run
+// also uses the run's records, so that a message costs such a queue no memory at all.
+//
+// Only memory is shared. Each queue's chunk is paged out to an extent of its own.
+const (
+	// A small body is shared from shareQueues queues on, if its copies would take shareBytes.
+	shareQueues = 4
+	shareBytes  = 2 << 10
+	// A run is long if it has room for longRunMessages messages or longRunBytes.
+	longRunMessages = 255
+	longRunBytes    = chunkBytes / 2
+	// copyBytes is the size below which a body is copied into a chunk that has used half of its blocks,
+	// if the store pages. Otherwise alternating runs would end chunks early, and enlarge the index.
+	copyBytes = 1 << 10
+	// refBytes is the memory of a ref and its block's slice.
+	refBytes = 56
+)
+
+// Source is the memory that a body lies in, with others.
+type Source struct {
+	Bytes int
+	// Memory is set if it will be used again. The store holds it for as long as it keeps the body there.
+	Memory *buffer.Shared
+	// ID identifies the source if Memory is nil; 0 means that it is new.
+	ID uint64
+}
+
+func (a Source) is(b Source) bool {
+	return a.Memory == b.Memory && (a.Memory != nil || a.ID != 0 && a.ID == b.ID)
+}
+
+// Target is the place of a message in one queue.
+type Target struct{ Queue, Seq uint64 }
+
+// share is memory that chunks refer to.
+type share struct {
+	bytes int64
+	refs  int
+
+	// Of big bodies.
+	source  Source
+	escaped bool // a reader may have kept some of it, so it is left to the garbage collector
+
+	// Of a run. Both slices only grow, within their capacity.
+	set            uint64 // identifies its queues; never 0
+	data           []byte
+	recs           []rec // nil unless it is long
+	messages, room int
+}
+
+// ref is the use of a share by one block of a chunk.
+type ref struct {
+	share *share
+	bytes int64  // of the bodies that were put there
+	part  int64  // the same, divided among their queues
+	live  uint16 // messages
+}
+
+// sharedMessage is a message whose body has been placed in a share.
+type sharedMessage struct {
+	share  *share
+	block  []byte
+	rec    rec // for block 0
+	queues int
+}
+
+// PutAll is PutFrom for a message that enters several queues. The Weight of m is ignored.
+func (s *Store) PutAll(from Source, targets []Target, m Record) {
+	size := len(m.Body)
+	if size < bigBody && (len(targets) < shareQueues || (size+recBytes)*len(targets) < shareBytes) {
+		for _, t := range targets {
+			s.putCopy(t, &m)
+		}
+		return
+	}
+	x := sharedMessage{queues: len(targets), rec: rec{
+		expiryMs: m.ExpiryMs, bytes: uint32(size), flags: m.Flags, prio: m.Priority, weight: s.weigh(m.Body),
+	}}
+	if size >= bigBody {
+		s.placeBig(&x, from, m.Body)
+	} else {
+		s.placeInRun(&x, targets, m.Body)
+	}
+	x.share.refs++ // a queue may release its earlier reference meanwhile
+	for _, t := range targets {
+		s.putShared(t, &x, &m)
+	}
+	s.releaseShare(x.share)
+}
+
+// placeBig leaves a body in its source, all of which is then counted. If that is much larger than the
+// body and messages wait, it copies the body instead.
+func (s *Store) placeBig(x *sharedMessage, from Source, body []byte) {
+	if s.source == nil || !s.source.source.is(from) {
+		if max(s.total.bytes, s.sharedBytes) >= inPlaceBytes && from.Bytes > len(body)+len(body)/8 {
+			body, from = bytes.Clone(body), Source{}
+		}
+		if from.Memory != nil {
+			from.Memory.Hold()
+		}
+		s.source = s.addShare(&share{source: from, bytes: int64(max(from.Bytes, len(body)))})
+	}
+	x.share, x.block = s.source, body[:len(body):len(body)]
+}
+
+// placeInRun copies a body to the end of the run for its queues.
+func (s *Store) placeInRun(x *sharedMessage, targets []Target, body []byte) {
+	set := uint64(0)
+	for _, t := range targets {
+		set = (set ^ t.Queue) * 0x9e3779b97f4a7c15
+		set ^= set >> 32
+	}
+	set |= 1
+	run := s.runs[set]
+	if run == nil || run.messages == run.room || cap(run.data)-len(run.data) < len(body) {
+		run = s.beginRun(set, targets, len(body))
+	}
+	x.rec.off = uint32(len(run.data))
+	run.data = append(run.data, body...)
+	if run.messages++; run.recs != nil {
+		run.recs = append(run.recs, x.rec)
+	}
+	x.share, x.block = run, run.data[:cap(run.data)]
+}
+
+// beginRun begins a run with room for a body of a size. It is twice as large as the set's last run if that is
+// still in use, but one message must not keep much memory alive for queues that hold little.
+func (s *Store) beginRun(set uint64, targets []Target, size int) *share {
+	run, want := &share{set: set, room: 1}, int64(size)
+	if last := s.runs[set]; last != nil {
+		run.room = min(2*last.messages+1, chunkSlots)
+		want += int64(len(last.data)) * int64(run.room-1) / int64(last.messages)
+	}
+	most := int64(blockBytesShort)
+	for i := 0; i < len(targets) && most < want; i++ {
+		if qu := s.queue(targets[i].Queue); qu != nil {
+			most = max(most, 2*qu.volume.bytes)
+		}
+	}
+	want = max(min(want, most, s.chunkBytes), int64(size))
+	run.data, run.room = make([]byte, 0, want), min(run.room, 2*int(want)/max(size, 1)+1)
+	if run.room >= longRunMessages || want >= longRunBytes {
+		run.recs = make([]rec, 0, run.room)
+	}
+	run.bytes = want + int64(cap(run.recs))*recBytes
+	s.runs[set] = run
+	return s.addShare(run)
+}
+
+func (s *Store) addShare(sh *share) *share {
+	s.sharedBytes += sh.bytes
+	s.countMemory(sh.bytes)
+	return sh
+}
+
+func (s *Store) releaseShare(sh *share) {
+	if sh.refs--; sh.refs > 0 {
+		return
+	}
+	s.sharedBytes -= sh.bytes
+	s.countMemory(-sh.bytes)
+	if s.source == sh {
+		s.source = nil
+	}
+	if sh.set != 0 && s.runs[sh.set] == sh {
+		delete(s.runs, sh.set)
+	}
+	if sh.source.Memory != nil && !sh.escaped {
+		sh.source.Memory.Release()
+	}
+}
+
+// putShared adds a message that lies in a share to one queue.
+func (s *Store) putShared(t Target, x *sharedMessage, m *Record) {
+	qu, c := s.chunkFor(t, len(m.Body))
+	if c == nil {
+		return
+	}
+	if x.beginsLongRun() && c.hot.endsWithSet(x.share.set) {
+		c = s.grow(qu, t.Seq)
+	}
+	c.skipTo(s, t.Seq)
+	h, r := c.hot, x.rec
+	block := h.blockOf(x.share)
+	if block < 0 && s.folder != nil && len(m.Body) < copyBytes && len(h.blocks) >= blocksMax/2 {
+		s.putCopy(t, m)
+		return
+	}
+	if block < 0 {
+		block = h.addRef(s, x)
+	}
+	r.block = uint8(block)
+	if !h.aliasRec(x.share, block) {
+		h.addRec(s, r)
+	}
+	size := int64(r.bytes)
+	use, part := &h.refs[block], size/int64(x.queues)
+	use.live, use.bytes, use.part = use.live+1, use.bytes+size, use.part+part
+	h.putBytes += size
+	s.countPart(h, part)
+	s.countUnwritten(h, size-part)
+	s.countMessage(qu, c, t.Seq, &r)
+}
+
+func (x *sharedMessage) beginsLongRun() bool { return len(x.share.recs) == 1 }
+
+// endsWithSet reports whether the chunk's last message is in a run for a set of queues.
+func (h *hot) endsWithSet(set uint64) bool {
+	if len(h.recs) == 0 {
+		return false
+	}
+	use := h.refOf(int(h.recs[len(h.recs)-1].block))
+	return use != nil && use.share.set == set
+}
+
+// refOf returns nil unless a block is in a share.
+func (h *hot) refOf(block int) *ref {
+	if block < len(h.refs) && h.refs[block].share != nil {
+		return &h.refs[block]
+	}
+	return nil
+}
+
+// blockOf returns the block that is a run, or -1. A big body always gets a block of its own.
+func (h *hot) blockOf(sh *share) int {
+	for i := len(h.refs) - 1; i >= 0 && sh.set != 0; i-- {
+		if h.refs[i].share == sh {
+			return i
+		}
+	}
+	return -1
+}
+
+// addRef adds the message's block, and returns its number.
+func (h *hot) addRef(s *Store, x *sharedMessage) int {
+	for len(h.refs) < len(h.blocks) {
+		h.refs = append(h.refs, ref{})
+	}
+	h.refs, h.blocks = append(h.refs, ref{share: x.share}), append(h.blocks, x.block)
+	x.share.refs++
+	s.account(h, refBytes)
+	return len(h.blocks) - 1
+}
+
+// aliasRec adds the last record of a run without a copy, if the chunk's records are those before it.
+func (h *hot) aliasRec(run *share, block int) bool {
+	have, end := len(h.recs), len(run.recs)
+	if block != 0 || have >= end || cap(h.recs) > 0 && &h.recs[:max(have, 1)][0] != &run.recs[end-1-have] {
+		return false
+	}
+	h.recs, h.aliased = run.recs[end-1-have:end:end], true // without room, so addRec copies them
+	return true
+}
+
+// releaseRef ends the use of a share by a block, if there is one. escaped says that a reader may still have it.
+func (s *Store) releaseRef(h *hot, block int, escaped bool) {
+	use := h.refOf(block)
+	if use == nil {
+		return
+	}
+	s.countPart(h, -use.part)
+	s.countUnwritten(h, -min(h.unwritten, use.bytes-use.part))
+	use.share.escaped = use.share.escaped || escaped
+	s.releaseShare(use.share)
+	*use = ref{}
+}
+
+// countPart changes how much of the shares' memory is attributed to a chunk.
+func (s *Store) countPart(h *hot, bytes int64) {
+	if h.part += bytes; h.backlog {
+		s.folder.pager.backlog.Add(bytes)
+	}
+}
+
+// countUnwritten changes by how much a chunk's extent will exceed its part of the memory.
+func (s *Store) countUnwritten(h *hot, bytes int64) {
+	if s.folder != nil && bytes != 0 {
+		h.unwritten += bytes
+		s.folder.pager.unwritten.Add(bytes)
+	}
+}

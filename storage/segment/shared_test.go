@@ -1,0 +1,147 @@
+package segment
+
+import (
+	"bytes"
+	"fmt"
+	"log/slog"
+	"math"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"warren/internal/budget"
+	"warren/internal/buffer"
+	"warren/storage/vfs"
+)
+
+// fanOut puts message seq into the queues 1 to queues.
+func fanOut(s *Store, from Source, queues, seq uint64, body []byte) {
+	targets := make([]Target, queues)
+	for i := range targets {
+		targets[i] = Target{uint64(i + 1), seq}
+	}
+	s.PutAll(from, targets, Record{Body: body})
+}
+
+func TestAFanoutKeepsEachBodyOnce(t *testing.T) {
+	const queues = 100
+	for _, c := range []struct{ size, count int }{{100, 20_000}, {10_000, 300}, {bigBody, 50}, {4 << 20, 1}} {
+		t.Run(fmt.Sprint(c.size), func(t *testing.T) {
+			s, memory := NewStore(weigh), budget.NewAccount(math.MaxInt64)
+			s.CountIn(memory)
+			for seq := uint64(1); seq <= uint64(c.count); seq++ {
+				fanOut(s, Source{}, queues, seq, body(0, seq, c.size))
+			}
+			if used, once := memory.Used(), int64(c.size*c.count); used < once || used > 2*once {
+				t.Errorf("%d bytes of bodies take %d", once, used)
+			}
+			for q := uint64(1); q < queues; q++ {
+				s.DropQueue(q)
+			}
+			for seq := uint64(1); seq <= uint64(c.count); seq++ {
+				if r, _ := s.Peek(queues, seq); !bytes.Equal(r.Body, body(0, seq, c.size)) {
+					t.Fatalf("message %d of the last queue differs", seq)
+				}
+				s.Drop(queues, seq, seq)
+			}
+			if s.Close(); memory.Used() != 0 {
+				t.Errorf("%d bytes are counted after Close", memory.Used())
+			}
+		})
+	}
+}
+
+func TestAQueueKeepsNoMessagesOfOtherQueuesAlive(t *testing.T) {
+	const slow = shareQueues + 1
+	s := NewStore(weigh)
+	for seq := uint64(1); seq <= 2000; seq++ {
+		queues := uint64(shareQueues)
+		if seq%100 == 0 {
+			queues = slow
+		}
+		fanOut(s, Source{}, queues, seq, body(0, seq, 1000))
+	}
+	for q := uint64(1); q < slow; q++ {
+		s.DropQueue(q)
+	}
+	if s.sharedBytes > 2*s.Total() {
+		t.Errorf("%d bytes of bodies take %d", s.Total(), s.sharedBytes)
+	}
+}
+
+func TestASharedBigBodyStaysUntilItsLastQueueDropsIt(t *testing.T) {
+	pool, s := new(buffer.Pool), NewStore(weigh)
+	memory := pool.Share(body(0, 1, bigBody))
+	fanOut(s, Source{Memory: memory}, 2, 1, body(0, 1, bigBody))
+	s.Drop(1, 1, 1)
+	if s.sharedBytes != bigBody {
+		t.Errorf("%d bytes are held for the second queue", s.sharedBytes)
+	}
+	if s.Drop(2, 1, 1); s.sharedBytes != 0 {
+		t.Errorf("%d bytes are held for no queue", s.sharedBytes)
+	}
+}
+
+func TestSharedBodiesCountAsUnwrittenUntilTheyAreSaved(t *testing.T) {
+	d := newDesk(t, vfs.NewMem(), 1<<30)
+	fanOut(d.Store, Source{}, 10, 1, body(0, 1, 10_000))
+	if got := d.pager.Unwritten(); got != 90_000 {
+		t.Errorf("Unwritten() = %d, want nine more copies", got)
+	}
+	v := d.View()
+	defer v.Release()
+	if err := v.Save(); err != nil || d.pager.Unwritten() != 0 {
+		t.Errorf("Save() = %v, and Unwritten() = %d afterwards", err, d.pager.Unwritten())
+	}
+}
+
+func TestTheCacheFollowsTheLimitOfItsAccount(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		memory := budget.NewAccount(30 << 20)
+		p := NewPagerWithin(vfs.NewMem(), Limits{Account: memory}, sense, slog.New(slog.DiscardHandler))
+		defer p.Close()
+		f, err := p.Folder(pagedDir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		e := newEar()
+		d := desk{Store: f.NewStore(e)}
+		e.Lock()
+		d.fill(1, 8000, 1000)
+		e.Unlock()
+		if synctest.Wait(); memory.Used() < 8_000_000 {
+			t.Errorf("%d bytes are counted within the limit", memory.Used())
+		}
+		memory.SetLimit(3 << 20)
+		if synctest.Wait(); memory.Used() > 2<<20 {
+			t.Errorf("%d bytes are counted after the limit has fallen", memory.Used())
+		}
+	})
+}
+
+// Memory has room for one chunk, and the first queue's reader always comes after the second one has asked.
+func TestAChunkStaysForAReaderThatIsLate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newDesk(t, vfs.NewMem(), 64<<10)
+		d.pager.reserveFor = reserveFor
+		d.fillMany(2)
+		for tries := 0; ; tries++ {
+			if tries > missedMax {
+				t.Fatal("the chunk is always evicted before its reader comes")
+			}
+			d.Here(1, 1)
+			d.pager.makeRoom()
+			d.pager.readNext()
+			d.Here(2, 1)
+			time.Sleep(10 * reserveFor)
+			if !d.pager.makeRoom() {
+				break
+			}
+			d.pager.readNext()
+			d.Get(2, 1)
+		}
+		if _, ok := d.Get(1, 1); !ok || !d.pager.makeRoom() {
+			t.Errorf("the message was there: %v; its chunk must give way once it is read", ok)
+		}
+	})
+}
