@@ -267,6 +267,7 @@ func (b *Broker) startIncarnation(number uint32, id mq.IncarnationID) {
 	b.mu.Unlock()
 	if old != nil {
 		old.Follow()
+		old.Close()
 	}
 	b.Home.Begin(number, id)
 	local.StartLocal(uint64(id))

@@ -2,6 +2,7 @@ package shard
 
 import (
 	"warren/fsm/queue"
+	"warren/internal/budget"
 	"warren/mq"
 	"warren/storage/segment"
 )
@@ -51,6 +52,7 @@ func (s *Replica) Damaged() error {
 func (s *Replica) newBodies() (bodies *segment.Store) {
 	if s.folder == nil {
 		bodies = segment.NewStore(bodySize32)
+		bodies.CountIn(s.budget.Account(budget.MemoryQueues))
 	} else {
 		bodies = s.folder.NewStore(pages{s})
 	}
@@ -76,6 +78,7 @@ func (s *Replica) Close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.bodies.Close()
+	s.countStagedLocked(0)
 	s.bodies = segment.NewStore(bodySize32)
 	if s.folder != nil {
 		s.folder.Close()

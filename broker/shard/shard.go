@@ -45,12 +45,18 @@ type Replica struct {
 	tails  *tail.Hub
 
 	// Guarded by mu.
-	fx      queue.Effects // scratch of Apply
 	applied uint64
+	staged  int64      // bytes of incomplete large messages, as the budget counts them
 	lead    *leader    // nil while another node leads
 	led     uint64     // the latest term that this node led in
 	marked  mq.QueueID // the latest addition to prioritized, which the next message probably repeats
 	digests consistency.Digests
+
+	// Owned by Apply.
+	entry     grouplog.Entry // that is being applied
+	batchTerm uint64         // of the last entry of its batch
+	fx        queue.Effects
+	targets   []segment.Target
 }
 
 // core is the part of a Replica that its leaders share with it. It has no reference to a leader, so
@@ -108,7 +114,7 @@ func New(g mq.GroupID, o Options) *Replica {
 		group: g, lane: o.Lane, host: o.Host, slog: o.Log.With("group", g), nowMs: o.NowMs, limits: o.Limits, budget: o.Budget, lent: o.Lent, flow: o.Flow, buffers: o.Buffers,
 		browsers: make(chan struct{}, browsersMax), state: queue.New(), prioritized: map[mq.QueueID]bool{},
 	}}
-	s.bodies = s.newBodies()
+	s.bodies, s.fx.Flush = s.newBodies(), s.flushEffectsLocked
 	if o.Streams != nil {
 		s.attachStreams(o.Streams)
 	}
@@ -146,9 +152,13 @@ func (s *Replica) Apply(batch []grouplog.Entry) {
 	}
 	s.lockForTerm(batch[len(batch)-1].Term)
 	defer s.mu.Unlock()
-	tailed := s.tails.Active()
+	s.batchTerm = batch[len(batch)-1].Term
 	for i := range batch {
 		e := &batch[i]
+		if i > 0 {
+			s.awaitPagerLocked()
+		}
+		s.entry = *e
 		s.fx.Reset()
 		if e.Index > s.digests.Next {
 			s.takeDigestLocked(e.Index)
@@ -159,23 +169,68 @@ func (s *Replica) Apply(batch []grouplog.Entry) {
 			panic(fmt.Sprintf("group %d: entry %d of term %d cannot be applied: %v", s.group, e.Index, e.Term, err))
 		}
 		s.applied = e.Index
-		// The node that proposed an entry shows it, even if it has stepped down since. A tail therefore
-		// has each message once across a change of leader, and none from a replay of the log.
-		if tailed && e.Term == s.led {
-			s.tails.Enqueued(s.fx.Enqueued)
-		}
 		if s.streams != nil {
 			s.applyStreamsLocked(e)
 		}
-		s.storeBodiesLocked(e)
-		s.enqueued.Apply(queue.EntryTime(e.Data), &s.fx, s.state)
-		if s.lead != nil {
-			s.lead.applyEffects(&s.fx)
-		}
+		s.applyEffectsLocked()
 	}
+	clear(s.fx.Enqueued) // it would keep the last message alive
+	s.entry = grouplog.Entry{}
+	s.countStagedLocked(s.state.StagedBytes())
+	s.respondLocked()
+}
+
+// applyEffectsLocked carries out the effects that the current entry has had since they were reset.
+func (s *Replica) applyEffectsLocked() {
+	// The node that proposed an entry shows it, even if it has stepped down since. A tail therefore
+	// has each message once across a change of leader, and none from a replay of the log.
+	if s.entry.Term == s.led && s.tails.Active() {
+		s.tails.Enqueued(s.fx.Enqueued)
+	}
+	s.storeBodiesLocked()
+	s.enqueued.Apply(queue.EntryTime(s.entry.Data), &s.fx, s.state)
+	if s.lead != nil {
+		s.lead.applyEffects(&s.fx)
+	}
+}
+
+// flushEffectsLocked is the queue.Effects.Flush of Apply.
+//
+// It may release mu within an entry. That is safe: the entry is committed, and the state, the bodies and
+// the leader agree on the messages so far. Snapshots and digests are taken only between entries, and
+// the batch is confirmed only after its last message.
+func (s *Replica) flushEffectsLocked() {
+	s.applyEffectsLocked()
+	s.awaitPagerLocked()
+}
+
+// awaitPagerLocked waits without mu while bodies far exceed their memory limit. Consumers first get
+// the messages that are still in memory.
+func (s *Replica) awaitPagerLocked() {
+	if s.folder == nil || s.streams != nil || !s.folder.Full() {
+		return
+	}
+	s.respondLocked()
+	s.mu.Unlock()
+	s.folder.Ease()
+	s.lockForTerm(s.batchTerm)
+}
+
+// respondLocked sends the results of the batches that were applied, and dispatches.
+func (s *Replica) respondLocked() {
 	if s.lead != nil {
 		s.lead.intake.sendResults()
 		s.lead.dispatch()
+	}
+}
+
+// countStagedLocked sets the bytes that the budget counts for large messages whose parts are arriving.
+func (s *Replica) countStagedLocked(bytes int64) {
+	if bytes != s.staged {
+		account := s.budget.Account(budget.RaftLog)
+		account.Add(bytes)
+		account.Release(s.staged)
+		s.staged = bytes
 	}
 }
 
@@ -211,13 +266,9 @@ func (s *Replica) withTerm(term uint64, f func(l *leader)) {
 
 // storeBodiesLocked stores and drops bodies according to an entry's effects. Both are idempotent, so the
 // log can be replayed after a restart.
-func (s *Replica) storeBodiesLocked(e *grouplog.Entry) {
-	for i := range s.fx.Enqueued {
-		s.storeBodyLocked(e, &s.fx.Enqueued[i])
-	}
-	for i := range s.fx.Placed {
-		s.storeBodyLocked(e, &s.fx.Placed[i])
-	}
+func (s *Replica) storeBodiesLocked() {
+	s.storeMessagesLocked(s.fx.Enqueued)
+	s.storeMessagesLocked(s.fx.Placed)
 	if s.lead != nil {
 		s.lead.lengths.applySizes(&s.fx)
 	}
@@ -239,18 +290,33 @@ func (s *Replica) storeBodiesLocked(e *grouplog.Entry) {
 	}
 }
 
-func (s *Replica) storeBodyLocked(e *grouplog.Entry, m *queue.Enqueued) {
-	from := segment.Source{Memory: e.Memory, Bytes: cap(e.Data)}
+// storeMessagesLocked stores the bodies of messages. Neighbours that are one message in several queues share it.
+func (s *Replica) storeMessagesLocked(all []queue.Enqueued) {
+	e := &s.entry
+	entry := segment.Source{Memory: e.Memory, Bytes: cap(e.Data), ID: e.Index}
 	if e.Memory != nil {
-		from.Bytes = e.Memory.Bytes()
+		entry.Bytes = e.Memory.Bytes()
 	}
-	if len(m.Content) > len(e.Data) { // it was put together of parts
-		from = segment.Source{}
+	for len(all) > 0 {
+		m, from := &all[0], entry
+		if len(m.Content) > len(e.Data) { // it was put together of parts
+			from = segment.Source{}
+		}
+		s.targets = s.targets[:0]
+		for ; len(all) > 0 && isSameMessage(m, &all[0]); all = all[1:] {
+			id := all[0].Queue
+			s.targets = append(s.targets, segment.Target{Queue: uint64(id), Seq: uint64(all[0].Seq)})
+			if queue.HasPriority(m.Flags, m.Priority) && id != s.marked {
+				s.prioritized[id], s.marked = true, id
+			}
+		}
+		s.bodies.PutAll(from, s.targets, segment.Record{Flags: m.Flags, Priority: m.Priority, ExpiryMs: m.ExpiryMs, Body: m.Content})
 	}
-	s.bodies.PutFrom(from, uint64(m.Queue), uint64(m.Seq), m.Flags, m.Priority, m.ExpiryMs, m.Content)
-	if queue.HasPriority(m.Flags, m.Priority) && m.Queue != s.marked {
-		s.prioritized[m.Queue], s.marked = true, m.Queue
-	}
+}
+
+// isSameMessage reports whether a and b come from one operation.
+func isSameMessage(a, b *queue.Enqueued) bool {
+	return a == b || len(a.Content) > 0 && len(a.Content) == len(b.Content) && &a.Content[0] == &b.Content[0]
 }
 
 // localLog is the log of the queues in a node's memory. It commits at once, and ends with the process.

@@ -98,6 +98,26 @@ type Effects struct {
 	Purged    []Purged
 	Regrouped []Regrouped
 	Deleted   []mq.QueueID
+
+	// Flush, if set, bounds the effects of an entry with many messages for many queues. Apply calls it
+	// between two messages, and resets the effects afterwards. It must carry out all of them. The state
+	// may be read meanwhile, and is as if the entry had ended there, except that the current batch has
+	// no Result yet.
+	Flush         func()
+	enqueuedBytes int
+}
+
+// flushMessages and flushBytes are how much is enqueued before Effects.Flush is called.
+const (
+	flushMessages = 4096
+	flushBytes    = 4 << 20
+)
+
+func (fx *Effects) flushIfFull() {
+	if fx.Flush != nil && (len(fx.Enqueued) >= flushMessages || fx.enqueuedBytes >= flushBytes) {
+		fx.Flush()
+		fx.Reset()
+	}
 }
 
 // Reset empties fx, keeps its memory and lets go of the entries.
@@ -107,7 +127,7 @@ func (fx *Effects) Reset() {
 	clear(fx.Streamed)
 	fx.Streamed = fx.Streamed[:0]
 	fx.Placed, fx.Regrouped = fx.Placed[:0], fx.Regrouped[:0]
-	fx.Filtered = 0
+	fx.Filtered, fx.enqueuedBytes = 0, 0
 	clear(fx.Moving)
 	clear(fx.Staged)
 	fx.Moving, fx.Staged, fx.Removed = fx.Moving[:0], fx.Staged[:0], fx.Removed[:0]

@@ -188,6 +188,7 @@ func (s *State) applyRefusing(n *node, ops []byte, r refusals, keyless bool, fx 
 			before = len(fx.Enqueued)
 			continue
 		}
+		fx.flushIfFull()
 		before = len(fx.Enqueued)
 		e, once, ok := n.message(kind, payload)
 		if once != nil {

@@ -61,20 +61,20 @@ func (s *State) Apply(term uint64, entry []byte, fx *Effects) error {
 		switch opcode {
 		case partBatch:
 			o, ops, _ := parseBatch(payload)
-			if n := s.applyBatch(o, fx); n != nil {
-				at := len(fx.Results) - 1
-				runs := s.applyOps(n, ops, fx)
-				n.remember(o.Seq, runs)
-				fx.Results[at].Refused = runs
+			result, n := s.admitBatch(o)
+			if n != nil {
+				result.Refused = s.applyOps(n, ops, fx)
+				n.remember(o.Seq, result.Refused)
 			}
+			fx.Results = append(fx.Results, result)
 		case partRefusing, partKeyless:
 			o, r, ops, _ := parseRefusing(payload)
-			if n := s.applyBatch(o, fx); n != nil {
-				at := len(fx.Results) - 1
-				runs := s.applyRefusing(n, ops, r, opcode == partKeyless, fx)
-				n.remember(o.Seq, runs)
-				fx.Results[at].Refused = runs
+			result, n := s.admitBatch(o)
+			if n != nil {
+				result.Refused = s.applyRefusing(n, ops, r, opcode == partKeyless, fx)
+				n.remember(o.Seq, result.Refused)
 			}
+			fx.Results = append(fx.Results, result)
 		case partDrop:
 			id, first, last, _ := parseRange(payload)
 			s.settle(id, first, last, mq.Acknowledged, fx)
@@ -122,9 +122,9 @@ func (s *State) Apply(term uint64, entry []byte, fx *Effects) error {
 	return nil
 }
 
-// applyBatch answers a home node's batch, and returns the node if the batch is
+// admitBatch returns the result of a home node's batch, and the node if the batch is
 // its next one and has to be applied.
-func (s *State) applyBatch(o Origin, fx *Effects) *node {
+func (s *State) admitBatch(o Origin) (Result, *node) {
 	n := s.node(o.Node)
 	if o.Incarnation > n.incarnation {
 		n.incarnation, n.last, n.refused, n.staged = o.Incarnation, 0, nil, nil
@@ -141,11 +141,10 @@ func (s *State) applyBatch(o Origin, fx *Effects) *node {
 		n.last = o.Seq
 		r.Code, r.Last = Applied, o.Seq
 	}
-	fx.Results = append(fx.Results, r)
 	if r.Code == Applied {
-		return n
+		return r, n
 	}
-	return nil
+	return r, nil
 }
 
 // applyOps applies the operations of a batch of n, and returns which of its
@@ -162,6 +161,7 @@ func (s *State) applyOps(n *node, ops []byte, fx *Effects) (late []Span) {
 			before = len(fx.Enqueued)
 			continue
 		}
+		fx.flushIfFull()
 		before = len(fx.Enqueued)
 		e, once, ok := n.message(kind, payload)
 		isLate := !ok
@@ -217,6 +217,7 @@ func (s *State) enqueue(id mq.QueueID, place uint32, e *enqueue, o *once, bury b
 	if bury {
 		q.bury(seq)
 	}
+	fx.enqueuedBytes += len(e.content)
 	fx.Enqueued = append(fx.Enqueued, Enqueued{id, seq, e.flags, e.priority, bury, e.expiryMs, e.content})
 	return false
 }

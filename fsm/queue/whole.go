@@ -201,6 +201,16 @@ func (s *State) EachStaged(f func(node uint32, run mq.IncarnationID)) {
 	}
 }
 
+// StagedBytes returns the memory of the messages that are being put together.
+func (s *State) StagedBytes() (bytes int64) {
+	for i := range s.nodes {
+		if g := s.nodes[i].staged; g != nil {
+			bytes += int64(g.total)
+		}
+	}
+	return bytes
+}
+
 // appendStaged appends what is put together, but for the bytes, which follow
 // all else, in the same order:
 //

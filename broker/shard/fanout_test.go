@@ -1,0 +1,57 @@
+package shard
+
+import (
+	"testing"
+
+	"warren/broker/grouplog"
+	"warren/fsm/queue"
+	"warren/mq"
+	"warren/storage/vfs"
+)
+
+// watchApply applies entries to a shard with little memory. It returns the most memory that bodies took, and
+// the most messages whose effects were held at once.
+func watchApply(r *bareShard, entries []grouplog.Entry) (bodies int64, effects int) {
+	flush := r.fx.Flush
+	r.fx.Flush = func() {
+		bodies, effects = max(bodies, r.pager.Stats().HotBytes), max(effects, len(r.fx.Enqueued))
+		flush()
+	}
+	r.Apply(entries)
+	return max(bodies, r.pager.Stats().HotBytes), max(effects, cap(r.fx.Enqueued))
+}
+
+// fanoutEntry is batch seq, with messages that alternate between two overlapping sets of queues.
+func fanoutEntry(seq uint64, messages, queues int) grouplog.Entry {
+	var ids []mq.QueueID
+	for id := range queues {
+		ids = append(ids, mq.QueueID(id+1))
+	}
+	var ops []byte
+	for i := range messages {
+		ops = queue.AppendEnqueue(ops, ids[i%2:], 0, 0, 0, stored("body"))
+	}
+	data := queue.AppendBatch(queue.AppendEntry(nil, 1, 0), queue.Origin{Node: 1, Incarnation: 1, Seq: seq}, ops)
+	return grouplog.Entry{Index: seq, Term: 1, Data: data}
+}
+
+func TestApplyWaitsForThePagerWithinABatch(t *testing.T) {
+	const messages, queues = 2000, 100
+	for name, count := range map[string]int{"one entry": 1, "many entries": 100} {
+		t.Run(name, func(t *testing.T) {
+			r := newBareShard(t, vfs.NewMem(), "/group")
+			var entries []grouplog.Entry
+			for i := range count {
+				entries = append(entries, fanoutEntry(uint64(i+1), messages/count, queues))
+			}
+			if bodies, effects := watchApply(r, entries); bodies > tinyMemory+1<<20 || effects > 10_000 {
+				t.Errorf("bodies took %d bytes, and the effects of %d messages were held", bodies, effects)
+			}
+			r.mu.Lock()
+			defer r.mu.Unlock()
+			if got, weight := r.state.Queue(queues).Count(), r.bodies.TotalWeight(); got != messages || weight != 4*(messages*queues-messages/2) {
+				t.Errorf("the last queue has %d messages, and all bodies weigh %d", got, weight)
+			}
+		})
+	}
+}
