@@ -10,6 +10,7 @@ import (
 	"warren/cluster/member"
 	"warren/cluster/port"
 	"warren/cluster/transport"
+	"warren/internal/budget"
 	"warren/internal/tuning"
 	"warren/storage/vfs"
 )
@@ -54,6 +55,9 @@ type Config struct {
 	// LogCacheBytes is how much of its newest log each group keeps in memory; the
 	// groups of a WAL share 16 times as much. Default: 1 MiB.
 	LogCacheBytes int64
+	// LogMemory, if set, counts and limits the entries in memory: the WAL's cache, which takes half of it
+	// at most, and those that wait to be applied.
+	LogMemory *budget.Account
 	// LogStore is where the entries of groups are, but for the metadata group's:
 	// LogStoreWAL or LogStoreBolt. It cannot change while there are any. Default:
 	// LogStoreWAL.

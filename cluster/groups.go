@@ -156,7 +156,7 @@ func (c *Cluster) OpenGroup(gid uint64, m raftgroup.Machine, o raftgroup.Options
 	env := c.environment()
 	env.Heartbeat, env.Report, env.Terms = c.cfg.HeartbeatTimeout, c.requestReport, c.newestTerm
 	env.SaveCopy = c.saveOverwritten
-	env.Tuning = c.cfg.Tuning
+	env.Tuning, env.Memory = c.cfg.Tuning, c.cfg.LogMemory
 	env.Transport = func(gid uint64, s *transport.Health, snapshots *snapshot.Store) raftgroup.Transport {
 		return c.newTransport(gid, s, locked, snapshots)
 	}

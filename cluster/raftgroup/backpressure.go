@@ -1,6 +1,10 @@
 package raftgroup
 
-import "time"
+import (
+	"time"
+
+	"github.com/hashicorp/raft"
+)
 
 // Raft takes committed entries out of the log as soon as it hears of them, and
 // queues them for the Machine: as many as 128 batches, which may be all of a
@@ -17,6 +21,8 @@ const (
 	// before the Machine has applied them, and aheadRead how many a leader reads.
 	aheadTold = 32 << 20
 	aheadRead = 48 << 20
+	// aheadMin is what both fall to while the node's memory for entries is in use.
+	aheadMin = 512 << 10
 	// backpressurePatience is how long a leader waits for a Machine that does not move,
 	// before it reads the next entry after all.
 	backpressurePatience = time.Second
@@ -41,25 +47,36 @@ func (g *Group) reach(to uint64, bytes int64) uint64 {
 	return to
 }
 
+// allowance is how many bytes of entries may wait for the Machine: half of what the cache and the other
+// groups leave of the node's memory for entries, up to most.
+func (g *Group) allowance(most int64) int64 {
+	others := max(g.env.Memory.Used()-g.fsm.waiting.Bytes(), 0)
+	return min(most, max(aheadMin, (g.env.Memory.Limit()-others)/2))
+}
+
 // holdBack keeps Raft from reading an entry to be applied while too much waits
 // for the Machine already. Other entries are read to be sent, or to say what
 // precedes those: followers must hear what is committed while the leader's own
 // Machine is far from it. Once the Machine leads, Raft has what it applies at
-// hand, and reads what a follower lacks.
-func (g *Group) holdBack(index uint64) {
+// hand, and reads what a follower lacks. It reports whether the entry is read to be applied.
+func (g *Group) holdBack(index uint64) bool {
 	r := g.raft.Load()
 	if r == nil || g.leaders.term() != 0 || index > r.CommitIndex() || !r.appliesNext(index) {
-		return
+		return false
 	}
-	defer r.takes(index)
-	if g.near(index) {
-		return
+	if !g.near(r, index) {
+		g.awaitNear(r, index)
 	}
+	r.takes(index)
+	return true
+}
+
+func (g *Group) awaitNear(r *groupRaft, index uint64) {
 	patience := time.NewTimer(backpressurePatience)
 	defer patience.Stop()
 	for {
 		_, moved := g.fsm.watch()
-		if g.near(index) {
+		if g.near(r, index) {
 			return
 		}
 		select {
@@ -87,7 +104,15 @@ func (r *groupRaft) takes(index uint64) {
 }
 
 // near reports whether an entry may be read. What Raft has gathered and not
-// handed on is fewer than a batch, and must not be waited for.
-func (g *Group) near(index uint64) bool {
-	return index <= g.fsm.applied.Load()+batchEntries || g.reach(index, g.env.aheadRead()) == index
+// handed on is fewer than a batch, and must not be waited for. Nor does a follower wait for what
+// it was told, if its allowance has fallen since: it would not answer its leader meanwhile.
+func (g *Group) near(r *groupRaft, index uint64) bool {
+	if index <= g.fsm.applied.Load()+batchEntries {
+		return true
+	}
+	bytes := g.env.aheadRead()
+	if r.State() == raft.Leader {
+		bytes = g.allowance(bytes)
+	}
+	return g.reach(index, bytes) == index
 }

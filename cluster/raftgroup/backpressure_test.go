@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"warren/cluster/clustertest"
+	"warren/internal/budget"
 )
 
 const (
@@ -79,6 +80,30 @@ func TestRaftDoesNotRunAheadOfMachinesThatReplayALog(t *testing.T) {
 		for _, n := range c.nodes {
 			c.eventually("all is applied", func() bool { got, _ := n.machine.read(); return slices.Equal(got, want) })
 		}
+	})
+}
+
+// The three replicas share an account here, as the groups of one node do.
+func TestReplayingGroupsShareTheMemoryForEntries(t *testing.T) {
+	clustertest.Bubble(t, func(t *testing.T) {
+		const entries, entryBytes, limit = 200, 20_000, 1 << 20
+		c := newMemCluster(t, 3, 3, false)
+		c.start()
+		defer c.stop()
+		l := c.leader()
+		c.mustProposeMany(l, strings.Repeat(".", entryBytes), entries)
+		c.converged(l)
+		c.stop()
+		c.memory, c.stuck = budget.NewAccount(limit), make(chan struct{})
+		c.start()
+		c.eventually("entries to wait", func() bool { return c.memory.Used() > limit })
+		clustertest.Pause(backpressurePatience / 2)
+		if used := c.memory.Used(); used > 3*(aheadMin+2*entryBytes) {
+			t.Errorf("%d bytes wait to be applied", used)
+		}
+		close(c.stuck)
+		c.converged(c.leader())
+		c.eventually("the memory to be released", func() bool { return c.memory.Used() == 0 })
 	})
 }
 

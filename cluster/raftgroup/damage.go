@@ -67,7 +67,7 @@ type headed interface {
 
 // GetLog is raft.LogStore's.
 func (w watchedLog) GetLog(index uint64, l *raft.Log) error {
-	w.group.holdBack(index)
+	toApply := w.group.holdBack(index)
 	read := w.groupLog.GetLog
 	if log, ok := w.groupLog.(headed); ok && !w.run.scanned.Load() {
 		read = log.GetHead
@@ -75,6 +75,9 @@ func (w watchedLog) GetLog(index uint64, l *raft.Log) error {
 	err := read(index, l)
 	switch {
 	case err == nil:
+		if toApply {
+			w.group.fsm.waiting.Add(int64(len(l.Data)))
+		}
 		return nil
 	case errors.Is(err, raft.ErrLogNotFound) && !w.run.scanned.Load(): // Raft reads all entries after its snapshot
 		w.run.leave(w.group, fmt.Errorf("entry %d is missing, and no readable snapshot covers it: %w", index, raftlog.ErrDamaged))

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"warren/internal/budget"
 	"warren/internal/buffer"
 	"warren/storage/snapshot"
 )
@@ -36,7 +37,8 @@ type fsm struct {
 	// memoryOf is Entry.Memory. Only onApplied releases that.
 	memoryOf func(*raft.Log) *buffer.Shared
 
-	entries []Entry // reused between batches
+	entries []Entry      // reused between batches
+	waiting budget.Meter // the entries that Raft has read from the log, and that are not applied yet
 
 	starting atomic.Bool // NewRaft runs: another snapshot may take the place of a bad one
 	refused  error       // why snapshots were not restored while it ran
@@ -106,6 +108,7 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	flush()
 	last := logs[len(logs)-1]
 	f.seen = entryID{last.Index, last.Term}
+	f.waiting.Release(min(bytes, f.waiting.Bytes()))
 	f.growth.add(bytes, int64(count))
 	if last.Index > applied {
 		f.setApplied(last.Index)

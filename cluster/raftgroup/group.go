@@ -336,6 +336,9 @@ func (g *Group) afterRestore(err error) {
 
 // afterApply runs on Raft's apply goroutine.
 func (g *Group) afterApply(entries int, last *raft.Log) {
+	if r := g.raft.Load(); r == nil || last.Index >= r.taken.Load() {
+		g.fsm.waiting.ReleaseAll() // also what was read and skipped
+	}
 	if g.outgrown() {
 		await.Wake(g.logGrown)
 	}
@@ -378,6 +381,7 @@ func (g *Group) Close(ctx context.Context) error {
 	g.work.Wait() // first, so that nobody starts another run
 	g.endRun(true)
 	g.proposals.work.Wait()
+	g.fsm.waiting.ReleaseAll()
 	g.saveCommitted(true)
 	return g.stores.close()
 }

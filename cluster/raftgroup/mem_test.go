@@ -20,6 +20,7 @@ import (
 
 	"warren/cluster/clustertest"
 	"warren/cluster/transport"
+	"warren/internal/budget"
 	"warren/internal/buffer"
 	"warren/storage/raftlog"
 	"warren/storage/snapshot"
@@ -400,9 +401,10 @@ type memCluster struct {
 	nodes []*memNode
 
 	heartbeat time.Duration
-	cache     int64         // bytes of entries in memory; 0 is what it is in earnest, and -1 none
-	ahead     int64         // bytes; 0 is what it is in earnest
-	stuck     chan struct{} // if set, no machine applies anything until it is closed
+	cache     int64           // bytes of entries in memory; 0 is what it is in earnest, and -1 none
+	memory    *budget.Account // of all nodes; may be nil
+	ahead     int64           // bytes; 0 is what it is in earnest
+	stuck     chan struct{}   // if set, no machine applies anything until it is closed
 	// dress makes the machine that a group gets of a node's; nil leaves it.
 	dress func(n *memNode) Machine
 }
@@ -452,7 +454,7 @@ func (c *memCluster) open(n *memNode) error {
 	g, err := Open(c.t.Context(), Environment{
 		Node: n.id, Folder: Folder(n.dir), Log: log,
 		Fatal:     func(err error) { n.fatal <- err },
-		Heartbeat: c.heartbeat, CacheMax: c.cache, aheadMax: c.ahead,
+		Heartbeat: c.heartbeat, CacheMax: c.cache, aheadMax: c.ahead, Memory: c.memory,
 		WAL:       n.wal,
 		Report:    c.report,
 		SaveCopy:  n.saveCopy,

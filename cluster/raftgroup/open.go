@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"warren/cluster/transport"
+	"warren/internal/budget"
 	"warren/internal/buffer"
 	"warren/internal/tuning"
 	"warren/storage/raftlog"
@@ -81,9 +82,10 @@ type Environment struct {
 	Fatal  func(error) // ends the process; see raftlog.Options
 	Tuning tuning.Tuning
 
-	Heartbeat time.Duration // Raft's; also the election timeout and the leader's lease
-	CacheMax  int64         // bytes of the newest entries that each group keeps in memory
-	aheadMax  int64         // 0: see aheadTold and aheadRead
+	Heartbeat time.Duration   // Raft's; also the election timeout and the leader's lease
+	CacheMax  int64           // bytes of the newest entries that each group keeps in memory
+	Memory    *budget.Account // counts and limits the entries of all groups that wait to be applied; may be nil
+	aheadMax  int64           // 0: see aheadTold and aheadRead
 
 	WAL *raftlog.WAL // the node's log of all queue groups; nil if each has a log.bolt
 	// Report asks another node about its replica of a group, and Terms all other
@@ -121,6 +123,7 @@ func Open(ctx context.Context, env Environment, gid uint64, m Machine, o Options
 		g.leaders.requestRestart(restartReason{why: "proposals are refused because a leadership transfer is stuck"})
 	})
 	g.fsm = &fsm{machine: m, fatal: env.Fatal, beforeRestore: g.beforeRestore, onRestored: g.afterRestore, onApplied: g.afterApply}
+	g.fsm.waiting.Account = env.Memory
 	if hook := env.Tuning.BeforeApply; hook != nil {
 		g.fsm.beforeApply = func() { hook(uint32(gid)) }
 	}

@@ -47,7 +47,8 @@ func (g *Group) startRun(replay bool) error {
 		failed:    make(chan struct{}),
 		futures:   futureWaits{over: make(chan struct{})},
 	}
-	run.pacer.Reach = func(commit uint64) uint64 { return g.reach(commit, g.env.aheadTold()) }
+	run.pacer.Reach = func(commit uint64) uint64 { return g.reach(commit, g.allowance(g.env.aheadTold())) }
+	run.pacer.Allowance, run.pacer.RepeatFor = g.allowance, g.env.Heartbeat/10 // Raft's interval between heartbeats
 	run.pacer.Trim, run.pacer.Stamp = g.skipSnapshotted, g.stampOf
 	run.pacer.Check = func(cmd any, prev time.Time) error { return g.checkHistory(run, cmd, prev) }
 	run.pacer.Snapshotting = make(chan struct{}, 1)

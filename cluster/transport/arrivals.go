@@ -44,13 +44,13 @@ type arrival struct {
 	answered bool        // with success
 }
 
-// add notes a request that was read into body.
-func (as *arrivals) add(pool *buffer.Pool, body []byte, a *raft.AppendEntriesRequest) *arrival {
+// add notes a request that was read into body, and forgets the oldest ones beyond keepBytes.
+func (as *arrivals) add(pool *buffer.Pool, body []byte, a *raft.AppendEntriesRequest, keepBytes int) *arrival {
 	x := &arrival{memory: pool.Share(body), term: a.Term, entries: a.Entries}
 	as.mu.Lock()
 	defer as.mu.Unlock()
 	as.all, as.bytes = append(as.all, x), as.bytes+x.memory.Bytes()
-	for len(as.all) > arrivalsMax || as.bytes > arrivalsBytesMax {
+	for len(as.all) > arrivalsMax || as.bytes > keepBytes {
 		as.remove(0)
 	}
 	return x

@@ -12,6 +12,10 @@ import (
 // to the goroutine that hands requests to one run of Raft.
 type Pacer struct {
 	Reach func(commit uint64) uint64
+	// RepeatFor is for how long after a leader's request Raft is told more, as Reach moves on: see Repeat.
+	RepeatFor time.Duration
+	// Allowance, if set, lowers the bytes of requests that are kept for reuse. Any goroutine calls it.
+	Allowance func(most int64) int64
 	// Check, if set, sees a leader's request before Limit does, and refuses it with an error. prev is the
 	// leader's Stamp of the entry before the request's first one, or the zero time.
 	Check func(cmd any, prev time.Time) error
@@ -28,6 +32,10 @@ type Pacer struct {
 	// it, as all before it: it may be told with any request and in any term. That
 	// is read by others.
 	Committed atomic.Uint64
+
+	told        uint64                    // the commit index of the last request that Raft accepted
+	repeatable  raft.AppendEntriesRequest // a heartbeat of that request's leader
+	repeatUntil time.Time                 // zero unless that request was the last one, and Reach lowered its commit index
 }
 
 // Pass hands a request to Raft by send, unless Check refuses it, and returns the response.
@@ -35,12 +43,18 @@ func (p *Pacer) Pass(rpc raft.RPC, send func(raft.RPC) raft.RPCResponse) raft.RP
 	if p == nil {
 		return send(rpc)
 	}
+	p.stopRepeating()
 	if err := p.refuse(rpc.Command); err != nil {
 		return raft.RPCResponse{Error: err}
 	}
 	switch c := rpc.Command.(type) {
 	case *raft.AppendEntriesRequest:
-		return p.append(c, send)
+		r := p.append(c, send)
+		if accepted(r) && c.LeaderCommitIndex < p.Committed.Load() {
+			p.told, p.repeatUntil = c.LeaderCommitIndex, time.Now().Add(p.RepeatFor)
+			p.repeatable = raft.AppendEntriesRequest{RPCHeader: c.RPCHeader, Term: c.Term}
+		}
+		return r
 	case *raft.InstallSnapshotRequest:
 		if r, has := p.hasPassed(c, send); has {
 			return r
@@ -48,6 +62,46 @@ func (p *Pacer) Pass(rpc raft.RPC, send func(raft.RPC) raft.RPCResponse) raft.RP
 		return p.install(rpc, send)
 	}
 	return send(rpc)
+}
+
+// Repeating reports whether Repeat may have something to tell.
+func (p *Pacer) Repeating() bool {
+	return p != nil && !p.repeatUntil.IsZero() && p.told < p.Committed.Load() && time.Now().Before(p.repeatUntil)
+}
+
+// Repeat tells Raft more of what is committed, if Reach has moved on. Otherwise a follower with a small
+// allowance would apply only that much for each heartbeat.
+//
+// This is safe because Raft sees a heartbeat that the network could have delayed by RepeatFor: it names the
+// leader and term of the last request. Any other request, such as one for a vote, ends the repetitions.
+func (p *Pacer) Repeat(send func(raft.RPC) raft.RPCResponse) {
+	if !p.Repeating() || p.Reach(p.Committed.Load()) <= p.told {
+		return
+	}
+	a := p.repeatable
+	if !accepted(p.append(&a, send)) {
+		p.stopRepeating()
+	}
+	p.told = a.LeaderCommitIndex
+}
+
+func (p *Pacer) stopRepeating() {
+	if p != nil {
+		p.repeatUntil = time.Time{}
+	}
+}
+
+// keepBytes is how much of the requests may wait to be recycled.
+func (p *Pacer) keepBytes() int {
+	if p == nil || p.Allowance == nil {
+		return arrivalsBytesMax
+	}
+	return int(p.Allowance(arrivalsBytesMax))
+}
+
+func accepted(answer raft.RPCResponse) bool {
+	r, ok := answer.Response.(*raft.AppendEntriesResponse)
+	return ok && answer.Error == nil && r.Success
 }
 
 var errSnapshotting = errors.New("this replica is taking a snapshot of its own")
@@ -123,7 +177,7 @@ func (p *Pacer) Limit(a *raft.AppendEntriesRequest) (says uint64) {
 
 // Answered is called with Raft's answer.
 func (p *Pacer) Answered(says uint64, answer raft.RPCResponse) {
-	if r, ok := answer.Response.(*raft.AppendEntriesResponse); ok && answer.Error == nil && r.Success {
+	if accepted(answer) {
 		p.Committed.Store(max(p.Committed.Load(), says))
 	}
 }

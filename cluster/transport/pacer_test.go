@@ -1,7 +1,9 @@
 package transport
 
 import (
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -65,5 +67,47 @@ func TestTheRealTransportPacesAppendsOnly(t *testing.T) {
 	}
 	if v := (<-got).(*raft.RequestVoteRequest); v.Term != 9 {
 		t.Errorf("asked for %d", v.Term)
+	}
+}
+
+func TestAFollowerIsToldMoreBetweenHeartbeats(t *testing.T) {
+	for name, c := range map[string]struct {
+		meanwhile func(tr *Transport)
+		want      uint64
+	}{
+		"soon after a request": {func(*Transport) {}, 9},
+		"too long after it":    {func(*Transport) { time.Sleep(time.Second) }, 3},
+		"after a vote":         {func(tr *Transport) { tr.Inject(&raft.RequestVoteRequest{Term: 9}) }, 3},
+	} {
+		t.Run(name, func(t *testing.T) {
+			clustertest.Bubble(t, func(t *testing.T) {
+				tr := New(Options{Closed: func(*Transport) {}, Votes: noPromise()})
+				defer tr.Close()
+				var far, told atomic.Uint64
+				far.Store(3)
+				tr.SetPacer(&Pacer{Reach: func(commit uint64) uint64 { return min(commit, far.Load()) }, RepeatFor: time.Second / 5})
+				go func() {
+					for {
+						select {
+						case rpc := <-tr.Consumer():
+							if a, ok := rpc.Command.(*raft.AppendEntriesRequest); ok && a.Term == 5 {
+								told.Store(a.LeaderCommitIndex)
+							}
+							rpc.Respond(&raft.AppendEntriesResponse{Success: true}, nil)
+						case <-tr.ended:
+							return
+						}
+					}
+				}()
+				tr.Inject(&raft.AppendEntriesRequest{Term: 5, PrevLogEntry: 9, LeaderCommitIndex: 20})
+				c.meanwhile(tr)
+				time.Sleep(10 * repeatEvery)
+				far.Store(100)
+				time.Sleep(10 * repeatEvery)
+				if told.Load() != c.want {
+					t.Errorf("Raft was told %d, want %d", told.Load(), c.want)
+				}
+			})
+		})
 	}
 }

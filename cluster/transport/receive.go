@@ -26,7 +26,7 @@ func (t *Transport) Receive(q rpc.Request) {
 	}
 	var x *arrival
 	if a, ok := cmd.(*raft.AppendEntriesRequest); ok && len(a.Entries) > 0 && t.Buffers != nil {
-		x = t.arrivals.add(t.Buffers, q.Body, a)
+		x = t.arrivals.add(t.Buffers, q.Body, a, t.pacer.Load().keepBytes())
 	}
 	t.deliver(inbound{rpc: raft.RPC{Command: cmd}, done: func(r raft.RPCResponse) {
 		if x != nil {

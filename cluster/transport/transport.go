@@ -32,6 +32,8 @@ const (
 	// pieceBytesMax is how much of entries goes in one request if it has several:
 	// as much as the log writes at a time.
 	pieceBytesMax = 8 << 20
+	// repeatEvery is how often a follower that applies slowly is checked for Pacer.Repeat.
+	repeatEvery = 2 * time.Millisecond
 	// inboxMax bounds the requests that wait for one group's Raft.
 	inboxMax = 64
 	// leaseHold is how long a leader that told another to take over trusts no
@@ -132,9 +134,15 @@ func (t *Transport) start() {
 // which for one leader is the order of sending.
 func (t *Transport) serve() {
 	for {
+		var repeat <-chan time.Time
+		if t.pacer.Load().Repeating() {
+			repeat = time.After(repeatEvery)
+		}
 		select {
 		case in := <-t.inbox:
 			in.done(t.ask(in.rpc))
+		case <-repeat:
+			t.pacer.Load().Repeat(t.pass)
 		case <-t.ended:
 			return
 		}
@@ -167,6 +175,7 @@ func (t *Transport) Promised() *VotePromise { return t.Votes }
 // wants a vote if there is one to give.
 func (t *Transport) ask(rpc raft.RPC) raft.RPCResponse {
 	if r, kept := t.Votes.Keep(rpc.Command, t.header()); kept {
+		t.pacer.Load().stopRepeating()
 		return r
 	}
 	if replicates(rpc.Command) { // it can arrive before the group has set its Pacer, and must not bypass that

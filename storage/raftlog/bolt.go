@@ -35,6 +35,7 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
 
+	"warren/internal/budget"
 	"warren/storage/vfs"
 )
 
@@ -55,6 +56,8 @@ type Options struct {
 	// and the state machine; 4 MiB if 0 (a WAL's, for all of its groups: 32
 	// MiB), none if negative.
 	CacheBytes int64
+	// Memory, if set, counts the cache of a WAL.
+	Memory *budget.Account
 	// OwnThread is vfs.Syncer's, for the writes of a WAL.
 	OwnThread bool
 	// FileBytes is the size of a WAL's files: 64 MiB if 0, at most 1 GiB. A Bolt

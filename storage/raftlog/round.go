@@ -312,7 +312,7 @@ func (w *WAL) publish() {
 // boundTails has the oldest entries of the longest tail leave memory, until all tails together are
 // within their bound.
 func (w *WAL) boundTails() {
-	for w.cached.Load() > w.opts.CacheBytes {
+	for w.cached.Bytes() > w.opts.CacheBytes {
 		longest := slices.MaxFunc(w.allGroups(), func(a, b *GroupLog) int { return cmp.Compare(a.tail.size(), b.tail.size()) })
 		longest.tail.evictOldest()
 	}

@@ -2,9 +2,10 @@ package raftlog
 
 import (
 	"sync"
-	"sync/atomic"
 
 	"github.com/hashicorp/raft"
+
+	"warren/internal/budget"
 )
 
 // tail is the newest entries of a log, a contiguous run, bounded in bytes.
@@ -13,7 +14,7 @@ import (
 // copy each time.
 type tail struct {
 	bytesMax int64
-	all      *atomic.Int64 // bytes of the tails of a WAL; nil of a Bolt
+	all      *budget.Meter // bytes of the tails of a WAL; nil of a Bolt
 
 	mu    sync.RWMutex
 	logs  []raft.Log // logs[i] has index logs[0].Index+i
@@ -100,8 +101,12 @@ func (t *tail) evictOldest() {
 }
 
 func (t *tail) count(bytes int64) {
-	if t.bytes += bytes; t.all != nil {
+	switch t.bytes += bytes; {
+	case t.all == nil:
+	case bytes > 0:
 		t.all.Add(bytes)
+	default:
+		t.all.Release(-bytes)
 	}
 }
 

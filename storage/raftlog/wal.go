@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"warren/internal/budget"
 	"warren/storage/vfs"
 )
 
@@ -76,7 +77,7 @@ type WAL struct {
 	dog     *watchdog
 
 	recycler recycler
-	cached   atomic.Int64 // bytes in all tails
+	cached   budget.Meter // bytes in all tails
 
 	rounds, written, slow, carried, recycled atomic.Uint64
 	wroteFor                                 atomic.Int64 // nanoseconds
@@ -134,7 +135,7 @@ func OpenWAL(fs vfs.FS, dir string, o Options) (*WAL, error) {
 		o.HungAfter = 5 * time.Second
 	}
 	w := &WAL{fs: fs, dir: dir, opts: o, groups: map[uint64]*GroupLog{}, damaged: map[uint64]error{}, anew: map[uint64]bool{}}
-	w.syncer.OwnThread = o.OwnThread
+	w.syncer.OwnThread, w.cached.Account = o.OwnThread, o.Memory
 	if err := w.open(); err != nil {
 		return nil, errors.Join(fmt.Errorf("open log %s: %w", dir, err), w.closeFiles())
 	}

@@ -248,8 +248,8 @@ func TestConcurrentGroups(t *testing.T) {
 		})
 	}
 	work.Wait()
-	if w.cached.Load() > o.CacheBytes {
-		t.Errorf("%d bytes in memory, the limit is %d", w.cached.Load(), o.CacheBytes)
+	if w.cached.Bytes() > o.CacheBytes {
+		t.Errorf("%d bytes in memory, the limit is %d", w.cached.Bytes(), o.CacheBytes)
 	}
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
