@@ -102,6 +102,7 @@ func (p *prepared) build() (*Node, error) {
 	n.slog.Info("starting Warren", "version", Version, "config", cmp.Or(strings.Join(cfg.ConfigFiles, ","), "none"), "data_dir", cfg.DataDir)
 	n.advise(&cfg)
 	n.alarm.ReleaseBallast() // the log needs free bytes to start
+	p.cluster.LogMemory = n.alarm.Budget.Account(budget.RaftLog)
 	c, err := cluster.New(p.cluster, n.slog)
 	if err != nil {
 		return nil, err
@@ -118,11 +119,8 @@ func (p *prepared) build() (*Node, error) {
 	})
 	n.events.Broker = n.broker
 	files := cmp.Or[vfs.FS](cfg.Files, vfs.OS{})
-	n.pager = segment.NewPager(files, cfg.BodyMemory(), cfg.BodyMemoryCeiling(), shard.BodySense(), n.slog)
-	n.pager.Tune(cfg.Tuning.Limits)
-	if cfg.BodyMemoryBytes == 0 {
-		n.pager.LimitBacklog()
-	}
+	n.pager = n.newPager(files)
+	n.alarm.Unwritten = n.pager.Unwritten
 	n.groups = groups.NewReplicas(c, n.broker, n.pager, files, n.fatal, n.slog)
 	n.leaders, n.placer, n.spreader = groups.NewLeaders(n.groups), groups.NewPlacer(n.groups), groups.NewSpreader(n.groups)
 	n.raftMembers = groups.NewMembers(n.leaders)
@@ -134,6 +132,22 @@ func (p *prepared) build() (*Node, error) {
 	c.OnCall(peers.Outside, n.groups.OnOutside)
 	n.buildServices(p.plan)
 	return n, nil
+}
+
+// newPager returns a pager whose cache follows the memory budget, unless its size is configured.
+func (n *Node) newPager(files vfs.FS) *segment.Pager {
+	cfg := &n.cfg
+	limits := segment.Limits{Account: n.alarm.Budget.Account(budget.Bodies), MostBytes: cfg.BodyMemoryCeiling()}
+	if cfg.BodyMemoryBytes > 0 || cfg.Tuning.Limits.BodyMemoryBytes > 0 {
+		limits.CacheBytes = cfg.BodyMemory()
+		n.alarm.Budget.Override(budget.Bodies, segment.LimitOfCache(limits.CacheBytes))
+	}
+	p := segment.NewPagerWithin(files, limits, shard.BodySense(), n.slog)
+	p.Tune(cfg.Tuning.Limits)
+	if cfg.BodyMemoryBytes == 0 {
+		p.LimitBacklog()
+	}
+	return p
 }
 
 // buildServices builds the types that serve operators and other nodes, on the parts that build has made.

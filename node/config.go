@@ -40,7 +40,7 @@ func (n *Node) Environment() []api.Setting {
 	c := *n.now.Load()
 	c.ClusterName = n.reporter.ClusterName()
 	c.ClusterAdvertise = n.cluster.Advertised()
-	c.Groups, c.BodyMemoryBytes = c.GroupCount(), uint64(c.BodyMemory())
+	c.Groups, c.BodyMemoryBytes = c.GroupCount(), uint64(n.pager.Stats().BudgetBytes)
 	c.MemoryHighWatermark, c.MemoryHighWatermarkBytes, c.DiskFreeLimitBytes = n.alarm.Limits()
 	if c.LogLevelVar != nil {
 		c.LogLevel = c.LogLevelVar.Level()

@@ -127,7 +127,7 @@ var own = map[string][]string{
 	"node/groups":          {"mq", "fsm", "storage", "cluster", "broker", "node/peers"},
 	"node/peers":           {"cluster/rpc"},
 	"node/listener":        {"management", "node/certificate"},
-	"node/settings":        {"internal/safetext", "internal/textfile", "internal/tuning", "mq", "auth", "frontend", "fsm", "storage/vfs", "cluster", "management", "bridge/dial", "broker/arguments", "broker/topology", "node/certificate", "node/groups", "node/listener", "node/logging", "node/memory"},
+	"node/settings":        {"internal/safetext", "internal/textfile", "internal/tuning", "mq", "auth", "frontend", "fsm", "storage/segment", "storage/vfs", "cluster", "management", "bridge/dial", "broker/arguments", "broker/topology", "node/certificate", "node/groups", "node/listener", "node/logging", "node/memory"},
 	"internal/tidy":        {},
 	"deploy":               {},
 	"examples":             {"examples"},                  // an application knows nothing of the broker's code

@@ -30,14 +30,12 @@ const (
 	diskFreeDefault = 2 << 30
 	diskFreeShare   = 0.05
 	// garbageShare of the limit of memory is where the collector begins to hurry.
-	// One that waits until the heap has doubled takes twice what lives, and where
-	// bodies live in a quarter of the memory that raises the alarm by garbage.
+	// One that waits until the heap has doubled takes twice what lives, and would
+	// raise the alarm by garbage.
 	garbageShare = 0.85
 	// garbageMin is the least such share for which it hurries: a limit below that
 	// is set to have publishers wait, and what counts is all that there is.
 	garbageMin = 64 << 20
-	// unknownWatermark sizes the budget if the amount of memory is unknown.
-	unknownWatermark = 2 << 30
 )
 
 // Monitor raises an alarm while this node is low on memory or disk space.
@@ -46,6 +44,8 @@ type Monitor struct {
 	slog  *slog.Logger
 	total uint64        // memory that this process may use, in bytes; 0 if that is unknown
 	wake  chan struct{} // cap 1
+
+	garbage collector // owned by Run
 
 	mu            sync.Mutex
 	memoryShare   float64 // of total
@@ -63,6 +63,8 @@ type Monitor struct {
 	// MemoryUsed and DiskSpace measure in bytes, and return false if they fail. Tests replace them before Run.
 	MemoryUsed func() (uint64, bool)
 	DiskSpace  func(dir string) (free, size uint64, ok bool)
+	// Unwritten, if set before Run, returns the disk space that accepted messages will still take.
+	Unwritten func() int64
 }
 
 // shortages are the raised alarms. unread is true while one stays raised because its measurement fails.
@@ -72,7 +74,8 @@ type shortages struct{ memory, disk, unread bool }
 func New(c *settings.Config, log *slog.Logger) *Monitor {
 	a := &Monitor{
 		dir: c.DataDir, slog: log, ballast: newBallast(c.DataDir, c.BodyMemory(), c.BallastBytes), total: c.TotalMemory(),
-		MemoryUsed: memory.Used, DiskSpace: diskFree, hold: c.HoldMemory, wake: make(chan struct{}, 1), Budget: budget.New(unknownWatermark),
+		MemoryUsed: memory.Used, DiskSpace: diskFree, hold: c.HoldMemory, wake: make(chan struct{}, 1), Budget: budget.New(c.BudgetWatermark()),
+		garbage: collector{free: c.FreeMemory},
 	}
 	a.Configure(c)
 	return a
@@ -120,10 +123,16 @@ func (a *Monitor) checkLocked() string {
 	a.unread = false
 	used, read := a.MemoryUsed()
 	limit, limited := a.memoryLimitLocked()
+	if read && limited && a.Budget != nil {
+		a.watchQueues(used, limit)
+	}
 	if a.updateLocked(&a.memory, read, limited, float64(used), float64(limit)) {
 		reasons = append(reasons, shortOf("memory", read, "%d MiB used, the limit is %d MiB", used, limit))
 	}
 	free, size, read := a.DiskSpace(a.dir)
+	if a.Unwritten != nil {
+		free -= min(free, uint64(max(a.Unwritten(), 0)))
+	}
 	limit = a.diskLimitLocked(size)
 	// Less free space is worse, so limit and value swap places.
 	if a.updateLocked(&a.disk, read, limit > 0 || !read, float64(limit), float64(free)) {
@@ -202,15 +211,24 @@ func (a *Monitor) Limits() (memoryShare float64, memoryBytes, diskFreeBytes uint
 func (a *Monitor) Run(ctx context.Context, notify func(reason string)) {
 	every := time.NewTicker(checkEvery)
 	defer every.Stop()
-	for {
-		a.ReleaseBallast()
-		a.refillBallast()
+	for growing := false; ; {
+		if !growing {
+			a.ReleaseBallast()
+			a.refillBallast()
+		}
+		a.collectGarbage()
 		if reason, changed := a.poll(); changed {
 			notify(reason)
 		}
+		if growing && !await.For(ctx, growthEvery) {
+			return
+		}
+		growing = false
 		select {
 		case <-every.C:
 		case <-a.wake:
+		case <-a.Budget.Account(budget.MemoryQueues).Pressure():
+			growing = true
 		case <-ctx.Done():
 			return
 		}

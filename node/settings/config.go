@@ -14,6 +14,7 @@ import (
 	"warren/cluster/port"
 	"warren/frontend"
 	"warren/frontend/stamp"
+	"warren/internal/budget"
 	"warren/internal/tuning"
 	"warren/management/api"
 	"warren/management/definitions"
@@ -21,6 +22,7 @@ import (
 	"warren/node/listener"
 	"warren/node/logging"
 	"warren/node/memory"
+	"warren/storage/segment"
 	"warren/storage/vfs"
 )
 
@@ -181,6 +183,9 @@ type Config struct {
 	// HoldMemory sets a soft limit on the process's memory; 0 removes it. The node calls it at the
 	// start, and when the memory alarm's threshold changes.
 	HoldMemory func(bytes uint64)
+	// FreeMemory collects garbage and returns it to the operating system. The node calls it above the
+	// memory alarm's threshold.
+	FreeMemory func()
 	// Network replaces the operating system's network, and Files its file system.
 	Network port.Network
 	Files   vfs.FS
@@ -203,9 +208,8 @@ func Default() Config {
 }
 
 const (
-	bodyMemoryFloor   = 1 << 20
-	bodyMemoryShare   = 4         // the default is this fraction of the memory
-	bodyMemoryUnknown = 512 << 20 // the default if the amount of memory is unknown
+	bodyMemoryFloor  = 1 << 20
+	unknownWatermark = 2 << 30 // sizes the memory budget if the amount of memory is unknown
 	// bodyMemoryCeilingShare is above the memory alarm's usual threshold, and below the process's limit.
 	bodyMemoryCeilingShare = 0.75
 )
@@ -233,15 +237,24 @@ func (c *Config) BodyMemoryCeiling() int64 {
 	return int64(bodyMemoryCeilingShare * float64(c.TotalMemory()))
 }
 
-// BodyMemory returns BodyMemoryBytes, or its computed default.
+// BodyMemory returns BodyMemoryBytes, or its default at the configured memory high watermark.
 func (c *Config) BodyMemory() int64 {
-	bytes := int64(bodyMemoryUnknown)
-	if c.BodyMemoryBytes > 0 {
-		bytes = int64(c.BodyMemoryBytes)
-	} else if total := c.TotalMemory(); total > 0 {
-		bytes = max(bodyMemoryFloor, int64(total/bodyMemoryShare))
+	bytes := int64(c.BodyMemoryBytes)
+	if bytes == 0 {
+		bytes = segment.CacheOfLimit(budget.New(c.BudgetWatermark()).Account(budget.Bodies).Limit())
 	}
 	return tuning.Lower(c.Tuning.Limits.BodyMemoryBytes, bytes)
+}
+
+// BudgetWatermark returns the memory high watermark in bytes that the memory budget derives from.
+func (c *Config) BudgetWatermark() uint64 {
+	if c.MemoryHighWatermarkBytes > 0 {
+		return c.MemoryHighWatermarkBytes
+	}
+	if total := c.TotalMemory(); total > 0 {
+		return uint64(c.MemoryHighWatermark * float64(total))
+	}
+	return unknownWatermark
 }
 
 // Warnings describe how the cluster port is less protected than a good secret would make it.

@@ -151,9 +151,9 @@ func memoryRows(c *Config) []Row {
 		{Key: "disk_ballast", Value: size(&c.BallastBytes), Unset: "up to 352 MiB or 2% of the disk", Example: "128MiB",
 			Env: "WARREN_DISK_BALLAST", Flag: "disk-ballast", Help: "maximum `size` of the reserved disk space, which the node frees when the disk is almost full (default 2% of the disk, at most 352MiB)",
 			Text: "The maximum size of the reserved disk space. The node frees this space when the disk is almost full, so that consumers can still drain queues."},
-		{Key: "body_memory", Value: size(&c.BodyMemoryBytes), Unset: "a quarter of the memory, and 32 MiB for backlogs", Example: "512MiB",
-			Env: "WARREN_BODY_MEMORY", Flag: "body-memory", Help: "`size` of the in-memory cache for message bodies of durable queues; other bodies are read from disk (default 25% of available memory, and 32MiB for backlogs)",
-			Text: "The memory for the message bodies of durable queues, at least 1 MiB. Bodies beyond this size are kept only on disk. If this key is set, a backlog may use all of it."},
+		{Key: "body_memory", Value: size(&c.BodyMemoryBytes), Unset: "11% of the memory high watermark, and 32 MiB for backlogs", Example: "512MiB",
+			Env: "WARREN_BODY_MEMORY", Flag: "body-memory", Help: "`size` of the in-memory cache for message bodies of durable queues; other bodies are read from disk (default 11% of the memory high watermark, and 32MiB for backlogs)",
+			Text: "The memory for the message bodies of durable queues, at least 1 MiB. Bodies beyond this size are kept only on disk. A burst may take half as much again. If this key is set, it replaces the share of bodies in the memory budget, and a backlog may use all of it."},
 	}
 }
 

@@ -50,7 +50,7 @@ func changedFields(a, b node.Config) (paths []string) {
 }
 
 // keyless matches the fields that the loader or the program sets.
-var keyless = regexp.MustCompile(`^(ConfigFiles|Unused|Advice|LogLevelVar|Audit|HoldMemory|Network|Files|Fatal|Begun|Served|Tuning)$|` +
+var keyless = regexp.MustCompile(`^(ConfigFiles|Unused|Advice|LogLevelVar|Audit|HoldMemory|FreeMemory|Network|Files|Fatal|Begun|Served|Tuning)$|` +
 	`^WebAMQP\.Options\.(Binary|HTTPAuth)$|\.(SecretIsCookie|IssuersFile|Subprotocols)$|^HTTP\.\w+\.(PathPrefix|MetricsPath|Origins|PreflightSeconds|BodyBytesMax)$`)
 
 // unprinted matches the fields that `server --check` does not print.

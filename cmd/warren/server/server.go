@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"os"
 	"runtime"
+	"runtime/debug"
 
 	"github.com/spf13/cobra"
 
@@ -118,6 +119,7 @@ func serve(ctx context.Context, c *cobra.Command) error {
 	if os.Getenv("GOMEMLIMIT") == "" { // else somebody has decided
 		cfg.HoldMemory = holdMemory
 	}
+	cfg.FreeMemory = debug.FreeOSMemory
 	if cfg.PprofListen == "" {
 		runtime.MemProfileRate = 0 // nobody can ask for the samples, and their table takes a MiB
 	}

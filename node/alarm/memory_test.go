@@ -1,0 +1,102 @@
+package alarm
+
+import (
+	"context"
+	"log/slog"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"warren/internal/budget"
+	"warren/node/settings"
+)
+
+// process is a running Monitor with a limit of 100 MiB, whose memory is its memory queues and garbage.
+type process struct {
+	*Monitor
+	queues                                 *budget.Account
+	garbage, readings, collections, alarms atomic.Int64
+}
+
+func withProcess(t *testing.T, f func(t *testing.T, p *process)) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		p := &process{}
+		free := func() { p.collections.Add(1); p.garbage.Store(0) }
+		p.Monitor = New(&settings.Config{DataDir: dir, MemoryHighWatermarkBytes: 100 << 20, BallastBytes: 1, FreeMemory: free}, slog.New(slog.DiscardHandler))
+		p.queues = p.Budget.Account(budget.MemoryQueues)
+		p.MemoryUsed = func() (uint64, bool) { p.readings.Add(1); return uint64(p.queues.Used() + p.garbage.Load()), true }
+		p.DiskSpace = func(string) (uint64, uint64, bool) { return 1 << 40, 1 << 40, true }
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		go p.Run(ctx, func(reason string) {
+			if reason != "" {
+				p.alarms.Add(1)
+			}
+		})
+		synctest.Wait()
+		f(t, p)
+	})
+}
+
+func TestGrowingMemoryQueuesRaiseTheAlarmBetweenTicks(t *testing.T) {
+	withProcess(t, func(t *testing.T, p *process) {
+		for p.alarms.Load() == 0 {
+			p.queues.Add(1 << 20)
+			time.Sleep(time.Millisecond)
+		}
+		if used := p.queues.Used(); used > 110<<20 {
+			t.Errorf("the alarm came at %d MiB", used>>20)
+		}
+	})
+}
+
+func TestAnIdleMonitorOnlyTicks(t *testing.T) {
+	for _, mib := range []int64{0, 99, 200} {
+		withProcess(t, func(t *testing.T, p *process) {
+			p.queues.Add(mib << 20)
+			time.Sleep(time.Minute)
+			if readings, collections := p.readings.Load(), p.collections.Load(); readings > 130 || collections > 1 {
+				t.Errorf("with %d MiB: %d readings and %d collections in a minute", mib, readings, collections)
+			}
+		})
+	}
+}
+
+func TestGarbageRaisesNoAlarm(t *testing.T) {
+	withProcess(t, func(t *testing.T, p *process) {
+		for range 5 {
+			p.garbage.Store(200 << 20)
+			time.Sleep(checkEvery * 3 / 2)
+		}
+		if n := p.alarms.Load(); n > 0 {
+			t.Errorf("%d alarms", n)
+		}
+	})
+}
+
+func TestGarbageSustainsNoAlarm(t *testing.T) {
+	withProcess(t, func(t *testing.T, p *process) {
+		p.queues.Add(200 << 20)
+		time.Sleep(checkEvery * 5 / 2)
+		p.garbage.Store(200 << 20)
+		p.queues.Release(200 << 20)
+		time.Sleep(checkEvery)
+		if raised, _ := p.Raised(); raised || p.alarms.Load() != 1 {
+			t.Errorf("raised: %v, after %d alarms", raised, p.alarms.Load())
+		}
+	})
+}
+
+func TestUnwrittenBodiesCountAsUsedDiskSpace(t *testing.T) {
+	a := &Monitor{
+		MemoryUsed: func() (uint64, bool) { return 0, true },
+		DiskSpace:  func(string) (uint64, uint64, bool) { return 10 << 30, 100 << 30, true },
+		Unwritten:  func() int64 { return 9 << 30 },
+	}
+	a.poll()
+	if _, disk := a.Raised(); !disk {
+		t.Error("no disk alarm")
+	}
+}
