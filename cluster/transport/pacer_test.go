@@ -76,7 +76,7 @@ func TestAFollowerIsToldMoreBetweenHeartbeats(t *testing.T) {
 		want      uint64
 	}{
 		"soon after a request": {func(*Transport) {}, 9},
-		"too long after it":    {func(*Transport) { time.Sleep(time.Second) }, 3},
+		"too long after it":    {func(*Transport) { clustertest.Pause(time.Second) }, 3},
 		"after a vote":         {func(tr *Transport) { tr.Inject(&raft.RequestVoteRequest{Term: 9}) }, 3},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -101,9 +101,9 @@ func TestAFollowerIsToldMoreBetweenHeartbeats(t *testing.T) {
 				}()
 				tr.Inject(&raft.AppendEntriesRequest{Term: 5, PrevLogEntry: 9, LeaderCommitIndex: 20})
 				c.meanwhile(tr)
-				time.Sleep(10 * repeatEvery)
+				clustertest.Pause(10 * repeatEvery)
 				far.Store(100)
-				time.Sleep(10 * repeatEvery)
+				clustertest.Pause(10 * repeatEvery)
 				if told.Load() != c.want {
 					t.Errorf("Raft was told %d, want %d", told.Load(), c.want)
 				}
