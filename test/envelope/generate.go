@@ -62,8 +62,15 @@ func Generate(seed uint64) Load {
 		l.Size = 0
 	}
 	large := c.largeDimensions()
-	if c.oneIn(4) { // an unlimited prefetch is the second large dimension
-		large, l.Prefetch = large[:1], 0
+	if c.oneIn(4) {
+		// An unlimited prefetch is the second large dimension. The first then comes from the upper half of its scale,
+		// and is often the number of messages, which cannot get there beside another one.
+		d := large[0]
+		if c.oneIn(2) {
+			d = dimensions[slices.IndexFunc(dimensions, func(d dimension) bool { return d.name == "messages" })]
+		}
+		d.large = int(math.Sqrt(float64(d.large) * float64(d.most)))
+		large, l.Prefetch = []dimension{d}, 0
 	}
 	for _, d := range large {
 		*d.of(&l) = c.between(d.large, d.most)

@@ -16,7 +16,7 @@ import (
 const (
 	// Ten times a dimension may cost growthMax times the CPU time, but less than growthFloor cannot be measured.
 	growthMax, growthFloor = 15, 150 * time.Millisecond
-	growthRounds           = 3 // that must all exceed the bound
+	growthRounds           = 2 // that must all exceed the bound
 )
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
