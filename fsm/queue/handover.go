@@ -8,7 +8,6 @@ import (
 	"hash/crc32"
 	"iter"
 
-	"warren/internal/cow"
 	"warren/mq"
 )
 
@@ -162,13 +161,6 @@ func (s *State) nextTurn() uint64 {
 // starts again under its number, with no memory of its tickets.
 func (s *State) Source() uint64 { return s.source }
 
-// handovers are the records of one queue, by seq.
-type handovers struct {
-	all  cow.Set[Handover]
-	edit cow.Edit // the set is never copied
-	sum  uint64   // of weigh of each
-}
-
 func (h *Handover) weigh() uint64 {
 	return mix(mix(mix(seedNote, uint64(h.Seq)), uint64(h.Ticket)), uint64(crc32.Checksum(h.Address, castagnoli)))
 }
@@ -180,7 +172,7 @@ func (q *Queue) HandsOver() bool { return q.rare != nil && q.rare.handovers != n
 func (q *Queue) Handover(seq mq.Seq) (Handover, bool) {
 	blank := Handover{Queue: q.id, Seq: seq}
 	if q.HandsOver() {
-		if h, ok := q.rare.handovers.all.Find(blank); ok {
+		if h, ok := q.rare.handovers.get(q.id, seq); ok {
 			return h, true
 		}
 	}
@@ -192,7 +184,15 @@ func (q *Queue) Handovers() iter.Seq[Handover] {
 	if !q.HandsOver() {
 		return func(func(Handover) bool) {}
 	}
-	return q.rare.handovers.all.All()
+	return func(yield func(Handover) bool) {
+		for p := range q.rare.handovers.pages.All() {
+			for i := range p.records {
+				if !yield(p.at(q.id, i)) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // yields reports whether a key that w has is free because its message is leaving: the key may be
@@ -209,31 +209,14 @@ func (q *Queue) yields(w *window, k Key) bool {
 // record stores h.
 func (q *Queue) record(h Handover) {
 	if !q.HandsOver() {
-		q.seldom().handovers = &handovers{all: cow.NewSet(func(a, b Handover) int { return cmp.Compare(a.Seq, b.Seq) })}
+		q.seldom().handovers = newHandovers()
 	}
-	t := q.rare.handovers
-	if old, ok := t.all.Find(h); ok {
-		t.sum -= old.weigh()
-	}
-	t.all.Put(&t.edit, h)
-	t.sum += h.weigh()
+	q.rare.handovers.put(h)
 }
 
 // forgetHandovers drops the records of first..last. The queue has some record.
 func (q *Queue) forgetHandovers(first, last mq.Seq) {
-	t := q.rare.handovers
-	var gone []Handover
-	for h := range t.all.From(Handover{Seq: first}) {
-		if h.Seq > last {
-			break
-		}
-		gone = append(gone, h)
-	}
-	for _, h := range gone {
-		t.sum -= h.weigh()
-		t.all.Delete(&t.edit, h)
-	}
-	if t.all.Len() == 0 {
+	if q.rare.handovers.remove(q.id, first, last); q.rare.handovers.count == 0 {
 		q.rare.handovers = nil
 	}
 }
@@ -247,7 +230,7 @@ func (q *Queue) appendHandovers(dst []byte) []byte {
 	if !q.HandsOver() {
 		return append(dst, 0)
 	}
-	dst = binary.AppendUvarint(dst, uint64(q.rare.handovers.all.Len()))
+	dst = binary.AppendUvarint(dst, uint64(q.rare.handovers.count))
 	var before Handover
 	for h := range q.Handovers() {
 		dst = binary.AppendUvarint(binary.AppendUvarint(dst, uint64(h.Seq-before.Seq)), uint64(h.Ticket))

@@ -296,11 +296,18 @@ func (s *State) delete(id mq.QueueID, fx *Effects) {
 	if q := s.byID[id]; q != nil {
 		s.touch(q)
 		from := mq.Seq(1)
-		for _, h := range slices.Collect(q.Handovers()) {
-			if h.Address != nil {
-				s.remove(q, from, h.Seq-1, mq.QueueDeleted, fx)
-				from = h.Seq + 1
+		var gaps [][2]mq.Seq // collected first, because a removal changes the records
+		for h := range q.Handovers() {
+			if h.Address == nil {
+				continue
 			}
+			if from < h.Seq {
+				gaps = append(gaps, [2]mq.Seq{from, h.Seq - 1})
+			}
+			from = h.Seq + 1
+		}
+		for _, gap := range gaps {
+			s.remove(q, gap[0], gap[1], mq.QueueDeleted, fx)
 		}
 		if s.remove(q, from, q.lastSeq, mq.QueueDeleted, fx); q.count > 0 {
 			return

@@ -1,0 +1,132 @@
+package queue
+
+import (
+	"bytes"
+	"cmp"
+	"slices"
+
+	"warren/internal/cow"
+	"warren/mq"
+)
+
+// recordPageBits is the logarithm of the number of seqs that a page of records covers.
+const recordPageBits = 8
+
+// handovers are the records of one queue, by seq. A million messages may wait for a full queue, so a
+// record without a ticket takes only 16 bytes.
+type handovers struct {
+	pages  cow.Set[*recordPage] // none is empty
+	edit   cow.Edit             // the set is never copied
+	count  int
+	sum    uint64          // of weigh of each
+	recent [4]*recordStage // the latest ones without a ticket, for sharing
+}
+
+type recordPage struct {
+	number  mq.Seq   // the seqs' bits above recordPageBits
+	records []record // by seq
+}
+
+type record struct {
+	turnAndSlot uint64 // the low recordPageBits bits are those of the seq
+	stage       *recordStage
+}
+
+// recordStage is the part of a record that many have in common. It is never changed.
+type recordStage struct {
+	ticket  Ticket
+	address []byte
+}
+
+func slotOf(n uint64) uint64 { return n & (1<<recordPageBits - 1) }
+
+func newHandovers() *handovers {
+	return &handovers{pages: cow.NewSet(func(a, b *recordPage) int { return cmp.Compare(a.number, b.number) })}
+}
+
+func (t *handovers) page(seq mq.Seq) *recordPage {
+	p, _ := t.pages.Search(func(p *recordPage) int { return cmp.Compare(p.number, seq>>recordPageBits) })
+	return p
+}
+
+// search returns the position of a seq of the page, or the position at which to insert it.
+func (p *recordPage) search(seq mq.Seq) (int, bool) {
+	return slices.BinarySearchFunc(p.records, slotOf(uint64(seq)), func(r record, slot uint64) int { return cmp.Compare(slotOf(r.turnAndSlot), slot) })
+}
+
+func (p *recordPage) at(id mq.QueueID, i int) Handover {
+	r := p.records[i]
+	return Handover{
+		Queue: id, Seq: p.number<<recordPageBits | mq.Seq(slotOf(r.turnAndSlot)),
+		Ticket: r.stage.ticket, Address: r.stage.address, Turn: r.turnAndSlot >> recordPageBits,
+	}
+}
+
+func (t *handovers) get(id mq.QueueID, seq mq.Seq) (Handover, bool) {
+	if p := t.page(seq); p != nil {
+		if i, ok := p.search(seq); ok {
+			return p.at(id, i), true
+		}
+	}
+	return Handover{}, false
+}
+
+func (t *handovers) put(h Handover) {
+	p := t.page(h.Seq)
+	if p == nil {
+		p = &recordPage{number: h.Seq >> recordPageBits}
+		t.pages.Put(&t.edit, p)
+	}
+	r := record{h.Turn<<recordPageBits | slotOf(uint64(h.Seq)), t.stageOf(&h)}
+	if i, ok := p.search(h.Seq); ok {
+		old := p.at(h.Queue, i)
+		t.sum -= old.weigh()
+		p.records[i] = r
+	} else {
+		p.records = slices.Insert(p.records, i, r)
+		t.count++
+	}
+	t.sum += h.weigh()
+}
+
+func (t *handovers) stageOf(h *Handover) *recordStage {
+	if h.Ticket != 0 {
+		return &recordStage{h.Ticket, h.Address}
+	}
+	for _, s := range t.recent {
+		if s != nil && bytes.Equal(s.address, h.Address) {
+			return s
+		}
+	}
+	copy(t.recent[1:], t.recent[:])
+	t.recent[0] = &recordStage{address: h.Address}
+	return t.recent[0]
+}
+
+// remove drops the records of first..last.
+func (t *handovers) remove(id mq.QueueID, first, last mq.Seq) {
+	var emptied []*recordPage
+	for p := range t.pages.From(&recordPage{number: first >> recordPageBits}) {
+		if p.number > last>>recordPageBits {
+			break
+		}
+		from, _ := p.search(max(first, p.number<<recordPageBits))
+		to := from
+		for ; to < len(p.records); to++ {
+			h := p.at(id, to)
+			if h.Seq > last {
+				break
+			}
+			t.sum -= h.weigh()
+		}
+		t.count -= to - from
+		if p.records = slices.Delete(p.records, from, to); len(p.records) == 0 {
+			emptied = append(emptied, p)
+		} else if len(p.records) < cap(p.records)/4 {
+			p.records = slices.Clone(p.records)
+		}
+	}
+	for _, p := range emptied {
+		t.pages.Delete(&t.edit, p)
+	}
+}

@@ -1,0 +1,46 @@
+package queue
+
+import (
+	"maps"
+	"reflect"
+	"slices"
+	"testing"
+
+	"pgregory.net/rapid"
+
+	"warren/mq"
+)
+
+func TestHandoverRecordsBehaveLikeAMap(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		q, model := &Queue{id: 1}, map[mq.Seq]Handover{}
+		seqs := rapid.Map(rapid.IntRange(1, 3<<recordPageBits), func(n int) mq.Seq { return mq.Seq(n) })
+		for turn := range uint64(100) {
+			first := seqs.Draw(t, "first")
+			if q.HandsOver() && rapid.IntRange(0, 4).Draw(t, "step") == 4 {
+				last := first + seqs.Draw(t, "count") - 1
+				q.forgetHandovers(first, last)
+				maps.DeleteFunc(model, func(seq mq.Seq, _ Handover) bool { return first <= seq && seq <= last })
+				continue
+			}
+			address := rapid.SampledFrom([][]byte{nil, {1}, {2}, {3}, {4}, {5}}).Draw(t, "address")
+			model[first] = Handover{Queue: 1, Seq: first, Ticket: Ticket(rapid.IntRange(0, 2).Draw(t, "ticket")), Address: address, Turn: turn}
+			q.record(model[first])
+		}
+		var want []Handover
+		var sum uint64
+		for _, seq := range slices.Sorted(maps.Keys(model)) {
+			h := model[seq]
+			want, sum = append(want, h), sum+h.weigh()
+			if got, _ := q.Handover(seq); !reflect.DeepEqual(got, h) {
+				t.Fatalf("Handover(%d) = %v, want %v", seq, got, h)
+			}
+		}
+		if got := slices.Collect(q.Handovers()); !reflect.DeepEqual(got, want) {
+			t.Fatalf("Handovers() = %v, want %v", got, want)
+		}
+		if q.HandsOver() != (len(want) > 0) || q.HandsOver() && q.rare.handovers.sum != sum {
+			t.Fatal("the count or the sum of the records is wrong")
+		}
+	})
+}
