@@ -18,6 +18,7 @@ import (
 	"warren/broker/deadletter"
 	"warren/broker/exchangestats"
 	"warren/broker/forward"
+	"warren/broker/handover"
 	"warren/broker/metadata"
 	"warren/broker/move"
 	"warren/broker/peer"
@@ -47,6 +48,7 @@ type Broker struct {
 	nowMs     func() int64
 	limits    tuning.Limits
 	budget    *budget.Budget
+	transit   *handover.Transit
 	peers     *peer.Peers
 	meta      *metadata.Replica
 	checker   *consistency.Checker
@@ -113,6 +115,7 @@ func New(lane peer.Lane, o Options) *Broker {
 		NowMs: o.NowMs, Log: o.Log, Rules: o.Rules, Limits: o.Limits, Budget: o.Budget, Streams: b.streamReplica, AddStreamGroups: o.AddStreamGroups,
 		Pacer: catchup.NewPacer(catchup.Contention(b.appliedEntries)),
 	})
+	b.transit = &handover.Transit{Account: o.Budget.Account(budget.Handovers), LowOnMemory: b.Alarms.LowOnMemory}
 	b.Client, b.Table, b.Counters = b.Queues, b.Alarms, b.Exchanges
 	b.operator = topology.Operator{Catalog: b.meta, Queues: b.Queues, Placement: b.Placer, Incarnation: b.peers.IncarnationID, VHosts: o.VHosts}
 	b.mover, b.inbox = move.New(b, o.Limits), deadletter.New(b)
@@ -147,7 +150,7 @@ func (b *Broker) addShard(s *shard.Replica) *shard.Replica {
 func (b *Broker) newShard(g mq.GroupID, folder *segment.Folder, streams *streamlog.Replica) *shard.Replica {
 	return shard.New(g, shard.Options{
 		Buffers: b.peers.Buffers(), Lane: b.peers, Host: shardHost{b.meta, b.Forwarder, b.peers}, NowMs: b.nowMs, Lent: b.peers.Lent, Flow: b.peers.Flow,
-		Tails: b.Tails, Folder: folder, Streams: streams, Log: b.slog, Limits: b.limits, Budget: b.budget,
+		Tails: b.Tails, Folder: folder, Streams: streams, Log: b.slog, Limits: b.limits, Budget: b.budget, Transit: b.transit,
 	})
 }
 

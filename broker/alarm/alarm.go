@@ -7,6 +7,7 @@ package alarm
 
 import (
 	"context"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -64,6 +65,15 @@ func (t *Table) Alarm(node mq.NodeID) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.reasons[node]
+}
+
+// LowOnMemory reports whether the leader of a group has a memory alarm.
+func (t *Table) LowOnMemory(g mq.GroupID) bool {
+	if !t.Raised() {
+		return false
+	}
+	k, known := t.peers.Leader(g)
+	return known && strings.Contains(t.Alarm(k.Node), "memory")
 }
 
 // AnyAlarm returns the reason of one of the alarms, or "".

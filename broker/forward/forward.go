@@ -47,7 +47,7 @@ func (f *Forwarder) Pack(c meta.Current, x *route.Handover) (route.Parcel, error
 // passesNow reports whether a tail shows this attempt to route a handover. It does not show a
 // repetition, or an unroutable message that stays in its queue.
 func passesNow(x *route.Handover, p *route.Parcel) bool {
-	return x.Owed == nil && (len(p.Targets) > 0 || !x.AtLeastOnce && x.Why != address.Moved)
+	return x.Owed == nil && !x.Shown && (len(p.Targets) > 0 || !x.AtLeastOnce && x.Why != address.Moved)
 }
 
 // Forward sends each parcel to all of its targets, and reports its outcome.
@@ -105,6 +105,11 @@ var errDropped = errors.New("the outbox of a queue did not take the message")
 // Offer routes a message from x and sends it without a confirm. flags are those of package queue.
 // After an error, some of the queues may still get the message.
 func (f *Forwarder) Offer(v *meta.View, x *meta.Exchange, c mq.Content, flags uint8) error {
+	return f.OfferExcept(func(mq.GroupID) bool { return false }, v, x, c, flags)
+}
+
+// OfferExcept is Offer that drops the copies for the groups for which skip returns true.
+func (f *Forwarder) OfferExcept(skip func(mq.GroupID) bool, v *meta.View, x *meta.Exchange, c mq.Content, flags uint8) error {
 	to, _, err := f.router.Route(v, x, c, [][]byte{c.RoutingKey()})
 	if err != nil {
 		return err
@@ -114,6 +119,10 @@ func (f *Forwarder) Offer(v *meta.View, x *meta.Exchange, c mq.Content, flags ui
 	}
 	m := route.Message{Flags: flags, TTLMs: -1, Content: c}
 	for i := range to.Targets {
+		if skip(to.Targets[i].Group) {
+			err = errDropped
+			continue
+		}
 		o, failed := f.outboxes.Open(to.Targets[i].Group)
 		if failed != nil {
 			err = failed

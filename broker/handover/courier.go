@@ -5,6 +5,7 @@ import (
 	"context"
 	"log/slog"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 
@@ -24,27 +25,39 @@ import (
 //  3. It is sent through the outboxes of this node, and waits for their confirms.
 //  4. The Shard removes the message, or the letter is parked and starts over for the queues that
 //     do not have it.
+//
+// In step 2 it may instead be shelved (shelf.go), or return to its list, which is paused (pause.go).
 
 // Bounds of the letters in flight from one group: those in steps 2 and 3. See also Courier.room.
 const (
 	inFlightBytesMax = 4 << 20
 	// batchMax is how many messages are fetched at once, under the Shard's lock.
 	batchMax = 64
+	// lettersMax is how many Letters a group has before it bundles new ones, and how many it parks
+	// before it shelves new ones.
+	lettersMax = 4096
+	// inFlightCongested replaces the limit on letters in flight once twice lettersMax are parked.
+	// Each full queue adds its letters in flight to those, before its first refusal is known.
+	inFlightCongested = 16
 )
 
 // limits are the bounds in effect for one Courier.
 type limits struct {
-	remembered int // route.DeadLettersRemembered, or less
-	inFlight   int // letters
-	refused    int // RefusedMax, or less
+	remembered   int // route.DeadLettersRemembered, or less
+	inFlight     int // letters
+	refused      int // RefusedMax, or less
+	letters      int // lettersMax, or less
+	stalledBytes int // stalledBytesMax, or less
 }
 
 func newLimits(l tuning.Limits) limits {
 	remembered := tuning.Lower(l.KeysRemembered, route.DeadLettersRemembered)
 	return limits{
-		remembered: remembered,
-		inFlight:   tuning.Lower(l.HandoversInFlight, remembered/4),
-		refused:    tuning.Lower(l.RefusedMax, RefusedMax),
+		remembered:   remembered,
+		inFlight:     tuning.Lower(l.HandoversInFlight, remembered/4),
+		refused:      tuning.Lower(l.RefusedMax, RefusedMax),
+		letters:      tuning.Lower(l.WithdrawnMax, lettersMax),
+		stalledBytes: tuning.Lower(l.OutboxBytes, stalledBytesMax),
 	}
 }
 
@@ -79,44 +92,51 @@ type Shard interface {
 
 // Options are what a Courier needs.
 type Options struct {
-	Group  mq.GroupID
-	Term   uint64
-	State  *queue.State
-	Bodies *segment.Store
-	Node   Node
-	Shard  Shard
-	Log    *slog.Logger
-	Limits tuning.Limits
+	Group   mq.GroupID
+	Term    uint64
+	State   *queue.State
+	Bodies  *segment.Store
+	Node    Node
+	Shard   Shard
+	Log     *slog.Logger
+	Limits  tuning.Limits
+	Transit *Transit // the node's; nil is unlimited
 }
 
 // Courier carries out the handovers of one group for its leader.
 type Courier struct {
-	group  mq.GroupID
-	term   uint64
-	state  *queue.State
-	bodies *segment.Store
-	node   Node
-	shard  Shard
-	slog   *slog.Logger
-	limits limits
-	kick   chan struct{}      // cap 1: there is work
-	stop   context.CancelFunc // nil until the goroutine is needed
+	group   mq.GroupID
+	term    uint64
+	state   *queue.State
+	bodies  *segment.Store
+	node    Node
+	shard   Shard
+	slog    *slog.Logger
+	limits  limits
+	transit *Transit
+	kick    chan struct{}      // cap 1: there is work
+	stop    context.CancelFunc // nil until the goroutine is needed
 
-	stopped bool
-	added   uint64 // letters so far
-	sources map[mq.QueueID]*source
-	pending pending
-	ledger  *ledger
-	lots    map[string]*lot
-	ready   []*Letter // routed, and not sent yet
-	ended   int       // letters whose outcome is not committed
-	lossy   int       // letters that count towards RefusedOfGroupMax
+	stopped  bool
+	added    uint64 // letters so far
+	sources  map[mq.QueueID]*source
+	pending  pending
+	ledger   *ledger
+	letters  int // in sources, apart from bundles
+	paused   []*pendingQueue
+	lots     map[string]*lot
+	refusing map[mq.QueueID]*lot // by a queue that its letters are owed to
+	parked   int                 // letters in lots that must not be dropped, apart from bundles
+	ready    []*Letter           // routed, and not sent yet
+	ended    int                 // letters whose outcome is not committed
+	lossy    int                 // letters that count towards RefusedOfGroupMax
 
-	flying map[uint64]*Letter // by tag
-	bytes  int                // of flying
-	tags   uint64             // the last one
-	oldest uint64             // no letter in flight has a lower tag
-	stalls stalls
+	flying   map[uint64]*Letter // by tag
+	bytes    int                // of flying
+	tags     uint64             // the last one
+	oldest   uint64             // no letter in flight has a lower tag
+	stalls   stalls
+	reserved reservation
 
 	mu      sync.Mutex
 	answers []answer // guarded by mu; one for each letter in flight at most
@@ -124,11 +144,15 @@ type Courier struct {
 
 // New returns a Courier without letters.
 func New(o Options) *Courier {
+	if o.Transit == nil {
+		o.Transit = &Transit{}
+	}
 	return &Courier{
 		group: o.Group, term: o.Term, state: o.State, bodies: o.Bodies, node: o.Node, shard: o.Shard, slog: o.Log, limits: newLimits(o.Limits),
 		kick: make(chan struct{}, 1), sources: map[mq.QueueID]*source{}, pending: pending{of: map[mq.QueueID]*pendingQueue{}},
 		ledger: newLedger(), lots: map[string]*lot{}, flying: map[uint64]*Letter{},
-		stalls: stalls{letters: map[uint64]stalled{}, groups: map[mq.GroupID]int{}},
+		stalls: stalls{letters: map[uint64]stalled{}}, refusing: map[mq.QueueID]*lot{},
+		transit: o.Transit, reserved: reservation{account: o.Transit.Account},
 	}
 }
 
@@ -137,6 +161,10 @@ func New(o Options) *Courier {
 func (c *Courier) Stop() {
 	if c.stopped = true; c.stop != nil {
 		c.stop()
+	}
+	c.reserved.close()
+	for tag := range c.stalls.letters {
+		c.unstall(tag)
 	}
 }
 
@@ -182,7 +210,7 @@ func (c *Courier) run(ctx context.Context) {
 		for {
 			c.sendReady()
 			var batch []job
-			if c.locked(func() { batch = c.take() }); len(batch) == 0 {
+			if c.locked(func() { batch = c.take(); c.awaitBudget(ctx) }); len(batch) == 0 {
 				break
 			}
 			if now, ok := c.current(ctx); ok {
@@ -214,7 +242,11 @@ func (c *Courier) current(ctx context.Context) (meta.Current, bool) {
 // those that a later leader may send again, in flight or ended, are a quarter of that at most,
 // and none stays in flight while half of it is sent after it.
 func (c *Courier) room() bool {
-	if len(c.flying)+c.ended >= c.limits.inFlight || c.bytes >= inFlightBytesMax {
+	most := c.limits.inFlight
+	if c.parked >= 2*c.limits.letters {
+		most = min(most, inFlightCongested)
+	}
+	if len(c.flying)+c.ended >= most || c.bytes >= inFlightBytesMax {
 		return false
 	}
 	if c.tags-c.oldest < uint64(c.limits.remembered/2) {
@@ -229,20 +261,22 @@ func (c *Courier) room() bool {
 	return c.tags-c.oldest < uint64(c.limits.remembered/2)
 }
 
-// fly puts a letter in flight, with its message.
+// fly puts a letter in flight, with its message, for which the caller has reserved.
 func (c *Courier) fly(x *Letter, r segment.Record) job {
 	c.tags++
 	x.tag, x.sent, x.Flags, x.Priority, x.Content = c.tags, time.Time{}, r.Flags, r.Priority, r.Body
 	c.flying[x.tag] = x
-	c.bytes += len(x.Content)
+	x.leavePending()
+	x.reserved = transitBytes(len(x.Content))
+	c.charge(x, x.reserved)
 	return job{letter: x, Handover: x.Handover, fixed: x.partial || len(x.unasked) > 0 && x.droppable()}
 }
 
 // land undoes fly.
 func (c *Courier) land(x *Letter) {
 	delete(c.flying, x.tag)
-	c.stalls.remove(x.tag)
-	c.bytes -= len(x.Content)
+	c.unstall(x.tag)
+	c.charge(x, 0)
 	x.tag, x.Content, x.parcel = 0, nil, route.Parcel{}
 }
 
@@ -264,9 +298,11 @@ func (c *Courier) route(now meta.Current, batch []job) {
 	}
 	c.locked(func() {
 		var routes routes
+		var back returns
+		copied := 0
 		for i := range batch {
 			j, x := &batch[i], batch[i].letter
-			if x.gone {
+			if x.gone || len(j.parcel.Targets) > 0 && c.postpone(j, &back, copied >= inFlightBytesMax) {
 				continue
 			}
 			if j.Owed == nil {
@@ -276,6 +312,9 @@ func (c *Courier) route(now meta.Current, batch []job) {
 				c.unroutable(x, j.wait, now.View().Index())
 				continue
 			}
+			more := copiedBytes(&j.parcel)
+			c.charge(x, x.bytes+more)
+			copied, x.Content, x.Shown = copied+more, nil, false
 			if x.Address, x.parcel = j.Address, j.parcel; x.Owed == nil && x.Recorded {
 				routes.add(x)
 				continue
@@ -285,9 +324,42 @@ func (c *Courier) route(now meta.Current, batch []job) {
 			}
 			c.ready = append(c.ready, x)
 		}
+		for _, r := range back {
+			c.putBack(r.letters, r.pause)
+		}
 		routes.propose(c)
 		c.shard.Flush()
 	})
+}
+
+// returns are the letters of a batch that go back to their lists, by queue.
+type returns []returned
+
+type returned struct {
+	letters []*Letter
+	pause   *pause
+}
+
+// postpone shelves a job that has targets, or adds it to rs, and reports whether it did either. It adds
+// the job in any case if the batch is full, or to keep it behind an earlier letter of its queue.
+func (c *Courier) postpone(j *job, rs *returns, full bool) bool {
+	x := j.letter
+	x.Shown = x.Shown || j.Owed == nil
+	if i := slices.IndexFunc(*rs, func(r returned) bool { return r.letters[0].Source == x.Source }); i >= 0 {
+		(*rs)[i].letters = append((*rs)[i].letters, x)
+		return true
+	}
+	if l := c.refusingLot(x, j.parcel.Targets); l != nil {
+		c.land(x)
+		c.leaveLot(x, l)
+		c.shelve(x, l)
+		return true
+	}
+	if p := c.pauseFor(j); p != nil || full {
+		*rs = append(*rs, returned{[]*Letter{x}, p})
+		return true
+	}
+	return false
 }
 
 // pack finds the queues of a job.
@@ -369,7 +441,7 @@ func (c *Courier) sendReady() {
 				c.noteBurying(x)
 				x.parcel.Tag, x.parcel.Receipt, x.sent = x.tag, c.receipt(x), now
 				parcels, x.parcel = append(parcels, x.parcel), route.Parcel{Targets: x.parcel.Targets}
-				if c.stalls.awaits(x) {
+				if silent, _ := c.transit.silence(x.parcel.Targets); silent {
 					c.stall(x, false)
 				}
 			}

@@ -15,7 +15,7 @@ import (
 
 // Letter is one message on its way. Its fields are guarded by the Shard's lock.
 type Letter struct {
-	route.Handover // has Content only while the letter is in flight
+	route.Handover // has Content only until the letter is routed
 
 	// Recorded says that the group's log has the handover (queue.Handover), so that a later leader
 	// finishes it. Below feature level 9 it is in this leader's memory only.
@@ -40,6 +40,11 @@ type Letter struct {
 	// unasked are the queues that may have it and have not responded: those of an earlier leader's route
 	// until they refuse it, and those that have ended with their node. The slice is shared, and never changed.
 	unasked []mq.QueueID
+
+	seqs []mq.Seq // of the letters that it stands for, if it is a bundle; Seq is the last one
+
+	bytes, reserved int  // while in flight: its part of Courier.bytes, and of the account
+	unshelved       *lot // whose shelf it has left, while it is pending
 
 	lot    *lot         // that it was last released from
 	tag    uint64       // while in flight
@@ -66,8 +71,10 @@ const (
 // source are the letters of one queue, but for copies, which do not leave it.
 type source struct {
 	letters    map[mq.Seq]*Letter
-	unrecorded int // whose Begin is proposed and not committed
-	volatile   int // that are not Recorded
+	bundles    map[*Letter]struct{}
+	unbegun    map[mq.Seq]struct{} // the bundled letters whose Begin is not committed
+	unrecorded int                 // whose Begin is proposed and not committed
+	volatile   int                 // that are not Recorded
 	blocked    int
 	lossy      int
 }
@@ -91,19 +98,26 @@ func (c *Courier) Resend(id mq.QueueID, to *address.Address, seq mq.Seq) {
 // Inherit continues the handovers that earlier leaders have begun, in their order. It must come
 // before Send: the ledger is only right if it has every ticket.
 func (c *Courier) Inherit(state *queue.State) error {
-	var all []queue.Handover
-	for _, id := range state.Queues() {
-		all = slices.AppendSeq(all, state.Queue(id).Handovers())
+	type place struct { // smaller than a queue.Handover
+		queue mq.QueueID
+		seq   mq.Seq
+		rank  uint64 // by ticket, and then those without one by turn
 	}
-	slices.SortStableFunc(all, func(a, b queue.Handover) int {
-		return cmp.Or(cmp.Compare(a.Ticket-1, b.Ticket-1), cmp.Compare(a.Turn, b.Turn)) // ticket 0 wraps, and comes last
+	var all []place
+	for _, id := range state.Queues() {
+		for h := range state.Queue(id).Handovers() {
+			if h.Address != nil {
+				all = append(all, place{id, h.Seq, cmp.Or(uint64(h.Ticket), 1<<63|h.Turn)})
+			}
+		}
+	}
+	slices.SortFunc(all, func(a, b place) int {
+		return cmp.Or(cmp.Compare(a.rank, b.rank), cmp.Compare(a.queue, b.queue), cmp.Compare(a.seq, b.seq))
 	})
 	var last Letter // neighbours mostly have the same address
 	var encoded []byte
-	for _, h := range all {
-		if h.Address == nil {
-			continue
-		}
+	for _, at := range all {
+		h, _ := state.Queue(at.queue).Handover(at.seq)
 		if !slices.Equal(h.Address, encoded) {
 			var err error
 			if last.Address, last.Owed, err = address.Parse(h.Address); err != nil {
@@ -123,17 +137,61 @@ func (c *Courier) Inherit(state *queue.State) error {
 func (c *Courier) add(x *Letter) {
 	c.added++
 	x.Group, x.order = c.group, c.added
+	last := c.pending.lastOf(x.Source)
+	switch {
+	case last.accepts(x):
+		c.bundle(last, x)
+	case last != nil && x.canBundle() && c.letters >= c.limits.letters:
+		b := c.newBundle(x)
+		c.bundle(b, x)
+		c.pending.add(b)
+	default:
+		c.register(x)
+		c.pending.add(x)
+	}
+	c.wake()
+}
+
+func (c *Courier) ensureSource(id mq.QueueID) *source {
+	s := c.sources[id]
+	if s == nil {
+		s = &source{letters: map[mq.Seq]*Letter{}, bundles: map[*Letter]struct{}{}}
+		c.sources[id] = s
+	}
+	return s
+}
+
+// register adds a letter to its source, unless it is a copy.
+func (c *Courier) register(x *Letter) {
 	if x.Why != address.Copied {
-		s := c.sources[x.Source]
-		if s == nil {
-			s = &source{letters: map[mq.Seq]*Letter{}}
-			c.sources[x.Source] = s
-		}
+		s := c.ensureSource(x.Source)
 		s.letters[x.Seq] = x
 		s.count(x, 1)
+		c.letters++
 	}
-	c.pending.add(x)
-	c.wake()
+}
+
+// unregister reverses register.
+func (c *Courier) unregister(x *Letter) {
+	s := c.sources[x.Source]
+	s.count(x, -1)
+	delete(s.letters, x.Seq)
+	c.letters--
+}
+
+// dropIfDrained forgets a source that has no letters.
+func (c *Courier) dropIfDrained(id mq.QueueID) {
+	if s := c.sources[id]; len(s.letters)+len(s.bundles) == 0 {
+		delete(c.sources, id)
+		c.shard.Drained(id)
+	}
+}
+
+// noteBegun records that a bundled letter no longer waits for its Begin.
+func (s *source) noteBegun(seq mq.Seq) {
+	if delete(s.unbegun, seq); len(s.unbegun) == 0 {
+		s.unbegun = nil // a map keeps its largest size
+	}
 }
 
 // count adds a letter to the counters, or with -1 takes it out of them.
@@ -145,7 +203,7 @@ func (s *source) count(x *Letter, sign int) {
 		s.unrecorded += sign
 	}
 	if x.blocked {
-		s.blocked += sign
+		s.blocked += sign * max(1, len(x.seqs))
 	}
 	if x.lossy {
 		s.lossy += sign
@@ -164,17 +222,37 @@ func (c *Courier) update(x *Letter, change func()) {
 	s.count(x, 1)
 }
 
-// Letter returns the handover of a message, or nil.
+// Letter returns the handover of a message, or nil if it has none or is bundled. Moves are never bundled.
 func (c *Courier) Letter(id mq.QueueID, seq mq.Seq) *Letter { return c.of(id).letters[seq] }
 
-// Letters iterates over the handovers of a queue, in no particular order.
+// Letters iterates over the handovers of a queue that are not bundled, in no particular order.
 func (c *Courier) Letters(id mq.QueueID) iter.Seq[*Letter] { return maps.Values(c.of(id).letters) }
+
+// Leaving iterates over all messages of a queue that have a handover, in no particular order.
+func (c *Courier) Leaving(id mq.QueueID) iter.Seq2[mq.Seq, address.Reason] {
+	return func(yield func(mq.Seq, address.Reason) bool) {
+		for x := range c.Letters(id) {
+			if !yield(x.Seq, x.Why) {
+				return
+			}
+		}
+		for b := range c.of(id).bundles {
+			for _, seq := range b.seqs {
+				if c.isLive(id, seq) && !yield(seq, b.Why) {
+					return
+				}
+			}
+		}
+	}
+}
 
 // Blocked is how many messages of a queue wait for a destination that does not take them.
 func (c *Courier) Blocked(id mq.QueueID) int { return c.of(id).blocked }
 
 // Unrecorded reports whether the Begin of some handover of a queue is not committed yet.
-func (c *Courier) Unrecorded(id mq.QueueID) bool { return c.of(id).unrecorded > 0 }
+func (c *Courier) Unrecorded(id mq.QueueID) bool {
+	return c.of(id).unrecorded+len(c.of(id).unbegun) > 0
+}
 
 // Volatile reports whether a queue has handovers that are in this leader's memory only.
 func (c *Courier) Volatile(id mq.QueueID) bool { return c.of(id).volatile > 0 }
@@ -191,6 +269,9 @@ func (c *Courier) Staged(h *queue.Staged) {
 	x := c.Letter(h.Queue, h.Seq)
 	switch {
 	case x == nil:
+		if s := c.sources[h.Queue]; s != nil && h.Stage == queue.Begin {
+			s.noteBegun(h.Seq)
+		}
 	case h.Stage == queue.Begin:
 		c.update(x, func() { x.begun = true })
 	case h.Stage == queue.Route:
@@ -209,18 +290,25 @@ func (c *Courier) Settled(id mq.QueueID, first, last mq.Seq) {
 	if c.pending.settled(id, first, last) {
 		c.wake()
 	}
-	letters := c.of(id).letters
-	if last-first >= mq.Seq(len(letters)) {
-		for seq, x := range letters {
+	if s := c.sources[id]; s != nil {
+		eachInRange(s.unbegun, first, last, s.noteBegun)
+		eachInRange(s.letters, first, last, func(seq mq.Seq) { c.forget(s.letters[seq]) })
+	}
+}
+
+// eachInRange visits the keys of m in first..last. visit may delete its key.
+func eachInRange[V any](m map[mq.Seq]V, first, last mq.Seq, visit func(mq.Seq)) {
+	if last-first >= mq.Seq(len(m)) {
+		for seq := range m {
 			if first <= seq && seq <= last {
-				c.forget(x)
+				visit(seq)
 			}
 		}
 		return
 	}
 	for seq := first; seq <= last; seq++ {
-		if x := letters[seq]; x != nil {
-			c.forget(x)
+		if _, ok := m[seq]; ok {
+			visit(seq)
 		}
 	}
 }
@@ -237,12 +325,9 @@ func (c *Courier) forget(x *Letter) {
 	if x.tag != 0 && x.sent.IsZero() { // no confirm will come
 		c.land(x)
 	}
-	s := c.sources[x.Source]
-	s.count(x, -1)
-	if delete(s.letters, x.Seq); len(s.letters) == 0 {
-		delete(c.sources, x.Source)
-		c.shard.Drained(x.Source)
-	}
+	x.leavePending()
+	c.unregister(x)
+	c.dropIfDrained(x.Source)
 	if len(c.pending.of) > 0 {
 		c.wake()
 	}

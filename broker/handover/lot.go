@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"time"
+
+	"warren/mq"
 )
 
 // Letters that their destination does not take are parked in a lot, one for each destination, so
@@ -21,37 +23,68 @@ const (
 type lot struct {
 	key     string
 	letters oldestFirst
-	wait    time.Duration // until the next probe
-	armed   bool
+	shelf
+	owed []mq.QueueID  // the queues that its letters wait for
+	wait time.Duration // until the next probe
 	// index is that of the metadata by which the letters reach no queue; 0 if they have queues.
 	index uint64
 }
 
 // parkOwed parks a letter with the others that are owed to the same queues.
-func (c *Courier) parkOwed(x *Letter) { c.park(x, fmt.Sprint(x.Owed)) }
+func (c *Courier) parkOwed(x *Letter) {
+	l := c.ensureLot(fmt.Sprint(x.Owed))
+	l.owed = x.Owed
+	for _, id := range l.owed {
+		c.refusing[id] = l
+	}
+	c.leaveLot(x, l)
+	c.park(x, l)
+}
 
 // parkUnroutable parks a letter until the metadata are newer than index.
 func (c *Courier) parkUnroutable(x *Letter, index uint64) {
-	l := c.park(x, fmt.Sprint(x.Source))
-	if len(l.letters) == 1 || index < l.index {
+	l := c.ensureLot(fmt.Sprint(x.Source))
+	if l.size() == 0 || index < l.index {
 		l.index = index
+	}
+	if c.leaveLot(x, l); c.mustShelve(x, l) {
+		c.shelve(x, l)
+	} else {
+		c.park(x, l)
 	}
 }
 
-func (c *Courier) park(x *Letter, key string) *lot {
+// ensureLot returns the lot of a key, with its timer set.
+func (c *Courier) ensureLot(key string) *lot {
 	l := c.lots[key]
 	if l == nil {
 		l = &lot{key: key, wait: retryMin}
 		c.lots[key] = l
+		c.arm(l)
 	}
+	return l
+}
+
+func (l *lot) size() int { return len(l.letters) + l.shelved }
+
+// leaveLot notes that a letter is about to wait in l.
+func (c *Courier) leaveLot(x *Letter, l *lot) {
 	if x.lot != nil && x.lot != l {
 		c.release(x.lot, 2) // it got past the destination that it waited for
 	}
 	x.lot = l
+}
+
+func (c *Courier) park(x *Letter, l *lot) {
 	heap.Push(&l.letters, x)
-	c.arm(l)
+	c.countParked(x, 1)
 	c.block(x)
-	return l
+}
+
+func (c *Courier) countParked(x *Letter, sign int) {
+	if !x.droppable() {
+		c.parked += sign
+	}
 }
 
 func (c *Courier) block(x *Letter) {
@@ -62,31 +95,35 @@ func (c *Courier) block(x *Letter) {
 }
 
 func (c *Courier) arm(l *lot) {
-	if l.armed {
-		return
-	}
-	l.armed = true
 	wait := l.wait
 	if l.index != 0 {
-		wait += time.Duration(len(l.letters)) * time.Second / rerouteRate
+		wait += time.Duration(l.size()) * time.Second / rerouteRate
 	}
 	c.after(wait, func() { c.probe(l) })
 }
 
 // probe sends some letters of a lot again, and drops the lot when it is empty.
 func (c *Courier) probe(l *lot) {
-	l.armed, l.wait = false, min(2*l.wait, retryMax)
+	l.wait = min(2*l.wait, retryMax)
 	switch {
-	case len(l.letters) == 0:
+	case l.size() == 0:
 		delete(c.lots, l.key)
+		for _, id := range l.owed {
+			if c.refusing[id] == l {
+				delete(c.refusing, id)
+			}
+		}
 		return
 	case l.index == 0:
 		// A second letter, in case the first is too large for a limit in bytes.
 		if c.unpark(l, 1); len(l.letters) > 0 && l.wait == retryMax {
-			c.resume(heap.Remove(&l.letters, rand.IntN(len(l.letters))).(*Letter))
+			x := heap.Remove(&l.letters, rand.IntN(len(l.letters))).(*Letter)
+			c.countParked(x, -1)
+			c.resume(x)
 		}
 	case l.index != c.node.View().Index():
 		c.unpark(l, len(l.letters))
+		c.unshelveAll(l)
 	}
 	c.arm(l)
 }
@@ -101,11 +138,13 @@ func (c *Courier) release(l *lot, n int) {
 
 func (c *Courier) unpark(l *lot, n int) {
 	for n > 0 && len(l.letters) > 0 {
-		if x := heap.Pop(&l.letters).(*Letter); !x.gone {
+		x := heap.Pop(&l.letters).(*Letter)
+		if c.countParked(x, -1); !x.gone {
 			c.resume(x)
 			n--
 		}
 	}
+	c.unshelve(l, n)
 }
 
 // resume makes a letter pending again.

@@ -1,6 +1,9 @@
 package handover
 
 import (
+	"cmp"
+	"slices"
+
 	"warren/broker/address"
 	"warren/mq"
 	"warren/storage/segment"
@@ -23,10 +26,11 @@ const (
 
 // pending are the letters that wait for their turn.
 type pending struct {
-	of    map[mq.QueueID]*pendingQueue // none is empty
-	turns []*pendingQueue              // to be looked at
-	bytes int                          // about; of the messages that are read alone
-	last  *Letter                      // the one that was added last
+	of      map[mq.QueueID]*pendingQueue // none is empty
+	turns   []*pendingQueue              // to be looked at
+	starved []*pendingQueue              // wait for the account instead
+	bytes   int                          // about; of the messages that are read alone
+	last    *Letter                      // the one that was added last
 }
 
 // pendingQueue are the letters of one queue. It is looked at in turn, unless it waits for the
@@ -34,30 +38,52 @@ type pending struct {
 type pendingQueue struct {
 	id      mq.QueueID
 	letters []*Letter
-	waiting bool // in pending.turns
-	reads   map[mq.Seq]*messageRead
+	waiting bool   // in pending.turns or pending.starved
+	lacks   int    // the bytes that it could not reserve
+	pause   *pause // nil unless it is paused
+	// reads hold a part of the account, so a list drops them before it waits for the account or is paused.
+	reads map[mq.Seq]*messageRead
 }
 
 // messageRead is a message that is read from disk alone.
 type messageRead struct {
 	record segment.Record
 	here   bool
-	bytes  int // as counted in pending.bytes
+	bytes  int // as counted in pending.bytes and in the account
 }
 
 // add puts a letter at the end of its queue's list.
 func (ls *pending) add(x *Letter) {
-	pq, before := ls.of[x.Source], ls.last
-	if pq == nil {
-		pq = &pendingQueue{id: x.Source}
-		ls.of[pq.id] = pq
-		ls.look(pq.id)
-	} else {
-		before = pq.letters[len(pq.letters)-1]
-	}
-	x.near = before != nil && before != x && before.Source == x.Source && max(x.Seq, before.Seq)-min(x.Seq, before.Seq) <= nearSeqs
+	before := cmp.Or(ls.lastOf(x.Source), ls.last)
+	pq := ls.ensure(x.Source)
+	x.near = before != nil && before != x && before.Source == x.Source && isNear(x.Seq, before.Seq)
 	x.awaited = false
-	pq.letters, ls.last = append(pq.letters, x), x
+	if pq.letters, ls.last = append(pq.letters, x), x; len(pq.letters) == 1 || pq.pause != nil {
+		ls.look(pq.id)
+	}
+}
+
+func isNear(a, b mq.Seq) bool { return max(a, b)-min(a, b) <= nearSeqs }
+
+// ensure returns the list of a queue. The caller adds a letter.
+func (ls *pending) ensure(id mq.QueueID) *pendingQueue {
+	if ls.of[id] == nil {
+		ls.of[id] = &pendingQueue{id: id}
+	}
+	return ls.of[id]
+}
+
+// lastOf returns the last entry of a queue's list, or nil.
+func (ls *pending) lastOf(id mq.QueueID) *Letter {
+	if pq := ls.of[id]; pq != nil {
+		return pq.letters[len(pq.letters)-1]
+	}
+	return nil
+}
+
+// prepend puts letters at the start of a list, which pop may have emptied.
+func (ls *pending) prepend(pq *pendingQueue, letters []*Letter) {
+	pq.letters, ls.of[pq.id] = slices.Concat(letters, pq.letters), pq
 }
 
 // look gives the list of a queue its turn, if there is one.
@@ -95,11 +121,6 @@ func (ls *pending) next() *pendingQueue {
 
 // pop takes the first letter off a list.
 func (ls *pending) pop(pq *pendingQueue) {
-	seq := pq.letters[0].Seq
-	if r := pq.reads[seq]; r != nil {
-		ls.bytes -= r.bytes
-		delete(pq.reads, seq)
-	}
 	pq.letters[0] = nil
 	if pq.letters = pq.letters[1:]; len(pq.letters) == 0 {
 		delete(ls.of, pq.id)
@@ -116,12 +137,21 @@ func (c *Courier) Loaded(id mq.QueueID) {
 
 // take puts the next letters in flight.
 func (c *Courier) take() (batch []job) {
+	blocked := false
 	for len(batch) < batchMax && c.room() {
 		pq := c.pending.next()
 		if pq == nil {
 			break
 		}
-		batch = c.takeFrom(pq, batch)
+		if pq.pause != nil {
+			c.blockPaused(pq)
+			blocked = true
+		} else {
+			batch = c.takeFrom(pq, batch)
+		}
+	}
+	if blocked {
+		c.shard.Flush()
 	}
 	return batch
 }
@@ -134,11 +164,23 @@ func (c *Courier) takeFrom(pq *pendingQueue, batch []job) []job {
 			return batch
 		}
 		x := pq.letters[0]
+		if x.isBundle() {
+			c.unbundleFirst(pq)
+			continue
+		}
 		if x.gone {
+			c.dropRead(pq, x.Seq)
 			c.pending.pop(pq)
 			continue
 		}
+		pq.lacks = 0
 		r, ok, wait := c.messageOf(pq, x)
+		switch {
+		case pq.lacks > 0 && n > 0:
+			c.pending.look(pq.id) // so that it waits behind the others
+		case pq.lacks > 0:
+			pq.waiting, c.pending.starved = true, append(c.pending.starved, pq)
+		}
 		if wait {
 			return batch // the list has another turn when the message is read
 		}
@@ -151,19 +193,49 @@ func (c *Courier) takeFrom(pq *pendingQueue, batch []job) []job {
 	return batch
 }
 
+// dropRead forgets the read of a message, if there is one, and releases its bytes.
+func (c *Courier) dropRead(pq *pendingQueue, seq mq.Seq) {
+	if r := pq.reads[seq]; r != nil {
+		c.pending.bytes -= r.bytes
+		c.reserved.adjust(-r.bytes)
+		delete(pq.reads, seq)
+	}
+}
+
+func (c *Courier) dropReads(pq *pendingQueue) {
+	for seq := range pq.reads {
+		c.dropRead(pq, seq)
+	}
+}
+
 // messageOf returns the message of the first letter in a list, and whether it exists. If it is
 // on disk, it is requested together with the next ones, and wait is set. Its chunk is requested
 // once: if memory is so short that the chunk is evicted before the list's turn, the messages are
 // read alone, which always succeeds.
+//
+// It reserves for a message that it returns. If the account is full, it sets wait and pq.lacks.
 func (c *Courier) messageOf(pq *pendingQueue, x *Letter) (r segment.Record, ok, wait bool) {
 	id, seq := uint64(x.Source), uint64(x.Seq)
-	if read := pq.reads[x.Seq]; read != nil && read.here {
-		return read.record, true, false
+	read := pq.reads[x.Seq]
+	if read != nil && read.here {
+		r, ok = read.record, true
+	} else {
+		r, ok = c.bodies.Get(id, seq)
 	}
-	if r, ok = c.bodies.Get(id, seq); ok {
+	switch bytes := transitBytes(len(r.Body)); {
+	case ok && read != nil:
+		c.reserved.adjust(bytes)
+		c.dropRead(pq, x.Seq)
+		return r, true, false
+	case ok && !c.reserved.tryReserve(bytes):
+		c.dropReads(pq)
+		pq.lacks = bytes
+		return r, false, true
+	case ok:
 		return r, true, false
 	}
 	if _, away := c.bodies.Away(id, seq); !away {
+		c.dropRead(pq, x.Seq)
 		return r, false, false
 	}
 	if x.near && !x.awaited && pq.reads[x.Seq] == nil {
@@ -176,15 +248,22 @@ func (c *Courier) messageOf(pq *pendingQueue, x *Letter) (r segment.Record, ok, 
 }
 
 // readAhead requests the messages of the first letters in a list that have no neighbours there,
-// or whose chunk did not stay in memory. The very first is requested in any case.
+// or whose chunk did not stay in memory. The very first is requested unless the account is full.
 func (c *Courier) readAhead(pq *pendingQueue) {
 	for i, x := range pq.letters[:min(len(pq.letters), readAheadMessages)] {
-		if i > 0 && (x.near && !pq.letters[0].awaited || c.pending.bytes >= readAheadBytes) {
+		if i > 0 && (x.isBundle() || x.near && !pq.letters[0].awaited || c.pending.bytes >= readAheadBytes) {
 			return
 		}
 		bytes, away := c.bodies.Away(uint64(x.Source), uint64(x.Seq))
 		if !away || pq.reads[x.Seq] != nil {
 			continue
+		}
+		if bytes = transitBytes(bytes); !c.reserved.tryReserve(bytes) {
+			if i == 0 {
+				c.dropReads(pq)
+				pq.lacks = bytes
+			}
+			return
 		}
 		if pq.reads == nil {
 			pq.reads = map[mq.Seq]*messageRead{}

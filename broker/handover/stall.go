@@ -1,32 +1,24 @@
 package handover
 
-import (
-	"slices"
-	"time"
+import "time"
 
-	"warren/broker/route"
-	"warren/mq"
-)
-
-// Letters for a group without a leader wait in this node's outbox, which keeps their order. So
-// that they do not use up the room of all other letters, they stop counting as in flight and
-// have a larger bound of their own. Letters without a ticket keep counting: see Courier.room.
+// Letters for a group without a leader wait in this node's outbox, which keeps their order. So that
+// they do not keep the room and the account from all other letters, they stop counting there, and
+// have a bound of their own for the whole node. Beyond it, their lists are paused. Letters without a
+// ticket keep counting as in flight: see Courier.room.
 
 const (
 	// stallAfter is how long a letter is unanswered before it is stalled: longer than a failover takes.
 	stallAfter = 3 * time.Second
 	stallLook  = time.Second
-	// stalledMax and stalledBytesMax bound the stalled letters of one group.
-	stalledMax      = 1 << 16
+	// stalledBytesMax bounds the stalled letters of a node, unless its account is smaller.
 	stalledBytesMax = 64 << 20
 )
 
 // stalls are the letters that wait for a group that does not answer.
 type stalls struct {
 	letters map[uint64]stalled // by tag
-	groups  map[mq.GroupID]int // how many targets of the overdue ones are in each
-	bytes   int
-	watched bool // a timer looks for more
+	watched bool               // a timer looks for more
 }
 
 type stalled struct {
@@ -37,44 +29,31 @@ type stalled struct {
 	overdue bool
 }
 
-// awaits reports whether a letter has a target in a group that overdue letters wait for.
-func (s *stalls) awaits(x *Letter) bool {
-	return len(s.groups) > 0 && slices.ContainsFunc(x.parcel.Targets, func(t route.Target) bool { return s.groups[t.Group] > 0 })
+func (c *Courier) stalledBytesMax() int {
+	return int(min(int64(c.limits.stalledBytes), c.transit.Account.Limit()))
 }
 
-func (s *stalls) remove(tag uint64) {
-	x, ok := s.letters[tag]
-	if !ok {
-		return
-	}
-	delete(s.letters, tag)
-	s.count(x, -1)
-}
-
-func (s *stalls) count(x stalled, sign int) {
-	s.bytes += sign * x.bytes
-	if !x.overdue {
-		return
-	}
-	for _, t := range x.letter.parcel.Targets {
-		if s.groups[t.Group] += sign; s.groups[t.Group] == 0 {
-			delete(s.groups, t.Group)
-		}
-	}
-}
-
-// stall takes a letter that is sent out of those in flight, if the bounds allow it.
+// stall takes a letter that is sent out of the account and, if it has a ticket, out of those in flight.
 func (c *Courier) stall(x *Letter, overdue bool) {
-	s := &c.stalls
-	if !x.Recorded || len(s.letters) >= stalledMax || s.bytes >= stalledBytesMax {
+	if !x.Recorded {
+		c.reserved.adjust(-x.reserved)
+		x.reserved = 0
 		return
 	}
 	delete(c.flying, x.tag)
-	s.letters[x.tag] = stalled{x, len(x.Content), overdue}
-	s.count(s.letters[x.tag], 1)
-	c.bytes, x.Content = c.bytes-len(x.Content), nil
+	c.stalls.letters[x.tag] = stalled{x, x.bytes, overdue}
+	c.transit.countStalled(c.stalls.letters[x.tag], 1)
+	c.charge(x, 0)
 	c.block(x)
 	c.wake()
+}
+
+// unstall forgets a stalled letter, if the tag has one.
+func (c *Courier) unstall(tag uint64) {
+	if x, ok := c.stalls.letters[tag]; ok {
+		delete(c.stalls.letters, tag)
+		c.transit.countStalled(x, -1)
+	}
 }
 
 // watch looks for letters to stall, as long as any is in flight.
@@ -84,9 +63,17 @@ func (c *Courier) watch() {
 	}
 	c.stalls.watched = true
 	c.after(stallLook, func() {
+		overdue := false
 		for _, x := range c.flying {
 			if !x.sent.IsZero() && time.Since(x.sent) >= stallAfter {
+				overdue = true
 				c.stall(x, true)
+			}
+		}
+		if overdue && !c.room() { // messages that were read ahead would keep the account
+			for id, pq := range c.pending.of {
+				c.dropReads(pq)
+				c.pending.look(id)
 			}
 		}
 		c.stalls.watched = false

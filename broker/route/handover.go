@@ -26,6 +26,8 @@ type Handover struct {
 	Content         mq.Content
 	// Owed are the queues that it was routed to and that do not have it yet; nil before it is routed.
 	Owed []mq.QueueID
+	// Shown says that live tails have seen an earlier attempt, whose route was discarded.
+	Shown bool
 }
 
 // Parcel is a Handover that is routed: the message as it arrives, and its targets.

@@ -28,6 +28,7 @@ func (hs *handovers) stop() { hs.l.courier.Stop() }
 func (hs *handovers) start() {
 	hs.l.courier = handover.New(handover.Options{
 		Group: hs.group, Term: hs.l.term, State: hs.state, Bodies: hs.bodies, Node: hs.host, Log: hs.slog, Limits: hs.limits, Shard: hs,
+		Transit: hs.transit,
 	})
 	if err := hs.l.courier.Inherit(hs.state); err != nil { // only leaders write addresses
 		panic(fmt.Sprintf("group %d: the address of a handover cannot be read: %v", hs.group, err))
@@ -107,17 +108,21 @@ func (hs *handovers) applyStaged(h *queue.Staged) {
 
 // withdrawLeaving withdraws the messages of a queue that were leaving it before this leader knew it.
 func (hs *handovers) withdrawLeaving(q *ledQueue, st *queue.Queue) {
-	for x := range hs.l.courier.Letters(q.id) {
-		if x.Why == address.TimedOut {
-			q.d.Expire(x.Seq)
+	for seq, why := range hs.l.courier.Leaving(q.id) {
+		if why == address.TimedOut {
+			q.d.Expire(seq)
 		} else {
-			q.d.Withdraw(x.Seq)
+			q.d.Withdraw(seq)
 		}
 	}
-	inTurn := func(a, b queue.Handover) int { return cmp.Compare(a.Turn, b.Turn) }
-	for _, h := range slices.SortedStableFunc(st.Handovers(), inTurn) {
+	var rejected []queue.Handover
+	for h := range st.Handovers() {
 		if h.Address == nil {
-			hs.l.exits.applyRejected(q, h.Seq)
+			rejected = append(rejected, h)
 		}
+	}
+	slices.SortStableFunc(rejected, func(a, b queue.Handover) int { return cmp.Compare(a.Turn, b.Turn) })
+	for _, h := range rejected {
+		hs.l.exits.applyRejected(q, h.Seq)
 	}
 }

@@ -70,6 +70,7 @@ type core struct {
 	nowMs    func() int64
 	limits   tuning.Limits
 	budget   *budget.Budget     // the node's
+	transit  *handover.Transit  // the node's
 	lent     *peer.Bodies       // the node's
 	flow     *peer.Flow         // the node's
 	buffers  *buffer.Pool       // the node's
@@ -105,14 +106,15 @@ type Options struct {
 	Tails   *tail.Hub // the node's; may be nil
 	Log     *slog.Logger
 	Limits  tuning.Limits
-	Budget  *budget.Budget // the node's
+	Budget  *budget.Budget    // the node's
+	Transit *handover.Transit // the node's; may be nil
 }
 
 // New returns a shard with no messages and no log; Start gives it one.
 func New(g mq.GroupID, o Options) *Replica {
 	s := &Replica{ready: make(chan struct{}), folder: o.Folder, tails: o.Tails, core: core{
 		group: g, lane: o.Lane, host: o.Host, slog: o.Log.With("group", g), nowMs: o.NowMs, limits: o.Limits, budget: o.Budget, lent: o.Lent, flow: o.Flow, buffers: o.Buffers,
-		browsers: make(chan struct{}, browsersMax), state: queue.New(), prioritized: map[mq.QueueID]bool{},
+		browsers: make(chan struct{}, browsersMax), transit: o.Transit, state: queue.New(), prioritized: map[mq.QueueID]bool{},
 	}}
 	s.bodies, s.fx.Flush = s.newBodies(), s.flushEffectsLocked
 	if o.Streams != nil {

@@ -1,0 +1,104 @@
+package handover
+
+import (
+	"slices"
+
+	"warren/broker/route"
+	"warren/mq"
+)
+
+// A pending list is paused while its first letter cannot be sent without exceeding a bound on memory.
+// Its messages stay in their queue, and keep their order. The lists of other queues continue.
+
+// pause is the reason for which a list waits.
+type pause struct {
+	targets []route.Target // of its first letter
+	grows   bool           // the copies of that message are much larger than the original
+	blocked int            // how many entries of the list are marked as blocked
+}
+
+// pauseFor returns the pause that a routed job needs, or nil.
+func (c *Courier) pauseFor(j *job) *pause {
+	queues := 0
+	for _, to := range j.parcel.Targets {
+		if to.Group == c.group {
+			queues += len(to.Queues)
+		}
+	}
+	p := pause{targets: j.parcel.Targets, grows: queues*len(j.parcel.Content) > len(j.Content)+len(j.Content)/4}
+	if !c.mustWait(&p) {
+		return nil
+	}
+	return new(p)
+}
+
+func (c *Courier) mustWait(p *pause) bool {
+	if silent, stalledBytes := c.transit.silence(p.targets); silent && stalledBytes >= c.stalledBytesMax() {
+		return true
+	}
+	return slices.ContainsFunc(p.targets, func(to route.Target) bool {
+		if _, inMemory := to.Group.Local(); !inMemory || c.transit.LowOnMemory == nil || !c.transit.LowOnMemory(to.Group) {
+			return false
+		}
+		// Within one node's memory, the waiting messages may be the cause of the alarm. They continue if that
+		// takes little more than it frees, or else whenever the consumers have emptied the destinations.
+		return to.Group != c.group || p.grows && slices.ContainsFunc(to.Queues, c.hasMessages)
+	})
+}
+
+// hasMessages reports whether a queue of this group has messages other than blocked letters.
+func (c *Courier) hasMessages(id mq.QueueID) bool {
+	q := c.state.Queue(id)
+	return q != nil && q.Count() > uint64(c.Blocked(id))
+}
+
+// putBack returns letters of one queue, which are in flight and not sent, to the start of its list. It
+// pauses the list unless p is nil.
+func (c *Courier) putBack(letters []*Letter, p *pause) {
+	for _, x := range letters {
+		c.land(x)
+		x.awaited = false
+	}
+	pq := c.pending.ensure(letters[0].Source)
+	c.dropReads(pq)
+	c.pending.prepend(pq, letters)
+	if pq.pause = p; p == nil {
+		c.pending.look(pq.id)
+		return
+	}
+	if c.paused = append(c.paused, pq); len(c.paused) == 1 {
+		c.after(retryMin, c.resumePaused)
+	}
+	c.blockPaused(pq)
+}
+
+// blockPaused marks the new letters of a paused list as blocked, so that they do not throttle their queue.
+func (c *Courier) blockPaused(pq *pendingQueue) {
+	for _, x := range pq.letters[pq.pause.blocked:] {
+		c.block(x)
+	}
+	c.mergeBundles(pq, pq.pause.blocked)
+	pq.pause.blocked = len(pq.letters)
+}
+
+// resumePaused ends the pauses whose reason is over, or whose queues were deleted or have changed their group.
+func (c *Courier) resumePaused() {
+	v := c.node.View()
+	outdated := func(to route.Target) bool {
+		return slices.ContainsFunc(to.Queues, func(id mq.QueueID) bool {
+			q := v.QueueByID(id)
+			return q == nil || q.Group != to.Group
+		})
+	}
+	c.paused = slices.DeleteFunc(c.paused, func(pq *pendingQueue) bool {
+		if !pq.letters[0].gone && c.mustWait(pq.pause) && !slices.ContainsFunc(pq.pause.targets, outdated) {
+			return false
+		}
+		pq.pause = nil
+		c.Loaded(pq.id)
+		return true
+	})
+	if len(c.paused) > 0 {
+		c.after(retryMin, c.resumePaused)
+	}
+}

@@ -1,0 +1,143 @@
+package handover
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"warren/broker/route"
+	"warren/internal/budget"
+	"warren/mq"
+)
+
+const (
+	// letterOverhead is about what a letter in transit takes beside its message.
+	letterOverhead = 512
+	// grantBytes is the least that a Courier waits for, so that small letters do not queue one by one.
+	grantBytes = 256 << 10
+)
+
+// Transit is what the Couriers of one node share. It is safe for concurrent use.
+type Transit struct {
+	// Account has the messages that are read for a handover or in flight.
+	Account *budget.Account
+	// LowOnMemory reports whether the node that has a group has a memory alarm. It may be nil.
+	LowOnMemory func(mq.GroupID) bool
+
+	mu           sync.Mutex
+	silent       map[mq.GroupID]int // how many targets of overdue letters are in each group
+	stalledBytes int
+}
+
+// countStalled adds a stalled letter to the counts, or with -1 takes it out of them.
+func (t *Transit) countStalled(x stalled, sign int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.stalledBytes += sign * x.bytes
+	if !x.overdue {
+		return
+	}
+	if t.silent == nil {
+		t.silent = map[mq.GroupID]int{}
+	}
+	for _, to := range x.letter.parcel.Targets {
+		if t.silent[to.Group] += sign; t.silent[to.Group] == 0 {
+			delete(t.silent, to.Group)
+		}
+	}
+}
+
+// silence reports whether a target is in a group that overdue letters wait for, and the size of all
+// stalled letters.
+func (t *Transit) silence(targets []route.Target) (silent bool, stalledBytes int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return len(t.silent) > 0 && slices.ContainsFunc(targets, func(to route.Target) bool { return t.silent[to.Group] > 0 }), t.stalledBytes
+}
+
+// transitBytes is the reservation for a message of a size.
+func transitBytes(contentBytes int) int { return contentBytes + letterOverhead }
+
+// reservation is one Courier's part of the account. The Shard's lock guards it.
+type reservation struct {
+	account *budget.Account // nil after close
+	bytes   int             // reserved, including credit
+	credit  int             // granted after a wait, and not used yet
+	waiting bool            // a goroutine waits for a grant
+}
+
+// tryReserve reserves bytes unless the account is full.
+func (r *reservation) tryReserve(bytes int) bool {
+	switch {
+	case r.credit >= bytes:
+		r.credit -= bytes
+	case r.account.TryReserve(int64(bytes)):
+		r.bytes += bytes
+	default:
+		return false
+	}
+	return true
+}
+
+// adjust reserves bytes that are in memory already, or releases them if the number is negative.
+func (r *reservation) adjust(bytes int) {
+	if r.bytes += bytes; bytes > 0 {
+		r.account.Add(int64(bytes))
+	} else {
+		r.account.Release(int64(-bytes))
+	}
+}
+
+func (r *reservation) close() {
+	r.adjust(-r.bytes)
+	r.account = nil
+}
+
+// awaitBudget returns unused credit, and waits in the background for the bytes that pending lists lack.
+// The Courier's own goroutine must not wait: it handles the confirms that free the account.
+func (c *Courier) awaitBudget(ctx context.Context) {
+	r := &c.reserved
+	r.adjust(-r.credit)
+	if r.credit = 0; r.waiting || len(c.pending.starved) == 0 {
+		return
+	}
+	r.waiting = true
+	account, bytes := r.account, max(grantBytes, c.pending.starved[0].lacks)
+	go func() {
+		if account.Reserve(ctx, int64(bytes)) != nil {
+			return
+		}
+		c.shard.Lock()
+		defer c.shard.Unlock()
+		if c.stopped {
+			account.Release(int64(bytes))
+			return
+		}
+		r.waiting, r.bytes, r.credit = false, r.bytes+bytes, r.credit+bytes
+		c.pending.turns, c.pending.starved = append(c.pending.starved, c.pending.turns...), nil
+		c.signal()
+	}()
+}
+
+// charge sets the bytes that a letter in flight counts for, in the account and towards inFlightBytesMax.
+func (c *Courier) charge(x *Letter, bytes int) {
+	c.reserved.adjust(bytes - x.reserved)
+	c.bytes += bytes - x.bytes
+	x.bytes, x.reserved = bytes, bytes
+}
+
+// copiedBytes is about how much memory the copies of a parcel take, apart from the first. Each target
+// has a copy in an outbox, unless the message is so large that it is sent in parts. Each queue in a
+// node's memory keeps a copy.
+func copiedBytes(p *route.Parcel) (bytes int) {
+	const partBytes = 256 << 10
+	for i, to := range p.Targets {
+		if i > 0 {
+			bytes += min(len(p.Content), partBytes)
+		}
+		if _, inMemory := to.Group.Local(); inMemory {
+			bytes += (len(to.Queues) - 1) * len(p.Content)
+		}
+	}
+	return bytes
+}
