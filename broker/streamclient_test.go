@@ -30,8 +30,12 @@ type streamRig struct {
 }
 
 func onStreamRig(t *testing.T, test func(*testing.T, *streamRig)) {
+	onTunedStreamRig(t, func(int, *Options) {}, test)
+}
+
+func onTunedStreamRig(t *testing.T, tune func(int, *Options), test func(*testing.T, *streamRig)) {
 	bubble(t, func(t *testing.T) {
-		h, g := &streamRig{testCluster: newCluster(t, 3, 1)}, mq.FirstStreamGroup
+		h, g := &streamRig{testCluster: buildCluster(t, 3, 1, 0, tune)}, mq.FirstStreamGroup
 		h.told(t)
 		h.raise(t)
 		h.groups[g] = &testLog{cluster: h.testCluster, group: g, applied: map[mq.NodeID]int{}, lags: map[mq.NodeID]bool{}}

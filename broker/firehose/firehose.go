@@ -10,6 +10,7 @@ import (
 	"warren/broker/forward"
 	"warren/broker/route"
 	"warren/fsm/meta"
+	"warren/internal/budget"
 	"warren/mq"
 	"warren/mq/format"
 )
@@ -38,10 +39,13 @@ type Tracer struct {
 	NodeName  func() string
 	Forwarder *forward.Forwarder
 	Log       *slog.Logger
+	Account   *budget.Account // events take at most half of it, so that they do not stop handovers
+	// LowOnMemory reports whether the node that has a group has a memory alarm.
+	LowOnMemory func(mq.GroupID) bool
 
 	mu      sync.Mutex
 	waiting []Event
-	bytes   int
+	bytes   int // of the events that wait or are being published
 	running bool
 	dropped uint64
 }
@@ -53,12 +57,13 @@ func (t *Tracer) Trace(e Event) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if len(t.waiting) >= eventsMax || t.bytes >= eventBytesMax {
+	if len(t.waiting) >= eventsMax || int64(t.bytes) >= min(eventBytesMax, t.Account.Limit()/2) {
 		t.dropped++
 		return
 	}
 	t.waiting = append(t.waiting, e)
 	t.bytes += len(e.Content)
+	t.Account.Add(int64(len(e.Content)))
 	if !t.running {
 		t.running = true
 		go t.publishWaiting() // ends when no event waits
@@ -69,7 +74,7 @@ func (t *Tracer) publishWaiting() {
 	for {
 		t.mu.Lock()
 		batch, dropped := t.waiting, t.dropped
-		t.waiting, t.bytes, t.dropped = nil, 0, 0
+		t.waiting, t.dropped = nil, 0
 		t.running = len(batch) > 0
 		t.mu.Unlock()
 		if dropped > 0 {
@@ -82,8 +87,24 @@ func (t *Tracer) publishWaiting() {
 			if err := t.publish(&batch[i]); err != nil {
 				t.Log.Debug("traced message not published", "vhost", batch[i].VHost, "err", err)
 			}
+			t.release(&batch[i])
 		}
 	}
+}
+
+func (t *Tracer) release(e *Event) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.bytes -= len(e.Content)
+	t.Account.Release(int64(len(e.Content)))
+	e.Content = nil
+}
+
+// exceedsMemory reports whether a group is the memory of a node that has a memory alarm. Deliveries continue
+// during an alarm, so their copies would make it grow without a bound.
+func (t *Tracer) exceedsMemory(g mq.GroupID) bool {
+	_, inMemory := g.Local()
+	return inMemory && t.LowOnMemory(g)
 }
 
 // publish builds the trace message of an event and offers it to its queues.
@@ -119,7 +140,7 @@ func (t *Tracer) publish(e *Event) error {
 		headers = append(headers, mq.Field{Key: "redelivered", Value: redelivered})
 	}
 	key = key[:min(len(key), arguments.ShortStringMax)]
-	return t.Forwarder.Offer(v, x, format.Encode(traceExchange, key, format.Properties{Present: format.HasHeaders, Headers: headers}, e.Content.Body()), 0)
+	return t.Forwarder.OfferExcept(t.exceedsMemory, v, x, format.Encode(traceExchange, key, format.Properties{Present: format.HasHeaders, Headers: headers}, e.Content.Body()), 0)
 }
 
 func queueNames(v *meta.View, targets []route.Target) []any {

@@ -49,6 +49,7 @@ type Home struct {
 	tracker   *tracker
 	detacher  *detacher
 	tracer    *firehose.Tracer
+	replays   *budget.Account // the histories that are being replayed
 	router    *route.Router
 	passwords *password.Checker
 
@@ -105,10 +106,15 @@ func New(peers *peer.Peers, m *metadata.Replica, o Options) *Home {
 	h.router = route.New(o.NowMs, h.Placer.locate)
 	h.Streams = streamclient.New(streamclient.Options{
 		Peers: peers, Meta: m, Outboxes: h.Outboxes, Alarms: h.Alarms, Replicas: o.Streams, Pacer: o.Pacer, Log: o.Log,
+		Account: o.Budget.Account(budget.StreamReads),
 	})
 	h.Tails = tail.New(o.NowMs)
 	h.Forwarder = forward.New(h.router, h.Outboxes, h.Tails, m.View, o.NowMs, h.sessions.isClosed)
-	h.tracer = &firehose.Tracer{View: m.View, NodeName: h.nodeName, Forwarder: h.Forwarder, Log: o.Log}
+	h.tracer = &firehose.Tracer{
+		View: m.View, NodeName: h.nodeName, Forwarder: h.Forwarder, Log: o.Log,
+		Account: o.Budget.Account(budget.Handovers), LowOnMemory: h.Alarms.LowOnMemory,
+	}
+	h.replays = budget.NewAccount(replayBytesMax)
 	return h
 }
 

@@ -13,6 +13,14 @@ import (
 	"warren/mq/format"
 )
 
+const (
+	// historyBytesMax is the largest history that a leader returns.
+	historyBytesMax = 16 << 20
+	// replayBytesMax admits two such histories at a time. They are not part of the account of handovers,
+	// because a replay keeps its bytes while a destination is unavailable.
+	replayBytesMax = 2 * historyBytesMax
+)
+
 // replay publishes the latest messages of an exchange through a new binding,
 // and returns when they have arrived.
 func (s *Session) replay(ctx context.Context, x *meta.Exchange, to meta.Binding) error {
@@ -23,7 +31,13 @@ func (s *Session) replay(ctx context.Context, x *meta.Exchange, to meta.Binding)
 	if err := s.home.Outboxes.AwaitResults(ctx, history.Group); err != nil { // it includes this client's earlier publishes
 		return err
 	}
+	if err := s.home.replays.Reserve(ctx, historyBytesMax); err != nil {
+		return err
+	}
 	r, err := s.home.peers.CallLeader(ctx, peer.CallRecent, history.Group, fields.AppendUint(nil, uint64(history.ID)))
+	s.home.replays.Add(int64(len(r)))
+	s.home.replays.Release(historyBytesMax)
+	defer s.home.replays.Release(int64(len(r)))
 	if err != nil {
 		return err
 	}

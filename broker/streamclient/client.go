@@ -13,6 +13,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"warren/broker/alarm"
 	"warren/broker/catchup"
@@ -21,6 +22,7 @@ import (
 	"warren/broker/peer"
 	"warren/broker/streamlog"
 	"warren/fsm/meta"
+	"warren/internal/budget"
 	"warren/mq"
 	"warren/mq/chunk/convert"
 )
@@ -36,14 +38,17 @@ type Options struct {
 	Alarms   *alarm.Table
 	Replicas Replicas
 	Pacer    *catchup.Pacer
+	Account  *budget.Account // for the buffers of cursors; nil is unlimited
 	Log      *slog.Logger
 }
 
 // Client opens streams. It is safe for concurrent use, and has no goroutine while none is read.
 type Client struct {
 	Options
-	Unpacker *convert.Unpacker // for all readers of this node
-	server   server
+	Unpacker    *convert.Unpacker // for all readers of this node
+	server      server
+	idle        idleReaders
+	cursorCount atomic.Int64 // len(cursors)
 
 	claimSalt uint64        // random; the first half of each claim's key, and the base of senders' runs
 	claims    atomic.Uint64 // the second half
@@ -67,7 +72,8 @@ type shared struct {
 func New(o Options) *Client {
 	c := &Client{Options: o, open: map[mq.QueueID]*shared{}, cursors: map[*cursor]struct{}{}, transfers: map[mq.NodeID]chan struct{}{}}
 	c.Unpacker, c.claimSalt = convert.NewUnpacker(), rand.Uint64()
-	c.server.init(o.Replicas, o.Log)
+	c.idle.evictions = map[*time.Timer]struct{}{}
+	c.server.init(o.Replicas, o.Account, o.Log)
 	return c
 }
 

@@ -9,7 +9,7 @@ import (
 
 // pacing is a cursor's state for the node's catchup.Pacer.
 type pacing struct {
-	fullRead bool   // the last read had readBytes, so more bytes probably follow
+	unpaced  int    // bytes of the last reads that were full, so that more bytes probably follow
 	limited  bool   // the pacer has asked for a wait at least once
 	leastLag uint64 // in messages, since then; 0 if unknown
 }
@@ -17,16 +17,17 @@ type pacing struct {
 // pace waits before a read of old data, if the pacer asks for it. A cursor begins to check its lag, which
 // may take a request to another node, only at the pacer's first demand.
 func (c *cursor) pace(ctx context.Context) error {
-	if !c.fullRead {
+	bytes := c.unpaced
+	if bytes < readBytes {
 		return nil
 	}
-	c.fullRead = false
+	c.unpaced = 0
 	if c.limited {
 		if ok, err := c.catchesUp(ctx); !ok {
 			return err
 		}
 	}
-	delay := c.client.Pacer.Charge(readBytes)
+	delay := c.client.Pacer.Charge(bytes)
 	if delay == 0 {
 		return nil
 	}
@@ -35,6 +36,12 @@ func (c *cursor) pace(ctx context.Context) error {
 		if ok, err := c.catchesUp(ctx); !ok {
 			return err
 		}
+	}
+	if c.client.Account.UnderPressure() { // others may need the buffer during the wait
+		if !c.took {
+			return nil // within a chunk
+		}
+		c.discard()
 	}
 	select {
 	case <-time.After(delay):

@@ -105,8 +105,9 @@ func (r *remote) read(ctx context.Context, at streamlog.Position, into buffer) e
 	if len(data) == 0 {
 		return cmp.Or(p.Err(), peer.ErrFrame)
 	}
-	copy(into.extend(len(data)), data)
-	return nil
+	b, err := into.extend(len(data))
+	copy(b, data)
+	return err
 }
 
 func (r *remote) verify(id chunk.SegmentID) {

@@ -9,6 +9,7 @@ import (
 
 	"warren/broker/peer"
 	"warren/broker/streamlog"
+	"warren/internal/budget"
 	"warren/internal/fields"
 	"warren/mq"
 	"warren/mq/chunk"
@@ -26,6 +27,7 @@ const (
 // server serves the cursors of other nodes.
 type server struct {
 	replicas        Replicas
+	account         *budget.Account
 	log             *slog.Logger
 	requests, reads chan struct{} // semaphores
 
@@ -35,8 +37,8 @@ type server struct {
 	verifiedAt time.Time
 }
 
-func (s *server) init(replicas Replicas, log *slog.Logger) {
-	s.replicas, s.log = replicas, log
+func (s *server) init(replicas Replicas, account *budget.Account, log *slog.Logger) {
+	s.replicas, s.account, s.log = replicas, account, log
 	s.requests, s.reads = make(chan struct{}, requestsMax), make(chan struct{}, readsMax)
 }
 
@@ -113,6 +115,8 @@ func (s *server) read(ctx context.Context, a peer.Request, r *streamlog.Replica,
 	s.reads <- struct{}{}
 	defer func() { <-s.reads }()
 	n, pool := int(min(available, most)), a.Lane.Buffers()
+	s.account.Add(int64(n)) // without waiting: the cursors of two nodes would wait for each other
+	defer s.account.Release(int64(n))
 	b := fields.AppendUint(append(pool.Get(n+16), statusOK), uint64(available)-uint64(n))
 	defer pool.Put(b)
 	if err = readFull(ctx, r, at, b[len(b):len(b)+n]); err == nil {

@@ -24,7 +24,11 @@ type source interface {
 }
 
 // buffer provides memory once there are bytes to read.
-type buffer interface{ extend(n int) []byte }
+type buffer interface {
+	// extend returns errNoSpace if the node's account is full.
+	extend(n int) ([]byte, error)
+	preferredSize() int
+}
 
 // local is this node's replica.
 type local struct {
@@ -64,7 +68,11 @@ func (l local) read(ctx context.Context, at streamlog.Position, into buffer) err
 	if err != nil {
 		return idleIfLate(err)
 	}
-	return readFull(ctx, r, at, into.extend(int(min(available, readBytes))))
+	b, err := into.extend(int(min(available, int64(into.preferredSize()))))
+	if err != nil {
+		return err
+	}
+	return readFull(ctx, r, at, b)
 }
 
 func (l local) verify(id chunk.SegmentID) { l.client.server.verify(l.replica(), id) }

@@ -26,6 +26,7 @@ func (s *Stream) Read(ctx context.Context, spec mq.StreamReadSpec) (mq.StreamCur
 	s.client.mu.Lock()
 	defer s.client.mu.Unlock()
 	s.client.cursors[c] = struct{}{}
+	s.client.cursorCount.Store(int64(len(s.client.cursors)))
 	return c, nil
 }
 

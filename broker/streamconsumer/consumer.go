@@ -8,18 +8,15 @@ package streamconsumer
 import (
 	"context"
 	"sync"
-	"time"
 
 	"warren/broker/dispatch"
 	"warren/broker/peer"
 	"warren/fsm/meta"
 	"warren/mq"
+	"warren/mq/chunk"
 	"warren/mq/chunk/convert"
 	"warren/mq/format"
 )
-
-// stallTime is how long a consumer without credit keeps the bytes that it has read and unpacked.
-const stallTime = 5 * time.Second
 
 // Stream is the part of a streamclient.Stream that a consumer uses.
 type Stream interface {
@@ -35,6 +32,9 @@ type Stream interface {
 type rewinder interface {
 	mq.StreamCursor
 	Rewind(offset uint64)
+	NextToUnpack(ctx context.Context) (chunk.Chunk, error)
+	NoteUnpacked(bytes int)
+	WhileIdle(evict func()) (stop func())
 }
 
 // Consumer is one consumer of a stream. It is safe for concurrent use.
@@ -161,11 +161,15 @@ func (c *Consumer) endPassLocked() {
 // pass delivers messages until ctx ends or the stream is deleted.
 func (c *Consumer) pass(ctx context.Context, d mq.Delivery, deliver func(mq.Delivery)) error {
 	for {
-		next, err := c.cursor.Next(ctx)
+		from, ok := c.awaitChunkCredit()
+		if !ok {
+			return context.Canceled
+		}
+		next, err := c.cursor.NextToUnpack(ctx)
 		if err != nil {
 			return err
 		}
-		for offset, content := range c.unpacker.Contents(next, c.queue.Name, c.maxMessageBytes) {
+		for offset, content := range c.unpacker.ContentsFrom(next, from, c.queue.Name, c.maxMessageBytes, c.cursor.NoteUnpacked) {
 			due, ok := c.awaitCredit(offset)
 			if !ok {
 				return context.Canceled
@@ -201,11 +205,28 @@ func (c *Consumer) awaitCredit(offset uint64) (due, ok bool) {
 		if c.hasCreditLocked() {
 			return true, true
 		}
-		stalled := time.AfterFunc(stallTime, c.endPass)
-		c.changed.Wait()
-		stalled.Stop()
+		c.waitIdleLocked()
 	}
 	return false, false
+}
+
+// awaitChunkCredit waits for credit before a chunk is read, and returns the first offset that is due. ok is
+// false if the pass has ended.
+func (c *Consumer) awaitChunkCredit() (due uint64, ok bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for ; !c.stopped && !c.rewind; c.waitIdleLocked() {
+		if c.hasCreditLocked() {
+			return c.ledger.due(), true
+		}
+	}
+	return 0, false
+}
+
+// waitIdleLocked waits for a change. The cursor ends the pass if it has to free its buffer meanwhile.
+func (c *Consumer) waitIdleLocked() {
+	defer c.cursor.WhileIdle(c.endPass)()
+	c.changed.Wait()
 }
 
 func (c *Consumer) hasCreditLocked() bool {

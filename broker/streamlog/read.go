@@ -50,7 +50,9 @@ func (r *Replica) Seek(ctx context.Context, id mq.QueueID, t Target) (Position, 
 		if err != nil {
 			return Position{}, chunk.Header{}, err
 		}
+		r.seeks <- struct{}{}
 		at, h, err := s.seek(t)
+		<-r.seeks
 		if err == nil {
 			return Position{s.SegmentID, at}, h, nil
 		}
@@ -114,8 +116,12 @@ func (s *span) seek(t Target) (at int64, h chunk.Header, err error) {
 	return at, h, err
 }
 
-// seekBytes is the size of one read of a scan.
-const seekBytes = 16 << 10
+const (
+	// seekBytes is the size of one read of a scan.
+	seekBytes = 16 << 10
+	// seeksMax bounds the scans at a time. Each has a buffer and the marks of a segment.
+	seeksMax = 8
+)
 
 // ReadAt reads chunks from a position into b, and returns at least one byte. The bytes may end inside
 // a chunk, and are not checked. At the end of the stream it waits.

@@ -37,6 +37,7 @@ type Replica struct {
 	log     *slog.Logger
 	damaged func(error) // called without mu
 	hurry   chan struct{}
+	seeks   chan struct{} // a semaphore
 	hurried sync.Once
 	sealed  chan struct{}
 
@@ -62,7 +63,7 @@ func Open(files vfs.FS, dir string, log *slog.Logger) (*Replica, error) {
 	r := &Replica{
 		files: files, dir: dir, log: log, damaged: func(error) {}, hurry: make(chan struct{}), sealed: make(chan struct{}, 1),
 		state: stream.New(), written: map[mq.QueueID]extent{}, waits: map[mq.QueueID]*wait{},
-		deleted: recent.New[mq.QueueID, struct{}](deletedMax, deletedFor),
+		seeks: make(chan struct{}, seeksMax), deleted: recent.New[mq.QueueID, struct{}](deletedMax, deletedFor),
 	}
 	var err error
 	r.folder, err = r.newFolder()

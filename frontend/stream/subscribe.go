@@ -18,16 +18,15 @@ import (
 // propertyBytesMax bounds the memory that the properties of a subscription keep.
 const propertyBytesMax = 256 << 10
 
-// stallTime is how long a subscription keeps the bytes that it has read while it waits for its client.
-const stallTime = 5 * time.Second
-
-// errStalled means that a chunk was not sent, because the client has not read for stallTime.
+// errStalled means that a chunk was not sent, because its buffer had to be freed while the client did not read.
 var errStalled = errors.New("the client does not read")
 
 // rewinder is the cursor of a replicated mq.Stream.
 type rewinder interface {
 	// Rewind frees the buffer, and makes Next continue with the chunk of an offset.
 	Rewind(offset uint64)
+	// WhileIdle calls evict if the buffer has to be freed before stop is called.
+	WhileIdle(evict func()) (stop func())
 }
 
 // The values of frontend.StreamClient.Status.
@@ -179,7 +178,7 @@ func (s *subscription) deliver(ctx context.Context, cursor mq.StreamCursor) erro
 		}
 		next, err := cursor.Next(ctx)
 		if err == nil {
-			err = s.send(ctx, next)
+			err = s.send(ctx, cursor, next)
 		}
 		if err == errStalled {
 			s.release(cursor)
@@ -197,7 +196,9 @@ func (s *subscription) awaitCredit(ctx context.Context, cursor mq.StreamCursor) 
 	if s.credit.Load() > 0 {
 		return nil
 	}
-	for stalled := time.After(stallTime); s.credit.Load() <= 0; {
+	stalled := newSignal()
+	defer whileIdle(cursor, func() { signal(stalled) })()
+	for s.credit.Load() <= 0 {
 		select {
 		case <-s.credited:
 		case <-stalled:
@@ -209,6 +210,14 @@ func (s *subscription) awaitCredit(ctx context.Context, cursor mq.StreamCursor) 
 	return nil
 }
 
+// whileIdle is WhileIdle for any cursor.
+func whileIdle(cursor mq.StreamCursor, evict func()) (stop func()) {
+	if r, ok := cursor.(rewinder); ok {
+		return r.WhileIdle(evict)
+	}
+	return func() {}
+}
+
 // release frees the bytes that a cursor has read ahead. It will read them again.
 func (s *subscription) release(cursor mq.StreamCursor) {
 	if r, ok := cursor.(rewinder); ok {
@@ -217,15 +226,17 @@ func (s *subscription) release(cursor mq.StreamCursor) {
 }
 
 // send queues one chunk. A connection converts one chunk at a time, which bounds its memory.
-func (s *subscription) send(ctx context.Context, next chunk.Chunk) error {
+func (s *subscription) send(ctx context.Context, cursor mq.StreamCursor, next chunk.Chunk) error {
 	c, h := s.connection, next.Header()
 	d := wire.Deliver{Subscription: s.id, Chunk: next.Deliver(), HasCommitted: c.sendCommitted.Load()}
 	if d.HasCommitted {
 		d.Committed = s.lastChunk(ctx, h)
 	}
-	brief, cancel := context.WithTimeout(ctx, stallTime)
+	brief, cancel := context.WithCancel(ctx)
 	defer cancel()
-	if c.out.awaitTurn(brief) != nil {
+	stop := whileIdle(cursor, cancel)
+	err := c.out.awaitTurn(brief)
+	if stop(); err != nil {
 		return cmp.Or(ctx.Err(), errStalled)
 	}
 	defer c.out.endTurn()

@@ -24,12 +24,21 @@ const publishedErrorHeader = "x-original-stream-error"
 // It yields exactly one message for each offset: a message that cannot be unpacked within
 // maxMessageBytes is replaced by an empty one with the ErrorHeader.
 func (u *Unpacker) Contents(c chunk.Chunk, stream string, maxMessageBytes int) iter.Seq2[uint64, mq.Content] {
+	return u.ContentsFrom(c, 0, stream, maxMessageBytes, func(int) {})
+}
+
+// ContentsFrom is Contents that does not convert the messages before an offset, and may omit them.
+// Before it yields a converted
+// message, it passes the size of its buffers to uses.
+func (u *Unpacker) ContentsFrom(c chunk.Chunk, from uint64, stream string, maxMessageBytes int, uses func(bytes int)) iter.Seq2[uint64, mq.Content] {
 	return func(yield func(uint64, mq.Content) bool) {
-		r := reader{stream: stream, maxMessageBytes: maxMessageBytes, yield: yield, window: window{unpacker: u}}
+		r := reader{stream: stream, maxMessageBytes: maxMessageBytes, from: from, yield: yield, uses: uses, window: window{unpacker: u}}
 		kind := c.Header().Kind
 		for offset, e := range c.Entries() {
 			var more bool
 			switch {
+			case offset+uint64(e.Records()) <= from:
+				continue
 			case kind == chunk.Content:
 				more = yield(offset, content(e, stream))
 			case e.IsBatch():
@@ -44,10 +53,32 @@ func (u *Unpacker) Contents(c chunk.Chunk, stream string, maxMessageBytes int) i
 	}
 }
 
+// UnpackBytes estimates the memory that Contents needs beside the chunk. It relies on the sizes that
+// publishers state.
+func UnpackBytes(c chunk.Chunk) (bytes int) {
+	if c.Header().Kind == chunk.Content {
+		return 0
+	}
+	for _, e := range c.Entries() {
+		size := len(e.Data())
+		if e.IsBatch() {
+			codec, plainBytes := e.Compression()
+			if size /= max(e.Records(), 1); codec != codecNone {
+				size = int(plainBytes) / max(e.Records(), 1)
+				size += min(int(plainBytes), size+max(windowBytes, int(plainBytes)/movesMax))
+			}
+		}
+		bytes = max(bytes, size)
+	}
+	return bytes
+}
+
 // reader converts the entries of one Wire chunk. Its methods return false when the caller has stopped.
 type reader struct {
 	stream          string
 	maxMessageBytes int
+	from            uint64
+	uses            func(bytes int)
 	yield           func(uint64, mq.Content) bool
 
 	content []byte // reused for each message
@@ -55,7 +86,11 @@ type reader struct {
 }
 
 func (r *reader) message(offset uint64, message []byte) bool {
+	if offset < r.from {
+		return true
+	}
 	r.content = amqp10.ToContentIn(r.content, message, r.stream)
+	r.uses(cap(r.content) + cap(r.window.buf))
 	return r.yield(offset, unlikeSubstitute(r.content))
 }
 

@@ -1,0 +1,136 @@
+package streamclient
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+)
+
+// A cursor reserves its buffer from the node's account. Stream data can always be read again, so no
+// cursor keeps bytes that another one needs:
+//
+//   - A cursor that cannot reserve frees its buffer before it waits.
+//   - A cursor that has returned a chunk frees its buffer if others wait.
+//   - A reader that waits for its client is evicted if others wait, and in any case after idleMax.
+
+const (
+	// idleMax is how long a reader that waits for its client keeps its buffer.
+	idleMax = 5 * time.Second
+	// idleContended replaces idleMax while cursors wait for the account.
+	idleContended = time.Millisecond
+	// readBytesMin is the size of one read when a node has many cursors.
+	readBytesMin = 16 << 10
+)
+
+// errNoSpace means that a cursor has freed its buffer, and has to wait for the account.
+var errNoSpace = errors.New("the memory for reading streams is full")
+
+// idleReaders are the readers that hold a buffer while they wait for their clients.
+type idleReaders struct {
+	mu        sync.Mutex
+	evictions map[*time.Timer]struct{} // those that are set to idleMax
+	wanting   int                      // cursors that wait for the account
+}
+
+// add schedules the eviction of a reader. stop cancels it.
+func (r *idleReaders) add(evict func()) (stop func()) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.wanting > 0 {
+		timer := time.AfterFunc(idleContended, evict)
+		return func() { timer.Stop() }
+	}
+	timer := time.AfterFunc(idleMax, evict)
+	r.evictions[timer] = struct{}{}
+	return func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		delete(r.evictions, timer)
+		timer.Stop()
+	}
+}
+
+// beginWanting evicts all idle readers, and those that become idle before endWanting.
+func (r *idleReaders) beginWanting() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.wanting++
+	for timer := range r.evictions {
+		if timer.Stop() {
+			timer.Reset(0)
+		}
+		delete(r.evictions, timer)
+	}
+}
+
+func (r *idleReaders) endWanting() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.wanting--
+}
+
+// reservation is a cursor's part of the account.
+type reservation struct {
+	reserved int
+	lacks    int  // the reservation that its next chunk needs, if an attempt has failed
+	readSize int  // of one read from this node's replica
+	took     bool // it has taken a chunk since the last read
+}
+
+// WhileIdle tells that the reader waits for its client, until it calls stop. If the cursor should free
+// its buffer meanwhile, evict is called in a goroutine of its own, and the reader calls Rewind.
+func (c *cursor) WhileIdle(evict func()) (stop func()) {
+	if c.reserved == 0 {
+		return func() {}
+	}
+	return c.client.idle.add(evict)
+}
+
+// NoteUnpacked reports the memory that the reader uses to unpack the current chunk. That exceeds the
+// reservation only if a publisher has understated the size of a sub-batch.
+func (c *cursor) NoteUnpacked(bytes int) {
+	if more := c.bufBytes + bytes - c.reserved; more > 0 {
+		c.client.Account.Add(int64(more))
+		c.reserved += more
+	}
+}
+
+// tryReserve raises the reservation to bytes. If the account is full, it frees the buffer and returns errNoSpace.
+func (c *cursor) tryReserve(bytes int) error {
+	if bytes <= c.reserved {
+		return nil
+	}
+	if !c.client.Account.TryReserve(int64(bytes - c.reserved)) {
+		c.discard()
+		c.lacks = max(c.lacks, bytes)
+		return errNoSpace
+	}
+	c.reserved = bytes
+	return nil
+}
+
+// awaitSpace reserves what the last attempt lacked.
+func (c *cursor) awaitSpace(ctx context.Context) error {
+	if c.lacks == 0 || c.reserved > 0 {
+		return nil
+	}
+	c.client.idle.beginWanting()
+	defer c.client.idle.endWanting()
+	err := c.client.Account.Reserve(ctx, int64(c.lacks))
+	if err == nil {
+		c.reserved = c.lacks
+	}
+	return err
+}
+
+// shouldYield reports whether a cursor should free a buffer that ends with the start of a chunk.
+func (c *cursor) shouldYield() bool {
+	return c.took && (c.client.Account.Waiting() > 0 || c.reserved > 2*readBytes && c.client.Account.UnderPressure())
+}
+
+// fairReadSize returns the size of a read at which the buffers of all cursors fit the account. A buffer
+// has up to two reads.
+func (c *Client) fairReadSize() int {
+	return int(min(max(c.Account.Limit()/2/max(c.cursorCount.Load(), 1), readBytesMin), readBytes))
+}

@@ -1,0 +1,83 @@
+package broker
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"warren/internal/budget"
+	"warren/mq"
+)
+
+// withSmallStreamReads runs a test with the smallest budget, and the account of the first node.
+func withSmallStreamReads(t *testing.T, test func(*testing.T, *streamRig, *budget.Account)) {
+	onTunedStreamRig(t, func(_ int, o *Options) { o.Budget = budget.New(0) }, func(t *testing.T, h *streamRig) {
+		test(t, h, h.nodes[0].Streams.Account)
+	})
+}
+
+func TestStalledReadersOfAStreamDoNotKeepTheAccountFromAHealthyOne(t *testing.T) {
+	withSmallStreamReads(t, func(t *testing.T, h *streamRig, account *budget.Account) {
+		const chunks, chunkBytes = 5, 200 << 10
+		for i := range uint64(chunks) {
+			h.add(2*i, 2, chunkBytes/2)
+		}
+		before := liveHeap()
+		for range 100 {
+			h.consume(0, 1, offsetFirst)
+		}
+		_, _, healthy := h.consume(0, 2*chunks, offsetFirst)
+		<-time.After(time.Second)
+		if got := len(healthy.all()); got != 2*chunks {
+			t.Errorf("the healthy consumer has %d of %d messages", got, 2*chunks)
+		}
+		if used := account.Used(); used > account.Limit()+2*chunkBytes {
+			t.Errorf("the readers reserve %d bytes, and the limit is %d", used, account.Limit())
+		}
+		if grown := liveHeap() - before - 100*chunkBytes/2; grown > 8<<20 {
+			t.Errorf("the readers keep %d KiB beside their deliveries", grown>>10)
+		}
+		<-time.After(5 * time.Second)
+		if used := account.Used(); used != 0 {
+			t.Errorf("idle readers reserve %d bytes", used)
+		}
+	})
+}
+
+func TestChunksLargerThanTheAccountReachEveryReader(t *testing.T) {
+	withSmallStreamReads(t, func(t *testing.T, h *streamRig, account *budget.Account) {
+		h.add(0, 1, 1)
+		h.add(1, 1, int(account.Limit())+1)
+		h.add(2, 1, 1)
+		var all []*inbox
+		for range 4 {
+			s, id, in := h.consume(0, 3, offsetFirst)
+			<-time.After(time.Millisecond)
+			s.Drained(id, 2, 1<<30)
+			all = append(all, in)
+		}
+		for _, in := range all {
+			wantStreamed(t, in, 0, 1, 2)
+		}
+	})
+}
+
+func TestACursorWaitsForTheAccount(t *testing.T) {
+	withSmallStreamReads(t, func(t *testing.T, h *streamRig, account *budget.Account) {
+		h.add(0, 1, 1)
+		c := h.cursor(0, mq.StreamStart{Kind: mq.StartFirst})
+		account.Add(account.Limit())
+		brief, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if _, err := c.Next(brief); err == nil {
+			t.Fatal("the cursor has read although the account is full")
+		}
+		account.Release(account.Limit())
+		if next, err := c.Next(t.Context()); err != nil || next.Header().First != 0 {
+			t.Fatalf("Next after the release: %v", err)
+		}
+		if c.Close(); account.Used() != 0 {
+			t.Errorf("a closed cursor reserves %d bytes", account.Used())
+		}
+	})
+}
