@@ -240,15 +240,14 @@ func (s *subscription) send(ctx context.Context, cursor mq.StreamCursor, next ch
 		return cmp.Or(ctx.Err(), errStalled)
 	}
 	defer c.out.endTurn()
-	var err error
-	if c.out.memory.Account.WithSpace(brief, int64(len(next)), func() {
+	if c.out.memory.Account.WithSpace(ctx, int64(len(next)), func() {
 		if h.Kind == chunk.Content {
 			d.Chunk = convert.AppendDeliver(c.out.buffers.Get(2*len(next)), next)
 			defer c.out.buffers.Put(d.Chunk)
 		}
 		err = c.out.deliver(ctx, &d)
 	}) != nil {
-		return cmp.Or(ctx.Err(), errStalled)
+		return ctx.Err()
 	}
 	if err != nil {
 		return err
