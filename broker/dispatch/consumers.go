@@ -74,7 +74,7 @@ type holder struct {
 	bytes     int
 	withheld  int // of bytes, that it may not use; see Queue.Sent
 
-	seqs    heldList
+	list    heldList
 	counted int // its part of Queue.credit
 
 	queued     bool // in the ring of its level

@@ -11,39 +11,55 @@ const heldSlack = 32
 
 // heldList has the seqs that were checked out to one holder, so that finding them takes no scan of
 // the other holders' messages. It may have duplicates, and seqs that were checked in since.
-type heldList []mq.Seq
+type heldList struct {
+	seqs []mq.Seq
+	head int // the seqs before it were checked in
+}
 
-func (l *heldList) reset() {
-	if *l = (*l)[:0]; cap(*l) > slotsKept {
-		*l = nil
+// checkIn notes that seq is not held any more, and how many others are. Most are checked in
+// oldest first, and then the list needs no packing.
+func (l *heldList) checkIn(seq mq.Seq, held int) {
+	switch {
+	case held > 0:
+		if l.seqs[l.head] == seq {
+			l.head++
+		}
+	case cap(l.seqs) > slotsKept:
+		*l = heldList{}
+	default:
+		l.seqs, l.head = l.seqs[:0], 0
 	}
 }
 
 // listHeld records that seq was checked out to holder i.
 func (q *Queue) listHeld(i int32, seq mq.Seq) {
-	h := &q.holders[i]
-	if h.seqs = append(h.seqs, seq); len(h.seqs) > 2*h.held+heldSlack {
+	l, held := &q.holders[i].list, q.holders[i].held
+	switch l.seqs = append(l.seqs, seq); {
+	case len(l.seqs) <= 2*held+heldSlack:
+	case len(l.seqs)-l.head == held:
+		l.seqs, l.head = append(l.seqs[:0], l.seqs[l.head:]...), 0
+	default:
 		q.packHeld(i)
 	}
 }
 
 // packHeld reduces the list of holder i to the seqs that it holds, in ascending order.
 func (q *Queue) packHeld(i int32) {
-	h := &q.holders[i]
-	held := h.seqs[:0]
-	for _, seq := range h.seqs {
+	l := &q.holders[i].list
+	held := l.seqs[:0]
+	for _, seq := range l.seqs[l.head:] {
 		if q.out.get(seq).of(i) {
 			held = append(held, seq)
 		}
 	}
 	slices.Sort(held)
-	h.seqs = slices.Compact(held)
+	l.seqs, l.head = slices.Compact(held), 0
 }
 
 // eachOf calls f with all that holder i holds, in ascending order. f may check its seq in.
 func (q *Queue) eachOf(i int32, f func(mq.Seq, slot)) {
 	q.packHeld(i)
-	for _, seq := range q.holders[i].seqs {
+	for _, seq := range q.holders[i].list.seqs {
 		f(seq, q.out.get(seq))
 	}
 }

@@ -238,9 +238,8 @@ func (q *Queue) checkIn(seq mq.Seq, s slot) {
 	i, _ := s.held()
 	h := &q.holders[i]
 	q.held--
-	if h.held--; h.held == 0 {
-		h.seqs.reset()
-	}
+	h.held--
+	h.list.checkIn(seq, h.held)
 	if !h.attached {
 		q.loose--
 	}
