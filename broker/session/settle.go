@@ -34,11 +34,10 @@ func (s *Session) Settle(ctx context.Context, st mq.Settlement) error {
 	if st.Confirm != nil {
 		w = outbox.Join(countRanges(st.Held), outbox.Waiter{Confirm: st.Confirm, Tag: st.Tag})
 	}
-	paced := st.Verdict == mq.Discard
 	for rest := st.Held; len(rest) > 0; {
 		n := rangeLength(rest)
-		if o := s.settleRange(st.Verdict, rest[:n], w); paced && o != nil {
-			paced = pace(ctx, &s.rejects, n, func(ctx context.Context) { _ = o.Answered(ctx) })
+		if o := s.settleRange(st.Verdict, rest[:n], w); o != nil && st.Verdict == mq.Discard {
+			s.pace(ctx, &s.rejects, rest[:n], func(ctx context.Context, _ mq.NodeID, _ mq.GroupID) { _ = o.Answered(ctx) })
 		}
 		rest = rest[n:]
 	}
@@ -49,22 +48,25 @@ const (
 	// rangeMax is how many deliveries are settled as one range, and how many a session rejects or
 	// requeues before it waits for their leader.
 	rangeMax = 1 << 13
-	// paceWait bounds that wait, because settlements must proceed without a leader too.
+	// paceWait bounds that wait, because settlements must proceed if the leader hangs.
 	paceWait = time.Second
 )
 
-// pace adds n rejected or requeued messages to a count, and calls wait after every rangeMax. They
-// are cheap to send, but the shard handles them one by one while the work of other clients waits.
-// It returns false if the wait has timed out.
-func pace(ctx context.Context, count *atomic.Int64, n int, wait func(context.Context)) bool {
-	if count.Add(int64(n)) < rangeMax {
-		return true
+// pace adds rejected or requeued messages of one consumer to a count. After every rangeMax it calls
+// wait with their leader, if there is one. They are cheap to send, but the shard handles them one by
+// one while the work of other clients waits.
+func (s *Session) pace(ctx context.Context, count *atomic.Int64, held []mq.Held, wait func(context.Context, mq.NodeID, mq.GroupID)) {
+	if count.Add(int64(len(held))) < rangeMax {
+		return
 	}
 	count.Store(0)
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), paceWait) // a connection that ends has a short deadline
-	defer cancel()
-	wait(ctx)
-	return ctx.Err() == nil
+	h := s.home
+	g := h.tracker.groupOfHeld(h.consumers.get(held[0].Consumer), &held[0])
+	if leader, ok := h.peers.Leader(g); ok {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), paceWait) // a connection that ends has a short deadline
+		defer cancel()
+		wait(ctx, leader.Node, g)
+	}
 }
 
 // rangeLength counts the leading deliveries that have one consumer and consecutive sequence numbers.
@@ -171,7 +173,7 @@ func (s *Session) requeue(ctx context.Context, kind byte, held []mq.Held) {
 	held = slices.SortedFunc(slices.Values(held), func(a, b mq.Held) int {
 		return cmp.Or(cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Seq, b.Seq))
 	})
-	for paced := true; len(held) > 0; {
+	for len(held) > 0 {
 		n := 1
 		for n < min(len(held), returnsMax) && held[n].Queue == held[0].Queue && held[n].Consumer == held[0].Consumer {
 			n++
@@ -179,16 +181,8 @@ func (s *Session) requeue(ctx context.Context, kind byte, held []mq.Held) {
 		c := s.home.consumers.get(held[0].Consumer)
 		s.home.tracker.giveBack(returned{kind, c, held[:n]})
 		c.forgetIfIdle()
-		paced = paced && pace(ctx, &s.requeues, n, func(ctx context.Context) { s.home.tracker.awaitLeader(ctx, c, &held[0]) })
+		s.pace(ctx, &s.requeues, held[:n], s.home.peers.Barrier)
 		held = held[n:]
-	}
-}
-
-// awaitLeader waits until the leader of a delivery's queue, if there is one, has handled the frames sent so far.
-func (t *tracker) awaitLeader(ctx context.Context, c *consumer, d *mq.Held) {
-	g := t.groupOfHeld(c, d)
-	if k, ok := t.peers.Leader(g); ok {
-		t.peers.Barrier(ctx, k.Node, g)
 	}
 }
 

@@ -14,8 +14,8 @@ type silentLane struct{ noLane }
 func (silentLane) Send(mq.NodeID, []byte) bool { return true }
 
 func TestManySettlementsWaitForTheirLeaderButNotForEver(t *testing.T) {
-	const n = 3 * returnsMax
-	for verdict, first := range map[mq.Verdict]int{mq.Discard: rangeMax, mq.Requeue: returnsMax, mq.Ack: n} {
+	const n = 2 * returnsMax
+	for verdict, slice := range map[mq.Verdict]int{mq.Discard: rangeMax, mq.Requeue: returnsMax, mq.Ack: n} {
 		synctest.Test(t, func(t *testing.T) {
 			h := newHome(silentLane{}, Rules{})
 			h.Begin(1, 1)
@@ -29,7 +29,7 @@ func TestManySettlementsWaitForTheirLeaderButNotForEver(t *testing.T) {
 				held = append(held, mq.Held{Consumer: c.id, Group: q.Group, Queue: q.ID, Seq: seq + 1})
 			}
 			go s.Settle(t.Context(), mq.Settlement{Verdict: verdict, Held: held})
-			for _, want := range []int{n - first, 0} {
+			for want := n - slice; want >= 0; want -= slice {
 				synctest.Wait()
 				if _, left := c.prepareResume(); len(left) != want {
 					t.Errorf("verdict %v: %d messages are not sent, want %d", verdict, len(left), want)
