@@ -21,9 +21,10 @@ const (
 	// These two are measured on the run's clock.
 	progressPatience = 20 * time.Second
 	servicePatience  = 15 * time.Second
+	slowdownMax      = 8 // of that clock, which also ends the waits for a peak
 
 	// The nodes may use cpuFactor times the estimated CPU time, and cpuSlack. Idle nodes and the checks use idleShare of a CPU.
-	cpuFactor, cpuSlack, idleShare = 6, 4 * time.Second, 0.05
+	cpuFactor, cpuSlack, idleShare = 6, 4 * time.Second, 0.1
 )
 
 // now returns the time on the run's clock, which omits the time for which the nodes waited for a CPU.
@@ -58,8 +59,7 @@ func (r *run) watchProgress() {
 	seen := map[int]usage{}
 	var progress int64
 	var progressAt time.Duration
-	began := time.Now()
-	for last := began; sleep(r.ctx, clockPeriod); {
+	for last := time.Now(); sleep(r.ctx, clockPeriod); {
 		interval := time.Since(last)
 		last = last.Add(interval)
 		counted, used := interval, time.Duration(0)
@@ -71,13 +71,13 @@ func (r *run) watchProgress() {
 				seen[pid] = now
 			}
 		}
-		r.clock.Add(int64(counted))
+		r.clock.Add(int64(max(counted, min(interval, 2*clockPeriod)/slowdownMax)))
 		if p := r.progress.Load(); p != progress {
 			progress, progressAt = p, r.now()
 		} else if r.now()-progressAt > progressPatience {
 			r.failStalled()
 		}
-		idle := time.Duration(idleShare * float64(r.load.Nodes) * float64(time.Since(began)))
+		idle := time.Duration(idleShare * float64(r.load.Nodes) * float64(r.now()))
 		if total, bound := time.Duration(r.cpu.Add(int64(used))), cpuFactor*r.load.cost()+cpuSlack+idle; total > bound {
 			r.fail("cost", "the nodes have used %.1f s of CPU time for a load that is estimated at %.1f s", total.Seconds(), r.load.cost().Seconds())
 		}
