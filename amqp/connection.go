@@ -242,18 +242,40 @@ func (c *conn) hurry() { c.SetWriteDeadline(time.Now().Add(c.Config.CloseTimeout
 func (c *conn) Close(reason *mq.Error) { c.dismiss(reason, 0, 0) }
 
 // finish has busy channels carry out what came before the end, for CloseTimeout
-// at most: who publishes without confirms hears of nothing but the end.
+// at most. Publishes without confirms get goneMax, because their client cannot repeat them.
 func (c *conn) finish() {
 	defer c.Recover("finish")
 	if c.Context().Err() != nil {
 		return
 	}
 	c.beforeWaiting()
-	defer time.AfterFunc(c.Config.CloseTimeout, func() {
-		c.Cancel()
-		c.hurry() // a channel may wait for the client
-	}).Stop()
-	c.slow.Wait()
+	done := make(chan struct{})
+	go func() {
+		c.slow.Wait()
+		close(done)
+	}()
+	for deadline := time.Now().Add(goneMax); c.Context().Err() == nil; {
+		select {
+		case <-done:
+			return
+		case <-time.After(c.Config.CloseTimeout):
+		}
+		if !c.publishing() || c.Shutdown().Err() != nil || !time.Now().Before(deadline) {
+			c.Cancel()
+		}
+	}
+	c.hurry() // a channel may wait for the client
+	<-done
+}
+
+// publishing reports whether a busy channel has publishes without confirms.
+func (c *conn) publishing() bool {
+	for _, s := range c.slots {
+		if s.publishing.Load() {
+			return true
+		}
+	}
+	return false
 }
 
 // leave ends what the connection had in the broker. When it returns, no
@@ -283,6 +305,10 @@ func (c *conn) leave() {
 // sayLast tells the client that its connection has ended. Its exclusive queues
 // are gone by then: it may declare them again on the next one.
 func (c *conn) sayLast() {
+	if e := c.Dropped(); e != nil && c.askedByIt { // close-ok would hide the loss
+		c.askedByIt = false
+		c.dismissal.CompareAndSwap(nil, &wire.ConnectionClose{ReplyCode: e.Code, ReplyText: e.Error()})
+	}
 	// What is queued has as long to go out as the last words have.
 	if c.askedByIt {
 		c.SetWriteDeadline(time.Now().Add(c.config.LingerTimeout))

@@ -168,13 +168,16 @@ func (s *slot) published() error {
 		if most := c.Config.TxMessageMax; most > 0 && len(ch.tx.publishes) >= most {
 			return mq.Errorf(mq.PreconditionFailed, "transaction has reached the maximum of %d uncommitted publishes", most)
 		}
-		return ch.tx.keep(p)
+		defer s.releaseReservation()
+		return ch.tx.keep(c.Context(), p)
 	}
 	if ch.confirms != nil {
 		p.Confirm, p.Tag = ch.confirms, ch.confirms.next()
 	}
 	if !s.away { // the reader has other channels, whose acks must not wait
 		p.Prompt, p.Waits = true, c.halts
+	} else if ch.confirms == nil {
+		s.publishing.Store(true)
 	}
 	outcome, err := ch.Publish(c.Context(), p)
 	if outcome == mq.Postponed {
@@ -186,6 +189,7 @@ func (s *slot) published() error {
 // publishLater has the broker take the message in hand when it can, while the
 // reader goes on with other channels.
 func (s *slot) publishLater() error {
+	s.publishing.Store(s.ch.confirms == nil)
 	return s.unhurried(func(ctx context.Context) error {
 		p := &s.content.publish
 		p.Prompt, p.Waits = false, nil
@@ -202,6 +206,7 @@ func (s *slot) handedOver(outcome mq.Outcome, err error) error {
 		c.protocol.contents.Put(s.content.pooled)
 	}
 	*p, s.content.pooled = mq.Publish{}, nil // an idle channel keeps no message alive
+	s.releaseReservation()
 	if err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"warren/amqp/wire"
+	"warren/frontend"
 	"warren/mq"
 )
 
@@ -29,21 +30,27 @@ type slot struct {
 	conn   *conn
 	number uint16
 
-	ch      *channel  // nil: not open
-	closing bool      // we sent channel.close and wait for close-ok
-	left    time.Time // when the client closed the channel
-	away    bool      // the baton is not with the reader
-	content assembly
+	ch       *channel  // nil: not open
+	closing  bool      // we sent channel.close and wait for close-ok
+	left     time.Time // when the client closed the channel
+	away     bool      // the baton is not with the reader
+	content  assembly
+	reserved frontend.Reservation // for content
+
+	arriving int64 // bytes of a reserved body that are not read yet; always the reader's
 
 	// class and method name the method in hand: the offender, if there is one.
 	class, method uint16
 
 	busy atomic.Bool // the baton is not with the reader; set by the reader only
-	mu   sync.Mutex  // guards all below
-	room sync.Cond   // on mu: the backlog has shrunk
+	// publishing is set while the slot is busy, once it has met a publish without a confirm.
+	publishing atomic.Bool
+	mu         sync.Mutex // guards all below
+	room       sync.Cond  // on mu: the backlog has shrunk
 	// backlog holds copies of frames, backlogBytes what they count for.
 	backlog      []wire.Frame
 	backlogBytes int
+	reservations []frontend.Reservation // of the content headers that are not handled yet
 }
 
 func newSlot(c *conn, number uint16) *slot {
@@ -63,6 +70,9 @@ func (c *conn) channelFrame(f wire.Frame) {
 	}
 	if c.gathering != nil && (c.gathering != s || !gathers(f)) {
 		c.settleGathered()
+	}
+	if (s.arriving > 0 || f.Type == wire.FrameHeader) && !s.admit(&f) {
+		return
 	}
 	if s.busy.Load() && s.putOff(f) {
 		return
@@ -243,6 +253,7 @@ func (s *slot) handBack(anyway bool) bool {
 	}
 	s.backlog, s.backlogBytes = nil, 0
 	s.away = false
+	s.publishing.Store(false)
 	s.busy.Store(false)
 	s.room.Broadcast()
 	return true
@@ -251,6 +262,7 @@ func (s *slot) handBack(anyway bool) bool {
 // handle runs one frame with the baton in hand.
 func (s *slot) handle(f wire.Frame) {
 	if s.conn.Context().Err() != nil {
+		s.abandon(f)
 		return
 	}
 	if err := s.frame(f); err != nil {
@@ -258,9 +270,18 @@ func (s *slot) handle(f wire.Frame) {
 	}
 }
 
+// abandon discards a frame of a connection that has ended, and reports a publish without a confirm.
+func (s *slot) abandon(f wire.Frame) {
+	if f.Type == wire.FrameHeader && s.ch != nil && s.ch.confirms == nil && s.ch.tx == nil {
+		s.conn.ReportAbandoned()
+	}
+}
+
 // frame runs one frame.
 func (s *slot) frame(f wire.Frame) error {
+	s.takeReservation(f)
 	if s.closing {
+		s.releaseReservation()
 		return s.closingFrame(f)
 	}
 	if f.Type != wire.FrameMethod {
@@ -269,6 +290,7 @@ func (s *slot) frame(f wire.Frame) error {
 		}
 		if s.ch == nil {
 			s.class, s.method = 0, 0
+			s.releaseReservation()
 			return s.unopened(f)
 		}
 		return s.contentFrame(f)
@@ -331,6 +353,7 @@ func (s *slot) fail(err error) {
 	if s.content.stage != stageNone {
 		s.content = assembly{}
 	}
+	s.releaseReservation()
 	s.settleBeforeLeaving()
 	s.closing = true
 	m := &wire.ChannelClose{ReplyCode: e.Code, ReplyText: e.Error(), ClassID: s.class, MethodID: s.method}

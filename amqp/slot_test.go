@@ -134,7 +134,7 @@ func TestWhatWasPublishedBeforeTheEndIsRouted(t *testing.T) {
 	}
 }
 
-func TestAPublishThatIsNotRoutedHoldsUpTheEndForAMomentOnly(t *testing.T) {
+func TestACloseReportsPublishesThatCouldNotBeRouted(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		b := frontendtest.New()
 		b.Postpones = true
@@ -143,8 +143,10 @@ func TestAPublishThatIsNotRoutedHoldsUpTheEndForAMomentOnly(t *testing.T) {
 		publish(c, "q", "1")
 		publish(c, "q", "2")
 		began := time.Now()
-		c.Close()
-		if took := time.Since(began); took != time.Second {
+		c.Send(0, &wire.ConnectionClose{ReplyCode: 200})
+		time.Sleep(29 * time.Second)
+		c.ExpectClose(0, mq.ConnectionForced)
+		if took := time.Since(began); took != 30*time.Second {
 			t.Errorf("closed after %v", took)
 		}
 	})

@@ -15,7 +15,8 @@ type tx struct {
 	publishes []mq.Publish
 	bytes     int
 	settles   []mq.Settlement
-	shown     *uncommitted // of its channel
+	shown     *uncommitted      // of its channel
+	channel   *frontend.Channel // has reserved bytes
 }
 
 // uncommitted is how many messages a transaction has published and settled, for operators.
@@ -23,7 +24,8 @@ type uncommitted struct{ publishes, settlements atomic.Int64 }
 
 // reset begins the next transaction.
 func (t *tx) reset() {
-	*t = tx{shown: t.shown}
+	t.channel.ReleaseTx(t.bytes)
+	*t = tx{shown: t.shown, channel: t.channel}
 	t.shown.publishes.Store(0)
 	t.shown.settlements.Store(0)
 }
@@ -38,7 +40,7 @@ func (s *slot) txSelect() error {
 		if err := s.flushSettlements(); err != nil {
 			return err
 		}
-		s.ch.tx = &tx{shown: &s.ch.uncommitted}
+		s.ch.tx = &tx{shown: &s.ch.uncommitted, channel: s.ch.Channel}
 		s.ch.transactional.Store(true)
 	}
 	s.reply(&wire.TxSelectOk{})
@@ -46,11 +48,15 @@ func (s *slot) txSelect() error {
 }
 
 // keep puts a publish off until the commit.
-func (t *tx) keep(p *mq.Publish) error {
-	t.bytes += len(p.Content) + itemBytes
-	if t.bytes > frontend.TxBytesMax {
+func (t *tx) keep(ctx context.Context, p *mq.Publish) error {
+	bytes := len(p.Content) + itemBytes
+	if t.bytes+bytes > frontend.TxBytesMax {
 		return mq.Errorf(mq.PreconditionFailed, "transaction is larger than %d bytes", frontend.TxBytesMax)
 	}
+	if err := t.channel.ReserveTx(ctx, bytes); err != nil {
+		return err
+	}
+	t.bytes += bytes
 	t.publishes = append(t.publishes, *p)
 	t.shown.publishes.Add(1)
 	*p = mq.Publish{}
@@ -81,6 +87,8 @@ func (s *slot) txCommit() error {
 		return errNotTransactional
 	}
 	return s.unhurried(func(ctx context.Context) error {
+		t.channel.BeginCommit()
+		defer t.channel.EndCommit()
 		err := s.commitPublishes(ctx, t.publishes)
 		if err == nil {
 			err = s.commitSettlements(ctx, t.settles)

@@ -27,19 +27,39 @@ func (c *Conn) Blocked(reason string) { c.setBlocked(true, reason) }
 
 // unblockUnlessAlarm reverses Blocked, unless this node has an alarm.
 func (c *Conn) unblockUnlessAlarm() {
-	if c.blocked.Load() && c.server.alarm.Load() == nil {
+	if c.alarmed.Load() && c.server.alarm.Load() == nil {
 		c.setBlocked(false, "")
 	}
 }
 
-// setBlocked changes the state and notifies the client in one step, so that the client's last
-// notification matches the state.
+// setBlocked records whether an alarm blocks the connection.
 func (c *Conn) setBlocked(blocked bool, reason string) {
-	if c.blocked.Load() == blocked {
+	if c.alarmed.Load() == blocked {
 		return
 	}
 	c.blockMu.Lock()
 	defer c.blockMu.Unlock()
+	c.alarmed.Store(blocked)
+	c.notifyBlockedLocked(reason)
+}
+
+// BeginHold implements mq.HoldListener. The connection is blocked until all holds have ended.
+func (c *Conn) BeginHold(reason string) { c.changeHolds(1, reason) }
+
+// EndHold implements mq.HoldListener.
+func (c *Conn) EndHold() { c.changeHolds(-1, "") }
+
+func (c *Conn) changeHolds(change int, reason string) {
+	c.blockMu.Lock()
+	defer c.blockMu.Unlock()
+	c.holds += change
+	c.notifyBlockedLocked(reason)
+}
+
+// notifyBlockedLocked changes the state and notifies the client in one step, so that the client's last
+// notification matches the state.
+func (c *Conn) notifyBlockedLocked(reason string) {
+	blocked := c.alarmed.Load() || c.holds > 0
 	if n, ok := c.client.(BlockNotifier); c.blocked.Swap(blocked) != blocked && ok {
 		n.NotifyBlocked(blocked, reason)
 	}

@@ -18,6 +18,8 @@ type Channel struct {
 	consumers map[mq.ConsumerID]listedConsumer // guarded by conn.mu, like closed
 	closed    bool
 
+	txBytes atomic.Int64 // see ReserveTx
+
 	sampled                                 atomic.Bool // by EachTraffic
 	published, confirmed, returned, dropped atomic.Uint64
 	delivered, deliveredNoAck, redelivered  atomic.Uint64
@@ -78,6 +80,7 @@ func (ch *Channel) countClosed() bool {
 	}
 	ch.conn.observeLocked(Activity{Kind: ChannelClosed, Channel: ch.number})
 	ch.closed, ch.consumers = true, nil
+	ch.ReleaseTx(int(ch.txBytes.Load()))
 	ch.total.channelsClosed.Add(1)
 	if ch.published.Load() > 0 {
 		ch.total.publishers.Add(-1)

@@ -9,6 +9,7 @@ import (
 	"warren/frontend/entrance"
 	"warren/frontend/spool"
 	"warren/frontend/stamp"
+	"warren/internal/budget"
 	"warren/mq"
 )
 
@@ -30,6 +31,8 @@ type Config struct {
 	// Spool takes the output of clients that do not read; none. A listener that adds layers such as TLS must
 	// have Spool.Listener below them.
 	Spool *spool.Spool
+
+	Budget *budget.Budget // for incoming messages and open transactions; no limit
 
 	Stamps stamp.Options // added to each published message; none
 	Node   string        // this node's name in stamps

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"warren/frontend/spool"
+	"warren/internal/budget"
 	"warren/mq"
 )
 
@@ -43,6 +44,9 @@ type Conn struct {
 	out  output
 	sent atomic.Uint64 // bytes
 
+	publishes *budget.Account
+	intake    intake
+
 	// The handshake sets these. They do not change after Start.
 	info        ConnectionInfo
 	credentials mq.Credentials // without the password
@@ -54,9 +58,12 @@ type Conn struct {
 	outsideAdministrator atomic.Bool // see ConnectionInfo
 	sampled              atomic.Bool // by EachTraffic
 
-	blockMu   sync.Mutex // orders the changes of blocked with their notifications
-	blocked   atomic.Bool
-	onBlocked func(reason string) // Blocked, allocated once
+	blockMu   sync.Mutex  // orders the changes of blocked with their notifications
+	blocked   atomic.Bool // alarmed, or holds > 0
+	alarmed   atomic.Bool
+	holds     int                      // see BeginHold; guarded by blockMu
+	dropped   atomic.Pointer[mq.Error] // see Dropped
+	onBlocked func(reason string)      // Blocked, allocated once
 
 	mu       sync.Mutex // guards the fields below, and the consumers of each Channel
 	client   Client     // set once, by Start
@@ -77,7 +84,7 @@ func newConn(shutdown context.Context, s *Server, config *Config, nc net.Conn, p
 		nc = c.out.spooled
 	}
 	c.in = input{nc: nc, begin: time.Now(), deadline: deadline, quickAck: quickAck(rawSocket(nc))}
-	c.onBlocked = c.Blocked
+	c.onBlocked, c.publishes = c.Blocked, config.Budget.Account(budget.Publishes)
 	c.SetWriteDeadline(deadline)
 	return c
 }
@@ -176,6 +183,7 @@ func (c *Conn) release() {
 	defer c.Recover("close")
 	c.cancel()
 	c.stopHeartbeats()
+	c.releaseAllInput()
 	c.CloseSession()
 }
 

@@ -18,7 +18,8 @@ type input struct {
 	nc          net.Conn
 	received    atomic.Uint64 // bytes
 	interrupted atomic.Bool
-	resumed     bool // by ReadFor: interrupted is ignored
+	reading     atomic.Bool // a read waits for the socket
+	resumed     bool        // by ReadFor: interrupted is ignored
 
 	deadline time.Time // of the handshake or of ReadFor; zero while heartbeats limit reads
 	applied  time.Time // the deadline that the socket has
@@ -51,7 +52,12 @@ func (c *Conn) Read(b []byte) (int, error) {
 	if in.deadline.IsZero() && in.timeout > 0 {
 		in.readingSince.Store(1 + int64(time.Since(in.begin)))
 	}
+	if len(b) > contendedReadBytes && c.InputContended() {
+		b = b[:contendedReadBytes]
+	}
+	in.reading.Store(true)
 	n, err := in.nc.Read(b)
+	in.reading.Store(false)
 	in.readingSince.Store(0)
 	in.small = n < smallRead
 	c.server.count.bytesReceived.Add(uint64(n))

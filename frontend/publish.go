@@ -10,9 +10,6 @@ import (
 	"warren/mq"
 )
 
-// TxBytesMax is how much memory the uncommitted messages of a channel may take.
-const TxBytesMax = 64 << 20
-
 // Intercept checks the size of an incoming message and returns its encoded properties with the
 // configured stamps. A protocol calls it for each message, before it allocates the content.
 func (c *Conn) Intercept(properties []byte, bodyBytes uint64) ([]byte, error) {
@@ -55,7 +52,13 @@ func (ch *Channel) PublishStaged(ctx context.Context, p *mq.Publish) (mq.Outcome
 	if p.Waits == nil {
 		p.Waits = c.onBlocked
 	}
+	if p.Confirm == nil {
+		p.Confirm, p.Unconfirmed = unconfirmed{c}, true
+	}
 	outcome, err := c.session.Publish(ctx, p)
+	if err != nil && p.Unconfirmed && ctx.Err() != nil {
+		c.ReportAbandoned()
+	}
 	if outcome != mq.Postponed {
 		c.unblockUnlessAlarm()
 	}

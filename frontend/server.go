@@ -13,6 +13,7 @@ import (
 
 	"warren/frontend/entrance"
 	"warren/frontend/wheel"
+	"warren/internal/budget"
 	"warren/mq"
 )
 
@@ -26,15 +27,19 @@ type Protocol interface {
 
 // Server accepts and tracks the client connections of a node, on any number of listeners.
 type Server struct {
-	broker Broker
-	config atomic.Pointer[Config]
-	log    *slog.Logger
-	count  counters
-	nextID atomic.Uint64
-	alarm  atomic.Pointer[string]   // why publishers are blocked, or nil
-	drain  atomic.Pointer[mq.Error] // why clients are refused, or nil
-	door   entrance.Door
-	wheel  wheel.Wheel // runs heartbeats
+	broker  Broker
+	config  atomic.Pointer[Config]
+	log     *slog.Logger
+	count   counters
+	nextID  atomic.Uint64
+	alarm   atomic.Pointer[string]   // why publishers are blocked, or nil
+	drain   atomic.Pointer[mq.Error] // why clients are refused, or nil
+	door    entrance.Door
+	dropLog dropLog
+	wheel   wheel.Wheel     // runs heartbeats
+	spare   *budget.Account // see spareBytes
+
+	commitsBegun, commitsEnded atomic.Uint64 // of transactions
 
 	mu    sync.Mutex         // guards the next two
 	conns map[string][]*Conn // past the handshake, by name
@@ -43,7 +48,7 @@ type Server struct {
 
 // New returns a Server for a broker. It starts no goroutine.
 func New(b Broker, c Config, log *slog.Logger) *Server {
-	s := &Server{broker: b, log: log, conns: map[string][]*Conn{}, ended: map[string]Traffic{}}
+	s := &Server{broker: b, log: log, spare: budget.NewAccount(spareBytes), conns: map[string][]*Conn{}, ended: map[string]Traffic{}}
 	s.Configure(c)
 	return s
 }

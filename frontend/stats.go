@@ -11,6 +11,7 @@ type Stats struct {
 	Published, PublishedConfirm             uint64 // messages; the latter are those of the former on confirm channels
 	Confirmed, Rejected                     uint64 // messages on confirm channels
 	Returned, UnroutableDropped             uint64
+	UnconfirmedDropped                      uint64 // publishes without a confirm that a failure dropped
 	DeliveredAutoAck, DeliveredManualAck    uint64 // to consumers
 	GotAutoAck, GotManualAck, GetEmpty      uint64 // basic.get
 	Redelivered                             uint64 // of all of these
@@ -39,6 +40,7 @@ type counters struct {
 	published                               [len(SizeBounds) + 1]atomic.Uint64 // by size
 	confirmed, rejected                     atomic.Uint64
 	returned, unroutableDropped             atomic.Uint64
+	unconfirmedDropped                      atomic.Uint64
 	deliveredAutoAck, deliveredManualAck    atomic.Uint64
 	gotAutoAck, gotManualAck, getEmpty      atomic.Uint64
 	redelivered                             atomic.Uint64
@@ -59,7 +61,7 @@ func (s *Server) Stats() Stats {
 		ConnectionsOpened: n.connectionsOpened.Load(), ConnectionsClosed: connClosed,
 		ChannelsOpened: n.channelsOpened.Load(), ChannelsClosed: chClosed,
 		PublishedConfirm: n.publishedConfirm.Load(), Confirmed: n.confirmed.Load(), Rejected: n.rejected.Load(),
-		Returned: n.returned.Load(), UnroutableDropped: n.unroutableDropped.Load(),
+		Returned: n.returned.Load(), UnroutableDropped: n.unroutableDropped.Load(), UnconfirmedDropped: n.unconfirmedDropped.Load(),
 		DeliveredAutoAck: n.deliveredAutoAck.Load(), DeliveredManualAck: n.deliveredManualAck.Load(),
 		GotAutoAck: n.gotAutoAck.Load(), GotManualAck: n.gotManualAck.Load(), GetEmpty: n.getEmpty.Load(),
 		Redelivered: n.redelivered.Load(),

@@ -80,6 +80,7 @@ var nodeMetrics = append(messageRows(), []metric{
 	{"rabbitmq_global_messages_redelivered_total", counter, "", "Messages redelivered", byQueueType, func(s *api.Stats) float64 { return float64(s.Redelivered) }},
 	{"rabbitmq_global_messages_acknowledged_total", counter, "", "Messages acknowledged by consumers", byQueueType, func(s *api.Stats) float64 { return float64(s.Acknowledged) }},
 	{"warren_messages_refused_total", counter, "", "Publishes rejected because a queue was full, counted once per queue", nil, func(s *api.Stats) float64 { return float64(s.Refused) }},
+	{"warren_unconfirmed_publishes_dropped_total", counter, "", "Messages published without a confirm or receipt that a failure may have dropped", nil, func(s *api.Stats) float64 { return float64(s.UnconfirmedDropped) }},
 	{"warren_messages_deduplicated_total", counter, "", "Duplicate messages dropped by deduplication, counted once per queue", nil, func(s *api.Stats) float64 { return float64(s.Deduplicated) }},
 	{"warren_deliveries_recalled_total", counter, "", "Deliveries requeued because the consumer did not acknowledge them in time", nil, func(s *api.Stats) float64 { return float64(s.Recalled) }},
 	{"warren_dead_letters_dropped_total", counter, "", "Dead-lettered or delayed messages that were lost because no queue accepted them", nil, func(s *api.Stats) float64 { return float64(s.LettersDropped) }},

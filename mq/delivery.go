@@ -65,6 +65,9 @@ type Publish struct {
 	// It is called only if Publish returned Pending.
 	Confirm Confirmer
 	Tag     uint64
+	// Unconfirmed states that the client expects no outcome. The broker then holds the message for as long
+	// as a leader is missing, and tells Confirm about that if it is a HoldListener. Confirm must be set.
+	Unconfirmed bool
 	// Waits, if set, is called with the reason before Publish blocks for a memory or disk alarm,
 	// at most once per call. It may call the session.
 	Waits func(reason string)
@@ -98,6 +101,13 @@ func (o Outcome) Nacked() bool { return o == Rejected || o == Refused || o == Go
 // It must not block or call the session.
 type Confirmer interface {
 	Confirm(tag uint64, o Outcome)
+}
+
+// HoldListener hears when the broker holds a publisher's messages for lack of a leader. One EndHold follows
+// each BeginHold, and holds may overlap. The methods must not block or call the session.
+type HoldListener interface {
+	BeginHold(reason string)
+	EndHold()
 }
 
 // NoCredit as ConsumeSpec.Credit suspends the deliveries to a consumer.

@@ -44,15 +44,16 @@ const FeatureLevel = meta.LevelNewest
 
 // Timing of a node's own work.
 const (
-	openEvery    = 100 * time.Millisecond // how often the metadata is asked for groups to open
-	tendEvery    = time.Second            // how often members, leaders and incarnations are reconciled
-	sweepEvery   = time.Minute
-	handOverWait = 3 * time.Second // for leaderships, when the node stops
-	leaveWait    = time.Second     // for the end of its incarnation; the others also detect it
-	clientsWait  = 5 * time.Second // for connections to end
-	loansWait    = 3 * time.Second // for other nodes to fetch the large messages of their clients
-	closeWait    = 10 * time.Second
-	pollEvery    = 50 * time.Millisecond // for the conditions of the start
+	openEvery     = 100 * time.Millisecond // how often the metadata is asked for groups to open
+	tendEvery     = time.Second            // how often members, leaders and incarnations are reconciled
+	sweepEvery    = time.Minute
+	handOverWait  = 3 * time.Second // for leaderships, when the node stops
+	leaveWait     = time.Second     // for the end of its incarnation; the others also detect it
+	clientsWait   = 5 * time.Second // for connections to end
+	publishesWait = 3 * time.Second // for the results of publishes without confirms
+	loansWait     = 3 * time.Second // for other nodes to fetch the large messages of their clients
+	closeWait     = 10 * time.Second
+	pollEvery     = 50 * time.Millisecond // for the conditions of the start
 )
 
 // Node assembles, starts and stops the parts of one Warren node.
@@ -339,6 +340,7 @@ func (n *Node) stop(stopClients func(), ended <-chan struct{}) {
 	case <-time.After(clientsWait):
 		n.slog.Warn("timed out waiting for client connections to close")
 	}
+	n.broker.FinishPublishes(within(publishesWait))
 	n.broker.AwaitLoans(within(loansWait))
 	n.broker.Close()
 	n.raftMembers.EndIncarnation(within(leaveWait))

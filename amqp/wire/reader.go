@@ -220,6 +220,13 @@ func (r *Reader) makeRoom(want int) {
 	}
 }
 
+// Shrink makes the buffer as small as its unread bytes allow. Earlier frames stay valid.
+func (r *Reader) Shrink() {
+	if n := max(r.Buffered(), bufferBytesMin); n < len(r.buf) {
+		r.resize(n)
+	}
+}
+
 func (r *Reader) resize(n int) {
 	buf := make([]byte, n)
 	r.end = copy(buf, r.buf[r.start:r.end])

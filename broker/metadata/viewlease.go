@@ -100,7 +100,12 @@ func (l *ViewLease) Use() (ok, sure bool) {
 // without a lease: an answer to a question that was asked later says as much,
 // however long it took. It gives up with ErrNoView when the leader has been silent
 // for peer.AnswerDeadline, at once if that has passed.
-func (l *ViewLease) Await(ctx context.Context) error {
+func (l *ViewLease) Await(ctx context.Context) error { return l.await(ctx, true) }
+
+// AwaitWithoutDeadline is Await that gives up only when ctx ends.
+func (l *ViewLease) AwaitWithoutDeadline(ctx context.Context) error { return l.await(ctx, false) }
+
+func (l *ViewLease) await(ctx context.Context, deadline bool) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.startKeeping()
@@ -112,7 +117,10 @@ func (l *ViewLease) Await(ctx context.Context) error {
 		if ok, _ := l.Holds(); ok || l.answered > came {
 			return nil
 		}
-		left := l.heard + peer.AnswerDeadline - l.now()
+		left := peer.AnswerDeadline
+		if deadline {
+			left += l.heard - l.now()
+		}
 		if left <= 0 {
 			return ErrNoView
 		}

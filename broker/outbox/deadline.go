@@ -12,52 +12,48 @@ import (
 // group has lost its majority. It means that nobody knows. The batch stays in
 // the outbox under its number, is sent to the next leader, and is committed
 // then, but of that nobody is told: a waiter is told once.
+// A publisher without confirms could not be told, so its messages have no deadline.
 
-// mark is what was in an outbox at a look.
+// mark records when a look took place. The waiters that were present have a lower number.
 type mark struct {
-	at                time.Time
-	messages, settles reach
-	large             uint64 // the last that was in line to go in parts
+	at     time.Time
+	number uint32
 }
 
-// reach is how far something goes: all batches before seq, and so many waiters of the
-// one that is to get that number.
-type reach struct {
-	seq     uint64
-	waiters int
-}
-
-// of is the part of a batch's waiters that is within reach.
-func (r reach) of(seq uint64, ws []Waiter) []Waiter {
-	switch {
-	case seq < r.seq:
-		return ws
-	case seq == r.seq:
-		return ws[:min(r.waiters, len(ws))]
+// watch starts the looks, and returns w with its time of arrival. Runs with mu held, for each
+// waiter: it must cost next to nothing.
+func (b *Sender) watch(w Waiter) Waiter {
+	w.look = b.lookCount
+	if b.stalled {
+		b.reportStall(w)
 	}
-	return nil
-}
-
-// watch begins to look. Runs with mu held, for each waiter: it must cost next
-// to nothing.
-func (b *Sender) watch() {
 	if b.looking {
-		return
+		return w
 	}
 	b.looking = true
 	if b.looks == nil {
 		b.looks = time.AfterFunc(peer.LookEvery, func() { b.look(time.Now()) })
-		return
+	} else {
+		b.looks.Reset(peer.LookEvery)
 	}
-	b.looks.Reset(peer.LookEvery)
+	return w
+}
+
+// noteAnswer records that a leader makes progress. Runs with mu held.
+func (b *Sender) noteAnswer() {
+	b.heard, b.silent = true, false
+	b.endStall()
 }
 
 // look gives up the waiters that were there an peer.AnswerDeadline ago, if no leader
 // has answered since, and goes on looking while anything is unanswered.
 func (b *Sender) look(now time.Time) {
 	b.mu.Lock()
+	b.lookCount++
 	if b.heard || b.ended {
 		b.marks, b.heard = nil, false
+	} else if b.owed > 0 {
+		b.beginStall()
 	}
 	var late mark
 	for len(b.marks) > 0 && now.Sub(b.marks[0].at) >= peer.AnswerDeadline {
@@ -67,10 +63,13 @@ func (b *Sender) look(now time.Time) {
 	if b.silent {
 		b.capacity.Broadcast()
 	}
-	over := append(b.giveUp(late), b.giveUpLarge(late)...)
-	b.looking = !b.ended && len(b.window)+b.size()+len(b.large.waiting) > 0
+	var over []Waiter
+	if late.number > 0 {
+		over = b.takeWaiters(func(w *Waiter) bool { return !w.Patient && !w.Unconfirmed && w.look < late.number })
+	}
+	b.looking = !b.ended && len(b.window)+b.owed+len(b.large.waiting) > 0
 	if b.looking {
-		b.marks = append(b.marks, mark{now, reach{b.next, len(b.messageWait)}, reach{b.next, len(b.settleWait)}, b.large.last})
+		b.marks = append(b.marks, mark{now, b.lookCount})
 		b.looks.Reset(peer.LookEvery)
 	} else {
 		b.marks = nil
@@ -79,31 +78,18 @@ func (b *Sender) look(now time.Time) {
 	tell(over, mq.Rejected)
 }
 
-// giveUp takes out the waiters that a mark names. Runs with mu held.
-func (b *Sender) giveUp(late mark) (over []Waiter) {
-	take := func(seq uint64, x *batch) {
-		for _, ws := range [][]Waiter{late.messages.of(seq, x.messageWait), late.settles.of(seq, x.settleWait)} {
-			for i, w := range ws {
-				if w.Confirm != nil && !w.Patient {
-					over = append(over, w)
+// takeWaiters removes and returns the waiters that match. Their messages stay in their batches, but one
+// that still waits to go in parts is dropped. Runs with mu held.
+func (b *Sender) takeWaiters(match func(*Waiter) bool) (taken []Waiter) {
+	b.eachBatch(func(x *batch) {
+		for _, ws := range [][]Waiter{x.messageWait, x.settleWait} {
+			for i := range ws {
+				if ws[i].Confirm != nil && match(&ws[i]) {
+					taken = append(taken, ws[i])
 					ws[i] = Waiter{}
 				}
 			}
 		}
-	}
-	for i := range b.window {
-		take(b.window[i].seq, &b.window[i].batch)
-	}
-	take(b.next, &b.batch)
-	return over
-}
-
-// renumberMarks notes that the settlements have gone alone: the messages that have
-// gathered get the next number. Runs with mu held.
-func (b *Sender) renumberMarks() {
-	for i := range b.marks {
-		if m := &b.marks[i].messages; m.seq == b.next-1 {
-			m.seq = b.next
-		}
-	}
+	})
+	return append(taken, b.giveUpLarge(match)...)
 }

@@ -36,7 +36,7 @@ const (
 // (deadLettersInFlightBytes); so the line needs none.
 type partsQueue struct {
 	waiting []*largeMessage
-	last    uint64 // number of the newest
+	last    uint64 // how many have been in line
 	owed    int    // bytes that have not been put into batches
 	busy    int    // parts that are unanswered
 	// forwarded is how many of those waiting Sender.Forward has put there.
@@ -47,7 +47,6 @@ type partsQueue struct {
 
 // largeMessage is a message that goes in parts, or one that comes after such a one.
 type largeMessage struct {
-	number    uint64     // counted from 1
 	content   mq.Content // nil if it is not large: then end has it
 	queues    []mq.QueueID
 	at        int    // up to here it has been put into batches
@@ -95,7 +94,7 @@ func (b *Sender) enqueueLarge(ctx context.Context, m *Message, w Waiter) error {
 func (b *Sender) line(m *Message, w Waiter) *largeMessage {
 	l := &b.large
 	l.last++
-	x := &largeMessage{number: l.last, queues: m.Queues, w: w}
+	x := &largeMessage{queues: m.Queues, w: w}
 	if l.takes(m) {
 		x.content = m.Content
 		x.end = queue.AppendWhole(nil, len(m.Content), len(m.Content.Body()), appendMessage(nil, m, nil))
@@ -106,7 +105,7 @@ func (b *Sender) line(m *Message, w Waiter) *largeMessage {
 	l.waiting = append(l.waiting, x)
 	l.owed += len(x.content)
 	if w.Confirm != nil {
-		b.watch()
+		x.w = b.watch(w)
 	}
 	return x
 }
@@ -134,11 +133,10 @@ func (b *Sender) feed() {
 	}
 }
 
-// giveUpLarge takes out the messages that were in line at a mark and that
-// somebody waits for who does not wait for as long as it takes. Runs with mu held.
-func (b *Sender) giveUpLarge(late mark) (over []Waiter) {
+// giveUpLarge takes out the messages in line whose waiters match. Runs with mu held.
+func (b *Sender) giveUpLarge(match func(*Waiter) bool) (over []Waiter) {
 	for _, x := range slices.Clone(b.large.waiting) {
-		if x.number <= late.large && x.w.Confirm != nil && !x.w.Patient {
+		if x.w.Confirm != nil && match(&x.w) {
 			over = append(over, x.w)
 			b.large.remove(x)
 		}

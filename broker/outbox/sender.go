@@ -7,6 +7,7 @@ import (
 
 	"warren/broker/peer"
 	"warren/fsm/queue"
+	"warren/internal/budget"
 	"warren/internal/fields"
 	"warren/internal/pipeline"
 	"warren/internal/tuning"
@@ -17,7 +18,11 @@ import (
 const (
 	// outboxBytes is how much a group may owe answers for before publishers wait.
 	outboxBytes = 8 << 20
-	// batchBytes is when a batch is sent although others are in flight.
+	// guaranteedBytes is how much it may owe even while the node's budget for outboxes is used up.
+	// Groups without a leader therefore cannot stop the others.
+	guaranteedBytes = 64 << 10
+	// batchBytes is when a batch is complete, and is sent although others are in flight. Its messages
+	// and its settlements each exceed it by at most one operation, so every batch fits a frame.
 	batchBytes = 256 << 10
 	// operationBytes is what a batch says of a usual message beside its content.
 	operationBytes = 128
@@ -63,11 +68,13 @@ type Sender struct {
 	term     uint64
 	next     uint64        // number of the next batch
 	batch                  // gathering
+	queued   []batch       // complete batches of messages that wait for a number, in order
 	window   []sentBatch   // not all answered, in order
 	busy     int           // how many of them hold messages, and not only parts of one
 	took     time.Duration // from sending one of those to its answer
 	path     pipeline.Path // to the leader
-	owed     int           // bytes gathering and in the window
+	owed     int           // bytes gathering, queued and in the window; charge changes it
+	memory   budget.Meter  // the same bytes, in the node's budget
 	large    partsQueue
 	losses   uint64               // how often all unanswered messages were dropped
 	free     [][]Waiter           // emptied slices to use again
@@ -75,12 +82,15 @@ type Sender struct {
 	holds    map[mq.QueueID]*hold // queues that are about to leave the group; nil if none ever were
 	gone     map[mq.QueueID]bool  // queues that have, or that are expected and have not come
 
-	looking bool        // a timer will look for waiters whose time is over
-	looks   *time.Timer // that timer, once there was need of it
-	heard   bool        // a leader has answered since the last look
-	silent  bool        // none has for peer.AnswerDeadline
-	behind  uint64      // how far the group was when it last missed batches
-	marks   []mark      // of earlier looks, oldest first; at most peer.AnswerDeadline / peer.LookEvery + 1
+	stalled   bool                         // no leader has answered since the look before the last
+	listeners map[mq.HoldListener]struct{} // those that were told of the stall
+	lookCount uint32                       // looks so far
+	looking   bool                         // a timer will look for waiters whose time is over
+	looks     *time.Timer                  // that timer, once there was need of it
+	heard     bool                         // a leader has answered since the last look
+	silent    bool                         // none has for peer.AnswerDeadline
+	behind    uint64                       // how far the group was when it last missed batches
+	marks     []mark                       // of earlier looks, oldest first; at most peer.AnswerDeadline / peer.LookEvery + 1
 }
 
 // batch is settlements and messages. They are apart because settlements can go
@@ -90,8 +100,9 @@ type batch struct {
 	settleWait  []Waiter
 	messages    []byte
 	messageWait []Waiter
-	count       uint32 // of messages
-	parts       int    // of messages that go in parts
+	count       uint32    // of messages
+	parts       int       // of messages that go in parts
+	since       time.Time // when its first operation was added
 }
 
 func (b *batch) size() int { return len(b.settles) + len(b.messages) }
@@ -153,7 +164,7 @@ type Message struct {
 func (b *Sender) Enqueue(ctx context.Context, m *Message, w Waiter) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.owed >= b.limits.outboxBytes {
+	if b.full() {
 		if err := b.awaitCapacity(ctx, w); err != nil {
 			return err
 		}
@@ -170,6 +181,21 @@ func (b *Sender) Enqueue(ctx context.Context, m *Message, w Waiter) error {
 		return b.enqueueLarge(ctx, m, w)
 	}
 	return b.put(m, w)
+}
+
+// full reports whether publishers must wait. The outbox then owes something, so its own next result
+// ends the wait, whatever other outboxes do. Runs with mu held.
+func (b *Sender) full() bool {
+	return b.owed >= b.limits.outboxBytes || b.owed >= guaranteedBytes && b.memory.Account.Full()
+}
+
+// charge changes the bytes that are owed. Runs with mu held.
+func (b *Sender) charge(bytes int) {
+	if b.owed += bytes; bytes >= 0 {
+		b.memory.Add(int64(bytes))
+	} else {
+		b.memory.Release(int64(-bytes))
+	}
 }
 
 // Forward is enqueue that never waits; its callers have a bound of their own.
@@ -194,7 +220,7 @@ func (b *Sender) Forward(m *Message, w Waiter) error {
 func (b *Sender) Offer(m *Message) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.owed+b.large.owed < b.limits.outboxBytes && !b.elsewhere(m.Queues) && b.put(m, Waiter{}) == nil
+	return b.owed+b.large.owed < b.limits.outboxBytes && !b.full() && !b.elsewhere(m.Queues) && b.put(m, Waiter{}) == nil
 }
 
 // put runs with mu held.
@@ -249,8 +275,7 @@ func appendPast(dst []byte, m *Message) []byte {
 func (b *Sender) awaitMessage(w Waiter) {
 	if w.Confirm != nil {
 		w.message = b.count
-		b.messageWait = append(b.messageWait, w)
-		b.watch()
+		b.messageWait = append(b.messageWait, b.watch(w))
 	}
 	b.count++
 }
@@ -285,17 +310,52 @@ func (b *Sender) settle(q mq.QueueID, s Settled) {
 		b.settles = queue.AppendSettle(b.settles, q, s.First, s.Last)
 	}
 	if s.W.Confirm != nil {
-		b.settleWait = append(b.settleWait, s.W)
-		b.watch()
+		b.settleWait = append(b.settleWait, b.watch(s.W))
 	}
 	b.added(before)
 }
 
+// added accounts for an operation, and completes the gathering batch if it is large enough. Runs with mu held.
 func (b *Sender) added(before int) {
-	b.owed += b.size() - before
-	if b.size() >= b.limits.batchBytes {
-		b.send(true)
+	if before == 0 {
+		b.since = time.Now()
 	}
+	b.charge(b.size() - before)
+	if b.size() < b.limits.batchBytes {
+		return
+	}
+	b.send(true)
+	if len(b.messages) >= b.limits.batchBytes {
+		b.queued = append(b.queued, b.takeMessages())
+	}
+	if len(b.settles) >= batchBytes {
+		b.sealOne()
+	}
+}
+
+// takeMessages removes the messages from the gathering batch. Runs with mu held.
+func (b *Sender) takeMessages() batch {
+	x := batch{messages: b.messages, messageWait: b.messageWait, count: b.count, parts: b.parts, since: b.since}
+	b.messages, b.messageWait, b.count, b.parts = nil, nil, 0, 0
+	if n := len(b.free); n > 0 {
+		b.messageWait, b.free = b.free[n-1], b.free[:n-1]
+	}
+	b.usual = min(len(x.messages), 3*b.limits.batchBytes/2)
+	return x
+}
+
+// hasUnsentMessages reports whether some messages have no batch number yet. Runs with mu held.
+func (b *Sender) hasUnsentMessages() bool { return len(b.messages) > 0 || len(b.queued) > 0 }
+
+// eachBatch calls f for all batches, the oldest first. Runs with mu held.
+func (b *Sender) eachBatch(f func(*batch)) {
+	for i := range b.window {
+		f(&b.window[i].batch)
+	}
+	for i := range b.queued {
+		f(&b.queued[i])
+	}
+	f(&b.batch)
 }
 
 // Flush sends what has gathered unless enough is in flight; then the next
@@ -307,7 +367,7 @@ func (b *Sender) Flush() {
 }
 
 // SendAll sends what has gathered, however much is in flight: all settlements,
-// and the messages if there may be one more batch with messages.
+// and as many batches with messages as may be unanswered.
 func (b *Sender) SendAll() {
 	b.mu.Lock()
 	b.seal()
@@ -316,8 +376,11 @@ func (b *Sender) SendAll() {
 
 // send makes a batch of what has gathered and sends it. Runs with mu held.
 func (b *Sender) send(full bool) {
+	for len(b.queued) > 0 && len(b.window) < b.limits.batchesMax {
+		b.sealOne()
+	}
 	if len(b.window) < b.limits.batchesMax && (full || len(b.messages) == 0 || b.busy < b.most()) {
-		b.seal()
+		b.sealOne()
 	}
 }
 
@@ -334,27 +397,34 @@ func (b *Sender) most() int {
 
 // seal is SendAll. Runs with mu held.
 func (b *Sender) seal() {
-	s := sentBatch{seq: b.next, batch: batch{settles: b.settles, settleWait: b.settleWait}}
-	b.settles, b.settleWait = nil, nil
-	if len(b.messages) > 0 && b.busy < b.limits.batchesMax {
-		s.messages, s.messageWait, s.count, s.parts = b.messages, b.messageWait, b.count, b.parts
-		b.batch = batch{}
-		if s.count > 0 { // nothing can be refused of parts, and nobody waits for one
-			b.busy++
-			s.sent = time.Now()
-		}
-		if n := len(b.free); n > 0 {
-			b.messageWait, b.free = b.free[n-1], b.free[:n-1]
-		}
-		b.usual = min(len(s.messages), 3*b.limits.batchBytes/2)
+	for len(b.queued) > 0 && b.busy < b.limits.batchesMax {
+		b.sealOne()
 	}
+	b.sealOne()
+}
+
+// sealOne numbers and sends one batch. It has all settlements, and the oldest unsent messages if one more
+// batch with messages may be unanswered. Runs with mu held.
+func (b *Sender) sealOne() {
+	s := sentBatch{seq: b.next, batch: batch{since: b.since}}
+	switch {
+	case b.busy >= b.limits.batchesMax:
+	case len(b.queued) > 0:
+		s.batch, b.queued[0] = b.queued[0], batch{}
+		b.queued = b.queued[1:]
+	case len(b.messages) > 0:
+		s.batch = b.takeMessages()
+	}
+	s.settles, s.settleWait = b.settles, b.settleWait
+	b.settles, b.settleWait = nil, nil
 	if s.size() == 0 {
 		return
 	}
-	b.next++
-	if len(b.messages) > 0 {
-		b.renumberMarks()
+	if s.count > 0 { // nothing can be refused of parts, and nobody waits for one
+		b.busy++
+		s.sent = time.Now()
 	}
+	b.next++
 	b.window = append(b.window, s)
 	b.transmit(&s)
 }
@@ -416,7 +486,8 @@ func (b *Sender) Missed(term uint64, last uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if last > b.behind { // else the leader is there, and nothing moves
-		b.behind, b.heard, b.silent = last, true, false
+		b.behind = last
+		b.noteAnswer()
 	}
 	if term == b.term {
 		b.resend(last)
@@ -431,7 +502,7 @@ func (b *Sender) Result(seq uint64, code queue.Code, refused []queue.Span) {
 		return
 	}
 	b.mu.Lock()
-	b.heard, b.silent = true, false
+	b.noteAnswer()
 	done := b.answer(seq, refused)
 	b.feed()
 	b.send(false)
@@ -478,7 +549,7 @@ func (b *Sender) answer(seq uint64, refused []queue.Span) (done []sentBatch) {
 
 // forget takes a batch out of what is owed. Runs with mu held.
 func (b *Sender) forget(s *sentBatch) {
-	b.owed -= s.size()
+	b.charge(-s.size())
 	b.large.busy -= s.parts
 	if s.count > 0 {
 		b.busy--
@@ -527,9 +598,12 @@ func (b *Sender) End(o mq.Outcome) {
 		return
 	}
 	b.ended = true
-	all := append(b.window, sentBatch{batch: b.batch})
+	var all []batch
+	b.eachBatch(func(x *batch) { all = append(all, *x) })
 	lined := b.endLarge()
-	b.window, b.batch, b.owed = nil, batch{}, 0
+	b.window, b.queued, b.batch = nil, nil, batch{}
+	b.charge(-b.owed)
+	b.endStall()
 	holds := b.holds
 	b.holds = nil
 	if b.looks != nil {

@@ -11,6 +11,7 @@ import (
 	"warren/broker/peer"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
+	"warren/internal/budget"
 	"warren/internal/fields"
 	"warren/internal/tuning"
 	"warren/mq"
@@ -23,6 +24,7 @@ type Set struct {
 	peers    *peer.Peers
 	meta     *metadata.Replica
 	limits   tuning.Limits
+	account  *budget.Account
 	resuming sync.Locker
 
 	mu      sync.RWMutex
@@ -30,8 +32,8 @@ type Set struct {
 }
 
 // NewSet returns an empty Set. The caller holds resuming while it handles a leader's announcement.
-func NewSet(peers *peer.Peers, m *metadata.Replica, l tuning.Limits, resuming sync.Locker) *Set {
-	return &Set{peers: peers, meta: m, limits: l, resuming: resuming, senders: map[mq.GroupID]*Sender{}}
+func NewSet(peers *peer.Peers, m *metadata.Replica, l tuning.Limits, a *budget.Account, resuming sync.Locker) *Set {
+	return &Set{peers: peers, meta: m, limits: l, account: a, resuming: resuming, senders: map[mq.GroupID]*Sender{}}
 }
 
 // Get returns a group's Sender, or nil.
@@ -62,6 +64,7 @@ func (s *Set) Open(g mq.GroupID) (*Sender, error) {
 	}
 	o := New(g, Origin{Node: number, Incarnation: id}, s.peers, func() bool { return s.meta.View().Level() >= meta.LevelParts })
 	o.Tune(s.limits)
+	o.memory.Account = s.account
 	if k, ok := s.peers.Leader(g); ok {
 		o.Lead(k.Node, k.Term)
 	}
@@ -89,12 +92,15 @@ func (s *Set) Forget(q mq.QueueID) {
 	}
 }
 
+func (s *Set) all() []*Sender {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return slices.Collect(maps.Values(s.senders))
+}
+
 // Bytes returns the size of all batches that await a result.
 func (s *Set) Bytes() (bytes int) {
-	s.mu.RLock()
-	all := slices.Collect(maps.Values(s.senders))
-	s.mu.RUnlock()
-	for _, o := range all {
+	for _, o := range s.all() {
 		bytes += o.Owes()
 	}
 	return bytes

@@ -62,9 +62,11 @@ func (b *Sender) dropFrom(i int) (waiters []Waiter) {
 	for ; i < len(b.window); i++ {
 		waiters = append(waiters, b.empty(&b.window[i])...)
 	}
-	waiters = append(append(waiters, b.settleWait...), b.messageWait...)
-	b.owed -= b.size()
-	b.large.busy -= b.parts
-	b.batch = batch{}
+	for _, x := range append(b.queued, b.batch) {
+		waiters = append(append(waiters, x.settleWait...), x.messageWait...)
+		b.charge(-x.size())
+		b.large.busy -= x.parts
+	}
+	b.queued, b.batch = nil, batch{}
 	return append(waiters, b.endLarge()...)
 }

@@ -19,12 +19,15 @@ func (b *Sender) awaitCapacity(ctx context.Context, w Waiter) error {
 	b.send(true)
 	stop := b.broadcastAt(ctx)
 	defer stop()
-	for b.owed >= b.limits.outboxBytes && !b.ended {
+	for b.full() && !b.ended {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		if b.silent && w.Confirm != nil && !w.Patient {
+		if b.silent && w.Confirm != nil && !w.Patient && !w.Unconfirmed {
 			return ErrSilent
+		}
+		if b.stalled {
+			b.reportStall(w)
 		}
 		b.capacity.Wait()
 	}
@@ -36,7 +39,7 @@ func (b *Sender) awaitCapacity(ctx context.Context, w Waiter) error {
 func (b *Sender) Answered(ctx context.Context) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	err := b.wait(ctx, func() bool { b.seal(); return len(b.messages) > 0 }) // too many batches are in flight
+	err := b.wait(ctx, func() bool { b.seal(); return b.hasUnsentMessages() }) // too many batches are in flight
 	last := b.next - 1
 	if err != nil {
 		return err
@@ -52,7 +55,7 @@ func (b *Sender) Answered(ctx context.Context) error {
 func (b *Sender) Published(ctx context.Context) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	err := b.wait(ctx, func() bool { b.send(true); return b.size() > 0 }) // too many batches are in flight
+	err := b.wait(ctx, func() bool { b.send(true); return b.size() > 0 || len(b.queued) > 0 }) // too many batches are in flight
 	last := b.next - 1
 	if err != nil {
 		return err

@@ -11,9 +11,12 @@ type Waiter struct {
 	Confirm mq.Confirmer
 	Tag     uint64
 	message uint32 // which one of its batch it waits for
+	look    uint32 // Sender.lookCount at its arrival
 	// patient: it waits for as long as it takes. Dead letters do: they would only be
 	// sent once more, into the same outbox.
 	Patient bool
+	// Unconfirmed is mq.Publish.Unconfirmed. Such a waiter has no deadline either.
+	Unconfirmed bool
 }
 
 func tell(ws []Waiter, o mq.Outcome) {
@@ -39,7 +42,7 @@ type joint struct {
 func Join(n int, to Waiter) Waiter {
 	j := &joint{to: to}
 	j.left.Store(int32(n))
-	return Waiter{Confirm: j, Patient: to.Patient}
+	return Waiter{Confirm: j, Patient: to.Patient, Unconfirmed: to.Unconfirmed}
 }
 
 // Confirm counts one group's answer.

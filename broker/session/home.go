@@ -47,6 +47,7 @@ type Home struct {
 	sessions  *registry
 	consumers *consumers
 	tracker   *tracker
+	unrouted  *unroutedSet
 	detacher  *detacher
 	tracer    *firehose.Tracer
 	replays   *budget.Account // the histories that are being replayed
@@ -96,7 +97,8 @@ func New(peers *peer.Peers, m *metadata.Replica, o Options) *Home {
 	h.sessions = &registry{peers: peers, meta: m, slog: o.Log, byConn: map[uint64]*Session{}, counts: map[scope]int64{}}
 	h.consumers = &consumers{byID: map[mq.ConsumerID]*consumer{}, byGroup: index[mq.GroupID]{}, byQueue: index[mq.QueueID]{}}
 	h.tracker = &tracker{peers: peers, meta: m, slog: o.Log, consumers: h.consumers, resumes: map[mq.GroupID]uint64{}}
-	h.Outboxes = outbox.NewSet(peers, m, o.Limits, &h.tracker.resuming)
+	h.Outboxes = outbox.NewSet(peers, m, o.Limits, o.Budget.Account(budget.Outboxes), &h.tracker.resuming)
+	h.unrouted = newUnroutedSet(o.Budget.Account(budget.Outboxes))
 	h.Alarms, h.Exchanges, h.Replies = alarm.New(peers), exchangestats.New(), directreply.New(peers, m.View, o.Log, o.Limits)
 	h.Queues = queueclient.New(peers, m, h.Outboxes, h.Alarms, o.NowMs, h.tracker.keptReturns.has)
 	h.detacher = &detacher{queues: h.Queues, outboxes: h.Outboxes, slog: o.Log, closed: h.sessions.isClosed}
@@ -250,6 +252,7 @@ func (h *Home) Sweep() { h.sessions.sweep() }
 // Close refuses further sessions, and ends retries in the background.
 func (h *Home) Close() {
 	h.sessions.close()
+	h.unrouted.cancel()
 	h.StreamGroups.Close()
 }
 

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -75,10 +76,45 @@ func (c *routeCache) put(v *meta.View, p *mq.Publish, t route.Result) {
 // Publish routes a message and puts it into the outbox of every group that it
 // reaches.
 func (s *Session) Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, error) {
-	o, sure, err := s.mayPublish(ctx, p)
-	if err != nil || o != mq.Pending {
-		return o, err
+	ok, sure := s.home.meta.Lease.Use()
+	switch {
+	case ok && !s.unrouted.active.Load():
+		return s.publish(ctx, p, sure, true)
+	case p.Prompt && !s.home.Alarms.Raised(): // an alarm holds the connection as a whole
+		return mq.Postponed, nil
 	}
+	s.Flush() // earlier messages must not wait for this one
+	if p.Unconfirmed {
+		return s.publishOrHold(ctx, p)
+	}
+	switch err := s.awaitRouting(ctx); {
+	case errors.Is(err, metadata.ErrNoView):
+		return mq.Rejected, nil
+	case err != nil:
+		return 0, err
+	}
+	return s.publish(ctx, p, true, true)
+}
+
+// awaitRouting waits until a message with a confirm may be routed. It returns metadata.ErrNoView if a
+// leader is silent for too long.
+func (s *Session) awaitRouting(ctx context.Context) error {
+	if s.unrouted.active.Load() {
+		if err := s.home.meta.Lease.Await(ctx); err != nil {
+			return err
+		}
+		limited, cancel := context.WithTimeout(ctx, peer.AnswerDeadline)
+		defer cancel()
+		if s.unrouted.await(limited) != nil {
+			return cmp.Or(ctx.Err(), metadata.ErrNoView)
+		}
+	}
+	return s.home.meta.Lease.Await(ctx)
+}
+
+// publish is Publish once the node may route. sure is that of the lease. If blockable is false, alarms
+// do not delay the message.
+func (s *Session) publish(ctx context.Context, p *mq.Publish, sure, blockable bool) (mq.Outcome, error) {
 	routed, more, err := s.route(ctx, p, sure)
 	if err != nil {
 		return 0, err
@@ -105,7 +141,7 @@ func (s *Session) Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, error
 		s.exchanges.CountUnroutable(exchangeOf(p), p.Mandatory)
 		return mq.Unroutable, nil
 	}
-	if s.home.Alarms.Raised() {
+	if blockable && s.home.Alarms.Raised() {
 		if err := s.awaitAlarms(ctx, targets, p.Waits); err != nil {
 			return 0, err
 		}
@@ -114,7 +150,7 @@ func (s *Session) Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, error
 	if p.Persistent {
 		m.Flags |= queue.Persistent
 	}
-	w := outbox.Waiter{Confirm: p.Confirm, Tag: p.Tag}
+	w := outbox.Waiter{Confirm: p.Confirm, Tag: p.Tag, Unconfirmed: p.Unconfirmed}
 	nowhere := route.HistoryOnly(targets)
 	if nowhere {
 		w = outbox.Waiter{} // kept for later, but no queue gets it now
@@ -244,25 +280,6 @@ func (s *Session) lookUp(v *meta.View, p *mq.Publish, more [][]byte) (route.Resu
 		s.routes.put(v, p, t)
 	}
 	return t, nil
-}
-
-// mayPublish is MayRoute for a client's message. It is mq.Pending if that may be
-// routed, and otherwise its outcome.
-func (s *Session) mayPublish(ctx context.Context, p *mq.Publish) (o mq.Outcome, sure bool, err error) {
-	if ok, sure := s.home.meta.Lease.Use(); ok {
-		return mq.Pending, sure, nil
-	}
-	if p.Prompt && !s.home.Alarms.Raised() { // an alarm holds the connection as a whole
-		return mq.Postponed, false, nil
-	}
-	s.Flush() // earlier messages must not wait for this one
-	switch err := s.home.meta.Lease.Await(ctx); {
-	case errors.Is(err, metadata.ErrNoView):
-		return mq.Rejected, false, nil
-	case err != nil:
-		return 0, false, err
-	}
-	return mq.Pending, true, nil
 }
 
 // priorityFlag returns queue.StatesPriority for a message with a priority.

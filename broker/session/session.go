@@ -31,6 +31,7 @@ type Session struct {
 	forced       func(*mq.Error) // closes the connection
 	forcing      sync.Once
 	routes       routeCache
+	unrouted     unroutedQueue
 	exchanges    exchangestats.Cache
 	traced       atomic.Bool  // copies of its messages go to the firehose
 	channels     int64        // guarded by registry.mu
@@ -141,6 +142,9 @@ func (s *Session) Exchanges() []string { return s.exchanges.Names() }
 
 // Change carries out a topology change.
 func (s *Session) Change(ctx context.Context, op mq.Op) (mq.Reply, error) {
+	if err := s.awaitHeld(ctx); err != nil {
+		return mq.Reply{}, err
+	}
 	if r, handled, err := s.changeReplyQueue(ctx, op); handled {
 		return r, err
 	}

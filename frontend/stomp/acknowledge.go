@@ -65,7 +65,7 @@ func (c *connection) acknowledge(f *wire.Frame, r receipt) error {
 		return err
 	}
 	if tx != nil {
-		err = c.transactions.addSettlement(tx, stagedSettlement{verdict, id.tag})
+		err = c.stageSettlement(tx, stagedSettlement{verdict, id.tag})
 	} else {
 		err = c.settle(verdict, id.tag, r.requested)
 	}

@@ -75,6 +75,7 @@ func (c *connection) connect(f *wire.Frame, respond bool) error {
 		return err
 	}
 	c.out = newOutbox(version, c.conn.OutputMemory(), c.close)
+	c.out.conn = c.conn
 	if err := c.open(strings.Clone(f.Get("host", c.config.DefaultVHost))); err != nil {
 		return err
 	}

@@ -45,6 +45,7 @@ func (p *Protocol) Serve(conn *frontend.Conn) {
 	if !ok {
 		return
 	}
+	c.frames.Reserve, c.frames.ReserveAbove = c.reserve, frontend.ReserveAbove
 	var writing sync.WaitGroup
 	written := false
 	writing.Go(func() { written = c.write() })
@@ -72,7 +73,8 @@ type connection struct {
 	onAlarm   func(reason string) // prepareToBlock, allocated once
 
 	frames       *wire.Reader
-	declared     map[string]bool // names of /queue destinations
+	reserved     frontend.Reservation // for the frame in hand
+	declared     map[string]bool      // names of /queue destinations
 	transactions transactions
 	properties   []byte     // scratch for encoding
 	held         []mq.Held  // scratch for settling
@@ -111,11 +113,18 @@ func (c *connection) read(f *wire.Frame) {
 				c.handleReadError(err)
 				return
 			}
+			if c.reserved != (frontend.Reservation{}) {
+				c.conn.InputArrived()
+			}
 		}
 		r := receiptOf(f)
 		c.command, c.unanswered = f.Command, !r.requested
 		if err := c.handle(f, r); err != nil {
 			c.sendError(err, r)
+		}
+		if c.reserved != (frontend.Reservation{}) {
+			c.frames.Discard(c.conn.InputContended())
+			c.conn.ReleaseInput(&c.reserved)
 		}
 		if c.out.isFull() {
 			c.session.Flush()
@@ -124,12 +133,21 @@ func (c *connection) read(f *wire.Frame) {
 	}
 }
 
+// reserve waits for the memory of a large frame, and of the message that is copied from it.
+func (c *connection) reserve(frameBytes int) (err error) {
+	c.reserved, err = c.conn.ReserveInput(2*int64(frameBytes), func() {
+		c.session.Flush()
+		c.frames.Shrink()
+	})
+	return err
+}
+
 func (c *connection) handleReadError(err error) {
 	bad, isBad := errors.AsType[*wire.Error](err)
 	switch {
 	case isBad:
 		c.close(frameFault(bad))
-	case errors.Is(err, frontend.ErrInterrupted):
+	case errors.Is(err, frontend.ErrInterrupted), errors.Is(err, context.Canceled):
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		c.conn.Log.Warn("missed heartbeats from client", "user", c.conn.User())
 	case errors.Is(err, io.EOF), errors.Is(err, net.ErrClosed):

@@ -190,8 +190,8 @@ func TestFailoverKeepsSubscriptionsAndReceiptedMessages(t *testing.T) {
 
 func TestNoReceiptWithoutAMajority(t *testing.T) {
 	onCluster(t, 3, nil, func(t *testing.T, b broker) {
-		asks, disconnects, silent := b.connect(), b.connect(), b.connect()
-		for _, c := range []*client{asks, disconnects, silent} {
+		asks, disconnects, silent, mixed := b.connect(), b.connect(), b.connect(), b.connect()
+		for _, c := range []*client{asks, disconnects, silent, mixed} {
 			c.fill("q", "before")
 		}
 		var injecting sync.WaitGroup
@@ -200,10 +200,16 @@ func TestNoReceiptWithoutAMajority(t *testing.T) {
 		<-time.After(time.Millisecond)
 		asks.send("SEND", "m", "destination:q", "receipt:r")
 		silent.send("SEND", "m", "destination:q")
+		mixed.send("SEND", "m", "destination:q")
+		mixed.send("SEND", "m", "destination:q", "receipt:r")
 		disconnects.send("SEND", "m", "destination:q")
 		disconnects.send("DISCONNECT", "", "receipt:r")
 		disconnects.expect("ERROR", "receipt-id:r")
 		asks.expectFatal("Message rejected", "unavailable", "receipt-id:r")
-		silent.expectFatal("Message rejected", "unavailable")
+		mixed.expectFatal("Message rejected", "unavailable", "receipt-id:r")
+		injecting.Wait()
+		must(0, b.Heal())
+		silent.send("SEND", "after", "destination:q", "receipt:r") // its earlier message was held
+		silent.expect("RECEIPT", "receipt-id:r")
 	})
 }

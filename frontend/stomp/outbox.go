@@ -29,6 +29,7 @@ const (
 type outbox struct {
 	version      wire.Version
 	channel      *frontend.Channel
+	conn         *frontend.Conn
 	fail         func(*fault)  // closes the connection; called without mu
 	wake         chan struct{} // size 1; to the writer
 	controlBytes atomic.Int64

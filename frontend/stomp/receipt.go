@@ -44,6 +44,7 @@ type response struct {
 // outcomes summarizes the operations between two responses.
 type outcomes struct {
 	pending int
+	held    int        // of the pending ones, messages without a receipt, which have no deadline
 	failure mq.Outcome // of an operation that the client must hear of; mq.Pending if there is none
 	dropped mq.Outcome // the same for a message without a receipt
 	// unsolicited is set if the failure is of a message without a receipt, which no response may follow.
@@ -70,6 +71,7 @@ type responses struct {
 	next        outcomes // of the operations since the last response
 	dropped     mq.Outcome
 	failed      bool // an operation has failed, so no further response is sent
+	rejected    bool // a requested operation has the outcome mq.Rejected
 	unconfirmed int  // messages with a receipt
 	confirming  bool // there has been such a message
 }
@@ -80,6 +82,9 @@ func (o *outbox) expect(op operation) uint64 {
 	defer o.mu.Unlock()
 	r := &o.responses
 	r.next.pending++
+	if op == publishWithoutReceipt {
+		r.next.held++
+	}
 	if op == publishWithReceipt {
 		r.unconfirmed++
 		r.confirming = true
@@ -93,6 +98,7 @@ func (o *outbox) Confirm(tag uint64, outcome mq.Outcome) {
 	if op == publishWithReceipt {
 		o.channel.CountConfirms(!outcome.Nacked(), 1)
 	}
+	lost := op == publishWithoutReceipt && o.conn.ReportUnconfirmed(outcome) != nil
 	o.mu.Lock()
 	r := &o.responses
 	group := &r.next
@@ -100,13 +106,18 @@ func (o *outbox) Confirm(tag uint64, outcome mq.Outcome) {
 		group = &r.waiting[at].outcomes
 	}
 	group.pending--
+	if op == publishWithoutReceipt {
+		group.held--
+	} else if outcome == mq.Rejected {
+		r.rejected = true
+	}
 	if op == publishWithReceipt {
 		r.unconfirmed--
 	}
 	switch {
 	case !outcome.Nacked():
-	case op == publishWithoutReceipt && outcome != mq.Rejected:
-		// A full queue, or the end of a subscriber's node, does not disconnect a publisher that asked for no receipt.
+	case op == publishWithoutReceipt && !lost:
+		// A full queue does not disconnect a publisher that asked for no receipt.
 		group.dropped = outcome
 	default:
 		group.failure, group.unsolicited = outcome, group.unsolicited || op == publishWithoutReceipt
@@ -140,6 +151,9 @@ func (o *outbox) releaseAndUnlock() {
 		r.waiting[0] = response{}
 		r.waiting, r.first = r.waiting[1:], r.first+1
 	}
+	if !r.failed && failure == nil && r.rejected {
+		failure = r.failureBehindHeld()
+	}
 	if !r.failed && failure == nil && len(r.waiting) == 0 && r.next.unsolicited {
 		failure = notAccepted(r.next.failure)
 	}
@@ -151,6 +165,26 @@ func (o *outbox) releaseAndUnlock() {
 		o.fail(failure)
 	}
 }
+
+// failureBehindHeld returns the first failure if only messages without a receipt delay it. They may be held
+// for a whole outage, and a client that asked for a receipt must not wait that long.
+func (r *responses) failureBehindHeld() *fault {
+	for i := range r.waiting {
+		switch w := &r.waiting[i]; {
+		case w.pending > w.held:
+			return nil
+		case w.failure != mq.Pending:
+			return notAccepted(w.failure).respondsTo(w.receipt)
+		}
+	}
+	return nil
+}
+
+// BeginHold implements mq.HoldListener.
+func (o *outbox) BeginHold(reason string) { o.conn.BeginHold(reason) }
+
+// EndHold implements mq.HoldListener.
+func (o *outbox) EndHold() { o.conn.EndHold() }
 
 // releaseLocked queues one response, or returns the failure that replaces it.
 func (o *outbox) releaseLocked(due *response) *fault {

@@ -43,6 +43,7 @@ func (c *connection) send(f *wire.Frame, r receipt) error {
 		op = publishWithReceipt
 	}
 	p.Confirm, p.Tag = c.out, c.out.expect(op)
+	p.Unconfirmed = !r.requested
 	outcome, err := c.channel.Publish(c.conn.Context(), p)
 	if err == nil && outcome == mq.Unroutable && remembered {
 		outcome, err = c.republish(p, f, d)

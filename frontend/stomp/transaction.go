@@ -51,7 +51,8 @@ func (t *transactions) find(f *wire.Frame) (*transaction, error) {
 	return tx, nil
 }
 
-func (t *transactions) begin(name string) error {
+func (c *connection) beginTransaction(name string) error {
+	t := &c.transactions
 	if t.open[name] != nil {
 		return rejection("Bad transaction", "Transaction %q has already begun\n", name)
 	}
@@ -60,25 +61,33 @@ func (t *transactions) begin(name string) error {
 	}
 	tx := &transaction{}
 	t.open[strings.Clone(name)] = tx
-	return t.grow(tx, len(name))
+	return c.growTransaction(tx, len(name))
 }
 
-func (t *transactions) grow(tx *transaction, bytes int) error {
-	tx.bytes += itemBytes + bytes
-	if t.bytes.Add(int64(itemBytes+bytes)) > frontend.TxBytesMax {
+// growTransaction reserves memory for one more item. Its errors close the connection.
+func (c *connection) growTransaction(tx *transaction, bytes int) error {
+	t := &c.transactions
+	if bytes += itemBytes; t.bytes.Load()+int64(bytes) > frontend.TxBytesMax {
 		return mq.Errorf(mq.PreconditionFailed, "open transactions are larger than %d bytes", frontend.TxBytesMax)
 	}
+	if err := c.channel.ReserveTx(c.conn.Context(), bytes); err != nil {
+		return err
+	}
+	tx.bytes += bytes
+	t.bytes.Add(int64(bytes))
 	return nil
 }
 
-func (t *transactions) addSettlement(tx *transaction, s stagedSettlement) error {
+func (c *connection) stageSettlement(tx *transaction, s stagedSettlement) error {
 	tx.settlements = append(tx.settlements, s)
-	t.settlements.Add(1)
-	return t.grow(tx, 0)
+	c.transactions.settlements.Add(1)
+	return c.growTransaction(tx, 0)
 }
 
-func (t *transactions) end(name string) {
+func (c *connection) endTransaction(name string) {
+	t := &c.transactions
 	tx := t.open[name]
+	c.channel.ReleaseTx(tx.bytes)
 	delete(t.open, name)
 	t.bytes.Add(-int64(tx.bytes))
 	t.publishes.Add(-int64(len(tx.publishes)))
@@ -103,7 +112,7 @@ func (c *connection) stagePublish(tx *transaction, p *mq.Publish, f *wire.Frame,
 	}
 	tx.publishes = append(tx.publishes, staged)
 	c.transactions.publishes.Add(1)
-	return c.transactions.grow(tx, bytes)
+	return c.growTransaction(tx, bytes)
 }
 
 // controlTransaction handles BEGIN, COMMIT and ABORT.
@@ -113,7 +122,7 @@ func (c *connection) controlTransaction(f *wire.Frame, r receipt) error {
 		return rejection("Missing transaction", "%q must include a 'transaction' header\n", f.Command)
 	}
 	if f.Command == "BEGIN" {
-		if err := c.transactions.begin(name); err != nil {
+		if err := c.beginTransaction(name); err != nil {
 			return err
 		}
 		c.out.sendReceipt(r)
@@ -123,8 +132,10 @@ func (c *connection) controlTransaction(f *wire.Frame, r receipt) error {
 	if err != nil {
 		return err
 	}
-	defer c.transactions.end(name)
+	defer c.endTransaction(name)
 	if f.Command == "COMMIT" {
+		c.channel.BeginCommit()
+		defer c.channel.EndCommit()
 		return c.commit(tx, r)
 	}
 	c.out.sendReceipt(r)

@@ -29,6 +29,7 @@ type connection struct {
 	loginName string // as the client sent it; a token may name another user
 
 	// These belong to the goroutine that reads the socket.
+	reserved   frontend.Reservation // for a frame in the buffer
 	frames     *wire.Reader
 	batch      batch
 	command    wire.Key     // of the frame in hand
@@ -85,12 +86,18 @@ func (c *connection) Read(b []byte) (int, error) {
 func (c *connection) read() {
 	defer c.conn.Recover("reader")
 	defer c.appendBatch()
+	c.frames.Reserve, c.frames.ReserveAbove = c.reserve, frontend.ReserveAbove
 	for !c.conn.Closing() {
 		if !c.frames.Buffered() { // the next read invalidates the entries of the batch
 			c.appendBatch()
+			c.releaseFrame()
 			c.out.awaitClient(c.conn.Context(), c.session.Flush)
 		}
+		before := c.reserved
 		f, err := c.frames.Next()
+		if c.reserved != before {
+			c.conn.InputArrived()
+		}
 		if err == nil {
 			err = c.handle(f)
 		}
@@ -99,6 +106,26 @@ func (c *connection) read() {
 			return
 		}
 	}
+}
+
+// reserve waits for the memory of a large frame.
+func (c *connection) reserve(frameBytes int) (err error) {
+	c.reserved, err = c.conn.ReserveInput(int64(frameBytes), func() {
+		c.session.Flush()
+		c.frames.Shrink()
+	})
+	return err
+}
+
+// releaseFrame reverses reserve, once no frame is in use.
+func (c *connection) releaseFrame() {
+	if c.reserved == (frontend.Reservation{}) {
+		return
+	}
+	if c.conn.InputContended() {
+		c.frames.Shrink()
+	}
+	c.conn.ReleaseInput(&c.reserved)
 }
 
 // handle executes a frame. An error closes the connection.
@@ -146,7 +173,7 @@ func (c *connection) handleReadError(err error) {
 	case isBad:
 		c.goodbye = &wire.Close{Code: bad.Code, Reason: bad.Reason}
 		c.Close(mq.Errorf(mq.FrameError, "%s", bad.Reason))
-	case errors.Is(err, frontend.ErrInterrupted):
+	case errors.Is(err, frontend.ErrInterrupted), errors.Is(err, context.Canceled):
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		c.conn.Log.Warn("missed heartbeats from client", "user", c.conn.User())
 	case errors.Is(err, io.EOF), errors.Is(err, net.ErrClosed):

@@ -46,6 +46,7 @@ type Stats struct {
 	Deduplicated       uint64 // that queues had taken before; once for each
 	Recalled           uint64 // deliveries that consumers held for too long
 	RepliesDropped     uint64 // direct replies that nobody took
+	UnconfirmedDropped uint64 // publishes without a confirm that a failure dropped
 	EventsDropped      uint64 // of the event exchange
 	LettersDropped     uint64 // dead letters that no queue took
 
@@ -91,6 +92,15 @@ type Stats struct {
 	PeerDetours, PeerCarried uint64
 
 	Groups []GroupStats // the Raft groups that have a replica here
+	// Outboxes are the groups from which this node awaits results.
+	Outboxes []OutboxStats `json:",omitempty"`
+}
+
+// OutboxStats describes the publishes and acknowledgements that a node has for one group, and that are not committed yet.
+type OutboxStats struct {
+	Group  uint64
+	Bytes  uint64
+	Oldest time.Duration // the age of the oldest
 }
 
 // GroupStats are the figures of one node's replica of a Raft group.

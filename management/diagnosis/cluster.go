@@ -15,6 +15,8 @@ const (
 	electionTime = 15 * time.Second
 	// budgetStallTime is how long a share of the memory budget is full without progress before it is reported.
 	budgetStallTime = 30 * time.Second
+	// outboxStall is the age at which an item in an outbox is reported. It exceeds any election.
+	outboxStall = 20 * time.Second
 	// certificateNotice is how long before its expiry a certificate is reported, as by the Prometheus alert.
 	certificateNotice = 14 * 24 * time.Hour
 )
@@ -237,12 +239,28 @@ func (s *State) runningNode(m *api.Member) (all []Finding) {
 			all = append(all, aboutNode(m, BudgetStalled, Warning, textBudgetStalled, v).advise(adviceBudgetStalled, ctl("status")))
 		}
 	}
+	all = append(all, stalledOutboxes(m, n.Stats.Outboxes)...)
 	all = append(all, s.certificate(m, n.Listeners)...)
 	if len(n.Warnings) > 0 {
 		v := Values{"warnings": strings.Join(n.Warnings, "; ")}
 		all = append(all, aboutNode(m, ClusterPort, Warning, textClusterPort, v).advise(adviceClusterPort, ""))
 	}
 	return all
+}
+
+// stalledOutboxes reports the outboxes of a node that do not move, in one finding.
+func stalledOutboxes(m *api.Member, outboxes []api.OutboxStats) []Finding {
+	n, bytes, oldest := 0, uint64(0), time.Duration(0)
+	for _, o := range outboxes {
+		if o.Oldest >= outboxStall {
+			n, bytes, oldest = n+1, bytes+o.Bytes, max(oldest, o.Oldest)
+		}
+	}
+	if n == 0 {
+		return nil
+	}
+	v := Values{"n": n, "waiting_bytes": bytes, "oldest_ms": oldest.Milliseconds()}
+	return []Finding{aboutNode(m, OutboxStalled, Critical, textOutboxStalled, v).advise(adviceOutboxStalled, ctl("status"))}
 }
 
 // certificate reports the certificate of a node that expires first.

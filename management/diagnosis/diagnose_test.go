@@ -102,6 +102,9 @@ func TestClusterFindings(t *testing.T) {
 			"critical: node1 has a disk alarm. Publishers are blocked.", "critical disk_alarm: ="}},
 		{"a silent node", 3, func(s *State) { s.Nodes = s.Nodes[:2] }, []string{
 			"warning: node3 is connected but did not respond in time. Findings about its queues may be missing.", "warning node_unresponsive: ="}},
+		{"outboxes that do not move", 3, func(s *State) {
+			s.Nodes[0].Stats.Outboxes = []api.OutboxStats{{Group: 1, Bytes: 1 << 20, Oldest: 45 * time.Second}, {Group: 2, Bytes: 1 << 20, Oldest: time.Second}}
+		}, []string{"critical: node1 has waited 45 s for 1 group to store 1 MiB of messages and acknowledgements.", "critical outbox_stalled: = $ warren ctl status"}},
 		{"damage and an open port", 3, func(s *State) {
 			s.Nodes[0].Stats.Groups, s.Nodes[0].Warnings = []api.GroupStats{{Group: 1, Damaged: true}, {Group: 2}}, []string{"no secret"}
 		}, []string{"warning: node1 has 1 damaged replica.", "warning replica_damaged: =", "warning cluster_port: The cluster port of node1 is not fully protected."}},

@@ -43,6 +43,7 @@ const (
 	NoLeader         Kind = "no_leader"
 	ReplicaDamaged   Kind = "replica_damaged"
 	BudgetStalled    Kind = "budget_stalled"
+	OutboxStalled    Kind = "outbox_stalled"
 	Maintenance      Kind = "maintenance"
 	Certificate      Kind = "certificate"
 	ClusterPort      Kind = "cluster_port"

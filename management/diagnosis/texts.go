@@ -30,6 +30,8 @@ const (
 	adviceNoLeader       = "Check that the nodes can reach each other, and read their logs. This command lists the groups:"
 	textDamaged          = "{node} has {n} damaged {n|replica|replicas}."
 	adviceDamaged        = "The other nodes rebuild damaged replicas automatically. Keep them running, and check the disk of this node."
+	textOutboxStalled    = "{node} has waited {oldest_ms} for {n} {n|group|groups} to store {waiting_bytes} of messages and acknowledgements."
+	adviceOutboxStalled  = "Check that the groups have leaders, and that the node can reach them. The data is in the memory of the node, so a restart would lose it. This command lists the groups:"
 	textMemoryAlarm      = "{node} has a memory alarm. Publishers are blocked."
 	textMemoryAlarmUse   = "{node} has a memory alarm: it uses {used_bytes} of {limit_bytes}. Publishers are blocked."
 	adviceMemoryAlarm    = "Consume the backlog, or give the node more memory. On that node, this command shows its memory use:"

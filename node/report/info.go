@@ -167,7 +167,7 @@ func (r *Reporter) Stats() api.Stats {
 		QueueBytes: b.Bytes, PersistentMessages: b.Persistent, PersistentBytes: b.PersistentBytes,
 		QueuesDeclared: b.Declared, QueuesCreated: b.Created, QueuesDeleted: b.Deleted,
 		Received: a.Published, ReceivedConfirm: a.PublishedConfirm, Confirmed: a.Confirmed, Routed: b.Shards.Enqueued,
-		UnroutableDropped: a.UnroutableDropped, UnroutableReturned: a.Returned,
+		UnroutableDropped: a.UnroutableDropped, UnroutableReturned: a.Returned, UnconfirmedDropped: a.UnconfirmedDropped,
 		DeliveredAutoAck: a.DeliveredAutoAck, DeliveredManualAck: a.DeliveredManualAck,
 		GotAutoAck: a.GotAutoAck, GotManualAck: a.GotManualAck, GetEmpty: a.GetEmpty,
 		Redelivered: a.Redelivered, Acknowledged: a.Acked,
@@ -209,6 +209,9 @@ func (r *Reporter) Stats() api.Stats {
 	}
 	for id := range r.Replicas.Refused() {
 		s.Groups = append(s.Groups, api.GroupStats{Group: uint64(id), Damaged: true})
+	}
+	for _, o := range r.Broker.Outboxes.Backlogs() {
+		s.Outboxes = append(s.Outboxes, api.OutboxStats{Group: uint64(o.Group), Bytes: uint64(o.Bytes), Oldest: o.Age})
 	}
 	s.Rebuilds = r.Replicas.Rebuilds()
 	return s

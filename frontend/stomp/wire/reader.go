@@ -15,6 +15,9 @@ const (
 	// of a SEND then fit into one AMQP frame of the default size.
 	HeadBytesMax = 64 << 10
 
+	// unsizedShare multiplies ReserveAbove for a body without content-length, which must reserve the maximum.
+	unsizedShare = 4
+
 	commandBytesMax = 32
 	bufferBytesMin  = 4 << 10   // of a new or an idle connection
 	bufferBytesBusy = 128 << 10 // only a larger frame grows the buffer beyond this
@@ -43,6 +46,10 @@ type Reader struct {
 	// Version and FrameBytesMax may change between frames.
 	Version       Version
 	FrameBytesMax int
+	// Reserve, if set, is called at most once for each frame, before a body of more than ReserveAbove bytes
+	// is read. It gets a bound of the frame's size, and may call Shrink. Next returns its error.
+	Reserve      func(frameBytes int) error
+	ReserveAbove int
 
 	r          io.Reader
 	buf        []byte
@@ -67,6 +74,7 @@ func (r *Reader) BufferBytes() int { return len(r.buf) }
 func (r *Reader) Next() (*Frame, error) {
 	clear(r.frame.Headers)
 	r.frame = Frame{Headers: r.frame.Headers[:0]}
+	r.Discard(false)
 	if err := r.skipSeparators(); err != nil {
 		return nil, err
 	}
@@ -87,6 +95,22 @@ func (r *Reader) Next() (*Frame, error) {
 	r.frame.Body = r.buffered()[headBytes:nul:nul]
 	r.start += nul + 1
 	return &r.frame, nil
+}
+
+// Discard invalidates the last frame. It shrinks the buffer if that frame has enlarged it, or if shrink is set.
+func (r *Reader) Discard(shrink bool) {
+	if r.frame.Body = nil; shrink || len(r.buf) > bufferBytesBusy {
+		r.Shrink()
+	}
+}
+
+// Shrink makes the buffer as small as its unread bytes allow.
+func (r *Reader) Shrink() {
+	if size := max(r.end-r.start, bufferBytesMin); size < len(r.buf) {
+		rest := r.buffered()
+		r.buf = make([]byte, size)
+		r.start, r.end = 0, copy(r.buf, rest)
+	}
 }
 
 func (r *Reader) buffered() []byte { return r.buf[r.start:r.end] }
@@ -201,6 +225,11 @@ func (r *Reader) findEnd(headBytes int) (int, error) {
 			return 0, malformed("content-length %.64q is not a number of bytes", declared)
 		}
 		nul := headBytes + int(min(n, uint64(r.FrameBytesMax)))
+		if r.Reserve != nil && nul-headBytes > r.ReserveAbove && nul < r.FrameBytesMax {
+			if err := r.Reserve(nul + 1); err != nil {
+				return 0, err
+			}
+		}
 		if err := r.await(nul + 1); err != nil {
 			return 0, err
 		}
@@ -209,7 +238,14 @@ func (r *Reader) findEnd(headBytes int) (int, error) {
 		}
 		return nul, nil
 	}
-	for searched := headBytes; ; {
+	for searched, reserved := headBytes, r.Reserve == nil; ; {
+		if !reserved && searched-headBytes > unsizedShare*r.ReserveAbove {
+			if reserved = true; searched < r.FrameBytesMax {
+				if err := r.Reserve(r.FrameBytesMax); err != nil {
+					return 0, err
+				}
+			}
+		}
 		if err := r.await(searched + 1); err != nil {
 			return 0, err
 		}
@@ -242,8 +278,6 @@ func (r *Reader) fill() error {
 	switch {
 	case used == size:
 		size = min(2*size, max(r.FrameBytesMax, size+1))
-	case used == 0 && size > bufferBytesBusy:
-		size = bufferBytesBusy
 	case used == 0 && r.lastRead < size/8:
 		size = max(size/2, bufferBytesMin)
 	case r.end == size && size < min(bufferBytesBusy, r.FrameBytesMax):
@@ -255,7 +289,7 @@ func (r *Reader) fill() error {
 		}
 		r.start, r.end = 0, copy(r.buf, rest)
 	}
-	n, err := io.ReadAtLeast(r.r, r.buf[r.end:], 1)
+	n, err := io.ReadAtLeast(r.r, r.buf[r.end:min(size, r.end+bufferBytesBusy)], 1) // so that Shrink can free a large buffer
 	r.end, r.lastRead = r.end+n, n
 	return err
 }

@@ -20,6 +20,10 @@ type Reader struct {
 	FrameBytesMax int
 	// Buffers, if set, recycles the buffers of several Readers.
 	Buffers *buffer.Pool
+	// Reserve, if set, is called once before the rest of a frame of more than ReserveAbove bytes is read.
+	// It may call Shrink. Next returns its error.
+	Reserve      func(frameBytes int) error
+	ReserveAbove int
 
 	source   io.Reader
 	buf      []byte
@@ -38,7 +42,7 @@ func (r *Reader) BufferBytes() int { return cap(r.buf) }
 // Next returns the next frame. All frames stay valid until the Reader next uses its source, which
 // Next does only if Buffered is false. An *Error means that the frame's size is invalid.
 func (r *Reader) Next() (Frame, error) {
-	for {
+	for reserved := r.Reserve == nil; ; {
 		size, known := r.nextSize()
 		switch {
 		case known && size > int64(r.FrameBytesMax):
@@ -50,9 +54,24 @@ func (r *Reader) Next() (Frame, error) {
 			r.start += sizeBytes + len(b)
 			return Frame{Key: Key(binary.BigEndian.Uint16(b)), Version: binary.BigEndian.Uint16(b[2:]), Body: b[4:]}, nil
 		}
+		if !reserved && size > int64(r.ReserveAbove) {
+			if err := r.Reserve(int(size)); err != nil {
+				return Frame{}, err
+			}
+			reserved = true
+		}
 		if err := r.fill(sizeBytes + int(size)); err != nil {
 			return Frame{}, err
 		}
+	}
+}
+
+// Shrink makes the buffer as small as its unread bytes allow. It invalidates all frames.
+func (r *Reader) Shrink() {
+	if unread := r.buf[r.start:]; cap(r.buf) > 2*max(len(unread), readBytesMin) {
+		old := r.buf
+		r.buf, r.start, r.lastRead = append(r.Buffers.Get(max(len(unread), readBytesMin)), unread...), 0, 0
+		r.Buffers.Put(old)
 	}
 }
 

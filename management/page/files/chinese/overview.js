@@ -55,6 +55,8 @@ export default {
 	'The other nodes rebuild damaged replicas automatically. Keep them running, and check the disk of this node.': '其他节点会自动重建损坏的副本。请保持它们运行，并检查此节点的磁盘。',
 	'On {node}, the memory for {holder} has been full for {stalled_ms} without progress: {used_bytes} of {limit_bytes}.': '{node} 上供 {holder} 使用的内存已满 {stalled_ms}，且没有进展：已用 {used_bytes}，上限 {limit_bytes}。',
 	'Work that needs this memory waits. Look for clients that do not read or commit, and for unavailable queues. On that node, this command shows all holders:': '需要这部分内存的操作正在等待。请查找不读取或不提交的客户端，以及不可用的队列。在该节点上，此命令会显示所有占用方：',
+	'{node} has waited {oldest_ms} for {n} {n|group|groups} to store {waiting_bytes} of messages and acknowledgements.': '{node} 已等待 {oldest_ms}，仍有 {n} 个组未存储 {waiting_bytes} 的消息和确认。',
+	'Check that the groups have leaders, and that the node can reach them. The data is in the memory of the node, so a restart would lose it. This command lists the groups:': '请检查这些组是否有领导者，以及该节点能否连接到它们。这些数据位于该节点的内存中，重启会导致丢失。以下命令可列出各组：',
 	'{node} has a memory alarm. Publishers are blocked.': '{node} 触发了内存告警。发布者已被阻塞。',
 	'{node} has a memory alarm: it uses {used_bytes} of {limit_bytes}. Publishers are blocked.': '{node} 触发了内存告警：已用 {used_bytes}，上限 {limit_bytes}。发布者已被阻塞。',
 	'Consume the backlog, or give the node more memory. On that node, this command shows its memory use:': '请消费积压的消息，或为节点增加内存。在该节点上，此命令会显示内存用量：',

@@ -1,0 +1,161 @@
+package amqp_test
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"warren/amqp/amqptest"
+	"warren/amqp/wire"
+	"warren/frontend"
+	"warren/frontend/frontendtest"
+	"warren/internal/budget"
+	"warren/mq"
+	"warren/mq/format"
+)
+
+// largeBytes exceeds each account of the smallest budget.
+const largeBytes = 4 << 20
+
+// budgeted connects clients that share a broker and the smallest budget.
+type budgeted struct {
+	t      *testing.T
+	broker *frontendtest.Broker
+	budget *budget.Budget
+}
+
+func newBudgeted(t *testing.T) *budgeted { return &budgeted{t, frontendtest.New(), budget.New(0)} }
+
+func (b *budgeted) connect(channels uint16) *amqptest.Client {
+	c := amqptest.Pipe(b.t, b.broker, amqptest.Config{Frontend: frontend.Config{Budget: b.budget}}).Open(channels)
+	c.Declare(1, "q")
+	return c
+}
+
+func (b *budgeted) wantUsed(h budget.Holder, want int64) {
+	b.t.Helper()
+	if synctest.Wait(); b.budget.Account(h).Used() != want {
+		b.t.Errorf("%v: %d bytes are reserved, want %d", h, b.budget.Account(h).Used(), want)
+	}
+}
+
+// announce sends a publish up to its content header.
+func announce(c *amqptest.Client, channel uint16, bodyBytes uint64) {
+	c.Send(channel, &wire.BasicPublish{RoutingKey: []byte("q")})
+	header := append([]byte{0, 60, 0, 0, 0, 0, 0, 0, byte(bodyBytes >> 24), byte(bodyBytes >> 16), byte(bodyBytes >> 8), byte(bodyBytes)}, 0, 0)
+	sendFrame(c, wire.FrameHeader, channel, header)
+}
+
+func sendFrame(c *amqptest.Client, kind byte, channel uint16, payload []byte) {
+	n := len(payload)
+	head := []byte{kind, byte(channel >> 8), byte(channel), 0, byte(n >> 16), byte(n >> 8), byte(n)}
+	c.Write(append(append(head, payload...), wire.FrameEnd))
+}
+
+func sendBody(c *amqptest.Client, channel uint16, bytes int) {
+	for range bytes / 2048 {
+		sendFrame(c, wire.FrameBody, channel, make([]byte, 2048))
+	}
+}
+
+func TestLargeBodiesTakeTurnsAndSmallerOnesPass(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		b := newBudgeted(t)
+		first, second, third := b.connect(1), b.connect(1), b.connect(1)
+		announce(first, 1, largeBytes)
+		synctest.Wait()
+		announce(second, 1, largeBytes)
+		third.Publish(1, wire.BasicPublish{RoutingKey: []byte("q")}, format.Properties{}, strings.Repeat("m", 100_000))
+		if b.wantUsed(budget.Publishes, largeBytes); b.broker.Ready("q") != 1 {
+			t.Error("the smaller message waits")
+		}
+		sendBody(first, 1, largeBytes)
+		sendBody(second, 1, largeBytes)
+		if b.wantUsed(budget.Publishes, 0); b.broker.Ready("q") != 3 {
+			t.Errorf("%d of 3 messages arrived", b.broker.Ready("q"))
+		}
+	})
+}
+
+func TestInterleavedBodiesDoNotWaitForEachOther(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		b := newBudgeted(t)
+		c := b.connect(2)
+		announce(c, 1, largeBytes)
+		announce(c, 2, largeBytes)
+		sendBody(c, 2, largeBytes)
+		sendBody(c, 1, largeBytes)
+		if b.wantUsed(budget.Publishes, 0); b.broker.Ready("q") != 2 {
+			t.Errorf("%d of 2 messages arrived", b.broker.Ready("q"))
+		}
+	})
+}
+
+func TestTooManyInterleavedBodiesAreRefused(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		b := newBudgeted(t)
+		c := b.connect(4)
+		for channel := range uint16(4) {
+			announce(c, channel+1, 16<<20)
+		}
+		c.ExpectClose(0, mq.ResourceError)
+		time.Sleep(time.Minute)
+		b.wantUsed(budget.Publishes, 0)
+	})
+}
+
+func TestAStalledBodyLosesItsMemoryToWaitingPublishers(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		b := newBudgeted(t)
+		stalled, waiting := b.connect(1), b.connect(1)
+		announce(stalled, 1, largeBytes)
+		time.Sleep(20 * time.Second) // harmless while nobody waits
+		b.wantUsed(budget.Publishes, largeBytes)
+		announce(waiting, 1, largeBytes)
+		time.Sleep(5 * time.Second)
+		stalled.ExpectClose(0, mq.ResourceError)
+		sendBody(waiting, 1, largeBytes)
+		b.wantUsed(budget.Publishes, 0)
+	})
+}
+
+func TestOpenTransactionsShareOneAccount(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		b := newBudgeted(t)
+		begin := func(bytes int) *amqptest.Client {
+			c := b.connect(1)
+			c.Send(1, &wire.TxSelect{})
+			amqptest.Expect[wire.TxSelectOk](c)
+			announce(c, 1, uint64(bytes))
+			sendBody(c, 1, bytes)
+			synctest.Wait()
+			return c
+		}
+		large := begin(largeBytes)
+		begin(largeBytes).ExpectClose(1, mq.PreconditionFailed)
+		small := begin(2048)
+		small.Send(1, &wire.TxCommit{})
+		amqptest.Expect[wire.TxCommitOk](small)
+		large.Close()
+		b.wantUsed(budget.Transactions, 0)
+		b.wantUsed(budget.Publishes, 0)
+	})
+}
+
+func TestOnlyAFailureClosesAPublisherWithoutConfirms(t *testing.T) {
+	for outcome, closes := range map[mq.Outcome]bool{mq.Confirmed: false, mq.Refused: false, mq.Rejected: true, mq.Gone: true} {
+		bubble(t, func(t *testing.T) {
+			b := newBudgeted(t)
+			c := b.connect(1)
+			b.broker.HoldConfirms()
+			publish(c, "q", "m")
+			synctest.Wait()
+			if b.broker.Decide(0, outcome); closes {
+				c.ExpectClose(0, mq.ConnectionForced)
+			} else {
+				c.ExpectNothing(1)
+			}
+		})
+	}
+}

@@ -1,0 +1,73 @@
+package amqp
+
+import (
+	"slices"
+
+	"warren/amqp/wire"
+	"warren/frontend"
+)
+
+// The reader reserves the memory of a large body at its content header, even if the channel is busy. If
+// channels reserved for themselves, one could wait for memory that only further reads would free.
+
+// reservedBytes returns how much a frame has to reserve: the size of a large body that it announces, or 0.
+func (c *conn) reservedBytes(f wire.Frame) int64 {
+	if f.Type != wire.FrameHeader {
+		return 0
+	}
+	bodyBytes := wire.PeekBodyBytes(f.Payload)
+	if bodyBytes <= frontend.ReserveAbove || bodyBytes > uint64(c.Config.MaxMessageBytes) {
+		return 0 // slot.header refuses one that is too large
+	}
+	return int64(bodyBytes)
+}
+
+// admit follows the large bodies of a slot, and waits for the memory of a new one. It returns false if the
+// connection ends instead. Only the reader calls it.
+func (s *slot) admit(f *wire.Frame) bool {
+	c := s.conn
+	if s.arriving > 0 {
+		if s.arriving -= int64(len(f.Payload)); s.arriving <= 0 || f.Type != wire.FrameBody {
+			s.arriving = 0
+			if c.InputArrived(); c.InputContended() {
+				c.frames.Shrink()
+			}
+		}
+	}
+	bytes := c.reservedBytes(*f)
+	if bytes == 0 {
+		return true
+	}
+	r, err := c.ReserveInput(bytes, func() {
+		c.beforeWaiting()
+		f.Payload = slices.Clone(f.Payload) // it would keep the old buffer alive
+		c.frames.Shrink()
+	})
+	if err != nil {
+		if c.Context().Err() == nil {
+			c.dismiss(c.ClientError(err, "basic.publish"), classBasic, methodPublish)
+		}
+		c.Interrupt()
+		return false
+	}
+	s.arriving = bytes
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.reservations = append(s.reservations, r)
+	return true
+}
+
+// takeReservation passes the reservation of a content header to the message in hand.
+func (s *slot) takeReservation(f wire.Frame) {
+	if s.conn.reservedBytes(f) == 0 {
+		return
+	}
+	s.releaseReservation()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.reserved = s.reservations[0]
+	s.reservations = slices.Delete(s.reservations, 0, 1)
+}
+
+// releaseReservation runs when the slot no longer keeps the message in hand.
+func (s *slot) releaseReservation() { s.conn.ReleaseInput(&s.reserved) }

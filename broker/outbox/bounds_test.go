@@ -1,0 +1,131 @@
+package outbox
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"warren/broker/peer"
+	"warren/fsm/queue"
+	"warren/internal/budget"
+	"warren/mq"
+)
+
+func TestFramesStaySmallAfterAnOutage(t *testing.T) {
+	const messages, bodyBytes, settlements = 200, 100_000, 200_000
+	g := newPartsGroup(t)
+	g.b.Leaderless("node")
+	var want []string
+	for range messages {
+		want = append(want, string(g.content(bodyBytes).Body()))
+		if err := g.b.Forward(g.message(bodyBytes), Waiter{Confirm: g.acks, Tag: g.tags, Patient: true}); err != nil {
+			t.Fatal(err)
+		}
+		g.tags++
+	}
+	for i := range mq.Seq(settlements) {
+		g.b.Settle(2, 2*i+1, 2*i+1, Waiter{})
+	}
+	g.b.Lead("node", 2)
+	for len(g.frames) > 0 {
+		if n := len(g.frames[0]); n > 2*batchBytes+bodyBytes {
+			t.Fatalf("a frame has %d bytes", n)
+		}
+		g.take(false, false)
+	}
+	if !slices.Equal(g.entered, want) || g.acks.count() != messages {
+		t.Errorf("%d of %d messages entered, or out of order; %d results", len(g.entered), messages, g.acks.count())
+	}
+	g.wantNothingLeft()
+}
+
+// fill enqueues small messages until the outbox makes its publisher wait.
+func fill(t *testing.T, b *Sender, w Waiter) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+	defer cancel()
+	m := &Message{Queues: []mq.QueueID{1}, Content: stored(string(make([]byte, 1000)))}
+	for {
+		if err := b.Enqueue(ctx, m, w); errors.Is(err, context.DeadlineExceeded) {
+			return
+		} else if err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestOutboxesShareOneAccount(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const limit, groups = 1 << 20, 10
+		account := budget.NewAccount(limit)
+		var all []*Sender
+		for g := range mq.GroupID(groups) {
+			b := New(g+1, Origin{1, 1}, &recordedLane{}, noParts)
+			b.memory.Account, all = account, append(all, b)
+			if fill(t, b, Waiter{}); b.Owes() < guaranteedBytes {
+				t.Errorf("group %d took only %d bytes beside stalled groups", g+1, b.Owes())
+			}
+		}
+		if used := account.Used(); used < limit || used > limit+groups*(guaranteedBytes+8<<10) {
+			t.Errorf("%d bytes are reserved", used)
+		}
+		for _, b := range all {
+			b.End(mq.Gone)
+		}
+		if used := account.Used(); used != 0 {
+			t.Errorf("%d bytes stay reserved", used)
+		}
+	})
+}
+
+// holdCounter is the Confirmer of a publisher without confirms.
+type holdCounter struct {
+	*confirms
+	begun, ended int // guarded by Sender.mu
+}
+
+func (h *holdCounter) BeginHold(string) { h.begun++ }
+func (h *holdCounter) EndHold()         { h.ended++ }
+
+func TestUnconfirmedMessagesAreHeldAndReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, h := New(1, Origin{1, 1}, &recordedLane{}, noParts), &holdCounter{confirms: newConfirms()}
+		defer b.End(mq.Gone)
+		for tag := range uint64(3) {
+			w := Join(1, Waiter{Confirm: h, Tag: tag, Unconfirmed: true})
+			if err := b.Enqueue(t.Context(), &Message{Queues: []mq.QueueID{1}, Content: stored("m")}, w); err != nil {
+				t.Fatal(err)
+			}
+		}
+		b.Flush()
+		const outage = 10 * peer.AnswerDeadline
+		time.Sleep(outage)
+		if age := b.backlog().Age; age != outage || h.count() != 0 || h.begun != 1 || h.ended != 0 {
+			t.Fatalf("in the outage: age %v, %d outcomes, %d holds begun, %d ended", age, h.count(), h.begun, h.ended)
+		}
+		b.Result(1, queue.Applied, nil)
+		if left := b.backlog(); left.Bytes != 0 || h.count() != 3 || h.ended != 1 {
+			t.Errorf("after the outage: %+v, %d outcomes, %d holds ended", left, h.count(), h.ended)
+		}
+	})
+}
+
+func TestAStopReportsOnlyUnconfirmedMessages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, acks := New(1, Origin{1, 1}, &recordedLane{}, noParts), newConfirms()
+		defer b.End(mq.Gone)
+		for _, w := range []Waiter{{Confirm: acks, Tag: 1, Unconfirmed: true}, {Confirm: acks, Tag: 2, Patient: true}} {
+			if err := b.Forward(&Message{Queues: []mq.QueueID{1}, Content: stored("m")}, w); err != nil {
+				t.Fatal(err)
+			}
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if n := b.finishUnconfirmed(ctx); n != 1 || acks.count() != 1 || acks.of(1) != mq.Rejected {
+			t.Errorf("%d abandoned, %d outcomes", n, acks.count())
+		}
+	})
+}

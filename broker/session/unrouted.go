@@ -1,0 +1,245 @@
+package session
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"warren/broker/permit"
+	"warren/internal/budget"
+	"warren/mq"
+)
+
+// A node without contact with the metadata leader may not route. A publisher with confirms gets a nack
+// then. The messages of other publishers are held, and routed in their order when the contact returns,
+// even if their connection has ended.
+
+const (
+	// holdAfter is how long a publish waits for the routing lease before it is held.
+	holdAfter = 500 * time.Millisecond
+	// holdNoticeAfter is how long messages are held before their publisher hears of it. An election is shorter.
+	holdNoticeAfter = 2 * time.Second
+	// unroutedBytesMax bounds the held messages of one session.
+	unroutedBytesMax = 8 << 20
+	// unroutedOverhead is the memory of a held message besides its content.
+	unroutedOverhead = 256
+
+	noMetadataLeader = "this node cannot reach a majority of the cluster; messages are held until it can"
+)
+
+// unroutedQueue has the held messages of one session.
+type unroutedQueue struct {
+	active atomic.Bool // some message is held; read for every publish
+
+	mu      sync.Mutex
+	waiting []*mq.Publish // not yet taken by routeHeld
+	bytes   int64         // of all held messages
+	drained chan struct{} // closed when active becomes false
+}
+
+// await returns once no message is held. A session's requests call it so as not to overtake its publishes.
+func (q *unroutedQueue) await(ctx context.Context) error {
+	if !q.active.Load() {
+		return nil
+	}
+	q.mu.Lock()
+	drained := q.drained
+	q.mu.Unlock()
+	select {
+	case <-drained:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// take returns the waiting messages. If there are none, the queue becomes inactive.
+func (q *unroutedQueue) take() (all []*mq.Publish) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if all, q.waiting = q.waiting, nil; all == nil {
+		q.active.Store(false)
+		close(q.drained)
+	}
+	return all
+}
+
+func heldBytes(p *mq.Publish) int64 { return int64(cap(p.Content) + unroutedOverhead) }
+
+// unroutedSet tracks the held messages of all sessions of a node, including closed ones.
+type unroutedSet struct {
+	account *budget.Account
+	ctx     context.Context // ends when the node stops
+	cancel  context.CancelFunc
+
+	mu        sync.Mutex
+	queues    map[*unroutedQueue]int // the number of each one's goroutines
+	abandoned atomic.Int64           // messages that were held when ctx ended
+}
+
+func newUnroutedSet(a *budget.Account) *unroutedSet {
+	set := &unroutedSet{account: a, queues: map[*unroutedQueue]int{}}
+	set.ctx, set.cancel = context.WithCancel(context.Background())
+	return set
+}
+
+func (set *unroutedSet) track(q *unroutedQueue, change int) {
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	if set.queues[q] += change; set.queues[q] == 0 {
+		delete(set.queues, q)
+	}
+}
+
+// finish waits until the held messages are routed or ctx ends, and returns how many it had to drop.
+func (set *unroutedSet) finish(ctx context.Context) int {
+	defer context.AfterFunc(ctx, set.cancel)()
+	set.mu.Lock()
+	all := slices.Collect(maps.Keys(set.queues))
+	set.mu.Unlock()
+	for _, q := range all {
+		_ = q.await(context.Background()) // cancel ends it
+	}
+	return int(set.abandoned.Load())
+}
+
+// publishOrHold publishes a message without a confirm, while the lease has lapsed or earlier messages are held.
+func (s *Session) publishOrHold(ctx context.Context, p *mq.Publish) (mq.Outcome, error) {
+	lease := s.home.meta.Lease
+	if !s.unrouted.active.Load() {
+		brief, cancel := context.WithTimeout(ctx, holdAfter)
+		err := lease.Await(brief)
+		if cancel(); err == nil {
+			return s.publish(ctx, p, true, true)
+		}
+	}
+	if ok, _ := lease.Holds(); !ok {
+		if held, err := s.hold(ctx, p); held || err != nil {
+			return mq.Pending, err
+		}
+	}
+	if err := s.unrouted.await(ctx); err != nil {
+		return 0, err
+	}
+	if err := s.awaitLease(ctx, p); err != nil {
+		return 0, err
+	}
+	return s.publish(ctx, p, true, true)
+}
+
+// hold keeps a message for routeHeld. It returns false if there is no memory for it, or if the last
+// known metadata would have it refused or returned, which its publisher must wait for.
+func (s *Session) hold(ctx context.Context, p *mq.Publish) (bool, error) {
+	v := s.home.meta.View()
+	if permit.Exchange(s.topology.Access(), v, string(exchangeOf(p))) != nil {
+		return false, nil
+	}
+	more, err := s.checkPublish(v, p, false)
+	if err != nil {
+		return false, nil
+	}
+	routed, err := s.lookUp(v, p, more.Keys)
+	if err != nil || p.Mandatory && len(routed.Targets) == 0 {
+		return false, nil
+	}
+	if s.home.Alarms.Raised() {
+		if err := s.awaitAlarms(ctx, routed.Targets, p.Waits); err != nil {
+			return false, err
+		}
+	}
+	q, set := &s.unrouted, s.home.unrouted
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.bytes >= unroutedBytesMax || !set.account.TryReserve(heldBytes(p)) {
+		return false, nil
+	}
+	kept := *p
+	if kept.Waits = nil; p.Mark != nil {
+		kept.Mark = new(*p.Mark)
+	}
+	q.waiting, q.bytes = append(q.waiting, &kept), q.bytes+heldBytes(p)
+	if !q.active.Load() {
+		q.drained = make(chan struct{})
+		q.active.Store(true)
+		set.track(q, 1)
+		go s.routeHeld()
+	}
+	return true, nil
+}
+
+// routeHeld publishes the held messages until none is left. Each arrived before the wait for the lease
+// began, so it is routed by metadata that were current after its arrival.
+func (s *Session) routeHeld() {
+	q, set := &s.unrouted, s.home.unrouted
+	defer set.track(q, -1)
+	for all := q.take(); all != nil; all = q.take() {
+		_ = s.awaitLease(set.ctx, all[0]) // publishHeld checks set.ctx
+		for i, p := range all {
+			bytes := heldBytes(p)
+			if o := s.publishHeld(p); o != mq.Pending {
+				p.Confirm.Confirm(p.Tag, o)
+			}
+			all[i] = nil
+			set.account.Release(bytes)
+			q.mu.Lock()
+			q.bytes -= bytes
+			q.mu.Unlock()
+		}
+		s.Flush()
+	}
+}
+
+// publishHeld publishes one held message. If the metadata have changed so that its publisher would get an
+// error or a return, it is too late for those, and the message is rejected.
+func (s *Session) publishHeld(p *mq.Publish) mq.Outcome {
+	set := s.home.unrouted
+	o, err := mq.Rejected, set.ctx.Err()
+	if err == nil {
+		o, err = s.publish(set.ctx, p, true, false) // an alarm would only keep it in memory
+	}
+	switch {
+	case err != nil && set.ctx.Err() != nil:
+		set.abandoned.Add(1)
+		return mq.Rejected
+	case err != nil, o == mq.Unroutable && p.Mandatory:
+		return mq.Rejected
+	case o == mq.Unroutable:
+		return mq.Confirmed
+	}
+	return o
+}
+
+// awaitLease waits for the routing lease without a deadline, and tells p's publisher if that takes long.
+func (s *Session) awaitLease(ctx context.Context, p *mq.Publish) error {
+	lease := s.home.meta.Lease
+	if l, listens := p.Confirm.(mq.HoldListener); listens {
+		begun := make(chan struct{})
+		notice := time.AfterFunc(holdNoticeAfter, func() {
+			l.BeginHold(noMetadataLeader)
+			close(begun)
+		})
+		defer func() {
+			if !notice.Stop() {
+				<-begun
+				l.EndHold()
+			}
+		}()
+	}
+	return lease.AwaitWithoutDeadline(ctx)
+}
+
+// awaitHeld is unroutedQueue.await with an error for the client.
+func (s *Session) awaitHeld(ctx context.Context) error {
+	return s.home.peers.Explain(ctx, mq.MetadataGroup, s.unrouted.await(ctx))
+}
+
+// FinishPublishes waits until the publishes without confirms are stored or ctx ends, and logs how many
+// may be lost. A node that stops calls it after its connections have ended.
+func (h *Home) FinishPublishes(ctx context.Context) {
+	if n := h.unrouted.finish(ctx) + h.Outboxes.FinishUnconfirmed(ctx); n > 0 {
+		h.slog.Warn("the node stops before a leader has stored messages that were published without confirms; they may be lost", "messages", n)
+	}
+}

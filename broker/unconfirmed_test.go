@@ -1,0 +1,96 @@
+package broker
+
+import (
+	"context"
+	"slices"
+	"strconv"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"warren/broker/peer"
+	"warren/mq"
+)
+
+// heldPublisher is a publisher without confirms.
+type heldPublisher struct {
+	*confirms
+	holds atomic.Int32
+}
+
+func (p *heldPublisher) BeginHold(string) { p.holds.Add(1) }
+func (p *heldPublisher) EndHold()         { p.holds.Add(-1) }
+
+// publishInMinority isolates the third node, and publishes numbered messages on it.
+func publishInMinority(t *testing.T, h *testCluster, exchange string, n int) (s *client, p *heldPublisher, bodies []string) {
+	t.Helper()
+	s, p = h.nodes[2].open(t), &heldPublisher{confirms: newConfirms()}
+	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
+	s.mustChange(t, mq.QueueBind{Queue: "q", Exchange: "amq.fanout"})
+	h.cut(h.nodes[0], h.nodes[2])
+	h.cut(h.nodes[1], h.nodes[2])
+	<-time.After(time.Second) // the lease ends
+	for i := range n {
+		bodies = append(bodies, strconv.Itoa(i))
+		content := append(mq.NewContent(exchange, "q", []byte{0, 0}, len(bodies[i])), bodies[i]...)
+		m := &mq.Publish{Content: content, ExpirationMs: -1, Mandatory: true, Confirm: p, Tag: uint64(i), Unconfirmed: true}
+		if o, err := s.Publish(t.Context(), m); o != mq.Pending || err != nil {
+			t.Fatalf("message %d: %v, %v", i, o, err)
+		}
+		<-time.After(time.Second)
+	}
+	return s, p, bodies
+}
+
+func TestUnconfirmedPublishesOutlastAnOutageAndTheirSession(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := newLeasedCluster(t, 3)
+		s, p, want := publishInMinority(t, h, "", 40)
+		_ = s.Close() // it cannot reach the metadata
+		<-time.After(3 * peer.AnswerDeadline)
+		if p.holds.Load() != 1 || p.count() != 0 {
+			t.Fatalf("in the outage: %d holds, %d outcomes", p.holds.Load(), p.count())
+		}
+		h.mend(h.nodes[0], h.nodes[2])
+		h.mend(h.nodes[1], h.nodes[2])
+		eventually(t, "outcomes", func() bool { return p.count() == len(want) })
+		if got := h.nodes[0].open(t).bodies(t, "q"); !slices.Equal(got, want) || p.holds.Load() != 0 {
+			t.Errorf("stored %v; %d holds remain", got, p.holds.Load())
+		}
+	})
+}
+
+func TestAGetDoesNotOvertakeHeldPublishes(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := newLeasedCluster(t, 3)
+		s, _, want := publishInMinority(t, h, "", 3)
+		h.mend(h.nodes[0], h.nodes[2])
+		h.mend(h.nodes[1], h.nodes[2])
+		if got := s.bodies(t, "q"); !slices.Equal(got, want) {
+			t.Errorf("got %v", got)
+		}
+	})
+}
+
+func TestAHeldMandatoryPublishThatLosesItsBindingIsRejected(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := newLeasedCluster(t, 3)
+		_, p, _ := publishInMinority(t, h, "amq.fanout", 1)
+		h.nodes[0].open(t).mustChange(t, mq.QueueUnbind{Queue: "q", Exchange: "amq.fanout"})
+		h.mend(h.nodes[0], h.nodes[2])
+		h.mend(h.nodes[1], h.nodes[2])
+		eventually(t, "the rejection", func() bool { return p.of(0) == mq.Rejected })
+	})
+}
+
+func TestAStopRejectsHeldPublishes(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := newLeasedCluster(t, 3)
+		_, p, _ := publishInMinority(t, h, "", 2)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if h.nodes[2].FinishPublishes(ctx); p.of(0) != mq.Rejected || p.of(1) != mq.Rejected {
+			t.Errorf("outcomes %v and %v", p.of(0), p.of(1))
+		}
+	})
+}

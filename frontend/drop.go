@@ -1,0 +1,74 @@
+package frontend
+
+import (
+	"sync"
+	"time"
+
+	"warren/mq"
+)
+
+// dropLogInterval is the least time between two log lines about dropped publishes.
+const dropLogInterval = 10 * time.Second
+
+var (
+	errDropRejected = mq.Errorf(mq.ConnectionForced, "a message that was published without a confirm may be lost: "+
+		"its queue's leader did not accept it, or its exchange, bindings or permissions changed while it was held")
+	errDropGone      = mq.Errorf(mq.ConnectionForced, "a message that was published without a confirm is lost: its queues were lost with their node")
+	errDropAbandoned = mq.Errorf(mq.ConnectionForced, "a message that was published without a confirm may be lost: the connection ended while it waited")
+)
+
+// unconfirmed receives the outcomes of a connection's publishes that the client expects none for.
+type unconfirmed struct{ *Conn }
+
+// Confirm implements mq.Confirmer.
+func (u unconfirmed) Confirm(_ uint64, o mq.Outcome) {
+	if reason := u.ReportUnconfirmed(o); reason != nil {
+		u.force(reason)
+	}
+}
+
+// ReportUnconfirmed takes the outcome of a publish with mq.Publish.Unconfirmed. If a failure has dropped the
+// message, it counts and logs that, and returns the reason with which the connection must be closed.
+// A full queue's refusal is no failure. A protocol calls it only if it sets its own Confirm.
+func (c *Conn) ReportUnconfirmed(o mq.Outcome) (reason *mq.Error) {
+	switch o {
+	case mq.Rejected:
+		reason = errDropRejected
+	case mq.Gone:
+		reason = errDropGone
+	default:
+		return nil
+	}
+	c.reportDrop(reason)
+	return reason
+}
+
+// ReportAbandoned counts and logs a publish without a confirm that the end of the connection has dropped.
+func (c *Conn) ReportAbandoned() { c.reportDrop(errDropAbandoned) }
+
+// Dropped returns the reason for the first publish that was reported as dropped, or nil.
+func (c *Conn) Dropped() *mq.Error { return c.dropped.Load() }
+
+func (c *Conn) reportDrop(reason *mq.Error) {
+	c.dropped.CompareAndSwap(nil, reason)
+	total := c.server.count.unconfirmedDropped.Add(1)
+	if c.server.dropLog.due(time.Now()) {
+		c.Log.Warn("dropped a publish without a confirm", "reason", reason.Text, "user", c.User(), "vhost", c.VHost(), "total", total)
+	}
+}
+
+// dropLog limits the rate of log lines about dropped publishes.
+type dropLog struct {
+	mu   sync.Mutex
+	last time.Time
+}
+
+func (l *dropLog) due(now time.Time) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if now.Sub(l.last) < dropLogInterval {
+		return false
+	}
+	l.last = now
+	return true
+}

@@ -1,0 +1,149 @@
+package frontend
+
+import (
+	"sync"
+	"time"
+
+	"warren/mq"
+)
+
+// A protocol reserves memory for a large message before it reads the body, and releases it when the
+// broker or a transaction has the message. A connection that waits does not read its socket.
+
+const (
+	// ReserveAbove is the size above which an incoming message needs a Reservation. Smaller ones count as
+	// the connection's buffer.
+	ReserveAbove = 16 << 10
+	// spareBytes are for messages of up to spareMessageBytes while the account is full, so that these do
+	// not wait behind large ones. Together they stay below the account's lowest limit.
+	spareBytes, spareMessageBytes = 2 << 20, 1 << 20
+	// interleavedBytesMin is the least amount by which interleaved messages may exceed the account.
+	interleavedBytesMin = 32 << 20
+	// contendedReadBytes bounds a read while connections wait. It limits what each has read ahead when it waits too.
+	contendedReadBytes = 16 << 10
+
+	// While others wait, a connection loses its reservations if it sends less than progressBytes in each of
+	// slowChecksMax consecutive intervals.
+	progressInterval = 5 * time.Second
+	progressBytes    = 256 << 10
+	slowChecksMax    = 2
+)
+
+var (
+	errInterleaved = mq.Errorf(mq.ResourceError, "not enough memory for the large messages that this connection sends at the same time; publish them one after another")
+	errSlowMessage = mq.Errorf(mq.ResourceError, "a large message arrives too slowly while other publishers wait for its memory")
+)
+
+// Reservation is the memory of one incoming message. The zero value holds none.
+type Reservation struct{ bytes, spare int64 }
+
+// intake is the state of a connection's reservations.
+type intake struct {
+	mu       sync.Mutex
+	held     Reservation // the sum
+	arriving int         // reserved messages that are not read completely
+	timer    *time.Timer // runs checkProgress
+	checking bool        // the timer is set
+	received uint64      // input.received at the last check
+	slow     int         // consecutive checks without progress
+}
+
+// ReserveInput reserves memory for a message that is about to be read. If it has to wait, it first calls
+// beforeWait. Only the reader calls it, and then InputArrived. The end of the connection releases
+// what ReleaseInput has not.
+func (c *Conn) ReserveInput(bytes int64, beforeWait func()) (Reservation, error) {
+	r, err := c.reserve(bytes, beforeWait)
+	if err != nil {
+		return Reservation{}, err
+	}
+	in := &c.intake
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.held.bytes, in.held.spare = in.held.bytes+r.bytes, in.held.spare+r.spare
+	if in.arriving++; !in.checking {
+		in.checking, in.received = true, c.in.received.Load()
+		in.timer = time.AfterFunc(progressInterval, c.checkProgress)
+	}
+	return r, nil
+}
+
+func (c *Conn) reserve(bytes int64, beforeWait func()) (Reservation, error) {
+	account, spare := c.publishes, c.server.spare
+	switch {
+	case account.TryReserve(bytes):
+		return Reservation{bytes: bytes}, nil
+	case c.intake.arriving > 0: // waiting would stop the reads that free the connection's other reservations
+		if account.Used()-account.Limit() >= max(account.Limit(), interleavedBytesMin) {
+			return Reservation{}, errInterleaved
+		}
+		account.Add(bytes)
+		return Reservation{bytes: bytes}, nil
+	case bytes > spareMessageBytes:
+		beforeWait()
+		return Reservation{bytes: bytes}, account.Reserve(c.ctx, bytes)
+	case !spare.TryReserve(bytes):
+		beforeWait()
+		if err := spare.Reserve(c.ctx, bytes); err != nil {
+			return Reservation{}, err
+		}
+	}
+	account.Add(bytes)
+	return Reservation{bytes, bytes}, nil
+}
+
+// InputArrived records that the reader has read all of a reserved message, or expects no more of it.
+func (c *Conn) InputArrived() {
+	in := &c.intake
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.arriving, in.slow = in.arriving-1, 0
+}
+
+// ReleaseInput releases a reservation, and sets it to zero.
+func (c *Conn) ReleaseInput(r *Reservation) {
+	if r.bytes == 0 {
+		return
+	}
+	in := &c.intake
+	in.mu.Lock()
+	in.held.bytes, in.held.spare = in.held.bytes-r.bytes, in.held.spare-r.spare
+	in.mu.Unlock()
+	c.publishes.Release(r.bytes)
+	if r.spare > 0 {
+		c.server.spare.Release(r.spare)
+	}
+	*r = Reservation{}
+}
+
+// releaseAllInput runs when the protocol's goroutines have ended.
+func (c *Conn) releaseAllInput() {
+	in := &c.intake
+	in.mu.Lock()
+	all := in.held
+	if in.arriving = 0; in.timer != nil {
+		in.timer.Stop()
+	}
+	in.mu.Unlock()
+	c.ReleaseInput(&all)
+}
+
+// InputContended reports whether connections wait in ReserveInput. A protocol then keeps its read buffer small.
+func (c *Conn) InputContended() bool { return c.publishes.Waiting()+c.server.spare.Waiting() > 0 }
+
+// checkProgress closes a connection that keeps memory from others for a message that it does not send.
+func (c *Conn) checkProgress() {
+	in := &c.intake
+	in.mu.Lock()
+	received := c.in.received.Load()
+	if in.slow++; in.arriving == 0 || received-in.received >= progressBytes || !c.in.reading.Load() || !c.InputContended() {
+		in.slow = 0
+	}
+	stalled := in.slow >= slowChecksMax
+	if in.received, in.checking = received, in.arriving > 0 && !stalled; in.checking {
+		in.timer.Reset(progressInterval)
+	}
+	in.mu.Unlock()
+	if stalled {
+		c.force(errSlowMessage)
+	}
+}
