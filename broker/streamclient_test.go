@@ -20,6 +20,7 @@ import (
 	"warren/fsm/stream"
 	"warren/mq"
 	"warren/mq/chunk"
+	"warren/storage/streamfile"
 	"warren/storage/vfs"
 )
 
@@ -42,7 +43,7 @@ func onTunedStreamRig(t *testing.T, tune func(int, *Options), test func(*testing
 		add := meta.StreamGroupAdd{ID: g}
 		for _, n := range h.nodes {
 			disk := vfs.NewMem()
-			streams, err := streamlog.Open(disk, "/streams", slog.New(slog.DiscardHandler))
+			streams, err := streamlog.Open(streamfile.NewCache(disk, 4), "/streams", slog.New(slog.DiscardHandler))
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -14,6 +14,7 @@ import (
 	"warren/frontend/entrance"
 	"warren/frontend/wheel"
 	"warren/internal/budget"
+	"warren/internal/descriptors"
 	"warren/mq"
 )
 
@@ -70,8 +71,8 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener, p Protocol) error {
 	for delay := time.Duration(0); ; {
 		nc, err := ln.Accept()
 		switch {
-		case err == nil && entrance.TakesReserve(rawSocket(nc)): // checked here, so that a burst cannot hold the reserve
-			s.refuse(rawSocket(nc).RemoteAddr(), entrance.ReserveRefusal)
+		case err == nil && descriptors.InReserve(nc): // checked here, so that a burst cannot hold the reserve
+			s.refuse(rawSocket(nc).RemoteAddr(), descriptors.ErrReserved.Error())
 			nc.Close()
 		case err == nil:
 			delay = 0

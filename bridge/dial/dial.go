@@ -17,6 +17,7 @@ import (
 
 	"warren/amqp/client"
 	"warren/bridge/uri"
+	"warren/internal/descriptors"
 	"warren/internal/textfile"
 )
 
@@ -160,7 +161,11 @@ func (d *Dialer) connect(ctx context.Context, address string, allow func(netip.A
 	if d.Network != nil {
 		return d.Network.Dial(ctx, address) // it has no resolver, and the caller has checked the address
 	}
-	dialer := net.Dialer{Control: func(_, resolved string, _ syscall.RawConn) error {
+	dialer := net.Dialer{Control: func(_, resolved string, raw syscall.RawConn) error {
+		refused := false
+		if err := raw.Control(func(fd uintptr) { refused = descriptors.Current().RefusesLink(fd) }); err != nil || refused {
+			return cmp.Or(err, descriptors.ErrReserved)
+		}
 		to, err := netip.ParseAddrPort(resolved)
 		if err != nil {
 			return err

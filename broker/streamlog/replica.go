@@ -18,7 +18,6 @@ import (
 	"warren/internal/recent"
 	"warren/mq"
 	"warren/storage/streamfile"
-	"warren/storage/vfs"
 )
 
 // A late batch begins a deleted stream again at offset 0, until a leader that knows of the deletion repeats
@@ -32,7 +31,7 @@ const (
 // Replica has the streams of one group. Apply, Write, Capture and Restore are called by the goroutine
 // that applies the log. The other methods are safe for concurrent use.
 type Replica struct {
-	files   vfs.FS
+	cache   *streamfile.Cache // the node's
 	dir     string
 	log     *slog.Logger
 	damaged func(error) // called without mu
@@ -56,12 +55,12 @@ type Replica struct {
 }
 
 // Open returns an empty replica whose files are in dir, and discards the directory's former contents.
-func Open(files vfs.FS, dir string, log *slog.Logger) (*Replica, error) {
-	if err := files.Remove(dir); err != nil {
+func Open(cache *streamfile.Cache, dir string, log *slog.Logger) (*Replica, error) {
+	if err := cache.FS().Remove(dir); err != nil {
 		return nil, fmt.Errorf("empty the folder of streams: %w", err)
 	}
 	r := &Replica{
-		files: files, dir: dir, log: log, damaged: func(error) {}, hurry: make(chan struct{}), sealed: make(chan struct{}, 1),
+		cache: cache, dir: dir, log: log, damaged: func(error) {}, hurry: make(chan struct{}), sealed: make(chan struct{}, 1),
 		state: stream.New(), written: map[mq.QueueID]extent{}, waits: map[mq.QueueID]*wait{},
 		seeks: make(chan struct{}, seeksMax), deleted: recent.New[mq.QueueID, struct{}](deletedMax, deletedFor),
 	}
@@ -73,7 +72,7 @@ func Open(files vfs.FS, dir string, log *slog.Logger) (*Replica, error) {
 // newFolder makes a folder for the files of one state. Its name is unique, because a capture keeps
 // its folder after a restore or after Close.
 func (r *Replica) newFolder() (*streamfile.Folder, error) {
-	return streamfile.Create(r.files, filepath.Join(r.dir, strings.ToLower(rand.Text()[:12])))
+	return r.cache.Create(filepath.Join(r.dir, strings.ToLower(rand.Text()[:12])))
 }
 
 // OnDamage sets the callback for a file that is not as it was written. It must be called before any use.

@@ -16,6 +16,7 @@ import (
 	"warren/fsm/stream"
 	"warren/mq"
 	"warren/mq/chunk"
+	"warren/storage/streamfile"
 	"warren/storage/vfs"
 )
 
@@ -32,7 +33,7 @@ type replica struct {
 }
 
 func open(t *testing.T, fs *vfs.Mem) *replica {
-	r, err := Open(fs, "/group/streams", slog.New(slog.DiscardHandler))
+	r, err := Open(streamfile.NewCache(fs, 4), "/group/streams", slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -19,6 +19,7 @@ var own = map[string][]string{
 	"internal/fields":       {},
 	"internal/buffer":       {},
 	"internal/blockfile":    {},
+	"internal/descriptors":  {},
 	"internal/budget":       {},
 	"internal/cow":          {},
 	"internal/textfile":     {},
@@ -35,7 +36,7 @@ var own = map[string][]string{
 	"internal/typo":         {},
 	"amqp/wire":             {"mq"},
 	"amqp":                  {"mq", "internal/buffer", "frontend", "amqp"},
-	"frontend":              {"mq", "internal/socket", "frontend/entrance", "frontend/wheel", "frontend/stamp", "frontend/spool", "frontend/frontendtest"},
+	"frontend":              {"internal/descriptors", "mq", "internal/socket", "frontend/entrance", "frontend/wheel", "frontend/stamp", "frontend/spool", "frontend/frontendtest"},
 	"frontend/spool":        {"internal/blockfile", "internal/buffer", "internal/socket"},
 	"frontend/entrance":     {},
 	"frontend/wheel":        {},
@@ -77,7 +78,7 @@ var own = map[string][]string{
 	"frontend/stream":           {"mq", "internal/buffer", "frontend"},
 	"frontend/stream/wire":      {"mq", "internal/buffer"},
 	"management/page":           {},
-	"management/limit":          {},
+	"management/limit":          {"internal/descriptors"},
 
 	"broker":             {"mq", "internal/tuning", "internal/buffer", "internal/fields", "fsm", "storage", "broker"},
 	"broker/exchange":    {"mq", "internal/cow"},
@@ -124,7 +125,7 @@ var own = map[string][]string{
 	"node/login":           {"mq", "fsm", "auth", "broker", "management/api", "node/groups", "node/preload", "node/settings"},
 	"node/membership":      {"mq", "fsm", "cluster", "broker", "frontend", "management/api", "node/groups", "node/logging", "node/peers", "node/recovery", "node/settings"},
 	"node/certificate":     {"management", "internal/textfile"},
-	"node/groups":          {"mq", "fsm", "storage", "cluster", "broker", "node/peers"},
+	"node/groups":          {"internal/descriptors", "mq", "fsm", "storage", "cluster", "broker", "node/peers"},
 	"node/peers":           {"cluster/rpc"},
 	"node/listener":        {"management", "node/certificate"},
 	"node/settings":        {"internal/safetext", "internal/textfile", "internal/tuning", "mq", "auth", "frontend", "fsm", "storage/segment", "storage/vfs", "cluster", "management", "bridge/dial", "broker/arguments", "broker/topology", "node/certificate", "node/groups", "node/listener", "node/logging", "node/memory"},
@@ -159,7 +160,7 @@ var own = map[string][]string{
 
 	"amqp/client":    {"mq", "internal/blockfile", "amqp/wire"},
 	"bridge":         {"mq", "fsm", "internal/safetext", "internal/fields", "amqp/client", "bridge"},
-	"bridge/dial":    {"mq", "internal/textfile", "amqp", "frontend", "bridge/uri"},
+	"bridge/dial":    {"internal/descriptors", "mq", "internal/textfile", "amqp", "frontend", "bridge/uri"},
 	"bridge/jsonkey": {"mq", "internal/typo"},
 	"bridge/uri":     {},
 

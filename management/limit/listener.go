@@ -7,6 +7,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"warren/internal/descriptors"
 )
 
 // grace is how long a client must have kept the server waiting before its connection can be
@@ -46,8 +48,12 @@ func (l *Listener) Accept() (net.Conn, error) {
 		return nil, err
 	}
 	c := &conn{Conn: accepted, listener: l}
+	most := l.options.Connections
+	if descriptors.InReserve(accepted) { // slow connections make room, so that operators still get in
+		most = min(most, descriptors.Current().HTTPConnections())
+	}
 	for {
-		admitted, slowest := l.admit(c)
+		admitted, slowest := l.admit(c, most)
 		if admitted {
 			return c, nil
 		}
@@ -74,11 +80,11 @@ func (l *Listener) Close() error {
 // admit adds c if there is room. If not, it returns the connection to replace, or nil if there is
 // none yet. Connections without a request in progress go first, since they lose the least.
 // Protected ones are spared unless they take more than half of the room.
-func (l *Listener) admit(c *conn) (admitted bool, slowest *conn) {
+func (l *Listener) admit(c *conn, most int) (admitted bool, slowest *conn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := time.Now()
-	if len(l.open) < l.options.Connections {
+	if len(l.open) < most {
 		c.since, l.open[c] = now, struct{}{}
 		return true, nil
 	}
@@ -88,7 +94,7 @@ func (l *Listener) admit(c *conn) (admitted bool, slowest *conn) {
 			protected++
 		}
 	}
-	spare := protected <= l.options.Connections/2
+	spare := protected <= most/2
 	for o := range l.open {
 		switch {
 		case o.since.IsZero() || o.delay(now) < grace || o.protected && spare:

@@ -26,9 +26,11 @@ import (
 	"warren/cluster/placement"
 	"warren/cluster/raftgroup"
 	"warren/fsm/meta"
+	"warren/internal/descriptors"
 	"warren/mq"
 	"warren/storage/segment"
 	"warren/storage/snapshot"
+	"warren/storage/streamfile"
 	"warren/storage/vfs"
 )
 
@@ -58,10 +60,11 @@ const (
 // Replicas opens, rebuilds and removes this node's replicas, as the metadata assign them.
 type Replicas struct {
 	host
-	pager  *segment.Pager
-	files  vfs.FS
-	fatal  func(error)
-	formed member.Formation // set by Begin, before anything else runs
+	pager       *segment.Pager
+	files       vfs.FS
+	streamFiles *streamfile.Cache
+	fatal       func(error)
+	formed      member.Formation // set by Begin, before anything else runs
 
 	rebuilds atomic.Uint64 // that were begun
 	stops    atomic.Bool   // this node hands over all that it leads, and ends
@@ -87,7 +90,8 @@ type openFailure struct {
 func NewReplicas(c *cluster.Cluster, b *broker.Broker, p *segment.Pager, files vfs.FS, fatal func(error), log *slog.Logger) *Replicas {
 	return &Replicas{
 		host: host{c, b, log}, pager: p, files: files, fatal: fatal,
-		open: map[mq.GroupID]*raftgroup.Group{}, opening: map[mq.GroupID]bool{}, failures: map[mq.GroupID]openFailure{},
+		streamFiles: streamfile.NewCache(files, descriptors.Current().StreamFiles()),
+		open:        map[mq.GroupID]*raftgroup.Group{}, opening: map[mq.GroupID]bool{}, failures: map[mq.GroupID]openFailure{},
 		stuck: map[mq.GroupID]error{}, given: map[mq.GroupID]bool{},
 	}
 }
@@ -282,7 +286,7 @@ func (r *Replicas) openOne(id mq.GroupID, first []string) (*raftgroup.Group, err
 func (r *Replicas) addShard(id mq.GroupID) (*shard.Replica, snapshot.FileCheck, error) {
 	dir := r.cluster.GroupDir(uint64(id))
 	if id.Streams() {
-		streams, err := streamlog.Open(r.files, filepath.Join(dir, StreamsDir), r.slog.With("group", id))
+		streams, err := streamlog.Open(r.streamFiles, filepath.Join(dir, StreamsDir), r.slog.With("group", id))
 		if err != nil {
 			return nil, nil, err
 		}

@@ -15,7 +15,7 @@ import (
 	"warren/storage/vfs"
 )
 
-// openMax is how many files a Folder keeps open, besides those in use.
+// openMax is the size of the Cache that Create makes.
 const openMax = 64
 
 // File is the first Bytes bytes of a file.
@@ -26,11 +26,11 @@ type File struct {
 
 // Folder is a directory of files that only grow. It is safe for concurrent use.
 type Folder struct {
-	fs  vfs.FS
-	dir string
+	fs    vfs.FS
+	dir   string
+	cache *Cache
 
-	mu      sync.Mutex // never held during a read, a write or a sync
-	open    map[string]*handle
+	mu      sync.Mutex       // never held during a read, a write or a sync
 	synced  map[string]int64 // the durable length of each file
 	pins    int
 	pinned  map[string]int  // the number of pins of each file
@@ -38,18 +38,17 @@ type Folder struct {
 	closed  bool
 }
 
-type handle struct {
-	vfs.File
-	users int
-}
+// Create is Cache.Create for a Folder with a Cache of its own.
+func Create(files vfs.FS, dir string) (*Folder, error) { return NewCache(files, openMax).Create(dir) }
 
 // Create returns an empty Folder in dir, and discards the directory's former contents.
-func Create(files vfs.FS, dir string) (*Folder, error) {
+func (c *Cache) Create(dir string) (*Folder, error) {
+	files := c.fs
 	if err := errors.Join(files.Remove(dir), files.MkdirAll(dir)); err != nil {
 		return nil, fmt.Errorf("prepare the folder of streams: %w", err)
 	}
 	return &Folder{
-		fs: files, dir: dir, open: map[string]*handle{}, synced: map[string]int64{}, pinned: map[string]int{}, removed: map[string]bool{},
+		fs: files, dir: dir, cache: c, synced: map[string]int64{}, pinned: map[string]int{}, removed: map[string]bool{},
 	}, nil
 }
 
@@ -151,7 +150,7 @@ func (f *Folder) use(name string, do func(vfs.File) error) error {
 	if err != nil {
 		return err
 	}
-	defer f.release(name, h)
+	defer f.cache.release(h)
 	return do(h.File)
 }
 
@@ -161,41 +160,7 @@ func (f *Folder) acquire(name string) (*handle, error) {
 	if f.closed && f.pins == 0 {
 		return nil, fs.ErrNotExist
 	}
-	h := f.open[name]
-	if h == nil {
-		file, err := f.fs.Edit(f.Path(name))
-		if err != nil {
-			return nil, err
-		}
-		h = &handle{File: file}
-		f.open[name] = h
-	}
-	h.users++
-	return h, nil
-}
-
-func (f *Folder) release(name string, h *handle) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if h.users--; h.users == 0 && f.open[name] != h { // it was removed meanwhile
-		_ = h.Close()
-	}
-	for other := range f.open {
-		if len(f.open) <= openMax {
-			break
-		}
-		if other != name {
-			f.forgetLocked(other)
-		}
-	}
-}
-
-// forgetLocked closes a file once it is not in use. Close reports no error that the next Sync would not.
-func (f *Folder) forgetLocked(name string) {
-	if h := f.open[name]; h != nil && h.users == 0 {
-		_ = h.Close()
-	}
-	delete(f.open, name)
+	return f.cache.acquire(f.Path(name))
 }
 
 // Pin keeps some files, also beyond Remove and Close, until unpin is called. They need not exist yet.
@@ -252,17 +217,13 @@ func (f *Folder) change(do func() (due []string)) (err error) {
 	if !closed {
 		return err
 	}
-	f.mu.Lock()
-	for name := range f.open {
-		f.forgetLocked(name)
-	}
-	f.mu.Unlock()
+	f.cache.forgetFolder(f.dir)
 	return errors.Join(err, f.fs.Remove(f.dir))
 }
 
 func (f *Folder) forget(name string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.forgetLocked(name)
+	f.cache.forget(f.Path(name))
 	delete(f.synced, name)
 }

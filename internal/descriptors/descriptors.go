@@ -1,0 +1,64 @@
+// Package descriptors divides the process's limit of file descriptors among their users.
+//
+// Clients may use all descriptors but a reserve. Open stream files, HTTP connections and links each get a
+// bounded part of that reserve. The rest is for users that cannot wait or be refused: the Raft log,
+// segments, snapshots and connections between nodes.
+//
+// A new descriptor gets the lowest free number, so its number shows how many are in use.
+package descriptors
+
+import (
+	"errors"
+	"math"
+	"net"
+	"syscall"
+)
+
+// ErrReserved is the reason for which a connection is refused.
+var ErrReserved = errors.New("the node's remaining file descriptors are reserved for storage and cluster connections: raise the limit (LimitNOFILE, ulimit -n)")
+
+// streamFilesMax bounds the open stream files under a high limit.
+const streamFilesMax = 4096
+
+// Limit is the number of descriptors that a process may have open.
+type Limit uint64
+
+// Current returns the limit of this process.
+func Current() Limit {
+	limit, limited := processLimit()
+	if !limited {
+		return math.MaxInt32
+	}
+	return Limit(min(limit, math.MaxInt32))
+}
+
+// reserve is the number of descriptors that clients may not use.
+func (l Limit) reserve() uint64 { return uint64(max(l/16, min(l/4, 256), 32)) }
+
+// StreamFiles returns how many files of streams the node may keep open.
+func (l Limit) StreamFiles() int { return int(min(l.reserve()/8, streamFilesMax)) }
+
+// HTTPConnections returns how many connections each HTTP port may have once the reserve is in use.
+func (l Limit) HTTPConnections() int { return int(l.reserve() / 16) }
+
+// refusesClient reports whether a descriptor is in the reserve.
+func (l Limit) refusesClient(fd uintptr) bool { return uint64(fd)+l.reserve() >= uint64(l) }
+
+// RefusesLink reports whether a link's socket is beyond the first quarter of the reserve.
+func (l Limit) RefusesLink(fd uintptr) bool { return uint64(fd)+l.reserve()/4*3 >= uint64(l) }
+
+// InReserve reports whether the socket of a connection, below any layers, has a descriptor of the reserve.
+func InReserve(c net.Conn) (reserved bool) {
+	type layered interface{ NetConn() net.Conn }
+	for upper, ok := c.(layered); ok; upper, ok = c.(layered) {
+		c = upper.NetConn()
+	}
+	socket, ok := c.(syscall.Conn)
+	if !ok {
+		return false
+	}
+	if raw, err := socket.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) { reserved = Current().refusesClient(fd) }) // fails only for a closed socket
+	}
+	return reserved
+}

@@ -1,0 +1,21 @@
+package descriptors
+
+import (
+	"math"
+	"testing"
+)
+
+func TestBoundedUsersLeaveAThirdOfTheReserve(t *testing.T) {
+	const httpPorts = 4 // management and metrics, each with and without TLS
+	for _, l := range []Limit{64, 256, 1024, 4096, 65536, 1 << 20, math.MaxInt32} {
+		reserve := l.reserve()
+		first, links := uintptr(uint64(l)-reserve), reserve/4
+		if l.refusesClient(first-1) || !l.refusesClient(first) || l.RefusesLink(first) || !l.RefusesLink(first+uintptr(links)+3) {
+			t.Errorf("limit %d: clients or links are refused at the wrong descriptor", l)
+		}
+		taken := links + uint64(l.StreamFiles()+httpPorts*l.HTTPConnections())
+		if l.StreamFiles() < 1 || l.HTTPConnections() < 1 || taken > reserve/3*2 {
+			t.Errorf("limit %d: %d stream files and %d HTTP connections; %d of %d are taken", l, l.StreamFiles(), l.HTTPConnections(), taken, reserve)
+		}
+	}
+}

@@ -1,0 +1,119 @@
+package streamfile
+
+import (
+	"container/list"
+	"path/filepath"
+	"sync"
+
+	"warren/storage/vfs"
+)
+
+// Cache keeps a bounded number of files open for any number of Folders. It is safe for concurrent use.
+type Cache struct {
+	fs   vfs.FS
+	most int
+
+	mu       sync.Mutex // never held during a read, a write or a sync
+	released sync.Cond  // on mu: a file has become idle, or was closed
+	byPath   map[string]*handle
+	idle     list.List // of *handle without users, the least recently used first
+	open     int       // includes forgotten files that are still in use
+}
+
+type handle struct {
+	vfs.File
+	path  string
+	users int
+	idle  *list.Element // in Cache.idle, or nil
+}
+
+// NewCache returns a Cache that has at most so many files open, which must be positive.
+func NewCache(files vfs.FS, most int) *Cache {
+	c := &Cache{fs: files, most: most, byPath: map[string]*handle{}}
+	c.released.L = &c.mu
+	return c
+}
+
+// FS returns the file system of the cache.
+func (c *Cache) FS() vfs.FS { return c.fs }
+
+// acquire opens a file. If all open files are in use, it waits for one. The caller must hold no other handle.
+func (c *Cache) acquire(path string) (*handle, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for c.byPath[path] == nil && c.open >= c.most {
+		if oldest := c.idle.Front(); oldest != nil {
+			c.forgetLocked(oldest.Value.(*handle))
+		} else {
+			c.released.Wait()
+		}
+	}
+	h := c.byPath[path]
+	if h == nil {
+		file, err := c.fs.Edit(path)
+		if err != nil {
+			return nil, err
+		}
+		h = &handle{File: file, path: path}
+		c.byPath[path] = h
+		c.open++
+	}
+	c.leaveIdleLocked(h)
+	h.users++
+	return h, nil
+}
+
+func (c *Cache) leaveIdleLocked(h *handle) {
+	if h.idle != nil {
+		c.idle.Remove(h.idle)
+		h.idle = nil
+	}
+}
+
+func (c *Cache) release(h *handle) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if h.users--; h.users > 0 {
+		return
+	}
+	if c.byPath[h.path] != h { // it was forgotten meanwhile
+		c.closeLocked(h)
+		return
+	}
+	h.idle = c.idle.PushBack(h)
+	c.released.Broadcast()
+}
+
+// forget closes a file once it is not in use.
+func (c *Cache) forget(path string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if h := c.byPath[path]; h != nil {
+		c.forgetLocked(h)
+	}
+}
+
+// forgetFolder is forget for all files of a directory.
+func (c *Cache) forgetFolder(dir string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for path, h := range c.byPath {
+		if filepath.Dir(path) == filepath.Clean(dir) {
+			c.forgetLocked(h)
+		}
+	}
+}
+
+func (c *Cache) forgetLocked(h *handle) {
+	delete(c.byPath, h.path)
+	if c.leaveIdleLocked(h); h.users == 0 {
+		c.closeLocked(h)
+	}
+}
+
+// closeLocked ignores the error of Close, which the file's next Sync would report too.
+func (c *Cache) closeLocked(h *handle) {
+	_ = h.Close()
+	c.open--
+	c.released.Broadcast()
+}

@@ -1,0 +1,69 @@
+package streamfile
+
+import (
+	"path/filepath"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"warren/storage/vfs"
+)
+
+// countingFS counts the files that are open for editing.
+type countingFS struct {
+	vfs.FS
+	open, peak atomic.Int32
+}
+
+type countedFile struct {
+	vfs.File
+	fs *countingFS
+}
+
+func (c *countingFS) Edit(path string) (vfs.File, error) {
+	f, err := c.FS.Edit(path)
+	if err != nil {
+		return nil, err
+	}
+	c.peak.Store(max(c.peak.Load(), c.open.Add(1))) // the Cache opens one file at a time
+	return countedFile{f, c}, nil
+}
+
+func (f countedFile) Close() error {
+	f.fs.open.Add(-1)
+	return f.File.Close()
+}
+
+func TestFoldersShareTheCachesBound(t *testing.T) {
+	const most, folders, filesEach = 3, 8, 10
+	files, dir := &countingFS{FS: vfs.OS{}}, t.TempDir()
+	cache := NewCache(files, most)
+	var users sync.WaitGroup
+	for i := range folders {
+		f, err := cache.Create(filepath.Join(dir, strconv.Itoa(i)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		users.Go(func() {
+			for n := range filesEach {
+				if err := f.WriteAt(strconv.Itoa(n), []byte{byte(i), byte(n)}, 0); err != nil {
+					t.Error(err)
+				}
+			}
+			for n := range filesEach {
+				var got [2]byte
+				if err := f.ReadAt(strconv.Itoa(n), got[:], 0); err != nil || got != [2]byte{byte(i), byte(n)} {
+					t.Errorf("folder %d, file %d: %v, %v", i, n, got, err)
+				}
+			}
+			if err := f.Close(); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	users.Wait()
+	if peak, left := files.peak.Load(), files.open.Load(); peak > most || left != 0 {
+		t.Errorf("%d files were open at once, and %d still are", peak, left)
+	}
+}
