@@ -28,7 +28,7 @@ type budgeted struct {
 func newBudgeted(t *testing.T) *budgeted { return &budgeted{t, frontendtest.New(), budget.New(0)} }
 
 func (b *budgeted) connect(channels uint16) *amqptest.Client {
-	c := amqptest.Pipe(b.t, b.broker, amqptest.Config{Frontend: frontend.Config{Budget: b.budget}}).Open(channels)
+	c := amqptest.Pipe(b.t, b.broker, amqptest.Config{Frontend: frontend.Config{Budget: b.budget, CloseTimeout: time.Second}}).Open(channels)
 	c.Declare(1, "q")
 	return c
 }
