@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"sync"
 	"time"
 
@@ -117,7 +118,11 @@ type OnReply struct {
 // withdrawWait is how long a node may take to respond to CallWithdraw.
 const withdrawWait = 2 * time.Second
 
-func newCalls(lane Lane) *calls { return &calls{lane: lane, pending: map[uint64]pendingCall{}} }
+// newCalls begins with a random ID. A peer may respond long after a request, even to a later process of this
+// node, which must not take that for the response to one of its own.
+func newCalls(lane Lane) *calls {
+	return &calls{lane: lane, next: rand.Uint64() >> 16, pending: map[uint64]pendingCall{}}
+}
 
 // ask sends one request and waits for its response or the loss of the peer. e may be nil.
 func (c *calls) ask(ctx context.Context, to mq.NodeID, kind byte, g mq.GroupID, body []byte, e *OnReply) ([]byte, error) {

@@ -1,0 +1,33 @@
+package peer
+
+import (
+	"testing"
+
+	"warren/internal/fields"
+	"warren/mq"
+)
+
+// lastFrame is a Lane that keeps the latest frame.
+type lastFrame struct {
+	Lane
+	frame []byte
+}
+
+func (l *lastFrame) Send(_ mq.NodeID, frame []byte) bool {
+	l.frame = frame
+	return true
+}
+
+func TestAResponseToAnEarlierProcessCompletesNoRequest(t *testing.T) {
+	lane := &lastFrame{}
+	newCalls(lane).askAsync("node2", CallWindow, mq.MetadataGroup, func([]byte, error) {})
+	call := fields.Read(lane.frame[1:])
+	late := Request{Lane: lane, From: "node1", ID: call.Uint()}
+
+	restarted := newCalls(lane)
+	restarted.askAsync("node2", CallWindow, mq.MetadataGroup, func([]byte, error) {
+		t.Error("the request took the response to a request from before the restart")
+	})
+	late.OK(nil)
+	restarted.handleReply(new(fields.Read(lane.frame[1:])))
+}
