@@ -129,3 +129,37 @@ func TestAStopReportsOnlyUnconfirmedMessages(t *testing.T) {
 		}
 	})
 }
+
+func TestLaterMessagesDoNotProlongAWait(t *testing.T) {
+	for name, wait := range map[string]func(*Sender, context.Context) error{"Answered": (*Sender).Answered, "Published": (*Sender).Published} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b := New(1, Origin{1, 1}, &recordedLane{}, noParts)
+				defer b.End(mq.Gone)
+				b.limits.batchBytes = 1
+				b.Lead("node", 1)
+				forwardBatch := func() {
+					if err := b.Forward(&Message{Queues: []mq.QueueID{1}, Content: stored("m")}, Waiter{}); err != nil {
+						t.Fatal(err)
+					}
+				}
+				const earlier = batchesMax + 2
+				for range earlier {
+					forwardBatch()
+				}
+				done := make(chan error, 1)
+				go func() { done <- wait(b, t.Context()) }()
+				for seq := uint64(1); seq <= earlier+batchesMax; seq++ {
+					if synctest.Wait(); seq <= earlier && len(done) > 0 {
+						t.Fatalf("the wait ended before the result of batch %d", seq)
+					}
+					forwardBatch()
+					b.Result(seq, queue.Applied, nil)
+				}
+				if synctest.Wait(); len(done) == 0 {
+					t.Error("the wait lasts as long as further messages arrive")
+				}
+			})
+		})
+	}
+}

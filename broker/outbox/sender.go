@@ -69,6 +69,7 @@ type Sender struct {
 	next     uint64        // number of the next batch
 	batch                  // gathering
 	queued   []batch       // complete batches of messages that wait for a number, in order
+	taken    uint64        // calls of takeMessages
 	window   []sentBatch   // not all answered, in order
 	busy     int           // how many of them hold messages, and not only parts of one
 	took     time.Duration // from sending one of those to its answer
@@ -337,6 +338,7 @@ func (b *Sender) added(before int) {
 func (b *Sender) takeMessages() batch {
 	x := batch{messages: b.messages, messageWait: b.messageWait, count: b.count, parts: b.parts, since: b.since}
 	b.messages, b.messageWait, b.count, b.parts = nil, nil, 0, 0
+	b.taken++
 	if n := len(b.free); n > 0 {
 		b.messageWait, b.free = b.free[n-1], b.free[:n-1]
 	}
@@ -344,8 +346,17 @@ func (b *Sender) takeMessages() batch {
 	return x
 }
 
-// hasUnsentMessages reports whether some messages have no batch number yet. Runs with mu held.
-func (b *Sender) hasUnsentMessages() bool { return len(b.messages) > 0 || len(b.queued) > 0 }
+// watchUnsent returns a function that reports whether some of the present messages have no batch number
+// yet. Later messages do not count, because they may never stop arriving. Both run with mu held.
+func (b *Sender) watchUnsent() (unsent func() bool) {
+	last := b.taken
+	if len(b.messages) > 0 {
+		last++
+	}
+	return func() bool {
+		return b.taken-uint64(len(b.queued)) < last && len(b.messages)+len(b.queued) > 0 // or they were dropped
+	}
+}
 
 // eachBatch calls f for all batches, the oldest first. Runs with mu held.
 func (b *Sender) eachBatch(f func(*batch)) {

@@ -39,7 +39,8 @@ func (b *Sender) awaitCapacity(ctx context.Context, w Waiter) error {
 func (b *Sender) Answered(ctx context.Context) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	err := b.wait(ctx, func() bool { b.seal(); return b.hasUnsentMessages() }) // too many batches are in flight
+	unsent := b.watchUnsent()
+	err := b.wait(ctx, func() bool { b.seal(); return unsent() }) // too many batches are in flight
 	last := b.next - 1
 	if err != nil {
 		return err
@@ -55,7 +56,11 @@ func (b *Sender) Answered(ctx context.Context) error {
 func (b *Sender) Published(ctx context.Context) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	err := b.wait(ctx, func() bool { b.send(true); return b.size() > 0 || len(b.queued) > 0 }) // too many batches are in flight
+	unsent, next := b.watchUnsent(), b.next // the next batch takes all settlements
+	err := b.wait(ctx, func() bool {        // too many batches are in flight
+		b.send(true)
+		return unsent() || len(b.settles) > 0 && b.next == next
+	})
 	last := b.next - 1
 	if err != nil {
 		return err
