@@ -49,6 +49,7 @@ type Broker struct {
 	limits    tuning.Limits
 	budget    *budget.Budget
 	transit   *handover.Transit
+	staging   *budget.Account // see shard.Options
 	peers     *peer.Peers
 	meta      *metadata.Replica
 	checker   *consistency.Checker
@@ -103,6 +104,7 @@ type Watcher interface {
 // then BeginIncarnation makes it serve clients.
 func New(lane peer.Lane, o Options) *Broker {
 	b := &Broker{slog: o.Log, nowMs: o.NowMs, limits: o.Limits, budget: o.Budget, shards: map[mq.GroupID]*shard.Replica{}, lost: make(chan struct{}, 1), watcher: o.Watcher}
+	b.staging = budget.NewAccount(o.Budget.Account(budget.RaftLog).Limit())
 	b.groupNews, b.keepers = make(chan struct{}, 1), map[mq.GroupID]*retention.Keeper{}
 	b.peers = peer.New(lane, func(g mq.GroupID) bool { return b.meta.Gone(g) })
 	b.peers.Tune(o.Limits)
@@ -150,7 +152,7 @@ func (b *Broker) addShard(s *shard.Replica) *shard.Replica {
 func (b *Broker) newShard(g mq.GroupID, folder *segment.Folder, streams *streamlog.Replica) *shard.Replica {
 	return shard.New(g, shard.Options{
 		Buffers: b.peers.Buffers(), Lane: b.peers, Host: shardHost{b.meta, b.Forwarder, b.peers}, NowMs: b.nowMs, Lent: b.peers.Lent, Flow: b.peers.Flow,
-		Tails: b.Tails, Folder: folder, Streams: streams, Log: b.slog, Limits: b.limits, Budget: b.budget, Transit: b.transit,
+		Tails: b.Tails, Folder: folder, Streams: streams, Log: b.slog, Limits: b.limits, Budget: b.budget, Transit: b.transit, Staging: b.staging,
 	})
 }
 

@@ -46,7 +46,7 @@ type Replica struct {
 
 	// Guarded by mu.
 	applied uint64
-	staged  int64      // bytes of incomplete large messages, as the budget counts them
+	staging staging
 	lead    *leader    // nil while another node leads
 	led     uint64     // the latest term that this node led in
 	marked  mq.QueueID // the latest addition to prioritized, which the next message probably repeats
@@ -108,11 +108,13 @@ type Options struct {
 	Limits  tuning.Limits
 	Budget  *budget.Budget    // the node's
 	Transit *handover.Transit // the node's; may be nil
+	// Staging limits the large messages that the node's followers put together at once. It may be nil.
+	Staging *budget.Account
 }
 
 // New returns a shard with no messages and no log; Start gives it one.
 func New(g mq.GroupID, o Options) *Replica {
-	s := &Replica{ready: make(chan struct{}), folder: o.Folder, tails: o.Tails, core: core{
+	s := &Replica{ready: make(chan struct{}), folder: o.Folder, tails: o.Tails, staging: staging{turns: o.Staging}, core: core{
 		group: g, lane: o.Lane, host: o.Host, slog: o.Log.With("group", g), nowMs: o.NowMs, limits: o.Limits, budget: o.Budget, lent: o.Lent, flow: o.Flow, buffers: o.Buffers,
 		browsers: make(chan struct{}, browsersMax), transit: o.Transit, state: queue.New(), prioritized: map[mq.QueueID]bool{},
 	}}
@@ -160,6 +162,7 @@ func (s *Replica) Apply(batch []grouplog.Entry) {
 		if i > 0 {
 			s.awaitPagerLocked()
 		}
+		s.awaitStagingTurnLocked(e.Data)
 		s.entry = *e
 		s.fx.Reset()
 		if e.Index > s.digests.Next {
@@ -175,10 +178,10 @@ func (s *Replica) Apply(batch []grouplog.Entry) {
 			s.applyStreamsLocked(e)
 		}
 		s.applyEffectsLocked()
+		s.countStagedLocked(s.state.StagedBytes())
 	}
 	clear(s.fx.Enqueued) // it would keep the last message alive
 	s.entry = grouplog.Entry{}
-	s.countStagedLocked(s.state.StagedBytes())
 	s.respondLocked()
 }
 
@@ -223,16 +226,6 @@ func (s *Replica) respondLocked() {
 	if s.lead != nil {
 		s.lead.intake.sendResults()
 		s.lead.dispatch()
-	}
-}
-
-// countStagedLocked sets the bytes that the budget counts for large messages whose parts are arriving.
-func (s *Replica) countStagedLocked(bytes int64) {
-	if bytes != s.staged {
-		account := s.budget.Account(budget.RaftLog)
-		account.Add(bytes)
-		account.Release(s.staged)
-		s.staged = bytes
 	}
 }
 

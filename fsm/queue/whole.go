@@ -201,6 +201,33 @@ func (s *State) EachStaged(f func(node uint32, run mq.IncarnationID)) {
 	}
 }
 
+// BeginsStaging returns the size of the messages whose first part is in an entry. It ignores what is malformed.
+func BeginsStaging(entry []byte) (bytes int64) {
+	if len(entry) < 2 {
+		return 0
+	}
+	_, parts := uvarint(entry[2:])
+	for _, parts = uvarint(parts); len(parts) > 0; {
+		opcode, payload, rest, _ := nextPart(parts)
+		var ops []byte
+		switch parts = rest; opcode {
+		case partBatch:
+			_, ops, _ = parseBatch(payload)
+		case partRefusing, partKeyless:
+			_, _, ops, _ = parseRefusing(payload)
+		}
+		for len(ops) > 0 {
+			if opcode, payload, ops, _ = nextPart(ops); OpKind(opcode) != EnqueuePart {
+				continue
+			}
+			if p, err := parsePiece(payload); err == nil && p.at == 0 {
+				bytes += int64(p.total)
+			}
+		}
+	}
+	return bytes
+}
+
 // StagedBytes returns the memory of the messages that are being put together.
 func (s *State) StagedBytes() (bytes int64) {
 	for i := range s.nodes {

@@ -1,0 +1,45 @@
+package shard
+
+import (
+	"log/slog"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"warren/broker/grouplog"
+	"warren/fsm/queue"
+	"warren/internal/budget"
+	"warren/mq"
+)
+
+func TestFollowersTakeTurnsWithLargeMessages(t *testing.T) {
+	content := stored(strings.Repeat("x", 1000))
+	first := queue.AppendPart(nil, 0, len(content), content[:500])
+	rest := queue.AppendWhole(queue.AppendPart(nil, 500, len(content), content[500:]), len(content), 1000, queue.AppendEnqueue(nil, []mq.QueueID{1}, 0, 0, 0, nil))
+	apply := func(s *Replica, seq uint64, ops []byte) {
+		data := queue.AppendBatch(queue.AppendEntry(nil, 1, 0), queue.Origin{Node: 1, Incarnation: 1, Seq: seq}, ops)
+		s.Apply([]grouplog.Entry{{Index: seq, Term: 1, Data: data}})
+	}
+	for name, wait := range map[string]time.Duration{"the first is completed": stagingTurn / 2, "the first is abandoned": stagingTurn} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				o := Options{Budget: budget.New(1 << 30), Staging: budget.NewAccount(1000), Log: slog.New(slog.DiscardHandler)}
+				a, b, began := New(1, o), New(2, o), time.Now()
+				apply(a, 1, first)
+				if wait < stagingTurn {
+					time.AfterFunc(wait, func() { apply(a, 2, rest) })
+				}
+				apply(b, 1, first)
+				if waited := time.Since(began); waited != wait {
+					t.Errorf("the second group waited %v, want %v", waited, wait)
+				}
+				apply(b, 2, rest)
+				a.Close()
+				if turns, counted := o.Staging.Used(), o.Budget.Account(budget.RaftLog).Used(); turns != 0 || counted != 0 {
+					t.Errorf("%d bytes of turns and %d of the budget are left", turns, counted)
+				}
+			})
+		})
+	}
+}
