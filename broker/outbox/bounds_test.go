@@ -57,6 +57,18 @@ func fill(t *testing.T, b *Sender, w Waiter) {
 	}
 }
 
+func TestOutboxOfMemoryQueuesLeavesRoomForTheirGrowth(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const limit = 9 << 20
+		b := New(mq.LocalGroup(1), Origin{1, 1}, &recordedLane{}, noParts)
+		b.setAccount(budget.NewAccount(limit))
+		defer b.End(mq.Gone)
+		if fill(t, b, Waiter{}); b.Owes() > limit/10 {
+			t.Errorf("the outbox took %d bytes", b.Owes())
+		}
+	})
+}
+
 func TestOutboxesShareOneAccount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const limit, groups = 1 << 20, 10

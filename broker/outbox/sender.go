@@ -18,6 +18,9 @@ import (
 const (
 	// outboxBytes is how much a group may owe answers for before publishers wait.
 	outboxBytes = 8 << 20
+	// memoryQueueGrowth is how many times its size a batch of small messages for many queues may take in them.
+	// Transient queues cannot page, and the memory alarm does not stop batches that were accepted before it.
+	memoryQueueGrowth = 12
 	// guaranteedBytes is how much it may owe even while the node's budget for outboxes is used up.
 	// Groups without a leader therefore cannot stop the others.
 	guaranteedBytes = 64 << 10
@@ -141,6 +144,14 @@ func (b *Sender) Tune(l tuning.Limits) {
 		batchesMax:  tuning.Lower(l.BatchesInFlight, batchesMax),
 	}
 	b.large.partBytes = tuning.Lower(l.PartBytes, PartBytes)
+}
+
+// setAccount makes the outbox count in an account. It must be called after Tune, before the outbox is used.
+func (b *Sender) setAccount(a *budget.Account) {
+	b.memory.Account = a
+	if _, local := b.group.Local(); local {
+		b.limits.outboxBytes = int(min(int64(b.limits.outboxBytes), a.Limit()/memoryQueueGrowth))
+	}
 }
 
 // Large reports whether a content is too large for one batch.

@@ -64,7 +64,7 @@ func (s *Set) Open(g mq.GroupID) (*Sender, error) {
 	}
 	o := New(g, Origin{Node: number, Incarnation: id}, s.peers, func() bool { return s.meta.View().Level() >= meta.LevelParts })
 	o.Tune(s.limits)
-	o.memory.Account = s.account
+	o.setAccount(s.account)
 	if k, ok := s.peers.Leader(g); ok {
 		o.Lead(k.Node, k.Term)
 	}
