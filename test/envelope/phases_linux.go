@@ -18,8 +18,9 @@ const (
 	// Publishers count as blocked by queues in memory after this time without a write.
 	blockedAfter = time.Second
 
-	// What a node may keep after the load.
-	idleMemoryMax, idleDiskMax = memoryLimit / 2, 320 << 20
+	// What a node may keep after the load. The bystander keeps the WAL busy, so it can have three files of 64 MiB in use
+	// and four to recycle.
+	idleMemoryMax, idleDiskMax = memoryLimit / 2, (7*64 + 16) << 20
 )
 
 type phase struct {
