@@ -120,6 +120,27 @@ func TestAStalledBodyLosesItsMemoryToWaitingPublishers(t *testing.T) {
 	})
 }
 
+func TestAClientThatDoesNotReadLosesItsMemoryToWaitingPublishers(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		b := newBudgeted(t)
+		stalled, waiting := b.connect(2), b.connect(1)
+		announce(waiting, 1, largeBytes)
+		sendBody(waiting, 1, largeBytes)
+		synctest.Wait()
+		announce(stalled, 2, largeBytes)
+		stalled.Send(1, &wire.BasicGet{Queue: "q", NoAck: true})
+		synctest.Wait()
+		sendBody(stalled, 2, 2048) // its reader now waits until the client reads the response
+		announce(waiting, 1, largeBytes)
+		time.Sleep(time.Minute)
+		if b.budget.Account(budget.Publishes).Waiting() > 0 {
+			t.Fatal("the other publisher still waits")
+		}
+		sendBody(waiting, 1, largeBytes)
+		b.wantUsed(budget.Publishes, 0)
+	})
+}
+
 func TestOpenTransactionsShareOneAccount(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		b := newBudgeted(t)

@@ -17,6 +17,7 @@ type Heartbeats struct {
 // StartHeartbeats starts to enforce h.Timeout, and returns a channel that receives a value every
 // h.Interval. The reader calls it at most once.
 func (c *Conn) StartHeartbeats(h Heartbeats) <-chan struct{} {
+	c.intake.stalled = h.Stalled // before any reservation
 	if h.Interval == 0 && h.Timeout == 0 {
 		return nil
 	}
@@ -86,7 +87,7 @@ func (m *heartbeatMonitor) signalIfDue(now time.Time) {
 }
 
 func (m *heartbeatMonitor) closeIfStalled(now time.Time) {
-	if sent := m.conn.sent.Load() + m.conn.out.spooled.Flushed(); sent != m.sent || m.Timeout == 0 || m.Stalled == nil || !m.Stalled() {
+	if sent := m.conn.outputProgress(); sent != m.sent || m.Timeout == 0 || m.Stalled == nil || !m.Stalled() {
 		m.sent, m.progressAt = sent, now
 	} else if now.Sub(m.progressAt) >= m.Timeout {
 		m.conn.CloseSocket()

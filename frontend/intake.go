@@ -23,7 +23,7 @@ const (
 	contendedReadBytes = 16 << 10
 
 	// While others wait, a connection loses its reservations if it sends less than progressBytes in each of
-	// slowChecksMax consecutive intervals.
+	// slowChecksMax consecutive intervals. The same holds for reading, while its output keeps it from sending.
 	progressInterval = 5 * time.Second
 	progressBytes    = 256 << 10
 	slowChecksMax    = 2
@@ -45,6 +45,8 @@ type intake struct {
 	timer    *time.Timer // runs checkProgress
 	checking bool        // the timer is set
 	received uint64      // input.received at the last check
+	written  uint64      // Conn.outputProgress at the last check
+	stalled  func() bool // Heartbeats.Stalled; may be nil
 	slow     int         // consecutive checks without progress
 }
 
@@ -61,7 +63,7 @@ func (c *Conn) ReserveInput(bytes int64, beforeWait func()) (Reservation, error)
 	defer in.mu.Unlock()
 	in.held.bytes, in.held.spare = in.held.bytes+r.bytes, in.held.spare+r.spare
 	if in.arriving++; !in.checking {
-		in.checking, in.received = true, c.in.received.Load()
+		in.checking, in.received, in.written = true, c.in.received.Load(), c.outputProgress()
 		in.timer = time.AfterFunc(progressInterval, c.checkProgress)
 	}
 	return r, nil
@@ -130,16 +132,20 @@ func (c *Conn) releaseAllInput() {
 // InputContended reports whether connections wait in ReserveInput. A protocol then keeps its read buffer small.
 func (c *Conn) InputContended() bool { return c.publishes.Waiting()+c.server.spare.Waiting() > 0 }
 
-// checkProgress closes a connection that keeps memory from others for a message that it does not send.
+// checkProgress closes a connection that keeps memory from others for a message that it does not send, or
+// that waits until its client reads.
 func (c *Conn) checkProgress() {
 	in := &c.intake
 	in.mu.Lock()
-	received := c.in.received.Load()
-	if in.slow++; in.arriving == 0 || received-in.received >= progressBytes || !c.in.reading.Load() || !c.InputContended() {
+	received, written := c.in.received.Load(), c.outputProgress()
+	sendsSlowly := in.arriving > 0 && c.in.reading.Load() && received-in.received < progressBytes
+	readsSlowly := in.held.bytes > 0 && in.stalled != nil && in.stalled() && written-in.written < progressBytes
+	if in.slow++; !sendsSlowly && !readsSlowly || !c.InputContended() {
 		in.slow = 0
 	}
 	stalled := in.slow >= slowChecksMax
-	if in.received, in.checking = received, in.arriving > 0 && !stalled; in.checking {
+	in.received, in.written = received, written
+	if in.checking = in.held.bytes > 0 && !stalled; in.checking {
 		in.timer.Reset(progressInterval)
 	}
 	in.mu.Unlock()

@@ -58,6 +58,9 @@ func (c *Conn) FlushSpool() error {
 	return c.out.spooled.Flush()
 }
 
+// outputProgress returns a count of bytes that grows while the client reads.
+func (c *Conn) outputProgress() uint64 { return c.sent.Load() + c.out.spooled.Flushed() }
+
 func (c *Conn) countBlocked(since time.Time) { c.out.blocked += time.Since(since) }
 
 // renewWriteDeadline gives a dismissed connection the rest of its CloseTimeout, from now.
