@@ -1,6 +1,8 @@
 package amqp_test
 
 import (
+	"log/slog"
+	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -10,6 +12,7 @@ import (
 	"warren/amqp/wire"
 	"warren/frontend"
 	"warren/frontend/frontendtest"
+	"warren/frontend/spool"
 	"warren/internal/budget"
 	"warren/mq"
 	"warren/mq/format"
@@ -23,12 +26,17 @@ type budgeted struct {
 	t      *testing.T
 	broker *frontendtest.Broker
 	budget *budget.Budget
+	spool  *spool.Spool
 }
 
-func newBudgeted(t *testing.T) *budgeted { return &budgeted{t, frontendtest.New(), budget.New(0)} }
+func newBudgeted(t *testing.T) *budgeted {
+	b := &budgeted{t: t, broker: frontendtest.New(), budget: budget.New(0)}
+	b.spool = spool.New(filepath.Join(t.TempDir(), "spool"), b.budget.Account(budget.Deliveries), slog.New(slog.DiscardHandler))
+	return b
+}
 
 func (b *budgeted) connect(channels uint16) *amqptest.Client {
-	c := amqptest.Pipe(b.t, b.broker, amqptest.Config{Frontend: frontend.Config{Budget: b.budget, CloseTimeout: time.Second}}).Open(channels)
+	c := amqptest.Pipe(b.t, b.broker, amqptest.Config{Frontend: frontend.Config{Budget: b.budget, Spool: b.spool, CloseTimeout: time.Second}}).Open(channels)
 	c.Declare(1, "q")
 	return c
 }
@@ -141,7 +149,7 @@ func TestAClientThatDoesNotReadLosesItsMemoryToWaitingPublishers(t *testing.T) {
 	})
 }
 
-func TestOpenTransactionsShareOneAccount(t *testing.T) {
+func TestTransactionsBeyondTheirAccountWaitOnDisk(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		b := newBudgeted(t)
 		begin := func(bytes int) *amqptest.Client {
@@ -153,19 +161,31 @@ func TestOpenTransactionsShareOneAccount(t *testing.T) {
 			synctest.Wait()
 			return c
 		}
-		large := begin(largeBytes)
-		begin(largeBytes).ExpectClose(1, mq.PreconditionFailed)
-		small := begin(2048)
-		small.Send(1, &wire.TxCommit{})
-		amqptest.Expect[wire.TxCommitOk](small)
-		large.Close()
+		resident, abandoned, committed := begin(largeBytes), begin(largeBytes), begin(2048)
+		bodies := []string{strings.Repeat("a", largeBytes), "b", strings.Repeat("c", 100_000)}
+		for _, body := range bodies {
+			publish(committed, "q", body)
+		}
+		if synctest.Wait(); b.budget.Account(budget.Transactions).Used() >= 2*largeBytes {
+			t.Errorf("transactions have %d bytes in memory, want less than two messages", b.budget.Account(budget.Transactions).Used())
+		}
+		committed.Send(1, &wire.TxCommit{})
+		amqptest.Expect[wire.TxCommitOk](committed)
+		for i, want := range append([]string{""}, bodies...) {
+			committed.Send(1, &wire.BasicGet{Queue: "q", NoAck: true})
+			if _, got := amqptest.ExpectContent[wire.BasicGetOk](committed); i > 0 && got.Body != want {
+				t.Errorf("message %d has %d bytes that begin with %.5q", i, len(got.Body), got.Body)
+			}
+		}
+		resident.Close()
+		abandoned.Close()
 		b.wantUsed(budget.Transactions, 0)
 		b.wantUsed(budget.Publishes, 0)
 	})
 }
 
 func TestOnlyAFailureClosesAPublisherWithoutConfirms(t *testing.T) {
-	for outcome, closes := range map[mq.Outcome]bool{mq.Confirmed: false, mq.Refused: false, mq.Rejected: true, mq.Gone: true} {
+	for outcome, closes := range map[mq.Outcome]bool{mq.Confirmed: false, mq.Refused: false, mq.Rejected: true, mq.Gone: false} {
 		bubble(t, func(t *testing.T) {
 			b := newBudgeted(t)
 			c := b.connect(1)

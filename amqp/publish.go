@@ -165,11 +165,11 @@ func (s *slot) published() error {
 		if err := ch.Stage(c.Context(), p); err != nil {
 			return err
 		}
-		if most := c.Config.TxMessageMax; most > 0 && len(ch.tx.publishes) >= most {
+		if most := c.Config.TxMessageMax; most > 0 && ch.tx.publishes.Len() >= most {
 			return mq.Errorf(mq.PreconditionFailed, "transaction has reached the maximum of %d uncommitted publishes", most)
 		}
 		defer s.releaseReservation()
-		return ch.tx.keep(c.Context(), p)
+		return ch.tx.keep(c.Context(), p, s.beforeWaiting)
 	}
 	if ch.confirms != nil {
 		p.Confirm, p.Tag = ch.confirms, ch.confirms.next()
@@ -184,6 +184,13 @@ func (s *slot) published() error {
 		return s.publishLater()
 	}
 	return s.handedOver(outcome, err)
+}
+
+// beforeWaiting hands on what the reader has gathered, if this is the reader's goroutine.
+func (s *slot) beforeWaiting() {
+	if !s.away {
+		s.conn.beforeWaiting()
+	}
 }
 
 // publishLater has the broker take the message in hand when it can, while the

@@ -12,11 +12,10 @@ import (
 // tx is what a transactional channel will do at tx.commit. What it settles
 // stays marked in the channel's ledger until then.
 type tx struct {
-	publishes []mq.Publish
+	publishes *frontend.Transaction
 	bytes     int
 	settles   []mq.Settlement
-	shown     *uncommitted      // of its channel
-	channel   *frontend.Channel // has reserved bytes
+	shown     *uncommitted // of its channel
 }
 
 // uncommitted is how many messages a transaction has published and settled, for operators.
@@ -24,8 +23,8 @@ type uncommitted struct{ publishes, settlements atomic.Int64 }
 
 // reset begins the next transaction.
 func (t *tx) reset() {
-	t.channel.ReleaseTx(t.bytes)
-	*t = tx{shown: t.shown, channel: t.channel}
+	t.publishes.Discard()
+	*t = tx{shown: t.shown, publishes: t.publishes}
 	t.shown.publishes.Store(0)
 	t.shown.settlements.Store(0)
 }
@@ -40,7 +39,7 @@ func (s *slot) txSelect() error {
 		if err := s.flushSettlements(); err != nil {
 			return err
 		}
-		s.ch.tx = &tx{shown: &s.ch.uncommitted, channel: s.ch.Channel}
+		s.ch.tx = &tx{shown: &s.ch.uncommitted, publishes: s.ch.NewTransaction()}
 		s.ch.transactional.Store(true)
 	}
 	s.reply(&wire.TxSelectOk{})
@@ -48,16 +47,15 @@ func (s *slot) txSelect() error {
 }
 
 // keep puts a publish off until the commit.
-func (t *tx) keep(ctx context.Context, p *mq.Publish) error {
+func (t *tx) keep(ctx context.Context, p *mq.Publish, beforeWait func()) error {
 	bytes := len(p.Content) + itemBytes
 	if t.bytes+bytes > frontend.TxBytesMax {
 		return mq.Errorf(mq.PreconditionFailed, "transaction is larger than %d bytes", frontend.TxBytesMax)
 	}
-	if err := t.channel.ReserveTx(ctx, bytes); err != nil {
+	if err := t.publishes.Add(ctx, p, beforeWait); err != nil {
 		return err
 	}
 	t.bytes += bytes
-	t.publishes = append(t.publishes, *p)
 	t.shown.publishes.Add(1)
 	*p = mq.Publish{}
 	return nil
@@ -87,8 +85,6 @@ func (s *slot) txCommit() error {
 		return errNotTransactional
 	}
 	return s.unhurried(func(ctx context.Context) error {
-		t.channel.BeginCommit()
-		defer t.channel.EndCommit()
 		err := s.commitPublishes(ctx, t.publishes)
 		if err == nil {
 			err = s.commitSettlements(ctx, t.settles)
@@ -106,13 +102,12 @@ func (s *slot) txCommit() error {
 }
 
 // commitPublishes blocks without a time limit during an alarm, as other publishes do.
-func (s *slot) commitPublishes(ctx context.Context, publishes []mq.Publish) error {
-	if len(publishes) == 0 {
+func (s *slot) commitPublishes(ctx context.Context, publishes *frontend.Transaction) error {
+	if publishes.Len() == 0 {
 		return nil
 	}
 	w := newTally()
-	for i := range publishes {
-		p := &publishes[i]
+	err := publishes.Commit(ctx, func(p *mq.Publish) error {
 		p.Confirm = w
 		w.left.Add(1)
 		outcome, err := s.ch.PublishStaged(ctx, p)
@@ -125,6 +120,10 @@ func (s *slot) commitPublishes(ctx context.Context, publishes []mq.Publish) erro
 		if outcome != mq.Pending {
 			w.Confirm(0, outcome)
 		}
+		return nil
+	})
+	if err != nil {
+		return err
 	}
 	return s.awaitTally(ctx, w)
 }

@@ -18,7 +18,7 @@ type Channel struct {
 	consumers map[mq.ConsumerID]listedConsumer // guarded by conn.mu, like closed
 	closed    bool
 
-	txBytes atomic.Int64 // see ReserveTx
+	transactions map[*Transaction]struct{} // that have messages
 
 	sampled                                 atomic.Bool // by EachTraffic
 	published, confirmed, returned, dropped atomic.Uint64
@@ -80,7 +80,9 @@ func (ch *Channel) countClosed() bool {
 	}
 	ch.conn.observeLocked(Activity{Kind: ChannelClosed, Channel: ch.number})
 	ch.closed, ch.consumers = true, nil
-	ch.ReleaseTx(int(ch.txBytes.Load()))
+	for t := range ch.transactions {
+		t.Discard()
+	}
 	ch.total.channelsClosed.Add(1)
 	if ch.published.Load() > 0 {
 		ch.total.publishers.Add(-1)

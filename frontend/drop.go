@@ -13,7 +13,6 @@ const dropLogInterval = 10 * time.Second
 var (
 	errDropRejected = mq.Errorf(mq.ConnectionForced, "a message that was published without a confirm may be lost: "+
 		"its queue's leader did not accept it, or its exchange, bindings or permissions changed while it was held")
-	errDropGone      = mq.Errorf(mq.ConnectionForced, "a message that was published without a confirm is lost: its queues were lost with their node")
 	errDropAbandoned = mq.Errorf(mq.ConnectionForced, "a message that was published without a confirm may be lost: the connection ended while it waited")
 )
 
@@ -29,18 +28,18 @@ func (u unconfirmed) Confirm(_ uint64, o mq.Outcome) {
 
 // ReportUnconfirmed takes the outcome of a publish with mq.Publish.Unconfirmed. If a failure has dropped the
 // message, it counts and logs that, and returns the reason with which the connection must be closed.
-// A full queue's refusal is no failure. A protocol calls it only if it sets its own Confirm.
+// A full queue's refusal is no failure. The end of a transient queue's node closes no connection either: it is
+// the queue's deletion, and an RPC server must not lose its connection with the node of one client.
+// A protocol calls it only if it sets its own Confirm.
 func (c *Conn) ReportUnconfirmed(o mq.Outcome) (reason *mq.Error) {
 	switch o {
 	case mq.Rejected:
-		reason = errDropRejected
+		c.reportDrop(errDropRejected)
+		return errDropRejected
 	case mq.Gone:
-		reason = errDropGone
-	default:
-		return nil
+		c.countDrop("its queues were lost with their node")
 	}
-	c.reportDrop(reason)
-	return reason
+	return nil
 }
 
 // ReportAbandoned counts and logs a publish without a confirm that the end of the connection has dropped.
@@ -51,9 +50,13 @@ func (c *Conn) Dropped() *mq.Error { return c.dropped.Load() }
 
 func (c *Conn) reportDrop(reason *mq.Error) {
 	c.dropped.CompareAndSwap(nil, reason)
+	c.countDrop(reason.Text)
+}
+
+func (c *Conn) countDrop(reason string) {
 	total := c.server.count.unconfirmedDropped.Add(1)
 	if c.server.dropLog.due(time.Now()) {
-		c.Log.Warn("dropped a publish without a confirm", "reason", reason.Text, "user", c.User(), "vhost", c.VHost(), "total", total)
+		c.Log.Warn("dropped a publish without a confirm", "reason", reason, "user", c.User(), "vhost", c.VHost(), "total", total)
 	}
 }
 

@@ -39,8 +39,7 @@ type Server struct {
 	dropLog dropLog
 	wheel   wheel.Wheel     // runs heartbeats
 	spare   *budget.Account // see spareBytes
-
-	commitsBegun, commitsEnded atomic.Uint64 // of transactions
+	txLoads *budget.Account // see txLoadBytes
 
 	mu    sync.Mutex         // guards the next two
 	conns map[string][]*Conn // past the handshake, by name
@@ -49,7 +48,8 @@ type Server struct {
 
 // New returns a Server for a broker. It starts no goroutine.
 func New(b Broker, c Config, log *slog.Logger) *Server {
-	s := &Server{broker: b, log: log, spare: budget.NewAccount(spareBytes), conns: map[string][]*Conn{}, ended: map[string]Traffic{}}
+	s := &Server{broker: b, log: log, conns: map[string][]*Conn{}, ended: map[string]Traffic{}}
+	s.spare, s.txLoads = budget.NewAccount(spareBytes), budget.NewAccount(txLoadBytes)
 	s.Configure(c)
 	return s
 }

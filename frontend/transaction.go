@@ -2,57 +2,177 @@ package frontend
 
 import (
 	"context"
+	"encoding/binary"
 	"time"
+	"unsafe"
 
+	"warren/frontend/spool"
 	"warren/internal/budget"
 	"warren/mq"
 )
 
 const (
-	// TxBytesMax is how much memory the uncommitted messages of a channel may take.
+	// TxBytesMax is how large the uncommitted messages of a channel may be.
 	TxBytesMax = 64 << 20
-	// txGuaranteedBytes is how much they may take even while the node's account is full.
+	// txGuaranteedBytes is how much of a transaction stays in memory even while the node's account is full.
 	txGuaranteedBytes = 16 << 10
-	// txWait is how long a transaction waits for memory unless some commit is in progress.
-	txWait = 250 * time.Millisecond
+	// txLoadBytes limits the messages that all commits together have read back from disk.
+	txLoadBytes = 2 << 20
+	// txAlarmPoll is how often a transaction checks whether an alarm has ended.
+	txAlarmPoll = 100 * time.Millisecond
+
+	publishBytes = int64(unsafe.Sizeof(mq.Publish{}))
 )
 
-// ReserveTx reserves memory for a part of an open transaction. Only a commit is sure to free memory, so it
-// waits only while commits are in progress, and for SlowTimeout at most. One goroutine at a time calls it.
-func (ch *Channel) ReserveTx(ctx context.Context, bytes int) error {
-	account, n := ch.conn.Config.Budget.Account(budget.Transactions), int64(bytes)
-	if ch.txBytes.Load()+n <= txGuaranteedBytes {
-		account.Add(n)
-	} else if !account.TryReserve(n) && !ch.awaitTxMemory(ctx, account, n) {
-		return mq.Errorf(mq.PreconditionFailed, "open transactions have used up this node's %d bytes of memory for them; "+
-			"commit smaller transactions, or use publisher confirms", account.Limit())
+// Transaction keeps the messages of an open transaction in order: in memory while the node's account has
+// space, and the rest in the spool. To wait for memory instead could deadlock, because only a commit frees it.
+// Only the goroutine that runs its channel may use it. The end of the channel discards it.
+type Transaction struct {
+	channel  *Channel
+	resident []mq.Publish
+	reserved int64 // for resident
+
+	spooled      *spool.Buffer // has the later messages; nil if there are none
+	spooledCount int
+	marks        map[int]*mq.Mark // of spooled messages, by their position
+}
+
+// NewTransaction returns an empty transaction, which can be used again after Commit or Discard.
+func (ch *Channel) NewTransaction() *Transaction { return &Transaction{channel: ch} }
+
+// Len returns the number of messages.
+func (t *Transaction) Len() int { return len(t.resident) + t.spooledCount }
+
+func (t *Transaction) account() *budget.Account {
+	return t.channel.conn.Config.Budget.Account(budget.Transactions)
+}
+
+// Add keeps a message that has passed Channel.Stage. It calls beforeWait if an alarm makes it wait. After an
+// error, the transaction must not be committed.
+func (t *Transaction) Add(ctx context.Context, p *mq.Publish, beforeWait func()) error {
+	if t.Len() == 0 {
+		t.channel.trackTransaction(t)
 	}
-	ch.txBytes.Add(n)
+	if bytes := publishBytes + int64(cap(p.Content)); t.spooled == nil && t.reserve(bytes) {
+		t.resident, t.reserved = append(t.resident, *p), t.reserved+bytes
+		return nil
+	}
+	c := t.channel.conn
+	for c.Alarmed() { // or transactions would fill the disk beyond its limit
+		beforeWait()
+		select {
+		case <-time.After(txAlarmPoll):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	if err := t.store(p); err != nil {
+		return mq.Errorf(mq.PreconditionFailed, "this node has no space for the transaction: %v; free some of its disk, or commit smaller transactions", err)
+	}
 	return nil
 }
 
-func (ch *Channel) awaitTxMemory(ctx context.Context, account *budget.Account, bytes int64) (reserved bool) {
-	s := ch.conn.server
-	ctx, cancel := context.WithTimeout(ctx, ch.conn.Config.SlowTimeout)
-	defer cancel()
-	for {
-		ended := s.commitsEnded.Load()
-		brief, cancel := context.WithTimeout(ctx, txWait)
-		err := account.Reserve(brief, bytes)
-		if cancel(); err == nil || ctx.Err() != nil || s.commitsBegun.Load() == ended {
-			return err == nil
+func (t *Transaction) reserve(bytes int64) bool {
+	if t.reserved+bytes <= txGuaranteedBytes || t.channel.conn.Config.Spool == nil {
+		t.account().Add(bytes)
+		return true
+	}
+	return t.account().TryReserve(bytes)
+}
+
+// Commit calls publish for each message in order, until it fails. The transaction is empty afterwards.
+func (t *Transaction) Commit(ctx context.Context, publish func(*mq.Publish) error) error {
+	defer t.Discard()
+	for i := range t.resident {
+		if err := publish(&t.resident[i]); err != nil {
+			return err
 		}
 	}
+	t.releaseResident()
+	for i := range t.spooledCount {
+		if err := t.publishSpooled(ctx, t.marks[i], publish); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
-// ReleaseTx reverses ReserveTx. The end of the channel releases the rest.
-func (ch *Channel) ReleaseTx(bytes int) {
-	ch.txBytes.Add(-int64(bytes))
-	ch.conn.Config.Budget.Account(budget.Transactions).Release(int64(bytes))
+// Discard drops all messages.
+func (t *Transaction) Discard() {
+	t.releaseResident()
+	if t.spooled != nil {
+		t.spooled.Clear()
+	}
+	delete(t.channel.transactions, t)
+	*t = Transaction{channel: t.channel}
 }
 
-// BeginCommit records that a transaction is about to release its memory. EndCommit must follow.
-func (ch *Channel) BeginCommit() { ch.conn.server.commitsBegun.Add(1) }
+func (t *Transaction) releaseResident() {
+	t.account().Release(t.reserved)
+	t.resident, t.reserved = nil, 0
+}
 
-// EndCommit reverses BeginCommit.
-func (ch *Channel) EndCommit() { ch.conn.server.commitsEnded.Add(1) }
+func (ch *Channel) trackTransaction(t *Transaction) {
+	if ch.transactions == nil {
+		ch.transactions = map[*Transaction]struct{}{}
+	}
+	ch.transactions[t] = struct{}{}
+}
+
+// spooledHead precedes the content of a message in the spool.
+type spooledHead struct {
+	ContentBytes          uint32
+	ExpirationMs          int64
+	Priority              uint8
+	Mandatory, Persistent bool
+}
+
+func (t *Transaction) store(p *mq.Publish) error {
+	if t.spooled == nil {
+		t.spooled, t.marks = t.channel.conn.Config.Spool.NewBuffer(), map[int]*mq.Mark{}
+	}
+	head, err := binary.Append(nil, binary.BigEndian, &spooledHead{uint32(len(p.Content)), p.ExpirationMs, p.Priority, p.Mandatory, p.Persistent})
+	if err == nil {
+		err = t.spooled.Append(head)
+	}
+	if err == nil {
+		err = t.spooled.Append(p.Content)
+	}
+	if p.Mark != nil {
+		t.marks[t.spooledCount] = p.Mark
+	}
+	t.spooledCount++
+	return err
+}
+
+// publishSpooled reads the next message back. Its memory is not from the account of transactions, which
+// other clients can keep full, nor from that of publishes, which this connection's reader may hold.
+func (t *Transaction) publishSpooled(ctx context.Context, mark *mq.Mark, publish func(*mq.Publish) error) error {
+	var head spooledHead
+	encoded := make([]byte, binary.Size(&head))
+	if err := t.spooled.Take(encoded); err != nil {
+		return err
+	}
+	if _, err := binary.Decode(encoded, binary.BigEndian, &head); err != nil {
+		return err
+	}
+	if loads, bytes := t.channel.conn.server.txLoads, int64(head.ContentBytes); bytes > ReserveAbove {
+		if !loads.TryReserve(bytes) {
+			t.channel.conn.session.Flush() // the earlier messages must not wait
+			if err := loads.Reserve(ctx, bytes); err != nil {
+				return err
+			}
+		}
+		defer loads.Release(bytes)
+		t.account().Add(bytes)
+		defer t.account().Release(bytes)
+	}
+	p := mq.Publish{
+		Content:      make(mq.Content, head.ContentBytes),
+		ExpirationMs: head.ExpirationMs, Priority: head.Priority, Mandatory: head.Mandatory, Persistent: head.Persistent, Mark: mark,
+	}
+	if err := t.spooled.Take(p.Content); err != nil {
+		return err
+	}
+	return publish(&p)
+}

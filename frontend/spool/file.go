@@ -31,7 +31,7 @@ func (f *blockFile) warn(err error) {
 	defer f.mu.Unlock()
 	if time.Since(f.warned) >= warnInterval {
 		f.warned = time.Now()
-		f.log.Warn("failed to spool the output of a slow client; deliveries pause while memory is full", "err", err)
+		f.log.Warn("failed to write the spool file; deliveries pause and transactions fail while their memory is full", "err", err)
 	}
 }
 

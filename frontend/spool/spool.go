@@ -6,7 +6,7 @@
 // the spooled bytes. Credit therefore bounds the file, and the client sees nothing but its own delay.
 //
 // The spool is the lowest layer of a connection, so the bytes of a TLS connection are stored encrypted.
-// The package knows no protocol.
+// The same file takes open transactions that do not fit into memory. The package knows no protocol.
 package spool
 
 import (
@@ -14,6 +14,7 @@ import (
 	"log/slog"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"warren/internal/blockfile"
@@ -29,9 +30,10 @@ const checkInterval = 5 * time.Millisecond
 // Spool is the file and the connections of one node. It is safe for concurrent use. With a nil *Spool,
 // output stays in memory and is not counted.
 type Spool struct {
-	account *budget.Account
-	file    blockFile
-	buffers buffer.Pool
+	account  *budget.Account
+	file     blockFile
+	buffers  buffer.Pool
+	buffered atomic.Int64 // bytes of the file that are in Buffers
 
 	mu    sync.Mutex
 	conns map[*Conn]struct{}
@@ -43,7 +45,7 @@ func New(path string, account *budget.Account, log *slog.Logger) *Spool {
 }
 
 // Bytes returns how much output is on disk.
-func (s *Spool) Bytes() int64 { return s.file.stored.Load() }
+func (s *Spool) Bytes() int64 { return s.file.stored.Load() - s.buffered.Load() }
 
 // Run interrupts blocked writes while memory is under pressure, until ctx ends. It first deletes the file
 // of an earlier process.

@@ -2,6 +2,7 @@ package stomp
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"sync/atomic"
 
@@ -13,17 +14,26 @@ import (
 // transaction holds the frames that take effect at COMMIT. Like an AMQP transaction, it is not
 // atomic across queues.
 type transaction struct {
-	publishes   []stagedPublish
+	publishes   *frontend.Transaction
+	sends       []stagedSends // describe publishes, in the same order
 	settlements []stagedSettlement
 	bytes       int
 }
 
-type stagedPublish struct {
-	publish mq.Publish
+// stagedSends describes consecutive SEND frames. Only frames without a receipt share one.
+type stagedSends struct {
+	count   int
 	receipt receipt // sent after the commit
 	// declaration is set for a /queue destination, which republish may have to declare again.
 	declaration *wire.Frame
 	destination destination
+}
+
+func (s *stagedSends) canInclude(next *stagedSends) bool {
+	if s.receipt.requested || next.receipt.requested || s.destination != next.destination {
+		return false
+	}
+	return s.declaration == nil || slices.Equal(s.declaration.Headers, next.declaration.Headers)
 }
 
 type stagedSettlement struct {
@@ -59,19 +69,16 @@ func (c *connection) beginTransaction(name string) error {
 	if t.open == nil {
 		t.open = map[string]*transaction{}
 	}
-	tx := &transaction{}
+	tx := &transaction{publishes: c.channel.NewTransaction()}
 	t.open[strings.Clone(name)] = tx
 	return c.growTransaction(tx, len(name))
 }
 
-// growTransaction reserves memory for one more item. Its errors close the connection.
+// growTransaction counts one more item. Its errors close the connection.
 func (c *connection) growTransaction(tx *transaction, bytes int) error {
 	t := &c.transactions
 	if bytes += itemBytes; t.bytes.Load()+int64(bytes) > frontend.TxBytesMax {
 		return mq.Errorf(mq.PreconditionFailed, "open transactions are larger than %d bytes", frontend.TxBytesMax)
-	}
-	if err := c.channel.ReserveTx(c.conn.Context(), bytes); err != nil {
-		return err
 	}
 	tx.bytes += bytes
 	t.bytes.Add(int64(bytes))
@@ -87,10 +94,12 @@ func (c *connection) stageSettlement(tx *transaction, s stagedSettlement) error 
 func (c *connection) endTransaction(name string) {
 	t := &c.transactions
 	tx := t.open[name]
-	c.channel.ReleaseTx(tx.bytes)
+	tx.publishes.Discard()
 	delete(t.open, name)
 	t.bytes.Add(-int64(tx.bytes))
-	t.publishes.Add(-int64(len(tx.publishes)))
+	for i := range tx.sends {
+		t.publishes.Add(-int64(tx.sends[i].count))
+	}
 	t.settlements.Add(-int64(len(tx.settlements)))
 }
 
@@ -100,19 +109,26 @@ func (c *connection) stagePublish(tx *transaction, p *mq.Publish, f *wire.Frame,
 	if err := c.channel.Stage(c.conn.Context(), p); err != nil {
 		return err
 	}
-	if most := c.conn.Config.TxMessageMax; most > 0 && len(tx.publishes) >= most {
+	if most := c.conn.Config.TxMessageMax; most > 0 && tx.publishes.Len() >= most {
 		return mq.Errorf(mq.PreconditionFailed, "transaction has reached the maximum of %d uncommitted publishes", most)
 	}
-	staged, bytes := stagedPublish{publish: *p, receipt: r}, itemBytes+len(p.Content)+len(r.id)
+	staged, bytes := stagedSends{count: 1, receipt: r}, itemBytes+len(p.Content)+len(r.id)
 	if d.kind == kindQueue {
 		staged.destination, staged.declaration = destination{kind: d.kind, key: strings.Clone(d.key)}, declaringHeaders(f)
 		for _, h := range staged.declaration.Headers {
 			bytes += itemBytes + len(h.Name) + len(h.Value)
 		}
 	}
-	tx.publishes = append(tx.publishes, staged)
+	if last := len(tx.sends) - 1; last >= 0 && tx.sends[last].canInclude(&staged) {
+		tx.sends[last].count++
+	} else {
+		tx.sends = append(tx.sends, staged)
+	}
 	c.transactions.publishes.Add(1)
-	return c.growTransaction(tx, bytes)
+	if err := c.growTransaction(tx, bytes); err != nil {
+		return err
+	}
+	return tx.publishes.Add(c.conn.Context(), p, c.session.Flush)
 }
 
 // controlTransaction handles BEGIN, COMMIT and ABORT.
@@ -134,8 +150,6 @@ func (c *connection) controlTransaction(f *wire.Frame, r receipt) error {
 	}
 	defer c.endTransaction(name)
 	if f.Command == "COMMIT" {
-		c.channel.BeginCommit()
-		defer c.channel.EndCommit()
 		return c.commit(tx, r)
 	}
 	c.out.sendReceipt(r)
@@ -154,10 +168,13 @@ func (c *connection) awaitConfirms(r receipt) (confirmed bool, err error) {
 
 // commit settles only after the confirms, so that a refused message leaves the deliveries unacknowledged.
 func (c *connection) commit(tx *transaction, r receipt) error {
-	for i := range tx.publishes {
-		staged := &tx.publishes[i]
-		p := &staged.publish
-		p.Tag = c.out.expect(publishWithReceipt)
+	sends, done := tx.sends, 0
+	err := tx.publishes.Commit(c.conn.Context(), func(p *mq.Publish) error {
+		staged := &sends[0]
+		if done++; done == staged.count {
+			sends, done = sends[1:], 0
+		}
+		p.Confirm, p.Tag, p.Waits = c.out, c.out.expect(publishWithReceipt), c.onAlarm
 		outcome, err := c.channel.PublishStaged(c.conn.Context(), p)
 		if err == nil && outcome == mq.Unroutable && staged.declaration != nil {
 			outcome, err = c.republish(p, staged.declaration, staged.destination)
@@ -169,8 +186,12 @@ func (c *connection) commit(tx *transaction, r receipt) error {
 			c.out.Confirm(p.Tag, outcome)
 		}
 		c.out.sendReceipt(staged.receipt)
+		return nil
+	})
+	if err != nil {
+		return err
 	}
-	if len(tx.publishes) > 0 && len(tx.settlements) > 0 {
+	if len(tx.sends) > 0 && len(tx.settlements) > 0 {
 		if confirmed, err := c.awaitConfirms(r); !confirmed || err != nil {
 			return err
 		}
