@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"warren/internal/budget"
@@ -79,5 +80,20 @@ func TestACursorWaitsForTheAccount(t *testing.T) {
 		if c.Close(); account.Used() != 0 {
 			t.Errorf("a closed cursor reserves %d bytes", account.Used())
 		}
+	})
+}
+
+func TestAReaderKeepsItsChunkWhileItWaitsBrieflyForCredit(t *testing.T) {
+	withSmallStreamReads(t, func(t *testing.T, h *streamRig, account *budget.Account) {
+		h.add(0, 2, int(account.Limit()))
+		h.consume(0, 1, offsetFirst)
+		synctest.Wait()
+		_, _, second := h.consume(0, 1, offsetFirst)
+		<-time.After(5 * time.Millisecond)
+		if got := len(second.all()); got != 0 {
+			t.Errorf("the first reader lost its chunk within 5 ms: the second has %d messages", got)
+		}
+		<-time.After(time.Second)
+		wantStreamed(t, second, 0)
 	})
 }

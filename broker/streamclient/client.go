@@ -72,7 +72,7 @@ type shared struct {
 func New(o Options) *Client {
 	c := &Client{Options: o, open: map[mq.QueueID]*shared{}, cursors: map[*cursor]struct{}{}, transfers: map[mq.NodeID]chan struct{}{}}
 	c.Unpacker, c.claimSalt = convert.NewUnpacker(), rand.Uint64()
-	c.idle.evictions = map[*time.Timer]struct{}{}
+	c.idle.evictions = map[*time.Timer]time.Time{}
 	c.server.init(o.Replicas, o.Account, o.Log)
 	return c
 }

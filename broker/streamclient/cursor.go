@@ -63,7 +63,7 @@ func (c *cursor) Close() {
 func (c *cursor) discard() {
 	c.setBuffer(nil, 0)
 	c.client.Account.Release(int64(c.reserved))
-	c.reserved = 0
+	c.reserved, c.idleFor = 0, 0
 }
 
 func (c *cursor) setBuffer(buf []byte, size int) {

@@ -12,13 +12,15 @@ import (
 //
 //   - A cursor that cannot reserve frees its buffer before it waits.
 //   - A cursor that has returned a chunk frees its buffer if others wait.
-//   - A reader that waits for its client is evicted if others wait, and in any case after idleMax.
+//   - A reader that waits for its client is evicted if others wait and its grace is used up, and in any
+//     case after idleMax.
 
 const (
 	// idleMax is how long a reader that waits for its client keeps its buffer.
 	idleMax = 5 * time.Second
-	// idleContended replaces idleMax while cursors wait for the account.
-	idleContended = time.Millisecond
+	// While cursors wait for the account, a reader may be idle for gracePerMiB of its buffer in total, and at
+	// least for graceMin. Without that, readers with a prefetch of 1 would read a chunk again for each message.
+	gracePerMiB, graceMin = 20 * time.Millisecond, time.Millisecond
 	// readBytesMin is the size of one read when a node has many cursors.
 	readBytesMin = 16 << 10
 )
@@ -29,20 +31,20 @@ var errNoSpace = errors.New("the memory for reading streams is full")
 // idleReaders are the readers that hold a buffer while they wait for their clients.
 type idleReaders struct {
 	mu        sync.Mutex
-	evictions map[*time.Timer]struct{} // those that are set to idleMax
-	wanting   int                      // cursors that wait for the account
+	evictions map[*time.Timer]time.Time // those that are set to idleMax, and the end of their grace
+	wanting   int                       // cursors that wait for the account
 }
 
 // add schedules the eviction of a reader. stop cancels it.
-func (r *idleReaders) add(evict func()) (stop func()) {
+func (r *idleReaders) add(grace time.Duration, evict func()) (stop func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.wanting > 0 {
-		timer := time.AfterFunc(idleContended, evict)
+		timer := time.AfterFunc(grace, evict)
 		return func() { timer.Stop() }
 	}
 	timer := time.AfterFunc(idleMax, evict)
-	r.evictions[timer] = struct{}{}
+	r.evictions[timer] = time.Now().Add(grace)
 	return func() {
 		r.mu.Lock()
 		defer r.mu.Unlock()
@@ -51,14 +53,14 @@ func (r *idleReaders) add(evict func()) (stop func()) {
 	}
 }
 
-// beginWanting evicts all idle readers, and those that become idle before endWanting.
+// beginWanting evicts all idle readers, and those that become idle before endWanting, after their grace.
 func (r *idleReaders) beginWanting() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.wanting++
-	for timer := range r.evictions {
+	for timer, due := range r.evictions {
 		if timer.Stop() {
-			timer.Reset(0)
+			timer.Reset(time.Until(due))
 		}
 		delete(r.evictions, timer)
 	}
@@ -73,9 +75,10 @@ func (r *idleReaders) endWanting() {
 // reservation is a cursor's part of the account.
 type reservation struct {
 	reserved int
-	lacks    int  // the reservation that its next chunk needs, if an attempt has failed
-	readSize int  // of one read from this node's replica
-	took     bool // it has taken a chunk since the last read
+	idleFor  time.Duration // since it reserved
+	lacks    int           // the reservation that its next chunk needs, if an attempt has failed
+	readSize int           // of one read from this node's replica
+	took     bool          // it has taken a chunk since the last read
 }
 
 // WhileIdle tells that the reader waits for its client, until it calls stop. If the cursor should free
@@ -84,7 +87,12 @@ func (c *cursor) WhileIdle(evict func()) (stop func()) {
 	if c.reserved == 0 {
 		return func() {}
 	}
-	return c.client.idle.add(evict)
+	began := time.Now()
+	cancel := c.client.idle.add(max(gracePerMiB*time.Duration(c.reserved)>>20-c.idleFor, graceMin), evict)
+	return func() {
+		cancel()
+		c.idleFor += time.Since(began)
+	}
 }
 
 // NoteUnpacked reports the memory that the reader uses to unpack the current chunk. That exceeds the
