@@ -265,3 +265,26 @@ func TestReplyNamesCountAmongCarbonCopies(t *testing.T) {
 		t.Errorf("%d messages in the queue", n)
 	}
 }
+
+func TestUnreadRepliesOfOtherRequestersDropNone(t *testing.T) {
+	h := newCluster(t, 1, 1)
+	s, body := h.nodes[0].open(t), make([]byte, 8<<20)
+	for range 20 {
+		_, name := s.mustReplies(t, discardingSink{})
+		content := append(mq.NewContent("", name, []byte{0, 0}, len(body)), body...)
+		for range 3 {
+			if _, err := s.Publish(t.Context(), &mq.Publish{Content: content, ExpirationMs: -1}); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	if n := h.nodes[0].Stats().RepliesDropped; n != 0 {
+		t.Errorf("%d replies were dropped, want 0", n)
+	}
+}
+
+// discardingSink is a connection that spools all its output.
+type discardingSink struct{}
+
+func (discardingSink) Deliver(mq.Delivery) {}
+func (discardingSink) Cancelled(error)     {}

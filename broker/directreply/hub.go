@@ -29,8 +29,7 @@ type Hub struct {
 	lendAbove int
 	*flow
 
-	unreadBytes atomic.Int64  // see unreadBytesMax
-	dropped     atomic.Uint64 // replies
+	dropped atomic.Uint64 // replies
 
 	mu   sync.RWMutex
 	byID map[mq.ConsumerID]*requester

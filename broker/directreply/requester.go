@@ -13,11 +13,11 @@ import (
 
 // Replies go to the requester's connection at once, which spools what its client does not read. A requester
 // may always have as much unread as link credit gives any consumer. Beyond that a reply is dropped if the
-// node has too many unread replies, or if the requester has stopped reading.
+// requester has stopped reading, or has unreadBytesMax unread.
 const (
 	creditMessages = dispatch.LinkMessages
 	creditBytes    = dispatch.LinkBytes
-	// unreadBytesMax bounds the unread replies of a node. Each counts overheadBytes more than its size.
+	// unreadBytesMax bounds the disk space of one requester. Each reply counts overheadBytes more than its size.
 	unreadBytesMax = 256 << 20
 	overheadBytes  = 256
 	// stallTimeout is how long a socket may take no reply while its requester is beyond its credit.
@@ -50,7 +50,7 @@ func (r *requester) deliver(c mq.Content, body *peer.Body) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	within := r.messages.Load() < creditMessages && r.bytes.Load() < creditBytes
-	if r.ended || r.stalled || !within && r.hub.unreadBytes.Load() >= unreadBytesMax {
+	if r.ended || r.stalled || r.bytes.Load()+r.messages.Load()*overheadBytes >= unreadBytesMax {
 		r.hub.drop(body)
 		return
 	}
@@ -70,7 +70,6 @@ func (r *requester) deliver(c mq.Content, body *peer.Body) {
 func (r *requester) countLocked(messages, bytes int) {
 	r.messages.Add(int64(messages))
 	r.bytes.Add(int64(bytes))
-	r.hub.unreadBytes.Add(int64(bytes + messages*overheadBytes))
 }
 
 // advanceLocked passes replies on until a body has to be fetched.
@@ -154,5 +153,4 @@ func (r *requester) end() {
 	for r.backlog.Len() > 0 {
 		r.dropFirstLocked()
 	}
-	r.countLocked(-int(r.messages.Load()), -int(r.bytes.Load()))
 }
