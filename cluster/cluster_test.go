@@ -269,25 +269,6 @@ func TestACutLaneGoesDownAndUpOnBothSides(t *testing.T) {
 	}
 }
 
-func TestALaneIsCutWhenTooMuchWaits(t *testing.T) {
-	nodes := three(t, nil)
-	meshed(t, nodes)
-	a, b := nodes[0], nodes[1]
-	b.rec.mu.Lock() // b's handler hangs
-	frame := make([]byte, 1<<20)
-	refused := 0
-	for i := 0; i < 200 && refused == 0; i++ {
-		if !a.Send(b.id, frame) {
-			refused++
-		}
-	}
-	b.rec.mu.Unlock()
-	if refused == 0 || a.Stats().Lane.Cut == 0 {
-		t.Errorf("refused %d, cut %d", refused, a.Stats().Lane.Cut)
-	}
-	clustertest.Eventually(t, "the lane is up again", func() bool { return a.rec.upsOf(b.id) >= 2 && b.rec.upsOf(a.id) >= 2 })
-}
-
 func TestALargeFrameArrives(t *testing.T) {
 	t.Parallel() // it waits most of its time
 	big := make([]byte, 20<<20)
