@@ -12,11 +12,15 @@ import (
 	"warren/broker/dispatch"
 	"warren/broker/peer"
 	"warren/fsm/meta"
+	"warren/internal/timeslice"
 	"warren/mq"
 	"warren/mq/chunk"
 	"warren/mq/chunk/convert"
 	"warren/mq/format"
 )
+
+// messageCostBytes is the size of a copy that takes as long as the conversion of a small message.
+const messageCostBytes = 512
 
 // Stream is the part of a streamclient.Stream that a consumer uses.
 type Stream interface {
@@ -160,6 +164,7 @@ func (c *Consumer) endPassLocked() {
 
 // pass delivers messages until ctx ends or the stream is deleted.
 func (c *Consumer) pass(ctx context.Context, d mq.Delivery, deliver func(mq.Delivery)) error {
+	var turn timeslice.Counter
 	for {
 		from, ok := c.awaitChunkCredit()
 		if !ok {
@@ -185,6 +190,7 @@ func (c *Consumer) pass(ctx context.Context, d mq.Delivery, deliver func(mq.Deli
 			if err != nil {
 				return err
 			}
+			turn.Add(len(content) + messageCostBytes)
 		}
 	}
 }

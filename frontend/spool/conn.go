@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"warren/internal/budget"
+	"warren/internal/timeslice"
 )
 
 // probeBytes is the first write of a flush, and so all the memory that a stalled connection keeps.
@@ -26,9 +27,10 @@ type Conn struct {
 	stored  atomic.Bool   // backlog is not empty
 	flushed atomic.Uint64 // bytes that went from the backlog to the socket
 
-	writeMu  sync.Mutex // held for a Write or Flush; guards the next two
+	writeMu  sync.Mutex // held for a Write or Flush; guards the next three
 	backlog  backlog
 	diverted bool
+	turn     timeslice.Counter
 
 	mu          sync.Mutex // guards the rest, and orders changes of the socket's write deadline
 	deadline    time.Time  // the caller's
@@ -110,6 +112,7 @@ func (c *Conn) flushPiece(buf []byte) error {
 
 // writeSocket writes b. After an interruption it has written less, and sets diverted.
 func (c *Conn) writeSocket(b []byte) (int, error) {
+	c.turn.Add(len(b))
 	c.mu.Lock()
 	c.writing = true
 	c.mu.Unlock()

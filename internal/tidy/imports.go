@@ -32,12 +32,13 @@ var own = map[string][]string{
 	"internal/pipeline":     {},
 	"internal/recent":       {},
 	"internal/socket":       {},
+	"internal/timeslice":    {},
 	"internal/tuning":       {},
 	"internal/typo":         {},
 	"amqp/wire":             {"mq"},
 	"amqp":                  {"mq", "internal/buffer", "frontend", "amqp"},
 	"frontend":              {"internal/descriptors", "mq", "internal/socket", "frontend/entrance", "frontend/wheel", "frontend/stamp", "frontend/spool", "frontend/frontendtest"},
-	"frontend/spool":        {"internal/blockfile", "internal/buffer", "internal/socket"},
+	"frontend/spool":        {"internal/timeslice", "internal/blockfile", "internal/buffer", "internal/socket"},
 	"frontend/entrance":     {},
 	"frontend/wheel":        {},
 	"frontend/stamp":        {"mq"},
@@ -178,7 +179,7 @@ var own = map[string][]string{
 
 	"broker/catchup":        {},
 	"broker/streamclient":   {"mq", "internal/fields", "fsm", "broker/alarm", "broker/catchup", "broker/metadata", "broker/outbox", "broker/peer", "broker/route", "broker/streamlog", "broker/topology"},
-	"broker/streamconsumer": {"mq", "internal/ordered", "fsm", "broker/dispatch", "broker/peer"},
+	"broker/streamconsumer": {"internal/timeslice", "mq", "internal/ordered", "fsm", "broker/dispatch", "broker/peer"},
 	"broker/streamlog":      {"mq", "internal/recent", "internal/fields", "fsm", "storage"},
 	"broker/streamactive":   {"mq", "internal/fields", "fsm", "broker/peer"},
 }
