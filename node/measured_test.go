@@ -31,7 +31,7 @@ var unmoved = regexp.MustCompile(`^(` + strings.Join([]string{
 	// Failures, rare removals, alarms, other nodes and full memory, which have tests of their own.
 	`nodes silent_ms`, `queues removals\.reasons\.(delivery_limit|duplicate|moved|purged|rejected)`,
 	`metrics (rabbitmq_(alarms|raft|unreachable)|warren_(raft|snapshots?|queues_without|state|peer|bodies|damaged))_.*`,
-	`metrics warren_(deliveries_recalled|direct_replies_dropped|messages_deduplicated|messages_refused|dead_letters_dropped)_total`,
+	`metrics warren_(deliveries_recalled|direct_replies_dropped|messages_deduplicated|messages_refused|dead_letters_dropped|unconfirmed_publishes_dropped)_total`,
 	`nodes memory_budget.*`, `metrics warren_budget_.*`,
 	// Links and events, which have tests of their own.
 	`metrics rabbitmq_(federation_links|shovel_dynamic)`, `metrics warren_events_dropped_total`,
