@@ -260,7 +260,7 @@ func TestARunningConsumerStoresAfterAResetAndAfterASuccessor(t *testing.T) {
 		h.resetOffset()
 		for i, left := range [][]int64{{1, 2}, {2}} {
 			s.settle(t, mq.Ack, got[i])
-			synctest.Wait()
+			<-time.After(time.Second) // the store is refused first, and its repetition may wait for the leader's pace
 			successor, _, in := h.consume(2, 9, tracking)
 			wantStreamed(t, in, left...)
 			successor.Close()
