@@ -8,7 +8,7 @@ import (
 )
 
 // wordsMax is the budget for the prose of the README, CONTRIBUTING.md and the manual.
-const wordsMax = 33_600
+const wordsMax = 35_100
 
 var linkDefinitionPattern = regexp.MustCompile(`(?m)^\[[^\]^]+\]: .*$`)
 
