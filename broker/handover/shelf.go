@@ -4,11 +4,13 @@ import (
 	"slices"
 
 	"warren/broker/route"
+	"warren/mq"
 )
 
 // A routed letter has a ticket and a place in the ledger, and so cannot be bundled. Once a group has many
 // parked letters, further ones for the same queues therefore get no route: they wait in bundles on the
-// lot's shelf, behind its parked letters, and are routed again when they are released.
+// lot's shelf, behind its parked letters, and are routed again when they are released. That also delays them
+// for their other queues, so a letter with other queues is shelved only when memory leaves no choice.
 
 const (
 	// shelfBundleMax is the size at which a bundle on a shelf is closed, so that sources take turns.
@@ -16,6 +18,8 @@ const (
 	// unshelvedMax bounds the letters of a lot that have left its shelf and are pending. If the
 	// destination fills again, each of them is parked.
 	unshelvedMax = 512
+	// parkedMax is how many letters, about 20 MiB, a group parks before it shelves those that have other queues too.
+	parkedMax = 32768
 )
 
 // shelf is the part of a lot that is bundled.
@@ -39,12 +43,19 @@ func (c *Courier) refusingLot(x *Letter, targets []route.Target) *lot {
 	}
 	for _, to := range targets {
 		for _, id := range to.Queues {
-			if l := c.refusing[id]; c.mustShelve(x, l) && l != x.lot && len(l.letters) > 0 {
+			if l := c.refusing[id]; c.mustShelve(x, l) && l != x.lot && len(l.letters) > 0 && (c.parked >= parkedMax || l.isOwedAll(targets)) {
 				return l
 			}
 		}
 	}
 	return nil
+}
+
+// isOwedAll reports whether the lot waits for every queue of targets.
+func (l *lot) isOwedAll(targets []route.Target) bool {
+	return !slices.ContainsFunc(targets, func(to route.Target) bool {
+		return slices.ContainsFunc(to.Queues, func(id mq.QueueID) bool { return !slices.Contains(l.owed, id) })
+	})
 }
 
 // shelve moves a letter that is not in flight into a bundle of l.
