@@ -9,6 +9,7 @@ import (
 
 	"warren/bridge/migration/policy"
 	"warren/fsm/meta"
+	"warren/internal/sortby"
 )
 
 // exportNew creates in RabbitMQ the definitions that only this cluster has. It changes none that exists there.
@@ -100,7 +101,7 @@ func selectNew(v *meta.View, st *state, ours, theirs []definition) (missing []de
 // selectPolicies returns the policies to create, in order. None makes a queue or exchange of RabbitMQ discard more
 // than under the present policies and those before it, so the export may stop after any of them.
 func selectPolicies(missing []definition, present policy.Set, theirs inventory, ours []definition) (selected []definition, notes []string) {
-	slices.SortStableFunc(missing, func(a, b definition) int { return cmp.Compare(b.asPolicy().Priority, a.asPolicy().Priority) })
+	sortby.StableFunc(missing, func(a, b definition) int { return cmp.Compare(b.asPolicy().Priority, a.asPolicy().Priority) })
 	there, here := targetsOf(theirs.all), targetsOf(ours)
 	for _, d := range missing {
 		p, why := d.asPolicy(), ""

@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"warren/fsm/meta"
+	"warren/internal/sortby"
 	"warren/management/definitions"
 )
 
@@ -149,7 +150,7 @@ func writeDigests(v *meta.View, st *state, prefix string, all map[digest]bool) (
 		shares[d[0]%seenParameters] = append(shares[d[0]%seenParameters], d[:])
 	}
 	for i, share := range shares {
-		slices.SortFunc(share, bytes.Compare)
+		sortby.Func(share, bytes.Compare)
 		p := parameter(st.stored.VHost, prefix+strconv.Itoa(i), bytes.Join(share, nil))
 		if old := v.Parameter(p.VHost, component, p.Name); old == nil && len(share) > 0 || old != nil && old.Value != p.Value {
 			ops = append(ops, meta.ParameterSet{Parameter: p})

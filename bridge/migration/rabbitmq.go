@@ -19,6 +19,7 @@ import (
 	"warren/amqp/client"
 	"warren/bridge/migration/rounds"
 	"warren/fsm/meta"
+	"warren/internal/sortby"
 	"warren/management/api"
 )
 
@@ -203,7 +204,7 @@ func (r rabbitMQ) queue(ctx context.Context, at place) (remoteQueue, error) {
 // queues returns the applications' queues. Their counts are a few seconds old.
 func (r rabbitMQ) queues(ctx context.Context) ([]remoteQueue, error) {
 	all, err := get[[]remoteQueue](ctx, r, "/api/queues"+queueColumns)
-	slices.SortFunc(all, func(a, b remoteQueue) int { return a.place().compare(b.place()) })
+	sortby.Func(all, func(a, b remoteQueue) int { return a.place().compare(b.place()) })
 	return slices.DeleteFunc(all, func(q remoteQueue) bool { return isOwn(q.Name) }), err
 }
 
@@ -316,7 +317,7 @@ func (r rabbitMQ) clients(ctx context.Context) ([]api.MigrationClient, error) {
 	for i, g := range groups {
 		groups[i].Connections = counts[g]
 	}
-	slices.SortFunc(groups, func(a, b api.MigrationClient) int { return cmp.Compare(fmt.Sprint(a), fmt.Sprint(b)) })
+	sortby.Func(groups, func(a, b api.MigrationClient) int { return cmp.Compare(fmt.Sprint(a), fmt.Sprint(b)) })
 	return groups, err
 }
 

@@ -7,12 +7,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/url"
-	"slices"
 	"strings"
 
 	"warren/bridge"
 	"warren/bridge/migration/rounds"
 	"warren/fsm/meta"
+	"warren/internal/sortby"
 	"warren/management/api"
 )
 
@@ -126,7 +126,7 @@ func recordsOf(v *meta.View) (all []queueRecord) {
 			all = append(all, r)
 		}
 	}
-	slices.SortFunc(all, func(a, b queueRecord) int { return a.place().compare(b.place()) })
+	sortby.Func(all, func(a, b queueRecord) int { return a.place().compare(b.place()) })
 	return all
 }
 

@@ -7,7 +7,7 @@ import (
 
 // own says which of our rooms a room may import. The longest name that fits a
 // room counts, and a room may import itself. Folders below a listed room are
-// listed with it, but for those below a walled one. Any package may import internal/budget.
+// listed with it, but for those below a walled one. Any package may import internal/budget and internal/sortby.
 var own = map[string][]string{
 	"mq":                    {"mq/chunk"},
 	"mq/chunk":              {},
@@ -33,6 +33,7 @@ var own = map[string][]string{
 	"internal/recent":       {},
 	"internal/socket":       {},
 	"internal/timeslice":    {},
+	"internal/sortby":       {},
 	"internal/tuning":       {},
 	"internal/typo":         {},
 	"amqp/wire":             {"mq"},
@@ -270,7 +271,7 @@ func importFault(f *File, p string) string {
 		switch {
 		case !known:
 			return "is a room that the import table does not have"
-		case room == f.Room || room == "internal/budget" || within(room, allowed...) || f.Test && (within(p, testOthers...) || within(f.Room, testsOf[p]...)):
+		case room == f.Room || room == "internal/budget" || room == "internal/sortby" || within(room, allowed...) || f.Test && (within(p, testOthers...) || within(f.Room, testsOf[p]...)):
 			return ""
 		}
 		return "may not import " + p

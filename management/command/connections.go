@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"warren/internal/sortby"
 	"warren/management/api"
 )
 
@@ -177,7 +178,7 @@ func (t clientTask) listConsumers(ctx context.Context) (r api.Reply, err error) 
 	ctx, cancel := context.WithTimeout(ctx, ConnectionsTimeout)
 	defer cancel()
 	all := t.clients.Consumers(ctx, t.VHost, "")
-	slices.SortStableFunc(all, func(a, b api.Consumer) int { return cmp.Compare(a.Queue, b.Queue) })
+	sortby.StableFunc(all, func(a, b api.Consumer) int { return cmp.Compare(a.Queue, b.Queue) })
 	for _, x := range all {
 		row, err := rowOf(x)
 		if err != nil {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"warren/fsm/meta"
+	"warren/internal/sortby"
 	"warren/management/api"
 	"warren/mq"
 )
@@ -275,6 +276,6 @@ func argumentChanges(was, is mq.Table) []ArgumentChange {
 			all = append(all, ArgumentChange{key, before[key], after[key]})
 		}
 	}
-	slices.SortFunc(all, func(a, b ArgumentChange) int { return cmp.Compare(a.Key, b.Key) })
+	sortby.Func(all, func(a, b ArgumentChange) int { return cmp.Compare(a.Key, b.Key) })
 	return all
 }

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"warren/fsm/meta"
+	"warren/internal/sortby"
 	"warren/management/api"
 	"warren/mq"
 	"warren/mq/queuearg"
@@ -215,6 +216,6 @@ func parseDefinition(b []byte) (mq.Table, error) {
 	if _, err := d.Token(); err != io.EOF {
 		return nil, fmt.Errorf("more than one JSON object: %s", b)
 	}
-	slices.SortStableFunc(out, func(a, b mq.Field) int { return strings.Compare(a.Key, b.Key) })
+	sortby.StableFunc(out, func(a, b mq.Field) int { return strings.Compare(a.Key, b.Key) })
 	return out, nil
 }

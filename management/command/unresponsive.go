@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"warren/fsm/meta"
+	"warren/internal/sortby"
 	"warren/management/api"
 	"warren/mq"
 )
@@ -47,7 +48,7 @@ func (t queueTask) listUnresponsiveQueues(ctx context.Context) (r api.Reply, err
 			}
 		}
 	}
-	slices.SortFunc(r.Rows, func(a, b api.Row) int { return strings.Compare(a["name"].(string), b["name"].(string)) })
+	sortby.Func(r.Rows, func(a, b api.Row) int { return strings.Compare(a["name"].(string), b["name"].(string)) })
 	return r, ctx.Err()
 }
 

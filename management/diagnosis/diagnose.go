@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"warren/internal/sortby"
 	"warren/management/api"
 )
 
@@ -40,7 +41,7 @@ type Name struct{ VHost, Name string }
 // Diagnose applies all rules to a State.
 func Diagnose(s *State) Report {
 	all := slices.Concat(s.clusterFindings(), s.queueFindings(), s.linkFindings())
-	slices.SortStableFunc(all, func(a, b Finding) int { return b.Level.severity() - a.Level.severity() })
+	sortby.StableFunc(all, func(a, b Finding) int { return b.Level.severity() - a.Level.severity() })
 	r := Report{Level: OK, Findings: []Finding{}, Omitted: map[Kind]int{}, Queues: s.loads()}
 	if s.MoreUnavailable > 0 {
 		r.Omitted[QueueUnavailable] = s.MoreUnavailable
@@ -89,7 +90,7 @@ func (s *State) loads() []Load {
 		}
 		return backlog, in
 	}
-	slices.SortFunc(all, func(a, b Load) int {
+	sortby.Func(all, func(a, b Load) int {
 		aBacklog, aIn := weight(a)
 		bBacklog, bIn := weight(b)
 		return cmp.Or(cmp.Compare(bBacklog, aBacklog), cmp.Compare(bIn, aIn), cmp.Compare(a.VHost, b.VHost), cmp.Compare(a.Name, b.Name))

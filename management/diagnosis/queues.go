@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"warren/internal/sortby"
 	"warren/management/api"
 )
 
@@ -160,7 +161,7 @@ func (s *State) queueFindings() (all []Finding) {
 		all = append(all, aboutCluster(Incomplete, Warning, textIncomplete, Values{}).advise(adviceIncomplete, ""))
 	}
 	order := []Kind{Incomplete, QueueUnavailable, StuckConsumers, FallingBehind, NoConsumer, Unroutable, DeadLetters}
-	slices.SortFunc(all, func(a, b Finding) int {
+	sortby.Func(all, func(a, b Finding) int {
 		return cmp.Or(slices.Index(order, a.Kind)-slices.Index(order, b.Kind), cmp.Compare(a.VHost, b.VHost), cmp.Compare(a.Object, b.Object))
 	})
 	return all

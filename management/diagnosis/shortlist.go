@@ -3,12 +3,12 @@ package diagnosis
 import (
 	"cmp"
 	"context"
-	"slices"
 	"sync"
 	"time"
 
 	"warren/broker/address"
 	"warren/fsm/meta"
+	"warren/internal/sortby"
 	"warren/management/role"
 	"warren/mq"
 )
@@ -56,7 +56,7 @@ func ranking(v *meta.View, values map[mq.QueueID]float64) []*meta.Queue {
 			all = append(all, entry{q, value})
 		}
 	}
-	slices.SortFunc(all, func(a, b entry) int {
+	sortby.Func(all, func(a, b entry) int {
 		return cmp.Or(cmp.Compare(b.value, a.value), cmp.Compare(a.queue.ID, b.queue.ID))
 	})
 	queues := make([]*meta.Queue, len(all))

@@ -2,13 +2,14 @@ package flowmap
 
 import (
 	"cmp"
-	"slices"
+
+	"warren/internal/sortby"
 )
 
 // addClients adds the operator's visible clients, merged by name. A neighbourhood has the publishers
 // upstream of its centre, and the consumers downstream.
 func (g *graph) addClients(clients []Client, around *Ref) {
-	slices.SortFunc(clients, func(a, b Client) int {
+	sortby.Func(clients, func(a, b Client) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Connection, b.Connection))
 	})
 	edges := clientEdges{graph: g, between: map[[2]Ref]*Edge{}}

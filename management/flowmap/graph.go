@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"warren/fsm/meta"
+	"warren/internal/sortby"
 	"warren/management/role"
 	"warren/mq"
 )
@@ -137,7 +138,7 @@ func (g *graph) addVHost(rank func(column string) map[mq.QueueID]float64) {
 		for _, column := range []string{"messages", "message_stats.publish_details.rate"} {
 			values := rank(column)
 			top := slices.DeleteFunc(slices.Clone(queues), func(q *meta.Queue) bool { return values[q.ID] <= 0 })
-			slices.SortStableFunc(top, func(a, b *meta.Queue) int { return cmp.Compare(values[b.ID], values[a.ID]) })
+			sortby.StableFunc(top, func(a, b *meta.Queue) int { return cmp.Compare(values[b.ID], values[a.ID]) })
 			for _, q := range top[:min(len(top), queuesMax/4)] {
 				g.add(Ref{Queue, q.Name})
 			}

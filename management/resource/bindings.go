@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"hash/fnv"
 	"net/url"
-	"slices"
 	"strconv"
 	"strings"
 
 	"warren/fsm/meta"
+	"warren/internal/sortby"
 	"warren/management/api"
 	"warren/management/definitions"
 	"warren/mq"
@@ -35,7 +35,7 @@ func bindings() []route {
 }
 
 func (q *request) bindingList(all []*meta.Binding) (any, error) {
-	slices.SortStableFunc(all, func(a, b *meta.Binding) int {
+	sortby.StableFunc(all, func(a, b *meta.Binding) int {
 		return cmp.Or(cmp.Compare(a.VHost, b.VHost), cmp.Compare(a.Source, b.Source), cmp.Compare(a.Destination, b.Destination), cmp.Compare(a.Key, b.Key))
 	})
 	return plain(q, all, func(b *meta.Binding) string { return b.Source }, bindingObject)

@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"warren/fsm/meta"
+	"warren/internal/sortby"
 	"warren/management/api"
 )
 
@@ -48,7 +49,7 @@ func deadLetters(q *request, vhosts []*meta.VHost) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	slices.SortStableFunc(inbox.Groups, func(a, b api.DeadLetterGroup) int { return cmp.Compare(b.Count, a.Count) })
+	sortby.StableFunc(inbox.Groups, func(a, b api.DeadLetterGroup) int { return cmp.Compare(b.Count, a.Count) })
 	if len(inbox.Groups) > inboxGroupsMax {
 		inbox.Groups, inbox.Complete = inbox.Groups[:inboxGroupsMax], false
 	}

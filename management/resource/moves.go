@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"warren/fsm/meta"
+	"warren/internal/sortby"
 	"warren/management/api"
 )
 
@@ -146,7 +147,7 @@ func (b *moveBody) order() (o api.MoveOrder, err error) {
 
 func listMoves(q *request) (any, error) {
 	all := q.node.Moves.Moves(q.ctx)
-	slices.SortStableFunc(all, func(a, b api.Move) int { return int(b.BeganMs - a.BeganMs) })
+	sortby.StableFunc(all, func(a, b api.Move) int { return int(b.BeganMs - a.BeganMs) })
 	for i := range all {
 		redactMove(q, &all[i])
 	}

@@ -15,6 +15,7 @@ import (
 	"warren/broker/permit"
 	"warren/broker/tail"
 	"warren/fsm/meta"
+	"warren/internal/sortby"
 	"warren/management/api"
 	"warren/mq"
 	"warren/node/peers"
@@ -123,7 +124,7 @@ func (s Tails) Tail(ctx context.Context, by api.Caller, ask api.Tail) (out api.T
 			return api.Tailed{}, err
 		}
 	}
-	slices.SortStableFunc(out.Items, func(a, b api.TailMessage) int {
+	sortby.StableFunc(out.Items, func(a, b api.TailMessage) int {
 		return cmp.Or(cmp.Compare(a.Position, b.Position), cmp.Compare(a.TimeMs, b.TimeMs))
 	})
 	at.Tokens = tokens

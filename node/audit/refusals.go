@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"warren/internal/sortby"
 	"warren/management/api"
 	"warren/mq"
 	"warren/node/peers"
@@ -57,7 +58,7 @@ func (t *Trail) ShareRefusals(n peers.Network) func(context.Context) []api.Refus
 	list.Handle(n, func(context.Context, peers.Filter) []api.Refusal { return t.Refusals() })
 	return func(ctx context.Context) []api.Refusal {
 		all := list.AppendAll(ctx, n, t.Refusals(), peers.Filter{})
-		slices.SortStableFunc(all, func(a, b api.Refusal) int { return cmp.Compare(b.TimeMs, a.TimeMs) })
+		sortby.StableFunc(all, func(a, b api.Refusal) int { return cmp.Compare(b.TimeMs, a.TimeMs) })
 		return all
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"warren/fsm/meta"
+	"warren/internal/sortby"
 	"warren/mq"
 	"warren/node/peers"
 )
@@ -57,7 +58,7 @@ func (s *linkSet) free() (ids []meta.LinkID) {
 			ids = append(ids, record.ID)
 		}
 	}
-	slices.SortFunc(ids, compareIDs)
+	sortby.Func(ids, compareIDs)
 	return ids
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"warren/bridge"
 	"warren/fsm/meta"
+	"warren/internal/sortby"
 	"warren/management/api"
 	"warren/mq"
 	"warren/node/logging"
@@ -126,7 +127,7 @@ func (m *Manager) Local() (all []api.LinkStatus) {
 	for _, s := range hosted {
 		all = append(all, s.snapshot())
 	}
-	slices.SortFunc(all, func(a, b api.LinkStatus) int { return compareIDs(a.ID, b.ID) })
+	sortby.Func(all, func(a, b api.LinkStatus) int { return compareIDs(a.ID, b.ID) })
 	return all
 }
 

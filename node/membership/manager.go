@@ -11,6 +11,7 @@ import (
 	"warren/broker"
 	"warren/cluster"
 	"warren/fsm/meta"
+	"warren/internal/sortby"
 	"warren/management/api"
 	"warren/mq"
 	"warren/node/groups"
@@ -44,7 +45,7 @@ func (m *Manager) List(v *meta.View) (out []api.Member) {
 		out = append(out, api.Member{ID: id, Name: peer.Name, Address: peer.Addr, Alive: up[id], Resting: v.InMaintenance(peer.ID), Alarm: m.Broker.Alarm(peer.ID), Via: via[id],
 			Silent: m.Cluster.Silence(id).Milliseconds()})
 	}
-	slices.SortStableFunc(out, func(a, b api.Member) int { return strings.Compare(a.Name, b.Name) })
+	sortby.StableFunc(out, func(a, b api.Member) int { return strings.Compare(a.Name, b.Name) })
 	return out
 }
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"warren/broker/shard"
+	"warren/internal/sortby"
 	"warren/management/api"
 	"warren/mq"
 )
@@ -98,6 +99,6 @@ func (s *Sampler) Rank(column string) (all []Ranked, ok bool) {
 }
 
 func byID(all []Ranked) []Ranked {
-	slices.SortFunc(all, func(a, b Ranked) int { return cmp.Compare(a.ID, b.ID) })
+	sortby.Func(all, func(a, b Ranked) int { return cmp.Compare(a.ID, b.ID) })
 	return all
 }

@@ -7,6 +7,7 @@ import (
 
 	"warren/frontend"
 	"warren/fsm/meta"
+	"warren/internal/sortby"
 	"warren/management/api"
 	"warren/node/peers"
 )
@@ -20,7 +21,7 @@ func (r *Reporter) Clients(ctx context.Context, vhost, stream string) []api.Stre
 	peers.AskAll(r.Peers, func(peer string) ([]api.StreamClient, error) {
 		return listClients.Ask(asking, r.Peers, peer, f)
 	}, func(_ string, theirs []api.StreamClient, _ error) { all = append(all, theirs...) })
-	slices.SortStableFunc(all, func(a, b api.StreamClient) int {
+	sortby.StableFunc(all, func(a, b api.StreamClient) int {
 		return cmp.Or(cmp.Compare(a.VHost, b.VHost), cmp.Compare(a.Stream, b.Stream), cmp.Compare(a.Node, b.Node))
 	})
 	r.addLags(ctx, all)

@@ -5,10 +5,10 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"slices"
 	"strconv"
 	"strings"
 
+	"warren/internal/sortby"
 	"warren/management/api"
 	"warren/management/client"
 	"warren/management/command"
@@ -57,7 +57,7 @@ func memoryBreakdown(ctx context.Context, l *command.Line) error {
 		n, _ := strconv.ParseFloat(output.Cell(r["bytes"]), 64) // a node sends numbers
 		return n
 	}
-	slices.SortStableFunc(rows, func(a, b api.Row) int { return cmp.Compare(bytesOf(b), bytesOf(a)) })
+	sortby.StableFunc(rows, func(a, b api.Row) int { return cmp.Compare(bytesOf(b), bytesOf(a)) })
 	total := 0.0
 	for _, r := range rows {
 		total += bytesOf(r)
