@@ -118,7 +118,7 @@ func TestAStalledBodyLosesItsMemoryToWaitingPublishers(t *testing.T) {
 		b := newBudgeted(t)
 		stalled, waiting := b.connect(1), b.connect(1)
 		announce(stalled, 1, largeBytes)
-		time.Sleep(20 * time.Second) // harmless while nobody waits
+		time.Sleep(20 * time.Second) // harmless while no other publisher waits
 		b.wantUsed(budget.Publishes, largeBytes)
 		announce(waiting, 1, largeBytes)
 		time.Sleep(5 * time.Second)

@@ -62,7 +62,7 @@ func (q *Queue) SetTimeout(k Key, patience uint32) {
 
 // taken reports whether a consumer other than k has the queue for itself.
 func (q *Queue) taken(k Key) bool {
-	return q.exclusive != nobody && q.holders[q.exclusive].Key != k
+	return q.exclusive != noHolder && q.holders[q.exclusive].Key != k
 }
 
 // Detach ends a consumer, and says whether there was one. With requeue what k
@@ -120,7 +120,7 @@ func (q *Queue) uncount(i int32) {
 	h := &q.holders[i]
 	q.wanted -= h.mayHold()
 	if q.exclusive == i {
-		q.exclusive = nobody
+		q.exclusive = noHolder
 	}
 	q.standby.remove(h)
 }
@@ -219,7 +219,7 @@ func (q *Queue) Keys(s mq.IncarnationID) []Key {
 
 // Active returns the single active consumer.
 func (q *Queue) Active() (Key, bool) {
-	if q.active == nobody {
+	if q.active == noHolder {
 		return Key{}, false
 	}
 	return q.holders[q.active].Key, true

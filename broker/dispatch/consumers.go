@@ -115,7 +115,7 @@ type level struct {
 	first    int32
 }
 
-const nobody = -1
+const noHolder = -1
 
 // findLevel returns the place of a priority in q.levels.
 func (q *Queue) findLevel(priority int32) (at int, found bool) {
@@ -168,16 +168,16 @@ func (q *Queue) dequeue(i int32) {
 // turn returns who gets the next message.
 func (q *Queue) turn() int32 {
 	if len(q.levels) == 0 {
-		return nobody
+		return noHolder
 	}
 	if q.singleActive {
 		// Nobody gets anything while another consumer holds something: so a switch
 		// to a more urgent one waits until what the last active one holds is settled
 		// or returned. One that was cancelled is not waited for.
-		if a := q.active; a != nobody && q.holders[a].queued && q.holders[a].held == q.held-q.loose {
+		if a := q.active; a != noHolder && q.holders[a].queued && q.holders[a].held == q.held-q.loose {
 			return a
 		}
-		return nobody
+		return noHolder
 	}
 	return q.levels[0].first
 }
@@ -189,7 +189,7 @@ func (q *Queue) elect() {
 		return
 	}
 	best, a := q.standby.first(), q.active
-	if a == nobody || !q.holders[a].attached || q.holders[a].Priority < q.holders[best].Priority {
+	if a == noHolder || !q.holders[a].attached || q.holders[a].Priority < q.holders[best].Priority {
 		q.active = best
 	}
 }
@@ -223,7 +223,7 @@ func (q *Queue) release(i int32) {
 
 // NextPriority returns the priority of the consumer that would get the next message, if any has credit.
 func (q *Queue) NextPriority() (priority int32, ok bool) {
-	if i := q.turn(); i != nobody {
+	if i := q.turn(); i != noHolder {
 		return q.holders[i].Priority, true
 	}
 	return 0, false

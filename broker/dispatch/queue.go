@@ -52,7 +52,7 @@ type Queue struct {
 	free      []int32    // of holders
 	levels    []level    // highest priority first
 	credit    int        // of the consumers in rings
-	exclusive int32      // the consumer that has the queue for itself, or nobody
+	exclusive int32      // the consumer that has the queue for itself, or noHolder
 	standby   succession // empty unless singleActive
 	attached  int
 	wanted    uint64 // sum of what the attached ones may hold
@@ -67,7 +67,7 @@ type Queue struct {
 // New returns the dispatcher of a queue for a leader that begins, for messages
 // that are all of one priority.
 func New(singleActive bool) *Queue {
-	return &Queue{singleActive: singleActive, cursor: 1, active: nobody, exclusive: nobody, byKey: map[Key]int32{}, linkMessages: LinkMessages, reserveMax: reserveMax}
+	return &Queue{singleActive: singleActive, cursor: 1, active: noHolder, exclusive: noHolder, byKey: map[Key]int32{}, linkMessages: LinkMessages, reserveMax: reserveMax}
 }
 
 // Tune lowers the link credit and the reservation. It must be called before a consumer is attached.
@@ -90,7 +90,7 @@ func (q *Queue) HandedOut(limit mq.Seq) mq.Seq { return min(limit, max(q.opened,
 // mark. redelivered=false is the promise that nobody has had it before.
 func (q *Queue) Next(live Live, limit mq.Seq) (seq mq.Seq, k Key, noAck, redelivered, ok bool) {
 	i := q.turn()
-	if i == nobody {
+	if i == noHolder {
 		return 0, Key{}, false, false, false
 	}
 	if seq, redelivered, ok = q.pick(live, limit); !ok {
@@ -405,7 +405,7 @@ func (q *Queue) Claim(k Key, seqs []mq.Seq, live Live) (n int) {
 // was served last is taken for the single active consumer.
 func (q *Queue) WasServed(k Key, latest Latest) {
 	i, known := q.byKey[k]
-	if !known || q.active == nobody {
+	if !known || q.active == noHolder {
 		return
 	}
 	q.holders[i].earlier = latest
@@ -419,7 +419,7 @@ func (q *Queue) WasServed(k Key, latest Latest) {
 // but a former one may still hold the messages that its successor has got as well.
 func (q *Queue) wasActive(k Key) {
 	i, known := q.byKey[k]
-	if !known || q.active == nobody {
+	if !known || q.active == noHolder {
 		return
 	}
 	h, active := &q.holders[i], &q.holders[q.active]

@@ -23,11 +23,11 @@ func (s *succession) remove(h *holder) {
 	}
 }
 
-// first returns the holder that comes first, or nobody.
+// first returns the holder that comes first, or noHolder.
 func (s *succession) first() int32 {
 	_, level, ok := s.levels.First()
 	if !ok {
-		return nobody
+		return noHolder
 	}
 	_, i, _ := level.First()
 	return i

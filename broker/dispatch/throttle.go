@@ -5,7 +5,7 @@ package dispatch
 
 // NextConsumer returns the consumer that would get the next message.
 func (q *Queue) NextConsumer() (k Key, ok bool) {
-	if i := q.turn(); i != nobody {
+	if i := q.turn(); i != noHolder {
 		return q.holders[i].Key, true
 	}
 	return Key{}, false

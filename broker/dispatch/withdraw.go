@@ -168,11 +168,11 @@ func (q *Queue) heldBy(k Key) int {
 }
 
 // Able reports whether there is a consumer that would get the next message.
-func (q *Queue) Able() bool { return q.turn() != nobody }
+func (q *Queue) Able() bool { return q.turn() != noHolder }
 
 // Credit is how many messages the consumers would take if they were ready.
 func (q *Queue) Credit() int {
-	if q.turn() == nobody {
+	if q.turn() == noHolder {
 		return 0
 	}
 	if q.singleActive {

@@ -77,7 +77,7 @@ const (
 	notAsked   loading = iota
 	readAhead          // nobody needs it yet
 	askedFor           // somebody waits for it
-	awaited            // somebody waits to read a body
+	awaited            // a reader waits for a body
 	unreadable         // it is damaged
 )
 
