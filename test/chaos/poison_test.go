@@ -49,7 +49,7 @@ func TestPoisonIsDeadLetteredWhateverIsKilled(t *testing.T) {
 	}
 	arrived := map[string]bool{}
 	for len(arrived) < messages && !t.Failed() {
-		d, ok, err := out.Get(dead, true)
+		d, ok, err := out.Get(dead, false) // with automatic acknowledgement, a leader change may repeat messages
 		if err != nil || !ok {
 			t.Fatalf("%d of %d arrived; %v", len(arrived), messages, err)
 		}

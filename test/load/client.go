@@ -49,12 +49,16 @@ func Declare(t testing.TB, ch *amqp091.Channel, queue string, args amqp091.Table
 // is well.
 const arrivalMax = 5 * time.Second
 
-// TakeAll empties a queue. It waits a while until enough says that all has come that is
-// expected there.
+// TakeAll empties a queue, and keeps polling for up to arrivalMax until enough returns true.
+// It acknowledges manually, so a duplicate in the result was a duplicate in the queue. With automatic
+// acknowledgement, a leader change may repeat the last messages.
 func TakeAll(t testing.TB, ch *amqp091.Channel, queue string, enough func(got []amqp091.Delivery) bool) (got []amqp091.Delivery) {
 	t.Helper()
 	for began := time.Now(); ; {
-		d, ok, err := ch.Get(queue, true)
+		d, ok, err := ch.Get(queue, false)
+		if ok {
+			err = d.Ack(false)
+		}
 		switch {
 		case err != nil:
 			t.Fatalf("get from %s: %v", queue, err)

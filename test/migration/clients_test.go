@@ -131,7 +131,10 @@ func (q *queue) moveConsumer(to *amqp.Connection) {
 // drain receives the messages that a broker still has.
 func (q *queue) drain(ch *amqp.Channel) {
 	for {
-		d, ok, err := ch.Get(q.name, true)
+		d, ok, err := ch.Get(q.name, false) // with automatic acknowledgement, a leader change may repeat messages
+		if ok {
+			err = d.Ack(false)
+		}
 		if check(q.t, err); !ok {
 			return
 		}
