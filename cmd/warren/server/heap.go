@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"math"
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
@@ -96,16 +95,6 @@ func collections() <-chan struct{} {
 	}
 	runtime.SetFinalizer(&heapFigures{}, tell)
 	return done
-}
-
-// holdMemory has the garbage collector run as often as it takes, up to half of
-// the processor's time, for the process not to take more memory than limit; with
-// 0 it keeps its own pace.
-func holdMemory(limit uint64) {
-	if limit == 0 {
-		limit = math.MaxInt64
-	}
-	debug.SetMemoryLimit(int64(min(limit, math.MaxInt64)))
 }
 
 const (

@@ -1,9 +1,7 @@
 package server
 
 import (
-	"math"
 	"runtime"
-	"runtime/debug"
 	"testing"
 	"time"
 )
@@ -74,15 +72,6 @@ func TestEachCollectionIsHeardOf(t *testing.T) {
 		case <-done:
 		case <-time.After(time.Minute):
 			t.Fatal("nobody hears of a collection")
-		}
-	}
-}
-
-func TestTheLimitOfMemoryIsThatOfTheProcess(t *testing.T) {
-	defer debug.SetMemoryLimit(debug.SetMemoryLimit(-1))
-	for limit, want := range map[uint64]int64{0: math.MaxInt64, 1 << 30: 1 << 30, math.MaxUint64: math.MaxInt64} {
-		if holdMemory(limit); debug.SetMemoryLimit(-1) != want {
-			t.Errorf("%d became %d, want %d", limit, debug.SetMemoryLimit(-1), want)
 		}
 	}
 }

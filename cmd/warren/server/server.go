@@ -117,7 +117,9 @@ func serve(ctx context.Context, c *cobra.Command) error {
 		go paceCollector(ctx) // the same
 	}
 	if os.Getenv("GOMEMLIMIT") == "" { // else somebody has decided
-		cfg.HoldMemory = holdMemory
+		limiter := &memoryLimiter{}
+		cfg.HoldMemory = limiter.setTarget
+		go limiter.run(ctx)
 	}
 	cfg.FreeMemory = debug.FreeOSMemory
 	if cfg.PprofListen == "" {

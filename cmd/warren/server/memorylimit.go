@@ -1,0 +1,73 @@
+package server
+
+import (
+	"context"
+	"math"
+	"runtime/debug"
+	"runtime/metrics"
+	"sync"
+)
+
+const (
+	// The limit leaves space for garbage: a sixteenth of the live heap, and at least garbageBytesMin.
+	garbageDivisor, garbageBytesMin = 16, 4 << 20
+	// runtimeReservePercent is the part of the limit that the Go runtime keeps as a safety margin.
+	runtimeReservePercent = 3
+	// limitStepBytes is the granularity of a raised limit, because each change stops the world.
+	limitStepBytes = 1 << 20
+)
+
+// memoryLimiter sets the Go runtime's soft memory limit to a target, or just above the memory in use if that is more.
+// With a limit below the live heap, the collector would run continuously without freeing anything, and take
+// the CPU time from the consumers that can free it. The zero value has no target.
+type memoryLimiter struct {
+	mu     sync.Mutex
+	target uint64
+	limit  int64 // the last value set
+}
+
+// setTarget changes the target; 0 removes it.
+func (m *memoryLimiter) setTarget(bytes uint64) {
+	m.mu.Lock()
+	m.target = bytes
+	m.mu.Unlock()
+	m.update()
+}
+
+// run updates the limit after each collection, until ctx ends.
+func (m *memoryLimiter) run(ctx context.Context) {
+	for collected := collections(); ; {
+		select {
+		case <-collected:
+			m.update()
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (m *memoryLimiter) update() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	limit := int64(math.MaxInt64)
+	if m.target > 0 {
+		limit = int64(min(max(m.target, lowestUsefulLimit()), math.MaxInt64))
+	}
+	if limit != m.limit {
+		m.limit = limit
+		debug.SetMemoryLimit(limit)
+	}
+}
+
+// lowestUsefulLimit returns the limit at which the collector has just enough space for garbage.
+func lowestUsefulLimit() uint64 {
+	samples := []metrics.Sample{
+		{Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/objects:bytes"},
+		{Name: "/memory/classes/heap/free:bytes"}, {Name: "/memory/classes/heap/released:bytes"},
+	}
+	metrics.Read(samples)
+	value := func(i int) uint64 { return samples[i].Value.Uint64() }
+	live, overhead := value(0), value(1)-value(2)-value(3)-value(4)
+	needed := (live+max(live/garbageDivisor, garbageBytesMin))/(100-runtimeReservePercent)*100 + overhead
+	return (needed/limitStepBytes + 1) * limitStepBytes
+}

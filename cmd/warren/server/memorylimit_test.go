@@ -1,0 +1,47 @@
+package server
+
+import (
+	"math"
+	"runtime"
+	"runtime/debug"
+	"testing"
+)
+
+func TestMemoryLimitFollowsTarget(t *testing.T) {
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(-1))
+	var limiter memoryLimiter
+	for target, want := range map[uint64]int64{0: math.MaxInt64, 1 << 30: 1 << 30, math.MaxUint64: math.MaxInt64} {
+		limiter.setTarget(target)
+		if got := debug.SetMemoryLimit(-1); got != want {
+			t.Errorf("target %d: limit = %d, want %d", target, got, want)
+		}
+	}
+}
+
+func TestLiveHeapAboveTargetDoesNotCollectContinuously(t *testing.T) {
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(-1))
+	const liveBytes, garbageBytes, blockBytes = 128 << 20, 32 << 20, 64 << 10
+	live := make([]byte, liveBytes)
+	runtime.GC()
+	var limiter memoryLimiter
+	limiter.setTarget(liveBytes / 2)
+
+	var before, after runtime.MemStats
+	var block []byte
+	runtime.ReadMemStats(&before)
+	for range garbageBytes / blockBytes {
+		block = append(block[:0:0], live[:blockBytes]...)
+		runtime.Gosched()
+	}
+	runtime.ReadMemStats(&after)
+	if got, most := after.NumGC-before.NumGC, uint32(garbageBytes>>20); got > most {
+		t.Errorf("%d collections for %d MiB of garbage, want at most %d", got, garbageBytes>>20, most)
+	}
+
+	runtime.KeepAlive(live)
+	runtime.GC()
+	limiter.update()
+	if got := debug.SetMemoryLimit(-1); got != liveBytes/2 {
+		t.Errorf("limit after the heap has shrunk = %d, want the target %d", got, liveBytes/2)
+	}
+}
