@@ -52,6 +52,7 @@ type kept struct {
 
 	mu      sync.Mutex // held while it is read, also from disk
 	capture *Capture   // nil once it is released
+	page    []byte     // the buffer of the last page, which the next one reuses; guarded by mu
 }
 
 // NewServer returns a Server without captures. capture captures a group that this node leads; lent
@@ -184,8 +185,7 @@ func (s *Server) page(a peer.Request, x *kept, q mq.QueueID, seq mq.Seq) {
 		return
 	}
 	x.capture.begin(q, seq)
-	var out []byte
-	lent := uint64(0)
+	out, lent := x.page[:0], uint64(0)
 	for len(out) < s.pageBytes && lent == 0 {
 		q, m, ok, err := x.capture.next()
 		if err != nil {
@@ -210,5 +210,9 @@ func (s *Server) page(a peer.Request, x *kept, q mq.QueueID, seq mq.Seq) {
 	}
 	if !a.OK(out) && lent != 0 {
 		s.lent.Release(a.From, lent)
+	}
+	x.page = out
+	if len(out) == 0 {
+		x.page = nil // the capture has been read to its end
 	}
 }
