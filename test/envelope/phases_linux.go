@@ -186,7 +186,7 @@ func (r *run) disrupt(victims []*node) {
 // drain lets all consumers read, and waits until every accepted message is accounted for and the queues are empty.
 func (r *run) drain() {
 	r.draining.open()
-	r.await(func() bool { return r.publishersLeft.Load() == 0 })
+	r.awaitPublishers()
 	var arrivals int64
 	removedMax := 0
 	r.await(func() bool {
@@ -217,6 +217,18 @@ func (r *run) drain() {
 		}
 		sleep(r.ctx, min(time.Second, time.Duration(r.load.Queues)*time.Millisecond))
 		return false
+	})
+}
+
+// awaitPublishers waits until all messages are published. Unacknowledged messages of memory queues count towards the
+// memory alarm, so holding consumers release theirs when that alarm blocks the publishers that they are waiting for.
+func (r *run) awaitPublishers() {
+	mayBlock := r.load.inMemory() && r.load.Acks == holding
+	r.await(func() bool {
+		if mayBlock && !r.releasing.isOpen() && sleep(r.ctx, blockedAfter) && r.alarm() != "" {
+			r.release()
+		}
+		return r.publishersLeft.Load() == 0
 	})
 }
 
