@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"warren/broker/address"
 	"warren/broker/peer"
+	"warren/broker/route/address"
 	"warren/broker/shard"
 	"warren/mq"
 )

@@ -3,7 +3,7 @@ package broker
 import (
 	"context"
 
-	"warren/broker/backup"
+	"warren/broker/admin/backup"
 	"warren/mq"
 )
 

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"warren/broker/arguments"
-	"warren/broker/backup"
+	"warren/broker/admin/backup"
+	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
 	"warren/mq"
 	"warren/mq/format"

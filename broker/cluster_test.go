@@ -15,8 +15,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"warren/broker/grouplog"
 	"warren/broker/peer"
+	"warren/broker/peer/grouplog"
 	"warren/broker/session"
 	"warren/broker/shard"
 	"warren/fsm/meta"

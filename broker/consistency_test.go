@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"warren/broker/grouplog"
 	"warren/broker/peer"
+	"warren/broker/peer/grouplog"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/internal/fields"

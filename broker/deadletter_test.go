@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"testing"
 
-	"warren/broker/address"
+	"warren/broker/route/address"
 	"warren/mq"
 	"warren/mq/format"
 )

@@ -4,9 +4,9 @@ import (
 	"strconv"
 	"testing"
 
-	"warren/broker/arguments"
-	"warren/broker/handover"
 	"warren/broker/peer"
+	"warren/broker/shard/handover"
+	"warren/broker/topology/arguments"
 	"warren/mq"
 )
 

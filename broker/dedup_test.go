@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"warren/broker/arguments"
+	"warren/broker/topology/arguments"
 	"warren/mq"
 	"warren/mq/format"
 )

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"warren/broker/arguments"
 	"warren/broker/outbox"
 	"warren/broker/peer"
+	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
 	"warren/mq"
 	"warren/mq/format"

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"warren/broker/arguments"
-	"warren/broker/handover"
-	"warren/broker/queueclient"
+	"warren/broker/session/queueclient"
+	"warren/broker/shard/handover"
+	"warren/broker/topology/arguments"
 	"warren/mq"
 	"warren/mq/format"
 )

@@ -5,8 +5,8 @@ import (
 	"strconv"
 	"testing"
 
-	"warren/broker/address"
-	"warren/broker/grouplog"
+	"warren/broker/peer/grouplog"
+	"warren/broker/route/address"
 	"warren/fsm/queue"
 	"warren/mq"
 	"warren/mq/format"

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"warren/broker/handover"
 	"warren/broker/shard"
+	"warren/broker/shard/handover"
 	"warren/fsm/meta"
 	"warren/mq"
 	"warren/storage/vfs"

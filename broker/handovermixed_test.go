@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"warren/broker/arguments"
+	"warren/broker/admin/move"
 	"warren/broker/browse"
-	"warren/broker/move"
 	"warren/broker/outbox"
+	"warren/broker/topology/arguments"
 	"warren/mq"
 )
 

@@ -5,8 +5,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"warren/broker/admin/move"
 	"warren/broker/browse"
-	"warren/broker/move"
 	"warren/broker/peer"
 	"warren/broker/shard"
 	"warren/mq"

@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"warren/broker/arguments"
 	"warren/broker/peer"
+	"warren/broker/topology/arguments"
 	"warren/mq"
 )
 

@@ -9,10 +9,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"warren/broker/address"
+	"warren/broker/admin/move"
 	"warren/broker/browse"
-	"warren/broker/move"
 	"warren/broker/peer"
+	"warren/broker/route/address"
 	"warren/fsm/meta"
 	"warren/internal/fields"
 	"warren/mq"

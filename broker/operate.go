@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"warren/broker/consistency"
+	"warren/broker/peer/consistency"
 	"warren/broker/shard"
 	"warren/mq"
 )

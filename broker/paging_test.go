@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"warren/broker/arguments"
+	"warren/broker/topology/arguments"
 	"warren/mq"
 	"warren/mq/format"
 )

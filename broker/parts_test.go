@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"warren/broker/address"
 	"warren/broker/outbox"
+	"warren/broker/route/address"
 	"warren/fsm/meta"
 	"warren/mq"
 )

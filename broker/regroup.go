@@ -3,8 +3,8 @@ package broker
 import (
 	"context"
 
+	"warren/broker/admin/regroup"
 	"warren/broker/peer"
-	"warren/broker/regroup"
 	"warren/fsm/meta"
 	"warren/internal/fields"
 	"warren/mq"

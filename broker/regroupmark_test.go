@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"warren/broker/admin/move"
 	"warren/broker/browse"
-	"warren/broker/move"
 	"warren/mq"
 )
 

@@ -7,9 +7,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"warren/broker/arguments"
-	"warren/broker/grouplog"
 	"warren/broker/peer"
+	"warren/broker/peer/grouplog"
+	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/mq"

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"warren/broker/arguments"
 	"warren/broker/route"
+	"warren/broker/topology/arguments"
 	"warren/fsm/queue"
 	"warren/mq"
 )

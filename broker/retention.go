@@ -3,10 +3,10 @@ package broker
 import (
 	"context"
 
-	"warren/broker/queueclient"
-	"warren/broker/retention"
+	"warren/broker/session/queueclient"
 	"warren/broker/shard"
-	"warren/broker/streamlog"
+	"warren/broker/stream/retention"
+	"warren/broker/stream/streamlog"
 	"warren/fsm/meta"
 	"warren/mq"
 )

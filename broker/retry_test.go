@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"warren/broker/address"
-	"warren/broker/arguments"
+	"warren/broker/route/address"
 	"warren/broker/shard"
+	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
 	"warren/mq"
 )

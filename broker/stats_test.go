@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"warren/broker/arguments"
 	"warren/broker/dispatch"
+	"warren/broker/topology/arguments"
 	"warren/mq"
 	"warren/mq/format"
 )

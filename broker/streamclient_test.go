@@ -14,7 +14,7 @@ import (
 
 	"warren/broker/outbox"
 	"warren/broker/peer"
-	"warren/broker/streamlog"
+	"warren/broker/stream/streamlog"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/fsm/stream"

@@ -11,7 +11,7 @@ import (
 
 	"warren/broker/dispatch"
 	"warren/broker/peer"
-	"warren/broker/streamclient"
+	"warren/broker/stream/streamclient"
 	"warren/mq"
 	"warren/mq/format"
 )

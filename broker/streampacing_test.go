@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"warren/broker/catchup"
+	"warren/broker/stream/catchup"
 	"warren/fsm/stream"
 	"warren/mq"
 )

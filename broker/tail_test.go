@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"warren/broker/tail"
+	"warren/broker/route/tail"
 	"warren/mq"
 	"warren/mq/format"
 )

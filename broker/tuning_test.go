@@ -7,8 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"warren/broker/admin/move"
 	"warren/broker/browse"
-	"warren/broker/move"
 	"warren/internal/tuning"
 	"warren/mq"
 )

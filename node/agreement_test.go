@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"testing"
 
-	"warren/broker/grouplog"
+	"warren/broker/peer/grouplog"
 	"warren/fsm/queue"
 	"warren/mq"
 )

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"warren/bridge/migration/policy"
-	"warren/broker/exchange"
+	"warren/broker/topology/exchange"
 )
 
 // deadLetterRoute is a search for a queue that receives every dead letter of another queue in RabbitMQ.

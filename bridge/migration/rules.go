@@ -16,7 +16,7 @@ import (
 
 	"warren/bridge/migration/policy"
 	"warren/bridge/migration/rounds"
-	"warren/broker/arguments"
+	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
 	"warren/mq/queuearg"
 )

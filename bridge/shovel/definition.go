@@ -9,7 +9,7 @@ import (
 	"warren/bridge/jsonkey"
 	"warren/bridge/pump"
 	"warren/bridge/uri"
-	"warren/broker/arguments"
+	"warren/broker/topology/arguments"
 	"warren/management/api"
 	"warren/mq"
 	"warren/mq/fieldtable"

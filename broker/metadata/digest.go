@@ -3,7 +3,7 @@ package metadata
 import (
 	"slices"
 
-	"warren/broker/consistency"
+	"warren/broker/peer/consistency"
 	"warren/fsm/meta"
 )
 

@@ -11,8 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"warren/broker/grouplog"
 	"warren/broker/peer"
+	"warren/broker/peer/grouplog"
 	"warren/fsm/meta"
 	"warren/internal/fields"
 	"warren/mq"

@@ -11,8 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"warren/broker/grouplog"
 	"warren/broker/peer"
+	"warren/broker/peer/grouplog"
 	"warren/fsm/meta"
 	"warren/internal/buffer"
 	"warren/internal/fields"

@@ -3,7 +3,7 @@ package metadata
 import (
 	"io"
 
-	"warren/broker/grouplog"
+	"warren/broker/peer/grouplog"
 	"warren/fsm/meta"
 )
 

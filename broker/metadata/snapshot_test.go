@@ -6,8 +6,8 @@ import (
 	"log/slog"
 	"testing"
 
-	"warren/broker/grouplog"
 	"warren/broker/peer"
+	"warren/broker/peer/grouplog"
 	"warren/fsm/meta"
 )
 

@@ -4,8 +4,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"warren/broker/arguments"
-	"warren/broker/exchange"
+	"warren/broker/topology/arguments"
+	"warren/broker/topology/exchange"
 	"warren/fsm/meta"
 )
 

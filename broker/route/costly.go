@@ -4,7 +4,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"warren/broker/exchange"
+	"warren/broker/topology/exchange"
 	"warren/fsm/meta"
 )
 

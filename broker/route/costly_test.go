@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"warren/broker/exchange"
+	"warren/broker/topology/exchange"
 	"warren/fsm/meta"
 )
 

@@ -4,8 +4,8 @@ import (
 	"math"
 	"slices"
 
-	"warren/broker/address"
-	"warren/broker/arguments"
+	"warren/broker/route/address"
+	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/mq"

@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"warren/broker/address"
+	"warren/broker/route/address"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/mq"

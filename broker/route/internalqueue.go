@@ -1,7 +1,7 @@
 package route
 
 import (
-	"warren/broker/arguments"
+	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
 	"warren/mq"
 	"warren/mq/format"

@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"strconv"
 
-	"warren/broker/exchange"
+	"warren/broker/topology/exchange"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/mq"

@@ -5,8 +5,8 @@ import (
 	"math/rand/v2"
 	"slices"
 
-	"warren/broker/arguments"
-	"warren/broker/exchange"
+	"warren/broker/topology/arguments"
+	"warren/broker/topology/exchange"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/mq"

@@ -11,7 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"warren/broker/exchange"
+	"warren/broker/topology/exchange"
 	"warren/fsm/meta"
 	"warren/internal/costtest"
 	"warren/mq"

@@ -3,7 +3,7 @@ package route
 import (
 	"fmt"
 
-	"warren/broker/address"
+	"warren/broker/route/address"
 	"warren/fsm/queue"
 	"warren/mq"
 	"warren/mq/format"

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"warren/broker/address"
+	"warren/broker/route/address"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/mq"

@@ -8,7 +8,7 @@ import (
 
 	"warren/broker/outbox"
 	"warren/broker/peer"
-	"warren/broker/queueclient"
+	"warren/broker/session/queueclient"
 	"warren/fsm/meta"
 	"warren/internal/fields"
 	"warren/mq"

@@ -3,9 +3,9 @@ package session
 import (
 	"context"
 
-	"warren/broker/arguments"
-	"warren/broker/firehose"
 	"warren/broker/peer"
+	"warren/broker/session/firehose"
+	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
 	"warren/internal/fields"
 	"warren/mq"

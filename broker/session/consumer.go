@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"warren/broker/dispatch"
-	"warren/broker/inbound"
 	"warren/broker/peer"
+	"warren/broker/peer/inbound"
 	"warren/fsm/meta"
 	"warren/internal/ordered"
 	"warren/mq"

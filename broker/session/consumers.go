@@ -6,8 +6,8 @@ import (
 	"slices"
 	"sync"
 
-	"warren/broker/arguments"
 	"warren/broker/peer"
+	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
 	"warren/mq"
 )

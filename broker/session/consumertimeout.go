@@ -4,9 +4,9 @@ import (
 	"context"
 	"slices"
 
-	"warren/broker/arguments"
-	"warren/broker/inbound"
 	"warren/broker/peer"
+	"warren/broker/peer/inbound"
+	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
 	"warren/internal/fields"
 	"warren/mq"

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"warren/broker/inbound"
 	"warren/broker/peer"
+	"warren/broker/peer/inbound"
 	"warren/fsm/meta"
 	"warren/internal/fields"
 	"warren/mq"

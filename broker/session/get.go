@@ -5,8 +5,8 @@ import (
 	"errors"
 	"math"
 
-	"warren/broker/arguments"
 	"warren/broker/peer"
+	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
 	"warren/internal/fields"
 	"warren/mq"

@@ -4,8 +4,8 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 
-	"warren/broker/directreply"
 	"warren/broker/route"
+	"warren/broker/session/directreply"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/mq"

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"warren/broker/grouplog"
 	"warren/broker/metadata"
 	"warren/broker/peer"
+	"warren/broker/peer/grouplog"
 	"warren/fsm/meta"
 	"warren/internal/buffer"
 	"warren/mq"

@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"warren/broker/exchange"
 	"warren/broker/peer"
+	"warren/broker/topology/exchange"
 	"warren/fsm/meta"
 	"warren/mq"
 )

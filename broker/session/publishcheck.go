@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"warren/broker/outbox"
-	"warren/broker/permit"
+	"warren/broker/topology/permit"
 	"warren/fsm/meta"
 	"warren/mq"
 	"warren/mq/format"

@@ -5,9 +5,9 @@ import (
 	"strconv"
 	"testing"
 
-	"warren/broker/grouplog"
 	"warren/broker/metadata"
 	"warren/broker/peer"
+	"warren/broker/peer/grouplog"
 	"warren/fsm/meta"
 	"warren/internal/costtest"
 	"warren/mq"

@@ -4,7 +4,7 @@ import (
 	"context"
 	"strings"
 
-	"warren/broker/directreply"
+	"warren/broker/session/directreply"
 	"warren/broker/topology"
 	"warren/fsm/meta"
 	"warren/mq"

@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"warren/broker/exchangestats"
 	"warren/broker/outbox"
+	"warren/broker/session/exchangestats"
 	"warren/broker/topology"
 	"warren/mq"
 )

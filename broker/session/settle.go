@@ -7,9 +7,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"warren/broker/arguments"
 	"warren/broker/outbox"
 	"warren/broker/peer"
+	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
 	"warren/internal/fields"
 	"warren/mq"

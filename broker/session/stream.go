@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"warren/broker/outbox"
-	"warren/broker/streamclient"
-	"warren/broker/streamconsumer"
+	"warren/broker/stream/streamclient"
+	"warren/broker/stream/streamconsumer"
 	"warren/fsm/meta"
 	"warren/mq"
 )

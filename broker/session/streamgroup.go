@@ -4,7 +4,7 @@ import (
 	"context"
 	"math"
 
-	"warren/broker/streamactive"
+	"warren/broker/stream/streamactive"
 	"warren/fsm/meta"
 	"warren/mq"
 )

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"warren/broker/permit"
+	"warren/broker/topology/permit"
 	"warren/internal/budget"
 	"warren/mq"
 )

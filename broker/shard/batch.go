@@ -5,7 +5,7 @@ import (
 
 	"warren/broker/dispatch"
 	"warren/broker/peer"
-	"warren/broker/proposer"
+	"warren/broker/shard/proposer"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/internal/fields"

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"warren/broker/grouplog"
+	"warren/broker/peer/grouplog"
 	"warren/fsm/meta"
 	"warren/mq"
 )

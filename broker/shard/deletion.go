@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"warren/broker/peer"
-	"warren/broker/proposer"
+	"warren/broker/shard/proposer"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/internal/fields"

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"unsafe"
 
-	"warren/broker/grouplog"
+	"warren/broker/peer/grouplog"
 	"warren/fsm/queue"
 	"warren/storage/segment"
 )

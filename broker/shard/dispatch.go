@@ -4,10 +4,10 @@ import (
 	"math"
 	"time"
 
-	"warren/broker/arguments"
 	"warren/broker/dispatch"
 	"warren/broker/peer"
-	"warren/broker/proposer"
+	"warren/broker/shard/proposer"
+	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/internal/fields"

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"warren/broker/address"
-	"warren/broker/proposer"
+	"warren/broker/route/address"
+	"warren/broker/shard/proposer"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/internal/tuning"

@@ -4,8 +4,8 @@ import (
 	"container/heap"
 	"time"
 
-	"warren/broker/address"
 	"warren/broker/dispatch"
+	"warren/broker/route/address"
 	"warren/fsm/queue"
 	"warren/mq"
 )

@@ -3,7 +3,7 @@ package shard
 import (
 	"testing"
 
-	"warren/broker/grouplog"
+	"warren/broker/peer/grouplog"
 	"warren/fsm/queue"
 	"warren/mq"
 	"warren/storage/vfs"

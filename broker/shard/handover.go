@@ -6,9 +6,9 @@ import (
 	"slices"
 	"sync"
 
-	"warren/broker/address"
-	"warren/broker/handover"
 	"warren/broker/peer"
+	"warren/broker/route/address"
+	"warren/broker/shard/handover"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/mq"

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"sort"
 
-	"warren/broker/address"
-	"warren/broker/arguments"
 	"warren/broker/peer"
+	"warren/broker/route/address"
+	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/internal/fields"
@@ -49,7 +49,7 @@ func (iq *internalQueues) serveRequest(a peer.Request, kind byte, rec *meta.Queu
 
 // An exchange of type x-delayed-message stores a message that has a delay, and routes it by x-delayed-type
 // when the delay is over. The publisher's home node computes that wall clock time. The leader then
-// publishes the message like a dead letter (broker/handover), and removes it when its destination queues
+// publishes the message like a dead letter (broker/shard/handover), and removes it when its destination queues
 // have it.
 const (
 	// delayedShownMax is how many delayed messages are listed at once.

@@ -3,10 +3,10 @@ package shard
 import (
 	"time"
 
-	"warren/broker/arguments"
 	"warren/broker/dispatch"
-	"warren/broker/handover"
-	"warren/broker/proposer"
+	"warren/broker/shard/handover"
+	"warren/broker/shard/proposer"
+	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/internal/fields"

@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"warren/broker/grouplog"
+	"warren/broker/peer/grouplog"
 	"warren/fsm/queue"
 	"warren/mq"
 )

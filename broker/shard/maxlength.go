@@ -1,9 +1,9 @@
 package shard
 
 import (
-	"warren/broker/address"
-	"warren/broker/arguments"
+	"warren/broker/route/address"
 	"warren/broker/shard/bodysize"
+	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/mq"

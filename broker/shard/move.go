@@ -4,10 +4,10 @@ import (
 	"maps"
 	"slices"
 
-	"warren/broker/address"
 	"warren/broker/browse"
-	"warren/broker/handover"
 	"warren/broker/peer"
+	"warren/broker/route/address"
+	"warren/broker/shard/handover"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/internal/fields"
@@ -15,7 +15,7 @@ import (
 )
 
 // Operators move messages to other queues, copy them, and delete them. A moved message is withdrawn and
-// handed over (broker/handover); the log records that before it is sent. It leaves its queue when the
+// handed over (broker/shard/handover); the log records that before it is sent. It leaves its queue when the
 // destinations have it. If they do not take it, it stays at its place.
 
 // place names a message of a group.

@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
-	"warren/broker/address"
-	"warren/broker/arguments"
 	"warren/broker/peer"
+	"warren/broker/route/address"
+	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/mq"

@@ -14,7 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"warren/broker/grouplog"
+	"warren/broker/peer/grouplog"
 	snapformat "warren/broker/shard/snapshot"
 	"warren/fsm/queue"
 	"warren/mq"

@@ -6,7 +6,7 @@ import (
 	"math"
 	"time"
 
-	"warren/broker/arguments"
+	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
 )
 

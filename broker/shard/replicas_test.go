@@ -8,8 +8,8 @@ import (
 	"slices"
 	"testing"
 
-	"warren/broker/grouplog"
 	"warren/broker/peer"
+	"warren/broker/peer/grouplog"
 	"warren/mq"
 	"warren/storage/segment"
 	"warren/storage/vfs"

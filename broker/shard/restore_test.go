@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"warren/broker/grouplog"
+	"warren/broker/peer/grouplog"
 	snapformat "warren/broker/shard/snapshot"
 	"warren/fsm/queue"
 	"warren/mq"

@@ -5,10 +5,10 @@ import (
 	"math"
 	"slices"
 
-	"warren/broker/address"
 	"warren/broker/dispatch"
 	"warren/broker/peer"
-	"warren/broker/proposer"
+	"warren/broker/route/address"
+	"warren/broker/shard/proposer"
 	"warren/fsm/queue"
 	"warren/internal/fields"
 	"warren/internal/ordered"

@@ -8,9 +8,9 @@ import (
 	"math"
 	"slices"
 
-	"warren/broker/backup"
-	"warren/broker/consistency"
-	"warren/broker/grouplog"
+	"warren/broker/admin/backup"
+	"warren/broker/peer/consistency"
+	"warren/broker/peer/grouplog"
 	"warren/broker/shard/snapshot"
 	"warren/broker/shard/timeline"
 	"warren/fsm/queue"

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"warren/broker/grouplog"
+	"warren/broker/peer/grouplog"
 	"warren/fsm/queue"
 	"warren/internal/budget"
 	"warren/mq"

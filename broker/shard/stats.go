@@ -4,8 +4,8 @@ import (
 	"maps"
 	"slices"
 
-	"warren/broker/address"
 	"warren/broker/peer"
+	"warren/broker/route/address"
 	"warren/mq"
 )
 

@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
-	"warren/broker/grouplog"
 	"warren/broker/peer"
+	"warren/broker/peer/grouplog"
 	"warren/broker/shard/snapshot"
-	"warren/broker/streamlog"
+	"warren/broker/stream/streamlog"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/fsm/stream"

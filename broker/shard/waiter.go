@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"warren/broker/peer"
-	"warren/broker/proposer"
+	"warren/broker/shard/proposer"
 	"warren/internal/fields"
 	"warren/mq"
 )

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"warren/broker/password"
+	"warren/broker/topology/password"
 	"warren/fsm/meta"
 	"warren/mq"
 )

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"testing"
 
-	"warren/broker/arguments"
-	"warren/broker/password"
+	"warren/broker/topology/arguments"
+	"warren/broker/topology/password"
 	"warren/fsm/meta"
 	"warren/mq"
 )

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"warren/broker/password"
+	"warren/broker/topology/password"
 	"warren/fsm/meta"
 	"warren/mq"
 )

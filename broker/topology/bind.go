@@ -3,7 +3,7 @@ package topology
 import (
 	"context"
 
-	"warren/broker/arguments"
+	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
 	"warren/mq"
 	"warren/mq/format"

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"warren/broker/arguments"
+	"warren/broker/topology/arguments"
 	"warren/mq"
 )
 

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"math"
 
-	"warren/broker/arguments"
-	"warren/broker/streamargs"
+	"warren/broker/topology/arguments"
+	"warren/broker/topology/streamargs"
 	"warren/fsm/meta"
 	"warren/mq"
 )

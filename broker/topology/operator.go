@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"warren/broker/arguments"
-	"warren/broker/streamargs"
+	"warren/broker/topology/arguments"
+	"warren/broker/topology/streamargs"
 	"warren/fsm/meta"
 	"warren/mq"
 )

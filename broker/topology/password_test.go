@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"warren/broker/password"
+	"warren/broker/topology/password"
 	"warren/fsm/meta"
 	"warren/mq"
 )

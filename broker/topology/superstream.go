@@ -10,7 +10,7 @@ import (
 	"sync"
 	"unicode/utf8"
 
-	"warren/broker/arguments"
+	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
 	"warren/mq"
 	"warren/mq/fieldtable"

@@ -47,14 +47,14 @@ var unchecked = map[string]string{
 	"node/membership.Drain":      "an operator's order that reads no metadata",
 	"node/membership.Revive":     "an operator's order that reads no metadata",
 
-	"broker/shard.decideBy":     "is itself a primitive",
-	"broker/shard.queueDeleted": "has the last record of the queue",
-	"broker/permit.Exchange":    "a session loads the View under the lease, and a Grant has a meta.Current",
-	"broker/permit.Message":     "the same",
-	"broker/permit.Direct":      "the same",
-	"broker/permit.routingKeys": "the same",
-	"broker/permit.Write":       "a Grant has a meta.Current",
-	"broker/permit.ReadsTopic":  "the same",
+	"broker/shard.decideBy":              "is itself a primitive",
+	"broker/shard.queueDeleted":          "has the last record of the queue",
+	"broker/topology/permit.Exchange":    "a session loads the View under the lease, and a Grant has a meta.Current",
+	"broker/topology/permit.Message":     "the same",
+	"broker/topology/permit.Direct":      "the same",
+	"broker/topology/permit.routingKeys": "the same",
+	"broker/topology/permit.Write":       "a Grant has a meta.Current",
+	"broker/topology/permit.ReadsTopic":  "the same",
 }
 
 // Certificates finds code outside certifiers that makes a meta.Current. The zero value may be

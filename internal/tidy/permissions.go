@@ -8,15 +8,15 @@ import (
 // publishChecks are the parts of the check of a publish. A caller that picks some of them omits others.
 var publishChecks = []string{"AllowPublish", "AllowTopic", "AllowUserID"}
 
-// Permissions finds code that assembles a check of its own instead of calling broker/permit.
+// Permissions finds code that assembles a check of its own instead of calling broker/topology/permit.
 func Permissions(t *Tree) (faults []Fault) {
 	for _, f := range t.Files {
-		if f.Test || within(f.Room, "broker/topology", "broker/permit") {
+		if f.Test || within(f.Room, "broker/topology", "broker/topology/permit") {
 			continue
 		}
 		for n := range ast.Preorder(f.AST) {
 			if s, ok := n.(*ast.SelectorExpr); ok && slices.Contains(publishChecks, s.Sel.Name) {
-				faults = append(faults, t.fault(s.Sel.Pos(), "%s is only a part of the check of a publish: use broker/permit", s.Sel.Name))
+				faults = append(faults, t.fault(s.Sel.Pos(), "%s is only a part of the check of a publish: use broker/topology/permit", s.Sel.Name))
 			}
 		}
 	}

@@ -13,7 +13,7 @@ import (
 // pure are the rooms whose answers depend on their arguments alone: replicas
 // that apply the same log must come to the same state, and a placement must be
 // the same on every node that works it out.
-var pure = []string{"fsm", "mq/queuearg", "broker/arguments", "broker/exchange", "broker/dispatch", "cluster/placement", "internal/cow", "internal/ordered"}
+var pure = []string{"fsm", "mq/queuearg", "broker/topology/arguments", "broker/topology/exchange", "broker/dispatch", "cluster/placement", "internal/cow", "internal/ordered"}
 
 // impureImports are what a pure room may not import, with all below.
 var impureImports = []string{"time", "math/rand", "crypto/rand", "os", "net", "sync", "context", "log", "syscall", "unsafe"}

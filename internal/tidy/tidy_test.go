@@ -109,7 +109,7 @@ func TestImportsOutsideTheTableAreCaught(t *testing.T) {
 		{"cluster/transport/a.go", "warren/cluster/raftgroup", "may not import"},
 		{"cluster/raftgroup/a.go", "warren/cluster/port", "may not import"},
 		{"cluster/a.go", "github.com/hashicorp/raft", "may not import"},
-		{"broker/exchange/a.go", "warren/broker", "may not import"},
+		{"broker/topology/exchange/a.go", "warren/broker", "may not import"},
 		{"broker/a.go", "warren/cluster", "may not import"},
 		{"broker/session/a.go", "warren/broker/shard", "may not import"},
 		{"broker/shard/a.go", "warren/broker/session", "may not import"},
@@ -132,7 +132,7 @@ func TestImportsOutsideTheTableAreCaught(t *testing.T) {
 
 		{"mq/a.go", "fmt", ""},
 		{"broker/a.go", "warren/fsm/queue", ""},
-		{"broker/exchange/a.go", "warren/mq", ""},
+		{"broker/topology/exchange/a.go", "warren/mq", ""},
 		{"cluster/a.go", "warren/cluster/placement", ""},
 		{"cluster/a.go", "net", ""},
 		{"cluster/a_test.go", "github.com/hashicorp/raft", ""},

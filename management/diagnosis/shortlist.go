@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"warren/broker/address"
+	"warren/broker/route/address"
 	"warren/fsm/meta"
 	"warren/internal/sortby"
 	"warren/management/role"

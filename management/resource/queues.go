@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"warren/broker/address"
+	"warren/broker/route/address"
 	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/management/definitions"

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"slices"
 
-	"warren/broker/address"
-	"warren/broker/deadletter"
-	"warren/broker/permit"
+	"warren/broker/admin/deadletter"
+	"warren/broker/route/address"
+	"warren/broker/topology/permit"
 	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/mq"

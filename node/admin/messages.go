@@ -6,7 +6,7 @@ import (
 
 	"warren/broker"
 	"warren/broker/browse"
-	"warren/broker/permit"
+	"warren/broker/topology/permit"
 	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/management/role"

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"warren/broker"
+	"warren/broker/admin/move"
 	"warren/broker/browse"
-	"warren/broker/move"
 	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/mq"

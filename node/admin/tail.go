@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"warren/broker"
-	"warren/broker/permit"
-	"warren/broker/tail"
+	"warren/broker/route/tail"
+	"warren/broker/topology/permit"
 	"warren/fsm/meta"
 	"warren/internal/sortby"
 	"warren/management/api"

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"warren/broker"
+	"warren/broker/route/tail"
 	"warren/broker/session"
-	"warren/broker/tail"
 	"warren/cluster/rpc"
 	"warren/fsm/meta"
 	"warren/management/api"

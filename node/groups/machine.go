@@ -3,8 +3,8 @@ package groups
 import (
 	"io"
 
-	"warren/broker/grouplog"
 	"warren/broker/metadata"
+	"warren/broker/peer/grouplog"
 	"warren/broker/shard"
 	"warren/cluster/raftgroup"
 )

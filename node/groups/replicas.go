@@ -20,7 +20,7 @@ import (
 
 	"warren/broker"
 	"warren/broker/shard"
-	"warren/broker/streamlog"
+	"warren/broker/stream/streamlog"
 	"warren/cluster"
 	"warren/cluster/member"
 	"warren/cluster/placement"

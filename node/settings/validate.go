@@ -7,7 +7,7 @@ import (
 	"regexp"
 	"slices"
 
-	"warren/broker/arguments"
+	"warren/broker/topology/arguments"
 	"warren/cluster"
 	"warren/fsm/meta"
 	"warren/node/groups"

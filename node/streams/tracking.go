@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 
-	"warren/broker/streamclient"
+	"warren/broker/stream/streamclient"
 	"warren/fsm/meta"
 	"warren/fsm/stream"
 	"warren/internal/sortby"

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"io"
 
-	"warren/broker/streamlog"
+	"warren/broker/stream/streamlog"
 )
 
 // WriteStreams writes the snapshot of a stream group, and links its files.

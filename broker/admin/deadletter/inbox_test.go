@@ -1,0 +1,203 @@
+package deadletter
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"warren/broker/browse"
+	"warren/broker/peer"
+	"warren/broker/route/address"
+	"warren/fsm/meta"
+	"warren/mq"
+	"warren/mq/format"
+)
+
+// leaders serves the queues "dead" and "silent", which dead letters reach, and "other", from memory.
+type leaders struct {
+	view *meta.View
+	old  bool // ignores Question.Stored
+
+	mu       sync.Mutex
+	messages map[string][]browse.Message
+	last     mq.Seq
+	read     int    // messages whose content was requested
+	listed   int    // messages whose position was requested
+	body     uint64 // bytes of bodies that were requested
+}
+
+func newLeaders(t *testing.T) *leaders {
+	s := meta.New()
+	dlx := func(queue string) mq.Table {
+		return mq.Table{{Key: "x-dead-letter-exchange", Value: ""}, {Key: "x-dead-letter-routing-key", Value: queue}}
+	}
+	ops := []meta.Op{meta.ClusterInit{ClusterID: "c", Groups: [][]mq.NodeID{{"a"}, {"a"}}, DefaultUser: "guest", DefaultVHost: "/"}}
+	for _, q := range []meta.QueueDeclare{{Name: "dead", Group: 1, Args: dlx("silent")}, {Name: "silent", Group: 2}, {Name: "other", Group: 1, Args: dlx("dead")}} {
+		q.VHost, q.Durable = "/", true
+		ops = append(ops, q)
+	}
+	for i, op := range ops {
+		if _, _, err := s.Apply(uint64(i+1), 1, meta.AppendEntry(nil, 1, 0, op)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return &leaders{view: s.View(), messages: map[string][]browse.Message{}}
+}
+
+// add appends n dead letters to a queue, one second apart.
+func (l *leaders) add(queue, origin, reason string, n int) {
+	death := mq.Table{{Key: "queue", Value: origin}, {Key: "reason", Value: reason}, {Key: "time"}}
+	for range n {
+		l.last++
+		death[2].Value = time.Unix(int64(l.last), 0)
+		c := format.Encode("", "k", format.Properties{Present: format.HasHeaders, Headers: mq.Table{{Key: "x-death", Value: []any{death}}}}, nil)
+		l.messages[queue] = append(l.messages[queue], browse.Message{Seq: l.last, DeadLetter: true, Content: c})
+	}
+}
+
+func (l *leaders) Stat(_ context.Context, q *meta.Queue) (peer.QueueStat, error) {
+	return peer.QueueStat{Ready: uint64(len(l.messages[q.Name]))}, nil
+}
+
+func (l *leaders) Browse(ctx context.Context, q *meta.Queue, ask browse.Question) (page browse.Page, err error) {
+	if q.Name == "silent" {
+		<-ctx.Done()
+		return page, ctx.Err()
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	all := l.messages[q.Name]
+	if ask.Newest {
+		return browse.Page{Messages: all[max(0, len(all)-1):]}, nil
+	}
+	at, _ := slices.BinarySearchFunc(all, ask.From, func(m browse.Message, seq mq.Seq) int { return int(m.Seq) - int(seq) })
+	if all = all[at:]; uint64(len(all)) > ask.Count {
+		all, page.Next = all[:ask.Count], all[ask.Count].Seq
+	}
+	for _, m := range all {
+		m.DeadLetter = ask.Stored && !l.old
+		page.Messages = append(page.Messages, m)
+	}
+	if l.body += ask.BodyBytes * uint64(len(all)); ask.Bare {
+		l.listed += len(all)
+	} else {
+		l.read += len(all)
+	}
+	return page, nil
+}
+
+func (l *leaders) scan(t *testing.T, in *Inbox, names ...string) []Report {
+	l.read, l.listed, l.body = 0, 0, 0
+	var queues []*meta.Queue
+	for _, name := range names {
+		queues = append(queues, l.view.Queue("/", name))
+	}
+	return in.Scan(t.Context(), queues, address.DeadLetterTargets(l.view, slices.Values(queues)))
+}
+
+func wantGroups(t *testing.T, r Report, complete bool, want ...string) {
+	t.Helper()
+	var got []string
+	for _, g := range r.Groups {
+		got = append(got, fmt.Sprintf("%s %s: %d at %d-%d", g.Origin, g.Reason, g.Count, g.First, g.Last))
+		if g.FirstMs != int64(g.First)*1000 || g.LastMs != int64(g.Last)*1000 {
+			t.Errorf("the times of %+v are wrong", g)
+		}
+	}
+	if !slices.Equal(got, want) || r.Complete != complete || r.Err != nil {
+		t.Errorf("groups %q, complete: %v, error: %v; want %q, complete: %v", got, r.Complete, r.Err, want, complete)
+	}
+}
+
+func TestEachMessageIsReadOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLeaders(t)
+		in := New(l)
+		l.add("dead", "a", "expired", 5)
+		l.add("dead", "a", "rejected", 2500)
+		wantGroups(t, l.scan(t, in, "dead")[0], true, "a rejected: 2500 at 6-2505", "a expired: 5 at 1-5")
+		if l.body != 2*samplesMax*sampleBytes {
+			t.Errorf("%d bytes of bodies were requested, more than the samples need", l.body)
+		}
+
+		wantGroups(t, l.scan(t, in, "dead")[0], true, "a rejected: 2500 at 6-2505", "a expired: 5 at 1-5")
+		if l.read+l.listed > 0 {
+			t.Errorf("an unchanged queue: %d messages were read and %d listed", l.read, l.listed)
+		}
+
+		l.messages["dead"] = slices.Delete(l.messages["dead"], 100, 101) // the number of messages stays the same
+		l.add("dead", "a", "expired", 1)
+		wantGroups(t, l.scan(t, in, "dead")[0], true, "a rejected: 2499 at 6-2505", "a expired: 6 at 1-2506")
+		if l.read != 1 {
+			t.Errorf("%d messages were read for one arrival", l.read)
+		}
+
+		<-time.After(keptFor + time.Second)
+		synctest.Wait()
+		if len(in.indexes) > 0 || in.entries.Load() != 0 {
+			t.Errorf("an unused inbox keeps %d indexes and %d entries", len(in.indexes), in.entries.Load())
+		}
+	})
+}
+
+func TestABoundMakesCountsLowerBounds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLeaders(t)
+		l.add("dead", "a", "rejected", queueEntriesMax+1)
+		wantGroups(t, l.scan(t, New(l), "dead")[0], false, "a rejected: 100000 at 1-100000")
+
+		full := New(l)
+		full.entries.Store(nodeEntriesMax)
+		wantGroups(t, l.scan(t, full, "dead")[0], false, "a rejected: 1000 at 1-1000")
+
+		for i := range causesMax + 1 {
+			l.add("other", fmt.Sprint(i), "expired", 1)
+		}
+		if r := l.scan(t, New(l), "other")[0]; r.Complete || len(r.Groups) != causesMax {
+			t.Errorf("%d groups, complete: %v", len(r.Groups), r.Complete)
+		}
+	})
+}
+
+func TestAnUnavailableQueueHidesNoOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLeaders(t)
+		l.add("dead", "a", "rejected", 2)
+		reports := l.scan(t, New(l), "silent", "dead")
+		if r := reports[0]; r.Err == nil || r.Complete || !r.Listed {
+			t.Errorf("the unavailable queue: %+v", r)
+		}
+		wantGroups(t, reports[1], true, "a rejected: 2 at 1-2")
+	})
+}
+
+func TestOtherQueuesAreProbedOncePerMinute(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLeaders(t)
+		in := New(l)
+		if r := l.scan(t, in, "other")[0]; r.Listed || !r.Complete {
+			t.Errorf("an empty queue: %+v", r)
+		}
+		l.add("other", "a", "maxlen", 20)
+		if l.scan(t, in, "other"); l.read > 0 {
+			t.Errorf("%d messages were read before the next probe was due", l.read)
+		}
+		<-time.After(probeEvery)
+		wantGroups(t, l.scan(t, in, "other")[0], true, "a maxlen: 20 at 1-20")
+	})
+}
+
+func TestAnOldLeadersDeadLettersAreUnverified(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLeaders(t)
+		l.old = true
+		l.add("dead", "a", "rejected", 2)
+		if r := l.scan(t, New(l), "dead")[0]; len(r.Groups) > 0 || r.Unverified != 2 {
+			t.Errorf("report %+v", r)
+		}
+	})
+}

@@ -1,0 +1,93 @@
+package move
+
+import (
+	"context"
+	"errors"
+
+	"warren/broker/browse"
+	"warren/broker/topology/permit"
+	"warren/mq"
+)
+
+// A move is a basic.get and a basic.publish by the operator, and needs the rights of both. They are
+// checked before each step, and before anything is withdrawn, so a refused message stays in its place.
+
+// Check refuses an order that its operator may not begin or continue, whatever the messages are.
+func (o *Order) Check(ctx context.Context) (*permit.Grant, error) {
+	g, err := o.Permit.Check(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err = g.Take(ctx, o.Queue); err == nil && o.Queue.IsStream() {
+		err = o.Queue.NotForStreams(mq.NotImplemented, "basic.get")
+	}
+	if err != nil || o.Delete {
+		return g, err
+	}
+	// Exchange is "" for a move to a queue.
+	if o.To.OwnKey {
+		err = g.PublishTo(o.To.Exchange)
+	} else {
+		err = g.Publish(o.To.Exchange, o.To.Key, nil)
+	}
+	var refusal *mq.Error
+	switch {
+	case errors.As(err, &refusal) && refusal.Code == mq.NotFound:
+		err = mq.Errorf(mq.PreconditionFailed, "there is no exchange '%s' in vhost '%s' to move messages to", o.To.Exchange, o.Queue.VHost)
+	case err == nil && o.To.Queue != "" && g.View().Queue(o.Queue.VHost, o.To.Queue) == nil:
+		err = mq.Errorf(mq.PreconditionFailed, "there is no queue '%s' in vhost '%s' to move messages to", o.To.Queue, o.Queue.VHost)
+	}
+	return g, err
+}
+
+// checkMessage refuses a message that the operator could not publish to its destination.
+func (o *Order) checkMessage(g *permit.Grant, m *browse.Message, to *browse.Destination) error {
+	if to.Returns && !m.DeadLetter { // a publisher may have written x-death, with any exchange and key
+		if err := g.Label(browse.ReturnsWith(m.Content, to.Queue)); err != nil {
+			return err
+		}
+	}
+	switch {
+	case to.Returns && !o.Copy:
+		// The operator chooses neither queue nor key, and the message is not multiplied, so its
+		// user_id stays true. Check has verified the permission for the default exchange.
+		return nil
+	case to.Queue != "":
+		return g.Publish("", to.Queue, m.Content)
+	case to.OwnKey:
+		return g.Publish(to.Exchange, string(m.Content.RoutingKey()), m.Content)
+	}
+	return g.Publish(to.Exchange, to.Key, m.Content)
+}
+
+// permitted returns the messages of a pick that may go now. The others are noted. An error ends the order.
+func (o *Order) permitted(ctx context.Context, p *pick, note func(stays uint64, why string)) (seqs []mq.Seq, err error) {
+	var g *permit.Grant
+	if o.Permit != nil {
+		if g, err = o.Check(ctx); err != nil {
+			return nil, err
+		}
+	}
+	for _, m := range p.messages {
+		if o.checksMessages() {
+			if err := o.checkMessage(g, m, &p.to); err != nil {
+				note(1, reason(err))
+				continue
+			}
+		}
+		seqs = append(seqs, m.Seq)
+	}
+	return seqs, nil
+}
+
+func (o *Order) checksMessages() bool {
+	return o.Permit != nil && !o.Permit.Unrestricted() && !o.Delete
+}
+
+// reason is the text of an error for operators.
+func reason(err error) string {
+	if told := (*mq.Error)(nil); errors.As(err, &told) {
+		return told.Text
+	}
+	return err.Error()
+}

@@ -1,0 +1,194 @@
+// Package forward puts routed messages into outboxes. Its Forwarder sends the messages that have no
+// publisher to block: dead letters, delayed and moved messages, trace copies and events.
+//
+// It does not know clients, or why a message leaves its queue.
+package forward
+
+import (
+	"errors"
+	"slices"
+	"sync"
+
+	"warren/broker/outbox"
+	"warren/broker/route"
+	"warren/broker/route/address"
+	"warren/broker/route/tail"
+	"warren/fsm/meta"
+	"warren/mq"
+)
+
+// Forwarder sends messages on behalf of the node. It never blocks.
+type Forwarder struct {
+	router   *route.Router
+	outboxes *outbox.Set
+	tails    *tail.Hub
+	view     func() *meta.View
+	nowMs    func() int64
+	closed   func() bool
+
+	mu        sync.Mutex
+	postponed map[mq.QueueID][]transfer // by source, whose key stays until its last transfer is in an outbox
+}
+
+// New returns a Forwarder, which stops retrying once closed returns true.
+func New(r *route.Router, outboxes *outbox.Set, tails *tail.Hub, view func() *meta.View, nowMs func() int64, closed func() bool) *Forwarder {
+	return &Forwarder{router: r, outboxes: outboxes, tails: tails, view: view, nowMs: nowMs, closed: closed, postponed: map[mq.QueueID][]transfer{}}
+}
+
+// Pack routes a message that leaves its queue for other queues.
+func (f *Forwarder) Pack(c meta.Current, x *route.Handover) (route.Parcel, error) {
+	p, err := f.router.Pack(c, x)
+	if f.tails.Active() && err == nil && passesNow(x, &p) {
+		f.tails.Routed(&route.Result{Targets: p.Targets, Trail: p.Trail}, p.Content)
+	}
+	return p, err
+}
+
+// passesNow reports whether a tail shows this attempt to route a handover. It does not show a
+// repetition, or an unroutable message that stays in its queue.
+func passesNow(x *route.Handover, p *route.Parcel) bool {
+	return x.Owed == nil && !x.Shown && (len(p.Targets) > 0 || !x.AtLeastOnce && x.Why != address.Moved)
+}
+
+// Forward sends each parcel to all of its targets, and reports its outcome.
+func (f *Forwarder) Forward(parcels []route.Parcel, to route.ParcelConfirmer) {
+	var touched []*outbox.Sender
+	for i := range parcels {
+		p := &parcels[i]
+		w := outbox.Waiter{Confirm: to, Tag: p.Tag, Patient: true}
+		if len(p.Targets) > 1 {
+			w = outbox.Waiter{Patient: true, Confirm: &parcelConfirms{to: to, tag: p.Tag, targets: p.Targets, left: len(p.Targets)}}
+		}
+		for j := range p.Targets {
+			if len(p.Targets) > 1 {
+				w.Tag = uint64(j)
+			}
+			t := transfer{p.Targets[j], p.Message, w}
+			if f.hasPostponed(p.Source) || !f.enqueue(&t, &touched) {
+				f.postpone(p.Source, t)
+			}
+		}
+	}
+	for _, o := range touched {
+		o.Flush()
+	}
+}
+
+// transfer is a parcel's message for one of its targets.
+type transfer struct {
+	target  route.Target
+	message route.Message
+	waiter  outbox.Waiter
+}
+
+// enqueue puts a transfer into its outbox, and adds the outbox to touched. It returns false, and
+// does nothing, if one of the queues is moving to another group or has moved.
+func (f *Forwarder) enqueue(t *transfer, touched *[]*outbox.Sender) bool {
+	o, err := f.outboxes.Open(t.target.Group)
+	if err == nil {
+		m := ToTarget(&t.message, &t.target, f.nowMs)
+		err = o.Forward(&m, t.waiter)
+	}
+	switch {
+	case errors.Is(err, outbox.ErrElsewhere):
+		return false
+	case err != nil: // the queues have ended with their node
+		t.waiter.Confirm.Confirm(t.waiter.Tag, mq.Gone)
+	case !slices.Contains(*touched, o):
+		*touched = append(*touched, o)
+	}
+	return true
+}
+
+var errDropped = errors.New("the outbox of a queue did not take the message")
+
+// Offer routes a message from x and sends it without a confirm. flags are those of package queue.
+// After an error, some of the queues may still get the message.
+func (f *Forwarder) Offer(v *meta.View, x *meta.Exchange, c mq.Content, flags uint8) error {
+	return f.OfferExcept(func(mq.GroupID) bool { return false }, v, x, c, flags)
+}
+
+// OfferExcept is Offer that drops the copies for the groups for which skip returns true.
+func (f *Forwarder) OfferExcept(skip func(mq.GroupID) bool, v *meta.View, x *meta.Exchange, c mq.Content, flags uint8) error {
+	to, _, err := f.router.Route(v, x, c, [][]byte{c.RoutingKey()})
+	if err != nil {
+		return err
+	}
+	if f.tails.Active() {
+		f.tails.Routed(&to, c)
+	}
+	m := route.Message{Flags: flags, TTLMs: -1, Content: c}
+	for i := range to.Targets {
+		if skip(to.Targets[i].Group) {
+			err = errDropped
+			continue
+		}
+		o, failed := f.outboxes.Open(to.Targets[i].Group)
+		if failed != nil {
+			err = failed
+			continue
+		}
+		if !o.Offer(new(ToTarget(&m, &to.Targets[i], f.nowMs))) {
+			err = errDropped
+		}
+		o.Flush()
+	}
+	return err
+}
+
+// ToTarget converts a routed message to the outbox message for one of its targets.
+func ToTarget(m *route.Message, t *route.Target, nowMs func() int64) outbox.Message {
+	windows := t.Windows
+	if len(windows) == 0 {
+		windows = m.Windows
+	} else if len(m.Windows) > 0 {
+		windows = append(windows[:len(windows):len(windows)], m.Windows...)
+	}
+	return outbox.Message{
+		Queues: t.Queues, Flags: m.Flags | t.Flags, Priority: m.Priority, ExpiryMs: m.Expiry(t, nowMs),
+		Content: m.Content, Windows: windows, NowMs: m.NowMs, Identity: m.Receipt.Identity(t.Queues), Claim: m.Claim,
+	}
+}
+
+// parcelConfirms combines the confirms of a parcel's targets.
+type parcelConfirms struct {
+	to      route.ParcelConfirmer
+	tag     uint64
+	targets []route.Target
+
+	mu       sync.Mutex
+	left     int
+	accepted bool       // by at least one target
+	failed   mq.Outcome // Rejected if any is, else Refused if any is; 0 if none
+	owed     []mq.QueueID
+}
+
+// Confirm records the outcome of target i.
+func (p *parcelConfirms) Confirm(i uint64, o mq.Outcome) {
+	p.mu.Lock()
+	if o.Nacked() {
+		p.owed = append(p.owed, p.targets[i].Queues...)
+		if p.failed != mq.Rejected {
+			p.failed = o
+		}
+	} else {
+		p.accepted = true
+	}
+	p.left--
+	last := p.left == 0
+	p.mu.Unlock()
+	switch {
+	case !last:
+	case len(p.owed) == 0:
+		p.to.Confirm(p.tag, mq.Confirmed)
+	case p.accepted:
+		p.to.Owed(p.tag, p.failed, p.owed)
+	default:
+		p.to.Confirm(p.tag, p.failed)
+	}
+}
+
+// ForDownstream is route.Router.ForDownstream.
+func (f *Forwarder) ForDownstream(v *meta.View, q *meta.Queue, c mq.Content) mq.Content {
+	return f.router.ForDownstream(v, q, c)
+}

@@ -1,0 +1,100 @@
+// Package address says why a message leaves its queue for other queues, and where it goes: to a
+// dead-letter exchange, on from a delayed exchange, or where an operator sends it.
+//
+// It also lists the queues that dead letters can reach. It does not match routing keys or read messages.
+package address
+
+import (
+	"warren/broker/browse"
+	"warren/broker/topology/arguments"
+	"warren/fsm/meta"
+	"warren/internal/fields"
+	"warren/mq"
+)
+
+// Reason is why a message leaves its queue for other queues.
+type Reason string
+
+// The reasons of dead letters, as their headers show them.
+const (
+	Rejected Reason = "rejected"
+	TimedOut Reason = "expired"
+	TooMany  Reason = "maxlen"
+	TooOften Reason = "delivery_limit"
+)
+
+// The other reasons.
+const (
+	DelayOver Reason = "delayed"
+	Moved     Reason = "moved"
+	Copied    Reason = "copied" // the message itself stays
+)
+
+// Address says why a message leaves its queue for other queues, and where it goes. It is fixed
+// when the handover begins, and is complete without the source queue's record: a later policy,
+// or the deletion of that queue, does not change it. It is shared and never modified.
+type Address struct {
+	Why          Reason
+	VHost, Queue string // of the source; a delayed exchange's queue has the name of the exchange
+	// Exchange is the dead-letter exchange. With Rekey, Key replaces the message's routing keys.
+	Exchange, Key string
+	Rekey         bool
+	AtLeastOnce   bool                // a dead letter waits instead of being dropped (x-dead-letter-strategy)
+	To            *browse.Destination // of a message that is moved or copied; nil otherwise
+}
+
+// DeadLetter is the address of a dead letter of q, or nil if q has no dead-letter exchange.
+func DeadLetter(q *meta.Queue, why Reason) *Address {
+	exchange, ok := q.Effective().String(arguments.DeadLetterExchange)
+	if !ok {
+		return nil
+	}
+	a := &Address{Why: why, VHost: q.VHost, Queue: q.Name, Exchange: exchange, AtLeastOnce: arguments.RulesOf(q).NeverDropped}
+	a.Key, a.Rekey = q.Effective().String(arguments.DeadLetterRoutingKey)
+	return a
+}
+
+// Delay is the address of a message in a delayed exchange's queue whose delay is over.
+func Delay(q *meta.Queue) *Address {
+	return &Address{Why: DelayOver, VHost: q.VHost, Queue: q.Name}
+}
+
+// Move is the address of a message of q that an operator moves or copies.
+func Move(q *meta.Queue, to browse.Destination) *Address {
+	a := &Address{Why: Moved, VHost: q.VHost, Queue: q.Name, To: &to}
+	if to.Copy != 0 {
+		a.Why = Copied
+	}
+	return a
+}
+
+// Append encodes the address for a group's log, with the queues that it was routed to, if any:
+//
+//	why | vhost | queue | exchange | key | bool rekey | bool at least once | bool moved | destination, if moved | n | n x queue
+func (a *Address) Append(b []byte, queues []mq.QueueID) []byte {
+	for _, s := range [...]string{string(a.Why), a.VHost, a.Queue, a.Exchange, a.Key} {
+		b = fields.AppendString(b, s)
+	}
+	b = fields.AppendBool(fields.AppendBool(fields.AppendBool(b, a.Rekey), a.AtLeastOnce), a.To != nil)
+	if a.To != nil {
+		b = a.To.Append(b)
+	}
+	b = fields.AppendUint(b, uint64(len(queues)))
+	for _, id := range queues {
+		b = fields.AppendUint(b, uint64(id))
+	}
+	return b
+}
+
+// Parse decodes what Append wrote.
+func Parse(b []byte) (a *Address, queues []mq.QueueID, err error) {
+	p := fields.Read(b)
+	a = &Address{Why: Reason(p.Text()), VHost: p.Text(), Queue: p.Text(), Exchange: p.Text(), Key: p.Text(), Rekey: p.Bool(), AtLeastOnce: p.Bool()}
+	if p.Bool() {
+		a.To = new(browse.ReadDestination(&p))
+	}
+	for range p.Count() {
+		queues = append(queues, mq.QueueID(p.Uint()))
+	}
+	return a, queues, p.Err()
+}

@@ -1,0 +1,156 @@
+// Package firehose publishes a copy of each traced message to the exchange amq.rabbitmq.trace,
+// with its metadata in the headers (RabbitMQ, "Firehose"). It does not know which vhosts are traced.
+package firehose
+
+import (
+	"log/slog"
+	"sync"
+
+	"warren/broker/outbox/forward"
+	"warren/broker/route"
+	"warren/broker/topology/arguments"
+	"warren/fsm/meta"
+	"warren/internal/budget"
+	"warren/mq"
+	"warren/mq/format"
+)
+
+const traceExchange = "amq.rabbitmq.trace"
+
+// Bounds of the events that wait to be published. Further events are dropped: tracing never blocks.
+const (
+	eventsMax     = 4096
+	eventBytesMax = 16 << 20
+)
+
+// Event is a publish or a delivery.
+type Event struct {
+	VHost, User string
+	Queue       string         // of a delivery; "" for a publish
+	Routed      []route.Target // of a publish
+	Redelivered bool
+	Content     mq.Content
+}
+
+// Tracer queues events and publishes them in order. It uses a goroutine of its own, because a
+// delivery holds locks that publishing takes.
+type Tracer struct {
+	View      func() *meta.View
+	NodeName  func() string
+	Forwarder *forward.Forwarder
+	Log       *slog.Logger
+	Account   *budget.Account // events take at most half of it, so that they do not stop handovers
+	// LowOnMemory reports whether the node that has a group has a memory alarm.
+	LowOnMemory func(mq.GroupID) bool
+
+	mu      sync.Mutex
+	waiting []Event
+	bytes   int // of the events that wait or are being published
+	running bool
+	dropped uint64
+}
+
+// Trace queues an event. It does not block.
+func (t *Tracer) Trace(e Event) {
+	if string(e.Content.Exchange()) == traceExchange {
+		return // or every copy would be copied
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if len(t.waiting) >= eventsMax || int64(t.bytes) >= min(eventBytesMax, t.Account.Limit()/2) {
+		t.dropped++
+		return
+	}
+	t.waiting = append(t.waiting, e)
+	t.bytes += len(e.Content)
+	t.Account.Add(int64(len(e.Content)))
+	if !t.running {
+		t.running = true
+		go t.publishWaiting() // ends when no event waits
+	}
+}
+
+func (t *Tracer) publishWaiting() {
+	for {
+		t.mu.Lock()
+		batch, dropped := t.waiting, t.dropped
+		t.waiting, t.dropped = nil, 0
+		t.running = len(batch) > 0
+		t.mu.Unlock()
+		if dropped > 0 {
+			t.Log.Warn("dropped trace messages that arrived faster than they could be published", "messages", dropped)
+		}
+		if len(batch) == 0 {
+			return
+		}
+		for i := range batch {
+			if err := t.publish(&batch[i]); err != nil {
+				t.Log.Debug("traced message not published", "vhost", batch[i].VHost, "err", err)
+			}
+			t.release(&batch[i])
+		}
+	}
+}
+
+func (t *Tracer) release(e *Event) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.bytes -= len(e.Content)
+	t.Account.Release(int64(len(e.Content)))
+	e.Content = nil
+}
+
+// exceedsMemory reports whether a group is the memory of a node that has a memory alarm. Deliveries continue
+// during an alarm, so their copies would make it grow without a bound.
+func (t *Tracer) exceedsMemory(g mq.GroupID) bool {
+	_, inMemory := g.Local()
+	return inMemory && t.LowOnMemory(g)
+}
+
+// publish builds the trace message of an event and offers it to its queues.
+func (t *Tracer) publish(e *Event) error {
+	v := t.View()
+	x := v.Exchange(e.VHost, traceExchange)
+	if x == nil {
+		return nil
+	}
+	p, err := format.Decode(e.Content)
+	if err != nil {
+		return err
+	}
+	var keys []any
+	for _, k := range format.RoutingKeys(e.Content, p.Headers) {
+		keys = append(keys, string(k))
+	}
+	exchange := string(e.Content.Exchange())
+	headers := mq.Table{
+		{Key: "exchange_name", Value: exchange}, {Key: "routing_keys", Value: keys},
+		{Key: "properties", Value: p.Table()}, {Key: "node", Value: t.NodeName()},
+		{Key: "vhost", Value: e.VHost}, {Key: "user", Value: e.User},
+	}
+	key := "publish." + exchange
+	if e.Queue == "" {
+		headers = append(headers, mq.Field{Key: "routed_queues", Value: queueNames(v, e.Routed)})
+	} else {
+		key = "deliver." + e.Queue
+		redelivered := int32(0)
+		if e.Redelivered {
+			redelivered = 1
+		}
+		headers = append(headers, mq.Field{Key: "redelivered", Value: redelivered})
+	}
+	key = key[:min(len(key), arguments.ShortStringMax)]
+	return t.Forwarder.OfferExcept(t.exceedsMemory, v, x, format.Encode(traceExchange, key, format.Properties{Present: format.HasHeaders, Headers: headers}, e.Content.Body()), 0)
+}
+
+func queueNames(v *meta.View, targets []route.Target) []any {
+	names := []any{}
+	for i := range targets {
+		for _, id := range targets[i].Queues {
+			if q := v.QueueByID(id); q != nil {
+				names = append(names, q.Name)
+			}
+		}
+	}
+	return names
+}

@@ -1,0 +1,155 @@
+// Package queueclient sends requests about a queue to its leader, which may be any node. A request
+// follows the queue through elections and moves between groups.
+//
+// It does not know permissions, consumers, or how a leader serves a request.
+package queueclient
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"warren/broker/metadata"
+	"warren/broker/outbox"
+	"warren/broker/outbox/alarm"
+	"warren/broker/peer"
+	"warren/fsm/meta"
+	"warren/internal/fields"
+	"warren/mq"
+)
+
+// Client sends one node's requests. It has no state of its own.
+type Client struct {
+	peers       *peer.Peers
+	meta        *metadata.Replica
+	outboxes    *outbox.Set
+	alarms      *alarm.Table
+	nowMs       func() int64
+	returnsKept func(mq.QueueID) bool
+}
+
+// New returns a Client. returnsKept reports whether returned messages wait on this node for the
+// end of their queue's move.
+func New(peers *peer.Peers, m *metadata.Replica, outboxes *outbox.Set, alarms *alarm.Table, nowMs func() int64, returnsKept func(mq.QueueID) bool) *Client {
+	return &Client{peers, m, outboxes, alarms, nowMs, returnsKept}
+}
+
+// GroupOf returns a queue's present group, which may have changed since q was looked up.
+func (c *Client) GroupOf(q *meta.Queue) mq.GroupID {
+	return cmp.Or(c.meta.View().QueueByID(q.ID), q).Group
+}
+
+// AwaitReturns waits until the returns that are kept for a moving queue have been sent.
+func (c *Client) AwaitReturns(ctx context.Context, q *meta.Queue) error {
+	if !c.returnsKept(q.ID) {
+		return nil
+	}
+	g := c.GroupOf(q)
+	if o := c.outboxes.Get(g); o != nil {
+		return c.peers.Explain(ctx, g, o.SendSettled(ctx, q.ID))
+	}
+	return nil
+}
+
+// AskQueue is peer.Peers.AskLeaderOf for a queue. The request follows the queue's kept returns.
+func (c *Client) AskQueue(ctx context.Context, kind byte, q *meta.Queue, request func(mq.IncarnationID) []byte, on *peer.OnReply) ([]byte, error) {
+	if err := c.AwaitReturns(ctx, q); err != nil {
+		return nil, err
+	}
+	return c.AskQueueAtOnce(ctx, kind, q, request, on)
+}
+
+// AskQueueAtOnce is AskQueue for a request that may overtake the kept returns.
+func (c *Client) AskQueueAtOnce(ctx context.Context, kind byte, q *meta.Queue, request func(mq.IncarnationID) []byte, on *peer.OnReply) ([]byte, error) {
+	return c.peers.AskLeaderOf(ctx, kind, func() mq.GroupID { return c.GroupOf(q) }, request, on)
+}
+
+// CallQueue is AskQueue for a request that consists of the queue's ID and more.
+func (c *Client) CallQueue(ctx context.Context, kind byte, q *meta.Queue, more []byte) ([]byte, error) {
+	request := append(fields.AppendUint(nil, uint64(q.ID)), more...)
+	return c.AskQueue(ctx, kind, q, func(mq.IncarnationID) []byte { return request }, nil)
+}
+
+// callAfterResults is CallQueue for a request that must see this node's publishes and settlements.
+func (c *Client) callAfterResults(ctx context.Context, kind byte, q *meta.Queue, more []byte) (fields.Reader, error) {
+	if err := c.outboxes.AwaitResults(ctx, c.GroupOf(q)); err != nil {
+		return fields.Reader{}, err
+	}
+	r, err := c.CallQueue(ctx, kind, q, more)
+	return fields.Read(r), err
+}
+
+// Stat returns a queue's counts.
+func (c *Client) Stat(ctx context.Context, q *meta.Queue) (peer.QueueStat, error) {
+	return c.stat(ctx, q, statReason{})
+}
+
+// Declared is Stat for a redeclaration, which counts as a use of the queue.
+func (c *Client) Declared(ctx context.Context, q *meta.Queue, passive bool) (peer.QueueStat, error) {
+	return c.stat(ctx, q, statReason{declare: true, passive: passive})
+}
+
+// Deleting is Stat before a deletion: the leader responds once the log has the queue's dead letters.
+func (c *Client) Deleting(ctx context.Context, q *meta.Queue) (peer.QueueStat, error) {
+	return c.stat(ctx, q, statReason{deleting: true})
+}
+
+// statReason is the body of a CallStat. An older leader ignores passive.
+type statReason struct{ declare, deleting, passive bool }
+
+func (c *Client) stat(ctx context.Context, q *meta.Queue, why statReason) (peer.QueueStat, error) {
+	body := fields.AppendBool(fields.AppendBool(fields.AppendBool(nil, why.declare), why.deleting), why.passive)
+	p, err := c.callAfterResults(ctx, peer.CallStat, q, body)
+	if err != nil {
+		return peer.QueueStat{}, err
+	}
+	st := peer.QueueStat{Ready: p.Uint(), Unacked: p.Uint(), Consumers: uint32(p.Uint())}
+	if p.More() { // an older leader sends no more
+		st.SingleActive.Incarnation, st.SingleActive.Consumer = mq.IncarnationID(p.Uint()), mq.ConsumerID(p.Uint())
+	}
+	return st, p.Err()
+}
+
+// Purge drops a queue's ready messages and returns their number.
+func (c *Client) Purge(ctx context.Context, q *meta.Queue) (uint32, error) {
+	if q.IsStream() {
+		return 0, q.NotForStreams(mq.NotImplemented, "queue.purge")
+	}
+	p, err := c.callAfterResults(ctx, peer.CallPurge, q, nil)
+	if err != nil {
+		return 0, err
+	}
+	return uint32(p.Uint()), p.Err()
+}
+
+// DeleteIf deletes a queue if it has no consumers (unused), no ready messages (empty), or both.
+// It returns the number of deleted messages.
+func (c *Client) DeleteIf(ctx context.Context, q *meta.Queue, unused, empty bool) (uint64, error) {
+	if q.IsStream() { // its leader does not know its readers. RabbitMQ ignores both conditions, and deletes the stream.
+		return 0, q.NotForStreams(mq.PreconditionFailed, "queue.delete with if-unused or if-empty")
+	}
+	p, err := c.callAfterResults(ctx, peer.CallRemove, q, fields.AppendBool(fields.AppendBool(nil, unused), empty))
+	if err != nil {
+		return 0, UnlessDeleted(err) // by another client, or by a duplicate of this request
+	}
+	ready, index := p.Uint(), p.Uint()
+	if p.Err() != nil {
+		return 0, p.Err()
+	}
+	return ready, c.peers.Explain(ctx, mq.MetadataGroup, c.meta.Await(ctx, index))
+}
+
+// UnlessDeleted returns err, or nil if err means that the queue does not exist.
+func UnlessDeleted(err error) error {
+	if e, ok := errors.AsType[*mq.Error](err); ok && e.Code == mq.NotFound {
+		return nil
+	}
+	return err
+}
+
+// AwaitDemand waits until a queue's demand differs from known, and returns it. A queue has demand while
+// it is empty and a consumer of priority 0 or more has credit. The call needs meta.LevelLinks.
+func (c *Client) AwaitDemand(ctx context.Context, q *meta.Queue, known bool) (bool, error) {
+	_, err := c.CallQueue(ctx, peer.CallDemand, q, fields.AppendBool(nil, known))
+	return !known, err
+}

@@ -1,0 +1,70 @@
+package queueclient
+
+import (
+	"context"
+	"errors"
+
+	"warren/broker/outbox"
+	"warren/broker/peer"
+	"warren/broker/stream/streamlog"
+	"warren/fsm/meta"
+	"warren/fsm/queue"
+	"warren/fsm/stream"
+	"warren/mq"
+)
+
+var errNoStream = errors.New("the parts of a stream cannot be restored into a queue")
+
+// RestoreStream imports consecutive parts of a backup into a stream, and returns how many messages
+// entered it. source names the backup's stream. A part enters once, however often it is restored.
+//
+// complete is true if the stream's leader, under its lease, reports all parts up to the last as taken.
+// It is false if the stream cannot take them, because it has other messages, lacks earlier parts, or has
+// told a publisher that its reference is unknown.
+func (c *Client) RestoreStream(ctx context.Context, q *meta.Queue, source uint64, parts []stream.Part) (entered int, complete bool, err error) {
+	if !q.IsStream() {
+		return 0, false, errNoStream
+	}
+	before, next, err := c.imported(ctx, q)
+	if err != nil {
+		return 0, false, err
+	}
+	for len(parts) > 0 && before.Source == source && parts[0].Step < before.Steps {
+		parts = parts[1:]
+	}
+	if len(parts) == 0 || !before.Admits(source, next) {
+		return 0, len(parts) == 0, nil
+	}
+	var command mq.Content
+	if _, err := c.enqueueAll(ctx, q, len(parts), func(i int) outbox.Message {
+		command = stream.Import(command, source, parts[i])
+		m := outbox.Message{Flags: queue.StreamCommand, Content: command}
+		if sequences, _, _ := parts[i].Names.Split(); len(sequences) > 0 {
+			m.Claim = streamlog.RestoreClaim(parts[i].Step)
+		}
+		return m
+	}); err != nil {
+		return 0, false, err
+	}
+	after, _, err := c.imported(ctx, q) // a confirm does not say whether the stream took the part
+	if err != nil {
+		return 0, false, err
+	}
+	for _, p := range parts {
+		if after.Source != source || p.Step >= after.Steps {
+			return entered, false, nil
+		}
+		entered += p.Messages()
+	}
+	return entered, true, nil
+}
+
+// imported returns the progress of a stream's restore, and its next offset.
+func (c *Client) imported(ctx context.Context, q *meta.Queue) (stream.Imported, uint64, error) {
+	b, err := c.CallQueue(ctx, peer.CallStream, q, streamlog.Query{}.Append(nil))
+	if err != nil {
+		return stream.Imported{}, 0, err
+	}
+	x, err := streamlog.ParseResponse(b)
+	return x.Imported, x.Stats.Next, err
+}

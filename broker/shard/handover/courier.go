@@ -1,0 +1,475 @@
+package handover
+
+import (
+	"bytes"
+	"context"
+	"log/slog"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"warren/broker/route"
+	"warren/broker/route/address"
+	"warren/fsm/meta"
+	"warren/fsm/queue"
+	"warren/internal/tuning"
+	"warren/mq"
+	"warren/storage/segment"
+)
+
+// A letter goes through these steps:
+//
+//  1. It waits in the pending list of its queue until its message is in memory and there is room.
+//  2. It is routed by current metadata. A recorded letter waits until the log has its queues.
+//  3. It is sent through the outboxes of this node, and waits for their confirms.
+//  4. The Shard removes the message, or the letter is parked and starts over for the queues that
+//     do not have it.
+//
+// In step 2 it may instead be shelved (shelf.go), or return to its list, which is paused (pause.go).
+
+// Bounds of the letters in flight from one group: those in steps 2 and 3. See also Courier.room.
+const (
+	inFlightBytesMax = 4 << 20
+	// batchMax is how many messages are fetched at once, under the Shard's lock.
+	batchMax = 64
+	// lettersMax is how many Letters a group has before it bundles new ones, and how many it parks
+	// before it shelves new ones.
+	lettersMax = 4096
+	// inFlightCongested replaces the limit on letters in flight once twice lettersMax are parked.
+	// Each full queue adds its letters in flight to those, before its first refusal is known.
+	inFlightCongested = 16
+)
+
+// limits are the bounds in effect for one Courier.
+type limits struct {
+	remembered   int // route.DeadLettersRemembered, or less
+	inFlight     int // letters
+	refused      int // RefusedMax, or less
+	letters      int // lettersMax, or less
+	stalledBytes int // stalledBytesMax, or less
+}
+
+func newLimits(l tuning.Limits) limits {
+	remembered := tuning.Lower(l.KeysRemembered, route.DeadLettersRemembered)
+	return limits{
+		remembered:   remembered,
+		inFlight:     tuning.Lower(l.HandoversInFlight, remembered/4),
+		refused:      tuning.Lower(l.RefusedMax, RefusedMax),
+		letters:      tuning.Lower(l.WithdrawnMax, lettersMax),
+		stalledBytes: tuning.Lower(l.OutboxBytes, stalledBytesMax),
+	}
+}
+
+// Node is what a Courier needs of its node. It is called without the Shard's lock.
+type Node interface {
+	View() *meta.View
+	// Leased blocks until it has current metadata and the node can send to groups.
+	Leased(ctx context.Context) (meta.Current, error)
+	// Pack routes a message; see route.Router.Pack.
+	Pack(c meta.Current, x *route.Handover) (route.Parcel, error)
+	// Forward sends parcels, and tells to the outcome of each. It must not block.
+	Forward(parcels []route.Parcel, to route.ParcelConfirmer)
+}
+
+// Shard is the leader that a Courier works for. Its lock guards the Courier: it is held for every
+// call of the Courier's methods but Confirm and Owed, and for every call of the methods below.
+type Shard interface {
+	sync.Locker
+	// Propose appends operations to the group's log.
+	Propose(ops []byte)
+	// Lease reports whether it is certain that no other node leads.
+	Lease() bool
+	// Ended tells the outcome of a letter. The Shard removes the message, or abandons the handover.
+	Ended(x *Letter, how Outcome)
+	// Blocked tells that a letter waits, possibly for long, until its destination takes it.
+	Blocked(x *Letter)
+	// Drained tells that a queue has no handovers any more.
+	Drained(id mq.QueueID)
+	// Flush follows calls of Ended and Blocked.
+	Flush()
+}
+
+// Options are what a Courier needs.
+type Options struct {
+	Group   mq.GroupID
+	Term    uint64
+	State   *queue.State
+	Bodies  *segment.Store
+	Node    Node
+	Shard   Shard
+	Log     *slog.Logger
+	Limits  tuning.Limits
+	Transit *Transit // the node's; nil is unlimited
+}
+
+// Courier carries out the handovers of one group for its leader.
+type Courier struct {
+	group   mq.GroupID
+	term    uint64
+	state   *queue.State
+	bodies  *segment.Store
+	node    Node
+	shard   Shard
+	slog    *slog.Logger
+	limits  limits
+	transit *Transit
+	kick    chan struct{}      // cap 1: there is work
+	stop    context.CancelFunc // nil until the goroutine is needed
+
+	stopped  bool
+	added    uint64 // letters so far
+	sources  map[mq.QueueID]*source
+	pending  pending
+	ledger   *ledger
+	letters  int // in sources, apart from bundles
+	paused   []*pendingQueue
+	lots     map[string]*lot
+	refusing map[mq.QueueID]*lot // by a queue that its letters are owed to
+	parked   int                 // letters in lots that must not be dropped, apart from bundles
+	ready    []*Letter           // routed, and not sent yet
+	ended    int                 // letters whose outcome is not committed
+	lossy    int                 // letters that count towards RefusedOfGroupMax
+
+	flying   map[uint64]*Letter // by tag
+	bytes    int                // of flying
+	tags     uint64             // the last one
+	oldest   uint64             // no letter in flight has a lower tag
+	stalls   stalls
+	reserved reservation
+
+	mu      sync.Mutex
+	answers []answer // guarded by mu; one for each letter in flight at most
+}
+
+// New returns a Courier without letters.
+func New(o Options) *Courier {
+	if o.Transit == nil {
+		o.Transit = &Transit{}
+	}
+	return &Courier{
+		group: o.Group, term: o.Term, state: o.State, bodies: o.Bodies, node: o.Node, shard: o.Shard, slog: o.Log, limits: newLimits(o.Limits),
+		kick: make(chan struct{}, 1), sources: map[mq.QueueID]*source{}, pending: pending{of: map[mq.QueueID]*pendingQueue{}},
+		ledger: newLedger(), lots: map[string]*lot{}, flying: map[uint64]*Letter{},
+		stalls: stalls{letters: map[uint64]stalled{}}, refusing: map[mq.QueueID]*lot{},
+		transit: o.Transit, reserved: reservation{account: o.Transit.Account},
+	}
+}
+
+// Stop ends the Courier with its leader's term. It calls no method of the Shard afterwards but
+// Lock and Unlock.
+func (c *Courier) Stop() {
+	if c.stopped = true; c.stop != nil {
+		c.stop()
+	}
+	c.reserved.close()
+	for tag := range c.stalls.letters {
+		c.unstall(tag)
+	}
+}
+
+// Backlog returns how many queues have pending letters, and how many letters have ended without
+// that being committed.
+func (c *Courier) Backlog() (queues, ended int) { return len(c.pending.of), c.ended }
+
+// wake runs with the Shard's lock held.
+func (c *Courier) wake() {
+	if c.stop == nil && !c.stopped {
+		ctx, stop := context.WithCancel(context.Background())
+		c.stop = stop
+		go c.run(ctx) // ends at Stop
+	}
+	c.signal()
+}
+
+func (c *Courier) signal() {
+	select {
+	case c.kick <- struct{}{}:
+	default:
+	}
+}
+
+// locked runs f with the Shard's lock held, unless the Courier has stopped.
+func (c *Courier) locked(f func()) {
+	c.shard.Lock()
+	defer c.shard.Unlock()
+	if !c.stopped {
+		f()
+	}
+}
+
+func (c *Courier) after(d time.Duration, f func()) { time.AfterFunc(d, func() { c.locked(f) }) }
+
+func (c *Courier) run(ctx context.Context) {
+	for {
+		select {
+		case <-c.kick:
+		case <-ctx.Done():
+			return
+		}
+		for {
+			c.sendReady()
+			var batch []job
+			if c.locked(func() { batch = c.take(); c.awaitBudget(ctx) }); len(batch) == 0 {
+				break
+			}
+			if now, ok := c.current(ctx); ok {
+				c.route(now, batch)
+			}
+		}
+	}
+}
+
+// current waits for current metadata until the Courier stops. No letter can be routed before,
+// and one that was put back meanwhile would be overtaken.
+func (c *Courier) current(ctx context.Context) (meta.Current, bool) {
+	for {
+		if now, err := c.node.Leased(ctx); err == nil {
+			return now, true
+		}
+		select {
+		case <-time.After(retryMin):
+			c.sendReady()
+		case <-ctx.Done():
+			return meta.Current{}, false
+		}
+	}
+}
+
+// room reports whether one more letter may be in flight.
+//
+// A queue remembers only the last route.DeadLettersRemembered letters that have no ticket. So
+// those that a later leader may send again, in flight or ended, are a quarter of that at most,
+// and none stays in flight while half of it is sent after it.
+func (c *Courier) room() bool {
+	most := c.limits.inFlight
+	if c.parked >= 2*c.limits.letters {
+		most = min(most, inFlightCongested)
+	}
+	if len(c.flying)+c.ended >= most || c.bytes >= inFlightBytesMax {
+		return false
+	}
+	if c.tags-c.oldest < uint64(c.limits.remembered/2) {
+		return true
+	}
+	c.oldest = c.tags
+	for tag, x := range c.flying {
+		if !x.Recorded {
+			c.oldest = min(c.oldest, tag)
+		}
+	}
+	return c.tags-c.oldest < uint64(c.limits.remembered/2)
+}
+
+// fly puts a letter in flight, with its message, for which the caller has reserved.
+func (c *Courier) fly(x *Letter, r segment.Record) job {
+	c.tags++
+	x.tag, x.sent, x.Flags, x.Priority, x.Content = c.tags, time.Time{}, r.Flags, r.Priority, r.Body
+	c.flying[x.tag] = x
+	x.leavePending()
+	x.reserved = transitBytes(len(x.Content))
+	c.charge(x, x.reserved)
+	return job{letter: x, Handover: x.Handover, fixed: x.partial || len(x.unasked) > 0 && x.droppable()}
+}
+
+// land undoes fly.
+func (c *Courier) land(x *Letter) {
+	delete(c.flying, x.tag)
+	c.unstall(x.tag)
+	c.charge(x, 0)
+	x.tag, x.Content, x.parcel = 0, nil, route.Parcel{}
+}
+
+// job is a copy of what routing needs of a letter, which happens without the Shard's lock.
+type job struct {
+	letter *Letter
+	route.Handover
+	// fixed says that it is not routed again when its queues are deleted, because one of them has
+	// had it or may have. A deleted queue cannot tell, so a letter that must not be dropped risks a duplicate.
+	fixed  bool
+	parcel route.Parcel
+	wait   bool // it reaches no queue, and must not be dropped for that
+}
+
+// route routes a batch, and has the log record the new routes.
+func (c *Courier) route(now meta.Current, batch []job) {
+	for i := range batch {
+		c.pack(now, &batch[i])
+	}
+	c.locked(func() {
+		var routes routes
+		var back returns
+		copied := 0
+		for i := range batch {
+			j, x := &batch[i], batch[i].letter
+			if x.gone || len(j.parcel.Targets) > 0 && c.postpone(j, &back, copied >= inFlightBytesMax) {
+				continue
+			}
+			if j.Owed == nil {
+				c.owe(x, nil) // the queues of an earlier route are deleted
+			}
+			if len(j.parcel.Targets) == 0 {
+				c.unroutable(x, j.wait, now.View().Index())
+				continue
+			}
+			more := copiedBytes(&j.parcel)
+			c.charge(x, x.bytes+more)
+			copied, x.Content, x.Shown = copied+more, nil, false
+			if x.Address, x.parcel = j.Address, j.parcel; x.Owed == nil && x.Recorded {
+				routes.add(x)
+				continue
+			}
+			if c.owe(x, x.parcel.Queues()); !x.Recorded {
+				x.parcel.Windows = x.Window(now.View().Level(), c.term, c.limits.remembered)
+			}
+			c.ready = append(c.ready, x)
+		}
+		for _, r := range back {
+			c.putBack(r.letters, r.pause)
+		}
+		routes.propose(c)
+		c.shard.Flush()
+	})
+}
+
+// returns are the letters of a batch that go back to their lists, by queue.
+type returns []returned
+
+type returned struct {
+	letters []*Letter
+	pause   *pause
+}
+
+// postpone shelves a job that has targets, or adds it to rs, and reports whether it did either. It adds
+// the job in any case if the batch is full, or to keep it behind an earlier letter of its queue.
+func (c *Courier) postpone(j *job, rs *returns, full bool) bool {
+	x := j.letter
+	x.Shown = x.Shown || j.Owed == nil
+	if i := slices.IndexFunc(*rs, func(r returned) bool { return r.letters[0].Source == x.Source }); i >= 0 {
+		(*rs)[i].letters = append((*rs)[i].letters, x)
+		return true
+	}
+	if l := c.refusingLot(x, j.parcel.Targets); l != nil {
+		c.land(x)
+		c.leaveLot(x, l)
+		c.shelve(x, l)
+		return true
+	}
+	if p := c.pauseFor(j); p != nil || full {
+		*rs = append(*rs, returned{[]*Letter{x}, p})
+		return true
+	}
+	return false
+}
+
+// pack finds the queues of a job.
+func (c *Courier) pack(now meta.Current, j *job) {
+	reaches := func() bool {
+		var err error
+		if j.parcel, err = c.node.Pack(now, &j.Handover); err != nil {
+			c.slog.Error("message cannot be routed to other queues", "vhost", j.VHost, "queue", j.Queue, "err", err)
+		}
+		return len(j.parcel.Targets) > 0
+	}
+	if reaches() || j.fixed {
+		return
+	}
+	if j.Owed != nil { // all of its queues are deleted
+		if j.Owed = nil; reaches() {
+			return
+		}
+	}
+	q := now.View().QueueByID(j.Source)
+	if j.wait = j.AtLeastOnce && q != nil; !j.wait {
+		return
+	}
+	// The one case in which a policy changes an address: the operator corrects one that leads nowhere.
+	if to := address.DeadLetter(q, j.Why); to != nil && (to.Exchange != j.Exchange || to.Key != j.Key || to.Rekey != j.Rekey) {
+		to.AtLeastOnce, j.Address = true, to
+		reaches()
+	}
+}
+
+// owe sets the queues that a letter still has to reach.
+func (c *Courier) owe(x *Letter, queues []mq.QueueID) {
+	c.ledger.remove(x.Ticket, x.Owed)
+	c.ledger.add(x.Ticket, queues)
+	x.Owed = queues
+}
+
+// routes are Route operations, in the order of their letters. Neighbours share one where they can.
+type routes []queue.HandoverOp
+
+func (rs *routes) add(x *Letter) {
+	to := x.Address.Append(nil, x.parcel.Queues())
+	if n := len(*rs); n > 0 {
+		op := &(*rs)[n-1]
+		if op.Queue == x.Source && op.Ticket == x.Ticket && op.Seqs[len(op.Seqs)-1] < x.Seq && bytes.Equal(op.Address, to) {
+			op.Seqs = append(op.Seqs, x.Seq)
+			return
+		}
+	}
+	*rs = append(*rs, queue.HandoverOp{Stage: queue.Route, Queue: x.Source, Seqs: []mq.Seq{x.Seq}, Ticket: x.Ticket, Address: to})
+}
+
+func (rs routes) propose(c *Courier) {
+	for i := range rs {
+		if rs[i].Source = c.state.Source(); rs[i].Source == 0 {
+			rs[i].Source = rand.Uint64() | 1 // the first that is applied counts
+		}
+		c.shard.Propose(queue.AppendHandover(nil, &rs[i]))
+	}
+}
+
+// routed takes the commit of a letter's route.
+func (c *Courier) routed(x *Letter, t queue.Ticket) {
+	x.Ticket = t
+	c.owe(x, x.parcel.Queues())
+	c.ready = append(c.ready, x)
+	c.wake()
+}
+
+// sendReady handles the confirms that have come, and sends the letters that are routed.
+func (c *Courier) sendReady() {
+	var parcels []route.Parcel
+	c.locked(func() {
+		c.takeAnswers()
+		now := time.Now()
+		for _, x := range c.ready {
+			if !x.gone {
+				x.refusable = x.refusable || x.parcel.Refusable()
+				c.noteBurying(x)
+				x.parcel.Tag, x.parcel.Receipt, x.sent = x.tag, c.receipt(x), now
+				parcels, x.parcel = append(parcels, x.parcel), route.Parcel{Targets: x.parcel.Targets}
+				if silent, _ := c.transit.silence(x.parcel.Targets); silent {
+					c.stall(x, false)
+				}
+			}
+		}
+		if c.ready = nil; len(parcels) > 0 {
+			c.watch()
+			c.shard.Flush()
+		}
+	})
+	if len(parcels) > 0 {
+		c.node.Forward(parcels, c)
+	}
+}
+
+// receipt is the identity of a letter for its queues.
+//
+// A group in a node's memory has no second leader, so it sends a letter again only to a queue that
+// has refused it. Such a queue may have dead-lettered it (reject-publish-dlx), and must not take it
+// again, even if it has lost its limit since. Other queues need not remember each run of each
+// node, and older builds read no receipts.
+func (c *Courier) receipt(x *Letter) *queue.Receipt {
+	_, local := c.group.Local()
+	if !x.Recorded || local && (!x.refusable || c.node.View().Level() < meta.LevelHandovers) {
+		return nil
+	}
+	r := &queue.Receipt{Source: c.state.Source(), Ticket: x.Ticket, After: make(map[mq.QueueID]queue.Ticket, len(x.Owed))}
+	for _, id := range x.Owed {
+		r.After[id] = c.ledger.before(id, x.Ticket)
+	}
+	return r
+}

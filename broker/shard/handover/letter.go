@@ -1,0 +1,334 @@
+package handover
+
+import (
+	"cmp"
+	"iter"
+	"maps"
+	"slices"
+	"time"
+
+	"warren/broker/route"
+	"warren/broker/route/address"
+	"warren/fsm/queue"
+	"warren/mq"
+)
+
+// Letter is one message on its way. Its fields are guarded by the Shard's lock.
+type Letter struct {
+	route.Handover // has Content only until the letter is routed
+
+	// Recorded says that the group's log has the handover (queue.Handover), so that a later leader
+	// finishes it. Below feature level 9 it is in this leader's memory only.
+	Recorded bool
+	Ticket   queue.Ticket // 0 until its route is committed
+
+	order    uint64 // in which letters began
+	begun    bool   // its Begin is committed
+	near     bool   // the letter before it in its pending list is close to it in the queue
+	awaited  bool   // the chunk of its message has been requested since it entered that list
+	partial  bool   // some of its queues have it
+	unsure   bool   // its queues may have it without this leader knowing
+	refusals int    // by full queues
+	blocked  bool   // it has been parked
+	lossy    bool   // it counts towards RefusedMax
+	ended    bool   // the Shard has been told its Outcome
+	gone     bool   // the message is no longer leaving, and every list skips the letter
+
+	// refusable says that some attempt went to a queue that could refuse it.
+	refusable bool
+
+	// unasked are the queues that may have it and have not responded: those of an earlier leader's route
+	// until they refuse it, and those that have ended with their node. The slice is shared, and never changed.
+	unasked []mq.QueueID
+
+	seqs []mq.Seq // of the letters that it stands for, if it is a bundle; Seq is the last one
+
+	bytes, reserved int  // while in flight: its part of Courier.bytes, and of the account
+	unshelved       *lot // whose shelf it has left, while it is pending
+
+	lot    *lot         // that it was last released from
+	tag    uint64       // while in flight
+	sent   time.Time    // when it was last handed to the outboxes; zero while it waits for its route
+	parcel route.Parcel // while in flight; once it is sent, only its targets
+}
+
+// Blocked reports whether the Shard has been told that the letter waits for its destination.
+func (x *Letter) Blocked() bool { return x.blocked }
+
+// droppable reports whether it is a dead letter whose strategy is at-most-once.
+func (x *Letter) droppable() bool { return x.To == nil && x.Why != address.DelayOver && !x.AtLeastOnce }
+
+// Outcome is how a handover ends.
+type Outcome uint8
+
+const (
+	Arrived Outcome = iota // all of its queues that still exist have it
+	Nowhere                // it reaches no queue
+	Refused                // a full queue refused it, and it may not wait
+	Missing                // the message left its queue before it could be copied
+)
+
+// source are the letters of one queue, but for copies, which do not leave it.
+type source struct {
+	letters    map[mq.Seq]*Letter
+	bundles    map[*Letter]struct{}
+	unbegun    map[mq.Seq]struct{} // the bundled letters whose Begin is not committed
+	unrecorded int                 // whose Begin is proposed and not committed
+	volatile   int                 // that are not Recorded
+	blocked    int
+	lossy      int
+}
+
+// Send begins the handover of messages of a queue, which are in ascending order and withdrawn
+// from consumers. With record it is written to the log.
+func (c *Courier) Send(id mq.QueueID, to *address.Address, seqs []mq.Seq, record bool) {
+	if record {
+		c.shard.Propose(queue.AppendHandover(nil, &queue.HandoverOp{Stage: queue.Begin, Queue: id, Seqs: seqs, Address: to.Append(nil, nil)}))
+	}
+	for _, seq := range seqs {
+		c.add(&Letter{Handover: route.Handover{Address: to, Source: id, Seq: seq}, Recorded: record})
+	}
+}
+
+// Resend continues a move that an earlier leader logged below feature level 9.
+func (c *Courier) Resend(id mq.QueueID, to *address.Address, seq mq.Seq) {
+	c.add(&Letter{Handover: route.Handover{Address: to, Source: id, Seq: seq}, unsure: true})
+}
+
+// Inherit continues the handovers that earlier leaders have begun, in their order. It must come
+// before Send: the ledger is only right if it has every ticket.
+func (c *Courier) Inherit(state *queue.State) error {
+	type place struct { // smaller than a queue.Handover
+		queue mq.QueueID
+		seq   mq.Seq
+		rank  uint64 // by ticket, and then those without one by turn
+	}
+	var all []place
+	for _, id := range state.Queues() {
+		for h := range state.Queue(id).Handovers() {
+			if h.Address != nil {
+				all = append(all, place{id, h.Seq, cmp.Or(uint64(h.Ticket), 1<<63|h.Turn)})
+			}
+		}
+	}
+	slices.SortFunc(all, func(a, b place) int {
+		return cmp.Or(cmp.Compare(a.rank, b.rank), cmp.Compare(a.queue, b.queue), cmp.Compare(a.seq, b.seq))
+	})
+	var last Letter // neighbours mostly have the same address
+	var encoded []byte
+	for _, at := range all {
+		h, _ := state.Queue(at.queue).Handover(at.seq)
+		if !slices.Equal(h.Address, encoded) {
+			var err error
+			if last.Address, last.Owed, err = address.Parse(h.Address); err != nil {
+				return err
+			}
+			encoded = h.Address
+		}
+		c.ledger.add(h.Ticket, last.Owed)
+		c.add(&Letter{
+			Handover: route.Handover{Address: last.Address, Source: h.Queue, Seq: h.Seq, Owed: last.Owed},
+			Recorded: true, Ticket: h.Ticket, begun: true, unsure: h.Ticket != 0, unasked: last.Owed,
+		})
+	}
+	return nil
+}
+
+func (c *Courier) add(x *Letter) {
+	c.added++
+	x.Group, x.order = c.group, c.added
+	last := c.pending.lastOf(x.Source)
+	switch {
+	case last.accepts(x):
+		c.bundle(last, x)
+	case last != nil && x.canBundle() && c.letters >= c.limits.letters:
+		b := c.newBundle(x)
+		c.bundle(b, x)
+		c.pending.add(b)
+	default:
+		c.register(x)
+		c.pending.add(x)
+	}
+	c.wake()
+}
+
+func (c *Courier) ensureSource(id mq.QueueID) *source {
+	s := c.sources[id]
+	if s == nil {
+		s = &source{letters: map[mq.Seq]*Letter{}, bundles: map[*Letter]struct{}{}}
+		c.sources[id] = s
+	}
+	return s
+}
+
+// register adds a letter to its source, unless it is a copy.
+func (c *Courier) register(x *Letter) {
+	if x.Why != address.Copied {
+		s := c.ensureSource(x.Source)
+		s.letters[x.Seq] = x
+		s.count(x, 1)
+		c.letters++
+	}
+}
+
+// unregister reverses register.
+func (c *Courier) unregister(x *Letter) {
+	s := c.sources[x.Source]
+	s.count(x, -1)
+	delete(s.letters, x.Seq)
+	c.letters--
+}
+
+// dropIfDrained forgets a source that has no letters.
+func (c *Courier) dropIfDrained(id mq.QueueID) {
+	if s := c.sources[id]; len(s.letters)+len(s.bundles) == 0 {
+		delete(c.sources, id)
+		c.shard.Drained(id)
+	}
+}
+
+// noteBegun records that a bundled letter no longer waits for its Begin.
+func (s *source) noteBegun(seq mq.Seq) {
+	if delete(s.unbegun, seq); len(s.unbegun) == 0 {
+		s.unbegun = nil // a map keeps its largest size
+	}
+}
+
+// count adds a letter to the counters, or with -1 takes it out of them.
+func (s *source) count(x *Letter, sign int) {
+	switch {
+	case !x.Recorded:
+		s.volatile += sign
+	case !x.begun:
+		s.unrecorded += sign
+	}
+	if x.blocked {
+		s.blocked += sign * max(1, len(x.seqs))
+	}
+	if x.lossy {
+		s.lossy += sign
+	}
+}
+
+// update changes fields of a letter that its source counts.
+func (c *Courier) update(x *Letter, change func()) {
+	s := c.sources[x.Source]
+	if x.Why == address.Copied {
+		change()
+		return
+	}
+	s.count(x, -1)
+	change()
+	s.count(x, 1)
+}
+
+// Letter returns the handover of a message, or nil if it has none or is bundled. Moves are never bundled.
+func (c *Courier) Letter(id mq.QueueID, seq mq.Seq) *Letter { return c.of(id).letters[seq] }
+
+// Letters iterates over the handovers of a queue that are not bundled, in no particular order.
+func (c *Courier) Letters(id mq.QueueID) iter.Seq[*Letter] { return maps.Values(c.of(id).letters) }
+
+// Leaving iterates over all messages of a queue that have a handover, in no particular order.
+func (c *Courier) Leaving(id mq.QueueID) iter.Seq2[mq.Seq, address.Reason] {
+	return func(yield func(mq.Seq, address.Reason) bool) {
+		for x := range c.Letters(id) {
+			if !yield(x.Seq, x.Why) {
+				return
+			}
+		}
+		for b := range c.of(id).bundles {
+			for _, seq := range b.seqs {
+				if c.isLive(id, seq) && !yield(seq, b.Why) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// Blocked is how many messages of a queue wait for a destination that does not take them.
+func (c *Courier) Blocked(id mq.QueueID) int { return c.of(id).blocked }
+
+// Unrecorded reports whether the Begin of some handover of a queue is not committed yet.
+func (c *Courier) Unrecorded(id mq.QueueID) bool {
+	return c.of(id).unrecorded+len(c.of(id).unbegun) > 0
+}
+
+// Volatile reports whether a queue has handovers that are in this leader's memory only.
+func (c *Courier) Volatile(id mq.QueueID) bool { return c.of(id).volatile > 0 }
+
+func (c *Courier) of(id mq.QueueID) source {
+	if s := c.sources[id]; s != nil {
+		return *s
+	}
+	return source{}
+}
+
+// Staged takes the committed change of a handover.
+func (c *Courier) Staged(h *queue.Staged) {
+	x := c.Letter(h.Queue, h.Seq)
+	switch {
+	case x == nil:
+		if s := c.sources[h.Queue]; s != nil && h.Stage == queue.Begin {
+			s.noteBegun(h.Seq)
+		}
+	case h.Stage == queue.Begin:
+		c.update(x, func() { x.begun = true })
+	case h.Stage == queue.Route:
+		c.routed(x, h.Ticket)
+	case h.Stage == queue.Abandon:
+		c.forget(x)
+	}
+}
+
+// Settled forgets the handovers of first..last of a queue: by a committed entry these messages
+// are gone, or stay for good.
+func (c *Courier) Settled(id mq.QueueID, first, last mq.Seq) {
+	if len(c.sources)+len(c.pending.of) == 0 {
+		return
+	}
+	if c.pending.settled(id, first, last) {
+		c.wake()
+	}
+	if s := c.sources[id]; s != nil {
+		eachInRange(s.unbegun, first, last, s.noteBegun)
+		eachInRange(s.letters, first, last, func(seq mq.Seq) { c.forget(s.letters[seq]) })
+	}
+}
+
+// eachInRange visits the keys of m in first..last. visit may delete its key.
+func eachInRange[V any](m map[mq.Seq]V, first, last mq.Seq, visit func(mq.Seq)) {
+	if last-first >= mq.Seq(len(m)) {
+		for seq := range m {
+			if first <= seq && seq <= last {
+				visit(seq)
+			}
+		}
+		return
+	}
+	for seq := first; seq <= last; seq++ {
+		if _, ok := m[seq]; ok {
+			visit(seq)
+		}
+	}
+}
+
+func (c *Courier) forget(x *Letter) {
+	x.gone = true
+	c.ledger.remove(x.Ticket, x.Owed)
+	if x.ended {
+		c.ended--
+	}
+	if x.lossy {
+		c.lossy--
+	}
+	if x.tag != 0 && x.sent.IsZero() { // no confirm will come
+		c.land(x)
+	}
+	x.leavePending()
+	c.unregister(x)
+	c.dropIfDrained(x.Source)
+	if len(c.pending.of) > 0 {
+		c.wake()
+	}
+}

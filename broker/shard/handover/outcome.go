@@ -1,0 +1,137 @@
+package handover
+
+import (
+	"slices"
+
+	"warren/broker/route/address"
+	"warren/broker/topology/arguments"
+	"warren/mq"
+)
+
+const (
+	// RefusedMax is how many dead letters of one queue wait for room in a full queue. Further
+	// ones are dropped, as RabbitMQ drops all of them, unless the strategy is at-least-once.
+	RefusedMax = 512
+	// RefusedOfGroupMax is the same for all queues of a group. Dead letters outlive their queue, so
+	// short-lived queues would add to them for as long as the destination stays full.
+	RefusedOfGroupMax = refusingQueues * RefusedMax
+	refusingQueues    = 32
+	// moveRefusals is how often a full queue refuses a message that is moved before it stays.
+	moveRefusals = 3
+)
+
+// answer is the outcome of a parcel; owed is set if some of its queues took it.
+type answer struct {
+	tag     uint64
+	outcome mq.Outcome
+	owed    []mq.QueueID
+}
+
+// Confirm implements route.ParcelConfirmer.
+func (c *Courier) Confirm(tag uint64, o mq.Outcome) { c.Owed(tag, o, nil) }
+
+// Owed implements route.ParcelConfirmer.
+func (c *Courier) Owed(tag uint64, o mq.Outcome, owed []mq.QueueID) {
+	c.mu.Lock()
+	c.answers = append(c.answers, answer{tag, o, owed})
+	c.mu.Unlock()
+	c.signal()
+}
+
+func (c *Courier) takeAnswers() {
+	c.mu.Lock()
+	answers := c.answers
+	c.answers = nil
+	c.mu.Unlock()
+	for _, a := range answers {
+		x := c.flying[a.tag]
+		if x == nil {
+			x = c.stalls.letters[a.tag].letter
+		}
+		if c.land(x); !x.gone {
+			c.answered(x, a)
+		}
+	}
+	if len(answers) > 0 {
+		c.shard.Flush()
+	}
+}
+
+func (c *Courier) answered(x *Letter, a answer) {
+	if len(a.owed) > 0 {
+		x.partial = true
+		c.owe(x, a.owed)
+	}
+	switch a.outcome {
+	case mq.Confirmed:
+		c.owe(x, nil)
+		c.end(x, Arrived)
+	case mq.Refused:
+		c.refused(x)
+	default: // a node has ended
+		x.unsure, x.unasked = true, slices.Concat(x.unasked, x.Owed)
+		c.parkOwed(x)
+	}
+}
+
+// refused handles a letter that a full queue has refused.
+func (c *Courier) refused(x *Letter) {
+	x.refusals++
+	x.unasked = slices.DeleteFunc(slices.Clone(x.unasked), func(id mq.QueueID) bool { return slices.Contains(x.Owed, id) })
+	c.noteBurying(x)
+	switch {
+	case x.To != nil && x.refusals < moveRefusals:
+		c.after(retryMin<<(x.refusals-1), func() { c.resume(x) })
+	case x.Why == address.Copied && x.partial:
+		c.end(x, Arrived) // as far as there was room
+	case x.Why == address.Copied, x.Why == address.Moved && !x.partial && !x.unsure:
+		// A parcel of a deposed leader can arrive as long as its node lives. So a message
+		// that may be on its way does not go back to its place.
+		c.end(x, Refused)
+	case !x.droppable(), x.lossy:
+		c.parkOwed(x)
+	case (c.of(x.Source).lossy >= c.limits.refused || c.lossy >= refusingQueues*c.limits.refused) && c.shard.Lease(): // without it, the refusal may be for the term
+		c.end(x, Refused)
+	default:
+		c.update(x, func() { x.lossy = true })
+		c.lossy++
+		c.parkOwed(x)
+	}
+}
+
+// noteBurying marks a move as unsure if one of its queues has reject-publish-dlx: a refusal may have
+// dead-lettered the message, and only the next attempt tells. A policy can change during an attempt,
+// so this runs at its start and at its refusal.
+func (c *Courier) noteBurying(x *Letter) {
+	x.unsure = x.unsure || x.Why == address.Moved && slices.ContainsFunc(x.Owed, c.buries)
+}
+
+// buries reports whether a queue dead-letters the messages that it refuses.
+func (c *Courier) buries(id mq.QueueID) bool {
+	q := c.node.View().QueueByID(id)
+	return q != nil && arguments.RulesOf(q).Bury
+}
+
+// unroutable handles a letter that reaches no queue by the metadata at index.
+func (c *Courier) unroutable(x *Letter, wait bool, index uint64) {
+	c.land(x)
+	switch {
+	case x.partial:
+		c.end(x, Arrived) // the queues that did not have it are deleted
+	case wait:
+		c.parkUnroutable(x, index)
+	default:
+		c.end(x, Nowhere)
+	}
+}
+
+func (c *Courier) end(x *Letter, how Outcome) {
+	if x.Why != address.Copied {
+		x.ended = true
+		c.ended++
+	}
+	if x.lot != nil {
+		c.release(x.lot, 2)
+	}
+	c.shard.Ended(x, how)
+}

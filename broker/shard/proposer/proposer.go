@@ -1,0 +1,370 @@
+// Package proposer batches operations into entries of a group's log, for the leader of one term.
+// It limits the entries in flight, and repeats the leader's own operations after a failed proposal.
+// It does not interpret operations.
+package proposer
+
+import (
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"warren/broker/peer/grouplog"
+	"warren/fsm/queue"
+	"warren/internal/buffer"
+	"warren/internal/pipeline"
+	"warren/internal/tuning"
+	"warren/mq"
+)
+
+const (
+	// entryBytes is the size at which an entry is full.
+	entryBytes = 768 << 10
+	// entriesBusy is the number of entries in flight, unless the path to the followers is slow. Parts that arrive
+	// meanwhile share the next entry. Safety does not depend on the number: outcomes arrive in order, and
+	// after one failure all later parts are repeated.
+	entriesBusy = 2
+	// settleWait is how long idle parts wait to share an entry. Settlements outside a transaction are
+	// idle, because their credit is returned before the commit. With an enqueue they cost no extra fsync.
+	settleWait = 5 * time.Millisecond
+	// refusalBytes is about how much a refusal adds to an entry.
+	refusalBytes = 2
+	// settleCrowd is the number of idle parts that get an entry without waiting.
+	settleCrowd = 16
+	// proposeRetry is the delay after a failed proposal: during a leadership transfer all fail at once.
+	// It doubles up to proposeRetryMax, because each retry makes all nodes resend their batches.
+	proposeRetry    = 10 * time.Millisecond
+	proposeRetryMax = 16 * proposeRetry
+	// entryPace is the interval between entries while more batches are expected.
+	entryPace = 2 * time.Millisecond
+	// paceBytes is the size from which parts do not wait, because an entry's overhead is then small.
+	paceBytes = 16 << 10
+	// quickCommit is the commit time from which parts do not wait: they accumulate during the commit.
+	quickCommit = 2 * time.Millisecond
+)
+
+// Options are the dependencies of a Proposer.
+type Options struct {
+	Mu      *sync.Mutex // the leader's: held by callers of all methods, and during callbacks
+	Log     grouplog.Log
+	Local   bool // the log is in this node's memory
+	Term    uint64
+	NowMs   func() int64
+	Buffers *buffer.Pool
+	Limits  tuning.Limits
+	Logger  *slog.Logger
+	Resend  func() // called after a failed proposal: the nodes must resend their unanswered batches
+}
+
+// Proposer builds and proposes the entries of one term.
+type Proposer struct {
+	o        Options
+	parts    []Part
+	queued   summary                   // of parts
+	batches  map[queue.Origin]struct{} // the nodes' batches in parts
+	since    time.Time                 // arrival of the oldest idle part; zero if there is none
+	inFlight int
+	path     pipeline.Path // of a commit
+	pace     pace
+	alarm    *time.Timer   // ends the wait of the pace; nil until it is needed
+	refused  bool          // nothing is proposed until the next retry
+	retries  time.Duration // the last retry's delay; 0 after a success
+	again    []Part        // the leader's own parts of failed entries
+	kick     chan struct{} // cap 1: there may be parts to propose
+	done     chan struct{}
+	stopped  bool
+}
+
+// Part is one numbered batch of a node, or operations of the leader.
+type Part struct {
+	Origin   queue.Origin
+	Ops      []byte
+	Frame    []byte // contains Ops, and returns to the pool when they are in an entry; may be nil
+	Refusals []queue.Refusal
+	After    []byte // operations of the leader that follow a node's batch in its entry, and are not repeated
+	Keyless  bool   // the cluster's feature level allows queue.AppendRefusingKeyless
+	Own      bool   // the operations are the leader's
+	Idle     bool   // no client waits for the commit: settlements only, or a mark that is not needed yet
+	Applied  func() // called when this own part and all earlier parts are applied
+	Last     bool   // ends its entry: it is slow to apply, or deletes a queue, which has no order with an enqueue in one entry
+}
+
+// New returns a Proposer, which proposes nothing until Run is called.
+func New(o Options) *Proposer {
+	return &Proposer{o: o, batches: map[queue.Origin]struct{}{}, pace: pace{memory: o.Local}, kick: make(chan struct{}, 1), done: make(chan struct{})}
+}
+
+// Stop ends Run. No callback is called afterwards.
+func (p *Proposer) Stop() {
+	p.stopped = true
+	close(p.done)
+}
+
+// Backlog returns the number of parts that wait for an entry, how many are not idle, and their size.
+func (p *Proposer) Backlog() (parts, urgent, bytes int) {
+	return len(p.parts), p.queued.urgent(), p.queued.bytes
+}
+
+// Propose queues operations of the leader.
+func (p *Proposer) Propose(ops []byte) { p.Add(Part{Ops: ops, Own: true}) }
+
+// Add queues a part.
+func (p *Proposer) Add(x Part) {
+	p.parts = append(p.parts, x)
+	p.queued.add(&x, 1)
+	if !x.Own {
+		p.batches[x.Origin] = struct{}{}
+	}
+	switch {
+	case !x.Idle:
+		p.wake()
+	case p.since.IsZero():
+		p.startIdleWait()
+	case len(p.parts) >= settleCrowd:
+		p.wake()
+	}
+}
+
+// HurryOwn makes the leader's idle parts urgent.
+func (p *Proposer) HurryOwn() {
+	for i := range p.parts {
+		if x := &p.parts[i]; x.Own && x.Idle {
+			x.Idle = false
+			p.queued.own++
+			p.wake()
+		}
+	}
+}
+
+// Has reports whether a node's batch is queued and in no entry yet.
+func (p *Proposer) Has(o queue.Origin) bool {
+	_, queued := p.batches[o]
+	return queued
+}
+
+func (p *Proposer) startIdleWait() {
+	p.since = time.Now()
+	time.AfterFunc(settleWait, p.wake)
+}
+
+func (p *Proposer) wake() {
+	select {
+	case p.kick <- struct{}{}:
+	default:
+	}
+}
+
+func (p *Proposer) wakeAfter(d time.Duration) {
+	if p.alarm == nil {
+		p.alarm = time.AfterFunc(d, p.wake)
+		return
+	}
+	p.alarm.Reset(d)
+}
+
+// Run proposes entries until Stop. Its caller does not hold the lock.
+func (p *Proposer) Run() {
+	for {
+		select {
+		case <-p.kick:
+		case <-p.done:
+			return
+		}
+		for {
+			entry, own := p.nextEntry()
+			if entry == nil {
+				break
+			}
+			began := time.Now()
+			p.o.Log.Propose(entry, func(_ any, err error) { p.finishEntry(own, began, err) })
+		}
+	}
+}
+
+// nextEntry builds an entry of the queued parts, unless they must wait. own are the leader's parts in it.
+func (p *Proposer) nextEntry() (entry []byte, own []Part) {
+	p.o.Mu.Lock()
+	defer p.o.Mu.Unlock()
+	if p.stopped || p.refused || p.inFlight >= tuning.Lower(p.o.Limits.EntriesInFlight, p.path.Depth(entriesBusy)) || len(p.parts) == 0 {
+		return nil, nil
+	}
+	if p.queued.urgent() == 0 && len(p.parts) < settleCrowd && time.Since(p.since) < settleWait {
+		return nil, nil
+	}
+	if left := p.pace.delay(p.queued, p.inFlight); left > 0 && p.queued.urgent() > 0 {
+		p.wakeAfter(left)
+		return nil, nil
+	}
+	n, size, most := 0, 0, tuning.Lower(p.o.Limits.EntryBytes, entryBytes)
+	for n < len(p.parts) && (n == 0 || size+len(p.parts[n].Ops) <= most) {
+		size += len(p.parts[n].Ops) + len(p.parts[n].After) + 40 + refusalBytes*len(p.parts[n].Refusals)
+		if n++; p.parts[n-1].Last {
+			break
+		}
+	}
+	// The term makes decisions of this leader void in any other term: an entry
+	// can wait inside Raft while leadership is lost and won again.
+	entry = queue.AppendEntry(p.allocate(size+32), p.o.Term, p.o.NowMs())
+	before := p.queued
+	for i := range p.parts[:n] {
+		x := &p.parts[i]
+		p.queued.add(x, -1)
+		if !x.Own {
+			delete(p.batches, x.Origin)
+		}
+		switch {
+		case x.Own:
+			entry = append(entry, x.Ops...)
+			own = append(own, *x)
+		case len(x.Refusals) > 0 && x.Keyless:
+			entry = queue.AppendRefusingKeyless(entry, x.Origin, x.Refusals, x.Ops)
+		case len(x.Refusals) > 0:
+			entry = queue.AppendRefusing(entry, x.Origin, x.Refusals, x.Ops)
+		default:
+			entry = queue.AppendBatch(entry, x.Origin, x.Ops)
+		}
+		entry = append(entry, x.After...)
+		p.o.Buffers.Put(x.Frame) // after a refusal its node sends it again
+	}
+	p.pace.begin(before.batches-p.queued.batches, p.queued)
+	p.dropParts(n)
+	p.since = time.Time{}
+	if len(p.parts) > p.queued.urgent() {
+		p.startIdleWait()
+	}
+	p.inFlight++
+	return entry, own
+}
+
+// dropParts removes the first n parts. It moves the others only if they are few: each deletion of a
+// queue takes an entry, and thousands can be queued.
+func (p *Proposer) dropParts(n int) {
+	if len(p.parts)-n > max(n, settleCrowd) {
+		clear(p.parts[:n])
+		p.parts = p.parts[n:]
+	} else {
+		p.parts = slices.Delete(p.parts, 0, n)
+	}
+}
+
+// allocate returns memory for an entry. A local log returns it to the pool; Raft gives no such signal.
+func (p *Proposer) allocate(bytes int) []byte {
+	if p.pace.memory {
+		return p.o.Buffers.Get(bytes)
+	}
+	return mq.Uncleared(bytes)
+}
+
+// finishEntry handles the outcome of a proposal.
+func (p *Proposer) finishEntry(own []Part, began time.Time, err error) {
+	p.o.Mu.Lock()
+	defer p.o.Mu.Unlock()
+	if p.stopped {
+		return
+	}
+	p.inFlight--
+	p.pace.end(began, p.queued)
+	if err != nil {
+		if !p.refused {
+			p.o.Logger.Warn("Raft proposal failed; the nodes will resend their batches", "term", p.o.Term, "err", err)
+		}
+		p.refused = true
+	}
+	if p.refused {
+		// Also if only an earlier entry failed: a part may depend on it, and has to follow it again.
+		p.again = append(p.again, own...)
+	} else {
+		p.retries = 0
+		p.path.Observe(time.Since(began))
+		for _, x := range own {
+			if x.Applied != nil {
+				x.Applied()
+			}
+		}
+	}
+	switch {
+	case p.refused && p.inFlight == 0:
+		p.retries = min(max(2*p.retries, proposeRetry), proposeRetryMax)
+		time.AfterFunc(p.retries, p.retry)
+	case len(p.parts) > 0:
+		p.wake()
+	}
+}
+
+// retry continues after a failure whose outcome is unknown. The nodes resend their batches, whose numbers
+// reveal duplicates. The leader's own parts are repeated, and may be applied twice.
+func (p *Proposer) retry() {
+	p.o.Mu.Lock()
+	defer p.o.Mu.Unlock()
+	if p.stopped {
+		return
+	}
+	// The nodes also resend the batches that are queued here: two copies would become four.
+	own := slices.DeleteFunc(p.parts, func(x Part) bool { return !x.Own })
+	p.parts = append(p.again, own...)
+	p.queued, p.since = summary{}, time.Time{}
+	clear(p.batches)
+	for i := range p.parts {
+		p.parts[i].Idle = false
+		p.queued.add(&p.parts[i], 1)
+	}
+	p.again, p.refused = nil, false
+	p.o.Resend()
+	p.wake()
+}
+
+// pace delays small batches so that they share an entry. Each entry costs every replica a write, a sync
+// and some messages, whatever its size. A batch waits only if another is expected, so a client that
+// publishes one message at a time is not delayed.
+type pace struct {
+	memory   bool          // the log is in this node's memory: there is nothing to share
+	began    time.Time     // the last entry
+	full     bool          // some parts did not fit, and do not wait
+	took     time.Duration // the last commit
+	batches  int           // urgent batches in the last entry
+	expected int           // as many again, plus those that arrived meanwhile
+}
+
+// delay returns how long an entry of these parts waits for more.
+func (p *pace) delay(here summary, inFlight int) time.Duration {
+	if p.memory || p.full || p.took >= quickCommit {
+		return 0
+	}
+	alone := inFlight == 0 || p.batches == 0 // a batch does not wait for settlements
+	if here.bytes >= paceBytes || alone && (here.own > 0 || here.batches >= p.expected) {
+		return 0
+	}
+	return entryPace - time.Since(p.began)
+}
+
+// begin records an entry with a number of urgent batches; rest did not fit.
+func (p *pace) begin(batches int, rest summary) {
+	p.began, p.batches, p.full = time.Now(), batches, rest.urgent() > 0
+}
+
+// end records the commit of an entry.
+func (p *pace) end(began time.Time, queued summary) {
+	p.took, p.expected = time.Since(began), p.batches+queued.batches
+}
+
+// summary describes a list of parts.
+type summary struct {
+	batches int // urgent batches of nodes
+	own     int // urgent parts of the leader: a delivery may depend on them
+	bytes   int
+}
+
+// urgent returns the number of parts that are not idle.
+func (g summary) urgent() int { return g.batches + g.own }
+
+// add counts a part, or with -1 takes it out.
+func (g *summary) add(x *Part, sign int) {
+	g.bytes += sign * len(x.Ops)
+	switch {
+	case x.Idle:
+	case x.Own:
+		g.own += sign
+	default:
+		g.batches += sign
+	}
+}

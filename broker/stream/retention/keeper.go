@@ -1,0 +1,187 @@
+// Package retention applies the arguments and policies of streams. On the node that leads a stream group,
+// it writes their sizes of segments and filters to the group's log, and trims them by size and age.
+//
+// Replicas cannot read these settings themselves, because their metadata differ at the same log entry.
+package retention
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"time"
+
+	"warren/broker/topology/streamargs"
+	"warren/fsm/meta"
+	"warren/fsm/stream"
+	"warren/mq"
+)
+
+const (
+	// checkEvery is the longest time between two checks.
+	checkEvery = 10 * time.Second
+	// checkPause is the shortest, so that small segments do not cause a check for each log entry.
+	checkPause = 100 * time.Millisecond
+)
+
+// Group is this node's replica of a stream group.
+type Group interface {
+	Leads() bool
+	// Inspect calls f with a stream's state, which is nil before its first entry.
+	Inspect(id mq.QueueID, f func(*stream.Stream))
+	// Sealed signals that a segment was sealed.
+	Sealed() <-chan struct{}
+	// Send submits a command of package stream, without waiting.
+	Send(id mq.QueueID, command mq.Content) error
+	// AwaitSent waits until the commands are applied.
+	AwaitSent(ctx context.Context) error
+}
+
+// Metadata is this node's replica of the metadata.
+type Metadata interface {
+	View() *meta.View
+	Current(ctx context.Context) (meta.Current, error)
+}
+
+// Keeper checks the streams of one group while this node leads it.
+type Keeper struct {
+	id    mq.GroupID
+	group Group
+	meta  Metadata
+	nowMs func() int64
+	log   *slog.Logger
+	woken chan struct{}
+	stop  context.CancelFunc
+	done  chan struct{}
+}
+
+// Start returns a Keeper that runs until Stop.
+func Start(id mq.GroupID, g Group, m Metadata, nowMs func() int64, log *slog.Logger) *Keeper {
+	ctx, stop := context.WithCancel(context.Background())
+	k := &Keeper{id: id, group: g, meta: m, nowMs: nowMs, log: log, woken: make(chan struct{}, 1), stop: stop, done: make(chan struct{})}
+	go k.run(ctx)
+	return k
+}
+
+// Wake causes a check, after a change of a stream's settings. It does not block.
+func (k *Keeper) Wake() {
+	select {
+	case k.woken <- struct{}{}:
+	default:
+	}
+}
+
+// Stop ends the Keeper and waits for it.
+func (k *Keeper) Stop() {
+	k.stop()
+	<-k.done
+}
+
+func (k *Keeper) run(ctx context.Context) {
+	defer close(k.done)
+	every := time.NewTicker(checkEvery)
+	defer every.Stop()
+	for {
+		select {
+		case <-every.C:
+		case <-k.woken:
+		case <-k.group.Sealed():
+		case <-ctx.Done():
+			return
+		}
+		if err := k.check(ctx); err != nil && ctx.Err() == nil {
+			k.log.Info("failed to apply the settings of streams; retrying later", "group", uint64(k.id), "err", err)
+		}
+		select {
+		case <-time.After(checkPause):
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// check sends the commands that are due.
+//
+// A trim is irreversible, so the order matters. The segments and the time are observed first, and the
+// metadata are confirmed afterwards. A message is therefore never judged by a policy that was removed
+// before it was published. A trim names an offset, so it removes no more if it is applied late, or
+// after this node has lost the leadership.
+func (k *Keeper) check(ctx context.Context) error {
+	if !k.group.Leads() {
+		return nil
+	}
+	suspects := k.observe()
+	if len(suspects) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, checkEvery)
+	defer cancel()
+	c, err := k.meta.Current(ctx)
+	if err != nil {
+		return err
+	}
+	for _, o := range suspects {
+		if err := k.correct(c, o); err != nil {
+			return err
+		}
+	}
+	return k.group.AwaitSent(ctx)
+}
+
+// observe returns the streams that need a command according to this node's View, which may be old.
+func (k *Keeper) observe() (suspects []observation) {
+	nowMs := k.nowMs()
+	for q := range k.meta.View().QueuesOf(k.id) {
+		settings := streamargs.Of(q)
+		k.group.Inspect(q.ID, func(st *stream.Stream) {
+			o := observation{id: q.ID, nowMs: nowMs, config: stream.DefaultConfig}
+			if st != nil {
+				o.config, o.segments, o.bytes = st.Config(), st.Segments(), st.Stats().Bytes
+			}
+			if o.config != settings.Config || o.excess(settings) > 0 {
+				o.segments = slices.Clone(o.segments)
+				suspects = append(suspects, o)
+			}
+		})
+	}
+	return suspects
+}
+
+func (k *Keeper) correct(c meta.Current, o observation) error {
+	q := c.View().QueueByID(o.id)
+	if q == nil {
+		return nil
+	}
+	settings := streamargs.Of(q)
+	if o.config != settings.Config {
+		if err := k.group.Send(o.id, stream.Configure(settings.Config)); err != nil {
+			return err
+		}
+	}
+	if n := o.excess(settings); n > 0 {
+		return k.group.Send(o.id, stream.Trim(o.segments[n].First))
+	}
+	return nil
+}
+
+// observation is the state of a stream at one time.
+type observation struct {
+	id       mq.QueueID
+	nowMs    int64
+	config   stream.Config
+	segments []stream.Segment
+	bytes    int64
+}
+
+// excess returns how many of the oldest segments must go. As in RabbitMQ, the rest fits the size limit,
+// a segment is as old as its newest message, and the last segment always stays.
+func (o observation) excess(s streamargs.Settings) (n int) {
+	for bytes := o.bytes; n+1 < len(o.segments); n++ {
+		tooLarge := s.MaxBytes >= 0 && bytes > s.MaxBytes
+		tooOld := s.MaxAgeMs > 0 && o.nowMs-o.segments[n].LastMs > s.MaxAgeMs
+		if !tooLarge && !tooOld {
+			break
+		}
+		bytes -= o.segments[n].Bytes
+	}
+	return n
+}

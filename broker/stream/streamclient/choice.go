@@ -1,0 +1,190 @@
+package streamclient
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"warren/broker/stream/streamlog"
+	"warren/mq"
+)
+
+const (
+	// pollTime is how long one attempt waits at the end of a replica.
+	pollTime = time.Second
+	// answerTime is how long another node may take to respond, beyond pollTime.
+	answerTime = 2 * time.Second
+	// shunTime is how long a cursor does not return to a replica that has failed, if others work.
+	shunTime = 30 * time.Second
+	// retryMin and retryMax bound the pause after all replicas have failed.
+	retryMin = 20 * time.Millisecond
+	retryMax = time.Second
+)
+
+// choice is the replica that a cursor reads.
+type choice struct {
+	node     mq.NodeID
+	remote   remote
+	reached  uint64 // the end of the replica for which it last left another
+	failures int    // since the last good chunk or quiet poll
+	failedAt map[mq.NodeID]time.Time
+}
+
+// chooseFirst selects this node's replica, or else a random connected one.
+func (c *cursor) chooseFirst() {
+	c.node = c.client.Peers.Self()
+	if c.client.Replicas(c.queue.Group) != nil {
+		return
+	}
+	up := c.client.Peers.Peers()
+	if up = slices.DeleteFunc(slices.Clone(c.client.replicasOf(c.queue.Group)), func(n mq.NodeID) bool { return !slices.Contains(up, n) }); len(up) > 0 {
+		c.node = up[rand.IntN(len(up))]
+	}
+}
+
+func (c *cursor) source() source {
+	if c.node == c.client.Peers.Self() {
+		return local{c.client, c.queue}
+	}
+	if c.remote.node != c.node {
+		c.remote = remote{client: c.client, queue: c.queue, node: c.node}
+	}
+	return &c.remote
+}
+
+func (c *cursor) use(node mq.NodeID) {
+	c.discard()
+	c.node = node
+}
+
+func (c *cursor) shuns(node mq.NodeID) bool {
+	at, failed := c.failedAt[node]
+	return failed && time.Since(at) < shunTime
+}
+
+// preferLocal returns to this node's replica once that has caught up.
+func (c *cursor) preferLocal() {
+	if self := c.client.Peers.Self(); c.node != self && !c.shuns(self) {
+		if r := c.client.Replicas(c.queue.Group); r != nil && r.Extent(c.queue.ID).Next >= max(c.next.Load(), c.reached) {
+			c.use(self)
+		}
+	}
+}
+
+// retry repeats a step, with any replica, until it succeeds, ctx ends or the stream is deleted.
+func (c *cursor) retry(ctx context.Context, step func(context.Context) error) error {
+	for {
+		if err := c.interrupted(ctx); err != nil {
+			return err
+		}
+		attempt, cancel := context.WithCancel(ctx)
+		stop := context.AfterFunc(c.exists, cancel)
+		err := step(attempt)
+		stop()
+		cancel()
+		switch {
+		case err == nil:
+			return nil
+		case c.interrupted(ctx) != nil:
+			c.discard() // a read may have filled only a part of it
+		case errors.Is(err, errIdle):
+			c.failures = 0
+			c.overtake()
+		default:
+			if err := c.fail(ctx, err); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+func (c *cursor) interrupted(ctx context.Context) error {
+	if c.exists.Err() != nil {
+		return c.notFound()
+	}
+	return ctx.Err()
+}
+
+// fail turns to the next replica. It pauses first if all have failed in a row.
+func (c *cursor) fail(ctx context.Context, cause error) error {
+	if c.failedAt == nil {
+		c.failedAt = map[mq.NodeID]time.Time{}
+	}
+	if !c.shuns(c.node) {
+		c.client.Log.Debug("failed to read a stream's replica", "vhost", c.queue.VHost, "stream", c.queue.Name, "peer", c.node, "err", cause)
+	}
+	c.failedAt[c.node] = time.Now()
+	all, next := c.client.replicasOf(c.queue.Group), c.node
+	if len(all) > 0 {
+		next = all[(slices.Index(all, c.node)+1)%len(all)]
+	}
+	c.use(next)
+	c.remote = remote{}
+	if c.failures++; c.failures < len(all) {
+		return nil
+	}
+	pause := time.NewTimer(min(time.Duration(c.failures)*retryMin, retryMax))
+	defer pause.Stop()
+	select {
+	case <-pause.C:
+	case <-ctx.Done():
+	case <-c.exists.Done():
+	}
+	return c.interrupted(ctx)
+}
+
+// overtake leaves a replica that has had nothing for a poll, if another one has the next chunk. It
+// compares the replicas, so it also finds one that has a leader but cannot write or is being rebuilt.
+func (c *cursor) overtake() {
+	best := mq.NodeID("")
+	for node, has := range c.client.extents(c.shared) {
+		ahead := has.Next > c.next.Load() && has.LastMs >= c.target.TimeMs
+		if ahead && node != c.node && (best == "" || c.shuns(best)) {
+			best, c.reached = node, has.Next
+		}
+	}
+	if best != "" {
+		c.use(best)
+	}
+}
+
+// survey has the ends of a stream's replicas. All cursors of the stream on this node share it, so
+// that idle cursors cause one request a second to each replica.
+type survey struct {
+	mu      sync.Mutex
+	askedAt time.Time
+	extents map[mq.NodeID]streamlog.Extent
+}
+
+// extents returns the responses to the last survey, and begins the next one if that is old.
+func (c *Client) extents(s *shared) map[mq.NodeID]streamlog.Extent {
+	v := &s.survey
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	known := maps.Clone(v.extents)
+	if time.Since(v.askedAt) < pollTime {
+		return known
+	}
+	if v.askedAt = time.Now(); v.extents == nil {
+		v.extents = map[mq.NodeID]streamlog.Extent{}
+	}
+	nodes := c.replicasOf(s.queue.Group)
+	maps.DeleteFunc(v.extents, func(node mq.NodeID, _ streamlog.Extent) bool { return !slices.Contains(nodes, node) })
+	for _, node := range nodes {
+		var from source = &remote{client: c, queue: s.queue, node: node}
+		if node == c.Peers.Self() {
+			from = local{c, s.queue}
+		}
+		go func() { // ends within answerTime
+			has, _ := from.extent(s.exists) // a failed replica has nothing
+			v.mu.Lock()
+			defer v.mu.Unlock()
+			v.extents[node] = has
+		}()
+	}
+	return known
+}

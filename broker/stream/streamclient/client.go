@@ -1,0 +1,187 @@
+// Package streamclient is a node's access to streams. It implements mq.Stream and mq.StreamCursor,
+// and serves the cursors of other nodes from this node's replicas.
+//
+// Writes take the outbox, and queries go to the leader. Reads use any replica, because a replica has
+// only committed chunks. The package does not know protocols or the encodings of messages.
+package streamclient
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"warren/broker/metadata"
+	"warren/broker/outbox"
+	"warren/broker/outbox/alarm"
+	"warren/broker/peer"
+	"warren/broker/stream/catchup"
+	"warren/broker/stream/streamlog"
+	"warren/fsm/meta"
+	"warren/internal/budget"
+	"warren/mq"
+	"warren/mq/chunk/convert"
+)
+
+// Replicas returns this node's replica of a stream group, or nil.
+type Replicas func(mq.GroupID) *streamlog.Replica
+
+// Options are the parts of a node that a Client uses.
+type Options struct {
+	Peers    *peer.Peers
+	Meta     *metadata.Replica
+	Outboxes *outbox.Set
+	Alarms   *alarm.Table
+	Replicas Replicas
+	Pacer    *catchup.Pacer
+	Account  *budget.Account // for the buffers of cursors; nil is unlimited
+	Log      *slog.Logger
+}
+
+// Client opens streams. It is safe for concurrent use, and has no goroutine while none is read.
+type Client struct {
+	Options
+	Unpacker    *convert.Unpacker // for all readers of this node
+	server      server
+	idle        idleReaders
+	cursorCount atomic.Int64 // len(cursors)
+
+	claimSalt uint64        // random; the first half of each claim's key, and the base of senders' runs
+	claims    atomic.Uint64 // the second half
+
+	mu        sync.Mutex
+	open      map[mq.QueueID]*shared
+	cursors   map[*cursor]struct{}
+	transfers map[mq.NodeID]chan struct{} // semaphores of the large reads from each node
+}
+
+// shared is the state that the handles and cursors of one stream have in common.
+type shared struct {
+	queue  *meta.Queue
+	exists context.Context // ends with the stream
+	end    context.CancelFunc
+	users  int // guarded by Client.mu
+	survey survey
+}
+
+// New returns a Client without open streams.
+func New(o Options) *Client {
+	c := &Client{Options: o, open: map[mq.QueueID]*shared{}, cursors: map[*cursor]struct{}{}, transfers: map[mq.NodeID]chan struct{}{}}
+	c.Unpacker, c.claimSalt = convert.NewUnpacker(), rand.Uint64()
+	c.idle.evictions = map[*time.Timer]time.Time{}
+	c.server.init(o.Replicas, o.Account, o.Log)
+	return c
+}
+
+// Open opens a stream for an operator, without checks of permissions.
+func (c *Client) Open(q *meta.Queue) mq.Stream { return c.OpenFor(q, User{}) }
+
+// OpenFor opens a stream for a session.
+func (c *Client) OpenFor(q *meta.Queue, u User) *Stream {
+	s := &Stream{client: c, shared: c.acquire(q), user: u}
+	s.life, s.cancel = context.WithCancel(s.exists)
+	return s
+}
+
+func (c *Client) acquire(q *meta.Queue) *shared {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s := c.open[q.ID]
+	if s == nil {
+		s = &shared{queue: q}
+		s.exists, s.end = context.WithCancel(context.Background())
+		c.open[q.ID] = s
+	}
+	s.users++
+	if v := c.Meta.View(); v.QueueByID(q.ID) == nil && meta.DeclaredAt(q.ID) <= v.Index() { // Deleted may have run already
+		s.end()
+	}
+	return s
+}
+
+func (c *Client) release(s *shared) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if s.users--; s.users == 0 {
+		s.end()
+		delete(c.open, s.queue.ID)
+	}
+}
+
+// Deleted ends the handles and cursors of a deleted queue. It does not block.
+func (c *Client) Deleted(id mq.QueueID) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if s := c.open[id]; s != nil {
+		s.end()
+	}
+}
+
+func (s *shared) notFound() error { return errNoStream(s.queue.VHost, s.queue.Name) }
+
+func errNoStream(vhost, name string) error {
+	return mq.Errorf(mq.NotFound, "no stream '%s' in vhost '%s'", name, vhost)
+}
+
+// Lookup returns a stream. The metadata leader confirms a NotFound.
+func (c *Client) Lookup(ctx context.Context, vhost, name string) (*meta.Queue, error) {
+	if q := c.Meta.View().Queue(vhost, name); q != nil && q.Group.Streams() {
+		return q, nil
+	}
+	now, err := c.Meta.Current(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if q := now.View().Queue(vhost, name); q != nil && q.Group.Streams() {
+		return q, nil
+	}
+	return nil, errNoStream(vhost, name)
+}
+
+// ReplicaNames returns the names of the nodes that have a stream, the leader first.
+func (c *Client) ReplicaNames(q *meta.Queue) (names []string) {
+	v := c.Meta.View()
+	leader, _ := c.Peers.Leader(q.Group)
+	for _, id := range c.replicasOf(q.Group) {
+		if n := v.NodeByID(id); n != nil && id == leader.Node {
+			names = slices.Insert(names, 0, n.Name)
+		} else if n != nil {
+			names = append(names, n.Name)
+		}
+	}
+	return names
+}
+
+// replicasOf returns the nodes of a group. The caller must not change the result.
+func (c *Client) replicasOf(id mq.GroupID) []mq.NodeID {
+	if g := c.Meta.View().Group(id); g != nil {
+		return g.Replicas
+	}
+	return nil
+}
+
+// ReaderInfo describes a cursor.
+type ReaderInfo struct {
+	Queue  mq.QueueID
+	Conn   uint64 // 0 for an operator
+	Name   string
+	Offset uint64 // the next to be read
+}
+
+// Readers lists this node's cursors.
+func (c *Client) Readers() []ReaderInfo {
+	c.mu.Lock()
+	all := make([]ReaderInfo, 0, len(c.cursors))
+	for r := range c.cursors {
+		all = append(all, ReaderInfo{Queue: r.queue.ID, Conn: r.conn, Name: r.spec.Name, Offset: r.next.Load()})
+	}
+	c.mu.Unlock()
+	slices.SortFunc(all, func(a, b ReaderInfo) int {
+		return cmp.Or(cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Conn, b.Conn), cmp.Compare(a.Name, b.Name))
+	})
+	return all
+}

@@ -1,0 +1,202 @@
+package streamclient
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+
+	"warren/broker/stream/streamlog"
+	"warren/mq"
+	"warren/mq/chunk"
+	"warren/mq/chunk/convert"
+)
+
+// readBytes is the largest size of one read. A larger chunk takes several.
+const readBytes = 256 << 10
+
+// cursor implements mq.StreamCursor.
+type cursor struct {
+	*shared
+	client *Client
+	conn   uint64
+	spec   mq.StreamReadSpec
+	start  uint64
+	next   atomic.Uint64 // the first offset that Next has neither returned nor skipped
+	closed bool
+	choice
+	pacing
+	reservation
+
+	target   streamlog.Target   // of a seek
+	placed   bool               // at and expected are valid
+	at       streamlog.Position // of the first byte of unread
+	expected uint64             // the first offset of the chunk there
+	buf      []byte             // from the pool
+	bufBytes int                // the size that was requested for buf
+	unread   []byte             // the end of buf; all from one replica
+}
+
+func (c *cursor) Start() uint64 { return c.start }
+
+// Rewind makes Next continue with the chunk of an offset.
+func (c *cursor) Rewind(offset uint64) {
+	c.discard()
+	c.placed, c.lacks = false, 0
+	c.next.Store(offset)
+}
+
+func (c *cursor) Close() {
+	if c.closed {
+		return
+	}
+	c.closed = true
+	c.discard()
+	c.client.mu.Lock()
+	delete(c.client.cursors, c)
+	c.client.cursorCount.Store(int64(len(c.client.cursors)))
+	c.client.mu.Unlock()
+	c.client.release(c.shared)
+}
+
+// discard frees the buffer and its reservation. Its unread bytes will be read again.
+func (c *cursor) discard() {
+	c.setBuffer(nil, 0)
+	c.client.Account.Release(int64(c.reserved))
+	c.reserved, c.idleFor = 0, 0
+}
+
+func (c *cursor) setBuffer(buf []byte, size int) {
+	if c.buf != nil {
+		c.client.Peers.Buffers().Put(c.buf)
+	}
+	c.buf, c.unread, c.bufBytes = buf, buf, size
+}
+
+func (c *cursor) Next(ctx context.Context) (chunk.Chunk, error) { return c.nextChunk(ctx, false) }
+
+// NextToUnpack is Next that also reserves the memory which unpacking the chunk needs.
+func (c *cursor) NextToUnpack(ctx context.Context) (chunk.Chunk, error) {
+	return c.nextChunk(ctx, true)
+}
+
+func (c *cursor) nextChunk(ctx context.Context, unpacks bool) (chunk.Chunk, error) {
+	for c.exists.Err() == nil {
+		next, err := c.take(unpacks)
+		switch {
+		case err == nil && next.Matches(c.spec.Filter):
+			return next, nil
+		case err == nil:
+			continue
+		case errors.Is(err, chunk.ErrShort), errors.Is(err, errNoSpace):
+			err = c.retry(ctx, c.fill)
+		default:
+			c.source().verify(c.at.Segment)
+			c.placed = false
+			err = c.fail(ctx, fmt.Errorf("%s at byte %d: %w", c.at.Segment.FileName(), c.at.Byte, err))
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return nil, c.notFound()
+}
+
+// take checks and removes the first chunk of the buffer.
+func (c *cursor) take(unpacks bool) (chunk.Chunk, error) {
+	next, rest, err := chunk.Parse(c.unread)
+	if err != nil {
+		return nil, err
+	}
+	h := next.Header()
+	if h.First != c.expected {
+		return nil, fmt.Errorf("%w: found offset %d instead of %d", chunk.ErrDamaged, h.First, c.expected)
+	}
+	if unpacks && next.Matches(c.spec.Filter) {
+		if err := c.tryReserve(c.bufBytes + convert.UnpackBytes(next)); err != nil {
+			return nil, err
+		}
+	}
+	c.unread, c.expected, c.failures, c.took, c.lacks = rest, h.Next(), 0, true, 0
+	c.at.Byte += int64(len(next))
+	c.next.Store(h.Next())
+	return next, nil
+}
+
+// seek finds the chunk of the next offset, or the first chunk if retention has removed that one.
+func (c *cursor) seek(ctx context.Context) error {
+	c.target.Offset = c.next.Load()
+	at, first, err := c.source().seek(ctx, c.target)
+	if err == nil {
+		c.at, c.expected, c.placed = at, first, true
+	}
+	return err
+}
+
+// fill reads more bytes. Replicas write whole chunks, so it waits only with an empty buffer, which it frees.
+func (c *cursor) fill(ctx context.Context) error {
+	if len(c.unread) == 0 || c.shouldYield() {
+		c.discard()
+		c.preferLocal()
+	}
+	if err := c.pace(ctx); err != nil {
+		return err
+	}
+	if !c.placed {
+		if err := c.seek(ctx); err != nil {
+			return err
+		}
+	}
+	if c.took = false; c.lacks == 0 {
+		c.readSize = c.client.fairReadSize()
+	}
+	if err := c.awaitSpace(ctx); err != nil {
+		return err
+	}
+	from := c.at
+	from.Byte += int64(len(c.unread))
+	err := c.source().read(ctx, from, c)
+	if errors.Is(err, errNoSpace) {
+		return nil // the next fill waits
+	}
+	if err != nil {
+		c.lacks = 0
+	}
+	switch {
+	case errors.Is(err, streamlog.ErrSeek):
+		c.discard()
+		c.placed = false
+		return nil
+	case errors.Is(err, errIdle) && len(c.unread) > 0:
+		c.source().verify(c.at.Segment)
+		return fmt.Errorf("%w: the replica ends inside a chunk", chunk.ErrDamaged)
+	}
+	return err
+}
+
+// extend appends n bytes to the buffer, and returns them for the caller to fill.
+func (c *cursor) extend(n int) ([]byte, error) {
+	if kept := len(c.unread); cap(c.unread)-kept < n {
+		size := kept + n
+		if h, err := chunk.ParseHeader(c.unread); err == nil && h.Size() > size {
+			size = h.Size() + max(n, c.readSize) // a large chunk is copied once
+		}
+		if err := c.tryReserve(size); err != nil {
+			return nil, err
+		}
+		c.setBuffer(append(c.client.Peers.Buffers().Get(size), c.unread...), size)
+	}
+	if c.unpaced += n; n < c.readSize {
+		c.unpaced = 0
+	}
+	c.unread = c.unread[:len(c.unread)+n]
+	return c.unread[len(c.unread)-n:], nil
+}
+
+// preferredSize is the size of the next read: more than readSize for the rest of a large chunk.
+func (c *cursor) preferredSize() int {
+	if h, err := chunk.ParseHeader(c.unread); err == nil {
+		return min(max(h.Size()-len(c.unread), c.readSize), readBytes)
+	}
+	return c.readSize
+}

@@ -1,0 +1,137 @@
+package streamclient
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"warren/broker/peer"
+	"warren/broker/stream/streamlog"
+	"warren/fsm/meta"
+	"warren/internal/fields"
+	"warren/mq"
+	"warren/mq/chunk"
+)
+
+// A peer.CallStreamRead is: u8 operation | group | stream | arguments. Its response is: u8 status | results.
+const (
+	opExtent = 1 // -> first | next | time of the last chunk
+	opSeek   = 2 // offset | time -> position | first offset of its chunk
+	opPoll   = 3 // position -> bytes that remain | up to pollBytes
+	opRead   = 4 // position -> bytes that remain | up to readBytes
+	opVerify = 5 // position
+
+	statusOK   = 0
+	statusIdle = 1
+	statusSeek = 2
+)
+
+// Any number of cursors may be woken by one chunk, so a poll returns little. The rest is fetched by
+// reads, of which each node has few in flight. These bound the memory at the serving node, and the
+// bytes that are ahead of other frames on the lane.
+const (
+	pollBytes    = 8 << 10
+	transfersMax = 8
+)
+
+// remote is another node's replica.
+type remote struct {
+	client *Client
+	queue  *meta.Queue
+	node   mq.NodeID
+	more   bool // the last response has left bytes behind
+}
+
+func (r *remote) request(op byte) []byte {
+	return fields.AppendUint(fields.AppendUint([]byte{op}, uint64(r.queue.Group)), uint64(r.queue.ID))
+}
+
+// call returns the results of a request.
+func (r *remote) call(ctx context.Context, request []byte, wait time.Duration) (*fields.Reader, error) {
+	ctx, cancel := context.WithTimeout(ctx, wait+answerTime)
+	defer cancel()
+	response, err := r.client.Peers.Ask(ctx, r.node, peer.CallStreamRead, request)
+	if err != nil {
+		return nil, err
+	}
+	p := new(fields.Read(response))
+	switch p.Byte() {
+	case statusOK:
+		return p, p.Err()
+	case statusIdle:
+		return nil, errIdle
+	case statusSeek:
+		return nil, streamlog.ErrSeek
+	}
+	return nil, peer.ErrFrame
+}
+
+func (r *remote) extent(ctx context.Context) (streamlog.Extent, error) {
+	p, err := r.call(ctx, r.request(opExtent), 0)
+	if err != nil {
+		return streamlog.Extent{}, err
+	}
+	return streamlog.Extent{First: p.Uint(), Next: p.Uint(), LastMs: p.Int()}, p.Err()
+}
+
+func (r *remote) seek(ctx context.Context, t streamlog.Target) (streamlog.Position, uint64, error) {
+	p, err := r.call(ctx, fields.AppendInt(fields.AppendUint(r.request(opSeek), t.Offset), t.TimeMs), pollTime)
+	if err != nil {
+		return streamlog.Position{}, 0, err
+	}
+	return readPosition(p, r.queue.ID), p.Uint(), p.Err()
+}
+
+func (r *remote) read(ctx context.Context, at streamlog.Position, into buffer) error {
+	op := byte(opPoll)
+	if r.more {
+		transfers := r.client.transfersFrom(r.node)
+		select {
+		case transfers <- struct{}{}:
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(pollTime + answerTime): // the node may be silent
+			return context.DeadlineExceeded
+		}
+		defer func() { <-transfers }()
+		op, r.more = opRead, false
+	}
+	p, err := r.call(ctx, appendPosition(r.request(op), at), pollTime)
+	if err != nil {
+		return err
+	}
+	r.more = p.Uint() > 0
+	data := p.Rest()
+	if len(data) == 0 {
+		return cmp.Or(p.Err(), peer.ErrFrame)
+	}
+	b, err := into.extend(len(data))
+	copy(b, data)
+	return err
+}
+
+func (r *remote) verify(id chunk.SegmentID) {
+	to, request := *r, appendPosition(r.request(opVerify), streamlog.Position{Segment: id})
+	go func() { _, _ = to.call(context.Background(), request, 0) }() // if it is lost, the next reader reports the chunk
+}
+
+func (c *Client) transfersFrom(node mq.NodeID) chan struct{} {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.transfers[node] == nil {
+		c.transfers[node] = make(chan struct{}, transfersMax)
+	}
+	return c.transfers[node]
+}
+
+func appendPosition(b []byte, at streamlog.Position) []byte {
+	for _, v := range [...]uint64{at.Segment.First, at.Segment.Term, at.Segment.Index, uint64(at.Byte)} {
+		b = fields.AppendUint(b, v)
+	}
+	return b
+}
+
+func readPosition(p *fields.Reader, id mq.QueueID) streamlog.Position {
+	segment := chunk.SegmentID{Stream: uint64(id), First: p.Uint(), Term: p.Uint(), Index: p.Uint()}
+	return streamlog.Position{Segment: segment, Byte: int64(p.UpTo(1 << 62))}
+}

@@ -1,0 +1,94 @@
+package streamclient
+
+import (
+	"context"
+	"errors"
+
+	"warren/broker/stream/streamlog"
+	"warren/fsm/meta"
+	"warren/mq/chunk"
+)
+
+// errIdle means that a replica has had nothing new for pollTime.
+var errIdle = errors.New("the replica has no new chunk")
+
+// source is one replica of a stream. seek and read return errIdle at its end.
+type source interface {
+	extent(ctx context.Context) (streamlog.Extent, error)
+	// seek returns the position and the first offset of a target's chunk.
+	seek(ctx context.Context, t streamlog.Target) (streamlog.Position, uint64, error)
+	// read extends a buffer by up to readBytes. It returns streamlog.ErrSeek at the end of a segment.
+	read(ctx context.Context, at streamlog.Position, into buffer) error
+	// verify makes the replica check a segment in the background.
+	verify(chunk.SegmentID)
+}
+
+// buffer provides memory once there are bytes to read.
+type buffer interface {
+	// extend returns errNoSpace if the node's account is full.
+	extend(n int) ([]byte, error)
+	preferredSize() int
+}
+
+// local is this node's replica.
+type local struct {
+	client *Client
+	queue  *meta.Queue
+}
+
+func (l local) replica() *streamlog.Replica { return l.client.Replicas(l.queue.Group) }
+
+func (l local) extent(context.Context) (streamlog.Extent, error) {
+	r := l.replica()
+	if r == nil {
+		return streamlog.Extent{}, streamlog.ErrClosed
+	}
+	return r.Extent(l.queue.ID), nil
+}
+
+func (l local) seek(ctx context.Context, t streamlog.Target) (at streamlog.Position, first uint64, err error) {
+	r := l.replica()
+	if r == nil {
+		return at, 0, streamlog.ErrClosed
+	}
+	ctx, cancel := context.WithTimeout(ctx, pollTime)
+	defer cancel()
+	at, h, err := r.Seek(ctx, l.queue.ID, t)
+	return at, h.First, idleIfLate(err)
+}
+
+func (l local) read(ctx context.Context, at streamlog.Position, into buffer) error {
+	r := l.replica()
+	if r == nil {
+		return streamlog.ErrClosed
+	}
+	ctx, cancel := context.WithTimeout(ctx, pollTime)
+	defer cancel()
+	available, err := r.Await(ctx, at)
+	if err != nil {
+		return idleIfLate(err)
+	}
+	b, err := into.extend(int(min(available, int64(into.preferredSize()))))
+	if err != nil {
+		return err
+	}
+	return readFull(ctx, r, at, b)
+}
+
+func (l local) verify(id chunk.SegmentID) { l.client.server.verify(l.replica(), id) }
+
+// readFull reads bytes that Await has reported.
+func readFull(ctx context.Context, r *streamlog.Replica, at streamlog.Position, b []byte) error {
+	n, err := r.ReadAt(ctx, at, b)
+	if err == nil && n < len(b) { // a snapshot has replaced the files
+		return streamlog.ErrSeek
+	}
+	return err
+}
+
+func idleIfLate(err error) error {
+	if errors.Is(err, context.DeadlineExceeded) {
+		return errIdle
+	}
+	return err
+}

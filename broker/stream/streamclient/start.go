@@ -1,0 +1,85 @@
+package streamclient
+
+import (
+	"context"
+
+	"warren/broker/stream/streamlog"
+	"warren/mq"
+)
+
+// Resolve implements mq.Stream.
+func (s *Stream) Resolve(ctx context.Context, start mq.StreamStart) (uint64, error) {
+	c, err := s.openCursor(ctx, mq.StreamReadSpec{Start: start})
+	if err != nil {
+		return 0, err
+	}
+	defer c.Close()
+	return c.start, nil
+}
+
+// Read implements mq.Stream.
+func (s *Stream) Read(ctx context.Context, spec mq.StreamReadSpec) (mq.StreamCursor, error) {
+	c, err := s.openCursor(ctx, spec)
+	if err != nil {
+		return nil, err
+	}
+	s.client.mu.Lock()
+	defer s.client.mu.Unlock()
+	s.client.cursors[c] = struct{}{}
+	s.client.cursorCount.Store(int64(len(s.client.cursors)))
+	return c, nil
+}
+
+func (s *Stream) openCursor(ctx context.Context, spec mq.StreamReadSpec) (c *cursor, err error) {
+	if err := s.admit(ctx, mq.StreamRead); err != nil {
+		return nil, err
+	}
+	c = &cursor{client: s.client, shared: s.client.acquire(s.queue), conn: s.user.Conn, spec: spec}
+	c.chooseFirst()
+	if c.start, err = s.resolve(ctx, c, spec.Start); err != nil {
+		c.Close()
+		return nil, s.client.Peers.Explain(ctx, s.queue.Group, err)
+	}
+	c.next.Store(c.start)
+	return c, nil
+}
+
+// resolve returns the offset of a start. A replica's answer is enough for a start that the replica
+// has. Only the leader knows the end of the stream.
+func (s *Stream) resolve(ctx context.Context, c *cursor, start mq.StreamStart) (uint64, error) {
+	if start.Kind != mq.StartNext && start.Kind != mq.StartLast {
+		var has streamlog.Extent
+		err := c.retry(ctx, func(ctx context.Context) (err error) { has, err = c.source().extent(ctx); return err })
+		switch {
+		case err != nil:
+			return 0, err
+		case start.Kind == mq.StartFirst:
+			return has.First, nil
+		case start.Kind == mq.StartOffset && start.Offset <= has.Next:
+			return max(start.Offset, has.First), nil
+		case start.Kind == mq.StartTime && has.First < has.Next && start.TimeMs <= has.LastMs:
+			return c.seekTime(ctx, start.TimeMs)
+		}
+	}
+	r, err := s.ask(ctx, "")
+	switch stats := r.Stats; {
+	case err != nil:
+		return 0, err
+	case stats.First == stats.Next:
+	case start.Kind == mq.StartLast:
+		return stats.LastChunk, nil
+	case start.Kind == mq.StartOffset:
+		return min(max(start.Offset, stats.First), stats.Next), nil
+	case start.Kind == mq.StartTime && start.TimeMs <= stats.LastMs:
+		return c.seekTime(ctx, start.TimeMs)
+	}
+	return r.Stats.Next, nil
+}
+
+// seekTime moves the cursor to the first chunk that is not older than a time, and returns its offset.
+func (c *cursor) seekTime(ctx context.Context, timeMs int64) (uint64, error) {
+	c.target.TimeMs = timeMs
+	err := c.retry(ctx, c.seek)
+	c.target.TimeMs = 0
+	return c.expected, err
+}

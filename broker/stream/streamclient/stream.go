@@ -1,0 +1,166 @@
+package streamclient
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+
+	"warren/broker/outbox"
+	"warren/broker/peer"
+	"warren/broker/stream/streamlog"
+	"warren/broker/topology"
+	"warren/fsm/queue"
+	"warren/fsm/stream"
+	"warren/internal/fields"
+	"warren/mq"
+)
+
+// User is the session that has opened a stream. The zero value is an operator.
+type User struct {
+	Conn   uint64
+	Access *topology.Access
+	// Touch records an outbox for Flush, which sends the batches that the session has gathered.
+	Touch func(*outbox.Sender)
+	Flush func()
+}
+
+// Stream implements mq.Stream.
+type Stream struct {
+	*shared
+	client  *Client
+	user    User
+	life    context.Context // ends with the stream, and at Close
+	cancel  context.CancelFunc
+	closing sync.Once
+
+	failed atomic.Bool // an Append has failed
+	chain  outbox.Chain
+	sender *mq.Sender    // set by Fence
+	readAt atomic.Uint64 // the log index at the last StoredOffset; see Track
+}
+
+var errClosed = errors.New("the stream's handle is closed")
+
+// Done implements mq.Stream.
+func (s *Stream) Done() <-chan struct{} { return s.life.Done() }
+
+// Close implements mq.Stream. Cursors stay open.
+func (s *Stream) Close() {
+	s.closing.Do(func() {
+		s.cancel()
+		s.client.release(s.shared)
+	})
+}
+
+// ended returns the reason why the handle is unusable, or nil.
+func (s *Stream) ended() error {
+	switch {
+	case s.life.Err() == nil:
+		return nil
+	case s.client.Meta.View().QueueByID(s.queue.ID) == nil:
+		return s.notFound()
+	}
+	return errClosed
+}
+
+// admit checks the handle and a permission of its user.
+func (s *Stream) admit(ctx context.Context, access mq.StreamAccess) error {
+	if err := s.ended(); err != nil {
+		return err
+	}
+	return s.client.Permit(ctx, s.user, s.queue.Name, access)
+}
+
+// Permit checks a user's permission for the name of a stream.
+func (c *Client) Permit(ctx context.Context, u User, name string, access mq.StreamAccess) error {
+	if u.Access == nil {
+		return nil
+	}
+	now, err := c.Meta.Leased(ctx)
+	if err != nil {
+		return err
+	}
+	if access == mq.StreamWrite {
+		return u.Access.Write(now, topology.QueueResource, name)
+	}
+	return u.Access.Read(now, topology.QueueResource, name)
+}
+
+// ask queries the leader, once it has applied all that this node has sent.
+func (s *Stream) ask(ctx context.Context, name string) (streamlog.Response, error) {
+	if err := s.client.Outboxes.AwaitResults(ctx, s.queue.Group); err != nil {
+		return streamlog.Response{}, err
+	}
+	request := streamlog.Query{Name: name}.Append(fields.AppendUint(nil, uint64(s.queue.ID)))
+	response, err := s.client.Peers.CallLeader(ctx, peer.CallStream, s.queue.Group, request)
+	if err != nil {
+		return streamlog.Response{}, err
+	}
+	return streamlog.ParseResponse(response)
+}
+
+func (s *Stream) query(ctx context.Context, access mq.StreamAccess, name string) (streamlog.Response, error) {
+	if err := s.admit(ctx, access); err != nil {
+		return streamlog.Response{}, err
+	}
+	return s.ask(ctx, name)
+}
+
+// Sequence implements mq.Stream.
+func (s *Stream) Sequence(ctx context.Context, reference string) (uint64, bool, error) {
+	r, err := s.query(ctx, mq.StreamWrite, reference)
+	if err == nil && reference != "" && !r.HasSequence && r.Stats.Next == r.Imported.Next { // a restore could still add it
+		if err = s.fenceRestores(ctx); err == nil {
+			r, err = s.ask(ctx, reference)
+		}
+	}
+	return r.Sequence, r.HasSequence, err
+}
+
+// StoredOffset implements mq.Stream.
+func (s *Stream) StoredOffset(ctx context.Context, name string) (uint64, bool, error) {
+	r, err := s.query(ctx, mq.StreamRead, name)
+	if err == nil {
+		s.readAt.Store(r.Applied)
+	}
+	return r.Offset, r.HasOffset, err
+}
+
+// Stats implements mq.Stream.
+func (s *Stream) Stats(ctx context.Context) (mq.StreamStats, error) {
+	r, err := s.query(ctx, mq.StreamRead, "")
+	return r.Stats, err
+}
+
+// StoreOffset implements mq.Stream. Alarms do not block it, as they do not block acknowledgements.
+func (s *Stream) StoreOffset(ctx context.Context, name string, offset uint64) error {
+	if err := s.admit(ctx, mq.StreamRead); err != nil {
+		return err
+	}
+	err := s.store(name, stream.StoreOffset(name, offset), func(o *outbox.Sender, m *outbox.Message) error { return o.Enqueue(ctx, m, outbox.Waiter{}) })
+	return s.client.Peers.Explain(ctx, s.queue.Group, err)
+}
+
+func (s *Stream) store(name string, command mq.Content, put func(*outbox.Sender, *outbox.Message) error) error {
+	if err := checkName(name); err != nil {
+		return err
+	}
+	o, err := s.client.Outboxes.Open(s.queue.Group)
+	if err != nil {
+		return err
+	}
+	defer o.Flush()
+	return put(o, s.message(command))
+}
+
+func (s *Stream) message(command mq.Content) *outbox.Message {
+	return &outbox.Message{Queues: []mq.QueueID{s.queue.ID}, Flags: queue.StreamCommand | queue.Persistent, Content: command}
+}
+
+func checkName(name string) error {
+	if len(name) > mq.StreamNameBytesMax {
+		return mq.Errorf(mq.PreconditionFailed, "the name has %d bytes; the maximum is %d", len(name), mq.StreamNameBytesMax)
+	}
+	return nil
+}

@@ -1,0 +1,233 @@
+package arguments
+
+import (
+	"fmt"
+	"strconv"
+
+	"warren/broker/topology/exchange"
+	"warren/fsm/meta"
+	"warren/fsm/queue"
+	"warren/mq"
+)
+
+// What a declaration of an exchange or a binding must look like for the
+// exchange's type. The texts are RabbitMQ's and show values as it does, which
+// is as Erlang does.
+
+// CheckExchangeType refuses types that cannot be routed by. RabbitMQ answers
+// 406 since 4.0; the connection lives.
+func CheckExchangeType(kind string) error {
+	if exchange.Known(kind) || InternalQueue(kind) != meta.ClientQueue {
+		return nil
+	}
+	if kind == "" {
+		return invalid("invalid exchange type ''")
+	}
+	return invalid("unknown exchange type '%s'", kind)
+}
+
+func invalid(format string, args ...any) error {
+	return mq.Errorf(mq.PreconditionFailed, format, args...)
+}
+
+// CheckBinding checks a new binding of an exchange. q is the queue that it
+// leads to, nil for an exchange.
+func CheckBinding(x *meta.Exchange, b *meta.Binding, q *meta.Queue) error {
+	switch RoutedAs(x) {
+	case "topic":
+		return checkTopicKey(b.Key)
+	case "headers":
+		return checkHeadersMatch(b.Args)
+	case "x-consistent-hash":
+		return checkWeight(b.Key)
+	case "x-local-random":
+		return checkLocal(b.Key, q)
+	}
+	return nil
+}
+
+func checkTopicKey(key string) error {
+	if n := exchange.CountHashes(key); n > exchange.HashesMax {
+		return invalid("Topic binding key '%s' uses %d '#' wildcards, at most %d are allowed", key, n, exchange.HashesMax)
+	}
+	return nil
+}
+
+func checkHeadersMatch(args mq.Table) error {
+	v, ok := args.Get("x-match")
+	if !ok {
+		return nil
+	}
+	s, ok := v.(string)
+	if !ok {
+		return invalid("Invalid x-match field type %s (value %v); expected longstr", meta.TypeName(v), v)
+	}
+	switch s {
+	case "all", "any", "all-with-x", "any-with-x":
+		return nil
+	}
+	return invalid("Invalid x-match field value <<%q>>; expected all, any, all-with-x, or any-with-x", s)
+}
+
+// checkWeight checks the key of a binding to an x-consistent-hash exchange.
+func checkWeight(key string) error {
+	weight, err := strconv.Atoi(key)
+	switch {
+	case err != nil && !isWhole(key):
+		return invalid("The binding key must be an integer: <<%q>>", key)
+	case weight < 1: // also of one that is too small for an int
+		return invalid("The binding key must be greater than 0")
+	case weight > exchange.WeightMax:
+		return invalid("The binding key must not exceed %d", exchange.WeightMax)
+	}
+	return nil
+}
+
+// isWhole reports whether s is a whole number, of any size.
+func isWhole(s string) bool {
+	if s != "" && (s[0] == '+' || s[0] == '-') {
+		s = s[1:]
+	}
+	for _, d := range s {
+		if d < '0' || d > '9' {
+			return false
+		}
+	}
+	return s != ""
+}
+
+// checkLocal checks a binding to an x-local-random exchange: to a queue, which
+// RabbitMQ wants to live on one node. Here a queue that was not asked to be a
+// quorum queue will do.
+func checkLocal(key string, q *meta.Queue) error {
+	if key != "" {
+		return invalid("Non empty binding '%s' key not permitted", key)
+	}
+	if q == nil {
+		return invalid("Destination not found")
+	}
+	if kind, _ := q.Args.String("x-queue-type"); kind == "quorum" || kind == "stream" {
+		return invalid("Queue type %s not valid for this exchange type", fmt.Sprintf("rabbit_%s_queue", kind))
+	}
+	return nil
+}
+
+// CheckExchange checks the arguments of a new exchange, whose type is known.
+func CheckExchange(x *meta.Exchange) error {
+	if err := checkInternalQueue(x.Type, x.Args); err != nil {
+		return err
+	}
+	if x.Type == exchange.FederationUpstream {
+		return checkMaxHops(x.Args)
+	}
+	if RoutedAs(x) != "x-consistent-hash" {
+		return nil
+	}
+	for _, key := range [...]string{"hash-header", "hash-property"} {
+		v, ok := x.Args.Get(key)
+		if _, isString := v.(string); ok && !isString { // RabbitMQ answers an internal error
+			return invalid("invalid type '%s' for arg '%s' in exchange '%s' in vhost '%s'", meta.TypeName(v), key, x.Name, x.VHost)
+		}
+	}
+	_, byHeader := x.Args.Get("hash-header")
+	property, byProperty := x.Args.String("hash-property")
+	switch {
+	case byHeader && byProperty:
+		return invalid("hash-header and hash-property are mutually exclusive")
+	case byProperty && !exchange.CanHash(property):
+		return invalid("Unsupported property: %s", property)
+	}
+	return nil
+}
+
+// checkInternalQueue checks the arguments of an exchange that keeps messages.
+func checkInternalQueue(kind string, args mq.Table) error {
+	switch kind {
+	case DelayedExchange:
+		inner, ok := args.String(DelayedType)
+		if !ok || inner == exchange.FederationUpstream || InternalQueue(inner) != meta.ClientQueue { // one queue of its own is what an exchange can have
+			return mq.Errorf(mq.PreconditionFailed, "Invalid argument, '%s' must be an existing exchange type", DelayedType)
+		}
+		return CheckExchangeType(inner)
+	case DedupExchange:
+		return checkDedup(args)
+	case HistoryExchange:
+		v, ok := args.Get(HistoryLength)
+		if !ok {
+			return nil
+		}
+		if n, ok := mq.Int(v); !ok || n <= 0 {
+			if s, ok := v.(string); ok {
+				v = fmt.Sprintf("<<%q>>", s) // as Erlang, and so RabbitMQ, shows it
+			}
+			return mq.Errorf(mq.PreconditionFailed, "Invalid argument %v, '%s' must be a positive integer", v, HistoryLength)
+		}
+	}
+	return nil
+}
+
+// InternalQueue is what an exchange of a type keeps.
+func InternalQueue(kind string) meta.Role {
+	switch kind {
+	case DelayedExchange:
+		return meta.KeepsDelayed
+	case HistoryExchange:
+		return meta.KeepsRecent
+	case DedupExchange:
+		return meta.KeepsSeen
+	}
+	return meta.ClientQueue
+}
+
+// RoutedAs is the type that an exchange routes by.
+func RoutedAs(x *meta.Exchange) string {
+	switch x.Type {
+	case DelayedExchange:
+		kind, _ := x.Args.String(DelayedType)
+		return kind
+	case HistoryExchange, DedupExchange:
+		return "fanout"
+	}
+	return x.Type
+}
+
+// checkDedup checks the arguments of an exchange that filters duplicates.
+func checkDedup(args mq.Table) error {
+	size, _ := args.Get(CacheSize)
+	if n, ok := number(size); !ok || n <= 0 || n > queue.KeysMax {
+		return mq.Errorf(mq.PreconditionFailed, "Missing or invalid argument, '%s' must be an integer from 1 to %d", CacheSize, queue.KeysMax)
+	}
+	if v, ok := args.Get(CacheTTL); ok {
+		if n, ok := number(v); !ok || n <= 0 {
+			return mq.Errorf(mq.PreconditionFailed, "Invalid argument, '%s' must be an integer greater than 0", CacheTTL)
+		}
+	}
+	if v, ok := args.Get(CachePersists); ok && v != "memory" && v != "disk" {
+		return mq.Errorf(mq.PreconditionFailed, "Invalid argument, '%s' must be either 'memory' or 'disk'", CachePersists)
+	}
+	return nil
+}
+
+// DedupCache is how many messages an exchange that filters duplicates remembers, and
+// for how long one with these headers: for good if TTLMs is not positive.
+func DedupCache(x *meta.Exchange, headers mq.Table) (messages uint32, ttlMs int64) {
+	size, _ := x.Args.Get(CacheSize)
+	n, _ := number(size)
+	ttl, ok := headers.Get(CacheTTL)
+	if !ok {
+		ttl, _ = x.Args.Get(CacheTTL)
+	}
+	if ms, ok := number(ttl); ok {
+		ttlMs = ms
+	}
+	return uint32(min(max(n, 1), queue.KeysMax)), ttlMs
+}
+
+// number is a whole number, also one that is written as a string.
+func number(v any) (int64, bool) {
+	if s, ok := v.(string); ok {
+		n, err := strconv.ParseInt(s, 10, 64)
+		return n, err == nil
+	}
+	return mq.Int(v)
+}
