@@ -43,7 +43,7 @@ type Broker struct {
 	*session.Home
 	*queueclient.Client
 	*alarm.Table
-	*exchangestats.Counters
+	*exchangestats.ExchangeCounters
 	slog      *slog.Logger
 	nowMs     func() int64
 	limits    tuning.Limits
@@ -118,7 +118,7 @@ func New(lane peer.Lane, o Options) *Broker {
 		Pacer: catchup.NewPacer(catchup.Contention(b.appliedEntries)),
 	})
 	b.transit = &handover.Transit{Account: o.Budget.Account(budget.Handovers), LowOnMemory: b.Alarms.LowOnMemory}
-	b.Client, b.Table, b.Counters = b.Queues, b.Alarms, b.Exchanges
+	b.Client, b.Table, b.ExchangeCounters = b.Queues, b.Alarms, b.Exchanges
 	b.operator = topology.Operator{Catalog: b.meta, Queues: b.Queues, Placement: b.Placer, Incarnation: b.peers.IncarnationID, VHosts: o.VHosts}
 	b.mover, b.inbox = move.New(b, o.Limits), deadletter.New(b)
 	b.captures = backup.NewServer(b.capture, b.peers.Lent, o.Limits)

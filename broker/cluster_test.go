@@ -210,7 +210,7 @@ type testLog struct {
 	group   mq.GroupID
 
 	mu      sync.Mutex
-	entries []grouplog.Entry
+	entries []grouplog.LogEntry
 	term    uint64
 	leader  mq.NodeID
 	applied map[mq.NodeID]int
@@ -272,7 +272,7 @@ func (s testReplica) commit(entry []byte, done func(any, error)) {
 		done(nil, errors.New("not the leader"))
 		return
 	}
-	l.entries = append(l.entries, grouplog.Entry{Index: uint64(len(l.entries) + 1), Term: l.term, Data: entry})
+	l.entries = append(l.entries, grouplog.LogEntry{Index: uint64(len(l.entries) + 1), Term: l.term, Data: entry})
 	var mine any
 	for _, n := range l.cluster.nodes {
 		if n.dead() || l.lags[n.id] {
@@ -300,7 +300,7 @@ func (l *testLog) catchUp(n *testNode) (result any) {
 			e := l.entries[at]
 			e.Data = n.pooled(e.Data)
 			e.Memory = n.buffers.Share(e.Data)
-			n.Shard(l.group).Apply([]grouplog.Entry{e})
+			n.Shard(l.group).Apply([]grouplog.LogEntry{e})
 			e.Memory.Release()
 		}
 	}

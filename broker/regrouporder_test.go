@@ -165,7 +165,7 @@ func TestAPublishDoesNotOvertakeAnAckThatWasKeptDuringAMove(t *testing.T) {
 }
 
 // takeMissed returns the entries that a lagging node has not applied, and counts them as applied.
-func (h *testCluster) takeMissed(g mq.GroupID, n *testNode) []grouplog.Entry {
+func (h *testCluster) takeMissed(g mq.GroupID, n *testNode) []grouplog.LogEntry {
 	l := h.groups[g]
 	l.mu.Lock()
 	defer l.mu.Unlock()

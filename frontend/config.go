@@ -26,7 +26,7 @@ type Config struct {
 	MaxMessageBytes int64 // of a body; 16 MiB
 	ConsumerMax     int   // consumers of one channel; no limit
 	TxMessageMax    int   // publishes of one transaction, which the protocol counts; no limit
-	Entrance        entrance.Limits
+	Entrance        entrance.AcceptLimits
 	Socket          Socket
 	// Spool takes the output of clients that do not read; none. A listener that adds layers such as TLS must
 	// have Spool.Listener below them.

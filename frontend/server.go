@@ -35,11 +35,11 @@ type Server struct {
 	nextID  atomic.Uint64
 	alarm   atomic.Pointer[string]   // why publishers are blocked, or nil
 	drain   atomic.Pointer[mq.Error] // why clients are refused, or nil
-	door    entrance.Door
+	door    entrance.AcceptLimiter
 	dropLog dropLog
-	wheel   wheel.Wheel     // runs heartbeats
-	spare   *budget.Account // see spareBytes
-	txLoads *budget.Account // see txLoadBytes
+	wheel   wheel.TimerWheel // runs heartbeats
+	spare   *budget.Account  // see spareBytes
+	txLoads *budget.Account  // see txLoadBytes
 
 	mu    sync.Mutex         // guards the next two
 	conns map[string][]*Conn // past the handshake, by name
@@ -108,7 +108,7 @@ func (s *Server) ServeConn(ctx context.Context, nc net.Conn, p Protocol) {
 	peer := awaitPeer(ctx, nc, deadline)
 	address, limits := entrance.AddressOf(peer), config.Entrance
 	if _, internal := nc.(Internal); internal {
-		limits = entrance.Limits{}
+		limits = entrance.AcceptLimits{}
 	}
 	if reason := s.door.Enter(address, limits, time.Now()); reason != "" {
 		s.refuse(peer, reason)

@@ -97,7 +97,7 @@ func wrapWebAMQP(c *Config, ln net.Listener) net.Listener {
 func (n *Node) frontendConfig(c *Config) frontend.Config {
 	return frontend.Config{
 		Version: Version, MaxMessageBytes: int64(c.MaxMessageBytes), HandshakeTimeout: c.HandshakeTimeout, Socket: c.Socket, Spool: n.spool, Budget: n.alarm.Budget,
-		Entrance:    entrance.Limits{PerAddress: c.AddressConnectionMax, PerSecond: c.ConnectionRate},
+		Entrance:    entrance.AcceptLimits{PerAddress: c.AddressConnectionMax, PerSecond: c.ConnectionRate},
 		ConsumerMax: c.ConsumerMax, TxMessageMax: c.TxMessageMax, Stamps: c.Stamps, Node: c.Name,
 		Mechanisms: c.Mechanisms, CertificateUser: c.Certificates.Of, Audit: n.audit.Note, Observe: n.events.Observe,
 	}

@@ -102,7 +102,7 @@ func (m *Replica) ask(lane peer.Lane, count, each int) {
 func (m *Replica) commit(t *testing.T, log *slowLog, index uint64) int {
 	t.Helper()
 	e := <-log.waiting
-	result := m.Apply([]grouplog.Entry{{Index: index, Term: 1, Data: e.entry}})[0]
+	result := m.Apply([]grouplog.LogEntry{{Index: index, Term: 1, Data: e.entry}})[0]
 	e.done(result, nil)
 	synctest.Wait()
 	return len(result.(committed).results)

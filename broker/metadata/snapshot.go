@@ -17,9 +17,9 @@ func (v viewSnapshot) WriteTo(w io.Writer) (int64, error) {
 
 func (v viewSnapshot) Release() {}
 
-// Snapshot captures the metadata, unless they are damaged: what is wrong must
+// LogSnapshot captures the metadata, unless they are damaged: what is wrong must
 // not outlive the log that could put it right.
-func (m *Replica) Snapshot() (grouplog.Snapshot, error) {
+func (m *Replica) Snapshot() (grouplog.LogSnapshot, error) {
 	if err := m.Damaged(); err != nil {
 		return nil, err
 	}

@@ -38,9 +38,9 @@ type consumer struct {
 	prefetch  uint32                        // spec.Prefetch, until Resize
 	credit    uint32                        // its share of the channel's limit: spec.Credit, until Resize
 	unacked   ordered.Map[mq.Seq, struct{}] // delivered, and not settled by its client
-	pending   inbound.Queue                 // behind a body that is being fetched
+	pending   inbound.InboundQueue          // behind a body that is being fetched
 	receiving chan struct{}                 // closed when the goroutine that empties pending ends; nil if there is none
-	unread    inbound.Count                 // pending, or in the sink and not yet written to the socket
+	unread    inbound.InboundCount          // pending, or in the sink and not yet written to the socket
 	latest    dispatch.Latest
 	endedAt   uint64 // the metadata index at which it began to end
 	attached  bool   // a leader has accepted it, so the next one must
@@ -79,7 +79,7 @@ func (c *consumer) deliver(d mq.Delivery, term uint64) bool {
 	switch {
 	case !accepted:
 	case waits:
-		c.pending.Add(inbound.New(d, nil, nil))
+		c.pending.Add(inbound.NewInboundDelivery(d, nil, nil))
 	case !c.spec.NoAck:
 		c.unacked.Set(d.Seq, struct{}{})
 	}
@@ -107,7 +107,7 @@ func (c *consumer) deliverRef(d mq.Delivery, term uint64, body *peer.Body) bool 
 	if !c.acceptLocked(&d, term, body.Size()) {
 		return false
 	}
-	c.pending.Add(inbound.New(d, body, h.peers))
+	c.pending.Add(inbound.NewInboundDelivery(d, body, h.peers))
 	if c.receiving == nil {
 		c.receiving = make(chan struct{})
 		go h.tracker.receivePending(c)
@@ -145,7 +145,7 @@ func (c *consumer) passToSink(d mq.Delivery) {
 }
 
 // nextPending returns the first pending delivery. If it returns nil, the receiving goroutine must end.
-func (c *consumer) nextPending() *inbound.Delivery {
+func (c *consumer) nextPending() *inbound.InboundDelivery {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.pending.Len() == 0 {

@@ -70,7 +70,7 @@ func (t *tracker) recallLocked(c *consumer, seqs []mq.Seq) {
 	c.passing.Lock()
 	defer c.passing.Unlock()
 	c.mu.Lock()
-	dropped := c.pending.Drop(func(d *inbound.Delivery) bool {
+	dropped := c.pending.Drop(func(d *inbound.InboundDelivery) bool {
 		_, found := slices.BinarySearch(seqs, d.Seq)
 		return found
 	})

@@ -117,7 +117,7 @@ func (t *tracker) receivePending(c *consumer) {
 }
 
 // passPending passes the first pending delivery to the sink, unless it was dropped. Only then is it held.
-func (t *tracker) passPending(c *consumer, d *inbound.Delivery) {
+func (t *tracker) passPending(c *consumer, d *inbound.InboundDelivery) {
 	t.resuming.RLock()
 	defer t.resuming.RUnlock()
 	c.passing.Lock()
@@ -140,13 +140,13 @@ func (t *tracker) passPending(c *consumer, d *inbound.Delivery) {
 
 // abandonPending handles a failed fetch. It returns the message and all behind it, which would
 // otherwise overtake it. Without ack only this message is lost, as it would be with a connection.
-func (t *tracker) abandonPending(c *consumer, d *inbound.Delivery, err error) {
+func (t *tracker) abandonPending(c *consumer, d *inbound.InboundDelivery, err error) {
 	t.resuming.RLock()
 	defer t.resuming.RUnlock()
 	c.mu.Lock()
-	var dropped []*inbound.Delivery
+	var dropped []*inbound.InboundDelivery
 	if c.pending.First() == d {
-		dropped = c.pending.Drop(func(x *inbound.Delivery) bool { return x == d || !c.spec.NoAck })
+		dropped = c.pending.Drop(func(x *inbound.InboundDelivery) bool { return x == d || !c.spec.NoAck })
 	}
 	c.mu.Unlock()
 	if len(dropped) == 0 {
@@ -172,7 +172,7 @@ func (t *tracker) stopReceiving(c *consumer, end bool) {
 }
 
 // returnDroppedLocked returns deliveries that were pending, unless they were sent without ack.
-func (t *tracker) returnDroppedLocked(c *consumer, dropped []*inbound.Delivery) {
+func (t *tracker) returnDroppedLocked(c *consumer, dropped []*inbound.InboundDelivery) {
 	k, ok := t.peers.Leader(c.group())
 	if !ok || len(dropped) == 0 || c.spec.NoAck {
 		return // the next resume does not list them
@@ -186,7 +186,7 @@ func (t *tracker) returnDroppedLocked(c *consumer, dropped []*inbound.Delivery) 
 }
 
 // creditDroppedLocked returns the link credit of deliveries that did not reach the sink.
-func (t *tracker) creditDroppedLocked(c *consumer, dropped []*inbound.Delivery) {
+func (t *tracker) creditDroppedLocked(c *consumer, dropped []*inbound.InboundDelivery) {
 	bytes := 0
 	for _, d := range dropped {
 		bytes += d.Bytes()

@@ -37,7 +37,7 @@ type Home struct {
 	Queues    *queueclient.Client
 	Placer    *Placer
 	Forwarder *forward.Forwarder
-	Exchanges *exchangestats.Counters
+	Exchanges *exchangestats.ExchangeCounters
 	Replies   *directreply.Hub
 	Tails     *tail.Hub
 	Streams   *streamclient.Client
@@ -49,10 +49,10 @@ type Home struct {
 	tracker   *tracker
 	unrouted  *unroutedSet
 	detacher  *detacher
-	tracer    *firehose.Tracer
+	tracer    *firehose.FirehoseTracer
 	replays   *budget.Account // the histories that are being replayed
 	router    *route.Router
-	passwords *password.Checker
+	passwords *password.PasswordChecker
 
 	peers          *peer.Peers
 	meta           *metadata.Replica
@@ -92,14 +92,14 @@ type Rules struct {
 
 // New returns a Home without clients.
 func New(peers *peer.Peers, m *metadata.Replica, o Options) *Home {
-	h := &Home{peers: peers, meta: m, slog: o.Log, nowMs: o.NowMs, passwords: password.New(o.NowMs)}
+	h := &Home{peers: peers, meta: m, slog: o.Log, nowMs: o.NowMs, passwords: password.NewPasswordChecker(o.NowMs)}
 	h.rules.Store(&o.Rules)
 	h.sessions = &registry{peers: peers, meta: m, slog: o.Log, byConn: map[uint64]*Session{}, counts: map[scope]int64{}}
 	h.consumers = &consumers{byID: map[mq.ConsumerID]*consumer{}, byGroup: index[mq.GroupID]{}, byQueue: index[mq.QueueID]{}}
 	h.tracker = &tracker{peers: peers, meta: m, slog: o.Log, consumers: h.consumers, resumes: map[mq.GroupID]uint64{}}
 	h.Outboxes = outbox.NewSet(peers, m, o.Limits, o.Budget.Account(budget.Outboxes), &h.tracker.resuming)
 	h.unrouted = newUnroutedSet(o.Budget.Account(budget.Outboxes))
-	h.Alarms, h.Exchanges, h.Replies = alarm.New(peers), exchangestats.New(), directreply.New(peers, m.View, o.Log, o.Limits)
+	h.Alarms, h.Exchanges, h.Replies = alarm.New(peers), exchangestats.NewExchangeCounters(), directreply.New(peers, m.View, o.Log, o.Limits)
 	h.Queues = queueclient.New(peers, m, h.Outboxes, h.Alarms, o.NowMs, h.tracker.keptReturns.has)
 	h.detacher = &detacher{queues: h.Queues, outboxes: h.Outboxes, slog: o.Log, closed: h.sessions.isClosed}
 	h.tracker.outboxes, h.tracker.detacher = h.Outboxes, h.detacher
@@ -112,7 +112,7 @@ func New(peers *peer.Peers, m *metadata.Replica, o Options) *Home {
 	})
 	h.Tails = tail.New(o.NowMs)
 	h.Forwarder = forward.New(h.router, h.Outboxes, h.Tails, m.View, o.NowMs, h.sessions.isClosed)
-	h.tracer = &firehose.Tracer{
+	h.tracer = &firehose.FirehoseTracer{
 		View: m.View, NodeName: h.nodeName, Forwarder: h.Forwarder, Log: o.Log,
 		Account: o.Budget.Account(budget.Handovers), LowOnMemory: h.Alarms.LowOnMemory,
 	}

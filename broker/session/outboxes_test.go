@@ -51,7 +51,7 @@ func TestOutboxNotCreatedForIncarnationThatEndsMeanwhile(t *testing.T) {
 		h.tracker.resuming.RUnlock()
 		runtime.Gosched()
 	}
-	m.Apply([]grouplog.Entry{{Index: 1, Term: 1, Data: meta.AppendEntry(nil, 1, 0)}}) // a View without run 1
+	m.Apply([]grouplog.LogEntry{{Index: 1, Term: 1, Data: meta.AppendEntry(nil, 1, 0)}}) // a View without run 1
 	h.Changed(meta.IncarnationEnded{Incarnation: 1})
 	h.tracker.resuming.RUnlock()
 	if err := <-made; !errors.Is(err, peer.ErrGroupGone) {

@@ -12,7 +12,7 @@ import (
 
 func TestAStateThatTheLogHasNotMadeDoesNotGoIntoASnapshot(t *testing.T) {
 	s := newTwin(t)
-	s.Apply([]grouplog.Entry{{Index: 1, Term: 1, Data: queue.AppendReserve(queue.AppendEntry(nil, 1, 1), 5, 10)}})
+	s.Apply([]grouplog.LogEntry{{Index: 1, Term: 1, Data: queue.AppendReserve(queue.AppendEntry(nil, 1, 1), 5, 10)}})
 	if _, err := s.Snapshot(); err != nil {
 		t.Fatal(err)
 	}

@@ -23,7 +23,7 @@ type logWriter struct {
 	state   *queue.State
 	bodies  map[bodyKey]body
 	origins map[uint32]*queue.Origin
-	entries []grouplog.Entry
+	entries []grouplog.LogEntry
 }
 
 type bodyKey struct {
@@ -63,7 +63,7 @@ func (w *logWriter) seq(id mq.QueueID) mq.Seq {
 
 // next writes one entry. Indexes are left out, as those of Raft's own entries
 // are.
-func (w *logWriter) next() grouplog.Entry {
+func (w *logWriter) next() grouplog.LogEntry {
 	if w.index++; w.oneIn(50) {
 		w.index += uint64(w.rng.IntN(1500))
 		w.term++
@@ -80,7 +80,7 @@ func (w *logWriter) next() grouplog.Entry {
 	if w.oneIn(60) {
 		b = queue.AppendDelete(b, w.queue()) // the last: see part.last
 	}
-	e := grouplog.Entry{Index: w.index, Term: w.term, Data: b}
+	e := grouplog.LogEntry{Index: w.index, Term: w.term, Data: b}
 	w.apply(e)
 	w.entries = append(w.entries, e)
 	return e
@@ -187,7 +187,7 @@ func (w *logWriter) content() []byte {
 }
 
 // apply takes the entry over into what replicas have to come to.
-func (w *logWriter) apply(e grouplog.Entry) {
+func (w *logWriter) apply(e grouplog.LogEntry) {
 	var fx queue.Effects
 	if err := w.state.Apply(e.Term, e.Data, &fx); err != nil {
 		w.t.Fatalf("entry %d: %v", e.Index, err)

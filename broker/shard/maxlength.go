@@ -18,9 +18,9 @@ type lengthLimits struct {
 }
 
 type queueLength struct {
-	sizes    *bodysize.Table // nil if the queue has no limit in bytes
-	admitted admitted        // and not applied yet; kept only if the queue refuses
-	capacity capacity        // scratch of decideRefusals
+	sizes    *bodysize.BodySizes // nil if the queue has no limit in bytes
+	admitted admitted            // and not applied yet; kept only if the queue refuses
+	capacity capacity            // scratch of decideRefusals
 }
 
 // BodySense selects the data that leaders need about messages on disk.
@@ -39,7 +39,7 @@ func (ll *lengthLimits) trackSizes(q *ledQueue) {
 	if q.length.sizes != nil {
 		return
 	}
-	w := bodysize.New()
+	w := bodysize.NewBodySizes()
 	for _, seq := range q.d.HeldSeqs() {
 		w.Hold(seq, true)
 	}

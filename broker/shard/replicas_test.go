@@ -62,7 +62,7 @@ func (w *twin) save(entries int) {
 }
 
 // load takes over a snapshot and the log after it.
-func (w *twin) load(snapshot []byte, after []grouplog.Entry) {
+func (w *twin) load(snapshot []byte, after []grouplog.LogEntry) {
 	if snapshot != nil {
 		if err := w.Restore(bytes.NewReader(snapshot)); err != nil {
 			w.t.Fatal(err)
@@ -108,7 +108,7 @@ func TestReplicasOfOneLogAgreeAtEveryIndexInStateAndBodies(t *testing.T) {
 				e := log.next()
 				hash, digest := log.state.Hash(), log.state.Digest()
 				for i, w := range twins {
-					w.Apply([]grouplog.Entry{e})
+					w.Apply([]grouplog.LogEntry{e})
 					if h, d := w.came(); h != hash || d != digest {
 						t.Fatalf("entry %d: replica %d has come to %x, %x; want %x, %x", e.Index, i, h, d, hash, digest)
 					}

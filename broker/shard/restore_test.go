@@ -76,7 +76,7 @@ func (r *bareShard) drop(q mq.QueueID, first, last mq.Seq) {
 }
 
 func (r *bareShard) apply(entry []byte) {
-	r.Apply([]grouplog.Entry{{Index: r.applied + 1, Term: 1, Data: entry}})
+	r.Apply([]grouplog.LogEntry{{Index: r.applied + 1, Term: 1, Data: entry}})
 }
 
 // save takes a snapshot, and returns its id.

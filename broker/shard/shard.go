@@ -53,8 +53,8 @@ type Replica struct {
 	digests consistency.Digests
 
 	// Owned by Apply.
-	entry     grouplog.Entry // that is being applied
-	batchTerm uint64         // of the last entry of its batch
+	entry     grouplog.LogEntry // that is being applied
+	batchTerm uint64            // of the last entry of its batch
 	fx        queue.Effects
 	targets   []segment.Target
 }
@@ -78,7 +78,7 @@ type core struct {
 	browsers chan struct{}      // a semaphore for the browse requests that are reading messages
 
 	mu     sync.Mutex // held for one batch of entries or one frame, never over I/O
-	log    grouplog.Log
+	log    grouplog.GroupLog
 	state  *queue.State
 	bodies *segment.Store
 	stats  Stats
@@ -135,7 +135,7 @@ func (s *Replica) StartLocal(term uint64) {
 }
 
 // Start gives the shard its log. Entries may be applied before it.
-func (s *Replica) Start(log grouplog.Log) {
+func (s *Replica) Start(log grouplog.GroupLog) {
 	s.mu.Lock()
 	s.log = log
 	s.mu.Unlock()
@@ -144,7 +144,7 @@ func (s *Replica) Start(log grouplog.Log) {
 
 // Apply applies committed entries. Every replica reaches the same state; the leader also sends the results
 // of batches, and dispatches.
-func (s *Replica) Apply(batch []grouplog.Entry) {
+func (s *Replica) Apply(batch []grouplog.LogEntry) {
 	if len(batch) == 0 {
 		return
 	}
@@ -181,7 +181,7 @@ func (s *Replica) Apply(batch []grouplog.Entry) {
 		s.countStagedLocked(s.state.StagedBytes())
 	}
 	clear(s.fx.Enqueued) // it would keep the last message alive
-	s.entry = grouplog.Entry{}
+	s.entry = grouplog.LogEntry{}
 	s.respondLocked()
 }
 
@@ -325,7 +325,7 @@ type localLog struct {
 func (l *localLog) Propose(entry []byte, done func(result any, err error)) {
 	l.index++
 	memory := l.shard.buffers.Share(entry)
-	l.shard.Apply([]grouplog.Entry{{Index: l.index, Term: l.term, Data: entry, Memory: memory}})
+	l.shard.Apply([]grouplog.LogEntry{{Index: l.index, Term: l.term, Data: entry, Memory: memory}})
 	memory.Release()
 	done(nil, nil)
 }

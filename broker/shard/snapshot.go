@@ -45,8 +45,8 @@ func (s *Replica) BodyBytes() int64 {
 	return s.bodies.Total()
 }
 
-// Snapshot captures the shard as it is now.
-func (s *Replica) Snapshot() (grouplog.Snapshot, error) {
+// LogSnapshot captures the shard as it is now.
+func (s *Replica) Snapshot() (grouplog.LogSnapshot, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err := s.checkStateLocked(); err != nil {

@@ -34,7 +34,7 @@ func (s *Replica) attachStreams(streams *streamlog.Replica) {
 
 // applyStreamsLocked runs before the results of an entry are sent, so that a request which follows a
 // confirm finds the message in the state.
-func (s *Replica) applyStreamsLocked(e *grouplog.Entry) {
+func (s *Replica) applyStreamsLocked(e *grouplog.LogEntry) {
 	s.streams.Apply(stream.LogEntry{Term: e.Term, Index: e.Index, NowMs: queue.EntryTime(e.Data)}, &s.fx)
 }
 
@@ -80,7 +80,7 @@ type capturedStreams struct {
 	shard   *Replica
 }
 
-func (s *Replica) captureStreamsLocked() (grouplog.Snapshot, error) {
+func (s *Replica) captureStreamsLocked() (grouplog.LogSnapshot, error) {
 	streams, err := s.streams.Capture()
 	if err != nil {
 		return nil, err

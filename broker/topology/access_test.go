@@ -12,7 +12,7 @@ import (
 
 func TestLoginTellsNothingButRefused(t *testing.T) {
 	f := newTopo(t)
-	local, passwords := []string{"guest"}, password.New(func() int64 { return 0 })
+	local, passwords := []string{"guest"}, password.NewPasswordChecker(func() int64 { return 0 })
 	for _, c := range []struct {
 		mq.Credentials
 		ok bool

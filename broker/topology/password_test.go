@@ -70,7 +70,7 @@ func TestAPasswordThatChangesWhileItIsComparedIsWrong(t *testing.T) {
 		}
 		do(meta.UserAdd{Name: "ann", PasswordHash: p.Hash, Algorithm: p.Algorithm})
 		ctx := waiting{t.Context(), func() { do(change) }}
-		_, err := Login(ctx, f.catalog, password.New(func() int64 { return 0 }), mq.Credentials{Mechanism: "PLAIN", User: "ann", Password: "a"}, nil)
+		_, err := Login(ctx, f.catalog, password.NewPasswordChecker(func() int64 { return 0 }), mq.Credentials{Mechanism: "PLAIN", User: "ann", Password: "a"}, nil)
 		if (err == nil) != (name == "nothing changed") {
 			t.Errorf("%s: %v", name, err)
 		}

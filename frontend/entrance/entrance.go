@@ -11,14 +11,14 @@ import (
 	"time"
 )
 
-// Limits are the limits of a Door; 0 means no limit.
-type Limits struct {
+// AcceptLimits are the limits of a Door; 0 means no limit.
+type AcceptLimits struct {
 	PerAddress int // connections that one address has
 	PerSecond  int // connections that begin in a second
 }
 
-// Door counts the connections of each address, and limits the rate of new ones.
-type Door struct {
+// AcceptLimiter counts the connections of each address, and limits the rate of new ones.
+type AcceptLimiter struct {
 	mu     sync.Mutex
 	inside map[netip.Addr]int // connections
 	// tokens is a token bucket of new connections. Its rate and its size are Limits.PerSecond.
@@ -28,11 +28,11 @@ type Door struct {
 	suppressed int       // refusals since then
 }
 
-// logInterval is the shortest time between two refusals in the log.
-const logInterval = 10 * time.Second
+// refusalLogInterval is the shortest time between two refusals in the log.
+const refusalLogInterval = 10 * time.Second
 
 // Enter counts a new connection, or returns the reason to refuse it.
-func (d *Door) Enter(a netip.Addr, l Limits, now time.Time) (refusal string) {
+func (d *AcceptLimiter) Enter(a netip.Addr, l AcceptLimits, now time.Time) (refusal string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if most := l.PerAddress; most > 0 && d.inside[a] >= most {
@@ -54,7 +54,7 @@ func (d *Door) Enter(a netip.Addr, l Limits, now time.Time) (refusal string) {
 }
 
 // Leave reverses a successful Enter.
-func (d *Door) Leave(a netip.Addr) {
+func (d *AcceptLimiter) Leave(a netip.Addr) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.inside[a]--; d.inside[a] == 0 {
@@ -63,10 +63,10 @@ func (d *Door) Leave(a netip.Addr) {
 }
 
 // LogRefusal logs a refusal at a limited rate, because refused clients retry.
-func (d *Door) LogRefusal(log *slog.Logger, peer net.Addr, refusal string, now time.Time) {
+func (d *AcceptLimiter) LogRefusal(log *slog.Logger, peer net.Addr, refusal string, now time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if now.Sub(d.logged) < logInterval {
+	if now.Sub(d.logged) < refusalLogInterval {
 		d.suppressed++
 		return
 	}

@@ -11,8 +11,8 @@ import (
 )
 
 func TestAddressLimitAffectsOnlyThatAddress(t *testing.T) {
-	var d Door
-	l := Limits{PerAddress: 2}
+	var d AcceptLimiter
+	l := AcceptLimits{PerAddress: 2}
 	ann, bob := netip.MustParseAddr("203.0.113.1"), netip.MustParseAddr("203.0.113.2")
 	now := time.Now()
 	for range l.PerAddress {
@@ -39,8 +39,8 @@ func TestAddressLimitAffectsOnlyThatAddress(t *testing.T) {
 }
 
 func TestRateLimit(t *testing.T) {
-	var d Door
-	l := Limits{PerSecond: 10}
+	var d AcceptLimiter
+	l := AcceptLimits{PerSecond: 10}
 	begin := time.Now()
 	came := func(at time.Duration) (n int) {
 		for range 50 {
@@ -63,7 +63,7 @@ func TestRateLimit(t *testing.T) {
 func TestRefusalLogIsRateLimited(t *testing.T) {
 	var out bytes.Buffer
 	log := slog.New(slog.NewTextHandler(&out, nil))
-	var d Door
+	var d AcceptLimiter
 	now := time.Now()
 	for i := range 1000 {
 		d.LogRefusal(log, &net.TCPAddr{}, "too many", now.Add(time.Duration(i)*20*time.Millisecond))

@@ -13,17 +13,17 @@ import (
 // slotTime is the longest delay of a callback.
 const slotTime = 250 * time.Millisecond
 
-// Wheel runs callbacks. The zero value is ready to use, and an empty Wheel has no running timer.
-type Wheel struct {
+// TimerWheel runs callbacks. The zero value is ready to use, and an empty Wheel has no running timer.
+type TimerWheel struct {
 	mu    sync.Mutex // guards all below
 	begin time.Time  // slots are counted from here
-	slots map[int64]map[*Entry]struct{}
+	slots map[int64]map[*WheelEntry]struct{}
 	timer *time.Timer
 	set   int64 // the slot that the timer is set to
 }
 
-// Entry is a recurring callback.
-type Entry struct {
+// WheelEntry is a recurring callback.
+type WheelEntry struct {
 	callback func(now time.Time) (next time.Time)
 	slot     int64
 	removed  bool
@@ -31,12 +31,12 @@ type Entry struct {
 
 // Add schedules a callback, which returns the time of its next call. It must not block, and its
 // calls never overlap.
-func (w *Wheel) Add(at time.Time, callback func(now time.Time) (next time.Time)) *Entry {
-	e := &Entry{callback: callback}
+func (w *TimerWheel) Add(at time.Time, callback func(now time.Time) (next time.Time)) *WheelEntry {
+	e := &WheelEntry{callback: callback}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.timer == nil {
-		w.begin, w.slots, w.set = time.Now(), map[int64]map[*Entry]struct{}{}, math.MaxInt64
+		w.begin, w.slots, w.set = time.Now(), map[int64]map[*WheelEntry]struct{}{}, math.MaxInt64
 		w.timer = time.AfterFunc(math.MaxInt64, w.runDue)
 	}
 	w.scheduleLocked(e, at)
@@ -44,7 +44,7 @@ func (w *Wheel) Add(at time.Time, callback func(now time.Time) (next time.Time))
 }
 
 // Remove stops the calls of an entry. A call that is already due may still run.
-func (w *Wheel) Remove(e *Entry) {
+func (w *TimerWheel) Remove(e *WheelEntry) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	e.removed = true
@@ -55,10 +55,10 @@ func (w *Wheel) Remove(e *Entry) {
 }
 
 // scheduleLocked puts an entry into the first slot that ends at or after a time.
-func (w *Wheel) scheduleLocked(e *Entry, at time.Time) {
+func (w *TimerWheel) scheduleLocked(e *WheelEntry, at time.Time) {
 	e.slot = int64((at.Sub(w.begin) + slotTime - 1) / slotTime)
 	if w.slots[e.slot] == nil {
-		w.slots[e.slot] = map[*Entry]struct{}{}
+		w.slots[e.slot] = map[*WheelEntry]struct{}{}
 	}
 	w.slots[e.slot][e] = struct{}{}
 	if e.slot < w.set {
@@ -67,12 +67,12 @@ func (w *Wheel) scheduleLocked(e *Entry, at time.Time) {
 	}
 }
 
-func (w *Wheel) end(slot int64) time.Time { return w.begin.Add(time.Duration(slot) * slotTime) }
+func (w *TimerWheel) end(slot int64) time.Time { return w.begin.Add(time.Duration(slot) * slotTime) }
 
 // runDue runs the callbacks that are due.
-func (w *Wheel) runDue() {
+func (w *TimerWheel) runDue() {
 	now := time.Now()
-	var due []*Entry
+	var due []*WheelEntry
 	w.mu.Lock()
 	w.set = math.MaxInt64
 	for slot, all := range w.slots {

@@ -33,10 +33,10 @@ func (m metadataMachine) Apply(batch []raftgroup.Entry) []any { return m.Replica
 // Snapshot captures the metadata.
 func (m metadataMachine) Snapshot() (raftgroup.Snapshot, error) { return m.Replica.Snapshot() }
 
-func entries(batch []raftgroup.Entry) []grouplog.Entry {
-	out := make([]grouplog.Entry, len(batch))
+func entries(batch []raftgroup.Entry) []grouplog.LogEntry {
+	out := make([]grouplog.LogEntry, len(batch))
 	for i, e := range batch {
-		out[i] = grouplog.Entry{Index: e.Index, Term: e.Term, Data: e.Data, Memory: e.Memory}
+		out[i] = grouplog.LogEntry{Index: e.Index, Term: e.Term, Data: e.Data, Memory: e.Memory}
 	}
 	return out
 }

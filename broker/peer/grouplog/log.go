@@ -11,8 +11,8 @@ import (
 	"warren/internal/buffer"
 )
 
-// Log is what a shard proposes its entries to.
-type Log interface {
+// GroupLog is what a shard proposes its entries to.
+type GroupLog interface {
 	// Propose may block for a moment. done runs once for each call, in the
 	// order of the calls, after Apply has seen the entry if there is no error.
 	// An error means: unknown whether it was committed.
@@ -23,16 +23,16 @@ type Log interface {
 	TransferTo(ctx context.Context, node string) error
 }
 
-// Entry is a committed entry of a log.
-type Entry struct {
+// LogEntry is a committed entry of a log.
+type LogEntry struct {
 	Index, Term uint64
 	Data        []byte
 	// Memory, if set, is where Data lie. It is used again after Apply: whoever keeps any of Data holds it.
 	Memory *buffer.Shared
 }
 
-// Snapshot is a state captured in a moment and written at leisure.
-type Snapshot interface {
+// LogSnapshot is a state captured in a moment and written at leisure.
+type LogSnapshot interface {
 	io.WriterTo
 	Release()
 }

@@ -11,8 +11,8 @@ import (
 	"warren/mq"
 )
 
-// Delivery is a message whose body may have to be fetched.
-type Delivery struct {
+// InboundDelivery is a message whose body may have to be fetched.
+type InboundDelivery struct {
 	mq.Delivery
 	Body *peer.Body // nil if the content came in the frame
 
@@ -21,9 +21,9 @@ type Delivery struct {
 	cancel context.CancelFunc
 }
 
-// New returns a Delivery. body may be nil.
-func New(d mq.Delivery, body *peer.Body, peers *peer.Peers) *Delivery {
-	in := &Delivery{Delivery: d, Body: body, peers: peers}
+// NewInboundDelivery returns a Delivery. body may be nil.
+func NewInboundDelivery(d mq.Delivery, body *peer.Body, peers *peer.Peers) *InboundDelivery {
+	in := &InboundDelivery{Delivery: d, Body: body, peers: peers}
 	if body != nil {
 		in.ctx, in.cancel = context.WithCancel(context.Background())
 	}
@@ -31,7 +31,7 @@ func New(d mq.Delivery, body *peer.Body, peers *peer.Peers) *Delivery {
 }
 
 // Bytes is the message's size for link credit.
-func (d *Delivery) Bytes() int {
+func (d *InboundDelivery) Bytes() int {
 	if d.Body != nil {
 		return d.Body.Size()
 	}
@@ -40,7 +40,7 @@ func (d *Delivery) Bytes() int {
 
 // Fetch completes the content when the node has memory for it, and then calls pass, which should give
 // the delivery to its sink.
-func (d *Delivery) Fetch(pass func()) error {
+func (d *InboundDelivery) Fetch(pass func()) error {
 	if d.Body == nil {
 		pass()
 		return nil
@@ -53,27 +53,27 @@ func (d *Delivery) Fetch(pass func()) error {
 }
 
 // Discard cancels the fetch and releases the body.
-func (d *Delivery) Discard() {
+func (d *InboundDelivery) Discard() {
 	if d.Body != nil {
 		d.cancel()
 		d.peers.Release(d.Body)
 	}
 }
 
-// Queue holds one consumer's deliveries in order. Link credit bounds it.
-type Queue struct {
-	line   []*Delivery
-	pinned *Delivery // the first one, while the sink gets it: it stays, so that none overtakes it
+// InboundQueue holds one consumer's deliveries in order. Link credit bounds it.
+type InboundQueue struct {
+	line   []*InboundDelivery
+	pinned *InboundDelivery // the first one, while the sink gets it: it stays, so that none overtakes it
 }
 
 // Len is the number of deliveries.
-func (q *Queue) Len() int { return len(q.line) }
+func (q *InboundQueue) Len() int { return len(q.line) }
 
 // Add appends a delivery.
-func (q *Queue) Add(d *Delivery) { q.line = append(q.line, d) }
+func (q *InboundQueue) Add(d *InboundDelivery) { q.line = append(q.line, d) }
 
 // First returns the next delivery, or nil.
-func (q *Queue) First() *Delivery {
+func (q *InboundQueue) First() *InboundDelivery {
 	if len(q.line) == 0 {
 		return nil
 	}
@@ -81,10 +81,10 @@ func (q *Queue) First() *Delivery {
 }
 
 // PinFirst protects the first delivery from Drop.
-func (q *Queue) PinFirst() { q.pinned = q.line[0] }
+func (q *InboundQueue) PinFirst() { q.pinned = q.line[0] }
 
 // Shift removes the first delivery.
-func (q *Queue) Shift() *Delivery {
+func (q *InboundQueue) Shift() *InboundDelivery {
 	d := q.line[0]
 	q.line[0], q.pinned = nil, nil
 	if q.line = q.line[1:]; len(q.line) == 0 {
@@ -94,8 +94,8 @@ func (q *Queue) Shift() *Delivery {
 }
 
 // Drop removes and discards the deliveries that match. A nil match selects all.
-func (q *Queue) Drop(match func(*Delivery) bool) (dropped []*Delivery) {
-	q.line = slices.DeleteFunc(q.line, func(d *Delivery) bool {
+func (q *InboundQueue) Drop(match func(*InboundDelivery) bool) (dropped []*InboundDelivery) {
+	q.line = slices.DeleteFunc(q.line, func(d *InboundDelivery) bool {
 		if d == q.pinned || match != nil && !match(d) {
 			return false
 		}
@@ -106,17 +106,17 @@ func (q *Queue) Drop(match func(*Delivery) bool) (dropped []*Delivery) {
 	return dropped
 }
 
-// Count counts the messages that a client's socket has yet to take.
-type Count struct{ Messages, Bytes int }
+// InboundCount counts the messages that a client's socket has yet to take.
+type InboundCount struct{ Messages, Bytes int }
 
 // Add counts one message.
-func (c *Count) Add(bytes int) {
+func (c *InboundCount) Add(bytes int) {
 	c.Messages++
 	c.Bytes += bytes
 }
 
 // Sub removes messages that were written or dropped.
-func (c *Count) Sub(messages, bytes int) {
+func (c *InboundCount) Sub(messages, bytes int) {
 	c.Messages, c.Bytes = max(0, c.Messages-messages), max(0, c.Bytes-bytes)
 	if c.Messages == 0 {
 		c.Bytes = 0

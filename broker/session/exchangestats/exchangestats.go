@@ -12,8 +12,8 @@ import (
 	"warren/fsm/meta"
 )
 
-// Stats are the counts of one exchange.
-type Stats struct {
+// ExchangeStats are the counts of one exchange.
+type ExchangeStats struct {
 	VHost, Name       string
 	In                uint64 // messages
 	Out               uint64 // copies of them for queues
@@ -21,55 +21,57 @@ type Stats struct {
 	First             bool   // EachExchange has not returned this exchange before
 }
 
-type name struct{ vhost, exchange string }
+type exchangeKey struct{ vhost, exchange string }
 
-type counter struct {
+type exchangeCounter struct {
 	in, out           atomic.Uint64
 	dropped, returned atomic.Uint64
 	removed           atomic.Bool // from its Counters
 	listed            bool        // by EachExchange; guarded by Counters.mu
 }
 
-// Counters holds the counts of a node.
-type Counters struct {
+// ExchangeCounters holds the counts of a node.
+type ExchangeCounters struct {
 	mu     sync.Mutex
-	byName map[name]*counter
+	byName map[exchangeKey]*exchangeCounter
 }
 
-// New returns empty Counters.
-func New() *Counters { return &Counters{byName: map[name]*counter{}} }
+// NewExchangeCounters returns empty Counters.
+func NewExchangeCounters() *ExchangeCounters {
+	return &ExchangeCounters{byName: map[exchangeKey]*exchangeCounter{}}
+}
 
-func (cs *Counters) get(n name) *counter {
+func (cs *ExchangeCounters) get(n exchangeKey) *exchangeCounter {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	if cs.byName[n] == nil {
-		cs.byName[n] = &counter{}
+		cs.byName[n] = &exchangeCounter{}
 	}
 	return cs.byName[n]
 }
 
 // ExchangeStats returns the counts of one exchange.
-func (cs *Counters) ExchangeStats(vhost, exchange string) (in, out uint64) {
+func (cs *ExchangeCounters) ExchangeStats(vhost, exchange string) (in, out uint64) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	if c := cs.byName[name{vhost, exchange}]; c != nil {
+	if c := cs.byName[exchangeKey{vhost, exchange}]; c != nil {
 		in, out = c.in.Load(), c.out.Load()
 	}
 	return in, out
 }
 
 // ExchangeUnroutable returns the counts of one exchange's unroutable messages.
-func (cs *Counters) ExchangeUnroutable(vhost, exchange string) (dropped, returned uint64) {
+func (cs *ExchangeCounters) ExchangeUnroutable(vhost, exchange string) (dropped, returned uint64) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	if c := cs.byName[name{vhost, exchange}]; c != nil {
+	if c := cs.byName[exchangeKey{vhost, exchange}]; c != nil {
 		dropped, returned = c.dropped.Load(), c.returned.Load()
 	}
 	return dropped, returned
 }
 
 // EachExchange returns the counts of the exchanges that exist in v, and removes all others.
-func (cs *Counters) EachExchange(v *meta.View) (all []Stats) {
+func (cs *ExchangeCounters) EachExchange(v *meta.View) (all []ExchangeStats) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	for n, c := range cs.byName {
@@ -78,7 +80,7 @@ func (cs *Counters) EachExchange(v *meta.View) (all []Stats) {
 			c.removed.Store(true)
 			continue
 		}
-		all = append(all, Stats{
+		all = append(all, ExchangeStats{
 			VHost: n.vhost, Name: n.exchange, In: c.in.Load(), Out: c.out.Load(), Dropped: c.dropped.Load(), Returned: c.returned.Load(), First: !c.listed,
 		})
 		c.listed = true
@@ -86,16 +88,16 @@ func (cs *Counters) EachExchange(v *meta.View) (all []Stats) {
 	return all
 }
 
-// cacheMax is how many exchanges a Cache remembers.
-const cacheMax = 64
+// exchangeCacheMax is how many exchanges a Cache remembers.
+const exchangeCacheMax = 64
 
-// Cache lets one session count without a lock. Most clients publish to few exchanges.
-type Cache struct {
-	known atomic.Pointer[map[string]*counter] // by exchange; the map is immutable
+// ExchangeCounterCache lets one session count without a lock. Most clients publish to few exchanges.
+type ExchangeCounterCache struct {
+	known atomic.Pointer[map[string]*exchangeCounter] // by exchange; the map is immutable
 }
 
 // Names returns the exchanges that the Cache remembers, sorted. It does not delay Count.
-func (k *Cache) Names() []string {
+func (k *ExchangeCounterCache) Names() []string {
 	if known := k.known.Load(); known != nil {
 		return slices.Sorted(maps.Keys(*known))
 	}
@@ -103,17 +105,17 @@ func (k *Cache) Names() []string {
 }
 
 // Count adds a routed message to cs. All calls on a Cache name the same vhost.
-func (k *Cache) Count(cs *Counters, vhost string, exchange []byte, to []route.Target) {
-	var c *counter
+func (k *ExchangeCounterCache) Count(cs *ExchangeCounters, vhost string, exchange []byte, to []route.Target) {
+	var c *exchangeCounter
 	known := k.known.Load()
 	if known != nil {
 		c = (*known)[string(exchange)]
 	}
 	if c == nil || c.removed.Load() {
-		n := name{vhost, string(exchange)}
+		n := exchangeKey{vhost, string(exchange)}
 		c = cs.get(n)
-		next := map[string]*counter{}
-		if known != nil && len(*known) < cacheMax {
+		next := map[string]*exchangeCounter{}
+		if known != nil && len(*known) < exchangeCacheMax {
 			maps.Copy(next, *known)
 		}
 		next[n.exchange] = c
@@ -131,7 +133,7 @@ func (k *Cache) Count(cs *Counters, vhost string, exchange []byte, to []route.Ta
 
 // CountUnroutable notes that a message which Count has just added reached no queue. It misses the message
 // if a concurrent Count has evicted the exchange.
-func (k *Cache) CountUnroutable(exchange []byte, mandatory bool) {
+func (k *ExchangeCounterCache) CountUnroutable(exchange []byte, mandatory bool) {
 	switch c := (*k.known.Load())[string(exchange)]; {
 	case c == nil:
 	case mandatory:

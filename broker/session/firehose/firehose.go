@@ -23,8 +23,8 @@ const (
 	eventBytesMax = 16 << 20
 )
 
-// Event is a publish or a delivery.
-type Event struct {
+// TraceEvent is a publish or a delivery.
+type TraceEvent struct {
 	VHost, User string
 	Queue       string         // of a delivery; "" for a publish
 	Routed      []route.Target // of a publish
@@ -32,9 +32,9 @@ type Event struct {
 	Content     mq.Content
 }
 
-// Tracer queues events and publishes them in order. It uses a goroutine of its own, because a
+// FirehoseTracer queues events and publishes them in order. It uses a goroutine of its own, because a
 // delivery holds locks that publishing takes.
-type Tracer struct {
+type FirehoseTracer struct {
 	View      func() *meta.View
 	NodeName  func() string
 	Forwarder *forward.Forwarder
@@ -44,14 +44,14 @@ type Tracer struct {
 	LowOnMemory func(mq.GroupID) bool
 
 	mu      sync.Mutex
-	waiting []Event
+	waiting []TraceEvent
 	bytes   int // of the events that wait or are being published
 	running bool
 	dropped uint64
 }
 
 // Trace queues an event. It does not block.
-func (t *Tracer) Trace(e Event) {
+func (t *FirehoseTracer) Trace(e TraceEvent) {
 	if string(e.Content.Exchange()) == traceExchange {
 		return // or every copy would be copied
 	}
@@ -70,7 +70,7 @@ func (t *Tracer) Trace(e Event) {
 	}
 }
 
-func (t *Tracer) publishWaiting() {
+func (t *FirehoseTracer) publishWaiting() {
 	for {
 		t.mu.Lock()
 		batch, dropped := t.waiting, t.dropped
@@ -92,7 +92,7 @@ func (t *Tracer) publishWaiting() {
 	}
 }
 
-func (t *Tracer) release(e *Event) {
+func (t *FirehoseTracer) release(e *TraceEvent) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.bytes -= len(e.Content)
@@ -102,13 +102,13 @@ func (t *Tracer) release(e *Event) {
 
 // exceedsMemory reports whether a group is the memory of a node that has a memory alarm. Deliveries continue
 // during an alarm, so their copies would make it grow without a bound.
-func (t *Tracer) exceedsMemory(g mq.GroupID) bool {
+func (t *FirehoseTracer) exceedsMemory(g mq.GroupID) bool {
 	_, inMemory := g.Local()
 	return inMemory && t.LowOnMemory(g)
 }
 
 // publish builds the trace message of an event and offers it to its queues.
-func (t *Tracer) publish(e *Event) error {
+func (t *FirehoseTracer) publish(e *TraceEvent) error {
 	v := t.View()
 	x := v.Exchange(e.VHost, traceExchange)
 	if x == nil {

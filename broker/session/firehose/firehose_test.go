@@ -8,13 +8,13 @@ import (
 )
 
 func TestTracerDropsEventsBeyondItsBounds(t *testing.T) {
-	b := &Tracer{}
+	b := &FirehoseTracer{}
 	b.mu.Lock()
 	b.running = true // but no goroutine publishes
 	b.mu.Unlock()
 	c := append(mq.NewContent("", "q", []byte{0, 0}, 1), 'x')
 	for range eventsMax + 5 {
-		b.Trace(Event{VHost: "/", Content: c})
+		b.Trace(TraceEvent{VHost: "/", Content: c})
 	}
 	big := append(mq.NewContent("", "q", []byte{0, 0}, eventBytesMax), strings.Repeat("x", eventBytesMax)...)
 	if b.mu.Lock(); len(b.waiting) != eventsMax || b.dropped != 5 {
@@ -22,8 +22,8 @@ func TestTracerDropsEventsBeyondItsBounds(t *testing.T) {
 	}
 	b.waiting, b.bytes = nil, 0
 	b.mu.Unlock()
-	b.Trace(Event{VHost: "/", Content: big})
-	b.Trace(Event{VHost: "/", Content: big})
+	b.Trace(TraceEvent{VHost: "/", Content: big})
+	b.Trace(TraceEvent{VHost: "/", Content: big})
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if len(b.waiting) != 1 {

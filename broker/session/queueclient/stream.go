@@ -17,7 +17,7 @@ func (c *Client) Created(ctx context.Context, q *meta.Queue) error {
 	if !q.IsStream() {
 		return nil
 	}
-	config := streamargs.Of(q).Config
+	config := streamargs.OfStream(q).Config
 	if config == stream.DefaultConfig {
 		return nil
 	}

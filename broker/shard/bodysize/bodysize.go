@@ -4,52 +4,52 @@ package bodysize
 
 import "warren/mq"
 
-// Table holds the body sizes of one queue, at 4 bytes for each message. The caller serializes its use.
-type Table struct {
-	blocks map[uint64]*block // by seq / blockSeqs
-	last   mq.Seq            // highest that was added
-	Total  int64             // bytes
-	Held   int64             // bytes that are checked out
-	Known  bool              // set by the caller when it has added all earlier messages
+// BodySizes holds the body sizes of one queue, at 4 bytes for each message. The caller serializes its use.
+type BodySizes struct {
+	blocks map[uint64]*sizeBlock // by seq / sizeBlockSeqs
+	last   mq.Seq                // highest that was added
+	Total  int64                 // bytes
+	Held   int64                 // bytes that are checked out
+	Known  bool                  // set by the caller when it has added all earlier messages
 }
 
-const blockSeqs = 256
+const sizeBlockSeqs = 256
 
-type block struct {
-	bytes [blockSeqs]uint32 // size plus one; 0 for an absent message
+type sizeBlock struct {
+	bytes [sizeBlockSeqs]uint32 // size plus one; 0 for an absent message
 	live  int
-	held  [blockSeqs]bool // also for messages whose size is not known yet, or that are being removed
+	held  [sizeBlockSeqs]bool // also for messages whose size is not known yet, or that are being removed
 	holds int
 }
 
-// New returns an empty Table.
-func New() *Table { return &Table{blocks: map[uint64]*block{}} }
+// NewBodySizes returns an empty Table.
+func NewBodySizes() *BodySizes { return &BodySizes{blocks: map[uint64]*sizeBlock{}} }
 
 // Add records a message's size; a second call changes nothing.
-func (t *Table) Add(seq mq.Seq, bytes int64) {
-	number := uint64(seq) / blockSeqs
+func (t *BodySizes) Add(seq mq.Seq, bytes int64) {
+	number := uint64(seq) / sizeBlockSeqs
 	b := t.blocks[number]
 	if b == nil {
-		b = new(block)
+		b = new(sizeBlock)
 		t.blocks[number] = b
 	}
 	t.last = max(t.last, seq)
-	if at := &b.bytes[seq%blockSeqs]; *at == 0 {
+	if at := &b.bytes[seq%sizeBlockSeqs]; *at == 0 {
 		*at = uint32(bytes) + 1
 		b.live++
 		t.Total += bytes
-		if b.held[seq%blockSeqs] {
+		if b.held[seq%sizeBlockSeqs] {
 			t.Held += bytes
 		}
 	}
 }
 
 // Hold records whether a message is checked out.
-func (t *Table) Hold(seq mq.Seq, held bool) {
-	number, at := uint64(seq)/blockSeqs, seq%blockSeqs
+func (t *BodySizes) Hold(seq mq.Seq, held bool) {
+	number, at := uint64(seq)/sizeBlockSeqs, seq%sizeBlockSeqs
 	b := t.blocks[number]
 	if b == nil && held {
-		b = new(block)
+		b = new(sizeBlock)
 		t.blocks[number] = b
 	}
 	if b == nil || b.held[at] == held {
@@ -67,31 +67,31 @@ func (t *Table) Hold(seq mq.Seq, held bool) {
 }
 
 // tidy frees an empty block.
-func (t *Table) tidy(number uint64, b *block) {
+func (t *BodySizes) tidy(number uint64, b *sizeBlock) {
 	if b.live == 0 && b.holds == 0 {
 		delete(t.blocks, number)
 	}
 }
 
 // Of is the size of a message, 0 if it is not there.
-func (t *Table) Of(seq mq.Seq) int64 {
-	b := t.blocks[uint64(seq)/blockSeqs]
+func (t *BodySizes) Of(seq mq.Seq) int64 {
+	b := t.blocks[uint64(seq)/sizeBlockSeqs]
 	if b == nil {
 		return 0
 	}
-	return max(0, int64(b.bytes[seq%blockSeqs])-1)
+	return max(0, int64(b.bytes[seq%sizeBlockSeqs])-1)
 }
 
 // Remove forgets messages that are gone.
-func (t *Table) Remove(first, last mq.Seq) {
+func (t *BodySizes) Remove(first, last mq.Seq) {
 	last = min(last, t.last)
-	for number := uint64(first) / blockSeqs; number <= uint64(last)/blockSeqs && len(t.blocks) > 0; number++ {
+	for number := uint64(first) / sizeBlockSeqs; number <= uint64(last)/sizeBlockSeqs && len(t.blocks) > 0; number++ {
 		b := t.blocks[number]
 		if b == nil {
 			continue
 		}
-		from, to := max(uint64(first), number*blockSeqs), min(uint64(last), number*blockSeqs+blockSeqs-1)
-		for at := from % blockSeqs; at <= to%blockSeqs; at++ {
+		from, to := max(uint64(first), number*sizeBlockSeqs), min(uint64(last), number*sizeBlockSeqs+sizeBlockSeqs-1)
+		for at := from % sizeBlockSeqs; at <= to%sizeBlockSeqs; at++ {
 			if n := b.bytes[at]; n > 0 {
 				t.Total -= int64(n) - 1
 				if b.held[at] {

@@ -46,7 +46,7 @@ const (
 // Options are the dependencies of a Proposer.
 type Options struct {
 	Mu      *sync.Mutex // the leader's: held by callers of all methods, and during callbacks
-	Log     grouplog.Log
+	Log     grouplog.GroupLog
 	Local   bool // the log is in this node's memory
 	Term    uint64
 	NowMs   func() int64

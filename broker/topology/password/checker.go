@@ -24,34 +24,34 @@ const (
 	answersTTL = 5 * time.Minute
 )
 
-// Checker compares passwords. Slow hashes take at most half of the processors at once, so that many
+// PasswordChecker compares passwords. Slow hashes take at most half of the processors at once, so that many
 // clients who come together leave the others for messages.
 //
 // What came out of a slow comparison is remembered for a while: scrapers of the HTTP API log in
 // with each request. An answer is under a MAC of the user's name, hashes and the password, so
 // it says what is true for ever: that this password belongs to these hashes, or does not. Which
 // hashes are the user's is looked up each time, and so no change has to reach what is remembered.
-type Checker struct {
+type PasswordChecker struct {
 	is     func(p meta.Password, password string) bool // meta.Password.Is, or a test's
 	nowMs  func() int64
 	places chan struct{} // one for each slow comparison at work
 	secret [sha256.Size]byte
 
 	mu      sync.Mutex // guards what follows
-	answers recent.Map[question, meta.Password]
+	answers recent.Map[passwordDigest, meta.Password]
 	most    int    // slow hashes that a password is compared with,
 	mostAt  uint64 // as of this index of the metadata
 }
 
-type question [sha256.Size]byte
+type passwordDigest [sha256.Size]byte
 
-// New returns a Checker that remembers nothing yet. nowMs tells which passwords have ended.
-func New(nowMs func() int64) *Checker {
-	c := &Checker{
+// NewPasswordChecker returns a Checker that remembers nothing yet. nowMs tells which passwords have ended.
+func NewPasswordChecker(nowMs func() int64) *PasswordChecker {
+	c := &PasswordChecker{
 		is:      meta.Password.Is,
 		nowMs:   nowMs,
 		places:  make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2)),
-		answers: recent.New[question, meta.Password](answersMax, answersTTL),
+		answers: recent.New[passwordDigest, meta.Password](answersMax, answersTTL),
 	}
 	rand.Read(c.secret[:]) // never fails
 	return c
@@ -67,7 +67,7 @@ var (
 // Check returns the one of a user's passwords that password is; it has no hash if there is none. A
 // refusal takes as long for a user that there is not as for any other, whatever hashes they have:
 // it does not tell who there is. An error says that there was no time to find out.
-func (c *Checker) Check(ctx context.Context, now meta.Current, user, password string) (meta.Password, error) {
+func (c *PasswordChecker) Check(ctx context.Context, now meta.Current, user, password string) (meta.Password, error) {
 	v := now.View()
 	var slow []meta.Password
 	if u := v.User(user); u != nil {
@@ -115,12 +115,12 @@ func (c *Checker) Check(ctx context.Context, now meta.Current, user, password st
 }
 
 // Good reports whether a password that Check has returned still is one of the user's.
-func (c *Checker) Good(v *meta.View, u *meta.User, p meta.Password) bool {
+func (c *PasswordChecker) Good(v *meta.View, u *meta.User, p meta.Password) bool {
 	return slices.Contains(v.Passwords(u, c.nowMs()), p)
 }
 
 // mostSlow is how many slow hashes the user has who has most of them.
-func (c *Checker) mostSlow(v *meta.View) int {
+func (c *PasswordChecker) mostSlow(v *meta.View) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.mostAt != v.Index() {
@@ -129,7 +129,7 @@ func (c *Checker) mostSlow(v *meta.View) int {
 	return c.most
 }
 
-func (c *Checker) question(user, password string, hashes []meta.Password) (q question) {
+func (c *PasswordChecker) question(user, password string, hashes []meta.Password) (q passwordDigest) {
 	h := hmac.New(sha256.New, c.secret[:])
 	write := func(s string) {
 		h.Write(binary.BigEndian.AppendUint64(nil, uint64(len(s))))
@@ -144,7 +144,7 @@ func (c *Checker) question(user, password string, hashes []meta.Password) (q que
 	return q
 }
 
-func (c *Checker) answer(q question) (meta.Password, bool) {
+func (c *PasswordChecker) answer(q passwordDigest) (meta.Password, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p, ok := c.answers.Get(q)
@@ -154,7 +154,7 @@ func (c *Checker) answer(q question) (meta.Password, bool) {
 	return p, ok
 }
 
-func (c *Checker) remember(q question, p meta.Password) {
+func (c *PasswordChecker) remember(q passwordDigest, p meta.Password) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.answers.Put(q, p)

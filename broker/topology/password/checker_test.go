@@ -10,7 +10,7 @@ import (
 
 // book is metadata with users. Comparisons with slow hashes are counted.
 type book struct {
-	*Checker
+	*PasswordChecker
 	t      *testing.T
 	state  *meta.State
 	index  uint64
@@ -21,7 +21,7 @@ type book struct {
 
 func newBook(t *testing.T) *book {
 	b := &book{t: t, state: meta.New()}
-	b.Checker = New(func() int64 { return b.nowMs })
+	b.PasswordChecker = NewPasswordChecker(func() int64 { return b.nowMs })
 	b.is = func(p meta.Password, password string) bool {
 		if !p.Slow() {
 			return p.Is(password)

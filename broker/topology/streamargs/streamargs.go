@@ -11,16 +11,16 @@ import (
 	"warren/mq/queuearg"
 )
 
-// Settings are the effective settings of a stream.
-type Settings struct {
+// StreamSettings are the effective settings of a stream.
+type StreamSettings struct {
 	Config   stream.Config
 	MaxBytes int64 // negative means no limit
 	MaxAgeMs int64 // 0 means no limit
 }
 
-// Of reads the arguments and policies of a stream.
-func Of(q *meta.Queue) Settings {
-	s := Settings{Config: stream.DefaultConfig, MaxBytes: -1}
+// OfStream reads the arguments and policies of a stream.
+func OfStream(q *meta.Queue) StreamSettings {
+	s := StreamSettings{Config: stream.DefaultConfig, MaxBytes: -1}
 	if n, ok := q.Effective().Int(queuearg.MaxBytes); ok {
 		s.MaxBytes = n
 	}
@@ -35,8 +35,8 @@ func Of(q *meta.Queue) Settings {
 	return s
 }
 
-// CheckProperties refuses a declaration of a stream that is not named, durable and permanent.
-func CheckProperties(vhost string, op mq.QueueDeclare) error {
+// CheckStreamProperties refuses a declaration of a stream that is not named, durable and permanent.
+func CheckStreamProperties(vhost string, op mq.QueueDeclare) error {
 	var property string
 	switch {
 	case !meta.DeclaresStream(op.Args):
@@ -55,7 +55,7 @@ func CheckProperties(vhost string, op mq.QueueDeclare) error {
 	return mq.Errorf(mq.PreconditionFailed, "invalid property '%s' for queue '%s' in vhost '%s'", property, op.Name, vhost)
 }
 
-// InPolicy reports whether a policy has a key that nodes below meta.LevelStreams do not know.
-func InPolicy(p *meta.Policy) bool {
+// HasStreamKeys reports whether a policy has a key that nodes below meta.LevelStreams do not know.
+func HasStreamKeys(p *meta.Policy) bool {
 	return slices.ContainsFunc(p.Definition, func(f mq.Field) bool { return queuearg.PolicyKey(f.Key).Support == queuearg.StreamsOnly })
 }
