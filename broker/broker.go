@@ -14,20 +14,19 @@ import (
 	"warren/broker/admin/backup"
 	"warren/broker/admin/deadletter"
 	"warren/broker/admin/move"
-	"warren/broker/admin/regroup"
+	"warren/broker/admin/relocate"
 	"warren/broker/metadata"
 	"warren/broker/outbox/alarm"
 	"warren/broker/outbox/forward"
 	"warren/broker/peer"
 	"warren/broker/peer/consistency"
 	"warren/broker/session"
-	"warren/broker/session/exchangestats"
 	"warren/broker/session/queueclient"
 	"warren/broker/shard"
 	"warren/broker/shard/handover"
-	"warren/broker/stream/catchup"
 	"warren/broker/stream/retention"
 	"warren/broker/stream/streamactive"
+	"warren/broker/stream/streamclient"
 	"warren/broker/stream/streamlog"
 	"warren/broker/topology"
 	"warren/fsm/meta"
@@ -43,7 +42,7 @@ type Broker struct {
 	*session.Home
 	*queueclient.Client
 	*alarm.Table
-	*exchangestats.ExchangeCounters
+	*session.ExchangeCounters
 	slog      *slog.Logger
 	nowMs     func() int64
 	limits    tuning.Limits
@@ -57,7 +56,7 @@ type Broker struct {
 	mover     *move.Mover
 	inbox     *deadletter.Inbox
 	captures  *backup.Server
-	regrouper *regroup.Regrouper
+	regrouper *relocate.Regrouper
 	active    *streamactive.Coordinator
 	lost      chan struct{}
 	groupNews chan struct{}
@@ -115,14 +114,14 @@ func New(lane peer.Lane, o Options) *Broker {
 	})
 	b.Home = session.New(b.peers, b.meta, session.Options{
 		NowMs: o.NowMs, Log: o.Log, Rules: o.Rules, Limits: o.Limits, Budget: o.Budget, Streams: b.streamReplica, AddStreamGroups: o.AddStreamGroups,
-		Pacer: catchup.NewPacer(catchup.Contention(b.appliedEntries)),
+		Pacer: streamclient.NewPacer(streamclient.Contention(b.appliedEntries)),
 	})
 	b.transit = &handover.Transit{Account: o.Budget.Account(budget.Handovers), LowOnMemory: b.Alarms.LowOnMemory}
 	b.Client, b.Table, b.ExchangeCounters = b.Queues, b.Alarms, b.Exchanges
 	b.operator = topology.Operator{Catalog: b.meta, Queues: b.Queues, Placement: b.Placer, Incarnation: b.peers.IncarnationID, VHosts: o.VHosts}
 	b.mover, b.inbox = move.New(b, o.Limits), deadletter.New(b)
 	b.captures = backup.NewServer(b.capture, b.peers.Lent, o.Limits)
-	b.regrouper = regroup.New(regroupHost{b}, b.peers, o.Log)
+	b.regrouper = relocate.New(regroupHost{b}, b.peers, o.Log)
 	b.active = streamactive.NewCoordinator(b.peers, b.meta.Current, b.leasedTerm, o.Absent)
 	b.checker = consistency.New(b.peers, o.Log, b.groups, b.replica)
 	return b

@@ -16,7 +16,6 @@ import (
 	"time"
 
 	"warren/broker/peer"
-	"warren/broker/peer/grouplog"
 	"warren/broker/session"
 	"warren/broker/shard"
 	"warren/fsm/meta"
@@ -210,7 +209,7 @@ type testLog struct {
 	group   mq.GroupID
 
 	mu      sync.Mutex
-	entries []grouplog.LogEntry
+	entries []peer.LogEntry
 	term    uint64
 	leader  mq.NodeID
 	applied map[mq.NodeID]int
@@ -272,7 +271,7 @@ func (s testReplica) commit(entry []byte, done func(any, error)) {
 		done(nil, errors.New("not the leader"))
 		return
 	}
-	l.entries = append(l.entries, grouplog.LogEntry{Index: uint64(len(l.entries) + 1), Term: l.term, Data: entry})
+	l.entries = append(l.entries, peer.LogEntry{Index: uint64(len(l.entries) + 1), Term: l.term, Data: entry})
 	var mine any
 	for _, n := range l.cluster.nodes {
 		if n.dead() || l.lags[n.id] {
@@ -300,7 +299,7 @@ func (l *testLog) catchUp(n *testNode) (result any) {
 			e := l.entries[at]
 			e.Data = n.pooled(e.Data)
 			e.Memory = n.buffers.Share(e.Data)
-			n.Shard(l.group).Apply([]grouplog.LogEntry{e})
+			n.Shard(l.group).Apply([]peer.LogEntry{e})
 			e.Memory.Release()
 		}
 	}

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"warren/broker/peer"
-	"warren/broker/peer/grouplog"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/internal/fields"
@@ -43,7 +42,7 @@ func (h *testCluster) write(t *testing.T, g mq.GroupID, index int, q mq.QueueID)
 func (n *testNode) flip(t *testing.T, g mq.GroupID) {
 	t.Helper()
 	s := n.Shard(g)
-	s.Apply([]grouplog.LogEntry{{Index: s.Applied(), Term: 1, Data: queue.AppendReserve(queue.AppendEntry(nil, 1, 1), 77, 1)}})
+	s.Apply([]peer.LogEntry{{Index: s.Applied(), Term: 1, Data: queue.AppendReserve(queue.AppendEntry(nil, 1, 1), 77, 1)}})
 }
 
 // compare has all nodes that live compare their replicas.
@@ -176,7 +175,7 @@ func TestMetadataThatDifferAreFound(t *testing.T) {
 	l.mu.Lock()
 	at := len(l.entries) + 1
 	op := meta.VHostPut{Name: "nowhere else"}
-	h.nodes[1].Metadata().Apply([]grouplog.LogEntry{{Index: uint64(at), Term: l.term, Data: meta.AppendEntry(nil, l.term, 1, op)}})
+	h.nodes[1].Metadata().Apply([]peer.LogEntry{{Index: uint64(at), Term: l.term, Data: meta.AppendEntry(nil, l.term, 1, op)}})
 	l.applied[h.nodes[1].id] = at
 	l.mu.Unlock()
 	write(2000)

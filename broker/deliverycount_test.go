@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"testing"
 
-	"warren/broker/peer/grouplog"
+	"warren/broker/peer"
 	"warren/broker/route/address"
 	"warren/fsm/queue"
 	"warren/mq"
@@ -285,7 +285,7 @@ func TestAnOlderReturnFreesNothing(t *testing.T) {
 	term, _ := shard.Leading()
 	apply := func(old queue.Returned) {
 		entry := queue.AppendReturn(queue.AppendEntry(nil, term, 0), old.Queue, []queue.Returned{old})
-		shard.Apply([]grouplog.LogEntry{{Index: shard.Applied(), Term: term, Data: entry}})
+		shard.Apply([]peer.LogEntry{{Index: shard.Applied(), Term: term, Data: entry}})
 	}
 	for _, old := range []queue.Returned{{Queue: d.Queue, Seq: d.Seq, Failed: 1, Acquired: 1}, {Queue: d.Queue, Seq: 99, Acquired: 2}, {Queue: 99, Seq: 1, Acquired: 2}} {
 		apply(old)

@@ -3,7 +3,7 @@ package broker
 import (
 	"context"
 
-	"warren/broker/admin/regroup"
+	"warren/broker/admin/relocate"
 	"warren/broker/peer"
 	"warren/fsm/meta"
 	"warren/internal/fields"
@@ -13,8 +13,8 @@ import (
 // regroupHost is what a Regrouper asks of its node.
 type regroupHost struct{ *Broker }
 
-// Leads implements regroup.Host.
-func (h regroupHost) Leads(g mq.GroupID) regroup.Shard {
+// Leads implements relocate.Host.
+func (h regroupHost) Leads(g mq.GroupID) relocate.Shard {
 	if s := h.Shard(g); s != nil && s.Leads() {
 		return s
 	}

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"warren/broker/peer"
-	"warren/broker/peer/grouplog"
 	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
@@ -165,7 +164,7 @@ func TestAPublishDoesNotOvertakeAnAckThatWasKeptDuringAMove(t *testing.T) {
 }
 
 // takeMissed returns the entries that a lagging node has not applied, and counts them as applied.
-func (h *testCluster) takeMissed(g mq.GroupID, n *testNode) []grouplog.LogEntry {
+func (h *testCluster) takeMissed(g mq.GroupID, n *testNode) []peer.LogEntry {
 	l := h.groups[g]
 	l.mu.Lock()
 	defer l.mu.Unlock()

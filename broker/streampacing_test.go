@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"warren/broker/stream/catchup"
+	"warren/broker/stream/streamclient"
 	"warren/fsm/stream"
 	"warren/mq"
 )
@@ -16,7 +16,7 @@ const pacedBytes = 512 << 10
 
 // contend makes a node limit its readers of old data to the least rate.
 func (h *streamRig) contend(node int) {
-	pacer := catchup.NewPacer(func() bool { return true })
+	pacer := streamclient.NewPacer(func() bool { return true })
 	pacer.Charge(0)
 	<-time.After(time.Second)
 	h.nodes[node].Streams.Pacer = pacer
@@ -29,7 +29,7 @@ func TestOldDataIsPacedUnderContention(t *testing.T) {
 		h.contend(1)
 		began := time.Now()
 		wantOffsets(t, h.cursor(1, fromFirst), 0, messages)
-		if took, want := time.Since(began), messages*pacedBytes*time.Second/catchup.RateMin; took < want/2 || took > 2*want {
+		if took, want := time.Since(began), messages*pacedBytes*time.Second/streamclient.RateMin; took < want/2 || took > 2*want {
 			t.Errorf("the read took %v, want about %v", took, want)
 		}
 	})
@@ -68,7 +68,7 @@ func TestPacingDoesNotLetRetentionOvertakeAReader(t *testing.T) {
 		defer retention.Wait()
 		retention.Go(func() {
 			for first := uint64(2); first < messages; first++ {
-				<-time.After(pacedBytes * time.Second / catchup.RateMin * 2 / 3)
+				<-time.After(pacedBytes * time.Second / streamclient.RateMin * 2 / 3)
 				h.command(stream.Trim(first))
 			}
 		})

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"time"
 
-	"warren/frontend/entrance"
 	"warren/frontend/spool"
 	"warren/frontend/stamp"
 	"warren/internal/budget"
@@ -26,7 +25,7 @@ type Config struct {
 	MaxMessageBytes int64 // of a body; 16 MiB
 	ConsumerMax     int   // consumers of one channel; no limit
 	TxMessageMax    int   // publishes of one transaction, which the protocol counts; no limit
-	Entrance        entrance.AcceptLimits
+	Entrance        AcceptLimits
 	Socket          Socket
 	// Spool takes the output of clients that do not read; none. A listener that adds layers such as TLS must
 	// have Spool.Listener below them.

@@ -6,8 +6,6 @@ import (
 	"net"
 	"sync/atomic"
 	"time"
-
-	"warren/frontend/wheel"
 )
 
 // ErrInterrupted is the error of Read after Interrupt.
@@ -24,7 +22,7 @@ type input struct {
 	deadline time.Time // of the handshake or of ReadFor; zero while heartbeats limit reads
 	applied  time.Time // the deadline that the socket has
 
-	heartbeats   *wheel.WheelEntry
+	heartbeats   *WheelEntry
 	timeout      time.Duration // Heartbeats.Timeout
 	begin        time.Time
 	readingSince atomic.Int64 // start of a read that timeout limits, relative to begin; 0 if there is none

@@ -8,7 +8,6 @@ import (
 	"net"
 	"slices"
 
-	"warren/frontend/entrance"
 	"warren/mq"
 )
 
@@ -68,7 +67,7 @@ func (c *Conn) login(creds mq.Credentials) error {
 	if internal, ok := c.nc.(Internal); ok {
 		creds.Loopback = internal.IsLoopback()
 	}
-	if a := entrance.AddressOf(c.nc.RemoteAddr()); a.IsValid() {
+	if a := AddressOf(c.nc.RemoteAddr()); a.IsValid() {
 		creds.Address = a.String()
 	}
 	ctx, cancel := context.WithDeadline(c.ctx, c.in.deadline)

@@ -11,8 +11,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"warren/frontend/entrance"
-	"warren/frontend/wheel"
 	"warren/internal/budget"
 	"warren/internal/descriptors"
 	"warren/mq"
@@ -35,11 +33,11 @@ type Server struct {
 	nextID  atomic.Uint64
 	alarm   atomic.Pointer[string]   // why publishers are blocked, or nil
 	drain   atomic.Pointer[mq.Error] // why clients are refused, or nil
-	door    entrance.AcceptLimiter
+	door    AcceptLimiter
 	dropLog dropLog
-	wheel   wheel.TimerWheel // runs heartbeats
-	spare   *budget.Account  // see spareBytes
-	txLoads *budget.Account  // see txLoadBytes
+	wheel   TimerWheel      // runs heartbeats
+	spare   *budget.Account // see spareBytes
+	txLoads *budget.Account // see txLoadBytes
 
 	mu    sync.Mutex         // guards the next two
 	conns map[string][]*Conn // past the handshake, by name
@@ -106,9 +104,9 @@ func (s *Server) ServeConn(ctx context.Context, nc net.Conn, p Protocol) {
 	config.Socket.apply(rawSocket(nc))
 	deadline := time.Now().Add(config.HandshakeTimeout)
 	peer := awaitPeer(ctx, nc, deadline)
-	address, limits := entrance.AddressOf(peer), config.Entrance
+	address, limits := AddressOf(peer), config.Entrance
 	if _, internal := nc.(Internal); internal {
-		limits = entrance.AcceptLimits{}
+		limits = AcceptLimits{}
 	}
 	if reason := s.door.Enter(address, limits, time.Now()); reason != "" {
 		s.refuse(peer, reason)

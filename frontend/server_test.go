@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"warren/frontend"
-	"warren/frontend/entrance"
 	"warren/frontend/frontendtest"
 	"warren/mq"
 )
@@ -42,7 +41,7 @@ func TestListsAndCountersCoverAnyProtocol(t *testing.T) {
 
 func TestLimitsApplyToAnyProtocol(t *testing.T) {
 	t.Run("address", func(t *testing.T) {
-		s, _ := serve(t, frontend.Config{Entrance: entrance.AcceptLimits{PerAddress: 1}})
+		s, _ := serve(t, frontend.Config{Entrance: frontend.AcceptLimits{PerAddress: 1}})
 		first := dial(t, s).open()
 		dial(t, s).expectEnd()
 		first.do("publish x")

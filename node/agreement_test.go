@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"testing"
 
-	"warren/broker/peer/grouplog"
+	"warren/broker/peer"
 	"warren/fsm/queue"
 	"warren/mq"
 )
@@ -60,7 +60,7 @@ func TestNodesCompareTheirReplicasWhileTheyRun(t *testing.T) {
 
 	// One takes an entry that is in nobody's log.
 	s := follower.broker.Shard(1)
-	s.Apply([]grouplog.LogEntry{{Index: s.Applied(), Term: 1, Data: queue.AppendReserve(queue.AppendEntry(nil, 1, 1), 1<<41, 1)}})
+	s.Apply([]peer.LogEntry{{Index: s.Applied(), Term: 1, Data: queue.AppendReserve(queue.AppendEntry(nil, 1, 1), 1<<41, 1)}})
 	pad(t, nodes, 1, 1000)
 	await(t, "the difference to be found", func() bool { return follower.broker.Mismatches() > 0 })
 	const metric = "\nwarren_state_hash_mismatches_total "

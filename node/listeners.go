@@ -11,7 +11,6 @@ import (
 	"warren/amqp"
 	poll "warren/cluster/await"
 	"warren/frontend"
-	"warren/frontend/entrance"
 	"warren/frontend/stomp"
 	"warren/frontend/stream"
 	"warren/frontend/websocket"
@@ -97,7 +96,7 @@ func wrapWebAMQP(c *Config, ln net.Listener) net.Listener {
 func (n *Node) frontendConfig(c *Config) frontend.Config {
 	return frontend.Config{
 		Version: Version, MaxMessageBytes: int64(c.MaxMessageBytes), HandshakeTimeout: c.HandshakeTimeout, Socket: c.Socket, Spool: n.spool, Budget: n.alarm.Budget,
-		Entrance:    entrance.AcceptLimits{PerAddress: c.AddressConnectionMax, PerSecond: c.ConnectionRate},
+		Entrance:    frontend.AcceptLimits{PerAddress: c.AddressConnectionMax, PerSecond: c.ConnectionRate},
 		ConsumerMax: c.ConsumerMax, TxMessageMax: c.TxMessageMax, Stamps: c.Stamps, Node: c.Name,
 		Mechanisms: c.Mechanisms, CertificateUser: c.Certificates.Of, Audit: n.audit.Note, Observe: n.events.Observe,
 	}

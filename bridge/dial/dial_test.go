@@ -17,7 +17,6 @@ import (
 	"warren/amqp/amqptest"
 	"warren/bridge/uri"
 	"warren/frontend"
-	"warren/frontend/entrance"
 	"warren/frontend/frontendtest"
 	"warren/mq"
 )
@@ -121,7 +120,7 @@ func TestTLSVerifiesTheServersName(t *testing.T) {
 // localDialer connects to a server whose settings would refuse most network clients.
 func localDialer(t *testing.T, b frontend.Broker, mechanism string) *Dialer {
 	mechanisms := []string{mechanism}
-	server := frontend.New(b, frontend.Config{Mechanisms: mechanisms, Entrance: entrance.AcceptLimits{PerAddress: 1}}, slog.New(slog.DiscardHandler))
+	server := frontend.New(b, frontend.Config{Mechanisms: mechanisms, Entrance: frontend.AcceptLimits{PerAddress: 1}}, slog.New(slog.DiscardHandler))
 	d := dialer(Rules{})
 	d.Serve = func(nc net.Conn) {
 		server.ServeConn(t.Context(), nc, amqp.New(func() amqp.Config { return amqp.Config{Mechanisms: mechanisms} }))

@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"warren/broker/peer"
-	"warren/broker/peer/grouplog"
 	"warren/fsm/meta"
 )
 
@@ -24,5 +23,5 @@ func TestANodeThatCannotReadALaterLevelSaysSo(t *testing.T) {
 		Fatal: func(err error) { said = err.Error() }, Changed: func([]meta.Change) {},
 	})
 	raise := meta.AppendEntry(nil, 1, 1, meta.SettingPut{Name: meta.LevelSetting, Value: strconv.Itoa(meta.LevelNewest + 1)})
-	m.Apply([]grouplog.LogEntry{{Index: 1, Term: 1, Data: raise}, {Index: 2, Term: 1, Data: []byte{255, 255}}})
+	m.Apply([]peer.LogEntry{{Index: 1, Term: 1, Data: raise}, {Index: 2, Term: 1, Data: []byte{255, 255}}})
 }

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"warren/broker/peer"
-	"warren/broker/peer/grouplog"
 	"warren/fsm/meta"
 	"warren/internal/fields"
 	"warren/mq"
@@ -44,7 +43,7 @@ type Replica struct {
 	seen     atomic.Uint64 // every live node has applied that much, as far as is known here
 
 	mu      sync.Mutex
-	log     grouplog.GroupLog
+	log     peer.GroupLog
 	state   *meta.State   // touched by Apply and Restore only
 	moved   chan struct{} // closed and replaced whenever the View moves on
 	leading uint64        // term; 0 while following
@@ -91,7 +90,7 @@ func New(peers *peer.Peers, o Options) *Replica {
 func (m *Replica) View() *meta.View { return m.view.Load() }
 
 // Start gives the metadata its log.
-func (m *Replica) Start(log grouplog.GroupLog) {
+func (m *Replica) Start(log peer.GroupLog) {
 	m.mu.Lock()
 	m.log = log
 	m.mu.Unlock()
@@ -107,7 +106,7 @@ type committed struct {
 }
 
 // Apply takes committed entries, and answers what became of each.
-func (m *Replica) Apply(batch []grouplog.LogEntry) []any {
+func (m *Replica) Apply(batch []peer.LogEntry) []any {
 	out := make([]any, len(batch))
 	var changes []meta.Change
 	watched, led := m.watched(), m.lastLed()

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"warren/broker/peer"
-	"warren/broker/peer/grouplog"
 	"warren/fsm/meta"
 	"warren/internal/buffer"
 	"warren/internal/fields"
@@ -102,7 +101,7 @@ func (m *Replica) ask(lane peer.Lane, count, each int) {
 func (m *Replica) commit(t *testing.T, log *slowLog, index uint64) int {
 	t.Helper()
 	e := <-log.waiting
-	result := m.Apply([]grouplog.LogEntry{{Index: index, Term: 1, Data: e.entry}})[0]
+	result := m.Apply([]peer.LogEntry{{Index: index, Term: 1, Data: e.entry}})[0]
 	e.done(result, nil)
 	synctest.Wait()
 	return len(result.(committed).results)

@@ -3,7 +3,7 @@ package metadata
 import (
 	"io"
 
-	"warren/broker/peer/grouplog"
+	"warren/broker/peer"
 	"warren/fsm/meta"
 )
 
@@ -19,7 +19,7 @@ func (v viewSnapshot) Release() {}
 
 // LogSnapshot captures the metadata, unless they are damaged: what is wrong must
 // not outlive the log that could put it right.
-func (m *Replica) Snapshot() (grouplog.LogSnapshot, error) {
+func (m *Replica) Snapshot() (peer.LogSnapshot, error) {
 	if err := m.Damaged(); err != nil {
 		return nil, err
 	}

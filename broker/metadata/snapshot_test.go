@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"warren/broker/peer"
-	"warren/broker/peer/grouplog"
 	"warren/fsm/meta"
 )
 
@@ -15,7 +14,7 @@ import (
 func TestCapturingASnapshotTakesNoLongerTheMoreThereIs(t *testing.T) {
 	m := New(peer.New(&repliesLane{}, nil), Options{NowMs: func() int64 { return 1 }, Log: slog.New(slog.DiscardHandler), Changed: func([]meta.Change) {}})
 	apply := func(index uint64, ops ...meta.Op) {
-		m.Apply([]grouplog.LogEntry{{Index: index, Term: 1, Data: meta.AppendEntry(nil, 1, 0, ops...)}})
+		m.Apply([]peer.LogEntry{{Index: index, Term: 1, Data: meta.AppendEntry(nil, 1, 0, ops...)}})
 	}
 	var ops []meta.Op
 	for i := range 1000 {

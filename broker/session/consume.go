@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"warren/broker/peer"
-	"warren/broker/session/firehose"
 	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
 	"warren/internal/fields"
@@ -175,7 +174,7 @@ func (c *consumer) forgetIfIdle() {
 }
 
 func (s *Session) traceDelivery(queue string, d *mq.Delivery) {
-	s.home.tracer.Trace(firehose.TraceEvent{VHost: s.vhost, User: s.user, Queue: queue, Redelivered: d.Redelivered, Content: d.Content})
+	s.home.tracer.Trace(TraceEvent{VHost: s.vhost, User: s.user, Queue: queue, Redelivered: d.Redelivered, Content: d.Content})
 }
 
 // Drained returns the link credit of deliveries that the client's socket has taken.

@@ -8,7 +8,6 @@ import (
 
 	"warren/broker/dispatch"
 	"warren/broker/peer"
-	"warren/broker/peer/inbound"
 	"warren/fsm/meta"
 	"warren/internal/ordered"
 	"warren/mq"
@@ -38,9 +37,9 @@ type consumer struct {
 	prefetch  uint32                        // spec.Prefetch, until Resize
 	credit    uint32                        // its share of the channel's limit: spec.Credit, until Resize
 	unacked   ordered.Map[mq.Seq, struct{}] // delivered, and not settled by its client
-	pending   inbound.InboundQueue          // behind a body that is being fetched
+	pending   peer.InboundQueue             // behind a body that is being fetched
 	receiving chan struct{}                 // closed when the goroutine that empties pending ends; nil if there is none
-	unread    inbound.InboundCount          // pending, or in the sink and not yet written to the socket
+	unread    peer.InboundCount             // pending, or in the sink and not yet written to the socket
 	latest    dispatch.Latest
 	endedAt   uint64 // the metadata index at which it began to end
 	attached  bool   // a leader has accepted it, so the next one must
@@ -79,7 +78,7 @@ func (c *consumer) deliver(d mq.Delivery, term uint64) bool {
 	switch {
 	case !accepted:
 	case waits:
-		c.pending.Add(inbound.NewInboundDelivery(d, nil, nil))
+		c.pending.Add(peer.NewInboundDelivery(d, nil, nil))
 	case !c.spec.NoAck:
 		c.unacked.Set(d.Seq, struct{}{})
 	}
@@ -107,7 +106,7 @@ func (c *consumer) deliverRef(d mq.Delivery, term uint64, body *peer.Body) bool 
 	if !c.acceptLocked(&d, term, body.Size()) {
 		return false
 	}
-	c.pending.Add(inbound.NewInboundDelivery(d, body, h.peers))
+	c.pending.Add(peer.NewInboundDelivery(d, body, h.peers))
 	if c.receiving == nil {
 		c.receiving = make(chan struct{})
 		go h.tracker.receivePending(c)
@@ -145,7 +144,7 @@ func (c *consumer) passToSink(d mq.Delivery) {
 }
 
 // nextPending returns the first pending delivery. If it returns nil, the receiving goroutine must end.
-func (c *consumer) nextPending() *inbound.InboundDelivery {
+func (c *consumer) nextPending() *peer.InboundDelivery {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.pending.Len() == 0 {

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"warren/broker/peer"
-	"warren/broker/peer/inbound"
 	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
 	"warren/internal/fields"
@@ -70,7 +69,7 @@ func (t *tracker) recallLocked(c *consumer, seqs []mq.Seq) {
 	c.passing.Lock()
 	defer c.passing.Unlock()
 	c.mu.Lock()
-	dropped := c.pending.Drop(func(d *inbound.InboundDelivery) bool {
+	dropped := c.pending.Drop(func(d *peer.InboundDelivery) bool {
 		_, found := slices.BinarySearch(seqs, d.Seq)
 		return found
 	})

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"warren/broker/peer"
-	"warren/broker/peer/inbound"
 	"warren/fsm/meta"
 	"warren/internal/fields"
 	"warren/mq"
@@ -117,7 +116,7 @@ func (t *tracker) receivePending(c *consumer) {
 }
 
 // passPending passes the first pending delivery to the sink, unless it was dropped. Only then is it held.
-func (t *tracker) passPending(c *consumer, d *inbound.InboundDelivery) {
+func (t *tracker) passPending(c *consumer, d *peer.InboundDelivery) {
 	t.resuming.RLock()
 	defer t.resuming.RUnlock()
 	c.passing.Lock()
@@ -140,13 +139,13 @@ func (t *tracker) passPending(c *consumer, d *inbound.InboundDelivery) {
 
 // abandonPending handles a failed fetch. It returns the message and all behind it, which would
 // otherwise overtake it. Without ack only this message is lost, as it would be with a connection.
-func (t *tracker) abandonPending(c *consumer, d *inbound.InboundDelivery, err error) {
+func (t *tracker) abandonPending(c *consumer, d *peer.InboundDelivery, err error) {
 	t.resuming.RLock()
 	defer t.resuming.RUnlock()
 	c.mu.Lock()
-	var dropped []*inbound.InboundDelivery
+	var dropped []*peer.InboundDelivery
 	if c.pending.First() == d {
-		dropped = c.pending.Drop(func(x *inbound.InboundDelivery) bool { return x == d || !c.spec.NoAck })
+		dropped = c.pending.Drop(func(x *peer.InboundDelivery) bool { return x == d || !c.spec.NoAck })
 	}
 	c.mu.Unlock()
 	if len(dropped) == 0 {
@@ -172,7 +171,7 @@ func (t *tracker) stopReceiving(c *consumer, end bool) {
 }
 
 // returnDroppedLocked returns deliveries that were pending, unless they were sent without ack.
-func (t *tracker) returnDroppedLocked(c *consumer, dropped []*inbound.InboundDelivery) {
+func (t *tracker) returnDroppedLocked(c *consumer, dropped []*peer.InboundDelivery) {
 	k, ok := t.peers.Leader(c.group())
 	if !ok || len(dropped) == 0 || c.spec.NoAck {
 		return // the next resume does not list them
@@ -186,7 +185,7 @@ func (t *tracker) returnDroppedLocked(c *consumer, dropped []*inbound.InboundDel
 }
 
 // creditDroppedLocked returns the link credit of deliveries that did not reach the sink.
-func (t *tracker) creditDroppedLocked(c *consumer, dropped []*inbound.InboundDelivery) {
+func (t *tracker) creditDroppedLocked(c *consumer, dropped []*peer.InboundDelivery) {
 	bytes := 0
 	for _, d := range dropped {
 		bytes += d.Bytes()

@@ -13,14 +13,10 @@ import (
 	"warren/broker/route"
 	"warren/broker/route/tail"
 	"warren/broker/session/directreply"
-	"warren/broker/session/exchangestats"
-	"warren/broker/session/firehose"
 	"warren/broker/session/queueclient"
-	"warren/broker/stream/catchup"
 	"warren/broker/stream/streamactive"
 	"warren/broker/stream/streamclient"
 	"warren/broker/topology"
-	"warren/broker/topology/password"
 	"warren/fsm/meta"
 	"warren/internal/budget"
 	"warren/internal/fields"
@@ -37,7 +33,7 @@ type Home struct {
 	Queues    *queueclient.Client
 	Placer    *Placer
 	Forwarder *forward.Forwarder
-	Exchanges *exchangestats.ExchangeCounters
+	Exchanges *ExchangeCounters
 	Replies   *directreply.Hub
 	Tails     *tail.Hub
 	Streams   *streamclient.Client
@@ -49,10 +45,10 @@ type Home struct {
 	tracker   *tracker
 	unrouted  *unroutedSet
 	detacher  *detacher
-	tracer    *firehose.FirehoseTracer
+	tracer    *FirehoseTracer
 	replays   *budget.Account // the histories that are being replayed
 	router    *route.Router
-	passwords *password.PasswordChecker
+	passwords *topology.PasswordChecker
 
 	peers          *peer.Peers
 	meta           *metadata.Replica
@@ -70,7 +66,7 @@ type Options struct {
 	Limits  tuning.Limits
 	Budget  *budget.Budget
 	Streams streamclient.Replicas
-	Pacer   *catchup.Pacer // for readers of streams
+	Pacer   *streamclient.Pacer // for readers of streams
 	// AddStreamGroups returns once this node's View has a stream group.
 	AddStreamGroups func(context.Context) error
 }
@@ -92,14 +88,14 @@ type Rules struct {
 
 // New returns a Home without clients.
 func New(peers *peer.Peers, m *metadata.Replica, o Options) *Home {
-	h := &Home{peers: peers, meta: m, slog: o.Log, nowMs: o.NowMs, passwords: password.NewPasswordChecker(o.NowMs)}
+	h := &Home{peers: peers, meta: m, slog: o.Log, nowMs: o.NowMs, passwords: topology.NewPasswordChecker(o.NowMs)}
 	h.rules.Store(&o.Rules)
 	h.sessions = &registry{peers: peers, meta: m, slog: o.Log, byConn: map[uint64]*Session{}, counts: map[scope]int64{}}
 	h.consumers = &consumers{byID: map[mq.ConsumerID]*consumer{}, byGroup: index[mq.GroupID]{}, byQueue: index[mq.QueueID]{}}
 	h.tracker = &tracker{peers: peers, meta: m, slog: o.Log, consumers: h.consumers, resumes: map[mq.GroupID]uint64{}}
 	h.Outboxes = outbox.NewSet(peers, m, o.Limits, o.Budget.Account(budget.Outboxes), &h.tracker.resuming)
 	h.unrouted = newUnroutedSet(o.Budget.Account(budget.Outboxes))
-	h.Alarms, h.Exchanges, h.Replies = alarm.New(peers), exchangestats.NewExchangeCounters(), directreply.New(peers, m.View, o.Log, o.Limits)
+	h.Alarms, h.Exchanges, h.Replies = alarm.New(peers), NewExchangeCounters(), directreply.New(peers, m.View, o.Log, o.Limits)
 	h.Queues = queueclient.New(peers, m, h.Outboxes, h.Alarms, o.NowMs, h.tracker.keptReturns.has)
 	h.detacher = &detacher{queues: h.Queues, outboxes: h.Outboxes, slog: o.Log, closed: h.sessions.isClosed}
 	h.tracker.outboxes, h.tracker.detacher = h.Outboxes, h.detacher
@@ -112,7 +108,7 @@ func New(peers *peer.Peers, m *metadata.Replica, o Options) *Home {
 	})
 	h.Tails = tail.New(o.NowMs)
 	h.Forwarder = forward.New(h.router, h.Outboxes, h.Tails, m.View, o.NowMs, h.sessions.isClosed)
-	h.tracer = &firehose.FirehoseTracer{
+	h.tracer = &FirehoseTracer{
 		View: m.View, NodeName: h.nodeName, Forwarder: h.Forwarder, Log: o.Log,
 		Account: o.Budget.Account(budget.Handovers), LowOnMemory: h.Alarms.LowOnMemory,
 	}

@@ -9,7 +9,6 @@ import (
 
 	"warren/broker/metadata"
 	"warren/broker/peer"
-	"warren/broker/peer/grouplog"
 	"warren/fsm/meta"
 	"warren/internal/buffer"
 	"warren/mq"
@@ -51,7 +50,7 @@ func TestOutboxNotCreatedForIncarnationThatEndsMeanwhile(t *testing.T) {
 		h.tracker.resuming.RUnlock()
 		runtime.Gosched()
 	}
-	m.Apply([]grouplog.LogEntry{{Index: 1, Term: 1, Data: meta.AppendEntry(nil, 1, 0)}}) // a View without run 1
+	m.Apply([]peer.LogEntry{{Index: 1, Term: 1, Data: meta.AppendEntry(nil, 1, 0)}}) // a View without run 1
 	h.Changed(meta.IncarnationEnded{Incarnation: 1})
 	h.tracker.resuming.RUnlock()
 	if err := <-made; !errors.Is(err, peer.ErrGroupGone) {

@@ -11,7 +11,6 @@ import (
 	"warren/broker/outbox/forward"
 	"warren/broker/peer"
 	"warren/broker/route"
-	"warren/broker/session/firehose"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/internal/fields"
@@ -128,7 +127,7 @@ func (s *Session) publish(ctx context.Context, p *mq.Publish, sure, blockable bo
 	}
 	traced, replies := s.traced.Load(), isReply(p, more.Keys)
 	if traced {
-		s.home.tracer.Trace(firehose.TraceEvent{VHost: s.vhost, User: s.user, Routed: targets, Content: p.Content})
+		s.home.tracer.Trace(TraceEvent{VHost: s.vhost, User: s.user, Routed: targets, Content: p.Content})
 	}
 	if replies {
 		if sent, err := s.home.Replies.Send(ctx, s.vhost, p.Content, more.Keys); err != nil {

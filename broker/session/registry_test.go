@@ -7,7 +7,6 @@ import (
 
 	"warren/broker/metadata"
 	"warren/broker/peer"
-	"warren/broker/peer/grouplog"
 	"warren/fsm/meta"
 	"warren/internal/costtest"
 	"warren/mq"
@@ -18,7 +17,7 @@ func newHome(lane peer.Lane, rules Rules) *Home {
 	log, now := slog.New(slog.DiscardHandler), func() int64 { return 0 }
 	peers := peer.New(lane, func(mq.GroupID) bool { return false })
 	m := metadata.New(peers, metadata.Options{NowMs: now, Log: log, Changed: func([]meta.Change) {}})
-	m.Apply([]grouplog.LogEntry{{Index: 1, Term: 1, Data: meta.AppendEntry(nil, 1, 0,
+	m.Apply([]peer.LogEntry{{Index: 1, Term: 1, Data: meta.AppendEntry(nil, 1, 0,
 		meta.ClusterInit{ClusterID: "test", DefaultUser: "guest", DefaultVHost: "/", Groups: [][]mq.NodeID{{"node"}}},
 		meta.SettingPut{Name: meta.LevelSetting, Value: strconv.Itoa(meta.LevelHandovers)},
 		meta.QueueDeclare{VHost: "/", Name: "q", Durable: true, Group: 1})}})

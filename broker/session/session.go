@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"warren/broker/outbox"
-	"warren/broker/session/exchangestats"
 	"warren/broker/topology"
 	"warren/mq"
 )
@@ -32,7 +31,7 @@ type Session struct {
 	forcing      sync.Once
 	routes       routeCache
 	unrouted     unroutedQueue
-	exchanges    exchangestats.ExchangeCounterCache
+	exchanges    ExchangeCounterCache
 	traced       atomic.Bool  // copies of its messages go to the firehose
 	channels     int64        // guarded by registry.mu
 	rejects      atomic.Int64 // see pace

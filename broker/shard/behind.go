@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"warren/broker/peer/grouplog"
+	"warren/broker/peer"
 	"warren/fsm/meta"
 	"warren/mq"
 )
@@ -111,7 +111,7 @@ func (ml *metadataLag) knownIndex(id mq.NodeID) uint64 {
 }
 
 // transferLeadership tries the heirs in order. It runs without mu.
-func (ml *metadataLag) transferLeadership(log grouplog.GroupLog, heirs []mq.NodeID) {
+func (ml *metadataLag) transferLeadership(log peer.GroupLog, heirs []mq.NodeID) {
 	ctx, cancel := context.WithTimeout(context.Background(), resignWait)
 	defer cancel()
 	for _, heir := range heirs {

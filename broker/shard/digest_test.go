@@ -5,14 +5,14 @@ import (
 	"testing"
 	"unsafe"
 
-	"warren/broker/peer/grouplog"
+	"warren/broker/peer"
 	"warren/fsm/queue"
 	"warren/storage/segment"
 )
 
 func TestAStateThatTheLogHasNotMadeDoesNotGoIntoASnapshot(t *testing.T) {
 	s := newTwin(t)
-	s.Apply([]grouplog.LogEntry{{Index: 1, Term: 1, Data: queue.AppendReserve(queue.AppendEntry(nil, 1, 1), 5, 10)}})
+	s.Apply([]peer.LogEntry{{Index: 1, Term: 1, Data: queue.AppendReserve(queue.AppendEntry(nil, 1, 1), 5, 10)}})
 	if _, err := s.Snapshot(); err != nil {
 		t.Fatal(err)
 	}

@@ -3,7 +3,7 @@ package shard
 import (
 	"testing"
 
-	"warren/broker/peer/grouplog"
+	"warren/broker/peer"
 	"warren/fsm/queue"
 	"warren/mq"
 	"warren/storage/vfs"
@@ -11,7 +11,7 @@ import (
 
 // watchApply applies entries to a shard with little memory. It returns the most memory that bodies took, and
 // the most messages whose effects were held at once.
-func watchApply(r *bareShard, entries []grouplog.LogEntry) (bodies int64, effects int) {
+func watchApply(r *bareShard, entries []peer.LogEntry) (bodies int64, effects int) {
 	flush := r.fx.Flush
 	r.fx.Flush = func() {
 		bodies, effects = max(bodies, r.pager.Stats().HotBytes), max(effects, len(r.fx.Enqueued))
@@ -22,7 +22,7 @@ func watchApply(r *bareShard, entries []grouplog.LogEntry) (bodies int64, effect
 }
 
 // fanoutEntry is batch seq, with messages that alternate between two overlapping sets of queues.
-func fanoutEntry(seq uint64, messages, queues int) grouplog.LogEntry {
+func fanoutEntry(seq uint64, messages, queues int) peer.LogEntry {
 	var ids []mq.QueueID
 	for id := range queues {
 		ids = append(ids, mq.QueueID(id+1))
@@ -32,7 +32,7 @@ func fanoutEntry(seq uint64, messages, queues int) grouplog.LogEntry {
 		ops = queue.AppendEnqueue(ops, ids[i%2:], 0, 0, 0, stored("body"))
 	}
 	data := queue.AppendBatch(queue.AppendEntry(nil, 1, 0), queue.Origin{Node: 1, Incarnation: 1, Seq: seq}, ops)
-	return grouplog.LogEntry{Index: seq, Term: 1, Data: data}
+	return peer.LogEntry{Index: seq, Term: 1, Data: data}
 }
 
 func TestApplyWaitsForThePagerWithinABatch(t *testing.T) {
@@ -40,7 +40,7 @@ func TestApplyWaitsForThePagerWithinABatch(t *testing.T) {
 	for name, count := range map[string]int{"one entry": 1, "many entries": 100} {
 		t.Run(name, func(t *testing.T) {
 			r := newBareShard(t, vfs.NewMem(), "/group")
-			var entries []grouplog.LogEntry
+			var entries []peer.LogEntry
 			for i := range count {
 				entries = append(entries, fanoutEntry(uint64(i+1), messages/count, queues))
 			}

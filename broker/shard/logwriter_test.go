@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"warren/broker/peer/grouplog"
+	"warren/broker/peer"
 	"warren/fsm/queue"
 	"warren/mq"
 )
@@ -23,7 +23,7 @@ type logWriter struct {
 	state   *queue.State
 	bodies  map[bodyKey]body
 	origins map[uint32]*queue.Origin
-	entries []grouplog.LogEntry
+	entries []peer.LogEntry
 }
 
 type bodyKey struct {
@@ -63,7 +63,7 @@ func (w *logWriter) seq(id mq.QueueID) mq.Seq {
 
 // next writes one entry. Indexes are left out, as those of Raft's own entries
 // are.
-func (w *logWriter) next() grouplog.LogEntry {
+func (w *logWriter) next() peer.LogEntry {
 	if w.index++; w.oneIn(50) {
 		w.index += uint64(w.rng.IntN(1500))
 		w.term++
@@ -80,7 +80,7 @@ func (w *logWriter) next() grouplog.LogEntry {
 	if w.oneIn(60) {
 		b = queue.AppendDelete(b, w.queue()) // the last: see part.last
 	}
-	e := grouplog.LogEntry{Index: w.index, Term: w.term, Data: b}
+	e := peer.LogEntry{Index: w.index, Term: w.term, Data: b}
 	w.apply(e)
 	w.entries = append(w.entries, e)
 	return e
@@ -187,7 +187,7 @@ func (w *logWriter) content() []byte {
 }
 
 // apply takes the entry over into what replicas have to come to.
-func (w *logWriter) apply(e grouplog.LogEntry) {
+func (w *logWriter) apply(e peer.LogEntry) {
 	var fx queue.Effects
 	if err := w.state.Apply(e.Term, e.Data, &fx); err != nil {
 		w.t.Fatalf("entry %d: %v", e.Index, err)

@@ -2,7 +2,6 @@ package shard
 
 import (
 	"warren/broker/route/address"
-	"warren/broker/shard/bodysize"
 	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
@@ -18,9 +17,9 @@ type lengthLimits struct {
 }
 
 type queueLength struct {
-	sizes    *bodysize.BodySizes // nil if the queue has no limit in bytes
-	admitted admitted            // and not applied yet; kept only if the queue refuses
-	capacity capacity            // scratch of decideRefusals
+	sizes    *BodySizes // nil if the queue has no limit in bytes
+	admitted admitted   // and not applied yet; kept only if the queue refuses
+	capacity capacity   // scratch of decideRefusals
 }
 
 // BodySense selects the data that leaders need about messages on disk.
@@ -39,7 +38,7 @@ func (ll *lengthLimits) trackSizes(q *ledQueue) {
 	if q.length.sizes != nil {
 		return
 	}
-	w := bodysize.NewBodySizes()
+	w := NewBodySizes()
 	for _, seq := range q.d.HeldSeqs() {
 		w.Hold(seq, true)
 	}

@@ -14,7 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"warren/broker/peer/grouplog"
+	"warren/broker/peer"
 	snapformat "warren/broker/shard/snapshot"
 	"warren/fsm/queue"
 	"warren/mq"
@@ -34,7 +34,7 @@ type pressure struct {
 	names []mq.QueueID // of those that are not deleted
 
 	mu      sync.Mutex // what follows is read by consumers
-	log     []grouplog.LogEntry
+	log     []peer.LogEntry
 	truth   *queue.State
 	digests []uint64 // by index
 	sent    map[place]queue.Enqueued
@@ -310,7 +310,7 @@ func (p *pressure) commit(entry []byte) {
 		m := &fx.Enqueued[i]
 		p.sent[place{m.Queue, m.Seq}] = *m
 	}
-	p.log = append(p.log, grouplog.LogEntry{Index: uint64(len(p.log) + 1), Term: 1, Data: entry})
+	p.log = append(p.log, peer.LogEntry{Index: uint64(len(p.log) + 1), Term: 1, Data: entry})
 	p.digests = append(p.digests, p.truth.Digest())
 }
 

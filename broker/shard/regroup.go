@@ -14,7 +14,7 @@ import (
 	"warren/mq"
 )
 
-// A queue moves to another group while clients use it (broker/admin/regroup). The source leader reads out its
+// A queue moves to another group while clients use it (broker/admin/relocate). The source leader reads out its
 // messages, stops its deliveries, and logs its departure. The destination leader appends the messages to
 // its log. Once the metadata show the queue there, all nodes report its consumers and unacknowledged
 // messages to that leader, as after a failover.

@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"warren/broker/peer"
-	"warren/broker/peer/grouplog"
 	"warren/mq"
 	"warren/storage/segment"
 	"warren/storage/vfs"
@@ -62,7 +61,7 @@ func (w *twin) save(entries int) {
 }
 
 // load takes over a snapshot and the log after it.
-func (w *twin) load(snapshot []byte, after []grouplog.LogEntry) {
+func (w *twin) load(snapshot []byte, after []peer.LogEntry) {
 	if snapshot != nil {
 		if err := w.Restore(bytes.NewReader(snapshot)); err != nil {
 			w.t.Fatal(err)
@@ -108,7 +107,7 @@ func TestReplicasOfOneLogAgreeAtEveryIndexInStateAndBodies(t *testing.T) {
 				e := log.next()
 				hash, digest := log.state.Hash(), log.state.Digest()
 				for i, w := range twins {
-					w.Apply([]grouplog.LogEntry{e})
+					w.Apply([]peer.LogEntry{e})
 					if h, d := w.came(); h != hash || d != digest {
 						t.Fatalf("entry %d: replica %d has come to %x, %x; want %x, %x", e.Index, i, h, d, hash, digest)
 					}

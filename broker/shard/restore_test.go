@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"warren/broker/peer/grouplog"
+	"warren/broker/peer"
 	snapformat "warren/broker/shard/snapshot"
 	"warren/fsm/queue"
 	"warren/mq"
@@ -76,7 +76,7 @@ func (r *bareShard) drop(q mq.QueueID, first, last mq.Seq) {
 }
 
 func (r *bareShard) apply(entry []byte) {
-	r.Apply([]grouplog.LogEntry{{Index: r.applied + 1, Term: 1, Data: entry}})
+	r.Apply([]peer.LogEntry{{Index: r.applied + 1, Term: 1, Data: entry}})
 }
 
 // save takes a snapshot, and returns its id.

@@ -10,7 +10,6 @@ import (
 
 	"warren/broker/peer"
 	"warren/broker/peer/consistency"
-	"warren/broker/peer/grouplog"
 	"warren/broker/route/tail"
 	"warren/broker/shard/handover"
 	"warren/broker/shard/timeline"
@@ -53,8 +52,8 @@ type Replica struct {
 	digests consistency.Digests
 
 	// Owned by Apply.
-	entry     grouplog.LogEntry // that is being applied
-	batchTerm uint64            // of the last entry of its batch
+	entry     peer.LogEntry // that is being applied
+	batchTerm uint64        // of the last entry of its batch
 	fx        queue.Effects
 	targets   []segment.Target
 }
@@ -78,7 +77,7 @@ type core struct {
 	browsers chan struct{}      // a semaphore for the browse requests that are reading messages
 
 	mu     sync.Mutex // held for one batch of entries or one frame, never over I/O
-	log    grouplog.GroupLog
+	log    peer.GroupLog
 	state  *queue.State
 	bodies *segment.Store
 	stats  Stats
@@ -135,7 +134,7 @@ func (s *Replica) StartLocal(term uint64) {
 }
 
 // Start gives the shard its log. Entries may be applied before it.
-func (s *Replica) Start(log grouplog.GroupLog) {
+func (s *Replica) Start(log peer.GroupLog) {
 	s.mu.Lock()
 	s.log = log
 	s.mu.Unlock()
@@ -144,7 +143,7 @@ func (s *Replica) Start(log grouplog.GroupLog) {
 
 // Apply applies committed entries. Every replica reaches the same state; the leader also sends the results
 // of batches, and dispatches.
-func (s *Replica) Apply(batch []grouplog.LogEntry) {
+func (s *Replica) Apply(batch []peer.LogEntry) {
 	if len(batch) == 0 {
 		return
 	}
@@ -181,7 +180,7 @@ func (s *Replica) Apply(batch []grouplog.LogEntry) {
 		s.countStagedLocked(s.state.StagedBytes())
 	}
 	clear(s.fx.Enqueued) // it would keep the last message alive
-	s.entry = grouplog.LogEntry{}
+	s.entry = peer.LogEntry{}
 	s.respondLocked()
 }
 
@@ -325,7 +324,7 @@ type localLog struct {
 func (l *localLog) Propose(entry []byte, done func(result any, err error)) {
 	l.index++
 	memory := l.shard.buffers.Share(entry)
-	l.shard.Apply([]grouplog.LogEntry{{Index: l.index, Term: l.term, Data: entry, Memory: memory}})
+	l.shard.Apply([]peer.LogEntry{{Index: l.index, Term: l.term, Data: entry, Memory: memory}})
 	memory.Release()
 	done(nil, nil)
 }

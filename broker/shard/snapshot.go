@@ -9,8 +9,8 @@ import (
 	"slices"
 
 	"warren/broker/admin/backup"
+	"warren/broker/peer"
 	"warren/broker/peer/consistency"
-	"warren/broker/peer/grouplog"
 	"warren/broker/shard/snapshot"
 	"warren/broker/shard/timeline"
 	"warren/fsm/queue"
@@ -46,7 +46,7 @@ func (s *Replica) BodyBytes() int64 {
 }
 
 // LogSnapshot captures the shard as it is now.
-func (s *Replica) Snapshot() (grouplog.LogSnapshot, error) {
+func (s *Replica) Snapshot() (peer.LogSnapshot, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err := s.checkStateLocked(); err != nil {
@@ -105,7 +105,7 @@ func (c *captured) WriteTo(w io.Writer) (n int64, err error) {
 	return n, err
 }
 
-// Release implements grouplog.Snapshot.
+// Release implements peer.Snapshot.
 func (c *captured) Release() { c.Bodies.Release() }
 
 // Restore replaces the shard's state by a snapshot. Only a follower is restored, but

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"warren/broker/peer/grouplog"
+	"warren/broker/peer"
 	"warren/fsm/queue"
 	"warren/internal/budget"
 	"warren/mq"
@@ -19,7 +19,7 @@ func TestFollowersTakeTurnsWithLargeMessages(t *testing.T) {
 	rest := queue.AppendWhole(queue.AppendPart(nil, 500, len(content), content[500:]), len(content), 1000, queue.AppendEnqueue(nil, []mq.QueueID{1}, 0, 0, 0, nil))
 	apply := func(s *Replica, seq uint64, ops []byte) {
 		data := queue.AppendBatch(queue.AppendEntry(nil, 1, 0), queue.Origin{Node: 1, Incarnation: 1, Seq: seq}, ops)
-		s.Apply([]grouplog.LogEntry{{Index: seq, Term: 1, Data: data}})
+		s.Apply([]peer.LogEntry{{Index: seq, Term: 1, Data: data}})
 	}
 	for name, wait := range map[string]time.Duration{"the first is completed": stagingTurn / 2, "the first is abandoned": stagingTurn} {
 		t.Run(name, func(t *testing.T) {

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"warren/broker/peer"
-	"warren/broker/peer/grouplog"
 	"warren/broker/shard/snapshot"
 	"warren/broker/stream/streamlog"
 	"warren/fsm/meta"
@@ -34,7 +33,7 @@ func (s *Replica) attachStreams(streams *streamlog.Replica) {
 
 // applyStreamsLocked runs before the results of an entry are sent, so that a request which follows a
 // confirm finds the message in the state.
-func (s *Replica) applyStreamsLocked(e *grouplog.LogEntry) {
+func (s *Replica) applyStreamsLocked(e *peer.LogEntry) {
 	s.streams.Apply(stream.LogEntry{Term: e.Term, Index: e.Index, NowMs: queue.EntryTime(e.Data)}, &s.fx)
 }
 
@@ -80,7 +79,7 @@ type capturedStreams struct {
 	shard   *Replica
 }
 
-func (s *Replica) captureStreamsLocked() (grouplog.LogSnapshot, error) {
+func (s *Replica) captureStreamsLocked() (peer.LogSnapshot, error) {
 	streams, err := s.streams.Capture()
 	if err != nil {
 		return nil, err
@@ -88,7 +87,7 @@ func (s *Replica) captureStreamsLocked() (grouplog.LogSnapshot, error) {
 	return &capturedStreams{s.state.Capture(), streams, s}, nil
 }
 
-// WriteTo implements grouplog.Snapshot.
+// WriteTo implements peer.Snapshot.
 func (c *capturedStreams) WriteTo(w io.Writer) (int64, error) {
 	if err := c.shard.refuseDamaged(); err != nil {
 		return 0, err
@@ -96,7 +95,7 @@ func (c *capturedStreams) WriteTo(w io.Writer) (int64, error) {
 	return snapshot.WriteStreams(w, c.state, c.streams)
 }
 
-// Release implements grouplog.Snapshot.
+// Release implements peer.Snapshot.
 func (c *capturedStreams) Release() { c.streams.Release() }
 
 func (s *Replica) restoreStreams(in *snapshot.Reader) error {

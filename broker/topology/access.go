@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"warren/broker/topology/password"
 	"warren/fsm/meta"
 	"warren/mq"
 )
@@ -34,7 +33,7 @@ func currentForLogin(ctx context.Context, m Catalog) (meta.Current, error) {
 // names. The users in loopback may only come from their own machine, as guest, whose
 // password is in every manual. All refusals look the same, as RabbitMQ's do. Without current
 // metadata the error is no refusal: the user may have been added, changed or deleted.
-func Login(ctx context.Context, m Catalog, passwords *password.PasswordChecker, c mq.Credentials, loopback []string) (mq.User, error) {
+func Login(ctx context.Context, m Catalog, passwords *PasswordChecker, c mq.Credentials, loopback []string) (mq.User, error) {
 	refuse := func(why string) (mq.User, error) {
 		return mq.User{}, mq.LoginRefused(c.Mechanism, why)
 	}

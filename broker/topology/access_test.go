@@ -5,14 +5,13 @@ import (
 	"testing"
 
 	"warren/broker/topology/arguments"
-	"warren/broker/topology/password"
 	"warren/fsm/meta"
 	"warren/mq"
 )
 
 func TestLoginTellsNothingButRefused(t *testing.T) {
 	f := newTopo(t)
-	local, passwords := []string{"guest"}, password.NewPasswordChecker(func() int64 { return 0 })
+	local, passwords := []string{"guest"}, NewPasswordChecker(func() int64 { return 0 })
 	for _, c := range []struct {
 		mq.Credentials
 		ok bool

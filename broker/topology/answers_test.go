@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"warren/broker/topology/password"
 	"warren/fsm/meta"
 	"warren/mq"
 )
@@ -72,7 +71,7 @@ func TestARefusalKnowsItsReason(t *testing.T) {
 		{mq.Credentials{Mechanism: "PLAIN", User: "nobody", Password: "x"}, "the user does not exist"},
 		{mq.Credentials{Mechanism: "PLAIN", User: "guest", Password: "guest"}, "the user can only log in from localhost (loopback_users)"},
 	} {
-		_, err := Login(t.Context(), f.catalog, password.NewPasswordChecker(func() int64 { return 0 }), tt.c, []string{"guest"})
+		_, err := Login(t.Context(), f.catalog, NewPasswordChecker(func() int64 { return 0 }), tt.c, []string{"guest"})
 		var e *mq.Error
 		if !errors.As(err, &e) || e.Why != tt.want {
 			t.Errorf("%+v: got %v, want the reason %q", tt.c, err, tt.want)

@@ -6,7 +6,6 @@ import (
 	"math"
 
 	"warren/broker/topology/arguments"
-	"warren/broker/topology/streamargs"
 	"warren/fsm/meta"
 	"warren/mq"
 )
@@ -63,7 +62,7 @@ func (t *Editor) declareQueue(ctx context.Context, c meta.Current, op mq.QueueDe
 	if err := t.checkDeadLetter(c, name, op.Args); err != nil {
 		return mq.Reply{}, err
 	}
-	if err := firstOf(arguments.CheckQueue(d.VHost, name, op.Args), streamargs.CheckStreamProperties(d.VHost, op)); err != nil {
+	if err := firstOf(arguments.CheckQueue(d.VHost, name, op.Args), arguments.CheckStreamProperties(d.VHost, op)); err != nil {
 		return mq.Reply{}, err
 	}
 	if err := t.chooseGroup(ctx, &d); err != nil {

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"warren/broker/topology/arguments"
-	"warren/broker/topology/streamargs"
 	"warren/fsm/meta"
 	"warren/mq"
 )
@@ -228,7 +227,7 @@ func (o *Operator) CheckDeclaration(vhost string, op mq.Op) error {
 	switch op := op.(type) {
 	case mq.QueueDeclare:
 		return firstOf(checkGiven("queue", op.Name), checkQueueName(op.Name, op.Restored), arguments.CheckQueue(vhost, op.Name, op.Args),
-			streamargs.CheckStreamProperties(vhost, op))
+			arguments.CheckStreamProperties(vhost, op))
 	case mq.ExchangeDeclare:
 		x := meta.Exchange{VHost: vhost, Name: op.Name, Type: op.Type, Args: op.Args}
 		kind := arguments.CheckExchangeType(op.Type)
@@ -383,7 +382,7 @@ func checkParameter(p meta.Parameter) error {
 func checkLevel(v *meta.View, op meta.Op) error {
 	switch op := op.(type) {
 	case meta.PolicySet:
-		if streamargs.HasStreamKeys(&op.Policy) {
+		if arguments.HasStreamKeys(&op.Policy) {
 			return meta.CheckStreamsLevel(v)
 		}
 	case meta.ParameterSet, meta.ParameterClear, meta.ParameterSwap:

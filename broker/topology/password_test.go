@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"warren/broker/topology/password"
 	"warren/fsm/meta"
 	"warren/mq"
 )
@@ -70,7 +69,7 @@ func TestAPasswordThatChangesWhileItIsComparedIsWrong(t *testing.T) {
 		}
 		do(meta.UserAdd{Name: "ann", PasswordHash: p.Hash, Algorithm: p.Algorithm})
 		ctx := waiting{t.Context(), func() { do(change) }}
-		_, err := Login(ctx, f.catalog, password.NewPasswordChecker(func() int64 { return 0 }), mq.Credentials{Mechanism: "PLAIN", User: "ann", Password: "a"}, nil)
+		_, err := Login(ctx, f.catalog, NewPasswordChecker(func() int64 { return 0 }), mq.Credentials{Mechanism: "PLAIN", User: "ann", Password: "a"}, nil)
 		if (err == nil) != (name == "nothing changed") {
 			t.Errorf("%s: %v", name, err)
 		}

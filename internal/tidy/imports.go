@@ -104,7 +104,7 @@ var own = map[string][]string{
 	"broker/stream/retention":    {"mq", "fsm", "broker/topology/streamargs"},
 	"broker/topology/streamargs": {"mq", "fsm"},
 	"broker/topology/permit":     {"mq", "fsm", "broker/route", "broker/topology"},
-	"broker/admin/regroup":       {"mq", "internal/fields", "fsm", "broker/peer"},
+	"broker/admin/relocate":      {"mq", "internal/fields", "fsm", "broker/peer"},
 	"broker/topology/password":   {"fsm", "internal/recent"},
 
 	"broker/outbox/alarm":          {"mq", "internal/fields", "broker/peer", "broker/route"},

@@ -4,7 +4,7 @@ import (
 	"io"
 
 	"warren/broker/metadata"
-	"warren/broker/peer/grouplog"
+	"warren/broker/peer"
 	"warren/broker/shard"
 	"warren/cluster/raftgroup"
 )
@@ -33,10 +33,10 @@ func (m metadataMachine) Apply(batch []raftgroup.Entry) []any { return m.Replica
 // Snapshot captures the metadata.
 func (m metadataMachine) Snapshot() (raftgroup.Snapshot, error) { return m.Replica.Snapshot() }
 
-func entries(batch []raftgroup.Entry) []grouplog.LogEntry {
-	out := make([]grouplog.LogEntry, len(batch))
+func entries(batch []raftgroup.Entry) []peer.LogEntry {
+	out := make([]peer.LogEntry, len(batch))
 	for i, e := range batch {
-		out[i] = grouplog.LogEntry{Index: e.Index, Term: e.Term, Data: e.Data, Memory: e.Memory}
+		out[i] = peer.LogEntry{Index: e.Index, Term: e.Term, Data: e.Data, Memory: e.Memory}
 	}
 	return out
 }

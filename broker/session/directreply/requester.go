@@ -7,7 +7,6 @@ import (
 
 	"warren/broker/dispatch"
 	"warren/broker/peer"
-	"warren/broker/peer/inbound"
 	"warren/mq"
 )
 
@@ -33,11 +32,11 @@ type requester struct {
 
 	messages, bytes atomic.Int64 // in the backlog and the sink
 
-	mu       sync.Mutex           // held around Deliver: replies come from several nodes at once
-	backlog  inbound.InboundQueue // behind a body that is being fetched
-	fetching bool                 // the first body of the backlog is being fetched
-	stall    *time.Timer          // set while the requester is beyond its credit
-	stalled  bool                 // the socket has taken nothing for stallTimeout
+	mu       sync.Mutex        // held around Deliver: replies come from several nodes at once
+	backlog  peer.InboundQueue // behind a body that is being fetched
+	fetching bool              // the first body of the backlog is being fetched
+	stall    *time.Timer       // set while the requester is beyond its credit
+	stalled  bool              // the socket has taken nothing for stallTimeout
 	ended    bool
 }
 
@@ -62,7 +61,7 @@ func (r *requester) deliver(c mq.Content, body *peer.Body) {
 		r.sink.Deliver(d)
 		return
 	}
-	r.backlog.Add(inbound.NewInboundDelivery(d, body, r.hub.peers))
+	r.backlog.Add(peer.NewInboundDelivery(d, body, r.hub.peers))
 	r.advanceLocked()
 }
 
@@ -92,7 +91,7 @@ func (r *requester) dropFirstLocked() {
 }
 
 // fetch completes the first reply. It drops the reply if the publisher's node is lost.
-func (r *requester) fetch(d *inbound.InboundDelivery) {
+func (r *requester) fetch(d *peer.InboundDelivery) {
 	err := d.Fetch(func() {
 		r.mu.Lock()
 		defer r.mu.Unlock()

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"warren/broker/outbox"
-	"warren/broker/topology/streamargs"
+	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/fsm/stream"
@@ -17,7 +17,7 @@ func (c *Client) Created(ctx context.Context, q *meta.Queue) error {
 	if !q.IsStream() {
 		return nil
 	}
-	config := streamargs.OfStream(q).Config
+	config := arguments.OfStream(q).Config
 	if config == stream.DefaultConfig {
 		return nil
 	}

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"warren/broker/peer/grouplog"
+	"warren/broker/peer"
 	"warren/fsm/queue"
 	"warren/internal/buffer"
 	"warren/internal/pipeline"
@@ -46,7 +46,7 @@ const (
 // Options are the dependencies of a Proposer.
 type Options struct {
 	Mu      *sync.Mutex // the leader's: held by callers of all methods, and during callbacks
-	Log     grouplog.GroupLog
+	Log     peer.GroupLog
 	Local   bool // the log is in this node's memory
 	Term    uint64
 	NowMs   func() int64

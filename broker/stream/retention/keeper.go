@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"warren/broker/topology/streamargs"
+	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
 	"warren/fsm/stream"
 	"warren/mq"
@@ -131,7 +131,7 @@ func (k *Keeper) check(ctx context.Context) error {
 func (k *Keeper) observe() (suspects []observation) {
 	nowMs := k.nowMs()
 	for q := range k.meta.View().QueuesOf(k.id) {
-		settings := streamargs.OfStream(q)
+		settings := arguments.OfStream(q)
 		k.group.Inspect(q.ID, func(st *stream.Stream) {
 			o := observation{id: q.ID, nowMs: nowMs, config: stream.DefaultConfig}
 			if st != nil {
@@ -151,7 +151,7 @@ func (k *Keeper) correct(c meta.Current, o observation) error {
 	if q == nil {
 		return nil
 	}
-	settings := streamargs.OfStream(q)
+	settings := arguments.OfStream(q)
 	if o.config != settings.Config {
 		if err := k.group.Send(o.id, stream.Configure(settings.Config)); err != nil {
 			return err
@@ -174,7 +174,7 @@ type observation struct {
 
 // excess returns how many of the oldest segments must go. As in RabbitMQ, the rest fits the size limit,
 // a segment is as old as its newest message, and the last segment always stays.
-func (o observation) excess(s streamargs.StreamSettings) (n int) {
+func (o observation) excess(s arguments.StreamSettings) (n int) {
 	for bytes := o.bytes; n+1 < len(o.segments); n++ {
 		tooLarge := s.MaxBytes >= 0 && bytes > s.MaxBytes
 		tooOld := s.MaxAgeMs > 0 && o.nowMs-o.segments[n].LastMs > s.MaxAgeMs

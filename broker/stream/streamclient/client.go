@@ -19,7 +19,6 @@ import (
 	"warren/broker/outbox"
 	"warren/broker/outbox/alarm"
 	"warren/broker/peer"
-	"warren/broker/stream/catchup"
 	"warren/broker/stream/streamlog"
 	"warren/fsm/meta"
 	"warren/internal/budget"
@@ -37,7 +36,7 @@ type Options struct {
 	Outboxes *outbox.Set
 	Alarms   *alarm.Table
 	Replicas Replicas
-	Pacer    *catchup.Pacer
+	Pacer    *Pacer
 	Account  *budget.Account // for the buffers of cursors; nil is unlimited
 	Log      *slog.Logger
 }

@@ -1,6 +1,4 @@
-// Package bodysize tracks the body sizes of a queue's messages for a limit in bytes, so that the
-// leader need not read bodies from disk. It does not know the limit.
-package bodysize
+package shard
 
 import "warren/mq"
 

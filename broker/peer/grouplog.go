@@ -1,8 +1,4 @@
-// Package grouplog is what the replicas of a group ask of their log, and what it
-// gives them: entries once they are committed, and snapshots to make room for more.
-//
-// It does not know Raft: the log of a node's own memory looks the same.
-package grouplog
+package peer
 
 import (
 	"context"

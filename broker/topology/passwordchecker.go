@@ -1,6 +1,4 @@
-// Package password compares the passwords of who logs in with their hashes. It does not know what
-// logs in, nor what for.
-package password
+package topology
 
 import (
 	"context"
@@ -20,8 +18,8 @@ import (
 )
 
 const (
-	answersMax = 20_000 // that are remembered: some megabytes
-	answersTTL = 5 * time.Minute
+	passwordResultsMax = 20_000 // that are remembered: some megabytes
+	answersTTL         = 5 * time.Minute
 )
 
 // PasswordChecker compares passwords. Slow hashes take at most half of the processors at once, so that many
@@ -51,7 +49,7 @@ func NewPasswordChecker(nowMs func() int64) *PasswordChecker {
 		is:      meta.Password.Is,
 		nowMs:   nowMs,
 		places:  make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2)),
-		answers: recent.New[passwordDigest, meta.Password](answersMax, answersTTL),
+		answers: recent.New[passwordDigest, meta.Password](passwordResultsMax, answersTTL),
 	}
 	rand.Read(c.secret[:]) // never fails
 	return c

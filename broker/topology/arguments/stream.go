@@ -1,6 +1,4 @@
-// Package streamargs reads the effective settings of a stream, and has the checks that only streams need.
-// Package arguments validates the values. Both are deterministic.
-package streamargs
+package arguments
 
 import (
 	"slices"

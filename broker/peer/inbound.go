@@ -1,28 +1,24 @@
-// Package inbound holds deliveries that have reached a client's node but not yet the client,
-// usually because a large body is still on another node. It takes no locks: the consumer that
-// owns a value guards it.
-package inbound
+package peer
 
 import (
 	"context"
 	"slices"
 
-	"warren/broker/peer"
 	"warren/mq"
 )
 
 // InboundDelivery is a message whose body may have to be fetched.
 type InboundDelivery struct {
 	mq.Delivery
-	Body *peer.Body // nil if the content came in the frame
+	Body *Body // nil if the content came in the frame
 
-	peers  *peer.Peers
+	peers  *Peers
 	ctx    context.Context // of the fetch
 	cancel context.CancelFunc
 }
 
 // NewInboundDelivery returns a Delivery. body may be nil.
-func NewInboundDelivery(d mq.Delivery, body *peer.Body, peers *peer.Peers) *InboundDelivery {
+func NewInboundDelivery(d mq.Delivery, body *Body, peers *Peers) *InboundDelivery {
 	in := &InboundDelivery{Delivery: d, Body: body, peers: peers}
 	if body != nil {
 		in.ctx, in.cancel = context.WithCancel(context.Background())

@@ -1,8 +1,4 @@
-// Package catchup slows the readers of a stream's old data while publishers wait for a CPU.
-//
-// A reader of old data is limited only by the CPU, so a few of them would take most of it from the
-// publishers. The package does not know streams: readers report their bytes, and get a delay.
-package catchup
+package streamclient
 
 import (
 	"sync"

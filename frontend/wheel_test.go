@@ -1,4 +1,4 @@
-package wheel
+package frontend
 
 import (
 	"testing"

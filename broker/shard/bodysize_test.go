@@ -1,4 +1,4 @@
-package bodysize
+package shard
 
 import (
 	"testing"

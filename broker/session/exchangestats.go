@@ -1,6 +1,4 @@
-// Package exchangestats counts the messages that this node's clients publish to each exchange.
-// It does not know other nodes' counts.
-package exchangestats
+package session
 
 import (
 	"maps"

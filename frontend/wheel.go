@@ -1,6 +1,4 @@
-// Package wheel is a timer wheel for many long, recurring timeouts. It runs the callbacks that are
-// due at about the same time together, so that the CPU wakes once for all of them.
-package wheel
+package frontend
 
 import (
 	"maps"

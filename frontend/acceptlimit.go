@@ -1,6 +1,4 @@
-// Package entrance limits client connections before their handshake: by address, by rate, and by
-// the free file descriptors.
-package entrance
+package frontend
 
 import (
 	"fmt"

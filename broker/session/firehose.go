@@ -1,6 +1,4 @@
-// Package firehose publishes a copy of each traced message to the exchange amq.rabbitmq.trace,
-// with its metadata in the headers (RabbitMQ, "Firehose"). It does not know which vhosts are traced.
-package firehose
+package session
 
 import (
 	"log/slog"

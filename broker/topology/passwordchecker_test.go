@@ -1,4 +1,4 @@
-package password
+package topology
 
 import (
 	"context"
@@ -158,15 +158,15 @@ func TestGuessesDoNotHaveAPasswordForgottenThatIsUsed(t *testing.T) {
 	b := newBook(t)
 	b.put("ann", slowly("a"))
 	b.try("ann", "a")
-	for i := range answersMax * 2 {
+	for i := range passwordResultsMax * 2 {
 		b.try("ann", fmt.Sprint("guess", i))
-		if i%(answersMax/4) == 0 {
+		if i%(passwordResultsMax/4) == 0 {
 			if _, slow := b.try("ann", "a"); slow > 0 {
 				t.Fatalf("forgotten after %d guesses", i)
 			}
 		}
 	}
-	if n := b.answers.Len(); n > answersMax {
+	if n := b.answers.Len(); n > passwordResultsMax {
 		t.Errorf("%d answers are kept", n)
 	}
 }
