@@ -15,8 +15,8 @@ type AcceptLimits struct {
 	PerSecond  int // connections that begin in a second
 }
 
-// AcceptLimiter counts the connections of each address, and limits the rate of new ones.
-type AcceptLimiter struct {
+// acceptLimiter counts the connections of each address, and limits the rate of new ones.
+type acceptLimiter struct {
 	mu     sync.Mutex
 	inside map[netip.Addr]int // connections
 	// tokens is a token bucket of new connections. Its rate and its size are Limits.PerSecond.
@@ -30,7 +30,7 @@ type AcceptLimiter struct {
 const refusalLogInterval = 10 * time.Second
 
 // Enter counts a new connection, or returns the reason to refuse it.
-func (d *AcceptLimiter) Enter(a netip.Addr, l AcceptLimits, now time.Time) (refusal string) {
+func (d *acceptLimiter) Enter(a netip.Addr, l AcceptLimits, now time.Time) (refusal string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if most := l.PerAddress; most > 0 && d.inside[a] >= most {
@@ -52,7 +52,7 @@ func (d *AcceptLimiter) Enter(a netip.Addr, l AcceptLimits, now time.Time) (refu
 }
 
 // Leave reverses a successful Enter.
-func (d *AcceptLimiter) Leave(a netip.Addr) {
+func (d *acceptLimiter) Leave(a netip.Addr) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.inside[a]--; d.inside[a] == 0 {
@@ -61,7 +61,7 @@ func (d *AcceptLimiter) Leave(a netip.Addr) {
 }
 
 // LogRefusal logs a refusal at a limited rate, because refused clients retry.
-func (d *AcceptLimiter) LogRefusal(log *slog.Logger, peer net.Addr, refusal string, now time.Time) {
+func (d *acceptLimiter) LogRefusal(log *slog.Logger, peer net.Addr, refusal string, now time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if now.Sub(d.logged) < refusalLogInterval {
@@ -72,8 +72,8 @@ func (d *AcceptLimiter) LogRefusal(log *slog.Logger, peer net.Addr, refusal stri
 	d.logged, d.suppressed = now, 0
 }
 
-// AddressOf is a peer's address without its port; the zero Addr for a pipe.
-func AddressOf(a net.Addr) netip.Addr {
+// addressOf is a peer's address without its port; the zero Addr for a pipe.
+func addressOf(a net.Addr) netip.Addr {
 	t, ok := a.(*net.TCPAddr)
 	if !ok {
 		return netip.Addr{}

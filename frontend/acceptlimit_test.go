@@ -11,7 +11,7 @@ import (
 )
 
 func TestAddressLimitAffectsOnlyThatAddress(t *testing.T) {
-	var d AcceptLimiter
+	var d acceptLimiter
 	l := AcceptLimits{PerAddress: 2}
 	ann, bob := netip.MustParseAddr("203.0.113.1"), netip.MustParseAddr("203.0.113.2")
 	now := time.Now()
@@ -39,7 +39,7 @@ func TestAddressLimitAffectsOnlyThatAddress(t *testing.T) {
 }
 
 func TestRateLimit(t *testing.T) {
-	var d AcceptLimiter
+	var d acceptLimiter
 	l := AcceptLimits{PerSecond: 10}
 	begin := time.Now()
 	came := func(at time.Duration) (n int) {
@@ -63,7 +63,7 @@ func TestRateLimit(t *testing.T) {
 func TestRefusalLogIsRateLimited(t *testing.T) {
 	var out bytes.Buffer
 	log := slog.New(slog.NewTextHandler(&out, nil))
-	var d AcceptLimiter
+	var d acceptLimiter
 	now := time.Now()
 	for i := range 1000 {
 		d.LogRefusal(log, &net.TCPAddr{}, "too many", now.Add(time.Duration(i)*20*time.Millisecond))

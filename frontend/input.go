@@ -22,7 +22,7 @@ type input struct {
 	deadline time.Time // of the handshake or of ReadFor; zero while heartbeats limit reads
 	applied  time.Time // the deadline that the socket has
 
-	heartbeats   *WheelEntry
+	heartbeats   *wheelEntry
 	timeout      time.Duration // Heartbeats.Timeout
 	begin        time.Time
 	readingSince atomic.Int64 // start of a read that timeout limits, relative to begin; 0 if there is none

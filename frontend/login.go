@@ -67,7 +67,7 @@ func (c *Conn) login(creds mq.Credentials) error {
 	if internal, ok := c.nc.(Internal); ok {
 		creds.Loopback = internal.IsLoopback()
 	}
-	if a := AddressOf(c.nc.RemoteAddr()); a.IsValid() {
+	if a := addressOf(c.nc.RemoteAddr()); a.IsValid() {
 		creds.Address = a.String()
 	}
 	ctx, cancel := context.WithDeadline(c.ctx, c.in.deadline)

@@ -33,9 +33,9 @@ type Server struct {
 	nextID  atomic.Uint64
 	alarm   atomic.Pointer[string]   // why publishers are blocked, or nil
 	drain   atomic.Pointer[mq.Error] // why clients are refused, or nil
-	door    AcceptLimiter
+	door    acceptLimiter
 	dropLog dropLog
-	wheel   TimerWheel      // runs heartbeats
+	wheel   timerWheel      // runs heartbeats
 	spare   *budget.Account // see spareBytes
 	txLoads *budget.Account // see txLoadBytes
 
@@ -104,7 +104,7 @@ func (s *Server) ServeConn(ctx context.Context, nc net.Conn, p Protocol) {
 	config.Socket.apply(rawSocket(nc))
 	deadline := time.Now().Add(config.HandshakeTimeout)
 	peer := awaitPeer(ctx, nc, deadline)
-	address, limits := AddressOf(peer), config.Entrance
+	address, limits := addressOf(peer), config.Entrance
 	if _, internal := nc.(Internal); internal {
 		limits = AcceptLimits{}
 	}

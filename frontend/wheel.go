@@ -11,17 +11,17 @@ import (
 // slotTime is the longest delay of a callback.
 const slotTime = 250 * time.Millisecond
 
-// TimerWheel runs callbacks. The zero value is ready to use, and an empty Wheel has no running timer.
-type TimerWheel struct {
+// timerWheel runs callbacks. The zero value is ready to use, and an empty Wheel has no running timer.
+type timerWheel struct {
 	mu    sync.Mutex // guards all below
 	begin time.Time  // slots are counted from here
-	slots map[int64]map[*WheelEntry]struct{}
+	slots map[int64]map[*wheelEntry]struct{}
 	timer *time.Timer
 	set   int64 // the slot that the timer is set to
 }
 
-// WheelEntry is a recurring callback.
-type WheelEntry struct {
+// wheelEntry is a recurring callback.
+type wheelEntry struct {
 	callback func(now time.Time) (next time.Time)
 	slot     int64
 	removed  bool
@@ -29,12 +29,12 @@ type WheelEntry struct {
 
 // Add schedules a callback, which returns the time of its next call. It must not block, and its
 // calls never overlap.
-func (w *TimerWheel) Add(at time.Time, callback func(now time.Time) (next time.Time)) *WheelEntry {
-	e := &WheelEntry{callback: callback}
+func (w *timerWheel) Add(at time.Time, callback func(now time.Time) (next time.Time)) *wheelEntry {
+	e := &wheelEntry{callback: callback}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.timer == nil {
-		w.begin, w.slots, w.set = time.Now(), map[int64]map[*WheelEntry]struct{}{}, math.MaxInt64
+		w.begin, w.slots, w.set = time.Now(), map[int64]map[*wheelEntry]struct{}{}, math.MaxInt64
 		w.timer = time.AfterFunc(math.MaxInt64, w.runDue)
 	}
 	w.scheduleLocked(e, at)
@@ -42,7 +42,7 @@ func (w *TimerWheel) Add(at time.Time, callback func(now time.Time) (next time.T
 }
 
 // Remove stops the calls of an entry. A call that is already due may still run.
-func (w *TimerWheel) Remove(e *WheelEntry) {
+func (w *timerWheel) Remove(e *wheelEntry) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	e.removed = true
@@ -53,10 +53,10 @@ func (w *TimerWheel) Remove(e *WheelEntry) {
 }
 
 // scheduleLocked puts an entry into the first slot that ends at or after a time.
-func (w *TimerWheel) scheduleLocked(e *WheelEntry, at time.Time) {
+func (w *timerWheel) scheduleLocked(e *wheelEntry, at time.Time) {
 	e.slot = int64((at.Sub(w.begin) + slotTime - 1) / slotTime)
 	if w.slots[e.slot] == nil {
-		w.slots[e.slot] = map[*WheelEntry]struct{}{}
+		w.slots[e.slot] = map[*wheelEntry]struct{}{}
 	}
 	w.slots[e.slot][e] = struct{}{}
 	if e.slot < w.set {
@@ -65,12 +65,12 @@ func (w *TimerWheel) scheduleLocked(e *WheelEntry, at time.Time) {
 	}
 }
 
-func (w *TimerWheel) end(slot int64) time.Time { return w.begin.Add(time.Duration(slot) * slotTime) }
+func (w *timerWheel) end(slot int64) time.Time { return w.begin.Add(time.Duration(slot) * slotTime) }
 
 // runDue runs the callbacks that are due.
-func (w *TimerWheel) runDue() {
+func (w *timerWheel) runDue() {
 	now := time.Now()
-	var due []*WheelEntry
+	var due []*wheelEntry
 	w.mu.Lock()
 	w.set = math.MaxInt64
 	for slot, all := range w.slots {

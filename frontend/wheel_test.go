@@ -8,8 +8,8 @@ import (
 
 func TestCallbacksRunWithinOneSlotOfTheirTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var w TimerWheel
-		var entries []*WheelEntry
+		var w timerWheel
+		var entries []*wheelEntry
 		called := make([]int, 100)
 		for i := range called {
 			every := time.Duration(i+1) * 170 * time.Millisecond

@@ -174,7 +174,7 @@ func (c *consumer) forgetIfIdle() {
 }
 
 func (s *Session) traceDelivery(queue string, d *mq.Delivery) {
-	s.home.tracer.Trace(TraceEvent{VHost: s.vhost, User: s.user, Queue: queue, Redelivered: d.Redelivered, Content: d.Content})
+	s.home.tracer.Trace(traceEvent{VHost: s.vhost, User: s.user, Queue: queue, Redelivered: d.Redelivered, Content: d.Content})
 }
 
 // Drained returns the link credit of deliveries that the client's socket has taken.

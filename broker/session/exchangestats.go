@@ -34,8 +34,8 @@ type ExchangeCounters struct {
 	byName map[exchangeKey]*exchangeCounter
 }
 
-// NewExchangeCounters returns empty Counters.
-func NewExchangeCounters() *ExchangeCounters {
+// newExchangeCounters returns empty Counters.
+func newExchangeCounters() *ExchangeCounters {
 	return &ExchangeCounters{byName: map[exchangeKey]*exchangeCounter{}}
 }
 
@@ -89,13 +89,13 @@ func (cs *ExchangeCounters) EachExchange(v *meta.View) (all []ExchangeStats) {
 // exchangeCacheMax is how many exchanges a Cache remembers.
 const exchangeCacheMax = 64
 
-// ExchangeCounterCache lets one session count without a lock. Most clients publish to few exchanges.
-type ExchangeCounterCache struct {
+// exchangeCounterCache lets one session count without a lock. Most clients publish to few exchanges.
+type exchangeCounterCache struct {
 	known atomic.Pointer[map[string]*exchangeCounter] // by exchange; the map is immutable
 }
 
 // Names returns the exchanges that the Cache remembers, sorted. It does not delay Count.
-func (k *ExchangeCounterCache) Names() []string {
+func (k *exchangeCounterCache) Names() []string {
 	if known := k.known.Load(); known != nil {
 		return slices.Sorted(maps.Keys(*known))
 	}
@@ -103,7 +103,7 @@ func (k *ExchangeCounterCache) Names() []string {
 }
 
 // Count adds a routed message to cs. All calls on a Cache name the same vhost.
-func (k *ExchangeCounterCache) Count(cs *ExchangeCounters, vhost string, exchange []byte, to []route.Target) {
+func (k *exchangeCounterCache) Count(cs *ExchangeCounters, vhost string, exchange []byte, to []route.Target) {
 	var c *exchangeCounter
 	known := k.known.Load()
 	if known != nil {
@@ -131,7 +131,7 @@ func (k *ExchangeCounterCache) Count(cs *ExchangeCounters, vhost string, exchang
 
 // CountUnroutable notes that a message which Count has just added reached no queue. It misses the message
 // if a concurrent Count has evicted the exchange.
-func (k *ExchangeCounterCache) CountUnroutable(exchange []byte, mandatory bool) {
+func (k *exchangeCounterCache) CountUnroutable(exchange []byte, mandatory bool) {
 	switch c := (*k.known.Load())[string(exchange)]; {
 	case c == nil:
 	case mandatory:

@@ -21,8 +21,8 @@ const (
 	eventBytesMax = 16 << 20
 )
 
-// TraceEvent is a publish or a delivery.
-type TraceEvent struct {
+// traceEvent is a publish or a delivery.
+type traceEvent struct {
 	VHost, User string
 	Queue       string         // of a delivery; "" for a publish
 	Routed      []route.Target // of a publish
@@ -30,9 +30,9 @@ type TraceEvent struct {
 	Content     mq.Content
 }
 
-// FirehoseTracer queues events and publishes them in order. It uses a goroutine of its own, because a
+// firehoseTracer queues events and publishes them in order. It uses a goroutine of its own, because a
 // delivery holds locks that publishing takes.
-type FirehoseTracer struct {
+type firehoseTracer struct {
 	View      func() *meta.View
 	NodeName  func() string
 	Forwarder *forward.Forwarder
@@ -42,14 +42,14 @@ type FirehoseTracer struct {
 	LowOnMemory func(mq.GroupID) bool
 
 	mu      sync.Mutex
-	waiting []TraceEvent
+	waiting []traceEvent
 	bytes   int // of the events that wait or are being published
 	running bool
 	dropped uint64
 }
 
 // Trace queues an event. It does not block.
-func (t *FirehoseTracer) Trace(e TraceEvent) {
+func (t *firehoseTracer) Trace(e traceEvent) {
 	if string(e.Content.Exchange()) == traceExchange {
 		return // or every copy would be copied
 	}
@@ -68,7 +68,7 @@ func (t *FirehoseTracer) Trace(e TraceEvent) {
 	}
 }
 
-func (t *FirehoseTracer) publishWaiting() {
+func (t *firehoseTracer) publishWaiting() {
 	for {
 		t.mu.Lock()
 		batch, dropped := t.waiting, t.dropped
@@ -90,7 +90,7 @@ func (t *FirehoseTracer) publishWaiting() {
 	}
 }
 
-func (t *FirehoseTracer) release(e *TraceEvent) {
+func (t *firehoseTracer) release(e *traceEvent) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.bytes -= len(e.Content)
@@ -100,13 +100,13 @@ func (t *FirehoseTracer) release(e *TraceEvent) {
 
 // exceedsMemory reports whether a group is the memory of a node that has a memory alarm. Deliveries continue
 // during an alarm, so their copies would make it grow without a bound.
-func (t *FirehoseTracer) exceedsMemory(g mq.GroupID) bool {
+func (t *firehoseTracer) exceedsMemory(g mq.GroupID) bool {
 	_, inMemory := g.Local()
 	return inMemory && t.LowOnMemory(g)
 }
 
 // publish builds the trace message of an event and offers it to its queues.
-func (t *FirehoseTracer) publish(e *TraceEvent) error {
+func (t *firehoseTracer) publish(e *traceEvent) error {
 	v := t.View()
 	x := v.Exchange(e.VHost, traceExchange)
 	if x == nil {

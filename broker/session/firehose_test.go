@@ -8,13 +8,13 @@ import (
 )
 
 func TestTracerDropsEventsBeyondItsBounds(t *testing.T) {
-	b := &FirehoseTracer{}
+	b := &firehoseTracer{}
 	b.mu.Lock()
 	b.running = true // but no goroutine publishes
 	b.mu.Unlock()
 	c := append(mq.NewContent("", "q", []byte{0, 0}, 1), 'x')
 	for range eventsMax + 5 {
-		b.Trace(TraceEvent{VHost: "/", Content: c})
+		b.Trace(traceEvent{VHost: "/", Content: c})
 	}
 	big := append(mq.NewContent("", "q", []byte{0, 0}, eventBytesMax), strings.Repeat("x", eventBytesMax)...)
 	if b.mu.Lock(); len(b.waiting) != eventsMax || b.dropped != 5 {
@@ -22,8 +22,8 @@ func TestTracerDropsEventsBeyondItsBounds(t *testing.T) {
 	}
 	b.waiting, b.bytes = nil, 0
 	b.mu.Unlock()
-	b.Trace(TraceEvent{VHost: "/", Content: big})
-	b.Trace(TraceEvent{VHost: "/", Content: big})
+	b.Trace(traceEvent{VHost: "/", Content: big})
+	b.Trace(traceEvent{VHost: "/", Content: big})
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if len(b.waiting) != 1 {

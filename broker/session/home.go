@@ -45,7 +45,7 @@ type Home struct {
 	tracker   *tracker
 	unrouted  *unroutedSet
 	detacher  *detacher
-	tracer    *FirehoseTracer
+	tracer    *firehoseTracer
 	replays   *budget.Account // the histories that are being replayed
 	router    *route.Router
 	passwords *topology.PasswordChecker
@@ -95,7 +95,7 @@ func New(peers *peer.Peers, m *metadata.Replica, o Options) *Home {
 	h.tracker = &tracker{peers: peers, meta: m, slog: o.Log, consumers: h.consumers, resumes: map[mq.GroupID]uint64{}}
 	h.Outboxes = outbox.NewSet(peers, m, o.Limits, o.Budget.Account(budget.Outboxes), &h.tracker.resuming)
 	h.unrouted = newUnroutedSet(o.Budget.Account(budget.Outboxes))
-	h.Alarms, h.Exchanges, h.Replies = alarm.New(peers), NewExchangeCounters(), directreply.New(peers, m.View, o.Log, o.Limits)
+	h.Alarms, h.Exchanges, h.Replies = alarm.New(peers), newExchangeCounters(), directreply.New(peers, m.View, o.Log, o.Limits)
 	h.Queues = queueclient.New(peers, m, h.Outboxes, h.Alarms, o.NowMs, h.tracker.keptReturns.has)
 	h.detacher = &detacher{queues: h.Queues, outboxes: h.Outboxes, slog: o.Log, closed: h.sessions.isClosed}
 	h.tracker.outboxes, h.tracker.detacher = h.Outboxes, h.detacher
@@ -108,7 +108,7 @@ func New(peers *peer.Peers, m *metadata.Replica, o Options) *Home {
 	})
 	h.Tails = tail.New(o.NowMs)
 	h.Forwarder = forward.New(h.router, h.Outboxes, h.Tails, m.View, o.NowMs, h.sessions.isClosed)
-	h.tracer = &FirehoseTracer{
+	h.tracer = &firehoseTracer{
 		View: m.View, NodeName: h.nodeName, Forwarder: h.Forwarder, Log: o.Log,
 		Account: o.Budget.Account(budget.Handovers), LowOnMemory: h.Alarms.LowOnMemory,
 	}

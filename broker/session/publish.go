@@ -127,7 +127,7 @@ func (s *Session) publish(ctx context.Context, p *mq.Publish, sure, blockable bo
 	}
 	traced, replies := s.traced.Load(), isReply(p, more.Keys)
 	if traced {
-		s.home.tracer.Trace(TraceEvent{VHost: s.vhost, User: s.user, Routed: targets, Content: p.Content})
+		s.home.tracer.Trace(traceEvent{VHost: s.vhost, User: s.user, Routed: targets, Content: p.Content})
 	}
 	if replies {
 		if sent, err := s.home.Replies.Send(ctx, s.vhost, p.Content, more.Keys); err != nil {

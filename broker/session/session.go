@@ -31,7 +31,7 @@ type Session struct {
 	forcing      sync.Once
 	routes       routeCache
 	unrouted     unroutedQueue
-	exchanges    ExchangeCounterCache
+	exchanges    exchangeCounterCache
 	traced       atomic.Bool  // copies of its messages go to the firehose
 	channels     int64        // guarded by registry.mu
 	rejects      atomic.Int64 // see pace

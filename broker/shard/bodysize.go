@@ -2,8 +2,8 @@ package shard
 
 import "warren/mq"
 
-// BodySizes holds the body sizes of one queue, at 4 bytes for each message. The caller serializes its use.
-type BodySizes struct {
+// bodySizes holds the body sizes of one queue, at 4 bytes for each message. The caller serializes its use.
+type bodySizes struct {
 	blocks map[uint64]*sizeBlock // by seq / sizeBlockSeqs
 	last   mq.Seq                // highest that was added
 	Total  int64                 // bytes
@@ -20,11 +20,11 @@ type sizeBlock struct {
 	holds int
 }
 
-// NewBodySizes returns an empty Table.
-func NewBodySizes() *BodySizes { return &BodySizes{blocks: map[uint64]*sizeBlock{}} }
+// newBodySizes returns an empty Table.
+func newBodySizes() *bodySizes { return &bodySizes{blocks: map[uint64]*sizeBlock{}} }
 
 // Add records a message's size; a second call changes nothing.
-func (t *BodySizes) Add(seq mq.Seq, bytes int64) {
+func (t *bodySizes) Add(seq mq.Seq, bytes int64) {
 	number := uint64(seq) / sizeBlockSeqs
 	b := t.blocks[number]
 	if b == nil {
@@ -43,7 +43,7 @@ func (t *BodySizes) Add(seq mq.Seq, bytes int64) {
 }
 
 // Hold records whether a message is checked out.
-func (t *BodySizes) Hold(seq mq.Seq, held bool) {
+func (t *bodySizes) Hold(seq mq.Seq, held bool) {
 	number, at := uint64(seq)/sizeBlockSeqs, seq%sizeBlockSeqs
 	b := t.blocks[number]
 	if b == nil && held {
@@ -65,14 +65,14 @@ func (t *BodySizes) Hold(seq mq.Seq, held bool) {
 }
 
 // tidy frees an empty block.
-func (t *BodySizes) tidy(number uint64, b *sizeBlock) {
+func (t *bodySizes) tidy(number uint64, b *sizeBlock) {
 	if b.live == 0 && b.holds == 0 {
 		delete(t.blocks, number)
 	}
 }
 
 // Of is the size of a message, 0 if it is not there.
-func (t *BodySizes) Of(seq mq.Seq) int64 {
+func (t *bodySizes) Of(seq mq.Seq) int64 {
 	b := t.blocks[uint64(seq)/sizeBlockSeqs]
 	if b == nil {
 		return 0
@@ -81,7 +81,7 @@ func (t *BodySizes) Of(seq mq.Seq) int64 {
 }
 
 // Remove forgets messages that are gone.
-func (t *BodySizes) Remove(first, last mq.Seq) {
+func (t *bodySizes) Remove(first, last mq.Seq) {
 	last = min(last, t.last)
 	for number := uint64(first) / sizeBlockSeqs; number <= uint64(last)/sizeBlockSeqs && len(t.blocks) > 0; number++ {
 		b := t.blocks[number]

@@ -7,7 +7,7 @@ import (
 )
 
 func TestTotalCountsOnlyPresentMessages(t *testing.T) {
-	w := NewBodySizes()
+	w := newBodySizes()
 	for seq := mq.Seq(1); seq <= 1000; seq++ {
 		w.Add(seq, int64(seq%3))
 		w.Add(seq, 99) // known
@@ -31,7 +31,7 @@ func TestTotalCountsOnlyPresentMessages(t *testing.T) {
 }
 
 func TestHeldCountsCheckedOutMessages(t *testing.T) {
-	w := NewBodySizes()
+	w := newBodySizes()
 	held := func(want int64) {
 		t.Helper()
 		if w.Held != want {

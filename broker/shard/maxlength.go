@@ -17,7 +17,7 @@ type lengthLimits struct {
 }
 
 type queueLength struct {
-	sizes    *BodySizes // nil if the queue has no limit in bytes
+	sizes    *bodySizes // nil if the queue has no limit in bytes
 	admitted admitted   // and not applied yet; kept only if the queue refuses
 	capacity capacity   // scratch of decideRefusals
 }
@@ -38,7 +38,7 @@ func (ll *lengthLimits) trackSizes(q *ledQueue) {
 	if q.length.sizes != nil {
 		return
 	}
-	w := NewBodySizes()
+	w := newBodySizes()
 	for _, seq := range q.d.HeldSeqs() {
 		w.Hold(seq, true)
 	}
