@@ -11,7 +11,7 @@ var publishChecks = []string{"AllowPublish", "AllowTopic", "AllowUserID"}
 // Permissions finds code that assembles a check of its own instead of calling broker/topology/permit.
 func Permissions(t *Tree) (faults []Fault) {
 	for _, f := range t.Files {
-		if f.Test || within(f.Room, "broker/topology", "broker/topology/permit") {
+		if f.Test || within(f.Room, "broker/topology") {
 			continue
 		}
 		for n := range ast.Preorder(f.AST) {

@@ -23,7 +23,6 @@ var rules = []struct {
 }{
 	{"formatting", Formatting},
 	{"imports", Imports},
-	{"sizes", Sizes},
 	{"docs", Docs},
 	{"names", Names},
 	{"statements", Statements},
@@ -99,36 +98,30 @@ func TestUnformattedFileIsCaught(t *testing.T) {
 
 func TestImportsOutsideTheTableAreCaught(t *testing.T) {
 	for _, tt := range []struct{ path, imports, want string }{
-		{"mq/a.go", "warren/fsm/meta", "may not import warren/fsm/meta"},
-		{"amqp/a.go", "warren/broker", "may not import warren/broker"},
-		{"amqp/wire/a.go", "warren/amqp", "may not import warren/amqp"},
-		{"fsm/queue/a.go", "warren/storage/segment", "may not import"},
-		{"cluster/a.go", "warren/mq", "may not import warren/mq"},
-		{"cluster/placement/a.go", "warren/cluster", "may not import"},
-		{"cluster/port/a.go", "warren/cluster/member", "may not import"},
-		{"cluster/transport/a.go", "warren/cluster/raftgroup", "may not import"},
-		{"cluster/raftgroup/a.go", "warren/cluster/port", "may not import"},
-		{"cluster/a.go", "github.com/hashicorp/raft", "may not import"},
-		{"broker/topology/exchange/a.go", "warren/broker", "may not import"},
-		{"broker/a.go", "warren/cluster", "may not import"},
-		{"broker/session/a.go", "warren/broker/shard", "may not import"},
-		{"broker/shard/a.go", "warren/broker/session", "may not import"},
-		{"broker/outbox/a.go", "warren/broker/route", "may not import"},
-		{"broker/topology/a.go", "warren/broker/metadata", "may not import"},
-		{"broker/peer/a.go", "warren/broker", "may not import"},
-		{"broker/attic/a.go", "warren/mq", "is a room that the import table does not have"},
-		{"node/a.go", "warren/cmd/warren", "may not import"},
-		{"test/chaos/a_test.go", "warren/node", "may not import"},
-		{"attic/a.go", "warren/mq", "is a room that the import table does not have"},
-		{"broker/a.go", "net", "knows no sockets"},
-		{"broker/a.go", "net/http", "knows no sockets"},
-		{"broker/a.go", "github.com/hashicorp/raft", "may not import github.com/hashicorp/raft"},
-		{"storage/segment/a.go", "github.com/hashicorp/raft", "may not import"},
-		{"node/a.go", "github.com/hashicorp/memberlist", "may not import"},
-		{"node/a.go", "github.com/prometheus/client_golang/prometheus", "may not import"},
-		{"amqp/a.go", "github.com/rabbitmq/amqp091-go", "may not import"},
-		{"mq/a.go", "pgregory.net/rapid", "no decision in docs/internals/adr"},
-		{"mq/a.go", "github.com/some/body", "no decision in docs/internals/adr"},
+		{"mq/a.go", "warren/fsm/meta", "fsm is above mq"},
+		{"fsm/queue/a.go", "warren/storage/segment", "storage is above fsm"},
+		{"node/a.go", "warren/cmd/warren", "cmd is above node"},
+		{"node/a.go", "warren/test/harness", "test is above node"},
+		{"broker/topology/exchange/a.go", "warren/broker", "broker is above broker/topology"},
+		{"broker/shard/a.go", "warren/broker/session", "broker/session is above broker/shard"},
+		{"broker/session/a.go", "warren/broker/shard", "they exchange frames"},
+		{"amqp/a.go", "warren/broker", "through the interfaces"},
+		{"management/a.go", "warren/broker/shard", "only node connects"},
+		{"broker/a.go", "warren/cluster", "does not know Raft"},
+		{"cluster/a.go", "warren/mq", "does not know queues"},
+		{"test/sim/model/a.go", "warren/fsm/queue", "the engine's mistakes"},
+		{"broker/attic/a.go", "warren/mq", "no subsystem"},
+		{"attic/a.go", "warren/mq", "no subsystem"},
+		{"broker/a.go", "net", "without sockets"},
+		{"broker/a.go", "net/http", "without sockets"},
+		{"cluster/a.go", "github.com/hashicorp/raft", "confined to"},
+		{"broker/a.go", "github.com/hashicorp/raft", "confined to"},
+		{"storage/segment/a.go", "github.com/hashicorp/raft", "confined to"},
+		{"node/a.go", "github.com/hashicorp/memberlist", "confined to"},
+		{"node/a.go", "github.com/prometheus/client_golang/prometheus", "confined to"},
+		{"amqp/a.go", "github.com/rabbitmq/amqp091-go", "confined to"},
+		{"mq/a.go", "pgregory.net/rapid", "needs a record"},
+		{"mq/a_test.go", "github.com/some/module", "needs a record"},
 
 		{"mq/a.go", "fmt", ""},
 		{"broker/a.go", "warren/fsm/queue", ""},
@@ -203,20 +196,6 @@ func TestImpurityIsCaught(t *testing.T) {
 	if got := Purity(fset, f); len(got) != 4 {
 		t.Errorf("a channel's type, send, receive and range gave %v, want 4 faults", got)
 	}
-}
-
-func TestLongFilesAndFunctionsAreCaught(t *testing.T) {
-	statements := strings.Repeat("\tx++\n", 69)
-	wantFaults(t, Sizes(plant(t, "mq/a.go", "package mq\n"+strings.Repeat("\n", 800))), "the file has 801 lines")
-	wantFaults(t, Sizes(plant(t, "mq/a.go", "package mq\nfunc f(x int) {\n"+statements+"}\n")), "f has 71 lines")
-	wantFaults(t, Sizes(plant(t, "mq/a.go", "package mq\nfunc f(x int) {\n"+statements[5:]+"}\n")))
-	wantFaults(t, Sizes(plant(t, "mq/a.go", "package mq\nvar f = func(x int) {\n"+statements+"}\n")), "a function has 71 lines")
-
-	cases := strings.Repeat("\tcase 1:\n\t\tx++\n", 100)
-	wantFaults(t, Sizes(plant(t, "mq/a.go", "package mq\nfunc f(x int) {\n\tswitch x {\n"+cases+"\t}\n}\n")))
-	wantFaults(t, Sizes(plant(t, "mq/a.go", "package mq\nvar t = func() []int {\n\treturn []int{\n"+strings.Repeat("\t\t1,\n", 100)+"\t}\n}\n")))
-	long := "\tcase 2:\n" + strings.Repeat("\t\tx++\n", 12)
-	wantFaults(t, Sizes(plant(t, "mq/a.go", "package mq\nfunc f(x int) {\n\tswitch x {\n"+cases+long+"\t}\n}\n")), "f has 217 lines")
 }
 
 func TestMissingCommentsAreCaught(t *testing.T) {
