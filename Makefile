@@ -48,7 +48,7 @@ windows-test: ## run RabbitMQ's tutorials against warren.exe; needs wine, wine64
 	./test.sh windows
 
 chaos: build ## kill, freeze and restart real nodes for ROUNDS=20 rounds; SEED=n repeats the timing of a run
-	WARREN_BINARY=$(CURDIR)/bin/warren ROUNDS=$(ROUNDS) go test -count=1 -v -parallel 4 -timeout 2h ./test/chaos
+	WARREN_BINARY=$(CURDIR)/bin/warren ROUNDS=$(ROUNDS) go test -count=1 -v -parallel 4 -timeout 2h ./test/faults/chaos
 
 simulate: ## run the model checker from SEED=1, for TIME=2m or for SCHEDULES=n schedules
 simulate-links: ## like simulate, for shovels, federation and migrations between two clusters
@@ -69,133 +69,133 @@ envelope: ## run loads on nodes of 256 MiB from SEED=1, for TIME=2m or LOADS=n, 
 envelope-growth: ## like envelope, and check that ten times a dimension costs at most 15 times the CPU time
 envelope envelope-growth: TIME = $(if $(LOADS)$(LOAD),,2m)
 envelope envelope-growth: $(if $(WARREN_BINARY),,build)
-	@go test -c -o bin/envelope.test ./test/envelope
-	@cd test/envelope && WARREN_BINARY=$(abspath $(or $(WARREN_BINARY),bin/warren)) OLD='$(OLD)' SEED=$(SEED) TIME=$(TIME) LOADS=$(LOADS) LOAD='$(LOAD)' JOBS=$(JOBS) \
+	@go test -c -o bin/envelope.test ./test/faults/envelope
+	@cd test/faults/envelope && WARREN_BINARY=$(abspath $(or $(WARREN_BINARY),bin/warren)) OLD='$(OLD)' SEED=$(SEED) TIME=$(TIME) LOADS=$(LOADS) LOAD='$(LOAD)' JOBS=$(JOBS) \
 		bash -o pipefail -c '../../bin/envelope.test -test.run ^Test$(if $(findstring growth,$@),Growth,Loads)$$ | grep --line-buffered -vE "^(PASS|FAIL|--- FAIL)"'
 
 partition: build ## run SEEDS=20 schedules of network and node faults, JOBS=3 at a time; needs root; NODES=3, SEED=n, KINDS=flap,loss
-	WARREN_BINARY=$(CURDIR)/bin/warren SEEDS=$(SEEDS) JOBS=$(JOBS) NODES=$(NODES) SEED=$(SEED) KINDS=$(KINDS) go test -count=1 -v -timeout 24h -run TestSchedules ./test/partition
+	WARREN_BINARY=$(CURDIR)/bin/warren SEEDS=$(SEEDS) JOBS=$(JOBS) NODES=$(NODES) SEED=$(SEED) KINDS=$(KINDS) go test -count=1 -v -timeout 24h -run TestSchedules ./test/faults/partition
 
 failover: TRIALS = 50
 failover: build ## measure failover time with TRIALS=50 per fault and QUEUES=100, on an idle machine; partitions need root
-	WARREN_BINARY=$(CURDIR)/bin/warren TRIALS=$(TRIALS) QUEUES=$(or $(QUEUES),100) go test -count=1 -v -timeout 5h -p 1 -run TestFailover ./test/failover ./test/partition
+	WARREN_BINARY=$(CURDIR)/bin/warren TRIALS=$(TRIALS) QUEUES=$(or $(QUEUES),100) go test -count=1 -v -timeout 5h -p 1 -run TestFailover ./test/faults/failover ./test/faults/partition
 
 torture: build ## test a node and a cluster under kills and power loss, for TIME=30m each; needs strace
-	WARREN_BINARY=$(CURDIR)/bin/warren TORTURE_TIME=$(TIME) go test -count=1 -v -timeout 24h ./test/torture
+	WARREN_BINARY=$(CURDIR)/bin/warren TORTURE_TIME=$(TIME) go test -count=1 -v -timeout 24h ./test/faults/torture
 
 upgrade-test: build ## upgrade from revision FROM= and roll back, under load; the default is the revision from make landed
-	WARREN_BINARY=$(CURDIR)/bin/warren FROM='$(FROM)' go test -count=1 -v -timeout 30m ./test/upgrade
+	WARREN_BINARY=$(CURDIR)/bin/warren FROM='$(FROM)' go test -count=1 -v -timeout 30m ./test/faults/upgrade
 
 growth: build ## grow a cluster from one node to five and shrink it to three; replace a lost node that holds MIB=1024
-	WARREN_BINARY=$(CURDIR)/bin/warren MIB=$(or $(MIB),1024) go test -count=1 -v -timeout 30m ./test/growth
+	WARREN_BINARY=$(CURDIR)/bin/warren MIB=$(or $(MIB),1024) go test -count=1 -v -timeout 30m ./test/faults/growth
 
 fixtures: build ## save the data directories of revision FROM=, which all later versions must be able to open
 	@test -n "$(FROM)" || { echo 'FROM is not set; for example: make fixtures FROM=main' >&2; exit 2; }
 	rev=$$(git rev-parse --short=7 --verify '$(FROM)^{commit}') && \
-		WARREN_BINARY=$(CURDIR)/bin/warren FIXTURES=$$rev go test -count=1 -v -timeout 30m -run TestMakeFixtures ./test/upgrade
+		WARREN_BINARY=$(CURDIR)/bin/warren FIXTURES=$$rev go test -count=1 -v -timeout 30m -run TestMakeFixtures ./test/faults/upgrade
 
 landed: fixtures ## run make fixtures, and make FROM= the default revision of the upgrade tests
-	git rev-parse --short=7 '$(FROM)^{commit}' >test/upgrade/testdata/landed
+	git rev-parse --short=7 '$(FROM)^{commit}' >test/faults/upgrade/testdata/landed
 
 amplification: build ## measure the bytes written to disk per message byte, for COUNT=500000 messages and both log stores
-	WARREN_BINARY=$(CURDIR)/bin/warren AMPLIFICATION=$(COUNT) go test -count=1 -v -timeout 2h ./test/amplification
+	WARREN_BINARY=$(CURDIR)/bin/warren AMPLIFICATION=$(COUNT) go test -count=1 -v -timeout 2h ./test/bench/amplification
 
 bitrot: ## flip one bit in every file of a stopped node, TRIALS=200 times; SEED=n repeats a run
 	TRIALS=$(TRIALS) go test -count=1 -v -timeout 12h -run TestFlippedBitsInEveryFile ./node
 
 bench-backlog: build ## measure memory, rates, restart time and disk use with MESSAGES=20000000 of BYTES=100 in one queue
-	WARREN_BINARY=$(CURDIR)/bin/warren MESSAGES=$(or $(MESSAGES),20000000) $(SCALE) -run TestADeepQueue ./test/scale
+	WARREN_BINARY=$(CURDIR)/bin/warren MESSAGES=$(or $(MESSAGES),20000000) $(SCALE) -run TestADeepQueue ./test/bench/scale
 
 bench-queues: build ## measure declare rate, memory, idle CPU and restart time with QUEUES=50000 durable queues
-	WARREN_BINARY=$(CURDIR)/bin/warren QUEUES=$(or $(QUEUES),50000) $(SCALE) -run TestManyQueues ./test/scale
+	WARREN_BINARY=$(CURDIR)/bin/warren QUEUES=$(or $(QUEUES),50000) $(SCALE) -run TestManyQueues ./test/bench/scale
 
 bench-drain: ROUNDS = 3
 bench-drain: build ## compare draining MESSAGES=2000000 of BYTES=100 from disk and from memory
-	WARREN_BINARY=$(CURDIR)/bin/warren MESSAGES=$(or $(MESSAGES),2000000) ROUNDS=$(ROUNDS) $(SCALE) -run TestAColdBacklog ./test/scale
+	WARREN_BINARY=$(CURDIR)/bin/warren MESSAGES=$(or $(MESSAGES),2000000) ROUNDS=$(ROUNDS) $(SCALE) -run TestAColdBacklog ./test/bench/scale
 
 bench-import: build ## measure import time, restart time and memory with QUEUES=100000 durable queues and as many bindings
-	WARREN_BINARY=$(CURDIR)/bin/warren QUEUES=$(or $(QUEUES),100000) $(SCALE) -run TestImportOfManyQueues ./test/scale
+	WARREN_BINARY=$(CURDIR)/bin/warren QUEUES=$(or $(QUEUES),100000) $(SCALE) -run TestImportOfManyQueues ./test/bench/scale
 
 bench-churn: TIME = 6s
 bench-churn: build ## measure short-lived subscribers, and how SUBSCRIBERS=10000 that reconnect slow a publisher
-	WARREN_BINARY=$(CURDIR)/bin/warren SUBSCRIBERS=$(or $(SUBSCRIBERS),10000) TIME=$(TIME) $(SCALE) -run 'TestShortLived|TestAStorm' ./test/scale
+	WARREN_BINARY=$(CURDIR)/bin/warren SUBSCRIBERS=$(or $(SUBSCRIBERS),10000) TIME=$(TIME) $(SCALE) -run 'TestShortLived|TestAStorm' ./test/bench/scale
 
 bench-connections: build ## measure CPU and memory with CONNECTIONS=10000 idle connections to one node
-	WARREN_BINARY=$(CURDIR)/bin/warren CONNECTIONS=$(or $(CONNECTIONS),10000) $(SCALE) -run TestIdleConnections ./test/scale
+	WARREN_BINARY=$(CURDIR)/bin/warren CONNECTIONS=$(or $(CONNECTIONS),10000) $(SCALE) -run TestIdleConnections ./test/bench/scale
 
 bench-lists: build ## measure the CPU time of the HTTP API's lists with LISTED=15000 clients, and with a tenth of them
-	WARREN_BINARY=$(CURDIR)/bin/warren LISTED=$(or $(LISTED),15000) $(SCALE) -run TestListsOfClients ./test/scale
+	WARREN_BINARY=$(CURDIR)/bin/warren LISTED=$(or $(LISTED),15000) $(SCALE) -run TestListsOfClients ./test/bench/scale
 
 bench-delays: build ## measure restart time, lateness and memory with MESSAGES=1000000 delayed messages
-	WARREN_BINARY=$(CURDIR)/bin/warren MESSAGES=$(or $(MESSAGES),1000000) $(SCALE) -run TestDelayedMessages ./test/scale
+	WARREN_BINARY=$(CURDIR)/bin/warren MESSAGES=$(or $(MESSAGES),1000000) $(SCALE) -run TestDelayedMessages ./test/bench/scale
 
 bench-large: build ## measure how MESSAGES=8 messages of BYTES=134217728 delay other queues in their Raft group
-	WARREN_BINARY=$(CURDIR)/bin/warren BYTES=$(or $(BYTES),134217728) MESSAGES=$(or $(MESSAGES),8) $(SCALE) -run TestALargeMessage ./test/scale
+	WARREN_BINARY=$(CURDIR)/bin/warren BYTES=$(or $(BYTES),134217728) MESSAGES=$(or $(MESSAGES),8) $(SCALE) -run TestALargeMessage ./test/bench/scale
 
 bench-shovel: ROUNDS = 3
 bench-shovel: build ## shovel MESSAGES=200000 between two clusters; also from RABBITMQ_URL= and RABBITMQ_HTTP= to RABBITMQ_DESTINATION=
-	WARREN_BINARY=$(CURDIR)/bin/warren MESSAGES=$(or $(MESSAGES),200000) ROUNDS=$(ROUNDS) $(SCALE) -run TestAShovel ./test/scale
+	WARREN_BINARY=$(CURDIR)/bin/warren MESSAGES=$(or $(MESSAGES),200000) ROUNDS=$(ROUNDS) $(SCALE) -run TestAShovel ./test/bench/scale
 
 bench-streams: TIME = 10s
 bench-streams: build ## measure streams, with one of LENGTH=2000000000 bytes; PARTS=rates,readers,length; other brokers: BROKER=host:5552,… BROKER_PIDS=
-	WARREN_BINARY=$(CURDIR)/bin/warren LENGTH=$(or $(LENGTH),2000000000) TIME=$(TIME) $(SCALE) -run TestStreams ./test/scale
+	WARREN_BINARY=$(CURDIR)/bin/warren LENGTH=$(or $(LENGTH),2000000000) TIME=$(TIME) $(SCALE) -run TestStreams ./test/bench/scale
 
 bench-network: ROUNDS = 3
 bench-network: TIME = 4s
 bench-network: RTT = 0,1ms,10ms
 bench-network: build ## run the SCENARIOS= of bench-compare with round-trip times of RTT=0,1ms,10ms between the nodes; needs Linux
-	WARREN_BINARY=$(CURDIR)/bin/warren RTT=$(RTT) ROUNDS=$(ROUNDS) TIME=$(TIME) SCENARIOS='$(SCENARIOS)' $(SCALE) -run TestLoadsOnADelayed ./test/scale
+	WARREN_BINARY=$(CURDIR)/bin/warren RTT=$(RTT) ROUNDS=$(ROUNDS) TIME=$(TIME) SCENARIOS='$(SCENARIOS)' $(SCALE) -run TestLoadsOnADelayed ./test/bench/scale
 
 bench-compare: ROUNDS = 3
 bench-compare: TIME = 8s
 bench-compare: build ## compare revision OLD= with the working tree, in ROUNDS=3 runs of TIME=8s; SCENARIOS=one,four
 	@test -n "$(OLD)" || { echo 'OLD is not set; for example: make bench-compare OLD=main' >&2; exit 2; }
-	WARREN_BINARY=$(CURDIR)/bin/warren OLD='$(OLD)' ROUNDS=$(ROUNDS) TIME=$(TIME) SCENARIOS='$(SCENARIOS)' $(SCALE) -run TestTwoBuilds ./test/scale
+	WARREN_BINARY=$(CURDIR)/bin/warren OLD='$(OLD)' ROUNDS=$(ROUNDS) TIME=$(TIME) SCENARIOS='$(SCENARIOS)' $(SCALE) -run TestTwoBuilds ./test/bench/scale
 
 conform: ## run the conformance tests on a temporary cluster, or on the broker at CONFORM_AMQP=url
-	go test -count=1 -skip TestAMQP091GoIntegration ./test/conform
+	go test -count=1 -skip TestAMQP091GoIntegration ./test/compat/conform
 
 conform-rabbitmq: ## run the conformance tests on RABBITMQ=amqp://guest:guest@host:5672/
 	@test -n "$(RABBITMQ)" || { echo 'RABBITMQ is not set; for example: make conform-rabbitmq RABBITMQ=amqp://guest:guest@host:5672/' >&2; exit 2; }
-	CONFORM_AMQP='$(RABBITMQ)' go test -count=1 ./test/conform
+	CONFORM_AMQP='$(RABBITMQ)' go test -count=1 ./test/compat/conform
 
 interop: build ## test links with the RabbitMQ at RABBITMQ_URL=amqp://guest:guest@host:5672 and RABBITMQ_HTTP=http://host:15672
-	@test -n "$(RABBITMQ_URL)" -a -n "$(RABBITMQ_HTTP)" || { echo 'set RABBITMQ_URL and RABBITMQ_HTTP; see test/rabbitmq/doc.go' >&2; exit 2; }
-	WARREN_BINARY=$(CURDIR)/bin/warren go test -count=1 -v -timeout 30m ./test/rabbitmq
+	@test -n "$(RABBITMQ_URL)" -a -n "$(RABBITMQ_HTTP)" || { echo 'set RABBITMQ_URL and RABBITMQ_HTTP; see test/compat/rabbitmq/doc.go' >&2; exit 2; }
+	WARREN_BINARY=$(CURDIR)/bin/warren go test -count=1 -v -timeout 30m ./test/compat/rabbitmq
 
 migration: build ## migrate QUEUES=100 with MESSAGES=200000 from an unused RabbitMQ and back; RABBITMQ_URL and RABBITMQ_HTTP list its nodes
-	@test -n "$(RABBITMQ_URL)" -a -n "$(RABBITMQ_HTTP)" || { echo 'set RABBITMQ_URL and RABBITMQ_HTTP; see test/migration/doc.go' >&2; exit 2; }
-	WARREN_BINARY=$(CURDIR)/bin/warren QUEUES=$(or $(QUEUES),100) MESSAGES=$(or $(MESSAGES),200000) go test -count=1 -v -timeout 1h ./test/migration
+	@test -n "$(RABBITMQ_URL)" -a -n "$(RABBITMQ_HTTP)" || { echo 'set RABBITMQ_URL and RABBITMQ_HTTP; see test/faults/migration/doc.go' >&2; exit 2; }
+	WARREN_BINARY=$(CURDIR)/bin/warren QUEUES=$(or $(QUEUES),100) MESSAGES=$(or $(MESSAGES),200000) go test -count=1 -v -timeout 1h ./test/faults/migration
 
 stream-go-client: build ## run the tests of RabbitMQ's Go stream client on a temporary three-node cluster
-	WARREN_BINARY=$(CURDIR)/bin/warren test/streamclients/go.sh
+	WARREN_BINARY=$(CURDIR)/bin/warren test/compat/streamclients/go.sh
 
 stomp-rabbitmq: ## run the STOMP tests on three temporary RabbitMQ nodes; RABBITMQ=/usr/lib/rabbitmq/bin/rabbitmq-server
 	@test -n "$(RABBITMQ)" || { echo 'RABBITMQ is not set; for example: make stomp-rabbitmq RABBITMQ=/usr/lib/rabbitmq/bin/rabbitmq-server' >&2; exit 2; }
 	RABBITMQ_SERVER='$(RABBITMQ)' ./test.sh stomp
 
 stream-js: build ## run the test suite of npm's rabbitmq-stream-js-client on three nodes; needs root, npm and openssl
-	python3 -B test/streamclients/js.py bin/warren bin/stream-js
+	python3 -B test/compat/streamclients/js.py bin/warren bin/stream-js
 
-contract: ## record the HTTP API responses of a newly installed RABBITMQ=http://host:15672 for test/contract
+contract: ## record the HTTP API responses of a newly installed RABBITMQ=http://host:15672 for test/compat/contract
 	@test -n "$(RABBITMQ)" || { echo 'RABBITMQ is not set; for example: make contract RABBITMQ=http://host:15672' >&2; exit 2; }
-	CONTRACT_RABBITMQ='$(RABBITMQ)' go test -count=1 ./test/contract
+	CONTRACT_RABBITMQ='$(RABBITMQ)' go test -count=1 ./test/compat/contract
 
 ansible: build ## check that a playbook with Ansible's community.rabbitmq modules converges; takes a few minutes
-	WARREN_BINARY=$(CURDIR)/bin/warren test/ansible/converge
+	WARREN_BINARY=$(CURDIR)/bin/warren test/install/ansible/converge
 
 package: ## build packages, archives, images and checksums in dist/ for Linux and Windows; VERSION=v1.2.3
 	VERSION='$(VERSION)' deploy/package/build
 
 package-test: ## install, upgrade and remove the Debian package in a temporary system; needs root, debootstrap and pika
 	VERSION=v0.0.1 deploy/package/build amd64 && mv dist/*.deb /tmp/warren-old.deb
-	VERSION=v0.0.2 deploy/package/build amd64 && test/package/install /tmp/warren-old.deb dist/*.deb; rm -f /tmp/warren-old.deb
+	VERSION=v0.0.2 deploy/package/build amd64 && test/install/package/install /tmp/warren-old.deb dist/*.deb; rm -f /tmp/warren-old.deb
 
 chart: ## generate deploy/kubernetes/warren.yaml from the Helm chart
-	test/kubernetes/chart make
+	test/install/kubernetes/chart make
 
 chart-test: ## validate the Helm chart with several sets of values against the Kubernetes schemas
-	test/kubernetes/chart check
+	test/install/kubernetes/chart check
 
 alerts: ## test the Prometheus alerts and parse the dashboard's queries; building promtool takes minutes
 	go run $(PROMTOOL) check rules deploy/prometheus/warren.rules.yml

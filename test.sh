@@ -96,7 +96,7 @@ if [ -t 1 ]; then bold=$'\e[1m' plain=$'\e[0m'; fi
 
 heading() { printf '\n%s== %s%s\n' "$bold" "$1" "$plain"; }
 
-# outcome STATUS LOG prints the result of a section. Both pytest and test/report write one
+# outcome STATUS LOG prints the result of a section. Both pytest and test/harness/report write one
 # "SKIPPED name - reason" line for each skipped test, and "N passed" if any test passed.
 outcome() {
 	local skips

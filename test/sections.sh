@@ -49,11 +49,11 @@ section nightly search 'the model checker: new seeds each day (TIME=20m, and as 
 STATICCHECK=honnef.co/go/tools/cmd/staticcheck@v0.8.2
 GOVULNCHECK=golang.org/x/vuln/cmd/govulncheck@v1.11.0
 PYTHON=$PWD/.venv/bin/python
-CLIENTS=test/clients
+CLIENTS=test/compat/clients
 
 # The unit sections omit the following tests, so that any skip that they report is a real gap.
 # Packages whose tests start real nodes, except for the tests in SHORT_TESTS and the unit tests of envelope:
-PROCESS_PACKAGES='amplification|chaos|conform|contract|envelope|failover|growth|image|links|migration|nemesis|page|partition|rabbitmq|scale|torture|up|upgrade'
+PROCESS_PACKAGES='(bench|compat|faults|install)/(amplification|chaos|conform|contract|envelope|failover|growth|image|links|migration|partition|rabbitmq|scale|torture|up|upgrade)|harness/nemesis|page'
 SHORT_TESTS='^(TestAWallClockCanBeSet|TestTheManifestIsMadeOfTheChartAsItIs)$'
 # Entry points of child processes, and a test that needs a RabbitMQ server:
 INDIRECT_TESTS='^(TestWorker|TestFatalChild|TestTortureChild|TestTheModelAgainstRabbitMQ)$'
@@ -103,7 +103,7 @@ with_module_cache() {
 
 build_warren() { go build -o "$WARREN_BINARY" ./cmd/warren; }
 
-build_report() { go build -o "$TOOLS/report" ./test/report; }
+build_report() { go build -o "$TOOLS/report" ./test/harness/report; }
 
 # go_test [-v] ARGUMENT... runs go test and reports its skipped tests. The vet section covers vet.
 go_test() (
@@ -129,7 +129,7 @@ create_venv() {
 # install_pika installs the newest pika. Without network access, the installed version is used.
 install_pika() {
 	once create_venv || return
-	pip_install --upgrade -r test/pika/requirements.txt || "$PYTHON" -c 'import pika, pytest'
+	pip_install --upgrade -r test/compat/pika/requirements.txt || "$PYTHON" -c 'import pika, pytest'
 }
 
 install_linters() { once install_pika && pip_install -r test/lint-requirements.txt; }
@@ -175,8 +175,8 @@ unit_packages() {
 unit_test() {
 	local failed=0
 	go_test "$1" -short -p 4 -parallel 8 -timeout 15m -skip "$INDIRECT_TESTS|$SECTION_TESTS|$2" "${@:3}" || failed=1
-	go_test "$1" -short -run "$SHORT_TESTS" ./test/nemesis ./test/up || failed=1
-	go_test "$1" -short -skip '^Test(Loads|Growth)$' ./test/envelope || failed=1
+	go_test "$1" -short -run "$SHORT_TESTS" ./test/harness/nemesis ./test/install/up || failed=1
+	go_test "$1" -short -skip '^Test(Loads|Growth)$' ./test/faults/envelope || failed=1
 	return $failed
 }
 
@@ -250,7 +250,7 @@ section_model() {
 
 section_pika() {
 	local failed=0
-	pytest_in test/pika || failed=1
+	pytest_in test/compat/pika || failed=1
 	pytest_in $CLIENTS test_pika.py || failed=1
 	return $failed
 }
@@ -290,12 +290,12 @@ section_simulate() {
 		go_test -count=1 -timeout 10m -skip "$INDIRECT_TESTS|$RACE_TESTS" ./test/sim/cluster ./test/sim/search
 }
 
-section_up() { process_test -timeout 20m ./test/up; }
+section_up() { process_test -timeout 20m ./test/install/up; }
 
 section_image() {
 	needs apt-get && installs ip iproute2 || return
 	unshare --mount --pid --net --fork true 2>/dev/null || skip containers 'need root and namespaces' || return
-	IMAGE=build process_test -parallel 4 -timeout 10m ./test/image
+	IMAGE=build process_test -parallel 4 -timeout 10m ./test/install/image
 }
 
 section_page() {
@@ -303,7 +303,7 @@ section_page() {
 	npm_install test/page
 	case $? in
 	0)
-		test/page/node_modules/.bin/eslint --config test/page/eslint.config.js management/page/files examples/node test/stomp/drivers/browser || failed=1
+		test/page/node_modules/.bin/eslint --config test/page/eslint.config.js management/page/files examples/node test/compat/stomp/drivers/browser || failed=1
 		test/page/node_modules/.bin/tsc --project test/page || failed=1
 		;;
 	"$SKIP") ;;
@@ -318,8 +318,8 @@ section_page() {
 
 section_windows() {
 	needs wine && needs x86_64-w64-mingw32-gcc || return
-	test/windows/prepare bin/windows && once build_warren || return 1
-	WARREN_WINDOWS=$PWD/bin/windows WARREN_BINARY=$PWD/test/windows/warren pytest_in test/pika test_tutorials.py
+	test/install/windows/prepare bin/windows && once build_warren || return 1
+	WARREN_WINDOWS=$PWD/bin/windows WARREN_BINARY=$PWD/test/install/windows/warren pytest_in test/compat/pika test_tutorials.py
 }
 
 section_node() { npm_install $CLIENTS/node && echo "Node.js $(node --version)" && pytest_in $CLIENTS test_node.py; }
@@ -339,18 +339,18 @@ section_celery() { once install_python_clients && pytest_in $CLIENTS test_celery
 
 section_stomp() {
 	once install_pika || return
-	pip_install -r test/stomp/requirements.txt || "$PYTHON" -c 'import stomp, websocket' || return
-	optionally installs chromium chromium && optionally npm_install test/stomp/drivers/browser &&
-		optionally maven_install test/stomp/drivers/spring && pytest_in test/stomp
+	pip_install -r test/compat/stomp/requirements.txt || "$PYTHON" -c 'import stomp, websocket' || return
+	optionally installs chromium chromium && optionally npm_install test/compat/stomp/drivers/browser &&
+		optionally maven_install test/compat/stomp/drivers/spring && pytest_in test/compat/stomp
 }
 
 section_examples() {
 	optionally npm_install $CLIENTS/node && optionally maven_install $CLIENTS/java && pytest_in $CLIENTS test_examples.py
 }
 
-section_conform() { process_test -timeout 20m ./test/conform; }
+section_conform() { process_test -timeout 20m ./test/compat/conform; }
 
-section_contract() { once build_warren && go_test -count=1 -timeout 10m ./test/contract; }
+section_contract() { once build_warren && go_test -count=1 -timeout 10m ./test/compat/contract; }
 
 section_systems() {
 	[ -e "$SCRATCH/systems.output" ] || { cross_compile; return; }
@@ -362,27 +362,27 @@ section_systems() {
 # Each recipe runs up to five nodes. More than three recipes at once overload two CPUs.
 section_manual() {
 	installs ip iproute2 && installs openssl openssl && installs curl curl || return
-	process_test -parallel 3 -timeout 10m -run TestRecipes ./test/manual
+	process_test -parallel 3 -timeout 10m -run TestRecipes ./test/install/manual
 }
 
 # TestMakeFixtures belongs to make fixtures.
-section_upgrade() { process_test -timeout 10m -skip 'RollingRestart|TestMakeFixtures' ./test/upgrade; }
+section_upgrade() { process_test -timeout 10m -skip 'RollingRestart|TestMakeFixtures' ./test/faults/upgrade; }
 
-section_migrate() { RABBITMQ_URL='' QUEUES='' MESSAGES='' process_test -timeout 10m ./test/migration; }
+section_migrate() { RABBITMQ_URL='' QUEUES='' MESSAGES='' process_test -timeout 10m ./test/faults/migration; }
 
-section_crashes() { installs strace strace && TORTURE_TIME=15s process_test -timeout 20m ./test/torture; }
+section_crashes() { installs strace strace && TORTURE_TIME=15s process_test -timeout 20m ./test/faults/torture; }
 
 # Runs the fixed cases, and starts random schedules for 30 seconds.
 section_partition() {
 	installs ip iproute2 && installs nft nftables || return
-	PARTITION_TIME=30s process_test -p 1 -timeout 30m ./test/nemesis ./test/partition
+	PARTITION_TIME=30s process_test -p 1 -timeout 30m ./test/harness/nemesis ./test/faults/partition
 }
 
-section_links() { process_test -timeout 10m ./test/links; }
+section_links() { process_test -timeout 10m ./test/faults/links; }
 
-section_envelope() { SEED=1 TIME=2m LOADS='' LOAD='' OLD='' process_test -timeout 30m -run TestLoads ./test/envelope; }
+section_envelope() { SEED=1 TIME=2m LOADS='' LOAD='' OLD='' process_test -timeout 30m -run TestLoads ./test/faults/envelope; }
 
-section_chaos() { process_test -p 1 -parallel 4 -timeout 45m ./test/chaos ./test/failover; }
+section_chaos() { process_test -p 1 -parallel 4 -timeout 45m ./test/faults/chaos ./test/faults/failover; }
 
 # Nightly sections
 
@@ -392,17 +392,17 @@ section_exhaustive() {
 
 section_bitrot() { TRIALS=${TRIALS:-20} go_test -v -count=1 -timeout 12h -run TestFlippedBitsInEveryFile ./node; }
 
-section_restart() { process_test -timeout 10m -run RollingRestart ./test/upgrade; }
+section_restart() { process_test -timeout 10m -run RollingRestart ./test/faults/upgrade; }
 
-section_growth() { process_test -timeout 30m ./test/growth; }
+section_growth() { process_test -timeout 30m ./test/faults/growth; }
 
-# TIME is meant for the search section, but test/scale reads it too.
-section_scale() { TIME='' AMPLIFICATION=100000 process_test -p 1 -timeout 1h ./test/scale ./test/amplification; }
+# TIME is meant for the search section, but test/bench/scale reads it too.
+section_scale() { TIME='' AMPLIFICATION=100000 process_test -p 1 -timeout 1h ./test/bench/scale ./test/bench/amplification; }
 
 section_loads() {
 	local failed=0 seed=${SEED:-$(date +%y%m%d)000}
-	SEED=$seed TIME=${TIME:-20m} process_test -timeout 0 -run TestLoads ./test/envelope || failed=1
-	SEED=$seed TIME=5m process_test -timeout 0 -run TestGrowth ./test/envelope || failed=1
+	SEED=$seed TIME=${TIME:-20m} process_test -timeout 0 -run TestLoads ./test/faults/envelope || failed=1
+	SEED=$seed TIME=5m process_test -timeout 0 -run TestGrowth ./test/faults/envelope || failed=1
 	return $failed
 }
 

@@ -11,7 +11,7 @@ import (
 	"warren/bridge/pump"
 	"warren/mq"
 	"warren/mq/format"
-	"warren/test/fault"
+	"warren/test/harness/fault"
 	"warren/test/sim/linktest"
 )
 

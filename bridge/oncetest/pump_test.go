@@ -10,7 +10,7 @@ import (
 
 	"warren/bridge/pump"
 	"warren/mq/format"
-	"warren/test/fault"
+	"warren/test/harness/fault"
 	"warren/test/sim/linktest"
 )
 

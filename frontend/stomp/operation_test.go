@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"warren/node"
-	"warren/test/fault"
+	"warren/test/harness/fault"
 )
 
 func TestConnectionsAppearInListsAndMetrics(t *testing.T) {

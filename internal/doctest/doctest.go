@@ -36,7 +36,7 @@ func Header(source string) string {
 }
 
 // Root returns the repository's root directory.
-func Root(t *testing.T) string {
+func Root(t testing.TB) string {
 	t.Helper()
 	dir, err := os.Getwd()
 	if err != nil {

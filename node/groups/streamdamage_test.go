@@ -15,7 +15,7 @@ import (
 	"warren/node"
 	"warren/node/groups"
 	"warren/storage/vfs"
-	"warren/test/fault"
+	"warren/test/harness/fault"
 	"warren/test/sim/cluster"
 	"warren/test/sim/linktest"
 )

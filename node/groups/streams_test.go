@@ -16,7 +16,7 @@ import (
 	"warren/management/api"
 	"warren/mq"
 	"warren/node"
-	"warren/test/fault"
+	"warren/test/harness/fault"
 	"warren/test/sim/linktest"
 )
 

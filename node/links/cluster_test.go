@@ -11,7 +11,7 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"warren/management/api"
-	"warren/test/fault"
+	"warren/test/harness/fault"
 	"warren/test/sim/linktest"
 )
 

@@ -9,14 +9,16 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"warren/internal/doctest"
 )
 
 const (
 	// FromEnv names the revision to upgrade from, instead of the last one that was landed.
 	FromEnv = "FROM"
-	// landedFile has the last revision that was landed, as tests in folders beside it see it;
-	// make landed renews it. A tag or a branch would not do: a clone may have neither.
-	landedFile = "../upgrade/testdata/landed"
+	// landedFile names the last released revision, and make landed renews it.
+	// A tag or a branch would not do: a clone may have neither.
+	landedFile = "test/faults/upgrade/testdata/landed"
 )
 
 // From is the revision to upgrade from.
@@ -25,7 +27,7 @@ func From(t testing.TB) string {
 	if rev := os.Getenv(FromEnv); rev != "" {
 		return rev
 	}
-	b, err := os.ReadFile(landedFile)
+	b, err := os.ReadFile(filepath.Join(doctest.Root(t), landedFile))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -42,7 +44,7 @@ func Revision(t testing.TB, rev string, edits ...func(string) string) string {
 		t.Skipf("revision %s is not in this clone; git fetch --unshallow gets it", rev)
 	}
 	dir := t.TempDir()
-	archive := exec.Command("git", "-C", "../..", "archive", rev)
+	archive := exec.Command("git", "-C", doctest.Root(t), "archive", rev)
 	unpack := exec.Command("tar", "-x", "-C", dir)
 	var said bytes.Buffer
 	archive.Stderr, unpack.Stderr = &said, &said

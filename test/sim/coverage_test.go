@@ -15,7 +15,7 @@ import (
 
 	"warren/management/command"
 	"warren/mq/queuearg"
-	"warren/test/fault"
+	"warren/test/harness/fault"
 	"warren/test/sim/schedule"
 )
 

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"warren/management/api"
-	"warren/test/fault"
+	"warren/test/harness/fault"
 	"warren/test/sim/model"
 	"warren/test/sim/schedule"
 )

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"warren/test/fault"
+	"warren/test/harness/fault"
 	"warren/test/sim/client"
 	"warren/test/sim/history"
 	"warren/test/sim/model"

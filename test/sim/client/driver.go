@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"warren/test/fault"
+	"warren/test/harness/fault"
 	"warren/test/sim/history"
 	"warren/test/sim/schedule"
 )

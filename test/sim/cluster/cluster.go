@@ -17,7 +17,7 @@ import (
 
 	"warren/internal/tuning"
 	"warren/node"
-	"warren/test/fault"
+	"warren/test/harness/fault"
 	"warren/test/sim/network"
 )
 

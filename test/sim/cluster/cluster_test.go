@@ -16,7 +16,7 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"warren/internal/tuning"
-	"warren/test/fault"
+	"warren/test/harness/fault"
 )
 
 var (

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"warren/test/fault"
+	"warren/test/harness/fault"
 	"warren/test/sim/network"
 )
 

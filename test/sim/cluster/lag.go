@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"warren/test/fault"
+	"warren/test/harness/fault"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"warren/management/api"
 	"warren/node/recovery"
 	"warren/storage/vfs"
-	"warren/test/fault"
+	"warren/test/harness/fault"
 )
 
 const membersMax = 6

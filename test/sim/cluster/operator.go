@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"warren/management/api"
-	"warren/test/fault"
+	"warren/test/harness/fault"
 )
 
 const (

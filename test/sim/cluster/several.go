@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync"
 
-	"warren/test/fault"
+	"warren/test/harness/fault"
 	"warren/test/sim/network"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"time"
 
-	"warren/test/fault"
+	"warren/test/harness/fault"
 )
 
 // armedWait is how long Heal waits for the events of armed faults. Replicas begin

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"warren/test/fault"
+	"warren/test/harness/fault"
 )
 
 // Lines of Raft's log. They show each step at the instant when it is taken, which polling cannot.

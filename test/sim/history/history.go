@@ -6,7 +6,7 @@ import (
 	"math"
 	"time"
 
-	"warren/test/fault"
+	"warren/test/harness/fault"
 	"warren/test/sim/schedule"
 )
 

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"warren/test/fault"
+	"warren/test/harness/fault"
 	"warren/test/sim/linkschedule"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"warren/test/fault"
+	"warren/test/harness/fault"
 	"warren/test/sim/linkschedule"
 )
 

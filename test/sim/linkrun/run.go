@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"warren/node"
-	"warren/test/fault"
+	"warren/test/harness/fault"
 	"warren/test/sim/cluster"
 	"warren/test/sim/linkmodel"
 	"warren/test/sim/linkschedule"

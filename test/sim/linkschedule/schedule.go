@@ -10,7 +10,7 @@ import (
 	"fmt"
 
 	"warren/internal/tuning"
-	"warren/test/fault"
+	"warren/test/harness/fault"
 	"warren/test/sim/lines"
 )
 

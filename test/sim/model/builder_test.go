@@ -3,7 +3,7 @@ package model
 import (
 	"time"
 
-	"warren/test/fault"
+	"warren/test/harness/fault"
 	"warren/test/sim/history"
 	"warren/test/sim/schedule"
 )

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"warren/test/fault"
+	"warren/test/harness/fault"
 	"warren/test/sim/history"
 	"warren/test/sim/schedule"
 )

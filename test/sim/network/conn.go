@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"warren/test/fault"
+	"warren/test/harness/fault"
 )
 
 // conn is one end of a stream. The network's mutex guards it. It supports one Read and

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"warren/cluster/port"
-	"warren/test/fault"
+	"warren/test/harness/fault"
 )
 
 // backlog is how many connections may wait for Accept.

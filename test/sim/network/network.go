@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"warren/test/fault"
+	"warren/test/harness/fault"
 )
 
 const (

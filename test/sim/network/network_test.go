@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"warren/test/fault"
+	"warren/test/harness/fault"
 )
 
 const testWindow = 8

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"warren/test/fault"
+	"warren/test/harness/fault"
 )
 
 // packetsMax is how many unread packets a port keeps.

@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"slices"
 
-	"warren/test/fault"
+	"warren/test/harness/fault"
 )
 
 // addBulk gives a few schedules a large import, or a list of several pages. Both cost more than a whole program.

@@ -3,7 +3,7 @@ package schedule
 import (
 	"time"
 
-	"warren/test/fault"
+	"warren/test/harness/fault"
 )
 
 // faults draws the faults of a schedule: sometimes a sequence in which one fault prepares the

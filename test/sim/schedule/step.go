@@ -4,7 +4,7 @@ import (
 	"maps"
 	"strings"
 
-	"warren/test/fault"
+	"warren/test/harness/fault"
 )
 
 // Op is the kind of a step. Names with a dot are AMQP methods or other actions of a client. The

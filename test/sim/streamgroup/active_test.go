@@ -8,7 +8,7 @@ import (
 
 	"warren/frontend/stream/wire"
 	"warren/management/api"
-	"warren/test/fault"
+	"warren/test/harness/fault"
 )
 
 // soon is less than the interval of the nodes' reports, so a change within it did not wait for one.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"warren/frontend/stream/wire"
-	"warren/test/fault"
+	"warren/test/harness/fault"
 )
 
 // An isolated node still lists a stream whose name now belongs to a queue.

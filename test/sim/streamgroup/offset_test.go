@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"warren/frontend/stream/wire"
-	"warren/test/fault"
+	"warren/test/harness/fault"
 )
 
 // A consumer stores its offset and leaves, and its successor starts on another node. The first node's

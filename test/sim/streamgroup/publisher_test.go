@@ -10,7 +10,7 @@ import (
 	"warren/frontend/stream/wire"
 	"warren/mq"
 	"warren/mq/chunk"
-	"warren/test/fault"
+	"warren/test/harness/fault"
 )
 
 // A publisher that continues after the queried sequence must lose no message to entries that its

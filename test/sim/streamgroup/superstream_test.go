@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"warren/frontend/stream/wire"
-	"warren/test/fault"
+	"warren/test/harness/fault"
 )
 
 func superStream(name, partitions, keys string) *wire.CreateSuperStream {

@@ -4,7 +4,7 @@ import (
 	"math/rand/v2"
 	"slices"
 
-	"warren/test/fault"
+	"warren/test/harness/fault"
 )
 
 // distantShare is the share of the schedules whose nodes are far apart.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"warren/internal/tuning"
-	"warren/test/fault"
+	"warren/test/harness/fault"
 )
 
 type generator struct{ rnd *rand.Rand }

@@ -10,7 +10,7 @@ import (
 	"slices"
 
 	"warren/internal/tuning"
-	"warren/test/fault"
+	"warren/test/harness/fault"
 	"warren/test/sim/lines"
 )
 

@@ -4,7 +4,7 @@ import (
 	"reflect"
 	"testing"
 
-	"warren/test/fault"
+	"warren/test/harness/fault"
 )
 
 func TestSchedulesSurviveTheirTextAndHaveEveryFault(t *testing.T) {

@@ -1,0 +1,130 @@
+package chaos
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"testing"
+	"time"
+
+	amqp091 "github.com/rabbitmq/amqp091-go"
+
+	"warren/management/api"
+	"warren/test/harness"
+	"warren/test/harness/load"
+)
+
+// refusalPatience is how long a declare in the minority may take to be refused.
+const refusalPatience = 90 * time.Second
+
+// lateWait is how long a confirm is given to come that must not come.
+const lateWait = 2 * time.Second
+
+func TestMinorityRefusesAndHeals(t *testing.T) {
+	t.Parallel()
+	const queue = "chaos.minority"
+	c := harness.Start(t, 3)
+	urls := c.URLs()
+	load.Declare(t, load.Channel(t, urls[0]), queue, nil)
+	conn := load.Connect(t, urls[0], load.HeartbeatUsual)
+	ch := load.ChannelOn(t, conn)
+	publish := func() *amqp091.DeferredConfirmation {
+		t.Helper()
+		d, err := ch.PublishWithDeferredConfirmWithContext(t.Context(), "", queue, true, false,
+			amqp091.Publishing{DeliveryMode: amqp091.Persistent})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return d
+	}
+	if !acked(t, publish()) {
+		t.Fatal("a message was rejected with all nodes up")
+	}
+	c.Node(2).Pause()
+	c.Node(3).Pause()
+	early := publish() // the leader may still hold its lease
+	refused(t, conn)
+	late := publish() // now it certainly has none
+	load.Pause(t.Context(), lateWait)
+	for what, d := range map[string]*amqp091.DeferredConfirmation{"right after the cut": early, "long after it": late} {
+		select {
+		case <-d.Done():
+			if d.Acked() {
+				t.Errorf("a message that was published %s was confirmed without a majority", what)
+			}
+		default:
+		}
+	}
+	c.Node(2).Resume()
+	c.Node(3).Resume()
+	c.WaitReady()
+	kept := 1
+	for _, d := range []*amqp091.DeferredConfirmation{early, late, publish()} {
+		if acked(t, d) {
+			kept++
+		}
+	}
+	if kept < 2 {
+		t.Error("after healing, a new message was not confirmed")
+	}
+	if conn.IsClosed() || ch.IsClosed() {
+		t.Error("the connection or the channel was closed")
+	}
+	load.Declare(t, load.Channel(t, urls[0]), queue+".new", nil)
+	if out := load.TakeAll(t, load.Channel(t, urls[1]), queue, func(got []amqp091.Delivery) bool { return len(got) >= kept }); len(out) < kept || len(out) > 4 {
+		t.Errorf("%d messages are there, of which %d were confirmed", len(out), kept)
+	}
+}
+
+func TestThreeOfFiveNodesServeTheQueuesThatAreLeft(t *testing.T) {
+	t.Parallel()
+	c := harness.Start(t, 5) // some groups have two of their three replicas on the two that go
+	c.Node(4).Kill()
+	c.Node(5).Kill()
+	harness.Await(t, "a group has no leader any more", func() bool {
+		st, err := c.Status(1)
+		return err == nil && slices.ContainsFunc(st.Groups, func(g api.Group) bool { return g.Leader == "" })
+	}, nil)
+	c.WaitReady()
+	load.Declare(t, load.Channel(t, c.URLs()[0]), "chaos.left", nil)
+	c.Node(4).Start()
+	c.Node(5).Start()
+	c.WaitReady()
+}
+
+// acked waits for a confirm.
+func acked(t testing.TB, d *amqp091.DeferredConfirmation) bool {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
+	defer cancel()
+	ok, err := d.WaitContext(ctx)
+	if err != nil {
+		t.Fatalf("message %d: neither confirmed nor rejected: %v", d.DeliveryTag, err)
+	}
+	return ok
+}
+
+// refused declares a queue that must not come to be, on a channel of its own.
+func refused(t testing.TB, conn *amqp091.Connection) {
+	t.Helper()
+	ch, err := conn.Channel()
+	if err != nil {
+		t.Fatal(err)
+	}
+	began := time.Now()
+	answer := make(chan error, 1)
+	go func() {
+		_, err := ch.QueueDeclare("chaos.refused", true, false, false, false, nil)
+		answer <- err
+	}()
+	select {
+	case err := <-answer:
+		var e *amqp091.Error
+		if !errors.As(err, &e) {
+			t.Fatalf("a declare without a majority was answered with %v, want an AMQP error", err)
+		}
+		t.Logf("refused after %v: %v", time.Since(began).Round(time.Millisecond), e)
+	case <-time.After(refusalPatience):
+		t.Fatalf("a declare without a majority got no answer in %v", refusalPatience)
+	}
+}

@@ -1,0 +1,105 @@
+package chaos
+
+import (
+	"encoding/json"
+	"io"
+	"net/http"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/rabbitmq/amqp091-go"
+
+	"warren/management/api"
+	"warren/test/harness"
+	"warren/test/harness/load"
+)
+
+// ask sends a request to a node's API; false if it does not answer with a 200.
+func ask(t *testing.T, method, at, body string, answer any) bool {
+	t.Helper()
+	r, err := http.NewRequestWithContext(t.Context(), method, at, strings.NewReader(body))
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.SetBasicAuth("guest", "guest")
+	resp, err := http.DefaultClient.Do(r)
+	if err != nil {
+		return false
+	}
+	defer resp.Body.Close()
+	b, err := io.ReadAll(resp.Body)
+	if resp.StatusCode != http.StatusOK {
+		t.Logf("%s %s: %d %s", method, at, resp.StatusCode, b)
+	}
+	return err == nil && resp.StatusCode == http.StatusOK && json.Unmarshal(b, answer) == nil
+}
+
+// numbered publishes so many messages, each with its number, and waits until they are kept.
+func numbered(t *testing.T, url, queue string, count int) {
+	t.Helper()
+	ch := load.Channel(t, url)
+	var last *amqp091.DeferredConfirmation
+	for i := range count {
+		var err error
+		if last, err = ch.PublishWithDeferredConfirm("", queue, false, false, amqp091.Publishing{Body: []byte(strconv.Itoa(i))}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if !last.Wait() {
+		t.Fatal("a message was refused")
+	}
+}
+
+func TestAMoveWhoseLeadersAreKilledMovesEachMessageOnce(t *testing.T) {
+	t.Parallel()
+	const count = 10_000
+	c := harness.Start(t, 3)
+	urls := c.URLs()
+	load.Declare(t, load.Channel(t, urls[0]), "from", nil)
+	load.Declare(t, load.Channel(t, urls[1]), "to", nil)
+	numbered(t, urls[2], "from", count)
+	harness.Await(t, "the nodes of a new cluster to know that all can move messages", func() bool {
+		st, err := c.Status(3)
+		return err == nil && st.Level > 1
+	}, nil)
+	home := c.Node(3).HTTP()
+	var begun struct {
+		ID string `json:"id"`
+	}
+	harness.Await(t, "a move to begin", func() bool {
+		return ask(t, "POST", home+"/api/warren/queues/%2F/from/moves", `{"to":{"queue":"to"},"rate":2000}`, &begun)
+	}, func() string { return "" })
+	var m api.Move
+	look := func() bool { return ask(t, "GET", home+"/api/warren/moves/"+begun.ID, "", &m) }
+	for kills := 0; ; kills++ {
+		before := m.Moved
+		harness.Await(t, "progress", func() bool { return look() && (m.Moved >= before+500 || m.Ended()) }, func() string { return m.State })
+		if m.Ended() {
+			t.Logf("%d leaders killed: %d moved, %d stayed, %d taken", kills, m.Moved, m.Failed, m.Taken)
+			break
+		}
+		queue := []string{"from", "to"}[kills%2]
+		leader := c.Leader(3, queue)
+		if leader == 3 { // it carries out the move
+			leader = 1 + kills%2
+		}
+		c.Node(leader).Kill()
+		c.Node(leader).Start()
+		c.WaitReady()
+	}
+	if m.State != "done" || m.Moved != count {
+		t.Fatalf("%+v", m)
+	}
+	seen := map[string]int{}
+	for _, queue := range []string{"to", "from"} {
+		for _, d := range load.TakeAll(t, load.Channel(t, urls[2]), queue, func([]amqp091.Delivery) bool { return true }) {
+			seen[string(d.Body)]++
+		}
+	}
+	for i := range count {
+		if n := seen[strconv.Itoa(i)]; n != 1 {
+			t.Errorf("message %d is there %d times", i, n)
+		}
+	}
+}

@@ -1,0 +1,232 @@
+package envelope
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"warren/test/harness"
+	"warren/test/harness/load"
+)
+
+const (
+	pollPeriod  = 50 * time.Millisecond
+	retryPeriod = 250 * time.Millisecond
+
+	// A load is run again if it lost a port, or had a timeout while its clock ran starvedFactor times slower than real time.
+	attemptsMax, starvedFactor = 3, 2
+	stalledDiskExit            = "exit status 75"
+)
+
+// Violation is the first thing that went wrong in a run.
+type Violation struct{ Kind, Detail string }
+
+// isTimeout reports whether a node may have run into one of its own deadlines, which ignore a lack of CPU time.
+func (v *Violation) isTimeout() bool {
+	return v.Kind == "service" || v.Kind == "crash" && strings.HasSuffix(v.Detail, stalledDiskExit)
+}
+
+// Result is the outcome of a run.
+type Result struct {
+	Violation  *Violation
+	CPU        time.Duration // of all nodes, after their start
+	PeakMemory int64         // of any node
+}
+
+// gate is a point in a run that clients can wait for.
+type gate struct {
+	opened atomic.Bool
+	done   chan struct{}
+}
+
+func newGate() *gate { return &gate{done: make(chan struct{})} }
+
+func (g *gate) open() {
+	if !g.opened.Swap(true) {
+		close(g.done)
+	}
+}
+
+func (g *gate) isOpen() bool { return g.opened.Load() }
+
+// wait returns false if ctx ends first.
+func (g *gate) wait(ctx context.Context) bool {
+	select {
+	case <-g.done:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// run is one execution of a load. As the harness's testing.TB, it turns the harness's failures into violations.
+type run struct {
+	testing.TB
+	load      Load
+	messages  messages
+	ledger    *ledger
+	dir       string // has the nodes' data
+	reportDir string
+	nodes     []*node
+	consumers []*consumer
+	cleanups  []func()
+	startCPU  time.Duration
+
+	ctx, clientCtx    context.Context
+	stop, stopClients context.CancelFunc
+	clients, watchers sync.WaitGroup
+
+	publishing, consuming, deleting, deleted, draining, releasing *gate
+
+	sent, publishersLeft, repeats atomic.Int64
+	progress, clock, cpu          atomic.Int64
+	peakMemory                    atomic.Int64
+	disrupted                     atomic.Bool // a node has failed, so clients may get errors
+	phase, clientError            atomic.Pointer[string]
+	obstacle                      atomic.Pointer[Violation] // is reported if the phase makes no more progress
+	violation                     atomic.Pointer[Violation]
+}
+
+// Run runs a load on nodes of a binary. After a violation, reportDir has the nodes' logs, metrics and profiles.
+func Run(t testing.TB, binary string, l Load, reportDir string) Result {
+	for attempt := 1; ; attempt++ {
+		r := &run{TB: t, load: l, messages: newMessages(l), ledger: newLedger(l), reportDir: reportDir,
+			publishing: newGate(), consuming: newGate(), deleting: newGate(), deleted: newGate(), draining: newGate(), releasing: newGate()}
+		r.ctx, r.stop = context.WithCancel(t.Context())
+		r.clientCtx, r.stopClients = context.WithCancel(r.ctx)
+		r.phase.Store(new("preparing"))
+		began := time.Now()
+		var executing sync.WaitGroup
+		executing.Go(func() { r.execute(binary) }) // Fatal ends this goroutine
+		executing.Wait()
+		starved := r.now() < time.Since(began)/starvedFactor
+		lostPort, v := r.finish(), r.violation.Load()
+		if v == nil || attempt == attemptsMax || !lostPort && !(starved && v.isTimeout()) {
+			return Result{Violation: v, CPU: time.Duration(r.cpu.Load()) - r.startCPU, PeakMemory: r.peakMemory.Load()}
+		}
+		fmt.Printf("running %q again, because other processes may have caused this: %s\n", l, v.Detail)
+	}
+}
+
+func (r *run) execute(binary string) {
+	err := os.RemoveAll(r.reportDir)
+	if err == nil {
+		r.dir, err = os.MkdirTemp("", "warren-load-")
+	}
+	if err != nil {
+		r.Fatal(err)
+	}
+	r.createNodes(binary)
+	for _, p := range r.phases() {
+		if r.ctx.Err() != nil {
+			return
+		}
+		r.phase.Store(&p.name)
+		r.obstacle.Store(nil)
+		r.advance()
+		p.run()
+	}
+}
+
+// finish ends the clients and nodes. It reports whether a node failed because another process had taken its port.
+func (r *run) finish() (lostPort bool) {
+	if r.Failed() {
+		<-r.ctx.Done() // fail is saving the nodes' state
+	}
+	r.stop()
+	for _, cleanup := range slices.Backward(r.cleanups) {
+		cleanup()
+	}
+	r.clients.Wait()
+	r.watchers.Wait()
+	for _, n := range r.nodes {
+		if log, err := os.ReadFile(filepath.Join(n.Dir(), harness.LogFile)); err == nil && r.Failed() {
+			lostPort = lostPort || strings.Contains(string(log), "address already in use")
+			_ = os.WriteFile(filepath.Join(r.reportDir, n.Name()+".log"), log, 0o600)
+		}
+	}
+	_ = os.RemoveAll(r.dir)
+	return lostPort
+}
+
+// fail records the first violation, saves the nodes' state while the clients are still connected, and ends the run.
+func (r *run) fail(kind, format string, args ...any) {
+	v := &Violation{Kind: kind, Detail: fmt.Sprintf("while %s: %s", *r.phase.Load(), fmt.Sprintf(format, args...))}
+	if r.ctx.Err() != nil || !r.violation.CompareAndSwap(nil, v) {
+		return
+	}
+	_ = os.MkdirAll(r.reportDir, 0o750) // the violation is reported even without the files
+	var saving sync.WaitGroup
+	for _, n := range r.nodes {
+		saving.Go(func() { n.saveState(r.reportDir) })
+	}
+	saving.Wait()
+	r.stop()
+}
+
+// advance notes that the run has made progress.
+func (r *run) advance() { r.progress.Add(1) }
+
+// await polls a condition. It returns false if the run ends first, as it does without progress.
+func (r *run) await(condition func() bool) bool {
+	for r.ctx.Err() == nil && !condition() {
+		sleep(r.ctx, pollPeriod)
+	}
+	return r.ctx.Err() == nil
+}
+
+// retry runs a client until it succeeds or the clients are stopped. An error is a violation unless a node has failed.
+func (r *run) retry(name string, connection func(context.Context) error) {
+	for {
+		ctx, cancel := context.WithCancel(r.clientCtx)
+		err := connection(ctx)
+		cancel()
+		switch {
+		case err == nil || r.clientCtx.Err() != nil:
+			return
+		case errors.Is(err, errReconnect):
+		case errors.As(err, new(corruption)):
+			r.fail("origin", "%s: %v", name, err)
+			return
+		case !r.disrupted.Load():
+			r.fail("service", "%s: %v", name, strings.ReplaceAll(err.Error(), "\n", "; "))
+			return
+		default:
+			r.clientError.Store(new(fmt.Sprintf("%s: %v", name, err)))
+			sleep(r.clientCtx, retryPeriod)
+		}
+	}
+}
+
+// sleep returns false if ctx has ended.
+func sleep(ctx context.Context, d time.Duration) bool {
+	load.Pause(ctx, d)
+	return ctx.Err() == nil
+}
+
+// Cleanup implements testing.TB.
+func (r *run) Cleanup(f func()) { r.cleanups = append(r.cleanups, f) }
+
+// Failed implements testing.TB.
+func (r *run) Failed() bool { return r.violation.Load() != nil }
+
+// Errorf implements testing.TB. The harness calls it if a node exits.
+func (r *run) Errorf(format string, args ...any) { r.fail("crash", format, args...) }
+
+// Fatal implements testing.TB.
+func (r *run) Fatal(args ...any) { r.Fatalf("%s", fmt.Sprint(args...)) }
+
+// Fatalf implements testing.TB.
+func (r *run) Fatalf(format string, args ...any) {
+	r.Errorf(format, args...)
+	runtime.Goexit()
+}

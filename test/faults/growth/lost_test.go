@@ -1,0 +1,157 @@
+package growth
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	amqp091 "github.com/rabbitmq/amqp091-go"
+
+	"warren/management/api"
+	"warren/test/harness"
+	"warren/test/harness/load"
+)
+
+const (
+	bodyBytes = 16 << 10
+	window    = 64 // messages of one publisher that are not confirmed yet
+	calm      = 10 * time.Second
+	replacing = 5 * time.Minute // at most, for a node that has 1 GiB
+)
+
+// TestReplicasOfALostNodeAreReplaced kills one of four nodes that has MIB of messages, and measures how long it
+// takes until the others have all replicas again, and what publishers get confirmed meanwhile.
+func TestReplicasOfALostNodeAreReplaced(t *testing.T) {
+	mib, err := strconv.Atoi(os.Getenv("MIB"))
+	if err != nil {
+		mib = 64
+	}
+	t.Setenv("WARREN_MOVE_REPLICAS_AFTER", "0s")
+	c := harness.Start(t, 4)
+	p := publishers{t: t, body: make([]byte, bodyBytes)}
+	// Of four nodes each has three quarters of all messages.
+	p.fill(c.URLs()[:3], mib<<20/bodyBytes*4/3)
+	p.begin(c.URLs()[:3])
+	load.Pause(t.Context(), calm)
+	before := p.rate(calm)
+	c.Node(4).Kill()
+	began, count := time.Now(), p.confirmed.Load()
+	harness.Await(t, "the others to notice", func() bool {
+		st, err := c.Status(1)
+		return err == nil && slices.ContainsFunc(st.Members, func(m api.Member) bool { return !m.Alive })
+	}, nil)
+	if out, err := c.Node(1).Ctl("--timeout", "600", "await_online_quorum_plus_one"); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	took := time.Since(began)
+	during := float64(p.confirmed.Load()-count) / took.Seconds()
+	p.end()
+	t.Logf("%d MiB on the lost node: replaced after %v; %.0f messages a second were confirmed before, %.0f meanwhile", mib, took.Round(time.Second), before, during)
+	if took > replacing {
+		t.Errorf("that is more than %v", replacing)
+	}
+}
+
+// publishers have one queue each at some nodes, and send as fast as they get confirms.
+type publishers struct {
+	t         *testing.T
+	body      []byte
+	confirmed atomic.Int64
+	over      atomic.Bool
+	work      sync.WaitGroup
+}
+
+func (p *publishers) open(url, queue string) *amqp091.Channel {
+	p.t.Helper()
+	conn, err := amqp091.Dial(url)
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	p.t.Cleanup(func() { conn.Close() })
+	ch, err := conn.Channel()
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	// Balanced, so that all groups have some.
+	if _, err := ch.QueueDeclare(queue, true, false, false, false, amqp091.Table{"x-queue-leader-locator": "balanced"}); err != nil {
+		p.t.Fatal(err)
+	}
+	if err := ch.Confirm(false); err != nil {
+		p.t.Fatal(err)
+	}
+	return ch
+}
+
+// publish sends until more says that it is enough, and waits for all confirms.
+func (p *publishers) publish(ch *amqp091.Channel, queue string, more func(sent int) bool) {
+	room := make(chan *amqp091.DeferredConfirmation, window)
+	var confirms sync.WaitGroup
+	confirms.Go(func() {
+		for d := range room {
+			if !d.Wait() {
+				p.t.Errorf("a message to %s was refused", queue)
+			}
+			p.confirmed.Add(1)
+		}
+	})
+	for sent := 0; more(sent); sent++ {
+		d, err := ch.PublishWithDeferredConfirm("", queue, false, false, amqp091.Publishing{DeliveryMode: amqp091.Persistent, Body: p.body})
+		if err != nil {
+			p.t.Errorf("publish to %s: %v", queue, err)
+			break
+		}
+		room <- d
+	}
+	close(room)
+	confirms.Wait()
+}
+
+// queuesEach is how many queues are filled from each node.
+const queuesEach = 4
+
+func (p *publishers) fill(urls []string, messages int) {
+	p.t.Helper()
+	each := messages / len(urls) / queuesEach
+	var work sync.WaitGroup
+	for i := range len(urls) * queuesEach {
+		queue := fmt.Sprint("full.", i)
+		ch := p.open(urls[i%len(urls)], queue)
+		work.Go(func() { p.publish(ch, queue, func(sent int) bool { return sent < each }) })
+	}
+	work.Wait()
+}
+
+func (p *publishers) begin(urls []string) {
+	p.t.Helper()
+	for i, url := range urls {
+		queue := fmt.Sprint("busy.", i)
+		ch := p.open(url, queue)
+		consumer := p.open(url, queue)
+		deliveries, err := consumer.Consume(queue, "", true, false, false, false, nil)
+		if err != nil {
+			p.t.Fatal(err)
+		}
+		go func() { // ends with its connection
+			for range deliveries {
+			}
+		}()
+		p.work.Go(func() { p.publish(ch, queue, func(int) bool { return !p.over.Load() }) })
+	}
+}
+
+// rate is how many messages are confirmed in a second.
+func (p *publishers) rate(over time.Duration) float64 {
+	before := p.confirmed.Load()
+	load.Pause(p.t.Context(), over)
+	return float64(p.confirmed.Load()-before) / over.Seconds()
+}
+
+func (p *publishers) end() {
+	p.over.Store(true)
+	p.work.Wait()
+}

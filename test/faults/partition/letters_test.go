@@ -1,0 +1,142 @@
+package partition
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	amqp091 "github.com/rabbitmq/amqp091-go"
+
+	"warren/test/harness/load"
+	"warren/test/harness/nemesis"
+)
+
+const (
+	answerMax = 45 * time.Second // for which a message may be unanswered once all is well again
+)
+
+// burrow is a cluster that a test hurts, and has clients at.
+type burrow struct {
+	*nemesis.Burrow
+	t *testing.T
+	n int // nodes
+}
+
+func dig(t *testing.T, n int) *burrow {
+	t.Helper()
+	return &burrow{nemesis.Dig(t, n), t, n}
+}
+
+// channel opens a channel with confirms at a node, on a connection of its own
+// that ends with the test.
+func (b *burrow) channel(node int) *amqp091.Channel {
+	b.t.Helper()
+	return b.channelWith(node, load.HeartbeatUsual)
+}
+
+func (b *burrow) channelWith(node int, heartbeat time.Duration) *amqp091.Channel {
+	b.t.Helper()
+	return load.ChannelOn(b.t, load.Connect(b.t, b.Cluster.Node(node).URL(), heartbeat))
+}
+
+func bind(t testing.TB, ch *amqp091.Channel, queue, key, exchange string) {
+	t.Helper()
+	if err := ch.QueueBind(queue, key, exchange, false, nil); err != nil {
+		t.Fatalf("bind %s to %s: %v", queue, exchange, err)
+	}
+}
+
+// letters are messages of one publisher, and what it hears of them.
+type letters struct {
+	t    testing.TB
+	ch   *amqp091.Channel
+	back <-chan amqp091.Return
+	sent []letter
+}
+
+type letter struct {
+	id      string
+	queues  []string // that it must be in if it is confirmed
+	confirm *amqp091.DeferredConfirmation
+}
+
+func newLetters(t testing.TB, ch *amqp091.Channel) *letters {
+	return &letters{t: t, ch: ch, back: ch.NotifyReturn(make(chan amqp091.Return, 100))}
+}
+
+// send publishes a message that belongs in some queues.
+func (l *letters) send(id, exchange, key string, mandatory bool, queues ...string) {
+	l.t.Helper()
+	confirm, err := l.ch.PublishWithDeferredConfirm(exchange, key, mandatory, false, amqp091.Publishing{MessageId: id, DeliveryMode: amqp091.Persistent})
+	if err != nil {
+		l.t.Fatalf("publish %s: %v", id, err)
+	}
+	l.sent = append(l.sent, letter{id, queues, confirm})
+}
+
+// answered waits until all messages are confirmed.
+func (l *letters) answered() {
+	l.t.Helper()
+	for _, m := range l.sent {
+		select {
+		case <-m.confirm.Done():
+			if !m.confirm.Acked() {
+				l.t.Errorf("%s was rejected", m.id)
+			}
+		case <-time.After(answerMax):
+			l.t.Fatalf("%s was not confirmed in %v", m.id, answerMax)
+		}
+	}
+}
+
+// kept waits for all answers, and fails the test for each message that was
+// confirmed and is not in a queue that it belongs in.
+func (l *letters) kept(at *amqp091.Channel) {
+	l.t.Helper()
+	want := map[string][]string{}
+	for _, m := range l.sent {
+		select {
+		case <-m.confirm.Done():
+		case <-time.After(answerMax):
+			l.t.Errorf("%s was neither confirmed nor rejected in %v", m.id, answerMax)
+			continue
+		}
+		l.t.Logf("%s was confirmed: %v", m.id, m.confirm.Acked())
+		for _, q := range m.queues {
+			want[q] = append(want[q], "") // so that the queue is looked at
+			if m.confirm.Acked() {
+				want[q] = append(want[q], m.id)
+			}
+		}
+	}
+	for {
+		select {
+		case r := <-l.back:
+			l.t.Errorf("%s was returned though its queue is declared: %d %s", r.MessageId, r.ReplyCode, r.ReplyText)
+			continue
+		default:
+		}
+		break
+	}
+	for q, ids := range want {
+		ids = slices.DeleteFunc(ids, func(id string) bool { return id == "" })
+		var lost []string
+		load.TakeAll(l.t, at, q, func(got []amqp091.Delivery) bool {
+			lost = slices.DeleteFunc(slices.Clone(ids), func(id string) bool {
+				return slices.ContainsFunc(got, func(d amqp091.Delivery) bool { return d.MessageId == id })
+			})
+			return len(lost) == 0
+		})
+		if len(lost) > 0 {
+			l.t.Errorf("%v were confirmed and are not in %s", lost, q)
+		}
+	}
+}
+
+// without are those of ids that others lacks.
+func without[T comparable](ids, others []T) []T {
+	return slices.DeleteFunc(slices.Clone(ids), func(id T) bool { return slices.Contains(others, id) })
+}
+
+// arrivalMax is how long a consumer may wait for what is ready.
+const arrivalMax = 5 * time.Second

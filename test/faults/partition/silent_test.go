@@ -1,0 +1,79 @@
+package partition
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	amqp091 "github.com/rabbitmq/amqp091-go"
+
+	"warren/test/harness/load"
+	"warren/test/harness/nemesis"
+)
+
+func TestConsumersGoOnWhenTheOtherTwoNodesRestart(t *testing.T) {
+	t.Parallel()
+	b := dig(t, 3)
+	for round := range 4 {
+		consumersOutlive(b, fmt.Sprintf("round%d", round), func() {
+			b.Kill(1, 2)
+			b.Start(1, 2)
+		})
+	}
+}
+
+func TestConsumersGoOnWhenTheBridgeBetweenNodesRestarts(t *testing.T) {
+	t.Parallel()
+	b := dig(t, 3)
+	for round := range 3 {
+		consumersOutlive(b, fmt.Sprintf("round%d", round), func() {
+			b.Set("one link", nemesis.Dropped, nemesis.Both(2, 3)...)
+			b.Pause(countedOut)
+			b.Kill(1)
+			b.Start(1)
+			b.Pause(7 * time.Second)
+		})
+	}
+}
+
+// consumersOutlive has consumers at node 3, of queues in all groups, and sees to
+// it that they get messages after something was done to the cluster.
+func consumersOutlive(b *burrow, prefix string, harm func()) {
+	b.t.Helper()
+	const queues = 6
+	ch := b.channel(3)
+	got := make(chan string, queues)
+	for i := range queues {
+		name := fmt.Sprintf("%s.%d", prefix, i)
+		load.Declare(b.t, ch, name, amqp091.Table{"x-queue-leader-locator": "balanced"})
+		deliveries, err := ch.Consume(name, "", true, false, false, false, nil)
+		if err != nil {
+			b.t.Fatalf("consume %s: %v", name, err)
+		}
+		go func() {
+			for range deliveries {
+				got <- name
+			}
+		}()
+	}
+	harm()
+	b.Whole()
+	publisher := b.channel(3)
+	silent := map[string]bool{}
+	for i := range queues {
+		name := fmt.Sprintf("%s.%d", prefix, i)
+		silent[name] = true
+		if err := publisher.Publish("", name, true, false, amqp091.Publishing{DeliveryMode: amqp091.Persistent}); err != nil {
+			b.t.Fatalf("publish: %v", err)
+		}
+	}
+	for end := time.After(20 * time.Second); len(silent) > 0; {
+		select {
+		case name := <-got:
+			delete(silent, name)
+		case <-end:
+			b.t.Errorf("consumers of %v get nothing; their connection has ended: %v", silent, ch.IsClosed())
+			return
+		}
+	}
+}

@@ -1,0 +1,73 @@
+package partition
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	amqp091 "github.com/rabbitmq/amqp091-go"
+
+	"warren/test/harness/nemesis"
+)
+
+const ownMessages = 10 // in each exclusive queue
+
+func TestExclusiveQueuesOutliveALinkThatRefuses(t *testing.T) {
+	t.Parallel()
+	b := dig(t, 3)
+	for range 3 {
+		metadata, other, _ := b.Leaders()
+		chs, queues := b.own(ownMessages)
+		b.Set("one direction", nemesis.Refused, nemesis.Link{From: metadata, To: other})
+		b.Pause(2 * time.Second)
+		b.Whole()
+		b.stillOwn(chs, queues, ownMessages)
+	}
+}
+
+func TestAMetadataLeaderThatIsCutOffEndsNobodysSession(t *testing.T) {
+	t.Parallel()
+	b := dig(t, 3)
+	for range 3 {
+		metadata, _, _ := b.Leaders()
+		chs, queues := b.own(ownMessages)
+		b.Set("what the metadata leader sends", nemesis.Refused, b.OutOf(metadata)...)
+		b.Pause(1200 * time.Millisecond)
+		b.Whole()
+		b.Pause(2500 * time.Millisecond) // for a verdict that is carried out late
+		b.stillOwn(chs, queues, ownMessages)
+	}
+}
+
+// own makes an exclusive queue at each node, with some confirmed messages in it.
+func (b *burrow) own(messages int) (chs []*amqp091.Channel, queues []string) {
+	b.t.Helper()
+	for i := 1; i <= b.n; i++ {
+		ch := b.channel(i)
+		q, err := ch.QueueDeclare("", false, false, true, false, nil)
+		if err != nil {
+			b.t.Fatalf("declare an exclusive queue at node%d: %v", i, err)
+		}
+		for k := range messages {
+			confirm, err := ch.PublishWithDeferredConfirm("", q.Name, true, false, amqp091.Publishing{MessageId: fmt.Sprint(k)})
+			if err != nil || !confirm.Wait() {
+				b.t.Fatalf("message %d to the exclusive queue at node%d: %v", k, i, err)
+			}
+		}
+		chs, queues = append(chs, ch), append(queues, q.Name)
+	}
+	return chs, queues
+}
+
+// stillOwn fails the test for each exclusive queue that has lost something.
+func (b *burrow) stillOwn(chs []*amqp091.Channel, queues []string, messages int) {
+	b.t.Helper()
+	for i, ch := range chs {
+		q, err := ch.QueueDeclarePassive(queues[i], false, false, true, false, nil)
+		if err != nil {
+			b.t.Errorf("the exclusive queue of a client at node%d: %v", i+1, err)
+		} else if q.Messages != messages {
+			b.t.Errorf("the exclusive queue of a client at node%d has %d of %d messages", i+1, q.Messages, messages)
+		}
+	}
+}

@@ -1,0 +1,154 @@
+package upgrade
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+
+	"warren/management/api"
+	"warren/test/harness"
+	"warren/test/harness/load"
+	"warren/test/harness/past"
+)
+
+const (
+	calm = 1500 * time.Millisecond // with clients, before the first restart and after the last
+	// ackFlight is how long before the end of its node a client may send an ack that the
+	// node does not read any more.
+	ackFlight = time.Second
+)
+
+// flood makes about 5000 messages a second, with what other flows send.
+var flood = load.Flow{Queue: "flood", Period: 20 * time.Millisecond, Burst: 50, Prefetch: 250}
+
+// tour is a cluster of three under load whose nodes are restarted one by one.
+type tour struct {
+	*load.World
+	t       *testing.T
+	cluster *harness.Cluster
+	past    *past.Record
+	flows   []load.Flow
+	began   time.Time
+}
+
+// begin starts a cluster of a build with some environment variables, and clients at each node.
+func begin(t *testing.T, exe string, env ...string) *tour {
+	t.Helper()
+	c := harness.New(t, 3)
+	for i := 1; i <= 3; i++ {
+		c.Node(i).Use(exe)
+		c.Node(i).Env(env...)
+		c.Node(i).Start()
+	}
+	c.WaitReady()
+	seed := rand.Uint64()
+	t.Logf("seed %d", seed)
+	tr := &tour{t: t, cluster: c, past: &past.Record{}}
+	tr.note(0, "all are well")
+	tr.World = load.NewWorld(t, c.URLs(), tr.past, "tour.", seed)
+	tr.Late = tr.past.Late
+	tr.flows = append(tr.Flows(), flood)
+	if err := tr.Declare(tr.flows); err != nil {
+		t.Fatal(err)
+	}
+	tr.began = time.Now()
+	tr.Begin(tr.flows)
+	load.Pause(t.Context(), calm)
+	return tr
+}
+
+// restart goes around a node as docs/operate/upgrading.md says, and starts exe in its place.
+func (r *tour) restart(node int, exe string) {
+	r.t.Helper()
+	n := r.cluster.Node(node)
+	r.operate(node, "await_online_quorum_plus_one")
+	began := time.Now()
+	r.note(node, n.Name()+" is restarted")
+	n.Stop()
+	stopped := time.Now()
+	n.Use(exe)
+	n.Start()
+	r.operate(node, "await_startup")
+	r.note(0, n.Name()+" serves clients")
+	r.t.Logf("%s %s: stopped in %v, serves clients %v later; feature level %d", load.Clock(began), n.Name(),
+		stopped.Sub(began).Round(time.Millisecond), time.Since(stopped).Round(time.Millisecond), r.level(node))
+}
+
+// note keeps which node was not there for its clients from now on; 0 is none.
+func (r *tour) note(node int, event string) {
+	nodes := []past.Condition{0, past.Well, past.Well, past.Well}
+	if node > 0 {
+		nodes[node] = past.Resting
+	}
+	r.past.Note(event, nodes, nil)
+}
+
+// operate runs a command of operators. Builds that do not have it yet say nothing of it
+// in their manual either.
+func (r *tour) operate(node int, command string) {
+	r.t.Helper()
+	n := r.cluster.Node(node)
+	if all, err := n.Ctl("--help"); err != nil || !strings.Contains(all, command) {
+		r.cluster.WaitReady()
+		return
+	}
+	if out, err := n.Ctl(command); err != nil {
+		r.t.Fatalf("%s ctl %s: %v\n%s", n.Name(), command, err, out)
+	}
+}
+
+func (r *tour) level(node int) int {
+	r.t.Helper()
+	st, err := r.cluster.Status(node)
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	return st.Level
+}
+
+// await waits until all nodes use a feature level.
+func (r *tour) await(level int) {
+	r.t.Helper()
+	harness.Await(r.t, fmt.Sprintf("the cluster uses feature level %d", level), func() bool {
+		for i := 1; i <= 3; i++ {
+			if st, err := r.cluster.Status(i); err != nil || st.Level != level {
+				return false
+			}
+		}
+		return true
+	}, nil)
+}
+
+// end has clients finish, and holds what they saw against what Warren promises.
+func (r *tour) end() {
+	r.t.Helper()
+	load.Pause(r.t.Context(), calm)
+	r.StopPublishing()
+	took := time.Since(r.began)
+	r.Drain(func() (api.Status, error) { return r.cluster.Status(1) })
+	r.StopConsuming()
+	r.CheckDeclared()
+	r.Mu.Lock()
+	defer r.Mu.Unlock()
+	r.Check(r.flows, func(_ *load.Message, acked, _ *load.Delivery) bool {
+		return acked.Committed || r.past.Serves(acked.Node, acked.Acked, acked.Acked.Add(ackFlight))
+	})
+	for _, m := range r.Messages {
+		if !m.Rejected.IsZero() && !m.Limited {
+			r.Broke("no message is refused", "%v", m)
+		}
+	}
+	r.Report(r.t)
+	r.t.Logf("%d messages confirmed in %v, %d redelivered", r.Confirmed(), took.Round(time.Millisecond), r.Redelivered())
+	r.reportGaps()
+}
+
+// reportGaps says how long clients had to wait.
+func (r *tour) reportGaps() {
+	gap := r.LongestGap(flood.Queue)
+	r.t.Logf("longest gap between confirms of the busiest queue: %v, from %s on", gap.To.Sub(gap.From).Round(time.Millisecond), load.Clock(gap.From))
+	m := r.LongestWait()
+	r.t.Logf("longest wait for a confirm: %v, of %v", m.Confirmed.Sub(m.Sent).Round(time.Millisecond), m)
+}

@@ -1,0 +1,231 @@
+// Package fault is the table of the faults that tests inject into a cluster. It describes
+// faults as data. Packages test/sim/cluster and test/harness/nemesis carry them out.
+package fault
+
+import (
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"time"
+)
+
+// Kind is a kind of fault.
+type Kind string
+
+// Faults of the links between nodes. Clients still reach every node.
+const (
+	Isolate    Kind = "isolate-drop" // Node neither sends nor receives
+	Deaf       Kind = "isolate-in"   // Node receives nothing
+	Mute       Kind = "isolate-out"  // Node sends nothing
+	CutPair    Kind = "pair-cut"     // Node and Peer do not reach each other
+	OneWay     Kind = "pair-oneway"  // Node does not reach Peer
+	AllApart   Kind = "all-apart"    // no node reaches another
+	SlowLinks  Kind = "slow"         // all links have a latency of Amount
+	LossyLinks Kind = "loss"         // all links lose Percent of their packets
+	HoldLink   Kind = "pair-delayed" // bytes from Node to Peer are held back, and connections stay
+	// ResetLinks has Percent of the writes of Node lose their data and reset their connection.
+	ResetLinks Kind = "reset"
+)
+
+// Faults of processes and disks. A process that ends is started again.
+const (
+	Kill        Kind = "kill"          // the process of Node is killed
+	KillAll     Kind = "kill-all"      // all are killed at once, and start Amount apart
+	PowerOff    Kind = "power-off"     // Node loses its power, and writes that were not synced
+	PowerOffAll Kind = "power-off-all" // all lose their power at once, and start Amount apart
+	Restart     Kind = "restart"       // Node stops in order
+	RestartAll  Kind = "restart-all"   // all stop in order, and start Amount apart
+	StallDisk   Kind = "stall-disk"    // syncs of Node wait, for less than a node tolerates
+	HangDisk    Kind = "hang-disk"     // syncs of Node wait until it ends itself
+	FailSync    Kind = "fail-sync"     // the next sync of Node fails, and it ends itself
+)
+
+// Outages. Nodes stay down until each group that has a running majority has shown that it works.
+const (
+	Outage Kind = "outage" // of Node, or with All of the largest minority that begins with it
+	// OutageInTurn keeps Node down for Lasts, and begins an outage of Peer just before Node starts.
+	OutageInTurn Kind = "outage-in-turn"
+	// ApprovedOutage begins an outage of Node if await_online_quorum_plus_one approves within
+	// Lasts. Then every group has to work.
+	ApprovedOutage Kind = "outage-approved"
+)
+
+// Faults of timing.
+const (
+	LagMetadata Kind = "lag-metadata" // Node waits Amount before it applies entries of the metadata log
+	LagGroup    Kind = "lag-group"    // the same for the log of Group
+	// RestartLagging restarts Node, or all nodes, and has LagMetadata begin with the replay.
+	RestartLagging Kind = "restart-lagging"
+	// ClockJump moves the wall clock of Node by Amount, which may be negative, and back at the end.
+	ClockJump Kind = "clock-jump"
+)
+
+// Actions of operators. Commands are sent to Peer, except those of Drain.
+const (
+	Drain  Kind = "drain"  // Node is drained, and then revived
+	Grow   Kind = "grow"   // a new node joins
+	Shrink Kind = "shrink" // Node hands over its replicas and leaves
+	Forget Kind = "forget" // Node is lost for good and is forgotten, and a new node joins
+	// Recover loses a majority for good, beginning with Node. The others go through
+	// `warren recover`, and new nodes join.
+	Recover   Kind = "recover"
+	Rebalance Kind = "rebalance" // queues are spread over the groups
+)
+
+// Kinds returns all kinds.
+func Kinds() []Kind {
+	return []Kind{
+		Isolate, Deaf, Mute, CutPair, OneWay, AllApart, SlowLinks, LossyLinks, HoldLink, ResetLinks,
+		Kill, KillAll, PowerOff, PowerOffAll, Restart, RestartAll, StallDisk, HangDisk, FailSync,
+		Outage, OutageInTurn, ApprovedOutage,
+		LagMetadata, LagGroup, RestartLagging, ClockJump,
+		Drain, Grow, Shrink, Forget, Recover, Rebalance,
+	}
+}
+
+// Commands returns the verbs of `warren ctl` that a fault of this kind runs.
+func (k Kind) Commands() []string {
+	switch k {
+	case Drain:
+		return []string{"drain", "revive"}
+	case Grow:
+		return []string{"allow_join"}
+	case Shrink:
+		return []string{"shrink"}
+	case Forget:
+		return []string{"forget_cluster_node"}
+	case Rebalance:
+		return []string{"rebalance"}
+	case ApprovedOutage:
+		return []string{"await_online_quorum_plus_one"}
+	}
+	return nil
+}
+
+// Fault is one fault. Any values are valid in any state of a cluster.
+type Fault struct {
+	Kind Kind `json:"kind"`
+	// Node and Peer are indexes into the current members, modulo their number.
+	Node int `json:"node,omitempty"`
+	Peer int `json:"peer,omitempty"`
+	// Group is an index into the queue groups, modulo their number.
+	Group  int           `json:"group,omitempty"`
+	Lasts  time.Duration `json:"lasts,omitempty"`
+	Amount time.Duration `json:"amount,omitempty"`
+	// Percent is the packet loss of LossyLinks, or the share of writes that ResetLinks fails.
+	Percent int `json:"percent,omitempty"`
+	// All extends lags to all nodes, HoldLink and ResetLinks to both directions, and Outage to a minority.
+	All bool `json:"all,omitempty"`
+	// Orderly has RestartLagging, outages and Recover stop the nodes that return, instead of killing them.
+	Orderly bool `json:"orderly,omitempty"`
+	// Torn has a loss of power keep a random part of the unsynced writes, instead of none.
+	Torn bool `json:"torn,omitempty"`
+	// When, if set, defers the fault until an event.
+	When Trigger `json:"when,omitzero"`
+}
+
+// String lists the kind and the fields that are set.
+func (f Fault) String() string {
+	s := string(f.Kind)
+	add := func(set bool, format string, args ...any) {
+		if set {
+			s += " " + fmt.Sprintf(format, args...)
+		}
+	}
+	add(f.Node != 0, "node=%d", f.Node)
+	add(f.Peer != 0, "peer=%d", f.Peer)
+	add(f.Group != 0, "group=%d", f.Group)
+	add(f.Lasts != 0, "lasts=%v", f.Lasts)
+	add(f.Amount != 0, "amount=%v", f.Amount)
+	add(f.Percent != 0, "percent=%d", f.Percent)
+	add(f.All, "all")
+	add(f.Orderly, "orderly")
+	add(f.Torn, "torn")
+	add(f.When != Trigger{}, "when=%+v", f.When)
+	return s
+}
+
+// groupsDrawn is a multiple of the usual numbers of groups, so that each is equally likely.
+const groupsDrawn = 12
+
+// Draw returns a random fault of a kind for a cluster of so many nodes. Most last
+// between 50 ms and 4 s, and some up to 10 s.
+func Draw(rnd *rand.Rand, kind Kind, nodes int) Fault {
+	f := Fault{Kind: kind, Node: rnd.IntN(max(1, nodes)), Lasts: drawLasts(rnd)}
+	if slices.Contains([]Kind{CutPair, OneWay, HoldLink, OutageInTurn, Shrink, Forget, Rebalance}, kind) && nodes > 1 {
+		f.Peer = (f.Node + 1 + rnd.IntN(nodes-1)) % nodes
+	}
+	coin := func() bool { return rnd.IntN(2) == 0 }
+	switch kind {
+	case SlowLinks:
+		f.Amount = logUniform(rnd, 5*time.Millisecond, 150*time.Millisecond)
+	case LossyLinks:
+		f.Percent = 2 + rnd.IntN(19)
+	case HoldLink:
+		f.All = coin()
+	case ResetLinks:
+		f.Percent, f.All = 1+rnd.IntN(1+rnd.IntN(60)), coin()
+	case Outage:
+		f.Lasts, f.All, f.Orderly = 0, coin(), coin()
+	case OutageInTurn:
+		f.Lasts, f.Orderly = logUniform(rnd, 2*time.Second, 8*time.Second), coin()
+	case ApprovedOutage:
+		f.Lasts, f.Orderly = f.Lasts+time.Second, coin()
+	case PowerOff, HangDisk, FailSync:
+		f.Torn = coin()
+	case KillAll, PowerOffAll, RestartAll:
+		f.Amount, f.Torn = logUniform(rnd, time.Millisecond, time.Second), kind == PowerOffAll && coin()
+		if rnd.IntN(3) == 0 { // a minority runs alone for several election timeouts
+			f.Amount = logUniform(rnd, time.Second, 4*time.Second)
+		}
+	case LagMetadata, LagGroup:
+		if f.Amount = f.Lasts; coin() {
+			f.Amount = logUniform(rnd, 5*time.Millisecond, 500*time.Millisecond)
+		}
+		if kind == LagGroup {
+			f.Group, f.All = rnd.IntN(groupsDrawn), coin()
+		}
+	case RestartLagging:
+		f.Lasts += time.Second
+		f.Amount, f.All, f.Orderly = logUniform(rnd, 10*time.Millisecond, 500*time.Millisecond), coin(), coin()
+	case ClockJump:
+		if f.Amount = logUniform(rnd, time.Second, 6*time.Hour); coin() {
+			f.Amount = -f.Amount
+		}
+	case Recover:
+		f.Orderly = coin()
+	case Grow, Shrink, Rebalance:
+		f.Lasts = 0
+	}
+	return f
+}
+
+func drawLasts(rnd *rand.Rand) time.Duration {
+	switch n := rnd.IntN(8); {
+	case n == 0:
+		return logUniform(rnd, 4*time.Second, 10*time.Second)
+	case n < 4:
+		return logUniform(rnd, time.Second, 4*time.Second)
+	}
+	return logUniform(rnd, 50*time.Millisecond, time.Second)
+}
+
+// logUniform draws whole milliseconds, with each order of magnitude equally likely.
+func logUniform(rnd *rand.Rand, from, to time.Duration) time.Duration {
+	return time.Duration(float64(from) * math.Pow(float64(to)/float64(from), rnd.Float64())).Round(time.Millisecond)
+}
+
+// Disturbance records a fault that was injected.
+type Disturbance struct {
+	Fault Fault
+	// From is when the fault began. To is when the cluster was first seen healthy after
+	// its end, and is zero until then.
+	From, To time.Time
+	// Ended has the numbers of the nodes whose process or session ended, or whose clients were closed.
+	Ended []int
+	// LosesData says that entries committed before To may be lost or come back.
+	LosesData bool
+	// ClockShift is how far the wall clock of a node was off.
+	ClockShift time.Duration
+}

@@ -1,0 +1,110 @@
+package nemesis
+
+import (
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"warren/test/harness/fault"
+	"warren/test/harness/load"
+)
+
+// Kind is a kind of schedule: something that goes wrong, in an order and with
+// pauses that a seed fixes.
+type Kind struct {
+	Name string
+	// Long ones are left out where nobody says how many schedules there are to be, as in CI.
+	Long     bool
+	nodesMin int
+	run      func(*Run, *rand.Rand)
+	// heartbeat is what clients ask for; the usual one if it is 0.
+	heartbeat time.Duration
+	// clocks are set: what goes by the time of day, expiry and delays, is off by
+	// as much as they differ, and left out.
+	clocks bool
+	// slow links make all take longer, and a busy machine makes them slower than they
+	// say: no time without service is too long.
+	slow bool
+	// moves is with how many nodes or more replicas move, and nobody knows where they are.
+	moves int
+	// older nodes are there at the beginning: of the last revision that was landed.
+	older bool
+	// disk is the folder of each node that has a small disk of its own.
+	disk string
+	// What nodes and clients have besides the usual.
+	flags, env []string
+	flows      []load.Flow
+}
+
+// kinds are all there are. A seed stands for the kind at its remainder, so new
+// ones change what old seeds do.
+func kinds() []Kind {
+	return []Kind{
+		{Name: "nothing", nodesMin: 3, run: nothing},
+		{Name: string(fault.Isolate), nodesMin: 3, run: isolation(Dropped, 6000, 12000)},
+		{Name: "isolate-reject", nodesMin: 3, run: isolation(Refused, 5000, 11000)},
+		{Name: string(fault.Deaf), nodesMin: 3, run: deafness},
+		{Name: string(fault.Mute), nodesMin: 3, run: muteness},
+		{Name: string(fault.CutPair), nodesMin: 3, run: brokenLink(Dropped, 7000, 14000)},
+		{Name: "pair-reject", nodesMin: 3, run: brokenLink(Refused, 7000, 14000)},
+		{Name: string(fault.OneWay), nodesMin: 3, run: oneWay},
+		{Name: "flap", nodesMin: 3, run: flapping},
+		{Name: "flap-pairs", nodesMin: 3, run: flappingLinks},
+		{Name: string(fault.LossyLinks), nodesMin: 3, run: lossyLinks},
+		{Name: "rotate", nodesMin: 3, run: rotation},
+		{Name: "cut-kill-cut", nodesMin: 3, run: killAlone},
+		{Name: "cut-kill-other", nodesMin: 3, run: killOther},
+		{Name: "cut-freeze-other", nodesMin: 3, run: freezeOther},
+		{Name: "swap", nodesMin: 3, run: swap},
+		{Name: string(fault.AllApart), nodesMin: 3, run: allApart},
+		{Name: "all-apart-kill", nodesMin: 3, run: killAllApart},
+		{Name: "pair-freeze-bridge", nodesMin: 3, run: freezeBridge},
+		{Name: "pair-kill-bridge", nodesMin: 3, run: killBridge},
+		{Name: "blips", nodesMin: 3, run: blips},
+		{Name: "long-pair", nodesMin: 3, run: brokenLink(Dropped, 40_000, 40_000)},
+		{Name: "short-reject", nodesMin: 3, run: brokenLink(Refused, 700, 700)},
+		{Name: "reject-storm", nodesMin: 3, run: refusals},
+		{Name: "reject-oneway", nodesMin: 3, run: firewall},
+		{Name: "kill-two", nodesMin: 3, run: killTwo},
+		{Name: "long-isolate", nodesMin: 3, run: isolation(Dropped, 36_000, 36_000)},
+		{Name: "anything", nodesMin: 3, run: anything},
+		{Name: string(fault.SlowLinks), nodesMin: 3, run: slowness, slow: true},
+		{Name: "slow-isolate", nodesMin: 3, run: slowIsolation, slow: true},
+		{Name: "clocks-apart", nodesMin: 3, run: clocksApart, clocks: true},
+		{Name: "clock-jumps", nodesMin: 3, run: clockJumps, clocks: true},
+		{Name: "clients-cut", nodesMin: 3, run: lostClients, heartbeat: 4 * time.Second},
+		{Name: "join-cut", nodesMin: 3, run: joining},
+		{Name: "join-apart", nodesMin: 3, run: joiningApart},
+		{Name: string(fault.Drain), nodesMin: 3, run: maintenance},
+		{Name: "rolling-restart", nodesMin: 3, run: rollingRestart, Long: true},
+		{Name: "shrink-join", nodesMin: 3, run: leaving, moves: 4, Long: true},
+		{Name: "lost-replaced", nodesMin: 3, run: replacement, moves: 4, Long: true},
+		{Name: "replicas-move", nodesMin: 3, run: movingReplicas, moves: 3, Long: true},
+		{Name: "operators", nodesMin: 3, run: operators, moves: 4, Long: true},
+		{Name: "upgrade", nodesMin: 3, run: upgrade, older: true, Long: true},
+		{Name: "kill-in-turn", nodesMin: 3, run: killInTurn, Long: true},
+		{Name: "stop-in-turn", nodesMin: 3, run: stopInTurn, Long: true},
+		{Name: "freeze-leader", nodesMin: 3, run: freezeLeader},
+		{Name: "damage", nodesMin: 3, run: damage},
+		{Name: "full-logs", nodesMin: 3, run: fullLogs, disk: logDisk, flows: bulk(), Long: true},
+		{Name: "full-logs-boltdb", nodesMin: 3, run: fullLogs, disk: wholeDisk, flows: bulk(), Long: true,
+			flags: []string{"--raft-log-store", "boltdb"}, env: []string{"WARREN_DISK_FREE_LIMIT=1"}},
+		{Name: "halves", nodesMin: 5, run: halves},
+		{Name: "halves-bridge", nodesMin: 5, run: bridgedHalves},
+		{Name: "ring", nodesMin: 5, run: ring},
+		{Name: "halves-kill", nodesMin: 5, run: killInMajority},
+	}
+}
+
+func nothing(r *Run, _ *rand.Rand) { r.Pause(3 * time.Second) }
+
+// Kinds are those that a cluster of n nodes can have, or that a list of names says.
+func Kinds(n int, names string) []Kind {
+	return slices.DeleteFunc(kinds(), func(k Kind) bool {
+		if names != "" {
+			return !slices.Contains(strings.Split(names, ","), k.Name)
+		}
+		return k.nodesMin > n
+	})
+}

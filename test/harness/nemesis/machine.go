@@ -1,0 +1,167 @@
+package nemesis
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	amqp091 "github.com/rabbitmq/amqp091-go"
+
+	"warren/test/harness/load"
+	"warren/test/harness/past"
+)
+
+const (
+	pulsePeriod = 20 * time.Millisecond
+	syncPeriod  = 100 * time.Millisecond // of a file, which costs a disk more
+	echoPort    = "7"
+)
+
+// machine watches how long this computer takes for what nodes and clients need
+// all the time, and have no part in: a timer, a byte to another host and back,
+// a write that is synced. What is late by itself is no fault of a node's.
+type machine struct {
+	mu   sync.Mutex
+	late map[string][]span // what took a while, by what it was
+}
+
+// watch begins to watch, until the test ends. No fault touches the echo.
+func watch(t testing.TB, conn net.Conn, dir string) *machine {
+	t.Helper()
+	m := &machine{late: map[string][]span{}}
+	file, err := os.Create(filepath.Join(dir, "synced"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var watching sync.WaitGroup
+	page := make([]byte, 4096)
+	for what, probe := range map[string]struct {
+		period time.Duration
+		do     func() error
+	}{
+		"timer": {pulsePeriod, func() error { return nil }},
+		"echo":  {pulsePeriod, func() error { return echoed(conn) }},
+		"sync": {syncPeriod, func() error {
+			if _, err := file.WriteAt(page, 0); err != nil {
+				return err
+			}
+			return file.Sync()
+		}},
+	} {
+		watching.Go(func() { m.repeat(t, what, probe.period, probe.do) })
+	}
+	t.Cleanup(func() {
+		conn.Close()
+		watching.Wait()
+		file.Close()
+	})
+	return m
+}
+
+// rules are what a burrow's clients can count on, on this machine.
+type rules struct {
+	*past.Record
+	machine *machine
+}
+
+// lateMin is from where on heartbeats may be missed because of the machine alone.
+const lateMin = time.Second
+
+// MayClose is one of load.Rules.
+func (r rules) MayClose(node int, what string, err *amqp091.Error, from, to time.Time) bool {
+	late, _ := r.machine.lateness(span{from, to})
+	return r.Record.MayClose(node, what, err, from, to) || late > lateMin && strings.Contains(err.Reason, "i/o timeout")
+}
+
+// echoTo is a connection from one host to another that sends back what it gets.
+func (n *network) echoTo(from, host int) net.Conn {
+	n.t.Helper()
+	on := func(host int, do func() error) error {
+		if host == Clients {
+			return do()
+		}
+		return within(n.hostName(host), do)
+	}
+	return echo(n.t, n.address(host)+":"+echoPort, func(do func() error) error { return on(host, do) }, func(do func() error) error { return on(from, do) })
+}
+
+// echoHere is an echo on this host.
+func echoHere(t testing.TB) net.Conn {
+	t.Helper()
+	here := func(do func() error) error { return do() }
+	return echo(t, "127.0.0.1:0", here, here)
+}
+
+// echo is a connection to what listens at an address for this one alone. There and here
+// do something at its ends.
+func echo(t testing.TB, address string, there, here func(do func() error) error) (conn net.Conn) {
+	t.Helper()
+	var l net.Listener
+	err := there(func() (err error) { l, err = net.Listen("tcp", address); return err })
+	if err != nil {
+		t.Fatalf("listen on %s: %v", address, err)
+	}
+	defer l.Close()
+	if err := here(func() (err error) { conn, err = net.Dial("tcp", l.Addr().String()); return err }); err != nil {
+		t.Fatalf("dial %s: %v", address, err)
+	}
+	t.Cleanup(func() { conn.Close() })
+	far, err := l.Accept()
+	if err != nil {
+		t.Fatalf("accept on %s: %v", address, err)
+	}
+	go func() {
+		_, _ = io.Copy(far, far) // until the connection is closed
+		far.Close()
+	}()
+	return conn
+}
+
+// echoed sends a byte to an echo and waits for it to come back.
+func echoed(conn net.Conn) error {
+	b := []byte{0}
+	if _, err := conn.Write(b); err != nil {
+		return err
+	}
+	_, err := io.ReadFull(conn, b)
+	return err
+}
+
+// repeat does something in a period, and notes how late it was done.
+func (m *machine) repeat(t testing.TB, what string, period time.Duration, do func() error) {
+	for t.Context().Err() == nil {
+		due := time.Now().Add(period)
+		load.Pause(t.Context(), period)
+		if do() != nil {
+			return // the test has ended
+		}
+		done := time.Now()
+		m.mu.Lock()
+		m.late[what] = append(m.late[what], span{due, done})
+		m.mu.Unlock()
+	}
+}
+
+// lateness is how long the computer held up whatever was done in a span, at
+// worst, and by what.
+func (m *machine) lateness(s span) (sum time.Duration, why string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, what := range []string{"timer", "echo", "sync"} {
+		var worst time.Duration
+		for _, l := range m.late[what] {
+			if l.from.Before(s.to) && l.to.After(s.from) {
+				worst = max(worst, l.to.Sub(l.from))
+			}
+		}
+		sum += worst
+		why += fmt.Sprintf(" %s %s", what, seconds(worst))
+	}
+	return sum, "this machine was late by" + why
+}

@@ -1,0 +1,212 @@
+package nemesis
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net"
+	"os/exec"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"warren/test/harness"
+	"warren/test/harness/past"
+)
+
+// namesDir is where `ip netns` keeps the names of namespaces.
+const namesDir = "/run/netns"
+
+// Clients is the host of all clients and of this process; nodes are hosts from 1.
+const Clients = past.Clients
+
+// A Verdict is an nftables statement for the packets of a link; "" lets them through.
+type Verdict string
+
+// How a link is cut.
+const (
+	Dropped Verdict = "drop"   // as a cable that is cut
+	Refused Verdict = "reject" // as a firewall, or a port nobody listens on
+)
+
+// lossy loses some packets in a hundred.
+func lossy(percent int) Verdict {
+	return Verdict(fmt.Sprintf("numgen random mod 100 < %d drop", percent))
+}
+
+// cuts tells whether nothing gets through.
+func (v Verdict) cuts() bool { return v == Dropped || v == Refused }
+
+// String is for people.
+func (v Verdict) String() string {
+	if percent, ok := strings.CutPrefix(string(v), "numgen random mod 100 < "); ok {
+		return "loses " + strings.TrimSuffix(percent, " drop") + " %"
+	}
+	return string(v)
+}
+
+// Link is one direction between two hosts.
+type Link = past.Link
+
+// network is a bridge with a host for each node and one for all clients, and
+// what becomes of packets between them. Several can be beside each other.
+type network struct {
+	t     testing.TB
+	lot   int // in 10.99.lot.0, and in the names of all that is made
+	nodes int
+
+	mu     sync.Mutex
+	links  map[Link]Verdict // the others let everything through
+	loaded map[int]string   // the rules that each host has
+}
+
+// lotsMax is how many networks there can be beside each other.
+const lotsMax = 250
+
+func (n *network) address(host int) string {
+	if host == Clients {
+		host = 100
+	}
+	return fmt.Sprintf("10.99.%d.%d", n.lot, host)
+}
+
+// name is that of something that a host has, or of the whole network for host 0.
+func (n *network) name(what string, host int) string {
+	return fmt.Sprintf("%s%d.%d", what, n.lot, host)
+}
+
+func (n *network) bridge() string { return n.name("bridge", 0) }
+
+func (n *network) hostName(host int) string { return n.name("host", host) }
+
+// newNetwork lays a network for a test.
+func newNetwork(t testing.TB, nodes int) *network {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("starts real processes")
+	}
+	if !apart() {
+		t.Skip(Missing())
+	}
+	n := &network{t: t, nodes: nodes, links: map[Link]Verdict{}, loaded: map[int]string{}}
+	n.settle()
+	n.ip("link set lo up")
+	n.ip("addr add " + n.address(Clients) + "/24 dev " + n.bridge())
+	n.ip("link set " + n.bridge() + " up")
+	t.Cleanup(n.remove)
+	for i := 1; i <= n.witness(); i++ {
+		host, port := n.hostName(i), n.name("port", i)
+		n.ip("netns add " + host)
+		n.ip("link add " + port + " type veth peer name eth0 netns " + host)
+		n.ip("link set " + port + " master " + n.bridge() + " up")
+		n.ip("-n " + host + " link set lo up")
+		n.ip("-n " + host + " addr add " + n.address(i) + "/24 dev eth0")
+		n.ip("-n " + host + " link set eth0 up")
+	}
+	return n
+}
+
+// settle finds a number that no other network has: who makes its bridge has it.
+func (n *network) settle() {
+	n.t.Helper()
+	var said []byte
+	for n.lot = range lotsMax {
+		var err error
+		if said, err = exec.Command("ip", "link", "add", n.bridge(), "type", "bridge").CombinedOutput(); err == nil {
+			return
+		}
+	}
+	n.t.Fatalf("there is no room for a network: %s", said)
+}
+
+// witness is one more host, whose links are always whole.
+func (n *network) witness() int { return n.nodes + 1 }
+
+// remove makes way for the network of another test.
+func (n *network) remove() {
+	n.heal()
+	for i := 1; i <= n.witness(); i++ {
+		n.ip("link del " + n.name("port", i)) // a namespace takes its time to go
+		n.ip("netns del " + n.hostName(i))
+	}
+	n.ip("link del " + n.bridge())
+}
+
+// ip runs iproute2 with words that have no spaces in them.
+func (n *network) ip(words string) {
+	n.t.Helper()
+	if out, err := exec.Command("ip", strings.Fields(words)...).CombinedOutput(); err != nil {
+		n.t.Fatalf("ip %s: %v: %s", words, err, out)
+	}
+}
+
+// host is where the harness starts node i.
+func (n *network) host(i int) harness.Host {
+	return harness.Host{
+		AMQP: n.address(i) + ":5672", HTTP: "127.0.0.1:15672", Cluster: n.address(i) + ":25672",
+		Run: n.enter(i),
+		Dial: func(ctx context.Context, network, address string) (conn net.Conn, err error) {
+			err = within(n.hostName(i), func() error {
+				conn, err = (&net.Dialer{}).DialContext(ctx, network, address)
+				return err
+			})
+			return conn, err
+		},
+	}
+}
+
+// set says what becomes of packets of some links from now on, and of no others.
+func (n *network) set(links map[Link]Verdict) {
+	n.t.Helper()
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.links = maps.Clone(links)
+	maps.DeleteFunc(n.links, func(_ Link, v Verdict) bool { return v == "" })
+	var loading sync.WaitGroup
+	for to := 0; to <= n.nodes; to++ {
+		rules := n.rules(to)
+		if rules == n.loaded[to] {
+			continue
+		}
+		n.loaded[to] = rules
+		loading.Go(func() {
+			line := slices.Concat(n.enter(to), []string{"nft", "-f", "-"})
+			cmd := exec.Command(line[0], line[1:]...)
+			cmd.Stdin = strings.NewReader(rules)
+			if out, err := cmd.CombinedOutput(); err != nil {
+				n.t.Errorf("nft on %s: %v: %s", n.hostName(to), err, out)
+			}
+		})
+	}
+	loading.Wait()
+}
+
+// heal lets everything through.
+func (n *network) heal() { n.t.Helper(); n.set(nil) }
+
+// enter are the words that run a command on a host.
+func (n *network) enter(host int) []string {
+	if host == Clients {
+		return nil
+	}
+	return []string{"ip", "netns", "exec", n.hostName(host)}
+}
+
+// rules are what a host does with what comes from the others. They replace the
+// ones before at once.
+func (n *network) rules(to int) string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "add table inet cut%[1]d\ndelete table inet cut%[1]d\ntable inet cut%[1]d {\n chain input {\n  type filter hook input priority 0; policy accept;\n", n.lot)
+	for from := 0; from <= n.nodes; from++ {
+		switch v := n.links[Link{From: from, To: to}]; v {
+		case "":
+		case Refused:
+			fmt.Fprintf(&b, "  ip saddr %s meta l4proto tcp reject with tcp reset\n  ip saddr %s reject\n", n.address(from), n.address(from))
+		default:
+			fmt.Fprintf(&b, "  ip saddr %s %s\n", n.address(from), string(v))
+		}
+	}
+	b.WriteString(" }\n}\n")
+	return b.String()
+}

@@ -1,0 +1,242 @@
+package nemesis
+
+import (
+	"cmp"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"warren/management/api"
+	"warren/test/harness"
+	"warren/test/harness/load"
+)
+
+const (
+	calmBefore  = 1500 * time.Millisecond // with clients, before anything fails
+	calmAfter   = 4 * time.Second         // with clients, after all is well again
+	healMax     = 30 * time.Second
+	clientsSlow = 2 // times less than usual clients do: rather more schedules at once
+	restartRuns = 4 // of so many runs one ends with a restart of all nodes
+	look        = 250 * time.Millisecond
+)
+
+// span is from when to when something was so.
+type span struct{ from, to time.Time }
+
+// Schedule is a life of a cluster that clients at every node live through.
+type Schedule struct {
+	Kind     Kind
+	Nodes    int
+	Seed     uint64
+	Rounds   int  // of kinds that do the same again and again; 0 is 1
+	Loopback bool // for kinds that do nothing to a network
+}
+
+// Run is a schedule that runs, and when its parts were.
+type Run struct {
+	*load.World
+	*Burrow
+	kind     Kind
+	rounds   int
+	homes    int // nodes that have clients
+	flows    []load.Flow
+	replicas map[string][]int // nodes that have a queue
+	fault    span             // until the network was whole again
+	healed   time.Time        // when all was well
+	calm     time.Time        // when publishers were told to end
+	drained  time.Time        // when nothing was in queues any more
+	restart  time.Time        // of all nodes at once; zero if there was none
+	rebuilt  bool             // a replica, on purpose
+	outages  []outage         // the longest first
+}
+
+// Live lives through a schedule, and holds what clients saw against what Warren promises.
+func (s Schedule) Live(t *testing.T) Outcome {
+	t.Helper()
+	began := time.Now()
+	r := s.begin(t)
+	r.Pause(calmBefore)
+	r.fault.from = time.Now()
+	r.note("%s begins; groups are led by nodes %v", r.kind.Name, r.groupLeaders())
+	r.kind.run(r, rand.New(rand.NewPCG(s.Seed, 0)))
+	r.heal()
+	r.fault.to = time.Now()
+	r.awaitWell()
+	r.Pause(calmAfter)
+	r.calm = time.Now()
+	r.checkLimits()
+	r.StopPublishing()
+	r.Drain(func() (api.Status, error) { return r.Cluster.Status(1) })
+	r.drained = time.Now()
+	r.compareReplicas()
+	if s.Seed%restartRuns == restartRuns-1 && r.kind.disk == "" { // a node needs room to start
+		r.restartAll()
+	}
+	r.StopConsuming()
+	r.check()
+	if !r.kind.slow {
+		r.checkOutages()
+	}
+	r.CheckDeclared()
+	return r.report(began)
+}
+
+// stock is what lies in a queue until the end.
+var stock = load.Flow{Queue: "stock", Period: 60 * time.Millisecond, Prefetch: 100, Stock: true}
+
+// begin starts a cluster and all clients.
+func (s Schedule) begin(t *testing.T) *Run {
+	t.Helper()
+	k := s.Kind
+	g := ground{loopback: s.Loopback, flags: slices.Concat(secretly(t, s.Seed), k.flags), env: k.env, disk: k.disk}
+	moves := k.moves > 0 && s.Nodes >= k.moves
+	if moves {
+		g.env = append(g.env, "WARREN_MOVE_REPLICAS_AFTER="+moveAfter.String())
+	}
+	if k.older {
+		g.exe = landed(t)
+	}
+	b := dig(t, s.Nodes, g)
+	w := load.NewWorld(t, b.Cluster.URLs()[:s.Nodes], rules{b.past, b.machine}, fmt.Sprintf("run%d.", s.Seed), s.Seed)
+	w.Heartbeat = cmp.Or(k.heartbeat, w.Heartbeat)
+	w.Late = b.past.Late
+	w.Slowness = clientsSlow
+	r := &Run{World: w, Burrow: b, kind: k, rounds: max(s.Rounds, 1), homes: s.Nodes, replicas: map[string][]int{}}
+	r.flows = append(w.Flows(), stock)
+	r.flows = append(r.flows, k.flows...)
+	if k.clocks {
+		r.flows = slices.DeleteFunc(r.flows, func(f load.Flow) bool { return f.Timed })
+	}
+	if err := w.Declare(r.flows); err != nil {
+		t.Fatal(err)
+	}
+	if !moves {
+		r.findReplicas()
+	}
+	w.Begin(r.flows)
+	return r
+}
+
+// secretly has every other seed's nodes talk by TLS.
+func secretly(t *testing.T, seed uint64) (flags []string) {
+	if rand.New(rand.NewPCG(seed, 1)).IntN(2) == 0 {
+		return nil
+	}
+	path := filepath.Join(t.TempDir(), "secret")
+	if err := os.WriteFile(path, []byte("a secret of the burrow"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return []string{"--secret-file", path}
+}
+
+// findReplicas notes which nodes have the queues that are published to by name.
+func (r *Run) findReplicas() {
+	st, err := r.Cluster.Status(1)
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	node := numbers(st)
+	of := map[uint64][]int{}
+	for _, g := range st.Groups {
+		for _, id := range g.Replicas {
+			of[g.ID] = append(of[g.ID], node[id])
+		}
+	}
+	for _, f := range r.flows {
+		for _, q := range st.Queues {
+			if q.Name == r.Prefix+f.Queue && f.Exchange == "" {
+				r.replicas[f.Queue] = of[q.Group]
+			}
+		}
+	}
+}
+
+// awaitWell waits until the cluster is well.
+func (r *Run) awaitWell() {
+	why, said := r.ailing(), ""
+	for why != "" && r.mayAil(r.fault.to) {
+		if why != said {
+			r.t.Logf("%s not well yet: %s", load.Clock(time.Now()), why)
+			said = why
+		}
+		r.Pause(look)
+		why = r.ailing()
+	}
+	if r.healed = time.Now(); !r.mayAil(r.fault.to) {
+		r.Breach("all heals within 30 s", "%v after the last fault: %s", time.Since(r.fault.to), cmp.Or(why, "all is well only now"))
+	}
+}
+
+// mayAil tells whether it is not yet too long ago that faults ended, for this machine.
+func (r *Run) mayAil(since time.Time) bool {
+	late, _ := r.machine.lateness(span{since, time.Now()})
+	return time.Since(since) < healMax+outageSteps*late
+}
+
+const (
+	// served is how many messages of clients have to be confirmed to say that there is service.
+	servedCount = 100
+)
+
+// awaitService waits until messages are confirmed that were sent after now.
+func (r *Run) awaitService(when string) {
+	r.t.Helper()
+	began, n := time.Now(), 0
+	harness.Await(r.t, fmt.Sprintf("%s, %d more messages are confirmed", when, servedCount), func() bool {
+		n = r.ConfirmedSince("", began)
+		return n >= servedCount
+	}, func() string { return fmt.Sprint(n) })
+	r.t.Logf("%s %s, %d messages were confirmed after %s", load.Clock(time.Now()), when, n, seconds(time.Since(began)))
+}
+
+// compareReplicas looks at what the nodes found when they compared theirs.
+func (r *Run) compareReplicas() {
+	bad := []string{"warren_state_hash_mismatches_total", "warren_raft_damaged", "warren_raft_rebuilds_total"}
+	if r.rebuilt {
+		bad = bad[:2]
+	}
+	for i := 1; i <= r.n; i++ {
+		for _, name := range bad {
+			if v, err := r.Cluster.Metric(i, name); err != nil || v != 0 {
+				r.Breach("replicas agree", "node%d: %s is %v %v", i, name, v, err)
+			}
+		}
+	}
+}
+
+// restartAll kills all nodes at once: what was acknowledged stays so.
+func (r *Run) restartAll() {
+	r.restart = time.Now()
+	r.Kill(r.All()...)
+	r.Start(r.All()...)
+	harness.Await(r.t, "all is well after a restart of all nodes", func() bool { return r.ailing() == "" }, r.ailing)
+	if !r.mayAil(r.restart) {
+		r.Breach("all heals within 30 s", "%v after all nodes were killed and started", time.Since(r.restart))
+	}
+	r.Pause(calmBefore)
+}
+
+// report fails the test for each promise that was broken, and says what came of
+// the run.
+func (r *Run) report(began time.Time) Outcome {
+	r.Mu.Lock()
+	defer r.Mu.Unlock()
+	o := Outcome{kind: r.kind.Name, broken: r.Report(r.t), confirmed: r.Confirmed(), healed: r.healed.Sub(r.fault.to)}
+	if o.broken == 0 && r.t.Failed() {
+		o.broken = 1 // a node ended by itself
+	}
+	longest := "no outage"
+	if len(r.outages) > 0 {
+		worst := r.outages[0]
+		_, why := r.machine.lateness(worst.span)
+		o.outage, longest = worst.length(), fmt.Sprintf("longest outage %v (%s)", worst, why)
+	}
+	r.t.Logf("%s: %d confirmed, %d refused, %d redelivered, %s", r.kind.Name, o.confirmed, r.Refused(), r.Redelivered(), longest)
+	r.t.Logf("%s began after %s, took %s and healed in %s; queues were empty after %s; %s in all", r.kind.Name,
+		seconds(r.fault.from.Sub(began)), seconds(r.fault.to.Sub(r.fault.from)), seconds(o.healed), seconds(r.drained.Sub(r.calm)), seconds(time.Since(began)))
+	return o
+}

@@ -1,0 +1,102 @@
+package nemesis
+
+import (
+	"strconv"
+	"strings"
+	"time"
+
+	"warren/management/api"
+	"warren/test/harness"
+	"warren/test/harness/load"
+)
+
+// ailing says what is still wrong with a cluster whose network is whole; "" for nothing.
+func (b *Burrow) ailing() string {
+	var nodes []harness.Site
+	for i := 1; i <= b.n; i++ {
+		nodes = append(nodes, b.Cluster.Node(i).Site())
+	}
+	return harness.Ailing(nodes)
+}
+
+// numbers are those of nodes, by their ids.
+func numbers(st api.Status) map[string]int {
+	node := map[string]int{}
+	for _, m := range st.Members {
+		node[m.ID], _ = strconv.Atoi(strings.TrimPrefix(m.Name, "node"))
+	}
+	return node
+}
+
+// groupLeaders are the nodes that lead the metadata and each group of queues, as
+// node 1 sees it; 0 where it knows none.
+func (b *Burrow) groupLeaders() (leaders []int) {
+	b.t.Helper()
+	st, err := b.Cluster.Status(1)
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	node := numbers(st)
+	for _, g := range st.Groups {
+		leaders = append(leaders, node[g.Leader])
+	}
+	return leaders
+}
+
+// replicas are the nodes that have a queue.
+func (b *Burrow) Replicas(queue string) (nodes []int) {
+	b.t.Helper()
+	harness.Await(b.t, "replicas of "+queue, func() bool {
+		st, err := b.Cluster.Status(1)
+		if err != nil {
+			return false
+		}
+		node := numbers(st)
+		for _, q := range st.Queues {
+			for _, g := range st.Groups {
+				if q.Name != queue || g.ID != q.Group {
+					continue
+				}
+				for _, id := range g.Replicas {
+					nodes = append(nodes, node[id])
+				}
+			}
+		}
+		return len(nodes) > 0
+	}, nil)
+	return nodes
+}
+
+// leaders are three nodes: one that leads the metadata, one that leads queues
+// and not the metadata, and another.
+func (b *Burrow) Leaders() (metadata, queues, third int) {
+	b.t.Helper()
+	harness.Await(b.t, "one node leads the metadata and another one queues", func() bool {
+		st, err := b.Cluster.Status(1)
+		if err != nil {
+			return false
+		}
+		node := numbers(st)
+		metadata, queues = 0, 0
+		for _, g := range st.Groups {
+			switch leader := node[g.Leader]; {
+			case g.ID == 0:
+				metadata = leader
+			case leader != metadata:
+				queues = leader
+			}
+		}
+		return metadata != 0 && queues != 0
+	}, nil)
+	for third = 1; third == metadata || third == queues; third++ {
+	}
+	b.t.Logf("%s: node%d leads the metadata, node%d some queues, node%d is the third", load.Clock(time.Now()), metadata, queues, third)
+	return metadata, queues, third
+}
+
+// whole heals the network and waits until all is well.
+func (b *Burrow) Whole() {
+	b.t.Helper()
+	b.heal()
+	harness.Await(b.t, "all is well again", func() bool { return b.ailing() == "" }, b.ailing)
+}

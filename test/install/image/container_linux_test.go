@@ -1,0 +1,219 @@
+// Package image builds the container image and runs it without Docker: in namespaces of its own, on
+// an unpacked copy, with directories bound where Docker would mount volumes. It needs root, apt-get
+// and Debian's mirrors, and runs only if IMAGE is set: to an archive, or to "build".
+package image
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// patience bounds the life of a container.
+const patience = 2 * time.Minute
+
+// image is an unpacked image.
+type image struct {
+	root   string
+	Config struct {
+		User, WorkingDir     string
+		Env, Entrypoint, Cmd []string
+		Volumes              map[string]struct{}
+		Healthcheck          struct{ Test []string }
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// host runs a program outside any container.
+func host(t *testing.T, line ...string) string {
+	t.Helper()
+	out, err := exec.CommandContext(t.Context(), line[0], line[1:]...).CombinedOutput()
+	if err != nil {
+		t.Fatalf("%q: %v\n%s", line, err, out)
+	}
+	return string(out)
+}
+
+func unpack(t *testing.T) *image {
+	archive, dir := os.Getenv("IMAGE"), t.TempDir()
+	if archive == "" || os.Geteuid() != 0 {
+		t.Skip("needs root and IMAGE=build")
+	}
+	if archive == "build" {
+		archive = dir + "/image.tar"
+		host(t, "go", "build", "-ldflags=-s -w", "-o", dir, "warren/cmd/warren", "warren/cmd/own-volume")
+		arch := strings.TrimSpace(host(t, "go", "env", "GOARCH"))
+		host(t, "go", "-C", "../../../deploy/image", "run", ".", "-binary", dir+"/warren", "-own-volume", dir+"/own-volume", "-arch", arch, "-to", archive)
+	}
+	host(t, "tar", "-C", dir, "-xf", archive)
+	read := func(name string, into any) {
+		text, err := os.ReadFile(filepath.Join(dir, name))
+		must(t, err)
+		must(t, json.Unmarshal(text, into))
+	}
+	var manifest []struct {
+		Config string
+		Layers []string
+	}
+	read("manifest.json", &manifest)
+	im := &image{root: dir + "/root"}
+	read(manifest[0].Config, im)
+	must(t, os.Mkdir(im.root, 0o755))
+	for _, layer := range manifest[0].Layers {
+		host(t, "tar", "-C", im.root, "--numeric-owner", "--xattrs", "--xattrs-include=security.capability", "-xzpf", filepath.Join(dir, layer))
+	}
+	return im
+}
+
+// volume makes a directory of the host that belongs to a user.
+func volume(t *testing.T, owner int) string {
+	dir := t.TempDir()
+	must(t, cmp.Or(os.Chmod(dir, 0o755), os.Chown(dir, owner, owner)))
+	return dir
+}
+
+// options are those of `docker run`.
+type options struct {
+	user         string
+	mounts       map[string]string // the host's directories, by the container's paths
+	env, command []string
+	readOnly     bool
+	withoutProc  bool
+
+	noNewPrivileges, withoutCapabilities bool
+}
+
+// container is a process in a new copy of the image.
+type container struct {
+	t       *testing.T
+	im      *image
+	user    string
+	env     []string
+	cmd     *exec.Cmd
+	stdout  *bufio.Scanner
+	stderr  strings.Builder // may be read after the process has ended
+	printed string          // the lines that await has read
+}
+
+func (im *image) run(t *testing.T, o options) *container {
+	t.Helper()
+	root := t.TempDir() + "/root"
+	host(t, "cp", "-al", im.root, root) // no test changes a file of the image
+	script := fmt.Sprintf("set -e; ip link set lo up; hostname broker; mount --make-rprivate /; mount --bind %s %[1]s\n", root)
+	bind := func(from, to string) {
+		script += fmt.Sprintf("mkdir -p %s; mount --bind %s %[1]s\n", root+to, from)
+	}
+	for path := range im.Config.Volumes {
+		if o.mounts[path] == "" { // an anonymous volume begins as a copy
+			anonymous := t.TempDir() + "/volume"
+			host(t, "cp", "-a", root+path, anonymous)
+			bind(anonymous, path)
+		}
+	}
+	for _, to := range slices.Sorted(maps.Keys(o.mounts)) { // a parent comes first
+		bind(o.mounts[to], to)
+	}
+	script += fmt.Sprintf("mount -t tmpfs dev %s/dev; mknod -m 666 %[1]s/dev/null c 1 3\n", root)
+	if !o.withoutProc {
+		script += fmt.Sprintf("mount -t proc proc %s/proc\n", root)
+	}
+	if o.readOnly {
+		script += fmt.Sprintf("mount -o remount,bind,ro %s\n", root)
+	}
+	c := &container{t: t, im: im, user: cmp.Or(o.user, im.Config.User), env: slices.Concat(im.Config.Env, o.env)}
+	script += "exec "
+	if o.noNewPrivileges {
+		script += "setpriv --no-new-privs "
+	}
+	if o.withoutCapabilities { // unshare needs these three, and loses them with root
+		script += "setpriv --bounding-set -all,+sys_chroot,+setuid,+setgid "
+	}
+	script += fmt.Sprintf(`unshare --root %s --wd %s --setgid %s --setuid %[3]s "$@"`, root, im.Config.WorkingDir, c.user)
+	if o.command == nil {
+		o.command = im.Config.Cmd
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	c.cmd = exec.CommandContext(ctx, "sh", slices.Concat([]string{"-c", script, "sh"}, im.Config.Entrypoint, o.command)...)
+	c.cmd.Env, c.cmd.Stderr = c.env, &c.stderr
+	c.cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNS | syscall.CLONE_NEWPID | syscall.CLONE_NEWNET | syscall.CLONE_NEWUTS}
+	stdout, err := c.cmd.StdoutPipe()
+	must(t, err)
+	c.stdout = bufio.NewScanner(stdout)
+	must(t, c.cmd.Start())
+	t.Cleanup(func() { cancel(); _ = c.cmd.Wait() }) // it may have been waited for
+	return c
+}
+
+// start runs a container, and waits as Testcontainers does.
+func (im *image) start(t *testing.T, o options) *container {
+	t.Helper()
+	c := im.run(t, o)
+	c.await("Server startup complete")
+	return c
+}
+
+// await reads standard output up to a line that has some text.
+func (c *container) await(text string) {
+	c.t.Helper()
+	for c.stdout.Scan() {
+		if c.printed += c.stdout.Text() + "\n"; strings.Contains(c.stdout.Text(), text) {
+			return
+		}
+	}
+	out, err := c.wait()
+	c.t.Fatalf("the container ended (%v) without %q:\n%s", err, text, out)
+}
+
+// wait returns all output once the container has ended.
+func (c *container) wait() (string, error) {
+	for c.stdout.Scan() {
+		c.printed += c.stdout.Text() + "\n"
+	}
+	err := c.cmd.Wait()
+	return c.printed + c.stderr.String(), err
+}
+
+func (c *container) stop() {
+	c.t.Helper()
+	must(c.t, c.cmd.Process.Signal(syscall.SIGTERM))
+	if out, err := c.wait(); err != nil {
+		c.t.Fatalf("after SIGTERM: %v\n%s", err, out)
+	}
+}
+
+// execAs is `docker exec --user`.
+func (c *container) execAs(user, script string) (string, error) {
+	cmd := exec.CommandContext(c.t.Context(), "nsenter", "--target", strconv.Itoa(c.cmd.Process.Pid), "--mount", "--pid", "--net", "--uts",
+		"--root", "--wd", "--setgid", user, "--setuid", user, "/bin/sh", "-c", script)
+	cmd.Env = c.env
+	out, err := cmd.CombinedOutput()
+	return string(out), err
+}
+
+// check runs scripts that have to succeed, as the container's user.
+func (c *container) check(scripts ...string) {
+	c.t.Helper()
+	for _, script := range scripts {
+		if out, err := c.execAs(c.user, script); err != nil {
+			c.t.Errorf("%s: %v\n%s", script, err, out)
+		}
+	}
+}

@@ -1,0 +1,151 @@
+package manual
+
+import (
+	"fmt"
+	"io/fs"
+	"net/url"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"testing/fstest"
+)
+
+const indexPage = "docs/README.md"
+
+var (
+	// targetPattern matches the target of an inline link, a link definition or an HTML element.
+	targetPattern  = regexp.MustCompile(`(?m)\]\(([^()\s]*)(?: +"[^"]*")?\)|^\[[^\]^]+\]: +(\S+)|\b(?:href|src|srcset)="([^"]+)"`)
+	pageRefPattern = regexp.MustCompile("^`[\\w./-]+\\.md(#[\\w-]+)?`$")
+	mentionPattern = regexp.MustCompile(`\bdocs/[\w./-]+\.md\b(#[\w-]+)?`)
+)
+
+// link is a reference to a file of the repository.
+type link struct {
+	place        string // file:line
+	file, anchor string
+}
+
+// links returns the page's relative links and images.
+func (p *page) links() (links []link) {
+	text := blank(codeSpanPattern, p.prose)
+	for _, at := range targetPattern.FindAllStringIndex(text, -1) {
+		target := strings.Join(targetPattern.FindStringSubmatch(text[at[0]:at[1]])[1:], "")
+		l := link{place: fmt.Sprintf("%s:%d", p.path, lineAt(text, at[0])), file: p.path}
+		switch u, err := url.Parse(target); {
+		case err != nil:
+			l.file = target
+		case u.Scheme != "":
+			continue
+		case u.Path == "":
+			l.anchor = u.Fragment
+		default:
+			l.file, l.anchor = path.Join(path.Dir(p.path), u.Path), u.Fragment
+		}
+		links = append(links, l)
+	}
+	return links
+}
+
+// broken describes each link whose file or anchor is missing.
+func broken(root fs.FS, pages []*page, links []link) (faults []string) {
+	for _, l := range links {
+		if _, err := fs.Stat(root, l.file); err != nil {
+			faults = append(faults, fmt.Sprintf("%s: %s does not exist", l.place, l.file))
+		} else if p := findPage(pages, l.file); p != nil && l.anchor != "" && !slices.Contains(p.anchors, l.anchor) {
+			faults = append(faults, fmt.Sprintf("%s: %s has no anchor #%s", l.place, l.file, l.anchor))
+		}
+	}
+	return faults
+}
+
+func report(t *testing.T, faults []string) {
+	t.Helper()
+	for _, fault := range faults {
+		t.Error(fault)
+	}
+}
+
+func TestLinksLeadSomewhere(t *testing.T) {
+	root := repository(t)
+	pages := readPages(t, root)
+	for _, p := range pages {
+		report(t, broken(root, pages, p.links()))
+	}
+}
+
+func TestBrokenLinksAreFound(t *testing.T) {
+	root := fstest.MapFS{
+		"docs/a.md": {Data: []byte("# A\n[ok](#a) [`ok`](../b.md#b) [ok](https://example.com/x) `[code](x.md)`\n" +
+			"[two\nlines](b.md) ![image](a.png)\n[anchor](../b.md#a)\n\n[defined]: c.md\n")},
+		"b.md": {Data: []byte("# B\n")},
+	}
+	pages := readPages(t, root)
+	want := []string{
+		"docs/a.md:4: docs/b.md does not exist", "docs/a.md:4: docs/a.png does not exist",
+		"docs/a.md:5: b.md has no anchor #a", "docs/a.md:7: docs/c.md does not exist",
+	}
+	if got := broken(root, pages, findPage(pages, "docs/a.md").links()); !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestEveryPageIsReachableFromTheIndex(t *testing.T) {
+	pages := readPages(t, repository(t))
+	reached := map[*page]bool{}
+	var visit func(*page)
+	visit = func(p *page) {
+		if p == nil || reached[p] {
+			return
+		}
+		reached[p] = true
+		for _, l := range p.links() {
+			visit(findPage(pages, l.file))
+			visit(findPage(pages, path.Join(l.file, "README.md"))) // GitHub shows it for a directory
+		}
+	}
+	visit(findPage(pages, indexPage))
+	for _, p := range pages {
+		if strings.HasPrefix(p.path, "docs/") && !reached[p] {
+			t.Errorf("no links lead from %s to %s", indexPage, p.path)
+		}
+	}
+}
+
+func TestPagesReferToPagesByLinks(t *testing.T) {
+	for _, p := range readPages(t, repository(t)) {
+		text := blank(linkPattern, p.prose)
+		for _, at := range codeSpanPattern.FindAllStringIndex(text, -1) {
+			if span := text[at[0]:at[1]]; pageRefPattern.MatchString(span) {
+				t.Errorf("%s:%d: make %s a link", p.path, lineAt(text, at[0]), span)
+			}
+		}
+	}
+}
+
+func TestPagesThatTheSourceMentionsExist(t *testing.T) {
+	root := repository(t)
+	var links []link
+	for _, name := range filesBelow(t, root, ".") {
+		if path.Ext(name) == ".md" || strings.HasPrefix(name, "test/install/manual/") || strings.Contains(name, "/testdata/") {
+			continue
+		}
+		data, err := fs.ReadFile(root, name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		text := string(data)
+		if !strings.Contains(text, "docs/") || strings.ContainsRune(text, 0) {
+			continue
+		}
+		for _, at := range mentionPattern.FindAllStringIndex(text, -1) {
+			file, anchor, _ := strings.Cut(text[at[0]:at[1]], "#")
+			links = append(links, link{fmt.Sprintf("%s:%d", name, lineAt(text, at[0])), file, anchor})
+		}
+	}
+	if len(links) == 0 {
+		t.Fatal("found no mention of a page")
+	}
+	report(t, broken(root, readPages(t, root), links))
+}

@@ -1,0 +1,294 @@
+package up
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"go.yaml.in/yaml/v3"
+
+	"warren/test/harness"
+)
+
+// manifest is what the chart comes to with its own values.
+const (
+	chart    = "../../../deploy/helm/warren"
+	manifest = "../../../deploy/kubernetes/warren.yaml"
+)
+
+// object is as much of the manifest's objects as Kubernetes needs to run a pod.
+type object struct {
+	Kind       string
+	StringData map[string]string `yaml:"stringData"` // of the configuration's secret
+	Spec       struct {
+		Template struct {
+			Spec struct{ Containers []container }
+		}
+	}
+}
+
+type container struct {
+	Args []string
+	Env  []struct {
+		Name, Value string
+		ValueFrom   struct {
+			SecretKeyRef struct{ Key string } `yaml:"secretKeyRef"`
+		} `yaml:"valueFrom"`
+	}
+	Ports []struct {
+		Name          string
+		ContainerPort int `yaml:"containerPort"`
+	}
+	StartupProbe   probe `yaml:"startupProbe"`
+	LivenessProbe  probe `yaml:"livenessProbe"`
+	ReadinessProbe probe `yaml:"readinessProbe"`
+	Lifecycle      struct {
+		PreStop struct{ Exec struct{ Command []string } } `yaml:"preStop"`
+	}
+}
+
+type probe struct {
+	HTTPGet        struct{ Path, Port string } `yaml:"httpGet"`
+	TimeoutSeconds int                         `yaml:"timeoutSeconds"`
+}
+
+// kubelet runs the manifest's pods as processes, each at an address of loopback instead of
+// its own.
+type kubelet struct {
+	container
+	configuration map[string]string
+	secret        map[string]string
+	host          string      // this machine's name
+	ports         map[int]int // here, of those in a pod
+	dir           string
+}
+
+func newKubelet(t *testing.T) *kubelet {
+	t.Helper()
+	f, err := os.Open(manifest)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	base := harness.BasePort(t, 2)
+	k := &kubelet{
+		dir: t.TempDir(), ports: map[int]int{5672: base, 15692: base + 1, 15672: base + 10000, 25672: base + 20000},
+		secret: map[string]string{"username": "admin", "password": "secret", "cluster-secret": "0123456789abcdef"},
+	}
+	if k.host, err = os.Hostname(); err != nil || strings.Contains(k.host, ".") {
+		t.Skipf("a pod's name has no dot, and this machine is called %q (%v)", k.host, err)
+	}
+	for in := yaml.NewDecoder(f); ; {
+		var o object
+		if err := in.Decode(&o); errors.Is(err, io.EOF) {
+			return k
+		} else if err != nil {
+			t.Fatal(err)
+		}
+		switch o.Kind {
+		case "StatefulSet":
+			k.container = o.Spec.Template.Spec.Containers[0]
+		case "Secret":
+			k.configuration = o.StringData
+		}
+	}
+}
+
+// pod is one of the StatefulSet.
+type pod struct {
+	*kubelet
+	t   *testing.T
+	ip  string
+	env []string
+	cmd *exec.Cmd
+}
+
+// pod makes the i-th pod ready to start, with an empty volume.
+func (k *kubelet) pod(t *testing.T, i int) *pod {
+	t.Helper()
+	p := &pod{kubelet: k, t: t, ip: fmt.Sprintf("127.0.0.%d", i+1)}
+	name := fmt.Sprintf("warren-%d", i)
+	data, configuration := filepath.Join(k.dir, name), filepath.Join(k.dir, name+"-configuration")
+	for _, dir := range []string{filepath.Join(data, "lost+found"), configuration} { // a volume has the first
+		if err := os.MkdirAll(dir, 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for file, text := range k.configuration {
+		if err := os.WriteFile(filepath.Join(configuration, file), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	p.env = append(os.Environ(), "WARREN_DATA_DIR="+data) // as the image says
+	for _, e := range k.Env {
+		value := strings.Replace(e.Value, "/etc/warren", configuration, 1)
+		p.env = append(p.env, e.Name+"="+value+k.secret[e.ValueFrom.SecretKeyRef.Key])
+	}
+	// The service of the nodes has the first one's address alone: there is no DNS for more.
+	p.env = append(p.env, "RABBITMQ_NODENAME=warren@"+k.host+".127.0.0.1", "WARREN_NAME="+name,
+		"WARREN_AMQP_LISTEN="+p.address(5672), "WARREN_HTTP_LISTEN="+p.address(15672),
+		"WARREN_METRICS_LISTEN="+p.address(15692), "WARREN_CLUSTER_LISTEN="+p.address(25672))
+	return p
+}
+
+func (p *pod) address(port int) string { return fmt.Sprintf("%s:%d", p.ip, p.ports[port]) }
+
+func (p *pod) start() {
+	p.t.Helper()
+	var log output
+	p.cmd = exec.Command(harness.Binary(p.t), p.Args...)
+	p.cmd.Env, p.cmd.Stdout, p.cmd.Stderr = p.env, &log, &log
+	if err := p.cmd.Start(); err != nil {
+		p.t.Fatal(err)
+	}
+	p.t.Cleanup(func() {
+		p.kill()
+		if p.t.Failed() {
+			p.t.Logf("%s:\n%s", p.ip, &log)
+		}
+	})
+}
+
+// kill ends the process if it still runs.
+func (p *pod) kill() {
+	_ = p.cmd.Process.Kill()
+	_ = p.cmd.Wait()
+}
+
+func (p *pod) signal(s os.Signal) {
+	p.t.Helper()
+	if err := p.cmd.Process.Signal(s); err != nil {
+		p.t.Fatal(err)
+	}
+}
+
+// passes asks as the kubelet does.
+func (p *pod) passes(probe probe) bool {
+	p.t.Helper()
+	for _, port := range p.Ports {
+		if port.Name != probe.HTTPGet.Port {
+			continue
+		}
+		client := http.Client{Timeout: time.Duration(probe.TimeoutSeconds) * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
+		resp, err := client.Get("http://" + p.address(port.ContainerPort) + probe.HTTPGet.Path)
+		if err != nil {
+			return false
+		}
+		resp.Body.Close()
+		return resp.StatusCode < 400
+	}
+	p.t.Fatalf("no port is called %q", probe.HTTPGet.Port)
+	return false
+}
+
+func (p *pod) await(probe probe) {
+	p.t.Helper()
+	harness.Await(p.t, p.ip+" passes "+probe.HTTPGet.Path, func() bool { return p.passes(probe) }, nil)
+}
+
+// preStop runs the hook, with more options.
+func (p *pod) preStop(ctx context.Context, more ...string) error {
+	c := exec.CommandContext(ctx, harness.Binary(p.t), append(p.Lifecycle.PreStop.Exec.Command[1:], more...)...)
+	c.Env = p.env
+	out, err := c.CombinedOutput()
+	if err != nil {
+		return fmt.Errorf("%w: %s", err, out)
+	}
+	return nil
+}
+
+func TestTheManifestIsMadeOfTheChartAsItIs(t *testing.T) {
+	var files []string
+	err := filepath.WalkDir(chart, func(path string, d os.DirEntry, err error) error {
+		if err == nil && !d.IsDir() {
+			files = append(files, path)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	slices.Sort(files)
+	sum := sha256.New()
+	for _, file := range files {
+		b, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		sum.Write(b)
+	}
+	made, err := os.ReadFile(manifest)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if want := fmt.Sprintf("# Chart: %x\n", sum.Sum(nil)); !strings.Contains(string(made), want) {
+		t.Errorf("%s is of another chart: make chart", manifest)
+	}
+}
+
+func TestProbesAndHooksOfPodsTellWaitingFromHanging(t *testing.T) {
+	k := newKubelet(t)
+	pods := []*pod{k.pod(t, 0), k.pod(t, 1), k.pod(t, 2)}
+
+	pods[0].start()
+	pods[0].await(k.StartupProbe)
+	if !pods[0].passes(k.LivenessProbe) || pods[0].passes(k.ReadinessProbe) {
+		t.Error("a pod that waits for the others must be alive and not ready")
+	}
+	if err := pods[0].preStop(t.Context()); err != nil {
+		t.Errorf("a pod that waits for the others may end: %v", err)
+	}
+	for _, p := range pods[1:] {
+		p.start()
+	}
+	for _, p := range pods {
+		p.await(k.ReadinessProbe)
+	}
+
+	pods[2].signal(syscall.SIGSTOP)
+	if pods[2].passes(k.LivenessProbe) {
+		t.Error("a pod that hangs must not be alive")
+	}
+	pods[2].kill()
+	harness.Await(t, "a pod without which there is no majority waits", func() bool {
+		return pods[1].preStop(t.Context(), "--timeout", "1") != nil
+	}, nil)
+	ended := make(chan error)
+	go func() { ended <- pods[1].preStop(t.Context()) }()
+	pods[2].start()
+	if err := <-ended; err != nil {
+		t.Errorf("all pods are back, and one may end: %v", err)
+	}
+
+	// As after an upgrade with more replicas.
+	conf := k.configuration["10-kubernetes.conf"]
+	k.configuration["10-kubernetes.conf"] = strings.Replace(conf, "size_hint = 3", "size_hint = 5", 1)
+	more := k.pod(t, 3)
+	more.start()
+	more.await(k.ReadinessProbe)
+	size := more.address(15672) + "/api/health/checks/reached-target-cluster-size/4"
+	harness.Await(t, "the fourth pod is in the cluster of the others", func() bool {
+		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+size, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		req.SetBasicAuth(k.secret["username"], k.secret["password"])
+		resp, err := http.DefaultClient.Do(req)
+		if err != nil {
+			return false
+		}
+		resp.Body.Close()
+		return resp.StatusCode == http.StatusOK
+	}, nil)
+}
