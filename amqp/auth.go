@@ -44,8 +44,8 @@ func (c *conn) login(mechanism, response string) error {
 			break
 		}
 		var hasUser, hasPassword bool
-		user, hasUser = octets(t, "LOGIN")
-		password, hasPassword = octets(t, "PASSWORD")
+		user, hasUser = stringOrBytes(t, "LOGIN")
+		password, hasPassword = stringOrBytes(t, "PASSWORD")
 		ok = hasUser && hasPassword
 	}
 	if !ok { // the response is not quoted: it may hold a password
@@ -54,9 +54,9 @@ func (c *conn) login(mechanism, response string) error {
 	return c.Login(mechanism, user, password)
 }
 
-// octets is a string or a byte array ('x') of a table: some clients write
+// stringOrBytes is a string or a byte array ('x') of a table: some clients write
 // their strings so.
-func octets(t mq.Table, key string) (string, bool) {
+func stringOrBytes(t mq.Table, key string) (string, bool) {
 	switch v, _ := t.Get(key); v := v.(type) {
 	case string:
 		return v, true

@@ -28,30 +28,30 @@ const (
 // baton, but the ledger, which outbox.mu guards.
 type channel struct {
 	*frontend.Channel
-	number   uint16
-	current  string    // the queue that an empty name means: the last one declared
-	prefetch uint16    // for consumers to come
-	confirms *confirms // nil unless confirm.select
-	tx       *tx       // nil unless tx.select
-	replies  *consumer // of direct replies; nil if there is none
-	replyTo  string    // the name under which replies reach it
-	gathered gathered
-	ledger   ledger
-	link     linkState
+	number       uint16
+	lastDeclared string    // the queue that an empty name means: the last one declared
+	prefetch     uint16    // for consumers to come
+	confirms     *confirms // nil unless confirm.select
+	tx           *tx       // nil unless tx.select
+	replies      *consumer // of direct replies; nil if there is none
+	replyTo      string    // the name under which replies reach it
+	settlements  settlementBatch
+	deliveries   deliveryState
+	link         linkState
 
 	// The same for operators, who look from other goroutines.
-	confirming    atomic.Pointer[confirms]
-	transactional atomic.Bool
-	shownPrefetch atomic.Uint32
-	uncommitted   uncommitted
+	sharedConfirms atomic.Pointer[confirms]
+	transactional  atomic.Bool
+	sharedPrefetch atomic.Uint32
+	uncommitted    uncommitted
 }
 
 var errUnimplemented = mq.Errorf(mq.CommandInvalid, "unimplemented method")
 
-// run carries out a method that is not of the hot path.
-func (s *slot) run(m wire.Method) error {
-	if !s.away {
-		s.conn.unanswered = false
+// handleMethod carries out a method that is not of the hot path.
+func (s *slot) handleMethod(m wire.Method) error {
+	if !s.async {
+		s.conn.needsQuickAck = false
 	}
 	switch m := m.(type) {
 	case *wire.ChannelOpen:
@@ -114,7 +114,7 @@ func (s *slot) run(m wire.Method) error {
 	case *wire.TxRollback:
 		return s.txRollback()
 	case *wire.LinkIdentify, *wire.LinkDeduplicate, *wire.LinkMark:
-		return s.link(m)
+		return s.handleLinkMethod(m)
 	default: // a method of the server, or of channel 0
 		return errUnimplemented
 	}
@@ -134,7 +134,7 @@ func (s *slot) open() error {
 	if ch.Channel, err = s.conn.OpenChannel(s.number, func(x *frontend.ChannelState) { s.conn.out.describe(ch, x) }); err != nil {
 		return err
 	}
-	s.ch, s.left = ch, time.Time{}
+	s.ch, s.closedAt = ch, time.Time{}
 	s.reply(&wire.ChannelOpenOk{})
 	return nil
 }
@@ -142,21 +142,21 @@ func (s *slot) open() error {
 // close ends the channel as the client asked.
 func (s *slot) close() {
 	ch := s.ch
-	s.settleBeforeLeaving()
-	s.leave(ch, 0, func() {
-		s.left = time.Now()
-		s.conn.out.closing(ch, &wire.ChannelCloseOk{})
+	s.flushBeforeClose()
+	s.releaseChannel(ch, 0, func() {
+		s.closedAt = time.Now()
+		s.conn.out.closeChannel(ch, &wire.ChannelCloseOk{})
 	})
 }
 
-// leave takes a channel out of the slot: its consumers end, and what its client
+// releaseChannel takes a channel out of the slot: its consumers end, and what its client
 // holds goes back to the queues. answer runs when that is done. code is that of our
 // channel.close, if there is one.
-func (s *slot) leave(ch *channel, code mq.Code, answer func()) {
+func (s *slot) releaseChannel(ch *channel, code mq.Code, onReleased func()) {
 	c := s.conn
 	finish := func(ctx context.Context) error {
-		defer answer()
-		for _, k := range c.returnAll(ctx, c.verdictAtClose(code), mq.Unsent, ch) {
+		defer onReleased()
+		for _, k := range c.requeueAll(ctx, c.verdictAtClose(code), mq.Unsent, ch) {
 			if err := c.session.Cancel(ctx, k.id); err != nil {
 				c.Log.Warn("failed to cancel a consumer of a closed channel", "chan", ch.number, "err", err)
 			}
@@ -167,7 +167,7 @@ func (s *slot) leave(ch *channel, code mq.Code, answer func()) {
 	ch.Close()
 	// Neither way can fail: finish answers nil.
 	if len(c.out.allConsumers(ch)) > 0 {
-		_ = s.slowly(finish)
+		_ = s.runAsync(finish)
 		return
 	}
 	_ = finish(c.Context())
@@ -176,9 +176,9 @@ func (s *slot) leave(ch *channel, code mq.Code, answer func()) {
 // reply sends a method on the channel.
 func (s *slot) reply(m wire.Method) { s.conn.out.reply(s.ch, m) }
 
-// change carries out a topology change and then calls done with the answer.
-func (s *slot) change(op mq.Op, done func(mq.Reply)) error {
-	return s.slowly(func(ctx context.Context) error {
+// changeTopology carries out a topology change and then calls done with the answer.
+func (s *slot) changeTopology(op mq.Op, done func(mq.Reply)) error {
+	return s.runAsync(func(ctx context.Context) error {
 		r, err := s.conn.session.Change(ctx, op)
 		if err == nil {
 			done(r)
@@ -187,9 +187,9 @@ func (s *slot) change(op mq.Op, done func(mq.Reply)) error {
 	})
 }
 
-// answer is a done for change: it replies with m unless the client waits for
+// replyUnlessNoWait is a done for change: it replies with m unless the client waits for
 // nothing.
-func (s *slot) answer(noWait bool, m wire.Method) func(mq.Reply) {
+func (s *slot) replyUnlessNoWait(noWait bool, m wire.Method) func(mq.Reply) {
 	return func(mq.Reply) {
 		if !noWait {
 			s.reply(m)
@@ -200,17 +200,17 @@ func (s *slot) answer(noWait bool, m wire.Method) func(mq.Reply) {
 // queueName returns the name that a queue argument means: an empty one is the
 // last queue declared on the channel (§1.7.2.3).
 func (s *slot) queueName(name string) (string, error) {
-	if name = strip(name); name != "" {
+	if name = stripNewlines(name); name != "" {
 		return name, nil
 	}
-	if s.ch.current == "" {
+	if s.ch.lastDeclared == "" {
 		return "", mq.Errorf(mq.NotFound, "no previously declared queue")
 	}
-	return s.ch.current, nil
+	return s.ch.lastDeclared, nil
 }
 
-// strip takes CR and LF out of a name, as RabbitMQ does.
-func strip(name string) string {
+// stripNewlines takes CR and LF out of a name, as RabbitMQ does.
+func stripNewlines(name string) string {
 	if !strings.ContainsAny(name, "\r\n") {
 		return name
 	}

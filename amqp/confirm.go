@@ -14,7 +14,7 @@ func (s *slot) confirmSelect(m *wire.ConfirmSelect) error {
 	}
 	if s.ch.confirms == nil {
 		s.ch.confirms = newConfirms(s.conn.out, s.ch)
-		s.ch.confirming.Store(s.ch.confirms)
+		s.ch.sharedConfirms.Store(s.ch.confirms)
 	}
 	if !m.NoWait {
 		s.reply(&wire.ConfirmSelectOk{})
@@ -30,7 +30,7 @@ func (s *slot) confirmSelect(m *wire.ConfirmSelect) error {
 // What is decided beyond a gap waits for the gap while there is other work,
 // and goes out one by one when the writer has nothing else to do.
 type confirms struct {
-	out *outbox
+	out *writeQueue
 	ch  *channel
 
 	mu   sync.Mutex // guards all below
@@ -39,159 +39,159 @@ type confirms struct {
 	window []confirmState
 	head   int
 	base   uint64
-	// loose are tags that were decided while an older one was not.
-	loose     []uint64
-	scheduled bool // an item for the writer is in the outbox
-	silent    bool // the channel has closed: nothing is confirmed any more
+	// outOfOrder are tags that were decided while an older one was not.
+	outOfOrder []uint64
+	scheduled  bool // an item for the writer is in the outbox
+	closed     bool // the channel has closed: nothing is confirmed any more
 }
 
 type confirmState uint8
 
 const (
-	confirmWaits confirmState = iota
+	confirmPending confirmState = iota
 	confirmAck
 	confirmNack
-	confirmToldAck
-	confirmToldNack
+	confirmAckSent
+	confirmNackSent
 )
 
-// told is the state of a tag once the client knows.
-func (k confirmState) told() confirmState {
+// sent is the state of a tag once the client knows.
+func (k confirmState) sent() confirmState {
 	switch k {
 	case confirmAck:
-		return confirmToldAck
+		return confirmAckSent
 	case confirmNack:
-		return confirmToldNack
+		return confirmNackSent
 	}
 	return k
 }
 
-// looseMax is how many tags may wait behind a gap before they go out one by
+// outOfOrderMax is how many tags may wait behind a gap before they go out one by
 // one although the writer is busy.
-const looseMax = 1024
+const outOfOrderMax = 1024
 
-func newConfirms(out *outbox, ch *channel) *confirms {
+func newConfirms(out *writeQueue, ch *channel) *confirms {
 	return &confirms{out: out, ch: ch, base: 1}
 }
 
-// next hands out the tag of a publish.
-func (c *confirms) next() uint64 {
+// nextTag hands out the tag of a publish.
+func (c *confirms) nextTag() uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.head > 1024 && c.head > len(c.window)/2 {
 		c.window = append(c.window[:0], c.window[c.head:]...)
 		c.head = 0
 	}
-	c.window = append(c.window, confirmWaits)
+	c.window = append(c.window, confirmPending)
 	c.last++
 	return c.last
 }
 
 // Confirm implements mq.Confirmer.
 func (c *confirms) Confirm(tag uint64, o mq.Outcome) {
-	if c.decide(tag, o) {
-		c.out.confirmsReady(c)
+	if c.recordOutcome(tag, o) {
+		c.out.queueConfirms(c)
 	}
 }
 
-// decide notes an outcome and reports whether the writer has to be told.
-func (c *confirms) decide(tag uint64, o mq.Outcome) (wake bool) {
+// recordOutcome notes an outcome and reports whether the writer has to be told.
+func (c *confirms) recordOutcome(tag uint64, o mq.Outcome) (wake bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.silent || tag < c.base || tag > c.last {
+	if c.closed || tag < c.base || tag > c.last {
 		return false
 	}
-	at := &c.window[c.head+int(tag-c.base)]
-	if *at != confirmWaits {
+	state := &c.window[c.head+int(tag-c.base)]
+	if *state != confirmPending {
 		return false
 	}
-	*at = confirmAck
+	*state = confirmAck
 	if o.Nacked() {
-		*at = confirmNack
+		*state = confirmNack
 	}
 	if tag != c.base {
-		c.loose = append(c.loose, tag)
+		c.outOfOrder = append(c.outOfOrder, tag)
 	}
 	wake = !c.scheduled
 	c.scheduled = true
 	return wake
 }
 
-// silence stops confirming: the channel's close is on its way.
-func (c *confirms) silence() {
+// close stops confirming: the channel's close is on its way.
+func (c *confirms) close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.silent = true
-	c.window, c.head, c.loose = nil, 0, nil // operators may still look
+	c.closed = true
+	c.window, c.head, c.outOfOrder = nil, 0, nil // operators may still look
 }
 
-// collect appends frames for all that is decided without a gap. more says that
-// something is decided beyond the gap; the writer calls collectLoose when idle.
-func (c *confirms) collect(dst []byte) (_ []byte, more bool) {
+// appendInOrder appends frames for all that is decided without a gap. more says that
+// something is decided beyond the gap; the writer calls appendOutOfOrder when idle.
+func (c *confirms) appendInOrder(dst []byte) (_ []byte, more bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.scheduled = false
-	if c.silent {
+	if c.closed {
 		return dst, false
 	}
-	for c.head < len(c.window) && c.window[c.head] != confirmWaits {
+	for c.head < len(c.window) && c.window[c.head] != confirmPending {
 		// A run does not span what the client has been told to be otherwise: there
 		// are clients that would believe the "multiple" that covers it.
-		kind, untold, last := c.window[c.head], 0, uint64(0)
-		for c.head < len(c.window) && (c.window[c.head] == kind || c.window[c.head] == kind.told()) {
-			if c.window[c.head] != kind.told() {
-				untold++
+		kind, unsent, last := c.window[c.head], 0, uint64(0)
+		for c.head < len(c.window) && (c.window[c.head] == kind || c.window[c.head] == kind.sent()) {
+			if c.window[c.head] != kind.sent() {
+				unsent++
 				last = c.base
 			}
 			c.head++
 			c.base++
 		}
-		dst = c.append(dst, kind, last, untold)
+		dst = c.appendConfirm(dst, kind, last, unsent)
 	}
 	if c.head == len(c.window) {
-		c.window, c.head, c.loose = c.window[:0], 0, c.loose[:0]
-		if cap(c.window) > 4*looseMax {
-			c.window, c.loose = nil, nil
+		c.window, c.head, c.outOfOrder = c.window[:0], 0, c.outOfOrder[:0]
+		if cap(c.window) > 4*outOfOrderMax {
+			c.window, c.outOfOrder = nil, nil
 		}
 	}
-	if len(c.loose) > looseMax {
-		return c.appendLoose(dst), false
+	if len(c.outOfOrder) > outOfOrderMax {
+		return c.appendOutOfOrderLocked(dst), false
 	}
-	return dst, len(c.loose) > 0
+	return dst, len(c.outOfOrder) > 0
 }
 
-// collectLoose appends a frame for each that is decided beyond a gap.
-func (c *confirms) collectLoose(dst []byte) []byte {
+// appendOutOfOrder appends a frame for each that is decided beyond a gap.
+func (c *confirms) appendOutOfOrder(dst []byte) []byte {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.silent {
+	if c.closed {
 		return dst
 	}
-	return c.appendLoose(dst)
+	return c.appendOutOfOrderLocked(dst)
 }
 
-func (c *confirms) appendLoose(dst []byte) []byte {
-	for _, tag := range c.loose {
+func (c *confirms) appendOutOfOrderLocked(dst []byte) []byte {
+	for _, tag := range c.outOfOrder {
 		if tag < c.base {
 			continue // a multiple has covered it
 		}
-		at := &c.window[c.head+int(tag-c.base)]
-		dst = c.append(dst, *at, tag, 1)
-		*at = at.told()
+		state := &c.window[c.head+int(tag-c.base)]
+		dst = c.appendConfirm(dst, *state, tag, 1)
+		*state = state.sent()
 	}
-	c.loose = c.loose[:0]
+	c.outOfOrder = c.outOfOrder[:0]
 	return dst
 }
 
-// append appends one ack or nack for untold tags of which tag is the last.
-func (c *confirms) append(dst []byte, kind confirmState, tag uint64, untold int) []byte {
+// appendConfirm appends one ack or nack for untold tags of which tag is the last.
+func (c *confirms) appendConfirm(dst []byte, kind confirmState, tag uint64, unsent int) []byte {
 	switch {
-	case untold == 0:
+	case unsent == 0:
 		return dst
 	case kind == confirmNack:
-		c.ch.CountConfirms(false, untold)
-		return wire.AppendNack(dst, c.ch.number, tag, untold > 1, false)
+		c.ch.CountConfirms(false, unsent)
+		return wire.AppendNack(dst, c.ch.number, tag, unsent > 1, false)
 	}
-	c.ch.CountConfirms(true, untold)
-	return wire.AppendAck(dst, c.ch.number, tag, untold > 1)
+	c.ch.CountConfirms(true, unsent)
+	return wire.AppendAck(dst, c.ch.number, tag, unsent > 1)
 }

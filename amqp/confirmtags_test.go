@@ -21,7 +21,7 @@ func TestEveryTagIsConfirmedOnce(t *testing.T) {
 		var buf []byte
 		for next := 1; next <= tags || len(waiting) > 0; {
 			if next <= tags && rnd.IntN(2) == 0 {
-				waiting = append(waiting, c.next())
+				waiting = append(waiting, c.nextTag())
 				next++
 			} else if len(waiting) > 0 {
 				at := rnd.IntN(min(len(waiting), 1+rnd.IntN(20)))
@@ -31,17 +31,17 @@ func TestEveryTagIsConfirmedOnce(t *testing.T) {
 				if rnd.IntN(5) == 0 {
 					want[tag] = mq.Rejected
 				}
-				c.decide(tag, want[tag])
+				c.recordOutcome(tag, want[tag])
 			}
 			if rnd.IntN(10) == 0 {
-				buf, _ = c.collect(buf[:0])
+				buf, _ = c.appendInOrder(buf[:0])
 				if rnd.IntN(3) == 0 {
-					buf = c.collectLoose(buf)
+					buf = c.appendOutOfOrder(buf)
 				}
 				hear(t, buf, told[:])
 			}
 		}
-		buf, _ = c.collect(buf[:0])
+		buf, _ = c.appendInOrder(buf[:0])
 		hear(t, buf, told[:])
 		for tag := 1; tag <= tags; tag++ {
 			if told[tag] != want[tag] {
@@ -59,15 +59,15 @@ func TestEveryTagIsConfirmedOnce(t *testing.T) {
 func TestAClosedChannelHasNothingUnconfirmed(t *testing.T) {
 	b := newBench(t)
 	c := newConfirms(b.conn.out, b.slot.ch)
-	c.next()
-	c.next()
-	c.decide(1, mq.Confirmed)
-	c.collect(nil)
-	if got := c.unanswered(); got != 1 {
+	c.nextTag()
+	c.nextTag()
+	c.recordOutcome(1, mq.Confirmed)
+	c.appendInOrder(nil)
+	if got := c.pendingCount(); got != 1 {
 		t.Errorf("%d unconfirmed, want 1", got)
 	}
-	c.silence()
-	if got := c.unanswered(); got != 0 {
+	c.close()
+	if got := c.pendingCount(); got != 0 {
 		t.Errorf("%d unconfirmed after the end", got)
 	}
 }

@@ -15,12 +15,12 @@ import (
 	"warren/mq"
 )
 
-// goneMax is for how long what a client has published may wait for the broker once its
+// orphanedPublishTimeout is for how long what a client has published may wait for the broker once its
 // socket has failed. Until then the connection holds what the client has of other queues.
-const goneMax = 30 * time.Second
+const orphanedPublishTimeout = 30 * time.Second
 
-// pauseMax is how long the end of a connection waits for the deliveries to its consumers to stop.
-const pauseMax = 4 * time.Second
+// pauseTimeout is how long the end of a connection waits for the deliveries to its consumers to stop.
+const pauseTimeout = 4 * time.Second
 
 // conn is one connection. Its fields belong to the reader goroutine unless
 // they say otherwise; serve runs on it.
@@ -30,10 +30,10 @@ type conn struct {
 	config   Config
 	session  frontend.Session
 	frames   *wire.Reader
-	out      *outbox
+	out      *writeQueue
 
-	slow     sync.WaitGroup // goroutines of slow methods
-	limiters sync.WaitGroup // goroutines of channels with a limit
+	asyncMethods sync.WaitGroup // goroutines of slow methods
+	limiters     sync.WaitGroup // goroutines of channels with a limit
 
 	caps capabilities
 	// properties are the client's, as it sent them.
@@ -46,19 +46,19 @@ type conn struct {
 	slots    map[uint16]*slot
 	slotsMax int   // how many there may be before those of closed channels go
 	lastSlot *slot // of the last frame: most frames are for the same channel
-	// gathering is the slot whose settlements wait for more of their kind.
-	gathering *slot
-	// unanswered is set when the last that came was a publish that has no answer.
-	unanswered bool
+	// batchingSlot is the slot whose settlements wait for more of their kind.
+	batchingSlot *slot
+	// needsQuickAck is set when the last that came was a publish that has no answer.
+	needsQuickAck bool
 
-	opening   bool                // connection.open has come
-	askedByIt bool                // the client sent connection.close
-	lost      bool                // the client is gone
-	halts     func(reason string) // mq.Publish.Waits for the reader's goroutine, allocated once
+	openReceived   bool                // connection.open has come
+	closedByClient bool                // the client sent connection.close
+	disconnected   bool                // the client is gone
+	onPublishWait  func(reason string) // mq.Publish.Waits for the reader's goroutine, allocated once
 
 	readBuffer atomic.Int64 // the size of frames when the reader last waited; any goroutine
-	// dismissal is our connection.close, once there is one; any goroutine.
-	dismissal atomic.Pointer[wire.ConnectionClose]
+	// serverClose is our connection.close, once there is one; any goroutine.
+	serverClose atomic.Pointer[wire.ConnectionClose]
 }
 
 // capabilities are what the client said in its properties.
@@ -67,9 +67,9 @@ type capabilities struct {
 }
 
 func newConn(p *Protocol, base *frontend.Conn) *conn {
-	c := &conn{Conn: base, protocol: p, config: p.config().withDefaults(), out: newOutbox(&p.items, base.OutputMemory()), slots: map[uint16]*slot{}, slotsMax: slotsKept}
-	c.halts = func(reason string) {
-		c.beforeWaiting()
+	c := &conn{Conn: base, protocol: p, config: p.config().withDefaults(), out: newWriteQueue(&p.items, base.OutputMemory()), slots: map[uint16]*slot{}, slotsMax: slotsKept}
+	c.onPublishWait = func(reason string) {
+		c.flushPending()
 		c.Blocked(reason)
 	}
 	c.frames = wire.NewReader(base, c.config.FirstFrameMax)
@@ -86,7 +86,7 @@ func (c *conn) serve() {
 	})
 	w := newWriter(c)
 	// Two intervals of silence end the connection (§4.2.7).
-	w.tick = c.StartHeartbeats(frontend.Heartbeats{Interval: c.heartbeat / 2, Timeout: 2 * c.heartbeat, Stalled: c.out.full.Load})
+	w.tick = c.StartHeartbeats(frontend.Heartbeats{Interval: c.heartbeat / 2, Timeout: 2 * c.heartbeat, Stalled: c.out.readerBlocked.Load})
 	var writing sync.WaitGroup
 	writing.Go(func() {
 		defer c.Recover("writer")
@@ -95,72 +95,72 @@ func (c *conn) serve() {
 		}
 		select { // the reader finds out, unless it waits for the broker
 		case <-c.Context().Done():
-		case <-time.After(goneMax):
+		case <-time.After(orphanedPublishTimeout):
 			c.Cancel()
 		}
 	})
-	c.read()
-	c.finish()
-	c.leave()
-	c.sayLast()
+	c.readLoop()
+	c.drainChannels()
+	c.releaseSession()
+	c.queueFinalMethod()
 	c.out.finish()
-	defer context.AfterFunc(c.Shutdown(), c.hurry)()
+	defer context.AfterFunc(c.Shutdown(), c.setCloseDeadline)()
 	writing.Wait()
-	if !c.lost {
-		c.lastWords()
+	if !c.disconnected {
+		c.awaitClientClose()
 	}
 }
 
-// read handles frames until the connection is to end.
-func (c *conn) read() {
+// readLoop handles frames until the connection is to end.
+func (c *conn) readLoop() {
 	defer c.Recover("reader")
 	for !c.Closing() {
 		if !c.frames.Ready() {
 			c.readBuffer.Store(int64(c.frames.Size()))
-			c.beforeWaiting()
+			c.flushPending()
 		}
 		f, err := c.frames.Next()
 		if err != nil {
-			c.readFailed(err)
+			c.handleReadError(err)
 			return
 		}
-		if c.out.crowded() {
-			c.beforeWaiting()
-			c.out.waitRoom()
+		if c.out.isFull() {
+			c.flushPending()
+			c.out.waitNotFull()
 		}
 		if f.Channel == 0 {
-			c.controlFrame(f)
+			c.handleControlFrame(f)
 		} else {
-			c.channelFrame(f)
+			c.dispatchFrame(f)
 		}
 	}
 }
 
-// beforeWaiting hands on all that was gathered from the frames so far.
-func (c *conn) beforeWaiting() {
-	c.settleGathered()
+// flushIfReader hands on all that was gathered from the frames so far.
+func (c *conn) flushPending() {
+	c.flushBatchedSettlements()
 	c.session.Flush()
-	if c.unanswered {
-		c.unanswered = false
+	if c.needsQuickAck {
+		c.needsQuickAck = false
 		c.QuickAck()
 	}
 }
 
-func (c *conn) settleGathered() {
-	if s := c.gathering; s != nil {
-		c.gathering = nil
+func (c *conn) flushBatchedSettlements() {
+	if s := c.batchingSlot; s != nil {
+		c.batchingSlot = nil
 		if err := s.flushSettlements(); err != nil {
 			s.fail(err)
 		}
 	}
 }
 
-// controlFrame handles a frame on channel 0 of a running connection.
-func (c *conn) controlFrame(f wire.Frame) {
+// handleControlFrame handles a frame on channel 0 of a running connection.
+func (c *conn) handleControlFrame(f wire.Frame) {
 	if f.Type == wire.FrameHeartbeat {
 		return // that it came is all that it says
 	}
-	c.settleGathered()
+	c.flushBatchedSettlements()
 	class, method, _ := wire.MethodID(f.Payload)
 	if f.Type != wire.FrameMethod {
 		c.fail(mq.Errorf(mq.UnexpectedFrame, "type %d on channel 0", f.Type), 0, 0)
@@ -174,7 +174,7 @@ func (c *conn) controlFrame(f wire.Frame) {
 	switch m := m.(type) {
 	case *wire.ConnectionClose:
 		c.Log.Debug("client closes the connection", "code", uint16(m.ReplyCode), "text", m.ReplyText)
-		c.askedByIt = true
+		c.closedByClient = true
 		c.Interrupt()
 	case *wire.ConnectionUpdateSecret:
 		if err := c.updateSecret(m); err != nil {
@@ -182,94 +182,94 @@ func (c *conn) controlFrame(f wire.Frame) {
 		}
 	case *wire.ConnectionCloseOk:
 		if c.Closing() { // the answer to our close came before the reader was stopped for it
-			c.lost = true
+			c.disconnected = true
 			return
 		}
-		c.fail(unexpected("running"), class, method)
+		c.fail(unexpectedMethodError("running"), class, method)
 	default:
-		c.fail(unexpected("running"), class, method)
+		c.fail(unexpectedMethodError("running"), class, method)
 	}
 }
 
-// readFailed says why nothing more is read.
-func (c *conn) readFailed(err error) {
+// handleReadError says why nothing more is read.
+func (c *conn) handleReadError(err error) {
 	var fault *mq.Error
 	switch {
 	case errors.As(err, &fault):
-		c.dismiss(fault, 0, 0)
+		c.closeWithError(fault, 0, 0)
 	case errors.Is(err, frontend.ErrInterrupted):
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		c.Log.Warn("missed heartbeats from client", "timeout", c.heartbeat)
-		c.end()
+		c.disconnect()
 	case errors.Is(err, io.EOF), errors.Is(err, net.ErrClosed):
 		c.Log.Warn("client unexpectedly closed TCP connection", "user", c.User())
-		c.end()
+		c.disconnect()
 	default:
 		c.Log.Warn("failed to read from the client connection", "err", err, "user", c.User())
-		c.end()
+		c.disconnect()
 	}
 }
 
-// end ends the connection without a word to the client.
-func (c *conn) end() {
-	c.lost = true
+// disconnect ends the connection without a word to the client.
+func (c *conn) disconnect() {
+	c.disconnected = true
 	c.Interrupt()
 }
 
 // fail closes the connection with an error, and drops what channels have put off.
 // Any goroutine may call it; the first error counts.
 func (c *conn) fail(e *mq.Error, class, method uint16) {
-	c.dismiss(e, class, method)
+	c.closeWithError(e, class, method)
 	c.Cancel()
 }
 
-// dismiss is fail for what is no fault of any channel: see finish.
-func (c *conn) dismiss(e *mq.Error, class, method uint16) {
+// closeWithError is fail for what is no fault of any channel: see finish.
+func (c *conn) closeWithError(e *mq.Error, class, method uint16) {
 	m := wire.ConnectionClose{ReplyCode: e.Code, ReplyText: e.Error(), ClassID: class, MethodID: method}
-	if c.Closing() || !c.dismissal.CompareAndSwap(nil, &m) {
+	if c.Closing() || !c.serverClose.CompareAndSwap(nil, &m) {
 		c.Interrupt() // the first caller may still be logging
 		return
 	}
 	c.ReportError(e, wire.MethodName(class, method), "class", class, "method", method)
-	c.out.hush()
+	c.out.beginClosing()
 	c.Dismiss()
 }
 
-// hurry has a client that does not read hold the connection for CloseTimeout at most.
-func (c *conn) hurry() { c.SetWriteDeadline(time.Now().Add(c.Config.CloseTimeout)) }
+// setCloseDeadline has a client that does not read hold the connection for CloseTimeout at most.
+func (c *conn) setCloseDeadline() { c.SetWriteDeadline(time.Now().Add(c.Config.CloseTimeout)) }
 
 // Close implements frontend.Client.
-func (c *conn) Close(reason *mq.Error) { c.dismiss(reason, 0, 0) }
+func (c *conn) Close(reason *mq.Error) { c.closeWithError(reason, 0, 0) }
 
-// finish has busy channels carry out what came before the end, for CloseTimeout
-// at most. Publishes without confirms get goneMax, because their client cannot repeat them.
-func (c *conn) finish() {
+// drainChannels has busy channels carry out what came before the end, for CloseTimeout
+// at most. Publishes without confirms get orphanedPublishTimeout, because their client cannot repeat them.
+func (c *conn) drainChannels() {
 	defer c.Recover("finish")
 	if c.Context().Err() != nil {
 		return
 	}
-	c.beforeWaiting()
+	c.flushPending()
 	done := make(chan struct{})
 	go func() {
-		c.slow.Wait()
+		c.asyncMethods.Wait()
 		close(done)
 	}()
-	for deadline := time.Now().Add(goneMax); c.Context().Err() == nil; {
+	for deadline := time.Now().Add(orphanedPublishTimeout); c.Context().Err() == nil; {
 		select {
 		case <-done:
 			return
 		case <-time.After(c.Config.CloseTimeout):
 		}
-		if !c.publishing() || c.Shutdown().Err() != nil || !time.Now().Before(deadline) {
+		if !c.isPublishing() || c.Shutdown().Err() != nil || !time.Now().Before(deadline) {
 			c.Cancel()
 		}
 	}
-	c.hurry() // a channel may wait for the client
+	c.setCloseDeadline() // a channel may wait for the client
 	<-done
 }
 
-// publishing reports whether a busy channel has publishes without confirms.
-func (c *conn) publishing() bool {
+// isPublishing reports whether a busy channel has publishes without confirms.
+func (c *conn) isPublishing() bool {
 	for _, s := range c.slots {
 		if s.publishing.Load() {
 			return true
@@ -278,12 +278,12 @@ func (c *conn) publishing() bool {
 	return false
 }
 
-// leave ends what the connection had in the broker. When it returns, no
+// releaseSession ends what the connection had in the broker. When it returns, no
 // goroutine but the writer is left.
-func (c *conn) leave() {
+func (c *conn) releaseSession() {
 	defer c.Recover("leave")
 	c.Cancel()
-	c.slow.Wait()
+	c.asyncMethods.Wait()
 	c.limiters.Wait()
 	var channels []*channel
 	for _, s := range c.slots {
@@ -292,41 +292,41 @@ func (c *conn) leave() {
 		}
 	}
 	var code mq.Code
-	if m := c.dismissal.Load(); m != nil {
+	if m := c.serverClose.Load(); m != nil {
 		code = m.ReplyCode
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.Context()), pauseMax)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.Context()), pauseTimeout)
 	defer cancel()
 	// Later messages may have reached other consumers, and only a redelivery may come out of order.
-	c.returnAll(ctx, c.verdictAtClose(code), mq.Requeue, channels...)
+	c.requeueAll(ctx, c.verdictAtClose(code), mq.Requeue, channels...)
 	c.CloseSession()
 }
 
-// sayLast tells the client that its connection has ended. Its exclusive queues
+// queueFinalMethod tells the client that its connection has ended. Its exclusive queues
 // are gone by then: it may declare them again on the next one.
-func (c *conn) sayLast() {
-	if e := c.Dropped(); e != nil && c.askedByIt { // close-ok would hide the loss
-		c.askedByIt = false
-		c.dismissal.CompareAndSwap(nil, &wire.ConnectionClose{ReplyCode: e.Code, ReplyText: e.Error()})
+func (c *conn) queueFinalMethod() {
+	if e := c.Dropped(); e != nil && c.closedByClient { // close-ok would hide the loss
+		c.closedByClient = false
+		c.serverClose.CompareAndSwap(nil, &wire.ConnectionClose{ReplyCode: e.Code, ReplyText: e.Error()})
 	}
 	// What is queued has as long to go out as the last words have.
-	if c.askedByIt {
+	if c.closedByClient {
 		c.SetWriteDeadline(time.Now().Add(c.config.LingerTimeout))
-		c.out.last(&wire.ConnectionCloseOk{})
+		c.out.queueFinal(&wire.ConnectionCloseOk{})
 		return
 	}
-	c.hurry()
-	if m := c.dismissal.Load(); m != nil {
-		c.out.last(m)
+	c.setCloseDeadline()
+	if m := c.serverClose.Load(); m != nil {
+		c.out.queueFinal(m)
 	}
 }
 
-// lastWords waits until the client has answered our close or has gone, so that
+// awaitClientClose waits until the client has answered our close or has gone, so that
 // the end of the socket does not overtake what was written to it. A client that
 // asked for the end closes its socket itself: some take an end that comes first
 // for a broken connection.
-func (c *conn) lastWords() {
-	if c.askedByIt {
+func (c *conn) awaitClientClose() {
+	if c.closedByClient {
 		defer context.AfterFunc(c.Shutdown(), c.CloseSocket)()
 		c.ReadFor(c.config.LingerTimeout)
 		_, _ = io.Copy(io.Discard, c)

@@ -14,7 +14,7 @@ import (
 // consumer is one basic.consume; the broker's Sink. Its fields do not change,
 // or outbox.mu guards them, but those that say otherwise.
 type consumer struct {
-	out    *outbox
+	out    *writeQueue
 	ch     *channel
 	tag    string
 	noAck  bool
@@ -24,23 +24,23 @@ type consumer struct {
 	credit credit // what it may hold
 	// resizing is a lock that is held during a request to the broker. It is a Go channel, because
 	// waiting for a mutex stops simulated time.
-	resizing chan struct{}
-	told     credit // what the broker knows; guarded by resizing
-	lastTag  uint64 // of what was sent last
+	resizing     chan struct{}
+	brokerCredit credit // what the broker knows; guarded by resizing
+	lastTag      uint64 // of what was sent last
 
-	id      mq.ConsumerID
-	started bool          // basic.consume-ok is queued
-	leaving bool          // the client ends it, and needs no word of its end
-	ended   bool          // nothing goes out any more
-	lost    bool          // Cancelled came before the start
-	early   []mq.Delivery // came before the start
+	id             mq.ConsumerID
+	started        bool          // basic.consume-ok is queued
+	cancelling     bool          // the client ends it, and needs no word of its end
+	ended          bool          // nothing goes out any more
+	cancelledEarly bool          // Cancelled came before the start
+	early          []mq.Delivery // came before the start
 
 	recalled    []uint64    // sorted tags that the broker took back, until the writer is past them
 	anyRecalled atomic.Bool // recalled is not empty; the writer reads it without the lock
 
 	// The writer's: what it wrote and the broker does not know.
-	owedID                  mq.ConsumerID
-	owedMessages, owedBytes int
+	pendingID                     mq.ConsumerID
+	pendingMessages, pendingBytes int
 }
 
 // Deliver implements mq.Sink.
@@ -54,11 +54,11 @@ func (c *consumer) Cancelled(error) {
 	c.out.mu.Lock()
 	defer c.out.mu.Unlock()
 	switch {
-	case c.ended || c.lost:
+	case c.ended || c.cancelledEarly:
 	case c.started:
-		c.out.lose(c)
+		c.out.handleBrokerCancel(c)
 	default:
-		c.lost = true
+		c.cancelledEarly = true
 	}
 }
 
@@ -75,18 +75,18 @@ func (s *slot) qos(m *wire.BasicQos) error {
 		limit = int(m.PrefetchCount)
 	} else {
 		s.ch.prefetch = m.PrefetchCount
-		s.ch.shownPrefetch.Store(uint32(m.PrefetchCount))
+		s.ch.sharedPrefetch.Store(uint32(m.PrefetchCount))
 	}
 	ch := s.ch
 	resized, changed := s.conn.out.setLimit(ch, limit)
 	if changed != nil {
-		s.conn.limiters.Go(func() { s.conn.keepLimit(ch, changed) })
+		s.conn.limiters.Go(func() { s.conn.enforceLimit(ch, changed) })
 	}
 	if len(resized) == 0 {
 		s.reply(&wire.BasicQosOk{})
 		return nil
 	}
-	return s.slowly(func(ctx context.Context) error {
+	return s.runAsync(func(ctx context.Context) error {
 		for _, k := range resized {
 			s.conn.resize(ctx, k)
 		}
@@ -104,7 +104,7 @@ func (s *slot) consume(m *wire.BasicConsume) error {
 	spec := mq.ConsumeSpec{
 		Queue: queue, NoAck: m.NoAck, Exclusive: m.Exclusive, Prefetch: uint32(s.ch.prefetch), Args: m.Arguments,
 	}
-	if s.conn.extended() {
+	if s.conn.isLink() {
 		takeOffsetName(&spec)
 	}
 	if v, ok := m.Arguments.Get("x-priority"); ok {
@@ -118,23 +118,23 @@ func (s *slot) consume(m *wire.BasicConsume) error {
 	k := &consumer{out: s.conn.out, ch: s.ch, tag: m.ConsumerTag, noAck: m.NoAck, notify: s.conn.caps.consumerCancelNotify,
 		origin: s.ch.link.origin, resizing: make(chan struct{}, 1)}
 	if !k.noAck {
-		spec.Credit = uint32(s.ch.ledger.limit) // which changes with the baton in hand only
+		spec.Credit = uint32(s.ch.deliveries.limit) // which changes with the baton in hand only
 	}
 	k.credit = credit{spec.Prefetch, spec.Credit}
-	k.told = k.credit
+	k.brokerCredit = k.credit
 	if k.tag == "" {
 		k.tag = newConsumerTag()
 	}
 	if s.conn.out.consumer(s.ch, k.tag) != nil {
 		return mq.Errorf(mq.NotAllowed, "attempt to reuse consumer tag '%s'", k.tag)
 	}
-	if k.noAck && s.conn.out.hushed() { // earlier responses may have been dropped, so none can follow
+	if k.noAck && s.conn.out.isClosing() { // earlier responses may have been dropped, so none can follow
 		return nil
 	}
 	if queue == replyQueue {
 		return s.consumeReplies(m, k)
 	}
-	return s.slowly(func(ctx context.Context) error {
+	return s.runAsync(func(ctx context.Context) error {
 		id, err := s.ch.Consume(ctx, k.tag, spec, k)
 		if err != nil {
 			s.conn.out.clearEarly(k)
@@ -144,7 +144,7 @@ func (s *slot) consume(m *wire.BasicConsume) error {
 		if !m.NoWait {
 			ok = &wire.BasicConsumeOk{ConsumerTag: k.tag}
 		}
-		s.conn.out.start(k, id, ok)
+		s.conn.out.startConsumer(k, id, ok)
 		return nil
 	})
 }
@@ -172,13 +172,13 @@ func (s *slot) cancelConsumer(m *wire.BasicCancel) error {
 	if k == s.ch.replies {
 		s.ch.replies, s.ch.replyTo = nil, ""
 	}
-	s.conn.out.leaving(k) // its queue may go with it
-	return s.slowly(func(ctx context.Context) error {
-		if err := s.cancel(ctx, k); err != nil && !s.conn.out.hasEnded(k) {
+	s.conn.out.markCancelling(k) // its queue may go with it
+	return s.runAsync(func(ctx context.Context) error {
+		if err := s.cancelInBroker(ctx, k); err != nil && !s.conn.out.hasEnded(k) {
 			return err
 		}
 		s.conn.out.endConsumer(k)
-		if err := s.returnOrphans(); err != nil {
+		if err := s.requeueOrphans(); err != nil {
 			return err
 		}
 		done()
@@ -186,9 +186,9 @@ func (s *slot) cancelConsumer(m *wire.BasicCancel) error {
 	})
 }
 
-// cancel ends a consumer in the broker, behind the channel's earlier publishes. What the
+// cancelInBroker ends a consumer in the broker, behind the channel's earlier publishes. What the
 // client has not got goes back before another consumer takes over.
-func (s *slot) cancel(ctx context.Context, k *consumer) error {
+func (s *slot) cancelInBroker(ctx context.Context, k *consumer) error {
 	session := s.conn.session
 	if err := session.AwaitPublishes(ctx, k.id); err != nil {
 		return err
@@ -197,22 +197,22 @@ func (s *slot) cancel(ctx context.Context, k *consumer) error {
 		return err
 	}
 	s.conn.out.orphanParked(k)
-	if err := s.returnOrphans(); err != nil {
+	if err := s.requeueOrphans(); err != nil {
 		return err
 	}
 	return session.Cancel(ctx, k.id)
 }
 
-// returnAll pauses the consumers of channels that end, and then returns all that these
+// requeueAll pauses the consumers of channels that end, and then returns all that these
 // channels hold: messages that the client has got with the verdict got, and the others with missed.
 // It returns the consumers. Those without ack get what is on its way to them: that cannot be returned.
-func (c *conn) returnAll(ctx context.Context, got, missed mq.Verdict, channels ...*channel) (consumers []*consumer) {
+func (c *conn) requeueAll(ctx context.Context, sentVerdict, unsentVerdict mq.Verdict, channels ...*channel) (consumers []*consumer) {
 	for _, ch := range channels {
 		consumers = append(consumers, c.out.allConsumers(ch)...)
 	}
 	var pausing sync.WaitGroup
 	for _, k := range consumers {
-		c.out.leaving(k)
+		c.out.markCancelling(k)
 		if !k.noAck {
 			c.out.endConsumer(k) // the client cannot settle what comes from now on
 		}
@@ -226,14 +226,14 @@ func (c *conn) returnAll(ctx context.Context, got, missed mq.Verdict, channels .
 	}
 	pausing.Wait()
 	for _, ch := range channels {
-		held, unsent := c.out.drainLedger(ch)
+		held, unsent := c.out.drainDeliveries(ch)
 		ch.CountSettled(mq.Requeue, len(held))
-		for _, back := range []mq.Settlement{{Verdict: got, Held: held}, {Verdict: missed, Held: unsent}} {
-			if len(back.Held) == 0 {
+		for _, settlement := range []mq.Settlement{{Verdict: sentVerdict, Held: held}, {Verdict: unsentVerdict, Held: unsent}} {
+			if len(settlement.Held) == 0 {
 				continue
 			}
-			if err := c.session.Settle(ctx, back); err != nil && c.Context().Err() == nil {
-				c.Log.Warn("failed to requeue the messages of a closed channel", "chan", ch.number, "messages", len(back.Held), "err", err)
+			if err := c.session.Settle(ctx, settlement); err != nil && c.Context().Err() == nil {
+				c.Log.Warn("failed to requeue the messages of a closed channel", "chan", ch.number, "messages", len(settlement.Held), "err", err)
 			}
 		}
 	}
@@ -246,7 +246,7 @@ func (s *slot) get(m *wire.BasicGet) error {
 	if err != nil {
 		return err
 	}
-	return s.slowly(func(ctx context.Context) error {
+	return s.runAsync(func(ctx context.Context) error {
 		d, ok, err := s.conn.session.Get(ctx, queue, m.NoAck)
 		switch {
 		case err != nil:
@@ -255,7 +255,7 @@ func (s *slot) get(m *wire.BasicGet) error {
 			s.ch.CountEmptyGet()
 			s.reply(&wire.BasicGetEmpty{})
 		default:
-			s.conn.out.got(s.ch, &d, m.NoAck)
+			s.conn.out.queueGetOk(s.ch, &d, m.NoAck)
 		}
 		return nil
 	})

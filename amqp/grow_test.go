@@ -18,7 +18,7 @@ func TestALargeBodyIsGivenRoomForWhatHasCome(t *testing.T) {
 			if c = grow(c, piece, missing); cap(c) != before {
 				most, before = max(most, have), cap(c)
 			}
-			if cap(c) > max(2*eagerBytes, trustedShare*(have+piece)) {
+			if cap(c) > max(2*eagerBytes, fullAllocDivisor*(have+piece)) {
 				t.Fatalf("room for %d bytes when %d have come", cap(c), have+piece)
 			}
 			c = append(c, payload[:piece]...)
@@ -27,7 +27,7 @@ func TestALargeBodyIsGivenRoomForWhatHasCome(t *testing.T) {
 		if cap(c) != len(c) {
 			t.Errorf("frames of %d: room for %d bytes more than there are", frame, cap(c)-len(c))
 		}
-		if most > total/trustedShare+eagerBytes {
+		if most > total/fullAllocDivisor+eagerBytes {
 			t.Errorf("frames of %d: %d bytes were copied at once", frame, most)
 		}
 	}

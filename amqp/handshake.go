@@ -34,7 +34,7 @@ func (c *conn) handshake() bool {
 }
 
 func (c *conn) negotiate() error {
-	if err := c.header(); err != nil {
+	if err := c.readProtocolHeader(); err != nil {
 		return err
 	}
 	if err := c.start(); err != nil {
@@ -46,9 +46,9 @@ func (c *conn) negotiate() error {
 	return c.open()
 }
 
-// header reads the protocol header. 1-1-0-9 is that of AMQP 0-9, which is
+// readProtocolHeader reads the protocol header. 1-1-0-9 is that of AMQP 0-9, which is
 // taken for 0-9-1 as RabbitMQ does.
-func (c *conn) header() error {
+func (c *conn) readProtocolHeader() error {
 	var got [8]byte
 	if _, err := io.ReadFull(c, got[:]); err != nil {
 		return err
@@ -60,11 +60,11 @@ func (c *conn) header() error {
 		return err
 	}
 	c.Linger()
-	return errors.New(speaks(got[:]) + ", but this port expects AMQP 0-9-1")
+	return errors.New(describeProtocol(got[:]) + ", but this port expects AMQP 0-9-1")
 }
 
-// speaks guesses what a client meant that did not begin with AMQP's header.
-func speaks(first []byte) string {
+// describeProtocol guesses what a client meant that did not begin with AMQP's header.
+func describeProtocol(first []byte) string {
 	switch {
 	case first[0] == 22 && first[1] == 3: // a record with a handshake (RFC 8446, section 5.1)
 		return "the client uses TLS"
@@ -89,7 +89,7 @@ func (c *conn) send(m wire.Method) error {
 func (c *conn) refuse(e *mq.Error) {
 	var class, method uint16
 	action := mq.ActionLogin
-	if c.opening {
+	if c.openReceived {
 		class, method = (&wire.ConnectionOpen{}).ID()
 		action = wire.MethodName(class, method)
 	}
@@ -104,12 +104,12 @@ func (c *conn) refuse(e *mq.Error) {
 	if err != nil {
 		return
 	}
-	c.lastWords()
+	c.awaitClientClose()
 }
 
-// expect returns the next method on channel 0 and gives the client's close its
+// readMethod returns the next method on channel 0 and gives the client's close its
 // answer.
-func (c *conn) expect(state string) (wire.Method, error) {
+func (c *conn) readMethod(state string) (wire.Method, error) {
 	for {
 		f, err := c.frames.Next()
 		if err != nil {
@@ -134,7 +134,7 @@ func (c *conn) expect(state string) (wire.Method, error) {
 	}
 }
 
-func unexpected(state string) *mq.Error {
+func unexpectedMethodError(state string) *mq.Error {
 	return mq.Errorf(mq.ChannelError, "unexpected method in connection state %s", state)
 }
 
@@ -147,25 +147,25 @@ func (c *conn) start() error {
 	if err != nil {
 		return err
 	}
-	m, err := c.expect("starting")
+	m, err := c.readMethod("starting")
 	if err != nil {
 		return err
 	}
-	ok, is := m.(*wire.ConnectionStartOk)
-	if !is {
-		return unexpected("starting")
+	startOk, ok := m.(*wire.ConnectionStartOk)
+	if !ok {
+		return unexpectedMethodError("starting")
 	}
-	c.properties = ok.ClientProperties
-	caps, _ := ok.ClientProperties.Get("capabilities")
-	if t, is := caps.(mq.Table); is {
+	c.properties = startOk.ClientProperties
+	caps, _ := startOk.ClientProperties.Get("capabilities")
+	if t, ok := caps.(mq.Table); ok {
 		c.caps = capabilities{
-			authenticationFailureClose: flag(t, "authentication_failure_close"),
-			consumerCancelNotify:       flag(t, "consumer_cancel_notify"),
-			connectionBlocked:          flag(t, "connection.blocked"),
-			links:                      flag(t, wire.LinkCapability),
+			authenticationFailureClose: boolField(t, "authentication_failure_close"),
+			consumerCancelNotify:       boolField(t, "consumer_cancel_notify"),
+			connectionBlocked:          boolField(t, "connection.blocked"),
+			links:                      boolField(t, wire.LinkCapability),
 		}
 	}
-	return c.login(ok.Mechanism, ok.Response)
+	return c.login(startOk.Mechanism, startOk.Response)
 }
 
 // tune settles frame-max, channel-max and the heartbeat (§1.4.2.5).
@@ -177,52 +177,52 @@ func (c *conn) tune() error {
 	if err != nil {
 		return err
 	}
-	m, err := c.expect("tuning")
+	m, err := c.readMethod("tuning")
 	if err != nil {
 		return err
 	}
-	ok, is := m.(*wire.ConnectionTuneOk)
-	if !is {
-		return unexpected("tuning")
+	tuneOk, ok := m.(*wire.ConnectionTuneOk)
+	if !ok {
+		return unexpectedMethodError("tuning")
 	}
-	frameMax, err := agree("frame_max", uint64(ok.FrameMax), frameMin, uint64(conf.FrameMax))
+	frameMax, err := negotiateLimit("frame_max", uint64(tuneOk.FrameMax), frameMin, uint64(conf.FrameMax))
 	if err != nil {
 		return err
 	}
-	channelMax, err := agree("channel_max", uint64(ok.ChannelMax), 1, uint64(conf.ChannelMax))
+	channelMax, err := negotiateLimit("channel_max", uint64(tuneOk.ChannelMax), 1, uint64(conf.ChannelMax))
 	if err != nil {
 		return err
 	}
 	c.frameMax, c.channelMax = uint32(frameMax), uint16(channelMax)
-	c.heartbeat = time.Duration(ok.Heartbeat) * time.Second // the client has the last word
+	c.heartbeat = time.Duration(tuneOk.Heartbeat) * time.Second // the client has the last word
 	c.frames.SetFrameMax(c.frameMax)
 	return nil
 }
 
-// agree checks what the client chose; 0 takes the server's limit.
-func agree(what string, chosen, least, most uint64) (uint64, error) {
+// negotiateLimit checks what the client chose; 0 takes the server's limit.
+func negotiateLimit(name string, chosen, minimum, maximum uint64) (uint64, error) {
 	switch {
 	case chosen == 0:
-		return most, nil
-	case chosen < least:
-		return 0, mq.Errorf(mq.NotAllowed, "negotiated %s = %d is lower than the minimum allowed value (%d)", what, chosen, least)
-	case chosen > most:
-		return 0, mq.Errorf(mq.NotAllowed, "negotiated %s = %d is higher than the maximum allowed value (%d)", what, chosen, most)
+		return maximum, nil
+	case chosen < minimum:
+		return 0, mq.Errorf(mq.NotAllowed, "negotiated %s = %d is lower than the minimum allowed value (%d)", name, chosen, minimum)
+	case chosen > maximum:
+		return 0, mq.Errorf(mq.NotAllowed, "negotiated %s = %d is higher than the maximum allowed value (%d)", name, chosen, maximum)
 	}
 	return chosen, nil
 }
 
 // open begins the session in the vhost that the client names.
 func (c *conn) open() error {
-	m, err := c.expect("opening")
+	m, err := c.readMethod("opening")
 	if err != nil {
 		return err
 	}
-	open, is := m.(*wire.ConnectionOpen)
-	if !is {
-		return unexpected("opening")
+	open, ok := m.(*wire.ConnectionOpen)
+	if !ok {
+		return unexpectedMethodError("opening")
 	}
-	c.opening = true
+	c.openReceived = true
 	if c.session, err = c.Open(open.VirtualHost, "connection.open"); err != nil {
 		return err
 	}
@@ -253,7 +253,7 @@ func (c *conn) serverProperties() mq.Table {
 	}
 }
 
-func flag(t mq.Table, key string) bool {
+func boolField(t mq.Table, key string) bool {
 	v, _ := t.Get(key)
 	b, _ := v.(bool)
 	return b

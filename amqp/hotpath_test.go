@@ -99,7 +99,7 @@ func newBench(t testing.TB) *bench {
 	}
 	c.frameMax, c.channelMax = 131072, 2047
 	b.conn, b.writer = c, newWriter(c)
-	c.channelFrame(methodFrame(&wire.ChannelOpen{}))
+	c.dispatchFrame(methodFrame(&wire.ChannelOpen{}))
 	b.slot = c.slots[1]
 	b.write()
 	return b
@@ -109,10 +109,10 @@ func newBench(t testing.TB) *bench {
 func (b *bench) write() {
 	for {
 		var over bool
-		if b.batch, _, over = b.writer.out.take(b.batch, false); over || len(b.batch) == 0 {
-			b.writer.tellLoose()
+		if b.batch, _, over = b.writer.out.takeBatch(b.batch, false); over || len(b.batch) == 0 {
+			b.writer.writeOutOfOrderConfirms()
 			b.writer.flush()
-			b.writer.report(true)
+			b.writer.returnCredit(true)
 			return
 		}
 		b.writer.encode(b.batch)
@@ -136,14 +136,14 @@ func publishFrames(bodyBytes int) [3]wire.Frame {
 
 func (b *bench) publish(frames *[3]wire.Frame) {
 	for _, f := range frames {
-		b.conn.channelFrame(f)
+		b.conn.dispatchFrame(f)
 	}
 }
 
 // consumer starts a consumer of the bench's channel.
 func (b *bench) consumer() *consumer {
 	k := &consumer{out: b.conn.out, ch: b.slot.ch, tag: "amq.ctag-0123456789012345678901"}
-	b.conn.out.start(k, 1, nil)
+	b.conn.out.startConsumer(k, 1, nil)
 	return k
 }
 
@@ -172,7 +172,7 @@ func TestAMessageThatTheBrokerKeepsIsNotOverwritten(t *testing.T) {
 func TestAConfirmedPublishAllocatesNothing(t *testing.T) {
 	b := newBench(t)
 	b.session.confirm = true
-	b.conn.channelFrame(methodFrame(&wire.ConfirmSelect{NoWait: true}))
+	b.conn.dispatchFrame(methodFrame(&wire.ConfirmSelect{NoWait: true}))
 	frames := publishFrames(1024)
 	n := testing.AllocsPerRun(1000, func() {
 		for range 64 {
@@ -203,9 +203,9 @@ func TestADeliveryAndItsAckAllocateNothing(t *testing.T) {
 			f.Payload[11] = byte(tag)
 			f.Payload[10] = byte(tag >> 8)
 			f.Payload[9] = byte(tag >> 16)
-			b.conn.channelFrame(f)
+			b.conn.dispatchFrame(f)
 		}
-		b.conn.beforeWaiting()
+		b.conn.flushPending()
 	})
 	if n > 1 {
 		t.Errorf("%v allocations for 64 deliveries", n)
@@ -223,9 +223,9 @@ func TestADeliveryCountsAsMemoryUntilItIsWritten(t *testing.T) {
 	content := append(mq.NewContent("x", "key", []byte{0, 0}, 1024), make([]byte, 1024)...)
 	b.consumer().Deliver(mq.Delivery{Consumer: 1, Queue: 1, Content: content})
 	waiting := allocated() - before
-	batch, _, _ := out.take(nil, false)
+	batch, _, _ := out.takeBatch(nil, false)
 	taken := allocated() - before
-	out.take(batch, true)
+	out.takeBatch(batch, true)
 	if waiting != len(content) || taken != len(content) || allocated() != 0 {
 		t.Errorf("%d bytes count for %d while they wait, %d with the writer, and %d afterwards", len(content), waiting, taken, allocated())
 	}
@@ -243,7 +243,7 @@ func BenchmarkPublish(b *testing.B) {
 func BenchmarkConfirmedPublish(b *testing.B) {
 	bb := newBench(b)
 	bb.session.confirm = true
-	bb.conn.channelFrame(methodFrame(&wire.ConfirmSelect{NoWait: true}))
+	bb.conn.dispatchFrame(methodFrame(&wire.ConfirmSelect{NoWait: true}))
 	frames := publishFrames(1024)
 	b.ReportAllocs()
 	n := 0
@@ -267,8 +267,8 @@ func BenchmarkDelivery(b *testing.B) {
 		k.Deliver(d)
 		if n++; n%64 == 0 {
 			bb.write()
-			bb.conn.channelFrame(ack)
-			bb.conn.beforeWaiting()
+			bb.conn.dispatchFrame(ack)
+			bb.conn.flushPending()
 		}
 	}
 }

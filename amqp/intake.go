@@ -22,9 +22,9 @@ func (c *conn) reservedBytes(f wire.Frame) int64 {
 	return int64(bodyBytes)
 }
 
-// admit follows the large bodies of a slot, and waits for the memory of a new one. It returns false if the
+// admitFrame follows the large bodies of a slot, and waits for the memory of a new one. It returns false if the
 // connection ends instead. Only the reader calls it.
-func (s *slot) admit(f *wire.Frame) bool {
+func (s *slot) admitFrame(f *wire.Frame) bool {
 	c := s.conn
 	if s.arriving > 0 {
 		if s.arriving -= int64(len(f.Payload)); s.arriving <= 0 || f.Type != wire.FrameBody {
@@ -39,13 +39,13 @@ func (s *slot) admit(f *wire.Frame) bool {
 		return true
 	}
 	r, err := c.ReserveInput(bytes, func() {
-		c.beforeWaiting()
+		c.flushPending()
 		f.Payload = slices.Clone(f.Payload) // it would keep the old buffer alive
 		c.frames.Shrink()
 	})
 	if err != nil {
 		if c.Context().Err() == nil {
-			c.dismiss(c.ClientError(err, "basic.publish"), classBasic, methodPublish)
+			c.closeWithError(c.ClientError(err, "basic.publish"), classBasic, methodPublish)
 		}
 		c.Interrupt()
 		return false

@@ -8,28 +8,28 @@ import (
 	"warren/mq"
 )
 
-// ledger is what a channel delivered, and to whom. Guarded by outbox.mu.
-type ledger struct {
+// deliveryState is what a channel delivered, and to whom. Guarded by outbox.mu.
+type deliveryState struct {
 	lastTag   uint64
-	unacked   unacked
+	unacked   unackedSet
 	consumers map[string]*consumer // by tag; those that the client knows
 	// limit is the channel-wide prefetch count (basic.qos global), 0 for none. See
-	// keepLimit.
-	limit   int
-	changed chan struct{} // wakes keepLimit; nil if it does not run
-	tight   bool          // a consumer has less room than the limit
+	// enforceLimit.
+	limit     int
+	changed   chan struct{} // wakes enforceLimit; nil if it does not run
+	throttled bool          // a consumer has less room than the limit
 	// parked are deliveries that the limit keeps from the client, oldest first.
 	// What their consumers may hold bounds them.
-	parked   []parkedDelivery
-	released time.Time // when a parked delivery last went out
+	parked      []parkedDelivery
+	lastRelease time.Time // when a parked delivery last went out
 	// orphans came for a channel or a consumer that had ended, and go back to
 	// their queues.
 	orphans []mq.Held
 	closed  bool
 	// While the client deletes a queue, the cancels of its consumers are held:
 	// what waits for delete-ok does not expect them before it (RabbitMQ's order).
-	holds   bool
-	cancels []item
+	deferringCancels bool
+	deferredCancels  []item
 }
 
 type parkedDelivery struct {
@@ -39,10 +39,10 @@ type parkedDelivery struct {
 }
 
 // deliver queues a delivery of a consumer, or keeps it until it may go out.
-func (o *outbox) deliver(c *consumer, d *mq.Delivery) {
+func (o *writeQueue) deliver(c *consumer, d *mq.Delivery) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	l := &c.ch.ledger
+	l := &c.ch.deliveries
 	switch {
 	case l.closed || c.ended:
 		if !c.noAck {
@@ -54,29 +54,29 @@ func (o *outbox) deliver(c *consumer, d *mq.Delivery) {
 	case l.mustPark(c):
 		o.park(c, d)
 	default:
-		o.send(c, d)
+		o.queueDelivery(c, d)
 	}
 }
 
 // mustPark reports whether the channel-wide limit keeps a delivery of c back.
 // Consumers without ack are not limited.
-func (l *ledger) mustPark(c *consumer) bool {
+func (l *deliveryState) mustPark(c *consumer) bool {
 	return !c.noAck && (len(l.parked) > 0 || l.limit > 0 && l.unacked.counted >= l.limit)
 }
 
 // park keeps a delivery until there is room under the limit.
-func (o *outbox) park(c *consumer, d *mq.Delivery) {
-	l := &c.ch.ledger
+func (o *writeQueue) park(c *consumer, d *mq.Delivery) {
+	l := &c.ch.deliveries
 	o.memory.Add(memoryBytes(d.Content))
 	l.parked = append(l.parked, parkedDelivery{c, *d, time.Now()})
 	if len(l.parked) == 1 {
-		l.signal()
+		l.wakeLimiter()
 	}
 }
 
-// send gives a delivery its tag and its place. mu is held.
-func (o *outbox) send(c *consumer, d *mq.Delivery) {
-	l := &c.ch.ledger
+// queueDelivery gives a delivery its tag and its place. mu is held.
+func (o *writeQueue) queueDelivery(c *consumer, d *mq.Delivery) {
+	l := &c.ch.deliveries
 	l.lastTag++
 	if !c.noAck {
 		l.unacked.push(l.lastTag, d.Held(), true)
@@ -88,11 +88,11 @@ func (o *outbox) send(c *consumer, d *mq.Delivery) {
 	})
 }
 
-// got queues the answer to basic.get.
-func (o *outbox) got(ch *channel, d *mq.Delivery, noAck bool) {
+// queueGetOk queues the answer to basic.get.
+func (o *writeQueue) queueGetOk(ch *channel, d *mq.Delivery, noAck bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	l := &ch.ledger
+	l := &ch.deliveries
 	l.lastTag++
 	ch.CountGet(noAck, d.Redelivered)
 	if !noAck {
@@ -104,35 +104,35 @@ func (o *outbox) got(ch *channel, d *mq.Delivery, noAck bool) {
 	})
 }
 
-// release sends what the channel-wide limit no longer keeps back. mu is held.
-func (o *outbox) release(l *ledger) {
+// releaseParked sends what the channel-wide limit no longer keeps back. mu is held.
+func (o *writeQueue) releaseParked(l *deliveryState) {
 	n := 0
 	for n < len(l.parked) && !l.closed && (l.limit == 0 || l.unacked.counted < l.limit) {
-		o.send(l.parked[n].consumer, &l.parked[n].delivery)
-		o.uncount(&l.parked[n].delivery)
+		o.queueDelivery(l.parked[n].consumer, &l.parked[n].delivery)
+		o.releaseMemory(&l.parked[n].delivery)
 		n++
 	}
 	if n > 0 {
-		l.released = time.Now()
+		l.lastRelease = time.Now()
 	}
 	clear(l.parked[:n])
 	if l.parked = l.parked[n:]; len(l.parked) == 0 {
 		l.parked = nil
 	}
-	if l.tight {
-		l.signal()
+	if l.throttled {
+		l.wakeLimiter()
 	}
 }
 
 // setLimit changes the channel-wide prefetch limit, and what consumers may hold.
-// It returns those for whom that is news, and what wakes keepLimit if that is to
+// It returns those for whom that is news, and what wakes enforceLimit if that is to
 // begin.
-func (o *outbox) setLimit(ch *channel, limit int) (resized []*consumer, changed chan struct{}) {
+func (o *writeQueue) setLimit(ch *channel, limit int) (resized []*consumer, changed chan struct{}) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	l := &ch.ledger
-	l.limit, l.tight = limit, false
-	o.release(l)
+	l := &ch.deliveries
+	l.limit, l.throttled = limit, false
+	o.releaseParked(l)
 	for _, k := range l.consumers {
 		if k.noAck {
 			continue
@@ -142,10 +142,10 @@ func (o *outbox) setLimit(ch *channel, limit int) (resized []*consumer, changed 
 			resized = append(resized, k)
 		}
 	}
-	longestFirst(resized)
+	sortByLastDelivery(resized)
 	switch {
 	case l.changed != nil:
-		l.signal()
+		l.wakeLimiter()
 	case limit > 0:
 		l.changed = make(chan struct{}, 1)
 		changed = l.changed
@@ -153,32 +153,32 @@ func (o *outbox) setLimit(ch *channel, limit int) (resized []*consumer, changed 
 	return resized, changed
 }
 
-// settling marks what a settlement names and appends it to dst; false if the
+// markSettled marks what a settlement names and appends it to dst; false if the
 // tag is unknown.
-func (o *outbox) settling(ch *channel, tag uint64, multiple bool, dst []mq.Held) ([]mq.Held, bool) {
+func (o *writeQueue) markSettled(ch *channel, tag uint64, multiple bool, dst []mq.Held) ([]mq.Held, bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return ch.ledger.unacked.take(tag, multiple, dst)
+	return ch.deliveries.unacked.mark(tag, multiple, dst)
 }
 
-// settled forgets the n that were marked last, which makes room under the limit.
-func (o *outbox) settled(ch *channel, n int) {
+// removeSettled forgets the n that were marked last, which makes room under the limit.
+func (o *writeQueue) removeSettled(ch *channel, n int) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	ch.ledger.unacked.sweep(n)
-	o.release(&ch.ledger)
+	ch.deliveries.unacked.removeMarked(n)
+	o.releaseParked(&ch.deliveries)
 }
 
-// unsettle takes the marks back (tx.rollback).
-func (o *outbox) unsettle(ch *channel) {
+// unmarkSettled takes the marks back (tx.rollback).
+func (o *writeQueue) unmarkSettled(ch *channel) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	ch.ledger.unacked.untake()
+	ch.deliveries.unacked.unmark()
 }
 
 // recall forgets what the broker took back from a consumer, whether or not the
 // client has got it.
-func (o *outbox) recall(c *consumer, seqs []mq.Seq) {
+func (o *writeQueue) recall(c *consumer, seqs []mq.Seq) {
 	seqs = slices.Sorted(slices.Values(seqs))
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -189,18 +189,18 @@ func (o *outbox) recall(c *consumer, seqs []mq.Seq) {
 		}
 		return found
 	}
-	l := &c.ch.ledger
+	l := &c.ch.deliveries
 	c.early = slices.DeleteFunc(c.early, func(d mq.Delivery) bool { return drop(&d) })
 	l.parked = slices.DeleteFunc(l.parked, func(p parkedDelivery) bool { return p.consumer == c && drop(&p.delivery) })
 	c.recalled = append(c.recalled, l.unacked.recall(c.id, seqs)...)
 	slices.Sort(c.recalled)
 	c.anyRecalled.Store(len(c.recalled) > 0)
-	o.release(l)
+	o.releaseParked(l)
 }
 
 // isRecalled reports whether the broker has taken back the delivery that the writer has come to.
 // Its client could not settle it, and its redelivery would wait behind it until that times out too.
-func (o *outbox) isRecalled(c *consumer, tag uint64) bool {
+func (o *writeQueue) isRecalled(c *consumer, tag uint64) bool {
 	if !c.anyRecalled.Load() {
 		return false
 	}
@@ -214,50 +214,50 @@ func (o *outbox) isRecalled(c *consumer, tag uint64) bool {
 	return found
 }
 
-// uncount releases the memory of a delivery that is no longer early or parked.
-func (o *outbox) uncount(d *mq.Delivery) { o.memory.Release(memoryBytes(d.Content)) }
+// releaseMemory releases the memory of a delivery that is no longer early or parked.
+func (o *writeQueue) releaseMemory(d *mq.Delivery) { o.memory.Release(memoryBytes(d.Content)) }
 
 // drop gives back the link credit of an early or parked delivery that does not go out. mu is held.
-func (o *outbox) drop(c *consumer, d *mq.Delivery) {
+func (o *writeQueue) drop(c *consumer, d *mq.Delivery) {
 	o.add(item{kind: itemDropped, link: d.Consumer, content: d.Content, consumer: c})
-	o.uncount(d)
+	o.releaseMemory(d)
 }
 
 // takeOrphans empties the orphans.
-func (o *outbox) takeOrphans(ch *channel) []mq.Held {
+func (o *writeQueue) takeOrphans(ch *channel) []mq.Held {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	orphans := ch.ledger.orphans
-	ch.ledger.orphans = nil
+	orphans := ch.deliveries.orphans
+	ch.deliveries.orphans = nil
 	return orphans
 }
 
-// drainLedger returns all that the channel's client holds and all that was on
+// drainDeliveries returns all that the channel's client holds and all that was on
 // its way to it, each oldest first, and forgets it.
-func (o *outbox) drainLedger(ch *channel) (held, unsent []mq.Held) {
+func (o *writeQueue) drainDeliveries(ch *channel) (held, unsent []mq.Held) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	l := &ch.ledger
+	l := &ch.deliveries
 	held = l.unacked.drain()
 	for _, p := range l.parked {
 		unsent = append(unsent, p.delivery.Held())
-		o.uncount(&p.delivery)
+		o.releaseMemory(&p.delivery)
 	}
 	unsent = append(unsent, l.orphans...)
 	l.parked, l.orphans = nil, nil
 	return held, unsent
 }
 
-// start enters a consumer under its tag and queues basic.consume-ok (unless
+// startConsumer enters a consumer under its tag and queues basic.consume-ok (unless
 // nil), then what came before it.
-func (o *outbox) start(c *consumer, id mq.ConsumerID, ok wire.Method) {
+func (o *writeQueue) startConsumer(c *consumer, id mq.ConsumerID, ok wire.Method) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if c.ch.ledger.closed {
+	if c.ch.deliveries.closed {
 		o.clearEarlyLocked(c)
 		return
 	}
-	l := &c.ch.ledger
+	l := &c.ch.deliveries
 	if l.consumers == nil {
 		l.consumers = map[string]*consumer{}
 	}
@@ -270,62 +270,62 @@ func (o *outbox) start(c *consumer, id mq.ConsumerID, ok wire.Method) {
 		if d := &c.early[i]; l.mustPark(c) {
 			o.park(c, d)
 		} else {
-			o.send(c, d)
+			o.queueDelivery(c, d)
 		}
 	}
 	o.clearEarlyLocked(c)
-	if c.lost {
-		o.lose(c)
+	if c.cancelledEarly {
+		o.handleBrokerCancel(c)
 	}
 }
 
-// leaving notes that the client itself ends a consumer: what the broker says of
+// markCancelling notes that the client itself ends a consumer: what the broker says of
 // its end until then goes no further.
-func (o *outbox) leaving(c *consumer) {
+func (o *writeQueue) markCancelling(c *consumer) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	c.leaving = true
+	c.cancelling = true
 }
 
-// lose ends a consumer that the broker ended, and tells a client that
+// handleBrokerCancel ends a consumer that the broker ended, and tells a client that
 // understands it and did not end it itself. mu is held.
-func (o *outbox) lose(c *consumer) {
+func (o *writeQueue) handleBrokerCancel(c *consumer) {
 	o.removeConsumer(c)
-	l := &c.ch.ledger
-	if l.closed || !c.notify || c.leaving {
+	l := &c.ch.deliveries
+	if l.closed || !c.notify || c.cancelling {
 		return
 	}
 	cancel := item{channel: c.ch.number, method: &wire.BasicCancel{ConsumerTag: c.tag, NoWait: true}}
-	if l.holds {
-		l.cancels = append(l.cancels, cancel)
+	if l.deferringCancels {
+		l.deferredCancels = append(l.deferredCancels, cancel)
 		return
 	}
 	o.add(cancel)
 }
 
-// holdCancels holds the cancels of a channel's consumers until tellCancels.
-func (o *outbox) holdCancels(ch *channel) {
+// deferCancels holds the cancels of a channel's consumers until flushCancels.
+func (o *writeQueue) deferCancels(ch *channel) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	ch.ledger.holds = true
+	ch.deliveries.deferringCancels = true
 }
 
-func (o *outbox) tellCancels(ch *channel) {
+func (o *writeQueue) flushCancels(ch *channel) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	l := &ch.ledger
+	l := &ch.deliveries
 	if !l.closed {
-		for _, cancel := range l.cancels {
+		for _, cancel := range l.deferredCancels {
 			o.add(cancel)
 		}
 	}
-	l.holds, l.cancels = false, nil
+	l.deferringCancels, l.deferredCancels = false, nil
 }
 
 // removeConsumer ends a consumer; deliveries that the client did not get
 // become orphans. mu is held.
-func (o *outbox) removeConsumer(c *consumer) {
-	l := &c.ch.ledger
+func (o *writeQueue) removeConsumer(c *consumer) {
+	l := &c.ch.deliveries
 	if l.consumers[c.tag] == c {
 		delete(l.consumers, c.tag)
 	}
@@ -343,64 +343,64 @@ func (o *outbox) removeConsumer(c *consumer) {
 }
 
 // clearEarly forgets the deliveries to a consumer whose start has failed.
-func (o *outbox) clearEarly(c *consumer) {
+func (o *writeQueue) clearEarly(c *consumer) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.clearEarlyLocked(c)
 }
 
-func (o *outbox) clearEarlyLocked(c *consumer) {
+func (o *writeQueue) clearEarlyLocked(c *consumer) {
 	for i := range c.early {
-		o.uncount(&c.early[i])
+		o.releaseMemory(&c.early[i])
 	}
 	c.early = nil
 }
 
 // orphanParked makes orphans of a consumer's parked deliveries.
-func (o *outbox) orphanParked(c *consumer) {
+func (o *writeQueue) orphanParked(c *consumer) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.orphanParkedLocked(c)
 }
 
-func (o *outbox) orphanParkedLocked(c *consumer) {
-	l := &c.ch.ledger
+func (o *writeQueue) orphanParkedLocked(c *consumer) {
+	l := &c.ch.deliveries
 	l.parked = slices.DeleteFunc(l.parked, func(p parkedDelivery) bool {
 		if p.consumer == c {
 			l.orphans = append(l.orphans, p.delivery.Held())
-			o.uncount(&p.delivery)
+			o.releaseMemory(&p.delivery)
 		}
 		return p.consumer == c
 	})
 }
 
 // hasEnded reports whether a consumer has ended, by whoever's will.
-func (o *outbox) hasEnded(c *consumer) bool {
+func (o *writeQueue) hasEnded(c *consumer) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return c.ended
 }
 
 // endConsumer is removeConsumer for callers that do not hold mu.
-func (o *outbox) endConsumer(c *consumer) {
+func (o *writeQueue) endConsumer(c *consumer) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.removeConsumer(c)
 }
 
 // consumer returns the consumer of a tag, nil if there is none.
-func (o *outbox) consumer(ch *channel, tag string) *consumer {
+func (o *writeQueue) consumer(ch *channel, tag string) *consumer {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return ch.ledger.consumers[tag]
+	return ch.deliveries.consumers[tag]
 }
 
 // allConsumers returns the channel's consumers, in no order.
-func (o *outbox) allConsumers(ch *channel) []*consumer {
+func (o *writeQueue) allConsumers(ch *channel) []*consumer {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	all := make([]*consumer, 0, len(ch.ledger.consumers))
-	for _, c := range ch.ledger.consumers {
+	all := make([]*consumer, 0, len(ch.deliveries.consumers))
+	for _, c := range ch.deliveries.consumers {
 		all = append(all, c)
 	}
 	return all

@@ -25,28 +25,28 @@ const (
 	parkedMax = 200 * time.Millisecond
 )
 
-// resizeMax is how long one consumer's leader keeps the channel's others waiting.
-const resizeMax = time.Second
+// resizeTimeout is how long one consumer's leader keeps the channel's others waiting.
+const resizeTimeout = time.Second
 
 // credit is how many deliveries a consumer may hold: see mq.ConsumeSpec.
-type credit struct{ prefetch, room uint32 }
+type credit struct{ prefetch, window uint32 }
 
-// keepLimit gives back what is parked for too long, and lets consumers have more
+// enforceLimit gives back what is parked for too long, and lets consumers have more
 // once there is room, until the channel closes or has no limit any more.
-func (c *conn) keepLimit(ch *channel, changed <-chan struct{}) {
+func (c *conn) enforceLimit(ch *channel, changed <-chan struct{}) {
 	defer c.Recover("limiter")
 	for {
-		next := c.out.nextStep(&ch.ledger, time.Now())
+		next := c.out.nextLimiterStep(&ch.deliveries, time.Now())
 		if next.end {
 			return
 		}
 		for _, k := range next.consumers {
-			ctx, cancel := context.WithTimeout(c.Context(), resizeMax)
+			ctx, cancel := context.WithTimeout(c.Context(), resizeTimeout)
 			c.resize(ctx, k)
 			cancel()
 		}
 		if next.overdue { // after the leaders know: they would send it again
-			unsent := c.out.unpark(&ch.ledger)
+			unsent := c.out.unpark(&ch.deliveries)
 			if err := c.session.Settle(c.Context(), mq.Settlement{Verdict: mq.Unsent, Held: unsent}); err != nil && c.Context().Err() == nil {
 				c.Log.Warn("failed to requeue deliveries that exceed the channel's prefetch limit", "chan", ch.number, "err", err)
 			}
@@ -66,69 +66,69 @@ func (c *conn) keepLimit(ch *channel, changed <-chan struct{}) {
 func (c *conn) resize(ctx context.Context, k *consumer) {
 	k.resizing <- struct{}{} // the latest credit must be sent last
 	defer func() { <-k.resizing }()
-	if want := c.out.creditOf(k); want != k.told {
-		k.told = want
-		c.session.Resize(ctx, k.id, want.prefetch, want.room)
+	if want := c.out.creditOf(k); want != k.brokerCredit {
+		k.brokerCredit = want
+		c.session.Resize(ctx, k.id, want.prefetch, want.window)
 	}
 }
 
-// step is what is to be done next for a channel's limit.
-type step struct {
+// limiterStep is what is to be done next for a channel's limit.
+type limiterStep struct {
 	end       bool
 	overdue   bool             // something is parked for too long
 	consumers []*consumer      // whose credit has changed, the one that waits longest first
 	wait      <-chan time.Time // when something will be parked for too long; nil if nothing is parked
 }
 
-// nextStep decides what is to be done for a limit, and changes the credit of the
+// nextLimiterStep decides what is to be done for a limit, and changes the credit of the
 // consumers.
-func (o *outbox) nextStep(l *ledger, now time.Time) (s step) {
+func (o *writeQueue) nextLimiterStep(l *deliveryState, now time.Time) (s limiterStep) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if l.closed || l.limit == 0 {
 		l.changed = nil
-		return step{end: true}
+		return limiterStep{end: true}
 	}
 	if len(l.parked) > 0 {
 		age := now.Sub(l.parked[0].since)
-		if left := min(parkedMax-age, stalledMax-min(age, now.Sub(l.released))); left > 0 {
+		if left := min(parkedMax-age, stalledMax-min(age, now.Sub(l.lastRelease))); left > 0 {
 			s.wait = time.After(left)
 			return s
 		}
 		s.overdue = true
 	}
 	free := l.limit - l.unacked.counted
-	if !s.overdue && (free <= 0 || !l.tight) {
+	if !s.overdue && (free <= 0 || !l.throttled) {
 		return s
 	}
-	l.tight = s.overdue
+	l.throttled = s.overdue
 	for _, k := range l.consumers {
 		if k.noAck {
 			continue
 		}
-		before := k.credit.room
-		switch room := uint32(min(l.limit, l.unacked.holds(k.id)+free)); {
+		before := k.credit.window
+		switch window := uint32(min(l.limit, l.unacked.countFor(k.id)+free)); {
 		case s.overdue:
-			k.credit.room = mq.NoCredit
-		case before == mq.NoCredit || before < room:
-			k.credit.room = room
+			k.credit.window = mq.NoCredit
+		case before == mq.NoCredit || before < window:
+			k.credit.window = window
 		}
-		l.tight = l.tight || k.credit.room != uint32(l.limit)
-		if k.credit.room != before {
+		l.throttled = l.throttled || k.credit.window != uint32(l.limit)
+		if k.credit.window != before {
 			s.consumers = append(s.consumers, k)
 		}
 	}
-	longestFirst(s.consumers)
+	sortByLastDelivery(s.consumers)
 	return s
 }
 
-// longestFirst sorts consumers: whoever has waited longest is asked for first.
-func longestFirst(ks []*consumer) {
-	slices.SortFunc(ks, func(a, b *consumer) int { return cmp.Compare(a.lastTag, b.lastTag) })
+// sortByLastDelivery sorts consumers: whoever has waited longest is asked for first.
+func sortByLastDelivery(consumers []*consumer) {
+	slices.SortFunc(consumers, func(a, b *consumer) int { return cmp.Compare(a.lastTag, b.lastTag) })
 }
 
 // unpark empties the line of a channel.
-func (o *outbox) unpark(l *ledger) []mq.Held {
+func (o *writeQueue) unpark(l *deliveryState) []mq.Held {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	held := make([]mq.Held, len(l.parked))
@@ -141,14 +141,14 @@ func (o *outbox) unpark(l *ledger) []mq.Held {
 }
 
 // creditOf is how many deliveries a consumer may hold.
-func (o *outbox) creditOf(k *consumer) credit {
+func (o *writeQueue) creditOf(k *consumer) credit {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return k.credit
 }
 
-// signal says that what nextStep looks at has changed. mu is held.
-func (l *ledger) signal() {
+// wakeLimiter says that what nextLimiterStep looks at has changed. mu is held.
+func (l *deliveryState) wakeLimiter() {
 	if l.changed == nil {
 		return
 	}

@@ -33,12 +33,12 @@ func (o *origin) identity(q mq.QueueID, seq mq.Seq, c mq.Content) (id [16]byte) 
 	return id
 }
 
-// extended reports whether both peers have announced the extension.
-func (c *conn) extended() bool { return c.caps.links && c.config.Lineage != "" }
+// isLink reports whether both peers have announced the extension.
+func (c *conn) isLink() bool { return c.caps.links && c.config.Lineage != "" }
 
-// link handles a method of the class link.
-func (s *slot) link(m wire.Method) error {
-	if !s.conn.extended() {
+// handleLinkMethod handles a method of the class link.
+func (s *slot) handleLinkMethod(m wire.Method) error {
+	if !s.conn.isLink() {
 		return errUnimplemented
 	}
 	l := &s.ch.link
@@ -67,7 +67,7 @@ func (s *slot) link(m wire.Method) error {
 func (s *slot) takeMark() *mq.Mark {
 	mark := s.ch.link.mark
 	s.ch.link.mark = nil
-	if mark == nil && s.conn.extended() {
+	if mark == nil && s.conn.isLink() {
 		return &mq.Mark{}
 	}
 	return mark
@@ -82,7 +82,7 @@ func takeOffsetName(spec *mq.ConsumeSpec) {
 // verdictAtClose is frontend.Conn.VerdictAtClose, except that the end of a link's channel is not a
 // failed delivery: the message did not cause it.
 func (c *conn) verdictAtClose(code mq.Code) mq.Verdict {
-	if c.extended() {
+	if c.isLink() {
 		return mq.Requeue
 	}
 	return c.VerdictAtClose(code)
@@ -91,13 +91,13 @@ func (c *conn) verdictAtClose(code mq.Code) mq.Verdict {
 // deliverToLink is deliver for a link's connection.
 func (w *writer) deliverToLink(it item) bool {
 	w.prepareForLink(&it, it.consumer.origin)
-	return w.deliver(&it)
+	return w.encodeDeliver(&it)
 }
 
-// gotByLink is got for a link's connection.
-func (w *writer) gotByLink(it item) bool {
+// encodeGetOkForLink is got for a link's connection.
+func (w *writer) encodeGetOkForLink(it item) bool {
 	w.prepareForLink(&it, it.origin)
-	return w.got(&it)
+	return w.encodeGetOk(&it)
 }
 
 // prepareForLink writes the message's identity, if the link has asked for it. It removes the delivery

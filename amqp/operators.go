@@ -10,7 +10,7 @@ func (c *conn) Buffers() (allocated, pending int) {
 	c.out.mu.Lock()
 	defer c.out.mu.Unlock()
 	if allocated = int(c.readBuffer.Load()); !c.out.idle { // a busy writer has a buffer
-		pending = c.out.waiting + c.out.taken
+		pending = c.out.queuedBytes + c.out.batchBytes
 		allocated += pending + writeBytes
 	}
 	return allocated, pending
@@ -21,31 +21,31 @@ func (c *conn) NotifyBlocked(blocked bool, reason string) {
 	switch {
 	case !c.caps.connectionBlocked:
 	case blocked:
-		c.out.method(0, &wire.ConnectionBlocked{Reason: reason})
+		c.out.queueMethod(0, &wire.ConnectionBlocked{Reason: reason})
 	default:
-		c.out.method(0, &wire.ConnectionUnblocked{})
+		c.out.queueMethod(0, &wire.ConnectionUnblocked{})
 	}
 }
 
 // describe reports the state of a channel to operators. Any goroutine may call it.
-func (o *outbox) describe(ch *channel, x *frontend.ChannelState) {
-	x.Transactional, x.Prefetch = ch.transactional.Load(), int(ch.shownPrefetch.Load())
+func (o *writeQueue) describe(ch *channel, x *frontend.ChannelState) {
+	x.Transactional, x.Prefetch = ch.transactional.Load(), int(ch.sharedPrefetch.Load())
 	x.Uncommitted, x.AcksUncommitted = int(ch.uncommitted.publishes.Load()), int(ch.uncommitted.settlements.Load())
-	if k := ch.confirming.Load(); k != nil {
-		x.Confirm, x.Unconfirmed = true, k.unanswered()
+	if k := ch.sharedConfirms.Load(); k != nil {
+		x.Confirm, x.Unconfirmed = true, k.pendingCount()
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	l := &ch.ledger
-	x.GlobalLimit, x.Unacked = l.limit, len(l.unacked.entries)-l.unacked.head-l.unacked.gone
+	l := &ch.deliveries
+	x.GlobalLimit, x.Unacked = l.limit, len(l.unacked.entries)-l.unacked.head-l.unacked.removed
 }
 
-// unanswered is how many publishes wait for their confirms.
-func (c *confirms) unanswered() (n int) {
+// pendingCount is how many publishes wait for their confirms.
+func (c *confirms) pendingCount() (n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, k := range c.window[c.head:] {
-		if k == confirmWaits {
+		if k == confirmPending {
 			n++
 		}
 	}

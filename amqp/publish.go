@@ -16,8 +16,8 @@ const (
 	eagerBytes = 1 << 20
 	// pooledBytes bounds the messages whose memory is used again.
 	pooledBytes = 256 << 10
-	// trustedShare of a message has to have come until room is made for all of it.
-	trustedShare = 8
+	// fullAllocDivisor of a message has to have come until room is made for all of it.
+	fullAllocDivisor = 8
 )
 
 type assemblyStage uint8
@@ -40,8 +40,8 @@ type assembly struct {
 	pooled    []byte // where its content is, if that is of Protocol.contents
 }
 
-// unexpected is the error of a frame that does not go on with the publish.
-func (a *assembly) unexpected() *mq.Error {
+// unexpectedFrameError is the error of a frame that does not go on with the publish.
+func (a *assembly) unexpectedFrameError() *mq.Error {
 	if a.stage == stageHeader {
 		return mq.Errorf(mq.UnexpectedFrame, "expected content header for class 60, got non content header frame instead")
 	}
@@ -65,15 +65,15 @@ func (s *slot) publish(payload []byte) error {
 	return nil
 }
 
-// contentFrame handles a content header or a piece of body.
-func (s *slot) contentFrame(f wire.Frame) error {
+// handleContentFrame handles a content header or a piece of body.
+func (s *slot) handleContentFrame(f wire.Frame) error {
 	a := &s.content
 	switch {
 	case a.stage == stageNone:
 		s.class, s.method = 0, 0
 		return mq.Errorf(mq.UnexpectedFrame, "expected method frame, got non method frame instead")
 	case a.stage == stageHeader && f.Type == wire.FrameHeader:
-		return s.header(f.Payload)
+		return s.handleHeader(f.Payload)
 	case a.stage == stageBody && f.Type == wire.FrameBody:
 		if uint64(len(f.Payload)) > a.missing {
 			return mq.Errorf(mq.FrameError, "content body frame exceeds remaining content size")
@@ -84,9 +84,9 @@ func (s *slot) contentFrame(f wire.Frame) error {
 		if a.missing > 0 {
 			return nil
 		}
-		return s.published()
+		return s.submitPublish()
 	}
-	return a.unexpected()
+	return a.unexpectedFrameError()
 }
 
 // grow makes room for n more bytes: twice what there is, and once a share of the
@@ -96,16 +96,16 @@ func grow(c mq.Content, n int, missing uint64) mq.Content {
 	if len(c)+n <= cap(c) {
 		return c
 	}
-	room, have := min(max(n, 2*cap(c)-len(c)), int(missing)), uint64(len(c)+n)
-	if missing-uint64(n) <= have*(trustedShare-1) {
-		room = int(missing)
+	extra, have := min(max(n, 2*cap(c)-len(c)), int(missing)), uint64(len(c)+n)
+	if missing-uint64(n) <= have*(fullAllocDivisor-1) {
+		extra = int(missing)
 	}
-	return mq.Joined(len(c)+room, c)
+	return mq.Joined(len(c)+extra, c)
 }
 
-// header handles a content header. Whether the message is well-formed and not
+// handleHeader handles a content header. Whether the message is well-formed and not
 // too large is checked before there is a body, the rest by the broker.
-func (s *slot) header(payload []byte) error {
+func (s *slot) handleHeader(payload []byte) error {
 	class, bodyBytes, properties, err := wire.ParseHeader(payload)
 	if err != nil {
 		return err
@@ -122,9 +122,9 @@ func (s *slot) header(payload []byte) error {
 		return err
 	}
 	properties, fault := s.withReplyTo(properties)
-	expirationMs, bad := frontend.ParseExpiration(expiration)
+	expirationMs, expirationErr := frontend.ParseExpiration(expiration)
 	if fault == nil {
-		fault = bad
+		fault = expirationErr
 	}
 	a.publish = mq.Publish{
 		Mandatory: a.mandatory, Persistent: deliveryMode == 2, Priority: priority, ExpirationMs: expirationMs, Fault: fault,
@@ -133,7 +133,7 @@ func (s *slot) header(payload []byte) error {
 	a.missing = bodyBytes
 	a.stage = stageBody
 	if bodyBytes == 0 {
-		return s.published()
+		return s.submitPublish()
 	}
 	return nil
 }
@@ -141,7 +141,7 @@ func (s *slot) header(payload []byte) error {
 // newContent begins the message in hand, with room for so much of its body.
 func (s *slot) newContent(properties []byte, bodyBytes int) mq.Content {
 	a := &s.content
-	exchange, key := view(a.names[:a.exchange]), view(a.names[a.exchange:])
+	exchange, key := unsafeString(a.names[:a.exchange]), unsafeString(a.names[a.exchange:])
 	bytes := mq.HeadBytes(exchange, key, properties) + bodyBytes
 	if a.pooled = nil; s.ch.tx != nil || bytes > pooledBytes { // a transaction keeps its messages
 		return mq.NewContent(exchange, key, properties, bodyBytes)
@@ -150,63 +150,63 @@ func (s *slot) newContent(properties []byte, bodyBytes int) mq.Content {
 	return mq.ContentIn(a.pooled, exchange, key, properties)
 }
 
-// view is b as a string without a copy; for callees that do not keep it.
-func view(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
+// unsafeString is b as a string without a copy; for callees that do not keep it.
+func unsafeString(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
 
-// published hands a complete message to the broker.
-func (s *slot) published() error {
+// submitPublish hands a complete message to the broker.
+func (s *slot) submitPublish() error {
 	a, ch, c := &s.content, s.ch, s.conn
 	a.stage = stageNone
 	p := &a.publish
-	if !s.away { // else this is not the reader's goroutine
-		c.unanswered = ch.confirms == nil
+	if !s.async { // else this is not the reader's goroutine
+		c.needsQuickAck = ch.confirms == nil
 	}
 	if ch.tx != nil {
 		if err := ch.Stage(c.Context(), p); err != nil {
 			return err
 		}
-		if most := c.Config.TxMessageMax; most > 0 && ch.tx.publishes.Len() >= most {
-			return mq.Errorf(mq.PreconditionFailed, "transaction has reached the maximum of %d uncommitted publishes", most)
+		if limit := c.Config.TxMessageMax; limit > 0 && ch.tx.publishes.Len() >= limit {
+			return mq.Errorf(mq.PreconditionFailed, "transaction has reached the maximum of %d uncommitted publishes", limit)
 		}
 		defer s.releaseReservation()
-		return ch.tx.keep(c.Context(), p, s.beforeWaiting)
+		return ch.tx.addPublish(c.Context(), p, s.flushIfReader)
 	}
 	if ch.confirms != nil {
-		p.Confirm, p.Tag = ch.confirms, ch.confirms.next()
+		p.Confirm, p.Tag = ch.confirms, ch.confirms.nextTag()
 	}
-	if !s.away { // the reader has other channels, whose acks must not wait
-		p.Prompt, p.Waits = true, c.halts
+	if !s.async { // the reader has other channels, whose acks must not wait
+		p.Prompt, p.Waits = true, c.onPublishWait
 	} else if ch.confirms == nil {
 		s.publishing.Store(true)
 	}
 	outcome, err := ch.Publish(c.Context(), p)
 	if outcome == mq.Postponed {
-		return s.publishLater()
+		return s.publishAsync()
 	}
-	return s.handedOver(outcome, err)
+	return s.finishPublish(outcome, err)
 }
 
-// beforeWaiting hands on what the reader has gathered, if this is the reader's goroutine.
-func (s *slot) beforeWaiting() {
-	if !s.away {
-		s.conn.beforeWaiting()
+// flushIfReader hands on what the reader has gathered, if this is the reader's goroutine.
+func (s *slot) flushIfReader() {
+	if !s.async {
+		s.conn.flushPending()
 	}
 }
 
-// publishLater has the broker take the message in hand when it can, while the
+// publishAsync has the broker take the message in hand when it can, while the
 // reader goes on with other channels.
-func (s *slot) publishLater() error {
+func (s *slot) publishAsync() error {
 	s.publishing.Store(s.ch.confirms == nil)
-	return s.unhurried(func(ctx context.Context) error {
+	return s.runAsyncNoTimeout(func(ctx context.Context) error {
 		p := &s.content.publish
 		p.Prompt, p.Waits = false, nil
-		return s.handedOver(s.ch.PublishStaged(ctx, p))
+		return s.finishPublish(s.ch.PublishStaged(ctx, p))
 	})
 }
 
-// handedOver tells the publisher what became of the message in hand, unless the
+// finishPublish tells the publisher what became of the message in hand, unless the
 // broker will.
-func (s *slot) handedOver(outcome mq.Outcome, err error) error {
+func (s *slot) finishPublish(outcome mq.Outcome, err error) error {
 	ch, c, p := s.ch, s.conn, &s.content.publish
 	content, tag, mandatory := p.Content, p.Tag, p.Mandatory
 	if p.Copied {
@@ -222,7 +222,7 @@ func (s *slot) handedOver(outcome mq.Outcome, err error) error {
 		return nil
 	case mq.Unroutable:
 		if mandatory {
-			c.out.giveBack(ch, content, tag) // confirms tag once it is written
+			c.out.queueReturn(ch, content, tag) // confirms tag once it is written
 			return nil
 		}
 		outcome = mq.Confirmed

@@ -27,7 +27,7 @@ func (s *slot) consumeReplies(m *wire.BasicConsume, k *consumer) error {
 	if !m.NoWait {
 		ok = &wire.BasicConsumeOk{ConsumerTag: k.tag}
 	}
-	s.conn.out.start(k, id, ok)
+	s.conn.out.startConsumer(k, id, ok)
 	return nil
 }
 

@@ -20,9 +20,9 @@ func (c *conn) updateSecret(m *wire.ConnectionUpdateSecret) *mq.Error {
 		return err
 	}
 	c.Log.Info("secret updated", "user", c.User(), "reason", m.Reason)
-	c.out.method(0, &wire.ConnectionUpdateSecretOk{})
+	c.out.queueMethod(0, &wire.ConnectionUpdateSecretOk{})
 	for number := range c.slots {
-		c.channelFrame(wire.Frame{Type: frameRecheck, Channel: number})
+		c.dispatchFrame(wire.Frame{Type: frameRecheck, Channel: number})
 	}
 	return nil
 }
@@ -37,7 +37,7 @@ func (s *slot) recheckConsumers() error {
 	if len(consumers) == 0 {
 		return nil
 	}
-	return s.unhurried(func(ctx context.Context) error {
+	return s.runAsyncNoTimeout(func(ctx context.Context) error {
 		for _, k := range consumers {
 			if refusal := s.conn.session.CheckConsumer(k.id); refusal != nil {
 				if err := s.revoke(ctx, k, refusal); err != nil {
@@ -55,14 +55,14 @@ func (s *slot) revoke(ctx context.Context, k *consumer, refusal error) error {
 	c := s.conn
 	e := c.ClientError(refusal, action)
 	c.Log.Warn("cancelling consumer after a secret update", "chan", s.number, "tag", k.tag, "err", e.Error(), "user", c.User(), c.Audit(e, action))
-	ctx, cancel := s.limited(ctx)
+	ctx, cancel := s.withSlowTimeout(ctx)
 	defer cancel()
-	paused := c.session.Pause(ctx, k.id)
+	pauseErr := c.session.Pause(ctx, k.id)
 	c.out.orphanParked(k)
-	returned := s.returnOrphans()
-	if err := errors.Join(paused, c.session.Cancel(ctx, k.id)); err != nil {
+	requeueErr := s.requeueOrphans()
+	if err := errors.Join(pauseErr, c.session.Cancel(ctx, k.id)); err != nil {
 		c.Log.Warn("failed to cancel a consumer after a secret update", "chan", s.number, "err", err)
 	}
 	k.Cancelled(refusal)
-	return returned
+	return requeueErr
 }

@@ -32,8 +32,8 @@ type slot struct {
 
 	ch       *channel  // nil: not open
 	closing  bool      // we sent channel.close and wait for close-ok
-	left     time.Time // when the client closed the channel
-	away     bool      // the baton is not with the reader
+	closedAt time.Time // when the client closed the channel
+	async    bool      // the baton is not with the reader
 	content  assembly
 	reserved frontend.Reservation // for content
 
@@ -46,7 +46,7 @@ type slot struct {
 	// publishing is set while the slot is busy, once it has met a publish without a confirm.
 	publishing atomic.Bool
 	mu         sync.Mutex // guards all below
-	room       sync.Cond  // on mu: the backlog has shrunk
+	notFull    sync.Cond  // on mu: the backlog has shrunk
 	// backlog holds copies of frames, backlogBytes what they count for.
 	backlog      []wire.Frame
 	backlogBytes int
@@ -55,47 +55,47 @@ type slot struct {
 
 func newSlot(c *conn, number uint16) *slot {
 	s := &slot{conn: c, number: number}
-	s.room.L = &s.mu
+	s.notFull.L = &s.mu
 	return s
 }
 
-// channelFrame hands a frame to its channel. Only the reader calls it.
-func (c *conn) channelFrame(f wire.Frame) {
+// dispatchFrame hands a frame to its channel. Only the reader calls it.
+func (c *conn) dispatchFrame(f wire.Frame) {
 	s := c.lastSlot
 	if s == nil || s.number != f.Channel {
-		if s = c.slot(f); s == nil {
+		if s = c.slotForFrame(f); s == nil {
 			return
 		}
 		c.lastSlot = s
 	}
-	if c.gathering != nil && (c.gathering != s || !gathers(f)) {
-		c.settleGathered()
+	if c.batchingSlot != nil && (c.batchingSlot != s || !continuesBatch(f)) {
+		c.flushBatchedSettlements()
 	}
-	if (s.arriving > 0 || f.Type == wire.FrameHeader) && !s.admit(&f) {
+	if (s.arriving > 0 || f.Type == wire.FrameHeader) && !s.admitFrame(&f) {
 		return
 	}
-	if s.busy.Load() && s.putOff(f) {
+	if s.busy.Load() && s.deferFrame(f) {
 		return
 	}
-	s.handle(f)
+	s.handleFrame(f)
 }
 
-// slot returns the slot of a frame's channel, or nil if there is none and the
+// slotForFrame returns the slot of a frame's channel, or nil if there is none and the
 // frame does not open it.
-func (c *conn) slot(f wire.Frame) *slot {
+func (c *conn) slotForFrame(f wire.Frame) *slot {
 	if s := c.slots[f.Channel]; s != nil {
 		return s
 	}
-	if !opens(f) {
+	if !isChannelOpen(f) {
 		var class, method uint16 // of content there is no offending method
 		if f.Type == wire.FrameMethod {
 			class, method, _ = wire.MethodID(f.Payload)
 		}
-		c.fail(notOpen(f), class, method)
+		c.fail(notOpenError(f), class, method)
 		return nil
 	}
 	if len(c.slots) >= c.slotsMax {
-		c.dropSlots()
+		c.dropClosedSlots()
 	}
 	s := newSlot(c, f.Channel)
 	c.slots[f.Channel] = s
@@ -105,63 +105,63 @@ func (c *conn) slot(f wire.Frame) *slot {
 // slotsKept is how many slots a connection keeps whether or not they have channels.
 const slotsKept = 64
 
-// dropSlots forgets the slots of channels that closed a while ago: a client may
+// dropClosedSlots forgets the slots of channels that closed a while ago: a client may
 // use each number once.
-func (c *conn) dropSlots() {
+func (c *conn) dropClosedSlots() {
 	for number, s := range c.slots {
-		if !s.busy.Load() && s.ch == nil && !s.closing && s != c.lastSlot && time.Since(s.left) >= leftGrace {
+		if !s.busy.Load() && s.ch == nil && !s.closing && s != c.lastSlot && time.Since(s.closedAt) >= closeGrace {
 			delete(c.slots, number)
 		}
 	}
 	c.slotsMax = max(slotsKept, 2*len(c.slots))
 }
 
-// leftGrace is how long after its channel.close a client may send on a channel
+// closeGrace is how long after its channel.close a client may send on a channel
 // without harm: its threads need not know of each other.
-const leftGrace = 200 * time.Millisecond
+const closeGrace = 200 * time.Millisecond
 
-// unopened is the error of a frame for a channel that is not open, nil if it
+// rejectUnlessJustClosed is the error of a frame for a channel that is not open, nil if it
 // was on its way when the client closed the channel. RabbitMQ too ignores such
 // frames for a moment, until the channel's process has gone.
-func (s *slot) unopened(f wire.Frame) error {
-	if !s.left.IsZero() && time.Since(s.left) < leftGrace {
+func (s *slot) rejectUnlessJustClosed(f wire.Frame) error {
+	if !s.closedAt.IsZero() && time.Since(s.closedAt) < closeGrace {
 		return nil
 	}
-	return notOpen(f)
+	return notOpenError(f)
 }
 
-// opens reports whether a frame is channel.open.
-func opens(f wire.Frame) bool {
+// isChannelOpen reports whether a frame is channel.open.
+func isChannelOpen(f wire.Frame) bool {
 	class, method, ok := wire.MethodID(f.Payload)
 	return ok && f.Type == wire.FrameMethod && class == classChannel && method == methodOpen
 }
 
-// notOpen is the error of a frame for a channel that is not open and that does
+// notOpenError is the error of a frame for a channel that is not open and that does
 // not open it.
-func notOpen(f wire.Frame) *mq.Error {
+func notOpenError(f wire.Frame) *mq.Error {
 	if f.Type != wire.FrameMethod {
 		return mq.Errorf(mq.UnexpectedFrame, "expected method frame, got non method frame instead")
 	}
 	return mq.Errorf(mq.ChannelError, "expected 'channel.open'")
 }
 
-// full reports whether the backlog has no room. mu is held.
-func (s *slot) full() bool {
+// backlogFull reports whether the backlog has no room. mu is held.
+func (s *slot) backlogFull() bool {
 	return s.busy.Load() && (s.backlogBytes >= backlogBytesMax || len(s.backlog) >= backlogFramesMax)
 }
 
-// putOff copies a frame into the backlog, waiting for room. False means that
+// deferFrame copies a frame into the backlog, waiting for room. False means that
 // the baton has come back.
-func (s *slot) putOff(f wire.Frame) bool {
+func (s *slot) deferFrame(f wire.Frame) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.full() {
+	if s.backlogFull() {
 		s.mu.Unlock()
-		s.conn.beforeWaiting()
+		s.conn.flushPending()
 		s.mu.Lock()
 	}
-	for s.full() {
-		s.room.Wait()
+	for s.backlogFull() {
+		s.notFull.Wait()
 	}
 	if !s.busy.Load() {
 		return false
@@ -172,64 +172,64 @@ func (s *slot) putOff(f wire.Frame) bool {
 	return true
 }
 
-// slowly runs f where it may wait for the broker, with SlowTimeout to do it.
+// runAsync runs f where it may wait for the broker, with SlowTimeout to do it.
 // From the reader that is a new goroutine, which takes the baton with it.
-func (s *slot) slowly(f func(ctx context.Context) error) error {
-	return s.unhurried(func(ctx context.Context) error {
-		ctx, cancel := s.limited(ctx)
+func (s *slot) runAsync(f func(ctx context.Context) error) error {
+	return s.runAsyncNoTimeout(func(ctx context.Context) error {
+		ctx, cancel := s.withSlowTimeout(ctx)
 		defer cancel()
 		return f(ctx)
 	})
 }
 
-// unhurried is slowly with all the time that the connection lasts.
-func (s *slot) unhurried(f func(ctx context.Context) error) error {
-	if s.away {
+// runAsyncNoTimeout is slowly with all the time that the connection lasts.
+func (s *slot) runAsyncNoTimeout(f func(ctx context.Context) error) error {
+	if s.async {
 		return f(s.conn.Context())
 	}
-	s.conn.settleGathered() // while they are the reader's
-	s.away = true
+	s.conn.flushBatchedSettlements() // while they are the reader's
+	s.async = true
 	s.busy.Store(true)
-	s.conn.slow.Go(func() {
-		handed := false
+	s.conn.asyncMethods.Go(func() {
+		released := false
 		defer func() {
-			if !handed { // a panic, which ends the connection
-				s.handBack(true)
+			if !released { // a panic, which ends the connection
+				s.releaseOwnership(true)
 			}
 		}()
 		defer s.conn.Recover("slow method")
 		if err := f(s.conn.Context()); err != nil {
 			s.fail(err)
 		}
-		s.workOff()
-		handed = true
+		s.drainBacklog()
+		released = true
 	})
 	return nil
 }
 
-// limited is ctx for the next SlowTimeout.
-func (s *slot) limited(ctx context.Context) (context.Context, context.CancelFunc) {
+// withSlowTimeout is ctx for the next SlowTimeout.
+func (s *slot) withSlowTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(ctx, s.conn.Config.SlowTimeout)
 }
 
-// workOff handles the backlog until it is empty, and then hands the baton back.
-func (s *slot) workOff() {
+// drainBacklog handles the backlog until it is empty, and then hands the baton back.
+func (s *slot) drainBacklog() {
 	for {
-		f, ok := s.nextPutOff()
+		f, ok := s.popBacklog()
 		if !ok {
 			// What these frames published must not wait for the reader's next pause.
 			s.conn.session.Flush()
-			if s.handBack(false) {
+			if s.releaseOwnership(false) {
 				return
 			}
 			continue
 		}
-		s.conn.out.waitRoom()
-		s.handle(f)
+		s.conn.out.waitNotFull()
+		s.handleFrame(f)
 	}
 }
 
-func (s *slot) nextPutOff() (wire.Frame, bool) {
+func (s *slot) popBacklog() (wire.Frame, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.backlog) == 0 {
@@ -239,33 +239,33 @@ func (s *slot) nextPutOff() (wire.Frame, bool) {
 	s.backlog[0] = wire.Frame{}
 	s.backlog = s.backlog[1:]
 	s.backlogBytes -= len(f.Payload)
-	s.room.Signal()
+	s.notFull.Signal()
 	return f, true
 }
 
-// handBack returns the baton to the reader, unless there is a backlog and
+// releaseOwnership returns the baton to the reader, unless there is a backlog and
 // anyway is not set. It reports whether the reader has it.
-func (s *slot) handBack(anyway bool) bool {
+func (s *slot) releaseOwnership(force bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.backlog) > 0 && !anyway {
+	if len(s.backlog) > 0 && !force {
 		return false
 	}
 	s.backlog, s.backlogBytes = nil, 0
-	s.away = false
+	s.async = false
 	s.publishing.Store(false)
 	s.busy.Store(false)
-	s.room.Broadcast()
+	s.notFull.Broadcast()
 	return true
 }
 
-// handle runs one frame with the baton in hand.
-func (s *slot) handle(f wire.Frame) {
+// handleFrame runs one frame with the baton in hand.
+func (s *slot) handleFrame(f wire.Frame) {
 	if s.conn.Context().Err() != nil {
 		s.abandon(f)
 		return
 	}
-	if err := s.frame(f); err != nil {
+	if err := s.processFrame(f); err != nil {
 		s.fail(err)
 	}
 }
@@ -277,12 +277,12 @@ func (s *slot) abandon(f wire.Frame) {
 	}
 }
 
-// frame runs one frame.
-func (s *slot) frame(f wire.Frame) error {
+// processFrame runs one frame.
+func (s *slot) processFrame(f wire.Frame) error {
 	s.takeReservation(f)
 	if s.closing {
 		s.releaseReservation()
-		return s.closingFrame(f)
+		return s.handleFrameWhileClosing(f)
 	}
 	if f.Type != wire.FrameMethod {
 		if f.Type == frameRecheck {
@@ -291,36 +291,36 @@ func (s *slot) frame(f wire.Frame) error {
 		if s.ch == nil {
 			s.class, s.method = 0, 0
 			s.releaseReservation()
-			return s.unopened(f)
+			return s.rejectUnlessJustClosed(f)
 		}
-		return s.contentFrame(f)
+		return s.handleContentFrame(f)
 	}
 	class, method, ok := wire.MethodID(f.Payload)
 	if s.content.stage != stageNone { // the publish in hand is the offender
-		return s.content.unexpected()
+		return s.content.unexpectedFrameError()
 	}
 	s.class, s.method = class, method
-	if s.ch == nil && !opens(f) {
-		return s.unopened(f)
+	if s.ch == nil && !isChannelOpen(f) {
+		return s.rejectUnlessJustClosed(f)
 	}
 	if ok && class == classBasic {
 		switch method {
 		case methodPublish:
 			return s.publish(f.Payload)
 		case methodAck, methodNack, methodReject:
-			return s.settlement(method, f.Payload)
+			return s.handleSettlement(method, f.Payload)
 		}
 	}
 	m, err := wire.ParseMethod(f.Payload)
 	if err != nil {
 		return err
 	}
-	return s.run(m)
+	return s.handleMethod(m)
 }
 
-// closingFrame ignores what was under way when we closed the channel, until
+// handleFrameWhileClosing ignores what was under way when we closed the channel, until
 // the client has seen that (§1.5.2.5). A crossing close gets its answer.
-func (s *slot) closingFrame(f wire.Frame) error {
+func (s *slot) handleFrameWhileClosing(f wire.Frame) error {
 	class, method, _ := wire.MethodID(f.Payload)
 	if f.Type != wire.FrameMethod || class != classChannel {
 		return nil
@@ -329,7 +329,7 @@ func (s *slot) closingFrame(f wire.Frame) error {
 	case methodChannelCloseOk:
 		s.closing = false
 	case methodClose:
-		s.conn.out.method(s.number, &wire.ChannelCloseOk{})
+		s.conn.out.queueMethod(s.number, &wire.ChannelCloseOk{})
 	}
 	return nil
 }
@@ -354,11 +354,11 @@ func (s *slot) fail(err error) {
 		s.content = assembly{}
 	}
 	s.releaseReservation()
-	s.settleBeforeLeaving()
+	s.flushBeforeClose()
 	s.closing = true
 	m := &wire.ChannelClose{ReplyCode: e.Code, ReplyText: e.Error(), ClassID: s.class, MethodID: s.method}
 	if !slices.ContainsFunc(c.out.allConsumers(ch), func(k *consumer) bool { return k.noAck }) {
-		c.out.closing(ch, m) // at once: no delivery has to go before it
+		c.out.closeChannel(ch, m) // at once: no delivery has to go before it
 	}
-	s.leave(ch, e.Code, func() { c.out.closing(ch, m) })
+	s.releaseChannel(ch, e.Code, func() { c.out.closeChannel(ch, m) })
 }

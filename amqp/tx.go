@@ -15,7 +15,7 @@ type tx struct {
 	publishes *frontend.Transaction
 	bytes     int
 	settles   []mq.Settlement
-	shown     *uncommitted // of its channel
+	counts    *uncommitted // of its channel
 }
 
 // uncommitted is how many messages a transaction has published and settled, for operators.
@@ -24,9 +24,9 @@ type uncommitted struct{ publishes, settlements atomic.Int64 }
 // reset begins the next transaction.
 func (t *tx) reset() {
 	t.publishes.Discard()
-	*t = tx{shown: t.shown, publishes: t.publishes}
-	t.shown.publishes.Store(0)
-	t.shown.settlements.Store(0)
+	*t = tx{counts: t.counts, publishes: t.publishes}
+	t.counts.publishes.Store(0)
+	t.counts.settlements.Store(0)
 }
 
 var errNotTransactional = mq.Errorf(mq.PreconditionFailed, "channel is not transactional")
@@ -39,15 +39,15 @@ func (s *slot) txSelect() error {
 		if err := s.flushSettlements(); err != nil {
 			return err
 		}
-		s.ch.tx = &tx{shown: &s.ch.uncommitted, publishes: s.ch.NewTransaction()}
+		s.ch.tx = &tx{counts: &s.ch.uncommitted, publishes: s.ch.NewTransaction()}
 		s.ch.transactional.Store(true)
 	}
 	s.reply(&wire.TxSelectOk{})
 	return nil
 }
 
-// keep puts a publish off until the commit.
-func (t *tx) keep(ctx context.Context, p *mq.Publish, beforeWait func()) error {
+// addPublish puts a publish off until the commit.
+func (t *tx) addPublish(ctx context.Context, p *mq.Publish, beforeWait func()) error {
 	bytes := len(p.Content) + itemBytes
 	if t.bytes+bytes > frontend.TxBytesMax {
 		return mq.Errorf(mq.PreconditionFailed, "transaction is larger than %d bytes", frontend.TxBytesMax)
@@ -56,23 +56,23 @@ func (t *tx) keep(ctx context.Context, p *mq.Publish, beforeWait func()) error {
 		return err
 	}
 	t.bytes += bytes
-	t.shown.publishes.Add(1)
+	t.counts.publishes.Add(1)
 	*p = mq.Publish{}
 	return nil
 }
 
-// settle puts a settlement off until the commit.
-func (t *tx) settle(out *outbox, ch *channel, v mq.Verdict, tag uint64, multiple bool) error {
+// addSettlement puts a settlement off until the commit.
+func (t *tx) addSettlement(out *writeQueue, ch *channel, v mq.Verdict, tag uint64, multiple bool) error {
 	if n := len(t.settles); n == 0 || t.settles[n-1].Verdict != v {
 		t.settles = append(t.settles, mq.Settlement{Verdict: v})
 	}
 	last := &t.settles[len(t.settles)-1]
 	var ok bool
 	before := len(last.Held)
-	if last.Held, ok = out.settling(ch, tag, multiple, last.Held); !ok {
-		return unknownTag(tag)
+	if last.Held, ok = out.markSettled(ch, tag, multiple, last.Held); !ok {
+		return unknownTagError(tag)
 	}
-	t.shown.settlements.Add(int64(len(last.Held) - before))
+	t.counts.settlements.Add(int64(len(last.Held) - before))
 	return nil
 }
 
@@ -84,7 +84,7 @@ func (s *slot) txCommit() error {
 	if t == nil {
 		return errNotTransactional
 	}
-	return s.unhurried(func(ctx context.Context) error {
+	return s.runAsyncNoTimeout(func(ctx context.Context) error {
 		err := s.commitPublishes(ctx, t.publishes)
 		if err == nil {
 			err = s.commitSettlements(ctx, t.settles)
@@ -93,7 +93,7 @@ func (s *slot) txCommit() error {
 		if err != nil {
 			return err
 		}
-		if err := s.returnOrphans(); err != nil {
+		if err := s.requeueOrphans(); err != nil {
 			return err
 		}
 		s.reply(&wire.TxCommitOk{})
@@ -106,16 +106,16 @@ func (s *slot) commitPublishes(ctx context.Context, publishes *frontend.Transact
 	if publishes.Len() == 0 {
 		return nil
 	}
-	w := newTally()
+	w := newOutcomeWaiter()
 	err := publishes.Commit(ctx, func(p *mq.Publish) error {
 		p.Confirm = w
-		w.left.Add(1)
+		w.pending.Add(1)
 		outcome, err := s.ch.PublishStaged(ctx, p)
 		if err != nil {
 			return err
 		}
 		if outcome == mq.Unroutable && p.Mandatory {
-			s.conn.out.giveBack(s.ch, p.Content, 0)
+			s.conn.out.queueReturn(s.ch, p.Content, 0)
 		}
 		if outcome != mq.Pending {
 			w.Confirm(0, outcome)
@@ -125,35 +125,35 @@ func (s *slot) commitPublishes(ctx context.Context, publishes *frontend.Transact
 	if err != nil {
 		return err
 	}
-	return s.awaitTally(ctx, w)
+	return s.awaitOutcomes(ctx, w)
 }
 
 func (s *slot) commitSettlements(ctx context.Context, settles []mq.Settlement) error {
 	if len(settles) == 0 {
 		return nil
 	}
-	w, settled := newTally(), 0
+	w, settled := newOutcomeWaiter(), 0
 	for _, settle := range settles {
 		if len(settle.Held) == 0 {
 			continue
 		}
 		s.ch.CountSettled(settle.Verdict, len(settle.Held))
 		settle.Confirm = w
-		w.left.Add(1)
+		w.pending.Add(1)
 		if err := s.conn.session.Settle(ctx, settle); err != nil {
 			return err
 		}
 		settled += len(settle.Held)
 	}
-	s.conn.out.settled(s.ch, settled) // the broker has them
-	return s.awaitTally(ctx, w)
+	s.conn.out.removeSettled(s.ch, settled) // the broker has them
+	return s.awaitOutcomes(ctx, w)
 }
 
-// awaitTally sends the session's batch and waits for all outcomes.
-func (s *slot) awaitTally(ctx context.Context, w *tally) error {
+// awaitOutcomes sends the session's batch and waits for all outcomes.
+func (s *slot) awaitOutcomes(ctx context.Context, w *outcomeWaiter) error {
 	s.conn.session.Flush()
 	w.Confirm(0, mq.Confirmed) // the tally's own
-	ctx, cancel := s.limited(ctx)
+	ctx, cancel := s.withSlowTimeout(ctx)
 	defer cancel()
 	select {
 	case <-w.done:
@@ -171,31 +171,31 @@ func (s *slot) txRollback() error {
 		return errNotTransactional
 	}
 	s.ch.tx.reset()
-	s.conn.out.unsettle(s.ch) // they are not delivered again
+	s.conn.out.unmarkSettled(s.ch) // they are not delivered again
 	s.reply(&wire.TxRollbackOk{})
 	return nil
 }
 
-// tally waits for a number of outcomes. It starts with one of its own, so that
+// outcomeWaiter waits for a number of outcomes. It starts with one of its own, so that
 // it cannot be done before all are under way.
-type tally struct {
-	left     atomic.Int64
+type outcomeWaiter struct {
+	pending  atomic.Int64
 	rejected atomic.Bool
 	done     chan struct{} // closed when left is 0
 }
 
-func newTally() *tally {
-	w := &tally{done: make(chan struct{})}
-	w.left.Store(1)
+func newOutcomeWaiter() *outcomeWaiter {
+	w := &outcomeWaiter{done: make(chan struct{})}
+	w.pending.Store(1)
 	return w
 }
 
 // Confirm implements mq.Confirmer.
-func (w *tally) Confirm(_ uint64, o mq.Outcome) {
+func (w *outcomeWaiter) Confirm(_ uint64, o mq.Outcome) {
 	if o.Nacked() {
 		w.rejected.Store(true)
 	}
-	if w.left.Add(-1) == 0 {
+	if w.pending.Add(-1) == 0 {
 		close(w.done)
 	}
 }

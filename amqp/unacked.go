@@ -10,22 +10,22 @@ import (
 // unackedKept is for how many entries an empty unacked keeps room.
 const unackedKept = 1024
 
-// unacked holds what a channel's client has been given and not settled, by
+// unackedSet holds what a channel's client has been given and not settled, by
 // delivery tag. Tags only grow, and most settlements take the oldest, so it is
 // a slice in tag order that is eaten from the front. Guarded by outbox.mu.
-type unacked struct {
+type unackedSet struct {
 	entries []unackedEntry // [head:] in use
 	head    int
-	gone    int // entries in [head:] that were settled out of order
+	removed int // entries in [head:] that were settled out of order
 	// counted is how many entries that are not gone came from consumers; the
 	// channel-wide prefetch limit is about these.
 	counted int
 	// byConsumer divides counted among the consumers. It is nil until holds is called.
 	byConsumer map[mq.ConsumerID]int
-	taken      []uint64 // tags marked by take, until sweep or untake
-	// takenBelow is a tag before which no entry is live. A transaction leaves its settlements
+	marked     []uint64 // tags marked by take, until sweep or untake
+	// markedBelow is a tag before which no entry is live. A transaction leaves its settlements
 	// marked, and the next one with multiple must not pass them again.
-	takenBelow uint64
+	markedBelow uint64
 	// recalled is the highest tag that the broker took back. What is not
 	// outstanding up to it may be such a one, and to settle it is no error.
 	recalled uint64
@@ -41,12 +41,12 @@ type unackedEntry struct {
 type unackedState uint8
 
 const (
-	stateLive  unackedState = iota
-	stateTaken              // settled by the client; the broker does not know yet
-	stateGone
+	stateLive   unackedState = iota
+	stateMarked              // settled by the client; the broker does not know yet
+	stateRemoved
 )
 
-func (u *unacked) push(tag uint64, h mq.Held, counted bool) {
+func (u *unackedSet) push(tag uint64, h mq.Held, counted bool) {
 	if u.head > 64 && u.head > len(u.entries)/2 {
 		u.entries = append(u.entries[:0], u.entries[u.head:]...)
 		u.head = 0
@@ -57,7 +57,7 @@ func (u *unacked) push(tag uint64, h mq.Held, counted bool) {
 	}
 }
 
-func (u *unacked) count(c mq.ConsumerID, n int) {
+func (u *unackedSet) count(c mq.ConsumerID, n int) {
 	u.counted += n
 	if u.byConsumer == nil {
 		return
@@ -69,7 +69,7 @@ func (u *unacked) count(c mq.ConsumerID, n int) {
 
 // find returns the index of tag. Tags are consecutive unless deliveries
 // without ack lie between, so the first guess is nearly always right.
-func (u *unacked) find(tag uint64) (int, bool) {
+func (u *unackedSet) find(tag uint64) (int, bool) {
 	if u.head == len(u.entries) || tag < u.entries[u.head].tag {
 		return 0, false
 	}
@@ -80,16 +80,16 @@ func (u *unacked) find(tag uint64) (int, bool) {
 	return at, at < len(u.entries) && u.entries[at].tag == tag
 }
 
-// take marks what a settlement names (tag 0 with multiple: everything) and
+// mark marks what a settlement names (tag 0 with multiple: everything) and
 // appends it to dst. False means that tag is not outstanding.
-func (u *unacked) take(tag uint64, multiple bool, dst []mq.Held) ([]mq.Held, bool) {
+func (u *unackedSet) mark(tag uint64, multiple bool, dst []mq.Held) ([]mq.Held, bool) {
 	first, last := u.head, len(u.entries)-1
 	if tag != 0 || !multiple {
 		at, ok := u.find(tag)
 		switch {
 		case ok && u.entries[at].state == stateLive:
 			last = at
-		case tag == 0 || tag > u.recalled || ok && u.entries[at].state == stateTaken:
+		case tag == 0 || tag > u.recalled || ok && u.entries[at].state == stateMarked:
 			return dst, false
 		default: // all before it, with multiple
 			last = at - 1
@@ -99,67 +99,67 @@ func (u *unacked) take(tag uint64, multiple bool, dst []mq.Held) ([]mq.Held, boo
 		}
 	}
 	if multiple && first <= last {
-		if u.takenBelow > u.entries[first].tag {
-			first, _ = u.find(u.takenBelow)
+		if u.markedBelow > u.entries[first].tag {
+			first, _ = u.find(u.markedBelow)
 		}
-		u.takenBelow = max(u.takenBelow, u.entries[last].tag+1)
+		u.markedBelow = max(u.markedBelow, u.entries[last].tag+1)
 	}
 	for i := first; i <= last; i++ {
 		if e := &u.entries[i]; e.state == stateLive {
-			e.state = stateTaken
-			u.taken = append(u.taken, e.tag)
+			e.state = stateMarked
+			u.marked = append(u.marked, e.tag)
 			dst = append(dst, e.held)
 		}
 	}
 	return dst, true
 }
 
-// sweep forgets the n that were taken last: the broker has them.
-func (u *unacked) sweep(n int) {
-	from := max(len(u.taken)-n, 0)
-	for _, tag := range u.taken[from:] {
+// removeMarked forgets the n that were taken last: the broker has them.
+func (u *unackedSet) removeMarked(n int) {
+	from := max(len(u.marked)-n, 0)
+	for _, tag := range u.marked[from:] {
 		at, ok := u.find(tag)
 		if !ok {
 			continue
 		}
-		u.forget(at)
+		u.removeAt(at)
 	}
-	u.taken = u.taken[:from]
-	u.tidy()
+	u.marked = u.marked[:from]
+	u.compact()
 }
 
-// forget marks one entry as gone.
-func (u *unacked) forget(at int) {
+// removeAt marks one entry as gone.
+func (u *unackedSet) removeAt(at int) {
 	e := &u.entries[at]
-	e.state = stateGone
-	u.gone++
+	e.state = stateRemoved
+	u.removed++
 	if e.counted {
 		u.count(e.held.Consumer, -1)
 	}
-	for u.head < len(u.entries) && u.entries[u.head].state == stateGone {
+	for u.head < len(u.entries) && u.entries[u.head].state == stateRemoved {
 		u.head++
-		u.gone--
+		u.removed--
 	}
 }
 
-// tidy gives room back.
-func (u *unacked) tidy() {
+// compact gives room back.
+func (u *unackedSet) compact() {
 	if u.head == len(u.entries) {
 		u.entries, u.head = u.entries[:0], 0
 		if cap(u.entries) > unackedKept {
-			u.entries, u.taken = nil, nil
+			u.entries, u.marked = nil, nil
 		}
 		return
 	}
-	if u.gone > 64 && u.gone > (len(u.entries)-u.head)/2 {
-		live := slices.DeleteFunc(u.entries[u.head:], func(e unackedEntry) bool { return e.state == stateGone })
-		u.entries, u.gone = u.entries[:u.head+len(live)], 0
+	if u.removed > 64 && u.removed > (len(u.entries)-u.head)/2 {
+		live := slices.DeleteFunc(u.entries[u.head:], func(e unackedEntry) bool { return e.state == stateRemoved })
+		u.entries, u.removed = u.entries[:u.head+len(live)], 0
 	}
 }
 
 // recall forgets what a consumer has of seqs, which are sorted, unless its
 // client has settled it: the broker took it back. It returns those tags.
-func (u *unacked) recall(c mq.ConsumerID, seqs []mq.Seq) (tags []uint64) {
+func (u *unackedSet) recall(c mq.ConsumerID, seqs []mq.Seq) (tags []uint64) {
 	for at := u.head; at < len(u.entries) && len(tags) < len(seqs); at++ {
 		e := &u.entries[at]
 		if e.state != stateLive || e.held.Consumer != c {
@@ -168,29 +168,29 @@ func (u *unacked) recall(c mq.ConsumerID, seqs []mq.Seq) (tags []uint64) {
 		if _, found := slices.BinarySearch(seqs, e.held.Seq); found {
 			u.recalled = max(u.recalled, e.tag)
 			tags = append(tags, e.tag)
-			u.forget(at)
+			u.removeAt(at)
 		}
 	}
-	u.tidy()
+	u.compact()
 	return tags
 }
 
-// untake makes what was taken outstanding again (tx.rollback).
-func (u *unacked) untake() {
-	for _, tag := range u.taken {
+// unmark makes what was taken outstanding again (tx.rollback).
+func (u *unackedSet) unmark() {
+	for _, tag := range u.marked {
 		if at, ok := u.find(tag); ok {
 			u.entries[at].state = stateLive
 		}
 	}
-	u.taken, u.takenBelow = u.taken[:0], 0
+	u.marked, u.markedBelow = u.marked[:0], 0
 }
 
-// holds is how many of what is counted a consumer has.
-func (u *unacked) holds(c mq.ConsumerID) int {
+// countFor is how many of what is counted a consumer has.
+func (u *unackedSet) countFor(c mq.ConsumerID) int {
 	if u.byConsumer == nil {
 		u.byConsumer = map[mq.ConsumerID]int{}
 		for _, e := range u.entries[u.head:] {
-			if e.counted && e.state != stateGone {
+			if e.counted && e.state != stateRemoved {
 				u.byConsumer[e.held.Consumer]++
 			}
 		}
@@ -199,15 +199,15 @@ func (u *unacked) holds(c mq.ConsumerID) int {
 }
 
 // drain empties u and returns all that was in it, taken or not, oldest first.
-func (u *unacked) drain() []mq.Held {
+func (u *unackedSet) drain() []mq.Held {
 	var held []mq.Held
 	for _, e := range u.entries[u.head:] {
-		if e.state != stateGone {
+		if e.state != stateRemoved {
 			held = append(held, e.held)
 		}
 	}
-	*u = unacked{}
+	*u = unackedSet{}
 	return held
 }
 
-func (u *unacked) empty() bool { return u.head == len(u.entries) }
+func (u *unackedSet) empty() bool { return u.head == len(u.entries) }

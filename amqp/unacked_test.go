@@ -14,7 +14,7 @@ import (
 func TestUnackedBehavesLikeAMap(t *testing.T) {
 	for seed := range uint64(50) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
-		var u unacked
+		var u unackedSet
 		live, taken := map[uint64]mq.Held{}, map[uint64]mq.Held{}
 		tag, recalled := uint64(0), uint64(0)
 		for range 2000 {
@@ -26,7 +26,7 @@ func TestUnackedBehavesLikeAMap(t *testing.T) {
 				u.push(tag, h, tag%2 == 0)
 			case 2:
 				at, multiple := rnd.Uint64N(tag+2), rnd.IntN(20) == 0
-				got, ok := u.take(at, multiple, nil)
+				got, ok := u.mark(at, multiple, nil)
 				_, want := live[at]
 				if _, is := taken[at]; at == 0 && multiple || at > 0 && at <= recalled && !is {
 					want = true
@@ -50,13 +50,13 @@ func TestUnackedBehavesLikeAMap(t *testing.T) {
 					}
 				}
 			case 3:
-				u.sweep(len(taken))
+				u.removeMarked(len(taken))
 				clear(taken)
 			case 5:
 				recalled = max(recalled, recallSome(rnd, &u, live, tag))
 			case 4:
 				if rnd.IntN(4) == 0 {
-					u.untake()
+					u.unmark()
 					for k, h := range taken {
 						live[k] = h
 					}
@@ -70,7 +70,7 @@ func TestUnackedBehavesLikeAMap(t *testing.T) {
 			for k := range taken {
 				counted += int(1 - k%2)
 			}
-			if u.counted != counted || u.holds(0)+u.holds(1)+u.holds(2) != counted || u.empty() != (len(live)+len(taken) == 0) {
+			if u.counted != counted || u.countFor(0)+u.countFor(1)+u.countFor(2) != counted || u.empty() != (len(live)+len(taken) == 0) {
 				t.Fatalf("seed %d: counted %d want %d, empty %v", seed, u.counted, counted, u.empty())
 			}
 		}
@@ -82,7 +82,7 @@ func TestUnackedBehavesLikeAMap(t *testing.T) {
 }
 
 // recallSome takes some of what is live back, and returns the highest such tag.
-func recallSome(rnd *rand.Rand, u *unacked, live map[uint64]mq.Held, last uint64) (highest uint64) {
+func recallSome(rnd *rand.Rand, u *unackedSet, live map[uint64]mq.Held, last uint64) (highest uint64) {
 	if rnd.IntN(10) > 0 {
 		return 0 // not often
 	}
@@ -101,16 +101,16 @@ func recallSome(rnd *rand.Rand, u *unacked, live map[uint64]mq.Held, last uint64
 
 // One delivery that is never settled does not keep the others in memory.
 func TestUnackedForgetsWhatLiesBehindAnOldTag(t *testing.T) {
-	var u unacked
+	var u unackedSet
 	for tag := uint64(1); tag <= 200_000; tag++ {
 		u.push(tag, mq.Held{}, true)
 		if tag == 1 {
 			continue
 		}
-		if _, ok := u.take(tag, false, nil); !ok {
+		if _, ok := u.mark(tag, false, nil); !ok {
 			t.Fatalf("tag %d is gone", tag)
 		}
-		u.sweep(1)
+		u.removeMarked(1)
 	}
 	if cap(u.entries) > 4096 || u.counted != 1 {
 		t.Errorf("room for %d, counted %d", cap(u.entries), u.counted)
@@ -118,19 +118,19 @@ func TestUnackedForgetsWhatLiesBehindAnOldTag(t *testing.T) {
 }
 
 func TestSettlementsDoNotSlowWithOtherDeliveries(t *testing.T) {
-	ack := func(u *unacked, tag uint64) {
-		u.take(tag, false, nil)
-		u.sweep(1)
+	ack := func(u *unackedSet, tag uint64) {
+		u.mark(tag, false, nil)
+		u.removeMarked(1)
 	}
-	for name, settle := range map[string]func(u *unacked, i, n uint64){
-		"in reverse":                func(u *unacked, i, n uint64) { ack(u, n+1-i) },
-		"multiple in a transaction": func(u *unacked, i, _ uint64) { u.take(i, true, nil) },
-		"under a channel's limit":   func(u *unacked, i, _ uint64) { ack(u, i); u.holds(1) },
-		"recalled":                  func(u *unacked, i, _ uint64) { u.recall(1, []mq.Seq{mq.Seq(i)}) },
+	for name, settle := range map[string]func(u *unackedSet, i, n uint64){
+		"in reverse":                func(u *unackedSet, i, n uint64) { ack(u, n+1-i) },
+		"multiple in a transaction": func(u *unackedSet, i, _ uint64) { u.mark(i, true, nil) },
+		"under a channel's limit":   func(u *unackedSet, i, _ uint64) { ack(u, i); u.countFor(1) },
+		"recalled":                  func(u *unackedSet, i, _ uint64) { u.recall(1, []mq.Seq{mq.Seq(i)}) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			costtest.Linear(t, 32_000, func(n int) func() {
-				var u unacked
+				var u unackedSet
 				for tag := range uint64(n) {
 					u.push(tag+1, mq.Held{Consumer: 1, Seq: mq.Seq(tag + 1)}, true)
 				}

@@ -19,50 +19,50 @@ const (
 
 // writer owns a connection's output. It runs on its own goroutine.
 type writer struct {
-	out      *outbox
+	out      *writeQueue
 	conn     *frontend.Conn
 	buffers  *sync.Pool
 	session  frontend.Session
 	frameMax uint32
-	extended bool            // the client is a link
+	isLink   bool            // the client is a link
 	tick     <-chan struct{} // a heartbeat is due if all was silent since the last one; nil: there are none
 
-	pooled *[]byte // where buf came from
-	buf    []byte
-	spoke  bool  // something else was written since the last beat
-	plain  int64 // bytes of this batch that no link credit bounds
-	// loose are confirms that had something decided beyond a gap.
-	loose []*confirms
-	// owed are consumers whose deliveries were encoded and not reported yet.
-	owed []*consumer
+	pooled         *[]byte // where buf came from
+	buf            []byte
+	wroteSinceTick bool  // something else was written since the last beat
+	uncredited     int64 // bytes of this batch that no link credit bounds
+	// outOfOrder are confirms that had something decided beyond a gap.
+	outOfOrder []*confirms
+	// pendingCredit are consumers whose deliveries were encoded and not reported yet.
+	pendingCredit []*consumer
 }
 
 func newWriter(c *conn) *writer {
-	return &writer{out: c.out, conn: c.Conn, buffers: &c.protocol.buffers, session: c.session, frameMax: c.frameMax, extended: c.extended()}
+	return &writer{out: c.out, conn: c.Conn, buffers: &c.protocol.buffers, session: c.session, frameMax: c.frameMax, isLink: c.isLink()}
 }
 
 // run writes until the outbox is over, or the socket fails: then it answers false.
 func (w *writer) run() bool {
-	defer w.release()
-	defer w.out.kill() // whoever waits for room need not
+	defer w.releaseBuffer()
+	defer w.out.abort() // whoever waits for room need not
 	var batch []item
 	for {
-		var parked, over bool
-		batch, parked, over = w.out.take(batch, len(w.buf) == 0 && len(w.loose) == 0 && len(w.owed) == 0 && w.plain == 0 && !w.conn.Spooled())
+		var parked, finished bool
+		batch, parked, finished = w.out.takeBatch(batch, len(w.buf) == 0 && len(w.outOfOrder) == 0 && len(w.pendingCredit) == 0 && w.uncredited == 0 && !w.conn.Spooled())
 		switch {
 		case len(batch) > 0:
 			if !w.encode(batch) {
 				return false
 			}
 		case parked:
-			w.release()
+			w.releaseBuffer()
 			select {
 			case <-w.out.wake:
 			case <-w.tick:
 				w.heartbeat()
 			}
 		default: // nothing more for now: what was put off is due
-			w.tellLoose()
+			w.writeOutOfOrderConfirms()
 			if !w.flush() {
 				return false
 			}
@@ -72,9 +72,9 @@ func (w *writer) run() bool {
 				}
 				continue
 			}
-			w.reportPlain()
-			w.report(true)
-			if over {
+			w.releaseUncredited()
+			w.returnCredit(true)
+			if finished {
 				return true
 			}
 		}
@@ -82,22 +82,22 @@ func (w *writer) run() bool {
 }
 
 func (w *writer) heartbeat() {
-	if !w.spoke {
-		w.acquire()
+	if !w.wroteSinceTick {
+		w.acquireBuffer()
 		w.buf = wire.AppendHeartbeat(w.buf)
 	}
-	w.spoke = false
+	w.wroteSinceTick = false
 }
 
 // encode encodes a batch, writing whenever the buffer is full. False means
 // that the socket failed.
 func (w *writer) encode(batch []item) bool {
-	w.acquire()
-	w.spoke = true
+	w.acquireBuffer()
+	w.wroteSinceTick = true
 	for len(batch) > 0 {
 		n, ok := 0, true
 		for ; ok && n < len(batch) && len(w.buf) < writeBytes; n++ {
-			ok = w.item(&batch[n])
+			ok = w.encodeItem(&batch[n])
 		}
 		w.out.releaseItems(batch[:n])
 		if batch = batch[n:]; !ok || len(w.buf) >= writeBytes && !w.flush() {
@@ -106,21 +106,21 @@ func (w *writer) encode(batch []item) bool {
 		}
 	}
 	if !w.conn.Spooled() {
-		w.reportPlain()
+		w.releaseUncredited()
 	}
 	return true
 }
 
-// reportPlain lets the reader cause more output.
-func (w *writer) reportPlain() {
-	w.out.written(w.plain)
-	w.plain = 0
+// releaseUncredited lets the reader cause more output.
+func (w *writer) releaseUncredited() {
+	w.out.releaseUncredited(w.uncredited)
+	w.uncredited = 0
 }
 
 // flushSpool waits for the socket to take spooled output. False means that the socket failed.
 func (w *writer) flushSpool() bool {
-	w.release()
-	w.out.shedRooms()
+	w.releaseBuffer()
+	w.out.releaseSlices()
 	if w.conn.FlushSpool() != nil {
 		w.conn.CloseSocket()
 		return false
@@ -128,42 +128,42 @@ func (w *writer) flushSpool() bool {
 	return true
 }
 
-func (w *writer) item(it *item) bool {
+func (w *writer) encodeItem(it *item) bool {
 	switch it.kind {
 	case itemMethod:
-		w.plain += itemBytes
+		w.uncredited += itemBytes
 		if it.confirms != nil { // the channel's last method
-			w.buf, _ = it.confirms.collect(w.buf)
-			w.buf = it.confirms.collectLoose(w.buf)
-			it.confirms.silence()
+			w.buf, _ = it.confirms.appendInOrder(w.buf)
+			w.buf = it.confirms.appendOutOfOrder(w.buf)
+			it.confirms.close()
 		}
 		w.buf = wire.AppendMethod(w.buf, it.channel, it.method)
 	case itemDeliver:
 		ok := true
 		switch {
 		case w.out.isRecalled(it.consumer, it.tag):
-		case w.extended:
+		case w.isLink:
 			ok = w.deliverToLink(*it)
 		default:
-			ok = w.deliver(it)
+			ok = w.encodeDeliver(it)
 		}
-		w.owe(it)
+		w.addPendingCredit(it)
 		if it.memory != nil { // buf has a copy
 			it.memory.Release()
 		}
 		return ok
 	case itemDropped:
-		w.owe(it)
+		w.addPendingCredit(it)
 	case itemGetOk:
-		w.plain += itemBytes + int64(len(it.content))
-		if w.extended {
-			return w.gotByLink(*it)
+		w.uncredited += itemBytes + int64(len(it.content))
+		if w.isLink {
+			return w.encodeGetOkForLink(*it)
 		}
-		return w.got(it)
+		return w.encodeGetOk(it)
 	case itemReturn:
-		w.plain += itemBytes + int64(len(it.content))
+		w.uncredited += itemBytes + int64(len(it.content))
 		w.buf = wire.AppendReturn(w.buf, it.channel, mq.NoRoute, "NO_ROUTE", it.content.Exchange(), it.content.RoutingKey())
-		if !w.content(it) {
+		if !w.encodeContent(it) {
 			return false
 		}
 		if it.tag != 0 { // the return has gone before its ack
@@ -171,28 +171,28 @@ func (w *writer) item(it *item) bool {
 		}
 	case itemConfirms:
 		var more bool
-		if w.buf, more = it.confirms.collect(w.buf); more {
-			w.loose = append(w.loose, it.confirms)
+		if w.buf, more = it.confirms.appendInOrder(w.buf); more {
+			w.outOfOrder = append(w.outOfOrder, it.confirms)
 		}
 	}
 	return true
 }
 
-// deliver encodes a basic.deliver with its content.
-func (w *writer) deliver(it *item) bool {
+// encodeDeliver encodes a basic.deliver with its content.
+func (w *writer) encodeDeliver(it *item) bool {
 	it.consumer.ch.CountDelivery(it.consumer.noAck, it.redelivered)
 	w.buf = wire.AppendDeliver(w.buf, it.channel, it.consumer.tag, it.tag, it.redelivered, it.content.Exchange(), it.content.RoutingKey())
-	return w.content(it)
+	return w.encodeContent(it)
 }
 
-// got encodes a basic.get-ok with its message.
-func (w *writer) got(it *item) bool {
+// encodeGetOk encodes a basic.get-ok with its message.
+func (w *writer) encodeGetOk(it *item) bool {
 	w.buf = wire.AppendGetOk(w.buf, it.channel, it.tag, it.redelivered, it.content.Exchange(), it.content.RoutingKey(), it.remaining)
-	return w.content(it)
+	return w.encodeContent(it)
 }
 
-// content encodes header and body, writing in between if the body is large.
-func (w *writer) content(it *item) bool {
+// encodeContent encodes header and body, writing in between if the body is large.
+func (w *writer) encodeContent(it *item) bool {
 	body := it.content.Body()
 	w.buf = wire.AppendHeader(w.buf, it.channel, classBasic, uint64(len(body)), it.content.Properties())
 	chunk := int(w.frameMax) - wire.FrameOverhead
@@ -207,41 +207,41 @@ func (w *writer) content(it *item) bool {
 	return true
 }
 
-// owe notes a delivery that the broker has to hear of.
-func (w *writer) owe(it *item) {
+// addPendingCredit notes a delivery that the broker has to hear of.
+func (w *writer) addPendingCredit(it *item) {
 	c := it.consumer
-	if c.owedMessages == 0 {
-		w.owed = append(w.owed, c)
+	if c.pendingMessages == 0 {
+		w.pendingCredit = append(w.pendingCredit, c)
 	}
-	c.owedID = it.link
-	c.owedMessages++
-	c.owedBytes += len(it.content)
+	c.pendingID = it.link
+	c.pendingMessages++
+	c.pendingBytes += len(it.content)
 }
 
-// report tells the broker what the socket took: of every consumer if all is
+// returnCredit tells the broker what the socket took: of every consumer if all is
 // set, otherwise of those where it is much. What is encoded must be written.
-func (w *writer) report(all bool) {
-	keep := w.owed[:0]
-	for _, c := range w.owed {
-		if !all && c.owedMessages < drainedMessages && c.owedBytes < drainedBytes {
+func (w *writer) returnCredit(all bool) {
+	keep := w.pendingCredit[:0]
+	for _, c := range w.pendingCredit {
+		if !all && c.pendingMessages < drainedMessages && c.pendingBytes < drainedBytes {
 			keep = append(keep, c)
 			continue
 		}
-		w.session.Drained(c.owedID, c.owedMessages, c.owedBytes)
-		c.owedMessages, c.owedBytes = 0, 0
+		w.session.Drained(c.pendingID, c.pendingMessages, c.pendingBytes)
+		c.pendingMessages, c.pendingBytes = 0, 0
 	}
-	clear(w.owed[len(keep):])
-	w.owed = keep
+	clear(w.pendingCredit[len(keep):])
+	w.pendingCredit = keep
 }
 
-// tellLoose encodes the confirms that waited behind a gap.
-func (w *writer) tellLoose() {
-	for _, c := range w.loose {
-		w.acquire()
-		w.buf = c.collectLoose(w.buf)
+// writeOutOfOrderConfirms encodes the confirms that waited behind a gap.
+func (w *writer) writeOutOfOrderConfirms() {
+	for _, c := range w.outOfOrder {
+		w.acquireBuffer()
+		w.buf = c.appendOutOfOrder(w.buf)
 	}
-	clear(w.loose)
-	w.loose = w.loose[:0]
+	clear(w.outOfOrder)
+	w.outOfOrder = w.outOfOrder[:0]
 }
 
 // flush writes the buffer. If the socket blocks, so does the writer: nothing
@@ -258,21 +258,21 @@ func (w *writer) flush() bool {
 		return false
 	}
 	if !w.conn.Spooled() {
-		w.report(false)
+		w.returnCredit(false)
 	}
 	return true
 }
 
-// acquire borrows a buffer for as long as there is something to write.
-func (w *writer) acquire() {
+// acquireBuffer borrows a buffer for as long as there is something to write.
+func (w *writer) acquireBuffer() {
 	if w.pooled == nil {
 		w.pooled = w.buffers.Get().(*[]byte)
 		w.buf = (*w.pooled)[:0]
 	}
 }
 
-// release gives the buffer back while the connection is idle.
-func (w *writer) release() {
+// releaseBuffer gives the buffer back while the connection is idle.
+func (w *writer) releaseBuffer() {
 	if w.pooled == nil {
 		return
 	}
