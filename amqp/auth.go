@@ -10,7 +10,7 @@ import (
 	"warren/mq/fieldtable"
 )
 
-// mechanisms are what connection.start offers. Without TLS there are no certificates.
+// mechanisms returns the SASL mechanisms that connection.start offers. EXTERNAL requires TLS.
 func (c *conn) mechanisms() []string {
 	if c.IsPreauthenticated() {
 		return []string{"PLAIN"}
@@ -32,7 +32,7 @@ func (c *conn) login(mechanism, response string) error {
 	switch mechanism {
 	case frontend.External: // the response is ignored
 		return c.LoginWithCertificate()
-	case "PLAIN": // RFC 4616: [authzid] NUL user NUL password; authzid is not looked at
+	case "PLAIN": // RFC 4616: [authzid] NUL user NUL password; authzid is ignored
 		parts := strings.Split(response, "\x00")
 		if ok = len(parts) == 3; ok {
 			user, password = parts[1], parts[2]
@@ -48,14 +48,14 @@ func (c *conn) login(mechanism, response string) error {
 		password, hasPassword = stringOrBytes(t, "PASSWORD")
 		ok = hasUser && hasPassword
 	}
-	if !ok { // the response is not quoted: it may hold a password
+	if !ok { // the error omits the response, which may contain a password
 		return c.RejectLogin(mechanism, mq.Errorf(mq.SyntaxError, "invalid %s response", mechanism))
 	}
 	return c.Login(mechanism, user, password)
 }
 
-// stringOrBytes is a string or a byte array ('x') of a table: some clients write
-// their strings so.
+// stringOrBytes returns a field that is a string or a byte array ('x'). Some clients encode strings as byte
+// arrays.
 func stringOrBytes(t mq.Table, key string) (string, bool) {
 	switch v, _ := t.Get(key); v := v.(type) {
 	case string:

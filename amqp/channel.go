@@ -11,7 +11,7 @@ import (
 	"warren/mq"
 )
 
-// Ids of class channel and of the hot methods of class basic.
+// Ids of class channel, and of the methods of class basic that are on the hot path.
 const (
 	classChannel         = 20
 	methodOpen           = 10
@@ -24,22 +24,22 @@ const (
 	methodNack    = 120
 )
 
-// channel is one opened channel. Its fields belong to whoever has its slot's
-// baton, but the ledger, which outbox.mu guards.
+// channel is an open channel. Its fields belong to the goroutine that owns its slot, except deliveries, which
+// writeQueue.mu guards.
 type channel struct {
 	*frontend.Channel
 	number       uint16
-	lastDeclared string    // the queue that an empty name means: the last one declared
-	prefetch     uint16    // for consumers to come
+	lastDeclared string    // the queue that an empty name refers to
+	prefetch     uint16    // applies to new consumers
 	confirms     *confirms // nil unless confirm.select
 	tx           *tx       // nil unless tx.select
-	replies      *consumer // of direct replies; nil if there is none
-	replyTo      string    // the name under which replies reach it
+	replies      *consumer // the consumer of direct replies; nil if there is none
+	replyTo      string    // the reply-to address of that consumer
 	settlements  settlementBatch
 	deliveries   deliveryState
 	link         linkState
 
-	// The same for operators, who look from other goroutines.
+	// Copies of the state above for the management API, which reads them from other goroutines.
 	sharedConfirms atomic.Pointer[confirms]
 	transactional  atomic.Bool
 	sharedPrefetch atomic.Uint32
@@ -48,7 +48,7 @@ type channel struct {
 
 var errUnimplemented = mq.Errorf(mq.CommandInvalid, "unimplemented method")
 
-// handleMethod carries out a method that is not of the hot path.
+// handleMethod executes a method that is not on the hot path.
 func (s *slot) handleMethod(m wire.Method) error {
 	if !s.async {
 		s.conn.needsQuickAck = false
@@ -59,7 +59,7 @@ func (s *slot) handleMethod(m wire.Method) error {
 	case *wire.ChannelClose:
 		s.close()
 	case *wire.ChannelCloseOk:
-		return nil // of a close that has been answered otherwise
+		return nil // the close has already been completed
 	case *wire.ChannelFlow:
 		if !m.Active {
 			return mq.Errorf(mq.NotImplemented, "active=false")
@@ -97,7 +97,7 @@ func (s *slot) handleMethod(m wire.Method) error {
 	case *wire.BasicCancel:
 		return s.cancelConsumer(m)
 	case *wire.BasicCancelOk:
-		return nil // some clients answer our basic.cancel
+		return nil // some clients respond to the server's basic.cancel
 	case *wire.BasicGet:
 		return s.get(m)
 	case *wire.BasicRecover:
@@ -115,7 +115,7 @@ func (s *slot) handleMethod(m wire.Method) error {
 		return s.txRollback()
 	case *wire.LinkIdentify, *wire.LinkDeduplicate, *wire.LinkMark:
 		return s.handleLinkMethod(m)
-	default: // a method of the server, or of channel 0
+	default: // a method that only servers send, or that belongs on channel 0
 		return errUnimplemented
 	}
 	return nil
@@ -126,7 +126,7 @@ func (s *slot) open() error {
 		return mq.Errorf(mq.ChannelError, "second 'channel.open' seen")
 	}
 	if n := s.conn.ChannelCount(); n >= int(s.conn.channelMax) {
-		s.conn.fail(mq.Errorf(mq.NotAllowed, "number of channels opened (%d) has reached the negotiated channel_max (%d)", n, s.conn.channelMax), 0, 0) // RabbitMQ blames no method either
+		s.conn.fail(mq.Errorf(mq.NotAllowed, "number of channels opened (%d) has reached the negotiated channel_max (%d)", n, s.conn.channelMax), 0, 0) // as in RabbitMQ, the close names no method
 		return nil
 	}
 	ch := &channel{number: s.number}
@@ -139,7 +139,7 @@ func (s *slot) open() error {
 	return nil
 }
 
-// close ends the channel as the client asked.
+// close handles the client's channel.close.
 func (s *slot) close() {
 	ch := s.ch
 	s.flushBeforeClose()
@@ -149,9 +149,8 @@ func (s *slot) close() {
 	})
 }
 
-// releaseChannel takes a channel out of the slot: its consumers end, and what its client
-// holds goes back to the queues. answer runs when that is done. code is that of our
-// channel.close, if there is one.
+// releaseChannel removes a channel from the slot, cancels its consumers, requeues its unacknowledged messages
+// and then calls onReleased. code is that of the server's channel.close, or 0.
 func (s *slot) releaseChannel(ch *channel, code mq.Code, onReleased func()) {
 	c := s.conn
 	finish := func(ctx context.Context) error {
@@ -165,7 +164,7 @@ func (s *slot) releaseChannel(ch *channel, code mq.Code, onReleased func()) {
 	}
 	s.ch = nil
 	ch.Close()
-	// Neither way can fail: finish answers nil.
+	// Neither call can fail, because finish always returns nil.
 	if len(c.out.allConsumers(ch)) > 0 {
 		_ = s.runAsync(finish)
 		return
@@ -176,7 +175,7 @@ func (s *slot) releaseChannel(ch *channel, code mq.Code, onReleased func()) {
 // reply sends a method on the channel.
 func (s *slot) reply(m wire.Method) { s.conn.out.reply(s.ch, m) }
 
-// changeTopology carries out a topology change and then calls done with the answer.
+// changeTopology executes a topology change and, if it succeeds, calls done with the reply.
 func (s *slot) changeTopology(op mq.Op, done func(mq.Reply)) error {
 	return s.runAsync(func(ctx context.Context) error {
 		r, err := s.conn.session.Change(ctx, op)
@@ -187,8 +186,7 @@ func (s *slot) changeTopology(op mq.Op, done func(mq.Reply)) error {
 	})
 }
 
-// replyUnlessNoWait is a done for change: it replies with m unless the client waits for
-// nothing.
+// replyUnlessNoWait returns a callback for changeTopology that sends m unless noWait is set.
 func (s *slot) replyUnlessNoWait(noWait bool, m wire.Method) func(mq.Reply) {
 	return func(mq.Reply) {
 		if !noWait {
@@ -197,8 +195,8 @@ func (s *slot) replyUnlessNoWait(noWait bool, m wire.Method) func(mq.Reply) {
 	}
 }
 
-// queueName returns the name that a queue argument means: an empty one is the
-// last queue declared on the channel (§1.7.2.3).
+// queueName resolves a queue argument. An empty name refers to the last queue declared on the channel
+// (§1.7.2.3).
 func (s *slot) queueName(name string) (string, error) {
 	if name = stripNewlines(name); name != "" {
 		return name, nil
@@ -209,7 +207,7 @@ func (s *slot) queueName(name string) (string, error) {
 	return s.ch.lastDeclared, nil
 }
 
-// stripNewlines takes CR and LF out of a name, as RabbitMQ does.
+// stripNewlines removes CR and LF from a name, as RabbitMQ does.
 func stripNewlines(name string) string {
 	if !strings.ContainsAny(name, "\r\n") {
 		return name

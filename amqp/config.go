@@ -9,7 +9,7 @@ import (
 	"warren/internal/buffer"
 )
 
-// Config has the settings of AMQP 0-9-1 alone. A zero field selects its default.
+// Config holds the settings that are specific to AMQP 0-9-1. A zero field selects its default.
 type Config struct {
 	// ClusterName returns the name for the server properties; nil for none.
 	ClusterName func() string
@@ -17,15 +17,15 @@ type Config struct {
 	// whenever the cluster may reuse the ids of queues or the seqs of messages.
 	Lineage string
 
-	FrameMax      uint32        // bytes of a whole frame; 131072, at least 8192
-	FirstFrameMax uint32        // the same before the negotiation; 8192, at least that
-	ChannelMax    uint16        // channels of one connection; 2047
-	Heartbeat     time.Duration // proposed to clients, whole seconds; 60 s. Negative: none
-	// LingerTimeout is how long a client that has closed its connection may take to
-	// read the remaining frames, and then to close its socket; 30 s.
+	FrameMax      uint32        // maximum frame size in bytes; default 131072, minimum 8192
+	FirstFrameMax uint32        // maximum frame size before negotiation; default and minimum 8192
+	ChannelMax    uint16        // maximum channels per connection; default 2047
+	Heartbeat     time.Duration // proposed to clients, in whole seconds; default 60 s, negative for none
+	// LingerTimeout is how long a client that has closed its connection may take to read the remaining
+	// frames, and then to close its socket. The default is 30 s.
 	LingerTimeout time.Duration
-	// RefusalDelay delays closing the socket after a failed login that cannot be reported
-	// to the client; 3 s.
+	// RefusalDelay delays closing the socket after a failed login that cannot be reported to the client. The
+	// default is 3 s.
 	RefusalDelay time.Duration
 	// Mechanisms are the SASL mechanisms: PLAIN, AMQPLAIN and EXTERNAL, which is offered
 	// with TLS only. Default: the first two.
@@ -36,8 +36,8 @@ type Config struct {
 type Protocol struct {
 	config   func() Config
 	buffers  sync.Pool   // *[]byte for writing, so that idle connections hold none
-	items    sync.Pool   // *[]item, the same for outboxes
-	contents buffer.Pool // of publishes that the broker has copied
+	items    sync.Pool   // *[]item for write queues, for the same reason
+	contents buffer.Pool // buffers for published content, reused once the broker has copied it
 }
 
 // New returns the protocol. It calls config for each new connection.
@@ -53,8 +53,8 @@ func (*Protocol) Name() string { return "amqp" }
 // Serve implements frontend.Protocol.
 func (p *Protocol) Serve(c *frontend.Conn) { newConn(p, c).serve() }
 
-// frameMin is the smallest frame_max that may be agreed on, and what holds
-// until it is (RabbitMQ 4: FRAME_MIN_SIZE).
+// frameMin is the smallest frame_max that can be negotiated, and the limit before negotiation (RabbitMQ 4:
+// FRAME_MIN_SIZE).
 const frameMin = 8192
 
 func (c Config) withDefaults() Config {
@@ -75,5 +75,5 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// DefaultMechanisms are offered unless Config.Mechanisms names others.
+// DefaultMechanisms returns the SASL mechanisms that are offered if Config.Mechanisms is empty.
 func DefaultMechanisms() []string { return []string{"PLAIN", "AMQPLAIN"} }

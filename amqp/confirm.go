@@ -7,7 +7,7 @@ import (
 	"warren/mq"
 )
 
-// confirmSelect handles confirm.select; a second one changes nothing.
+// confirmSelect handles confirm.select. Repeating it has no effect.
 func (s *slot) confirmSelect(m *wire.ConfirmSelect) error {
 	if s.ch.tx != nil {
 		return mq.Errorf(mq.PreconditionFailed, "cannot switch from tx to confirm mode")
@@ -22,27 +22,25 @@ func (s *slot) confirmSelect(m *wire.ConfirmSelect) error {
 	return nil
 }
 
-// confirms collects the outcomes of a channel's publishes, which come from the
-// broker's goroutines in any order, until the writer tells the client. Tags
-// count from 1 since confirm.select.
+// confirms collects the outcomes of a channel's publishes until the writer sends them. The broker's
+// goroutines report outcomes in any order. Tags start at 1 after confirm.select.
 //
-// What is decided without a gap goes out as one ack or nack with "multiple".
-// What is decided beyond a gap waits for the gap while there is other work,
-// and goes out one by one when the writer has nothing else to do.
+// Consecutive outcomes are sent as one ack or nack with "multiple". Outcomes behind a pending tag are held
+// while the writer is busy, and are sent individually when it has no other work.
 type confirms struct {
 	out *writeQueue
 	ch  *channel
 
 	mu   sync.Mutex // guards all below
-	last uint64     // the newest tag handed out
-	// window holds what is known of the tags base, base+1, …, last; [head:] in use.
+	last uint64     // the last tag assigned
+	// window[head:] holds the states of the tags base, base+1, …, last.
 	window []confirmState
 	head   int
 	base   uint64
-	// outOfOrder are tags that were decided while an older one was not.
+	// outOfOrder holds the tags whose outcome arrived while an older tag was pending.
 	outOfOrder []uint64
-	scheduled  bool // an item for the writer is in the outbox
-	closed     bool // the channel has closed: nothing is confirmed any more
+	scheduled  bool // an itemConfirms is in the write queue
+	closed     bool // the channel has closed, so no more confirms are sent
 }
 
 type confirmState uint8
@@ -55,7 +53,7 @@ const (
 	confirmNackSent
 )
 
-// sent is the state of a tag once the client knows.
+// sent returns the state that follows k once the confirm has been sent.
 func (k confirmState) sent() confirmState {
 	switch k {
 	case confirmAck:
@@ -66,15 +64,14 @@ func (k confirmState) sent() confirmState {
 	return k
 }
 
-// outOfOrderMax is how many tags may wait behind a gap before they go out one by
-// one although the writer is busy.
+// outOfOrderMax is the number of out-of-order confirms above which they are sent even if the writer is busy.
 const outOfOrderMax = 1024
 
 func newConfirms(out *writeQueue, ch *channel) *confirms {
 	return &confirms{out: out, ch: ch, base: 1}
 }
 
-// nextTag hands out the tag of a publish.
+// nextTag assigns a tag to a publish.
 func (c *confirms) nextTag() uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -94,7 +91,7 @@ func (c *confirms) Confirm(tag uint64, o mq.Outcome) {
 	}
 }
 
-// recordOutcome notes an outcome and reports whether the writer has to be told.
+// recordOutcome stores an outcome and reports whether the writer must be notified.
 func (c *confirms) recordOutcome(tag uint64, o mq.Outcome) (wake bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -117,16 +114,16 @@ func (c *confirms) recordOutcome(tag uint64, o mq.Outcome) (wake bool) {
 	return wake
 }
 
-// close stops confirming: the channel's close is on its way.
+// close stops further confirms. It is called when the channel's last method is written.
 func (c *confirms) close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.closed = true
-	c.window, c.head, c.outOfOrder = nil, 0, nil // operators may still look
+	c.window, c.head, c.outOfOrder = nil, 0, nil // the management API may still read window
 }
 
-// appendInOrder appends frames for all that is decided without a gap. more says that
-// something is decided beyond the gap; the writer calls appendOutOfOrder when idle.
+// appendInOrder appends frames for all outcomes before the first pending tag. more reports that out-of-order
+// outcomes remain, for which the writer calls appendOutOfOrder when it is idle.
 func (c *confirms) appendInOrder(dst []byte) (_ []byte, more bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -135,8 +132,8 @@ func (c *confirms) appendInOrder(dst []byte) (_ []byte, more bool) {
 		return dst, false
 	}
 	for c.head < len(c.window) && c.window[c.head] != confirmPending {
-		// A run does not span what the client has been told to be otherwise: there
-		// are clients that would believe the "multiple" that covers it.
+		// A run ends at a tag that was already confirmed with the opposite outcome, because some clients
+		// would apply the "multiple" to that tag too.
 		kind, unsent, last := c.window[c.head], 0, uint64(0)
 		for c.head < len(c.window) && (c.window[c.head] == kind || c.window[c.head] == kind.sent()) {
 			if c.window[c.head] != kind.sent() {
@@ -160,7 +157,7 @@ func (c *confirms) appendInOrder(dst []byte) (_ []byte, more bool) {
 	return dst, len(c.outOfOrder) > 0
 }
 
-// appendOutOfOrder appends a frame for each that is decided beyond a gap.
+// appendOutOfOrder appends one frame for each out-of-order outcome.
 func (c *confirms) appendOutOfOrder(dst []byte) []byte {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -173,7 +170,7 @@ func (c *confirms) appendOutOfOrder(dst []byte) []byte {
 func (c *confirms) appendOutOfOrderLocked(dst []byte) []byte {
 	for _, tag := range c.outOfOrder {
 		if tag < c.base {
-			continue // a multiple has covered it
+			continue // already covered by a confirm with "multiple"
 		}
 		state := &c.window[c.head+int(tag-c.base)]
 		dst = c.appendConfirm(dst, *state, tag, 1)
@@ -183,7 +180,7 @@ func (c *confirms) appendOutOfOrderLocked(dst []byte) []byte {
 	return dst
 }
 
-// appendConfirm appends one ack or nack for untold tags of which tag is the last.
+// appendConfirm appends one ack or nack that covers unsent tags, the last of which is tag.
 func (c *confirms) appendConfirm(dst []byte, kind confirmState, tag uint64, unsent int) []byte {
 	switch {
 	case unsent == 0:

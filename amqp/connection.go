@@ -15,15 +15,15 @@ import (
 	"warren/mq"
 )
 
-// orphanedPublishTimeout is for how long what a client has published may wait for the broker once its
-// socket has failed. Until then the connection holds what the client has of other queues.
+// orphanedPublishTimeout is how long a client's publishes may wait for the broker after its socket has
+// failed. Until then the connection keeps its unacknowledged messages from other queues.
 const orphanedPublishTimeout = 30 * time.Second
 
-// pauseTimeout is how long the end of a connection waits for the deliveries to its consumers to stop.
+// pauseTimeout is how long a closing connection waits for deliveries to its consumers to stop.
 const pauseTimeout = 4 * time.Second
 
-// conn is one connection. Its fields belong to the reader goroutine unless
-// they say otherwise; serve runs on it.
+// conn is a client connection. Unless noted otherwise, its fields belong to the reader goroutine, which runs
+// serve.
 type conn struct {
 	*frontend.Conn
 	protocol *Protocol
@@ -32,8 +32,8 @@ type conn struct {
 	frames   *wire.Reader
 	out      *writeQueue
 
-	asyncMethods sync.WaitGroup // goroutines of slow methods
-	limiters     sync.WaitGroup // goroutines of channels with a limit
+	asyncMethods sync.WaitGroup // goroutines started by runAsync
+	limiters     sync.WaitGroup // goroutines of channels with a channel-wide prefetch limit
 
 	caps capabilities
 	// properties are the client's, as it sent them.
@@ -44,24 +44,24 @@ type conn struct {
 	heartbeat  time.Duration
 
 	slots    map[uint16]*slot
-	slotsMax int   // how many there may be before those of closed channels go
-	lastSlot *slot // of the last frame: most frames are for the same channel
-	// batchingSlot is the slot whose settlements wait for more of their kind.
+	slotsMax int   // the number of slots at which those of closed channels are dropped
+	lastSlot *slot // slot of the last frame; consecutive frames usually share a channel
+	// batchingSlot is the slot that has batched settlements, if any.
 	batchingSlot *slot
-	// needsQuickAck is set when the last that came was a publish that has no answer.
+	// needsQuickAck is set if the last method was a publish to which the server sends no response.
 	needsQuickAck bool
 
-	openReceived   bool                // connection.open has come
+	openReceived   bool                // the client sent connection.open
 	closedByClient bool                // the client sent connection.close
-	disconnected   bool                // the client is gone
+	disconnected   bool                // no more frames are expected from the client
 	onPublishWait  func(reason string) // mq.Publish.Waits for the reader's goroutine, allocated once
 
-	readBuffer atomic.Int64 // the size of frames when the reader last waited; any goroutine
-	// serverClose is our connection.close, once there is one; any goroutine.
+	readBuffer atomic.Int64 // size of the read buffer when the reader last waited; read by any goroutine
+	// serverClose is the server's connection.close, or nil. Any goroutine may access it.
 	serverClose atomic.Pointer[wire.ConnectionClose]
 }
 
-// capabilities are what the client said in its properties.
+// capabilities are the extensions that the client announced in its properties.
 type capabilities struct {
 	authenticationFailureClose, consumerCancelNotify, connectionBlocked, links bool
 }
@@ -85,7 +85,7 @@ func (c *conn) serve() {
 		Protocol: "AMQP 0-9-1", ClientProperties: c.properties, FrameMax: c.frameMax, ChannelMax: c.channelMax, Heartbeat: c.heartbeat,
 	})
 	w := newWriter(c)
-	// Two intervals of silence end the connection (§4.2.7).
+	// The connection times out after two intervals without traffic (§4.2.7).
 	w.tick = c.StartHeartbeats(frontend.Heartbeats{Interval: c.heartbeat / 2, Timeout: 2 * c.heartbeat, Stalled: c.out.readerBlocked.Load})
 	var writing sync.WaitGroup
 	writing.Go(func() {
@@ -93,7 +93,7 @@ func (c *conn) serve() {
 		if w.run() {
 			return
 		}
-		select { // the reader finds out, unless it waits for the broker
+		select { // the reader notices the failure, unless it is waiting for the broker
 		case <-c.Context().Done():
 		case <-time.After(orphanedPublishTimeout):
 			c.Cancel()
@@ -111,7 +111,7 @@ func (c *conn) serve() {
 	}
 }
 
-// readLoop handles frames until the connection is to end.
+// readLoop handles frames until the connection starts to close.
 func (c *conn) readLoop() {
 	defer c.Recover("reader")
 	for !c.Closing() {
@@ -136,7 +136,7 @@ func (c *conn) readLoop() {
 	}
 }
 
-// flushIfReader hands on all that was gathered from the frames so far.
+// flushPending passes batched settlements and publishes to the broker. The reader calls it before it blocks.
 func (c *conn) flushPending() {
 	c.flushBatchedSettlements()
 	c.session.Flush()
@@ -158,7 +158,7 @@ func (c *conn) flushBatchedSettlements() {
 // handleControlFrame handles a frame on channel 0 of a running connection.
 func (c *conn) handleControlFrame(f wire.Frame) {
 	if f.Type == wire.FrameHeartbeat {
-		return // that it came is all that it says
+		return // a heartbeat has no effect other than its arrival
 	}
 	c.flushBatchedSettlements()
 	class, method, _ := wire.MethodID(f.Payload)
@@ -181,7 +181,7 @@ func (c *conn) handleControlFrame(f wire.Frame) {
 			c.fail(err, class, method)
 		}
 	case *wire.ConnectionCloseOk:
-		if c.Closing() { // the answer to our close came before the reader was stopped for it
+		if c.Closing() { // the response to the server's close arrived before the reader was interrupted
 			c.disconnected = true
 			return
 		}
@@ -191,7 +191,7 @@ func (c *conn) handleControlFrame(f wire.Frame) {
 	}
 }
 
-// handleReadError says why nothing more is read.
+// handleReadError closes the connection after a failed read, and logs the cause.
 func (c *conn) handleReadError(err error) {
 	var fault *mq.Error
 	switch {
@@ -210,20 +210,21 @@ func (c *conn) handleReadError(err error) {
 	}
 }
 
-// disconnect ends the connection without a word to the client.
+// disconnect ends the connection without sending connection.close.
 func (c *conn) disconnect() {
 	c.disconnected = true
 	c.Interrupt()
 }
 
-// fail closes the connection with an error, and drops what channels have put off.
-// Any goroutine may call it; the first error counts.
+// fail closes the connection with an error and discards the channels' backlogs. Any goroutine may call it;
+// only the first error is sent.
 func (c *conn) fail(e *mq.Error, class, method uint16) {
 	c.closeWithError(e, class, method)
 	c.Cancel()
 }
 
-// closeWithError is fail for what is no fault of any channel: see finish.
+// closeWithError is like fail, but lets the channels drain their backlogs (see drainChannels). It is for
+// errors that no channel caused.
 func (c *conn) closeWithError(e *mq.Error, class, method uint16) {
 	m := wire.ConnectionClose{ReplyCode: e.Code, ReplyText: e.Error(), ClassID: class, MethodID: method}
 	if c.Closing() || !c.serverClose.CompareAndSwap(nil, &m) {
@@ -235,14 +236,14 @@ func (c *conn) closeWithError(e *mq.Error, class, method uint16) {
 	c.Dismiss()
 }
 
-// setCloseDeadline has a client that does not read hold the connection for CloseTimeout at most.
+// setCloseDeadline limits the time that a client can hold the connection by not reading to CloseTimeout.
 func (c *conn) setCloseDeadline() { c.SetWriteDeadline(time.Now().Add(c.Config.CloseTimeout)) }
 
 // Close implements frontend.Client.
 func (c *conn) Close(reason *mq.Error) { c.closeWithError(reason, 0, 0) }
 
-// drainChannels has busy channels carry out what came before the end, for CloseTimeout
-// at most. Publishes without confirms get orphanedPublishTimeout, because their client cannot repeat them.
+// drainChannels waits up to CloseTimeout for busy channels to handle the frames received before the close.
+// Publishes without confirms get orphanedPublishTimeout, because the client cannot know to repeat them.
 func (c *conn) drainChannels() {
 	defer c.Recover("finish")
 	if c.Context().Err() != nil {
@@ -264,7 +265,7 @@ func (c *conn) drainChannels() {
 			c.Cancel()
 		}
 	}
-	c.setCloseDeadline() // a channel may wait for the client
+	c.setCloseDeadline() // a channel may be blocked on output to the client
 	<-done
 }
 
@@ -278,8 +279,8 @@ func (c *conn) isPublishing() bool {
 	return false
 }
 
-// releaseSession ends what the connection had in the broker. When it returns, no
-// goroutine but the writer is left.
+// releaseSession requeues unacknowledged messages and closes the session. When it returns, the writer is the
+// connection's only other goroutine.
 func (c *conn) releaseSession() {
 	defer c.Recover("leave")
 	c.Cancel()
@@ -302,14 +303,14 @@ func (c *conn) releaseSession() {
 	c.CloseSession()
 }
 
-// queueFinalMethod tells the client that its connection has ended. Its exclusive queues
-// are gone by then: it may declare them again on the next one.
+// queueFinalMethod queues connection.close or close-ok. The connection's exclusive queues are already
+// deleted, so the client can declare them again on a new connection.
 func (c *conn) queueFinalMethod() {
 	if e := c.Dropped(); e != nil && c.closedByClient { // close-ok would hide the loss
 		c.closedByClient = false
 		c.serverClose.CompareAndSwap(nil, &wire.ConnectionClose{ReplyCode: e.Code, ReplyText: e.Error()})
 	}
-	// What is queued has as long to go out as the last words have.
+	// Queued output gets the same timeout as awaitClientClose.
 	if c.closedByClient {
 		c.SetWriteDeadline(time.Now().Add(c.config.LingerTimeout))
 		c.out.queueFinal(&wire.ConnectionCloseOk{})
@@ -321,10 +322,9 @@ func (c *conn) queueFinalMethod() {
 	}
 }
 
-// awaitClientClose waits until the client has answered our close or has gone, so that
-// the end of the socket does not overtake what was written to it. A client that
-// asked for the end closes its socket itself: some take an end that comes first
-// for a broken connection.
+// awaitClientClose waits until the client responds to the server's close or disconnects, so that closing the
+// socket does not discard written data. A client that requested the close closes its socket first, because
+// some clients report an earlier EOF as a broken connection.
 func (c *conn) awaitClientClose() {
 	if c.closedByClient {
 		defer context.AfterFunc(c.Shutdown(), c.CloseSocket)()
@@ -338,7 +338,7 @@ func (c *conn) awaitClientClose() {
 		var fault *mq.Error
 		switch {
 		case errors.As(err, &fault):
-			_, _ = io.Copy(io.Discard, c) // no frames any more, until the end or the deadline
+			_, _ = io.Copy(io.Discard, c) // framing is lost; discard until EOF or the deadline
 			return
 		case err != nil:
 			return

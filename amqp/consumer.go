@@ -11,8 +11,8 @@ import (
 	"warren/mq"
 )
 
-// consumer is one basic.consume; the broker's Sink. Its fields do not change,
-// or outbox.mu guards them, but those that say otherwise.
+// consumer is the state of one basic.consume, and implements mq.Sink. Unless noted otherwise, its fields are
+// immutable or guarded by writeQueue.mu.
 type consumer struct {
 	out    *writeQueue
 	ch     *channel
@@ -21,24 +21,24 @@ type consumer struct {
 	notify bool    // the client understands basic.cancel
 	origin *origin // nil unless its deliveries have identities
 
-	credit credit // what it may hold
+	credit credit // limits its unacknowledged deliveries
 	// resizing is a lock that is held during a request to the broker. It is a Go channel, because
 	// waiting for a mutex stops simulated time.
 	resizing     chan struct{}
-	brokerCredit credit // what the broker knows; guarded by resizing
-	lastTag      uint64 // of what was sent last
+	brokerCredit credit // the credit last sent to the broker; guarded by resizing
+	lastTag      uint64 // tag of the last delivery
 
 	id             mq.ConsumerID
 	started        bool          // basic.consume-ok is queued
-	cancelling     bool          // the client ends it, and needs no word of its end
-	ended          bool          // nothing goes out any more
-	cancelledEarly bool          // Cancelled came before the start
-	early          []mq.Delivery // came before the start
+	cancelling     bool          // the client is cancelling it, so no basic.cancel is sent
+	ended          bool          // no more deliveries are sent
+	cancelledEarly bool          // Cancelled was called before started was set
+	early          []mq.Delivery // deliveries that arrived before started was set
 
-	recalled    []uint64    // sorted tags that the broker took back, until the writer is past them
+	recalled    []uint64    // sorted tags that the broker recalled, kept until the writer has passed them
 	anyRecalled atomic.Bool // recalled is not empty; the writer reads it without the lock
 
-	// The writer's: what it wrote and the broker does not know.
+	// Deliveries that are written but not yet reported to the broker. Owned by the writer.
 	pendingID                     mq.ConsumerID
 	pendingMessages, pendingBytes int
 }
@@ -62,10 +62,9 @@ func (c *consumer) Cancelled(error) {
 	}
 }
 
-// qos handles basic.qos. Without global it is for each of the channel's
-// consumers, those to come and, other than in RabbitMQ, those that are there
-// (clients that adapt to their load rely on that), and it ends a channel-wide
-// limit; with global it limits the consumers together, at once.
+// qos handles basic.qos. With global, it limits the channel's consumers in total, effective immediately.
+// Without global, it removes that limit and sets the prefetch of each consumer. Unlike in RabbitMQ, this
+// includes existing consumers, which clients that adapt to their load rely on.
 func (s *slot) qos(m *wire.BasicQos) error {
 	if m.PrefetchSize != 0 {
 		return mq.Errorf(mq.NotImplemented, "prefetch_size!=0 (%d)", m.PrefetchSize)
@@ -118,7 +117,7 @@ func (s *slot) consume(m *wire.BasicConsume) error {
 	k := &consumer{out: s.conn.out, ch: s.ch, tag: m.ConsumerTag, noAck: m.NoAck, notify: s.conn.caps.consumerCancelNotify,
 		origin: s.ch.link.origin, resizing: make(chan struct{}, 1)}
 	if !k.noAck {
-		spec.Credit = uint32(s.ch.deliveries.limit) // which changes with the baton in hand only
+		spec.Credit = uint32(s.ch.deliveries.limit) // only the slot's owner changes limit
 	}
 	k.credit = credit{spec.Prefetch, spec.Credit}
 	k.brokerCredit = k.credit
@@ -149,15 +148,15 @@ func (s *slot) consume(m *wire.BasicConsume) error {
 	})
 }
 
-// newConsumerTag makes a tag for a client that chose none.
+// newConsumerTag generates a tag for a client that did not supply one.
 func newConsumerTag() string {
 	var b [16]byte
 	_, _ = rand.Read(b[:]) // never fails
 	return "amq.ctag-" + base64.RawURLEncoding.EncodeToString(b[:])
 }
 
-// cancelConsumer handles basic.cancel. A tag that nobody has is fine: the
-// broker may have cancelled it meanwhile (§1.8.3.5).
+// cancelConsumer handles basic.cancel. An unknown tag is not an error, because the broker may have cancelled
+// the consumer concurrently (§1.8.3.5).
 func (s *slot) cancelConsumer(m *wire.BasicCancel) error {
 	k := s.conn.out.consumer(s.ch, m.ConsumerTag)
 	done := func() {
@@ -172,7 +171,7 @@ func (s *slot) cancelConsumer(m *wire.BasicCancel) error {
 	if k == s.ch.replies {
 		s.ch.replies, s.ch.replyTo = nil, ""
 	}
-	s.conn.out.markCancelling(k) // its queue may go with it
+	s.conn.out.markCancelling(k) // the cancel may auto-delete its queue
 	return s.runAsync(func(ctx context.Context) error {
 		if err := s.cancelInBroker(ctx, k); err != nil && !s.conn.out.hasEnded(k) {
 			return err
@@ -186,8 +185,8 @@ func (s *slot) cancelConsumer(m *wire.BasicCancel) error {
 	})
 }
 
-// cancelInBroker ends a consumer in the broker, behind the channel's earlier publishes. What the
-// client has not got goes back before another consumer takes over.
+// cancelInBroker cancels a consumer after the channel's earlier publishes. Its unsent deliveries are requeued
+// before another consumer takes over.
 func (s *slot) cancelInBroker(ctx context.Context, k *consumer) error {
 	session := s.conn.session
 	if err := session.AwaitPublishes(ctx, k.id); err != nil {
@@ -203,9 +202,9 @@ func (s *slot) cancelInBroker(ctx context.Context, k *consumer) error {
 	return session.Cancel(ctx, k.id)
 }
 
-// requeueAll pauses the consumers of channels that end, and then returns all that these
-// channels hold: messages that the client has got with the verdict got, and the others with missed.
-// It returns the consumers. Those without ack get what is on its way to them: that cannot be returned.
+// requeueAll pauses the consumers of closing channels and requeues the channels' messages: those sent to the
+// client with sentVerdict, the others with unsentVerdict. It returns the consumers. No-ack consumers still
+// receive their deliveries in flight, which cannot be requeued.
 func (c *conn) requeueAll(ctx context.Context, sentVerdict, unsentVerdict mq.Verdict, channels ...*channel) (consumers []*consumer) {
 	for _, ch := range channels {
 		consumers = append(consumers, c.out.allConsumers(ch)...)
@@ -214,7 +213,7 @@ func (c *conn) requeueAll(ctx context.Context, sentVerdict, unsentVerdict mq.Ver
 	for _, k := range consumers {
 		c.out.markCancelling(k)
 		if !k.noAck {
-			c.out.endConsumer(k) // the client cannot settle what comes from now on
+			c.out.endConsumer(k) // the client cannot settle later deliveries
 		}
 		pausing.Go(func() {
 			defer c.Recover("pause")

@@ -13,16 +13,15 @@ import (
 	"warren/mq"
 )
 
-// The ids that are told apart without decoding a method.
+// Ids that are compared without decoding the method.
 const (
 	classConnection = 10
 	classBasic      = 60
 	methodCloseOk   = 51 // of class connection
 )
 
-// handshake takes the connection from the protocol header to connection.open
-// (§2.2.4, §4.2.2). It alone reads and writes the socket meanwhile. False
-// means that there is no connection, and all is said.
+// handshake runs the connection from the protocol header to connection.open (§2.2.4, §4.2.2), with
+// exclusive use of the socket. It reports whether it succeeded; a failure has already been reported.
 func (c *conn) handshake() bool {
 	err := c.negotiate()
 	if e, ok := errors.AsType[*mq.Error](err); ok {
@@ -46,8 +45,8 @@ func (c *conn) negotiate() error {
 	return c.open()
 }
 
-// readProtocolHeader reads the protocol header. 1-1-0-9 is that of AMQP 0-9, which is
-// taken for 0-9-1 as RabbitMQ does.
+// readProtocolHeader reads and checks the protocol header. As in RabbitMQ, the header of AMQP 0-9 (1-1-0-9)
+// is accepted as 0-9-1.
 func (c *conn) readProtocolHeader() error {
 	var got [8]byte
 	if _, err := io.ReadFull(c, got[:]); err != nil {
@@ -63,10 +62,10 @@ func (c *conn) readProtocolHeader() error {
 	return errors.New(describeProtocol(got[:]) + ", but this port expects AMQP 0-9-1")
 }
 
-// describeProtocol guesses what a client meant that did not begin with AMQP's header.
+// describeProtocol guesses the protocol of a client that did not send the AMQP 0-9-1 header.
 func describeProtocol(first []byte) string {
 	switch {
-	case first[0] == 22 && first[1] == 3: // a record with a handshake (RFC 8446, section 5.1)
+	case first[0] == 22 && first[1] == 3: // a TLS handshake record (RFC 8446, section 5.1)
 		return "the client uses TLS"
 	case string(first[:6]) == "PROXY " || string(first[:]) == "\r\n\r\n\x00\r\nQ":
 		return "the client sent a PROXY header (set proxy_protocol = true to accept it)"
@@ -78,14 +77,14 @@ func describeProtocol(first []byte) string {
 	return fmt.Sprintf("the client's first bytes were %q", first)
 }
 
-// send writes one method at once; only before the writer runs.
+// send writes a method directly to the socket. It must not be called once the writer runs.
 func (c *conn) send(m wire.Method) error {
 	_, err := c.Write(wire.AppendMethod(nil, 0, m))
 	return err
 }
 
-// refuse ends the handshake with an error, if the client understands it. Like
-// RabbitMQ it blames connection.open only; before that, no method.
+// refuse ends the handshake with an error, which it sends if the client supports that. As in RabbitMQ, the
+// close names a method only if that is connection.open.
 func (c *conn) refuse(e *mq.Error) {
 	var class, method uint16
 	action := mq.ActionLogin
@@ -94,8 +93,7 @@ func (c *conn) refuse(e *mq.Error) {
 		action = wire.MethodName(class, method)
 	}
 	if c.Refuse(e, action).Code == mq.AccessRefused && !c.caps.authenticationFailureClose {
-		// The client would take the close for a broken broker. The delay slows down
-		// password guessing.
+		// The client would interpret a close as a broker failure. The delay slows down password guessing.
 		c.ReadFor(c.config.RefusalDelay)
 		_, _ = io.CopyN(io.Discard, c, 1<<20)
 		return
@@ -107,8 +105,7 @@ func (c *conn) refuse(e *mq.Error) {
 	c.awaitClientClose()
 }
 
-// readMethod returns the next method on channel 0 and gives the client's close its
-// answer.
+// readMethod returns the next method on channel 0. It responds to connection.close and returns an error.
 func (c *conn) readMethod(state string) (wire.Method, error) {
 	for {
 		f, err := c.frames.Next()
@@ -126,7 +123,7 @@ func (c *conn) readMethod(state string) (wire.Method, error) {
 			return nil, err
 		}
 		if _, ok := m.(*wire.ConnectionClose); ok {
-			_ = c.send(&wire.ConnectionCloseOk{}) // it is going either way
+			_ = c.send(&wire.ConnectionCloseOk{}) // the connection ends even if this fails
 			c.Linger()
 			return nil, fmt.Errorf("the client sent connection.close: %w", io.EOF)
 		}
@@ -168,7 +165,7 @@ func (c *conn) start() error {
 	return c.login(startOk.Mechanism, startOk.Response)
 }
 
-// tune settles frame-max, channel-max and the heartbeat (§1.4.2.5).
+// tune negotiates frame-max, channel-max and the heartbeat (§1.4.2.5).
 func (c *conn) tune() error {
 	conf := c.config
 	err := c.send(&wire.ConnectionTune{
@@ -194,12 +191,12 @@ func (c *conn) tune() error {
 		return err
 	}
 	c.frameMax, c.channelMax = uint32(frameMax), uint16(channelMax)
-	c.heartbeat = time.Duration(tuneOk.Heartbeat) * time.Second // the client has the last word
+	c.heartbeat = time.Duration(tuneOk.Heartbeat) * time.Second // the client's value is final
 	c.frames.SetFrameMax(c.frameMax)
 	return nil
 }
 
-// negotiateLimit checks what the client chose; 0 takes the server's limit.
+// negotiateLimit validates the client's value. 0 selects the server's maximum.
 func negotiateLimit(name string, chosen, minimum, maximum uint64) (uint64, error) {
 	switch {
 	case chosen == 0:
@@ -212,7 +209,7 @@ func negotiateLimit(name string, chosen, minimum, maximum uint64) (uint64, error
 	return chosen, nil
 }
 
-// open begins the session in the vhost that the client names.
+// open handles connection.open and starts a session in the requested vhost.
 func (c *conn) open() error {
 	m, err := c.readMethod("opening")
 	if err != nil {
@@ -229,7 +226,8 @@ func (c *conn) open() error {
 	return c.send(&wire.ConnectionOpenOk{})
 }
 
-// serverProperties describe the server to clients. pika and others choose features by the capabilities.
+// serverProperties returns the properties for connection.start. pika and other clients select features by the
+// capabilities.
 func (c *conn) serverProperties() mq.Table {
 	var caps mq.Table
 	for _, name := range []string{

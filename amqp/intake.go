@@ -10,20 +10,21 @@ import (
 // The reader reserves the memory of a large body at its content header, even if the channel is busy. If
 // channels reserved for themselves, one could wait for memory that only further reads would free.
 
-// reservedBytes returns how much a frame has to reserve: the size of a large body that it announces, or 0.
+// reservedBytes returns the memory to reserve for a frame: the body size if it is the header of a large body,
+// otherwise 0.
 func (c *conn) reservedBytes(f wire.Frame) int64 {
 	if f.Type != wire.FrameHeader {
 		return 0
 	}
 	bodyBytes := wire.PeekBodyBytes(f.Payload)
 	if bodyBytes <= frontend.ReserveAbove || bodyBytes > uint64(c.Config.MaxMessageBytes) {
-		return 0 // slot.header refuses one that is too large
+		return 0 // slot.handleHeader rejects a body that is too large
 	}
 	return int64(bodyBytes)
 }
 
-// admitFrame follows the large bodies of a slot, and waits for the memory of a new one. It returns false if the
-// connection ends instead. Only the reader calls it.
+// admitFrame tracks the arrival of a slot's large bodies, and blocks until memory is reserved for a new one.
+// It returns false if the connection ends first. Only the reader calls it.
 func (s *slot) admitFrame(f *wire.Frame) bool {
 	c := s.conn
 	if s.arriving > 0 {
@@ -57,7 +58,7 @@ func (s *slot) admitFrame(f *wire.Frame) bool {
 	return true
 }
 
-// takeReservation passes the reservation of a content header to the message in hand.
+// takeReservation moves the reservation of a content header to the current message.
 func (s *slot) takeReservation(f wire.Frame) {
 	if s.conn.reservedBytes(f) == 0 {
 		return
@@ -69,5 +70,5 @@ func (s *slot) takeReservation(f wire.Frame) {
 	s.reservations = slices.Delete(s.reservations, 0, 1)
 }
 
-// releaseReservation runs when the slot no longer keeps the message in hand.
+// releaseReservation is called when the slot no longer holds the current message.
 func (s *slot) releaseReservation() { s.conn.ReleaseInput(&s.reserved) }

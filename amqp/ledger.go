@@ -8,26 +8,24 @@ import (
 	"warren/mq"
 )
 
-// deliveryState is what a channel delivered, and to whom. Guarded by outbox.mu.
+// deliveryState tracks a channel's consumers and deliveries. It is guarded by writeQueue.mu.
 type deliveryState struct {
 	lastTag   uint64
 	unacked   unackedSet
-	consumers map[string]*consumer // by tag; those that the client knows
-	// limit is the channel-wide prefetch count (basic.qos global), 0 for none. See
-	// enforceLimit.
+	consumers map[string]*consumer // started consumers, by tag
+	// limit is the channel-wide prefetch count (basic.qos global), or 0. See enforceLimit.
 	limit     int
-	changed   chan struct{} // wakes enforceLimit; nil if it does not run
-	throttled bool          // a consumer has less room than the limit
-	// parked are deliveries that the limit keeps from the client, oldest first.
-	// What their consumers may hold bounds them.
+	changed   chan struct{} // wakes enforceLimit; nil if it is not running
+	throttled bool          // a consumer's credit is below the limit
+	// parked holds the deliveries that exceed the limit, oldest first. The consumers' credit bounds its
+	// length.
 	parked      []parkedDelivery
-	lastRelease time.Time // when a parked delivery last went out
-	// orphans came for a channel or a consumer that had ended, and go back to
-	// their queues.
+	lastRelease time.Time // when a parked delivery was last sent
+	// orphans are deliveries that arrived after their channel or consumer ended. They must be requeued.
 	orphans []mq.Held
 	closed  bool
-	// While the client deletes a queue, the cancels of its consumers are held:
-	// what waits for delete-ok does not expect them before it (RabbitMQ's order).
+	// While the client deletes a queue, basic.cancel for its consumers is deferred until after delete-ok.
+	// That is RabbitMQ's order, which clients expect.
 	deferringCancels bool
 	deferredCancels  []item
 }
@@ -38,7 +36,7 @@ type parkedDelivery struct {
 	since    time.Time
 }
 
-// deliver queues a delivery of a consumer, or keeps it until it may go out.
+// deliver queues a delivery for the writer, or holds it until it can be sent.
 func (o *writeQueue) deliver(c *consumer, d *mq.Delivery) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -58,13 +56,12 @@ func (o *writeQueue) deliver(c *consumer, d *mq.Delivery) {
 	}
 }
 
-// mustPark reports whether the channel-wide limit keeps a delivery of c back.
-// Consumers without ack are not limited.
+// mustPark reports whether the channel-wide limit delays a delivery to c. No-ack consumers are not limited.
 func (l *deliveryState) mustPark(c *consumer) bool {
 	return !c.noAck && (len(l.parked) > 0 || l.limit > 0 && l.unacked.counted >= l.limit)
 }
 
-// park keeps a delivery until there is room under the limit.
+// park holds a delivery until the limit allows it.
 func (o *writeQueue) park(c *consumer, d *mq.Delivery) {
 	l := &c.ch.deliveries
 	o.memory.Add(memoryBytes(d.Content))
@@ -74,7 +71,7 @@ func (o *writeQueue) park(c *consumer, d *mq.Delivery) {
 	}
 }
 
-// queueDelivery gives a delivery its tag and its place. mu is held.
+// queueDelivery assigns a tag to a delivery and queues it. The caller holds mu.
 func (o *writeQueue) queueDelivery(c *consumer, d *mq.Delivery) {
 	l := &c.ch.deliveries
 	l.lastTag++
@@ -88,7 +85,7 @@ func (o *writeQueue) queueDelivery(c *consumer, d *mq.Delivery) {
 	})
 }
 
-// queueGetOk queues the answer to basic.get.
+// queueGetOk queues the response to basic.get.
 func (o *writeQueue) queueGetOk(ch *channel, d *mq.Delivery, noAck bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -104,7 +101,7 @@ func (o *writeQueue) queueGetOk(ch *channel, d *mq.Delivery, noAck bool) {
 	})
 }
 
-// releaseParked sends what the channel-wide limit no longer keeps back. mu is held.
+// releaseParked sends the parked deliveries that the channel-wide limit allows. The caller holds mu.
 func (o *writeQueue) releaseParked(l *deliveryState) {
 	n := 0
 	for n < len(l.parked) && !l.closed && (l.limit == 0 || l.unacked.counted < l.limit) {
@@ -124,9 +121,8 @@ func (o *writeQueue) releaseParked(l *deliveryState) {
 	}
 }
 
-// setLimit changes the channel-wide prefetch limit, and what consumers may hold.
-// It returns those for whom that is news, and what wakes enforceLimit if that is to
-// begin.
+// setLimit sets the channel-wide prefetch limit and updates the consumers' credit. It returns the consumers
+// whose credit changed. If changed is not nil, the caller must start enforceLimit with it.
 func (o *writeQueue) setLimit(ch *channel, limit int) (resized []*consumer, changed chan struct{}) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -153,7 +149,7 @@ func (o *writeQueue) setLimit(ch *channel, limit int) (resized []*consumer, chan
 	return resized, changed
 }
 
-// markSettled marks what a settlement names and appends it to dst; false if the
+// markSettled marks the deliveries that a settlement covers and appends them to dst. It returns false if the
 // tag is unknown.
 func (o *writeQueue) markSettled(ch *channel, tag uint64, multiple bool, dst []mq.Held) ([]mq.Held, bool) {
 	o.mu.Lock()
@@ -161,7 +157,7 @@ func (o *writeQueue) markSettled(ch *channel, tag uint64, multiple bool, dst []m
 	return ch.deliveries.unacked.mark(tag, multiple, dst)
 }
 
-// removeSettled forgets the n that were marked last, which makes room under the limit.
+// removeSettled removes the n most recently marked deliveries, and releases parked ones in their place.
 func (o *writeQueue) removeSettled(ch *channel, n int) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -169,15 +165,14 @@ func (o *writeQueue) removeSettled(ch *channel, n int) {
 	o.releaseParked(&ch.deliveries)
 }
 
-// unmarkSettled takes the marks back (tx.rollback).
+// unmarkSettled undoes markSettled, for tx.rollback.
 func (o *writeQueue) unmarkSettled(ch *channel) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	ch.deliveries.unacked.unmark()
 }
 
-// recall forgets what the broker took back from a consumer, whether or not the
-// client has got it.
+// recall removes deliveries that the broker recalled from a consumer, whether or not they were sent.
 func (o *writeQueue) recall(c *consumer, seqs []mq.Seq) {
 	seqs = slices.Sorted(slices.Values(seqs))
 	o.mu.Lock()
@@ -198,8 +193,8 @@ func (o *writeQueue) recall(c *consumer, seqs []mq.Seq) {
 	o.releaseParked(l)
 }
 
-// isRecalled reports whether the broker has taken back the delivery that the writer has come to.
-// Its client could not settle it, and its redelivery would wait behind it until that times out too.
+// isRecalled reports whether the broker recalled the delivery that the writer is about to encode. The client
+// could not settle it, and its redelivery would wait behind it until that timed out too.
 func (o *writeQueue) isRecalled(c *consumer, tag uint64) bool {
 	if !c.anyRecalled.Load() {
 		return false
@@ -217,13 +212,13 @@ func (o *writeQueue) isRecalled(c *consumer, tag uint64) bool {
 // releaseMemory releases the memory of a delivery that is no longer early or parked.
 func (o *writeQueue) releaseMemory(d *mq.Delivery) { o.memory.Release(memoryBytes(d.Content)) }
 
-// drop gives back the link credit of an early or parked delivery that does not go out. mu is held.
+// drop returns the link credit of an early or parked delivery that will not be sent. The caller holds mu.
 func (o *writeQueue) drop(c *consumer, d *mq.Delivery) {
 	o.add(item{kind: itemDropped, link: d.Consumer, content: d.Content, consumer: c})
 	o.releaseMemory(d)
 }
 
-// takeOrphans empties the orphans.
+// takeOrphans removes and returns the channel's orphans.
 func (o *writeQueue) takeOrphans(ch *channel) []mq.Held {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -232,8 +227,7 @@ func (o *writeQueue) takeOrphans(ch *channel) []mq.Held {
 	return orphans
 }
 
-// drainDeliveries returns all that the channel's client holds and all that was on
-// its way to it, each oldest first, and forgets it.
+// drainDeliveries removes and returns the channel's unacknowledged and unsent deliveries, each oldest first.
 func (o *writeQueue) drainDeliveries(ch *channel) (held, unsent []mq.Held) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -248,8 +242,8 @@ func (o *writeQueue) drainDeliveries(ch *channel) (held, unsent []mq.Held) {
 	return held, unsent
 }
 
-// startConsumer enters a consumer under its tag and queues basic.consume-ok (unless
-// nil), then what came before it.
+// startConsumer registers a consumer under its tag. It queues ok, unless that is nil, and then the early
+// deliveries.
 func (o *writeQueue) startConsumer(c *consumer, id mq.ConsumerID, ok wire.Method) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -279,16 +273,16 @@ func (o *writeQueue) startConsumer(c *consumer, id mq.ConsumerID, ok wire.Method
 	}
 }
 
-// markCancelling notes that the client itself ends a consumer: what the broker says of
-// its end until then goes no further.
+// markCancelling records that the client is cancelling c, so that a cancellation by the broker is not
+// forwarded.
 func (o *writeQueue) markCancelling(c *consumer) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	c.cancelling = true
 }
 
-// handleBrokerCancel ends a consumer that the broker ended, and tells a client that
-// understands it and did not end it itself. mu is held.
+// handleBrokerCancel removes a consumer that the broker cancelled. It sends basic.cancel if the client
+// supports that and is not cancelling the consumer itself. The caller holds mu.
 func (o *writeQueue) handleBrokerCancel(c *consumer) {
 	o.removeConsumer(c)
 	l := &c.ch.deliveries
@@ -303,7 +297,7 @@ func (o *writeQueue) handleBrokerCancel(c *consumer) {
 	o.add(cancel)
 }
 
-// deferCancels holds the cancels of a channel's consumers until flushCancels.
+// deferCancels delays basic.cancel for a channel's consumers until flushCancels.
 func (o *writeQueue) deferCancels(ch *channel) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -322,8 +316,7 @@ func (o *writeQueue) flushCancels(ch *channel) {
 	l.deferringCancels, l.deferredCancels = false, nil
 }
 
-// removeConsumer ends a consumer; deliveries that the client did not get
-// become orphans. mu is held.
+// removeConsumer ends a consumer and turns its unsent deliveries into orphans. The caller holds mu.
 func (o *writeQueue) removeConsumer(c *consumer) {
 	l := &c.ch.deliveries
 	if l.consumers[c.tag] == c {
@@ -342,7 +335,7 @@ func (o *writeQueue) removeConsumer(c *consumer) {
 	o.orphanParkedLocked(c)
 }
 
-// clearEarly forgets the deliveries to a consumer whose start has failed.
+// clearEarly discards the early deliveries of a consumer that failed to start.
 func (o *writeQueue) clearEarly(c *consumer) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -356,7 +349,7 @@ func (o *writeQueue) clearEarlyLocked(c *consumer) {
 	c.early = nil
 }
 
-// orphanParked makes orphans of a consumer's parked deliveries.
+// orphanParked turns a consumer's parked deliveries into orphans.
 func (o *writeQueue) orphanParked(c *consumer) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -374,7 +367,7 @@ func (o *writeQueue) orphanParkedLocked(c *consumer) {
 	})
 }
 
-// hasEnded reports whether a consumer has ended, by whoever's will.
+// hasEnded reports whether the client or the broker has ended c.
 func (o *writeQueue) hasEnded(c *consumer) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -388,14 +381,14 @@ func (o *writeQueue) endConsumer(c *consumer) {
 	o.removeConsumer(c)
 }
 
-// consumer returns the consumer of a tag, nil if there is none.
+// consumer returns the consumer with the given tag, or nil.
 func (o *writeQueue) consumer(ch *channel, tag string) *consumer {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return ch.deliveries.consumers[tag]
 }
 
-// allConsumers returns the channel's consumers, in no order.
+// allConsumers returns the channel's consumers in unspecified order.
 func (o *writeQueue) allConsumers(ch *channel) []*consumer {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -9,30 +9,28 @@ import (
 	"warren/mq"
 )
 
-// A channel's limit (basic.qos with global) is for its consumers together, and
-// each of these may have a queue that another node leads. So a leader may send a
-// consumer as much as the whole limit allows, and what is too much in sum is
-// parked here. No client can see a parked delivery, so it stays only while the
-// channel's client keeps making room. Otherwise it goes back to its place in its
-// queue as if it had not been sent. From then on a consumer has room for no more
-// than the channel has.
+// A channel-wide limit (basic.qos with global) applies to all consumers of a channel in total, but their
+// queues may have different leaders. Each leader may therefore send a consumer up to the whole limit, and the
+// excess is parked here. A parked delivery is unavailable to all clients, so it stays parked only while this
+// client keeps settling. Otherwise it returns to its position in the queue as unsent, and from then on each
+// consumer's credit is limited to the channel's free capacity.
 
 const (
-	// stalledMax is how long deliveries stay parked while none of them goes out. It spares
-	// a client that settles at once the requests to the leaders, which take about as long.
+	// stalledMax is how long deliveries stay parked while none is released. For a client that settles
+	// promptly, it avoids requests to the leaders, which take about as long.
 	stalledMax = 2 * time.Millisecond
-	// parkedMax is how long a delivery stays parked while those before it go out.
+	// parkedMax is how long a delivery stays parked while earlier ones are being released.
 	parkedMax = 200 * time.Millisecond
 )
 
-// resizeTimeout is how long one consumer's leader keeps the channel's others waiting.
+// resizeTimeout limits how long one consumer's leader can delay the channel's other consumers.
 const resizeTimeout = time.Second
 
-// credit is how many deliveries a consumer may hold: see mq.ConsumeSpec.
+// credit limits a consumer's unacknowledged deliveries. See Prefetch and Credit in mq.ConsumeSpec.
 type credit struct{ prefetch, window uint32 }
 
-// enforceLimit gives back what is parked for too long, and lets consumers have more
-// once there is room, until the channel closes or has no limit any more.
+// enforceLimit requeues deliveries that are parked for too long, and raises the consumers' credit when
+// capacity is free. It returns when the channel closes or its limit is removed.
 func (c *conn) enforceLimit(ch *channel, changed <-chan struct{}) {
 	defer c.Recover("limiter")
 	for {
@@ -45,7 +43,7 @@ func (c *conn) enforceLimit(ch *channel, changed <-chan struct{}) {
 			c.resize(ctx, k)
 			cancel()
 		}
-		if next.overdue { // after the leaders know: they would send it again
+		if next.overdue { // only after the resize, or the leaders would resend the deliveries
 			unsent := c.out.unpark(&ch.deliveries)
 			if err := c.session.Settle(c.Context(), mq.Settlement{Verdict: mq.Unsent, Held: unsent}); err != nil && c.Context().Err() == nil {
 				c.Log.Warn("failed to requeue deliveries that exceed the channel's prefetch limit", "chan", ch.number, "err", err)
@@ -61,8 +59,7 @@ func (c *conn) enforceLimit(ch *channel, changed <-chan struct{}) {
 	}
 }
 
-// resize tells the broker how many deliveries a consumer may hold, if that has
-// changed.
+// resize sends a consumer's credit to the broker if it has changed.
 func (c *conn) resize(ctx context.Context, k *consumer) {
 	k.resizing <- struct{}{} // the latest credit must be sent last
 	defer func() { <-k.resizing }()
@@ -72,16 +69,15 @@ func (c *conn) resize(ctx context.Context, k *consumer) {
 	}
 }
 
-// limiterStep is what is to be done next for a channel's limit.
+// limiterStep is the next action of enforceLimit.
 type limiterStep struct {
 	end       bool
-	overdue   bool             // something is parked for too long
-	consumers []*consumer      // whose credit has changed, the one that waits longest first
-	wait      <-chan time.Time // when something will be parked for too long; nil if nothing is parked
+	overdue   bool             // a delivery has been parked for too long
+	consumers []*consumer      // those whose credit changed, least recently served first
+	wait      <-chan time.Time // fires when a parked delivery becomes overdue; nil if none is parked
 }
 
-// nextLimiterStep decides what is to be done for a limit, and changes the credit of the
-// consumers.
+// nextLimiterStep computes the next action of enforceLimit and updates the consumers' credit.
 func (o *writeQueue) nextLimiterStep(l *deliveryState, now time.Time) (s limiterStep) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -122,12 +118,12 @@ func (o *writeQueue) nextLimiterStep(l *deliveryState, now time.Time) (s limiter
 	return s
 }
 
-// sortByLastDelivery sorts consumers: whoever has waited longest is asked for first.
+// sortByLastDelivery puts the least recently served consumer first.
 func sortByLastDelivery(consumers []*consumer) {
 	slices.SortFunc(consumers, func(a, b *consumer) int { return cmp.Compare(a.lastTag, b.lastTag) })
 }
 
-// unpark empties the line of a channel.
+// unpark removes and returns all parked deliveries of a channel.
 func (o *writeQueue) unpark(l *deliveryState) []mq.Held {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -140,14 +136,13 @@ func (o *writeQueue) unpark(l *deliveryState) []mq.Held {
 	return held
 }
 
-// creditOf is how many deliveries a consumer may hold.
 func (o *writeQueue) creditOf(k *consumer) credit {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return k.credit
 }
 
-// wakeLimiter says that what nextLimiterStep looks at has changed. mu is held.
+// wakeLimiter makes enforceLimit re-evaluate the state. The caller holds writeQueue.mu.
 func (l *deliveryState) wakeLimiter() {
 	if l.changed == nil {
 		return

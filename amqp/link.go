@@ -11,7 +11,7 @@ import (
 	"warren/mq/format"
 )
 
-// linkState is a channel's use of the extension for links (ADR 0049).
+// linkState is a channel's state in the protocol extension for links (ADR 0049).
 type linkState struct {
 	origin *origin  // nil before link.identify
 	claim  mq.Claim // the fields that link.deduplicate has set
@@ -23,9 +23,9 @@ type origin [16]byte
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// identity is the same for each delivery of a message, and differs from that of any other message.
-// A queue's id is never reused within a lineage, and its seqs only rise, also when it moves to
-// another group. A restore from an older copy repeats seqs; see mq.Evidence.
+// identity returns an id that is the same for each delivery of a message and differs between messages. A
+// queue's id is never reused within a lineage, and its seqs only increase, even when it moves to another
+// group. A restore from an older copy repeats seqs; see mq.Evidence.
 func (o *origin) identity(q mq.QueueID, seq mq.Seq, c mq.Content) (id [16]byte) {
 	sum := uint64(crc32.Checksum(c.Body(), castagnoli))
 	binary.BigEndian.PutUint64(id[:], binary.BigEndian.Uint64(o[:])^uint64(q))
@@ -88,20 +88,20 @@ func (c *conn) verdictAtClose(code mq.Code) mq.Verdict {
 	return c.VerdictAtClose(code)
 }
 
-// deliverToLink is deliver for a link's connection.
+// deliverToLink is encodeDeliver for a link's connection.
 func (w *writer) deliverToLink(it item) bool {
 	w.prepareForLink(&it, it.consumer.origin)
 	return w.encodeDeliver(&it)
 }
 
-// encodeGetOkForLink is got for a link's connection.
+// encodeGetOkForLink is encodeGetOk for a link's connection.
 func (w *writer) encodeGetOkForLink(it item) bool {
 	w.prepareForLink(&it, it.origin)
 	return w.encodeGetOk(&it)
 }
 
-// prepareForLink writes the message's identity, if the link has asked for it. It removes the delivery
-// counts, so that a link forwards the same content in each attempt.
+// prepareForLink writes the message's identity, if the link requested it. It removes the delivery counts, so
+// that a link forwards the same content in each attempt.
 func (w *writer) prepareForLink(it *item, o *origin) {
 	if o != nil && it.seq != 0 { // a direct reply has no queue
 		w.buf = wire.AppendIdentity(w.buf, it.channel, o.identity(it.queue, it.seq, it.content))

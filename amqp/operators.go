@@ -27,7 +27,7 @@ func (c *conn) NotifyBlocked(blocked bool, reason string) {
 	}
 }
 
-// describe reports the state of a channel to operators. Any goroutine may call it.
+// describe fills in a channel's state for the management API. Any goroutine may call it.
 func (o *writeQueue) describe(ch *channel, x *frontend.ChannelState) {
 	x.Transactional, x.Prefetch = ch.transactional.Load(), int(ch.sharedPrefetch.Load())
 	x.Uncommitted, x.AcksUncommitted = int(ch.uncommitted.publishes.Load()), int(ch.uncommitted.settlements.Load())
@@ -40,7 +40,7 @@ func (o *writeQueue) describe(ch *channel, x *frontend.ChannelState) {
 	x.GlobalLimit, x.Unacked = l.limit, len(l.unacked.entries)-l.unacked.head-l.unacked.removed
 }
 
-// pendingCount is how many publishes wait for their confirms.
+// pendingCount returns the number of publishes that have no outcome yet.
 func (c *confirms) pendingCount() (n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -9,43 +9,42 @@ import (
 	"warren/mq"
 )
 
-// uncreditedBytesMax is how much may wait for the socket that no link credit
-// bounds: replies, returns, got messages. Beyond it the reader waits.
+// uncreditedBytesMax limits the queued output that link credit does not bound: replies, returns and basic.get
+// messages. Above it the reader blocks.
 const uncreditedBytesMax = 1 << 20
 
-// itemBytes is what an item counts for besides its content.
+// itemBytes is the size accounted for an item in addition to its content.
 const itemBytes = 128
 
-// Rooms for items that a connection keeps while it is busy, and while idle.
+// The largest item slices that a connection retains while it is busy, and while it is idle.
 const (
 	busyItems = 1024
 	idleItems = 32
 )
 
-// writeQueue is the mailbox of a connection's writer: all that goes to the client,
-// in order. Deliveries in it are bounded by the link credit of their
-// consumers, confirms by one item for each channel, the rest by uncreditedBytesMax.
+// writeQueue holds all output of a connection, in order, for the writer. Deliveries are bounded by their
+// consumers' link credit, confirms by one item per channel, and the rest by uncreditedBytesMax.
 //
-// Its mutex also guards what depends on the order of deliveries: each
-// channel's ledger. So a delivery gets its tag and its place in one step.
+// Its mutex also guards each channel's deliveryState, so that a delivery gets its tag and its position in the
+// queue atomically.
 type writeQueue struct {
-	wake          chan struct{} // size 1; a full one says what is to be said
-	slicePool     *sync.Pool    // *[]item, of all connections
-	memory        *budget.Meter // counts the items, and the deliveries that wait to become items
-	uncredited    atomic.Int64  // bytes that no link credit bounds
-	readerBlocked atomic.Bool   // the reader waits for plain to shrink
+	wake          chan struct{} // cap 1: wakes the writer
+	slicePool     *sync.Pool    // *[]item, shared by all connections
+	memory        *budget.Meter // accounts for items, and for early and parked deliveries
+	uncredited    atomic.Int64  // queued bytes that link credit does not bound
+	readerBlocked atomic.Bool   // the reader is waiting for uncredited to decrease
 
-	mu          sync.Mutex // guards all below, and ledgers
-	notFull     sync.Cond  // on mu: plain has shrunk, or dead
+	mu          sync.Mutex // guards all below, and each channel's deliveryState
+	notFull     sync.Cond  // on mu: uncredited has decreased, or the queue is closing
 	items       []item
 	spare       []item // the writer's last batch, emptied
 	idle        bool   // the writer sleeps until wake
-	closing     bool   // the connection is closing: it takes only what would be lost otherwise
-	finalQueued bool   // its last method is in; nothing follows
-	done        bool   // the writer is to end when items is empty
-	aborted     bool   // the socket takes no more
+	closing     bool   // only messages that would otherwise be lost are accepted
+	finalQueued bool   // the connection's last method is queued; nothing more is accepted
+	done        bool   // the writer exits when items is empty
+	aborted     bool   // the socket accepts no more output
 
-	queuedBytes, batchBytes int // bytes of messages in items, and in the writer's batch
+	queuedBytes, batchBytes int // content bytes in items, and in the writer's batch
 }
 
 type itemKind uint8
@@ -54,9 +53,9 @@ const (
 	itemMethod itemKind = iota
 	itemDeliver
 	itemGetOk
-	itemReturn   // tag, if any, is confirmed after it
-	itemConfirms // whatever the channel's confirms have
-	itemDropped  // a delivery that the client does not get after all: its link credit goes back
+	itemReturn   // a non-zero tag is confirmed after the return
+	itemConfirms // the channel's unsent confirms
+	itemDropped  // a delivery that is not sent; only its link credit is returned
 )
 
 type item struct {
@@ -77,8 +76,8 @@ type item struct {
 	method      wire.Method
 }
 
-// mustBeSent reports whether the item is a message without ack, which its queue has let go, or the
-// basic.consume-ok that has to precede such messages.
+// mustBeSent reports whether the item is a no-ack message, which its queue has already removed, or the
+// basic.consume-ok that must precede such messages.
 func (it *item) mustBeSent() bool {
 	return it.kind == itemGetOk && it.noAck || (it.kind == itemDeliver || it.kind == itemMethod) && it.consumer != nil && it.consumer.noAck
 }
@@ -89,7 +88,7 @@ func newWriteQueue(slicePool *sync.Pool, memory *budget.Meter) *writeQueue {
 	return o
 }
 
-// add appends an item. mu is held.
+// add appends an item. The caller holds mu.
 func (o *writeQueue) add(it item) {
 	if o.aborted || o.closing && (o.finalQueued || !it.mustBeSent()) {
 		return
@@ -109,10 +108,10 @@ func (o *writeQueue) add(it item) {
 	o.wakeWriter()
 }
 
-// memoryBytes is what an item or a delivery counts for in the node's budget.
+// memoryBytes returns the size of an item or a delivery in the node's memory budget.
 func memoryBytes(c mq.Content) int64 { return itemBytes + int64(len(c)) }
 
-// wakeWriter wakes the writer if it sleeps. mu is held.
+// wakeWriter wakes the writer if it is idle. The caller holds mu.
 func (o *writeQueue) wakeWriter() {
 	if !o.idle {
 		return
@@ -120,34 +119,33 @@ func (o *writeQueue) wakeWriter() {
 	o.idle = false
 	select {
 	case o.wake <- struct{}{}:
-	default: // it was woken by its clock and has not seen the last one
+	default: // a heartbeat tick woke the writer, and the previous signal is still pending
 	}
 }
 
-// queueMethod queues a method whatever the state of its channel.
+// queueMethod queues a method regardless of the state of its channel.
 func (o *writeQueue) queueMethod(channel uint16, m wire.Method) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.add(item{channel: channel, method: m})
 }
 
-// beginClosing has nothing taken any more but messages without ack and the connection's last method.
+// beginClosing makes the queue accept only no-ack messages and the connection's last method.
 func (o *writeQueue) beginClosing() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.closing = true
-	o.notFull.Broadcast() // nobody need wait to say more
+	o.notFull.Broadcast() // release goroutines in waitNotFull
 }
 
-// isClosing reports whether hush was called.
+// isClosing reports whether beginClosing was called.
 func (o *writeQueue) isClosing() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.closing
 }
 
-// queueFinal queues the connection's last method: our close, or the answer to the
-// client's.
+// queueFinal queues the connection's last method: close or close-ok.
 func (o *writeQueue) queueFinal(m wire.Method) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -166,8 +164,7 @@ func (o *writeQueue) reply(ch *channel, m wire.Method) {
 	}
 }
 
-// closeChannel queues the last method of a channel: our close, or the answer to the
-// client's. From then on deliveries for it go to its orphans.
+// closeChannel queues the last method of a channel: close or close-ok. Later deliveries become orphans.
 func (o *writeQueue) closeChannel(ch *channel, m wire.Method) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -179,8 +176,7 @@ func (o *writeQueue) closeChannel(ch *channel, m wire.Method) {
 	o.add(item{channel: ch.number, method: m, confirms: ch.confirms})
 }
 
-// queueReturn queues a basic.return of an unroutable message, and after it the
-// confirm of tag, if there is one.
+// queueReturn queues a basic.return for an unroutable message. A non-zero tag is confirmed after it.
 func (o *writeQueue) queueReturn(ch *channel, content mq.Content, tag uint64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -190,7 +186,7 @@ func (o *writeQueue) queueReturn(ch *channel, content mq.Content, tag uint64) {
 	}
 }
 
-// queueConfirms says that c has something to tell.
+// queueConfirms notifies the writer that c has unsent outcomes.
 func (o *writeQueue) queueConfirms(c *confirms) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -202,7 +198,7 @@ func (o *writeQueue) queueConfirms(c *confirms) {
 // isFull reports whether waitNotFull would block.
 func (o *writeQueue) isFull() bool { return o.uncredited.Load() > uncreditedBytesMax }
 
-// waitNotFull blocks while too much that is not deliveries waits for the socket.
+// waitNotFull blocks while the uncredited output exceeds uncreditedBytesMax.
 func (o *writeQueue) waitNotFull() {
 	if !o.isFull() {
 		return
@@ -216,11 +212,10 @@ func (o *writeQueue) waitNotFull() {
 	}
 }
 
-// takeBatch swaps the filled mailbox for the empty last batch. parked means that
-// there is nothing and the caller must wait on wake; over, that nothing will
-// come.
+// takeBatch returns the queued items, and keeps the previous batch, last, for reuse. parked reports that the
+// queue is empty and the caller must wait on wake; finished, that no more items will arrive.
 func (o *writeQueue) takeBatch(last []item, park bool) (batch []item, parked, finished bool) {
-	clear(last) // drop what the items point to
+	clear(last) // let the items' references be collected
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if cap(last) > 0 && cap(last) <= busyItems {
@@ -240,7 +235,7 @@ func (o *writeQueue) takeBatch(last []item, park bool) (batch []item, parked, fi
 	return batch, false, false
 }
 
-// releaseSlices frees the memory of an empty outbox whose writer is about to wait for a stalled client.
+// releaseSlices frees the memory of an empty queue whose writer is about to wait for a stalled client.
 func (o *writeQueue) releaseSlices() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -251,7 +246,7 @@ func (o *writeQueue) releaseSlices() {
 
 func (o *writeQueue) releaseSlicesLocked() { o.items, o.spare = o.recycle(o.items), o.recycle(o.spare) }
 
-// recycle gives an empty room for items to other connections, unless it is small.
+// recycle returns an empty slice to the pool, unless it is small enough to keep.
 func (o *writeQueue) recycle(items []item) (kept []item) {
 	if cap(items) <= idleItems {
 		return items
@@ -260,7 +255,7 @@ func (o *writeQueue) recycle(items []item) (kept []item) {
 	return nil
 }
 
-// releaseUncredited says that n bytes which no link credit bounds were encoded.
+// releaseUncredited records that n uncredited bytes were encoded.
 func (o *writeQueue) releaseUncredited(n int64) {
 	if n == 0 {
 		return
@@ -272,10 +267,10 @@ func (o *writeQueue) releaseUncredited(n int64) {
 	}
 }
 
-// finish makes the writer end once it has written everything.
+// finish makes the writer exit once it has written everything.
 func (o *writeQueue) finish() { o.setAndWake(&o.done) }
 
-// abort makes the writer end at once; what is queued is dropped.
+// abort drops the queued items and makes the writer exit immediately.
 func (o *writeQueue) abort() {
 	o.setAndWake(&o.aborted)
 	o.mu.Lock()

@@ -11,12 +11,12 @@ import (
 )
 
 const (
-	// eagerBytes is the largest body for which room is made when it is announced;
-	// more is made as it arrives.
+	// eagerBytes is the most that is allocated for a body when its header arrives. The buffer grows as more
+	// of the body arrives.
 	eagerBytes = 1 << 20
-	// pooledBytes bounds the messages whose memory is used again.
+	// pooledBytes is the size of the largest message that uses a pooled buffer.
 	pooledBytes = 256 << 10
-	// fullAllocDivisor of a message has to have come until room is made for all of it.
+	// Once 1/fullAllocDivisor of a message has arrived, memory is allocated for all of it.
 	fullAllocDivisor = 8
 )
 
@@ -24,23 +24,22 @@ type assemblyStage uint8
 
 const (
 	stageNone   assemblyStage = iota
-	stageHeader               // basic.publish has come
-	stageBody                 // the header has come, body is missing
+	stageHeader               // basic.publish was received
+	stageBody                 // the header was received, and the body is incomplete
 )
 
-// assembly is a publish that is arriving: method, header and body are frames
-// of their own (§4.2.6).
+// assembly is a partially received publish. Its method, header and body arrive in separate frames (§4.2.6).
 type assembly struct {
 	stage     assemblyStage
 	mandatory bool
 	names     []byte // exchange, then routing key
-	exchange  int    // bytes of names
-	missing   uint64 // bytes of body
+	exchange  int    // length of the exchange in names
+	missing   uint64 // body bytes not yet received
 	publish   mq.Publish
-	pooled    []byte // where its content is, if that is of Protocol.contents
+	pooled    []byte // the content's buffer, if it is from Protocol.contents
 }
 
-// unexpectedFrameError is the error of a frame that does not go on with the publish.
+// unexpectedFrameError returns the error for a frame that does not continue the publish.
 func (a *assembly) unexpectedFrameError() *mq.Error {
 	if a.stage == stageHeader {
 		return mq.Errorf(mq.UnexpectedFrame, "expected content header for class 60, got non content header frame instead")
@@ -65,7 +64,7 @@ func (s *slot) publish(payload []byte) error {
 	return nil
 }
 
-// handleContentFrame handles a content header or a piece of body.
+// handleContentFrame handles a content header or body frame.
 func (s *slot) handleContentFrame(f wire.Frame) error {
 	a := &s.content
 	switch {
@@ -89,9 +88,9 @@ func (s *slot) handleContentFrame(f wire.Frame) error {
 	return a.unexpectedFrameError()
 }
 
-// grow makes room for n more bytes: twice what there is, and once a share of the
-// message has come, all that is missing. Each step copies what has come: of
-// 128 MiB, 16 at the most.
+// grow ensures capacity for n more bytes. It doubles the capacity until 1/fullAllocDivisor of the message has
+// arrived, and then allocates the rest. Each step copies the received bytes: at most 16 MiB of a 128 MiB
+// message.
 func grow(c mq.Content, n int, missing uint64) mq.Content {
 	if len(c)+n <= cap(c) {
 		return c
@@ -103,8 +102,8 @@ func grow(c mq.Content, n int, missing uint64) mq.Content {
 	return mq.Joined(len(c)+extra, c)
 }
 
-// handleHeader handles a content header. Whether the message is well-formed and not
-// too large is checked before there is a body, the rest by the broker.
+// handleHeader handles a content header. It checks the properties and the size before the body arrives; the
+// broker checks the rest.
 func (s *slot) handleHeader(payload []byte) error {
 	class, bodyBytes, properties, err := wire.ParseHeader(payload)
 	if err != nil {
@@ -138,7 +137,7 @@ func (s *slot) handleHeader(payload []byte) error {
 	return nil
 }
 
-// newContent begins the message in hand, with room for so much of its body.
+// newContent allocates the current message, with capacity for bodyBytes of its body.
 func (s *slot) newContent(properties []byte, bodyBytes int) mq.Content {
 	a := &s.content
 	exchange, key := unsafeString(a.names[:a.exchange]), unsafeString(a.names[a.exchange:])
@@ -150,15 +149,15 @@ func (s *slot) newContent(properties []byte, bodyBytes int) mq.Content {
 	return mq.ContentIn(a.pooled, exchange, key, properties)
 }
 
-// unsafeString is b as a string without a copy; for callees that do not keep it.
+// unsafeString returns b as a string without copying. The result must not be retained.
 func unsafeString(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
 
-// submitPublish hands a complete message to the broker.
+// submitPublish passes a complete message to the broker.
 func (s *slot) submitPublish() error {
 	a, ch, c := &s.content, s.ch, s.conn
 	a.stage = stageNone
 	p := &a.publish
-	if !s.async { // else this is not the reader's goroutine
+	if !s.async { // only the reader may set the field
 		c.needsQuickAck = ch.confirms == nil
 	}
 	if ch.tx != nil {
@@ -174,7 +173,7 @@ func (s *slot) submitPublish() error {
 	if ch.confirms != nil {
 		p.Confirm, p.Tag = ch.confirms, ch.confirms.nextTag()
 	}
-	if !s.async { // the reader has other channels, whose acks must not wait
+	if !s.async { // the reader must not block, or acks on other channels would wait
 		p.Prompt, p.Waits = true, c.onPublishWait
 	} else if ch.confirms == nil {
 		s.publishing.Store(true)
@@ -186,15 +185,15 @@ func (s *slot) submitPublish() error {
 	return s.finishPublish(outcome, err)
 }
 
-// flushIfReader hands on what the reader has gathered, if this is the reader's goroutine.
+// flushIfReader calls conn.flushPending if the reader owns the slot.
 func (s *slot) flushIfReader() {
 	if !s.async {
 		s.conn.flushPending()
 	}
 }
 
-// publishAsync has the broker take the message in hand when it can, while the
-// reader goes on with other channels.
+// publishAsync publishes the current message on another goroutine, which may block while the reader serves
+// other channels.
 func (s *slot) publishAsync() error {
 	s.publishing.Store(s.ch.confirms == nil)
 	return s.runAsyncNoTimeout(func(ctx context.Context) error {
@@ -204,8 +203,8 @@ func (s *slot) publishAsync() error {
 	})
 }
 
-// finishPublish tells the publisher what became of the message in hand, unless the
-// broker will.
+// finishPublish releases the current message and reports its outcome to the publisher. The broker reports a
+// pending outcome later.
 func (s *slot) finishPublish(outcome mq.Outcome, err error) error {
 	ch, c, p := s.ch, s.conn, &s.content.publish
 	content, tag, mandatory := p.Content, p.Tag, p.Mandatory

@@ -35,11 +35,11 @@ func (s *slot) queueUnbind(m *wire.QueueUnbind) error {
 		return err
 	}
 	return s.changeTopology(mq.QueueUnbind{Queue: name, Exchange: stripNewlines(m.Exchange), RoutingKey: key, Args: m.Arguments},
-		s.replyUnlessNoWait(false, &wire.QueueUnbindOk{})) // it has no no-wait
+		s.replyUnlessNoWait(false, &wire.QueueUnbindOk{})) // queue.unbind has no no-wait field
 }
 
-// bindingNames is queueName for bindings, where an empty routing key together
-// with an empty queue name means the current queue's name too (§1.7.2.3).
+// bindingNames is like queueName for a binding. If both the queue name and the routing key are empty, the key
+// is also the name of the last declared queue (§1.7.2.3).
 func (s *slot) bindingNames(queue, key string) (string, string, error) {
 	name, err := s.queueName(queue)
 	if err == nil && stripNewlines(queue) == "" && key == "" {

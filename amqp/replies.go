@@ -6,8 +6,7 @@ import (
 	"warren/mq/format"
 )
 
-// replyQueue is the name that stands for direct replies to a channel
-// (RabbitMQ, "Direct Reply-To"). There is no such queue.
+// replyQueue is the pseudo-queue for direct replies to a channel (RabbitMQ, "Direct Reply-To").
 const replyQueue = "amq.rabbitmq.reply-to"
 
 // consumeReplies makes k the channel's consumer of direct replies.
@@ -31,8 +30,8 @@ func (s *slot) consumeReplies(m *wire.BasicConsume, k *consumer) error {
 	return nil
 }
 
-// withReplyTo puts the channel's own name in the place of replyQueue in the
-// properties of a request; others stay as they are. fault is set if it has none.
+// withReplyTo replaces a reply-to property of replyQueue with the channel's reply address. Other properties
+// are unchanged. It returns a fault if the channel has no reply consumer.
 func (s *slot) withReplyTo(properties []byte) (_ []byte, fault *mq.Error) {
 	if string(format.PeekReplyTo(properties)) != replyQueue {
 		return properties, nil

@@ -8,9 +8,9 @@ import (
 	"warren/mq"
 )
 
-// frameRecheck is the type of an internal frame that makes a channel recheck its consumers. It waits in
-// a busy channel's backlog, so it also covers a basic.consume that the former secret has admitted.
-// A client cannot send it, because wire.Reader refuses unknown types.
+// frameRecheck is the type of an internal frame that makes a channel recheck its consumers. It waits in a
+// busy channel's backlog, so it also covers a basic.consume that the previous secret authorized. A client
+// cannot send it, because wire.Reader rejects unknown types.
 const frameRecheck = 0xFF
 
 // updateSecret handles connection.update-secret. As in RabbitMQ, the response does not wait for the

@@ -7,18 +7,18 @@ import (
 	"warren/mq"
 )
 
-// settlementBatchMax is how many settlements are gathered before the broker hears.
+// settlementBatchMax is the number of batched settlements at which they are flushed.
 const settlementBatchMax = 256
 
-// settlementBatch are settlements of one verdict that the broker has not been told.
-// The channel's ledger has them marked.
+// settlementBatch holds settlements with one verdict that have not been passed to the broker. They are marked
+// in the channel's deliveryState.
 type settlementBatch struct {
 	verdict mq.Verdict
 	held    []mq.Held
 }
 
-// continuesBatch reports whether a frame lets its channel's settlements wait for
-// more: acks come between publishes and other acks.
+// continuesBatch reports whether a frame can be handled without flushing its channel's settlements. Clients
+// typically interleave acks with publishes and other acks.
 func continuesBatch(f wire.Frame) bool {
 	if f.Type != wire.FrameMethod {
 		return true
@@ -57,8 +57,8 @@ func (s *slot) handleSettlement(method uint16, payload []byte) error {
 	}
 }
 
-// negativeVerdict is what a nack or a reject says. With requeue the two differ: only a
-// reject says that the message failed (RabbitMQ, "Quorum Queues").
+// negativeVerdict returns the verdict of a nack or a reject. With requeue the two differ: only a reject
+// counts as a failed delivery (RabbitMQ, "Quorum Queues").
 func negativeVerdict(requeue bool, requeueVerdict mq.Verdict) mq.Verdict {
 	if requeue {
 		return requeueVerdict
@@ -66,7 +66,7 @@ func negativeVerdict(requeue bool, requeueVerdict mq.Verdict) mq.Verdict {
 	return mq.Discard
 }
 
-// settle marks what the client names and gathers it for the broker.
+// settle marks the deliveries that a settlement covers and adds them to the batch.
 func (s *slot) settle(v mq.Verdict, tag uint64, multiple bool) error {
 	ch, c := s.ch, s.conn
 	g := &ch.settlements
@@ -94,8 +94,8 @@ func unknownTagError(tag uint64) *mq.Error {
 	return mq.Errorf(mq.PreconditionFailed, "unknown delivery tag %d", tag)
 }
 
-// flushSettlements tells the broker what was gathered, and only then forgets
-// the tags: what the broker was not told, this side still holds.
+// flushSettlements passes the batch to the broker. It removes the tags only afterwards, so that the channel
+// still holds the deliveries if the call fails.
 func (s *slot) flushSettlements() error {
 	ch := s.ch
 	if ch == nil || len(ch.settlements.held) == 0 {
@@ -115,8 +115,7 @@ func (s *slot) flushSettlements() error {
 	return s.requeueOrphans()
 }
 
-// flushBeforeClose tells the broker what was gathered before an error or a
-// close: the client has settled it.
+// flushBeforeClose flushes the settlements that the client sent before an error or a close.
 func (s *slot) flushBeforeClose() {
 	c := s.conn
 	if !s.async && c.batchingSlot == s {
@@ -127,7 +126,7 @@ func (s *slot) flushBeforeClose() {
 	}
 }
 
-// requeueOrphans gives back what came for consumers that had ended.
+// requeueOrphans requeues the deliveries that arrived for ended consumers.
 func (s *slot) requeueOrphans() error {
 	orphans := s.conn.out.takeOrphans(s.ch)
 	if len(orphans) == 0 {
@@ -136,8 +135,8 @@ func (s *slot) requeueOrphans() error {
 	return s.conn.session.Settle(s.conn.Context(), mq.Settlement{Verdict: mq.Unsent, Held: orphans})
 }
 
-// recover handles basic.recover and, without an answer, basic.recover-async:
-// all that is unsettled on the channel goes back.
+// recover requeues all unsettled deliveries of the channel. It handles basic.recover and, with a nil
+// response, basic.recover-async.
 func (s *slot) recover(requeue bool, response wire.Method) error {
 	if !requeue {
 		return mq.Errorf(mq.NotImplemented, "requeue=false")

@@ -12,42 +12,40 @@ import (
 	"warren/mq"
 )
 
-// Bounds of what waits while a channel is busy with a slow method. When it is
-// full, the reader waits.
+// Limits of the backlog of a channel that is busy with an asynchronous method. The reader blocks while the
+// backlog is full.
 const (
 	backlogBytesMax  = 1 << 20
 	backlogFramesMax = 1024
 )
 
-// slot is the place of one channel number on a connection. Channels come and
-// go in it.
+// slot holds the state of one channel number on a connection, across successive channels.
 //
-// Whoever has the baton runs the slot's frames and owns its fields: the
-// connection's reader, except while a slow method runs. That one runs on a
-// goroutine of its own (away), which then works off the frames that the reader
-// put into the backlog, and hands the baton back once there are none.
+// One goroutine at a time owns a slot: it handles the slot's frames and may access its fields. The owner is
+// the connection's reader, except during a method that may block. That method runs on a new goroutine, which
+// then drains the frames that the reader added to the backlog, and returns ownership when there are none.
 type slot struct {
 	conn   *conn
 	number uint16
 
-	ch       *channel  // nil: not open
-	closing  bool      // we sent channel.close and wait for close-ok
+	ch       *channel  // nil if the channel is not open
+	closing  bool      // the server sent channel.close and awaits close-ok
 	closedAt time.Time // when the client closed the channel
-	async    bool      // the baton is not with the reader
+	async    bool      // the reader is not the owner
 	content  assembly
 	reserved frontend.Reservation // for content
 
-	arriving int64 // bytes of a reserved body that are not read yet; always the reader's
+	arriving int64 // unread bytes of a reserved body; always owned by the reader
 
-	// class and method name the method in hand: the offender, if there is one.
+	// class and method identify the current method, for error reports.
 	class, method uint16
 
-	busy atomic.Bool // the baton is not with the reader; set by the reader only
-	// publishing is set while the slot is busy, once it has met a publish without a confirm.
+	busy atomic.Bool // like async, for the reader; only the reader sets it
+	// publishing is set from the first publish without a confirm until the slot is no longer busy.
 	publishing atomic.Bool
 	mu         sync.Mutex // guards all below
 	notFull    sync.Cond  // on mu: the backlog has shrunk
-	// backlog holds copies of frames, backlogBytes what they count for.
+	// backlog holds copies of frames, and backlogBytes is their total payload size.
 	backlog      []wire.Frame
 	backlogBytes int
 	reservations []frontend.Reservation // of the content headers that are not handled yet
@@ -59,7 +57,7 @@ func newSlot(c *conn, number uint16) *slot {
 	return s
 }
 
-// dispatchFrame hands a frame to its channel. Only the reader calls it.
+// dispatchFrame passes a frame to its channel. Only the reader calls it.
 func (c *conn) dispatchFrame(f wire.Frame) {
 	s := c.lastSlot
 	if s == nil || s.number != f.Channel {
@@ -80,14 +78,14 @@ func (c *conn) dispatchFrame(f wire.Frame) {
 	s.handleFrame(f)
 }
 
-// slotForFrame returns the slot of a frame's channel, or nil if there is none and the
-// frame does not open it.
+// slotForFrame returns the slot of a frame's channel, creating it for channel.open. If there is none, it
+// fails the connection and returns nil.
 func (c *conn) slotForFrame(f wire.Frame) *slot {
 	if s := c.slots[f.Channel]; s != nil {
 		return s
 	}
 	if !isChannelOpen(f) {
-		var class, method uint16 // of content there is no offending method
+		var class, method uint16 // zero for a content frame
 		if f.Type == wire.FrameMethod {
 			class, method, _ = wire.MethodID(f.Payload)
 		}
@@ -102,11 +100,11 @@ func (c *conn) slotForFrame(f wire.Frame) *slot {
 	return s
 }
 
-// slotsKept is how many slots a connection keeps whether or not they have channels.
+// slotsKept is the number of slots that a connection retains even if their channels are closed.
 const slotsKept = 64
 
-// dropClosedSlots forgets the slots of channels that closed a while ago: a client may
-// use each number once.
+// dropClosedSlots removes the slots of channels that closed at least closeGrace ago. A client may never reuse
+// a channel number.
 func (c *conn) dropClosedSlots() {
 	for number, s := range c.slots {
 		if !s.busy.Load() && s.ch == nil && !s.closing && s != c.lastSlot && time.Since(s.closedAt) >= closeGrace {
@@ -116,13 +114,13 @@ func (c *conn) dropClosedSlots() {
 	c.slotsMax = max(slotsKept, 2*len(c.slots))
 }
 
-// closeGrace is how long after its channel.close a client may send on a channel
-// without harm: its threads need not know of each other.
+// closeGrace is how long frames are ignored after the client's channel.close. The client's threads may not be
+// synchronized with each other.
 const closeGrace = 200 * time.Millisecond
 
-// rejectUnlessJustClosed is the error of a frame for a channel that is not open, nil if it
-// was on its way when the client closed the channel. RabbitMQ too ignores such
-// frames for a moment, until the channel's process has gone.
+// rejectUnlessJustClosed returns the error for a frame on a channel that is not open, or nil within
+// closeGrace of the client's close. RabbitMQ also ignores such frames briefly, until the channel's process
+// exits.
 func (s *slot) rejectUnlessJustClosed(f wire.Frame) error {
 	if !s.closedAt.IsZero() && time.Since(s.closedAt) < closeGrace {
 		return nil
@@ -136,8 +134,7 @@ func isChannelOpen(f wire.Frame) bool {
 	return ok && f.Type == wire.FrameMethod && class == classChannel && method == methodOpen
 }
 
-// notOpenError is the error of a frame for a channel that is not open and that does
-// not open it.
+// notOpenError returns the error for a frame other than channel.open on a channel that is not open.
 func notOpenError(f wire.Frame) *mq.Error {
 	if f.Type != wire.FrameMethod {
 		return mq.Errorf(mq.UnexpectedFrame, "expected method frame, got non method frame instead")
@@ -145,13 +142,13 @@ func notOpenError(f wire.Frame) *mq.Error {
 	return mq.Errorf(mq.ChannelError, "expected 'channel.open'")
 }
 
-// backlogFull reports whether the backlog has no room. mu is held.
+// backlogFull reports whether the backlog is at a limit. The caller holds mu.
 func (s *slot) backlogFull() bool {
 	return s.busy.Load() && (s.backlogBytes >= backlogBytesMax || len(s.backlog) >= backlogFramesMax)
 }
 
-// deferFrame copies a frame into the backlog, waiting for room. False means that
-// the baton has come back.
+// deferFrame copies a frame to the backlog, blocking while that is full. It returns false if the reader owns
+// the slot again and must handle the frame itself.
 func (s *slot) deferFrame(f wire.Frame) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -172,8 +169,8 @@ func (s *slot) deferFrame(f wire.Frame) bool {
 	return true
 }
 
-// runAsync runs f where it may wait for the broker, with SlowTimeout to do it.
-// From the reader that is a new goroutine, which takes the baton with it.
+// runAsync runs f, which may block on the broker, with a deadline of SlowTimeout. If the caller is the
+// reader, f runs on a new goroutine, which takes ownership of the slot.
 func (s *slot) runAsync(f func(ctx context.Context) error) error {
 	return s.runAsyncNoTimeout(func(ctx context.Context) error {
 		ctx, cancel := s.withSlowTimeout(ctx)
@@ -182,12 +179,12 @@ func (s *slot) runAsync(f func(ctx context.Context) error) error {
 	})
 }
 
-// runAsyncNoTimeout is slowly with all the time that the connection lasts.
+// runAsyncNoTimeout is runAsync without a deadline.
 func (s *slot) runAsyncNoTimeout(f func(ctx context.Context) error) error {
 	if s.async {
 		return f(s.conn.Context())
 	}
-	s.conn.flushBatchedSettlements() // while they are the reader's
+	s.conn.flushBatchedSettlements() // while the reader still owns the slot
 	s.async = true
 	s.busy.Store(true)
 	s.conn.asyncMethods.Go(func() {
@@ -207,17 +204,16 @@ func (s *slot) runAsyncNoTimeout(f func(ctx context.Context) error) error {
 	return nil
 }
 
-// withSlowTimeout is ctx for the next SlowTimeout.
 func (s *slot) withSlowTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(ctx, s.conn.Config.SlowTimeout)
 }
 
-// drainBacklog handles the backlog until it is empty, and then hands the baton back.
+// drainBacklog handles the backlog until it is empty, and then returns ownership to the reader.
 func (s *slot) drainBacklog() {
 	for {
 		f, ok := s.popBacklog()
 		if !ok {
-			// What these frames published must not wait for the reader's next pause.
+			// Publishes from the backlog must not wait for the reader's next flush.
 			s.conn.session.Flush()
 			if s.releaseOwnership(false) {
 				return
@@ -243,8 +239,8 @@ func (s *slot) popBacklog() (wire.Frame, bool) {
 	return f, true
 }
 
-// releaseOwnership returns the baton to the reader, unless there is a backlog and
-// anyway is not set. It reports whether the reader has it.
+// releaseOwnership returns the slot to the reader if the backlog is empty or force is set, and reports
+// whether it did.
 func (s *slot) releaseOwnership(force bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -259,7 +255,7 @@ func (s *slot) releaseOwnership(force bool) bool {
 	return true
 }
 
-// handleFrame runs one frame with the baton in hand.
+// handleFrame processes a frame and reports any error to the client. The caller owns the slot.
 func (s *slot) handleFrame(f wire.Frame) {
 	if s.conn.Context().Err() != nil {
 		s.abandon(f)
@@ -277,7 +273,6 @@ func (s *slot) abandon(f wire.Frame) {
 	}
 }
 
-// processFrame runs one frame.
 func (s *slot) processFrame(f wire.Frame) error {
 	s.takeReservation(f)
 	if s.closing {
@@ -296,7 +291,7 @@ func (s *slot) processFrame(f wire.Frame) error {
 		return s.handleContentFrame(f)
 	}
 	class, method, ok := wire.MethodID(f.Payload)
-	if s.content.stage != stageNone { // the publish in hand is the offender
+	if s.content.stage != stageNone { // the error names the incomplete publish
 		return s.content.unexpectedFrameError()
 	}
 	s.class, s.method = class, method
@@ -318,8 +313,8 @@ func (s *slot) processFrame(f wire.Frame) error {
 	return s.handleMethod(m)
 }
 
-// handleFrameWhileClosing ignores what was under way when we closed the channel, until
-// the client has seen that (§1.5.2.5). A crossing close gets its answer.
+// handleFrameWhileClosing ignores frames between the server's channel.close and the client's close-ok
+// (§1.5.2.5). It responds to a simultaneous close from the client.
 func (s *slot) handleFrameWhileClosing(f wire.Frame) error {
 	class, method, _ := wire.MethodID(f.Payload)
 	if f.Type != wire.FrameMethod || class != classChannel {
@@ -334,12 +329,12 @@ func (s *slot) handleFrameWhileClosing(f wire.Frame) error {
 	return nil
 }
 
-// fail is the one way of an error to the client: it closes the channel, or the
-// connection if the error is hard.
+// fail reports an error to the client by closing the channel, or the connection if the error is hard. All
+// errors of a channel pass through it.
 func (s *slot) fail(err error) {
 	c := s.conn
 	if c.Context().Err() != nil {
-		return // the connection is going, and the error says no more than that
+		return // the error is only a consequence of the connection closing
 	}
 	e := c.ClientError(err, wire.MethodName(s.class, s.method))
 	if e.Hard() || s.ch == nil {
@@ -358,7 +353,7 @@ func (s *slot) fail(err error) {
 	s.closing = true
 	m := &wire.ChannelClose{ReplyCode: e.Code, ReplyText: e.Error(), ClassID: s.class, MethodID: s.method}
 	if !slices.ContainsFunc(c.out.allConsumers(ch), func(k *consumer) bool { return k.noAck }) {
-		c.out.closeChannel(ch, m) // at once: no delivery has to go before it
+		c.out.closeChannel(ch, m) // immediately, because no no-ack delivery must precede it
 	}
 	s.releaseChannel(ch, e.Code, func() { c.out.closeChannel(ch, m) })
 }

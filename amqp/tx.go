@@ -9,16 +9,16 @@ import (
 	"warren/mq"
 )
 
-// tx is what a transactional channel will do at tx.commit. What it settles
-// stays marked in the channel's ledger until then.
+// tx holds the work of a transactional channel until tx.commit. Its settlements stay marked in the channel's
+// deliveryState until then.
 type tx struct {
 	publishes *frontend.Transaction
 	bytes     int
 	settles   []mq.Settlement
-	counts    *uncommitted // of its channel
+	counts    *uncommitted // points into the channel
 }
 
-// uncommitted is how many messages a transaction has published and settled, for operators.
+// uncommitted counts a transaction's publishes and settlements for the management API.
 type uncommitted struct{ publishes, settlements atomic.Int64 }
 
 // reset begins the next transaction.
@@ -46,7 +46,7 @@ func (s *slot) txSelect() error {
 	return nil
 }
 
-// addPublish puts a publish off until the commit.
+// addPublish defers a publish until the commit.
 func (t *tx) addPublish(ctx context.Context, p *mq.Publish, beforeWait func()) error {
 	bytes := len(p.Content) + itemBytes
 	if t.bytes+bytes > frontend.TxBytesMax {
@@ -61,7 +61,7 @@ func (t *tx) addPublish(ctx context.Context, p *mq.Publish, beforeWait func()) e
 	return nil
 }
 
-// addSettlement puts a settlement off until the commit.
+// addSettlement defers a settlement until the commit.
 func (t *tx) addSettlement(out *writeQueue, ch *channel, v mq.Verdict, tag uint64, multiple bool) error {
 	if n := len(t.settles); n == 0 || t.settles[n-1].Verdict != v {
 		t.settles = append(t.settles, mq.Settlement{Verdict: v})
@@ -145,14 +145,14 @@ func (s *slot) commitSettlements(ctx context.Context, settles []mq.Settlement) e
 		}
 		settled += len(settle.Held)
 	}
-	s.conn.out.removeSettled(s.ch, settled) // the broker has them
+	s.conn.out.removeSettled(s.ch, settled) // the broker has accepted them
 	return s.awaitOutcomes(ctx, w)
 }
 
-// awaitOutcomes sends the session's batch and waits for all outcomes.
+// awaitOutcomes flushes the session and waits for all outcomes.
 func (s *slot) awaitOutcomes(ctx context.Context, w *outcomeWaiter) error {
 	s.conn.session.Flush()
-	w.Confirm(0, mq.Confirmed) // the tally's own
+	w.Confirm(0, mq.Confirmed) // releases the initial count
 	ctx, cancel := s.withSlowTimeout(ctx)
 	defer cancel()
 	select {
@@ -171,17 +171,17 @@ func (s *slot) txRollback() error {
 		return errNotTransactional
 	}
 	s.ch.tx.reset()
-	s.conn.out.unmarkSettled(s.ch) // they are not delivered again
+	s.conn.out.unmarkSettled(s.ch) // they become unacknowledged again, without a redelivery
 	s.reply(&wire.TxRollbackOk{})
 	return nil
 }
 
-// outcomeWaiter waits for a number of outcomes. It starts with one of its own, so that
-// it cannot be done before all are under way.
+// outcomeWaiter waits for a number of outcomes. Its count starts at 1, so that it cannot reach 0 before all
+// operations are submitted.
 type outcomeWaiter struct {
 	pending  atomic.Int64
 	rejected atomic.Bool
-	done     chan struct{} // closed when left is 0
+	done     chan struct{} // closed when pending reaches 0
 }
 
 func newOutcomeWaiter() *outcomeWaiter {

@@ -7,27 +7,27 @@ import (
 	"warren/mq"
 )
 
-// unackedKept is for how many entries an empty unacked keeps room.
+// unackedKept is the largest capacity that an empty unackedSet retains.
 const unackedKept = 1024
 
-// unackedSet holds what a channel's client has been given and not settled, by
-// delivery tag. Tags only grow, and most settlements take the oldest, so it is
-// a slice in tag order that is eaten from the front. Guarded by outbox.mu.
+// unackedSet holds a channel's unacknowledged deliveries by delivery tag. Tags only increase and most
+// settlements cover the oldest, so it is a slice in tag order that shrinks from the front. It is guarded by
+// writeQueue.mu.
 type unackedSet struct {
 	entries []unackedEntry // [head:] in use
 	head    int
 	removed int // entries in [head:] that were settled out of order
-	// counted is how many entries that are not gone came from consumers; the
-	// channel-wide prefetch limit is about these.
+	// counted is the number of remaining entries that were delivered to consumers. The channel-wide prefetch
+	// limit applies to these.
 	counted int
-	// byConsumer divides counted among the consumers. It is nil until holds is called.
+	// byConsumer is counted per consumer. It is nil until countFor is called.
 	byConsumer map[mq.ConsumerID]int
-	marked     []uint64 // tags marked by take, until sweep or untake
-	// markedBelow is a tag before which no entry is live. A transaction leaves its settlements
-	// marked, and the next one with multiple must not pass them again.
+	marked     []uint64 // tags marked by mark, until removeMarked or unmark
+	// markedBelow is a tag below which no entry is live. A transaction leaves its settlements marked, and the
+	// next settlement with multiple must not scan them again.
 	markedBelow uint64
-	// recalled is the highest tag that the broker took back. What is not
-	// outstanding up to it may be such a one, and to settle it is no error.
+	// recalled is the highest tag that the broker recalled. A tag up to it that is not outstanding may have
+	// been recalled, so settling it is not an error.
 	recalled uint64
 }
 
@@ -42,7 +42,7 @@ type unackedState uint8
 
 const (
 	stateLive   unackedState = iota
-	stateMarked              // settled by the client; the broker does not know yet
+	stateMarked              // settled by the client, but not yet passed to the broker
 	stateRemoved
 )
 
@@ -67,8 +67,8 @@ func (u *unackedSet) count(c mq.ConsumerID, n int) {
 	}
 }
 
-// find returns the index of tag. Tags are consecutive unless deliveries
-// without ack lie between, so the first guess is nearly always right.
+// find returns the index of tag. Tags are consecutive except around no-ack deliveries, so it tries the direct
+// offset before a binary search.
 func (u *unackedSet) find(tag uint64) (int, bool) {
 	if u.head == len(u.entries) || tag < u.entries[u.head].tag {
 		return 0, false
@@ -80,8 +80,8 @@ func (u *unackedSet) find(tag uint64) (int, bool) {
 	return at, at < len(u.entries) && u.entries[at].tag == tag
 }
 
-// mark marks what a settlement names (tag 0 with multiple: everything) and
-// appends it to dst. False means that tag is not outstanding.
+// mark marks the entries that a settlement covers (all of them for tag 0 with multiple) and appends them to
+// dst. It returns false if tag is not outstanding.
 func (u *unackedSet) mark(tag uint64, multiple bool, dst []mq.Held) ([]mq.Held, bool) {
 	first, last := u.head, len(u.entries)-1
 	if tag != 0 || !multiple {
@@ -91,7 +91,7 @@ func (u *unackedSet) mark(tag uint64, multiple bool, dst []mq.Held) ([]mq.Held, 
 			last = at
 		case tag == 0 || tag > u.recalled || ok && u.entries[at].state == stateMarked:
 			return dst, false
-		default: // all before it, with multiple
+		default: // tag may have been recalled; multiple still covers the earlier entries
 			last = at - 1
 		}
 		if !multiple {
@@ -114,7 +114,7 @@ func (u *unackedSet) mark(tag uint64, multiple bool, dst []mq.Held) ([]mq.Held, 
 	return dst, true
 }
 
-// removeMarked forgets the n that were taken last: the broker has them.
+// removeMarked removes the n most recently marked entries, after the broker has accepted them.
 func (u *unackedSet) removeMarked(n int) {
 	from := max(len(u.marked)-n, 0)
 	for _, tag := range u.marked[from:] {
@@ -128,7 +128,6 @@ func (u *unackedSet) removeMarked(n int) {
 	u.compact()
 }
 
-// removeAt marks one entry as gone.
 func (u *unackedSet) removeAt(at int) {
 	e := &u.entries[at]
 	e.state = stateRemoved
@@ -142,7 +141,7 @@ func (u *unackedSet) removeAt(at int) {
 	}
 }
 
-// compact gives room back.
+// compact frees the memory of removed entries.
 func (u *unackedSet) compact() {
 	if u.head == len(u.entries) {
 		u.entries, u.head = u.entries[:0], 0
@@ -157,8 +156,7 @@ func (u *unackedSet) compact() {
 	}
 }
 
-// recall forgets what a consumer has of seqs, which are sorted, unless its
-// client has settled it: the broker took it back. It returns those tags.
+// recall removes the live entries of consumer c whose seq is in the sorted seqs, and returns their tags.
 func (u *unackedSet) recall(c mq.ConsumerID, seqs []mq.Seq) (tags []uint64) {
 	for at := u.head; at < len(u.entries) && len(tags) < len(seqs); at++ {
 		e := &u.entries[at]
@@ -175,7 +173,7 @@ func (u *unackedSet) recall(c mq.ConsumerID, seqs []mq.Seq) (tags []uint64) {
 	return tags
 }
 
-// unmark makes what was taken outstanding again (tx.rollback).
+// unmark makes the marked entries outstanding again, for tx.rollback.
 func (u *unackedSet) unmark() {
 	for _, tag := range u.marked {
 		if at, ok := u.find(tag); ok {
@@ -185,7 +183,7 @@ func (u *unackedSet) unmark() {
 	u.marked, u.markedBelow = u.marked[:0], 0
 }
 
-// countFor is how many of what is counted a consumer has.
+// countFor returns the number of counted entries of consumer c.
 func (u *unackedSet) countFor(c mq.ConsumerID) int {
 	if u.byConsumer == nil {
 		u.byConsumer = map[mq.ConsumerID]int{}
@@ -198,7 +196,7 @@ func (u *unackedSet) countFor(c mq.ConsumerID) int {
 	return u.byConsumer[c]
 }
 
-// drain empties u and returns all that was in it, taken or not, oldest first.
+// drain empties u and returns all its entries, marked or not, oldest first.
 func (u *unackedSet) drain() []mq.Held {
 	var held []mq.Held
 	for _, e := range u.entries[u.head:] {

@@ -9,10 +9,10 @@ import (
 )
 
 const (
-	// writeBytes is how much is gathered for one write to the socket.
+	// writeBytes is the buffer size at which the writer flushes to the socket.
 	writeBytes = 64 << 10
-	// drainedMessages and drainedBytes are how much of a consumer may be
-	// written before the broker hears of it; it also does when all is written.
+	// drainedMessages and drainedBytes are the amounts written for a consumer at which its link credit is
+	// returned to the broker. Credit is also returned when the queue is empty.
 	drainedMessages = 64
 	drainedBytes    = 256 << 10
 )
@@ -24,16 +24,16 @@ type writer struct {
 	buffers  *sync.Pool
 	session  frontend.Session
 	frameMax uint32
-	isLink   bool            // the client is a link
-	tick     <-chan struct{} // a heartbeat is due if all was silent since the last one; nil: there are none
+	isLink   bool
+	tick     <-chan struct{} // on each tick a heartbeat is sent, unless other output was; nil without heartbeats
 
-	pooled         *[]byte // where buf came from
+	pooled         *[]byte // the pool entry that backs buf
 	buf            []byte
-	wroteSinceTick bool  // something else was written since the last beat
-	uncredited     int64 // bytes of this batch that no link credit bounds
-	// outOfOrder are confirms that had something decided beyond a gap.
+	wroteSinceTick bool
+	uncredited     int64 // encoded bytes that link credit does not bound, not yet released
+	// outOfOrder lists the confirms that have unsent out-of-order outcomes.
 	outOfOrder []*confirms
-	// pendingCredit are consumers whose deliveries were encoded and not reported yet.
+	// pendingCredit lists the consumers with encoded deliveries that are not yet reported to the broker.
 	pendingCredit []*consumer
 }
 
@@ -41,10 +41,10 @@ func newWriter(c *conn) *writer {
 	return &writer{out: c.out, conn: c.Conn, buffers: &c.protocol.buffers, session: c.session, frameMax: c.frameMax, isLink: c.isLink()}
 }
 
-// run writes until the outbox is over, or the socket fails: then it answers false.
+// run writes until the queue is finished. It returns false if the socket fails.
 func (w *writer) run() bool {
 	defer w.releaseBuffer()
-	defer w.out.abort() // whoever waits for room need not
+	defer w.out.abort() // also releases goroutines in waitNotFull
 	var batch []item
 	for {
 		var parked, finished bool
@@ -61,7 +61,7 @@ func (w *writer) run() bool {
 			case <-w.tick:
 				w.heartbeat()
 			}
-		default: // nothing more for now: what was put off is due
+		default: // the queue is empty: do the deferred work
 			w.writeOutOfOrderConfirms()
 			if !w.flush() {
 				return false
@@ -89,8 +89,7 @@ func (w *writer) heartbeat() {
 	w.wroteSinceTick = false
 }
 
-// encode encodes a batch, writing whenever the buffer is full. False means
-// that the socket failed.
+// encode encodes a batch, flushing whenever the buffer is full. It returns false if the socket fails.
 func (w *writer) encode(batch []item) bool {
 	w.acquireBuffer()
 	w.wroteSinceTick = true
@@ -111,13 +110,13 @@ func (w *writer) encode(batch []item) bool {
 	return true
 }
 
-// releaseUncredited lets the reader cause more output.
+// releaseUncredited lets the reader queue more output.
 func (w *writer) releaseUncredited() {
 	w.out.releaseUncredited(w.uncredited)
 	w.uncredited = 0
 }
 
-// flushSpool waits for the socket to take spooled output. False means that the socket failed.
+// flushSpool waits until the socket accepts the spooled output. It returns false if the socket fails.
 func (w *writer) flushSpool() bool {
 	w.releaseBuffer()
 	w.out.releaseSlices()
@@ -191,7 +190,7 @@ func (w *writer) encodeGetOk(it *item) bool {
 	return w.encodeContent(it)
 }
 
-// encodeContent encodes header and body, writing in between if the body is large.
+// encodeContent encodes the header and the body, flushing between the frames of a large body.
 func (w *writer) encodeContent(it *item) bool {
 	body := it.content.Body()
 	w.buf = wire.AppendHeader(w.buf, it.channel, classBasic, uint64(len(body)), it.content.Properties())
@@ -207,7 +206,7 @@ func (w *writer) encodeContent(it *item) bool {
 	return true
 }
 
-// addPendingCredit notes a delivery that the broker has to hear of.
+// addPendingCredit records a delivery whose link credit must be returned to the broker.
 func (w *writer) addPendingCredit(it *item) {
 	c := it.consumer
 	if c.pendingMessages == 0 {
@@ -218,8 +217,8 @@ func (w *writer) addPendingCredit(it *item) {
 	c.pendingBytes += len(it.content)
 }
 
-// returnCredit tells the broker what the socket took: of every consumer if all is
-// set, otherwise of those where it is much. What is encoded must be written.
+// returnCredit returns link credit for written deliveries: for every consumer if all is set, otherwise for
+// those that reached drainedMessages or drainedBytes. The buffer must have been flushed.
 func (w *writer) returnCredit(all bool) {
 	keep := w.pendingCredit[:0]
 	for _, c := range w.pendingCredit {
@@ -234,7 +233,7 @@ func (w *writer) returnCredit(all bool) {
 	w.pendingCredit = keep
 }
 
-// writeOutOfOrderConfirms encodes the confirms that waited behind a gap.
+// writeOutOfOrderConfirms encodes the confirms that were held behind a pending tag.
 func (w *writer) writeOutOfOrderConfirms() {
 	for _, c := range w.outOfOrder {
 		w.acquireBuffer()
@@ -244,9 +243,8 @@ func (w *writer) writeOutOfOrderConfirms() {
 	w.outOfOrder = w.outOfOrder[:0]
 }
 
-// flush writes the buffer. If the socket blocks, so does the writer: nothing
-// is drained, and deliveries stop. False means that the socket failed; it is
-// closed then, which ends the reader.
+// flush writes the buffer. While the socket blocks, no credit is returned, so deliveries stop. If the write
+// fails, flush closes the socket, which stops the reader, and returns false.
 func (w *writer) flush() bool {
 	if len(w.buf) == 0 {
 		return true
@@ -254,7 +252,7 @@ func (w *writer) flush() bool {
 	err := w.conn.WriteOutput(w.buf)
 	w.buf = w.buf[:0]
 	if err != nil {
-		w.conn.CloseSocket() // the reader says what became of the connection
+		w.conn.CloseSocket() // the reader logs the failure
 		return false
 	}
 	if !w.conn.Spooled() {
@@ -263,7 +261,7 @@ func (w *writer) flush() bool {
 	return true
 }
 
-// acquireBuffer borrows a buffer for as long as there is something to write.
+// acquireBuffer takes a buffer from the pool, unless the writer has one.
 func (w *writer) acquireBuffer() {
 	if w.pooled == nil {
 		w.pooled = w.buffers.Get().(*[]byte)
@@ -271,7 +269,7 @@ func (w *writer) acquireBuffer() {
 	}
 }
 
-// releaseBuffer gives the buffer back while the connection is idle.
+// releaseBuffer returns the buffer to the pool, so that an idle connection holds none.
 func (w *writer) releaseBuffer() {
 	if w.pooled == nil {
 		return
