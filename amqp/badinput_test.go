@@ -17,14 +17,14 @@ import (
 	"warren/mq/format"
 )
 
-// frame is a frame that may be as wrong as a test needs it.
-func frame(typ byte, channel uint16, announced uint32, payload []byte, end ...byte) []byte {
+// rawFrame is a frame that may be as wrong as a test needs it.
+func rawFrame(typ byte, channel uint16, size uint32, payload []byte, end ...byte) []byte {
 	b := []byte{typ, byte(channel >> 8), byte(channel)}
-	b = binary.BigEndian.AppendUint32(b, announced)
+	b = binary.BigEndian.AppendUint32(b, size)
 	return append(append(b, payload...), end...)
 }
 
-func method(class, id uint16, args ...byte) []byte {
+func methodPayload(class, id uint16, args ...byte) []byte {
 	b := binary.BigEndian.AppendUint16(nil, class)
 	return append(binary.BigEndian.AppendUint16(b, id), args...)
 }
@@ -32,14 +32,14 @@ func method(class, id uint16, args ...byte) []byte {
 // What RabbitMQ answers to broken input (rabbit_reader.erl,
 // rabbit_command_assembler.erl, rabbit_channel.erl). Each case has a
 // connection of its own with channel 1 open; a bystander sees none of it.
-func TestBadInputGetsTheProtocolsError(t *testing.T) {
+func TestMalformedInput(t *testing.T) {
 	deep := fieldtable.Append(nil, nil)
 	for range 10_000 {
 		inner := append([]byte{1, 'k', 'F'}, deep...)
 		deep = append(binary.BigEndian.AppendUint32(nil, uint32(len(inner))), inner...)
 	}
 	declare := func(args []byte) []byte {
-		return wire.AppendFrame(nil, wire.Frame{Type: wire.FrameMethod, Channel: 1, Payload: method(50, 10, append([]byte{0, 0, 1, 'q', 0}, args...)...)})
+		return wire.AppendFrame(nil, wire.Frame{Type: wire.FrameMethod, Channel: 1, Payload: methodPayload(50, 10, append([]byte{0, 0, 1, 'q', 0}, args...)...)})
 	}
 	publish := wire.AppendMethod(nil, 1, &wire.BasicPublish{RoutingKey: []byte("q")})
 	cases := []struct {
@@ -50,20 +50,20 @@ func TestBadInputGetsTheProtocolsError(t *testing.T) {
 		text          string // part of it
 		class, method uint16
 	}{
-		{"a bad frame end", frame(1, 1, 4, method(20, 10), 0x00), 0, mq.FrameError, "invalid_frame_end_marker", 0, 0},
-		{"an oversized frame", frame(1, 1, 1<<31, nil), 0, mq.FrameError, "frame_too_large", 0, 0},
-		{"an unknown frame type", frame(9, 1, 0, nil, wire.FrameEnd), 0, mq.FrameError, "unknown_frame", 0, 0},
-		{"a heartbeat on a channel", frame(8, 1, 0, nil, wire.FrameEnd), 0, mq.UnexpectedFrame, "type 8", 0, 0},
-		{"a body without a method", frame(3, 1, 1, []byte{1}, wire.FrameEnd), 0, mq.UnexpectedFrame, "expected method frame, got non method frame instead", 0, 0},
-		{"a body on channel 0", frame(3, 0, 1, []byte{1}, wire.FrameEnd), 0, mq.UnexpectedFrame, "", 0, 0},
+		{"a bad frame end", rawFrame(1, 1, 4, methodPayload(20, 10), 0x00), 0, mq.FrameError, "invalid_frame_end_marker", 0, 0},
+		{"an oversized frame", rawFrame(1, 1, 1<<31, nil), 0, mq.FrameError, "frame_too_large", 0, 0},
+		{"an unknown frame type", rawFrame(9, 1, 0, nil, wire.FrameEnd), 0, mq.FrameError, "unknown_frame", 0, 0},
+		{"a heartbeat on a channel", rawFrame(8, 1, 0, nil, wire.FrameEnd), 0, mq.UnexpectedFrame, "type 8", 0, 0},
+		{"a body without a method", rawFrame(3, 1, 1, []byte{1}, wire.FrameEnd), 0, mq.UnexpectedFrame, "expected method frame, got non method frame instead", 0, 0},
+		{"a body on channel 0", rawFrame(3, 0, 1, []byte{1}, wire.FrameEnd), 0, mq.UnexpectedFrame, "", 0, 0},
 		{"a method instead of a header", append(bytes.Clone(publish), publish...), 0, mq.UnexpectedFrame, "expected content header for class 60, got non content header frame instead", 60, 40},
 		{"a method instead of a body", append(wire.AppendHeader(bytes.Clone(publish), 1, 60, 5, nil), publish...), 0, mq.UnexpectedFrame, "expected content body, got non content body frame instead", 60, 40},
 		{"a header of another class", wire.AppendHeader(bytes.Clone(publish), 1, 50, 5, nil), 0, mq.UnexpectedFrame, "expected content header for class 60, got one for class 50 instead", 60, 40},
 		{"more body than announced", wire.AppendBody(wire.AppendHeader(bytes.Clone(publish), 1, 60, 1, nil), 1, []byte("xx"), 0), 0, mq.FrameError, "content body frame exceeds remaining content size", 60, 40},
-		{"an unknown method", wire.AppendFrame(nil, wire.Frame{Type: 1, Channel: 1, Payload: method(50, 99)}), 0, mq.CommandInvalid, "", 50, 99},
-		{"an unknown class", wire.AppendFrame(nil, wire.Frame{Type: 1, Channel: 1, Payload: method(77, 10)}), 0, mq.CommandInvalid, "", 77, 10},
+		{"an unknown method", wire.AppendFrame(nil, wire.Frame{Type: 1, Channel: 1, Payload: methodPayload(50, 99)}), 0, mq.CommandInvalid, "", 50, 99},
+		{"an unknown class", wire.AppendFrame(nil, wire.Frame{Type: 1, Channel: 1, Payload: methodPayload(77, 10)}), 0, mq.CommandInvalid, "", 77, 10},
 		{"a method of the server", wire.AppendMethod(nil, 1, &wire.QueueDeclareOk{}), 0, mq.CommandInvalid, "unimplemented method", 50, 11},
-		{"a method that is too short", wire.AppendFrame(nil, wire.Frame{Type: 1, Channel: 1, Payload: method(50, 10, 0)}), 0, mq.SyntaxError, "", 50, 10},
+		{"a method that is too short", wire.AppendFrame(nil, wire.Frame{Type: 1, Channel: 1, Payload: methodPayload(50, 10, 0)}), 0, mq.SyntaxError, "", 50, 10},
 		{"a method frame without ids", wire.AppendFrame(nil, wire.Frame{Type: 1, Channel: 1, Payload: []byte{0}}), 0, mq.SyntaxError, "", 0, 0},
 		{"a method on a channel that is not open", wire.AppendMethod(nil, 7, &wire.BasicQos{}), 0, mq.ChannelError, "expected 'channel.open'", 60, 10},
 		{"a second channel.open", wire.AppendMethod(nil, 1, &wire.ChannelOpen{}), 0, mq.ChannelError, "second 'channel.open' seen", 20, 10},
@@ -75,7 +75,7 @@ func TestBadInputGetsTheProtocolsError(t *testing.T) {
 		{"a body of 2^63 bytes", wire.AppendHeader(bytes.Clone(publish), 1, 60, 1<<63, nil), 1, mq.PreconditionFailed, "message size 9223372036854775808 is larger than configured max size 16777216", 60, 40},
 	}
 	s := amqptest.Serve(t, frontendtest.New(), amqptest.Config{})
-	bystander := s.Dial(t).Open(1)
+	other := s.Dial(t).Open(1)
 	for _, k := range cases {
 		t.Run(k.name, func(t *testing.T) {
 			c := s.Dial(t).Open(1)
@@ -88,7 +88,7 @@ func TestBadInputGetsTheProtocolsError(t *testing.T) {
 			if !strings.Contains(closed.ReplyText, k.text) || closed.ClassID != k.class || closed.MethodID != k.method {
 				t.Errorf("got %+v", closed)
 			}
-			bystander.ExpectNothing(1)
+			other.ExpectNothing(1)
 		})
 	}
 	if n := s.Stats().Crashes; n != 0 {
@@ -103,7 +103,7 @@ func heapBytes() uint64 {
 }
 
 // A body that is announced and never comes costs nothing.
-func TestAnAnnouncedBodyCostsWhatArrived(t *testing.T) {
+func TestDeclaredBodySizeIsNotPreallocated(t *testing.T) {
 	s := amqptest.Serve(t, frontendtest.New(), amqptest.Config{Frontend: frontend.Config{MaxMessageBytes: 1 << 30}})
 	c := s.Dial(t).Open(100)
 	runtime.GC()
@@ -119,7 +119,7 @@ func TestAnAnnouncedBodyCostsWhatArrived(t *testing.T) {
 	}
 }
 
-func TestSeventyThousandChannelsEndInAnError(t *testing.T) {
+func TestTooManyChannelsClosesConnection(t *testing.T) {
 	s := amqptest.Serve(t, frontendtest.New(), amqptest.Config{})
 	c := s.Dial(t).Open(0)
 	sent := make(chan struct{})
@@ -144,7 +144,7 @@ func TestSeventyThousandChannelsEndInAnError(t *testing.T) {
 
 // §1.5.2.5: after channel.close only close-ok counts, and then the number is
 // free again.
-func TestAClosedChannelIgnoresAllButCloseOk(t *testing.T) {
+func TestClosingChannelIgnoresFramesUntilCloseOk(t *testing.T) {
 	c := amqptest.Pipe(t, frontendtest.New(), amqptest.Config{}).Open(2)
 	c.Send(1, &wire.QueueDeclare{Queue: "missing", Passive: true})
 	closed := c.ExpectClose(1, mq.NotFound)
@@ -166,8 +166,8 @@ func TestAClosedChannelIgnoresAllButCloseOk(t *testing.T) {
 // A client's threads share a connection and not their knowledge: what one sends
 // while another closes the channel is on its way, and ends nothing. Later it
 // is an error again.
-func TestWhatWasOnItsWayWhenAClientClosedAChannelIsIgnored(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestFramesIgnoredDuringCloseGrace(t *testing.T) {
+	withFakeClock(t, func(t *testing.T) {
 		c := amqptest.Pipe(t, frontendtest.New(), amqptest.Config{}).Open(2)
 		b := wire.AppendMethod(nil, 1, &wire.ChannelClose{})
 		b = wire.AppendMethod(b, 1, &wire.BasicAck{DeliveryTag: 1})
@@ -195,7 +195,7 @@ func TestWhatWasOnItsWayWhenAClientClosedAChannelIsIgnored(t *testing.T) {
 	})
 }
 
-func TestWhatAChannelRefuses(t *testing.T) {
+func TestChannelErrors(t *testing.T) {
 	b := frontendtest.New()
 	s := amqptest.Serve(t, b, amqptest.Config{})
 	s.Dial(t).Open(1).Declare(1, "q")

@@ -21,35 +21,35 @@ import (
 // largeBytes exceeds each account of the smallest budget.
 const largeBytes = 4 << 20
 
-// budgeted connects clients that share a broker and the smallest budget.
-type budgeted struct {
+// budgetFixture connects clients that share a broker and the smallest budget.
+type budgetFixture struct {
 	t      *testing.T
 	broker *frontendtest.Broker
 	budget *budget.Budget
 	spool  *spool.Spool
 }
 
-func newBudgeted(t *testing.T) *budgeted {
-	b := &budgeted{t: t, broker: frontendtest.New(), budget: budget.New(0)}
+func newBudgetFixture(t *testing.T) *budgetFixture {
+	b := &budgetFixture{t: t, broker: frontendtest.New(), budget: budget.New(0)}
 	b.spool = spool.New(filepath.Join(t.TempDir(), "spool"), b.budget.Account(budget.Deliveries), slog.New(slog.DiscardHandler))
 	return b
 }
 
-func (b *budgeted) connect(channels uint16) *amqptest.Client {
+func (b *budgetFixture) connect(channels uint16) *amqptest.Client {
 	c := amqptest.Pipe(b.t, b.broker, amqptest.Config{Frontend: frontend.Config{Budget: b.budget, Spool: b.spool, CloseTimeout: time.Second}}).Open(channels)
 	c.Declare(1, "q")
 	return c
 }
 
-func (b *budgeted) wantUsed(h budget.Holder, want int64) {
+func (b *budgetFixture) wantUsed(h budget.Holder, want int64) {
 	b.t.Helper()
 	if synctest.Wait(); b.budget.Account(h).Used() != want {
 		b.t.Errorf("%v: %d bytes are reserved, want %d", h, b.budget.Account(h).Used(), want)
 	}
 }
 
-// announce sends a publish up to its content header.
-func announce(c *amqptest.Client, channel uint16, bodyBytes uint64) {
+// sendPublishHeader sends a publish up to its content header.
+func sendPublishHeader(c *amqptest.Client, channel uint16, bodyBytes uint64) {
 	c.Send(channel, &wire.BasicPublish{RoutingKey: []byte("q")})
 	header := append([]byte{0, 60, 0, 0, 0, 0, 0, 0, byte(bodyBytes >> 24), byte(bodyBytes >> 16), byte(bodyBytes >> 8), byte(bodyBytes)}, 0, 0)
 	sendFrame(c, wire.FrameHeader, channel, header)
@@ -67,13 +67,13 @@ func sendBody(c *amqptest.Client, channel uint16, bytes int) {
 	}
 }
 
-func TestLargeBodiesTakeTurnsAndSmallerOnesPass(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		b := newBudgeted(t)
+func TestLargeBodiesWaitForMemoryButSmallOnesDoNot(t *testing.T) {
+	withFakeClock(t, func(t *testing.T) {
+		b := newBudgetFixture(t)
 		first, second, third := b.connect(1), b.connect(1), b.connect(1)
-		announce(first, 1, largeBytes)
+		sendPublishHeader(first, 1, largeBytes)
 		synctest.Wait()
-		announce(second, 1, largeBytes)
+		sendPublishHeader(second, 1, largeBytes)
 		third.Publish(1, wire.BasicPublish{RoutingKey: []byte("q")}, format.Properties{}, strings.Repeat("m", 100_000))
 		if b.wantUsed(budget.Publishes, largeBytes); b.broker.Ready("q") != 1 {
 			t.Error("the smaller message waits")
@@ -87,11 +87,11 @@ func TestLargeBodiesTakeTurnsAndSmallerOnesPass(t *testing.T) {
 }
 
 func TestInterleavedBodiesDoNotWaitForEachOther(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		b := newBudgeted(t)
+	withFakeClock(t, func(t *testing.T) {
+		b := newBudgetFixture(t)
 		c := b.connect(2)
-		announce(c, 1, largeBytes)
-		announce(c, 2, largeBytes)
+		sendPublishHeader(c, 1, largeBytes)
+		sendPublishHeader(c, 2, largeBytes)
 		sendBody(c, 2, largeBytes)
 		sendBody(c, 1, largeBytes)
 		if b.wantUsed(budget.Publishes, 0); b.broker.Ready("q") != 2 {
@@ -101,11 +101,11 @@ func TestInterleavedBodiesDoNotWaitForEachOther(t *testing.T) {
 }
 
 func TestTooManyInterleavedBodiesAreRefused(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		b := newBudgeted(t)
+	withFakeClock(t, func(t *testing.T) {
+		b := newBudgetFixture(t)
 		c := b.connect(4)
 		for channel := range uint16(4) {
-			announce(c, channel+1, 16<<20)
+			sendPublishHeader(c, channel+1, 16<<20)
 		}
 		c.ExpectClose(0, mq.ResourceError)
 		time.Sleep(time.Minute)
@@ -113,14 +113,14 @@ func TestTooManyInterleavedBodiesAreRefused(t *testing.T) {
 	})
 }
 
-func TestAStalledBodyLosesItsMemoryToWaitingPublishers(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		b := newBudgeted(t)
+func TestStalledBodyEvictedForWaitingPublisher(t *testing.T) {
+	withFakeClock(t, func(t *testing.T) {
+		b := newBudgetFixture(t)
 		stalled, waiting := b.connect(1), b.connect(1)
-		announce(stalled, 1, largeBytes)
+		sendPublishHeader(stalled, 1, largeBytes)
 		time.Sleep(20 * time.Second) // harmless while no other publisher waits
 		b.wantUsed(budget.Publishes, largeBytes)
-		announce(waiting, 1, largeBytes)
+		sendPublishHeader(waiting, 1, largeBytes)
 		time.Sleep(5 * time.Second)
 		stalled.ExpectClose(0, mq.ResourceError)
 		sendBody(waiting, 1, largeBytes)
@@ -128,18 +128,18 @@ func TestAStalledBodyLosesItsMemoryToWaitingPublishers(t *testing.T) {
 	})
 }
 
-func TestAClientThatDoesNotReadLosesItsMemoryToWaitingPublishers(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		b := newBudgeted(t)
+func TestNonReadingClientEvictedForWaitingPublisher(t *testing.T) {
+	withFakeClock(t, func(t *testing.T) {
+		b := newBudgetFixture(t)
 		stalled, waiting := b.connect(2), b.connect(1)
-		announce(waiting, 1, largeBytes)
+		sendPublishHeader(waiting, 1, largeBytes)
 		sendBody(waiting, 1, largeBytes)
 		synctest.Wait()
-		announce(stalled, 2, largeBytes)
+		sendPublishHeader(stalled, 2, largeBytes)
 		stalled.Send(1, &wire.BasicGet{Queue: "q", NoAck: true})
 		synctest.Wait()
 		sendBody(stalled, 2, 2048) // its reader now waits until the client reads the response
-		announce(waiting, 1, largeBytes)
+		sendPublishHeader(waiting, 1, largeBytes)
 		time.Sleep(time.Minute)
 		if b.budget.Account(budget.Publishes).Waiting() > 0 {
 			t.Fatal("the other publisher still waits")
@@ -149,14 +149,14 @@ func TestAClientThatDoesNotReadLosesItsMemoryToWaitingPublishers(t *testing.T) {
 	})
 }
 
-func TestTransactionsBeyondTheirAccountWaitOnDisk(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		b := newBudgeted(t)
+func TestTransactionsOverBudgetSpillToDisk(t *testing.T) {
+	withFakeClock(t, func(t *testing.T) {
+		b := newBudgetFixture(t)
 		begin := func(bytes int) *amqptest.Client {
 			c := b.connect(1)
 			c.Send(1, &wire.TxSelect{})
 			amqptest.Expect[wire.TxSelectOk](c)
-			announce(c, 1, uint64(bytes))
+			sendPublishHeader(c, 1, uint64(bytes))
 			sendBody(c, 1, bytes)
 			synctest.Wait()
 			return c
@@ -184,10 +184,10 @@ func TestTransactionsBeyondTheirAccountWaitOnDisk(t *testing.T) {
 	})
 }
 
-func TestOnlyAFailureClosesAPublisherWithoutConfirms(t *testing.T) {
+func TestRejectedPublishWithoutConfirmsClosesConnection(t *testing.T) {
 	for outcome, closes := range map[mq.Outcome]bool{mq.Confirmed: false, mq.Refused: false, mq.Rejected: true, mq.Gone: false} {
-		bubble(t, func(t *testing.T) {
-			b := newBudgeted(t)
+		withFakeClock(t, func(t *testing.T) {
+			b := newBudgetFixture(t)
 			c := b.connect(1)
 			b.broker.HoldConfirms()
 			publish(c, "q", "m")

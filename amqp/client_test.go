@@ -24,7 +24,7 @@ func dial(t *testing.T, s *amqptest.Server) *amqp091.Connection {
 	return c
 }
 
-func channelOf(t *testing.T, c *amqp091.Connection) *amqp091.Channel {
+func openChannel(t *testing.T, c *amqp091.Connection) *amqp091.Channel {
 	t.Helper()
 	ch, err := c.Channel()
 	if err != nil {
@@ -43,9 +43,9 @@ func must[T any](t *testing.T) func(T, error) T {
 	}
 }
 
-func TestTheGoClientPublishesConfirmsConsumesAndGets(t *testing.T) {
+func TestGoClientPublishConsumeGet(t *testing.T) {
 	s := amqptest.Serve(t, frontendtest.New(), amqptest.Config{})
-	ch := channelOf(t, dial(t, s))
+	ch := openChannel(t, dial(t, s))
 	q := must[amqp091.Queue](t)(ch.QueueDeclare("", true, false, false, false, nil))
 	if err := ch.Confirm(false); err != nil {
 		t.Fatal(err)
@@ -93,9 +93,9 @@ func TestTheGoClientPublishesConfirmsConsumesAndGets(t *testing.T) {
 	}
 }
 
-func TestTheGoClientUsesTransactions(t *testing.T) {
+func TestGoClientTransactions(t *testing.T) {
 	s := amqptest.Serve(t, frontendtest.New(), amqptest.Config{})
-	ch := channelOf(t, dial(t, s))
+	ch := openChannel(t, dial(t, s))
 	q := must[amqp091.Queue](t)(ch.QueueDeclare("tx", true, false, false, false, nil))
 	for _, err := range []error{
 		ch.Tx(),
@@ -114,10 +114,10 @@ func TestTheGoClientUsesTransactions(t *testing.T) {
 	}
 }
 
-func TestTheGoClientHearsErrorsAndReturns(t *testing.T) {
+func TestGoClientErrorsAndReturns(t *testing.T) {
 	s := amqptest.Serve(t, frontendtest.New(), amqptest.Config{})
 	c := dial(t, s)
-	ch := channelOf(t, c)
+	ch := openChannel(t, c)
 	returns := ch.NotifyReturn(make(chan amqp091.Return, 1))
 	if err := ch.PublishWithContext(t.Context(), "", "nowhere", true, false, amqp091.Publishing{Body: []byte("x")}); err != nil {
 		t.Fatal(err)
@@ -130,7 +130,7 @@ func TestTheGoClientHearsErrorsAndReturns(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	closed := c.NotifyClose(make(chan *amqp091.Error, 1))
-	ch = channelOf(t, c)
+	ch = openChannel(t, c)
 	_ = ch.Qos(1, 1, false) // prefetch_size
 	if e := <-closed; e == nil || e.Code != 540 {
 		t.Errorf("got %v", e)
@@ -139,7 +139,7 @@ func TestTheGoClientHearsErrorsAndReturns(t *testing.T) {
 
 // Many channels of many connections at once, with slow methods between the
 // fast ones; under -race this looks at who owns what.
-func TestManyChannelsAtOnce(t *testing.T) {
+func TestConcurrentChannels(t *testing.T) {
 	b := frontendtest.New()
 	s := amqptest.Serve(t, b, amqptest.Config{})
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
@@ -156,7 +156,7 @@ func TestManyChannelsAtOnce(t *testing.T) {
 		}
 	}
 	all.Wait()
-	await(t, "every consumer to end", func() bool { return s.Stats().Consumers == 0 })
+	waitFor(t, "every consumer to end", func() bool { return s.Stats().Consumers == 0 })
 }
 
 // pingPong publishes to its own queue and consumes, over several channels in turn.

@@ -14,8 +14,8 @@ import (
 )
 
 // Many clients take a socket that ends before they end it for a broken one.
-func TestTheClientEndsTheSocketOfAConnectionThatItClosed(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestServerLingersAfterCloseOk(t *testing.T) {
+	withFakeClock(t, func(t *testing.T) {
 		b := frontendtest.New()
 		c := amqptest.Pipe(t, b, amqptest.Config{}).Open(1)
 		c.Send(0, &wire.ConnectionClose{ReplyCode: 200})
@@ -23,19 +23,19 @@ func TestTheClientEndsTheSocketOfAConnectionThatItClosed(t *testing.T) {
 		if n := b.Sessions(); n != 0 {
 			t.Errorf("%d sessions are left", n)
 		}
-		from := time.Now()
+		start := time.Now()
 		if got := c.ReadAll(); len(got) > 0 {
 			t.Errorf("got %q after the last word", got)
 		}
-		if took := time.Since(from); took != 30*time.Second {
+		if took := time.Since(start); took != 30*time.Second {
 			t.Errorf("the server ended it after %v, want 30 s", took)
 		}
 	})
 }
 
 // What was sent to it may take longer than an answer may.
-func TestAClientThatReadsSlowlyHearsThatItsConnectionIsClosed(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestSlowReaderReceivesCloseOk(t *testing.T) {
+	withFakeClock(t, func(t *testing.T) {
 		c := amqptest.Pipe(t, frontendtest.New(), amqptest.Config{Frontend: frontend.Config{CloseTimeout: time.Second}}).Open(1)
 		c.Declare(1, "q")
 		consume(c, wire.BasicConsume{})
@@ -52,7 +52,7 @@ func TestAClientThatReadsSlowlyHearsThatItsConnectionIsClosed(t *testing.T) {
 	})
 }
 
-func TestAStopDoesNotWaitForClientsThatReadSlowly(t *testing.T) {
+func TestStopDoesNotWaitForSlowReader(t *testing.T) {
 	s := amqptest.Serve(t, frontendtest.New(), amqptest.Config{Frontend: frontend.Config{CloseTimeout: time.Second}, AMQP: amqp.Config{LingerTimeout: time.Hour}})
 	c := s.Dial(t).Open(1)
 	c.Declare(1, "q")
@@ -61,11 +61,11 @@ func TestAStopDoesNotWaitForClientsThatReadSlowly(t *testing.T) {
 		publish(c, "q", strings.Repeat("x", 100_000))
 	}
 	c.Send(0, &wire.ConnectionClose{ReplyCode: 200})
-	await(t, "the close to be heard", func() bool { return len(s.Connections()) == 0 })
+	waitFor(t, "the close to be heard", func() bool { return len(s.Connections()) == 0 })
 	s.Stop()
 }
 
-func TestAStopDoesNotWaitForSocketsOfClosedConnections(t *testing.T) {
+func TestStopDoesNotWaitForLingeringSocket(t *testing.T) {
 	s := amqptest.Serve(t, frontendtest.New(), amqptest.Config{AMQP: amqp.Config{LingerTimeout: time.Hour}})
 	c := s.Dial(t).Open(1)
 	c.Send(0, &wire.ConnectionClose{ReplyCode: 200})
@@ -79,7 +79,7 @@ func TestAStopDoesNotWaitForSocketsOfClosedConnections(t *testing.T) {
 
 // Who hears that its connection was closed connects again, and declares the same
 // exclusive queues.
-func TestTheSessionHasEndedWhenTheClientHearsOfOurClose(t *testing.T) {
+func TestSessionEndsBeforeServerClose(t *testing.T) {
 	b := frontendtest.New()
 	s := amqptest.Serve(t, b, amqptest.Config{})
 	for _, end := range []func(c *amqptest.Client){
@@ -99,11 +99,11 @@ func TestTheSessionHasEndedWhenTheClientHearsOfOurClose(t *testing.T) {
 	}
 }
 
-func TestAClientThatGoesWhileItsPublishWaitsHoldsNothing(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestDisconnectDuringBlockedPublishRequeuesUnacked(t *testing.T) {
+	withFakeClock(t, func(t *testing.T) {
 		b := frontendtest.New()
 		c := amqptest.Pipe(t, b, amqptest.Config{})
-		beats(c, 60)
+		openWithHeartbeats(c, 60)
 		c.Declare(1, "q")
 		publish(c, "q", "m")
 		c.Send(1, &wire.BasicConsume{Queue: "q"})

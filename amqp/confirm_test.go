@@ -12,8 +12,8 @@ import (
 	"warren/mq/format"
 )
 
-// confirming is a client with channel 1 in confirm mode and the queue "q".
-func confirming(t *testing.T, b *frontendtest.Broker) *amqptest.Client {
+// newConfirmClient is a client with channel 1 in confirm mode and the queue "q".
+func newConfirmClient(t *testing.T, b *frontendtest.Broker) *amqptest.Client {
 	c := amqptest.Pipe(t, b, amqptest.Config{}).Open(2)
 	c.Declare(1, "q")
 	c.Send(1, &wire.ConfirmSelect{})
@@ -30,11 +30,11 @@ func publish(c *amqptest.Client, key, body string) {
 func TestConfirmsAreCoalescedInTagOrder(t *testing.T) {
 	b := frontendtest.New()
 	b.HoldConfirms()
-	c := confirming(t, b)
+	c := newConfirmClient(t, b)
 	for n := range 5 {
 		publish(c, "q", fmt.Sprint(n))
 	}
-	await(t, "five publishes", func() bool { return b.Waiting() == 5 })
+	waitFor(t, "five publishes", func() bool { return b.Waiting() == 5 })
 	b.Decide(3, mq.Confirmed)
 	if m := amqptest.Expect[wire.BasicAck](c); *m != (wire.BasicAck{DeliveryTag: 3}) {
 		t.Errorf("got %+v", m)
@@ -60,9 +60,9 @@ func TestConfirmsAreCoalescedInTagOrder(t *testing.T) {
 
 // RabbitMQ: basic.return comes before the ack of what is returned (§1.8.3.9
 // and the confirms extension).
-func TestAReturnComesBeforeItsAck(t *testing.T) {
+func TestReturnPrecedesAck(t *testing.T) {
 	b := frontendtest.New()
-	c := confirming(t, b)
+	c := newConfirmClient(t, b)
 	props := format.Properties{Present: format.HasMessageID, MessageID: "m1"}
 	c.Publish(1, wire.BasicPublish{RoutingKey: []byte("nowhere"), Mandatory: true}, props, "body")
 	m, got := amqptest.ExpectContent[wire.BasicReturn](c)
@@ -80,10 +80,10 @@ func TestAReturnComesBeforeItsAck(t *testing.T) {
 
 // A publish to a missing exchange closes the channel, and nothing is confirmed
 // after that.
-func TestNothingIsConfirmedAfterAChannelCloses(t *testing.T) {
+func TestNoConfirmsAfterChannelClose(t *testing.T) {
 	b := frontendtest.New()
 	b.HoldConfirms()
-	c := confirming(t, b)
+	c := newConfirmClient(t, b)
 	publish(c, "q", "1")
 	c.Publish(1, wire.BasicPublish{Exchange: []byte("missing")}, format.Properties{}, "")
 	c.ExpectClose(1, mq.NotFound)
@@ -91,12 +91,12 @@ func TestNothingIsConfirmedAfterAChannelCloses(t *testing.T) {
 	c.ExpectNothing(2)
 }
 
-func TestRefusedByAFullQueueIsNacked(t *testing.T) {
+func TestRefusedPublishIsNacked(t *testing.T) {
 	b := frontendtest.New()
 	b.HoldConfirms()
-	c := confirming(t, b)
+	c := newConfirmClient(t, b)
 	publish(c, "q", "a")
-	await(t, "the publish", func() bool { return b.Waiting() == 1 })
+	waitFor(t, "the publish", func() bool { return b.Waiting() == 1 })
 	b.Decide(1, mq.Refused)
 	if m := amqptest.Expect[wire.BasicNack](c); m.DeliveryTag != 1 || m.Multiple {
 		t.Errorf("got %+v", m)
@@ -104,7 +104,7 @@ func TestRefusedByAFullQueueIsNacked(t *testing.T) {
 }
 
 // An error that is not for clients is 541 and closes the channel only.
-func TestAnUnknownErrorSaysLittle(t *testing.T) {
+func TestInternalErrorHidesDetails(t *testing.T) {
 	b := frontendtest.New()
 	b.Before = func(context.Context, string) error { return fmt.Errorf("secret detail") }
 	c := amqptest.Pipe(t, b, amqptest.Config{}).Open(2)

@@ -13,10 +13,10 @@ import (
 func TestEveryTagIsConfirmedOnce(t *testing.T) {
 	for seed := range uint64(40) {
 		rnd := rand.New(rand.NewPCG(seed, 2))
-		b := newBench(t)
+		b := newHarness(t)
 		c := newConfirms(b.conn.out, b.slot.ch)
 		const tags = 3000
-		want, told := [tags + 1]mq.Outcome{}, [tags + 1]mq.Outcome{}
+		want, received := [tags + 1]mq.Outcome{}, [tags + 1]mq.Outcome{}
 		var waiting []uint64
 		var buf []byte
 		for next := 1; next <= tags || len(waiting) > 0; {
@@ -38,14 +38,14 @@ func TestEveryTagIsConfirmedOnce(t *testing.T) {
 				if rnd.IntN(3) == 0 {
 					buf = c.appendOutOfOrder(buf)
 				}
-				hear(t, buf, told[:])
+				applyConfirms(t, buf, received[:])
 			}
 		}
 		buf, _ = c.appendInOrder(buf[:0])
-		hear(t, buf, told[:])
+		applyConfirms(t, buf, received[:])
 		for tag := 1; tag <= tags; tag++ {
-			if told[tag] != want[tag] {
-				t.Fatalf("seed %d: tag %d: told %d want %d", seed, tag, told[tag], want[tag])
+			if received[tag] != want[tag] {
+				t.Fatalf("seed %d: tag %d: told %d want %d", seed, tag, received[tag], want[tag])
 			}
 		}
 		if got := b.server.Stats().Confirmed + b.server.Stats().Rejected; got != tags {
@@ -56,8 +56,8 @@ func TestEveryTagIsConfirmedOnce(t *testing.T) {
 
 // The list of channels that is made for operators may have one in it that
 // closes meanwhile.
-func TestAClosedChannelHasNothingUnconfirmed(t *testing.T) {
-	b := newBench(t)
+func TestPendingCountIsZeroAfterClose(t *testing.T) {
+	b := newHarness(t)
 	c := newConfirms(b.conn.out, b.slot.ch)
 	c.nextTag()
 	c.nextTag()
@@ -72,9 +72,9 @@ func TestAClosedChannelHasNothingUnconfirmed(t *testing.T) {
 	}
 }
 
-// hear notes in told what frames say, as a client does: multiple means all
+// applyConfirms notes in told what frames say, as a client does: multiple means all
 // that is outstanding up to the tag.
-func hear(t *testing.T, frames []byte, told []mq.Outcome) {
+func applyConfirms(t *testing.T, frames []byte, received []mq.Outcome) {
 	for len(frames) > 0 {
 		size := 7 + int(frames[5])<<8 + int(frames[6]) + 1
 		m, err := wire.ParseMethod(frames[7 : size-1])
@@ -89,22 +89,22 @@ func hear(t *testing.T, frames []byte, told []mq.Outcome) {
 		case *wire.BasicNack:
 			tag, multiple, o = m.DeliveryTag, m.Multiple, mq.Rejected
 		}
-		if told[tag] != mq.Pending {
+		if received[tag] != mq.Pending {
 			t.Fatalf("tag %d is told twice", tag)
 		}
-		told[tag] = o
+		received[tag] = o
 		oldest := uint64(1)
-		for told[oldest] != mq.Pending && oldest < tag {
+		for received[oldest] != mq.Pending && oldest < tag {
 			oldest++
 		}
 		for k := oldest; multiple && k < tag; k++ { // amqp091-go takes it to be about all of these
-			if told[k] != mq.Pending && told[k] != o {
+			if received[k] != mq.Pending && received[k] != o {
 				t.Fatalf("multiple of %d covers %d, which was told otherwise", tag, k)
 			}
 		}
 		for k := tag - 1; multiple && k > 0; k-- {
-			if told[k] == mq.Pending {
-				told[k] = o
+			if received[k] == mq.Pending {
+				received[k] = o
 			}
 		}
 	}

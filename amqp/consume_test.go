@@ -19,7 +19,7 @@ func consume(c *amqptest.Client, m wire.BasicConsume) string {
 
 // The broker may deliver before its answer to consume; the client hears
 // consume-ok first (§1.8.3.3).
-func TestConsumeOkComesBeforeTheFirstDelivery(t *testing.T) {
+func TestConsumeOkPrecedesFirstDelivery(t *testing.T) {
 	b := frontendtest.New()
 	c := amqptest.Pipe(t, b, amqptest.Config{}).Open(1)
 	c.Declare(1, "q")
@@ -32,10 +32,10 @@ func TestConsumeOkComesBeforeTheFirstDelivery(t *testing.T) {
 	if d.ConsumerTag != tag || d.DeliveryTag != 1 || d.Redelivered || got.Body != "early" {
 		t.Errorf("got %+v %q", d, got.Body)
 	}
-	await(t, "link credit", func() bool { return b.Undrained() == 0 })
+	waitFor(t, "link credit", func() bool { return b.Undrained() == 0 })
 }
 
-func TestABodyOfManyFramesArrivesWhole(t *testing.T) {
+func TestMultiFrameBody(t *testing.T) {
 	c := amqptest.Serve(t, frontendtest.New(), amqptest.Config{}).Dial(t).Open(1)
 	c.Declare(1, "q")
 	consume(c, wire.BasicConsume{NoAck: true})
@@ -47,7 +47,7 @@ func TestABodyOfManyFramesArrivesWhole(t *testing.T) {
 }
 
 // §1.8.3.13: single, multiple and tag 0.
-func TestAcksSettleWhatTheyName(t *testing.T) {
+func TestAckSingleAndMultiple(t *testing.T) {
 	b := frontendtest.New()
 	c := amqptest.Pipe(t, b, amqptest.Config{}).Open(1)
 	c.Declare(1, "q")
@@ -76,7 +76,7 @@ func TestAcksSettleWhatTheyName(t *testing.T) {
 // A delivery that the broker took back is not the client's any more: what it
 // says of it later is no error, and settles nothing, neither the same message
 // that came again.
-func TestLateSettlementsOfWhatWasTakenBackAreIgnored(t *testing.T) {
+func TestSettlementOfRecalledDeliveryIgnored(t *testing.T) {
 	for _, late := range []struct {
 		name string
 		send wire.Method
@@ -117,9 +117,9 @@ func TestLateSettlementsOfWhatWasTakenBackAreIgnored(t *testing.T) {
 	}
 }
 
-func TestTakenBackMakesRoomUnderTheChannelsLimit(t *testing.T) {
+func TestRecallFreesChannelPrefetch(t *testing.T) {
 	b := frontendtest.New()
-	c := limited(t, b, 1)
+	c := newLimitedClient(t, b, 1)
 	for _, q := range []string{"q", "r"} {
 		c.Declare(1, q)
 		consume(c, wire.BasicConsume{})
@@ -140,7 +140,7 @@ func TestTakenBackMakesRoomUnderTheChannelsLimit(t *testing.T) {
 		c.Send(1, &wire.BasicAck{DeliveryTag: d.DeliveryTag})
 	}
 	c.ExpectNothing(1)
-	await(t, "the link credit of every delivery", func() bool { return b.Undrained() == 0 })
+	waitFor(t, "the link credit of every delivery", func() bool { return b.Undrained() == 0 })
 }
 
 // §1.8.3.16: recover gives everything back, and it comes again as redelivered.
@@ -189,7 +189,7 @@ func TestGlobalQosLimitsTheChannel(t *testing.T) {
 	}
 }
 
-func TestAClosedChannelGivesBackWhatItHeld(t *testing.T) {
+func TestChannelCloseRequeuesUnacked(t *testing.T) {
 	b := frontendtest.New()
 	s := amqptest.Serve(t, b, amqptest.Config{})
 	c := s.Dial(t).Open(2)
@@ -216,11 +216,11 @@ func TestAClosedChannelGivesBackWhatItHeld(t *testing.T) {
 		t.Errorf("got %+v", st)
 	}
 	c.Close()
-	await(t, "the end", func() bool { return s.Stats().Connections == 0 })
+	waitFor(t, "the end", func() bool { return s.Stats().Connections == 0 })
 }
 
 // RabbitMQ's consumer_cancel_notify.
-func TestADeletedQueueCancelsItsConsumers(t *testing.T) {
+func TestQueueDeleteCancelsConsumers(t *testing.T) {
 	s := amqptest.Serve(t, frontendtest.New(), amqptest.Config{})
 	c, other := s.Dial(t).Open(1), s.Dial(t).Open(1)
 	c.Declare(1, "q")
@@ -235,7 +235,7 @@ func TestADeletedQueueCancelsItsConsumers(t *testing.T) {
 }
 
 // §1.7.2.3, and RabbitMQ's names.
-func TestNamesAsRabbitMQTakesThem(t *testing.T) {
+func TestQueueNameHandling(t *testing.T) {
 	c := amqptest.Pipe(t, frontendtest.New(), amqptest.Config{}).Open(1)
 	c.Send(1, &wire.QueueDeclare{Queue: "a\r\nb"})
 	if ok := amqptest.Expect[wire.QueueDeclareOk](c); ok.Queue != "ab" {
@@ -257,7 +257,7 @@ func TestNamesAsRabbitMQTakesThem(t *testing.T) {
 }
 
 // §1.4.2.9: exclusive queues are gone when the client hears close-ok.
-func TestCloseOkComesAfterTheSessionsEnd(t *testing.T) {
+func TestSessionEndsBeforeCloseOk(t *testing.T) {
 	b := frontendtest.New()
 	s := amqptest.Serve(t, b, amqptest.Config{})
 	c, other := s.Dial(t).Open(1), s.Dial(t).Open(1)
@@ -300,7 +300,7 @@ func TestQosResizesLiveConsumers(t *testing.T) {
 
 // RabbitMQ, "Quorum Queues": of what goes back, a reject and the end of the
 // channel say that it failed, a nack and a recover do not.
-func TestWhatGoesBackSaysWhetherItFailed(t *testing.T) {
+func TestRequeueVerdicts(t *testing.T) {
 	b := frontendtest.New()
 	c := amqptest.Pipe(t, b, amqptest.Config{}).Open(1)
 	c.Declare(1, "q")

@@ -11,20 +11,20 @@ import (
 	"warren/mq"
 )
 
-// closer is a broker that closes a connection while its consumer is being attached.
-type closer struct{ *frontendtest.Broker }
+// closeOnConsumeBroker is a broker that closes a connection while its consumer is being attached.
+type closeOnConsumeBroker struct{ *frontendtest.Broker }
 
-type closerSession struct {
+type closeOnConsumeSession struct {
 	frontend.BrokerSession
 	forced func(*mq.Error)
 }
 
-func (b closer) Open(ctx context.Context, u mq.User, vhost string, forced func(*mq.Error)) (frontend.BrokerSession, error) {
+func (b closeOnConsumeBroker) Open(ctx context.Context, u mq.User, vhost string, forced func(*mq.Error)) (frontend.BrokerSession, error) {
 	s, err := b.Broker.Open(ctx, u, vhost, forced)
-	return closerSession{s, forced}, err
+	return closeOnConsumeSession{s, forced}, err
 }
 
-func (s closerSession) Consume(ctx context.Context, spec mq.ConsumeSpec, to mq.Sink) (mq.ConsumerID, error) {
+func (s closeOnConsumeSession) Consume(ctx context.Context, spec mq.ConsumeSpec, to mq.Sink) (mq.ConsumerID, error) {
 	if _, err := s.Publish(ctx, &mq.Publish{Content: mq.NewContent("", "q", []byte{0, 0}, 0), ExpirationMs: -1}); err != nil {
 		return 0, err
 	}
@@ -32,8 +32,8 @@ func (s closerSession) Consume(ctx context.Context, spec mq.ConsumeSpec, to mq.S
 	return s.BrokerSession.Consume(ctx, spec, to)
 }
 
-func TestAConsumerWithoutAckThatStartsAsTheConnectionIsClosedGetsItsMessages(t *testing.T) {
-	c := amqptest.Pipe(t, closer{frontendtest.New()}, amqptest.Config{}).Open(1)
+func TestNoAckConsumerStartedDuringCloseReceivesMessages(t *testing.T) {
+	c := amqptest.Pipe(t, closeOnConsumeBroker{frontendtest.New()}, amqptest.Config{}).Open(1)
 	c.Declare(1, "q")
 	consume(c, wire.BasicConsume{NoAck: true})
 	amqptest.ExpectContent[wire.BasicDeliver](c)

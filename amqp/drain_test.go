@@ -11,19 +11,19 @@ import (
 	"warren/mq"
 )
 
-// leaving is a broker whose node is drained while a client opens its session.
-type leaving struct {
+// drainOnOpenBroker is a broker whose node is drained while a client opens its session.
+type drainOnOpenBroker struct {
 	*frontendtest.Broker
 	server *amqptest.Server
 }
 
-func (b *leaving) Open(ctx context.Context, user mq.User, vhost string, forced func(*mq.Error)) (frontend.BrokerSession, error) {
+func (b *drainOnOpenBroker) Open(ctx context.Context, user mq.User, vhost string, forced func(*mq.Error)) (frontend.BrokerSession, error) {
 	b.server.Drain("connect to another node")
 	return b.Broker.Open(ctx, user, vhost, forced)
 }
 
 func TestDrainDuringHandshakeClosesAfterOpenOk(t *testing.T) {
-	b := &leaving{Broker: frontendtest.New()}
+	b := &drainOnOpenBroker{Broker: frontendtest.New()}
 	b.server = amqptest.Serve(t, b, amqptest.Config{})
 	c := b.server.Dial(t)
 	c.Start("guest", "guest")

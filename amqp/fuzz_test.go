@@ -24,7 +24,7 @@ type fuzzer struct {
 
 	mu       sync.Mutex // of what follows; the reader and the script both use it
 	channels map[uint16]*fuzzedChannel
-	over     bool // the server has closed the connection, or was asked to
+	closing  bool // the server has closed the connection, or was asked to
 	faults   []string
 }
 
@@ -34,8 +34,8 @@ type fuzzedChannel struct {
 	published uint64         // since confirm.select
 	confirmed map[uint64]bool
 	selected  bool
-	last      uint64 // delivery tag
-	lost      bool   // a close is under way: what is answered is anybody's guess
+	lastTag   uint64 // delivery tag
+	untracked bool   // a close is under way: what is answered is anybody's guess
 }
 
 // byte takes the next byte of the script; 0 when it is over.
@@ -113,8 +113,8 @@ func (f *fuzzer) method() wire.Method {
 	}
 }
 
-// answer is the type of the reply to a method; nil if there is none.
-func answer(m wire.Method) reflect.Type {
+// replyType is the type of the reply to a method; nil if there is none.
+func replyType(m wire.Method) reflect.Type {
 	v := reflect.ValueOf(m).Elem()
 	if w := v.FieldByName("NoWait"); w.IsValid() && w.Bool() {
 		return nil
@@ -187,8 +187,8 @@ func (f *fuzzer) step() bool {
 		}
 		out = append([]byte{f.byte() % 9, 0, byte(number), 0, 0, 0, byte(len(payload))}, payload...)
 		out = append(out, 0xCE-f.byte()%2)
-		ch.lost = true
-		f.lose()
+		ch.untracked = true
+		f.stopChecking()
 	case kind < 5: // a message, or part of one
 		body := make([]byte, f.byte()%16)
 		m := &wire.BasicPublish{Exchange: []byte(f.exchange()), RoutingKey: []byte(f.queue()), Mandatory: f.bool()}
@@ -198,8 +198,8 @@ func (f *fuzzer) step() bool {
 		if whole {
 			out = wire.AppendBody(append(out, header...), number, body, wire.FrameMin)
 		} else {
-			ch.lost = true
-			f.lose() // whatever comes next on this channel ends the connection
+			ch.untracked = true
+			f.stopChecking() // whatever comes next on this channel ends the connection
 		}
 		if ch.selected {
 			ch.published++
@@ -207,7 +207,7 @@ func (f *fuzzer) step() bool {
 	default:
 		m := f.method()
 		out = wire.AppendMethod(nil, number, m)
-		if r := answer(m); r != nil {
+		if r := replyType(m); r != nil {
 			ch.awaited = append(ch.awaited, r)
 		}
 		if _, ok := m.(*wire.ConfirmSelect); ok {
@@ -218,8 +218,8 @@ func (f *fuzzer) step() bool {
 	return f.write(out)
 }
 
-// lose gives up on knowing what is answered. Runs with mu held.
-func (f *fuzzer) lose() { f.over = true }
+// stopChecking gives up on knowing what is answered. Runs with mu held.
+func (f *fuzzer) stopChecking() { f.closing = true }
 
 func (f *fuzzer) fault(format string, args ...any) {
 	f.faults = append(f.faults, fmt.Sprintf(format, args...))
@@ -249,21 +249,21 @@ func (f *fuzzer) read() {
 		if err != nil {
 			f.fault("a method that cannot be read: %v", err)
 		} else {
-			f.hear(fr.Channel, m)
+			f.checkMethod(fr.Channel, m)
 		}
 		f.mu.Unlock()
 	}
 }
 
-// hear checks one method of the server. Runs with mu held.
-func (f *fuzzer) hear(number uint16, m wire.Method) {
+// checkMethod checks one method of the server. Runs with mu held.
+func (f *fuzzer) checkMethod(number uint16, m wire.Method) {
 	ch := f.channels[number]
 	if ch == nil {
 		ch = &fuzzedChannel{}
 	}
 	switch m := m.(type) {
 	case *wire.ConnectionClose:
-		f.over = true
+		f.closing = true
 		go func() {
 			f.write(wire.AppendMethod(nil, 0, &wire.ConnectionCloseOk{}))
 			f.c.Conn.Close() // as clients do
@@ -274,24 +274,24 @@ func (f *fuzzer) hear(number uint16, m wire.Method) {
 	case *wire.ChannelClose:
 		// From here until the server has our close-ok it ignores what we send, and
 		// then takes it for a channel that is not open.
-		ch.lost, f.over = true, true
+		ch.untracked, f.closing = true, true
 		go f.write(wire.AppendMethod(nil, number, &wire.ChannelCloseOk{}))
 	case *wire.BasicDeliver:
-		f.delivered(number, ch, m.DeliveryTag)
+		f.checkDeliveryTag(number, ch, m.DeliveryTag)
 	case *wire.BasicAck:
-		f.confirmed(number, ch, m.DeliveryTag, m.Multiple)
+		f.checkConfirm(number, ch, m.DeliveryTag, m.Multiple)
 	case *wire.BasicNack:
-		f.confirmed(number, ch, m.DeliveryTag, m.Multiple)
+		f.checkConfirm(number, ch, m.DeliveryTag, m.Multiple)
 	default:
 		if got, ok := m.(*wire.BasicGetOk); ok {
-			f.delivered(number, ch, got.DeliveryTag)
+			f.checkDeliveryTag(number, ch, got.DeliveryTag)
 		}
-		f.replied(number, ch, m)
+		f.checkReply(number, ch, m)
 	}
 }
 
-func (f *fuzzer) replied(number uint16, ch *fuzzedChannel, m wire.Method) {
-	if f.over || ch.lost {
+func (f *fuzzer) checkReply(number uint16, ch *fuzzedChannel, m wire.Method) {
+	if f.closing || ch.untracked {
 		return
 	}
 	got := reflect.TypeOf(m).Elem()
@@ -300,28 +300,28 @@ func (f *fuzzer) replied(number uint16, ch *fuzzedChannel, m wire.Method) {
 	}
 	if len(ch.awaited) == 0 || ch.awaited[0] != got {
 		f.fault("channel %d: %v is not the answer to %v", number, got, ch.awaited)
-		f.over = true
+		f.closing = true
 		return
 	}
 	ch.awaited = ch.awaited[1:]
 	if got == reflect.TypeFor[wire.ChannelCloseOk]() {
 		awaited := ch.awaited
 		*ch = fuzzedChannel{awaited: awaited, confirmed: map[uint64]bool{}}
-		ch.lost = true // it may be open again by now, with tags that begin anew
+		ch.untracked = true // it may be open again by now, with tags that begin anew
 	}
 }
 
-// delivered checks that tags only grow.
-func (f *fuzzer) delivered(number uint16, ch *fuzzedChannel, tag uint64) {
-	if !f.over && !ch.lost && tag != ch.last+1 {
-		f.fault("channel %d: delivery %d after %d", number, tag, ch.last)
+// checkDeliveryTag checks that tags only grow.
+func (f *fuzzer) checkDeliveryTag(number uint16, ch *fuzzedChannel, tag uint64) {
+	if !f.closing && !ch.untracked && tag != ch.lastTag+1 {
+		f.fault("channel %d: delivery %d after %d", number, tag, ch.lastTag)
 	}
-	ch.last = tag
+	ch.lastTag = tag
 }
 
-// confirmed checks that what is confirmed was published, and is confirmed once.
-func (f *fuzzer) confirmed(number uint16, ch *fuzzedChannel, tag uint64, multiple bool) {
-	if f.over || ch.lost {
+// checkConfirm checks that what is confirmed was published, and is confirmed once.
+func (f *fuzzer) checkConfirm(number uint16, ch *fuzzedChannel, tag uint64, multiple bool) {
+	if f.closing || ch.untracked {
 		return
 	}
 	first := tag
@@ -368,15 +368,15 @@ func FuzzConnection(f *testing.F) {
 		}
 		other := s.Dial(t).Open(1)
 		other.Send(1, &wire.QueueDelete{Queue: "q"})
-		if code := deleted(other); code != 0 && code != mq.ResourceLocked {
+		if code := readDeleteResult(other); code != 0 && code != mq.ResourceLocked {
 			t.Errorf("another connection: %d", code)
 		}
 		other.Conn.Close()
 	})
 }
 
-// deleted reads the answer to a queue.delete: 0, or the code of the close.
-func deleted(c *amqptest.Client) mq.Code {
+// readDeleteResult reads the answer to a queue.delete: 0, or the code of the close.
+func readDeleteResult(c *amqptest.Client) mq.Code {
 	_, got := c.Next()
 	if m, ok := got.Method.(*wire.ChannelClose); ok {
 		return m.ReplyCode

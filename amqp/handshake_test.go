@@ -20,7 +20,7 @@ import (
 )
 
 // §4.2.2, and RabbitMQ's server properties, which clients decide by.
-func TestStartOffersWhatClientsLookFor(t *testing.T) {
+func TestConnectionStartProperties(t *testing.T) {
 	for _, header := range []string{wire.ProtocolHeader, "AMQP\x01\x01\x00\x09"} {
 		c := amqptest.Pipe(t, frontendtest.New(), amqptest.Config{Frontend: frontend.Config{Version: "1.2.3"}, AMQP: amqp.Config{ClusterName: func() string { return "burrow" }}})
 		c.Write([]byte(header))
@@ -43,7 +43,7 @@ func TestStartOffersWhatClientsLookFor(t *testing.T) {
 }
 
 // §4.2.2: any other header is answered with ours, and the socket closes.
-func TestAWrongHeaderIsAnsweredWithOurs(t *testing.T) {
+func TestUnsupportedProtocolHeader(t *testing.T) {
 	s := amqptest.Serve(t, frontendtest.New(), amqptest.Config{})
 	for _, sent := range []string{"AMQP\x00\x00\x08\x00", "AMQP\x00\x01\x00\x00", "GET / HTTP/1.1\r\n\r\n", strings.Repeat("garbage!", 50_000)} {
 		c := s.Dial(t)
@@ -54,7 +54,7 @@ func TestAWrongHeaderIsAnsweredWithOurs(t *testing.T) {
 	}
 }
 
-func TestAmqplainLogsIn(t *testing.T) {
+func TestAMQPLAINLogin(t *testing.T) {
 	c := amqptest.Pipe(t, frontendtest.New(), amqptest.Config{})
 	c.Write([]byte(wire.ProtocolHeader))
 	amqptest.Expect[wire.ConnectionStart](c)
@@ -64,9 +64,9 @@ func TestAmqplainLogsIn(t *testing.T) {
 }
 
 // RabbitMQ's authentication_failure_close: 403 for those who announce it …
-func TestARefusedLoginIsToldToClientsThatAskForIt(t *testing.T) {
-	var noted mq.Event
-	s := amqptest.Serve(t, frontendtest.New(), amqptest.Config{Frontend: frontend.Config{Audit: func(e mq.Event) { noted = e }}})
+func TestLoginFailureWithCapability(t *testing.T) {
+	var event mq.Event
+	s := amqptest.Serve(t, frontendtest.New(), amqptest.Config{Frontend: frontend.Config{Audit: func(e mq.Event) { event = e }}})
 	c := s.Dial(t)
 	c.Write([]byte(wire.ProtocolHeader))
 	amqptest.Expect[wire.ConnectionStart](c)
@@ -81,13 +81,13 @@ func TestARefusedLoginIsToldToClientsThatAskForIt(t *testing.T) {
 	if n := s.Stats().AuthFailures; n != 1 {
 		t.Errorf("got %d failures", n)
 	}
-	if noted.Action != mq.ActionLogin || noted.By.User != "guest" || noted.Result != mq.EventRefused || noted.Reason != "PLAIN login refused: user 'guest' - invalid credentials" {
-		t.Errorf("operators hear %+v", noted)
+	if event.Action != mq.ActionLogin || event.By.User != "guest" || event.Result != mq.EventRefused || event.Reason != "PLAIN login refused: user 'guest' - invalid credentials" {
+		t.Errorf("operators hear %+v", event)
 	}
 }
 
 // … and a closed socket, after a while, for the others.
-func TestARefusedLoginIsASilentCloseToOthers(t *testing.T) {
+func TestLoginFailureWithoutCapability(t *testing.T) {
 	c := amqptest.Serve(t, frontendtest.New(), amqptest.Config{AMQP: amqp.Config{RefusalDelay: 10 * time.Millisecond}}).Dial(t)
 	c.Write([]byte(wire.ProtocolHeader))
 	amqptest.Expect[wire.ConnectionStart](c)
@@ -158,13 +158,13 @@ func TestHandshakeErrors(t *testing.T) {
 	})
 }
 
-func TestTheHandshakeHasALimit(t *testing.T) {
+func TestHandshakeTimeout(t *testing.T) {
 	s := amqptest.Serve(t, frontendtest.New(), amqptest.Config{Frontend: frontend.Config{HandshakeTimeout: 20 * time.Millisecond}})
 	s.Dial(t).ExpectEOF()
 }
 
 // RabbitMQ's connection.update-secret: for users of the cluster there is nothing that runs out.
-func TestUpdateSecretTakesAnySecretOfTheClustersUsers(t *testing.T) {
+func TestUpdateSecretInternalUser(t *testing.T) {
 	c := amqptest.Pipe(t, frontendtest.New(), amqptest.Config{}).Open(0)
 	for _, secret := range []string{"guest", "stale", ""} {
 		c.Send(0, &wire.ConnectionUpdateSecret{NewSecret: secret})
@@ -172,17 +172,17 @@ func TestUpdateSecretTakesAnySecretOfTheClustersUsers(t *testing.T) {
 	}
 }
 
-// everything is what a backend allows that says no to nothing.
-type everything struct{}
+// allowAll is what a backend allows that says no to nothing.
+type allowAll struct{}
 
-func (everything) Enter(string) error            { return nil }
-func (everything) Use(_, _, _, _ string) error   { return nil }
-func (everything) Route(_, _, _, _ string) error { return nil }
-func (everything) Until() time.Time              { return time.Time{} }
+func (allowAll) Enter(string) error            { return nil }
+func (allowAll) Use(_, _, _, _ string) error   { return nil }
+func (allowAll) Route(_, _, _, _ string) error { return nil }
+func (allowAll) Until() time.Time              { return time.Time{} }
 
-func TestUpdateSecretChecksTheSecretsOfOtherBackends(t *testing.T) {
+func TestUpdateSecretExternalBackend(t *testing.T) {
 	b := frontendtest.New()
-	b.Rights = everything{}
+	b.Rights = allowAll{}
 	c := amqptest.Pipe(t, b, amqptest.Config{}).Open(0)
 	c.Send(0, &wire.ConnectionUpdateSecret{NewSecret: "guest"})
 	amqptest.Expect[wire.ConnectionUpdateSecretOk](c)
@@ -195,8 +195,8 @@ func TestUpdateSecretChecksTheSecretsOfOtherBackends(t *testing.T) {
 	}
 }
 
-// beats opens a connection with heartbeats, and channel 1.
-func beats(c *amqptest.Client, seconds uint16) {
+// openWithHeartbeats opens a connection with heartbeats, and channel 1.
+func openWithHeartbeats(c *amqptest.Client, seconds uint16) {
 	c.T.Helper()
 	c.Start("guest", "guest")
 	c.Send(0, &wire.ConnectionTuneOk{Heartbeat: seconds})
@@ -207,29 +207,29 @@ func beats(c *amqptest.Client, seconds uint16) {
 }
 
 // §4.2.7: heartbeats go out at half the interval, and two missed end it.
-func TestHeartbeatsGoBothWays(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestHeartbeatSendAndTimeout(t *testing.T) {
+	withFakeClock(t, func(t *testing.T) {
 		b := frontendtest.New()
 		c := amqptest.Pipe(t, b, amqptest.Config{})
-		beats(c, 1)
-		from := time.Now()
+		openWithHeartbeats(c, 1)
+		start := time.Now()
 		got := c.ReadAll() // says nothing itself
-		if took := time.Since(from); took < 2*time.Second || took > 2*time.Second+250*time.Millisecond {
+		if took := time.Since(start); took < 2*time.Second || took > 2*time.Second+250*time.Millisecond {
 			t.Errorf("dropped after %v, want 2 s and no more than the wheel may be late", took)
 		}
 		if want := wire.AppendHeartbeat(nil); len(got) < 3*len(want) || string(got[:len(want)]) != string(want) {
 			t.Errorf("got %q", got)
 		}
-		await(t, "the session to end", func() bool { return b.Sessions() == 0 })
+		waitFor(t, "the session to end", func() bool { return b.Sessions() == 0 })
 	})
 }
 
 // What it holds must not wait until TCP gives up.
-func TestAClientThatVanishesWhileMuchIsSentToItIsMissed(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestHeartbeatTimeoutWhileOutputIsBlocked(t *testing.T) {
+	withFakeClock(t, func(t *testing.T) {
 		b := frontendtest.New()
 		c := amqptest.Pipe(t, b, amqptest.Config{})
-		beats(c, 10)
+		openWithHeartbeats(c, 10)
 		c.Declare(1, "q")
 		const messages = 20
 		var gets []byte
@@ -246,29 +246,29 @@ func TestAClientThatVanishesWhileMuchIsSentToItIsMissed(t *testing.T) {
 }
 
 // §1.4.2.8, and RabbitMQ's words for it.
-func TestStopTellsEveryClient(t *testing.T) {
+func TestStopClosesAllConnections(t *testing.T) {
 	b := frontendtest.New()
 	s := amqptest.Serve(t, b, amqptest.Config{Frontend: frontend.Config{CloseTimeout: 2 * time.Second}})
-	polite, deaf, early := s.Dial(t).Open(1), s.Dial(t).Open(1), s.Dial(t)
-	early.Write([]byte(wire.ProtocolHeader))
-	amqptest.Expect[wire.ConnectionStart](early)
+	responsive, unresponsive, handshaking := s.Dial(t).Open(1), s.Dial(t).Open(1), s.Dial(t)
+	handshaking.Write([]byte(wire.ProtocolHeader))
+	amqptest.Expect[wire.ConnectionStart](handshaking)
 	stopped := make(chan struct{})
 	go func() { s.Stop(); close(stopped) }()
-	closed := polite.ExpectClose(0, mq.ConnectionForced)
+	closed := responsive.ExpectClose(0, mq.ConnectionForced)
 	if closed.ReplyText != "CONNECTION_FORCED - broker forced connection closure with reason 'shutdown'" {
 		t.Errorf("got %q", closed.ReplyText)
 	}
-	polite.Send(0, &wire.ConnectionCloseOk{})
-	polite.ExpectEOF()
-	early.ExpectEOF()
+	responsive.Send(0, &wire.ConnectionCloseOk{})
+	responsive.ExpectEOF()
+	handshaking.ExpectEOF()
 	<-stopped // although deaf never answers
-	deaf.ExpectClose(0, mq.ConnectionForced)
+	unresponsive.ExpectClose(0, mq.ConnectionForced)
 	if st := s.Stats(); st.Connections != 0 || st.Channels != 0 || b.Sessions() != 0 {
 		t.Errorf("left behind: %+v", st)
 	}
 }
 
-func TestTheBrokerMayForceAConnectionToClose(t *testing.T) {
+func TestBrokerForcesConnectionClose(t *testing.T) {
 	b := frontendtest.New()
 	c := amqptest.Pipe(t, b, amqptest.Config{}).Open(1)
 	b.Force(mq.Errorf(mq.ConnectionForced, "node lost its session"))
@@ -276,7 +276,7 @@ func TestTheBrokerMayForceAConnectionToClose(t *testing.T) {
 }
 
 // RabbitMQ's connection.blocked goes to those that publish.
-func TestBlockIsToldToPublishers(t *testing.T) {
+func TestBlockedSentOnlyToPublishers(t *testing.T) {
 	s := amqptest.Serve(t, frontendtest.New(), amqptest.Config{})
 	c := s.Dial(t).Open(1)
 	s.Block("low on disk")
@@ -291,10 +291,10 @@ func TestBlockIsToldToPublishers(t *testing.T) {
 	c.ExpectNothing(1)
 }
 
-func TestAPublishThatWaitsIsToldAndTakenBack(t *testing.T) {
+func TestWaitingPublishSendsBlockedAndUnblocked(t *testing.T) {
 	b := frontendtest.New()
-	goOn := make(chan struct{})
-	b.Alarm = func(waits func(string)) { waits("low on disk elsewhere"); <-goOn }
+	resume := make(chan struct{})
+	b.Alarm = func(waits func(string)) { waits("low on disk elsewhere"); <-resume }
 	s := amqptest.Serve(t, b, amqptest.Config{})
 	c := s.Dial(t).Open(1)
 	for range 2 {
@@ -302,12 +302,12 @@ func TestAPublishThatWaitsIsToldAndTakenBack(t *testing.T) {
 		if m := amqptest.Expect[wire.ConnectionBlocked](c); m.Reason != "low on disk elsewhere" {
 			t.Errorf("got %+v", m)
 		}
-		goOn <- struct{}{}
+		resume <- struct{}{}
 		amqptest.Expect[wire.ConnectionUnblocked](c)
 	}
 }
 
-func TestTLSIsSpokenWhereConfigured(t *testing.T) {
+func TestTLSListener(t *testing.T) {
 	https := httptest.NewTLSServer(nil) // has a certificate
 	conf := &tls.Config{Certificates: https.TLS.Certificates}
 	https.Close()
@@ -321,15 +321,15 @@ func TestTLSIsSpokenWhereConfigured(t *testing.T) {
 	client.Close()
 }
 
-// bubble runs a test on a clock that stands still while anything is being done.
+// withFakeClock runs a test on a clock that stands still while anything is being done.
 // What it talks to has to be at the end of a pipe.
-func bubble(t *testing.T, f func(t *testing.T)) {
+func withFakeClock(t *testing.T, f func(t *testing.T)) {
 	t.Helper()
 	synctest.Test(t, f)
 }
 
-// await waits for a condition that other goroutines bring about.
-func await(t testing.TB, what string, ok func() bool) {
+// waitFor waits for a condition that other goroutines bring about.
+func waitFor(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	end := time.Now().Add(time.Minute)
 	for tick := time.NewTicker(time.Millisecond); !ok(); <-tick.C {

@@ -16,16 +16,16 @@ import (
 // nullSession takes everything and does nothing. Unused methods are nil.
 type nullSession struct {
 	frontend.BrokerSession
-	keeps                       bool
-	kept                        []mq.Content
+	retain                      bool
+	retained                    []mq.Content
 	published, settled, drained int
 	confirm                     bool
 }
 
 func (s *nullSession) Publish(_ context.Context, p *mq.Publish) (mq.Outcome, error) {
 	s.published++
-	if p.Copied = !s.keeps; s.keeps {
-		s.kept = append(s.kept, p.Content)
+	if p.Copied = !s.retain; s.retain {
+		s.retained = append(s.retained, p.Content)
 	}
 	if s.confirm {
 		p.Confirm.Confirm(p.Tag, mq.Confirmed)
@@ -53,28 +53,28 @@ func (s *nullSession) Open(context.Context, mq.User, string, func(*mq.Error)) (f
 // nullSocket discards writes, or copies them to kept.
 type nullSocket struct {
 	net.Conn
-	kept *bytes.Buffer
+	output *bytes.Buffer
 }
 
 func (s *nullSocket) Write(b []byte) (int, error) {
-	if s.kept != nil {
-		s.kept.Write(b)
+	if s.output != nil {
+		s.output.Write(b)
 	}
 	return len(b), nil
 }
 
-// handOver is a protocol that lends its connection to a test.
-type handOver chan *frontend.Conn
+// captureProtocol is a protocol that lends its connection to a test.
+type captureProtocol chan *frontend.Conn
 
-func (handOver) Name() string { return "amqp" }
-func (h handOver) Serve(c *frontend.Conn) {
+func (captureProtocol) Name() string { return "amqp" }
+func (h captureProtocol) Serve(c *frontend.Conn) {
 	h <- c
 	<-c.Shutdown().Done()
 }
 
-// bench is a connection without a socket, with channel 1 open, and its writer,
+// harness is a connection without a socket, with channel 1 open, and its writer,
 // which runs when a test says so.
-type bench struct {
+type harness struct {
 	server  *frontend.Server
 	socket  *nullSocket
 	conn    *conn
@@ -84,9 +84,9 @@ type bench struct {
 	batch   []item
 }
 
-func newBench(t testing.TB) *bench {
+func newHarness(t testing.TB) *harness {
 	pipe, _ := net.Pipe()
-	b, accepted := &bench{socket: &nullSocket{Conn: pipe}, session: &nullSession{}}, make(handOver)
+	b, accepted := &harness{socket: &nullSocket{Conn: pipe}, session: &nullSession{}}, make(captureProtocol)
 	b.server = frontend.New(b.session, frontend.Config{}, slog.New(slog.DiscardHandler))
 	go b.server.ServeConn(t.Context(), b.socket, accepted)
 	c := newConn(New(func() Config { return Config{} }), <-accepted)
@@ -106,10 +106,10 @@ func newBench(t testing.TB) *bench {
 }
 
 // write does what the writer does for what is in the mailbox.
-func (b *bench) write() {
+func (b *harness) write() {
 	for {
-		var over bool
-		if b.batch, _, over = b.writer.out.takeBatch(b.batch, false); over || len(b.batch) == 0 {
+		var finished bool
+		if b.batch, _, finished = b.writer.out.takeBatch(b.batch, false); finished || len(b.batch) == 0 {
 			b.writer.writeOutOfOrderConfirms()
 			b.writer.flush()
 			b.writer.returnCredit(true)
@@ -134,43 +134,43 @@ func publishFrames(bodyBytes int) [3]wire.Frame {
 	}
 }
 
-func (b *bench) publish(frames *[3]wire.Frame) {
+func (b *harness) publish(frames *[3]wire.Frame) {
 	for _, f := range frames {
 		b.conn.dispatchFrame(f)
 	}
 }
 
 // consumer starts a consumer of the bench's channel.
-func (b *bench) consumer() *consumer {
+func (b *harness) consumer() *consumer {
 	k := &consumer{out: b.conn.out, ch: b.slot.ch, tag: "amq.ctag-0123456789012345678901"}
 	b.conn.out.startConsumer(k, 1, nil)
 	return k
 }
 
-func TestAPublishAllocatesNothing(t *testing.T) {
-	b := newBench(t)
+func TestPublishAllocs(t *testing.T) {
+	b := newHarness(t)
 	frames := publishFrames(1024)
 	if n := testing.AllocsPerRun(1000, func() { b.publish(&frames) }); n > 0 {
 		t.Errorf("%v allocations", n)
 	}
 }
 
-func TestAMessageThatTheBrokerKeepsIsNotOverwritten(t *testing.T) {
-	b := newBench(t)
+func TestRetainedContentIsNotReused(t *testing.T) {
+	b := newHarness(t)
 	frames := publishFrames(1)
 	for i := range 100 {
-		b.session.keeps, frames[2].Payload[0] = i%2 == 0, byte(i)
+		b.session.retain, frames[2].Payload[0] = i%2 == 0, byte(i)
 		b.publish(&frames)
 	}
 	for i := range 50 {
-		if got := b.session.kept[i].Body()[0]; got != byte(2*i) {
+		if got := b.session.retained[i].Body()[0]; got != byte(2*i) {
 			t.Fatalf("message %d has the body of message %d", 2*i, got)
 		}
 	}
 }
 
-func TestAConfirmedPublishAllocatesNothing(t *testing.T) {
-	b := newBench(t)
+func TestConfirmedPublishAllocs(t *testing.T) {
+	b := newHarness(t)
 	b.session.confirm = true
 	b.conn.dispatchFrame(methodFrame(&wire.ConfirmSelect{NoWait: true}))
 	frames := publishFrames(1024)
@@ -185,8 +185,8 @@ func TestAConfirmedPublishAllocatesNothing(t *testing.T) {
 	}
 }
 
-func TestADeliveryAndItsAckAllocateNothing(t *testing.T) {
-	b := newBench(t)
+func TestDeliverAndAckAllocs(t *testing.T) {
+	b := newHarness(t)
 	k := b.consumer()
 	d := mq.Delivery{Consumer: 1, Queue: 1, Content: append(mq.NewContent("x", "key", []byte{0, 0}, 1024), make([]byte, 1024)...)}
 	tag := uint64(0)
@@ -215,8 +215,8 @@ func TestADeliveryAndItsAckAllocateNothing(t *testing.T) {
 	}
 }
 
-func TestADeliveryCountsAsMemoryUntilItIsWritten(t *testing.T) {
-	b := newBench(t)
+func TestBuffersIncludesUnwrittenDeliveries(t *testing.T) {
+	b := newHarness(t)
 	out := b.conn.out
 	allocated := func() int { n, _ := b.conn.Buffers(); return n }
 	before := allocated()
@@ -232,7 +232,7 @@ func TestADeliveryCountsAsMemoryUntilItIsWritten(t *testing.T) {
 }
 
 func BenchmarkPublish(b *testing.B) {
-	bb := newBench(b)
+	bb := newHarness(b)
 	frames := publishFrames(1024)
 	b.ReportAllocs()
 	for b.Loop() {
@@ -241,7 +241,7 @@ func BenchmarkPublish(b *testing.B) {
 }
 
 func BenchmarkConfirmedPublish(b *testing.B) {
-	bb := newBench(b)
+	bb := newHarness(b)
 	bb.session.confirm = true
 	bb.conn.dispatchFrame(methodFrame(&wire.ConfirmSelect{NoWait: true}))
 	frames := publishFrames(1024)
@@ -256,7 +256,7 @@ func BenchmarkConfirmedPublish(b *testing.B) {
 }
 
 func BenchmarkDelivery(b *testing.B) {
-	bb := newBench(b)
+	bb := newHarness(b)
 	k := bb.consumer()
 	d := mq.Delivery{Consumer: 1, Queue: 1, Content: append(mq.NewContent("x", "key", []byte{0, 0}, 1024), make([]byte, 1024)...)}
 	ack := methodFrame(&wire.BasicAck{Multiple: true})
@@ -273,25 +273,25 @@ func BenchmarkDelivery(b *testing.B) {
 	}
 }
 
-// scribbled is memory that others write to as soon as it is released.
-type scribbled struct {
+// clearingMemory is memory that others write to as soon as it is released.
+type clearingMemory struct {
 	content  mq.Content
 	releases int
 }
 
-func (m *scribbled) Release() {
+func (m *clearingMemory) Release() {
 	m.releases++
 	clear(m.content)
 }
 
-func TestTheMemoryOfADeliveryIsReleasedOnceWhenAllOfItIsCopied(t *testing.T) {
+func TestDeliveryMemoryReleasedOnceAfterCopy(t *testing.T) {
 	const bodyBytes = 300_000 // several frames, and several writes
-	b := newBench(t)
-	b.socket.kept = new(bytes.Buffer)
-	m := &scribbled{content: append(mq.NewContent("x", "key", []byte{0, 0}, bodyBytes), bytes.Repeat([]byte{0xAA}, bodyBytes)...)}
+	b := newHarness(t)
+	b.socket.output = new(bytes.Buffer)
+	m := &clearingMemory{content: append(mq.NewContent("x", "key", []byte{0, 0}, bodyBytes), bytes.Repeat([]byte{0xAA}, bodyBytes)...)}
 	b.consumer().Deliver(mq.Delivery{Consumer: 1, Queue: 1, Seq: 1, Content: m.content, Memory: m})
 	b.write()
-	if n := bytes.Count(b.socket.kept.Bytes(), []byte{0xAA}); n != bodyBytes || m.releases != 1 {
+	if n := bytes.Count(b.socket.output.Bytes(), []byte{0xAA}); n != bodyBytes || m.releases != 1 {
 		t.Errorf("%d bytes of the body were written, and it was released %d times", n, m.releases)
 	}
 }

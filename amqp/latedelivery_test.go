@@ -12,17 +12,17 @@ import (
 	"warren/mq"
 )
 
-// lateDeliverer is a broker in which one more message is on its way to a consumer that is paused.
-type lateDeliverer struct{ *frontendtest.Broker }
+// lateDeliveryBroker is a broker in which one more message is on its way to a consumer that is paused.
+type lateDeliveryBroker struct{ *frontendtest.Broker }
 
-type lateDelivererSession struct{ frontend.BrokerSession }
+type lateDeliverySession struct{ frontend.BrokerSession }
 
-func (b lateDeliverer) Open(ctx context.Context, u mq.User, vhost string, forced func(*mq.Error)) (frontend.BrokerSession, error) {
+func (b lateDeliveryBroker) Open(ctx context.Context, u mq.User, vhost string, forced func(*mq.Error)) (frontend.BrokerSession, error) {
 	s, err := b.Broker.Open(ctx, u, vhost, forced)
-	return lateDelivererSession{s}, err
+	return lateDeliverySession{s}, err
 }
 
-func (s lateDelivererSession) Pause(ctx context.Context, id mq.ConsumerID) error {
+func (s lateDeliverySession) Pause(ctx context.Context, id mq.ConsumerID) error {
 	if _, err := s.Publish(ctx, &mq.Publish{Content: mq.NewContent("", "q", []byte{0, 0}, 0), ExpirationMs: -1}); err != nil {
 		return err
 	}
@@ -30,13 +30,13 @@ func (s lateDelivererSession) Pause(ctx context.Context, id mq.ConsumerID) error
 }
 
 // Other consumers have had later messages by then, and rely on first deliveries being in order.
-func TestAMessageOnItsWayToAClosingConnectionComesBackAsRedelivered(t *testing.T) {
+func TestInFlightDeliveryRequeuedOnConnectionClose(t *testing.T) {
 	b := frontendtest.New()
-	c := amqptest.Pipe(t, lateDeliverer{b}, amqptest.Config{}).Open(1)
+	c := amqptest.Pipe(t, lateDeliveryBroker{b}, amqptest.Config{}).Open(1)
 	c.Declare(1, "q")
 	consume(c, wire.BasicConsume{})
 	c.Conn.Close()
-	await(t, "the session to end", func() bool { return b.Sessions() == 0 })
+	waitFor(t, "the session to end", func() bool { return b.Sessions() == 0 })
 	if got := b.Settled(); !slices.Equal(got, []mq.Verdict{mq.Requeue}) {
 		t.Errorf("the verdicts are %v, want one requeue", got)
 	}

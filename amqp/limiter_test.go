@@ -12,18 +12,18 @@ import (
 	"warren/mq"
 )
 
-// limited opens channel 1 with a limit for all its consumers together, and
+// newLimitedClient opens channel 1 with a limit for all its consumers together, and
 // channel 2 without one.
-func limited(t *testing.T, b *frontendtest.Broker, limit uint16) *amqptest.Client {
+func newLimitedClient(t *testing.T, b *frontendtest.Broker, limit uint16) *amqptest.Client {
 	c := amqptest.Pipe(t, b, amqptest.Config{}).Open(2)
 	c.Send(1, &wire.BasicQos{PrefetchCount: limit, Global: true})
 	amqptest.Expect[wire.BasicQosOk](c)
 	return c
 }
 
-func TestWhatAChannelHasNoRoomForIsReadyForOthersAsIfNeverSent(t *testing.T) {
+func TestDeliveriesOverLimitRequeuedAsUnsent(t *testing.T) {
 	b := frontendtest.New()
-	c := limited(t, b, 1)
+	c := newLimitedClient(t, b, 1)
 	c.Declare(1, "q")
 	consume(c, wire.BasicConsume{})
 	consume(c, wire.BasicConsume{})
@@ -31,7 +31,7 @@ func TestWhatAChannelHasNoRoomForIsReadyForOthersAsIfNeverSent(t *testing.T) {
 		publish(c, "q", fmt.Sprint(n))
 	}
 	amqptest.Expect[wire.BasicDeliver](c)
-	await(t, "the other two in their queue", func() bool { return b.Ready("q") == 2 })
+	waitFor(t, "the other two in their queue", func() bool { return b.Ready("q") == 2 })
 	c.Send(2, &wire.BasicConsume{Queue: "q", NoAck: true})
 	amqptest.Expect[wire.BasicConsumeOk](c)
 	for _, want := range []string{"1", "2"} {
@@ -39,13 +39,13 @@ func TestWhatAChannelHasNoRoomForIsReadyForOthersAsIfNeverSent(t *testing.T) {
 			t.Errorf("got %q, redelivered: %v; want %q as a first delivery", got.Body, d.Redelivered, want)
 		}
 	}
-	await(t, "the link credit of every delivery", func() bool { return b.Undrained() == 0 })
+	waitFor(t, "the link credit of every delivery", func() bool { return b.Undrained() == 0 })
 }
 
-func TestAStalledChannelGivesParkedDeliveriesBackAtOnce(t *testing.T) {
+func TestStalledChannelRequeuesParkedDeliveries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := frontendtest.New()
-		c := limited(t, b, 1)
+		c := newLimitedClient(t, b, 1)
 		c.Declare(1, "q")
 		consume(c, wire.BasicConsume{})
 		consume(c, wire.BasicConsume{})
@@ -59,9 +59,9 @@ func TestAStalledChannelGivesParkedDeliveriesBackAtOnce(t *testing.T) {
 	})
 }
 
-func TestAnAcknowledgementMakesRoomForTheConsumerThatWaitedLongest(t *testing.T) {
+func TestAckServesLeastRecentConsumerFirst(t *testing.T) {
 	b := frontendtest.New()
-	c := limited(t, b, 1)
+	c := newLimitedClient(t, b, 1)
 	for _, q := range []string{"q", "r"} {
 		c.Declare(1, q)
 		consume(c, wire.BasicConsume{Queue: q, ConsumerTag: q})
@@ -74,22 +74,22 @@ func TestAnAcknowledgementMakesRoomForTheConsumerThatWaitedLongest(t *testing.T)
 		if got.Body != fmt.Sprint(n) || d.Redelivered {
 			t.Fatalf("got %q, redelivered: %v; want %d as a first delivery", got.Body, d.Redelivered, n)
 		}
-		await(t, "the other queue's next to go back", func() bool {
-			back := 0
+		waitFor(t, "the other queue's next to go back", func() bool {
+			requeued := 0
 			for _, v := range b.Settled() {
 				if v == mq.Unsent {
-					back++
+					requeued++
 				}
 			}
-			return back == min(n+1, 5)
+			return requeued == min(n+1, 5)
 		})
 		c.Send(1, &wire.BasicAck{DeliveryTag: d.DeliveryTag})
 	}
 }
 
-func TestAChannelWithoutALimitAgainGetsEverything(t *testing.T) {
+func TestRemovingLimitResumesDeliveries(t *testing.T) {
 	b := frontendtest.New()
-	c := limited(t, b, 1)
+	c := newLimitedClient(t, b, 1)
 	c.Declare(1, "q")
 	consume(c, wire.BasicConsume{})
 	consume(c, wire.BasicConsume{})
@@ -97,7 +97,7 @@ func TestAChannelWithoutALimitAgainGetsEverything(t *testing.T) {
 		publish(c, "q", fmt.Sprint(n))
 	}
 	amqptest.Expect[wire.BasicDeliver](c)
-	await(t, "the other two in their queue", func() bool { return b.Ready("q") == 2 })
+	waitFor(t, "the other two in their queue", func() bool { return b.Ready("q") == 2 })
 	c.Send(1, &wire.BasicQos{Global: true})
 	for range 2 {
 		amqptest.Expect[wire.BasicDeliver](c)

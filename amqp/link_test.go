@@ -28,7 +28,7 @@ func openAsLink(t *testing.T, lineage string, announce bool) (*amqptest.Client, 
 }
 
 // Without a lineage the cluster may have nodes that cannot apply a claim.
-func TestTheLinkExtensionNeedsBothPeers(t *testing.T) {
+func TestLinkExtensionRequiresBothPeers(t *testing.T) {
 	for lineage, announce := range map[string]bool{"": true, "c1": false} {
 		c, announced := openAsLink(t, lineage, announce)
 		if announced != (lineage != "") {
@@ -39,7 +39,7 @@ func TestTheLinkExtensionNeedsBothPeers(t *testing.T) {
 	}
 }
 
-func TestAKeyNeedsAWindowOfAPermittedSize(t *testing.T) {
+func TestLinkKeyRequiresValidWindow(t *testing.T) {
 	for _, m := range []wire.Method{&wire.LinkDeduplicate{}, &wire.LinkDeduplicate{Keys: mq.ClaimKeysMax + 1}, &wire.LinkMark{Key: [16]byte{1}}} {
 		c, _ := openAsLink(t, "c1", true)
 		c.Send(1, m)

@@ -14,21 +14,21 @@ import (
 	"warren/mq"
 )
 
-func TestConnectionsAreListedAsTheyAre(t *testing.T) {
+func TestListConnections(t *testing.T) {
 	s := amqptest.Serve(t, frontendtest.New(), amqptest.Config{})
 	if got := s.Connections(); len(got) != 0 {
 		t.Fatalf("before anyone came: %v", got)
 	}
-	shaking := s.Dial(t) // never gets past the handshake
-	defer shaking.Conn.Close()
-	shaking.Start("guest", "guest")
+	handshaking := s.Dial(t) // never gets past the handshake
+	defer handshaking.Conn.Close()
+	handshaking.Start("guest", "guest")
 	properties := amqp091.NewConnectionProperties()
 	properties.SetClientConnectionName("mole")
 	client := must[*amqp091.Connection](t)(amqp091.DialConfig("amqp://guest:guest@"+s.Addr, amqp091.Config{Properties: properties, Heartbeat: 17e9}))
 	defer client.Close()
-	channelOf(t, client)
-	ch := channelOf(t, client)
-	await(t, "the connection to be listed with two channels", func() bool {
+	openChannel(t, client)
+	ch := openChannel(t, client)
+	waitFor(t, "the connection to be listed with two channels", func() bool {
 		got := s.Connections()
 		return len(got) == 1 && got[0].Channels == 2
 	})
@@ -52,14 +52,14 @@ func TestConnectionsAreListedAsTheyAre(t *testing.T) {
 	if err := client.Close(); err != nil {
 		t.Fatal(err)
 	}
-	await(t, "the connection to go", func() bool { return len(s.Connections()) == 0 })
+	waitFor(t, "the connection to go", func() bool { return len(s.Connections()) == 0 })
 }
 
-func TestAnOperatorClosesAConnectionByItsName(t *testing.T) {
+func TestCloseConnectionByName(t *testing.T) {
 	s := amqptest.Serve(t, frontendtest.New(), amqptest.Config{})
 	c, other := s.Dial(t).Open(1), s.Dial(t).Open(1)
 	name := c.Conn.LocalAddr().String() + " -> " + s.Addr
-	await(t, "both to be listed", func() bool { return len(s.Connections()) == 2 })
+	waitFor(t, "both to be listed", func() bool { return len(s.Connections()) == 2 })
 	if s.CloseConnection(name+"0", "no") {
 		t.Error("closed a connection that is not there")
 	}
@@ -72,20 +72,20 @@ func TestAnOperatorClosesAConnectionByItsName(t *testing.T) {
 	other.ExpectNothing(1)
 }
 
-func TestALongReasonReachesTheClientCut(t *testing.T) {
+func TestLongCloseReasonIsTruncated(t *testing.T) {
 	s := amqptest.Serve(t, frontendtest.New(), amqptest.Config{})
 	c := s.Dial(t).Open(0)
-	await(t, "it to be listed", func() bool { return len(s.Connections()) == 1 })
+	waitFor(t, "it to be listed", func() bool { return len(s.Connections()) == 1 })
 	s.CloseConnection(s.Connections()[0].Name, strings.Repeat("why ", 1000))
 	if got := c.ExpectClose(0, mq.ConnectionForced).ReplyText; len(got) != 255 {
 		t.Errorf("the client heard %d bytes, want 255", len(got))
 	}
 }
 
-func TestStatsTellAutoAckFromManualAckAndConfirmFromPlain(t *testing.T) {
+func TestStatsByAckAndConfirmMode(t *testing.T) {
 	s := amqptest.Serve(t, frontendtest.New(), amqptest.Config{})
 	client := dial(t, s)
-	ch := channelOf(t, client)
+	ch := openChannel(t, client)
 	q := must[amqp091.Queue](t)(ch.QueueDeclare("q", true, false, false, false, nil))
 	must[amqp091.Queue](t)(ch.QueueDeclarePassive("q", true, false, false, false, nil))
 	publish := func(ch *amqp091.Channel, n int) {
@@ -96,13 +96,13 @@ func TestStatsTellAutoAckFromManualAckAndConfirmFromPlain(t *testing.T) {
 		}
 	}
 	publish(ch, 3)
-	confirming := channelOf(t, client)
+	confirming := openChannel(t, client)
 	if err := confirming.Confirm(false); err != nil {
 		t.Fatal(err)
 	}
 	publish(confirming, 4)
-	await(t, "seven messages", func() bool { return s.Stats().Published == 7 })
-	await(t, "four confirms", func() bool { return s.Stats().Confirmed == 4 })
+	waitFor(t, "seven messages", func() bool { return s.Stats().Published == 7 })
+	waitFor(t, "four confirms", func() bool { return s.Stats().Confirmed == 4 })
 	get := func(autoAck bool) {
 		if d, ok, err := ch.Get(q.Name, autoAck); err != nil || !ok {
 			t.Fatal(ok, err)
@@ -134,31 +134,31 @@ func TestStatsTellAutoAckFromManualAckAndConfirmFromPlain(t *testing.T) {
 	}
 }
 
-// deleter is a broker where somebody deletes the queues of a client that goes.
-type deleter struct{ *frontendtest.Broker }
+// deleteOnCloseBroker is a broker where somebody deletes the queues of a client that goes.
+type deleteOnCloseBroker struct{ *frontendtest.Broker }
 
-type deleterSession struct {
+type deleteOnCloseSession struct {
 	frontend.BrokerSession
 	consumer mq.Sink
 }
 
-func (b *deleter) Open(ctx context.Context, u mq.User, vhost string, forced func(*mq.Error)) (frontend.BrokerSession, error) {
+func (b *deleteOnCloseBroker) Open(ctx context.Context, u mq.User, vhost string, forced func(*mq.Error)) (frontend.BrokerSession, error) {
 	s, err := b.Broker.Open(ctx, u, vhost, forced)
-	return &deleterSession{BrokerSession: s}, err
+	return &deleteOnCloseSession{BrokerSession: s}, err
 }
 
-func (s *deleterSession) Consume(ctx context.Context, spec mq.ConsumeSpec, to mq.Sink) (mq.ConsumerID, error) {
+func (s *deleteOnCloseSession) Consume(ctx context.Context, spec mq.ConsumeSpec, to mq.Sink) (mq.ConsumerID, error) {
 	s.consumer = to
 	return s.BrokerSession.Consume(ctx, spec, to)
 }
 
-func (s *deleterSession) Close() error {
+func (s *deleteOnCloseSession) Close() error {
 	s.consumer.Cancelled(mq.Errorf(mq.NotFound, "the queue is gone"))
 	return s.BrokerSession.Close()
 }
 
-func TestAConsumerThatLosesItsQueueAsItsClientGoesIsCountedOutOnce(t *testing.T) {
-	s := amqptest.Serve(t, &deleter{frontendtest.New()}, amqptest.Config{})
+func TestConsumerCountDecrementedOnceOnDeleteDuringClose(t *testing.T) {
+	s := amqptest.Serve(t, &deleteOnCloseBroker{frontendtest.New()}, amqptest.Config{})
 	c := s.Dial(t).Open(1)
 	c.Declare(1, "q")
 	consume(c, wire.BasicConsume{})
@@ -166,17 +166,17 @@ func TestAConsumerThatLosesItsQueueAsItsClientGoesIsCountedOutOnce(t *testing.T)
 		t.Errorf("%d consumers, want 1", n)
 	}
 	c.Conn.Close()
-	await(t, "the connection to end", func() bool { return s.Stats().Connections == 0 })
+	waitFor(t, "the connection to end", func() bool { return s.Stats().Connections == 0 })
 	if n := s.Stats().Consumers; n != 0 {
 		t.Errorf("%d consumers are left", n)
 	}
 }
 
-func TestStatsTellPublishersAndTheSizesOfMessages(t *testing.T) {
+func TestStatsPublishersAndMessageSizes(t *testing.T) {
 	s := amqptest.Serve(t, frontendtest.New(), amqptest.Config{})
 	client := dial(t, s)
-	channelOf(t, client) // publishes nothing
-	closed, open := channelOf(t, client), channelOf(t, client)
+	openChannel(t, client) // publishes nothing
+	closed, open := openChannel(t, client), openChannel(t, client)
 	for _, bytes := range []int{100, 101, 0} {
 		for _, ch := range []*amqp091.Channel{closed, open} {
 			if err := ch.Publish("", "nowhere", false, false, amqp091.Publishing{Body: make([]byte, bytes)}); err != nil {
@@ -184,22 +184,22 @@ func TestStatsTellPublishersAndTheSizesOfMessages(t *testing.T) {
 			}
 		}
 	}
-	await(t, "six messages of two publishers", func() bool { return s.Stats().Published == 6 && s.Stats().Publishers == 2 })
+	waitFor(t, "six messages of two publishers", func() bool { return s.Stats().Published == 6 && s.Stats().Publishers == 2 })
 	if st := s.Stats(); st.PublishedSizes[0] != 4 || st.PublishedSizes[1] != 2 || st.PublishedBytes != 402 {
 		t.Errorf("sizes are %v, %d bytes together", st.PublishedSizes, st.PublishedBytes)
 	}
 	if err := closed.Close(); err != nil {
 		t.Fatal(err)
 	}
-	await(t, "one publisher to go", func() bool { return s.Stats().Publishers == 1 })
+	waitFor(t, "one publisher to go", func() bool { return s.Stats().Publishers == 1 })
 	if err := client.Close(); err != nil {
 		t.Fatal(err)
 	}
-	await(t, "the other to go", func() bool { return s.Stats().Publishers == 0 })
+	waitFor(t, "the other to go", func() bool { return s.Stats().Publishers == 0 })
 }
 
 // What a vhost's clients have sent counts on when their channels and connections have ended.
-func TestTrafficOfAVHostOutlivesItsConnections(t *testing.T) {
+func TestVHostTrafficOutlivesConnections(t *testing.T) {
 	s := amqptest.Serve(t, frontendtest.New(), amqptest.Config{})
 	sum := func() (all frontend.Traffic) {
 		s.EachTraffic(false, func(x *frontend.Traffic) {
@@ -216,18 +216,18 @@ func TestTrafficOfAVHostOutlivesItsConnections(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	closed := channelOf(t, client)
+	closed := openChannel(t, client)
 	publish(closed)
 	if err := closed.Close(); err != nil {
 		t.Fatal(err)
 	}
-	publish(channelOf(t, client))
-	await(t, "both messages to be counted", func() bool { return sum().Messages.Publish == 2 })
+	publish(openChannel(t, client))
+	waitFor(t, "both messages to be counted", func() bool { return sum().Messages.Publish == 2 })
 	before := sum()
 	if err := client.Close(); err != nil {
 		t.Fatal(err)
 	}
-	await(t, "the connection to go", func() bool { return s.Stats().ConnectionsClosed == 1 })
+	waitFor(t, "the connection to go", func() bool { return s.Stats().ConnectionsClosed == 1 })
 	if got := sum(); got.Messages != before.Messages || got.BytesReceived <= before.BytesReceived {
 		t.Errorf("got %+v after the end, %+v before", got, before)
 	}

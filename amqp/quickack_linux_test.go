@@ -14,7 +14,7 @@ import (
 // A client with Nagle's algorithm sends a publish, which has no answer, and
 // then asks something: that waits until the publish is acknowledged, which the
 // kernel puts off for 40 ms on a connection that goes to and fro.
-func TestAClientWithNaglesAlgorithmDoesNotWaitAfterAPublish(t *testing.T) {
+func TestQuickAckAfterPublish(t *testing.T) {
 	const (
 		delay  = 40 * time.Millisecond // the least that Linux delays by
 		warmUp = 60                    // a young connection is acknowledged at once
@@ -28,10 +28,10 @@ func TestAClientWithNaglesAlgorithmDoesNotWaitAfterAPublish(t *testing.T) {
 	fastest := time.Hour
 	for i := 0; i < warmUp+rounds && fastest >= delay; i++ {
 		c.Publish(1, wire.BasicPublish{RoutingKey: []byte("q")}, format.Properties{}, "m")
-		from := time.Now()
+		start := time.Now()
 		c.Declare(1, "q")
 		if i >= warmUp {
-			fastest = min(fastest, time.Since(from))
+			fastest = min(fastest, time.Since(start))
 		}
 	}
 	if fastest >= delay {

@@ -15,12 +15,12 @@ import (
 
 func channelWithQueue(t *testing.T, conf amqptest.Config) *amqp091.Channel {
 	t.Helper()
-	ch := channelOf(t, dial(t, amqptest.Serve(t, frontendtest.New(), conf)))
+	ch := openChannel(t, dial(t, amqptest.Serve(t, frontendtest.New(), conf)))
 	must[amqp091.Queue](t)(ch.QueueDeclare("q", true, false, false, false, nil))
 	return ch
 }
 
-func TestAChannelHasAtMostSoManyConsumers(t *testing.T) {
+func TestConsumerMax(t *testing.T) {
 	ch := channelWithQueue(t, amqptest.Config{Frontend: frontend.Config{ConsumerMax: 1}})
 	consume := func(tag string) error { _, err := ch.Consume("q", tag, false, false, false, false, nil); return err }
 	if err := errors.Join(consume("a"), ch.Cancel("a", false), consume("b")); err != nil {
@@ -31,7 +31,7 @@ func TestAChannelHasAtMostSoManyConsumers(t *testing.T) {
 	}
 }
 
-func TestATransactionHasAtMostSoManyPublishes(t *testing.T) {
+func TestTxMessageMax(t *testing.T) {
 	ch := channelWithQueue(t, amqptest.Config{Frontend: frontend.Config{TxMessageMax: 2}})
 	closed := ch.NotifyClose(make(chan *amqp091.Error, 1))
 	publish := func() error { return ch.Publish("", "q", false, false, amqp091.Publishing{}) }
@@ -46,7 +46,7 @@ func TestATransactionHasAtMostSoManyPublishes(t *testing.T) {
 	}
 }
 
-func TestStampsKeepOrReplaceThoseOfThePublisher(t *testing.T) {
+func TestStampModes(t *testing.T) {
 	old := amqp091.Publishing{Timestamp: time.Unix(7, 0), Headers: amqp091.Table{"timestamp_in_ms": int64(7000), "x-routed-by": "there"}}
 	for _, c := range []struct {
 		mode    stamp.Mode

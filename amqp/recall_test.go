@@ -11,7 +11,7 @@ import (
 )
 
 // Redeliveries would wait behind them, and time out in turn.
-func TestDeliveriesThatTimeOutBeforeTheyAreWrittenAreSkipped(t *testing.T) {
+func TestWriterSkipsRecalledDeliveries(t *testing.T) {
 	b := frontendtest.New()
 	c, other := amqptest.Pipe(t, b, amqptest.Config{}).Open(1), amqptest.Pipe(t, b, amqptest.Config{}).Open(1)
 	c.Declare(1, "q")

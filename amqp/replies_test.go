@@ -19,7 +19,7 @@ func request(c *amqptest.Client, channel uint16, replyTo string) {
 }
 
 // RabbitMQ, "Direct Reply-To".
-func TestRequestIsAnsweredThroughItsReplyTo(t *testing.T) {
+func TestDirectReplyRoundTrip(t *testing.T) {
 	c := amqptest.Pipe(t, frontendtest.New(), amqptest.Config{}).Open(1)
 	c.Declare(1, "rpc")
 	tag := consume(c, wire.BasicConsume{Queue: replyQueue, NoAck: true})
@@ -37,7 +37,7 @@ func TestRequestIsAnsweredThroughItsReplyTo(t *testing.T) {
 	}
 }
 
-func TestOtherReplyToIsLeftAlone(t *testing.T) {
+func TestOrdinaryReplyToIsUnchanged(t *testing.T) {
 	c := amqptest.Pipe(t, frontendtest.New(), amqptest.Config{}).Open(1)
 	c.Declare(1, "rpc")
 	for _, to := range []string{"mine", replyQueue + "x", ""} {
@@ -49,9 +49,9 @@ func TestOtherReplyToIsLeftAlone(t *testing.T) {
 	}
 }
 
-func TestRepliesAreConsumedWithoutAckAndOncePerChannel(t *testing.T) {
+func TestReplyConsumerRestrictions(t *testing.T) {
 	c := amqptest.Pipe(t, frontendtest.New(), amqptest.Config{}).Open(3)
-	refused := func(channel uint16, m wire.BasicConsume, text string) {
+	expectRefused := func(channel uint16, m wire.BasicConsume, text string) {
 		t.Helper()
 		m.Queue = replyQueue
 		c.Send(channel, &m)
@@ -59,10 +59,10 @@ func TestRepliesAreConsumedWithoutAckAndOncePerChannel(t *testing.T) {
 			t.Errorf("got %+v", got)
 		}
 	}
-	refused(1, wire.BasicConsume{}, "reply consumer cannot acknowledge")
+	expectRefused(1, wire.BasicConsume{}, "reply consumer cannot acknowledge")
 	c.Send(2, &wire.BasicConsume{Queue: replyQueue, NoAck: true, ConsumerTag: "a"})
 	amqptest.Expect[wire.BasicConsumeOk](c)
-	refused(2, wire.BasicConsume{NoAck: true}, "reply consumer already set")
+	expectRefused(2, wire.BasicConsume{NoAck: true}, "reply consumer already set")
 	c.Send(3, &wire.BasicConsume{Queue: replyQueue, NoAck: true, ConsumerTag: "a"})
 	amqptest.Expect[wire.BasicConsumeOk](c)
 	c.Send(3, &wire.BasicCancel{ConsumerTag: "a"})
@@ -75,7 +75,7 @@ func TestRepliesAreConsumedWithoutAckAndOncePerChannel(t *testing.T) {
 	}
 }
 
-func TestRequestNeedsAReplyConsumerOnItsChannel(t *testing.T) {
+func TestDirectReplyRequiresConsumerOnSameChannel(t *testing.T) {
 	c := amqptest.Pipe(t, frontendtest.New(), amqptest.Config{}).Open(2)
 	c.Declare(1, "rpc")
 	consume(c, wire.BasicConsume{Queue: replyQueue, NoAck: true, ConsumerTag: "a"})

@@ -37,7 +37,7 @@ func gate(b *frontendtest.Broker, call string) (entered <-chan struct{}, open fu
 	return in, func() { close(out) }
 }
 
-func TestASlowMethodHoldsUpItsChannelOnly(t *testing.T) {
+func TestAsyncMethodBlocksOnlyItsChannel(t *testing.T) {
 	b := frontendtest.New()
 	c := amqptest.Pipe(t, b, amqptest.Config{}).Open(2)
 	entered, open := gate(b, "change")
@@ -60,14 +60,14 @@ func TestASlowMethodHoldsUpItsChannelOnly(t *testing.T) {
 
 // A publish that waits for the broker to know its queues holds up neither what
 // other channels settle nor its place among the others.
-func TestAPostponedPublishHoldsUpItsChannelOnly(t *testing.T) {
+func TestPostponedPublishBlocksOnlyItsChannel(t *testing.T) {
 	b := frontendtest.New()
 	b.Postpones = true
 	c := amqptest.Pipe(t, b, amqptest.Config{}).Open(2)
 	c.Declare(1, "q")
 	publish(c, "q", "0")
 	publish(c, "q", "1")
-	await(t, "two messages", func() bool { return b.Ready("q") == 2 })
+	waitFor(t, "two messages", func() bool { return b.Ready("q") == 2 })
 	c.Send(2, &wire.BasicQos{PrefetchCount: 1})
 	amqptest.Expect[wire.BasicQosOk](c)
 	c.Send(2, &wire.BasicConsume{Queue: "q"})
@@ -92,7 +92,7 @@ func TestAPostponedPublishHoldsUpItsChannelOnly(t *testing.T) {
 }
 
 // Who publishes without confirms, and closes, has no other word that all arrived.
-func TestWhatWasPublishedBeforeTheEndIsRouted(t *testing.T) {
+func TestPublishesBeforeCloseAreRouted(t *testing.T) {
 	for name, end := range map[string]func(b *frontendtest.Broker, c *amqptest.Client, stop func()){
 		"channel.close": func(_ *frontendtest.Broker, c *amqptest.Client, _ func()) {
 			c.Send(1, &wire.ChannelClose{ReplyCode: 200})
@@ -108,7 +108,7 @@ func TestWhatWasPublishedBeforeTheEndIsRouted(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
+			withFakeClock(t, func(t *testing.T) {
 				b := frontendtest.New()
 				b.Postpones = true
 				ctx, stop := context.WithCancel(t.Context())
@@ -134,8 +134,8 @@ func TestWhatWasPublishedBeforeTheEndIsRouted(t *testing.T) {
 	}
 }
 
-func TestACloseReportsPublishesThatCouldNotBeRouted(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestCloseReportsUnroutedPublishes(t *testing.T) {
+	withFakeClock(t, func(t *testing.T) {
 		b := frontendtest.New()
 		b.Postpones = true
 		c := amqptest.Pipe(t, b, amqptest.Config{Frontend: frontend.Config{CloseTimeout: time.Second}}).Open(1)
@@ -153,7 +153,7 @@ func TestACloseReportsPublishesThatCouldNotBeRouted(t *testing.T) {
 }
 
 // The backlog of a busy channel is bounded: then the socket is not read.
-func TestABusyChannelsBacklogIsBounded(t *testing.T) {
+func TestBacklogIsBounded(t *testing.T) {
 	b := frontendtest.New()
 	c := amqptest.Serve(t, b, amqptest.Config{}).Dial(t).Open(1)
 	entered, open := gate(b, "change")
@@ -175,11 +175,11 @@ func TestABusyChannelsBacklogIsBounded(t *testing.T) {
 	open()
 	amqptest.Expect[wire.QueueDeclareOk](c)
 	<-sent
-	await(t, "all of it", func() bool { return b.Ready("q") == 200 })
+	waitFor(t, "all of it", func() bool { return b.Ready("q") == 200 })
 }
 
-func TestASlowMethodThatTakesTooLongClosesItsChannel(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestSlowTimeoutClosesChannel(t *testing.T) {
+	withFakeClock(t, func(t *testing.T) {
 		b := frontendtest.New()
 		c := amqptest.Pipe(t, b, amqptest.Config{Frontend: frontend.Config{SlowTimeout: 20 * time.Millisecond}}).Open(2)
 		gate(b, "consume")
@@ -193,7 +193,7 @@ func TestASlowMethodThatTakesTooLongClosesItsChannel(t *testing.T) {
 	})
 }
 
-func TestAPanicInASlowMethodEndsItsConnectionOnly(t *testing.T) {
+func TestAsyncMethodPanicClosesOnlyItsConnection(t *testing.T) {
 	b := frontendtest.New()
 	b.Before = func(_ context.Context, call string) error {
 		if call == "get" {
@@ -209,10 +209,10 @@ func TestAPanicInASlowMethodEndsItsConnectionOnly(t *testing.T) {
 	c.Send(0, &wire.ConnectionCloseOk{})
 	c.ExpectEOF()
 	other.ExpectNothing(1)
-	await(t, "its session to end", func() bool { return b.Sessions() == 1 })
+	waitFor(t, "its session to end", func() bool { return b.Sessions() == 1 })
 }
 
-func TestAConnectionThatGoesEndsItsSlowMethods(t *testing.T) {
+func TestDisconnectCancelsAsyncMethods(t *testing.T) {
 	b := frontendtest.New()
 	s := amqptest.Serve(t, b, amqptest.Config{Frontend: frontend.Config{CloseTimeout: time.Millisecond}})
 	c := s.Dial(t).Open(1)
@@ -220,11 +220,11 @@ func TestAConnectionThatGoesEndsItsSlowMethods(t *testing.T) {
 	c.Send(1, &wire.QueueDeclare{Queue: "q"})
 	<-entered
 	c.Conn.Close()
-	await(t, "the connection to end", func() bool { return s.Stats().Connections == 0 })
+	waitFor(t, "the connection to end", func() bool { return s.Stats().Connections == 0 })
 }
 
 // A client that asks and does not read is not read either.
-func TestRepliesThatNobodyReadsAreBounded(t *testing.T) {
+func TestUnreadRepliesAreBounded(t *testing.T) {
 	b := frontendtest.New()
 	s := amqptest.Serve(t, b, amqptest.Config{})
 	c := s.Dial(t).Open(1)
@@ -246,10 +246,10 @@ func TestRepliesThatNobodyReadsAreBounded(t *testing.T) {
 	}()
 	<-stuck
 	c.Conn.Close()
-	await(t, "the connection to end", func() bool { return s.Stats().Connections == 0 })
+	waitFor(t, "the connection to end", func() bool { return s.Stats().Connections == 0 })
 }
 
-func TestChannelMaxLimitsHowManyChannelsAreOpen(t *testing.T) {
+func TestChannelMaxCountsOpenChannels(t *testing.T) {
 	c := amqptest.Pipe(t, frontendtest.New(), amqptest.Config{AMQP: amqp.Config{ChannelMax: 2}}).Open(0)
 	open := func(number uint16) {
 		t.Helper()
@@ -269,36 +269,36 @@ func TestChannelMaxLimitsHowManyChannelsAreOpen(t *testing.T) {
 	}
 }
 
-// settledApart is a broker that does something else during the first settlement.
-type settledApart struct {
+// settleHookBroker is a broker that does something else during the first settlement.
+type settleHookBroker struct {
 	*frontendtest.Broker
-	during func()
-	calls  atomic.Int64
-	told   atomic.Int64 // messages that were settled
+	onFirstSettle func()
+	calls         atomic.Int64
+	settled       atomic.Int64 // messages that were settled
 }
 
-type settledApartSession struct {
+type settleHookSession struct {
 	frontend.BrokerSession
-	b *settledApart
+	b *settleHookBroker
 }
 
-func (b *settledApart) Open(ctx context.Context, u mq.User, vhost string, forced func(*mq.Error)) (frontend.BrokerSession, error) {
+func (b *settleHookBroker) Open(ctx context.Context, u mq.User, vhost string, forced func(*mq.Error)) (frontend.BrokerSession, error) {
 	s, err := b.Broker.Open(ctx, u, vhost, forced)
-	return &settledApartSession{s, b}, err
+	return &settleHookSession{s, b}, err
 }
 
-func (s *settledApartSession) Settle(ctx context.Context, t mq.Settlement) error {
-	s.b.told.Add(int64(len(t.Held)))
+func (s *settleHookSession) Settle(ctx context.Context, t mq.Settlement) error {
+	s.b.settled.Add(int64(len(t.Held)))
 	if s.b.calls.Add(1) == 1 {
-		s.b.during()
+		s.b.onFirstSettle()
 	}
 	return s.BrokerSession.Settle(ctx, t)
 }
 
 // The publish goes on in another goroutine, which settles what comes behind it.
-func TestAcksAroundAPostponedPublishAreToldOnce(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		b := &settledApart{Broker: frontendtest.New()}
+func TestAcksAroundPostponedPublishSettledOnce(t *testing.T) {
+	withFakeClock(t, func(t *testing.T) {
+		b := &settleHookBroker{Broker: frontendtest.New()}
 		c := amqptest.Pipe(t, b, amqptest.Config{}).Open(1)
 		c.Declare(1, "q")
 		publish(c, "q", "1")
@@ -309,7 +309,7 @@ func TestAcksAroundAPostponedPublishAreToldOnce(t *testing.T) {
 		amqptest.ExpectContent[wire.BasicDeliver](c)
 		b.Postpones = true
 		_, open := gate(b.Broker, "publish")
-		b.during = func() {
+		b.onFirstSettle = func() {
 			open()
 			<-time.After(time.Second)
 		}
@@ -319,7 +319,7 @@ func TestAcksAroundAPostponedPublishAreToldOnce(t *testing.T) {
 		c.Write(wire.AppendMethod(burst, 1, &wire.BasicAck{DeliveryTag: 2}))
 		c.Send(1, &wire.ChannelClose{ReplyCode: 200})
 		amqptest.Expect[wire.ChannelCloseOk](c)
-		if got := b.told.Load(); got != 2 {
+		if got := b.settled.Load(); got != 2 {
 			t.Errorf("2 messages were acked once each, and the broker was told of %d", got)
 		}
 	})

@@ -18,7 +18,7 @@ import (
 )
 
 func TestSpooledDeliveriesFreeMemoryAndReturnCreditOnceRead(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	withFakeClock(t, func(t *testing.T) {
 		const messages = 20
 		b, account := frontendtest.New(), budget.NewAccount(100_000)
 		s := spool.New(filepath.Join(t.TempDir(), "spool"), account, slog.New(slog.DiscardHandler))

@@ -28,7 +28,7 @@ func TestCommitWaitsForEveryPublish(t *testing.T) {
 		t.Errorf("%d published before the commit", n)
 	}
 	c.Send(1, &wire.TxCommit{})
-	await(t, "the publishes", func() bool { return b.Waiting() == 2 })
+	waitFor(t, "the publishes", func() bool { return b.Waiting() == 2 })
 	b.Decide(0, mq.Confirmed)
 	c.ExpectNothing(2)
 	b.Decide(0, mq.Confirmed)
@@ -36,17 +36,17 @@ func TestCommitWaitsForEveryPublish(t *testing.T) {
 }
 
 // A commit during an alarm waits as a publisher does, however long it takes.
-func TestACommitHasAllTheTimeThatItsPublishesWait(t *testing.T) {
+func TestCommitHasNoDeadlineDuringAlarm(t *testing.T) {
 	b := frontendtest.New()
-	var limited atomic.Bool
+	var hasDeadline atomic.Bool
 	b.Before = func(ctx context.Context, call string) error {
-		if _, is := ctx.Deadline(); is && call == "publish" {
-			limited.Store(true)
+		if _, ok := ctx.Deadline(); ok && call == "publish" {
+			hasDeadline.Store(true)
 		}
 		return nil
 	}
-	goOn := make(chan struct{})
-	b.Alarm = func(waits func(string)) { waits("low on disk"); <-goOn }
+	resume := make(chan struct{})
+	b.Alarm = func(waits func(string)) { waits("low on disk"); <-resume }
 	s := amqptest.Serve(t, b, amqptest.Config{})
 	c := s.Dial(t).Open(1)
 	c.Declare(1, "q")
@@ -57,11 +57,11 @@ func TestACommitHasAllTheTimeThatItsPublishesWait(t *testing.T) {
 	c.Send(1, &wire.TxCommit{})
 	for range 2 {
 		amqptest.Expect[wire.ConnectionBlocked](c)
-		goOn <- struct{}{}
+		resume <- struct{}{}
 		amqptest.Expect[wire.ConnectionUnblocked](c)
 	}
 	amqptest.Expect[wire.TxCommitOk](c)
-	if limited.Load() {
+	if hasDeadline.Load() {
 		t.Error("a publish of the commit has a deadline")
 	}
 	if n := b.Ready("q"); n != 2 {
@@ -69,7 +69,7 @@ func TestACommitHasAllTheTimeThatItsPublishesWait(t *testing.T) {
 	}
 }
 
-func TestAPartialCommitIsAnError(t *testing.T) {
+func TestPartialCommitFails(t *testing.T) {
 	for _, outcome := range []mq.Outcome{mq.Rejected, mq.Refused} {
 		b := frontendtest.New()
 		c := amqptest.Pipe(t, b, amqptest.Config{}).Open(1)
@@ -79,7 +79,7 @@ func TestAPartialCommitIsAnError(t *testing.T) {
 		b.HoldConfirms()
 		publish(c, "q", "a")
 		c.Send(1, &wire.TxCommit{})
-		await(t, "the publish", func() bool { return b.Waiting() == 1 })
+		waitFor(t, "the publish", func() bool { return b.Waiting() == 1 })
 		b.Decide(0, outcome)
 		if closed := c.ExpectClose(1, mq.PreconditionFailed); closed.ReplyText != "PRECONDITION_FAILED - partial tx completion" {
 			t.Errorf("got %q", closed.ReplyText)
@@ -87,7 +87,7 @@ func TestAPartialCommitIsAnError(t *testing.T) {
 	}
 }
 
-func TestACommitWithARejectedPublishRequeuesItsAcknowledgedDeliveries(t *testing.T) {
+func TestFailedCommitRequeuesAckedDeliveries(t *testing.T) {
 	b := frontendtest.New()
 	c := amqptest.Pipe(t, b, amqptest.Config{}).Open(1)
 	c.Declare(1, "in")
@@ -101,15 +101,15 @@ func TestACommitWithARejectedPublishRequeuesItsAcknowledgedDeliveries(t *testing
 	publish(c, "out", "invoice")
 	c.Send(1, &wire.BasicAck{DeliveryTag: got.DeliveryTag})
 	c.Send(1, &wire.TxCommit{})
-	await(t, "the publish", func() bool { return b.Waiting() > 0 })
+	waitFor(t, "the publish", func() bool { return b.Waiting() > 0 })
 	b.Decide(0, mq.Rejected)
 	c.ExpectClose(1, mq.PreconditionFailed)
-	await(t, "the requeue", func() bool { return b.Ready("in") == 1 })
+	waitFor(t, "the requeue", func() bool { return b.Ready("in") == 1 })
 }
 
 // §1.9.2.5 (tx): a rollback forgets publishes and settlements; what was acked
 // is unacked again and not redelivered.
-func TestRollbackForgetsPublishesAndAcks(t *testing.T) {
+func TestRollbackDiscardsPublishesAndAcks(t *testing.T) {
 	b := frontendtest.New()
 	c := amqptest.Pipe(t, b, amqptest.Config{}).Open(1)
 	c.Declare(1, "q")
@@ -135,7 +135,7 @@ func TestRollbackForgetsPublishesAndAcks(t *testing.T) {
 
 // RabbitMQ checks and routes at once and only keeps the message back: of what
 // came before nothing is done either.
-func TestABadPublishOfATransactionIsRefusedAtOnce(t *testing.T) {
+func TestInvalidTxPublishFailsImmediately(t *testing.T) {
 	for _, bad := range []struct {
 		exchange string
 		p        format.Properties

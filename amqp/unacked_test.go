@@ -11,11 +11,11 @@ import (
 
 // Against a map, with random pushes, settlements and rollbacks, and holes in
 // the tags where deliveries without ack lie.
-func TestUnackedBehavesLikeAMap(t *testing.T) {
+func TestUnackedSetMatchesModel(t *testing.T) {
 	for seed := range uint64(50) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
 		var u unackedSet
-		live, taken := map[uint64]mq.Held{}, map[uint64]mq.Held{}
+		live, marked := map[uint64]mq.Held{}, map[uint64]mq.Held{}
 		tag, recalled := uint64(0), uint64(0)
 		for range 2000 {
 			switch rnd.IntN(6) {
@@ -28,7 +28,7 @@ func TestUnackedBehavesLikeAMap(t *testing.T) {
 				at, multiple := rnd.Uint64N(tag+2), rnd.IntN(20) == 0
 				got, ok := u.mark(at, multiple, nil)
 				_, want := live[at]
-				if _, is := taken[at]; at == 0 && multiple || at > 0 && at <= recalled && !is {
+				if _, found := marked[at]; at == 0 && multiple || at > 0 && at <= recalled && !found {
 					want = true
 				}
 				if ok != want {
@@ -36,10 +36,10 @@ func TestUnackedBehavesLikeAMap(t *testing.T) {
 				}
 				for _, h := range got {
 					k := uint64(h.Seq)
-					if _, is := live[k]; !is || k > at && at != 0 || k != at && !multiple {
+					if _, found := live[k]; !found || k > at && at != 0 || k != at && !multiple {
 						t.Fatalf("seed %d: take(%d, %v) took %d", seed, at, multiple, k)
 					}
-					taken[k] = live[k]
+					marked[k] = live[k]
 					delete(live, k)
 				}
 				if ok && multiple {
@@ -50,33 +50,33 @@ func TestUnackedBehavesLikeAMap(t *testing.T) {
 					}
 				}
 			case 3:
-				u.removeMarked(len(taken))
-				clear(taken)
+				u.removeMarked(len(marked))
+				clear(marked)
 			case 5:
 				recalled = max(recalled, recallSome(rnd, &u, live, tag))
 			case 4:
 				if rnd.IntN(4) == 0 {
 					u.unmark()
-					for k, h := range taken {
+					for k, h := range marked {
 						live[k] = h
 					}
-					clear(taken)
+					clear(marked)
 				}
 			}
 			counted := 0
 			for k := range live {
 				counted += int(1 - k%2)
 			}
-			for k := range taken {
+			for k := range marked {
 				counted += int(1 - k%2)
 			}
-			if u.counted != counted || u.countFor(0)+u.countFor(1)+u.countFor(2) != counted || u.empty() != (len(live)+len(taken) == 0) {
+			if u.counted != counted || u.countFor(0)+u.countFor(1)+u.countFor(2) != counted || u.empty() != (len(live)+len(marked) == 0) {
 				t.Fatalf("seed %d: counted %d want %d, empty %v", seed, u.counted, counted, u.empty())
 			}
 		}
 		rest := u.drain()
-		if len(rest) != len(live)+len(taken) || !slices.IsSortedFunc(rest, func(a, b mq.Held) int { return int(a.Seq) - int(b.Seq) }) {
-			t.Fatalf("seed %d: drained %d of %d", seed, len(rest), len(live)+len(taken))
+		if len(rest) != len(live)+len(marked) || !slices.IsSortedFunc(rest, func(a, b mq.Held) int { return int(a.Seq) - int(b.Seq) }) {
+			t.Fatalf("seed %d: drained %d of %d", seed, len(rest), len(live)+len(marked))
 		}
 	}
 }
@@ -86,12 +86,12 @@ func recallSome(rnd *rand.Rand, u *unackedSet, live map[uint64]mq.Held, last uin
 	if rnd.IntN(10) > 0 {
 		return 0 // not often
 	}
-	of := mq.ConsumerID(rnd.IntN(3))
+	consumerID := mq.ConsumerID(rnd.IntN(3))
 	seqs := []mq.Seq{mq.Seq(rnd.Uint64N(last + 2)), mq.Seq(last), mq.Seq(last + 1)}
 	slices.Sort(seqs)
-	u.recall(of, seqs)
+	u.recall(consumerID, seqs)
 	for k, h := range live {
-		if h.Consumer == of && slices.Contains(seqs, h.Seq) {
+		if h.Consumer == consumerID && slices.Contains(seqs, h.Seq) {
 			highest = max(highest, k)
 			delete(live, k)
 		}
@@ -100,7 +100,7 @@ func recallSome(rnd *rand.Rand, u *unackedSet, live map[uint64]mq.Held, last uin
 }
 
 // One delivery that is never settled does not keep the others in memory.
-func TestUnackedForgetsWhatLiesBehindAnOldTag(t *testing.T) {
+func TestUnackedSetCompactsBehindOldTag(t *testing.T) {
 	var u unackedSet
 	for tag := uint64(1); tag <= 200_000; tag++ {
 		u.push(tag, mq.Held{}, true)
@@ -117,7 +117,7 @@ func TestUnackedForgetsWhatLiesBehindAnOldTag(t *testing.T) {
 	}
 }
 
-func TestSettlementsDoNotSlowWithOtherDeliveries(t *testing.T) {
+func TestSettlementCostIsLinear(t *testing.T) {
 	ack := func(u *unackedSet, tag uint64) {
 		u.mark(tag, false, nil)
 		u.removeMarked(1)

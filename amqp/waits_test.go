@@ -14,50 +14,50 @@ import (
 	"warren/mq"
 )
 
-// gatherer is a broker whose sessions gather what they are given until Flush.
-type gatherer struct {
+// batchingBroker is a broker whose sessions gather what they are given until Flush.
+type batchingBroker struct {
 	*frontendtest.Broker
-	gathered atomic.Int64 // publishes and settlements
+	unflushed atomic.Int64 // publishes and settlements
 }
 
-type gathererSession struct {
+type batchingSession struct {
 	frontend.BrokerSession
-	b *gatherer
+	b *batchingBroker
 }
 
-func (b *gatherer) Open(ctx context.Context, u mq.User, vhost string, forced func(*mq.Error)) (frontend.BrokerSession, error) {
+func (b *batchingBroker) Open(ctx context.Context, u mq.User, vhost string, forced func(*mq.Error)) (frontend.BrokerSession, error) {
 	s, err := b.Broker.Open(ctx, u, vhost, forced)
-	return &gathererSession{s, b}, err
+	return &batchingSession{s, b}, err
 }
 
-func (s *gathererSession) Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, error) {
-	defer s.b.gathered.Add(1)
+func (s *batchingSession) Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, error) {
+	defer s.b.unflushed.Add(1)
 	return s.BrokerSession.Publish(ctx, p)
 }
 
-func (s *gathererSession) Settle(ctx context.Context, t mq.Settlement) error {
-	defer s.b.gathered.Add(1)
+func (s *batchingSession) Settle(ctx context.Context, t mq.Settlement) error {
+	defer s.b.unflushed.Add(1)
 	return s.BrokerSession.Settle(ctx, t)
 }
 
-func (s *gathererSession) Flush() {
-	s.b.gathered.Store(0)
+func (s *batchingSession) Flush() {
+	s.b.unflushed.Store(0)
 	s.BrokerSession.Flush()
 }
 
 // A connection that is not read, for however long, has handed on what had come before.
-func TestWhatCameBeforeAWaitDoesNotWaitWithIt(t *testing.T) {
+func TestReaderFlushesBeforeBlocking(t *testing.T) {
 	flow := wire.AppendMethod(nil, 1, &wire.ChannelFlow{Active: true})
 	ack := wire.AppendMethod(nil, 2, &wire.BasicAck{DeliveryTag: 1})
 	message := wire.AppendMethod(nil, 2, &wire.BasicPublish{RoutingKey: []byte("q")})
 	message = wire.AppendHeader(message, 2, 60, 0, nil)
 	for name, wait := range map[string]func(b *frontendtest.Broker, c *amqptest.Client) (end func()){
 		"for an alarm to end": func(b *frontendtest.Broker, c *amqptest.Client) func() {
-			over := make(chan struct{})
-			b.Alarm = func(waits func(string)) { waits("low on disk"); <-over }
+			cleared := make(chan struct{})
+			b.Alarm = func(waits func(string)) { waits("low on disk"); <-cleared }
 			c.Write(append(ack, message...))
 			amqptest.Expect[wire.ConnectionBlocked](c)
-			return func() { close(over) }
+			return func() { close(cleared) }
 		},
 		"for a channel with much to do": func(b *frontendtest.Broker, c *amqptest.Client) func() {
 			entered, open := gate(b, "change")
@@ -76,8 +76,8 @@ func TestWhatCameBeforeAWaitDoesNotWaitWithIt(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
-				b := &gatherer{Broker: frontendtest.New()}
+			withFakeClock(t, func(t *testing.T) {
+				b := &batchingBroker{Broker: frontendtest.New()}
 				c := amqptest.Pipe(t, b, amqptest.Config{}).Open(2)
 				c.Declare(1, "q")
 				publish(c, "q", "m")
@@ -88,8 +88,8 @@ func TestWhatCameBeforeAWaitDoesNotWaitWithIt(t *testing.T) {
 				end := wait(b.Broker, c)
 				defer end()
 				synctest.Wait()
-				if told, kept := len(b.Settled()), b.gathered.Load(); told != 1 || kept != 0 {
-					t.Errorf("the broker was told of %d of 1 acks, and keeps %d things until the next flush", told, kept)
+				if settled, unflushed := len(b.Settled()), b.unflushed.Load(); settled != 1 || unflushed != 0 {
+					t.Errorf("the broker was told of %d of 1 acks, and keeps %d things until the next flush", settled, unflushed)
 				}
 			})
 		})

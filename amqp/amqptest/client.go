@@ -12,8 +12,8 @@ import (
 	"warren/mq/format"
 )
 
-// patience is how long a script waits for anything before the test fails.
-const patience = time.Minute
+// ioTimeout is how long a script waits for anything before the test fails.
+const ioTimeout = time.Minute
 
 // Client is a scripted AMQP client: it sends what it is told, right or wrong,
 // and reads frame by frame. Its methods fail the test. Use it from the test's
@@ -41,7 +41,7 @@ func NewClient(t testing.TB, c net.Conn) *Client {
 // Write sends bytes as they are.
 func (c *Client) Write(b []byte) {
 	c.T.Helper()
-	_ = c.Conn.SetWriteDeadline(time.Now().Add(patience))
+	_ = c.Conn.SetWriteDeadline(time.Now().Add(ioTimeout))
 	if _, err := c.Conn.Write(b); err != nil {
 		c.T.Fatalf("write: %v", err)
 	}
@@ -65,7 +65,7 @@ func (c *Client) Publish(channel uint16, m wire.BasicPublish, p format.Propertie
 func (c *Client) Frame() wire.Frame {
 	c.T.Helper()
 	for {
-		_ = c.Conn.SetReadDeadline(time.Now().Add(patience))
+		_ = c.Conn.SetReadDeadline(time.Now().Add(ioTimeout))
 		f, err := c.r.Next()
 		if err != nil {
 			c.T.Fatalf("read: %v", err)
@@ -145,7 +145,7 @@ func (c *Client) ExpectClose(channel uint16, code mq.Code) wire.ConnectionClose 
 // ExpectEOF requires the peer to close the socket.
 func (c *Client) ExpectEOF() {
 	c.T.Helper()
-	_ = c.Conn.SetReadDeadline(time.Now().Add(patience))
+	_ = c.Conn.SetReadDeadline(time.Now().Add(ioTimeout))
 	for {
 		f, err := c.r.Next()
 		if err == nil && f.Type == wire.FrameHeartbeat {
@@ -215,7 +215,7 @@ func (c *Client) Close() {
 // ReadAll reads raw bytes until the peer closes the socket.
 func (c *Client) ReadAll() []byte {
 	c.T.Helper()
-	_ = c.Conn.SetReadDeadline(time.Now().Add(patience))
+	_ = c.Conn.SetReadDeadline(time.Now().Add(ioTimeout))
 	b, err := io.ReadAll(c.Conn)
 	if ne, ok := err.(net.Error); ok && ne.Timeout() {
 		c.T.Fatalf("the peer keeps the socket open; got %q", b)
