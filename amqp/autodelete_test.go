@@ -11,8 +11,8 @@ import (
 	"warren/mq"
 )
 
-// autoDeleteBroker is a broker whose queues go with their consumer: before Cancel
-// has returned, it tells the sink that the consumer has ended.
+// autoDeleteBroker deletes a queue when its consumer is cancelled, and calls the sink's Cancelled before
+// Cancel returns.
 type autoDeleteBroker struct{ *frontendtest.Broker }
 
 type autoDeleteSession struct {
@@ -36,7 +36,7 @@ func (s autoDeleteSession) Cancel(ctx context.Context, id mq.ConsumerID) error {
 	return s.BrokerSession.Cancel(ctx, id)
 }
 
-// Change tells the sinks of a deletion before it has returned.
+// Change cancels all sinks before a queue deletion returns.
 func (s autoDeleteSession) Change(ctx context.Context, op mq.Op) (mq.Reply, error) {
 	if _, deletes := op.(mq.QueueDelete); deletes {
 		for _, to := range s.sinks {
@@ -46,8 +46,7 @@ func (s autoDeleteSession) Change(ctx context.Context, op mq.Op) (mq.Reply, erro
 	return s.BrokerSession.Change(ctx, op)
 }
 
-// Clients such as py-amqp take a basic.cancel that comes before their
-// cancel-ok for a failure.
+// Clients such as py-amqp treat a basic.cancel before their cancel-ok as a failure.
 func TestClientCancelSuppressesServerCancel(t *testing.T) {
 	c := amqptest.Pipe(t, autoDeleteBroker{frontendtest.New()}, amqptest.Config{}).Open(1)
 	c.Declare(1, "q")
@@ -59,8 +58,8 @@ func TestClientCancelSuppressesServerCancel(t *testing.T) {
 	amqptest.Expect[wire.ChannelCloseOk](c)
 }
 
-// A client that waits for delete-ok gets it first, as from RabbitMQ: py-amqp and
-// php-amqplib raise an error at a basic.cancel, and from whatever they wait for.
+// As in RabbitMQ, delete-ok comes first. Otherwise py-amqp and php-amqplib would raise the error for
+// basic.cancel from the delete call.
 func TestDeleteOkPrecedesConsumerCancel(t *testing.T) {
 	c := amqptest.Pipe(t, autoDeleteBroker{frontendtest.New()}, amqptest.Config{}).Open(1)
 	c.Declare(1, "q")

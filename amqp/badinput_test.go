@@ -17,7 +17,7 @@ import (
 	"warren/mq/format"
 )
 
-// rawFrame is a frame that may be as wrong as a test needs it.
+// rawFrame builds a frame without validation.
 func rawFrame(typ byte, channel uint16, size uint32, payload []byte, end ...byte) []byte {
 	b := []byte{typ, byte(channel >> 8), byte(channel)}
 	b = binary.BigEndian.AppendUint32(b, size)
@@ -29,9 +29,8 @@ func methodPayload(class, id uint16, args ...byte) []byte {
 	return append(binary.BigEndian.AppendUint16(b, id), args...)
 }
 
-// What RabbitMQ answers to broken input (rabbit_reader.erl,
-// rabbit_command_assembler.erl, rabbit_channel.erl). Each case has a
-// connection of its own with channel 1 open; a bystander sees none of it.
+// The expected errors are RabbitMQ's (rabbit_reader.erl, rabbit_command_assembler.erl, rabbit_channel.erl).
+// Each case has its own connection with channel 1 open, and must not affect another connection.
 func TestMalformedInput(t *testing.T) {
 	deep := fieldtable.Append(nil, nil)
 	for range 10_000 {
@@ -45,9 +44,9 @@ func TestMalformedInput(t *testing.T) {
 	cases := []struct {
 		name          string
 		send          []byte
-		channel       uint16 // that is closed; 0: the connection
+		channel       uint16 // the channel that is closed; 0 for the connection
 		code          mq.Code
-		text          string // part of it
+		text          string // substring of the reply text
 		class, method uint16
 	}{
 		{"a bad frame end", rawFrame(1, 1, 4, methodPayload(20, 10), 0x00), 0, mq.FrameError, "invalid_frame_end_marker", 0, 0},
@@ -102,7 +101,7 @@ func heapBytes() uint64 {
 	return m.HeapAlloc
 }
 
-// A body that is announced and never comes costs nothing.
+// Memory use depends on the body bytes received, not on the declared size.
 func TestDeclaredBodySizeIsNotPreallocated(t *testing.T) {
 	s := amqptest.Serve(t, frontendtest.New(), amqptest.Config{Frontend: frontend.Config{MaxMessageBytes: 1 << 30}})
 	c := s.Dial(t).Open(100)
@@ -127,7 +126,7 @@ func TestTooManyChannelsClosesConnection(t *testing.T) {
 		defer close(sent)
 		for n := 1; n <= 70_000; n++ {
 			if _, err := c.Conn.Write(wire.AppendMethod(nil, uint16(n), &wire.ChannelOpen{})); err != nil {
-				return // it was told
+				return // the server closed the connection
 			}
 		}
 	}()
@@ -142,8 +141,7 @@ func TestTooManyChannelsClosesConnection(t *testing.T) {
 	<-sent
 }
 
-// §1.5.2.5: after channel.close only close-ok counts, and then the number is
-// free again.
+// §1.5.2.5: after channel.close only close-ok is processed, and then the channel number can be reused.
 func TestClosingChannelIgnoresFramesUntilCloseOk(t *testing.T) {
 	c := amqptest.Pipe(t, frontendtest.New(), amqptest.Config{}).Open(2)
 	c.Send(1, &wire.QueueDeclare{Queue: "missing", Passive: true})
@@ -155,7 +153,7 @@ func TestClosingChannelIgnoresFramesUntilCloseOk(t *testing.T) {
 	c.Send(1, &wire.QueueDeclare{Queue: "late"})
 	c.Send(1, &wire.BasicAck{DeliveryTag: 99})
 	c.ExpectNothing(2)
-	c.Send(1, &wire.ChannelClose{}) // crossed ours
+	c.Send(1, &wire.ChannelClose{}) // simultaneous with the server's close
 	amqptest.Expect[wire.ChannelCloseOk](c)
 	c.Send(1, &wire.ChannelCloseOk{})
 	c.Send(1, &wire.ChannelOpen{})
@@ -163,9 +161,8 @@ func TestClosingChannelIgnoresFramesUntilCloseOk(t *testing.T) {
 	c.Declare(1, "again")
 }
 
-// A client's threads share a connection and not their knowledge: what one sends
-// while another closes the channel is on its way, and ends nothing. Later it
-// is an error again.
+// One thread of a client may send on a channel while another closes it. Such frames are ignored for a grace
+// period, and are an error afterwards.
 func TestFramesIgnoredDuringCloseGrace(t *testing.T) {
 	withFakeClock(t, func(t *testing.T) {
 		c := amqptest.Pipe(t, frontendtest.New(), amqptest.Config{}).Open(2)
@@ -183,9 +180,9 @@ func TestFramesIgnoredDuringCloseGrace(t *testing.T) {
 		c.Send(1, &wire.ChannelClose{})
 		amqptest.Expect[wire.ChannelCloseOk](c)
 		deadline := time.Now().Add(10 * time.Second)
-		for closed := false; !closed; <-time.After(time.Millisecond) { // until the grace is over
+		for closed := false; !closed; <-time.After(time.Millisecond) { // until the grace period ends
 			if time.Now().After(deadline) {
-				t.Fatal("a closed channel may be used for ever")
+				t.Fatal("frames on a closed channel are still ignored after 10 s")
 			}
 			c.Write(wire.AppendMethod(wire.AppendMethod(nil, 1, &wire.BasicQos{}), 2, &wire.BasicQos{}))
 			_, got := c.Next()
@@ -216,27 +213,27 @@ func TestChannelErrors(t *testing.T) {
 		code mq.Code
 		text string
 	}{
-		{"an exchange that is not there", publish(format.Properties{}, wire.BasicPublish{Exchange: []byte("x")}), false, mq.NotFound, "no exchange 'x' in vhost '/'"},
+		{"missing exchange", publish(format.Properties{}, wire.BasicPublish{Exchange: []byte("x")}), false, mq.NotFound, "no exchange 'x' in vhost '/'"},
 		{"immediate", publish(format.Properties{}, wire.BasicPublish{Immediate: true}), true, mq.NotImplemented, "immediate=true"},
-		{"an expiration that is no number", publish(format.Properties{Present: format.HasExpiration, Expiration: "1s"}, wire.BasicPublish{}), false, mq.PreconditionFailed, `invalid expiration '1s': {leftover_string,"s"}`},
+		{"non-numeric expiration", publish(format.Properties{Present: format.HasExpiration, Expiration: "1s"}, wire.BasicPublish{}), false, mq.PreconditionFailed, `invalid expiration '1s': {leftover_string,"s"}`},
 		{"a negative expiration", publish(format.Properties{Present: format.HasExpiration, Expiration: "-1"}, wire.BasicPublish{}), false, mq.PreconditionFailed, "invalid expiration '-1': {value_negative,-1}"},
 		{"an empty expiration", publish(format.Properties{Present: format.HasExpiration}, wire.BasicPublish{}), false, mq.PreconditionFailed, "invalid expiration '': no_integer"},
 		{"an expiration of eleven years", publish(format.Properties{Present: format.HasExpiration, Expiration: "0346896000000"}, wire.BasicPublish{}), false, mq.PreconditionFailed, "invalid expiration '0346896000000': {value_too_large,346896000000}"},
 		{"an expiration beyond 64 bits", publish(format.Properties{Present: format.HasExpiration, Expiration: "99999999999999999999"}, wire.BasicPublish{}), false, mq.PreconditionFailed, "{value_too_large,99999999999999999999}"},
-		{"a consumer's priority that is a text", methods(&wire.BasicConsume{Queue: "q", Arguments: mq.Table{{Key: "x-priority", Value: "1"}}}), false, mq.PreconditionFailed, "invalid arg 'x-priority' for queue 'q' in vhost '/': \"expected integer, got longstr\""},
-		{"an exchange that is not there before the expiration", publish(format.Properties{Present: format.HasExpiration, Expiration: "x"}, wire.BasicPublish{Exchange: []byte("x")}), false, mq.NotFound, "no exchange 'x' in vhost '/'"},
+		{"consumer priority as a string", methods(&wire.BasicConsume{Queue: "q", Arguments: mq.Table{{Key: "x-priority", Value: "1"}}}), false, mq.PreconditionFailed, "invalid arg 'x-priority' for queue 'q' in vhost '/': \"expected integer, got longstr\""},
+		{"missing exchange is reported before bad expiration", publish(format.Properties{Present: format.HasExpiration, Expiration: "x"}, wire.BasicPublish{Exchange: []byte("x")}), false, mq.NotFound, "no exchange 'x' in vhost '/'"},
 		{"an unknown delivery tag", methods(&wire.BasicAck{DeliveryTag: 1}), false, mq.PreconditionFailed, "unknown delivery tag 1"},
 		{"a nack of an unknown tag", methods(&wire.BasicNack{DeliveryTag: 3, Multiple: true}), false, mq.PreconditionFailed, "unknown delivery tag 3"},
 		{"a reject of an unknown tag", methods(&wire.BasicReject{DeliveryTag: 0}), false, mq.PreconditionFailed, "unknown delivery tag 0"},
 		{"prefetch_size", methods(&wire.BasicQos{PrefetchSize: 9}), true, mq.NotImplemented, "prefetch_size!=0 (9)"},
 		{"recover without requeue", methods(&wire.BasicRecover{}), true, mq.NotImplemented, "requeue=false"},
-		{"stopping the flow", methods(&wire.ChannelFlow{}), true, mq.NotImplemented, "active=false"},
+		{"channel.flow with active=false", methods(&wire.ChannelFlow{}), true, mq.NotImplemented, "active=false"},
 		{"no current queue", methods(&wire.QueuePurge{}), false, mq.NotFound, "no previously declared queue"},
 		{"tx on a confirm channel", methods(&wire.ConfirmSelect{NoWait: true}, &wire.TxSelect{}), false, mq.PreconditionFailed, "cannot switch from confirm to tx mode"},
 		{"commit without select", methods(&wire.TxCommit{}), false, mq.PreconditionFailed, "channel is not transactional"},
 		{"rollback without select", methods(&wire.TxRollback{}), false, mq.PreconditionFailed, "channel is not transactional"},
-		{"a consumer tag twice", methods(&wire.BasicConsume{Queue: "q", ConsumerTag: "t", NoWait: true}, &wire.BasicConsume{Queue: "q", ConsumerTag: "t"}), true, mq.NotAllowed, "attempt to reuse consumer tag 't'"},
-		{"a priority that is no number", methods(&wire.BasicConsume{Queue: "q", Arguments: mq.Table{{Key: "x-priority", Value: "high"}}}), false, mq.PreconditionFailed, "invalid arg 'x-priority'"},
+		{"duplicate consumer tag", methods(&wire.BasicConsume{Queue: "q", ConsumerTag: "t", NoWait: true}, &wire.BasicConsume{Queue: "q", ConsumerTag: "t"}), true, mq.NotAllowed, "attempt to reuse consumer tag 't'"},
+		{"non-numeric consumer priority", methods(&wire.BasicConsume{Queue: "q", Arguments: mq.Table{{Key: "x-priority", Value: "high"}}}), false, mq.PreconditionFailed, "invalid arg 'x-priority'"},
 	}
 	for _, k := range cases {
 		t.Run(k.name, func(t *testing.T) {

@@ -76,7 +76,7 @@ func TestLargeBodiesWaitForMemoryButSmallOnesDoNot(t *testing.T) {
 		sendPublishHeader(second, 1, largeBytes)
 		third.Publish(1, wire.BasicPublish{RoutingKey: []byte("q")}, format.Properties{}, strings.Repeat("m", 100_000))
 		if b.wantUsed(budget.Publishes, largeBytes); b.broker.Ready("q") != 1 {
-			t.Error("the smaller message waits")
+			t.Error("small message is blocked behind the large ones")
 		}
 		sendBody(first, 1, largeBytes)
 		sendBody(second, 1, largeBytes)
@@ -138,7 +138,7 @@ func TestNonReadingClientEvictedForWaitingPublisher(t *testing.T) {
 		sendPublishHeader(stalled, 2, largeBytes)
 		stalled.Send(1, &wire.BasicGet{Queue: "q", NoAck: true})
 		synctest.Wait()
-		sendBody(stalled, 2, 2048) // its reader now waits until the client reads the response
+		sendBody(stalled, 2, 2048) // the server's reader blocks until the client reads the response
 		sendPublishHeader(waiting, 1, largeBytes)
 		time.Sleep(time.Minute)
 		if b.budget.Account(budget.Publishes).Waiting() > 0 {

@@ -13,7 +13,7 @@ import (
 	"warren/frontend/frontendtest"
 )
 
-// dial connects the Go client that most RabbitMQ users have.
+// dial connects with amqp091-go, the most widely used Go client for RabbitMQ.
 func dial(t *testing.T, s *amqptest.Server) *amqp091.Connection {
 	t.Helper()
 	c, err := amqp091.Dial("amqp://guest:guest@" + s.Addr + "/")
@@ -137,8 +137,8 @@ func TestGoClientErrorsAndReturns(t *testing.T) {
 	}
 }
 
-// Many channels of many connections at once, with slow methods between the
-// fast ones; under -race this looks at who owns what.
+// Mixes asynchronous and inline methods on many channels and connections. With -race it checks slot
+// ownership.
 func TestConcurrentChannels(t *testing.T) {
 	b := frontendtest.New()
 	s := amqptest.Serve(t, b, amqptest.Config{})

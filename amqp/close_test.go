@@ -13,7 +13,7 @@ import (
 	"warren/mq"
 )
 
-// Many clients take a socket that ends before they end it for a broken one.
+// Many clients report a broken connection if the server closes the socket first.
 func TestServerLingersAfterCloseOk(t *testing.T) {
 	withFakeClock(t, func(t *testing.T) {
 		b := frontendtest.New()
@@ -25,15 +25,15 @@ func TestServerLingersAfterCloseOk(t *testing.T) {
 		}
 		start := time.Now()
 		if got := c.ReadAll(); len(got) > 0 {
-			t.Errorf("got %q after the last word", got)
+			t.Errorf("got %q after close-ok", got)
 		}
 		if took := time.Since(start); took != 30*time.Second {
-			t.Errorf("the server ended it after %v, want 30 s", took)
+			t.Errorf("server closed the socket after %v, want 30 s", took)
 		}
 	})
 }
 
-// What was sent to it may take longer than an answer may.
+// Reading the queued output may take longer than CloseTimeout.
 func TestSlowReaderReceivesCloseOk(t *testing.T) {
 	withFakeClock(t, func(t *testing.T) {
 		c := amqptest.Pipe(t, frontendtest.New(), amqptest.Config{Frontend: frontend.Config{CloseTimeout: time.Second}}).Open(1)
@@ -57,11 +57,11 @@ func TestStopDoesNotWaitForSlowReader(t *testing.T) {
 	c := s.Dial(t).Open(1)
 	c.Declare(1, "q")
 	consume(c, wire.BasicConsume{})
-	for range 300 { // 30 MB, more than sockets hold
+	for range 300 { // 30 MB, more than the socket buffers hold
 		publish(c, "q", strings.Repeat("x", 100_000))
 	}
 	c.Send(0, &wire.ConnectionClose{ReplyCode: 200})
-	waitFor(t, "the close to be heard", func() bool { return len(s.Connections()) == 0 })
+	waitFor(t, "the server to process the close", func() bool { return len(s.Connections()) == 0 })
 	s.Stop()
 }
 
@@ -71,19 +71,18 @@ func TestStopDoesNotWaitForLingeringSocket(t *testing.T) {
 	c.Send(0, &wire.ConnectionClose{ReplyCode: 200})
 	amqptest.Expect[wire.ConnectionCloseOk](c)
 	if all := s.Connections(); len(all) != 0 {
-		t.Errorf("operators see %+v", all)
+		t.Errorf("Connections() = %+v, want none", all)
 	}
 	s.Stop()
 	c.ExpectEOF()
 }
 
-// Who hears that its connection was closed connects again, and declares the same
-// exclusive queues.
+// A client that receives connection.close may reconnect immediately and declare the same exclusive queues.
 func TestSessionEndsBeforeServerClose(t *testing.T) {
 	b := frontendtest.New()
 	s := amqptest.Serve(t, b, amqptest.Config{})
 	for _, end := range []func(c *amqptest.Client){
-		func(c *amqptest.Client) { c.Send(2, &wire.QueueDeclare{}) }, // a fault of its own
+		func(c *amqptest.Client) { c.Send(2, &wire.QueueDeclare{}) }, // a protocol error: channel 2 is not open
 		func(*amqptest.Client) { b.Force(mq.Errorf(mq.ConnectionForced, "asked for")) },
 		func(*amqptest.Client) { s.CloseConnection(s.Connections()[0].Name, "asked for") },
 	} {
@@ -115,7 +114,7 @@ func TestDisconnectDuringBlockedPublishRequeuesUnacked(t *testing.T) {
 		c.Conn.Close()
 		<-time.After(2 * time.Minute)
 		if n, sessions := b.Ready("q"), b.Sessions(); n != 1 || sessions != 0 {
-			t.Errorf("%d of 1 messages are back, %d sessions are left", n, sessions)
+			t.Errorf("ready = %d, sessions = %d, want 1 and 0", n, sessions)
 		}
 	})
 }

@@ -12,7 +12,7 @@ import (
 	"warren/mq/format"
 )
 
-// newConfirmClient is a client with channel 1 in confirm mode and the queue "q".
+// newConfirmClient returns a client with channel 1 in confirm mode, and declares the queue "q".
 func newConfirmClient(t *testing.T, b *frontendtest.Broker) *amqptest.Client {
 	c := amqptest.Pipe(t, b, amqptest.Config{}).Open(2)
 	c.Declare(1, "q")
@@ -25,8 +25,8 @@ func publish(c *amqptest.Client, key, body string) {
 	c.Publish(1, wire.BasicPublish{RoutingKey: []byte(key)}, format.Properties{}, body)
 }
 
-// RabbitMQ's confirms: tags count from 1, what is decided in order goes out as
-// "multiple", what is decided early goes out alone once there is time.
+// As in RabbitMQ, tags start at 1 and consecutive outcomes are sent with "multiple". Out-of-order outcomes
+// are sent individually when the writer is idle.
 func TestConfirmsAreCoalescedInTagOrder(t *testing.T) {
 	b := frontendtest.New()
 	b.HoldConfirms()
@@ -53,13 +53,13 @@ func TestConfirmsAreCoalescedInTagOrder(t *testing.T) {
 	}
 	b.Decide(2, mq.Confirmed)
 	if m := amqptest.Expect[wire.BasicAck](c); *m != (wire.BasicAck{DeliveryTag: 2}) {
-		t.Errorf("got %+v: 3 to 5 have been told", m)
+		t.Errorf("got %+v, want a single ack of tag 2", m)
 	}
 	c.ExpectNothing(2)
 }
 
-// RabbitMQ: basic.return comes before the ack of what is returned (§1.8.3.9
-// and the confirms extension).
+// As in RabbitMQ, basic.return precedes the ack of the returned message (§1.8.3.9 and the confirms
+// extension).
 func TestReturnPrecedesAck(t *testing.T) {
 	b := frontendtest.New()
 	c := newConfirmClient(t, b)
@@ -103,7 +103,7 @@ func TestRefusedPublishIsNacked(t *testing.T) {
 	}
 }
 
-// An error that is not for clients is 541 and closes the channel only.
+// An internal error is reported as 541 without details, and closes only the channel.
 func TestInternalErrorHidesDetails(t *testing.T) {
 	b := frontendtest.New()
 	b.Before = func(context.Context, string) error { return fmt.Errorf("secret detail") }

@@ -8,8 +8,8 @@ import (
 	"warren/mq"
 )
 
-// However outcomes come in and whenever the writer looks, every tag is told
-// exactly once, as it was decided.
+// For any order of outcomes and any timing of the writer, each tag is confirmed exactly once, with the right
+// outcome.
 func TestEveryTagIsConfirmedOnce(t *testing.T) {
 	for seed := range uint64(40) {
 		rnd := rand.New(rand.NewPCG(seed, 2))
@@ -45,7 +45,7 @@ func TestEveryTagIsConfirmedOnce(t *testing.T) {
 		applyConfirms(t, buf, received[:])
 		for tag := 1; tag <= tags; tag++ {
 			if received[tag] != want[tag] {
-				t.Fatalf("seed %d: tag %d: told %d want %d", seed, tag, received[tag], want[tag])
+				t.Fatalf("seed %d: tag %d: outcome = %d, want %d", seed, tag, received[tag], want[tag])
 			}
 		}
 		if got := b.server.Stats().Confirmed + b.server.Stats().Rejected; got != tags {
@@ -54,8 +54,7 @@ func TestEveryTagIsConfirmedOnce(t *testing.T) {
 	}
 }
 
-// The list of channels that is made for operators may have one in it that
-// closes meanwhile.
+// A channel may close while the management API is listing it.
 func TestPendingCountIsZeroAfterClose(t *testing.T) {
 	b := newHarness(t)
 	c := newConfirms(b.conn.out, b.slot.ch)
@@ -68,12 +67,12 @@ func TestPendingCountIsZeroAfterClose(t *testing.T) {
 	}
 	c.close()
 	if got := c.pendingCount(); got != 0 {
-		t.Errorf("%d unconfirmed after the end", got)
+		t.Errorf("%d unconfirmed after close, want 0", got)
 	}
 }
 
-// applyConfirms notes in told what frames say, as a client does: multiple means all
-// that is outstanding up to the tag.
+// applyConfirms records the frames' outcomes in received, as a client does: multiple covers all outstanding
+// tags up to the given one.
 func applyConfirms(t *testing.T, frames []byte, received []mq.Outcome) {
 	for len(frames) > 0 {
 		size := 7 + int(frames[5])<<8 + int(frames[6]) + 1
@@ -90,16 +89,16 @@ func applyConfirms(t *testing.T, frames []byte, received []mq.Outcome) {
 			tag, multiple, o = m.DeliveryTag, m.Multiple, mq.Rejected
 		}
 		if received[tag] != mq.Pending {
-			t.Fatalf("tag %d is told twice", tag)
+			t.Fatalf("tag %d is confirmed twice", tag)
 		}
 		received[tag] = o
 		oldest := uint64(1)
 		for received[oldest] != mq.Pending && oldest < tag {
 			oldest++
 		}
-		for k := oldest; multiple && k < tag; k++ { // amqp091-go takes it to be about all of these
+		for k := oldest; multiple && k < tag; k++ { // amqp091-go applies the outcome to all of these
 			if received[k] != mq.Pending && received[k] != o {
-				t.Fatalf("multiple of %d covers %d, which was told otherwise", tag, k)
+				t.Fatalf("multiple of %d covers %d, which was confirmed with another outcome", tag, k)
 			}
 		}
 		for k := tag - 1; multiple && k > 0; k-- {

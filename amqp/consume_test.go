@@ -17,8 +17,7 @@ func consume(c *amqptest.Client, m wire.BasicConsume) string {
 	return amqptest.Expect[wire.BasicConsumeOk](c).ConsumerTag
 }
 
-// The broker may deliver before its answer to consume; the client hears
-// consume-ok first (§1.8.3.3).
+// The broker may deliver before Consume returns, but the client must receive consume-ok first (§1.8.3.3).
 func TestConsumeOkPrecedesFirstDelivery(t *testing.T) {
 	b := frontendtest.New()
 	c := amqptest.Pipe(t, b, amqptest.Config{}).Open(1)
@@ -64,18 +63,17 @@ func TestAckSingleAndMultiple(t *testing.T) {
 		t.Errorf("got %v want %v", got, want)
 	}
 	c.Send(1, &wire.BasicAck{Multiple: true})
-	c.Send(1, &wire.BasicAck{Multiple: true}) // of nothing: no error, as in RabbitMQ
+	c.Send(1, &wire.BasicAck{Multiple: true}) // nothing is outstanding, which is not an error in RabbitMQ either
 	c.ExpectNothing(1)
 	if got := b.Settled(); len(got) != 6 {
 		t.Errorf("got %v", got)
 	}
-	c.Send(1, &wire.BasicAck{DeliveryTag: 5}) // twice
+	c.Send(1, &wire.BasicAck{DeliveryTag: 5}) // already acknowledged
 	c.ExpectClose(1, mq.PreconditionFailed)
 }
 
-// A delivery that the broker took back is not the client's any more: what it
-// says of it later is no error, and settles nothing, neither the same message
-// that came again.
+// Settling a delivery that the broker recalled is not an error and has no effect, even if the message was
+// redelivered.
 func TestSettlementOfRecalledDeliveryIgnored(t *testing.T) {
 	for _, late := range []struct {
 		name string
@@ -104,7 +102,7 @@ func TestSettlementOfRecalledDeliveryIgnored(t *testing.T) {
 			c.Send(1, late.send)
 			c.ExpectNothing(1)
 			if got := b.Settled(); len(got) != 0 {
-				t.Errorf("settled %v of tags 3 and 4, which are the same messages again", got)
+				t.Errorf("settled = %v, want none: the redeliveries are still unacknowledged", got)
 			}
 			c.Send(1, &wire.BasicAck{DeliveryTag: 4, Multiple: true})
 			c.ExpectNothing(1)
@@ -127,10 +125,10 @@ func TestRecallFreesChannelPrefetch(t *testing.T) {
 	publish(c, "q", "q")
 	publish(c, "r", "r")
 	if _, got := amqptest.ExpectContent[wire.BasicDeliver](c); got.Body != "q" {
-		t.Errorf("got %q, want what came first", got.Body)
+		t.Errorf("got %q, want the first message", got.Body)
 	}
-	c.Declare(1, "r") // once that is answered, the broker has "r"
-	b.TakeBack("r")   // which the client never gets
+	c.Declare(1, "r") // a round trip, after which the broker has "r"
+	b.TakeBack("r")   // recalled before the client receives it
 	b.TakeBack("q")
 	for _, want := range []string{"r", "q"} {
 		d, got := amqptest.ExpectContent[wire.BasicDeliver](c)
@@ -143,7 +141,7 @@ func TestRecallFreesChannelPrefetch(t *testing.T) {
 	waitFor(t, "the link credit of every delivery", func() bool { return b.Undrained() == 0 })
 }
 
-// §1.8.3.16: recover gives everything back, and it comes again as redelivered.
+// §1.8.3.16: recover requeues all unacknowledged messages, which are then redelivered.
 func TestRecoverRedelivers(t *testing.T) {
 	c := amqptest.Pipe(t, frontendtest.New(), amqptest.Config{}).Open(1)
 	c.Declare(1, "q")
@@ -156,8 +154,7 @@ func TestRecoverRedelivers(t *testing.T) {
 	}
 }
 
-// §1.8.3.1: prefetch with global counts for the whole channel; RabbitMQ does
-// not count consumers without ack.
+// §1.8.3.1: prefetch with global applies to the whole channel. RabbitMQ does not count no-ack consumers.
 func TestGlobalQosLimitsTheChannel(t *testing.T) {
 	b := frontendtest.New()
 	c := amqptest.Pipe(t, b, amqptest.Config{}).Open(2)
@@ -177,12 +174,12 @@ func TestGlobalQosLimitsTheChannel(t *testing.T) {
 	c.Send(1, &wire.BasicAck{DeliveryTag: 1})
 	amqptest.Expect[wire.BasicDeliver](c)
 	c.ExpectNothing(2)
-	c.Send(1, &wire.BasicQos{PrefetchCount: 3, Global: true}) // live
+	c.Send(1, &wire.BasicQos{PrefetchCount: 3, Global: true}) // takes effect immediately
 	if _, got := c.Next(); got.Body != "3" {
 		t.Errorf("got %+v", got)
 	}
 	amqptest.Expect[wire.BasicQosOk](c)
-	c.Send(1, &wire.BasicCancel{ConsumerTag: "q"}) // what was kept back goes back
+	c.Send(1, &wire.BasicCancel{ConsumerTag: "q"}) // requeues the parked delivery
 	amqptest.Expect[wire.BasicCancelOk](c)
 	if n := b.Ready("q"); n != 1 {
 		t.Errorf("got %d ready", n)
@@ -216,7 +213,7 @@ func TestChannelCloseRequeuesUnacked(t *testing.T) {
 		t.Errorf("got %+v", st)
 	}
 	c.Close()
-	waitFor(t, "the end", func() bool { return s.Stats().Connections == 0 })
+	waitFor(t, "the connection to close", func() bool { return s.Stats().Connections == 0 })
 }
 
 // RabbitMQ's consumer_cancel_notify.
@@ -230,11 +227,11 @@ func TestQueueDeleteCancelsConsumers(t *testing.T) {
 	if m := amqptest.Expect[wire.BasicCancel](c); m.ConsumerTag != "t" || !m.NoWait {
 		t.Errorf("got %+v", m)
 	}
-	c.Send(1, &wire.BasicCancel{ConsumerTag: "t"}) // crossed: answered all the same
+	c.Send(1, &wire.BasicCancel{ConsumerTag: "t"}) // simultaneous with the server's cancel, and still acknowledged
 	amqptest.Expect[wire.BasicCancelOk](c)
 }
 
-// §1.7.2.3, and RabbitMQ's names.
+// Empty names follow §1.7.2.3, and CR and LF are removed as in RabbitMQ.
 func TestQueueNameHandling(t *testing.T) {
 	c := amqptest.Pipe(t, frontendtest.New(), amqptest.Config{}).Open(1)
 	c.Send(1, &wire.QueueDeclare{Queue: "a\r\nb"})
@@ -256,7 +253,7 @@ func TestQueueNameHandling(t *testing.T) {
 	}
 }
 
-// §1.4.2.9: exclusive queues are gone when the client hears close-ok.
+// §1.4.2.9: exclusive queues are deleted before the client receives close-ok.
 func TestSessionEndsBeforeCloseOk(t *testing.T) {
 	b := frontendtest.New()
 	s := amqptest.Serve(t, b, amqptest.Config{})
@@ -298,8 +295,8 @@ func TestQosResizesLiveConsumers(t *testing.T) {
 	amqptest.Expect[wire.BasicDeliver](c)
 }
 
-// RabbitMQ, "Quorum Queues": of what goes back, a reject and the end of the
-// channel say that it failed, a nack and a recover do not.
+// A reject and a channel close count as a failed delivery; a nack and a recover do not (RabbitMQ, "Quorum
+// Queues").
 func TestRequeueVerdicts(t *testing.T) {
 	b := frontendtest.New()
 	c := amqptest.Pipe(t, b, amqptest.Config{}).Open(1)

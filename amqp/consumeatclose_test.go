@@ -11,7 +11,7 @@ import (
 	"warren/mq"
 )
 
-// closeOnConsumeBroker is a broker that closes a connection while its consumer is being attached.
+// closeOnConsumeBroker closes a connection while its consumer is being attached.
 type closeOnConsumeBroker struct{ *frontendtest.Broker }
 
 type closeOnConsumeSession struct {

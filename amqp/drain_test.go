@@ -11,7 +11,7 @@ import (
 	"warren/mq"
 )
 
-// drainOnOpenBroker is a broker whose node is drained while a client opens its session.
+// drainOnOpenBroker drains the server while a client opens its session.
 type drainOnOpenBroker struct {
 	*frontendtest.Broker
 	server *amqptest.Server
@@ -34,6 +34,6 @@ func TestDrainDuringHandshakeClosesAfterOpenOk(t *testing.T) {
 		t.Errorf("got %+v", m)
 	}
 	if got := b.server.Dial(t).ReadAll(); len(got) > 0 {
-		t.Errorf("the next client hears %q", got)
+		t.Errorf("next client received %q, want nothing", got)
 	}
 }

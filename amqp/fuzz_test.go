@@ -15,30 +15,30 @@ import (
 	"warren/mq"
 )
 
-// fuzzer is a client that does what bytes tell it to, right or wrong, and
-// holds what it hears against what a server may say.
+// fuzzer is a client that sends valid and invalid frames according to a byte script, and checks the server's
+// responses against the protocol.
 type fuzzer struct {
 	t      *testing.T
 	c      *amqptest.Client
 	script []byte
 
-	mu       sync.Mutex // of what follows; the reader and the script both use it
+	mu       sync.Mutex // guards all below, which the reader and the script share
 	channels map[uint16]*fuzzedChannel
-	closing  bool // the server has closed the connection, or was asked to
+	closing  bool // the connection is closing, so responses are no longer checked
 	faults   []string
 }
 
-// fuzzedChannel is what a client knows of one of its channels.
+// fuzzedChannel is the client's model of one channel.
 type fuzzedChannel struct {
-	awaited   []reflect.Type // replies, in the order of what was sent
+	awaited   []reflect.Type // expected replies, in request order
 	published uint64         // since confirm.select
 	confirmed map[uint64]bool
 	selected  bool
-	lastTag   uint64 // delivery tag
-	untracked bool   // a close is under way: what is answered is anybody's guess
+	lastTag   uint64 // of the last delivery
+	untracked bool   // a close is in progress, so responses are unpredictable
 }
 
-// byte takes the next byte of the script; 0 when it is over.
+// byte returns the next byte of the script, or 0 at its end.
 func (f *fuzzer) byte() byte {
 	if len(f.script) == 0 {
 		return 0
@@ -50,7 +50,7 @@ func (f *fuzzer) byte() byte {
 
 func (f *fuzzer) bool() bool { return f.byte()&1 == 1 }
 
-// The names in a script: few, so that its steps have to do with each other.
+// queue returns a name from a small set, so that the steps of a script interact.
 func (f *fuzzer) queue() string {
 	return []string{"q", "r", "", "none", "amq.no"}[f.byte()%5]
 }
@@ -61,7 +61,7 @@ func (f *fuzzer) exchange() string {
 
 func (f *fuzzer) tag() string { return []string{"c", "d", ""}[f.byte()%3] }
 
-// method is the next method of the script.
+// method returns the next method of the script.
 func (f *fuzzer) method() wire.Method {
 	switch f.byte() % 32 {
 	case 0, 1, 2:
@@ -113,7 +113,7 @@ func (f *fuzzer) method() wire.Method {
 	}
 }
 
-// replyType is the type of the reply to a method; nil if there is none.
+// replyType returns the type of the reply to a method, or nil if it has none.
 func replyType(m wire.Method) reflect.Type {
 	v := reflect.ValueOf(m).Elem()
 	if w := v.FieldByName("NoWait"); w.IsValid() && w.Bool() {
@@ -162,16 +162,16 @@ func replyType(m wire.Method) reflect.Type {
 	return nil
 }
 
-// write sends bytes unless the server has gone; it may at any moment.
+// write sends b and reports whether it succeeded. The server may close the socket at any time.
 func (f *fuzzer) write(b []byte) bool {
 	_ = f.c.Conn.SetWriteDeadline(time.Now().Add(10 * time.Second))
 	_, err := f.c.Conn.Write(b)
 	return err == nil
 }
 
-// step does the next thing that the script says.
+// step executes the next step of the script.
 func (f *fuzzer) step() bool {
-	number := uint16(f.byte() % 4) // 0 is no channel for most of it
+	number := uint16(f.byte() % 4) // channel 0 is invalid for most methods
 	f.mu.Lock()
 	ch := f.channels[number]
 	if ch == nil {
@@ -180,7 +180,7 @@ func (f *fuzzer) step() bool {
 	}
 	var out []byte
 	switch kind := f.byte() % 16; {
-	case kind == 0: // a frame that may be anything
+	case kind == 0: // an arbitrary frame
 		payload := make([]byte, f.byte()%32)
 		for i := range payload {
 			payload[i] = f.byte()
@@ -199,7 +199,7 @@ func (f *fuzzer) step() bool {
 			out = wire.AppendBody(append(out, header...), number, body, wire.FrameMin)
 		} else {
 			ch.untracked = true
-			f.stopChecking() // whatever comes next on this channel ends the connection
+			f.stopChecking() // any further frame on this channel closes the connection
 		}
 		if ch.selected {
 			ch.published++
@@ -218,14 +218,14 @@ func (f *fuzzer) step() bool {
 	return f.write(out)
 }
 
-// stopChecking gives up on knowing what is answered. Runs with mu held.
+// stopChecking stops the checking of responses. The caller holds mu.
 func (f *fuzzer) stopChecking() { f.closing = true }
 
 func (f *fuzzer) fault(format string, args ...any) {
 	f.faults = append(f.faults, fmt.Sprintf(format, args...))
 }
 
-// read hears all that the server says until it closes the socket.
+// read checks the server's output until the server closes the socket.
 func (f *fuzzer) read() {
 	r := wire.NewReader(f.c.Conn, 0)
 	for {
@@ -234,7 +234,7 @@ func (f *fuzzer) read() {
 		if err != nil {
 			if ne, ok := err.(interface{ Timeout() bool }); ok && ne.Timeout() {
 				f.mu.Lock()
-				f.fault("the server says nothing and keeps the connection")
+				f.fault("read timed out: the server neither responded nor closed the connection")
 				f.mu.Unlock()
 				f.c.Conn.Close()
 			}
@@ -247,7 +247,7 @@ func (f *fuzzer) read() {
 		m, err := wire.ParseMethod(append([]byte(nil), fr.Payload...))
 		f.mu.Lock()
 		if err != nil {
-			f.fault("a method that cannot be read: %v", err)
+			f.fault("cannot parse method: %v", err)
 		} else {
 			f.checkMethod(fr.Channel, m)
 		}
@@ -255,7 +255,7 @@ func (f *fuzzer) read() {
 	}
 }
 
-// checkMethod checks one method of the server. Runs with mu held.
+// checkMethod checks one method from the server. The caller holds mu.
 func (f *fuzzer) checkMethod(number uint16, m wire.Method) {
 	ch := f.channels[number]
 	if ch == nil {
@@ -272,8 +272,8 @@ func (f *fuzzer) checkMethod(number uint16, m wire.Method) {
 		f.c.Conn.Close()
 	case *wire.ConnectionBlocked, *wire.ConnectionUnblocked, *wire.BasicCancel, *wire.BasicReturn, *wire.AccessRequestOk:
 	case *wire.ChannelClose:
-		// From here until the server has our close-ok it ignores what we send, and
-		// then takes it for a channel that is not open.
+		// The server ignores frames until it receives close-ok, and then rejects them because the channel is
+		// not open.
 		ch.untracked, f.closing = true, true
 		go f.write(wire.AppendMethod(nil, number, &wire.ChannelCloseOk{}))
 	case *wire.BasicDeliver:
@@ -299,7 +299,7 @@ func (f *fuzzer) checkReply(number uint16, ch *fuzzedChannel, m wire.Method) {
 		got = reflect.TypeFor[wire.BasicGetOk]()
 	}
 	if len(ch.awaited) == 0 || ch.awaited[0] != got {
-		f.fault("channel %d: %v is not the answer to %v", number, got, ch.awaited)
+		f.fault("channel %d: got reply %v, want the first of %v", number, got, ch.awaited)
 		f.closing = true
 		return
 	}
@@ -307,11 +307,11 @@ func (f *fuzzer) checkReply(number uint16, ch *fuzzedChannel, m wire.Method) {
 	if got == reflect.TypeFor[wire.ChannelCloseOk]() {
 		awaited := ch.awaited
 		*ch = fuzzedChannel{awaited: awaited, confirmed: map[uint64]bool{}}
-		ch.untracked = true // it may be open again by now, with tags that begin anew
+		ch.untracked = true // it may already be reopened, with tags starting from 1
 	}
 }
 
-// checkDeliveryTag checks that tags only grow.
+// checkDeliveryTag checks that delivery tags are consecutive.
 func (f *fuzzer) checkDeliveryTag(number uint16, ch *fuzzedChannel, tag uint64) {
 	if !f.closing && !ch.untracked && tag != ch.lastTag+1 {
 		f.fault("channel %d: delivery %d after %d", number, tag, ch.lastTag)
@@ -319,7 +319,7 @@ func (f *fuzzer) checkDeliveryTag(number uint16, ch *fuzzedChannel, tag uint64) 
 	ch.lastTag = tag
 }
 
-// checkConfirm checks that what is confirmed was published, and is confirmed once.
+// checkConfirm checks that a confirm covers a published message that was not confirmed before.
 func (f *fuzzer) checkConfirm(number uint16, ch *fuzzedChannel, tag uint64, multiple bool) {
 	if f.closing || ch.untracked {
 		return
@@ -337,12 +337,11 @@ func (f *fuzzer) checkConfirm(number uint16, ch *fuzzedChannel, tag uint64, mult
 		ch.confirmed[n] = true
 	}
 	if tag > ch.published || fresh == 0 {
-		f.fault("channel %d: confirm of %d (multiple=%v), published are %d", number, tag, multiple, ch.published)
+		f.fault("channel %d: confirm of %d (multiple=%v), %d published", number, tag, multiple, ch.published)
 	}
 }
 
-// A connection does what it likes; nothing of it may show anywhere else, and
-// all that it hears has to make sense.
+// FuzzConnection checks that arbitrary input gets valid responses and does not affect other connections.
 func FuzzConnection(f *testing.F) {
 	f.Add([]byte("\x01\x05\x07\x00\x00\x00\x00\x01\x01\x00\x00\x00\x00\x01\x05\x0f\x00\x00\x00\x00\x00\x01\x05\x15\x01\x00"))
 	f.Add([]byte("\x01\x05\x1b\x00\x01\x01\x03\x00\x00\x00\x01\x02\x05\x07\x00\x00\x00\x00\x02\x05\x13\x00\x00"))
@@ -369,13 +368,13 @@ func FuzzConnection(f *testing.F) {
 		other := s.Dial(t).Open(1)
 		other.Send(1, &wire.QueueDelete{Queue: "q"})
 		if code := readDeleteResult(other); code != 0 && code != mq.ResourceLocked {
-			t.Errorf("another connection: %d", code)
+			t.Errorf("queue.delete on another connection failed with code %d", code)
 		}
 		other.Conn.Close()
 	})
 }
 
-// readDeleteResult reads the answer to a queue.delete: 0, or the code of the close.
+// readDeleteResult reads the response to queue.delete. It returns the code of the close, or 0 on success.
 func readDeleteResult(c *amqptest.Client) mq.Code {
 	_, got := c.Next()
 	if m, ok := got.Method.(*wire.ChannelClose); ok {

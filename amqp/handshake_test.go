@@ -19,7 +19,7 @@ import (
 	"warren/mq/format"
 )
 
-// §4.2.2, and RabbitMQ's server properties, which clients decide by.
+// §4.2.2, and the server properties of RabbitMQ that clients use to select features.
 func TestConnectionStartProperties(t *testing.T) {
 	for _, header := range []string{wire.ProtocolHeader, "AMQP\x01\x01\x00\x09"} {
 		c := amqptest.Pipe(t, frontendtest.New(), amqptest.Config{Frontend: frontend.Config{Version: "1.2.3"}, AMQP: amqp.Config{ClusterName: func() string { return "burrow" }}})
@@ -42,12 +42,12 @@ func TestConnectionStartProperties(t *testing.T) {
 	}
 }
 
-// §4.2.2: any other header is answered with ours, and the socket closes.
+// §4.2.2: the server responds to any other header with its own, and closes the socket.
 func TestUnsupportedProtocolHeader(t *testing.T) {
 	s := amqptest.Serve(t, frontendtest.New(), amqptest.Config{})
 	for _, sent := range []string{"AMQP\x00\x00\x08\x00", "AMQP\x00\x01\x00\x00", "GET / HTTP/1.1\r\n\r\n", strings.Repeat("garbage!", 50_000)} {
 		c := s.Dial(t)
-		_, _ = c.Conn.Write([]byte(sent)) // the peer may be gone before it has all
+		_, _ = c.Conn.Write([]byte(sent)) // the server may close before it has read everything
 		if got := string(c.ReadAll()); got != wire.ProtocolHeader {
 			t.Errorf("%.10q: got %q", sent, got)
 		}
@@ -63,7 +63,7 @@ func TestAMQPLAINLogin(t *testing.T) {
 	amqptest.Expect[wire.ConnectionTune](c)
 }
 
-// RabbitMQ's authentication_failure_close: 403 for those who announce it …
+// A client that announces authentication_failure_close receives 403, as in RabbitMQ.
 func TestLoginFailureWithCapability(t *testing.T) {
 	var event mq.Event
 	s := amqptest.Serve(t, frontendtest.New(), amqptest.Config{Frontend: frontend.Config{Audit: func(e mq.Event) { event = e }}})
@@ -82,11 +82,11 @@ func TestLoginFailureWithCapability(t *testing.T) {
 		t.Errorf("got %d failures", n)
 	}
 	if event.Action != mq.ActionLogin || event.By.User != "guest" || event.Result != mq.EventRefused || event.Reason != "PLAIN login refused: user 'guest' - invalid credentials" {
-		t.Errorf("operators hear %+v", event)
+		t.Errorf("audit event = %+v", event)
 	}
 }
 
-// … and a closed socket, after a while, for the others.
+// Without authentication_failure_close, the server closes the socket after a delay.
 func TestLoginFailureWithoutCapability(t *testing.T) {
 	c := amqptest.Serve(t, frontendtest.New(), amqptest.Config{AMQP: amqp.Config{RefusalDelay: 10 * time.Millisecond}}).Dial(t)
 	c.Write([]byte(wire.ProtocolHeader))
@@ -125,26 +125,26 @@ func TestHandshakeErrors(t *testing.T) {
 			t.Errorf("got %q", closed.ReplyText)
 		}
 	})
-	t.Run("a method out of turn is 504", func(t *testing.T) {
+	t.Run("an unexpected method is 504", func(t *testing.T) {
 		c := s.Dial(t)
 		c.Write([]byte(wire.ProtocolHeader))
 		amqptest.Expect[wire.ConnectionStart](c)
 		c.Send(0, &wire.ConnectionOpen{VirtualHost: "/"})
 		c.ExpectClose(0, mq.ChannelError)
 	})
-	t.Run("before tune a frame has 8192 bytes", func(t *testing.T) {
+	t.Run("frames are limited to 8192 bytes before tune", func(t *testing.T) {
 		c := s.Dial(t)
 		c.Write([]byte(wire.ProtocolHeader))
 		amqptest.Expect[wire.ConnectionStart](c)
 		c.Write(wire.AppendFrame(nil, wire.Frame{Type: wire.FrameMethod, Payload: make([]byte, 9000)}))
 		c.ExpectClose(0, mq.FrameError)
 	})
-	t.Run("that can be more for long tokens", func(t *testing.T) {
+	t.Run("FirstFrameMax allows long tokens", func(t *testing.T) {
 		c := amqptest.Pipe(t, frontendtest.New(), amqptest.Config{AMQP: amqp.Config{FirstFrameMax: 65536}})
 		long := strings.Repeat("t", 20000)
 		c.Start(long, long)
 	})
-	t.Run("a panic below ends that connection only", func(t *testing.T) {
+	t.Run("a broker panic closes only that connection", func(t *testing.T) {
 		other := s.Dial(t).Open(1)
 		c := s.Dial(t)
 		c.Write([]byte(wire.ProtocolHeader))
@@ -163,7 +163,8 @@ func TestHandshakeTimeout(t *testing.T) {
 	s.Dial(t).ExpectEOF()
 }
 
-// RabbitMQ's connection.update-secret: for users of the cluster there is nothing that runs out.
+// The credentials of internal users do not expire, so connection.update-secret accepts any secret, as in
+// RabbitMQ.
 func TestUpdateSecretInternalUser(t *testing.T) {
 	c := amqptest.Pipe(t, frontendtest.New(), amqptest.Config{}).Open(0)
 	for _, secret := range []string{"guest", "stale", ""} {
@@ -172,7 +173,7 @@ func TestUpdateSecretInternalUser(t *testing.T) {
 	}
 }
 
-// allowAll is what a backend allows that says no to nothing.
+// allowAll grants every permission.
 type allowAll struct{}
 
 func (allowAll) Enter(string) error            { return nil }
@@ -206,16 +207,16 @@ func openWithHeartbeats(c *amqptest.Client, seconds uint16) {
 	amqptest.Expect[wire.ChannelOpenOk](c)
 }
 
-// §4.2.7: heartbeats go out at half the interval, and two missed end it.
+// §4.2.7: heartbeats are sent at half the interval, and two silent intervals close the connection.
 func TestHeartbeatSendAndTimeout(t *testing.T) {
 	withFakeClock(t, func(t *testing.T) {
 		b := frontendtest.New()
 		c := amqptest.Pipe(t, b, amqptest.Config{})
 		openWithHeartbeats(c, 1)
 		start := time.Now()
-		got := c.ReadAll() // says nothing itself
+		got := c.ReadAll() // the client sends nothing
 		if took := time.Since(start); took < 2*time.Second || took > 2*time.Second+250*time.Millisecond {
-			t.Errorf("dropped after %v, want 2 s and no more than the wheel may be late", took)
+			t.Errorf("dropped after %v, want 2 s to 2.25 s", took)
 		}
 		if want := wire.AppendHeartbeat(nil); len(got) < 3*len(want) || string(got[:len(want)]) != string(want) {
 			t.Errorf("got %q", got)
@@ -224,7 +225,7 @@ func TestHeartbeatSendAndTimeout(t *testing.T) {
 	})
 }
 
-// What it holds must not wait until TCP gives up.
+// The client's unacknowledged messages must be requeued without waiting for a TCP timeout.
 func TestHeartbeatTimeoutWhileOutputIsBlocked(t *testing.T) {
 	withFakeClock(t, func(t *testing.T) {
 		b := frontendtest.New()
@@ -237,15 +238,15 @@ func TestHeartbeatTimeoutWhileOutputIsBlocked(t *testing.T) {
 			publish(c, "q", strings.Repeat("x", 100_000))
 			gets = wire.AppendMethod(gets, 1, &wire.BasicGet{Queue: "q"})
 		}
-		c.Write(append(gets, wire.AppendHeartbeat(nil)...)) // its last word
+		c.Write(append(gets, wire.AppendHeartbeat(nil)...)) // the client's last write
 		<-time.After(time.Minute)
 		if n := b.Sessions(); n != 0 || b.Ready("q") != messages {
-			t.Errorf("after six heartbeats %d sessions are left, and %d of %d messages are back", n, b.Ready("q"), messages)
+			t.Errorf("after six heartbeats %d sessions are left, and %d of %d messages are requeued", n, b.Ready("q"), messages)
 		}
 	})
 }
 
-// §1.4.2.8, and RabbitMQ's words for it.
+// §1.4.2.8, with RabbitMQ's reply text.
 func TestStopClosesAllConnections(t *testing.T) {
 	b := frontendtest.New()
 	s := amqptest.Serve(t, b, amqptest.Config{Frontend: frontend.Config{CloseTimeout: 2 * time.Second}})
@@ -261,7 +262,7 @@ func TestStopClosesAllConnections(t *testing.T) {
 	responsive.Send(0, &wire.ConnectionCloseOk{})
 	responsive.ExpectEOF()
 	handshaking.ExpectEOF()
-	<-stopped // although deaf never answers
+	<-stopped // although one client never sends close-ok
 	unresponsive.ExpectClose(0, mq.ConnectionForced)
 	if st := s.Stats(); st.Connections != 0 || st.Channels != 0 || b.Sessions() != 0 {
 		t.Errorf("left behind: %+v", st)
@@ -275,7 +276,7 @@ func TestBrokerForcesConnectionClose(t *testing.T) {
 	c.ExpectClose(0, mq.ConnectionForced)
 }
 
-// RabbitMQ's connection.blocked goes to those that publish.
+// As in RabbitMQ, connection.blocked is sent only to clients that publish.
 func TestBlockedSentOnlyToPublishers(t *testing.T) {
 	s := amqptest.Serve(t, frontendtest.New(), amqptest.Config{})
 	c := s.Dial(t).Open(1)
@@ -287,7 +288,7 @@ func TestBlockedSentOnlyToPublishers(t *testing.T) {
 	}
 	s.Unblock()
 	amqptest.Expect[wire.ConnectionUnblocked](c)
-	s.Block("again") // it has published, but does not now
+	s.Block("again") // the client does not publish during this alarm
 	c.ExpectNothing(1)
 }
 
@@ -321,20 +322,19 @@ func TestTLSListener(t *testing.T) {
 	client.Close()
 }
 
-// withFakeClock runs a test on a clock that stands still while anything is being done.
-// What it talks to has to be at the end of a pipe.
+// withFakeClock runs f with synctest. Its connections must use pipes instead of sockets.
 func withFakeClock(t *testing.T, f func(t *testing.T)) {
 	t.Helper()
 	synctest.Test(t, f)
 }
 
-// waitFor waits for a condition that other goroutines bring about.
+// waitFor polls until ok returns true, and fails the test after a minute.
 func waitFor(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	end := time.Now().Add(time.Minute)
 	for tick := time.NewTicker(time.Millisecond); !ok(); <-tick.C {
 		if time.Now().After(end) {
-			t.Fatalf("waited in vain for %s", what)
+			t.Fatalf("timed out waiting for %s", what)
 		}
 	}
 }

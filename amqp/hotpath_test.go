@@ -13,7 +13,7 @@ import (
 	"warren/mq/format"
 )
 
-// nullSession takes everything and does nothing. Unused methods are nil.
+// nullSession accepts and counts all operations. Methods that it does not define panic.
 type nullSession struct {
 	frontend.BrokerSession
 	retain                      bool
@@ -42,7 +42,7 @@ func (s *nullSession) Flush()                                   {}
 func (s *nullSession) OpenChannel(context.Context) error        { return nil }
 func (s *nullSession) Close() error                             { return nil }
 
-// Login and Open make a nullSession its own broker.
+// Login and Open let a nullSession also serve as the broker.
 func (s *nullSession) Login(context.Context, mq.Credentials) (mq.User, error) {
 	return mq.User{Name: "guest"}, nil
 }
@@ -50,7 +50,7 @@ func (s *nullSession) Open(context.Context, mq.User, string, func(*mq.Error)) (f
 	return s, nil
 }
 
-// nullSocket discards writes, or copies them to kept.
+// nullSocket discards writes, or copies them to output if that is set.
 type nullSocket struct {
 	net.Conn
 	output *bytes.Buffer
@@ -63,7 +63,7 @@ func (s *nullSocket) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// captureProtocol is a protocol that lends its connection to a test.
+// captureProtocol passes each accepted connection to the test.
 type captureProtocol chan *frontend.Conn
 
 func (captureProtocol) Name() string { return "amqp" }
@@ -72,8 +72,8 @@ func (h captureProtocol) Serve(c *frontend.Conn) {
 	<-c.Shutdown().Done()
 }
 
-// harness is a connection without a socket, with channel 1 open, and its writer,
-// which runs when a test says so.
+// harness is a connection without a real socket, with channel 1 open. Its writer runs only when the test
+// calls write.
 type harness struct {
 	server  *frontend.Server
 	socket  *nullSocket
@@ -105,7 +105,7 @@ func newHarness(t testing.TB) *harness {
 	return b
 }
 
-// write does what the writer does for what is in the mailbox.
+// write encodes and flushes everything in the write queue, as the writer does.
 func (b *harness) write() {
 	for {
 		var finished bool
@@ -140,7 +140,7 @@ func (b *harness) publish(frames *[3]wire.Frame) {
 	}
 }
 
-// consumer starts a consumer of the bench's channel.
+// consumer starts a consumer on channel 1.
 func (b *harness) consumer() *consumer {
 	k := &consumer{out: b.conn.out, ch: b.slot.ch, tag: "amq.ctag-0123456789012345678901"}
 	b.conn.out.startConsumer(k, 1, nil)
@@ -180,7 +180,7 @@ func TestConfirmedPublishAllocs(t *testing.T) {
 		}
 		b.write()
 	})
-	if n > 36 { // none, and 32 with the race detector, which has pools forget
+	if n > 36 { // normally 0, but 32 with the race detector, under which sync.Pool drops items
 		t.Errorf("%v allocations for 64 publishes", n)
 	}
 }
@@ -227,7 +227,7 @@ func TestBuffersIncludesUnwrittenDeliveries(t *testing.T) {
 	taken := allocated() - before
 	out.takeBatch(batch, true)
 	if waiting != len(content) || taken != len(content) || allocated() != 0 {
-		t.Errorf("%d bytes count for %d while they wait, %d with the writer, and %d afterwards", len(content), waiting, taken, allocated())
+		t.Errorf("%d-byte message: allocated = %d while queued, %d in the writer's batch, %d afterwards", len(content), waiting, taken, allocated())
 	}
 }
 
@@ -273,7 +273,7 @@ func BenchmarkDelivery(b *testing.B) {
 	}
 }
 
-// clearingMemory is memory that others write to as soon as it is released.
+// clearingMemory zeroes its content on Release, to simulate immediate reuse.
 type clearingMemory struct {
 	content  mq.Content
 	releases int

@@ -12,7 +12,7 @@ import (
 	"warren/mq"
 )
 
-// lateDeliveryBroker is a broker in which one more message is on its way to a consumer that is paused.
+// lateDeliveryBroker delivers one more message to a consumer while it is being paused.
 type lateDeliveryBroker struct{ *frontendtest.Broker }
 
 type lateDeliverySession struct{ frontend.BrokerSession }
@@ -29,7 +29,7 @@ func (s lateDeliverySession) Pause(ctx context.Context, id mq.ConsumerID) error 
 	return s.BrokerSession.Pause(ctx, id)
 }
 
-// Other consumers have had later messages by then, and rely on first deliveries being in order.
+// Other consumers may have received later messages, and rely on first deliveries being in order.
 func TestInFlightDeliveryRequeuedOnConnectionClose(t *testing.T) {
 	b := frontendtest.New()
 	c := amqptest.Pipe(t, lateDeliveryBroker{b}, amqptest.Config{}).Open(1)

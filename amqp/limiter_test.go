@@ -12,8 +12,7 @@ import (
 	"warren/mq"
 )
 
-// newLimitedClient opens channel 1 with a limit for all its consumers together, and
-// channel 2 without one.
+// newLimitedClient opens channel 1 with a channel-wide prefetch limit, and channel 2 without one.
 func newLimitedClient(t *testing.T, b *frontendtest.Broker, limit uint16) *amqptest.Client {
 	c := amqptest.Pipe(t, b, amqptest.Config{}).Open(2)
 	c.Send(1, &wire.BasicQos{PrefetchCount: limit, Global: true})
@@ -31,7 +30,7 @@ func TestDeliveriesOverLimitRequeuedAsUnsent(t *testing.T) {
 		publish(c, "q", fmt.Sprint(n))
 	}
 	amqptest.Expect[wire.BasicDeliver](c)
-	waitFor(t, "the other two in their queue", func() bool { return b.Ready("q") == 2 })
+	waitFor(t, "two messages to be requeued", func() bool { return b.Ready("q") == 2 })
 	c.Send(2, &wire.BasicConsume{Queue: "q", NoAck: true})
 	amqptest.Expect[wire.BasicConsumeOk](c)
 	for _, want := range []string{"1", "2"} {
@@ -74,7 +73,7 @@ func TestAckServesLeastRecentConsumerFirst(t *testing.T) {
 		if got.Body != fmt.Sprint(n) || d.Redelivered {
 			t.Fatalf("got %q, redelivered: %v; want %d as a first delivery", got.Body, d.Redelivered, n)
 		}
-		waitFor(t, "the other queue's next to go back", func() bool {
+		waitFor(t, "the other queue's delivery to be requeued", func() bool {
 			requeued := 0
 			for _, v := range b.Settled() {
 				if v == mq.Unsent {
@@ -97,7 +96,7 @@ func TestRemovingLimitResumesDeliveries(t *testing.T) {
 		publish(c, "q", fmt.Sprint(n))
 	}
 	amqptest.Expect[wire.BasicDeliver](c)
-	waitFor(t, "the other two in their queue", func() bool { return b.Ready("q") == 2 })
+	waitFor(t, "two messages to be requeued", func() bool { return b.Ready("q") == 2 })
 	c.Send(1, &wire.BasicQos{Global: true})
 	for range 2 {
 		amqptest.Expect[wire.BasicDeliver](c)

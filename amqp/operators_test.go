@@ -17,7 +17,7 @@ import (
 func TestListConnections(t *testing.T) {
 	s := amqptest.Serve(t, frontendtest.New(), amqptest.Config{})
 	if got := s.Connections(); len(got) != 0 {
-		t.Fatalf("before anyone came: %v", got)
+		t.Fatalf("Connections() = %v, want none", got)
 	}
 	handshaking := s.Dial(t) // never gets past the handshake
 	defer handshaking.Conn.Close()
@@ -61,13 +61,13 @@ func TestCloseConnectionByName(t *testing.T) {
 	name := c.Conn.LocalAddr().String() + " -> " + s.Addr
 	waitFor(t, "both to be listed", func() bool { return len(s.Connections()) == 2 })
 	if s.CloseConnection(name+"0", "no") {
-		t.Error("closed a connection that is not there")
+		t.Error("CloseConnection succeeded for an unknown name")
 	}
 	if !s.CloseConnection(name, "Closed via management plugin") {
 		t.Fatal("the connection was not found")
 	}
 	if got := c.ExpectClose(0, mq.ConnectionForced).ReplyText; got != "CONNECTION_FORCED - Closed via management plugin" {
-		t.Errorf("the client heard %q", got)
+		t.Errorf("reply text = %q", got)
 	}
 	other.ExpectNothing(1)
 }
@@ -75,10 +75,10 @@ func TestCloseConnectionByName(t *testing.T) {
 func TestLongCloseReasonIsTruncated(t *testing.T) {
 	s := amqptest.Serve(t, frontendtest.New(), amqptest.Config{})
 	c := s.Dial(t).Open(0)
-	waitFor(t, "it to be listed", func() bool { return len(s.Connections()) == 1 })
+	waitFor(t, "the connection to be listed", func() bool { return len(s.Connections()) == 1 })
 	s.CloseConnection(s.Connections()[0].Name, strings.Repeat("why ", 1000))
 	if got := c.ExpectClose(0, mq.ConnectionForced).ReplyText; len(got) != 255 {
-		t.Errorf("the client heard %d bytes, want 255", len(got))
+		t.Errorf("reply text has %d bytes, want 255", len(got))
 	}
 }
 
@@ -134,7 +134,7 @@ func TestStatsByAckAndConfirmMode(t *testing.T) {
 	}
 }
 
-// deleteOnCloseBroker is a broker where somebody deletes the queues of a client that goes.
+// deleteOnCloseBroker simulates the deletion of a consumer's queue while its session closes.
 type deleteOnCloseBroker struct{ *frontendtest.Broker }
 
 type deleteOnCloseSession struct {
@@ -186,19 +186,19 @@ func TestStatsPublishersAndMessageSizes(t *testing.T) {
 	}
 	waitFor(t, "six messages of two publishers", func() bool { return s.Stats().Published == 6 && s.Stats().Publishers == 2 })
 	if st := s.Stats(); st.PublishedSizes[0] != 4 || st.PublishedSizes[1] != 2 || st.PublishedBytes != 402 {
-		t.Errorf("sizes are %v, %d bytes together", st.PublishedSizes, st.PublishedBytes)
+		t.Errorf("sizes are %v, %d bytes in total", st.PublishedSizes, st.PublishedBytes)
 	}
 	if err := closed.Close(); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, "one publisher to go", func() bool { return s.Stats().Publishers == 1 })
+	waitFor(t, "one publisher to close", func() bool { return s.Stats().Publishers == 1 })
 	if err := client.Close(); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, "the other to go", func() bool { return s.Stats().Publishers == 0 })
+	waitFor(t, "the other publisher to close", func() bool { return s.Stats().Publishers == 0 })
 }
 
-// What a vhost's clients have sent counts on when their channels and connections have ended.
+// A vhost's traffic counters persist after its channels and connections close.
 func TestVHostTrafficOutlivesConnections(t *testing.T) {
 	s := amqptest.Serve(t, frontendtest.New(), amqptest.Config{})
 	sum := func() (all frontend.Traffic) {
@@ -227,12 +227,12 @@ func TestVHostTrafficOutlivesConnections(t *testing.T) {
 	if err := client.Close(); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, "the connection to go", func() bool { return s.Stats().ConnectionsClosed == 1 })
+	waitFor(t, "the connection to close", func() bool { return s.Stats().ConnectionsClosed == 1 })
 	if got := sum(); got.Messages != before.Messages || got.BytesReceived <= before.BytesReceived {
-		t.Errorf("got %+v after the end, %+v before", got, before)
+		t.Errorf("got %+v after the close, %+v before", got, before)
 	}
 	s.ForgetVHosts(func(vhost string) bool { return vhost == "/" })
 	if got := sum(); got != (frontend.Traffic{}) {
-		t.Errorf("%+v is left of a vhost that is gone", got)
+		t.Errorf("traffic of a deleted vhost = %+v, want zero", got)
 	}
 }

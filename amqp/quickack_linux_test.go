@@ -11,14 +11,13 @@ import (
 	"warren/mq/format"
 )
 
-// A client with Nagle's algorithm sends a publish, which has no answer, and
-// then asks something: that waits until the publish is acknowledged, which the
-// kernel puts off for 40 ms on a connection that goes to and fro.
+// With Nagle's algorithm, a request that follows a publish is held until TCP acknowledges the publish. A
+// publish has no response, and on an interactive connection the kernel delays that ACK by 40 ms.
 func TestQuickAckAfterPublish(t *testing.T) {
 	const (
-		delay  = 40 * time.Millisecond // the least that Linux delays by
-		warmUp = 60                    // a young connection is acknowledged at once
-		rounds = 200                   // until one was fast: a busy machine has slow ones
+		delay  = 40 * time.Millisecond // Linux's minimum ACK delay
+		warmUp = 60                    // a new connection is acknowledged immediately
+		rounds = 200                   // one fast round is enough, because a loaded machine causes slow ones
 	)
 	c := amqptest.Serve(t, frontendtest.New(), amqptest.Config{}).Dial(t).Open(1)
 	if err := c.Conn.(*net.TCPConn).SetNoDelay(false); err != nil {
@@ -35,6 +34,6 @@ func TestQuickAckAfterPublish(t *testing.T) {
 		}
 	}
 	if fastest >= delay {
-		t.Errorf("a question after a publish takes %v at best", fastest)
+		t.Errorf("fastest request after a publish took %v, want less than the ACK delay", fastest)
 	}
 }

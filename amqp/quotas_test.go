@@ -27,7 +27,7 @@ func TestConsumerMax(t *testing.T) {
 		t.Fatal(err)
 	}
 	if e, _ := errors.AsType[*amqp091.Error](consume("c")); e == nil || e.Code != 530 {
-		t.Errorf("one consumer too many: %v", e)
+		t.Errorf("consume over the limit: err = %v, want code 530", e)
 	}
 }
 
@@ -39,10 +39,10 @@ func TestTxMessageMax(t *testing.T) {
 		t.Fatal(err)
 	}
 	if ch.TxCommit() == nil {
-		t.Fatal("one publish too many is committed")
+		t.Fatal("commit over the limit succeeded")
 	}
 	if e := <-closed; e.Code != 406 {
-		t.Errorf("one publish too many: %v", e)
+		t.Errorf("publish over the limit: err = %v, want code 406", e)
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 	"warren/mq"
 )
 
-// Redeliveries would wait behind them, and time out in turn.
+// If recalled deliveries were written, their redeliveries would wait behind them and time out too.
 func TestWriterSkipsRecalledDeliveries(t *testing.T) {
 	b := frontendtest.New()
 	c, other := amqptest.Pipe(t, b, amqptest.Config{}).Open(1), amqptest.Pipe(t, b, amqptest.Config{}).Open(1)
@@ -19,7 +19,7 @@ func TestWriterSkipsRecalledDeliveries(t *testing.T) {
 	for range 3 {
 		publish(other, "q", strings.Repeat("x", 1<<20))
 	}
-	other.Declare(1, "q") // the broker has them all
+	other.Declare(1, "q") // a round trip, after which the broker has all three
 	c.Frame()             // the first one is being written
 	b.TakeBack("q")
 	b.TakeBack("q")

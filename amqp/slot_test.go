@@ -58,8 +58,7 @@ func TestAsyncMethodBlocksOnlyItsChannel(t *testing.T) {
 	}
 }
 
-// A publish that waits for the broker to know its queues holds up neither what
-// other channels settle nor its place among the others.
+// A postponed publish does not delay settlements on other channels, and keeps its order among the publishes.
 func TestPostponedPublishBlocksOnlyItsChannel(t *testing.T) {
 	b := frontendtest.New()
 	b.Postpones = true
@@ -91,7 +90,7 @@ func TestPostponedPublishBlocksOnlyItsChannel(t *testing.T) {
 	}
 }
 
-// Who publishes without confirms, and closes, has no other word that all arrived.
+// For a publisher without confirms, a clean close is the only evidence that its messages arrived.
 func TestPublishesBeforeCloseAreRouted(t *testing.T) {
 	for name, end := range map[string]func(b *frontendtest.Broker, c *amqptest.Client, stop func()){
 		"channel.close": func(_ *frontendtest.Broker, c *amqptest.Client, _ func()) {
@@ -100,9 +99,9 @@ func TestPublishesBeforeCloseAreRouted(t *testing.T) {
 		"connection.close": func(_ *frontendtest.Broker, c *amqptest.Client, _ func()) {
 			c.Send(0, &wire.ConnectionClose{ReplyCode: 200})
 		},
-		"end of the socket": func(_ *frontendtest.Broker, c *amqptest.Client, _ func()) { c.Conn.Close() },
-		"no frame":          func(_ *frontendtest.Broker, c *amqptest.Client, _ func()) { c.Write([]byte("HELP ME\r\n")) },
-		"end of the server": func(_ *frontendtest.Broker, _ *amqptest.Client, stop func()) { stop() },
+		"socket closed":   func(_ *frontendtest.Broker, c *amqptest.Client, _ func()) { c.Conn.Close() },
+		"invalid frame":   func(_ *frontendtest.Broker, c *amqptest.Client, _ func()) { c.Write([]byte("HELP ME\r\n")) },
+		"server shutdown": func(_ *frontendtest.Broker, _ *amqptest.Client, stop func()) { stop() },
 		"vhost deleted": func(b *frontendtest.Broker, _ *amqptest.Client, _ func()) {
 			b.Force(mq.Errorf(mq.ConnectionForced, "vhost '/' is deleted"))
 		},
@@ -121,7 +120,7 @@ func TestPublishesBeforeCloseAreRouted(t *testing.T) {
 				for n := range 5 {
 					publish(c, "q", fmt.Sprint(n))
 				}
-				synctest.Wait() // all of it has been read
+				synctest.Wait() // the server has read all publishes
 				end(b, c, stop)
 				synctest.Wait()
 				open()
@@ -152,7 +151,7 @@ func TestCloseReportsUnroutedPublishes(t *testing.T) {
 	})
 }
 
-// The backlog of a busy channel is bounded: then the socket is not read.
+// The server stops reading the socket while a busy channel's backlog is full.
 func TestBacklogIsBounded(t *testing.T) {
 	b := frontendtest.New()
 	c := amqptest.Serve(t, b, amqptest.Config{}).Dial(t).Open(1)
@@ -163,19 +162,19 @@ func TestBacklogIsBounded(t *testing.T) {
 	sent := make(chan struct{})
 	go func() {
 		defer close(sent)
-		for range 200 { // 20 MB, more than sockets hold
+		for range 200 { // 20 MB, more than the socket buffers hold
 			publish(c, "q", body)
 		}
 	}()
 	select {
 	case <-sent:
-		t.Error("20 MB were taken for a channel that waits")
+		t.Error("server read 20 MB for a blocked channel")
 	case <-time.After(300 * time.Millisecond):
 	}
 	open()
 	amqptest.Expect[wire.QueueDeclareOk](c)
 	<-sent
-	waitFor(t, "all of it", func() bool { return b.Ready("q") == 200 })
+	waitFor(t, "all messages", func() bool { return b.Ready("q") == 200 })
 }
 
 func TestSlowTimeoutClosesChannel(t *testing.T) {
@@ -223,7 +222,7 @@ func TestDisconnectCancelsAsyncMethods(t *testing.T) {
 	waitFor(t, "the connection to end", func() bool { return s.Stats().Connections == 0 })
 }
 
-// A client that asks and does not read is not read either.
+// The server stops reading from a client that does not read its responses.
 func TestUnreadRepliesAreBounded(t *testing.T) {
 	b := frontendtest.New()
 	s := amqptest.Serve(t, b, amqptest.Config{})
@@ -242,7 +241,7 @@ func TestUnreadRepliesAreBounded(t *testing.T) {
 				return
 			}
 		}
-		t.Error("100 MB of returns were taken from a client that does not read")
+		t.Error("server queued 100 MB of returns for a client that does not read")
 	}()
 	<-stuck
 	c.Conn.Close()
@@ -269,12 +268,12 @@ func TestChannelMaxCountsOpenChannels(t *testing.T) {
 	}
 }
 
-// settleHookBroker is a broker that does something else during the first settlement.
+// settleHookBroker calls onFirstSettle during the first settlement.
 type settleHookBroker struct {
 	*frontendtest.Broker
 	onFirstSettle func()
 	calls         atomic.Int64
-	settled       atomic.Int64 // messages that were settled
+	settled       atomic.Int64 // number of messages settled
 }
 
 type settleHookSession struct {
@@ -295,7 +294,7 @@ func (s *settleHookSession) Settle(ctx context.Context, t mq.Settlement) error {
 	return s.BrokerSession.Settle(ctx, t)
 }
 
-// The publish goes on in another goroutine, which settles what comes behind it.
+// A postponed publish continues on another goroutine, which also handles the acks that follow it.
 func TestAcksAroundPostponedPublishSettledOnce(t *testing.T) {
 	withFakeClock(t, func(t *testing.T) {
 		b := &settleHookBroker{Broker: frontendtest.New()}
@@ -320,7 +319,7 @@ func TestAcksAroundPostponedPublishSettledOnce(t *testing.T) {
 		c.Send(1, &wire.ChannelClose{ReplyCode: 200})
 		amqptest.Expect[wire.ChannelCloseOk](c)
 		if got := b.settled.Load(); got != 2 {
-			t.Errorf("2 messages were acked once each, and the broker was told of %d", got)
+			t.Errorf("settled = %d, want 2", got)
 		}
 	})
 }

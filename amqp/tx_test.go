@@ -12,8 +12,7 @@ import (
 	"warren/mq/format"
 )
 
-// §1.9 (tx): nothing is published before the commit, and commit-ok waits for
-// all of it.
+// §1.9 (tx): nothing is published before the commit, and commit-ok waits for all outcomes.
 func TestCommitWaitsForEveryPublish(t *testing.T) {
 	b := frontendtest.New()
 	c := amqptest.Pipe(t, b, amqptest.Config{}).Open(2)
@@ -35,7 +34,7 @@ func TestCommitWaitsForEveryPublish(t *testing.T) {
 	amqptest.Expect[wire.TxCommitOk](c)
 }
 
-// A commit during an alarm waits as a publisher does, however long it takes.
+// During an alarm a commit blocks without a deadline, like any publish.
 func TestCommitHasNoDeadlineDuringAlarm(t *testing.T) {
 	b := frontendtest.New()
 	var hasDeadline atomic.Bool
@@ -65,7 +64,7 @@ func TestCommitHasNoDeadlineDuringAlarm(t *testing.T) {
 		t.Error("a publish of the commit has a deadline")
 	}
 	if n := b.Ready("q"); n != 2 {
-		t.Errorf("%d messages", n)
+		t.Errorf("ready = %d, want 2", n)
 	}
 }
 
@@ -107,8 +106,8 @@ func TestFailedCommitRequeuesAckedDeliveries(t *testing.T) {
 	waitFor(t, "the requeue", func() bool { return b.Ready("in") == 1 })
 }
 
-// §1.9.2.5 (tx): a rollback forgets publishes and settlements; what was acked
-// is unacked again and not redelivered.
+// §1.9.2.5 (tx): a rollback discards publishes and settlements. Acknowledged messages become unacknowledged
+// again and are not redelivered.
 func TestRollbackDiscardsPublishesAndAcks(t *testing.T) {
 	b := frontendtest.New()
 	c := amqptest.Pipe(t, b, amqptest.Config{}).Open(1)
@@ -125,7 +124,7 @@ func TestRollbackDiscardsPublishesAndAcks(t *testing.T) {
 	if n := b.Ready("q"); n != 0 || len(b.Settled()) != 0 {
 		t.Errorf("ready %d, settled %v", n, b.Settled())
 	}
-	c.Send(1, &wire.BasicAck{DeliveryTag: got.DeliveryTag}) // again, and now for good
+	c.Send(1, &wire.BasicAck{DeliveryTag: got.DeliveryTag}) // this ack is committed
 	c.Send(1, &wire.TxCommit{})
 	amqptest.Expect[wire.TxCommitOk](c)
 	if got := b.Settled(); len(got) != 1 || got[0] != mq.Ack {
@@ -133,8 +132,8 @@ func TestRollbackDiscardsPublishesAndAcks(t *testing.T) {
 	}
 }
 
-// RabbitMQ checks and routes at once and only keeps the message back: of what
-// came before nothing is done either.
+// As in RabbitMQ, a transactional publish is validated and routed immediately. The error also discards the
+// transaction's earlier publishes.
 func TestInvalidTxPublishFailsImmediately(t *testing.T) {
 	for _, bad := range []struct {
 		exchange string
@@ -154,7 +153,7 @@ func TestInvalidTxPublishFailsImmediately(t *testing.T) {
 		c.ExpectClose(1, bad.code)
 		c.Send(2, &wire.QueueDeclare{Queue: "q", Passive: true})
 		if got := amqptest.Expect[wire.QueueDeclareOk](c); got.MessageCount != 0 {
-			t.Errorf("%d messages of a transaction that failed are there", got.MessageCount)
+			t.Errorf("queue has %d messages from the failed transaction, want 0", got.MessageCount)
 		}
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"warren/mq"
 )
 
-// Against a map, with random pushes, settlements and rollbacks, and holes in
-// the tags where deliveries without ack lie.
+// Compares unackedSet with a map under random pushes, settlements, recalls and rollbacks. Gaps in the tags
+// simulate no-ack deliveries.
 func TestUnackedSetMatchesModel(t *testing.T) {
 	for seed := range uint64(50) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
@@ -32,12 +32,12 @@ func TestUnackedSetMatchesModel(t *testing.T) {
 					want = true
 				}
 				if ok != want {
-					t.Fatalf("seed %d: take(%d, %v) got %v", seed, at, multiple, ok)
+					t.Fatalf("seed %d: mark(%d, %v) = %v", seed, at, multiple, ok)
 				}
 				for _, h := range got {
 					k := uint64(h.Seq)
 					if _, found := live[k]; !found || k > at && at != 0 || k != at && !multiple {
-						t.Fatalf("seed %d: take(%d, %v) took %d", seed, at, multiple, k)
+						t.Fatalf("seed %d: mark(%d, %v) wrongly marked %d", seed, at, multiple, k)
 					}
 					marked[k] = live[k]
 					delete(live, k)
@@ -45,7 +45,7 @@ func TestUnackedSetMatchesModel(t *testing.T) {
 				if ok && multiple {
 					for k := range live {
 						if k <= at || at == 0 {
-							t.Fatalf("seed %d: take(%d, true) left %d", seed, at, k)
+							t.Fatalf("seed %d: mark(%d, true) did not mark %d", seed, at, k)
 						}
 					}
 				}
@@ -81,10 +81,10 @@ func TestUnackedSetMatchesModel(t *testing.T) {
 	}
 }
 
-// recallSome takes some of what is live back, and returns the highest such tag.
+// recallSome occasionally recalls some live entries, and returns the highest recalled tag.
 func recallSome(rnd *rand.Rand, u *unackedSet, live map[uint64]mq.Held, last uint64) (highest uint64) {
 	if rnd.IntN(10) > 0 {
-		return 0 // not often
+		return 0
 	}
 	consumerID := mq.ConsumerID(rnd.IntN(3))
 	seqs := []mq.Seq{mq.Seq(rnd.Uint64N(last + 2)), mq.Seq(last), mq.Seq(last + 1)}
@@ -108,12 +108,12 @@ func TestUnackedSetCompactsBehindOldTag(t *testing.T) {
 			continue
 		}
 		if _, ok := u.mark(tag, false, nil); !ok {
-			t.Fatalf("tag %d is gone", tag)
+			t.Fatalf("tag %d not found", tag)
 		}
 		u.removeMarked(1)
 	}
 	if cap(u.entries) > 4096 || u.counted != 1 {
-		t.Errorf("room for %d, counted %d", cap(u.entries), u.counted)
+		t.Errorf("capacity = %d, counted = %d, want at most 4096 and 1", cap(u.entries), u.counted)
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 	"warren/mq"
 )
 
-// batchingBroker is a broker whose sessions gather what they are given until Flush.
+// batchingBroker counts the operations that its sessions received since the last Flush.
 type batchingBroker struct {
 	*frontendtest.Broker
 	unflushed atomic.Int64 // publishes and settlements
@@ -45,21 +45,21 @@ func (s *batchingSession) Flush() {
 	s.BrokerSession.Flush()
 }
 
-// A connection that is not read, for however long, has handed on what had come before.
+// The reader flushes earlier publishes and settlements before it blocks, whatever the reason.
 func TestReaderFlushesBeforeBlocking(t *testing.T) {
 	flow := wire.AppendMethod(nil, 1, &wire.ChannelFlow{Active: true})
 	ack := wire.AppendMethod(nil, 2, &wire.BasicAck{DeliveryTag: 1})
 	message := wire.AppendMethod(nil, 2, &wire.BasicPublish{RoutingKey: []byte("q")})
 	message = wire.AppendHeader(message, 2, 60, 0, nil)
 	for name, wait := range map[string]func(b *frontendtest.Broker, c *amqptest.Client) (end func()){
-		"for an alarm to end": func(b *frontendtest.Broker, c *amqptest.Client) func() {
+		"alarm": func(b *frontendtest.Broker, c *amqptest.Client) func() {
 			cleared := make(chan struct{})
 			b.Alarm = func(waits func(string)) { waits("low on disk"); <-cleared }
 			c.Write(append(ack, message...))
 			amqptest.Expect[wire.ConnectionBlocked](c)
 			return func() { close(cleared) }
 		},
-		"for a channel with much to do": func(b *frontendtest.Broker, c *amqptest.Client) func() {
+		"full backlog": func(b *frontendtest.Broker, c *amqptest.Client) func() {
 			entered, open := gate(b, "change")
 			c.Send(1, &wire.QueueDeclare{Queue: "q"})
 			<-entered
@@ -67,9 +67,9 @@ func TestReaderFlushesBeforeBlocking(t *testing.T) {
 			c.Write(bytes.Join([][]byte{ack, message, flow}, nil))
 			return open
 		},
-		"for replies to be read": func(_ *frontendtest.Broker, c *amqptest.Client) func() {
+		"full write queue": func(_ *frontendtest.Broker, c *amqptest.Client) func() {
 			c.Write(flow)
-			synctest.Wait() // it is being written
+			synctest.Wait() // the writer is blocked on the reply
 			c.Write(bytes.Repeat(flow, 8192))
 			c.Write(bytes.Join([][]byte{ack, message, flow, flow}, nil))
 			return func() { c.Conn.Close() }
@@ -81,15 +81,15 @@ func TestReaderFlushesBeforeBlocking(t *testing.T) {
 				c := amqptest.Pipe(t, b, amqptest.Config{}).Open(2)
 				c.Declare(1, "q")
 				publish(c, "q", "m")
-				synctest.Wait() // two channels have no order
+				synctest.Wait() // there is no ordering between channels
 				c.Send(2, &wire.BasicGet{Queue: "q"})
 				amqptest.Expect[wire.BasicGetOk](c)
-				synctest.Wait() // the channel is the reader's again
+				synctest.Wait() // the reader owns the slot again
 				end := wait(b.Broker, c)
 				defer end()
 				synctest.Wait()
 				if settled, unflushed := len(b.Settled()), b.unflushed.Load(); settled != 1 || unflushed != 0 {
-					t.Errorf("the broker was told of %d of 1 acks, and keeps %d things until the next flush", settled, unflushed)
+					t.Errorf("settled = %d, unflushed = %d, want 1 and 0", settled, unflushed)
 				}
 			})
 		})

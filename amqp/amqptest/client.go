@@ -12,33 +12,31 @@ import (
 	"warren/mq/format"
 )
 
-// ioTimeout is how long a script waits for anything before the test fails.
+// ioTimeout is how long a read or write may take before the test fails.
 const ioTimeout = time.Minute
 
-// Client is a scripted AMQP client: it sends what it is told, right or wrong,
-// and reads frame by frame. Its methods fail the test. Use it from the test's
-// goroutine.
+// Client is a frame-level AMQP client that can send valid and invalid input. Its methods fail the test on
+// error, so they must be called from the test's goroutine.
 type Client struct {
 	T    testing.TB
 	Conn net.Conn
 	r    *wire.Reader
 }
 
-// Content is what a client received: the method, and properties and body if it
-// has any.
+// Content is a received method, with its properties and body if it has content.
 type Content struct {
 	Method     wire.Method
 	Properties format.Properties
 	Body       string
 }
 
-// NewClient returns a Client on a socket that it closes at the test's end.
+// NewClient returns a Client for c, which is closed when the test ends.
 func NewClient(t testing.TB, c net.Conn) *Client {
 	t.Cleanup(func() { c.Close() })
 	return &Client{T: t, Conn: c, r: wire.NewReader(c, 0)}
 }
 
-// Write sends bytes as they are.
+// Write sends raw bytes.
 func (c *Client) Write(b []byte) {
 	c.T.Helper()
 	_ = c.Conn.SetWriteDeadline(time.Now().Add(ioTimeout))
@@ -61,7 +59,7 @@ func (c *Client) Publish(channel uint16, m wire.BasicPublish, p format.Propertie
 	c.Write(wire.AppendBody(b, channel, []byte(body), wire.FrameMin))
 }
 
-// Frame reads the next frame that is no heartbeat.
+// Frame reads the next frame, skipping heartbeats.
 func (c *Client) Frame() wire.Frame {
 	c.T.Helper()
 	for {
@@ -152,21 +150,20 @@ func (c *Client) ExpectEOF() {
 			continue
 		}
 		if ne, ok := err.(net.Error); err == nil || ok && ne.Timeout() {
-			c.T.Fatalf("want the end, got %+v, %v", f, err)
+			c.T.Fatalf("want EOF, got %+v, %v", f, err)
 		}
 		return
 	}
 }
 
-// ExpectNothing requires that nothing has come when the answer to a method on
-// another channel has: channel must be open.
+// ExpectNothing requires that no method is pending, by making a round trip on channel, which must be open.
 func (c *Client) ExpectNothing(channel uint16) {
 	c.T.Helper()
 	c.Send(channel, &wire.ChannelFlow{Active: true})
 	Expect[wire.ChannelFlowOk](c)
 }
 
-// Start goes through the handshake up to connection.tune.
+// Start performs the handshake up to connection.tune.
 func (c *Client) Start(user, password string) *wire.ConnectionTune {
 	c.T.Helper()
 	c.Write([]byte(wire.ProtocolHeader))
@@ -182,8 +179,7 @@ func (c *Client) Start(user, password string) *wire.ConnectionTune {
 	return Expect[wire.ConnectionTune](c)
 }
 
-// Open goes through the whole handshake as guest, without heartbeats, and
-// opens channels 1 to channels.
+// Open performs the whole handshake as guest, without heartbeats, and opens channels 1 to channels.
 func (c *Client) Open(channels uint16) *Client {
 	c.T.Helper()
 	tune := c.Start("guest", "guest")
@@ -204,7 +200,7 @@ func (c *Client) Declare(channel uint16, queue string) {
 	Expect[wire.QueueDeclareOk](c)
 }
 
-// Close closes the connection as a client should, and the socket after it.
+// Close performs the close handshake and then closes the socket.
 func (c *Client) Close() {
 	c.T.Helper()
 	c.Send(0, &wire.ConnectionClose{ReplyCode: 200})
@@ -218,7 +214,7 @@ func (c *Client) ReadAll() []byte {
 	_ = c.Conn.SetReadDeadline(time.Now().Add(ioTimeout))
 	b, err := io.ReadAll(c.Conn)
 	if ne, ok := err.(net.Error); ok && ne.Timeout() {
-		c.T.Fatalf("the peer keeps the socket open; got %q", b)
+		c.T.Fatalf("timed out waiting for EOF; got %q", b)
 	}
 	return b
 }

@@ -1,4 +1,4 @@
-// Package amqptest has an AMQP 0-9-1 server and a frame-level client for tests.
+// Package amqptest provides an AMQP 0-9-1 server and a frame-level client for tests.
 package amqptest
 
 import (
@@ -10,7 +10,7 @@ import (
 	"warren/frontend/frontendtest"
 )
 
-// Config has the settings of a test's server. See frontendtest for the default timeouts.
+// Config configures a test server. See frontendtest for the default timeouts.
 type Config struct {
 	AMQP     amqp.Config
 	Frontend frontend.Config
