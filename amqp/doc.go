@@ -1,14 +1,26 @@
 // Package amqp is the server side of AMQP 0-9-1. It converts the frames of a connection that
-// package frontend has accepted into calls of its session and channels.
+// package frontend has accepted into calls to its session and channels. It manages connections,
+// channels, delivery tags and confirms, and knows nothing of queue storage, routing or other nodes.
 //
-// It knows connections, channels, delivery tags and confirms. It does not know
-// what a queue is made of, where it lives, who leads it, how a message is
-// routed, or that there are other nodes.
+// A connection has two main goroutines. The reader owns the socket's input and executes non-blocking
+// methods itself, so a publish or an ack needs no goroutine switch. The writer owns the output: it
+// takes items from the connection's writeQueue and encodes them in batches.
 //
-// A connection has two goroutines. The reader owns the socket's input and runs
-// every fast method itself, so a publish or an ack crosses no goroutine. The
-// writer owns the output: everything that goes to the client passes through
-// its mailbox (outbox), and it encodes as much as is there into one write.
-// A method that has to wait for the broker takes its channel out of the
-// reader's hands (slot); the other channels go on.
+// Each channel number has a slot, which one goroutine owns at a time. A method that may block on the
+// broker takes ownership from the reader and runs on its own goroutine (runAsync). The channel's later
+// frames wait in a bounded backlog, while the reader continues to serve other channels.
+//
+// Locks:
+//   - writeQueue.mu guards the queued output, and the consumers and deliveries of all channels.
+//   - confirms.mu guards one channel's publish outcomes.
+//   - slot.mu guards one slot's backlog and memory reservations.
+//   - consumer.resizing serializes credit updates to the broker, and is taken before writeQueue.mu.
+//
+// The three mutexes are never held together.
+//
+// Invariants:
+//   - A channel's frames are handled in the order of their arrival.
+//   - Deliveries are written in tag order, after their consumer's basic.consume-ok.
+//   - A publish is confirmed at most once, and after its basic.return.
+//   - The reader flushes batched publishes and settlements before it blocks.
 package amqp
