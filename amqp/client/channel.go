@@ -18,16 +18,16 @@ type Channel struct {
 	Deliveries *Inbox[Delivery]
 	Confirms   *Inbox[Confirm]
 
-	conn     *Conn
-	number   uint16
-	life     lifetime
-	turn     chan struct{} // holds a value during a request
-	response chan wire.Method
-	closed   chan struct{}          // receives a value after channel.close-ok
-	consumer atomic.Pointer[string] // its tag
-	discards atomic.Bool            // see DiscardContent
-	incoming incoming               // belongs to the connection's reader
-	identity [16]byte               // of the next delivery; likewise
+	conn           *Conn
+	number         uint16
+	life           lifetime
+	requestLock    chan struct{} // holds a value during a request
+	response       chan wire.Method
+	closed         chan struct{}          // receives a value after channel.close-ok
+	consumer       atomic.Pointer[string] // its tag
+	discardContent atomic.Bool            // see DiscardContent
+	incoming       incoming               // belongs to the connection's reader
+	identity       [16]byte               // of the next delivery; likewise
 
 	// The lock of the connection's writer guards the rest.
 	finished  bool // no frame may follow
@@ -38,7 +38,7 @@ func newChannel(c *Conn, number uint16) *Channel {
 	return &Channel{
 		Deliveries: newInbox[Delivery](), Confirms: newInbox[Confirm](),
 		conn: c, number: number, life: newLifetime(c.life.ctx),
-		turn: make(chan struct{}, 1), response: make(chan wire.Method, 1), closed: make(chan struct{}, 1),
+		requestLock: make(chan struct{}, 1), response: make(chan wire.Method, 1), closed: make(chan struct{}, 1),
 	}
 }
 
@@ -56,7 +56,7 @@ func (ch *Channel) Close(ctx context.Context) error {
 			d.Lease.Release()
 		}
 	}()
-	defer ch.conn.flow.override()()
+	defer ch.conn.flow.readAhead()()
 	if ch.Err() != nil || !ch.finish(ErrClosed, &wire.ChannelClose{ReplyCode: replySuccess, ReplyText: "closed"}) {
 		return ch.Err()
 	}
@@ -72,19 +72,19 @@ func (ch *Channel) Close(ctx context.Context) error {
 
 // finish ends the channel with its last frame. It returns false if that has already been sent.
 func (ch *Channel) finish(reason error, last wire.Method) (first bool) {
-	ch.add(func(dst []byte) []byte {
+	ch.appendFrames(func(dst []byte) []byte {
 		first, ch.finished = true, true
 		return wire.AppendMethod(dst, ch.number, last)
 	})
 	ch.life.end(reason)
-	ch.Deliveries.detach() // first, so that no user finds a delivery without content
+	ch.Deliveries.close() // first, so that no user finds a delivery without content
 	ch.DiscardContent()
-	ch.Confirms.detach()
+	ch.Confirms.close()
 	return first
 }
 
-// add appends frames unless the channel has been closed.
-func (ch *Channel) add(frames func(dst []byte) []byte) {
+// appendFrames appends frames unless the channel has been closed.
+func (ch *Channel) appendFrames(frames func(dst []byte) []byte) {
 	ch.conn.out.add(func(dst []byte) []byte {
 		if ch.finished {
 			return dst
@@ -94,23 +94,23 @@ func (ch *Channel) add(frames func(dst []byte) []byte) {
 }
 
 func (ch *Channel) send(m wire.Method) {
-	ch.add(func(dst []byte) []byte { return wire.AppendMethod(dst, ch.number, m) })
+	ch.appendFrames(func(dst []byte) []byte { return wire.AppendMethod(dst, ch.number, m) })
 }
 
 // call sends a request and returns its response. If ctx ends while it waits for the response, it
 // closes the channel, because a late response could not be told from that of the next request.
-func call[Response wire.Method](ctx context.Context, ch *Channel, request wire.Method) (none Response, _ error) {
+func call[Response wire.Method](ctx context.Context, ch *Channel, request wire.Method) (zero Response, _ error) {
 	select {
-	case ch.turn <- struct{}{}:
-		defer func() { <-ch.turn }()
+	case ch.requestLock <- struct{}{}:
+		defer func() { <-ch.requestLock }()
 	case <-ctx.Done():
-		return none, context.Cause(ctx)
+		return zero, context.Cause(ctx)
 	}
 	if err := ch.Err(); err != nil {
-		return none, err
+		return zero, err
 	}
 	if ctx.Value(behindDeliveriesKey{}) == nil {
-		defer ch.conn.flow.override()() // the response may follow deliveries
+		defer ch.conn.flow.readAhead()() // the response may follow deliveries
 	}
 	ch.send(request)
 	var err error
@@ -121,12 +121,12 @@ func call[Response wire.Method](ctx context.Context, ch *Channel, request wire.M
 		}
 		err = protocolError(fmt.Sprintf("%s in response to %s", wire.MethodName(m.ID()), wire.MethodName(request.ID())))
 	case <-ch.Done():
-		return none, ch.Err()
+		return zero, ch.Err()
 	case <-ctx.Done():
 		err = fmt.Errorf("no response to %s: %w", wire.MethodName(request.ID()), context.Cause(ctx))
 	}
 	ch.finish(err, &wire.ChannelClose{ReplyCode: replySuccess, ReplyText: "request abandoned"})
-	return none, err
+	return zero, err
 }
 
 // do is call for a response without content.

@@ -24,19 +24,19 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// peer is a server that a test scripts frame by frame.
-type peer struct {
+// fakeServer is a server that a test scripts frame by frame.
+type fakeServer struct {
 	t  *testing.T
 	nc net.Conn
 	in *wire.Reader
 }
 
-func (p *peer) send(channel uint16, m wire.Method) {
+func (p *fakeServer) send(channel uint16, m wire.Method) {
 	_, _ = p.nc.Write(wire.AppendMethod(nil, channel, m))
 }
 
 // respond waits for a method, and answers it on its channel.
-func (p *peer) respond(m wire.Method) {
+func (p *fakeServer) respond(m wire.Method) {
 	for {
 		f, err := p.in.Next()
 		if err != nil {
@@ -51,32 +51,32 @@ func (p *peer) respond(m wire.Method) {
 	}
 }
 
-func (p *peer) deliver(tag uint64, properties, body []byte) error {
+func (p *fakeServer) deliver(tag uint64, properties, body []byte) error {
 	frames := wire.AppendMethod(nil, 1, &wire.BasicDeliver{DeliveryTag: tag, Exchange: []byte("x"), RoutingKey: []byte("k")})
 	frames = wire.AppendHeader(frames, 1, classBasic, uint64(len(body)), properties)
 	_, err := p.nc.Write(wire.AppendBody(frames, 1, body, wire.FrameMaxDefault))
 	return err
 }
 
-// connected runs a test with a connection whose channel 1 is open.
-func connected(t *testing.T, test func(*testing.T, *peer, *Conn, *Channel)) {
-	connectedWith(t, Memory{}, test)
+// withConn runs a test with a connection whose channel 1 is open.
+func withConn(t *testing.T, test func(*testing.T, *fakeServer, *Conn, *Channel)) {
+	withConnMemory(t, Memory{}, test)
 }
 
-func connectedWith(t *testing.T, memory Memory, test func(*testing.T, *peer, *Conn, *Channel)) {
+func withConnMemory(t *testing.T, memory Memory, test func(*testing.T, *fakeServer, *Conn, *Channel)) {
 	synctest.Test(t, func(t *testing.T) {
-		near, far := net.Pipe()
-		defer far.Close()
-		p := &peer{t, far, wire.NewReader(far, 0)}
+		clientEnd, serverEnd := net.Pipe()
+		defer serverEnd.Close()
+		p := &fakeServer{t, serverEnd, wire.NewReader(serverEnd, 0)}
 		go func() {
-			_, _ = io.ReadFull(far, make([]byte, len(wire.ProtocolHeader)))
+			_, _ = io.ReadFull(serverEnd, make([]byte, len(wire.ProtocolHeader)))
 			p.send(0, &wire.ConnectionStart{Mechanisms: "PLAIN"})
 			p.respond(&wire.ConnectionTune{FrameMax: math.MaxUint32})
 			p.respond(nil)
 			p.respond(&wire.ConnectionOpenOk{})
 			p.respond(&wire.ChannelOpenOk{})
 		}()
-		c, err := Open(t.Context(), near, Config{Memory: memory})
+		c, err := Open(t.Context(), clientEnd, Config{Memory: memory})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -90,8 +90,8 @@ func connectedWith(t *testing.T, memory Memory, test func(*testing.T, *peer, *Co
 	})
 }
 
-func TestADeliveryKeepsTheBytesOfItsProperties(t *testing.T) {
-	connected(t, func(t *testing.T, p *peer, _ *Conn, ch *Channel) {
+func TestDeliveryPreservesPropertyBytes(t *testing.T) {
+	withConn(t, func(t *testing.T, p *fakeServer, _ *Conn, ch *Channel) {
 		properties := []byte{0x88, 0, 0, 0} // an empty content type and priority 0, which are not absent
 		body := bytes.Repeat([]byte("b"), 3*wire.FrameMaxDefault)
 		_ = p.deliver(7, properties, body)
@@ -104,7 +104,7 @@ func TestADeliveryKeepsTheBytesOfItsProperties(t *testing.T) {
 }
 
 // flood delivers 1 MiB messages until it has sent the given number, and counts them.
-func (p *peer) flood(messages int, then func()) *atomic.Int64 {
+func (p *fakeServer) flood(messages int, then func()) *atomic.Int64 {
 	sent := new(atomic.Int64)
 	go func() {
 		for tag := range messages {
@@ -119,8 +119,8 @@ func (p *peer) flood(messages int, then func()) *atomic.Int64 {
 	return sent
 }
 
-func TestTheReaderStopsUntilDeliveriesAreReleased(t *testing.T) {
-	connected(t, func(t *testing.T, p *peer, _ *Conn, ch *Channel) {
+func TestReaderPausesUntilLeasesAreReleased(t *testing.T) {
+	withConn(t, func(t *testing.T, p *fakeServer, _ *Conn, ch *Channel) {
 		sent := p.flood(24, func() {})
 		if n := sent.Load(); n != windowMax>>20 {
 			t.Fatalf("the client read %d MiB", n)
@@ -134,8 +134,8 @@ func TestTheReaderStopsUntilDeliveriesAreReleased(t *testing.T) {
 	})
 }
 
-func TestAResponseIsNotHeldBackByUntakenDeliveries(t *testing.T) {
-	connected(t, func(t *testing.T, p *peer, _ *Conn, ch *Channel) {
+func TestResponseNotBlockedByUntakenDeliveries(t *testing.T) {
+	withConn(t, func(t *testing.T, p *fakeServer, _ *Conn, ch *Channel) {
 		p.flood(24, func() { p.respond(&wire.TxCommitOk{}) })
 		if err := ch.Commit(t.Context()); err != nil {
 			t.Error(err)
@@ -143,8 +143,8 @@ func TestAResponseIsNotHeldBackByUntakenDeliveries(t *testing.T) {
 	})
 }
 
-func TestPublishWaitsForAServerThatDoesNotRead(t *testing.T) {
-	connected(t, func(t *testing.T, _ *peer, _ *Conn, ch *Channel) {
+func TestPublishBlocksWhenServerDoesNotRead(t *testing.T) {
+	withConn(t, func(t *testing.T, _ *fakeServer, _ *Conn, ch *Channel) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		message := append(mq.NewContent("", "q", nil, 0), make([]byte, unsentBodyBytesMax/4)...)
@@ -157,9 +157,9 @@ func TestPublishWaitsForAServerThatDoesNotRead(t *testing.T) {
 	})
 }
 
-func TestAServerThatDoesNotReadCannotPileUpReplies(t *testing.T) {
+func TestUnsentRepliesAreBounded(t *testing.T) {
 	for _, request := range []wire.Method{&wire.ChannelFlow{}, &wire.ChannelClose{}} {
-		connected(t, func(t *testing.T, p *peer, c *Conn, ch *Channel) {
+		withConn(t, func(t *testing.T, p *fakeServer, c *Conn, ch *Channel) {
 			ch.Ack(1, false) // blocks the writer
 			synctest.Wait()
 			if _, closing := request.(*wire.ChannelClose); closing {
@@ -174,8 +174,8 @@ func TestAServerThatDoesNotReadCannotPileUpReplies(t *testing.T) {
 	}
 }
 
-func TestAHugeFrameIsRefusedWhateverTheServerOffers(t *testing.T) {
-	connected(t, func(t *testing.T, p *peer, c *Conn, _ *Channel) {
+func TestOversizedFrameRejected(t *testing.T) {
+	withConn(t, func(t *testing.T, p *fakeServer, c *Conn, _ *Channel) {
 		_, _ = p.nc.Write([]byte{wire.FrameBody, 0, 1, 0x10, 0, 0, 0}) // 256 MiB
 		if synctest.Wait(); c.Err() == nil {
 			t.Error("the client waits for the frame")
@@ -183,8 +183,8 @@ func TestAHugeFrameIsRefusedWhateverTheServerOffers(t *testing.T) {
 	})
 }
 
-func TestDeliveriesBeforeAResponseAreBounded(t *testing.T) {
-	connected(t, func(t *testing.T, p *peer, c *Conn, ch *Channel) {
+func TestReadAheadIsBounded(t *testing.T) {
+	withConn(t, func(t *testing.T, p *fakeServer, c *Conn, ch *Channel) {
 		c.flow.meter.Add(overrunBytesMax - 1<<20) // as if they had arrived
 		p.flood(4, func() { p.respond(&wire.TxCommitOk{}) })
 		if err := ch.Commit(t.Context()); err == nil || !strings.Contains(err.Error(), "prefetch") {
@@ -193,8 +193,8 @@ func TestDeliveriesBeforeAResponseAreBounded(t *testing.T) {
 	})
 }
 
-func TestASilentServerEndsTheConnection(t *testing.T) {
-	connected(t, func(t *testing.T, _ *peer, _ *Conn, ch *Channel) {
+func TestMissedHeartbeatsCloseConnection(t *testing.T) {
+	withConn(t, func(t *testing.T, _ *fakeServer, _ *Conn, ch *Channel) {
 		begin := time.Now()
 		<-ch.Done()
 		if waited := time.Since(begin); waited != 2*heartbeatDefault || !strings.Contains(ch.Err().Error(), "heartbeats") {
@@ -203,8 +203,8 @@ func TestASilentServerEndsTheConnection(t *testing.T) {
 	})
 }
 
-func TestARefusalEndsOnlyItsChannel(t *testing.T) {
-	connected(t, func(t *testing.T, p *peer, c *Conn, ch *Channel) {
+func TestChannelErrorKeepsConnectionOpen(t *testing.T) {
+	withConn(t, func(t *testing.T, p *fakeServer, c *Conn, ch *Channel) {
 		go p.respond(&wire.ChannelClose{ReplyCode: mq.NotFound, ReplyText: "NOT_FOUND - no queue 'q'"})
 		_, err := ch.Change(t.Context(), mq.QueueDeclare{Name: "q", Passive: true})
 		if e, ok := errors.AsType[*mq.Error](err); !ok || e.Error() != "NOT_FOUND - no queue 'q'" || c.Err() != nil {
@@ -213,8 +213,8 @@ func TestARefusalEndsOnlyItsChannel(t *testing.T) {
 	})
 }
 
-func TestAnAbandonedRequestEndsItsChannel(t *testing.T) {
-	connected(t, func(t *testing.T, p *peer, _ *Conn, ch *Channel) {
+func TestAbandonedRequestClosesChannel(t *testing.T) {
+	withConn(t, func(t *testing.T, p *fakeServer, _ *Conn, ch *Channel) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		_ = ch.Commit(ctx)
@@ -225,14 +225,14 @@ func TestAnAbandonedRequestEndsItsChannel(t *testing.T) {
 	})
 }
 
-func TestAnotherProtocolIsNotQuoted(t *testing.T) {
-	near, far := net.Pipe()
-	defer far.Close()
+func TestHandshakeErrorOmitsPeerBytes(t *testing.T) {
+	clientEnd, serverEnd := net.Pipe()
+	defer serverEnd.Close()
 	go func() {
-		_, _ = far.Read(make([]byte, 8))
-		_, _ = far.Write([]byte("SSH-2.0-private banner\r\n"))
+		_, _ = serverEnd.Read(make([]byte, 8))
+		_, _ = serverEnd.Write([]byte("SSH-2.0-private banner\r\n"))
 	}()
-	if _, err := Open(t.Context(), near, Config{}); err != errNotAMQP {
+	if _, err := Open(t.Context(), clientEnd, Config{}); err != errNotAMQP {
 		t.Errorf("got %v", err)
 	}
 }

@@ -36,7 +36,7 @@ func (d *Delivery) Load() (mq.Content, error) {
 
 // DiscardContent makes further deliveries arrive without Content. They then need no room in the window.
 func (ch *Channel) DiscardContent() {
-	ch.discards.Store(true)
+	ch.discardContent.Store(true)
 	signal(ch.conn.flow.wake)
 }
 
@@ -83,12 +83,12 @@ func (ch *Channel) Get(ctx context.Context, queue string) (bool, error) {
 
 // Ack acknowledges a delivery, and with multiple all earlier ones. It does not wait.
 func (ch *Channel) Ack(tag uint64, multiple bool) {
-	ch.add(func(dst []byte) []byte { return wire.AppendAck(dst, ch.number, tag, multiple) })
+	ch.appendFrames(func(dst []byte) []byte { return wire.AppendAck(dst, ch.number, tag, multiple) })
 }
 
 // Requeue is like Ack, but returns the messages to their queue.
 func (ch *Channel) Requeue(tag uint64, multiple bool) {
-	ch.add(func(dst []byte) []byte { return wire.AppendNack(dst, ch.number, tag, multiple, true) })
+	ch.appendFrames(func(dst []byte) []byte { return wire.AppendNack(dst, ch.number, tag, multiple, true) })
 }
 
 // SelectTx makes the channel transactional.

@@ -47,13 +47,13 @@ type flow struct {
 	fail func(error) // ends the connection
 	wake chan struct{}
 
-	mu        sync.Mutex
-	meter     budget.Meter
-	bodies    map[*SpooledBody]struct{}
-	spooled   int64 // bytes of bodies on disk
-	overrides int
-	paused    bool
-	closed    bool
+	mu         sync.Mutex
+	meter      budget.Meter
+	bodies     map[*SpooledBody]struct{}
+	spooled    int64 // bytes of bodies on disk
+	readAheads int
+	paused     bool
+	closed     bool
 }
 
 func newFlow(m Memory, fail func(error)) *flow {
@@ -78,12 +78,12 @@ func (f *flow) congested() bool {
 	return f.paused || f.fullLocked()
 }
 
-// override keeps the reader running until the returned function is called.
-func (f *flow) override() func() {
+// readAhead keeps the reader running until the returned function is called.
+func (f *flow) readAhead() func() {
 	change := func(by int) {
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		f.overrides += by
+		f.readAheads += by
 	}
 	change(1)
 	signal(f.wake)
@@ -96,7 +96,7 @@ func (f *flow) admit(ctx context.Context, headBytes, bodyBytes int, wanted func(
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for wanted() && !f.closed {
-		if f.overrides > 0 || !f.fullLocked() {
+		if f.readAheads > 0 || !f.fullLocked() {
 			if f.meter.Bytes()+f.spooled > overrunBytesMax {
 				return Lease{}, errOverrun
 			}
@@ -205,7 +205,7 @@ func BehindDeliveries(ctx context.Context) context.Context {
 
 // ReadAhead makes the connection read deliveries beyond its window, until the returned function is
 // called. Their bodies go to the spool.
-func (c *Conn) ReadAhead() (stop func()) { return c.flow.override() }
+func (c *Conn) ReadAhead() (stop func()) { return c.flow.readAhead() }
 
 // Congested reports whether the window is used. A request would then read all deliveries that the server has sent.
 func (c *Conn) Congested() bool { return c.flow.congested() }

@@ -16,13 +16,13 @@ import (
 	"warren/mq"
 )
 
-func memoryOf(t *testing.T, limit int64) Memory {
-	memory, _ := watchedMemoryOf(t, limit)
+func newMemory(t *testing.T, limit int64) Memory {
+	memory, _ := newWatchedMemory(t, limit)
 	return memory
 }
 
-// watchedMemoryOf also returns a function that reports whether the spool holds a body.
-func watchedMemoryOf(t *testing.T, limit int64) (_ Memory, spools func() bool) {
+// newWatchedMemory also returns a function that reports whether the spool holds a body.
+func newWatchedMemory(t *testing.T, limit int64) (_ Memory, isSpooling func() bool) {
 	path := filepath.Join(t.TempDir(), "spool")
 	return Memory{Account: budget.NewAccount(limit), Spool: NewSpool(path)}, func() bool {
 		_, err := os.Stat(path)
@@ -37,7 +37,7 @@ func randomBytes(n int) []byte {
 }
 
 // readBody returns the body of the next publish, or the error that interrupted it.
-func (p *peer) readBody() (body []byte, _ error) {
+func (p *fakeServer) readBody() (body []byte, _ error) {
 	for size := uint64(math.MaxUint64); uint64(len(body)) < size; {
 		switch f, err := p.in.Next(); {
 		case err != nil:
@@ -51,11 +51,11 @@ func (p *peer) readBody() (body []byte, _ error) {
 	return body, nil
 }
 
-func TestBodiesPassUnchangedWhetherOrNotTheAccountIsFull(t *testing.T) {
+func TestBodyRoundTripInMemoryAndSpooled(t *testing.T) {
 	for _, others := range []int64{0, 8 << 20} {
-		memory, spools := watchedMemoryOf(t, 8<<20)
+		memory, isSpooling := newWatchedMemory(t, 8<<20)
 		memory.Account.Add(others)
-		connectedWith(t, memory, func(t *testing.T, p *peer, _ *Conn, ch *Channel) {
+		withConnMemory(t, memory, func(t *testing.T, p *fakeServer, _ *Conn, ch *Channel) {
 			var bodies [][]byte
 			for _, size := range []int{0, 1, smallBodyBytes, smallBodyBytes + 1, blockBytes, 7, transferBytesMax + 1, 3<<20 + 5} {
 				bodies = append(bodies, randomBytes(size))
@@ -83,24 +83,24 @@ func TestBodiesPassUnchangedWhetherOrNotTheAccountIsFull(t *testing.T) {
 			for _, d := range deliveries {
 				d.Lease.Release()
 			}
-			if used := memory.Account.Used(); used != others || spools() {
-				t.Errorf("%d bytes remain; spooled: %t", used-others, spools())
+			if used := memory.Account.Used(); used != others || isSpooling() {
+				t.Errorf("%d bytes remain; spooled: %t", used-others, isSpooling())
 			}
 		})
 	}
 }
 
-func TestAConnectionLeavesHalfOfTheAccountToOthers(t *testing.T) {
-	memory := memoryOf(t, 8<<20)
-	connectedWith(t, memory, func(t *testing.T, p *peer, _ *Conn, _ *Channel) {
+func TestConnectionUsesHalfOfAccount(t *testing.T) {
+	memory := newMemory(t, 8<<20)
+	withConnMemory(t, memory, func(t *testing.T, p *fakeServer, _ *Conn, _ *Channel) {
 		if sent := p.flood(8, func() {}); sent.Load() != 4 {
 			t.Errorf("the client read %d MiB", sent.Load())
 		}
 	})
 }
 
-func TestAResponseBehindDeliveriesWaitsForTheirRelease(t *testing.T) {
-	connectedWith(t, memoryOf(t, 1<<20), func(t *testing.T, p *peer, _ *Conn, ch *Channel) {
+func TestBehindDeliveriesDisablesReadAhead(t *testing.T) {
+	withConnMemory(t, newMemory(t, 1<<20), func(t *testing.T, p *fakeServer, _ *Conn, ch *Channel) {
 		sent := p.flood(4, func() { p.respond(&wire.TxCommitOk{}) })
 		result := make(chan error)
 		go func() { result <- ch.Commit(BehindDeliveries(t.Context())) }()
@@ -116,28 +116,28 @@ func TestAResponseBehindDeliveriesWaitsForTheirRelease(t *testing.T) {
 	})
 }
 
-func TestClosingFreesTheAccountAndTheSpool(t *testing.T) {
+func TestCloseReleasesMemoryAndSpool(t *testing.T) {
 	for name, closeIt := range map[string]func(*testing.T, *Conn, *Channel){
 		"connection": func(_ *testing.T, c *Conn, _ *Channel) { c.Close() },
 		"channel":    func(t *testing.T, _ *Conn, ch *Channel) { _ = ch.Close(t.Context()) },
 	} {
-		memory, spools := watchedMemoryOf(t, 3<<20)
-		connectedWith(t, memory, func(t *testing.T, p *peer, c *Conn, ch *Channel) {
+		memory, isSpooling := newWatchedMemory(t, 3<<20)
+		withConnMemory(t, memory, func(t *testing.T, p *fakeServer, c *Conn, ch *Channel) {
 			stop := c.ReadAhead()
 			p.flood(8, func() { p.respond(&wire.ChannelCloseOk{}) })
-			if stop(); memory.Account.Used() > 3<<20 || !spools() {
-				t.Fatalf("reading ahead took %d bytes; spooled: %t", memory.Account.Used(), spools())
+			if stop(); memory.Account.Used() > 3<<20 || !isSpooling() {
+				t.Fatalf("reading ahead took %d bytes; spooled: %t", memory.Account.Used(), isSpooling())
 			}
 			closeIt(t, c, ch)
-			if synctest.Wait(); memory.Account.Used() != 0 || spools() {
-				t.Errorf("%s: %d bytes remain; spooled: %t", name, memory.Account.Used(), spools())
+			if synctest.Wait(); memory.Account.Used() != 0 || isSpooling() {
+				t.Errorf("%s: %d bytes remain; spooled: %t", name, memory.Account.Used(), isSpooling())
 			}
 		})
 	}
 }
 
-func TestAReleasedBodyIsNotPublishedWithItsSuccessorsBytes(t *testing.T) {
-	connectedWith(t, memoryOf(t, 1), func(t *testing.T, p *peer, _ *Conn, ch *Channel) {
+func TestPublishOfReleasedBodyFails(t *testing.T) {
+	withConnMemory(t, newMemory(t, 1), func(t *testing.T, p *fakeServer, _ *Conn, ch *Channel) {
 		_ = p.deliver(1, nil, randomBytes(blockBytes))
 		_ = p.deliver(2, nil, randomBytes(blockBytes)) // keeps the file open
 		synctest.Wait()
@@ -152,9 +152,9 @@ func TestAReleasedBodyIsNotPublishedWithItsSuccessorsBytes(t *testing.T) {
 	})
 }
 
-func TestAnUnusableSpoolEndsTheConnection(t *testing.T) {
+func TestSpoolFailureClosesConnection(t *testing.T) {
 	memory := Memory{Account: budget.NewAccount(1), Spool: NewSpool(filepath.Join(t.TempDir(), "missing", "spool"))}
-	connectedWith(t, memory, func(t *testing.T, p *peer, c *Conn, ch *Channel) {
+	withConnMemory(t, memory, func(t *testing.T, p *fakeServer, c *Conn, ch *Channel) {
 		p.flood(1, func() {})
 		if err := c.Err(); err == nil || !strings.Contains(err.Error(), "cannot be kept on disk") || ch.Deliveries.Len() > 0 {
 			t.Errorf("got %v and %d deliveries", err, ch.Deliveries.Len())
@@ -163,7 +163,7 @@ func TestAnUnusableSpoolEndsTheConnection(t *testing.T) {
 }
 
 func TestSpooledBodiesMayInterleave(t *testing.T) {
-	spool := memoryOf(t, 1).Spool
+	spool := newMemory(t, 1).Spool
 	write := func(size int) *SpooledBody {
 		b := &SpooledBody{spool: spool, size: size}
 		if err := b.append(randomBytes(size)); err != nil {

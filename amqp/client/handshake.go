@@ -32,7 +32,7 @@ type Config struct {
 }
 
 func (c *Conn) handshake(config Config) error {
-	start, err := exchange[*wire.ConnectionStart](c, []byte(wire.ProtocolHeader))
+	start, err := roundTrip[*wire.ConnectionStart](c, []byte(wire.ProtocolHeader))
 	if err != nil {
 		return err
 	}
@@ -41,7 +41,7 @@ func (c *Conn) handshake(config Config) error {
 	if err != nil {
 		return err
 	}
-	tune, err := exchange[*wire.ConnectionTune](c, wire.AppendMethod(nil, 0, login))
+	tune, err := roundTrip[*wire.ConnectionTune](c, wire.AppendMethod(nil, 0, login))
 	if err != nil {
 		return err
 	}
@@ -50,7 +50,7 @@ func (c *Conn) handshake(config Config) error {
 	c.heartbeat = max(0, cmp.Or(config.Heartbeat, heartbeatDefault))
 	c.in.SetFrameMax(frameBytesMax)
 	frames := wire.AppendMethod(nil, 0, &wire.ConnectionTuneOk{ChannelMax: c.channelMax, FrameMax: c.frameMax, Heartbeat: uint16(c.heartbeat / time.Second)})
-	_, err = exchange[*wire.ConnectionOpenOk](c, wire.AppendMethod(frames, 0, &wire.ConnectionOpen{VirtualHost: config.VHost}))
+	_, err = roundTrip[*wire.ConnectionOpenOk](c, wire.AppendMethod(frames, 0, &wire.ConnectionOpen{VirtualHost: config.VHost}))
 	return err
 }
 
@@ -84,8 +84,8 @@ func (config Config) properties() mq.Table {
 // errNotAMQP quotes none of the peer's bytes, so that a link cannot be used to read other services.
 var errNotAMQP = errors.New("the peer does not speak AMQP 0-9-1: check the port, and whether it needs amqps://")
 
-// exchange performs one step of the handshake.
-func exchange[Response wire.Method](c *Conn, request []byte) (response Response, err error) {
+// roundTrip performs one step of the handshake.
+func roundTrip[Response wire.Method](c *Conn, request []byte) (response Response, err error) {
 	if _, err := c.nc.Write(request); err != nil {
 		return response, fmt.Errorf("during the AMQP handshake: %w", err)
 	}

@@ -7,9 +7,9 @@ import "sync"
 type Inbox[T any] struct {
 	ready chan struct{}
 
-	mu       sync.Mutex
-	items    []T
-	detached bool // it accepts no more items
+	mu     sync.Mutex
+	items  []T
+	closed bool // it accepts no more items
 }
 
 func newInbox[T any]() *Inbox[T] { return &Inbox[T]{ready: make(chan struct{}, 1)} }
@@ -42,7 +42,7 @@ func (b *Inbox[T]) Take(limit int) []T {
 func (b *Inbox[T]) put(item T) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.detached {
+	if b.closed {
 		return false
 	}
 	if b.items = append(b.items, item); len(b.items) == 1 {
@@ -51,8 +51,8 @@ func (b *Inbox[T]) put(item T) bool {
 	return true
 }
 
-func (b *Inbox[T]) detach() {
+func (b *Inbox[T]) close() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.detached = true
+	b.closed = true
 }

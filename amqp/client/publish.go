@@ -43,9 +43,9 @@ func (ch *Channel) Publish(ctx context.Context, p Publishing) (seq uint64, _ err
 	if err := ch.conn.checkMark(&p); err != nil {
 		return 0, err
 	}
-	if room := ch.conn.out.full(); room != nil {
+	if notFull := ch.conn.out.waitChanIfFull(); notFull != nil {
 		select {
-		case <-room:
+		case <-notFull:
 		case <-ch.Done():
 		case <-ctx.Done():
 			return 0, context.Cause(ctx)
@@ -54,7 +54,7 @@ func (ch *Channel) Publish(ctx context.Context, p Publishing) (seq uint64, _ err
 	if err := ch.Err(); err != nil {
 		return 0, err
 	}
-	ch.add(func(dst []byte) []byte {
+	ch.appendFrames(func(dst []byte) []byte {
 		ch.published++
 		seq = ch.published
 		body := p.Content.Body()

@@ -100,7 +100,7 @@ func (ch *Channel) checkReplies(m wire.Method) error {
 
 // incoming is a delivered or returned message whose frames are arriving.
 type incoming struct {
-	got           bool // it is the response to a basic.get
+	isGetOk       bool // it is the response to a basic.get
 	active        bool
 	returned      bool
 	exchange, key string
@@ -145,10 +145,10 @@ func (ch *Channel) receive(f wire.Frame) error {
 	}
 	if in.returned {
 		ch.Confirms.put(Confirm{Outcome: mq.Unroutable, Returned: mq.NewContent(in.exchange, in.key, nil, 0)})
-	} else if closing := in.delivery.Content == nil && !ch.discards.Load(); closing || !ch.Deliveries.put(in.delivery) {
+	} else if closing := in.delivery.Content == nil && !ch.discardContent.Load(); closing || !ch.Deliveries.put(in.delivery) {
 		in.delivery.Lease.Release()
 	}
-	if in.got {
+	if in.isGetOk {
 		ch.respond(&wire.BasicGetOk{})
 	}
 	*in = incoming{}
@@ -167,7 +167,7 @@ func (ch *Channel) receiveHeader(payload []byte) error {
 		return protocolError(fmt.Sprintf("a message of %d bytes", size))
 	}
 	in.inBody, in.missing = true, size
-	wanted := func() bool { return !in.returned && !ch.discards.Load() }
+	wanted := func() bool { return !in.returned && !ch.discardContent.Load() }
 	lease, err := ch.conn.flow.admit(ch.conn.life.ctx, mq.HeadBytes(in.exchange, in.key, properties), int(size), wanted)
 	if lease != (Lease{}) {
 		in.delivery.Lease, in.delivery.Content = lease, mq.NewContent(in.exchange, in.key, properties, int(size)-lease.spooled.Len())
@@ -183,7 +183,7 @@ func (ch *Channel) receiveMethod(m wire.Method) {
 		ch.beginDelivery(m.DeliveryTag, m.Redelivered, m.Exchange, m.RoutingKey)
 	case *wire.BasicGetOk:
 		ch.beginDelivery(m.DeliveryTag, m.Redelivered, m.Exchange, m.RoutingKey)
-		ch.incoming.got = true
+		ch.incoming.isGetOk = true
 	case *wire.BasicReturn:
 		ch.incoming = incoming{active: true, exchange: string(m.Exchange), key: string(m.RoutingKey), returned: true}
 	case *wire.BasicAck:

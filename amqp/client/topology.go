@@ -14,14 +14,14 @@ import (
 func (ch *Channel) Change(ctx context.Context, op mq.Op) (mq.Reply, error) {
 	switch o := op.(type) {
 	case mq.QueueDeclare:
-		ok, err := checked[wire.QueueDeclareOk](ctx, ch, checkNames(o.Args, o.Name),
+		ok, err := callIfValid[wire.QueueDeclareOk](ctx, ch, checkNames(o.Args, o.Name),
 			&wire.QueueDeclare{Queue: o.Name, Passive: o.Passive, Durable: o.Durable, Exclusive: o.Exclusive, AutoDelete: o.AutoDelete, Arguments: o.Args})
 		return mq.Reply{Queue: ok.Queue, Messages: ok.MessageCount, Consumers: ok.ConsumerCount}, err
 	case mq.QueueDelete:
-		ok, err := checked[wire.QueueDeleteOk](ctx, ch, checkNames(nil, o.Name), &wire.QueueDelete{Queue: o.Name, IfUnused: o.IfUnused, IfEmpty: o.IfEmpty})
+		ok, err := callIfValid[wire.QueueDeleteOk](ctx, ch, checkNames(nil, o.Name), &wire.QueueDelete{Queue: o.Name, IfUnused: o.IfUnused, IfEmpty: o.IfEmpty})
 		return mq.Reply{Messages: ok.MessageCount}, err
 	case mq.QueuePurge:
-		ok, err := checked[wire.QueuePurgeOk](ctx, ch, checkNames(nil, o.Name), &wire.QueuePurge{Queue: o.Name})
+		ok, err := callIfValid[wire.QueuePurgeOk](ctx, ch, checkNames(nil, o.Name), &wire.QueuePurge{Queue: o.Name})
 		return mq.Reply{Messages: ok.MessageCount}, err
 	}
 	return mq.Reply{}, ch.changeRouting(ctx, op)
@@ -48,22 +48,22 @@ func (ch *Channel) ChangeNoWait(ctx context.Context, op mq.Op) (err error) {
 func (ch *Channel) changeRouting(ctx context.Context, op mq.Op) (err error) {
 	switch o := op.(type) {
 	case mq.QueueBind:
-		_, err = checked[wire.QueueBindOk](ctx, ch, checkNames(o.Args, o.Queue, o.Exchange, o.RoutingKey),
+		_, err = callIfValid[wire.QueueBindOk](ctx, ch, checkNames(o.Args, o.Queue, o.Exchange, o.RoutingKey),
 			&wire.QueueBind{Queue: o.Queue, Exchange: o.Exchange, RoutingKey: o.RoutingKey, Arguments: o.Args})
 	case mq.QueueUnbind:
-		_, err = checked[wire.QueueUnbindOk](ctx, ch, checkNames(o.Args, o.Queue, o.Exchange, o.RoutingKey),
+		_, err = callIfValid[wire.QueueUnbindOk](ctx, ch, checkNames(o.Args, o.Queue, o.Exchange, o.RoutingKey),
 			&wire.QueueUnbind{Queue: o.Queue, Exchange: o.Exchange, RoutingKey: o.RoutingKey, Arguments: o.Args})
 	case mq.ExchangeDeclare:
-		_, err = checked[wire.ExchangeDeclareOk](ctx, ch, checkNames(o.Args, o.Name, o.Type), &wire.ExchangeDeclare{
+		_, err = callIfValid[wire.ExchangeDeclareOk](ctx, ch, checkNames(o.Args, o.Name, o.Type), &wire.ExchangeDeclare{
 			Exchange: o.Name, Type: o.Type, Passive: o.Passive, Durable: o.Durable, AutoDelete: o.AutoDelete, Internal: o.Internal, Arguments: o.Args,
 		})
 	case mq.ExchangeDelete:
-		_, err = checked[wire.ExchangeDeleteOk](ctx, ch, checkNames(nil, o.Name), &wire.ExchangeDelete{Exchange: o.Name, IfUnused: o.IfUnused})
+		_, err = callIfValid[wire.ExchangeDeleteOk](ctx, ch, checkNames(nil, o.Name), &wire.ExchangeDelete{Exchange: o.Name, IfUnused: o.IfUnused})
 	case mq.ExchangeBind:
-		_, err = checked[wire.ExchangeBindOk](ctx, ch, checkNames(o.Args, o.Destination, o.Source, o.RoutingKey),
+		_, err = callIfValid[wire.ExchangeBindOk](ctx, ch, checkNames(o.Args, o.Destination, o.Source, o.RoutingKey),
 			&wire.ExchangeBind{Destination: o.Destination, Source: o.Source, RoutingKey: o.RoutingKey, Arguments: o.Args})
 	case mq.ExchangeUnbind:
-		_, err = checked[wire.ExchangeUnbindOk](ctx, ch, checkNames(o.Args, o.Destination, o.Source, o.RoutingKey),
+		_, err = callIfValid[wire.ExchangeUnbindOk](ctx, ch, checkNames(o.Args, o.Destination, o.Source, o.RoutingKey),
 			&wire.ExchangeUnbind{Destination: o.Destination, Source: o.Source, RoutingKey: o.RoutingKey, Arguments: o.Args})
 	default:
 		err = fmt.Errorf("unknown operation %T", op)
@@ -71,13 +71,13 @@ func (ch *Channel) changeRouting(ctx context.Context, op mq.Op) (err error) {
 	return err
 }
 
-// checked is call for a request that may be invalid. Its response is never nil.
-func checked[T any, Response interface {
+// callIfValid is call for a request that may be invalid. Its response is never nil.
+func callIfValid[T any, Response interface {
 	*T
 	wire.Method
-}](ctx context.Context, ch *Channel, invalid error, request wire.Method) (Response, error) {
-	if invalid != nil {
-		return new(T), invalid
+}](ctx context.Context, ch *Channel, validationErr error, request wire.Method) (Response, error) {
+	if validationErr != nil {
+		return new(T), validationErr
 	}
 	response, err := call[Response](ctx, ch, request)
 	if err != nil {

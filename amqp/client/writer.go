@@ -43,7 +43,7 @@ type writer struct {
 	mu       sync.Mutex
 	unsent   batch
 	meter    budget.Meter  // counts the frames until they are written
-	room     chan struct{} // closed when unsent is taken; nil unless a publish waits
+	notFull  chan struct{} // closed when unsent is taken; nil unless a publish waits
 	finished bool          // the last frame has been added
 }
 
@@ -94,22 +94,22 @@ func (w *writer) finish(m wire.Method) {
 	})
 }
 
-// full returns nil if the buffer has room, or else a channel that is closed when it has.
-func (w *writer) full() <-chan struct{} {
+// waitChanIfFull returns nil if the buffer has room, or else a channel that is closed when it has.
+func (w *writer) waitChanIfFull() <-chan struct{} {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if b := &w.unsent; w.room == nil && b.frames != nil && (len(*b.frames) >= transferBytes(w.meter.Account) || b.bodyBytes >= unsentBodyBytesMax) {
-		w.room = make(chan struct{})
+	if b := &w.unsent; w.notFull == nil && b.frames != nil && (len(*b.frames) >= transferBytes(w.meter.Account) || b.bodyBytes >= unsentBodyBytesMax) {
+		w.notFull = make(chan struct{})
 	}
-	return w.room
+	return w.notFull
 }
 
-func (w *writer) take() batch {
+func (w *writer) takeBatch() batch {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.room != nil {
-		close(w.room)
-		w.room = nil
+	if w.notFull != nil {
+		close(w.notFull)
+		w.notFull = nil
 	}
 	w.replies.Store(0)
 	taken := w.unsent
@@ -143,7 +143,7 @@ func (w *writer) run(ctx context.Context, to io.Writer, heartbeat time.Duration,
 			w.add(wire.AppendHeartbeat)
 		case <-w.wake:
 		}
-		b := w.take()
+		b := w.takeBatch()
 		if b.frames == nil {
 			continue
 		}
