@@ -24,10 +24,10 @@ type Channel struct {
 	requestLock    chan struct{} // holds a value during a request
 	response       chan wire.Method
 	closed         chan struct{}          // receives a value after channel.close-ok
-	consumer       atomic.Pointer[string] // its tag
+	consumer       atomic.Pointer[string] // tag of the latest consumer
 	discardContent atomic.Bool            // see DiscardContent
-	incoming       incoming               // belongs to the connection's reader
-	identity       [16]byte               // of the next delivery; likewise
+	incoming       incoming               // owned by the connection's reader
+	identity       [16]byte               // of the next delivery; owned by the connection's reader
 
 	// The lock of the connection's writer guards the rest.
 	finished  bool // no frame may follow
@@ -77,7 +77,7 @@ func (ch *Channel) finish(reason error, last wire.Method) (first bool) {
 		return wire.AppendMethod(dst, ch.number, last)
 	})
 	ch.life.end(reason)
-	ch.Deliveries.close() // first, so that no user finds a delivery without content
+	ch.Deliveries.close() // first, so that the caller never takes a delivery without content
 	ch.DiscardContent()
 	ch.Confirms.close()
 	return first
@@ -97,8 +97,8 @@ func (ch *Channel) send(m wire.Method) {
 	ch.appendFrames(func(dst []byte) []byte { return wire.AppendMethod(dst, ch.number, m) })
 }
 
-// call sends a request and returns its response. If ctx ends while it waits for the response, it
-// closes the channel, because a late response could not be told from that of the next request.
+// call sends a request and returns its response. If ctx ends first, it closes the channel, because a late
+// response would be mistaken for that of the next request.
 func call[Response wire.Method](ctx context.Context, ch *Channel, request wire.Method) (zero Response, _ error) {
 	select {
 	case ch.requestLock <- struct{}{}:
@@ -129,7 +129,7 @@ func call[Response wire.Method](ctx context.Context, ch *Channel, request wire.M
 	return zero, err
 }
 
-// do is call for a response without content.
+// do is like call, but discards the response.
 func do[Response wire.Method](ctx context.Context, ch *Channel, request wire.Method) error {
 	_, err := call[Response](ctx, ch, request)
 	return err

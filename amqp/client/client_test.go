@@ -35,7 +35,7 @@ func (p *fakeServer) send(channel uint16, m wire.Method) {
 	_, _ = p.nc.Write(wire.AppendMethod(nil, channel, m))
 }
 
-// respond waits for a method, and answers it on its channel.
+// respond waits for a method and sends m on the same channel, unless m is nil.
 func (p *fakeServer) respond(m wire.Method) {
 	for {
 		f, err := p.in.Next()
@@ -92,7 +92,7 @@ func withConnMemory(t *testing.T, memory Memory, test func(*testing.T, *fakeServ
 
 func TestDeliveryPreservesPropertyBytes(t *testing.T) {
 	withConn(t, func(t *testing.T, p *fakeServer, _ *Conn, ch *Channel) {
-		properties := []byte{0x88, 0, 0, 0} // an empty content type and priority 0, which are not absent
+		properties := []byte{0x88, 0, 0, 0} // an empty content type and priority 0, both explicitly present
 		body := bytes.Repeat([]byte("b"), 3*wire.FrameMaxDefault)
 		_ = p.deliver(7, properties, body)
 		<-ch.Deliveries.Ready()
@@ -103,7 +103,8 @@ func TestDeliveryPreservesPropertyBytes(t *testing.T) {
 	})
 }
 
-// flood delivers 1 MiB messages until it has sent the given number, and counts them.
+// flood delivers a number of 1 MiB messages in the background and then calls then. It returns a count of the
+// messages sent.
 func (p *fakeServer) flood(messages int, then func()) *atomic.Int64 {
 	sent := new(atomic.Int64)
 	go func() {
@@ -178,14 +179,14 @@ func TestOversizedFrameRejected(t *testing.T) {
 	withConn(t, func(t *testing.T, p *fakeServer, c *Conn, _ *Channel) {
 		_, _ = p.nc.Write([]byte{wire.FrameBody, 0, 1, 0x10, 0, 0, 0}) // 256 MiB
 		if synctest.Wait(); c.Err() == nil {
-			t.Error("the client waits for the frame")
+			t.Error("connection is still open after an oversized frame header")
 		}
 	})
 }
 
 func TestReadAheadIsBounded(t *testing.T) {
 	withConn(t, func(t *testing.T, p *fakeServer, c *Conn, ch *Channel) {
-		c.flow.meter.Add(overrunBytesMax - 1<<20) // as if they had arrived
+		c.flow.meter.Add(overrunBytesMax - 1<<20) // simulate earlier deliveries
 		p.flood(4, func() { p.respond(&wire.TxCommitOk{}) })
 		if err := ch.Commit(t.Context()); err == nil || !strings.Contains(err.Error(), "prefetch") {
 			t.Errorf("got %v", err)
@@ -208,7 +209,7 @@ func TestChannelErrorKeepsConnectionOpen(t *testing.T) {
 		go p.respond(&wire.ChannelClose{ReplyCode: mq.NotFound, ReplyText: "NOT_FOUND - no queue 'q'"})
 		_, err := ch.Change(t.Context(), mq.QueueDeclare{Name: "q", Passive: true})
 		if e, ok := errors.AsType[*mq.Error](err); !ok || e.Error() != "NOT_FOUND - no queue 'q'" || c.Err() != nil {
-			t.Errorf("got %v, and the connection has %v", err, c.Err())
+			t.Errorf("err = %v, connection error = %v", err, c.Err())
 		}
 	})
 }

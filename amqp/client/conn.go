@@ -1,6 +1,3 @@
-// Package client is the AMQP 0-9-1 client of links. Unlike a general client, it passes the bytes
-// of properties through unchanged, and keeps messages within the node's budget. Its types
-// are safe for concurrent use, unless they say otherwise.
 package client
 
 import (
@@ -43,7 +40,7 @@ type Conn struct {
 	lastChannel uint16
 }
 
-// lifetime ends once, with the first error.
+// lifetime is a context that is cancelled once, with the first error as its cause.
 type lifetime struct {
 	ctx context.Context
 	end context.CancelCauseFunc
@@ -78,13 +75,13 @@ func Open(ctx context.Context, nc net.Conn, config Config) (*Conn, error) {
 // Server returns the server's properties.
 func (c *Conn) Server() mq.Table { return c.server }
 
-// ClusterName returns the name that the server gives its cluster.
+// ClusterName returns the cluster name from the server's properties.
 func (c *Conn) ClusterName() string {
 	name, _ := c.server.String("cluster_name")
 	return name
 }
 
-// Blocked returns why the server accepts no publishes, or "" if it does.
+// Blocked returns the reason why the server blocks publishes, or "" if it does not.
 func (c *Conn) Blocked() string {
 	if reason := c.blocked.Load(); reason != nil {
 		return *reason
@@ -124,7 +121,7 @@ func (c *Conn) Channel(ctx context.Context) (*Channel, error) {
 	return ch, nil
 }
 
-// addChannel uses the numbers in turn, so that a late frame of a closed channel finds no successor.
+// addChannel assigns numbers round-robin, so that a late frame of a closed channel does not reach a new one.
 func (c *Conn) addChannel() (*Channel, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -34,7 +34,8 @@ func (d *Delivery) Load() (mq.Content, error) {
 	return content, err
 }
 
-// DiscardContent makes further deliveries arrive without Content. They then need no room in the window.
+// DiscardContent makes further deliveries arrive without Content, so that they do not count against the
+// window.
 func (ch *Channel) DiscardContent() {
 	ch.discardContent.Store(true)
 	signal(ch.conn.flow.wake)

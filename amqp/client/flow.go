@@ -15,7 +15,7 @@ const (
 	windowMax = 20 << 20
 	// spoolWindow is the size of a connection's spooled bodies at which its reader pauses.
 	spoolWindow = 2 << 20
-	// overrunBytesMax is the size of the held deliveries at which a reader that may not pause fails.
+	// overrunBytesMax is the size of the held deliveries at which the connection fails while it reads ahead.
 	overrunBytesMax = 2 * bodyBytesMax
 
 	// The bounds of transferBytes.
@@ -24,13 +24,13 @@ const (
 
 	// smallBodyBytes is the size up to which a body is always in memory, and is copied when it is published.
 	smallBodyBytes = 4 << 10
-	// deliveryBytes is the memory with which the client and a link track a delivery.
+	// deliveryBytes is the memory overhead of tracking a delivery in the client and its link.
 	deliveryBytes = 400
 )
 
 var errOverrun = errors.New("the server sent more than 1 GiB of messages before it answered a request: lower the prefetch count")
 
-// Memory is where the connections of a node keep messages. The zero value is unlimited.
+// Memory configures where a node's connections store messages. The zero value is unlimited.
 type Memory struct {
 	Account *budget.Account
 	Spool   *Spool // if nil, bodies that do not fit exceed the account
@@ -38,10 +38,10 @@ type Memory struct {
 
 // flow bounds the deliveries that a connection's user holds.
 //
-// A connection's window is the free part of the account, so n busy connections get 1/(n+1) of it each.
-// The reader pauses before a delivery while the window is used, and TCP slows the server down. It thus
-// waits only for its own user, never for another connection: a body that does not fit in the account
-// goes to the spool. Stalled links therefore cannot stop others, and no message must be given back.
+// A connection's window is the free part of the account, so n busy connections get 1/(n+1) of it each. While
+// the window is full, the reader pauses before each delivery, and TCP slows the server down. The reader waits
+// only for its own user, never for another connection, because a body that does not fit in the account goes
+// to the spool. A stalled link therefore cannot block others, and no message has to be requeued.
 type flow struct {
 	Memory
 	fail func(error) // ends the connection
@@ -90,8 +90,8 @@ func (f *flow) readAhead() func() {
 	return func() { change(-1) }
 }
 
-// admit waits until the connection may hold another delivery, and reserves its space. The Lease is zero
-// if the delivery is no longer wanted. A change of that must be followed by a signal on wake.
+// admit waits until the connection may hold another delivery, and reserves its space. It returns a zero Lease
+// if wanted returns false. Any change to wanted's result must be followed by a signal on wake.
 func (f *flow) admit(ctx context.Context, headBytes, bodyBytes int, wanted func() bool) (Lease, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -207,7 +207,8 @@ func BehindDeliveries(ctx context.Context) context.Context {
 // called. Their bodies go to the spool.
 func (c *Conn) ReadAhead() (stop func()) { return c.flow.readAhead() }
 
-// Congested reports whether the window is used. A request would then read all deliveries that the server has sent.
+// Congested reports whether the window is full. A request would then have to read ahead through all
+// deliveries that the server has sent.
 func (c *Conn) Congested() bool { return c.flow.congested() }
 
 // Share returns the memory that the connection can expect for its deliveries.

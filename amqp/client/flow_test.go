@@ -21,7 +21,8 @@ func newMemory(t *testing.T, limit int64) Memory {
 	return memory
 }
 
-// newWatchedMemory also returns a function that reports whether the spool holds a body.
+// newWatchedMemory is like newMemory, and also returns a function that reports whether the spool holds a
+// body.
 func newWatchedMemory(t *testing.T, limit int64) (_ Memory, isSpooling func() bool) {
 	path := filepath.Join(t.TempDir(), "spool")
 	return Memory{Account: budget.NewAccount(limit), Spool: NewSpool(path)}, func() bool {
@@ -147,7 +148,7 @@ func TestPublishOfReleasedBodyFails(t *testing.T) {
 		_ = p.deliver(3, nil, randomBytes(blockBytes))
 		_, _ = ch.Publish(t.Context(), stale)
 		if _, err := p.readBody(); err == nil || !errors.Is(ch.Err(), errReleased) {
-			t.Errorf("the server got %v, and the channel has %v", err, ch.Err())
+			t.Errorf("server error = %v, channel error = %v, want errReleased", err, ch.Err())
 		}
 	})
 }
@@ -173,7 +174,7 @@ func TestSpooledBodiesMayInterleave(t *testing.T) {
 	}
 	first, second := write(blockBytes), write(blockBytes+1)
 	first.release()
-	third := write(3 * blockBytes) // on both sides of the second
+	third := write(3 * blockBytes) // its blocks lie before and after those of second
 	for _, b := range []*SpooledBody{second, third} {
 		d := Delivery{Content: mq.NewContent("", "", nil, 0), Lease: Lease{spooled: b}}
 		if got, err := d.Load(); err != nil || !bytes.Equal(got.Body(), randomBytes(b.size)) {

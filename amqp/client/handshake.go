@@ -19,7 +19,7 @@ const (
 	heartbeatDefault = 10 * time.Second
 )
 
-// Config has the login and the limits of a connection. Zero limits select defaults.
+// Config holds the credentials and limits of a connection. Zero limits select defaults.
 type Config struct {
 	VHost, User, Password string
 	Mechanisms            []string      // in the order of preference; the default is PLAIN, AMQPLAIN
@@ -27,7 +27,7 @@ type Config struct {
 	Heartbeat             time.Duration // negative for none
 	FrameMax              uint32
 	ChannelMax            uint16
-	Serial                uint64 // rises with each connection of a link within an epoch; see Deduplicate
+	Serial                uint64 // increases with each connection of a link within an epoch; see Deduplicate
 	Memory                Memory
 }
 

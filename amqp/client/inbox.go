@@ -14,7 +14,7 @@ type Inbox[T any] struct {
 
 func newInbox[T any]() *Inbox[T] { return &Inbox[T]{ready: make(chan struct{}, 1)} }
 
-// Ready has a value while the Inbox has items. Call Take after receiving it.
+// Ready returns a channel that has a value while the Inbox has items. Call Take after receiving from it.
 func (b *Inbox[T]) Ready() <-chan struct{} { return b.ready }
 
 // Len returns the number of items.

@@ -15,7 +15,8 @@ import (
 
 var errNotExtended = errors.New("the peer is not a Warren cluster at feature level 11 or higher")
 
-// serialShift puts Config.Serial above the count of a connection's calls of Deduplicate, in a run's number.
+// serialShift is the position of Config.Serial in a run number. The lower bits count the connection's calls
+// of Deduplicate.
 const serialShift = 32
 
 // Extended reports whether the server has Warren's extension for links (ADR 0049).
@@ -55,10 +56,10 @@ func Window(names ...string) uint64 {
 	return binary.BigEndian.Uint64(sum[:])
 }
 
-// Deduplicate makes each queue take one message for each Publishing.Key in the user's window. A queue
-// remembers a key until this channel publishes a Number that is higher by keys, and it keeps the keys
-// that earlier channels left. Once it has a message of this channel, it rejects those of channels
-// with a lower epoch, then a lower Config.Serial, and then an earlier call.
+// Deduplicate makes each queue accept at most one message for each Publishing.Key in the user's window. A
+// queue remembers a key until this channel publishes a Number that is higher by keys, and retains the keys of
+// earlier channels. Once it has a message from this channel, it rejects those from older channels, ordered by
+// epoch, then Config.Serial, then call order.
 func (ch *Channel) Deduplicate(ctx context.Context, window, epoch uint64, keys uint32) error {
 	if !ch.conn.extended {
 		return errNotExtended
@@ -68,7 +69,7 @@ func (ch *Channel) Deduplicate(ctx context.Context, window, epoch uint64, keys u
 
 func (p *Publishing) marked() bool { return p.Key != [16]byte{} || p.Queue != "" }
 
-// checkMark refuses a Key or a Queue that the connection cannot send.
+// checkMark returns an error for a Key or a Queue that the connection cannot send.
 func (c *Conn) checkMark(p *Publishing) error {
 	switch {
 	case !p.marked():

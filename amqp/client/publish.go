@@ -19,15 +19,15 @@ type Publishing struct {
 	Key    [16]byte // see Deduplicate; zero for none
 	Number uint64   // see Deduplicate; 0 for the sequence number of the publish
 	Queue  string   // receives the message without routing, and regardless of CC and BCC
-	// Evidence accompanies Key. It needs a connection that TakesEvidence.
+	// Evidence accompanies Key. It requires Conn.AcceptsEvidence.
 	Evidence mq.Evidence
 }
 
-// Confirm is the server's verdict on publishes: Confirmed or Rejected. A message that the server
-// returns is first reported as Unroutable, without a Seq, and later as Confirmed.
+// Confirm is the server's outcome for publishes: Confirmed or Rejected. A returned message is first reported
+// as Unroutable, without a Seq, and later as Confirmed.
 type Confirm struct {
 	Seq      uint64
-	Multiple bool // it also covers all earlier publishes that have no verdict
+	Multiple bool // it also covers all earlier unconfirmed publishes
 	Outcome  mq.Outcome
 	Returned mq.Content // only the exchange and the routing key
 }

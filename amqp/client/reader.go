@@ -38,7 +38,7 @@ func readError(err error) error {
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
 		return errors.New("the server closed the connection")
 	}
-	return fmt.Errorf("the connection was lost: %v", err) // an *mq.Error would pass for the server's
+	return fmt.Errorf("the connection was lost: %v", err) // not %w: an *mq.Error would be mistaken for one from the server
 }
 
 // read dispatches frames until the connection ends.
@@ -82,8 +82,8 @@ func (c *Conn) receive(f wire.Frame) error {
 	return nil
 }
 
-// checkReplies fails if the server keeps sending requests without reading the replies, or keeps
-// answering publishes that were not made.
+// checkReplies fails if the server keeps sending requests without reading the replies, or keeps confirming
+// publishes that were not made.
 func (ch *Channel) checkReplies(m wire.Method) error {
 	switch m.(type) {
 	case *wire.BasicAck, *wire.BasicNack, *wire.BasicReturn:
@@ -218,6 +218,6 @@ func (ch *Channel) beginDelivery(tag uint64, redelivered bool, exchange, key []b
 func (ch *Channel) respond(m wire.Method) {
 	select {
 	case ch.response <- m:
-	default: // no request waits for it
+	default: // no request is waiting
 	}
 }

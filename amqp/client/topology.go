@@ -71,7 +71,7 @@ func (ch *Channel) changeRouting(ctx context.Context, op mq.Op) (err error) {
 	return err
 }
 
-// callIfValid is call for a request that may be invalid. Its response is never nil.
+// callIfValid returns validationErr if it is set, and otherwise performs call. The response is never nil.
 func callIfValid[T any, Response interface {
 	*T
 	wire.Method
@@ -86,7 +86,7 @@ func callIfValid[T any, Response interface {
 	return response, nil
 }
 
-// checkNames refuses names and arguments that the encoder would have to truncate.
+// checkNames returns an error for names and arguments that the encoder would truncate.
 func checkNames(args mq.Table, names ...string) error {
 	for _, name := range names {
 		if len(name) > fieldtable.ShortStringMax {

@@ -13,10 +13,11 @@ import (
 	"warren/internal/budget"
 )
 
-// unsentBodyBytesMax is the size of the unsent large bodies at which publishes wait. The buffer only refers to those.
+// unsentBodyBytesMax is the size of the unsent large bodies at which publishes block. The buffer references
+// these bodies instead of copying them.
 const unsentBodyBytesMax = 1 << 20
 
-// batch is the frames of a writer's next write.
+// batch holds the frames of a writer's next write.
 type batch struct {
 	frames    *[]byte // nil if the batch is empty
 	bodies    []largeBody
@@ -25,7 +26,7 @@ type batch struct {
 
 // largeBody is a body that is divided into frames only as it is written.
 type largeBody struct {
-	at      int // its place in the batch's frames
+	at      int // offset in the batch's frames
 	channel uint16
 	size    int
 	from    io.ReaderAt
@@ -34,11 +35,11 @@ type largeBody struct {
 // unsentRepliesMax limits the replies in the buffer, because the reader adds them without waiting.
 const unsentRepliesMax = 64
 
-// writer sends frames on its own goroutine. Frames that are added during a write share the next.
+// writer sends frames on its own goroutine. Frames that are added during a write are batched into the next.
 type writer struct {
 	wake    chan struct{}
-	buffers sync.Pool    // of *[]byte; the collector empties it, so an idle connection has none
-	replies atomic.Int32 // to the server's requests, since unsent was taken
+	buffers sync.Pool    // of *[]byte; the garbage collector empties it, so an idle connection has none
+	replies atomic.Int32 // replies to server requests that are in unsent
 
 	mu       sync.Mutex
 	unsent   batch
@@ -64,7 +65,7 @@ func (w *writer) recycle(buffer *[]byte) {
 	}
 }
 
-// add appends frames without waiting. Calls of the function do not overlap.
+// add appends frames without blocking. It calls frames with mu held.
 func (w *writer) add(frames func(dst []byte) []byte) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -94,7 +95,7 @@ func (w *writer) finish(m wire.Method) {
 	})
 }
 
-// waitChanIfFull returns nil if the buffer has room, or else a channel that is closed when it has.
+// waitChanIfFull returns nil if the buffer has space, or else a channel that is closed once it has.
 func (w *writer) waitChanIfFull() <-chan struct{} {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -176,7 +177,7 @@ func (w *writer) write(to io.Writer, b batch, frameMax uint32) error {
 				out = out[:0]
 			}
 			n := min(body.size-offset, min(writeBytes-len(out), int(frameMax))-wire.FrameOverhead)
-			payload := out[:cap(out)][len(out)+wire.FrameOverhead-1:][:n] // its place in the frame, within the capacity
+			payload := out[:cap(out)][len(out)+wire.FrameOverhead-1:][:n] // the payload's position in the frame, within the capacity
 			if _, err := body.from.ReadAt(payload, int64(offset)); err != nil {
 				return err
 			}
