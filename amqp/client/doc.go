@@ -1,0 +1,8 @@
+// Package client is the AMQP 0-9-1 client of links. Unlike a general client, it passes the bytes
+// of properties through unchanged, and keeps messages within the node's memory budget. Its types
+// are safe for concurrent use, unless noted otherwise.
+//
+// A Conn has a reader goroutine, which puts deliveries and confirms into each Channel's Inbox, and a
+// writer goroutine, which sends buffered frames in batches. Each delivery holds a Lease on memory, or on
+// the disk Spool, until the caller releases it. The reader pauses while the leases fill its window.
+package client
