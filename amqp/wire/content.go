@@ -16,9 +16,9 @@ const (
 	methodNack    = 120
 )
 
-// hot begins to decode the payload of a method frame that should hold the
+// newBasicDecoder begins to decode the payload of a method frame that should hold the
 // given method of class basic.
-func hot(payload []byte, method uint16) decoder {
+func newBasicDecoder(payload []byte, method uint16) decoder {
 	d := decoder{b: payload}
 	if c, m := d.short(), d.short(); c != classBasic || m != method {
 		d.fail("another method")
@@ -30,28 +30,28 @@ func hot(payload []byte, method uint16) decoder {
 // payload. It is ParseMethod for the hot path, as are ParseAck, ParseNack and
 // ParseReject; MethodID tells which to call.
 func ParsePublish(payload []byte, m *BasicPublish) error {
-	d := hot(payload, methodPublish)
+	d := newBasicDecoder(payload, methodPublish)
 	m.decode(&d)
 	return d.finish("basic.publish")
 }
 
 // ParseAck decodes a basic.ack into m.
 func ParseAck(payload []byte, m *BasicAck) error {
-	d := hot(payload, methodAck)
+	d := newBasicDecoder(payload, methodAck)
 	m.decode(&d)
 	return d.finish("basic.ack")
 }
 
 // ParseNack decodes a basic.nack into m.
 func ParseNack(payload []byte, m *BasicNack) error {
-	d := hot(payload, methodNack)
+	d := newBasicDecoder(payload, methodNack)
 	m.decode(&d)
 	return d.finish("basic.nack")
 }
 
 // ParseReject decodes a basic.reject into m.
 func ParseReject(payload []byte, m *BasicReject) error {
-	d := hot(payload, methodReject)
+	d := newBasicDecoder(payload, methodReject)
 	m.decode(&d)
 	return d.finish("basic.reject")
 }

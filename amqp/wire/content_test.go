@@ -8,7 +8,7 @@ import (
 	"warren/mq/format"
 )
 
-func TestHotEncodersEqualAppendMethod(t *testing.T) {
+func TestHotPathEncodersMatchAppendMethod(t *testing.T) {
 	x, k := []byte("exchange"), []byte("key")
 	for _, c := range []struct {
 		got  []byte
@@ -26,7 +26,7 @@ func TestHotEncodersEqualAppendMethod(t *testing.T) {
 	}
 }
 
-func TestHotParsersEqualParseMethod(t *testing.T) {
+func TestHotPathParsersMatchParseMethod(t *testing.T) {
 	payloadOf := func(m Method) []byte {
 		f := AppendMethod(nil, 1, m)
 		return f[frameHeaderBytes : len(f)-1]
@@ -54,8 +54,8 @@ func TestHotParsersEqualParseMethod(t *testing.T) {
 	wantError(t, ParsePublish(nil, &publish), mq.SyntaxError, "basic.publish")
 }
 
-// message is a publish as a client sends it: method, header and body frames.
-func message() (publish, header, body []byte) {
+// publishFrames is a publish as a client sends it: method, header and body frames.
+func publishFrames() (publish, header, body []byte) {
 	publish = AppendMethod(nil, 1, &BasicPublish{Exchange: []byte("orders"), RoutingKey: []byte("eu.created")})
 	properties := format.AppendProperties(nil, format.Properties{
 		Present:     format.HasContentType | format.HasHeaders | format.HasDeliveryMode | format.HasPriority | format.HasExpiration | format.HasUserID,
@@ -69,7 +69,7 @@ func message() (publish, header, body []byte) {
 func payload(frame []byte) []byte { return frame[frameHeaderBytes : len(frame)-1] }
 
 func TestHotPathDoesNotAllocate(t *testing.T) {
-	publish, header, body := message()
+	publish, header, body := publishFrames()
 	ack, nack := payload(AppendAck(nil, 1, 9, true)), payload(AppendNack(nil, 1, 9, true, true))
 	reject := payload(AppendMethod(nil, 1, &BasicReject{9, true}))
 	_, _, properties, err := ParseHeader(payload(header))
@@ -116,7 +116,7 @@ func TestHotPathDoesNotAllocate(t *testing.T) {
 }
 
 func BenchmarkPublishIn(b *testing.B) {
-	publish, header, body := message()
+	publish, header, body := publishFrames()
 	in := append(append(bytes.Clone(publish), header...), body...)
 	stream := bytes.NewReader(nil)
 	frames := NewReader(stream, 0)
@@ -147,7 +147,7 @@ func BenchmarkPublishIn(b *testing.B) {
 }
 
 func BenchmarkDeliverOut(b *testing.B) {
-	_, header, body := message()
+	_, header, body := publishFrames()
 	_, _, properties, err := ParseHeader(payload(header))
 	if err != nil {
 		b.Fatal(err)

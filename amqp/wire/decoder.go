@@ -116,7 +116,7 @@ func (d *decoder) skip(n int) { d.take(n) }
 
 // finish ends the decoding of what: all bytes must have been read, as in
 // RabbitMQ, where they must match the method's fields exactly.
-func (d *decoder) finish(what string) error {
+func (d *decoder) finish(name string) error {
 	if len(d.b) > 0 {
 		d.fail("trailing octets")
 	}
@@ -126,5 +126,5 @@ func (d *decoder) finish(what string) error {
 	case malformedUTF8:
 		return mq.Errorf(mq.FrameError, "%s", d.fault)
 	}
-	return mq.Errorf(mq.SyntaxError, "cannot decode '%s': %s", what, d.fault)
+	return mq.Errorf(mq.SyntaxError, "cannot decode '%s': %s", name, d.fault)
 }

@@ -83,12 +83,12 @@ func AppendHeader(dst []byte, channel uint16, class uint16, bodyBytes uint64, pr
 // AppendBody appends a body as body frames that fit frameMax (0 means no
 // limit). An empty body has no frames.
 func AppendBody(dst []byte, channel uint16, body []byte, frameMax uint32) []byte {
-	room := len(body)
+	payloadMax := len(body)
 	if frameMax != 0 {
-		room = max(int(frameMax), FrameMin) - FrameOverhead
+		payloadMax = max(int(frameMax), FrameMin) - FrameOverhead
 	}
 	for len(body) > 0 {
-		n := min(room, len(body))
+		n := min(payloadMax, len(body))
 		dst = AppendFrame(dst, Frame{FrameBody, channel, body[:n]})
 		body = body[n:]
 	}

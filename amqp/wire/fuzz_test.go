@@ -22,7 +22,7 @@ func FuzzDecode(f *testing.F) {
 		f.Add(unhex(f, g.payload))
 		f.Add(AppendMethod(nil, 1, g.method))
 	}
-	publish, header, body := message()
+	publish, header, body := publishFrames()
 	f.Add(append(append(bytes.Clone(publish), header...), body...))
 	f.Add(payload(header))
 	f.Add(payload(header)[12:])
@@ -77,7 +77,7 @@ func fuzzMethod(t *testing.T, b []byte) {
 	if second := AppendMethod(nil, 1, again); !bytes.Equal(first, second) {
 		t.Fatalf("%s: encoded %x, then %x", MethodName(m.ID()), first, second)
 	}
-	fuzzHot(t, b, m)
+	fuzzHotPath(t, b, m)
 }
 
 // hasReservedString reports whether m has a field that is dropped when it is
@@ -90,7 +90,7 @@ func hasReservedString(m Method) bool {
 	return false
 }
 
-func fuzzHot(t *testing.T, b []byte, m Method) {
+func fuzzHotPath(t *testing.T, b []byte, m Method) {
 	var got Method
 	var err error
 	switch m.(type) {

@@ -33,7 +33,7 @@ func wantError(t *testing.T, err error, code mq.Code, text string) {
 	}
 }
 
-func TestEveryMethodIsInTheGoldenTable(t *testing.T) {
+func TestGoldenTableIsComplete(t *testing.T) {
 	seen := map[uint32]bool{}
 	for _, g := range golden {
 		class, method := g.method.ID()
@@ -58,7 +58,7 @@ func TestEveryMethodIsInTheGoldenTable(t *testing.T) {
 	}
 }
 
-func TestEveryMethodMatchesItsGoldenBytesBothWays(t *testing.T) {
+func TestMethodGoldenEncoding(t *testing.T) {
 	for _, g := range golden {
 		t.Run(g.name, func(t *testing.T) {
 			payload := unhex(t, g.payload)
@@ -84,7 +84,7 @@ func TestEveryMethodMatchesItsGoldenBytesBothWays(t *testing.T) {
 	}
 }
 
-func TestEveryMethodSurvivesAsZeroValue(t *testing.T) {
+func TestZeroMethodRoundTrip(t *testing.T) {
 	for _, g := range golden {
 		class, method := g.method.ID()
 		frame := AppendMethod(nil, 1, methodSet[[2]uint16{class, method}].new())
@@ -99,7 +99,7 @@ func TestEveryMethodSurvivesAsZeroValue(t *testing.T) {
 	}
 }
 
-func TestEveryMethodCutShortIsASyntaxError(t *testing.T) {
+func TestParseMethodTruncated(t *testing.T) {
 	for _, g := range golden {
 		payload := unhex(t, g.payload)
 		for n := range len(payload) {
@@ -109,7 +109,7 @@ func TestEveryMethodCutShortIsASyntaxError(t *testing.T) {
 	}
 }
 
-func TestEveryMethodWithTrailingOctetsIsASyntaxError(t *testing.T) {
+func TestParseMethodTrailingOctets(t *testing.T) {
 	for _, g := range golden {
 		_, err := ParseMethod(append(unhex(t, g.payload), 0))
 		wantError(t, err, mq.SyntaxError, "trailing octets")
@@ -118,9 +118,9 @@ func TestEveryMethodWithTrailingOctetsIsASyntaxError(t *testing.T) {
 
 func TestParseMethodErrors(t *testing.T) {
 	for _, c := range []struct {
-		claim, payload string
-		code           mq.Code
-		text           string
+		name, payload string
+		code          mq.Code
+		text          string
 	}{
 		{"no octets", "", mq.SyntaxError, "too short"},
 		{"half an id", "000a00", mq.SyntaxError, "too short"},
@@ -134,14 +134,14 @@ func TestParseMethodErrors(t *testing.T) {
 		{"queue name that is not UTF-8", "0032 001e 0000 02 c328 00", mq.FrameError, "Malformed UTF-8 in shortstr"},
 		{"table with an unknown type", "0032 0032 0000 00 00 00 00000003 01 61 7a", mq.SyntaxError, "unknown field type"},
 	} {
-		t.Run(c.claim, func(t *testing.T) {
+		t.Run(c.name, func(t *testing.T) {
 			_, err := ParseMethod(unhex(t, c.payload))
 			wantError(t, err, c.code, c.text)
 		})
 	}
 }
 
-func TestPublishMayRouteByAnyBytes(t *testing.T) {
+func TestParsePublishAcceptsNonUTF8RoutingKey(t *testing.T) {
 	var p BasicPublish
 	if err := ParsePublish(unhex(t, "003c 0028 0000 00 02 c328 01"), &p); err != nil {
 		t.Fatal(err)
@@ -151,13 +151,13 @@ func TestPublishMayRouteByAnyBytes(t *testing.T) {
 	}
 }
 
-func TestMethodNameOfUnknownIdsShowsThem(t *testing.T) {
+func TestMethodNameUnknown(t *testing.T) {
 	if got := MethodName(60, 200); got != "60.200" {
 		t.Errorf("got %q", got)
 	}
 }
 
-func TestMethodsEncodeAsValuesToo(t *testing.T) {
+func TestAppendMethodAcceptsValues(t *testing.T) {
 	got := AppendMethod(nil, 1, QueuePurgeOk{MessageCount: 3})
 	want := AppendMethod(nil, 1, &QueuePurgeOk{MessageCount: 3})
 	if !bytes.Equal(got, want) {
@@ -165,7 +165,7 @@ func TestMethodsEncodeAsValuesToo(t *testing.T) {
 	}
 }
 
-func TestLongReplyTextIsCutBetweenCharacters(t *testing.T) {
+func TestReplyTextTruncatedAtRuneBoundary(t *testing.T) {
 	for n := 250; n < 260; n++ {
 		for _, char := range []string{"x", "é", "€", "😀"} {
 			text := strings.Repeat("x", n) + strings.Repeat(char, 10)
@@ -196,15 +196,15 @@ func TestDecodedStringsDoNotAliasThePayload(t *testing.T) {
 	}
 }
 
-func TestAnAnnouncedLengthAllocatesNothing(t *testing.T) {
-	for claim, payload := range map[string]string{
+func TestDeclaredLengthIsNotPreallocated(t *testing.T) {
+	for name, payload := range map[string]string{
 		"long string": "000a 0015 ffffffff",
 		"table":       "0032 000a 0000 00 00 ffffffff",
 		"array":       "0032 000a 0000 00 00 00000006 00 41 ffffffff",
 	} {
 		b := unhex(t, payload)
 		if got := allocated(func() { _, _ = ParseMethod(b) }); got > 4096 {
-			t.Errorf("%s of 4 GiB: %d bytes allocated", claim, got)
+			t.Errorf("%s of 4 GiB: %d bytes allocated", name, got)
 		}
 	}
 }

@@ -76,7 +76,7 @@ func (r *Reader) Next() (Frame, error) {
 	for r.err == nil {
 		n, err := r.frameBytes()
 		if err == nil && n > 0 && n <= r.end-r.start {
-			return r.take(n)
+			return r.consumeFrame(n)
 		}
 		if err != nil {
 			r.err = err
@@ -108,8 +108,8 @@ func (r *Reader) frameBytes() (int, error) {
 	return int(n) + FrameOverhead, nil
 }
 
-// take answers the frame of n bytes at start and moves behind it.
-func (r *Reader) take(n int) (Frame, error) {
+// consumeFrame answers the frame of n bytes at start and moves behind it.
+func (r *Reader) consumeFrame(n int) (Frame, error) {
 	b := r.buf[r.start : r.start+n : r.start+n]
 	f := Frame{
 		Type:    b[0],
@@ -172,13 +172,13 @@ func snippet(payload []byte) string {
 
 // fill reads more. want is the size of the frame at start, 0 if unknown.
 func (r *Reader) fill(want int) error {
-	r.makeRoom(want)
-	room := len(r.buf) - r.end
+	r.prepareBuffer(want)
+	free := len(r.buf) - r.end
 	for range emptyReadsMax {
 		n, err := r.r.Read(r.buf[r.end:])
 		r.end += n
 		if n > 0 {
-			r.noteRead(n, room)
+			r.recordRead(n, free)
 			return nil // an error comes again with the next Read
 		}
 		if err == io.EOF && r.end > r.start {
@@ -191,12 +191,12 @@ func (r *Reader) fill(want int) error {
 	return io.ErrNoProgress
 }
 
-// noteRead doubles the buffer after a read that filled it, and halves it after
+// recordRead doubles the buffer after a read that filled it, and halves it after
 // many that were small. Growing waits for the bytes, so an announced size
 // costs nothing.
-func (r *Reader) noteRead(n, room int) {
+func (r *Reader) recordRead(n, free int) {
 	switch {
-	case n == room && len(r.buf) < bufferBytesMax:
+	case n == free && len(r.buf) < bufferBytesMax:
 		r.resize(2 * len(r.buf))
 	case r.end-r.start > len(r.buf)/4:
 		r.smallReads = 0
@@ -205,9 +205,9 @@ func (r *Reader) noteRead(n, room int) {
 	}
 }
 
-// makeRoom moves what is left to the front and grows or shrinks the buffer
+// prepareBuffer moves what is left to the front and grows or shrinks the buffer
 // where a whole frame needs or permits it.
-func (r *Reader) makeRoom(want int) {
+func (r *Reader) prepareBuffer(want int) {
 	if r.start > 0 {
 		r.end = copy(r.buf, r.buf[r.start:r.end])
 		r.start = 0

@@ -15,8 +15,8 @@ import (
 
 func hexOf(b []byte) string { return hex.EncodeToString(b) }
 
-func TestFramesMatchTheirBytesBothWays(t *testing.T) {
-	for claim, c := range map[string]struct {
+func TestFrameEncoding(t *testing.T) {
+	for name, c := range map[string]struct {
 		f     Frame
 		bytes string
 	}{
@@ -28,15 +28,15 @@ func TestFramesMatchTheirBytesBothWays(t *testing.T) {
 	} {
 		b := unhex(t, c.bytes)
 		if got := AppendFrame(nil, c.f); !bytes.Equal(got, b) {
-			t.Errorf("%s: encoded %x, want %x", claim, got, b)
+			t.Errorf("%s: encoded %x, want %x", name, got, b)
 		}
 		r := NewReader(bytes.NewReader(b), 0)
 		f, err := r.Next()
 		if err != nil || f.Type != c.f.Type || f.Channel != c.f.Channel || !bytes.Equal(f.Payload, c.f.Payload) {
-			t.Errorf("%s: decoded %+v, %v", claim, f, err)
+			t.Errorf("%s: decoded %+v, %v", name, f, err)
 		}
 		if _, err := r.Next(); err != io.EOF {
-			t.Errorf("%s: then %v, want io.EOF", claim, err)
+			t.Errorf("%s: then %v, want io.EOF", name, err)
 		}
 	}
 	if got := AppendHeartbeat(nil); !bytes.Equal(got, unhex(t, "08 0000 00000000 ce")) {
@@ -45,11 +45,11 @@ func TestFramesMatchTheirBytesBothWays(t *testing.T) {
 }
 
 func TestBadFrames(t *testing.T) {
-	for claim, c := range map[string]struct {
-		bytes string
-		code  mq.Code
-		text  string
-		lost  bool // nothing can be read behind it
+	for name, c := range map[string]struct {
+		bytes     string
+		code      mq.Code
+		text      string
+		permanent bool // nothing can be read behind it
 	}{
 		"wrong frame end": {"01 0001 00000004 00140029 00", mq.FrameError,
 			"type 1, all octets = <<0,20,0,41>>: {invalid_frame_end_marker,0}", true},
@@ -65,7 +65,7 @@ func TestBadFrames(t *testing.T) {
 		"heartbeat with a payload": {"08 0000 00000001 01 ce", mq.FrameError, "unknown_frame", false},
 		"heartbeat on a channel":   {"08 0001 00000000 ce", mq.UnexpectedFrame, "type 8, all octets = <<>>", false},
 	} {
-		t.Run(claim, func(t *testing.T) {
+		t.Run(name, func(t *testing.T) {
 			in := append(unhex(t, c.bytes), AppendHeartbeat(nil)...)
 			r := NewReader(bytes.NewReader(in), 0)
 			_, err := r.Next()
@@ -74,7 +74,7 @@ func TestBadFrames(t *testing.T) {
 				t.Error("not ready, though what follows is buffered")
 			}
 			f, err := r.Next()
-			if c.lost {
+			if c.permanent {
 				wantError(t, err, c.code, c.text)
 			} else if err != nil || f.Type != FrameHeartbeat {
 				t.Errorf("then %+v, %v", f, err)
@@ -83,14 +83,14 @@ func TestBadFrames(t *testing.T) {
 	}
 }
 
-func TestPayloadMayFillTheWholeFrameMax(t *testing.T) {
+func TestPayloadOfFrameMaxAccepted(t *testing.T) {
 	in := AppendFrame(nil, Frame{FrameBody, 1, make([]byte, FrameMaxDefault)})
 	if _, err := NewReader(bytes.NewReader(in), FrameMaxDefault).Next(); err != nil {
 		t.Error(err)
 	}
 }
 
-func TestSetFrameMaxTakesHoldAtOnce(t *testing.T) {
+func TestSetFrameMaxAppliesToNextFrame(t *testing.T) {
 	frame := AppendFrame(nil, Frame{FrameBody, 1, make([]byte, 9000)})
 	r := NewReader(bytes.NewReader(bytes.Repeat(frame, 2)), 8192)
 	r.SetFrameMax(131072)
@@ -102,7 +102,7 @@ func TestSetFrameMaxTakesHoldAtOnce(t *testing.T) {
 	wantError(t, err, mq.FrameError, "{frame_too_large,9000,8184}")
 }
 
-func TestStreamThatEndsInsideAFrameIsUnexpectedEOF(t *testing.T) {
+func TestTruncatedFrameReturnsUnexpectedEOF(t *testing.T) {
 	frame := AppendAck(nil, 1, 1, false)
 	for n := 1; n < len(frame); n++ {
 		if _, err := NewReader(bytes.NewReader(frame[:n]), 0).Next(); err != io.ErrUnexpectedEOF {
@@ -128,7 +128,7 @@ func TestReadyOnlyWhenNextWillNotRead(t *testing.T) {
 	}
 }
 
-func TestNextGoesOnAfterATimeout(t *testing.T) {
+func TestNextResumesAfterTimeout(t *testing.T) {
 	frame := AppendAck(nil, 1, 1, false)
 	r := NewReader(io.MultiReader(
 		bytes.NewReader(frame[:5]), iotest.ErrReader(os.ErrDeadlineExceeded)), 0)
@@ -141,20 +141,20 @@ func TestNextGoesOnAfterATimeout(t *testing.T) {
 	}
 }
 
-// idle is a Reader that never has anything.
-type idle struct{}
+// emptyReader is a Reader that never has anything.
+type emptyReader struct{}
 
-func (idle) Read([]byte) (int, error) { return 0, nil }
+func (emptyReader) Read([]byte) (int, error) { return 0, nil }
 
-func TestAReaderThatNeverAnswersIsGivenUp(t *testing.T) {
-	if _, err := NewReader(idle{}, 0).Next(); err != io.ErrNoProgress {
+func TestEmptyReadsReturnErrNoProgress(t *testing.T) {
+	if _, err := NewReader(emptyReader{}, 0).Next(); err != io.ErrNoProgress {
 		t.Error(err)
 	}
 }
 
-// stream is count frames with payloads of up to bytesMax octets that can be
+// randomFrames is count frames with payloads of up to bytesMax octets that can be
 // told apart.
-func stream(rng *rand.Rand, count, bytesMax int) (in []byte, frames []Frame) {
+func randomFrames(rng *rand.Rand, count, bytesMax int) (in []byte, frames []Frame) {
 	for range count {
 		p := make([]byte, rng.IntN(bytesMax+1))
 		for i := range p {
@@ -167,21 +167,23 @@ func stream(rng *rand.Rand, count, bytesMax int) (in []byte, frames []Frame) {
 	return in, frames
 }
 
-// pieces reads at most a random number of bytes at a time.
-type pieces struct {
-	r    io.Reader
-	rng  *rand.Rand
-	most int
+// shortReader reads at most a random number of bytes at a time.
+type shortReader struct {
+	r        io.Reader
+	rng      *rand.Rand
+	maxBytes int
 }
 
-func (p *pieces) Read(b []byte) (int, error) { return p.r.Read(b[:min(len(b), 1+p.rng.IntN(p.most))]) }
+func (p *shortReader) Read(b []byte) (int, error) {
+	return p.r.Read(b[:min(len(b), 1+p.rng.IntN(p.maxBytes))])
+}
 
-func TestFramesComeWholeHoweverTheStreamIsCut(t *testing.T) {
+func TestNextWithShortReads(t *testing.T) {
 	for seed := range uint64(40) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		frameMax := []int{4096, 8192, 131072, 1 << 20}[rng.IntN(4)]
-		in, want := stream(rng, 20, min(frameMax-FrameOverhead, 300_000)/(1+rng.IntN(50)))
-		r := NewReader(&pieces{bytes.NewReader(in), rng, []int{1, 10, 5000, 1 << 20}[rng.IntN(4)]}, uint32(frameMax))
+		in, want := randomFrames(rng, 20, min(frameMax-FrameOverhead, 300_000)/(1+rng.IntN(50)))
+		r := NewReader(&shortReader{bytes.NewReader(in), rng, []int{1, 10, 5000, 1 << 20}[rng.IntN(4)]}, uint32(frameMax))
 		for i, w := range want {
 			f, err := r.Next()
 			if err != nil || f.Type != w.Type || f.Channel != w.Channel || !bytes.Equal(f.Payload, w.Payload) {
@@ -194,7 +196,7 @@ func TestFramesComeWholeHoweverTheStreamIsCut(t *testing.T) {
 	}
 }
 
-func TestAnIdleConnectionHoldsLittle(t *testing.T) {
+func TestBufferShrinksWhenIdle(t *testing.T) {
 	busy := bytes.Repeat(AppendFrame(nil, Frame{FrameBody, 1, make([]byte, 20_000)}), 40)
 	r := NewReader(bytes.NewReader(busy), 0)
 	for range 40 {
@@ -216,7 +218,7 @@ func TestAnIdleConnectionHoldsLittle(t *testing.T) {
 	}
 }
 
-func TestAnnouncingALargeFrameCostsNothing(t *testing.T) {
+func TestDeclaredFrameSizeDoesNotGrowBuffer(t *testing.T) {
 	in := append(unhex(t, "03 0001 10000000"), make([]byte, 1000)...)
 	r := NewReader(bytes.NewReader(in), 1<<30)
 	if _, err := r.Next(); err != io.ErrUnexpectedEOF {
@@ -262,7 +264,7 @@ func TestBodyIsSplitToFitFrameMax(t *testing.T) {
 	}
 }
 
-func TestHeaderMatchesItsBytesBothWays(t *testing.T) {
+func TestHeaderEncoding(t *testing.T) {
 	properties := unhex(t, "1000 02")
 	frame := AppendHeader(nil, 3, 60, 1<<33, properties)
 	want := unhex(t, "02 0003 0000000f 003c 0000 0000000200000000 1000 02 ce")
@@ -278,14 +280,14 @@ func TestHeaderMatchesItsBytesBothWays(t *testing.T) {
 	}
 }
 
-func TestHostileHeaders(t *testing.T) {
-	for claim, c := range map[string]struct{ bytes, text string }{
+func TestParseHeaderErrors(t *testing.T) {
+	for name, c := range map[string]struct{ bytes, text string }{
 		"too short":            {"003c 0000 00000000000000", "content header"},
 		"no property flags":    {"003c 0000 0000000000000000", "content properties"},
 		"headers do not parse": {"003c 0000 0000000000000000 2000 00000003 01 61 7a", "unknown field type"},
 		"headers nested deep":  {"003c 0000 0000000000000000 2000" + hexOf(nested('F', 10_000)), "nested too deep"},
 	} {
-		t.Run(claim, func(t *testing.T) {
+		t.Run(name, func(t *testing.T) {
 			_, _, _, err := ParseHeader(unhex(t, c.bytes))
 			wantError(t, err, mq.SyntaxError, c.text)
 		})
