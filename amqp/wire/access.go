@@ -1,6 +1,6 @@
 package wire
 
-// AccessRequest asks for an access ticket, which AMQP 0-8 had.
+// AccessRequest requests an access ticket. It is a legacy method of AMQP 0-8.
 type AccessRequest struct {
 	Realm                                   string
 	Exclusive, Passive, Active, Write, Read bool

@@ -5,7 +5,7 @@ import (
 	"warren/mq/fieldtable"
 )
 
-// BasicQos limits what consumers may hold unsettled.
+// BasicQos limits the unacknowledged deliveries of consumers.
 type BasicQos struct {
 	PrefetchSize  uint32
 	PrefetchCount uint16
@@ -110,8 +110,8 @@ func (m BasicCancelOk) append(dst []byte) []byte {
 	return appendShortstr(dst, m.ConsumerTag)
 }
 
-// BasicPublish announces a message; its content follows. The names are slices
-// of the payload that it was parsed from, as in all methods with content.
+// BasicPublish publishes a message; its content follows. As in all methods with content, the names alias the
+// payload that they were parsed from.
 type BasicPublish struct {
 	Exchange, RoutingKey []byte
 	Mandatory, Immediate bool
@@ -134,7 +134,7 @@ func (m BasicPublish) append(dst []byte) []byte {
 	return appendBits(dst, m.Mandatory, m.Immediate)
 }
 
-// BasicReturn gives back an unroutable message; its content follows.
+// BasicReturn returns an unroutable message; its content follows.
 type BasicReturn struct {
 	ReplyCode            mq.Code
 	ReplyText            string
@@ -158,7 +158,7 @@ func (m BasicReturn) append(dst []byte) []byte {
 	return appendShortBytes(dst, m.RoutingKey)
 }
 
-// BasicDeliver brings a message to a consumer; its content follows.
+// BasicDeliver delivers a message to a consumer; its content follows.
 type BasicDeliver struct {
 	ConsumerTag          string
 	DeliveryTag          uint64
@@ -185,7 +185,7 @@ func (m BasicDeliver) append(dst []byte) []byte {
 	return appendShortBytes(dst, m.RoutingKey)
 }
 
-// BasicGet asks for one message.
+// BasicGet requests one message.
 type BasicGet struct {
 	Queue string
 	NoAck bool
@@ -233,7 +233,7 @@ func (m BasicGetOk) append(dst []byte) []byte {
 	return appendLong(dst, m.MessageCount)
 }
 
-// BasicGetEmpty answers basic.get when there is nothing.
+// BasicGetEmpty is the response to basic.get if the queue is empty.
 type BasicGetEmpty struct{}
 
 // ID is 60, 72.
@@ -266,7 +266,7 @@ func (m BasicAck) append(dst []byte) []byte {
 	return appendBits(dst, m.Multiple)
 }
 
-// BasicReject refuses one delivery.
+// BasicReject rejects one delivery.
 type BasicReject struct {
 	DeliveryTag uint64
 	Requeue     bool
@@ -285,7 +285,7 @@ func (m BasicReject) append(dst []byte) []byte {
 	return appendBits(dst, m.Requeue)
 }
 
-// BasicRecoverAsync is basic.recover without an answer (deprecated).
+// BasicRecoverAsync is basic.recover without a response (deprecated).
 type BasicRecoverAsync struct {
 	Requeue bool
 }
@@ -301,7 +301,7 @@ func (m BasicRecoverAsync) append(dst []byte) []byte {
 	return appendBits(dst, m.Requeue)
 }
 
-// BasicRecover asks for the unsettled deliveries again.
+// BasicRecover requests redelivery of the unacknowledged messages.
 type BasicRecover struct {
 	Requeue bool
 }
@@ -323,7 +323,7 @@ type BasicRecoverOk struct{ noArguments }
 // ID is 60, 111.
 func (BasicRecoverOk) ID() (class, method uint16) { return 60, 111 }
 
-// BasicNack refuses deliveries, or says that publishes were not kept (RabbitMQ).
+// BasicNack rejects deliveries, or reports failed publishes (RabbitMQ).
 type BasicNack struct {
 	DeliveryTag       uint64
 	Multiple, Requeue bool

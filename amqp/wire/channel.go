@@ -60,7 +60,7 @@ func (m ChannelFlowOk) append(dst []byte) []byte {
 	return appendBits(dst, m.Active)
 }
 
-// ChannelClose ends the channel; ClassID and MethodID name the offender, if any.
+// ChannelClose closes the channel. ClassID and MethodID identify the method that failed, if any.
 type ChannelClose ConnectionClose
 
 // ID is 20, 40.

@@ -108,7 +108,7 @@ func (m ConnectionTune) append(dst []byte) []byte {
 	return appendShort(dst, m.Heartbeat)
 }
 
-// ConnectionTuneOk settles the limits; 0 asks for none.
+// ConnectionTuneOk sets the negotiated limits; 0 requests no limit.
 type ConnectionTuneOk ConnectionTune
 
 // ID is 10, 31.
@@ -152,7 +152,7 @@ func (ConnectionOpenOk) append(dst []byte) []byte {
 	return append(dst, 0) // reserved
 }
 
-// ConnectionClose ends the connection; ClassID and MethodID name the offender, if any.
+// ConnectionClose closes the connection. ClassID and MethodID identify the method that failed, if any.
 type ConnectionClose struct {
 	ReplyCode         mq.Code
 	ReplyText         string
@@ -182,7 +182,7 @@ type ConnectionCloseOk struct{ noArguments }
 // ID is 10, 51.
 func (ConnectionCloseOk) ID() (class, method uint16) { return 10, 51 }
 
-// ConnectionBlocked tells a publisher that it is held back (RabbitMQ).
+// ConnectionBlocked notifies a publisher that it is blocked (RabbitMQ).
 type ConnectionBlocked struct {
 	Reason string
 }
@@ -198,7 +198,7 @@ func (m ConnectionBlocked) append(dst []byte) []byte {
 	return appendShortstr(dst, m.Reason)
 }
 
-// ConnectionUnblocked takes connection.blocked back (RabbitMQ).
+// ConnectionUnblocked notifies a publisher that it is no longer blocked (RabbitMQ).
 type ConnectionUnblocked struct{ noArguments }
 
 // ID is 10, 61.

@@ -2,7 +2,7 @@ package wire
 
 import "warren/mq"
 
-// What is here is used once for every message and does not allocate.
+// The functions in this file run for every message and do not allocate.
 
 // The ids of the methods of the hot path.
 const (
@@ -16,8 +16,8 @@ const (
 	methodNack    = 120
 )
 
-// newBasicDecoder begins to decode the payload of a method frame that should hold the
-// given method of class basic.
+// newBasicDecoder returns a decoder for the arguments of a method frame, which must hold the given method of
+// class basic.
 func newBasicDecoder(payload []byte, method uint16) decoder {
 	d := decoder{b: payload}
 	if c, m := d.short(), d.short(); c != classBasic || m != method {
@@ -26,9 +26,8 @@ func newBasicDecoder(payload []byte, method uint16) decoder {
 	return d
 }
 
-// ParsePublish decodes a basic.publish into m, whose names become slices of
-// payload. It is ParseMethod for the hot path, as are ParseAck, ParseNack and
-// ParseReject; MethodID tells which to call.
+// ParsePublish decodes a basic.publish into m, whose names alias payload. Like ParseAck, ParseNack and
+// ParseReject, it replaces ParseMethod on the hot path. Use MethodID to select the function.
 func ParsePublish(payload []byte, m *BasicPublish) error {
 	d := newBasicDecoder(payload, methodPublish)
 	m.decode(&d)

@@ -54,7 +54,7 @@ func TestHotPathParsersMatchParseMethod(t *testing.T) {
 	wantError(t, ParsePublish(nil, &publish), mq.SyntaxError, "basic.publish")
 }
 
-// publishFrames is a publish as a client sends it: method, header and body frames.
+// publishFrames returns the method, header and body frames of a publish.
 func publishFrames() (publish, header, body []byte) {
 	publish = AppendMethod(nil, 1, &BasicPublish{Exchange: []byte("orders"), RoutingKey: []byte("eu.created")})
 	properties := format.AppendProperties(nil, format.Properties{

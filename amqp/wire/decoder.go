@@ -8,18 +8,18 @@ import (
 	"warren/mq/fieldtable"
 )
 
-// malformedUTF8 is the one fault that is a FRAME_ERROR, as RabbitMQ words it
+// malformedUTF8 is the only decoding fault that is a FRAME_ERROR. The text is RabbitMQ's
 // (rabbit_binary_parser:assert_utf8).
 const malformedUTF8 = "Malformed UTF-8 in shortstr"
 
-// decoder reads a method's arguments from a slice. The first fault sticks:
-// from then on every read answers zero, and fault says what was wrong.
+// decoder reads a method's arguments from a slice. The first error is recorded in fault, and all later reads
+// return zero values.
 type decoder struct {
 	b     []byte
 	fault string
 }
 
-// fail notes the first fault and leaves nothing to read.
+// fail records the first fault and discards the remaining input.
 func (d *decoder) fail(what string) {
 	if d.fault == "" {
 		d.fault = what
@@ -27,7 +27,7 @@ func (d *decoder) fail(what string) {
 	d.b = nil
 }
 
-// take returns the next n bytes without copying them; nil if there are fewer.
+// take returns the next n bytes without copying them, or nil if there are fewer.
 func (d *decoder) take(n int) []byte {
 	if n > len(d.b) {
 		d.fail("too short")
@@ -66,8 +66,7 @@ func (d *decoder) longlong() uint64 {
 	return 0
 }
 
-// bits reads one octet of flags, the first from the lowest bit up. No method
-// has more than eight in a row.
+// bits reads one octet of flags, starting at the lowest bit. No method has more than eight consecutive flags.
 func (d *decoder) bits(flags ...*bool) {
 	b := d.octet()
 	for i, f := range flags {
@@ -78,9 +77,8 @@ func (d *decoder) bits(flags ...*bool) {
 // shortBytes reads a short string without copying it.
 func (d *decoder) shortBytes() []byte { return d.take(int(d.octet())) }
 
-// shortstr reads a short string that must be UTF-8. RabbitMQ asks that of
-// every method that carries no content; what comes with a message (names in
-// basic.publish, properties) may be any bytes.
+// shortstr reads a short string that must be UTF-8. RabbitMQ requires that in every method without content.
+// The names in basic.publish and the properties may be arbitrary bytes.
 func (d *decoder) shortstr() string {
 	b := d.shortBytes()
 	if !utf8.Valid(b) {
@@ -90,8 +88,8 @@ func (d *decoder) shortstr() string {
 	return string(b)
 }
 
-// longBytes reads a long string without copying it. The length is compared as
-// 64 bits, so that it cannot turn negative where int has 32.
+// longBytes reads a long string without copying it. The length is compared as 64 bits, so that it cannot
+// overflow a 32-bit int.
 func (d *decoder) longBytes() []byte {
 	n := d.long()
 	if uint64(n) > uint64(len(d.b)) {
@@ -111,11 +109,10 @@ func (d *decoder) table() mq.Table {
 	return t
 }
 
-// skip passes over n bytes of a reserved field.
+// skip discards n bytes of a reserved field.
 func (d *decoder) skip(n int) { d.take(n) }
 
-// finish ends the decoding of what: all bytes must have been read, as in
-// RabbitMQ, where they must match the method's fields exactly.
+// finish returns the decoding error, if any. As in RabbitMQ, trailing bytes are an error.
 func (d *decoder) finish(name string) error {
 	if len(d.b) > 0 {
 		d.fail("trailing octets")

@@ -8,8 +8,8 @@ import (
 
 func appendShortstr(dst []byte, s string) []byte { return fieldtable.AppendShortString(dst, s) }
 
-// appendShortBytes is appendShortstr for names that came as bytes of a frame
-// or an mq.Content, where no longer one exists.
+// appendShortBytes is like appendShortstr for a name from a frame or an mq.Content, which cannot exceed the
+// maximum length.
 func appendShortBytes(dst, s []byte) []byte {
 	s = s[:min(len(s), fieldtable.ShortStringMax)]
 	dst = append(dst, byte(len(s)))

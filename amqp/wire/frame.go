@@ -18,22 +18,22 @@ const (
 // Frame sizes in octets; a frame-max counts whole frames.
 const (
 	frameHeaderBytes = 7 // type, channel, payload size
-	// FrameOverhead is what surrounds a payload: the header and the frame-end.
+	// FrameOverhead is the size of a frame's header and end marker.
 	FrameOverhead = frameHeaderBytes + 1
-	// FrameMin is the least that a peer may be limited to (§4.2.3).
+	// FrameMin is the smallest permitted frame-max (§4.2.3).
 	FrameMin = 4096
-	// FrameMaxDefault is what RabbitMQ proposes.
+	// FrameMaxDefault is the frame-max that RabbitMQ proposes.
 	FrameMaxDefault = 131072
 )
 
-// ProtocolHeader is what a client sends before its first frame (§4.2.2).
+// ProtocolHeader is sent by a client before its first frame (§4.2.2).
 const ProtocolHeader = "AMQP\x00\x00\x09\x01"
 
-// Frame is one frame without its framing.
+// Frame is a decoded frame.
 type Frame struct {
 	Type    uint8
 	Channel uint16
-	Payload []byte // valid until the Reader's next Next
+	Payload []byte // valid until the next call of Reader.Next
 }
 
 // beginFrame appends a frame header whose size endFrame fills in.
@@ -41,13 +41,13 @@ func beginFrame(dst []byte, typ uint8, channel uint16) []byte {
 	return append(dst, typ, byte(channel>>8), byte(channel), 0, 0, 0, 0)
 }
 
-// endFrame ends the frame that begins at start.
+// endFrame completes the frame that begins at start.
 func endFrame(dst []byte, start int) []byte {
 	binary.BigEndian.PutUint32(dst[start+3:], uint32(len(dst)-start-frameHeaderBytes))
 	return append(dst, FrameEnd)
 }
 
-// AppendFrame appends any frame, as it stands.
+// AppendFrame appends f without validating it.
 func AppendFrame(dst []byte, f Frame) []byte {
 	start := len(dst)
 	return endFrame(append(beginFrame(dst, f.Type, f.Channel), f.Payload...), start)
@@ -66,9 +66,8 @@ func beginMethod(dst []byte, channel, class, method uint16) []byte {
 	return append(dst, byte(class>>8), byte(class), byte(method>>8), byte(method))
 }
 
-// AppendHeader appends a content header frame. properties are property flags
-// and list as ParseHeader answers them; nil stands for none. A header is not
-// split either.
+// AppendHeader appends a content header frame. properties holds the property flags and list, as ParseHeader
+// returns them, or nil for none. A header is never split across frames.
 func AppendHeader(dst []byte, channel uint16, class uint16, bodyBytes uint64, properties []byte) []byte {
 	start := len(dst)
 	dst = beginFrame(dst, FrameHeader, channel)
@@ -100,13 +99,12 @@ func AppendHeartbeat(dst []byte) []byte {
 	return append(dst, FrameHeartbeat, 0, 0, 0, 0, 0, 0, FrameEnd)
 }
 
-// ParseHeader takes a content header apart. properties are its property flags
-// and list, as AppendHeader takes them: checked down to the last header, but
-// not copied.
+// ParseHeader decodes a content header. properties holds the property flags and list in the form that
+// AppendHeader takes. They are fully validated, including the headers table, and alias payload.
 func ParseHeader(payload []byte) (class uint16, bodyBytes uint64, properties []byte, err error) {
 	d := decoder{b: payload}
 	class = d.short()
-	d.skip(2) // weight: "must be zero" (§4.2.6.1), but RabbitMQ does not look
+	d.skip(2) // weight: "must be zero" (§4.2.6.1), but RabbitMQ ignores it
 	bodyBytes = d.longlong()
 	properties, d.b = d.b, nil
 	if err := d.finish("content header"); err != nil {

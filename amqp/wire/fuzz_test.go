@@ -14,9 +14,8 @@ import (
 	"warren/mq/format"
 )
 
-// FuzzDecode feeds the same bytes to every decoder: none panics, none answers
-// an error that a client could not be shown, none allocates more than a
-// constant multiple of its input, and what decodes encodes to the same again.
+// FuzzDecode passes the same bytes to every decoder. It checks that none panics, that errors are suitable for
+// clients, that allocation is linear in the input, and that decoded values round-trip.
 func FuzzDecode(f *testing.F) {
 	for _, g := range golden {
 		f.Add(unhex(f, g.payload))
@@ -43,7 +42,7 @@ func FuzzDecode(f *testing.F) {
 			fuzzHeader(t, b)
 			fuzzFrames(t, b)
 		})
-		// All that the five do, encoding again included, on top of a constant.
+		// The limit covers all five decoders and the re-encoding, plus a constant.
 		if limit := 20*allocationFactorMax*len(b) + 1<<20; got > uint64(limit) {
 			t.Errorf("%d bytes allocated for %d", got, len(b))
 		}
@@ -58,8 +57,7 @@ func wantClientError(t *testing.T, err error) {
 	}
 }
 
-// fuzzMethod relies on one encoding per method: what decodes encodes to a
-// method that decodes the same, and from there on to the same bytes.
+// fuzzMethod checks that a decoded method round-trips. It relies on each method having a single encoding.
 func fuzzMethod(t *testing.T, b []byte) {
 	m, err := ParseMethod(b)
 	if err != nil {
@@ -119,7 +117,7 @@ func fuzzTable(t *testing.T, b []byte) {
 	if len(b) >= 4 && uint64(binary.BigEndian.Uint32(b)) <= uint64(len(b)-4) {
 		entries := b[:4+binary.BigEndian.Uint32(b)]
 		if fault := fieldtable.Check(entries); (fault == "") != (err == nil) {
-			t.Fatalf("checkTable says %q, ParseTable %v", fault, err)
+			t.Fatalf("Check = %q, but Parse error = %v", fault, err)
 		}
 	}
 	if err != nil {
@@ -145,7 +143,7 @@ func fuzzProperties(t *testing.T, b []byte) {
 	if err != nil {
 		wantClientError(t, err)
 		if peekErr == nil && fieldtable.Check(headers) == "" {
-			t.Fatalf("the peek accepts properties that the parser refuses: %v", err)
+			t.Fatalf("PeekProperties accepted properties that ParseProperties rejects: %v", err)
 		}
 		return
 	}
@@ -181,7 +179,7 @@ func fuzzHeader(t *testing.T, b []byte) {
 		return
 	}
 	if _, err := format.ParseProperties(properties); err != nil {
-		t.Fatalf("ParseHeader let through %v", err)
+		t.Fatalf("ParseHeader accepted invalid properties: %v", err)
 	}
 	b = bytes.Clone(b)
 	b[2], b[3] = 0, 0 // weight
@@ -211,7 +209,7 @@ func fuzzFrames(t *testing.T, b []byte) {
 	}
 }
 
-// nested is a table of n tables or arrays inside each other.
+// nested returns a table with n levels of nested tables or arrays.
 func nested(letter byte, n int) []byte {
 	b := []byte{}
 	for i := range n {
@@ -224,8 +222,8 @@ func nested(letter byte, n int) []byte {
 	return append(binary.BigEndian.AppendUint32(nil, uint32(len(b))), b...)
 }
 
-// allocationFactorMax is how many bytes decoding may allocate for one of the
-// input: a field of two octets becomes a key and a value, 32 bytes.
+// allocationFactorMax is the most that decoding may allocate per input byte: a field of two octets becomes a
+// 32-byte key and value.
 const allocationFactorMax = 24
 
 func allocated(f func()) uint64 {

@@ -4,9 +4,8 @@ import "warren/mq"
 
 var someTable = mq.Table{{Key: "key", Value: "value"}}
 
-// golden holds every method as a struct and as the payload that the
-// specification's XML prescribes: strings are their field's name, numbers
-// F00n, F100n... for the n-th field, every other bit is set.
+// golden holds every method as a struct and as the payload that the specification's XML prescribes. Each
+// string is its field's name, each number encodes its field's position, and alternate bits are set.
 var golden = []struct {
 	method  Method
 	name    string
@@ -152,7 +151,7 @@ var golden = []struct {
 		"0055000a01"},
 	{&ConfirmSelectOk{}, "confirm.select-ok",
 		"0055000b"},
-	// The XML has no class access any more; these follow AMQP 0-8 as RabbitMQ does.
+	// The XML no longer has class access. Like RabbitMQ, these follow AMQP 0-8.
 	{&AccessRequest{Realm: "realm", Exclusive: true, Active: true, Read: true}, "access.request",
 		"001e000a057265616c6d15"},
 	{&AccessRequestOk{Ticket: 0xf101}, "access.request-ok",

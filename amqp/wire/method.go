@@ -7,10 +7,10 @@ import (
 	"warren/mq"
 )
 
-// Method is one method of AMQP 0-9-1 or of RabbitMQ's extensions. ParseMethod
-// answers pointers (*QueueDeclare); AppendMethod takes pointers and values.
+// Method is a method of AMQP 0-9-1 or of an extension. ParseMethod returns pointers (*QueueDeclare);
+// AppendMethod accepts pointers and values.
 type Method interface {
-	// ID is the class and method id.
+	// ID returns the class and method id.
 	ID() (class, method uint16)
 	append(dst []byte) []byte
 }
@@ -21,8 +21,8 @@ type decodable interface {
 	decode(*decoder)
 }
 
-// MethodID returns the ids that a method frame's payload begins with, even if
-// there is no such method; false if the payload is too short to have any.
+// MethodID returns the ids at the start of a method frame's payload, even if the method is unknown. ok is
+// false if the payload is too short.
 func MethodID(payload []byte) (class, method uint16, ok bool) {
 	if len(payload) < 4 {
 		return 0, 0, false
@@ -30,8 +30,8 @@ func MethodID(payload []byte) (class, method uint16, ok bool) {
 	return binary.BigEndian.Uint16(payload), binary.BigEndian.Uint16(payload[2:]), true
 }
 
-// MethodName is the specification's name of a method, like "queue.declare",
-// or its ids, like "60.200", if there is no such method.
+// MethodName returns the specification's name of a method, like "queue.declare", or its ids, like "60.200",
+// if it is unknown.
 func MethodName(class, method uint16) string {
 	if known, ok := methodSet[[2]uint16{class, method}]; ok {
 		return known.name
@@ -49,8 +49,8 @@ func ParseMethod(payload []byte) (Method, error) {
 	}
 	known, ok := methodSet[[2]uint16{class, method}]
 	if !ok {
-		// RabbitMQ drops such a connection without a word (lookup_method_name
-		// exits); 503 is what it says to a method that it knows but lacks.
+		// RabbitMQ drops such a connection without a close (lookup_method_name exits). It sends 503 for a
+		// method that it knows but does not implement.
 		return nil, mq.Errorf(mq.CommandInvalid, "unimplemented method %d.%d", class, method)
 	}
 	m, d := known.new(), decoder{b: payload[4:]}

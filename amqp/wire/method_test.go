@@ -21,7 +21,7 @@ func unhex(t testing.TB, s string) []byte {
 	return b
 }
 
-// wantError checks that err is an *mq.Error of the given code whose text has text.
+// wantError checks that err is an *mq.Error with the given code whose text contains text.
 func wantError(t *testing.T, err error, code mq.Code, text string) {
 	t.Helper()
 	var e *mq.Error
@@ -54,7 +54,7 @@ func TestGoldenTableIsComplete(t *testing.T) {
 		}
 	}
 	if len(seen) > 0 {
-		t.Errorf("newMethod does not know %v", seen)
+		t.Errorf("methodSet lacks %v", seen)
 	}
 }
 
@@ -126,7 +126,7 @@ func TestParseMethodErrors(t *testing.T) {
 		{"half an id", "000a00", mq.SyntaxError, "too short"},
 		{"unknown class", "0001 000a", mq.CommandInvalid, "unimplemented method 1.10"},
 		{"unknown method", "003c 00c8", mq.CommandInvalid, "unimplemented method 60.200"},
-		{"exchange.unbind-ok under the id it ought to have", "0028 0029", mq.CommandInvalid, "40.41"},
+		{"exchange.unbind-ok with id 41 instead of 51", "0028 0029", mq.CommandInvalid, "40.41"},
 		{"short string longer than the frame", "0014 000a ff 61", mq.SyntaxError, "channel.open"},
 		{"4 GiB long string", "000a 0015 ffffffff 61", mq.SyntaxError, "too short"},
 		{"2 GiB long string", "000a 0015 80000000 61", mq.SyntaxError, "too short"},

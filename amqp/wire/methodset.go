@@ -1,6 +1,6 @@
 package wire
 
-// methodSet has the methods of AMQP 0-9-1 and of RabbitMQ's and Warren's extensions, by class and method id.
+// methodSet maps class and method ids to the methods of AMQP 0-9-1 and of RabbitMQ's and Warren's extensions.
 var methodSet = map[[2]uint16]struct {
 	name string // in the specification
 	new  func() decodable

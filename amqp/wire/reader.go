@@ -11,26 +11,25 @@ import (
 )
 
 const (
-	bufferBytesMin = 4 << 10   // of a new or an idle connection
-	bufferBytesMax = 128 << 10 // of a busy one; beyond it only a larger frame grows the buffer
-	// smallReadsMax is how many reads in a row may leave a buffer mostly unused
-	// before it is halved.
+	bufferBytesMin = 4 << 10   // for a new or idle connection
+	bufferBytesMax = 128 << 10 // for a busy connection; only a larger frame grows the buffer further
+	// smallReadsMax is the number of consecutive reads that leave the buffer mostly unused before it is
+	// halved.
 	smallReadsMax = 8
-	// emptyReadsMax is how often an io.Reader may answer nothing and no error.
+	// emptyReadsMax limits consecutive reads that return no data and no error.
 	emptyReadsMax = 100
 )
 
-// Reader takes frames out of a stream of bytes. It holds one buffer, which
-// starts small, doubles when a read fills it and shrinks again when the
-// connection falls idle; it grows with what arrived, never with what a peer
-// announces. Frames are slices of it. Not safe for concurrent use.
+// Reader reads frames from a byte stream. Its buffer starts small, doubles when a read fills it, and shrinks
+// when the connection is idle. It grows with the bytes received, never with a declared size. Frames alias the
+// buffer. A Reader is not safe for concurrent use.
 type Reader struct {
 	r          io.Reader
 	buf        []byte
-	start, end int // what is read and not yet answered
+	start, end int // bounds of the unconsumed bytes in buf
 	frameMax   uint32
 	smallReads int
-	err        error // a fault of the bytes; every later Next answers it again
+	err        error // a framing error, which every later Next returns
 }
 
 // NewReader returns a Reader of the frames in r, none larger than frameMax
@@ -41,8 +40,8 @@ func NewReader(r io.Reader, frameMax uint32) *Reader {
 	return f
 }
 
-// SetFrameMax changes the largest frame that is taken, once tune has settled
-// it. 0 means FrameMaxDefault; less than FrameMin means FrameMin.
+// SetFrameMax sets the maximum frame size, after connection.tune. 0 means FrameMaxDefault; less than FrameMin
+// means FrameMin.
 func (r *Reader) SetFrameMax(octets uint32) {
 	if octets == 0 {
 		octets = FrameMaxDefault
@@ -50,14 +49,13 @@ func (r *Reader) SetFrameMax(octets uint32) {
 	r.frameMax = max(octets, FrameMin)
 }
 
-// Buffered is how many bytes were read and are not yet answered.
+// Buffered returns the number of bytes that were read but not yet returned as frames.
 func (r *Reader) Buffered() int { return r.end - r.start }
 
-// Size is how large the buffer is.
+// Size returns the size of the buffer.
 func (r *Reader) Size() int { return len(r.buf) }
 
-// Ready reports whether Next will answer without reading: a whole frame, or a
-// fault, is in the buffer.
+// Ready reports whether Next will return without reading, because a whole frame or an error is buffered.
 func (r *Reader) Ready() bool {
 	if r.err != nil {
 		return true
@@ -66,12 +64,10 @@ func (r *Reader) Ready() bool {
 	return err != nil || n > 0 && n <= r.end-r.start
 }
 
-// Next answers the next frame, whose payload is valid until Next is called
-// again. io.EOF means that the stream ended between two frames. A frame that
-// breaks the rules is an *mq.Error. After one of a wrong type Next goes on
-// with the frame behind it; after a wrong size or end it answers the same
-// error for ever, as nobody knows where the next frame begins. Other errors
-// are the io.Reader's, and Next may be called again after them.
+// Next returns the next frame, whose payload is valid until the next call. It returns io.EOF if the stream
+// ends between frames, and an *mq.Error for an invalid frame. After an invalid type, the next call continues
+// with the following frame. An invalid size or end marker is permanent, because the start of the next frame
+// is unknown. Other errors come from the io.Reader, and Next may be called again after them.
 func (r *Reader) Next() (Frame, error) {
 	for r.err == nil {
 		n, err := r.frameBytes()
@@ -89,12 +85,10 @@ func (r *Reader) Next() (Frame, error) {
 	return Frame{}, r.err
 }
 
-// frameBytes is the size of the frame at start, 0 if its header has not
-// arrived.
+// frameBytes returns the size of the frame at start, or 0 if its header is incomplete.
 //
-// The payload may be as large as the whole frame may be: RabbitMQ lets
-// clients exceed the limit by the 8 octets around a payload, because many
-// count them wrong (rabbit_reader, FRAME_SIZE_FUDGE).
+// The payload alone may be as large as frameMax. RabbitMQ lets clients exceed the limit by the 8 octets of
+// framing, because many miscount them (rabbit_reader, FRAME_SIZE_FUDGE).
 func (r *Reader) frameBytes() (int, error) {
 	if r.end-r.start < frameHeaderBytes {
 		return 0, nil
@@ -108,7 +102,7 @@ func (r *Reader) frameBytes() (int, error) {
 	return int(n) + FrameOverhead, nil
 }
 
-// consumeFrame answers the frame of n bytes at start and moves behind it.
+// consumeFrame returns the frame of n bytes at start and advances past it.
 func (r *Reader) consumeFrame(n int) (Frame, error) {
 	b := r.buf[r.start : r.start+n : r.start+n]
 	f := Frame{
@@ -127,8 +121,8 @@ func (r *Reader) consumeFrame(n int) (Frame, error) {
 	return f, nil
 }
 
-// checkType refuses what rabbit_reader:handle_frame refuses: unknown types
-// and heartbeats with a payload as 501, heartbeats on a channel as 505.
+// checkType rejects the same frames as rabbit_reader:handle_frame: unknown types and heartbeats with a
+// payload with 501, and heartbeats on a channel with 505.
 func checkType(f Frame) error {
 	switch f.Type {
 	case FrameMethod, FrameHeader, FrameBody:
@@ -145,13 +139,12 @@ func checkType(f Frame) error {
 	return frameError(f.Type, f.Payload, "unknown_frame")
 }
 
-// frameError words a fault of framing as rabbit_reader:frame_error does.
+// frameError formats a framing error as rabbit_reader:frame_error does.
 func frameError(typ uint8, payload []byte, cause string) *mq.Error {
 	return mq.Errorf(mq.FrameError, "type %d, %s: %s", typ, snippet(payload), cause)
 }
 
-// snippet shows the beginning of a payload as Erlang prints a binary: as text
-// if all of it is printable.
+// snippet formats the start of a payload as Erlang prints a binary: as text if all of it is printable.
 func snippet(payload []byte) string {
 	which := "all"
 	if len(payload) > 16 {
@@ -170,7 +163,7 @@ func snippet(payload []byte) string {
 	return string(append(text, ">>"...))
 }
 
-// fill reads more. want is the size of the frame at start, 0 if unknown.
+// fill reads more data. want is the size of the frame at start, or 0 if unknown.
 func (r *Reader) fill(want int) error {
 	r.prepareBuffer(want)
 	free := len(r.buf) - r.end
@@ -179,7 +172,7 @@ func (r *Reader) fill(want int) error {
 		r.end += n
 		if n > 0 {
 			r.recordRead(n, free)
-			return nil // an error comes again with the next Read
+			return nil // the next Read repeats any error
 		}
 		if err == io.EOF && r.end > r.start {
 			return io.ErrUnexpectedEOF
@@ -191,9 +184,8 @@ func (r *Reader) fill(want int) error {
 	return io.ErrNoProgress
 }
 
-// recordRead doubles the buffer after a read that filled it, and halves it after
-// many that were small. Growing waits for the bytes, so an announced size
-// costs nothing.
+// recordRead doubles the buffer after a read that filled it, and counts small reads so that prepareBuffer can
+// halve it.
 func (r *Reader) recordRead(n, free int) {
 	switch {
 	case n == free && len(r.buf) < bufferBytesMax:
@@ -205,15 +197,15 @@ func (r *Reader) recordRead(n, free int) {
 	}
 }
 
-// prepareBuffer moves what is left to the front and grows or shrinks the buffer
-// where a whole frame needs or permits it.
+// prepareBuffer moves the unconsumed bytes to the front. It grows the buffer if the frame does not fit, and
+// halves it after many small reads.
 func (r *Reader) prepareBuffer(want int) {
 	if r.start > 0 {
 		r.end = copy(r.buf, r.buf[r.start:r.end])
 		r.start = 0
 	}
 	switch {
-	case r.end == len(r.buf): // full of one frame that is larger still
+	case r.end == len(r.buf): // the buffer is full with part of a larger frame
 		r.resize(min(2*len(r.buf), max(want, bufferBytesMin)))
 	case r.smallReads >= smallReadsMax && len(r.buf) > bufferBytesMin && r.end <= len(r.buf)/4:
 		r.resize(len(r.buf) / 2)

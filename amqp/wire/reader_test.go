@@ -49,7 +49,7 @@ func TestBadFrames(t *testing.T) {
 		bytes     string
 		code      mq.Code
 		text      string
-		permanent bool // nothing can be read behind it
+		permanent bool // later calls of Next return the same error
 	}{
 		"wrong frame end": {"01 0001 00000004 00140029 00", mq.FrameError,
 			"type 1, all octets = <<0,20,0,41>>: {invalid_frame_end_marker,0}", true},
@@ -71,7 +71,7 @@ func TestBadFrames(t *testing.T) {
 			_, err := r.Next()
 			wantError(t, err, c.code, c.text)
 			if !r.Ready() {
-				t.Error("not ready, though what follows is buffered")
+				t.Error("Ready() = false with the next frame buffered")
 			}
 			f, err := r.Next()
 			if c.permanent {
@@ -141,7 +141,7 @@ func TestNextResumesAfterTimeout(t *testing.T) {
 	}
 }
 
-// emptyReader is a Reader that never has anything.
+// emptyReader always returns no data and no error.
 type emptyReader struct{}
 
 func (emptyReader) Read([]byte) (int, error) { return 0, nil }
@@ -152,8 +152,7 @@ func TestEmptyReadsReturnErrNoProgress(t *testing.T) {
 	}
 }
 
-// randomFrames is count frames with payloads of up to bytesMax octets that can be
-// told apart.
+// randomFrames returns count frames with random payloads of up to bytesMax octets, and their encoding.
 func randomFrames(rng *rand.Rand, count, bytesMax int) (in []byte, frames []Frame) {
 	for range count {
 		p := make([]byte, rng.IntN(bytesMax+1))
