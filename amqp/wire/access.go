@@ -6,7 +6,7 @@ type AccessRequest struct {
 	Exclusive, Passive, Active, Write, Read bool
 }
 
-// ID is 30, 10.
+// ID returns class 30, method 10.
 func (AccessRequest) ID() (class, method uint16) { return 30, 10 }
 
 func (m *AccessRequest) decode(d *decoder) {
@@ -19,12 +19,12 @@ func (m AccessRequest) append(dst []byte) []byte {
 	return appendBits(dst, m.Exclusive, m.Passive, m.Active, m.Write, m.Read)
 }
 
-// AccessRequestOk answers access.request.
+// AccessRequestOk is the response to access.request.
 type AccessRequestOk struct {
 	Ticket uint16
 }
 
-// ID is 30, 11.
+// ID returns class 30, method 11.
 func (AccessRequestOk) ID() (class, method uint16) { return 30, 11 }
 
 func (m *AccessRequestOk) decode(d *decoder) {

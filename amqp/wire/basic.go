@@ -12,7 +12,7 @@ type BasicQos struct {
 	Global        bool
 }
 
-// ID is 60, 10.
+// ID returns class 60, method 10.
 func (BasicQos) ID() (class, method uint16) { return 60, 10 }
 
 func (m *BasicQos) decode(d *decoder) {
@@ -27,10 +27,10 @@ func (m BasicQos) append(dst []byte) []byte {
 	return appendBits(dst, m.Global)
 }
 
-// BasicQosOk answers basic.qos.
+// BasicQosOk is the response to basic.qos.
 type BasicQosOk struct{ noArguments }
 
-// ID is 60, 11.
+// ID returns class 60, method 11.
 func (BasicQosOk) ID() (class, method uint16) { return 60, 11 }
 
 // BasicConsume starts a consumer.
@@ -40,7 +40,7 @@ type BasicConsume struct {
 	Arguments                         mq.Table
 }
 
-// ID is 60, 20.
+// ID returns class 60, method 20.
 func (BasicConsume) ID() (class, method uint16) { return 60, 20 }
 
 func (m *BasicConsume) decode(d *decoder) {
@@ -59,12 +59,12 @@ func (m BasicConsume) append(dst []byte) []byte {
 	return fieldtable.Append(dst, m.Arguments)
 }
 
-// BasicConsumeOk answers basic.consume.
+// BasicConsumeOk is the response to basic.consume.
 type BasicConsumeOk struct {
 	ConsumerTag string
 }
 
-// ID is 60, 21.
+// ID returns class 60, method 21.
 func (BasicConsumeOk) ID() (class, method uint16) { return 60, 21 }
 
 func (m *BasicConsumeOk) decode(d *decoder) {
@@ -81,7 +81,7 @@ type BasicCancel struct {
 	NoWait      bool
 }
 
-// ID is 60, 30.
+// ID returns class 60, method 30.
 func (BasicCancel) ID() (class, method uint16) { return 60, 30 }
 
 func (m *BasicCancel) decode(d *decoder) {
@@ -94,12 +94,12 @@ func (m BasicCancel) append(dst []byte) []byte {
 	return appendBits(dst, m.NoWait)
 }
 
-// BasicCancelOk answers basic.cancel.
+// BasicCancelOk is the response to basic.cancel.
 type BasicCancelOk struct {
 	ConsumerTag string
 }
 
-// ID is 60, 31.
+// ID returns class 60, method 31.
 func (BasicCancelOk) ID() (class, method uint16) { return 60, 31 }
 
 func (m *BasicCancelOk) decode(d *decoder) {
@@ -117,7 +117,7 @@ type BasicPublish struct {
 	Mandatory, Immediate bool
 }
 
-// ID is 60, 40.
+// ID returns class 60, method 40.
 func (BasicPublish) ID() (class, method uint16) { return 60, 40 }
 
 func (m *BasicPublish) decode(d *decoder) {
@@ -141,7 +141,7 @@ type BasicReturn struct {
 	Exchange, RoutingKey []byte
 }
 
-// ID is 60, 50.
+// ID returns class 60, method 50.
 func (BasicReturn) ID() (class, method uint16) { return 60, 50 }
 
 func (m *BasicReturn) decode(d *decoder) {
@@ -166,7 +166,7 @@ type BasicDeliver struct {
 	Exchange, RoutingKey []byte
 }
 
-// ID is 60, 60.
+// ID returns class 60, method 60.
 func (BasicDeliver) ID() (class, method uint16) { return 60, 60 }
 
 func (m *BasicDeliver) decode(d *decoder) {
@@ -191,7 +191,7 @@ type BasicGet struct {
 	NoAck bool
 }
 
-// ID is 60, 70.
+// ID returns class 60, method 70.
 func (BasicGet) ID() (class, method uint16) { return 60, 70 }
 
 func (m *BasicGet) decode(d *decoder) {
@@ -206,7 +206,7 @@ func (m BasicGet) append(dst []byte) []byte {
 	return appendBits(dst, m.NoAck)
 }
 
-// BasicGetOk answers basic.get; its content follows.
+// BasicGetOk is the response to basic.get; its content follows.
 type BasicGetOk struct {
 	DeliveryTag          uint64
 	Redelivered          bool
@@ -214,7 +214,7 @@ type BasicGetOk struct {
 	MessageCount         uint32
 }
 
-// ID is 60, 71.
+// ID returns class 60, method 71.
 func (BasicGetOk) ID() (class, method uint16) { return 60, 71 }
 
 func (m *BasicGetOk) decode(d *decoder) {
@@ -236,7 +236,7 @@ func (m BasicGetOk) append(dst []byte) []byte {
 // BasicGetEmpty is the response to basic.get if the queue is empty.
 type BasicGetEmpty struct{}
 
-// ID is 60, 72.
+// ID returns class 60, method 72.
 func (BasicGetEmpty) ID() (class, method uint16) { return 60, 72 }
 
 func (*BasicGetEmpty) decode(d *decoder) {
@@ -253,7 +253,7 @@ type BasicAck struct {
 	Multiple    bool
 }
 
-// ID is 60, 80.
+// ID returns class 60, method 80.
 func (BasicAck) ID() (class, method uint16) { return 60, 80 }
 
 func (m *BasicAck) decode(d *decoder) {
@@ -272,7 +272,7 @@ type BasicReject struct {
 	Requeue     bool
 }
 
-// ID is 60, 90.
+// ID returns class 60, method 90.
 func (BasicReject) ID() (class, method uint16) { return 60, 90 }
 
 func (m *BasicReject) decode(d *decoder) {
@@ -290,7 +290,7 @@ type BasicRecoverAsync struct {
 	Requeue bool
 }
 
-// ID is 60, 100.
+// ID returns class 60, method 100.
 func (BasicRecoverAsync) ID() (class, method uint16) { return 60, 100 }
 
 func (m *BasicRecoverAsync) decode(d *decoder) {
@@ -306,7 +306,7 @@ type BasicRecover struct {
 	Requeue bool
 }
 
-// ID is 60, 110.
+// ID returns class 60, method 110.
 func (BasicRecover) ID() (class, method uint16) { return 60, 110 }
 
 func (m *BasicRecover) decode(d *decoder) {
@@ -317,10 +317,10 @@ func (m BasicRecover) append(dst []byte) []byte {
 	return appendBits(dst, m.Requeue)
 }
 
-// BasicRecoverOk answers basic.recover.
+// BasicRecoverOk is the response to basic.recover.
 type BasicRecoverOk struct{ noArguments }
 
-// ID is 60, 111.
+// ID returns class 60, method 111.
 func (BasicRecoverOk) ID() (class, method uint16) { return 60, 111 }
 
 // BasicNack rejects deliveries, or reports failed publishes (RabbitMQ).
@@ -329,7 +329,7 @@ type BasicNack struct {
 	Multiple, Requeue bool
 }
 
-// ID is 60, 120.
+// ID returns class 60, method 120.
 func (BasicNack) ID() (class, method uint16) { return 60, 120 }
 
 func (m *BasicNack) decode(d *decoder) {

@@ -3,7 +3,7 @@ package wire
 // ChannelOpen opens a channel.
 type ChannelOpen struct{}
 
-// ID is 20, 10.
+// ID returns class 20, method 10.
 func (ChannelOpen) ID() (class, method uint16) { return 20, 10 }
 
 func (*ChannelOpen) decode(d *decoder) {
@@ -14,10 +14,10 @@ func (ChannelOpen) append(dst []byte) []byte {
 	return append(dst, 0) // reserved
 }
 
-// ChannelOpenOk answers channel.open.
+// ChannelOpenOk is the response to channel.open.
 type ChannelOpenOk struct{}
 
-// ID is 20, 11.
+// ID returns class 20, method 11.
 func (ChannelOpenOk) ID() (class, method uint16) { return 20, 11 }
 
 func (*ChannelOpenOk) decode(d *decoder) {
@@ -33,7 +33,7 @@ type ChannelFlow struct {
 	Active bool
 }
 
-// ID is 20, 20.
+// ID returns class 20, method 20.
 func (ChannelFlow) ID() (class, method uint16) { return 20, 20 }
 
 func (m *ChannelFlow) decode(d *decoder) {
@@ -44,12 +44,12 @@ func (m ChannelFlow) append(dst []byte) []byte {
 	return appendBits(dst, m.Active)
 }
 
-// ChannelFlowOk answers channel.flow.
+// ChannelFlowOk is the response to channel.flow.
 type ChannelFlowOk struct {
 	Active bool
 }
 
-// ID is 20, 21.
+// ID returns class 20, method 21.
 func (ChannelFlowOk) ID() (class, method uint16) { return 20, 21 }
 
 func (m *ChannelFlowOk) decode(d *decoder) {
@@ -63,15 +63,15 @@ func (m ChannelFlowOk) append(dst []byte) []byte {
 // ChannelClose closes the channel. ClassID and MethodID identify the method that failed, if any.
 type ChannelClose ConnectionClose
 
-// ID is 20, 40.
+// ID returns class 20, method 40.
 func (ChannelClose) ID() (class, method uint16) { return 20, 40 }
 
 func (m *ChannelClose) decode(d *decoder) { (*ConnectionClose)(m).decode(d) }
 
 func (m ChannelClose) append(dst []byte) []byte { return ConnectionClose(m).append(dst) }
 
-// ChannelCloseOk answers channel.close.
+// ChannelCloseOk is the response to channel.close.
 type ChannelCloseOk struct{ noArguments }
 
-// ID is 20, 41.
+// ID returns class 20, method 41.
 func (ChannelCloseOk) ID() (class, method uint16) { return 20, 41 }

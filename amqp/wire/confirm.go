@@ -5,7 +5,7 @@ type ConfirmSelect struct {
 	NoWait bool
 }
 
-// ID is 85, 10.
+// ID returns class 85, method 10.
 func (ConfirmSelect) ID() (class, method uint16) { return 85, 10 }
 
 func (m *ConfirmSelect) decode(d *decoder) {
@@ -16,8 +16,8 @@ func (m ConfirmSelect) append(dst []byte) []byte {
 	return appendBits(dst, m.NoWait)
 }
 
-// ConfirmSelectOk answers confirm.select (RabbitMQ).
+// ConfirmSelectOk is the response to confirm.select (RabbitMQ).
 type ConfirmSelectOk struct{ noArguments }
 
-// ID is 85, 11.
+// ID returns class 85, method 11.
 func (ConfirmSelectOk) ID() (class, method uint16) { return 85, 11 }

@@ -12,7 +12,7 @@ type ConnectionStart struct {
 	Mechanisms, Locales        string
 }
 
-// ID is 10, 10.
+// ID returns class 10, method 10.
 func (ConnectionStart) ID() (class, method uint16) { return 10, 10 }
 
 func (m *ConnectionStart) decode(d *decoder) {
@@ -31,13 +31,13 @@ func (m ConnectionStart) append(dst []byte) []byte {
 	return appendLongstr(dst, m.Locales)
 }
 
-// ConnectionStartOk answers connection.start with the first SASL response.
+// ConnectionStartOk is the response to connection.start with the first SASL response.
 type ConnectionStartOk struct {
 	ClientProperties            mq.Table
 	Mechanism, Response, Locale string
 }
 
-// ID is 10, 11.
+// ID returns class 10, method 11.
 func (ConnectionStartOk) ID() (class, method uint16) { return 10, 11 }
 
 func (m *ConnectionStartOk) decode(d *decoder) {
@@ -59,7 +59,7 @@ type ConnectionSecure struct {
 	Challenge string
 }
 
-// ID is 10, 20.
+// ID returns class 10, method 20.
 func (ConnectionSecure) ID() (class, method uint16) { return 10, 20 }
 
 func (m *ConnectionSecure) decode(d *decoder) {
@@ -70,12 +70,12 @@ func (m ConnectionSecure) append(dst []byte) []byte {
 	return appendLongstr(dst, m.Challenge)
 }
 
-// ConnectionSecureOk answers connection.secure.
+// ConnectionSecureOk is the response to connection.secure.
 type ConnectionSecureOk struct {
 	Response string
 }
 
-// ID is 10, 21.
+// ID returns class 10, method 21.
 func (ConnectionSecureOk) ID() (class, method uint16) { return 10, 21 }
 
 func (m *ConnectionSecureOk) decode(d *decoder) {
@@ -93,7 +93,7 @@ type ConnectionTune struct {
 	Heartbeat  uint16
 }
 
-// ID is 10, 30.
+// ID returns class 10, method 30.
 func (ConnectionTune) ID() (class, method uint16) { return 10, 30 }
 
 func (m *ConnectionTune) decode(d *decoder) {
@@ -111,7 +111,7 @@ func (m ConnectionTune) append(dst []byte) []byte {
 // ConnectionTuneOk sets the negotiated limits; 0 requests no limit.
 type ConnectionTuneOk ConnectionTune
 
-// ID is 10, 31.
+// ID returns class 10, method 31.
 func (ConnectionTuneOk) ID() (class, method uint16) { return 10, 31 }
 
 func (m *ConnectionTuneOk) decode(d *decoder) { (*ConnectionTune)(m).decode(d) }
@@ -123,7 +123,7 @@ type ConnectionOpen struct {
 	VirtualHost string
 }
 
-// ID is 10, 40.
+// ID returns class 10, method 40.
 func (ConnectionOpen) ID() (class, method uint16) { return 10, 40 }
 
 func (m *ConnectionOpen) decode(d *decoder) {
@@ -138,10 +138,10 @@ func (m ConnectionOpen) append(dst []byte) []byte {
 	return append(dst, 0) // reserved
 }
 
-// ConnectionOpenOk answers connection.open.
+// ConnectionOpenOk is the response to connection.open.
 type ConnectionOpenOk struct{}
 
-// ID is 10, 41.
+// ID returns class 10, method 41.
 func (ConnectionOpenOk) ID() (class, method uint16) { return 10, 41 }
 
 func (*ConnectionOpenOk) decode(d *decoder) {
@@ -159,7 +159,7 @@ type ConnectionClose struct {
 	ClassID, MethodID uint16
 }
 
-// ID is 10, 50.
+// ID returns class 10, method 50.
 func (ConnectionClose) ID() (class, method uint16) { return 10, 50 }
 
 func (m *ConnectionClose) decode(d *decoder) {
@@ -176,10 +176,10 @@ func (m ConnectionClose) append(dst []byte) []byte {
 	return appendShort(dst, m.MethodID)
 }
 
-// ConnectionCloseOk answers connection.close.
+// ConnectionCloseOk is the response to connection.close.
 type ConnectionCloseOk struct{ noArguments }
 
-// ID is 10, 51.
+// ID returns class 10, method 51.
 func (ConnectionCloseOk) ID() (class, method uint16) { return 10, 51 }
 
 // ConnectionBlocked notifies a publisher that it is blocked (RabbitMQ).
@@ -187,7 +187,7 @@ type ConnectionBlocked struct {
 	Reason string
 }
 
-// ID is 10, 60.
+// ID returns class 10, method 60.
 func (ConnectionBlocked) ID() (class, method uint16) { return 10, 60 }
 
 func (m *ConnectionBlocked) decode(d *decoder) {
@@ -201,7 +201,7 @@ func (m ConnectionBlocked) append(dst []byte) []byte {
 // ConnectionUnblocked notifies a publisher that it is no longer blocked (RabbitMQ).
 type ConnectionUnblocked struct{ noArguments }
 
-// ID is 10, 61.
+// ID returns class 10, method 61.
 func (ConnectionUnblocked) ID() (class, method uint16) { return 10, 61 }
 
 // ConnectionUpdateSecret replaces the credentials of a live connection (RabbitMQ).
@@ -209,7 +209,7 @@ type ConnectionUpdateSecret struct {
 	NewSecret, Reason string
 }
 
-// ID is 10, 70.
+// ID returns class 10, method 70.
 func (ConnectionUpdateSecret) ID() (class, method uint16) { return 10, 70 }
 
 func (m *ConnectionUpdateSecret) decode(d *decoder) {
@@ -222,8 +222,8 @@ func (m ConnectionUpdateSecret) append(dst []byte) []byte {
 	return appendShortstr(dst, m.Reason)
 }
 
-// ConnectionUpdateSecretOk answers connection.update-secret (RabbitMQ).
+// ConnectionUpdateSecretOk is the response to connection.update-secret (RabbitMQ).
 type ConnectionUpdateSecretOk struct{ noArguments }
 
-// ID is 10, 71.
+// ID returns class 10, method 71.
 func (ConnectionUpdateSecretOk) ID() (class, method uint16) { return 10, 71 }

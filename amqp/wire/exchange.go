@@ -12,7 +12,7 @@ type ExchangeDeclare struct {
 	Arguments                                      mq.Table
 }
 
-// ID is 40, 10.
+// ID returns class 40, method 10.
 func (ExchangeDeclare) ID() (class, method uint16) { return 40, 10 }
 
 func (m *ExchangeDeclare) decode(d *decoder) {
@@ -31,10 +31,10 @@ func (m ExchangeDeclare) append(dst []byte) []byte {
 	return fieldtable.Append(dst, m.Arguments)
 }
 
-// ExchangeDeclareOk answers exchange.declare.
+// ExchangeDeclareOk is the response to exchange.declare.
 type ExchangeDeclareOk struct{ noArguments }
 
-// ID is 40, 11.
+// ID returns class 40, method 11.
 func (ExchangeDeclareOk) ID() (class, method uint16) { return 40, 11 }
 
 // ExchangeDelete deletes an exchange.
@@ -43,7 +43,7 @@ type ExchangeDelete struct {
 	IfUnused, NoWait bool
 }
 
-// ID is 40, 20.
+// ID returns class 40, method 20.
 func (ExchangeDelete) ID() (class, method uint16) { return 40, 20 }
 
 func (m *ExchangeDelete) decode(d *decoder) {
@@ -58,10 +58,10 @@ func (m ExchangeDelete) append(dst []byte) []byte {
 	return appendBits(dst, m.IfUnused, m.NoWait)
 }
 
-// ExchangeDeleteOk answers exchange.delete.
+// ExchangeDeleteOk is the response to exchange.delete.
 type ExchangeDeleteOk struct{ noArguments }
 
-// ID is 40, 21.
+// ID returns class 40, method 21.
 func (ExchangeDeleteOk) ID() (class, method uint16) { return 40, 21 }
 
 // ExchangeBind binds one exchange to another (RabbitMQ).
@@ -71,7 +71,7 @@ type ExchangeBind struct {
 	Arguments                       mq.Table
 }
 
-// ID is 40, 30.
+// ID returns class 40, method 30.
 func (ExchangeBind) ID() (class, method uint16) { return 40, 30 }
 
 func (m *ExchangeBind) decode(d *decoder) {
@@ -92,24 +92,24 @@ func (m ExchangeBind) append(dst []byte) []byte {
 	return fieldtable.Append(dst, m.Arguments)
 }
 
-// ExchangeBindOk answers exchange.bind (RabbitMQ).
+// ExchangeBindOk is the response to exchange.bind (RabbitMQ).
 type ExchangeBindOk struct{ noArguments }
 
-// ID is 40, 31.
+// ID returns class 40, method 31.
 func (ExchangeBindOk) ID() (class, method uint16) { return 40, 31 }
 
 // ExchangeUnbind undoes exchange.bind (RabbitMQ).
 type ExchangeUnbind ExchangeBind
 
-// ID is 40, 40.
+// ID returns class 40, method 40.
 func (ExchangeUnbind) ID() (class, method uint16) { return 40, 40 }
 
 func (m *ExchangeUnbind) decode(d *decoder) { (*ExchangeBind)(m).decode(d) }
 
 func (m ExchangeUnbind) append(dst []byte) []byte { return ExchangeBind(m).append(dst) }
 
-// ExchangeUnbindOk answers exchange.unbind (RabbitMQ); its id is 51, not 41.
+// ExchangeUnbindOk is the response to exchange.unbind (RabbitMQ); its id is 51, not 41.
 type ExchangeUnbindOk struct{ noArguments }
 
-// ID is 40, 51.
+// ID returns class 40, method 51.
 func (ExchangeUnbindOk) ID() (class, method uint16) { return 40, 51 }

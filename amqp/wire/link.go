@@ -21,13 +21,13 @@ const (
 // LinkIdentify asks for a LinkIdentity before each basic.get-ok, and each basic.deliver of a new consumer.
 type LinkIdentify struct{ noArguments }
 
-// ID is 200, 10.
+// ID returns class 200, method 10.
 func (LinkIdentify) ID() (class, method uint16) { return ClassLink, 10 }
 
-// LinkIdentifyOk answers link.identify.
+// LinkIdentifyOk is the response to link.identify.
 type LinkIdentifyOk struct{ noArguments }
 
-// ID is 200, 11.
+// ID returns class 200, method 11.
 func (LinkIdentifyOk) ID() (class, method uint16) { return ClassLink, 11 }
 
 // LinkIdentity identifies the message of the basic.deliver or basic.get-ok that follows it.
@@ -35,7 +35,7 @@ type LinkIdentity struct {
 	Identity [16]byte
 }
 
-// ID is 200, 12.
+// ID returns class 200, method 12.
 func (LinkIdentity) ID() (class, method uint16) { return ClassLink, MethodIdentity }
 
 func (m *LinkIdentity) decode(d *decoder) { copy(m.Identity[:], d.take(len(m.Identity))) }
@@ -48,7 +48,7 @@ type LinkDeduplicate struct {
 	Keys               uint32
 }
 
-// ID is 200, 20.
+// ID returns class 200, method 20.
 func (LinkDeduplicate) ID() (class, method uint16) { return ClassLink, 20 }
 
 func (m *LinkDeduplicate) decode(d *decoder) {
@@ -59,10 +59,10 @@ func (m LinkDeduplicate) append(dst []byte) []byte {
 	return appendLong(appendLonglong(appendLonglong(appendLonglong(dst, m.Window), m.Epoch), m.Run), m.Keys)
 }
 
-// LinkDeduplicateOk answers link.deduplicate.
+// LinkDeduplicateOk is the response to link.deduplicate.
 type LinkDeduplicateOk struct{ noArguments }
 
-// ID is 200, 21.
+// ID returns class 200, method 21.
 func (LinkDeduplicateOk) ID() (class, method uint16) { return ClassLink, 21 }
 
 // evidenceBytes is the encoded size of an mq.Evidence.
@@ -77,7 +77,7 @@ type LinkMark struct {
 	Evidence mq.Evidence
 }
 
-// ID is 200, 22.
+// ID returns class 200, method 22.
 func (LinkMark) ID() (class, method uint16) { return ClassLink, MethodMark }
 
 func (m *LinkMark) decode(d *decoder) {

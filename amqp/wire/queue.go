@@ -12,7 +12,7 @@ type QueueDeclare struct {
 	Arguments                                       mq.Table
 }
 
-// ID is 50, 10.
+// ID returns class 50, method 10.
 func (QueueDeclare) ID() (class, method uint16) { return 50, 10 }
 
 func (m *QueueDeclare) decode(d *decoder) {
@@ -29,13 +29,13 @@ func (m QueueDeclare) append(dst []byte) []byte {
 	return fieldtable.Append(dst, m.Arguments)
 }
 
-// QueueDeclareOk answers queue.declare.
+// QueueDeclareOk is the response to queue.declare.
 type QueueDeclareOk struct {
 	Queue                       string
 	MessageCount, ConsumerCount uint32
 }
 
-// ID is 50, 11.
+// ID returns class 50, method 11.
 func (QueueDeclareOk) ID() (class, method uint16) { return 50, 11 }
 
 func (m *QueueDeclareOk) decode(d *decoder) {
@@ -57,7 +57,7 @@ type QueueBind struct {
 	Arguments                   mq.Table
 }
 
-// ID is 50, 20.
+// ID returns class 50, method 20.
 func (QueueBind) ID() (class, method uint16) { return 50, 20 }
 
 func (m *QueueBind) decode(d *decoder) {
@@ -78,10 +78,10 @@ func (m QueueBind) append(dst []byte) []byte {
 	return fieldtable.Append(dst, m.Arguments)
 }
 
-// QueueBindOk answers queue.bind.
+// QueueBindOk is the response to queue.bind.
 type QueueBindOk struct{ noArguments }
 
-// ID is 50, 21.
+// ID returns class 50, method 21.
 func (QueueBindOk) ID() (class, method uint16) { return 50, 21 }
 
 // QueuePurge removes the ready messages of a queue.
@@ -90,7 +90,7 @@ type QueuePurge struct {
 	NoWait bool
 }
 
-// ID is 50, 30.
+// ID returns class 50, method 30.
 func (QueuePurge) ID() (class, method uint16) { return 50, 30 }
 
 func (m *QueuePurge) decode(d *decoder) {
@@ -105,12 +105,12 @@ func (m QueuePurge) append(dst []byte) []byte {
 	return appendBits(dst, m.NoWait)
 }
 
-// QueuePurgeOk answers queue.purge.
+// QueuePurgeOk is the response to queue.purge.
 type QueuePurgeOk struct {
 	MessageCount uint32
 }
 
-// ID is 50, 31.
+// ID returns class 50, method 31.
 func (QueuePurgeOk) ID() (class, method uint16) { return 50, 31 }
 
 func (m *QueuePurgeOk) decode(d *decoder) {
@@ -127,7 +127,7 @@ type QueueDelete struct {
 	IfUnused, IfEmpty, NoWait bool
 }
 
-// ID is 50, 40.
+// ID returns class 50, method 40.
 func (QueueDelete) ID() (class, method uint16) { return 50, 40 }
 
 func (m *QueueDelete) decode(d *decoder) {
@@ -142,12 +142,12 @@ func (m QueueDelete) append(dst []byte) []byte {
 	return appendBits(dst, m.IfUnused, m.IfEmpty, m.NoWait)
 }
 
-// QueueDeleteOk answers queue.delete.
+// QueueDeleteOk is the response to queue.delete.
 type QueueDeleteOk struct {
 	MessageCount uint32
 }
 
-// ID is 50, 41.
+// ID returns class 50, method 41.
 func (QueueDeleteOk) ID() (class, method uint16) { return 50, 41 }
 
 func (m *QueueDeleteOk) decode(d *decoder) {
@@ -164,7 +164,7 @@ type QueueUnbind struct {
 	Arguments                   mq.Table
 }
 
-// ID is 50, 50.
+// ID returns class 50, method 50.
 func (QueueUnbind) ID() (class, method uint16) { return 50, 50 }
 
 func (m *QueueUnbind) decode(d *decoder) {
@@ -183,8 +183,8 @@ func (m QueueUnbind) append(dst []byte) []byte {
 	return fieldtable.Append(dst, m.Arguments)
 }
 
-// QueueUnbindOk answers queue.unbind.
+// QueueUnbindOk is the response to queue.unbind.
 type QueueUnbindOk struct{ noArguments }
 
-// ID is 50, 51.
+// ID returns class 50, method 51.
 func (QueueUnbindOk) ID() (class, method uint16) { return 50, 51 }
