@@ -5,11 +5,11 @@ package mq
 type DeadLetters struct{ AtMostOnce, AtLeastOnce Removals }
 
 // Count counts one message.
-func (d *DeadLetters) Count(why Removal, atLeastOnce bool) {
+func (d *DeadLetters) Count(reason Removal, atLeastOnce bool) {
 	if atLeastOnce {
-		d.AtLeastOnce[why]++
+		d.AtLeastOnce[reason]++
 	} else {
-		d.AtMostOnce[why]++
+		d.AtMostOnce[reason]++
 	}
 }
 

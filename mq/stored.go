@@ -47,7 +47,7 @@ func (m *Stored) AppendHead(dst []byte) []byte {
 // ParseStored reads what AppendHead wrote, and returns what follows; ok is false if it is
 // malformed.
 func ParseStored(b []byte) (m Stored, rest []byte, ok bool) {
-	number := func() (v uint64) {
+	readUvarint := func() (v uint64) {
 		n := 0
 		if v, n = binary.Uvarint(b); n <= 0 {
 			b, ok = nil, false
@@ -57,17 +57,17 @@ func ParseStored(b []byte) (m Stored, rest []byte, ok bool) {
 		return v
 	}
 	ok = true
-	m.Seq = Seq(number())
+	m.Seq = Seq(readUvarint())
 	if len(b) < 3 || b[0] > storedDelivered|storedCounts || m.Seq == 0 {
 		return m, nil, false
 	}
 	bits := b[0]
 	m.Delivered, m.Flags, m.Priority = bits&storedDelivered != 0, b[1], b[2]
 	b = b[3:]
-	zigzag := number() // a varint has the form of a uvarint
+	zigzag := readUvarint() // a varint has the form of a uvarint
 	m.ExpiryMs = int64(zigzag>>1) ^ -int64(zigzag&1)
 	if bits&storedCounts != 0 {
-		failed, acquired, due := number(), number(), number()
+		failed, acquired, due := readUvarint(), readUvarint(), readUvarint()
 		ok = ok && failed <= 1<<32-1 && acquired > 0 && acquired <= 1<<32-1 && due <= 1<<62
 		m.Failed, m.Acquired, m.DueMs = uint32(failed), uint32(acquired), int64(due)
 	}
