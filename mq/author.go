@@ -2,7 +2,7 @@ package mq
 
 import "context"
 
-// Author is who asks for a change, and how.
+// Author identifies the user who requested a change, and the interface used.
 type Author struct {
 	User    string
 	Address string // of the client
@@ -11,12 +11,12 @@ type Author struct {
 
 type authorKey struct{}
 
-// By returns a context for what an author asks for.
+// By returns a context that attributes operations to a.
 func By(ctx context.Context, a Author) context.Context {
 	return context.WithValue(ctx, authorKey{}, a)
 }
 
-// AuthorOf is who asked for what a context is of; false if nobody did, but a node itself.
+// AuthorOf returns the Author of ctx. It returns false for operations that a node started itself.
 func AuthorOf(ctx context.Context) (Author, bool) {
 	a, ok := ctx.Value(authorKey{}).(Author)
 	return a, ok

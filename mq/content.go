@@ -2,31 +2,29 @@ package mq
 
 import "encoding/binary"
 
-// Content is a message as it travels and as it is stored: where it was
-// published to, its property bytes exactly as the client sent them, and its
-// body, in one run of bytes that is allocated once, when the content header
-// arrives, and never changed or encoded again.
+// Content is the encoding of a message in transit and in storage: its exchange and routing key, its property
+// bytes exactly as the client sent them, and its body. It is allocated once, when the content header arrives,
+// and is never modified or re-encoded.
 //
 //	u8 len | exchange | u8 len | routing key | u32 len | properties | body
 //
-// properties are the property flags and property list of a content header
-// (AMQP 0-9-1 §4.2.6.1), without class, weight and body size. A Content is
-// made by NewContent or checked by ParseContent; its methods rely on that.
+// properties are the property flags and property list of a content header (AMQP 0-9-1 §4.2.6.1), without
+// class, weight and body size. The methods assume that the value was created by NewContent or validated by
+// ParseContent.
 type Content []byte
 
-// NewContent returns a Content without its body and with room for bodyBytes
-// of it; the caller appends the body. Both names must be short strings (at
-// most 255 bytes).
+// NewContent returns a Content without a body and with capacity for bodyBytes, which the caller appends. Both
+// names must be short strings (at most 255 bytes).
 func NewContent(exchange, routingKey string, properties []byte, bodyBytes int) Content {
 	return ContentIn(make([]byte, 0, HeadBytes(exchange, routingKey, properties)+bodyBytes), exchange, routingKey, properties)
 }
 
-// HeadBytes is the size of a Content without its body.
+// HeadBytes returns the size of a Content without its body.
 func HeadBytes(exchange, routingKey string, properties []byte) int {
 	return 1 + len(exchange) + 1 + len(routingKey) + 4 + len(properties)
 }
 
-// ContentIn is NewContent in the caller's memory.
+// ContentIn is like NewContent, but writes to buf.
 func ContentIn(buf []byte, exchange, routingKey string, properties []byte) Content {
 	c := append(buf[:0], byte(len(exchange)))
 	c = append(c, exchange...)
@@ -55,26 +53,26 @@ func ParseContent(b []byte) (Content, bool) {
 	return Content(b), true
 }
 
-// Exchange is the name of the exchange that the message was published to.
+// Exchange returns the name of the exchange that the message was published to.
 func (c Content) Exchange() []byte { return c[1 : 1+int(c[0])] }
 
-// RoutingKey is the key that the message was published with.
+// RoutingKey returns the key that the message was published with.
 func (c Content) RoutingKey() []byte {
 	at := 1 + int(c[0])
 	return c[at+1 : at+1+int(c[at])]
 }
 
-// Properties are the property flags and list as the publisher sent them.
+// Properties returns the property flags and list as the publisher sent them.
 func (c Content) Properties() []byte {
 	at := c.propertiesAt()
 	n := int(binary.BigEndian.Uint32(c[at:]))
 	return c[at+4 : at+4+n]
 }
 
-// Head is all before the body: a message with an empty one.
+// Head returns the message without its body. The result is a valid Content.
 func (c Content) Head() Content { return c[: len(c)-len(c.Body()) : len(c)-len(c.Body())] }
 
-// Body is the message's body.
+// Body returns the message's body.
 func (c Content) Body() []byte {
 	at := c.propertiesAt()
 	return c[at+4+int(binary.BigEndian.Uint32(c[at:])):]

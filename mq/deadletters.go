@@ -1,7 +1,7 @@
 package mq
 
-// DeadLetters counts messages that were sent to a dead-letter exchange, by the strategy of their
-// queue, and by the reason that they would have been removed for without that exchange.
+// DeadLetters counts messages that were sent to a dead-letter exchange, by their queue's strategy and by the
+// removal reason that would have applied without that exchange.
 type DeadLetters struct{ AtMostOnce, AtLeastOnce Removals }
 
 // Count counts one message.
@@ -13,7 +13,7 @@ func (d *DeadLetters) Count(reason Removal, atLeastOnce bool) {
 	}
 }
 
-// Add adds other counts.
+// Add adds the counts of o to d.
 func (d *DeadLetters) Add(o *DeadLetters) {
 	d.AtMostOnce.Add(&o.AtMostOnce)
 	d.AtLeastOnce.Add(&o.AtLeastOnce)

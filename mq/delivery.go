@@ -65,8 +65,8 @@ type Publish struct {
 	// It is called only if Publish returned Pending.
 	Confirm Confirmer
 	Tag     uint64
-	// Unconfirmed states that the client expects no outcome. The broker then holds the message for as long
-	// as a leader is missing, and tells Confirm about that if it is a HoldListener. Confirm must be set.
+	// Unconfirmed indicates that the client expects no outcome. The broker then holds the message while there
+	// is no leader, and notifies Confirm if it is a HoldListener. Confirm must be set.
 	Unconfirmed bool
 	// Waits, if set, is called with the reason before Publish blocks for a memory or disk alarm,
 	// at most once per call. It may call the session.
@@ -103,8 +103,8 @@ type Confirmer interface {
 	Confirm(tag uint64, o Outcome)
 }
 
-// HoldListener hears when the broker holds a publisher's messages for lack of a leader. One EndHold follows
-// each BeginHold, and holds may overlap. The methods must not block or call the session.
+// HoldListener is notified when the broker holds a publisher's messages because there is no leader. One
+// EndHold follows each BeginHold, and holds may overlap. The methods must not block or call the session.
 type HoldListener interface {
 	BeginHold(reason string)
 	EndHold()
@@ -113,7 +113,7 @@ type HoldListener interface {
 // NoCredit as ConsumeSpec.Credit suspends the deliveries to a consumer.
 const NoCredit = math.MaxUint32
 
-// ConsumeSpec has the parameters of a new consumer.
+// ConsumeSpec holds the parameters of a new consumer.
 type ConsumeSpec struct {
 	Queue     string
 	NoAck     bool
@@ -132,7 +132,8 @@ type ConsumeSpec struct {
 // LinkOffsetArg is the argument with which a link's consumer sets ConsumeSpec.OffsetName.
 const LinkOffsetArg = "x-link-offset-name"
 
-// StreamTrackingArg is the argument that makes a stream store a consumer's offset under its tag, or not at all.
+// StreamTrackingArg is the consumer argument that controls whether a stream stores the consumer's offset
+// under its tag.
 const StreamTrackingArg = "x-stream-automatic-offset-tracking"
 
 // Sink receives the deliveries of one consumer. Calls are in delivery order and never overlap, but

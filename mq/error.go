@@ -35,48 +35,46 @@ var codeNames = map[Code]string{
 	NotAllowed: "NOT_ALLOWED", NotImplemented: "NOT_IMPLEMENTED", InternalError: "INTERNAL_ERROR",
 }
 
-// Error is an error that a client may see. Anything else that reaches a front
-// door is shown as 541 and logged.
+// Error is an error that may be sent to a client. Front ends log any other error and report it as 541.
 type Error struct {
 	Code Code
-	Text string // without the code's name, as RabbitMQ words it
-	// ChannelOnly makes a hard code close the channel instead of the
-	// connection: a declare that found no quorum says 541 and hurts nobody else.
+	Text string // RabbitMQ's wording, without the code's name
+	// ChannelOnly makes a hard code close the channel instead of the connection. For example, a declare that
+	// finds no quorum returns 541 without affecting other channels.
 	ChannelOnly bool
-	// Why says more of a refusal than its text: which pattern, claim or limit it was. It is
-	// for logs and operators, never for clients.
+	// Why is the detailed cause of a refusal, such as the pattern, claim or limit that applied. It is for
+	// logs and operators, and is never sent to clients.
 	Why string
-	// Object names what was refused: an exchange or a queue. It is for them, too.
+	// Object is the exchange or queue to which access was refused. It is also for logs and operators.
 	Object string
-	// Undecided says of a refused login that somebody who may know the user did not answer.
+	// Undecided marks a refused login for which a backend that may know the user did not respond.
 	Undecided bool
 }
 
-// Because notes why.
+// Because sets e.Why and returns e.
 func (e *Error) Because(format string, args ...any) *Error {
 	e.Why = fmt.Sprintf(format, args...)
 	return e
 }
 
-// About notes what was refused.
+// About sets e.Object and returns e.
 func (e *Error) About(object string) *Error {
 	e.Object = object
 	return e
 }
 
-// Errorf makes an Error; the text is RabbitMQ's where RabbitMQ has one.
+// Errorf returns a new Error. Callers use RabbitMQ's text where there is one.
 func Errorf(code Code, format string, args ...any) *Error {
 	return &Error{Code: code, Text: fmt.Sprintf(format, args...)}
 }
 
-// LoginRefused is what a client hears that may not log in, in RabbitMQ's words, and for others
-// the reason.
+// LoginRefused returns RabbitMQ's error for a failed login. why is recorded for operators.
 func LoginRefused(mechanism, why string) *Error {
 	return Errorf(AccessRefused,
 		"Login was refused using authentication mechanism %s. For details see the broker logfile.", mechanism).Because("%s", why)
 }
 
-// Error is the reply text: "NOT_FOUND - no queue 'q' in vhost '/'".
+// Error returns the reply text, such as "NOT_FOUND - no queue 'q' in vhost '/'".
 func (e *Error) Error() string { return codeNames[e.Code] + " - " + e.Text }
 
 // Hard reports whether the error closes the connection (the hard codes of

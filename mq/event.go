@@ -2,33 +2,32 @@ package mq
 
 import "cmp"
 
-// ActionLogin is the Action of a log-in.
+// ActionLogin is the Action of a login.
 const ActionLogin = "login"
 
-// Event is what a security team asks about later: a log-in, a refusal or a change. It has no
-// password, token or message.
+// Event is an audit record of a login, a refusal or a change. It never contains a password, token or message.
 type Event struct {
-	Action string // what was asked for: ActionLogin, or as queue.declare
+	Action string // ActionLogin, or a method name such as queue.declare
 	By     Author
 	VHost  string
-	Object string // its name
+	Object string // name of the affected object
 	Detail string // of a change
 	Result EventResult
-	Reason string // why it was not done
+	Reason string // why the action failed
 }
 
-// EventResult is what became of what somebody asked for.
+// EventResult is the outcome of an audited action.
 type EventResult string
 
 // The results of events.
 const (
 	EventDone    EventResult = "ok"
 	EventRefused EventResult = "refused"
-	EventUnsure  EventResult = "unknown" // nobody has said in time whether it was done
+	EventUnsure  EventResult = "unknown" // the outcome was not known before the timeout
 )
 
-// Refusal is the event of an error; false if that says that something is wrong or missing, and
-// not that somebody may not do it: for want of a permission, or beyond a limit.
+// Refusal returns the audit event for e, and reports whether e is a refusal: a missing permission or an
+// exceeded limit, rather than an invalid request or a missing object.
 func (e *Error) Refusal(action string, by Author, vhost string) (Event, bool) {
 	return Event{
 		Action: action, By: by, VHost: vhost, Object: e.Object, Result: EventRefused, Reason: cmp.Or(e.Why, e.Text),

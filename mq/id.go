@@ -2,32 +2,31 @@ package mq
 
 import "log/slog"
 
-// NodeID names a node for ever: 16 lower-case hex digits, drawn when its data
-// directory is made. Names and addresses may change, a NodeID may not.
+// NodeID identifies a node permanently, while its name and address may change. It is 16 lower-case hex
+// digits, chosen randomly when the data directory is created.
 type NodeID string
 
-// IncarnationID names one lifetime of a node's process: the index of the metadata entry that
-// opened it, so a later run always has the higher number.
+// IncarnationID identifies one lifetime of a node's process. It is the index of the metadata entry that
+// opened it, so a later incarnation always has a higher ID.
 type IncarnationID uint64
 
-// GroupID names the log that a queue lives in. The metadata group is 0 and
-// holds no queues, Raft queue groups count from 1. A group with LocalBit set
-// is the memory of one run of a node.
+// GroupID identifies the log that holds a queue. The metadata group is 0 and holds no queues; Raft queue
+// groups start at 1. A group with LocalBit set is the in-memory log of one incarnation.
 type GroupID uint64
 
-// LocalBit marks a GroupID that stands for the memory of a run of a node.
+// LocalBit marks the GroupID of an incarnation's in-memory group.
 const LocalBit GroupID = 1 << 63
 
-// LocalGroup is the group of the queues that live in the memory of run s.
+// LocalGroup returns the group of the in-memory queues of incarnation s.
 func LocalGroup(s IncarnationID) GroupID { return LocalBit | GroupID(s) }
 
-// Local reports whether g is the memory of one run of a node, and of which.
+// Local reports whether g is an in-memory group, and returns its incarnation.
 func (g GroupID) Local() (IncarnationID, bool) {
 	return IncarnationID(g &^ LocalBit), g&LocalBit != 0
 }
 
-// FirstStreamGroup is the lowest ID of a group that holds streams. A group holds either queues or
-// streams, and its ID says which, so a replica knows that before it has any metadata.
+// FirstStreamGroup is the lowest ID of a group that holds streams. A group holds either queues or streams,
+// and a replica can determine which from the ID before it has any metadata.
 const FirstStreamGroup GroupID = 10001
 
 // Streams reports whether g holds streams.
@@ -41,18 +40,19 @@ func (g GroupID) LogValue() slog.Value {
 	return slog.Uint64Value(uint64(g))
 }
 
-// QueueID names a queue for ever: metadata log index << 12 | number of the
-// operation in that entry. A queue declared again under its old name has a new one.
+// QueueID identifies a queue permanently: metadata log index << 12 | number of the operation in that entry. A
+// queue that is deleted and declared again gets a new ID.
 type QueueID uint64
 
-// Seq is a message's place in its queue, counted from 1.
+// Seq is a message's position in its queue, starting at 1.
 type Seq uint64
 
-// ConsumerID names a consumer on its home node, for one run of that node.
+// ConsumerID identifies a consumer within one incarnation of its home node.
 type ConsumerID uint64
 
 // MetadataGroup is the group of the metadata; every node replicates it.
 const MetadataGroup GroupID = 0
 
-// VotersMax is how many nodes vote on the metadata; the others follow. No group has more voters for long.
+// VotersMax is the maximum number of voters in the metadata group; other nodes are non-voters. Any group
+// exceeds it only temporarily.
 const VotersMax = 5

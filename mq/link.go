@@ -1,6 +1,6 @@
 package mq
 
-// ClaimKeysMax is the largest Claim.Keys, and the number of keys that a window keeps of earlier senders.
+// ClaimKeysMax is the largest Claim.Keys, and the number of keys from earlier senders that a window retains.
 const ClaimKeysMax = 1 << 16
 
 // Mark is the part of a publish that only a link sets. It is never stored with the content.
@@ -10,7 +10,7 @@ type Mark struct {
 	Claim Claim
 }
 
-// Claim makes a message enter each of its queues once, although a link publishes it repeatedly.
+// Claim deduplicates a link's publishes, so that a repeated message enters each queue only once.
 type Claim struct {
 	Owner  uint64 // identifies the user; the session sets it
 	Window uint64 // identifies the link among those of its owner
@@ -22,13 +22,13 @@ type Claim struct {
 	Evidence
 }
 
-// Evidence lets a queue judge a claim although a cluster was restored from an older copy, which
-// repeats its keys and lowers its epochs. It is zero if the link or the cluster does not support it.
+// Evidence lets a queue evaluate a claim after a cluster was restored from an older copy, which repeats its
+// keys and lowers its epochs. It is zero if the link or the cluster does not support it.
 type Evidence struct {
-	// Round starts at 1 in each channel. It rises when the link has had a nack, has no publish in
+	// Round starts at 1 in each channel. It increases when the link has received a nack, has no publish in
 	// flight, and has then confirmed that its node is still its host.
 	Round uint32
-	// Checksum separates messages with the same key. It is 0 for none.
+	// Checksum distinguishes messages with the same key. It is 0 for none.
 	Checksum uint32
 	// Fresh is set if the source had never delivered the message before.
 	Fresh bool
@@ -37,8 +37,8 @@ type Evidence struct {
 // Sender orders the channels that publish into one window. A queue refuses the messages of a sender
 // once it has received one from a later sender.
 type Sender struct {
-	Epoch uint64 // rises when the link moves to another node
-	Run   uint64 // rises with each channel in an epoch
+	Epoch uint64 // increases when the link moves to another node
+	Run   uint64 // increases with each channel in an epoch
 }
 
 // Before reports whether s is an earlier sender than other.

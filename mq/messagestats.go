@@ -1,17 +1,16 @@
 package mq
 
-// MessageStats counts what happened to the messages of a channel or a queue, under the
-// names that RabbitMQ has for it.
+// MessageStats holds the message counters of a channel or a queue, under RabbitMQ's names.
 type MessageStats struct {
 	Publish, Confirm                 uint64
 	ReturnUnroutable, DropUnroutable uint64
-	Deliver, DeliverNoAck            uint64 // by basic.deliver: with acknowledgement, and without
-	Get, GetNoAck, GetEmpty          uint64 // by basic.get
-	Redeliver                        uint64 // of all of these
+	Deliver, DeliverNoAck            uint64 // basic.deliver, with and without acknowledgement
+	Get, GetNoAck, GetEmpty          uint64 // basic.get
+	Redeliver                        uint64 // redeliveries among the deliveries and gets
 	Ack                              uint64
 }
 
-// Add adds the counts of others.
+// Add adds the counts of o to n.
 func (n *MessageStats) Add(o *MessageStats) {
 	n.Publish, n.Confirm = n.Publish+o.Publish, n.Confirm+o.Confirm
 	n.ReturnUnroutable, n.DropUnroutable = n.ReturnUnroutable+o.ReturnUnroutable, n.DropUnroutable+o.DropUnroutable

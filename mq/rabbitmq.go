@@ -1,5 +1,5 @@
 package mq
 
-// RabbitMQVersion is the release of RabbitMQ whose clients and tools find here what
-// they expect. Some refuse to work with what calls itself older than 3.10.
+// RabbitMQVersion is the RabbitMQ release that Warren is compatible with and reports to clients. Some clients
+// and tools reject a server that reports a version below 3.10.
 const RabbitMQVersion = "4.3.5"

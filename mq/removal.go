@@ -1,23 +1,23 @@
 package mq
 
-// Removal is the reason why a message left its queue. The list is closed: every message
-// that a queue has taken is either still in it or counted under exactly one reason.
-// The numbers are stored in logs and snapshots.
+// Removal is the reason why a message left its queue. The list is exhaustive: every message that a queue has
+// accepted is either still in it or counted under exactly one reason. The values are stored in logs and
+// snapshots.
 type Removal uint8
 
 const (
 	Acknowledged  Removal = iota // a consumer acknowledged it
 	AutoAcked                    // it was delivered to a consumer that does not acknowledge
 	Discarded                    // a consumer rejected it, and the queue has no dead-letter exchange
-	Expired                      // its TTL ended, and the queue has no dead-letter exchange
+	Expired                      // its TTL expired, and the queue has no dead-letter exchange
 	OverLength                   // a length limit dropped it, and the queue has no dead-letter exchange
 	OverDelivered                // it exceeded the delivery limit, and the queue has no dead-letter exchange
 	Duplicate                    // deduplication filtered it on arrival
 	Purged                       // a purge removed it, or an operator deleted it
 	QueueDeleted                 // its queue was deleted
-	Moved                        // an operator moved it, or its delay ended, and its destination has it
-	DeadLettered                 // the queues behind the dead-letter exchange have it
-	Undelivered                  // it left for other queues, and none of them took it
+	Moved                        // an operator moved it, or its delay ended, and the destination accepted it
+	DeadLettered                 // the queues bound to the dead-letter exchange accepted it
+	Undelivered                  // it was handed over to other queues, but none accepted it
 
 	removalReasons
 )
@@ -27,7 +27,7 @@ var removalNames = [removalReasons]string{
 	"duplicate", "purged", "queue_deleted", "moved", "dead_lettered", "dead_letter_unroutable",
 }
 
-// String is the name of the reason in metrics, the HTTP API and the log.
+// String returns the name of the reason in metrics, the HTTP API and the log.
 func (r Removal) String() string { return removalNames[r] }
 
 // Valid reports whether r is one of the reasons.
@@ -43,7 +43,7 @@ func (n *Removals) Add(o *Removals) {
 	}
 }
 
-// Total is the sum over all reasons.
+// Total returns the sum over all reasons.
 func (n *Removals) Total() (sum uint64) {
 	for _, count := range n {
 		sum += count

@@ -2,27 +2,27 @@ package mq
 
 import "encoding/binary"
 
-// Stored is a message as its queue has it.
+// Stored is a message with its state in a queue.
 type Stored struct {
-	Seq             Seq // its position
+	Seq             Seq // position in the queue
 	Flags, Priority uint8
 	ExpiryMs        int64 // wall clock, in milliseconds since 1970; 0 if it does not expire
-	// Delivered says that a consumer may have had it. Acquired is how often it came back,
-	// and Failed how many of these attempts failed; queues that do not count have 0. DueMs is
-	// until when it waits for the next attempt, or 0.
+	// Delivered indicates that a consumer may have received the message. Acquired counts its requeues, and
+	// Failed those that were failed attempts; both are 0 in queues that do not count them. DueMs is the time
+	// of the next delivery attempt, or 0.
 	Delivered        bool
 	Failed, Acquired uint32
 	DueMs            int64
 	Content          Content
 }
 
-// The bits of what a Stored has.
+// Flags in the encoding of a Stored.
 const (
 	storedDelivered = 1
 	storedCounts    = 2
 )
 
-// AppendHead writes all but the content, in the form that backups have it:
+// AppendHead appends all fields except Content, in the format of backups:
 //
 //	uvarint Seq | u8 bits | u8 Flags | u8 Priority | varint ExpiryMs
 //	and with bit 2: uvarint Failed | uvarint Acquired | uvarint DueMs
@@ -44,7 +44,7 @@ func (m *Stored) AppendHead(dst []byte) []byte {
 	return dst
 }
 
-// ParseStored reads what AppendHead wrote, and returns what follows; ok is false if it is
+// ParseStored decodes the output of AppendHead and returns the remaining bytes. ok is false if b is
 // malformed.
 func ParseStored(b []byte) (m Stored, rest []byte, ok bool) {
 	readUvarint := func() (v uint64) {
@@ -64,7 +64,7 @@ func ParseStored(b []byte) (m Stored, rest []byte, ok bool) {
 	bits := b[0]
 	m.Delivered, m.Flags, m.Priority = bits&storedDelivered != 0, b[1], b[2]
 	b = b[3:]
-	zigzag := readUvarint() // a varint has the form of a uvarint
+	zigzag := readUvarint() // a varint is a zigzag-encoded uvarint
 	m.ExpiryMs = int64(zigzag>>1) ^ -int64(zigzag&1)
 	if bits&storedCounts != 0 {
 		failed, acquired, due := readUvarint(), readUvarint(), readUvarint()

@@ -15,7 +15,7 @@ const (
 // StreamNameBytesMax is the longest reference of a publisher, and the longest name of a stored offset.
 const StreamNameBytesMax = 255
 
-// StreamAccess is the permission that a use of a stream needs.
+// StreamAccess is the permission that an operation on a stream requires.
 type StreamAccess uint8
 
 const (
@@ -23,8 +23,8 @@ const (
 	StreamWrite                         // Append and Sequence
 )
 
-// Stream is an open stream of one session. It is safe for concurrent use, but calls of Append must
-// not overlap. Each method checks the user's present permissions.
+// Stream is an open stream of one session. It is safe for concurrent use, but calls of Append must not
+// overlap. Each method checks the user's current permissions.
 type Stream interface {
 	// Append publishes entries in order, and does not retain them. It blocks as a publish does. Unless
 	// it returns an error, c gets one outcome for all entries. With a reference, an entry whose ID is
@@ -37,7 +37,7 @@ type Stream interface {
 	StoreOffset(ctx context.Context, name string, offset uint64) error
 	// StoredOffset returns the offset of a name, including this node's earlier stores.
 	StoredOffset(ctx context.Context, name string) (offset uint64, known bool, err error)
-	// Stats returns the figures of the stream, including every confirmed message.
+	// Stats returns the stream's statistics, which include every confirmed message.
 	Stats(ctx context.Context) (StreamStats, error)
 	// Resolve returns the offset at which a reader would start.
 	Resolve(ctx context.Context, start StreamStart) (uint64, error)
@@ -55,7 +55,7 @@ type StreamEntry struct {
 	Entry  chunk.Entry
 }
 
-// StreamStats are the figures of a stream. It is empty if First equals Next.
+// StreamStats holds the statistics of a stream. The stream is empty if First equals Next.
 type StreamStats struct {
 	First, Next     uint64 // offsets
 	LastChunk       uint64 // the first offset of the last chunk
@@ -82,7 +82,7 @@ type StreamStart struct {
 	TimeMs int64
 }
 
-// StreamReadSpec has the parameters of a reader.
+// StreamReadSpec holds the parameters of a reader.
 type StreamReadSpec struct {
 	Start  StreamStart
 	Filter chunk.Filter

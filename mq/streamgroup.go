@@ -15,12 +15,12 @@ type StreamGroupSpec struct {
 
 // StreamMember is a consumer's membership in a group. One goroutine at a time may use it.
 type StreamMember interface {
-	// AwaitTurn waits until the consumer is the active one. It may receive messages until turn ends,
-	// which it also does with ctx. Release or Leave must follow.
+	// AwaitTurn blocks until the consumer becomes active. The consumer may receive messages until turn is
+	// done, which is at the latest when ctx is. The caller must then call Release or Leave.
 	AwaitTurn(ctx context.Context) (turn context.Context, err error)
-	// Release reports that the consumer has stopped. The next turn in the group begins when the
-	// offsets that this node has stored so far are committed. Release does not block.
+	// Release reports that the consumer has stopped. The next consumer becomes active when the offsets that
+	// this node has stored so far are committed. Release does not block.
 	Release()
-	// Leave is Release, and ends the membership.
+	// Leave is like Release, and also ends the membership.
 	Leave()
 }

@@ -41,7 +41,7 @@ func NumberedSuperStream(name string, partitions int) (SuperStreamDeclare, error
 func KeyedSuperStream(name, keys string) SuperStreamDeclare {
 	d := SuperStreamDeclare{Name: name}
 	for key := range strings.SplitSeq(keys, ",") {
-		if key = strings.TrimSpace(key); key != "" && len(d.Partitions) <= PartitionsMax { // one more is enough for a refusal
+		if key = strings.TrimSpace(key); key != "" && len(d.Partitions) <= PartitionsMax { // one over the limit is enough to fail validation
 			d.add(key)
 		}
 	}

@@ -1,11 +1,9 @@
 package mq
 
-// Table is a field table (AMQP 0-9-1 §4.2.5.5) in the order it was sent.
-// Tables are small: looking a key up walks it.
+// Table is a field table (AMQP 0-9-1 §4.2.5.5) in wire order. Tables are small, so lookups are linear.
 //
-// A value is one of: nil, bool, int8, uint8, int16, uint16, int32, uint32,
-// int64, uint64, float32, float64, Decimal, string, []byte ('x'), time.Time
-// (whole seconds), Table, or []any of these.
+// A value is one of: nil, bool, int8, uint8, int16, uint16, int32, uint32, int64, uint64, float32, float64,
+// Decimal, string, []byte ('x'), time.Time (whole seconds), Table, or []any of these.
 type Table []Field
 
 // Field is one entry of a Table.
@@ -20,7 +18,7 @@ type Decimal struct {
 	Value uint32
 }
 
-// Get returns the value of key, and whether it is there.
+// Get returns the value of key and reports whether it is present.
 func (t Table) Get(key string) (any, bool) {
 	for i := range t {
 		if t[i].Key == key {
@@ -30,7 +28,7 @@ func (t Table) Get(key string) (any, bool) {
 	return nil, false
 }
 
-// Int returns the value of key as an int64 if it is a whole number of any width.
+// Int returns the value of key as an int64 if it is an integer of any width.
 func (t Table) Int(key string) (int64, bool) {
 	v, _ := t.Get(key)
 	return Int(v)
@@ -43,7 +41,7 @@ func (t Table) String(key string) (string, bool) {
 	return s, ok
 }
 
-// Int converts a whole number of any width.
+// Int converts an integer of any width to int64.
 func Int(v any) (int64, bool) {
 	switch n := v.(type) {
 	case int8:
@@ -66,7 +64,7 @@ func Int(v any) (int64, bool) {
 	return 0, false
 }
 
-// TypeName is RabbitMQ's name of the AMQP type of a table's value.
+// TypeName returns RabbitMQ's name for the AMQP type of a table value.
 func TypeName(v any) string {
 	switch v.(type) {
 	case nil:

@@ -1,12 +1,11 @@
 package mq
 
-// Op is a topology change, or a question about topology, as a value: the same
-// for an AMQP method, an HTTP request and an imported definitions file.
-// Names are as the client sent them; the broker knows the session's vhost.
+// Op is a topology change or query. AMQP methods, HTTP requests and imported definitions all use it. Names
+// are as the client sent them, and the vhost is that of the session.
 type Op interface{ op() }
 
-// The changes of AMQP 0-9-1 §1.6 (exchange) and §1.7 (queue), with RabbitMQ's
-// exchange-to-exchange bindings. Passive asks and changes nothing.
+// The operations of AMQP 0-9-1 §1.6 (exchange) and §1.7 (queue), with RabbitMQ's exchange-to-exchange
+// bindings. A passive declare is a query and changes nothing.
 type (
 	ExchangeDeclare struct {
 		Name, Type                             string
@@ -26,11 +25,11 @@ type (
 		Args                            Table
 	}
 	QueueDeclare struct {
-		Name                                    string // "" asks the broker for a name
+		Name                                    string // if empty, the broker generates a name
 		Passive, Durable, Exclusive, AutoDelete bool
 		Args                                    Table
-		// Restored says that the queue comes out of a backup, so that its name may be one that
-		// only the broker gives, and it keeps the mark of its restore. No client can set it.
+		// Restored marks a queue that is restored from a backup. It may have a name reserved for the broker,
+		// and keeps its restore marker. Clients cannot set it.
 		Restored bool
 	}
 	QueueDelete struct {
@@ -59,19 +58,19 @@ func (QueuePurge) op()      {}
 func (QueueBind) op()       {}
 func (QueueUnbind) op()     {}
 
-// Reply is the answer to an Op; the fields that its method's reply has are set.
+// Reply is the result of an Op. Only the fields of the corresponding AMQP reply are set.
 type Reply struct {
 	Queue     string
-	Messages  uint32 // ready ones; for delete and purge: how many went
+	Messages  uint32 // ready messages; for delete and purge, the number removed
 	Consumers uint32
 }
 
-// Credentials are what a client authenticates with.
+// Credentials hold a client's login data.
 type Credentials struct {
 	Mechanism string // PLAIN, AMQPLAIN or EXTERNAL
 	User      string
 	Password  string
-	// Loopback says that the client is on this machine; guest may only come from there.
+	// Loopback reports that the client is on this machine, which is required for guest.
 	Loopback bool
-	Address  string // the client's, without a port; empty if nobody knows
+	Address  string // the client's address without a port; empty if unknown
 }
