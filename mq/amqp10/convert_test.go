@@ -15,8 +15,8 @@ import (
 )
 
 func compound(code byte, items ...[]byte) []byte {
-	b, start := begin(nil, code)
-	return finish(append(b, slices.Concat(items...)...), start, len(items))
+	b, start := beginCompound(nil, code)
+	return finishCompound(append(b, slices.Concat(items...)...), start, len(items))
 }
 
 func section(descriptor byte, v []byte) []byte {

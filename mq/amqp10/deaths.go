@@ -23,22 +23,22 @@ type death struct {
 // readDeath reads the fields that both forms have. They differ in the name of the time.
 func readDeath(entry any, timeKey string) (d death, ok bool) {
 	t, _ := entry.(mq.Table)
-	ok = read(t, "queue", &d.queue) && read(t, "reason", &d.reason) && read(t, "exchange", &d.exchange) &&
-		read(t, "count", &d.count) && read(t, timeKey, &d.time) && read(t, "routing-keys", &d.keys)
+	ok = readField(t, "queue", &d.queue) && readField(t, "reason", &d.reason) && readField(t, "exchange", &d.exchange) &&
+		readField(t, "count", &d.count) && readField(t, timeKey, &d.time) && readField(t, "routing-keys", &d.keys)
 	return d, ok && !slices.ContainsFunc(d.keys, func(key any) bool {
 		_, isString := key.(string)
 		return !isString
 	})
 }
 
-func read[T any](t mq.Table, key string, dst *T) (ok bool) {
+func readField[T any](t mq.Table, key string, dst *T) (ok bool) {
 	v, _ := t.Get(key)
 	*dst, ok = v.(T)
 	return ok
 }
 
-// areDeaths reports whether the value of x-death has the form that a broker writes.
-func areDeaths(entries []any) bool {
+// isValidDeathHeader reports whether the value of x-death has the form that a broker writes.
+func isValidDeathHeader(entries []any) bool {
 	return len(entries) > 0 && !slices.ContainsFunc(entries, func(entry any) bool {
 		_, ok := readDeath(entry, "time")
 		return !ok
@@ -48,10 +48,10 @@ func areDeaths(entries []any) bool {
 // appendDeaths appends the value of x-opt-deaths. The header has only the time of the first death,
 // which therefore stands for the last one too.
 func appendDeaths(dst []byte, entries []any) []byte {
-	dst, array := begin(dst, codeArray)
+	dst, array := beginCompound(dst, codeArray)
 	for i, entry := range entries {
 		var start int
-		dst, start = begin(dst, codeMap)
+		dst, start = beginCompound(dst, codeMap)
 		if i > 0 { // the items of an array share the format code of the first
 			dst, start = dst[:len(dst)-1], start-1
 		}
@@ -59,7 +59,7 @@ func appendDeaths(dst []byte, entries []any) []byte {
 		dst, count = appendDeath(dst, entry.(mq.Table))
 		dst = finishWide(dst, start, count)
 	}
-	return finish(dst, array, len(entries))
+	return finishCompound(dst, array, len(entries))
 }
 
 // appendDeath appends the keys and values of one death, and returns their number.
@@ -70,7 +70,7 @@ func appendDeath(dst []byte, entry mq.Table) (_ []byte, count int) {
 	}
 	d, _ := readDeath(entry, "time")
 	var expiration string
-	read(entry, "original-expiration", &expiration)
+	readField(entry, "original-expiration", &expiration)
 	if ms, err := strconv.ParseUint(expiration, 10, 32); err == nil {
 		dst = appendUint(appendKey("ttl"), uint32(ms))
 	}
@@ -80,12 +80,12 @@ func appendDeath(dst []byte, entry mq.Table) (_ []byte, count int) {
 	dst = appendTimestamp(appendKey("first-time"), d.time)
 	dst = appendTimestamp(appendKey("last-time"), d.time)
 	dst = appendBytes(appendKey("exchange"), codeString, d.exchange)
-	dst, keys := begin(appendKey("routing-keys"), codeArray)
+	dst, keys := beginCompound(appendKey("routing-keys"), codeArray)
 	dst = append(dst, codeString|wide)
 	for _, key := range d.keys {
 		dst = append(binary.BigEndian.AppendUint32(dst, uint32(len(key.(string)))), key.(string)...)
 	}
-	return finish(dst, keys, len(d.keys)), count
+	return finishCompound(dst, keys, len(d.keys)), count
 }
 
 // deathHeader returns the value of x-death for the converted value of x-opt-deaths.
@@ -97,7 +97,7 @@ func deathHeader(annotation any) (header []any, ok bool) {
 			return nil, false
 		}
 		var t mq.Table
-		if ms := uint32(0); read(entry.(mq.Table), "ttl", &ms) {
+		if ms := uint32(0); readField(entry.(mq.Table), "ttl", &ms) {
 			t = mq.Table{{Key: "original-expiration", Value: strconv.FormatUint(uint64(ms), 10)}}
 		}
 		header = append(header, append(t, mq.Table{

@@ -90,17 +90,17 @@ func appendValue(dst []byte, v any) []byte {
 	case []byte:
 		return appendBytes(dst, codeBinary, v)
 	case []any:
-		dst, start := begin(dst, codeList)
+		dst, start := beginCompound(dst, codeList)
 		for _, item := range v {
 			dst = appendValue(dst, item)
 		}
-		return finish(dst, start, len(v))
+		return finishCompound(dst, start, len(v))
 	case mq.Table:
-		dst, start := begin(dst, codeMap)
+		dst, start := beginCompound(dst, codeMap)
 		for _, f := range v {
 			dst = appendValue(appendBytes(dst, codeSymbol, f.Key), f.Value)
 		}
-		return finish(dst, start, 2*len(v))
+		return finishCompound(dst, start, 2*len(v))
 	}
 	return append(dst, codeNull)
 }
@@ -110,13 +110,13 @@ func isPlainText(s string) bool { return utf8.ValidString(s) && !strings.Contain
 // compoundHeadBytes is the size of the code, size and count of a wide list, map or array.
 const compoundHeadBytes = 9
 
-// begin starts a list, a map or an array. The caller appends the items, and passes start to finish.
-func begin(dst []byte, code byte) (_ []byte, start int) {
+// beginCompound starts a list, a map or an array. The caller appends the items, and passes start to finish.
+func beginCompound(dst []byte, code byte) (_ []byte, start int) {
 	return append(dst, code|wide, 0, 0, 0, 0, 0, 0, 0, 0), len(dst)
 }
 
-// finish completes the compound at start, in its shortest encoding.
-func finish(dst []byte, start, count int) []byte {
+// finishCompound completes the compound at start, in its shortest encoding.
+func finishCompound(dst []byte, start, count int) []byte {
 	code, items := dst[start]&^wide, dst[start+compoundHeadBytes:]
 	switch {
 	case code == codeList && count == 0:

@@ -30,7 +30,7 @@ func isBody(b []byte) bool {
 }
 
 func appendHeader(dst []byte, c mq.Content, p *format.Properties) []byte {
-	dst, start := begin(appendDescriptor(dst, sectionHeader), codeList)
+	dst, start := beginCompound(appendDescriptor(dst, sectionHeader), codeList)
 	dst = appendFlag(dst, p.DeliveryMode == 2)
 	if p.Has(format.HasPriority) {
 		dst = append(dst, codeUbyte, p.Priority)
@@ -43,7 +43,7 @@ func appendHeader(dst []byte, c mq.Content, p *format.Properties) []byte {
 		dst = append(dst, codeNull)
 	}
 	firstAcquirer := len(format.ReadDeaths(p.Headers)) == 0
-	return finish(appendUint(appendFlag(dst, firstAcquirer), 0), start, headerFields)
+	return finishCompound(appendUint(appendFlag(dst, firstAcquirer), 0), start, headerFields)
 }
 
 func appendFlag(dst []byte, flag bool) []byte {
@@ -54,7 +54,7 @@ func appendFlag(dst []byte, flag bool) []byte {
 }
 
 func appendAnnotations(dst []byte, c mq.Content, p *format.Properties) []byte {
-	dst, start := begin(appendDescriptor(dst, sectionAnnotations), codeMap)
+	dst, start := beginCompound(appendDescriptor(dst, sectionAnnotations), codeMap)
 	count := 0
 	appendKey := func(key string) []byte {
 		count += 2
@@ -73,18 +73,18 @@ func appendAnnotations(dst []byte, c mq.Content, p *format.Properties) []byte {
 			f.Key == annotationDeaths, f.Key == annotationType && p.Has(format.HasType):
 		case f.Key == "CC" && isArray:
 			dst = appendValue(appendKey(annotationCC), array)
-		case f.Key == "x-death" && areDeaths(array):
+		case f.Key == "x-death" && isValidDeathHeader(array):
 			dst = appendDeaths(appendKey(annotationDeaths), array)
 		case strings.HasPrefix(f.Key, "x-"):
 			dst = appendValue(appendKey(f.Key), f.Value)
 		}
 	}
-	return finish(dst, start, count)
+	return finishCompound(dst, start, count)
 }
 
 func appendProperties(dst []byte, p *format.Properties) []byte {
 	before := len(dst)
-	dst, start := begin(appendDescriptor(dst, sectionProperties), codeList)
+	dst, start := beginCompound(appendDescriptor(dst, sectionProperties), codeList)
 	count := 0
 	// field pads the list with nulls up to a field, if the message has the property.
 	field := func(index int, property format.Property) bool {
@@ -124,7 +124,7 @@ func appendProperties(dst []byte, p *format.Properties) []byte {
 	if count == 0 {
 		return dst[:before]
 	}
-	return finish(dst, start, count)
+	return finishCompound(dst, start, count)
 }
 
 func appendID(dst []byte, id string) []byte {
@@ -136,7 +136,7 @@ func appendID(dst []byte, id string) []byte {
 
 func appendApplication(dst []byte, headers mq.Table) []byte {
 	before := len(dst)
-	dst, start := begin(appendDescriptor(dst, sectionApplication), codeMap)
+	dst, start := beginCompound(appendDescriptor(dst, sectionApplication), codeMap)
 	count := 0
 	for _, f := range headers {
 		switch f.Value.(type) {
@@ -151,5 +151,5 @@ func appendApplication(dst []byte, headers mq.Table) []byte {
 	if count == 0 {
 		return dst[:before]
 	}
-	return finish(dst, start, count)
+	return finishCompound(dst, start, count)
 }

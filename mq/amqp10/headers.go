@@ -16,63 +16,63 @@ const (
 	headerBytesMax = 124 << 10
 	// depthMax is how deep the value of a header may nest. It is below the limit of field tables.
 	depthMax = 32
-	// spareValues is the number of values that a message may have beyond one for each of its bytes.
-	spareValues = 256
+	// extraValues is the number of values that a message may have beyond one for each of its bytes.
+	extraValues = 256
 )
 
-// headers collects the headers of an AMQP 0-9-1 message, and omits those that exceed the bounds.
-type headers struct {
-	table  mq.Table
-	room   int // bytes left for the encoded table
-	values int // values left to visit; unlike room, an omitted header does not return them
+// headerBuilder collects the headers of an AMQP 0-9-1 message, and omits those that exceed the bounds.
+type headerBuilder struct {
+	table      mq.Table
+	bytesLeft  int // bytes left for the encoded table
+	valuesLeft int // values left to visit; unlike room, an omitted header does not return them
 }
 
 // add converts and adds a header.
-func (h *headers) add(key string, v value) {
-	room := h.room
+func (h *headerBuilder) add(key string, v value) {
+	before := h.bytesLeft
 	converted, ok := h.convert(v, 1)
-	h.keep(key, converted, ok, room)
+	h.addConverted(key, converted, ok, before)
 }
 
-// keep adds a converted header if it is valid and fits. Otherwise it restores the earlier room.
-func (h *headers) keep(key string, v any, ok bool, room int) {
+// addConverted adds a converted header if it is valid and fits. Otherwise it restores the earlier room.
+func (h *headerBuilder) addConverted(key string, v any, ok bool, before int) {
 	_, isArray := v.([]any)
 	if (key == "CC" || key == "BCC") && !isArray { // a broker would refuse to take the message again
 		ok = false
 	}
-	if !ok || key == mq.StreamOffsetHeader || len(key) > fieldtable.ShortStringMax || !h.take(1+len(key)) {
-		h.room = room
+	if !ok || key == mq.StreamOffsetHeader || len(key) > fieldtable.ShortStringMax || !h.reserve(1+len(key)) {
+		h.bytesLeft = before
 		return
 	}
 	h.table = append(h.table, mq.Field{Key: key, Value: v})
 }
 
 // sorted returns the headers in the order of their keys. Of equal keys, the first that was added remains.
-func (h *headers) sorted() mq.Table {
+func (h *headerBuilder) sorted() mq.Table {
 	slices.SortStableFunc(h.table, func(a, b mq.Field) int { return strings.Compare(a.Key, b.Key) })
 	return slices.CompactFunc(h.table, func(a, b mq.Field) bool { return a.Key == b.Key })
 }
 
-func (h *headers) take(bytes int) bool {
-	h.room -= bytes
-	return h.room >= 0
+func (h *headerBuilder) reserve(bytes int) bool {
+	h.bytesLeft -= bytes
+	return h.bytesLeft >= 0
 }
 
 // convert returns v as a value of a field table, and takes at least its encoded size from the room.
-func (h *headers) convert(v value, depth int) (_ any, ok bool) {
+func (h *headerBuilder) convert(v value, depth int) (_ any, ok bool) {
 	const fixedBytesMax, lengthBytes = 9, 5 // each with the type's letter
-	if h.values--; h.values < 0 || depth > depthMax {
+	if h.valuesLeft--; h.valuesLeft < 0 || depth > depthMax {
 		return nil, false
 	}
 	switch v.kind() {
 	case codeBinary, codeString, codeSymbol:
-		if !h.take(lengthBytes + len(v.data)) {
+		if !h.reserve(lengthBytes + len(v.data)) {
 			return nil, false
 		}
 		return string(v.data), true
 	case codeUUID:
 		s := formatUUID(v.data)
-		return s, h.take(lengthBytes + len(s))
+		return s, h.reserve(lengthBytes + len(s))
 	case codeList, codeArray:
 		array := []any{}
 		for item := range v.items() {
@@ -82,24 +82,24 @@ func (h *headers) convert(v value, depth int) (_ any, ok bool) {
 			}
 			array = append(array, converted)
 		}
-		return array, h.take(lengthBytes)
+		return array, h.reserve(lengthBytes)
 	case codeMap:
 		table := mq.Table{}
 		for key, item := range v.pairs() {
 			converted, ok := h.convert(item, depth+1)
-			if !ok || !isShortText(key) || !h.take(1+len(key.data)) {
+			if !ok || !isShortText(key) || !h.reserve(1+len(key.data)) {
 				return nil, false
 			}
 			table = append(table, mq.Field{Key: string(key.data), Value: converted})
 		}
-		return table, h.take(lengthBytes)
+		return table, h.reserve(lengthBytes)
 	}
-	converted, ok := scalar(v)
-	return converted, ok && h.take(fixedBytesMax)
+	converted, ok := convertScalar(v)
+	return converted, ok && h.reserve(fixedBytesMax)
 }
 
-// scalar converts a value of a fixed size. Decimals have no counterpart.
-func scalar(v value) (_ any, ok bool) {
+// convertScalar converts a value of a fixed size. Decimals have no counterpart.
+func convertScalar(v value) (_ any, ok bool) {
 	switch v.kind() {
 	case codeNull:
 		return nil, true
@@ -128,11 +128,11 @@ func scalar(v value) (_ any, ok bool) {
 	case codeChar:
 		return string(rune(v.unsigned())), true
 	case codeTimestamp:
-		return seconds(v), true
+		return truncateToSeconds(v), true
 	}
 	return nil, false
 }
 
-func seconds(timestamp value) time.Time { return time.Unix(timestamp.signed()/1000, 0).UTC() }
+func truncateToSeconds(timestamp value) time.Time { return time.Unix(timestamp.signed()/1000, 0).UTC() }
 
 func isShortText(v value) bool { return v.isText() && len(v.data) <= fieldtable.ShortStringMax }

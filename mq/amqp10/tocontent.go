@@ -23,7 +23,7 @@ func ToContentIn(buf, message []byte, stream string) mq.Content {
 	if !ok {
 		m.body, m.encoded = message, true
 	}
-	c := conversion{key: stream, headers: headers{room: headerBytesMax, values: len(message) + spareValues}}
+	c := conversion{key: stream, headers: headerBuilder{bytesLeft: headerBytesMax, valuesLeft: len(message) + extraValues}}
 	c.readAnnotations(m.annotations)
 	c.readHeader(m.header)
 	c.readProperties(m.properties)
@@ -49,7 +49,7 @@ func ToContentIn(buf, message []byte, stream string) mq.Content {
 type conversion struct {
 	format.Properties
 	exchange, key string
-	headers       headers
+	headers       headerBuilder
 }
 
 func (c *conversion) readAnnotations(annotations value) {
@@ -71,10 +71,10 @@ func (c *conversion) readAnnotation(key string, v value) {
 	case annotationCC:
 		c.headers.add("CC", v)
 	case annotationDeaths:
-		room := c.headers.room
+		before := c.headers.bytesLeft
 		deaths, _ := c.headers.convert(v, 1)
 		header, ok := deathHeader(deaths)
-		c.headers.keep("x-death", header, ok && c.headers.take(len(header)*deathGrowthBytes), room)
+		c.headers.addConverted("x-death", header, ok && c.headers.reserve(len(header)*deathGrowthBytes), before)
 	case annotationReceived:
 		if v.kind() == codeTimestamp {
 			c.headers.add("timestamp_in_ms", value{codeLong, v.data})
@@ -126,7 +126,7 @@ func (c *conversion) readProperties(properties value) {
 		}
 	}
 	if v := f[fieldCreationTime]; v.kind() == codeTimestamp {
-		c.Timestamp = seconds(v)
+		c.Timestamp = truncateToSeconds(v)
 		c.Present |= format.HasTimestamp
 	}
 }
@@ -153,9 +153,9 @@ func (c *conversion) setID(property format.Property, field *string, header strin
 	case v.kind() == codeUlong:
 		c.set(property, field, strconv.FormatUint(v.unsigned(), 10))
 	case v.kind() == codeBinary:
-		room := c.headers.room
+		before := c.headers.bytesLeft
 		_, ok := c.headers.convert(v, 1)
-		c.headers.keep(header, v.data, ok, room)
+		c.headers.addConverted(header, v.data, ok, before)
 	case isShortText(v):
 		c.set(property, field, string(v.data))
 	case v.isText():
