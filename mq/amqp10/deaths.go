@@ -45,8 +45,8 @@ func isValidDeathHeader(entries []any) bool {
 	})
 }
 
-// appendDeaths appends the value of x-opt-deaths. The header has only the time of the first death,
-// which therefore stands for the last one too.
+// appendDeaths appends the value of x-opt-deaths. The header has only the time of the first death, which is
+// therefore also used as the time of the last.
 func appendDeaths(dst []byte, entries []any) []byte {
 	dst, array := beginCompound(dst, codeArray)
 	for i, entry := range entries {

@@ -39,11 +39,11 @@ const (
 	codeMap        = 0xc1
 	codeArray      = 0xe0
 
-	// wide turns a code from codeBinary on into its form with a size and count of four bytes.
+	// wide is the bit that selects a four-byte size and count, for codeBinary and higher codes.
 	wide = 0x10
 )
 
-// value is an encoded value whose bounds are checked. It refers to the message.
+// value is an encoded value whose bounds are checked. It aliases the message.
 type value struct {
 	code byte
 	data []byte // without the size
@@ -141,10 +141,11 @@ func (v value) signed() int64 {
 	return int64(v.unsigned()) << unused >> unused
 }
 
-// items yields the items of a list or an array, or the keys and values of a map in turn, up to the
-// first malformed one. Like RabbitMQ, it ignores the count of a list or a map.
+// items yields the items of a list or an array, or the alternating keys and values of a map, up to the first
+// malformed one. Like RabbitMQ, it ignores the count of a list or a map.
 //
-// An array of a type without data can state billions of items in a few bytes. The caller must stop.
+// An array of a zero-width type can declare billions of items in a few bytes, so the caller must limit the
+// iteration.
 func (v value) items() iter.Seq[value] {
 	return func(yield func(value) bool) {
 		count, b, ok := splitLength(v.code, v.data)

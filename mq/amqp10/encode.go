@@ -110,7 +110,8 @@ func isPlainText(s string) bool { return utf8.ValidString(s) && !strings.Contain
 // compoundHeadBytes is the size of the code, size and count of a wide list, map or array.
 const compoundHeadBytes = 9
 
-// beginCompound starts a list, a map or an array. The caller appends the items, and passes start to finish.
+// beginCompound starts a list, a map or an array. The caller appends the items, and passes start to
+// finishCompound.
 func beginCompound(dst []byte, code byte) (_ []byte, start int) {
 	return append(dst, code|wide, 0, 0, 0, 0, 0, 0, 0, 0), len(dst)
 }

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// headerBytesMax bounds the encoded headers. It leaves room in a frame of the default size, 128 KiB,
-	// for the other properties and for the headers that a delivery adds.
+	// headerBytesMax bounds the encoded headers. It leaves space in a frame of the default size, 128 KiB, for
+	// the other properties and for the headers that a delivery adds.
 	headerBytesMax = 124 << 10
 	// depthMax is how deep the value of a header may nest. It is below the limit of field tables.
 	depthMax = 32
@@ -23,8 +23,8 @@ const (
 // headerBuilder collects the headers of an AMQP 0-9-1 message, and omits those that exceed the bounds.
 type headerBuilder struct {
 	table      mq.Table
-	bytesLeft  int // bytes left for the encoded table
-	valuesLeft int // values left to visit; unlike room, an omitted header does not return them
+	bytesLeft  int // for the encoded table
+	valuesLeft int // to visit; unlike bytesLeft, not restored when a header is omitted
 }
 
 // add converts and adds a header.
@@ -34,10 +34,10 @@ func (h *headerBuilder) add(key string, v value) {
 	h.addConverted(key, converted, ok, before)
 }
 
-// addConverted adds a converted header if it is valid and fits. Otherwise it restores the earlier room.
+// addConverted adds a converted header if it is valid and fits. Otherwise it resets bytesLeft to before.
 func (h *headerBuilder) addConverted(key string, v any, ok bool, before int) {
 	_, isArray := v.([]any)
-	if (key == "CC" || key == "BCC") && !isArray { // a broker would refuse to take the message again
+	if (key == "CC" || key == "BCC") && !isArray { // a broker would reject the message if it were republished
 		ok = false
 	}
 	if !ok || key == mq.StreamOffsetHeader || len(key) > fieldtable.ShortStringMax || !h.reserve(1+len(key)) {
@@ -47,7 +47,7 @@ func (h *headerBuilder) addConverted(key string, v any, ok bool, before int) {
 	h.table = append(h.table, mq.Field{Key: key, Value: v})
 }
 
-// sorted returns the headers in the order of their keys. Of equal keys, the first that was added remains.
+// sorted returns the headers sorted by key. For duplicate keys, the first that was added is kept.
 func (h *headerBuilder) sorted() mq.Table {
 	slices.SortStableFunc(h.table, func(a, b mq.Field) int { return strings.Compare(a.Key, b.Key) })
 	return slices.CompactFunc(h.table, func(a, b mq.Field) bool { return a.Key == b.Key })
@@ -58,7 +58,7 @@ func (h *headerBuilder) reserve(bytes int) bool {
 	return h.bytesLeft >= 0
 }
 
-// convert returns v as a value of a field table, and takes at least its encoded size from the room.
+// convert returns v as a value of a field table, and subtracts at least its encoded size from bytesLeft.
 func (h *headerBuilder) convert(v value, depth int) (_ any, ok bool) {
 	const fixedBytesMax, lengthBytes = 9, 5 // each with the type's letter
 	if h.valuesLeft--; h.valuesLeft < 0 || depth > depthMax {
@@ -111,7 +111,7 @@ func convertScalar(v value) (_ any, ok bool) {
 		return uint16(v.unsigned()), true
 	case codeUint:
 		return uint32(v.unsigned()), true
-	case codeUlong: // clients read no unsigned type of 64 bits
+	case codeUlong: // clients do not support unsigned 64-bit values
 		return int64(v.unsigned()), true
 	case codeByte:
 		return int8(v.signed()), true

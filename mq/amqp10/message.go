@@ -47,7 +47,7 @@ const (
 	propertyFields
 )
 
-// The annotations that stand for a part of an AMQP 0-9-1 message.
+// The annotations that represent parts of an AMQP 0-9-1 message.
 const (
 	annotationExchange   = "x-exchange"
 	annotationRoutingKey = "x-routing-key"
@@ -65,7 +65,7 @@ type message struct {
 	header, annotations, properties, application value
 
 	body    []byte // the body sections and the footer
-	encoded bool   // the body has other sections than data
+	encoded bool   // the body has sections other than data
 }
 
 // parse splits a message. It returns false unless b is a sequence of sections that ends with the body.

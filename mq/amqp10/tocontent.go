@@ -10,14 +10,14 @@ import (
 	"warren/mq/format"
 )
 
-// ToContent converts a message of a stream. Unless its annotations name an exchange and a routing
-// key, it appears as published to the stream through the default exchange. Bytes that are not an
-// AMQP 1.0 message become the body of a message without properties.
+// ToContent converts a message of a stream. Unless its annotations name an exchange and a routing key, it
+// appears as published to the stream through the default exchange. Bytes that are not an AMQP 1.0 message
+// become the body of a message without properties.
 //
-// As on RabbitMQ, the user ID is the publisher's claim: the stream protocol does not look into messages.
+// As on RabbitMQ, the user ID is not validated, because the stream protocol does not inspect messages.
 func ToContent(message []byte, stream string) mq.Content { return ToContentIn(nil, message, stream) }
 
-// ToContentIn is ToContent in the caller's memory, which it replaces if that is too small.
+// ToContentIn is like ToContent, but reuses buf if it is large enough.
 func ToContentIn(buf, message []byte, stream string) mq.Content {
 	m, ok := parse(message)
 	if !ok {
@@ -79,7 +79,7 @@ func (c *conversion) readAnnotation(key string, v value) {
 		if v.kind() == codeTimestamp {
 			c.headers.add("timestamp_in_ms", value{codeLong, v.data})
 		}
-	// RabbitMQ before 3.13 wrote the next three, and shovels carry them on. The header section overrides them.
+	// RabbitMQ before 3.13 wrote the next three, and shovels forward them. The header section overrides them.
 	case "x-basic-delivery-mode":
 		if v.kind() == codeUbyte && (v.data[0] == 1 || v.data[0] == 2) {
 			c.setDurable(v.data[0] == 2)
@@ -145,7 +145,7 @@ func (c *conversion) setText(property format.Property, field *string, v value) {
 	}
 }
 
-// setID sets a message ID or a correlation ID. One that is no short string becomes a header.
+// setID sets a message ID or a correlation ID. An ID that is not a short string becomes a header.
 func (c *conversion) setID(property format.Property, field *string, header string, v value) {
 	switch {
 	case v.kind() == codeUUID:
