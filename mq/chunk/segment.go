@@ -45,10 +45,10 @@ func (s SegmentID) AppendHead(dst []byte) []byte {
 	for _, v := range [...]uint64{s.Stream, s.First, s.Term, s.Index} {
 		dst = binary.BigEndian.AppendUint64(dst, v)
 	}
-	return appendSum(dst, start)
+	return appendChecksum(dst, start)
 }
 
-func appendSum(dst []byte, start int) []byte {
+func appendChecksum(dst []byte, start int) []byte {
 	return binary.BigEndian.AppendUint32(dst, crc32.Checksum(dst[start:], castagnoli))
 }
 
@@ -69,7 +69,7 @@ func AppendFooter(dst []byte, marks []Mark) []byte {
 	for _, m := range marks {
 		dst = be.AppendUint64(be.AppendUint64(be.AppendUint64(dst, m.Offset), uint64(m.TimeMs)), uint64(m.Position))
 	}
-	return appendSum(dst, start)
+	return appendChecksum(dst, start)
 }
 
 // ParseFooter checks a footer and returns its marks.
