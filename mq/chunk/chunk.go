@@ -31,7 +31,7 @@ const (
 var (
 	// ErrShort means that the bytes end inside a chunk.
 	ErrShort = errors.New("chunk is incomplete")
-	// ErrDamaged means that the bytes are not those that were written.
+	// ErrDamaged means that the data is corrupt.
 	ErrDamaged = errors.New("stream data is damaged")
 
 	castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -65,7 +65,7 @@ func (h Header) Size() int { return h.headBytes() + int(h.DataBytes) }
 
 func (h Header) headBytes() int { return prefixBytes + int(h.FilterBytes) + DeliverHeaderBytes }
 
-// Chunk is a stored chunk that Append has made or Parse has checked.
+// Chunk is a stored chunk that was created by Append or validated by Parse.
 type Chunk []byte
 
 // Record is one entry of a new chunk.
@@ -74,7 +74,7 @@ type Record struct {
 	Filter []byte // the filter value; nil if there is none
 }
 
-// Size returns the bytes that the record takes in a chunk of a kind.
+// Size returns the encoded size of the record in a chunk of kind k.
 func (r Record) Size(k Kind) int {
 	if k == Content {
 		return simpleHeadBytes + len(r.Data)
@@ -110,7 +110,8 @@ func AppendDeliverHeader(dst []byte, h Header, entries []byte) []byte {
 	return be.AppendUint64(dst, 0)
 }
 
-// ParseHeader checks and returns the header of the chunk that b begins with. It needs no entries.
+// ParseHeader validates and returns the header of the chunk at the start of b. b need not include the
+// entries.
 func ParseHeader(b []byte) (Header, error) {
 	if len(b) < prefixBytes {
 		return Header{}, ErrShort
@@ -126,7 +127,7 @@ func ParseHeader(b []byte) (Header, error) {
 	return h, nil
 }
 
-// Parse splits the first chunk off b, and checks both of its sums.
+// Parse splits the first chunk off b, and verifies both of its checksums.
 func Parse(b []byte) (c Chunk, rest []byte, err error) {
 	h, err := ParseHeader(b)
 	if err != nil {

@@ -43,7 +43,7 @@ func (e Entry) Records() int {
 	return 1
 }
 
-// Compression returns the codec of a sub-batch, and the size that its publisher states for the plain data.
+// Compression returns the codec of a sub-batch, and the uncompressed size that its publisher declared.
 func (e Entry) Compression() (codec uint8, plainBytes uint32) {
 	return e[0] >> 4 & 7, binary.BigEndian.Uint32(e[3:])
 }

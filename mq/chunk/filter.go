@@ -6,7 +6,8 @@ const (
 	FilterBytesMax = 255
 )
 
-// Filter selects the chunks that may have one of some filter values. The zero value selects all chunks.
+// Filter selects the chunks that may contain any of a set of filter values. The zero value selects all
+// chunks.
 type Filter struct {
 	Values     []string
 	Unfiltered bool // with Values: also select chunks that have a message without a filter value
@@ -29,7 +30,7 @@ func (c Chunk) Matches(f Filter) bool {
 // bloom is a Bloom filter with two bits for each value. It is stored, so the hash must not change.
 type bloom []byte
 
-// unfilteredBit stands for the messages without a filter value. No value hashes to it.
+// unfilteredBit is set for messages without a filter value. No value hashes to it.
 const unfilteredBit = 0
 
 func (b bloom) add(value []byte) {

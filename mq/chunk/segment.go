@@ -14,7 +14,7 @@ import (
 //	head:   "WRNSTRM1" | u64 stream | u64 first offset | u64 term | u64 index | u32 CRC-32C
 //	footer: "WRNSTRMF" | u32 marks | marks x (u64 offset | i64 milliseconds | i64 position) | u32 CRC-32C
 //
-// The fifth byte of a footer is no Kind, so a footer cannot be taken for a chunk.
+// The fifth byte of a footer is not a valid Kind, so a footer cannot be mistaken for a chunk.
 const (
 	segmentMagic = "WRNSTRM1"
 	footerMagic  = "WRNSTRMF"
@@ -87,8 +87,8 @@ func ParseFooter(b []byte) ([]Mark, error) {
 	return marks, nil
 }
 
-// CheckSegment checks the first size bytes of a segment file: that they belong to the SegmentID whose
-// String is id, that every sum is right, and that the offsets have no gap.
+// CheckSegment verifies the first size bytes of a segment file: that they belong to the SegmentID whose
+// String is id, that all checksums match, and that the offsets have no gap.
 func CheckSegment(f io.ReaderAt, size int64, id string) error {
 	var s SegmentID
 	if _, err := fmt.Sscanf(id, segmentIDFormat, &s.Stream, &s.First, &s.Term, &s.Index); err != nil || s.String() != id {
@@ -98,7 +98,7 @@ func CheckSegment(f io.ReaderAt, size int64, id string) error {
 	if head, _ := in.Peek(SegmentHeadBytes); !bytes.Equal(head, s.AppendHead(nil)) {
 		return fmt.Errorf("%w: the head of segment %s", ErrDamaged, id)
 	}
-	_, _ = in.Discard(SegmentHeadBytes) // they are buffered
+	_, _ = in.Discard(SegmentHeadBytes) // cannot fail: Peek has buffered them
 	var b []byte
 	for at, next := int64(SegmentHeadBytes), s.First; at < size; at += int64(len(b)) {
 		var err error
@@ -109,10 +109,11 @@ func CheckSegment(f io.ReaderAt, size int64, id string) error {
 	return nil
 }
 
-// footerBytesMax bounds the memory that a damaged file can ask for.
+// footerBytesMax bounds the allocation that a corrupt file can cause.
 const footerBytesMax = 64 << 20
 
-// checkNext reads the footer, or the chunk that begins at an offset, into b. left is the rest of the file.
+// checkNext reads the footer, or the chunk that begins at offset, into b and verifies it. left is the number
+// of bytes remaining in the file.
 func checkNext(in *bufio.Reader, b []byte, left int64, offset uint64) (read []byte, next uint64, err error) {
 	head, _ := in.Peek(HeadBytesMax)
 	footer := bytes.HasPrefix(head, []byte(footerMagic))
