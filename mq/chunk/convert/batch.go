@@ -22,11 +22,11 @@ func CheckEntry(e chunk.Entry, maxMessageBytes int) error {
 		}
 		return nil
 	}
-	codec, plainBytes := e.Compression()
+	codec, uncompressedBytes := e.Compression()
 	if codec >= codecCount {
 		return mq.Errorf(mq.PreconditionFailed, "the sub-batch has the unknown compression %d", codec)
 	}
-	if size := max(int64(plainBytes), int64(len(e.Data()))); size > int64(plainBytesMax(e, maxMessageBytes)) {
+	if size := max(int64(uncompressedBytes), int64(len(e.Data()))); size > int64(uncompressedBytesMax(e, maxMessageBytes)) {
 		return mq.Errorf(mq.PreconditionFailed, "sub-batch size %d is larger than configured max size %d", size, maxMessageBytes)
 	}
 	if codec != codecNone {
@@ -45,8 +45,8 @@ func CheckEntry(e chunk.Entry, maxMessageBytes int) error {
 	return nil
 }
 
-// plainBytesMax returns the limit for the uncompressed data of a sub-batch.
-func plainBytesMax(e chunk.Entry, maxMessageBytes int) int {
+// uncompressedBytesMax returns the limit for the uncompressed data of a sub-batch.
+func uncompressedBytesMax(e chunk.Entry, maxMessageBytes int) int {
 	return maxMessageBytes + lengthBytes*e.Records()
 }
 

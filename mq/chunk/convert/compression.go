@@ -37,14 +37,14 @@ const decodingMax = 8
 type Unpacker struct {
 	// The pointers are weak, because a decoder keeps the whole window that a frame states, however small
 	// the frame is.
-	turns chan weak.Pointer[decoders]
+	slots chan weak.Pointer[decoders]
 }
 
 // NewUnpacker returns the Unpacker of a node.
 func NewUnpacker() *Unpacker {
 	u := &Unpacker{make(chan weak.Pointer[decoders], min(runtime.GOMAXPROCS(0), decodingMax))}
-	for range cap(u.turns) {
-		u.turns <- weak.Pointer[decoders]{}
+	for range cap(u.slots) {
+		u.slots <- weak.Pointer[decoders]{}
 	}
 	return u
 }
@@ -58,12 +58,12 @@ type decoders struct {
 
 // decode waits for a turn, and calls read with the plain form of a compressed sub-batch.
 func (u *Unpacker) decode(e chunk.Entry, read func(io.Reader) error) error {
-	turn := <-u.turns
-	defer func() { u.turns <- turn }()
-	all := turn.Value()
+	slot := <-u.slots
+	defer func() { u.slots <- slot }()
+	all := slot.Value()
 	if all == nil {
 		all = new(decoders)
-		turn = weak.Make(all)
+		slot = weak.Make(all)
 	}
 	codec, _ := e.Compression()
 	// Not a bytes.Buffer: the Zstandard decoder would decode all of that at once, without a limit.

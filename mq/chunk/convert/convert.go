@@ -30,9 +30,9 @@ func (u *Unpacker) Contents(c chunk.Chunk, stream string, maxMessageBytes int) i
 // ContentsFrom is Contents that does not convert the messages before an offset, and may omit them.
 // Before it yields a converted
 // message, it passes the size of its buffers to uses.
-func (u *Unpacker) ContentsFrom(c chunk.Chunk, from uint64, stream string, maxMessageBytes int, uses func(bytes int)) iter.Seq2[uint64, mq.Content] {
+func (u *Unpacker) ContentsFrom(c chunk.Chunk, from uint64, stream string, maxMessageBytes int, reportMemory func(bytes int)) iter.Seq2[uint64, mq.Content] {
 	return func(yield func(uint64, mq.Content) bool) {
-		r := reader{stream: stream, maxMessageBytes: maxMessageBytes, from: from, yield: yield, uses: uses, window: window{unpacker: u}}
+		r := reader{stream: stream, maxMessageBytes: maxMessageBytes, from: from, yield: yield, reportMemory: reportMemory, window: window{unpacker: u}}
 		kind := c.Header().Kind
 		for offset, e := range c.Entries() {
 			var more bool
@@ -40,11 +40,11 @@ func (u *Unpacker) ContentsFrom(c chunk.Chunk, from uint64, stream string, maxMe
 			case offset+uint64(e.Records()) <= from:
 				continue
 			case kind == chunk.Content:
-				more = yield(offset, content(e, stream))
+				more = yield(offset, entryContent(e, stream))
 			case e.IsBatch():
-				more = r.batch(offset, e)
+				more = r.yieldBatch(offset, e)
 			default:
-				more = r.message(offset, e.Data())
+				more = r.yieldMessage(offset, e.Data())
 			}
 			if !more {
 				return
@@ -62,10 +62,10 @@ func UnpackBytes(c chunk.Chunk) (bytes int) {
 	for _, e := range c.Entries() {
 		size := len(e.Data())
 		if e.IsBatch() {
-			codec, plainBytes := e.Compression()
+			codec, uncompressedBytes := e.Compression()
 			if size /= max(e.Records(), 1); codec != codecNone {
-				size = int(plainBytes) / max(e.Records(), 1)
-				size += min(int(plainBytes), size+max(windowBytes, int(plainBytes)/movesMax))
+				size = int(uncompressedBytes) / max(e.Records(), 1)
+				size += min(int(uncompressedBytes), size+max(windowBytes, int(uncompressedBytes)/movesMax))
 			}
 		}
 		bytes = max(bytes, size)
@@ -78,38 +78,38 @@ type reader struct {
 	stream          string
 	maxMessageBytes int
 	from            uint64
-	uses            func(bytes int)
+	reportMemory    func(bytes int)
 	yield           func(uint64, mq.Content) bool
 
 	content []byte // reused for each message
 	window  window
 }
 
-func (r *reader) message(offset uint64, message []byte) bool {
+func (r *reader) yieldMessage(offset uint64, message []byte) bool {
 	if offset < r.from {
 		return true
 	}
 	r.content = amqp10.ToContentIn(r.content, message, r.stream)
-	r.uses(cap(r.content) + cap(r.window.buf))
-	return r.yield(offset, unlikeSubstitute(r.content))
+	r.reportMemory(cap(r.content) + cap(r.window.buf))
+	return r.yield(offset, escapeErrorHeader(r.content))
 }
 
-func (r *reader) batch(offset uint64, e chunk.Entry) bool {
+func (r *reader) yieldBatch(offset uint64, e chunk.Entry) bool {
 	end := offset + uint64(e.Records())
-	err := r.window.open(e, plainBytesMax(e, r.maxMessageBytes))
+	err := r.window.open(e, uncompressedBytesMax(e, r.maxMessageBytes))
 	for ; err == nil && offset < end; offset++ {
 		var message []byte
 		if message, err = r.window.next(); err != nil {
 			break
 		}
-		if !r.message(offset, message) {
+		if !r.yieldMessage(offset, message) {
 			return false
 		}
 	}
 	if err == nil {
 		return true
 	}
-	for c := substitute(r.stream, err); offset < end; offset++ {
+	for c := placeholder(r.stream, err); offset < end; offset++ {
 		if !r.yield(offset, c) {
 			return false
 		}
@@ -117,16 +117,16 @@ func (r *reader) batch(offset uint64, e chunk.Entry) bool {
 	return true
 }
 
-// content returns the message in an entry of a Content chunk. Only a forged backup has a malformed one.
-func content(e chunk.Entry, stream string) mq.Content {
+// entryContent returns the message in an entry of a Content chunk. Only a forged backup has a malformed one.
+func entryContent(e chunk.Entry, stream string) mq.Content {
 	if c, ok := mq.ParseContent(e.Data()); ok {
-		return unlikeSubstitute(c)
+		return escapeErrorHeader(c)
 	}
-	return substitute(stream, errors.New("the stored message is malformed"))
+	return placeholder(stream, errors.New("the stored message is malformed"))
 }
 
-// unlikeSubstitute returns a published message in a form that no consumer can take for a substitute.
-func unlikeSubstitute(c mq.Content) mq.Content {
+// escapeErrorHeader returns a published message in a form that no consumer can take for a substitute.
+func escapeErrorHeader(c mq.Content) mq.Content {
 	if len(c.Body()) > 0 || !bytes.Contains(c.Properties(), []byte(ErrorHeader)) {
 		return c
 	}
@@ -136,7 +136,7 @@ func unlikeSubstitute(c mq.Content) mq.Content {
 	return c
 }
 
-func substitute(stream string, reason error) mq.Content {
+func placeholder(stream string, reason error) mq.Content {
 	headers := mq.Table{{Key: ErrorHeader, Value: reason.Error()}}
 	return format.Encode("", stream, format.Properties{Present: format.HasHeaders, Headers: headers}, nil)
 }

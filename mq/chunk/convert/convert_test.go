@@ -90,7 +90,7 @@ func read(t *testing.T, c chunk.Chunk) []string {
 func readUpTo(t *testing.T, c chunk.Chunk, maxMessageBytes int) (bodies []string) {
 	t.Helper()
 	u := &Unpacker{make(chan weak.Pointer[decoders], 1)} // the sub-batches share one decoder
-	u.turns <- weak.Pointer[decoders]{}
+	u.slots <- weak.Pointer[decoders]{}
 	for offset, content := range u.Contents(c, "s", maxMessageBytes) {
 		if want := first + uint64(len(bodies)); offset != want {
 			t.Fatalf("offset %d, want %d", offset, want)
@@ -330,7 +330,7 @@ func FuzzSubBatch(f *testing.F) {
 		for _, body := range read(t, makeChunk(chunk.Wire, e)) {
 			size += len(body)
 		}
-		if accepted && size > plainBytesMax(e, limit)+e.Records() {
+		if accepted && size > uncompressedBytesMax(e, limit)+e.Records() {
 			t.Fatalf("unpacked %d bytes", size)
 		}
 	})

@@ -18,7 +18,7 @@ func AppendDeliver(dst []byte, c chunk.Chunk) []byte {
 	dst = append(dst, make([]byte, chunk.DeliverHeaderBytes)...)
 	for _, e := range c.Entries() {
 		at := len(dst)
-		dst = amqp10.AppendMessage(chunk.AppendEntry(dst, nil), content(e, ""))
+		dst = amqp10.AppendMessage(chunk.AppendEntry(dst, nil), entryContent(e, ""))
 		binary.BigEndian.PutUint32(dst[at:], uint32(len(dst)-at-lengthBytes))
 	}
 	chunk.AppendDeliverHeader(dst[:start], h, dst[start+chunk.DeliverHeaderBytes:])
