@@ -12,9 +12,9 @@ const lengthBytes = 4
 
 var errIncomplete = errors.New("the sub-batch has fewer messages than it states")
 
-// CheckEntry returns a PreconditionFailed error if a publisher may not append an entry. The messages
-// of a sub-batch may together have maxMessageBytes. CheckEntry does not decompress, so it relies on
-// the size that the publisher states; Contents does not.
+// CheckEntry returns a PreconditionFailed error if a publisher may not append an entry. maxMessageBytes
+// limits the total size of a sub-batch's messages. CheckEntry does not decompress, so it trusts the size that
+// the publisher declares; Contents does not.
 func CheckEntry(e chunk.Entry, maxMessageBytes int) error {
 	if !e.IsBatch() {
 		if size := len(e.Data()); size > maxMessageBytes {

@@ -16,7 +16,7 @@ import (
 	"warren/mq/chunk"
 )
 
-// The compressions of a sub-batch. Snappy and LZ4 use their frame formats.
+// The compression codecs of a sub-batch. Snappy and LZ4 use their frame formats.
 const (
 	codecNone = iota
 	codecGzip
@@ -29,13 +29,13 @@ const (
 // zstdWindowMax bounds the memory that a Zstandard frame can demand. Levels up to 20 stay within it.
 const zstdWindowMax = 32 << 20
 
-// decodingMax is the most sub-batches that a node decodes at once.
+// decodingMax is the maximum number of sub-batches that a node decodes concurrently.
 const decodingMax = 8
 
-// Unpacker bounds the memory of a node's decoders. Its readers take turns, and none keeps a turn while
-// it waits for its consumer. It is safe for concurrent use.
+// Unpacker bounds the memory of a node's decoders. Readers share a fixed number of decoder slots, and do not
+// hold a slot while they wait for their consumer. It is safe for concurrent use.
 type Unpacker struct {
-	// The pointers are weak, because a decoder keeps the whole window that a frame states, however small
+	// The pointers are weak, because a decoder retains the whole window that a frame declares, however small
 	// the frame is.
 	slots chan weak.Pointer[decoders]
 }
@@ -56,7 +56,7 @@ type decoders struct {
 	zstd   *zstd.Decoder
 }
 
-// decode waits for a turn, and calls read with the plain form of a compressed sub-batch.
+// decode waits for a free slot, and calls read with the decompressed data of a sub-batch.
 func (u *Unpacker) decode(e chunk.Entry, read func(io.Reader) error) error {
 	slot := <-u.slots
 	defer func() { u.slots <- slot }()
@@ -110,8 +110,9 @@ func (d *decoders) open(codec uint8, src io.Reader) (_ io.Reader, err error) {
 // lz4LegacyMagic begins a frame of LZ4's legacy format, which no stream client writes.
 const lz4LegacyMagic = "\x02\x21\x4C\x18"
 
-// lz4Source fails at an empty legacy frame that another follows. The decoder recurses for each of those,
-// so a long run would overflow the stack. It reads each magic number by itself, and each block whole.
+// lz4Source returns an error for an empty legacy frame that is followed by another. The decoder recurses for
+// each such frame, so a long sequence would overflow the stack. The check relies on the decoder reading each
+// magic number, and each block, in a single Read.
 type lz4Source struct {
 	io.Reader
 	afterMagic bool

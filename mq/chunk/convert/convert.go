@@ -1,5 +1,5 @@
-// Package convert presents the messages of a chunk to a reader of another protocol than their
-// publisher's. It unpacks sub-batches, and uses package amqp10 for each message.
+// Package convert converts the messages of a chunk for a reader that uses a different protocol than their
+// publisher. It unpacks sub-batches, and uses package amqp10 for each message.
 package convert
 
 import (
@@ -13,23 +13,22 @@ import (
 	"warren/mq/format"
 )
 
-// ErrorHeader marks an empty message that stands in for one that cannot be read. Its value is the reason.
+// ErrorHeader marks an empty placeholder for a message that cannot be read. Its value is the reason.
 const ErrorHeader = "x-stream-error"
 
 // publishedErrorHeader replaces the ErrorHeader of an empty message that a client has published.
 const publishedErrorHeader = "x-original-stream-error"
 
-// Contents yields each message of a chunk with its offset. A content is valid until the next step.
+// Contents yields each message of a chunk with its offset. A content is valid until the next iteration.
 //
-// It yields exactly one message for each offset: a message that cannot be unpacked within
-// maxMessageBytes is replaced by an empty one with the ErrorHeader.
+// It yields exactly one message for each offset: a message that cannot be unpacked within maxMessageBytes is
+// replaced by an empty one with the ErrorHeader.
 func (u *Unpacker) Contents(c chunk.Chunk, stream string, maxMessageBytes int) iter.Seq2[uint64, mq.Content] {
 	return u.ContentsFrom(c, 0, stream, maxMessageBytes, func(int) {})
 }
 
-// ContentsFrom is Contents that does not convert the messages before an offset, and may omit them.
-// Before it yields a converted
-// message, it passes the size of its buffers to uses.
+// ContentsFrom is like Contents, but does not convert the messages before offset from, and may omit them.
+// Before it yields a converted message, it passes the size of its buffers to reportMemory.
 func (u *Unpacker) ContentsFrom(c chunk.Chunk, from uint64, stream string, maxMessageBytes int, reportMemory func(bytes int)) iter.Seq2[uint64, mq.Content] {
 	return func(yield func(uint64, mq.Content) bool) {
 		r := reader{stream: stream, maxMessageBytes: maxMessageBytes, from: from, yield: yield, reportMemory: reportMemory, window: window{unpacker: u}}
@@ -53,8 +52,8 @@ func (u *Unpacker) ContentsFrom(c chunk.Chunk, from uint64, stream string, maxMe
 	}
 }
 
-// UnpackBytes estimates the memory that Contents needs beside the chunk. It relies on the sizes that
-// publishers state.
+// UnpackBytes estimates the memory that Contents needs in addition to the chunk. It trusts the sizes that
+// publishers declare.
 func UnpackBytes(c chunk.Chunk) (bytes int) {
 	if c.Header().Kind == chunk.Content {
 		return 0
@@ -125,7 +124,8 @@ func entryContent(e chunk.Entry, stream string) mq.Content {
 	return placeholder(stream, errors.New("the stored message is malformed"))
 }
 
-// escapeErrorHeader returns a published message in a form that no consumer can take for a substitute.
+// escapeErrorHeader renames the ErrorHeader of a published message, so that a consumer cannot mistake the
+// message for a placeholder.
 func escapeErrorHeader(c mq.Content) mq.Content {
 	if len(c.Body()) > 0 || !bytes.Contains(c.Properties(), []byte(ErrorHeader)) {
 		return c
@@ -141,7 +141,7 @@ func placeholder(stream string, reason error) mq.Content {
 	return format.Encode("", stream, format.Properties{Present: format.HasHeaders, Headers: headers}, nil)
 }
 
-// Unreadable reports whether a message that a consumer got from a stream is a substitute, and gives the reason.
+// Unreadable reports whether a message delivered from a stream is a placeholder, and returns the reason.
 func Unreadable(c mq.Content, stream string) (reason string, ok bool) {
 	if len(c.Body()) > 0 || len(c.Exchange()) > 0 || string(c.RoutingKey()) != stream {
 		return "", false

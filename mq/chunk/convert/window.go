@@ -10,12 +10,13 @@ import (
 	"warren/mq/chunk"
 )
 
-// A reader can wait long for its consumer, and a sub-batch of a few kilobytes can unpack to many megabytes.
-// The reader therefore keeps only a window of the plain form, and decodes the sub-batch again to move it.
+// A reader can wait a long time for its consumer, and a sub-batch of a few kilobytes can unpack to many
+// megabytes. The reader therefore keeps only a window of the decompressed data, and decodes the sub-batch
+// again to move it.
 const (
 	// windowBytes is the size of a window. A sub-batch that fits in it is decoded once.
 	windowBytes = 1 << 20
-	// movesMax bounds the repeated decoding: the windows of a very large sub-batch are larger.
+	// movesMax bounds the repeated decoding, by enlarging the window for a very large sub-batch.
 	movesMax = 16
 )
 
@@ -25,12 +26,12 @@ type window struct {
 	buf      []byte
 
 	entry     chunk.Entry
-	unread    []byte // the plain bytes before end
-	end, size int64  // of the window, and of the whole plain form
+	unread    []byte // the unread decompressed bytes of the window
+	end, size int64  // end of the window, and total decompressed size
 }
 
-// open begins a sub-batch. It decodes all of it, so that no message of a damaged one is delivered, but
-// stops as soon as the plain form exceeds limit.
+// open starts a sub-batch. It decodes all of it, so that no message of a corrupt one is delivered, but stops
+// as soon as the decompressed size exceeds limit.
 func (w *window) open(e chunk.Entry, limit int) error {
 	w.entry, w.unread, w.end, w.size = e, e.Data(), 0, 0
 	if codec, _ := e.Compression(); codec == codecNone {
@@ -66,7 +67,8 @@ func (w *window) next() ([]byte, error) {
 	}
 }
 
-// move makes the window begin with the next message, and reach beyond it if its length is known.
+// move advances the window to the next message. The window includes all of that message if its length is
+// known.
 func (w *window) move() error {
 	start, length := w.end-int64(len(w.unread)), int64(0)
 	if len(w.unread) >= lengthBytes {
