@@ -26,9 +26,9 @@ const ShortStringMax = 255
 func AppendShortString(dst []byte, s string) []byte {
 	if len(s) > ShortStringMax {
 		const dots = "..."
-		most := ShortStringMax - len(dots)
-		n := most
-		for n > most-utf8.UTFMax && !utf8.RuneStart(s[n]) {
+		limit := ShortStringMax - len(dots)
+		n := limit
+		for n > limit-utf8.UTFMax && !utf8.RuneStart(s[n]) {
 			n--
 		}
 		s = s[:n] + dots
@@ -141,7 +141,7 @@ func appendValue(dst []byte, v any) []byte {
 // does not refer to b.
 func Parse(b []byte) (t mq.Table, rest []byte, err error) {
 	d := decoder{b: b}
-	n, ok := d.span(len(b))
+	n, ok := d.readLength(len(b))
 	if ok {
 		t, d.fault = Decode(b[4 : 4+n])
 	}
@@ -180,9 +180,9 @@ func AppendWithout(dst, table []byte, key string) []byte {
 	d := decoder{b: table[4:]}
 	for end := len(d.b); d.at < end; {
 		from := d.at
-		k := d.key(end)
+		k := d.skipKey(end)
 		name := d.b[k:d.at]
-		d.next(end)
+		d.skipValue(end)
 		if string(name) != key {
 			dst = append(dst, d.b[from:d.at]...)
 		}
@@ -200,15 +200,15 @@ type decoder struct {
 	fault string
 }
 
-func (d *decoder) fail(what string) {
+func (d *decoder) fail(fault string) {
 	if d.fault == "" {
-		d.fault = what
+		d.fault = fault
 	}
 	d.at = len(d.b)
 }
 
-// take moves over n bytes before end and returns where they begin.
-func (d *decoder) take(n uint64, end int) (from int, ok bool) {
+// advance moves over n bytes before end and returns where they begin.
+func (d *decoder) advance(n uint64, end int) (from int, ok bool) {
 	if d.fault != "" || n > uint64(end-d.at) {
 		d.fail("too short")
 		return 0, false
@@ -218,9 +218,9 @@ func (d *decoder) take(n uint64, end int) (from int, ok bool) {
 	return from, true
 }
 
-// span reads the u32 length of what follows and moves over the length only.
-func (d *decoder) span(end int) (n int, ok bool) {
-	from, ok := d.take(4, end)
+// readLength reads the u32 length of what follows and moves over the length only.
+func (d *decoder) readLength(end int) (n int, ok bool) {
+	from, ok := d.advance(4, end)
 	if !ok {
 		return 0, false
 	}
@@ -232,25 +232,25 @@ func (d *decoder) span(end int) (n int, ok bool) {
 	return int(u), true
 }
 
-// count returns how many entries lie before end, so that they are allocated
+// countEntries returns how many entries lie before end, so that they are allocated
 // once and never for entries that are not there.
-func (d *decoder) count(end int, keyed bool) (n int) {
+func (d *decoder) countEntries(end int, keyed bool) (n int) {
 	for c := *d; c.at < end && c.fault == ""; n++ {
 		if keyed {
-			c.key(end)
+			c.skipKey(end)
 		}
-		c.next(end)
+		c.skipValue(end)
 	}
 	return n
 }
 
-// key moves over a key and returns where it begins.
-func (d *decoder) key(end int) (from int) {
-	at, ok := d.take(1, end)
+// skipKey moves over a key and returns where it begins.
+func (d *decoder) skipKey(end int) (from int) {
+	at, ok := d.advance(1, end)
 	if !ok {
 		return d.at
 	}
-	if from, ok = d.take(uint64(d.b[at]), end); !ok {
+	if from, ok = d.advance(uint64(d.b[at]), end); !ok {
 		return d.at
 	}
 	return from
@@ -258,11 +258,11 @@ func (d *decoder) key(end int) (from int) {
 
 // check walks the table (keyed) or array up to end.
 func (d *decoder) check(end, depth int, keyed bool) {
-	for d.deeper(end, depth) {
+	for d.hasEntries(end, depth) {
 		if keyed {
-			d.key(end)
+			d.skipKey(end)
 		}
-		letter, from, ok := d.next(end)
+		letter, from, ok := d.skipValue(end)
 		if ok && (letter == 'F' || letter == 'A') {
 			inner := d.at
 			d.at = from
@@ -271,9 +271,9 @@ func (d *decoder) check(end, depth int, keyed bool) {
 	}
 }
 
-// deeper reports whether the table or array at depth may be entered: it is
+// hasEntries reports whether the table or array at depth may be entered: it is
 // not empty and not nested too deep.
-func (d *decoder) deeper(end, depth int) bool {
+func (d *decoder) hasEntries(end, depth int) bool {
 	if depth > depthMax {
 		d.fail("nested too deep")
 	}
@@ -282,12 +282,12 @@ func (d *decoder) deeper(end, depth int) bool {
 
 // table decodes the entries up to end; nil if there are none.
 func (d *decoder) table(end, depth int) mq.Table {
-	if !d.deeper(end, depth) {
+	if !d.hasEntries(end, depth) {
 		return nil
 	}
-	t := make(mq.Table, 0, d.count(end, true))
+	t := make(mq.Table, 0, d.countEntries(end, true))
 	for d.at < end && d.fault == "" {
-		from := d.key(end)
+		from := d.skipKey(end)
 		key := d.s[from:d.at]
 		t = append(t, mq.Field{Key: key, Value: d.value(end, depth)})
 	}
@@ -296,10 +296,10 @@ func (d *decoder) table(end, depth int) mq.Table {
 
 // array decodes the values up to end; nil if there are none.
 func (d *decoder) array(end, depth int) []any {
-	if !d.deeper(end, depth) {
+	if !d.hasEntries(end, depth) {
 		return nil
 	}
-	a := make([]any, 0, d.count(end, false))
+	a := make([]any, 0, d.countEntries(end, false))
 	for d.at < end && d.fault == "" {
 		a = append(a, d.value(end, depth))
 	}
@@ -328,10 +328,10 @@ func fixedBytes(letter byte) int {
 	return -2
 }
 
-// next moves over a value's letter and, if it has one, its length, and over
+// skipValue moves over a value's letter and, if it has one, its length, and over
 // the value itself; from is where the value begins.
-func (d *decoder) next(end int) (letter byte, from int, ok bool) {
-	at, ok := d.take(1, end)
+func (d *decoder) skipValue(end int) (letter byte, from int, ok bool) {
+	at, ok := d.advance(1, end)
 	if !ok {
 		return 0, 0, false
 	}
@@ -342,17 +342,17 @@ func (d *decoder) next(end int) (letter byte, from int, ok bool) {
 		return 0, 0, false
 	}
 	if n == -1 {
-		if n, ok = d.span(end); !ok {
+		if n, ok = d.readLength(end); !ok {
 			return 0, 0, false
 		}
 	}
-	from, ok = d.take(uint64(n), end)
+	from, ok = d.advance(uint64(n), end)
 	return letter, from, ok
 }
 
 // value decodes one value before end.
 func (d *decoder) value(end, depth int) any {
-	letter, from, ok := d.next(end)
+	letter, from, ok := d.skipValue(end)
 	if !ok {
 		return nil
 	}
