@@ -21,8 +21,8 @@ const depthMax = 64
 // ShortStringMax is the length of the longest short string (§4.2.5.3), in bytes.
 const ShortStringMax = 255
 
-// AppendShortString appends s with its length. A longer text than fits, such as a reply text
-// that quotes a name, is cut between two UTF-8 characters and ends in dots.
+// AppendShortString appends s with its length. A string that is too long, such as a reply text that quotes a
+// name, is truncated at a UTF-8 boundary and ends in "...".
 func AppendShortString(dst []byte, s string) []byte {
 	if len(s) > ShortStringMax {
 		const dots = "..."
@@ -36,8 +36,8 @@ func AppendShortString(dst []byte, s string) []byte {
 	return append(append(dst, byte(len(s))), s...)
 }
 
-// CheckLimits returns an error if a field table cannot hold t: Append would cut a key, or
-// Parse would refuse the result. Tables that were decoded from AMQP always pass.
+// CheckLimits returns an error if a field table cannot hold t, because Append would truncate a key or Parse
+// would reject the result. Tables that were decoded from AMQP always pass.
 func CheckLimits(t mq.Table) error { return checkLimits(t, 1) }
 
 func checkLimits(v any, depth int) error {
@@ -62,9 +62,8 @@ func checkLimits(v any, depth int) error {
 	return nil
 }
 
-// Append appends a field table with its length. A value of a type that
-// mq.Table does not name is a broken invariant and panics: tables from a peer
-// hold none.
+// Append appends a field table with its length. It panics on a value whose type mq.Table does not allow.
+// Decoded tables never contain one.
 func Append(dst []byte, t mq.Table) []byte {
 	start := len(dst)
 	dst = append(dst, 0, 0, 0, 0)
@@ -86,8 +85,8 @@ func appendArray(dst []byte, values []any) []byte {
 	return dst
 }
 
-// appendValue appends a value behind its type letter, RabbitMQ's where they
-// differ from the specification's (https://www.rabbitmq.com/amqp-0-9-1-errata).
+// appendValue appends a type letter and a value. It uses RabbitMQ's letters where they differ from the
+// specification (https://www.rabbitmq.com/amqp-0-9-1-errata).
 func appendValue(dst []byte, v any) []byte {
 	switch v := v.(type) {
 	case nil:
@@ -112,7 +111,7 @@ func appendValue(dst []byte, v any) []byte {
 	case int64:
 		return binary.BigEndian.AppendUint64(append(dst, 'l'), uint64(v))
 	case uint64:
-		// There is no letter that all read as unsigned; 'l' if that is no loss.
+		// No letter is unsigned 64-bit for all clients, so use 'l' if the value fits.
 		if v <= math.MaxInt64 {
 			return binary.BigEndian.AppendUint64(append(dst, 'l'), v)
 		}
@@ -137,8 +136,7 @@ func appendValue(dst []byte, v any) []byte {
 	panic(fmt.Sprintf("fieldtable: %T in a field table", v))
 }
 
-// Parse decodes a field table with its length from the front of b. The table
-// does not refer to b.
+// Parse decodes a field table with its length from the start of b. The table does not alias b.
 func Parse(b []byte) (t mq.Table, rest []byte, err error) {
 	d := decoder{b: b}
 	n, ok := d.readLength(len(b))
@@ -151,8 +149,8 @@ func Parse(b []byte) (t mq.Table, rest []byte, err error) {
 	return t, b[4+n:], nil
 }
 
-// Decode decodes the entries of a table, without the length before them. The strings share
-// one copy of b. fault is empty, or the cause for the caller's error.
+// Decode decodes the entries of a table, without the length prefix. The strings share one copy of b. fault
+// describes a decoding error, and is empty on success.
 func Decode(b []byte) (t mq.Table, fault string) {
 	if len(b) == 0 {
 		return nil, ""
@@ -172,8 +170,8 @@ func Check(b []byte) (fault string) {
 	return d.fault
 }
 
-// AppendWithout appends a checked table with its length, without the entries of one key.
-// The other entries keep their bytes.
+// AppendWithout appends a validated table with its length, omitting the entries with the given key. The other
+// entries are copied unchanged.
 func AppendWithout(dst, table []byte, key string) []byte {
 	start := len(dst)
 	dst = append(dst, 0, 0, 0, 0)
@@ -191,8 +189,8 @@ func AppendWithout(dst, table []byte, key string) []byte {
 	return dst
 }
 
-// decoder reads table entries. Numbers are read from b, strings are cut
-// out of s, which is a copy of b. The first fault sticks and ends the reading.
+// decoder reads table entries. Numbers are read from b, and strings are sliced from s, which is a copy of b.
+// The first error is recorded in fault and stops the decoding.
 type decoder struct {
 	b     []byte
 	s     string
@@ -207,7 +205,7 @@ func (d *decoder) fail(fault string) {
 	d.at = len(d.b)
 }
 
-// advance moves over n bytes before end and returns where they begin.
+// advance skips n bytes, which must lie before end, and returns their start.
 func (d *decoder) advance(n uint64, end int) (from int, ok bool) {
 	if d.fault != "" || n > uint64(end-d.at) {
 		d.fail("too short")
@@ -218,7 +216,7 @@ func (d *decoder) advance(n uint64, end int) (from int, ok bool) {
 	return from, true
 }
 
-// readLength reads the u32 length of what follows and moves over the length only.
+// readLength reads a u32 length prefix and checks that the data fits before end.
 func (d *decoder) readLength(end int) (n int, ok bool) {
 	from, ok := d.advance(4, end)
 	if !ok {
@@ -232,8 +230,8 @@ func (d *decoder) readLength(end int) (n int, ok bool) {
 	return int(u), true
 }
 
-// countEntries returns how many entries lie before end, so that they are allocated
-// once and never for entries that are not there.
+// countEntries returns the number of entries before end, so that the result is allocated once and with the
+// actual size.
 func (d *decoder) countEntries(end int, keyed bool) (n int) {
 	for c := *d; c.at < end && c.fault == ""; n++ {
 		if keyed {
@@ -244,7 +242,7 @@ func (d *decoder) countEntries(end int, keyed bool) (n int) {
 	return n
 }
 
-// skipKey moves over a key and returns where it begins.
+// skipKey skips a key and returns its start.
 func (d *decoder) skipKey(end int) (from int) {
 	at, ok := d.advance(1, end)
 	if !ok {
@@ -256,7 +254,7 @@ func (d *decoder) skipKey(end int) (from int) {
 	return from
 }
 
-// check walks the table (keyed) or array up to end.
+// check validates the table (keyed) or array up to end.
 func (d *decoder) check(end, depth int, keyed bool) {
 	for d.hasEntries(end, depth) {
 		if keyed {
@@ -271,8 +269,7 @@ func (d *decoder) check(end, depth int, keyed bool) {
 	}
 }
 
-// hasEntries reports whether the table or array at depth may be entered: it is
-// not empty and not nested too deep.
+// hasEntries reports whether the table or array has entries left. It fails if depth exceeds depthMax.
 func (d *decoder) hasEntries(end, depth int) bool {
 	if depth > depthMax {
 		d.fail("nested too deep")
@@ -306,8 +303,8 @@ func (d *decoder) array(end, depth int) []any {
 	return a
 }
 
-// fixedBytes is the size of a value of the given type letter; -1 if it says
-// its length itself, -2 if there is no such type.
+// fixedBytes returns the size of a value with the given type letter: -1 if it has a length prefix, and -2 if
+// the type is unknown.
 func fixedBytes(letter byte) int {
 	switch letter {
 	case 'V':
@@ -328,8 +325,7 @@ func fixedBytes(letter byte) int {
 	return -2
 }
 
-// skipValue moves over a value's letter and, if it has one, its length, and over
-// the value itself; from is where the value begins.
+// skipValue skips a value, including its type letter and any length prefix. from is the start of its data.
 func (d *decoder) skipValue(end int) (letter byte, from int, ok bool) {
 	at, ok := d.advance(1, end)
 	if !ok {
