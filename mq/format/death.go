@@ -114,9 +114,9 @@ func (d *Death) entry(c mq.Content, keys [][]byte, p *Properties) mq.Table {
 	if p.Has(HasExpiration) {
 		t = append(t, mq.Field{Key: "original-expiration", Value: p.Expiration})
 	}
-	shown := make([]any, len(keys))
+	keyValues := make([]any, len(keys))
 	for i, k := range keys {
-		shown[i] = string(k)
+		keyValues[i] = string(k)
 	}
 	return append(t,
 		mq.Field{Key: "count", Value: int64(1)},
@@ -124,7 +124,7 @@ func (d *Death) entry(c mq.Content, keys [][]byte, p *Properties) mq.Table {
 		mq.Field{Key: "queue", Value: d.Queue},
 		mq.Field{Key: "time", Value: time.UnixMilli(d.AtMs).UTC().Truncate(time.Second)},
 		mq.Field{Key: "exchange", Value: string(c.Exchange())},
-		mq.Field{Key: "routing-keys", Value: shown})
+		mq.Field{Key: "routing-keys", Value: keyValues})
 }
 
 // prependDeath puts an entry in front. If an entry with the same queue and reason exists, that
@@ -138,13 +138,13 @@ func prependDeath(deaths []any, d mq.Table) []any {
 			out = append(out, old)
 			continue
 		}
-		again := slices.Clone(t)
-		for i := range again {
-			if n, ok := mq.Int(again[i].Value); ok && again[i].Key == "count" {
-				again[i].Value = n + 1
+		updated := slices.Clone(t)
+		for i := range updated {
+			if n, ok := mq.Int(updated[i].Value); ok && updated[i].Key == "count" {
+				updated[i].Value = n + 1
 			}
 		}
-		out[0] = again
+		out[0] = updated
 	}
 	return out
 }

@@ -25,19 +25,19 @@ func Delay(headers mq.Table) (ms int64, ok bool) {
 		ms, err = strconv.ParseInt(n, 10, 64)
 		ok = err == nil
 	case float32:
-		ms, ok = wholeMs(float64(n))
+		ms, ok = truncateDelay(float64(n))
 	case float64:
-		ms, ok = wholeMs(n)
+		ms, ok = truncateDelay(n)
 	case mq.Decimal:
-		ms, ok = wholeMs(float64(n.Value) / math.Pow10(int(n.Scale)))
+		ms, ok = truncateDelay(float64(n.Value) / math.Pow10(int(n.Scale)))
 	default:
 		ms, ok = mq.Int(v)
 	}
 	return ms, ok && ms > 0 && ms <= delayMsMax
 }
 
-// wholeMs truncates a number, and reports whether it can be a delay.
-func wholeMs(f float64) (ms int64, ok bool) { return int64(f), f >= 0 && f <= delayMsMax }
+// truncateDelay truncates a number, and reports whether it can be a delay.
+func truncateDelay(f float64) (ms int64, ok bool) { return int64(f), f >= 0 && f <= delayMsMax }
 
 // WithDelayOver returns the copy of a message that leaves a delayed exchange, and all of its
 // routing keys. The copy's delay is negative, so no further exchange delays it.

@@ -102,8 +102,8 @@ func merge(c mq.Content, overrides []byte, drop Property) mq.Content {
 	list := binary.BigEndian.AppendUint16(make([]byte, 0, len(c.Properties())+len(overrides)), uint16(present))
 	for left := old.unread | set.unread; left != 0; {
 		property := left.takeFirst()
-		encoded := old.encoded(property)
-		if override := set.encoded(property); override != nil {
+		encoded := old.readEncoded(property)
+		if override := set.readEncoded(property); override != nil {
 			encoded = override
 		}
 		if present&property != 0 {
@@ -116,8 +116,8 @@ func merge(c mq.Content, overrides []byte, drop Property) mq.Content {
 	return withProperties(c, list)
 }
 
-// encoded reads a property, which must be the next one if it is present, and returns it with its length.
-func (r *reader) encoded(property Property) []byte {
+// readEncoded reads a property, which must be the next one if it is present, and returns it with its length.
+func (r *reader) readEncoded(property Property) []byte {
 	if r.unread&property == 0 {
 		return nil
 	}

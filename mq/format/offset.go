@@ -19,7 +19,7 @@ func WithStreamOffset(c mq.Content, offset uint64) mq.Content {
 	be, old := binary.BigEndian, c.Properties()
 	r := newReader(old)
 	present := r.unread | HasHeaders
-	contentType, encoding, fields := r.encoded(HasContentType), r.encoded(HasContentEncoding), r.encoded(HasHeaders)
+	contentType, encoding, fields := r.readEncoded(HasContentType), r.readEncoded(HasContentEncoding), r.readEncoded(HasHeaders)
 	fields = fields[min(4, len(fields)):]
 	tableBytes := len(fields) + len(offsetField) + 8
 	size := 2 + len(contentType) + len(encoding) + 4 + tableBytes + len(r.rest)
