@@ -7,8 +7,8 @@ import (
 	"warren/mq/fieldtable"
 )
 
-// The headers whose values are routing keys (RabbitMQ, "Sender-selected
-// Distribution"). Clients never see the blind one.
+// The headers whose values are routing keys (RabbitMQ, "Sender-selected Distribution"). BCC is never
+// delivered to clients.
 const (
 	carbonCopy      = "CC"
 	blindCarbonCopy = "BCC"
@@ -24,7 +24,7 @@ type SenderKeys struct {
 // a value that is not an array, as RabbitMQ does.
 func ReadSenderKeys(c mq.Content) (SenderKeys, error) {
 	headers := peek(c.Properties(), HasHeaders)
-	if !bytes.Contains(headers, []byte(carbonCopy)) { // which is in BCC, too
+	if !bytes.Contains(headers, []byte(carbonCopy)) { // also matches BCC
 		return SenderKeys{}, nil
 	}
 	t, _, err := fieldtable.Parse(headers)
@@ -57,8 +57,8 @@ func appendKeys(keys [][]byte, list []any) [][]byte {
 	return keys
 }
 
-// HideBlindKeys returns a stored message as a client may see it: without its BCC header, which
-// is stored for the routing of its dead letter. A message without one is not copied.
+// HideBlindKeys returns a stored message without its BCC header, for delivery to a client. The header is
+// stored for dead-letter routing. A message without one is not copied.
 func HideBlindKeys(c mq.Content) mq.Content {
 	return SenderKeys{blind: MayHaveBlindKeys(c)}.Strip(c)
 }
@@ -79,7 +79,7 @@ func WithBlindKeys(c mq.Content, keys []any) mq.Content {
 	return WithHeader(c, blindCarbonCopy, keys)
 }
 
-// Strip takes the BCC header off a message that has these keys.
+// Strip removes the BCC header from the message that s was read from.
 func (s SenderKeys) Strip(c mq.Content) mq.Content {
 	if !s.blind {
 		return c

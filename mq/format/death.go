@@ -24,8 +24,8 @@ func (ds Deaths) Queue(i int) string { return deathField(ds[i], "queue") }
 // Reason returns the reason of entry i.
 func (ds Deaths) Reason(i int) string { return deathField(ds[i], "reason") }
 
-// Address returns the exchange and routing key that the message had before the death of entry i.
-// key is any value that the entry lists first; ok is false if it has no exchange or lists no key.
+// Address returns the exchange and routing key that the message had before the death of entry i. key is the
+// entry's first routing key, which may have any type. ok is false if the entry has no exchange or no key.
 func (ds Deaths) Address(i int) (exchange string, key any, ok bool) {
 	t, _ := ds[i].(mq.Table)
 	exchange, hasExchange := t.String("exchange")
@@ -36,7 +36,7 @@ func (ds Deaths) Address(i int) (exchange string, key any, ok bool) {
 	return "", nil, false
 }
 
-// Include reports whether the message has died in a queue.
+// Include reports whether the message was dead-lettered from the queue.
 func (ds Deaths) Include(queue string) bool {
 	return slices.ContainsFunc(ds, func(d any) bool { return deathField(d, "queue") == queue })
 }
@@ -47,7 +47,7 @@ func deathField(entry any, key string) string {
 	return s
 }
 
-// Death describes where and why a message died, and where its dead letter goes.
+// Death describes where and why a message was dead-lettered, and its new address.
 type Death struct {
 	Queue, Reason string
 	AtMs          int64
@@ -56,15 +56,15 @@ type Death struct {
 	Trusted       bool // the broker wrote the message's x-death header; otherwise it is replaced
 }
 
-// DeadLetter is a message on its way to its dead-letter exchange.
+// DeadLetter is a message prepared for its dead-letter exchange.
 type DeadLetter struct {
 	Content mq.Content
-	Keys    [][]byte // it is routed by all of these
+	Keys    [][]byte // all keys that it is routed by
 	Deaths  Deaths
 }
 
-// WithDeath makes the dead letter of a message (RabbitMQ, "Dead Letter Exchanges"). It records
-// the death in the headers, removes the message's own expiration, and changes its address.
+// WithDeath converts a message to a dead letter (RabbitMQ, "Dead Letter Exchanges"). It records the death in
+// the headers, removes the message's own expiration, and changes its address.
 func WithDeath(c mq.Content, d *Death) (DeadLetter, error) {
 	p, err := Decode(c)
 	if err != nil {
@@ -127,8 +127,8 @@ func (d *Death) entry(c mq.Content, keys [][]byte, p *Properties) mq.Table {
 		mq.Field{Key: "routing-keys", Value: keyValues})
 }
 
-// prependDeath puts an entry in front. If an entry with the same queue and reason exists, that
-// one moves to the front instead and its count rises; its other fields describe the first death.
+// prependDeath inserts an entry at the front. If an entry with the same queue and reason exists, that one
+// moves to the front instead and its count is incremented; its other fields describe the first death.
 func prependDeath(deaths []any, d mq.Table) []any {
 	out := []any{d}
 	queue, reason := deathField(out[0], "queue"), deathField(out[0], "reason")

@@ -11,12 +11,12 @@ import (
 // milliseconds.
 const DelayHeader = "x-delay"
 
-// delayMsMax is the longest delay; a message that asks for more is not
-// delayed at all (RabbitMQ's plugin likewise).
+// delayMsMax is the longest delay. As in RabbitMQ's plugin, a message that requests more is not delayed at
+// all.
 const delayMsMax = 1<<32 - 1
 
-// Delay returns the delay that a message asks for in its headers, as a number of any
-// type: some languages have only floating-point numbers.
+// Delay returns the delay that a message requests in its headers. It accepts any numeric type, because some
+// languages have only floating-point numbers.
 func Delay(headers mq.Table) (ms int64, ok bool) {
 	v, _ := headers.Get(DelayHeader)
 	switch n := v.(type) {
@@ -36,11 +36,11 @@ func Delay(headers mq.Table) (ms int64, ok bool) {
 	return ms, ok && ms > 0 && ms <= delayMsMax
 }
 
-// truncateDelay truncates a number, and reports whether it can be a delay.
+// truncateDelay converts f to an integer, and reports whether it is in range.
 func truncateDelay(f float64) (ms int64, ok bool) { return int64(f), f >= 0 && f <= delayMsMax }
 
-// WithDelayOver returns the copy of a message that leaves a delayed exchange, and all of its
-// routing keys. The copy's delay is negative, so no further exchange delays it.
+// WithElapsedDelay returns a copy of a message that is leaving a delayed exchange, and all of its routing
+// keys. The copy's delay is negative, so no further exchange delays it.
 func WithDelayOver(c mq.Content) (_ mq.Content, keys [][]byte, err error) {
 	p, err := Decode(c)
 	if err != nil {

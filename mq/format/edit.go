@@ -8,10 +8,10 @@ import (
 	"warren/mq/fieldtable"
 )
 
-// The functions in this file return an edited copy of a message. Properties and headers that
-// they do not name keep their bytes. A message with malformed properties is returned unchanged.
+// The functions in this file return an edited copy of a message. Other properties and headers keep their
+// exact bytes. A message with malformed properties is returned unchanged.
 
-// originalCopy is the header that keeps the value of CC where it must not route.
+// originalCopy is the header that preserves the value of CC without affecting routing.
 const originalCopy = "x-original-cc"
 
 // WithHeader sets a header.
@@ -95,7 +95,7 @@ func editHeaders(c mq.Content, add mq.Table, remove ...string) mq.Content {
 	return merge(c, append(append(list, table[4:]...), added...), 0)
 }
 
-// merge gives a message the encoded properties of overrides, and removes those in the set drop.
+// merge applies the encoded properties in overrides to a message, and removes those in drop.
 func merge(c mq.Content, overrides []byte, drop Property) mq.Content {
 	old, set := newReader(c.Properties()), newReader(overrides)
 	present := old.unread&^drop | set.unread

@@ -34,7 +34,7 @@ func Hops(headers mq.Table) []any {
 	return hops
 }
 
-// Admits reports whether an exchange link may bring a message with these hops to the site.
+// Admits reports whether an exchange link may forward a message with these hops to the site.
 func (s Site) Admits(hops []any, maxHops int64) bool {
 	return len(hops) == 0 || int64(len(hops)) < maxHops && !s.In(hops)
 }
@@ -54,11 +54,11 @@ func HasFederationPurpose(args mq.Table) bool {
 // RelaysOf returns the two exchanges through which a link's queue may be bound.
 func RelaysOf(queue string) []string { return []string{queue + " A", queue + " B"} }
 
-// AwaitingBindings returns a message for which AwaitsBindings is true. Its BCC header is empty.
+// AwaitingBindings returns a copy of c with an empty BCC header, for which AwaitsBindings is true.
 func AwaitingBindings(c mq.Content) mq.Content { return WithHeader(c, blindCarbonCopy, []any{}) }
 
-// AwaitsBindings reports whether a message from a link's queue has blind keys that the upstream
-// cannot show, because the link has no bindings there.
+// AwaitsBindings reports whether a message from a link's queue has BCC keys that the upstream cannot
+// disclose, because the link has no bindings there.
 func AwaitsBindings(headers mq.Table) bool {
 	v, _ := headers.Get(blindCarbonCopy)
 	keys, isArray := v.([]any)

@@ -10,8 +10,8 @@ import (
 // offsetField is the encoded header mq.StreamOffsetHeader, up to its value.
 const offsetField = string(rune(len(mq.StreamOffsetHeader))) + mq.StreamOffsetHeader + "l"
 
-// WithStreamOffset returns a copy of a stream's message as a consumer gets it: with its offset, and
-// without blind keys. It allocates once, unless the message has one of these two headers.
+// WithStreamOffset returns a copy of a stream's message for delivery: with the offset header, and without
+// BCC. It allocates once, unless the message already has one of these two headers.
 func WithStreamOffset(c mq.Content, offset uint64) mq.Content {
 	if table := peek(c.Properties(), HasHeaders); bytes.Contains(table, []byte(mq.StreamOffsetHeader)) || bytes.Contains(table, []byte(blindCarbonCopy)) {
 		c = editHeaders(c, nil, mq.StreamOffsetHeader, blindCarbonCopy)

@@ -9,14 +9,15 @@ import (
 	"warren/mq/fieldtable"
 )
 
-// takeFirst removes the property that is encoded first from a set that is not empty, and returns it.
+// takeFirst removes and returns the property that is encoded first. The set must not be empty.
 func (set *Property) takeFirst() Property {
 	first := Property(1) << (15 - bits.LeadingZeros16(uint16(*set)))
 	*set &^= first
 	return first
 }
 
-// reader walks a property list without allocating. The first fault ends the walk.
+// reader iterates over a property list without allocating. It stops at the first error, which is recorded in
+// fault.
 type reader struct {
 	unread Property
 	rest   []byte
@@ -28,7 +29,7 @@ func newReader(b []byte) reader {
 		return reader{fault: "too short"}
 	}
 	present := Property(binary.BigEndian.Uint16(b))
-	if present&hasUnknown != 0 { // the length of an unknown property is unknown
+	if present&hasUnknown != 0 { // an unknown property cannot be skipped
 		return reader{fault: "unknown property flags"}
 	}
 	return reader{unread: present, rest: b[2:]}
@@ -36,8 +37,8 @@ func newReader(b []byte) reader {
 
 func (r *reader) fail(fault string) { *r = reader{fault: fault} }
 
-// next returns the next property and its bytes, or nil after a fault. A short string comes
-// without its length, the headers with theirs.
+// next returns the next property and its bytes, or nil after an error. The bytes exclude the length prefix of
+// a short string, but include that of the headers.
 func (r *reader) next() (Property, []byte) {
 	property, b := r.unread.takeFirst(), r.rest
 	from, end := 0, uint64(1)
@@ -62,7 +63,7 @@ func (r *reader) next() (Property, []byte) {
 	return property, b[from:end:end]
 }
 
-// finish returns the fault of a complete walk. As in RabbitMQ, no byte may be left.
+// finish returns the error of a complete iteration, if any. As in RabbitMQ, trailing bytes are an error.
 func (r *reader) finish() error {
 	if len(r.rest) > 0 {
 		r.fail("trailing octets")
@@ -73,8 +74,8 @@ func (r *reader) finish() error {
 	return nil
 }
 
-// seek returns the bytes of one property, as next does, and the rest of b behind it.
-// value is nil if the property is absent.
+// seek returns the bytes of one property, as next does, and the bytes that follow it. value is nil if the
+// property is absent.
 func seek(b []byte, want Property) (value, rest []byte) {
 	r := newReader(b)
 	for r.unread&want != 0 {
@@ -96,9 +97,9 @@ func has(b []byte, want Property) bool {
 	return len(b) >= 2 && Property(binary.BigEndian.Uint16(b))&want != 0
 }
 
-// PeekProperties returns the properties that a publish depends on, and checks the lengths of
-// all. It allocates nothing: the slices are of b, and nil for an absent property. headers is
-// a field table with its length; its entries are not checked.
+// PeekProperties returns the properties that a publish depends on, and checks the lengths of all properties.
+// It does not allocate: the slices alias b, and are nil for absent properties. headers is a field table with
+// its length, whose entries are not validated.
 func PeekProperties(b []byte) (deliveryMode, priority uint8, expiration, headers, userID []byte, err error) {
 	r := newReader(b)
 	for r.unread != 0 {
@@ -122,7 +123,7 @@ func PeekProperties(b []byte) (deliveryMode, priority uint8, expiration, headers
 	return deliveryMode, priority, expiration, headers, userID, nil
 }
 
-// CheckProperties checks property flags and list down to the last header, without allocating.
+// CheckProperties validates the property flags and list, including the headers table, without allocating.
 func CheckProperties(b []byte) error {
 	_, _, _, headers, _, err := PeekProperties(b)
 	if fault := fieldtable.Check(headers); fault != "" {
@@ -134,7 +135,8 @@ func CheckProperties(b []byte) error {
 // PeekReplyTo returns the reply-to property as a slice of b, or nil.
 func PeekReplyTo(b []byte) []byte { return peek(b, HasReplyTo) }
 
-// WithReplyTo returns a copy of b, which has a reply-to property, with the short string to in its place.
+// WithReplyTo returns a copy of b with its reply-to property set to the short string to. b must have that
+// property.
 func WithReplyTo(b []byte, to string) []byte {
 	value, rest := seek(b, HasReplyTo)
 	out := append(make([]byte, 0, len(b)-len(value)+len(to)), b[:len(b)-len(rest)-len(value)-1]...)

@@ -11,8 +11,8 @@ import (
 // Property is one property of a message or, combined with |, a set of them.
 type Property uint16
 
-// The properties, as their flags: from the highest bit down in the order of the property
-// list. Bit 0 would announce more flags; class basic has none.
+// The property flags, from the highest bit down in the order of the property list. Bit 0 would indicate a
+// further flags word, which class basic does not use.
 const (
 	HasContentType Property = 1 << (15 - iota)
 	HasContentEncoding
@@ -27,7 +27,7 @@ const (
 	HasType
 	HasUserID
 	HasAppID
-	hasClusterID          // reserved since 0-9-1; accepted and kept, not shown
+	hasClusterID          // reserved since 0-9-1; preserved but not displayed
 	hasUnknown   Property = 0x3
 )
 
@@ -72,23 +72,23 @@ func (p *Properties) Table() mq.Table {
 // Decode returns all properties of a message.
 func Decode(c mq.Content) (Properties, error) { return ParseProperties(c.Properties()) }
 
-// Encode returns a new message with a copy of body. Both names must be short strings. Longer
-// text properties and header names are cut to that length.
+// Encode returns a new message with a copy of body. Both names must be short strings. Longer text properties
+// and header names are truncated to that length.
 func Encode(exchange, key string, p Properties, body []byte) mq.Content {
 	return append(mq.NewContent(exchange, key, AppendProperties(nil, p), len(body)), body...)
 }
 
-// withProperties returns a copy of a message with other properties.
+// withProperties returns a copy of a message with its properties replaced.
 func withProperties(c mq.Content, properties []byte) mq.Content {
 	return append(mq.NewContent(string(c.Exchange()), string(c.RoutingKey()), properties, len(c.Body())), c.Body()...)
 }
 
-// WithAddress returns a copy of a message with another exchange and routing key.
+// WithAddress returns a copy of a message with its exchange and routing key replaced.
 func WithAddress(c mq.Content, exchange, key string) mq.Content {
 	return append(mq.NewContent(exchange, key, c.Properties(), len(c.Body())), c.Body()...)
 }
 
-// ParseProperties decodes property flags and list, all of b.
+// ParseProperties decodes the property flags and list, which must fill b exactly.
 func ParseProperties(b []byte) (Properties, error) {
 	r := newReader(b)
 	p := Properties{Present: r.unread}

@@ -22,7 +22,8 @@ func Headers(c mq.Content) mq.Table {
 	return t
 }
 
-// UserID returns the user-id property as a slice of c. It is nil if absent, and not nil if empty.
+// UserID returns the user-id property as a slice of c. It is nil if the property is absent, and non-nil if it
+// is empty.
 func UserID(c mq.Content) []byte { return peek(c.Properties(), HasUserID) }
 
 // MessageID returns the message-id property, as UserID does.
@@ -71,7 +72,7 @@ func Contains(c mq.Content, text string) bool {
 	return bytes.Contains(c.Properties(), []byte(text)) || strings.Trim(text, "+-.0123456789eE") == "" && hasNumber(Headers(c), text)
 }
 
-// hasNumber looks for a header value that is a number and prints as text.
+// hasNumber reports whether v contains a number whose printed form is text.
 func hasNumber(v any, text string) bool {
 	switch v := v.(type) {
 	case mq.Table:
