@@ -16,16 +16,16 @@ import (
 	"warren/mq/fieldtable"
 )
 
-// Row describes a queue argument and its policy key. The zero Row is an unknown argument,
-// which a queue keeps and shows.
+// Row describes a queue argument and its policy key. The zero Row represents an unknown argument, which a
+// queue stores and displays.
 type Row struct {
 	Name string // with "x-", unless the row is only a policy key
 	Type Type
 
-	Range    Range    // of an Integer, or of the length of a Text if it is not zero
-	Values   []string // of a Text that is one of a few; a policy applies them to Any, too
+	Range    Range    // bounds an Integer or, if not zero, the length of a Text
+	Values   []string // the allowed values of a Text; in a policy they also apply to Any
 	Requires string   // another argument that a declaration must have
-	Invalid  string   // RabbitMQ's fault for a violation of these three, with %v for the value
+	Invalid  string   // RabbitMQ's error for a violation of these three, with %v for the value
 	Exact    bool     // the HTTP API and definitions do not convert a string to this Integer
 
 	Policy      Policy
@@ -40,7 +40,7 @@ type Row struct {
 
 	Support     Support
 	Description string
-	Samples     []any // values that the model checker draws; a repeated value is more likely
+	Samples     []any // values that the model checker chooses from; a repeated value is more likely
 }
 
 // Type is the type of a value.
@@ -75,7 +75,7 @@ type Merge uint8
 const (
 	ArgumentWins     Merge = iota // then the operator policy, then the policy
 	PolicyWins                    // the operator policy, then the policy, then the argument
-	LowestWins                    // so no argument lifts the limit of an operator policy
+	LowestWins                    // so an argument cannot raise the limit of an operator policy
 	LowestLimitWins               // the same, but a negative value means no limit
 	HigherPolicyWins              // the higher of the two policies, unless the argument is lower
 )
@@ -83,11 +83,11 @@ const (
 // Support is the behavior of classic and quorum queues that are declared with an argument.
 type Support uint8
 
-// An argument whose effect is missing must be refused: ignoring it would let messages expire,
-// stay or arrive in another way than the client asked for.
+// An argument that is not implemented must be refused. Ignoring it would change expiry, retention or delivery
+// from what the client requested.
 const (
 	Obeyed      Support = iota
-	Ignored             // it selects how RabbitMQ does something, and not what happens
+	Ignored             // it selects a RabbitMQ implementation detail, not behavior
 	Refused             // with 540
 	StreamsOnly         // refused with 406, as by RabbitMQ's other queue types
 )
@@ -98,7 +98,7 @@ type StreamSupport uint8
 // The rules are RabbitMQ's.
 const (
 	QueuesOnly       StreamSupport = iota // the argument is refused with 406, and a policy with the key matches no stream
-	StreamObeys                           // and a policy wins over the argument
+	StreamObeys                           // a policy overrides the argument
 	StreamIgnores                         // the argument is accepted, and a policy with the key matches
 	StreamIgnoresKey                      // the argument is refused, but a policy with the key matches
 )
@@ -139,7 +139,7 @@ func (r Row) Key() string { return strings.TrimPrefix(r.Name, "x-") }
 // Documented reports whether help and suggestions list the row.
 func (r Row) Documented() bool { return r.Description != "" }
 
-// Fault checks the value of an argument among args. It returns the fault in RabbitMQ's words, or "".
+// Fault validates v, the argument's value in args. It returns RabbitMQ's error text, or "".
 func (r Row) Fault(v any, args mq.Table) string {
 	s, isText := v.(string)
 	_, isBoolean := v.(bool)
@@ -207,8 +207,8 @@ func (m Merge) OfArgument(argument, policies any) any {
 	return m.OfPolicies(argument, policies)
 }
 
-// OfPolicies returns the value that applies if both a policy and an operator policy set the key.
-// A value that is not a number, which an imported definition may hold, loses against a number.
+// OfPolicies returns the value that applies if both a policy and an operator policy set the key. A number
+// takes precedence over a non-number, which an imported definition may contain.
 func (m Merge) OfPolicies(policy, operator any) any {
 	a, isA := mq.Int(policy)
 	b, isB := mq.Int(operator)

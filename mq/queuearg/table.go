@@ -16,7 +16,7 @@ const (
 	UpstreamPattern = "federation-upstream-pattern"
 )
 
-// The arguments that streams obey.
+// The arguments that streams support.
 const (
 	MaxBytes     = "x-max-length-bytes"
 	MaxAge       = "x-max-age"
