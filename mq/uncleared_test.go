@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestRoomIsEmptyAndIsFilledWithoutMoving(t *testing.T) {
+func TestUncleared(t *testing.T) {
 	for _, n := range []int{0, 1, 100, 3 << 20} {
 		b := Uncleared(n)
 		if len(b) != 0 || cap(b) != n {
@@ -22,7 +22,7 @@ func TestRoomIsEmptyAndIsFilledWithoutMoving(t *testing.T) {
 	}
 }
 
-func TestWhatIsJoinedIsTheSameWithRoomBehind(t *testing.T) {
+func TestJoined(t *testing.T) {
 	for _, n := range []int{0, 1, copyBytes, 3*copyBytes + 1} {
 		part := bytes.Repeat([]byte("warren"), n)[:n]
 		want := append([]byte("head"), part...)
