@@ -31,8 +31,8 @@ func annotated(entries ...[]byte) []byte {
 	return append(section(sectionAnnotations, compound(codeMap, entries...)), body...)
 }
 
-// valid fails unless a broker would take c from a publisher, and returns its properties.
-func valid(t *testing.T, c mq.Content) format.Properties {
+// checkPublishable fails unless a broker would take c from a publisher, and returns its properties.
+func checkPublishable(t *testing.T, c mq.Content) format.Properties {
 	t.Helper()
 	if _, ok := mq.ParseContent(c); !ok {
 		t.Fatalf("malformed content %q", c)
@@ -53,7 +53,7 @@ func valid(t *testing.T, c mq.Content) format.Properties {
 	return p
 }
 
-func TestOtherBytesBecomeABareBody(t *testing.T) {
+func TestNonAMQP10BytesBecomeBody(t *testing.T) {
 	for name, message := range map[string][]byte{
 		"empty":                 {},
 		"text":                  []byte("hello"),
@@ -98,7 +98,7 @@ func TestUnusualAnnotations(t *testing.T) {
 			want = want[1:]
 		}
 		content := ToContent(annotated(symbol("x-b"), text("kept"), symbol("x-a"), c.value), "s")
-		if got := valid(t, content).Headers; !reflect.DeepEqual(got, want) || string(content.Body()) != "body" {
+		if got := checkPublishable(t, content).Headers; !reflect.DeepEqual(got, want) || string(content.Body()) != "body" {
 			t.Errorf("%s: headers %v and body %q, want %v", name, got, content.Body(), want)
 		}
 	}
@@ -118,17 +118,17 @@ func TestInvalidPropertiesAreOmitted(t *testing.T) {
 	}
 }
 
-func TestHeadersFitAFrame(t *testing.T) {
+func TestHeadersLimitedToFrameSize(t *testing.T) {
 	entries := [][]byte{symbol("x-large"), text(strings.Repeat("a", 1<<20))}
 	for i := range 5000 {
 		entries = append(entries, symbol("x-"+strconv.Itoa(i)), text(strings.Repeat("a", 50)))
 	}
-	if n := len(valid(t, ToContent(annotated(entries...), "s")).Headers); n < 1900 {
+	if n := len(checkPublishable(t, ToContent(annotated(entries...), "s")).Headers); n < 1900 {
 		t.Errorf("only %d headers remain, although more fit", n)
 	}
 }
 
-func TestWorkIsLinearInTheMessage(t *testing.T) {
+func TestToContentAllocsAreLinear(t *testing.T) {
 	var entries [][]byte
 	for range 100 {
 		entries = append(entries, symbol("x-a"), []byte{codeArray | wide, 0, 0, 0, 5, 0xff, 0xff, 0xff, 0xff, codeList0})
@@ -139,7 +139,7 @@ func TestWorkIsLinearInTheMessage(t *testing.T) {
 	}
 }
 
-func TestABodyCannotReplaceTheUserID(t *testing.T) {
+func TestBodyCannotOverrideUserID(t *testing.T) {
 	forged := append(section(sectionProperties, compound(codeList, []byte{codeNull}, appendBytes(nil, codeBinary, "admin"))), body...)
 	for _, b := range [][]byte{forged, slices.Concat(body, forged), {}} {
 		c := format.Encode("", "s", format.Properties{Present: format.HasType | format.HasDeliveryMode, Type: encodedType, DeliveryMode: 2}, b)
@@ -149,7 +149,7 @@ func TestABodyCannotReplaceTheUserID(t *testing.T) {
 	}
 }
 
-func TestHeadersThatChangeInAMQP10(t *testing.T) {
+func TestSpecialHeadersRoundTrip(t *testing.T) {
 	death := func(queue string) mq.Table {
 		return mq.Table{
 			{Key: "original-expiration", Value: "1000"}, {Key: "count", Value: int64(300)}, {Key: "reason", Value: "expired"}, {Key: "queue", Value: queue},
@@ -172,13 +172,13 @@ func TestHeadersThatChangeInAMQP10(t *testing.T) {
 		} else if !bytes.Contains(message, symbol(c.annotation)) {
 			t.Errorf("%s: no %s in %q", name, c.annotation, message)
 		}
-		if got := valid(t, ToContent(message, "s")).Headers; !reflect.DeepEqual(got, headers) {
+		if got := checkPublishable(t, ToContent(message, "s")).Headers; !reflect.DeepEqual(got, headers) {
 			t.Errorf("%s: came back as %v, want %v", name, got, headers)
 		}
 	}
 }
 
-func TestALongTextIsBinary(t *testing.T) {
+func TestLongStringEncodedAsBinary(t *testing.T) {
 	for size, want := range map[int]byte{4096: codeString | wide, 4097: codeBinary | wide} {
 		if got := appendValue(nil, strings.Repeat("a", size))[0]; got != want {
 			t.Errorf("%d bytes have the code %#x, want %#x", size, got, want)
@@ -186,7 +186,7 @@ func TestALongTextIsBinary(t *testing.T) {
 	}
 }
 
-func TestALongExpirationDoesNotWrap(t *testing.T) {
+func TestLargeExpirationSaturates(t *testing.T) {
 	c := format.Encode("", "s", format.Properties{Present: format.HasExpiration, Expiration: "4294967296"}, nil)
 	if got := format.TTL(ToContent(AppendMessage(nil, c), "s")); got != math.MaxUint32 {
 		t.Errorf("the TTL is %d", got)
@@ -194,12 +194,12 @@ func TestALongExpirationDoesNotWrap(t *testing.T) {
 }
 
 func FuzzToContent(f *testing.F) {
-	for _, row := range recorded(f, "to-0-9-1.txt") {
+	for _, row := range readRecording(f, "to-0-9-1.txt") {
 		f.Add(unhex(f, row[1]))
 	}
 	f.Fuzz(func(t *testing.T, message []byte) {
 		c := ToContent(message, "s")
-		valid(t, c)
+		checkPublishable(t, c)
 		if len(c.Body()) > len(message) {
 			t.Fatalf("a body of %d bytes from a message of %d", len(c.Body()), len(message))
 		}
@@ -207,7 +207,7 @@ func FuzzToContent(f *testing.F) {
 }
 
 func FuzzAppendMessage(f *testing.F) {
-	for _, row := range recorded(f, "to-1-0.txt") {
+	for _, row := range readRecording(f, "to-1-0.txt") {
 		f.Add(unhex(f, row[1]), unhex(f, row[2]))
 	}
 	f.Fuzz(func(t *testing.T, properties, body []byte) {
@@ -218,7 +218,7 @@ func FuzzAppendMessage(f *testing.F) {
 		}
 		back := ToContent(message, "s")
 		sent, _ := format.Decode(c)
-		if p := valid(t, back); p.Has(format.HasUserID) && p.UserID != sent.UserID || p.ReplyTo != sent.ReplyTo {
+		if p := checkPublishable(t, back); p.Has(format.HasUserID) && p.UserID != sent.UserID || p.ReplyTo != sent.ReplyTo {
 			t.Fatalf("%+v came back as %+v", sent, p)
 		}
 		if string(back.Exchange()) != "exchange" || string(back.RoutingKey()) != "key" || sent.Type != encodedType && !bytes.Equal(back.Body(), body) {

@@ -12,8 +12,8 @@ import (
 	"warren/mq/format"
 )
 
-// recorded returns the rows of a file of RabbitMQ's conversions.
-func recorded(t testing.TB, name string) (rows [][]string) {
+// readRecording returns the rows of a file of RabbitMQ's conversions.
+func readRecording(t testing.TB, name string) (rows [][]string) {
 	text, err := os.ReadFile("testdata/" + name)
 	if err != nil {
 		t.Fatal(err)
@@ -35,7 +35,7 @@ func unhex(t testing.TB, s string) []byte {
 }
 
 func TestToContentEqualsRabbitMQ(t *testing.T) {
-	for _, row := range recorded(t, "to-0-9-1.txt") {
+	for _, row := range readRecording(t, "to-0-9-1.txt") {
 		t.Run(row[0], func(t *testing.T) {
 			p, err := format.ParseProperties(unhex(t, row[4]))
 			if err != nil {
@@ -58,7 +58,7 @@ func TestToContentEqualsRabbitMQ(t *testing.T) {
 }
 
 func TestAppendMessageEqualsRabbitMQ(t *testing.T) {
-	for _, row := range recorded(t, "to-1-0.txt") {
+	for _, row := range readRecording(t, "to-1-0.txt") {
 		t.Run(row[0], func(t *testing.T) {
 			c := append(mq.NewContent("amq.direct", "key", unhex(t, row[1]), 0), unhex(t, row[2])...)
 			want := append([]byte("before"), unhex(t, row[3])...)
