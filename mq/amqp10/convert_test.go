@@ -31,7 +31,7 @@ func annotated(entries ...[]byte) []byte {
 	return append(section(sectionAnnotations, compound(codeMap, entries...)), body...)
 }
 
-// checkPublishable fails unless a broker would take c from a publisher, and returns its properties.
+// checkPublishable fails unless a broker would accept c from a publisher, and returns its properties.
 func checkPublishable(t *testing.T, c mq.Content) format.Properties {
 	t.Helper()
 	if _, ok := mq.ParseContent(c); !ok {
@@ -48,7 +48,7 @@ func checkPublishable(t *testing.T, c mq.Content) format.Properties {
 		t.Fatalf("expiration %q", p.Expiration)
 	}
 	if size := len(c.Properties()); size > 127<<10 {
-		t.Fatalf("properties of %d bytes leave no room in a frame of 128 KiB", size)
+		t.Fatalf("properties of %d bytes do not fit in a frame of 128 KiB", size)
 	}
 	return p
 }

@@ -12,7 +12,7 @@ import (
 	"warren/mq/format"
 )
 
-// readRecording returns the rows of a file of RabbitMQ's conversions.
+// readRecording returns the rows of a testdata file with conversions recorded from RabbitMQ.
 func readRecording(t testing.TB, name string) (rows [][]string) {
 	text, err := os.ReadFile("testdata/" + name)
 	if err != nil {
@@ -43,7 +43,7 @@ func TestToContentEqualsRabbitMQ(t *testing.T) {
 			}
 			// The delivery adds the offset, not the conversion.
 			p.Headers = slices.DeleteFunc(p.Headers, func(f mq.Field) bool { return f.Key == mq.StreamOffsetHeader })
-			if row[0] == "both" { // RabbitMQ passes on a BCC that it would refuse from a publisher
+			if row[0] == "both" { // RabbitMQ forwards a BCC that it would reject from a publisher
 				p.Headers = slices.DeleteFunc(p.Headers, func(f mq.Field) bool { return f.Key == "BCC" })
 			}
 			if len(p.Headers) == 0 {
