@@ -10,7 +10,7 @@ import (
 
 var subBatch = []byte{0x90, 0, 3, 0, 0, 0, 9, 0, 0, 0, 2, 'z', 'z'} // three messages, gzip
 
-func build(first uint64, records ...Record) Chunk {
+func buildChunk(first uint64, records ...Record) Chunk {
 	h := Header{Kind: Wire, FilterBytes: FilterBytesMin, TimeMs: 1000, Epoch: 2, First: first}
 	for _, r := range records {
 		h.Entries++
@@ -20,14 +20,14 @@ func build(first uint64, records ...Record) Chunk {
 	return Append(nil, h, records)
 }
 
-func sample(first uint64) Chunk {
-	return build(first, Record{Data: subBatch, Filter: []byte("eu")}, Record{Data: AppendEntry(nil, []byte("m"))})
+func sampleChunk(first uint64) Chunk {
+	return buildChunk(first, Record{Data: subBatch, Filter: []byte("eu")}, Record{Data: AppendEntry(nil, []byte("m"))})
 }
 
 // Stored streams must stay readable, and a replay must write the same bytes.
-func TestTheStoredFormatIsStable(t *testing.T) {
+func TestStoredFormatIsStable(t *testing.T) {
 	b := SegmentID{1, 7, 2, 3}.AppendHead(nil)
-	b = AppendFooter(append(b, sample(7)...), []Mark{{7, 1000, int64(SegmentHeadBytes)}})
+	b = AppendFooter(append(b, sampleChunk(7)...), []Mark{{7, 1000, int64(SegmentHeadBytes)}})
 	const want = "57524e5354524d310000000000000001000000000000000700000000000000020000000000000003c4e19ec0e76cbb050110" +
 		"000001002000000200000000000000000000500000020000000400000000000003e800000000000000020000000000000007" +
 		"d92e71ac00000012000000000000000090000300000009000000027a7a000000016d57524e5354524d460000000100000000" +
@@ -37,19 +37,19 @@ func TestTheStoredFormatIsStable(t *testing.T) {
 	}
 }
 
-func TestEachMessageOfASubBatchHasAnOffset(t *testing.T) {
+func TestSubBatchOffsets(t *testing.T) {
 	var offsets []uint64
-	for offset := range sample(7).Entries() {
+	for offset := range sampleChunk(7).Entries() {
 		offsets = append(offsets, offset)
 	}
-	if next := sample(7).Header().Next(); fmt.Sprint(offsets) != "[7 10]" || next != 11 {
+	if next := sampleChunk(7).Header().Next(); fmt.Sprint(offsets) != "[7 10]" || next != 11 {
 		t.Errorf("offsets %v, next %d", offsets, next)
 	}
 }
 
-func TestEveryFlippedBitOfASegmentIsFound(t *testing.T) {
+func TestCheckSegmentDetectsBitFlips(t *testing.T) {
 	id := SegmentID{1, 7, 2, 3}
-	b := append(append(id.AppendHead(nil), sample(7)...), sample(11)...)
+	b := append(append(id.AppendHead(nil), sampleChunk(7)...), sampleChunk(11)...)
 	b = AppendFooter(b, []Mark{{7, 1000, int64(SegmentHeadBytes)}})
 	check := func() error { return CheckSegment(bytes.NewReader(b), int64(len(b)), id.String()) }
 	if err := check(); err != nil {
@@ -64,16 +64,16 @@ func TestEveryFlippedBitOfASegmentIsFound(t *testing.T) {
 	}
 }
 
-func TestAGapInOffsetsIsDamage(t *testing.T) {
+func TestCheckSegmentDetectsOffsetGap(t *testing.T) {
 	id := SegmentID{First: 7}
-	b := append(append(id.AppendHead(nil), sample(7)...), sample(12)...)
+	b := append(append(id.AppendHead(nil), sampleChunk(7)...), sampleChunk(12)...)
 	if err := CheckSegment(bytes.NewReader(b), int64(len(b)), id.String()); !errors.Is(err, ErrDamaged) {
 		t.Error(err)
 	}
 }
 
-func TestAnIncompleteChunkIsShort(t *testing.T) {
-	c := sample(0)
+func TestParseTruncatedChunk(t *testing.T) {
+	c := sampleChunk(0)
 	for n := range len(c) {
 		if _, _, err := Parse(c[:n]); err != ErrShort {
 			t.Fatalf("%d bytes: %v", n, err)
@@ -81,31 +81,31 @@ func TestAnIncompleteChunkIsShort(t *testing.T) {
 	}
 }
 
-func TestAFilterHasNoFalseNegativesAndFewFalsePositives(t *testing.T) {
-	wrong := 0
+func TestFilterAccuracy(t *testing.T) {
+	falsePositives := 0
 	for i := range 1000 {
-		c := build(0, Record{Data: subBatch, Filter: fmt.Append(nil, "region-", i)})
+		c := buildChunk(0, Record{Data: subBatch, Filter: fmt.Append(nil, "region-", i)})
 		if !c.Matches(Filter{Values: []string{"other", fmt.Sprint("region-", i)}}) {
 			t.Fatalf("value %d does not match", i)
 		}
 		if c.Matches(Filter{Values: []string{fmt.Sprint("region-", i+1)}, Unfiltered: true}) {
-			wrong++
+			falsePositives++
 		}
 	}
-	if wrong > 5 {
-		t.Errorf("%d false positives", wrong)
+	if falsePositives > 5 {
+		t.Errorf("%d false positives", falsePositives)
 	}
 }
 
-func TestMessagesWithoutAValueMatchOnlyOnRequest(t *testing.T) {
-	c := build(0, Record{Data: subBatch})
+func TestFilterUnfiltered(t *testing.T) {
+	c := buildChunk(0, Record{Data: subBatch})
 	if c.Matches(Filter{Values: []string{"eu"}}) || !c.Matches(Filter{Values: []string{"eu"}, Unfiltered: true}) || !c.Matches(Filter{}) {
 		t.Fail()
 	}
 }
 
 func FuzzParse(f *testing.F) {
-	f.Add([]byte(sample(0)))
+	f.Add([]byte(sampleChunk(0)))
 	f.Add(AppendFooter(nil, []Mark{{}}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		_, _ = ParseFooter(b)
