@@ -58,7 +58,7 @@ func TestCheckSegmentDetectsBitFlips(t *testing.T) {
 	for bit := range 8 * len(b) {
 		b[bit/8] ^= 1 << (bit % 8)
 		if !errors.Is(check(), ErrDamaged) {
-			t.Fatalf("bit %d", bit)
+			t.Fatalf("flipping bit %d was not detected", bit)
 		}
 		b[bit/8] ^= 1 << (bit % 8)
 	}
