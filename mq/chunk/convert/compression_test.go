@@ -16,15 +16,15 @@ func TestEmptyLZ4FramesDoNotOverflowTheStack(t *testing.T) {
 	if err := CheckEntry(frames, maxMessageBytes); err != nil {
 		t.Fatal(err)
 	}
-	intact := batch(codecLZ4, 1, 1, compress(t, codecLZ4, plain("a")))
+	intact := batch(codecLZ4, 1, 1, compress(t, codecLZ4, encodeMessages("a")))
 	if got := strings.Join(readUpTo(t, makeChunk(chunk.Wire, frames, intact), maxMessageBytes), " "); got != "! a" {
 		t.Errorf("got %q, want a substitute and the next message", got)
 	}
 }
 
-func TestAMessageMayContainTheLZ4LegacyMagic(t *testing.T) {
+func TestMessageContainingLZ4LegacyMagic(t *testing.T) {
 	body := strings.Repeat("\x02\x21\x4C\x18", 2)
-	if got := read(t, makeChunk(chunk.Wire, batch(codecLZ4, 1, 1, compress(t, codecLZ4, plain(body))))); got[0] != body {
+	if got := readBodies(t, makeChunk(chunk.Wire, batch(codecLZ4, 1, 1, compress(t, codecLZ4, encodeMessages(body))))); got[0] != body {
 		t.Errorf("got %q, want %q", got[0], body)
 	}
 }

@@ -36,7 +36,7 @@ func message(body string) []byte {
 	return amqp10.AppendMessage(nil, format.Encode("", "s", format.Properties{}, []byte(body)))
 }
 
-func plain(bodies ...string) (b []byte) {
+func encodeMessages(bodies ...string) (b []byte) {
 	for _, body := range bodies {
 		b = chunk.AppendEntry(b, message(body))
 	}
@@ -64,8 +64,8 @@ func compress(t testing.TB, codec byte, data []byte) []byte {
 	return b.Bytes()
 }
 
-func batch(codec byte, records uint16, plainBytes uint32, data []byte) chunk.Entry {
-	head := binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint16([]byte{0x80 | codec<<4}, records), plainBytes)
+func batch(codec byte, records uint16, uncompressedBytes uint32, data []byte) chunk.Entry {
+	head := binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint16([]byte{0x80 | codec<<4}, records), uncompressedBytes)
 	return chunk.AppendEntry(head, data)
 }
 
@@ -81,8 +81,8 @@ func makeChunk(kind chunk.Kind, entries ...[]byte) chunk.Chunk {
 	return chunk.Append(nil, h, records)
 }
 
-// read returns the bodies of a chunk, with "!" for a substitute. It fails unless each offset has one message.
-func read(t *testing.T, c chunk.Chunk) []string {
+// readBodies returns the bodies of a chunk, with "!" for a substitute. It fails unless each offset has one message.
+func readBodies(t *testing.T, c chunk.Chunk) []string {
 	t.Helper()
 	return readUpTo(t, c, limit)
 }
@@ -108,7 +108,7 @@ func readUpTo(t *testing.T, c chunk.Chunk, maxMessageBytes int) (bodies []string
 }
 
 func TestSubBatches(t *testing.T) {
-	two := plain("a", "b")
+	two := encodeMessages("a", "b")
 	for codec := range byte(codecCount) {
 		packed := compress(t, codec, two)
 		cases := map[string]struct {
@@ -126,7 +126,7 @@ func TestSubBatches(t *testing.T) {
 		}
 		for name, c := range cases {
 			// The second sub-batch shows that a decoder recovers from a failure.
-			got := strings.Join(read(t, makeChunk(chunk.Wire, plain("<"), c.entry, cases["intact"].entry, plain(">"))), " ")
+			got := strings.Join(readBodies(t, makeChunk(chunk.Wire, encodeMessages("<"), c.entry, cases["intact"].entry, encodeMessages(">"))), " ")
 			if want := "< " + c.want + " a b >"; got != want {
 				t.Errorf("codec %d, %s: got %q, want %q", codec, name, got, want)
 			}
@@ -147,7 +147,7 @@ func TestFramesOfTheJavaClient(t *testing.T) {
 	} {
 		data, _ := hex.DecodeString(c.data)
 		want := []string{strings.Repeat("a", 100), "b"}
-		if got := read(t, makeChunk(chunk.Wire, batch(c.codec, 2, 0, data))); !slices.Equal(got, want) {
+		if got := readBodies(t, makeChunk(chunk.Wire, batch(c.codec, 2, 0, data))); !slices.Equal(got, want) {
 			t.Errorf("%s: got %q", name, got)
 		}
 	}
@@ -157,7 +157,7 @@ func TestUnpackingStopsAtTheLimit(t *testing.T) {
 	for codec := byte(codecGzip); codec <= codecZstd; codec++ {
 		for size, want := range map[int]string{limit: strings.Repeat("a", limit), limit + 1: "!", 1 << 20: "!"} {
 			packed := compress(t, codec, chunk.AppendEntry(nil, bytes.Repeat([]byte("a"), size)))
-			if got := read(t, makeChunk(chunk.Wire, batch(codec, 1, 10, packed))); got[0] != want {
+			if got := readBodies(t, makeChunk(chunk.Wire, batch(codec, 1, 10, packed))); got[0] != want {
 				t.Errorf("codec %d, %d bytes: got a body of %d bytes, want %d", codec, size, len(got[0]), len(want))
 			}
 		}
@@ -170,7 +170,7 @@ func TestUnpackingStopsAtTheLimit(t *testing.T) {
 	}
 }
 
-func heap() int64 {
+func liveHeapBytes() int64 {
 	var m runtime.MemStats
 	runtime.GC()
 	runtime.GC() // empties the libraries' pools
@@ -179,10 +179,10 @@ func heap() int64 {
 }
 
 // A consumer waits for credit inside Contents. The frame of a tiny sub-batch can demand megabytes to decode.
-func TestAWaitingReaderKeepsNoLargeDecoder(t *testing.T) {
+func TestIdleReaderDoesNotRetainDecoder(t *testing.T) {
 	const readers, bytesMax = 20, 256 << 10
 	u := NewUnpacker()
-	data := plain("a", "b")
+	data := encodeMessages("a", "b")
 	// One raw block, in a frame with a window of 32 MiB.
 	wide := append([]byte{0x28, 0xb5, 0x2f, 0xfd, 0, 15 << 3, byte(len(data)<<3 | 1), byte(len(data) >> 5), 0}, data...)
 	for codec := byte(codecGzip); codec <= codecZstd; codec++ {
@@ -190,7 +190,7 @@ func TestAWaitingReaderKeepsNoLargeDecoder(t *testing.T) {
 		if codec == codecZstd {
 			packed = wide
 		}
-		c, before := makeChunk(chunk.Wire, batch(codec, 2, 0, packed)), heap()
+		c, before := makeChunk(chunk.Wire, batch(codec, 2, 0, packed)), liveHeapBytes()
 		for range readers {
 			next, stop := iter.Pull2(u.Contents(c, "s", limit))
 			defer stop()
@@ -198,17 +198,17 @@ func TestAWaitingReaderKeepsNoLargeDecoder(t *testing.T) {
 				t.Fatalf("codec %d: got %q", codec, content)
 			}
 		}
-		if each := (heap() - before) / readers; each > bytesMax {
+		if each := (liveHeapBytes() - before) / readers; each > bytesMax {
 			t.Errorf("codec %d: each reader of a sub-batch of %d bytes keeps %d bytes", codec, len(packed), each)
 		}
 	}
 }
 
-func TestAWaitingReaderKeepsOneWindow(t *testing.T) {
+func TestIdleReaderRetainsOneWindow(t *testing.T) {
 	const readers, messages = 3, 60
-	data := bytes.Repeat(plain(strings.Repeat("a", windowBytes/10)), messages)
+	data := bytes.Repeat(encodeMessages(strings.Repeat("a", windowBytes/10)), messages)
 	c := makeChunk(chunk.Wire, batch(codecSnappy, messages, 0, compress(t, codecSnappy, data)))
-	u, before := NewUnpacker(), heap()
+	u, before := NewUnpacker(), liveHeapBytes()
 	for range readers {
 		next, stop := iter.Pull2(u.Contents(c, "s", 16<<20))
 		defer stop()
@@ -216,12 +216,12 @@ func TestAWaitingReaderKeepsOneWindow(t *testing.T) {
 			t.Fatalf("got %d bytes", len(content.Body()))
 		}
 	}
-	if each := (heap() - before) / readers; each > 3*windowBytes {
+	if each := (liveHeapBytes() - before) / readers; each > 3*windowBytes {
 		t.Errorf("each reader keeps %d bytes", each)
 	}
 }
 
-func TestReadersTakeTurnsToDecode(t *testing.T) {
+func TestDecodeConcurrencyIsLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		u, e, proceed := NewUnpacker(), batch(codecSnappy, 1, 0, nil), make(chan struct{})
 		var decoding atomic.Int32
@@ -240,7 +240,7 @@ func TestReadersTakeTurnsToDecode(t *testing.T) {
 func TestSubBatchesLargerThanAWindow(t *testing.T) {
 	// sized returns a body whose message takes n bytes of a sub-batch.
 	sized := func(letter string, n int) string {
-		return strings.Repeat(letter, n-(len(plain(strings.Repeat("x", 300)))-300))
+		return strings.Repeat(letter, n-(len(encodeMessages(strings.Repeat("x", 300)))-300))
 	}
 	for i, c := range []struct {
 		name    string
@@ -255,21 +255,21 @@ func TestSubBatchesLargerThanAWindow(t *testing.T) {
 		{name: "a length exceeds the rest", bodies: []string{sized("a", windowBytes-4)}, tail: "\xff\xff\xff\xffrest", missing: 2},
 	} {
 		codec := byte(codecGzip + i%4)
-		e := batch(codec, uint16(len(c.bodies)+c.missing), 0, compress(t, codec, append(plain(c.bodies...), c.tail...)))
-		got := readUpTo(t, makeChunk(chunk.Wire, e, batch(codec, 1, 0, compress(t, codec, plain("z")))), 16<<20)
+		e := batch(codec, uint16(len(c.bodies)+c.missing), 0, compress(t, codec, append(encodeMessages(c.bodies...), c.tail...)))
+		got := readUpTo(t, makeChunk(chunk.Wire, e, batch(codec, 1, 0, compress(t, codec, encodeMessages("z")))), 16<<20)
 		if want := slices.Concat(c.bodies, slices.Repeat([]string{"!"}, c.missing), []string{"z"}); !slices.Equal(got, want) {
 			t.Errorf("%s: got %.3q", c.name, got)
 		}
 	}
-	damaged := compress(t, codecGzip, plain("a", sized("b", 2*windowBytes)))
+	damaged := compress(t, codecGzip, encodeMessages("a", sized("b", 2*windowBytes)))
 	damaged[len(damaged)-5]++ // the checksum
 	if got := readUpTo(t, makeChunk(chunk.Wire, batch(codecGzip, 2, 0, damaged)), 16<<20); !slices.Equal(got, []string{"!", "!"}) {
 		t.Errorf("damage after the first window: got %.3q", got)
 	}
 }
 
-func TestAReaderCanStopAnywhere(t *testing.T) {
-	c := makeChunk(chunk.Wire, plain("a"), batch(codecNone, 3, 0, plain("b")), plain("c"))
+func TestContentsStopsEarly(t *testing.T) {
+	c := makeChunk(chunk.Wire, encodeMessages("a"), batch(codecNone, 3, 0, encodeMessages("b")), encodeMessages("c"))
 	for last := range uint64(c.Header().Records) {
 		calls := uint64(0)
 		NewUnpacker().Contents(c, "s", limit)(func(offset uint64, _ mq.Content) bool { calls++; return offset < first+last })
@@ -286,10 +286,10 @@ func TestCheckEntry(t *testing.T) {
 	}{
 		"largest message":   {chunk.AppendEntry(nil, make([]byte, limit)), ""},
 		"larger message":    {chunk.AppendEntry(nil, make([]byte, limit+1)), "message size 1001"},
-		"plain sub-batch":   {batch(codecNone, 2, 0, plain("a", "b")), ""},
-		"fewer messages":    {batch(codecNone, 3, 0, plain("a", "b")), "fewer messages"},
-		"more messages":     {batch(codecNone, 1, 0, plain("a", "b")), "after its last message"},
-		"nested sub-batch":  {batch(codecNone, 1, 0, batch(codecNone, 1, 0, plain("a"))), "fewer messages"},
+		"plain sub-batch":   {batch(codecNone, 2, 0, encodeMessages("a", "b")), ""},
+		"fewer messages":    {batch(codecNone, 3, 0, encodeMessages("a", "b")), "fewer messages"},
+		"more messages":     {batch(codecNone, 1, 0, encodeMessages("a", "b")), "after its last message"},
+		"nested sub-batch":  {batch(codecNone, 1, 0, batch(codecNone, 1, 0, encodeMessages("a"))), "fewer messages"},
 		"largest sub-batch": {batch(codecZstd, 2, limit+8, []byte("unread")), ""},
 		"larger sub-batch":  {batch(codecZstd, 2, limit+9, nil), "sub-batch size 1009"},
 		"larger data":       {batch(codecGzip, 2, 0, make([]byte, limit+9)), "sub-batch size 1009"},
@@ -304,10 +304,10 @@ func TestCheckEntry(t *testing.T) {
 func TestContentChunks(t *testing.T) {
 	a, b := format.Encode("", "s", format.Properties{}, []byte("a")), format.Encode("", "s", format.Properties{}, []byte("b"))
 	c := makeChunk(chunk.Content, a, b)
-	if got := read(t, makeChunk(chunk.Content, a, []byte{9}, b)); !slices.Equal(got, []string{"a", "!", "b"}) {
+	if got := readBodies(t, makeChunk(chunk.Content, a, []byte{9}, b)); !slices.Equal(got, []string{"a", "!", "b"}) {
 		t.Errorf("got %q", got)
 	}
-	wire := makeChunk(chunk.Wire, plain("a"), plain("b"))
+	wire := makeChunk(chunk.Wire, encodeMessages("a"), encodeMessages("b"))
 	for _, from := range []chunk.Chunk{c, wire} {
 		got := AppendDeliver([]byte("before"), from)
 		if want := append([]byte("before"), wire.Deliver()...); !bytes.Equal(got, want) {
@@ -321,13 +321,13 @@ func TestContentChunks(t *testing.T) {
 
 func FuzzSubBatch(f *testing.F) {
 	for codec := range byte(codecCount) {
-		f.Add(codec, byte(1), compress(f, codec, plain("a", strings.Repeat("b", 200))))
+		f.Add(codec, byte(1), compress(f, codec, encodeMessages("a", strings.Repeat("b", 200))))
 	}
 	f.Fuzz(func(t *testing.T, codec, records byte, data []byte) {
 		e := batch(codec&7, uint16(records)+1, 0, data)
 		accepted := CheckEntry(e, limit) == nil
 		size := 0
-		for _, body := range read(t, makeChunk(chunk.Wire, e)) {
+		for _, body := range readBodies(t, makeChunk(chunk.Wire, e)) {
 			size += len(body)
 		}
 		if accepted && size > uncompressedBytesMax(e, limit)+e.Records() {
