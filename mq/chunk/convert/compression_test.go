@@ -8,8 +8,8 @@ import (
 	"warren/mq/chunk"
 )
 
-// The LZ4 decoder recurses for each empty legacy frame. A stack overflow ends the process, and the stored
-// sub-batch would end it again at each read.
+// The LZ4 decoder recurses for each empty legacy frame. A stack overflow would crash the process, and the
+// stored sub-batch would crash it again on each read.
 func TestEmptyLZ4FramesDoNotOverflowTheStack(t *testing.T) {
 	const maxMessageBytes = 16 << 20 // the default
 	frames := batch(codecLZ4, 1, 1, bytes.Repeat([]byte{0x02, 0x21, 0x4C, 0x18}, maxMessageBytes/4))
@@ -18,7 +18,7 @@ func TestEmptyLZ4FramesDoNotOverflowTheStack(t *testing.T) {
 	}
 	intact := batch(codecLZ4, 1, 1, compress(t, codecLZ4, encodeMessages("a")))
 	if got := strings.Join(readUpTo(t, makeChunk(chunk.Wire, frames, intact), maxMessageBytes), " "); got != "! a" {
-		t.Errorf("got %q, want a substitute and the next message", got)
+		t.Errorf("got %q, want a placeholder and the next message", got)
 	}
 }
 

@@ -81,7 +81,8 @@ func makeChunk(kind chunk.Kind, entries ...[]byte) chunk.Chunk {
 	return chunk.Append(nil, h, records)
 }
 
-// readBodies returns the bodies of a chunk, with "!" for a substitute. It fails unless each offset has one message.
+// readBodies returns the bodies of a chunk, with "!" for a placeholder. It fails unless each offset has one
+// message.
 func readBodies(t *testing.T, c chunk.Chunk) []string {
 	t.Helper()
 	return readUpTo(t, c, limit)
@@ -161,7 +162,7 @@ func TestUnpackingStopsAtTheLimit(t *testing.T) {
 				t.Errorf("codec %d, %d bytes: got a body of %d bytes, want %d", codec, size, len(got[0]), len(want))
 			}
 		}
-		// The error would differ if the decoder reached the damaged end.
+		// The error would differ if the decoder reached the corrupt end.
 		damaged := append(compress(t, codec, make([]byte, 1<<20)), "damage"...)
 		w := window{unpacker: NewUnpacker()}
 		if err := w.open(batch(codec, 1, 0, damaged), limit); err == nil || !strings.Contains(err.Error(), "unpacks to more than") {
@@ -178,7 +179,7 @@ func liveHeapBytes() int64 {
 	return int64(m.HeapAlloc)
 }
 
-// A consumer waits for credit inside Contents. The frame of a tiny sub-batch can demand megabytes to decode.
+// A consumer waits for credit inside Contents. The frame of a tiny sub-batch can require megabytes to decode.
 func TestIdleReaderDoesNotRetainDecoder(t *testing.T) {
 	const readers, bytesMax = 20, 256 << 10
 	u := NewUnpacker()
