@@ -14,7 +14,7 @@ import (
 	"warren/mq"
 )
 
-func TestEveryFieldTypeMatchesItsBytesBothWays(t *testing.T) {
+func TestFieldTypeEncoding(t *testing.T) {
 	for _, c := range []struct {
 		value any
 		bytes string // letter and value
@@ -58,7 +58,7 @@ func TestEveryFieldTypeMatchesItsBytesBothWays(t *testing.T) {
 	}
 }
 
-func TestUnsignedLongsKeepTheirBits(t *testing.T) {
+func TestUint64Encoding(t *testing.T) {
 	for _, c := range []struct {
 		value  uint64
 		letter byte
@@ -70,7 +70,7 @@ func TestUnsignedLongsKeepTheirBits(t *testing.T) {
 	}
 }
 
-func TestTablesKeepOrderAndRepeatedKeys(t *testing.T) {
+func TestRoundTripPreservesOrderAndDuplicateKeys(t *testing.T) {
 	want := mq.Table{{Key: "b", Value: "1"}, {Key: "a", Value: "2"}, {Key: "b", Value: "3"}}
 	got, _, err := Parse(Append(nil, want))
 	if err != nil || !reflect.DeepEqual(got, want) {
@@ -78,7 +78,7 @@ func TestTablesKeepOrderAndRepeatedKeys(t *testing.T) {
 	}
 }
 
-func TestTenThousandNestedTablesAreASyntaxError(t *testing.T) {
+func TestNestingDepthLimit(t *testing.T) {
 	for _, letter := range []byte{'F', 'A'} {
 		for n, ok := range map[int]bool{1: true, depthMax - 1: true, depthMax: false, 10_000: false} {
 			b := nested(letter, n)
@@ -93,8 +93,8 @@ func TestTenThousandNestedTablesAreASyntaxError(t *testing.T) {
 	}
 }
 
-func TestHostileTables(t *testing.T) {
-	for claim, c := range map[string]struct{ bytes, text string }{
+func TestParseMalformed(t *testing.T) {
+	for name, c := range map[string]struct{ bytes, text string }{
 		"no length":                        {"0000", "too short"},
 		"longer than what there is":        {"00000002 00", "too short"},
 		"4 GiB":                            {"ffffffff", "too short"},
@@ -112,7 +112,7 @@ func TestHostileTables(t *testing.T) {
 		"second field of an inner table":   {"0000000d 01 61 46 00000006 01 62 56 01 63 7a", "unknown field type"},
 		"decimal that is a scale and less": {"00000006 01 61 44 02 0000", "too short"},
 	} {
-		t.Run(claim, func(t *testing.T) {
+		t.Run(name, func(t *testing.T) {
 			b := unhex(t, c.bytes)
 			_, _, err := Parse(b)
 			wantError(t, err, mq.SyntaxError, c.text)
@@ -123,11 +123,11 @@ func TestHostileTables(t *testing.T) {
 	}
 }
 
-func TestManySmallFieldsAllocateABoundedMultiple(t *testing.T) {
+func TestParseAllocationIsBounded(t *testing.T) {
 	fields := bytes.Repeat([]byte{0, 'V'}, 60_000)
 	values := bytes.Repeat([]byte{'V'}, 120_000)
 	array := append([]byte{0, 'A'}, binary.BigEndian.AppendUint32(nil, uint32(len(values)))...)
-	for claim, entries := range map[string][]byte{"table": fields, "array": append(array, values...)} {
+	for name, entries := range map[string][]byte{"table": fields, "array": append(array, values...)} {
 		b := append(binary.BigEndian.AppendUint32(nil, uint32(len(entries))), entries...)
 		got := allocated(func() {
 			if _, _, err := Parse(b); err != nil {
@@ -135,12 +135,12 @@ func TestManySmallFieldsAllocateABoundedMultiple(t *testing.T) {
 			}
 		})
 		if limit := allocationFactorMax * len(b); got > uint64(limit) {
-			t.Errorf("%s: %d bytes allocated for %d", claim, got, len(b))
+			t.Errorf("%s: %d bytes allocated for %d", name, got, len(b))
 		}
 	}
 }
 
-func TestAValueThatNoTableHasPanics(t *testing.T) {
+func TestAppendPanicsOnUnsupportedType(t *testing.T) {
 	defer func() {
 		if r := recover(); r == nil || !strings.Contains(r.(string), "int in a field table") {
 			t.Errorf("recovered %v", r)
