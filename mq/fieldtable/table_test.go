@@ -96,7 +96,7 @@ func TestNestingDepthLimit(t *testing.T) {
 func TestParseMalformed(t *testing.T) {
 	for name, c := range map[string]struct{ bytes, text string }{
 		"no length":                        {"0000", "too short"},
-		"longer than what there is":        {"00000002 00", "too short"},
+		"length exceeds the input":         {"00000002 00", "too short"},
 		"4 GiB":                            {"ffffffff", "too short"},
 		"key longer than the table":        {"00000003 ff 61 56", "too short"},
 		"key without a value":              {"00000002 01 61", "too short"},
@@ -104,20 +104,20 @@ func TestParseMalformed(t *testing.T) {
 		"4 GiB array in a small table":     {"00000007 01 61 41 ffffffff", "too short"},
 		"inner table longer than outer":    {"00000008 01 61 46 00000002 00 56 56", "too short"},
 		"string that runs past the table":  {"00000008 01 61 53 00000005 61 62636465", "too short"},
-		"half a number":                    {"00000006 01 61 49 000000", "too short"},
+		"truncated number":                 {"00000006 01 61 49 000000", "too short"},
 		"unknown type":                     {"00000003 01 61 7a", "unknown field type"},
 		"unknown type inside an array":     {"00000008 01 61 41 00000001 7a", "unknown field type"},
 		"key of an inner table too long":   {"0000000a 01 61 46 00000003 05 61 56", "too short"},
-		"array whose last value is cut":    {"0000000a 01 61 41 00000003 49 0000", "too short"},
+		"truncated last value of an array": {"0000000a 01 61 41 00000003 49 0000", "too short"},
 		"second field of an inner table":   {"0000000d 01 61 46 00000006 01 62 56 01 63 7a", "unknown field type"},
-		"decimal that is a scale and less": {"00000006 01 61 44 02 0000", "too short"},
+		"truncated decimal":                {"00000006 01 61 44 02 0000", "too short"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := unhex(t, c.bytes)
 			_, _, err := Parse(b)
 			wantError(t, err, mq.SyntaxError, c.text)
 			if len(b) > 4 && uint64(binary.BigEndian.Uint32(b)) == uint64(len(b)-4) && Check(b) == "" {
-				t.Error("Check lets it pass")
+				t.Error("Check accepted the malformed table")
 			}
 		})
 	}
@@ -149,7 +149,7 @@ func TestAppendPanicsOnUnsupportedType(t *testing.T) {
 	Append(nil, mq.Table{{Key: "k", Value: 1}})
 }
 
-// nested is a table of n tables or arrays inside each other.
+// nested returns a table with n levels of nested tables or arrays.
 func nested(letter byte, n int) []byte {
 	b := []byte{}
 	for i := range n {
@@ -162,8 +162,8 @@ func nested(letter byte, n int) []byte {
 	return append(binary.BigEndian.AppendUint32(nil, uint32(len(b))), b...)
 }
 
-// allocationFactorMax is how many bytes decoding may allocate for one of the
-// input: a field of two octets becomes a key and a value, 32 bytes.
+// allocationFactorMax is the most that decoding may allocate per input byte: a field of two octets becomes a
+// 32-byte key and value.
 const allocationFactorMax = 24
 
 func allocated(f func()) uint64 {
