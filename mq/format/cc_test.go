@@ -7,23 +7,23 @@ import (
 	"warren/mq"
 )
 
-func TestKeysOfTheSenderAreReadFromTheHeaders(t *testing.T) {
+func TestReadSenderKeys(t *testing.T) {
 	for _, c := range []struct {
-		claim string
+		name  string
 		p     Properties
 		keys  []string
 		blind bool
 		err   string
 	}{
 		{"no headers", Properties{Present: HasType, Type: "CC"}, nil, false, ""},
-		{"other headers", headed("a", "CC", "xCCx", keyList("k"), "cc", "k"), nil, false, ""},
-		{"both", headed("BCC", keyList("b"), "CC", keyList("c", "d")), []string{"c", "d", "b"}, true, ""},
-		{"no keys", headed("CC", []any(nil), "BCC", []any(nil)), nil, true, ""},
-		{"what is no string is passed over", headed("CC", []any{"a", int32(1), []byte("b"), nil, "c"}), []string{"a", "c"}, false, ""},
-		{"a string", headed("CC", "k"), nil, false, `invalid message: {unacceptable_type_in_header,"CC",longstr}`},
-		{"a number", headed("BCC", int32(5)), nil, false, `invalid message: {unacceptable_type_in_header,"BCC",signedint}`},
-		{"nothing", headed("CC", nil), nil, false, `invalid message: {unacceptable_type_in_header,"CC",void}`},
-		{"CC is looked at first", headed("BCC", "x", "CC", mq.Table{}), nil, false, `invalid message: {unacceptable_type_in_header,"CC",table}`},
+		{"other headers", propertiesWithHeaders("a", "CC", "xCCx", keyList("k"), "cc", "k"), nil, false, ""},
+		{"both", propertiesWithHeaders("BCC", keyList("b"), "CC", keyList("c", "d")), []string{"c", "d", "b"}, true, ""},
+		{"no keys", propertiesWithHeaders("CC", []any(nil), "BCC", []any(nil)), nil, true, ""},
+		{"what is no string is passed over", propertiesWithHeaders("CC", []any{"a", int32(1), []byte("b"), nil, "c"}), []string{"a", "c"}, false, ""},
+		{"a string", propertiesWithHeaders("CC", "k"), nil, false, `invalid message: {unacceptable_type_in_header,"CC",longstr}`},
+		{"a number", propertiesWithHeaders("BCC", int32(5)), nil, false, `invalid message: {unacceptable_type_in_header,"BCC",signedint}`},
+		{"nothing", propertiesWithHeaders("CC", nil), nil, false, `invalid message: {unacceptable_type_in_header,"CC",void}`},
+		{"CC is looked at first", propertiesWithHeaders("BCC", "x", "CC", mq.Table{}), nil, false, `invalid message: {unacceptable_type_in_header,"CC",table}`},
 	} {
 		got, err := ReadSenderKeys(Encode("", "", c.p, nil))
 		if c.err != "" {
@@ -35,17 +35,17 @@ func TestKeysOfTheSenderAreReadFromTheHeaders(t *testing.T) {
 			keys = append(keys, string(k))
 		}
 		if err != nil || !slices.Equal(keys, c.keys) || got.blind != c.blind {
-			t.Errorf("%s: got %q, blind %v, %v", c.claim, keys, got.blind, err)
+			t.Errorf("%s: got %q, blind %v, %v", c.name, keys, got.blind, err)
 		}
 	}
 }
 
-func TestMessagesWithoutCopiesCostNoAllocation(t *testing.T) {
-	for _, p := range []Properties{{}, {Present: HasDeliveryMode}, headed("a", "b", "trace-id", "0123456789")} {
+func TestReadSenderKeysWithoutCCDoesNotAllocate(t *testing.T) {
+	for _, p := range []Properties{{}, {Present: HasDeliveryMode}, propertiesWithHeaders("a", "b", "trace-id", "0123456789")} {
 		b := Encode("", "", p, nil)
 		if n := testing.AllocsPerRun(100, func() {
-			if more, err := ReadSenderKeys(b); err != nil || more.Keys != nil {
-				t.Fatal(more, err)
+			if keys, err := ReadSenderKeys(b); err != nil || keys.Keys != nil {
+				t.Fatal(keys, err)
 			}
 		}); n != 0 {
 			t.Errorf("%+v: %v allocations", p, n)
@@ -53,7 +53,7 @@ func TestMessagesWithoutCopiesCostNoAllocation(t *testing.T) {
 	}
 }
 
-func headed(kv ...any) Properties {
+func propertiesWithHeaders(kv ...any) Properties {
 	p := Properties{Present: HasHeaders}
 	for i := 0; i < len(kv); i += 2 {
 		p.Headers = append(p.Headers, mq.Field{Key: kv[i].(string), Value: kv[i+1]})

@@ -24,7 +24,7 @@ func TestCountsReplaceClientHeaders(t *testing.T) {
 	}
 }
 
-func TestCountedHeadEqualsHeadOfCountedMessage(t *testing.T) {
+func TestWithCountsOnHeadMatchesWholeMessage(t *testing.T) {
 	c := Encode("x", "key", Properties{}, []byte("body"))
 	head, whole := WithCounts(c.Head(), 1, 2), WithCounts(c, 1, 2)
 	if !bytes.Equal(whole.Head(), head) || !bytes.Equal(whole.Body(), c.Body()) {

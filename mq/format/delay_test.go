@@ -7,7 +7,7 @@ import (
 	"warren/mq"
 )
 
-func TestADelayIsANumberOfAnyType(t *testing.T) {
+func TestDelayAcceptsAnyNumericType(t *testing.T) {
 	for _, c := range []struct {
 		v, after any
 		want     int64 // 0: none

@@ -8,10 +8,10 @@ import (
 	"warren/mq"
 )
 
-func TestEditsKeepTheBytesOfOtherFields(t *testing.T) {
+func TestEditsPreserveOtherFieldBytes(t *testing.T) {
 	// Decoding and encoding would change the letter L to l, and the boolean 7 to 1.
-	const odd = "\x01aL\x00\x00\x00\x00\x00\x00\x00\x05\x01bt\x07"
-	c := append(mq.NewContent("x", "k", []byte("\xa0\x10\x01t\x00\x00\x00\x0f"+odd+"\x02me"), 4), "body"...)
+	const nonCanonical = "\x01aL\x00\x00\x00\x00\x00\x00\x00\x05\x01bt\x07"
+	c := append(mq.NewContent("x", "k", []byte("\xa0\x10\x01t\x00\x00\x00\x0f"+nonCanonical+"\x02me"), 4), "body"...)
 	for name, edited := range map[string]mq.Content{
 		"header":    WithHeader(c, "new", "v"),
 		"entry":     WithHeaderEntry(c, "new", mq.Table{{Key: "k", Value: "v"}}),
@@ -20,7 +20,7 @@ func TestEditsKeepTheBytesOfOtherFields(t *testing.T) {
 		"overrides": WithOverrides(c, Properties{Present: HasPriority, Priority: 3}),
 	} {
 		p, err := Decode(edited)
-		if err != nil || p.ContentType != "t" || !bytes.Contains(edited.Properties(), []byte(odd)) || string(edited.Body()) != "body" {
+		if err != nil || p.ContentType != "t" || !bytes.Contains(edited.Properties(), []byte(nonCanonical)) || string(edited.Body()) != "body" {
 			t.Errorf("%s: %q, %v", name, edited, err)
 		}
 	}

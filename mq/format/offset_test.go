@@ -7,7 +7,7 @@ import (
 	"warren/mq"
 )
 
-func TestWithStreamOffsetEqualsTheGeneralEdits(t *testing.T) {
+func TestWithStreamOffsetMatchesWithHeader(t *testing.T) {
 	for _, p := range []Properties{
 		{},
 		{Present: HasContentType | HasContentEncoding | HasMessageID, ContentType: "a", ContentEncoding: "b", MessageID: "c"},

@@ -9,7 +9,7 @@ import (
 	"warren/mq/fieldtable"
 )
 
-func TestEveryPropertyIsPeekedWhereItIs(t *testing.T) {
+func TestPeekEachProperty(t *testing.T) {
 	all := Properties{
 		Present: 0xfffc, ContentType: "ct", ContentEncoding: "ce", Headers: someTable, DeliveryMode: 2, Priority: 9,
 		CorrelationID: "ci", ReplyTo: "rt", Expiration: "100", MessageID: "mi",
@@ -24,9 +24,9 @@ func TestEveryPropertyIsPeekedWhereItIs(t *testing.T) {
 		if got := peek(AppendProperties(nil, all), flag); string(got) != text {
 			t.Errorf("%04x: got %q, want %q", flag, got, text)
 		}
-		less := all
-		less.Present &^= flag
-		if got := peek(AppendProperties(nil, less), flag); got != nil {
+		without := all
+		without.Present &^= flag
+		if got := peek(AppendProperties(nil, without), flag); got != nil {
 			t.Errorf("%04x: got %q of properties without it", flag, got)
 		}
 		only := all
@@ -38,7 +38,7 @@ func TestEveryPropertyIsPeekedWhereItIs(t *testing.T) {
 	}
 }
 
-func TestAHeaderIsTakenOutAndNothingElseChanges(t *testing.T) {
+func TestWithoutHeaderPreservesOtherBytes(t *testing.T) {
 	headers := func(keys ...string) (t mq.Table) {
 		for _, k := range keys {
 			t = append(t, mq.Field{Key: k, Value: []any{"x", k}})
@@ -64,10 +64,10 @@ func TestAHeaderIsTakenOutAndNothingElseChanges(t *testing.T) {
 		}
 	}
 	// 'L' is not what fieldtable.Append writes for a number.
-	odd := []byte("\x20\x00\x00\x00\x00\x11\x01nL\x00\x00\x00\x00\x00\x00\x00\x07\x03BCCV")
+	nonCanonical := []byte("\x20\x00\x00\x00\x00\x11\x01nL\x00\x00\x00\x00\x00\x00\x00\x07\x03BCCV")
 	want := []byte("\x20\x00\x00\x00\x00\x0b\x01nL\x00\x00\x00\x00\x00\x00\x00\x07")
-	odd[5] = byte(len(odd) - 6)
-	if got := withoutHeader(odd, "BCC"); !bytes.Equal(got, want) {
+	nonCanonical[5] = byte(len(nonCanonical) - 6)
+	if got := withoutHeader(nonCanonical, "BCC"); !bytes.Equal(got, want) {
 		t.Errorf("got %x, want %x", got, want)
 	}
 	if got := withoutHeader([]byte{0, 0}, "BCC"); !bytes.Equal(got, []byte{0, 0}) {

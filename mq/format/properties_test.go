@@ -13,14 +13,14 @@ import (
 	"warren/mq/fieldtable"
 )
 
-func TestPropertiesMatchTheirBytesBothWays(t *testing.T) {
+func TestPropertiesEncoding(t *testing.T) {
 	all := Properties{
 		Present:     0xfffc,
 		ContentType: "ct", ContentEncoding: "ce", Headers: someTable, DeliveryMode: 2, Priority: 9,
 		CorrelationID: "ci", ReplyTo: "rt", Expiration: "100", MessageID: "mi",
 		Timestamp: time.Unix(1700000000, 0).UTC(), Type: "ty", UserID: "ui", AppID: "ai", reservedCluster: "cl",
 	}
-	for claim, c := range map[string]struct {
+	for name, c := range map[string]struct {
 		p     Properties
 		bytes string
 	}{
@@ -32,7 +32,7 @@ func TestPropertiesMatchTheirBytesBothWays(t *testing.T) {
 		"first and last":        {Properties{Present: HasContentType | HasAppID, ContentType: "a", AppID: "b"}, "8008 0161 0162"},
 		"text that is not utf8": {Properties{Present: HasMessageID, MessageID: "\xc3\x28"}, "0080 02c328"},
 	} {
-		t.Run(claim, func(t *testing.T) {
+		t.Run(name, func(t *testing.T) {
 			b := unhex(t, c.bytes)
 			if got := AppendProperties(nil, c.p); !bytes.Equal(got, b) {
 				t.Errorf("encoded %x, want %x", got, b)
@@ -59,8 +59,8 @@ func TestPropertiesMatchTheirBytesBothWays(t *testing.T) {
 	}
 }
 
-func TestHostileProperties(t *testing.T) {
-	for claim, c := range map[string]struct{ bytes, text string }{
+func TestMalformedProperties(t *testing.T) {
+	for name, c := range map[string]struct{ bytes, text string }{
 		"more flags announced":  {"0001 0000", "unknown property flags"},
 		"an unused flag":        {"0002", "unknown property flags"},
 		"trailing octets":       {"1000 02 02", "trailing octets"},
@@ -69,7 +69,7 @@ func TestHostileProperties(t *testing.T) {
 		"half a timestamp":      {"0040 00000000", "too short"},
 		"flags without content": {"fffc", "too short"},
 	} {
-		t.Run(claim, func(t *testing.T) {
+		t.Run(name, func(t *testing.T) {
 			b := unhex(t, c.bytes)
 			_, err := ParseProperties(b)
 			wantError(t, err, mq.SyntaxError, c.text)

@@ -8,7 +8,7 @@ import (
 	"warren/mq"
 )
 
-func TestReplyToIsReplacedAndNothingElse(t *testing.T) {
+func TestWithReplyToPreservesOtherProperties(t *testing.T) {
 	full := Properties{
 		Present: ^hasUnknown, ContentType: "text", ContentEncoding: "gzip", Headers: mq.Table{{Key: "k", Value: "v"}},
 		DeliveryMode: 2, Priority: 3, CorrelationID: "c", ReplyTo: "here", Expiration: "4", MessageID: "m",
