@@ -19,11 +19,11 @@ func TestReadSenderKeys(t *testing.T) {
 		{"other headers", propertiesWithHeaders("a", "CC", "xCCx", keyList("k"), "cc", "k"), nil, false, ""},
 		{"both", propertiesWithHeaders("BCC", keyList("b"), "CC", keyList("c", "d")), []string{"c", "d", "b"}, true, ""},
 		{"no keys", propertiesWithHeaders("CC", []any(nil), "BCC", []any(nil)), nil, true, ""},
-		{"what is no string is passed over", propertiesWithHeaders("CC", []any{"a", int32(1), []byte("b"), nil, "c"}), []string{"a", "c"}, false, ""},
+		{"non-strings are skipped", propertiesWithHeaders("CC", []any{"a", int32(1), []byte("b"), nil, "c"}), []string{"a", "c"}, false, ""},
 		{"a string", propertiesWithHeaders("CC", "k"), nil, false, `invalid message: {unacceptable_type_in_header,"CC",longstr}`},
 		{"a number", propertiesWithHeaders("BCC", int32(5)), nil, false, `invalid message: {unacceptable_type_in_header,"BCC",signedint}`},
-		{"nothing", propertiesWithHeaders("CC", nil), nil, false, `invalid message: {unacceptable_type_in_header,"CC",void}`},
-		{"CC is looked at first", propertiesWithHeaders("BCC", "x", "CC", mq.Table{}), nil, false, `invalid message: {unacceptable_type_in_header,"CC",table}`},
+		{"void", propertiesWithHeaders("CC", nil), nil, false, `invalid message: {unacceptable_type_in_header,"CC",void}`},
+		{"CC is checked first", propertiesWithHeaders("BCC", "x", "CC", mq.Table{}), nil, false, `invalid message: {unacceptable_type_in_header,"CC",table}`},
 	} {
 		got, err := ReadSenderKeys(Encode("", "", c.p, nil))
 		if c.err != "" {

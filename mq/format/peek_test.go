@@ -27,7 +27,7 @@ func TestPeekEachProperty(t *testing.T) {
 		without := all
 		without.Present &^= flag
 		if got := peek(AppendProperties(nil, without), flag); got != nil {
-			t.Errorf("%04x: got %q of properties without it", flag, got)
+			t.Errorf("%04x: got %q for an absent property, want nil", flag, got)
 		}
 		only := all
 		only.Present = flag
@@ -60,10 +60,10 @@ func TestWithoutHeaderPreservesOtherBytes(t *testing.T) {
 			t.Errorf("%v: got %x, want %x", c.have, got, want)
 		}
 		if !bytes.Equal(b, before) {
-			t.Error("the original was written to")
+			t.Error("the input was modified")
 		}
 	}
-	// 'L' is not what fieldtable.Append writes for a number.
+	// fieldtable.Append would encode this number with 'l', so 'L' shows that it is not re-encoded.
 	nonCanonical := []byte("\x20\x00\x00\x00\x00\x11\x01nL\x00\x00\x00\x00\x00\x00\x00\x07\x03BCCV")
 	want := []byte("\x20\x00\x00\x00\x00\x0b\x01nL\x00\x00\x00\x00\x00\x00\x00\x07")
 	nonCanonical[5] = byte(len(nonCanonical) - 6)
@@ -71,6 +71,6 @@ func TestWithoutHeaderPreservesOtherBytes(t *testing.T) {
 		t.Errorf("got %x, want %x", got, want)
 	}
 	if got := withoutHeader([]byte{0, 0}, "BCC"); !bytes.Equal(got, []byte{0, 0}) {
-		t.Errorf("got %x of no properties", got)
+		t.Errorf("got %x for empty properties, want 0000", got)
 	}
 }

@@ -37,6 +37,6 @@ func TestWithReplyToPreservesOtherProperties(t *testing.T) {
 		}
 	}
 	if got := PeekReplyTo(AppendProperties(nil, Properties{Present: HasCorrelationID, CorrelationID: "c"})); got != nil {
-		t.Errorf("got %q of none", got)
+		t.Errorf("got %q without a reply-to property, want nil", got)
 	}
 }
