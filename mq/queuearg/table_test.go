@@ -119,7 +119,7 @@ func TestSamplesAreValid(t *testing.T) {
 	}
 }
 
-func TestFaultsHaveRabbitMQsWords(t *testing.T) {
+func TestFaultTextMatchesRabbitMQ(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		value any
