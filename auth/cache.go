@@ -33,33 +33,33 @@ type Uncached interface {
 
 // Cache keeps the answers of another backend for a while.
 type Cache struct {
-	step     Step
-	ttl      time.Duration
-	refusals bool
-	secret   [sha256.Size]byte // what questions are hashed with, as they have passwords in them
+	step          Step
+	ttl           time.Duration
+	cacheRefusals bool
+	secret        [sha256.Size]byte // what questions are hashed with, as they have passwords in them
 
 	mu      sync.Mutex
-	answers recent.Map[question, answer] // guarded by mu
+	entries recent.Map[cacheKey, cacheEntry] // guarded by mu
 }
 
-type question [sha256.Size]byte
+type cacheKey [sha256.Size]byte
 
-type answer struct {
-	user  mq.User
-	err   error
-	until time.Time
+type cacheEntry struct {
+	user    mq.User
+	err     error
+	expires time.Time
 }
 
 // NewCache returns a Cache of what a Step answers, for ttl; with refusals, of those as well.
-func NewCache(s Step, ttl time.Duration, refusals bool) *Cache {
-	c := &Cache{step: s, ttl: ttl, refusals: refusals, answers: recent.New[question, answer](cacheEntriesMax, ttl)}
+func NewCache(s Step, ttl time.Duration, cacheRefusals bool) *Cache {
+	c := &Cache{step: s, ttl: ttl, cacheRefusals: cacheRefusals, entries: recent.New[cacheKey, cacheEntry](cacheEntriesMax, ttl)}
 	rand.Read(c.secret[:]) // never fails
 	return c
 }
 
 // Login answers as the backends do, or have done a moment ago.
 func (c *Cache) Login(ctx context.Context, creds mq.Credentials) (mq.User, error) {
-	user, err := c.user(c.step.Authn, "login", creds, func() (mq.User, error) { return c.step.Authn.Login(ctx, creds) })
+	user, err := c.lookupUser(c.step.Authn, "login", creds, func() (mq.User, error) { return c.step.Authn.Login(ctx, creds) })
 	if err != nil || c.step.Authz == c.step.Authn {
 		return user, err
 	}
@@ -69,15 +69,15 @@ func (c *Cache) Login(ctx context.Context, creds mq.Credentials) (mq.User, error
 // Authorize asks the backend that says what users may.
 func (c *Cache) Authorize(ctx context.Context, user mq.User, creds mq.Credentials) (mq.User, error) {
 	creds.User = user.Name
-	return c.user(c.step.Authz, "authorize", creds, func() (mq.User, error) { return c.step.Authz.Authorize(ctx, user, creds) })
+	return c.lookupUser(c.step.Authz, "authorize", creds, func() (mq.User, error) { return c.step.Authz.Authorize(ctx, user, creds) })
 }
 
-func (c *Cache) user(from Backend, what string, creds mq.Credentials, ask func() (mq.User, error)) (mq.User, error) {
-	if _, ok := from.(Uncached); ok {
-		return ask()
+func (c *Cache) lookupUser(backend Backend, operation string, creds mq.Credentials, load func() (mq.User, error)) (mq.User, error) {
+	if _, ok := backend.(Uncached); ok {
+		return load()
 	}
-	q := c.hash(what, creds.Mechanism, creds.User, creds.Password, strconv.FormatBool(creds.Loopback))
-	user, err := c.ask(q, ask)
+	key := c.keyFor(operation, creds.Mechanism, creds.User, creds.Password, strconv.FormatBool(creds.Loopback))
+	user, err := c.getOrLoad(key, load)
 	if err != nil || user.Rights == nil {
 		return user, err
 	}
@@ -86,76 +86,76 @@ func (c *Cache) user(from Backend, what string, creds mq.Credentials, ask func()
 	}); ok {
 		user.Rights = r.From(creds.Address)
 	}
-	user.Rights = &keptRights{Rights: user.Rights, cache: c, who: string(q[:]), address: creds.Address}
+	user.Rights = &cachedRights{Rights: user.Rights, cache: c, loginKey: string(key[:]), address: creds.Address}
 	return user, nil
 }
 
-// hash is what a question is kept under.
-func (c *Cache) hash(parts ...string) (q question) {
+// keyFor is what a question is kept under.
+func (c *Cache) keyFor(parts ...string) (key cacheKey) {
 	h := hmac.New(sha256.New, c.secret[:])
 	for _, p := range parts {
 		h.Write(binary.BigEndian.AppendUint64(nil, uint64(len(p))))
 		h.Write([]byte(p))
 	}
-	h.Sum(q[:0])
-	return q
+	h.Sum(key[:0])
+	return key
 }
 
-// ask answers a question from what is kept, or by asking.
-func (c *Cache) ask(q question, ask func() (mq.User, error)) (mq.User, error) {
+// getOrLoad answers a question from what is kept, or by asking.
+func (c *Cache) getOrLoad(key cacheKey, ask func() (mq.User, error)) (mq.User, error) {
 	now := time.Now()
 	c.mu.Lock()
-	a, ok := c.answers.Get(q)
+	entry, ok := c.entries.Get(key)
 	c.mu.Unlock()
-	if ok && now.Before(a.until) {
-		return a.user, a.err
+	if ok && now.Before(entry.expires) {
+		return entry.user, entry.err
 	}
 	user, err := ask()
-	if err != nil && !(c.refusals && decided(err)) {
+	if err != nil && !(c.cacheRefusals && isRefusal(err)) {
 		return user, err
 	}
-	a = answer{user, err, now.Add(c.ttl)}
+	entry = cacheEntry{user, err, now.Add(c.ttl)}
 	if user.Rights != nil {
-		if ends := user.Rights.Until(); !ends.IsZero() && ends.Before(a.until) {
-			a.until = ends
+		if expires := user.Rights.Until(); !expires.IsZero() && expires.Before(entry.expires) {
+			entry.expires = expires
 		}
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.answers.Put(q, a)
+	c.entries.Put(key, entry)
 	return user, err
 }
 
-// decided reports whether an error is a no, and not the lack of an answer.
-func decided(err error) bool {
-	var no No
+// isRefusal reports whether an error is a no, and not the lack of an answer.
+func isRefusal(err error) bool {
+	var denial No
 	var refused *mq.Error
-	return errors.As(err, &no) || errors.As(err, &refused) && refused.Code == mq.AccessRefused
+	return errors.As(err, &denial) || errors.As(err, &refused) && refused.Code == mq.AccessRefused
 }
 
-// keptRights are those of one user, whose answers are kept as well.
-type keptRights struct {
+// cachedRights are those of one user, whose answers are kept as well.
+type cachedRights struct {
 	mq.Rights
-	cache        *Cache
-	who, address string
+	cache             *Cache
+	loginKey, address string
 }
 
 // Enter is asked for each address that the user comes from.
-func (k *keptRights) Enter(vhost string) error {
-	return k.may(func() error { return k.Rights.Enter(vhost) }, "enter", k.address, vhost)
+func (k *cachedRights) Enter(vhost string) error {
+	return k.check(func() error { return k.Rights.Enter(vhost) }, "enter", k.address, vhost)
 }
 
 // Use is about a queue or an exchange.
-func (k *keptRights) Use(vhost, kind, name, permission string) error {
-	return k.may(func() error { return k.Rights.Use(vhost, kind, name, permission) }, "use", vhost, kind, name, permission)
+func (k *cachedRights) Use(vhost, kind, name, permission string) error {
+	return k.check(func() error { return k.Rights.Use(vhost, kind, name, permission) }, "use", vhost, kind, name, permission)
 }
 
 // Route is about a routing key.
-func (k *keptRights) Route(vhost, exchange, key, permission string) error {
-	return k.may(func() error { return k.Rights.Route(vhost, exchange, key, permission) }, "route", vhost, exchange, key, permission)
+func (k *cachedRights) Route(vhost, exchange, key, permission string) error {
+	return k.check(func() error { return k.Rights.Route(vhost, exchange, key, permission) }, "route", vhost, exchange, key, permission)
 }
 
-func (k *keptRights) may(ask func() error, parts ...string) error {
-	_, err := k.cache.ask(k.cache.hash(append(parts, k.who)...), func() (mq.User, error) { return mq.User{}, ask() })
+func (k *cachedRights) check(load func() error, parts ...string) error {
+	_, err := k.cache.getOrLoad(k.cache.keyFor(append(parts, k.loginKey)...), func() (mq.User, error) { return mq.User{}, load() })
 	return err
 }

@@ -11,42 +11,42 @@ import (
 	"warren/mq"
 )
 
-// counted answers as it is told, and counts how often it is asked.
-type counted struct {
-	asked int
-	err   error
-	ends  time.Time
-	from  string
+// countingBackend answers as it is told, and counts how often it is asked.
+type countingBackend struct {
+	calls   int
+	err     error
+	expires time.Time
+	from    string
 }
 
-func (c *counted) Login(_ context.Context, creds mq.Credentials) (mq.User, error) {
-	c.asked++
+func (c *countingBackend) Login(_ context.Context, creds mq.Credentials) (mq.User, error) {
+	c.calls++
 	return mq.User{Name: creds.User, Rights: c}, c.err
 }
 
-func (c *counted) Authorize(ctx context.Context, _ mq.User, creds mq.Credentials) (mq.User, error) {
+func (c *countingBackend) Authorize(ctx context.Context, _ mq.User, creds mq.Credentials) (mq.User, error) {
 	return c.Login(ctx, creds)
 }
 
-func (c *counted) From(address string) mq.Rights { c.from = address; return c }
+func (c *countingBackend) From(address string) mq.Rights { c.from = address; return c }
 
-func (c *counted) answer() error { c.asked++; return c.err }
+func (c *countingBackend) respond() error { c.calls++; return c.err }
 
-func (c *counted) Enter(string) error                         { return c.answer() }
-func (c *counted) Use(string, string, string, string) error   { return c.answer() }
-func (c *counted) Route(string, string, string, string) error { return c.answer() }
-func (c *counted) Until() time.Time                           { return c.ends }
+func (c *countingBackend) Enter(string) error                         { return c.respond() }
+func (c *countingBackend) Use(string, string, string, string) error   { return c.respond() }
+func (c *countingBackend) Route(string, string, string, string) error { return c.respond() }
+func (c *countingBackend) Until() time.Time                           { return c.expires }
 
-// times says how often the backend is asked while ask runs.
-func (c *counted) times(ask func()) int {
-	before := c.asked
-	ask()
-	return c.asked - before
+// callsDuring says how often the backend is asked while ask runs.
+func (c *countingBackend) callsDuring(f func()) int {
+	before := c.calls
+	f()
+	return c.calls - before
 }
 
-func TestACacheAsksOnceForTheSameAndAgainWhenThatIsOld(t *testing.T) {
+func TestCacheHitsAndExpiry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := &counted{}
+		b := &countingBackend{}
 		c := NewCache(Step{"b", b, b}, time.Minute, false)
 		login := func(user, password, address string) mq.Rights {
 			u, err := c.Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: user, Password: password, Address: address})
@@ -57,8 +57,8 @@ func TestACacheAsksOnceForTheSameAndAgainWhenThatIsOld(t *testing.T) {
 		}
 		ann := login("ann", "a", "10.0.0.1")
 		for _, tt := range []struct {
-			what string
-			ask  func()
+			name string
+			call func()
 			want int
 		}{
 			{"the same password from elsewhere", func() { ann = login("ann", "a", "10.0.0.2") }, 0},
@@ -74,8 +74,8 @@ func TestACacheAsksOnceForTheSameAndAgainWhenThatIsOld(t *testing.T) {
 			{"a routing key", func() { ann.Route("v", "x", "k", "write") }, 1},
 			{"all again, later", func() { <-time.After(time.Minute); login("ann", "a", "").Use("v", "queue", "q", "read") }, 2},
 		} {
-			if got := b.times(tt.ask); got != tt.want {
-				t.Errorf("%s: the backend was asked %d times, want %d", tt.what, got, tt.want)
+			if got := b.callsDuring(tt.call); got != tt.want {
+				t.Errorf("%s: the backend was asked %d times, want %d", tt.name, got, tt.want)
 			}
 		}
 		if login("ann", "a", "10.0.0.9"); b.from != "10.0.0.9" {
@@ -84,7 +84,7 @@ func TestACacheAsksOnceForTheSameAndAgainWhenThatIsOld(t *testing.T) {
 	})
 }
 
-func TestACacheKeepsRefusalsOnlyIfItIsToldTo(t *testing.T) {
+func TestCacheRefusalsOption(t *testing.T) {
 	for _, tt := range []struct {
 		err      error
 		refusals bool
@@ -94,9 +94,9 @@ func TestACacheKeepsRefusalsOnlyIfItIsToldTo(t *testing.T) {
 		{mq.LoginRefused("PLAIN", "no"), true, 1},
 		{errors.New("connection refused"), true, 2},
 	} {
-		b := &counted{err: tt.err}
+		b := &countingBackend{err: tt.err}
 		c := NewCache(Step{"b", b, b}, time.Minute, tt.refusals)
-		got := b.times(func() {
+		got := b.callsDuring(func() {
 			for range 2 {
 				if _, err := c.Login(t.Context(), mq.Credentials{User: "ann"}); !errors.Is(err, tt.err) {
 					t.Errorf("got %v", err)
@@ -109,29 +109,29 @@ func TestACacheKeepsRefusalsOnlyIfItIsToldTo(t *testing.T) {
 	}
 }
 
-func TestACacheForgetsALoginThatHasEnded(t *testing.T) {
+func TestCacheEntryExpiresWithLogin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := &counted{ends: time.Now().Add(time.Second)}
+		b := &countingBackend{expires: time.Now().Add(time.Second)}
 		c := NewCache(Step{"b", b, b}, time.Minute, false)
 		login := func() { c.Login(t.Context(), mq.Credentials{User: "ann"}) }
 		login()
 		<-time.After(time.Second)
-		if b.times(login) != 1 {
+		if b.callsDuring(login) != 1 {
 			t.Error("the cache let somebody in whose login had ended")
 		}
 	})
 }
 
-func TestACacheIsBounded(t *testing.T) {
-	b := &counted{}
+func TestCacheSizeIsBounded(t *testing.T) {
+	b := &countingBackend{}
 	c := NewCache(Step{"b", b, b}, time.Hour, false)
 	for i := range cacheEntriesMax * 3 / 2 {
 		c.Login(t.Context(), mq.Credentials{User: strconv.Itoa(i)})
 	}
-	if n := c.answers.Len(); n > cacheEntriesMax {
+	if n := c.entries.Len(); n > cacheEntriesMax {
 		t.Errorf("%d answers are kept", n)
 	}
-	if b.times(func() { c.Login(t.Context(), mq.Credentials{User: strconv.Itoa(cacheEntriesMax*3/2 - 1)}) }) != 0 {
+	if b.callsDuring(func() { c.Login(t.Context(), mq.Credentials{User: strconv.Itoa(cacheEntriesMax*3/2 - 1)}) }) != 0 {
 		t.Error("the newest answer is gone")
 	}
 }

@@ -39,37 +39,37 @@ func (c Chain) Login(ctx context.Context, creds mq.Credentials) (mq.User, error)
 }
 
 // login is Login. It also returns the error of a step that could not tell, if there was one.
-func (c Chain) login(ctx context.Context, creds mq.Credentials) (_ mq.User, unsure, _ error) {
+func (c Chain) login(ctx context.Context, creds mq.Credentials) (_ mq.User, undecided, _ error) {
 	var reasons []string
 	var refused *mq.Error
 	for i, s := range c {
-		part, cancel := share(ctx, len(c)-i)
-		user, err := s.login(part, creds)
+		stepCtx, cancel := withStepTimeout(ctx, len(c)-i)
+		user, err := s.login(stepCtx, creds)
 		cancel()
 		if err == nil {
 			return user, nil, nil
 		}
 		if !errors.As(err, &refused) || refused.Code != mq.AccessRefused {
-			unsure = err // the next one may know the user
+			undecided = err // the next one may know the user
 			reasons = append(reasons, s.Name+": "+safetext.Redact(err.Error()))
 			continue
 		}
 		reasons = append(reasons, s.Name+": "+safetext.Redact(refused.Why))
 	}
-	if errors.As(unsure, &refused) { // it is meant for clients, such as that the cluster has no majority
-		return mq.User{}, unsure, unsure
+	if errors.As(undecided, &refused) { // it is meant for clients, such as that the cluster has no majority
+		return mq.User{}, undecided, undecided
 	}
-	if unsure != nil && len(c) == 1 {
-		return mq.User{}, unsure, mq.Errorf(mq.InternalError, "the login could not be checked, see the broker's log").Because("%s", reasons[0])
+	if undecided != nil && len(c) == 1 {
+		return mq.User{}, undecided, mq.Errorf(mq.InternalError, "the login could not be checked, see the broker's log").Because("%s", reasons[0])
 	}
 	refused = mq.LoginRefused(creds.Mechanism, strings.Join(reasons, "; "))
-	refused.Undecided = unsure != nil
-	return mq.User{}, unsure, refused
+	refused.Undecided = undecided != nil
+	return mq.User{}, undecided, refused
 }
 
-// share is for the first of some steps that are left. A tenth of the time is for the answer to the
+// withStepTimeout is for the first of some steps that are left. A tenth of the time is for the answer to the
 // client.
-func share(ctx context.Context, steps int) (context.Context, context.CancelFunc) {
+func withStepTimeout(ctx context.Context, steps int) (context.Context, context.CancelFunc) {
 	end, ok := ctx.Deadline()
 	if !ok {
 		return ctx, func() {}

@@ -10,14 +10,14 @@ import (
 	"warren/mq"
 )
 
-// book knows users by their passwords, and gives them a tag.
-type book struct {
+// fakeBackend knows users by their passwords, and gives them a tag.
+type fakeBackend struct {
 	users map[string]string
 	tag   string
 	err   error
 }
 
-func (b *book) Login(_ context.Context, c mq.Credentials) (mq.User, error) {
+func (b *fakeBackend) Login(_ context.Context, c mq.Credentials) (mq.User, error) {
 	if b.err != nil {
 		return mq.User{}, b.err
 	}
@@ -27,7 +27,7 @@ func (b *book) Login(_ context.Context, c mq.Credentials) (mq.User, error) {
 	return mq.User{Name: c.User, Tags: []string{b.tag}}, nil
 }
 
-func (b *book) Authorize(_ context.Context, user mq.User, _ mq.Credentials) (mq.User, error) {
+func (b *fakeBackend) Authorize(_ context.Context, user mq.User, _ mq.Credentials) (mq.User, error) {
 	if _, ok := b.users[user.Name]; !ok {
 		return mq.User{}, mq.LoginRefused("", "not in the "+b.tag+" book")
 	}
@@ -35,12 +35,12 @@ func (b *book) Authorize(_ context.Context, user mq.User, _ mq.Credentials) (mq.
 	return user, nil
 }
 
-func TestAChainAsksUntilOneBackendKnowsTheUser(t *testing.T) {
-	red, blue := &book{users: map[string]string{"ann": "r", "bob": "r"}, tag: "red"}, &book{users: map[string]string{"ann": "b", "cat": "b"}, tag: "blue"}
-	down := &book{err: errors.New("connection refused")}
+func TestChainTriesBackendsInOrder(t *testing.T) {
+	red, blue := &fakeBackend{users: map[string]string{"ann": "r", "bob": "r"}, tag: "red"}, &fakeBackend{users: map[string]string{"ann": "b", "cat": "b"}, tag: "blue"}
+	down := &fakeBackend{err: errors.New("connection refused")}
 	all := Chain{{"red", red, red}, {"blue", blue, blue}}
 	for _, tt := range []struct {
-		what           string
+		name           string
 		c              Chain
 		user, password string
 		tag, why       string
@@ -57,9 +57,9 @@ func TestAChainAsksUntilOneBackendKnowsTheUser(t *testing.T) {
 		var e *mq.Error
 		switch {
 		case tt.tag != "" && (err != nil || !u.Has(tt.tag)):
-			t.Errorf("%s: got %+v, %v", tt.what, u, err)
+			t.Errorf("%s: got %+v, %v", tt.name, u, err)
 		case tt.tag == "" && (!errors.As(err, &e) || e.Why != tt.why):
-			t.Errorf("%s: got %v", tt.what, err)
+			t.Errorf("%s: got %v", tt.name, err)
 		}
 	}
 	var e *mq.Error
@@ -68,10 +68,10 @@ func TestAChainAsksUntilOneBackendKnowsTheUser(t *testing.T) {
 	}
 }
 
-func TestARefusalSaysWhetherABackendThatMayKnowTheUserDidNotAnswer(t *testing.T) {
-	down, blue := &book{err: errors.New("connection refused")}, &book{users: map[string]string{"cat": "b"}, tag: "blue"}
+func TestRefusalIsUndecidedIfBackendIsDown(t *testing.T) {
+	down, blue := &fakeBackend{err: errors.New("connection refused")}, &fakeBackend{users: map[string]string{"cat": "b"}, tag: "blue"}
 	for _, tt := range []struct {
-		what string
+		name string
 		c    Chain
 		want bool
 	}{
@@ -82,25 +82,25 @@ func TestARefusalSaysWhetherABackendThatMayKnowTheUserDidNotAnswer(t *testing.T)
 		_, err := tt.c.Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: "ann", Password: "a"})
 		var e *mq.Error
 		if !errors.As(err, &e) || e.Code != mq.AccessRefused || e.Undecided != tt.want {
-			t.Errorf("%s: got %+v, want a refusal that is undecided: %v", tt.what, err, tt.want)
+			t.Errorf("%s: got %+v, want a refusal that is undecided: %v", tt.name, err, tt.want)
 		}
 	}
 }
 
-// hung never answers.
-type hung struct{ Backend }
+// hangingBackend never answers.
+type hangingBackend struct{ Backend }
 
-func (hung) Login(ctx context.Context, _ mq.Credentials) (mq.User, error) {
+func (hangingBackend) Login(ctx context.Context, _ mq.Credentials) (mq.User, error) {
 	<-ctx.Done()
 	return mq.User{}, errors.New("no answer")
 }
 
-func TestABackendThatHangsLeavesTheOthersTime(t *testing.T) {
+func TestHangingBackendDoesNotStarveOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
-		b := &book{users: map[string]string{"ann": "a"}, tag: "b"}
-		c := Chain{{"hung", hung{}, hung{}}, {"b", b, b}, {"hung", hung{}, hung{}}}
+		b := &fakeBackend{users: map[string]string{"ann": "a"}, tag: "b"}
+		c := Chain{{"hung", hangingBackend{}, hangingBackend{}}, {"b", b, b}, {"hung", hangingBackend{}, hangingBackend{}}}
 		if _, err := c.Login(ctx, mq.Credentials{User: "ann", Password: "a"}); err != nil || ctx.Err() != nil {
 			t.Errorf("who is known: %v", err)
 		}

@@ -13,13 +13,13 @@ import (
 
 // What somebody may try before waiting, and how long the waits are. They double with each wrong
 // password, and who would wait for more than waitMax is refused at once: a login has to end within
-// a few seconds. It is all forgotten missesTTL after the last one.
+// a few seconds. It is all forgotten failuresTTL after the last one.
 const (
-	missesFree = 10
-	waitFirst  = 100 * time.Millisecond
-	waitMax    = 2 * time.Second
-	missesTTL  = 10 * time.Minute
-	missesMost = 20_000 // that are remembered: some megabytes
+	freeFailures      = 10
+	waitFirst         = 100 * time.Millisecond
+	waitMax           = 2 * time.Second
+	failuresTTL       = 10 * time.Minute
+	failureEntriesMax = 20_000 // that are remembered: some megabytes
 )
 
 // Guard slows down who guesses passwords: after some wrong ones from one address for one name, the
@@ -32,12 +32,12 @@ type Guard struct {
 
 	seed maphash.Seed
 
-	mu     sync.Mutex
-	misses recent.Map[uint64, misses] // guarded by mu
+	mu       sync.Mutex
+	failures recent.Map[uint64, failureRecord] // guarded by mu
 }
 
-// misses are wrong passwords, one after the other.
-type misses struct {
+// failureRecord are wrong passwords, one after the other.
+type failureRecord struct {
 	count int
 	last  time.Time
 	next  time.Time // before which nothing is tried
@@ -47,18 +47,18 @@ type misses struct {
 
 // NewGuard returns a Guard before c.
 func NewGuard(c Chain) *Guard {
-	return &Guard{Chain: c, seed: maphash.MakeSeed(), misses: recent.New[uint64, misses](missesMost, missesTTL)}
+	return &Guard{Chain: c, seed: maphash.MakeSeed(), failures: recent.New[uint64, failureRecord](failureEntriesMax, failuresTTL)}
 }
 
 // Login is that of the Chain, after a wait where there were wrong passwords.
 func (g *Guard) Login(ctx context.Context, c mq.Credentials) (mq.User, error) {
 	if !hasPassword(c) { // certificates and tokens cannot be guessed
-		user, _, err := g.check(ctx, c)
+		user, _, err := g.authenticate(ctx, c)
 		return user, err
 	}
-	who := maphash.Comparable(g.seed, [2]string{c.Address, fold(c.User)})
+	key := maphash.Comparable(g.seed, [2]string{c.Address, foldName(c.User)})
 	spelling := maphash.String(g.seed, c.User)
-	wait, ok := g.wait(who, time.Now())
+	wait, ok := g.reserveAttempt(key, time.Now())
 	if !ok {
 		return mq.User{}, mq.LoginRefused(c.Mechanism, "too many failed logins for this user from this address: try again in a few seconds")
 	}
@@ -69,23 +69,23 @@ func (g *Guard) Login(ctx context.Context, c mq.Credentials) (mq.User, error) {
 			return mq.User{}, ctx.Err()
 		}
 	}
-	user, unsure, err := g.check(ctx, c)
+	user, undecided, err := g.authenticate(ctx, c)
 	if err == nil {
-		g.forget(who, spelling)
-	} else if unsure == nil { // otherwise the password may have been right
-		g.miss(who, spelling, time.Now())
+		g.resetFailures(key, spelling)
+	} else if undecided == nil { // otherwise the password may have been right
+		g.recordFailure(key, spelling, time.Now())
 	}
 	return user, err
 }
 
-// check asks the Chain, and applies the Restrictions. Their refusal counts as a wrong password, so
+// authenticate asks the Chain, and applies the Restrictions. Their refusal counts as a wrong password, so
 // that the waits do not reveal a right one.
-func (g *Guard) check(ctx context.Context, c mq.Credentials) (_ mq.User, unsure, _ error) {
-	user, unsure, err := g.login(ctx, c)
+func (g *Guard) authenticate(ctx context.Context, c mq.Credentials) (_ mq.User, undecided, _ error) {
+	user, undecided, err := g.login(ctx, c)
 	if err != nil {
-		return mq.User{}, unsure, err
+		return mq.User{}, undecided, err
 	}
-	if err := admit(g.Restrictions, user, c); err != nil {
+	if err := checkRestrictions(g.Restrictions, user, c); err != nil {
 		return mq.User{}, nil, err
 	}
 	return user, nil, nil
@@ -102,57 +102,57 @@ func isToken(password string) bool {
 	return strings.HasPrefix(password, "eyJ") && strings.Count(password, ".") == 2
 }
 
-// wait is how long an attempt has to wait for its turn. False says that too many wait already.
-func (g *Guard) wait(who uint64, now time.Time) (time.Duration, bool) {
+// reserveAttempt is how long an attempt has to wait for its turn. False says that too many wait already.
+func (g *Guard) reserveAttempt(key uint64, now time.Time) (time.Duration, bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	m := g.of(who, now)
-	if m.count < missesFree {
+	m := g.failuresLocked(key, now)
+	if m.count < freeFailures {
 		return 0, true
 	}
 	wait := max(0, m.next.Sub(now))
 	if wait > waitMax {
 		return 0, false
 	}
-	m.next = now.Add(wait + m.pause()) // those that come at the same time wait for each other
-	g.misses.Put(who, m)
+	m.next = now.Add(wait + m.interval()) // those that come at the same time wait for each other
+	g.failures.Put(key, m)
 	return wait, true
 }
 
-// pause is the time between two attempts.
-func (m misses) pause() time.Duration {
-	return min(waitMax, waitFirst<<min(m.count-missesFree, 10))
+// interval is the time between two attempts.
+func (m failureRecord) interval() time.Duration {
+	return min(waitMax, waitFirst<<min(m.count-freeFailures, 10))
 }
 
-func (g *Guard) miss(who, spelling uint64, now time.Time) {
+func (g *Guard) recordFailure(key, spelling uint64, now time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	m := g.of(who, now)
+	m := g.failuresLocked(key, now)
 	if m.count > 0 && m.spelling != spelling {
 		spelling = 0
 	}
 	m.last, m.spelling = now, spelling
-	if m.count++; m.count == missesFree {
-		m.next = now.Add(m.pause())
+	if m.count++; m.count == freeFailures {
+		m.next = now.Add(m.interval())
 	}
-	g.misses.Put(who, m)
+	g.failures.Put(key, m)
 }
 
-// of is what is remembered of somebody. mu is held.
-func (g *Guard) of(who uint64, now time.Time) misses {
-	m, _ := g.misses.Get(who)
-	if now.Sub(m.last) >= missesTTL {
-		return misses{}
+// failuresLocked is what is remembered of somebody. mu is held.
+func (g *Guard) failuresLocked(key uint64, now time.Time) failureRecord {
+	m, _ := g.failures.Get(key)
+	if now.Sub(m.last) >= failuresTTL {
+		return failureRecord{}
 	}
 	return m
 }
 
-// forget clears the count after a right password. Misses under another spelling stay: that may be
+// resetFailures clears the count after a right password. Misses under another spelling stay: that may be
 // another user, and the owner of "Ann" must not clear the guesses at "ann".
-func (g *Guard) forget(who, spelling uint64) {
+func (g *Guard) resetFailures(key, spelling uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if m, _ := g.misses.Get(who); m.spelling == spelling {
-		g.misses.Delete(who)
+	if m, _ := g.failures.Get(key); m.spelling == spelling {
+		g.failures.Delete(key)
 	}
 }

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-// ignored reports whether directories drop a character before they compare names (RFC 4518 §2.2).
-func ignored(r rune) bool {
+// isIgnorable reports whether directories drop a character before they compare names (RFC 4518 §2.2).
+func isIgnorable(r rune) bool {
 	return !unicode.IsSpace(r) && (r == '\u1806' || r == '\ufffc' ||
 		unicode.In(r, unicode.Cc, unicode.Cf, unicode.Variation_Selector, unicode.Other_Default_Ignorable_Code_Point))
 }
@@ -21,7 +21,7 @@ func ignored(r rune) bool {
 // without control and invisible characters, and with single spaces between its words only.
 func Normalize(name string) string {
 	name = strings.Map(func(r rune) rune {
-		if ignored(r) || r == utf8.RuneError {
+		if isIgnorable(r) || r == utf8.RuneError {
 			return -1
 		}
 		return r
@@ -36,11 +36,11 @@ var (
 	escape        = regexp.MustCompile(`\\(?:[0-9a-fA-F]{2}|.)`)
 )
 
-// fold returns the same key for all spellings that a directory may take for one name: those that
+// foldName returns the same key for all spellings that a directory may take for one name: those that
 // Normalize unifies, those that differ in case or, as for Active Directory, in accents, and the ways
 // to write a distinguished name (RFC 4514). Different users can have the same key, so it serves only
 // to restrict.
-func fold(name string) string {
+func foldName(name string) string {
 	if strings.Contains(name, "=") {
 		name = escape.ReplaceAllStringFunc(name, func(s string) string {
 			if b, err := hex.DecodeString(s[1:]); err == nil {

@@ -16,7 +16,7 @@ func spellingsOfAnn() []string {
 	return []string{"ANN", "Ann", " ann", "ann   ", "ann\u00a0", "\uff41nn", "a\u00adnn", "an\u200bn", "ann\x00", "ánn", "a\u0301nn", "ann\ufe0f", "𝐀nn"}
 }
 
-func TestSpellingsOfANameHaveOneKey(t *testing.T) {
+func TestFoldName(t *testing.T) {
 	keys := map[string]string{}
 	for name, spellings := range map[string][]string{
 		"ann":            spellingsOfAnn(),
@@ -27,28 +27,28 @@ func TestSpellingsOfANameHaveOneKey(t *testing.T) {
 		"uid=ann,dc=org": {"UID = Ann , DC=org ", `uid=\61nn;dc=org`, `userid="ann",dc=org`, "0.9.2342.19200300.100.1.1=ann,dc=org", `uid=ann\20,dc=org`, "uid=ann,dc=org,"},
 		"uid=bob,dc=org": nil,
 	} {
-		if other, ok := keys[fold(name)]; ok {
+		if other, ok := keys[foldName(name)]; ok {
 			t.Errorf("%q and %q have one key", name, other)
 		}
-		keys[fold(name)] = name
+		keys[foldName(name)] = name
 		for _, s := range spellings {
-			if fold(s) != fold(name) {
-				t.Errorf("%q has the key %q, want %q", s, fold(s), fold(name))
+			if foldName(s) != foldName(name) {
+				t.Errorf("%q has the key %q, want %q", s, foldName(s), foldName(name))
 			}
 		}
 	}
 }
 
-func TestGuessesCountTogetherUnderAllSpellings(t *testing.T) {
+func TestGuardCountsFailuresAcrossSpellings(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		red := &book{users: map[string]string{"ann": "a", "Ann": "known"}, tag: "red"}
+		red := &fakeBackend{users: map[string]string{"ann": "a", "Ann": "known"}, tag: "red"}
 		g := NewGuard(Chain{{"red", red, red}})
 		try := func(user, password string) time.Duration {
 			begin := time.Now()
 			_, _ = g.Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: user, Password: password})
 			return time.Since(begin)
 		}
-		for _, name := range spellingsOfAnn()[:missesFree] {
+		for _, name := range spellingsOfAnn()[:freeFailures] {
 			try(name, "wrong")
 		}
 		if try("ann", "wrong") == 0 {
@@ -61,47 +61,47 @@ func TestGuessesCountTogetherUnderAllSpellings(t *testing.T) {
 	})
 }
 
-// lenient is an external backend that accepts every name. A token names the user "Ann".
-type lenient struct{ Backend }
+// acceptAllBackend is an external backend that accepts every name. A token names the user "Ann".
+type acceptAllBackend struct{ Backend }
 
-func (lenient) Login(_ context.Context, c mq.Credentials) (mq.User, error) {
+func (acceptAllBackend) Login(_ context.Context, c mq.Credentials) (mq.User, error) {
 	if isToken(c.Password) {
 		c.User = "Ann"
 	}
 	return mq.User{Name: c.User, Rights: struct{ mq.Rights }{}}, nil
 }
 
-type restricted struct{ loopback, limited []string }
+type fakeRestrictions struct{ loopback, limited []string }
 
-func (r restricted) LoopbackUsers() []string        { return r.loopback }
-func (r restricted) LimitedUsers() iter.Seq[string] { return slices.Values(r.limited) }
+func (r fakeRestrictions) LoopbackUsers() []string        { return r.loopback }
+func (r fakeRestrictions) LimitedUsers() iter.Seq[string] { return slices.Values(r.limited) }
 
-func TestNoSpellingEscapesTheRestrictionsOnAName(t *testing.T) {
-	why := func(r restricted, user, password string, loopback bool) string {
-		g := NewGuard(Chain{{"any", lenient{}, lenient{}}})
+func TestRestrictionsApplyToAllSpellings(t *testing.T) {
+	refusalReason := func(r fakeRestrictions, user, password string, loopback bool) string {
+		g := NewGuard(Chain{{"any", acceptAllBackend{}, acceptAllBackend{}}})
 		g.Restrictions = r
 		if _, err := g.Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: user, Password: password, Loopback: loopback}); err != nil {
 			return err.(*mq.Error).Why
 		}
 		return ""
 	}
-	local, limited := restricted{loopback: []string{"ann"}}, restricted{limited: []string{"ann"}}
+	local, limited := fakeRestrictions{loopback: []string{"ann"}}, fakeRestrictions{limited: []string{"ann"}}
 	for _, name := range append(spellingsOfAnn(), "ann") {
-		if got := why(local, name, "p", false); !strings.Contains(got, "loopback_users") {
+		if got := refusalReason(local, name, "p", false); !strings.Contains(got, "loopback_users") {
 			t.Errorf("%q from another machine: %q", name, got)
 		}
-		if got := why(local, name, "p", true); got != "" {
+		if got := refusalReason(local, name, "p", true); got != "" {
 			t.Errorf("%q from this machine: %q", name, got)
 		}
-		if got := why(limited, name, "p", false); strings.Contains(got, "user limits") == (name == "ann") {
+		if got := refusalReason(limited, name, "p", false); strings.Contains(got, "user limits") == (name == "ann") {
 			t.Errorf("%q with limits on ann: %q", name, got)
 		}
 	}
 	const token = "eyJa.b.c"
-	if got := why(local, "bob", "p", false) + why(local, "ann", token, false) + why(limited, "", token, false); got != "" {
+	if got := refusalReason(local, "bob", "p", false) + refusalReason(local, "ann", token, false) + refusalReason(limited, "", token, false); got != "" {
 		t.Errorf("another user is refused: %q", got)
 	}
-	if why(restricted{loopback: []string{"Ann"}}, "", token, false) == "" {
+	if refusalReason(fakeRestrictions{loopback: []string{"Ann"}}, "", token, false) == "" {
 		t.Error("a token lets a loopback user in from another machine")
 	}
 }

@@ -16,19 +16,19 @@ type Restrictions interface {
 	LimitedUsers() iter.Seq[string]
 }
 
-// admit checks a login that a backend has accepted. A backend may accept many spellings of a name,
+// checkRestrictions checks a login that a backend has accepted. A backend may accept many spellings of a name,
 // and none of them may escape the restrictions on that name.
-func admit(r Restrictions, user mq.User, c mq.Credentials) error {
+func checkRestrictions(r Restrictions, user mq.User, c mq.Credentials) error {
 	if r == nil || user.Rights == nil { // the cluster's own users have one spelling, and are checked by their backend
 		return nil
 	}
-	key := fold
+	key := foldName
 	if c.Mechanism == "EXTERNAL" || user.Name != c.User { // the issuer of the certificate or token chose the spelling
 		key = func(name string) string { return name }
 	}
-	own := key(user.Name)
+	userKey := key(user.Name)
 	for _, name := range r.LoopbackUsers() {
-		if !c.Loopback && key(name) == own {
+		if !c.Loopback && key(name) == userKey {
 			return mq.LoginRefused(c.Mechanism, "the user can only log in from localhost (loopback_users)")
 		}
 	}
@@ -37,7 +37,7 @@ func admit(r Restrictions, user mq.User, c mq.Credentials) error {
 		if name == user.Name {
 			return nil
 		}
-		if key(name) == own {
+		if key(name) == userKey {
 			err = mq.LoginRefused(c.Mechanism, fmt.Sprintf("the username is another spelling of %q, which has user limits: log in with that spelling", name))
 		}
 	}
