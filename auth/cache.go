@@ -15,28 +15,27 @@ import (
 	"warren/mq"
 )
 
-// No is a backend's reason for a no that it has decided on. Any other error of mq.Rights may be
-// another one a moment later.
+// Denial is a backend's definite refusal, with its reason. Any other error from mq.Rights may be temporary.
 type No string
 
 func (n No) Error() string { return string(n) }
 
-// cacheEntriesMax bounds the answers that a Cache keeps: some megabytes.
+// cacheEntriesMax limits a Cache to a few megabytes.
 const cacheEntriesMax = 20_000
 
-// Uncached is a Backend whose answers a Cache never keeps. The cluster's own users are one: a user
-// who was deleted or changed must be refused at once.
+// Uncached is a Backend whose results are never cached. The internal backend is one, because a deleted or
+// changed user must be refused immediately.
 type Uncached interface {
 	Backend
 	Uncached()
 }
 
-// Cache keeps the answers of another backend for a while.
+// Cache is a Backend that caches the results of a Step for a limited time.
 type Cache struct {
 	step          Step
 	ttl           time.Duration
 	cacheRefusals bool
-	secret        [sha256.Size]byte // what questions are hashed with, as they have passwords in them
+	secret        [sha256.Size]byte // HMAC key for cache keys, which are derived from passwords
 
 	mu      sync.Mutex
 	entries recent.Map[cacheKey, cacheEntry] // guarded by mu
@@ -50,14 +49,15 @@ type cacheEntry struct {
 	expires time.Time
 }
 
-// NewCache returns a Cache of what a Step answers, for ttl; with refusals, of those as well.
+// NewCache returns a Cache that keeps the results of s for ttl. Refusals are cached only if cacheRefusals is
+// set.
 func NewCache(s Step, ttl time.Duration, cacheRefusals bool) *Cache {
 	c := &Cache{step: s, ttl: ttl, cacheRefusals: cacheRefusals, entries: recent.New[cacheKey, cacheEntry](cacheEntriesMax, ttl)}
 	rand.Read(c.secret[:]) // never fails
 	return c
 }
 
-// Login answers as the backends do, or have done a moment ago.
+// Login authenticates and authorizes a user, using cached results if possible.
 func (c *Cache) Login(ctx context.Context, creds mq.Credentials) (mq.User, error) {
 	user, err := c.lookupUser(c.step.Authn, "login", creds, func() (mq.User, error) { return c.step.Authn.Login(ctx, creds) })
 	if err != nil || c.step.Authz == c.step.Authn {
@@ -66,7 +66,7 @@ func (c *Cache) Login(ctx context.Context, creds mq.Credentials) (mq.User, error
 	return c.Authorize(ctx, user, creds)
 }
 
-// Authorize asks the backend that says what users may.
+// Authorize returns the user with the tags and rights from the authorization backend.
 func (c *Cache) Authorize(ctx context.Context, user mq.User, creds mq.Credentials) (mq.User, error) {
 	creds.User = user.Name
 	return c.lookupUser(c.step.Authz, "authorize", creds, func() (mq.User, error) { return c.step.Authz.Authorize(ctx, user, creds) })
@@ -90,7 +90,7 @@ func (c *Cache) lookupUser(backend Backend, operation string, creds mq.Credentia
 	return user, nil
 }
 
-// keyFor is what a question is kept under.
+// keyFor returns the cache key of a request.
 func (c *Cache) keyFor(parts ...string) (key cacheKey) {
 	h := hmac.New(sha256.New, c.secret[:])
 	for _, p := range parts {
@@ -101,7 +101,7 @@ func (c *Cache) keyFor(parts ...string) (key cacheKey) {
 	return key
 }
 
-// getOrLoad answers a question from what is kept, or by asking.
+// getOrLoad returns the cached result for key, or calls load and caches its result.
 func (c *Cache) getOrLoad(key cacheKey, ask func() (mq.User, error)) (mq.User, error) {
 	now := time.Now()
 	c.mu.Lock()
@@ -126,31 +126,31 @@ func (c *Cache) getOrLoad(key cacheKey, ask func() (mq.User, error)) (mq.User, e
 	return user, err
 }
 
-// isRefusal reports whether an error is a no, and not the lack of an answer.
+// isRefusal reports whether err is a definite refusal, rather than a failure of the backend.
 func isRefusal(err error) bool {
 	var denial No
 	var refused *mq.Error
 	return errors.As(err, &denial) || errors.As(err, &refused) && refused.Code == mq.AccessRefused
 }
 
-// cachedRights are those of one user, whose answers are kept as well.
+// cachedRights caches the permission checks of one login.
 type cachedRights struct {
 	mq.Rights
 	cache             *Cache
 	loginKey, address string
 }
 
-// Enter is asked for each address that the user comes from.
+// Enter implements mq.Rights. Its result is cached per client address.
 func (k *cachedRights) Enter(vhost string) error {
 	return k.check(func() error { return k.Rights.Enter(vhost) }, "enter", k.address, vhost)
 }
 
-// Use is about a queue or an exchange.
+// Use implements mq.Rights.
 func (k *cachedRights) Use(vhost, kind, name, permission string) error {
 	return k.check(func() error { return k.Rights.Use(vhost, kind, name, permission) }, "use", vhost, kind, name, permission)
 }
 
-// Route is about a routing key.
+// Route implements mq.Rights.
 func (k *cachedRights) Route(vhost, exchange, key, permission string) error {
 	return k.check(func() error { return k.Rights.Route(vhost, exchange, key, permission) }, "route", vhost, exchange, key, permission)
 }

@@ -11,7 +11,7 @@ import (
 	"warren/mq"
 )
 
-// countingBackend answers as it is told, and counts how often it is asked.
+// countingBackend returns a preset result and counts its calls.
 type countingBackend struct {
 	calls   int
 	err     error
@@ -37,7 +37,7 @@ func (c *countingBackend) Use(string, string, string, string) error   { return c
 func (c *countingBackend) Route(string, string, string, string) error { return c.respond() }
 func (c *countingBackend) Until() time.Time                           { return c.expires }
 
-// callsDuring says how often the backend is asked while ask runs.
+// callsDuring returns the number of backend calls that f causes.
 func (c *countingBackend) callsDuring(f func()) int {
 	before := c.calls
 	f()
@@ -61,25 +61,25 @@ func TestCacheHitsAndExpiry(t *testing.T) {
 			call func()
 			want int
 		}{
-			{"the same password from elsewhere", func() { ann = login("ann", "a", "10.0.0.2") }, 0},
+			{"the same password from another address", func() { ann = login("ann", "a", "10.0.0.2") }, 0},
 			{"another password", func() { login("ann", "b", "") }, 1},
-			{"a name and a password that look alike together", func() { login("anna", "", "") }, 1},
+			{"a name and a password with the same concatenation", func() { login("anna", "", "") }, 1},
 			{"a vhost", func() { ann.Enter("v") }, 1},
 			{"the same vhost", func() { ann.Enter("v") }, 0},
-			{"the same vhost from elsewhere", func() { login("ann", "a", "10.0.0.3").Enter("v") }, 1},
+			{"the same vhost from another address", func() { login("ann", "a", "10.0.0.3").Enter("v") }, 1},
 			{"a queue", func() { ann.Use("v", "queue", "q", "read") }, 1},
-			{"the same queue from elsewhere", func() { login("ann", "a", "10.0.0.3").Use("v", "queue", "q", "read") }, 0},
+			{"the same queue from another address", func() { login("ann", "a", "10.0.0.3").Use("v", "queue", "q", "read") }, 0},
 			{"another permission", func() { ann.Use("v", "queue", "q", "write") }, 1},
 			{"the same queue for another login", func() { login("ann", "b", "").Use("v", "queue", "q", "read") }, 1},
 			{"a routing key", func() { ann.Route("v", "x", "k", "write") }, 1},
-			{"all again, later", func() { <-time.After(time.Minute); login("ann", "a", "").Use("v", "queue", "q", "read") }, 2},
+			{"after the TTL", func() { <-time.After(time.Minute); login("ann", "a", "").Use("v", "queue", "q", "read") }, 2},
 		} {
 			if got := b.callsDuring(tt.call); got != tt.want {
-				t.Errorf("%s: the backend was asked %d times, want %d", tt.name, got, tt.want)
+				t.Errorf("%s: the backend was called %d times, want %d", tt.name, got, tt.want)
 			}
 		}
 		if login("ann", "a", "10.0.0.9"); b.from != "10.0.0.9" {
-			t.Errorf("the rights are those of %q", b.from)
+			t.Errorf("rights are bound to address %q, want 10.0.0.9", b.from)
 		}
 	})
 }
@@ -88,7 +88,7 @@ func TestCacheRefusalsOption(t *testing.T) {
 	for _, tt := range []struct {
 		err      error
 		refusals bool
-		want     int // of two times
+		want     int // backend calls for two logins
 	}{
 		{mq.LoginRefused("PLAIN", "no"), false, 2},
 		{mq.LoginRefused("PLAIN", "no"), true, 1},
@@ -104,7 +104,7 @@ func TestCacheRefusalsOption(t *testing.T) {
 			}
 		})
 		if got != tt.want {
-			t.Errorf("%v, refusals %v: asked %d times, want %d", tt.err, tt.refusals, got, tt.want)
+			t.Errorf("%v, refusals %v: %d backend calls, want %d", tt.err, tt.refusals, got, tt.want)
 		}
 	}
 }
@@ -117,7 +117,7 @@ func TestCacheEntryExpiresWithLogin(t *testing.T) {
 		login()
 		<-time.After(time.Second)
 		if b.callsDuring(login) != 1 {
-			t.Error("the cache let somebody in whose login had ended")
+			t.Error("expired login was served from the cache")
 		}
 	})
 }
@@ -129,9 +129,9 @@ func TestCacheSizeIsBounded(t *testing.T) {
 		c.Login(t.Context(), mq.Credentials{User: strconv.Itoa(i)})
 	}
 	if n := c.entries.Len(); n > cacheEntriesMax {
-		t.Errorf("%d answers are kept", n)
+		t.Errorf("cache has %d entries, want at most cacheEntriesMax", n)
 	}
 	if b.callsDuring(func() { c.Login(t.Context(), mq.Credentials{User: strconv.Itoa(cacheEntriesMax*3/2 - 1)}) }) != 0 {
-		t.Error("the newest answer is gone")
+		t.Error("the newest entry was evicted")
 	}
 }

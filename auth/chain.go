@@ -1,5 +1,3 @@
-// Package auth finds out who logs in, and who says what they may. It asks backends in turn:
-// the cluster's own users, or others outside. It does not know what logs in, nor what for.
 package auth
 
 import (
@@ -12,33 +10,33 @@ import (
 	"warren/mq"
 )
 
-// Backend knows users. Any goroutine may call it.
+// Backend authenticates and authorizes users. It must be safe for concurrent use.
 type Backend interface {
-	// Login checks who somebody is. Who is refused gets an *mq.Error AccessRefused that says
-	// why. Another error says that the backend cannot tell now.
+	// Login authenticates a user. A refusal is an *mq.Error with the code AccessRefused and a reason. Any
+	// other error means that the backend could not decide.
 	Login(ctx context.Context, c mq.Credentials) (mq.User, error)
-	// Authorize is for who has logged in at another backend with c, and answers the user with
-	// this one's tags and rights. Some servers want to see the password again for that.
+	// Authorize returns user, who logged in at another backend with c, with this backend's tags and rights.
+	// Some servers require the password again for that.
 	Authorize(ctx context.Context, user mq.User, c mq.Credentials) (mq.User, error)
 }
 
-// Step is a backend that is asked who a user is, and the one that says what the user may.
+// Step pairs an authentication backend with an authorization backend.
 type Step struct {
 	Name         string // for logs
 	Authn, Authz Backend
 }
 
-// Chain asks each step in turn until one lets the user in.
+// Chain tries each step in order until one accepts the user.
 type Chain []Step
 
-// Login checks who somebody is. Its refusal says why each step has refused. One that does not
-// answer leaves the others their share of the time.
+// Login authenticates a user. A refusal includes the reason of each step. The deadline is divided among the
+// steps, so that an unresponsive backend does not starve the others.
 func (c Chain) Login(ctx context.Context, creds mq.Credentials) (mq.User, error) {
 	user, _, err := c.login(ctx, creds)
 	return user, err
 }
 
-// login is Login. It also returns the error of a step that could not tell, if there was one.
+// login is like Login, and also returns the error of a step that could not decide, if any.
 func (c Chain) login(ctx context.Context, creds mq.Credentials) (_ mq.User, undecided, _ error) {
 	var reasons []string
 	var refused *mq.Error
@@ -50,13 +48,13 @@ func (c Chain) login(ctx context.Context, creds mq.Credentials) (_ mq.User, unde
 			return user, nil, nil
 		}
 		if !errors.As(err, &refused) || refused.Code != mq.AccessRefused {
-			undecided = err // the next one may know the user
+			undecided = err // the next step may know the user
 			reasons = append(reasons, s.Name+": "+safetext.Redact(err.Error()))
 			continue
 		}
 		reasons = append(reasons, s.Name+": "+safetext.Redact(refused.Why))
 	}
-	if errors.As(undecided, &refused) { // it is meant for clients, such as that the cluster has no majority
+	if errors.As(undecided, &refused) { // an error meant for clients, such as a lost quorum
 		return mq.User{}, undecided, undecided
 	}
 	if undecided != nil && len(c) == 1 {
@@ -67,8 +65,8 @@ func (c Chain) login(ctx context.Context, creds mq.Credentials) (_ mq.User, unde
 	return mq.User{}, undecided, refused
 }
 
-// withStepTimeout is for the first of some steps that are left. A tenth of the time is for the answer to the
-// client.
+// withStepTimeout gives the next of the remaining steps an equal share of the time left. It reserves a tenth
+// for the response to the client.
 func withStepTimeout(ctx context.Context, steps int) (context.Context, context.CancelFunc) {
 	end, ok := ctx.Deadline()
 	if !ok {

@@ -10,7 +10,7 @@ import (
 	"warren/mq"
 )
 
-// fakeBackend knows users by their passwords, and gives them a tag.
+// fakeBackend authenticates users by password and gives them a tag.
 type fakeBackend struct {
 	users map[string]string
 	tag   string
@@ -45,13 +45,13 @@ func TestChainTriesBackendsInOrder(t *testing.T) {
 		user, password string
 		tag, why       string
 	}{
-		{"the first knows", all, "ann", "r", "red", ""},
-		{"the second knows", all, "ann", "b", "blue", ""},
-		{"none knows", all, "ann", "x", "", "red: not in the red book; blue: not in the blue book"},
+		{"first backend accepts", all, "ann", "r", "red", ""},
+		{"second backend accepts", all, "ann", "b", "blue", ""},
+		{"all backends refuse", all, "ann", "x", "", "red: not in the red book; blue: not in the blue book"},
 		{"one is down", Chain{{"down", down, down}, {"blue", blue, blue}}, "cat", "b", "blue", ""},
-		{"one is down and the other does not know", Chain{{"down", down, down}, {"blue", blue, blue}}, "dan", "b", "", "down: connection refused; blue: not in the blue book"},
-		{"another one says what the user may", Chain{{"split", red, blue}}, "ann", "r", "blue", ""},
-		{"another one does not know the user", Chain{{"split", red, blue}}, "bob", "r", "", "split: not in the blue book"},
+		{"one is down and the other refuses", Chain{{"down", down, down}, {"blue", blue, blue}}, "dan", "b", "", "down: connection refused; blue: not in the blue book"},
+		{"separate authorization backend", Chain{{"split", red, blue}}, "ann", "r", "blue", ""},
+		{"authorization backend refuses", Chain{{"split", red, blue}}, "bob", "r", "", "split: not in the blue book"},
 	} {
 		u, err := tt.c.Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: tt.user, Password: tt.password})
 		var e *mq.Error
@@ -64,7 +64,7 @@ func TestChainTriesBackendsInOrder(t *testing.T) {
 	}
 	var e *mq.Error
 	if _, err := (Chain{{"down", down, down}}).Login(t.Context(), mq.Credentials{}); !errors.As(err, &e) || e.Code != mq.InternalError || e.Why != "down: connection refused" {
-		t.Errorf("the only one is down: got %v", err)
+		t.Errorf("only backend is down: got %v", err)
 	}
 }
 
@@ -75,19 +75,19 @@ func TestRefusalIsUndecidedIfBackendIsDown(t *testing.T) {
 		c    Chain
 		want bool
 	}{
-		{"all answer", Chain{{"blue", blue, blue}, {"blue", blue, blue}}, false},
+		{"all backends respond", Chain{{"blue", blue, blue}, {"blue", blue, blue}}, false},
 		{"the first is down", Chain{{"down", down, down}, {"blue", blue, blue}}, true},
 		{"the last is down", Chain{{"blue", blue, blue}, {"down", down, down}}, true},
 	} {
 		_, err := tt.c.Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: "ann", Password: "a"})
 		var e *mq.Error
 		if !errors.As(err, &e) || e.Code != mq.AccessRefused || e.Undecided != tt.want {
-			t.Errorf("%s: got %+v, want a refusal that is undecided: %v", tt.name, err, tt.want)
+			t.Errorf("%s: got %+v, want a refusal with Undecided = %v", tt.name, err, tt.want)
 		}
 	}
 }
 
-// hangingBackend never answers.
+// hangingBackend blocks until the context is done.
 type hangingBackend struct{ Backend }
 
 func (hangingBackend) Login(ctx context.Context, _ mq.Credentials) (mq.User, error) {
@@ -102,10 +102,10 @@ func TestHangingBackendDoesNotStarveOthers(t *testing.T) {
 		b := &fakeBackend{users: map[string]string{"ann": "a"}, tag: "b"}
 		c := Chain{{"hung", hangingBackend{}, hangingBackend{}}, {"b", b, b}, {"hung", hangingBackend{}, hangingBackend{}}}
 		if _, err := c.Login(ctx, mq.Credentials{User: "ann", Password: "a"}); err != nil || ctx.Err() != nil {
-			t.Errorf("who is known: %v", err)
+			t.Errorf("known user: %v", err)
 		}
 		if _, err := c.Login(ctx, mq.Credentials{User: "bob"}); err == nil || ctx.Err() != nil {
-			t.Errorf("who is not: %v, with no time left to say so: %v", err, ctx.Err())
+			t.Errorf("unknown user: err = %v, ctx.Err() = %v, want a refusal before the deadline", err, ctx.Err())
 		}
 	})
 }

@@ -11,23 +11,22 @@ import (
 	"warren/mq"
 )
 
-// What somebody may try before waiting, and how long the waits are. They double with each wrong
-// password, and who would wait for more than waitMax is refused at once: a login has to end within
-// a few seconds. It is all forgotten failuresTTL after the last one.
+// Login throttling. After freeFailures wrong passwords, each attempt is delayed, and the delay doubles with
+// each failure. An attempt that would wait longer than waitMax is refused immediately, because a login must
+// finish within a few seconds. The count expires failuresTTL after the last failure.
 const (
 	freeFailures      = 10
 	waitFirst         = 100 * time.Millisecond
 	waitMax           = 2 * time.Second
 	failuresTTL       = 10 * time.Minute
-	failureEntriesMax = 20_000 // that are remembered: some megabytes
+	failureEntriesMax = 20_000 // a few megabytes
 )
 
-// Guard slows down who guesses passwords: after some wrong ones from one address for one name, the
-// next ones from there for that name wait. Other names and other addresses do not. All
-// spellings of a name count as one.
+// Guard throttles password guessing. After repeated failures for one name from one address, it delays further
+// attempts for that pair only. All spellings of a name count as one.
 type Guard struct {
 	Chain
-	// Restrictions may be nil. They are set before the first login.
+	// Restrictions may be nil. It must be set before the first login.
 	Restrictions Restrictions
 
 	seed maphash.Seed
@@ -36,21 +35,21 @@ type Guard struct {
 	failures recent.Map[uint64, failureRecord] // guarded by mu
 }
 
-// failureRecord are wrong passwords, one after the other.
+// failureRecord tracks consecutive failed logins.
 type failureRecord struct {
 	count int
 	last  time.Time
-	next  time.Time // before which nothing is tried
+	next  time.Time // earliest time of the next attempt
 
 	spelling uint64 // the hash of the name as it was given, or 0 if there were several
 }
 
-// NewGuard returns a Guard before c.
+// NewGuard returns a Guard that wraps c.
 func NewGuard(c Chain) *Guard {
 	return &Guard{Chain: c, seed: maphash.MakeSeed(), failures: recent.New[uint64, failureRecord](failureEntriesMax, failuresTTL)}
 }
 
-// Login is that of the Chain, after a wait where there were wrong passwords.
+// Login calls the Chain, after a delay if earlier attempts failed.
 func (g *Guard) Login(ctx context.Context, c mq.Credentials) (mq.User, error) {
 	if !hasPassword(c) { // certificates and tokens cannot be guessed
 		user, _, err := g.authenticate(ctx, c)
@@ -78,8 +77,8 @@ func (g *Guard) Login(ctx context.Context, c mq.Credentials) (mq.User, error) {
 	return user, err
 }
 
-// authenticate asks the Chain, and applies the Restrictions. Their refusal counts as a wrong password, so
-// that the waits do not reveal a right one.
+// authenticate calls the Chain and applies the Restrictions. A refusal by those counts as a wrong password,
+// so that the delays do not reveal a correct one.
 func (g *Guard) authenticate(ctx context.Context, c mq.Credentials) (_ mq.User, undecided, _ error) {
 	user, undecided, err := g.login(ctx, c)
 	if err != nil {
@@ -96,13 +95,14 @@ func hasPassword(c mq.Credentials) bool {
 	return c.Mechanism != "EXTERNAL" && c.User != "" && !isToken(c.Password)
 }
 
-// isToken reports whether a password is in the form of a signed token (RFC 7515, section 7.1), whose
-// head begins with a brace and a quote. Many clients give any name with theirs, and all the same one.
+// isToken reports whether a password has the form of a signed token (RFC 7515, section 7.1), whose encoded
+// header begins with a brace and a quote. Many clients send the same arbitrary username with their tokens.
 func isToken(password string) bool {
 	return strings.HasPrefix(password, "eyJ") && strings.Count(password, ".") == 2
 }
 
-// reserveAttempt is how long an attempt has to wait for its turn. False says that too many wait already.
+// reserveAttempt returns the delay for a login attempt. It returns false if too many attempts are already
+// waiting.
 func (g *Guard) reserveAttempt(key uint64, now time.Time) (time.Duration, bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -114,12 +114,12 @@ func (g *Guard) reserveAttempt(key uint64, now time.Time) (time.Duration, bool) 
 	if wait > waitMax {
 		return 0, false
 	}
-	m.next = now.Add(wait + m.interval()) // those that come at the same time wait for each other
+	m.next = now.Add(wait + m.interval()) // concurrent attempts are serialized
 	g.failures.Put(key, m)
 	return wait, true
 }
 
-// interval is the time between two attempts.
+// interval returns the minimum time between two attempts.
 func (m failureRecord) interval() time.Duration {
 	return min(waitMax, waitFirst<<min(m.count-freeFailures, 10))
 }
@@ -138,7 +138,7 @@ func (g *Guard) recordFailure(key, spelling uint64, now time.Time) {
 	g.failures.Put(key, m)
 }
 
-// failuresLocked is what is remembered of somebody. mu is held.
+// failuresLocked returns the unexpired record for key. The caller holds mu.
 func (g *Guard) failuresLocked(key uint64, now time.Time) failureRecord {
 	m, _ := g.failures.Get(key)
 	if now.Sub(m.last) >= failuresTTL {
@@ -147,8 +147,8 @@ func (g *Guard) failuresLocked(key uint64, now time.Time) failureRecord {
 	return m
 }
 
-// resetFailures clears the count after a right password. Misses under another spelling stay: that may be
-// another user, and the owner of "Ann" must not clear the guesses at "ann".
+// resetFailures clears the count after a successful login. Failures under another spelling are kept, because
+// that may be another user: a login by "Ann" must not reset the guesses at "ann".
 func (g *Guard) resetFailures(key, spelling uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

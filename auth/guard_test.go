@@ -64,11 +64,11 @@ func TestGuardFailuresExpire(t *testing.T) {
 		guess(freeFailures)
 		<-time.After(10*time.Minute - time.Second)
 		if guess(2) == 0 {
-			t.Error("they are forgotten before ten minutes have gone")
+			t.Error("failures expired in less than ten minutes")
 		}
 		<-time.After(10 * time.Minute)
 		if took := guess(freeFailures); took != 0 {
-			t.Errorf("after ten minutes without one, the next ones wait %v", took)
+			t.Errorf("delay after ten minutes without a failure = %v, want 0", took)
 		}
 	})
 }
@@ -80,7 +80,7 @@ func TestGuardIgnoresBackendOutage(t *testing.T) {
 		ann := mq.Credentials{Mechanism: "PLAIN", User: "ann", Password: "a"}
 		for range 2 * freeFailures {
 			if _, err := g.Login(t.Context(), ann); err == nil {
-				t.Fatal("nobody knows ann, and she is let in")
+				t.Fatal("login succeeded although no backend accepted it")
 			}
 		}
 		down.err = nil
@@ -128,18 +128,18 @@ func TestGuardSerializesConcurrentAttempts(t *testing.T) {
 		}
 		all.Wait()
 		if tried := backend.count() - freeFailures; tried > 30 || tried+rejected != 1000 {
-			t.Errorf("of 1000 guesses at the same time %d are tried, and %d sent away", tried, rejected)
+			t.Errorf("of 1000 concurrent attempts, %d reached the backend and %d were rejected", tried, rejected)
 		}
 		for i := range 3 * failureEntriesMax {
 			g.recordFailure(uint64(i), 0, time.Now())
 		}
 		if n := g.failures.Len(); n > failureEntriesMax {
-			t.Errorf("%d addresses and names are remembered", n)
+			t.Errorf("%d failure records, want at most failureEntriesMax", n)
 		}
 	})
 }
 
-// refusingBackend refuses everybody, and counts them.
+// refusingBackend refuses and counts all logins.
 type refusingBackend struct {
 	mu sync.Mutex
 	n  int

@@ -17,8 +17,8 @@ func isIgnorable(r rune) bool {
 		unicode.In(r, unicode.Cc, unicode.Cf, unicode.Variation_Selector, unicode.Other_Default_Ignorable_Code_Point))
 }
 
-// Normalize returns a name as directories compare it, except for its case (RFC 4518): in NFKC,
-// without control and invisible characters, and with single spaces between its words only.
+// Normalize returns a name in the form that directories compare, except for case (RFC 4518): in NFKC, without
+// control and invisible characters, trimmed, and with single spaces between words.
 func Normalize(name string) string {
 	name = strings.Map(func(r rune) rune {
 		if isIgnorable(r) || r == utf8.RuneError {
@@ -36,10 +36,10 @@ var (
 	escape        = regexp.MustCompile(`\\(?:[0-9a-fA-F]{2}|.)`)
 )
 
-// foldName returns the same key for all spellings that a directory may take for one name: those that
-// Normalize unifies, those that differ in case or, as for Active Directory, in accents, and the ways
-// to write a distinguished name (RFC 4514). Different users can have the same key, so it serves only
-// to restrict.
+// foldName returns the same key for all spellings that a directory may treat as one name: those that
+// Normalize unifies, those that differ in case or (in Active Directory) in accents, and the equivalent forms
+// of a distinguished name (RFC 4514). Different users can share a key, so it must only be used to restrict
+// access.
 func foldName(name string) string {
 	if strings.Contains(name, "=") {
 		name = escape.ReplaceAllStringFunc(name, func(s string) string {

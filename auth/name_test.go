@@ -28,7 +28,7 @@ func TestFoldName(t *testing.T) {
 		"uid=bob,dc=org": nil,
 	} {
 		if other, ok := keys[foldName(name)]; ok {
-			t.Errorf("%q and %q have one key", name, other)
+			t.Errorf("%q and %q have the same key", name, other)
 		}
 		keys[foldName(name)] = name
 		for _, s := range spellings {
@@ -52,7 +52,7 @@ func TestGuardCountsFailuresAcrossSpellings(t *testing.T) {
 			try(name, "wrong")
 		}
 		if try("ann", "wrong") == 0 {
-			t.Error("a new spelling does not wait")
+			t.Error("attempt with a new spelling was not delayed")
 		}
 		try("Ann", "known")
 		if try("ann", "wrong") == 0 {
@@ -61,7 +61,7 @@ func TestGuardCountsFailuresAcrossSpellings(t *testing.T) {
 	})
 }
 
-// acceptAllBackend is an external backend that accepts every name. A token names the user "Ann".
+// acceptAllBackend is an external backend that accepts every name. A token logs in as "Ann".
 type acceptAllBackend struct{ Backend }
 
 func (acceptAllBackend) Login(_ context.Context, c mq.Credentials) (mq.User, error) {

@@ -7,8 +7,8 @@ import (
 	"warren/mq"
 )
 
-// Restrictions are the settings that restrict users by name. They also apply to the users of
-// external backends. Any goroutine may call the methods.
+// Restrictions are the settings that restrict users by name. They also apply to the users of external
+// backends. The methods must be safe for concurrent use.
 type Restrictions interface {
 	// LoopbackUsers may log in only from the node's own machine.
 	LoopbackUsers() []string
@@ -16,8 +16,8 @@ type Restrictions interface {
 	LimitedUsers() iter.Seq[string]
 }
 
-// checkRestrictions checks a login that a backend has accepted. A backend may accept many spellings of a name,
-// and none of them may escape the restrictions on that name.
+// checkRestrictions checks a login that a backend has accepted. A backend may accept many spellings of a
+// name, and the restrictions on that name must apply to all of them.
 func checkRestrictions(r Restrictions, user mq.User, c mq.Credentials) error {
 	if r == nil || user.Rights == nil { // the cluster's own users have one spelling, and are checked by their backend
 		return nil
