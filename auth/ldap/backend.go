@@ -26,27 +26,27 @@ type Backend struct {
 }
 
 // New returns a Backend, which speaks TLS as secure says, if c says to speak it.
-func New(c Config, secure *tls.Config, log *slog.Logger) *Backend {
+func New(c Config, tlsConfig *tls.Config, log *slog.Logger) *Backend {
 	b := &Backend{config: c, log: log}
-	b.pool = newPool(&b.config, secure)
+	b.pool = newPool(&b.config, tlsConfig)
 	return b
 }
 
-// person is a user whom the directory knows.
-type person struct {
+// directoryUser is a user whom the directory knows.
+type directoryUser struct {
 	name, dn string
-	as       identity // who asks about them
+	queryAs  identity // who asks about them
 }
 
 // Login has the directory check a password. Who has a certificate needs none.
 func (b *Backend) Login(ctx context.Context, c mq.Credentials) (mq.User, error) {
-	who, err := b.identify(ctx, &c)
+	user, err := b.authenticate(ctx, &c)
 	if err == nil {
-		return mq.User{Name: who.name, Tags: b.tags(ctx, who), Rights: &rights{b, who}}, nil
+		return mq.User{Name: user.name, Tags: b.queryTags(ctx, user), Rights: &rights{b, user}}, nil
 	}
-	var no auth.No
-	var wrong errNoLogin
-	if errors.As(err, &no) || errors.As(err, &wrong) {
+	var denial auth.No
+	var rejected bindRejectedError
+	if errors.As(err, &denial) || errors.As(err, &rejected) {
 		return mq.User{}, mq.LoginRefused(c.Mechanism, err.Error())
 	}
 	return mq.User{}, err
@@ -62,80 +62,80 @@ func (b *Backend) Authorize(ctx context.Context, user mq.User, c mq.Credentials)
 	return b.Login(ctx, c)
 }
 
-// identify finds the entry of a user, and checks the password.
-func (b *Backend) identify(ctx context.Context, c *mq.Credentials) (*person, error) {
+// authenticate finds the entry of a user, and checks the password.
+func (b *Backend) authenticate(ctx context.Context, c *mq.Credentials) (*directoryUser, error) {
 	if err := checkName(c.User, c.Mechanism); err != nil {
 		return nil, err
 	}
-	values := valuesOf(c.User)
-	who := &person{name: c.User, as: b.config.OtherBind.identity()}
-	looks := b.config.Lookup.Bind.identity()
-	first := b.config.Lookup.Attribute != "" && !b.config.Lookup.Bind.asUser() // before there is a password to check
+	values := userVariables(c.User)
+	user := &directoryUser{name: c.User, queryAs: b.config.OtherBind.identity()}
+	lookupBind := b.config.Lookup.Bind.identity()
+	lookupFirst := b.config.Lookup.Attribute != "" && !b.config.Lookup.Bind.asUser() // before there is a password to check
 	if c.Mechanism == "EXTERNAL" {
 		if b.config.OtherBind.asUser() {
 			return nil, auth.No("no password is available for the LDAP query: set auth_ldap.other_bind to an account")
 		}
-		if !first {
-			looks = who.as
+		if !lookupFirst {
+			lookupBind = user.queryAs
 		}
-		return who, b.find(ctx, who, looks, values)
+		return user, b.resolveDN(ctx, user, lookupBind, values)
 	}
 	err := checkPassword(c.Password)
 	if err != nil {
 		return nil, err
 	}
-	user := identity{Password: c.Password}
-	if first {
-		err = b.find(ctx, who, looks, values)
-		user.DN = who.dn
+	userBind := identity{Password: c.Password}
+	if lookupFirst {
+		err = b.resolveDN(ctx, user, lookupBind, values)
+		userBind.DN = user.dn
 	} else {
-		user.DN, err = pattern(cmp.Or(b.config.UserBind, b.config.UserDN)).dn(values)
+		userBind.DN, err = pattern(cmp.Or(b.config.UserBind, b.config.UserDN)).expandDN(values)
 	}
-	if err == nil && anonymous(user.DN) {
+	if err == nil && mayBeAnonymous(userBind.DN) {
 		err = auth.No("the username is empty")
 	}
 	if err == nil {
-		err = b.do(ctx, user, true, func(*ldap.Conn) error { return nil })
+		err = b.withConn(ctx, userBind, true, func(*ldap.Conn) error { return nil })
 	}
-	if err == nil && !first {
-		err = b.find(ctx, who, user, values)
+	if err == nil && !lookupFirst {
+		err = b.resolveDN(ctx, user, userBind, values)
 	}
 	if b.config.OtherBind.asUser() {
-		who.as = user
+		user.queryAs = userBind
 	}
-	return who, err
+	return user, err
 }
 
-// find sets the distinguished name of a user, which is looked up or made of the name.
-func (b *Backend) find(ctx context.Context, who *person, by identity, values map[string]string) (err error) {
+// resolveDN sets the distinguished name of a user, which is looked up or made of the name.
+func (b *Backend) resolveDN(ctx context.Context, user *directoryUser, bind identity, values map[string]string) (err error) {
 	l := &b.config.Lookup
 	if l.Attribute == "" {
-		who.dn, err = pattern(b.config.UserDN).dn(values)
+		user.dn, err = pattern(b.config.UserDN).expandDN(values)
 		return err
 	}
-	wanted, err := pattern(b.config.UserDN).plain(values)
+	wanted, err := pattern(b.config.UserDN).expandText(values)
 	if err != nil {
 		return err
 	}
-	found, err := b.search(ctx, by, l.Base, ldap.ScopeWholeSubtree, equal(l.Attribute, wanted))
+	found, err := b.search(ctx, bind, l.Base, ldap.ScopeWholeSubtree, equalityFilter(l.Attribute, wanted))
 	if err != nil {
 		return err
 	}
 	if len(found) != 1 {
 		return auth.No(fmt.Sprintf("%d entries below %q have %s = %q", len(found), l.Base, l.Attribute, wanted))
 	}
-	who.dn = found[0].DN
+	user.dn = found[0].DN
 	return nil
 }
 
-// tags asks which ones the user has. One that nobody can tell of is left out, as in RabbitMQ.
-func (b *Backend) tags(ctx context.Context, who *person) (all []string) {
-	a := b.about(ctx, who, nil)
+// queryTags asks which ones the user has. One that nobody can tell of is left out, as in RabbitMQ.
+func (b *Backend) queryTags(ctx context.Context, user *directoryUser) (all []string) {
+	env := b.newEnv(ctx, user, nil)
 	for i, tag := range b.config.Tags.names {
-		why, err := b.config.Tags.roots[i].ask(a)
+		reason, err := b.config.Tags.roots[i].eval(env)
 		if err != nil {
-			b.log.Warn("failed to evaluate an LDAP tag query", "user", who.name, "tag", tag, "err", err)
-		} else if why == "" {
+			b.log.Warn("failed to evaluate an LDAP tag query", "user", user.name, "tag", tag, "err", err)
+		} else if reason == "" {
 			all = append(all, tag)
 		}
 	}
@@ -143,12 +143,12 @@ func (b *Backend) tags(ctx context.Context, who *person) (all []string) {
 }
 
 // search returns the entries that pass a filter; none if there is nothing at base.
-func (b *Backend) search(ctx context.Context, by identity, base string, scope int, filter string, attributes ...string) (found []*ldap.Entry, err error) {
+func (b *Backend) search(ctx context.Context, bind identity, base string, scope int, filter string, attributes ...string) (found []*ldap.Entry, err error) {
 	if len(attributes) == 0 {
 		attributes = []string{"1.1"} // none (RFC 4511 §4.5.1.8)
 	}
 	r := ldap.NewSearchRequest(base, scope, ldap.NeverDerefAliases, 0, 0, false, filter, attributes, nil)
-	err = b.do(ctx, by, false, func(c *ldap.Conn) error {
+	err = b.withConn(ctx, bind, false, func(c *ldap.Conn) error {
 		result, err := c.Search(r)
 		if err == nil {
 			found = result.Entries
@@ -158,8 +158,8 @@ func (b *Backend) search(ctx context.Context, by identity, base string, scope in
 	if ldap.IsErrorWithCode(err, ldap.LDAPResultNoSuchObject) {
 		return nil, nil
 	}
-	var wrong errNoLogin
-	if errors.As(err, &wrong) { // not whoever logs in is wrong, but who asks
+	var rejected bindRejectedError
+	if errors.As(err, &rejected) { // not whoever logs in is wrong, but who asks
 		err = errors.New(err.Error())
 	}
 	if err != nil {
@@ -168,51 +168,51 @@ func (b *Backend) search(ctx context.Context, by identity, base string, scope in
 	return found, nil
 }
 
-// about begins a question about a user, with what more there is to say.
-func (b *Backend) about(ctx context.Context, who *person, more map[string]string) *asking {
-	values := valuesOf(who.name)
-	values["user_dn"] = who.dn
-	maps.Copy(values, more)
-	return &asking{who.dn, b.config.groupBase(), values, func(base string, scope int, filter string, attributes ...string) ([]*ldap.Entry, error) {
-		return b.search(ctx, who.as, base, scope, filter, attributes...)
+// newEnv begins a question about a user, with what more there is to say.
+func (b *Backend) newEnv(ctx context.Context, user *directoryUser, extra map[string]string) *queryEnv {
+	values := userVariables(user.name)
+	values["user_dn"] = user.dn
+	maps.Copy(values, extra)
+	return &queryEnv{user.dn, b.config.groupBase(), values, func(base string, scope int, filter string, attributes ...string) ([]*ldap.Entry, error) {
+		return b.search(ctx, user.queryAs, base, scope, filter, attributes...)
 	}}
 }
 
 // rights ask the directory again for each thing.
 type rights struct {
-	b   *Backend
-	who *person
+	b    *Backend
+	user *directoryUser
 }
 
 // Enter asks about a vhost.
 func (r *rights) Enter(vhost string) error {
-	return r.may("vhost_access", &r.b.config.VHost, map[string]string{"vhost": vhost})
+	return r.check("vhost_access", &r.b.config.VHost, map[string]string{"vhost": vhost})
 }
 
 // Use asks about a queue or an exchange.
 func (r *rights) Use(vhost, kind, name, permission string) error {
-	return r.may("resource_access", &r.b.config.Resource, map[string]string{"vhost": vhost, "resource": kind, "name": name, "permission": permission})
+	return r.check("resource_access", &r.b.config.Resource, map[string]string{"vhost": vhost, "resource": kind, "name": name, "permission": permission})
 }
 
 // Route asks about a routing key.
 func (r *rights) Route(vhost, exchange, key, permission string) error {
-	return r.may("topic_access", &r.b.config.Topic, map[string]string{"vhost": vhost, "resource": "topic", "name": exchange, "permission": permission, "routing_key": key})
+	return r.check("topic_access", &r.b.config.Topic, map[string]string{"vhost": vhost, "resource": "topic", "name": exchange, "permission": permission, "routing_key": key})
 }
 
 // Until is never: the directory is asked whenever somebody logs in.
 func (r *rights) Until() time.Time { return time.Time{} }
 
-func (r *rights) may(key string, q *Query, about map[string]string) error {
+func (r *rights) check(key string, q *Query, variables map[string]string) error {
 	if q.root == nil {
 		return nil
 	}
 	// Nobody hands a context down to here. Each search has a timeout of its own.
-	why, err := q.root.ask(r.b.about(context.Background(), r.who, about))
+	reason, err := q.root.eval(r.b.newEnv(context.Background(), r.user, variables))
 	if err != nil {
 		return fmt.Errorf("auth_ldap.queries.%s: %w", key, err)
 	}
-	if why != "" {
-		return auth.No("auth_ldap.queries." + key + ": " + why)
+	if reason != "" {
+		return auth.No("auth_ldap.queries." + key + ": " + reason)
 	}
 	return nil
 }

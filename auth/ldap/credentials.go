@@ -11,8 +11,8 @@ import (
 // empty (RFC 4513 §5.1.1 and §5.1.2). Directories trim and normalize both first, and those written in C
 // may stop at a NUL.
 
-// anonymous reports whether a directory may take a name for the empty one.
-func anonymous(name string) bool {
+// mayBeAnonymous reports whether a directory may take a name for the empty one.
+func mayBeAnonymous(name string) bool {
 	return !strings.ContainsFunc(auth.Normalize(name), func(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) })
 }
 
@@ -21,7 +21,7 @@ func anonymous(name string) bool {
 // issuer's choice.
 func checkName(name, mechanism string) error {
 	switch {
-	case anonymous(name):
+	case mayBeAnonymous(name):
 		return auth.No("the username is empty, or has no letter or digit")
 	case mechanism != "EXTERNAL" && name != auth.Normalize(name):
 		return auth.No("the username has extra spaces, invisible characters or alternative Unicode forms: use its normalized form (NFKC)")

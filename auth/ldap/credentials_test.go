@@ -7,9 +7,9 @@ import (
 	"warren/mq"
 )
 
-func TestCredentialsThatADirectoryWouldNormalizeNeverReachIt(t *testing.T) {
+func TestUnnormalizedCredentialsRejectedBeforeBind(t *testing.T) {
 	d := startDirectory(t, nil, false)
-	const ann = "uid=ann,ou=People," + below
+	const ann = "uid=ann,ou=People," + baseDN
 	for _, tt := range []struct{ pattern, user, password string }{
 		{"${username}", " ", "wrong"},
 		{"${username}", "\t\n", "wrong"},
@@ -20,15 +20,15 @@ func TestCredentialsThatADirectoryWouldNormalizeNeverReachIt(t *testing.T) {
 		{"${username}", ann, " "},
 		{"${username}", ann, "\x00wrong"},
 		{"${username}", ann + "\x00,ou=Admins", "ann-secret"},
-		{"uid=${username},ou=People," + below, "ann ", "ann-secret"},
-		{"uid=${username},ou=People," + below, "\uff41nn", "ann-secret"},
-		{"uid=${username},ou=People," + below, "an\u200bn", "ann-secret"},
+		{"uid=${username},ou=People," + baseDN, "ann ", "ann-secret"},
+		{"uid=${username},ou=People," + baseDN, "\uff41nn", "ann-secret"},
+		{"uid=${username},ou=People," + baseDN, "an\u200bn", "ann-secret"},
 	} {
-		b := d.backend(func(c *Config) { c.UserDN = tt.pattern })
+		b := d.newBackend(func(c *Config) { c.UserDN = tt.pattern })
 		before := d.binds.Load()
 		_, err := b.Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: tt.user, Password: tt.password})
-		if binds := d.binds.Load() - before; !strings.HasPrefix(why(err), "refused") || binds > 0 {
-			t.Errorf("%q with %q: %q after %d binds, want a refusal without one", tt.user, tt.password, why(err), binds)
+		if binds := d.binds.Load() - before; !strings.HasPrefix(describeError(err), "refused") || binds > 0 {
+			t.Errorf("%q with %q: %q after %d binds, want a refusal without one", tt.user, tt.password, describeError(err), binds)
 		}
 	}
 }

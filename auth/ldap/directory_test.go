@@ -14,9 +14,9 @@ import (
 	"github.com/go-ldap/ldap/v3"
 )
 
-// directory is a small LDAP server with the people of testdata. With WARREN_TEST_LDAP=host:port,
+// fakeDirectory is a small LDAP server with the people of testdata. With WARREN_TEST_LDAP=host:port,
 // tests that do nothing to the server itself have a real one in its place, with the same people.
-type directory struct {
+type fakeDirectory struct {
 	t       *testing.T
 	host    string
 	port    int
@@ -31,28 +31,28 @@ type directory struct {
 	open map[net.Conn]*atomic.Bool // whether each hangs; guarded by mu
 }
 
-func anyDirectory(t *testing.T) *directory {
-	if where := os.Getenv("WARREN_TEST_LDAP"); where != "" {
-		host, port, err := net.SplitHostPort(where)
+func realOrFakeDirectory(t *testing.T) *fakeDirectory {
+	if addr := os.Getenv("WARREN_TEST_LDAP"); addr != "" {
+		host, port, err := net.SplitHostPort(addr)
 		n, err2 := strconv.Atoi(port)
 		if err != nil || err2 != nil {
 			t.Fatal(err, err2)
 		}
-		return &directory{t: t, host: host, port: n}
+		return &fakeDirectory{t: t, host: host, port: n}
 	}
 	return startDirectory(t, nil, false)
 }
 
 // startDirectory starts a server, which speaks TLS if it is given a configuration for it: from
 // the beginning, or once a client says StartTLS.
-func startDirectory(t *testing.T, secure *tls.Config, later bool) *directory {
+func startDirectory(t *testing.T, tlsConfig *tls.Config, startTLS bool) *fakeDirectory {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := &directory{t: t, host: "127.0.0.1", port: ln.Addr().(*net.TCPAddr).Port, entries: people(t), open: map[net.Conn]*atomic.Bool{}}
-	if secure != nil && !later {
-		ln = tls.NewListener(ln, secure)
+	d := &fakeDirectory{t: t, host: "127.0.0.1", port: ln.Addr().(*net.TCPAddr).Port, entries: loadEntries(t), open: map[net.Conn]*atomic.Bool{}}
+	if tlsConfig != nil && !startTLS {
+		ln = tls.NewListener(ln, tlsConfig)
 	}
 	var work sync.WaitGroup
 	work.Go(func() {
@@ -66,16 +66,16 @@ func startDirectory(t *testing.T, secure *tls.Config, later bool) *directory {
 			d.open[c] = hangs
 			d.mu.Unlock()
 			d.dials.Add(1)
-			work.Go(func() { d.serve(c, secure, hangs) })
+			work.Go(func() { d.serve(c, tlsConfig, hangs) })
 		}
 	})
-	d.stop = func() { ln.Close(); d.hangUp(); work.Wait() }
+	d.stop = func() { ln.Close(); d.closeConnections(); work.Wait() }
 	t.Cleanup(d.stop)
 	return d
 }
 
-// people reads the entries of testdata.
-func people(t *testing.T) (all []*ldap.Entry) {
+// loadEntries reads the entries of testdata.
+func loadEntries(t *testing.T) (all []*ldap.Entry) {
 	text, err := os.ReadFile("testdata/people.ldif")
 	if err != nil {
 		t.Fatal(err)
@@ -91,8 +91,8 @@ func people(t *testing.T) (all []*ldap.Entry) {
 	return all
 }
 
-// hangUp closes all connections.
-func (d *directory) hangUp() {
+// closeConnections closes all connections.
+func (d *fakeDirectory) closeConnections() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for c := range d.open {
@@ -100,9 +100,9 @@ func (d *directory) hangUp() {
 	}
 }
 
-// vanish has connections hang that there are, as those to a server do that another one has taken
+// stallConnections has connections hang that there are, as those to a server do that another one has taken
 // the place of.
-func (d *directory) vanish() {
+func (d *fakeDirectory) stallConnections() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, hangs := range d.open {
@@ -110,7 +110,7 @@ func (d *directory) vanish() {
 	}
 }
 
-func (d *directory) serve(c net.Conn, secure *tls.Config, hangs *atomic.Bool) {
+func (d *fakeDirectory) serve(c net.Conn, tlsConfig *tls.Config, hangs *atomic.Bool) {
 	defer c.Close()
 	for {
 		p, err := ber.ReadPacket(c)
@@ -123,23 +123,23 @@ func (d *directory) serve(c net.Conn, secure *tls.Config, hangs *atomic.Bool) {
 		id, op := p.Children[0].Value.(int64), p.Children[1]
 		switch op.Tag {
 		case ldap.ApplicationBindRequest:
-			d.send(c, id, done(ldap.ApplicationBindResponse, d.bind(op.Children[1].Value.(string), op.Children[2].Data.String())))
+			d.send(c, id, resultPacket(ldap.ApplicationBindResponse, d.bind(op.Children[1].Value.(string), op.Children[2].Data.String())))
 		case ldap.ApplicationSearchRequest:
 			d.search(c, id, op)
 		case ldap.ApplicationExtendedRequest: // StartTLS
-			d.send(c, id, done(ldap.ApplicationExtendedResponse, ldap.LDAPResultSuccess))
-			c = tls.Server(c, secure)
+			d.send(c, id, resultPacket(ldap.ApplicationExtendedResponse, ldap.LDAPResultSuccess))
+			c = tls.Server(c, tlsConfig)
 		default:
 			return
 		}
 	}
 }
 
-func (d *directory) bind(dn, password string) int64 {
+func (d *fakeDirectory) bind(dn, password string) int64 {
 	d.binds.Add(1)
 	dn, _, _ = strings.Cut(dn, "\x00")
 	password, _, _ = strings.Cut(password, "\x00")
-	e := d.at(dn)
+	e := d.entryAt(dn)
 	// Like the most lenient real servers, it accepts anonymous and unauthenticated binds.
 	if strings.Trim(dn, " \t\n,;") == "" || strings.TrimSpace(password) == "" || e != nil && e.GetAttributeValue("userPassword") == password {
 		return ldap.LDAPResultSuccess
@@ -147,19 +147,19 @@ func (d *directory) bind(dn, password string) int64 {
 	return ldap.LDAPResultInvalidCredentials
 }
 
-func (d *directory) at(dn string) *ldap.Entry {
+func (d *fakeDirectory) entryAt(dn string) *ldap.Entry {
 	for _, e := range d.entries {
-		if same(e.DN, dn) {
+		if equalDN(e.DN, dn) {
 			return e
 		}
 	}
 	return nil
 }
 
-func (d *directory) search(c net.Conn, id int64, op *ber.Packet) {
+func (d *fakeDirectory) search(c net.Conn, id int64, op *ber.Packet) {
 	base, scope, filter := op.Children[0].Value.(string), op.Children[1].Value.(int64), op.Children[6]
-	if d.at(base) == nil {
-		d.send(c, id, done(ldap.ApplicationSearchResultDone, ldap.LDAPResultNoSuchObject))
+	if d.entryAt(base) == nil {
+		d.send(c, id, resultPacket(ldap.ApplicationSearchResultDone, ldap.LDAPResultNoSuchObject))
 		return
 	}
 	top, _ := ldap.ParseDN(base)
@@ -167,17 +167,17 @@ func (d *directory) search(c net.Conn, id int64, op *ber.Packet) {
 		if dn, _ := ldap.ParseDN(e.DN); !top.EqualFold(dn) && (scope == ldap.ScopeBaseObject || !top.AncestorOfFold(dn)) {
 			continue
 		}
-		if filter.Tag == ldap.FilterEqualityMatch && !holds(e, filter.Children[0].Data.String(), filter.Children[1].Data.String()) {
+		if filter.Tag == ldap.FilterEqualityMatch && !hasValue(e, filter.Children[0].Data.String(), filter.Children[1].Data.String()) {
 			continue
 		}
 		found := ber.Encode(ber.ClassApplication, ber.TypeConstructed, ldap.ApplicationSearchResultEntry, nil, "")
-		found.AppendChild(text(e.DN))
+		found.AppendChild(berString(e.DN))
 		all := ber.NewSequence("")
 		for _, wanted := range op.Children[7].Children {
 			one, values := ber.NewSequence(""), ber.Encode(ber.ClassUniversal, ber.TypeConstructed, ber.TagSet, nil, "")
-			one.AppendChild(text(wanted.Data.String()))
+			one.AppendChild(berString(wanted.Data.String()))
 			for _, v := range e.GetEqualFoldAttributeValues(wanted.Data.String()) {
-				values.AppendChild(text(v))
+				values.AppendChild(berString(v))
 			}
 			one.AppendChild(values)
 			if len(values.Children) > 0 {
@@ -187,31 +187,31 @@ func (d *directory) search(c net.Conn, id int64, op *ber.Packet) {
 		found.AppendChild(all)
 		d.send(c, id, found)
 	}
-	d.send(c, id, done(ldap.ApplicationSearchResultDone, ldap.LDAPResultSuccess))
+	d.send(c, id, resultPacket(ldap.ApplicationSearchResultDone, ldap.LDAPResultSuccess))
 }
 
-func holds(e *ldap.Entry, attribute, value string) bool {
+func hasValue(e *ldap.Entry, attribute, value string) bool {
 	for _, v := range e.GetEqualFoldAttributeValues(attribute) {
-		if same(v, value) {
+		if equalDN(v, value) {
 			return true
 		}
 	}
 	return false
 }
 
-func text(s string) *ber.Packet {
+func berString(s string) *ber.Packet {
 	return ber.NewString(ber.ClassUniversal, ber.TypePrimitive, ber.TagOctetString, s, "")
 }
 
-func done(tag ber.Tag, code int64) *ber.Packet {
+func resultPacket(tag ber.Tag, code int64) *ber.Packet {
 	op := ber.Encode(ber.ClassApplication, ber.TypeConstructed, tag, nil, "")
 	op.AppendChild(ber.NewInteger(ber.ClassUniversal, ber.TypePrimitive, ber.TagEnumerated, code, ""))
-	op.AppendChild(text(""))
-	op.AppendChild(text(""))
+	op.AppendChild(berString(""))
+	op.AppendChild(berString(""))
 	return op
 }
 
-func (d *directory) send(c net.Conn, id int64, op *ber.Packet) {
+func (d *fakeDirectory) send(c net.Conn, id int64, op *ber.Packet) {
 	p := ber.NewSequence("")
 	p.AppendChild(ber.NewInteger(ber.ClassUniversal, ber.TypePrimitive, ber.TagInteger, id, ""))
 	p.AppendChild(op)

@@ -11,8 +11,8 @@ import (
 	"warren/internal/erlang"
 )
 
-// forms are the queries that there are, as an error shows them.
-var forms = map[string]string{
+// queryForms are the queries that there are, as an error shows them.
+var queryForms = map[string]string{
 	"constant":        `{constant, true}`,
 	"exists":          `{exists, "DN"}`,
 	"in_group":        `{in_group, "DN"} or {in_group, "DN", "uniqueMember"}`,
@@ -39,43 +39,43 @@ func parseTerm(text string) (erlang.Term, error) {
 // parseNode makes a node of a term.
 func parseNode(t *erlang.Term) (node, error) {
 	if t.Kind != erlang.Tuple || len(t.Parts) < 2 || t.Parts[0].Kind != erlang.Atom {
-		return nil, fmt.Errorf("%s is not a query such as %s", t, forms["in_group"])
+		return nil, fmt.Errorf("%s is not a query such as %s", t, queryForms["in_group"])
 	}
-	name, of := t.Parts[0].Text, t.Parts[1:]
+	name, args := t.Parts[0].Text, t.Parts[1:]
 	var n node
 	var err error
 	switch {
-	case name == "constant" && len(of) == 1 && (of[0].Text == "true" || of[0].Text == "false"):
-		return constant{of[0].Text == "true"}, nil
-	case name == "exists" && len(of) == 1:
-		dn, err := parsePattern(&of[0])
+	case name == "constant" && len(args) == 1 && (args[0].Text == "true" || args[0].Text == "false"):
+		return constant{args[0].Text == "true"}, nil
+	case name == "exists" && len(args) == 1:
+		dn, err := parsePattern(&args[0])
 		return exists{dn}, err
-	case name == "in_group" && len(of) <= 2:
-		return parseGroup(of)
-	case name == "in_group_nested" && len(of) <= 3:
-		return parseNested(of)
-	case name == "not" && len(of) == 1:
-		n, err = parseNode(&of[0])
-		return not{n, of[0].String()}, err
-	case (name == "and" || name == "or") && len(of) == 1 && of[0].Kind == erlang.List:
-		parts, err := parseNodes(of[0].Parts)
+	case name == "in_group" && len(args) <= 2:
+		return parseGroup(args)
+	case name == "in_group_nested" && len(args) <= 3:
+		return parseNested(args)
+	case name == "not" && len(args) == 1:
+		n, err = parseNode(&args[0])
+		return not{n, args[0].String()}, err
+	case (name == "and" || name == "or") && len(args) == 1 && args[0].Kind == erlang.List:
+		parts, err := parseNodes(args[0].Parts)
 		if name == "or" {
 			return or{parts}, err
 		}
 		return and{parts}, err
-	case name == "for" && len(of) == 1 && len(of[0].Parts) > 0:
-		return parseCases(of[0].Parts)
-	case name == "equals" && len(of) == 2:
-		a, b, err := parseValues(of)
+	case name == "for" && len(args) == 1 && len(args[0].Parts) > 0:
+		return parseCases(args[0].Parts)
+	case name == "equals" && len(args) == 2:
+		a, b, err := parseValues(args)
 		return equals{a, b}, err
-	case name == "match" && len(of) == 2:
-		a, b, err := parseValues(of)
+	case name == "match" && len(args) == 2:
+		a, b, err := parseValues(args)
 		if p, ok := b.(pattern); ok && err == nil {
 			_, err = regexp.Compile(variable.ReplaceAllString(string(p), "x"))
 		}
 		return match{a, b}, err
 	}
-	if form, ok := forms[name]; ok {
+	if form, ok := queryForms[name]; ok {
 		return nil, fmt.Errorf("%s is not of the form %s", t, form)
 	}
 	return nil, fmt.Errorf("%s: unknown query %q", t, name)
@@ -96,49 +96,49 @@ func parseNodes(terms []erlang.Term) (all []node, err error) {
 var attributeName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9.;-]*$`)
 
 // parseGroup reads a group and the attribute of its members, which is usually member.
-func parseGroup(of []erlang.Term) (g inGroup, err error) {
+func parseGroup(args []erlang.Term) (g inGroup, err error) {
 	g.attribute = "member"
-	if len(of) > 1 {
-		g.attribute = of[1].Text
+	if len(args) > 1 {
+		g.attribute = args[1].Text
 	}
 	if !attributeName.MatchString(g.attribute) {
 		return g, fmt.Errorf("%q is not an attribute name", g.attribute)
 	}
-	g.dn, err = parsePattern(&of[0])
+	g.dn, err = parsePattern(&args[0])
 	return g, err
 }
 
-func parseNested(of []erlang.Term) (n inGroupNested, err error) {
+func parseNested(args []erlang.Term) (n inGroupNested, err error) {
 	n.scope = ldap.ScopeWholeSubtree
-	if len(of) == 3 {
-		switch scope := of[2].Text; {
+	if len(args) == 3 {
+		switch scope := args[2].Text; {
 		case slices.Contains([]string{"singlelevel", "single_level", "onelevel", "one_level"}, scope):
 			n.scope = ldap.ScopeSingleLevel
 		case scope != "subtree":
 			return n, fmt.Errorf("%q is neither subtree nor onelevel", scope)
 		}
 	}
-	n.inGroup, err = parseGroup(of[:min(len(of), 2)])
+	n.inGroup, err = parseGroup(args[:min(len(args), 2)])
 	return n, err
 }
 
 func parseCases(terms []erlang.Term) (n cases, err error) {
 	for _, t := range terms {
-		if t.Kind != erlang.Tuple || len(t.Parts) != 3 || !slices.Contains(known, t.Parts[0].Text) {
+		if t.Kind != erlang.Tuple || len(t.Parts) != 3 || !slices.Contains(variableNames, t.Parts[0].Text) {
 			return n, fmt.Errorf("%s is not of the form {permission, configure, QUERY}", &t)
 		}
 		part, err := parseNode(&t.Parts[2])
 		if err != nil {
 			return n, err
 		}
-		n.all = append(n.all, oneCase{t.Parts[0].Text, t.Parts[1].Text, part})
+		n.all = append(n.all, caseClause{t.Parts[0].Text, t.Parts[1].Text, part})
 	}
 	return n, nil
 }
 
-func parseValues(of []erlang.Term) (a, b value, err error) {
-	if a, err = parseValue(&of[0]); err == nil {
-		b, err = parseValue(&of[1])
+func parseValues(args []erlang.Term) (a, b value, err error) {
+	if a, err = parseValue(&args[0]); err == nil {
+		b, err = parseValue(&args[1])
 	}
 	return a, b, err
 }
@@ -153,7 +153,7 @@ func parseValue(t *erlang.Term) (value, error) {
 		dn, err := parsePattern(&t.Parts[1])
 		return attribute{dn, t.Parts[2].Text}, err
 	}
-	return nil, fmt.Errorf("%s is neither a string nor of the form %s", t, forms["attribute"])
+	return nil, fmt.Errorf("%s is neither a string nor of the form %s", t, queryForms["attribute"])
 }
 
 func parsePattern(t *erlang.Term) (pattern, error) {

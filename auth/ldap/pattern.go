@@ -14,22 +14,22 @@ import (
 // pattern is a text with variables in it, such as cn=${username},ou=People.
 type pattern string
 
-// known are the variables that there are. Which of them have a value depends on the question.
-var known = strings.Fields("username user_dn ad_domain ad_user vhost resource name permission routing_key")
+// variableNames are the variables that there are. Which of them have a value depends on the question.
+var variableNames = strings.Fields("username user_dn ad_domain ad_user vhost resource name permission routing_key")
 
 var variable = regexp.MustCompile(`\$\{([^}]*)\}`)
 
 func (p pattern) check() error {
 	for _, v := range variable.FindAllStringSubmatch(string(p), -1) {
-		if !slices.Contains(known, v[1]) {
-			return fmt.Errorf("%s in %q is not one of ${%s}", v[0], p, strings.Join(known, "} ${"))
+		if !slices.Contains(variableNames, v[1]) {
+			return fmt.Errorf("%s in %q is not one of ${%s}", v[0], p, strings.Join(variableNames, "} ${"))
 		}
 	}
 	return nil
 }
 
-// fill puts values in, each as escape writes it.
-func (p pattern) fill(values map[string]string, escape func(variable, value, before string) string) (string, error) {
+// expand puts values in, each as escape writes it.
+func (p pattern) expand(values map[string]string, escape func(variable, value, before string) string) (string, error) {
 	var out strings.Builder
 	at := 0
 	for _, v := range variable.FindAllStringSubmatchIndex(string(p), -1) {
@@ -49,11 +49,11 @@ func (p pattern) fill(values map[string]string, escape func(variable, value, bef
 	return out.String(), nil
 }
 
-// dn fills in a distinguished name. What stands in the value of an attribute is only ever a value:
+// expandDN fills in a distinguished name. What stands in the value of an attribute is only ever a value:
 // a user cannot call himself "x,ou=Admins". A pattern that is nothing but a variable takes what
 // the user has typed, be that a name for Active Directory or all of a distinguished name.
-func (p pattern) dn(values map[string]string) (string, error) {
-	return p.fill(values, func(variable, value, before string) string {
+func (p pattern) expandDN(values map[string]string) (string, error) {
+	return p.expand(values, func(variable, value, before string) string {
 		part := before[strings.LastIndexByte(before, ',')+1:]
 		if variable == "user_dn" || !strings.Contains(part, "=") {
 			return value
@@ -62,19 +62,19 @@ func (p pattern) dn(values map[string]string) (string, error) {
 	})
 }
 
-// plain fills in a text.
-func (p pattern) plain(values map[string]string) (string, error) {
-	return p.fill(values, func(_, value, _ string) string { return value })
+// expandText fills in a text.
+func (p pattern) expandText(values map[string]string) (string, error) {
+	return p.expand(values, func(_, value, _ string) string { return value })
 }
 
-// expression fills in a regular expression, in which values stand for themselves.
-func (p pattern) expression(values map[string]string) (string, error) {
-	return p.fill(values, func(_, value, _ string) string { return regexp.QuoteMeta(value) })
+// expandRegexp fills in a regular expression, in which values stand for themselves.
+func (p pattern) expandRegexp(values map[string]string) (string, error) {
+	return p.expand(values, func(_, value, _ string) string { return regexp.QuoteMeta(value) })
 }
 
-// valuesOf are the variables that every question has. A name of Active Directory comes with its
+// userVariables are the variables that every question has. A name of Active Directory comes with its
 // domain.
-func valuesOf(user string) map[string]string {
+func userVariables(user string) map[string]string {
 	values := map[string]string{"username": user}
 	if domain, name, ok := strings.Cut(user, `\`); ok && domain != "" && name != "" && !strings.Contains(name, `\`) {
 		values["ad_domain"], values["ad_user"] = domain, name

@@ -69,11 +69,11 @@ func (t Tags) String() string { return t.text }
 // says that nobody knows, and so does whatever the node is part of: the opposite of what nobody
 // knows is no yes.
 type node interface {
-	ask(a *asking) (why string, err error)
+	eval(env *queryEnv) (reason string, err error)
 }
 
-// asking is one question about a user.
-type asking struct {
+// queryEnv is one question about a user.
+type queryEnv struct {
 	userDN    string
 	groupBase string // what groups are looked for below
 	values    map[string]string
@@ -83,14 +83,14 @@ type asking struct {
 
 // value is a part of a query that is some texts.
 type value interface {
-	get(a *asking, fill filler) ([]string, error)
+	get(env *queryEnv, expand expandFunc) ([]string, error)
 }
 
-// filler is one of the ways to put values into a pattern.
-type filler func(pattern, map[string]string) (string, error)
+// expandFunc is one of the ways to put values into a pattern.
+type expandFunc func(pattern, map[string]string) (string, error)
 
 type (
-	constant struct{ yes bool }
+	constant struct{ result bool }
 	exists   struct{ dn pattern }
 	inGroup  struct {
 		dn        pattern
@@ -106,9 +106,9 @@ type (
 	}
 	and   struct{ parts []node }
 	or    struct{ parts []node }
-	cases struct{ all []oneCase } // "for", in RabbitMQ's words
-	// oneCase counts if a variable has a value.
-	oneCase struct {
+	cases struct{ all []caseClause } // "for", in RabbitMQ's words
+	// caseClause counts if a variable has a value.
+	caseClause struct {
 		variable, value string
 		part            node
 	}
@@ -121,72 +121,72 @@ type (
 	}
 )
 
-func (c constant) ask(*asking) (string, error) {
-	if c.yes {
+func (c constant) eval(*queryEnv) (string, error) {
+	if c.result {
 		return "", nil
 	}
 	return "the query is {constant, false}", nil
 }
 
-func (e exists) ask(a *asking) (string, error) {
-	dn, err := e.dn.dn(a.values)
+func (e exists) eval(env *queryEnv) (string, error) {
+	dn, err := e.dn.expandDN(env.values)
 	if err != nil {
 		return "", err
 	}
-	found, err := a.search(dn, ldap.ScopeBaseObject, anything)
+	found, err := env.search(dn, ldap.ScopeBaseObject, matchAllFilter)
 	if err == nil && len(found) == 0 {
 		return fmt.Sprintf("%q does not exist", dn), nil
 	}
 	return "", err
 }
 
-func (g inGroup) ask(a *asking) (string, error) {
-	dn, err := g.dn.dn(a.values)
+func (g inGroup) eval(env *queryEnv) (string, error) {
+	dn, err := g.dn.expandDN(env.values)
 	if err != nil {
 		return "", err
 	}
-	found, err := a.search(dn, ldap.ScopeBaseObject, equal(g.attribute, a.userDN))
+	found, err := env.search(dn, ldap.ScopeBaseObject, equalityFilter(g.attribute, env.userDN))
 	if err == nil && len(found) == 0 {
-		return g.lacks(a, dn), nil
+		return g.notMemberReason(env, dn), nil
 	}
 	return "", err
 }
 
-func (g inGroup) lacks(a *asking, dn string) string {
-	return fmt.Sprintf("%q is not a %s of %q", a.userDN, g.attribute, dn)
+func (g inGroup) notMemberReason(env *queryEnv, dn string) string {
+	return fmt.Sprintf("%q is not a %s of %q", env.userDN, g.attribute, dn)
 }
 
 // groupsMax bounds the groups that are looked through for one that has another in it.
 const groupsMax = 1000
 
-func (g inGroupNested) ask(a *asking) (string, error) {
-	dn, err := g.dn.dn(a.values)
+func (g inGroupNested) eval(env *queryEnv) (string, error) {
+	dn, err := g.dn.expandDN(env.values)
 	if err != nil {
 		return "", err
 	}
-	next := []string{a.userDN}
+	next := []string{env.userDN}
 	for at := 0; at < len(next); at++ {
 		if at == groupsMax {
-			return "", fmt.Errorf("%q is in more than %d groups", a.userDN, groupsMax)
+			return "", fmt.Errorf("%q is in more than %d groups", env.userDN, groupsMax)
 		}
-		groups, err := a.search(a.groupBase, g.scope, equal(g.attribute, next[at]))
+		groups, err := env.search(env.groupBase, g.scope, equalityFilter(g.attribute, next[at]))
 		if err != nil {
 			return "", err
 		}
 		for _, found := range groups {
-			if same(found.DN, dn) {
+			if equalDN(found.DN, dn) {
 				return "", nil
 			}
-			if !slices.ContainsFunc(next, func(seen string) bool { return same(seen, found.DN) }) {
+			if !slices.ContainsFunc(next, func(seen string) bool { return equalDN(seen, found.DN) }) {
 				next = append(next, found.DN)
 			}
 		}
 	}
-	return g.lacks(a, dn) + ", or of a nested group", nil
+	return g.notMemberReason(env, dn) + ", or of a nested group", nil
 }
 
-// same compares distinguished names.
-func same(a, b string) bool {
+// equalDN compares distinguished names.
+func equalDN(a, b string) bool {
 	if strings.EqualFold(a, b) {
 		return true
 	}
@@ -195,60 +195,60 @@ func same(a, b string) bool {
 	return err == nil && err2 == nil && x.EqualFold(y)
 }
 
-func (n not) ask(a *asking) (string, error) {
-	why, err := n.part.ask(a)
-	if err != nil || why != "" {
+func (n not) eval(env *queryEnv) (string, error) {
+	reason, err := n.part.eval(env)
+	if err != nil || reason != "" {
 		return "", err
 	}
 	return n.text + " is true", nil
 }
 
-func (n and) ask(a *asking) (string, error) {
+func (n and) eval(env *queryEnv) (string, error) {
 	for _, p := range n.parts {
-		if why, err := p.ask(a); err != nil || why != "" {
-			return why, err
+		if reason, err := p.eval(env); err != nil || reason != "" {
+			return reason, err
 		}
 	}
 	return "", nil
 }
 
-func (n or) ask(a *asking) (string, error) {
-	var whys []string
+func (n or) eval(env *queryEnv) (string, error) {
+	var reasons []string
 	var errs []error
 	for _, p := range n.parts {
-		why, err := p.ask(a)
-		if err == nil && why == "" {
+		reason, err := p.eval(env)
+		if err == nil && reason == "" {
 			return "", nil
 		}
-		whys, errs = append(whys, why), append(errs, err)
+		reasons, errs = append(reasons, reason), append(errs, err)
 	}
 	if err := errors.Join(errs...); err != nil {
 		return "", err
 	}
-	return "no alternative matched: " + strings.Join(whys, "; "), nil
+	return "no alternative matched: " + strings.Join(reasons, "; "), nil
 }
 
-func (n cases) ask(a *asking) (string, error) {
+func (n cases) eval(env *queryEnv) (string, error) {
 	for _, c := range n.all {
-		if v, ok := a.values[c.variable]; ok && v == c.value {
-			return c.part.ask(a)
+		if v, ok := env.values[c.variable]; ok && v == c.value {
+			return c.part.eval(env)
 		} else if !ok {
 			return "", fmt.Errorf("%s has no value in this query", c.variable)
 		}
 	}
-	return "", fmt.Errorf("{for, …} has no clause for %s = %q", n.all[0].variable, a.values[n.all[0].variable])
+	return "", fmt.Errorf("{for, …} has no clause for %s = %q", n.all[0].variable, env.values[n.all[0].variable])
 }
 
-func (n equals) ask(a *asking) (string, error) {
-	x, y, err := both(a, n.a, n.b, pattern.plain)
+func (n equals) eval(a *queryEnv) (string, error) {
+	x, y, err := evalOperands(a, n.a, n.b, pattern.expandText)
 	if err != nil || slices.ContainsFunc(x, func(s string) bool { return slices.Contains(y, s) }) {
 		return "", err
 	}
 	return fmt.Sprintf("%q is not %q", x, y), nil
 }
 
-func (n match) ask(a *asking) (string, error) {
-	texts, expressions, err := both(a, n.text, n.expression, pattern.expression)
+func (n match) eval(env *queryEnv) (string, error) {
+	texts, expressions, err := evalOperands(env, n.text, n.expression, pattern.expandRegexp)
 	if err != nil {
 		return "", err
 	}
@@ -264,35 +264,35 @@ func (n match) ask(a *asking) (string, error) {
 	return fmt.Sprintf("%q does not match %q", texts, expressions), nil
 }
 
-// both gets two values, the second one filled in as fill does.
-func both(a *asking, x, y value, fill filler) (xs, ys []string, err error) {
-	if xs, err = x.get(a, pattern.plain); err == nil {
-		ys, err = y.get(a, fill)
+// evalOperands gets two values, the second one filled in as fill does.
+func evalOperands(env *queryEnv, x, y value, expand expandFunc) (xs, ys []string, err error) {
+	if xs, err = x.get(env, pattern.expandText); err == nil {
+		ys, err = y.get(env, expand)
 	}
 	return xs, ys, err
 }
 
-func (p pattern) get(a *asking, fill filler) ([]string, error) {
-	s, err := fill(p, a.values)
+func (p pattern) get(env *queryEnv, expand expandFunc) ([]string, error) {
+	s, err := expand(p, env.values)
 	return []string{s}, err
 }
 
-func (at attribute) get(a *asking, _ filler) (all []string, err error) {
-	dn, err := at.dn.dn(a.values)
+func (at attribute) get(env *queryEnv, _ expandFunc) (all []string, err error) {
+	dn, err := at.dn.expandDN(env.values)
 	if err != nil {
 		return nil, err
 	}
-	found, err := a.search(dn, ldap.ScopeBaseObject, anything, at.name)
+	found, err := env.search(dn, ldap.ScopeBaseObject, matchAllFilter, at.name)
 	for _, e := range found {
 		all = append(all, e.GetEqualFoldAttributeValues(at.name)...)
 	}
 	return all, err
 }
 
-// anything is a filter that all entries pass.
-const anything = "(objectClass=*)"
+// matchAllFilter is a filter that all entries pass.
+const matchAllFilter = "(objectClass=*)"
 
-// equal is a filter for those that have a value in an attribute.
-func equal(attribute, value string) string {
+// equalityFilter is a filter for those that have a value in an attribute.
+func equalityFilter(attribute, value string) string {
 	return "(" + attribute + "=" + ldap.EscapeFilter(value) + ")"
 }

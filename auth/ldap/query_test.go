@@ -8,7 +8,7 @@ import (
 	"github.com/go-ldap/ldap/v3"
 )
 
-func TestQueriesAreReadAsRabbitMQsManualHasThem(t *testing.T) {
+func TestParseQueryRoundTrip(t *testing.T) {
 	for _, text := range []string{
 		`{constant, true}.`,
 		`{for, [{permission, configure, {in_group, "cn=${vhost}-admins,ou=groups,dc=example,dc=com"}},
@@ -30,7 +30,7 @@ func TestQueriesAreReadAsRabbitMQsManualHasThem(t *testing.T) {
 	}
 }
 
-func TestWhatIsWrongWithAQueryIsSaid(t *testing.T) {
+func TestParseQueryErrors(t *testing.T) {
 	for text, want := range map[string]string{
 		``:                                "expected a value",
 		`{constant, true`:                 `expected "," or "}"`,
@@ -60,17 +60,17 @@ func TestWhatIsWrongWithAQueryIsSaid(t *testing.T) {
 	}
 }
 
-// ask answers a query about ann, whom the directory cannot be asked about.
-func ask(t *testing.T, text string, values map[string]string) (string, error) {
+// evalOffline answers a query about ann, whom the directory cannot be asked about.
+func evalOffline(t *testing.T, text string, values map[string]string) (string, error) {
 	t.Helper()
 	q, err := ParseQuery(text)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return q.root.ask(&asking{values: values, search: func(string, int, string, ...string) ([]*ldap.Entry, error) { return nil, errors.New("down") }})
+	return q.root.eval(&queryEnv{values: values, search: func(string, int, string, ...string) ([]*ldap.Entry, error) { return nil, errors.New("down") }})
 }
 
-func TestWhatNobodyKnowsIsNoYes(t *testing.T) {
+func TestUnknownResultDoesNotGrantAccess(t *testing.T) {
 	for text, want := range map[string]string{
 		`{exists, "x"}`:                                          "down",
 		`{'not', {exists, "x"}}`:                                 "down",
@@ -82,19 +82,19 @@ func TestWhatNobodyKnowsIsNoYes(t *testing.T) {
 		`{equals, "${routing_key}", "b"}`:                        "has no value",
 		`{equals, "${ad_user}", "b"}`:                            `not of the form DOMAIN\name`,
 	} {
-		why, err := ask(t, text, map[string]string{"permission": "write"})
+		reason, err := evalOffline(t, text, map[string]string{"permission": "write"})
 		if err != nil {
-			why = err.Error()
+			reason = err.Error()
 		}
-		if !strings.Contains(why, want) || (want == "") != (why == "") {
-			t.Errorf("%s: got %q, want %q", text, why, want)
+		if !strings.Contains(reason, want) || (want == "") != (reason == "") {
+			t.Errorf("%s: got %q, want %q", text, reason, want)
 		}
 	}
 }
 
-func TestValuesOfUsersStandForThemselves(t *testing.T) {
+func TestVariablesAreEscaped(t *testing.T) {
 	values := map[string]string{"username": `.*`, "vhost": "prod", "name": `a,ou=Admins`, "user_dn": "uid=a,ou=b"}
-	if why, _ := ask(t, `{match, "${vhost}", "^${username}$"}`, values); why == "" {
+	if reason, _ := evalOffline(t, `{match, "${vhost}", "^${username}$"}`, values); reason == "" {
 		t.Error("a user whose name is a regular expression may enter any vhost")
 	}
 	for p, want := range map[pattern]string{
@@ -104,7 +104,7 @@ func TestValuesOfUsersStandForThemselves(t *testing.T) {
 		"cn=x,${user_dn}":     "cn=x,uid=a,ou=b",
 		"${name}@example.com": "a,ou=Admins@example.com",
 	} {
-		got, err := p.dn(values)
+		got, err := p.expandDN(values)
 		if err != nil || got != want && got != strings.ReplaceAll(want, `\=`, "=") {
 			t.Errorf("%s: got %s, %v, want %s", p, got, err, want)
 		}
@@ -124,6 +124,6 @@ func FuzzParseQuery(f *testing.F) {
 		if err != nil || again.String() != q.String() {
 			t.Errorf("%q is shown as %q, which is read as %q, %v", text, q, again, err)
 		}
-		q.root.ask(&asking{values: valuesOf(`d\u`), search: func(string, int, string, ...string) ([]*ldap.Entry, error) { return nil, nil }})
+		q.root.eval(&queryEnv{values: userVariables(`d\u`), search: func(string, int, string, ...string) ([]*ldap.Entry, error) { return nil, nil }})
 	})
 }
