@@ -1,5 +1,5 @@
-// Package ldap asks a directory who a user is and what it may, as RabbitMQ's
-// rabbitmq_auth_backend_ldap does. It does not know what logs in, nor for what.
+// Package ldap authenticates and authorizes users against an LDAP directory, as RabbitMQ's
+// rabbitmq_auth_backend_ldap does. It pools connections, but caches no results.
 package ldap
 
 import (
@@ -18,27 +18,27 @@ import (
 	"warren/mq"
 )
 
-// Backend asks the directory. It keeps nothing that it is told.
+// Backend is an auth.Backend that queries an LDAP directory.
 type Backend struct {
 	config Config
 	log    *slog.Logger
 	*pool
 }
 
-// New returns a Backend, which speaks TLS as secure says, if c says to speak it.
+// New returns a Backend. It uses tlsConfig if c enables TLS.
 func New(c Config, tlsConfig *tls.Config, log *slog.Logger) *Backend {
 	b := &Backend{config: c, log: log}
 	b.pool = newPool(&b.config, tlsConfig)
 	return b
 }
 
-// directoryUser is a user whom the directory knows.
+// directoryUser is a user that was found in the directory.
 type directoryUser struct {
 	name, dn string
-	queryAs  identity // who asks about them
+	queryAs  identity // the bind identity for queries about the user
 }
 
-// Login has the directory check a password. Who has a certificate needs none.
+// Login verifies a password against the directory. A login by certificate needs no password.
 func (b *Backend) Login(ctx context.Context, c mq.Credentials) (mq.User, error) {
 	user, err := b.authenticate(ctx, &c)
 	if err == nil {
@@ -52,8 +52,7 @@ func (b *Backend) Login(ctx context.Context, c mq.Credentials) (mq.User, error) 
 	return mq.User{}, err
 }
 
-// Authorize asks for the user's tags and rights. The password counts only if the user is to ask
-// for these.
+// Authorize returns the user's tags and rights. The password is checked only if the queries bind as the user.
 func (b *Backend) Authorize(ctx context.Context, user mq.User, c mq.Credentials) (mq.User, error) {
 	c.User = user.Name
 	if !b.config.OtherBind.asUser() {
@@ -62,7 +61,7 @@ func (b *Backend) Authorize(ctx context.Context, user mq.User, c mq.Credentials)
 	return b.Login(ctx, c)
 }
 
-// authenticate finds the entry of a user, and checks the password.
+// authenticate finds the user's entry and checks the password.
 func (b *Backend) authenticate(ctx context.Context, c *mq.Credentials) (*directoryUser, error) {
 	if err := checkName(c.User, c.Mechanism); err != nil {
 		return nil, err
@@ -70,7 +69,7 @@ func (b *Backend) authenticate(ctx context.Context, c *mq.Credentials) (*directo
 	values := userVariables(c.User)
 	user := &directoryUser{name: c.User, queryAs: b.config.OtherBind.identity()}
 	lookupBind := b.config.Lookup.Bind.identity()
-	lookupFirst := b.config.Lookup.Attribute != "" && !b.config.Lookup.Bind.asUser() // before there is a password to check
+	lookupFirst := b.config.Lookup.Attribute != "" && !b.config.Lookup.Bind.asUser() // the DN is looked up before the password is checked
 	if c.Mechanism == "EXTERNAL" {
 		if b.config.OtherBind.asUser() {
 			return nil, auth.No("no password is available for the LDAP query: set auth_ldap.other_bind to an account")
@@ -106,7 +105,7 @@ func (b *Backend) authenticate(ctx context.Context, c *mq.Credentials) (*directo
 	return user, err
 }
 
-// resolveDN sets the distinguished name of a user, which is looked up or made of the name.
+// resolveDN sets the user's distinguished name, from a lookup or from the pattern.
 func (b *Backend) resolveDN(ctx context.Context, user *directoryUser, bind identity, values map[string]string) (err error) {
 	l := &b.config.Lookup
 	if l.Attribute == "" {
@@ -128,7 +127,7 @@ func (b *Backend) resolveDN(ctx context.Context, user *directoryUser, bind ident
 	return nil
 }
 
-// queryTags asks which ones the user has. One that nobody can tell of is left out, as in RabbitMQ.
+// queryTags returns the user's tags. As in RabbitMQ, a tag whose query fails is omitted.
 func (b *Backend) queryTags(ctx context.Context, user *directoryUser) (all []string) {
 	env := b.newEnv(ctx, user, nil)
 	for i, tag := range b.config.Tags.names {
@@ -142,7 +141,7 @@ func (b *Backend) queryTags(ctx context.Context, user *directoryUser) (all []str
 	return all
 }
 
-// search returns the entries that pass a filter; none if there is nothing at base.
+// search returns the entries that match a filter, or none if base does not exist.
 func (b *Backend) search(ctx context.Context, bind identity, base string, scope int, filter string, attributes ...string) (found []*ldap.Entry, err error) {
 	if len(attributes) == 0 {
 		attributes = []string{"1.1"} // none (RFC 4511 §4.5.1.8)
@@ -159,7 +158,7 @@ func (b *Backend) search(ctx context.Context, bind identity, base string, scope 
 		return nil, nil
 	}
 	var rejected bindRejectedError
-	if errors.As(err, &rejected) { // not whoever logs in is wrong, but who asks
+	if errors.As(err, &rejected) { // a rejected query bind must not be reported as a wrong login
 		err = errors.New(err.Error())
 	}
 	if err != nil {
@@ -168,7 +167,7 @@ func (b *Backend) search(ctx context.Context, bind identity, base string, scope 
 	return found, nil
 }
 
-// newEnv begins a question about a user, with what more there is to say.
+// newEnv returns the environment for a query about user, with extra variables.
 func (b *Backend) newEnv(ctx context.Context, user *directoryUser, extra map[string]string) *queryEnv {
 	values := userVariables(user.name)
 	values["user_dn"] = user.dn
@@ -178,35 +177,35 @@ func (b *Backend) newEnv(ctx context.Context, user *directoryUser, extra map[str
 	}}
 }
 
-// rights ask the directory again for each thing.
+// rights implements mq.Rights by querying the directory for each check.
 type rights struct {
 	b    *Backend
 	user *directoryUser
 }
 
-// Enter asks about a vhost.
+// Enter evaluates the vhost query.
 func (r *rights) Enter(vhost string) error {
 	return r.check("vhost_access", &r.b.config.VHost, map[string]string{"vhost": vhost})
 }
 
-// Use asks about a queue or an exchange.
+// Use evaluates the resource query.
 func (r *rights) Use(vhost, kind, name, permission string) error {
 	return r.check("resource_access", &r.b.config.Resource, map[string]string{"vhost": vhost, "resource": kind, "name": name, "permission": permission})
 }
 
-// Route asks about a routing key.
+// Route evaluates the topic query.
 func (r *rights) Route(vhost, exchange, key, permission string) error {
 	return r.check("topic_access", &r.b.config.Topic, map[string]string{"vhost": vhost, "resource": "topic", "name": exchange, "permission": permission, "routing_key": key})
 }
 
-// Until is never: the directory is asked whenever somebody logs in.
+// Until returns the zero time, because an LDAP login does not expire.
 func (r *rights) Until() time.Time { return time.Time{} }
 
 func (r *rights) check(key string, q *Query, variables map[string]string) error {
 	if q.root == nil {
 		return nil
 	}
-	// Nobody hands a context down to here. Each search has a timeout of its own.
+	// mq.Rights has no context. Each search has its own timeout.
 	reason, err := q.root.eval(r.b.newEnv(context.Background(), r.user, variables))
 	if err != nil {
 		return fmt.Errorf("auth_ldap.queries.%s: %w", key, err)

@@ -20,7 +20,7 @@ import (
 
 const baseDN = "dc=example,dc=com"
 
-// newBackend asks d, as change says.
+// newBackend returns a Backend for d, with a configuration adjusted by configure.
 func (d *fakeDirectory) newBackend(configure func(*Config)) *Backend {
 	d.t.Helper()
 	c := Config{Timeout: 10 * time.Second, IdleTimeout: 5 * time.Minute, PoolSize: 64, UserDN: "${username}"}
@@ -46,7 +46,7 @@ func mustParseQuery(t *testing.T, text string) Query {
 
 var appBind = Bind{DN: "uid=app,ou=People," + baseDN, Password: "app-secret"}
 
-// describeError is what a refusal says to operators.
+// describeError classifies a login error and includes its reason.
 func describeError(err error) string {
 	var e *mq.Error
 	if errors.As(err, &e) {

@@ -7,45 +7,46 @@ import (
 	"time"
 )
 
-// Config says where the directory is, how it names users, and what it is asked of them.
+// Config configures the directory servers, the mapping of usernames to entries, and the queries.
 type Config struct {
-	Servers []string // hosts; the first that answers is asked
-	Port    int      // 0 stands for 389, or 636 with UseSSL
-	// UseSSL speaks TLS from the beginning, StartTLS from the first question on.
+	Servers []string // hosts, tried in order
+	Port    int      // 0 selects 389, or 636 with UseSSL
+	// UseSSL connects with TLS. StartTLS upgrades a plain connection before its first request.
 	UseSSL, StartTLS bool
-	// Timeout is how long one question may take, with the connection for it.
+	// Timeout limits one request, including connecting.
 	Timeout time.Duration
-	// IdleTimeout is how long connections are kept, and PoolSize how many there may be.
+	// IdleTimeout is how long idle connections are kept. PoolSize is the maximum number of connections.
 	IdleTimeout time.Duration
 	PoolSize    int
 
-	// UserDN makes the distinguished name of a user. With Lookup, it makes what is looked for.
+	// UserDN is the pattern for a user's distinguished name. With Lookup, it is the pattern for the value to
+	// search for.
 	UserDN string
-	// UserBind makes what the directory is shown with the password, if that is not UserDN.
+	// UserBind is the pattern for the name in a user's bind, if that differs from UserDN.
 	UserBind string
 	Lookup   Lookup
-	// OtherBind asks all questions but whether a password is right.
+	// OtherBind is the identity for all requests except password checks.
 	OtherBind Bind
-	// GroupBase is what {in_group_nested, …} looks for groups below. Empty stands for Lookup.Base.
+	// GroupBase is the search base of {in_group_nested, …}. If empty, Lookup.Base is used.
 	GroupBase string
 
 	VHost, Resource, Topic Query
 	Tags                   Tags
 }
 
-// Lookup finds the entry of a user by one of its attributes. Without an attribute there is none.
+// Lookup configures the search for a user's entry by an attribute. It is disabled if Attribute is empty.
 type Lookup struct {
 	Attribute, Base string
-	Bind            Bind // who looks
+	Bind            Bind // the identity for the search
 }
 
-// Bind is who asks the directory: the user who logs in, unless it says otherwise.
+// Bind selects the identity for requests to the directory. The zero value binds as the user who logs in.
 type Bind struct {
 	Anonymous    bool
-	DN, Password string // an account for this
+	DN, Password string // a service account
 }
 
-// asUser reports whether the user asks who logs in.
+// asUser reports whether requests bind as the user who logs in.
 func (b *Bind) asUser() bool { return !b.Anonymous && b.DN == "" }
 
 func (b *Bind) identity() identity { return identity{b.DN, b.Password} }
@@ -59,7 +60,7 @@ func (c *Config) port() int {
 
 func (c *Config) groupBase() string { return cmp.Or(c.GroupBase, c.Lookup.Base) }
 
-// Validate reports what is wrong with c.
+// Validate returns all errors in c.
 func (c *Config) Validate() error {
 	var errs []error
 	if len(c.Servers) == 0 {

@@ -7,18 +7,18 @@ import (
 	"warren/auth"
 )
 
-// A bind succeeds without a check of the password if the directory takes the name or the password for
-// empty (RFC 4513 §5.1.1 and §5.1.2). Directories trim and normalize both first, and those written in C
-// may stop at a NUL.
+// A bind succeeds without a password check if the directory treats the name or the password as empty (RFC
+// 4513 §5.1.1 and §5.1.2). Directories trim and normalize both first, and those written in C may stop at a
+// NUL.
 
-// mayBeAnonymous reports whether a directory may take a name for the empty one.
+// mayBeAnonymous reports whether a directory may treat name as empty.
 func mayBeAnonymous(name string) bool {
 	return !strings.ContainsFunc(auth.Normalize(name), func(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) })
 }
 
-// checkName refuses a name that a directory would take for a different one, case aside. Queries and
-// the audit trail then see the name that the directory has checked. The name of a certificate is its
-// issuer's choice.
+// checkName rejects a name that a directory would normalize to a different one, ignoring case. Queries and
+// the audit trail then use the name that the directory checked. A name from a certificate is exempt, because
+// its issuer chose it.
 func checkName(name, mechanism string) error {
 	switch {
 	case mayBeAnonymous(name):

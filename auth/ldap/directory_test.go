@@ -14,8 +14,8 @@ import (
 	"github.com/go-ldap/ldap/v3"
 )
 
-// fakeDirectory is a small LDAP server with the people of testdata. With WARREN_TEST_LDAP=host:port,
-// tests that do nothing to the server itself have a real one in its place, with the same people.
+// fakeDirectory is a minimal LDAP server with the entries in testdata. With WARREN_TEST_LDAP=host:port, tests
+// that do not manipulate the server use a real one with the same entries.
 type fakeDirectory struct {
 	t       *testing.T
 	host    string
@@ -23,9 +23,9 @@ type fakeDirectory struct {
 	entries []*ldap.Entry
 	stop    func()
 
-	hangs atomic.Bool // answers nothing
+	hangs atomic.Bool // ignores all requests
 	dials atomic.Int32
-	binds atomic.Int32 // passwords that it was shown
+	binds atomic.Int32 // bind requests received
 
 	mu   sync.Mutex
 	open map[net.Conn]*atomic.Bool // whether each hangs; guarded by mu
@@ -43,8 +43,8 @@ func realOrFakeDirectory(t *testing.T) *fakeDirectory {
 	return startDirectory(t, nil, false)
 }
 
-// startDirectory starts a server, which speaks TLS if it is given a configuration for it: from
-// the beginning, or once a client says StartTLS.
+// startDirectory starts a server. If tlsConfig is set, it uses TLS: after a StartTLS request if startTLS is
+// set, otherwise from the start.
 func startDirectory(t *testing.T, tlsConfig *tls.Config, startTLS bool) *fakeDirectory {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -74,7 +74,7 @@ func startDirectory(t *testing.T, tlsConfig *tls.Config, startTLS bool) *fakeDir
 	return d
 }
 
-// loadEntries reads the entries of testdata.
+// loadEntries reads the entries in testdata.
 func loadEntries(t *testing.T) (all []*ldap.Entry) {
 	text, err := os.ReadFile("testdata/people.ldif")
 	if err != nil {
@@ -91,7 +91,6 @@ func loadEntries(t *testing.T) (all []*ldap.Entry) {
 	return all
 }
 
-// closeConnections closes all connections.
 func (d *fakeDirectory) closeConnections() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -100,8 +99,7 @@ func (d *fakeDirectory) closeConnections() {
 	}
 }
 
-// stallConnections has connections hang that there are, as those to a server do that another one has taken
-// the place of.
+// stallConnections makes the existing connections hang, as if the server had been replaced.
 func (d *fakeDirectory) stallConnections() {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -11,7 +11,7 @@ import (
 	"warren/internal/erlang"
 )
 
-// queryForms are the queries that there are, as an error shows them.
+// queryForms maps each kind of query to the example that error messages show.
 var queryForms = map[string]string{
 	"constant":        `{constant, true}`,
 	"exists":          `{exists, "DN"}`,
@@ -27,7 +27,8 @@ var queryForms = map[string]string{
 	"attribute":       `{attribute, "${user_dn}", "department"}`,
 }
 
-// parseTerm reads the term of a query. An error quotes the place, because a query has no secrets.
+// parseTerm parses a query as an Erlang term. An error quotes the input, which is safe because a query has no
+// secrets.
 func parseTerm(text string) (erlang.Term, error) {
 	t, err := erlang.Parse(text)
 	if syntax := (*erlang.SyntaxError)(nil); errors.As(err, &syntax) {
@@ -36,7 +37,7 @@ func parseTerm(text string) (erlang.Term, error) {
 	return t, err
 }
 
-// parseNode makes a node of a term.
+// parseNode converts a term to a query node.
 func parseNode(t *erlang.Term) (node, error) {
 	if t.Kind != erlang.Tuple || len(t.Parts) < 2 || t.Parts[0].Kind != erlang.Atom {
 		return nil, fmt.Errorf("%s is not a query such as %s", t, queryForms["in_group"])
@@ -92,10 +93,10 @@ func parseNodes(terms []erlang.Term) (all []node, err error) {
 	return all, nil
 }
 
-// attributeName is what may stand before the = of a filter.
+// attributeName matches a valid attribute name in a filter.
 var attributeName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9.;-]*$`)
 
-// parseGroup reads a group and the attribute of its members, which is usually member.
+// parseGroup parses a group's DN and its membership attribute, which defaults to "member".
 func parseGroup(args []erlang.Term) (g inGroup, err error) {
 	g.attribute = "member"
 	if len(args) > 1 {

@@ -11,10 +11,10 @@ import (
 	"warren/auth"
 )
 
-// pattern is a text with variables in it, such as cn=${username},ou=People.
+// pattern is a string with variables, such as cn=${username},ou=People.
 type pattern string
 
-// variableNames are the variables that there are. Which of them have a value depends on the question.
+// variableNames lists all variables. Which of them are set depends on the query.
 var variableNames = strings.Fields("username user_dn ad_domain ad_user vhost resource name permission routing_key")
 
 var variable = regexp.MustCompile(`\$\{([^}]*)\}`)
@@ -28,7 +28,7 @@ func (p pattern) check() error {
 	return nil
 }
 
-// expand puts values in, each as escape writes it.
+// expand replaces each variable with its value, as transformed by escape.
 func (p pattern) expand(values map[string]string, escape func(variable, value, before string) string) (string, error) {
 	var out strings.Builder
 	at := 0
@@ -49,9 +49,9 @@ func (p pattern) expand(values map[string]string, escape func(variable, value, b
 	return out.String(), nil
 }
 
-// expandDN fills in a distinguished name. What stands in the value of an attribute is only ever a value:
-// a user cannot call himself "x,ou=Admins". A pattern that is nothing but a variable takes what
-// the user has typed, be that a name for Active Directory or all of a distinguished name.
+// expandDN expands a distinguished name. A variable within an attribute's value is escaped, so a username
+// such as "x,ou=Admins" cannot add components. Elsewhere the value is inserted verbatim, so a pattern that is
+// a single variable accepts an Active Directory name or a whole distinguished name.
 func (p pattern) expandDN(values map[string]string) (string, error) {
 	return p.expand(values, func(variable, value, before string) string {
 		part := before[strings.LastIndexByte(before, ',')+1:]
@@ -62,18 +62,18 @@ func (p pattern) expandDN(values map[string]string) (string, error) {
 	})
 }
 
-// expandText fills in a text.
+// expandText expands the pattern without escaping.
 func (p pattern) expandText(values map[string]string) (string, error) {
 	return p.expand(values, func(_, value, _ string) string { return value })
 }
 
-// expandRegexp fills in a regular expression, in which values stand for themselves.
+// expandRegexp expands a regular expression, quoting the values.
 func (p pattern) expandRegexp(values map[string]string) (string, error) {
 	return p.expand(values, func(_, value, _ string) string { return regexp.QuoteMeta(value) })
 }
 
-// userVariables are the variables that every question has. A name of Active Directory comes with its
-// domain.
+// userVariables returns the variables that all queries have. A name of the form DOMAIN\
+// ame also sets ad_domain and ad_user.
 func userVariables(user string) map[string]string {
 	values := map[string]string{"username": user}
 	if domain, name, ok := strings.Cut(user, `\`); ok && domain != "" && name != "" && !strings.Contains(name, `\`) {

@@ -15,13 +15,13 @@ import (
 	"github.com/go-ldap/ldap/v3"
 )
 
-// identity is whom a connection speaks for. The zero value is nobody.
+// identity holds the credentials of a bind. The zero value is anonymous.
 type identity struct{ DN, Password string }
 
-// bindRejectedError says that the directory does not know somebody, or not with this password.
+// bindRejectedError means that the directory rejected a DN or its password.
 type bindRejectedError struct{ error }
 
-// pool keeps connections to the directory for whoever asks next.
+// pool manages the connections to the directory.
 type pool struct {
 	config    *Config
 	tlsConfig *tls.Config
@@ -36,16 +36,15 @@ type pool struct {
 type conn struct {
 	*ldap.Conn
 	boundAs   identity
-	idleTimer *time.Timer // closes it while it is idle
+	idleTimer *time.Timer // closes the connection after IdleTimeout
 }
 
 func newPool(c *Config, tlsConfig *tls.Config) *pool {
 	return &pool{config: c, tlsConfig: tlsConfig, slots: make(chan struct{}, c.PoolSize)}
 }
 
-// withConn calls f with a connection that speaks for somebody. With anew it has the directory check the
-// password, even if a connection speaks for them already. A kept connection that turns out to be
-// broken is replaced.
+// withConn calls f with a connection that is bound as id. If rebind is set, the directory checks the password
+// even if the connection is already bound as id. A reused connection that turns out to be broken is replaced.
 func (p *pool) withConn(ctx context.Context, id identity, rebind bool, f func(*ldap.Conn) error) error {
 	ctx, cancel := context.WithTimeout(ctx, p.config.Timeout)
 	defer cancel()
@@ -69,19 +68,19 @@ func (p *pool) withConn(ctx context.Context, id identity, rebind bool, f func(*l
 		case !c.IsClosing() && !ldap.IsErrorWithCode(err, ldap.ErrorNetwork):
 			p.put(c)
 			return err
-		case reused && ctx.Err() == nil: // the server has closed it while nobody looked
+		case reused && ctx.Err() == nil: // the server closed it while it was idle
 			c.Close()
 			continue
 		}
 		c.Close()
 		if reused {
-			p.closeIdle() // the server may have vanished, and each of them would take as long
+			p.closeIdle() // the server may be gone, and each idle connection would time out too
 		}
 		return fmt.Errorf("the LDAP server does not respond: %v", err)
 	}
 }
 
-// bindAs binds the connection, unless it is.
+// bindAs binds the connection as id, unless it already is and rebind is false.
 func (c *conn) bindAs(id identity, rebind bool) error {
 	if c.boundAs == id && !rebind {
 		return nil
@@ -101,7 +100,7 @@ func (c *conn) bindAs(id identity, rebind bool) error {
 	return err
 }
 
-// get returns an idle connection, best one that speaks for somebody already, or opens one.
+// get returns an idle connection, preferably one bound as id, or opens a new one.
 func (p *pool) get(ctx context.Context, id identity) (c *conn, reused bool, err error) {
 	p.mu.Lock()
 	for len(p.idle) > 0 && c == nil {
@@ -112,7 +111,7 @@ func (p *pool) get(ctx context.Context, id identity) (c *conn, reused bool, err 
 		c = p.idle[at]
 		p.idle = slices.Delete(p.idle, at, at+1)
 		if !c.idleTimer.Stop() || c.IsClosing() {
-			c = nil // its time has come
+			c = nil // it has timed out or is closing
 		}
 	}
 	p.mu.Unlock()
@@ -123,7 +122,7 @@ func (p *pool) get(ctx context.Context, id identity) (c *conn, reused bool, err 
 	return c, false, err
 }
 
-// put keeps a connection for a while.
+// put returns a connection to the pool for at most IdleTimeout.
 func (p *pool) put(c *conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -135,7 +134,7 @@ func (p *pool) put(c *conn) {
 	p.idle = append(p.idle, c)
 }
 
-// Close gives up idle connections, and others when they are given back.
+// Close closes the idle connections. Connections in use are closed when they are returned.
 func (p *pool) Close() {
 	p.mu.Lock()
 	p.closed = true
@@ -143,7 +142,6 @@ func (p *pool) Close() {
 	p.closeIdle()
 }
 
-// closeIdle closes idle connections.
 func (p *pool) closeIdle() {
 	p.mu.Lock()
 	idle := p.idle
@@ -155,7 +153,7 @@ func (p *pool) closeIdle() {
 	}
 }
 
-// open connects to the first server that answers.
+// open connects to the first server that responds.
 func (p *pool) open(ctx context.Context) (*conn, error) {
 	var errs []error
 	for i, server := range p.config.Servers {
@@ -174,7 +172,7 @@ func (p *pool) open(ctx context.Context) (*conn, error) {
 func (p *pool) dial(ctx context.Context, server string) (*ldap.Conn, error) {
 	raw, err := (&net.Dialer{}).DialContext(ctx, "tcp", net.JoinHostPort(server, strconv.Itoa(p.config.port())))
 	if err != nil {
-		return nil, errors.New(err.Error()) // a timeout there is none of the caller's
+		return nil, errors.New(err.Error()) // not wrapped, so that callers do not mistake a dial timeout for their own
 	}
 	tlsConfig := p.tlsConfig.Clone()
 	if tlsConfig.ServerName == "" {

@@ -12,14 +12,14 @@ import (
 	"warren/internal/erlang"
 )
 
-// Query is a question to the directory in RabbitMQ's words, such as
-// {in_group, "cn=${vhost},ou=Groups,dc=example,dc=com"}. The zero value is answered with yes.
+// Query is an authorization query in RabbitMQ's syntax, such as {in_group,
+// "cn=${vhost},ou=Groups,dc=example,dc=com"}. The zero value allows everything.
 type Query struct {
 	text string
 	root node
 }
 
-// ParseQuery reads a query.
+// ParseQuery parses a query.
 func ParseQuery(text string) (Query, error) {
 	t, err := parseTerm(text)
 	if err != nil {
@@ -29,17 +29,17 @@ func ParseQuery(text string) (Query, error) {
 	return Query{t.String(), n}, err
 }
 
-// String is the query's text, in one line.
+// String returns the query's text on one line.
 func (q Query) String() string { return q.text }
 
-// Tags are the tags that users can have, each with the query whether they do.
+// Tags maps user tags to the queries that grant them.
 type Tags struct {
 	text  string
 	names []string
 	roots []node
 }
 
-// ParseTags reads a list such as [{administrator, {in_group, "…"}}].
+// ParseTags parses a list such as [{administrator, {in_group, "…"}}].
 func ParseTags(text string) (Tags, error) {
 	t, err := parseTerm(text)
 	if err != nil {
@@ -62,31 +62,31 @@ func ParseTags(text string) (Tags, error) {
 	return tags, nil
 }
 
-// String is the list's text, in one line.
+// String returns the list's text on one line.
 func (t Tags) String() string { return t.text }
 
-// node is a part of a query that is true or not. ask returns why it is not, or nothing. An error
-// says that nobody knows, and so does whatever the node is part of: the opposite of what nobody
-// knows is no yes.
+// node is a boolean expression in a query. eval returns an empty reason if it is true, and otherwise the
+// reason why it is false. An error means that the result is unknown. It propagates to the enclosing node, so
+// that negating an unknown result never grants access.
 type node interface {
 	eval(env *queryEnv) (reason string, err error)
 }
 
-// queryEnv is one question about a user.
+// queryEnv is the environment in which a query about a user is evaluated.
 type queryEnv struct {
 	userDN    string
-	groupBase string // what groups are looked for below
+	groupBase string // search base for nested groups
 	values    map[string]string
-	// search returns the entries that pass a filter; none if there is nothing at base.
+	// search returns the entries that match a filter, or none if base does not exist.
 	search func(base string, scope int, filter string, attributes ...string) ([]*ldap.Entry, error)
 }
 
-// value is a part of a query that is some texts.
+// value is an expression that evaluates to a list of strings.
 type value interface {
 	get(env *queryEnv, expand expandFunc) ([]string, error)
 }
 
-// expandFunc is one of the ways to put values into a pattern.
+// expandFunc is one of the expand methods of pattern.
 type expandFunc func(pattern, map[string]string) (string, error)
 
 type (
@@ -106,8 +106,8 @@ type (
 	}
 	and   struct{ parts []node }
 	or    struct{ parts []node }
-	cases struct{ all []caseClause } // "for", in RabbitMQ's words
-	// caseClause counts if a variable has a value.
+	cases struct{ all []caseClause } // "for" in RabbitMQ's syntax
+	// caseClause applies if variable equals value.
 	caseClause struct {
 		variable, value string
 		part            node
@@ -156,7 +156,7 @@ func (g inGroup) notMemberReason(env *queryEnv, dn string) string {
 	return fmt.Sprintf("%q is not a %s of %q", env.userDN, g.attribute, dn)
 }
 
-// groupsMax bounds the groups that are looked through for one that has another in it.
+// groupsMax limits the number of groups that a nested search visits.
 const groupsMax = 1000
 
 func (g inGroupNested) eval(env *queryEnv) (string, error) {
@@ -185,7 +185,7 @@ func (g inGroupNested) eval(env *queryEnv) (string, error) {
 	return g.notMemberReason(env, dn) + ", or of a nested group", nil
 }
 
-// equalDN compares distinguished names.
+// equalDN reports whether two distinguished names are equal, ignoring case.
 func equalDN(a, b string) bool {
 	if strings.EqualFold(a, b) {
 		return true
@@ -264,7 +264,7 @@ func (n match) eval(env *queryEnv) (string, error) {
 	return fmt.Sprintf("%q does not match %q", texts, expressions), nil
 }
 
-// evalOperands gets two values, the second one filled in as fill does.
+// evalOperands evaluates x as plain text, and y with expand.
 func evalOperands(env *queryEnv, x, y value, expand expandFunc) (xs, ys []string, err error) {
 	if xs, err = x.get(env, pattern.expandText); err == nil {
 		ys, err = y.get(env, expand)
@@ -289,10 +289,9 @@ func (at attribute) get(env *queryEnv, _ expandFunc) (all []string, err error) {
 	return all, err
 }
 
-// matchAllFilter is a filter that all entries pass.
 const matchAllFilter = "(objectClass=*)"
 
-// equalityFilter is a filter for those that have a value in an attribute.
+// equalityFilter returns a filter for entries whose attribute has the given value.
 func equalityFilter(attribute, value string) string {
 	return "(" + attribute + "=" + ldap.EscapeFilter(value) + ")"
 }

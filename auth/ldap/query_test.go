@@ -25,7 +25,7 @@ func TestParseQueryRoundTrip(t *testing.T) {
 			continue
 		}
 		if again, err := ParseQuery(q.String()); err != nil || again.String() != q.String() {
-			t.Errorf("%s is shown as %s, which is read as %s, %v", text, q, again, err)
+			t.Errorf("%s formats as %s, which parses as %s, %v", text, q, again, err)
 		}
 	}
 }
@@ -60,7 +60,7 @@ func TestParseQueryErrors(t *testing.T) {
 	}
 }
 
-// evalOffline answers a query about ann, whom the directory cannot be asked about.
+// evalOffline evaluates a query against a directory in which every search fails.
 func evalOffline(t *testing.T, text string, values map[string]string) (string, error) {
 	t.Helper()
 	q, err := ParseQuery(text)
@@ -122,7 +122,7 @@ func FuzzParseQuery(f *testing.F) {
 		}
 		again, err := ParseQuery(q.String())
 		if err != nil || again.String() != q.String() {
-			t.Errorf("%q is shown as %q, which is read as %q, %v", text, q, again, err)
+			t.Errorf("%q formats as %q, which parses as %q, %v", text, q, again, err)
 		}
 		q.root.eval(&queryEnv{values: userVariables(`d\u`), search: func(string, int, string, ...string) ([]*ldap.Entry, error) { return nil, nil }})
 	})
