@@ -22,39 +22,39 @@ import (
 const (
 	// tokenBytesMax is the longest token that is looked at.
 	tokenBytesMax = 64 << 10
-	// clocksApart is how far the provider's clock may be ahead of this node's.
-	clocksApart = time.Minute
+	// clockSkewMax is how far the provider's clock may be ahead of this node's.
+	clockSkewMax = time.Minute
 	// tagPrefix begins scopes that are tags.
 	tagPrefix = "tag:"
 )
 
 // Backend knows who has a token. Any goroutine may use it.
 type Backend struct {
-	servers   []Server
-	usual     *keys
-	providers map[string]*keys
-	signIn    *SignIn // nil if nobody logs in on the provider's page
+	servers     []Server
+	defaultKeys *keyCache
+	providers   map[string]*keyCache
+	signIn      *SignIn // nil if nobody logs in on the provider's page
 }
 
 // New checks options, and reads keys in files. No provider is asked yet.
 func New(o Options, log *slog.Logger) (*Backend, error) {
-	if err := o.settle(); err != nil {
+	if err := o.normalize(); err != nil {
 		return nil, err
 	}
-	b := &Backend{servers: o.Servers, providers: map[string]*keys{}}
+	b := &Backend{servers: o.Servers, providers: map[string]*keyCache{}}
 	for i := range o.Providers {
 		p := &o.Providers[i]
-		w, err := newWeb(p)
+		w, err := newFetcher(p)
 		if err != nil {
 			return nil, fmt.Errorf("auth_oauth2: %w", err)
 		}
-		k := &keys{from: p, web: w, log: log}
-		if k.known, err = p.readKeys(); err != nil {
+		k := &keyCache{provider: p, fetcher: w, log: log}
+		if k.keys, err = p.readKeyFiles(); err != nil {
 			return nil, fmt.Errorf("auth_oauth2.signing_keys: %w", err)
 		}
 		b.providers[p.Name] = k
 		if i == 0 {
-			b.usual = k
+			b.defaultKeys = k
 		}
 	}
 	if o.SignIn.Enabled {
@@ -71,14 +71,14 @@ func (b *Backend) SignIn() *SignIn { return b.signIn }
 
 // Login takes a token as the password. The name that comes with it is not looked at.
 func (b *Backend) Login(ctx context.Context, c mq.Credentials) (mq.User, error) {
-	said, server, err := b.check(ctx, c.Password)
+	tokenClaims, server, err := b.verifyToken(ctx, c.Password)
 	if err == nil {
 		var r *rights
-		if r, err = newRights(said, server); err == nil {
-			return mq.User{Name: said.user(server.Names), Tags: r.tags, Rights: r}, nil
+		if r, err = newRights(tokenClaims, server); err == nil {
+			return mq.User{Name: tokenClaims.username(server.Names), Tags: r.tags, Rights: r}, nil
 		}
 	}
-	if unsure := (*unanswered)(nil); errors.As(err, &unsure) {
+	if fetchErr := (*keyFetchError)(nil); errors.As(err, &fetchErr) {
 		return mq.User{}, err
 	}
 	return mq.User{}, mq.LoginRefused(c.Mechanism, err.Error())
@@ -91,18 +91,18 @@ func (b *Backend) Authorize(ctx context.Context, user mq.User, c mq.Credentials)
 	return found, err
 }
 
-// unanswered is a provider that could not be asked for its keys.
-type unanswered struct{ err error }
+// keyFetchError is a provider that could not be asked for its keys.
+type keyFetchError struct{ err error }
 
-func (u *unanswered) Error() string { return "the token cannot be verified: " + u.err.Error() }
-func (u *unanswered) Unwrap() error { return u.err }
+func (u *keyFetchError) Error() string { return "the token cannot be verified: " + u.err.Error() }
+func (u *keyFetchError) Unwrap() error { return u.err }
 
-// check returns what a token says, and which server it is for. The error says what is wrong with it.
-func (b *Backend) check(ctx context.Context, token string) (claims, *Server, error) {
+// verifyToken returns what a token says, and which server it is for. The error says what is wrong with it.
+func (b *Backend) verifyToken(ctx context.Context, token string) (claims, *Server, error) {
 	if len(token) > tokenBytesMax {
 		return nil, nil, fmt.Errorf("the token has %d bytes, the limit is %d", len(token), tokenBytesMax)
 	}
-	signed, err := jose.ParseSignedCompact(token, signatures())
+	signed, err := jose.ParseSignedCompact(token, supportedAlgorithms())
 	if other := (*jose.ErrUnexpectedSignatureAlgorithm)(nil); errors.As(err, &other) {
 		return nil, nil, fmt.Errorf("the token's signature algorithm %q is not supported", other.Got)
 	}
@@ -110,65 +110,65 @@ func (b *Backend) check(ctx context.Context, token string) (claims, *Server, err
 		return nil, nil, errors.New("the password is not a token (JWT)")
 	}
 	// Who has to have signed depends on what the token is for, which is not to be believed yet.
-	server, err := b.addressee(decode(signed.UnsafePayloadWithoutVerification()))
+	server, err := b.serverForAudience(decodeClaims(signed.UnsafePayloadWithoutVerification()))
 	if err != nil {
 		return nil, nil, err
 	}
-	said, err := b.keysFor(server).verify(ctx, signed)
+	tokenClaims, err := b.keysFor(server).verify(ctx, signed)
 	if err != nil {
 		return nil, nil, err
 	}
-	return said, server, said.checkTime(time.Now())
+	return tokenClaims, server, tokenClaims.checkTime(time.Now())
 }
 
-func (b *Backend) keysFor(s *Server) *keys {
+func (b *Backend) keysFor(s *Server) *keyCache {
 	if s.Provider == "" {
-		return b.usual
+		return b.defaultKeys
 	}
 	return b.providers[s.Provider]
 }
 
 // verify returns what a token says if one of the keys has signed it.
-func (k *keys) verify(ctx context.Context, signed *jose.JSONWebSignature) (claims, error) {
+func (k *keyCache) verify(ctx context.Context, signed *jose.JSONWebSignature) (claims, error) {
 	header := signed.Signatures[0].Header
-	if !slices.Contains(k.from.algorithms(), jose.SignatureAlgorithm(header.Algorithm)) {
+	if !slices.Contains(k.provider.algorithms(), jose.SignatureAlgorithm(header.Algorithm)) {
 		return nil, fmt.Errorf("the token is signed with %s, which is not listed in auth_oauth2.algorithms", header.Algorithm)
 	}
-	name := cmp.Or(header.KeyID, k.from.DefaultKey)
-	for _, now := range []bool{false, true} { // the provider may have another key of the name, or of none
-		found, err := k.find(ctx, name, now)
+	name := cmp.Or(header.KeyID, k.provider.DefaultKey)
+	for _, refresh := range []bool{false, true} { // the provider may have another key of the name, or of none
+		found, err := k.find(ctx, name, refresh)
 		if errors.Is(err, errUnknownKey) {
-			return nil, fmt.Errorf("the token is signed with the key %q, which %s does not have", name, k.from.address())
+			return nil, fmt.Errorf("the token is signed with the key %q, which %s does not have", name, k.provider.displayName())
 		}
 		if err != nil {
-			return nil, &unanswered{err}
+			return nil, &keyFetchError{err}
 		}
 		for _, key := range found {
 			if payload, err := signed.Verify(key); err == nil {
-				said := decode(payload)
-				return said, k.checkIssuer(said)
+				tokenClaims := decodeClaims(payload)
+				return tokenClaims, k.checkIssuer(tokenClaims)
 			}
 		}
 	}
-	return nil, fmt.Errorf("the token's signature does not match the key %q of %s", name, k.from.address())
+	return nil, fmt.Errorf("the token's signature does not match the key %q of %s", name, k.provider.displayName())
 }
 
 // checkIssuer refuses a token of somebody else who signs with the same keys, if that is wanted.
-func (k *keys) checkIssuer(said claims) error {
-	if !k.from.verifiesIssuer() {
+func (k *keyCache) checkIssuer(tokenClaims claims) error {
+	if !k.provider.verifiesIssuer() {
 		return nil
 	}
 	k.mu.Lock()
-	told := k.issuer
+	discovered := k.issuer
 	k.mu.Unlock()
-	if iss, _ := said["iss"].(string); iss == "" || iss != told && iss != k.from.Issuer {
-		return fmt.Errorf("the token's issuer (iss) is %.200q, expected %q", iss, cmp.Or(told, k.from.Issuer))
+	if iss, _ := tokenClaims["iss"].(string); iss == "" || iss != discovered && iss != k.provider.Issuer {
+		return fmt.Errorf("the token's issuer (iss) is %.200q, expected %q", iss, cmp.Or(discovered, k.provider.Issuer))
 	}
 	return nil
 }
 
-// address is what people know a provider by.
-func (p *Provider) address() string {
+// displayName is what people know a provider by.
+func (p *Provider) displayName() string {
 	switch {
 	case p.Issuer != "":
 		return p.Issuer
@@ -178,51 +178,51 @@ func (p *Provider) address() string {
 	return "auth_oauth2.signing_keys"
 }
 
-// decode reads what a token says. What is no JSON object says nothing.
-func decode(payload []byte) claims {
-	said := claims{}
+// decodeClaims reads what a token says. What is no JSON object says nothing.
+func decodeClaims(payload []byte) claims {
+	c := claims{}
 	d := json.NewDecoder(strings.NewReader(string(payload)))
 	d.UseNumber()
-	if d.Decode(&said) != nil {
+	if d.Decode(&c) != nil {
 		return nil
 	}
-	return said
+	return c
 }
 
-// addressee is the server that a token is for by its audience, as RabbitMQ finds it.
-func (b *Backend) addressee(said claims) (*Server, error) {
-	audience := words(said["aud"])
-	var meant, open []*Server
+// serverForAudience is the server that a token is for by its audience, as RabbitMQ finds it.
+func (b *Backend) serverForAudience(c claims) (*Server, error) {
+	audience := stringList(c["aud"])
+	var matching, anyAudience []*Server
 	var ids []string
 	for i := range b.servers {
 		s := &b.servers[i]
 		ids = append(ids, s.ID)
 		if slices.Contains(audience, s.ID) {
-			meant = append(meant, s)
+			matching = append(matching, s)
 		}
 		if s.AnyAudience != nil && *s.AnyAudience {
-			open = append(open, s)
+			anyAudience = append(anyAudience, s)
 		}
 	}
-	if len(meant) == 0 {
-		meant = open
+	if len(matching) == 0 {
+		matching = anyAudience
 	}
 	switch {
-	case len(meant) == 1:
-		return meant[0], nil
-	case len(meant) > 1:
-		return nil, fmt.Errorf("the token's audience (aud) %s does not identify exactly one of %s", quote(audience), quote(ids))
+	case len(matching) == 1:
+		return matching[0], nil
+	case len(matching) > 1:
+		return nil, fmt.Errorf("the token's audience (aud) %s does not identify exactly one of %s", quoteNames(audience), quoteNames(ids))
 	case len(audience) == 0:
-		return nil, fmt.Errorf("the token has no audience (aud), expected %s", quote(ids))
+		return nil, fmt.Errorf("the token has no audience (aud), expected %s", quoteNames(ids))
 	}
-	return nil, fmt.Errorf("the token's audience (aud) is %s, expected %s", quote(audience), quote(ids))
+	return nil, fmt.Errorf("the token's audience (aud) is %s, expected %s", quoteNames(audience), quoteNames(ids))
 }
 
 // quotedMax bounds how many names a refusal has.
 const quotedMax = 10
 
-// quote writes names for people.
-func quote(names []string) string {
+// quoteNames writes names for people.
+func quoteNames(names []string) string {
 	if len(names) == 0 {
 		return "none"
 	}
@@ -235,20 +235,20 @@ func quote(names []string) string {
 
 // checkTime refuses a token that does not count at a time.
 func (c claims) checkTime(now time.Time) error {
-	ends, err := c.time("exp")
+	expiry, err := c.time("exp")
 	if err != nil {
 		return err
 	}
-	begins, err := c.time("nbf")
+	notBefore, err := c.time("nbf")
 	switch {
 	case err != nil:
 		return err
-	case ends.IsZero():
+	case expiry.IsZero():
 		return errors.New("the token has no expiry time (exp)")
-	case !now.Before(ends):
-		return fmt.Errorf("the token expired at %s (exp)", ends.UTC().Format(time.RFC3339))
-	case now.Add(clocksApart).Before(begins):
-		return fmt.Errorf("the token is not valid before %s (nbf)", begins.UTC().Format(time.RFC3339))
+	case !now.Before(expiry):
+		return fmt.Errorf("the token expired at %s (exp)", expiry.UTC().Format(time.RFC3339))
+	case now.Add(clockSkewMax).Before(notBefore):
+		return fmt.Errorf("the token is not valid before %s (nbf)", notBefore.UTC().Format(time.RFC3339))
 	}
 	return nil
 }

@@ -28,17 +28,17 @@ import (
 
 const issuer = "https://id.example.com"
 
-// direct asks a provider without a network, so that time can be a test's.
-type direct struct{ to http.Handler }
+// handlerTransport asks a provider without a network, so that time can be a test's.
+type handlerTransport struct{ handler http.Handler }
 
-func (d direct) RoundTrip(r *http.Request) (*http.Response, error) {
+func (d handlerTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	w := httptest.NewRecorder()
-	d.to.ServeHTTP(w, r)
+	d.handler.ServeHTTP(w, r)
 	return w.Result(), nil
 }
 
-// backend is one for the tokens of p.
-func backend(t *testing.T, p *oauthtest.Provider, servers ...Server) *Backend {
+// newBackend is one for the tokens of p.
+func newBackend(t *testing.T, p *oauthtest.Provider, servers ...Server) *Backend {
 	t.Helper()
 	if servers == nil {
 		servers = []Server{{ID: "rabbitmq"}}
@@ -47,7 +47,7 @@ func backend(t *testing.T, p *oauthtest.Provider, servers ...Server) *Backend {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b.usual.web.client.Transport = direct{p}
+	b.defaultKeys.fetcher.client.Transport = handlerTransport{p}
 	return b
 }
 
@@ -55,8 +55,8 @@ func login(t *testing.T, b *Backend, token string) (mq.User, error) {
 	return b.Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: "any", Password: token})
 }
 
-// why is the reason of a refusal.
-func why(t *testing.T, err error) string {
+// refusalReason is the reason of a refusal.
+func refusalReason(t *testing.T, err error) string {
 	t.Helper()
 	var refused *mq.Error
 	if !errors.As(err, &refused) || refused.Code != mq.AccessRefused {
@@ -65,18 +65,18 @@ func why(t *testing.T, err error) string {
 	return refused.Why
 }
 
-func TestATokenSaysWhoTheUserIsAndWhatItMay(t *testing.T) {
+func TestLoginDerivesUserAndRightsFromToken(t *testing.T) {
 	p := oauthtest.New(issuer)
-	ends := time.Now().Add(time.Minute).Truncate(time.Second)
-	u, err := login(t, backend(t, p, Server{ID: "rabbitmq", Names: []string{"email", "user_name"}}), p.Token(map[string]any{
-		"aud": []string{"other", "rabbitmq"}, "user_name": "bob", "exp": ends.Unix(),
+	expiry := time.Now().Add(time.Minute).Truncate(time.Second)
+	u, err := login(t, newBackend(t, p, Server{ID: "rabbitmq", Names: []string{"email", "user_name"}}), p.Token(map[string]any{
+		"aud": []string{"other", "rabbitmq"}, "user_name": "bob", "exp": expiry.Unix(),
 		"scope": "openid rabbitmq.tag:monitoring rabbitmq.write:*/orders",
 	}))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if u.Name != "bob" || !slices.Equal(u.Tags, []string{"monitoring"}) || !u.Rights.Until().Equal(ends) {
-		t.Errorf("got %+v until %s, want bob with the tag monitoring until %s", u, u.Rights.Until(), ends)
+	if u.Name != "bob" || !slices.Equal(u.Tags, []string{"monitoring"}) || !u.Rights.Until().Equal(expiry) {
+		t.Errorf("got %+v until %s, want bob with the tag monitoring until %s", u, u.Rights.Until(), expiry)
 	}
 	if err := u.Rights.Use("/", "queue", "orders", "write"); err != nil {
 		t.Error(err)
@@ -87,15 +87,15 @@ func TestATokenSaysWhoTheUserIsAndWhatItMay(t *testing.T) {
 	}
 }
 
-func TestARefusalSaysWhatIsWrongWithTheToken(t *testing.T) {
-	p, stranger := oauthtest.New(issuer), oauthtest.New(issuer)
+func TestInvalidTokenReasons(t *testing.T) {
+	p, untrusted := oauthtest.New(issuer), oauthtest.New(issuer)
 	good := p.Token(nil)
 	head, rest, _ := strings.Cut(good, ".")
 	payload, signature, _ := strings.Cut(rest, ".")
 	encode := base64.RawURLEncoding.EncodeToString
 	secret := make([]byte, 32)
-	b := backend(t, p)
-	for what, tt := range map[string]struct{ token, want string }{
+	b := newBackend(t, p)
+	for name, tt := range map[string]struct{ token, want string }{
 		"no token":                    {"guest", "is not a token"},
 		"empty":                       {"", "is not a token"},
 		"truncated":                   {good[:len(good)-7], "signature does not match the key"},
@@ -103,7 +103,7 @@ func TestARefusalSaysWhatIsWrongWithTheToken(t *testing.T) {
 		"alg none":                    {encode([]byte(`{"alg":"none"}`)) + "." + payload + ".", `"none" is not supported`},
 		"symmetric":                   {oauthtest.Sign(map[string]any{"aud": "rabbitmq"}, jose.HS256, secret), `"HS256" is not supported`},
 		"changed":                     {head + "." + encode([]byte(`{"aud":"rabbitmq","sub":"root"}`)) + "." + signature, "signature does not match the key"},
-		"of another provider":         {stranger.Token(nil), "which " + issuer + " does not have"},
+		"of another provider":         {untrusted.Token(nil), "which " + issuer + " does not have"},
 		"for others":                  {p.Token(map[string]any{"aud": []string{"shop", "mail"}}), `is "shop" "mail", expected "rabbitmq"`},
 		"for nobody":                  {p.Token(map[string]any{"aud": nil}), `no audience (aud), expected "rabbitmq"`},
 		"expired":                     {p.Token(map[string]any{"exp": 1}), "expired at 1970-01-01T00:00:01Z"},
@@ -115,8 +115,8 @@ func TestARefusalSaysWhatIsWrongWithTheToken(t *testing.T) {
 		"no object":                   {head + "." + encode([]byte(`[]`)) + "." + signature, "no audience"},
 		"with more scopes than count": {p.Token(map[string]any{"scope": manyScopes()}), "has 2049 scopes"},
 	} {
-		if _, err := login(t, b, tt.token); !strings.Contains(why(t, err), tt.want) {
-			t.Errorf("%s: got %q, want %q", what, why(t, err), tt.want)
+		if _, err := login(t, b, tt.token); !strings.Contains(refusalReason(t, err), tt.want) {
+			t.Errorf("%s: got %q, want %q", name, refusalReason(t, err), tt.want)
 		}
 	}
 	if _, err := login(t, b, good); err != nil {
@@ -131,21 +131,21 @@ func manyScopes() (all []string) {
 	return all
 }
 
-func TestAnUnknownKeyHasTheProviderAskedAtABoundedRate(t *testing.T) {
+func TestUnknownKeyRefreshIsRateLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := oauthtest.New(issuer)
-		b := backend(t, p)
+		b := newBackend(t, p)
 		old := p.Token(nil)
 		if _, err := login(t, b, old); err != nil {
 			t.Fatal(err)
 		}
 		p.Rotate()
-		<-time.After(askEvery)
+		<-time.After(refreshIntervalMin)
 		if _, err := login(t, b, p.Token(nil)); err != nil {
 			t.Errorf("with a new key: %v", err)
 		}
 		for range 100 {
-			if _, err := login(t, b, old); !strings.Contains(why(t, err), "does not have") {
+			if _, err := login(t, b, old); !strings.Contains(refusalReason(t, err), "does not have") {
 				t.Errorf("with a key that was withdrawn: %v", err)
 			}
 		}
@@ -155,17 +155,17 @@ func TestAnUnknownKeyHasTheProviderAskedAtABoundedRate(t *testing.T) {
 	})
 }
 
-func TestKeysGoOnCountingWhileTheProviderDoesNotAnswer(t *testing.T) {
+func TestCachedKeysUsedWhileProviderIsDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := oauthtest.New(issuer)
-		b := backend(t, p)
+		b := newBackend(t, p)
 		if _, err := login(t, b, p.Token(nil)); err != nil {
 			t.Fatal(err)
 		}
 		known := p.Token(map[string]any{"exp": time.Now().Add(24 * time.Hour).Unix()})
 		p.Rotate()
 		unknown := p.Token(map[string]any{"exp": time.Now().Add(24 * time.Hour).Unix()})
-		b.usual.web.client.Transport = silent{}
+		b.defaultKeys.fetcher.client.Transport = hangingTransport{}
 		<-time.After(2 * keysAgeMax)
 		begin := time.Now()
 		if _, err := login(t, b, known); err != nil || time.Since(begin) > 0 {
@@ -175,17 +175,17 @@ func TestKeysGoOnCountingWhileTheProviderDoesNotAnswer(t *testing.T) {
 		if _, err := login(t, b, unknown); err == nil || errors.As(err, &refused) || !strings.Contains(err.Error(), issuer) {
 			t.Errorf("with an unknown key: got %v, want that the provider cannot be asked", err)
 		}
-		if took := time.Since(begin); took > askTimeout {
-			t.Errorf("that took %s, want %s at most", took, askTimeout)
+		if took := time.Since(begin); took > requestTimeout {
+			t.Errorf("that took %s, want %s at most", took, requestTimeout)
 		}
 		synctest.Wait()
 	})
 }
 
-// silent is a provider that does not answer.
-type silent struct{}
+// hangingTransport is a provider that does not answer.
+type hangingTransport struct{}
 
-func (silent) RoundTrip(r *http.Request) (*http.Response, error) {
+func (hangingTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	<-r.Context().Done()
 	return nil, r.Context().Err()
 }
@@ -208,10 +208,10 @@ func TestKeysInFiles(t *testing.T) {
 		return file
 	}
 	public := write("public.pem", "PUBLIC KEY", der)
-	said := map[string]any{"aud": "rabbitmq", "exp": time.Now().Add(time.Hour).Unix(), "client_id": "app"}
-	named, nameless := oauthtest.Sign(said, jose.RS256, jose.JSONWebKey{Key: private, KeyID: "one"}), oauthtest.Sign(said, jose.PS256, private)
+	tokenClaims := map[string]any{"aud": "rabbitmq", "exp": time.Now().Add(time.Hour).Unix(), "client_id": "app"}
+	named, nameless := oauthtest.Sign(tokenClaims, jose.RS256, jose.JSONWebKey{Key: private, KeyID: "one"}), oauthtest.Sign(tokenClaims, jose.PS256, private)
 	servers := []Server{{ID: "rabbitmq"}}
-	for what, tt := range map[string]struct {
+	for name, tt := range map[string]struct {
 		p     Provider
 		token string
 		want  string
@@ -221,7 +221,7 @@ func TestKeysInFiles(t *testing.T) {
 		"without a name":        {Provider{KeyFiles: map[string]string{"two": public}}, nameless, ""},
 		"the default one":       {Provider{KeyFiles: map[string]string{"one": public}, DefaultKey: "one"}, nameless, ""},
 		"by another algorithm":  {Provider{KeyFiles: map[string]string{"one": public}, Algorithms: []string{"RS256"}}, nameless, "signed with PS256, which is not listed in auth_oauth2.algorithms"},
-		"by the public one":     {Provider{KeyFiles: map[string]string{"one": public}}, oauthtest.Sign(said, jose.HS256, der), "is not supported"},
+		"by the public one":     {Provider{KeyFiles: map[string]string{"one": public}}, oauthtest.Sign(tokenClaims, jose.HS256, der), "is not supported"},
 		"signed by a stranger":  {Provider{KeyFiles: map[string]string{"one": public}}, oauthtest.New(issuer).Token(nil), "does not have"},
 		"with its usual claims": {Provider{KeyFiles: map[string]string{"one": public}}, named, ""},
 	} {
@@ -231,9 +231,9 @@ func TestKeysInFiles(t *testing.T) {
 		}
 		u, err := login(t, b, tt.token)
 		if tt.want == "" && (err != nil || u.Name != "app") {
-			t.Errorf("%s: got %q, %v", what, u.Name, err)
-		} else if tt.want != "" && !strings.Contains(why(t, err), tt.want) {
-			t.Errorf("%s: got %q, want %q", what, why(t, err), tt.want)
+			t.Errorf("%s: got %q, %v", name, u.Name, err)
+		} else if tt.want != "" && !strings.Contains(refusalReason(t, err), tt.want) {
+			t.Errorf("%s: got %q, want %q", name, refusalReason(t, err), tt.want)
 		}
 	}
 	for file, want := range map[string]string{
@@ -249,10 +249,10 @@ func TestKeysInFiles(t *testing.T) {
 	}
 }
 
-func TestTheAudienceChoosesAResourceServer(t *testing.T) {
+func TestAudienceSelectsResourceServer(t *testing.T) {
 	p := oauthtest.New(issuer)
 	yes, api := true, "api:"
-	b := backend(t, p, Server{ID: "", Prefix: &api}, Server{ID: "blue", AdditionalScopes: "roles"}, Server{ID: "red", AnyAudience: &yes})
+	b := newBackend(t, p, Server{ID: "", Prefix: &api}, Server{ID: "blue", AdditionalScopes: "roles"}, Server{ID: "red", AnyAudience: &yes})
 	for _, tt := range []struct {
 		aud   any
 		scope string
@@ -267,7 +267,7 @@ func TestTheAudienceChoosesAResourceServer(t *testing.T) {
 		u, err := login(t, b, p.Token(map[string]any{"aud": tt.aud, "scope": tt.scope}))
 		got := ""
 		if err != nil {
-			got = why(t, err)
+			got = refusalReason(t, err)
 		} else if err := u.Rights.Enter("v"); err != nil {
 			got = err.Error()
 		}
@@ -277,7 +277,7 @@ func TestTheAudienceChoosesAResourceServer(t *testing.T) {
 	}
 }
 
-func TestAnIssuerWithTheSameKeysIsAnotherOne(t *testing.T) {
+func TestVerifyIssuer(t *testing.T) {
 	p := oauthtest.New("https://login.example.com")
 	for _, tt := range []struct {
 		iss    any
@@ -296,21 +296,21 @@ func TestAnIssuerWithTheSameKeysIsAnotherOne(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		b.usual.web.client.Transport = direct{p}
+		b.defaultKeys.fetcher.client.Transport = handlerTransport{p}
 		_, err = login(t, b, p.Token(map[string]any{"iss": tt.iss}))
-		if tt.want == "" && err != nil || tt.want != "" && !strings.Contains(why(t, err), tt.want) {
+		if tt.want == "" && err != nil || tt.want != "" && !strings.Contains(refusalReason(t, err), tt.want) {
 			t.Errorf("iss %v: got %v, want %q", tt.iss, err, tt.want)
 		}
 	}
 }
 
-func TestARefreshTokenIsUsedOnce(t *testing.T) {
+func TestConcurrentRenewalsShareOneRequest(t *testing.T) {
 	p := oauthtest.New(issuer)
 	b, err := New(Options{Servers: []Server{{ID: "rabbitmq"}}, Providers: []Provider{{Issuer: issuer}}, SignIn: SignInOptions{Enabled: true, ClientID: "page"}}, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
-	b.usual.web.client.Transport = direct{p}
+	b.defaultKeys.fetcher.client.Transport = handlerTransport{p}
 	var all sync.WaitGroup
 	for range 4 { // requests of one page; the provider takes each refresh token once
 		all.Go(func() {

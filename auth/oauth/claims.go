@@ -15,14 +15,14 @@ type claims map[string]any
 // scopesMax is how many scopes a token may have for one resource server, as in RabbitMQ.
 const scopesMax = 2048
 
-// sharedScopes is where tokens of User-Managed Access have their scopes: Keycloak's, for one.
-const sharedScopes = "authorization.permissions.scopes"
+// umaScopesPath is where tokens of User-Managed Access have their scopes: Keycloak's, for one.
+const umaScopesPath = "authorization.permissions.scopes"
 
 // scopes are those for a resource server, without its prefix.
 func (c claims) scopes(s *Server) ([]string, error) {
-	all := words(c["scope"])
-	for _, path := range append(strings.Fields(s.AdditionalScopes), sharedScopes) {
-		all = append(all, s.find(map[string]any(c), path)...)
+	all := stringList(c["scope"])
+	for _, path := range append(strings.Fields(s.AdditionalScopes), umaScopesPath) {
+		all = append(all, s.findScopes(map[string]any(c), path)...)
 	}
 	for _, alias := range all {
 		all = append(all, s.Aliases[alias]...)
@@ -41,34 +41,34 @@ func (c claims) scopes(s *Server) ([]string, error) {
 	return own, nil
 }
 
-// find reads scopes off a claim, or off what a path with dots leads to. Lists on the way stand
+// findScopes reads scopes off a claim, or off what a path with dots leads to. Lists on the way stand
 // for each of their elements. At its end may be one text with spaces between the scopes, a list of
 // them, or either for each resource server by its name.
-func (s *Server) find(in any, path string) (all []string) {
+func (s *Server) findScopes(in any, path string) (all []string) {
 	switch in := in.(type) {
 	case []any:
 		for _, v := range in {
-			all = append(all, s.find(v, path)...)
+			all = append(all, s.findScopes(v, path)...)
 		}
 	case map[string]any:
 		if v, ok := in[path]; ok { // the name of a claim may have dots of its own
 			if byServer, ok := v.(map[string]any); ok {
-				for _, text := range words(byServer[s.ID]) {
+				for _, text := range stringList(byServer[s.ID]) {
 					all = append(all, s.prefix()+text)
 				}
 				return all
 			}
-			return words(v)
+			return stringList(v)
 		}
 		if first, rest, ok := strings.Cut(path, "."); ok {
-			return s.find(in[first], rest)
+			return s.findScopes(in[first], rest)
 		}
 	}
 	return all
 }
 
-// words are the texts of a claim that is a list, or one text with spaces between them.
-func words(v any) (all []string) {
+// stringList are the texts of a claim that is a list, or one text with spaces between them.
+func stringList(v any) (all []string) {
 	switch v := v.(type) {
 	case string:
 		return strings.Fields(v)
@@ -82,8 +82,8 @@ func words(v any) (all []string) {
 	return all
 }
 
-// user is who the token is for, by the first of some claims that it has.
-func (c claims) user(names []string) string {
+// username is who the token is for, by the first of some claims that it has.
+func (c claims) username(names []string) string {
 	for _, name := range append(slices.Clone(names), "sub", "client_id") {
 		if text, ok := c[name].(string); ok && text != "" {
 			return text

@@ -15,8 +15,8 @@ func (c claims) detailedScopes(s *Server) (all []string) {
 		if kind, _ := detail["type"].(string); kind == "" || kind != s.Type {
 			continue
 		}
-		actions := texts(detail["actions"])
-		for _, location := range texts(detail["locations"]) {
+		actions := stringOrList(detail["actions"])
+		for _, location := range stringOrList(detail["locations"]) {
 			resource, ok := parseLocation(location, s.ID)
 			if !ok {
 				continue
@@ -36,12 +36,12 @@ func (c claims) detailedScopes(s *Server) (all []string) {
 	return all
 }
 
-// texts are the elements of a list, or a single text as a whole.
-func texts(v any) []string {
+// stringOrList are the elements of a list, or a single text as a whole.
+func stringOrList(v any) []string {
 	if text, ok := v.(string); ok {
 		return []string{text}
 	}
-	return words(v)
+	return stringList(v)
 }
 
 // parseLocation returns VHOST/NAME/KEY for a location such as cluster:a/vhost:b/queue:c, if it is on the

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestAuthorizationDetailsGrantNoMoreThanTheyName(t *testing.T) {
+func TestAuthorizationDetailsScopes(t *testing.T) {
 	detail := func(locations, actions string) string {
 		return `{"type": "mq", "locations": ` + locations + `, "actions": ` + actions + `}`
 	}
@@ -27,7 +27,7 @@ func TestAuthorizationDetailsGrantNoMoreThanTheyName(t *testing.T) {
 		read("cluster:finance/queue:a/exchange:b"):                 "",
 		`7, {"type": "db", "locations": "cluster:*", "actions": "read"}, {"locations": "cluster:*", "actions": "read"}`: "",
 	} {
-		c := decode([]byte(`{"authorization_details": [` + details + `]}`))
+		c := decodeClaims([]byte(`{"authorization_details": [` + details + `]}`))
 		if got, err := c.scopes(&Server{ID: "finance", Type: "mq"}); c == nil || err != nil || strings.Join(got, " ") != want {
 			t.Errorf("%s: got %q, %v, want %q", details, got, err, want)
 		}

@@ -18,10 +18,10 @@ import (
 )
 
 const (
-	// askTimeout is how long a provider may take to answer.
-	askTimeout = 4 * time.Second
-	// askEvery is how often a provider is asked for its keys at most, whatever tokens come.
-	askEvery = 5 * time.Second
+	// requestTimeout is how long a provider may take to answer.
+	requestTimeout = 4 * time.Second
+	// refreshIntervalMin is how often a provider is asked for its keys at most, whatever tokens come.
+	refreshIntervalMin = 5 * time.Second
 	// keysAgeMax is how old keys get before a login has them fetched again, without waiting:
 	// the provider may have withdrawn one.
 	keysAgeMax = time.Hour
@@ -30,20 +30,20 @@ const (
 	keyFileBytesMax = 64 << 10
 )
 
-// keys are those that a provider signs with. What it was last seen to have counts until it says
+// keyCache are those that a provider signs with. What it was last seen to have counts until it says
 // otherwise. Any goroutine may use it.
-type keys struct {
-	from *Provider
-	web  *web
-	log  *slog.Logger
+type keyCache struct {
+	provider *Provider
+	fetcher  *fetcher
+	log      *slog.Logger
 
-	mu      sync.Mutex
-	known   []jose.JSONWebKey // guarded by mu; never changed in place
-	at      time.Time         // of known; guarded by mu
-	issuer  string            // as the provider calls itself, if it has told; guarded by mu
-	asked   time.Time         // guarded by mu
-	asking  chan struct{}     // closed when the provider has answered, or has not; nil when nobody asks; guarded by mu
-	refused error             // of the last answer; guarded by mu
+	mu          sync.Mutex
+	keys        []jose.JSONWebKey // guarded by mu; never changed in place
+	fetchedAt   time.Time         // of known; guarded by mu
+	issuer      string            // as the provider calls itself, if it has told; guarded by mu
+	lastAttempt time.Time         // guarded by mu
+	refreshing  chan struct{}     // closed when the provider has answered, or has not; nil when nobody asks; guarded by mu
+	lastErr     error             // of the last answer; guarded by mu
 }
 
 // errUnknownKey says that a provider does not have a key.
@@ -51,67 +51,67 @@ var errUnknownKey = errors.New("the provider has no such key")
 
 // find returns the keys of a name, or all without one. If there is none, or if those are wanted
 // that the provider has now, it is asked again, unless it was just now.
-func (k *keys) find(ctx context.Context, name string, now bool) ([]jose.JSONWebKey, error) {
+func (k *keyCache) find(ctx context.Context, name string, refresh bool) ([]jose.JSONWebKey, error) {
 	k.mu.Lock()
-	found := named(k.known, name)
-	enough := len(found) > 0 && !now
-	if enough && time.Since(k.at) < keysAgeMax {
+	found := keysWithID(k.keys, name)
+	useCached := len(found) > 0 && !refresh
+	if useCached && time.Since(k.fetchedAt) < keysAgeMax {
 		k.mu.Unlock()
 		return found, nil
 	}
-	asking := k.ask(ctx)
+	done := k.startRefreshLocked(ctx)
 	k.mu.Unlock()
-	if enough {
+	if useCached {
 		return found, nil
 	}
 	select {
-	case <-asking:
+	case <-done:
 	case <-ctx.Done():
-		return nil, fmt.Errorf("fetch the signing keys of %s: %w", k.from.address(), ctx.Err())
+		return nil, fmt.Errorf("fetch the signing keys of %s: %w", k.provider.displayName(), ctx.Err())
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if found = named(k.known, name); len(found) > 0 {
+	if found = keysWithID(k.keys, name); len(found) > 0 {
 		return found, nil
 	}
-	if k.refused != nil {
-		return nil, k.refused
+	if k.lastErr != nil {
+		return nil, k.lastErr
 	}
 	return nil, errUnknownKey
 }
 
-// ask has the provider asked, if nobody does and it was not just now. The caller holds mu, and may
+// startRefreshLocked has the provider asked, if nobody does and it was not just now. The caller holds mu, and may
 // wait for what it returns.
-func (k *keys) ask(ctx context.Context) <-chan struct{} {
-	if k.asking != nil {
-		return k.asking
+func (k *keyCache) startRefreshLocked(ctx context.Context) <-chan struct{} {
+	if k.refreshing != nil {
+		return k.refreshing
 	}
 	done := make(chan struct{})
-	if time.Since(k.asked) < askEvery {
+	if time.Since(k.lastAttempt) < refreshIntervalMin {
 		close(done)
 		return done
 	}
-	k.asked, k.asking = time.Now(), done
+	k.lastAttempt, k.refreshing = time.Now(), done
 	// Others may wait for the answer too when this login is over. It ends by its timeout.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), askTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), requestTimeout)
 	go func() {
 		defer cancel()
-		known, err := k.load(ctx)
+		fetched, err := k.load(ctx)
 		k.mu.Lock()
 		defer k.mu.Unlock()
-		if k.refused = err; err == nil {
-			k.known, k.at = known, time.Now()
+		if k.lastErr = err; err == nil {
+			k.keys, k.fetchedAt = fetched, time.Now()
 		} else {
-			k.log.Warn("failed to fetch the token signing keys; the previous keys remain in use", "keys", len(k.known), "err", err)
+			k.log.Warn("failed to fetch the token signing keys; the previous keys remain in use", "keys", len(k.keys), "err", err)
 		}
-		k.asking = nil
+		k.refreshing = nil
 		close(done)
 	}()
 	return done
 }
 
-// named are the keys of a name, or all without one.
-func named(all []jose.JSONWebKey, name string) []jose.JSONWebKey {
+// keysWithID are the keys of a name, or all without one.
+func keysWithID(all []jose.JSONWebKey, name string) []jose.JSONWebKey {
 	if name == "" {
 		return all
 	}
@@ -125,14 +125,14 @@ func named(all []jose.JSONWebKey, name string) []jose.JSONWebKey {
 }
 
 // load reads the keys in files, and those that the provider publishes.
-func (k *keys) load(ctx context.Context) ([]jose.JSONWebKey, error) {
-	all, err := k.from.readKeys()
+func (k *keyCache) load(ctx context.Context) ([]jose.JSONWebKey, error) {
+	all, err := k.provider.readKeyFiles()
 	if err != nil {
 		return nil, err
 	}
-	address := k.from.KeysURI
-	if address == "" && k.from.Issuer != "" {
-		d, err := k.web.discover(ctx, k.from)
+	address := k.provider.KeysURI
+	if address == "" && k.provider.Issuer != "" {
+		d, err := k.fetcher.discover(ctx, k.provider)
 		if err != nil {
 			return nil, err
 		}
@@ -140,14 +140,14 @@ func (k *keys) load(ctx context.Context) ([]jose.JSONWebKey, error) {
 		k.issuer = d.Issuer
 		k.mu.Unlock()
 		if address = d.KeysURI; address == "" {
-			return nil, fmt.Errorf("%s has no jwks_uri", k.from.discovery())
+			return nil, fmt.Errorf("%s has no jwks_uri", k.provider.discoveryURL())
 		}
 	}
 	if address == "" {
 		return all, nil
 	}
 	var published struct{ Keys []json.RawMessage }
-	if err := k.web.get(ctx, address, &published); err != nil {
+	if err := k.fetcher.getJSON(ctx, address, &published); err != nil {
 		return nil, err
 	}
 	for _, raw := range published.Keys[:min(len(published.Keys), keysMax)] {
@@ -163,8 +163,8 @@ func (k *keys) load(ctx context.Context) ([]jose.JSONWebKey, error) {
 	return all, nil
 }
 
-// readKeys reads the keys in files.
-func (p *Provider) readKeys() (all []jose.JSONWebKey, err error) {
+// readKeyFiles reads the keys in files.
+func (p *Provider) readKeyFiles() (all []jose.JSONWebKey, err error) {
 	for name, file := range p.KeyFiles {
 		b, err := textfile.Read(file, keyFileBytesMax)
 		if err != nil {
@@ -203,7 +203,7 @@ func parseKey(b []byte) (any, error) {
 // algorithms are those that a provider's tokens may be signed with.
 func (p *Provider) algorithms() []jose.SignatureAlgorithm {
 	if len(p.Algorithms) == 0 {
-		return signatures()
+		return supportedAlgorithms()
 	}
 	var all []jose.SignatureAlgorithm
 	for _, name := range p.Algorithms {
@@ -212,9 +212,9 @@ func (p *Provider) algorithms() []jose.SignatureAlgorithm {
 	return all
 }
 
-// signatures are those with a private and a public key. Whoever can check others can also forge
+// supportedAlgorithms are those with a private and a public key. Whoever can check others can also forge
 // them.
-func signatures() []jose.SignatureAlgorithm {
+func supportedAlgorithms() []jose.SignatureAlgorithm {
 	return []jose.SignatureAlgorithm{
 		jose.RS256, jose.RS384, jose.RS512, jose.PS256, jose.PS384, jose.PS512, jose.ES256, jose.ES384, jose.ES512, jose.EdDSA,
 	}
@@ -222,5 +222,5 @@ func signatures() []jose.SignatureAlgorithm {
 
 // KnowsAlgorithm reports whether tokens can be signed with an algorithm.
 func KnowsAlgorithm(name string) bool {
-	return slices.Contains(signatures(), jose.SignatureAlgorithm(name))
+	return slices.Contains(supportedAlgorithms(), jose.SignatureAlgorithm(name))
 }

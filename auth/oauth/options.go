@@ -81,8 +81,8 @@ type Provider struct {
 // discoveryPath is where a provider tells of itself (OpenID Connect Discovery 1.0, section 4).
 const discoveryPath = ".well-known/openid-configuration"
 
-// discovery is where p tells of itself.
-func (p *Provider) discovery() string {
+// discoveryURL is where p tells of itself.
+func (p *Provider) discoveryURL() string {
 	path := p.DiscoveryPath
 	if path == "" {
 		path = discoveryPath
@@ -96,18 +96,18 @@ func (p *Provider) discovery() string {
 
 // Validate says what is wrong with options, but for what is in files.
 func (o Options) Validate() error {
-	if err := o.settle(); err != nil {
+	if err := o.normalize(); err != nil {
 		return err
 	}
 	if o.SignIn.Enabled {
-		_, err := o.SignIn.at(o.provider(o.Servers[0].Provider))
+		_, err := o.SignIn.resolveProvider(o.provider(o.Servers[0].Provider))
 		return err
 	}
 	return nil
 }
 
-// settle checks options, and completes each server with what the first one says.
-func (o *Options) settle() error {
+// normalize checks options, and completes each server with what the first one says.
+func (o *Options) normalize() error {
 	o.Servers = slices.Clone(o.Servers)
 	o.Providers = slices.Clone(o.Providers)
 	for i := range o.Providers {
@@ -115,7 +115,7 @@ func (o *Options) settle() error {
 			p.VerifyIssuer = o.Providers[0].VerifyIssuer
 		}
 	}
-	if len(o.Providers) > 1 && o.Providers[0].unsaid() { // all have names
+	if len(o.Providers) > 1 && o.Providers[0].hasNoKeySource() { // all have names
 		o.Providers = o.Providers[1:]
 	}
 	if len(o.Servers) == 0 || o.Servers[0].ID == "" && len(o.Servers) == 1 {
@@ -125,45 +125,45 @@ func (o *Options) settle() error {
 		return errors.New("no signing keys are configured: set auth_oauth2.issuer, .jwks_uri or .signing_keys.ID")
 	}
 	for i := range o.Providers {
-		if err := o.Providers[i].check(); err != nil {
+		if err := o.Providers[i].validate(); err != nil {
 			return err
 		}
 	}
-	usual := &o.Servers[0]
+	defaults := &o.Servers[0]
 	for i := range o.Servers {
 		s := &o.Servers[i]
-		s.inherit(usual)
+		s.inherit(defaults)
 		if o.provider(s.Provider) == nil {
 			return fmt.Errorf("auth_oauth2: unknown provider %q, referenced by %q", s.Provider, s.ID)
 		}
 	}
-	if usual.ID == "" { // it only has what others do not say
+	if defaults.ID == "" { // it only has what others do not say
 		o.Servers = o.Servers[1:]
 	}
 	return nil
 }
 
-func (s *Server) inherit(usual *Server) {
+func (s *Server) inherit(defaults *Server) {
 	if s.Provider == "" {
-		s.Provider = usual.Provider
+		s.Provider = defaults.Provider
 	}
 	if s.Type == "" {
-		s.Type = usual.Type
+		s.Type = defaults.Type
 	}
 	if s.Prefix == nil {
-		s.Prefix = usual.Prefix
+		s.Prefix = defaults.Prefix
 	}
 	if s.AnyAudience == nil {
-		s.AnyAudience = usual.AnyAudience
+		s.AnyAudience = defaults.AnyAudience
 	}
 	if s.AdditionalScopes == "" {
-		s.AdditionalScopes = usual.AdditionalScopes
+		s.AdditionalScopes = defaults.AdditionalScopes
 	}
 	if s.Names == nil {
-		s.Names = usual.Names
+		s.Names = defaults.Names
 	}
 	if s.Aliases == nil {
-		s.Aliases = usual.Aliases
+		s.Aliases = defaults.Aliases
 	}
 }
 
@@ -178,27 +178,29 @@ func (o *Options) provider(name string) *Provider {
 	return nil
 }
 
-// unsaid reports whether nobody has said where the keys of p are.
-func (p *Provider) unsaid() bool { return p.Issuer == "" && p.KeysURI == "" && len(p.KeyFiles) == 0 }
+// hasNoKeySource reports whether nobody has said where the keys of p are.
+func (p *Provider) hasNoKeySource() bool {
+	return p.Issuer == "" && p.KeysURI == "" && len(p.KeyFiles) == 0
+}
 
 func (p *Provider) verifiesIssuer() bool { return p.VerifyIssuer != nil && *p.VerifyIssuer }
 
-func (p *Provider) check() error {
-	if p.unsaid() && p.Name == "" {
+func (p *Provider) validate() error {
+	if p.hasNoKeySource() && p.Name == "" {
 		return errors.New("no signing keys are configured: set auth_oauth2.issuer, .jwks_uri or .signing_keys.ID")
 	}
-	if p.unsaid() {
+	if p.hasNoKeySource() {
 		return fmt.Errorf("auth_oauth2: the provider %q needs an issuer, a jwks_uri or signing_keys", p.Name)
 	}
 	for _, address := range []string{p.Issuer, p.KeysURI} {
 		if address != "" {
-			if err := checkAddress(address); err != nil {
+			if err := checkSecureURL(address); err != nil {
 				return fmt.Errorf("auth_oauth2: %w", err)
 			}
 		}
 	}
 	if p.verifiesIssuer() && p.Issuer == "" {
-		return fmt.Errorf("auth_oauth2.verify_issuer: the provider of %s has no issuer to compare with", p.address())
+		return fmt.Errorf("auth_oauth2.verify_issuer: the provider of %s has no issuer to compare with", p.displayName())
 	}
 	if _, ok := p.KeyFiles[p.DefaultKey]; !ok && p.DefaultKey != "" && p.Issuer == "" && p.KeysURI == "" {
 		return fmt.Errorf("auth_oauth2.default_key: there is no key %q among signing_keys", p.DefaultKey)
@@ -206,14 +208,14 @@ func (p *Provider) check() error {
 	return nil
 }
 
-// checkAddress refuses an address that anybody on the way could answer for.
-func checkAddress(address string) error {
+// checkSecureURL refuses an address that anybody on the way could answer for.
+func checkSecureURL(address string) error {
 	u, err := url.Parse(address)
 	if err != nil || u.Host == "" {
 		return fmt.Errorf("%q is not a URL such as https://example.com", safetext.URL(address))
 	}
 	ip := net.ParseIP(u.Hostname())
-	if here := u.Hostname() == "localhost" || ip != nil && ip.IsLoopback(); u.Scheme != "https" && !(u.Scheme == "http" && here) {
+	if loopback := u.Hostname() == "localhost" || ip != nil && ip.IsLoopback(); u.Scheme != "https" && !(u.Scheme == "http" && loopback) {
 		return fmt.Errorf("%q must begin with https://, unless the host is a loopback address", safetext.URL(address))
 	}
 	return nil

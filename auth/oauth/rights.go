@@ -9,26 +9,26 @@ import (
 
 // rights are what the scopes of a token grant.
 type rights struct {
-	scopes []scope
-	tags   []string
-	texts  []string // the scopes as the token has them, for refusals
-	prefix string
-	until  time.Time
+	scopes    []scope
+	tags      []string
+	rawScopes []string // the scopes as the token has them, for refusals
+	prefix    string
+	until     time.Time
 }
 
-func newRights(said claims, s *Server) (*rights, error) {
-	texts, err := said.scopes(s)
+func newRights(tokenClaims claims, s *Server) (*rights, error) {
+	rawScopes, err := tokenClaims.scopes(s)
 	if err != nil {
 		return nil, err
 	}
-	r := &rights{texts: texts, prefix: s.prefix()}
-	if r.until, err = said.time("exp"); err != nil {
+	r := &rights{rawScopes: rawScopes, prefix: s.prefix()}
+	if r.until, err = tokenClaims.time("exp"); err != nil {
 		return nil, err
 	}
-	for _, text := range texts {
+	for _, text := range rawScopes {
 		if tag, ok := strings.CutPrefix(text, tagPrefix); ok {
 			r.tags = append(r.tags, tag)
-		} else if text, ok := fill(text, said); ok {
+		} else if text, ok := expandClaims(text, tokenClaims); ok {
 			if scope, ok := parseScope(text); ok {
 				r.scopes = append(r.scopes, scope)
 			}
@@ -47,7 +47,7 @@ func (r *rights) Enter(vhost string) error {
 			return nil
 		}
 	}
-	return r.lack("read:%s/*", vhost)
+	return r.missingScopeError("read:%s/*", vhost)
 }
 
 // Use wants a scope with two parts or three.
@@ -57,7 +57,7 @@ func (r *rights) Use(vhost, _, name, permission string) error {
 			return nil
 		}
 	}
-	return r.lack(permission+":%s/%s", vhost, name)
+	return r.missingScopeError(permission+":%s/%s", vhost, name)
 }
 
 // Route wants a scope with three parts, as in RabbitMQ.
@@ -67,13 +67,13 @@ func (r *rights) Route(vhost, exchange, key, permission string) error {
 			return nil
 		}
 	}
-	return r.lack(permission+":%s/%s/%s", vhost, exchange, key)
+	return r.missingScopeError(permission+":%s/%s/%s", vhost, exchange, key)
 }
 
-// lack names a scope that would do, and those that there are.
-func (r *rights) lack(form string, names ...any) error {
+// missingScopeError names a scope that would do, and those that there are.
+func (r *rights) missingScopeError(form string, names ...any) error {
 	for i, name := range names {
 		names[i] = url.QueryEscape(name.(string))
 	}
-	return fmt.Errorf("the token has no scope that matches %q; its scopes with the prefix %q are: %s", r.prefix+fmt.Sprintf(form, names...), r.prefix, quote(r.texts))
+	return fmt.Errorf("the token has no scope that matches %q; its scopes with the prefix %q are: %s", r.prefix+fmt.Sprintf(form, names...), r.prefix, quoteNames(r.rawScopes))
 }

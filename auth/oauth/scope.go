@@ -62,9 +62,9 @@ func (p pattern) matches(name, vhost string) bool {
 	return true
 }
 
-// fill puts claims of the token in place of {claim}. A claim is text, and never a pattern. A
+// expandClaims puts claims of the token in place of {claim}. A claim is text, and never a pattern. A
 // scope that names a claim that is not there, or no text, grants nothing.
-func fill(text string, c claims) (string, bool) {
+func expandClaims(text string, c claims) (string, bool) {
 	var b strings.Builder
 	for {
 		before, rest, found := strings.Cut(text, "{")
@@ -73,13 +73,13 @@ func fill(text string, c claims) (string, bool) {
 		if !found {
 			return b.String(), true
 		}
-		value, is := c[name].(string)
+		value, isString := c[name].(string)
 		switch {
 		case !closed:
 			return "", false
 		case "{"+name+"}" == vhostVariable:
 			b.WriteString(vhostVariable) // known later
-		case is:
+		case isString:
 			b.WriteString(url.QueryEscape(value))
 		default:
 			return "", false

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestScopesGrantWhatRabbitMQGrants(t *testing.T) {
+func TestScopeMatching(t *testing.T) {
 	for _, tt := range []struct {
 		scope, permission, vhost, name, key string // without a key: of the thing itself
 		want                                bool
@@ -57,8 +57,8 @@ func TestScopesGrantWhatRabbitMQGrants(t *testing.T) {
 	}
 }
 
-func TestScopesAreFoundWhereProvidersPutThem(t *testing.T) {
-	for _, tt := range []struct{ what, token, additional, want string }{
+func TestScopeLocations(t *testing.T) {
+	for _, tt := range []struct{ name, token, additional, want string }{
 		{"text", `{"scope": "openid r.a r.b"}`, "", "a b"},
 		{"a list, and twice the same", `{"scope": ["r.b", "r.a", "r.b", 7]}`, "", "a b"},
 		{"none", `{}`, "roles", ""},
@@ -70,10 +70,10 @@ func TestScopesAreFoundWhereProvidersPutThem(t *testing.T) {
 		{"aliases", `{"scope": "admin r.b"}`, "", "a b c"},
 		{"a path into text", `{"a": "r.b"}`, "a.b.c", ""},
 	} {
-		c := decode([]byte(tt.token))
+		c := decodeClaims([]byte(tt.token))
 		got, err := c.scopes(&Server{ID: "r", AdditionalScopes: tt.additional, Aliases: map[string][]string{"admin": {"r.a", "r.c"}}})
 		if err != nil || strings.Join(got, " ") != tt.want {
-			t.Errorf("%s: got %q, %v, want %q", tt.what, got, err, tt.want)
+			t.Errorf("%s: got %q, %v, want %q", tt.name, got, err, tt.want)
 		}
 	}
 }
@@ -87,8 +87,8 @@ func FuzzScope(f *testing.F) {
 		if err != nil {
 			t.Skip()
 		}
-		any := ""
-		r, err := newRights(decode(token), &Server{Prefix: &any})
+		noPrefix := ""
+		r, err := newRights(decodeClaims(token), &Server{Prefix: &noPrefix})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -104,7 +104,7 @@ func FuzzScope(f *testing.F) {
 		if !exact.matches(name, vhost) || exact.matches(name+"x", vhost) || !(exact+"*").matches(name+vhost, vhost) {
 			t.Errorf("%q does not match %q alone", exact, name)
 		}
-		if _, ok := fill(text, claims{}); ok && slices.ContainsFunc(strings.Split(text, vhostVariable), func(s string) bool { return strings.Contains(s, "{") }) {
+		if _, ok := expandClaims(text, claims{}); ok && slices.ContainsFunc(strings.Split(text, vhostVariable), func(s string) bool { return strings.Contains(s, "{") }) {
 			t.Errorf("%q was filled without a claim", text)
 		}
 	})

@@ -32,55 +32,55 @@ type SignInOptions struct {
 // SignIn logs operators in on a page of the provider: by an authorization code (RFC 6749, section
 // 4.1) with a proof that it comes from who has asked for it (RFC 7636). Any goroutine may use it.
 type SignIn struct {
-	options SignInOptions
-	at      Provider
-	web     *web
+	options  SignInOptions
+	provider Provider
+	fetcher  *fetcher
 
-	mu      sync.Mutex
-	renewed map[string]func() (*oauth2.Token, error) // by the refresh token that it took; guarded by mu
+	mu       sync.Mutex
+	renewals map[string]func() (*oauth2.Token, error) // by the refresh token that it took; guarded by mu
 }
 
-// renewedKept is how long the answer to a renewal is kept. Several requests of a page may come
+// renewalTTL is how long the answer to a renewal is kept. Several requests of a page may come
 // with the same refresh token, and many providers take each one once.
-const renewedKept = 10 * time.Second
+const renewalTTL = 10 * time.Second
 
-func newSignIn(o SignInOptions, usual *keys) (*SignIn, error) {
-	at, err := o.at(usual.from)
-	return &SignIn{options: o, at: at, web: usual.web, renewed: map[string]func() (*oauth2.Token, error){}}, err
+func newSignIn(o SignInOptions, tokenKeys *keyCache) (*SignIn, error) {
+	provider, err := o.resolveProvider(tokenKeys.provider)
+	return &SignIn{options: o, provider: provider, fetcher: tokenKeys.fetcher, renewals: map[string]func() (*oauth2.Token, error){}}, err
 }
 
-// at is the provider whose page it is: usually the one of tokens.
-func (o *SignInOptions) at(usual *Provider) (Provider, error) {
-	p := *usual
+// resolveProvider is the provider whose page it is: usually the one of tokens.
+func (o *SignInOptions) resolveProvider(tokenProvider *Provider) (Provider, error) {
+	p := *tokenProvider
 	if p.Issuer = cmp.Or(o.Provider, p.Issuer); p.Issuer == "" {
 		return p, errors.New("management.oauth_provider_url is not set")
 	}
 	if o.ClientID == "" {
 		return p, errors.New("management.oauth_client_id is not set: set it to the web UI's client ID at the provider")
 	}
-	return p, checkAddress(p.Issuer)
+	return p, checkSecureURL(p.Issuer)
 }
 
 // Passwords reports whether there are operators who log in with a name and a password.
 func (s *SignIn) Passwords() bool { return s.options.Passwords }
 
 // Begin returns the address of the provider's page. That one sends the browser back with the state.
-func (s *SignIn) Begin(ctx context.Context, back, state, proof string) (string, error) {
-	c, err := s.client(ctx, back)
+func (s *SignIn) Begin(ctx context.Context, redirectURL, state, verifier string) (string, error) {
+	c, err := s.oauthConfig(ctx, redirectURL)
 	if err != nil {
 		return "", err
 	}
-	return c.AuthCodeURL(state, append(with(s.options.PageQuery), oauth2.S256ChallengeOption(proof))...), nil
+	return c.AuthCodeURL(state, append(authCodeOptions(s.options.PageQuery), oauth2.S256ChallengeOption(verifier))...), nil
 }
 
 // Finish gets a token for the code that the browser has brought back, and one to renew it with, if
 // the provider gives any.
-func (s *SignIn) Finish(ctx context.Context, back, code, proof string) (token, renewal string, err error) {
-	c, err := s.client(ctx, back)
+func (s *SignIn) Finish(ctx context.Context, redirectURL, code, verifier string) (token, refreshToken string, err error) {
+	c, err := s.oauthConfig(ctx, redirectURL)
 	if err != nil {
 		return "", "", err
 	}
-	t, err := c.Exchange(s.through(ctx), code, append(with(s.options.TokenQuery), oauth2.VerifierOption(proof))...)
+	t, err := c.Exchange(s.withHTTPClient(ctx), code, append(authCodeOptions(s.options.TokenQuery), oauth2.VerifierOption(verifier))...)
 	if err != nil {
 		return "", "", fmt.Errorf("the provider did not issue a token: %w", err)
 	}
@@ -88,25 +88,25 @@ func (s *SignIn) Finish(ctx context.Context, back, code, proof string) (token, r
 }
 
 // Renew gets the next token, and what renews that one.
-func (s *SignIn) Renew(ctx context.Context, renewal string) (token, next string, err error) {
+func (s *SignIn) Renew(ctx context.Context, refreshToken string) (token, next string, err error) {
 	s.mu.Lock()
-	renew, ok := s.renewed[renewal]
+	renew, ok := s.renewals[refreshToken]
 	if !ok {
 		renew = sync.OnceValues(func() (*oauth2.Token, error) {
 			// Others wait for the answer too.
-			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), askTimeout)
+			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), requestTimeout)
 			defer cancel()
-			c, err := s.client(ctx, "")
+			c, err := s.oauthConfig(ctx, "")
 			if err != nil {
 				return nil, err
 			}
-			return c.TokenSource(s.through(ctx), &oauth2.Token{RefreshToken: renewal}).Token()
+			return c.TokenSource(s.withHTTPClient(ctx), &oauth2.Token{RefreshToken: refreshToken}).Token()
 		})
-		s.renewed[renewal] = renew
-		time.AfterFunc(renewedKept, func() {
+		s.renewals[refreshToken] = renew
+		time.AfterFunc(renewalTTL, func() {
 			s.mu.Lock()
 			defer s.mu.Unlock()
-			delete(s.renewed, renewal)
+			delete(s.renewals, refreshToken)
 		})
 	}
 	s.mu.Unlock()
@@ -117,28 +117,28 @@ func (s *SignIn) Renew(ctx context.Context, renewal string) (token, next string,
 	return t.AccessToken, t.RefreshToken, nil
 }
 
-// client is the page, as the provider knows it.
-func (s *SignIn) client(ctx context.Context, back string) (*oauth2.Config, error) {
-	d, err := s.web.discover(ctx, &s.at)
+// oauthConfig is the page, as the provider knows it.
+func (s *SignIn) oauthConfig(ctx context.Context, redirectURL string) (*oauth2.Config, error) {
+	d, err := s.fetcher.discover(ctx, &s.provider)
 	if err != nil {
 		return nil, err
 	}
 	if d.AuthorizationEndpoint == "" || d.TokenEndpoint == "" {
-		return nil, fmt.Errorf("%s has no authorization_endpoint or no token_endpoint", s.at.discovery())
+		return nil, fmt.Errorf("%s has no authorization_endpoint or no token_endpoint", s.provider.discoveryURL())
 	}
 	return &oauth2.Config{
-		ClientID: s.options.ClientID, ClientSecret: s.options.ClientSecret, RedirectURL: back,
+		ClientID: s.options.ClientID, ClientSecret: s.options.ClientSecret, RedirectURL: redirectURL,
 		Endpoint: oauth2.Endpoint{AuthURL: d.AuthorizationEndpoint, TokenURL: d.TokenEndpoint, AuthStyle: oauth2.AuthStyleInParams},
 		Scopes:   strings.Fields(cmp.Or(s.options.Scopes, "openid profile")),
 	}, nil
 }
 
-// through has the library ask as this package does.
-func (s *SignIn) through(ctx context.Context) context.Context {
-	return context.WithValue(ctx, oauth2.HTTPClient, s.web.client)
+// withHTTPClient has the library ask as this package does.
+func (s *SignIn) withHTTPClient(ctx context.Context) context.Context {
+	return context.WithValue(ctx, oauth2.HTTPClient, s.fetcher.client)
 }
 
-func with(query url.Values) (all []oauth2.AuthCodeOption) {
+func authCodeOptions(query url.Values) (all []oauth2.AuthCodeOption) {
 	for name := range query {
 		all = append(all, oauth2.SetAuthURLParam(name, query.Get(name)))
 	}

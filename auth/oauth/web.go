@@ -15,21 +15,21 @@ import (
 	"warren/internal/textfile"
 )
 
-// answerBytesMax bounds what a provider may answer.
-const answerBytesMax = 1 << 20
+// responseBytesMax bounds what a provider may answer.
+const responseBytesMax = 1 << 20
 
-// web asks a provider.
-type web struct{ client *http.Client }
+// fetcher asks a provider.
+type fetcher struct{ client *http.Client }
 
-// newWeb trusts whom p says.
-func newWeb(p *Provider) (*web, error) {
+// newFetcher trusts whom p says.
+func newFetcher(p *Provider) (*fetcher, error) {
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	transport.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: p.Unverified}
 	if p.Depth != nil && !p.Unverified {
 		transport.TLSClientConfig.VerifyConnection = func(s tls.ConnectionState) error { return checkDepth(s.VerifiedChains, *p.Depth) }
 	}
 	if p.CAFile != "" {
-		b, err := textfile.Read(p.CAFile, answerBytesMax)
+		b, err := textfile.Read(p.CAFile, responseBytesMax)
 		if err != nil {
 			return nil, fmt.Errorf("read %w", err)
 		}
@@ -38,11 +38,11 @@ func newWeb(p *Provider) (*web, error) {
 			return nil, fmt.Errorf("%s: no PEM-encoded certificate found", p.CAFile)
 		}
 	}
-	return &web{&http.Client{Transport: transport, Timeout: askTimeout, CheckRedirect: func(r *http.Request, via []*http.Request) error {
+	return &fetcher{&http.Client{Transport: transport, Timeout: requestTimeout, CheckRedirect: func(r *http.Request, via []*http.Request) error {
 		if len(via) > 3 {
 			return errors.New("too many redirects")
 		}
-		return checkAddress(r.URL.String())
+		return checkSecureURL(r.URL.String())
 	}}}, nil
 }
 
@@ -54,8 +54,8 @@ func checkDepth(chains [][]*x509.Certificate, depth int) error {
 	return fmt.Errorf("the provider's certificate has more than %d intermediate certificates (https.depth)", depth)
 }
 
-// discovery is what a provider tells of itself (OpenID Connect Discovery 1.0, section 3).
-type discovery struct {
+// discoveryDocument is what a provider tells of itself (OpenID Connect Discovery 1.0, section 3).
+type discoveryDocument struct {
 	Issuer                string `json:"issuer"`
 	KeysURI               string `json:"jwks_uri"`
 	AuthorizationEndpoint string `json:"authorization_endpoint"`
@@ -63,8 +63,8 @@ type discovery struct {
 }
 
 // discover asks a provider where it has what.
-func (w *web) discover(ctx context.Context, p *Provider) (d discovery, err error) {
-	if err := w.get(ctx, p.discovery(), &d); err != nil {
+func (w *fetcher) discover(ctx context.Context, p *Provider) (d discoveryDocument, err error) {
+	if err := w.getJSON(ctx, p.discoveryURL(), &d); err != nil {
 		return d, err
 	}
 	d.AuthorizationEndpoint = cmp.Or(p.AuthorizationEndpoint, d.AuthorizationEndpoint)
@@ -73,29 +73,29 @@ func (w *web) discover(ctx context.Context, p *Provider) (d discovery, err error
 		if address == "" {
 			continue
 		}
-		if err := checkAddress(address); err != nil {
-			return d, fmt.Errorf("%s: %w", p.discovery(), err)
+		if err := checkSecureURL(address); err != nil {
+			return d, fmt.Errorf("%s: %w", p.discoveryURL(), err)
 		}
 	}
 	return d, nil
 }
 
-// get reads JSON.
-func (w *web) get(ctx context.Context, address string, to any) error {
+// getJSON reads JSON.
+func (w *fetcher) getJSON(ctx context.Context, address string, dst any) error {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
 	if err != nil {
 		return err
 	}
 	r.Header.Set("Accept", "application/json")
-	answer, err := w.client.Do(r)
+	resp, err := w.client.Do(r)
 	if err != nil {
 		return err // it has the address
 	}
-	defer answer.Body.Close()
-	if answer.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s responded with %s", address, answer.Status)
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return fmt.Errorf("%s responded with %s", address, resp.Status)
 	}
-	if err := json.NewDecoder(io.LimitReader(answer.Body, answerBytesMax)).Decode(to); err != nil {
+	if err := json.NewDecoder(io.LimitReader(resp.Body, responseBytesMax)).Decode(dst); err != nil {
 		return fmt.Errorf("invalid response from %s: %w", address, err)
 	}
 	return nil

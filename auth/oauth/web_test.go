@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-func TestAProvidersChainMayNotBeLongerThanItsDepth(t *testing.T) {
-	w, err := newWeb(&Provider{Depth: new(1)})
+func TestCertificateChainDepthLimit(t *testing.T) {
+	w, err := newFetcher(&Provider{Depth: new(1)})
 	if err != nil {
 		t.Fatal(err)
 	}
