@@ -1,6 +1,7 @@
-// Package oauth logs in whoever has a token that a known provider has signed, and takes what the
-// user may from the scopes in it, in RabbitMQ's forms. It knows JWT and OpenID Connect Discovery,
-// and not what is done with rights.
+// Package oauth authenticates clients by a JWT that a trusted provider has signed, and derives their
+// permissions from its scopes, in RabbitMQ's format. It finds the signing keys by OpenID Connect Discovery,
+// caches them, and refreshes them at a limited rate. It also implements the web UI's login by authorization
+// code.
 package oauth
 
 import (
@@ -20,7 +21,7 @@ import (
 )
 
 const (
-	// tokenBytesMax is the longest token that is looked at.
+	// tokenBytesMax is the size of the largest token that is accepted.
 	tokenBytesMax = 64 << 10
 	// clockSkewMax is how far the provider's clock may be ahead of this node's.
 	clockSkewMax = time.Minute
@@ -28,15 +29,15 @@ const (
 	tagPrefix = "tag:"
 )
 
-// Backend knows who has a token. Any goroutine may use it.
+// Backend is an auth.Backend for tokens. It is safe for concurrent use.
 type Backend struct {
 	servers     []Server
 	defaultKeys *keyCache
 	providers   map[string]*keyCache
-	signIn      *SignIn // nil if nobody logs in on the provider's page
+	signIn      *SignIn // nil if single sign-on is disabled
 }
 
-// New checks options, and reads keys in files. No provider is asked yet.
+// New validates the options and reads the key files. It does not contact any provider.
 func New(o Options, log *slog.Logger) (*Backend, error) {
 	if err := o.normalize(); err != nil {
 		return nil, err
@@ -66,10 +67,10 @@ func New(o Options, log *slog.Logger) (*Backend, error) {
 	return b, nil
 }
 
-// SignIn logs operators in on a page of the provider. It is nil if that is not wanted.
+// SignIn returns the single sign-on flow for operators, or nil if it is disabled.
 func (b *Backend) SignIn() *SignIn { return b.signIn }
 
-// Login takes a token as the password. The name that comes with it is not looked at.
+// Login verifies the password as a token. The username is ignored.
 func (b *Backend) Login(ctx context.Context, c mq.Credentials) (mq.User, error) {
 	tokenClaims, server, err := b.verifyToken(ctx, c.Password)
 	if err == nil {
@@ -84,20 +85,20 @@ func (b *Backend) Login(ctx context.Context, c mq.Credentials) (mq.User, error) 
 	return mq.User{}, mq.LoginRefused(c.Mechanism, err.Error())
 }
 
-// Authorize takes what a user may from the token that it has logged in with at another backend.
+// Authorize derives the user's tags and rights from the token that was used to log in at another backend.
 func (b *Backend) Authorize(ctx context.Context, user mq.User, c mq.Credentials) (mq.User, error) {
 	found, err := b.Login(ctx, c)
 	found.Name = user.Name
 	return found, err
 }
 
-// keyFetchError is a provider that could not be asked for its keys.
+// keyFetchError means that a provider's signing keys could not be fetched.
 type keyFetchError struct{ err error }
 
 func (u *keyFetchError) Error() string { return "the token cannot be verified: " + u.err.Error() }
 func (u *keyFetchError) Unwrap() error { return u.err }
 
-// verifyToken returns what a token says, and which server it is for. The error says what is wrong with it.
+// verifyToken returns the claims of a valid token, and the resource server that it is for.
 func (b *Backend) verifyToken(ctx context.Context, token string) (claims, *Server, error) {
 	if len(token) > tokenBytesMax {
 		return nil, nil, fmt.Errorf("the token has %d bytes, the limit is %d", len(token), tokenBytesMax)
@@ -109,7 +110,7 @@ func (b *Backend) verifyToken(ctx context.Context, token string) (claims, *Serve
 	if err != nil {
 		return nil, nil, errors.New("the password is not a token (JWT)")
 	}
-	// Who has to have signed depends on what the token is for, which is not to be believed yet.
+	// The unverified audience is used only to select the keys that must have signed the token.
 	server, err := b.serverForAudience(decodeClaims(signed.UnsafePayloadWithoutVerification()))
 	if err != nil {
 		return nil, nil, err
@@ -128,14 +129,14 @@ func (b *Backend) keysFor(s *Server) *keyCache {
 	return b.providers[s.Provider]
 }
 
-// verify returns what a token says if one of the keys has signed it.
+// verify returns the claims of a token that one of the keys has signed.
 func (k *keyCache) verify(ctx context.Context, signed *jose.JSONWebSignature) (claims, error) {
 	header := signed.Signatures[0].Header
 	if !slices.Contains(k.provider.algorithms(), jose.SignatureAlgorithm(header.Algorithm)) {
 		return nil, fmt.Errorf("the token is signed with %s, which is not listed in auth_oauth2.algorithms", header.Algorithm)
 	}
 	name := cmp.Or(header.KeyID, k.provider.DefaultKey)
-	for _, refresh := range []bool{false, true} { // the provider may have another key of the name, or of none
+	for _, refresh := range []bool{false, true} { // on a mismatch, refresh: the provider may have replaced the key
 		found, err := k.find(ctx, name, refresh)
 		if errors.Is(err, errUnknownKey) {
 			return nil, fmt.Errorf("the token is signed with the key %q, which %s does not have", name, k.provider.displayName())
@@ -153,7 +154,7 @@ func (k *keyCache) verify(ctx context.Context, signed *jose.JSONWebSignature) (c
 	return nil, fmt.Errorf("the token's signature does not match the key %q of %s", name, k.provider.displayName())
 }
 
-// checkIssuer refuses a token of somebody else who signs with the same keys, if that is wanted.
+// checkIssuer rejects a token from another issuer that uses the same keys, if VerifyIssuer is set.
 func (k *keyCache) checkIssuer(tokenClaims claims) error {
 	if !k.provider.verifiesIssuer() {
 		return nil
@@ -167,7 +168,7 @@ func (k *keyCache) checkIssuer(tokenClaims claims) error {
 	return nil
 }
 
-// displayName is what people know a provider by.
+// displayName identifies the provider in error messages.
 func (p *Provider) displayName() string {
 	switch {
 	case p.Issuer != "":
@@ -178,7 +179,7 @@ func (p *Provider) displayName() string {
 	return "auth_oauth2.signing_keys"
 }
 
-// decodeClaims reads what a token says. What is no JSON object says nothing.
+// decodeClaims parses a token's payload. It returns nil if that is not a JSON object.
 func decodeClaims(payload []byte) claims {
 	c := claims{}
 	d := json.NewDecoder(strings.NewReader(string(payload)))
@@ -189,7 +190,7 @@ func decodeClaims(payload []byte) claims {
 	return c
 }
 
-// serverForAudience is the server that a token is for by its audience, as RabbitMQ finds it.
+// serverForAudience selects the resource server by the token's audience, as RabbitMQ does.
 func (b *Backend) serverForAudience(c claims) (*Server, error) {
 	audience := stringList(c["aud"])
 	var matching, anyAudience []*Server
@@ -218,10 +219,10 @@ func (b *Backend) serverForAudience(c claims) (*Server, error) {
 	return nil, fmt.Errorf("the token's audience (aud) is %s, expected %s", quoteNames(audience), quoteNames(ids))
 }
 
-// quotedMax bounds how many names a refusal has.
+// quotedMax limits the number of names in an error message.
 const quotedMax = 10
 
-// quoteNames writes names for people.
+// quoteNames formats names for an error message.
 func quoteNames(names []string) string {
 	if len(names) == 0 {
 		return "none"
@@ -233,7 +234,7 @@ func quoteNames(names []string) string {
 	return text
 }
 
-// checkTime refuses a token that does not count at a time.
+// checkTime returns an error unless the token is valid at now.
 func (c claims) checkTime(now time.Time) error {
 	expiry, err := c.time("exp")
 	if err != nil {

@@ -28,7 +28,7 @@ import (
 
 const issuer = "https://id.example.com"
 
-// handlerTransport asks a provider without a network, so that time can be a test's.
+// handlerTransport calls a handler without a network, so that tests can use a fake clock.
 type handlerTransport struct{ handler http.Handler }
 
 func (d handlerTransport) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -37,7 +37,7 @@ func (d handlerTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	return w.Result(), nil
 }
 
-// newBackend is one for the tokens of p.
+// newBackend returns a Backend that trusts the tokens of p.
 func newBackend(t *testing.T, p *oauthtest.Provider, servers ...Server) *Backend {
 	t.Helper()
 	if servers == nil {
@@ -55,12 +55,12 @@ func login(t *testing.T, b *Backend, token string) (mq.User, error) {
 	return b.Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: "any", Password: token})
 }
 
-// refusalReason is the reason of a refusal.
+// refusalReason returns the reason of err, which must be a refusal.
 func refusalReason(t *testing.T, err error) string {
 	t.Helper()
 	var refused *mq.Error
 	if !errors.As(err, &refused) || refused.Code != mq.AccessRefused {
-		t.Fatalf("got %v, which is no refusal", err)
+		t.Fatalf("got %v, want a refusal", err)
 	}
 	return refused.Why
 }
@@ -83,7 +83,7 @@ func TestLoginDerivesUserAndRightsFromToken(t *testing.T) {
 	}
 	err = u.Rights.Use("/", "queue", "orders", "read")
 	if err == nil || !strings.Contains(err.Error(), `no scope that matches "rabbitmq.read:%2F/orders"`) || !strings.Contains(err.Error(), `"write:*/orders"`) {
-		t.Errorf("got %v, want what is missing and what is there", err)
+		t.Errorf("got %v, want the missing scope and the token's scopes", err)
 	}
 }
 
@@ -96,31 +96,31 @@ func TestInvalidTokenReasons(t *testing.T) {
 	secret := make([]byte, 32)
 	b := newBackend(t, p)
 	for name, tt := range map[string]struct{ token, want string }{
-		"no token":                    {"guest", "is not a token"},
-		"empty":                       {"", "is not a token"},
-		"truncated":                   {good[:len(good)-7], "signature does not match the key"},
-		"without its end":             {head + "." + payload, "is not a token"},
-		"alg none":                    {encode([]byte(`{"alg":"none"}`)) + "." + payload + ".", `"none" is not supported`},
-		"symmetric":                   {oauthtest.Sign(map[string]any{"aud": "rabbitmq"}, jose.HS256, secret), `"HS256" is not supported`},
-		"changed":                     {head + "." + encode([]byte(`{"aud":"rabbitmq","sub":"root"}`)) + "." + signature, "signature does not match the key"},
-		"of another provider":         {untrusted.Token(nil), "which " + issuer + " does not have"},
-		"for others":                  {p.Token(map[string]any{"aud": []string{"shop", "mail"}}), `is "shop" "mail", expected "rabbitmq"`},
-		"for nobody":                  {p.Token(map[string]any{"aud": nil}), `no audience (aud), expected "rabbitmq"`},
-		"expired":                     {p.Token(map[string]any{"exp": 1}), "expired at 1970-01-01T00:00:01Z"},
-		"for ever":                    {p.Token(map[string]any{"exp": nil}), "has no expiry time"},
-		"ends at no time":             {p.Token(map[string]any{"exp": "soon"}), "exp claim is not a timestamp"},
-		"ends after all time":         {p.Token(map[string]any{"exp": 1e300}), "exp claim is not a timestamp"},
-		"not yet":                     {p.Token(map[string]any{"nbf": time.Now().Add(time.Hour).Unix()}), "is not valid before"},
-		"1 MB long":                   {strings.Repeat("a", 1<<20), "has 1048576 bytes, the limit is 65536"},
-		"no object":                   {head + "." + encode([]byte(`[]`)) + "." + signature, "no audience"},
-		"with more scopes than count": {p.Token(map[string]any{"scope": manyScopes()}), "has 2049 scopes"},
+		"no token":                 {"guest", "is not a token"},
+		"empty":                    {"", "is not a token"},
+		"truncated":                {good[:len(good)-7], "signature does not match the key"},
+		"no signature":             {head + "." + payload, "is not a token"},
+		"alg none":                 {encode([]byte(`{"alg":"none"}`)) + "." + payload + ".", `"none" is not supported`},
+		"symmetric":                {oauthtest.Sign(map[string]any{"aud": "rabbitmq"}, jose.HS256, secret), `"HS256" is not supported`},
+		"tampered payload":         {head + "." + encode([]byte(`{"aud":"rabbitmq","sub":"root"}`)) + "." + signature, "signature does not match the key"},
+		"untrusted provider":       {untrusted.Token(nil), "which " + issuer + " does not have"},
+		"wrong audience":           {p.Token(map[string]any{"aud": []string{"shop", "mail"}}), `is "shop" "mail", expected "rabbitmq"`},
+		"no audience":              {p.Token(map[string]any{"aud": nil}), `no audience (aud), expected "rabbitmq"`},
+		"expired":                  {p.Token(map[string]any{"exp": 1}), "expired at 1970-01-01T00:00:01Z"},
+		"no expiry":                {p.Token(map[string]any{"exp": nil}), "has no expiry time"},
+		"non-numeric expiry":       {p.Token(map[string]any{"exp": "soon"}), "exp claim is not a timestamp"},
+		"expiry out of range":      {p.Token(map[string]any{"exp": 1e300}), "exp claim is not a timestamp"},
+		"not yet valid":            {p.Token(map[string]any{"nbf": time.Now().Add(time.Hour).Unix()}), "is not valid before"},
+		"1 MB long":                {strings.Repeat("a", 1<<20), "has 1048576 bytes, the limit is 65536"},
+		"payload is not an object": {head + "." + encode([]byte(`[]`)) + "." + signature, "no audience"},
+		"too many scopes":          {p.Token(map[string]any{"scope": manyScopes()}), "has 2049 scopes"},
 	} {
 		if _, err := login(t, b, tt.token); !strings.Contains(refusalReason(t, err), tt.want) {
 			t.Errorf("%s: got %q, want %q", name, refusalReason(t, err), tt.want)
 		}
 	}
 	if _, err := login(t, b, good); err != nil {
-		t.Errorf("after all of these: %v", err)
+		t.Errorf("valid token: %v", err)
 	}
 }
 
@@ -150,7 +150,7 @@ func TestUnknownKeyRefreshIsRateLimited(t *testing.T) {
 			}
 		}
 		if got := p.Asked(); got != 2 {
-			t.Errorf("the provider was asked %d times, want 2", got)
+			t.Errorf("keys were fetched %d times, want 2", got)
 		}
 	})
 }
@@ -173,16 +173,16 @@ func TestCachedKeysUsedWhileProviderIsDown(t *testing.T) {
 		}
 		var refused *mq.Error
 		if _, err := login(t, b, unknown); err == nil || errors.As(err, &refused) || !strings.Contains(err.Error(), issuer) {
-			t.Errorf("with an unknown key: got %v, want that the provider cannot be asked", err)
+			t.Errorf("with an unknown key: got %v, want a key fetch error", err)
 		}
 		if took := time.Since(begin); took > requestTimeout {
-			t.Errorf("that took %s, want %s at most", took, requestTimeout)
+			t.Errorf("login took %s, want %s at most", took, requestTimeout)
 		}
 		synctest.Wait()
 	})
 }
 
-// hangingTransport is a provider that does not answer.
+// hangingTransport blocks until the request is cancelled.
 type hangingTransport struct{}
 
 func (hangingTransport) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -216,14 +216,14 @@ func TestKeysInFiles(t *testing.T) {
 		token string
 		want  string
 	}{
-		"by its name":           {Provider{KeyFiles: map[string]string{"one": public}}, named, ""},
-		"of another name":       {Provider{KeyFiles: map[string]string{"two": public}}, named, `"one", which auth_oauth2.signing_keys does not have`},
-		"without a name":        {Provider{KeyFiles: map[string]string{"two": public}}, nameless, ""},
-		"the default one":       {Provider{KeyFiles: map[string]string{"one": public}, DefaultKey: "one"}, nameless, ""},
-		"by another algorithm":  {Provider{KeyFiles: map[string]string{"one": public}, Algorithms: []string{"RS256"}}, nameless, "signed with PS256, which is not listed in auth_oauth2.algorithms"},
-		"by the public one":     {Provider{KeyFiles: map[string]string{"one": public}}, oauthtest.Sign(tokenClaims, jose.HS256, der), "is not supported"},
-		"signed by a stranger":  {Provider{KeyFiles: map[string]string{"one": public}}, oauthtest.New(issuer).Token(nil), "does not have"},
-		"with its usual claims": {Provider{KeyFiles: map[string]string{"one": public}}, named, ""},
+		"matching key ID":          {Provider{KeyFiles: map[string]string{"one": public}}, named, ""},
+		"unknown key ID":           {Provider{KeyFiles: map[string]string{"two": public}}, named, `"one", which auth_oauth2.signing_keys does not have`},
+		"no key ID":                {Provider{KeyFiles: map[string]string{"two": public}}, nameless, ""},
+		"default key":              {Provider{KeyFiles: map[string]string{"one": public}, DefaultKey: "one"}, nameless, ""},
+		"unlisted algorithm":       {Provider{KeyFiles: map[string]string{"one": public}, Algorithms: []string{"RS256"}}, nameless, "signed with PS256, which is not listed in auth_oauth2.algorithms"},
+		"HMAC with the public key": {Provider{KeyFiles: map[string]string{"one": public}}, oauthtest.Sign(tokenClaims, jose.HS256, der), "is not supported"},
+		"untrusted signer":         {Provider{KeyFiles: map[string]string{"one": public}}, oauthtest.New(issuer).Token(nil), "does not have"},
+		"default claims":           {Provider{KeyFiles: map[string]string{"one": public}}, named, ""},
 	} {
 		b, err := New(Options{Servers: servers, Providers: []Provider{tt.p}}, slog.New(slog.DiscardHandler))
 		if err != nil {
@@ -256,11 +256,11 @@ func TestAudienceSelectsResourceServer(t *testing.T) {
 	for _, tt := range []struct {
 		aud   any
 		scope string
-		want  string // "" enters the vhost
+		want  string // "" if access is granted
 	}{
 		{"blue", "api:read:v/*", ""},
 		{"red", "api:read:v/*", ""},
-		{"green", "api:read:v/*", ""}, // red takes any
+		{"green", "api:read:v/*", ""}, // red accepts any audience
 		{"blue red", "api:read:v/*", `does not identify exactly one of "blue" "red"`},
 		{"blue", "blue.read:v/*", `no scope that matches "api:read:v/*"`},
 	} {
@@ -282,7 +282,7 @@ func TestVerifyIssuer(t *testing.T) {
 	for _, tt := range []struct {
 		iss    any
 		verify *bool
-		want   string // "" is let in
+		want   string // "" if the login succeeds
 	}{
 		{"https://id.example.com/other", nil, ""},
 		{"https://id.example.com/other", new(false), ""},
@@ -290,7 +290,7 @@ func TestVerifyIssuer(t *testing.T) {
 		{nil, new(true), `issuer (iss) is "", expected`},
 		{[]string{issuer}, new(true), `issuer (iss) is "", expected`},
 		{issuer, new(true), ""},
-		{p.Issuer, new(true), ""}, // as it calls itself
+		{p.Issuer, new(true), ""}, // the issuer in the discovery document
 	} {
 		b, err := New(Options{Servers: []Server{{ID: "rabbitmq"}}, Providers: []Provider{{Issuer: issuer, VerifyIssuer: tt.verify}}}, slog.New(slog.DiscardHandler))
 		if err != nil {
@@ -312,7 +312,7 @@ func TestConcurrentRenewalsShareOneRequest(t *testing.T) {
 	}
 	b.defaultKeys.fetcher.client.Transport = handlerTransport{p}
 	var all sync.WaitGroup
-	for range 4 { // requests of one page; the provider takes each refresh token once
+	for range 4 { // concurrent requests of one page; the provider accepts each refresh token once
 		all.Go(func() {
 			token, next, err := b.SignIn().Renew(t.Context(), "0")
 			if err != nil || next != "1" {
@@ -324,6 +324,6 @@ func TestConcurrentRenewalsShareOneRequest(t *testing.T) {
 	}
 	all.Wait()
 	if _, _, err := b.SignIn().Renew(t.Context(), "0 again"); err == nil || !strings.Contains(err.Error(), "invalid_grant") {
-		t.Errorf("another one: %v, want what the provider says", err)
+		t.Errorf("invalid refresh token: err = %v, want invalid_grant", err)
 	}
 }

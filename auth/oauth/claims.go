@@ -9,16 +9,16 @@ import (
 	"time"
 )
 
-// claims are what a token says.
+// claims is the decoded payload of a token.
 type claims map[string]any
 
 // scopesMax is how many scopes a token may have for one resource server, as in RabbitMQ.
 const scopesMax = 2048
 
-// umaScopesPath is where tokens of User-Managed Access have their scopes: Keycloak's, for one.
+// umaScopesPath is the location of the scopes in User-Managed Access tokens, such as Keycloak's.
 const umaScopesPath = "authorization.permissions.scopes"
 
-// scopes are those for a resource server, without its prefix.
+// scopes returns the scopes for a resource server, without its prefix.
 func (c claims) scopes(s *Server) ([]string, error) {
 	all := stringList(c["scope"])
 	for _, path := range append(strings.Fields(s.AdditionalScopes), umaScopesPath) {
@@ -41,9 +41,9 @@ func (c claims) scopes(s *Server) ([]string, error) {
 	return own, nil
 }
 
-// findScopes reads scopes off a claim, or off what a path with dots leads to. Lists on the way stand
-// for each of their elements. At its end may be one text with spaces between the scopes, a list of
-// them, or either for each resource server by its name.
+// findScopes returns the scopes in a claim, or at a dotted path. A list on the path is searched element by
+// element. The final value may be a space-separated string, a list of strings, or a map from resource server
+// IDs to either.
 func (s *Server) findScopes(in any, path string) (all []string) {
 	switch in := in.(type) {
 	case []any:
@@ -51,7 +51,7 @@ func (s *Server) findScopes(in any, path string) (all []string) {
 			all = append(all, s.findScopes(v, path)...)
 		}
 	case map[string]any:
-		if v, ok := in[path]; ok { // the name of a claim may have dots of its own
+		if v, ok := in[path]; ok { // a claim's name may itself contain dots
 			if byServer, ok := v.(map[string]any); ok {
 				for _, text := range stringList(byServer[s.ID]) {
 					all = append(all, s.prefix()+text)
@@ -67,7 +67,7 @@ func (s *Server) findScopes(in any, path string) (all []string) {
 	return all
 }
 
-// stringList are the texts of a claim that is a list, or one text with spaces between them.
+// stringList returns the strings of a claim that is a list or a space-separated string.
 func stringList(v any) (all []string) {
 	switch v := v.(type) {
 	case string:
@@ -82,7 +82,7 @@ func stringList(v any) (all []string) {
 	return all
 }
 
-// username is who the token is for, by the first of some claims that it has.
+// username returns the first non-empty claim among names, "sub" and "client_id".
 func (c claims) username(names []string) string {
 	for _, name := range append(slices.Clone(names), "sub", "client_id") {
 		if text, ok := c[name].(string); ok && text != "" {
@@ -92,7 +92,7 @@ func (c claims) username(names []string) string {
 	return "unknown"
 }
 
-// time is a claim that says when. Without the claim it is zero.
+// time returns a timestamp claim, or the zero time if it is absent.
 func (c claims) time(name string) (time.Time, error) {
 	v, ok := c[name]
 	if !ok {

@@ -36,7 +36,7 @@ func (c claims) detailedScopes(s *Server) (all []string) {
 	return all
 }
 
-// stringOrList are the elements of a list, or a single text as a whole.
+// stringOrList returns the strings of a list, or a single string without splitting it.
 func stringOrList(v any) []string {
 	if text, ok := v.(string); ok {
 		return []string{text}
@@ -44,9 +44,9 @@ func stringOrList(v any) []string {
 	return stringList(v)
 }
 
-// parseLocation returns VHOST/NAME/KEY for a location such as cluster:a/vhost:b/queue:c, if it is on the
-// cluster. A missing attribute stands for *, so skipping a malformed one would widen the location:
-// such a location is refused. Only a prefix without colons is skipped, as in vrn/cluster:a.
+// parseLocation returns VHOST/NAME/KEY for a location such as cluster:a/vhost:b/queue:c, if it matches the
+// cluster. A missing attribute means *, so skipping a malformed one would widen the location. Such a location
+// is rejected instead. Only a prefix without colons is skipped, as in vrn/cluster:a.
 func parseLocation(location, cluster string) (resource string, ok bool) {
 	attributes := map[string]string{}
 	for part := range strings.SplitSeq(strings.TrimSuffix(location, "/"), "/") {

@@ -18,20 +18,21 @@ import (
 )
 
 const (
-	// requestTimeout is how long a provider may take to answer.
+	// requestTimeout limits a request to a provider.
 	requestTimeout = 4 * time.Second
-	// refreshIntervalMin is how often a provider is asked for its keys at most, whatever tokens come.
+	// refreshIntervalMin is the minimum time between two fetches of a provider's keys, whatever tokens
+	// arrive.
 	refreshIntervalMin = 5 * time.Second
-	// keysAgeMax is how old keys get before a login has them fetched again, without waiting:
-	// the provider may have withdrawn one.
+	// keysAgeMax is the age at which a login refreshes the keys in the background, because the provider may
+	// have revoked one.
 	keysAgeMax = time.Hour
 
 	keysMax         = 128
 	keyFileBytesMax = 64 << 10
 )
 
-// keyCache are those that a provider signs with. What it was last seen to have counts until it says
-// otherwise. Any goroutine may use it.
+// keyCache holds a provider's signing keys. They remain in use until a refresh succeeds. It is safe for
+// concurrent use.
 type keyCache struct {
 	provider *Provider
 	fetcher  *fetcher
@@ -39,18 +40,18 @@ type keyCache struct {
 
 	mu          sync.Mutex
 	keys        []jose.JSONWebKey // guarded by mu; never changed in place
-	fetchedAt   time.Time         // of known; guarded by mu
-	issuer      string            // as the provider calls itself, if it has told; guarded by mu
+	fetchedAt   time.Time         // of keys; guarded by mu
+	issuer      string            // from the discovery document, once fetched; guarded by mu
 	lastAttempt time.Time         // guarded by mu
-	refreshing  chan struct{}     // closed when the provider has answered, or has not; nil when nobody asks; guarded by mu
-	lastErr     error             // of the last answer; guarded by mu
+	refreshing  chan struct{}     // closed when the running refresh ends; nil if there is none; guarded by mu
+	lastErr     error             // of the last refresh; guarded by mu
 }
 
-// errUnknownKey says that a provider does not have a key.
+// errUnknownKey means that a provider has no key with the requested ID.
 var errUnknownKey = errors.New("the provider has no such key")
 
-// find returns the keys of a name, or all without one. If there is none, or if those are wanted
-// that the provider has now, it is asked again, unless it was just now.
+// find returns the keys with the given ID, or all keys if name is empty. If there are none, or if refresh is
+// set, it first fetches the keys again, subject to refreshIntervalMin.
 func (k *keyCache) find(ctx context.Context, name string, refresh bool) ([]jose.JSONWebKey, error) {
 	k.mu.Lock()
 	found := keysWithID(k.keys, name)
@@ -80,8 +81,8 @@ func (k *keyCache) find(ctx context.Context, name string, refresh bool) ([]jose.
 	return nil, errUnknownKey
 }
 
-// startRefreshLocked has the provider asked, if nobody does and it was not just now. The caller holds mu, and may
-// wait for what it returns.
+// startRefreshLocked starts fetching the keys, unless a fetch is running or started recently. It returns a
+// channel that is closed when no fetch is running. The caller holds mu.
 func (k *keyCache) startRefreshLocked(ctx context.Context) <-chan struct{} {
 	if k.refreshing != nil {
 		return k.refreshing
@@ -92,7 +93,7 @@ func (k *keyCache) startRefreshLocked(ctx context.Context) <-chan struct{} {
 		return done
 	}
 	k.lastAttempt, k.refreshing = time.Now(), done
-	// Others may wait for the answer too when this login is over. It ends by its timeout.
+	// Other logins may wait for the result, so the fetch outlives this one. It has its own timeout.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), requestTimeout)
 	go func() {
 		defer cancel()
@@ -110,7 +111,7 @@ func (k *keyCache) startRefreshLocked(ctx context.Context) <-chan struct{} {
 	return done
 }
 
-// keysWithID are the keys of a name, or all without one.
+// keysWithID returns the keys with the given ID, or all keys if name is empty.
 func keysWithID(all []jose.JSONWebKey, name string) []jose.JSONWebKey {
 	if name == "" {
 		return all
@@ -124,7 +125,7 @@ func keysWithID(all []jose.JSONWebKey, name string) []jose.JSONWebKey {
 	return found
 }
 
-// load reads the keys in files, and those that the provider publishes.
+// load reads the key files and fetches the keys that the provider publishes.
 func (k *keyCache) load(ctx context.Context) ([]jose.JSONWebKey, error) {
 	all, err := k.provider.readKeyFiles()
 	if err != nil {
@@ -152,7 +153,7 @@ func (k *keyCache) load(ctx context.Context) ([]jose.JSONWebKey, error) {
 	}
 	for _, raw := range published.Keys[:min(len(published.Keys), keysMax)] {
 		var key jose.JSONWebKey
-		// There may be keys of other kinds, and such as nobody may know who checks signatures.
+		// Skip keys of unsupported types, private and symmetric keys, and encryption keys.
 		if key.UnmarshalJSON(raw) == nil && key.IsPublic() && key.Use != "enc" {
 			all = append(all, key)
 		}
@@ -163,7 +164,6 @@ func (k *keyCache) load(ctx context.Context) ([]jose.JSONWebKey, error) {
 	return all, nil
 }
 
-// readKeyFiles reads the keys in files.
 func (p *Provider) readKeyFiles() (all []jose.JSONWebKey, err error) {
 	for name, file := range p.KeyFiles {
 		b, err := textfile.Read(file, keyFileBytesMax)
@@ -179,7 +179,7 @@ func (p *Provider) readKeyFiles() (all []jose.JSONWebKey, err error) {
 	return all, nil
 }
 
-// parseKey takes a public key, or a certificate for one.
+// parseKey parses a PEM-encoded public key or certificate.
 func parseKey(b []byte) (any, error) {
 	block, _ := pem.Decode(b)
 	if block == nil {
@@ -200,7 +200,7 @@ func parseKey(b []byte) (any, error) {
 	return nil, fmt.Errorf("found a %s instead of a public key", block.Type)
 }
 
-// algorithms are those that a provider's tokens may be signed with.
+// algorithms returns the signature algorithms that are allowed for the provider's tokens.
 func (p *Provider) algorithms() []jose.SignatureAlgorithm {
 	if len(p.Algorithms) == 0 {
 		return supportedAlgorithms()
@@ -212,15 +212,15 @@ func (p *Provider) algorithms() []jose.SignatureAlgorithm {
 	return all
 }
 
-// supportedAlgorithms are those with a private and a public key. Whoever can check others can also forge
-// them.
+// supportedAlgorithms returns the asymmetric algorithms. With a symmetric one, any verifier could also forge
+// tokens.
 func supportedAlgorithms() []jose.SignatureAlgorithm {
 	return []jose.SignatureAlgorithm{
 		jose.RS256, jose.RS384, jose.RS512, jose.PS256, jose.PS384, jose.PS512, jose.ES256, jose.ES384, jose.ES512, jose.EdDSA,
 	}
 }
 
-// KnowsAlgorithm reports whether tokens can be signed with an algorithm.
+// SupportsAlgorithm reports whether name is a supported signature algorithm.
 func KnowsAlgorithm(name string) bool {
 	return slices.Contains(supportedAlgorithms(), jose.SignatureAlgorithm(name))
 }

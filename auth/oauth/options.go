@@ -11,37 +11,37 @@ import (
 	"warren/internal/safetext"
 )
 
-// Options say whose tokens count, and what for.
+// Options configures the trusted issuers and audiences.
 type Options struct {
-	// Servers are what tokens may be for: names of this cluster. The first one is usual, and
-	// others have from it what they do not say themselves.
+	// Servers are the resource servers (audiences) of this cluster. The first is the default, from which the
+	// others inherit unset fields.
 	Servers []Server
-	// Providers sign tokens. The first one is usual.
+	// Providers sign tokens. The first is the default.
 	Providers []Provider
-	// SignIn is for the page.
+	// SignIn configures single sign-on for the web UI.
 	SignIn SignInOptions
 }
 
-// Server is what tokens may be for: a resource server in the words of OAuth.
+// Server is an OAuth resource server.
 type Server struct {
 	ID string // the audience of its tokens
-	// Type selects the entries of a token's authorization_details that count. Empty selects none.
+	// Type selects the entries of a token's authorization_details that apply. Empty selects none.
 	Type string
-	// Provider is the name of the one who signs for it. Empty is the usual one.
+	// Provider names the provider that signs its tokens. Empty selects the default.
 	Provider string
-	// Prefix begins its scopes. Nil is ID and a dot.
+	// Prefix is the prefix of its scopes. Nil means ID followed by a dot.
 	Prefix *string
-	// AnyAudience takes tokens for others, too. Nil is no.
+	// AnyAudience also accepts tokens for other audiences. Nil means false.
 	AnyAudience *bool
-	// AdditionalScopes are claims that hold scopes besides "scope", with spaces between them.
+	// AdditionalScopes is a space-separated list of claims that hold scopes in addition to "scope".
 	AdditionalScopes string
-	// Names are claims that say who the user is. The first one that a token has counts.
+	// Names lists the claims that may hold the username, in order of preference.
 	Names []string
-	// Aliases are scopes by the names that tokens have for them.
+	// Aliases maps a name in a token to the scopes that it represents.
 	Aliases map[string][]string
 }
 
-// prefix begins the scopes of s.
+// prefix returns the prefix of the scopes of s.
 func (s *Server) prefix() string {
 	if s.Prefix == nil {
 		return s.ID + "."
@@ -49,39 +49,38 @@ func (s *Server) prefix() string {
 	return *s.Prefix
 }
 
-// Provider signs tokens.
+// Provider is an identity provider that signs tokens.
 type Provider struct {
 	Name string
-	// Issuer is its address. What it says of itself is asked for there, at DiscoveryPath and
-	// with DiscoveryQuery.
+	// Issuer is the provider's URL. The discovery document is fetched from there, with DiscoveryPath and
+	// DiscoveryQuery.
 	Issuer         string
 	DiscoveryPath  string
 	DiscoveryQuery url.Values
-	// VerifyIssuer refuses tokens that do not name this provider as their issuer. Nil is what the
-	// first provider says, or else no.
+	// VerifyIssuer rejects tokens that do not name this provider as their issuer. Nil inherits the first
+	// provider's setting, which defaults to false.
 	VerifyIssuer *bool
-	// KeysURI is where its keys are, if it is not to be asked.
+	// KeysURI is the URL of the key set. If empty, it is discovered.
 	KeysURI string
-	// AuthorizationEndpoint and TokenEndpoint are where operators log in, likewise.
+	// AuthorizationEndpoint and TokenEndpoint override the discovered endpoints for single sign-on.
 	AuthorizationEndpoint, TokenEndpoint string
-	// KeyFiles are public keys in PEM, by their names. DefaultKey is the name of the one for
-	// tokens that name none.
+	// KeyFiles maps key IDs to files with PEM public keys. DefaultKey is the ID for tokens that specify none.
 	KeyFiles   map[string]string
 	DefaultKey string
-	// Algorithms are those that tokens may be signed with. Default: all that are safe.
+	// Algorithms lists the allowed signature algorithms. The default is all supported ones.
 	Algorithms []string
-	// CAFile vouches for the certificate of its HTTPS. Default: the system's authorities.
+	// CAFile holds the CA certificates for the provider's HTTPS. The default is the system's.
 	CAFile string
-	// Depth is how many certificates may stand between that one and its authority's. Nil is any number.
+	// Depth is the maximum number of intermediate certificates. Nil means no limit.
 	Depth *int
-	// Unverified takes any certificate.
+	// Unverified disables certificate verification.
 	Unverified bool
 }
 
-// discoveryPath is where a provider tells of itself (OpenID Connect Discovery 1.0, section 4).
+// discoveryPath is the default path of the discovery document (OpenID Connect Discovery 1.0, section 4).
 const discoveryPath = ".well-known/openid-configuration"
 
-// discoveryURL is where p tells of itself.
+// discoveryURL returns the URL of the provider's discovery document.
 func (p *Provider) discoveryURL() string {
 	path := p.DiscoveryPath
 	if path == "" {
@@ -94,7 +93,7 @@ func (p *Provider) discoveryURL() string {
 	return address
 }
 
-// Validate says what is wrong with options, but for what is in files.
+// Validate checks the options, without reading any files.
 func (o Options) Validate() error {
 	if err := o.normalize(); err != nil {
 		return err
@@ -106,7 +105,7 @@ func (o Options) Validate() error {
 	return nil
 }
 
-// normalize checks options, and completes each server with what the first one says.
+// normalize validates the options, and fills each server's unset fields from the first server.
 func (o *Options) normalize() error {
 	o.Servers = slices.Clone(o.Servers)
 	o.Providers = slices.Clone(o.Providers)
@@ -115,7 +114,7 @@ func (o *Options) normalize() error {
 			p.VerifyIssuer = o.Providers[0].VerifyIssuer
 		}
 	}
-	if len(o.Providers) > 1 && o.Providers[0].hasNoKeySource() { // all have names
+	if len(o.Providers) > 1 && o.Providers[0].hasNoKeySource() { // only named providers are configured
 		o.Providers = o.Providers[1:]
 	}
 	if len(o.Servers) == 0 || o.Servers[0].ID == "" && len(o.Servers) == 1 {
@@ -137,7 +136,7 @@ func (o *Options) normalize() error {
 			return fmt.Errorf("auth_oauth2: unknown provider %q, referenced by %q", s.Provider, s.ID)
 		}
 	}
-	if defaults.ID == "" { // it only has what others do not say
+	if defaults.ID == "" { // it only supplies defaults
 		o.Servers = o.Servers[1:]
 	}
 	return nil
@@ -167,7 +166,7 @@ func (s *Server) inherit(defaults *Server) {
 	}
 }
 
-// provider finds a provider by its name.
+// provider returns the named provider, the default if name is empty, or nil.
 func (o *Options) provider(name string) *Provider {
 	if name == "" {
 		return &o.Providers[0]
@@ -178,7 +177,6 @@ func (o *Options) provider(name string) *Provider {
 	return nil
 }
 
-// hasNoKeySource reports whether nobody has said where the keys of p are.
 func (p *Provider) hasNoKeySource() bool {
 	return p.Issuer == "" && p.KeysURI == "" && len(p.KeyFiles) == 0
 }

@@ -7,11 +7,11 @@ import (
 	"time"
 )
 
-// rights are what the scopes of a token grant.
+// rights implements mq.Rights with the scopes of a token.
 type rights struct {
 	scopes    []scope
 	tags      []string
-	rawScopes []string // the scopes as the token has them, for refusals
+	rawScopes []string // the unparsed scopes, for error messages
 	prefix    string
 	until     time.Time
 }
@@ -37,10 +37,10 @@ func newRights(tokenClaims claims, s *Server) (*rights, error) {
 	return r, nil
 }
 
-// Until is when the token ends.
+// Until returns the token's expiry time.
 func (r *rights) Until() time.Time { return r.until }
 
-// Enter wants any permission in a vhost.
+// Enter requires any permission in the vhost.
 func (r *rights) Enter(vhost string) error {
 	for _, s := range r.scopes {
 		if s.vhost.matches(vhost, vhost) {
@@ -50,7 +50,7 @@ func (r *rights) Enter(vhost string) error {
 	return r.missingScopeError("read:%s/*", vhost)
 }
 
-// Use wants a scope with two parts or three.
+// Use requires a matching scope with two or three parts.
 func (r *rights) Use(vhost, _, name, permission string) error {
 	for _, s := range r.scopes {
 		if s.permission == permission && s.vhost.matches(vhost, vhost) && s.name.matches(name, vhost) {
@@ -60,7 +60,7 @@ func (r *rights) Use(vhost, _, name, permission string) error {
 	return r.missingScopeError(permission+":%s/%s", vhost, name)
 }
 
-// Route wants a scope with three parts, as in RabbitMQ.
+// Route requires a matching scope with three parts, as in RabbitMQ.
 func (r *rights) Route(vhost, exchange, key, permission string) error {
 	for _, s := range r.scopes {
 		if s.permission == permission && s.keyed && s.vhost.matches(vhost, vhost) && s.name.matches(exchange, vhost) && s.key.matches(key, vhost) {
@@ -70,7 +70,7 @@ func (r *rights) Route(vhost, exchange, key, permission string) error {
 	return r.missingScopeError(permission+":%s/%s/%s", vhost, exchange, key)
 }
 
-// missingScopeError names a scope that would do, and those that there are.
+// missingScopeError returns an error that names a sufficient scope and lists the token's scopes.
 func (r *rights) missingScopeError(form string, names ...any) error {
 	for i, name := range names {
 		names[i] = url.QueryEscape(name.(string))

@@ -6,16 +6,16 @@ import (
 	"strings"
 )
 
-// scope is a permission on what its patterns match: the form of RabbitMQ's scopes without their
-// prefix, as in write:VHOST/NAME or write:VHOST/EXCHANGE/KEY.
+// scope is a RabbitMQ scope without its prefix, such as write:VHOST/NAME or write:VHOST/EXCHANGE/KEY. It
+// grants a permission on the resources that its patterns match.
 type scope struct {
 	permission  string // configure, write or read
 	vhost, name pattern
-	key         pattern // of topics
-	keyed       bool    // it has a third part, without which it grants nothing on topics
+	key         pattern // routing key of a topic
+	keyed       bool    // it has a third part, which topic access requires
 }
 
-// parseScope takes a scope apart. Whatever has another form grants nothing.
+// parseScope parses a scope. It returns false for any other form, which grants nothing.
 func parseScope(text string) (s scope, ok bool) {
 	permission, rest, _ := strings.Cut(text, ":")
 	parts := strings.Split(rest, "/")
@@ -29,7 +29,7 @@ func parseScope(text string) (s scope, ok bool) {
 	return s, true
 }
 
-// vhostVariable stands for the vhost that is asked about.
+// vhostVariable is replaced by the vhost that is being accessed.
 const vhostVariable = "{vhost}"
 
 // pattern is a part of a scope: * matches any run of characters, and all else is percent-encoded.
@@ -62,8 +62,8 @@ func (p pattern) matches(name, vhost string) bool {
 	return true
 }
 
-// expandClaims puts claims of the token in place of {claim}. A claim is text, and never a pattern. A
-// scope that names a claim that is not there, or no text, grants nothing.
+// expandClaims replaces each {claim} with the token's claim, escaped so that it cannot act as a pattern. It
+// returns false if a claim is missing or not a string, and the scope then grants nothing.
 func expandClaims(text string, c claims) (string, bool) {
 	var b strings.Builder
 	for {
@@ -78,7 +78,7 @@ func expandClaims(text string, c claims) (string, bool) {
 		case !closed:
 			return "", false
 		case "{"+name+"}" == vhostVariable:
-			b.WriteString(vhostVariable) // known later
+			b.WriteString(vhostVariable) // expanded by matches
 		case isString:
 			b.WriteString(url.QueryEscape(value))
 		default:

@@ -10,7 +10,7 @@ import (
 
 func TestScopeMatching(t *testing.T) {
 	for _, tt := range []struct {
-		scope, permission, vhost, name, key string // without a key: of the thing itself
+		scope, permission, vhost, name, key string // an empty key checks the resource instead of a topic
 		want                                bool
 	}{
 		{"read:*/*", "read", "/", "q", "", true},
@@ -32,7 +32,7 @@ func TestScopeMatching(t *testing.T) {
 		{"configure:{vhost}/{vhost}-*", "configure", "a*/b", "axx/b-q", "", false},
 		{"configure:%7Bvhost%7D/q", "configure", "v", "q", "", false},
 		{"read:v/{sub}.*", "read", "v", "ann.q", "", true},
-		{"read:v/{team}", "read", "v", "x.q", "", false}, // a claim is no pattern
+		{"read:v/{team}", "read", "v", "x.q", "", false}, // a claim is not a pattern
 		{"read:v/{team}", "read", "v", "*", "", true},
 		{"read:v/{none}", "read", "v", "none", "", false},
 		{"read:v/{list}", "read", "v", "list", "", false},
@@ -60,15 +60,15 @@ func TestScopeMatching(t *testing.T) {
 func TestScopeLocations(t *testing.T) {
 	for _, tt := range []struct{ name, token, additional, want string }{
 		{"text", `{"scope": "openid r.a r.b"}`, "", "a b"},
-		{"a list, and twice the same", `{"scope": ["r.b", "r.a", "r.b", 7]}`, "", "a b"},
+		{"a list with duplicates", `{"scope": ["r.b", "r.a", "r.b", 7]}`, "", "a b"},
 		{"none", `{}`, "roles", ""},
 		{"roles of Entra ID", `{"roles": ["r.a"], "scope": "r.b"}`, "roles", "a b"},
 		{"roles of Keycloak", `{"resource_access": {"r": {"roles": ["r.a"]}}, "groups": ["r.b"]}`, "groups resource_access.r.roles", "a b"},
-		{"shared resources", `{"authorization": {"permissions": [{"scopes": ["r.a"]}, {"rsname": "x"}, {"scopes": ["r.b"]}]}}`, "", "a b"},
+		{"UMA permissions", `{"authorization": {"permissions": [{"scopes": ["r.a"]}, {"rsname": "x"}, {"scopes": ["r.b"]}]}}`, "", "a b"},
 		{"by resource server", `{"extra": {"r": "a b", "other": ["c"]}}`, "extra", "a b"},
 		{"a claim with dots", `{"https://example.com/roles": ["r.a"]}`, "https://example.com/roles", "a"},
 		{"aliases", `{"scope": "admin r.b"}`, "", "a b c"},
-		{"a path into text", `{"a": "r.b"}`, "a.b.c", ""},
+		{"a path into a string", `{"a": "r.b"}`, "a.b.c", ""},
 	} {
 		c := decodeClaims([]byte(tt.token))
 		got, err := c.scopes(&Server{ID: "r", AdditionalScopes: tt.additional, Aliases: map[string][]string{"admin": {"r.a", "r.c"}}})
@@ -78,7 +78,7 @@ func TestScopeLocations(t *testing.T) {
 	}
 }
 
-// FuzzScope has any token's scopes grant no more than they say.
+// FuzzScope checks that an arbitrary scope grants no more than it specifies.
 func FuzzScope(f *testing.F) {
 	f.Add("read:%2F/a*b/{sub}", "/", "a/b")
 	f.Add("write:{vhost}/*", "*", "")
@@ -94,7 +94,7 @@ func FuzzScope(f *testing.F) {
 		}
 		for _, permission := range []string{"configure", "write", "read"} {
 			if r.Use(vhost, "queue", name, permission) == nil && (!strings.HasPrefix(text, permission+":") || r.Enter(vhost) != nil) {
-				t.Errorf("%q grants %s, and the vhost: %v", text, permission, r.Enter(vhost))
+				t.Errorf("%q grants %s, and Enter returns %v", text, permission, r.Enter(vhost))
 			}
 			if r.Route(vhost, name, text, permission) == nil && r.Use(vhost, "exchange", name, permission) != nil {
 				t.Errorf("%q grants topics of an exchange, and not the exchange", text)
@@ -105,7 +105,7 @@ func FuzzScope(f *testing.F) {
 			t.Errorf("%q does not match %q alone", exact, name)
 		}
 		if _, ok := expandClaims(text, claims{}); ok && slices.ContainsFunc(strings.Split(text, vhostVariable), func(s string) bool { return strings.Contains(s, "{") }) {
-			t.Errorf("%q was filled without a claim", text)
+			t.Errorf("%q was expanded although its claim is missing", text)
 		}
 	})
 }

@@ -13,35 +13,34 @@ import (
 	"golang.org/x/oauth2"
 )
 
-// SignInOptions say how operators log in on a page of the provider.
+// SignInOptions configures single sign-on for operators.
 type SignInOptions struct {
 	Enabled bool
-	// ClientID and ClientSecret are what the provider knows this cluster's page by. Many want
-	// no secret.
+	// ClientID and ClientSecret identify the web UI to the provider. Many providers require no secret.
 	ClientID, ClientSecret string
-	// Scopes are asked for, with spaces between them. Default: openid profile.
+	// Scopes is the space-separated list of scopes to request. The default is "openid profile".
 	Scopes string
-	// Provider is the address of the provider. Default: the issuer of tokens.
+	// Provider is the provider's URL. The default is the token issuer.
 	Provider string
-	// PageQuery and TokenQuery are what the provider wants besides, on its page and for tokens.
+	// PageQuery and TokenQuery are extra parameters for the authorization and token requests.
 	PageQuery, TokenQuery url.Values
-	// Passwords leaves the form for names and passwords where it is.
+	// Passwords keeps the form for username and password available.
 	Passwords bool
 }
 
-// SignIn logs operators in on a page of the provider: by an authorization code (RFC 6749, section
-// 4.1) with a proof that it comes from who has asked for it (RFC 7636). Any goroutine may use it.
+// SignIn implements the authorization code flow (RFC 6749, section 4.1) with PKCE (RFC 7636) for operators.
+// It is safe for concurrent use.
 type SignIn struct {
 	options  SignInOptions
 	provider Provider
 	fetcher  *fetcher
 
 	mu       sync.Mutex
-	renewals map[string]func() (*oauth2.Token, error) // by the refresh token that it took; guarded by mu
+	renewals map[string]func() (*oauth2.Token, error) // by refresh token; guarded by mu
 }
 
-// renewalTTL is how long the answer to a renewal is kept. Several requests of a page may come
-// with the same refresh token, and many providers take each one once.
+// renewalTTL is how long the result of a renewal is kept. Several requests of one page may carry the same
+// refresh token, and many providers accept each one only once.
 const renewalTTL = 10 * time.Second
 
 func newSignIn(o SignInOptions, tokenKeys *keyCache) (*SignIn, error) {
@@ -49,7 +48,7 @@ func newSignIn(o SignInOptions, tokenKeys *keyCache) (*SignIn, error) {
 	return &SignIn{options: o, provider: provider, fetcher: tokenKeys.fetcher, renewals: map[string]func() (*oauth2.Token, error){}}, err
 }
 
-// resolveProvider is the provider whose page it is: usually the one of tokens.
+// resolveProvider returns the provider for single sign-on, which defaults to tokenProvider.
 func (o *SignInOptions) resolveProvider(tokenProvider *Provider) (Provider, error) {
 	p := *tokenProvider
 	if p.Issuer = cmp.Or(o.Provider, p.Issuer); p.Issuer == "" {
@@ -61,10 +60,10 @@ func (o *SignInOptions) resolveProvider(tokenProvider *Provider) (Provider, erro
 	return p, checkSecureURL(p.Issuer)
 }
 
-// Passwords reports whether there are operators who log in with a name and a password.
+// Passwords reports whether operators may also log in with a username and a password.
 func (s *SignIn) Passwords() bool { return s.options.Passwords }
 
-// Begin returns the address of the provider's page. That one sends the browser back with the state.
+// Begin returns the URL of the provider's login page, which redirects the browser to redirectURL with state.
 func (s *SignIn) Begin(ctx context.Context, redirectURL, state, verifier string) (string, error) {
 	c, err := s.oauthConfig(ctx, redirectURL)
 	if err != nil {
@@ -73,8 +72,8 @@ func (s *SignIn) Begin(ctx context.Context, redirectURL, state, verifier string)
 	return c.AuthCodeURL(state, append(authCodeOptions(s.options.PageQuery), oauth2.S256ChallengeOption(verifier))...), nil
 }
 
-// Finish gets a token for the code that the browser has brought back, and one to renew it with, if
-// the provider gives any.
+// Finish exchanges an authorization code for an access token and, if the provider issues one, a refresh
+// token.
 func (s *SignIn) Finish(ctx context.Context, redirectURL, code, verifier string) (token, refreshToken string, err error) {
 	c, err := s.oauthConfig(ctx, redirectURL)
 	if err != nil {
@@ -87,13 +86,13 @@ func (s *SignIn) Finish(ctx context.Context, redirectURL, code, verifier string)
 	return t.AccessToken, t.RefreshToken, nil
 }
 
-// Renew gets the next token, and what renews that one.
+// Renew exchanges a refresh token for a new access token and the next refresh token.
 func (s *SignIn) Renew(ctx context.Context, refreshToken string) (token, next string, err error) {
 	s.mu.Lock()
 	renew, ok := s.renewals[refreshToken]
 	if !ok {
 		renew = sync.OnceValues(func() (*oauth2.Token, error) {
-			// Others wait for the answer too.
+			// Other requests may wait for the result, so it outlives this one.
 			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), requestTimeout)
 			defer cancel()
 			c, err := s.oauthConfig(ctx, "")
@@ -117,7 +116,7 @@ func (s *SignIn) Renew(ctx context.Context, refreshToken string) (token, next st
 	return t.AccessToken, t.RefreshToken, nil
 }
 
-// oauthConfig is the page, as the provider knows it.
+// oauthConfig returns the OAuth client configuration of the web UI.
 func (s *SignIn) oauthConfig(ctx context.Context, redirectURL string) (*oauth2.Config, error) {
 	d, err := s.fetcher.discover(ctx, &s.provider)
 	if err != nil {
@@ -133,7 +132,7 @@ func (s *SignIn) oauthConfig(ctx context.Context, redirectURL string) (*oauth2.C
 	}, nil
 }
 
-// withHTTPClient has the library ask as this package does.
+// withHTTPClient makes package oauth2 use the provider's HTTP client.
 func (s *SignIn) withHTTPClient(ctx context.Context) context.Context {
 	return context.WithValue(ctx, oauth2.HTTPClient, s.fetcher.client)
 }

@@ -15,13 +15,13 @@ import (
 	"warren/internal/textfile"
 )
 
-// responseBytesMax bounds what a provider may answer.
+// responseBytesMax limits the size of a provider's response.
 const responseBytesMax = 1 << 20
 
-// fetcher asks a provider.
+// fetcher makes HTTP requests to a provider.
 type fetcher struct{ client *http.Client }
 
-// newFetcher trusts whom p says.
+// newFetcher returns a fetcher with the TLS settings of p.
 func newFetcher(p *Provider) (*fetcher, error) {
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	transport.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: p.Unverified}
@@ -46,7 +46,7 @@ func newFetcher(p *Provider) (*fetcher, error) {
 	}}}, nil
 }
 
-// checkDepth refuses a certificate that has more than depth intermediate ones in each of its chains.
+// checkDepth returns an error if every chain has more than depth intermediate certificates.
 func checkDepth(chains [][]*x509.Certificate, depth int) error {
 	if slices.ContainsFunc(chains, func(chain []*x509.Certificate) bool { return len(chain)-2 <= depth }) {
 		return nil
@@ -54,7 +54,7 @@ func checkDepth(chains [][]*x509.Certificate, depth int) error {
 	return fmt.Errorf("the provider's certificate has more than %d intermediate certificates (https.depth)", depth)
 }
 
-// discoveryDocument is what a provider tells of itself (OpenID Connect Discovery 1.0, section 3).
+// discoveryDocument is a provider's metadata (OpenID Connect Discovery 1.0, section 3).
 type discoveryDocument struct {
 	Issuer                string `json:"issuer"`
 	KeysURI               string `json:"jwks_uri"`
@@ -62,7 +62,8 @@ type discoveryDocument struct {
 	TokenEndpoint         string `json:"token_endpoint"`
 }
 
-// discover asks a provider where it has what.
+// discover fetches the provider's discovery document, applies the configured overrides and validates its
+// URLs.
 func (w *fetcher) discover(ctx context.Context, p *Provider) (d discoveryDocument, err error) {
 	if err := w.getJSON(ctx, p.discoveryURL(), &d); err != nil {
 		return d, err
@@ -80,7 +81,7 @@ func (w *fetcher) discover(ctx context.Context, p *Provider) (d discoveryDocumen
 	return d, nil
 }
 
-// getJSON reads JSON.
+// getJSON fetches address and decodes the response into dst.
 func (w *fetcher) getJSON(ctx context.Context, address string, dst any) error {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
 	if err != nil {
@@ -89,7 +90,7 @@ func (w *fetcher) getJSON(ctx context.Context, address string, dst any) error {
 	r.Header.Set("Accept", "application/json")
 	resp, err := w.client.Do(r)
 	if err != nil {
-		return err // it has the address
+		return err // already includes the URL
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {

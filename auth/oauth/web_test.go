@@ -13,7 +13,7 @@ func TestCertificateChainDepthLimit(t *testing.T) {
 		t.Fatal(err)
 	}
 	verify := w.client.Transport.(*http.Transport).TLSClientConfig.VerifyConnection
-	for length, accepted := range map[int]bool{2: true, 3: true, 4: false} { // with the provider's and the authority's
+	for length, accepted := range map[int]bool{2: true, 3: true, 4: false} { // the length includes the leaf and the root
 		err := verify(tls.ConnectionState{VerifiedChains: [][]*x509.Certificate{make([]*x509.Certificate, length)}})
 		if (err == nil) != accepted {
 			t.Errorf("a chain of %d: %v", length, err)
