@@ -24,19 +24,19 @@ type Provider struct {
 	// Issuer is its address. It is set before anybody asks.
 	Issuer string
 
-	mu    sync.Mutex
-	key   jose.JSONWebKey // guarded by mu
-	asked int             // how often for the keys; guarded by mu
+	mu          sync.Mutex
+	key         jose.JSONWebKey // guarded by mu
+	keyRequests int             // how often for the keys; guarded by mu
 	// Claims are those of tokens for whoever logs in on the provider's page. They are set
 	// before anybody does.
-	Claims map[string]any
-	proofs map[string]string // what has to be proven for a code; guarded by mu
-	spent  int               // the last refresh token; guarded by mu
+	Claims       map[string]any
+	challenges   map[string]string // what has to be proven for a code; guarded by mu
+	refreshToken int               // the last refresh token; guarded by mu
 }
 
 // New makes a provider with one key.
 func New(issuer string) *Provider {
-	p := &Provider{Issuer: issuer, proofs: map[string]string{}}
+	p := &Provider{Issuer: issuer, challenges: map[string]string{}}
 	p.Rotate()
 	return p
 }
@@ -56,7 +56,7 @@ func (p *Provider) Rotate() {
 func (p *Provider) Asked() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.asked
+	return p.keyRequests
 }
 
 // Public is the key that tokens are signed with now.
@@ -68,18 +68,18 @@ func (p *Provider) Public() jose.JSONWebKey {
 
 // Token signs claims. Without others the token is for rabbitmq and ends in an hour.
 func (p *Provider) Token(claims map[string]any) string {
-	said := map[string]any{"iss": p.Issuer, "aud": "rabbitmq", "sub": "ann", "exp": time.Now().Add(time.Hour).Unix()}
-	maps.Copy(said, claims)
-	maps.DeleteFunc(said, func(_ string, v any) bool { return v == nil })
+	merged := map[string]any{"iss": p.Issuer, "aud": "rabbitmq", "sub": "ann", "exp": time.Now().Add(time.Hour).Unix()}
+	maps.Copy(merged, claims)
+	maps.DeleteFunc(merged, func(_ string, v any) bool { return v == nil })
 	p.mu.Lock()
 	key := p.key
 	p.mu.Unlock()
-	return Sign(said, jose.ES256, key)
+	return Sign(merged, jose.ES256, key)
 }
 
 // Sign makes a token.
-func Sign(claims any, by jose.SignatureAlgorithm, key any) string {
-	signer, err := jose.NewSigner(jose.SigningKey{Algorithm: by, Key: key}, (&jose.SignerOptions{}).WithType("JWT"))
+func Sign(claims any, algorithm jose.SignatureAlgorithm, key any) string {
+	signer, err := jose.NewSigner(jose.SigningKey{Algorithm: algorithm, Key: key}, (&jose.SignerOptions{}).WithType("JWT"))
 	if err != nil {
 		panic(err)
 	}
@@ -102,14 +102,14 @@ func Sign(claims any, by jose.SignatureAlgorithm, key any) string {
 func (p *Provider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch r.URL.Path {
 	case "/.well-known/openid-configuration":
-		answer(w, map[string]string{
+		writeJSON(w, map[string]string{
 			"issuer": p.Issuer, "jwks_uri": p.Issuer + "/keys", "authorization_endpoint": p.Issuer + "/authorize", "token_endpoint": p.Issuer + "/token",
 		})
 	case "/keys":
 		p.mu.Lock()
-		p.asked++
+		p.keyRequests++
 		p.mu.Unlock()
-		answer(w, jose.JSONWebKeySet{Keys: []jose.JSONWebKey{p.Public()}})
+		writeJSON(w, jose.JSONWebKeySet{Keys: []jose.JSONWebKey{p.Public()}})
 	case "/authorize":
 		p.authorize(w, r)
 	case "/token":
@@ -123,36 +123,36 @@ func (p *Provider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (p *Provider) authorize(w http.ResponseWriter, r *http.Request) {
 	q, code := r.URL.Query(), rand.Text()
 	p.mu.Lock()
-	p.proofs[code] = q.Get("code_challenge")
+	p.challenges[code] = q.Get("code_challenge")
 	p.mu.Unlock()
-	back := url.Values{"code": {code}, "state": {q.Get("state")}}
-	http.Redirect(w, r, q.Get("redirect_uri")+"?"+back.Encode(), http.StatusFound)
+	params := url.Values{"code": {code}, "state": {q.Get("state")}}
+	http.Redirect(w, r, q.Get("redirect_uri")+"?"+params.Encode(), http.StatusFound)
 }
 
 // grant gives tokens for a code with its proof, or for the refresh token that was given last.
 func (p *Provider) grant(w http.ResponseWriter, r *http.Request) {
 	p.mu.Lock()
-	var good bool
+	var valid bool
 	switch r.FormValue("grant_type") {
 	case "authorization_code":
 		sum := sha256.Sum256([]byte(r.FormValue("code_verifier")))
-		good = p.proofs[r.FormValue("code")] == base64.RawURLEncoding.EncodeToString(sum[:])
-		delete(p.proofs, r.FormValue("code"))
+		valid = p.challenges[r.FormValue("code")] == base64.RawURLEncoding.EncodeToString(sum[:])
+		delete(p.challenges, r.FormValue("code"))
 	case "refresh_token":
-		good = r.FormValue("refresh_token") == strconv.Itoa(p.spent)
+		valid = r.FormValue("refresh_token") == strconv.Itoa(p.refreshToken)
 	}
-	p.spent++
-	next := strconv.Itoa(p.spent)
+	p.refreshToken++
+	next := strconv.Itoa(p.refreshToken)
 	p.mu.Unlock()
-	if !good {
+	if !valid {
 		w.WriteHeader(http.StatusBadRequest)
-		answer(w, map[string]string{"error": "invalid_grant"})
+		writeJSON(w, map[string]string{"error": "invalid_grant"})
 		return
 	}
-	answer(w, map[string]any{"access_token": p.Token(p.Claims), "token_type": "Bearer", "refresh_token": next})
+	writeJSON(w, map[string]any{"access_token": p.Token(p.Claims), "token_type": "Bearer", "refresh_token": next})
 }
 
-func answer(w http.ResponseWriter, v any) {
+func writeJSON(w http.ResponseWriter, v any) {
 	w.Header().Set("Content-Type", "application/json")
 	_ = json.NewEncoder(w).Encode(v) // an error here is a client that left
 }
