@@ -1,5 +1,5 @@
-// Package oauthtest has an identity provider for tests: it signs any token, publishes its keys and
-// lets everybody log in. It knows no broker.
+// Package oauthtest provides an identity provider for tests. It signs arbitrary tokens, publishes its keys
+// and accepts every login.
 package oauthtest
 
 import (
@@ -19,22 +19,22 @@ import (
 	"github.com/go-jose/go-jose/v4"
 )
 
-// Provider is an identity provider. Any goroutine may use it.
+// Provider is a fake identity provider. It is safe for concurrent use.
 type Provider struct {
-	// Issuer is its address. It is set before anybody asks.
+	// Issuer is the provider's URL. It must be set before the first request.
 	Issuer string
 
 	mu          sync.Mutex
 	key         jose.JSONWebKey // guarded by mu
-	keyRequests int             // how often for the keys; guarded by mu
-	// Claims are those of tokens for whoever logs in on the provider's page. They are set
-	// before anybody does.
+	keyRequests int             // guarded by mu
+	// Claims are the claims of the tokens that the token endpoint issues. They must be set before the first
+	// login.
 	Claims       map[string]any
-	challenges   map[string]string // what has to be proven for a code; guarded by mu
-	refreshToken int               // the last refresh token; guarded by mu
+	challenges   map[string]string // PKCE challenge by authorization code; guarded by mu
+	refreshToken int               // the last one issued; guarded by mu
 }
 
-// New makes a provider with one key.
+// New returns a provider with one key.
 func New(issuer string) *Provider {
 	p := &Provider{Issuer: issuer, challenges: map[string]string{}}
 	p.Rotate()
@@ -52,21 +52,22 @@ func (p *Provider) Rotate() {
 	p.key = jose.JSONWebKey{Key: private, KeyID: rand.Text(), Algorithm: string(jose.ES256), Use: "sig"}
 }
 
-// Asked is how often the keys were asked for.
+// KeyRequests returns the number of requests for the key set.
 func (p *Provider) Asked() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.keyRequests
 }
 
-// Public is the key that tokens are signed with now.
+// Public returns the current public key.
 func (p *Provider) Public() jose.JSONWebKey {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.key.Public()
 }
 
-// Token signs claims. Without others the token is for rabbitmq and ends in an hour.
+// Token returns a signed token. By default it is for the audience "rabbitmq" and expires in an hour. A nil
+// value in claims removes a default.
 func (p *Provider) Token(claims map[string]any) string {
 	merged := map[string]any{"iss": p.Issuer, "aud": "rabbitmq", "sub": "ann", "exp": time.Now().Add(time.Hour).Unix()}
 	maps.Copy(merged, claims)
@@ -77,7 +78,7 @@ func (p *Provider) Token(claims map[string]any) string {
 	return Sign(merged, jose.ES256, key)
 }
 
-// Sign makes a token.
+// Sign returns a token with the given claims, signed with key.
 func Sign(claims any, algorithm jose.SignatureAlgorithm, key any) string {
 	signer, err := jose.NewSigner(jose.SigningKey{Algorithm: algorithm, Key: key}, (&jose.SignerOptions{}).WithType("JWT"))
 	if err != nil {
@@ -98,7 +99,7 @@ func Sign(claims any, algorithm jose.SignatureAlgorithm, key any) string {
 	return token
 }
 
-// ServeHTTP answers as providers do (OpenID Connect Discovery 1.0).
+// ServeHTTP serves the discovery document (OpenID Connect Discovery 1.0) and its endpoints.
 func (p *Provider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch r.URL.Path {
 	case "/.well-known/openid-configuration":
@@ -119,7 +120,7 @@ func (p *Provider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// authorize sends everybody back with a code (RFC 6749, section 4.1.2).
+// authorize redirects every request back with a code (RFC 6749, section 4.1.2).
 func (p *Provider) authorize(w http.ResponseWriter, r *http.Request) {
 	q, code := r.URL.Query(), rand.Text()
 	p.mu.Lock()
@@ -129,7 +130,7 @@ func (p *Provider) authorize(w http.ResponseWriter, r *http.Request) {
 	http.Redirect(w, r, q.Get("redirect_uri")+"?"+params.Encode(), http.StatusFound)
 }
 
-// grant gives tokens for a code with its proof, or for the refresh token that was given last.
+// grant issues tokens for a code with its PKCE verifier, or for the latest refresh token.
 func (p *Provider) grant(w http.ResponseWriter, r *http.Request) {
 	p.mu.Lock()
 	var valid bool
@@ -154,5 +155,5 @@ func (p *Provider) grant(w http.ResponseWriter, r *http.Request) {
 
 func writeJSON(w http.ResponseWriter, v any) {
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(v) // an error here is a client that left
+	_ = json.NewEncoder(w).Encode(v) // fails only if the client has disconnected
 }
