@@ -31,7 +31,7 @@ type Config struct {
 }
 
 const (
-	answerBytesMax = 64 << 10
+	responseBytesMax = 64 << 10
 	// idleMax is how many connections are kept for the next question.
 	idleMax = 32
 )
@@ -60,7 +60,7 @@ type Backend struct {
 }
 
 // New returns a Backend, which speaks TLS as secure says where a URL begins with https.
-func New(c Config, secure *tls.Config) *Backend {
+func New(c Config, tlsConfig *tls.Config) *Backend {
 	return &Backend{config: c, client: &http.Client{
 		Timeout: c.Timeout,
 		// Whoever a redirect names would be shown the password.
@@ -68,7 +68,7 @@ func New(c Config, secure *tls.Config) *Backend {
 		Transport: &http.Transport{
 			DialContext:         (&net.Dialer{Timeout: c.ConnectTimeout}).DialContext,
 			TLSHandshakeTimeout: c.ConnectTimeout,
-			TLSClientConfig:     secure,
+			TLSClientConfig:     tlsConfig,
 			MaxIdleConnsPerHost: idleMax,
 			IdleConnTimeout:     time.Minute,
 		},
@@ -84,10 +84,10 @@ func (b *Backend) Login(ctx context.Context, c mq.Credentials) (mq.User, error) 
 	if c.Mechanism != "EXTERNAL" {
 		q.Set("password", c.Password)
 	}
-	tags, err := b.ask(ctx, b.config.User, q)
-	var no auth.No
-	if errors.As(err, &no) {
-		return mq.User{}, mq.LoginRefused(c.Mechanism, no.Error())
+	tags, err := b.query(ctx, b.config.User, q)
+	var denial auth.No
+	if errors.As(err, &denial) {
+		return mq.User{}, mq.LoginRefused(c.Mechanism, denial.Error())
 	}
 	if err != nil {
 		return mq.User{}, err
@@ -102,15 +102,15 @@ func (b *Backend) Authorize(ctx context.Context, user mq.User, c mq.Credentials)
 	return b.Login(ctx, c)
 }
 
-// ask returns what follows an "allow". An error other than an auth.No says that the server has
+// query returns what follows an "allow". An error other than an auth.No says that the server has
 // not decided.
-func (b *Backend) ask(ctx context.Context, path string, q url.Values) (more []string, err error) {
-	status, answer, err := b.send(ctx, path, q)
+func (b *Backend) query(ctx context.Context, path string, q url.Values) (tags []string, err error) {
+	status, body, err := b.send(ctx, path, q)
 	path = safetext.URL(path) // for errors
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	words := strings.Fields(answer)
+	words := strings.Fields(body)
 	switch {
 	case status == http.StatusRequestTimeout || status == http.StatusTooManyRequests:
 		return nil, fmt.Errorf("%s is overloaded: it responded with %d %s", path, status, http.StatusText(status))
@@ -119,19 +119,19 @@ func (b *Backend) ask(ctx context.Context, path string, q url.Values) (more []st
 	case status != http.StatusOK && status != http.StatusCreated:
 		return nil, fmt.Errorf("%s responded with %d %s", path, status, http.StatusText(status))
 	case len(words) > 0 && strings.EqualFold(words[0], "allow"):
-		return tagsOf(words[1:]), nil
+		return normalizeTags(words[1:]), nil
 	case len(words) > 0 && strings.EqualFold(words[0], "deny"):
-		return nil, auth.No(fmt.Sprintf("%s responded with %.200q", path, strings.TrimSpace(answer)))
+		return nil, auth.No(fmt.Sprintf("%s responded with %.200q", path, strings.TrimSpace(body)))
 	}
-	return nil, fmt.Errorf("%s responded with %.200q, expected allow or deny", path, answer)
+	return nil, fmt.Errorf("%s responded with %.200q, expected allow or deny", path, body)
 }
 
-// tagsOf takes tags in any case, as RabbitMQ does. The vhost in one like administrator:VHOST is
+// normalizeTags takes tags in any case, as RabbitMQ does. The vhost in one like administrator:VHOST is
 // another one in another case.
-func tagsOf(words []string) []string {
+func normalizeTags(words []string) []string {
 	for i, word := range words {
-		tag, vhost, of := strings.Cut(word, ":")
-		if words[i] = strings.ToLower(tag); of {
+		tag, vhost, hasVHost := strings.Cut(word, ":")
+		if words[i] = strings.ToLower(tag); hasVHost {
 			words[i] += ":" + vhost
 		}
 	}
@@ -156,30 +156,30 @@ func (b *Backend) send(ctx context.Context, path string, q url.Values) (int, str
 	if b.config.Post {
 		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	}
-	begun := time.Now()
-	answer, err := b.client.Do(r)
+	start := time.Now()
+	resp, err := b.client.Do(r)
 	if err != nil {
-		return 0, "", b.plain(err, begun)
+		return 0, "", b.sanitizeError(err, start)
 	}
-	defer answer.Body.Close()
-	text, err := io.ReadAll(io.LimitReader(answer.Body, answerBytesMax))
+	defer resp.Body.Close()
+	text, err := io.ReadAll(io.LimitReader(resp.Body, responseBytesMax))
 	if err != nil {
-		return 0, "", b.plain(err, begun)
+		return 0, "", b.sanitizeError(err, start)
 	}
-	return answer.StatusCode, string(text), nil
+	return resp.StatusCode, string(text), nil
 }
 
-// plain is an error without its URL, and without its type: that a server is slow is not for
+// sanitizeError is an error without its URL, and without its type: that a server is slow is not for
 // the caller to take for a slowness of its own.
-func (b *Backend) plain(err error, begun time.Time) error {
+func (b *Backend) sanitizeError(err error, start time.Time) error {
 	var u *url.Error
 	if errors.As(err, &u) {
 		err = u.Err
 	}
-	var late interface{ Timeout() bool }
-	if errors.As(err, &late) && late.Timeout() {
+	var timeoutErr interface{ Timeout() bool }
+	if errors.As(err, &timeoutErr) && timeoutErr.Timeout() {
 		b.client.CloseIdleConnections() // the server may be elsewhere by now, and each of them would take as long
-		return fmt.Errorf("no response within %v", time.Since(begun).Round(time.Millisecond))
+		return fmt.Errorf("no response within %v", time.Since(start).Round(time.Millisecond))
 	}
 	return errors.New(err.Error())
 }

@@ -17,23 +17,23 @@ import (
 	"warren/mq"
 )
 
-// book is a server that answers each path with a text, and keeps what it was asked.
-type book struct {
+// fakeServer is a server that answers each path with a text, and keeps what it was asked.
+type fakeServer struct {
 	*httptest.Server
-	answers map[string]string // "status text"; without one, 200 and allow
-	asked   []string          // method, path and form
+	responses map[string]string // "status text"; without one, 200 and allow
+	requests  []string          // method, path and form
 }
 
-func newBook(t *testing.T, answers map[string]string) *book {
-	b := &book{answers: answers}
+func newFakeServer(t *testing.T, responses map[string]string) *fakeServer {
+	b := &fakeServer{responses: responses}
 	b.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodPost && r.URL.RawQuery != "" {
 			t.Errorf("a form came with %s in the URL", r.URL.RawQuery)
 		}
 		r.ParseForm()
-		b.asked = append(b.asked, r.Method+" "+r.URL.Path+" "+r.Form.Encode())
+		b.requests = append(b.requests, r.Method+" "+r.URL.Path+" "+r.Form.Encode())
 		status, text := http.StatusOK, "allow"
-		if a, ok := b.answers[r.URL.Path]; ok {
+		if a, ok := b.responses[r.URL.Path]; ok {
 			fmt.Sscanf(a, "%d", &status)
 			_, text, _ = strings.Cut(a, " ")
 		}
@@ -44,13 +44,13 @@ func newBook(t *testing.T, answers map[string]string) *book {
 	return b
 }
 
-func (b *book) config() Config {
+func (b *fakeServer) config() Config {
 	return Config{User: b.URL + "/user", VHost: b.URL + "/vhost", Resource: b.URL + "/resource", Topic: b.URL + "/topic", Timeout: time.Minute, ConnectTimeout: time.Minute}
 }
 
-func TestTheServerIsAskedInRabbitMQsWords(t *testing.T) {
+func TestRequestsMatchRabbitMQ(t *testing.T) {
 	for method, post := range map[string]bool{"GET": false, "POST": true} {
-		b := newBook(t, map[string]string{"/user": "200 Allow Administrator policymaker\n"})
+		b := newFakeServer(t, map[string]string{"/user": "200 Allow Administrator policymaker\n"})
 		c := b.config()
 		c.Post = post
 		u, err := New(c, nil).Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: "a&b", Password: "p=1 &", Address: "10.0.0.1"})
@@ -67,25 +67,25 @@ func TestTheServerIsAskedInRabbitMQsWords(t *testing.T) {
 			" /topic name=x&permission=write&resource=topic&routing_key=a.b&tags=administrator+policymaker&username=a%26b&variable_map.username=a%26b&variable_map.vhost=%2F&vhost=%2F",
 		}
 		for i := range want {
-			if i >= len(b.asked) || b.asked[i] != method+want[i] {
-				t.Fatalf("asked\n%s\nwant of %s\n%s", strings.Join(b.asked, "\n"), method, strings.Join(want, "\n"))
+			if i >= len(b.requests) || b.requests[i] != method+want[i] {
+				t.Fatalf("asked\n%s\nwant of %s\n%s", strings.Join(b.requests, "\n"), method, strings.Join(want, "\n"))
 			}
 		}
 	}
 }
 
-func TestWhoHasACertificateIsNotAskedForAPassword(t *testing.T) {
-	b := newBook(t, nil)
+func TestCertificateLoginOmitsPassword(t *testing.T) {
+	b := newFakeServer(t, nil)
 	if _, err := New(b.config(), nil).Login(t.Context(), mq.Credentials{Mechanism: "EXTERNAL", User: "ann"}); err != nil {
 		t.Fatal(err)
 	}
-	if b.asked[0] != "GET /user username=ann" {
-		t.Errorf("asked %q", b.asked)
+	if b.requests[0] != "GET /user username=ann" {
+		t.Errorf("asked %q", b.requests)
 	}
 }
 
-func TestAnAnswerIsAYesANoOrNone(t *testing.T) {
-	for answer, want := range map[string]struct {
+func TestResponseClassification(t *testing.T) {
+	for response, want := range map[string]struct {
 		refused bool
 		why     string
 	}{
@@ -99,7 +99,7 @@ func TestAnAnswerIsAYesANoOrNone(t *testing.T) {
 		"200 ":                      {false, "expected allow or deny"},
 		"200 <html>It works!</html": {false, "expected allow or deny"},
 	} {
-		b := newBook(t, map[string]string{"/user": answer, "/vhost": answer})
+		b := newFakeServer(t, map[string]string{"/user": response, "/vhost": response})
 		_, err := New(b.config(), nil).Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: "ann", Password: "secret"})
 		var e *mq.Error
 		got := ""
@@ -109,43 +109,43 @@ func TestAnAnswerIsAYesANoOrNone(t *testing.T) {
 			got = err.Error()
 		}
 		if (e != nil) != want.refused || !strings.Contains(got, want.why) {
-			t.Errorf("%q: got %v because %q, want %q", answer, err, got, want.why)
+			t.Errorf("%q: got %v because %q, want %q", response, err, got, want.why)
 		}
 		r := rights{Backend: New(b.config(), nil)}
 		if err := r.Enter("/"); err == nil || !strings.Contains(err.Error(), strings.ReplaceAll(want.why, "/user", "/vhost")) {
-			t.Errorf("%q: the vhost is refused with %v", answer, err)
+			t.Errorf("%q: the vhost is refused with %v", response, err)
 		}
 	}
 }
 
-func TestATagKeepsTheNameOfItsVHost(t *testing.T) {
-	b := newBook(t, map[string]string{"/user": "200 ALLOW Administrator:Shop Monitoring"})
+func TestTagPreservesVHostCase(t *testing.T) {
+	b := newFakeServer(t, map[string]string{"/user": "200 ALLOW Administrator:Shop Monitoring"})
 	u, err := New(b.config(), nil).Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: "ann", Password: "a"})
 	if want := "[administrator:Shop monitoring]"; err != nil || fmt.Sprint(u.Tags) != want {
 		t.Errorf("got the tags %v, %v, want %s", u.Tags, err, want)
 	}
 }
 
-// TestAServerThatVanishesCostsOneLogin has a server answer on new connections alone, as one does
+// TestStaleConnectionsFailOnlyOneLogin has a server answer on new connections alone, as one does
 // that has taken the place of another.
-func TestAServerThatVanishesCostsOneLogin(t *testing.T) {
-	const atOnce = 3
-	var came sync.WaitGroup
-	came.Add(atOnce)
-	type number struct{}
+func TestStaleConnectionsFailOnlyOneLogin(t *testing.T) {
+	const concurrency = 3
+	var arrived sync.WaitGroup
+	arrived.Add(concurrency)
+	type connNumberKey struct{}
 	var conns atomic.Int32
-	var vanished atomic.Bool
+	var replaced atomic.Bool
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if old := r.Context().Value(number{}).(int32) <= atOnce; old && vanished.Load() {
+		if old := r.Context().Value(connNumberKey{}).(int32) <= concurrency; old && replaced.Load() {
 			<-r.Context().Done()
 		} else if old {
-			came.Done()
-			came.Wait() // so that each has a connection of its own
+			arrived.Done()
+			arrived.Wait() // so that each has a connection of its own
 		}
 		fmt.Fprint(w, "allow")
 	}))
 	server.Config.ConnContext = func(ctx context.Context, _ net.Conn) context.Context {
-		return context.WithValue(ctx, number{}, conns.Add(1))
+		return context.WithValue(ctx, connNumberKey{}, conns.Add(1))
 	}
 	server.Start()
 	defer server.Close()
@@ -156,7 +156,7 @@ func TestAServerThatVanishesCostsOneLogin(t *testing.T) {
 		return err
 	}
 	var all sync.WaitGroup
-	for range atOnce {
+	for range concurrency {
 		all.Go(func() {
 			if err := login(t.Context()); err != nil {
 				t.Error(err)
@@ -164,7 +164,7 @@ func TestAServerThatVanishesCostsOneLogin(t *testing.T) {
 		})
 	}
 	all.Wait()
-	vanished.Store(true)
+	replaced.Store(true)
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 	if login(ctx) == nil {
@@ -175,7 +175,7 @@ func TestAServerThatVanishesCostsOneLogin(t *testing.T) {
 	}
 }
 
-func TestAServerThatDoesNotAnswerIsNamedWithoutThePassword(t *testing.T) {
+func TestUnreachableServerErrorOmitsCredentials(t *testing.T) {
 	hung := make(chan struct{})
 	slow := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-hung }))
 	defer slow.Close()
@@ -195,16 +195,16 @@ func TestAServerThatDoesNotAnswerIsNamedWithoutThePassword(t *testing.T) {
 	}
 }
 
-func TestURLsAreLookedAtBeforeAnybodyLogsIn(t *testing.T) {
-	whole := Config{User: "http://h/u", VHost: "http://h/v", Resource: "https://h/r", Topic: "http://h/t"}
-	if err := whole.Validate(true); err != nil {
+func TestConfigValidate(t *testing.T) {
+	complete := Config{User: "http://h/u", VHost: "http://h/v", Resource: "https://h/r", Topic: "http://h/t"}
+	if err := complete.Validate(true); err != nil {
 		t.Error(err)
 	}
-	half := Config{User: "http://h/u"}
-	if err := half.Validate(false); err != nil {
+	loginOnly := Config{User: "http://h/u"}
+	if err := loginOnly.Validate(false); err != nil {
 		t.Error(err)
 	}
-	if err := half.Validate(true); err == nil || !strings.Contains(err.Error(), "auth_http.vhost_path") {
+	if err := loginOnly.Validate(true); err == nil || !strings.Contains(err.Error(), "auth_http.vhost_path") {
 		t.Errorf("got %v", err)
 	}
 	for _, bad := range []string{"", "h/u", "/auth", "ftp://h/u", "http://", (&url.URL{Opaque: "x"}).String()} {
@@ -214,8 +214,8 @@ func TestURLsAreLookedAtBeforeAnybodyLogsIn(t *testing.T) {
 	}
 }
 
-func TestNobodyElseIsShownThePassword(t *testing.T) {
-	other := newBook(t, nil)
+func TestRedirectIsNotFollowed(t *testing.T) {
+	other := newFakeServer(t, nil)
 	moved := httptest.NewServer(http.RedirectHandler(other.URL+"/user", http.StatusTemporaryRedirect))
 	defer moved.Close()
 	for _, post := range []bool{false, true} {
@@ -225,7 +225,7 @@ func TestNobodyElseIsShownThePassword(t *testing.T) {
 			t.Errorf("got %v, want what the server answered", err)
 		}
 	}
-	if len(other.asked) > 0 {
-		t.Errorf("another server was asked %q", other.asked)
+	if len(other.requests) > 0 {
+		t.Errorf("another server was asked %q", other.requests)
 	}
 }
