@@ -1,5 +1,5 @@
-// Package web asks an HTTP server who a user is and what it may, in the words of RabbitMQ's
-// rabbitmq_auth_backend_http. It does not know what logs in, nor for what.
+// Package web authenticates and authorizes users against an HTTP server, with the protocol of RabbitMQ's
+// rabbitmq_auth_backend_http.
 package web
 
 import (
@@ -19,24 +19,24 @@ import (
 	"warren/mq"
 )
 
-// Config says whom to ask, and how.
+// Config configures the server's endpoints and timeouts.
 type Config struct {
-	// User, VHost, Resource and Topic are the URLs for each kind of question. All but the first
-	// may be missing, if another backend says what users may.
+	// User, VHost, Resource and Topic are the URLs for each kind of check. Only User is required if another
+	// backend authorizes the users.
 	User, VHost, Resource, Topic string
-	// Post sends questions as a form, and not in the URL, which servers like to log.
+	// Post sends the parameters as a form instead of in the URL, which servers often log.
 	Post bool
-	// Timeout is how long an answer may take, and ConnectTimeout the connection alone.
+	// Timeout limits a whole request, and ConnectTimeout its connection setup.
 	Timeout, ConnectTimeout time.Duration
 }
 
 const (
 	responseBytesMax = 64 << 10
-	// idleMax is how many connections are kept for the next question.
+	// idleMax is the maximum number of idle connections.
 	idleMax = 32
 )
 
-// Validate reports what is wrong with c. With authorize it is to say what users may.
+// Validate returns all errors in c. If authorize is set, the authorization URLs are required.
 func (c *Config) Validate(authorize bool) error {
 	var errs []error
 	for _, p := range []struct {
@@ -53,17 +53,17 @@ func (c *Config) Validate(authorize bool) error {
 	return errors.Join(errs...)
 }
 
-// Backend asks the server. It keeps nothing that it is told.
+// Backend is an auth.Backend that queries an HTTP server. It caches no results.
 type Backend struct {
 	config Config
 	client *http.Client
 }
 
-// New returns a Backend, which speaks TLS as secure says where a URL begins with https.
+// New returns a Backend, which uses tlsConfig for https URLs.
 func New(c Config, tlsConfig *tls.Config) *Backend {
 	return &Backend{config: c, client: &http.Client{
 		Timeout: c.Timeout,
-		// Whoever a redirect names would be shown the password.
+		// Following a redirect would disclose the password to its target.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		Transport: &http.Transport{
 			DialContext:         (&net.Dialer{Timeout: c.ConnectTimeout}).DialContext,
@@ -75,10 +75,10 @@ func New(c Config, tlsConfig *tls.Config) *Backend {
 	}}
 }
 
-// Close gives up the connections that are kept.
+// Close closes the idle connections.
 func (b *Backend) Close() { b.client.CloseIdleConnections() }
 
-// Login shows the server a name and a password; the name alone for who has a certificate.
+// Login sends the username and password to the server. For a login by certificate it sends only the username.
 func (b *Backend) Login(ctx context.Context, c mq.Credentials) (mq.User, error) {
 	q := url.Values{"username": {c.User}}
 	if c.Mechanism != "EXTERNAL" {
@@ -96,14 +96,14 @@ func (b *Backend) Login(ctx context.Context, c mq.Credentials) (mq.User, error) 
 	return mq.User{Name: c.User, Tags: tags, Rights: r.From(c.Address)}, nil
 }
 
-// Authorize shows the server what another backend was shown, as RabbitMQ does.
+// Authorize sends the credentials that another backend has accepted, as RabbitMQ does.
 func (b *Backend) Authorize(ctx context.Context, user mq.User, c mq.Credentials) (mq.User, error) {
 	c.User = user.Name
 	return b.Login(ctx, c)
 }
 
-// query returns what follows an "allow". An error other than an auth.No says that the server has
-// not decided.
+// query returns the tags that follow "allow" in the response. An error other than auth.Denial means that the
+// server did not decide.
 func (b *Backend) query(ctx context.Context, path string, q url.Values) (tags []string, err error) {
 	status, body, err := b.send(ctx, path, q)
 	path = safetext.URL(path) // for errors
@@ -126,8 +126,8 @@ func (b *Backend) query(ctx context.Context, path string, q url.Values) (tags []
 	return nil, fmt.Errorf("%s responded with %.200q, expected allow or deny", path, body)
 }
 
-// normalizeTags takes tags in any case, as RabbitMQ does. The vhost in one like administrator:VHOST is
-// another one in another case.
+// normalizeTags converts tags to lower case, as RabbitMQ does. The vhost in a tag such as administrator:VHOST
+// is case-sensitive and stays unchanged.
 func normalizeTags(words []string) []string {
 	for i, word := range words {
 		tag, vhost, hasVHost := strings.Cut(word, ":")
@@ -138,8 +138,8 @@ func normalizeTags(words []string) []string {
 	return words
 }
 
-// send returns the status and the text of the server's answer. No error has the question in it,
-// and so the password.
+// send returns the status and body of the server's response. Its errors omit the parameters, which may
+// include the password.
 func (b *Backend) send(ctx context.Context, path string, q url.Values) (int, string, error) {
 	method, body := http.MethodGet, ""
 	if b.config.Post {
@@ -169,8 +169,8 @@ func (b *Backend) send(ctx context.Context, path string, q url.Values) (int, str
 	return resp.StatusCode, string(text), nil
 }
 
-// sanitizeError is an error without its URL, and without its type: that a server is slow is not for
-// the caller to take for a slowness of its own.
+// sanitizeError removes the URL from err. It also removes the error's type, so that callers do not mistake
+// the server's timeout for their own.
 func (b *Backend) sanitizeError(err error, start time.Time) error {
 	var u *url.Error
 	if errors.As(err, &u) {
@@ -178,7 +178,7 @@ func (b *Backend) sanitizeError(err error, start time.Time) error {
 	}
 	var timeoutErr interface{ Timeout() bool }
 	if errors.As(err, &timeoutErr) && timeoutErr.Timeout() {
-		b.client.CloseIdleConnections() // the server may be elsewhere by now, and each of them would take as long
+		b.client.CloseIdleConnections() // the server may have moved, and each idle connection would time out too
 		return fmt.Errorf("no response within %v", time.Since(start).Round(time.Millisecond))
 	}
 	return errors.New(err.Error())

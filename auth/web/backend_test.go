@@ -17,10 +17,10 @@ import (
 	"warren/mq"
 )
 
-// fakeServer is a server that answers each path with a text, and keeps what it was asked.
+// fakeServer returns a preset response for each path, and records the requests.
 type fakeServer struct {
 	*httptest.Server
-	responses map[string]string // "status text"; without one, 200 and allow
+	responses map[string]string // "status text" by path; the default is 200 allow
 	requests  []string          // method, path and form
 }
 
@@ -28,7 +28,7 @@ func newFakeServer(t *testing.T, responses map[string]string) *fakeServer {
 	b := &fakeServer{responses: responses}
 	b.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodPost && r.URL.RawQuery != "" {
-			t.Errorf("a form came with %s in the URL", r.URL.RawQuery)
+			t.Errorf("POST request has the query %s in its URL", r.URL.RawQuery)
 		}
 		r.ParseForm()
 		b.requests = append(b.requests, r.Method+" "+r.URL.Path+" "+r.Form.Encode())
@@ -68,7 +68,7 @@ func TestRequestsMatchRabbitMQ(t *testing.T) {
 		}
 		for i := range want {
 			if i >= len(b.requests) || b.requests[i] != method+want[i] {
-				t.Fatalf("asked\n%s\nwant of %s\n%s", strings.Join(b.requests, "\n"), method, strings.Join(want, "\n"))
+				t.Fatalf("requests:\n%s\nwant with %s\n%s", strings.Join(b.requests, "\n"), method, strings.Join(want, "\n"))
 			}
 		}
 	}
@@ -80,7 +80,7 @@ func TestCertificateLoginOmitsPassword(t *testing.T) {
 		t.Fatal(err)
 	}
 	if b.requests[0] != "GET /user username=ann" {
-		t.Errorf("asked %q", b.requests)
+		t.Errorf("requests = %q", b.requests)
 	}
 }
 
@@ -126,8 +126,7 @@ func TestTagPreservesVHostCase(t *testing.T) {
 	}
 }
 
-// TestStaleConnectionsFailOnlyOneLogin has a server answer on new connections alone, as one does
-// that has taken the place of another.
+// The server responds only on new connections, as if it had been replaced.
 func TestStaleConnectionsFailOnlyOneLogin(t *testing.T) {
 	const concurrency = 3
 	var arrived sync.WaitGroup
@@ -168,10 +167,10 @@ func TestStaleConnectionsFailOnlyOneLogin(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 	if login(ctx) == nil {
-		t.Error("a server that has vanished answers")
+		t.Error("login on a stale connection succeeded")
 	}
 	if err := login(t.Context()); err != nil {
-		t.Errorf("the login after that: %v", err)
+		t.Errorf("second login: %v", err)
 	}
 }
 
@@ -190,7 +189,7 @@ func TestUnreachableServerErrorOmitsCredentials(t *testing.T) {
 			t.Errorf("got %v, want %q", err, tt.want)
 		}
 		if err != nil && (strings.Contains(err.Error(), "secret") || strings.Contains(err.Error(), "ann")) {
-			t.Errorf("the error tells who has logged in: %v", err)
+			t.Errorf("the error contains credentials: %v", err)
 		}
 	}
 }
@@ -209,7 +208,7 @@ func TestConfigValidate(t *testing.T) {
 	}
 	for _, bad := range []string{"", "h/u", "/auth", "ftp://h/u", "http://", (&url.URL{Opaque: "x"}).String()} {
 		if err := (&Config{User: bad}).Validate(false); err == nil {
-			t.Errorf("%q is taken", bad)
+			t.Errorf("Validate accepted %q", bad)
 		}
 	}
 }
@@ -222,10 +221,10 @@ func TestRedirectIsNotFollowed(t *testing.T) {
 		c := Config{User: moved.URL + "/user", Post: post, Timeout: time.Minute, ConnectTimeout: time.Minute}
 		_, err := New(c, nil).Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: "ann", Password: "secret"})
 		if err == nil || !strings.Contains(err.Error(), "responded with 307 Temporary Redirect") {
-			t.Errorf("got %v, want what the server answered", err)
+			t.Errorf("got %v, want the redirect status", err)
 		}
 	}
 	if len(other.requests) > 0 {
-		t.Errorf("another server was asked %q", other.requests)
+		t.Errorf("the redirect target received %q", other.requests)
 	}
 }

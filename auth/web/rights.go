@@ -9,28 +9,28 @@ import (
 	"warren/mq"
 )
 
-// rights ask the server again for each thing.
+// rights implements mq.Rights by querying the server for each check.
 type rights struct {
 	*Backend
 	user, tags, address string
 }
 
-// From are those of the same user who comes from another address.
+// From returns the same user's rights for another client address.
 func (r *rights) From(address string) mq.Rights {
 	return &rights{r.Backend, r.user, r.tags, cmp.Or(address, "unknown")}
 }
 
-// Enter asks about a vhost.
+// Enter checks access to a vhost.
 func (r *rights) Enter(vhost string) error {
 	return r.check(r.config.VHost, url.Values{"vhost": {vhost}, "ip": {r.address}})
 }
 
-// Use asks about a queue or an exchange.
+// Use checks access to a queue or an exchange.
 func (r *rights) Use(vhost, kind, name, permission string) error {
 	return r.check(r.config.Resource, url.Values{"vhost": {vhost}, "resource": {kind}, "name": {name}, "permission": {permission}})
 }
 
-// Route asks about a routing key.
+// Route checks access to a routing key.
 func (r *rights) Route(vhost, exchange, key, permission string) error {
 	return r.check(r.config.Topic, url.Values{
 		"vhost": {vhost}, "resource": {"topic"}, "name": {exchange}, "permission": {permission}, "routing_key": {key},
@@ -38,13 +38,13 @@ func (r *rights) Route(vhost, exchange, key, permission string) error {
 	})
 }
 
-// Until is never: the server is asked whenever somebody logs in.
+// Until returns the zero time, because the login does not expire.
 func (r *rights) Until() time.Time { return time.Time{} }
 
 func (r *rights) check(path string, q url.Values) error {
 	q.Set("username", r.user)
 	q.Set("tags", r.tags)
-	// Nobody hands a context down to here. The client has a timeout of its own.
+	// mq.Rights has no context. The client has its own timeout.
 	_, err := r.query(context.Background(), path, q)
 	return err
 }
