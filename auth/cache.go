@@ -102,7 +102,7 @@ func (c *Cache) keyFor(parts ...string) (key cacheKey) {
 }
 
 // getOrLoad returns the cached result for key, or calls load and caches its result.
-func (c *Cache) getOrLoad(key cacheKey, ask func() (mq.User, error)) (mq.User, error) {
+func (c *Cache) getOrLoad(key cacheKey, load func() (mq.User, error)) (mq.User, error) {
 	now := time.Now()
 	c.mu.Lock()
 	entry, ok := c.entries.Get(key)
@@ -110,7 +110,7 @@ func (c *Cache) getOrLoad(key cacheKey, ask func() (mq.User, error)) (mq.User, e
 	if ok && now.Before(entry.expires) {
 		return entry.user, entry.err
 	}
-	user, err := ask()
+	user, err := load()
 	if err != nil && !(c.cacheRefusals && isRefusal(err)) {
 		return user, err
 	}

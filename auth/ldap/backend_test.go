@@ -82,18 +82,18 @@ func TestLogin(t *testing.T) {
 		{"a pattern", defaults, "ann", "ann-secret", ""},
 		{"a wrong password", defaults, "ann", "bob-secret", `refused: the LDAP server rejected the bind as "uid=ann,ou=People,dc=example,dc=com"`},
 		{"an empty password", defaults, "ann", "", "refused: the password is empty"},
-		{"a name that ends the pattern's", defaults, specialChars, "cat-secret", ""},
-		{"a name that would lead elsewhere", defaults, "ann,ou=People,dc=example,dc=com", "ann-secret", "refused: the LDAP server rejected the bind"},
+		{"a name with DN special characters", defaults, specialChars, "cat-secret", ""},
+		{"DN injection", defaults, "ann,ou=People,dc=example,dc=com", "ann-secret", "refused: the LDAP server rejected the bind"},
 		{"an attribute", byMail, "ann", "ann-secret", ""},
-		{"an attribute that nobody has", byMail, "dan", "x", `refused: 0 entries below "dc=example,dc=com" have mail = "dan@example.com"`},
-		{"a name that is a filter", byUID, "a*", "ann-secret", `refused: 0 entries below`},
-		{"a name that has one in it", byUID, specialChars, "cat-secret", ""},
+		{"an attribute without a match", byMail, "dan", "x", `refused: 0 entries below "dc=example,dc=com" have mail = "dan@example.com"`},
+		{"filter injection", byUID, "a*", "ann-secret", `refused: 0 entries below`},
+		{"a name with filter special characters", byUID, specialChars, "cat-secret", ""},
 		{"an attribute, looked up by the user", lookupAfterBind, "ann", "ann-secret", ""},
 		{"a domain", domain, `CORP\ann`, "ann-secret", ""},
 		{"no domain", domain, "ann", "ann-secret", `refused: the username is not of the form DOMAIN\name`},
 		{"a certificate", asApp, "ann", "EXTERNAL", ""},
-		{"a certificate that nobody can ask with", defaults, "ann", "EXTERNAL", "refused: no password is available for the LDAP query"},
-		{"an account that is wrong", func(c *Config) { byUID(c); c.Lookup.Bind.Password = "x" }, "ann", "ann-secret", "undecided: search for (uid=ann)"},
+		{"a certificate without a query account", defaults, "ann", "EXTERNAL", "refused: no password is available for the LDAP query"},
+		{"a wrong lookup password", func(c *Config) { byUID(c); c.Lookup.Bind.Password = "x" }, "ann", "ann-secret", "undecided: search for (uid=ann)"},
 	} {
 		c := mq.Credentials{Mechanism: "PLAIN", User: tt.user, Password: tt.password}
 		if tt.password == "EXTERNAL" {
@@ -189,7 +189,7 @@ func TestPoolReusesAndReplacesConnections(t *testing.T) {
 	login()
 	login()
 	if d.dials.Load() != 1 || d.binds.Load() != 2 {
-		t.Errorf("two logins took %d connections and %d times the password", d.dials.Load(), d.binds.Load())
+		t.Errorf("two logins took %d connections and %d binds, want 1 and 2", d.dials.Load(), d.binds.Load())
 	}
 	d.closeConnections()
 	login()
@@ -216,10 +216,10 @@ func TestStaleConnectionsFailOnlyOneLogin(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 	if login(ctx) == nil {
-		t.Error("a directory that has vanished answers")
+		t.Error("login on a stale connection succeeded")
 	}
 	if err := login(t.Context()); err != nil {
-		t.Errorf("the login after that: %v", describeError(err))
+		t.Errorf("second login: %v", describeError(err))
 	}
 }
 
@@ -229,7 +229,7 @@ func TestUnreachableDirectoryIsUndecided(t *testing.T) {
 	login := func(configure func(*Config)) string {
 		_, err := d.newBackend(configure).Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: "ann", Password: "ann-secret"})
 		if err != nil && strings.Contains(err.Error(), "secret") {
-			t.Errorf("the error has the password: %v", err)
+			t.Errorf("the error contains the password: %v", err)
 		}
 		return describeError(err)
 	}
@@ -239,7 +239,7 @@ func TestUnreachableDirectoryIsUndecided(t *testing.T) {
 	stopped := startDirectory(t, nil, false)
 	stopped.stop()
 	if got := login(func(c *Config) { c.Port = stopped.port }); !strings.HasPrefix(got, "undecided: LDAP server 127.0.0.1: ") {
-		t.Errorf("gone: got %q", got)
+		t.Errorf("stopped: got %q", got)
 	}
 }
 

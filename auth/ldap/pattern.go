@@ -72,8 +72,8 @@ func (p pattern) expandRegexp(values map[string]string) (string, error) {
 	return p.expand(values, func(_, value, _ string) string { return regexp.QuoteMeta(value) })
 }
 
-// userVariables returns the variables that all queries have. A name of the form DOMAIN\
-// ame also sets ad_domain and ad_user.
+// userVariables returns the variables that all queries have. A name of the form
+// DOMAIN\name also sets ad_domain and ad_user.
 func userVariables(user string) map[string]string {
 	values := map[string]string{"username": user}
 	if domain, name, ok := strings.Cut(user, `\`); ok && domain != "" && name != "" && !strings.Contains(name, `\`) {

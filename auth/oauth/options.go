@@ -206,7 +206,7 @@ func (p *Provider) validate() error {
 	return nil
 }
 
-// checkSecureURL refuses an address that anybody on the way could answer for.
+// checkSecureURL rejects a URL that is open to interception: it requires HTTPS, except on loopback.
 func checkSecureURL(address string) error {
 	u, err := url.Parse(address)
 	if err != nil || u.Host == "" {
