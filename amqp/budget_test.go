@@ -43,7 +43,8 @@ func (b *budgetFixture) connect(channels uint16) *amqptest.Client {
 
 func (b *budgetFixture) wantUsed(h budget.Holder, want int64) {
 	b.t.Helper()
-	if synctest.Wait(); b.budget.Account(h).Used() != want {
+	synctest.Wait()
+	if b.budget.Account(h).Used() != want {
 		b.t.Errorf("%v: %d bytes are reserved, want %d", h, b.budget.Account(h).Used(), want)
 	}
 }
@@ -75,12 +76,14 @@ func TestLargeBodiesWaitForMemoryButSmallOnesDoNot(t *testing.T) {
 		synctest.Wait()
 		sendPublishHeader(second, 1, largeBytes)
 		third.Publish(1, wire.BasicPublish{RoutingKey: []byte("q")}, format.Properties{}, strings.Repeat("m", 100_000))
-		if b.wantUsed(budget.Publishes, largeBytes); b.broker.Ready("q") != 1 {
+		b.wantUsed(budget.Publishes, largeBytes)
+		if b.broker.Ready("q") != 1 {
 			t.Error("small message is blocked behind the large ones")
 		}
 		sendBody(first, 1, largeBytes)
 		sendBody(second, 1, largeBytes)
-		if b.wantUsed(budget.Publishes, 0); b.broker.Ready("q") != 3 {
+		b.wantUsed(budget.Publishes, 0)
+		if b.broker.Ready("q") != 3 {
 			t.Errorf("%d of 3 messages arrived", b.broker.Ready("q"))
 		}
 	})
@@ -94,7 +97,8 @@ func TestInterleavedBodiesDoNotWaitForEachOther(t *testing.T) {
 		sendPublishHeader(c, 2, largeBytes)
 		sendBody(c, 2, largeBytes)
 		sendBody(c, 1, largeBytes)
-		if b.wantUsed(budget.Publishes, 0); b.broker.Ready("q") != 2 {
+		b.wantUsed(budget.Publishes, 0)
+		if b.broker.Ready("q") != 2 {
 			t.Errorf("%d of 2 messages arrived", b.broker.Ready("q"))
 		}
 	})
@@ -166,7 +170,8 @@ func TestTransactionsOverBudgetSpillToDisk(t *testing.T) {
 		for _, body := range bodies {
 			publish(committed, "q", body)
 		}
-		if synctest.Wait(); b.budget.Account(budget.Transactions).Used() >= 2*largeBytes {
+		synctest.Wait()
+		if b.budget.Account(budget.Transactions).Used() >= 2*largeBytes {
 			t.Errorf("transactions have %d bytes in memory, want less than two messages", b.budget.Account(budget.Transactions).Used())
 		}
 		committed.Send(1, &wire.TxCommit{})
@@ -192,7 +197,8 @@ func TestRejectedPublishWithoutConfirmsClosesConnection(t *testing.T) {
 			b.broker.HoldConfirms()
 			publish(c, "q", "m")
 			synctest.Wait()
-			if b.broker.Decide(0, outcome); closes {
+			b.broker.Decide(0, outcome)
+			if closes {
 				c.ExpectClose(0, mq.ConnectionForced)
 			} else {
 				c.ExpectNothing(1)

@@ -30,7 +30,8 @@ func (s *slot) admitFrame(f *wire.Frame) bool {
 	if s.arriving > 0 {
 		if s.arriving -= int64(len(f.Payload)); s.arriving <= 0 || f.Type != wire.FrameBody {
 			s.arriving = 0
-			if c.InputArrived(); c.InputContended() {
+			c.InputArrived()
+			if c.InputContended() {
 				c.frames.Shrink()
 			}
 		}

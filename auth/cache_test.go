@@ -78,7 +78,8 @@ func TestCacheHitsAndExpiry(t *testing.T) {
 				t.Errorf("%s: the backend was called %d times, want %d", tt.name, got, tt.want)
 			}
 		}
-		if login("ann", "a", "10.0.0.9"); b.from != "10.0.0.9" {
+		login("ann", "a", "10.0.0.9")
+		if b.from != "10.0.0.9" {
 			t.Errorf("rights are bound to address %q, want 10.0.0.9", b.from)
 		}
 	})

@@ -129,7 +129,8 @@ func TestReaderPausesUntilLeasesAreReleased(t *testing.T) {
 		for _, d := range ch.Deliveries.Take(5) {
 			d.Lease.Release()
 		}
-		if synctest.Wait(); sent.Load() != 24 {
+		synctest.Wait()
+		if sent.Load() != 24 {
 			t.Errorf("the client read %d of 24 messages after 5 were released", sent.Load())
 		}
 	})
@@ -178,7 +179,8 @@ func TestUnsentRepliesAreBounded(t *testing.T) {
 func TestOversizedFrameRejected(t *testing.T) {
 	withConn(t, func(t *testing.T, p *fakeServer, c *Conn, _ *Channel) {
 		_, _ = p.nc.Write([]byte{wire.FrameBody, 0, 1, 0x10, 0, 0, 0}) // 256 MiB
-		if synctest.Wait(); c.Err() == nil {
+		synctest.Wait()
+		if c.Err() == nil {
 			t.Error("connection is still open after an oversized frame header")
 		}
 	})

@@ -105,7 +105,8 @@ func TestBehindDeliveriesDisablesReadAhead(t *testing.T) {
 		sent := p.flood(4, func() { p.respond(&wire.TxCommitOk{}) })
 		result := make(chan error)
 		go func() { result <- ch.Commit(BehindDeliveries(t.Context())) }()
-		if synctest.Wait(); sent.Load() != spoolWindow>>20 {
+		synctest.Wait()
+		if sent.Load() != spoolWindow>>20 {
 			t.Errorf("the client read %d MiB", sent.Load())
 		}
 		for _, d := range ch.Deliveries.Take(math.MaxInt) {
@@ -126,11 +127,13 @@ func TestCloseReleasesMemoryAndSpool(t *testing.T) {
 		withConnMemory(t, memory, func(t *testing.T, p *fakeServer, c *Conn, ch *Channel) {
 			stop := c.ReadAhead()
 			p.flood(8, func() { p.respond(&wire.ChannelCloseOk{}) })
-			if stop(); memory.Account.Used() > 3<<20 || !isSpooling() {
+			stop()
+			if memory.Account.Used() > 3<<20 || !isSpooling() {
 				t.Fatalf("reading ahead took %d bytes; spooled: %t", memory.Account.Used(), isSpooling())
 			}
 			closeIt(t, c, ch)
-			if synctest.Wait(); memory.Account.Used() != 0 || isSpooling() {
+			synctest.Wait()
+			if memory.Account.Used() != 0 || isSpooling() {
 				t.Errorf("%s: %d bytes remain; spooled: %t", name, memory.Account.Used(), isSpooling())
 			}
 		})

@@ -230,7 +230,8 @@ func TestDecodeConcurrencyIsLimited(t *testing.T) {
 		for range 2 * decodingMax {
 			readers.Go(func() { _ = u.decode(e, func(io.Reader) error { decoding.Add(1); <-proceed; return nil }) })
 		}
-		if synctest.Wait(); decoding.Load() > decodingMax {
+		synctest.Wait()
+		if decoding.Load() > decodingMax {
 			t.Errorf("%d readers decode at once", decoding.Load())
 		}
 		close(proceed)
