@@ -66,18 +66,18 @@ func (all *claims) remove(w *claimWindow) {
 type claimWindow struct {
 	owner, id uint64
 	sender    mq.Sender
-	present   window // the keys of sender
+	current   window // the keys of sender
 	earlier   window // the keys that earlier senders left, and that sender has not repeated
 }
 
 func newClaimWindow(owner, id uint64) *claimWindow {
-	return &claimWindow{owner: owner, id: id, present: newKeyList(), earlier: newKeyList()}
+	return &claimWindow{owner: owner, id: id, current: newKeyList(), earlier: newKeyList()}
 }
 
 func newKeyList() window { return window{id: claimedKeys, byKey: map[Key]uint64{}} }
 
 func (w *claimWindow) weight() int {
-	keys := len(w.present.byKey) + len(w.earlier.byKey)
+	keys := len(w.current.byKey) + len(w.earlier.byKey)
 	if w.owner == ReferenceOwner {
 		return referenceWeight + keys
 	}
@@ -85,20 +85,20 @@ func (w *claimWindow) weight() int {
 }
 
 func (q *Queue) claimWindows() []*claimWindow {
-	if q.rare == nil {
+	if q.extra == nil {
 		return nil
 	}
-	return q.rare.claims.windows
+	return q.extra.claims.windows
 }
 
 func (q *Queue) hasClaims() bool { return len(q.claimWindows()) > 0 }
 
 // findClaimWindow returns a claim's window, or nil.
 func (q *Queue) findClaimWindow(c *mq.Claim) *claimWindow {
-	if q.rare == nil {
+	if q.extra == nil {
 		return nil
 	}
-	return q.rare.claims.byKey[claimWindowKey{c.Owner, c.Window}]
+	return q.extra.claims.byKey[claimWindowKey{c.Owner, c.Window}]
 }
 
 // checkClaim reports whether the queue has taken the message, or else whether it refuses the sender.
@@ -119,7 +119,7 @@ func (q *Queue) recordClaim(c *mq.Claim) { q.changeClaimWindow(c, (*claimWindow)
 
 // changeClaimWindow applies a change to a claim's window, which it creates if necessary.
 func (q *Queue) changeClaimWindow(c *mq.Claim, change func(*claimWindow, *mq.Claim)) {
-	all, w := &q.seldom().claims, q.findClaimWindow(c)
+	all, w := &q.ensureExtra().claims, q.findClaimWindow(c)
 	if w == nil {
 		w = newClaimWindow(c.Owner, c.Window)
 	} else {
@@ -135,17 +135,17 @@ func (w *claimWindow) record(c *mq.Claim) {
 	key, _ := w.find(c)
 	if w.sender != c.Sender {
 		w.forgetRefusal(c)
-		for _, k := range w.present.seen {
+		for _, k := range w.current.seen {
 			if !k.forgotten {
 				w.earlier.add(k, mq.ClaimKeysMax, 0)
 			}
 		}
-		w.sender, w.present = c.Sender, newKeyList()
+		w.sender, w.current = c.Sender, newKeyList()
 	}
 	if n, ok := w.earlier.byKey[key]; ok {
 		w.earlier.forget(n)
 	}
-	p, number := &w.present, mq.Seq(c.Number)
+	p, number := &w.current, mq.Seq(c.Number)
 	if n, ok := p.byKey[key]; ok {
 		number = max(number, p.seen[n-p.base].seq)
 	}
@@ -192,7 +192,7 @@ func (all *claims) heaviestOwner() uint64 {
 
 func (w *claimWindow) digest() uint64 {
 	h := mix(mix(mix(mix(seedWindow, w.owner), w.id), w.sender.Epoch), w.sender.Run)
-	return mix(mix(h, w.present.digest()), w.earlier.digest())
+	return mix(mix(h, w.current.digest()), w.earlier.digest())
 }
 
 // appendClaims appends:
@@ -201,7 +201,7 @@ func (w *claimWindow) digest() uint64 {
 func (q *Queue) appendClaims(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(q.claimWindows())))
 	for _, w := range q.claimWindows() {
-		dst = w.earlier.appendKeys(w.present.appendKeys(appendClaimant(dst, w.owner, w.id, w.sender)))
+		dst = w.earlier.appendKeys(w.current.appendKeys(appendClaimant(dst, w.owner, w.id, w.sender)))
 	}
 	return dst
 }
@@ -213,11 +213,11 @@ func (q *Queue) restoreClaims(b []byte) []byte {
 		var c mq.Claim
 		b = parseClaimant(b, &c)
 		w := newClaimWindow(c.Owner, c.Window)
-		if b = w.earlier.restoreKeys(w.present.restoreKeys(b, q), q); b == nil || q.findClaimWindow(&c) != nil {
+		if b = w.earlier.restoreKeys(w.current.restoreKeys(b, q), q); b == nil || q.findClaimWindow(&c) != nil {
 			return nil
 		}
-		w.sender, w.present.sum, w.earlier.sum = c.Sender, w.present.allKeys(), w.earlier.allKeys()
-		all := &q.seldom().claims
+		w.sender, w.current.sum, w.earlier.sum = c.Sender, w.current.computeKeySum(), w.earlier.computeKeySum()
+		all := &q.ensureExtra().claims
 		if all.add(w); all.weight > claimsWeightMax {
 			return nil
 		}

@@ -49,7 +49,7 @@ func (c *claimant) expect(first, last, entered int) {
 func TestAQueueForgetsOnlySettledClaimsOfThePresentSender(t *testing.T) {
 	c := newClaimant(t)
 	c.expect(1, 100, 100)
-	if keys := len(c.log.s.Queue(1).claimWindows()[0].present.byKey); keys != 4 {
+	if keys := len(c.log.s.Queue(1).claimWindows()[0].current.byKey); keys != 4 {
 		t.Errorf("the window has %d keys, want 4", keys)
 	}
 	c.expect(97, 97, 0)
@@ -115,7 +115,7 @@ func TestAnOwnerWithManyWindowsDisplacesOnlyItsOwn(t *testing.T) {
 	for _, w := range c.log.s.Queue(1).claimWindows() {
 		weight += w.weight()
 	}
-	if counted := c.log.s.Queue(1).rare.claims.weight; weight != counted || weight > claimsWeightMax {
+	if counted := c.log.s.Queue(1).extra.claims.weight; weight != counted || weight > claimsWeightMax {
 		t.Errorf("the windows weigh %d, counted %d, allowed %d", weight, counted, claimsWeightMax)
 	}
 	c.expect(1, 4, 0)
@@ -160,7 +160,7 @@ func TestAWindowReturnsTheMemoryOfForgottenClaims(t *testing.T) {
 	c.expect(1, 10_000, 10_000)
 	c.claim.Number += 9_999
 	c.expect(20_000, 20_000, 1)
-	if w := &c.log.s.Queue(1).claimWindows()[0].present; w.peak > 10 || cap(w.seen) > 10 {
+	if w := &c.log.s.Queue(1).claimWindows()[0].current; w.peak > 10 || cap(w.seen) > 10 {
 		t.Errorf("the window has room for %d keys, and its map for %d", cap(w.seen), w.peak)
 	}
 	c.expect(20_000, 20_000, 0)
@@ -211,7 +211,7 @@ func TestOnlyAConfirmationAfterARefusalPassesAFence(t *testing.T) {
 	refuse(5) // earlier rounds were due to a full queue
 	refuse(5)
 	snapshot := New()
-	q := snapshot.make(1)
+	q := snapshot.ensureQueue(1)
 	if rest := q.restoreClaims(append(restored.log.s.Queue(1).appendClaims(nil), 0)); len(rest) != 1 {
 		t.Fatal("a snapshot with a refusal cannot be restored")
 	}

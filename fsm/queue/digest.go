@@ -48,10 +48,10 @@ func mix(h, v uint64) uint64 {
 func (s *State) Digest() uint64 {
 	for _, q := range s.dirty {
 		q.dirty = false
-		if !q.gone {
+		if !q.deleted {
 			d := q.digest()
-			s.sum += d - q.folded
-			q.folded = d
+			s.sum += d - q.summedDigest
+			q.summedDigest = d
 		}
 	}
 	clear(s.dirty)
@@ -71,21 +71,21 @@ func (s *State) Digest() uint64 {
 	return d
 }
 
-// touch notes that a queue changes. Every change of a queue comes after it.
-func (s *State) touch(q *Queue) {
+// markDirty notes that a queue changes. Every change of a queue comes after it.
+func (s *State) markDirty(q *Queue) {
 	if !q.dirty {
 		q.dirty = true
 		s.dirty = append(s.dirty, q)
 	}
 }
 
-// changing returns a queue that is about to change, nil if there is none here.
-func (s *State) changing(id mq.QueueID) *Queue {
+// mutableQueue returns a queue that is about to change, nil if there is none here.
+func (s *State) mutableQueue(id mq.QueueID) *Queue {
 	q := s.Queue(id)
-	if q == nil || q.phase != here {
+	if q == nil || q.phase != resident {
 		return nil
 	}
-	s.touch(q)
+	s.markDirty(q)
 	return q
 }
 
@@ -101,8 +101,8 @@ func (n *node) digest() uint64 {
 	return h
 }
 
-// weigh is the part that a batch has in the digest of its node.
-func (r *refused) weigh() uint64 {
+// digest is the part that a batch has in the digest of its node.
+func (r *refusedBatch) digest() uint64 {
 	h := mix(seedNode, r.seq)
 	for _, run := range r.runs {
 		h = mix(h, uint64(run.First)<<32|uint64(run.Last))
@@ -116,19 +116,19 @@ func (q *Queue) digest() uint64 {
 	if q.notes != nil {
 		h = mix(h, q.notes.sum)
 	}
-	for _, w := range q.remembered() {
+	for _, w := range q.windows() {
 		h = mix(h, w.digest())
 	}
-	if q.wandered() { // DigestVersion stays: no older build can read such a state
+	if q.wasRelocated() { // DigestVersion stays: no older build can read such a state
 		h = mix(mix(h, q.Attempt()), uint64(q.phase))
 	}
-	if q.rare != nil { // likewise: all that follows is empty below level 9
-		h = q.rare.digest(h)
+	if q.extra != nil { // likewise: all that follows is empty below level 9
+		h = q.extra.digest(h)
 	}
 	return h
 }
 
-func (r *rare) digest(h uint64) uint64 {
+func (r *extraState) digest(h uint64) uint64 {
 	if r.removed != nil && *r.removed != (mq.Removals{}) {
 		for _, n := range r.removed {
 			h = mix(h, n)
@@ -146,11 +146,11 @@ func (r *rare) digest(h uint64) uint64 {
 	return h
 }
 
-// hole is the part that some of 64 neighbouring seqs have in Queue.holes if
+// holeDigest is the part that some of 64 neighbouring seqs have in Queue.holes if
 // they are holes: it adds up whichever of them become holes when. word is the
 // seqs' number divided by 64. The factors are 64 bits and what they multiply 32,
 // so that the highest bits of two words cannot cancel each other out.
-func (q *Queue) hole(word, set uint64) (sum uint64) {
+func (q *Queue) holeDigest(word, set uint64) (sum uint64) {
 	salt := uint64(q.id) * seedHole
 	if low := set & (1<<32 - 1); low != 0 {
 		sum = low * mix(salt, 2*word)
@@ -161,29 +161,29 @@ func (q *Queue) hole(word, set uint64) (sum uint64) {
 	return sum
 }
 
-// span is hole of all of lo..hi, which may be empty.
-func (q *Queue) span(lo, hi mq.Seq) (sum uint64) {
+// rangeHoleDigest is hole of all of lo..hi, which may be empty.
+func (q *Queue) rangeHoleDigest(lo, hi mq.Seq) (sum uint64) {
 	for seq := lo; seq <= hi; {
 		end := min(hi, seq|(wordSeqs-1))
-		sum += q.hole(uint64(seq)/wordSeqs, mask(seq, end))
+		sum += q.holeDigest(uint64(seq)/wordSeqs, mask(seq, end))
 		seq = end + 1
 	}
 	return sum
 }
 
-// holesIn is hole of those of lo..hi, which are in the chunk of b, that have a
+// bitmapHoleDigest is hole of those of lo..hi, which are in the chunk of b, that have a
 // bit in it; or with flip all ones, that have none.
-func (q *Queue) holesIn(b *bitmap, lo, hi mq.Seq, flip uint64) (sum uint64) {
+func (q *Queue) bitmapHoleDigest(b *bitmap, lo, hi mq.Seq, flip uint64) (sum uint64) {
 	for seq := lo; seq <= hi; {
 		end := min(hi, seq|(wordSeqs-1))
-		sum += q.hole(uint64(seq)/wordSeqs, (b[seq%chunkSeqs/wordSeqs]^flip)&mask(seq, end))
+		sum += q.holeDigest(uint64(seq)/wordSeqs, (b[seq%chunkSeqs/wordSeqs]^flip)&mask(seq, end))
 		seq = end + 1
 	}
 	return sum
 }
 
-// allHoles works holes out from nothing, and how many messages are live.
-func (q *Queue) allHoles() (holes, live uint64) {
+// computeHoles works holes out from nothing, and how many messages are live.
+func (q *Queue) computeHoles() (holes, live uint64) {
 	for i, c := range q.chunks[q.head:] {
 		first := mq.Seq(q.base+uint64(i)) << chunkBits
 		lo, hi := max(q.front, first), min(q.lastSeq, first|(chunkSeqs-1))
@@ -192,9 +192,9 @@ func (q *Queue) allHoles() (holes, live uint64) {
 			for _, w := range c.bitmap {
 				live += uint64(bits.OnesCount64(w))
 			}
-			holes += q.holesIn(c.bitmap, lo, hi, ^uint64(0))
+			holes += q.bitmapHoleDigest(c.bitmap, lo, hi, ^uint64(0))
 		case c.live == 0:
-			holes += q.span(lo, hi)
+			holes += q.rangeHoleDigest(lo, hi)
 		default:
 			live += uint64(hi-lo) + 1
 		}
@@ -202,8 +202,8 @@ func (q *Queue) allHoles() (holes, live uint64) {
 	return holes, live
 }
 
-// weighNote is the part that a note has in notes.sum.
-func weighNote(seq mq.Seq, n Note, dueMs int64) uint64 {
+// noteDigest is the part that a note has in notes.sum.
+func noteDigest(seq mq.Seq, n Note, dueMs int64) uint64 {
 	h := mix(mix(seedNote, uint64(seq)), uint64(n.Failed)<<32|uint64(n.Acquired))
 	if n.Buried {
 		h = mix(h, 1)
@@ -211,32 +211,32 @@ func weighNote(seq mq.Seq, n Note, dueMs int64) uint64 {
 	return mix(h, uint64(dueMs))
 }
 
-// weighNoted is the part that the note of a message has in notes.sum; 0 if it
+// noteDigestOf is the part that the note of a message has in notes.sum; 0 if it
 // has none.
-func (q *Queue) weighNoted(seq mq.Seq) uint64 {
-	c, k := q.noted(seq)
+func (q *Queue) noteDigestOf(seq mq.Seq) uint64 {
+	c, k := q.findNote(seq)
 	if c == nil {
 		return 0
 	}
-	return c.weigh(k)
+	return c.digest(k)
 }
 
-func (c *noteChunk) weigh(k int) uint64 {
+func (c *noteChunk) digest(k int) uint64 {
 	due := int64(0)
 	if c.due != nil {
 		due = c.due[k]
 	}
-	return weighNote(mq.Seq(c.number)<<chunkBits|mq.Seq(c.notes[k].at), c.notes[k].Note, due)
+	return noteDigest(mq.Seq(c.number)<<chunkBits|mq.Seq(c.notes[k].at), c.notes[k].Note, due)
 }
 
-// allNotes works notes.sum out from nothing.
-func (q *Queue) allNotes() (sum uint64) {
-	q.eachNote(func(seq mq.Seq, n Note, dueMs int64) { sum += weighNote(seq, n, dueMs) })
+// computeNoteSum works notes.sum out from nothing.
+func (q *Queue) computeNoteSum() (sum uint64) {
+	q.eachNote(func(seq mq.Seq, n Note, dueMs int64) { sum += noteDigest(seq, n, dueMs) })
 	return sum
 }
 
-// weigh is the part that a key has in window.sum.
-func (k *seenKey) weigh() uint64 {
+// digest is the part that a key has in window.sum.
+func (k *seenKey) digest() uint64 {
 	h := mix(seedWindow, binary.LittleEndian.Uint64(k.key[:]))
 	h = mix(h, binary.LittleEndian.Uint64(k.key[KeyBytes/2:]))
 	return mix(mix(h, uint64(k.expiresMs)), uint64(k.seq))
@@ -247,31 +247,31 @@ func (k *seenKey) weigh() uint64 {
 func (w *window) digest() uint64 {
 	h := mix(mix(mix(mix(seedWindow, w.id), w.term), uint64(len(w.byKey))), w.sum)
 	if len(w.seen) > 0 {
-		h = mix(h, w.seen[0].weigh())
+		h = mix(h, w.seen[0].digest())
 	}
 	return h
 }
 
-// allKeys works window.sum out from nothing.
-func (w *window) allKeys() (sum uint64) {
+// computeKeySum works window.sum out from nothing.
+func (w *window) computeKeySum() (sum uint64) {
 	for i := range w.seen {
 		if !w.seen[i].forgotten {
-			sum += w.seen[i].weigh()
+			sum += w.seen[i].digest()
 		}
 	}
 	return sum
 }
 
-// weigh works everything of a queue's digest out from nothing.
-func (q *Queue) weigh() {
-	q.holes, _ = q.allHoles()
+// recomputeDigest works everything of a queue's digest out from nothing.
+func (q *Queue) recomputeDigest() {
+	q.holes, _ = q.computeHoles()
 	if q.notes != nil {
-		q.notes.sum = q.allNotes()
+		q.notes.sum = q.computeNoteSum()
 	}
-	for _, w := range q.remembered() {
-		w.sum = w.allKeys()
+	for _, w := range q.windows() {
+		w.sum = w.computeKeySum()
 	}
-	q.folded = q.digest()
+	q.summedDigest = q.digest()
 }
 
 // Audit holds the state against what its digest was kept up to date with. An
@@ -290,7 +290,7 @@ func (s *State) Audit() error {
 	}
 	for i := range s.nodes {
 		for k := range s.nodes[i].refused {
-			if r := &s.nodes[i].refused[k]; r.weigh() != r.sum {
+			if r := &s.nodes[i].refused[k]; r.digest() != r.sum {
 				return fmt.Errorf("refusals of node %d are not what the log has made of them", s.nodes[i].number)
 			}
 		}
@@ -300,30 +300,30 @@ func (s *State) Audit() error {
 
 // audit says what of a queue is wrong.
 func (q *Queue) audit() string {
-	if holes, live := q.allHoles(); holes != q.holes || live != q.count {
+	if holes, live := q.computeHoles(); holes != q.holes || live != q.count {
 		return "messages"
 	}
-	if q.notes != nil && q.notes.sum != q.allNotes() {
+	if q.notes != nil && q.notes.sum != q.computeNoteSum() {
 		return "notes"
 	}
-	for _, w := range q.remembered() {
-		if w.sum != w.allKeys() {
+	for _, w := range q.windows() {
+		if w.sum != w.computeKeySum() {
 			return "keys"
 		}
 	}
 	for _, w := range q.claimWindows() {
-		if w.present.sum != w.present.allKeys() || w.earlier.sum != w.earlier.allKeys() {
+		if w.current.sum != w.current.computeKeySum() || w.earlier.sum != w.earlier.computeKeySum() {
 			return "claims"
 		}
 	}
 	sum := uint64(0)
 	for h := range q.Handovers() {
-		sum += h.weigh()
+		sum += h.digest()
 	}
-	if q.HandsOver() && sum != q.rare.handovers.sum {
+	if q.HandsOver() && sum != q.extra.handovers.sum {
 		return "handovers"
 	}
-	if !q.dirty && q.folded != q.digest() {
+	if !q.dirty && q.summedDigest != q.digest() {
 		return "counters"
 	}
 	return ""

@@ -19,7 +19,7 @@ const dueMax = 1 << 62
 // if it never had to wait, or not since its last return. What is past stays
 // noted until then.
 func (q *Queue) Due(seq mq.Seq) int64 {
-	if c, k := q.noted(seq); c != nil && c.due != nil {
+	if c, k := q.findNote(seq); c != nil && c.due != nil {
 		return c.due[k]
 	}
 	return 0
@@ -34,12 +34,12 @@ func (q *Queue) EachDue(f func(seq mq.Seq, dueMs int64)) {
 	})
 }
 
-// postpone notes the due time of a return. The return that is the latest by
+// mergeDue notes the due time of a return. The return that is the latest by
 // its count says it, and of two that say the same count the later time counts:
 // so it makes no difference how often a return is applied, nor whether an
 // older one comes after it, and every replica ends with the same.
-func (q *Queue) postpone(seq mq.Seq, dueMs int64, noted, acquired uint32) {
-	switch cmp.Compare(acquired, noted) {
+func (q *Queue) mergeDue(seq mq.Seq, dueMs int64, recorded, acquired uint32) {
+	switch cmp.Compare(acquired, recorded) {
 	case 1:
 		q.setDue(seq, dueMs)
 	case 0:
@@ -49,7 +49,7 @@ func (q *Queue) postpone(seq mq.Seq, dueMs int64, noted, acquired uint32) {
 
 // setDue notes a due time, or with 0 that there is none, with a note that exists.
 func (q *Queue) setDue(seq mq.Seq, dueMs int64) {
-	c, k := q.noted(seq)
+	c, k := q.findNote(seq)
 	if c.due == nil && dueMs != 0 {
 		c.due = make([]int64, len(c.notes), cap(c.notes))
 	}
@@ -65,8 +65,8 @@ func (q *Queue) hasDue() bool {
 	})
 }
 
-// dueTime splits a due time off b. The rest is nil if it is not there.
-func dueTime(b []byte) (dueMs int64, rest []byte) {
+// parseDue splits a due time off b. The rest is nil if it is not there.
+func parseDue(b []byte) (dueMs int64, rest []byte) {
 	n, b := uvarint(b)
 	if b == nil || n > dueMax {
 		return 0, nil

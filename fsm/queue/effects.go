@@ -136,8 +136,8 @@ func (fx *Effects) Reset() {
 	fx.Restored, fx.Purged, fx.Deleted = fx.Restored[:0], fx.Purged[:0], fx.Deleted[:0]
 }
 
-// settled notes that first..last of q are gone; neighbours become one run.
-func (fx *Effects) settled(q mq.QueueID, first, last mq.Seq) {
+// addSettled notes that first..last of q are gone; neighbours become one run.
+func (fx *Effects) addSettled(q mq.QueueID, first, last mq.Seq) {
 	if n := len(fx.Settled); n > 0 {
 		if p := &fx.Settled[n-1]; p.Queue == q && p.Last+1 == first {
 			p.Last = last

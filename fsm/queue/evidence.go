@@ -21,7 +21,7 @@ func (w *claimWindow) find(c *mq.Claim) (key Key, taken bool) {
 		return summed, false
 	}
 	for _, key := range [...]Key{summed, c.Key} {
-		if w.present.has(key, 0) || !c.Fresh && w.earlier.has(key, 0) {
+		if w.current.has(key, 0) || !c.Fresh && w.earlier.has(key, 0) {
 			return key, true
 		}
 	}

@@ -108,9 +108,9 @@ func parseHandover(b []byte) (op HandoverOp, err error) {
 	return op, nil
 }
 
-// handOver applies op in the term that it was logged in.
-func (s *State) handOver(op *HandoverOp, term uint64, fx *Effects) {
-	q := s.changing(op.Queue)
+// applyHandover applies op in the term that it was logged in.
+func (s *State) applyHandover(op *HandoverOp, term uint64, fx *Effects) {
+	q := s.mutableQueue(op.Queue)
 	if q == nil {
 		return
 	}
@@ -121,12 +121,12 @@ func (s *State) handOver(op *HandoverOp, term uint64, fx *Effects) {
 		switch {
 		case op.Stage == Begin && !begun && q.Live(seq):
 			h.Address, h.Turn = address, s.nextTurn()
-			q.record(h)
+			q.putHandover(h)
 		case op.Stage == Route && begun && h.Ticket == op.Ticket:
 			s.source = cmp.Or(s.source, op.Source)
 			s.ticket = max(s.ticket+1, Ticket(term<<ticketTermBits))
 			h.Ticket, h.Address = s.ticket, address
-			q.record(h)
+			q.putHandover(h)
 		case op.Stage == Abandon && begun && h.Ticket == op.Ticket:
 			q.forgetHandovers(seq, seq)
 		default:
@@ -138,14 +138,14 @@ func (s *State) handOver(op *HandoverOp, term uint64, fx *Effects) {
 
 // reject records that a consumer has rejected the live messages of first..last.
 func (s *State) reject(id mq.QueueID, first, last mq.Seq, fx *Effects) {
-	q := s.changing(id)
+	q := s.mutableQueue(id)
 	if q == nil {
 		return
 	}
 	for seq, ok := q.Next(first); ok && seq <= last; seq, ok = q.Next(seq + 1) {
 		if h, leaving := q.Handover(seq); !leaving {
 			h.Turn = s.nextTurn()
-			q.record(h)
+			q.putHandover(h)
 			fx.Staged = append(fx.Staged, Staged{Rejected, h})
 		}
 	}
@@ -161,18 +161,18 @@ func (s *State) nextTurn() uint64 {
 // starts again under its number, with no memory of its tickets.
 func (s *State) Source() uint64 { return s.source }
 
-func (h *Handover) weigh() uint64 {
+func (h *Handover) digest() uint64 {
 	return mix(mix(mix(seedNote, uint64(h.Seq)), uint64(h.Ticket)), uint64(crc32.Checksum(h.Address, castagnoli)))
 }
 
 // HandsOver reports whether any message of the queue has a record.
-func (q *Queue) HandsOver() bool { return q.rare != nil && q.rare.handovers != nil }
+func (q *Queue) HandsOver() bool { return q.extra != nil && q.extra.handovers != nil }
 
 // Handover returns the record of a message, or a blank one and false.
 func (q *Queue) Handover(seq mq.Seq) (Handover, bool) {
 	blank := Handover{Queue: q.id, Seq: seq}
 	if q.HandsOver() {
-		if h, ok := q.rare.handovers.get(q.id, seq); ok {
+		if h, ok := q.extra.handovers.get(q.id, seq); ok {
 			return h, true
 		}
 	}
@@ -185,7 +185,7 @@ func (q *Queue) Handovers() iter.Seq[Handover] {
 		return func(func(Handover) bool) {}
 	}
 	return func(yield func(Handover) bool) {
-		for p := range q.rare.handovers.pages.All() {
+		for p := range q.extra.handovers.pages.All() {
 			for i := range p.records {
 				if !yield(p.at(q.id, i)) {
 					return
@@ -195,10 +195,10 @@ func (q *Queue) Handovers() iter.Seq[Handover] {
 	}
 }
 
-// yields reports whether a key that w has is free because its message is leaving: the key may be
+// isKeyReleased reports whether a key that w has is free because its message is leaving: the key may be
 // published again, also by the message's own handover. If the handover is abandoned before that,
 // the key counts again. That depends on replicated state alone, and no log below level 9 has records.
-func (q *Queue) yields(w *window, k Key) bool {
+func (q *Queue) isKeyReleased(w *window, k Key) bool {
 	if w.id != OwnWindow {
 		return false
 	}
@@ -206,18 +206,18 @@ func (q *Queue) yields(w *window, k Key) bool {
 	return leaving
 }
 
-// record stores h.
-func (q *Queue) record(h Handover) {
+// putHandover stores h.
+func (q *Queue) putHandover(h Handover) {
 	if !q.HandsOver() {
-		q.seldom().handovers = newHandovers()
+		q.ensureExtra().handovers = newHandovers()
 	}
-	q.rare.handovers.put(h)
+	q.extra.handovers.put(h)
 }
 
 // forgetHandovers drops the records of first..last. The queue has some record.
 func (q *Queue) forgetHandovers(first, last mq.Seq) {
-	if q.rare.handovers.remove(q.id, first, last); q.rare.handovers.count == 0 {
-		q.rare.handovers = nil
+	if q.extra.handovers.remove(q.id, first, last); q.extra.handovers.count == 0 {
+		q.extra.handovers = nil
 	}
 }
 
@@ -230,7 +230,7 @@ func (q *Queue) appendHandovers(dst []byte) []byte {
 	if !q.HandsOver() {
 		return append(dst, 0)
 	}
-	dst = binary.AppendUvarint(dst, uint64(q.rare.handovers.count))
+	dst = binary.AppendUvarint(dst, uint64(q.extra.handovers.count))
 	var before Handover
 	for h := range q.Handovers() {
 		dst = binary.AppendUvarint(binary.AppendUvarint(dst, uint64(h.Seq-before.Seq)), uint64(h.Ticket))
@@ -262,7 +262,7 @@ func (q *Queue) restoreHandovers(b []byte) []byte {
 		if size > 0 {
 			h.Address, b = append([]byte(nil), b[:size-1]...), b[size-1:]
 		}
-		q.record(h)
+		q.putHandover(h)
 	}
 	return b
 }

@@ -80,13 +80,13 @@ func (t *handovers) put(h Handover) {
 	r := record{h.Turn<<recordPageBits | slotOf(uint64(h.Seq)), t.stageOf(&h)}
 	if i, ok := p.search(h.Seq); ok {
 		old := p.at(h.Queue, i)
-		t.sum -= old.weigh()
+		t.sum -= old.digest()
 		p.records[i] = r
 	} else {
 		p.records = slices.Insert(p.records, i, r)
 		t.count++
 	}
-	t.sum += h.weigh()
+	t.sum += h.digest()
 }
 
 func (t *handovers) stageOf(h *Handover) *recordStage {
@@ -117,7 +117,7 @@ func (t *handovers) remove(id mq.QueueID, first, last mq.Seq) {
 			if h.Seq > last {
 				break
 			}
-			t.sum -= h.weigh()
+			t.sum -= h.digest()
 		}
 		t.count -= to - from
 		if p.records = slices.Delete(p.records, from, to); len(p.records) == 0 {

@@ -25,13 +25,13 @@ func TestHandoverRecordsBehaveLikeAMap(t *testing.T) {
 			}
 			address := rapid.SampledFrom([][]byte{nil, {1}, {2}, {3}, {4}, {5}}).Draw(t, "address")
 			model[first] = Handover{Queue: 1, Seq: first, Ticket: Ticket(rapid.IntRange(0, 2).Draw(t, "ticket")), Address: address, Turn: turn}
-			q.record(model[first])
+			q.putHandover(model[first])
 		}
 		var want []Handover
 		var sum uint64
 		for _, seq := range slices.Sorted(maps.Keys(model)) {
 			h := model[seq]
-			want, sum = append(want, h), sum+h.weigh()
+			want, sum = append(want, h), sum+h.digest()
 			if got, _ := q.Handover(seq); !reflect.DeepEqual(got, h) {
 				t.Fatalf("Handover(%d) = %v, want %v", seq, got, h)
 			}
@@ -39,7 +39,7 @@ func TestHandoverRecordsBehaveLikeAMap(t *testing.T) {
 		if got := slices.Collect(q.Handovers()); !reflect.DeepEqual(got, want) {
 			t.Fatalf("Handovers() = %v, want %v", got, want)
 		}
-		if q.HandsOver() != (len(want) > 0) || q.HandsOver() && q.rare.handovers.sum != sum {
+		if q.HandsOver() != (len(want) > 0) || q.HandsOver() && q.extra.handovers.sum != sum {
 			t.Fatal("the count or the sum of the records is wrong")
 		}
 	})

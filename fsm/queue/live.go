@@ -36,20 +36,20 @@ type Queue struct {
 	count     uint64
 	// chunks[head:] reach from the chunk of front to that of lastSeq; none if
 	// nothing is live. base is the number of chunks[head].
-	chunks []chunk
-	head   uint32
-	dirty  bool // it is in State.dirty
-	gone   bool // it was deleted
-	phase  phase
-	base   uint64
-	notes  *notes // nil if there is none
-	rare   *rare  // nil for most
-	holes  uint64 // of what is not live between front and lastSeq: see hole
-	folded uint64 // its digest as it is in State.sum
+	chunks       []chunk
+	head         uint32
+	dirty        bool // it is in State.dirty
+	deleted      bool // it was deleted
+	phase        phase
+	base         uint64
+	notes        *notes      // nil if there is none
+	extra        *extraState // nil for most
+	holes        uint64      // of what is not live between front and lastSeq: see hole
+	summedDigest uint64      // its digest as it is in State.sum
 }
 
-// rare is what few queues have.
-type rare struct {
+// extraState is what few queues have.
+type extraState struct {
 	windows []*window // what is remembered of messages that enter once
 	attempt uint64    // the last one to bring the queue here or away
 
@@ -59,11 +59,11 @@ type rare struct {
 	claims    claims       // of links
 }
 
-func (q *Queue) seldom() *rare {
-	if q.rare == nil {
-		q.rare = &rare{}
+func (q *Queue) ensureExtra() *extraState {
+	if q.extra == nil {
+		q.extra = &extraState{}
 	}
-	return q.rare
+	return q.extra
 }
 
 // ID is the queue's number.
@@ -131,7 +131,7 @@ func (q *Queue) chunk(seq mq.Seq) *chunk {
 }
 
 // push gives out the next seq, live.
-func (q *Queue) push(spare *spares) mq.Seq {
+func (q *Queue) push(pool *bitmapPool) mq.Seq {
 	q.lastSeq++
 	seq := q.lastSeq
 	number := uint64(seq) >> chunkBits
@@ -141,7 +141,7 @@ func (q *Queue) push(spare *spares) mq.Seq {
 	} else if q.base+n == number {
 		// The chunk before is complete now, so that dead can be told from full.
 		if before := &q.chunks[len(q.chunks)-1]; before.live == 0 && before.bitmap != nil {
-			spare.put(before.bitmap)
+			pool.put(before.bitmap)
 			before.bitmap = nil
 		}
 		q.chunks = append(q.chunks, chunk{})
@@ -156,16 +156,16 @@ func (q *Queue) push(spare *spares) mq.Seq {
 }
 
 // settle takes what is live in first..last out and notes it in fx.
-func (q *Queue) settle(first, last mq.Seq, spare *spares, fx *Effects) {
+func (q *Queue) settle(first, last mq.Seq, pool *bitmapPool, fx *Effects) {
 	first, last = max(first, q.front), min(last, q.lastSeq)
 	if first > last || q.count == 0 {
 		return
 	}
 	if q.notes != nil {
-		q.forget(first, last)
+		q.forgetNotes(first, last)
 	}
 	if w := q.window(OwnWindow); w != nil {
-		w.leave(first, last)
+		w.forgetRange(first, last)
 	}
 	if q.HandsOver() {
 		q.forgetHandovers(first, last)
@@ -176,7 +176,7 @@ func (q *Queue) settle(first, last mq.Seq, spare *spares, fx *Effects) {
 		c := q.chunk(lo)
 		if c.live == 0 {
 			if atFront {
-				q.holes -= q.span(lo, hi)
+				q.holes -= q.rangeHoleDigest(lo, hi)
 			}
 			continue
 		}
@@ -184,33 +184,33 @@ func (q *Queue) settle(first, last mq.Seq, spare *spares, fx *Effects) {
 			// All of it up to hi; the front will pass that, so no bitmap.
 			c.live -= uint16(hi - lo + 1)
 			q.count -= uint64(hi - lo + 1)
-			fx.settled(q.id, lo, hi)
+			fx.addSettled(q.id, lo, hi)
 			continue
 		}
 		if c.bitmap == nil {
-			c.bitmap = spare.get()
+			c.bitmap = pool.get()
 			c.bitmap.fill(max(q.front, lo&^(chunkSeqs-1)), min(q.lastSeq, lo|(chunkSeqs-1)))
 		}
 		// What the front passes is no hole any more; what it does not, is one now.
 		if atFront {
-			q.holes -= q.holesIn(c.bitmap, lo, hi, ^uint64(0))
+			q.holes -= q.bitmapHoleDigest(c.bitmap, lo, hi, ^uint64(0))
 		} else {
-			q.holes += q.holesIn(c.bitmap, lo, hi, 0)
+			q.holes += q.bitmapHoleDigest(c.bitmap, lo, hi, 0)
 		}
-		gone := c.bitmap.remove(q.id, lo, hi, fx)
-		c.live -= gone
-		q.count -= uint64(gone)
+		removed := c.bitmap.remove(q.id, lo, hi, fx)
+		c.live -= removed
+		q.count -= uint64(removed)
 		if c.live == 0 && lo|(chunkSeqs-1) <= q.lastSeq {
-			spare.put(c.bitmap)
+			pool.put(c.bitmap)
 			c.bitmap = nil
 		}
 	}
 	if q.count == 0 {
-		q.empty(spare)
+		q.releaseChunks(pool)
 	} else if atFront {
 		q.front, _ = q.Next(last + 1)
-		q.holes -= q.span(last+1, q.front-1)
-		q.trim(spare)
+		q.holes -= q.rangeHoleDigest(last+1, q.front-1)
+		q.trim(pool)
 	}
 }
 
@@ -225,22 +225,22 @@ func (b *bitmap) fill(lo, hi mq.Seq) {
 
 // remove clears the bits of lo..hi, which are in one chunk, and notes the runs
 // that were set.
-func (b *bitmap) remove(id mq.QueueID, lo, hi mq.Seq, fx *Effects) (gone uint16) {
+func (b *bitmap) remove(id mq.QueueID, lo, hi mq.Seq, fx *Effects) (removed uint16) {
 	for seq := lo; seq <= hi; {
 		end := min(hi, seq|(wordSeqs-1))
 		word := &b[seq%chunkSeqs/wordSeqs]
 		set := *word & mask(seq, end)
 		*word &^= set
-		gone += uint16(bits.OnesCount64(set))
+		removed += uint16(bits.OnesCount64(set))
 		for start := seq &^ (wordSeqs - 1); set != 0; {
 			from := bits.TrailingZeros64(set)
 			run := bits.TrailingZeros64(^(set >> from))
-			fx.settled(id, start+mq.Seq(from), start+mq.Seq(from+run-1))
+			fx.addSettled(id, start+mq.Seq(from), start+mq.Seq(from+run-1))
 			set &^= (1<<run - 1) << from
 		}
 		seq = end + 1
 	}
-	return gone
+	return removed
 }
 
 // mask has the bits of lo..hi, which are in one word.
@@ -248,10 +248,10 @@ func mask(lo, hi mq.Seq) uint64 {
 	return (^uint64(0) >> (wordSeqs - 1 - (hi - lo))) << (lo % wordSeqs)
 }
 
-// empty lets go of the chunks; a short list is kept for the next message.
-func (q *Queue) empty(spare *spares) {
+// releaseChunks lets go of the chunks; a short list is kept for the next message.
+func (q *Queue) releaseChunks(pool *bitmapPool) {
 	for i := range q.chunks[q.head:] {
-		spare.put(q.chunks[int(q.head)+i].bitmap)
+		pool.put(q.chunks[int(q.head)+i].bitmap)
 	}
 	const keep = 4
 	if cap(q.chunks) <= keep {
@@ -264,10 +264,10 @@ func (q *Queue) empty(spare *spares) {
 }
 
 // trim lets go of the chunks before front.
-func (q *Queue) trim(spare *spares) {
+func (q *Queue) trim(pool *bitmapPool) {
 	for number := uint64(q.front) >> chunkBits; q.base < number; q.base++ {
 		c := &q.chunks[q.head]
-		spare.put(c.bitmap)
+		pool.put(c.bitmap)
 		*c = chunk{}
 		q.head++
 	}
@@ -285,13 +285,13 @@ func (q *Queue) trim(spare *spares) {
 	q.head = 0
 }
 
-// spares are bitmaps that are not in use, so that out-of-order settling does
+// bitmapPool are bitmaps that are not in use, so that out-of-order settling does
 // not allocate.
-type spares struct{ free []*bitmap }
+type bitmapPool struct{ free []*bitmap }
 
-const sparesMax = 64
+const bitmapPoolMax = 64
 
-func (s *spares) get() *bitmap {
+func (s *bitmapPool) get() *bitmap {
 	n := len(s.free)
 	if n == 0 {
 		return new(bitmap)
@@ -301,8 +301,8 @@ func (s *spares) get() *bitmap {
 	return b
 }
 
-func (s *spares) put(b *bitmap) {
-	if b != nil && len(s.free) < sparesMax {
+func (s *bitmapPool) put(b *bitmap) {
+	if b != nil && len(s.free) < bitmapPoolMax {
 		*b = bitmap{}
 		s.free = append(s.free, b)
 	}

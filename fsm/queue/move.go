@@ -16,8 +16,8 @@ import (
 // log of the one that it leaves says first that it does, and where to: so from then on no
 // leader hands it out, and each goes on sending it until the other queue has it.
 
-// toBytesMax bounds the name of a place that messages are moved to.
-const toBytesMax = 1 << 10
+// destinationBytesMax bounds the name of a place that messages are moved to.
+const destinationBytesMax = 1 << 10
 
 // move is a live message on its way.
 type move struct {
@@ -60,18 +60,18 @@ func appendSeqs(dst []byte, opcode byte, payload []byte, seqs []mq.Seq) []byte {
 
 var errMove = errors.New("move is malformed")
 
-// moved is the payload of a partMove or partStay; seqs are uvarints, all well formed.
-type moved struct {
+// movePart is the payload of a partMove or partStay; seqs are uvarints, all well formed.
+type movePart struct {
 	queue    mq.QueueID
 	to, seqs []byte
 }
 
-func parseMove(b []byte, leaves bool) (m moved, err error) {
+func parseMove(b []byte, isMove bool) (m movePart, err error) {
 	id, b := uvarint(b)
 	m.queue = mq.QueueID(id)
-	if leaves {
+	if isMove {
 		var n uint64
-		if n, b = uvarint(b); b == nil || n == 0 || n > toBytesMax || n > uint64(len(b)) {
+		if n, b = uvarint(b); b == nil || n == 0 || n > destinationBytesMax || n > uint64(len(b)) {
 			return m, errMove
 		}
 		m.to, b = b[:n], b[n:]
@@ -89,14 +89,14 @@ func parseMove(b []byte, leaves bool) (m moved, err error) {
 	return m, nil
 }
 
-// decideMove applies a partMove, or a partStay.
-func (s *State) decideMove(m moved, leaves bool, fx *Effects) {
+// applyMove applies a partMove, or a partStay.
+func (s *State) applyMove(m movePart, isMove bool, fx *Effects) {
 	q := s.Queue(m.queue)
-	if q == nil || q.phase != here {
+	if q == nil || q.phase != resident {
 		return
 	}
 	var to []byte
-	if leaves {
+	if isMove {
 		to = bytes.Clone(m.to) // the entry goes
 	}
 	x := move{queue: m.queue, to: to}
@@ -104,11 +104,11 @@ func (s *State) decideMove(m moved, leaves bool, fx *Effects) {
 		var distance uint64
 		distance, b = uvarint(b)
 		x.seq += mq.Seq(distance)
-		at, there := slices.BinarySearchFunc(s.moves, x, move.compare)
+		at, found := slices.BinarySearchFunc(s.moves, x, move.compare)
 		switch {
-		case there == leaves || !q.Live(x.seq):
+		case found == isMove || !q.Live(x.seq):
 			continue
-		case leaves:
+		case isMove:
 			s.moves = slices.Insert(s.moves, at, x)
 		default:
 			s.moves = slices.Delete(s.moves, at, at+1)
@@ -141,8 +141,8 @@ func (s *State) Leaves(id mq.QueueID, seq mq.Seq) bool {
 	if len(s.moves) == 0 {
 		return false
 	}
-	_, there := slices.BinarySearchFunc(s.moves, move{queue: id, seq: seq}, move.compare)
-	return there
+	_, found := slices.BinarySearchFunc(s.moves, move{queue: id, seq: seq}, move.compare)
+	return found
 }
 
 // AnyLeaves reports whether a message of a queue is on its way to another one.
@@ -170,7 +170,7 @@ func (s *State) restoreMoves(b []byte) ([]byte, error) {
 		id, b = uvarint(b)
 		seq, b = uvarint(b)
 		n, b = uvarint(b)
-		if b == nil || n == 0 || n > toBytesMax || n > uint64(len(b)) {
+		if b == nil || n == 0 || n > destinationBytesMax || n > uint64(len(b)) {
 			return nil, errSnapshot
 		}
 		m := move{mq.QueueID(id), mq.Seq(seq), bytes.Clone(b[:n])}

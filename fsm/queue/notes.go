@@ -32,7 +32,7 @@ type noteChunk struct {
 // notes are those of one queue, by number; no chunk of them is empty.
 type notes struct {
 	chunks []noteChunk
-	sum    uint64 // of weighNote of each
+	sum    uint64 // of noteDigest of each
 }
 
 // find is where the notes of a chunk are or would be.
@@ -48,19 +48,19 @@ func (c *noteChunk) find(at uint16) (int, bool) {
 	return slices.BinarySearchFunc(c.notes, at, func(n note, at uint16) int { return cmp.Compare(n.at, at) })
 }
 
-// note returns the note of a live message, made if need be.
-func (q *Queue) note(seq mq.Seq) *Note {
+// ensureNote returns the note of a live message, made if need be.
+func (q *Queue) ensureNote(seq mq.Seq) *Note {
 	if q.notes == nil {
 		q.notes = &notes{}
 	}
 	number, at := uint64(seq)>>chunkBits, uint16(seq%chunkSeqs)
-	i, there := q.notes.find(number)
-	if !there {
+	i, found := q.notes.find(number)
+	if !found {
 		q.notes.chunks = slices.Insert(q.notes.chunks, i, noteChunk{number: number})
 	}
 	c := &q.notes.chunks[i]
-	k, there := c.find(at)
-	if !there {
+	k, found := c.find(at)
+	if !found {
 		c.notes = slices.Insert(c.notes, k, note{at: at})
 		if c.due != nil {
 			c.due = slices.Insert(c.due, k, 0)
@@ -71,20 +71,20 @@ func (q *Queue) note(seq mq.Seq) *Note {
 
 // Note returns what is known of a message; all zero of most.
 func (q *Queue) Note(seq mq.Seq) Note {
-	if c, k := q.noted(seq); c != nil {
+	if c, k := q.findNote(seq); c != nil {
 		return c.notes[k].Note
 	}
 	return Note{}
 }
 
-// noted is where the note of a message is; nil if it has none.
-func (q *Queue) noted(seq mq.Seq) (c *noteChunk, k int) {
+// findNote is where the note of a message is; nil if it has none.
+func (q *Queue) findNote(seq mq.Seq) (c *noteChunk, k int) {
 	if q.notes == nil {
 		return nil, 0
 	}
-	if i, there := q.notes.find(uint64(seq) >> chunkBits); there {
+	if i, found := q.notes.find(uint64(seq) >> chunkBits); found {
 		c := &q.notes.chunks[i]
-		if k, there := c.find(uint16(seq % chunkSeqs)); there {
+		if k, found := c.find(uint16(seq % chunkSeqs)); found {
 			return c, k
 		}
 	}
@@ -100,24 +100,24 @@ func (q *Queue) countReturn(r Returned, later bool, fx *Effects) {
 	if !q.Live(r.Seq) {
 		return
 	}
-	before := q.weighNoted(r.Seq)
-	n := q.note(r.Seq)
+	before := q.noteDigestOf(r.Seq)
+	n := q.ensureNote(r.Seq)
 	if later {
-		q.postpone(r.Seq, r.DueMs, n.Acquired, r.Acquired)
+		q.mergeDue(r.Seq, r.DueMs, n.Acquired, r.Acquired)
 	}
 	n.Failed, n.Acquired = max(n.Failed, r.Failed), max(n.Acquired, r.Acquired)
-	q.notes.sum += q.weighNoted(r.Seq) - before
+	q.notes.sum += q.noteDigestOf(r.Seq) - before
 	fx.Returned = append(fx.Returned, Returned{q.id, r.Seq, n.Failed, n.Acquired, q.Due(r.Seq)})
 }
 
 // Bury notes that a message, which has no note yet, was refused.
 func (q *Queue) bury(seq mq.Seq) {
-	q.note(seq).Buried = true
-	q.notes.sum += q.weighNoted(seq)
+	q.ensureNote(seq).Buried = true
+	q.notes.sum += q.noteDigestOf(seq)
 }
 
-// forget drops the notes of first..last.
-func (q *Queue) forget(first, last mq.Seq) {
+// forgetNotes drops the notes of first..last.
+func (q *Queue) forgetNotes(first, last mq.Seq) {
 	t := q.notes
 	from, _ := t.find(uint64(first) >> chunkBits)
 	to := from
@@ -132,7 +132,7 @@ func (q *Queue) forget(first, last mq.Seq) {
 			hi, _ = c.find(uint16(last-start) + 1)
 		}
 		for k := lo; k < hi; k++ {
-			t.sum -= c.weigh(k)
+			t.sum -= c.digest(k)
 		}
 		c.notes = slices.Delete(c.notes, lo, hi)
 		if c.due != nil {
@@ -241,16 +241,16 @@ func (q *Queue) restoreNotes(b []byte, version byte) ([]byte, error) {
 // restoreNote reads what bits say that the note of seq has. The rest is nil if
 // it is not there.
 func (q *Queue) restoreNote(seq mq.Seq, bits uint64, b []byte) (rest []byte) {
-	n := q.note(seq)
+	n := q.ensureNote(seq)
 	n.Buried = bits&noteBuried != 0
 	if bits&noteCounts != 0 {
-		if n.Failed, n.Acquired, b = counts(b); n.Failed|n.Acquired == 0 {
+		if n.Failed, n.Acquired, b = parseCounts(b); n.Failed|n.Acquired == 0 {
 			return nil
 		}
 	}
 	if bits&noteDue != 0 {
 		var due int64
-		if due, b = dueTime(b); due == 0 {
+		if due, b = parseDue(b); due == 0 {
 			return nil
 		}
 		q.setDue(seq, due)
@@ -259,7 +259,7 @@ func (q *Queue) restoreNote(seq mq.Seq, bits uint64, b []byte) (rest []byte) {
 }
 
 // Counts splits two numbers off b. The rest is nil if they are not there.
-func counts(b []byte) (failed, acquired uint32, rest []byte) {
+func parseCounts(b []byte) (failed, acquired uint32, rest []byte) {
 	f, b := uvarint(b)
 	a, b := uvarint(b)
 	if b == nil || f > 1<<32-1 || a > 1<<32-1 {

@@ -33,11 +33,11 @@ const (
 	Reject OpKind = 0x22
 )
 
-// message reports whether an operation brings a message.
-func (k OpKind) message() bool { return k == Enqueue || k.once() || k == EnqueueWhole }
+// isEnqueue reports whether an operation brings a message.
+func (k OpKind) isEnqueue() bool { return k == Enqueue || k.hasGuard() || k == EnqueueWhole }
 
-// once reports whether it brings one that may have been there.
-func (k OpKind) once() bool {
+// hasGuard reports whether it brings one that may have been there.
+func (k OpKind) hasGuard() bool {
 	return k == EnqueueOnce || k == EnqueueFenced || k == EnqueueHanded || k == EnqueueClaimed
 }
 
@@ -48,9 +48,9 @@ type Op struct {
 	Queues          []mq.QueueID
 	Flags, Priority uint8
 	ExpiryMs        int64
-	Content         mq.Content // nil of one that came in parts: only Apply knows it
-	wholeBody       int64      // of such a one
-	once            *once      // of one that may have been there; nil for most
+	Content         mq.Content    // nil of one that came in parts: only Apply knows it
+	stagedBodyBytes int64         // of such a one
+	guard           *enqueueGuard // of one that may have been there; nil for most
 	// Queue, First and Last are the range of a Settle. First > Last is empty.
 	Queue       mq.QueueID
 	First, Last mq.Seq
@@ -60,7 +60,7 @@ type Op struct {
 // BodyBytes is the size of the body of the message that an Enqueue brings.
 func (op *Op) BodyBytes() int64 {
 	if op.Content == nil {
-		return op.wholeBody
+		return op.stagedBodyBytes
 	}
 	return int64(len(op.Content.Body()))
 }
@@ -141,10 +141,10 @@ func checkEach(ops []byte, each func(op Op)) (bad []byte, err error) {
 			if err != nil {
 				return ops, err
 			}
-			if o != nil && o.repeats() {
+			if o != nil && o.hasDuplicateWindow() {
 				return ops, errWindowTwice
 			}
-			op.Kind, op.once = Enqueue, o
+			op.Kind, op.guard = Enqueue, o
 			content, ok := mq.ParseContent(e.content)
 			if !ok {
 				return ops, errors.New("enqueue: content is malformed")
@@ -152,7 +152,7 @@ func checkEach(ops []byte, each func(op Op)) (bad []byte, err error) {
 			queues = e.appendQueues(queues[:0])
 			op.Queues, op.Flags, op.Priority, op.ExpiryMs, op.Content = queues, e.flags, e.priority, e.expiryMs, content
 		case EnqueuePart:
-			if _, err = parsePiece(payload); err != nil {
+			if _, err = parseContentPart(payload); err != nil {
 				return ops, err
 			}
 		case EnqueueWhole:
@@ -161,11 +161,11 @@ func checkEach(ops []byte, each func(op Op)) (bad []byte, err error) {
 				return ops, err
 			}
 			e, o, _ := parseAnyEnqueue(w.kind, w.enqueue)
-			op.Kind, op.wholeBody, op.once = Enqueue, int64(w.bodyBytes), o
+			op.Kind, op.stagedBodyBytes, op.guard = Enqueue, int64(w.bodyBytes), o
 			queues = e.appendQueues(queues[:0])
 			op.Queues, op.Flags, op.Priority, op.ExpiryMs = queues, e.flags, e.priority, e.expiryMs
 		case EnqueuedPast:
-			if _, err = parsePast(payload); err != nil {
+			if _, err = parseHistory(payload); err != nil {
 				return ops, err
 			}
 		case Settle, Reject:
@@ -195,11 +195,11 @@ func checkOps(ops []byte) error {
 		case Enqueue, EnqueueOnce, EnqueueFenced, EnqueueHanded, EnqueueClaimed:
 			_, _, err = parseAnyEnqueue(OpKind(opcode), payload)
 		case EnqueuePart:
-			_, err = parsePiece(payload)
+			_, err = parseContentPart(payload)
 		case EnqueueWhole:
 			_, err = parseWhole(payload)
 		case EnqueuedPast:
-			_, err = parsePast(payload)
+			_, err = parseHistory(payload)
 		case Settle, Reject:
 			_, _, _, err = parseRange(payload)
 		default:
@@ -231,17 +231,17 @@ func (e *enqueue) appendQueues(dst []mq.QueueID) []mq.QueueID {
 }
 
 // parseAnyEnqueue reads what brings a message; o is nil for an Enqueue.
-func parseAnyEnqueue(kind OpKind, b []byte) (e enqueue, o *once, err error) {
-	if kind.once() {
-		var once once
-		if once, b, err = parseOnce(b, kind); err != nil {
+func parseAnyEnqueue(kind OpKind, b []byte) (e enqueue, o *enqueueGuard, err error) {
+	if kind.hasGuard() {
+		var g enqueueGuard
+		if g, b, err = parseGuard(b, kind); err != nil {
 			return e, nil, err
 		}
-		o = &once
+		o = &g
 	}
 	e, err = parseEnqueue(b)
 	if n, _ := uvarint(b); o != nil && o.identity != nil && n != uint64(len(o.identity.After)) {
-		err = errOnce
+		err = errGuard
 	}
 	return e, o, err
 }

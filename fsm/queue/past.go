@@ -17,8 +17,8 @@ type Past struct {
 
 // The bits of a Past.
 const (
-	pastDelivered = 1
-	pastCounts    = 2
+	historyDelivered = 1
+	historyCounts    = 2
 )
 
 // Restored is a message that entered a queue with a past.
@@ -28,21 +28,21 @@ type Restored struct {
 	DueMs int64
 }
 
-var errPast = errors.New("past of a message is malformed")
+var errHistory = errors.New("past of a message is malformed")
 
 // AppendPast appends the past of the message that the operation before it in the same
 // batch brings. Both are in one entry, so no replica and no consumer sees the message
 // without it. It does nothing if that message did not enter, so that a batch that is
 // refused in part, and one that is sent again, leave all replicas with the same.
 //
-//	uvarint len | ...: u8 bits | with pastCounts: uvarint failed | uvarint acquired | uvarint due time
+//	uvarint len | ...: u8 bits | with historyCounts: uvarint failed | uvarint acquired | uvarint due time
 func AppendPast(dst []byte, p Past) []byte {
 	b := make([]byte, 1, 24)
 	if p.Delivered {
-		b[0] |= pastDelivered
+		b[0] |= historyDelivered
 	}
 	if p.Acquired != 0 {
-		b[0] |= pastCounts
+		b[0] |= historyCounts
 		b = binary.AppendUvarint(b, uint64(p.Failed))
 		b = binary.AppendUvarint(b, uint64(p.Acquired))
 		b = binary.AppendUvarint(b, uint64(p.DueMs))
@@ -50,31 +50,31 @@ func AppendPast(dst []byte, p Past) []byte {
 	return append(append(dst, byte(EnqueuedPast), byte(len(b))), b...)
 }
 
-func parsePast(b []byte) (p Past, err error) {
-	if len(b) == 0 || b[0] > pastDelivered|pastCounts {
-		return p, errPast
+func parseHistory(b []byte) (p Past, err error) {
+	if len(b) == 0 || b[0] > historyDelivered|historyCounts {
+		return p, errHistory
 	}
 	bits, b := b[0], b[1:]
-	p.Delivered = bits&pastDelivered != 0
-	if bits&pastCounts != 0 {
-		if p.Failed, p.Acquired, b = counts(b); p.Acquired == 0 {
-			return p, errPast
+	p.Delivered = bits&historyDelivered != 0
+	if bits&historyCounts != 0 {
+		if p.Failed, p.Acquired, b = parseCounts(b); p.Acquired == 0 {
+			return p, errHistory
 		}
-		if p.DueMs, b = dueTime(b); b == nil {
-			return p, errPast
+		if p.DueMs, b = parseDue(b); b == nil {
+			return p, errHistory
 		}
 	}
 	if len(b) != 0 {
-		return p, errPast
+		return p, errHistory
 	}
 	return p, nil
 }
 
-// remind gives a past to the messages that the operation before it put into queues.
-func (s *State) remind(p Past, entered []Enqueued, fx *Effects) {
+// restoreHistory gives a past to the messages that the operation before it put into queues.
+func (s *State) restoreHistory(p Past, entered []Enqueued, fx *Effects) {
 	for i := range entered {
 		m := &entered[i]
-		q := s.changing(m.Queue)
+		q := s.mutableQueue(m.Queue)
 		if q == nil || m.Buried {
 			continue
 		}

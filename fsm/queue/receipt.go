@@ -74,17 +74,17 @@ func parseIdentity(b []byte) (id *Identity, rest []byte) {
 // receipts are the tickets of one source that a queue will not take again.
 type receipts struct {
 	source uint64
-	done   []tickets // ascending, and no two touch
+	done   []ticketRange // ascending, and no two touch
 }
 
-// tickets are those above after, up to and including last.
-type tickets struct{ after, last Ticket }
+// ticketRange are those above after, up to and including last.
+type ticketRange struct{ after, last Ticket }
 
 func (q *Queue) allReceipts() []receipts {
-	if q.rare == nil {
+	if q.extra == nil {
 		return nil
 	}
-	return q.rare.receipts
+	return q.extra.receipts
 }
 
 func (q *Queue) receiptsOf(source uint64) *receipts {
@@ -97,8 +97,8 @@ func (q *Queue) receiptsOf(source uint64) *receipts {
 	return nil
 }
 
-// received reports whether the queue has had the message. id may be nil.
-func (q *Queue) received(id *Identity) bool {
+// hasReceived reports whether the queue has had the message. id may be nil.
+func (q *Queue) hasReceived(id *Identity) bool {
 	if id == nil {
 		return false
 	}
@@ -110,18 +110,18 @@ func (q *Queue) received(id *Identity) bool {
 	return i < len(r.done) && r.done[i].after < id.Ticket
 }
 
-// receive records the message; place is that of the queue in the operation.
-func (q *Queue) receive(id *Identity, place uint32) {
+// recordReceipt records the message; place is that of the queue in the operation.
+func (q *Queue) recordReceipt(id *Identity, position uint32) {
 	r := q.receiptsOf(id.Source)
 	if r == nil {
-		q.seldom().receipts = append(q.allReceipts(), receipts{source: id.Source})
+		q.ensureExtra().receipts = append(q.allReceipts(), receipts{source: id.Source})
 		r = q.receiptsOf(id.Source)
 	}
-	x := tickets{id.After[place], id.Ticket}
+	x := ticketRange{id.After[position], id.Ticket}
 	from := sort.Search(len(r.done), func(i int) bool { return r.done[i].last >= x.after })
 	to := from
 	for ; to < len(r.done) && r.done[to].after <= x.last; to++ {
-		x = tickets{min(x.after, r.done[to].after), max(x.last, r.done[to].last)}
+		x = ticketRange{min(x.after, r.done[to].after), max(x.last, r.done[to].last)}
 	}
 	r.done = slices.Replace(r.done, from, to, x)
 }
@@ -164,13 +164,13 @@ func (q *Queue) restoreReceipts(b []byte) []byte {
 			var gap, length uint64
 			gap, b = uvarint(b)
 			length, b = uvarint(b)
-			x := tickets{at + Ticket(gap), at + Ticket(gap+length)}
+			x := ticketRange{at + Ticket(gap), at + Ticket(gap+length)}
 			if at > 0 && x.after <= at || x.last <= x.after {
 				return nil
 			}
 			r.done, at = append(r.done, x), x.last
 		}
-		q.seldom().receipts = append(q.allReceipts(), r)
+		q.ensureExtra().receipts = append(q.allReceipts(), r)
 	}
 	return b
 }

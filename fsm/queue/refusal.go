@@ -27,8 +27,8 @@ type Refusal struct {
 // Span is a sequence of consecutive messages of a batch, both ends included.
 type Span struct{ First, Last uint32 }
 
-// refused is what is remembered of a batch that was refused in part.
-type refused struct {
+// refusedBatch is what is remembered of a batch that was refused in part.
+type refusedBatch struct {
 	seq  uint64
 	runs []Span // never changed: results share it
 	sum  uint64
@@ -81,20 +81,20 @@ func withoutRefused(ops []byte, refusals []Refusal) []byte {
 	out := make([]byte, 0, len(ops))
 	for message := uint32(0); len(ops) > 0; {
 		opcode, payload, rest, _ := nextPart(ops)
-		whole := ops[:len(ops)-len(rest)]
+		raw := ops[:len(ops)-len(rest)]
 		ops = rest
 		kind := OpKind(opcode)
-		if !kind.message() {
-			out = append(out, whole...)
+		if !kind.isEnqueue() {
+			out = append(out, raw...)
 			continue
 		}
-		var end wholeEnd
+		var end multipartEnd
 		if kind == EnqueueWhole {
 			end, _ = parseWhole(payload)
 			kind, payload = end.kind, end.enqueue
 		}
-		if kind.once() {
-			_, payload, _ = parseOnce(payload, kind)
+		if kind.hasGuard() {
+			_, payload, _ = parseGuard(payload, kind)
 		}
 		queues, _ := uvarint(payload)
 		taken := queues
@@ -106,7 +106,7 @@ func withoutRefused(ops []byte, refusals []Refusal) []byte {
 		message++
 		switch {
 		case taken > 0:
-			out = append(out, whole...)
+			out = append(out, raw...)
 		case OpKind(opcode) == EnqueueWhole: // it still ends what came of it
 			out = AppendWhole(out, int(end.total), int(end.bodyBytes), AppendEnqueue(nil, nil, 0, 0, 0, nil))
 		default:
@@ -127,7 +127,7 @@ func (r *Refusal) queueAndBury() uint64 {
 var errRefusals = errors.New("refusals of a batch are malformed")
 
 // parseRefusing checks the payload of a partRefusing but for its operations.
-func parseRefusing(b []byte) (o Origin, r refusals, ops []byte, err error) {
+func parseRefusing(b []byte) (o Origin, r refusalReader, ops []byte, err error) {
 	o, b, err = parseBatch(b)
 	if err != nil {
 		return o, r, nil, err
@@ -143,74 +143,74 @@ func parseRefusing(b []byte) (o Origin, r refusals, ops []byte, err error) {
 		if !walk.next() {
 			return o, r, nil, errRefusals
 		}
-		if at := walk.at; i > 0 && (at.Message < before.Message || at.Message == before.Message && at.Queue <= before.Queue) {
+		if at := walk.current; i > 0 && (at.Message < before.Message || at.Message == before.Message && at.Queue <= before.Queue) {
 			return o, r, nil, errRefusals
 		}
-		before = walk.at
+		before = walk.current
 	}
 	return o, r, walk.b, nil
 }
 
-// refusals reads the refusals of a batch one after the other.
-type refusals struct {
-	b    []byte
-	left uint64
-	at   Refusal
+// refusalReader reads the refusals of a batch one after the other.
+type refusalReader struct {
+	b       []byte
+	left    uint64
+	current Refusal
 }
 
 // next goes on to the next one, if there is one and it is well formed.
-func (r *refusals) next() bool {
+func (r *refusalReader) next() bool {
 	if r.left == 0 {
 		return false
 	}
 	r.left--
 	distance, b := uvarint(r.b)
 	v, b := uvarint(b)
-	message := uint64(r.at.Message) + distance
+	message := uint64(r.current.Message) + distance
 	if b == nil || distance > 1<<32-1 || message > 1<<32-1 || v>>1 > 1<<32-1 {
 		return false
 	}
-	r.at, r.b = Refusal{uint32(message), uint32(v >> 1), v&1 == 1}, b
+	r.current, r.b = Refusal{uint32(message), uint32(v >> 1), v&1 == 1}, b
 	return true
 }
 
 // applyRefusing is applyOps of a batch that is refused in part. It returns
 // which messages are: those that r names, whether or not the queue is still
 // among theirs, and those that come too late.
-func (s *State) applyRefusing(n *node, ops []byte, r refusals, keyless bool, fx *Effects) (runs []Span) {
+func (s *State) applyRefusing(n *node, ops []byte, r refusalReader, keyless bool, fx *Effects) (runs []Span) {
 	more, before := r.next(), len(fx.Enqueued)
 	for message := uint32(0); len(ops) > 0; {
 		opcode, payload, rest, _ := nextPart(ops)
 		ops = rest
 		kind := OpKind(opcode)
-		if !kind.message() {
-			s.applyOther(n, kind, payload, before, fx)
+		if !kind.isEnqueue() {
+			s.applyNonEnqueue(n, kind, payload, before, fx)
 			before = len(fx.Enqueued)
 			continue
 		}
 		fx.flushIfFull()
 		before = len(fx.Enqueued)
-		e, once, ok := n.message(kind, payload)
+		e, once, ok := n.decodeEnqueue(kind, payload)
 		if once != nil {
 			once.keyless = keyless
 		}
-		isRefused := !ok || more && r.at.Message == message
-		for ids, place := e.queues, uint32(0); len(ids) > 0; place++ {
+		isRefused := !ok || more && r.current.Message == message
+		for ids, position := e.queues, uint32(0); len(ids) > 0; position++ {
 			var id uint64
 			id, ids = uvarint(ids)
 			switch {
-			case !more || r.at.Message != message || r.at.Queue != place:
-				isRefused = s.enqueue(mq.QueueID(id), place, &e, once, false, fx) || isRefused
+			case !more || r.current.Message != message || r.current.Queue != position:
+				isRefused = s.enqueue(mq.QueueID(id), position, &e, once, false, fx) || isRefused
 				continue
-			case r.at.Bury:
-				s.enqueue(mq.QueueID(id), place, &e, once, true, fx)
+			case r.current.Bury:
+				s.enqueue(mq.QueueID(id), position, &e, once, true, fx)
 			}
 			more = r.next()
 		}
 		if isRefused {
 			runs = appendSpan(runs, message)
 		}
-		for more && r.at.Message == message {
+		for more && r.current.Message == message {
 			more = r.next()
 		}
 		message++
@@ -226,19 +226,19 @@ func appendSpan(runs []Span, message uint32) []Span {
 	return append(runs, Span{message, message})
 }
 
-// remember keeps what was refused of a node's newest batch. A batch sent again
+// recordRefused keeps what was refused of a node's newest batch. A batch sent again
 // is answered with it, so that a refused message is never confirmed and a
 // confirmed one never refused, whoever leads by then. It is safe to forget the
 // oldest: see RefusalsKept.
-func (n *node) remember(seq uint64, runs []Span) {
+func (n *node) recordRefused(seq uint64, runs []Span) {
 	if len(runs) == 0 {
 		return
 	}
 	if len(n.refused) == RefusalsKept {
 		n.refused = append(n.refused[:0], n.refused[1:]...)
 	}
-	r := refused{seq: seq, runs: runs}
-	r.sum = r.weigh()
+	r := refusedBatch{seq: seq, runs: runs}
+	r.sum = r.digest()
 	n.refused = append(n.refused, r)
 }
 
@@ -265,7 +265,7 @@ func (s *State) Seen(o Origin) bool {
 // appendRefused appends what is remembered of a node:
 //
 //	uvarint batches, each: uvarint seq | uvarint runs, each: uvarint distance from the run before | uvarint last-first
-func appendRefused(dst []byte, batches []refused) []byte {
+func appendRefused(dst []byte, batches []refusedBatch) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(batches)))
 	for _, batch := range batches {
 		dst = binary.AppendUvarint(dst, batch.seq)
@@ -317,7 +317,7 @@ func (n *node) restoreRefused(b []byte) ([]byte, error) {
 		return nil, errSnapshot
 	}
 	for range batches {
-		var r refused
+		var r refusedBatch
 		r.seq, b = uvarint(b)
 		if k := len(n.refused); b == nil || r.seq > n.last || k > 0 && n.refused[k-1].seq >= r.seq {
 			return nil, errSnapshot
@@ -325,7 +325,7 @@ func (n *node) restoreRefused(b []byte) ([]byte, error) {
 		if r.runs, b = ParseSpans(b); len(r.runs) == 0 {
 			return nil, errSnapshot
 		}
-		r.sum = r.weigh()
+		r.sum = r.digest()
 		n.refused = append(n.refused, r)
 	}
 	return b, nil

@@ -31,10 +31,10 @@ const (
 type phase uint8
 
 const (
-	here     phase = iota
+	resident phase = iota
 	arriving       // it is not whole
 	away           // it is in another group, or about to be
-	phases
+	numPhases
 )
 
 // Regrouped is what came of a Step.
@@ -48,10 +48,10 @@ type Regrouped struct {
 // AppendStep appends a step of an attempt.
 //
 //	u8 step | uvarint len | ...: uvarint queue | uvarint attempt | what
-func AppendStep(dst []byte, step Step, q mq.QueueID, attempt uint64, what []byte) []byte {
-	dst = binary.AppendUvarint(append(dst, byte(step)), uint64(uvarintLen(uint64(q))+uvarintLen(attempt)+len(what)))
+func AppendStep(dst []byte, step Step, q mq.QueueID, attempt uint64, payload []byte) []byte {
+	dst = binary.AppendUvarint(append(dst, byte(step)), uint64(uvarintLen(uint64(q))+uvarintLen(attempt)+len(payload)))
 	dst = binary.AppendUvarint(binary.AppendUvarint(dst, uint64(q)), attempt)
-	return append(dst, what...)
+	return append(dst, payload...)
 }
 
 // AppendPlaced appends one message of a Place: last is the seq of the one before it, 0 if it
@@ -62,12 +62,12 @@ func AppendPlaced(dst []byte, last, seq mq.Seq, flags, priority uint8, expiryMs 
 	return append(dst, content...)
 }
 
-// AppendQueue appends what an Arrive says of a queue of this state. handedOut is the last message that
+// AppendQueue appends what an Arrive says of a queue of this state. delivered is the last message that
 // anybody may have had: the mark, which is ahead of that, need not go along, for the next leader
 // commits one of its own before it hands out more.
-func (s *State) AppendQueue(dst []byte, id mq.QueueID, handedOut mq.Seq) []byte {
+func (s *State) AppendQueue(dst []byte, id mq.QueueID, delivered mq.Seq) []byte {
 	q := *s.Queue(id)
-	q.highWater = min(q.highWater, handedOut)
+	q.highWater = min(q.highWater, delivered)
 	return s.appendArrival(dst, &q)
 }
 
@@ -103,8 +103,8 @@ func CheckStep(part []byte) (r Regrouped, err error) {
 	}
 	x, err := parseStep(Step(opcode), payload)
 	if Step(opcode) == Place && err == nil { // whoever reads a message later relies on its form
-		for m, b := (placed{}), x.what; len(b) > 0 && err == nil; {
-			if b = m.next(b); !sound(m.content) {
+		for m, b := (placedMessage{}), x.payload; len(b) > 0 && err == nil; {
+			if b = m.next(b); !validContent(m.content) {
 				err = errStep
 			}
 		}
@@ -112,7 +112,7 @@ func CheckStep(part []byte) (r Regrouped, err error) {
 	return Regrouped{Queue: x.queue, Attempt: x.attempt, Step: Step(opcode)}, err
 }
 
-func sound(content []byte) bool {
+func validContent(content []byte) bool {
 	_, ok := mq.ParseContent(content)
 	return ok
 }
@@ -121,26 +121,26 @@ func sound(content []byte) bool {
 type step struct {
 	queue   mq.QueueID
 	attempt uint64
-	what    []byte
-	arrives *Queue // with Arrive
+	payload []byte
+	final   *Queue // with Arrive
 }
 
 func parseStep(kind Step, b []byte) (x step, err error) {
 	id, b := uvarint(b)
 	attempt, b := uvarint(b)
-	x = step{queue: mq.QueueID(id), attempt: attempt, what: b}
+	x = step{queue: mq.QueueID(id), attempt: attempt, payload: b}
 	switch {
 	case b == nil || attempt == 0:
 		return x, errStep
 	case kind == Place:
-		for m := (placed{}); len(b) > 0; {
+		for m := (placedMessage{}); len(b) > 0; {
 			if b = m.next(b); b == nil {
 				return x, errStep
 			}
 		}
 	case kind == Arrive:
-		x.arrives, err = restoreQueue(b)
-		if err != nil || x.arrives.id != x.queue {
+		x.final, err = restoreQueue(b)
+		if err != nil || x.final.id != x.queue {
 			return x, errStep
 		}
 	case len(b) > 0:
@@ -149,8 +149,8 @@ func parseStep(kind Step, b []byte) (x step, err error) {
 	return x, nil
 }
 
-// placed is one message of a Place.
-type placed struct {
+// placedMessage is one message of a Place.
+type placedMessage struct {
 	seq             mq.Seq
 	flags, priority uint8
 	expiryMs        int64
@@ -158,7 +158,7 @@ type placed struct {
 }
 
 // next reads the message after m; nil if it is malformed.
-func (m *placed) next(b []byte) []byte {
+func (m *placedMessage) next(b []byte) []byte {
 	distance, b := uvarint(b)
 	if len(b) < 2 || distance == 0 || distance > seqMax || m.seq+mq.Seq(distance) > seqMax {
 		return nil
@@ -189,72 +189,72 @@ func restoreQueue(b []byte) (*Queue, error) {
 	return q, nil
 }
 
-// regroup applies a step.
-func (s *State) regroup(kind Step, payload []byte, fx *Effects) {
+// applyRelocationStep applies a step.
+func (s *State) applyRelocationStep(kind Step, payload []byte, fx *Effects) {
 	x, _ := parseStep(kind, payload)
 	switch { // only one of the two groups may have begun to count
-	case kind == Arrive && x.what[0] >= snapshotVersionCounting:
+	case kind == Arrive && x.payload[0] >= snapshotVersionCounting:
 		s.startCounting()
 	case kind == Arrive && s.counting:
-		x.arrives.startCounting()
+		x.final.startCounting()
 	}
 	q, done := s.Queue(x.queue), false
 	if q == nil && kind == Away { // it never had a message
-		q = s.make(x.queue)
+		q = s.ensureQueue(x.queue)
 	}
 	switch {
 	case kind == Expect && (q == nil || q.Attempt() < x.attempt):
 		if q != nil {
 			s.delete(x.queue, fx)
 		}
-		q = s.make(x.queue)
-		q.seldom().attempt, q.phase, done = x.attempt, arriving, true
+		q = s.ensureQueue(x.queue)
+		q.ensureExtra().attempt, q.phase, done = x.attempt, arriving, true
 	case q == nil || q.Attempt() > x.attempt:
 	case kind == Away:
-		if done = q.phase == here && q.Attempt() < x.attempt && !q.HandsOver() || q.phase == away; done {
-			s.touch(q)
-			q.seldom().attempt, q.phase = x.attempt, away
+		if done = q.phase == resident && q.Attempt() < x.attempt && !q.HandsOver() || q.phase == away; done {
+			s.markDirty(q)
+			q.ensureExtra().attempt, q.phase = x.attempt, away
 		}
 	case q.Attempt() < x.attempt:
 	case kind == Expect:
 		done = q.phase == arriving
 	case kind == Place:
-		done = q.phase == arriving && s.place(q, x.what, fx)
+		done = q.phase == arriving && s.placeMessages(q, x.payload, fx)
 	case kind == Arrive:
-		done = q.phase == here || q.phase == arriving && s.arrive(q, x.arrives, fx)
+		done = q.phase == resident || q.phase == arriving && s.completeArrival(q, x.final, fx)
 	case kind == Back && q.phase == away:
-		s.touch(q)
-		q.phase, done = here, true
+		s.markDirty(q)
+		q.phase, done = resident, true
 	case kind == Back:
-		done = q.phase == here
+		done = q.phase == resident
 	case kind == Left:
-		s.touch(q)
+		s.markDirty(q)
 		q.phase = away
-		q.settle(1, q.lastSeq, &s.spare, fx)
-		*q.rare, done = rare{attempt: q.rare.attempt}, true
+		q.settle(1, q.lastSeq, &s.bitmaps, fx)
+		*q.extra, done = extraState{attempt: q.extra.attempt}, true
 	}
 	fx.Regrouped = append(fx.Regrouped, Regrouped{x.queue, x.attempt, kind, done})
 }
 
-// place puts messages that are not there yet at the end of a queue that arrives.
-func (s *State) place(q *Queue, messages []byte, fx *Effects) bool {
-	s.touch(q)
-	for m := (placed{}); len(messages) > 0; {
+// placeMessages puts messages that are not there yet at the end of a queue that arrives.
+func (s *State) placeMessages(q *Queue, messages []byte, fx *Effects) bool {
+	s.markDirty(q)
+	for m := (placedMessage{}); len(messages) > 0; {
 		if messages = m.next(messages); m.seq <= q.lastSeq {
 			continue
 		}
 		if q.count > 0 && uint64(m.seq)>>chunkBits-q.base >= chunksMax {
 			return false // a few bytes must not ask for all memory; no snapshot has as many
 		}
-		q.skip(m.seq-1, &s.spare)
-		q.push(&s.spare)
+		q.skipTo(m.seq-1, &s.bitmaps)
+		q.push(&s.bitmaps)
 		fx.Placed = append(fx.Placed, Enqueued{q.id, m.seq, m.flags, m.priority, false, m.expiryMs, m.content})
 	}
 	return true
 }
 
-// skip gives out the seqs up to last, and none of them is live.
-func (q *Queue) skip(last mq.Seq, spare *spares) {
+// skipTo gives out the seqs up to last, and none of them is live.
+func (q *Queue) skipTo(last mq.Seq, pool *bitmapPool) {
 	switch {
 	case last <= q.lastSeq:
 		return
@@ -262,53 +262,53 @@ func (q *Queue) skip(last mq.Seq, spare *spares) {
 		q.lastSeq, q.front = last, last+1
 		return
 	}
-	q.holes += q.span(q.lastSeq+1, last)
+	q.holes += q.rangeHoleDigest(q.lastSeq+1, last)
 	c := &q.chunks[len(q.chunks)-1]
 	first := q.lastSeq &^ (chunkSeqs - 1)
 	if c.bitmap == nil && q.lastSeq < first|(chunkSeqs-1) { // it was full so far
-		c.bitmap = spare.get()
+		c.bitmap = pool.get()
 		c.bitmap.fill(max(q.front, first), q.lastSeq)
 	}
 	if more := uint64(last)>>chunkBits - uint64(q.lastSeq)>>chunkBits; more > 0 {
 		if c.live == 0 {
-			spare.put(c.bitmap)
+			pool.put(c.bitmap)
 			c.bitmap = nil
 		}
 		q.chunks = append(q.chunks, make([]chunk, more)...)
-		q.chunks[len(q.chunks)-1].bitmap = spare.get() // incomplete: nil would mean full with the next push
+		q.chunks[len(q.chunks)-1].bitmap = pool.get() // incomplete: nil would mean full with the next push
 	}
 	q.lastSeq = last
 }
 
-// arrive makes q what its group of before knew of it. Messages that left it while it was
+// completeArrival makes q what its group of before knew of it. Messages that left it while it was
 // copied go. It fails if one is missing.
-func (s *State) arrive(q, now *Queue, fx *Effects) bool {
-	for i := range now.chunks {
-		number := now.base + uint64(i)
-		got, want := q.in(number), now.in(number)
+func (s *State) completeArrival(q, final *Queue, fx *Effects) bool {
+	for i := range final.chunks {
+		number := final.base + uint64(i)
+		got, want := q.liveBitmap(number), final.liveBitmap(number)
 		for w := range want {
 			if want[w]&^got[w] != 0 {
 				return false
 			}
 		}
 	}
-	s.touch(q)
+	s.markDirty(q)
 	for i := range q.chunks[q.head:] {
 		number := q.base + uint64(i)
-		gone, kept := q.in(number), now.in(number)
-		for w := range gone {
-			gone[w] &^= kept[w]
+		removed, kept := q.liveBitmap(number), final.liveBitmap(number)
+		for w := range removed {
+			removed[w] &^= kept[w]
 		}
 		first := mq.Seq(number) << chunkBits
-		gone.remove(q.id, first, first|(chunkSeqs-1), fx)
+		removed.remove(q.id, first, first|(chunkSeqs-1), fx)
 	}
-	now.seldom().attempt, now.dirty, now.folded = q.Attempt(), q.dirty, q.folded
-	*q = *now
+	final.ensureExtra().attempt, final.dirty, final.summedDigest = q.Attempt(), q.dirty, q.summedDigest
+	*q = *final
 	return true
 }
 
-// in says which messages of a chunk are live.
-func (q *Queue) in(number uint64) (live bitmap) {
+// liveBitmap says which messages of a chunk are live.
+func (q *Queue) liveBitmap(number uint64) (live bitmap) {
 	if q.count == 0 || number < q.base || number-q.base >= uint64(len(q.chunks)-int(q.head)) {
 		return live
 	}
@@ -324,10 +324,10 @@ func (q *Queue) in(number uint64) (live bitmap) {
 
 // Attempt is the number of the last attempt to bring the queue here or away, 0 if there was none.
 func (q *Queue) Attempt() uint64 {
-	if q.rare == nil {
+	if q.extra == nil {
 		return 0
 	}
-	return q.rare.attempt
+	return q.extra.attempt
 }
 
 // Away reports whether the queue is in another group, or about to be.
@@ -339,7 +339,7 @@ func (q *Queue) Arriving() bool { return q.phase == arriving }
 // EachWandered calls f with every queue that has not always been here, or is away.
 func (s *State) EachWandered(f func(q *Queue)) {
 	for _, q := range s.order {
-		if q.wandered() {
+		if q.wasRelocated() {
 			f(q)
 		}
 	}
@@ -347,11 +347,11 @@ func (s *State) EachWandered(f func(q *Queue)) {
 
 // Bare reports whether nothing is known of a queue but its numbers.
 func (q *Queue) Bare() bool {
-	return q.count == 0 && len(q.remembered()) == 0 && len(q.allReceipts()) == 0 && !q.hasClaims()
+	return q.count == 0 && len(q.windows()) == 0 && len(q.allReceipts()) == 0 && !q.hasClaims()
 }
 
-// wandered reports whether a queue has not always been here.
-func (q *Queue) wandered() bool { return q.Attempt() != 0 }
+// wasRelocated reports whether a queue has not always been here.
+func (q *Queue) wasRelocated() bool { return q.Attempt() != 0 }
 
 // appendAttempts appends where queues are that did not always live here:
 //
@@ -359,13 +359,13 @@ func (q *Queue) wandered() bool { return q.Attempt() != 0 }
 func (s *State) appendAttempts(dst []byte) []byte {
 	n := 0
 	for _, q := range s.order {
-		if q.wandered() {
+		if q.wasRelocated() {
 			n++
 		}
 	}
 	dst = binary.AppendUvarint(dst, uint64(n))
 	for _, q := range s.order {
-		if q.wandered() {
+		if q.wasRelocated() {
 			dst = append(binary.AppendUvarint(binary.AppendUvarint(dst, uint64(q.id)), q.Attempt()), byte(q.phase))
 		}
 	}
@@ -379,13 +379,13 @@ func (s *State) restoreAttempts(b []byte) ([]byte, error) {
 		id, b = uvarint(b)
 		attempt, b = uvarint(b)
 		q := s.byID[mq.QueueID(id)]
-		if len(b) == 0 || q == nil || q.wandered() || attempt == 0 || b[0] >= byte(phases) {
+		if len(b) == 0 || q == nil || q.wasRelocated() || attempt == 0 || b[0] >= byte(numPhases) {
 			return nil, errSnapshot
 		}
-		q.seldom().attempt, q.phase, b = attempt, phase(b[0]), b[1:]
-		s.sum -= q.folded
-		q.folded = q.digest()
-		s.sum += q.folded
+		q.ensureExtra().attempt, q.phase, b = attempt, phase(b[0]), b[1:]
+		s.sum -= q.summedDigest
+		q.summedDigest = q.digest()
+		s.sum += q.summedDigest
 	}
 	if b == nil {
 		return nil, errSnapshot

@@ -54,49 +54,49 @@ func (s *State) startCounting() {
 	}
 	s.counting = true
 	for _, q := range s.order {
-		s.touch(q)
+		s.markDirty(q)
 		q.startCounting()
 	}
 }
 
 func (q *Queue) startCounting() {
 	if gone := uint64(q.lastSeq) - q.count; gone > 0 {
-		q.counters()[uncounted] = gone
+		q.ensureCounters()[uncounted] = gone
 	}
 }
 
-func (q *Queue) counters() *mq.Removals {
-	r := q.seldom()
+func (q *Queue) ensureCounters() *mq.Removals {
+	r := q.ensureExtra()
 	if r.removed == nil {
 		r.removed = new(mq.Removals)
 	}
 	return r.removed
 }
 
-// counted returns a copy of the stored counters.
-func (q *Queue) counted() mq.Removals {
-	if q.rare == nil || q.rare.removed == nil {
+// storedCounters returns a copy of the stored counters.
+func (q *Queue) storedCounters() mq.Removals {
+	if q.extra == nil || q.extra.removed == nil {
 		return mq.Removals{}
 	}
-	return *q.rare.removed
+	return *q.extra.removed
 }
 
 // remove is the only exit of a message from a queue that is here.
 func (s *State) remove(q *Queue, first, last mq.Seq, why mq.Removal, fx *Effects) {
 	before := q.count
-	q.settle(first, last, &s.spare, fx)
+	q.settle(first, last, &s.bitmaps, fx)
 	if len(s.moves) > 0 {
 		s.forgetMoves(q.id, first, last)
 	}
-	s.count(q, why, before-q.count, fx)
+	s.countRemoved(q, why, before-q.count, fx)
 }
 
-func (s *State) count(q *Queue, why mq.Removal, n uint64, fx *Effects) {
-	if n == 0 || !s.counting || q.phase != here {
+func (s *State) countRemoved(q *Queue, why mq.Removal, n uint64, fx *Effects) {
+	if n == 0 || !s.counting || q.phase != resident {
 		return
 	}
 	if why != mq.Acknowledged {
-		q.counters()[why] += n
+		q.ensureCounters()[why] += n
 	}
 	if k := len(fx.Removed) - 1; k >= 0 && fx.Removed[k].Queue == q.id && fx.Removed[k].Why == why {
 		fx.Removed[k].Count += n
@@ -108,17 +108,17 @@ func (s *State) count(q *Queue, why mq.Removal, n uint64, fx *Effects) {
 // Removals returns why messages have left a queue since the group began to count.
 func (s *State) Removals(id mq.QueueID) (n mq.Removals) {
 	q := s.Queue(id)
-	if q == nil || !s.counting || q.phase != here {
+	if q == nil || !s.counting || q.phase != resident {
 		return n
 	}
-	n = q.counted()
+	n = q.storedCounters()
 	n[mq.Acknowledged] = uint64(q.lastSeq) - q.count - (n.Total() - n[mq.Duplicate])
 	return n
 }
 
 // appendRemoved appends the counters: uvarint n | n x uvarint count. Trailing zeros are left out.
 func (q *Queue) appendRemoved(dst []byte) []byte {
-	all := q.counted()
+	all := q.storedCounters()
 	n := len(all)
 	for n > 0 && all[n-1] == 0 {
 		n--
@@ -137,7 +137,7 @@ func (q *Queue) restoreRemoved(b []byte) []byte {
 		return nil
 	}
 	for why := range n {
-		q.counters()[why], b = uvarint(b)
+		q.ensureCounters()[why], b = uvarint(b)
 	}
 	return b
 }

@@ -11,21 +11,21 @@ import (
 // their consumers, in ascending order. It says how often each has, not that it
 // has once more: a leader may propose it twice, and another leader, which has
 // not heard of the first, the same again. So it need not be fenced.
-func AppendReturn(dst []byte, q mq.QueueID, back []Returned) []byte {
-	return appendReturn(dst, partReturn, q, back)
+func AppendReturn(dst []byte, q mq.QueueID, returned []Returned) []byte {
+	return appendReturn(dst, partReturn, q, returned)
 }
 
 // AppendReturnLater is AppendReturn of messages that have due times, or 0: what
 // was noted of an earlier return's is replaced (see Queue.Due). With AppendReturn
 // it stays.
-func AppendReturnLater(dst []byte, q mq.QueueID, back []Returned) []byte {
-	return appendReturn(dst, partReturnLater, q, back)
+func AppendReturnLater(dst []byte, q mq.QueueID, returned []Returned) []byte {
+	return appendReturn(dst, partReturnLater, q, returned)
 }
 
-func appendReturn(dst []byte, opcode byte, q mq.QueueID, back []Returned) []byte {
-	n := uvarintLen(uint64(q)) + uvarintLen(uint64(len(back)))
+func appendReturn(dst []byte, opcode byte, q mq.QueueID, returned []Returned) []byte {
+	n := uvarintLen(uint64(q)) + uvarintLen(uint64(len(returned)))
 	before := mq.Seq(0)
-	for _, r := range back {
+	for _, r := range returned {
 		n += uvarintLen(uint64(r.Seq-before)) + uvarintLen(uint64(r.Failed)) + uvarintLen(uint64(r.Acquired))
 		if opcode == partReturnLater {
 			n += uvarintLen(uint64(r.DueMs))
@@ -35,9 +35,9 @@ func appendReturn(dst []byte, opcode byte, q mq.QueueID, back []Returned) []byte
 	dst = append(dst, opcode)
 	dst = binary.AppendUvarint(dst, uint64(n))
 	dst = binary.AppendUvarint(dst, uint64(q))
-	dst = binary.AppendUvarint(dst, uint64(len(back)))
+	dst = binary.AppendUvarint(dst, uint64(len(returned)))
 	before = 0
-	for _, r := range back {
+	for _, r := range returned {
 		dst = binary.AppendUvarint(dst, uint64(r.Seq-before))
 		dst = binary.AppendUvarint(dst, uint64(r.Failed))
 		dst = binary.AppendUvarint(dst, uint64(r.Acquired))
@@ -51,7 +51,7 @@ func appendReturn(dst []byte, opcode byte, q mq.QueueID, back []Returned) []byte
 
 var errReturn = errors.New("return is malformed")
 
-func checkReturn(b []byte, later bool) error {
+func checkReturn(b []byte, withDue bool) error {
 	_, b = uvarint(b)
 	n, b := uvarint(b)
 	if b == nil || n > uint64(len(b)) {
@@ -62,9 +62,9 @@ func checkReturn(b []byte, later bool) error {
 		var r Returned
 		var distance uint64
 		distance, b = uvarint(b)
-		r.Failed, r.Acquired, b = counts(b)
-		if later {
-			_, b = dueTime(b)
+		r.Failed, r.Acquired, b = parseCounts(b)
+		if withDue {
+			_, b = parseDue(b)
 		}
 		if b == nil || distance == 0 || seq+distance < seq || r.Failed|r.Acquired == 0 {
 			return errReturn
@@ -79,10 +79,10 @@ func checkReturn(b []byte, later bool) error {
 
 // countReturns applies the payload of a partReturn, or with later of a
 // partReturnLater, which is well formed.
-func (s *State) countReturns(b []byte, later bool, fx *Effects) {
+func (s *State) countReturns(b []byte, withDue bool, fx *Effects) {
 	id, b := uvarint(b)
 	n, b := uvarint(b)
-	q := s.changing(mq.QueueID(id))
+	q := s.mutableQueue(mq.QueueID(id))
 	if q == nil {
 		return
 	}
@@ -91,10 +91,10 @@ func (s *State) countReturns(b []byte, later bool, fx *Effects) {
 		var distance uint64
 		distance, b = uvarint(b)
 		r.Seq += mq.Seq(distance)
-		r.Failed, r.Acquired, b = counts(b)
-		if later {
-			r.DueMs, b = dueTime(b)
+		r.Failed, r.Acquired, b = parseCounts(b)
+		if withDue {
+			r.DueMs, b = parseDue(b)
 		}
-		q.countReturn(r, later, fx)
+		q.countReturn(r, withDue, fx)
 	}
 }

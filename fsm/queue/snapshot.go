@@ -77,13 +77,13 @@ func (s *State) AppendTo(dst []byte) []byte { return s.appendAs(dst, s.version()
 // take longer because of them. They stay as they are whatever is applied later
 // (see staged).
 func (s *State) Capture() [][]byte {
-	return append([][]byte{s.appendHead(nil, s.version())}, s.stagedBytes()...)
+	return append([][]byte{s.appendHead(nil, s.version())}, s.stagedBuffers()...)
 }
 
 // appendAs appends the state as that version, which must be able to say it.
 func (s *State) appendAs(dst []byte, version byte) []byte {
 	dst = s.appendHead(dst, version)
-	for _, b := range s.stagedBytes() {
+	for _, b := range s.stagedBuffers() {
 		dst = append(dst, b...)
 	}
 	return dst
@@ -160,7 +160,7 @@ func restoreAs(b []byte, version byte) (q *Queue, rest []byte, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	q.weigh()
+	q.recomputeDigest()
 	return q, b, nil
 }
 
@@ -173,7 +173,7 @@ func (s *State) version() byte {
 		return snapshotVersionCounting
 	}
 	version := byte(snapshotVersion)
-	if slices.ContainsFunc(s.order, (*Queue).wandered) {
+	if slices.ContainsFunc(s.order, (*Queue).wasRelocated) {
 		return snapshotVersionAttempts
 	}
 	if len(s.moves) > 0 {
@@ -190,7 +190,7 @@ func (s *State) version() byte {
 			return snapshotVersionTerms
 		case q.hasDue():
 			version = snapshotVersionDue
-		case len(q.remembered()) > 0:
+		case len(q.windows()) > 0:
 			version = max(version, snapshotVersionWindows)
 		}
 	}
@@ -226,8 +226,8 @@ func (q *Queue) appendTo(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, uint64(q.front))
 	chunks := q.chunks[q.head:]
 	for i := 0; i < len(chunks); {
-		kind, n := q.kind(chunks, i), 1
-		for i+n < len(chunks) && q.kind(chunks, i+n) == kind {
+		kind, n := q.runKind(chunks, i), 1
+		for i+n < len(chunks) && q.runKind(chunks, i+n) == kind {
 			n++
 		}
 		dst = binary.AppendUvarint(dst, uint64(n)<<2|kind)
@@ -243,9 +243,9 @@ func (q *Queue) appendTo(dst []byte) []byte {
 	return dst
 }
 
-// kind says what chunk i holds, not how it is kept: a chunk that has a bitmap
+// runKind says what chunk i holds, not how it is kept: a chunk that has a bitmap
 // may be full again.
-func (q *Queue) kind(chunks []chunk, i int) uint64 {
+func (q *Queue) runKind(chunks []chunk, i int) uint64 {
 	first := mq.Seq(q.base+uint64(i)) << chunkBits
 	switch c := &chunks[i]; {
 	case c.live == 0:
@@ -310,7 +310,7 @@ func restore(b []byte) (*State, error) {
 		if k := len(s.order); k > 0 && s.order[k-1].id >= q.id {
 			return nil, errSnapshot
 		}
-		s.sum += q.folded
+		s.sum += q.summedDigest
 		s.order = append(s.order, q)
 		s.byID[q.id] = q
 	}

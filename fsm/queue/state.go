@@ -10,20 +10,20 @@ import (
 // State is the replicated state of one queue group. It belongs to one
 // goroutine at a time.
 type State struct {
-	byID  map[mq.QueueID]*Queue
-	order []*Queue // the same, by id: maps have no order that replicas share
-	nodes []node   // by number
-	last  *Queue   // the one touched last; most operations touch it again
-	spare spares
-	sum   uint64   // of the queues' digests, but for what has changed in dirty
-	dirty []*Queue // those that have changed since the last Digest
-	moves []move   // messages that are on their way to another queue, by queue and seq; below level 9
+	byID    map[mq.QueueID]*Queue
+	order   []*Queue // the same, by id: maps have no order that replicas share
+	nodes   []node   // by number
+	last    *Queue   // the one touched last; most operations touch it again
+	bitmaps bitmapPool
+	sum     uint64   // of the queues' digests, but for what has changed in dirty
+	dirty   []*Queue // those that have changed since the last Digest
+	moves   []move   // messages that are on their way to another queue, by queue and seq; below level 9
 
-	passesOn bool   // see PassOn
-	counting bool   // see Counting
-	source   uint64 // see Source
-	ticket   Ticket // the last that was issued
-	turns    uint64 // the last Handover.Turn
+	streamMode bool   // see PassOn
+	counting   bool   // see Counting
+	source     uint64 // see Source
+	ticket     Ticket // the last that was issued
+	turns      uint64 // the last Handover.Turn
 }
 
 // node is what is remembered of a home node: its latest run and the last
@@ -32,8 +32,8 @@ type node struct {
 	number      uint32
 	incarnation mq.IncarnationID
 	last        uint64
-	refused     []refused // of its last batches; at most RefusalsKept
-	staged      *staged   // a message that comes in parts; nil while none does
+	refused     []refusedBatch // of its last batches; at most RefusalsKept
+	staged      *stagingBuffer // a message that comes in parts; nil while none does
 }
 
 // New returns the state before the first entry.
@@ -43,7 +43,7 @@ func New() *State {
 
 // PassOn makes s the state of a stream group: a message that would enter a queue goes to
 // Effects.Streamed instead. Every replica calls it before the first entry, and after Restore.
-func (s *State) PassOn() { s.passesOn = true }
+func (s *State) PassOn() { s.streamMode = true }
 
 // Apply applies one entry in the term that it was logged in and appends what
 // came of it to fx; what is appended shares the entry's bytes. An error means
@@ -64,7 +64,7 @@ func (s *State) Apply(term uint64, entry []byte, fx *Effects) error {
 			result, n := s.admitBatch(o)
 			if n != nil {
 				result.Refused = s.applyOps(n, ops, fx)
-				n.remember(o.Seq, result.Refused)
+				n.recordRefused(o.Seq, result.Refused)
 			}
 			fx.Results = append(fx.Results, result)
 		case partRefusing, partKeyless:
@@ -72,7 +72,7 @@ func (s *State) Apply(term uint64, entry []byte, fx *Effects) error {
 			result, n := s.admitBatch(o)
 			if n != nil {
 				result.Refused = s.applyRefusing(n, ops, r, opcode == partKeyless, fx)
-				n.remember(o.Seq, result.Refused)
+				n.recordRefused(o.Seq, result.Refused)
 			}
 			fx.Results = append(fx.Results, result)
 		case partDrop:
@@ -87,7 +87,7 @@ func (s *State) Apply(term uint64, entry []byte, fx *Effects) error {
 		case partHandover:
 			s.startCounting()
 			if op, _ := parseHandover(payload); decidedTerm == term {
-				s.handOver(&op, term, fx)
+				s.applyHandover(&op, term, fx)
 			}
 		case partPurge:
 			if decidedTerm == term {
@@ -96,7 +96,7 @@ func (s *State) Apply(term uint64, entry []byte, fx *Effects) error {
 			}
 		case partReserve:
 			id, upTo, _ := parseReserve(payload)
-			if q := s.make(id); q.phase == here {
+			if q := s.ensureQueue(id); q.phase == resident {
 				q.highWater = max(q.highWater, upTo)
 				fx.Reserved = append(fx.Reserved, Reserved{id, q.highWater})
 			}
@@ -111,11 +111,11 @@ func (s *State) Apply(term uint64, entry []byte, fx *Effects) error {
 		case partMove, partStay:
 			if decidedTerm == term {
 				m, _ := parseMove(payload, opcode == partMove)
-				s.decideMove(m, opcode == partMove, fx)
+				s.applyMove(m, opcode == partMove, fx)
 			}
 		case byte(Expect), byte(Place), byte(Arrive), byte(Away), byte(Back), byte(Left):
 			if Step(opcode) != Away || decidedTerm == term {
-				s.regroup(Step(opcode), payload, fx)
+				s.applyRelocationStep(Step(opcode), payload, fx)
 			}
 		}
 	}
@@ -156,19 +156,19 @@ func (s *State) applyOps(n *node, ops []byte, fx *Effects) (late []Span) {
 		opcode, payload, rest, _ := nextPart(ops)
 		ops = rest
 		kind := OpKind(opcode)
-		if !kind.message() {
-			s.applyOther(n, kind, payload, before, fx)
+		if !kind.isEnqueue() {
+			s.applyNonEnqueue(n, kind, payload, before, fx)
 			before = len(fx.Enqueued)
 			continue
 		}
 		fx.flushIfFull()
 		before = len(fx.Enqueued)
-		e, once, ok := n.message(kind, payload)
+		e, once, ok := n.decodeEnqueue(kind, payload)
 		isLate := !ok
-		for ids, place := e.queues, uint32(0); len(ids) > 0; place++ {
+		for ids, position := e.queues, uint32(0); len(ids) > 0; position++ {
 			var id uint64
 			id, ids = uvarint(ids)
-			isLate = s.enqueue(mq.QueueID(id), place, &e, once, false, fx) || isLate
+			isLate = s.enqueue(mq.QueueID(id), position, &e, once, false, fx) || isLate
 		}
 		if isLate {
 			late = appendSpan(late, message)
@@ -178,16 +178,16 @@ func (s *State) applyOps(n *node, ops []byte, fx *Effects) (late []Span) {
 	return late
 }
 
-// applyOther applies an operation that brings no message. What the one before it has
+// applyNonEnqueue applies an operation that brings no message. What the one before it has
 // enqueued is in fx from before on.
-func (s *State) applyOther(n *node, kind OpKind, payload []byte, before int, fx *Effects) {
+func (s *State) applyNonEnqueue(n *node, kind OpKind, payload []byte, before int, fx *Effects) {
 	switch kind {
 	case EnqueuePart:
-		p, _ := parsePiece(payload)
+		p, _ := parseContentPart(payload)
 		n.stage(p)
 	case EnqueuedPast:
-		p, _ := parsePast(payload)
-		s.remind(p, fx.Enqueued[before:], fx)
+		p, _ := parseHistory(payload)
+		s.restoreHistory(p, fx.Enqueued[before:], fx)
 	case Reject:
 		id, first, last, _ := parseRange(payload)
 		s.startCounting()
@@ -199,21 +199,21 @@ func (s *State) applyOther(n *node, kind OpKind, payload []byte, before int, fx 
 }
 
 // enqueue puts a message into the queue that is at place among those of its operation.
-func (s *State) enqueue(id mq.QueueID, place uint32, e *enqueue, o *once, bury bool, fx *Effects) (late bool) {
-	q := s.make(id)
-	if q.phase != here {
+func (s *State) enqueue(id mq.QueueID, position uint32, e *enqueue, o *enqueueGuard, bury bool, fx *Effects) (late bool) {
+	q := s.ensureQueue(id)
+	if q.phase != resident {
 		return true // refused: its publisher hears so
 	}
 	if o != nil {
-		if enters, late := s.filter(q, place, o, bury, fx); !enters {
+		if enters, late := s.deduplicate(q, position, o, bury, fx); !enters {
 			return late
 		}
 	}
-	if s.passesOn {
+	if s.streamMode {
 		fx.Streamed = append(fx.Streamed, Enqueued{Queue: id, Flags: e.flags, Content: e.content})
 		return false
 	}
-	seq := q.push(&s.spare)
+	seq := q.push(&s.bitmaps)
 	if bury {
 		q.bury(seq)
 	}
@@ -222,8 +222,8 @@ func (s *State) enqueue(id mq.QueueID, place uint32, e *enqueue, o *once, bury b
 	return false
 }
 
-// filter decides on a message that may enter once; enters and late are as for admits.
-func (s *State) filter(q *Queue, place uint32, o *once, bury bool, fx *Effects) (enters, late bool) {
+// deduplicate decides on a message that may enter once; enters and late are as for admits.
+func (s *State) deduplicate(q *Queue, position uint32, o *enqueueGuard, bury bool, fx *Effects) (enters, late bool) {
 	if o.identity != nil || o.claimed() {
 		s.startCounting()
 	}
@@ -239,21 +239,21 @@ func (s *State) filter(q *Queue, place uint32, o *once, bury bool, fx *Effects) 
 			return false, false
 		}
 	}
-	if q.received(o.identity) { // its source has sent it again, which is no removal
+	if q.hasReceived(o.identity) { // its source has sent it again, which is no removal
 		fx.Filtered++
 		return false, false
 	}
-	if enters, late = q.admits(o, q.lastSeq+1, bury); late {
+	if enters, late = q.admit(o, q.lastSeq+1, bury); late {
 		return false, true
 	}
 	if !enters {
 		fx.Filtered++
-		if !q.took(o) { // the user's deduplication, not a copy that was sent again
-			s.count(q, mq.Duplicate, 1, fx)
+		if !q.alreadyAccepted(o) { // the user's deduplication, not a copy that was sent again
+			s.countRemoved(q, mq.Duplicate, 1, fx)
 		}
 	}
 	if o.identity != nil {
-		q.receive(o.identity, place)
+		q.recordReceipt(o.identity, position)
 	}
 	if o.claimed() && !bury { // a buried message is refused, and its link will send it again
 		q.recordClaim(&o.claim)
@@ -262,14 +262,14 @@ func (s *State) filter(q *Queue, place uint32, o *once, bury bool, fx *Effects) 
 }
 
 func (s *State) settle(id mq.QueueID, first, last mq.Seq, why mq.Removal, fx *Effects) {
-	if q := s.changing(id); q != nil {
+	if q := s.mutableQueue(id); q != nil {
 		s.remove(q, first, last, why, fx)
 	}
 }
 
 func (s *State) purge(p purge, fx *Effects) {
 	done := Purged{Queue: p.queue, Token: p.token}
-	if q := s.changing(p.queue); q != nil {
+	if q := s.mutableQueue(p.queue); q != nil {
 		before := q.count
 		upTo := min(p.upTo, q.lastSeq)
 		from, kept := mq.Seq(1), mq.Seq(0)
@@ -294,7 +294,7 @@ func (s *State) purge(p purge, fx *Effects) {
 // some, it is named in fx.Deleted, also if there was no such queue.
 func (s *State) delete(id mq.QueueID, fx *Effects) {
 	if q := s.byID[id]; q != nil {
-		s.touch(q)
+		s.markDirty(q)
 		from := mq.Seq(1)
 		var gaps [][2]mq.Seq // collected first, because a removal changes the records
 		for h := range q.Handovers() {
@@ -313,8 +313,8 @@ func (s *State) delete(id mq.QueueID, fx *Effects) {
 			return
 		}
 		delete(s.byID, id)
-		s.sum -= q.folded
-		q.gone = true
+		s.sum -= q.summedDigest
+		q.deleted = true
 		i, _ := s.find(id)
 		s.order = slices.Delete(s.order, i, i+1)
 		s.last = nil
@@ -335,15 +335,15 @@ func (s *State) Queue(id mq.QueueID) *Queue {
 	return q
 }
 
-// make returns a queue that is about to change, and makes it first if there is
+// ensureQueue returns a queue that is about to change, and makes it first if there is
 // none.
-func (s *State) make(id mq.QueueID) *Queue {
+func (s *State) ensureQueue(id mq.QueueID) *Queue {
 	if q := s.Queue(id); q != nil {
-		s.touch(q)
+		s.markDirty(q)
 		return q
 	}
 	q := &Queue{id: id, front: 1}
-	s.touch(q)
+	s.markDirty(q)
 	s.byID[id] = q
 	i, _ := s.find(id)
 	s.order = slices.Insert(s.order, i, q)

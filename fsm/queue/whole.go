@@ -62,13 +62,13 @@ func AppendWhole(dst []byte, total, bodyBytes int, enqueue []byte) []byte {
 	return append(dst, enqueue...)
 }
 
-// piece is the payload of an EnqueuePart.
-type piece struct {
+// contentPart is the payload of an EnqueuePart.
+type contentPart struct {
 	at, total uint64
 	bytes     []byte
 }
 
-func parsePiece(b []byte) (p piece, err error) {
+func parseContentPart(b []byte) (p contentPart, err error) {
 	p.at, b = uvarint(b)
 	p.total, b = uvarint(b)
 	p.bytes = b
@@ -78,15 +78,15 @@ func parsePiece(b []byte) (p piece, err error) {
 	return p, nil
 }
 
-// wholeEnd is the payload of an EnqueueWhole: of an operation of that kind, and
+// multipartEnd is the payload of an EnqueueWhole: of an operation of that kind, and
 // its payload, which has no content.
-type wholeEnd struct {
+type multipartEnd struct {
 	total, bodyBytes uint64
 	kind             OpKind
 	enqueue          []byte
 }
 
-func parseWhole(b []byte) (w wholeEnd, err error) {
+func parseWhole(b []byte) (w multipartEnd, err error) {
 	w.total, b = uvarint(b)
 	w.bodyBytes, b = uvarint(b)
 	if len(b) == 0 || w.total > WholeBytesMax || w.bodyBytes > w.total {
@@ -94,7 +94,7 @@ func parseWhole(b []byte) (w wholeEnd, err error) {
 	}
 	opcode, payload, rest, err := nextPart(b)
 	w.kind, w.enqueue = OpKind(opcode), payload
-	if err != nil || len(rest) > 0 || w.kind != Enqueue && !w.kind.once() {
+	if err != nil || len(rest) > 0 || w.kind != Enqueue && !w.kind.hasGuard() {
 		return w, errWhole
 	}
 	if e, _, err := parseAnyEnqueue(w.kind, payload); err != nil || len(e.content) > 0 {
@@ -103,10 +103,10 @@ func parseWhole(b []byte) (w wholeEnd, err error) {
 	return w, nil
 }
 
-// staged is a content that is being put together. What is in bytes is never
+// stagingBuffer is a content that is being put together. What is in bytes is never
 // changed, only added to, in room that was made for all of it: so whoever has
 // taken a slice of it (a snapshot) goes on having the same while more is added.
-type staged struct {
+type stagingBuffer struct {
 	bytes []byte // cap is total
 	total uint64
 	sum   uint32 // of bytes, for the digest
@@ -115,19 +115,19 @@ type staged struct {
 // castagnoli is the polynomial that processors work out by themselves.
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-func newStaged(total uint64) *staged {
-	return &staged{bytes: mq.Uncleared(int(total)), total: total}
+func newStagingBuffer(total uint64) *stagingBuffer {
+	return &stagingBuffer{bytes: mq.Uncleared(int(total)), total: total}
 }
 
-func (g *staged) add(b []byte) {
+func (g *stagingBuffer) add(b []byte) {
 	g.bytes = append(g.bytes, b...)
 	g.sum = crc32.Update(g.sum, castagnoli, b)
 }
 
 // stage takes the next part.
-func (n *node) stage(p piece) {
+func (n *node) stage(p contentPart) {
 	if p.at == 0 {
-		n.staged = newStaged(p.total)
+		n.staged = newStagingBuffer(p.total)
 	}
 	g := n.staged
 	if g == nil || g.total != p.total || uint64(len(g.bytes)) != p.at {
@@ -150,9 +150,9 @@ func (n *node) unstage(total uint64) (content []byte, ok bool) {
 	return g.bytes, ok
 }
 
-// message reads an operation that brings a message; ok is false if it lacks its
+// decodeEnqueue reads an operation that brings a message; ok is false if it lacks its
 // content, and then it enters no queue.
-func (n *node) message(kind OpKind, payload []byte) (e enqueue, o *once, ok bool) {
+func (n *node) decodeEnqueue(kind OpKind, payload []byte) (e enqueue, o *enqueueGuard, ok bool) {
 	if kind != EnqueueWhole {
 		e, o, _ = parseAnyEnqueue(kind, payload)
 		return e, o, true
@@ -168,14 +168,14 @@ func (n *node) message(kind OpKind, payload []byte) (e enqueue, o *once, ok bool
 // AppendUnstage appends the end of what a run of a node has sent of a message
 // whose rest nobody sends any more, because the run is over. It says so of
 // that run only, so that it may be proposed late, and twice.
-func AppendUnstage(dst []byte, node uint32, run mq.IncarnationID) []byte {
+func AppendUnstage(dst []byte, node uint32, incarnation mq.IncarnationID) []byte {
 	dst = append(dst, partUnstage)
-	dst = binary.AppendUvarint(dst, uint64(uvarintLen(uint64(node))+uvarintLen(uint64(run))))
+	dst = binary.AppendUvarint(dst, uint64(uvarintLen(uint64(node))+uvarintLen(uint64(incarnation))))
 	dst = binary.AppendUvarint(dst, uint64(node))
-	return binary.AppendUvarint(dst, uint64(run))
+	return binary.AppendUvarint(dst, uint64(incarnation))
 }
 
-func parseUnstage(b []byte) (node uint32, run mq.IncarnationID, err error) {
+func parseUnstage(b []byte) (node uint32, incarnation mq.IncarnationID, err error) {
 	number, b := uvarint(b)
 	id, b := uvarint(b)
 	if b == nil || len(b) != 0 || number > 1<<32-1 {
@@ -184,16 +184,16 @@ func parseUnstage(b []byte) (node uint32, run mq.IncarnationID, err error) {
 	return uint32(number), mq.IncarnationID(id), nil
 }
 
-func (s *State) unstage(number uint32, run mq.IncarnationID) {
+func (s *State) unstage(number uint32, incarnation mq.IncarnationID) {
 	i := slices.IndexFunc(s.nodes, func(n node) bool { return n.number == number })
-	if i >= 0 && s.nodes[i].incarnation == run {
+	if i >= 0 && s.nodes[i].incarnation == incarnation {
 		s.nodes[i].staged = nil
 	}
 }
 
 // EachStaged calls f with every node that has sent some of a message in parts
 // and not yet the end, and the run that has.
-func (s *State) EachStaged(f func(node uint32, run mq.IncarnationID)) {
+func (s *State) EachStaged(f func(node uint32, incarnation mq.IncarnationID)) {
 	for i := range s.nodes {
 		if n := &s.nodes[i]; n.staged != nil {
 			f(n.number, n.incarnation)
@@ -220,7 +220,7 @@ func BeginsStaging(entry []byte) (bytes int64) {
 			if opcode, payload, ops, _ = nextPart(ops); OpKind(opcode) != EnqueuePart {
 				continue
 			}
-			if p, err := parsePiece(payload); err == nil && p.at == 0 {
+			if p, err := parseContentPart(payload); err == nil && p.at == 0 {
 				bytes += int64(p.total)
 			}
 		}
@@ -256,8 +256,8 @@ func (s *State) appendStaged(dst []byte) []byte {
 	return dst
 }
 
-// stagedBytes are the bytes of what is put together.
-func (s *State) stagedBytes() (all [][]byte) {
+// stagedBuffers are the bytes of what is put together.
+func (s *State) stagedBuffers() (all [][]byte) {
 	for i := range s.nodes {
 		if g := s.nodes[i].staged; g != nil {
 			all = append(all, g.bytes[:len(g.bytes):len(g.bytes)])
@@ -286,7 +286,7 @@ func (s *State) restoreStaged(b []byte) error {
 		if k := len(order); k > 0 && order[k-1].number >= s.nodes[i].number {
 			return errSnapshot
 		}
-		s.nodes[i].staged = newStaged(total)
+		s.nodes[i].staged = newStagingBuffer(total)
 		sizes[s.nodes[i].number] = size
 		order = append(order, &s.nodes[i])
 	}

@@ -59,7 +59,7 @@ func (x *sender) wantRefused(fx *Effects, runs ...Span) {
 	if got := fx.Results[0].Refused; !slices.Equal(got, runs) {
 		x.t.Errorf("refused %v, want %v", got, runs)
 	}
-	if len(x.s.stagedBytes()) > 0 {
+	if len(x.s.stagedBuffers()) > 0 {
 		x.t.Error("something of it is left")
 	}
 }
@@ -209,7 +209,7 @@ func TestWhatASnapshotHasCapturedDoesNotChange(t *testing.T) {
 	if !bytes.Equal(slices.Concat(captured...), want) {
 		t.Error("it has")
 	}
-	if &captured[1][0] == &x.s.stagedBytes()[0][0] {
+	if &captured[1][0] == &x.s.stagedBuffers()[0][0] {
 		t.Error("the next message is put where the one before was")
 	}
 }
@@ -246,11 +246,11 @@ func TestWhatASessionLeavesBehindIsDroppedWithIt(t *testing.T) {
 		t.Fatalf("node %d, session %d have sent it", node, run)
 	}
 	apply(t, x.s, AppendUnstage(AppendUnstage(nil, 1, 4), 2, 5))
-	if len(x.s.stagedBytes()) != 1 {
+	if len(x.s.stagedBuffers()) != 1 {
 		t.Fatal("dropped with another one's")
 	}
 	apply(t, x.s, AppendUnstage(nil, 1, 5))
-	if len(x.s.stagedBytes()) != 0 {
+	if len(x.s.stagedBuffers()) != 0 {
 		t.Error("it stays")
 	}
 }

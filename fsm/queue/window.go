@@ -46,8 +46,8 @@ type Window struct {
 	Term uint64
 }
 
-// counts says that the window takes one message of each term.
-func (w *Window) counts() bool { return w.Keys == 0 && w.Term != 0 }
+// onePerTerm says that the window takes one message of each term.
+func (w *Window) onePerTerm() bool { return w.Keys == 0 && w.Term != 0 }
 
 // OwnWindow is the ID of a queue's memory of what is in it.
 const OwnWindow uint64 = 0
@@ -56,14 +56,14 @@ const OwnWindow uint64 = 0
 // depends on the keys in it and their order only, not on how they are kept, so
 // that replicas agree whatever way they took.
 type window struct {
-	id     uint64
-	byKey  map[Key]uint64 // number of arrival; never ranged over
-	seen   []seenKey      // in the order of arrival, the first has number base
-	base   uint64
-	forgot int    // of seen, that are not in byKey any more
-	sum    uint64 // of seenKey.weigh of each that is not forgotten
-	term   uint64 // the latest one of the source, see Window.Term
-	peak   int    // the most keys that shrink has seen since it last reallocated; not part of the state
+	id        uint64
+	byKey     map[Key]uint64 // number of arrival; never ranged over
+	seen      []seenKey      // in the order of arrival, the first has number base
+	base      uint64
+	forgotten int    // of seen, that are not in byKey any more
+	sum       uint64 // of seenKey.weigh of each that is not forgotten
+	term      uint64 // the latest one of the source, see Window.Term
+	peak      int    // the most keys that shrink has seen since it last reallocated; not part of the state
 }
 
 type seenKey struct {
@@ -91,7 +91,7 @@ func (w *window) add(k seenKey, keys uint32, nowMs int64) {
 	}
 	w.byKey[k.key] = w.base + uint64(len(w.seen))
 	w.seen = append(w.seen, k)
-	w.sum += k.weigh()
+	w.sum += k.digest()
 	for w.id != OwnWindow || keys > 0 {
 		w.trim()
 		first := &w.seen[0]
@@ -109,8 +109,8 @@ func (w *window) forget(n uint64) {
 	s := &w.seen[n-w.base]
 	delete(w.byKey, s.key)
 	s.forgotten = true
-	w.sum -= s.weigh()
-	w.forgot++
+	w.sum -= s.digest()
+	w.forgotten++
 	w.trim()
 }
 
@@ -120,21 +120,21 @@ func (w *window) trim() {
 	for n < len(w.seen) && w.seen[n].forgotten {
 		n++
 	}
-	w.seen, w.base, w.forgot = w.seen[n:], w.base+uint64(n), w.forgot-n
+	w.seen, w.base, w.forgotten = w.seen[n:], w.base+uint64(n), w.forgotten-n
 	if len(w.seen) == 0 {
 		w.seen = nil
 	}
-	if w.forgot < 64 || w.forgot < len(w.seen)/2 {
+	if w.forgotten < 64 || w.forgotten < len(w.seen)/2 {
 		return
 	}
-	kept := make([]seenKey, 0, len(w.seen)-w.forgot)
+	kept := make([]seenKey, 0, len(w.seen)-w.forgotten)
 	for _, s := range w.seen {
 		if !s.forgotten {
 			w.byKey[s.key] = uint64(len(kept))
 			kept = append(kept, s)
 		}
 	}
-	w.seen, w.base, w.forgot = kept, 0, 0
+	w.seen, w.base, w.forgotten = kept, 0, 0
 }
 
 // shrink reallocates a window that has lost half of its keys, because a map never returns memory.
@@ -150,31 +150,31 @@ func (w *window) shrink() {
 	}
 }
 
-// leave forgets the keys of messages first..last, which leave the queue.
-func (w *window) leave(first, last mq.Seq) {
+// forgetRange forgets the keys of messages first..last, which leave the queue.
+func (w *window) forgetRange(first, last mq.Seq) {
 	i := sort.Search(len(w.seen), func(i int) bool { return w.seen[i].seq >= first })
 	for n := w.base + uint64(i); n-w.base < uint64(len(w.seen)) && w.seen[n-w.base].seq <= last; n++ {
 		if s := &w.seen[n-w.base]; !s.forgotten {
 			delete(w.byKey, s.key)
 			s.forgotten = true
-			w.sum -= s.weigh()
-			w.forgot++
+			w.sum -= s.digest()
+			w.forgotten++
 		}
 	}
 	w.trim()
 }
 
-// remembered are a queue's windows, the oldest first.
-func (q *Queue) remembered() []*window {
-	if q.rare == nil {
+// windows are a queue's windows, the oldest first.
+func (q *Queue) windows() []*window {
+	if q.extra == nil {
 		return nil
 	}
-	return q.rare.windows
+	return q.extra.windows
 }
 
 // window returns the queue's memory of a source, nil if it has none.
 func (q *Queue) window(id uint64) *window {
-	for _, w := range q.remembered() {
+	for _, w := range q.windows() {
 		if w.id == id {
 			return w
 		}
@@ -182,25 +182,25 @@ func (q *Queue) window(id uint64) *window {
 	return nil
 }
 
-// admits reports whether a message that may enter once may enter now, and
+// admit reports whether a message that may enter once may enter now, and
 // remembers its key if so; seq is the place that it will have. One that is
 // buried is in the queue only to leave it: that is not for the queue's own
 // window, but a second copy is not to leave it again. late says that the
 // message does not enter for its term, and that nobody knows whether it has been
 // here.
-func (q *Queue) admits(o *once, seq mq.Seq, bury bool) (enters, late bool) {
+func (q *Queue) admit(o *enqueueGuard, seq mq.Seq, bury bool) (enters, late bool) {
 	for b := o.windows; len(b) > 0; {
 		var want Window
-		want, b = o.window(b)
+		want, b = o.nextWindow(b)
 		if bury && want.ID == OwnWindow {
 			continue
 		}
 		w := q.window(want.ID)
-		if w != nil && want.counts() && want.Term == w.term {
+		if w != nil && want.onePerTerm() && want.Term == w.term {
 			late = true
 			continue
 		}
-		if w != nil && w.has(want.Key, o.nowMs) && !q.yields(w, want.Key) {
+		if w != nil && w.has(want.Key, o.nowMs) && !q.isKeyReleased(w, want.Key) {
 			return false, false
 		}
 		late = late || w != nil && want.Term != 0 && want.Term < w.term
@@ -210,7 +210,7 @@ func (q *Queue) admits(o *once, seq mq.Seq, bury bool) (enters, late bool) {
 	}
 	for b := o.windows; len(b) > 0; {
 		var want Window
-		want, b = o.window(b)
+		want, b = o.nextWindow(b)
 		if bury && !o.remembersBuried(&want) {
 			continue
 		}
@@ -232,20 +232,20 @@ func (q *Queue) admits(o *once, seq mq.Seq, bury bool) (enters, late bool) {
 // remembersBuried reports whether a window keeps the key of a buried message. The message is
 // refused, so the user's deduplication must let its retry in. A source group's window, which has a
 // term, keeps the key: the message goes on as a dead letter, and its source must not repeat it.
-func (o *once) remembersBuried(w *Window) bool {
+func (o *enqueueGuard) remembersBuried(w *Window) bool {
 	return w.ID != OwnWindow && !o.claimed() && (w.Term != 0 || !o.keyless)
 }
 
 // Claimed reports whether a link sends the message of an operation, with an mq.Claim.
-func (op *Op) Claimed() bool { return op.once != nil && op.once.claimed() }
+func (op *Op) Claimed() bool { return op.guard != nil && op.guard.claimed() }
 
 // Took reports whether the queue remembers a message of an operation that another group
 // or a link sends: it has been here, and need not enter.
-func (q *Queue) Took(op *Op) bool { return op.once != nil && q.took(op.once) }
+func (q *Queue) Took(op *Op) bool { return op.guard != nil && q.alreadyAccepted(op.guard) }
 
-func (q *Queue) took(o *once) bool {
+func (q *Queue) alreadyAccepted(o *enqueueGuard) bool {
 	if o.identity != nil {
-		return q.received(o.identity)
+		return q.hasReceived(o.identity)
 	}
 	if o.claimed() {
 		taken, _ := q.checkClaim(&o.claim)
@@ -253,7 +253,7 @@ func (q *Queue) took(o *once) bool {
 	}
 	for b := o.windows; len(b) > 0; {
 		var want Window
-		want, b = o.window(b)
+		want, b = o.nextWindow(b)
 		if w := q.window(want.ID); w != nil && want.Term != 0 && w.has(want.Key, o.nowMs) {
 			return true
 		}
@@ -263,13 +263,13 @@ func (q *Queue) took(o *once) bool {
 
 // hasTerms reports whether some source of messages has told its term.
 func (q *Queue) hasTerms() bool {
-	return slices.ContainsFunc(q.remembered(), func(w *window) bool { return w.term != 0 })
+	return slices.ContainsFunc(q.windows(), func(w *window) bool { return w.term != 0 })
 }
 
 // addWindow adds a window, and forgets the oldest if there are too many. That
 // of the queue itself stays.
 func (q *Queue) addWindow(w *window) {
-	all := q.remembered()
+	all := q.windows()
 	if len(all) == windowsMax {
 		oldest := 0
 		if all[0].id == OwnWindow {
@@ -278,11 +278,11 @@ func (q *Queue) addWindow(w *window) {
 		all = slices.Delete(all, oldest, oldest+1)
 	}
 	all = append(all, w)
-	q.seldom().windows = all
+	q.ensureExtra().windows = all
 }
 
-// once is what an EnqueueOnce, EnqueueFenced, EnqueueHanded or EnqueueClaimed has before its Enqueue.
-type once struct {
+// enqueueGuard is what an EnqueueOnce, EnqueueFenced, EnqueueHanded or EnqueueClaimed has before its Enqueue.
+type enqueueGuard struct {
 	nowMs    int64
 	windows  []byte    // well formed
 	fenced   bool      // they have terms
@@ -291,10 +291,10 @@ type once struct {
 	keyless  bool      // its batch is a partKeyless
 }
 
-func (o *once) claimed() bool { return o.claim.Keys > 0 }
+func (o *enqueueGuard) claimed() bool { return o.claim.Keys > 0 }
 
-// window reads the next of the windows.
-func (o *once) window(b []byte) (Window, []byte) {
+// nextWindow reads the next of the windows.
+func (o *enqueueGuard) nextWindow(b []byte) (Window, []byte) {
 	w, rest := parseWindow(b, o.fenced)
 	if w.ID == OwnWindow && !o.fenced {
 		w.Keys = 0 // it was not looked at then
@@ -304,14 +304,14 @@ func (o *once) window(b []byte) (Window, []byte) {
 
 var errWindowTwice = errors.New("enqueue once names a window twice")
 
-// repeats reports whether a window is named twice. Of two keys of one message in
+// hasDuplicateWindow reports whether a window is named twice. Of two keys of one message in
 // a queue's own window the state could be written, and not be read again.
-func (o *once) repeats() bool {
+func (o *enqueueGuard) hasDuplicateWindow() bool {
 	for b := o.windows; len(b) > 0; {
 		var w, other Window
-		w, b = o.window(b)
+		w, b = o.nextWindow(b)
 		for rest := b; len(rest) > 0; {
-			if other, rest = o.window(rest); other.ID == w.ID {
+			if other, rest = o.nextWindow(rest); other.ID == w.ID {
 				return true
 			}
 		}
@@ -356,10 +356,10 @@ func appendGuarded(dst []byte, kind OpKind, guard []byte, queues []mq.QueueID, f
 	return append(append(append(dst, guard...), head...), content...)
 }
 
-var errOnce = errors.New("enqueue once is malformed")
+var errGuard = errors.New("enqueue once is malformed")
 
-// parseOnce splits off what is before the enqueue.
-func parseOnce(b []byte, kind OpKind) (o once, rest []byte, err error) {
+// parseGuard splits off what is before the enqueue.
+func parseGuard(b []byte, kind OpKind) (o enqueueGuard, rest []byte, err error) {
 	o.fenced = kind != EnqueueOnce
 	switch kind {
 	case EnqueueHanded:
@@ -369,17 +369,17 @@ func parseOnce(b []byte, kind OpKind) (o once, rest []byte, err error) {
 	}
 	nowMs, size := binary.Varint(b)
 	if size <= 0 {
-		return o, nil, errOnce
+		return o, nil, errGuard
 	}
 	o.nowMs = nowMs
 	n, b := uvarint(b[size:])
 	if b == nil || n == 0 && o.identity == nil && !o.claimed() || n > windowsMax {
-		return o, nil, errOnce
+		return o, nil, errGuard
 	}
 	o.windows = b
 	for range n {
-		if _, b = o.window(b); b == nil {
-			return o, nil, errOnce
+		if _, b = o.nextWindow(b); b == nil {
+			return o, nil, errGuard
 		}
 	}
 	o.windows = o.windows[:len(o.windows)-len(b)]
@@ -414,7 +414,7 @@ func parseWindow(b []byte, fenced bool) (w Window, rest []byte) {
 //	uvarint windows, each: uvarint id | uvarint keys, each: key | varint ExpiresMs | uvarint seq
 //	                       and, since snapshotVersionTerms, uvarint term after id
 func (q *Queue) appendWindows(dst []byte, version byte) []byte {
-	all := q.remembered()
+	all := q.windows()
 	dst = binary.AppendUvarint(dst, uint64(len(all)))
 	for _, w := range all {
 		dst = binary.AppendUvarint(dst, w.id)
@@ -488,7 +488,7 @@ func (w *window) restore(b []byte, q *Queue) []byte {
 	}
 	seq, b := uvarint(b[KeyBytes+size:])
 	s.expiresMs, s.seq = expiresMs, mq.Seq(seq)
-	if _, twice := w.byKey[s.key]; b == nil || twice || w.id == OwnWindow && !w.follows(&s, q) {
+	if _, twice := w.byKey[s.key]; b == nil || twice || w.id == OwnWindow && !w.isValidNextKey(&s, q) {
 		return nil
 	}
 	w.byKey[s.key] = uint64(len(w.seen))
@@ -496,8 +496,8 @@ func (w *window) restore(b []byte, q *Queue) []byte {
 	return b
 }
 
-// follows reports whether s can be the next key of a queue's own window.
-func (w *window) follows(s *seenKey, q *Queue) bool {
+// isValidNextKey reports whether s can be the next key of a queue's own window.
+func (w *window) isValidNextKey(s *seenKey, q *Queue) bool {
 	n := len(w.seen)
 	return q.Live(s.seq) && (n == 0 || w.seen[n-1].seq < s.seq)
 }

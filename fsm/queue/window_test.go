@@ -138,7 +138,7 @@ func TestWhatAQueueRemembersIsBounded(t *testing.T) {
 		}
 	}
 	q := l.s.Queue(1)
-	all := q.remembered()
+	all := q.windows()
 	if len(all) != windowsMax || all[0].id != OwnWindow {
 		t.Fatalf("%d windows, the first is %d", len(all), all[0].id)
 	}
