@@ -7,16 +7,15 @@ import (
 	"warren/mq"
 )
 
-// A link publishes a message again if it does not know whether the first attempt arrived. A queue
-// takes the message once, because it remembers the key of its mq.Claim while it is in doubt:
-//
-//   - The present sender's keys stay until its numbers show that it has settled them at the source.
-//   - The keys that earlier senders left stay however many messages follow. The source may redeliver
+// A link publishes a message again if it does not know whether the first attempt arrived. A queue accepts the
+// message once, because it keeps the key of its mq.Claim while the outcome is in doubt:
+//   - The current sender's keys are kept until its numbers show that it has settled them at the source.
+//   - The keys of earlier senders are kept regardless of how many messages follow. The source may redeliver
 //     their messages much later, for example when it notices that a connection is dead.
 //   - An earlier sender's messages are refused, because their keys may be forgotten by then.
 //
-// Forgetting a key can cause a duplicate, but never a loss. evidence.go has the rules for a cluster
-// that was restored from an older copy.
+// Forgetting a key can cause a duplicate, but never a loss. evidence.go has the rules for a cluster that was
+// restored from an older copy.
 
 const (
 	// claimsWeightMax bounds the memory of all claim windows of a queue, in keys: about 80 MiB.
@@ -101,7 +100,7 @@ func (q *Queue) findClaimWindow(c *mq.Claim) *claimWindow {
 	return q.extra.claims.byKey[claimWindowKey{c.Owner, c.Window}]
 }
 
-// checkClaim reports whether the queue has taken the message, or else whether it refuses the sender.
+// checkClaim reports whether the queue has already accepted the message, or whether the sender is fenced.
 func (q *Queue) checkClaim(c *mq.Claim) (taken, fenced bool) {
 	w := q.findClaimWindow(c)
 	if w == nil {
@@ -114,7 +113,7 @@ func (q *Queue) checkClaim(c *mq.Claim) (taken, fenced bool) {
 	return taken, false
 }
 
-// recordClaim remembers the key of a message that the queue has taken, now or earlier.
+// recordClaim records the key of a message that the queue has accepted, in this operation or an earlier one.
 func (q *Queue) recordClaim(c *mq.Claim) { q.changeClaimWindow(c, (*claimWindow).record) }
 
 // changeClaimWindow applies a change to a claim's window, which it creates if necessary.

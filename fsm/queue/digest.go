@@ -8,34 +8,30 @@ import (
 	"warren/mq"
 )
 
-// A digest says in eight bytes what a state is, so that replicas that have
-// applied the same entries can see whether they have come to the same. It
-// depends on the state alone, not on the way to it: a state that was restored,
-// from a snapshot of whatever version, has the digest of the one that wrote it,
-// and no snapshot has to carry it.
+// A digest is an 8-byte hash of the state, with which replicas that applied the same entries detect
+// divergence. It depends only on the state, not on its history. A state restored from a snapshot of any
+// version has the digest of its writer, so snapshots need not store it.
 //
-// It is kept up to date with what changes, without walking what does not. Of
-// the live messages it takes the front, the last seq, and the holes between
-// them: a queue that is emptied from its front costs nothing per message.
+// The digest is maintained incrementally. Of the live messages it covers the front, the last seq and the
+// holes between them, so settling from the front has no per-message cost.
 
-// DigestVersion names what Digest takes of a state. It changes with that:
-// replicas that run different versions must not be compared.
+// DigestVersion identifies the digest's definition and changes with it. Digests of different versions must
+// not be compared.
 const DigestVersion = 1
 
-// The seeds tell digests of different things apart.
+// The seeds separate the digests of different kinds of object.
 const (
 	seedQueue  = 0xA0761D6478BD642F
 	seedNode   = 0xE7037ED1A0B428DB
-	seedHole   = 0x8EBC6AF09C88C6E3 // odd: it is a factor
+	seedHole   = 0x8EBC6AF09C88C6E3 // odd, because it is a multiplier
 	seedNote   = 0x589965CC75374CC3
 	seedWindow = 0x1D8E4E27C47D124F
 )
 
-// dirtyKept is how long a list of changed queues is kept for reuse.
+// dirtyKept is the largest capacity of State.dirty that is kept for reuse.
 const dirtyKept = 1 << 12
 
-// mix hashes one more number into h. It is no secret: it finds faults, not
-// forgeries.
+// mix hashes v into h. It is not cryptographic: it detects faults, not tampering.
 func mix(h, v uint64) uint64 {
 	h = (h ^ v) * 0x9E3779B97F4A7C15
 	h ^= h >> 32
@@ -43,8 +39,8 @@ func mix(h, v uint64) uint64 {
 	return h ^ h>>32
 }
 
-// Digest returns the digest of the state as it is now. It takes time for what
-// has changed since the last call, and for each node.
+// Digest returns the digest of the state. Its cost is proportional to the changes since the last call plus
+// the number of nodes.
 func (s *State) Digest() uint64 {
 	for _, q := range s.dirty {
 		q.dirty = false
@@ -62,7 +58,7 @@ func (s *State) Digest() uint64 {
 	for i := range s.nodes {
 		d += s.nodes[i].digest()
 	}
-	for i := range s.moves { // DigestVersion stays: no older build can read such a state
+	for i := range s.moves { // same DigestVersion: no older build can read such a state
 		d += s.moves[i].digest()
 	}
 	if s.counting { // likewise
@@ -71,7 +67,7 @@ func (s *State) Digest() uint64 {
 	return d
 }
 
-// markDirty notes that a queue changes. Every change of a queue comes after it.
+// markDirty must be called before every change to a queue.
 func (s *State) markDirty(q *Queue) {
 	if !q.dirty {
 		q.dirty = true
@@ -79,7 +75,7 @@ func (s *State) markDirty(q *Queue) {
 	}
 }
 
-// mutableQueue returns a queue that is about to change, nil if there is none here.
+// mutableQueue returns a queue for modification, or nil if it does not exist or is not resident.
 func (s *State) mutableQueue(id mq.QueueID) *Queue {
 	q := s.Queue(id)
 	if q == nil || q.phase != resident {
@@ -95,13 +91,13 @@ func (n *node) digest() uint64 {
 		h = mix(h, n.refused[i].sum)
 	}
 	if g := n.staged; g != nil {
-		// DigestVersion stays: a state with parts is one that no older build can read.
+		// Same DigestVersion: no older build can read a state with a partial message.
 		h = mix(mix(mix(h, g.total), uint64(len(g.bytes))), uint64(g.sum))
 	}
 	return h
 }
 
-// digest is the part that a batch has in the digest of its node.
+// digest returns the batch's contribution to its node's digest.
 func (r *refusedBatch) digest() uint64 {
 	h := mix(seedNode, r.seq)
 	for _, run := range r.runs {
@@ -119,7 +115,7 @@ func (q *Queue) digest() uint64 {
 	for _, w := range q.windows() {
 		h = mix(h, w.digest())
 	}
-	if q.wasRelocated() { // DigestVersion stays: no older build can read such a state
+	if q.wasRelocated() { // same DigestVersion: no older build can read such a state
 		h = mix(mix(h, q.Attempt()), uint64(q.phase))
 	}
 	if q.extra != nil { // likewise: all that follows is empty below level 9
@@ -146,10 +142,9 @@ func (r *extraState) digest(h uint64) uint64 {
 	return h
 }
 
-// holeDigest is the part that some of 64 neighbouring seqs have in Queue.holes if
-// they are holes: it adds up whichever of them become holes when. word is the
-// seqs' number divided by 64. The factors are 64 bits and what they multiply 32,
-// so that the highest bits of two words cannot cancel each other out.
+// holeDigest returns the contribution to Queue.holes of the seqs in set, a bitmap of the 64 seqs from
+// word*64. It is additive, so the order in which holes appear does not matter. Each 64-bit factor multiplies
+// only 32 bits of the set, so that the high bits of two words cannot cancel out.
 func (q *Queue) holeDigest(word, set uint64) (sum uint64) {
 	salt := uint64(q.id) * seedHole
 	if low := set & (1<<32 - 1); low != 0 {
@@ -161,7 +156,7 @@ func (q *Queue) holeDigest(word, set uint64) (sum uint64) {
 	return sum
 }
 
-// rangeHoleDigest is hole of all of lo..hi, which may be empty.
+// rangeHoleDigest returns the holeDigest of lo..hi, which may be empty.
 func (q *Queue) rangeHoleDigest(lo, hi mq.Seq) (sum uint64) {
 	for seq := lo; seq <= hi; {
 		end := min(hi, seq|(wordSeqs-1))
@@ -171,8 +166,8 @@ func (q *Queue) rangeHoleDigest(lo, hi mq.Seq) (sum uint64) {
 	return sum
 }
 
-// bitmapHoleDigest is hole of those of lo..hi, which are in the chunk of b, that have a
-// bit in it; or with flip all ones, that have none.
+// bitmapHoleDigest returns the holeDigest of the seqs in lo..hi whose bit in b is set or, if flip is all
+// ones, clear. The range must be within b's chunk.
 func (q *Queue) bitmapHoleDigest(b *bitmap, lo, hi mq.Seq, flip uint64) (sum uint64) {
 	for seq := lo; seq <= hi; {
 		end := min(hi, seq|(wordSeqs-1))
@@ -182,7 +177,7 @@ func (q *Queue) bitmapHoleDigest(b *bitmap, lo, hi mq.Seq, flip uint64) (sum uin
 	return sum
 }
 
-// computeHoles works holes out from nothing, and how many messages are live.
+// computeHoles recomputes Queue.holes and the number of live messages.
 func (q *Queue) computeHoles() (holes, live uint64) {
 	for i, c := range q.chunks[q.head:] {
 		first := mq.Seq(q.base+uint64(i)) << chunkBits
@@ -202,7 +197,7 @@ func (q *Queue) computeHoles() (holes, live uint64) {
 	return holes, live
 }
 
-// noteDigest is the part that a note has in notes.sum.
+// noteDigest returns a note's contribution to notes.sum.
 func noteDigest(seq mq.Seq, n Note, dueMs int64) uint64 {
 	h := mix(mix(seedNote, uint64(seq)), uint64(n.Failed)<<32|uint64(n.Acquired))
 	if n.Buried {
@@ -211,8 +206,7 @@ func noteDigest(seq mq.Seq, n Note, dueMs int64) uint64 {
 	return mix(h, uint64(dueMs))
 }
 
-// noteDigestOf is the part that the note of a message has in notes.sum; 0 if it
-// has none.
+// noteDigestOf returns the noteDigest of a message, or 0 if it has no note.
 func (q *Queue) noteDigestOf(seq mq.Seq) uint64 {
 	c, k := q.findNote(seq)
 	if c == nil {
@@ -229,21 +223,21 @@ func (c *noteChunk) digest(k int) uint64 {
 	return noteDigest(mq.Seq(c.number)<<chunkBits|mq.Seq(c.notes[k].at), c.notes[k].Note, due)
 }
 
-// computeNoteSum works notes.sum out from nothing.
+// computeNoteSum recomputes notes.sum.
 func (q *Queue) computeNoteSum() (sum uint64) {
 	q.eachNote(func(seq mq.Seq, n Note, dueMs int64) { sum += noteDigest(seq, n, dueMs) })
 	return sum
 }
 
-// digest is the part that a key has in window.sum.
+// digest returns the key's contribution to window.sum.
 func (k *seenKey) digest() uint64 {
 	h := mix(seedWindow, binary.LittleEndian.Uint64(k.key[:]))
 	h = mix(h, binary.LittleEndian.Uint64(k.key[KeyBytes/2:]))
 	return mix(mix(h, uint64(k.expiresMs)), uint64(k.seq))
 }
 
-// digest takes the keys, and of their order which is the first: that one is
-// forgotten next, so another order shows before it matters.
+// digest covers the set of keys and which one is first. The first key is evicted next, so a difference in
+// order is detected before it has an effect.
 func (w *window) digest() uint64 {
 	h := mix(mix(mix(mix(seedWindow, w.id), w.term), uint64(len(w.byKey))), w.sum)
 	if len(w.seen) > 0 {
@@ -252,7 +246,7 @@ func (w *window) digest() uint64 {
 	return h
 }
 
-// computeKeySum works window.sum out from nothing.
+// computeKeySum recomputes window.sum.
 func (w *window) computeKeySum() (sum uint64) {
 	for i := range w.seen {
 		if !w.seen[i].forgotten {
@@ -262,7 +256,7 @@ func (w *window) computeKeySum() (sum uint64) {
 	return sum
 }
 
-// recomputeDigest works everything of a queue's digest out from nothing.
+// recomputeDigest recomputes the queue's incremental sums and its digest.
 func (q *Queue) recomputeDigest() {
 	q.holes, _ = q.computeHoles()
 	if q.notes != nil {
@@ -274,9 +268,8 @@ func (q *Queue) recomputeDigest() {
 	q.summedDigest = q.digest()
 }
 
-// Audit holds the state against what its digest was kept up to date with. An
-// error means that something other than Apply has changed it, or that Apply is
-// wrong: it must not go into a snapshot. It takes about as long as AppendTo.
+// Audit checks the incremental sums against the state. An error means memory corruption or a bug in Apply,
+// and the state must not be written to a snapshot. It takes about as long as AppendTo.
 func (s *State) Audit() error {
 	for _, q := range s.order {
 		if what := q.audit(); what != "" {
@@ -298,7 +291,7 @@ func (s *State) Audit() error {
 	return nil
 }
 
-// audit says what of a queue is wrong.
+// audit returns the name of the inconsistent part of the queue, or "".
 func (q *Queue) audit() string {
 	if holes, live := q.computeHoles(); holes != q.holes || live != q.count {
 		return "messages"

@@ -1,11 +1,18 @@
-// Package queue is the replicated state of one queue group: for each queue
-// the next seq, the delivered high-water mark, which messages are live, which of
-// them are leaving for other queues and why the others have left, and
-// for each node the last batch that was applied, what was refused of those
-// before it, and what has come of a message in parts.
+// Package queue is the replicated state machine of one queue group.
 //
-// It is pure and total. It does not know the time, Raft, consumers, what a
-// message looks like inside, where bodies are kept, or which queues exist in
-// the topology: it obeys what the leader proposed and says what came of it
-// (Effects).
+// For each queue, the state holds the last seq, the delivered high-water mark, the set of live messages,
+// their return counts, the handovers in progress, removal counters and deduplication keys. For each home
+// node, it holds the last applied batch, the recent refusals and a partly received large message.
+//
+// The package has no clock and does no I/O. It knows nothing of Raft, consumers, body storage or the
+// topology. Apply executes what the leader proposed and reports the outcome as Effects. A State has no locks:
+// one goroutine uses it at a time.
+//
+// Invariants:
+//   - Apply is deterministic. It validates a whole entry first, and then cannot fail.
+//   - A batch is applied once and in order, however often it is proposed.
+//   - A fenced part takes effect only if it is logged in the term in which it was decided.
+//   - Equal states have equal snapshots and digests, regardless of how they were reached.
+//   - A snapshot uses the lowest format version that can represent the state. An operation that needs a newer
+//     version is proposed only at a feature level at which all nodes can read it.
 package queue

@@ -7,17 +7,14 @@ import (
 	"warren/mq"
 )
 
-// A message that came back may have to wait until it is due: a wall clock time
-// that its leader computed. The state only remembers it, with the note that
-// counts the return, so that the next leader lets the message wait until the
-// same time.
+// A returned message may be delayed until a wall-clock due time that its leader computed. The state only
+// stores that time, in the note that counts the return, so that the next leader uses the same time.
 
-// dueMax is the latest due time: far, and nothing overflows that adds to it.
+// dueMax is the latest due time. It leaves headroom so that additions do not overflow.
 const dueMax = 1 << 62
 
-// Due is when a message may be handed out again, in milliseconds since 1970; 0
-// if it never had to wait, or not since its last return. What is past stays
-// noted until then.
+// Due returns when a message may be redelivered, in Unix milliseconds, or 0 if its last return had no delay.
+// A due time that has passed is kept until the next return.
 func (q *Queue) Due(seq mq.Seq) int64 {
 	if c, k := q.findNote(seq); c != nil && c.due != nil {
 		return c.due[k]
@@ -34,10 +31,8 @@ func (q *Queue) EachDue(f func(seq mq.Seq, dueMs int64)) {
 	})
 }
 
-// mergeDue notes the due time of a return. The return that is the latest by
-// its count says it, and of two that say the same count the later time counts:
-// so it makes no difference how often a return is applied, nor whether an
-// older one comes after it, and every replica ends with the same.
+// mergeDue records the due time of a return. The return with the higher count wins, and for equal counts the
+// later time. The result is therefore independent of repeated or reordered returns.
 func (q *Queue) mergeDue(seq mq.Seq, dueMs int64, recorded, acquired uint32) {
 	switch cmp.Compare(acquired, recorded) {
 	case 1:
@@ -47,7 +42,7 @@ func (q *Queue) mergeDue(seq mq.Seq, dueMs int64, recorded, acquired uint32) {
 	}
 }
 
-// setDue notes a due time, or with 0 that there is none, with a note that exists.
+// setDue sets the due time of a message that has a note. 0 clears it.
 func (q *Queue) setDue(seq mq.Seq, dueMs int64) {
 	c, k := q.findNote(seq)
 	if c.due == nil && dueMs != 0 {
@@ -65,7 +60,7 @@ func (q *Queue) hasDue() bool {
 	})
 }
 
-// parseDue splits a due time off b. The rest is nil if it is not there.
+// parseDue decodes a due time. rest is nil if b is malformed.
 func parseDue(b []byte) (dueMs int64, rest []byte) {
 	n, b := uvarint(b)
 	if b == nil || n > dueMax {

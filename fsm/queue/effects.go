@@ -2,31 +2,30 @@ package queue
 
 import "warren/mq"
 
-// Origin names a batch of a home node: the unit that is applied once.
+// Origin identifies a batch of a home node. Each batch is applied once.
 type Origin struct {
 	Node        uint32           // the node's number, small and fixed
 	Incarnation mq.IncarnationID // that node's incarnation
 	Seq         uint64           // counted from 1 in each incarnation, for each group
 }
 
-// Code says what became of a batch.
+// Code is the outcome of a batch.
 type Code uint8
 
 const (
-	Applied   Code = iota // all of its operations are in the state now
-	Duplicate             // they have been for a while: Seq <= Last
+	Applied   Code = iota // all operations were applied
+	Duplicate             // applied earlier: Seq <= Last
 	Gap                   // refused: Last+1 must come first
-	Ended                 // refused for good: a later run of that node has spoken
+	Ended                 // refused permanently: a later incarnation of the node has sent a batch
 )
 
-// Result is the answer to one batch. Whatever else the entry held, every batch
-// in it has exactly one.
+// Result is the outcome of one batch. Every batch in an entry has exactly one.
 type Result struct {
 	Origin
 	Code Code
-	Last uint64 // the highest batch applied of that run; 0 if Ended
-	// Refused are the messages that some queue did not take, of a batch that is
-	// Applied or Duplicate. Not to be changed.
+	Last uint64 // the last applied batch of that incarnation; 0 if Ended
+	// Refused lists the messages of an Applied or Duplicate batch that some queue refused. It must not be
+	// modified.
 	Refused []Span
 }
 
@@ -36,9 +35,9 @@ type Enqueued struct {
 	Seq      mq.Seq
 	Flags    uint8
 	Priority uint8
-	Buried   bool // refused: in the queue only to leave it for the dead-letter exchange
+	Buried   bool // refused, and enqueued only to be dead-lettered
 	ExpiryMs int64
-	Content  []byte // part of the entry that was applied, or what was put together of parts
+	Content  []byte // aliases the entry, or the buffer of a multipart message
 }
 
 // Range is a run of seqs of one queue, both ends included.
@@ -53,8 +52,8 @@ type Reserved struct {
 	HighWater mq.Seq
 }
 
-// Returned is a message that came back from a consumer, and how often that has
-// happened by now. It says nothing of who has the message.
+// Returned holds the total return counts of a message that a consumer gave back. It does not imply that the
+// message is ready or unacknowledged.
 type Returned struct {
 	Queue            mq.QueueID
 	Seq              mq.Seq
@@ -62,34 +61,32 @@ type Returned struct {
 	DueMs            int64  // see Queue.Due
 }
 
-// Purged is what a purge did. The ranges that it removed are in
-// Effects.Settled too.
+// Purged is the result of a purge. The removed ranges are also in Effects.Settled.
 type Purged struct {
 	Queue mq.QueueID
-	Token uint64 // the proposer's own
+	Token uint64 // chosen by the proposer
 	Count uint64
 }
 
-// Moving is a message that leaves for another queue, or with no To one that stays after
-// all.
+// Moving reports that a message is being moved to another queue or, if To is nil, that the move was
+// cancelled.
 type Moving struct {
 	Queue mq.QueueID
 	Seq   mq.Seq
-	To    []byte // not to be changed
+	To    []byte // must not be modified
 }
 
-// Effects is what Apply did, for the caller to carry out in the order of the
-// fields; Apply appends to it. A queue that is deleted is named in Deleted
-// after what was live in it went into Settled. Do not let one Effects span a
-// Delete and a later entry.
+// Effects collects the changes made by Apply. The caller processes them in field order. A deleted queue
+// appears in Deleted, and its live messages in Settled. An Effects must not span a deletion and a later
+// entry.
 type Effects struct {
 	Results   []Result
-	Filtered  uint64 // how often a message did not enter a queue, which remembers it
+	Filtered  uint64 // enqueues dropped by deduplication
 	Enqueued  []Enqueued
-	Streamed  []Enqueued // instead of Enqueued after State.PassOn; they have no Seq
-	Placed    []Enqueued // in queues that arrive from another group: nobody gets them yet
-	Settled   []Range    // maximal runs that were live and are gone now
-	Removed   []Removed  // why they are gone, once the group counts
+	Streamed  []Enqueued // replaces Enqueued after State.SetStreamMode; without Seq
+	Placed    []Enqueued // copied from another group, and not yet deliverable
+	Settled   []Range    // maximal runs of removed messages
+	Removed   []Removed  // reasons for the removals, once the group counts them
 	Reserved  []Reserved
 	Returned  []Returned
 	Restored  []Restored
@@ -100,9 +97,8 @@ type Effects struct {
 	Deleted   []mq.QueueID
 
 	// Flush, if set, bounds the effects of an entry with many messages for many queues. Apply calls it
-	// between two messages, and resets the effects afterwards. It must carry out all of them. The state
-	// may be read meanwhile, and is as if the entry had ended there, except that the current batch has
-	// no Result yet.
+	// between two messages and then resets the effects, so it must process all of them. It may read the
+	// state, which is as if the entry had ended there, except that the current batch has no Result yet.
 	Flush         func()
 	enqueuedBytes int
 }
@@ -120,7 +116,7 @@ func (fx *Effects) flushIfFull() {
 	}
 }
 
-// Reset empties fx, keeps its memory and lets go of the entries.
+// Reset empties fx. It keeps the capacity but drops references to entries.
 func (fx *Effects) Reset() {
 	clear(fx.Enqueued)
 	clear(fx.Placed)
@@ -136,7 +132,7 @@ func (fx *Effects) Reset() {
 	fx.Restored, fx.Purged, fx.Deleted = fx.Restored[:0], fx.Purged[:0], fx.Deleted[:0]
 }
 
-// addSettled notes that first..last of q are gone; neighbours become one run.
+// addSettled records the removal of first..last from q, merging adjacent runs.
 func (fx *Effects) addSettled(q mq.QueueID, first, last mq.Seq) {
 	if n := len(fx.Settled); n > 0 {
 		if p := &fx.Settled[n-1]; p.Queue == q && p.Last+1 == first {

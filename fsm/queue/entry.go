@@ -9,7 +9,7 @@ import (
 	"warren/mq"
 )
 
-// An entry is what a leader proposes:
+// The format of a log entry:
 //
 //	u8 0xB7 | u8 version | uvarint decidedTerm | varint NowMs | parts
 //	part: u8 opcode | uvarint len | payload
@@ -18,8 +18,8 @@ const (
 	entryVersion = 1
 )
 
-// The opcodes of parts, with those of Step. All but partPurge, partMove, partStay, partHandover and Away mean the same
-// whenever they are applied, and twice is once.
+// The opcodes of parts. Step defines more. partPurge, partMove, partStay, partHandover and Away are fenced.
+// All others are idempotent and valid in any term.
 const (
 	partBatch       = 0x10 // uvarint node | uvarint run | uvarint seq | operations
 	partRefusing    = 0x12 // uvarint node | uvarint run | uvarint seq | uvarint n | n x (uvarint message distance | uvarint queue<<1|bury) | operations
@@ -28,19 +28,18 @@ const (
 	partReserve     = 0x26 // uvarint queue | uvarint upTo
 	partDelete      = 0x27 // uvarint queue
 	partReturn      = 0x28 // uvarint queue | uvarint n | n x (uvarint seq distance | uvarint failed | uvarint acquired)
-	partReturnLater = 0x29 // the same, and for each a uvarint due time
+	partReturnLater = 0x29 // as partReturn, with a uvarint due time per message
 	partUnstage     = 0x2A // uvarint node | uvarint run. Since level 3, as EnqueuePart
-	partMove        = 0x2B // uvarint queue | uvarint len | where to | n x uvarint seq distance. Since level 5
+	partMove        = 0x2B // uvarint queue | uvarint len | destination | n x uvarint seq distance. Since level 5
 	partStay        = 0x2C // uvarint queue | n x uvarint seq distance. Since level 5
-	partCount       = 0x33 // nothing. Since level 9
+	partCount       = 0x33 // no payload. Since level 9
 	partRemove      = 0x34 // u8 reason | a range. Since level 9
 	partHandover    = 0x35 // see AppendHandover. Since level 9
 	partKeyless     = 0x3A // as partRefusing; see AppendRefusingKeyless. Since level 12
 )
 
-// AppendEntry begins an entry. decidedTerm is the term that its decisions were
-// made in: a part that is fenced (a purge) does nothing in any other one.
-// nowMs does not affect the state; see EntryTime.
+// AppendEntry appends an entry's header. decidedTerm is the term in which its parts were decided: a fenced
+// part, such as a purge, has no effect in any other term. nowMs does not affect the state; see EntryTime.
 func AppendEntry(dst []byte, decidedTerm uint64, nowMs int64) []byte {
 	dst = append(dst, entryMagic, entryVersion)
 	dst = binary.AppendUvarint(dst, decidedTerm)
@@ -66,8 +65,7 @@ func AppendBatch(dst []byte, o Origin, ops []byte) []byte {
 	return append(dst, ops...)
 }
 
-// AppendReserve appends a reservation: the delivered high-water mark of q is
-// upTo, unless it is higher already.
+// AppendReserve appends a reservation, which raises the delivered high-water mark of q to at least upTo.
 func AppendReserve(dst []byte, q mq.QueueID, upTo mq.Seq) []byte {
 	dst = append(dst, partReserve)
 	dst = binary.AppendUvarint(dst, uint64(uvarintLen(uint64(q))+uvarintLen(uint64(upTo))))
@@ -75,10 +73,9 @@ func AppendReserve(dst []byte, q mq.QueueID, upTo mq.Seq) []byte {
 	return binary.AppendUvarint(dst, uint64(upTo))
 }
 
-// AppendPurge appends a purge: what is live in q up to and with upTo goes,
-// except those listed (in ascending order). It is fenced: in another term than
-// it was decided in it does nothing and has no effect, not even a Purged,
-// because what was checked out may be something else by then.
+// AppendPurge appends a purge of the live messages of q up to and including upTo, apart from those in except.
+// It is fenced: in another term it has no effect, not even a Purged, because the set of unacknowledged
+// messages may have changed.
 func AppendPurge(dst []byte, q mq.QueueID, upTo mq.Seq, except []mq.Seq, token uint64) []byte {
 	if !slices.IsSorted(except) {
 		except = slices.Sorted(slices.Values(except))
@@ -103,11 +100,11 @@ func AppendPurge(dst []byte, q mq.QueueID, upTo mq.Seq, except []mq.Seq, token u
 	return dst
 }
 
-// AppendDelete appends the end of q: of its messages and of its mark. An
-// enqueue or a reservation that comes after it makes a new, empty q.
+// AppendDelete appends the deletion of q, with its messages and high-water mark. A later enqueue or
+// reservation creates a new, empty q.
 //
-// Messages whose handover has begun stay, and q with them, until a later deletion finds
-// none. Logs of older builds have no such messages, so they replay as they were applied.
+// Messages whose handover has begun remain, and so does q, until a later deletion finds none. Logs of older
+// builds have no such messages, so they replay unchanged.
 func AppendDelete(dst []byte, q mq.QueueID) []byte {
 	dst = append(dst, partDelete)
 	dst = binary.AppendUvarint(dst, uint64(uvarintLen(uint64(q))))
@@ -119,7 +116,7 @@ func AppendDrop(dst []byte, q mq.QueueID, first, last mq.Seq) []byte {
 	return appendRange(dst, partDrop, q, first, last)
 }
 
-// parseEntry checks an entry to its last byte and returns its parts.
+// parseEntry validates a whole entry and returns its parts.
 func parseEntry(b []byte) (decidedTerm uint64, parts []byte, err error) {
 	if len(b) < 2 || b[0] != entryMagic {
 		return 0, nil, errors.New("not an entry of a queue group")
@@ -208,8 +205,8 @@ func parseBatch(b []byte) (o Origin, ops []byte, err error) {
 	return Origin{uint32(node), mq.IncarnationID(run), seq}, b, nil
 }
 
-// purge is the payload of a partPurge; except are n uvarints, all well formed,
-// each the distance from the one before.
+// purge is the payload of a partPurge. except is a sequence of valid uvarints, each the distance from the
+// previous seq.
 type purge struct {
 	queue  mq.QueueID
 	upTo   mq.Seq

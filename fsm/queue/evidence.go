@@ -28,7 +28,8 @@ func (w *claimWindow) find(c *mq.Claim) (key Key, taken bool) {
 	return summed, false
 }
 
-// refusalKey stands, among the keys of earlier senders, for the refusal of a sender in a round.
+// refusalKey returns the key that records, among the keys of earlier senders, that a sender was refused in a
+// round.
 func refusalKey(s mq.Sender, round uint32) (key Key) {
 	binary.BigEndian.PutUint64(key[:], mix(mix(seedWindow, s.Epoch), uint64(round)))
 	binary.BigEndian.PutUint64(key[8:], s.Run)

@@ -1,36 +1,32 @@
 package queue
 
-// Persistent is the bit of an enqueue's flags that says delivery mode 2.
+// Persistent flags a message with delivery mode 2.
 const Persistent uint8 = 1
 
-// BroughtByBroker is the bit of a stored message's flags that says that its
-// x-death headers were written here. A client may send headers of that name,
-// too; they are shown, but no death is counted on them (RabbitMQ 4 likewise).
+// TrustedDeathHeaders flags a message whose x-death headers were written by the broker. Headers of that name
+// from a client are delivered, but their death counts are ignored, as in RabbitMQ 4.
 const BroughtByBroker uint8 = 2
 
-// StatesPriority is the bit of a stored message's flags that says that its
-// properties have a priority, which may be 0. No replica acts on it but a
-// leader, in memory: entries without it, of a version that did not set it,
-// are read as they were, as stating a priority if that is not 0.
+// ExplicitPriority flags a message whose properties include a priority, which may be 0. Only the leader's
+// in-memory state uses it. In entries from versions that did not set it, any nonzero priority counts as
+// explicit.
 const StatesPriority uint8 = 4
 
-// Refusable is the bit of a message's flags that says that one of its queues
-// may refuse it. Its home node sets it, so that a leader has nothing to look up
-// for all other messages.
+// Refusable flags a message that one of its queues may refuse. The home node sets it, so that the leader can
+// skip the lookup for all other messages.
 const Refusable uint8 = 8
 
-// FromLink is the bit of a message's flags that says that a link has published it to a single queue,
-// and keeps it if it is refused. Only a leader acts on it, before it proposes the message.
+// FromLink flags a message that a link published to a single queue, and that the link keeps if it is refused.
+// Only the leader uses it, before proposing the message.
 const FromLink uint8 = 16
 
-// StreamCommand is the bit of a message's flags that says that its body is a command of package stream.
-// It has a meaning only in a stream group, and no stored message has it.
+// StreamCommand flags a message whose body is a command of package stream. It applies only to stream groups,
+// and is never set on a stored message.
 const StreamCommand uint8 = 128
 
-// HasPriority reports whether a stored message states a priority.
+// HasPriority reports whether a stored message has an explicit priority.
 func HasPriority(flags, priority uint8) bool { return flags&StatesPriority != 0 || priority != 0 }
 
-// ExpiresAtOnce is the expiry of a message with a time to live of 0: the
-// first consumer that can take it gets it, and if there is none at that
-// moment, it expires (RabbitMQ, "Time-To-Live").
+// ExpiresAtOnce is the expiry of a message with a TTL of 0. The message expires unless a consumer can take it
+// immediately (RabbitMQ, "Time-To-Live").
 const ExpiresAtOnce int64 = -1

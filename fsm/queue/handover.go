@@ -11,19 +11,18 @@ import (
 	"warren/mq"
 )
 
-// A message that leaves for other queues, as a dead letter, after a delay or by an operator's
-// order, stays live here until those queues have it. The state records each stage of such a
-// handover, so that a later leader finishes it instead of delivering the message again:
-//
+// A message that leaves for other queues (as a dead letter, after a delay, or moved by an operator) stays
+// live until those queues have it. The state records each stage of such a handover, so that a later leader
+// finishes it instead of delivering the message again:
 //   - rejected: a consumer has rejected the message, and no leader has decided what follows.
 //   - begun: the address is fixed. A later policy, or the deletion of the queue, changes nothing.
-//   - routed: the address lists the destination queues, and the handover has a ticket. A leader
-//     sends the message only after this is committed, so every leader sends it to the same
-//     queues under the same identity (receipt.go).
+//   - routed: the address lists the destination queues, and the handover has a ticket. A leader sends the
+//     message only after this is committed, so every leader sends it to the same queues under the same
+//     identity (receipt.go).
 //
-// All of this is read since feature level 9.
+// Handovers need feature level 9.
 
-// Ticket identifies a routed handover of one group. Tickets only rise.
+// Ticket identifies a routed handover within a group. Tickets increase monotonically.
 type Ticket uint64
 
 // ticketTermBits makes the term of an entry the epoch of its tickets. warren recover can take a
@@ -37,8 +36,8 @@ type Handover struct {
 	Seq     mq.Seq
 	Ticket  Ticket // 0 until it is routed
 	Address []byte // nil while the message is only rejected; opaque, shared, and never changed
-	// Turn rises in the order in which messages were rejected or begun, so that a later leader keeps
-	// that order. It is 0 in a record from a snapshot. Replicas may differ in it, which is safe because
+	// Turn increases in the order in which messages were rejected or begun, so that a later leader keeps that
+	// order. It is 0 in a record from a snapshot. It may differ between replicas, which is safe because
 	// Apply, snapshots and digests never read it.
 	Turn uint64
 }
@@ -64,8 +63,8 @@ type HandoverOp struct {
 	Stage Stage
 	Queue mq.QueueID
 	Seqs  []mq.Seq // ascending
-	// Ticket is the one that the messages have. Route and Abandon skip any other message,
-	// which makes them safe to apply twice.
+	// Ticket is the messages' current ticket. Route and Abandon skip messages with another ticket, which
+	// makes them idempotent.
 	Ticket  Ticket
 	Address []byte // for Begin and Route
 	// Source becomes the identity of the group if it has none yet; see State.Source. For Route.
@@ -108,13 +107,13 @@ func parseHandover(b []byte) (op HandoverOp, err error) {
 	return op, nil
 }
 
-// applyHandover applies op in the term that it was logged in.
+// applyHandover applies op, which was logged in term.
 func (s *State) applyHandover(op *HandoverOp, term uint64, fx *Effects) {
 	q := s.mutableQueue(op.Queue)
 	if q == nil {
 		return
 	}
-	address := bytes.Clone(op.Address) // the entry's memory is used again
+	address := bytes.Clone(op.Address) // the entry's buffer is reused
 	for _, seq := range op.Seqs {
 		h, _ := q.Handover(seq)
 		begun := h.Address != nil
@@ -165,7 +164,7 @@ func (h *Handover) digest() uint64 {
 	return mix(mix(mix(seedNote, uint64(h.Seq)), uint64(h.Ticket)), uint64(crc32.Checksum(h.Address, castagnoli)))
 }
 
-// HandsOver reports whether any message of the queue has a record.
+// HasHandovers reports whether any message of the queue has a handover record.
 func (q *Queue) HandsOver() bool { return q.extra != nil && q.extra.handovers != nil }
 
 // Handover returns the record of a message, or a blank one and false.
@@ -195,9 +194,9 @@ func (q *Queue) Handovers() iter.Seq[Handover] {
 	}
 }
 
-// isKeyReleased reports whether a key that w has is free because its message is leaving: the key may be
-// published again, also by the message's own handover. If the handover is abandoned before that,
-// the key counts again. That depends on replicated state alone, and no log below level 9 has records.
+// isKeyReleased reports whether a key in w is free because its message is being handed over. The key may then
+// be published again, including by that handover. If the handover is abandoned first, the key applies again.
+// This depends only on replicated state, and no log below level 9 has records.
 func (q *Queue) isKeyReleased(w *window, k Key) bool {
 	if w.id != OwnWindow {
 		return false
@@ -206,7 +205,6 @@ func (q *Queue) isKeyReleased(w *window, k Key) bool {
 	return leaving
 }
 
-// putHandover stores h.
 func (q *Queue) putHandover(h Handover) {
 	if !q.HandsOver() {
 		q.ensureExtra().handovers = newHandovers()
@@ -214,7 +212,7 @@ func (q *Queue) putHandover(h Handover) {
 	q.extra.handovers.put(h)
 }
 
-// forgetHandovers drops the records of first..last. The queue has some record.
+// forgetHandovers drops the records of first..last. The queue must have at least one record.
 func (q *Queue) forgetHandovers(first, last mq.Seq) {
 	if q.extra.handovers.remove(q.id, first, last); q.extra.handovers.count == 0 {
 		q.extra.handovers = nil

@@ -18,8 +18,8 @@ type handovers struct {
 	pages  cow.Set[*recordPage] // none is empty
 	edit   cow.Edit             // the set is never copied
 	count  int
-	sum    uint64          // of weigh of each
-	recent [4]*recordStage // the latest ones without a ticket, for sharing
+	sum    uint64          // sum of the records' digests
+	recent [4]*recordStage // recent stages without a ticket, for sharing
 }
 
 type recordPage struct {
@@ -32,7 +32,7 @@ type record struct {
 	stage       *recordStage
 }
 
-// recordStage is the part of a record that many have in common. It is never changed.
+// recordStage is the immutable part of a record, which many records can share.
 type recordStage struct {
 	ticket  Ticket
 	address []byte

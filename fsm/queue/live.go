@@ -6,10 +6,9 @@ import (
 	"warren/mq"
 )
 
-// A Queue's live messages are kept by chunks of 1024 seqs. A chunk is a count
-// until something in its middle is settled, only then a bitmap. What has been
-// settled at the front costs nothing. 50 million messages are under a
-// megabyte; an empty queue is about a hundred bytes.
+// A queue tracks its live messages in chunks of 1024 seqs. A chunk is only a count until a message in its
+// middle is settled; then it gets a bitmap. Messages settled at the front use no memory. 50 million messages
+// take under a megabyte, and an empty queue about a hundred bytes.
 const (
 	chunkBits = 10
 	chunkSeqs = 1 << chunkBits
@@ -19,9 +18,8 @@ const (
 // bitmap has a bit for every seq of a chunk that is live.
 type bitmap [chunkSeqs / wordSeqs]uint64
 
-// chunk stands for the seqs from number<<chunkBits on. With bitmap nil it is
-// dead if live is 0, and else everything in it is live that is at or after the
-// queue's front and not after its last seq.
+// chunk covers chunkSeqs consecutive seqs. Without a bitmap, it has no live seq if live is 0; otherwise all
+// of its seqs between the queue's front and last seq are live.
 type chunk struct {
 	bitmap *bitmap
 	live   uint16
@@ -34,28 +32,28 @@ type Queue struct {
 	highWater mq.Seq
 	front     mq.Seq // the first live seq; lastSeq+1 if there is none
 	count     uint64
-	// chunks[head:] reach from the chunk of front to that of lastSeq; none if
-	// nothing is live. base is the number of chunks[head].
+	// chunks[head:] covers front through lastSeq, and is empty if nothing is live. base is the chunk number
+	// of chunks[head].
 	chunks       []chunk
 	head         uint32
-	dirty        bool // it is in State.dirty
-	deleted      bool // it was deleted
+	dirty        bool // listed in State.dirty
+	deleted      bool
 	phase        phase
 	base         uint64
 	notes        *notes      // nil if there is none
-	extra        *extraState // nil for most
-	holes        uint64      // of what is not live between front and lastSeq: see hole
-	summedDigest uint64      // its digest as it is in State.sum
+	extra        *extraState // nil for most queues
+	holes        uint64      // digest of the settled seqs between front and lastSeq; see holeDigest
+	summedDigest uint64      // this queue's contribution to State.sum
 }
 
-// extraState is what few queues have.
+// extraState holds the fields that few queues need.
 type extraState struct {
-	windows []*window // what is remembered of messages that enter once
-	attempt uint64    // the last one to bring the queue here or away
+	windows []*window // deduplication windows
+	attempt uint64    // the latest relocation attempt
 
 	removed   *mq.Removals // nil while all are 0; see uncounted
 	handovers *handovers   // nil if there is none
-	receipts  []receipts   // of handovers that it has taken, by the first arrival from each source
+	receipts  []receipts   // of accepted handovers, one per source, in order of first arrival
 	claims    claims       // of links
 }
 
@@ -66,17 +64,16 @@ func (q *Queue) ensureExtra() *extraState {
 	return q.extra
 }
 
-// ID is the queue's number.
+// ID returns the queue's id.
 func (q *Queue) ID() mq.QueueID { return q.id }
 
-// Count is how many messages are live.
+// Count returns the number of live messages.
 func (q *Queue) Count() uint64 { return q.count }
 
-// Last is the seq given out last, 0 if none was.
+// Last returns the last assigned seq, or 0.
 func (q *Queue) Last() mq.Seq { return q.lastSeq }
 
-// HighWater is the delivered high-water mark: no leader has handed out a seq
-// above it.
+// HighWater returns the delivered high-water mark. No leader has delivered a higher seq.
 func (q *Queue) HighWater() mq.Seq { return q.highWater }
 
 // Live reports whether seq is in the queue.
@@ -130,7 +127,7 @@ func (q *Queue) chunk(seq mq.Seq) *chunk {
 	return &q.chunks[q.head+uint32(uint64(seq)>>chunkBits-q.base)]
 }
 
-// push gives out the next seq, live.
+// push assigns the next seq and marks it live.
 func (q *Queue) push(pool *bitmapPool) mq.Seq {
 	q.lastSeq++
 	seq := q.lastSeq
@@ -139,7 +136,7 @@ func (q *Queue) push(pool *bitmapPool) mq.Seq {
 		q.front, q.base = seq, number
 		q.chunks = append(q.chunks, chunk{})
 	} else if q.base+n == number {
-		// The chunk before is complete now, so that dead can be told from full.
+		// The previous chunk is complete, so an empty one needs no bitmap.
 		if before := &q.chunks[len(q.chunks)-1]; before.live == 0 && before.bitmap != nil {
 			pool.put(before.bitmap)
 			before.bitmap = nil
@@ -155,7 +152,7 @@ func (q *Queue) push(pool *bitmapPool) mq.Seq {
 	return seq
 }
 
-// settle takes what is live in first..last out and notes it in fx.
+// settle removes the live messages of first..last and records them in fx.
 func (q *Queue) settle(first, last mq.Seq, pool *bitmapPool, fx *Effects) {
 	first, last = max(first, q.front), min(last, q.lastSeq)
 	if first > last || q.count == 0 {
@@ -181,7 +178,7 @@ func (q *Queue) settle(first, last mq.Seq, pool *bitmapPool, fx *Effects) {
 			continue
 		}
 		if c.bitmap == nil && atFront {
-			// All of it up to hi; the front will pass that, so no bitmap.
+			// All of lo..hi is live, and the front moves past it: no bitmap is needed.
 			c.live -= uint16(hi - lo + 1)
 			q.count -= uint64(hi - lo + 1)
 			fx.addSettled(q.id, lo, hi)
@@ -191,7 +188,7 @@ func (q *Queue) settle(first, last mq.Seq, pool *bitmapPool, fx *Effects) {
 			c.bitmap = pool.get()
 			c.bitmap.fill(max(q.front, lo&^(chunkSeqs-1)), min(q.lastSeq, lo|(chunkSeqs-1)))
 		}
-		// What the front passes is no hole any more; what it does not, is one now.
+		// Holes that the front passes leave the digest. Removals elsewhere create holes.
 		if atFront {
 			q.holes -= q.bitmapHoleDigest(c.bitmap, lo, hi, ^uint64(0))
 		} else {
@@ -223,8 +220,7 @@ func (b *bitmap) fill(lo, hi mq.Seq) {
 	}
 }
 
-// remove clears the bits of lo..hi, which are in one chunk, and notes the runs
-// that were set.
+// remove clears the bits of lo..hi, which are in one chunk, and records the cleared runs in fx.
 func (b *bitmap) remove(id mq.QueueID, lo, hi mq.Seq, fx *Effects) (removed uint16) {
 	for seq := lo; seq <= hi; {
 		end := min(hi, seq|(wordSeqs-1))
@@ -243,12 +239,12 @@ func (b *bitmap) remove(id mq.QueueID, lo, hi mq.Seq, fx *Effects) (removed uint
 	return removed
 }
 
-// mask has the bits of lo..hi, which are in one word.
+// mask returns the bits of lo..hi, which are in one word.
 func mask(lo, hi mq.Seq) uint64 {
 	return (^uint64(0) >> (wordSeqs - 1 - (hi - lo))) << (lo % wordSeqs)
 }
 
-// releaseChunks lets go of the chunks; a short list is kept for the next message.
+// releaseChunks frees all chunks. A short slice is kept for the next message.
 func (q *Queue) releaseChunks(pool *bitmapPool) {
 	for i := range q.chunks[q.head:] {
 		pool.put(q.chunks[int(q.head)+i].bitmap)
@@ -263,7 +259,7 @@ func (q *Queue) releaseChunks(pool *bitmapPool) {
 	q.head, q.base, q.front, q.holes = 0, 0, q.lastSeq+1, 0
 }
 
-// trim lets go of the chunks before front.
+// trim frees the chunks before front.
 func (q *Queue) trim(pool *bitmapPool) {
 	for number := uint64(q.front) >> chunkBits; q.base < number; q.base++ {
 		c := &q.chunks[q.head]
@@ -285,8 +281,7 @@ func (q *Queue) trim(pool *bitmapPool) {
 	q.head = 0
 }
 
-// bitmapPool are bitmaps that are not in use, so that out-of-order settling does
-// not allocate.
+// bitmapPool holds unused bitmaps, so that out-of-order settlement does not allocate.
 type bitmapPool struct{ free []*bitmap }
 
 const bitmapPoolMax = 64

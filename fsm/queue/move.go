@@ -11,19 +11,18 @@ import (
 	"warren/mq"
 )
 
-// Below feature level 9, which has handover.go in place of this file:
-// a message that an operator moves to another queue is in two groups for a moment. The
-// log of the one that it leaves says first that it does, and where to: so from then on no
-// leader hands it out, and each goes on sending it until the other queue has it.
+// This file implements operator moves below feature level 9; handover.go replaces it from then on. A moved
+// message is briefly in two groups. The source group first logs the move and its destination. From then on no
+// leader delivers the message, and every leader keeps sending it until the destination has it.
 
-// destinationBytesMax bounds the name of a place that messages are moved to.
+// destinationBytesMax is the maximum size of an encoded destination.
 const destinationBytesMax = 1 << 10
 
-// move is a live message on its way.
+// move is a live message that is being moved.
 type move struct {
 	queue mq.QueueID
 	seq   mq.Seq
-	to    []byte // shared, and never changed
+	to    []byte // shared and immutable
 }
 
 func (m move) compare(o move) int {
@@ -34,16 +33,15 @@ func (m *move) digest() uint64 {
 	return mix(mix(mix(seedNote, uint64(m.queue)), uint64(m.seq)), uint64(crc32.Checksum(m.to, castagnoli))+1)
 }
 
-// AppendMove appends that messages of q, in ascending order, leave it for another queue:
-// to says where, and only leaders read it. It is fenced, like a purge: in another term a
-// consumer may have one of them.
+// AppendMove appends the start of a move for seqs of q, in ascending order. to is the destination, which only
+// leaders interpret. It is fenced, like a purge: in another term a consumer may hold one of the messages.
 func AppendMove(dst []byte, q mq.QueueID, to []byte, seqs []mq.Seq) []byte {
 	head := binary.AppendUvarint(binary.AppendUvarint(nil, uint64(q)), uint64(len(to)))
 	return appendSeqs(dst, partMove, append(head, to...), seqs)
 }
 
-// AppendStay appends that such messages stay after all. It is fenced: a later leader may
-// have sent them by then.
+// AppendStay appends the cancellation of moves. It is fenced, because a later leader may already have sent
+// the messages.
 func AppendStay(dst []byte, q mq.QueueID, seqs []mq.Seq) []byte {
 	return appendSeqs(dst, partStay, binary.AppendUvarint(nil, uint64(q)), seqs)
 }
@@ -60,7 +58,7 @@ func appendSeqs(dst []byte, opcode byte, payload []byte, seqs []mq.Seq) []byte {
 
 var errMove = errors.New("move is malformed")
 
-// movePart is the payload of a partMove or partStay; seqs are uvarints, all well formed.
+// movePart is the payload of a partMove or partStay. seqs is a sequence of valid uvarints.
 type movePart struct {
 	queue    mq.QueueID
 	to, seqs []byte
@@ -89,7 +87,7 @@ func parseMove(b []byte, isMove bool) (m movePart, err error) {
 	return m, nil
 }
 
-// applyMove applies a partMove, or a partStay.
+// applyMove applies a partMove or a partStay.
 func (s *State) applyMove(m movePart, isMove bool, fx *Effects) {
 	q := s.Queue(m.queue)
 	if q == nil || q.phase != resident {
@@ -97,7 +95,7 @@ func (s *State) applyMove(m movePart, isMove bool, fx *Effects) {
 	}
 	var to []byte
 	if isMove {
-		to = bytes.Clone(m.to) // the entry goes
+		to = bytes.Clone(m.to) // must outlive the entry
 	}
 	x := move{queue: m.queue, to: to}
 	for b := m.seqs; len(b) > 0; {
@@ -117,7 +115,7 @@ func (s *State) applyMove(m movePart, isMove bool, fx *Effects) {
 	}
 }
 
-// forgetMoves forgets those of first..last of a queue, which are gone.
+// forgetMoves drops the moves of the removed messages first..last.
 func (s *State) forgetMoves(id mq.QueueID, first, last mq.Seq) {
 	from, _ := slices.BinarySearchFunc(s.moves, move{queue: id, seq: first}, move.compare)
 	to := from
@@ -129,14 +127,14 @@ func (s *State) forgetMoves(id mq.QueueID, first, last mq.Seq) {
 	}
 }
 
-// EachMove calls f with every message that is on its way to another queue.
+// EachMove calls f for every pending move.
 func (s *State) EachMove(f func(m Moving)) {
 	for _, m := range s.moves {
 		f(Moving{m.queue, m.seq, m.to})
 	}
 }
 
-// Leaves reports whether a message is on its way to another queue.
+// IsMoving reports whether a message has a pending move.
 func (s *State) Leaves(id mq.QueueID, seq mq.Seq) bool {
 	if len(s.moves) == 0 {
 		return false
@@ -145,15 +143,15 @@ func (s *State) Leaves(id mq.QueueID, seq mq.Seq) bool {
 	return found
 }
 
-// AnyLeaves reports whether a message of a queue is on its way to another one.
+// HasMoves reports whether any message of a queue has a pending move.
 func (s *State) AnyLeaves(id mq.QueueID) bool {
 	at, _ := slices.BinarySearchFunc(s.moves, move{queue: id}, move.compare)
 	return at < len(s.moves) && s.moves[at].queue == id
 }
 
-// appendMoves appends them:
+// appendMoves appends the pending moves:
 //
-//	uvarint n, each: uvarint queue | uvarint seq | uvarint len | where to
+//	uvarint n, each: uvarint queue | uvarint seq | uvarint len | destination
 func (s *State) appendMoves(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(s.moves)))
 	for _, m := range s.moves {

@@ -8,34 +8,32 @@ import (
 	"warren/mq"
 )
 
-// note is what is known of one live message besides that it is live. Few
-// messages have one, and it goes with the message.
+// note is a Note with its position. Few messages have one, and it is removed with the message.
 type note struct {
 	at uint16 // seq modulo chunkSeqs
 	Note
 }
 
-// Note is what is known of a live message besides that it is live.
+// Note is the optional replicated state of a live message.
 type Note struct {
-	Buried           bool   // it was refused, and is here only to leave for the dead-letter exchange
-	Failed, Acquired uint32 // deliveries that failed, and all that ended with its return
+	Buried           bool   // refused, and enqueued only to be dead-lettered
+	Failed, Acquired uint32 // failed deliveries, and all deliveries that ended in a return
 }
 
-// noteChunk holds the notes of one chunk of seqs, in their order, so that
-// adding one moves no more than a chunk's.
+// noteChunk holds the notes of one chunk in seq order, which bounds the cost of an insertion.
 type noteChunk struct {
 	number uint64
 	notes  []note
-	due    []int64 // of each note; nil until one of them has a due time
+	due    []int64 // parallel to notes; nil until a note has a due time
 }
 
-// notes are those of one queue, by number; no chunk of them is empty.
+// notes holds a queue's notes, sorted by chunk number. No chunk is empty.
 type notes struct {
 	chunks []noteChunk
-	sum    uint64 // of noteDigest of each
+	sum    uint64 // sum of the notes' digests
 }
 
-// find is where the notes of a chunk are or would be.
+// find returns the index of a chunk, or the index at which to insert it.
 func (t *notes) find(number uint64) (int, bool) {
 	if n := len(t.chunks); n == 0 || t.chunks[n-1].number < number {
 		return n, false
@@ -43,12 +41,12 @@ func (t *notes) find(number uint64) (int, bool) {
 	return slices.BinarySearchFunc(t.chunks, number, func(c noteChunk, number uint64) int { return cmp.Compare(c.number, number) })
 }
 
-// find is where the first note at or after a place in the chunk is.
+// find returns the index of the first note at or after offset at.
 func (c *noteChunk) find(at uint16) (int, bool) {
 	return slices.BinarySearchFunc(c.notes, at, func(n note, at uint16) int { return cmp.Compare(n.at, at) })
 }
 
-// ensureNote returns the note of a live message, made if need be.
+// ensureNote returns the note of a live message, creating it if necessary.
 func (q *Queue) ensureNote(seq mq.Seq) *Note {
 	if q.notes == nil {
 		q.notes = &notes{}
@@ -69,7 +67,7 @@ func (q *Queue) ensureNote(seq mq.Seq) *Note {
 	return &c.notes[k].Note
 }
 
-// Note returns what is known of a message; all zero of most.
+// Note returns the note of a message, or the zero Note if it has none.
 func (q *Queue) Note(seq mq.Seq) Note {
 	if c, k := q.findNote(seq); c != nil {
 		return c.notes[k].Note
@@ -77,7 +75,7 @@ func (q *Queue) Note(seq mq.Seq) Note {
 	return Note{}
 }
 
-// findNote is where the note of a message is; nil if it has none.
+// findNote returns the chunk and index of a message's note, or nil.
 func (q *Queue) findNote(seq mq.Seq) (c *noteChunk, k int) {
 	if q.notes == nil {
 		return nil, 0
@@ -91,11 +89,10 @@ func (q *Queue) findNote(seq mq.Seq) (c *noteChunk, k int) {
 	return nil, 0
 }
 
-// Noted reports whether there is a note of any message.
+// HasNotes reports whether any message has a note.
 func (q *Queue) Noted() bool { return q.notes != nil }
 
-// countReturn notes a return of a live message. Counts never fall, so that twice is
-// once.
+// countReturn records the return of a live message. Counts never decrease, so it is idempotent.
 func (q *Queue) countReturn(r Returned, later bool, fx *Effects) {
 	if !q.Live(r.Seq) {
 		return
@@ -110,7 +107,7 @@ func (q *Queue) countReturn(r Returned, later bool, fx *Effects) {
 	fx.Returned = append(fx.Returned, Returned{q.id, r.Seq, n.Failed, n.Acquired, q.Due(r.Seq)})
 }
 
-// Bury notes that a message, which has no note yet, was refused.
+// bury marks a message, which has no note yet, as buried.
 func (q *Queue) bury(seq mq.Seq) {
 	q.ensureNote(seq).Buried = true
 	q.notes.sum += q.noteDigestOf(seq)
@@ -168,7 +165,7 @@ func (q *Queue) eachNote(f func(seq mq.Seq, n Note, dueMs int64)) {
 	}
 }
 
-// The bits that say what a note in a snapshot holds.
+// Flags for the fields of a note in a snapshot.
 const (
 	noteBuried = 1
 	noteCounts = 2
@@ -238,8 +235,7 @@ func (q *Queue) restoreNotes(b []byte, version byte) ([]byte, error) {
 	return b, nil
 }
 
-// restoreNote reads what bits say that the note of seq has. The rest is nil if
-// it is not there.
+// restoreNote reads the fields that bits selects into the note of seq. It returns nil if b is malformed.
 func (q *Queue) restoreNote(seq mq.Seq, bits uint64, b []byte) (rest []byte) {
 	n := q.ensureNote(seq)
 	n.Buried = bits&noteBuried != 0
@@ -258,7 +254,7 @@ func (q *Queue) restoreNote(seq mq.Seq, bits uint64, b []byte) (rest []byte) {
 	return b
 }
 
-// Counts splits two numbers off b. The rest is nil if they are not there.
+// parseCounts decodes the two return counts. rest is nil if b is malformed.
 func parseCounts(b []byte) (failed, acquired uint32, rest []byte) {
 	f, b := uvarint(b)
 	a, b := uvarint(b)

@@ -8,56 +8,56 @@ import (
 	"warren/mq"
 )
 
-// OpKind says what an operation of a home node's batch does. It is its opcode.
+// OpKind is the opcode of an operation in a home node's batch.
 type OpKind uint8
 
 const (
-	Enqueue     OpKind = 0x11 // a message enters one or more queues
-	EnqueueOnce OpKind = 0x13 // the same, unless it has been there (AppendEnqueueOnce)
-	// EnqueueFenced is the same, and not after a later term of its source has
-	// spoken. Nodes of a level that cannot read it must have gone before it is sent.
+	Enqueue     OpKind = 0x11 // adds a message to one or more queues
+	EnqueueOnce OpKind = 0x13 // an Enqueue with deduplication (AppendEnqueueOnce)
+	// EnqueueFenced is an EnqueueOnce that is refused once the queue has seen a later term of its source. It
+	// may be sent only at a feature level at which all nodes can read it.
 	EnqueueFenced OpKind = 0x14
-	// EnqueuePart is some of the content of a message, and EnqueueWhole the message
-	// once all of it has come (whole.go). The same goes for levels.
+	// EnqueuePart carries part of a large message's content, and EnqueueWhole enqueues the assembled message
+	// (multipart.go). Both need a feature level, too.
 	EnqueuePart  OpKind = 0x15
 	EnqueueWhole OpKind = 0x16
 	// EnqueueHanded is an enqueue with an Identity (receipt.go). Since level 9.
 	EnqueueHanded OpKind = 0x17
 	// EnqueueClaimed is an enqueue with an mq.Claim (claim.go). Since level 11.
 	EnqueueClaimed OpKind = 0x18
-	Settle         OpKind = 0x20 // a range of one queue is done with
-	// EnqueuedPast is what had happened to the message that comes before it (past.go).
-	// The same goes for levels.
+	Settle         OpKind = 0x20 // acknowledges a range of one queue
+	// EnqueuedHistory carries the delivery history of the preceding message (history.go). It needs a feature
+	// level, too.
 	EnqueuedPast OpKind = 0x21
-	// Reject says that a consumer has rejected a range of one queue (handover.go). Since level 9.
+	// Reject records that a consumer rejected a range of one queue (handover.go). Since level 9.
 	Reject OpKind = 0x22
 )
 
-// isEnqueue reports whether an operation brings a message.
+// isEnqueue reports whether the operation enqueues a message.
 func (k OpKind) isEnqueue() bool { return k == Enqueue || k.hasGuard() || k == EnqueueWhole }
 
-// hasGuard reports whether it brings one that may have been there.
+// hasGuard reports whether the payload starts with an enqueueGuard.
 func (k OpKind) hasGuard() bool {
 	return k == EnqueueOnce || k == EnqueueFenced || k == EnqueueHanded || k == EnqueueClaimed
 }
 
 // Op is one operation of a batch, decoded in place.
 type Op struct {
-	Kind OpKind // Enqueue for all that bring a message, and Settle for a Reject, too
-	// Queues are those that an Enqueue goes to; valid until the callback returns.
+	Kind OpKind // Enqueue for every kind of enqueue; Settle for Settle and Reject
+	// Queues are the destinations of an Enqueue. The slice is valid until the callback returns.
 	Queues          []mq.QueueID
 	Flags, Priority uint8
 	ExpiryMs        int64
-	Content         mq.Content    // nil of one that came in parts: only Apply knows it
-	stagedBodyBytes int64         // of such a one
-	guard           *enqueueGuard // of one that may have been there; nil for most
+	Content         mq.Content    // nil for a multipart message, which only Apply assembles
+	stagedBodyBytes int64         // body size of a multipart message
+	guard           *enqueueGuard // nil unless the message is deduplicated
 	// Queue, First and Last are the range of a Settle. First > Last is empty.
 	Queue       mq.QueueID
 	First, Last mq.Seq
-	Rejected    bool // the range is that of a Reject
+	Rejected    bool // the operation is a Reject
 }
 
-// BodyBytes is the size of the body of the message that an Enqueue brings.
+// BodyBytes returns the body size of an Enqueue's message.
 func (op *Op) BodyBytes() int64 {
 	if op.Content == nil {
 		return op.stagedBodyBytes
@@ -65,8 +65,8 @@ func (op *Op) BodyBytes() int64 {
 	return int64(len(op.Content.Body()))
 }
 
-// AppendEnqueue appends an operation that puts content into every one of
-// queues, each once. ExpiryMs is only carried.
+// AppendEnqueue appends an operation that adds content to each of queues. The state machine does not
+// interpret expiryMs.
 //
 //	uvarint len | ...: uvarint n | n x uvarint queue | u8 flags | u8 priority | varint ExpiryMs | content
 func AppendEnqueue(dst []byte, queues []mq.QueueID, flags, priority uint8, expiryMs int64, content []byte) []byte {
@@ -85,8 +85,8 @@ func AppendEnqueue(dst []byte, queues []mq.QueueID, flags, priority uint8, expir
 	return append(dst, content...)
 }
 
-// AppendSettle appends an operation that takes first..last out of q: acknowledged,
-// or below feature level 9 also rejected. What is not live there is ignored.
+// AppendSettle appends an operation that removes first..last from q as acknowledged. Below feature level 9 it
+// also covers rejections. Seqs that are not live are ignored.
 //
 //	uvarint len | ...: uvarint queue | uvarint first | uvarint last-first
 func AppendSettle(dst []byte, q mq.QueueID, first, last mq.Seq) []byte {
@@ -100,8 +100,8 @@ func AppendReject(dst []byte, q mq.QueueID, first, last mq.Seq) []byte {
 }
 
 func appendRange(dst []byte, opcode byte, q mq.QueueID, first, last mq.Seq) []byte {
-	// last-first wraps if the range is empty, and wraps back when it is read:
-	// a range has no bytes that cannot be read.
+	// For an empty range, last-first wraps around, and wraps back on decoding. Every encoded range is
+	// therefore valid.
 	span := uint64(last - first)
 	dst = append(dst, opcode)
 	dst = binary.AppendUvarint(dst, uint64(uvarintLen(uint64(q))+uvarintLen(uint64(first))+uvarintLen(span)))
@@ -110,23 +110,22 @@ func appendRange(dst []byte, opcode byte, q mq.QueueID, first, last mq.Seq) []by
 	return binary.AppendUvarint(dst, span)
 }
 
-// CheckOps checks the operations of a batch and calls each, unless it is nil,
-// for every one of them until one is bad. Ops that pass can be applied by every
-// replica. It is stricter than Apply: the content of a message must be an
-// mq.Content, so that whoever reads it later may rely on that, and no window is
-// named twice by one message.
+// CheckOps validates the operations of a batch and calls each, if not nil, for every operation before the
+// first invalid one. Every replica can apply operations that pass. It is stricter than Apply: a message's
+// content must be a valid mq.Content, which later readers rely on, and a message must not name a window
+// twice.
 func CheckOps(ops []byte, each func(op Op)) error {
 	_, err := checkEach(ops, each)
 	return err
 }
 
-// SoundPart is what comes before the first bad one of ops: a batch by itself.
+// ValidPrefix returns the operations before the first invalid one. They form a valid batch.
 func SoundPart(ops []byte) []byte {
 	bad, _ := checkEach(ops, nil)
 	return ops[:len(ops)-len(bad)]
 }
 
-// checkEach is CheckOps, and returns what is left from the bad one on.
+// checkEach implements CheckOps. It also returns ops from the first invalid operation on.
 func checkEach(ops []byte, each func(op Op)) (bad []byte, err error) {
 	var queues []mq.QueueID
 	for len(ops) > 0 {
@@ -213,14 +212,14 @@ func checkOps(ops []byte) error {
 	return nil
 }
 
-// enqueue is the payload of an Enqueue; queues are uvarints, all well formed.
+// enqueue is the payload of an Enqueue. queues is a sequence of valid uvarints.
 type enqueue struct {
 	queues, content []byte
 	flags, priority uint8
 	expiryMs        int64
 }
 
-// appendQueues appends the queues.
+// appendQueues appends the decoded queue ids to dst.
 func (e *enqueue) appendQueues(dst []mq.QueueID) []mq.QueueID {
 	for ids := e.queues; len(ids) > 0; {
 		var id uint64
@@ -230,7 +229,7 @@ func (e *enqueue) appendQueues(dst []mq.QueueID) []mq.QueueID {
 	return dst
 }
 
-// parseAnyEnqueue reads what brings a message; o is nil for an Enqueue.
+// parseAnyEnqueue parses an enqueue with or without a guard. o is nil for a plain Enqueue.
 func parseAnyEnqueue(kind OpKind, b []byte) (e enqueue, o *enqueueGuard, err error) {
 	if kind.hasGuard() {
 		var g enqueueGuard
@@ -291,8 +290,8 @@ func nextPart(b []byte) (opcode byte, payload, rest []byte, err error) {
 	return b[0], rest[:n:n], rest[n:], nil
 }
 
-// uvarint splits a number off b. The rest is nil if there is none, also if b
-// is nil, so that only the last of several reads has to be checked.
+// uvarint decodes a number and returns the rest of b. The rest is nil if b is malformed or nil, so only the
+// last of several reads needs a check.
 func uvarint(b []byte) (uint64, []byte) {
 	if len(b) > 0 && b[0] < 0x80 {
 		return uint64(b[0]), b[1:]

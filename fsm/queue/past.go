@@ -7,21 +7,20 @@ import (
 	"warren/mq"
 )
 
-// Past is what had happened to a message before it came here: it was in a queue that a
-// backup was made of.
+// DeliveryHistory is the delivery state that a message had in the queue from which it was backed up.
 type Past struct {
-	Delivered        bool   // somebody may have had it
+	Delivered        bool   // a consumer may have received it
 	Failed, Acquired uint32 // see Note
 	DueMs            int64  // see Queue.Due
 }
 
-// The bits of a Past.
+// Flags of an encoded DeliveryHistory.
 const (
 	historyDelivered = 1
 	historyCounts    = 2
 )
 
-// Restored is a message that entered a queue with a past.
+// Restored is a message that was enqueued with a DeliveryHistory.
 type Restored struct {
 	Queue mq.QueueID
 	Seq   mq.Seq
@@ -30,10 +29,9 @@ type Restored struct {
 
 var errHistory = errors.New("past of a message is malformed")
 
-// AppendPast appends the past of the message that the operation before it in the same
-// batch brings. Both are in one entry, so no replica and no consumer sees the message
-// without it. It does nothing if that message did not enter, so that a batch that is
-// refused in part, and one that is sent again, leave all replicas with the same.
+// AppendHistory appends the history of the message that the previous operation of the batch enqueues. Both
+// are in one entry, so no replica or consumer sees the message without it. It has no effect if that message
+// was not enqueued, so partly refused and resent batches leave all replicas in the same state.
 //
 //	uvarint len | ...: u8 bits | with historyCounts: uvarint failed | uvarint acquired | uvarint due time
 func AppendPast(dst []byte, p Past) []byte {
@@ -70,7 +68,7 @@ func parseHistory(b []byte) (p Past, err error) {
 	return p, nil
 }
 
-// restoreHistory gives a past to the messages that the operation before it put into queues.
+// restoreHistory applies p to the messages that the previous operation enqueued.
 func (s *State) restoreHistory(p Past, entered []Enqueued, fx *Effects) {
 	for i := range entered {
 		m := &entered[i]

@@ -8,18 +8,18 @@ import (
 	"warren/mq"
 )
 
-// A queue takes a handover once, however many leaders send it and however late a copy arrives,
-// because it never forgets a ticket. That needs almost no memory: with each message the source
-// names the highest earlier ticket that the queue may still have to take. The tickets between the
-// two are settled or meant for other queues, so the queue marks the whole span as done, and
-// adjacent spans merge. Only a handover that is still pending leaves a gap.
+// A queue accepts a handover once, regardless of how many leaders send it and how late a copy arrives,
+// because it never forgets a ticket. This needs almost no memory: with each message, the source sends the
+// highest earlier ticket that may still be pending for the queue. The tickets between the two are settled or
+// meant for other queues, so the queue marks the whole range as done, and adjacent ranges merge. Only a
+// pending handover leaves a gap.
 
-// Identity names a message that another group hands over.
+// Identity identifies a message that another group hands over.
 type Identity struct {
 	Source uint64 // State.Source of that group
 	Ticket Ticket
-	// After has, for each queue of the operation, the highest lower ticket that the queue
-	// may still have to take; 0 if there is none.
+	// After holds, for each queue of the operation, the highest lower ticket that may still be pending for
+	// that queue, or 0.
 	After []Ticket
 }
 
@@ -30,7 +30,7 @@ type Receipt struct {
 	After  map[mq.QueueID]Ticket
 }
 
-// Identity is the identity for some of the queues; nil if r is.
+// Identity returns the identity for a subset of the queues, or nil if r is nil.
 func (r *Receipt) Identity(queues []mq.QueueID) *Identity {
 	if r == nil {
 		return nil
@@ -71,13 +71,13 @@ func parseIdentity(b []byte) (id *Identity, rest []byte) {
 	return id, b
 }
 
-// receipts are the tickets of one source that a queue will not take again.
+// receipts holds the tickets of one source that a queue will not accept again.
 type receipts struct {
 	source uint64
-	done   []ticketRange // ascending, and no two touch
+	done   []ticketRange // ascending, neither overlapping nor adjacent
 }
 
-// ticketRange are those above after, up to and including last.
+// ticketRange is the range (after, last].
 type ticketRange struct{ after, last Ticket }
 
 func (q *Queue) allReceipts() []receipts {
@@ -97,7 +97,7 @@ func (q *Queue) receiptsOf(source uint64) *receipts {
 	return nil
 }
 
-// hasReceived reports whether the queue has had the message. id may be nil.
+// hasReceived reports whether the queue has already received the message. id may be nil.
 func (q *Queue) hasReceived(id *Identity) bool {
 	if id == nil {
 		return false
@@ -110,7 +110,7 @@ func (q *Queue) hasReceived(id *Identity) bool {
 	return i < len(r.done) && r.done[i].after < id.Ticket
 }
 
-// recordReceipt records the message; place is that of the queue in the operation.
+// recordReceipt records the message. position is the queue's index in the operation.
 func (q *Queue) recordReceipt(id *Identity, position uint32) {
 	r := q.receiptsOf(id.Source)
 	if r == nil {

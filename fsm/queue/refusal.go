@@ -7,47 +7,41 @@ import (
 	"warren/mq"
 )
 
-// RefusalsKept is for how many batches of a node it is remembered which of
-// their messages were refused. A home node must not have more batches with
-// messages unanswered than that: then whatever it asks again about is there.
+// RefusalsKept is the number of batches per node whose refusals are kept. A home node must not have more
+// unanswered batches with messages than this, so that the refusals of any resent batch are still known.
 const RefusalsKept = 32
 
-// Refusal is a queue that does not take a message of a batch, by the decision
-// of the leader that proposes it. Its Apply may come in a later term than the
-// decision: it stays a fact that the message was refused then, and every
-// replica and every answer says so.
+// Refusal is the leader's decision that a queue does not accept a message of a batch. It is not fenced: even
+// if it is applied in a later term, all replicas and all results report the refusal.
 type Refusal struct {
-	Message uint32 // counted from 0 over the messages of the batch
-	Queue   uint32 // its place in the list of that message's queues
-	// Bury puts the message into the queue all the same, for nothing but to
-	// leave it for the dead-letter exchange. It is refused nevertheless.
+	Message uint32 // index among the batch's messages
+	Queue   uint32 // index in the message's queue list
+	// Bury enqueues the message only so that it is dead-lettered. It still counts as refused.
 	Bury bool
 }
 
 // Span is a sequence of consecutive messages of a batch, both ends included.
 type Span struct{ First, Last uint32 }
 
-// refusedBatch is what is remembered of a batch that was refused in part.
+// refusedBatch records the refused messages of a batch.
 type refusedBatch struct {
 	seq  uint64
-	runs []Span // never changed: results share it
+	runs []Span // immutable, because results share it
 	sum  uint64
 }
 
-// AppendRefusing appends a home node's batch like AppendBatch, except that some
-// queues do not take some of its messages. refusals are in the order of
-// Message, then Queue, each pair once. Of a message that nobody takes the entry
-// has only its place in the batch: the log of a full queue does not grow by
-// what it refuses.
+// AppendRefusing is like AppendBatch, but some queues refuse some of the messages. refusals must be sorted by
+// Message and then Queue, without duplicates. A message that no queue accepts is replaced by a placeholder,
+// so refused content does not grow the log.
 //
-// A queue remembers the keys that exchanges have for a buried message, and so discards the
-// publisher's retry. Replicas below feature level 12 do that, and their logs must replay alike.
+// A queue records the exchange deduplication keys of a buried message, and therefore discards the publisher's
+// retry. Replicas below feature level 12 behave this way, and their logs must replay unchanged.
 func AppendRefusing(dst []byte, o Origin, refusals []Refusal, ops []byte) []byte {
 	return appendRefusing(dst, partRefusing, o, refusals, ops)
 }
 
-// AppendRefusingKeyless is AppendRefusing, except that a buried message leaves no key of an
-// exchange. It needs feature level 12.
+// AppendRefusingKeyless is like AppendRefusing, but records no exchange keys for a buried message. It needs
+// feature level 12.
 func AppendRefusingKeyless(dst []byte, o Origin, refusals []Refusal, ops []byte) []byte {
 	return appendRefusing(dst, partKeyless, o, refusals, ops)
 }
@@ -75,8 +69,8 @@ func appendRefusing(dst []byte, opcode byte, o Origin, refusals []Refusal, ops [
 	return append(dst, ops...)
 }
 
-// withoutRefused is a copy of ops in which messages that no queue takes have
-// neither queues nor content.
+// withoutRefused returns a copy of ops in which messages that no queue accepts have neither queues nor
+// content.
 func withoutRefused(ops []byte, refusals []Refusal) []byte {
 	out := make([]byte, 0, len(ops))
 	for message := uint32(0); len(ops) > 0; {
@@ -107,7 +101,7 @@ func withoutRefused(ops []byte, refusals []Refusal) []byte {
 		switch {
 		case taken > 0:
 			out = append(out, raw...)
-		case OpKind(opcode) == EnqueueWhole: // it still ends what came of it
+		case OpKind(opcode) == EnqueueWhole: // must still release the staged parts
 			out = AppendWhole(out, int(end.total), int(end.bodyBytes), AppendEnqueue(nil, nil, 0, 0, 0, nil))
 		default:
 			out = AppendEnqueue(out, nil, 0, 0, 0, nil)
@@ -126,7 +120,7 @@ func (r *Refusal) queueAndBury() uint64 {
 
 var errRefusals = errors.New("refusals of a batch are malformed")
 
-// parseRefusing checks the payload of a partRefusing but for its operations.
+// parseRefusing parses the payload of a partRefusing. It does not validate the operations.
 func parseRefusing(b []byte) (o Origin, r refusalReader, ops []byte, err error) {
 	o, b, err = parseBatch(b)
 	if err != nil {
@@ -151,14 +145,14 @@ func parseRefusing(b []byte) (o Origin, r refusalReader, ops []byte, err error) 
 	return o, r, walk.b, nil
 }
 
-// refusalReader reads the refusals of a batch one after the other.
+// refusalReader iterates over the encoded refusals of a batch.
 type refusalReader struct {
 	b       []byte
 	left    uint64
 	current Refusal
 }
 
-// next goes on to the next one, if there is one and it is well formed.
+// next advances to the next refusal. It returns false at the end or on malformed input.
 func (r *refusalReader) next() bool {
 	if r.left == 0 {
 		return false
@@ -174,9 +168,8 @@ func (r *refusalReader) next() bool {
 	return true
 }
 
-// applyRefusing is applyOps of a batch that is refused in part. It returns
-// which messages are: those that r names, whether or not the queue is still
-// among theirs, and those that come too late.
+// applyRefusing is applyOps for a batch with refusals. It returns the messages that applyOps would, and those
+// that r names, even if the operation no longer lists the queue.
 func (s *State) applyRefusing(n *node, ops []byte, r refusalReader, keyless bool, fx *Effects) (runs []Span) {
 	more, before := r.next(), len(fx.Enqueued)
 	for message := uint32(0); len(ops) > 0; {
@@ -226,10 +219,9 @@ func appendSpan(runs []Span, message uint32) []Span {
 	return append(runs, Span{message, message})
 }
 
-// recordRefused keeps what was refused of a node's newest batch. A batch sent again
-// is answered with it, so that a refused message is never confirmed and a
-// confirmed one never refused, whoever leads by then. It is safe to forget the
-// oldest: see RefusalsKept.
+// recordRefused records the refusals of the node's newest batch. A resent batch gets the same result, so no
+// later leader confirms a refused message or refuses a confirmed one. RefusalsKept explains why dropping the
+// oldest record is safe.
 func (n *node) recordRefused(seq uint64, runs []Span) {
 	if len(runs) == 0 {
 		return
@@ -262,9 +254,9 @@ func (s *State) Seen(o Origin) bool {
 	return false
 }
 
-// appendRefused appends what is remembered of a node:
+// appendRefused appends a node's refusals:
 //
-//	uvarint batches, each: uvarint seq | uvarint runs, each: uvarint distance from the run before | uvarint last-first
+//	uvarint batches, each: uvarint seq | uvarint runs, each: uvarint distance from the previous run | uvarint last-first
 func appendRefused(dst []byte, batches []refusedBatch) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(batches)))
 	for _, batch := range batches {
@@ -274,7 +266,7 @@ func appendRefused(dst []byte, batches []refusedBatch) []byte {
 	return dst
 }
 
-// AppendSpans appends spans, which are in order and do not touch.
+// AppendSpans appends runs, which must be ascending and not adjacent.
 func AppendSpans(dst []byte, runs []Span) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(runs)))
 	next := uint32(0)
@@ -286,8 +278,7 @@ func AppendSpans(dst []byte, runs []Span) []byte {
 	return dst
 }
 
-// ParseSpans reads what AppendSpans wrote and returns what follows; nil if it is
-// malformed.
+// ParseSpans reads what AppendSpans wrote. rest is nil if b is malformed.
 func ParseSpans(b []byte) (runs []Span, rest []byte) {
 	n, b := uvarint(b)
 	if b == nil || n > uint64(len(b))/2 {

@@ -7,64 +7,62 @@ import (
 	"warren/mq"
 )
 
-// A queue can go to another group, with all that is in it. The log of the group that it
-// leaves says that it is away: from then on nothing changes there, so what is copied is whole.
-// The log of the other one says that it is expected, brings its messages, each at the place
-// that it had, and last what was known of them. Each attempt has a number, higher than that
-// of any before: what comes late of an older one does nothing. So no message can be in the
-// queue that leaves and in the one that arrives, or in neither.
+// A queue can be relocated to another group with its contents. The source group logs Away, which freezes the
+// queue so that the copy is consistent. The destination logs Expect, then the messages at their original seqs
+// (Place), and finally the queue's remaining state (Arrive). Attempts have increasing numbers, and a late
+// step of an older attempt has no effect. A message is therefore never available in both groups, or lost
+// between them.
 
-// A Step of an attempt is its opcode in an entry. All of them are repeated without harm. They
-// are read since level 7: no leader proposes one before all nodes know that.
+// Step is the opcode of one step of a relocation attempt. All steps are idempotent. They need feature level
+// 7.
 type Step uint8
 
 const (
-	Expect Step = 0x2D // the queue will arrive: what is left of it from before goes
+	Expect Step = 0x2D // discards any earlier copy and prepares for the queue's arrival
 	Place  Step = 0x2E // messages: {uvarint seq distance | u8 flags | u8 priority | varint ExpiryMs | uvarint len | content}*
-	Arrive Step = 0x2F // what AppendQueue wrote: the queue is here
-	Away   Step = 0x30 // the queue takes and gives nothing any more; fenced, like a purge
-	Back   Step = 0x31 // it does again: it did not go
-	Left   Step = 0x32 // it has gone, or did not come, and what is here of it goes. It stays away: what comes late is refused
+	Arrive Step = 0x2F // the output of AppendQueue; activates the queue
+	Away   Step = 0x30 // freezes the queue; fenced, like a purge
+	Back   Step = 0x31 // unfreezes the queue after a failed attempt
+	Left   Step = 0x32 // discards the local copy; the queue stays away, so late enqueues are refused
 )
 
-// phase says where a queue is.
+// phase is the relocation state of a queue.
 type phase uint8
 
 const (
 	resident phase = iota
-	arriving       // it is not whole
-	away           // it is in another group, or about to be
+	arriving       // being copied to this group
+	away           // in another group, or about to be
 	numPhases
 )
 
-// Regrouped is what came of a Step.
+// RelocationResult is the outcome of a Step.
 type Regrouped struct {
 	Queue   mq.QueueID
 	Attempt uint64
 	Step    Step
-	Done    bool // or had been before; else a later attempt has begun, or messages are missing
+	Done    bool // succeeded, in this entry or earlier; false if a later attempt has begun or messages are missing
 }
 
 // AppendStep appends a step of an attempt.
 //
-//	u8 step | uvarint len | ...: uvarint queue | uvarint attempt | what
+//	u8 step | uvarint len | ...: uvarint queue | uvarint attempt | payload
 func AppendStep(dst []byte, step Step, q mq.QueueID, attempt uint64, payload []byte) []byte {
 	dst = binary.AppendUvarint(append(dst, byte(step)), uint64(uvarintLen(uint64(q))+uvarintLen(attempt)+len(payload)))
 	dst = binary.AppendUvarint(binary.AppendUvarint(dst, uint64(q)), attempt)
 	return append(dst, payload...)
 }
 
-// AppendPlaced appends one message of a Place: last is the seq of the one before it, 0 if it
-// is the first.
+// AppendPlaced appends one message of a Place. last is the seq of the previous message, or 0 for the first.
 func AppendPlaced(dst []byte, last, seq mq.Seq, flags, priority uint8, expiryMs int64, content []byte) []byte {
 	dst = append(binary.AppendUvarint(dst, uint64(seq-last)), flags, priority)
 	dst = binary.AppendUvarint(binary.AppendVarint(dst, expiryMs), uint64(len(content)))
 	return append(dst, content...)
 }
 
-// AppendQueue appends what an Arrive says of a queue of this state. delivered is the last message that
-// anybody may have had: the mark, which is ahead of that, need not go along, for the next leader
-// commits one of its own before it hands out more.
+// AppendQueue appends the payload of an Arrive for a queue. delivered is the highest seq that a consumer may
+// have received. The high-water mark is lowered to it, which is safe because the next leader commits its own
+// mark before it delivers more.
 func (s *State) AppendQueue(dst []byte, id mq.QueueID, delivered mq.Seq) []byte {
 	q := *s.Queue(id)
 	q.highWater = min(q.highWater, delivered)
@@ -92,7 +90,8 @@ func (s *State) appendArrival(dst []byte, q *Queue) []byte {
 
 var errStep = errors.New("step of a queue's way to another group is malformed")
 
-// CheckStep checks a single step that another node wants proposed, and says what it is.
+// CheckStep validates a single step that another node asks to propose, and returns its queue, attempt and
+// kind.
 func CheckStep(part []byte) (r Regrouped, err error) {
 	if len(part) == 0 {
 		return r, errStep
@@ -102,7 +101,7 @@ func CheckStep(part []byte) (r Regrouped, err error) {
 		return r, errStep
 	}
 	x, err := parseStep(Step(opcode), payload)
-	if Step(opcode) == Place && err == nil { // whoever reads a message later relies on its form
+	if Step(opcode) == Place && err == nil { // later readers rely on valid content
 		for m, b := (placedMessage{}), x.payload; len(b) > 0 && err == nil; {
 			if b = m.next(b); !validContent(m.content) {
 				err = errStep
@@ -122,7 +121,7 @@ type step struct {
 	queue   mq.QueueID
 	attempt uint64
 	payload []byte
-	final   *Queue // with Arrive
+	final   *Queue // only for Arrive
 }
 
 func parseStep(kind Step, b []byte) (x step, err error) {
@@ -157,7 +156,7 @@ type placedMessage struct {
 	content         []byte
 }
 
-// next reads the message after m; nil if it is malformed.
+// next decodes the following message into m and returns the rest, or nil if b is malformed.
 func (m *placedMessage) next(b []byte) []byte {
 	distance, b := uvarint(b)
 	if len(b) < 2 || distance == 0 || distance > seqMax || m.seq+mq.Seq(distance) > seqMax {
@@ -189,10 +188,9 @@ func restoreQueue(b []byte) (*Queue, error) {
 	return q, nil
 }
 
-// applyRelocationStep applies a step.
 func (s *State) applyRelocationStep(kind Step, payload []byte, fx *Effects) {
 	x, _ := parseStep(kind, payload)
-	switch { // only one of the two groups may have begun to count
+	switch { // the two groups may differ in whether they count removals
 	case kind == Arrive && x.payload[0] >= snapshotVersionCounting:
 		s.startCounting()
 	case kind == Arrive && s.counting:
@@ -236,7 +234,7 @@ func (s *State) applyRelocationStep(kind Step, payload []byte, fx *Effects) {
 	fx.Regrouped = append(fx.Regrouped, Regrouped{x.queue, x.attempt, kind, done})
 }
 
-// placeMessages puts messages that are not there yet at the end of a queue that arrives.
+// placeMessages appends messages to an arriving queue, skipping those that it already has.
 func (s *State) placeMessages(q *Queue, messages []byte, fx *Effects) bool {
 	s.markDirty(q)
 	for m := (placedMessage{}); len(messages) > 0; {
@@ -244,7 +242,7 @@ func (s *State) placeMessages(q *Queue, messages []byte, fx *Effects) bool {
 			continue
 		}
 		if q.count > 0 && uint64(m.seq)>>chunkBits-q.base >= chunksMax {
-			return false // a few bytes must not ask for all memory; no snapshot has as many
+			return false // bounds the memory that a few bytes can demand; the same limit as for snapshots
 		}
 		q.skipTo(m.seq-1, &s.bitmaps)
 		q.push(&s.bitmaps)
@@ -253,7 +251,7 @@ func (s *State) placeMessages(q *Queue, messages []byte, fx *Effects) bool {
 	return true
 }
 
-// skipTo gives out the seqs up to last, and none of them is live.
+// skipTo advances lastSeq to last without making the skipped seqs live.
 func (q *Queue) skipTo(last mq.Seq, pool *bitmapPool) {
 	switch {
 	case last <= q.lastSeq:
@@ -265,7 +263,7 @@ func (q *Queue) skipTo(last mq.Seq, pool *bitmapPool) {
 	q.holes += q.rangeHoleDigest(q.lastSeq+1, last)
 	c := &q.chunks[len(q.chunks)-1]
 	first := q.lastSeq &^ (chunkSeqs - 1)
-	if c.bitmap == nil && q.lastSeq < first|(chunkSeqs-1) { // it was full so far
+	if c.bitmap == nil && q.lastSeq < first|(chunkSeqs-1) { // full up to lastSeq
 		c.bitmap = pool.get()
 		c.bitmap.fill(max(q.front, first), q.lastSeq)
 	}
@@ -280,8 +278,8 @@ func (q *Queue) skipTo(last mq.Seq, pool *bitmapPool) {
 	q.lastSeq = last
 }
 
-// completeArrival makes q what its group of before knew of it. Messages that left it while it was
-// copied go. It fails if one is missing.
+// completeArrival replaces q with its final state from the source group, and drops the messages that were
+// removed there during the copy. It returns false if a message is missing.
 func (s *State) completeArrival(q, final *Queue, fx *Effects) bool {
 	for i := range final.chunks {
 		number := final.base + uint64(i)
@@ -307,7 +305,7 @@ func (s *State) completeArrival(q, final *Queue, fx *Effects) bool {
 	return true
 }
 
-// liveBitmap says which messages of a chunk are live.
+// liveBitmap returns the live seqs of a chunk.
 func (q *Queue) liveBitmap(number uint64) (live bitmap) {
 	if q.count == 0 || number < q.base || number-q.base >= uint64(len(q.chunks)-int(q.head)) {
 		return live
@@ -322,7 +320,7 @@ func (q *Queue) liveBitmap(number uint64) (live bitmap) {
 	return live
 }
 
-// Attempt is the number of the last attempt to bring the queue here or away, 0 if there was none.
+// Attempt returns the number of the latest relocation attempt, or 0.
 func (q *Queue) Attempt() uint64 {
 	if q.extra == nil {
 		return 0
@@ -333,10 +331,10 @@ func (q *Queue) Attempt() uint64 {
 // Away reports whether the queue is in another group, or about to be.
 func (q *Queue) Away() bool { return q.phase == away }
 
-// Arriving reports whether the queue is being copied here, and is not whole yet.
+// Arriving reports whether the queue is still being copied to this group.
 func (q *Queue) Arriving() bool { return q.phase == arriving }
 
-// EachWandered calls f with every queue that has not always been here, or is away.
+// EachRelocated calls f for every queue that has had a relocation attempt.
 func (s *State) EachWandered(f func(q *Queue)) {
 	for _, q := range s.order {
 		if q.wasRelocated() {
@@ -345,15 +343,15 @@ func (s *State) EachWandered(f func(q *Queue)) {
 	}
 }
 
-// Bare reports whether nothing is known of a queue but its numbers.
+// IsBare reports whether the queue has no messages, windows, receipts or claims.
 func (q *Queue) Bare() bool {
 	return q.count == 0 && len(q.windows()) == 0 && len(q.allReceipts()) == 0 && !q.hasClaims()
 }
 
-// wasRelocated reports whether a queue has not always been here.
+// wasRelocated reports whether the queue has had a relocation attempt.
 func (q *Queue) wasRelocated() bool { return q.Attempt() != 0 }
 
-// appendAttempts appends where queues are that did not always live here:
+// appendAttempts appends the relocation state of the queues that have one:
 //
 //	uvarint n, each: uvarint queue | uvarint attempt | u8 phase
 func (s *State) appendAttempts(dst []byte) []byte {

@@ -7,25 +7,25 @@ import (
 	"warren/mq"
 )
 
-// A group counts why messages left its queues. It begins to with the first operation of
-// feature level 9 in its log: until then the state must fit the snapshots and digests of
-// older builds, and the log does not name reasons.
+// A group counts why messages left its queues. Counting starts with the first operation of feature level 9 in
+// its log. Until then the state must fit the snapshots and digests of older builds, and the log has no
+// reasons.
 //
-// Acknowledgements, the hot path, are not counted one by one. They are what remains of the
-// seqs that a queue has given out, after the live messages and all other reasons.
+// Acknowledgements, the hot path, are not counted individually. They are derived: all assigned seqs, minus
+// the live messages and the removals for other reasons.
 
 // uncounted is the slot of a queue's counters that holds the messages which left before the
 // group began to count. It is free because acknowledgements are derived.
 const uncounted = mq.Acknowledged
 
-// Removed is a number of messages that left one queue for one reason.
+// Removed is the number of messages that left one queue for one reason.
 type Removed struct {
 	Queue mq.QueueID
 	Why   mq.Removal
 	Count uint64
 }
 
-// AppendCount appends the start of counting. It does nothing if that has begun.
+// AppendCount appends a part that starts counting. It is idempotent.
 func AppendCount(dst []byte) []byte { return append(dst, partCount, 0) }
 
 // AppendRemove appends the leader's removal of first..last. Messages that are not live are
@@ -81,7 +81,8 @@ func (q *Queue) storedCounters() mq.Removals {
 	return *q.extra.removed
 }
 
-// remove is the only exit of a message from a queue that is here.
+// remove removes first..last and counts the reason. It is the only way that a message leaves a resident
+// queue.
 func (s *State) remove(q *Queue, first, last mq.Seq, why mq.Removal, fx *Effects) {
 	before := q.count
 	q.settle(first, last, &s.bitmaps, fx)

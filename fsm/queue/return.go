@@ -7,17 +7,14 @@ import (
 	"warren/mq"
 )
 
-// AppendReturn appends what is known now of messages of q that came back from
-// their consumers, in ascending order. It says how often each has, not that it
-// has once more: a leader may propose it twice, and another leader, which has
-// not heard of the first, the same again. So it need not be fenced.
+// AppendReturn appends the return counts of messages of q, in ascending seq order. The counts are totals, not
+// increments, so any leader may propose them again and the part needs no fencing.
 func AppendReturn(dst []byte, q mq.QueueID, returned []Returned) []byte {
 	return appendReturn(dst, partReturn, q, returned)
 }
 
-// AppendReturnLater is AppendReturn of messages that have due times, or 0: what
-// was noted of an earlier return's is replaced (see Queue.Due). With AppendReturn
-// it stays.
+// AppendReturnLater is like AppendReturn, but also replaces each message's due time, possibly with 0 (see
+// Queue.Due). AppendReturn leaves it unchanged.
 func AppendReturnLater(dst []byte, q mq.QueueID, returned []Returned) []byte {
 	return appendReturn(dst, partReturnLater, q, returned)
 }
@@ -77,8 +74,7 @@ func checkReturn(b []byte, withDue bool) error {
 	return nil
 }
 
-// countReturns applies the payload of a partReturn, or with later of a
-// partReturnLater, which is well formed.
+// countReturns applies the validated payload of a partReturn or, if withDue, a partReturnLater.
 func (s *State) countReturns(b []byte, withDue bool, fx *Effects) {
 	id, b := uvarint(b)
 	n, b := uvarint(b)

@@ -10,49 +10,41 @@ import (
 	"warren/mq"
 )
 
-// The state as bytes; the same state has the same bytes on every replica,
-// whatever way it took to it:
+// The snapshot format. Equal states have equal bytes on every replica.
 //
 //	u8 version
-//	uvarint nodes,  each: uvarint number | uvarint run | uvarint last
+//	uvarint nodes, each: uvarint number | uvarint incarnation | uvarint last
 //	uvarint queues, each: uvarint id | uvarint last seq | uvarint high water | uvarint live
-//	                      and, if any is live: uvarint front | runs of chunks
+//	  and, if any is live: uvarint front | runs of chunks
 //	run: uvarint n<<2 | kind, and for each of n bitmaps 16 x u64 little endian
 //
-// The chunks are those from front's to the last seq's. Version 2 has in addition
-// what was refused after each node (appendRefused), and the notes of each queue
-// after it (appendNotes). It is written only if there is any: who refuses
-// nothing writes what any version of ours can read.
+// The chunks cover front through the last seq. A state is written in the lowest version that can represent
+// it. Each later version stores what only a newer operation creates, and no leader proposes that operation
+// before all nodes can read the version.
 const (
-	snapshotVersion      = 1
+	snapshotVersion = 1
+	// Version 2 adds the refusals after each node (appendRefused) and the notes after each queue
+	// (appendNotes).
 	snapshotVersionNotes = 2
-	// Version 3 has in addition what each queue remembers (appendWindows) after its notes.
+	// Version 3 adds each queue's windows after its notes (appendWindows).
 	snapshotVersionWindows = 3
-	// Version 4 has in addition due times in notes (noteDue). As with the others,
-	// a state without any is written as before, and older ones are read as before.
+	// Version 4 adds due times to notes (noteDue).
 	snapshotVersionDue = 4
-	// Version 5 has in addition the term of each window. That is safe for the same
-	// reason: only an EnqueueFenced brings a term into the state.
+	// Version 5 adds the term of each window, which comes from an EnqueueFenced.
 	snapshotVersionTerms = 5
-	// Version 6 has in addition, after all else, what has come of messages in parts
-	// (appendStaged), so that a replica that is restored between two parts has them
-	// when the end comes. That is safe for the same reason: only an EnqueuePart
-	// brings that into the state, and all nodes can read this version by then.
+	// Version 6 adds partial messages at the end (appendStaged), so that a replica restored between two parts
+	// can complete the message. They come from an EnqueuePart.
 	snapshotVersionStaged = 6
-	// Version 7 has in addition, before that, which messages are on their way to another
-	// queue (appendMoves). That is safe for the same reason: only a partMove brings one
-	// into the state, and no leader proposes that before all nodes can read this version.
+	// Version 7 adds the pending moves before the partial messages (appendMoves). They come from a partMove.
 	snapshotVersionMoves = 7
-	// Version 8 has in addition, before that, which queues came from other groups or are
-	// away (appendAttempts). That is safe for the same reason: only a Step brings that into
-	// the state, and no leader proposes one before all nodes can read this version.
+	// Version 8 adds the relocation state before the moves (appendAttempts). It comes from a Step.
 	snapshotVersionAttempts = 8
-	// Version 9 has in addition the group's source and last ticket after the version, and after
-	// the windows of each queue its removals, receipts and handovers (Queue.appendAs). It is written
-	// once the log has had an operation of feature level 9, which all nodes can read by then.
+	// Version 9 adds the group's source and last ticket after the version, and each queue's removals,
+	// receipts and handovers after its windows (Queue.appendAs). It is written once the log has had an
+	// operation of feature level 9.
 	snapshotVersionCounting = 9
-	// Version 10 has in addition the claims of each queue after its handovers. It is written only while
-	// a queue has claims. They come from an EnqueueClaimed, which requires feature level 11 on all nodes.
+	// Version 10 adds each queue's claims after its handovers. It is written only while a queue has claims,
+	// which come from an EnqueueClaimed (feature level 11).
 	snapshotVersionClaims = 10
 )
 
@@ -62,8 +54,8 @@ const (
 	runBitmap = 2
 )
 
-// What Restore believes: seqMax so that counting on from it is safe, chunksMax
-// (1 GiB of chunks) so that a few bytes cannot ask for all memory.
+// Limits that Restore enforces. seqMax keeps seqs from overflowing. chunksMax (1 GiB of chunks) bounds the
+// memory that a few bytes can demand.
 const (
 	seqMax    = 1 << 62
 	chunksMax = 1 << 26
@@ -72,15 +64,13 @@ const (
 // AppendTo appends the state.
 func (s *State) AppendTo(dst []byte) []byte { return s.appendAs(dst, s.version()) }
 
-// Capture returns what AppendTo appends, in pieces. Those after the first are
-// shared with the state, and are what has come of large messages: it does not
-// take longer because of them. They stay as they are whatever is applied later
-// (see staged).
+// Capture returns the output of AppendTo in pieces. All but the first are partial messages that alias the
+// state, so they are not copied. Later entries do not modify them; see stagingBuffer.
 func (s *State) Capture() [][]byte {
 	return append([][]byte{s.appendHead(nil, s.version())}, s.stagedBuffers()...)
 }
 
-// appendAs appends the state as that version, which must be able to say it.
+// appendAs appends the state in the given version, which must be able to represent it.
 func (s *State) appendAs(dst []byte, version byte) []byte {
 	dst = s.appendHead(dst, version)
 	for _, b := range s.stagedBuffers() {
@@ -89,7 +79,7 @@ func (s *State) appendAs(dst []byte, version byte) []byte {
 	return dst
 }
 
-// appendHead appends all but the bytes of what is staged.
+// appendHead appends everything except the bytes of partial messages.
 func (s *State) appendHead(dst []byte, version byte) []byte {
 	dst = append(dst, version)
 	if version >= snapshotVersionCounting {
@@ -120,7 +110,7 @@ func (s *State) appendHead(dst []byte, version byte) []byte {
 	return dst
 }
 
-// appendAs appends all that a version has of a queue.
+// appendAs appends the queue in the given version.
 func (q *Queue) appendAs(dst []byte, version byte) []byte {
 	dst = q.appendTo(dst)
 	if version >= snapshotVersionNotes {
@@ -164,9 +154,9 @@ func restoreAs(b []byte, version byte) (q *Queue, rest []byte, err error) {
 	return q, b, nil
 }
 
-// version is the lowest that can say this state.
+// version returns the lowest snapshot version that can represent the state.
 func (s *State) version() byte {
-	if slices.ContainsFunc(s.order, (*Queue).hasClaims) { // a group with claims counts
+	if slices.ContainsFunc(s.order, (*Queue).hasClaims) { // claims imply counting
 		return snapshotVersionClaims
 	}
 	if s.counting {
@@ -210,7 +200,7 @@ func (s *State) version() byte {
 	return snapshotVersion
 }
 
-// Hash is a checksum of the state, for replicas to compare.
+// Hash returns a checksum of the snapshot, for comparing replicas.
 func (s *State) Hash() uint64 {
 	return crc64.Checksum(s.AppendTo(nil), crc64.MakeTable(crc64.ECMA))
 }
@@ -243,8 +233,7 @@ func (q *Queue) appendTo(dst []byte) []byte {
 	return dst
 }
 
-// runKind says what chunk i holds, not how it is kept: a chunk that has a bitmap
-// may be full again.
+// runKind classifies chunk i by its contents, not its representation: a chunk with a bitmap may be full.
 func (q *Queue) runKind(chunks []chunk, i int) uint64 {
 	first := mq.Seq(q.base+uint64(i)) << chunkBits
 	switch c := &chunks[i]; {
@@ -256,8 +245,7 @@ func (q *Queue) runKind(chunks []chunk, i int) uint64 {
 	return runBitmap
 }
 
-// Restore replaces the state by what AppendTo wrote. After an error the state
-// is what it was.
+// Restore replaces the state with a snapshot written by AppendTo. On error the state is unchanged.
 func (s *State) Restore(b []byte) error {
 	r, err := restore(b)
 	if err != nil {
@@ -396,7 +384,7 @@ func (q *Queue) restoreRun(n, kind uint64, b []byte) []byte {
 	return b
 }
 
-// count returns how many bits are set, 0 if any is set that is not in all.
+// count returns the number of set bits, or 0 if b is not a subset of all.
 func (b *bitmap) count(all *bitmap) (n uint16) {
 	for w := range b {
 		if b[w]&^all[w] != 0 {
@@ -409,7 +397,7 @@ func (b *bitmap) count(all *bitmap) (n uint16) {
 	return n
 }
 
-// checkRestored holds a queue against what it says of itself.
+// checkRestored checks that the chunks agree with the queue's count and front.
 func (q *Queue) checkRestored() error {
 	var count uint64
 	for i := range q.chunks {

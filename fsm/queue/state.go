@@ -11,29 +11,29 @@ import (
 // goroutine at a time.
 type State struct {
 	byID    map[mq.QueueID]*Queue
-	order   []*Queue // the same, by id: maps have no order that replicas share
+	order   []*Queue // sorted by id, because map order differs between replicas
 	nodes   []node   // by number
-	last    *Queue   // the one touched last; most operations touch it again
+	last    *Queue   // lookup cache: most operations use the same queue as the previous one
 	bitmaps bitmapPool
-	sum     uint64   // of the queues' digests, but for what has changed in dirty
-	dirty   []*Queue // those that have changed since the last Digest
-	moves   []move   // messages that are on their way to another queue, by queue and seq; below level 9
+	sum     uint64   // sum of the queues' digests, excluding changes to queues in dirty
+	dirty   []*Queue // queues changed since the last Digest
+	moves   []move   // pending moves, sorted by queue and seq; only below level 9
 
-	streamMode bool   // see PassOn
+	streamMode bool   // see SetStreamMode
 	counting   bool   // see Counting
 	source     uint64 // see Source
-	ticket     Ticket // the last that was issued
+	ticket     Ticket // the last ticket issued
 	turns      uint64 // the last Handover.Turn
 }
 
-// node is what is remembered of a home node: its latest run and the last
-// batch of it that was applied. There is one per node that ever published here.
+// node is the state kept for a home node: its latest incarnation and last applied batch. There is one for
+// every node that has published to the group.
 type node struct {
 	number      uint32
 	incarnation mq.IncarnationID
 	last        uint64
-	refused     []refusedBatch // of its last batches; at most RefusalsKept
-	staged      *stagingBuffer // a message that comes in parts; nil while none does
+	refused     []refusedBatch // of recent batches; at most RefusalsKept
+	staged      *stagingBuffer // a partly received message, or nil
 }
 
 // New returns the state before the first entry.
@@ -41,20 +41,19 @@ func New() *State {
 	return &State{byID: map[mq.QueueID]*Queue{}}
 }
 
-// PassOn makes s the state of a stream group: a message that would enter a queue goes to
-// Effects.Streamed instead. Every replica calls it before the first entry, and after Restore.
+// SetStreamMode makes s the state of a stream group: messages go to Effects.Streamed instead of a queue.
+// Every replica calls it before the first entry and after Restore.
 func (s *State) PassOn() { s.streamMode = true }
 
-// Apply applies one entry in the term that it was logged in and appends what
-// came of it to fx; what is appended shares the entry's bytes. An error means
-// that no version of ours that this one knows wrote the entry; nothing of it
-// has been applied then, and the caller must stop.
+// Apply applies an entry that was logged in term and appends its effects to fx. The effects alias the entry's
+// bytes. An error means that the entry is malformed or in an unknown format. The state is then unchanged, and
+// the caller must stop.
 func (s *State) Apply(term uint64, entry []byte, fx *Effects) error {
 	decidedTerm, parts, err := parseEntry(entry)
 	if err != nil {
 		return fmt.Errorf("apply entry: %w", err)
 	}
-	// The bytes are known to be good from here on: the errors below are nil.
+	// parseEntry has validated the whole entry, so the errors below are nil.
 	for len(parts) > 0 {
 		opcode, payload, rest, _ := nextPart(parts)
 		parts = rest
@@ -122,8 +121,8 @@ func (s *State) Apply(term uint64, entry []byte, fx *Effects) error {
 	return nil
 }
 
-// admitBatch returns the result of a home node's batch, and the node if the batch is
-// its next one and has to be applied.
+// admitBatch returns the result for a batch. It also returns the node if the batch is next in sequence and
+// must be applied.
 func (s *State) admitBatch(o Origin) (Result, *node) {
 	n := s.node(o.Node)
 	if o.Incarnation > n.incarnation {
@@ -147,9 +146,8 @@ func (s *State) admitBatch(o Origin) (Result, *node) {
 	return r, nil
 }
 
-// applyOps applies the operations of a batch of n, and returns which of its
-// messages came too late, or not with all of their parts. They are answered as
-// refused, not as taken: whoever sent them must not settle what they are copies of.
+// applyOps applies the operations of a batch from n. It returns the messages that came from a fenced sender
+// or lacked parts. They are reported as refused, so that the sender does not settle the originals.
 func (s *State) applyOps(n *node, ops []byte, fx *Effects) (late []Span) {
 	message, before := uint32(0), len(fx.Enqueued)
 	for len(ops) > 0 {
@@ -178,8 +176,8 @@ func (s *State) applyOps(n *node, ops []byte, fx *Effects) (late []Span) {
 	return late
 }
 
-// applyNonEnqueue applies an operation that brings no message. What the one before it has
-// enqueued is in fx from before on.
+// applyNonEnqueue applies an operation that completes no message. fx.Enqueued[before:] holds what the
+// previous operation enqueued.
 func (s *State) applyNonEnqueue(n *node, kind OpKind, payload []byte, before int, fx *Effects) {
 	switch kind {
 	case EnqueuePart:
@@ -198,11 +196,11 @@ func (s *State) applyNonEnqueue(n *node, kind OpKind, payload []byte, before int
 	}
 }
 
-// enqueue puts a message into the queue that is at place among those of its operation.
+// enqueue adds a message to a queue. position is the queue's index in the operation's queue list.
 func (s *State) enqueue(id mq.QueueID, position uint32, e *enqueue, o *enqueueGuard, bury bool, fx *Effects) (late bool) {
 	q := s.ensureQueue(id)
 	if q.phase != resident {
-		return true // refused: its publisher hears so
+		return true // reported to the publisher as refused
 	}
 	if o != nil {
 		if enters, late := s.deduplicate(q, position, o, bury, fx); !enters {
@@ -222,7 +220,7 @@ func (s *State) enqueue(id mq.QueueID, position uint32, e *enqueue, o *enqueueGu
 	return false
 }
 
-// deduplicate decides on a message that may enter once; enters and late are as for admits.
+// deduplicate decides whether a message enters q. The results are as for admit.
 func (s *State) deduplicate(q *Queue, position uint32, o *enqueueGuard, bury bool, fx *Effects) (enters, late bool) {
 	if o.identity != nil || o.claimed() {
 		s.startCounting()
@@ -233,13 +231,13 @@ func (s *State) deduplicate(q *Queue, position uint32, o *enqueueGuard, bury boo
 			q.recordFenced(&o.claim)
 			return false, true
 		}
-		if taken { // its link has sent it again, which is no removal
+		if taken { // a link's retry, not counted as a removal
 			fx.Filtered++
 			q.recordClaim(&o.claim)
 			return false, false
 		}
 	}
-	if q.hasReceived(o.identity) { // its source has sent it again, which is no removal
+	if q.hasReceived(o.identity) { // a source group's retry, not counted as a removal
 		fx.Filtered++
 		return false, false
 	}
@@ -248,7 +246,7 @@ func (s *State) deduplicate(q *Queue, position uint32, o *enqueueGuard, bury boo
 	}
 	if !enters {
 		fx.Filtered++
-		if !q.alreadyAccepted(o) { // the user's deduplication, not a copy that was sent again
+		if !q.alreadyAccepted(o) { // the user's deduplication, not a retry
 			s.countRemoved(q, mq.Duplicate, 1, fx)
 		}
 	}
@@ -290,8 +288,8 @@ func (s *State) purge(p purge, fx *Effects) {
 	fx.Purged = append(fx.Purged, done)
 }
 
-// delete removes a queue, but for the messages whose handover has begun. Unless there are
-// some, it is named in fx.Deleted, also if there was no such queue.
+// delete removes a queue, except for messages whose handover has begun. If none remain, or the queue does not
+// exist, its id is added to fx.Deleted.
 func (s *State) delete(id mq.QueueID, fx *Effects) {
 	if q := s.byID[id]; q != nil {
 		s.markDirty(q)
@@ -322,8 +320,8 @@ func (s *State) delete(id mq.QueueID, fx *Effects) {
 	fx.Deleted = append(fx.Deleted, id)
 }
 
-// Queue returns a queue, nil if no enqueue or reservation has named it since
-// it was last deleted. It is valid until the next Apply or Restore.
+// Queue returns a queue, or nil if no enqueue or reservation has named it since it was last deleted. The
+// result is valid until the next Apply or Restore.
 func (s *State) Queue(id mq.QueueID) *Queue {
 	if s.last != nil && s.last.id == id {
 		return s.last
@@ -335,8 +333,7 @@ func (s *State) Queue(id mq.QueueID) *Queue {
 	return q
 }
 
-// ensureQueue returns a queue that is about to change, and makes it first if there is
-// none.
+// ensureQueue returns a queue for modification, creating it if necessary.
 func (s *State) ensureQueue(id mq.QueueID) *Queue {
 	if q := s.Queue(id); q != nil {
 		s.markDirty(q)
@@ -366,7 +363,7 @@ func (s *State) find(id mq.QueueID) (int, bool) {
 	})
 }
 
-// node returns what is remembered of a node; it is valid until the next call.
+// node returns the state of a node, creating it if necessary. The pointer is valid until the next call.
 func (s *State) node(number uint32) *node {
 	i := 0
 	for i < len(s.nodes) && s.nodes[i].number < number {

@@ -9,26 +9,21 @@ import (
 	"warren/mq"
 )
 
-// A message whose content would be too much for one entry comes in parts, each
-// an operation of a batch of its own, and then an EnqueueWhole, which is the
-// Enqueue of what they make together. Batches of a node are applied in order,
-// each once, so that a node has one message in parts at a time: its parts are
-// put together where all replicas find them, node.staged, and enter their queues
-// when all are there. Other messages of the node, and all others, go in between.
+// A message that is too large for one entry is sent in parts, each in its own batch, followed by an
+// EnqueueWhole. A node's batches are applied once and in order, and a node sends one multipart message at a
+// time. Every replica assembles the parts in node.staged, and enqueues the message when it is complete. Other
+// messages may be interleaved.
 //
-// A part that does not go on where the one before it ended drops what was put
-// together, and an EnqueueWhole that does not find all of its content is refused
-// like a message that comes too late: each replica comes to the same, and whoever
-// sent it hears that it has not entered.
+// A part that does not continue the previous one discards the buffer. An EnqueueWhole with incomplete content
+// is refused on every replica, and the sender gets the refusal.
 
 const (
-	// BodyBytesMax is the largest body of a message: what a state keeps of parts is
-	// one for each node, in memory.
+	// BodyBytesMax is the maximum body size. The state keeps up to one partial message per node in memory.
 	BodyBytesMax = 128 << 20
-	// WholeBytesMax is the most that a content in parts may have: a body, and names
-	// and properties, of which a client can send no more than fit its frame.
+	// WholeBytesMax is the maximum size of a multipart content: the body, plus names and properties, which
+	// the frame size limits.
 	WholeBytesMax = BodyBytesMax + 32<<20
-	// PartBytesMax is the most that one part may have.
+	// PartBytesMax is the maximum size of one part.
 	PartBytesMax = 1 << 20
 )
 
@@ -37,8 +32,7 @@ var (
 	errWhole = errors.New("end of a message in parts is malformed")
 )
 
-// AppendPart appends an operation that brings the bytes from at on of a content
-// of total bytes.
+// AppendPart appends an operation that carries b, at offset at of a content of total bytes.
 //
 //	uvarint len | ...: uvarint at | uvarint total | bytes
 func AppendPart(dst []byte, at, total int, b []byte) []byte {
@@ -49,9 +43,9 @@ func AppendPart(dst []byte, at, total int, b []byte) []byte {
 	return append(dst, b...)
 }
 
-// AppendWhole appends the end of a content that came in parts: enqueue is the
-// operation that it belongs to, made without content. BodyBytes is what of the
-// total is the body: a leader has to know before it has the content.
+// AppendWhole appends the operation that completes a multipart message. enqueue is the message's enqueue
+// operation without content. bodyBytes is the size of the body, which the leader needs before the content is
+// assembled.
 //
 //	uvarint len | ...: uvarint total | uvarint body bytes | an Enqueue, EnqueueOnce, EnqueueFenced or EnqueueHanded
 func AppendWhole(dst []byte, total, bodyBytes int, enqueue []byte) []byte {
@@ -78,8 +72,8 @@ func parseContentPart(b []byte) (p contentPart, err error) {
 	return p, nil
 }
 
-// multipartEnd is the payload of an EnqueueWhole: of an operation of that kind, and
-// its payload, which has no content.
+// multipartEnd is the payload of an EnqueueWhole. kind and enqueue are the nested operation, which has no
+// content.
 type multipartEnd struct {
 	total, bodyBytes uint64
 	kind             OpKind
@@ -103,16 +97,15 @@ func parseWhole(b []byte) (w multipartEnd, err error) {
 	return w, nil
 }
 
-// stagingBuffer is a content that is being put together. What is in bytes is never
-// changed, only added to, in room that was made for all of it: so whoever has
-// taken a slice of it (a snapshot) goes on having the same while more is added.
+// stagingBuffer assembles a multipart content. It is allocated at full size and append-only, so a slice held
+// by a snapshot stays valid while parts are added.
 type stagingBuffer struct {
 	bytes []byte // cap is total
 	total uint64
 	sum   uint32 // of bytes, for the digest
 }
 
-// castagnoli is the polynomial that processors work out by themselves.
+// castagnoli is the CRC polynomial with hardware support.
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 func newStagingBuffer(total uint64) *stagingBuffer {
@@ -124,7 +117,7 @@ func (g *stagingBuffer) add(b []byte) {
 	g.sum = crc32.Update(g.sum, castagnoli, b)
 }
 
-// stage takes the next part.
+// stage adds the next part.
 func (n *node) stage(p contentPart) {
 	if p.at == 0 {
 		n.staged = newStagingBuffer(p.total)
@@ -137,9 +130,8 @@ func (n *node) stage(p contentPart) {
 	g.add(p.bytes)
 }
 
-// unstage takes out a content of total bytes, if all of it is there and it is
-// one: a home node decides what it sends, and whoever reads it later relies on
-// that. Whatever was there is not any more.
+// unstage clears the staging buffer and returns its content. ok is false unless the content has total bytes
+// and is well formed, which later readers rely on.
 func (n *node) unstage(total uint64) (content []byte, ok bool) {
 	g := n.staged
 	n.staged = nil
@@ -150,8 +142,8 @@ func (n *node) unstage(total uint64) (content []byte, ok bool) {
 	return g.bytes, ok
 }
 
-// decodeEnqueue reads an operation that brings a message; ok is false if it lacks its
-// content, and then it enters no queue.
+// decodeEnqueue decodes an enqueue of any kind. If a multipart message is incomplete or malformed, ok is
+// false and e has no queues.
 func (n *node) decodeEnqueue(kind OpKind, payload []byte) (e enqueue, o *enqueueGuard, ok bool) {
 	if kind != EnqueueWhole {
 		e, o, _ = parseAnyEnqueue(kind, payload)
@@ -165,9 +157,8 @@ func (n *node) decodeEnqueue(kind OpKind, payload []byte) (e enqueue, o *enqueue
 	return e, o, ok
 }
 
-// AppendUnstage appends the end of what a run of a node has sent of a message
-// whose rest nobody sends any more, because the run is over. It says so of
-// that run only, so that it may be proposed late, and twice.
+// AppendUnstage appends a part that discards the partial message of an incarnation that has ended. It affects
+// only that incarnation, so it may be proposed late or twice.
 func AppendUnstage(dst []byte, node uint32, incarnation mq.IncarnationID) []byte {
 	dst = append(dst, partUnstage)
 	dst = binary.AppendUvarint(dst, uint64(uvarintLen(uint64(node))+uvarintLen(uint64(incarnation))))
@@ -191,8 +182,7 @@ func (s *State) unstage(number uint32, incarnation mq.IncarnationID) {
 	}
 }
 
-// EachStaged calls f with every node that has sent some of a message in parts
-// and not yet the end, and the run that has.
+// EachStaged calls f for every node that has a partial message.
 func (s *State) EachStaged(f func(node uint32, incarnation mq.IncarnationID)) {
 	for i := range s.nodes {
 		if n := &s.nodes[i]; n.staged != nil {
@@ -201,7 +191,8 @@ func (s *State) EachStaged(f func(node uint32, incarnation mq.IncarnationID)) {
 	}
 }
 
-// BeginsStaging returns the size of the messages whose first part is in an entry. It ignores what is malformed.
+// NewStagingBytes returns the total size of the messages whose first part is in entry. It ignores malformed
+// input.
 func BeginsStaging(entry []byte) (bytes int64) {
 	if len(entry) < 2 {
 		return 0
@@ -228,7 +219,7 @@ func BeginsStaging(entry []byte) (bytes int64) {
 	return bytes
 }
 
-// StagedBytes returns the memory of the messages that are being put together.
+// StagedBytes returns the memory allocated for partial messages.
 func (s *State) StagedBytes() (bytes int64) {
 	for i := range s.nodes {
 		if g := s.nodes[i].staged; g != nil {
@@ -238,8 +229,8 @@ func (s *State) StagedBytes() (bytes int64) {
 	return bytes
 }
 
-// appendStaged appends what is put together, but for the bytes, which follow
-// all else, in the same order:
+// appendStaged appends the sizes of the partial messages. Their bytes follow at the end of the snapshot, in
+// the same order.
 //
 //	uvarint nodes, each: uvarint number | uvarint total | uvarint bytes
 func (s *State) appendStaged(dst []byte) []byte {
@@ -256,7 +247,7 @@ func (s *State) appendStaged(dst []byte) []byte {
 	return dst
 }
 
-// stagedBuffers are the bytes of what is put together.
+// stagedBuffers returns the bytes of the partial messages.
 func (s *State) stagedBuffers() (all [][]byte) {
 	for i := range s.nodes {
 		if g := s.nodes[i].staged; g != nil {
@@ -266,7 +257,7 @@ func (s *State) stagedBuffers() (all [][]byte) {
 	return all
 }
 
-// restoreStaged reads what appendStaged wrote, and the bytes, up to the last one.
+// restoreStaged reads the output of appendStaged and the bytes that follow. It must consume all of b.
 func (s *State) restoreStaged(b []byte) error {
 	count, b := uvarint(b)
 	if b == nil || count > uint64(len(s.nodes)) {

@@ -12,68 +12,61 @@ import (
 // KeyBytes is the size of a Key.
 const KeyBytes = 16
 
-// Key stands for a message that is to enter a queue once: whatever makes two
-// messages the same for the source of a Window, or a hash of it.
+// Key identifies a message for deduplication. The source of a Window chooses it, as a value or a hash.
 type Key [KeyBytes]byte
 
-// Bounds of what a queue remembers.
+// Limits on a queue's deduplication state.
 const (
-	// KeysMax is the most keys that a window can be asked to hold: 64 MiB.
+	// KeysMax is the maximum number of keys in a window: 64 MiB.
 	KeysMax = 1 << 20
-	// windowsMax is how many windows a queue has; the oldest goes for a new one.
+	// windowsMax is the maximum number of windows of a queue. A new one evicts the oldest.
 	windowsMax = 64
 )
 
-// Window names a memory of keys that a queue has for one source of messages: a
-// source group of dead letters, an exchange that filters duplicates.
+// Window selects the set of deduplication keys that a queue keeps for one source, such as a group that sends
+// dead letters or an exchange that filters duplicates.
 type Window struct {
-	// ID of the source. OwnWindow is the queue itself: it remembers the keys of
-	// what is in it, and nothing else.
+	// ID identifies the source. OwnWindow holds only the keys of messages in the queue.
 	ID uint64
-	// Keys is how many keys are remembered; the oldest goes for a new one. For
-	// OwnWindow, 0 is any number.
+	// Keys is the window's capacity. A new key evicts the oldest. For OwnWindow, 0 means unlimited.
 	Keys uint32
-	// ExpiresMs is when the key of this message is forgotten, by the clocks of
-	// home nodes; 0 means never.
+	// ExpiresMs is when this message's key expires, by the home nodes' clocks; 0 means never.
 	ExpiresMs int64
 	Key       Key // of the message
-	// Term is when the source's leader sent this message, 0 if it has none. Once
-	// the window has seen a later one it takes nothing of an earlier one any more:
-	// what a deposed leader sent may come so late that its key is forgotten. Without Keys
-	// it takes nothing of the same term again either: a backup's messages have their
-	// positions for terms. No build sent such windows before LevelBackups, so no log has
-	// one that was applied in another way.
+	// Term is the term in which the source's leader sent the message, or 0. A window refuses terms below the
+	// highest that it has seen, because a deposed leader's message may arrive after its key was evicted. If
+	// Keys is 0 it also refuses the same term again: a backup uses its messages' positions as terms. No build
+	// sent such windows before LevelBackups, so older logs replay unchanged.
 	Term uint64
 }
 
-// onePerTerm says that the window takes one message of each term.
+// onePerTerm reports whether the window accepts only one message per term.
 func (w *Window) onePerTerm() bool { return w.Keys == 0 && w.Term != 0 }
 
-// OwnWindow is the ID of a queue's memory of what is in it.
+// OwnWindow is the ID of the window that holds the keys of the messages currently in a queue.
 const OwnWindow uint64 = 0
 
-// window is the keys that a queue remembers of one source. What it answers
-// depends on the keys in it and their order only, not on how they are kept, so
-// that replicas agree whatever way they took.
+// window holds a queue's deduplication keys for one source. Its results depend only on the keys and their
+// order, not on their layout in memory, so all replicas agree.
 type window struct {
 	id        uint64
-	byKey     map[Key]uint64 // number of arrival; never ranged over
-	seen      []seenKey      // in the order of arrival, the first has number base
+	byKey     map[Key]uint64 // arrival number; never iterated
+	seen      []seenKey      // in arrival order; seen[0] has number base
 	base      uint64
-	forgotten int    // of seen, that are not in byKey any more
-	sum       uint64 // of seenKey.weigh of each that is not forgotten
-	term      uint64 // the latest one of the source, see Window.Term
+	forgotten int    // entries of seen that are no longer in byKey
+	sum       uint64 // sum of the digests of the keys in byKey
+	term      uint64 // the source's highest term; see Window.Term
 	peak      int    // the most keys that shrink has seen since it last reallocated; not part of the state
 }
 
 type seenKey struct {
 	key       Key
 	expiresMs int64
-	seq       mq.Seq // of the message, in its queue's own window
+	seq       mq.Seq // the message's seq, in OwnWindow
 	forgotten bool
 }
 
-// has reports whether a key is remembered at NowMs.
+// has reports whether k is present and unexpired at nowMs.
 func (w *window) has(k Key, nowMs int64) bool {
 	n, ok := w.byKey[k]
 	if !ok {
@@ -83,10 +76,10 @@ func (w *window) has(k Key, nowMs int64) bool {
 	return *at == 0 || *at > nowMs
 }
 
-// add remembers a key, and forgets what has expired at the front and what is
-// more than keys.
+// add adds a key. It then evicts from the front while the oldest key has expired or there are more than keys
+// entries.
 func (w *window) add(k seenKey, keys uint32, nowMs int64) {
-	if n, ok := w.byKey[k.key]; ok { // has expired, or its message is leaving
+	if n, ok := w.byKey[k.key]; ok { // expired, or its message is being handed over
 		w.forget(n)
 	}
 	w.byKey[k.key] = w.base + uint64(len(w.seen))
@@ -98,7 +91,7 @@ func (w *window) add(k seenKey, keys uint32, nowMs int64) {
 		if uint32(len(w.byKey)) <= keys && (first.expiresMs == 0 || first.expiresMs > nowMs) {
 			break
 		}
-		if len(w.byKey) == 1 { // the one that was added
+		if len(w.byKey) == 1 { // only the new key is left
 			break
 		}
 		w.forget(w.base)
@@ -114,7 +107,7 @@ func (w *window) forget(n uint64) {
 	w.trim()
 }
 
-// trim drops what is forgotten at the front, and all of it when that is most.
+// trim drops forgotten entries at the front, and compacts seen once half of it is forgotten.
 func (w *window) trim() {
 	n := 0
 	for n < len(w.seen) && w.seen[n].forgotten {
@@ -150,7 +143,7 @@ func (w *window) shrink() {
 	}
 }
 
-// forgetRange forgets the keys of messages first..last, which leave the queue.
+// forgetRange forgets the keys of messages first..last, which are being removed from the queue.
 func (w *window) forgetRange(first, last mq.Seq) {
 	i := sort.Search(len(w.seen), func(i int) bool { return w.seen[i].seq >= first })
 	for n := w.base + uint64(i); n-w.base < uint64(len(w.seen)) && w.seen[n-w.base].seq <= last; n++ {
@@ -164,7 +157,7 @@ func (w *window) forgetRange(first, last mq.Seq) {
 	w.trim()
 }
 
-// windows are a queue's windows, the oldest first.
+// windows returns the queue's windows, oldest first.
 func (q *Queue) windows() []*window {
 	if q.extra == nil {
 		return nil
@@ -172,7 +165,7 @@ func (q *Queue) windows() []*window {
 	return q.extra.windows
 }
 
-// window returns the queue's memory of a source, nil if it has none.
+// window returns the window of a source, or nil.
 func (q *Queue) window(id uint64) *window {
 	for _, w := range q.windows() {
 		if w.id == id {
@@ -182,12 +175,10 @@ func (q *Queue) window(id uint64) *window {
 	return nil
 }
 
-// admit reports whether a message that may enter once may enter now, and
-// remembers its key if so; seq is the place that it will have. One that is
-// buried is in the queue only to leave it: that is not for the queue's own
-// window, but a second copy is not to leave it again. late says that the
-// message does not enter for its term, and that nobody knows whether it has been
-// here.
+// admit reports whether a deduplicated message may enter the queue as seq, and if so records its keys. A
+// buried message bypasses OwnWindow, but the other windows still apply, so that a second copy is not
+// dead-lettered again. late means that the message is refused for a stale term, and that it is unknown
+// whether the queue accepted it before.
 func (q *Queue) admit(o *enqueueGuard, seq mq.Seq, bury bool) (enters, late bool) {
 	for b := o.windows; len(b) > 0; {
 		var want Window
@@ -239,8 +230,8 @@ func (o *enqueueGuard) remembersBuried(w *Window) bool {
 // Claimed reports whether a link sends the message of an operation, with an mq.Claim.
 func (op *Op) Claimed() bool { return op.guard != nil && op.guard.claimed() }
 
-// Took reports whether the queue remembers a message of an operation that another group
-// or a link sends: it has been here, and need not enter.
+// AlreadyAccepted reports whether the queue has accepted the message of op before, from another group or from
+// a link.
 func (q *Queue) Took(op *Op) bool { return op.guard != nil && q.alreadyAccepted(op.guard) }
 
 func (q *Queue) alreadyAccepted(o *enqueueGuard) bool {
@@ -261,13 +252,12 @@ func (q *Queue) alreadyAccepted(o *enqueueGuard) bool {
 	return false
 }
 
-// hasTerms reports whether some source of messages has told its term.
+// hasTerms reports whether any window has a term.
 func (q *Queue) hasTerms() bool {
 	return slices.ContainsFunc(q.windows(), func(w *window) bool { return w.term != 0 })
 }
 
-// addWindow adds a window, and forgets the oldest if there are too many. That
-// of the queue itself stays.
+// addWindow adds a window. At windowsMax it evicts the oldest one other than OwnWindow.
 func (q *Queue) addWindow(w *window) {
 	all := q.windows()
 	if len(all) == windowsMax {
@@ -281,11 +271,11 @@ func (q *Queue) addWindow(w *window) {
 	q.ensureExtra().windows = all
 }
 
-// enqueueGuard is what an EnqueueOnce, EnqueueFenced, EnqueueHanded or EnqueueClaimed has before its Enqueue.
+// enqueueGuard is the deduplication header of an EnqueueOnce, EnqueueFenced, EnqueueHanded or EnqueueClaimed.
 type enqueueGuard struct {
 	nowMs    int64
-	windows  []byte    // well formed
-	fenced   bool      // they have terms
+	windows  []byte    // encoded and validated
+	fenced   bool      // the windows include terms
 	identity *Identity // of an EnqueueHanded
 	claim    mq.Claim  // of an EnqueueClaimed
 	keyless  bool      // its batch is a partKeyless
@@ -293,19 +283,19 @@ type enqueueGuard struct {
 
 func (o *enqueueGuard) claimed() bool { return o.claim.Keys > 0 }
 
-// nextWindow reads the next of the windows.
+// nextWindow decodes the first window in b and returns the rest.
 func (o *enqueueGuard) nextWindow(b []byte) (Window, []byte) {
 	w, rest := parseWindow(b, o.fenced)
 	if w.ID == OwnWindow && !o.fenced {
-		w.Keys = 0 // it was not looked at then
+		w.Keys = 0 // EnqueueOnce ignores this limit
 	}
 	return w, rest
 }
 
 var errWindowTwice = errors.New("enqueue once names a window twice")
 
-// hasDuplicateWindow reports whether a window is named twice. Of two keys of one message in
-// a queue's own window the state could be written, and not be read again.
+// hasDuplicateWindow reports whether a window is named twice. Two keys for one message in OwnWindow would
+// produce a snapshot that cannot be restored.
 func (o *enqueueGuard) hasDuplicateWindow() bool {
 	for b := o.windows; len(b) > 0; {
 		var w, other Window
@@ -319,11 +309,10 @@ func (o *enqueueGuard) hasDuplicateWindow() bool {
 	return false
 }
 
-// AppendEnqueueOnce appends an enqueue that enters each of its queues only if
-// that remembers the key of none of windows, of which there is at least one and
-// no ID twice. NowMs is the clock of the home node: keys that have expired by
-// then do not count. It is an EnqueueFenced, which older versions cannot read, if
-// some window has a Term, or the queue's own one a bound.
+// AppendEnqueueOnce appends an enqueue that skips each queue that has the key of any of windows. windows must
+// be non-empty, with distinct IDs. nowMs is the home node's clock; keys that have expired by then are
+// ignored. If a window has a Term, or OwnWindow has a limit, the operation is an EnqueueFenced, which older
+// versions cannot read.
 //
 //	uvarint len | ...: varint NowMs | uvarint n | n x (uvarint id | uvarint keys | varint ExpiresMs | key) | enqueue
 //	EnqueueFenced: the same, with uvarint term before each key
@@ -358,7 +347,7 @@ func appendGuarded(dst []byte, kind OpKind, guard []byte, queues []mq.QueueID, f
 
 var errGuard = errors.New("enqueue once is malformed")
 
-// parseGuard splits off what is before the enqueue.
+// parseGuard parses the guard and returns the Enqueue payload that follows it.
 func parseGuard(b []byte, kind OpKind) (o enqueueGuard, rest []byte, err error) {
 	o.fenced = kind != EnqueueOnce
 	switch kind {
@@ -409,10 +398,10 @@ func parseWindow(b []byte, fenced bool) (w Window, rest []byte) {
 	return w, b[KeyBytes:]
 }
 
-// appendWindows appends what a queue remembers:
+// appendWindows appends the queue's windows:
 //
 //	uvarint windows, each: uvarint id | uvarint keys, each: key | varint ExpiresMs | uvarint seq
-//	                       and, since snapshotVersionTerms, uvarint term after id
+//	and, since snapshotVersionTerms, uvarint term after id
 func (q *Queue) appendWindows(dst []byte, version byte) []byte {
 	all := q.windows()
 	dst = binary.AppendUvarint(dst, uint64(len(all)))
@@ -475,7 +464,7 @@ func (w *window) restoreKeys(b []byte, q *Queue) []byte {
 	return b
 }
 
-// restore reads one key; nil if it is malformed.
+// restore reads one key. It returns nil if b is malformed.
 func (w *window) restore(b []byte, q *Queue) []byte {
 	var s seenKey
 	if len(b) < KeyBytes {
@@ -496,7 +485,7 @@ func (w *window) restore(b []byte, q *Queue) []byte {
 	return b
 }
 
-// isValidNextKey reports whether s can be the next key of a queue's own window.
+// isValidNextKey reports whether s can be the next key of OwnWindow.
 func (w *window) isValidNextKey(s *seenKey, q *Queue) bool {
 	n := len(w.seen)
 	return q.Live(s.seq) && (n == 0 || w.seen[n-1].seq < s.seq)
