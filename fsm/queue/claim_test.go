@@ -36,7 +36,7 @@ func (c *claimant) publish(first, last int) (entered int, refused bool) {
 	for key := first; key <= last; key++ {
 		ops = append(ops, c.op(key)...)
 	}
-	fx := c.log.ops(ops)
+	fx := c.log.applyBatch(ops)
 	return len(fx.Enqueued), len(fx.Results[0].Refused) > 0
 }
 
@@ -46,7 +46,7 @@ func (c *claimant) expect(first, last, entered int) {
 	}
 }
 
-func TestAQueueForgetsOnlySettledClaimsOfThePresentSender(t *testing.T) {
+func TestClaimWindowEvictsOnlySettledKeys(t *testing.T) {
 	c := newClaimant(t)
 	c.expect(1, 100, 100)
 	if keys := len(c.log.s.Queue(1).claimWindows()[0].current.byKey); keys != 4 {
@@ -55,7 +55,7 @@ func TestAQueueForgetsOnlySettledClaimsOfThePresentSender(t *testing.T) {
 	c.expect(97, 97, 0)
 }
 
-func TestClaimsInDoubtOutlastLaterMessagesAndSenders(t *testing.T) {
+func TestInDoubtClaimsSurviveLaterSenders(t *testing.T) {
 	c := newClaimant(t)
 	c.expect(1, 4, 4)
 	for i := 1; i <= 3; i++ {
@@ -67,12 +67,12 @@ func TestClaimsInDoubtOutlastLaterMessagesAndSenders(t *testing.T) {
 	c.expect(1, 4, 0)
 }
 
-func TestAnEarlierSenderIsRefused(t *testing.T) {
+func TestEarlierSenderFenced(t *testing.T) {
 	for name, later := range map[string]mq.Sender{"run": {Epoch: 1, Run: 2}, "epoch": {Epoch: 2}} {
 		former := newClaimant(t)
-		present := former
-		present.claim.Sender = later
-		present.expect(1, 10, 10)
+		current := former
+		current.claim.Sender = later
+		current.expect(1, 10, 10)
 		for _, key := range []int{1, 10, 11} { // forgotten, remembered and new
 			if entered, refused := former.publish(key, key); entered > 0 || !refused {
 				t.Errorf("earlier %s, key %d: %d entered, refused: %v", name, key, entered, refused)
@@ -81,7 +81,7 @@ func TestAnEarlierSenderIsRefused(t *testing.T) {
 	}
 }
 
-func TestARefusedMessageLeavesNoClaim(t *testing.T) {
+func TestRefusedMessageLeavesNoClaim(t *testing.T) {
 	for _, bury := range []bool{false, true} {
 		c := newClaimant(t)
 		c.log.batch++
@@ -90,7 +90,7 @@ func TestARefusedMessageLeavesNoClaim(t *testing.T) {
 	}
 }
 
-func TestOwnersAndWindowsDoNotShareClaims(t *testing.T) {
+func TestClaimsIsolatedByOwnerAndWindow(t *testing.T) {
 	c := newClaimant(t)
 	user, link := c.successor(), c.successor()
 	user.claim.Owner++
@@ -100,7 +100,7 @@ func TestOwnersAndWindowsDoNotShareClaims(t *testing.T) {
 	c.expect(1, 2, 2)
 }
 
-func TestAnOwnerWithManyWindowsDisplacesOnlyItsOwn(t *testing.T) {
+func TestClaimEvictionTargetsHeaviestOwner(t *testing.T) {
 	c := newClaimant(t)
 	c.expect(1, 4, 4)
 	greedy := c
@@ -121,25 +121,25 @@ func TestAnOwnerWithManyWindowsDisplacesOnlyItsOwn(t *testing.T) {
 	c.expect(1, 4, 0)
 }
 
-func TestClaimsSurviveASnapshotAndAMove(t *testing.T) {
-	ways := map[string]func(from, to *State){
+func TestClaimsSurviveSnapshotAndRelocation(t *testing.T) {
+	transfers := map[string]func(from, to *State){
 		"snapshot": func(from, to *State) {
 			if err := to.Restore(from.AppendTo(nil)); err != nil || to.Digest() != from.Digest() || !bytes.Equal(to.AppendTo(nil), from.AppendTo(nil)) {
 				t.Fatalf("the restored state differs: %v", err)
 			}
 		},
 		"move": func(from, to *State) {
-			if !done(t, to, Expect, 1, nil) || !done(t, to, Place, 1, copyOf(from, 1, 0)) || !done(t, to, Arrive, 1, from.AppendQueue(nil, 1, 0)) {
+			if !applyStep(t, to, Expect, 1, nil) || !applyStep(t, to, Place, 1, placePayload(from, 1, 0)) || !applyStep(t, to, Arrive, 1, from.AppendQueue(nil, 1, 0)) {
 				t.Fatal("the queue did not arrive")
 			}
 		},
 	}
-	for name, carry := range ways {
+	for name, transfer := range transfers {
 		former := newClaimant(t)
 		former.expect(1, 4, 4)
 		c, next := former.successor(), New()
 		c.expect(5, 6, 2)
-		carry(c.log.s, next)
+		transfer(c.log.s, next)
 		if c.log.s = next; name == "move" {
 			c.log.batch = 0
 		}
@@ -154,7 +154,7 @@ func TestClaimsSurviveASnapshotAndAMove(t *testing.T) {
 	}
 }
 
-func TestAWindowReturnsTheMemoryOfForgottenClaims(t *testing.T) {
+func TestClaimWindowShrinks(t *testing.T) {
 	c := newClaimant(t)
 	c.claim.Keys = 10_000
 	c.expect(1, 10_000, 10_000)
@@ -169,7 +169,7 @@ func TestAWindowReturnsTheMemoryOfForgottenClaims(t *testing.T) {
 	}
 }
 
-func TestEvidenceSeparatesMessagesWithTheSameKey(t *testing.T) {
+func TestEvidenceDistinguishesEqualKeys(t *testing.T) {
 	c := newClaimant(t)
 	c.expect(1, 1, 1)
 	for i, step := range []struct {
@@ -196,7 +196,7 @@ func TestEvidenceSeparatesMessagesWithTheSameKey(t *testing.T) {
 	c.expect(2, 2, 1)
 }
 
-func TestOnlyAConfirmationAfterARefusalPassesAFence(t *testing.T) {
+func TestFenceLiftedByConfirmationAfterRefusal(t *testing.T) {
 	restored := newClaimant(t)
 	lost := restored
 	lost.claim.Sender.Epoch = 9

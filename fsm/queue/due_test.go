@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestDueTimesAreCheckedBeforeTheyAreApplied(t *testing.T) {
+func TestApplyMalformedDueTime(t *testing.T) {
 	for _, payload := range [][]byte{
 		nil, {1, 1}, {1, 1, 1, 1, 1}, {1, 1, 0, 1, 1, 0}, {1, 1, 1, 0, 0, 5}, {1, 1, 1, 0, 1, 5, 7}, {1, 2, 1, 0, 1, 5, 1, 0, 1},
 		binary.AppendUvarint([]byte{1, 1, 1, 0, 1}, dueMax+1),
@@ -18,9 +18,9 @@ func TestDueTimesAreCheckedBeforeTheyAreApplied(t *testing.T) {
 }
 
 // A version before knows no due times: who has none writes what it can read.
-func TestOnlyDueTimesNeedTheirVersion(t *testing.T) {
+func TestSnapshotVersionWithDueTimes(t *testing.T) {
 	s := New()
-	apply(t, s, AppendBatch(nil, Origin{1, 1, 1}, enqueued(3, 1)), AppendReturn(nil, 1, []Returned{{1, 1, 1, 1, 0}}))
+	apply(t, s, AppendBatch(nil, Origin{1, 1, 1}, enqueueOps(3, 1)), AppendReturn(nil, 1, []Returned{{1, 1, 1, 1, 0}}))
 	if v := s.AppendTo(nil)[0]; v != snapshotVersionNotes {
 		t.Errorf("version %d", v)
 	}
@@ -35,9 +35,9 @@ func TestOnlyDueTimesNeedTheirVersion(t *testing.T) {
 }
 
 // A snapshot of an older version with the bit of a due time is damaged.
-func TestADueTimeInAnOlderSnapshotIsRefused(t *testing.T) {
+func TestRestoreRejectsDueTimeInOlderVersion(t *testing.T) {
 	s := New()
-	apply(t, s, AppendBatch(nil, Origin{1, 1, 1}, enqueued(1, 1)), AppendReturnLater(nil, 1, []Returned{{1, 1, 0, 1, 77}}))
+	apply(t, s, AppendBatch(nil, Origin{1, 1, 1}, enqueueOps(1, 1)), AppendReturnLater(nil, 1, []Returned{{1, 1, 0, 1, 77}}))
 	b := s.AppendTo(nil)
 	if err := New().Restore(b); err != nil {
 		t.Fatal(err)
@@ -52,13 +52,13 @@ func TestADueTimeInAnOlderSnapshotIsRefused(t *testing.T) {
 
 // The return that counts most says when a message is due, in whatever order and
 // however often the returns are applied.
-func TestAnOlderReturnChangesNoDueTime(t *testing.T) {
+func TestDueTimeIndependentOfReturnOrder(t *testing.T) {
 	first, second := []Returned{{1, 1, 1, 1, 9000}}, []Returned{{1, 1, 1, 2, 3000}}
 	for _, order := range [][][]Returned{{first, second}, {second, first}, {first, second, first, second}, {first, first, second, second, first}} {
 		s := New()
-		apply(t, s, AppendBatch(nil, Origin{1, 1, 1}, enqueued(1, 1)))
-		for _, back := range order {
-			apply(t, s, AppendReturnLater(nil, 1, back))
+		apply(t, s, AppendBatch(nil, Origin{1, 1, 1}, enqueueOps(1, 1)))
+		for _, returned := range order {
+			apply(t, s, AppendReturnLater(nil, 1, returned))
 		}
 		if got := s.Queue(1).Due(1); got != 3000 {
 			t.Errorf("%v: due at %d", order, got)

@@ -6,7 +6,7 @@ import (
 	"warren/mq"
 )
 
-func TestFlushDividesTheEffectsOfAnEntry(t *testing.T) {
+func TestFlushSplitsEffects(t *testing.T) {
 	const messages = 3 * flushMessages
 	var ops []byte
 	for range messages {

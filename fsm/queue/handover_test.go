@@ -12,7 +12,7 @@ import (
 
 // handoverLog applies entries of one term to a state.
 type handoverLog struct {
-	t     claim
+	t     testingT
 	s     *State
 	term  uint64
 	batch uint64
@@ -26,7 +26,7 @@ func (l *handoverLog) apply(parts ...[]byte) *Effects {
 	return fx
 }
 
-func (l *handoverLog) ops(ops []byte) *Effects {
+func (l *handoverLog) applyBatch(ops []byte) *Effects {
 	l.batch++
 	return l.apply(AppendBatch(nil, Origin{Node: 1, Incarnation: 1, Seq: l.batch}, ops))
 }
@@ -39,20 +39,20 @@ func (l *handoverLog) stage(stage Stage, ticket Ticket, seqs ...mq.Seq) []Staged
 	return l.apply(AppendHandover(nil, &op)).Staged
 }
 
-// hand reports whether queue 1 takes a handover.
-func (l *handoverLog) hand(ticket, after Ticket) bool {
+// receive reports whether queue 1 takes a handover.
+func (l *handoverLog) receive(ticket, after Ticket) bool {
 	id := &Identity{Source: 7, Ticket: ticket, After: []Ticket{after}}
-	return len(l.ops(AppendEnqueueHanded(nil, id, 0, nil, []mq.QueueID{1}, 0, 0, 0, mq.NewContent("", "", nil, 0))).Enqueued) == 1
+	return len(l.applyBatch(AppendEnqueueHanded(nil, id, 0, nil, []mq.QueueID{1}, 0, 0, 0, mq.NewContent("", "", nil, 0))).Enqueued) == 1
 }
 
-func withMessages(t claim, n int) *handoverLog {
+func newLogWithMessages(t testingT, n int) *handoverLog {
 	l := &handoverLog{t: t, s: New(), term: 1}
-	l.ops(enqueued(n, 1))
+	l.applyBatch(enqueueOps(n, 1))
 	return l
 }
 
-func TestARouteThatIsAppliedTwiceKeepsItsTicket(t *testing.T) {
-	l := withMessages(t, 1)
+func TestRouteIdempotent(t *testing.T) {
+	l := newLogWithMessages(t, 1)
 	l.stage(Begin, 0, 1)
 	first := l.stage(Route, 0, 1)[0]
 	if again := append(l.stage(Begin, 0, 1), l.stage(Route, 0, 1)...); len(again) > 0 {
@@ -63,8 +63,8 @@ func TestARouteThatIsAppliedTwiceKeepsItsTicket(t *testing.T) {
 	}
 }
 
-func TestAHandoverOfAnotherTermDoesNothing(t *testing.T) {
-	l := withMessages(t, 1)
+func TestHandoverFencedByTerm(t *testing.T) {
+	l := newLogWithMessages(t, 1)
 	entry := AppendHandover(AppendEntry(nil, 1, 0), &HandoverOp{Stage: Begin, Queue: 1, Seqs: []mq.Seq{1}, Address: []byte("a")})
 	if err := l.s.Apply(2, entry, &Effects{}); err != nil || l.s.Queue(1).HandsOver() {
 		t.Errorf("error %v, or the handover has begun", err)
@@ -72,24 +72,24 @@ func TestAHandoverOfAnotherTermDoesNothing(t *testing.T) {
 }
 
 // A recovery goes back to an older state, in a much later term.
-func TestTicketsAfterARecoveryAreNew(t *testing.T) {
-	lost, receiver := withMessages(t, 100), &handoverLog{t: t, s: New(), term: 1}
-	survivor := withMessages(t, 100)
+func TestTicketsUniqueAfterRecovery(t *testing.T) {
+	lost, receiver := newLogWithMessages(t, 100), &handoverLog{t: t, s: New(), term: 1}
+	survivor := newLogWithMessages(t, 100)
 	survivor.term += 1 << 20
 	for _, source := range []*handoverLog{lost, survivor} {
 		for seq := mq.Seq(1); seq <= 100; seq++ {
 			source.stage(Begin, 0, seq)
-			if !receiver.hand(source.stage(Route, 0, seq)[0].Ticket, 0) {
+			if !receiver.receive(source.stage(Route, 0, seq)[0].Ticket, 0) {
 				t.Fatalf("message %d of term %d was taken for a duplicate", seq, source.term)
 			}
 		}
 	}
 }
 
-func TestADeletedQueueKeepsTheMessagesWhoseHandoverHasBegun(t *testing.T) {
-	l := withMessages(t, 5)
+func TestDeleteKeepsBegunHandovers(t *testing.T) {
+	l := newLogWithMessages(t, 5)
 	l.stage(Begin, 0, 2, 4)
-	l.ops(AppendReject(nil, 1, 5, 5))
+	l.applyBatch(AppendReject(nil, 1, 5, 5))
 	fx := l.apply(AppendDelete(nil, 1))
 	if q := l.s.Queue(1); len(fx.Deleted) > 0 || q.Count() != 2 || !q.Live(2) || !q.Live(4) {
 		t.Fatalf("deleted %v, settled %v", fx.Deleted, fx.Settled)
@@ -99,36 +99,36 @@ func TestADeletedQueueKeepsTheMessagesWhoseHandoverHasBegun(t *testing.T) {
 	}
 }
 
-func TestAQueueWithAHandoverDoesNotLeaveItsGroup(t *testing.T) {
-	l := withMessages(t, 1)
-	l.ops(AppendReject(nil, 1, 1, 1))
+func TestHandoverBlocksRelocation(t *testing.T) {
+	l := newLogWithMessages(t, 1)
+	l.applyBatch(AppendReject(nil, 1, 1, 1))
 	if fx := l.apply(AppendStep(nil, Away, 1, 1, nil)); fx.Regrouped[0].Done {
 		t.Error("the queue is away")
 	}
 }
 
-func TestRemovalsCountFromTheFirstOperationOfTheirLevel(t *testing.T) {
-	l := withMessages(t, 10)
-	l.ops(AppendSettle(nil, 1, 1, 3))
+func TestRemovalCountingStartsAtLevel9(t *testing.T) {
+	l := newLogWithMessages(t, 10)
+	l.applyBatch(AppendSettle(nil, 1, 1, 3))
 	if version := l.s.AppendTo(nil)[0]; version >= snapshotVersionCounting {
 		t.Fatalf("a state without such operations has version %d", version)
 	}
 	l.apply(AppendRemove(nil, 1, 3, 5, mq.Expired), AppendRemove(nil, 1, 3, 5, mq.Expired), AppendPurge(nil, 1, 6, nil, 1))
-	l.ops(AppendSettle(nil, 1, 7, 7))
+	l.applyBatch(AppendSettle(nil, 1, 7, 7))
 	if got, want := l.s.Removals(1), (mq.Removals{mq.Acknowledged: 1, mq.Expired: 2, mq.Purged: 1}); got != want {
 		t.Errorf("removals are %v, want %v", got, want)
 	}
 }
 
 // The source sends its open tickets in any order and any number of times, and gives some up.
-func TestAQueueTakesEachTicketOnceAndKeepsOnlyTheGaps(t *testing.T) {
+func TestReceiptsAcceptEachTicketOnce(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		l := &handoverLog{t: t, s: New(), term: 1}
 		var open []Ticket
 		var sent [][2]Ticket
 		last, taken := Ticket(0), map[Ticket]bool{}
 		send := func(ticket, after Ticket) {
-			enters := l.hand(ticket, after)
+			enters := l.receive(ticket, after)
 			if enters && taken[ticket] || !enters && !taken[ticket] && slices.Contains(open, ticket) {
 				t.Fatalf("ticket %d enters: %v, had entered: %v", ticket, enters, taken[ticket])
 			}
@@ -150,7 +150,7 @@ func TestAQueueTakesEachTicketOnceAndKeepsOnlyTheGaps(t *testing.T) {
 				send(open[i], sent[len(sent)-1][1])
 			}
 		}
-		l.s = restored(t, l.s)
+		l.s = snapshotRoundTrip(t, l.s)
 		if send(last+1, 0); len(l.s.Queue(1).receiptsOf(7).done) != 1 {
 			t.Fatalf("with nothing open the queue keeps %v", l.s.Queue(1).receiptsOf(7).done)
 		}
@@ -160,26 +160,26 @@ func TestAQueueTakesEachTicketOnceAndKeepsOnlyTheGaps(t *testing.T) {
 func TestHandoversAndRemovalsSurviveSnapshots(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		const n = 12
-		plain, again := withMessages(t, n), withMessages(t, n)
+		plain, restarted := newLogWithMessages(t, n), newLogWithMessages(t, n)
 		for range rapid.IntRange(1, 40).Draw(t, "steps") {
 			kind, seq := rapid.IntRange(0, 7).Draw(t, "kind"), mq.Seq(rapid.IntRange(1, n).Draw(t, "seq"))
-			for _, l := range []*handoverLog{plain, again} {
+			for _, l := range []*handoverLog{plain, restarted} {
 				h, _ := l.s.Queue(1).Handover(seq)
 				switch kind {
 				case int(Begin), int(Route), int(Abandon):
 					l.stage(Stage(kind), h.Ticket, seq, seq+1)
 				case 3:
-					l.ops(AppendReject(nil, 1, seq, seq+2))
+					l.applyBatch(AppendReject(nil, 1, seq, seq+2))
 				case 4:
-					l.ops(AppendSettle(nil, 1, seq, seq))
+					l.applyBatch(AppendSettle(nil, 1, seq, seq))
 				case 5:
 					l.apply(AppendRemove(nil, 1, seq, seq+1, mq.Moved))
 				default:
-					l.hand(Ticket(2*seq), Ticket(2*seq-1))
+					l.receive(Ticket(2*seq), Ticket(2*seq-1))
 				}
 			}
-			again.s = restored(t, again.s)
-			if plain.s.Digest() != again.s.Digest() || !bytes.Equal(plain.s.AppendTo(nil), again.s.AppendTo(nil)) {
+			restarted.s = snapshotRoundTrip(t, restarted.s)
+			if plain.s.Digest() != restarted.s.Digest() || !bytes.Equal(plain.s.AppendTo(nil), restarted.s.AppendTo(nil)) {
 				t.Fatalf("the states differ after a snapshot")
 			}
 			if err := plain.s.Audit(); err != nil {
@@ -189,17 +189,17 @@ func TestHandoversAndRemovalsSurviveSnapshots(t *testing.T) {
 	})
 }
 
-func TestDamagedOperationsAndSnapshotsOfHandoversEndNoReplica(t *testing.T) {
+func TestCorruptHandoverDataDoesNotPanic(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		l := withMessages(t, 4)
+		l := newLogWithMessages(t, 4)
 		handed := AppendEnqueueHanded(nil, &Identity{Source: 7, Ticket: 9, After: []Ticket{3, 4}}, 0, nil, []mq.QueueID{1, 2}, 0, 0, 0, mq.NewContent("", "", nil, 0))
 		entry := AppendBatch(AppendEntry(nil, 1, 0), Origin{Node: 2, Incarnation: 1, Seq: 1}, AppendReject(handed, 1, 1, 2))
 		entry = AppendHandover(entry, &HandoverOp{Stage: Begin, Queue: 1, Seqs: []mq.Seq{1, 3}, Address: []byte("a")})
 		entry = AppendRemove(AppendCount(entry), 1, 4, 4, mq.Expired)
 		before := l.s.Hash()
-		if err := l.s.Apply(1, spoil(t, entry), &Effects{}); err != nil && l.s.Hash() != before {
+		if err := l.s.Apply(1, corrupt(t, entry), &Effects{}); err != nil && l.s.Hash() != before {
 			t.Fatalf("a refused entry has changed the state: %v", err)
 		}
-		_ = New().Restore(spoil(t, restored(t, l.s).AppendTo(nil))) // must not panic
+		_ = New().Restore(corrupt(t, snapshotRoundTrip(t, l.s).AppendTo(nil))) // must not panic
 	})
 }

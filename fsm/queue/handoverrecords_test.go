@@ -11,7 +11,7 @@ import (
 	"warren/mq"
 )
 
-func TestHandoverRecordsBehaveLikeAMap(t *testing.T) {
+func TestHandoverRecordsMatchMap(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		q, model := &Queue{id: 1}, map[mq.Seq]Handover{}
 		seqs := rapid.Map(rapid.IntRange(1, 3<<recordPageBits), func(n int) mq.Seq { return mq.Seq(n) })

@@ -39,7 +39,7 @@ func newModel() *model {
 	return &model{queues: map[mq.QueueID]*modelQueue{}, nodes: map[uint32]*modelNode{}}
 }
 
-func (m *model) make(id mq.QueueID) *modelQueue {
+func (m *model) ensureQueue(id mq.QueueID) *modelQueue {
 	if m.queues[id] == nil {
 		m.queues[id] = &modelQueue{live: map[mq.Seq]bool{}, notes: map[mq.Seq]Note{}, due: map[mq.Seq]int64{}, windows: map[uint64][]seenKey{}, terms: map[uint64]uint64{}}
 	}
@@ -55,11 +55,11 @@ type part struct {
 	origin      Origin
 	ops         []part
 	refusals    []Refusal
-	back        []Returned
+	returned    []Returned
 	once        *modelOnce // of an Enqueue
 	at, total   int        // of an EnqueuePart; total also of an EnqueueWhole
 	bytes       []byte     // of an EnqueuePart
-	past        Past       // of an EnqueuedPast
+	history     Past       // of an EnqueuedPast
 	stale       bool       // decided in another term
 }
 
@@ -84,7 +84,7 @@ func (p part) append(dst []byte) []byte {
 		}
 		return AppendWhole(dst, p.total, min(p.total, 3), inner)
 	case byte(EnqueuedPast):
-		return AppendPast(dst, p.past)
+		return AppendPast(dst, p.history)
 	case byte(Settle):
 		return AppendSettle(dst, p.queues[0], p.first, p.last)
 	case partUnstage:
@@ -98,9 +98,9 @@ func (p part) append(dst []byte) []byte {
 	case partDelete:
 		return AppendDelete(dst, p.queues[0])
 	case partReturn:
-		return AppendReturn(dst, p.queues[0], p.back)
+		return AppendReturn(dst, p.queues[0], p.returned)
 	case partReturnLater:
-		return AppendReturnLater(dst, p.queues[0], p.back)
+		return AppendReturnLater(dst, p.queues[0], p.returned)
 	}
 	var ops []byte
 	for _, op := range p.ops {
@@ -125,8 +125,8 @@ type modelMessage struct {
 	content         string
 }
 
-// happened is what came of a run of parts, in a form that batching leaves alone.
-type happened struct {
+// outcome is what came of a run of parts, in a form that batching leaves alone.
+type outcome struct {
 	results  []Result
 	enqueued []modelMessage
 	settled  map[modelSeq]bool
@@ -137,7 +137,7 @@ type happened struct {
 	deleted  []mq.QueueID
 }
 
-func (h *happened) add(t *rapid.T, fx *Effects) {
+func (h *outcome) add(t *rapid.T, fx *Effects) {
 	if h.settled == nil {
 		h.settled = map[modelSeq]bool{}
 	}
@@ -163,7 +163,7 @@ func (h *happened) add(t *rapid.T, fx *Effects) {
 	}
 }
 
-func (m *model) apply(p part, h *happened) {
+func (m *model) apply(p part, h *outcome) {
 	switch p.kind {
 	case partUnstage:
 		if n := m.nodes[p.origin.Node]; n != nil && n.incarnation == p.origin.Incarnation {
@@ -172,12 +172,12 @@ func (m *model) apply(p part, h *happened) {
 	case byte(Settle), partDrop:
 		m.settle(p.queues[0], p.first, p.last, nil, h)
 	case partReserve:
-		q := m.make(p.queues[0])
+		q := m.ensureQueue(p.queues[0])
 		q.highWater = max(q.highWater, p.last)
 		h.reserved = append(h.reserved, Reserved{p.queues[0], q.highWater})
 	case partReturn, partReturnLater:
 		q := m.queues[p.queues[0]]
-		for _, r := range p.back {
+		for _, r := range p.returned {
 			if q == nil || !q.live[r.Seq] {
 				continue
 			}
@@ -205,16 +205,16 @@ func (m *model) apply(p part, h *happened) {
 
 // enqueue puts a message into its queues, but for those that refuse it, and
 // says whether one does, or it comes too late for one.
-func (m *model) enqueue(p part, content string, refusals []Refusal, h *happened) (refused bool) {
+func (m *model) enqueue(p part, content string, refusals []Refusal, h *outcome) (refused bool) {
 	refused = len(refusals) > 0
-	for place, id := range p.queues {
-		at := slices.IndexFunc(refusals, func(r Refusal) bool { return int(r.Queue) == place })
+	for position, id := range p.queues {
+		at := slices.IndexFunc(refusals, func(r Refusal) bool { return int(r.Queue) == position })
 		if at >= 0 && !refusals[at].Bury {
 			continue
 		}
-		q := m.make(id)
+		q := m.ensureQueue(id)
 		if p.once != nil {
-			enters, late := q.admits(p.once, at >= 0)
+			enters, late := q.admit(p.once, at >= 0)
 			if refused = refused || late; !enters {
 				continue
 			}
@@ -229,8 +229,8 @@ func (m *model) enqueue(p part, content string, refusals []Refusal, h *happened)
 	return refused
 }
 
-// admits is the definition of what a queue remembers.
-func (q *modelQueue) admits(o *modelOnce, bury bool) (enters, late bool) {
+// admit is the definition of what a queue remembers.
+func (q *modelQueue) admit(o *modelOnce, bury bool) (enters, late bool) {
 	if bury { // what leaves at once is not for the queue's own window
 		o = &modelOnce{nowMs: o.nowMs, windows: slices.DeleteFunc(slices.Clone(o.windows), func(w Window) bool { return w.ID == OwnWindow })}
 	}
@@ -262,7 +262,7 @@ func (q *modelQueue) admits(o *modelOnce, bury bool) (enters, late bool) {
 	return true, false
 }
 
-func (m *model) settle(id mq.QueueID, first, last mq.Seq, except []mq.Seq, h *happened) (n uint64) {
+func (m *model) settle(id mq.QueueID, first, last mq.Seq, except []mq.Seq, h *outcome) (n uint64) {
 	if q := m.queues[id]; q != nil {
 		for seq := range q.live {
 			if seq >= first && seq <= last && !slices.Contains(except, seq) {
@@ -278,7 +278,7 @@ func (m *model) settle(id mq.QueueID, first, last mq.Seq, except []mq.Seq, h *ha
 	return n
 }
 
-func (m *model) batch(p part, h *happened) {
+func (m *model) batch(p part, h *outcome) {
 	n := m.nodes[p.origin.Node]
 	if n == nil {
 		n = &modelNode{refused: map[uint64][]Span{}}
@@ -298,7 +298,7 @@ func (m *model) batch(p part, h *happened) {
 	default:
 		n.last++
 		r.Last = n.last
-		r.Refused = m.refusing(n, p, h)
+		r.Refused = m.applyOps(n, p, h)
 		if r.Refused != nil {
 			n.refused[n.last] = r.Refused
 			n.forgetOld()
@@ -307,20 +307,20 @@ func (m *model) batch(p part, h *happened) {
 	h.results = append(h.results, r)
 }
 
-func (m *model) refusing(n *modelNode, p part, h *happened) (runs []Span) {
+func (m *model) applyOps(n *modelNode, p part, h *outcome) (runs []Span) {
 	message, entered := uint32(0), []modelMessage(nil) // by the operation before
 	for _, op := range p.ops {
-		content, whole, before := "body", true, len(h.enqueued)
+		content, complete, before := "body", true, len(h.enqueued)
 		last := entered
 		entered = nil
 		switch op.kind {
 		case byte(Enqueue):
 		case byte(EnqueuedPast):
-			m.remind(op.past, last, h)
+			m.restoreHistory(op.history, last, h)
 			continue
 		case byte(EnqueueWhole):
 			_, ok := mq.ParseContent(n.staged)
-			content, whole = string(n.staged), ok && n.total == op.total && len(n.staged) == op.total
+			content, complete = string(n.staged), ok && n.total == op.total && len(n.staged) == op.total
 			n.staged, n.total = nil, 0
 		case byte(EnqueuePart):
 			n.stage(op)
@@ -329,13 +329,13 @@ func (m *model) refusing(n *modelNode, p part, h *happened) (runs []Span) {
 			m.apply(op, h)
 			continue
 		}
-		var here []Refusal
+		var refusals []Refusal
 		for _, r := range p.refusals {
 			if r.Message == message {
-				here = append(here, r)
+				refusals = append(refusals, r)
 			}
 		}
-		if !whole || m.enqueue(op, content, here, h) {
+		if !complete || m.enqueue(op, content, refusals, h) {
 			runs = appendSpan(runs, message)
 		}
 		entered = h.enqueued[before:]
@@ -344,8 +344,8 @@ func (m *model) refusing(n *modelNode, p part, h *happened) (runs []Span) {
 	return runs
 }
 
-// remind is the definition of a message's past.
-func (m *model) remind(p Past, entered []modelMessage, h *happened) {
+// restoreHistory is the definition of a message's past.
+func (m *model) restoreHistory(p Past, entered []modelMessage, h *outcome) {
 	for _, e := range entered {
 		if e.buried {
 			continue
@@ -439,9 +439,9 @@ func (m *model) check(t *rapid.T, s *State) {
 	}
 }
 
-// program draws the parts of a log. Enqueues come in bulk, so that queues
+// drawParts draws the parts of a log. Enqueues come in bulk, so that queues
 // reach over several chunks.
-func program(t *rapid.T) []part {
+func drawParts(t *rapid.T) []part {
 	var parts []part
 	next := map[uint32]*Origin{}
 	queue := rapid.SampledFrom([]mq.QueueID{1, 2, 7 << 12})
@@ -464,9 +464,9 @@ func program(t *rapid.T) []part {
 			for at := p.first; at <= min(p.last, p.first+80); at += mq.Seq(rapid.IntRange(1, 40).Draw(t, "step")) {
 				failed := rapid.Uint32Range(0, 3).Draw(t, "failed")
 				if at > 0 {
-					p.back = append(p.back, Returned{q, at, failed, failed + rapid.Uint32Range(1, 3).Draw(t, "nacked"), 0})
+					p.returned = append(p.returned, Returned{q, at, failed, failed + rapid.Uint32Range(1, 3).Draw(t, "nacked"), 0})
 					if p.kind == partReturnLater {
-						p.back[len(p.back)-1].DueMs = rapid.SampledFrom([]int64{0, 5, 9, 1 << 62}).Draw(t, "due")
+						p.returned[len(p.returned)-1].DueMs = rapid.SampledFrom([]int64{0, 5, 9, 1 << 62}).Draw(t, "due")
 					}
 				}
 			}
@@ -496,7 +496,7 @@ func program(t *rapid.T) []part {
 				o.Seq++
 				p.origin = *o
 			}
-			p.ops = batch(t, queue, seq)
+			p.ops = drawBatch(t, queue, seq)
 			if p.kind == partRefusing {
 				p.refusals = drawRefusals(t)
 			}
@@ -510,16 +510,16 @@ func program(t *rapid.T) []part {
 func drawRefusals(t *rapid.T) (all []Refusal) {
 	message := rapid.SampledFrom([]uint32{0, 1, 2, 3, 29, 30, 40, 1000, 1100})
 	for _, m := range slices.Sorted(slices.Values(rapid.SliceOfNDistinct(message, 0, 6, rapid.ID[uint32]).Draw(t, "messages"))) {
-		for place := range uint32(4) {
+		for position := range uint32(4) {
 			if rapid.Bool().Draw(t, "refuse") {
-				all = append(all, Refusal{m, place, rapid.Bool().Draw(t, "bury")})
+				all = append(all, Refusal{m, position, rapid.Bool().Draw(t, "bury")})
 			}
 		}
 	}
 	return all
 }
 
-func batch(t *rapid.T, queue *rapid.Generator[mq.QueueID], seq *rapid.Generator[mq.Seq]) (ops []part) {
+func drawBatch(t *rapid.T, queue *rapid.Generator[mq.QueueID], seq *rapid.Generator[mq.Seq]) (ops []part) {
 	for range rapid.IntRange(0, 4).Draw(t, "ops") {
 		if rapid.Bool().Draw(t, "settle") {
 			first := seq.Draw(t, "first")
@@ -532,12 +532,12 @@ func batch(t *rapid.T, queue *rapid.Generator[mq.QueueID], seq *rapid.Generator[
 			if p.Acquired > 0 {
 				p.Failed, p.DueMs = rapid.Uint32Range(0, p.Acquired).Draw(t, "failed"), rapid.SampledFrom([]int64{0, 7}).Draw(t, "due")
 			}
-			ops = append(ops, part{kind: byte(EnqueuedPast), past: p})
+			ops = append(ops, part{kind: byte(EnqueuedPast), history: p})
 			continue
 		}
 		ids := rapid.SliceOfNDistinct(queue, 1, 3, rapid.ID[mq.QueueID]).Draw(t, "queues")
 		if rapid.IntRange(0, 2).Draw(t, "in parts") == 0 {
-			ops = append(ops, inParts(t, ids)...)
+			ops = append(ops, drawMultipart(t, ids)...)
 			continue
 		}
 		for range rapid.SampledFrom([]int{1, 1, 2, 30, 70, 1100}).Draw(t, "messages") {
@@ -547,9 +547,9 @@ func batch(t *rapid.T, queue *rapid.Generator[mq.QueueID], seq *rapid.Generator[
 	return ops
 }
 
-// inParts draws some of the parts of a message, and perhaps its end: from one
+// drawMultipart draws some of the parts of a message, and perhaps its end: from one
 // batch to the next they may go on, or not.
-func inParts(t *rapid.T, ids []mq.QueueID) (ops []part) {
+func drawMultipart(t *rapid.T, ids []mq.QueueID) (ops []part) {
 	content := append(mq.NewContent("x", "k", []byte{0, 0}, 0), rapid.SampledFrom([]string{"0123456789", "abcdefghij"}).Draw(t, "body")...)
 	if rapid.IntRange(0, 9).Draw(t, "unsound") == 0 {
 		content[0] = 200 // its name would be longer than all of it
@@ -590,7 +590,7 @@ func drawOnce(t *rapid.T) *modelOnce {
 const term = 4
 
 // thisRun applies parts one to an entry, or several where join says so.
-func run(t *rapid.T, s *State, parts []part, join func(i int) bool) (h happened) {
+func applyParts(t *rapid.T, s *State, parts []part, join func(i int) bool) (h outcome) {
 	var fx Effects
 	var entry []byte
 	for i, p := range parts {
@@ -617,15 +617,15 @@ func run(t *rapid.T, s *State, parts []part, join func(i int) bool) (h happened)
 
 func never(int) bool { return false }
 
-func TestStateAgreesWithTheModel(t *testing.T) {
+func TestStateMatchesModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		parts := program(t)
-		m, want := newModel(), happened{settled: map[modelSeq]bool{}}
+		parts := drawParts(t)
+		m, want := newModel(), outcome{settled: map[modelSeq]bool{}}
 		for _, p := range parts {
 			m.apply(p, &want)
 		}
 		s := New()
-		got := run(t, s, parts, never)
+		got := applyParts(t, s, parts, never)
 		m.check(t, s)
 		if len(parts) > 0 && !reflect.DeepEqual(got, want) {
 			t.Fatalf("effects:\n got %v\nwant %v", got, want)
@@ -633,12 +633,12 @@ func TestStateAgreesWithTheModel(t *testing.T) {
 	})
 }
 
-func TestAnyBatchingGivesTheSameBytes(t *testing.T) {
+func TestStateIndependentOfEntryBoundaries(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		parts := program(t)
+		parts := drawParts(t)
 		one, many := New(), New()
-		h1 := run(t, one, parts, never)
-		h2 := run(t, many, parts, func(i int) bool { return rapid.Bool().Draw(t, "join") })
+		h1 := applyParts(t, one, parts, never)
+		h2 := applyParts(t, many, parts, func(i int) bool { return rapid.Bool().Draw(t, "join") })
 		if !bytes.Equal(one.AppendTo(nil), many.AppendTo(nil)) || one.Hash() != many.Hash() {
 			t.Fatal("states differ")
 		}
@@ -648,13 +648,13 @@ func TestAnyBatchingGivesTheSameBytes(t *testing.T) {
 	})
 }
 
-func TestARestoredStateGoesOnTheSame(t *testing.T) {
+func TestRestoredStateMatchesOriginal(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		parts := program(t)
+		parts := drawParts(t)
 		whole, s := New(), New()
-		run(t, whole, parts, never)
+		applyParts(t, whole, parts, never)
 		for i := range parts {
-			run(t, s, parts[i:i+1], never)
+			applyParts(t, s, parts[i:i+1], never)
 			if rapid.IntRange(0, 3).Draw(t, "restart") > 0 {
 				continue
 			}
@@ -677,7 +677,7 @@ func FuzzApply(f *testing.F) {
 	f.Add([]byte{}, uint8(0))
 	entry := AppendEntry(nil, term, 1)
 	entry = AppendBatch(entry, Origin{1, 2, 1}, AppendSettle(AppendEnqueue(nil, []mq.QueueID{1, 300}, 1, 2, 3, []byte("xy")), 1, 1, 9))
-	entry = AppendRefusing(entry, Origin{1, 2, 2}, []Refusal{{0, 1, true}, {1, 0, false}}, enqueued(2, 1, 300))
+	entry = AppendRefusing(entry, Origin{1, 2, 2}, []Refusal{{0, 1, true}, {1, 0, false}}, enqueueOps(2, 1, 300))
 	entry = AppendReturn(entry, 1, []Returned{{1, 1, 0, 1, 0}, {1, 300, 5, 6, 0}})
 	entry = AppendReturnLater(entry, 1, []Returned{{1, 1, 0, 2, 1 << 40}, {1, 300, 5, 7, 0}})
 	parts := AppendPart(AppendPart(nil, 0, 9, []byte("\x00\x00\x00\x00")), 4, 9, []byte("\x00\x00xyz"))

@@ -14,15 +14,15 @@ import (
 	"warren/mq"
 )
 
-// claim is a test, or one of many runs of a rapid.Check.
-type claim interface {
+// testingT is a test, or one of many runs of a rapid.Check.
+type testingT interface {
 	Helper()
 	Fatal(args ...any)
 	Fatalf(format string, args ...any)
 }
 
 // apply applies parts as one entry and returns what came of it.
-func apply(t claim, s *State, parts ...[]byte) *Effects {
+func apply(t testingT, s *State, parts ...[]byte) *Effects {
 	t.Helper()
 	fx := &Effects{}
 	if err := s.Apply(term, append(AppendEntry(nil, term, 0), bytes.Join(parts, nil)...), fx); err != nil {
@@ -31,14 +31,14 @@ func apply(t claim, s *State, parts ...[]byte) *Effects {
 	return fx
 }
 
-func enqueued(n int, queues ...mq.QueueID) (ops []byte) {
+func enqueueOps(n int, queues ...mq.QueueID) (ops []byte) {
 	for range n {
 		ops = AppendEnqueue(ops, queues, 0, 0, 0, nil)
 	}
 	return ops
 }
 
-func TestOneEnqueueToManyQueuesSharesItsContent(t *testing.T) {
+func TestFanoutSharesContent(t *testing.T) {
 	entry := AppendBatch(AppendEntry(nil, term, 0), Origin{1, 1, 1}, AppendEnqueue(nil, []mq.QueueID{4, 9, 5}, 1, 2, -3, []byte("content")))
 	var fx Effects
 	if err := New().Apply(term, entry, &fx); err != nil {
@@ -57,13 +57,13 @@ func TestOneEnqueueToManyQueuesSharesItsContent(t *testing.T) {
 	}
 }
 
-func TestABatchIsAppliedOnce(t *testing.T) {
+func TestBatchAppliedOnce(t *testing.T) {
 	s := New()
 	steps := []struct {
-		claim        string
-		session, seq uint64
-		code         Code
-		last, count  uint64
+		name             string
+		incarnation, seq uint64
+		code             Code
+		last, count      uint64
 	}{
 		{"the first is applied", 5, 1, Applied, 1, 1},
 		{"the same again is not", 5, 1, Duplicate, 1, 1},
@@ -78,14 +78,14 @@ func TestABatchIsAppliedOnce(t *testing.T) {
 		{"a much newer one", 60, 1, Applied, 1, 4},
 	}
 	for _, step := range steps {
-		o := Origin{7, mq.IncarnationID(step.session), step.seq}
-		fx := apply(t, s, AppendBatch(nil, o, enqueued(1, 1)))
+		o := Origin{7, mq.IncarnationID(step.incarnation), step.seq}
+		fx := apply(t, s, AppendBatch(nil, o, enqueueOps(1, 1)))
 		want := Result{Origin: o, Code: step.code, Last: step.last}
 		if len(fx.Results) != 1 || !reflect.DeepEqual(fx.Results[0], want) {
-			t.Errorf("%s: got %+v, want %+v", step.claim, fx.Results, want)
+			t.Errorf("%s: got %+v, want %+v", step.name, fx.Results, want)
 		}
 		if got := s.Queue(1).Count(); got != step.count {
-			t.Errorf("%s: %d messages, want %d", step.claim, got, step.count)
+			t.Errorf("%s: %d messages, want %d", step.name, got, step.count)
 		}
 	}
 	if fx := apply(t, s, AppendBatch(nil, Origin{8, 1, 1}, nil)); fx.Results[0].Code != Applied {
@@ -93,9 +93,9 @@ func TestABatchIsAppliedOnce(t *testing.T) {
 	}
 }
 
-func TestAPurgeFromAnotherTermDoesNothing(t *testing.T) {
+func TestPurgeFencedByTerm(t *testing.T) {
 	s := New()
-	apply(t, s, AppendBatch(nil, Origin{1, 1, 1}, enqueued(5, 1)))
+	apply(t, s, AppendBatch(nil, Origin{1, 1, 1}, enqueueOps(5, 1)))
 	before := s.AppendTo(nil)
 	var fx Effects
 	for _, decided := range []uint64{term - 1, term + 1} {
@@ -112,7 +112,7 @@ func TestAPurgeFromAnotherTermDoesNothing(t *testing.T) {
 	}
 }
 
-func TestPurgeKeepsItsExceptions(t *testing.T) {
+func TestPurgeExceptions(t *testing.T) {
 	for _, test := range []struct {
 		upTo   mq.Seq
 		except []mq.Seq
@@ -123,7 +123,7 @@ func TestPurgeKeepsItsExceptions(t *testing.T) {
 		{5, []mq.Seq{4, 2, 4}, []mq.Seq{2, 4}}, {math.MaxUint64, []mq.Seq{3, math.MaxUint64}, []mq.Seq{3}}, {5, []mq.Seq{0}, nil}, {0, []mq.Seq{0}, []mq.Seq{1, 2, 3, 4, 5}},
 	} {
 		s := New()
-		apply(t, s, AppendBatch(nil, Origin{1, 1, 1}, enqueued(5, 1)), AppendPurge(nil, 1, test.upTo, test.except, 0))
+		apply(t, s, AppendBatch(nil, Origin{1, 1, 1}, enqueueOps(5, 1)), AppendPurge(nil, 1, test.upTo, test.except, 0))
 		var got []mq.Seq
 		for seq, ok := s.Queue(1).Next(0); ok; seq, ok = s.Queue(1).Next(seq + 1) {
 			got = append(got, seq)
@@ -134,9 +134,9 @@ func TestPurgeKeepsItsExceptions(t *testing.T) {
 	}
 }
 
-func TestRangesOfOddSizes(t *testing.T) {
+func TestSettleEdgeCaseRanges(t *testing.T) {
 	s := New()
-	apply(t, s, AppendBatch(nil, Origin{1, 1, 1}, enqueued(3, 1)))
+	apply(t, s, AppendBatch(nil, Origin{1, 1, 1}, enqueueOps(3, 1)))
 	for _, r := range [][2]mq.Seq{{3, 2}, {0, 0}, {4, math.MaxUint64}, {math.MaxUint64, 0}} {
 		if fx := apply(t, s, AppendDrop(nil, 1, r[0], r[1])); len(fx.Settled) != 0 {
 			t.Errorf("%v settles %v", r, fx.Settled)
@@ -151,9 +151,9 @@ func TestRangesOfOddSizes(t *testing.T) {
 	}
 }
 
-func TestADeletedQueueIsGone(t *testing.T) {
+func TestDeleteQueue(t *testing.T) {
 	s := New()
-	apply(t, s, AppendBatch(nil, Origin{1, 1, 1}, enqueued(3, 1, 2)), AppendDrop(nil, 1, 2, 2))
+	apply(t, s, AppendBatch(nil, Origin{1, 1, 1}, enqueueOps(3, 1, 2)), AppendDrop(nil, 1, 2, 2))
 	fx := apply(t, s, AppendDelete(nil, 1), AppendDelete(nil, 5))
 	if !slices.Equal(fx.Settled, []Range{{1, 1, 1}, {1, 3, 3}}) || !slices.Equal(fx.Deleted, []mq.QueueID{1, 5}) {
 		t.Errorf("got %+v", fx)
@@ -163,9 +163,9 @@ func TestADeletedQueueIsGone(t *testing.T) {
 	}
 }
 
-func TestMalformedEntriesChangeNothing(t *testing.T) {
+func TestApplyMalformedEntry(t *testing.T) {
 	good := AppendEntry(nil, term, 77)
-	good = AppendBatch(good, Origin{1, 1, 1}, enqueued(2, 1, 2))
+	good = AppendBatch(good, Origin{1, 1, 1}, enqueueOps(2, 1, 2))
 	good = AppendDelete(AppendPurge(AppendReserve(AppendDrop(good, 1, 1, 1), 1, 900), 2, 1, []mq.Seq{1, 2}, 3), 2)
 	s := New()
 	want := s.AppendTo(nil)
@@ -195,7 +195,7 @@ func TestMalformedEntriesChangeNothing(t *testing.T) {
 	}
 }
 
-func TestCheckOpsRefusesWhatCannotBeRead(t *testing.T) {
+func TestCheckOps(t *testing.T) {
 	content := append(mq.NewContent("ex", "key", []byte{0, 0}, 4), "body"...)
 	ops := AppendSettle(AppendEnqueue(nil, []mq.QueueID{3, 700}, 1, 9, -5, content), 4, 10, 20)
 	var got []Op
@@ -219,12 +219,12 @@ func TestCheckOpsRefusesWhatCannotBeRead(t *testing.T) {
 	}
 }
 
-func TestRestoreRefusesDamage(t *testing.T) {
+func TestRestoreCorruptSnapshot(t *testing.T) {
 	s := New()
-	apply(t, s, AppendBatch(nil, Origin{1, 1, 1}, enqueued(3000, 1)), AppendBatch(nil, Origin{2, 1, 1}, enqueued(2, 2)), AppendDrop(nil, 1, 500, 1500))
+	apply(t, s, AppendBatch(nil, Origin{1, 1, 1}, enqueueOps(3000, 1)), AppendBatch(nil, Origin{2, 1, 1}, enqueueOps(2, 2)), AppendDrop(nil, 1, 500, 1500))
 	good := s.AppendTo(nil)
 	r := New()
-	apply(t, r, AppendBatch(nil, Origin{9, 9, 1}, enqueued(1, 9)))
+	apply(t, r, AppendBatch(nil, Origin{9, 9, 1}, enqueueOps(1, 9)))
 	before := r.AppendTo(nil)
 	for n := range good {
 		if r.Restore(good[:n]) == nil {
@@ -239,7 +239,7 @@ func TestRestoreRefusesDamage(t *testing.T) {
 	}
 }
 
-func TestSizesAreWhatTheDesignSays(t *testing.T) {
+func TestMemoryFootprint(t *testing.T) {
 	if got := unsafe.Sizeof(chunk{}); got > 16 {
 		t.Errorf("a chunk is %d B", got)
 	}
@@ -248,7 +248,7 @@ func TestSizesAreWhatTheDesignSays(t *testing.T) {
 	}
 	s := New()
 	for i := range uint64(1_000) {
-		apply(t, s, AppendBatch(nil, Origin{1, 1, i + 1}, enqueued(1000, 1)))
+		apply(t, s, AppendBatch(nil, Origin{1, 1, i + 1}, enqueueOps(1000, 1)))
 	}
 	q := s.Queue(1)
 	for _, c := range q.chunks {
@@ -272,8 +272,8 @@ func TestSizesAreWhatTheDesignSays(t *testing.T) {
 	}
 }
 
-// traffic makes entries of 64 enqueues and the settlement of the 64 before.
-func traffic(entries, queues int) [][]byte {
+// steadyStateEntries makes entries of 64 enqueues and the settlement of the 64 before.
+func steadyStateEntries(entries, queues int) [][]byte {
 	content := append(mq.NewContent("", "q", []byte{0, 0}, 1024), strings.Repeat("x", 1024)...)
 	out := make([][]byte, entries)
 	for i := range out {
@@ -294,7 +294,7 @@ func traffic(entries, queues int) [][]byte {
 }
 
 func TestApplyDoesNotAllocatePerMessage(t *testing.T) {
-	entries := traffic(2100, 3)
+	entries := steadyStateEntries(2100, 3)
 	s := New()
 	var fx Effects
 	i := 0
@@ -316,7 +316,7 @@ func TestApplyDoesNotAllocatePerMessage(t *testing.T) {
 func BenchmarkApply(b *testing.B) {
 	for _, queues := range []int{1, 50} {
 		b.Run(map[int]string{1: "1queue", 50: "50queues"}[queues], func(b *testing.B) {
-			entries := traffic(3000, queues)
+			entries := steadyStateEntries(3000, queues)
 			var s *State
 			var fx Effects
 			b.ReportAllocs()
@@ -339,7 +339,7 @@ func BenchmarkAppendTo(b *testing.B) {
 	s := New()
 	for i := range uint64(100_000) {
 		var fx Effects
-		e := AppendBatch(AppendEntry(nil, 1, 0), Origin{1, 1, i + 1}, enqueued(10, mq.QueueID(i<<12)))
+		e := AppendBatch(AppendEntry(nil, 1, 0), Origin{1, 1, i + 1}, enqueueOps(10, mq.QueueID(i<<12)))
 		if err := s.Apply(1, e, &fx); err != nil {
 			b.Fatal(err)
 		}
@@ -354,7 +354,7 @@ func BenchmarkAppendTo(b *testing.B) {
 func BenchmarkNext(b *testing.B) {
 	s := New()
 	for i := range uint64(100) {
-		apply(b, s, AppendBatch(nil, Origin{1, 1, i + 1}, enqueued(1000, 1)))
+		apply(b, s, AppendBatch(nil, Origin{1, 1, i + 1}, enqueueOps(1000, 1)))
 	}
 	for seq := mq.Seq(2); seq < 100_000; seq += 3 {
 		apply(b, s, AppendDrop(nil, 1, seq, seq))
@@ -368,7 +368,7 @@ func BenchmarkNext(b *testing.B) {
 	}
 }
 
-func TestNumbersHaveTheLengthThatIsSaid(t *testing.T) {
+func TestVarintLen(t *testing.T) {
 	for _, v := range []int64{0, 1, -1, 63, 64, -64, -65, math.MaxInt64, math.MinInt64} {
 		if got, want := varintLen(v), len(binary.AppendVarint(nil, v)); got != want {
 			t.Errorf("varint %d: got %d, want %d", v, got, want)
@@ -379,14 +379,14 @@ func TestNumbersHaveTheLengthThatIsSaid(t *testing.T) {
 	}
 }
 
-func TestRefusalsAreCheckedBeforeTheyAreApplied(t *testing.T) {
+func TestApplyMalformedRefusals(t *testing.T) {
 	o := Origin{1, 1, 1}
 	for name, all := range map[string][]Refusal{
 		"twice":               {{0, 0, false}, {0, 0, true}},
 		"queues out of order": {{1, 2, false}, {1, 1, false}},
 	} {
 		s := New()
-		err := s.Apply(term, AppendRefusing(AppendEntry(nil, term, 0), o, all, enqueued(2, 1, 2, 3)), &Effects{})
+		err := s.Apply(term, AppendRefusing(AppendEntry(nil, term, 0), o, all, enqueueOps(2, 1, 2, 3)), &Effects{})
 		if err == nil || len(s.Queues()) != 0 {
 			t.Errorf("%s: applied, %v", name, err)
 		}
@@ -404,17 +404,17 @@ func TestRefusalsAreCheckedBeforeTheyAreApplied(t *testing.T) {
 	}
 }
 
-func TestRefusalsAreKeptForAsManyBatchesAsCanBeUnanswered(t *testing.T) {
+func TestRefusalRetention(t *testing.T) {
 	s := New()
 	const n = RefusalsKept + 5
 	for seq := range uint64(n) {
 		// Batches in between that are taken whole use up nothing.
 		apply(t, s,
-			AppendRefusing(nil, Origin{1, 1, 2*seq + 1}, []Refusal{{1, 0, false}}, enqueued(3, 1)),
-			AppendBatch(nil, Origin{1, 1, 2*seq + 2}, enqueued(1, 1)))
+			AppendRefusing(nil, Origin{1, 1, 2*seq + 1}, []Refusal{{1, 0, false}}, enqueueOps(3, 1)),
+			AppendBatch(nil, Origin{1, 1, 2*seq + 2}, enqueueOps(1, 1)))
 	}
 	for seq := range uint64(n) {
-		fx := apply(t, s, AppendBatch(nil, Origin{1, 1, 2*seq + 1}, enqueued(3, 1)))
+		fx := apply(t, s, AppendBatch(nil, Origin{1, 1, 2*seq + 1}, enqueueOps(3, 1)))
 		want := []Span{{1, 1}}
 		if seq < n-RefusalsKept {
 			want = nil
@@ -428,7 +428,7 @@ func TestRefusalsAreKeptForAsManyBatchesAsCanBeUnanswered(t *testing.T) {
 	}
 }
 
-func TestRunsReadWhatTheyWrote(t *testing.T) {
+func TestSpansRoundTrip(t *testing.T) {
 	for _, runs := range [][]Span{nil, {{0, 0}}, {{0, math.MaxUint32}}, {{3, 4}, {6, 6}, {100, 1 << 31}}, {{math.MaxUint32, math.MaxUint32}}} {
 		got, rest := ParseSpans(append(AppendSpans(nil, runs), 'x'))
 		if !slices.Equal(got, runs) || string(rest) != "x" {
@@ -443,7 +443,7 @@ func TestRunsReadWhatTheyWrote(t *testing.T) {
 }
 
 // The bytes are what the first version of ours wrote.
-func TestAStateOfTheFirstVersionIsRead(t *testing.T) {
+func TestRestoreVersion1(t *testing.T) {
 	old, err := hex.DecodeString("010101010303802004810801040480400100008060000100")
 	if err != nil {
 		t.Fatal(err)
@@ -455,15 +455,15 @@ func TestAStateOfTheFirstVersionIsRead(t *testing.T) {
 	if got := s.AppendTo(nil); !bytes.Equal(got, old) {
 		t.Errorf("nothing is refused, and the state is written as %x", got)
 	}
-	apply(t, s, AppendRefusing(nil, Origin{1, 1, 4}, []Refusal{{0, 0, false}}, enqueued(1, 4096)))
+	apply(t, s, AppendRefusing(nil, Origin{1, 1, 4}, []Refusal{{0, 0, false}}, enqueueOps(1, 4096)))
 	if got := s.AppendTo(nil); got[0] != 2 {
 		t.Errorf("version %d", got[0])
 	}
 }
 
-func TestADamagedNewSnapshotIsRefused(t *testing.T) {
+func TestRestoreCorruptSnapshotWithNotes(t *testing.T) {
 	s := New()
-	apply(t, s, AppendRefusing(nil, Origin{1, 1, 1}, []Refusal{{0, 0, true}, {2, 0, true}, {2, 1, false}}, enqueued(1500, 1, 2)),
+	apply(t, s, AppendRefusing(nil, Origin{1, 1, 1}, []Refusal{{0, 0, true}, {2, 0, true}, {2, 1, false}}, enqueueOps(1500, 1, 2)),
 		AppendReturn(nil, 1, []Returned{{1, 1, 1, 2, 0}, {1, 1400, 0, 1, 0}}), AppendReturnLater(nil, 1, []Returned{{1, 3, 0, 1, 9}, {1, 1300, 0, 1, 1 << 50}}))
 	good := s.AppendTo(nil)
 	for n := range good {
@@ -481,7 +481,7 @@ func TestADamagedNewSnapshotIsRefused(t *testing.T) {
 	}
 }
 
-func TestReturnsAreCheckedBeforeTheyAreApplied(t *testing.T) {
+func TestApplyMalformedReturn(t *testing.T) {
 	for _, payload := range [][]byte{
 		nil, {1}, {1, 1}, {1, 1, 0, 1, 1}, {1, 1, 1, 0, 0}, {1, 1, 1, 1}, {1, 1, 1, 1, 1, 7}, {1, 200, 1, 1, 1, 1},
 		binary.AppendUvarint([]byte{1, 1, 1, 0}, 1<<32),
@@ -494,7 +494,7 @@ func TestReturnsAreCheckedBeforeTheyAreApplied(t *testing.T) {
 	}
 }
 
-func TestWhatIsRefusedIsNotInTheLog(t *testing.T) {
+func TestRefusedContentNotLogged(t *testing.T) {
 	content := bytes.Repeat([]byte("x"), 100)
 	ops := AppendEnqueue(nil, []mq.QueueID{1, 2}, 0, 0, 0, content)
 	ops = AppendSettle(ops, 1, 5, 5)

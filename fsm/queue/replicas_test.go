@@ -10,8 +10,8 @@ import (
 	"warren/mq"
 )
 
-// entriesOf makes a log of parts: several in an entry where it is drawn so.
-func entriesOf(t *rapid.T, parts []part) (entries [][]byte) {
+// drawEntries makes a log of parts: several in an entry where it is drawn so.
+func drawEntries(t *rapid.T, parts []part) (entries [][]byte) {
 	var entry []byte
 	for i, p := range parts {
 		decided := uint64(term)
@@ -31,8 +31,8 @@ func entriesOf(t *rapid.T, parts []part) (entries [][]byte) {
 	return entries
 }
 
-// spoil draws what may have become of an entry on its way.
-func spoil(t *rapid.T, entry []byte) []byte {
+// corrupt draws what may have become of an entry on its way.
+func corrupt(t *rapid.T, entry []byte) []byte {
 	entry = slices.Clone(entry)
 	switch rapid.IntRange(0, 3).Draw(t, "spoil") {
 	case 0:
@@ -46,9 +46,9 @@ func spoil(t *rapid.T, entry []byte) []byte {
 	}
 }
 
-// restored is a state that went through a snapshot of some version that can
+// snapshotRoundTrip is a state that went through a snapshot of some version that can
 // say it: what an older build wrote is one of these.
-func restored(t *rapid.T, s *State) *State {
+func snapshotRoundTrip(t *rapid.T, s *State) *State {
 	b := s.appendAs(nil, byte(rapid.IntRange(int(s.version()), max(snapshotVersionAttempts, int(s.version()))).Draw(t, "version")))
 	r := New()
 	if err := r.Restore(b); err != nil {
@@ -57,7 +57,7 @@ func restored(t *rapid.T, s *State) *State {
 	return r
 }
 
-func TestReplicasAgreeAtEveryIndexWhateverBecomesOfThem(t *testing.T) {
+func TestReplicasAgreeAcrossRestartsAndBadEntries(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		replicas := []*State{New(), New(), New()}
 		fx := make([]Effects, len(replicas))
@@ -76,10 +76,10 @@ func TestReplicasAgreeAtEveryIndexWhateverBecomesOfThem(t *testing.T) {
 				t.Fatalf("%d of the replicas refuse an entry", errs)
 			}
 		}
-		for at, entry := range entriesOf(t, program(t)) {
+		for at, entry := range drawEntries(t, drawParts(t)) {
 			apply(entry)
 			if rapid.IntRange(0, 3).Draw(t, "bad") == 0 {
-				apply(spoil(t, entry))
+				apply(corrupt(t, entry))
 			}
 			for i, s := range replicas {
 				if s.Hash() != replicas[0].Hash() || s.Digest() != replicas[0].Digest() {
@@ -89,22 +89,22 @@ func TestReplicasAgreeAtEveryIndexWhateverBecomesOfThem(t *testing.T) {
 					t.Fatalf("entry %d: replica %d: %v", at, i, err)
 				}
 				if rapid.IntRange(0, 4).Draw(t, "restart") == 0 {
-					replicas[i] = restored(t, s)
+					replicas[i] = snapshotRoundTrip(t, s)
 				}
 			}
 		}
 	})
 }
 
-func TestStatesThatDifferHaveOtherDigests(t *testing.T) {
+func TestDigestDistinguishesStates(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		parts := program(t)
+		parts := drawParts(t)
 		whole, less := New(), New()
-		run(t, whole, parts, never)
+		applyParts(t, whole, parts, never)
 		leftOut := rapid.IntRange(0, len(parts)).Draw(t, "left out")
 		for i := range parts {
 			if i != leftOut {
-				run(t, less, parts[i:i+1], never)
+				applyParts(t, less, parts[i:i+1], never)
 			}
 		}
 		same := bytes.Equal(whole.AppendTo(nil), less.AppendTo(nil))
@@ -114,7 +114,7 @@ func TestStatesThatDifferHaveOtherDigests(t *testing.T) {
 	})
 }
 
-func TestDigestsCostNothingForQueuesThatAreLeftAlone(t *testing.T) {
+func TestDigestSkipsUnchangedQueues(t *testing.T) {
 	s := New()
 	for id := range mq.QueueID(100) {
 		apply(t, s, AppendReserve(nil, id+1, 5))
@@ -137,14 +137,14 @@ func TestDigestsCostNothingForQueuesThatAreLeftAlone(t *testing.T) {
 	}
 }
 
-// rich is a state with everything that there can be.
-func rich(t testing.TB) *State {
+// sampleState is a state with everything that there can be.
+func sampleState(t testing.TB) *State {
 	s := New()
-	ops := enqueued(2500, 1, 300)
+	ops := enqueueOps(2500, 1, 300)
 	ops = AppendEnqueueOnce(ops, 5, []Window{{ID: OwnWindow, Key: Key{1}}, {ID: 9, Keys: 4, ExpiresMs: 70, Key: Key{2}, Term: 6}}, []mq.QueueID{7}, 1, 2, 3, []byte("x"))
 	ops = AppendSettle(AppendSettle(AppendSettle(ops, 1, 1, 3), 1, 9, 9), 1, 1200, 1400)
 	entry := AppendBatch(nil, Origin{1, 2, 1}, ops)
-	entry = AppendRefusing(entry, Origin{3, 4, 1}, []Refusal{{0, 0, true}, {1, 0, false}}, enqueued(3, 8))
+	entry = AppendRefusing(entry, Origin{3, 4, 1}, []Refusal{{0, 0, true}, {1, 0, false}}, enqueueOps(3, 8))
 	entry = AppendReturnLater(entry, 1, []Returned{{1, 5, 1, 2, 1 << 40}, {1, 1500, 2, 3, 0}})
 	apply(t, s, AppendReserve(entry, 1, 1000))
 	return s
@@ -152,13 +152,13 @@ func rich(t testing.TB) *State {
 
 // The digest of a state is what other nodes have, of other builds too: who
 // changes what it is made of has to change DigestVersion, and this.
-func TestTheDigestIsWhatDigestVersionNames(t *testing.T) {
-	if got, want := rich(t).Digest(), uint64(0x5ec84f3ff2a0178); got != want || DigestVersion != 1 {
+func TestDigestGolden(t *testing.T) {
+	if got, want := sampleState(t).Digest(), uint64(0x5ec84f3ff2a0178); got != want || DigestVersion != 1 {
 		t.Errorf("got %#x, want %#x", got, want)
 	}
 }
 
-func TestAuditFindsWhatTheLogHasNotDone(t *testing.T) {
+func TestAuditDetectsCorruption(t *testing.T) {
 	for name, change := range map[string]func(q *Queue, s *State){
 		"a message is lost":      func(q *Queue, _ *State) { q.chunk(20).bitmap[0] &^= 1 << 20 },
 		"one has come":           func(q *Queue, _ *State) { q.chunk(20).bitmap[0] |= 1 << 9 },
@@ -174,7 +174,7 @@ func TestAuditFindsWhatTheLogHasNotDone(t *testing.T) {
 		"a refusal is forgotten": func(_ *Queue, s *State) { s.node(3).refused[0].runs = nil },
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := rich(t)
+			s := sampleState(t)
 			s.Digest()
 			if err := s.Audit(); err != nil {
 				t.Fatal(err)
@@ -187,7 +187,7 @@ func TestAuditFindsWhatTheLogHasNotDone(t *testing.T) {
 	}
 }
 
-func BenchmarkDigestOf1000QueuesThatChanged(b *testing.B) {
+func BenchmarkDigest1000DirtyQueues(b *testing.B) {
 	s := New()
 	var entry []byte
 	for id := range mq.QueueID(1000) {
@@ -201,10 +201,10 @@ func BenchmarkDigestOf1000QueuesThatChanged(b *testing.B) {
 	}
 }
 
-func BenchmarkAuditOf10MillionMessages(b *testing.B) {
+func BenchmarkAudit10MillionMessages(b *testing.B) {
 	s := New()
 	for i := range uint64(10_000) {
-		apply(b, s, AppendBatch(nil, Origin{1, 1, i + 1}, enqueued(1000, 1)))
+		apply(b, s, AppendBatch(nil, Origin{1, 1, i + 1}, enqueueOps(1000, 1)))
 	}
 	for seq := mq.Seq(2); seq < 10_000_000; seq += 500 {
 		apply(b, s, AppendDrop(nil, 1, seq, seq))

@@ -40,7 +40,7 @@ func TestTranscripts(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			got := play(t, string(want))
+			got := runTranscript(t, string(want))
 			if *rewrite {
 				if err := os.WriteFile(file, []byte(got), 0o644); err != nil {
 					t.Fatal(err)
@@ -52,7 +52,7 @@ func TestTranscripts(t *testing.T) {
 	}
 }
 
-func play(t *testing.T, text string) string {
+func runTranscript(t *testing.T, text string) string {
 	s, logged, decided := New(), uint64(1), uint64(1)
 	var out strings.Builder
 	for line := range strings.Lines(strings.TrimRight(text, "\n") + "\n") {
@@ -64,12 +64,12 @@ func play(t *testing.T, text string) string {
 		switch {
 		case len(f) == 0 || f[0] == "#":
 		case f[0] == "term":
-			logged = number(t, f[1])
+			logged = parseNumber(t, f[1])
 			decided = logged
 		case f[0] == "decided":
-			decided = number(t, f[1])
+			decided = parseNumber(t, f[1])
 		case f[0] == "show":
-			show(&out, s)
+			printState(&out, s)
 		case f[0] == "restart":
 			b := s.AppendTo(nil)
 			s = New()
@@ -85,13 +85,13 @@ func play(t *testing.T, text string) string {
 			if err := s.Apply(logged, entry, &fx); err != nil {
 				t.Fatalf("%s: %v", line, err)
 			}
-			tell(&out, &fx)
+			printEffects(&out, &fx)
 		}
 	}
 	return out.String()
 }
 
-func number(t *testing.T, s string) uint64 {
+func parseNumber(t *testing.T, s string) uint64 {
 	t.Helper()
 	n, err := strconv.ParseUint(s, 10, 64)
 	if err != nil {
@@ -100,10 +100,10 @@ func number(t *testing.T, s string) uint64 {
 	return n
 }
 
-func numbers[T ~uint64](t *testing.T, s string) (all []T) {
+func parseNumbers[T ~uint64](t *testing.T, s string) (all []T) {
 	t.Helper()
 	for f := range strings.SplitSeq(s, ",") {
-		all = append(all, T(number(t, f)))
+		all = append(all, T(parseNumber(t, f)))
 	}
 	return all
 }
@@ -111,26 +111,26 @@ func numbers[T ~uint64](t *testing.T, s string) (all []T) {
 func encode(t *testing.T, part string) []byte {
 	t.Helper()
 	f := strings.Fields(part)
-	q := func() mq.QueueID { return mq.QueueID(number(t, f[1])) }
+	q := func() mq.QueueID { return mq.QueueID(parseNumber(t, f[1])) }
 	span := func() (mq.Seq, mq.Seq) {
 		first, last, _ := strings.Cut(f[2], "-")
-		return mq.Seq(number(t, first)), mq.Seq(number(t, last))
+		return mq.Seq(parseNumber(t, first)), mq.Seq(parseNumber(t, last))
 	}
 	switch f[0] {
 	case "batch":
-		o, ops := batchOf(t, part)
+		o, ops := parseBatchLine(t, part)
 		return AppendBatch(nil, o, ops)
 	case "refuse":
 		var all []Refusal
 		for pair := range strings.SplitSeq(f[1], ",") {
 			pair, bury := strings.CutSuffix(pair, "+")
-			message, place, _ := strings.Cut(pair, ".")
-			all = append(all, Refusal{uint32(number(t, message)), uint32(number(t, place)), bury})
+			message, position, _ := strings.Cut(pair, ".")
+			all = append(all, Refusal{uint32(parseNumber(t, message)), uint32(parseNumber(t, position)), bury})
 		}
-		o, ops := batchOf(t, strings.Replace(part, f[1], "", 1))
+		o, ops := parseBatchLine(t, strings.Replace(part, f[1], "", 1))
 		return AppendRefusing(nil, o, all, ops)
 	case "enq":
-		return AppendEnqueue(nil, numbers[mq.QueueID](t, f[1]), Persistent, 0, 0, []byte(f[2]))
+		return AppendEnqueue(nil, parseNumbers[mq.QueueID](t, f[1]), Persistent, 0, 0, []byte(f[2]))
 	case "settle":
 		first, last := span()
 		return AppendSettle(nil, q(), first, last)
@@ -138,53 +138,53 @@ func encode(t *testing.T, part string) []byte {
 		first, last := span()
 		return AppendDrop(nil, q(), first, last)
 	case "return":
-		return AppendReturn(nil, q(), returnsOf(t, q(), f[2]))
+		return AppendReturn(nil, q(), parseReturns(t, q(), f[2]))
 	case "past":
-		r := returnsOf(t, 0, "0="+f[1])[0]
+		r := parseReturns(t, 0, "0="+f[1])[0]
 		return AppendPast(nil, Past{Delivered: true, Failed: r.Failed, Acquired: r.Acquired, DueMs: r.DueMs})
 	case "later":
-		return AppendReturnLater(nil, q(), returnsOf(t, q(), f[2]))
+		return AppendReturnLater(nil, q(), parseReturns(t, q(), f[2]))
 	case "reserve":
-		return AppendReserve(nil, q(), mq.Seq(number(t, f[2])))
+		return AppendReserve(nil, q(), mq.Seq(parseNumber(t, f[2])))
 	case "purge":
 		var except []mq.Seq
 		if len(f) > 4 {
-			except = numbers[mq.Seq](t, f[4])
+			except = parseNumbers[mq.Seq](t, f[4])
 		}
-		return AppendPurge(nil, q(), mq.Seq(number(t, f[2])), except, number(t, f[3]))
+		return AppendPurge(nil, q(), mq.Seq(parseNumber(t, f[2])), except, parseNumber(t, f[3]))
 	case "delete":
 		return AppendDelete(nil, q())
 	case "move":
-		return AppendMove(nil, q(), []byte(f[3]), numbers[mq.Seq](t, f[2]))
+		return AppendMove(nil, q(), []byte(f[3]), parseNumbers[mq.Seq](t, f[2]))
 	case "stay":
-		return AppendStay(nil, q(), numbers[mq.Seq](t, f[2]))
+		return AppendStay(nil, q(), parseNumbers[mq.Seq](t, f[2]))
 	}
 	t.Fatalf("what is %q?", part)
 	return nil
 }
 
-// returnsOf reads SEQ=FAILED/ACQUIRED@DUE,...; without @DUE it is 0.
-func returnsOf(t *testing.T, q mq.QueueID, all string) (back []Returned) {
+// parseReturns reads SEQ=FAILED/ACQUIRED@DUE,...; without @DUE it is 0.
+func parseReturns(t *testing.T, q mq.QueueID, all string) (returned []Returned) {
 	t.Helper()
 	for one := range strings.SplitSeq(all, ",") {
 		one, due, later := strings.Cut(one, "@")
 		seq, counts, _ := strings.Cut(one, "=")
 		failed, acquired, _ := strings.Cut(counts, "/")
-		r := Returned{Queue: q, Seq: mq.Seq(number(t, seq)), Failed: uint32(number(t, failed)), Acquired: uint32(number(t, acquired))}
+		r := Returned{Queue: q, Seq: mq.Seq(parseNumber(t, seq)), Failed: uint32(parseNumber(t, failed)), Acquired: uint32(parseNumber(t, acquired))}
 		if later {
-			r.DueMs = int64(number(t, due))
+			r.DueMs = int64(parseNumber(t, due))
 		}
-		back = append(back, r)
+		returned = append(returned, r)
 	}
-	return back
+	return returned
 }
 
-// batchOf reads WORD NODE SESSION SEQ: operations.
-func batchOf(t *testing.T, part string) (o Origin, b []byte) {
+// parseBatchLine reads WORD NODE SESSION SEQ: operations.
+func parseBatchLine(t *testing.T, part string) (o Origin, b []byte) {
 	t.Helper()
 	head, ops, _ := strings.Cut(part, ":")
 	f := strings.Fields(head)
-	o = Origin{uint32(number(t, f[1])), mq.IncarnationID(number(t, f[2])), number(t, f[3])}
+	o = Origin{uint32(parseNumber(t, f[1])), mq.IncarnationID(parseNumber(t, f[2])), parseNumber(t, f[3])}
 	for op := range strings.SplitSeq(ops, "|") {
 		if strings.TrimSpace(op) != "" {
 			b = append(b, encode(t, op)...)
@@ -193,7 +193,7 @@ func batchOf(t *testing.T, part string) (o Origin, b []byte) {
 	return o, b
 }
 
-func tell(out *strings.Builder, fx *Effects) {
+func printEffects(out *strings.Builder, fx *Effects) {
 	for _, r := range fx.Results {
 		code := []string{"applied", "duplicate", "gap", "ended"}[r.Code]
 		fmt.Fprintf(out, "  node %d session %d seq %d: %s, last %d", r.Node, r.Incarnation, r.Seq, code, r.Last)
@@ -240,7 +240,7 @@ func tell(out *strings.Builder, fx *Effects) {
 	}
 }
 
-func show(out *strings.Builder, s *State) {
+func printState(out *strings.Builder, s *State) {
 	for _, id := range s.Queues() {
 		q := s.Queue(id)
 		var live []mq.Seq

@@ -8,20 +8,20 @@ import (
 	"warren/mq"
 )
 
-// large is a content for tests that comes in parts of partOf bytes.
-func large(body string) mq.Content {
+// testContent is a content for tests that comes in parts of partOf bytes.
+func testContent(body string) mq.Content {
 	return append(mq.NewContent("x", "key", []byte{0, 0}, len(body)), body...)
 }
 
-// partsOf are the operations that bring a content, without its end.
-func partsOf(c []byte, partBytes int) (ops [][]byte) {
+// partOps are the operations that bring a content, without its end.
+func partOps(c []byte, partBytes int) (ops [][]byte) {
 	for at := 0; at < len(c); at += partBytes {
 		ops = append(ops, AppendPart(nil, at, len(c), c[at:min(at+partBytes, len(c))]))
 	}
 	return ops
 }
 
-func endOf(c mq.Content, queues ...mq.QueueID) []byte {
+func wholeOp(c mq.Content, queues ...mq.QueueID) []byte {
 	return AppendWhole(nil, len(c), len(c.Body()), AppendEnqueue(nil, queues, 1, 2, 3, nil))
 }
 
@@ -46,8 +46,8 @@ func (x *sender) send(ops ...[]byte) *Effects {
 	return fx
 }
 
-// entered are the contents that entered a queue.
-func entered(fx *Effects) (all []string) {
+// enqueuedContents are the contents that entered a queue.
+func enqueuedContents(fx *Effects) (all []string) {
 	for i := range fx.Enqueued {
 		all = append(all, string(fx.Enqueued[i].Content))
 	}
@@ -64,22 +64,22 @@ func (x *sender) wantRefused(fx *Effects, runs ...Span) {
 	}
 }
 
-func TestAMessageInPartsEntersItsQueuesWithItsEnd(t *testing.T) {
+func TestMultipartEnqueuedOnCompletion(t *testing.T) {
 	x := &sender{t: t, s: New(), origin: Origin{Node: 1, Incarnation: 5}}
 	y := &sender{t: t, s: x.s, origin: Origin{Node: 2, Incarnation: 6}}
-	a, b := large("the one of the first node"), large("another one")
-	pa, pb := partsOf(a, 10), partsOf(b, 10)
+	a, b := testContent("the one of the first node"), testContent("another one")
+	pa, pb := partOps(a, 10), partOps(b, 10)
 	x.send(pa[0])
 	y.send(pb[0], AppendEnqueue(nil, []mq.QueueID{1}, 0, 0, 0, []byte("between")))
 	x.send(pa[1], pa[2])
 	y.send(pb[1])
 	y.send(slices.Concat(pb[2:]...))
-	got := entered(x.send(slices.Concat(pa[3:]...), AppendEnqueue(nil, []mq.QueueID{1}, 0, 0, 0, []byte("before")), endOf(a, 1, 2)))
+	got := enqueuedContents(x.send(slices.Concat(pa[3:]...), AppendEnqueue(nil, []mq.QueueID{1}, 0, 0, 0, []byte("before")), wholeOp(a, 1, 2)))
 	if want := []string{"before", string(a), string(a)}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
-	fx := y.send(endOf(b, 1))
-	if got := entered(fx); !slices.Equal(got, []string{string(b)}) {
+	fx := y.send(wholeOp(b, 1))
+	if got := enqueuedContents(fx); !slices.Equal(got, []string{string(b)}) {
 		t.Errorf("got %q", got)
 	}
 	if e := fx.Enqueued[0]; e.Flags != 1 || e.Priority != 2 || e.ExpiryMs != 3 {
@@ -90,11 +90,11 @@ func TestAMessageInPartsEntersItsQueuesWithItsEnd(t *testing.T) {
 	}
 }
 
-func TestAMessageThatLacksAPartIsRefusedAndNotOthers(t *testing.T) {
-	c := large("0123456789012345678901234567890123456789")
-	parts := partsOf(c, 10)
-	unsound := slices.Clone(c)
-	unsound[0] = 200
+func TestIncompleteMultipartRefused(t *testing.T) {
+	c := testContent("0123456789012345678901234567890123456789")
+	parts := partOps(c, 10)
+	malformed := slices.Clone(c)
+	malformed[0] = 200
 	for name, ops := range map[string][][]byte{
 		"nothing":                  nil,
 		"the first":                parts[1:],
@@ -104,9 +104,9 @@ func TestAMessageThatLacksAPartIsRefusedAndNotOthers(t *testing.T) {
 		"a part came twice":        {parts[0], parts[1], parts[1], slices.Concat(parts[2:]...)},
 		"another one began":        {slices.Concat(parts...), AppendPart(nil, 0, 9, []byte("x"))},
 		"the length is another":    {slices.Concat(parts[:2]...), AppendPart(nil, 20, len(c)+1, c[20:])},
-		"it is none":               partsOf(unsound, 10),
-		"the end tells another":    partsOf(append(slices.Clone(c), '!'), 10),
-		"there are others' parts":  partsOf(large("of another message"), 10),
+		"it is none":               partOps(malformed, 10),
+		"the end tells another":    partOps(append(slices.Clone(c), '!'), 10),
+		"there are others' parts":  partOps(testContent("of another message"), 10),
 		"a session has ended with": {slices.Concat(parts[:2]...), nil},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -119,21 +119,21 @@ func TestAMessageThatLacksAPartIsRefusedAndNotOthers(t *testing.T) {
 				x.send(op)
 			}
 			before := AppendEnqueue(nil, []mq.QueueID{1}, 0, 0, 0, []byte("before"))
-			fx := x.send(before, endOf(c, 1, 2), before)
-			if got := entered(fx); !slices.Equal(got, []string{"before", "before"}) {
+			fx := x.send(before, wholeOp(c, 1, 2), before)
+			if got := enqueuedContents(fx); !slices.Equal(got, []string{"before", "before"}) {
 				t.Errorf("got %q", got)
 			}
 			x.wantRefused(fx, Span{1, 1})
 			x.send(slices.Concat(parts...))
-			if got := entered(x.send(endOf(c, 1))); !slices.Equal(got, []string{string(c)}) {
+			if got := enqueuedContents(x.send(wholeOp(c, 1))); !slices.Equal(got, []string{string(c)}) {
 				t.Errorf("the next one: got %q", got)
 			}
 		})
 	}
 }
 
-func TestAQueueMayRefuseAMessageInParts(t *testing.T) {
-	c := large("0123456789012345678901234567890123456789")
+func TestMultipartWithRefusals(t *testing.T) {
+	c := testContent("0123456789012345678901234567890123456789")
 	for name, x := range map[string]struct {
 		refusals []Refusal
 		want     []string
@@ -145,15 +145,15 @@ func TestAQueueMayRefuseAMessageInParts(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			y := &sender{t: t, s: New(), origin: Origin{Node: 1, Incarnation: 5}}
-			y.send(slices.Concat(partsOf(c, 10)...))
+			y.send(slices.Concat(partOps(c, 10)...))
 			y.origin.Seq++
-			ops := append(endOf(c, 1, 2), AppendEnqueue(nil, []mq.QueueID{3}, 0, 0, 0, []byte("next"))...)
+			ops := append(wholeOp(c, 1, 2), AppendEnqueue(nil, []mq.QueueID{3}, 0, 0, 0, []byte("next"))...)
 			entry := AppendRefusing(AppendEntry(nil, term, 0), y.origin, x.refusals, ops)
 			var fx Effects
 			if err := y.s.Apply(term, entry, &fx); err != nil {
 				t.Fatal(err)
 			}
-			got := slices.DeleteFunc(entered(&fx), func(c string) bool { return c == "next" })
+			got := slices.DeleteFunc(enqueuedContents(&fx), func(c string) bool { return c == "next" })
 			if !slices.Equal(got, x.want) {
 				t.Errorf("got %q, want %q", got, x.want)
 			}
@@ -166,13 +166,13 @@ func TestAQueueMayRefuseAMessageInParts(t *testing.T) {
 	}
 }
 
-func TestAReplicaThatIsRestoredBetweenPartsComesToTheSame(t *testing.T) {
-	c := large("0123456789012345678901234567890123456789")
-	parts := partsOf(c, 10)
+func TestRestoreBetweenParts(t *testing.T) {
+	c := testContent("0123456789012345678901234567890123456789")
+	parts := partOps(c, 10)
 	x := &sender{t: t, s: New(), origin: Origin{Node: 3, Incarnation: 5}}
 	y := &sender{t: t, s: x.s, origin: Origin{Node: 9, Incarnation: 6}}
 	y.send(parts[0])
-	for i, p := range append(parts, endOf(c, 1)) {
+	for i, p := range append(parts, wholeOp(c, 1)) {
 		r := New()
 		if err := r.Restore(slices.Concat(x.s.Capture()...)); err != nil {
 			t.Fatal(err)
@@ -182,19 +182,19 @@ func TestAReplicaThatIsRestoredBetweenPartsComesToTheSame(t *testing.T) {
 		}
 		x.s, y.s = r, r
 		fx := x.send(p)
-		if last := i == len(parts); last != slices.Equal(entered(fx), []string{string(c)}) {
-			t.Fatalf("part %d: %q entered", i, entered(fx))
+		if last := i == len(parts); last != slices.Equal(enqueuedContents(fx), []string{string(c)}) {
+			t.Fatalf("part %d: %q entered", i, enqueuedContents(fx))
 		}
 	}
 	y.send(slices.Concat(parts[1:]...))
-	if got := entered(y.send(endOf(c, 1))); !slices.Equal(got, []string{string(c)}) {
+	if got := enqueuedContents(y.send(wholeOp(c, 1))); !slices.Equal(got, []string{string(c)}) {
 		t.Errorf("the other node's: got %q", got)
 	}
 }
 
-func TestWhatASnapshotHasCapturedDoesNotChange(t *testing.T) {
-	c := large("0123456789012345678901234567890123456789")
-	parts := partsOf(c, 10)
+func TestCaptureUnaffectedByLaterParts(t *testing.T) {
+	c := testContent("0123456789012345678901234567890123456789")
+	parts := partOps(c, 10)
 	x := &sender{t: t, s: New(), origin: Origin{Node: 1, Incarnation: 5}}
 	x.send(parts[0], parts[1])
 	captured := x.s.Capture()
@@ -203,9 +203,9 @@ func TestWhatASnapshotHasCapturedDoesNotChange(t *testing.T) {
 		t.Fatal("it is not what AppendTo says")
 	}
 	x.send(slices.Concat(parts[2:]...))
-	x.send(endOf(c, 1))
-	other := large("another message that has as many bytes as that")
-	x.send(slices.Concat(partsOf(other, 10)...))
+	x.send(wholeOp(c, 1))
+	other := testContent("another message that has as many bytes as that")
+	x.send(slices.Concat(partOps(other, 10)...))
 	if !bytes.Equal(slices.Concat(captured...), want) {
 		t.Error("it has")
 	}
@@ -214,15 +214,15 @@ func TestWhatASnapshotHasCapturedDoesNotChange(t *testing.T) {
 	}
 }
 
-func TestSnapshotsOfStagedPartsThatMakeNoSenseAreRefused(t *testing.T) {
+func TestRestoreMalformedStagedParts(t *testing.T) {
 	x := &sender{t: t, s: New(), origin: Origin{Node: 1, Incarnation: 5}}
-	x.send(partsOf(large("0123456789"), 100)[0])
+	x.send(partOps(testContent("0123456789"), 100)[0])
 	good := x.s.AppendTo(nil)
-	n := len(large("0123456789"))
+	n := len(testContent("0123456789"))
 	for name, b := range map[string][]byte{
 		"cut":           good[:len(good)-1],
 		"with a tail":   append(slices.Clone(good), 0),
-		"of nobody":     bytes.Replace(good, append([]byte{1, 1, byte(n), byte(n)}, large("0")[0]), append([]byte{1, 2, byte(n), byte(n)}, large("0")[0]), 1),
+		"of nobody":     bytes.Replace(good, append([]byte{1, 1, byte(n), byte(n)}, testContent("0")[0]), append([]byte{1, 2, byte(n), byte(n)}, testContent("0")[0]), 1),
 		"longer as all": bytes.Replace(good, []byte{1, 1, byte(n), byte(n)}, []byte{1, 1, byte(n - 1), byte(n)}, 1),
 		"of no bytes":   append(slices.Clone(good[:len(good)-n-1]), 0),
 	} {
@@ -235,15 +235,15 @@ func TestSnapshotsOfStagedPartsThatMakeNoSenseAreRefused(t *testing.T) {
 	}
 }
 
-func TestWhatASessionLeavesBehindIsDroppedWithIt(t *testing.T) {
-	parts := partsOf(large("0123456789012345678901234567890123456789"), 10)
+func TestUnstageMatchesIncarnation(t *testing.T) {
+	parts := partOps(testContent("0123456789012345678901234567890123456789"), 10)
 	x := &sender{t: t, s: New(), origin: Origin{Node: 1, Incarnation: 5}}
 	x.send(parts[0])
 	var node uint32
-	var run mq.IncarnationID
-	x.s.EachStaged(func(n uint32, s mq.IncarnationID) { node, run = n, s })
-	if node != 1 || run != 5 {
-		t.Fatalf("node %d, session %d have sent it", node, run)
+	var incarnation mq.IncarnationID
+	x.s.EachStaged(func(n uint32, s mq.IncarnationID) { node, incarnation = n, s })
+	if node != 1 || incarnation != 5 {
+		t.Fatalf("node %d, session %d have sent it", node, incarnation)
 	}
 	apply(t, x.s, AppendUnstage(AppendUnstage(nil, 1, 4), 2, 5))
 	if len(x.s.stagedBuffers()) != 1 {
@@ -255,7 +255,7 @@ func TestWhatASessionLeavesBehindIsDroppedWithIt(t *testing.T) {
 	}
 }
 
-func TestPartsThatMakeNoSenseAreNotProposed(t *testing.T) {
+func TestMalformedMultipartOps(t *testing.T) {
 	inner := AppendEnqueue(nil, []mq.QueueID{1}, 0, 0, 0, nil)
 	for name, ops := range map[string][]byte{
 		"an empty part":          AppendPart(nil, 0, 9, nil),
@@ -281,10 +281,10 @@ func TestPartsThatMakeNoSenseAreNotProposed(t *testing.T) {
 	}
 }
 
-func TestALeaderSeesTheEndAsTheMessageThatItIs(t *testing.T) {
-	c := large("0123456789")
+func TestCheckOpsReportsMultipartAsEnqueue(t *testing.T) {
+	c := testContent("0123456789")
 	windows := []Window{{ID: 9, Keys: 4, Key: Key{2}, Term: 6}}
-	ops := slices.Concat(slices.Concat(partsOf(c, 9)...), endOf(c, 1, 300),
+	ops := slices.Concat(slices.Concat(partOps(c, 9)...), wholeOp(c, 1, 300),
 		AppendWhole(nil, len(c), 10, AppendEnqueueOnce(nil, 5, windows, []mq.QueueID{7}, 9, 8, 7, nil)))
 	var parts, messages int
 	err := CheckOps(ops, func(op Op) {
@@ -309,7 +309,7 @@ func TestALeaderSeesTheEndAsTheMessageThatItIs(t *testing.T) {
 	}
 }
 
-func BenchmarkAMessageOf128MiBInParts(b *testing.B) {
+func BenchmarkMultipart128MiB(b *testing.B) {
 	c := append(mq.NewContent("", "q", []byte{0, 0}, BodyBytesMax), make([]byte, BodyBytesMax)...)
 	s, o := New(), Origin{Node: 1, Incarnation: 1}
 	var fx Effects

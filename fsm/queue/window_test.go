@@ -10,8 +10,8 @@ import (
 	"warren/mq"
 )
 
-// onceLog applies one message that enters queue 1 once to each call.
-type onceLog struct {
+// dedupLog applies one message that enters queue 1 once to each call.
+type dedupLog struct {
 	t   *testing.T
 	s   *State
 	seq uint64
@@ -21,7 +21,7 @@ type onceLog struct {
 }
 
 // put says whether the message entered.
-func (l *onceLog) put(key string, nowMs int64, windows ...Window) bool {
+func (l *dedupLog) put(key string, nowMs int64, windows ...Window) bool {
 	l.t.Helper()
 	windows = slices.Clone(windows)
 	for i := range windows {
@@ -44,8 +44,8 @@ func (l *onceLog) put(key string, nowMs int64, windows ...Window) bool {
 	return len(fx.Enqueued) == 1
 }
 
-// again says what is refused of the last batch when it comes once more.
-func (l *onceLog) again() []Span {
+// resend says what is refused of the last batch when it comes once more.
+func (l *dedupLog) resend() []Span {
 	l.t.Helper()
 	var fx Effects
 	if err := l.s.Apply(1, l.last, &fx); err != nil || fx.Results[0].Code != Duplicate {
@@ -54,7 +54,7 @@ func (l *onceLog) again() []Span {
 	return fx.Results[0].Refused
 }
 
-func (l *onceLog) settle(first, last mq.Seq) {
+func (l *dedupLog) settle(first, last mq.Seq) {
 	l.t.Helper()
 	var fx Effects
 	if err := l.s.Apply(1, AppendDrop(AppendEntry(nil, 1, 0), 1, first, last), &fx); err != nil {
@@ -63,7 +63,7 @@ func (l *onceLog) settle(first, last mq.Seq) {
 }
 
 // restart goes on from a snapshot, which must say the same again.
-func (l *onceLog) restart() {
+func (l *dedupLog) restart() {
 	l.t.Helper()
 	raw := l.s.AppendTo(nil)
 	l.s = New()
@@ -75,8 +75,8 @@ func (l *onceLog) restart() {
 	}
 }
 
-func TestAMessageEntersOnceWhileItsKeyIsRemembered(t *testing.T) {
-	l := &onceLog{t: t, s: New()}
+func TestWindowDeduplicatesUntilEviction(t *testing.T) {
+	l := &dedupLog{t: t, s: New()}
 	window := Window{ID: 7, Keys: 2}
 	for _, c := range []struct {
 		key  string
@@ -92,8 +92,8 @@ func TestAMessageEntersOnceWhileItsKeyIsRemembered(t *testing.T) {
 	}
 }
 
-func TestAKeyIsForgottenWhenItExpires(t *testing.T) {
-	l := &onceLog{t: t, s: New()}
+func TestWindowKeyExpiry(t *testing.T) {
+	l := &dedupLog{t: t, s: New()}
 	until := func(ms int64) Window { return Window{ID: 7, Keys: 100, ExpiresMs: ms} }
 	for _, c := range []struct {
 		nowMs, expiresMs int64
@@ -108,8 +108,8 @@ func TestAKeyIsForgottenWhenItExpires(t *testing.T) {
 	}
 }
 
-func TestAQueuesOwnWindowIsWhatIsInIt(t *testing.T) {
-	l := &onceLog{t: t, s: New()}
+func TestOwnWindowTracksLiveMessages(t *testing.T) {
+	l := &dedupLog{t: t, s: New()}
 	own := Window{ID: OwnWindow}
 	for i := range 3000 {
 		if !l.put(fmt.Sprint(i), 0, own) {
@@ -129,8 +129,8 @@ func TestAQueuesOwnWindowIsWhatIsInIt(t *testing.T) {
 	}
 }
 
-func TestWhatAQueueRemembersIsBounded(t *testing.T) {
-	l := &onceLog{t: t, s: New()}
+func TestWindowLimits(t *testing.T) {
+	l := &dedupLog{t: t, s: New()}
 	l.put("own", 0, Window{ID: OwnWindow})
 	for id := range uint64(3 * windowsMax) {
 		for i := range 200 {
@@ -151,8 +151,8 @@ func TestWhatAQueueRemembersIsBounded(t *testing.T) {
 
 // A leader's message that another leader of its source has sent meanwhile may
 // come after so many others that its key is forgotten.
-func TestNothingEntersFromAnEarlierTermOfItsSource(t *testing.T) {
-	l := &onceLog{t: t, s: New()}
+func TestWindowFencesEarlierTerms(t *testing.T) {
+	l := &dedupLog{t: t, s: New()}
 	in := func(term uint64) Window { return Window{ID: 7, Keys: 2, Term: term} }
 	for i, c := range []struct {
 		key     string
@@ -173,7 +173,7 @@ func TestNothingEntersFromAnEarlierTermOfItsSource(t *testing.T) {
 			t.Fatalf("%d: %s of term %d entered: %v, refused %v", i, c.key, c.term, got, l.refused)
 		}
 	}
-	if l.restart(); l.again() == nil {
+	if l.restart(); l.resend() == nil {
 		t.Error("a batch sent again is answered as taken")
 	}
 	if !l.put("x", 0, Window{ID: 8, Keys: 2, Term: 1}) {
@@ -181,8 +181,8 @@ func TestNothingEntersFromAnEarlierTermOfItsSource(t *testing.T) {
 	}
 }
 
-func TestAQueuesOwnWindowCanBeBounded(t *testing.T) {
-	l := &onceLog{t: t, s: New()}
+func TestOwnWindowLimit(t *testing.T) {
+	l := &dedupLog{t: t, s: New()}
 	own := Window{ID: OwnWindow, Keys: 3}
 	for i := range 500 {
 		if !l.put(fmt.Sprint(i), 0, own) {
@@ -205,7 +205,7 @@ func TestAQueuesOwnWindowCanBeBounded(t *testing.T) {
 }
 
 // An operation in the form of before has the meaning of before.
-func TestABoundCountsOnlyWhereItIsKnown(t *testing.T) {
+func TestEnqueueOnceIgnoresOwnWindowLimit(t *testing.T) {
 	b := AppendEnqueueOnce(nil, 1, []Window{{ID: OwnWindow}}, []mq.QueueID{1}, 0, 0, 0, nil)
 	at := 1 + 1 + 1 + 1 + 1 // opcode, length, NowMs, n, id
 	b[at] = 2               // keys
@@ -222,8 +222,8 @@ func TestABoundCountsOnlyWhereItIsKnown(t *testing.T) {
 }
 
 // The version before has no windows: who needs none writes what it can read.
-func TestOnlyWindowsNeedTheNewVersion(t *testing.T) {
-	l := &onceLog{t: t, s: New()}
+func TestSnapshotVersionWithWindows(t *testing.T) {
+	l := &dedupLog{t: t, s: New()}
 	if v := l.s.AppendTo(nil)[0]; v != snapshotVersion {
 		t.Errorf("version %d", v)
 	}
@@ -239,7 +239,7 @@ func TestOnlyWindowsNeedTheNewVersion(t *testing.T) {
 
 // Such a message would make a snapshot that nobody can restore. What is in the
 // log is applied all the same.
-func TestAMessageThatNamesAWindowTwiceIsRefused(t *testing.T) {
+func TestCheckOpsRejectsDuplicateWindow(t *testing.T) {
 	content := mq.NewContent("x", "k", []byte{0, 0}, 0)
 	for _, term := range []uint64{0, 300} {
 		for _, id := range []uint64{OwnWindow, 7} {
@@ -260,7 +260,7 @@ func TestAMessageThatNamesAWindowTwiceIsRefused(t *testing.T) {
 	}
 }
 
-func TestMalformedEnqueuesOnceAreRefused(t *testing.T) {
+func TestCheckOpsMalformedEnqueueOnce(t *testing.T) {
 	for _, term := range []uint64{0, 300} {
 		whole := AppendEnqueueOnce(nil, 5, []Window{{ID: 7, Keys: 3, ExpiresMs: 9, Key: Key{1}, Term: term}}, []mq.QueueID{1}, 0, 0, 0, mq.NewContent("x", "k", []byte{0, 0}, 0))
 		if err := CheckOps(whole, nil); err != nil {
@@ -280,7 +280,7 @@ func TestMalformedEnqueuesOnceAreRefused(t *testing.T) {
 	}
 }
 
-func TestWhichWindowsRememberABuriedMessage(t *testing.T) {
+func TestBuriedMessageKeys(t *testing.T) {
 	exchange, source := Window{ID: 7, Keys: 10}, Window{ID: 2, Keys: 10, Term: 1}
 	for name, c := range map[string]struct {
 		refuse     func([]byte, Origin, []Refusal, []byte) []byte
@@ -292,7 +292,7 @@ func TestWhichWindowsRememberABuriedMessage(t *testing.T) {
 		"a source group's":               {AppendRefusingKeyless, source, true},
 		"an exchange's, in an older log": {AppendRefusing, exchange, true},
 	} {
-		l := &onceLog{t: t, s: New(), seq: 1}
+		l := &dedupLog{t: t, s: New(), seq: 1}
 		ops := AppendEnqueueOnce(nil, 0, []Window{c.window}, []mq.QueueID{1}, 0, 0, 0, []byte("body"))
 		if err := l.s.Apply(1, c.refuse(AppendEntry(nil, 1, 0), Origin{1, 1, 1}, []Refusal{{Bury: true}}, ops), &Effects{}); err != nil {
 			t.Fatal(err)
