@@ -116,7 +116,7 @@ func TestClaimEvictionTargetsHeaviestOwner(t *testing.T) {
 		weight += w.weight()
 	}
 	if counted := c.log.s.Queue(1).extra.claims.weight; weight != counted || weight > claimsWeightMax {
-		t.Errorf("the windows weigh %d, counted %d, allowed %d", weight, counted, claimsWeightMax)
+		t.Errorf("weight = %d, tracked %d, limit %d", weight, counted, claimsWeightMax)
 	}
 	c.expect(1, 4, 0)
 }
@@ -161,7 +161,7 @@ func TestClaimWindowShrinks(t *testing.T) {
 	c.claim.Number += 9_999
 	c.expect(20_000, 20_000, 1)
 	if w := &c.log.s.Queue(1).claimWindows()[0].current; w.peak > 10 || cap(w.seen) > 10 {
-		t.Errorf("the window has room for %d keys, and its map for %d", cap(w.seen), w.peak)
+		t.Errorf("cap(seen) = %d, peak = %d, want at most 10", cap(w.seen), w.peak)
 	}
 	c.expect(20_000, 20_000, 0)
 	if err := c.log.s.Audit(); err != nil {

@@ -17,7 +17,7 @@ func TestApplyMalformedDueTime(t *testing.T) {
 	}
 }
 
-// A version before knows no due times: who has none writes what it can read.
+// A state without due times is written in a version that older builds can read.
 func TestSnapshotVersionWithDueTimes(t *testing.T) {
 	s := New()
 	apply(t, s, AppendBatch(nil, Origin{1, 1, 1}, enqueueOps(3, 1)), AppendReturn(nil, 1, []Returned{{1, 1, 1, 1, 0}}))
@@ -30,11 +30,10 @@ func TestSnapshotVersionWithDueTimes(t *testing.T) {
 	}
 	apply(t, s, AppendReturnLater(nil, 1, []Returned{{1, 2, 0, 2, 0}}))
 	if v := s.AppendTo(nil)[0]; v != snapshotVersionNotes {
-		t.Errorf("version %d, though what had to wait came back and need not any more", v)
+		t.Errorf("version = %d after the due time was cleared, want snapshotVersionNotes", v)
 	}
 }
 
-// A snapshot of an older version with the bit of a due time is damaged.
 func TestRestoreRejectsDueTimeInOlderVersion(t *testing.T) {
 	s := New()
 	apply(t, s, AppendBatch(nil, Origin{1, 1, 1}, enqueueOps(1, 1)), AppendReturnLater(nil, 1, []Returned{{1, 1, 0, 1, 77}}))
@@ -50,8 +49,7 @@ func TestRestoreRejectsDueTimeInOlderVersion(t *testing.T) {
 	}
 }
 
-// The return that counts most says when a message is due, in whatever order and
-// however often the returns are applied.
+// The return with the highest count sets the due time, even if returns are reordered or repeated.
 func TestDueTimeIndependentOfReturnOrder(t *testing.T) {
 	first, second := []Returned{{1, 1, 1, 1, 9000}}, []Returned{{1, 1, 1, 2, 3000}}
 	for _, order := range [][][]Returned{{first, second}, {second, first}, {first, second, first, second}, {first, first, second, second, first}} {

@@ -39,7 +39,7 @@ func (l *handoverLog) stage(stage Stage, ticket Ticket, seqs ...mq.Seq) []Staged
 	return l.apply(AppendHandover(nil, &op)).Staged
 }
 
-// receive reports whether queue 1 takes a handover.
+// receive sends a handover to queue 1 and reports whether it was enqueued.
 func (l *handoverLog) receive(ticket, after Ticket) bool {
 	id := &Identity{Source: 7, Ticket: ticket, After: []Ticket{after}}
 	return len(l.applyBatch(AppendEnqueueHanded(nil, id, 0, nil, []mq.QueueID{1}, 0, 0, 0, mq.NewContent("", "", nil, 0))).Enqueued) == 1
@@ -71,7 +71,7 @@ func TestHandoverFencedByTerm(t *testing.T) {
 	}
 }
 
-// A recovery goes back to an older state, in a much later term.
+// A recovery reverts to an older state, in a much later term.
 func TestTicketsUniqueAfterRecovery(t *testing.T) {
 	lost, receiver := newLogWithMessages(t, 100), &handoverLog{t: t, s: New(), term: 1}
 	survivor := newLogWithMessages(t, 100)
@@ -80,7 +80,7 @@ func TestTicketsUniqueAfterRecovery(t *testing.T) {
 		for seq := mq.Seq(1); seq <= 100; seq++ {
 			source.stage(Begin, 0, seq)
 			if !receiver.receive(source.stage(Route, 0, seq)[0].Ticket, 0) {
-				t.Fatalf("message %d of term %d was taken for a duplicate", seq, source.term)
+				t.Fatalf("message %d of term %d was dropped as a duplicate", seq, source.term)
 			}
 		}
 	}
@@ -95,7 +95,7 @@ func TestDeleteKeepsBegunHandovers(t *testing.T) {
 		t.Fatalf("deleted %v, settled %v", fx.Deleted, fx.Settled)
 	}
 	if fx = l.apply(AppendRemove(nil, 1, 1, 5, mq.DeadLettered), AppendDelete(nil, 1)); len(fx.Deleted) != 1 || l.s.Queue(1) != nil {
-		t.Error("the queue outlives its handovers")
+		t.Error("queue not deleted after its handovers finished")
 	}
 }
 
@@ -103,7 +103,7 @@ func TestHandoverBlocksRelocation(t *testing.T) {
 	l := newLogWithMessages(t, 1)
 	l.applyBatch(AppendReject(nil, 1, 1, 1))
 	if fx := l.apply(AppendStep(nil, Away, 1, 1, nil)); fx.Regrouped[0].Done {
-		t.Error("the queue is away")
+		t.Error("Away succeeded with a pending handover")
 	}
 }
 
@@ -120,7 +120,7 @@ func TestRemovalCountingStartsAtLevel9(t *testing.T) {
 	}
 }
 
-// The source sends its open tickets in any order and any number of times, and gives some up.
+// The source sends its open tickets in any order and any number of times, and abandons some.
 func TestReceiptsAcceptEachTicketOnce(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		l := &handoverLog{t: t, s: New(), term: 1}
@@ -130,7 +130,7 @@ func TestReceiptsAcceptEachTicketOnce(t *testing.T) {
 		send := func(ticket, after Ticket) {
 			enters := l.receive(ticket, after)
 			if enters && taken[ticket] || !enters && !taken[ticket] && slices.Contains(open, ticket) {
-				t.Fatalf("ticket %d enters: %v, had entered: %v", ticket, enters, taken[ticket])
+				t.Fatalf("ticket %d: accepted = %v, accepted earlier = %v", ticket, enters, taken[ticket])
 			}
 			taken[ticket] = taken[ticket] || enters
 		}
@@ -152,7 +152,7 @@ func TestReceiptsAcceptEachTicketOnce(t *testing.T) {
 		}
 		l.s = snapshotRoundTrip(t, l.s)
 		if send(last+1, 0); len(l.s.Queue(1).receiptsOf(7).done) != 1 {
-			t.Fatalf("with nothing open the queue keeps %v", l.s.Queue(1).receiptsOf(7).done)
+			t.Fatalf("receipts = %v with no open tickets, want one range", l.s.Queue(1).receiptsOf(7).done)
 		}
 	})
 }
@@ -198,7 +198,7 @@ func TestCorruptHandoverDataDoesNotPanic(t *testing.T) {
 		entry = AppendRemove(AppendCount(entry), 1, 4, 4, mq.Expired)
 		before := l.s.Hash()
 		if err := l.s.Apply(1, corrupt(t, entry), &Effects{}); err != nil && l.s.Hash() != before {
-			t.Fatalf("a refused entry has changed the state: %v", err)
+			t.Fatalf("a failed entry changed the state: %v", err)
 		}
 		_ = New().Restore(corrupt(t, snapshotRoundTrip(t, l.s).AppendTo(nil))) // must not panic
 	})

@@ -12,7 +12,7 @@ import (
 	"warren/mq"
 )
 
-// model is the slow definition of State: every live message by itself.
+// model is a simple reference implementation of State that tracks each live message individually.
 type model struct {
 	queues map[mq.QueueID]*modelQueue
 	nodes  map[uint32]*modelNode
@@ -21,9 +21,9 @@ type model struct {
 type modelNode struct {
 	incarnation mq.IncarnationID
 	last        uint64
-	refused     map[uint64][]Span // of every batch; nil of one that was taken whole
-	staged      []byte            // of a message in parts
-	total       int               // of that message; 0 if there is none
+	refused     map[uint64][]Span // by batch; nil if nothing was refused
+	staged      []byte            // the partial message
+	total       int               // its total size; 0 if there is none
 }
 
 type modelQueue struct {
@@ -32,7 +32,7 @@ type modelQueue struct {
 	notes           map[mq.Seq]Note
 	due             map[mq.Seq]int64
 	windows         map[uint64][]seenKey
-	terms           map[uint64]uint64 // of the windows' sources
+	terms           map[uint64]uint64 // by window
 }
 
 func newModel() *model {
@@ -59,7 +59,7 @@ type part struct {
 	once        *modelOnce // of an Enqueue
 	at, total   int        // of an EnqueuePart; total also of an EnqueueWhole
 	bytes       []byte     // of an EnqueuePart
-	history     Past       // of an EnqueuedPast
+	history     Past       // of an EnqueuedHistory
 	stale       bool       // decided in another term
 }
 
@@ -125,7 +125,7 @@ type modelMessage struct {
 	content         string
 }
 
-// outcome is what came of a run of parts, in a form that batching leaves alone.
+// outcome holds the effects of a sequence of parts, in a form that does not depend on entry boundaries.
 type outcome struct {
 	results  []Result
 	enqueued []modelMessage
@@ -155,7 +155,7 @@ func (h *outcome) add(t *rapid.T, fx *Effects) {
 			t.Fatalf("empty range %v", r)
 		}
 		if i > 0 && fx.Settled[i-1].Queue == r.Queue && fx.Settled[i-1].Last+1 == r.First {
-			t.Fatalf("ranges %v and %v are one", fx.Settled[i-1], r)
+			t.Fatalf("ranges %v and %v were not merged", fx.Settled[i-1], r)
 		}
 		for seq := r.First; seq <= r.Last; seq++ {
 			h.settled[modelSeq{r.Queue, seq}] = true
@@ -203,8 +203,7 @@ func (m *model) apply(p part, h *outcome) {
 	}
 }
 
-// enqueue puts a message into its queues, but for those that refuse it, and
-// says whether one does, or it comes too late for one.
+// enqueue adds a message to the queues that accept it, and reports whether any refused or fenced it.
 func (m *model) enqueue(p part, content string, refusals []Refusal, h *outcome) (refused bool) {
 	refused = len(refusals) > 0
 	for position, id := range p.queues {
@@ -229,9 +228,9 @@ func (m *model) enqueue(p part, content string, refusals []Refusal, h *outcome) 
 	return refused
 }
 
-// admit is the definition of what a queue remembers.
+// admit models Queue.admit.
 func (q *modelQueue) admit(o *modelOnce, bury bool) (enters, late bool) {
-	if bury { // what leaves at once is not for the queue's own window
+	if bury { // a buried message bypasses OwnWindow
 		o = &modelOnce{nowMs: o.nowMs, windows: slices.DeleteFunc(slices.Clone(o.windows), func(w Window) bool { return w.ID == OwnWindow })}
 	}
 	same := func(w Window) func(s seenKey) bool { return func(s seenKey) bool { return s.key == w.Key } }
@@ -308,7 +307,7 @@ func (m *model) batch(p part, h *outcome) {
 }
 
 func (m *model) applyOps(n *modelNode, p part, h *outcome) (runs []Span) {
-	message, entered := uint32(0), []modelMessage(nil) // by the operation before
+	message, entered := uint32(0), []modelMessage(nil) // entered: enqueued by the previous operation
 	for _, op := range p.ops {
 		content, complete, before := "body", true, len(h.enqueued)
 		last := entered
@@ -344,7 +343,7 @@ func (m *model) applyOps(n *modelNode, p part, h *outcome) (runs []Span) {
 	return runs
 }
 
-// restoreHistory is the definition of a message's past.
+// restoreHistory models State.restoreHistory.
 func (m *model) restoreHistory(p Past, entered []modelMessage, h *outcome) {
 	for _, e := range entered {
 		if e.buried {
@@ -362,7 +361,7 @@ func (m *model) restoreHistory(p Past, entered []modelMessage, h *outcome) {
 	}
 }
 
-// stage is the definition of how parts go together.
+// stage models node.stage.
 func (n *modelNode) stage(op part) {
 	if op.at == 0 {
 		n.staged, n.total = nil, op.total
@@ -374,7 +373,7 @@ func (n *modelNode) stage(op part) {
 	n.staged = append(n.staged, op.bytes...)
 }
 
-// forgetOld keeps the last RefusalsKept batches that were refused in part.
+// forgetOld keeps the last RefusalsKept batches with refusals.
 func (n *modelNode) forgetOld() {
 	all := slices.Sorted(maps.Keys(n.refused))
 	for len(all) > RefusalsKept {
@@ -383,7 +382,7 @@ func (n *modelNode) forgetOld() {
 	}
 }
 
-// check holds a state against the model.
+// check compares a state with the model.
 func (m *model) check(t *rapid.T, s *State) {
 	var ids []mq.QueueID
 	for id, want := range m.queues {
@@ -439,8 +438,7 @@ func (m *model) check(t *rapid.T, s *State) {
 	}
 }
 
-// drawParts draws the parts of a log. Enqueues come in bulk, so that queues
-// reach over several chunks.
+// drawParts generates the parts of a log. It enqueues in bulk, so that queues span several chunks.
 func drawParts(t *rapid.T) []part {
 	var parts []part
 	next := map[uint32]*Origin{}
@@ -483,13 +481,13 @@ func drawParts(t *rapid.T) []part {
 			}
 			o := next[number]
 			switch rapid.IntRange(0, 11).Draw(t, "doubt") {
-			case 0: // again, or not the next
+			case 0: // a duplicate or a gap
 				p.origin = *o
 				p.origin.Seq = uint64(rapid.IntRange(0, int(o.Seq)+3).Draw(t, "seq"))
 				o.Seq = max(o.Seq, min(p.origin.Seq, o.Seq+1))
-			case 1: // an older session
+			case 1: // an older incarnation
 				p.origin = Origin{number, o.Incarnation - 1, 1}
-			case 2: // a newer one
+			case 2: // a newer incarnation
 				o.Incarnation, o.Seq = o.Incarnation+1, 0
 				fallthrough
 			default:
@@ -506,7 +504,7 @@ func drawParts(t *rapid.T) []part {
 	return parts
 }
 
-// drawRefusals also names messages and queues that a batch may not have.
+// drawRefusals generates refusals, including some for messages and queues that the batch lacks.
 func drawRefusals(t *rapid.T) (all []Refusal) {
 	message := rapid.SampledFrom([]uint32{0, 1, 2, 3, 29, 30, 40, 1000, 1100})
 	for _, m := range slices.Sorted(slices.Values(rapid.SliceOfNDistinct(message, 0, 6, rapid.ID[uint32]).Draw(t, "messages"))) {
@@ -547,12 +545,12 @@ func drawBatch(t *rapid.T, queue *rapid.Generator[mq.QueueID], seq *rapid.Genera
 	return ops
 }
 
-// drawMultipart draws some of the parts of a message, and perhaps its end: from one
-// batch to the next they may go on, or not.
+// drawMultipart generates a run of a message's parts, and sometimes its EnqueueWhole. A later batch may or
+// may not continue it.
 func drawMultipart(t *rapid.T, ids []mq.QueueID) (ops []part) {
 	content := append(mq.NewContent("x", "k", []byte{0, 0}, 0), rapid.SampledFrom([]string{"0123456789", "abcdefghij"}).Draw(t, "body")...)
 	if rapid.IntRange(0, 9).Draw(t, "unsound") == 0 {
-		content[0] = 200 // its name would be longer than all of it
+		content[0] = 200 // a name length beyond the end of the content
 	}
 	const parts, partBytes = 3, 7
 	first := rapid.SampledFrom([]int{0, 0, 0, 1, 2}).Draw(t, "first part")
@@ -571,7 +569,7 @@ func drawMultipart(t *rapid.T, ids []mq.QueueID) (ops []part) {
 	return ops
 }
 
-// drawOnce is nil mostly: messages come in bulk.
+// drawOnce generates deduplication windows, or usually nil.
 func drawOnce(t *rapid.T) *modelOnce {
 	if rapid.IntRange(0, 3).Draw(t, "once") > 0 {
 		return nil
@@ -589,7 +587,7 @@ func drawOnce(t *rapid.T) *modelOnce {
 
 const term = 4
 
-// thisRun applies parts one to an entry, or several where join says so.
+// applyParts applies each part as its own entry. If join(i), part i+1 shares the entry of part i.
 func applyParts(t *rapid.T, s *State, parts []part, join func(i int) bool) (h outcome) {
 	var fx Effects
 	var entry []byte
@@ -664,7 +662,7 @@ func TestRestoredStateMatchesOriginal(t *testing.T) {
 				t.Fatal(err)
 			}
 			if !bytes.Equal(s.AppendTo(nil), b) {
-				t.Fatal("restored state has other bytes")
+				t.Fatal("snapshot differs after Restore")
 			}
 		}
 		if !bytes.Equal(whole.AppendTo(nil), s.AppendTo(nil)) {
@@ -699,7 +697,7 @@ func FuzzApply(f *testing.F) {
 		before := s.AppendTo(nil)
 		if err := s.Apply(term, entry, &fx); err != nil {
 			if !bytes.Equal(before, s.AppendTo(nil)) || len(fx.Results)+len(fx.Enqueued)+len(fx.Settled)+len(fx.Deleted) > 0 {
-				t.Fatalf("half applied: %v", err)
+				t.Fatalf("failed entry was partly applied: %v", err)
 			}
 			return
 		}

@@ -14,14 +14,14 @@ import (
 	"warren/mq"
 )
 
-// testingT is a test, or one of many runs of a rapid.Check.
+// testingT is implemented by testing.TB and *rapid.T.
 type testingT interface {
 	Helper()
 	Fatal(args ...any)
 	Fatalf(format string, args ...any)
 }
 
-// apply applies parts as one entry and returns what came of it.
+// apply applies parts as one entry and returns the effects.
 func apply(t testingT, s *State, parts ...[]byte) *Effects {
 	t.Helper()
 	fx := &Effects{}
@@ -65,17 +65,17 @@ func TestBatchAppliedOnce(t *testing.T) {
 		code             Code
 		last, count      uint64
 	}{
-		{"the first is applied", 5, 1, Applied, 1, 1},
-		{"the same again is not", 5, 1, Duplicate, 1, 1},
-		{"the next is applied", 5, 2, Applied, 2, 2},
-		{"an old one is a duplicate", 5, 1, Duplicate, 2, 2},
-		{"one that skips is refused", 5, 4, Gap, 2, 2},
-		{"number 0 is nobody's", 5, 0, Duplicate, 2, 2},
-		{"a newer session begins at 1", 6, 3, Gap, 0, 2},
-		{"and ends the older even so", 5, 3, Ended, 0, 2},
-		{"and goes on", 6, 1, Applied, 1, 3},
-		{"the older stays ended", 5, 1, Ended, 0, 3},
-		{"a much newer one", 60, 1, Applied, 1, 4},
+		{"first batch", 5, 1, Applied, 1, 1},
+		{"repeated batch", 5, 1, Duplicate, 1, 1},
+		{"next batch", 5, 2, Applied, 2, 2},
+		{"older batch", 5, 1, Duplicate, 2, 2},
+		{"skipped seq", 5, 4, Gap, 2, 2},
+		{"seq 0", 5, 0, Duplicate, 2, 2},
+		{"new incarnation must start at 1", 6, 3, Gap, 0, 2},
+		{"a gap still ends the old incarnation", 5, 3, Ended, 0, 2},
+		{"new incarnation", 6, 1, Applied, 1, 3},
+		{"old incarnation stays ended", 5, 1, Ended, 0, 3},
+		{"much newer incarnation", 60, 1, Applied, 1, 4},
 	}
 	for _, step := range steps {
 		o := Origin{7, mq.IncarnationID(step.incarnation), step.seq}
@@ -89,7 +89,7 @@ func TestBatchAppliedOnce(t *testing.T) {
 		}
 	}
 	if fx := apply(t, s, AppendBatch(nil, Origin{8, 1, 1}, nil)); fx.Results[0].Code != Applied {
-		t.Errorf("another node is told %v", fx.Results[0].Code)
+		t.Errorf("code for another node = %v, want Applied", fx.Results[0].Code)
 	}
 }
 
@@ -147,7 +147,7 @@ func TestSettleEdgeCaseRanges(t *testing.T) {
 	}
 	apply(t, s, AppendDrop(nil, 77, 1, 5))
 	if s.Queue(77) != nil {
-		t.Error("a settlement made a queue")
+		t.Error("a settlement created a queue")
 	}
 }
 
@@ -172,7 +172,7 @@ func TestApplyMalformedEntry(t *testing.T) {
 	var fx Effects
 	bad := [][]byte{{entryMagic, 2, 0, 0}, {0xB6, 1, 0, 0}, append(slices.Clone(good), 0x99, 0), append(slices.Clone(good), partDrop, 200)}
 	bad = append(bad, append(AppendDelete(slices.Clone(good), 2), AppendBatch(nil, Origin{1, 1, 2}, []byte{0x77, 0})...))
-	starts := map[int]bool{} // a cut between parts is a shorter entry
+	starts := map[int]bool{} // truncation at a part boundary gives a valid entry
 	for b := good[len(AppendEntry(nil, term, 77)):]; ; {
 		starts[len(good)-len(b)] = true
 		if len(b) == 0 {
@@ -190,7 +190,7 @@ func TestApplyMalformedEntry(t *testing.T) {
 			t.Errorf("no error for %x", b)
 		}
 		if !bytes.Equal(s.AppendTo(nil), want) {
-			t.Fatalf("%x was applied in part", b)
+			t.Fatalf("%x was partly applied", b)
 		}
 	}
 }
@@ -235,7 +235,7 @@ func TestRestoreCorruptSnapshot(t *testing.T) {
 		t.Error("no error")
 	}
 	if !bytes.Equal(before, r.AppendTo(nil)) {
-		t.Error("a refused snapshot changed the state")
+		t.Error("a failed Restore changed the state")
 	}
 }
 
@@ -272,7 +272,7 @@ func TestMemoryFootprint(t *testing.T) {
 	}
 }
 
-// steadyStateEntries makes entries of 64 enqueues and the settlement of the 64 before.
+// steadyStateEntries returns entries that each enqueue 64 messages and settle the previous 64.
 func steadyStateEntries(entries, queues int) [][]byte {
 	content := append(mq.NewContent("", "q", []byte{0, 0}, 1024), strings.Repeat("x", 1024)...)
 	out := make([][]byte, entries)
@@ -284,7 +284,7 @@ func steadyStateEntries(entries, queues int) [][]byte {
 		}
 		round := uint64(i / queues)
 		for k := range uint64(64) {
-			if seq := mq.Seq(round*64 + k ^ 1); round > 0 { // a little out of order
+			if seq := mq.Seq(round*64 + k ^ 1); round > 0 { // slightly out of order
 				ops = AppendSettle(ops, q, seq-64+1, seq-64+1)
 			}
 		}
@@ -408,7 +408,7 @@ func TestRefusalRetention(t *testing.T) {
 	s := New()
 	const n = RefusalsKept + 5
 	for seq := range uint64(n) {
-		// Batches in between that are taken whole use up nothing.
+		// Batches without refusals do not count towards the limit.
 		apply(t, s,
 			AppendRefusing(nil, Origin{1, 1, 2*seq + 1}, []Refusal{{1, 0, false}}, enqueueOps(3, 1)),
 			AppendBatch(nil, Origin{1, 1, 2*seq + 2}, enqueueOps(1, 1)))
@@ -424,7 +424,7 @@ func TestRefusalRetention(t *testing.T) {
 		}
 	}
 	if got := len(s.nodes[0].refused); got != RefusalsKept {
-		t.Errorf("%d batches are remembered", got)
+		t.Errorf("%d batches kept, want RefusalsKept", got)
 	}
 }
 
@@ -442,7 +442,7 @@ func TestSpansRoundTrip(t *testing.T) {
 	}
 }
 
-// The bytes are what the first version of ours wrote.
+// The fixture was written by the first release.
 func TestRestoreVersion1(t *testing.T) {
 	old, err := hex.DecodeString("010101010303802004810801040480400100008060000100")
 	if err != nil {
@@ -453,7 +453,7 @@ func TestRestoreVersion1(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := s.AppendTo(nil); !bytes.Equal(got, old) {
-		t.Errorf("nothing is refused, and the state is written as %x", got)
+		t.Errorf("snapshot without refusals = %x, want the version 1 bytes", got)
 	}
 	apply(t, s, AppendRefusing(nil, Origin{1, 1, 4}, []Refusal{{0, 0, false}}, enqueueOps(1, 4096)))
 	if got := s.AppendTo(nil); got[0] != 2 {
@@ -501,7 +501,7 @@ func TestRefusedContentNotLogged(t *testing.T) {
 	ops = AppendEnqueue(ops, []mq.QueueID{1}, 0, 0, 0, content)
 	for _, c := range []struct {
 		refusals []Refusal
-		contents int // that the entry has
+		contents int // copies of content expected in the entry
 	}{
 		{[]Refusal{{0, 0, false}, {0, 1, false}, {1, 0, false}}, 0},
 		{[]Refusal{{0, 1, false}, {1, 0, false}}, 1},

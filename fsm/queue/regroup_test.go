@@ -11,7 +11,7 @@ import (
 	"warren/mq"
 )
 
-// placePayload appends to dst what a Place says of the messages of a queue from seq on.
+// placePayload encodes the messages of a queue, starting at from, as the payload of a Place.
 func placePayload(s *State, id mq.QueueID, from mq.Seq) (payload []byte) {
 	last := mq.Seq(0)
 	for seq, ok := s.Queue(id).Next(from); ok; seq, ok = s.Queue(id).Next(seq + 1) {
@@ -21,7 +21,6 @@ func placePayload(s *State, id mq.QueueID, from mq.Seq) (payload []byte) {
 	return payload
 }
 
-// liveSeqs are the messages of a queue.
 func liveSeqs(s *State, id mq.QueueID) (all []mq.Seq) {
 	for seq, ok := s.Queue(id).Next(0); ok; seq, ok = s.Queue(id).Next(seq + 1) {
 		all = append(all, seq)
@@ -33,7 +32,7 @@ func stepPart(kind Step, attempt uint64, payload []byte) []byte {
 	return AppendStep(nil, kind, 1, attempt, payload)
 }
 
-// applyStep applies one step and says whether it was done.
+// applyStep applies one step to queue 1 and reports whether it succeeded.
 func applyStep(t testingT, s *State, kind Step, attempt uint64, payload []byte) bool {
 	t.Helper()
 	fx := apply(t, s, stepPart(kind, attempt, payload))
@@ -70,26 +69,26 @@ func TestRelocationPreservesQueue(t *testing.T) {
 		if rapid.Bool().Draw(t, "restart") {
 			dest = snapshotRoundTrip(t, dest)
 		}
-		change(1500) // while it is copied
+		change(1500) // during the copy
 		applyStep(t, source, Away, 9, nil)
 		applyStep(t, dest, Place, 9, placePayload(source, 1, dest.Queue(1).Last()+1))
 		b := source.AppendQueue(nil, 1, math.MaxUint64)
 		before := liveSeqs(dest, 1)
 		fx := apply(t, dest, stepPart(Arrive, 9, b))
 		if !fx.Regrouped[0].Done || !bytes.Equal(dest.AppendQueue(nil, 1, math.MaxUint64), b) {
-			t.Fatalf("it arrives as something else: %+v", fx.Regrouped)
+			t.Fatalf("relocated queue differs: %+v", fx.Regrouped)
 		}
 		for _, r := range fx.Settled {
 			for seq := r.First; seq <= r.Last; seq++ {
 				at, found := slices.BinarySearch(before, seq)
 				if !found {
-					t.Fatalf("message %d goes, and was not there", seq)
+					t.Fatalf("message %d was settled but never placed", seq)
 				}
 				before = slices.Delete(before, at, at+1)
 			}
 		}
 		if !slices.Equal(before, liveSeqs(dest, 1)) {
-			t.Fatal("what left the queue meanwhile is not said to have gone")
+			t.Fatal("messages removed during the copy are missing from Settled")
 		}
 		if err := dest.Audit(); err != nil {
 			t.Fatal(err)
@@ -99,7 +98,7 @@ func TestRelocationPreservesQueue(t *testing.T) {
 		}
 		apply(t, dest, AppendBatch(nil, Origin{1, 1, 1}, enqueueOps(1, 1)))
 		if got := dest.Queue(1).Last(); got != source.Queue(1).Last()+1 {
-			t.Fatalf("the next message is number %d after %d", got, source.Queue(1).Last())
+			t.Fatalf("next seq = %d, want %d + 1", got, source.Queue(1).Last())
 		}
 	})
 }
@@ -113,21 +112,21 @@ func TestAwayQueueIsFrozen(t *testing.T) {
 		AppendDrop(nil, 1, 3, 3), AppendPurge(nil, 1, 5, nil, 1), AppendReserve(nil, 1, 4), AppendReturn(nil, 1, []Returned{{Seq: 4, Failed: 1, Acquired: 1}}),
 		AppendMove(nil, 1, []byte("x"), []mq.Seq{4}))
 	if want := []Span{{0, 1}}; !slices.Equal(fx.Results[0].Refused, want) {
-		t.Errorf("refused are %v, want %v", fx.Results[0].Refused, want)
+		t.Errorf("refused = %v, want %v", fx.Results[0].Refused, want)
 	}
 	if q := s.Queue(1); !slices.Equal(liveSeqs(s, 1), before) || q.HighWater() != 0 || q.Noted() || s.AnyLeaves(1) {
-		t.Errorf("it has changed: %v", liveSeqs(s, 1))
+		t.Errorf("frozen queue changed: live = %v", liveSeqs(s, 1))
 	}
 	if s.Queue(2).Count() != 2 {
 		t.Error("another queue did not get its messages")
 	}
-	for range 2 { // the second time it is there already
+	for range 2 { // Back is idempotent
 		if !applyStep(t, s, Back, 9, nil) {
-			t.Error("it does not come back")
+			t.Error("Back failed")
 		}
 	}
 	if fx := apply(t, s, AppendDrop(nil, 1, 1, 5)); len(fx.Settled) != 1 {
-		t.Error("it takes no settlements after it has come back")
+		t.Error("settlement ignored after Back")
 	}
 }
 
@@ -139,7 +138,7 @@ func TestAwayFencedByTerm(t *testing.T) {
 		t.Errorf("got %+v, %v", fx.Regrouped, err)
 	}
 	if s.Queue(1).Away() {
-		t.Error("it is away, and the present leader hands its messages out")
+		t.Error("Away from an earlier term froze the queue")
 	}
 }
 
@@ -166,7 +165,7 @@ func TestStaleAttemptIgnored(t *testing.T) {
 		}
 	}
 	if got := liveSeqs(s, 1); len(got) != 0 {
-		t.Errorf("a queue that has left has %v", got)
+		t.Errorf("live = %v after Left, want none", got)
 	}
 	if err := s.Audit(); err != nil {
 		t.Error(err)
@@ -184,16 +183,16 @@ func TestCheckStep(t *testing.T) {
 		}
 		for n := range part {
 			if _, err := CheckStep(part[:n]); err == nil {
-				t.Errorf("%d of %d bytes of step %#x pass", n, len(part), part[0])
+				t.Errorf("CheckStep accepted %d of %d bytes of step %#x", n, len(part), part[0])
 			}
 		}
 		if _, err := CheckStep(append(slices.Clone(part), 0)); err == nil {
-			t.Error("a byte too many passes")
+			t.Error("CheckStep accepted a trailing byte")
 		}
 	}
 	for _, part := range [][]byte{AppendDelete(nil, 1), stepPart(Expect, 0, nil), stepPart(Place, 7, AppendPlaced(nil, 0, 1, 0, 0, 0, []byte{1})), AppendStep(nil, Arrive, 2, 7, s.AppendQueue(nil, 1, math.MaxUint64))} {
 		if _, err := CheckStep(part); err == nil {
-			t.Errorf("%x passes", part)
+			t.Errorf("CheckStep accepted %x", part)
 		}
 	}
 }
@@ -203,7 +202,7 @@ func TestPlaceRejectsHugeSeqGap(t *testing.T) {
 	applyStep(t, s, Expect, 9, nil)
 	far := AppendPlaced(AppendPlaced(nil, 0, 1, 0, 0, 0, nil), 1, seqMax, 0, 0, 0, nil)
 	if applyStep(t, s, Place, 9, far) {
-		t.Error("a queue has messages further apart than any snapshot")
+		t.Error("Place accepted a seq gap above chunksMax")
 	}
 	if err := s.Audit(); err != nil {
 		t.Error(err)

@@ -10,7 +10,7 @@ import (
 	"warren/mq"
 )
 
-// drawEntries makes a log of parts: several in an entry where it is drawn so.
+// drawEntries groups parts into entries at random.
 func drawEntries(t *rapid.T, parts []part) (entries [][]byte) {
 	var entry []byte
 	for i, p := range parts {
@@ -31,7 +31,7 @@ func drawEntries(t *rapid.T, parts []part) (entries [][]byte) {
 	return entries
 }
 
-// corrupt draws what may have become of an entry on its way.
+// corrupt returns a copy of entry that is truncated, extended or has a flipped bit.
 func corrupt(t *rapid.T, entry []byte) []byte {
 	entry = slices.Clone(entry)
 	switch rapid.IntRange(0, 3).Draw(t, "spoil") {
@@ -46,8 +46,8 @@ func corrupt(t *rapid.T, entry []byte) []byte {
 	}
 }
 
-// snapshotRoundTrip is a state that went through a snapshot of some version that can
-// say it: what an older build wrote is one of these.
+// snapshotRoundTrip restores s from a snapshot in a random version that can represent it. This covers the
+// versions that older builds write.
 func snapshotRoundTrip(t *rapid.T, s *State) *State {
 	b := s.appendAs(nil, byte(rapid.IntRange(int(s.version()), max(snapshotVersionAttempts, int(s.version()))).Draw(t, "version")))
 	r := New()
@@ -68,12 +68,12 @@ func TestReplicasAgreeAcrossRestartsAndBadEntries(t *testing.T) {
 				before := s.Hash()
 				if err := s.Apply(term, entry, &fx[i]); err != nil {
 					if errs++; s.Hash() != before {
-						t.Fatalf("replica %d took half of an entry: %v", i, err)
+						t.Fatalf("replica %d partly applied an entry: %v", i, err)
 					}
 				}
 			}
 			if errs != 0 && errs != len(replicas) {
-				t.Fatalf("%d of the replicas refuse an entry", errs)
+				t.Fatalf("only %d replicas rejected the entry", errs)
 			}
 		}
 		for at, entry := range drawEntries(t, drawParts(t)) {
@@ -109,7 +109,7 @@ func TestDigestDistinguishesStates(t *testing.T) {
 		}
 		same := bytes.Equal(whole.AppendTo(nil), less.AppendTo(nil))
 		if got := whole.Digest() == less.Digest(); got != same {
-			t.Fatalf("digests are the same: %v, states are: %v", got, same)
+			t.Fatalf("digests equal = %v, states equal = %v", got, same)
 		}
 	})
 }
@@ -122,7 +122,7 @@ func TestDigestSkipsUnchangedQueues(t *testing.T) {
 	s.Digest()
 	apply(t, s, AppendReserve(nil, 7, 9), AppendReserve(nil, 8, 9), AppendReserve(nil, 7, 10))
 	if len(s.dirty) != 2 {
-		t.Errorf("%d queues are looked at, want 2", len(s.dirty))
+		t.Errorf("%d dirty queues, want 2", len(s.dirty))
 	}
 	entry := AppendReserve(AppendEntry(nil, term, 0), 7, 11)
 	var fx Effects
@@ -137,7 +137,7 @@ func TestDigestSkipsUnchangedQueues(t *testing.T) {
 	}
 }
 
-// sampleState is a state with everything that there can be.
+// sampleState returns a state with holes, windows, refusals, notes and due times.
 func sampleState(t testing.TB) *State {
 	s := New()
 	ops := enqueueOps(2500, 1, 300)
@@ -150,8 +150,7 @@ func sampleState(t testing.TB) *State {
 	return s
 }
 
-// The digest of a state is what other nodes have, of other builds too: who
-// changes what it is made of has to change DigestVersion, and this.
+// Nodes of different builds compare digests. A change to the digest must also change DigestVersion.
 func TestDigestGolden(t *testing.T) {
 	if got, want := sampleState(t).Digest(), uint64(0x5ec84f3ff2a0178); got != want || DigestVersion != 1 {
 		t.Errorf("got %#x, want %#x", got, want)
@@ -160,18 +159,18 @@ func TestDigestGolden(t *testing.T) {
 
 func TestAuditDetectsCorruption(t *testing.T) {
 	for name, change := range map[string]func(q *Queue, s *State){
-		"a message is lost":      func(q *Queue, _ *State) { q.chunk(20).bitmap[0] &^= 1 << 20 },
-		"one has come":           func(q *Queue, _ *State) { q.chunk(20).bitmap[0] |= 1 << 9 },
-		"a chunk is lost":        func(q *Queue, _ *State) { q.chunks[2].live = 0 },
-		"the count is wrong":     func(q *Queue, _ *State) { q.count++ },
-		"the mark is wrong":      func(q *Queue, _ *State) { q.highWater ^= 1 << 9 },
-		"the front is wrong":     func(q *Queue, _ *State) { q.front++ },
-		"a return is forgotten":  func(q *Queue, _ *State) { q.ensureNote(5).Failed = 0 },
-		"a due time is wrong":    func(q *Queue, _ *State) { q.setDue(5, 3) },
-		"a note is lost":         func(_ *Queue, s *State) { s.Queue(8).ensureNote(1).Buried = false },
-		"a key is forgotten":     func(_ *Queue, s *State) { s.Queue(7).window(9).seen[0].forgotten = true },
-		"a key expires too late": func(_ *Queue, s *State) { s.Queue(7).window(9).seen[0].expiresMs++ },
-		"a refusal is forgotten": func(_ *Queue, s *State) { s.node(3).refused[0].runs = nil },
+		"missing message":       func(q *Queue, _ *State) { q.chunk(20).bitmap[0] &^= 1 << 20 },
+		"extra message":         func(q *Queue, _ *State) { q.chunk(20).bitmap[0] |= 1 << 9 },
+		"missing chunk":         func(q *Queue, _ *State) { q.chunks[2].live = 0 },
+		"wrong count":           func(q *Queue, _ *State) { q.count++ },
+		"wrong high-water mark": func(q *Queue, _ *State) { q.highWater ^= 1 << 9 },
+		"wrong front":           func(q *Queue, _ *State) { q.front++ },
+		"missing return":        func(q *Queue, _ *State) { q.ensureNote(5).Failed = 0 },
+		"wrong due time":        func(q *Queue, _ *State) { q.setDue(5, 3) },
+		"missing note":          func(_ *Queue, s *State) { s.Queue(8).ensureNote(1).Buried = false },
+		"missing key":           func(_ *Queue, s *State) { s.Queue(7).window(9).seen[0].forgotten = true },
+		"wrong key expiry":      func(_ *Queue, s *State) { s.Queue(7).window(9).seen[0].expiresMs++ },
+		"missing refusal":       func(_ *Queue, s *State) { s.node(3).refused[0].runs = nil },
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := sampleState(t)
@@ -181,7 +180,7 @@ func TestAuditDetectsCorruption(t *testing.T) {
 			}
 			change(s.Queue(1), s)
 			if s.Audit() == nil {
-				t.Error("nothing was found")
+				t.Error("Audit() = nil, want an error")
 			}
 		})
 	}

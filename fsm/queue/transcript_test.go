@@ -13,22 +13,25 @@ import (
 	"warren/mq"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write what happened into testdata/*.txt")
+var rewrite = flag.Bool("rewrite", false, "write the actual output to testdata/*.txt")
 
-// A transcript is lines that do something, each followed by what came of it,
-// indented. A line is one entry, its parts separated by ";":
+// A transcript is a sequence of commands, each followed by its indented output. A command line is one entry,
+// with parts separated by ";":
 //
 //	batch NODE SESSION SEQ: enq Q,Q BODY | settle Q FIRST-LAST | ...
-//	refuse MESSAGE.PLACE,MESSAGE.PLACE+ NODE SESSION SEQ: ... (+ buries)
+//	refuse MESSAGE.POSITION,MESSAGE.POSITION+ NODE SESSION SEQ: ...   (+ buries)
 //	return Q SEQ=FAILED/ACQUIRED,...
-//	past FAILED/ACQUIRED@DUE (in a batch: the message before it had been delivered)
+//	past FAILED/ACQUIRED@DUE   (in a batch: delivery history of the previous message)
 //	later Q SEQ=FAILED/ACQUIRED@DUE,...
 //	move Q SEQ,SEQ TO | stay Q SEQ,SEQ
 //	drop Q FIRST-LAST | reserve Q UPTO | purge Q UPTO TOKEN EXCEPT,... | delete Q
-//	term N       (alone) the entries after it are logged in term N, decided in the same
-//	decided N    (alone) ... decided in N
-//	show         (alone) the state
-//	restart      (alone) snapshot and restore
+//
+// These commands take a line of their own:
+//
+//	term N      later entries are logged and decided in term N
+//	decided N   later entries are decided in term N
+//	show        prints the state
+//	restart     snapshots and restores the state
 func TestTranscripts(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {
@@ -159,11 +162,11 @@ func encode(t *testing.T, part string) []byte {
 	case "stay":
 		return AppendStay(nil, q(), parseNumbers[mq.Seq](t, f[2]))
 	}
-	t.Fatalf("what is %q?", part)
+	t.Fatalf("unknown command %q", part)
 	return nil
 }
 
-// parseReturns reads SEQ=FAILED/ACQUIRED@DUE,...; without @DUE it is 0.
+// parseReturns parses SEQ=FAILED/ACQUIRED@DUE,... The due time is optional.
 func parseReturns(t *testing.T, q mq.QueueID, all string) (returned []Returned) {
 	t.Helper()
 	for one := range strings.SplitSeq(all, ",") {
@@ -179,7 +182,7 @@ func parseReturns(t *testing.T, q mq.QueueID, all string) (returned []Returned) 
 	return returned
 }
 
-// parseBatchLine reads WORD NODE SESSION SEQ: operations.
+// parseBatchLine parses WORD NODE SESSION SEQ: operations.
 func parseBatchLine(t *testing.T, part string) (o Origin, b []byte) {
 	t.Helper()
 	head, ops, _ := strings.Cut(part, ":")

@@ -8,12 +8,11 @@ import (
 	"warren/mq"
 )
 
-// testContent is a content for tests that comes in parts of partOf bytes.
 func testContent(body string) mq.Content {
 	return append(mq.NewContent("x", "key", []byte{0, 0}, len(body)), body...)
 }
 
-// partOps are the operations that bring a content, without its end.
+// partOps splits c into EnqueuePart operations.
 func partOps(c []byte, partBytes int) (ops [][]byte) {
 	for at := 0; at < len(c); at += partBytes {
 		ops = append(ops, AppendPart(nil, at, len(c), c[at:min(at+partBytes, len(c))]))
@@ -25,14 +24,14 @@ func wholeOp(c mq.Content, queues ...mq.QueueID) []byte {
 	return AppendWhole(nil, len(c), len(c.Body()), AppendEnqueue(nil, queues, 1, 2, 3, nil))
 }
 
-// sender is a home node whose batches come one after the other.
+// sender simulates a home node that sends consecutive batches.
 type sender struct {
 	t      *testing.T
 	s      *State
 	origin Origin
 }
 
-// send applies operations as one batch, and returns what came of it.
+// send applies ops as one batch and returns the effects.
 func (x *sender) send(ops ...[]byte) *Effects {
 	x.t.Helper()
 	x.origin.Seq++
@@ -46,7 +45,6 @@ func (x *sender) send(ops ...[]byte) *Effects {
 	return fx
 }
 
-// enqueuedContents are the contents that entered a queue.
 func enqueuedContents(fx *Effects) (all []string) {
 	for i := range fx.Enqueued {
 		all = append(all, string(fx.Enqueued[i].Content))
@@ -60,7 +58,7 @@ func (x *sender) wantRefused(fx *Effects, runs ...Span) {
 		x.t.Errorf("refused %v, want %v", got, runs)
 	}
 	if len(x.s.stagedBuffers()) > 0 {
-		x.t.Error("something of it is left")
+		x.t.Error("staged parts were not released")
 	}
 }
 
@@ -86,7 +84,7 @@ func TestMultipartEnqueuedOnCompletion(t *testing.T) {
 		t.Errorf("got %+v", e)
 	}
 	if x.s.AppendTo(nil)[0] != snapshotVersion {
-		t.Error("older builds could not read the state, though no part is left")
+		t.Error("snapshot version is above 1 with no staged parts")
 	}
 }
 
@@ -96,18 +94,18 @@ func TestIncompleteMultipartRefused(t *testing.T) {
 	malformed := slices.Clone(c)
 	malformed[0] = 200
 	for name, ops := range map[string][][]byte{
-		"nothing":                  nil,
-		"the first":                parts[1:],
-		"one in the middle":        {parts[0], slices.Concat(parts[2:]...)},
-		"the last":                 parts[:len(parts)-1],
-		"its order":                {parts[1], parts[0], slices.Concat(parts[2:]...)},
-		"a part came twice":        {parts[0], parts[1], parts[1], slices.Concat(parts[2:]...)},
-		"another one began":        {slices.Concat(parts...), AppendPart(nil, 0, 9, []byte("x"))},
-		"the length is another":    {slices.Concat(parts[:2]...), AppendPart(nil, 20, len(c)+1, c[20:])},
-		"it is none":               partOps(malformed, 10),
-		"the end tells another":    partOps(append(slices.Clone(c), '!'), 10),
-		"there are others' parts":  partOps(testContent("of another message"), 10),
-		"a session has ended with": {slices.Concat(parts[:2]...), nil},
+		"no parts":                    nil,
+		"first part missing":          parts[1:],
+		"middle part missing":         {parts[0], slices.Concat(parts[2:]...)},
+		"last part missing":           parts[:len(parts)-1],
+		"out of order":                {parts[1], parts[0], slices.Concat(parts[2:]...)},
+		"duplicate part":              {parts[0], parts[1], parts[1], slices.Concat(parts[2:]...)},
+		"new message started":         {slices.Concat(parts...), AppendPart(nil, 0, 9, []byte("x"))},
+		"total differs between parts": {slices.Concat(parts[:2]...), AppendPart(nil, 20, len(c)+1, c[20:])},
+		"malformed content":           partOps(malformed, 10),
+		"total differs at the end":    partOps(append(slices.Clone(c), '!'), 10),
+		"parts of another message":    partOps(testContent("of another message"), 10),
+		"incarnation changed":         {slices.Concat(parts[:2]...), nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			x := &sender{t: t, s: New(), origin: Origin{Node: 1, Incarnation: 5}}
@@ -126,7 +124,7 @@ func TestIncompleteMultipartRefused(t *testing.T) {
 			x.wantRefused(fx, Span{1, 1})
 			x.send(slices.Concat(parts...))
 			if got := enqueuedContents(x.send(wholeOp(c, 1))); !slices.Equal(got, []string{string(c)}) {
-				t.Errorf("the next one: got %q", got)
+				t.Errorf("next message: got %q", got)
 			}
 		})
 	}
@@ -138,10 +136,10 @@ func TestMultipartWithRefusals(t *testing.T) {
 		refusals []Refusal
 		want     []string
 	}{
-		"one of two":       {[]Refusal{{0, 1, false}}, []string{string(c)}},
-		"all of them":      {[]Refusal{{0, 0, false}, {0, 1, false}}, nil},
-		"and bury it":      {[]Refusal{{0, 0, true}, {0, 1, false}}, []string{string(c)}},
-		"the one after it": {[]Refusal{{1, 0, false}}, []string{string(c), string(c)}},
+		"one of two queues": {[]Refusal{{0, 1, false}}, []string{string(c)}},
+		"all queues":        {[]Refusal{{0, 0, false}, {0, 1, false}}, nil},
+		"buried":            {[]Refusal{{0, 0, true}, {0, 1, false}}, []string{string(c)}},
+		"following message": {[]Refusal{{1, 0, false}}, []string{string(c), string(c)}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			y := &sender{t: t, s: New(), origin: Origin{Node: 1, Incarnation: 5}}
@@ -160,7 +158,7 @@ func TestMultipartWithRefusals(t *testing.T) {
 			m := x.refusals[0].Message
 			y.wantRefused(&fx, Span{m, m})
 			if got := y.s.node(1).refusedOf(y.origin.Seq); !slices.Equal(got, []Span{{m, m}}) {
-				t.Errorf("remembered %v", got)
+				t.Errorf("recorded refusals = %v", got)
 			}
 		})
 	}
@@ -178,7 +176,7 @@ func TestRestoreBetweenParts(t *testing.T) {
 			t.Fatal(err)
 		}
 		if r.Digest() != x.s.Digest() || r.Hash() != x.s.Hash() {
-			t.Fatalf("before part %d: restored to another state", i)
+			t.Fatalf("before part %d: restored state differs", i)
 		}
 		x.s, y.s = r, r
 		fx := x.send(p)
@@ -188,7 +186,7 @@ func TestRestoreBetweenParts(t *testing.T) {
 	}
 	y.send(slices.Concat(parts[1:]...))
 	if got := enqueuedContents(y.send(wholeOp(c, 1))); !slices.Equal(got, []string{string(c)}) {
-		t.Errorf("the other node's: got %q", got)
+		t.Errorf("second node: got %q", got)
 	}
 }
 
@@ -200,17 +198,17 @@ func TestCaptureUnaffectedByLaterParts(t *testing.T) {
 	captured := x.s.Capture()
 	want := slices.Concat(captured...)
 	if !bytes.Equal(want, x.s.AppendTo(nil)) {
-		t.Fatal("it is not what AppendTo says")
+		t.Fatal("Capture differs from AppendTo")
 	}
 	x.send(slices.Concat(parts[2:]...))
 	x.send(wholeOp(c, 1))
 	other := testContent("another message that has as many bytes as that")
 	x.send(slices.Concat(partOps(other, 10)...))
 	if !bytes.Equal(slices.Concat(captured...), want) {
-		t.Error("it has")
+		t.Error("captured bytes changed")
 	}
 	if &captured[1][0] == &x.s.stagedBuffers()[0][0] {
-		t.Error("the next message is put where the one before was")
+		t.Error("staging buffer was reused")
 	}
 }
 
@@ -220,11 +218,11 @@ func TestRestoreMalformedStagedParts(t *testing.T) {
 	good := x.s.AppendTo(nil)
 	n := len(testContent("0123456789"))
 	for name, b := range map[string][]byte{
-		"cut":           good[:len(good)-1],
-		"with a tail":   append(slices.Clone(good), 0),
-		"of nobody":     bytes.Replace(good, append([]byte{1, 1, byte(n), byte(n)}, testContent("0")[0]), append([]byte{1, 2, byte(n), byte(n)}, testContent("0")[0]), 1),
-		"longer as all": bytes.Replace(good, []byte{1, 1, byte(n), byte(n)}, []byte{1, 1, byte(n - 1), byte(n)}, 1),
-		"of no bytes":   append(slices.Clone(good[:len(good)-n-1]), 0),
+		"truncated":        good[:len(good)-1],
+		"trailing byte":    append(slices.Clone(good), 0),
+		"unknown node":     bytes.Replace(good, append([]byte{1, 1, byte(n), byte(n)}, testContent("0")[0]), append([]byte{1, 2, byte(n), byte(n)}, testContent("0")[0]), 1),
+		"size above total": bytes.Replace(good, []byte{1, 1, byte(n), byte(n)}, []byte{1, 1, byte(n - 1), byte(n)}, 1),
+		"zero size":        append(slices.Clone(good[:len(good)-n-1]), 0),
 	} {
 		if bytes.Equal(b, good) {
 			t.Fatalf("%s: nothing was changed", name)
@@ -243,40 +241,40 @@ func TestUnstageMatchesIncarnation(t *testing.T) {
 	var incarnation mq.IncarnationID
 	x.s.EachStaged(func(n uint32, s mq.IncarnationID) { node, incarnation = n, s })
 	if node != 1 || incarnation != 5 {
-		t.Fatalf("node %d, session %d have sent it", node, incarnation)
+		t.Fatalf("staged by node %d, incarnation %d, want 1, 5", node, incarnation)
 	}
 	apply(t, x.s, AppendUnstage(AppendUnstage(nil, 1, 4), 2, 5))
 	if len(x.s.stagedBuffers()) != 1 {
-		t.Fatal("dropped with another one's")
+		t.Fatal("parts dropped for another node or incarnation")
 	}
 	apply(t, x.s, AppendUnstage(nil, 1, 5))
 	if len(x.s.stagedBuffers()) != 0 {
-		t.Error("it stays")
+		t.Error("parts were not dropped")
 	}
 }
 
 func TestMalformedMultipartOps(t *testing.T) {
 	inner := AppendEnqueue(nil, []mq.QueueID{1}, 0, 0, 0, nil)
 	for name, ops := range map[string][]byte{
-		"an empty part":          AppendPart(nil, 0, 9, nil),
-		"more than the total":    AppendPart(nil, 5, 9, []byte("12345")),
-		"begins behind it":       AppendPart(nil, 10, 9, []byte("1")),
-		"of too large a message": AppendPart(nil, 0, WholeBytesMax+1, []byte("1")),
-		"too large a part":       AppendPart(nil, 0, WholeBytesMax, make([]byte, PartBytesMax+1)),
-		"too large a message":    AppendWhole(nil, WholeBytesMax+1, 0, inner),
-		"more body than message": AppendWhole(nil, 10, 11, inner),
-		"no message":             AppendWhole(nil, 10, 1, nil),
-		"a settlement":           AppendWhole(nil, 10, 1, AppendSettle(nil, 1, 1, 1)),
-		"an end of an end":       AppendWhole(nil, 10, 1, AppendWhole(nil, 10, 1, inner)),
-		"content with the end":   AppendWhole(nil, 10, 1, AppendEnqueue(nil, nil, 0, 0, 0, []byte("x"))),
-		"two messages":           AppendWhole(nil, 10, 1, append(slices.Clone(inner), inner...)),
-		"cut":                    {byte(EnqueuePart), 1, 0},
+		"empty part":             AppendPart(nil, 0, 9, nil),
+		"ends beyond total":      AppendPart(nil, 5, 9, []byte("12345")),
+		"starts beyond total":    AppendPart(nil, 10, 9, []byte("1")),
+		"part total too large":   AppendPart(nil, 0, WholeBytesMax+1, []byte("1")),
+		"part too large":         AppendPart(nil, 0, WholeBytesMax, make([]byte, PartBytesMax+1)),
+		"message too large":      AppendWhole(nil, WholeBytesMax+1, 0, inner),
+		"body larger than total": AppendWhole(nil, 10, 11, inner),
+		"no nested enqueue":      AppendWhole(nil, 10, 1, nil),
+		"nested settlement":      AppendWhole(nil, 10, 1, AppendSettle(nil, 1, 1, 1)),
+		"nested EnqueueWhole":    AppendWhole(nil, 10, 1, AppendWhole(nil, 10, 1, inner)),
+		"nested content":         AppendWhole(nil, 10, 1, AppendEnqueue(nil, nil, 0, 0, 0, []byte("x"))),
+		"two nested enqueues":    AppendWhole(nil, 10, 1, append(slices.Clone(inner), inner...)),
+		"truncated":              {byte(EnqueuePart), 1, 0},
 	} {
 		if CheckOps(ops, nil) == nil {
-			t.Errorf("%s: passes", name)
+			t.Errorf("%s: CheckOps succeeded", name)
 		}
 		if New().Apply(term, AppendBatch(AppendEntry(nil, term, 0), Origin{1, 1, 1}, ops), new(Effects)) == nil {
-			t.Errorf("%s: is applied", name)
+			t.Errorf("%s: Apply succeeded", name)
 		}
 	}
 }

@@ -10,17 +10,17 @@ import (
 	"warren/mq"
 )
 
-// dedupLog applies one message that enters queue 1 once to each call.
+// dedupLog applies deduplicated enqueues to queue 1, one per batch.
 type dedupLog struct {
 	t   *testing.T
 	s   *State
 	seq uint64
 
-	last    []byte // batch
-	refused []Span // of it
+	last    []byte // the last entry
+	refused []Span // its refusals
 }
 
-// put says whether the message entered.
+// put enqueues a message and reports whether the queue accepted it.
 func (l *dedupLog) put(key string, nowMs int64, windows ...Window) bool {
 	l.t.Helper()
 	windows = slices.Clone(windows)
@@ -38,13 +38,13 @@ func (l *dedupLog) put(key string, nowMs int64, windows ...Window) bool {
 		l.t.Fatal(err)
 	}
 	if fx.Results[0].Code != Applied {
-		l.t.Fatalf("batch was answered %v", fx.Results)
+		l.t.Fatalf("results = %v, want Applied", fx.Results)
 	}
 	l.refused = fx.Results[0].Refused
 	return len(fx.Enqueued) == 1
 }
 
-// resend says what is refused of the last batch when it comes once more.
+// resend applies the last batch again and returns its refusals.
 func (l *dedupLog) resend() []Span {
 	l.t.Helper()
 	var fx Effects
@@ -62,7 +62,7 @@ func (l *dedupLog) settle(first, last mq.Seq) {
 	}
 }
 
-// restart goes on from a snapshot, which must say the same again.
+// restart restores the state from a snapshot, and checks that its snapshot is identical.
 func (l *dedupLog) restart() {
 	l.t.Helper()
 	raw := l.s.AppendTo(nil)
@@ -82,7 +82,7 @@ func TestWindowDeduplicatesUntilEviction(t *testing.T) {
 		key  string
 		want bool
 	}{
-		{"a", true}, {"a", false}, {"b", true}, {"a", false}, {"c", true}, // a is forgotten
+		{"a", true}, {"a", false}, {"b", true}, {"a", false}, {"c", true}, // evicts a
 		{"a", true}, {"c", false}, {"b", true},
 	} {
 		l.restart()
@@ -125,7 +125,7 @@ func TestOwnWindowTracksLiveMessages(t *testing.T) {
 	}
 	l.settle(1, 1<<40)
 	if w := l.s.Queue(1).window(OwnWindow); len(w.seen) != 0 || len(w.byKey) != 0 {
-		t.Errorf("an empty queue remembers %d keys in %d places", len(w.byKey), len(w.seen))
+		t.Errorf("empty queue has %d keys in %d slots", len(w.byKey), len(w.seen))
 	}
 }
 
@@ -144,13 +144,12 @@ func TestWindowLimits(t *testing.T) {
 	}
 	for _, w := range all[1:] {
 		if len(w.byKey) != 3 || len(w.seen) > 3+64 {
-			t.Fatalf("%d keys in %d places", len(w.byKey), len(w.seen))
+			t.Fatalf("%d keys in %d slots", len(w.byKey), len(w.seen))
 		}
 	}
 }
 
-// A leader's message that another leader of its source has sent meanwhile may
-// come after so many others that its key is forgotten.
+// A deposed leader's copy of a message may arrive after the key of its successor's copy was evicted.
 func TestWindowFencesEarlierTerms(t *testing.T) {
 	l := &dedupLog{t: t, s: New()}
 	in := func(term uint64) Window { return Window{ID: 7, Keys: 2, Term: term} }
@@ -161,11 +160,11 @@ func TestWindowFencesEarlierTerms(t *testing.T) {
 		refused bool
 	}{
 		{"a", 3, true, false}, {"b", 5, true, false}, {"c", 5, true, false},
-		{"a", 3, false, true},  // forgotten: it may have been here
-		{"z", 4, false, true},  // not taken, and not said to be
-		{"c", 3, false, false}, // it has certainly been here
+		{"a", 3, false, true},  // evicted, so possibly a duplicate
+		{"z", 4, false, true},  // new, but fenced
+		{"c", 3, false, false}, // a known duplicate
 		{"z", 5, true, false},
-		{"y", 0, true, false}, // of a node that knows no terms
+		{"y", 0, true, false}, // from a build without terms
 		{"x", 4, false, true},
 	} {
 		l.restart()
@@ -174,10 +173,10 @@ func TestWindowFencesEarlierTerms(t *testing.T) {
 		}
 	}
 	if l.restart(); l.resend() == nil {
-		t.Error("a batch sent again is answered as taken")
+		t.Error("resent batch lost its refusals")
 	}
 	if !l.put("x", 0, Window{ID: 8, Keys: 2, Term: 1}) {
-		t.Error("the term of another source counts")
+		t.Error("fenced by the term of another source")
 	}
 }
 
@@ -191,9 +190,9 @@ func TestOwnWindowLimit(t *testing.T) {
 	}
 	l.restart()
 	if w := l.s.Queue(1).window(OwnWindow); len(w.byKey) != 3 || len(w.seen) > 3+64 {
-		t.Fatalf("%d keys in %d places", len(w.byKey), len(w.seen))
+		t.Fatalf("%d keys in %d slots", len(w.byKey), len(w.seen))
 	}
-	l.settle(499, 499) // 498
+	l.settle(499, 499) // key "498"
 	for _, c := range []struct {
 		key  string
 		want bool
@@ -204,7 +203,7 @@ func TestOwnWindowLimit(t *testing.T) {
 	}
 }
 
-// An operation in the form of before has the meaning of before.
+// The older opcode keeps its original meaning.
 func TestEnqueueOnceIgnoresOwnWindowLimit(t *testing.T) {
 	b := AppendEnqueueOnce(nil, 1, []Window{{ID: OwnWindow}}, []mq.QueueID{1}, 0, 0, 0, nil)
 	at := 1 + 1 + 1 + 1 + 1 // opcode, length, NowMs, n, id
@@ -221,7 +220,7 @@ func TestEnqueueOnceIgnoresOwnWindowLimit(t *testing.T) {
 	}
 }
 
-// The version before has no windows: who needs none writes what it can read.
+// A state without windows is written in a version that older builds can read.
 func TestSnapshotVersionWithWindows(t *testing.T) {
 	l := &dedupLog{t: t, s: New()}
 	if v := l.s.AppendTo(nil)[0]; v != snapshotVersion {
@@ -237,8 +236,8 @@ func TestSnapshotVersionWithWindows(t *testing.T) {
 	}
 }
 
-// Such a message would make a snapshot that nobody can restore. What is in the
-// log is applied all the same.
+// Such a message could produce a snapshot that cannot be restored. If it is already in the log, it is still
+// applied.
 func TestCheckOpsRejectsDuplicateWindow(t *testing.T) {
 	content := mq.NewContent("x", "k", []byte{0, 0}, 0)
 	for _, term := range []uint64{0, 300} {
@@ -287,10 +286,10 @@ func TestBuriedMessageKeys(t *testing.T) {
 		window     Window
 		remembered bool
 	}{
-		"an exchange's":                  {AppendRefusingKeyless, exchange, false},
-		"the queue's own":                {AppendRefusingKeyless, Window{ID: OwnWindow}, false},
-		"a source group's":               {AppendRefusingKeyless, source, true},
-		"an exchange's, in an older log": {AppendRefusing, exchange, true},
+		"exchange window":            {AppendRefusingKeyless, exchange, false},
+		"own window":                 {AppendRefusingKeyless, Window{ID: OwnWindow}, false},
+		"source group window":        {AppendRefusingKeyless, source, true},
+		"exchange window, older log": {AppendRefusing, exchange, true},
 	} {
 		l := &dedupLog{t: t, s: New(), seq: 1}
 		ops := AppendEnqueueOnce(nil, 0, []Window{c.window}, []mq.QueueID{1}, 0, 0, 0, []byte("body"))
