@@ -91,7 +91,7 @@ func (s *State) Command(at LogEntry, id mq.QueueID, command mq.Content, fx *Effe
 	case commandImport:
 		source := p.Uint()
 		if part, err := ParsePart(p.Rest()); err == nil {
-			s.ensure(id).take(at, source, part, fx)
+			s.ensure(id).importPart(at, source, part, fx)
 			return nil
 		}
 	}

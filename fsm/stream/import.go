@@ -27,21 +27,21 @@ func (i Imported) Admits(source, next uint64) bool {
 	return next == i.Next && (i.Steps == 0 || i.Source == source)
 }
 
-// take applies a part if it is the next step. Steps therefore proves that every earlier part is in the
+// importPart applies a part if it is the next step. Steps therefore proves that every earlier part is in the
 // stream, once and at its original offsets, whatever was repeated, lost or published in between.
-func (st *Stream) take(at LogEntry, source uint64, p Part, fx *Effects) {
+func (st *Stream) importPart(at LogEntry, source uint64, p Part, fx *Effects) {
 	if !st.imported.Admits(source, st.next) || p.Step != st.imported.Steps {
 		return
 	}
 	if p.Chunk == nil {
-		p.Names.each(st.takeName)
-	} else if !st.takeChunk(at, p, fx) {
+		p.Names.each(st.importName)
+	} else if !st.importChunk(at, p, fx) {
 		return
 	}
 	st.imported = Imported{Source: source, Steps: p.Step + 1, Next: st.next}
 }
 
-func (st *Stream) takeChunk(at LogEntry, p Part, fx *Effects) bool {
+func (st *Stream) importChunk(at LogEntry, p Part, fx *Effects) bool {
 	h := p.Chunk.Header()
 	if last := st.last(); last != nil && (h.First != st.next || h.TimeMs < last.LastMs) {
 		return false
@@ -53,8 +53,8 @@ func (st *Stream) takeChunk(at LogEntry, p Part, fx *Effects) bool {
 	return true
 }
 
-// takeName keeps an offset that a reader has stored in the meantime: the backup's could skip messages.
-func (st *Stream) takeName(kind byte, name string, value uint64) {
+// importName keeps an offset that a reader has stored in the meantime: the backup's could skip messages.
+func (st *Stream) importName(kind byte, name string, value uint64) {
 	if kind == namePublisher {
 		st.publishers.put(name, value)
 	} else if _, stored := st.offsets.get(name); !stored {

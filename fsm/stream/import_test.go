@@ -24,18 +24,18 @@ func chunkOf(first uint64, change func(*chunk.Header, *chunk.Record)) chunk.Chun
 	return chunk.Append(nil, h, []chunk.Record{r})
 }
 
-// saved returns the commands that restore the offsets 500 to 502, a publishing ID and two stored offsets.
-func saved(t *testing.T) (commands []mq.Content) {
+// importCommands returns the commands that restore the offsets 500 to 502, a publishing ID and two stored offsets.
+func importCommands(t *testing.T) (commands []mq.Content) {
 	for step := range uint64(3) {
 		commands = append(commands, Import(nil, testSource, Part{Step: step, Chunk: chunkOf(500+step, nil)}))
 	}
-	names := newGroup(t).apply(publishing("p", 1, 8), StoreOffset("a", 501), StoreOffset("b", 502)).Names()
+	names := newGroup(t).apply(publishCommand("p", 1, 8), StoreOffset("a", 501), StoreOffset("b", 502)).Names()
 	return append(commands, Import(nil, testSource, Part{Step: 3, Names: names[0]}))
 }
 
-func TestARestoreKeepsOffsetsTimesAndNames(t *testing.T) {
+func TestImportPreservesOffsetsTimesAndNames(t *testing.T) {
 	g := newGroup(t)
-	st := g.apply(append([]mq.Content{StoreOffset("b", 500)}, saved(t)...)...)
+	st := g.apply(append([]mq.Content{StoreOffset("b", 500)}, importCommands(t)...)...)
 	if s := st.Stats(); s.First != 500 || s.Next != 503 || s.FirstMs != 500 || s.LastMs != 502 || s.Bytes != int64(chunk.SegmentHeadBytes+3*len(chunkOf(0, nil))) {
 		t.Errorf("%+v", s)
 	}
@@ -49,8 +49,8 @@ func TestARestoreKeepsOffsetsTimesAndNames(t *testing.T) {
 	}
 }
 
-func TestAStreamTakesOnlyTheNextStep(t *testing.T) {
-	c, publish := saved(t), publishing("", 1, 1)
+func TestImportAcceptsOnlyNextStep(t *testing.T) {
+	c, publish := importCommands(t), publishCommand("", 1, 1)
 	second := func(source uint64, c chunk.Chunk) mq.Content { return Import(nil, source, Part{Step: 1, Chunk: c}) }
 	for name, tt := range map[string]struct {
 		commands    []mq.Content
@@ -81,15 +81,15 @@ func TestAStreamTakesOnlyTheNextStep(t *testing.T) {
 	}
 }
 
-func TestAnImportedChunkTakesNoMessageOfItsLogEntry(t *testing.T) {
+func TestImportedChunkIsClosed(t *testing.T) {
 	g := newGroup(t)
-	g.apply(saved(t)[0], publishing("", 1, 1))
+	g.apply(importCommands(t)[0], publishCommand("", 1, 1))
 	if w := g.fx.Writes; len(w) != 2 || w[1].Header.First != 501 || w[1].Chunk != nil {
 		t.Errorf("%+v", w)
 	}
 }
 
-func TestAnInvalidPartIsNotImported(t *testing.T) {
+func TestImportInvalidPart(t *testing.T) {
 	flipped := chunkOf(0, nil)
 	flipped[len(flipped)-1]++
 	parts := map[string]Part{
@@ -112,7 +112,7 @@ func TestAnInvalidPartIsNotImported(t *testing.T) {
 	}
 }
 
-func TestManyNamesAreRestoredInTheirOrder(t *testing.T) {
+func TestImportPreservesNameOrder(t *testing.T) {
 	from, to := newGroup(t), newGroup(t)
 	for i := range 1000 {
 		from.apply(StoreOffset(strconv.Itoa(i)+strings.Repeat("n", 200), uint64(i)))

@@ -12,36 +12,36 @@ import (
 // it forgets the name that has been unchanged for longest.
 const NamesMax = 1 << 16
 
-// names maps names to numbers, in the order of their last change.
-type names struct {
+// nameTable maps names to numbers, in the order of their last change.
+type nameTable struct {
 	byName map[string]*list.Element
 	order  list.List // of *named
 	sum    uint64    // for the digest
 }
 
-type named struct {
+type nameEntry struct {
 	name  string
 	value uint64
 }
 
-func (n *named) weigh() uint64 { return mix(chunk.Hash(n.name), n.value) }
+func (n *nameEntry) digest() uint64 { return mix(chunk.Hash(n.name), n.value) }
 
-func (ns *names) get(name string) (uint64, bool) {
+func (ns *nameTable) get(name string) (uint64, bool) {
 	if e := ns.byName[name]; e != nil {
-		return e.Value.(*named).value, true
+		return e.Value.(*nameEntry).value, true
 	}
 	return 0, false
 }
 
-func (ns *names) all(yield func(string, uint64) bool) {
+func (ns *nameTable) all(yield func(string, uint64) bool) {
 	for e := ns.order.Front(); e != nil; e = e.Next() {
-		if n := e.Value.(*named); !yield(n.name, n.value) {
+		if n := e.Value.(*nameEntry); !yield(n.name, n.value) {
 			return
 		}
 	}
 }
 
-func (ns *names) put(name string, value uint64) {
+func (ns *nameTable) put(name string, value uint64) {
 	if e := ns.byName[name]; e != nil {
 		ns.remove(e)
 	} else if len(ns.byName) == NamesMax {
@@ -50,28 +50,28 @@ func (ns *names) put(name string, value uint64) {
 	if ns.byName == nil {
 		ns.byName = map[string]*list.Element{}
 	}
-	n := &named{name, value}
+	n := &nameEntry{name, value}
 	ns.byName[name] = ns.order.PushBack(n)
-	ns.sum += n.weigh()
+	ns.sum += n.digest()
 }
 
-func (ns *names) remove(e *list.Element) {
-	n := ns.order.Remove(e).(*named)
+func (ns *nameTable) remove(e *list.Element) {
+	n := ns.order.Remove(e).(*nameEntry)
 	delete(ns.byName, n.name)
-	ns.sum -= n.weigh()
+	ns.sum -= n.digest()
 }
 
 // appendTo appends: uvarint n | n x (name | uvarint value)
-func (ns *names) appendTo(dst []byte) []byte {
+func (ns *nameTable) appendTo(dst []byte) []byte {
 	dst = fields.AppendUint(dst, uint64(ns.order.Len()))
 	for e := ns.order.Front(); e != nil; e = e.Next() {
-		n := e.Value.(*named)
+		n := e.Value.(*nameEntry)
 		dst = fields.AppendUint(fields.AppendString(dst, n.name), n.value)
 	}
 	return dst
 }
 
-func (ns *names) restore(p *fields.Reader) {
+func (ns *nameTable) restore(p *fields.Reader) {
 	for range p.Count() {
 		if name, value := p.Text(), p.Uint(); len(name) <= mq.StreamNameBytesMax {
 			ns.put(name, value)

@@ -110,27 +110,27 @@ func (ns Names) each(f func(kind byte, name string, value uint64)) bool {
 func (ns Names) Split() (sequences, offsets Names, ok bool) {
 	ok = ns.each(func(kind byte, name string, value uint64) {
 		if kind == namePublisher {
-			sequences = sequences.with(kind, name, value)
+			sequences = sequences.appendName(kind, name, value)
 		} else {
-			offsets = offsets.with(kind, name, value)
+			offsets = offsets.appendName(kind, name, value)
 		}
 	})
 	return sequences, offsets, ok
 }
 
-func (ns Names) with(kind byte, name string, value uint64) Names {
+func (ns Names) appendName(kind byte, name string, value uint64) Names {
 	return fields.AppendUint(fields.AppendString(append(ns, kind), name), value)
 }
 
 // Names returns a copy of the publishing IDs and the stored offsets, each in the order of their last change.
 func (st *Stream) Names() (lists []Names) {
-	add := func(kind byte, ns *names) {
+	add := func(kind byte, ns *nameTable) {
 		for e := ns.order.Front(); e != nil; e = e.Next() {
 			if len(lists) == 0 || len(lists[len(lists)-1]) >= namesBytes {
 				lists = append(lists, nil)
 			}
-			n, last := e.Value.(*named), &lists[len(lists)-1]
-			*last = last.with(kind, n.name, n.value)
+			n, last := e.Value.(*nameEntry), &lists[len(lists)-1]
+			*last = last.appendName(kind, n.name, n.value)
 		}
 	}
 	add(namePublisher, &st.publishers)

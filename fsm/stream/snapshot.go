@@ -57,7 +57,7 @@ func Restore(b []byte) (*State, error) {
 	}
 	for n := p.Count(); n > 0 && p.Err() == nil; n-- {
 		st := &Stream{id: mq.QueueID(p.Uint()), config: readConfig(&p), next: p.Uint(), lastChunk: p.Uint()}
-		st.restoreFiles(&p)
+		st.restoreSegments(&p)
 		st.imported = Imported{Source: p.Uint(), Steps: p.Uint(), Next: p.Uint()}
 		st.publishers.restore(&p)
 		st.offsets.restore(&p)
@@ -72,7 +72,7 @@ func Restore(b []byte) (*State, error) {
 	return s, nil
 }
 
-func (st *Stream) restoreFiles(p *fields.Reader) {
+func (st *Stream) restoreSegments(p *fields.Reader) {
 	size := func() int64 { return int64(p.UpTo(math.MaxInt64)) }
 	for range p.Count() {
 		id := chunk.SegmentID{Stream: uint64(st.id), First: p.Uint(), Term: p.Uint(), Index: p.Uint()}

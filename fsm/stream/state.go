@@ -53,10 +53,10 @@ func (s *State) ensure(id mq.QueueID) *Stream {
 
 func (s *State) insert(st *Stream) {
 	st.group, s.files = s, s.files+len(st.segments)
-	s.byID[st.id], s.order = st, slices.Insert(s.order, s.place(st.id), st)
+	s.byID[st.id], s.order = st, slices.Insert(s.order, s.indexOf(st.id), st)
 }
 
-func (s *State) place(id mq.QueueID) int {
+func (s *State) indexOf(id mq.QueueID) int {
 	i, _ := slices.BinarySearchFunc(s.order, id, func(st *Stream, id mq.QueueID) int { return cmp.Compare(st.id, id) })
 	return i
 }
@@ -71,7 +71,7 @@ func (s *State) Delete(id mq.QueueID, fx *Effects) {
 	if st := s.byID[id]; st != nil {
 		s.remove(st.segments, fx)
 		delete(s.byID, id)
-		s.order = slices.Delete(s.order, s.place(id), s.place(id)+1)
+		s.order = slices.Delete(s.order, s.indexOf(id), s.indexOf(id)+1)
 	}
 }
 

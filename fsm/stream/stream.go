@@ -17,12 +17,12 @@ const (
 	firstChunkEntries = 64
 	// markBytes is the least distance between two marks of a segment.
 	markBytes = 1 << 20
-	// segmentShare keeps the number of files logarithmic in a stream's size: a segment is not sealed
+	// segmentDivisor keeps the number of files logarithmic in a stream's size: a segment is not sealed
 	// before it has this fraction of the stream.
-	segmentShare = 64
-	// crowdedShare replaces it while the group has crowdedFiles files, because every snapshot links all of them.
-	crowdedShare = 2
-	crowdedFiles = 16 << 10
+	segmentDivisor = 64
+	// manyFilesDivisor replaces it while the group has manyFiles files, because every snapshot links all of them.
+	manyFilesDivisor = 2
+	manyFiles        = 16 << 10
 )
 
 // Config has the settings that shape a stream's files. They come from the log, because the replicas'
@@ -53,8 +53,8 @@ type Stream struct {
 	segments   []Segment    // all but the last are sealed
 	marks      []chunk.Mark // of the last segment
 	bytes      int64        // of all segments
-	publishers names        // the highest publishing ID of each reference
-	offsets    names
+	publishers nameTable    // the highest publishing ID of each reference
+	offsets    nameTable
 	imported   Imported
 
 	// The chunk that takes further messages of the same log entry. It is not part of the state.
@@ -145,10 +145,10 @@ func (st *Stream) beginChunk(at LogEntry, h chunk.Header, fx *Effects) {
 
 // sealBytes returns the size from which the last segment takes no more chunks.
 func (st *Stream) sealBytes() int64 {
-	if st.group.files >= crowdedFiles {
-		return max(st.config.SegmentBytes, st.bytes/crowdedShare)
+	if st.group.files >= manyFiles {
+		return max(st.config.SegmentBytes, st.bytes/manyFilesDivisor)
 	}
-	return max(st.config.SegmentBytes, st.bytes/segmentShare)
+	return max(st.config.SegmentBytes, st.bytes/segmentDivisor)
 }
 
 // beginSegment seals the last segment, and adds one.

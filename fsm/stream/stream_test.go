@@ -32,7 +32,7 @@ func (g *group) apply(commands ...mq.Content) *Stream {
 	return g.Stream(1)
 }
 
-func publishing(reference string, size int, ids ...uint64) mq.Content {
+func publishCommand(reference string, size int, ids ...uint64) mq.Content {
 	var entries []mq.StreamEntry
 	for _, id := range ids {
 		entries = append(entries, mq.StreamEntry{ID: id, Entry: chunk.AppendEntry(nil, make([]byte, size))})
@@ -40,14 +40,14 @@ func publishing(reference string, size int, ids ...uint64) mq.Content {
 	return Publish(nil, reference, entries)
 }
 
-func TestOnlyANamedPublisherIsDeduplicated(t *testing.T) {
+func TestDeduplicatesOnlyNamedPublishers(t *testing.T) {
 	g := newGroup(t)
 	for _, step := range []struct {
 		reference string
 		ids       []uint64
 		next      uint64
 	}{{"a", []uint64{0, 0, 2, 1}, 2}, {"a", []uint64{2, 3}, 3}, {"b", []uint64{1}, 4}, {"", []uint64{1, 1}, 6}} {
-		if next := g.apply(publishing(step.reference, 1, step.ids...)).Stats().Next; next != step.next {
+		if next := g.apply(publishCommand(step.reference, 1, step.ids...)).Stats().Next; next != step.next {
 			t.Fatalf("after %q %v the next offset is %d, want %d", step.reference, step.ids, next, step.next)
 		}
 	}
@@ -56,9 +56,9 @@ func TestOnlyANamedPublisherIsDeduplicated(t *testing.T) {
 	}
 }
 
-func TestAChunkEndsAtItsSizeAtAnotherKindAndWithItsEntry(t *testing.T) {
+func TestChunkBoundaries(t *testing.T) {
 	g := newGroup(t)
-	g.apply(publishing("", 200<<10, 1, 2, 3), publishing("", 1, 4))
+	g.apply(publishCommand("", 200<<10, 1, 2, 3), publishCommand("", 1, 4))
 	g.Add(g.at, 1, mq.NewContent("", "", nil, 0), &g.fx)
 	g.at.Index++
 	g.Add(g.at, 1, mq.NewContent("", "", nil, 0), &g.fx)
@@ -71,9 +71,9 @@ func TestAChunkEndsAtItsSizeAtAnotherKindAndWithItsEntry(t *testing.T) {
 	}
 }
 
-func TestChunksGrowWithTheStream(t *testing.T) {
+func TestChunkSizeGrowsWithStream(t *testing.T) {
 	g := newGroup(t)
-	g.apply(publishing("", 1, make([]uint64, 600)...))
+	g.apply(publishCommand("", 1, make([]uint64, 600)...))
 	var entries []uint16
 	for _, w := range g.fx.Writes {
 		entries = append(entries, w.Header.Entries)
@@ -85,18 +85,18 @@ func TestChunksGrowWithTheStream(t *testing.T) {
 
 func TestTimesNeverDecrease(t *testing.T) {
 	g := newGroup(t)
-	g.apply(publishing("", 1, 1))
+	g.apply(publishCommand("", 1, 1))
 	g.at.NowMs = 5
-	if last := g.apply(publishing("", 1, 1)).Stats().LastMs; last != 1000 {
+	if last := g.apply(publishCommand("", 1, 1)).Stats().LastMs; last != 1000 {
 		t.Error(last)
 	}
 }
 
-func TestTrimRemovesWholeSegmentsButNeverTheLast(t *testing.T) {
+func TestTrimKeepsLastSegment(t *testing.T) {
 	g := newGroup(t)
 	g.apply(Configure(Config{SegmentBytes: 1, FilterBytes: 16}))
 	for range 3 {
-		g.apply(publishing("", 1, 1, 2))
+		g.apply(publishCommand("", 1, 1, 2))
 	}
 	for _, step := range []struct{ trim, first uint64 }{{1, 0}, {3, 2}, {0, 2}, {99, 4}} {
 		if first := g.apply(Trim(step.trim)).Stats().First; first != step.first {
@@ -105,19 +105,19 @@ func TestTrimRemovesWholeSegmentsButNeverTheLast(t *testing.T) {
 	}
 }
 
-func TestTinySegmentsDoNotMakeManyFiles(t *testing.T) {
+func TestFileCountBoundedWithTinySegments(t *testing.T) {
 	g := newGroup(t)
 	g.apply(Configure(Config{SegmentBytes: 1}))
 	for range 20_000 {
-		g.apply(publishing("", 1, 1))
+		g.apply(publishCommand("", 1, 1))
 	}
 	if g.files > 500 || g.files != g.Stream(1).Stats().Segments {
 		t.Errorf("%d files", g.files)
 	}
 }
 
-func TestTheNameUnchangedForLongestIsForgotten(t *testing.T) {
-	var ns names
+func TestNameTableEvictsOldest(t *testing.T) {
+	var ns nameTable
 	for i := range NamesMax {
 		ns.put(fmt.Sprint(i), 1)
 	}
@@ -129,9 +129,9 @@ func TestTheNameUnchangedForLongestIsForgotten(t *testing.T) {
 	}
 }
 
-func TestRaiseOffsetLowersOnlyAnOffsetBeyondTheEnd(t *testing.T) {
+func TestRaiseOffset(t *testing.T) {
 	g := newGroup(t)
-	g.apply(publishing("", 1, 1, 2, 3))
+	g.apply(publishCommand("", 1, 1, 2, 3))
 	for i, step := range []struct {
 		command mq.Content
 		stored  uint64
@@ -146,12 +146,12 @@ func sampleGroup(t testing.TB) *group {
 	g := newGroup(t)
 	g.apply(Configure(Config{SegmentBytes: 300, FilterBytes: 20}), StoreOffset("b", 1), StoreOffset("a", 7))
 	for id := range uint64(5) {
-		g.apply(publishing("p", 100, id))
+		g.apply(publishCommand("p", 100, id))
 	}
 	return g
 }
 
-func TestARestoredStateContinuesAsTheOriginalDoes(t *testing.T) {
+func TestRestoredStateMatchesOriginal(t *testing.T) {
 	g := sampleGroup(t)
 	state, err := Restore(g.AppendTo(nil))
 	if err != nil {
@@ -159,16 +159,16 @@ func TestARestoredStateContinuesAsTheOriginalDoes(t *testing.T) {
 	}
 	restored := &group{State: state, t: t, at: g.at}
 	for _, x := range []*group{g, restored} {
-		x.apply(publishing("p", 100, 4, 5), Trim(2))
-		x.apply(publishing("p", 100, 6))
+		x.apply(publishCommand("p", 100, 4, 5), Trim(2))
+		x.apply(publishCommand("p", 100, 6))
 	}
 	if !bytes.Equal(g.AppendTo(nil), restored.AppendTo(nil)) || g.Digest() != restored.Digest() || g.files != restored.files {
 		t.Error("the states differ")
 	}
 }
 
-func TestTheDigestCoversEveryCommand(t *testing.T) {
-	for i, c := range []mq.Content{publishing("", 1, 1), StoreOffset("a", 8), Configure(DefaultConfig), Trim(3)} {
+func TestDigestCoversEveryCommand(t *testing.T) {
+	for i, c := range []mq.Content{publishCommand("", 1, 1), StoreOffset("a", 8), Configure(DefaultConfig), Trim(3)} {
 		g := sampleGroup(t)
 		before := g.Digest()
 		if g.apply(c); g.Digest() == before {
@@ -178,7 +178,7 @@ func TestTheDigestCoversEveryCommand(t *testing.T) {
 }
 
 func FuzzAMalformedCommandChangesNothing(f *testing.F) {
-	for _, c := range []mq.Content{publishing("p", 3, 9, 10), StoreOffset("a", 8), Configure(DefaultConfig), Trim(3)} {
+	for _, c := range []mq.Content{publishCommand("p", 3, 9, 10), StoreOffset("a", 8), Configure(DefaultConfig), Trim(3)} {
 		f.Add(c.Body())
 		f.Add(c.Body()[:len(c.Body())-1])
 	}
