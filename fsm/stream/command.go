@@ -8,7 +8,7 @@ import (
 	"warren/mq/chunk"
 )
 
-// A command travels as the body of a message with the flag queue.StreamCommand. It therefore has the
+// A command is sent as the body of a message with the flag queue.StreamCommand. It therefore has the
 // guarantees of a message: it is applied once, in its node's order, and may be sent in parts.
 const (
 	commandPublish     = 1 // reference | { uvarint ID | u8 has filter | filter, if it has one | entry }*
@@ -28,7 +28,7 @@ func beginCommand(buf []byte, kind byte) []byte {
 	return append(mq.ContentIn(buf, "", "", nil), kind)
 }
 
-// Publish returns the command that appends entries, in the memory of buf. See mq.Stream.Append.
+// Publish returns the command that appends entries, reusing buf. See mq.Stream.Append.
 func Publish(buf []byte, reference string, entries []mq.StreamEntry) mq.Content {
 	b := fields.AppendString(beginCommand(buf, commandPublish), reference)
 	for i := range entries {
@@ -61,7 +61,7 @@ func Configure(c Config) mq.Content {
 // Offsets are never reused, so it removes the same messages however late it is applied.
 func Trim(first uint64) mq.Content { return fields.AppendUint(beginCommand(nil, commandTrim), first) }
 
-// Command applies a command. A malformed one changes nothing. fx shares the bytes of command.
+// Command applies a command. A malformed one changes nothing. fx aliases the bytes of command.
 func (s *State) Command(at LogEntry, id mq.QueueID, command mq.Content, fx *Effects) error {
 	p := fields.Read(command.Body())
 	switch kind := p.Byte(); kind {

@@ -6,20 +6,20 @@ import (
 	"warren/mq/chunk"
 )
 
-// Effects lists the changes of files that follow from the applied entries. The caller carries out the
-// writes in order, and then the removals. It must not call Reset between two calls for one log entry.
+// Effects lists the file changes that result from applied entries. The caller performs the writes in order,
+// and then the removals. It must not call Reset in the middle of a log entry.
 type Effects struct {
 	Writes  []Write
 	Removed []chunk.SegmentID
 }
 
-// Write is one chunk or one footer. A write at position 0 creates the file, and begins with its head.
+// Write is one chunk or one footer. A write at position 0 creates the file and includes its header.
 type Write struct {
 	Segment  chunk.SegmentID
 	Position int64
 	Header   chunk.Header
-	Records  []chunk.Record // of a chunk; they share the bytes of the log entry
-	Chunk    chunk.Chunk    // instead of Records, if the chunk is imported; it shares the bytes of the log entry
+	Records  []chunk.Record // of a chunk; they alias the log entry
+	Chunk    chunk.Chunk    // replaces Records for an imported chunk; aliases the log entry
 	Footer   []chunk.Mark   // nil for a chunk
 }
 

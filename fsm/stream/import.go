@@ -8,12 +8,12 @@ import (
 // Imported is the progress of a restore into a stream.
 type Imported struct {
 	Source uint64 // identifies the backup, and the stream in it
-	Steps  uint64 // the number of parts taken
+	Steps  uint64 // the number of parts imported
 	Next   uint64 // the stream's next offset after the last of them
 }
 
-// Import returns the command that restores one part of a source, in the memory of buf. A stream ignores
-// the command unless it is the next step, so the sender must read the outcome from Stream.Imported.
+// Import returns the command that restores one part of a source, reusing buf. A stream ignores the command
+// unless it is the next step, so the sender must read the outcome from Stream.Imported.
 func Import(buf []byte, source uint64, p Part) mq.Content {
 	return p.Append(fields.AppendUint(beginCommand(buf, commandImport), source))
 }
@@ -21,14 +21,14 @@ func Import(buf []byte, source uint64, p Part) mq.Content {
 // Imported returns the progress of the stream's restore. It is zero if there has been none.
 func (st *Stream) Imported() Imported { return st.imported }
 
-// Admits reports whether a stream with this progress and a next offset can take further parts of a
-// source: all messages that it has ever had came from that source. Retention does not affect the result.
+// Admits reports whether a stream with this progress and the given next offset can import more parts of
+// source. That requires that all of its messages came from source. Retention does not affect the result.
 func (i Imported) Admits(source, next uint64) bool {
 	return next == i.Next && (i.Steps == 0 || i.Source == source)
 }
 
 // importPart applies a part if it is the next step. Steps therefore proves that every earlier part is in the
-// stream, once and at its original offsets, whatever was repeated, lost or published in between.
+// stream, once and at its original offsets, despite retries, losses and concurrent publishes.
 func (st *Stream) importPart(at LogEntry, source uint64, p Part, fx *Effects) {
 	if !st.imported.Admits(source, st.next) || p.Step != st.imported.Steps {
 		return
@@ -49,11 +49,12 @@ func (st *Stream) importChunk(at LogEntry, p Part, fx *Effects) bool {
 	st.next = h.First // the first chunk may begin at any offset
 	st.beginChunk(at, h, fx)
 	fx.Writes[st.openWrite].Chunk = p.Chunk
-	st.next, st.openIndex = h.Next(), 0 // the chunk takes no further message
+	st.next, st.openIndex = h.Next(), 0 // closes the chunk
 	return true
 }
 
-// importName keeps an offset that a reader has stored in the meantime: the backup's could skip messages.
+// importName does not overwrite an offset that a reader has stored meanwhile, because the backup's offset
+// could skip messages.
 func (st *Stream) importName(kind byte, name string, value uint64) {
 	if kind == namePublisher {
 		st.publishers.put(name, value)

@@ -14,7 +14,8 @@ import (
 
 const testSource = 77
 
-// chunkOf returns a chunk of one message with right sums, and a header that change may spoil.
+// chunkOf returns a chunk of one message with valid checksums. change, if not nil, modifies it before
+// encoding.
 func chunkOf(first uint64, change func(*chunk.Header, *chunk.Record)) chunk.Chunk {
 	h := chunk.Header{Kind: chunk.Wire, FilterBytes: 40, Entries: 1, Records: 1, TimeMs: int64(first), Epoch: 9, First: first}
 	r := chunk.Record{Data: chunk.AppendEntry(nil, []byte("m"))}
@@ -24,7 +25,8 @@ func chunkOf(first uint64, change func(*chunk.Header, *chunk.Record)) chunk.Chun
 	return chunk.Append(nil, h, []chunk.Record{r})
 }
 
-// importCommands returns the commands that restore the offsets 500 to 502, a publishing ID and two stored offsets.
+// importCommands returns the commands that restore offsets 500 to 502, a publishing ID and two stored
+// offsets.
 func importCommands(t *testing.T) (commands []mq.Content) {
 	for step := range uint64(3) {
 		commands = append(commands, Import(nil, testSource, Part{Step: step, Chunk: chunkOf(500+step, nil)}))

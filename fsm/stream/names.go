@@ -8,14 +8,14 @@ import (
 	"warren/mq/chunk"
 )
 
-// NamesMax is how many publishers' references a stream keeps, and how many stored offsets. Beyond that
-// it forgets the name that has been unchanged for longest.
+// NamesMax limits a stream's publisher references and, separately, its stored offsets. At the limit, the
+// least recently changed name is evicted.
 const NamesMax = 1 << 16
 
 // nameTable maps names to numbers, in the order of their last change.
 type nameTable struct {
 	byName map[string]*list.Element
-	order  list.List // of *named
+	order  list.List // of *nameEntry
 	sum    uint64    // for the digest
 }
 

@@ -31,7 +31,7 @@ const (
 )
 
 const (
-	// namesBytes is the size at which Stream.Names begins another list.
+	// namesBytes is the size at which Stream.Names starts another list.
 	namesBytes = 64 << 10
 	// PartBytesMax keeps the command that imports a part within the limit of the log. A chunk with the
 	// largest message is smaller.
@@ -72,7 +72,8 @@ func ParsePart(b []byte) (Part, error) {
 	return Part{}, errPart
 }
 
-// isValidChunk checks the sums, and all that readers take for granted once the sums are right.
+// isValidChunk verifies the checksums, and the invariants that readers assume of a chunk with valid
+// checksums.
 func isValidChunk(b []byte) bool {
 	c, rest, err := chunk.Parse(b)
 	if err != nil || len(rest) > 0 {

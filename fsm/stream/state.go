@@ -1,9 +1,9 @@
-// Package stream is the replicated state of a stream group: for each stream its offsets, its segments,
-// the publishing IDs of its publishers and its stored offsets. It decides where chunks and segments end,
+// Package stream is the replicated state machine of a stream group. For each stream it holds the offsets, the
+// segments, the publishers' publishing IDs and the stored offsets. It decides where chunks and segments end,
 // so all replicas write the same files.
 //
-// It is pure and total. It reads no clock and no policy, and does no I/O: Effects lists the writes.
-// Package queue has removed duplicate batches before a message arrives here.
+// It is deterministic. It reads no clock and no policy, and does no I/O: Effects lists the writes. Package
+// queue has removed duplicate batches before a message arrives here.
 package stream
 
 import (
@@ -17,7 +17,7 @@ import (
 // State is the replicated state of one stream group. It belongs to one goroutine at a time.
 type State struct {
 	byID  map[mq.QueueID]*Stream
-	order []*Stream // the same, by ID
+	order []*Stream // sorted by ID
 	files int       // segments of all streams
 }
 
@@ -61,7 +61,7 @@ func (s *State) indexOf(id mq.QueueID) int {
 	return i
 }
 
-// Add appends a message that was routed to a stream. fx shares the bytes of content.
+// Add appends a message that was routed to a stream. fx aliases content.
 func (s *State) Add(at LogEntry, id mq.QueueID, content mq.Content, fx *Effects) {
 	s.ensure(id).add(at, chunk.Content, chunk.Record{Data: content}, 1, fx)
 }

@@ -8,25 +8,28 @@ import (
 	"warren/mq/chunk"
 )
 
-// These constants shape the files that a replay must write again. Changing one needs a feature level.
+// These constants determine the file layout, which a replay must reproduce. Changing one needs a feature
+// level.
 const (
-	// chunkBytes is the most that the entries of a chunk take, unless it has only one.
+	// chunkBytes is the maximum size of a chunk's entries, unless it has only one.
 	chunkBytes = 512 << 10
-	// firstChunkEntries is the most entries of a stream's first chunk. Later chunks may double the stream's
-	// length, much as RabbitMQ's do, so that credit and the offset "last" can also divide a short stream.
+	// firstChunkEntries is the maximum number of entries in a stream's first chunk. Later chunks may double
+	// the stream's length, much as RabbitMQ's do, so that credit and the offset "last" can also divide a
+	// short stream.
 	firstChunkEntries = 64
-	// markBytes is the least distance between two marks of a segment.
+	// markBytes is the minimum distance between two marks of a segment.
 	markBytes = 1 << 20
-	// segmentDivisor keeps the number of files logarithmic in a stream's size: a segment is not sealed
-	// before it has this fraction of the stream.
+	// segmentDivisor keeps the number of files logarithmic in a stream's size: a segment is not sealed before
+	// it holds 1/segmentDivisor of the stream.
 	segmentDivisor = 64
-	// manyFilesDivisor replaces it while the group has manyFiles files, because every snapshot links all of them.
+	// manyFilesDivisor replaces it once the group has manyFiles files, because every snapshot links all of
+	// them.
 	manyFilesDivisor = 2
 	manyFiles        = 16 << 10
 )
 
-// Config has the settings that shape a stream's files. They come from the log, because the replicas'
-// metadata differ at the same entry.
+// Config holds the settings that determine a stream's file layout. They come from the log, because replicas
+// may have different metadata when they apply the same entry.
 type Config struct {
 	SegmentBytes int64
 	FilterBytes  uint8
@@ -57,7 +60,7 @@ type Stream struct {
 	offsets    nameTable
 	imported   Imported
 
-	// The chunk that takes further messages of the same log entry. It is not part of the state.
+	// The open chunk, to which messages of the same log entry are appended. It is not part of the state.
 	openIndex uint64 // of that entry
 	openWrite int    // in Effects.Writes
 }
@@ -83,7 +86,7 @@ func (st *Stream) Sequences() iter.Seq2[string, uint64] { return st.publishers.a
 // Offsets yields the stored offsets with their names.
 func (st *Stream) Offsets() iter.Seq2[string, uint64] { return st.offsets.all }
 
-// Stats returns the stream's figures. st may be nil.
+// Stats returns the stream's statistics. st may be nil.
 func (st *Stream) Stats() mq.StreamStats {
 	if st == nil {
 		return mq.StreamStats{}
@@ -102,8 +105,8 @@ func (st *Stream) last() *Segment {
 	return &st.segments[len(st.segments)-1]
 }
 
-// add appends one entry with so many messages. A chunk never spans log entries, so a snapshot, which
-// lies between two entries, has only whole chunks.
+// add appends one entry that holds the given number of messages. A chunk never spans log entries, so a
+// snapshot, which is taken between entries, has only complete chunks.
 func (st *Stream) add(at LogEntry, kind chunk.Kind, r chunk.Record, messages int, fx *Effects) {
 	size := r.Size(kind)
 	if st.openIndex != at.Index || !fits(fx.Writes[st.openWrite].Header, kind, size) {
@@ -143,7 +146,7 @@ func (st *Stream) beginChunk(at LogEntry, h chunk.Header, fx *Effects) {
 	st.grow(h.Size())
 }
 
-// sealBytes returns the size from which the last segment takes no more chunks.
+// sealBytes returns the size at which the last segment is sealed.
 func (st *Stream) sealBytes() int64 {
 	if st.group.files >= manyFiles {
 		return max(st.config.SegmentBytes, st.bytes/manyFilesDivisor)

@@ -52,7 +52,7 @@ func TestDeduplicatesOnlyNamedPublishers(t *testing.T) {
 		}
 	}
 	if id, _ := g.Stream(1).Sequence("a"); id != 3 {
-		t.Errorf("sequence %d", id)
+		t.Errorf("sequence = %d, want 3", id)
 	}
 }
 
@@ -172,7 +172,7 @@ func TestDigestCoversEveryCommand(t *testing.T) {
 		g := sampleGroup(t)
 		before := g.Digest()
 		if g.apply(c); g.Digest() == before {
-			t.Errorf("command %d", i)
+			t.Errorf("command %d did not change the digest", i)
 		}
 	}
 }
