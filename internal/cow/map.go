@@ -23,7 +23,7 @@ type branch[V any] struct {
 type slot[V any] struct {
 	key   uint64
 	value V
-	below *branch[V]
+	child *branch[V]
 }
 
 // Len is the number of values.
@@ -37,13 +37,13 @@ func (m *Map[V]) Get(key uint64) (value V, ok bool) {
 			break
 		}
 		s := &b.slots[at]
-		if s.below == nil {
+		if s.child == nil {
 			if s.key == key {
 				return s.value, true
 			}
 			break
 		}
-		b = s.below
+		b = s.child
 	}
 	return value, false
 }
@@ -56,7 +56,7 @@ func (b *branch[V]) find(rest uint64) (at int, used bool) {
 
 // Put sets the value of key.
 func (m *Map[V]) Put(e *Edit, key uint64, value V) {
-	if _, there := m.Get(key); !there {
+	if _, found := m.Get(key); !found {
 		m.root.count++
 	}
 	m.root = *m.root.put(e, slot[V]{key: key, value: value}, 0)
@@ -64,7 +64,7 @@ func (m *Map[V]) Put(e *Edit, key uint64, value V) {
 
 // put returns b with a value; shift is how many bits have been decided by.
 func (b *branch[V]) put(e *Edit, s slot[V], shift int) *branch[V] {
-	b = b.own(e)
+	b = b.mutable(e)
 	at, used := b.find(s.key >> shift)
 	if !used {
 		b.used |= 1 << (s.key >> shift % (1 << branchBits))
@@ -75,31 +75,31 @@ func (b *branch[V]) put(e *Edit, s slot[V], shift int) *branch[V] {
 	}
 	old := &b.slots[at]
 	switch {
-	case old.below != nil:
-		old.below = old.below.put(e, s, shift+branchBits)
+	case old.child != nil:
+		old.child = old.child.put(e, s, shift+branchBits)
 	case old.key == s.key:
 		*old = s
 	default:
 		var none *branch[V]
-		*old = slot[V]{below: none.put(e, *old, shift+branchBits).put(e, s, shift+branchBits)}
+		*old = slot[V]{child: none.put(e, *old, shift+branchBits).put(e, s, shift+branchBits)}
 	}
 	return b
 }
 
-// own is b if it may be changed under e, or a copy that may be; nil becomes a new one.
-func (b *branch[V]) own(e *Edit) *branch[V] {
+// mutable is b if it may be changed under e, or a copy that may be; nil becomes a new one.
+func (b *branch[V]) mutable(e *Edit) *branch[V] {
 	if b == nil {
 		return &branch[V]{edit: e}
 	}
 	if b.edit == e {
 		return b
 	}
-	return &branch[V]{edit: e, used: b.used, count: b.count, slots: roomy(b.slots)}
+	return &branch[V]{edit: e, used: b.used, count: b.count, slots: cloneForInsert(b.slots)}
 }
 
 // Delete takes out the value of key, if there is one.
 func (m *Map[V]) Delete(e *Edit, key uint64) {
-	if _, there := m.Get(key); !there {
+	if _, found := m.Get(key); !found {
 		return
 	}
 	m.root.count--
@@ -108,11 +108,11 @@ func (m *Map[V]) Delete(e *Edit, key uint64) {
 
 // delete returns b without a value that it has.
 func (b *branch[V]) delete(e *Edit, key uint64, shift int) *branch[V] {
-	b = b.own(e)
+	b = b.mutable(e)
 	at, _ := b.find(key >> shift)
-	if s := &b.slots[at]; s.below != nil {
-		s.below = s.below.delete(e, key, shift+branchBits)
-		if left := s.below.slots; len(left) == 1 && left[0].below == nil {
+	if s := &b.slots[at]; s.child != nil {
+		s.child = s.child.delete(e, key, shift+branchBits)
+		if left := s.child.slots; len(left) == 1 && left[0].child == nil {
 			*s = left[0] // it needs no branch any more
 		}
 		return b
@@ -133,7 +133,7 @@ func (m *Map[V]) All() iter.Seq2[uint64, V] {
 func (b *branch[V]) all(yield func(uint64, V) bool) bool {
 	for i := range b.slots {
 		s := &b.slots[i]
-		if s.below != nil && !s.below.all(yield) || s.below == nil && !yield(s.key, s.value) {
+		if s.child != nil && !s.child.all(yield) || s.child == nil && !yield(s.key, s.value) {
 			return false
 		}
 	}

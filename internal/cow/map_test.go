@@ -7,15 +7,15 @@ import (
 	"pgregory.net/rapid"
 )
 
-func TestAMapIsAMapAndItsCopiesStayAsTheyAre(t *testing.T) {
+func TestMapMatchesModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var m Map[int]
 		want := map[uint64]int{}
-		type copied struct {
+		type snapshot struct {
 			m    Map[int]
 			want map[uint64]int
 		}
-		var copies []copied
+		var copies []snapshot
 		keys := rapid.OneOf(rapid.Uint64Range(0, 300), rapid.Map(rapid.Uint64Range(0, 20), func(k uint64) uint64 { return k << 59 }), rapid.Uint64())
 		for round := range rapid.IntRange(1, 20).Draw(t, "rounds") {
 			e := new(Edit)
@@ -27,7 +27,7 @@ func TestAMapIsAMapAndItsCopiesStayAsTheyAre(t *testing.T) {
 				m.Delete(e, k)
 				delete(want, k)
 			}
-			copies = append(copies, copied{m, maps.Clone(want)})
+			copies = append(copies, snapshot{m, maps.Clone(want)})
 		}
 		for _, c := range copies {
 			if got := maps.Collect(c.m.All()); !maps.Equal(got, c.want) || c.m.Len() != len(c.want) {
@@ -49,7 +49,7 @@ func TestAMapIsAMapAndItsCopiesStayAsTheyAre(t *testing.T) {
 	})
 }
 
-func TestALoopThroughAMapCanEnd(t *testing.T) {
+func TestMapIterationStopsEarly(t *testing.T) {
 	var m Map[int]
 	e := new(Edit)
 	for i := range 1000 {

@@ -17,11 +17,11 @@ type Set[T any] struct {
 const nodeMax = 64
 
 type node[T any] struct {
-	items []T  // in order; of an inner node, the first one of each part
-	one   [1]T // what items begin as: many sets never have more
-	parts []*node[T]
-	count int   // of items, in all parts
-	edit  *Edit // that the node was made under
+	items    []T  // in order; of an inner node, the first one of each part
+	inline   [1]T // what items begin as: many sets never have more
+	children []*node[T]
+	count    int   // of items, in all parts
+	edit     *Edit // that the node was made under
 }
 
 // NewSet returns an empty set in the order of compare, for which equal items are one.
@@ -41,12 +41,12 @@ func (s *Set[T]) Same(other *Set[T]) bool { return s.root == other.root }
 // At returns the item that has i others before it.
 func (s *Set[T]) At(i int) T {
 	n := s.root
-	for n.parts != nil {
+	for n.children != nil {
 		at := 0
-		for ; i >= n.parts[at].count; at++ {
-			i -= n.parts[at].count
+		for ; i >= n.children[at].count; at++ {
+			i -= n.children[at].count
 		}
-		n = n.parts[at]
+		n = n.children[at]
 	}
 	return n.items[i]
 }
@@ -56,7 +56,7 @@ func (s *Set[T]) At(i int) T {
 func (s *Set[T]) Runs(yield func([]T) bool) {
 	switch {
 	case s.root == nil:
-	case s.root.parts == nil:
+	case s.root.children == nil:
 		yield(s.root.items)
 	default:
 		s.root.runs(yield)
@@ -64,10 +64,10 @@ func (s *Set[T]) Runs(yield func([]T) bool) {
 }
 
 func (n *node[T]) runs(yield func([]T) bool) bool {
-	if n.parts == nil {
+	if n.children == nil {
 		return yield(n.items)
 	}
-	for _, p := range n.parts {
+	for _, p := range n.children {
 		if !p.runs(yield) {
 			return false
 		}
@@ -77,30 +77,30 @@ func (n *node[T]) runs(yield func([]T) bool) bool {
 
 // All goes through the items in order.
 func (s *Set[T]) All() iter.Seq[T] {
-	return func(yield func(T) bool) { s.Runs(singly(yield)) }
+	return func(yield func(T) bool) { s.Runs(yieldEach(yield)) }
 }
 
 // From goes in order through v, if it is there, and the items after it.
 func (s *Set[T]) From(v T) iter.Seq[T] {
 	return func(yield func(T) bool) {
 		if s.root != nil {
-			s.from(s.root, v, singly(yield))
+			s.from(s.root, v, yieldEach(yield))
 		}
 	}
 }
 
 func (s *Set[T]) from(n *node[T], v T, yield func([]T) bool) bool {
-	at, there := slices.BinarySearchFunc(n.items, v, s.compare)
-	if n.parts == nil {
+	at, found := slices.BinarySearchFunc(n.items, v, s.compare)
+	if n.children == nil {
 		return yield(n.items[at:])
 	}
-	if !there && at > 0 {
+	if !found && at > 0 {
 		at--
 	}
-	if !s.from(n.parts[at], v, yield) {
+	if !s.from(n.children[at], v, yield) {
 		return false
 	}
-	for _, p := range n.parts[at+1:] {
+	for _, p := range n.children[at+1:] {
 		if !p.runs(yield) {
 			return false
 		}
@@ -108,8 +108,8 @@ func (s *Set[T]) from(n *node[T], v T, yield func([]T) bool) bool {
 	return true
 }
 
-// singly calls yield for each item of a run, until it answers false.
-func singly[T any](yield func(T) bool) func([]T) bool {
+// yieldEach calls yield for each item of a run, until it answers false.
+func yieldEach[T any](yield func(T) bool) func([]T) bool {
 	return func(items []T) bool {
 		for _, v := range items {
 			if !yield(v) {
@@ -128,16 +128,16 @@ func (s *Set[T]) Find(v T) (found T, ok bool) {
 // Search is Find for an item that the caller need not build. compare orders an item against it.
 func (s *Set[T]) Search(compare func(item T) int) (found T, ok bool) {
 	for n := s.root; n != nil; {
-		at, there := sort.Find(len(n.items), func(i int) int { return -compare(n.items[i]) })
+		at, exact := sort.Find(len(n.items), func(i int) int { return -compare(n.items[i]) })
 		switch {
-		case n.parts == nil && there:
+		case n.children == nil && exact:
 			return n.items[at], true
-		case n.parts == nil || !there && at == 0:
+		case n.children == nil || !exact && at == 0:
 			return found, false
-		case !there:
+		case !exact:
 			at--
 		}
-		n = n.parts[at]
+		n = n.children[at]
 	}
 	return found, false
 }

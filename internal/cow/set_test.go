@@ -15,7 +15,7 @@ type entry struct{ key, value int }
 
 func byKey(a, b entry) int { return cmp.Compare(a.key, b.key) }
 
-func sameAsMap(t rapid.TB, s Set[entry], m map[int]int) {
+func checkSet(t rapid.TB, s Set[entry], m map[int]int) {
 	t.Helper()
 	keys := slices.Sorted(maps.Keys(m))
 	i := 0
@@ -37,8 +37,8 @@ func sameAsMap(t rapid.TB, s Set[entry], m map[int]int) {
 		}
 	}
 	for _, k := range []int{-1, 0, 5, 10, 100, 5000, 30000} {
-		at, there := slices.BinarySearch(keys, k)
-		if _, ok := s.Find(entry{key: k}); ok != there {
+		at, found := slices.BinarySearch(keys, k)
+		if _, ok := s.Find(entry{key: k}); ok != found {
 			t.Fatalf("%d is found: %v", k, ok)
 		}
 		for e := range s.From(entry{key: k}) {
@@ -53,30 +53,30 @@ func sameAsMap(t rapid.TB, s Set[entry], m map[int]int) {
 	}
 }
 
-// changesOf is what Changes has to show.
-func changesOf(is, was map[int]int) map[int]bool {
+// wantChanges is what Changes has to show.
+func wantChanges(current, old map[int]int) map[int]bool {
 	out := map[int]bool{}
-	for k := range is {
-		if _, ok := was[k]; !ok {
+	for k := range current {
+		if _, ok := old[k]; !ok {
 			out[k] = true
 		}
 	}
-	for k := range was {
-		if _, ok := is[k]; !ok {
+	for k := range old {
+		if _, ok := current[k]; !ok {
 			out[k] = false
 		}
 	}
 	return out
 }
 
-func TestASetIsAMapAndItsCopiesStayAsTheyAre(t *testing.T) {
+func TestSetMatchesModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s, m := NewSet(byKey), map[int]int{}
-		type copied struct {
+		type snapshot struct {
 			s Set[entry]
 			m map[int]int
 		}
-		var copies []copied
+		var copies []snapshot
 		keys := rapid.IntRange(0, rapid.SampledFrom([]int{10, 300, 20000}).Draw(t, "range"))
 		for round := range rapid.IntRange(1, 20).Draw(t, "rounds") {
 			e := new(Edit)
@@ -92,30 +92,30 @@ func TestASetIsAMapAndItsCopiesStayAsTheyAre(t *testing.T) {
 					delete(m, k)
 				}
 			}
-			copies = append(copies, copied{s, maps.Clone(m)})
+			copies = append(copies, snapshot{s, maps.Clone(m)})
 		}
 		for _, c := range copies {
-			sameAsMap(t, c.s, c.m)
+			checkSet(t, c.s, c.m)
 			got, last := map[int]bool{}, -1
-			for e, come := range s.Changes(&c.s) {
+			for e, added := range s.Changes(&c.s) {
 				if e.key <= last {
 					t.Fatalf("%d comes after %d", e.key, last)
 				}
-				got[e.key], last = come, e.key
+				got[e.key], last = added, e.key
 			}
-			if want := changesOf(m, c.m); !maps.Equal(got, want) {
+			if want := wantChanges(m, c.m); !maps.Equal(got, want) {
 				t.Fatalf("changes are %v, want %v", got, want)
 			}
 		}
 	})
 }
 
-func TestALoopThroughASetCanEnd(t *testing.T) {
+func TestSetIterationStopsEarly(t *testing.T) {
 	s, e := NewSet(cmp.Compare[int]), new(Edit)
 	for i := range 1000 {
 		s.Put(e, i)
 	}
-	none := NewSet(cmp.Compare[int])
+	empty := NewSet(cmp.Compare[int])
 	for i := range s.All() {
 		if i == 500 {
 			break
@@ -126,12 +126,12 @@ func TestALoopThroughASetCanEnd(t *testing.T) {
 			break
 		}
 	}
-	for i := range s.Changes(&none) {
+	for i := range s.Changes(&empty) {
 		if i == 500 {
 			break
 		}
 	}
-	for i := range none.Changes(&s) {
+	for i := range empty.Changes(&s) {
 		if i == 500 {
 			return
 		}
@@ -140,7 +140,7 @@ func TestALoopThroughASetCanEnd(t *testing.T) {
 }
 
 // The order is asked for by whatever a set does to find something.
-func TestAChangeCostsNoMoreInALargeSet(t *testing.T) {
+func TestChangeCostIndependentOfSize(t *testing.T) {
 	compared := 0
 	s, e := NewSet(func(a, b int) int { compared++; return cmp.Compare(a, b) }), new(Edit)
 	const items = 100_000
@@ -162,18 +162,18 @@ func TestAChangeCostsNoMoreInALargeSet(t *testing.T) {
 	}
 }
 
-func TestItemsFillTheirNodes(t *testing.T) {
-	const items, places = 50_000, 6
+func TestLeafOccupancy(t *testing.T) {
+	const items, sequences = 50_000, 6
 	inOrder := func(i int) int { return i }
-	inPlaces := func(i int) int { return i%places*items + i } // in order in each place
+	interleaved := func(i int) int { return i%sequences*items + i } // in order in each place
 	random := rand.New(rand.NewPCG(1, 1)).Perm(items)
 	for _, c := range []struct {
-		claim string
-		item  func(i int) int
-		least int // items to a leaf
+		name       string
+		item       func(i int) int
+		minPerLeaf int // items to a leaf
 	}{
 		{"in order", inOrder, nodeMax - 1},
-		{"in order in several places", inPlaces, nodeMax * 9 / 10},
+		{"in order in several places", interleaved, nodeMax * 9 / 10},
 		{"in any order", func(i int) int { return random[i] }, nodeMax / 3},
 	} {
 		s, e := NewSet(cmp.Compare[int]), new(Edit)
@@ -182,8 +182,8 @@ func TestItemsFillTheirNodes(t *testing.T) {
 		}
 		leaves := 0
 		s.Runs(func([]int) bool { leaves++; return true })
-		if items/leaves < c.least {
-			t.Errorf("%s: %d items to a leaf, want %d", c.claim, items/leaves, c.least)
+		if items/leaves < c.minPerLeaf {
+			t.Errorf("%s: %d items to a leaf, want %d", c.name, items/leaves, c.minPerLeaf)
 		}
 	}
 }

@@ -5,15 +5,15 @@ import "slices"
 // Put adds an item, or puts it in the place of the equal one.
 func (s *Set[T]) Put(e *Edit, v T) {
 	if s.root == nil {
-		s.root = &node[T]{edit: e, count: 1, one: [1]T{v}}
-		s.root.items = s.root.one[:]
+		s.root = &node[T]{edit: e, count: 1, inline: [1]T{v}}
+		s.root.items = s.root.inline[:]
 		return
 	}
 	left, right := s.put(s.root, e, v)
 	if right != nil {
 		left = &node[T]{
 			edit: e, count: left.count + right.count,
-			items: []T{left.items[0], right.items[0]}, parts: []*node[T]{left, right},
+			items: []T{left.items[0], right.items[0]}, children: []*node[T]{left, right},
 		}
 	}
 	s.root = left
@@ -21,10 +21,10 @@ func (s *Set[T]) Put(e *Edit, v T) {
 
 // put returns n with the item, and what does not fit into it any more.
 func (s *Set[T]) put(n *node[T], e *Edit, v T) (left, right *node[T]) {
-	n = n.own(e)
-	at, there := slices.BinarySearchFunc(n.items, v, s.compare)
-	if n.parts == nil {
-		if there {
+	n = n.mutable(e)
+	at, found := slices.BinarySearchFunc(n.items, v, s.compare)
+	if n.children == nil {
+		if found {
 			n.items[at] = v
 			return n, nil
 		}
@@ -32,31 +32,31 @@ func (s *Set[T]) put(n *node[T], e *Edit, v T) (left, right *node[T]) {
 		n.count++
 		return n, n.split(at)
 	}
-	if !there && at > 0 {
+	if !found && at > 0 {
 		at--
 	}
-	n.count -= n.parts[at].count
-	part, more := s.put(n.parts[at], e, v)
-	n.count += part.count
-	n.items[at], n.parts[at] = part.items[0], part
-	if more == nil {
+	n.count -= n.children[at].count
+	child, sibling := s.put(n.children[at], e, v)
+	n.count += child.count
+	n.items[at], n.children[at] = child.items[0], child
+	if sibling == nil {
 		return n, nil
 	}
-	n.count += more.count
-	n.items, n.parts = slices.Insert(n.items, at+1, more.items[0]), slices.Insert(n.parts, at+1, more)
+	n.count += sibling.count
+	n.items, n.children = slices.Insert(n.items, at+1, sibling.items[0]), slices.Insert(n.children, at+1, sibling)
 	return n, n.split(at + 1)
 }
 
-// own is n if it may be changed under e, or a copy that may be.
-func (n *node[T]) own(e *Edit) *node[T] {
+// mutable is n if it may be changed under e, or a copy that may be.
+func (n *node[T]) mutable(e *Edit) *node[T] {
 	if n.edit == e {
 		return n
 	}
-	return &node[T]{edit: e, count: n.count, items: roomy(n.items), parts: roomy(n.parts)}
+	return &node[T]{edit: e, count: n.count, items: cloneForInsert(n.items), children: cloneForInsert(n.children)}
 }
 
-// roomy is a copy with room for one more; nil stays nil.
-func roomy[T any](s []T) []T {
+// cloneForInsert is a copy with room for one more; nil stays nil.
+func cloneForInsert[T any](s []T) []T {
 	if s == nil {
 		return nil
 	}
@@ -73,12 +73,12 @@ func (n *node[T]) split(newest int) (right *node[T]) {
 	at := min(newest+1, nodeMax)
 	right = &node[T]{edit: n.edit, items: slices.Clone(n.items[at:])}
 	n.items = slices.Clone(n.items[:at])
-	if n.parts == nil {
+	if n.children == nil {
 		right.count = len(right.items)
 	} else {
-		right.parts = slices.Clone(n.parts[at:])
-		n.parts = slices.Clone(n.parts[:at])
-		for _, p := range right.parts {
+		right.children = slices.Clone(n.children[at:])
+		n.children = slices.Clone(n.children[:at])
+		for _, p := range right.children {
 			right.count += p.count
 		}
 	}
@@ -88,12 +88,12 @@ func (n *node[T]) split(newest int) (right *node[T]) {
 
 // Delete takes out the item that is equal to v, if there is one.
 func (s *Set[T]) Delete(e *Edit, v T) {
-	if _, there := s.Find(v); !there {
+	if _, found := s.Find(v); !found {
 		return
 	}
 	s.root = s.delete(s.root, e, v)
-	for s.root != nil && len(s.root.parts) == 1 {
-		s.root = s.root.parts[0]
+	for s.root != nil && len(s.root.children) == 1 {
+		s.root = s.root.children[0]
 	}
 }
 
@@ -102,20 +102,20 @@ func (s *Set[T]) delete(n *node[T], e *Edit, v T) *node[T] {
 	if n.count == 1 {
 		return nil
 	}
-	n = n.own(e)
+	n = n.mutable(e)
 	n.count--
-	at, there := slices.BinarySearchFunc(n.items, v, s.compare)
-	if n.parts == nil {
+	at, found := slices.BinarySearchFunc(n.items, v, s.compare)
+	if n.children == nil {
 		n.items = slices.Delete(n.items, at, at+1)
 		return n
 	}
-	if !there {
+	if !found {
 		at--
 	}
-	if part := s.delete(n.parts[at], e, v); part != nil {
-		n.items[at], n.parts[at] = part.items[0], part
+	if child := s.delete(n.children[at], e, v); child != nil {
+		n.items[at], n.children[at] = child.items[0], child
 	} else {
-		n.items, n.parts = slices.Delete(n.items, at, at+1), slices.Delete(n.parts, at, at+1)
+		n.items, n.children = slices.Delete(n.items, at, at+1), slices.Delete(n.children, at, at+1)
 	}
 	return n
 }
