@@ -1,10 +1,8 @@
-// Package cow has a set and a map that copy on write: a copy of one costs nothing and
-// is a value of its own, and a change copies the few nodes on the way to what it
-// changes. Any number of goroutines may read one at once. It does not know what is in
-// them.
+// Package cow provides a copy-on-write ordered set and integer map. Copying one is O(1) and yields an
+// independent value; a change copies only the nodes on the path to the item. Concurrent reads are safe.
 package cow
 
-// Edit is a run of changes. Nodes that were made under an Edit are changed in place
-// under the same one, so that many changes do not cost a copy each. Whoever copies a
-// Set or a Map must take a new Edit for what comes after, for either of the two.
-type Edit struct{ _ byte } // not empty: each has an address of its own
+// Edit is an ownership token for a series of changes. Nodes created under an Edit are modified in place by
+// later changes with the same Edit. After copying a Set or Map, the caller must use a new Edit to change
+// either copy.
+type Edit struct{ _ byte } // nonzero size, so that each Edit has a distinct address

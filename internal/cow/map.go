@@ -5,31 +5,31 @@ import (
 	"math/bits"
 )
 
-// Map has values by number, in a trie over the bits of the numbers, from the lowest:
-// they should differ in these. The zero Map is empty.
+// Map is a trie keyed by uint64, starting from the low bits, so keys should differ in those. The zero Map is
+// empty.
 type Map[V any] struct{ root branch[V] }
 
-// branchBits is how many bits of a number a branch decides by.
+// branchBits is the number of key bits consumed per level.
 const branchBits = 5
 
 type branch[V any] struct {
-	edit  *Edit  // that the branch was made under
-	used  uint32 // which of the numbers from 0 to 31 have a slot
-	count uint32 // of all values; only a root has it
+	edit  *Edit  // the Edit that created the branch
+	used  uint32 // bitmap of occupied slots
+	count uint32 // total number of values; set only in the root
 	slots []slot[V]
 }
 
-// slot is a value, or what is below if several numbers share all bits so far.
+// slot holds a value, or a child if several keys share the bits so far.
 type slot[V any] struct {
 	key   uint64
 	value V
 	child *branch[V]
 }
 
-// Len is the number of values.
+// Len returns the number of values.
 func (m *Map[V]) Len() int { return int(m.root.count) }
 
-// Get returns the value of key, and whether there is one.
+// Get returns the value for key and whether it exists.
 func (m *Map[V]) Get(key uint64) (value V, ok bool) {
 	for b, rest := &m.root, key; ; rest >>= branchBits {
 		at, used := b.find(rest)
@@ -48,7 +48,7 @@ func (m *Map[V]) Get(key uint64) (value V, ok bool) {
 	return value, false
 }
 
-// find returns where the slot for the lowest bits of rest is, or belongs.
+// find returns the index of the slot for the low bits of rest, or the index at which to insert it.
 func (b *branch[V]) find(rest uint64) (at int, used bool) {
 	bit := uint32(1) << (rest % (1 << branchBits))
 	return bits.OnesCount32(b.used & (bit - 1)), b.used&bit != 0
@@ -62,7 +62,7 @@ func (m *Map[V]) Put(e *Edit, key uint64, value V) {
 	m.root = *m.root.put(e, slot[V]{key: key, value: value}, 0)
 }
 
-// put returns b with a value; shift is how many bits have been decided by.
+// put stores s under b and returns the updated branch. shift is the number of key bits already consumed.
 func (b *branch[V]) put(e *Edit, s slot[V], shift int) *branch[V] {
 	b = b.mutable(e)
 	at, used := b.find(s.key >> shift)
@@ -86,7 +86,7 @@ func (b *branch[V]) put(e *Edit, s slot[V], shift int) *branch[V] {
 	return b
 }
 
-// mutable is b if it may be changed under e, or a copy that may be; nil becomes a new one.
+// mutable returns b if e owns it, and otherwise a copy that e owns. For nil it returns a new branch.
 func (b *branch[V]) mutable(e *Edit) *branch[V] {
 	if b == nil {
 		return &branch[V]{edit: e}
@@ -97,7 +97,7 @@ func (b *branch[V]) mutable(e *Edit) *branch[V] {
 	return &branch[V]{edit: e, used: b.used, count: b.count, slots: cloneForInsert(b.slots)}
 }
 
-// Delete takes out the value of key, if there is one.
+// Delete removes key, if present.
 func (m *Map[V]) Delete(e *Edit, key uint64) {
 	if _, found := m.Get(key); !found {
 		return
@@ -106,14 +106,14 @@ func (m *Map[V]) Delete(e *Edit, key uint64) {
 	m.root = *m.root.delete(e, key, 0)
 }
 
-// delete returns b without a value that it has.
+// delete removes key, which must be present, and returns the updated branch.
 func (b *branch[V]) delete(e *Edit, key uint64, shift int) *branch[V] {
 	b = b.mutable(e)
 	at, _ := b.find(key >> shift)
 	if s := &b.slots[at]; s.child != nil {
 		s.child = s.child.delete(e, key, shift+branchBits)
 		if left := s.child.slots; len(left) == 1 && left[0].child == nil {
-			*s = left[0] // it needs no branch any more
+			*s = left[0] // collapse a branch with a single value
 		}
 		return b
 	}
@@ -124,8 +124,7 @@ func (b *branch[V]) delete(e *Edit, key uint64, shift int) *branch[V] {
 	return b
 }
 
-// All goes through the numbers and their values. The order depends on the numbers
-// alone.
+// All iterates over the keys and values, in an order that depends only on the keys.
 func (m *Map[V]) All() iter.Seq2[uint64, V] {
 	return func(yield func(uint64, V) bool) { m.root.all(yield) }
 }

@@ -35,7 +35,7 @@ func TestMapMatchesModel(t *testing.T) {
 			}
 			for k, v := range c.want {
 				if got, ok := c.m.Get(k); !ok || got != v {
-					t.Fatalf("%d has %d, want %d", k, got, v)
+					t.Fatalf("Get(%d) = %d, want %d", k, got, v)
 				}
 			}
 		}
@@ -44,7 +44,7 @@ func TestMapMatchesModel(t *testing.T) {
 			m.Delete(e, k)
 		}
 		if len(m.root.slots) != 0 {
-			t.Fatalf("without values, %d slots are left", len(m.root.slots))
+			t.Fatalf("empty map has %d slots, want 0", len(m.root.slots))
 		}
 	})
 }
@@ -62,6 +62,6 @@ func TestMapIterationStopsEarly(t *testing.T) {
 		}
 	}
 	if seen != 500 {
-		t.Errorf("%d values", seen)
+		t.Errorf("visited %d values, want 500", seen)
 	}
 }

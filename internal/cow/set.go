@@ -6,28 +6,27 @@ import (
 	"sort"
 )
 
-// Set keeps items in order, in a B-tree. The zero Set has no order and cannot be
-// used.
+// Set is an ordered set, implemented as a B-tree. It must be created with NewSet.
 type Set[T any] struct {
 	compare func(a, b T) int
 	root    *node[T] // nil if there are no items
 }
 
-// nodeMax is how many items or parts a node has at most.
+// nodeMax is the maximum number of items or children in a node.
 const nodeMax = 64
 
 type node[T any] struct {
-	items    []T  // in order; of an inner node, the first one of each part
-	inline   [1]T // what items begin as: many sets never have more
+	items    []T  // sorted; in an inner node, the first item of each child
+	inline   [1]T // initial backing array of items, since many sets have only one
 	children []*node[T]
-	count    int   // of items, in all parts
-	edit     *Edit // that the node was made under
+	count    int   // items in the subtree
+	edit     *Edit // the Edit that created the node
 }
 
-// NewSet returns an empty set in the order of compare, for which equal items are one.
+// NewSet returns an empty set ordered by compare. Items that compare equal are the same element.
 func NewSet[T any](compare func(a, b T) int) Set[T] { return Set[T]{compare: compare} }
 
-// Len is the number of items.
+// Len returns the number of items.
 func (s *Set[T]) Len() int {
 	if s.root == nil {
 		return 0
@@ -35,10 +34,10 @@ func (s *Set[T]) Len() int {
 	return s.root.count
 }
 
-// Same reports whether two sets are copies of one, without a change since.
+// Same reports whether s and other are unmodified copies of the same set.
 func (s *Set[T]) Same(other *Set[T]) bool { return s.root == other.root }
 
-// At returns the item that has i others before it.
+// At returns the item at index i.
 func (s *Set[T]) At(i int) T {
 	n := s.root
 	for n.children != nil {
@@ -51,8 +50,8 @@ func (s *Set[T]) At(i int) T {
 	return n.items[i]
 }
 
-// Runs calls yield for neighbouring items at a time, until it answers false: a loop
-// over these is quicker than one over All. They must not be written to.
+// Runs calls yield with consecutive slices of items until it returns false. It is faster than All. The slices
+// must not be modified.
 func (s *Set[T]) Runs(yield func([]T) bool) {
 	switch {
 	case s.root == nil:
@@ -75,12 +74,12 @@ func (n *node[T]) runs(yield func([]T) bool) bool {
 	return true
 }
 
-// All goes through the items in order.
+// All iterates over the items in order.
 func (s *Set[T]) All() iter.Seq[T] {
 	return func(yield func(T) bool) { s.Runs(yieldEach(yield)) }
 }
 
-// From goes in order through v, if it is there, and the items after it.
+// From iterates in order over the items greater than or equal to v.
 func (s *Set[T]) From(v T) iter.Seq[T] {
 	return func(yield func(T) bool) {
 		if s.root != nil {
@@ -108,7 +107,7 @@ func (s *Set[T]) from(n *node[T], v T, yield func([]T) bool) bool {
 	return true
 }
 
-// yieldEach calls yield for each item of a run, until it answers false.
+// yieldEach adapts a per-item yield function to one for slices.
 func yieldEach[T any](yield func(T) bool) func([]T) bool {
 	return func(items []T) bool {
 		for _, v := range items {
@@ -120,12 +119,12 @@ func yieldEach[T any](yield func(T) bool) func([]T) bool {
 	}
 }
 
-// Find returns the item that is equal to v, and whether there is one.
+// Find returns the item equal to v and whether it exists.
 func (s *Set[T]) Find(v T) (found T, ok bool) {
 	return s.Search(func(item T) int { return s.compare(item, v) })
 }
 
-// Search is Find for an item that the caller need not build. compare orders an item against it.
+// Search is like Find, but compare orders an item against the target, so the caller need not construct one.
 func (s *Set[T]) Search(compare func(item T) int) (found T, ok bool) {
 	for n := s.root; n != nil; {
 		at, exact := sort.Find(len(n.items), func(i int) int { return -compare(n.items[i]) })

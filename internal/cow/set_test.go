@@ -10,7 +10,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// entry is an item whose key alone counts for its place.
+// entry is an item that is ordered by key only.
 type entry struct{ key, value int }
 
 func byKey(a, b entry) int { return cmp.Compare(a.key, b.key) }
@@ -33,27 +33,27 @@ func checkSet(t rapid.TB, s Set[entry], m map[int]int) {
 			t.Fatalf("item %d is %v, want %d", i, at, k)
 		}
 		if e, ok := s.Find(entry{key: k}); !ok || e.value != m[k] {
-			t.Fatalf("%d is found with %v, %v", k, e, ok)
+			t.Fatalf("Find(%d) = %v, %v", k, e, ok)
 		}
 	}
 	for _, k := range []int{-1, 0, 5, 10, 100, 5000, 30000} {
 		at, found := slices.BinarySearch(keys, k)
 		if _, ok := s.Find(entry{key: k}); ok != found {
-			t.Fatalf("%d is found: %v", k, ok)
+			t.Fatalf("Find(%d) ok = %v", k, ok)
 		}
 		for e := range s.From(entry{key: k}) {
 			if at == len(keys) || e.key != keys[at] {
-				t.Fatalf("from %d on, item %d is %v", k, at, e)
+				t.Fatalf("From(%d): unexpected item %d = %v", k, at, e)
 			}
 			at++
 		}
 		if at != len(keys) {
-			t.Fatalf("from %d on, the last %d items are missing", k, len(keys)-at)
+			t.Fatalf("From(%d): the last %d items are missing", k, len(keys)-at)
 		}
 	}
 }
 
-// wantChanges is what Changes has to show.
+// wantChanges returns the expected result of Changes.
 func wantChanges(current, old map[int]int) map[int]bool {
 	out := map[int]bool{}
 	for k := range current {
@@ -136,10 +136,10 @@ func TestSetIterationStopsEarly(t *testing.T) {
 			return
 		}
 	}
-	t.Error("the item is not there")
+	t.Error("Changes did not yield 500")
 }
 
-// The order is asked for by whatever a set does to find something.
+// Cost is measured in calls of the comparison function.
 func TestChangeCostIndependentOfSize(t *testing.T) {
 	compared := 0
 	s, e := NewSet(func(a, b int) int { compared++; return cmp.Compare(a, b) }), new(Edit)
@@ -165,16 +165,16 @@ func TestChangeCostIndependentOfSize(t *testing.T) {
 func TestLeafOccupancy(t *testing.T) {
 	const items, sequences = 50_000, 6
 	inOrder := func(i int) int { return i }
-	interleaved := func(i int) int { return i%sequences*items + i } // in order in each place
+	interleaved := func(i int) int { return i%sequences*items + i } // several ascending sequences
 	random := rand.New(rand.NewPCG(1, 1)).Perm(items)
 	for _, c := range []struct {
 		name       string
 		item       func(i int) int
-		minPerLeaf int // items to a leaf
+		minPerLeaf int
 	}{
 		{"in order", inOrder, nodeMax - 1},
-		{"in order in several places", interleaved, nodeMax * 9 / 10},
-		{"in any order", func(i int) int { return random[i] }, nodeMax / 3},
+		{"interleaved", interleaved, nodeMax * 9 / 10},
+		{"random", func(i int) int { return random[i] }, nodeMax / 3},
 	} {
 		s, e := NewSet(cmp.Compare[int]), new(Edit)
 		for i := range items {
@@ -183,7 +183,7 @@ func TestLeafOccupancy(t *testing.T) {
 		leaves := 0
 		s.Runs(func([]int) bool { leaves++; return true })
 		if items/leaves < c.minPerLeaf {
-			t.Errorf("%s: %d items to a leaf, want %d", c.name, items/leaves, c.minPerLeaf)
+			t.Errorf("%s: %d items per leaf, want at least %d", c.name, items/leaves, c.minPerLeaf)
 		}
 	}
 }

@@ -2,10 +2,9 @@ package cow
 
 import "iter"
 
-// Changes goes in order through the items that s has and old has not, with true,
-// and those that old has and s has not, with false. Both must have the same order.
-// Nodes that the two share are passed over: a Set and one that was made of it by a
-// few changes cost a few nodes, however many items they have.
+// Changes iterates in order over the differences from old to s, with true for an added item and false for a
+// removed one. Both sets must use the same ordering. Shared nodes are skipped, so the cost depends on the
+// number of changes, not on the size of the sets.
 func (s *Set[T]) Changes(old *Set[T]) iter.Seq2[T, bool] {
 	return func(yield func(T, bool) bool) {
 		cur, prev := newCursor(s.root), newCursor(old.root)
@@ -18,7 +17,7 @@ func (s *Set[T]) Changes(old *Set[T]) iter.Seq2[T, bool] {
 			}
 			order, known := s.compareNext(&cur, &prev)
 			switch {
-			case !known: // one of them has been opened
+			case !known: // a cursor descended; compare again
 			case order < 0:
 				if !yield(cur.popItem(), true) {
 					return
@@ -35,8 +34,7 @@ func (s *Set[T]) Changes(old *Set[T]) iter.Seq2[T, bool] {
 	}
 }
 
-// cursor is what has not been looked at yet: the items of a leaf, and after them nodes,
-// the next one last.
+// cursor holds the unvisited part of a tree: the remaining items of a leaf, then a stack of nodes.
 type cursor[T any] struct {
 	items []T
 	nodes []*node[T]
@@ -55,7 +53,7 @@ func (r *cursor[T]) popItem() T {
 	return v
 }
 
-// peekNode is the next node, nil if there is none.
+// peekNode returns the next node, or nil.
 func (r *cursor[T]) peekNode() *node[T] {
 	if len(r.nodes) == 0 {
 		return nil
@@ -63,7 +61,7 @@ func (r *cursor[T]) peekNode() *node[T] {
 	return r.nodes[len(r.nodes)-1]
 }
 
-// descend puts what is in the next node in its place.
+// descend replaces the next node with its items or children.
 func (r *cursor[T]) descend() {
 	n := r.peekNode()
 	r.nodes = r.nodes[:len(r.nodes)-1]
@@ -75,8 +73,8 @@ func (r *cursor[T]) descend() {
 	}
 }
 
-// skipShared goes on where neither has items: past the next node if it is the same,
-// or else into the larger one. It reports whether there was any.
+// skipShared advances two cursors that have no pending items. It skips the next node if they share it, and
+// otherwise descends into the larger one. It returns false if both are exhausted.
 func skipShared[T any](a, b *cursor[T]) bool {
 	x, y := a.peekNode(), b.peekNode()
 	switch {
@@ -92,9 +90,9 @@ func skipShared[T any](a, b *cursor[T]) bool {
 	return true
 }
 
-// compareNext compares the next items of a and b, of which at least one has some at hand;
-// who has none left comes last. If it takes a look into the next node of the other,
-// that is opened, and the order not known yet.
+// compareNext compares the next items of a and b, at least one of which has pending items. An exhausted
+// cursor sorts last. If the result depends on the contents of the other cursor's next node, it descends into
+// that node and known is false.
 func (s *Set[T]) compareNext(a, b *cursor[T]) (order int, known bool) {
 	switch {
 	case len(a.items) > 0 && len(b.items) > 0:

@@ -2,7 +2,7 @@ package cow
 
 import "slices"
 
-// Put adds an item, or puts it in the place of the equal one.
+// Put adds v, replacing an equal item.
 func (s *Set[T]) Put(e *Edit, v T) {
 	if s.root == nil {
 		s.root = &node[T]{edit: e, count: 1, inline: [1]T{v}}
@@ -19,7 +19,7 @@ func (s *Set[T]) Put(e *Edit, v T) {
 	s.root = left
 }
 
-// put returns n with the item, and what does not fit into it any more.
+// put inserts v under n. It returns the updated node and, if that was split, its new right sibling.
 func (s *Set[T]) put(n *node[T], e *Edit, v T) (left, right *node[T]) {
 	n = n.mutable(e)
 	at, found := slices.BinarySearchFunc(n.items, v, s.compare)
@@ -47,7 +47,7 @@ func (s *Set[T]) put(n *node[T], e *Edit, v T) (left, right *node[T]) {
 	return n, n.split(at + 1)
 }
 
-// mutable is n if it may be changed under e, or a copy that may be.
+// mutable returns n if e owns it, and otherwise a copy that e owns.
 func (n *node[T]) mutable(e *Edit) *node[T] {
 	if n.edit == e {
 		return n
@@ -55,7 +55,7 @@ func (n *node[T]) mutable(e *Edit) *node[T] {
 	return &node[T]{edit: e, count: n.count, items: cloneForInsert(n.items), children: cloneForInsert(n.children)}
 }
 
-// cloneForInsert is a copy with room for one more; nil stays nil.
+// cloneForInsert copies s with capacity for one more element. It returns nil for nil.
 func cloneForInsert[T any](s []T) []T {
 	if s == nil {
 		return nil
@@ -63,9 +63,8 @@ func cloneForInsert[T any](s []T) []T {
 	return append(make([]T, 0, len(s)+1), s...)
 }
 
-// split takes away what follows the newest item of a node that has become too long, or
-// only that if nothing does. Where items come in order, also in several places of the
-// set in turn, they leave full nodes behind.
+// split splits an overfull node after its newest item, or before it if it is the last. Ascending inserts
+// therefore leave full nodes, even if several ascending sequences are interleaved.
 func (n *node[T]) split(newest int) (right *node[T]) {
 	if len(n.items) <= nodeMax {
 		return nil
@@ -86,7 +85,7 @@ func (n *node[T]) split(newest int) (right *node[T]) {
 	return right
 }
 
-// Delete takes out the item that is equal to v, if there is one.
+// Delete removes the item equal to v, if present.
 func (s *Set[T]) Delete(e *Edit, v T) {
 	if _, found := s.Find(v); !found {
 		return
@@ -97,7 +96,7 @@ func (s *Set[T]) Delete(e *Edit, v T) {
 	}
 }
 
-// delete returns n without an item that it has, nil if nothing is left.
+// delete removes v, which must be present. It returns the updated node, or nil if that is empty.
 func (s *Set[T]) delete(n *node[T], e *Edit, v T) *node[T] {
 	if n.count == 1 {
 		return nil
