@@ -27,7 +27,7 @@ func Predeclared(vhost string) []ExchangeDeclare {
 
 func (s *State) vhostPut(op VHostPut) Result {
 	if err := checkName("vhost", op.Name); err != nil {
-		return refuse(err)
+		return errResult(err)
 	}
 	_, existed := s.vhosts.get([]byte(op.Name))
 	s.vhosts.put([]byte(op.Name), (*VHost)(&op))
@@ -63,23 +63,23 @@ func (s *State) vhostDelete(op VHostDelete) Result {
 	for _, x := range s.exchanges.list(vhostPrefix(op.Name)) {
 		s.removeExchange(x)
 	}
-	s.forgetAccess(op.Name)
-	s.forgetPolicies(op.Name)
-	s.forgetParameters(op.Name)
+	s.revokeVHostAccess(op.Name)
+	s.deletePolicies(op.Name)
+	s.deleteParameters(op.Name)
 	s.tracing.delete([]byte(op.Name))
 	s.vhosts.delete([]byte(op.Name))
-	s.changed(PermissionsChanged{})
-	s.changed(VHostDeleted(op))
+	s.emit(PermissionsChanged{})
+	s.emit(VHostDeleted(op))
 	return Result{Value: true}
 }
 
 func (s *State) userPut(op UserPut) Result {
 	if err := checkName("user", op.Name); err != nil {
-		return refuse(err)
+		return errResult(err)
 	}
 	_, existed := s.users.get([]byte(op.Name))
 	s.putUser((*User)(&op))
-	s.changed(PermissionsChanged{})
+	s.emit(PermissionsChanged{})
 	return Result{Value: !existed}
 }
 
@@ -87,25 +87,25 @@ func (s *State) userDelete(op UserDelete) Result {
 	if _, ok := s.users.get([]byte(op.Name)); !ok {
 		return Result{Value: false}
 	}
-	s.forgetUser(op.Name)
+	s.revokeUserAccess(op.Name)
 	s.disownParameters(op.Name)
 	s.users.delete([]byte(op.Name))
-	s.changed(PermissionsChanged{})
-	s.changed(UserDeleted(op))
+	s.emit(PermissionsChanged{})
+	s.emit(UserDeleted(op))
 	return Result{Value: true}
 }
 
 func (s *State) permissionSet(op PermissionSet) Result {
 	if _, ok := s.users.get([]byte(op.User)); !ok {
-		return refuse(NoUser(op.User))
+		return errResult(NoUser(op.User))
 	}
 	if _, ok := s.vhosts.get([]byte(op.VHost)); !ok {
-		return refuse(NoVHost(op.VHost))
+		return errResult(NoVHost(op.VHost))
 	}
 	key := permissionKey(op.User, op.VHost)
 	_, existed := s.permissions.get(key)
 	s.permissions.put(key, (*Permission)(&op))
-	s.changed(PermissionsChanged{})
+	s.emit(PermissionsChanged{})
 	return Result{Value: !existed}
 }
 
@@ -115,7 +115,7 @@ func (s *State) permissionClear(op PermissionClear) Result {
 		return Result{Value: false}
 	}
 	s.permissions.delete(key)
-	s.changed(PermissionsChanged{})
+	s.emit(PermissionsChanged{})
 	return Result{Value: true}
 }
 
@@ -132,19 +132,19 @@ func (d *decoder) tracing() *Tracing { return &Tracing{VHost: d.Text()} }
 
 func (s *State) tracingSet(op TracingSet) Result {
 	if _, ok := s.vhosts.get([]byte(op.VHost)); !ok {
-		return refuse(NoVHost(op.VHost))
+		return errResult(NoVHost(op.VHost))
 	}
-	_, was := s.tracing.get([]byte(op.VHost))
+	_, enabled := s.tracing.get([]byte(op.VHost))
 	switch {
-	case op.On && !was:
+	case op.On && !enabled:
 		s.tracing.put([]byte(op.VHost), &Tracing{op.VHost})
-	case !op.On && was:
+	case !op.On && enabled:
 		s.tracing.delete([]byte(op.VHost))
 	}
-	if was != op.On {
-		s.changed(TracingChanged{})
+	if enabled != op.On {
+		s.emit(TracingChanged{})
 	}
-	return Result{Value: was != op.On}
+	return Result{Value: enabled != op.On}
 }
 
 // TopicPermission narrows what a user may do at a topic exchange: two regular
@@ -177,50 +177,50 @@ func topicPermissionPrefix(user, vhost string) []byte {
 
 func (s *State) topicPermissionSet(op TopicPermissionSet) Result {
 	if _, ok := s.users.get([]byte(op.User)); !ok {
-		return refuse(NoUser(op.User))
+		return errResult(NoUser(op.User))
 	}
 	if _, ok := s.vhosts.get([]byte(op.VHost)); !ok {
-		return refuse(NoVHost(op.VHost))
+		return errResult(NoVHost(op.VHost))
 	}
 	key := topicPermissionKey(op.User, op.VHost, op.Exchange)
 	_, existed := s.topicPermissions.get(key)
 	s.topicPermissions.put(key, (*TopicPermission)(&op))
-	s.changed(PermissionsChanged{})
+	s.emit(PermissionsChanged{})
 	return Result{Value: !existed}
 }
 
 func (s *State) topicPermissionClear(op TopicPermissionClear) Result {
-	var gone []*TopicPermission
+	var removed []*TopicPermission
 	if op.All {
-		gone = s.topicPermissions.list(topicPermissionPrefix(op.User, op.VHost))
+		removed = s.topicPermissions.list(topicPermissionPrefix(op.User, op.VHost))
 	} else if p, ok := s.topicPermissions.get(topicPermissionKey(op.User, op.VHost, op.Exchange)); ok {
-		gone = append(gone, p)
+		removed = append(removed, p)
 	}
-	s.forgetTopicPermissions(gone)
-	if len(gone) > 0 {
-		s.changed(PermissionsChanged{})
+	s.deleteTopicPermissions(removed)
+	if len(removed) > 0 {
+		s.emit(PermissionsChanged{})
 	}
-	return Result{Value: len(gone) > 0}
+	return Result{Value: len(removed) > 0}
 }
 
-func (s *State) forgetTopicPermissions(gone []*TopicPermission) {
-	for _, p := range gone {
+func (s *State) deleteTopicPermissions(permissions []*TopicPermission) {
+	for _, p := range permissions {
 		s.topicPermissions.delete(topicPermissionKey(p.User, p.VHost, p.Exchange))
 	}
 }
 
-// forgetUser takes all that a user may do away. Logs from before there were
+// revokeUserAccess takes all that a user may do away. Logs from before there were
 // topic permissions hold none, so that a deletion in them still means the same.
-func (s *State) forgetUser(name string) {
+func (s *State) revokeUserAccess(name string) {
 	for _, p := range s.permissions.list(vhostPrefix(name)) {
 		s.permissions.delete(permissionKey(p.User, p.VHost))
 	}
-	s.forgetTopicPermissions(s.topicPermissions.list(vhostPrefix(name)))
+	s.deleteTopicPermissions(s.topicPermissions.list(vhostPrefix(name)))
 	s.oldPasswords.delete([]byte(name))
 }
 
-// forgetAccess takes away what all users may do in a vhost.
-func (s *State) forgetAccess(vhost string) {
+// revokeVHostAccess takes away what all users may do in a vhost.
+func (s *State) revokeVHostAccess(vhost string) {
 	for _, p := range s.permissions.list(nil) {
 		if p.VHost == vhost {
 			s.permissions.delete(permissionKey(p.User, p.VHost))

@@ -35,10 +35,10 @@ const (
 	auditPrefix = "audit:"
 	// AuditsKept is how many audits are known: the latest.
 	AuditsKept = 500
-	// forgetEvery is how many changes there are, about, to one that makes room, for at most
-	// forgetAtOnce audits: to find the oldest takes longer than to note a change.
-	forgetEvery  = 32
-	forgetAtOnce = 2 * forgetEvery
+	// pruneInterval is how many changes there are, about, to one that makes room, for at most
+	// pruneBatch audits: to find the oldest takes longer than to note a change.
+	pruneInterval = 32
+	pruneBatch    = 2 * pruneInterval
 	// auditDetailMax is how many bytes of a change are shown.
 	auditDetailMax = 500
 )
@@ -47,15 +47,15 @@ const (
 // number, which no other of the same time may have. elsewhere are changes that the same author
 // made at the same time in other vhosts.
 func (a Audit) Put(number uint64, elsewhere ...Audit) SettingPut {
-	stored := storedAudit{Audit: a.shortened()}
+	stored := storedAudit{Audit: a.sanitized()}
 	for _, other := range elsewhere[:min(len(elsewhere), AuditsKept-1)] {
-		stored.Elsewhere = append(stored.Elsewhere, other.shortened())
+		stored.Elsewhere = append(stored.Elsewhere, other.sanitized())
 	}
 	b, _ := json.Marshal(stored) // texts and numbers, which have a JSON form
 	return SettingPut{Name: fmt.Sprintf("%s%016x%016x", auditPrefix, a.TimeMs, number), Value: string(b)}
 }
 
-func (a Audit) shortened() Audit {
+func (a Audit) sanitized() Audit {
 	a.Detail = safetext.Redact(a.Detail) // arguments can hold URLs
 	if len(a.Detail) > auditDetailMax {
 		a.Detail = strings.ToValidUTF8(a.Detail[:auditDetailMax], "") + "…"
@@ -68,8 +68,8 @@ func (a Audit) OfLimits() bool {
 	return strings.HasPrefix(a.Action, "parameter.") && a.Detail == "" && strings.HasPrefix(a.Name, vhostLimitsPrefix) // a component is a Detail
 }
 
-// located sets the vhost of an audit of limits, which is part of the setting's name.
-func (a Audit) located() Audit {
+// withLimitsVHost sets the vhost of an audit of limits, which is part of the setting's name.
+func (a Audit) withLimitsVHost() Audit {
 	if a.OfLimits() {
 		a.VHost = strings.TrimPrefix(a.Name, vhostLimitsPrefix)
 	}
@@ -87,7 +87,7 @@ func (v *View) Audits() (all []Audit) {
 			a.TimeMs, a.User, a.Address, a.Via = stored.TimeMs, stored.User, stored.Address, stored.Via
 			all = append(all, a)
 		}
-		all = append(all, stored.located()) // older releases stored limits without a vhost
+		all = append(all, stored.withLimitsVHost()) // older releases stored limits without a vhost
 	}
 	return all[:min(len(all), AuditsKept)]
 }
@@ -95,18 +95,18 @@ func (v *View) Audits() (all []Audit) {
 // ForgetAudits are the operations that make room for audits, and belong to a change that
 // has one. chance is any number. Many clients can change something at once, and know
 // nothing of each other's changes: few of them make room, and each forgets others.
-func (v *View) ForgetAudits(chance uint64) (ops []Op) {
-	if chance%forgetEvery != 0 || v.settings.len() <= AuditsKept {
+func (v *View) ForgetAudits(random uint64) (ops []Op) {
+	if random%pruneInterval != 0 || v.settings.len() <= AuditsKept {
 		return nil
 	}
 	var names []string
 	for s := range v.settings.each([]byte(auditPrefix)) {
 		names = append(names, s.Name)
 	}
-	over := names[:max(0, len(names)-AuditsKept)]
-	for i := range min(len(over), forgetAtOnce) {
-		at := (chance/forgetEvery + uint64(i)) % uint64(len(over))
-		ops = append(ops, SettingDelete{Name: over[at]})
+	excess := names[:max(0, len(names)-AuditsKept)]
+	for i := range min(len(excess), pruneBatch) {
+		at := (random/pruneInterval + uint64(i)) % uint64(len(excess))
+		ops = append(ops, SettingDelete{Name: excess[at]})
 	}
 	return ops
 }
@@ -145,7 +145,7 @@ func (v *View) AuditOf(op Op) (a Audit, ok bool) {
 	case TopicPermissionClear:
 		a = Audit{Action: "topic_permission.clear", VHost: op.VHost, Name: op.User, Detail: op.Exchange}
 	case PolicySet:
-		a = Audit{Action: "policy.set", VHost: op.VHost, Name: op.Name, Detail: fmt.Sprintf("pattern %q, %s", op.Pattern, shown(op.Definition))}
+		a = Audit{Action: "policy.set", VHost: op.VHost, Name: op.Name, Detail: fmt.Sprintf("pattern %q, %s", op.Pattern, formatTable(op.Definition))}
 	case PolicyClear:
 		a = Audit{Action: "policy.clear", VHost: op.VHost, Name: op.Name}
 	case TracingSet:
@@ -153,17 +153,17 @@ func (v *View) AuditOf(op Op) (a Audit, ok bool) {
 	case NodeRemove:
 		a = Audit{Action: "node.remove", Name: string(op.ID)}
 	case SettingPut:
-		return Audit{Action: "parameter.set", Name: op.Name}.located(), isNoted(op.Name) // without its value, which may have a secret
+		return Audit{Action: "parameter.set", Name: op.Name}.withLimitsVHost(), isAudited(op.Name) // without its value, which may have a secret
 	case SettingDelete:
-		return Audit{Action: "parameter.clear", Name: op.Name}.located(), isNoted(op.Name)
+		return Audit{Action: "parameter.clear", Name: op.Name}.withLimitsVHost(), isAudited(op.Name)
 	case ExchangeDeclare:
-		a = Audit{Action: "exchange.declare", VHost: op.VHost, Name: op.Name, Detail: op.Type + " " + shown(op.Args)}
+		a = Audit{Action: "exchange.declare", VHost: op.VHost, Name: op.Name, Detail: op.Type + " " + formatTable(op.Args)}
 	case ExchangeDeclareKeeping:
 		return v.AuditOf(op.ExchangeDeclare)
 	case ExchangeDelete:
 		a = Audit{Action: "exchange.delete", VHost: op.VHost, Name: op.Name}
 	case QueueDeclare:
-		a = Audit{Action: "queue.declare", VHost: op.VHost, Name: op.Name, Detail: shown(op.Args)}
+		a = Audit{Action: "queue.declare", VHost: op.VHost, Name: op.Name, Detail: formatTable(op.Args)}
 		return a, op.Owner == 0
 	case QueueDelete:
 		q := v.Queue(op.VHost, op.Name)
@@ -178,24 +178,24 @@ func (v *View) AuditOf(op Op) (a Audit, ok bool) {
 	return a, true
 }
 
-// isNoted reports whether a setting is one that somebody asks for, and no part of something else.
-func isNoted(setting string) bool {
+// isAudited reports whether a setting is one that somebody asks for, and no part of something else.
+func isAudited(setting string) bool {
 	return setting != SessionKey && !IsRestoring(setting) && !strings.HasPrefix(setting, forgottenPrefix) &&
 		!strings.HasPrefix(setting, userAbsentPrefix)
 }
 
-func (v *View) auditOfBinding(what string, b *Binding) (a Audit, ok bool) {
-	a = Audit{Action: "queue." + what, VHost: b.VHost, Name: b.Destination, Detail: fmt.Sprintf("exchange %q, key %q", b.Source, b.Key)}
+func (v *View) auditOfBinding(verb string, b *Binding) (a Audit, ok bool) {
+	a = Audit{Action: "queue." + verb, VHost: b.VHost, Name: b.Destination, Detail: fmt.Sprintf("exchange %q, key %q", b.Source, b.Key)}
 	if b.ToExchange {
-		a.Action = "exchange." + what
+		a.Action = "exchange." + verb
 		return a, true
 	}
 	q := v.Queue(b.VHost, b.Destination)
 	return a, q != nil && q.Owner == 0
 }
 
-// shown is a table for people.
-func shown(t mq.Table) string {
+// formatTable is a table for people.
+func formatTable(t mq.Table) string {
 	var all []string
 	t, _ = CutGiven(t)
 	for _, f := range t {

@@ -9,16 +9,16 @@ import (
 	"warren/internal/fields"
 )
 
-func noBindings() cow.Set[*Binding] { return cow.NewSet(CompareBindings) }
+func newBindingSet() cow.Set[*Binding] { return cow.NewSet(CompareBindings) }
 
 // BindingsSince goes through the bindings that x has and old has not, with true,
 // and those that old has and x has not, with false, in the order of CompareBindings.
 // Both are records of one exchange. A few changes cost little, however many bindings
 // there are. With nil for old it goes through all.
 func (x *Exchange) BindingsSince(old *Exchange) iter.Seq2[*Binding, bool] {
-	none := noBindings()
+	empty := newBindingSet()
 	if old == nil {
-		return x.bindings.Changes(&none)
+		return x.bindings.Changes(&empty)
 	}
 	return x.bindings.Changes(&old.bindings)
 }

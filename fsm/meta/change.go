@@ -97,7 +97,7 @@ func (s *State) ReportEdits(on bool) {
 func reportEdits[T any](s *State, t *table[*T]) {
 	t.edited = nil
 	if s.reportsEdits {
-		t.edited = func(old, next *T) { s.changed(Edited[T]{old, next, s.author}) }
+		t.edited = func(old, next *T) { s.emit(Edited[T]{old, next, s.author}) }
 	}
 }
 

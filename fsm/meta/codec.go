@@ -106,9 +106,9 @@ func sortedArgs(t mq.Table) mq.Table {
 	return t
 }
 
-func (d *decoder) nodeID() mq.NodeID       { return mq.NodeID(d.Text()) }
-func (d *decoder) runID() mq.IncarnationID { return mq.IncarnationID(d.Uint()) }
-func (d *decoder) queueID() mq.QueueID     { return mq.QueueID(d.Uint()) }
+func (d *decoder) nodeID() mq.NodeID               { return mq.NodeID(d.Text()) }
+func (d *decoder) incarnationID() mq.IncarnationID { return mq.IncarnationID(d.Uint()) }
+func (d *decoder) queueID() mq.QueueID             { return mq.QueueID(d.Uint()) }
 
 // givenKey is the key under which a stored table has a note on how an operator gave its values, such as a
 // number as text. The values themselves are stored as they take effect, and no rule reads the note. So it

@@ -7,8 +7,8 @@ import (
 	"warren/mq/queuearg"
 )
 
-// applied are the policies that count for a queue or an exchange; nil for none.
-type applied struct{ policy, operator *Policy }
+// appliedPolicies are the policies that count for a queue or an exchange; nil for none.
+type appliedPolicies struct{ policy, operator *Policy }
 
 // Policy is the policy that counts for the queue, nil if none does.
 func (q *Queue) Policy() *Policy { return q.applied.policy }
@@ -20,15 +20,15 @@ func (q *Queue) OperatorPolicy() *Policy { return q.applied.operator }
 // Effective are the arguments that the queue works by: those that it was
 // declared with, and what its policies add or lower. It costs nothing.
 func (q *Queue) Effective() mq.Table {
-	if q.applied == (applied{}) {
+	if q.applied == (appliedPolicies{}) {
 		return q.Args
 	}
 	return q.effective
 }
 
-func (q *Queue) apply(a applied) {
+func (q *Queue) setPolicies(a appliedPolicies) {
 	q.applied = a
-	q.effective = a.over(q.Args, "x-")
+	q.effective = a.mergeInto(q.Args, "x-")
 }
 
 // Policy is the policy that counts for the exchange, nil if none does.
@@ -36,36 +36,36 @@ func (x *Exchange) Policy() *Policy { return x.applied.policy }
 
 // Effective are the arguments that the exchange works by; see Queue.Effective.
 func (x *Exchange) Effective() mq.Table {
-	if x.applied == (applied{}) {
+	if x.applied == (appliedPolicies{}) {
 		return x.Args
 	}
 	return x.effective
 }
 
-func (x *Exchange) apply(a applied) {
+func (x *Exchange) setPolicies(a appliedPolicies) {
 	x.applied = a
-	x.effective = a.over(x.Args, "")
+	x.effective = a.mergeInto(x.Args, "")
 }
 
 // PolicyArgs are the arguments that a queue of that name would work by if it
 // were declared with args.
 func (v *View) PolicyArgs(vhost, name string, args mq.Table) mq.Table {
-	ps, _ := v.ranked.get([]byte(vhost))
-	return ps.of(KindOf(args), name).over(args, "x-")
+	ps, _ := v.rankedPolicies.get([]byte(vhost))
+	return ps.match(KindOf(args), name).mergeInto(args, "x-")
 }
 
 // ArgsUnder returns the effective arguments of a queue or an exchange of some kind. Either policy may be nil.
 func ArgsUnder(policy, operator *Policy, kind string, args mq.Table) mq.Table {
 	if kind == ApplyToExchanges {
-		return applied{policy, operator}.over(args, "")
+		return appliedPolicies{policy, operator}.mergeInto(args, "")
 	}
-	return applied{policy, operator}.over(args, "x-")
+	return appliedPolicies{policy, operator}.mergeInto(args, "x-")
 }
 
-// over adds the policies to the arguments that something was declared with.
+// mergeInto adds the policies to the arguments that something was declared with.
 // The key of an argument is prefix and the policy's. If both set a key, its
 // queuearg.Merge rule selects the value; for a stream the policy wins.
-func (a applied) over(args mq.Table, prefix string) mq.Table {
+func (a appliedPolicies) mergeInto(args mq.Table, prefix string) mq.Table {
 	if a.policy == nil && a.operator == nil {
 		return args
 	}
@@ -87,7 +87,7 @@ func (a applied) over(args mq.Table, prefix string) mq.Table {
 }
 
 // definition merges the policy and the operator policy.
-func (a applied) definition() mq.Table {
+func (a appliedPolicies) definition() mq.Table {
 	if a.operator == nil {
 		return a.policy.Definition
 	}

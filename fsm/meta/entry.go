@@ -57,14 +57,14 @@ const (
 	opBind             opcode = 36
 	opUnbind           opcode = 37
 	opQueueLeave       opcode = 38
-	opQueueRegroup     opcode = 39
+	opQueueRelocate    opcode = 39
 	opQueueLeaveIf     opcode = 40
 	opQueueDeleteIf    opcode = 41
 	opQueueRedeclare   opcode = 42
 	opDeleteRedeclared opcode = 43
 	opIfNamesFree      opcode = 44
 	opIfSameExchange   opcode = 45
-	opDeclareKeeping   opcode = 48
+	opDeclareWithQueue opcode = 48
 	opParameterSet     opcode = 64
 	opParameterClear   opcode = 65
 	opParameterSwap    opcode = 66
@@ -104,7 +104,7 @@ func (QueueDelete) code() opcode          { return opQueueDelete }
 func (Bind) code() opcode                 { return opBind }
 func (Unbind) code() opcode               { return opUnbind }
 
-func (ExchangeDeclareKeeping) code() opcode { return opDeclareKeeping }
+func (ExchangeDeclareKeeping) code() opcode { return opDeclareWithQueue }
 
 // AppendOps appends operations without an entry's header: what a node sends
 // to the leader, who puts its term to it.
@@ -206,7 +206,7 @@ func (d *decoder) op(code opcode) Op {
 	case opIncarnationBegin:
 		return IncarnationBegin{Node: d.nodeID()}
 	case opIncarnationEnd:
-		return IncarnationEnd{Incarnation: d.runID()}
+		return IncarnationEnd{Incarnation: d.incarnationID()}
 	case opGroupSet:
 		return GroupSet(*d.group())
 	case opStreamGroupAdd:
@@ -249,8 +249,8 @@ func (d *decoder) op(code opcode) Op {
 		return OldPasswordPut{*d.oldPassword()}
 	case opExchangeDeclare:
 		return d.exchangeDeclare()
-	case opDeclareKeeping:
-		return d.exchangeDeclareKeeping()
+	case opDeclareWithQueue:
+		return d.exchangeDeclareWithQueue()
 	case opExchangeDelete:
 		return d.exchangeDelete()
 	case opQueueDeclare:
@@ -273,8 +273,8 @@ func (d *decoder) op(code opcode) Op {
 		return IfNamesFree{VHost: d.Text(), Exchange: d.Text(), Queues: d.strs(), Count: d.Uint()}
 	case opIfSameExchange:
 		return IfSameExchange{VHost: d.Text(), Name: d.Text(), Version: d.Uint(), Count: d.Uint()}
-	case opQueueRegroup:
-		return d.queueRegroup()
+	case opQueueRelocate:
+		return d.queueRelocate()
 	case opUnbind:
 		return Unbind{*d.binding()}
 	case opAttribution:

@@ -20,10 +20,10 @@ func (q *Queue) Equivalent(op *QueueDeclare) *mq.Error {
 	}
 	name := fmt.Sprintf("queue '%s' in vhost '%s'", q.Name, q.VHost)
 	if q.Durable != op.Durable {
-		return inequivalent("durable", name, quoted(op.Durable), quoted(q.Durable))
+		return inequivalent("durable", name, formatQuoted(op.Durable), formatQuoted(q.Durable))
 	}
 	if q.AutoDelete != op.AutoDelete {
-		return inequivalent("auto_delete", name, quoted(op.AutoDelete), quoted(q.AutoDelete))
+		return inequivalent("auto_delete", name, formatQuoted(op.AutoDelete), formatQuoted(q.AutoDelete))
 	}
 	for row := range queuearg.All() {
 		if !row.Compared || q.IsStream() && !row.FitsStream() || !q.IsStream() && row.Support == queuearg.StreamsOnly {
@@ -71,13 +71,13 @@ func (x *Exchange) Equivalent(op *ExchangeDeclare) *mq.Error {
 	name := fmt.Sprintf("exchange '%s' in vhost '%s'", x.Name, x.VHost)
 	switch {
 	case x.Type != op.Type:
-		return inequivalent("type", name, quoted(op.Type), quoted(x.Type))
+		return inequivalent("type", name, formatQuoted(op.Type), formatQuoted(x.Type))
 	case x.Durable != op.Durable:
-		return inequivalent("durable", name, quoted(op.Durable), quoted(x.Durable))
+		return inequivalent("durable", name, formatQuoted(op.Durable), formatQuoted(x.Durable))
 	case x.AutoDelete != op.AutoDelete:
-		return inequivalent("auto_delete", name, quoted(op.AutoDelete), quoted(x.AutoDelete))
+		return inequivalent("auto_delete", name, formatQuoted(op.AutoDelete), formatQuoted(x.AutoDelete))
 	case x.Internal != op.Internal:
-		return inequivalent("internal", name, quoted(op.Internal), quoted(x.Internal))
+		return inequivalent("internal", name, formatQuoted(op.Internal), formatQuoted(x.Internal))
 	}
 	return equivalentArg("alternate-exchange", name, x.Args, op.Args)
 }
@@ -91,23 +91,23 @@ func inequivalent(key, name, received, current string) *mq.Error {
 // does: widths of numbers do not count. Queue types do not count either if
 // both are one engine here.
 func equivalentArg(key, name string, current, received mq.Table) *mq.Error {
-	was, wasSet := current.Get(key)
-	is, isSet := received.Get(key)
+	currentValue, hasCurrent := current.Get(key)
+	receivedValue, hasReceived := received.Get(key)
 	if key == queuearg.MaxAge {
-		was, is = inMilliseconds(was), inMilliseconds(is)
+		currentValue, receivedValue = inMilliseconds(currentValue), inMilliseconds(receivedValue)
 	}
 	switch {
-	case !wasSet && !isSet, wasSet && isSet && sameValue(was, is):
+	case !hasCurrent && !hasReceived, hasCurrent && hasReceived && sameValue(currentValue, receivedValue):
 		return nil
-	case key == "x-queue-type" && oneEngine(was, wasSet) && oneEngine(is, isSet):
+	case key == "x-queue-type" && isClassicOrQuorum(currentValue, hasCurrent) && isClassicOrQuorum(receivedValue, hasReceived):
 		return nil
 	case key == "x-queue-type":
 		// Who does not say a type means classic.
-		return inequivalent(key, name, quoted(orClassic(is, isSet)), quoted(orClassic(was, wasSet)))
-	case wasSet && isSet:
-		return inequivalent(key, name, quoted(is), quoted(was))
+		return inequivalent(key, name, formatQuoted(orClassic(receivedValue, hasReceived)), formatQuoted(orClassic(currentValue, hasCurrent)))
+	case hasCurrent && hasReceived:
+		return inequivalent(key, name, formatQuoted(receivedValue), formatQuoted(currentValue))
 	}
-	return inequivalent(key, name, typed(is, isSet), typed(was, wasSet))
+	return inequivalent(key, name, formatTyped(receivedValue, hasReceived), formatTyped(currentValue, hasCurrent))
 }
 
 // inMilliseconds returns a valid age as RabbitMQ compares and shows it, and any other value unchanged.
@@ -119,7 +119,7 @@ func inMilliseconds(age any) any {
 	return age
 }
 
-func oneEngine(v any, set bool) bool { return !set || v == "classic" || v == "quorum" }
+func isClassicOrQuorum(v any, set bool) bool { return !set || v == "classic" || v == "quorum" }
 
 func orClassic(v any, set bool) any {
 	if !set {
@@ -133,14 +133,14 @@ func sameValue(a, b any) bool {
 		n, ok := mq.Int(b)
 		return ok && m == n
 	}
-	if m, ok := number(a); ok {
-		n, ok := number(b)
+	if m, ok := asFloat(a); ok {
+		n, ok := asFloat(b)
 		return ok && m == n
 	}
 	return bytes.Equal(valueBytes(a), valueBytes(b))
 }
 
-func number(v any) (float64, bool) {
+func asFloat(v any) (float64, bool) {
 	switch n := v.(type) {
 	case float32:
 		return float64(n), true
@@ -153,17 +153,17 @@ func number(v any) (float64, bool) {
 // valueBytes is a value in its AMQP encoding.
 func valueBytes(v any) []byte { return appendTable(nil, mq.Table{{Value: v}}) }
 
-// typed and quoted show values as RabbitMQ's messages do.
-func typed(v any, set bool) string {
+// formatTyped and quoted show values as RabbitMQ's messages do.
+func formatTyped(v any, set bool) string {
 	if !set {
 		return "none"
 	}
-	return fmt.Sprintf("the value %s of type '%s'", quoted(v), TypeName(v))
+	return fmt.Sprintf("the value %s of type '%s'", formatQuoted(v), TypeName(v))
 }
 
-func quoted(v any) string { return "'" + plain(v) + "'" }
+func formatQuoted(v any) string { return "'" + formatValue(v) + "'" }
 
-func plain(v any) string {
+func formatValue(v any) string {
 	switch v := v.(type) {
 	case nil:
 		return "undefined"

@@ -34,7 +34,7 @@ func (o ExchangeDeclareKeeping) appendTo(dst []byte) []byte {
 	return fields.AppendUint(append(dst, byte(o.Role)), uint64(o.Group))
 }
 
-func (d *decoder) exchangeDeclareKeeping() ExchangeDeclareKeeping {
+func (d *decoder) exchangeDeclareWithQueue() ExchangeDeclareKeeping {
 	o := ExchangeDeclareKeeping{ExchangeDeclare: d.exchangeDeclare(), Role: Role(d.Byte()), Group: mq.GroupID(d.Uint())}
 	if o.Role == ClientQueue || o.Role > KeepsSeen {
 		d.Fail()
@@ -42,11 +42,11 @@ func (d *decoder) exchangeDeclareKeeping() ExchangeDeclareKeeping {
 	return o
 }
 
-// exchangeDeclareKeeping adds exchange and queue in one step: no replica and
+// exchangeDeclareWithQueue adds exchange and queue in one step: no replica and
 // no crash can have one without the other.
-func (s *State) exchangeDeclareKeeping(op ExchangeDeclareKeeping) Result {
-	if err := s.checkHome(op.Group, 0, false); err != nil {
-		return refuse(err)
+func (s *State) exchangeDeclareWithQueue(op ExchangeDeclareKeeping) Result {
+	if err := s.checkPlacement(op.Group, 0, false); err != nil {
+		return errResult(err)
 	}
 	r := s.exchangeDeclare(op.ExchangeDeclare)
 	if r.Err != nil || r.Value == false {
@@ -54,7 +54,7 @@ func (s *State) exchangeDeclareKeeping(op ExchangeDeclareKeeping) Result {
 	}
 	q := &Queue{ID: mq.QueueID(s.stamp), VHost: op.VHost, Name: op.Name, Durable: true, Group: op.Group, Role: op.Role}
 	s.indexQueue(q)
-	s.changed(QueueCreated{q})
+	s.emit(QueueCreated{q})
 	return r
 }
 

@@ -98,7 +98,7 @@ func (v *View) UserChannels(user string) (int64, bool) {
 	return v.limit(UserLimits(user), maxChannels)
 }
 
-func (v *View) limit(setting, what string) (int64, bool) {
+func (v *View) limit(setting, key string) (int64, bool) {
 	s, ok := v.Setting(setting)
 	if !ok {
 		return 0, false
@@ -107,6 +107,6 @@ func (v *View) limit(setting, what string) (int64, bool) {
 	if err := json.Unmarshal([]byte(s), &all); err != nil {
 		return 0, false // whoever set it has checked it
 	}
-	n, ok := all[what]
+	n, ok := all[key]
 	return int64(min(n, math.MaxInt32)), ok && n >= 0
 }

@@ -109,7 +109,7 @@ func (s *State) linkAt(id LinkID, epoch uint64) (Link, bool) {
 
 func (s *State) linkAssign(op LinkAssign) Result {
 	l, _ := s.linkAt(op.ID, op.Epoch)
-	if _, live := s.runIDs.get(numberKey(uint64(op.Owner))); l.Epoch != op.Epoch || op.Owner != 0 && !live {
+	if _, live := s.incarnationIDs.get(numberKey(uint64(op.Owner))); l.Epoch != op.Epoch || op.Owner != 0 && !live {
 		return Result{Value: false}
 	}
 	l.Owner, l.Epoch = op.Owner, s.epoch()
@@ -119,7 +119,7 @@ func (s *State) linkAssign(op LinkAssign) Result {
 
 func (s *State) linkSave(op LinkSave) Result {
 	if len(op.State) > LinkStateBytesMax {
-		return refuse(mq.Errorf(mq.PreconditionFailed, "the state of the link has %d bytes, the limit is %d", len(op.State), LinkStateBytesMax))
+		return errResult(mq.Errorf(mq.PreconditionFailed, "the state of the link has %d bytes, the limit is %d", len(op.State), LinkStateBytesMax))
 	}
 	l, ok := s.linkAt(op.ID, op.Epoch)
 	if ok {
@@ -186,7 +186,7 @@ func (l *Link) appendTo(dst []byte) []byte {
 }
 
 func (d *decoder) link() *Link {
-	return &Link{ID: d.linkID(), Epoch: d.Uint(), Owner: d.runID(), State: d.Text()}
+	return &Link{ID: d.linkID(), Epoch: d.Uint(), Owner: d.incarnationID(), State: d.Text()}
 }
 
 func (o LinkDrop) appendTo(dst []byte) []byte { return fields.AppendUint(o.ID.appendTo(dst), o.Epoch) }
@@ -213,7 +213,7 @@ func (d *decoder) linkOp(code opcode) Op {
 	case opParameterSwap:
 		return ParameterSwap{Parameter: *d.parameter(), Expected: d.Text()}
 	case opLinkAssign:
-		return LinkAssign{ID: d.linkID(), Epoch: d.Uint(), Owner: d.runID()}
+		return LinkAssign{ID: d.linkID(), Epoch: d.Uint(), Owner: d.incarnationID()}
 	case opLinkSave:
 		return LinkSave{ID: d.linkID(), Epoch: d.Uint(), State: d.Text()}
 	case opLinkFinish:

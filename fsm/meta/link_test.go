@@ -186,8 +186,8 @@ func TestAuditsOfParametersHaveNoValue(t *testing.T) {
 			t.Errorf("%T: %+v", op, a)
 		}
 	}
-	if a, _ := v.AuditOf(ParameterSet{Parameter{VHost: "/", Component: "shovel", Name: VHostLimits("other")}}); a.located().VHost != "/" {
-		t.Errorf("a parameter's name has moved its audit to the vhost %q", a.located().VHost)
+	if a, _ := v.AuditOf(ParameterSet{Parameter{VHost: "/", Component: "shovel", Name: VHostLimits("other")}}); a.withLimitsVHost().VHost != "/" {
+		t.Errorf("a parameter's name has moved its audit to the vhost %q", a.withLimitsVHost().VHost)
 	}
 }
 

@@ -36,7 +36,7 @@ func (s *State) nodePut(op NodePut) Result {
 		n.Number = old.Number
 	}
 	s.nodes.put([]byte(op.ID), n)
-	s.changed(NodesChanged{})
+	s.emit(NodesChanged{})
 	return Result{Value: n.Number}
 }
 
@@ -44,36 +44,36 @@ func (s *State) nodeRemove(op NodeRemove) Result {
 	if _, ok := s.nodes.get([]byte(op.ID)); !ok {
 		return Result{Value: false}
 	}
-	if old, ok := s.runs.get([]byte(op.ID)); ok {
+	if old, ok := s.incarnations.get([]byte(op.ID)); ok {
 		s.endIncarnation(old)
 	}
 	s.nodes.delete([]byte(op.ID))
-	s.changed(NodesChanged{})
+	s.emit(NodesChanged{})
 	return Result{Value: true}
 }
 
-func (s *State) runBegin(op IncarnationBegin) Result {
+func (s *State) incarnationBegin(op IncarnationBegin) Result {
 	if _, ok := s.nodes.get([]byte(op.Node)); !ok {
-		return refuse(mq.Errorf(mq.InternalError, "node '%s' is not a member of the cluster", op.Node))
+		return errResult(mq.Errorf(mq.InternalError, "node '%s' is not a member of the cluster", op.Node))
 	}
-	if s.opened {
+	if s.incarnationBegun {
 		// A run is named by its entry, so an entry can open only one. The
 		// next one comes in an entry of its own.
 		return Result{Stale: true}
 	}
-	s.opened = true
-	if old, ok := s.runs.get([]byte(op.Node)); ok {
+	s.incarnationBegun = true
+	if old, ok := s.incarnations.get([]byte(op.Node)); ok {
 		s.endIncarnation(old)
 	}
 	n := &nodeIncarnation{Node: op.Node, ID: mq.IncarnationID(s.index)}
-	s.runs.put([]byte(n.Node), n)
-	s.runIDs.put(numberKey(uint64(n.ID)), n)
-	s.changed(IncarnationBegan{n.Node, n.ID})
+	s.incarnations.put([]byte(n.Node), n)
+	s.incarnationIDs.put(numberKey(uint64(n.ID)), n)
+	s.emit(IncarnationBegan{n.Node, n.ID})
 	return Result{Value: n.ID}
 }
 
-func (s *State) runEnd(op IncarnationEnd) Result {
-	old, ok := s.runIDs.get(numberKey(uint64(op.Incarnation)))
+func (s *State) incarnationEnd(op IncarnationEnd) Result {
+	old, ok := s.incarnationIDs.get(numberKey(uint64(op.Incarnation)))
 	if !ok {
 		return Result{Value: false}
 	}
@@ -86,21 +86,21 @@ func (s *State) endIncarnation(old *nodeIncarnation) {
 	for _, q := range slices.Collect(queuesOf(&s.queueGroups, mq.LocalGroup(old.ID))) {
 		s.removeQueue(q)
 	}
-	s.runs.delete([]byte(old.Node))
-	s.runIDs.delete(numberKey(uint64(old.ID)))
-	s.changed(IncarnationEnded{old.Node, old.ID})
+	s.incarnations.delete([]byte(old.Node))
+	s.incarnationIDs.delete(numberKey(uint64(old.ID)))
+	s.emit(IncarnationEnded{old.Node, old.ID})
 }
 
 func (s *State) groupSet(op GroupSet) Result {
 	if _, local := op.ID.Local(); local || op.ID == 0 {
-		return refuse(mq.Errorf(mq.InternalError, "%d is not the number of a queue group", op.ID))
+		return errResult(mq.Errorf(mq.InternalError, "%d is not the number of a queue group", op.ID))
 	}
 	key := numberKey(uint64(op.ID))
 	if old, ok := s.groups.get(key); ok && slices.Equal(old.Replicas, op.Replicas) {
 		return Result{Value: false}
 	}
 	s.groups.put(key, &Group{ID: op.ID, Replicas: slices.Clone(op.Replicas)})
-	s.changed(GroupsChanged{})
+	s.emit(GroupsChanged{})
 	return Result{Value: true}
 }
 
@@ -109,7 +109,7 @@ func (s *State) settingPut(op SettingPut) Result {
 		return Result{Value: false}
 	}
 	s.settings.put([]byte(op.Name), (*Setting)(&op))
-	s.changed(SettingsChanged{})
+	s.emit(SettingsChanged{})
 	return Result{Value: true}
 }
 
@@ -118,7 +118,7 @@ func (s *State) settingDelete(op SettingDelete) Result {
 		return Result{Value: false}
 	}
 	s.settings.delete([]byte(op.Name))
-	s.changed(SettingsChanged{})
+	s.emit(SettingsChanged{})
 	return Result{Value: true}
 }
 
@@ -206,25 +206,25 @@ func (v *View) Leaves(id mq.NodeID) bool {
 	return ok
 }
 
-// firstMembersPrefix begins the names of settings that each say who begins a group that was added when
+// initialMembersPrefix begins the names of settings that each say who begins a group that was added when
 // the cluster had been founded; nobody any more, once all of them have.
-const firstMembersPrefix = "first_members/"
+const initialMembersPrefix = "first_members/"
 
-func firstMembersOf(id mq.GroupID) string {
-	return firstMembersPrefix + strconv.FormatUint(uint64(id), 10)
+func initialMembersSetting(id mq.GroupID) string {
+	return initialMembersPrefix + strconv.FormatUint(uint64(id), 10)
 }
 
 // AddGroup are the operations that add a group.
-func AddGroup(id mq.GroupID, first []mq.NodeID) []Op {
-	return []Op{putFirstMembers(id, first), GroupSet{ID: id, Replicas: first}}
+func AddGroup(id mq.GroupID, members []mq.NodeID) []Op {
+	return []Op{putInitialMembers(id, members), GroupSet{ID: id, Replicas: members}}
 }
 
-func putFirstMembers(id mq.GroupID, first []mq.NodeID) SettingPut {
+func putInitialMembers(id mq.GroupID, members []mq.NodeID) SettingPut {
 	var names []string
-	for _, n := range first {
+	for _, n := range members {
 		names = append(names, string(n))
 	}
-	return SettingPut{Name: firstMembersOf(id), Value: strings.Join(names, " ")}
+	return SettingPut{Name: initialMembersSetting(id), Value: strings.Join(names, " ")}
 }
 
 // StreamGroupAdd adds a stream group whose first members are Replicas. It changes nothing if the group
@@ -237,12 +237,12 @@ func (o StreamGroupAdd) appendTo(dst []byte) []byte { return (*Group)(&o).append
 
 func (s *State) streamGroupAdd(op StreamGroupAdd) Result {
 	if !op.ID.Streams() || len(op.Replicas) == 0 {
-		return refuse(mq.Errorf(mq.InternalError, "group %d with %d replicas cannot be a stream group", op.ID, len(op.Replicas)))
+		return errResult(mq.Errorf(mq.InternalError, "group %d with %d replicas cannot be a stream group", op.ID, len(op.Replicas)))
 	}
 	if _, exists := s.groups.get(numberKey(uint64(op.ID))); exists {
 		return Result{Value: false}
 	}
-	s.settingPut(putFirstMembers(op.ID, op.Replicas))
+	s.settingPut(putInitialMembers(op.ID, op.Replicas))
 	return s.groupSet(GroupSet(op))
 }
 
@@ -257,16 +257,16 @@ func StreamGroups(v *View) []Group {
 }
 
 // GroupBegun is the operation that notes that all first members of a group have begun it.
-func GroupBegun(id mq.GroupID) Op { return SettingPut{Name: firstMembersOf(id)} }
+func GroupBegun(id mq.GroupID) Op { return SettingPut{Name: initialMembersSetting(id)} }
 
 // FirstMembers are those who begin a group, if that is not over; and whether the group was added later
 // than the cluster was founded.
-func (v *View) FirstMembers(id mq.GroupID) (first []mq.NodeID, added bool) {
-	s, added := v.Setting(firstMembersOf(id))
+func (v *View) FirstMembers(id mq.GroupID) (members []mq.NodeID, added bool) {
+	s, added := v.Setting(initialMembersSetting(id))
 	for name := range strings.FieldsSeq(s) {
-		first = append(first, mq.NodeID(name))
+		members = append(members, mq.NodeID(name))
 	}
-	return first, added
+	return members, added
 }
 
 // recoveredPrefix begins the names of settings that each stand for a finished recovery, by its term.

@@ -64,10 +64,10 @@ func (p *Parameter) key() []byte { return parameterKey(p.VHost, p.Component, p.N
 
 func (s *State) parameterSet(p Parameter) Result {
 	if _, ok := s.vhosts.get([]byte(p.VHost)); !ok {
-		return refuse(NoVHost(p.VHost))
+		return errResult(NoVHost(p.VHost))
 	}
 	if err := checkName("parameter", p.Name); err != nil {
-		return refuse(err)
+		return errResult(err)
 	}
 	_, existed := s.parameters.get(p.key())
 	s.parameters.put(p.key(), &p)
@@ -100,9 +100,9 @@ func (s *State) parameterSwap(op ParameterSwap) Result {
 	return Result{Value: true}
 }
 
-// forgetParameters removes the parameters of a vhost. The records of its links stay until
+// deleteParameters removes the parameters of a vhost. The records of its links stay until
 // their resources at the peers have been removed.
-func (s *State) forgetParameters(vhost string) {
+func (s *State) deleteParameters(vhost string) {
 	for _, p := range s.parameters.list(nil) {
 		if p.VHost == vhost {
 			s.parameterClear(ParameterClear{p.VHost, p.Component, p.Name})

@@ -24,9 +24,9 @@ const (
 // HashAlgorithms names them all, for people.
 const HashAlgorithms = HashSHA256 + ", " + HashSHA512 + ", " + HashPBKDF2 + " and " + HashMD5
 
-// hashings are the algorithms. RabbitMQ's files have a salt and what the algorithm makes of it and
+// hashSizes are the algorithms. RabbitMQ's files have a salt and what the algorithm makes of it and
 // the password, one behind the other.
-var hashings = map[string]struct{ salt, digest int }{
+var hashSizes = map[string]struct{ salt, digest int }{
 	HashSHA256: {4, sha256.Size}, HashSHA512: {4, sha512.Size}, HashMD5: {4, md5.Size}, HashPBKDF2: {16, sha256.Size},
 }
 
@@ -40,7 +40,7 @@ type Password struct {
 }
 
 // SaltBytes is how long the salt of an algorithm is; 0 says that there is no such algorithm.
-func SaltBytes(algorithm string) int { return hashings[algorithm].salt }
+func SaltBytes(algorithm string) int { return hashSizes[algorithm].salt }
 
 // AlgorithmOf tells the algorithm of a hash by its length, for who does not say it.
 func AlgorithmOf(hash string) string {
@@ -49,7 +49,7 @@ func AlgorithmOf(hash string) string {
 	}
 	b, _ := base64.StdEncoding.DecodeString(hash)
 	for _, name := range []string{HashMD5, HashSHA512, HashPBKDF2} {
-		if h := hashings[name]; len(b) == h.salt+h.digest {
+		if h := hashSizes[name]; len(b) == h.salt+h.digest {
 			return name
 		}
 	}

@@ -12,8 +12,8 @@ import (
 // the expression, but has no look-around. Where that stands at the very beginning
 // or end of a name, it is a condition of its own, and is matched by itself.
 type Pattern struct {
-	prefix    string           // of all names that match: most do not, and need no search
-	all, none []*regexp.Regexp // that have to match, and that must not
+	prefix              string           // of all names that match: most do not, and need no search
+	required, forbidden []*regexp.Regexp // that have to match, and that must not
 }
 
 // CompilePattern reads a regular expression. The result depends on the text alone,
@@ -21,9 +21,9 @@ type Pattern struct {
 func CompilePattern(text string) (*Pattern, error) {
 	re, err := regexp.Compile(text)
 	if err == nil {
-		return &Pattern{prefix: prefixOf(text), all: []*regexp.Regexp{re}}, nil
+		return &Pattern{prefix: literalPrefix(text), required: []*regexp.Regexp{re}}, nil
 	}
-	if p := withLookAround(text); p != nil {
+	if p := compileLookAround(text); p != nil {
 		return p, nil
 	}
 	return nil, err
@@ -31,7 +31,7 @@ func CompilePattern(text string) (*Pattern, error) {
 
 // CompileCaseless is CompilePattern for an expression that ignores case.
 func CompileCaseless(text string) (*Pattern, error) {
-	if leadingFlags.MatchString(text) { // withLookAround reads only one group of flags
+	if leadingFlags.MatchString(text) { // compileLookAround reads only one group of flags
 		return CompilePattern("(?i" + text[len("(?"):])
 	}
 	return CompilePattern("(?i)" + text)
@@ -78,7 +78,7 @@ func expandedSize(re *syntax.Regexp) int {
 
 // LooksAround reports whether an expression has look-around that this package can
 // read, and builds before levels of the cluster said so cannot.
-func (p *Pattern) LooksAround() bool { return len(p.all)+len(p.none) > 1 }
+func (p *Pattern) LooksAround() bool { return len(p.required)+len(p.forbidden) > 1 }
 
 // MatchString reports whether the expression matches anywhere in name. That of nil
 // does not.
@@ -86,12 +86,12 @@ func (p *Pattern) MatchString(name string) bool {
 	if p == nil || !strings.HasPrefix(name, p.prefix) {
 		return false
 	}
-	for _, re := range p.all {
+	for _, re := range p.required {
 		if !re.MatchString(name) {
 			return false
 		}
 	}
-	for _, re := range p.none {
+	for _, re := range p.forbidden {
 		if re.MatchString(name) {
 			return false
 		}
@@ -99,8 +99,8 @@ func (p *Pattern) MatchString(name string) bool {
 	return true
 }
 
-// prefixOf is a text that every name begins with that an expression matches.
-func prefixOf(text string) string {
+// literalPrefix is a text that every name begins with that an expression matches.
+func literalPrefix(text string) string {
 	re, err := syntax.Parse(text, syntax.Perl)
 	if err != nil || re.Op != syntax.OpConcat || re.Sub[0].Op != syntax.OpBeginText {
 		return ""
@@ -114,34 +114,34 @@ func prefixOf(text string) string {
 var (
 	leadingFlags = regexp.MustCompile(`^\(\?[is]+\)`)
 	otherFlags   = regexp.MustCompile(`\(\?[a-zA-Z-]+[:)]`)
-	// without is how people write that a name does not contain something.
-	without = regexp.MustCompile(`^\^\((\?:)?\(\?!`)
+	// notContaining is how people write that a name does not contain something.
+	notContaining = regexp.MustCompile(`^\^\((\?:)?\(\?!`)
 )
 
-// withLookAround reads ^(?!…)…, ^(?=…)…, …(?<!…)$ and …(?<=…)$, any number of
+// compileLookAround reads ^(?!…)…, ^(?=…)…, …(?<!…)$ and …(?<=…)$, any number of
 // them, and ^((?!…).)*$. It returns nil for any other expression.
-func withLookAround(text string) *Pattern {
+func compileLookAround(text string) *Pattern {
 	flags := leadingFlags.FindString(text)
 	text = text[len(flags):]
 	if otherFlags.MatchString(text) || strings.Contains(text, `\Q`) {
 		return nil // ^ and $ may not be the ends, and parentheses no groups
 	}
 	p := &Pattern{}
-	if start := without.FindString(text); start != "" {
-		about, rest := group(text, len(start))
-		if rest != ".)*$" && rest != ".)+$" || !p.add(flags, "(?:"+about+")", true) || p.none[0].MatchString("") {
+	if start := notContaining.FindString(text); start != "" {
+		inner, rest := splitGroup(text, len(start))
+		if rest != ".)*$" && rest != ".)+$" || !p.addCondition(flags, "(?:"+inner+")", true) || p.forbidden[0].MatchString("") {
 			return nil
 		}
-		return p.also(flags, "^."+rest[2:])
+		return p.withRemainder(flags, "^."+rest[2:])
 	}
 	if strings.HasPrefix(text, "^") {
 		for {
-			not := strings.HasPrefix(text[1:], "(?!")
-			if !not && !strings.HasPrefix(text[1:], "(?=") {
+			negated := strings.HasPrefix(text[1:], "(?!")
+			if !negated && !strings.HasPrefix(text[1:], "(?=") {
 				break
 			}
-			about, rest := group(text, len("^(?!"))
-			if !p.add(flags, "^(?:"+about+")", not) {
+			inner, rest := splitGroup(text, len("^(?!"))
+			if !p.addCondition(flags, "^(?:"+inner+")", negated) {
 				return nil
 			}
 			text = "^" + rest
@@ -152,52 +152,52 @@ func withLookAround(text string) *Pattern {
 		if at < 0 || at+4 > len(text) || text[at+3] != '!' && text[at+3] != '=' {
 			break
 		}
-		about, rest := group(text, at+len("(?<!"))
-		if rest != "$" || !p.add(flags, "(?:"+about+")$", text[at+3] == '!') {
+		inner, rest := splitGroup(text, at+len("(?<!"))
+		if rest != "$" || !p.addCondition(flags, "(?:"+inner+")$", text[at+3] == '!') {
 			return nil
 		}
 		text = text[:at] + "$"
 	}
-	if alternatives(text) {
+	if hasTopLevelAlternation(text) {
 		return nil // the conditions are for one of them only
 	}
-	return p.also(flags, text)
+	return p.withRemainder(flags, text)
 }
 
-// add notes a condition, and reports whether it can be read.
-func (p *Pattern) add(flags, text string, not bool) bool {
+// addCondition notes a condition, and reports whether it can be read.
+func (p *Pattern) addCondition(flags, text string, negated bool) bool {
 	re, err := regexp.Compile(flags + text)
-	if not {
-		p.none = append(p.none, re)
+	if negated {
+		p.forbidden = append(p.forbidden, re)
 	} else {
-		p.all = append(p.all, re)
+		p.required = append(p.required, re)
 	}
 	return err == nil
 }
 
-// also adds what is left of an expression without its look-around.
-func (p *Pattern) also(flags, text string) *Pattern {
-	if !p.add(flags, text, false) {
+// withRemainder adds what is left of an expression without its look-around.
+func (p *Pattern) withRemainder(flags, text string) *Pattern {
+	if !p.addCondition(flags, text, false) {
 		return nil
 	}
 	return p
 }
 
-// group is what stands in a group of parentheses, from a place in it on, and what
+// splitGroup is what stands in a group of parentheses, from a place in it on, and what
 // comes after it. Where it has no end, or is repeated, neither can be read.
-func group(text string, from int) (inner, rest string) {
-	end := from + outside(text[from:], ')')
+func splitGroup(text string, from int) (inner, rest string) {
+	end := from + indexTopLevel(text[from:], ')')
 	if end < from || end+1 < len(text) && strings.ContainsRune("*+?{", rune(text[end+1])) {
 		return "(", "("
 	}
 	return text[from:end], text[end+1:]
 }
 
-func alternatives(text string) bool { return outside(text, '|') >= 0 }
+func hasTopLevelAlternation(text string) bool { return indexTopLevel(text, '|') >= 0 }
 
-// outside is where a character stands outside of groups, classes and escapes, -1 if
+// indexTopLevel is where a character stands outside of groups, classes and escapes, -1 if
 // it does nowhere.
-func outside(text string, c byte) int {
+func indexTopLevel(text string, c byte) int {
 	depth, class := 0, false
 	for i := 0; i < len(text); i++ {
 		switch b := text[i]; {

@@ -73,10 +73,10 @@ func policyKey(vhost string, operator bool, name string) []byte {
 
 func (s *State) policySet(op PolicySet) Result {
 	if err := checkName("policy", op.Name); err != nil {
-		return refuse(err)
+		return errResult(err)
 	}
 	if _, ok := s.vhosts.get([]byte(op.VHost)); !ok {
-		return refuse(NoVHost(op.VHost))
+		return errResult(NoVHost(op.VHost))
 	}
 	p := op.Policy
 	old, existed := s.policies.get(policyKey(p.VHost, p.Operator, p.Name))
@@ -95,7 +95,7 @@ func (s *State) policyClear(op PolicyClear) Result {
 		return Result{Value: false}
 	}
 	s.policies.delete(key)
-	s.rank(old, nil)
+	s.updateRanking(old, nil)
 	s.replacePolicy(old, nil)
 	return Result{Value: true}
 }
@@ -118,22 +118,22 @@ func (s *State) putPolicy(p *Policy) {
 	key := policyKey(p.VHost, p.Operator, p.Name)
 	old, _ := s.policies.get(key)
 	s.policies.put(key, p)
-	s.rank(old, p)
+	s.updateRanking(old, p)
 }
 
-// policies are those of one vhost, in the order in which they are asked whether
+// policyRanking are those of one vhost, in the order in which they are asked whether
 // they match. Nobody changes them.
-type policies struct{ users, operators []*Policy }
+type policyRanking struct{ users, operators []*Policy }
 
-func (ps *policies) ranked(operator bool) *[]*Policy {
+func (ps *policyRanking) list(operator bool) *[]*Policy {
 	if operator {
 		return &ps.operators
 	}
 	return &ps.users
 }
 
-// before reports whether p is asked before other.
-func (p *Policy) before(other *Policy) bool {
+// outranks reports whether p is asked before other.
+func (p *Policy) outranks(other *Policy) bool {
 	if p.Priority != other.Priority {
 		return p.Priority > other.Priority
 	}
@@ -142,13 +142,13 @@ func (p *Policy) before(other *Policy) bool {
 
 // Rank keeps a vhost's policies in order: next, if there is one, comes instead of
 // old, if there is one.
-func (s *State) rank(old, next *Policy) {
+func (s *State) updateRanking(old, next *Policy) {
 	p := cmp.Or(next, old)
-	all, _ := s.ranked.get([]byte(p.VHost))
-	list := all.ranked(p.Operator)
+	all, _ := s.rankedPolicies.get([]byte(p.VHost))
+	list := all.list(p.Operator)
 	changed := make([]*Policy, 0, len(*list)+1)
 	for _, other := range *list {
-		if next != nil && next.before(other) {
+		if next != nil && next.outranks(other) {
 			changed, next = append(changed, next), nil
 		}
 		if other != old {
@@ -159,11 +159,11 @@ func (s *State) rank(old, next *Policy) {
 		changed = append(changed, next)
 	}
 	*list = changed
-	s.ranked.put([]byte(p.VHost), all)
+	s.rankedPolicies.put([]byte(p.VHost), all)
 }
 
-func (s *State) policiesOf(vhost string) policies {
-	ps, _ := s.ranked.get([]byte(vhost))
+func (s *State) policiesOf(vhost string) policyRanking {
+	ps, _ := s.rankedPolicies.get([]byte(vhost))
 	return ps
 }
 
@@ -199,9 +199,9 @@ func firstMatch(ps []*Policy, kind, name string) *Policy {
 	return nil
 }
 
-// of are the policies that count for something.
-func (ps policies) of(kind, name string) applied {
-	return applied{firstMatch(ps.users, kind, name), firstMatch(ps.operators, kind, name)}
+// match are the policies that count for something.
+func (ps policyRanking) match(kind, name string) appliedPolicies {
+	return appliedPolicies{firstMatch(ps.users, kind, name), firstMatch(ps.operators, kind, name)}
 }
 
 // applyPolicies chooses the policies of everything in a vhost anew. What they
@@ -212,7 +212,7 @@ func (ps policies) of(kind, name string) applied {
 // are read as they are.
 func (s *State) applyPolicies(vhost string) {
 	ps := s.policiesOf(vhost)
-	s.refit(vhost, func(_ applied, kind, name string) applied { return ps.of(kind, name) })
+	s.reassignPolicies(vhost, func(_ appliedPolicies, kind, name string) appliedPolicies { return ps.match(kind, name) })
 }
 
 // replacePolicy is applyPolicies after a change of one policy, nil for none. Only
@@ -220,52 +220,52 @@ func (s *State) applyPolicies(vhost string) {
 func (s *State) replacePolicy(old, next *Policy) {
 	p := cmp.Or(next, old)
 	all := s.policiesOf(p.VHost)
-	ps := *all.ranked(p.Operator)
-	s.refit(p.VHost, func(a applied, kind, name string) applied {
-		now := &a.policy
+	ps := *all.list(p.Operator)
+	s.reassignPolicies(p.VHost, func(a appliedPolicies, kind, name string) appliedPolicies {
+		current := &a.policy
 		if p.Operator {
-			now = &a.operator
+			current = &a.operator
 		}
-		switch counted := *now != nil && *now == old; {
-		case next != nil && (*now == nil || counted && !old.before(next) || next.before(*now)) && next.Matches(kind, name):
-			*now = next
-		case counted:
-			*now = firstMatch(ps, kind, name)
+		switch wasApplied := *current != nil && *current == old; {
+		case next != nil && (*current == nil || wasApplied && !old.outranks(next) || next.outranks(*current)) && next.Matches(kind, name):
+			*current = next
+		case wasApplied:
+			*current = firstMatch(ps, kind, name)
 		}
 		return a
 	})
 }
 
-// refit asks for everything in a vhost which policies count for it now.
-func (s *State) refit(vhost string, now func(before applied, kind, name string) applied) {
+// reassignPolicies asks for everything in a vhost which policies count for it now.
+func (s *State) reassignPolicies(vhost string, choose func(before appliedPolicies, kind, name string) appliedPolicies) {
 	for _, q := range s.queues.list(vhostPrefix(vhost)) {
-		a := now(q.applied, KindOf(q.Args), q.Name)
+		a := choose(q.applied, KindOf(q.Args), q.Name)
 		if a == q.applied {
 			continue
 		}
 		next := *q
-		next.apply(a)
+		next.setPolicies(a)
 		s.indexQueue(&next)
-		s.changed(QueueChanged{&next})
+		s.emit(QueueChanged{&next})
 	}
 	for _, x := range s.exchanges.list(vhostPrefix(vhost)) {
-		a := now(x.applied, ApplyToExchanges, x.Name)
+		a := choose(x.applied, ApplyToExchanges, x.Name)
 		if a == x.applied {
 			continue
 		}
 		next := *x
-		next.apply(a)
+		next.setPolicies(a)
 		s.exchanges.put(nameKey(x.VHost, x.Name), &next)
 	}
 }
 
-func (s *State) forgetPolicies(vhost string) {
+func (s *State) deletePolicies(vhost string) {
 	for _, operator := range []bool{false, true} {
 		for _, p := range s.policies.list(policyPrefix(vhost, operator)) {
 			s.policies.delete(policyKey(p.VHost, p.Operator, p.Name))
 		}
 	}
-	s.ranked.delete([]byte(vhost))
+	s.rankedPolicies.delete([]byte(vhost))
 }
 
 // FromPolicies are the keys that a queue has from its policies, with what they come to.

@@ -50,7 +50,7 @@ type Exchange struct {
 	Version uint64 // index << 12 | number of the operation
 
 	bindings  cow.Set[*Binding] // from it; see BindingsSince
-	applied   applied
+	applied   appliedPolicies
 	effective mq.Table // set if applied is
 }
 
@@ -73,7 +73,7 @@ type Queue struct {
 	// Redeclared is the metadata index of the latest QueueRedeclare, 0 if there was none.
 	Redeclared uint64
 
-	applied   applied
+	applied   appliedPolicies
 	effective mq.Table // set if applied is
 }
 
@@ -159,7 +159,7 @@ func (x *Exchange) appendTo(dst []byte) []byte {
 }
 
 func (d *decoder) exchange() *Exchange {
-	x := &Exchange{VHost: d.Text(), Name: d.Text(), Type: d.Text(), bindings: noBindings()}
+	x := &Exchange{VHost: d.Text(), Name: d.Text(), Type: d.Text(), bindings: newBindingSet()}
 	d.flags(&x.Durable, &x.AutoDelete, &x.Internal)
 	x.Args = d.table()
 	x.Version = d.Uint()
@@ -188,8 +188,8 @@ func (q *Queue) appendTo(dst []byte) []byte {
 
 func (d *decoder) queue() *Queue {
 	q := &Queue{ID: mq.QueueID(d.Uint()), VHost: d.Text(), Name: d.Text()}
-	var delayed, recent, seen, leaves, came bool
-	d.flags(&q.Durable, &q.Exclusive, &q.AutoDelete, &delayed, &recent, &seen, &leaves, &came)
+	var delayed, recent, seen, leaving, arrived bool
+	d.flags(&q.Durable, &q.Exclusive, &q.AutoDelete, &delayed, &recent, &seen, &leaving, &arrived)
 	switch {
 	case delayed:
 		q.Role = KeepsDelayed
@@ -202,10 +202,10 @@ func (d *decoder) queue() *Queue {
 	q.Group = mq.GroupID(d.Uint())
 	q.Owner = mq.IncarnationID(d.Uint())
 	q.OwnerConn = d.Uint()
-	if leaves {
+	if leaving {
 		q.Leaving = &Leaving{To: mq.GroupID(d.Uint()), Attempt: d.Uint()}
 	}
-	if came {
+	if arrived {
 		q.Arrived = d.Uint()
 	}
 	return q

@@ -35,7 +35,7 @@ type (
 )
 
 func (QueueLeave) code() opcode   { return opQueueLeave }
-func (QueueRegroup) code() opcode { return opQueueRegroup }
+func (QueueRegroup) code() opcode { return opQueueRelocate }
 
 func (o QueueLeave) appendTo(dst []byte) []byte {
 	return fields.AppendUint(fields.AppendUint(dst, uint64(o.ID)), uint64(o.To))
@@ -45,7 +45,7 @@ func (o QueueRegroup) appendTo(dst []byte) []byte {
 	return appendFlags(fields.AppendUint(fields.AppendUint(dst, uint64(o.ID)), o.Attempt), o.Stays)
 }
 
-func (d *decoder) queueRegroup() QueueRegroup {
+func (d *decoder) queueRelocate() QueueRegroup {
 	o := QueueRegroup{ID: d.queueID(), Attempt: d.Uint()}
 	d.flags(&o.Stays)
 	return o
@@ -98,20 +98,20 @@ func (s *State) queueLeave(op QueueLeave) Result {
 	q := s.queueByID(op.ID)
 	switch {
 	case q == nil:
-		return refuse(mq.Errorf(mq.NotFound, "queue was deleted"))
+		return errResult(mq.Errorf(mq.NotFound, "queue was deleted"))
 	case q.Owner != 0 || q.Role != ClientQueue:
-		return refuse(mq.Errorf(mq.PreconditionFailed, "queue '%s' in vhost '%s' is not replicated: only durable queues belong to a group", q.Name, q.VHost))
+		return errResult(mq.Errorf(mq.PreconditionFailed, "queue '%s' in vhost '%s' is not replicated: only durable queues belong to a group", q.Name, q.VHost))
 	case q.IsStream():
-		return refuse(q.NotForStreams(mq.PreconditionFailed, "moving to another group"))
+		return errResult(q.NotForStreams(mq.PreconditionFailed, "moving to another group"))
 	case q.Leaving != nil && q.Leaving.To == op.To:
 		return Result{}
 	case q.Leaving != nil:
-		return refuse(mq.Errorf(mq.PreconditionFailed, "queue '%s' in vhost '%s' is already being moved to group %d", q.Name, q.VHost, uint64(q.Leaving.To)))
+		return errResult(mq.Errorf(mq.PreconditionFailed, "queue '%s' in vhost '%s' is already being moved to group %d", q.Name, q.VHost, uint64(q.Leaving.To)))
 	case q.Group == op.To:
-		return refuse(mq.Errorf(mq.PreconditionFailed, "queue '%s' in vhost '%s' is already in group %d", q.Name, q.VHost, uint64(op.To)))
+		return errResult(mq.Errorf(mq.PreconditionFailed, "queue '%s' in vhost '%s' is already in group %d", q.Name, q.VHost, uint64(op.To)))
 	}
-	if err := s.checkHome(op.To, 0, false); err != nil {
-		return refuse(err)
+	if err := s.checkPlacement(op.To, 0, false); err != nil {
+		return errResult(err)
 	}
 	next := *q
 	next.Leaving = &Leaving{op.To, s.stamp}
@@ -119,7 +119,7 @@ func (s *State) queueLeave(op QueueLeave) Result {
 	return Result{}
 }
 
-func (s *State) queueRegroup(op QueueRegroup) Result {
+func (s *State) queueRelocate(op QueueRegroup) Result {
 	q := s.queueByID(op.ID)
 	if q == nil || q.Leaving == nil || q.Leaving.Attempt != op.Attempt {
 		return Result{Value: false}
@@ -132,7 +132,7 @@ func (s *State) queueRegroup(op QueueRegroup) Result {
 		next.Group, next.Arrived = q.Leaving.To, s.index
 	}
 	s.indexQueue(&next)
-	s.changed(QueueRegrouped{Queue: &next, From: q.Group, To: q.Leaving.To, Attempt: op.Attempt})
+	s.emit(QueueRegrouped{Queue: &next, From: q.Group, To: q.Leaving.To, Attempt: op.Attempt})
 	return Result{Value: true}
 }
 

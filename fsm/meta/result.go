@@ -44,13 +44,13 @@ func (r *Result) Error() error {
 // Results travel from the node that leads to the node that asked:
 // u8 kind, then what the kind needs.
 const (
-	resultNone     = 0
-	resultStale    = 1
-	resultErr      = 2
-	resultDeclared = 3
-	resultRun      = 4
-	resultNumber   = 5
-	resultBool     = 6
+	resultNone        = 0
+	resultStale       = 1
+	resultErr         = 2
+	resultDeclared    = 3
+	resultIncarnation = 4
+	resultNumber      = 5
+	resultBool        = 6
 )
 
 // AppendResults appends results in a form that ParseResults reads.
@@ -77,7 +77,7 @@ func (r *Result) appendTo(dst []byte) []byte {
 	case Declared:
 		return v.Queue.appendTo(appendFlags(append(dst, resultDeclared), v.Created))
 	case mq.IncarnationID:
-		return fields.AppendUint(append(dst, resultRun), uint64(v))
+		return fields.AppendUint(append(dst, resultIncarnation), uint64(v))
 	case uint32:
 		return fields.AppendUint(append(dst, resultNumber), uint64(v))
 	case bool:
@@ -116,8 +116,8 @@ func (d *decoder) result() Result {
 		d.flags(&v.Created)
 		v.Queue = d.queue()
 		return Result{Value: v}
-	case resultRun:
-		return Result{Value: d.runID()}
+	case resultIncarnation:
+		return Result{Value: d.incarnationID()}
 	case resultNumber:
 		return Result{Value: uint32(d.Uint())}
 	case resultBool:

@@ -23,13 +23,13 @@ import (
 // Version 4 is written only if a queue was redeclared, and version 5 only if there is a parameter
 // or a link, for the same reason.
 const (
-	snapshotMagic             = 0xB5
-	snapshotVersion           = 2
-	snapshotVersionOld        = 3
-	snapshotVersionRedeclared = 4
-	snapshotVersionLinks      = 5
-	snapshotVersionMax        = snapshotVersionLinks
-	snapshotVersionMin        = 1
+	snapshotMagic               = 0xB5
+	snapshotVersion             = 2
+	snapshotVersionOldPasswords = 3
+	snapshotVersionRedeclared   = 4
+	snapshotVersionLinks        = 5
+	snapshotVersionMax          = snapshotVersionLinks
+	snapshotVersionMin          = 1
 )
 
 // record is what a table of a snapshot holds.
@@ -37,14 +37,14 @@ type record interface{ appendTo(dst []byte) []byte }
 
 // AppendTo appends the whole view: a snapshot. Equal logs give equal bytes.
 func (v *View) AppendTo(dst []byte) []byte {
-	version, redeclared := byte(snapshotVersion), v.redeclared()
+	version, redeclared := byte(snapshotVersion), v.redeclaredQueues()
 	switch {
 	case v.HasLinks():
 		version = snapshotVersionLinks
 	case len(redeclared) > 0:
 		version = snapshotVersionRedeclared
 	case v.oldPasswords.len() > 0:
-		version = snapshotVersionOld
+		version = snapshotVersionOldPasswords
 	}
 	dst = append(dst, snapshotMagic, version)
 	dst = fields.AppendUint(dst, v.index)
@@ -58,13 +58,13 @@ func (v *View) AppendTo(dst []byte) []byte {
 	dst = appendRecords(dst, v.queues, v.internal)
 	dst = appendRecords(dst, v.bindings)
 	dst = appendRecords(dst, v.nodes)
-	dst = appendRecords(dst, v.runs)
+	dst = appendRecords(dst, v.incarnations)
 	dst = appendRecords(dst, v.groups)
 	dst = appendRecords(dst, v.settings)
 	dst = appendRecords(dst, v.topicPermissions)
 	dst = appendRecords(dst, v.policies)
 	dst = appendRecords(dst, v.tracing)
-	if version >= snapshotVersionOld {
+	if version >= snapshotVersionOldPasswords {
 		dst = appendRecords(dst, v.oldPasswords)
 	}
 	if version >= snapshotVersionRedeclared {
@@ -79,8 +79,8 @@ func (v *View) AppendTo(dst []byte) []byte {
 	return dst
 }
 
-// redeclared returns the queues that have a Redeclared. A queue's own record has no flag left for it.
-func (v *View) redeclared() (all []*Queue) {
+// redeclaredQueues returns the queues that have a Redeclared. A queue's own record has no flag left for it.
+func (v *View) redeclaredQueues() (all []*Queue) {
 	for q := range v.queues.each(nil) {
 		if q.Redeclared != 0 {
 			all = append(all, q)
@@ -129,36 +129,36 @@ func (s *State) Restore(b []byte) error {
 	n.nowMs = d.Int()
 	n.clusterID = d.Text()
 	n.nodesUsed = uint32(d.Uint())
-	restore(&d, (*decoder).vhost, func(v *VHost) { n.vhosts.put([]byte(v.Name), v) })
-	restore(&d, (*decoder).user, func(u *User) { n.users.put([]byte(u.Name), u) })
-	restore(&d, (*decoder).permission, func(p *Permission) { n.permissions.put(permissionKey(p.User, p.VHost), p) })
-	restore(&d, (*decoder).exchange, func(x *Exchange) { n.exchanges.put(nameKey(x.VHost, x.Name), x) })
-	restore(&d, (*decoder).queue, n.indexQueue)
-	restore(&d, (*decoder).binding, func(b *Binding) {
+	restoreRecords(&d, (*decoder).vhost, func(v *VHost) { n.vhosts.put([]byte(v.Name), v) })
+	restoreRecords(&d, (*decoder).user, func(u *User) { n.users.put([]byte(u.Name), u) })
+	restoreRecords(&d, (*decoder).permission, func(p *Permission) { n.permissions.put(permissionKey(p.User, p.VHost), p) })
+	restoreRecords(&d, (*decoder).exchange, func(x *Exchange) { n.exchanges.put(nameKey(x.VHost, x.Name), x) })
+	restoreRecords(&d, (*decoder).queue, n.indexQueue)
+	restoreRecords(&d, (*decoder).binding, func(b *Binding) {
 		n.indexBinding(b)
 		if x, ok := n.exchanges.get(nameKey(b.VHost, b.Source)); ok {
 			x.bindings.Put(n.edit, b)
 		}
 	})
-	restore(&d, (*decoder).node, func(x *Node) { n.nodes.put([]byte(x.ID), x) })
-	restore(&d, (*decoder).nodeIncarnation, func(x *nodeIncarnation) {
-		n.runs.put([]byte(x.Node), x)
-		n.runIDs.put(numberKey(uint64(x.ID)), x)
+	restoreRecords(&d, (*decoder).node, func(x *Node) { n.nodes.put([]byte(x.ID), x) })
+	restoreRecords(&d, (*decoder).nodeIncarnation, func(x *nodeIncarnation) {
+		n.incarnations.put([]byte(x.Node), x)
+		n.incarnationIDs.put(numberKey(uint64(x.ID)), x)
 	})
-	restore(&d, (*decoder).group, func(g *Group) { n.groups.put(numberKey(uint64(g.ID)), g) })
-	restore(&d, (*decoder).setting, func(x *Setting) { n.settings.put([]byte(x.Name), x) })
+	restoreRecords(&d, (*decoder).group, func(g *Group) { n.groups.put(numberKey(uint64(g.ID)), g) })
+	restoreRecords(&d, (*decoder).setting, func(x *Setting) { n.settings.put([]byte(x.Name), x) })
 	if version >= 2 {
 		n.restoreAdministration(&d)
 	}
-	if version >= snapshotVersionOld {
-		restore(&d, (*decoder).oldPassword, func(p *OldPassword) { n.oldPasswords.put([]byte(p.User), p) })
+	if version >= snapshotVersionOldPasswords {
+		restoreRecords(&d, (*decoder).oldPassword, func(p *OldPassword) { n.oldPasswords.put([]byte(p.User), p) })
 	}
 	if version >= snapshotVersionRedeclared {
 		n.restoreRedeclared(&d)
 	}
 	if version >= snapshotVersionLinks {
-		restore(&d, (*decoder).parameter, func(p *Parameter) { n.parameters.put(p.key(), p) })
-		restore(&d, (*decoder).link, func(l *Link) { n.links.put(l.ID.key(), l) })
+		restoreRecords(&d, (*decoder).parameter, func(p *Parameter) { n.parameters.put(p.key(), p) })
+		restoreRecords(&d, (*decoder).link, func(l *Link) { n.links.put(l.ID.key(), l) })
 	}
 	if d.Done() != nil {
 		return fmt.Errorf("metadata snapshot of %d bytes is malformed", len(b))
@@ -170,17 +170,17 @@ func (s *State) Restore(b []byte) error {
 // restoreAdministration reads what version 2 added, and works out again what
 // policies come to.
 func (s *State) restoreAdministration(d *decoder) {
-	restore(d, (*decoder).topicPermission, func(p *TopicPermission) {
+	restoreRecords(d, (*decoder).topicPermission, func(p *TopicPermission) {
 		s.topicPermissions.put(topicPermissionKey(p.User, p.VHost, p.Exchange), p)
 	})
-	governed := map[string]bool{}
-	restore(d, (*decoder).policy, func(p *Policy) {
-		governed[p.VHost] = true
+	hasPolicies := map[string]bool{}
+	restoreRecords(d, (*decoder).policy, func(p *Policy) {
+		hasPolicies[p.VHost] = true
 		s.putPolicy(p)
 	})
-	restore(d, (*decoder).tracing, func(t *Tracing) { s.tracing.put([]byte(t.VHost), t) })
+	restoreRecords(d, (*decoder).tracing, func(t *Tracing) { s.tracing.put([]byte(t.VHost), t) })
 	for _, v := range s.vhosts.list(nil) {
-		if governed[v.Name] {
+		if hasPolicies[v.Name] {
 			s.applyPolicies(v.Name)
 		}
 	}
@@ -202,7 +202,7 @@ func appendRecords[T record](dst []byte, tables ...tree[T]) []byte {
 	return dst
 }
 
-func restore[T any](d *decoder, read func(*decoder) T, put func(T)) {
+func restoreRecords[T any](d *decoder, read func(*decoder) T, put func(T)) {
 	for range d.Count() {
 		r := read(d)
 		if d.Err() != nil {

@@ -18,27 +18,27 @@ type State struct {
 	clusterID string
 	nodesUsed uint32
 
-	vhosts       table[*VHost]
-	users        table[*User]
-	oldPasswords table[*OldPassword] // by user
-	permissions  table[*Permission]
-	exchanges    table[*Exchange]
-	queues       table[*Queue]
-	queueIDs     numberedQueues
-	internal     table[*Queue] // by the names of their exchanges
-	queueGroups  numberedQueues
-	leaving      numberedQueues // that are about to go to another group
-	bindings     table[*Binding]
-	bindingsTo   table[*Binding]
-	nodes        table[*Node]
-	runs         table[*nodeIncarnation]
-	runIDs       table[*nodeIncarnation]
-	groups       table[*Group]
-	settings     table[*Setting]
+	vhosts         table[*VHost]
+	users          table[*User]
+	oldPasswords   table[*OldPassword] // by user
+	permissions    table[*Permission]
+	exchanges      table[*Exchange]
+	queues         table[*Queue]
+	queueIDs       numberedQueues
+	internal       table[*Queue] // by the names of their exchanges
+	queueGroups    numberedQueues
+	leaving        numberedQueues // that are about to go to another group
+	bindings       table[*Binding]
+	bindingsTo     table[*Binding]
+	nodes          table[*Node]
+	incarnations   table[*nodeIncarnation]
+	incarnationIDs table[*nodeIncarnation]
+	groups         table[*Group]
+	settings       table[*Setting]
 
 	topicPermissions table[*TopicPermission]
 	policies         table[*Policy]
-	ranked           table[policies] // the same, by vhost
+	rankedPolicies   table[policyRanking] // the same, by vhost
 	tracing          table[*Tracing]
 
 	parameters table[*Parameter]
@@ -48,39 +48,39 @@ type State struct {
 
 	// The rest is of the operation that is being applied.
 
-	stamp   uint64 // index << 12 | number of the operation
-	term    uint64 // of the entry
-	opened  bool   // the entry has opened a run, and its index is taken
-	author  string
-	orphans []*Exchange
-	changes []Change
+	stamp            uint64 // index << 12 | number of the operation
+	term             uint64 // of the entry
+	incarnationBegun bool   // the entry has opened a run, and its index is taken
+	author           string
+	orphans          []*Exchange
+	changes          []Change
 }
 
 // New returns the state before the first entry.
 func New() *State {
 	return &State{
-		edit:         new(cow.Edit),
-		vhosts:       newTable[*VHost](),
-		users:        newTable[*User](),
-		oldPasswords: newTable[*OldPassword](),
-		permissions:  newTable[*Permission](),
-		exchanges:    newTable[*Exchange](),
-		queues:       newTable[*Queue](),
-		queueIDs:     noQueues(),
-		internal:     newTable[*Queue](),
-		queueGroups:  noQueues(),
-		leaving:      noQueues(),
-		bindings:     newTable[*Binding](),
-		bindingsTo:   newTable[*Binding](),
-		nodes:        newTable[*Node](),
-		runs:         newTable[*nodeIncarnation](),
-		runIDs:       newTable[*nodeIncarnation](),
-		groups:       newTable[*Group](),
-		settings:     newTable[*Setting](),
+		edit:           new(cow.Edit),
+		vhosts:         newTable[*VHost](),
+		users:          newTable[*User](),
+		oldPasswords:   newTable[*OldPassword](),
+		permissions:    newTable[*Permission](),
+		exchanges:      newTable[*Exchange](),
+		queues:         newTable[*Queue](),
+		queueIDs:       newQueueSet(),
+		internal:       newTable[*Queue](),
+		queueGroups:    newQueueSet(),
+		leaving:        newQueueSet(),
+		bindings:       newTable[*Binding](),
+		bindingsTo:     newTable[*Binding](),
+		nodes:          newTable[*Node](),
+		incarnations:   newTable[*nodeIncarnation](),
+		incarnationIDs: newTable[*nodeIncarnation](),
+		groups:         newTable[*Group](),
+		settings:       newTable[*Setting](),
 
 		topicPermissions: newTable[*TopicPermission](),
 		policies:         newTable[*Policy](),
-		ranked:           newTable[policies](),
+		rankedPolicies:   newTable[policyRanking](),
 		tracing:          newTable[*Tracing](),
 
 		parameters: newTable[*Parameter](),
@@ -99,9 +99,9 @@ func (s *State) View() *View {
 			exchanges: s.exchanges.freeze(),
 			queues:    s.queues.freeze(), queueIDs: s.queueIDs, queueGroups: s.queueGroups, leaving: s.leaving, internal: s.internal.freeze(),
 			bindings: s.bindings.freeze(), bindingsTo: s.bindingsTo.freeze(),
-			nodes: s.nodes.freeze(), runs: s.runs.freeze(), runIDs: s.runIDs.freeze(),
+			nodes: s.nodes.freeze(), incarnations: s.incarnations.freeze(), incarnationIDs: s.incarnationIDs.freeze(),
 			groups: s.groups.freeze(), settings: s.settings.freeze(),
-			topicPermissions: s.topicPermissions.freeze(), policies: s.policies.freeze(), ranked: s.ranked.freeze(), tracing: s.tracing.freeze(),
+			topicPermissions: s.topicPermissions.freeze(), policies: s.policies.freeze(), rankedPolicies: s.rankedPolicies.freeze(), tracing: s.tracing.freeze(),
 			parameters: s.parameters.freeze(), links: s.links.freeze(),
 		}
 	}
@@ -137,7 +137,7 @@ func (s *State) Apply(index, term uint64, entry []byte) (results []Result, chang
 		return results, nil, nil
 	}
 	s.nowMs = max(s.nowMs, nowMs)
-	s.term, s.opened = term, false
+	s.term, s.incarnationBegun = term, false
 	s.changes = nil
 	users := authors(ops)
 	for i := 0; i < len(ops); i++ {
@@ -164,9 +164,9 @@ func (s *State) apply(op Op) Result {
 	case NodeRemove:
 		return s.nodeRemove(op)
 	case IncarnationBegin:
-		return s.runBegin(op)
+		return s.incarnationBegin(op)
 	case IncarnationEnd:
-		return s.runEnd(op)
+		return s.incarnationEnd(op)
 	case GroupSet:
 		return s.groupSet(op)
 	case StreamGroupAdd:
@@ -210,7 +210,7 @@ func (s *State) apply(op Op) Result {
 	case ExchangeDeclare:
 		return s.exchangeDeclare(op)
 	case ExchangeDeclareKeeping:
-		return s.exchangeDeclareKeeping(op)
+		return s.exchangeDeclareWithQueue(op)
 	case ExchangeDelete:
 		return s.exchangeDelete(op)
 	case QueueDeclare:
@@ -230,7 +230,7 @@ func (s *State) apply(op Op) Result {
 	case IfSameExchange:
 		return s.ifSameExchange(op)
 	case QueueRegroup:
-		return s.queueRegroup(op)
+		return s.queueRelocate(op)
 	case Bind:
 		return s.bind(&op.Binding)
 	case Unbind:
@@ -241,7 +241,7 @@ func (s *State) apply(op Op) Result {
 	return s.applyLinkOp(op)
 }
 
-func (s *State) changed(c Change) { s.changes = append(s.changes, c) }
+func (s *State) emit(c Change) { s.changes = append(s.changes, c) }
 
 // nameBytesMax is what a short string of AMQP holds; a longer name could not
 // be used.
@@ -254,4 +254,4 @@ func checkName(kind, name string) *mq.Error {
 	return nil
 }
 
-func refuse(err *mq.Error) Result { return Result{Err: err} }
+func errResult(err *mq.Error) Result { return Result{Err: err} }

@@ -75,7 +75,7 @@ func (t *table[T]) freeze() tree[T] {
 	return t.tree
 }
 
-func (t *table[T]) editing() *cow.Edit {
+func (t *table[T]) currentEdit() *cow.Edit {
 	if t.edit == nil {
 		t.edit = new(cow.Edit)
 	}
@@ -88,7 +88,7 @@ func (t *table[T]) put(key []byte, v T) {
 	if t.edited != nil {
 		old, _ = t.get(key)
 	}
-	if t.items.Put(t.editing(), keyed{key, v}); t.edited != nil {
+	if t.items.Put(t.currentEdit(), keyed{key, v}); t.edited != nil {
 		t.edited(old, v)
 	}
 }
@@ -98,14 +98,14 @@ func (t *table[T]) delete(key []byte) {
 	if !existed {
 		return
 	}
-	if t.items.Delete(t.editing(), keyed{key: key}); t.edited != nil {
+	if t.items.Delete(t.currentEdit(), keyed{key: key}); t.edited != nil {
 		var none T
 		t.edited(old, none)
 	}
 }
 
-// any reports whether there is a key with the prefix.
-func (t *table[T]) any(prefix []byte) bool {
+// hasPrefix reports whether there is a key with the prefix.
+func (t *table[T]) hasPrefix(prefix []byte) bool {
 	for range t.each(prefix) {
 		return true
 	}
@@ -160,7 +160,7 @@ type numberedQueue struct {
 
 type numberedQueues = cow.Set[numberedQueue]
 
-func noQueues() numberedQueues {
+func newQueueSet() numberedQueues {
 	return cow.NewSet(func(a, b numberedQueue) int {
 		if a.group != b.group {
 			return cmp.Compare(a.group, b.group)

@@ -31,11 +31,11 @@ func NameTaken(kind, vhost, name string) *mq.Error {
 
 func (s *State) ifNamesFree(op IfNamesFree) Result {
 	if _, ok := s.exchanges.get(nameKey(op.VHost, op.Exchange)); ok {
-		return refuse(NameTaken("exchange", op.VHost, op.Exchange))
+		return errResult(NameTaken("exchange", op.VHost, op.Exchange))
 	}
 	for _, name := range op.Queues {
 		if _, ok := s.queues.get(nameKey(op.VHost, name)); ok {
-			return refuse(NameTaken("queue", op.VHost, name))
+			return errResult(NameTaken("queue", op.VHost, name))
 		}
 	}
 	return Result{}
@@ -57,30 +57,30 @@ func (o IfSameExchange) appendTo(dst []byte) []byte {
 
 func (s *State) ifSameExchange(op IfSameExchange) Result {
 	if x, ok := s.exchanges.get(nameKey(op.VHost, op.Name)); ok && x.Version != op.Version {
-		return refuse(mq.Errorf(mq.PreconditionFailed, "exchange '%s' in vhost '%s' changed during the operation: try again", op.Name, op.VHost))
+		return errResult(mq.Errorf(mq.PreconditionFailed, "exchange '%s' in vhost '%s' changed during the operation: try again", op.Name, op.VHost))
 	}
 	return Result{}
 }
 
 func (s *State) exchangeDeclare(op ExchangeDeclare) Result {
 	if err := checkName("exchange", op.Name); err != nil {
-		return refuse(err)
+		return errResult(err)
 	}
 	if _, ok := s.vhosts.get([]byte(op.VHost)); !ok {
-		return refuse(noVHost(op.VHost))
+		return errResult(noVHost(op.VHost))
 	}
 	if x, ok := s.exchanges.get(nameKey(op.VHost, op.Name)); ok {
 		if err := x.Equivalent(&op); err != nil {
-			return refuse(err)
+			return errResult(err)
 		}
 		return Result{Value: false}
 	}
 	x := &Exchange{
 		VHost: op.VHost, Name: op.Name, Type: op.Type,
 		Durable: op.Durable, AutoDelete: op.AutoDelete, Internal: op.Internal,
-		Args: op.Args, Version: s.stamp, bindings: noBindings(),
+		Args: op.Args, Version: s.stamp, bindings: newBindingSet(),
 	}
-	x.apply(s.policiesOf(x.VHost).of(ApplyToExchanges, x.Name))
+	x.setPolicies(s.policiesOf(x.VHost).match(ApplyToExchanges, x.Name))
 	s.exchanges.put(nameKey(x.VHost, x.Name), x)
 	return Result{Value: true}
 }
@@ -90,8 +90,8 @@ func (s *State) exchangeDelete(op ExchangeDelete) Result {
 	if !ok {
 		return Result{Value: false}
 	}
-	if op.IfUnused && s.bindings.any(fromPrefix(op.VHost, op.Name)) {
-		return refuse(mq.Errorf(mq.PreconditionFailed, "exchange '%s' in vhost '%s' in use", op.Name, op.VHost))
+	if op.IfUnused && s.bindings.hasPrefix(fromPrefix(op.VHost, op.Name)) {
+		return errResult(mq.Errorf(mq.PreconditionFailed, "exchange '%s' in vhost '%s' in use", op.Name, op.VHost))
 	}
 	s.removeExchange(x)
 	return Result{Value: true}
@@ -110,35 +110,35 @@ func (s *State) removeExchange(x *Exchange) {
 
 func (s *State) queueDeclare(op QueueDeclare) Result {
 	if err := checkName("queue", op.Name); err != nil {
-		return refuse(err)
+		return errResult(err)
 	}
 	if _, ok := s.vhosts.get([]byte(op.VHost)); !ok {
-		return refuse(noVHost(op.VHost))
+		return errResult(noVHost(op.VHost))
 	}
 	if q, ok := s.queues.get(nameKey(op.VHost, op.Name)); ok {
 		if err := q.Equivalent(&op); err != nil {
-			return refuse(err)
+			return errResult(err)
 		}
 		return Result{Value: Declared{Queue: q}}
 	}
-	if err := s.checkHome(op.Group, op.Owner, DeclaresStream(op.Args)); err != nil {
-		return refuse(err)
+	if err := s.checkPlacement(op.Group, op.Owner, DeclaresStream(op.Args)); err != nil {
+		return errResult(err)
 	}
 	q := &Queue{
 		ID: mq.QueueID(s.stamp), VHost: op.VHost, Name: op.Name,
 		Durable: op.Durable, Exclusive: op.Exclusive, AutoDelete: op.AutoDelete,
 		Args: op.Args, Group: op.Group, Owner: op.Owner, OwnerConn: op.OwnerConn,
 	}
-	q.apply(s.policiesOf(q.VHost).of(KindOf(q.Args), q.Name))
+	q.setPolicies(s.policiesOf(q.VHost).match(KindOf(q.Args), q.Name))
 	s.indexQueue(q)
-	s.changed(QueueCreated{q})
+	s.emit(QueueCreated{q})
 	return Result{Value: Declared{Queue: q, Created: true}}
 }
 
-// checkHome makes sure that a new queue has a place to live: the memory of a
+// checkPlacement makes sure that a new queue has a place to live: the memory of a
 // run that has not ended, or a group that exists and holds its kind. The check of the kind
 // changes no result below LevelStreams, where no node proposes a stream or a stream group.
-func (s *State) checkHome(g mq.GroupID, owner mq.IncarnationID, stream bool) *mq.Error {
+func (s *State) checkPlacement(g mq.GroupID, owner mq.IncarnationID, stream bool) *mq.Error {
 	switch {
 	case g.Streams() && !stream:
 		return mq.Errorf(mq.PreconditionFailed, "group %d holds only streams", g)
@@ -146,7 +146,7 @@ func (s *State) checkHome(g mq.GroupID, owner mq.IncarnationID, stream bool) *mq
 		return mq.Errorf(mq.PreconditionFailed, "group %d holds no streams", g)
 	}
 	if in, local := g.Local(); local || owner != 0 {
-		if _, ok := s.runIDs.get(numberKey(uint64(owner))); !ok || !local || in != owner {
+		if _, ok := s.incarnationIDs.get(numberKey(uint64(owner))); !ok || !local || in != owner {
 			return &mq.Error{Code: mq.InternalError, Text: "the node's session has ended", ChannelOnly: true}
 		}
 		return nil
@@ -160,7 +160,7 @@ func (s *State) checkHome(g mq.GroupID, owner mq.IncarnationID, stream bool) *mq
 }
 
 func (s *State) indexQueue(q *Queue) {
-	s.names(q).put(nameKey(q.VHost, q.Name), q)
+	s.nameTable(q).put(nameKey(q.VHost, q.Name), q)
 	s.queueIDs.Put(s.edit, numberedQueue{id: q.ID, queue: q})
 	s.queueGroups.Put(s.edit, numberedQueue{q.Group, q.ID, q})
 	if q.Leaving != nil {
@@ -168,8 +168,8 @@ func (s *State) indexQueue(q *Queue) {
 	}
 }
 
-// names is the table that has q by its name.
-func (s *State) names(q *Queue) *table[*Queue] {
+// nameTable is the table that has q by its name.
+func (s *State) nameTable(q *Queue) *table[*Queue] {
 	if q.Role != ClientQueue {
 		return &s.internal
 	}
@@ -203,7 +203,7 @@ func (s *State) queueDelete(op QueueDelete) Result {
 }
 
 func (s *State) removeQueue(q *Queue) {
-	s.names(q).delete(nameKey(q.VHost, q.Name))
+	s.nameTable(q).delete(nameKey(q.VHost, q.Name))
 	s.queueIDs.Delete(s.edit, numberedQueue{id: q.ID})
 	s.queueGroups.Delete(s.edit, numberedQueue{group: q.Group, id: q.ID})
 	s.leaving.Delete(s.edit, numberedQueue{group: q.Group, id: q.ID})
@@ -212,26 +212,26 @@ func (s *State) removeQueue(q *Queue) {
 			s.removeBinding(b)
 		}
 	}
-	s.changed(QueueDeleted{q})
+	s.emit(QueueDeleted{q})
 }
 
 func (s *State) bind(b *Binding) Result {
 	// RabbitMQ names the source first when both ends are missing.
 	if _, ok := s.exchanges.get(nameKey(b.VHost, b.Source)); !ok {
-		return refuse(NoExchange(b.VHost, b.Source))
+		return errResult(NoExchange(b.VHost, b.Source))
 	}
 	if b.ToExchange {
 		if _, ok := s.exchanges.get(nameKey(b.VHost, b.Destination)); !ok {
-			return refuse(NoExchange(b.VHost, b.Destination))
+			return errResult(NoExchange(b.VHost, b.Destination))
 		}
 	} else if _, ok := s.queues.get(nameKey(b.VHost, b.Destination)); !ok {
-		return refuse(NoQueue(b.VHost, b.Destination))
+		return errResult(NoQueue(b.VHost, b.Destination))
 	}
 	if _, ok := s.bindings.get(fromKey(b)); ok {
 		return Result{Value: false}
 	}
 	s.indexBinding(b)
-	s.touch(b).bindings.Put(s.edit, b)
+	s.mutableSource(b).bindings.Put(s.edit, b)
 	return Result{Value: true}
 }
 
@@ -252,7 +252,7 @@ func (s *State) unbind(b *Binding) Result {
 func (s *State) removeBinding(b *Binding) {
 	s.bindings.delete(fromKey(b))
 	s.bindingsTo.delete(toKey(b))
-	x := s.touch(b)
+	x := s.mutableSource(b)
 	if x == nil {
 		return
 	}
@@ -262,9 +262,9 @@ func (s *State) removeBinding(b *Binding) {
 	}
 }
 
-// touch notes in the source exchange that its bindings change. It returns the
+// mutableSource notes in the source exchange that its bindings change. It returns the
 // exchange, which no View has yet, or nil if it is gone.
-func (s *State) touch(b *Binding) *Exchange {
+func (s *State) mutableSource(b *Binding) *Exchange {
 	key := nameKey(b.VHost, b.Source)
 	x, ok := s.exchanges.get(key)
 	if !ok {
@@ -286,7 +286,7 @@ func (s *State) deleteOrphans() {
 	for len(s.orphans) > 0 {
 		x := s.orphans[len(s.orphans)-1]
 		s.orphans = s.orphans[:len(s.orphans)-1]
-		if _, ok := s.exchanges.get(nameKey(x.VHost, x.Name)); ok && !s.bindings.any(fromPrefix(x.VHost, x.Name)) {
+		if _, ok := s.exchanges.get(nameKey(x.VHost, x.Name)); ok && !s.bindings.hasPrefix(fromPrefix(x.VHost, x.Name)) {
 			s.removeExchange(x)
 		}
 	}

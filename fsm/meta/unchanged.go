@@ -7,29 +7,29 @@ import "bytes"
 func (v *View) Unchanged(op Op) bool {
 	switch op := op.(type) {
 	case VHostPut:
-		return same(v.VHost(op.Name), op)
+		return sameEncoding(v.VHost(op.Name), op)
 	case VHostDelete:
 		return v.VHost(op.Name) == nil
 	case UserPut:
-		return same(v.User(op.Name), op)
+		return sameEncoding(v.User(op.Name), op)
 	case UserPassword:
 		return v.sameUser(op.Name, func(u *User) { u.PasswordHash, u.Algorithm = op.PasswordHash, op.Algorithm })
 	case OldPasswordPut:
 		old := find(v.oldPasswords, []byte(op.User))
 		if op.Hash == "" {
-			return old == nil || op.UntilMs != 0 && !old.ended(op.UntilMs)
+			return old == nil || op.UntilMs != 0 && !old.expired(op.UntilMs)
 		}
-		return same(old, op)
+		return sameEncoding(old, op)
 	case UserTags:
 		return v.sameUser(op.Name, func(u *User) { u.Tags = op.Tags })
 	case UserDelete:
 		return v.User(op.Name) == nil
 	case PermissionSet:
-		return same(v.Permission(op.User, op.VHost), op)
+		return sameEncoding(v.Permission(op.User, op.VHost), op)
 	case PermissionClear:
 		return v.Permission(op.User, op.VHost) == nil
 	case TopicPermissionSet:
-		return same(v.TopicPermission(op.User, op.VHost, op.Exchange), op)
+		return sameEncoding(v.TopicPermission(op.User, op.VHost, op.Exchange), op)
 	case TopicPermissionClear:
 		if op.All {
 			for range v.topicPermissions.each(topicPermissionPrefix(op.User, op.VHost)) {
@@ -40,25 +40,25 @@ func (v *View) Unchanged(op Op) bool {
 		return v.TopicPermission(op.User, op.VHost, op.Exchange) == nil
 	case PolicySet:
 		op.Definition = sortedArgs(op.Definition)
-		return same(find(v.policies, policyKey(op.VHost, op.Operator, op.Name)), op)
+		return sameEncoding(find(v.policies, policyKey(op.VHost, op.Operator, op.Name)), op)
 	case PolicyClear:
 		return find(v.policies, policyKey(op.VHost, op.Operator, op.Name)) == nil
 	case TracingSet:
 		return v.VHost(op.VHost) != nil && v.Tracing(op.VHost) == op.On
 	case ParameterSet:
-		return same(v.Parameter(op.VHost, op.Component, op.Name), op)
+		return sameEncoding(v.Parameter(op.VHost, op.Component, op.Name), op)
 	case ParameterClear:
 		return v.Parameter(op.VHost, op.Component, op.Name) == nil
 	case SettingPut:
-		return same(find(v.settings, []byte(op.Name)), op)
+		return sameEncoding(find(v.settings, []byte(op.Name)), op)
 	case SettingDelete:
 		return find(v.settings, []byte(op.Name)) == nil
 	}
 	return false
 }
 
-// same compares a record, which may be nil, with an operation that is encoded as it is.
-func same[T any, R interface {
+// sameEncoding compares a record, which may be nil, with an operation that is encoded as it is.
+func sameEncoding[T any, R interface {
 	*T
 	appendTo(dst []byte) []byte
 }](old R, op Op) bool {
@@ -72,5 +72,5 @@ func (v *View) sameUser(name string, change func(*User)) bool {
 	}
 	next := *old
 	change(&next)
-	return same(old, UserPut(next))
+	return sameEncoding(old, UserPut(next))
 }

@@ -16,34 +16,34 @@ import (
 
 func (s *State) userAdd(op UserAdd) Result {
 	if err := checkName("user", op.Name); err != nil {
-		return refuse(err)
+		return errResult(err)
 	}
 	if old, ok := s.users.get([]byte(op.Name)); ok {
-		if op.PasswordHash != "" && same(old, op) { // proposed twice: nobody else has this salt
+		if op.PasswordHash != "" && sameEncoding(old, op) { // proposed twice: nobody else has this salt
 			return Result{Value: true}
 		}
-		return refuse(mq.Errorf(mq.PreconditionFailed, "User \"%s\" already exists", op.Name))
+		return errResult(mq.Errorf(mq.PreconditionFailed, "User \"%s\" already exists", op.Name))
 	}
 	return s.userPut(UserPut(op))
 }
 
 func (s *State) userPassword(op UserPassword) Result {
-	return s.userChange(op.Name, func(u *User) { u.PasswordHash, u.Algorithm = op.PasswordHash, op.Algorithm })
+	return s.updateUser(op.Name, func(u *User) { u.PasswordHash, u.Algorithm = op.PasswordHash, op.Algorithm })
 }
 
 func (s *State) userTags(op UserTags) Result {
-	return s.userChange(op.Name, func(u *User) { u.Tags = op.Tags })
+	return s.updateUser(op.Name, func(u *User) { u.Tags = op.Tags })
 }
 
-func (s *State) userChange(name string, change func(*User)) Result {
+func (s *State) updateUser(name string, change func(*User)) Result {
 	old, ok := s.users.get([]byte(name))
 	if !ok {
-		return refuse(NoUser(name))
+		return errResult(NoUser(name))
 	}
 	next := *old
 	change(&next)
 	s.putUser(&next)
-	s.changed(PermissionsChanged{})
+	s.emit(PermissionsChanged{})
 	return Result{Value: true}
 }
 
@@ -153,35 +153,35 @@ func (s *State) passwordRotate(op PasswordRotate) Result {
 func (s *State) oldPasswordPut(op OldPasswordPut) Result {
 	key := []byte(op.User)
 	if _, ok := s.users.get(key); !ok {
-		return refuse(NoUser(op.User))
+		return errResult(NoUser(op.User))
 	}
 	old, ok := s.oldPasswords.get(key)
 	switch {
 	case op.Hash != "":
 		s.oldPasswords.put(key, &op.OldPassword)
-	case !ok || op.UntilMs != 0 && !old.ended(op.UntilMs):
+	case !ok || op.UntilMs != 0 && !old.expired(op.UntilMs):
 		return Result{Value: false}
 	default:
 		s.oldPasswords.delete(key)
 	}
-	s.changed(PermissionsChanged{})
+	s.emit(PermissionsChanged{})
 	return Result{Value: true}
 }
 
 // putUser keeps a user that is new or has changed. An old password stays as long as the present one.
 func (s *State) putUser(u *User) {
 	key := []byte(u.Name)
-	if was, ok := s.users.get(key); ok && was.PasswordHash != u.PasswordHash {
+	if old, ok := s.users.get(key); ok && old.PasswordHash != u.PasswordHash {
 		s.oldPasswords.delete(key)
 	}
 	s.users.put(key, u)
 }
 
-func (p *OldPassword) ended(nowMs int64) bool { return p.UntilMs != 0 && p.UntilMs <= nowMs }
+func (p *OldPassword) expired(nowMs int64) bool { return p.UntilMs != 0 && p.UntilMs <= nowMs }
 
 // OldPassword is a user's, nil if there is none that lets it in.
 func (v *View) OldPassword(user string, nowMs int64) *OldPassword {
-	if p := find(v.oldPasswords, []byte(user)); p != nil && !p.ended(nowMs) {
+	if p := find(v.oldPasswords, []byte(user)); p != nil && !p.expired(nowMs) {
 		return p
 	}
 	return nil
@@ -191,7 +191,7 @@ func (v *View) OldPassword(user string, nowMs int64) *OldPassword {
 func (v *View) OldPasswords(nowMs int64) iter.Seq[*OldPassword] {
 	return func(yield func(*OldPassword) bool) {
 		for p := range v.oldPasswords.each(nil) {
-			if !p.ended(nowMs) && !yield(p) {
+			if !p.expired(nowMs) && !yield(p) {
 				return
 			}
 		}
@@ -208,7 +208,7 @@ func (v *View) Passwords(u *User, nowMs int64) []Password {
 }
 
 // SlowPasswords is how many slow hashes a password is compared with at most, whoever logs in.
-func (v *View) SlowPasswords() (most int) {
+func (v *View) SlowPasswords() (limit int) {
 	for u := range v.Users() {
 		n := 0
 		for _, p := range v.Passwords(u, 0) { // also one that has ended: its place is taken by a stranger's
@@ -216,18 +216,18 @@ func (v *View) SlowPasswords() (most int) {
 				n++
 			}
 		}
-		most = max(most, n)
+		limit = max(limit, n)
 	}
-	return most
+	return limit
 }
 
-// oldPasswordsAtOnce is how many ended passwords are forgotten together.
-const oldPasswordsAtOnce = 1000
+// oldPasswordPruneBatch is how many ended passwords are forgotten together.
+const oldPasswordPruneBatch = 1000
 
 // ForgetOldPasswords are the operations that take passwords away which have ended.
 func (v *View) ForgetOldPasswords(nowMs int64) (ops []Op) {
 	for p := range v.oldPasswords.each(nil) {
-		if p.ended(nowMs) && len(ops) < oldPasswordsAtOnce {
+		if p.expired(nowMs) && len(ops) < oldPasswordPruneBatch {
 			ops = append(ops, OldPasswordPut{OldPassword{User: p.User, UntilMs: nowMs}})
 		}
 	}

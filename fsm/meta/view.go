@@ -17,27 +17,27 @@ type View struct {
 	clusterID string
 	nodesUsed uint32 // the highest node number ever given out
 
-	vhosts       tree[*VHost]
-	users        tree[*User]
-	oldPasswords tree[*OldPassword]
-	permissions  tree[*Permission]
-	exchanges    tree[*Exchange]
-	queues       tree[*Queue]
-	queueIDs     numberedQueues // including internal queues
-	internal     tree[*Queue]
-	queueGroups  numberedQueues
-	leaving      numberedQueues
-	bindings     tree[*Binding] // by source
-	bindingsTo   tree[*Binding] // by destination
-	nodes        tree[*Node]
-	runs         tree[*nodeIncarnation] // by node
-	runIDs       tree[*nodeIncarnation]
-	groups       tree[*Group]
-	settings     tree[*Setting]
+	vhosts         tree[*VHost]
+	users          tree[*User]
+	oldPasswords   tree[*OldPassword]
+	permissions    tree[*Permission]
+	exchanges      tree[*Exchange]
+	queues         tree[*Queue]
+	queueIDs       numberedQueues // including internal queues
+	internal       tree[*Queue]
+	queueGroups    numberedQueues
+	leaving        numberedQueues
+	bindings       tree[*Binding] // by source
+	bindingsTo     tree[*Binding] // by destination
+	nodes          tree[*Node]
+	incarnations   tree[*nodeIncarnation] // by node
+	incarnationIDs tree[*nodeIncarnation]
+	groups         tree[*Group]
+	settings       tree[*Setting]
 
 	topicPermissions tree[*TopicPermission]
 	policies         tree[*Policy]
-	ranked           tree[policies]
+	rankedPolicies   tree[policyRanking]
 	tracing          tree[*Tracing]
 
 	parameters tree[*Parameter]
@@ -195,7 +195,7 @@ func (v *View) NodeByID(id mq.NodeID) *Node { return find(v.nodes, []byte(id)) }
 
 // Incarnation returns the current incarnation of a node, and whether it has one.
 func (v *View) Incarnation(node mq.NodeID) (mq.IncarnationID, bool) {
-	if s := find(v.runs, []byte(node)); s != nil {
+	if s := find(v.incarnations, []byte(node)); s != nil {
 		return s.ID, true
 	}
 	return 0, false
@@ -204,7 +204,7 @@ func (v *View) Incarnation(node mq.NodeID) (mq.IncarnationID, bool) {
 // IncarnationNode returns the node whose current incarnation is id. It returns false if that
 // incarnation has ended.
 func (v *View) IncarnationNode(id mq.IncarnationID) (mq.NodeID, bool) {
-	if s := find(v.runIDs, numberKey(uint64(id))); s != nil {
+	if s := find(v.incarnationIDs, numberKey(uint64(id))); s != nil {
 		return s.Node, true
 	}
 	return "", false
@@ -245,9 +245,9 @@ func (v *View) With(op Op) (*View, Result) {
 		edit: new(cow.Edit), index: v.index + 1, nowMs: v.nowMs, clusterID: v.clusterID, nodesUsed: v.nodesUsed,
 		vhosts: thaw(v.vhosts), users: thaw(v.users), oldPasswords: thaw(v.oldPasswords), permissions: thaw(v.permissions), exchanges: thaw(v.exchanges),
 		queues: thaw(v.queues), queueIDs: v.queueIDs, queueGroups: v.queueGroups, leaving: v.leaving, internal: thaw(v.internal),
-		bindings: thaw(v.bindings), bindingsTo: thaw(v.bindingsTo), nodes: thaw(v.nodes), runs: thaw(v.runs), runIDs: thaw(v.runIDs),
+		bindings: thaw(v.bindings), bindingsTo: thaw(v.bindingsTo), nodes: thaw(v.nodes), incarnations: thaw(v.incarnations), incarnationIDs: thaw(v.incarnationIDs),
 		groups: thaw(v.groups), settings: thaw(v.settings),
-		topicPermissions: thaw(v.topicPermissions), policies: thaw(v.policies), ranked: thaw(v.ranked), tracing: thaw(v.tracing),
+		topicPermissions: thaw(v.topicPermissions), policies: thaw(v.policies), rankedPolicies: thaw(v.rankedPolicies), tracing: thaw(v.tracing),
 		parameters: thaw(v.parameters), links: thaw(v.links),
 	}
 	s.stamp = s.index << 12
