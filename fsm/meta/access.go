@@ -8,8 +8,8 @@ import (
 // EventExchange is the exchange to which the broker publishes its events, if they are enabled.
 const EventExchange = "amq.rabbitmq.event"
 
-// Predeclared are the exchanges that every vhost has from its first moment
-// (AMQP 0-9-1 §3.1.3, and RabbitMQ's trace exchange).
+// Predeclared returns the exchanges that every vhost is created with (AMQP 0-9-1 §3.1.3, and RabbitMQ's
+// trace exchange).
 func Predeclared(vhost string) []ExchangeDeclare {
 	x := func(name, kind string, internal bool) ExchangeDeclare {
 		return ExchangeDeclare{VHost: vhost, Name: name, Type: kind, Durable: true, Internal: internal}
@@ -39,15 +39,15 @@ func (s *State) vhostPut(op VHostPut) Result {
 	return Result{Value: !existed}
 }
 
-// VHostIsNewer reports whether a vhost was made after a queue, which then belonged to a deleted
-// vhost of the same name. The default exchange is made with its vhost and takes no bindings, so its
-// Version is the stamp of that moment, as the id of a queue is.
+// VHostIsNewer reports whether a vhost was created after a queue, which then belonged to a deleted vhost of
+// the same name. The default exchange is created with its vhost and has no bindings, so its Version is the
+// vhost's creation stamp, and is comparable to a queue ID.
 func (v *View) VHostIsNewer(vhost string, than mq.QueueID) bool {
 	x := v.Exchange(vhost, "")
 	return x != nil && x.Version > uint64(than)
 }
 
-// SameVHost reports whether both Views have a vhost, and it was not deleted and made again between them.
+// SameVHost reports whether both Views have the vhost, and it was not deleted and recreated between them.
 func (v *View) SameVHost(other *View, vhost string) bool {
 	a, b := v.Exchange(vhost, ""), other.Exchange(vhost, "") // see VHostIsNewer
 	return a != nil && b != nil && a.Version == b.Version
@@ -121,9 +121,8 @@ func (s *State) permissionClear(op PermissionClear) Result {
 
 func noVHost(name string) *mq.Error { return mq.Errorf(mq.NotFound, "vhost '%s' does not exist", name) }
 
-// Tracing says that copies of a vhost's messages go to amq.rabbitmq.trace. A
-// vhost that has no such record is not traced. It is no field of VHost, whose
-// encoding is part of old logs.
+// Tracing marks a vhost whose messages are copied to amq.rabbitmq.trace. It is a separate record because the
+// encoding of VHost is fixed by existing logs.
 type Tracing struct{ VHost string }
 
 func (t *Tracing) appendTo(dst []byte) []byte { return fields.AppendString(dst, t.VHost) }
@@ -147,9 +146,8 @@ func (s *State) tracingSet(op TracingSet) Result {
 	return Result{Value: enabled != op.On}
 }
 
-// TopicPermission narrows what a user may do at a topic exchange: two regular
-// expressions over routing keys, in which {username} and {vhost} stand for
-// the connection's. Where there is none, every key is allowed.
+// TopicPermission restricts a user on a topic exchange with two regular expressions for routing keys.
+// {username} and {vhost} expand to the connection's values. Without a TopicPermission, all keys are allowed.
 type TopicPermission struct {
 	User, VHost, Exchange string
 	Write, Read           string
@@ -209,8 +207,8 @@ func (s *State) deleteTopicPermissions(permissions []*TopicPermission) {
 	}
 }
 
-// revokeUserAccess takes all that a user may do away. Logs from before there were
-// topic permissions hold none, so that a deletion in them still means the same.
+// revokeUserAccess removes a user's permissions and old password. Logs that predate topic permissions contain
+// none, so their deletions replay unchanged.
 func (s *State) revokeUserAccess(name string) {
 	for _, p := range s.permissions.list(vhostPrefix(name)) {
 		s.permissions.delete(permissionKey(p.User, p.VHost))
@@ -219,7 +217,7 @@ func (s *State) revokeUserAccess(name string) {
 	s.oldPasswords.delete([]byte(name))
 }
 
-// revokeVHostAccess takes away what all users may do in a vhost.
+// revokeVHostAccess removes all users' permissions in a vhost.
 func (s *State) revokeVHostAccess(vhost string) {
 	for _, p := range s.permissions.list(nil) {
 		if p.VHost == vhost {

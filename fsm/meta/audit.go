@@ -10,48 +10,48 @@ import (
 	"warren/mq"
 )
 
-// Audit says who changed what. Audits are kept as settings, which members of every level can
-// read. The entry that makes a change has its audit, too: there is none without the other.
+// Audit is the record of one change and its author. Audits are stored as settings, which members of every
+// level can read. A change and its audit are in the same entry, so they commit atomically.
 type Audit struct {
-	TimeMs  int64  `json:"timestamp"` // by the clock of the node that was asked
+	TimeMs  int64  `json:"timestamp"` // by the clock of the node that received the request
 	User    string `json:"user"`
 	Address string `json:"address,omitempty"`
 	Via     string `json:"via"`    // amqp, stomp, http or ctl
-	Action  string `json:"action"` // as queue.declare
+	Action  string `json:"action"` // for example queue.declare
 	VHost   string `json:"vhost,omitempty"`
 	Name    string `json:"name,omitempty"`
 	Detail  string `json:"detail,omitempty"`
-	Others  int    `json:"others,omitempty"` // changes in the same vhost that were made together with this one
+	Others  int    `json:"others,omitempty"` // number of other changes in the same vhost and entry
 }
 
 // storedAudit is the value of an audit's setting: one for each entry of the log.
 type storedAudit struct {
 	Audit
-	// Elsewhere sums up the entry's changes in other vhosts, without time and author. Older releases ignore it.
+	// Elsewhere summarizes the entry's changes in other vhosts, without time and author. Older releases
+	// ignore it.
 	Elsewhere []Audit `json:"elsewhere,omitempty"`
 }
 
 const (
 	auditPrefix = "audit:"
-	// AuditsKept is how many audits are known: the latest.
+	// AuditsKept is the number of recent audits that are retained.
 	AuditsKept = 500
-	// pruneInterval is how many changes there are, about, to one that makes room, for at most
-	// pruneBatch audits: to find the oldest takes longer than to note a change.
+	// About one change in pruneInterval also deletes up to pruneBatch old audits, because finding the oldest
+	// costs more than recording a change.
 	pruneInterval = 32
 	pruneBatch    = 2 * pruneInterval
-	// auditDetailMax is how many bytes of a change are shown.
+	// auditDetailMax is the maximum length of Detail.
 	auditDetailMax = 500
 )
 
-// Put is the operation that keeps an audit. Audits are in the order of their time, and then of
-// number, which no other of the same time may have. elsewhere are changes that the same author
-// made at the same time in other vhosts.
+// Put returns the operation that stores the audit. Audits sort by time and then by number, which must be
+// unique for that time. elsewhere holds the author's simultaneous changes in other vhosts.
 func (a Audit) Put(number uint64, elsewhere ...Audit) SettingPut {
 	stored := storedAudit{Audit: a.sanitized()}
 	for _, other := range elsewhere[:min(len(elsewhere), AuditsKept-1)] {
 		stored.Elsewhere = append(stored.Elsewhere, other.sanitized())
 	}
-	b, _ := json.Marshal(stored) // texts and numbers, which have a JSON form
+	b, _ := json.Marshal(stored) // cannot fail for strings and numbers
 	return SettingPut{Name: fmt.Sprintf("%s%016x%016x", auditPrefix, a.TimeMs, number), Value: string(b)}
 }
 
@@ -63,12 +63,12 @@ func (a Audit) sanitized() Audit {
 	return a
 }
 
-// OfLimits reports whether the audit is about the limits of a vhost.
+// IsVHostLimits reports whether the audit is about the limits of a vhost.
 func (a Audit) OfLimits() bool {
-	return strings.HasPrefix(a.Action, "parameter.") && a.Detail == "" && strings.HasPrefix(a.Name, vhostLimitsPrefix) // a component is a Detail
+	return strings.HasPrefix(a.Action, "parameter.") && a.Detail == "" && strings.HasPrefix(a.Name, vhostLimitsPrefix) // a component's parameter has a Detail
 }
 
-// withLimitsVHost sets the vhost of an audit of limits, which is part of the setting's name.
+// withLimitsVHost sets the VHost of an audit of vhost limits, from the setting's name.
 func (a Audit) withLimitsVHost() Audit {
 	if a.OfLimits() {
 		a.VHost = strings.TrimPrefix(a.Name, vhostLimitsPrefix)
@@ -76,7 +76,7 @@ func (a Audit) withLimitsVHost() Audit {
 	return a
 }
 
-// Audits are the latest AuditsKept, the latest first.
+// Audits returns the latest AuditsKept audits, newest first.
 func (v *View) Audits() (all []Audit) {
 	for _, s := range slices.Backward(slices.Collect(v.settings.each([]byte(auditPrefix)))) {
 		var stored storedAudit
@@ -92,9 +92,8 @@ func (v *View) Audits() (all []Audit) {
 	return all[:min(len(all), AuditsKept)]
 }
 
-// ForgetAudits are the operations that make room for audits, and belong to a change that
-// has one. chance is any number. Many clients can change something at once, and know
-// nothing of each other's changes: few of them make room, and each forgets others.
+// PruneAudits returns the operations that delete excess audits, to be proposed with an audited change. random
+// is any random number. It selects a few of many concurrent changes to prune, each at a different position.
 func (v *View) ForgetAudits(random uint64) (ops []Op) {
 	if random%pruneInterval != 0 || v.settings.len() <= AuditsKept {
 		return nil
@@ -111,8 +110,8 @@ func (v *View) ForgetAudits(random uint64) (ops []Op) {
 	return ops
 }
 
-// AuditOf describes an operation that somebody asked for; false for one that is not noted,
-// since what it makes or removes lasts no longer than a connection or a node.
+// AuditOf describes a requested operation. ok is false if the operation is not audited, because its object
+// lasts no longer than a connection or a node.
 func (v *View) AuditOf(op Op) (a Audit, ok bool) {
 	switch op := op.(type) {
 	case VHostPut:
@@ -153,7 +152,7 @@ func (v *View) AuditOf(op Op) (a Audit, ok bool) {
 	case NodeRemove:
 		a = Audit{Action: "node.remove", Name: string(op.ID)}
 	case SettingPut:
-		return Audit{Action: "parameter.set", Name: op.Name}.withLimitsVHost(), isAudited(op.Name) // without its value, which may have a secret
+		return Audit{Action: "parameter.set", Name: op.Name}.withLimitsVHost(), isAudited(op.Name) // omits the value, which may be secret
 	case SettingDelete:
 		return Audit{Action: "parameter.clear", Name: op.Name}.withLimitsVHost(), isAudited(op.Name)
 	case ExchangeDeclare:
@@ -178,7 +177,7 @@ func (v *View) AuditOf(op Op) (a Audit, ok bool) {
 	return a, true
 }
 
-// isAudited reports whether a setting is one that somebody asks for, and no part of something else.
+// isAudited reports whether a setting is changed by its own request, not as part of another change.
 func isAudited(setting string) bool {
 	return setting != SessionKey && !IsRestoring(setting) && !strings.HasPrefix(setting, forgottenPrefix) &&
 		!strings.HasPrefix(setting, userAbsentPrefix)
@@ -194,7 +193,7 @@ func (v *View) auditOfBinding(verb string, b *Binding) (a Audit, ok bool) {
 	return a, q != nil && q.Owner == 0
 }
 
-// formatTable is a table for people.
+// formatTable formats a table for display.
 func formatTable(t mq.Table) string {
 	var all []string
 	t, _ = CutGiven(t)

@@ -11,10 +11,9 @@ import (
 
 func newBindingSet() cow.Set[*Binding] { return cow.NewSet(CompareBindings) }
 
-// BindingsSince goes through the bindings that x has and old has not, with true,
-// and those that old has and x has not, with false, in the order of CompareBindings.
-// Both are records of one exchange. A few changes cost little, however many bindings
-// there are. With nil for old it goes through all.
+// BindingsSince iterates over the differences from old to x in the order of CompareBindings, with true for an
+// added binding and false for a removed one. Both must be records of the same exchange. The cost depends on
+// the number of changes, not of bindings. If old is nil, all bindings are reported as added.
 func (x *Exchange) BindingsSince(old *Exchange) iter.Seq2[*Binding, bool] {
 	empty := newBindingSet()
 	if old == nil {
@@ -23,8 +22,7 @@ func (x *Exchange) BindingsSince(old *Exchange) iter.Seq2[*Binding, bool] {
 	return x.bindings.Changes(&old.bindings)
 }
 
-// CompareBindings is the order of the bindings of one exchange: the one in which
-// BindingsFrom shows them.
+// CompareBindings orders the bindings of one exchange as BindingsFrom does.
 func CompareBindings(a, b *Binding) int {
 	if a == b {
 		return 0
@@ -47,7 +45,7 @@ func CompareBindings(a, b *Binding) int {
 	return bytes.Compare(appendTable(nil, a.Args), appendTable(nil, b.Args))
 }
 
-// compareText compares strings as the keys of tables have them: with the length first.
+// compareText compares strings in the order of length-prefixed table keys.
 func compareText(a, b string) int {
 	if len(a) == len(b) {
 		return cmp.Compare(a, b)
@@ -55,6 +53,6 @@ func compareText(a, b string) int {
 	if max(len(a), len(b)) < 1<<8 {
 		return cmp.Compare(len(a), len(b))
 	}
-	var x, y [10]byte // lengths of several bytes begin with the lowest
+	var x, y [10]byte // a uvarint has its low byte first
 	return bytes.Compare(fields.AppendUint(x[:0], uint64(len(a))), fields.AppendUint(y[:0], uint64(len(b))))
 }

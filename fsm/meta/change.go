@@ -5,50 +5,49 @@ import (
 	"warren/mq"
 )
 
-// Change is something that an entry did and that running parts of a node act
-// on. What happened to exchanges and bindings is not among them: routers look
-// at Exchange.Version.
+// Change is an effect of an entry that the node's other components act on. Exchanges and bindings have no
+// Change: routers compare Exchange.Version.
 type Change interface{ change() }
 
 type (
-	// QueueCreated says that a queue is there.
+	// QueueCreated reports a new queue.
 	QueueCreated struct{ Queue *Queue }
-	// QueueChanged says that other policies count for a queue than before.
+	// QueueChanged reports that different policies apply to a queue.
 	QueueChanged struct{ Queue *Queue }
-	// QueueDeleted says that a queue is gone, with its bindings.
+	// QueueDeleted reports that a queue was deleted, with its bindings.
 	QueueDeleted struct{ Queue *Queue }
-	// QueueRegrouped says that an attempt to bring a queue to another group has ended: From is
-	// where it was, and with the group that it has now, it is there still.
+	// QueueRelocated reports the end of a relocation attempt. From is the source group. If it equals
+	// Queue.Group, the attempt was aborted.
 	QueueRegrouped struct {
 		Queue   *Queue
 		From    mq.GroupID
-		To      mq.GroupID // the target of the attempt; 0 if a snapshot has hidden it
+		To      mq.GroupID // the attempt's target; 0 if unknown after a snapshot
 		Attempt uint64
 	}
-	// IncarnationBegan says that an incarnation of a node began.
+	// IncarnationBegan reports a node's new incarnation.
 	IncarnationBegan struct {
 		Node        mq.NodeID
 		Incarnation mq.IncarnationID
 	}
-	// IncarnationEnded says that an incarnation of a node is over. The queues that it
-	// owned are in QueueDeleted changes before it.
+	// IncarnationEnded reports the end of a node's incarnation. It follows a QueueDeleted for each queue that
+	// the incarnation owned.
 	IncarnationEnded struct {
 		Node        mq.NodeID
 		Incarnation mq.IncarnationID
 	}
-	// NodesChanged says that a node came, went or moved.
+	// NodesChanged reports that a node was added, updated or removed.
 	NodesChanged struct{}
-	// GroupsChanged says that a group was added or its replicas changed.
+	// GroupsChanged reports that a group was added or its replicas changed.
 	GroupsChanged struct{}
-	// PermissionsChanged says that a user or what it may do changed.
+	// PermissionsChanged reports a change to a user or to permissions.
 	PermissionsChanged struct{}
-	// VHostDeleted says that a vhost is gone and connections to it must go.
+	// VHostDeleted reports a deleted vhost, whose connections must be closed.
 	VHostDeleted struct{ Name string }
-	// UserDeleted says that a user is gone and its connections must go.
+	// UserDeleted reports a deleted user, whose connections must be closed.
 	UserDeleted struct{ Name string }
-	// TracingChanged says that other vhosts are traced than before.
+	// TracingChanged reports a change to the set of traced vhosts.
 	TracingChanged struct{}
-	// SettingsChanged says that a cluster setting changed.
+	// SettingsChanged reports a change to a cluster setting.
 	SettingsChanged struct{}
 )
 
@@ -101,8 +100,8 @@ func reportEdits[T any](s *State, t *table[*T]) {
 	}
 }
 
-// Attribution names the user who asked for the Count operations before it in its entry, which may
-// combine several requests. It changes no state, and must not be proposed below LevelLinks.
+// Attribution names the user who requested the preceding Count operations of its entry, which may combine
+// several requests. It changes no state, and must not be proposed below LevelLinks.
 type Attribution struct {
 	User  string
 	Count uint64

@@ -36,8 +36,7 @@ func appendFlags(dst []byte, flags ...bool) []byte {
 	return append(dst, b)
 }
 
-// appendTable writes a table as AMQP does, so that it is read back value for
-// value: the widths of numbers are part of what a client declared.
+// appendTable uses the AMQP encoding, which preserves the numeric types that the client declared.
 func appendTable(dst []byte, t mq.Table) []byte { return fieldtable.Append(dst, t) }
 
 // decoder reads what the append functions wrote.
@@ -89,7 +88,7 @@ func (d *decoder) table() mq.Table {
 	}
 	d.Skip(rest)
 	if len(t) == 0 {
-		return nil // one form for "no arguments"
+		return nil // canonical form of an empty table
 	}
 	return t
 }
@@ -110,12 +109,12 @@ func (d *decoder) nodeID() mq.NodeID               { return mq.NodeID(d.Text()) 
 func (d *decoder) incarnationID() mq.IncarnationID { return mq.IncarnationID(d.Uint()) }
 func (d *decoder) queueID() mq.QueueID             { return mq.QueueID(d.Uint()) }
 
-// givenKey is the key under which a stored table has a note on how an operator gave its values, such as a
-// number as text. The values themselves are stored as they take effect, and no rule reads the note. So it
-// cannot make replicas differ: a build that does not know it keeps the same bytes, as an unknown key.
+// givenKey is the key of an annotation that records the original form of a table's values, such as a number
+// given as text. The values themselves are stored normalized, and no rule reads the annotation. It cannot
+// make replicas diverge: an older build keeps the same bytes, as an unknown key.
 const givenKey = "x-warren-as-given"
 
-// WithGiven returns a table with a note on how its values were given. An empty note adds nothing.
+// WithGiven returns t annotated with the original form of its values. If given is empty, it returns t.
 func WithGiven(t, given mq.Table) mq.Table {
 	if len(given) == 0 {
 		return t
@@ -123,7 +122,7 @@ func WithGiven(t, given mq.Table) mq.Table {
 	return append(slices.Clip(t), mq.Field{Key: givenKey, Value: given})
 }
 
-// CutGiven separates a table from the note that WithGiven added. A client can send such a note, too.
+// CutGiven splits the annotation of WithGiven from a table. A client may also send such an annotation.
 func CutGiven(t mq.Table) (rest, given mq.Table) {
 	for i, f := range t {
 		if given, ok := f.Value.(mq.Table); ok && f.Key == givenKey && len(given) > 0 {

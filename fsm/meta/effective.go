@@ -7,18 +7,16 @@ import (
 	"warren/mq/queuearg"
 )
 
-// appliedPolicies are the policies that count for a queue or an exchange; nil for none.
+// appliedPolicies are the policies in effect for a queue or an exchange. Either may be nil.
 type appliedPolicies struct{ policy, operator *Policy }
 
-// Policy is the policy that counts for the queue, nil if none does.
+// Policy returns the policy in effect for the queue, or nil.
 func (q *Queue) Policy() *Policy { return q.applied.policy }
 
-// OperatorPolicy is the operator policy that counts for the queue, nil if
-// none does.
+// OperatorPolicy returns the operator policy in effect for the queue, or nil.
 func (q *Queue) OperatorPolicy() *Policy { return q.applied.operator }
 
-// Effective are the arguments that the queue works by: those that it was
-// declared with, and what its policies add or lower. It costs nothing.
+// Effective returns the queue's declared arguments merged with its policies. The result is precomputed.
 func (q *Queue) Effective() mq.Table {
 	if q.applied == (appliedPolicies{}) {
 		return q.Args
@@ -31,10 +29,10 @@ func (q *Queue) setPolicies(a appliedPolicies) {
 	q.effective = a.mergeInto(q.Args, "x-")
 }
 
-// Policy is the policy that counts for the exchange, nil if none does.
+// Policy returns the policy in effect for the exchange, or nil.
 func (x *Exchange) Policy() *Policy { return x.applied.policy }
 
-// Effective are the arguments that the exchange works by; see Queue.Effective.
+// Effective returns the exchange's declared arguments merged with its policy.
 func (x *Exchange) Effective() mq.Table {
 	if x.applied == (appliedPolicies{}) {
 		return x.Args
@@ -47,14 +45,14 @@ func (x *Exchange) setPolicies(a appliedPolicies) {
 	x.effective = a.mergeInto(x.Args, "")
 }
 
-// PolicyArgs are the arguments that a queue of that name would work by if it
-// were declared with args.
+// PolicyArgs returns the effective arguments that a queue would have if it were declared with name and args.
 func (v *View) PolicyArgs(vhost, name string, args mq.Table) mq.Table {
 	ps, _ := v.rankedPolicies.get([]byte(vhost))
 	return ps.match(KindOf(args), name).mergeInto(args, "x-")
 }
 
-// ArgsUnder returns the effective arguments of a queue or an exchange of some kind. Either policy may be nil.
+// ArgsUnder returns the effective arguments of a queue or an exchange of the given kind. Either policy may be
+// nil.
 func ArgsUnder(policy, operator *Policy, kind string, args mq.Table) mq.Table {
 	if kind == ApplyToExchanges {
 		return appliedPolicies{policy, operator}.mergeInto(args, "")
@@ -62,9 +60,8 @@ func ArgsUnder(policy, operator *Policy, kind string, args mq.Table) mq.Table {
 	return appliedPolicies{policy, operator}.mergeInto(args, "x-")
 }
 
-// mergeInto adds the policies to the arguments that something was declared with.
-// The key of an argument is prefix and the policy's. If both set a key, its
-// queuearg.Merge rule selects the value; for a stream the policy wins.
+// mergeInto returns args merged with the policies. An argument's key is prefix plus the policy key. If both
+// set a key, its queuearg.Merge rule selects the value; for a stream the policy wins.
 func (a appliedPolicies) mergeInto(args mq.Table, prefix string) mq.Table {
 	if a.policy == nil && a.operator == nil {
 		return args

@@ -16,14 +16,14 @@ import (
 const (
 	entryMagic   = 0xB6
 	entryVersion = 1
-	// OpsMax is how many operations fit into an entry: a mq.QueueID has 12
-	// bits for an operation's number.
+	// OpsMax is the maximum number of operations in an entry, because an mq.QueueID has 12 bits for the
+	// operation's number.
 	OpsMax = 1 << 12
 )
 
 type opcode uint8
 
-// The numbers are in logs on disk: they may be added to, never changed.
+// Opcodes are stored in logs. New ones may be added, but existing ones must not change.
 const (
 	opClusterInit      opcode = 1
 	opNodePut          opcode = 2
@@ -106,8 +106,8 @@ func (Unbind) code() opcode               { return opUnbind }
 
 func (ExchangeDeclareKeeping) code() opcode { return opDeclareWithQueue }
 
-// AppendOps appends operations without an entry's header: what a node sends
-// to the leader, who puts its term to it.
+// AppendOps appends operations without an entry header. A node sends this form to the leader, which adds its
+// term.
 func AppendOps(dst []byte, ops ...Op) []byte {
 	var payload []byte
 	for _, op := range ops {
@@ -119,8 +119,8 @@ func AppendOps(dst []byte, ops ...Op) []byte {
 	return dst
 }
 
-// ParseOps reads what AppendOps wrote. A leader checks a peer's operations
-// with it before it proposes them: what is in the log must be readable.
+// ParseOps reads what AppendOps wrote. The leader uses it to validate a peer's operations before proposing
+// them, so that the log stays readable.
 func ParseOps(b []byte) ([]Op, error) {
 	var ops []Op
 	for len(b) > 0 {
@@ -147,9 +147,8 @@ func ParseOps(b []byte) ([]Op, error) {
 	return ops, nil
 }
 
-// AppendEntry appends a log entry. term is the term of the leader that
-// decided on the operations and NowMs its clock, which the state machine only
-// records. It panics on more than OpsMax operations.
+// AppendEntry appends a log entry. term is the term of the leader that decided on the operations. nowMs is
+// its clock, which the state machine only records. It panics on more than OpsMax operations.
 func AppendEntry(dst []byte, term uint64, nowMs int64, ops ...Op) []byte {
 	if len(ops) > OpsMax {
 		panic(fmt.Sprintf("meta: %d operations in an entry, %d fit", len(ops), OpsMax))
@@ -160,10 +159,10 @@ func AppendEntry(dst []byte, term uint64, nowMs int64, ops ...Op) []byte {
 	return AppendOps(dst, ops...)
 }
 
-// Finder returns a function that finds consecutive operations in an entry. Its result is the number
-// of the first one, or -1.
+// OpsFinder returns a function that searches an entry for ops as a consecutive run. That function returns the
+// index of the first operation, or -1.
 func Finder(ops []Op) func(entry []byte) int {
-	parsed, _ := ParseOps(AppendOps(nil, ops...)) // as a leader logs them: parsing sorts arguments
+	parsed, _ := ParseOps(AppendOps(nil, ops...)) // normalize as the leader does: parsing sorts arguments
 	want := AppendOps(nil, parsed...)
 	return func(entry []byte) int {
 		if len(want) == 0 || !bytes.Contains(entry, want) {
@@ -181,7 +180,7 @@ func Finder(ops []Op) func(entry []byte) int {
 	}
 }
 
-// parseEntry reads a whole entry before anything of it is applied.
+// parseEntry decodes a whole entry, so that a malformed one is never partly applied.
 func parseEntry(b []byte) (term uint64, nowMs int64, ops []Op, err error) {
 	d := decoder{fields.Read(b)}
 	if magic, version := d.Byte(), d.Byte(); magic != entryMagic || version != entryVersion {

@@ -10,10 +10,9 @@ import (
 	"warren/mq/queuearg"
 )
 
-// Equivalent checks a declaration of a queue that exists (AMQP 0-9-1
-// §1.7.2.1) and returns what RabbitMQ says if they differ: 405 for an
-// exclusive queue of another connection or one that is exclusive on one side
-// only, else 406.
+// Equivalent checks a redeclaration of the queue (AMQP 0-9-1 §1.7.2.1) and returns RabbitMQ's error if it
+// differs: 405 if the queue is exclusive to another connection or the exclusive flags differ, and otherwise
+// 406.
 func (q *Queue) Equivalent(op *QueueDeclare) *mq.Error {
 	if q.Exclusive != op.Exclusive || q.Exclusive && (q.Owner != op.Owner || q.OwnerConn != op.OwnerConn) {
 		return q.Locked()
@@ -36,37 +35,35 @@ func (q *Queue) Equivalent(op *QueueDeclare) *mq.Error {
 	return nil
 }
 
-// Locked is what a client hears who may not use an exclusive queue.
+// Locked returns the error for a client that may not use an exclusive queue.
 func (q *Queue) Locked() *mq.Error {
 	return mq.Errorf(mq.ResourceLocked, "cannot obtain exclusive access to locked queue '%s' in vhost '%s'. "+
 		"It could be originally declared on another connection or the exclusive property value does not match "+
 		"that of the original declaration.", q.Name, q.VHost)
 }
 
-// InExclusiveUse is what a client hears who may not consume from a queue that
-// another one consumes from alone.
+// InExclusiveUse returns the error for a consumer that conflicts with an exclusive consumer.
 func (q *Queue) InExclusiveUse() *mq.Error {
 	return mq.Errorf(mq.AccessRefused, "queue '%s' in vhost '%s' in exclusive use", q.Name, q.VHost)
 }
 
-// InUse refuses the deletion of a queue that has consumers.
+// InUse returns the error for deleting a queue that has consumers.
 func (q *Queue) InUse() *mq.Error {
 	return mq.Errorf(mq.PreconditionFailed, "queue '%s' in vhost '%s' in use", q.Name, q.VHost)
 }
 
-// NotEmpty refuses the deletion of a queue that has messages.
+// NotEmpty returns the error for deleting a queue that has messages.
 func (q *Queue) NotEmpty() *mq.Error {
 	return mq.Errorf(mq.PreconditionFailed, "queue '%s' in vhost '%s' not empty", q.Name, q.VHost)
 }
 
-// NotForStreams refuses an operation on a stream, in RabbitMQ's words.
+// NotForStreams returns RabbitMQ's error for an operation that streams do not support.
 func (q *Queue) NotForStreams(code mq.Code, operation string) *mq.Error {
 	return mq.Errorf(code, "%s not supported by stream queues queue '%s' in vhost '%s'", operation, q.Name, q.VHost)
 }
 
-// Equivalent checks a declaration of an exchange that exists (AMQP 0-9-1
-// §1.6.2.1) and returns RabbitMQ's 406 if they differ. alternate-exchange is
-// the only argument that counts.
+// Equivalent checks a redeclaration of the exchange (AMQP 0-9-1 §1.6.2.1) and returns RabbitMQ's 406 if it
+// differs. Of the arguments, only alternate-exchange is compared.
 func (x *Exchange) Equivalent(op *ExchangeDeclare) *mq.Error {
 	name := fmt.Sprintf("exchange '%s' in vhost '%s'", x.Name, x.VHost)
 	switch {
@@ -87,9 +84,8 @@ func inequivalent(key, name, received, current string) *mq.Error {
 		key, name, received, current)
 }
 
-// equivalentArg compares one argument as rabbit_misc:assert_args_equivalence
-// does: widths of numbers do not count. Queue types do not count either if
-// both are one engine here.
+// equivalentArg compares one argument as rabbit_misc:assert_args_equivalence does, ignoring the widths of
+// numbers. The classic and quorum queue types are equivalent, because they share one engine.
 func equivalentArg(key, name string, current, received mq.Table) *mq.Error {
 	currentValue, hasCurrent := current.Get(key)
 	receivedValue, hasReceived := received.Get(key)
@@ -102,7 +98,7 @@ func equivalentArg(key, name string, current, received mq.Table) *mq.Error {
 	case key == "x-queue-type" && isClassicOrQuorum(currentValue, hasCurrent) && isClassicOrQuorum(receivedValue, hasReceived):
 		return nil
 	case key == "x-queue-type":
-		// Who does not say a type means classic.
+		// An absent type means classic.
 		return inequivalent(key, name, formatQuoted(orClassic(receivedValue, hasReceived)), formatQuoted(orClassic(currentValue, hasCurrent)))
 	case hasCurrent && hasReceived:
 		return inequivalent(key, name, formatQuoted(receivedValue), formatQuoted(currentValue))
@@ -150,10 +146,10 @@ func asFloat(v any) (float64, bool) {
 	return 0, false
 }
 
-// valueBytes is a value in its AMQP encoding.
+// valueBytes returns the AMQP encoding of v.
 func valueBytes(v any) []byte { return appendTable(nil, mq.Table{{Value: v}}) }
 
-// formatTyped and quoted show values as RabbitMQ's messages do.
+// formatTyped and formatQuoted format values as RabbitMQ's error messages do.
 func formatTyped(v any, set bool) string {
 	if !set {
 		return "none"

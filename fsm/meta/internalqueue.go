@@ -7,22 +7,20 @@ import (
 	"warren/mq"
 )
 
-// Role is the purpose of an internal queue for the exchange that has its name. Such a
-// queue is made and deleted with the exchange. It has an id and a group like
-// any other, but clients cannot name it: it is not among the queues of its
-// vhost, and nothing is bound to it.
+// Role is the purpose of an internal queue, which is created and deleted with the exchange of the same name.
+// It has an ID and a group like any queue, but clients cannot access it: it is not listed among the vhost's
+// queues, and has no bindings.
 type Role uint8
 
 // The values of Role.
 const (
-	ClientQueue  Role = iota // a client's queue
-	KeepsDelayed             // messages until their delay is over (x-delayed-message)
-	KeepsRecent              // copies of the latest messages (x-recent-history)
-	KeepsSeen                // nothing: its id stands for what the exchange has seen (x-message-deduplication)
+	ClientQueue  Role = iota // not internal
+	KeepsDelayed             // holds messages until their delay ends (x-delayed-message)
+	KeepsRecent              // holds copies of the latest messages (x-recent-history)
+	KeepsSeen                // holds no messages; its ID identifies the exchange's keys (x-message-deduplication)
 )
 
-// ExchangeDeclareKeeping is an ExchangeDeclare of an exchange that keeps
-// messages in a queue of its own, which lives in Group.
+// ExchangeDeclareWithQueue is an ExchangeDeclare for an exchange that has an internal queue in Group.
 type ExchangeDeclareKeeping struct {
 	ExchangeDeclare
 	Role  Role
@@ -42,8 +40,7 @@ func (d *decoder) exchangeDeclareWithQueue() ExchangeDeclareKeeping {
 	return o
 }
 
-// exchangeDeclareWithQueue adds exchange and queue in one step: no replica and
-// no crash can have one without the other.
+// exchangeDeclareWithQueue adds the exchange and its queue atomically.
 func (s *State) exchangeDeclareWithQueue(op ExchangeDeclareKeeping) Result {
 	if err := s.checkPlacement(op.Group, 0, false); err != nil {
 		return errResult(err)
@@ -58,19 +55,17 @@ func (s *State) exchangeDeclareWithQueue(op ExchangeDeclareKeeping) Result {
 	return r
 }
 
-// removeInternalQueue removes the queue of an exchange that goes, if it has one.
+// removeInternalQueue removes the internal queue of a deleted exchange, if it has one.
 func (s *State) removeInternalQueue(x *Exchange) {
 	if q, ok := s.internal.get(nameKey(x.VHost, x.Name)); ok {
 		s.removeQueue(q)
 	}
 }
 
-// InternalQueueOf returns the queue in which an exchange keeps messages, nil if it
-// has none.
+// InternalQueueOf returns the internal queue of an exchange, or nil.
 func (v *View) InternalQueueOf(vhost, exchange string) *Queue {
 	return find(v.internal, nameKey(vhost, exchange))
 }
 
-// AllQueues goes through the queues of all vhosts by age, with those that
-// exchanges keep messages in.
+// AllQueues iterates over the queues of all vhosts, including internal queues, oldest first.
 func (v *View) AllQueues() iter.Seq[*Queue] { return queuesOf(&v.queueIDs, 0) }

@@ -8,9 +8,8 @@ import (
 	"strings"
 )
 
-// What operators set beside the records that have operations of their own is
-// kept as settings, which members of every level can read: the limits of a vhost
-// or user, and global parameters, each as the JSON text of its value.
+// Vhost limits, user limits and global parameters are stored as settings with JSON values, which members of
+// every level can read.
 const (
 	vhostLimitsPrefix      = "vhost-limits:"
 	userLimitsPrefix       = "user-limits:"
@@ -19,56 +18,55 @@ const (
 	maxQueues, maxChannels = "max-queues", "max-channels"
 )
 
-// VHostLimits names the limits of a vhost.
+// VHostLimits returns the name of the setting for a vhost's limits.
 func VHostLimits(vhost string) string { return vhostLimitsPrefix + vhost }
 
-// UserLimits names the limits of a user.
+// UserLimits returns the name of the setting for a user's limits.
 func UserLimits(user string) string { return userLimitsPrefix + user }
 
-// GlobalParameter names a global parameter.
+// GlobalParameter returns the name of the setting for a global parameter.
 func GlobalParameter(name string) string { return globalParameterPrefix + name }
 
-// IsLimits reports whether a setting is the limits of a vhost or user.
+// IsLimits reports whether a setting holds the limits of a vhost or user.
 func IsLimits(setting string) bool {
 	return strings.HasPrefix(setting, vhostLimitsPrefix) || strings.HasPrefix(setting, userLimitsPrefix)
 }
 
-// GlobalParameterName is the name of the global parameter that a setting is, if
-// it is one.
+// GlobalParameterName is the inverse of GlobalParameter. ok is false for any other setting.
 func GlobalParameterName(setting string) (name string, ok bool) {
 	return strings.CutPrefix(setting, globalParameterPrefix)
 }
 
 const restoringPrefix = "restoring:"
 
-// Restoring names the setting that exists while a restore makes a queue and its bindings. The names
-// are hashed to fit.
+// Restoring returns the name of the setting that exists while a restore creates a queue and its bindings. The
+// names are hashed to fit.
 func Restoring(vhost, queue string) string {
 	return fmt.Sprintf("%s%x", restoringPrefix, sha256.Sum256(nameKey(vhost, queue)))
 }
 
-// IsRestoring reports whether Restoring names a setting.
+// IsRestoring reports whether setting is a name returned by Restoring.
 func IsRestoring(setting string) bool { return strings.HasPrefix(setting, restoringPrefix) }
 
-// SessionKey is the setting that sessions of operators are signed with. It is neither a
-// global parameter nor a limit, so it is in no list, and in no file of definitions.
+// SessionKey is the setting that holds the signing key of operator sessions. It is neither a global parameter
+// nor a limit, so listings and definition files omit it.
 const SessionKey = "session_key"
 
-// clusterName is the global parameter that is the cluster's name, as in RabbitMQ.
+// clusterName is the global parameter that holds the cluster's name, as in RabbitMQ.
 const clusterName = "cluster_name"
 
-// ClusterNameBytesMax is how long the name of a cluster may be: it has to fit
-// into the first frame that a client is sent.
+// ClusterNameBytesMax is the maximum length of the cluster's name, which must fit in the first frame sent to
+// a client.
 const ClusterNameBytesMax = 128
 
-// SetClusterName names the cluster.
+// SetClusterName returns the operation that sets the cluster's name.
 func SetClusterName(name string) (SettingPut, error) {
 	b, err := json.Marshal(name)
 	return SettingPut{Name: GlobalParameter(clusterName), Value: string(b)}, err
 }
 
-// ClusterName is the name that the cluster was given; false if it was given
-// none, or one that cannot be: a global parameter may have any value.
+// ClusterName returns the cluster's name. It returns false if the name is unset or invalid, since a global
+// parameter may have any value.
 func (v *View) ClusterName() (string, bool) {
 	s, _ := v.Setting(GlobalParameter(clusterName))
 	var name string
@@ -78,22 +76,22 @@ func (v *View) ClusterName() (string, bool) {
 	return name, name != "" && len(name) <= ClusterNameBytesMax
 }
 
-// VHostConnections is how many connections a vhost may have; false if any number.
+// VHostConnections returns a vhost's connection limit, or false if there is none.
 func (v *View) VHostConnections(vhost string) (int64, bool) {
 	return v.limit(VHostLimits(vhost), maxConnections)
 }
 
-// VHostQueues is how many queues a vhost may have; false if any number.
+// VHostQueues returns a vhost's queue limit, or false if there is none.
 func (v *View) VHostQueues(vhost string) (int64, bool) {
 	return v.limit(VHostLimits(vhost), maxQueues)
 }
 
-// UserConnections is how many connections a user may have; false if any number.
+// UserConnections returns a user's connection limit, or false if there is none.
 func (v *View) UserConnections(user string) (int64, bool) {
 	return v.limit(UserLimits(user), maxConnections)
 }
 
-// UserChannels is how many channels a user may have; false if any number.
+// UserChannels returns a user's channel limit, or false if there is none.
 func (v *View) UserChannels(user string) (int64, bool) {
 	return v.limit(UserLimits(user), maxChannels)
 }
@@ -105,7 +103,7 @@ func (v *View) limit(setting, key string) (int64, bool) {
 	}
 	var all map[string]float64
 	if err := json.Unmarshal([]byte(s), &all); err != nil {
-		return 0, false // whoever set it has checked it
+		return 0, false // not expected: the proposer validates the value
 	}
 	n, ok := all[key]
 	return int64(min(n, math.MaxInt32)), ok && n >= 0

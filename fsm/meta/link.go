@@ -16,11 +16,11 @@ type LinkID struct{ Kind, VHost, Name, Upstream string }
 // and policies; the state machine does not know them.
 type Link struct {
 	ID LinkID
-	// Owner is the incarnation that runs the link. The link is free if it is 0 or has ended.
+	// Owner is the incarnation that runs the link. The link is unassigned if it is 0 or has ended.
 	Owner mq.IncarnationID
-	// Epoch grows with each assignment, and is never 0.
+	// Epoch increases with each assignment, and is never 0.
 	Epoch uint64
-	// State is what the link has saved.
+	// State is the link's saved state.
 	State string
 }
 
@@ -74,9 +74,9 @@ func LinkChanges(a, b *View) (rules, topology bool) {
 	return !a.parameters.same(&b.parameters) || !a.policies.same(&b.policies), !a.queues.same(&b.queues) || !a.exchanges.same(&b.exchanges)
 }
 
-// epoch returns the epoch of an assignment in the present entry. Index and term never fall within
-// one log. A recovery can lose the end of the log, so that indexes repeat, but it raises the term
-// by about 2^20. That outweighs 2^44 lost entries, so a peer never sees a link's epoch fall.
+// epoch returns the epoch of an assignment in the entry being applied. Index and term never decrease within
+// one log. A recovery can lose the end of the log, so that indexes repeat, but it raises the term by about
+// 2^20. That outweighs 2^44 lost entries, so a peer never sees a link's epoch decrease.
 func (s *State) epoch() uint64 { return s.term<<24 + s.index }
 
 func (s *State) applyLinkOp(op Op) Result {
@@ -144,7 +144,7 @@ func (s *State) linkDrop(op LinkDrop) Result {
 	return Result{Value: ok}
 }
 
-// DeletedShovel precedes the state of a shovel whose parameter was removed, from LevelRefusals on.
+// DeletedShovel prefixes the state of a shovel whose parameter was removed. Since LevelRefusals.
 const DeletedShovel = "-"
 
 // resetLink discards the state of the link of a removed parameter, and raises its epoch. The

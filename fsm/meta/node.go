@@ -57,8 +57,8 @@ func (s *State) incarnationBegin(op IncarnationBegin) Result {
 		return errResult(mq.Errorf(mq.InternalError, "node '%s' is not a member of the cluster", op.Node))
 	}
 	if s.incarnationBegun {
-		// A run is named by its entry, so an entry can open only one. The
-		// next one comes in an entry of its own.
+		// An incarnation's ID is its entry's index, so an entry can begin only one. The proposer retries in a
+		// new entry.
 		return Result{Stale: true}
 	}
 	s.incarnationBegun = true
@@ -81,7 +81,7 @@ func (s *State) incarnationEnd(op IncarnationEnd) Result {
 	return Result{Value: true}
 }
 
-// endRun ends a run and deletes the queues in its memory.
+// endIncarnation ends an incarnation and deletes its transient queues.
 func (s *State) endIncarnation(old *nodeIncarnation) {
 	for _, q := range slices.Collect(queuesOf(&s.queueGroups, mq.LocalGroup(old.ID))) {
 		s.removeQueue(q)
@@ -122,23 +122,22 @@ func (s *State) settingDelete(op SettingDelete) Result {
 	return Result{Value: true}
 }
 
-// forgottenPrefix begins the names of settings that each stand for a node that was removed for
-// good. Builds of all levels can read settings, and leave these alone. They stay for ever: the
-// node may come back after years.
+// forgottenPrefix is the prefix of the settings that mark permanently removed nodes. Builds of all levels can
+// read settings, and preserve these. They are never deleted, because the node may return years later.
 const forgottenPrefix = "forgotten_node/"
 
-// ForgetNode are the operations that remove a node for good: that itself first, as which their
-// audit describes them. Its replicas are given up with it. They count at once, so that nobody
-// waits for a node that is no member any more.
+// ForgetNode returns the operations that permanently remove a node. NodeRemove comes first, because the audit
+// record describes the first operation. The node's replicas are dropped in the same entry, so that no group
+// waits for a node that is no longer a member.
 func (v *View) ForgetNode(id mq.NodeID) []Op {
 	ops := []Op{NodeRemove{ID: id}, SettingPut{Name: forgottenPrefix + string(id), Value: "1"}}
 	return slices.Concat(ops, v.dropReplicas(func(r mq.NodeID) bool { return r == id }), EndMaintenance(id))
 }
 
-// DropForgotten are the operations that take removed nodes out of the members and of all groups. A GroupSet
-// names all replicas and expects no state, so one that was decided before a removal and committed after it
-// brings the node back. So does a NodePut under a leader of an older build. A removal is never undone, so this
-// is right in every later View.
+// DropForgotten returns the operations that take removed nodes out of the members and of all groups. A
+// GroupSet lists all replicas unconditionally, so one that was decided before a removal and committed after
+// it brings the node back. So does a NodePut under a leader of an older build. A removal is never undone, so
+// the operations are valid in every later View.
 func (v *View) DropForgotten() (ops []Op) {
 	for _, n := range v.Nodes() {
 		if v.IsForgotten(n.ID) {
@@ -157,13 +156,13 @@ func (v *View) dropReplicas(drop func(mq.NodeID) bool) (ops []Op) {
 	return ops
 }
 
-// IsForgotten reports whether a node was removed for good.
+// IsForgotten reports whether a node was permanently removed.
 func (v *View) IsForgotten(id mq.NodeID) bool {
 	_, ok := v.Setting(forgottenPrefix + string(id))
 	return ok
 }
 
-// Forgotten goes through the nodes that were removed for good.
+// Forgotten iterates over the permanently removed nodes.
 func (v *View) Forgotten() iter.Seq[mq.NodeID] {
 	return func(yield func(mq.NodeID) bool) {
 		for s := range v.settings.each([]byte(forgottenPrefix)) {
@@ -174,13 +173,13 @@ func (v *View) Forgotten() iter.Seq[mq.NodeID] {
 	}
 }
 
-// maintenancePrefix begins the names of settings that each stand for a node in maintenance.
+// maintenancePrefix is the prefix of the settings that mark nodes in maintenance.
 const maintenancePrefix = "maintenance/"
 
-// Maintain is the operation that puts a node into maintenance.
+// BeginMaintenance returns the operation that puts a node into maintenance.
 func Maintain(id mq.NodeID) Op { return SettingPut{Name: maintenancePrefix + string(id), Value: "1"} }
 
-// EndMaintenance are the operations that end it, also if the node was to leave.
+// EndMaintenance returns the operations that end a node's maintenance and cancel a pending Leave.
 func EndMaintenance(id mq.NodeID) []Op {
 	return []Op{SettingDelete{Name: leavingPrefix + string(id)}, SettingDelete{Name: maintenancePrefix + string(id)}}
 }
@@ -191,30 +190,29 @@ func (v *View) InMaintenance(id mq.NodeID) bool {
 	return ok
 }
 
-// leavingPrefix begins the names of settings that each stand for a node that an operator takes out of
-// the cluster.
+// leavingPrefix is the prefix of the settings that mark nodes that an operator is removing from the cluster.
 const leavingPrefix = "leaving/"
 
-// Leave are the operations that have a node hand over all that it has.
+// Leave returns the operations that make a node transfer all of its replicas to other nodes.
 func Leave(id mq.NodeID) []Op {
 	return []Op{Maintain(id), SettingPut{Name: leavingPrefix + string(id), Value: "1"}}
 }
 
-// Leaves reports whether a node is to hand over all that it has.
+// IsLeaving reports whether Leave is in effect for a node.
 func (v *View) Leaves(id mq.NodeID) bool {
 	_, ok := v.Setting(leavingPrefix + string(id))
 	return ok
 }
 
-// initialMembersPrefix begins the names of settings that each say who begins a group that was added when
-// the cluster had been founded; nobody any more, once all of them have.
+// initialMembersPrefix is the prefix of the settings that list the initial members of groups added after the
+// cluster's bootstrap. The value is cleared once all of them have started the group.
 const initialMembersPrefix = "first_members/"
 
 func initialMembersSetting(id mq.GroupID) string {
 	return initialMembersPrefix + strconv.FormatUint(uint64(id), 10)
 }
 
-// AddGroup are the operations that add a group.
+// AddGroup returns the operations that add a group.
 func AddGroup(id mq.GroupID, members []mq.NodeID) []Op {
 	return []Op{putInitialMembers(id, members), GroupSet{ID: id, Replicas: members}}
 }
@@ -227,9 +225,9 @@ func putInitialMembers(id mq.GroupID, members []mq.NodeID) SettingPut {
 	return SettingPut{Name: initialMembersSetting(id), Value: strings.Join(names, " ")}
 }
 
-// StreamGroupAdd adds a stream group whose first members are Replicas. It changes nothing if the group
-// exists, so any node may propose it at any time: a group never gets two sets of first members, which
-// could each elect a leader. The result's Value is whether the group is new. It needs LevelStreams.
+// StreamGroupAdd adds a stream group whose initial members are Replicas. It has no effect if the group
+// exists, so any node may propose it at any time: a group never gets two sets of initial members, which could
+// each elect a leader. The result's Value is whether the group is new. It needs LevelStreams.
 type StreamGroupAdd Group
 
 func (StreamGroupAdd) code() opcode                 { return opStreamGroupAdd }
@@ -256,11 +254,11 @@ func StreamGroups(v *View) []Group {
 	return slices.DeleteFunc(v.Groups(), func(g Group) bool { return !g.ID.Streams() })
 }
 
-// GroupBegun is the operation that notes that all first members of a group have begun it.
+// GroupStarted returns the operation that records that all initial members have started a group.
 func GroupBegun(id mq.GroupID) Op { return SettingPut{Name: initialMembersSetting(id)} }
 
-// FirstMembers are those who begin a group, if that is not over; and whether the group was added later
-// than the cluster was founded.
+// InitialMembers returns the nodes that bootstrap a group, or nil once all have started it. added reports
+// whether the group was added after the cluster's bootstrap.
 func (v *View) FirstMembers(id mq.GroupID) (members []mq.NodeID, added bool) {
 	s, added := v.Setting(initialMembersSetting(id))
 	for name := range strings.FieldsSeq(s) {
@@ -269,10 +267,10 @@ func (v *View) FirstMembers(id mq.GroupID) (members []mq.NodeID, added bool) {
 	return members, added
 }
 
-// recoveredPrefix begins the names of settings that each stand for a finished recovery, by its term.
+// recoveredPrefix is the prefix of the settings that mark finished recoveries, by term.
 const recoveredPrefix = "recovered/"
 
-// Recovered is the operation that notes that the recovery which began a term is finished.
+// Recovered returns the operation that marks the recovery that began term as finished.
 func Recovered(term uint64) Op {
 	return SettingPut{Name: recoveredPrefix + strconv.FormatUint(term, 10), Value: "1"}
 }

@@ -13,8 +13,8 @@ type Op interface {
 
 // Operations on the cluster.
 type (
-	// ClusterInit makes the cluster: its name, its groups, the first vhost
-	// with its exchanges and the first user. Only the first one ever counts.
+	// ClusterInit creates the cluster: its ID, its groups, the first vhost with its exchanges, and the first
+	// user. Only the first ClusterInit has an effect.
 	ClusterInit struct {
 		ClusterID    string
 		Groups       [][]mq.NodeID // the replicas of groups 1, 2, …
@@ -22,21 +22,19 @@ type (
 		DefaultPass  string // hash, see HashPassword
 		DefaultVHost string
 	}
-	// NodePut adds a node or notes its new name and address. The result's
-	// Value is its number (uint32).
+	// NodePut adds a node or updates its name and address. The result's Value is its number (uint32).
 	NodePut struct {
 		ID         mq.NodeID
 		Name, Addr string
 	}
-	// NodeRemove ends a node's run and forgets the node.
+	// NodeRemove ends a node's incarnation and removes the node.
 	NodeRemove struct{ ID mq.NodeID }
-	// IncarnationBegin begins an incarnation of a node and ends the one before. The
-	// result's Value is the mq.IncarnationID.
+	// IncarnationBegin begins a node's incarnation and ends the previous one. The result's Value is the
+	// mq.IncarnationID.
 	IncarnationBegin struct{ Node mq.NodeID }
-	// IncarnationEnd ends an incarnation of a node: the queues in its memory go, with
-	// their bindings.
+	// IncarnationEnd ends an incarnation, and deletes its transient queues with their bindings.
 	IncarnationEnd struct{ Incarnation mq.IncarnationID }
-	// GroupSet adds a group or notes who replicates it now.
+	// GroupSet adds a group or updates its replicas.
 	GroupSet struct {
 		ID       mq.GroupID
 		Replicas []mq.NodeID
@@ -47,15 +45,15 @@ type (
 	SettingDelete struct{ Name string }
 )
 
-// Operations on who may do what. Deletes of what is not there succeed.
+// Operations on vhosts, users, permissions and policies. Deleting a missing object succeeds.
 type (
-	// VHostPut adds a vhost with the predeclared exchanges, or notes its new properties.
+	// VHostPut adds a vhost with the predeclared exchanges, or updates its properties.
 	VHostPut struct {
 		Name, Description string
 		Tags              []string
 		DefaultQueueType  string
 	}
-	// VHostDelete removes a vhost and all that is in it.
+	// VHostDelete removes a vhost and its contents.
 	VHostDelete struct{ Name string }
 	// UserPut adds or replaces a user.
 	UserPut struct {
@@ -66,32 +64,32 @@ type (
 	}
 	// UserDelete removes a user and its permissions.
 	UserDelete struct{ Name string }
-	// PermissionSet says what a user may do in a vhost. The proposer has
-	// checked that the regular expressions compile.
+	// PermissionSet sets a user's permissions in a vhost. The proposer must validate the regular expressions.
 	PermissionSet struct {
 		User, VHost            string
 		Configure, Write, Read string
 	}
-	// PermissionClear takes a user's access to a vhost away.
+	// PermissionClear revokes a user's access to a vhost.
 	PermissionClear struct{ User, VHost string }
-	// UserAdd adds a user that must not be there yet.
+	// UserAdd adds a user, and fails if the user exists.
 	UserAdd UserPut
-	// UserPassword gives a user that is there another password.
+	// UserPassword changes the password of an existing user.
 	UserPassword struct{ Name, PasswordHash, Algorithm string }
-	// UserTags gives a user that is there other tags.
+	// UserTags replaces the tags of an existing user.
 	UserTags struct {
 		Name string
 		Tags []string
 	}
-	// TopicPermissionSet says which routing keys a user may use at a topic
-	// exchange. The proposer has checked that the regular expressions compile.
+	// TopicPermissionSet restricts the routing keys that a user may use on a topic exchange. The proposer
+	// must validate the regular expressions.
 	TopicPermissionSet TopicPermission
-	// TopicPermissionClear takes that back, for one exchange or all of a vhost.
+	// TopicPermissionClear removes a user's topic permission for one exchange, or with All for the whole
+	// vhost.
 	TopicPermissionClear struct {
 		User, VHost, Exchange string
 		All                   bool
 	}
-	// PolicySet adds or replaces a policy. The proposer has checked all of it.
+	// PolicySet adds or replaces a policy. The proposer must validate it.
 	PolicySet struct{ Policy }
 	// PolicyClear removes a policy.
 	PolicyClear struct {
@@ -108,7 +106,7 @@ type (
 // Operations on the topology of a vhost. The result's Value of a delete, bind
 // or unbind is a bool: whether it changed anything.
 type (
-	// ExchangeDeclare adds an exchange; one that is there must be equivalent.
+	// ExchangeDeclare adds an exchange. An existing one must be equivalent.
 	ExchangeDeclare struct {
 		VHost, Name, Type             string
 		Durable, AutoDelete, Internal bool
@@ -119,9 +117,8 @@ type (
 		VHost, Name string
 		IfUnused    bool
 	}
-	// QueueDeclare adds a queue; one that is there must be equivalent. The
-	// result's Value is a Declared. Owner is set for a queue in a node's
-	// memory, and Group is then mq.LocalGroup(Owner).
+	// QueueDeclare adds a queue. An existing one must be equivalent. The result's Value is a Declared. For a
+	// transient queue, Owner is set and Group is mq.LocalGroup(Owner).
 	QueueDeclare struct {
 		VHost, Name                    string
 		Durable, Exclusive, AutoDelete bool
@@ -130,9 +127,8 @@ type (
 		Owner                          mq.IncarnationID
 		OwnerConn                      uint64
 	}
-	// QueueDelete removes a queue and its bindings. With IfID it removes only
-	// that queue and never a successor of the same name; then VHost and Name
-	// may be empty.
+	// QueueDelete removes a queue and its bindings. With IfID it removes only that queue, never a successor
+	// of the same name, and VHost and Name may be empty.
 	QueueDelete struct {
 		VHost, Name string
 		IfID        mq.QueueID

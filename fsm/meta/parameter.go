@@ -100,8 +100,8 @@ func (s *State) parameterSwap(op ParameterSwap) Result {
 	return Result{Value: true}
 }
 
-// deleteParameters removes the parameters of a vhost. The records of its links stay until
-// their resources at the peers have been removed.
+// deleteParameters removes the parameters of a vhost. The records of its links stay until their resources at
+// the peers have been removed.
 func (s *State) deleteParameters(vhost string) {
 	for _, p := range s.parameters.list(nil) {
 		if p.VHost == vhost {

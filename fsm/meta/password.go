@@ -11,40 +11,40 @@ import (
 	"encoding/hex"
 )
 
-// Algorithms of password hashes, by their names in RabbitMQ's definition files.
+// Password hash algorithms, named as in RabbitMQ's definition files.
 const (
 	HashSHA256 = "rabbit_password_hashing_sha256"
 	HashSHA512 = "rabbit_password_hashing_sha512"
-	HashMD5    = "rabbit_password_hashing_md5" // of users from before RabbitMQ 3.6
-	// HashPBKDF2 is slow, so that a stolen hash is of little use. Nodes below LevelPasswords
-	// let nobody in by it.
+	HashMD5    = "rabbit_password_hashing_md5" // for users created before RabbitMQ 3.6
+	// HashPBKDF2 is slow, which makes a stolen hash hard to crack. Nodes below LevelPasswords reject logins
+	// that use it.
 	HashPBKDF2 = "rabbit_password_hashing_pbkdf2_sha256"
 )
 
-// HashAlgorithms names them all, for people.
+// HashAlgorithms lists the algorithms, for messages and help text.
 const HashAlgorithms = HashSHA256 + ", " + HashSHA512 + ", " + HashPBKDF2 + " and " + HashMD5
 
-// hashSizes are the algorithms. RabbitMQ's files have a salt and what the algorithm makes of it and
-// the password, one behind the other.
+// hashSizes holds the salt and digest sizes of each algorithm. As in RabbitMQ, a stored hash is the salt
+// followed by the digest.
 var hashSizes = map[string]struct{ salt, digest int }{
 	HashSHA256: {4, sha256.Size}, HashSHA512: {4, sha512.Size}, HashMD5: {4, md5.Size}, HashPBKDF2: {16, sha256.Size},
 }
 
-// pbkdf2Rounds is RabbitMQ's number. It is not in the hashes, so it can never be another one.
+// pbkdf2Rounds is RabbitMQ's iteration count. Hashes do not store it, so it must never change.
 const pbkdf2Rounds = 210_000
 
-// Password is one as it is kept.
+// Password is a stored password hash.
 type Password struct {
 	Hash      string // base64 as in RabbitMQ's definition files; "" refuses every password
 	Algorithm string // HashSHA256 if empty
 }
 
-// SaltBytes is how long the salt of an algorithm is; 0 says that there is no such algorithm.
+// SaltBytes returns an algorithm's salt length, or 0 if the algorithm is unknown.
 func SaltBytes(algorithm string) int { return hashSizes[algorithm].salt }
 
-// AlgorithmOf tells the algorithm of a hash by its length, for who does not say it.
+// AlgorithmOf infers a hash's algorithm from its length.
 func AlgorithmOf(hash string) string {
-	if _, err := hex.DecodeString(hash); err == nil { // a bare digest, which nobody can log in with: not worth a slow comparison
+	if _, err := hex.DecodeString(hash); err == nil { // a bare hex digest matches no password, so avoid a slow comparison
 		return HashSHA256
 	}
 	b, _ := base64.StdEncoding.DecodeString(hash)
@@ -56,7 +56,7 @@ func AlgorithmOf(hash string) string {
 	return HashSHA256
 }
 
-// NewPassword hashes a password with a salt that nobody else has.
+// NewPassword hashes a password. The salt must be unique.
 func NewPassword(algorithm string, salt []byte, password string) Password {
 	hash := append(bytes.Clone(salt), digest(algorithm, salt, password)...)
 	return Password{Hash: base64.StdEncoding.EncodeToString(hash), Algorithm: algorithm}
@@ -67,7 +67,7 @@ func HashPassword(salt [4]byte, password string) string {
 	return NewPassword(HashSHA256, salt[:], password).Hash
 }
 
-// digest is nil for an algorithm that there is not.
+// digest returns nil for an unknown algorithm.
 func digest(algorithm string, salt []byte, password string) []byte {
 	salted := append(bytes.Clone(salt), password...)
 	switch algorithm {
@@ -81,16 +81,16 @@ func digest(algorithm string, salt []byte, password string) []byte {
 		sum := md5.Sum(salted)
 		return sum[:]
 	case HashPBKDF2:
-		key, _ := pbkdf2.Key(sha256.New, password, salt, pbkdf2Rounds, sha256.Size) // nil if Go is told to use approved functions alone, and the salt is short
+		key, _ := pbkdf2.Key(sha256.New, password, salt, pbkdf2Rounds, sha256.Size) // nil in FIPS 140-only mode if the salt is too short
 		return key
 	}
 	return nil
 }
 
-// Slow reports whether it takes a while to compare a password with p.
+// Slow reports whether p uses a deliberately slow algorithm.
 func (p Password) Slow() bool { return p.Hash != "" && p.Algorithm == HashPBKDF2 }
 
-// Is reports whether p was made of password.
+// Matches reports whether p is the hash of password.
 func (p Password) Is(password string) bool {
 	algorithm := p.Algorithm
 	if algorithm == "" {
@@ -105,8 +105,8 @@ func (p Password) Is(password string) bool {
 	return len(want) > 0 && subtle.ConstantTimeCompare(hash[salt:], want) == 1
 }
 
-// Password is the user's.
+// Password returns the user's current password hash.
 func (u *User) Password() Password { return Password{u.PasswordHash, u.Algorithm} }
 
-// CheckPassword reports whether password is the user's.
+// CheckPassword reports whether password is the user's current password.
 func (u *User) CheckPassword(password string) bool { return u.Password().Is(password) }

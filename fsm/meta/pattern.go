@@ -7,17 +7,15 @@ import (
 	"strings"
 )
 
-// Pattern is a regular expression over names, of a policy or a permission. These
-// are written for RabbitMQ, whose engine is PCRE. Go's takes linear time, whatever
-// the expression, but has no look-around. Where that stands at the very beginning
-// or end of a name, it is a condition of its own, and is matched by itself.
+// Pattern is the regular expression of a policy or a permission. Such expressions are written for RabbitMQ,
+// which uses PCRE. Go's engine always runs in linear time, but has no look-around. Look-around at the very
+// start or end of a name is therefore compiled as a separate condition.
 type Pattern struct {
-	prefix              string           // of all names that match: most do not, and need no search
-	required, forbidden []*regexp.Regexp // that have to match, and that must not
+	prefix              string           // literal prefix of every match; rejects most names cheaply
+	required, forbidden []*regexp.Regexp // expressions that must match, and that must not
 }
 
-// CompilePattern reads a regular expression. The result depends on the text alone,
-// so that all replicas come to the same.
+// CompilePattern compiles a regular expression. The result depends only on the text, so all replicas agree.
 func CompilePattern(text string) (*Pattern, error) {
 	re, err := regexp.Compile(text)
 	if err == nil {
@@ -31,7 +29,7 @@ func CompilePattern(text string) (*Pattern, error) {
 
 // CompileCaseless is CompilePattern for an expression that ignores case.
 func CompileCaseless(text string) (*Pattern, error) {
-	if leadingFlags.MatchString(text) { // compileLookAround reads only one group of flags
+	if leadingFlags.MatchString(text) { // compileLookAround accepts only one group of flags
 		return CompilePattern("(?i" + text[len("(?"):])
 	}
 	return CompilePattern("(?i)" + text)
@@ -40,16 +38,16 @@ func CompileCaseless(text string) (*Pattern, error) {
 // PatternBytesMax bounds the text of a new expression.
 const PatternBytesMax = 4096
 
-// patternSizeMax bounds the elements of an expression after its counted repetitions are expanded.
-// Compiling takes about 100 bytes for each, and a text of 3 kB can have three million.
+// patternSizeMax bounds the elements of an expression after its counted repetitions are expanded. Compiling
+// takes about 100 bytes per element, and a text of 3 kB can have three million.
 const patternSizeMax = 1 << 15
 
-// CheckPatternSize refuses an expression that is malformed or takes too much memory to compile. It is
-// for new input: CompilePattern must keep reading every expression that is stored.
+// CheckPatternSize rejects an expression that is malformed or takes too much memory to compile. It is for new
+// input only: CompilePattern must keep accepting every stored expression.
 func CheckPatternSize(text string) error {
 	re, err := syntax.Parse(text, syntax.Perl)
 	if err != nil {
-		// Look-around takes as much as a group.
+		// Count a look-around as a plain group.
 		groups := strings.NewReplacer("(?=", "(?:", "(?!", "(?:", "(?<=", "(?:", "(?<!", "(?:")
 		if re, _ = syntax.Parse(groups.Replace(text), syntax.Perl); re == nil {
 			return err
@@ -76,12 +74,10 @@ func expandedSize(re *syntax.Regexp) int {
 	return size
 }
 
-// LooksAround reports whether an expression has look-around that this package can
-// read, and builds before levels of the cluster said so cannot.
+// HasLookAround reports whether the expression uses look-around, which needs LevelLookAround.
 func (p *Pattern) LooksAround() bool { return len(p.required)+len(p.forbidden) > 1 }
 
-// MatchString reports whether the expression matches anywhere in name. That of nil
-// does not.
+// MatchString reports whether the expression matches anywhere in name. A nil Pattern matches nothing.
 func (p *Pattern) MatchString(name string) bool {
 	if p == nil || !strings.HasPrefix(name, p.prefix) {
 		return false
@@ -99,7 +95,7 @@ func (p *Pattern) MatchString(name string) bool {
 	return true
 }
 
-// literalPrefix is a text that every name begins with that an expression matches.
+// literalPrefix returns a string with which every matching name begins.
 func literalPrefix(text string) string {
 	re, err := syntax.Parse(text, syntax.Perl)
 	if err != nil || re.Op != syntax.OpConcat || re.Sub[0].Op != syntax.OpBeginText {
@@ -114,17 +110,17 @@ func literalPrefix(text string) string {
 var (
 	leadingFlags = regexp.MustCompile(`^\(\?[is]+\)`)
 	otherFlags   = regexp.MustCompile(`\(\?[a-zA-Z-]+[:)]`)
-	// notContaining is how people write that a name does not contain something.
+	// notContaining matches the start of the idiom ^((?!…).)*$.
 	notContaining = regexp.MustCompile(`^\^\((\?:)?\(\?!`)
 )
 
-// compileLookAround reads ^(?!…)…, ^(?=…)…, …(?<!…)$ and …(?<=…)$, any number of
-// them, and ^((?!…).)*$. It returns nil for any other expression.
+// compileLookAround compiles ^(?!…)…, ^(?=…)…, …(?<!…)$ and …(?<=…)$, with any number of
+// assertions, and ^((?!…).)*$. It returns nil for any other expression.
 func compileLookAround(text string) *Pattern {
 	flags := leadingFlags.FindString(text)
 	text = text[len(flags):]
 	if otherFlags.MatchString(text) || strings.Contains(text, `\Q`) {
-		return nil // ^ and $ may not be the ends, and parentheses no groups
+		return nil // these can change the meaning of ^, $ and parentheses
 	}
 	p := &Pattern{}
 	if start := notContaining.FindString(text); start != "" {
@@ -159,12 +155,12 @@ func compileLookAround(text string) *Pattern {
 		text = text[:at] + "$"
 	}
 	if hasTopLevelAlternation(text) {
-		return nil // the conditions are for one of them only
+		return nil // the assertions would apply to only one alternative
 	}
 	return p.withRemainder(flags, text)
 }
 
-// addCondition notes a condition, and reports whether it can be read.
+// addCondition adds a condition and reports whether it compiles.
 func (p *Pattern) addCondition(flags, text string, negated bool) bool {
 	re, err := regexp.Compile(flags + text)
 	if negated {
@@ -175,7 +171,7 @@ func (p *Pattern) addCondition(flags, text string, negated bool) bool {
 	return err == nil
 }
 
-// withRemainder adds what is left of an expression without its look-around.
+// withRemainder adds the expression without its look-around. It returns nil if that does not compile.
 func (p *Pattern) withRemainder(flags, text string) *Pattern {
 	if !p.addCondition(flags, text, false) {
 		return nil
@@ -183,8 +179,8 @@ func (p *Pattern) withRemainder(flags, text string) *Pattern {
 	return p
 }
 
-// splitGroup is what stands in a group of parentheses, from a place in it on, and what
-// comes after it. Where it has no end, or is repeated, neither can be read.
+// splitGroup returns the contents of the group that is open at from, and the text after it. If the group is
+// unclosed or quantified, both results are invalid expressions.
 func splitGroup(text string, from int) (inner, rest string) {
 	end := from + indexTopLevel(text[from:], ')')
 	if end < from || end+1 < len(text) && strings.ContainsRune("*+?{", rune(text[end+1])) {
@@ -195,8 +191,7 @@ func splitGroup(text string, from int) (inner, rest string) {
 
 func hasTopLevelAlternation(text string) bool { return indexTopLevel(text, '|') >= 0 }
 
-// indexTopLevel is where a character stands outside of groups, classes and escapes, -1 if
-// it does nowhere.
+// indexTopLevel returns the index of the first c outside groups, classes and escapes, or -1.
 func indexTopLevel(text string, c byte) int {
 	depth, class := 0, false
 	for i := 0; i < len(text); i++ {
@@ -212,7 +207,7 @@ func indexTopLevel(text string, c byte) int {
 			if strings.HasPrefix(text[i+1:], "^") {
 				i++
 			}
-			if strings.HasPrefix(text[i+1:], "]") { // the first is one of the class
+			if strings.HasPrefix(text[i+1:], "]") { // a leading ] is a literal
 				i++
 			}
 		case b == '(':

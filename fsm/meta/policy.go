@@ -10,8 +10,7 @@ import (
 	"warren/mq/queuearg"
 )
 
-// What a policy applies to, in RabbitMQ's words. There is one queue engine:
-// of a queue, the declared x-queue-type decides.
+// RabbitMQ's apply-to values. All queues share one engine, so a queue's kind is its declared x-queue-type.
 const (
 	ApplyToAll       = "all"
 	ApplyToQueues    = "queues"
@@ -21,23 +20,21 @@ const (
 	ApplyToExchanges = "exchanges"
 )
 
-// Policy gives arguments to the queues and exchanges of a vhost whose names
-// match. Of all that match, one counts: that with the highest priority, and
-// among equals the first by name. Operator policies are chosen among
-// themselves, and one of them may count besides.
+// Policy adds arguments to the queues and exchanges of a vhost whose names match. Only one matching policy
+// applies: the one with the highest priority, with ties broken by name. One operator policy, chosen in the
+// same way, may apply in addition.
 type Policy struct {
 	VHost, Name string
 	Operator    bool
-	Pattern     string // a regular expression; checked before it is proposed
+	Pattern     string // a regular expression, validated by the proposer
 	ApplyTo     string
 	Priority    int64
 	Definition  mq.Table // sorted by key; keys are without "x-"
-	Given       mq.Table // how values of Definition were given; see WithGiven
+	Given       mq.Table // the original form of Definition's values; see WithGiven
 
-	// pattern is Pattern, compiled when the policy is set or restored. It is
-	// not part of the state's bytes.
+	// pattern is the compiled Pattern. It is not serialized.
 	pattern *Pattern
-	// These are derived in the same way: Definition has a key that only queues, or only streams, can have.
+	// Also derived: whether Definition has a key that is only for queues, or only for streams.
 	queueKeys, streamKeys bool
 }
 
@@ -48,7 +45,7 @@ func (p *Policy) appendTo(dst []byte) []byte {
 	dst = fields.AppendString(dst, p.Pattern)
 	dst = fields.AppendString(dst, p.ApplyTo)
 	dst = binary.AppendVarint(dst, p.Priority)
-	if len(p.Given) > 0 { // sorted, as a build that does not know the note writes it to a snapshot
+	if len(p.Given) > 0 { // sorted, to match the snapshot of a build that treats the annotation as a plain key
 		return appendTable(dst, sortedArgs(WithGiven(p.Definition, p.Given)))
 	}
 	return appendTable(dst, p.Definition)
@@ -100,7 +97,7 @@ func (s *State) policyClear(op PolicyClear) Result {
 	return Result{Value: true}
 }
 
-// Compile prepares a policy for Suits and Matches. After an error, the policy matches nothing.
+// Compile prepares a policy for AppliesToKind and Matches. After an error, the policy matches nothing.
 func (p *Policy) Compile() (err error) {
 	p.queueKeys, p.streamKeys = false, false
 	for _, f := range p.Definition {
@@ -112,7 +109,6 @@ func (p *Policy) Compile() (err error) {
 	return err
 }
 
-// putPolicy stores a policy.
 func (s *State) putPolicy(p *Policy) {
 	_ = p.Compile() // the proposer has checked the pattern
 	key := policyKey(p.VHost, p.Operator, p.Name)
@@ -121,8 +117,7 @@ func (s *State) putPolicy(p *Policy) {
 	s.updateRanking(old, p)
 }
 
-// policyRanking are those of one vhost, in the order in which they are asked whether
-// they match. Nobody changes them.
+// policyRanking holds the policies of one vhost in matching order. The slices are immutable.
 type policyRanking struct{ users, operators []*Policy }
 
 func (ps *policyRanking) list(operator bool) *[]*Policy {
@@ -132,7 +127,7 @@ func (ps *policyRanking) list(operator bool) *[]*Policy {
 	return &ps.users
 }
 
-// outranks reports whether p is asked before other.
+// outranks reports whether p takes precedence over other.
 func (p *Policy) outranks(other *Policy) bool {
 	if p.Priority != other.Priority {
 		return p.Priority > other.Priority
@@ -140,8 +135,7 @@ func (p *Policy) outranks(other *Policy) bool {
 	return p.Name < other.Name
 }
 
-// Rank keeps a vhost's policies in order: next, if there is one, comes instead of
-// old, if there is one.
+// updateRanking replaces old with next in their vhost's ranking. Either may be nil.
 func (s *State) updateRanking(old, next *Policy) {
 	p := cmp.Or(next, old)
 	all, _ := s.rankedPolicies.get([]byte(p.VHost))
@@ -178,8 +172,9 @@ func KindOf(args mq.Table) string {
 	return ApplyToClassic
 }
 
-// Suits reports whether a policy is for a kind of queue, or for ApplyToExchanges. As in RabbitMQ, a policy
-// with a key for queues only suits no stream, and the reverse. Keys for streams only are not proposed below LevelStreams.
+// AppliesToKind reports whether the policy is for a kind of queue, or for ApplyToExchanges. As in RabbitMQ, a
+// policy with a queue-only key does not apply to streams, and vice versa. Stream-only keys are not proposed
+// below LevelStreams.
 func (p *Policy) Suits(kind string) bool {
 	if kind == ApplyToStreams && p.queueKeys || (kind == ApplyToClassic || kind == ApplyToQuorum) && p.streamKeys {
 		return false
@@ -187,7 +182,7 @@ func (p *Policy) Suits(kind string) bool {
 	return p.ApplyTo == kind || p.ApplyTo == ApplyToAll || p.ApplyTo == ApplyToQueues && kind != ApplyToExchanges
 }
 
-// Matches reports whether a policy applies to a queue or an exchange, unless another policy precedes it.
+// Matches reports whether the policy matches a queue or an exchange, regardless of other policies.
 func (p *Policy) Matches(kind, name string) bool { return p.Suits(kind) && p.pattern.MatchString(name) }
 
 func firstMatch(ps []*Policy, kind, name string) *Policy {
@@ -199,24 +194,21 @@ func firstMatch(ps []*Policy, kind, name string) *Policy {
 	return nil
 }
 
-// match are the policies that count for something.
+// match returns the policies that apply to a queue or an exchange.
 func (ps policyRanking) match(kind, name string) appliedPolicies {
 	return appliedPolicies{firstMatch(ps.users, kind, name), firstMatch(ps.operators, kind, name)}
 }
 
-// applyPolicies chooses the policies of everything in a vhost anew. What they
-// come to is kept in the records of queues and exchanges, where a publish
-// finds it without a search, but is no part of the state's bytes: it follows
-// from the policies, and is worked out again when a snapshot is restored. So
-// replicas cannot differ in it, and snapshots from before there were policies
-// are read as they are.
+// applyPolicies recomputes the policies of every queue and exchange in a vhost. The result is cached in their
+// records, so a publish needs no search. It is not serialized, but recomputed on restore, so replicas cannot
+// differ in it and snapshots that predate policies stay valid.
 func (s *State) applyPolicies(vhost string) {
 	ps := s.policiesOf(vhost)
 	s.reassignPolicies(vhost, func(_ appliedPolicies, kind, name string) appliedPolicies { return ps.match(kind, name) })
 }
 
-// replacePolicy is applyPolicies after a change of one policy, nil for none. Only
-// what the old one counted for is matched against all.
+// replacePolicy is applyPolicies after one policy has changed from old to next; either may be nil. Only
+// objects to which old applied are matched against all policies.
 func (s *State) replacePolicy(old, next *Policy) {
 	p := cmp.Or(next, old)
 	all := s.policiesOf(p.VHost)
@@ -236,7 +228,7 @@ func (s *State) replacePolicy(old, next *Policy) {
 	})
 }
 
-// reassignPolicies asks for everything in a vhost which policies count for it now.
+// reassignPolicies sets the policies of every queue and exchange in a vhost to the result of choose.
 func (s *State) reassignPolicies(vhost string, choose func(before appliedPolicies, kind, name string) appliedPolicies) {
 	for _, q := range s.queues.list(vhostPrefix(vhost)) {
 		a := choose(q.applied, KindOf(q.Args), q.Name)
@@ -268,7 +260,7 @@ func (s *State) deletePolicies(vhost string) {
 	s.rankedPolicies.delete([]byte(vhost))
 }
 
-// FromPolicies are the keys that a queue has from its policies, with what they come to.
+// FromPolicies returns the keys of the queue's policies with their effective values.
 func (q *Queue) FromPolicies() (out mq.Table) {
 	for _, p := range []*Policy{q.Policy(), q.OperatorPolicy()} {
 		if p == nil {

@@ -8,14 +8,14 @@ import (
 	"warren/mq"
 )
 
-// Records are immutable once they are in a View: a change makes a new one.
+// Records are immutable once they are in a View. A change creates a new record.
 
-// VHost is a name space of exchanges, queues and bindings.
+// VHost is a namespace of exchanges, queues and bindings.
 type VHost struct {
 	Name             string
 	Description      string
 	Tags             []string
-	DefaultQueueType string // which a queue is declared with that names none
+	DefaultQueueType string // for declarations that specify no type
 }
 
 // ProtectedTag is the tag of a vhost that operators may not delete.
@@ -24,7 +24,7 @@ const ProtectedTag = "protected_from_deletion"
 // Protected reports whether operators may not delete the vhost.
 func (v *VHost) Protected() bool { return slices.Contains(v.Tags, ProtectedTag) }
 
-// User is who may log in. Tags are RabbitMQ's (administrator, monitoring, …).
+// User is a login account. Tags are RabbitMQ's (administrator, monitoring, …).
 type User struct {
 	Name         string
 	PasswordHash string // base64 as in RabbitMQ's definition files; "" refuses every password
@@ -32,49 +32,48 @@ type User struct {
 	Tags         []string
 }
 
-// Permission is what a user may configure, write and read in a vhost: three
-// regular expressions over names, in RabbitMQ's meaning.
+// Permission holds the regular expressions for the names that a user may configure, write and read in a
+// vhost, as in RabbitMQ.
 type Permission struct {
 	User, VHost            string
 	Configure, Write, Read string
 }
 
-// Exchange is where messages are published to.
+// Exchange is the record of a declared exchange.
 type Exchange struct {
 	VHost, Name, Type             string
 	Durable, AutoDelete, Internal bool
 	Args                          mq.Table
-	// Version is different whenever the exchange or the bindings from it are:
-	// what was compiled from them is good as long as Version stays. Policies do
-	// not count.
+	// Version changes whenever the exchange or its outgoing bindings change, so compiled routes stay valid
+	// while it is the same. Policies do not affect it.
 	Version uint64 // index << 12 | number of the operation
 
-	bindings  cow.Set[*Binding] // from it; see BindingsSince
+	bindings  cow.Set[*Binding] // outgoing; see BindingsSince
 	applied   appliedPolicies
-	effective mq.Table // set if applied is
+	effective mq.Table // set if a policy applies
 }
 
-// Queue is where messages wait. Its messages live in Group.
+// Queue is the record of a declared queue or stream. Its messages are stored in Group.
 type Queue struct {
 	ID                             mq.QueueID
 	VHost, Name                    string
 	Durable, Exclusive, AutoDelete bool
 	Args                           mq.Table
 	Group                          mq.GroupID
-	// Owner is the run of a node whose memory holds the queue, 0 for a durable one.
+	// Owner is the incarnation whose memory holds a transient queue, or 0 for a durable one.
 	Owner mq.IncarnationID
 	// OwnerConn is the connection on Owner's node that an exclusive queue belongs to.
 	OwnerConn uint64
 	Role      Role
-	Leaving   *Leaving // nil of all that stay in their group
-	// Arrived is the metadata index at which the queue came to its group from another one, 0
-	// if it was declared there.
+	Leaving   *Leaving // nil unless a relocation is pending
+	// Arrived is the metadata index at which the queue was relocated to its group, or 0 if it was declared
+	// there.
 	Arrived uint64
 	// Redeclared is the metadata index of the latest QueueRedeclare, 0 if there was none.
 	Redeclared uint64
 
 	applied   appliedPolicies
-	effective mq.Table // set if applied is
+	effective mq.Table // set if a policy applies
 }
 
 // IsStream reports whether the queue is a stream.
@@ -83,8 +82,7 @@ func (q *Queue) IsStream() bool { return q.Group.Streams() }
 // DeclaresStream reports whether the arguments of a declaration ask for a stream.
 func DeclaresStream(args mq.Table) bool { return KindOf(args) == ApplyToStreams }
 
-// Binding leads from an exchange to a queue or to another exchange. All its
-// fields together are its identity.
+// Binding connects an exchange to a queue or another exchange. All of its fields form its identity.
 type Binding struct {
 	VHost, Source, Destination string
 	ToExchange                 bool
@@ -92,7 +90,7 @@ type Binding struct {
 	Args                       mq.Table // sorted by key, as RabbitMQ keeps them
 }
 
-// Node is a member of the cluster. Number is short for ID and never reused.
+// Node is a member of the cluster. Number is a short alias for ID, and is never reused.
 type Node struct {
 	Number uint32
 	ID     mq.NodeID
@@ -100,13 +98,13 @@ type Node struct {
 	Addr   string
 }
 
-// Group is a Raft group that holds durable queues or streams, and who replicates it.
+// Group is a Raft group that holds durable queues or streams.
 type Group struct {
 	ID       mq.GroupID
 	Replicas []mq.NodeID
 }
 
-// Setting is a named value that holds for the whole cluster.
+// Setting is a cluster-wide named value.
 type Setting struct{ Name, Value string }
 
 // nodeIncarnation is the current incarnation of a node.
@@ -170,8 +168,8 @@ func (q *Queue) appendTo(dst []byte) []byte {
 	dst = fields.AppendUint(dst, uint64(q.ID))
 	dst = fields.AppendString(dst, q.VHost)
 	dst = fields.AppendString(dst, q.Name)
-	// The bits of Role, Leaving and Arrived are newer than the others: where they are not, they are 0.
-	// What follows with the last two no older build reads: QueueLeave waits for its level.
+	// The flags for Role, Leaving and Arrived are 0 in older records. Older builds cannot read the extra
+	// fields of the last two, so QueueLeave needs a feature level.
 	dst = appendFlags(dst, q.Durable, q.Exclusive, q.AutoDelete, q.Role == KeepsDelayed, q.Role == KeepsRecent, q.Role == KeepsSeen, q.Leaving != nil, q.Arrived != 0)
 	dst = appendTable(dst, q.Args)
 	dst = fields.AppendUint(dst, uint64(q.Group))
@@ -261,8 +259,8 @@ func (d *decoder) nodeIncarnation() *nodeIncarnation {
 	return &nodeIncarnation{Node: mq.NodeID(d.Text()), ID: mq.IncarnationID(d.Uint())}
 }
 
-// DeclaredAt is the metadata index at which a queue was declared: a View that is
-// as new and does not have the queue says that it is deleted.
+// DeclaredAt returns the metadata index at which a queue was declared. If a View at or after that index lacks
+// the queue, it was deleted.
 func DeclaredAt(id mq.QueueID) uint64 { return uint64(id) >> 12 }
 
 // IsDeleted reports whether this View, however old, shows that a queue was deleted.
@@ -270,6 +268,6 @@ func (v *View) IsDeleted(id mq.QueueID) bool {
 	return v.QueueByID(id) == nil && DeclaredAt(id) <= v.index
 }
 
-// ChangedAt is the metadata index at which an exchange was made, or the last
-// binding from it made or undone.
+// ChangedAt returns the metadata index at which the exchange was created or its outgoing bindings last
+// changed.
 func (x *Exchange) ChangedAt() uint64 { return x.Version >> 12 }

@@ -8,25 +8,24 @@ import (
 	"warren/mq"
 )
 
-// A durable queue can go to another group, while clients use it. The metadata say that it is
-// about to, which gives the attempt a number, and in the end whether it has: whoever says so
-// first is right. So the groups, which know nothing of each other, agree on where it is.
+// A durable queue can be relocated to another group while clients use it. The metadata records the start of
+// an attempt, which gives it a number, and then its outcome. The first outcome to be logged wins. The two
+// groups therefore agree on the queue's location without knowing each other's state.
 
-// Leaving says that a queue is about to go to another group.
+// Leaving describes a pending relocation.
 type Leaving struct {
 	To      mq.GroupID
-	Attempt uint64 // its number: higher than that of any attempt before
+	Attempt uint64 // higher than that of any earlier attempt
 }
 
 type (
-	// QueueLeave has a queue begin to go to another group, from whichever group it is in. It may
-	// be said twice. See Current.LeaveOp.
+	// QueueLeave begins a relocation from the queue's current group. It is idempotent. See Current.LeaveOp.
 	QueueLeave struct {
 		ID mq.QueueID
 		To mq.GroupID
 	}
-	// QueueRegroup ends an attempt: the queue is where it was to go, or with Stays where it
-	// was. The result's Value is whether that was still open.
+	// QueueRelocate ends an attempt. The queue moves to the target group or, with Abort, stays in its group.
+	// The result's Value is whether the attempt was still pending.
 	QueueRegroup struct {
 		ID      mq.QueueID
 		Attempt uint64
@@ -51,13 +50,13 @@ func (d *decoder) queueRelocate() QueueRegroup {
 	return o
 }
 
-// AttemptedAt is the metadata index at which an attempt began: a View that is as new knows of it.
+// AttemptedAt returns the metadata index at which an attempt began.
 func AttemptedAt(attempt uint64) uint64 { return attempt >> 12 }
 
-// LeavingOf goes through the queues that are about to leave a group.
+// LeavingOf iterates over the queues of a group that have a pending relocation.
 func (v *View) LeavingOf(g mq.GroupID) iter.Seq[*Queue] { return queuesOf(&v.leaving, g) }
 
-// AnyLeaving reports whether any queue is about to leave its group.
+// AnyLeaving reports whether any relocation is pending.
 func (v *View) AnyLeaving() bool {
 	for _, g := range v.Groups() {
 		for range v.LeavingOf(g.ID) {
@@ -68,27 +67,27 @@ func (v *View) AnyLeaving() bool {
 }
 
 const (
-	// spreadSetting has the last order of an operator to spread queues over groups.
+	// spreadSetting identifies the latest operator request to spread queues over groups.
 	spreadSetting = "spread_queues"
-	// spreadPendingSetting exists until an order is carried out. Older builds neither set nor read it.
+	// spreadPendingSetting exists until that request is complete. Older builds neither set nor read it.
 	spreadPendingSetting = "spread_queues_pending"
 )
 
-// OrderSpread are the operations that have the metadata leader spread queues evenly over groups.
+// OrderSpread returns the operations that ask the metadata leader to spread queues evenly over groups.
 func (v *View) OrderSpread() []Op {
 	return []Op{SettingPut{Name: spreadSetting, Value: strconv.FormatUint(v.index, 10)}, SettingPut{Name: spreadPendingSetting, Value: "1"}}
 }
 
-// SpreadPending reports whether such an order is not carried out yet.
+// SpreadPending reports whether a spread request is incomplete.
 func (v *View) SpreadPending() bool {
 	_, ok := v.Setting(spreadPendingSetting)
 	return ok
 }
 
-// SpreadDone is the operation that notes that it is.
+// SpreadDone returns the operation that marks the spread request as complete.
 func SpreadDone() Op { return SettingDelete{Name: spreadPendingSetting} }
 
-// SpreadOrder names the last such order, "" if there was none.
+// SpreadOrder returns the ID of the latest spread request, or "".
 func (v *View) SpreadOrder() string {
 	order, _ := v.Setting(spreadSetting)
 	return order
@@ -141,11 +140,11 @@ func (s *State) queueByID(id mq.QueueID) *Queue {
 	return q.queue
 }
 
-// The leader of a group decides to move or delete a queue by a Current, but the metadata can change
-// before the operation is committed. So the operation names the state that the decision rests on,
-// and changes nothing in any other. That is safe to replicate because it reads the metadata alone.
+// A group's leader decides to relocate or delete a queue based on a Current, but the metadata can change
+// before the operation commits. The operation therefore states what the decision assumed, and has no effect
+// otherwise. The check reads only the metadata, so it is deterministic.
 
-// Expected names one stay of a queue in a group.
+// Expected identifies one residence of a queue in a group.
 type Expected struct {
 	ID      mq.QueueID
 	Group   mq.GroupID
@@ -153,15 +152,14 @@ type Expected struct {
 }
 
 type (
-	// QueueLeaveIf is QueueLeave for a queue that is where it is expected. Otherwise the
-	// result's Value is false.
+	// QueueLeaveIf is a QueueLeave that applies only if the queue matches Expected. Otherwise the result's
+	// Value is false.
 	QueueLeaveIf struct {
 		Expected
 		To mq.GroupID
 	}
-	// QueueDeleteIf deletes a queue that is where it is expected, whose arguments and policies
-	// give it this x-expires, -1 for none, and that has not been declared since. The result's
-	// Value is whether it did.
+	// QueueDeleteIf deletes a queue only if it matches Expected, its effective x-expires is ExpiresMs (-1 for
+	// none), and it has not been redeclared since. The result's Value is whether it was deleted.
 	QueueDeleteIf struct {
 		Expected
 		ExpiresMs  int64
@@ -169,8 +167,8 @@ type (
 	}
 )
 
-// LeaveOp is the operation that begins the move of a queue of this View. Below LevelExpectations
-// it cannot name the source group, so the proposer must check Queue.Group once it is applied.
+// LeaveOp returns the operation that begins relocating q, a queue of this View. Below LevelExpectations it
+// cannot name the source group, so the proposer must check Queue.Group once it is applied.
 func (c Current) LeaveOp(q *Queue, to mq.GroupID) Op {
 	if c.view.Level() < LevelExpectations {
 		return QueueLeave{ID: q.ID, To: to}
@@ -178,7 +176,7 @@ func (c Current) LeaveOp(q *Queue, to mq.GroupID) Op {
 	return QueueLeaveIf{q.expected(), to}
 }
 
-// DeleteOp is the operation by which a group's leader deletes a queue of this View.
+// DeleteOp returns the operation with which a group's leader deletes q, a queue of this View.
 func (c Current) DeleteOp(q *Queue) Op {
 	if c.view.Level() < LevelExpectations {
 		return QueueDelete{IfID: q.ID}

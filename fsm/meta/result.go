@@ -8,16 +8,16 @@ import (
 	"warren/mq"
 )
 
-// ErrStale says that an operation was decided in another term and changed
-// nothing: whoever proposed it decides again on a newer View.
+// ErrStale means that an operation was decided in another term and had no effect. The proposer should decide
+// again on a newer View.
 var ErrStale = errors.New("decided in another term")
 
-// Result is what became of an operation.
+// Result is the outcome of an operation.
 type Result struct {
-	// Value is nil, a Declared, a mq.IncarnationID, a uint32 (node number) or a
-	// bool (whether there was something to change); see the operations.
+	// Value is nil, a Declared, an mq.IncarnationID, a uint32 (node number) or a bool (whether anything
+	// changed), depending on the operation.
 	Value any
-	// Err refuses the operation, in words for a client.
+	// Err is the client-facing error if the operation was refused.
 	Err *mq.Error
 	// Stale means that nothing was changed and the operation may be proposed
 	// again, unchanged.
@@ -27,10 +27,10 @@ type Result struct {
 // Declared is the Value of a QueueDeclare.
 type Declared struct {
 	Queue   *Queue
-	Created bool // false: it was there, and is equivalent
+	Created bool // false if an equivalent queue existed
 }
 
-// Error returns ErrStale, the refusal, or nil.
+// Error returns ErrStale, Err or nil.
 func (r *Result) Error() error {
 	switch {
 	case r.Stale:
@@ -41,8 +41,7 @@ func (r *Result) Error() error {
 	return nil
 }
 
-// Results travel from the node that leads to the node that asked:
-// u8 kind, then what the kind needs.
+// The leader sends results to the requesting node as a u8 kind followed by its payload.
 const (
 	resultNone        = 0
 	resultStale       = 1

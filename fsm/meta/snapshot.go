@@ -8,20 +8,18 @@ import (
 	"warren/internal/fields"
 )
 
-// A snapshot:
+// The snapshot format:
 //
 //	u8 0xB5 | u8 version | uvarint index | varint NowMs | cluster id | uvarint nodesUsed
-//	then vhosts, users, permissions, exchanges, queues, bindings, nodes, runs, groups, settings,
-//	and from version 2 on topic permissions, policies, tracing, from version 3 on old passwords,
-//	from version 4 on redeclarations, and in version 5 parameters and links,
-//	each as uvarint count and the records in the order of their keys
+//	vhosts, users, permissions, exchanges, queues, bindings, nodes, incarnations, groups, settings
+//	since version 2: topic permissions, policies, tracing
+//	since version 3: old passwords
+//	since version 4: redeclarations
+//	since version 5: parameters, links
 //
-// A snapshot of version 1 was written when there were none of the last three,
-// and is read as one that holds none of them: that is the state that it was
-// taken of. Version 3 is written only if there are old passwords: every member can read the
-// others while a cluster is upgraded, and all know old passwords before there is one.
-// Version 4 is written only if a queue was redeclared, and version 5 only if there is a parameter
-// or a link, for the same reason.
+// Each table is a uvarint count followed by its records in key order. Tables that a version lacks are
+// restored as empty. Versions 3 to 5 are written only if their tables have records. Those need a feature
+// level, so every member can read every snapshot during an upgrade.
 const (
 	snapshotMagic               = 0xB5
 	snapshotVersion             = 2
@@ -32,10 +30,10 @@ const (
 	snapshotVersionMin          = 1
 )
 
-// record is what a table of a snapshot holds.
+// record is an element of a snapshot table.
 type record interface{ appendTo(dst []byte) []byte }
 
-// AppendTo appends the whole view: a snapshot. Equal logs give equal bytes.
+// AppendTo appends a snapshot of the view. Equal logs give equal bytes.
 func (v *View) AppendTo(dst []byte) []byte {
 	version, redeclared := byte(snapshotVersion), v.redeclaredQueues()
 	switch {
@@ -79,7 +77,8 @@ func (v *View) AppendTo(dst []byte) []byte {
 	return dst
 }
 
-// redeclaredQueues returns the queues that have a Redeclared. A queue's own record has no flag left for it.
+// redeclaredQueues returns the queues with a nonzero Redeclared. It is stored separately because the queue
+// record has no free flag.
 func (v *View) redeclaredQueues() (all []*Queue) {
 	for q := range v.queues.each(nil) {
 		if q.Redeclared != 0 {
@@ -97,15 +96,15 @@ func (s *State) restoreRedeclared(d *decoder) {
 			d.Fail()
 			return
 		}
-		q.Redeclared = index // no View has this record yet
+		q.Redeclared = index // safe: no View shares this record yet
 	}
 }
 
-// DigestVersion names what Hash takes of a view. Nodes of different versions
-// must not be compared. It stays for old passwords, redeclarations and links: no older build can have any.
+// DigestVersion identifies the definition of Hash. Hashes of different versions must not be compared. Old
+// passwords, redeclarations and links do not change it, because no older build can have any.
 const DigestVersion = snapshotVersion
 
-// Hash is a checksum of the whole view, to compare nodes with.
+// Hash returns a checksum of the view, for comparing nodes.
 func (v *View) Hash() uint64 {
 	return crc64.Checksum(v.AppendTo(nil), crc64.MakeTable(crc64.ECMA))
 }
@@ -113,11 +112,10 @@ func (v *View) Hash() uint64 {
 // AppendTo appends the whole state; see View.AppendTo.
 func (s *State) AppendTo(dst []byte) []byte { return s.View().AppendTo(dst) }
 
-// Hash is a checksum of the whole state.
+// Hash returns a checksum of the state.
 func (s *State) Hash() uint64 { return s.View().Hash() }
 
-// Restore replaces the state with what AppendTo wrote. After an error the
-// state is as it was.
+// Restore replaces the state with a snapshot written by AppendTo. On error the state is unchanged.
 func (s *State) Restore(b []byte) error {
 	d := decoder{fields.Read(b)}
 	magic, version := d.Byte(), d.Byte()
@@ -167,8 +165,7 @@ func (s *State) Restore(b []byte) error {
 	return nil
 }
 
-// restoreAdministration reads what version 2 added, and works out again what
-// policies come to.
+// restoreAdministration reads the tables of version 2, and recomputes the effective policies.
 func (s *State) restoreAdministration(d *decoder) {
 	restoreRecords(d, (*decoder).topicPermission, func(p *TopicPermission) {
 		s.topicPermissions.put(topicPermissionKey(p.User, p.VHost, p.Exchange), p)
@@ -184,10 +181,10 @@ func (s *State) restoreAdministration(d *decoder) {
 			s.applyPolicies(v.Name)
 		}
 	}
-	s.changes = nil // whoever restores compares the views
+	s.changes = nil // the caller compares the Views instead
 }
 
-// appendRecords appends the records of some tables as one.
+// appendRecords appends the records of several tables as one table.
 func appendRecords[T record](dst []byte, tables ...tree[T]) []byte {
 	n := 0
 	for _, t := range tables {

@@ -7,11 +7,11 @@ import (
 	"warren/mq"
 )
 
-// State is the replicated state machine. It is owned by one goroutine; what
-// it hands out (View, records) may go anywhere.
+// State is the replicated state machine. It belongs to one goroutine. The Views and records that it returns
+// are safe for concurrent use.
 type State struct {
-	view *View     // of index, nil when something was applied since
-	edit *cow.Edit // of what no View has yet
+	view *View     // cached View at index; nil after Apply
+	edit *cow.Edit // owns the nodes that no View shares yet
 
 	index     uint64
 	nowMs     int64
@@ -25,9 +25,9 @@ type State struct {
 	exchanges      table[*Exchange]
 	queues         table[*Queue]
 	queueIDs       numberedQueues
-	internal       table[*Queue] // by the names of their exchanges
+	internal       table[*Queue] // by exchange name
 	queueGroups    numberedQueues
-	leaving        numberedQueues // that are about to go to another group
+	leaving        numberedQueues // queues with a pending relocation
 	bindings       table[*Binding]
 	bindingsTo     table[*Binding]
 	nodes          table[*Node]
@@ -38,7 +38,7 @@ type State struct {
 
 	topicPermissions table[*TopicPermission]
 	policies         table[*Policy]
-	rankedPolicies   table[policyRanking] // the same, by vhost
+	rankedPolicies   table[policyRanking] // by vhost, in matching order
 	tracing          table[*Tracing]
 
 	parameters table[*Parameter]
@@ -46,11 +46,11 @@ type State struct {
 
 	reportsEdits bool
 
-	// The rest is of the operation that is being applied.
+	// State of the operation being applied.
 
 	stamp            uint64 // index << 12 | number of the operation
 	term             uint64 // of the entry
-	incarnationBegun bool   // the entry has opened a run, and its index is taken
+	incarnationBegun bool   // the entry's index is already in use as an incarnation ID
 	author           string
 	orphans          []*Exchange
 	changes          []Change
@@ -88,8 +88,7 @@ func New() *State {
 	}
 }
 
-// View returns the state as of now. It costs a few words, however much
-// metadata there is.
+// View returns the current state. Its cost does not depend on the amount of metadata.
 func (s *State) View() *View {
 	if s.view == nil {
 		s.edit = new(cow.Edit)
@@ -108,17 +107,13 @@ func (s *State) View() *View {
 	return s.view
 }
 
-// Apply applies the entry at index, which was appended in term, and returns a
-// result for each of its operations and what running parts of the node must
-// hear of. An error means bytes that no version of this package wrote, or an
-// entry that was applied before; nothing was changed and the caller must stop.
+// Apply applies the entry at index, which was appended in term. It returns a result for each operation, and
+// the changes that the node's other components must act on. An error means that the entry is malformed, in an
+// unknown format or already applied. The state is then unchanged, and the caller must stop.
 //
-// An entry that was decided in another term than it was appended in changes
-// nothing, and all its operations answer ErrStale. That is safe because the
-// log alone says which terms these are, so that all nodes agree; because
-// nothing was promised to anybody before this answer; and because a decision
-// of another term may rest on a View that later entries have overtaken: a
-// proposal can outlive the loss and the return of leadership in a queue.
+// If the entry was decided in another term, it changes nothing and all results are Stale. A queued proposal
+// can outlive a loss and regain of leadership, so its View may be outdated. Rejecting it is safe: both terms
+// are in the log, so all nodes agree, and no client has had a reply yet.
 func (s *State) Apply(index, term uint64, entry []byte) (results []Result, changes []Change, err error) {
 	if index <= s.index {
 		return nil, nil, fmt.Errorf("entry %d is applied after entry %d", index, s.index)
@@ -243,8 +238,7 @@ func (s *State) apply(op Op) Result {
 
 func (s *State) emit(c Change) { s.changes = append(s.changes, c) }
 
-// nameBytesMax is what a short string of AMQP holds; a longer name could not
-// be used.
+// nameBytesMax is the maximum length of an AMQP short string. Clients could not use a longer name.
 const nameBytesMax = 255
 
 func checkName(kind, name string) *mq.Error {

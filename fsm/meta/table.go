@@ -13,7 +13,7 @@ import (
 	"warren/mq"
 )
 
-// tree is a map in the order of its keys. Its copies share their nodes.
+// tree is an ordered map. Copies share their nodes.
 type tree[T any] struct{ items cow.Set[keyed] }
 
 // keyed is not generic, because each package that imports View would compile a B-tree for each type of
@@ -25,7 +25,7 @@ type keyed struct {
 
 func (t *tree[T]) len() int { return t.items.Len() }
 
-// same reports whether two frozen trees are one, without a write in between.
+// same reports whether two frozen trees are copies with no write in between.
 func (t *tree[T]) same(other *tree[T]) bool { return t.items.Same(&other.items) }
 
 func (t *tree[T]) get(key []byte) (T, bool) {
@@ -54,10 +54,10 @@ func (t *tree[T]) count(prefix []byte) int {
 	return sort.Search(t.len(), func(i int) bool { return compare(i) > 0 }) - sort.Search(t.len(), func(i int) bool { return compare(i) >= 0 })
 }
 
-// table is a tree that is being written. A write copies the nodes that a frozen tree has too.
+// table is a writable tree. A write copies any nodes that it shares with a frozen tree.
 type table[T any] struct {
 	tree[T]
-	edit *cow.Edit // of the writes since the last freeze
+	edit *cow.Edit // for the writes since the last freeze
 	// edited, if set, receives each change, with the zero value for a key that is absent.
 	edited func(old, next T)
 }
@@ -66,7 +66,7 @@ func newTable[T any]() table[T] {
 	return thaw(tree[T]{cow.NewSet(func(a, b keyed) int { return bytes.Compare(a.key, b.key) })})
 }
 
-// thaw returns a table with the contents of a View's tree, which stays as it is.
+// thaw returns a table with the contents of t. Writes to it do not affect t.
 func thaw[T any](t tree[T]) table[T] { return table[T]{tree: t} }
 
 // freeze returns a tree that later writes do not change.
@@ -104,7 +104,7 @@ func (t *table[T]) delete(key []byte) {
 	}
 }
 
-// hasPrefix reports whether there is a key with the prefix.
+// hasPrefix reports whether any key has the prefix.
 func (t *table[T]) hasPrefix(prefix []byte) bool {
 	for range t.each(prefix) {
 		return true
@@ -115,9 +115,8 @@ func (t *table[T]) hasPrefix(prefix []byte) bool {
 // list copies the values whose keys have a prefix, so that the caller may write meanwhile.
 func (t *table[T]) list(prefix []byte) []T { return slices.Collect(t.each(prefix)) }
 
-// Keys are strings with their length before them, so that no name can run
-// into the next, and numbers in big-endian order. A name that comes last has
-// no length: names are then in alphabetical order.
+// Keys consist of length-prefixed strings, so that adjacent names are unambiguous, and big-endian numbers. A
+// final name has no length prefix, so that names sort alphabetically.
 
 func nameKey(vhost, name string) []byte {
 	return append(fields.AppendString(make([]byte, 0, 2+len(vhost)+len(name)), vhost), name...)
@@ -137,23 +136,22 @@ func toPrefix(vhost, destination string, toExchange bool) []byte {
 	return fields.AppendString(appendFlags(fields.AppendString(nil, vhost), toExchange), destination)
 }
 
-// fromKey is where a binding is found from its source, in the order in which
-// BindingsFrom shows them: queues first.
+// fromKey returns a binding's key in the index by source. Bindings to queues sort first.
 func fromKey(b *Binding) []byte {
 	k := appendFlags(fromPrefix(b.VHost, b.Source), b.ToExchange)
 	return appendTable(fields.AppendString(fields.AppendString(k, b.Destination), b.Key), b.Args)
 }
 
-// toKey is where a binding is found from its destination.
+// toKey returns a binding's key in the index by destination.
 func toKey(b *Binding) []byte {
 	k := toPrefix(b.VHost, b.Destination, b.ToExchange)
 	return appendTable(fields.AppendString(fields.AppendString(k, b.Source), b.Key), b.Args)
 }
 
-// numberedQueue is a queue in a set by group and number, or by number only. Unlike a table, such a set
-// needs no allocation for a key.
+// numberedQueue is an item of a set ordered by group and ID, or by ID only. Unlike a table, such a set needs
+// no allocation for a key.
 type numberedQueue struct {
-	group mq.GroupID // 0 in a set by number only
+	group mq.GroupID // 0 in a set by ID only
 	id    mq.QueueID
 	queue *Queue
 }
@@ -169,7 +167,7 @@ func newQueueSet() numberedQueues {
 	})
 }
 
-// queuesOf goes through the queues of a group, in the order of their numbers.
+// queuesOf iterates over the queues of a group in ID order.
 func queuesOf(queues *numberedQueues, g mq.GroupID) iter.Seq[*Queue] {
 	return func(yield func(*Queue) bool) {
 		for q := range queues.From(numberedQueue{group: g}) {

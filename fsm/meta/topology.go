@@ -5,8 +5,8 @@ import (
 	"warren/mq"
 )
 
-// condition is an operation that guards some of those after it. If it is refused, they change nothing,
-// and have the same result. It needs LevelFreeNames.
+// condition is an operation that guards a number of following operations. If it fails, they are skipped and
+// get its result. It needs LevelFreeNames.
 type condition interface{ guarded() uint64 }
 
 // IfNamesFree is a condition for Count operations. It is refused if the exchange or one of the queues exists.
@@ -24,7 +24,7 @@ func (o IfNamesFree) appendTo(dst []byte) []byte {
 	return fields.AppendUint(dst, o.Count)
 }
 
-// NameTaken is the refusal of a creation whose exchange or queue exists.
+// NameTaken returns the error for creating an exchange or queue that already exists.
 func NameTaken(kind, vhost, name string) *mq.Error {
 	return mq.Errorf(mq.ResourceLocked, "%s '%s' in vhost '%s' already exists", kind, name, vhost)
 }
@@ -135,9 +135,9 @@ func (s *State) queueDeclare(op QueueDeclare) Result {
 	return Result{Value: Declared{Queue: q, Created: true}}
 }
 
-// checkPlacement makes sure that a new queue has a place to live: the memory of a
-// run that has not ended, or a group that exists and holds its kind. The check of the kind
-// changes no result below LevelStreams, where no node proposes a stream or a stream group.
+// checkPlacement verifies that a new queue's location exists: a live incarnation, or a group of the right
+// kind. The check of the kind changes no result below LevelStreams, where no node proposes a stream or a
+// stream group.
 func (s *State) checkPlacement(g mq.GroupID, owner mq.IncarnationID, stream bool) *mq.Error {
 	switch {
 	case g.Streams() && !stream:
@@ -168,7 +168,7 @@ func (s *State) indexQueue(q *Queue) {
 	}
 }
 
-// nameTable is the table that has q by its name.
+// nameTable returns the table that indexes q by name.
 func (s *State) nameTable(q *Queue) *table[*Queue] {
 	if q.Role != ClientQueue {
 		return &s.internal
@@ -207,7 +207,7 @@ func (s *State) removeQueue(q *Queue) {
 	s.queueIDs.Delete(s.edit, numberedQueue{id: q.ID})
 	s.queueGroups.Delete(s.edit, numberedQueue{group: q.Group, id: q.ID})
 	s.leaving.Delete(s.edit, numberedQueue{group: q.Group, id: q.ID})
-	if q.Role == ClientQueue { // else a client's queue may have its name
+	if q.Role == ClientQueue { // an internal queue may share its name with a client queue
 		for _, b := range s.bindingsTo.list(toPrefix(q.VHost, q.Name, false)) {
 			s.removeBinding(b)
 		}
@@ -262,8 +262,8 @@ func (s *State) removeBinding(b *Binding) {
 	}
 }
 
-// mutableSource notes in the source exchange that its bindings change. It returns the
-// exchange, which no View has yet, or nil if it is gone.
+// mutableSource updates the Version of b's source exchange and returns a record that no View shares. It
+// returns nil if the exchange does not exist.
 func (s *State) mutableSource(b *Binding) *Exchange {
 	key := nameKey(b.VHost, b.Source)
 	x, ok := s.exchanges.get(key)
@@ -279,9 +279,8 @@ func (s *State) mutableSource(b *Binding) *Exchange {
 	return x
 }
 
-// deleteOrphans deletes the auto-delete exchanges that lost their last binding
-// as a source (AMQP 0-9-1 §1.6.2.5, in RabbitMQ's reading), which may orphan
-// more of them.
+// deleteOrphans deletes the auto-delete exchanges that lost their last outgoing binding (AMQP 0-9-1
+// §1.6.2.5, as RabbitMQ interprets it). Deletions can cascade.
 func (s *State) deleteOrphans() {
 	for len(s.orphans) > 0 {
 		x := s.orphans[len(s.orphans)-1]
@@ -292,12 +291,12 @@ func (s *State) deleteOrphans() {
 	}
 }
 
-// NoQueue is what a client hears of a queue that is not there.
+// NoQueue returns the client error for a missing queue.
 func NoQueue(vhost, name string) *mq.Error {
 	return mq.Errorf(mq.NotFound, "no queue '%s' in vhost '%s'", name, vhost)
 }
 
-// NoExchange is what a client hears of an exchange that is not there.
+// NoExchange returns the client error for a missing exchange.
 func NoExchange(vhost, name string) *mq.Error {
 	return mq.Errorf(mq.NotFound, "no exchange '%s' in vhost '%s'", name, vhost)
 }

@@ -2,8 +2,8 @@ package meta
 
 import "bytes"
 
-// Unchanged reports whether all is already as an operation of operators wants it, so that it
-// would change nothing. It is false for one that would be refused.
+// Unchanged reports whether an operator's operation would have no effect, because the state already matches
+// it. It is false for an operation that would be refused.
 func (v *View) Unchanged(op Op) bool {
 	switch op := op.(type) {
 	case VHostPut:
@@ -57,7 +57,7 @@ func (v *View) Unchanged(op Op) bool {
 	return false
 }
 
-// sameEncoding compares a record, which may be nil, with an operation that is encoded as it is.
+// sameEncoding reports whether a record, which may be nil, has the same encoding as op.
 func sameEncoding[T any, R interface {
 	*T
 	appendTo(dst []byte) []byte

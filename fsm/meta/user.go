@@ -10,16 +10,15 @@ import (
 	"warren/mq"
 )
 
-// The operations on users that two operators may send at once change one
-// thing each: a new password must not take back the tags that somebody else
-// has just given.
+// UserPassword and UserTags each change one attribute, so that concurrent changes by two operators do not
+// overwrite each other.
 
 func (s *State) userAdd(op UserAdd) Result {
 	if err := checkName("user", op.Name); err != nil {
 		return errResult(err)
 	}
 	if old, ok := s.users.get([]byte(op.Name)); ok {
-		if op.PasswordHash != "" && sameEncoding(old, op) { // proposed twice: nobody else has this salt
+		if op.PasswordHash != "" && sameEncoding(old, op) { // a retry: the salt is unique
 			return Result{Value: true}
 		}
 		return errResult(mq.Errorf(mq.PreconditionFailed, "User \"%s\" already exists", op.Name))
@@ -47,13 +46,13 @@ func (s *State) updateUser(name string, change func(*User)) Result {
 	return Result{Value: true}
 }
 
-// A User has no field that tells it from a deleted user of the same name. Instead, the operator that
-// creates a user also stores, in a setting, a metadata index at which the name was free. That statement
-// is true whether or not the creation succeeds, so a user is never taken for newer than it is. Builds
-// of every level can store settings; a user that an older build has created has none.
+// A User has no field that distinguishes it from a deleted user of the same name. Instead, creating a user
+// also stores, in a setting, a metadata index at which the name was free. That statement is true whether or
+// not the creation succeeds, so a user never appears newer than it is. Builds of every level can store
+// settings. A user that an older build created has none.
 const userAbsentPrefix = "user-absent:"
 
-// UserAbsent names that setting. The name of the user is hashed to fit.
+// UserAbsent returns the name of that setting for a user. The user name is hashed to fit.
 func UserAbsent(user string) string {
 	return fmt.Sprintf("%s%x", userAbsentPrefix, sha256.Sum256([]byte(user)))
 }
@@ -81,35 +80,34 @@ func (v *View) UserDeletedSince(name string, index uint64) bool {
 	return v.User(name) == nil || err == nil && absent > index
 }
 
-// NoUser is what an operator hears of a user that is not there.
+// NoUser returns the operator-facing error for a missing user.
 func NoUser(name string) *mq.Error { return mq.Errorf(mq.NotFound, "User \"%s\" does not exist", name) }
 
-// NoVHost is what an operator hears of a vhost that is not there.
+// NoVHost returns the operator-facing error for a missing vhost.
 func NoVHost(name string) *mq.Error {
 	return mq.Errorf(mq.NotFound, "Virtual host '%s' does not exist", name)
 }
 
-// OldPassword lets a user in beside the present one, so that clients can change theirs one after
-// the other. It belongs to the present one: when that changes, or the user goes, it goes, too.
+// OldPassword is a second valid password, which lets clients switch to the current one gradually. It is
+// removed when the current password changes or the user is deleted.
 //
-// Nobody makes one below LevelPasswords. So older logs mean what they did, and older builds, which
-// cannot read one, never have to.
+// None is created below LevelPasswords, so older logs replay unchanged and older builds never have to read
+// one.
 type OldPassword struct {
 	User string
 	Password
-	UntilMs int64 // when it ends, 0 for never
+	UntilMs int64 // expiry; 0 for never
 }
 
 type (
-	// PasswordRotate gives a user that is there another password, and makes the present one
-	// the old one, which ends at UntilMs.
+	// PasswordRotate changes an existing user's password, and keeps the previous one as the OldPassword until
+	// UntilMs.
 	PasswordRotate struct {
 		Name, PasswordHash, Algorithm string
 		UntilMs                       int64
 	}
-	// OldPasswordPut gives a user that is there an old password in place of the one that it has.
-	// Without a hash it takes that away; with UntilMs, only if it has ended by then. Value
-	// says whether that changed anything.
+	// OldPasswordPut replaces the OldPassword of an existing user. An empty hash removes it; if UntilMs is
+	// also set, only if it has expired by then. The result's Value is whether anything changed.
 	OldPasswordPut struct{ OldPassword }
 )
 
@@ -140,7 +138,7 @@ func (o OldPasswordPut) appendTo(dst []byte) []byte { return o.OldPassword.appen
 
 func (s *State) passwordRotate(op PasswordRotate) Result {
 	u, ok := s.users.get([]byte(op.Name))
-	if ok && u.PasswordHash == op.PasswordHash { // proposed twice: the password before it stays
+	if ok && u.PasswordHash == op.PasswordHash { // a retry must not overwrite the old password
 		return Result{Value: false}
 	}
 	r := s.userPassword(UserPassword{op.Name, op.PasswordHash, op.Algorithm})
@@ -168,7 +166,7 @@ func (s *State) oldPasswordPut(op OldPasswordPut) Result {
 	return Result{Value: true}
 }
 
-// putUser keeps a user that is new or has changed. An old password stays as long as the present one.
+// putUser stores a user. Changing the password removes the OldPassword.
 func (s *State) putUser(u *User) {
 	key := []byte(u.Name)
 	if old, ok := s.users.get(key); ok && old.PasswordHash != u.PasswordHash {
@@ -179,7 +177,7 @@ func (s *State) putUser(u *User) {
 
 func (p *OldPassword) expired(nowMs int64) bool { return p.UntilMs != 0 && p.UntilMs <= nowMs }
 
-// OldPassword is a user's, nil if there is none that lets it in.
+// OldPassword returns a user's unexpired old password, or nil.
 func (v *View) OldPassword(user string, nowMs int64) *OldPassword {
 	if p := find(v.oldPasswords, []byte(user)); p != nil && !p.expired(nowMs) {
 		return p
@@ -187,7 +185,7 @@ func (v *View) OldPassword(user string, nowMs int64) *OldPassword {
 	return nil
 }
 
-// OldPasswords goes through those that let their users in, by name.
+// OldPasswords iterates over the unexpired old passwords by user name.
 func (v *View) OldPasswords(nowMs int64) iter.Seq[*OldPassword] {
 	return func(yield func(*OldPassword) bool) {
 		for p := range v.oldPasswords.each(nil) {
@@ -198,7 +196,7 @@ func (v *View) OldPasswords(nowMs int64) iter.Seq[*OldPassword] {
 	}
 }
 
-// Passwords are those that a user may log in with, the present one first.
+// Passwords returns a user's valid passwords, the current one first.
 func (v *View) Passwords(u *User, nowMs int64) []Password {
 	all := []Password{u.Password()}
 	if old := v.OldPassword(u.Name, nowMs); old != nil {
@@ -207,11 +205,11 @@ func (v *View) Passwords(u *User, nowMs int64) []Password {
 	return all
 }
 
-// SlowPasswords is how many slow hashes a password is compared with at most, whoever logs in.
+// MaxSlowHashes returns the highest number of slow hashes that a login of any user is compared with.
 func (v *View) SlowPasswords() (limit int) {
 	for u := range v.Users() {
 		n := 0
-		for _, p := range v.Passwords(u, 0) { // also one that has ended: its place is taken by a stranger's
+		for _, p := range v.Passwords(u, 0) { // includes expired ones, for which a dummy hash is compared
 			if p.Slow() {
 				n++
 			}
@@ -221,10 +219,10 @@ func (v *View) SlowPasswords() (limit int) {
 	return limit
 }
 
-// oldPasswordPruneBatch is how many ended passwords are forgotten together.
+// oldPasswordPruneBatch limits how many expired passwords are removed at once.
 const oldPasswordPruneBatch = 1000
 
-// ForgetOldPasswords are the operations that take passwords away which have ended.
+// PruneOldPasswords returns the operations that remove expired passwords.
 func (v *View) ForgetOldPasswords(nowMs int64) (ops []Op) {
 	for p := range v.oldPasswords.each(nil) {
 		if p.expired(nowMs) && len(ops) < oldPasswordPruneBatch {

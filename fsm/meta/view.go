@@ -8,14 +8,13 @@ import (
 	"warren/mq"
 )
 
-// View is the metadata as it was after one entry of the log. It never changes
-// and is safe for concurrent use; so are the records it hands out, which must
-// not be written to.
+// View is an immutable copy of the metadata at one log index. It is safe for concurrent use. The records that
+// it returns must not be modified.
 type View struct {
 	index     uint64
 	nowMs     int64
 	clusterID string
-	nodesUsed uint32 // the highest node number ever given out
+	nodesUsed uint32 // the highest node number ever assigned
 
 	vhosts         tree[*VHost]
 	users          tree[*User]
@@ -44,68 +43,67 @@ type View struct {
 	links      tree[*Link]
 }
 
-// Index is the log index of the last entry that is in the view.
+// Index returns the index of the last entry that the view includes.
 func (v *View) Index() uint64 { return v.index }
 
-// NowMs is the latest time that a leader has put into the log.
+// NowMs returns the latest leader timestamp in the log.
 func (v *View) NowMs() int64 { return v.nowMs }
 
 // Initialized reports whether ClusterInit has been applied.
 func (v *View) Initialized() bool { return v.clusterID != "" }
 
-// ClusterID names the cluster; "" before ClusterInit.
+// ClusterID returns the cluster's ID, or "" before ClusterInit.
 func (v *View) ClusterID() string { return v.clusterID }
 
-// VHost returns a vhost, nil if there is none.
+// VHost returns a vhost, or nil.
 func (v *View) VHost(name string) *VHost { return find(v.vhosts, []byte(name)) }
 
-// VHosts goes through the vhosts by name.
+// VHosts iterates over the vhosts by name.
 func (v *View) VHosts() iter.Seq[*VHost] { return v.vhosts.each(nil) }
 
-// User returns a user, nil if there is none.
+// User returns a user, or nil.
 func (v *View) User(name string) *User { return find(v.users, []byte(name)) }
 
-// Users goes through the users by name.
+// Users iterates over the users by name.
 func (v *View) Users() iter.Seq[*User] { return v.users.each(nil) }
 
-// Permission returns what a user may do in a vhost, nil if it has no access.
+// Permission returns a user's permissions in a vhost, or nil if the user has no access.
 func (v *View) Permission(user, vhost string) *Permission {
 	return find(v.permissions, permissionKey(user, vhost))
 }
 
-// Permissions goes through all permissions by user and vhost.
+// Permissions iterates over all permissions by user and vhost.
 func (v *View) Permissions() iter.Seq[*Permission] { return v.permissions.each(nil) }
 
-// TopicPermission returns which routing keys a user may use at an exchange,
-// nil if all.
+// TopicPermission returns a user's topic permission for an exchange, or nil if all routing keys are allowed.
 func (v *View) TopicPermission(user, vhost, exchange string) *TopicPermission {
 	if v.topicPermissions.len() == 0 {
-		return nil // a publish need not even make the key
+		return nil // avoids building the key on the publish path
 	}
 	return find(v.topicPermissions, topicPermissionKey(user, vhost, exchange))
 }
 
-// TopicPermissions goes through all topic permissions by user, vhost and exchange.
+// TopicPermissions iterates over all topic permissions by user, vhost and exchange.
 func (v *View) TopicPermissions() iter.Seq[*TopicPermission] {
 	return v.topicPermissions.each(nil)
 }
 
-// Policy returns a policy, nil if there is none.
+// Policy returns a policy, or nil.
 func (v *View) Policy(vhost, name string) *Policy {
 	return find(v.policies, policyKey(vhost, false, name))
 }
 
-// Policies goes through the policies of a vhost by name.
+// Policies iterates over the policies of a vhost by name.
 func (v *View) Policies(vhost string) iter.Seq[*Policy] {
 	return v.policies.each(policyPrefix(vhost, false))
 }
 
-// OperatorPolicy returns an operator policy, nil if there is none.
+// OperatorPolicy returns an operator policy, or nil.
 func (v *View) OperatorPolicy(vhost, name string) *Policy {
 	return find(v.policies, policyKey(vhost, true, name))
 }
 
-// OperatorPolicies goes through the operator policies of a vhost by name.
+// OperatorPolicies iterates over the operator policies of a vhost by name.
 func (v *View) OperatorPolicies(vhost string) iter.Seq[*Policy] {
 	return v.policies.each(policyPrefix(vhost, true))
 }
@@ -113,72 +111,71 @@ func (v *View) OperatorPolicies(vhost string) iter.Seq[*Policy] {
 // Tracing reports whether a vhost's messages are traced.
 func (v *View) Tracing(vhost string) bool { return find(v.tracing, []byte(vhost)) != nil }
 
-// Exchange returns an exchange, nil if there is none.
+// Exchange returns an exchange, or nil.
 func (v *View) Exchange(vhost, name string) *Exchange {
 	return find(v.exchanges, nameKey(vhost, name))
 }
 
-// EachExchange goes through the exchanges of a vhost by name.
+// EachExchange iterates over the exchanges of a vhost by name.
 func (v *View) EachExchange(vhost string) iter.Seq[*Exchange] {
 	return v.exchanges.each(vhostPrefix(vhost))
 }
 
-// Queue returns a queue by its name, nil if there is none.
+// Queue returns a queue, or nil.
 func (v *View) Queue(vhost, name string) *Queue { return find(v.queues, nameKey(vhost, name)) }
 
-// QueueByID returns a queue, nil if it is gone.
+// QueueByID returns a queue, or nil.
 func (v *View) QueueByID(id mq.QueueID) *Queue {
 	q, _ := v.queueIDs.Find(numberedQueue{id: id})
 	return q.queue
 }
 
-// EachQueue goes through the queues of a vhost by name.
+// EachQueue iterates over the queues of a vhost by name.
 func (v *View) EachQueue(vhost string) iter.Seq[*Queue] {
 	return v.queues.each(vhostPrefix(vhost))
 }
 
-// QueuesOf goes through the queues that live in a group by age.
+// QueuesOf iterates over the queues of a group, oldest first.
 func (v *View) QueuesOf(g mq.GroupID) iter.Seq[*Queue] {
 	return queuesOf(&v.queueGroups, g)
 }
 
-// QueueCount is the number of queues in all vhosts.
+// QueueCount returns the number of queues in all vhosts.
 func (v *View) QueueCount() int { return v.queues.len() }
 
-// QueueCountIn is the number of queues in a vhost.
+// QueueCountIn returns the number of queues in a vhost.
 func (v *View) QueueCountIn(vhost string) int { return v.queues.count(vhostPrefix(vhost)) }
 
-// ExchangeCount is the number of exchanges in all vhosts.
+// ExchangeCount returns the number of exchanges in all vhosts.
 func (v *View) ExchangeCount() int { return v.exchanges.len() }
 
-// BindingCount is the number of bindings in all vhosts, without the implicit
-// ones of default exchanges.
+// BindingCount returns the number of bindings in all vhosts, excluding the implicit bindings of default
+// exchanges.
 func (v *View) BindingCount() int { return v.bindings.len() }
 
-// BindingsFrom goes through the bindings of a source exchange: those to
-// queues by queue name, then those to exchanges. The default exchange's
-// implicit bindings are not among them.
+// BindingsFrom iterates over the bindings of a source exchange: first those to queues, then those to
+// exchanges. It excludes the default exchange's implicit bindings.
 func (v *View) BindingsFrom(vhost, exchange string) iter.Seq[*Binding] {
 	return v.bindings.each(fromPrefix(vhost, exchange))
 }
 
-// Bound reports whether there is a binding with this identity.
+// Bound reports whether the binding exists.
 func (v *View) Bound(b Binding) bool {
 	b.Args = sortedArgs(b.Args)
 	return find(v.bindings, fromKey(&b)) != nil
 }
 
-// BindingsToQueue goes through the bindings of a destination queue.
+// BindingsToQueue iterates over the bindings of a destination queue.
 func (v *View) BindingsToQueue(vhost, queue string) iter.Seq[*Binding] {
 	return v.bindingsTo.each(toPrefix(vhost, queue, false))
 }
 
-// BindingsToExchange goes through the bindings of a destination exchange.
+// BindingsToExchange iterates over the bindings of a destination exchange.
 func (v *View) BindingsToExchange(vhost, exchange string) iter.Seq[*Binding] {
 	return v.bindingsTo.each(toPrefix(vhost, exchange, true))
 }
 
-// EachBinding goes through the bindings of a vhost by source.
+// EachBinding iterates over the bindings of a vhost by source.
 func (v *View) EachBinding(vhost string) iter.Seq[*Binding] {
 	return v.bindings.each(vhostPrefix(vhost))
 }
@@ -190,7 +187,7 @@ func (v *View) Nodes() []*Node {
 	return nodes
 }
 
-// NodeByID returns a node, nil if it is not a member.
+// NodeByID returns a node, or nil if it is not a member.
 func (v *View) NodeByID(id mq.NodeID) *Node { return find(v.nodes, []byte(id)) }
 
 // Incarnation returns the current incarnation of a node, and whether it has one.
@@ -219,7 +216,7 @@ func (v *View) Groups() []Group {
 	return groups
 }
 
-// Group returns a Raft queue group, nil if there is none.
+// Group returns a Raft group, or nil.
 func (v *View) Group(id mq.GroupID) *Group { return find(v.groups, numberKey(uint64(id))) }
 
 // Setting returns a cluster setting, and whether it is set.
@@ -230,7 +227,7 @@ func (v *View) Setting(name string) (string, bool) {
 	return "", false
 }
 
-// Settings goes through the cluster settings by name.
+// Settings iterates over the cluster settings by name.
 func (v *View) Settings() iter.Seq[*Setting] { return v.settings.each(nil) }
 
 func find[T any](t tree[*T], key []byte) *T {
@@ -238,8 +235,8 @@ func find[T any](t tree[*T], key []byte) *T {
 	return v
 }
 
-// With is the View that an operation would lead to, for those who want to know what it does
-// before they do it. The View itself stays as it is: what both have in common they share.
+// With returns the View that would result from applying op, for dry runs. v is unchanged, and shares its
+// unaffected records with the result.
 func (v *View) With(op Op) (*View, Result) {
 	s := &State{
 		edit: new(cow.Edit), index: v.index + 1, nowMs: v.nowMs, clusterID: v.clusterID, nodesUsed: v.nodesUsed,
