@@ -8,43 +8,43 @@ import (
 	"warren/mq"
 )
 
-func TestUserIsAddedOnceAndChangedOnePartAtATime(t *testing.T) {
+func TestUserAddAndUpdate(t *testing.T) {
 	l := newLog(t)
 	hash := func(p string) string { return HashPassword([4]byte{7}, p) }
-	l.must(UserAdd{Name: "bob", PasswordHash: hash("a"), Tags: []string{"management"}})
-	wantErr(t, l.do(UserAdd{Name: "bob", PasswordHash: hash("b")}), mq.PreconditionFailed, `User "bob" already exists`)
-	l.must(UserPassword{Name: "bob", PasswordHash: hash("c")})
-	l.must(UserTags{Name: "bob", Tags: []string{"administrator"}})
+	l.mustApply(UserAdd{Name: "bob", PasswordHash: hash("a"), Tags: []string{"management"}})
+	wantErr(t, l.applyOne(UserAdd{Name: "bob", PasswordHash: hash("b")}), mq.PreconditionFailed, `User "bob" already exists`)
+	l.mustApply(UserPassword{Name: "bob", PasswordHash: hash("c")})
+	l.mustApply(UserTags{Name: "bob", Tags: []string{"administrator"}})
 	u := l.state.View().User("bob")
 	if !u.CheckPassword("c") || u.CheckPassword("a") || !slices.Equal(u.Tags, []string{"administrator"}) {
 		t.Errorf("bob is %+v", u)
 	}
 	for _, op := range []Op{UserPassword{Name: "eve"}, UserTags{Name: "eve"}, PermissionSet{User: "eve", VHost: "/"},
 		TopicPermissionSet{User: "eve", VHost: "/", Exchange: "amq.topic"}} {
-		wantErr(t, l.do(op), mq.NotFound, `User "eve" does not exist`)
+		wantErr(t, l.applyOne(op), mq.NotFound, `User "eve" does not exist`)
 	}
 }
 
 // A node proposes again what it has no answer to, though it may have been committed.
-func TestAUserThatIsAddedByTheSameOperationTwiceIsAdded(t *testing.T) {
+func TestUserAddIdempotent(t *testing.T) {
 	l := newLog(t)
 	add := UserAdd{Name: "bob", PasswordHash: HashPassword([4]byte{7}, "a"), Tags: []string{"management"}}
 	for range 2 {
-		if r := l.do(add); r.Err != nil || r.Value != true {
+		if r := l.applyOne(add); r.Err != nil || r.Value != true {
 			t.Errorf("got %+v", r)
 		}
 	}
-	l.must(UserAdd{Name: "eve"})
-	wantErr(t, l.do(UserAdd{Name: "eve"}), mq.PreconditionFailed, `User "eve" already exists`)
+	l.mustApply(UserAdd{Name: "eve"})
+	wantErr(t, l.applyOne(UserAdd{Name: "eve"}), mq.PreconditionFailed, `User "eve" already exists`)
 }
 
-func TestDeletedUserAndVHostTakeTheirTopicPermissionsAlong(t *testing.T) {
+func TestTopicPermissionCascadingDelete(t *testing.T) {
 	l := newLog(t)
 	set := func(user, vhost, exchange string) {
-		l.must(TopicPermissionSet{User: user, VHost: vhost, Exchange: exchange, Write: "^w", Read: "^r"})
+		l.mustApply(TopicPermissionSet{User: user, VHost: vhost, Exchange: exchange, Write: "^w", Read: "^r"})
 	}
-	l.must(VHostPut{Name: "v"})
-	l.must(UserAdd{Name: "bob"})
+	l.mustApply(VHostPut{Name: "v"})
+	l.mustApply(UserAdd{Name: "bob"})
 	set("bob", "/", "amq.topic")
 	set("bob", "/", "other")
 	set("bob", "v", "amq.topic")
@@ -58,11 +58,11 @@ func TestDeletedUserAndVHostTakeTheirTopicPermissionsAlong(t *testing.T) {
 		}
 		return out
 	}
-	l.must(TopicPermissionClear{User: "bob", VHost: "/", Exchange: "other"})
+	l.mustApply(TopicPermissionClear{User: "bob", VHost: "/", Exchange: "other"})
 	if got, want := left(), []string{"bob/amq.topic", "bobvamq.topic", "guestvamq.topic"}; !slices.Equal(got, want) {
 		t.Errorf("left %q, want %q", got, want)
 	}
-	l.must(VHostDelete{Name: "v"})
+	l.mustApply(VHostDelete{Name: "v"})
 	if got, want := left(), []string{"bob/amq.topic"}; !slices.Equal(got, want) {
 		t.Errorf("left %q, want %q", got, want)
 	}
@@ -71,31 +71,31 @@ func TestDeletedUserAndVHostTakeTheirTopicPermissionsAlong(t *testing.T) {
 	if len(left()) > 0 || !slices.Contains(changes, Change(UserDeleted{"bob"})) {
 		t.Errorf("left %q, changes %v", left(), changes)
 	}
-	if r := l.must(TopicPermissionClear{User: "bob", VHost: "/", All: true}); r.Value != false {
+	if r := l.mustApply(TopicPermissionClear{User: "bob", VHost: "/", All: true}); r.Value != false {
 		t.Errorf("clearing nothing answered %v", r.Value)
 	}
 }
 
-func TestTracingIsOnUntilItIsTurnedOff(t *testing.T) {
+func TestTracingSet(t *testing.T) {
 	l := newLog(t)
-	if r := l.must(TracingSet{VHost: "/", On: true}); r.Value != true || !l.state.View().Tracing("/") {
+	if r := l.mustApply(TracingSet{VHost: "/", On: true}); r.Value != true || !l.state.View().Tracing("/") {
 		t.Errorf("answered %v, tracing %v", r.Value, l.state.View().Tracing("/"))
 	}
-	if r := l.must(VHostPut{Name: "/", Description: "d"}); r.Value != false || !l.state.View().Tracing("/") {
+	if r := l.mustApply(VHostPut{Name: "/", Description: "d"}); r.Value != false || !l.state.View().Tracing("/") {
 		t.Error("another description turned tracing off")
 	}
-	l.must(TracingSet{VHost: "/"})
+	l.mustApply(TracingSet{VHost: "/"})
 	if l.state.View().Tracing("/") {
 		t.Error("still on")
 	}
-	l.must(VHostPut{Name: "v"})
-	l.must(TracingSet{VHost: "v", On: true})
-	l.must(VHostDelete{Name: "v"})
-	l.must(VHostPut{Name: "v"})
+	l.mustApply(VHostPut{Name: "v"})
+	l.mustApply(TracingSet{VHost: "v", On: true})
+	l.mustApply(VHostDelete{Name: "v"})
+	l.mustApply(VHostPut{Name: "v"})
 	if l.state.View().Tracing("v") {
 		t.Error("a new vhost is traced")
 	}
-	wantErr(t, l.do(TracingSet{VHost: "nope", On: true}), mq.NotFound, "Virtual host 'nope' does not exist")
+	wantErr(t, l.applyOne(TracingSet{VHost: "nope", On: true}), mq.NotFound, "Virtual host 'nope' does not exist")
 }
 
 func policy(name, pattern string, priority int64, definition ...any) PolicySet {
@@ -111,12 +111,12 @@ func operator(p PolicySet) PolicySet {
 	return p
 }
 
-func applyTo(what string, p PolicySet) PolicySet {
-	p.ApplyTo = what
+func applyTo(kind string, p PolicySet) PolicySet {
+	p.ApplyTo = kind
 	return p
 }
 
-func TestPoliciesAndArgumentsComeTogetherAsInRabbitMQ(t *testing.T) {
+func TestEffectiveArguments(t *testing.T) {
 	args := func(kv ...any) mq.Table { return policy("", "", 0, kv...).Definition }
 	for _, c := range []struct {
 		name string
@@ -156,12 +156,12 @@ func TestPoliciesAndArgumentsComeTogetherAsInRabbitMQ(t *testing.T) {
 		before, after := newLog(t), newLog(t)
 		q := durable("q")
 		q.Args = c.args
-		before.must(q)
+		before.mustApply(q)
 		for _, op := range c.ops {
-			before.must(op)
-			after.must(op)
+			before.mustApply(op)
+			after.mustApply(op)
 		}
-		after.must(q)
+		after.mustApply(q)
 		restored := New()
 		if err := restored.Restore(before.state.AppendTo(nil)); err != nil {
 			t.Fatal(err)
@@ -180,14 +180,14 @@ func TestPoliciesAndArgumentsComeTogetherAsInRabbitMQ(t *testing.T) {
 	}
 }
 
-func TestPolicyChangesOnlyWhatItIsAbout(t *testing.T) {
+func TestPolicyAffectsOnlyMatchingObjects(t *testing.T) {
 	l := newLog(t)
-	l.must(VHostPut{Name: "v"})
+	l.mustApply(VHostPut{Name: "v"})
 	for _, name := range []string{"a", "b"} {
-		l.must(durable(name))
+		l.mustApply(durable(name))
 		elsewhere := durable(name)
 		elsewhere.VHost = "v"
-		l.must(elsewhere)
+		l.mustApply(elsewhere)
 	}
 	before := l.state.View()
 	version := before.Exchange("/", "amq.direct").Version
@@ -206,7 +206,7 @@ func TestPolicyChangesOnlyWhatItIsAbout(t *testing.T) {
 	if before.Queue("/", "a").Policy() != nil || v.Queue("/", "b").Policy() != nil || v.Queue("v", "a").Policy() != nil {
 		t.Error("the policy counts where it should not")
 	}
-	l.must(Bind{toQueue("amq.direct", "a")}) // makes a new record of the exchange
+	l.mustApply(Bind{toQueue("amq.direct", "a")}) // makes a new record of the exchange
 	if ae, _ := l.state.View().Exchange("/", "amq.direct").Effective().String("alternate-exchange"); ae != "ae" {
 		t.Error("a binding took the policy off its exchange")
 	}
@@ -218,26 +218,26 @@ func TestPolicyChangesOnlyWhatItIsAbout(t *testing.T) {
 	}
 	p := policy("p", "", 0, "max-length", int64(3))
 	p.VHost = "nope"
-	wantErr(t, l.do(p), mq.NotFound, "Virtual host 'nope' does not exist")
+	wantErr(t, l.applyOne(p), mq.NotFound, "Virtual host 'nope' does not exist")
 	p.VHost = "v"
-	l.must(p)
-	l.must(VHostDelete{Name: "v"})
-	l.must(VHostPut{Name: "v"})
+	l.mustApply(p)
+	l.mustApply(VHostDelete{Name: "v"})
+	l.mustApply(VHostPut{Name: "v"})
 	if l.state.View().Policy("v", "p") != nil {
 		t.Error("a new vhost has the policies of an old one")
 	}
 }
 
 // Without the sentence about version 1 in Restore no node could be updated.
-func TestSnapshotOfVersionOneIsRead(t *testing.T) {
+func TestRestoreVersion1(t *testing.T) {
 	l := newLog(t)
-	l.must(durable("q"))
-	now := l.state.AppendTo(nil)
+	l.mustApply(durable("q"))
+	current := l.state.AppendTo(nil)
 	const added = "\x00\x00\x00" // no topic permissions, policies, tracing
-	if string(now[len(now)-len(added):]) != added {
-		t.Fatalf("the snapshot ends with % x", now[len(now)-len(added):])
+	if string(current[len(current)-len(added):]) != added {
+		t.Fatalf("the snapshot ends with % x", current[len(current)-len(added):])
 	}
-	old := slices.Clone(now[:len(now)-len(added)])
+	old := slices.Clone(current[:len(current)-len(added)])
 	old[1] = 1
 	s := New()
 	if err := s.Restore(old); err != nil {
@@ -246,7 +246,7 @@ func TestSnapshotOfVersionOneIsRead(t *testing.T) {
 	if s.Hash() != l.state.Hash() {
 		t.Error("the state differs")
 	}
-	if err := New().Restore(now[:len(now)-len(added)]); err == nil {
+	if err := New().Restore(current[:len(current)-len(added)]); err == nil {
 		t.Error("a cut snapshot of version 2 is read")
 	}
 }
@@ -269,8 +269,8 @@ func BenchmarkPolicyChange(b *testing.B) {
 					b.Fatal(err)
 				}
 			}
-			for some := range slices.Chunk(ops, OpsMax) {
-				apply(some...)
+			for batch := range slices.Chunk(ops, OpsMax) {
+				apply(batch...)
 			}
 			for n := int64(0); b.Loop(); n++ {
 				apply(policy("p0", pattern, 0, "max-length", n))

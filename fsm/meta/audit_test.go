@@ -8,9 +8,9 @@ import (
 
 // However many clients change something at the same moment, none of them has to clean up
 // after all others, and the audits do not pile up.
-func TestAuditsOfManyAtOnceStayFew(t *testing.T) {
-	s, index, number, forgets := New(), uint64(0), uint64(0), 0
-	chances := rand.New(rand.NewPCG(1, 2))
+func TestAuditPruningUnderConcurrency(t *testing.T) {
+	s, index, number, pruned := New(), uint64(0), uint64(0), 0
+	rng := rand.New(rand.NewPCG(1, 2))
 	apply := func(ops ...Op) {
 		t.Helper()
 		index++
@@ -20,24 +20,24 @@ func TestAuditsOfManyAtOnceStayFew(t *testing.T) {
 	}
 	change := func(v *View) {
 		number++
-		ops := v.ForgetAudits(chances.Uint64())
-		forgets += len(ops)
+		ops := v.ForgetAudits(rng.Uint64())
+		pruned += len(ops)
 		apply(append(ops, Audit{TimeMs: int64(number), Name: fmt.Sprint(number)}.Put(number))...)
 	}
-	const atOnce = 300
+	const concurrency = 300
 	for range 30 {
 		v := s.View()
-		for range atOnce {
+		for range concurrency {
 			change(v) // none has seen what the others do
 		}
-		if n := s.settings.len(); n > AuditsKept+5*atOnce || forgets > 4*int(number) {
-			t.Fatalf("%d audits after %d changes, which forgot %d", n, number, forgets)
+		if n := s.settings.len(); n > AuditsKept+5*concurrency || pruned > 4*int(number) {
+			t.Fatalf("%d audits after %d changes, which forgot %d", n, number, pruned)
 		}
 	}
-	for range 5 * atOnce {
+	for range 5 * concurrency {
 		change(s.View())
 	}
-	if n := s.settings.len(); n > AuditsKept+atOnce {
+	if n := s.settings.len(); n > AuditsKept+concurrency {
 		t.Errorf("%d are kept", n)
 	}
 	if n := len(s.View().Audits()); n != AuditsKept {
@@ -51,7 +51,7 @@ func TestAuditsOfManyAtOnceStayFew(t *testing.T) {
 }
 
 // Earlier releases stored the audits of a vhost's limits without the vhost.
-func TestAStoredAuditOfLimitsBelongsToItsVHost(t *testing.T) {
+func TestLimitsAuditInfersVHost(t *testing.T) {
 	s := New()
 	if _, _, err := s.Apply(1, 1, AppendEntry(nil, 1, 0,
 		Audit{Action: "parameter.set", Name: VHostLimits("shop")}.Put(2), Audit{Action: "user.put", Name: VHostLimits("shop")}.Put(1),

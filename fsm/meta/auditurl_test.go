@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestAStoredAuditHasNoPasswordOfAURL(t *testing.T) {
+func TestAuditRedactsURLPassword(t *testing.T) {
 	detail := "uri: amqp://svc:" + strings.Repeat("hidden", auditDetailMax) + "@host"
 	if put := (Audit{Action: "queue.declare", Detail: detail}).Put(1); strings.Contains(put.Value, "hidden") {
 		t.Errorf("stored as %s", put.Value)

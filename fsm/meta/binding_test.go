@@ -9,21 +9,21 @@ import (
 	"warren/mq"
 )
 
-func TestAnExchangeHasItsBindingsInTheOrderOfTheTable(t *testing.T) {
+func TestExchangeBindingOrderMatchesTable(t *testing.T) {
 	l := newLog(t)
-	l.must(ExchangeDeclare{VHost: "/", Name: "x", Type: "headers"})
+	l.mustApply(ExchangeDeclare{VHost: "/", Name: "x", Type: "headers"})
 	for _, n := range []int{1, 2, 127, 128, 255} {
 		for _, letter := range []string{"a", "b"} {
 			name := strings.Repeat(letter, n)
-			l.must(durable(name))
-			l.must(ExchangeDeclare{VHost: "/", Name: name, Type: "fanout"})
+			l.mustApply(durable(name))
+			l.mustApply(ExchangeDeclare{VHost: "/", Name: name, Type: "fanout"})
 			for _, key := range []string{"", letter, strings.Repeat("k", n), strings.Repeat("k", 300), strings.Repeat("k", 384)} {
 				b := Binding{VHost: "/", Source: "x", Destination: name, Key: key}
-				l.do(Bind{b})
+				l.applyOne(Bind{b})
 				b.ToExchange = true
-				l.do(Bind{b})
+				l.applyOne(Bind{b})
 				b.Args = mq.Table{{Key: "a", Value: int32(n)}}
-				l.do(Bind{b})
+				l.applyOne(Bind{b})
 			}
 		}
 	}
@@ -37,18 +37,18 @@ func TestAnExchangeHasItsBindingsInTheOrderOfTheTable(t *testing.T) {
 	}
 }
 
-func TestBindingsSinceAnEarlierRecordAreTheChanges(t *testing.T) {
+func TestBindingsSince(t *testing.T) {
 	l := newLog(t)
-	l.must(ExchangeDeclare{VHost: "/", Name: "x", Type: "fanout"})
+	l.mustApply(ExchangeDeclare{VHost: "/", Name: "x", Type: "fanout"})
 	for _, q := range []string{"a", "b", "c"} {
-		l.must(durable(q))
+		l.mustApply(durable(q))
 	}
 	to := func(q string) Binding { return Binding{VHost: "/", Source: "x", Destination: q} }
-	l.must(Bind{to("a")})
-	l.must(Bind{to("b")})
+	l.mustApply(Bind{to("a")})
+	l.mustApply(Bind{to("b")})
 	before := l.state.View().Exchange("/", "x")
-	l.must(QueueDelete{VHost: "/", Name: "a"})
-	l.must(Bind{to("c")})
+	l.mustApply(QueueDelete{VHost: "/", Name: "a"})
+	l.mustApply(Bind{to("c")})
 	after := l.state.View().Exchange("/", "x")
 	changes := func(x, old *Exchange) map[string]bool {
 		out := map[string]bool{}

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestAttributionCoversItsOwnRequestAndChangesNoState(t *testing.T) {
+func TestAttribution(t *testing.T) {
 	a, b, c := UserPut{Name: "a"}, UserPut{Name: "b"}, UserPut{Name: "c"}
 	plain, watched := New(), New()
 	watched.ReportEdits(true)

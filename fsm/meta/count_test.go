@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestCountTakesOnlyTheKeysOfAPrefix(t *testing.T) {
+func TestTreeCountPrefix(t *testing.T) {
 	names := newTable[int]()
 	sizes := map[string]int{"": 2, "a": 300, "ab": 1, "b": 70, "empty": 0}
 	for vhost, n := range sizes {

@@ -14,55 +14,55 @@ func args(kv ...any) mq.Table {
 	return t
 }
 
-func TestRedeclaredQueueMustBeEquivalent(t *testing.T) {
+func TestQueueEquivalence(t *testing.T) {
 	const prefix = "inequivalent arg "
 	for _, c := range []struct {
-		was, is mq.Table
-		change  func(*QueueDeclare)
-		want    string // "" for equivalent
+		declared, redeclared mq.Table
+		change               func(*QueueDeclare)
+		want                 string // "" for equivalent
 	}{
 		{change: func(q *QueueDeclare) {}},
 		{change: func(q *QueueDeclare) { q.Durable = false },
 			want: "'durable' for queue 'q' in vhost '/': received 'false' but current is 'true'"},
 		{change: func(q *QueueDeclare) { q.AutoDelete = true },
 			want: "'auto_delete' for queue 'q' in vhost '/': received 'true' but current is 'false'"},
-		{was: args("x-max-length", int64(5)),
+		{declared: args("x-max-length", int64(5)),
 			want: "'x-max-length' for queue 'q' in vhost '/': received none but current is the value '5' of type 'long'"},
-		{is: args("x-message-ttl", int32(60)),
+		{redeclared: args("x-message-ttl", int32(60)),
 			want: "'x-message-ttl' for queue 'q' in vhost '/': received the value '60' of type 'signedint' but current is none"},
-		{was: args("x-expires", int32(1)), is: args("x-expires", int32(2)),
+		{declared: args("x-expires", int32(1)), redeclared: args("x-expires", int32(2)),
 			want: "'x-expires' for queue 'q' in vhost '/': received '2' but current is '1'"},
-		{was: args("x-max-length", int64(5)), is: args("x-max-length", int8(5))},
-		{was: args("x-max-length", int64(5)), is: args("x-max-length", "5"),
+		{declared: args("x-max-length", int64(5)), redeclared: args("x-max-length", int8(5))},
+		{declared: args("x-max-length", int64(5)), redeclared: args("x-max-length", "5"),
 			want: "'x-max-length' for queue 'q' in vhost '/': received '5' but current is '5'"},
-		{was: args("x-dead-letter-exchange", "a"), is: args("x-dead-letter-exchange", "b"),
+		{declared: args("x-dead-letter-exchange", "a"), redeclared: args("x-dead-letter-exchange", "b"),
 			want: "'x-dead-letter-exchange' for queue 'q' in vhost '/': received 'b' but current is 'a'"},
-		{was: args("x-single-active-consumer", true), is: args("x-single-active-consumer", true)},
-		{was: args("x-unheard-of", "a"), is: args("x-unheard-of", "b")},
-		{was: args("x-queue-type", "quorum")},
-		{is: args("x-queue-type", "classic")},
-		{was: args("x-queue-type", "classic"), is: args("x-queue-type", "quorum")},
-		{was: args("x-queue-type", "quorum"), is: args("x-queue-type", "stream"),
+		{declared: args("x-single-active-consumer", true), redeclared: args("x-single-active-consumer", true)},
+		{declared: args("x-unheard-of", "a"), redeclared: args("x-unheard-of", "b")},
+		{declared: args("x-queue-type", "quorum")},
+		{redeclared: args("x-queue-type", "classic")},
+		{declared: args("x-queue-type", "classic"), redeclared: args("x-queue-type", "quorum")},
+		{declared: args("x-queue-type", "quorum"), redeclared: args("x-queue-type", "stream"),
 			want: "'x-queue-type' for queue 'q' in vhost '/': received 'stream' but current is 'quorum'"},
-		{is: args("x-queue-type", "stream"),
+		{redeclared: args("x-queue-type", "stream"),
 			want: "'x-queue-type' for queue 'q' in vhost '/': received 'stream' but current is 'classic'"},
 	} {
 		l := newLog(t)
 		first := durable("q")
-		first.Args = c.was
-		l.must(first)
+		first.Args = c.declared
+		l.mustApply(first)
 		again := durable("q")
-		again.Args = c.is
+		again.Args = c.redeclared
 		if c.change != nil {
 			c.change(&again)
 		}
-		r := l.do(again)
+		r := l.applyOne(again)
 		if c.want == "" {
 			if r.Err != nil {
-				t.Errorf("%v -> %v: %v", c.was, c.is, r.Err)
+				t.Errorf("%v -> %v: %v", c.declared, c.redeclared, r.Err)
 			}
-			if got := l.state.View().Queue("/", "q").Args; len(got) != len(c.was) {
-				t.Errorf("the declared arguments %v became %v", c.was, got)
+			if got := l.state.View().Queue("/", "q").Args; len(got) != len(c.declared) {
+				t.Errorf("the declared arguments %v became %v", c.declared, got)
 			}
 			continue
 		}
@@ -70,22 +70,22 @@ func TestRedeclaredQueueMustBeEquivalent(t *testing.T) {
 	}
 }
 
-func TestExclusiveQueueBelongsToItsConnection(t *testing.T) {
+func TestExclusiveQueueLockedToConnection(t *testing.T) {
 	const locked = "cannot obtain exclusive access to locked queue 'x' in vhost '/'. It could be originally " +
 		"declared on another connection or the exclusive property value does not match that of the original declaration."
 	l := newLog(t)
-	s := l.session("n1")
-	l.must(exclusive("x", s, 7))
-	l.must(exclusive("x", s, 7))
-	wantErr(t, l.do(exclusive("x", s, 8)), mq.ResourceLocked, locked)
-	wantErr(t, l.do(durable("x")), mq.ResourceLocked, locked)
-	l.must(durable("y"))
-	if r := l.do(exclusive("y", s, 7)); r.Err == nil || r.Err.Code != mq.ResourceLocked {
+	s := l.beginIncarnation("n1")
+	l.mustApply(exclusive("x", s, 7))
+	l.mustApply(exclusive("x", s, 7))
+	wantErr(t, l.applyOne(exclusive("x", s, 8)), mq.ResourceLocked, locked)
+	wantErr(t, l.applyOne(durable("x")), mq.ResourceLocked, locked)
+	l.mustApply(durable("y"))
+	if r := l.applyOne(exclusive("y", s, 7)); r.Err == nil || r.Err.Code != mq.ResourceLocked {
 		t.Errorf("got %v", r.Err)
 	}
 }
 
-func TestRedeclaredExchangeMustBeEquivalent(t *testing.T) {
+func TestExchangeEquivalence(t *testing.T) {
 	for _, c := range []struct {
 		change func(*ExchangeDeclare)
 		want   string
@@ -101,9 +101,9 @@ func TestRedeclaredExchangeMustBeEquivalent(t *testing.T) {
 		l := newLog(t)
 		x := fanout("x")
 		x.Args = args("alternate-exchange", "ae")
-		l.must(x)
+		l.mustApply(x)
 		c.change(&x)
-		r := l.do(x)
+		r := l.applyOne(x)
 		if c.want == "" && r.Err != nil {
 			t.Errorf("got %v", r.Err)
 		}

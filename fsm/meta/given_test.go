@@ -10,7 +10,7 @@ import (
 )
 
 // A build that does not know the note reads it as a key of the definition, and sorts it with the others.
-func TestAPolicysNoteHasTheSameBytesInOlderBuilds(t *testing.T) {
+func TestGivenAnnotationEncodingMatchesOlderBuilds(t *testing.T) {
 	definition := mq.Table{{Key: "max-length", Value: int64(5)}, {Key: "z", Value: true}}
 	given := mq.Table{{Key: "max-length", Value: "5"}}
 	p := &Policy{VHost: "/", Name: "p", Definition: definition, Given: given}

@@ -11,9 +11,9 @@ func delayedDeclare(name string) ExchangeDeclareKeeping {
 	return ExchangeDeclareKeeping{ExchangeDeclare: ExchangeDeclare{VHost: "/", Name: name, Type: "x-delayed-message", Durable: true}, Role: KeepsDelayed, Group: 1}
 }
 
-func TestAKeeperComesAndGoesWithItsExchange(t *testing.T) {
+func TestInternalQueueLifecycle(t *testing.T) {
 	l := newLog(t)
-	l.must(delayedDeclare("later"))
+	l.mustApply(delayedDeclare("later"))
 	q := l.state.View().InternalQueueOf("/", "later")
 	if q == nil || q.Role != KeepsDelayed || q.Group != 1 {
 		t.Fatalf("keeper is %+v", q)
@@ -21,7 +21,7 @@ func TestAKeeperComesAndGoesWithItsExchange(t *testing.T) {
 	if v := l.state.View(); v.QueueByID(q.ID) != q || v.Queue("/", "later") != nil || v.QueueCount() != 0 {
 		t.Error("a keeper is found by its id, and not by its name")
 	}
-	l.must(delayedDeclare("later"))
+	l.mustApply(delayedDeclare("later"))
 	if again := l.state.View().InternalQueueOf("/", "later"); again != q {
 		t.Errorf("a second declaration made %+v", again)
 	}
@@ -31,44 +31,44 @@ func TestAKeeperComesAndGoesWithItsExchange(t *testing.T) {
 	}
 }
 
-func TestAKeeperLeavesTheQueueOfItsNameAlone(t *testing.T) {
+func TestInternalQueueIndependentOfClientQueue(t *testing.T) {
 	l := newLog(t)
-	l.must(delayedDeclare("orders"))
-	l.must(fanout("x"))
-	l.must(durable("orders"))
-	l.must(Bind{toQueue("x", "orders")})
-	l.must(ExchangeDelete{VHost: "/", Name: "orders"})
+	l.mustApply(delayedDeclare("orders"))
+	l.mustApply(fanout("x"))
+	l.mustApply(durable("orders"))
+	l.mustApply(Bind{toQueue("x", "orders")})
+	l.mustApply(ExchangeDelete{VHost: "/", Name: "orders"})
 	if v := l.state.View(); v.Queue("/", "orders") == nil || !v.Bound(toQueue("x", "orders")) {
 		t.Error("the client's queue, or its binding, went with the keeper of the same name")
 	}
 }
 
-func TestKeepersGoWithTheirVHostAndTheirLastBinding(t *testing.T) {
+func TestInternalQueueCascadingDelete(t *testing.T) {
 	l := newLog(t)
 	auto := delayedDeclare("auto")
 	auto.AutoDelete = true
-	l.must(auto)
-	l.must(durable("q"))
-	l.must(Bind{toQueue("auto", "q")})
-	l.must(Unbind{toQueue("auto", "q")})
+	l.mustApply(auto)
+	l.mustApply(durable("q"))
+	l.mustApply(Bind{toQueue("auto", "q")})
+	l.mustApply(Unbind{toQueue("auto", "q")})
 	if l.state.View().InternalQueueOf("/", "auto") != nil {
 		t.Error("the keeper of an auto-deleted exchange is there")
 	}
-	l.must(delayedDeclare("later"))
-	l.must(VHostDelete{Name: "/"})
+	l.mustApply(delayedDeclare("later"))
+	l.mustApply(VHostDelete{Name: "/"})
 	for q := range l.state.View().AllQueues() {
 		t.Errorf("%s is there without its vhost", q.Name)
 	}
 }
 
 // Without the bits of Role a keeper would come back as a client's queue.
-func TestKeepersOutliveASnapshot(t *testing.T) {
+func TestInternalQueuesSurviveSnapshot(t *testing.T) {
 	l := newLog(t)
-	l.must(delayedDeclare("later"))
+	l.mustApply(delayedDeclare("later"))
 	recent := ExchangeDeclareKeeping{ExchangeDeclare: ExchangeDeclare{VHost: "/", Name: "news", Type: "x-recent-history"}, Role: KeepsRecent, Group: 1}
-	l.must(recent)
-	l.must(ExchangeDeclareKeeping{ExchangeDeclare: ExchangeDeclare{VHost: "/", Name: "once", Type: "x-message-deduplication"}, Role: KeepsSeen, Group: 1})
-	l.must(durable("later"))
+	l.mustApply(recent)
+	l.mustApply(ExchangeDeclareKeeping{ExchangeDeclare: ExchangeDeclare{VHost: "/", Name: "once", Type: "x-message-deduplication"}, Role: KeepsSeen, Group: 1})
+	l.mustApply(durable("later"))
 	raw := l.state.AppendTo(nil)
 	s := New()
 	if err := s.Restore(raw); err != nil {
@@ -92,7 +92,7 @@ func TestKeepersOutliveASnapshot(t *testing.T) {
 	}
 }
 
-func TestAnUnknownKeeperIsRefused(t *testing.T) {
+func TestParseUnknownRole(t *testing.T) {
 	op := delayedDeclare("later")
 	op.Role = 9
 	if _, err := ParseOps(AppendOps(nil, op)); err == nil {
@@ -100,11 +100,11 @@ func TestAnUnknownKeeperIsRefused(t *testing.T) {
 	}
 }
 
-func TestAKeeperNeedsAGroup(t *testing.T) {
+func TestInternalQueueRequiresGroup(t *testing.T) {
 	l := newLog(t)
 	op := delayedDeclare("later")
 	op.Group = 99
-	if r := l.do(op); r.Err == nil || r.Err.Code != mq.InternalError {
+	if r := l.applyOne(op); r.Err == nil || r.Err.Code != mq.InternalError {
 		t.Errorf("got %+v", r)
 	}
 	if l.state.View().Exchange("/", "later") != nil {

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestAClusterIsNamedByAGlobalParameter(t *testing.T) {
+func TestClusterName(t *testing.T) {
 	l := newLog(t)
 	if name, ok := l.state.View().ClusterName(); ok {
 		t.Errorf("a cluster that nobody named is named %q", name)
@@ -14,23 +14,23 @@ func TestAClusterIsNamedByAGlobalParameter(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l.must(op)
+	l.mustApply(op)
 	if name, ok := l.state.View().ClusterName(); !ok || name != `the "burrow"` {
 		t.Errorf("the cluster is named %q, %v", name, ok)
 	}
 	if name, ok := GlobalParameterName(op.Name); !ok || name != "cluster_name" {
 		t.Errorf("the name is kept as %s", op.Name)
 	}
-	l.must(SettingDelete{Name: op.Name})
+	l.mustApply(SettingDelete{Name: op.Name})
 	if name, ok := l.state.View().ClusterName(); ok {
 		t.Errorf("a name that was taken back is %q", name)
 	}
 }
 
-func TestAClusterIsNotNamedByWhatIsNoName(t *testing.T) {
+func TestClusterNameInvalidValue(t *testing.T) {
 	l := newLog(t)
 	for _, value := range []string{`7`, `null`, `{"a":1}`, `""`, `nojson`, `"` + strings.Repeat("x", ClusterNameBytesMax+1) + `"`} {
-		l.must(SettingPut{Name: GlobalParameter("cluster_name"), Value: value})
+		l.mustApply(SettingPut{Name: GlobalParameter("cluster_name"), Value: value})
 		if name, ok := l.state.View().ClusterName(); ok {
 			t.Errorf("%s names the cluster %q", value, name)
 		}

@@ -17,20 +17,20 @@ func shovel(value string) Parameter {
 	return Parameter{VHost: "/", Component: "shovel", Name: "s", Value: value, User: "guest"}
 }
 
-// withShovel returns a log with a shovel that n1 runs, and the shovel's record.
-func withShovel(t *testing.T) (*log, Link) {
+// newLogWithShovel returns a log with a shovel that n1 runs, and the shovel's record.
+func newLogWithShovel(t *testing.T) (*testLog, Link) {
 	l := newLog(t)
-	l.must(ParameterSet{shovel("1")})
-	l.must(LinkAssign{ID: shovelID, Owner: l.session("n1")})
-	l.must(LinkSave{ID: shovelID, Epoch: l.link().Epoch, State: "saved"})
+	l.mustApply(ParameterSet{shovel("1")})
+	l.mustApply(LinkAssign{ID: shovelID, Owner: l.beginIncarnation("n1")})
+	l.mustApply(LinkSave{ID: shovelID, Epoch: l.link().Epoch, State: "saved"})
 	return l, *l.link()
 }
 
-func (l *log) link() *Link { return l.state.View().Link(shovelID) }
+func (l *testLog) link() *Link { return l.state.View().Link(shovelID) }
 
-func (l *log) shovel() *Parameter { return l.state.View().Parameter("/", "shovel", "s") }
+func (l *testLog) shovel() *Parameter { return l.state.View().Parameter("/", "shovel", "s") }
 
-func TestLinkOperationsSurviveEncoding(t *testing.T) {
+func TestLinkOpsRoundTrip(t *testing.T) {
 	id := LinkID{"kind", "vhost", "name", "upstream"}
 	ops := []Op{
 		ParameterSet{shovel("1")}, ParameterClear{"vhost", "component", "name"}, ParameterSwap{shovel("2"), "1"},
@@ -41,12 +41,12 @@ func TestLinkOperationsSurviveEncoding(t *testing.T) {
 	}
 }
 
-func TestParametersAreListedByComponentAndGoWithTheirVHost(t *testing.T) {
+func TestParameterListingAndVHostDelete(t *testing.T) {
 	l := newLog(t)
-	wantErr(t, l.do(ParameterSet{Parameter{VHost: "v", Name: "a"}}), NoVHost("v").Code, NoVHost("v").Text)
-	l.must(VHostPut{Name: "v"})
+	wantErr(t, l.applyOne(ParameterSet{Parameter{VHost: "v", Name: "a"}}), NoVHost("v").Code, NoVHost("v").Text)
+	l.mustApply(VHostPut{Name: "v"})
 	for _, p := range []Parameter{{"v", "up", "a", "1", ""}, {"/", "up", "b", "1", ""}, {"/", "up-set", "c", "1", ""}} {
-		l.must(ParameterSet{p})
+		l.mustApply(ParameterSet{p})
 	}
 	names := func(component string) (all string) {
 		for p := range l.state.View().Parameters(component) {
@@ -57,30 +57,30 @@ func TestParametersAreListedByComponentAndGoWithTheirVHost(t *testing.T) {
 	if up, all := names("up"), names(""); up != "ba" || all != "bac" {
 		t.Errorf("the component has %q, all have %q", up, all)
 	}
-	if l.must(VHostDelete{Name: "v"}); names("") != "bc" {
+	if l.mustApply(VHostDelete{Name: "v"}); names("") != "bc" {
 		t.Errorf("%q are left", names(""))
 	}
 }
 
-func TestParameterSwapNeedsTheExpectedValue(t *testing.T) {
+func TestParameterSwap(t *testing.T) {
 	l := newLog(t)
 	for _, step := range []struct {
 		expected, value string
 		swapped         bool
-		then            string
+		want            string
 	}{
 		{"1", "2", false, ""}, {"", "1", true, "1"}, {"", "2", false, "1"}, {"1", "2", true, "2"}, {"1", "", false, "2"}, {"2", "", true, ""},
 	} {
-		r := l.must(ParameterSwap{shovel(step.value), step.expected})
-		if p := l.shovel(); r.Value != step.swapped || (p == nil) != (step.then == "") || p != nil && p.Value != step.then {
+		r := l.mustApply(ParameterSwap{shovel(step.value), step.expected})
+		if p := l.shovel(); r.Value != step.swapped || (p == nil) != (step.want == "") || p != nil && p.Value != step.want {
 			t.Fatalf("%+v: result %v, parameter %v", step, r.Value, p)
 		}
 	}
 }
 
-func TestAFormerOwnerChangesNothing(t *testing.T) {
-	l, old := withShovel(t)
-	l.must(LinkAssign{ID: shovelID, Epoch: old.Epoch, Owner: l.session("n2")})
+func TestLinkOpsFencedByEpoch(t *testing.T) {
+	l, old := newLogWithShovel(t)
+	l.mustApply(LinkAssign{ID: shovelID, Epoch: old.Epoch, Owner: l.beginIncarnation("n2")})
 	want := *l.link()
 	if want.Epoch <= old.Epoch || want.State != "saved" {
 		t.Fatalf("the record went from %+v to %+v", old, want)
@@ -89,39 +89,39 @@ func TestAFormerOwnerChangesNothing(t *testing.T) {
 		LinkAssign{shovelID, old.Epoch, old.Owner}, LinkAssign{shovelID, 0, old.Owner}, LinkAssign{shovelID, old.Epoch, 0},
 		LinkSave{shovelID, old.Epoch, "late"}, LinkFinish{shovelID, old.Epoch, "1"}, LinkDrop{shovelID, old.Epoch},
 	} {
-		if r := l.must(op); r.Value != false || !reflect.DeepEqual(l.link(), &want) || l.shovel() == nil {
+		if r := l.mustApply(op); r.Value != false || !reflect.DeepEqual(l.link(), &want) || l.shovel() == nil {
 			t.Errorf("%#v: result %v, record %+v, parameter %v", op, r.Value, l.link(), l.shovel())
 		}
 	}
 }
 
-func TestALinkIsNotAssignedToAnEndedIncarnation(t *testing.T) {
+func TestLinkAssignToEndedIncarnation(t *testing.T) {
 	l := newLog(t)
-	ended := l.session("n1")
-	l.session("n1")
-	if r := l.must(LinkAssign{ID: shovelID, Owner: ended}); r.Value != false || l.link() != nil {
+	ended := l.beginIncarnation("n1")
+	l.beginIncarnation("n1")
+	if r := l.mustApply(LinkAssign{ID: shovelID, Owner: ended}); r.Value != false || l.link() != nil {
 		t.Errorf("result %v, record %+v", r.Value, l.link())
 	}
 }
 
-func TestALinkFinishesOnlyItsOwnParameter(t *testing.T) {
-	l, record := withShovel(t)
-	l.must(ParameterSet{shovel("2")})
-	if l.must(LinkFinish{shovelID, record.Epoch, "1"}); l.shovel() == nil {
+func TestLinkFinishChecksParameter(t *testing.T) {
+	l, record := newLogWithShovel(t)
+	l.mustApply(ParameterSet{shovel("2")})
+	if l.mustApply(LinkFinish{shovelID, record.Epoch, "1"}); l.shovel() == nil {
 		t.Fatal("a changed parameter was deleted")
 	}
-	if l.must(LinkFinish{shovelID, record.Epoch, "2"}); l.shovel() != nil {
+	if l.mustApply(LinkFinish{shovelID, record.Epoch, "2"}); l.shovel() != nil {
 		t.Fatal("the parameter was kept")
 	}
-	l.must(ParameterSet{shovel("2")})
-	if l.must(LinkFinish{shovelID, record.Epoch, "2"}); l.shovel() == nil {
+	l.mustApply(ParameterSet{shovel("2")})
+	if l.mustApply(LinkFinish{shovelID, record.Epoch, "2"}); l.shovel() == nil {
 		t.Error("a repeated operation deleted the parameter's successor")
 	}
 }
 
-func TestARecreatedLinkInheritsNoState(t *testing.T) {
+func TestRecreatedLinkInheritsNoState(t *testing.T) {
 	for _, remove := range []Op{ParameterClear{"/", "shovel", "s"}, VHostDelete{Name: "/"}} {
-		l, old := withShovel(t)
+		l, old := newLogWithShovel(t)
 		l.apply(remove, VHostPut{Name: "/"}, ParameterSet{shovel("1")}, LinkSave{shovelID, old.Epoch, "late"})
 		if got := l.link(); got.State != "" || got.Epoch <= old.Epoch || got.Owner != old.Owner {
 			t.Errorf("%T: the record went from %+v to %+v", remove, old, got)
@@ -129,9 +129,9 @@ func TestARecreatedLinkInheritsNoState(t *testing.T) {
 	}
 }
 
-func TestADeletedShovelKeepsItsMarkedState(t *testing.T) {
-	l, _ := withShovel(t)
-	l.must(SettingPut{Name: LevelSetting, Value: fmt.Sprint(LevelRefusals)})
+func TestDeletedShovelKeepsMarkedState(t *testing.T) {
+	l, _ := newLogWithShovel(t)
+	l.mustApply(SettingPut{Name: LevelSetting, Value: fmt.Sprint(LevelRefusals)})
 	for range 2 {
 		l.apply(ParameterClear{"/", "shovel", "s"}, ParameterSet{shovel("1")})
 		if got := l.link().State; got != DeletedShovel+"saved" {
@@ -140,16 +140,16 @@ func TestADeletedShovelKeepsItsMarkedState(t *testing.T) {
 	}
 }
 
-func TestTheStateOfALinkIsBounded(t *testing.T) {
-	l, record := withShovel(t)
-	r := l.do(LinkSave{shovelID, record.Epoch, strings.Repeat("x", LinkStateBytesMax+1)})
+func TestLinkStateSizeLimit(t *testing.T) {
+	l, record := newLogWithShovel(t)
+	r := l.applyOne(LinkSave{shovelID, record.Epoch, strings.Repeat("x", LinkStateBytesMax+1)})
 	wantErr(t, r, mq.PreconditionFailed, "the state of the link has 4097 bytes, the limit is 4096")
 }
 
 // A recovery continues an older copy of the log in a much later term.
-func TestEpochsGrowAcrossARecovery(t *testing.T) {
+func TestEpochIncreasesAcrossRecovery(t *testing.T) {
 	epochAt := func(index, term uint64) uint64 {
-		l, record := withShovel(t)
+		l, record := newLogWithShovel(t)
 		if _, _, err := l.state.Apply(index, term, AppendEntry(nil, term, 0, LinkAssign{shovelID, record.Epoch, record.Owner})); err != nil {
 			t.Fatal(err)
 		}
@@ -160,8 +160,8 @@ func TestEpochsGrowAcrossARecovery(t *testing.T) {
 	}
 }
 
-func TestOnlyLinksNeedSnapshotsOfVersionFive(t *testing.T) {
-	l, record := withShovel(t)
+func TestSnapshotVersionWithLinks(t *testing.T) {
+	l, record := newLogWithShovel(t)
 	snapshot, restored := l.state.AppendTo(nil), New()
 	if err := restored.Restore(snapshot); err != nil || snapshot[1] != 5 || !bytes.Equal(restored.AppendTo(nil), snapshot) {
 		t.Fatalf("version %d, error %v", snapshot[1], err)
@@ -169,14 +169,14 @@ func TestOnlyLinksNeedSnapshotsOfVersionFive(t *testing.T) {
 	if v := restored.View(); *v.Link(shovelID) != record || *v.Parameter("/", "shovel", "s") != shovel("1") {
 		t.Errorf("restored %+v and %+v", v.Link(shovelID), slices.Collect(v.Parameters("")))
 	}
-	l.must(ParameterClear{"/", "shovel", "s"})
-	l.must(LinkDrop{shovelID, l.link().Epoch})
+	l.mustApply(ParameterClear{"/", "shovel", "s"})
+	l.mustApply(LinkDrop{shovelID, l.link().Epoch})
 	if version := l.state.AppendTo(nil)[1]; version != snapshotVersion {
 		t.Errorf("a snapshot without links has version %d", version)
 	}
 }
 
-func TestAuditsOfParametersHaveNoValue(t *testing.T) {
+func TestParameterAuditOmitsValue(t *testing.T) {
 	v := newLog(t).state.View()
 	for op, action := range map[Op]string{
 		ParameterSet{shovel("secret")}: "parameter.set", ParameterSwap{shovel("secret"), "secret"}: "parameter.set",
@@ -191,8 +191,8 @@ func TestAuditsOfParametersHaveNoValue(t *testing.T) {
 	}
 }
 
-func TestLinkChangesIgnoreOtherEntries(t *testing.T) {
-	l, record := withShovel(t)
+func TestLinkChanges(t *testing.T) {
+	l, record := newLogWithShovel(t)
 	for _, c := range []struct {
 		op   Op
 		want string
@@ -202,7 +202,7 @@ func TestLinkChangesIgnoreOtherEntries(t *testing.T) {
 		{ParameterSet{shovel("2")}, "true false"}, {policy("p", "^q$", 0, "max-length", int64(1)), "true true"},
 	} {
 		before := l.state.View()
-		l.must(c.op)
+		l.mustApply(c.op)
 		if got := fmt.Sprint(LinkChanges(before, l.state.View())); got != c.want {
 			t.Errorf("%T: got %s, want %s", c.op, got, c.want)
 		}

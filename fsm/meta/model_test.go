@@ -15,13 +15,13 @@ import (
 
 // model is the metadata as one would write it down without a care for speed.
 type model struct {
-	queues    map[string]mq.IncarnationID // owner, 0 for durable
-	exchanges map[string]bool             // auto-delete
-	bindings  map[string]Binding
-	sessions  map[mq.NodeID]mq.IncarnationID
-	policies  map[string]Policy
-	shovels   map[string]string // values
-	links     map[string]Link
+	queues       map[string]mq.IncarnationID // owner, 0 for durable
+	exchanges    map[string]bool             // auto-delete
+	bindings     map[string]Binding
+	incarnations map[mq.NodeID]mq.IncarnationID
+	policies     map[string]Policy
+	shovels      map[string]string // values
+	links        map[string]Link
 }
 
 func (m *model) dropQueue(name string) {
@@ -58,14 +58,14 @@ func (m *model) bound(source string) bool {
 	return false
 }
 
-func (m *model) endSession(node mq.NodeID) {
-	if s, ok := m.sessions[node]; ok {
+func (m *model) endIncarnation(node mq.NodeID) {
+	if s, ok := m.incarnations[node]; ok {
 		for name, owner := range m.queues {
 			if owner == s {
 				m.dropQueue(name)
 			}
 		}
-		delete(m.sessions, node)
+		delete(m.incarnations, node)
 	}
 }
 
@@ -73,7 +73,7 @@ func (m *model) apply(op Op, index uint64) {
 	switch op := op.(type) {
 	case QueueDeclare:
 		_, exists := m.queues[op.Name]
-		if alive := slices.Contains(slices.Collect(maps.Values(m.sessions)), op.Owner); !exists && (op.Owner == 0 || alive) {
+		if alive := slices.Contains(slices.Collect(maps.Values(m.incarnations)), op.Owner); !exists && (op.Owner == 0 || alive) {
 			m.queues[op.Name] = op.Owner
 		}
 	case QueueDelete:
@@ -87,11 +87,11 @@ func (m *model) apply(op Op, index uint64) {
 			m.dropExchange(op.Name)
 		}
 	case Bind:
-		_, there := m.queues[op.Destination]
+		_, hasDestination := m.queues[op.Destination]
 		if op.ToExchange {
-			_, there = m.exchanges[op.Destination]
+			_, hasDestination = m.exchanges[op.Destination]
 		}
-		if _, source := m.exchanges[op.Source]; source && there {
+		if _, source := m.exchanges[op.Source]; source && hasDestination {
 			m.bindings[fmt.Sprint(op.Binding)] = op.Binding
 		}
 	case Unbind:
@@ -102,12 +102,12 @@ func (m *model) apply(op Op, index uint64) {
 	case PolicyClear:
 		delete(m.policies, op.Name)
 	case IncarnationBegin:
-		m.endSession(op.Node)
-		m.sessions[op.Node] = mq.IncarnationID(index)
+		m.endIncarnation(op.Node)
+		m.incarnations[op.Node] = mq.IncarnationID(index)
 	case IncarnationEnd:
-		for node, s := range m.sessions {
+		for node, s := range m.incarnations {
 			if s == op.Incarnation {
-				m.endSession(node)
+				m.endIncarnation(node)
 			}
 		}
 	default:
@@ -126,7 +126,7 @@ func (m *model) applyLinkOp(op Op, epoch uint64) {
 		}
 		delete(m.shovels, op.Name)
 	case LinkAssign:
-		if l := m.links[op.ID.Name]; l.Epoch == op.Epoch && (op.Owner == 0 || slices.Contains(slices.Collect(maps.Values(m.sessions)), op.Owner)) {
+		if l := m.links[op.ID.Name]; l.Epoch == op.Epoch && (op.Owner == 0 || slices.Contains(slices.Collect(maps.Values(m.incarnations)), op.Owner)) {
 			m.links[op.ID.Name] = Link{op.ID, op.Owner, epoch, l.State}
 		}
 	case LinkSave:
@@ -158,12 +158,12 @@ func (m *model) checkLinks(t *rapid.T, v *View) {
 }
 
 // drawLinkOp draws an operation on a shovel, mostly with the epoch of its record.
-func (m *model) drawLinkOp(t *rapid.T, sessions []mq.IncarnationID) Op {
+func (m *model) drawLinkOp(t *rapid.T, incarnations []mq.IncarnationID) Op {
 	id := LinkID{Kind: "shovel", VHost: "/", Name: rapid.SampledFrom([]string{"s1", "s2"}).Draw(t, "shovel")}
 	value := rapid.SampledFrom([]string{"1", "2"}).Draw(t, "value")
 	epoch := m.links[id.Name].Epoch
 	epoch = rapid.SampledFrom([]uint64{epoch, epoch, epoch, epoch - 1, 0}).Draw(t, "epoch")
-	assign := LinkAssign{id, epoch, rapid.SampledFrom(append([]mq.IncarnationID{0}, sessions...)).Draw(t, "owner")}
+	assign := LinkAssign{id, epoch, rapid.SampledFrom(append([]mq.IncarnationID{0}, incarnations...)).Draw(t, "owner")}
 	return rapid.SampledFrom([]Op{
 		assign, ParameterSet{Parameter{VHost: "/", Component: "shovel", Name: id.Name, Value: value}}, LinkSave{id, epoch, value},
 		LinkFinish{id, epoch, value}, ParameterClear{"/", "shovel", id.Name}, LinkDrop{id, epoch},
@@ -237,7 +237,7 @@ func (m *model) check(t *rapid.T, v *View) {
 }
 
 // drawOp draws an operation; sessions are those opened so far.
-func drawOp(t *rapid.T, sessions []mq.IncarnationID) Op {
+func drawOp(t *rapid.T, incarnations []mq.IncarnationID) Op {
 	queue := rapid.SampledFrom([]string{"q1", "q2", "q3"})
 	exchange := rapid.SampledFrom([]string{"x1", "x2", "x3", "x4"})
 	binding := func() Binding {
@@ -253,8 +253,8 @@ func drawOp(t *rapid.T, sessions []mq.IncarnationID) Op {
 	case 0, 1:
 		return durable(queue.Draw(t, "queue"))
 	case 2:
-		if len(sessions) > 0 {
-			s := rapid.SampledFrom(sessions).Draw(t, "session")
+		if len(incarnations) > 0 {
+			s := rapid.SampledFrom(incarnations).Draw(t, "session")
 			q := exclusive(queue.Draw(t, "queue"), s, 1)
 			q.Exclusive = false
 			return q
@@ -279,15 +279,15 @@ func drawOp(t *rapid.T, sessions []mq.IncarnationID) Op {
 		}
 		return p
 	}
-	if len(sessions) > 0 && rapid.Bool().Draw(t, "end") {
-		return IncarnationEnd{Incarnation: rapid.SampledFrom(sessions).Draw(t, "session")}
+	if len(incarnations) > 0 && rapid.Bool().Draw(t, "end") {
+		return IncarnationEnd{Incarnation: rapid.SampledFrom(incarnations).Draw(t, "session")}
 	}
 	return IncarnationBegin{Node: rapid.SampledFrom([]mq.NodeID{"n1", "n2"}).Draw(t, "node")}
 }
 
 // Three states see the same log: one gives a View after every entry, one only
 // at the end, and one is restored from its own snapshot now and then.
-func TestAnyLogAgreesWithTheModelAndWithItself(t *testing.T) {
+func TestStateMatchesModel(t *testing.T) {
 	base := newLog(t)
 	snapshot := base.state.AppendTo(nil)
 	rapid.Check(t, func(t *rapid.T) {
@@ -298,12 +298,12 @@ func TestAnyLogAgreesWithTheModelAndWithItself(t *testing.T) {
 			}
 		}
 		m := &model{map[string]mq.IncarnationID{}, map[string]bool{}, map[string]Binding{}, map[mq.NodeID]mq.IncarnationID{}, map[string]Policy{}, map[string]string{}, map[string]Link{}}
-		var sessions []mq.IncarnationID
+		var incarnations []mq.IncarnationID
 		index := base.index
 		for range rapid.IntRange(1, 60).Draw(t, "entries") {
 			index++
 			draw := rapid.SampledFrom([]func(*rapid.T, []mq.IncarnationID) Op{drawOp, drawOp, m.drawLinkOp})
-			op := draw.Draw(t, "subject")(t, sessions)
+			op := draw.Draw(t, "subject")(t, incarnations)
 			entry := AppendEntry(nil, 1, int64(index), op)
 			results := make([][]Result, 0, 3)
 			for _, s := range []*State{eager, lazy, restored} {
@@ -319,7 +319,7 @@ func TestAnyLogAgreesWithTheModelAndWithItself(t *testing.T) {
 				}
 			}
 			if s, ok := results[0][0].Value.(mq.IncarnationID); ok {
-				sessions = append(sessions, s)
+				incarnations = append(incarnations, s)
 			}
 			m.apply(op, index)
 			m.check(t, eager.View())
@@ -339,15 +339,15 @@ func TestAnyLogAgreesWithTheModelAndWithItself(t *testing.T) {
 	})
 }
 
-func TestNoBytesBreakRestoreOrParse(t *testing.T) {
+func TestCorruptInputDoesNotPanic(t *testing.T) {
 	l := newLog(t)
-	l.must(durable("q"))
-	l.must(Bind{toQueue("amq.fanout", "q")})
-	l.must(policy("p", "^q", 1, "max-length", int64(3)))
-	l.must(TopicPermissionSet{User: "guest", VHost: "/", Exchange: "amq.topic", Write: "w"})
-	l.must(TracingSet{VHost: "/", On: true})
-	l.must(ParameterSet{shovel("1")})
-	l.must(LinkAssign{ID: shovelID})
+	l.mustApply(durable("q"))
+	l.mustApply(Bind{toQueue("amq.fanout", "q")})
+	l.mustApply(policy("p", "^q", 1, "max-length", int64(3)))
+	l.mustApply(TopicPermissionSet{User: "guest", VHost: "/", Exchange: "amq.topic", Write: "w"})
+	l.mustApply(TracingSet{VHost: "/", On: true})
+	l.mustApply(ParameterSet{shovel("1")})
+	l.mustApply(LinkAssign{ID: shovelID})
 	good := l.state.AppendTo(nil)
 	rapid.Check(t, func(t *rapid.T) {
 		b := slices.Clone(good)

@@ -3,12 +3,12 @@ package meta
 import "testing"
 
 // The hashes were made by other programs, in the way of RabbitMQ's modules.
-func TestPasswordsAreComparedAsRabbitMQDoes(t *testing.T) {
+func TestPasswordMatchesRabbitMQHashes(t *testing.T) {
 	const slow = "AQIDBAUGBwgJCgsMDQ4PEBiCiMcRf9XM8ZuzX8tDVkG3Z9fMpEAylX3Ttr94K19P"
 	for _, c := range []struct {
 		password string
 		Password
-		named string // algorithm, by the hash alone
+		inferred string // algorithm, by the hash alone
 	}{
 		{"old", Password{"AQIDBGxb0KNJl2lwiTXCqEm6tzM=", HashMD5}, HashMD5},
 		{"correct horse", Password{slow, HashPBKDF2}, HashPBKDF2},
@@ -18,8 +18,8 @@ func TestPasswordsAreComparedAsRabbitMQDoes(t *testing.T) {
 		if !c.Is(c.password) || c.Is(c.password+"x") || c.Is("") {
 			t.Errorf("%+v is not of the password %q alone", c.Password, c.password)
 		}
-		if got := AlgorithmOf(c.Hash); got != c.named {
-			t.Errorf("%q seems to be of %s, want %s", c.Hash, got, c.named)
+		if got := AlgorithmOf(c.Hash); got != c.inferred {
+			t.Errorf("%q seems to be of %s, want %s", c.Hash, got, c.inferred)
 		}
 	}
 	if got := AlgorithmOf("2bb80d537b1da3e38bd30361aa855686bde0eacd7162fef6a25fe97bf527a25b"); got != HashSHA256 {

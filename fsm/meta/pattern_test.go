@@ -7,7 +7,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-func TestPatternsWithLookAroundMatchWhatPCREMatches(t *testing.T) {
+func TestLookAroundMatchesPCRE(t *testing.T) {
 	for _, c := range []struct {
 		pattern string
 		yes, no []string
@@ -47,7 +47,7 @@ func TestPatternsWithLookAroundMatchWhatPCREMatches(t *testing.T) {
 	}
 }
 
-func TestLookAroundThatIsNoConditionOfItsOwnIsRefused(t *testing.T) {
+func TestUnsupportedLookAroundRejected(t *testing.T) {
 	for _, pattern := range []string{
 		`a(?!b)`, `^a(?!b)c`, `^(?!a)b|c`, `(?<!a)b`, `^(b(?<!a))$`, `^(?!a`, `^(?!a)+b`, `^(?!(a).*\1)`, `(?m)^(?!a)b`, `(?m)b(?<!a)$`,
 		`^((?!a).b)*$`, `^((?!a*).)*$`, `^(?!\Q)\E).*`, `^(?!a)(?i)b`, `(`, `\`,
@@ -59,7 +59,7 @@ func TestLookAroundThatIsNoConditionOfItsOwnIsRefused(t *testing.T) {
 }
 
 // What is compared first must not decide otherwise than the expression itself.
-func TestAPatternMatchesWhatItsExpressionMatches(t *testing.T) {
+func TestPatternMatchesRegexp(t *testing.T) {
 	part := rapid.SampledFrom([]string{"^", "$", "a", "b", "ab", "a*", "b?", "(a|b)", "|", "(?i)", "(?m)", ".", "[ab]", "\n", `\.`, "(ab)+", "a{2}"})
 	name := rapid.StringOfN(rapid.SampledFrom([]rune("abAB.\n")), 0, 6, -1)
 	rapid.Check(t, func(t *rapid.T) {

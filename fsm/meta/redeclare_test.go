@@ -5,36 +5,36 @@ import (
 	"testing"
 )
 
-func TestARedeclarationVoidsEarlierDecisionsToDelete(t *testing.T) {
+func TestRedeclareCancelsPendingDelete(t *testing.T) {
 	l := newLog(t)
-	l.must(SettingPut{Name: LevelSetting, Value: strconv.Itoa(LevelRedeclare)})
-	id := l.must(durable("q")).Value.(Declared).Queue.ID
+	l.mustApply(SettingPut{Name: LevelSetting, Value: strconv.Itoa(LevelRedeclare)})
+	id := l.mustApply(durable("q")).Value.(Declared).Queue.ID
 	deletion := func() Op { return Certify(l.state.View()).DeleteOp(l.state.View().QueueByID(id)) }
 	for range 2 { // the first deletion has the encoding of level 9
 		early := deletion()
-		if r := l.must(QueueRedeclare{ID: id}); r.Value != true {
+		if r := l.mustApply(QueueRedeclare{ID: id}); r.Value != true {
 			t.Fatalf("the redeclaration returned %v", r.Value)
 		}
-		if r := l.must(early); r.Value != false {
+		if r := l.mustApply(early); r.Value != false {
 			t.Fatal("the queue was deleted by a decision from before its redeclaration")
 		}
 	}
-	if r := l.must(deletion()); r.Value != true {
+	if r := l.mustApply(deletion()); r.Value != true {
 		t.Error("a later decision did not delete the queue")
 	}
-	if r := l.must(QueueRedeclare{ID: id}); r.Value != false {
+	if r := l.mustApply(QueueRedeclare{ID: id}); r.Value != false {
 		t.Error("a deleted queue was redeclared")
 	}
 }
 
-func TestOnlyARedeclarationNeedsTheNewestSnapshotVersion(t *testing.T) {
+func TestSnapshotVersionWithRedeclare(t *testing.T) {
 	l := newLog(t)
-	id := l.must(durable("q")).Value.(Declared).Queue.ID
+	id := l.mustApply(durable("q")).Value.(Declared).Queue.ID
 	if version := l.state.AppendTo(nil)[1]; version != snapshotVersion {
 		t.Errorf("a snapshot without redeclarations has version %d", version)
 	}
-	l.must(QueueRedeclare{ID: id})
-	l.must(PolicySet{Policy{VHost: "/", Name: "p", Pattern: "q", ApplyTo: ApplyToAll}})
+	l.mustApply(QueueRedeclare{ID: id})
+	l.mustApply(PolicySet{Policy{VHost: "/", Name: "p", Pattern: "q", ApplyTo: ApplyToAll}})
 	want, restored := l.state.View().QueueByID(id).Redeclared, New()
 	if err := restored.Restore(l.state.AppendTo(nil)); err != nil {
 		t.Fatal(err)

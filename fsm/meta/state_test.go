@@ -9,26 +9,26 @@ import (
 	"warren/mq"
 )
 
-// log applies entries one after the other, all in term 1 unless told.
-type log struct {
+// testLog applies entries one after the other, all in term 1 unless told.
+type testLog struct {
 	t     *testing.T
 	state *State
 	index uint64
 }
 
-func newLog(t *testing.T) *log {
+func newLog(t *testing.T) *testLog {
 	t.Helper()
-	l := &log{t: t, state: New()}
-	l.must(ClusterInit{
+	l := &testLog{t: t, state: New()}
+	l.mustApply(ClusterInit{
 		ClusterID: "c1", Groups: [][]mq.NodeID{{"n1", "n2"}, {"n2", "n1"}},
 		DefaultUser: "guest", DefaultPass: HashPassword([4]byte{1, 2, 3, 4}, "guest"), DefaultVHost: "/",
 	})
-	l.must(NodePut{ID: "n1", Name: "one"})
-	l.must(NodePut{ID: "n2", Name: "two"})
+	l.mustApply(NodePut{ID: "n1", Name: "one"})
+	l.mustApply(NodePut{ID: "n2", Name: "two"})
 	return l
 }
 
-func (l *log) apply(ops ...Op) ([]Result, []Change) {
+func (l *testLog) apply(ops ...Op) ([]Result, []Change) {
 	l.t.Helper()
 	l.index++
 	results, changes, err := l.state.Apply(l.index, 1, AppendEntry(nil, 1, int64(l.index), ops...))
@@ -38,24 +38,24 @@ func (l *log) apply(ops ...Op) ([]Result, []Change) {
 	return results, changes
 }
 
-func (l *log) do(op Op) Result {
+func (l *testLog) applyOne(op Op) Result {
 	l.t.Helper()
 	results, _ := l.apply(op)
 	return results[0]
 }
 
-func (l *log) must(op Op) Result {
+func (l *testLog) mustApply(op Op) Result {
 	l.t.Helper()
-	r := l.do(op)
+	r := l.applyOne(op)
 	if err := r.Error(); err != nil {
 		l.t.Fatalf("%T: %v", op, err)
 	}
 	return r
 }
 
-func (l *log) session(node mq.NodeID) mq.IncarnationID {
+func (l *testLog) beginIncarnation(node mq.NodeID) mq.IncarnationID {
 	l.t.Helper()
-	return l.must(IncarnationBegin{Node: node}).Value.(mq.IncarnationID)
+	return l.mustApply(IncarnationBegin{Node: node}).Value.(mq.IncarnationID)
 }
 
 func durable(name string) QueueDeclare {
@@ -85,9 +85,9 @@ func wantErr(t *testing.T, r Result, code mq.Code, text string) {
 	}
 }
 
-func TestFirstClusterInitCountsAndOnlyThat(t *testing.T) {
+func TestClusterInitAppliesOnce(t *testing.T) {
 	l := newLog(t)
-	if r := l.must(ClusterInit{ClusterID: "other", DefaultVHost: "x"}); r.Value != false {
+	if r := l.mustApply(ClusterInit{ClusterID: "other", DefaultVHost: "x"}); r.Value != false {
 		t.Errorf("a second init answered %v", r.Value)
 	}
 	v := l.state.View()
@@ -115,7 +115,7 @@ func TestFirstClusterInitCountsAndOnlyThat(t *testing.T) {
 }
 
 // The hash is the example of RabbitMQ's documentation on passwords.
-func TestPasswordHashIsRabbitMQs(t *testing.T) {
+func TestHashPasswordMatchesRabbitMQ(t *testing.T) {
 	salt := [4]byte{0x90, 0x8D, 0xC6, 0x0A}
 	const want = "kI3GCqW5JLMJa4iX1lo7X4D6XbYqlLgxIs30+P6tENUV2POR"
 	if got := HashPassword(salt, "test12"); got != want {
@@ -123,7 +123,7 @@ func TestPasswordHashIsRabbitMQs(t *testing.T) {
 	}
 }
 
-func TestEntryOfAnotherTermChangesNothing(t *testing.T) {
+func TestApplyStaleTerm(t *testing.T) {
 	l := newLog(t)
 	before := l.state.View().QueueCount()
 	l.index++
@@ -141,7 +141,7 @@ func TestEntryOfAnotherTermChangesNothing(t *testing.T) {
 	}
 }
 
-func TestForeignBytesAreAnErrorAndChangeNothing(t *testing.T) {
+func TestApplyMalformedEntry(t *testing.T) {
 	good := AppendEntry(nil, 1, 5, durable("q"), Bind{toQueue("amq.fanout", "q")})
 	l := newLog(t)
 	hash := l.state.Hash()
@@ -173,7 +173,7 @@ func TestForeignBytesAreAnErrorAndChangeNothing(t *testing.T) {
 	}
 }
 
-func TestQueueIDSaysEntryAndOperation(t *testing.T) {
+func TestQueueIDEncodesIndexAndOperation(t *testing.T) {
 	l := newLog(t)
 	results, changes := l.apply(durable("a"), durable("b"), durable("a"))
 	a, b, again := results[0].Value.(Declared), results[1].Value.(Declared), results[2].Value.(Declared)
@@ -191,12 +191,12 @@ func TestQueueIDSaysEntryAndOperation(t *testing.T) {
 	}
 }
 
-func TestCleanupNeverDeletesASuccessor(t *testing.T) {
+func TestQueueDeleteIfIDKeepsSuccessor(t *testing.T) {
 	l := newLog(t)
-	old := l.must(durable("q")).Value.(Declared).Queue
-	l.must(QueueDelete{VHost: "/", Name: "q"})
-	l.must(durable("q"))
-	if r := l.must(QueueDelete{VHost: "/", Name: "q", IfID: old.ID}); r.Value != false {
+	old := l.mustApply(durable("q")).Value.(Declared).Queue
+	l.mustApply(QueueDelete{VHost: "/", Name: "q"})
+	l.mustApply(durable("q"))
+	if r := l.mustApply(QueueDelete{VHost: "/", Name: "q", IfID: old.ID}); r.Value != false {
 		t.Errorf("got %v", r.Value)
 	}
 	if l.state.View().Queue("/", "q") == nil {
@@ -204,16 +204,16 @@ func TestCleanupNeverDeletesASuccessor(t *testing.T) {
 	}
 }
 
-func TestSessionEndTakesItsQueuesAndTheirBindings(t *testing.T) {
+func TestIncarnationEndDeletesTransientQueues(t *testing.T) {
 	l := newLog(t)
-	s1 := l.session("n1")
-	s2 := l.session("n2")
-	l.must(exclusive("x1", s1, 7))
-	l.must(exclusive("x2", s2, 7))
-	l.must(durable("d"))
-	l.must(fanout("f"))
+	s1 := l.beginIncarnation("n1")
+	s2 := l.beginIncarnation("n2")
+	l.mustApply(exclusive("x1", s1, 7))
+	l.mustApply(exclusive("x2", s2, 7))
+	l.mustApply(durable("d"))
+	l.mustApply(fanout("f"))
 	for _, q := range []string{"x1", "x2", "d"} {
-		l.must(Bind{toQueue("f", q)})
+		l.mustApply(Bind{toQueue("f", q)})
 	}
 	version := l.state.View().Exchange("/", "f").Version
 
@@ -242,12 +242,12 @@ func TestSessionEndTakesItsQueuesAndTheirBindings(t *testing.T) {
 		t.Errorf("session %d lives on next to %d", s1, next)
 	}
 	// A declare that was on its way when the session ended finds no home.
-	if r := l.do(exclusive("late", s1, 7)); r.Err == nil || !r.Err.ChannelOnly || r.Err.Code != mq.InternalError {
+	if r := l.applyOne(exclusive("late", s1, 7)); r.Err == nil || !r.Err.ChannelOnly || r.Err.Code != mq.InternalError {
 		t.Errorf("a dead session's declare answered %+v", r)
 	}
 }
 
-func TestOneEntryOpensOneSession(t *testing.T) {
+func TestOneIncarnationPerEntry(t *testing.T) {
 	l := newLog(t)
 	results, _ := l.apply(IncarnationBegin{Node: "n1"}, IncarnationBegin{Node: "n2"})
 	if results[0].Error() != nil || !results[1].Stale {
@@ -255,17 +255,17 @@ func TestOneEntryOpensOneSession(t *testing.T) {
 	}
 }
 
-func TestNodeNumbersAreNeverReused(t *testing.T) {
+func TestNodeNumbersNotReused(t *testing.T) {
 	l := newLog(t)
-	l.session("n2")
-	l.must(NodeRemove{ID: "n2"})
+	l.beginIncarnation("n2")
+	l.mustApply(NodeRemove{ID: "n2"})
 	if _, ok := l.state.View().Incarnation("n2"); ok {
 		t.Error("a removed node has a session")
 	}
-	if r := l.must(NodePut{ID: "n2", Name: "two"}); r.Value != uint32(3) {
+	if r := l.mustApply(NodePut{ID: "n2", Name: "two"}); r.Value != uint32(3) {
 		t.Errorf("got %v, want 3", r.Value)
 	}
-	if r := l.must(NodePut{ID: "n1", Name: "uno", Addr: "a:1"}); r.Value != uint32(1) {
+	if r := l.mustApply(NodePut{ID: "n1", Name: "uno", Addr: "a:1"}); r.Value != uint32(1) {
 		t.Errorf("got %v, want 1", r.Value)
 	}
 	if n := l.state.View().Nodes(); len(n) != 2 || n[0].Name != "uno" || n[1].Number != 3 {
@@ -273,23 +273,23 @@ func TestNodeNumbersAreNeverReused(t *testing.T) {
 	}
 }
 
-func TestAutoDeleteExchangesGoWithTheirLastBindingAsSource(t *testing.T) {
+func TestAutoDeleteExchangeCascade(t *testing.T) {
 	l := newLog(t)
 	for _, name := range []string{"a", "b", "c", "unbound"} {
 		x := fanout(name)
 		x.AutoDelete = true
-		l.must(x)
+		l.mustApply(x)
 	}
-	l.must(durable("q"))
-	l.must(Bind{toExchange("a", "b")})
-	l.must(Bind{toExchange("b", "c")})
-	l.must(Bind{toExchange("c", "a")}) // a cycle is legal
-	l.must(Bind{toQueue("c", "q")})
-	l.must(Unbind{toExchange("c", "a")})
+	l.mustApply(durable("q"))
+	l.mustApply(Bind{toExchange("a", "b")})
+	l.mustApply(Bind{toExchange("b", "c")})
+	l.mustApply(Bind{toExchange("c", "a")}) // a cycle is legal
+	l.mustApply(Bind{toQueue("c", "q")})
+	l.mustApply(Unbind{toExchange("c", "a")})
 	if l.state.View().Exchange("/", "c") == nil {
 		t.Fatal("c went with a binding left")
 	}
-	l.must(QueueDelete{VHost: "/", Name: "q"})
+	l.mustApply(QueueDelete{VHost: "/", Name: "q"})
 	v := l.state.View()
 	for _, name := range []string{"a", "b", "c"} {
 		if v.Exchange("/", name) != nil {
@@ -301,26 +301,26 @@ func TestAutoDeleteExchangesGoWithTheirLastBindingAsSource(t *testing.T) {
 	}
 }
 
-func TestIfUnusedLooksAtBindingsFrom(t *testing.T) {
+func TestExchangeDeleteIfUnused(t *testing.T) {
 	l := newLog(t)
-	l.must(fanout("a"))
-	l.must(fanout("b"))
-	l.must(Bind{toExchange("a", "b")})
-	wantErr(t, l.do(ExchangeDelete{VHost: "/", Name: "a", IfUnused: true}),
+	l.mustApply(fanout("a"))
+	l.mustApply(fanout("b"))
+	l.mustApply(Bind{toExchange("a", "b")})
+	wantErr(t, l.applyOne(ExchangeDelete{VHost: "/", Name: "a", IfUnused: true}),
 		mq.PreconditionFailed, "exchange 'a' in vhost '/' in use")
-	l.must(ExchangeDelete{VHost: "/", Name: "b", IfUnused: true})
+	l.mustApply(ExchangeDelete{VHost: "/", Name: "b", IfUnused: true})
 	if n := l.state.View().BindingCount(); n != 0 {
 		t.Errorf("%d bindings left", n)
 	}
-	l.must(ExchangeDelete{VHost: "/", Name: "a", IfUnused: true})
-	if r := l.must(ExchangeDelete{VHost: "/", Name: "a"}); r.Value != false {
+	l.mustApply(ExchangeDelete{VHost: "/", Name: "a", IfUnused: true})
+	if r := l.mustApply(ExchangeDelete{VHost: "/", Name: "a"}); r.Value != false {
 		t.Errorf("a missing exchange answered %v", r.Value)
 	}
 }
 
-func TestBindingIdentityIsSourceDestinationKeyAndArgs(t *testing.T) {
+func TestBindingIdentity(t *testing.T) {
 	l := newLog(t)
-	l.must(durable("q"))
+	l.mustApply(durable("q"))
 	b := toQueue("amq.headers", "q")
 	b.Args = mq.Table{{Key: "b", Value: int32(1)}, {Key: "a", Value: "x"}}
 	same := b
@@ -334,47 +334,47 @@ func TestBindingIdentityIsSourceDestinationKeyAndArgs(t *testing.T) {
 		{Bind{b}, true}, {Bind{same}, false}, {Bind{other}, true}, {Unbind{toQueue("amq.headers", "q")}, false},
 		{Unbind{same}, true}, {Unbind{same}, false},
 	} {
-		if r := l.must(c.op); r.Value != c.want {
+		if r := l.mustApply(c.op); r.Value != c.want {
 			t.Errorf("step %d: got %v", i, r.Value)
 		}
 	}
-	wantErr(t, l.do(Bind{toQueue("nope", "neither")}), mq.NotFound, "no exchange 'nope' in vhost '/'")
-	wantErr(t, l.do(Bind{toQueue("amq.fanout", "nope")}), mq.NotFound, "no queue 'nope' in vhost '/'")
-	wantErr(t, l.do(Bind{toExchange("amq.fanout", "nope")}), mq.NotFound, "no exchange 'nope' in vhost '/'")
+	wantErr(t, l.applyOne(Bind{toQueue("nope", "neither")}), mq.NotFound, "no exchange 'nope' in vhost '/'")
+	wantErr(t, l.applyOne(Bind{toQueue("amq.fanout", "nope")}), mq.NotFound, "no queue 'nope' in vhost '/'")
+	wantErr(t, l.applyOne(Bind{toExchange("amq.fanout", "nope")}), mq.NotFound, "no exchange 'nope' in vhost '/'")
 }
 
-func TestVersionChangesWithTheBindingsOfAnExchangeOnly(t *testing.T) {
+func TestExchangeVersionTracksBindings(t *testing.T) {
 	l := newLog(t)
-	l.must(durable("q"))
+	l.mustApply(durable("q"))
 	version := func(name string) uint64 { return l.state.View().Exchange("/", name).Version }
 	direct, fan := version("amq.direct"), version("amq.fanout")
-	l.must(Bind{toQueue("amq.direct", "q")})
+	l.mustApply(Bind{toQueue("amq.direct", "q")})
 	if version("amq.direct") == direct || version("amq.fanout") != fan {
 		t.Error("bind touched the wrong exchange")
 	}
 	direct = version("amq.direct")
-	l.must(Bind{toQueue("amq.direct", "q")})
+	l.mustApply(Bind{toQueue("amq.direct", "q")})
 	if version("amq.direct") != direct {
 		t.Error("a repeated bind made a new version")
 	}
-	l.must(Unbind{toQueue("amq.direct", "q")})
+	l.mustApply(Unbind{toQueue("amq.direct", "q")})
 	if version("amq.direct") == direct {
 		t.Error("unbind made no new version")
 	}
 }
 
-func TestVHostDeleteTakesAllThatIsInIt(t *testing.T) {
+func TestVHostDeleteCascades(t *testing.T) {
 	l := newLog(t)
-	l.must(VHostPut{Name: "v"})
-	l.must(UserPut{Name: "u"})
-	l.must(PermissionSet{User: "u", VHost: "v", Read: ".*"})
-	l.must(PermissionSet{User: "u", VHost: "/", Read: ".*"})
+	l.mustApply(VHostPut{Name: "v"})
+	l.mustApply(UserPut{Name: "u"})
+	l.mustApply(PermissionSet{User: "u", VHost: "v", Read: ".*"})
+	l.mustApply(PermissionSet{User: "u", VHost: "/", Read: ".*"})
 	q := durable("q")
 	q.VHost = "v"
-	l.must(q)
-	l.must(Bind{Binding{VHost: "v", Source: "amq.fanout", Destination: "q"}})
+	l.mustApply(q)
+	l.mustApply(Bind{Binding{VHost: "v", Source: "amq.fanout", Destination: "q"}})
 	before := l.state.View()
-	l.must(VHostDelete{Name: "v"})
+	l.mustApply(VHostDelete{Name: "v"})
 	v := l.state.View()
 	if v.VHost("v") != nil || v.Queue("v", "q") != nil || v.Exchange("v", "") != nil || v.BindingCount() != 0 ||
 		v.Permission("u", "v") != nil || v.Permission("u", "/") == nil {
@@ -383,13 +383,13 @@ func TestVHostDeleteTakesAllThatIsInIt(t *testing.T) {
 	if before.Queue("v", "q") == nil || before.BindingCount() != 1 {
 		t.Error("an old view changed")
 	}
-	l.must(UserDelete{Name: "u"})
+	l.mustApply(UserDelete{Name: "u"})
 	if l.state.View().Permission("u", "/") != nil {
 		t.Error("a deleted user has a permission")
 	}
 }
 
-func TestViewsCostNothingHoweverManyQueues(t *testing.T) {
+func TestViewCostIndependentOfQueueCount(t *testing.T) {
 	l := newLog(t)
 	const queues = 50_000
 	for i := 0; i < queues; i += 1000 {
@@ -400,8 +400,8 @@ func TestViewsCostNothingHoweverManyQueues(t *testing.T) {
 		l.apply(ops...)
 	}
 	allocated := testing.AllocsPerRun(100, func() {
-		l.do(Bind{toQueue("amq.fanout", "queue-1")})
-		l.do(Unbind{toQueue("amq.fanout", "queue-1")})
+		l.applyOne(Bind{toQueue("amq.fanout", "queue-1")})
+		l.applyOne(Unbind{toQueue("amq.fanout", "queue-1")})
 		l.state.View()
 	})
 	if allocated > 1000 {
@@ -417,7 +417,7 @@ func TestViewsCostNothingHoweverManyQueues(t *testing.T) {
 	}
 }
 
-func TestResultsTravel(t *testing.T) {
+func TestResultsRoundTrip(t *testing.T) {
 	q := &Queue{ID: 5, VHost: "/", Name: "q", Durable: true, Group: 1, Args: mq.Table{{Key: "x", Value: int64(1)}}}
 	want := []Result{
 		{}, {Stale: true}, {Err: &mq.Error{Code: mq.NotFound, Text: "no", ChannelOnly: true}},
@@ -441,7 +441,7 @@ func TestResultsTravel(t *testing.T) {
 	}
 }
 
-func TestAGroupThatIsAddedHasFirstMembersUntilAllHaveBegunIt(t *testing.T) {
+func TestInitialMembersClearedOnGroupStart(t *testing.T) {
 	l := newLog(t)
 	if _, added := l.state.View().FirstMembers(1); added {
 		t.Error("a group that founders began counts as added")
@@ -451,13 +451,13 @@ func TestAGroupThatIsAddedHasFirstMembersUntilAllHaveBegunIt(t *testing.T) {
 	if !added || !slices.Equal(first, []mq.NodeID{"n1", "n2"}) || !slices.Equal(l.state.View().Group(3).Replicas, first) {
 		t.Errorf("got %v, %v", first, added)
 	}
-	l.must(GroupBegun(3))
+	l.mustApply(GroupBegun(3))
 	if first, added := l.state.View().FirstMembers(3); !added || len(first) > 0 {
 		t.Errorf("once begun, got %v, %v", first, added)
 	}
 }
 
-func TestAForgottenNodeNeitherRestsNorLeavesShouldItsIDComeBack(t *testing.T) {
+func TestForgetNodeClearsMaintenance(t *testing.T) {
 	l := newLog(t)
 	l.apply(Leave("n2")...)
 	if v := l.state.View(); !v.Leaves("n2") || !v.InMaintenance("n2") {

@@ -7,48 +7,48 @@ import (
 	"warren/mq"
 )
 
-func streamLog(t *testing.T) *log {
+func newStreamLog(t *testing.T) *testLog {
 	l := newLog(t)
-	l.must(StreamGroupAdd{ID: mq.FirstStreamGroup, Replicas: []mq.NodeID{"n1"}})
+	l.mustApply(StreamGroupAdd{ID: mq.FirstStreamGroup, Replicas: []mq.NodeID{"n1"}})
 	return l
 }
 
-func streamNamed(name string, args ...mq.Field) QueueDeclare {
+func streamDeclare(name string, args ...mq.Field) QueueDeclare {
 	return QueueDeclare{VHost: "/", Name: name, Durable: true, Group: mq.FirstStreamGroup, Args: append(args, mq.Field{Key: "x-queue-type", Value: "stream"})}
 }
 
-func TestAStreamGroupKeepsItsFirstMembers(t *testing.T) {
-	l := streamLog(t)
+func TestStreamGroupAddKeepsInitialMembers(t *testing.T) {
+	l := newStreamLog(t)
 	again := StreamGroupAdd{ID: mq.FirstStreamGroup, Replicas: []mq.NodeID{"n2"}}
-	l.must(again)
+	l.mustApply(again)
 	v := l.state.View()
 	if first, _ := v.FirstMembers(again.ID); !slices.Equal(first, []mq.NodeID{"n1"}) || !slices.Equal(v.Group(again.ID).Replicas, first) {
 		t.Errorf("first members %v, replicas %v", first, v.Group(again.ID).Replicas)
 	}
-	l.must(GroupBegun(again.ID))
-	l.must(again)
+	l.mustApply(GroupBegun(again.ID))
+	l.mustApply(again)
 	if first, _ := l.state.View().FirstMembers(again.ID); len(first) > 0 {
 		t.Errorf("%v would begin the group again", first)
 	}
 }
 
 func TestStreamsAndQueuesKeepToTheirGroups(t *testing.T) {
-	l := streamLog(t)
-	stream, queue := l.must(streamNamed("s")).Value.(Declared).Queue, l.must(durable("q")).Value.(Declared).Queue
-	strayStream, strayQueue := streamNamed("t"), durable("r")
-	strayStream.Group, strayQueue.Group = queue.Group, stream.Group
+	l := newStreamLog(t)
+	stream, queue := l.mustApply(streamDeclare("s")).Value.(Declared).Queue, l.mustApply(durable("q")).Value.(Declared).Queue
+	misplacedStream, misplacedQueue := streamDeclare("t"), durable("r")
+	misplacedStream.Group, misplacedQueue.Group = queue.Group, stream.Group
 	for _, op := range []Op{
-		strayStream, strayQueue, ExchangeDeclareKeeping{fanout("x"), KeepsRecent, stream.Group},
+		misplacedStream, misplacedQueue, ExchangeDeclareKeeping{fanout("x"), KeepsRecent, stream.Group},
 		QueueLeave{ID: queue.ID, To: stream.Group}, QueueLeave{ID: stream.ID, To: queue.Group}, QueueLeaveIf{stream.expected(), queue.Group},
 	} {
-		if r := l.do(op); r.Err == nil || r.Err.Code != mq.PreconditionFailed {
+		if r := l.applyOne(op); r.Err == nil || r.Err.Code != mq.PreconditionFailed {
 			t.Errorf("%+v: got %v, want 406", op, r.Err)
 		}
 	}
 }
 
 // The expectations are the answers of RabbitMQ 4.3.
-func TestWhichPoliciesMatchStreams(t *testing.T) {
+func TestPolicyMatchingForStreams(t *testing.T) {
 	for _, c := range []struct {
 		applyTo       string
 		definition    []any
@@ -62,10 +62,10 @@ func TestWhichPoliciesMatchStreams(t *testing.T) {
 		{ApplyToAll, []any{"max-age", "2h", "message-ttl", int64(1)}, false, false},
 		{ApplyToQueues, []any{"consumer-timeout", int64(1), "federation-upstream-set", "all"}, true, true},
 	} {
-		l := streamLog(t)
-		l.must(streamNamed("s"))
-		l.must(durable("q"))
-		l.must(applyTo(c.applyTo, policy("p", "", 0, c.definition...)))
+		l := newStreamLog(t)
+		l.mustApply(streamDeclare("s"))
+		l.mustApply(durable("q"))
+		l.mustApply(applyTo(c.applyTo, policy("p", "", 0, c.definition...)))
 		stream, queue := l.state.View().Queue("/", "s"), l.state.View().Queue("/", "q")
 		if (stream.Policy() != nil) != c.stream || (queue.Policy() != nil) != c.queue {
 			t.Errorf("%+v: the stream has %v, the queue has %v", c, stream.Policy(), queue.Policy())
@@ -76,24 +76,24 @@ func TestWhichPoliciesMatchStreams(t *testing.T) {
 	}
 }
 
-func TestAPolicyOverridesAStreamsArgument(t *testing.T) {
-	l := streamLog(t)
-	l.must(streamNamed("s", mq.Field{Key: "x-max-length-bytes", Value: int64(5)}))
-	l.must(policy("p", "", 0, "max-length-bytes", int64(9)))
+func TestPolicyOverridesStreamArgument(t *testing.T) {
+	l := newStreamLog(t)
+	l.mustApply(streamDeclare("s", mq.Field{Key: "x-max-length-bytes", Value: int64(5)}))
+	l.mustApply(policy("p", "", 0, "max-length-bytes", int64(9)))
 	if n, _ := l.state.View().Queue("/", "s").Effective().Int("x-max-length-bytes"); n != 9 {
 		t.Errorf("the limit is %d, want 9", n)
 	}
 }
 
-func TestRedeclaringAStream(t *testing.T) {
-	l := streamLog(t)
+func TestStreamRedeclare(t *testing.T) {
+	l := newStreamLog(t)
 	age := func(text string) mq.Field { return mq.Field{Key: "x-max-age", Value: text} }
-	l.must(streamNamed("s", age("1h")))
-	l.must(streamNamed("s", age("60m"), mq.Field{Key: "x-message-ttl", Value: int64(1)}))
-	wantErr(t, l.do(streamNamed("s", age("2h"))), mq.PreconditionFailed,
+	l.mustApply(streamDeclare("s", age("1h")))
+	l.mustApply(streamDeclare("s", age("60m"), mq.Field{Key: "x-message-ttl", Value: int64(1)}))
+	wantErr(t, l.applyOne(streamDeclare("s", age("2h"))), mq.PreconditionFailed,
 		"inequivalent arg 'x-max-age' for queue 's' in vhost '/': received '7200000' but current is '3600000'")
 	queue := durable("q")
-	l.must(queue)
+	l.mustApply(queue)
 	queue.Args = mq.Table{age("1h")}
-	l.must(queue)
+	l.mustApply(queue)
 }

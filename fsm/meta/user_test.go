@@ -8,8 +8,8 @@ import (
 	"warren/mq"
 )
 
-// hashes are those that let bob in at a time.
-func (l *log) hashes(nowMs int64) (all []string) {
+// validHashes are those that let bob in at a time.
+func (l *testLog) validHashes(nowMs int64) (all []string) {
 	v := l.state.View()
 	for _, p := range v.Passwords(v.User("bob"), nowMs) {
 		all = append(all, p.Hash)
@@ -17,7 +17,7 @@ func (l *log) hashes(nowMs int64) (all []string) {
 	return all
 }
 
-func TestARotatedPasswordCountsUntilItEndsOrAnotherComes(t *testing.T) {
+func TestPasswordRotate(t *testing.T) {
 	for name, c := range map[string]struct {
 		op   Op
 		want []string // at 99, after op
@@ -35,18 +35,18 @@ func TestARotatedPasswordCountsUntilItEndsOrAnotherComes(t *testing.T) {
 		"another old one":              {OldPasswordPut{OldPassword{User: "bob", Password: Password{Hash: "x"}}}, []string{"b", "x"}},
 	} {
 		l := newLog(t)
-		l.must(UserAdd{Name: "bob", PasswordHash: "a"})
-		l.must(PasswordRotate{Name: "bob", PasswordHash: "b", UntilMs: 100})
-		if got := l.hashes(99); !slices.Equal(got, []string{"b", "a"}) {
+		l.mustApply(UserAdd{Name: "bob", PasswordHash: "a"})
+		l.mustApply(PasswordRotate{Name: "bob", PasswordHash: "b", UntilMs: 100})
+		if got := l.validHashes(99); !slices.Equal(got, []string{"b", "a"}) {
 			t.Errorf("before: %q", got)
 		}
-		if got := l.hashes(100); !slices.Equal(got, []string{"b"}) {
+		if got := l.validHashes(100); !slices.Equal(got, []string{"b"}) {
 			t.Errorf("at its end: %q", got)
 		}
 		unchanged := l.state.View().Unchanged(c.op)
 		before := l.state.View().OldPassword("bob", 99)
-		l.must(c.op)
-		if got := l.hashes(99); !slices.Equal(got, c.want) {
+		l.mustApply(c.op)
+		if got := l.validHashes(99); !slices.Equal(got, c.want) {
 			t.Errorf("%s: %q, want %q", name, got, c.want)
 		}
 		if unchanged && *before != *l.state.View().OldPassword("bob", 99) {
@@ -55,34 +55,34 @@ func TestARotatedPasswordCountsUntilItEndsOrAnotherComes(t *testing.T) {
 	}
 }
 
-func TestAnOldPasswordGoesWithItsUser(t *testing.T) {
+func TestUserDeleteRemovesOldPassword(t *testing.T) {
 	l := newLog(t)
-	l.must(UserAdd{Name: "bob"})
-	l.must(PasswordRotate{Name: "bob", PasswordHash: "a"})
-	if got := l.hashes(0); !slices.Equal(got, []string{"a"}) {
+	l.mustApply(UserAdd{Name: "bob"})
+	l.mustApply(PasswordRotate{Name: "bob", PasswordHash: "a"})
+	if got := l.validHashes(0); !slices.Equal(got, []string{"a"}) {
 		t.Errorf("who had no password has %q", got)
 	}
-	l.must(PasswordRotate{Name: "bob", PasswordHash: "b"})
-	l.must(UserDelete{Name: "bob"})
-	l.must(UserAdd{Name: "bob", PasswordHash: "b"})
-	if got := l.hashes(0); !slices.Equal(got, []string{"b"}) {
+	l.mustApply(PasswordRotate{Name: "bob", PasswordHash: "b"})
+	l.mustApply(UserDelete{Name: "bob"})
+	l.mustApply(UserAdd{Name: "bob", PasswordHash: "b"})
+	if got := l.validHashes(0); !slices.Equal(got, []string{"b"}) {
 		t.Errorf("another user of that name has %q", got)
 	}
 	for _, op := range []Op{PasswordRotate{Name: "eve", PasswordHash: "x"}, OldPasswordPut{OldPassword{User: "eve", Password: Password{Hash: "x"}}}} {
-		wantErr(t, l.do(op), mq.NotFound, `User "eve" does not exist`)
+		wantErr(t, l.applyOne(op), mq.NotFound, `User "eve" does not exist`)
 	}
 }
 
-func TestEndedPasswordsAreForgottenAndNoOthers(t *testing.T) {
+func TestPruneOldPasswords(t *testing.T) {
 	l := newLog(t)
 	for name, untilMs := range map[string]int64{"ann": 50, "bob": 0, "cid": 51} {
-		l.must(UserAdd{Name: name, PasswordHash: "a"})
-		l.must(PasswordRotate{Name: name, PasswordHash: "b", UntilMs: untilMs})
+		l.mustApply(UserAdd{Name: name, PasswordHash: "a"})
+		l.mustApply(PasswordRotate{Name: name, PasswordHash: "b", UntilMs: untilMs})
 	}
 	ops := l.state.View().ForgetOldPasswords(50)
-	l.must(PasswordRotate{Name: "ann", PasswordHash: "c", UntilMs: 90}) // meanwhile
+	l.mustApply(PasswordRotate{Name: "ann", PasswordHash: "c", UntilMs: 90}) // meanwhile
 	for _, op := range ops {
-		l.must(op)
+		l.mustApply(op)
 	}
 	var left []string
 	for p := range l.state.View().OldPasswords(0) {
@@ -94,13 +94,13 @@ func TestEndedPasswordsAreForgottenAndNoOthers(t *testing.T) {
 }
 
 // Members that are not upgraded yet read the snapshots of others.
-func TestOlderBuildsReadSnapshotsWithoutOldPasswords(t *testing.T) {
+func TestSnapshotVersionWithOldPasswords(t *testing.T) {
 	l := newLog(t)
-	l.must(UserAdd{Name: "bob", PasswordHash: "a"})
+	l.mustApply(UserAdd{Name: "bob", PasswordHash: "a"})
 	if v := l.state.AppendTo(nil)[1]; v != 2 {
 		t.Errorf("version %d", v)
 	}
-	l.must(PasswordRotate{Name: "bob", PasswordHash: "b", UntilMs: 100})
+	l.mustApply(PasswordRotate{Name: "bob", PasswordHash: "b", UntilMs: 100})
 	b := l.state.AppendTo(nil)
 	restored := New()
 	if err := restored.Restore(b); err != nil || b[1] != 3 || !bytes.Equal(restored.AppendTo(nil), b) {
@@ -109,7 +109,7 @@ func TestOlderBuildsReadSnapshotsWithoutOldPasswords(t *testing.T) {
 	if p := restored.View().OldPassword("bob", 99); p == nil || *p != (OldPassword{"bob", Password{Hash: "a"}, 100}) {
 		t.Errorf("got %+v", p)
 	}
-	l.must(OldPasswordPut{OldPassword{User: "bob"}})
+	l.mustApply(OldPasswordPut{OldPassword{User: "bob"}})
 	if v := l.state.AppendTo(nil)[1]; v != 2 {
 		t.Errorf("afterwards version %d", v)
 	}

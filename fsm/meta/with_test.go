@@ -8,13 +8,13 @@ import (
 )
 
 // What an operation would do is what it does, and asking changes nothing.
-func TestWithTellsWhatAnOperationWouldDo(t *testing.T) {
+func TestWithMatchesApply(t *testing.T) {
 	s := New()
-	at := uint64(0)
+	index := uint64(0)
 	apply := func(ops ...Op) {
 		t.Helper()
-		at++
-		if _, _, err := s.Apply(at, 1, AppendEntry(nil, 1, 0, ops...)); err != nil {
+		index++
+		if _, _, err := s.Apply(index, 1, AppendEntry(nil, 1, 0, ops...)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -30,12 +30,12 @@ func TestWithTellsWhatAnOperationWouldDo(t *testing.T) {
 		ExchangeDelete{VHost: "/", Name: "amq.direct"},
 		VHostDelete{Name: "/"},
 	} {
-		before, was := s.View(), s.View().AppendTo(nil)
-		would, _ := before.With(op)
-		if !bytes.Equal(before.AppendTo(nil), was) {
+		before, snapshot := s.View(), s.View().AppendTo(nil)
+		preview, _ := before.With(op)
+		if !bytes.Equal(before.AppendTo(nil), snapshot) {
 			t.Fatalf("%T has changed the View that was asked", op)
 		}
-		counts := func(v *View) (n int) {
+		countWithPolicy := func(v *View) (n int) {
 			for q := range v.EachQueue("/") {
 				if q.Policy() != nil {
 					n++
@@ -43,18 +43,18 @@ func TestWithTellsWhatAnOperationWouldDo(t *testing.T) {
 			}
 			return n
 		}
-		wouldCount := counts(would)
+		previewCount := countWithPolicy(preview)
 		apply(op)
 		after := s.View()
-		would.index, would.nowMs = after.index, after.nowMs
-		if !bytes.Equal(would.AppendTo(nil), after.AppendTo(nil)) || wouldCount != counts(after) {
+		preview.index, preview.nowMs = after.index, after.nowMs
+		if !bytes.Equal(preview.AppendTo(nil), after.AppendTo(nil)) || previewCount != countWithPolicy(after) {
 			t.Fatalf("%T does something else than it would do", op)
 		}
 	}
 }
 
 // One can ask on: what a second operation would do is not seen in the answer to the first.
-func TestWithCanBeAskedOfItsOwnAnswer(t *testing.T) {
+func TestWithChained(t *testing.T) {
 	s := New()
 	entry := AppendEntry(nil, 1, 0, ClusterInit{ClusterID: "c", Groups: [][]mq.NodeID{{"a"}}, DefaultUser: "guest", DefaultVHost: "/"},
 		QueueDeclare{VHost: "/", Name: "q", Durable: true, Group: 1})
