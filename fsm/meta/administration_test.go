@@ -25,7 +25,7 @@ func TestUserAddAndUpdate(t *testing.T) {
 	}
 }
 
-// A node proposes again what it has no answer to, though it may have been committed.
+// A node retries an unanswered proposal, which may already be committed.
 func TestUserAddIdempotent(t *testing.T) {
 	l := newLog(t)
 	add := UserAdd{Name: "bob", PasswordHash: HashPassword([4]byte{7}, "a"), Tags: []string{"management"}}
@@ -72,21 +72,21 @@ func TestTopicPermissionCascadingDelete(t *testing.T) {
 		t.Errorf("left %q, changes %v", left(), changes)
 	}
 	if r := l.mustApply(TopicPermissionClear{User: "bob", VHost: "/", All: true}); r.Value != false {
-		t.Errorf("clearing nothing answered %v", r.Value)
+		t.Errorf("clearing no permissions = %v, want false", r.Value)
 	}
 }
 
 func TestTracingSet(t *testing.T) {
 	l := newLog(t)
 	if r := l.mustApply(TracingSet{VHost: "/", On: true}); r.Value != true || !l.state.View().Tracing("/") {
-		t.Errorf("answered %v, tracing %v", r.Value, l.state.View().Tracing("/"))
+		t.Errorf("result %v, tracing %v", r.Value, l.state.View().Tracing("/"))
 	}
 	if r := l.mustApply(VHostPut{Name: "/", Description: "d"}); r.Value != false || !l.state.View().Tracing("/") {
-		t.Error("another description turned tracing off")
+		t.Error("updating the description turned tracing off")
 	}
 	l.mustApply(TracingSet{VHost: "/"})
 	if l.state.View().Tracing("/") {
-		t.Error("still on")
+		t.Error("tracing is still on")
 	}
 	l.mustApply(VHostPut{Name: "v"})
 	l.mustApply(TracingSet{VHost: "v", On: true})
@@ -124,22 +124,22 @@ func TestEffectiveArguments(t *testing.T) {
 		ops  []Op
 		want mq.Table
 	}{
-		{"nothing", args("x-max-length", int32(5)), nil, args("x-max-length", int32(5))},
+		{"no policy", args("x-max-length", int32(5)), nil, args("x-max-length", int32(5))},
 		{"added", nil, []Op{policy("p", "^q", 0, "max-length", int64(7))}, args("x-max-length", int64(7))},
 		{"no match", nil, []Op{policy("p", "^z", 0, "max-length", int64(7))}, nil},
-		{"the lower number, of the argument", args("x-max-length", int32(5)), []Op{policy("p", "", 0, "max-length", int64(7))}, args("x-max-length", int64(5))},
-		{"the policy's type of retries", args("x-delayed-retry-type", "all"), []Op{policy("p", "", 0, "delayed-retry-type", "failed")}, args("x-delayed-retry-type", "failed")},
-		{"the lower number, of the policy", args("x-max-length", int32(9)), []Op{policy("p", "", 0, "max-length", int64(7))}, args("x-max-length", int64(7))},
-		{"an argument that is no number", args("x-overflow", "drop-head"), []Op{policy("p", "", 0, "overflow", "reject-publish")}, args("x-overflow", "drop-head")},
-		{"no delivery limit is the highest", args("x-delivery-limit", int32(-1)), []Op{policy("p", "", 0, "delivery-limit", int64(3))}, args("x-delivery-limit", int64(3))},
-		{"highest priority alone", nil,
+		{"lower argument wins", args("x-max-length", int32(5)), []Op{policy("p", "", 0, "max-length", int64(7))}, args("x-max-length", int64(5))},
+		{"policy's retry type wins", args("x-delayed-retry-type", "all"), []Op{policy("p", "", 0, "delayed-retry-type", "failed")}, args("x-delayed-retry-type", "failed")},
+		{"lower policy value wins", args("x-max-length", int32(9)), []Op{policy("p", "", 0, "max-length", int64(7))}, args("x-max-length", int64(7))},
+		{"non-numeric argument wins", args("x-overflow", "drop-head"), []Op{policy("p", "", 0, "overflow", "reject-publish")}, args("x-overflow", "drop-head")},
+		{"policy caps unlimited deliveries", args("x-delivery-limit", int32(-1)), []Op{policy("p", "", 0, "delivery-limit", int64(3))}, args("x-delivery-limit", int64(3))},
+		{"only highest priority applies", nil,
 			[]Op{policy("a", "", 1, "max-length", int64(1), "expires", int64(9)), policy("b", "", 2, "max-length", int64(2)), policy("c", "", 0, "message-ttl", int64(3))},
 			args("x-max-length", int64(2))},
 		{"equal priority: first by name", nil, []Op{policy("b", "", 1, "max-length", int64(2)), policy("a", "", 1, "max-length", int64(1))}, args("x-max-length", int64(1))},
 		{"operator caps policy", nil,
 			[]Op{policy("p", "", 9, "max-length", int64(7), "overflow", "drop-head"), operator(policy("p", "", 0, "max-length", int64(5), "expires", int64(4)))},
 			args("x-max-length", int64(5), "x-overflow", "drop-head", "x-expires", int64(4))},
-		{"operator holds retries back", nil,
+		{"operator raises minimum retry delay", nil,
 			[]Op{policy("p", "", 9, "delayed-retry-max", int64(70), "delayed-retry-min", int64(7)), operator(policy("p", "", 0, "delayed-retry-max", int64(90), "delayed-retry-min", int64(9)))},
 			args("x-delayed-retry-max", int64(70), "x-delayed-retry-min", int64(9))},
 		{"operator caps argument", args("x-max-length", int32(6)), []Op{operator(policy("p", "", 0, "max-length", int64(5)))}, args("x-max-length", int64(5))},
@@ -171,7 +171,7 @@ func TestEffectiveArguments(t *testing.T) {
 				t.Errorf("%s, declared %s the policies: got %v, want %v", c.name, when, got, c.want)
 			}
 			if got := v.PolicyArgs("/", "q", c.args); fmt.Sprint(got) != fmt.Sprint(c.want) {
-				t.Errorf("%s, %s: PolicyArgs says %v, want %v", c.name, when, got, c.want)
+				t.Errorf("%s, %s: PolicyArgs = %v, want %v", c.name, when, got, c.want)
 			}
 			if got := v.Queue("/", "q").Args; fmt.Sprint(got) != fmt.Sprint(c.args) {
 				t.Errorf("%s: the declared arguments became %v", c.name, got)
@@ -201,17 +201,17 @@ func TestPolicyAffectsOnlyMatchingObjects(t *testing.T) {
 	}
 	x := v.Exchange("/", "amq.direct")
 	if ae, _ := x.Effective().String("alternate-exchange"); ae != "ae" || x.Version != version {
-		t.Errorf("amq.direct is %+v, its bindings have not changed", x)
+		t.Errorf("amq.direct = %+v, want the policy applied and the same Version", x)
 	}
 	if before.Queue("/", "a").Policy() != nil || v.Queue("/", "b").Policy() != nil || v.Queue("v", "a").Policy() != nil {
-		t.Error("the policy counts where it should not")
+		t.Error("the policy applies to an object that it does not match")
 	}
-	l.mustApply(Bind{toQueue("amq.direct", "a")}) // makes a new record of the exchange
+	l.mustApply(Bind{toQueue("amq.direct", "a")}) // creates a new exchange record
 	if ae, _ := l.state.View().Exchange("/", "amq.direct").Effective().String("alternate-exchange"); ae != "ae" {
-		t.Error("a binding took the policy off its exchange")
+		t.Error("the exchange lost its policy after a bind")
 	}
 	if _, changes := l.apply(PolicyClear{VHost: "/", Name: "p", Operator: true}); len(changes) != 0 {
-		t.Errorf("clearing the operator policy of that name, which is not there: %v", changes)
+		t.Errorf("clearing a missing operator policy: changes = %v, want none", changes)
 	}
 	if _, changes := l.apply(PolicyClear{VHost: "/", Name: "p"}); len(changes) != 1 || l.state.View().Queue("/", "a").Policy() != nil {
 		t.Errorf("changes are %v", changes)
@@ -228,7 +228,7 @@ func TestPolicyAffectsOnlyMatchingObjects(t *testing.T) {
 	}
 }
 
-// Without the sentence about version 1 in Restore no node could be updated.
+// Upgrades depend on Restore reading version 1.
 func TestRestoreVersion1(t *testing.T) {
 	l := newLog(t)
 	l.mustApply(durable("q"))
@@ -247,11 +247,11 @@ func TestRestoreVersion1(t *testing.T) {
 		t.Error("the state differs")
 	}
 	if err := New().Restore(current[:len(current)-len(added)]); err == nil {
-		t.Error("a cut snapshot of version 2 is read")
+		t.Error("Restore accepted a truncated version 2 snapshot")
 	}
 }
 
-// One policy of 1000 is changed, beside 20 000 queues.
+// BenchmarkPolicyChange changes one of 1000 policies, with 20,000 queues.
 func BenchmarkPolicyChange(b *testing.B) {
 	for name, pattern := range map[string]string{"for none": `^other\..*$`, "for all": `^q`} {
 		b.Run(name, func(b *testing.B) {

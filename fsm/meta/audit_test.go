@@ -6,8 +6,7 @@ import (
 	"testing"
 )
 
-// However many clients change something at the same moment, none of them has to clean up
-// after all others, and the audits do not pile up.
+// With many concurrent changes, both the number of audits and the pruning work stay bounded.
 func TestAuditPruningUnderConcurrency(t *testing.T) {
 	s, index, number, pruned := New(), uint64(0), uint64(0), 0
 	rng := rand.New(rand.NewPCG(1, 2))
@@ -28,20 +27,20 @@ func TestAuditPruningUnderConcurrency(t *testing.T) {
 	for range 30 {
 		v := s.View()
 		for range concurrency {
-			change(v) // none has seen what the others do
+			change(v) // all use the same stale View
 		}
 		if n := s.settings.len(); n > AuditsKept+5*concurrency || pruned > 4*int(number) {
-			t.Fatalf("%d audits after %d changes, which forgot %d", n, number, pruned)
+			t.Fatalf("%d audits after %d changes, with %d deletions", n, number, pruned)
 		}
 	}
 	for range 5 * concurrency {
 		change(s.View())
 	}
 	if n := s.settings.len(); n > AuditsKept+concurrency {
-		t.Errorf("%d are kept", n)
+		t.Errorf("%d audits stored", n)
 	}
 	if n := len(s.View().Audits()); n != AuditsKept {
-		t.Errorf("%d are shown", n)
+		t.Errorf("len(Audits()) = %d, want AuditsKept", n)
 	}
 	for i, a := range s.View().Audits() {
 		if want := fmt.Sprint(number - uint64(i)); a.Name != want {

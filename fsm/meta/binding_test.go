@@ -61,13 +61,13 @@ func TestBindingsSince(t *testing.T) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 	if got, want := changes(before, after), map[string]bool{"a": true, "c": false}; !maps.Equal(got, want) {
-		t.Errorf("the other way round: got %v, want %v", got, want)
+		t.Errorf("reversed: got %v, want %v", got, want)
 	}
 	restored := New()
 	if err := restored.Restore(l.state.AppendTo(nil)); err != nil {
 		t.Fatal(err)
 	}
 	if got := changes(restored.View().Exchange("/", "x"), after); len(got) != 0 {
-		t.Errorf("a snapshot has changed %v", got)
+		t.Errorf("changes after Restore = %v, want none", got)
 	}
 }

@@ -15,7 +15,7 @@ func TestTreeCountPrefix(t *testing.T) {
 	}
 	for vhost, want := range sizes {
 		if got := names.count(vhostPrefix(vhost)); got != want {
-			t.Errorf("vhost %q has %d, want %d", vhost, got, want)
+			t.Errorf("count(%q) = %d, want %d", vhost, got, want)
 		}
 	}
 }

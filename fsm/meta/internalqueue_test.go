@@ -16,14 +16,14 @@ func TestInternalQueueLifecycle(t *testing.T) {
 	l.mustApply(delayedDeclare("later"))
 	q := l.state.View().InternalQueueOf("/", "later")
 	if q == nil || q.Role != KeepsDelayed || q.Group != 1 {
-		t.Fatalf("keeper is %+v", q)
+		t.Fatalf("internal queue = %+v", q)
 	}
 	if v := l.state.View(); v.QueueByID(q.ID) != q || v.Queue("/", "later") != nil || v.QueueCount() != 0 {
-		t.Error("a keeper is found by its id, and not by its name")
+		t.Error("an internal queue must be found by ID only")
 	}
 	l.mustApply(delayedDeclare("later"))
 	if again := l.state.View().InternalQueueOf("/", "later"); again != q {
-		t.Errorf("a second declaration made %+v", again)
+		t.Errorf("a second declaration created %+v", again)
 	}
 	_, changes := l.apply(ExchangeDelete{VHost: "/", Name: "later"})
 	if len(changes) != 1 || changes[0] != (QueueDeleted{q}) || l.state.View().QueueByID(q.ID) != nil {
@@ -39,7 +39,7 @@ func TestInternalQueueIndependentOfClientQueue(t *testing.T) {
 	l.mustApply(Bind{toQueue("x", "orders")})
 	l.mustApply(ExchangeDelete{VHost: "/", Name: "orders"})
 	if v := l.state.View(); v.Queue("/", "orders") == nil || !v.Bound(toQueue("x", "orders")) {
-		t.Error("the client's queue, or its binding, went with the keeper of the same name")
+		t.Error("the client's queue, or its binding, was deleted with the internal queue of the same name")
 	}
 }
 
@@ -52,16 +52,16 @@ func TestInternalQueueCascadingDelete(t *testing.T) {
 	l.mustApply(Bind{toQueue("auto", "q")})
 	l.mustApply(Unbind{toQueue("auto", "q")})
 	if l.state.View().InternalQueueOf("/", "auto") != nil {
-		t.Error("the keeper of an auto-deleted exchange is there")
+		t.Error("the internal queue of an auto-deleted exchange remains")
 	}
 	l.mustApply(delayedDeclare("later"))
 	l.mustApply(VHostDelete{Name: "/"})
 	for q := range l.state.View().AllQueues() {
-		t.Errorf("%s is there without its vhost", q.Name)
+		t.Errorf("queue %s remains after VHostDelete", q.Name)
 	}
 }
 
-// Without the bits of Role a keeper would come back as a client's queue.
+// Without the Role flags, an internal queue would be restored as a client queue.
 func TestInternalQueuesSurviveSnapshot(t *testing.T) {
 	l := newLog(t)
 	l.mustApply(delayedDeclare("later"))
@@ -79,16 +79,16 @@ func TestInternalQueuesSurviveSnapshot(t *testing.T) {
 	}
 	v := s.View()
 	if q := v.InternalQueueOf("/", "later"); q == nil || q.Role != KeepsDelayed {
-		t.Errorf("later is kept in %+v", q)
+		t.Errorf("internal queue of later = %+v", q)
 	}
 	if q := v.InternalQueueOf("/", "news"); q == nil || q.Role != KeepsRecent {
-		t.Errorf("news is kept in %+v", q)
+		t.Errorf("internal queue of news = %+v", q)
 	}
 	if q := v.InternalQueueOf("/", "once"); q == nil || q.Role != KeepsSeen {
-		t.Errorf("once is %+v", q)
+		t.Errorf("internal queue of once = %+v", q)
 	}
 	if q := v.Queue("/", "later"); q == nil || q.Role != ClientQueue {
-		t.Errorf("the queue is %+v", q)
+		t.Errorf("client queue = %+v", q)
 	}
 }
 
@@ -108,6 +108,6 @@ func TestInternalQueueRequiresGroup(t *testing.T) {
 		t.Errorf("got %+v", r)
 	}
 	if l.state.View().Exchange("/", "later") != nil {
-		t.Error("the exchange is there without its keeper")
+		t.Error("the exchange was created without its internal queue")
 	}
 }

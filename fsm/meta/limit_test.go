@@ -8,7 +8,7 @@ import (
 func TestClusterName(t *testing.T) {
 	l := newLog(t)
 	if name, ok := l.state.View().ClusterName(); ok {
-		t.Errorf("a cluster that nobody named is named %q", name)
+		t.Errorf("ClusterName() = %q, want none", name)
 	}
 	op, err := SetClusterName(`the "burrow"`)
 	if err != nil {
@@ -16,14 +16,14 @@ func TestClusterName(t *testing.T) {
 	}
 	l.mustApply(op)
 	if name, ok := l.state.View().ClusterName(); !ok || name != `the "burrow"` {
-		t.Errorf("the cluster is named %q, %v", name, ok)
+		t.Errorf("ClusterName() = %q, %v", name, ok)
 	}
 	if name, ok := GlobalParameterName(op.Name); !ok || name != "cluster_name" {
-		t.Errorf("the name is kept as %s", op.Name)
+		t.Errorf("setting = %s, want the global parameter cluster_name", op.Name)
 	}
 	l.mustApply(SettingDelete{Name: op.Name})
 	if name, ok := l.state.View().ClusterName(); ok {
-		t.Errorf("a name that was taken back is %q", name)
+		t.Errorf("ClusterName() = %q after deletion, want none", name)
 	}
 }
 
@@ -32,7 +32,7 @@ func TestClusterNameInvalidValue(t *testing.T) {
 	for _, value := range []string{`7`, `null`, `{"a":1}`, `""`, `nojson`, `"` + strings.Repeat("x", ClusterNameBytesMax+1) + `"`} {
 		l.mustApply(SettingPut{Name: GlobalParameter("cluster_name"), Value: value})
 		if name, ok := l.state.View().ClusterName(); ok {
-			t.Errorf("%s names the cluster %q", value, name)
+			t.Errorf("value %s: ClusterName() = %q, want none", value, name)
 		}
 	}
 }

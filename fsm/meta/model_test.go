@@ -13,7 +13,7 @@ import (
 	"warren/mq"
 )
 
-// model is the metadata as one would write it down without a care for speed.
+// model is a simple reference implementation of the metadata.
 type model struct {
 	queues       map[string]mq.IncarnationID // owner, 0 for durable
 	exchanges    map[string]bool             // auto-delete
@@ -170,7 +170,7 @@ func (m *model) drawLinkOp(t *rapid.T, incarnations []mq.IncarnationID) Op {
 	}).Draw(t, "link op")
 }
 
-// effective is what policies make of a queue that was declared without arguments.
+// effective returns the effective arguments of a queue that was declared without any.
 func (m *model) effective(queue string) mq.Table {
 	var best *Policy
 	for _, name := range slices.Sorted(maps.Keys(m.policies)) {
@@ -196,7 +196,7 @@ func (m *model) check(t *rapid.T, v *View) {
 			t.Fatalf("queue %s is not in its group", q.Name)
 		}
 		if got, want := q.Effective(), m.effective(q.Name); fmt.Sprint(got) != fmt.Sprint(want) {
-			t.Fatalf("queue %s works by %v, want %v", q.Name, got, want)
+			t.Fatalf("queue %s has effective arguments %v, want %v", q.Name, got, want)
 		}
 	}
 	for x := range v.EachExchange("/") {
@@ -208,7 +208,7 @@ func (m *model) check(t *rapid.T, v *View) {
 			own = append(own, b)
 		}
 		if from := slices.Collect(v.BindingsFrom("/", x.Name)); !slices.Equal(own, from) {
-			t.Fatalf("exchange %s has bindings %v, from it lead %v", x.Name, own, from)
+			t.Fatalf("exchange %s: BindingsSince = %v, BindingsFrom = %v", x.Name, own, from)
 		}
 		for b := range v.BindingsFrom("/", x.Name) {
 			bindings = append(bindings, fmt.Sprint(*b))
@@ -217,7 +217,7 @@ func (m *model) check(t *rapid.T, v *View) {
 				to = v.BindingsToExchange
 			}
 			if !slices.Contains(slices.Collect(to("/", b.Destination)), b) {
-				t.Fatalf("binding %v is not found from its destination", b)
+				t.Fatalf("binding %v is missing from the index by destination", b)
 			}
 		}
 	}
@@ -236,7 +236,7 @@ func (m *model) check(t *rapid.T, v *View) {
 	}
 }
 
-// drawOp draws an operation; sessions are those opened so far.
+// drawOp draws an operation. incarnations are those begun so far.
 func drawOp(t *rapid.T, incarnations []mq.IncarnationID) Op {
 	queue := rapid.SampledFrom([]string{"q1", "q2", "q3"})
 	exchange := rapid.SampledFrom([]string{"x1", "x2", "x3", "x4"})
@@ -285,8 +285,8 @@ func drawOp(t *rapid.T, incarnations []mq.IncarnationID) Op {
 	return IncarnationBegin{Node: rapid.SampledFrom([]mq.NodeID{"n1", "n2"}).Draw(t, "node")}
 }
 
-// Three states see the same log: one gives a View after every entry, one only
-// at the end, and one is restored from its own snapshot now and then.
+// Three states apply the same log. One creates a View after every entry, one only at the end, and one is
+// restored from its own snapshot at random points.
 func TestStateMatchesModel(t *testing.T) {
 	base := newLog(t)
 	snapshot := base.state.AppendTo(nil)

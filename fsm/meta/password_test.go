@@ -2,13 +2,13 @@ package meta
 
 import "testing"
 
-// The hashes were made by other programs, in the way of RabbitMQ's modules.
+// The hashes were computed by other programs, using the algorithms of RabbitMQ's modules.
 func TestPasswordMatchesRabbitMQHashes(t *testing.T) {
 	const slow = "AQIDBAUGBwgJCgsMDQ4PEBiCiMcRf9XM8ZuzX8tDVkG3Z9fMpEAylX3Ttr94K19P"
 	for _, c := range []struct {
 		password string
 		Password
-		inferred string // algorithm, by the hash alone
+		inferred string // expected result of AlgorithmOf
 	}{
 		{"old", Password{"AQIDBGxb0KNJl2lwiTXCqEm6tzM=", HashMD5}, HashMD5},
 		{"correct horse", Password{slow, HashPBKDF2}, HashPBKDF2},
@@ -16,18 +16,18 @@ func TestPasswordMatchesRabbitMQHashes(t *testing.T) {
 		{"a", NewPassword(HashSHA512, []byte("salt"), "a"), HashSHA512},
 	} {
 		if !c.Is(c.password) || c.Is(c.password+"x") || c.Is("") {
-			t.Errorf("%+v is not of the password %q alone", c.Password, c.password)
+			t.Errorf("%+v should match %q and nothing else", c.Password, c.password)
 		}
 		if got := AlgorithmOf(c.Hash); got != c.inferred {
-			t.Errorf("%q seems to be of %s, want %s", c.Hash, got, c.inferred)
+			t.Errorf("AlgorithmOf(%q) = %s, want %s", c.Hash, got, c.inferred)
 		}
 	}
 	if got := AlgorithmOf("2bb80d537b1da3e38bd30361aa855686bde0eacd7162fef6a25fe97bf527a25b"); got != HashSHA256 {
-		t.Errorf("a bare digest seems to be of %s", got)
+		t.Errorf("AlgorithmOf(hex digest) = %s, want SHA-256", got)
 	}
 	for _, p := range []Password{{}, {"", HashPBKDF2}, {"AQID", HashPBKDF2}, {"?", ""}, {slow, "x"}, {slow[:24], HashPBKDF2}} {
 		if p.Is("") || p.Is("a") {
-			t.Errorf("%+v has a password", p)
+			t.Errorf("invalid hash %+v matches a password", p)
 		}
 	}
 }

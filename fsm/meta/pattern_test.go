@@ -32,7 +32,7 @@ func TestLookAroundMatchesPCRE(t *testing.T) {
 			continue
 		}
 		if !p.LooksAround() {
-			t.Errorf("%s passes for one that every build can read", c.pattern)
+			t.Errorf("%s: look-around not reported", c.pattern)
 		}
 		for _, name := range c.yes {
 			if !p.MatchString(name) {
@@ -53,12 +53,12 @@ func TestUnsupportedLookAroundRejected(t *testing.T) {
 		`^((?!a).b)*$`, `^((?!a*).)*$`, `^(?!\Q)\E).*`, `^(?!a)(?i)b`, `(`, `\`,
 	} {
 		if p, err := CompilePattern(pattern); err == nil {
-			t.Errorf("%s became %+v", pattern, p)
+			t.Errorf("CompilePattern(%s) = %+v, want an error", pattern, p)
 		}
 	}
 }
 
-// What is compared first must not decide otherwise than the expression itself.
+// The literal prefix check must not change the result.
 func TestPatternMatchesRegexp(t *testing.T) {
 	part := rapid.SampledFrom([]string{"^", "$", "a", "b", "ab", "a*", "b?", "(a|b)", "|", "(?i)", "(?m)", ".", "[ab]", "\n", `\.`, "(ab)+", "a{2}"})
 	name := rapid.StringOfN(rapid.SampledFrom([]rune("abAB.\n")), 0, 6, -1)

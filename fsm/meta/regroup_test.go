@@ -15,15 +15,15 @@ func TestRelocationFirstOutcomeWins(t *testing.T) {
 	queue := func() *Queue { return l.state.View().QueueByID(id) }
 	l.mustApply(QueueLeave{ID: id, To: 2})
 	first := queue().Leaving.Attempt
-	l.mustApply(QueueLeave{ID: id, To: 2}) // asked again
+	l.mustApply(QueueLeave{ID: id, To: 2}) // retry
 	if queue().Leaving.Attempt != first || AttemptedAt(first) == 0 {
-		t.Errorf("a question that comes twice begins twice: %d", queue().Leaving.Attempt)
+		t.Errorf("a repeated QueueLeave began attempt %d", queue().Leaving.Attempt)
 	}
 	if r := l.mustApply(QueueRegroup{ID: id, Attempt: first, Stays: true}); r.Value != true || queue().Group != 1 || queue().Leaving != nil {
-		t.Errorf("it does not stay: %+v", queue())
+		t.Errorf("queue after abort = %+v", queue())
 	}
 	if r := l.mustApply(QueueRegroup{ID: id, Attempt: first}); r.Value != false || queue().Group != 1 {
-		t.Error("it goes after it was said that it stays")
+		t.Error("an aborted attempt was completed")
 	}
 	l.mustApply(QueueLeave{ID: id, To: 2})
 	second := queue().Leaving.Attempt
@@ -32,10 +32,10 @@ func TestRelocationFirstOutcomeWins(t *testing.T) {
 	}
 	_, changes := l.apply(QueueRegroup{ID: id, Attempt: second})
 	if c, ok := changes[0].(QueueRegrouped); !ok || c.From != 1 || c.Queue != queue() || queue().Group != 2 || queue().Arrived != l.index {
-		t.Errorf("it does not go: %+v", changes)
+		t.Errorf("queue was not relocated: changes = %+v", changes)
 	}
 	if r := l.mustApply(QueueRegroup{ID: id, Attempt: second, Stays: true}); r.Value != false || queue().Group != 2 {
-		t.Error("it comes back after it has gone")
+		t.Error("a completed attempt was aborted")
 	}
 	countIn := func(g mq.GroupID) int { return len(slices.Collect(l.state.View().QueuesOf(g))) }
 	if countIn(1) != 0 || countIn(2) != 1 || len(slices.Collect(l.state.View().LeavingOf(1))) != 0 {
@@ -55,7 +55,7 @@ func TestQueueLeaveValidation(t *testing.T) {
 	l.mustApply(QueueLeave{ID: id, To: 2})
 	l.mustApply(QueueDelete{VHost: "/", Name: "q"})
 	if len(slices.Collect(l.state.View().LeavingOf(1))) != 0 {
-		t.Error("a deleted queue is still on its way")
+		t.Error("a deleted queue has a pending relocation")
 	}
 }
 
@@ -105,11 +105,11 @@ func TestConditionalOpsCheckExpectedState(t *testing.T) {
 		c.meanwhile(l, q.ID)
 		l.mustApply(decided.LeaveOp(q, 2))
 		if leaves := l.state.View().QueueByID(q.ID).Leaving != nil; leaves != c.leaves {
-			t.Errorf("%s: the move begins: %v", name, leaves)
+			t.Errorf("%s: relocation begun = %v", name, leaves)
 		}
 		l.mustApply(decided.DeleteOp(q))
 		if deleted := l.state.View().QueueByID(q.ID) == nil; deleted != c.deletes {
-			t.Errorf("%s: the queue is deleted: %v", name, deleted)
+			t.Errorf("%s: deleted = %v", name, deleted)
 		}
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"warren/mq"
 )
 
-// testLog applies entries one after the other, all in term 1 unless told.
+// testLog applies consecutive entries in term 1.
 type testLog struct {
 	t     *testing.T
 	state *State
@@ -88,7 +88,7 @@ func wantErr(t *testing.T, r Result, code mq.Code, text string) {
 func TestClusterInitAppliesOnce(t *testing.T) {
 	l := newLog(t)
 	if r := l.mustApply(ClusterInit{ClusterID: "other", DefaultVHost: "x"}); r.Value != false {
-		t.Errorf("a second init answered %v", r.Value)
+		t.Errorf("second ClusterInit = %v, want false", r.Value)
 	}
 	v := l.state.View()
 	if !v.Initialized() || v.ClusterID() != "c1" || v.VHost("x") != nil || v.VHost("/") == nil {
@@ -107,14 +107,14 @@ func TestClusterInitAppliesOnce(t *testing.T) {
 		t.Errorf("guest is %+v", g)
 	}
 	if p := v.Permission("guest", "/"); p == nil || p.Read != ".*" {
-		t.Errorf("guest may %+v", p)
+		t.Errorf("guest's permission = %+v", p)
 	}
 	if g := v.Groups(); len(g) != 2 || g[1].ID != 2 || g[1].Replicas[0] != "n2" {
 		t.Errorf("groups are %+v", g)
 	}
 }
 
-// The hash is the example of RabbitMQ's documentation on passwords.
+// The hash is the example from RabbitMQ's password documentation.
 func TestHashPasswordMatchesRabbitMQ(t *testing.T) {
 	salt := [4]byte{0x90, 0x8D, 0xC6, 0x0A}
 	const want = "kI3GCqW5JLMJa4iX1lo7X4D6XbYqlLgxIs30+P6tENUV2POR"
@@ -147,7 +147,7 @@ func TestApplyMalformedEntry(t *testing.T) {
 	hash := l.state.Hash()
 	for n := range good {
 		if _, _, err := l.state.Apply(100, 1, good[:n]); err == nil {
-			// A cut between two operations is a shorter entry, not a broken one.
+			// Truncation between two operations gives a valid, shorter entry.
 			if _, _, ops, _ := parseEntry(good[:n]); len(ops) == 2 {
 				t.Errorf("%d of %d bytes applied", n, len(good))
 			}
@@ -166,10 +166,10 @@ func TestApplyMalformedEntry(t *testing.T) {
 		}
 	}
 	if l.state.Hash() != hash {
-		t.Error("a refused entry changed something")
+		t.Error("a malformed entry changed the state")
 	}
 	if _, _, err := l.state.Apply(l.index, 1, good); err == nil {
-		t.Error("an entry applied twice")
+		t.Error("Apply accepted an old index")
 	}
 }
 
@@ -187,7 +187,7 @@ func TestQueueIDEncodesIndexAndOperation(t *testing.T) {
 		t.Errorf("changes are %v", changes)
 	}
 	if v := l.state.View(); v.QueueByID(a.Queue.ID) != v.Queue("/", "a") {
-		t.Error("id and name lead to different queues")
+		t.Error("QueueByID and Queue return different records")
 	}
 }
 
@@ -200,7 +200,7 @@ func TestQueueDeleteIfIDKeepsSuccessor(t *testing.T) {
 		t.Errorf("got %v", r.Value)
 	}
 	if l.state.View().Queue("/", "q") == nil {
-		t.Error("the successor is gone")
+		t.Error("the successor was deleted")
 	}
 }
 
@@ -221,13 +221,13 @@ func TestIncarnationEndDeletesTransientQueues(t *testing.T) {
 	next := results[0].Value.(mq.IncarnationID)
 	v := l.state.View()
 	if v.Queue("/", "x1") != nil || v.Queue("/", "x2") == nil || v.Queue("/", "d") == nil {
-		t.Error("the wrong queues are left")
+		t.Error("the wrong queues were deleted")
 	}
 	if n := v.BindingCount(); n != 2 {
 		t.Errorf("%d bindings left", n)
 	}
 	if v.Exchange("/", "f").Version == version {
-		t.Error("the source exchange looks unchanged")
+		t.Error("the source exchange's Version did not change")
 	}
 	if len(changes) != 3 {
 		t.Fatalf("changes are %v", changes)
@@ -239,11 +239,11 @@ func TestIncarnationEndDeletesTransientQueues(t *testing.T) {
 		t.Errorf("changes are %v", changes)
 	}
 	if _, ok := v.IncarnationNode(s1); ok || next <= s2 {
-		t.Errorf("session %d lives on next to %d", s1, next)
+		t.Errorf("incarnation %d was not replaced by a higher ID, got %d", s1, next)
 	}
-	// A declare that was on its way when the session ended finds no home.
+	// A declare that was in flight when its incarnation ended is refused.
 	if r := l.applyOne(exclusive("late", s1, 7)); r.Err == nil || !r.Err.ChannelOnly || r.Err.Code != mq.InternalError {
-		t.Errorf("a dead session's declare answered %+v", r)
+		t.Errorf("declare for an ended incarnation = %+v", r)
 	}
 }
 
@@ -260,7 +260,7 @@ func TestNodeNumbersNotReused(t *testing.T) {
 	l.beginIncarnation("n2")
 	l.mustApply(NodeRemove{ID: "n2"})
 	if _, ok := l.state.View().Incarnation("n2"); ok {
-		t.Error("a removed node has a session")
+		t.Error("a removed node has an incarnation")
 	}
 	if r := l.mustApply(NodePut{ID: "n2", Name: "two"}); r.Value != uint32(3) {
 		t.Errorf("got %v, want 3", r.Value)
@@ -287,13 +287,13 @@ func TestAutoDeleteExchangeCascade(t *testing.T) {
 	l.mustApply(Bind{toQueue("c", "q")})
 	l.mustApply(Unbind{toExchange("c", "a")})
 	if l.state.View().Exchange("/", "c") == nil {
-		t.Fatal("c went with a binding left")
+		t.Fatal("c was deleted while it had a binding")
 	}
 	l.mustApply(QueueDelete{VHost: "/", Name: "q"})
 	v := l.state.View()
 	for _, name := range []string{"a", "b", "c"} {
 		if v.Exchange("/", name) != nil {
-			t.Errorf("exchange %s is still there", name)
+			t.Errorf("exchange %s was not deleted", name)
 		}
 	}
 	if v.Exchange("/", "unbound") == nil || v.BindingCount() != 0 {
@@ -314,7 +314,7 @@ func TestExchangeDeleteIfUnused(t *testing.T) {
 	}
 	l.mustApply(ExchangeDelete{VHost: "/", Name: "a", IfUnused: true})
 	if r := l.mustApply(ExchangeDelete{VHost: "/", Name: "a"}); r.Value != false {
-		t.Errorf("a missing exchange answered %v", r.Value)
+		t.Errorf("deleting a missing exchange = %v, want false", r.Value)
 	}
 }
 
@@ -350,16 +350,16 @@ func TestExchangeVersionTracksBindings(t *testing.T) {
 	direct, fan := version("amq.direct"), version("amq.fanout")
 	l.mustApply(Bind{toQueue("amq.direct", "q")})
 	if version("amq.direct") == direct || version("amq.fanout") != fan {
-		t.Error("bind touched the wrong exchange")
+		t.Error("bind changed the wrong exchange's Version")
 	}
 	direct = version("amq.direct")
 	l.mustApply(Bind{toQueue("amq.direct", "q")})
 	if version("amq.direct") != direct {
-		t.Error("a repeated bind made a new version")
+		t.Error("a repeated bind changed the Version")
 	}
 	l.mustApply(Unbind{toQueue("amq.direct", "q")})
 	if version("amq.direct") == direct {
-		t.Error("unbind made no new version")
+		t.Error("unbind did not change the Version")
 	}
 }
 
@@ -378,7 +378,7 @@ func TestVHostDeleteCascades(t *testing.T) {
 	v := l.state.View()
 	if v.VHost("v") != nil || v.Queue("v", "q") != nil || v.Exchange("v", "") != nil || v.BindingCount() != 0 ||
 		v.Permission("u", "v") != nil || v.Permission("u", "/") == nil {
-		t.Error("something of the vhost is left, or too much went")
+		t.Error("VHostDelete did not delete exactly the vhost's records")
 	}
 	if before.Queue("v", "q") == nil || before.BindingCount() != 1 {
 		t.Error("an old view changed")
@@ -437,14 +437,14 @@ func TestResultsRoundTrip(t *testing.T) {
 		}
 	}
 	if _, err := ParseResults([]byte{2, 0}); err == nil {
-		t.Error("cut results parsed")
+		t.Error("ParseResults accepted truncated input")
 	}
 }
 
 func TestInitialMembersClearedOnGroupStart(t *testing.T) {
 	l := newLog(t)
 	if _, added := l.state.View().FirstMembers(1); added {
-		t.Error("a group that founders began counts as added")
+		t.Error("a bootstrap group is reported as added")
 	}
 	l.apply(AddGroup(3, []mq.NodeID{"n1", "n2"})...)
 	first, added := l.state.View().FirstMembers(3)
@@ -453,7 +453,7 @@ func TestInitialMembersClearedOnGroupStart(t *testing.T) {
 	}
 	l.mustApply(GroupBegun(3))
 	if first, added := l.state.View().FirstMembers(3); !added || len(first) > 0 {
-		t.Errorf("once begun, got %v, %v", first, added)
+		t.Errorf("after the start, got %v, %v", first, added)
 	}
 }
 
@@ -461,10 +461,10 @@ func TestForgetNodeClearsMaintenance(t *testing.T) {
 	l := newLog(t)
 	l.apply(Leave("n2")...)
 	if v := l.state.View(); !v.Leaves("n2") || !v.InMaintenance("n2") {
-		t.Error("who leaves is to lead nothing")
+		t.Error("node is not both leaving and in maintenance")
 	}
 	l.apply(l.state.View().ForgetNode("n2")...)
 	if v := l.state.View(); v.Leaves("n2") || v.InMaintenance("n2") {
-		t.Error("settings of a forgotten node stay for ever")
+		t.Error("a forgotten node's settings were not deleted")
 	}
 }

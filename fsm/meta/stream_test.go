@@ -23,12 +23,12 @@ func TestStreamGroupAddKeepsInitialMembers(t *testing.T) {
 	l.mustApply(again)
 	v := l.state.View()
 	if first, _ := v.FirstMembers(again.ID); !slices.Equal(first, []mq.NodeID{"n1"}) || !slices.Equal(v.Group(again.ID).Replicas, first) {
-		t.Errorf("first members %v, replicas %v", first, v.Group(again.ID).Replicas)
+		t.Errorf("initial members %v, replicas %v", first, v.Group(again.ID).Replicas)
 	}
 	l.mustApply(GroupBegun(again.ID))
 	l.mustApply(again)
 	if first, _ := l.state.View().FirstMembers(again.ID); len(first) > 0 {
-		t.Errorf("%v would begin the group again", first)
+		t.Errorf("initial members = %v after the start, want none", first)
 	}
 }
 
@@ -47,7 +47,7 @@ func TestStreamsAndQueuesKeepToTheirGroups(t *testing.T) {
 	}
 }
 
-// The expectations are the answers of RabbitMQ 4.3.
+// The expected results are those of RabbitMQ 4.3.
 func TestPolicyMatchingForStreams(t *testing.T) {
 	for _, c := range []struct {
 		applyTo       string

@@ -8,7 +8,7 @@ import (
 	"warren/mq"
 )
 
-// validHashes are those that let bob in at a time.
+// validHashes returns bob's valid password hashes at nowMs.
 func (l *testLog) validHashes(nowMs int64) (all []string) {
 	v := l.state.View()
 	for _, p := range v.Passwords(v.User("bob"), nowMs) {
@@ -22,17 +22,17 @@ func TestPasswordRotate(t *testing.T) {
 		op   Op
 		want []string // at 99, after op
 	}{
-		"other tags":                   {UserTags{Name: "bob", Tags: []string{"management"}}, []string{"b", "a"}},
-		"the same user again":          {UserPut{Name: "bob", PasswordHash: "b"}, []string{"b", "a"}},
-		"the same rotation again":      {PasswordRotate{Name: "bob", PasswordHash: "b", UntilMs: 100}, []string{"b", "a"}},
-		"another rotation":             {PasswordRotate{Name: "bob", PasswordHash: "c"}, []string{"c", "b"}},
-		"another password":             {UserPassword{Name: "bob", PasswordHash: "c"}, []string{"c"}},
-		"another password of the user": {UserPut{Name: "bob", PasswordHash: "c"}, []string{"c"}},
-		"no password":                  {UserPassword{Name: "bob"}, []string{""}},
-		"the old one is taken away":    {OldPasswordPut{OldPassword{User: "bob"}}, []string{"b"}},
-		"what has ended at 99 goes":    {OldPasswordPut{OldPassword{User: "bob", UntilMs: 99}}, []string{"b", "a"}},
-		"what has ended at 100 goes":   {OldPasswordPut{OldPassword{User: "bob", UntilMs: 100}}, []string{"b"}},
-		"another old one":              {OldPasswordPut{OldPassword{User: "bob", Password: Password{Hash: "x"}}}, []string{"b", "x"}},
+		"other tags":                  {UserTags{Name: "bob", Tags: []string{"management"}}, []string{"b", "a"}},
+		"the same user again":         {UserPut{Name: "bob", PasswordHash: "b"}, []string{"b", "a"}},
+		"the same rotation again":     {PasswordRotate{Name: "bob", PasswordHash: "b", UntilMs: 100}, []string{"b", "a"}},
+		"another rotation":            {PasswordRotate{Name: "bob", PasswordHash: "c"}, []string{"c", "b"}},
+		"another password":            {UserPassword{Name: "bob", PasswordHash: "c"}, []string{"c"}},
+		"another password by UserPut": {UserPut{Name: "bob", PasswordHash: "c"}, []string{"c"}},
+		"no password":                 {UserPassword{Name: "bob"}, []string{""}},
+		"old password removed":        {OldPasswordPut{OldPassword{User: "bob"}}, []string{"b"}},
+		"prune at 99":                 {OldPasswordPut{OldPassword{User: "bob", UntilMs: 99}}, []string{"b", "a"}},
+		"prune at 100":                {OldPasswordPut{OldPassword{User: "bob", UntilMs: 100}}, []string{"b"}},
+		"old password replaced":       {OldPasswordPut{OldPassword{User: "bob", Password: Password{Hash: "x"}}}, []string{"b", "x"}},
 	} {
 		l := newLog(t)
 		l.mustApply(UserAdd{Name: "bob", PasswordHash: "a"})
@@ -41,7 +41,7 @@ func TestPasswordRotate(t *testing.T) {
 			t.Errorf("before: %q", got)
 		}
 		if got := l.validHashes(100); !slices.Equal(got, []string{"b"}) {
-			t.Errorf("at its end: %q", got)
+			t.Errorf("at expiry: %q", got)
 		}
 		unchanged := l.state.View().Unchanged(c.op)
 		before := l.state.View().OldPassword("bob", 99)
@@ -60,13 +60,13 @@ func TestUserDeleteRemovesOldPassword(t *testing.T) {
 	l.mustApply(UserAdd{Name: "bob"})
 	l.mustApply(PasswordRotate{Name: "bob", PasswordHash: "a"})
 	if got := l.validHashes(0); !slices.Equal(got, []string{"a"}) {
-		t.Errorf("who had no password has %q", got)
+		t.Errorf("hashes after rotating an empty password = %q", got)
 	}
 	l.mustApply(PasswordRotate{Name: "bob", PasswordHash: "b"})
 	l.mustApply(UserDelete{Name: "bob"})
 	l.mustApply(UserAdd{Name: "bob", PasswordHash: "b"})
 	if got := l.validHashes(0); !slices.Equal(got, []string{"b"}) {
-		t.Errorf("another user of that name has %q", got)
+		t.Errorf("hashes of the recreated user = %q", got)
 	}
 	for _, op := range []Op{PasswordRotate{Name: "eve", PasswordHash: "x"}, OldPasswordPut{OldPassword{User: "eve", Password: Password{Hash: "x"}}}} {
 		wantErr(t, l.applyOne(op), mq.NotFound, `User "eve" does not exist`)
@@ -80,7 +80,7 @@ func TestPruneOldPasswords(t *testing.T) {
 		l.mustApply(PasswordRotate{Name: name, PasswordHash: "b", UntilMs: untilMs})
 	}
 	ops := l.state.View().ForgetOldPasswords(50)
-	l.mustApply(PasswordRotate{Name: "ann", PasswordHash: "c", UntilMs: 90}) // meanwhile
+	l.mustApply(PasswordRotate{Name: "ann", PasswordHash: "c", UntilMs: 90}) // a concurrent rotation
 	for _, op := range ops {
 		l.mustApply(op)
 	}
@@ -93,7 +93,7 @@ func TestPruneOldPasswords(t *testing.T) {
 	}
 }
 
-// Members that are not upgraded yet read the snapshots of others.
+// Members that are not upgraded yet must be able to read the snapshots of the others.
 func TestSnapshotVersionWithOldPasswords(t *testing.T) {
 	l := newLog(t)
 	l.mustApply(UserAdd{Name: "bob", PasswordHash: "a"})
@@ -104,7 +104,7 @@ func TestSnapshotVersionWithOldPasswords(t *testing.T) {
 	b := l.state.AppendTo(nil)
 	restored := New()
 	if err := restored.Restore(b); err != nil || b[1] != 3 || !bytes.Equal(restored.AppendTo(nil), b) {
-		t.Errorf("version %d is read as another state: %v", b[1], err)
+		t.Errorf("version %d does not round-trip: %v", b[1], err)
 	}
 	if p := restored.View().OldPassword("bob", 99); p == nil || *p != (OldPassword{"bob", Password{Hash: "a"}, 100}) {
 		t.Errorf("got %+v", p)

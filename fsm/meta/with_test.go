@@ -7,7 +7,7 @@ import (
 	"warren/mq"
 )
 
-// What an operation would do is what it does, and asking changes nothing.
+// With gives the same result as Apply, and leaves its receiver unchanged.
 func TestWithMatchesApply(t *testing.T) {
 	s := New()
 	index := uint64(0)
@@ -33,7 +33,7 @@ func TestWithMatchesApply(t *testing.T) {
 		before, snapshot := s.View(), s.View().AppendTo(nil)
 		preview, _ := before.With(op)
 		if !bytes.Equal(before.AppendTo(nil), snapshot) {
-			t.Fatalf("%T has changed the View that was asked", op)
+			t.Fatalf("With(%T) changed its receiver", op)
 		}
 		countWithPolicy := func(v *View) (n int) {
 			for q := range v.EachQueue("/") {
@@ -48,12 +48,12 @@ func TestWithMatchesApply(t *testing.T) {
 		after := s.View()
 		preview.index, preview.nowMs = after.index, after.nowMs
 		if !bytes.Equal(preview.AppendTo(nil), after.AppendTo(nil)) || previewCount != countWithPolicy(after) {
-			t.Fatalf("%T does something else than it would do", op)
+			t.Fatalf("With(%T) differs from Apply", op)
 		}
 	}
 }
 
-// One can ask on: what a second operation would do is not seen in the answer to the first.
+// A second With does not modify the result of the first.
 func TestWithChained(t *testing.T) {
 	s := New()
 	entry := AppendEntry(nil, 1, 0, ClusterInit{ClusterID: "c", Groups: [][]mq.NodeID{{"a"}}, DefaultUser: "guest", DefaultVHost: "/"},
