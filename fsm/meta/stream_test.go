@@ -32,7 +32,7 @@ func TestStreamGroupAddKeepsInitialMembers(t *testing.T) {
 	}
 }
 
-func TestStreamsAndQueuesKeepToTheirGroups(t *testing.T) {
+func TestGroupKindMismatchRefused(t *testing.T) {
 	l := newStreamLog(t)
 	stream, queue := l.mustApply(streamDeclare("s")).Value.(Declared).Queue, l.mustApply(durable("q")).Value.(Declared).Queue
 	misplacedStream, misplacedQueue := streamDeclare("t"), durable("r")

@@ -177,7 +177,7 @@ func TestDigestCoversEveryCommand(t *testing.T) {
 	}
 }
 
-func FuzzAMalformedCommandChangesNothing(f *testing.F) {
+func FuzzCommand(f *testing.F) {
 	for _, c := range []mq.Content{publishCommand("p", 3, 9, 10), StoreOffset("a", 8), Configure(DefaultConfig), Trim(3)} {
 		f.Add(c.Body())
 		f.Add(c.Body()[:len(c.Body())-1])
