@@ -57,7 +57,8 @@ func TestParameterListingAndVHostDelete(t *testing.T) {
 	if up, all := names("up"), names(""); up != "ba" || all != "bac" {
 		t.Errorf("the component has %q, all have %q", up, all)
 	}
-	if l.mustApply(VHostDelete{Name: "v"}); names("") != "bc" {
+	l.mustApply(VHostDelete{Name: "v"})
+	if names("") != "bc" {
 		t.Errorf("%q are left", names(""))
 	}
 }
@@ -107,14 +108,17 @@ func TestLinkAssignToEndedIncarnation(t *testing.T) {
 func TestLinkFinishChecksParameter(t *testing.T) {
 	l, record := newLogWithShovel(t)
 	l.mustApply(ParameterSet{shovel("2")})
-	if l.mustApply(LinkFinish{shovelID, record.Epoch, "1"}); l.shovel() == nil {
+	l.mustApply(LinkFinish{shovelID, record.Epoch, "1"})
+	if l.shovel() == nil {
 		t.Fatal("a changed parameter was deleted")
 	}
-	if l.mustApply(LinkFinish{shovelID, record.Epoch, "2"}); l.shovel() != nil {
+	l.mustApply(LinkFinish{shovelID, record.Epoch, "2"})
+	if l.shovel() != nil {
 		t.Fatal("the parameter was kept")
 	}
 	l.mustApply(ParameterSet{shovel("2")})
-	if l.mustApply(LinkFinish{shovelID, record.Epoch, "2"}); l.shovel() == nil {
+	l.mustApply(LinkFinish{shovelID, record.Epoch, "2"})
+	if l.shovel() == nil {
 		t.Error("a repeated operation deleted the parameter's successor")
 	}
 }

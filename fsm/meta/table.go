@@ -88,7 +88,8 @@ func (t *table[T]) put(key []byte, v T) {
 	if t.edited != nil {
 		old, _ = t.get(key)
 	}
-	if t.items.Put(t.currentEdit(), keyed{key, v}); t.edited != nil {
+	t.items.Put(t.currentEdit(), keyed{key, v})
+	if t.edited != nil {
 		t.edited(old, v)
 	}
 }
@@ -98,7 +99,8 @@ func (t *table[T]) delete(key []byte) {
 	if !existed {
 		return
 	}
-	if t.items.Delete(t.currentEdit(), keyed{key: key}); t.edited != nil {
+	t.items.Delete(t.currentEdit(), keyed{key: key})
+	if t.edited != nil {
 		var none T
 		t.edited(old, none)
 	}

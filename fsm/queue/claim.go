@@ -125,7 +125,8 @@ func (q *Queue) changeClaimWindow(c *mq.Claim, change func(*claimWindow, *mq.Cla
 		all.remove(w)
 	}
 	change(w, c)
-	for all.add(w); all.weight > claimsWeightMax; {
+	all.add(w)
+	for all.weight > claimsWeightMax {
 		all.evict()
 	}
 }
@@ -217,7 +218,8 @@ func (q *Queue) restoreClaims(b []byte) []byte {
 		}
 		w.sender, w.current.sum, w.earlier.sum = c.Sender, w.current.computeKeySum(), w.earlier.computeKeySum()
 		all := &q.ensureExtra().claims
-		if all.add(w); all.weight > claimsWeightMax {
+		all.add(w)
+		if all.weight > claimsWeightMax {
 			return nil
 		}
 	}

@@ -214,7 +214,8 @@ func (q *Queue) putHandover(h Handover) {
 
 // forgetHandovers drops the records of first..last. The queue must have at least one record.
 func (q *Queue) forgetHandovers(first, last mq.Seq) {
-	if q.extra.handovers.remove(q.id, first, last); q.extra.handovers.count == 0 {
+	q.extra.handovers.remove(q.id, first, last)
+	if q.extra.handovers.count == 0 {
 		q.extra.handovers = nil
 	}
 }

@@ -151,7 +151,8 @@ func TestReceiptsAcceptEachTicketOnce(t *testing.T) {
 			}
 		}
 		l.s = snapshotRoundTrip(t, l.s)
-		if send(last+1, 0); len(l.s.Queue(1).receiptsOf(7).done) != 1 {
+		send(last+1, 0)
+		if len(l.s.Queue(1).receiptsOf(7).done) != 1 {
 			t.Fatalf("receipts = %v with no open tickets, want one range", l.s.Queue(1).receiptsOf(7).done)
 		}
 	})

@@ -307,7 +307,8 @@ func (s *State) delete(id mq.QueueID, fx *Effects) {
 		for _, gap := range gaps {
 			s.remove(q, gap[0], gap[1], mq.QueueDeleted, fx)
 		}
-		if s.remove(q, from, q.lastSeq, mq.QueueDeleted, fx); q.count > 0 {
+		s.remove(q, from, q.lastSeq, mq.QueueDeleted, fx)
+		if q.count > 0 {
 			return
 		}
 		delete(s.byID, id)

@@ -172,7 +172,8 @@ func TestWindowFencesEarlierTerms(t *testing.T) {
 			t.Fatalf("%d: %s of term %d entered: %v, refused %v", i, c.key, c.term, got, l.refused)
 		}
 	}
-	if l.restart(); l.resend() == nil {
+	l.restart()
+	if l.resend() == nil {
 		t.Error("resent batch lost its refusals")
 	}
 	if !l.put("x", 0, Window{ID: 8, Keys: 2, Term: 1}) {

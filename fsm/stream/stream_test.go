@@ -171,7 +171,8 @@ func TestDigestCoversEveryCommand(t *testing.T) {
 	for i, c := range []mq.Content{publishCommand("", 1, 1), StoreOffset("a", 8), Configure(DefaultConfig), Trim(3)} {
 		g := sampleGroup(t)
 		before := g.Digest()
-		if g.apply(c); g.Digest() == before {
+		g.apply(c)
+		if g.Digest() == before {
 			t.Errorf("command %d did not change the digest", i)
 		}
 	}
