@@ -128,16 +128,16 @@ const reasonBytesMax = 200
 
 // CloseReason is what the client of a closed connection hears, of what an operator said.
 func CloseReason(given string) string {
-	said := strings.Map(func(c rune) rune {
+	reason := strings.Map(func(c rune) rune {
 		if unicode.IsControl(c) {
 			return -1
 		}
 		return c
 	}, strings.ToValidUTF8(given, ""))
-	if said == "" {
+	if reason == "" {
 		return "Closed via management plugin"
 	}
-	return strings.ToValidUTF8(said[:min(len(said), reasonBytesMax)], "")
+	return strings.ToValidUTF8(reason[:min(len(reason), reasonBytesMax)], "")
 }
 
 // ChannelName is what RabbitMQ calls a channel.

@@ -2,7 +2,7 @@ package api
 
 import "testing"
 
-func TestEachByteOfMemoryHasOneOwner(t *testing.T) {
+func TestMemoryOwnersSumToTotal(t *testing.T) {
 	for _, tt := range []struct {
 		what                       string
 		bodies, live, cycles       uint64

@@ -68,7 +68,7 @@ func (m *Message) Show(c mq.Content) {
 func PayloadStart(start []byte, size int) (payload, encoding string) {
 	text := start
 	if len(start) < size {
-		text = wholeLetters(text)
+		text = trimPartialRune(text)
 	}
 	if !utf8.Valid(text) {
 		return Payload(start, false)
@@ -76,8 +76,8 @@ func PayloadStart(start []byte, size int) (payload, encoding string) {
 	return Payload(text, true)
 }
 
-// wholeLetters is a text without the beginning of a letter at its end.
-func wholeLetters(b []byte) []byte {
+// trimPartialRune is a text without the beginning of a letter at its end.
+func trimPartialRune(b []byte) []byte {
 	for cut := 1; cut < utf8.UTFMax && cut <= len(b); cut++ {
 		if at := len(b) - cut; utf8.RuneStart(b[at]) {
 			if !utf8.FullRune(b[at:]) {

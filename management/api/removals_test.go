@@ -6,7 +6,7 @@ import (
 	"warren/mq"
 )
 
-func TestTheRemovalsOfTwoLeadersAreNotAddedUp(t *testing.T) {
+func TestTrendsAddKeepsNewerRemovals(t *testing.T) {
 	deposed := &Removals{Present: 3, Removed: mq.Removals{mq.Expired: 1}}
 	for _, later := range []*Removals{{Present: 4, Removed: deposed.Removed}, {Present: 2, Removed: mq.Removals{mq.Expired: 2}}} {
 		for _, order := range [][2]*Removals{{deposed, later}, {later, deposed}, {nil, later}, {later, nil}} {

@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-func whole(string, uint64) bool { return true }
+func allHealthy(string, uint64) bool { return true }
 
-func TestANodeIsCriticalIfOthersHaveNoMajorityWithoutIt(t *testing.T) {
+func TestCriticalWhenOthersLackMajority(t *testing.T) {
 	for _, c := range []struct {
 		up       string // of the nodes a to e; a is asked
 		replicas []string
@@ -22,13 +22,13 @@ func TestANodeIsCriticalIfOthersHaveNoMajorityWithoutIt(t *testing.T) {
 		for _, id := range "abcde" {
 			s.Members = append(s.Members, Member{ID: string(id), Alive: bytes.ContainsRune([]byte(c.up), id)})
 		}
-		if got := s.Critical(whole); len(got) > 0 != c.want {
+		if got := s.Critical(allHealthy); len(got) > 0 != c.want {
 			t.Errorf("%s up, a queue on %q: critical %d", c.up, c.replicas, got)
 		}
 	}
 }
 
-func TestANodeWhoseReplicaIsNotWholeDoesNotCount(t *testing.T) {
+func TestCriticalIgnoresLaggingReplica(t *testing.T) {
 	s := Status{NodeID: "a", Groups: []Group{{ID: 7, Replicas: []string{"a", "b", "c"}}, {ID: 8, Replicas: []string{"a", "b", "c"}}}}
 	for _, id := range s.Groups[0].Replicas {
 		s.Members = append(s.Members, Member{ID: id, Alive: true})
@@ -38,20 +38,20 @@ func TestANodeWhoseReplicaIsNotWholeDoesNotCount(t *testing.T) {
 	}
 }
 
-func TestOnlyVotersMakeAMajority(t *testing.T) {
+func TestCriticalCountsOnlyVoters(t *testing.T) {
 	s := Status{NodeID: "a", Groups: []Group{{Replicas: []string{"a", "b", "c", "d", "e", "f", "g"}, Voters: []string{"a", "b", "c", "d", "e"}}}}
 	for _, id := range s.Groups[0].Replicas {
 		s.Members = append(s.Members, Member{ID: id, Alive: id != "b" && id != "c"})
 	}
-	if len(s.Critical(whole)) == 0 {
+	if len(s.Critical(allHealthy)) == 0 {
 		t.Error("two of five voters would be left, and the node is not critical")
 	}
-	if s.NodeID = "g"; len(s.Critical(whole)) > 0 {
+	if s.NodeID = "g"; len(s.Critical(allHealthy)) > 0 {
 		t.Error("a node without a vote is critical")
 	}
 }
 
-func TestAGroupWithOneVoterIsCriticalOnceTheClusterHasGrown(t *testing.T) {
+func TestCriticalSingleVoterInGrownCluster(t *testing.T) {
 	for _, c := range []struct {
 		name, asked string
 		replicas    []string
@@ -64,23 +64,23 @@ func TestAGroupWithOneVoterIsCriticalOnceTheClusterHasGrown(t *testing.T) {
 	} {
 		s := Status{NodeID: c.asked, Groups: []Group{{ID: 1, Replicas: c.replicas, Voters: []string{"a"}}},
 			Members: []Member{{ID: "a", Alive: true}, {ID: "b", Alive: true}, {ID: "c", Alive: true}}}
-		if got := s.Critical(whole); len(got) > 0 != c.want {
+		if got := s.Critical(allHealthy); len(got) > 0 != c.want {
 			t.Errorf("%s: critical %d", c.name, got)
 		}
 	}
 }
 
-func TestAReplicaThatIsAboutToVoteCountsAsAVoter(t *testing.T) {
+func TestCriticalCountsLearnerAsVoter(t *testing.T) {
 	for _, cAlive := range []bool{true, false} {
 		s := Status{NodeID: "d", Groups: []Group{{Replicas: []string{"a", "b", "d"}, Voters: []string{"a", "b", "c"}}},
 			Members: []Member{{ID: "a", Alive: true}, {ID: "b", Alive: true}, {ID: "c", Alive: cAlive}, {ID: "d", Alive: true}}}
-		if got := s.Critical(whole); len(got) == 0 != cAlive {
+		if got := s.Critical(allHealthy); len(got) == 0 != cAlive {
 			t.Errorf("the voter that d replaces is alive: %v; critical: %d", cAlive, got)
 		}
 	}
 }
 
-func TestAReplacedMemberIsReportedWithTheCommandThatRemovesIt(t *testing.T) {
+func TestReplacementWarnings(t *testing.T) {
 	running, lost, other := Member{ID: "1", Name: "a", Alive: true}, Member{ID: "2", Name: "a"}, Member{ID: "3", Name: "b"}
 	for _, c := range []struct {
 		members []Member

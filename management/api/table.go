@@ -18,7 +18,7 @@ import (
 // Properties is a field table as a JSON object. All that a client can put into
 // a table comes out as something: what JSON has no word for as text.
 func Properties(t mq.Table) json.RawMessage {
-	b, err := json.Marshal(plain(t))
+	b, err := json.Marshal(jsonValue(t))
 	if err != nil { // of all types that a table has, none is left that could
 		return json.RawMessage("{}")
 	}
@@ -26,26 +26,26 @@ func Properties(t mq.Table) json.RawMessage {
 }
 
 // Object is Properties as a value.
-func Object(t mq.Table) map[string]any { return plain(t).(map[string]any) }
+func Object(t mq.Table) map[string]any { return jsonValue(t).(map[string]any) }
 
-func plain(v any) any {
+func jsonValue(v any) any {
 	switch v := v.(type) {
 	case mq.Table:
 		out := make(map[string]any, len(v))
 		for _, f := range v {
-			if _, twice := out[f.Key]; !twice { // the first counts, as for Table.Get
-				out[f.Key] = plain(f.Value)
+			if _, duplicate := out[f.Key]; !duplicate { // the first counts, as for Table.Get
+				out[f.Key] = jsonValue(f.Value)
 			}
 		}
 		return out
 	case []any:
 		out := make([]any, len(v))
 		for i := range v {
-			out[i] = plain(v[i])
+			out[i] = jsonValue(v[i])
 		}
 		return out
 	case float32:
-		return plain(float64(v))
+		return jsonValue(float64(v))
 	case float64:
 		if math.IsNaN(v) || math.IsInf(v, 0) {
 			return fmt.Sprint(v)
@@ -79,7 +79,7 @@ func ArgumentList(t mq.Table) [][3]any {
 	out := [][3]any{}
 	t, _ = meta.CutGiven(t)
 	for _, f := range t {
-		out = append(out, [3]any{f.Key, meta.TypeName(f.Value), plain(f.Value)})
+		out = append(out, [3]any{f.Key, meta.TypeName(f.Value), jsonValue(f.Value)})
 	}
 	return out
 }
@@ -115,15 +115,15 @@ func TableValue(v any) any {
 // if it does not fit.
 func EditTable(t mq.Table, set map[string]any) (mq.Table, error) {
 	t = slices.Clone(t)
-	places := make(map[string]int, len(t))
+	positions := make(map[string]int, len(t))
 	for i, f := range slices.Backward(t) { // the first counts, as for Table.Get
-		places[f.Key] = i
+		positions[f.Key] = i
 	}
 	for _, key := range slices.Sorted(maps.Keys(set)) {
 		if len(key) > 255 {
 			return nil, fmt.Errorf("the name '%.32s...' has more than 255 bytes", key)
 		}
-		at, found := places[key]
+		at, found := positions[key]
 		if !found {
 			at, t = len(t), append(t, mq.Field{Key: key})
 		}
@@ -141,7 +141,7 @@ func editValue(old, v any) (_ any, err error) {
 	case json.Number:
 		return editNumber(old, v)
 	case string:
-		if shown, err := json.Marshal(plain(old)); err == nil && bytes.HasPrefix(shown, []byte(`"`)) {
+		if shown, err := json.Marshal(jsonValue(old)); err == nil && bytes.HasPrefix(shown, []byte(`"`)) {
 			var text string // as it was shown: JSON has no invalid UTF-8, and no NaN
 			if json.Unmarshal(shown, &text) == nil && text == v {
 				return old, nil
@@ -167,40 +167,40 @@ func editValue(old, v any) (_ any, err error) {
 
 func editNumber(old any, n json.Number) (any, error) {
 	f, err := n.Float64()
-	whole, notWhole := n.Int64()
+	integer, intErr := n.Int64()
 	var v any
-	fits := notWhole == nil
+	fits := intErr == nil
 	switch old := old.(type) {
 	case int8:
-		v = int8(whole)
+		v = int8(integer)
 	case uint8:
-		v = uint8(whole)
+		v = uint8(integer)
 	case int16:
-		v = int16(whole)
+		v = int16(integer)
 	case uint16:
-		v = uint16(whole)
+		v = uint16(integer)
 	case int32:
-		v = int32(whole)
+		v = int32(integer)
 	case uint32:
-		v = uint32(whole)
+		v = uint32(integer)
 	case int64, uint64:
-		v = whole
+		v = integer
 	case time.Time:
-		v = time.Unix(whole, 0).UTC()
+		v = time.Unix(integer, 0).UTC()
 	case float32:
 		v, fits = float32(f), math.Abs(f) <= math.MaxFloat32
 	case float64:
 		v, fits = f, err == nil
 	case mq.Decimal:
 		v = mq.Decimal{Scale: old.Scale, Value: uint32(math.Round(f * math.Pow10(int(old.Scale))))}
-		fits = plain(v) == f
+		fits = jsonValue(v) == f
 	default:
 		if err != nil || !fits && !strings.ContainsAny(string(n), ".eE") {
 			return nil, fmt.Errorf("%s does not fit into 64 bits", n)
 		}
 		return TableValue(n), nil
 	}
-	if got, isInt := mq.Int(v); !fits || isInt && got != whole {
+	if got, isInt := mq.Int(v); !fits || isInt && got != integer {
 		return nil, fmt.Errorf("%s does not fit the type %s; use a value of that type", n, mq.TypeName(old))
 	}
 	return v, nil

@@ -8,7 +8,7 @@ import (
 	"warren/mq"
 )
 
-func TestEveryClientPropertyBecomesJSON(t *testing.T) {
+func TestPropertiesEncodesAllFieldTypes(t *testing.T) {
 	got := string(Properties(mq.Table{
 		{Key: "nil", Value: nil}, {Key: "yes", Value: true}, {Key: "big", Value: uint64(math.MaxUint64)},
 		{Key: "nan", Value: math.NaN()}, {Key: "inf", Value: float32(math.Inf(-1))}, {Key: "bytes", Value: []byte("a\xff")},

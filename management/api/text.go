@@ -9,15 +9,15 @@ import (
 	"warren/internal/safetext"
 )
 
-// sizeForm matches a number, and the prefix and the rest of its unit.
-var sizeForm = regexp.MustCompile(`^([0-9]{1,19}(?:\.[0-9]{1,19})?) *(?:([kmgtp])(i?))?b?$`)
+// sizePattern matches a number, and the prefix and the rest of its unit.
+var sizePattern = regexp.MustCompile(`^([0-9]{1,19}(?:\.[0-9]{1,19})?) *(?:([kmgtp])(i?))?b?$`)
 
 // ParseSize reads a number of bytes in the units of RabbitMQ's memory and disk limits: 2G and 2GB are
 // powers of 1000, 2Gi and 2GiB powers of 1024.
 func ParseSize(v string) (uint64, error) {
-	found := sizeForm.FindStringSubmatch(strings.ToLower(strings.TrimSpace(v)))
+	found := sizePattern.FindStringSubmatch(strings.ToLower(strings.TrimSpace(v)))
 	if found != nil && (found[2] != "" || !strings.Contains(found[1], ".")) {
-		size, _ := new(big.Rat).SetString(found[1]) // sizeForm has checked it
+		size, _ := new(big.Rat).SetString(found[1]) // sizePattern has checked it
 		base := big.NewRat(1000, 1)
 		if found[3] != "" {
 			base = big.NewRat(1024, 1)
