@@ -19,7 +19,7 @@ type Backlog struct {
 	EmptyInSeconds int64   `json:"e,omitempty"` // if Draining
 }
 
-// Backlog is that of a queue. It is nil if the queue is empty, or its leader has not reported it.
+// Backlog returns a queue's backlog, or nil if the queue is empty or its leader has not reported it.
 func (t Trends) Backlog() *Backlog {
 	if s := t.State(); s != nil {
 		return s.Backlog
@@ -27,7 +27,7 @@ func (t Trends) Backlog() *Backlog {
 	return nil
 }
 
-// addFields adds the known figures to a queue of the HTTP API or of ctl.
+// addFields adds the known values to a queue's fields in the HTTP API or in ctl.
 func (b *Backlog) addFields(to map[string]any) {
 	to["oldest_message_age"], to["oldest_message_age_lower_bound"] = b.AgeMs/1000, b.LowerBound
 	if b.Trend != "" {

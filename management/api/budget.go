@@ -6,5 +6,5 @@ type BudgetAccount struct {
 	Used      int64  `json:"used"`       // bytes
 	Limit     int64  `json:"limit"`      // bytes; 0 if only the memory alarm limits the holder
 	Waiting   int    `json:"waiting"`    // operations that wait for space
-	StalledMs int64  `json:"stalled_ms"` // for how long it has been full without freeing any memory
+	StalledMs int64  `json:"stalled_ms"` // time spent full without freeing any memory
 }

@@ -19,13 +19,13 @@ func Protocol(name string) string {
 	return name
 }
 
-// HoursOf returns the length of a unit of the time until certificates expire, as RabbitMQ counts it.
+// HoursOf returns the hours in a time unit of the certificate expiry check, as defined by RabbitMQ.
 func HoursOf(unit string) (hours int64, ok bool) {
 	hours, ok = map[string]int64{"day": 24, "week": 7 * 24, "month": 365 * 24 / 12, "year": 365 * 24}[strings.TrimSuffix(strings.ToLower(unit), "s")]
 	return hours, ok
 }
 
-// AlarmResource is RabbitMQ's name for the subject of a member's Alarm: disk or memory.
+// AlarmResource returns RabbitMQ's name for the resource of a member's Alarm: disk or memory.
 func (m *Member) AlarmResource() string {
 	if strings.Contains(m.Alarm, "disk") {
 		return "disk"

@@ -6,12 +6,12 @@ import (
 	"warren/mq"
 )
 
-// Client is what a client of AMQP may do.
+// Client is the set of operations available to an AMQP client.
 type Client interface {
 	Change(ctx context.Context, op mq.Op) (mq.Reply, error)
 	Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, error)
 	Get(ctx context.Context, queue string, noAck bool) (d mq.Delivery, ok bool, err error)
 	Settle(ctx context.Context, s mq.Settlement) error
-	Flush() // sends what Publish and Settle have gathered
+	Flush() // sends the operations buffered by Publish and Settle
 	Close() error
 }

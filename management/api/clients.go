@@ -8,9 +8,9 @@ import (
 	"unicode"
 )
 
-// Channel is a client's open channel, under RabbitMQ's names.
+// Channel describes an open channel, with RabbitMQ's field names.
 type Channel struct {
-	Connection    string `json:"connection"` // its name
+	Connection    string `json:"connection"` // connection name
 	Node          string `json:"node"`
 	Number        uint16 `json:"number"`
 	User          string `json:"user"`
@@ -22,27 +22,27 @@ type Channel struct {
 	Unconfirmed   int    `json:"messages_unconfirmed"`
 	Prefetch      int    `json:"prefetch_count"`
 	GlobalLimit   int    `json:"global_prefetch_count"`
-	// An older node does not tell what is in the open transaction.
+	// Uncommitted and AcksUncommitted count the open transaction. An older node omits them.
 	Uncommitted     *int `json:"messages_uncommitted,omitempty"`
 	AcksUncommitted *int `json:"acks_uncommitted,omitempty"`
 	// Client is the connection's UserProvidedName. An older node omits it.
 	Client string `json:"client,omitempty"`
 }
 
-// Consumer is a client's consumer of a queue, under RabbitMQ's names.
+// Consumer describes a consumer of a queue, with RabbitMQ's field names.
 type Consumer struct {
 	VHost       string          `json:"vhost"`
 	Queue       string          `json:"queue_name"`
-	Connection  string          `json:"connection"` // its name
+	Connection  string          `json:"connection"` // connection name
 	Node        string          `json:"node"`
-	User        string          `json:"user"` // "" if the node does not tell
+	User        string          `json:"user"` // "" if the node omits it
 	Channel     uint16          `json:"channel"`
 	Tag         string          `json:"consumer_tag"`
 	AckRequired bool            `json:"ack_required"`
 	Prefetch    uint32          `json:"prefetch_count"`
 	Active      bool            `json:"active"`
-	Arguments   json.RawMessage `json:"arguments"` // see arguments
-	// An older node does not tell the rest.
+	Arguments   json.RawMessage `json:"arguments"` // in the format of the function Arguments
+	// An older node omits the remaining fields.
 	Exclusive *bool   `json:"exclusive,omitempty"`
 	TimeoutMs *uint64 `json:"consumer_timeout,omitempty"` // 0: none
 	Status    string  `json:"activity_status,omitempty"`  // up; single_active or waiting if only one is active
@@ -50,11 +50,11 @@ type Consumer struct {
 	Unacked   *int    `json:"messages_unacknowledged,omitempty"`
 }
 
-// ArgumentObject are the arguments as an object.
+// ArgumentObject returns the arguments as a map.
 func (c *Consumer) ArgumentObject() map[string]any {
 	out := map[string]any{}
 	var all [][3]any
-	if json.Unmarshal(c.Arguments, &all) != nil { // a node that tells none
+	if json.Unmarshal(c.Arguments, &all) != nil { // the node sent none
 		return out
 	}
 	for _, a := range all {
@@ -65,20 +65,20 @@ func (c *Consumer) ArgumentObject() map[string]any {
 	return out
 }
 
-// Connection is a client's connection, under RabbitMQ's names.
+// Connection describes a client connection, with RabbitMQ's field names.
 type Connection struct {
 	Name             string          `json:"name"`                         // "127.0.0.1:46202 -> 127.0.0.1:5672"
 	UserProvidedName string          `json:"user_provided_name,omitempty"` // the client property connection_name
 	User             string          `json:"user"`
 	VHost            string          `json:"vhost"`
-	Node             string          `json:"node"`     // the name of the node that it is on
-	NodeID           string          `json:"-"`        // and its id
+	Node             string          `json:"node"`     // name of the node that has the connection
+	NodeID           string          `json:"-"`        // ID of that node
 	Protocol         string          `json:"protocol"` // with its version; empty from an older node
 	State            string          `json:"state"`
 	Channels         int             `json:"channels"`
 	PeerHost         string          `json:"peer_host"` // the client's address
 	PeerPort         int             `json:"peer_port"`
-	Host             string          `json:"host"` // the node's
+	Host             string          `json:"host"` // the node's address
 	Port             int             `json:"port"`
 	SSL              bool            `json:"ssl"`
 	AuthMechanism    string          `json:"auth_mechanism"`
@@ -86,17 +86,17 @@ type Connection struct {
 	FrameMax         uint32          `json:"frame_max"`    // bytes
 	Timeout          int64           `json:"timeout"`      // the heartbeat interval in seconds
 	ConnectedAt      int64           `json:"connected_at"` // Unix time in ms
-	RecvOct          uint64          `json:"recv_oct"`     // bytes that the client sent
+	RecvOct          uint64          `json:"recv_oct"`     // bytes received from the client
 	SendOct          uint64          `json:"send_oct"`
-	SendPend         *int            `json:"send_pend,omitempty"` // bytes that wait for the socket; an older node does not tell
+	SendPend         *int            `json:"send_pend,omitempty"` // bytes queued for the socket; an older node omits it
 	ClientProperties json.RawMessage `json:"client_properties"`   // see Properties
-	// OutsideAdministrator says that a backend outside of the cluster gave the user the tag administrator.
+	// OutsideAdministrator is true if an external backend gave the user the administrator tag.
 	OutsideAdministrator bool `json:"outside_administrator,omitempty"`
 	ConnectionTLS
 }
 
-// ConnectionTLS is what TLS has agreed on, in Erlang's words, and whose certificate the client
-// has shown. All of it is nil in the clear, and the latter without a certificate.
+// ConnectionTLS holds the negotiated TLS parameters, under Erlang's names, and the client certificate. All
+// fields are nil without TLS, and the certificate fields are nil without a certificate.
 type ConnectionTLS struct {
 	Protocol    *string `json:"ssl_protocol"`     // tlsv1.3
 	KeyExchange *string `json:"ssl_key_exchange"` // ecdhe_rsa
@@ -108,25 +108,25 @@ type ConnectionTLS struct {
 	Serial      *string `json:"peer_cert_serial_number"`
 }
 
-// ShownConnection is a Connection with what all of them have in common.
+// ShownConnection is a Connection with the additional fields of RabbitMQ's listings.
 type ShownConnection struct {
 	Connection
 	UserWhoPerformedAction string `json:"user_who_performed_action"`
 	Type                   string `json:"type"`
 }
 
-// Show is a connection as lists have it.
+// Show returns the connection in the form used by listings.
 func (c *Connection) Show() ShownConnection {
 	shown := ShownConnection{Connection: *c, UserWhoPerformedAction: c.User, Type: "network"}
 	shown.Protocol = cmp.Or(c.Protocol, "AMQP 0-9-1")
 	return shown
 }
 
-// reasonBytesMax is how much of a reason is told to a client: what fits an AMQP short
-// string next to the code's name.
+// reasonBytesMax limits the reason sent to a client, so that it fits an AMQP short string together with the
+// name of the reply code.
 const reasonBytesMax = 200
 
-// CloseReason is what the client of a closed connection hears, of what an operator said.
+// CloseReason sanitizes and truncates an operator's reason for closing a connection.
 func CloseReason(given string) string {
 	reason := strings.Map(func(c rune) rune {
 		if unicode.IsControl(c) {
@@ -140,7 +140,7 @@ func CloseReason(given string) string {
 	return strings.ToValidUTF8(reason[:min(len(reason), reasonBytesMax)], "")
 }
 
-// ChannelName is what RabbitMQ calls a channel.
+// ChannelName returns a channel's name in RabbitMQ's format.
 func ChannelName(connection string, number uint16) string {
 	return fmt.Sprintf("%s (%d)", connection, number)
 }

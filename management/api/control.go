@@ -6,10 +6,10 @@ import (
 	"warren/mq"
 )
 
-// ControlPath is where a node takes the commands of `warren ctl`.
+// ControlPath is the route for the commands of `warren ctl`.
 const ControlPath = "/api/warren/control"
 
-// What a command line exits with (sysexits.h), as rabbitmqctl does.
+// Exit codes (sysexits.h), as used by rabbitmqctl.
 const (
 	ExitUsage       = 64
 	ExitData        = 65
@@ -18,60 +18,59 @@ const (
 	ExitSoftware    = 70
 )
 
-// InMaintenance is why a node that serves nobody on purpose is not ready.
+// InMaintenance is the readiness error of a node in maintenance mode.
 const InMaintenance = "the node is in maintenance, until \"warren ctl revive\""
 
-// AppStopped is why a node is not ready after stop_app.
+// AppStopped is the readiness error of a node after stop_app.
 const AppStopped = "the node refuses clients since stop_app, until \"warren ctl start_app\" or its restart"
 
-// Request is a command of rabbitmqctl's with its arguments.
+// Request is a rabbitmqctl command with its arguments.
 type Request struct {
 	Verb    string            `json:"verb"`
 	Args    []string          `json:"args,omitempty"`
 	VHost   string            `json:"vhost,omitempty"`
 	Options map[string]string `json:"options,omitempty"`
-	// Seconds is how long an import may take, 0 for as long as any command.
+	// Seconds is the timeout of an import. 0 selects the default command timeout.
 	Seconds int `json:"seconds,omitempty"`
 }
 
 // Row is one line of a list, by column.
 type Row map[string]any
 
-// Reply is what became of a command.
+// Reply is the result of a command.
 type Reply struct {
 	Message string `json:"message,omitempty"`
 	Rows    []Row  `json:"rows,omitempty"`
 	// Tail is the result of one poll of the command tail.
 	Tail *Tailed `json:"tail,omitempty"`
-	// Stale says that the node could not confirm its metadata with their leader.
+	// Stale is true if the node could not confirm its metadata with the metadata leader.
 	Stale bool `json:"stale,omitempty"`
 }
 
-// Error says why a command was not carried out, and what a command
-// line exits with.
+// Error is a failed command's reason and exit code.
 type Error struct {
 	Exit   int    `json:"exit"`
 	Reason string `json:"reason"`
 }
 
-// Error is the reason.
+// Error returns the reason.
 func (e *Error) Error() string { return e.Reason }
 
-// ControlFileName is the file in a node's data directory by which commands on
-// the same machine find the node, and show that they may read that directory.
+// ControlFileName is the file in a node's data directory that local commands use to find the node, and to
+// prove that they can read that directory.
 const ControlFileName = "control.json"
 
-// ControlFile is what is in it.
+// ControlFile is the content of the control file.
 type ControlFile struct {
-	Node   string `json:"node"`   // its name
-	URL    string `json:"url"`    // of its HTTP side
-	Secret string `json:"secret"` // for Authorization: Bearer; new in every run of the node
+	Node   string `json:"node"`   // node name
+	URL    string `json:"url"`    // base URL of the HTTP API
+	Secret string `json:"secret"` // for Authorization: Bearer; regenerated at each start
 }
 
-// RabbitMQVersion is mq's, for command lines.
+// RabbitMQVersion re-exports mq.RabbitMQVersion for the CLI.
 const RabbitMQVersion = mq.RabbitMQVersion
 
-// Refused is an Error of an exit code and a text.
+// Refused returns an Error with an exit code and a formatted reason.
 func Refused(exit int, format string, args ...any) *Error {
 	return &Error{Exit: exit, Reason: fmt.Sprintf(format, args...)}
 }

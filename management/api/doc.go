@@ -1,5 +1,4 @@
-// Package api has the values that a node and an operator's tools send each other over
-// HTTP, in their JSON form: figures, connections, queues, commands and their replies.
-// It knows how RabbitMQ writes them. It does not know where they come from, who asks
-// for them, or that HTTP carries them.
+// Package api defines the values that nodes and operator tools exchange over HTTP, and their JSON form:
+// statistics, connections, queues, commands and replies. The formats follow RabbitMQ's. The package does not
+// produce or transport the values.
 package api

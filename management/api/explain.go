@@ -2,7 +2,7 @@ package api
 
 import "encoding/json"
 
-// Step is one way that a message takes from an exchange, or why it takes none.
+// Step is one routing step from an exchange, or the reason why a message is not routed.
 type Step struct {
 	Exchange        string          `json:"exchange"`
 	Type            string          `json:"type"`
@@ -13,7 +13,7 @@ type Step struct {
 	DestinationType string          `json:"destination_type,omitempty"` // queue or exchange
 }
 
-// Right is whether a user may do something with an exchange or a queue, and by which pattern.
+// Right reports whether a user has one permission on an exchange or queue, and the pattern that decides it.
 type Right struct {
 	Does    string `json:"does"` // configure, write, read, write-key or read-key
 	Pattern string `json:"pattern"`
@@ -22,7 +22,7 @@ type Right struct {
 
 // Delayed is a message that waits in a delayed exchange.
 type Delayed struct {
-	Position     uint64 `json:"position"` // its name there
+	Position     uint64 `json:"position"` // identifies the message within the exchange
 	DueMs        int64  `json:"due"`      // Unix time
 	RoutingKey   string `json:"routing_key"`
 	PayloadBytes uint64 `json:"payload_bytes"`

@@ -2,9 +2,9 @@ package api
 
 import "strings"
 
-// FeatureFlags are the names of RabbitMQ 4.3's feature flags, in order. They tell when all nodes of a
-// RabbitMQ cluster have been upgraded, which the feature level does here (fsm/meta). All count as enabled,
-// because tools look for a flag before they use a feature, and enable flags before an upgrade.
+// FeatureFlags returns the sorted names of RabbitMQ 4.3's feature flags. In RabbitMQ they signal that all
+// nodes are upgraded; Warren uses the feature level for that (fsm/meta). All are reported as enabled, because
+// tools check a flag before they use a feature, and enable flags before an upgrade.
 func FeatureFlags() []string {
 	return strings.Fields(`
 		classic_mirrored_queue_version classic_queue_type_delivery_support detailed_queues_endpoint direct_exchange_routing_v2
@@ -19,7 +19,7 @@ func FeatureFlags() []string {
 // DeprecatedFeature is a feature that RabbitMQ is about to remove, or has removed, with its state in Warren.
 type DeprecatedFeature struct{ Name, Phase, State string }
 
-// DeprecatedFeatures returns them by name.
+// DeprecatedFeatures returns the deprecated features, sorted by name.
 func DeprecatedFeatures() []DeprecatedFeature {
 	return []DeprecatedFeature{
 		{"classic_queue_mirroring", "removed", "denied"},

@@ -15,87 +15,87 @@ type NodeInfo struct {
 
 	Processors int    `json:"processors"`
 	Goroutines int    `json:"goroutines"`
-	Files      int    `json:"files"` // open ones; 0 if the system does not say
+	Files      int    `json:"files"` // open files; 0 if unavailable
 	FilesMax   uint64 `json:"files_max"`
 
 	Memory      uint64 `json:"memory"`       // bytes in use
-	MemoryLimit uint64 `json:"memory_limit"` // above it publishers wait
+	MemoryLimit uint64 `json:"memory_limit"` // publishers are blocked above this
 	MemoryAlarm bool   `json:"memory_alarm"`
 	DiskFree    uint64 `json:"disk_free"`
-	DiskLimit   uint64 `json:"disk_limit"` // below it publishers wait
+	DiskLimit   uint64 `json:"disk_limit"` // publishers are blocked below this
 	DiskAlarm   bool   `json:"disk_alarm"`
 
 	Runtime Runtime `json:"runtime"`
-	Held    Held    `json:"-"` // of the own node only
+	Held    Held    `json:"-"` // local node only
 
 	Listeners []Listener `json:"listeners"`
 	DataDir   string     `json:"data_dir"`
 	Warnings  []string   `json:"warnings,omitempty"` // about the protection of the cluster port
 
-	// An older node does not tell the rest.
+	// An older node omits the remaining fields.
 	Scheduler        *Scheduler      `json:"scheduler,omitempty"`
 	Logins           *Logins         `json:"logins,omitempty"`
-	Mechanisms       []string        `json:"mechanisms,omitempty"` // of AMQP logins
+	Mechanisms       []string        `json:"mechanisms,omitempty"` // AMQP authentication mechanisms
 	LogFiles         []string        `json:"log_files,omitempty"`
 	Budget           []BudgetAccount `json:"budget,omitempty"`
-	DefaultQueueType string          `json:"-"` // of new vhosts; of the own node only
+	DefaultQueueType string          `json:"-"` // for new vhosts; local node only
 }
 
-// Scheduler is how busy a node's CPUs are.
+// Scheduler describes a node's CPU load.
 type Scheduler struct {
 	Runnable uint64 `json:"runnable"` // goroutines that wait for a CPU
 	Switches uint64 `json:"switches"` // context switches of the process; 0 on Windows
 }
 
-// Logins counts the attempts of AMQP clients.
+// Logins counts the login attempts of AMQP clients.
 type Logins struct {
 	Succeeded uint64 `json:"succeeded"`
 	Failed    uint64 `json:"failed"`
 }
 
-// LedQueue is a queue as the node that leads it knows it.
+// LedQueue holds the statistics of a queue, as reported by its leader.
 type LedQueue struct {
 	VHost, Name    string
 	Type           string // classic, quorum or stream
 	Ready, Unacked uint64
 	Consumers      uint32
-	Persistent     bool // it outlives its node
+	Persistent     bool // survives a node restart
 	Bytes          QueueBytes
 	Messages       mq.MessageStats
 	Removals       Removals // zero if they are not known
 	QueueState
 }
 
-// QueueState is what a leader knows of a queue beside its counts. It has no past.
+// QueueState holds the queue statistics for which no history is kept.
 type QueueState struct {
 	Memory          uint64  `json:"m"`           // bytes on the leader
 	Utilisation     float64 `json:"u,omitempty"` // 0 to 1
 	UnackedInMemory uint64  `json:"r,omitempty"` // messages
 	IdleSinceMs     int64   `json:"i,omitempty"` // 0 while it is busy
-	// HeadTimestamp is that property of the oldest message, nil if there is none. HeadUnread
-	// says that the message is on disk, and is being read.
+	// HeadTimestamp is the timestamp property of the oldest message, or nil. HeadUnread is true if that
+	// message is still being read from disk.
 	HeadTimestamp *int64 `json:"h,omitempty"`
 	HeadUnread    bool   `json:"d,omitempty"`
 
 	Backlog *Backlog `json:"b,omitempty"` // nil if the queue is empty, or its leader runs an older version
 }
 
-// QueueBytes is how much the bodies of a queue's messages are.
+// QueueBytes holds the body sizes of a queue's messages, and the number of messages in memory.
 type QueueBytes struct{ Ready, Unacked, InMemory, MessagesInMemory uint64 }
 
-// Listener is a port that takes connections.
+// Listener describes a listening port.
 type Listener struct {
 	Protocol string `json:"protocol"` // amqp, http or clustering
 	Address  string `json:"address"`
 	Port     int    `json:"port"`
 	TLS      bool   `json:"tls"`
-	// PathPrefix is where a port for HTTP also serves the page and the API.
+	// PathPrefix is an additional path under which an HTTP port serves the web UI and the API.
 	PathPrefix string `json:"path_prefix,omitempty"`
-	// Certificates are those that it shows, and those of the authorities of its clients.
+	// Certificates are the server certificates and the CA certificates for clients.
 	Certificates []Certificate `json:"certificates,omitempty"`
 }
 
-// Certificate is one in a file of a listener for TLS.
+// Certificate describes a certificate in one of a TLS listener's files.
 type Certificate struct {
 	File      string    `json:"file"`
 	Subject   string    `json:"subject"`

@@ -9,10 +9,10 @@ import (
 
 // Links are the shovels, federation links and migration links of the whole cluster.
 type Links interface {
-	// List returns every link that the metadata asks for, ordered by vhost, kind, name and upstream.
-	// It includes links that have no node, or whose node does not respond.
+	// List returns every link defined in the metadata, ordered by vhost, kind, name and upstream. It includes
+	// links that have no node, or whose node does not respond.
 	List(ctx context.Context) ([]LinkStatus, error)
-	// Local returns the links that this node runs, in the same order. It asks no other node.
+	// Local returns the links that this node runs, in the same order, without contacting other nodes.
 	Local() []LinkStatus
 	// Restart makes a link reconnect. The error is mq.NotFound if there is no such link.
 	Restart(ctx context.Context, id LinkID) error
@@ -39,7 +39,7 @@ type LinkStatus struct {
 	ID    LinkID `json:"id"`
 	Node  string `json:"node"` // the name of its node; empty if it has none
 	State string `json:"state"`
-	// Reason says why the link is not running, if that is known.
+	// Reason is why the link is not running, if known.
 	Reason string `json:"reason,omitempty"`
 	// Since is when the link began or ceased to run. Failed attempts to reconnect do not change it.
 	// It is zero if no node reports the link.

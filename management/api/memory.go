@@ -1,21 +1,21 @@
 package api
 
-// Runtime is what Go's runtime says of the node's memory, in bytes.
+// Runtime holds the Go runtime's memory statistics, in bytes.
 type Runtime struct {
-	Objects   uint64 `json:"objects"`   // on the heap, also those that nobody uses any more
-	Live      uint64 `json:"live"`      // those that the last collection found in use
-	Unused    uint64 `json:"unused"`    // memory of the heap without objects
-	Stacks    uint64 `json:"stacks"`    // of goroutines
-	Allocated uint64 `json:"allocated"` // all that the system has given, and has not got back
+	Objects   uint64 `json:"objects"`   // heap objects, including garbage
+	Live      uint64 `json:"live"`      // heap objects that were live at the last collection
+	Unused    uint64 `json:"unused"`    // heap memory without objects
+	Stacks    uint64 `json:"stacks"`    // goroutine stacks
+	Allocated uint64 `json:"allocated"` // obtained from the OS and not yet returned
 	Reclaimed uint64 `json:"reclaimed"` // since the start
-	Cycles    uint64 `json:"cycles"`    // of the garbage collector, since the start
+	Cycles    uint64 `json:"cycles"`    // garbage collections since the start
 }
 
-// MemoryUse is what a node's memory is used for, in bytes.
+// MemoryUse is a breakdown of a node's memory, in bytes.
 type MemoryUse struct{ Bodies, Tables, Stacks, Unused, System uint64 }
 
-// MemoryUse sorts what the runtime says: bodies of messages, all else on the heap, stacks,
-// what is not used, and what the runtime has for itself.
+// MemoryUse divides the runtime's memory into message bodies, other heap objects, stacks, unused heap and
+// runtime overhead.
 func (f *NodeInfo) MemoryUse() MemoryUse {
 	r := f.Runtime
 	bodies := min(f.Stats.BodyMemory, r.Objects)
@@ -25,17 +25,17 @@ func (f *NodeInfo) MemoryUse() MemoryUse {
 	}
 }
 
-// Held is what the parts of a node say that they hold, in bytes. See MemoryOwners.
+// Held is the memory use reported by a node's components, in bytes. See MemoryOwners.
 type Held struct{ Transient, LogCache, Outboxes, Connections, Peers, Program uint64 }
 
-// MemoryOwner is one share of a node's memory.
+// MemoryOwner is one component's part of a node's memory.
 type MemoryOwner struct {
 	Name, What string
 	Bytes      uint64
 }
 
-// MemoryOwners divides all memory of a node among those who have it. They are not asked at one
-// instant, and two may share a large body. So none is given more than is left of the heap.
+// MemoryOwners attributes all of a node's memory to components. They are sampled at different times, and two
+// may share a large body, so each is capped at the heap that remains unattributed.
 func (f *NodeInfo) MemoryOwners() []MemoryOwner {
 	r, h := f.Runtime, f.Held
 	owners := []MemoryOwner{
@@ -52,7 +52,7 @@ func (f *NodeInfo) MemoryOwners() []MemoryOwner {
 		left -= owners[i].Bytes
 	}
 	garbage := uint64(0)
-	if r.Cycles > 0 { // else nobody knows what lives
+	if r.Cycles > 0 { // Live is unknown before the first collection
 		garbage = min(left, r.Objects-min(r.Objects, r.Live))
 	}
 	return append(owners, []MemoryOwner{

@@ -8,10 +8,10 @@ func TestMemoryOwnersSumToTotal(t *testing.T) {
 		bodies, live, cycles       uint64
 		logCache, other, collector uint64
 	}{
-		{"as usual", 30, 60, 1, 10, 20, 45},
+		{"typical", 30, 60, 1, 10, 20, 45},
 		{"before the first collection", 30, 0, 0, 10, 60, 5},
-		{"bodies have come since the last one", 80, 60, 1, 10, 0, 15},
-		{"bodies are in the log's entries", 96, 100, 1, 4, 0, 5},
+		{"bodies added since the last collection", 80, 60, 1, 10, 0, 15},
+		{"bodies shared with log entries", 96, 100, 1, 4, 0, 5},
 	} {
 		f := NodeInfo{
 			Stats: Stats{BodyMemory: tt.bodies}, Held: Held{LogCache: 10, Program: 7},
@@ -22,7 +22,7 @@ func TestMemoryOwnersSumToTotal(t *testing.T) {
 			got[o.Name], sum = o.Bytes, sum+o.Bytes
 		}
 		if sum != 117 || got["bodies"] != tt.bodies || got["log_cache"] != tt.logCache || got["other"] != tt.other || got["collector"] != tt.collector {
-			t.Errorf("%s: %d bytes of 117: %v", tt.what, sum, got)
+			t.Errorf("%s: total = %d, want 117; owners: %v", tt.what, sum, got)
 		}
 	}
 }

@@ -10,21 +10,21 @@ import (
 	"warren/mq/format"
 )
 
-// Browse is what an operator wants to see of the messages in a queue.
+// Browse selects the messages of a queue to show.
 type Browse struct {
-	From      uint64 // position of the first one; 0 is the oldest, or with Newest the newest
-	Newest    bool   // the newest first
-	ByDue     bool   // only what waits for its next attempt, by when that is; From are passed over
-	Skip      uint64 // so many that are ready are passed over
-	Count     int    // messages at most
-	BodyBytes int    // of each payload at most
+	From      uint64 // first position; 0 is the oldest message, or with Newest the newest
+	Newest    bool   // newest first
+	ByDue     bool   // only messages that wait for a retry, by due time; From is then the number to skip
+	Skip      uint64 // number of ready messages to skip
+	Count     int    // maximum number of messages
+	BodyBytes int    // maximum bytes of each payload
 	Search    string // in routing key, properties and payload
 }
 
-// Browsed is what there is, and where to go on.
+// Browsed is one page of messages.
 type Browsed struct {
 	Items   []Message `json:"items"`
-	Next    *uint64   `json:"next"` // position; nil if there is nothing more
+	Next    *uint64   `json:"next"` // position of the next page; nil on the last page
 	Scanned uint64    `json:"scanned"`
 	QueueID string    `json:"queue_id"`
 }
@@ -32,7 +32,7 @@ type Browsed struct {
 // QueueID identifies a queue in the API. A queue that is deleted and declared again has a new ID, and reuses positions.
 func QueueID(q *meta.Queue) string { return strconv.FormatUint(uint64(q.ID), 10) }
 
-// Message is a message that is in a queue.
+// Message describes a message in a queue.
 type Message struct {
 	Position        uint64         `json:"position"`
 	Exchange        string         `json:"exchange"`
@@ -40,7 +40,7 @@ type Message struct {
 	Redelivered     bool           `json:"redelivered"`
 	State           string         `json:"state"`
 	Deliveries      uint32         `json:"deliveries"`
-	DueMs           int64          `json:"due,omitempty"` // of its next attempt, if it waits for that
+	DueMs           int64          `json:"due,omitempty"` // time of the next attempt, if the message waits for a retry
 	Properties      map[string]any `json:"properties"`
 	PayloadBytes    int            `json:"payload_bytes"`
 	Payload         string         `json:"payload"`
@@ -48,11 +48,11 @@ type Message struct {
 	Truncated       bool           `json:"truncated"`
 	Deaths          []any          `json:"deaths"` // x-death, the latest first
 
-	Body    []byte     `json:"-"` // what Payload is of
+	Body    []byte     `json:"-"` // the bytes that Payload encodes
 	Content mq.Content `json:"-"` // the message, with Body
 }
 
-// Show fills in what a message's content says, of whose body there is a part.
+// Show fills in the fields that derive from the content, whose body may be truncated.
 func (m *Message) Show(c mq.Content) {
 	m.Exchange, m.RoutingKey, m.Properties = string(c.Exchange()), string(c.RoutingKey()), MessageProperties(c)
 	m.Content, m.Body, m.Deaths = c, c.Body(), []any{}
@@ -76,7 +76,7 @@ func PayloadStart(start []byte, size int) (payload, encoding string) {
 	return Payload(text, true)
 }
 
-// trimPartialRune is a text without the beginning of a letter at its end.
+// trimPartialRune removes an incomplete UTF-8 sequence from the end of b.
 func trimPartialRune(b []byte) []byte {
 	for cut := 1; cut < utf8.UTFMax && cut <= len(b); cut++ {
 		if at := len(b) - cut; utf8.RuneStart(b[at]) {
@@ -89,8 +89,8 @@ func trimPartialRune(b []byte) []byte {
 	return b
 }
 
-// Payload is a message's body in JSON, and its encoding: as text if that is wanted and it
-// is one, else in base64.
+// Payload encodes a message body for JSON: as text if inText is set and the body is valid UTF-8, otherwise in
+// base64.
 func Payload(body []byte, inText bool) (payload, encoding string) {
 	if inText && utf8.Valid(body) {
 		return string(body), "string"

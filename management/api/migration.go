@@ -3,13 +3,13 @@ package api
 // MigrationPath is the route of the migration's status. Its actions are below it.
 const MigrationPath = "/api/warren/migration"
 
-// The sides of a queue during a migration: the broker to which its messages are carried.
+// The sides of a queue during a migration: the broker to which its messages are moved.
 const (
 	SideRabbitMQ = "rabbitmq"
 	SideWarren   = "warren"
 )
 
-// MigrationSource says how to reach the broker that is migrated from.
+// MigrationSource holds the addresses and credentials of the source broker.
 type MigrationSource struct {
 	URLs     []string `json:"urls"`           // of the management API, without a login
 	AMQP     []string `json:"amqp,omitempty"` // without a login or a vhost; by default derived from URLs
@@ -80,7 +80,7 @@ type MigrationQueue struct {
 	VHost             string `json:"vhost"`
 	Name              string `json:"name"`
 	Side              string `json:"side"`
-	State             string `json:"state"` // as in LinkStatus; starting while the link turns
+	State             string `json:"state"` // as in LinkStatus; starting while the link changes direction
 	Reason            string `json:"reason,omitempty"`
 	Backlog           int64  `json:"backlog"` // messages that have yet to reach the side
 	Moved             uint64 `json:"moved"`   // since the side last changed

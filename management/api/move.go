@@ -2,38 +2,39 @@ package api
 
 import "warren/mq"
 
-// LocalUser is the name under which commands run that show the node's secret.
+// LocalUser is the user name of commands that authenticate with the node's control secret.
 const LocalUser = "warren-ctl"
 
 // Caller is the operator for whom a node shows, moves or removes messages. The node checks its rights.
 type Caller struct {
 	User mq.User
-	// Command says that the request is a command of `warren ctl`. The tag administrator then
-	// replaces the permissions in the vhost, as for purge_queue.
+	// Command is true for a command of `warren ctl`. The administrator tag then replaces the permissions in
+	// the vhost, as for purge_queue.
 	Command bool
 }
 
-// Local reports whether the caller has shown the node's secret. Every login sets one of the other fields.
+// Local reports whether the caller authenticated with the control secret. Every login sets one of the other
+// fields.
 func (c *Caller) Local() bool {
 	u := &c.User
 	return c.Command && u.Name == LocalUser && u.Rights == nil && u.Hash == "" && u.Index == 0
 }
 
-// MoveOrder is what an operator wants done with messages of a queue. It is for one of
-// Origin, Queue, Exchange and Delete.
+// MoveOrder is a request to move, copy or delete messages of a queue. Exactly one of Origin, Queue, Exchange
+// and Delete is set.
 type MoveOrder struct {
-	Positions []uint64 // nil for all that are there when it begins
-	Search    string   // only those that have this text; "" for all
+	Positions []uint64 // nil selects all messages present at the start
+	Search    string   // only messages that contain this text; "" for all
 	// DeadLetters, if not nil, selects a group of the Inbox instead.
 	DeadLetters *DeadLetterSelection
 
-	Origin     bool // to the queues where they died
+	Origin     bool // to the queues that dead-lettered them
 	Queue      string
 	Exchange   *string
-	RoutingKey *string // nil: each keeps its own
-	Copy       bool    // they stay, too
+	RoutingKey *string // nil keeps each message's routing key
+	Copy       bool    // leave the messages in the source queue
 	Delete     bool
-	Rate       int // messages a second; 0 for as many as can be
+	Rate       int // messages per second; 0 for no limit
 }
 
 // DeadLetterSelection names a DeadLetterGroup as it was counted.
@@ -92,29 +93,28 @@ type DeadLetterQueue struct {
 	Unverified *uint64 `json:"unverified,omitempty"`
 }
 
-// Move is how far such an order is.
+// Move is the progress of a MoveOrder.
 type Move struct {
 	ID    string `json:"id"`
 	VHost string `json:"vhost"`
 	Queue string `json:"queue"`
-	// User began it. It is empty if its node runs an older build.
+	// User started the move. It is empty if the move's node runs an older build.
 	User string `json:"user,omitempty"`
-	// Node is the one that carries it out.
+	// Node executes the move.
 	Node string `json:"node"`
-	// To is where they go, in words.
+	// To is a readable description of the destination.
 	To    string `json:"to"`
 	Copy  bool   `json:"copy,omitempty"`
 	State string `json:"state"` // running, done, cancelled or failed
-	// Of Total, some have moved, some stay where they were (Failed), and some were taken
-	// by others first.
+	// Of Total, messages were moved, remain in the source (Failed), or were consumed by others first (Taken).
 	Moved   uint64 `json:"moved"`
 	Total   uint64 `json:"total"`
 	Failed  uint64 `json:"failed"`
 	Taken   uint64 `json:"taken"`
-	Reason  string `json:"reason"` // why some stay
+	Reason  string `json:"reason"` // why messages failed
 	BeganMs int64  `json:"began"`
 	EndedMs int64  `json:"ended,omitempty"`
 }
 
-// Ended reports whether nothing more comes of it.
+// Ended reports whether the move is no longer running.
 func (m *Move) Ended() bool { return m.State != "running" }

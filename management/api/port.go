@@ -5,27 +5,27 @@ import (
 	"time"
 )
 
-// HTTPPort says how one listener serves HTTP. The zero value of each field is its default.
+// HTTPPort configures an HTTP listener. The zero value of each field selects its default.
 type HTTPPort struct {
-	// PathPrefix is a path below which the page and the API are served as well, such as /rabbitmq.
+	// PathPrefix is an additional path under which the web UI and the API are served, such as /rabbitmq.
 	PathPrefix string
-	// MetricsPath is a path at which the metrics are served as well.
+	// MetricsPath is an additional path for the metrics.
 	MetricsPath string
-	// Origins are the other origins whose pages may use the API; * stands for all.
+	// Origins are the CORS origins that may use the API; * allows all.
 	Origins []string
-	// PreflightSeconds is how long browsers may remember that.
+	// PreflightSeconds is how long browsers may cache a preflight response.
 	PreflightSeconds *int
 	// BodyBytesMax bounds the body of a request to RabbitMQ's API.
 	BodyBytesMax int
-	// ConnectionsMax is how many connections are open at once.
+	// ConnectionsMax limits the open connections.
 	ConnectionsMax int
-	// RequestsMax is after how many requests a connection is closed.
+	// RequestsMax is the number of requests after which a connection is closed.
 	RequestsMax int
-	// NoCompression sends no response with gzip.
+	// NoCompression disables gzip.
 	NoCompression bool
 	// RequestTimeout is how long a connection may take to send the headers of its next request.
 	RequestTimeout time.Duration
-	// IdleTimeout and InactivityTimeout both say how long the body of a request may pause.
+	// IdleTimeout and InactivityTimeout both limit a pause within a request body.
 	IdleTimeout, InactivityTimeout time.Duration
 }
 
@@ -44,7 +44,7 @@ func PortOf(ctx context.Context) *HTTPPort {
 	return &HTTPPort{}
 }
 
-// Pause is the shorter of IdleTimeout and InactivityTimeout, or 0 if neither is set.
+// Pause returns the shorter of IdleTimeout and InactivityTimeout, or 0 if neither is set.
 func (p *HTTPPort) Pause() time.Duration {
 	if p.IdleTimeout == 0 || p.InactivityTimeout == 0 {
 		return max(p.IdleTimeout, p.InactivityTimeout)

@@ -12,7 +12,7 @@ func TestTrendsAddKeepsNewerRemovals(t *testing.T) {
 		for _, order := range [][2]*Removals{{deposed, later}, {later, deposed}, {nil, later}, {later, nil}} {
 			sum := Trends{RemovalsName: {Removals: order[0]}}.Add(Trends{RemovalsName: {Removals: order[1]}})
 			if got := sum.Removals(); got != later {
-				t.Errorf("%+v and %+v give %+v", order[0], order[1], got)
+				t.Errorf("Add(%+v, %+v) = %+v, want the newer report", order[0], order[1], got)
 			}
 		}
 	}

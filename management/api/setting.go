@@ -2,12 +2,11 @@ package api
 
 import "strings"
 
-// Setting is one thing that a node goes by, under its key in the configuration
-// file.
+// Setting is one effective configuration value, with its key in the configuration file.
 type Setting struct{ Key, Value string }
 
-// String is the setting as a configuration file has it: a value that could be taken for a
-// comment, or trimmed, stands in quotes.
+// String formats the setting as a line of the configuration file. It quotes a value that would otherwise be
+// trimmed or parsed as a comment.
 func (s Setting) String() string {
 	if strings.Contains(s.Value, "#") || strings.TrimSpace(s.Value) != s.Value {
 		return s.Key + " = '" + s.Value + "'"

@@ -2,16 +2,16 @@ package api
 
 import "context"
 
-// SignIn logs operators in on a page of others. Any goroutine may call it, and it may take as long
-// as its context allows.
+// SignIn authenticates operators through an external identity provider. It is safe for concurrent use, and
+// its methods may block until their context ends.
 type SignIn interface {
-	// Passwords reports whether there are operators who log in with a name and a password.
+	// Passwords reports whether password login is also enabled.
 	Passwords() bool
-	// Begin returns the address of that page, which sends the browser to back with the state
-	// and a code.
+	// Begin returns the URL of the provider's login page, which redirects the browser to back with the state
+	// and an authorization code.
 	Begin(ctx context.Context, back, state, proof string) (address string, err error)
-	// Finish gets a token for the code, and what renews the token, if it can be renewed.
+	// Finish exchanges the code for an access token and, if available, a refresh token.
 	Finish(ctx context.Context, back, code, proof string) (token, renewal string, err error)
-	// Renew gets the next token, and what renews that one.
+	// Renew exchanges a refresh token for a new access token and the next refresh token.
 	Renew(ctx context.Context, renewal string) (token, next string, err error)
 }

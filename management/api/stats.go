@@ -6,7 +6,7 @@ import (
 	"warren/mq"
 )
 
-// Stats are the figures of one node. Totals count from the node's start.
+// Stats are the statistics of one node. Totals count from the node's start.
 type Stats struct {
 	Node      string // the node's name
 	NodeID    string
@@ -14,14 +14,14 @@ type Stats struct {
 	ClusterID string
 	Started   time.Time
 
-	Connections, Channels, Consumers     uint64 // open now, of clients of this node
+	Connections, Channels, Consumers     uint64 // currently open on this node
 	ConnectionsOpened, ConnectionsClosed uint64
 	ChannelsOpened, ChannelsClosed       uint64
 
 	// Queues, QueueMessagesReady and QueueMessagesUnacked are of the queues that
 	// this node leads or owns, so that the sum over all nodes counts each once.
 	Queues, QueueMessagesReady, QueueMessagesUnacked uint64
-	// QueueBytes are those of the bodies of these messages. Persistent ones outlive the node.
+	// QueueBytes is the body size of these messages. Persistent messages survive a node restart.
 	QueueBytes, PersistentMessages, PersistentBytes uint64
 	QueueUnackedBytes                               uint64 // of QueueBytes
 	QueuesDeclared, QueuesCreated, QueuesDeleted    uint64
@@ -42,53 +42,52 @@ type Stats struct {
 	GetEmpty           uint64 // basic.get of an empty queue
 	Redelivered        uint64 // of all deliveries
 	Acknowledged       uint64
-	Refused            uint64 // by queues that were full; once for each
-	Deduplicated       uint64 // that queues had taken before; once for each
-	Recalled           uint64 // deliveries that consumers held for too long
-	RepliesDropped     uint64 // direct replies that nobody took
+	Refused            uint64 // rejected by a full queue; counted per queue
+	Deduplicated       uint64 // dropped as duplicates; counted per queue
+	Recalled           uint64 // deliveries requeued after the consumer timeout
+	RepliesDropped     uint64 // direct replies without a receiver
 	UnconfirmedDropped uint64 // publishes without a confirm that a failure dropped
 	EventsDropped      uint64 // of the event exchange
-	LettersDropped     uint64 // dead letters that no queue took
+	LettersDropped     uint64 // dead letters that no queue accepted
 
 	// Removed counts the messages that left queues while this node led them. It is nil below
 	// feature level 9, where the logs do not record reasons.
 	Removed *mq.Removals `json:"-"`
-	// Letters are the messages that these queues sent to a dead-letter exchange, and LettersTaken
-	// those that have arrived in a queue.
+	// Letters counts the messages that these queues sent to a dead-letter exchange, and LettersTaken those
+	// that arrived in a queue.
 	Letters      mq.DeadLetters `json:"-"`
 	LettersTaken uint64
 
 	BytesReceived, BytesSent uint64 // on the sockets of AMQP clients
 	PeersUnreachable         uint64 // members that this node has no connection to
 
-	// ReceivedSizes says how many of Received had a body of at most so many bytes, by size,
-	// and ReceivedBytes how large all of them were together.
+	// ReceivedSizes is a cumulative histogram of the body sizes of Received, by upper bound. ReceivedBytes is
+	// their sum.
 	ReceivedSizes map[uint64]uint64
 	ReceivedBytes uint64
 
-	// LogWrites are those to the log of queues, each with an fsync, which took LogWriteTime.
+	// LogWrites counts the writes to the queues' log, each with an fsync. LogWriteTime is their total
+	// duration.
 	LogWrites    uint64
 	LogWriteTime time.Duration
 
-	// BodyMemory is what messages of durable queues take in memory, and
-	// BodyMemoryLimit from where on they are paged out.
+	// BodyMemory is the memory used by messages in durable queues. Above BodyMemoryLimit they are paged out.
 	BodyMemory, BodyMemoryLimit uint64
 	PagedOutBytes, PagedInBytes uint64
 
-	// Files of snapshots: what this node got from others because it lagged
-	// behind, what it had of them already, and what it gave to others.
+	// Snapshot data that this node downloaded to catch up, skipped because it already had it, and sent to
+	// other nodes.
 	SnapshotPulledBytes, SnapshotSkippedBytes, SnapshotServedBytes uint64
-	// SnapshotsRefused came from others and made no sense, or had no room.
+	// SnapshotsRefused counts received snapshots that were invalid or did not fit on the disk.
 	SnapshotsRefused uint64
-	Rebuilds         uint64 // of damaged replicas, begun since the start
-	// DamagedConnections are those between nodes that ended because a checksum of
-	// what they carried was wrong.
+	Rebuilds         uint64 // rebuilds of damaged replicas that were started
+	// DamagedConnections counts the connections between nodes that were closed after a checksum mismatch.
 	DamagedConnections uint64
-	// StateMismatches is how often a replica here and one of another node had
-	// applied the same entries and differed.
+	// StateMismatches counts the checks in which a local and a remote replica differed after applying the
+	// same entries.
 	StateMismatches uint64
-	// PeerDetours are connections to other nodes that go by way of a third one,
-	// and PeerCarried those of other nodes that go by way of this one, now.
+	// PeerDetours is the number of this node's connections that a third node relays, and PeerCarried the
+	// number that this node relays for others.
 	PeerDetours, PeerCarried uint64
 
 	Groups []GroupStats // the Raft groups that have a replica here
@@ -103,7 +102,7 @@ type OutboxStats struct {
 	Oldest time.Duration // the age of the oldest
 }
 
-// GroupStats are the figures of one node's replica of a Raft group.
+// GroupStats are the statistics of one node's replica of a Raft group.
 type GroupStats struct {
 	Group         uint64 // 0 is the metadata group
 	Leader        bool   // this node leads it
@@ -112,8 +111,8 @@ type GroupStats struct {
 	AppliedIndex  uint64
 	LastIndex     uint64
 	SnapshotIndex uint64
-	Damaged       bool          // it has lost something, and does not lead
-	Rebuilding    bool          // its peers bring it up
+	Damaged       bool          // it has lost data, and cannot lead
+	Rebuilding    bool          // it is being rebuilt from its peers
 	CommitLatency time.Duration // of the newest entry that this node proposed
-	ComparedIndex uint64        // up to which the replica here was compared with others
+	ComparedIndex uint64        // latest index at which the replica was compared with others
 }

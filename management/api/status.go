@@ -7,33 +7,33 @@ import (
 	"warren/mq"
 )
 
-// Status is the cluster as one node sees it.
+// Status is one node's view of the cluster.
 type Status struct {
-	Node        string   `json:"node"` // the name of the node that answered
+	Node        string   `json:"node"` // name of the responding node
 	NodeID      string   `json:"node_id"`
 	Cluster     string   `json:"cluster"`
 	ClusterID   string   `json:"cluster_id"`
 	Version     string   `json:"version"`
-	Level       int      `json:"feature_level"` // what all builds in the cluster know; 0: an older node does not say
+	Level       int      `json:"feature_level"` // supported by all builds in the cluster; 0 from an older node
 	UptimeMs    int64    `json:"uptime_ms"`
-	NotReady    string   `json:"not_ready,omitempty"` // why, if it is not
+	NotReady    string   `json:"not_ready,omitempty"` // the reason, if the node is not ready
 	Warnings    []string `json:"warnings,omitempty"`  // about this node's cluster port, and ReplacementWarnings
 	Members     []Member `json:"members"`             // by name
 	Groups      []Group  `json:"groups"`              // by id
 	Queues      []Queue  `json:"queues"`              // by vhost and name
 	QueuesTotal int      `json:"queues_total"`        // Queues may hold fewer
 
-	// These describe the node that answered. An older node omits them.
+	// These describe the responding node. An older node omits them.
 	Budget   []BudgetAccount `json:"memory_budget,omitempty"`
 	Files    int             `json:"fd_used,omitempty"`
 	FilesMax uint64          `json:"fd_total,omitempty"`
 }
 
-// Critical are the groups that lose their majority if the node that answered ends. Of the other nodes those
-// count that run, and of which counts says that their replica of the group replicates.
+// Critical returns the groups that lose their majority if the responding node stops. Another voter counts if
+// it is alive and counts returns true for its replica of the group.
 //
 // A single node is not critical, since waiting would not help it; the only voter of a cluster that has just
-// grown is. A replica without a vote counts as a voter, because it may be promoted at any moment.
+// grown is. A non-voting replica counts as a voter, because it may be promoted at any moment.
 func (s *Status) Critical(counts func(node string, group uint64) bool) (groups []uint64) {
 	up, alone := map[string]bool{}, true
 	for _, m := range s.Members {
@@ -70,13 +70,13 @@ type Member struct {
 	Address string `json:"address"` // its cluster address
 	Alive   bool   `json:"alive"`
 	Resting bool   `json:"in_maintenance,omitempty"`
-	Silent  int64  `json:"silent_ms,omitempty"` // for how long it has not been connected
-	Alarm   string `json:"alarm,omitempty"`     // why publishers have to wait for it
-	Via     string `json:"via,omitempty"`       // the id of the node that it is reached by way of: the link to it is broken
+	Silent  int64  `json:"silent_ms,omitempty"` // time since it was last connected
+	Alarm   string `json:"alarm,omitempty"`     // the alarm that blocks publishers
+	Via     string `json:"via,omitempty"`       // ID of the relaying node, if the direct link is down
 }
 
-// ReplacementWarnings has a warning for each member that is down while a running member has its name. Such a member
-// was replaced but not removed, so its replicas are missing although every name is up.
+// ReplacementWarnings returns a warning for each member that is down while a running member has its name.
+// Such a member was replaced but not removed, so its replicas are missing although every name is up.
 func ReplacementWarnings(members []Member) (warnings []string) {
 	up, down := map[string]int{}, map[string]int{}
 	for _, m := range members {
@@ -107,14 +107,13 @@ type Group struct {
 	Leader       string   `json:"leader"`
 	Term         uint64   `json:"term"`
 	CommitIndex  uint64   `json:"commit_index"`
-	AppliedIndex uint64   `json:"applied_index"` // on the node that answered
+	AppliedIndex uint64   `json:"applied_index"` // on the responding node
 	Replicas     []string `json:"replicas"`
-	// Voters are those of the metadata's replicas that its majority is counted of. Of
-	// other groups, where there are none, it is counted of all.
+	// Voters are the replicas that count toward the majority. If it is nil, all replicas count.
 	Voters []string `json:"voters,omitempty"`
 }
 
-// Queue is one queue. Its counts are -1 while its leader does not tell.
+// Queue describes one queue. Its counts are -1 if its leader does not respond.
 type Queue struct {
 	VHost     string `json:"vhost"`
 	Name      string `json:"name"`

@@ -11,7 +11,7 @@ func allHealthy(string, uint64) bool { return true }
 
 func TestCriticalWhenOthersLackMajority(t *testing.T) {
 	for _, c := range []struct {
-		up       string // of the nodes a to e; a is asked
+		up       string // among the nodes a to e; a responds
 		replicas []string
 		want     bool
 	}{
@@ -23,7 +23,7 @@ func TestCriticalWhenOthersLackMajority(t *testing.T) {
 			s.Members = append(s.Members, Member{ID: string(id), Alive: bytes.ContainsRune([]byte(c.up), id)})
 		}
 		if got := s.Critical(allHealthy); len(got) > 0 != c.want {
-			t.Errorf("%s up, a queue on %q: critical %d", c.up, c.replicas, got)
+			t.Errorf("up %s, replicas %q: Critical = %d", c.up, c.replicas, got)
 		}
 	}
 }
@@ -34,7 +34,7 @@ func TestCriticalIgnoresLaggingReplica(t *testing.T) {
 		s.Members = append(s.Members, Member{ID: id, Alive: true})
 	}
 	if got := s.Critical(func(node string, group uint64) bool { return node != "c" || group != 8 }); !slices.Equal(got, []uint64{8}) {
-		t.Errorf("c has to catch up in group 8, and critical are %d", got)
+		t.Errorf("Critical = %d, want [8], where c lags", got)
 	}
 }
 
@@ -44,10 +44,10 @@ func TestCriticalCountsOnlyVoters(t *testing.T) {
 		s.Members = append(s.Members, Member{ID: id, Alive: id != "b" && id != "c"})
 	}
 	if len(s.Critical(allHealthy)) == 0 {
-		t.Error("two of five voters would be left, and the node is not critical")
+		t.Error("node is not critical, although only two of five voters would remain")
 	}
 	if s.NodeID = "g"; len(s.Critical(allHealthy)) > 0 {
-		t.Error("a node without a vote is critical")
+		t.Error("non-voting node is critical")
 	}
 }
 
@@ -75,7 +75,7 @@ func TestCriticalCountsLearnerAsVoter(t *testing.T) {
 		s := Status{NodeID: "d", Groups: []Group{{Replicas: []string{"a", "b", "d"}, Voters: []string{"a", "b", "c"}}},
 			Members: []Member{{ID: "a", Alive: true}, {ID: "b", Alive: true}, {ID: "c", Alive: cAlive}, {ID: "d", Alive: true}}}
 		if got := s.Critical(allHealthy); len(got) == 0 != cAlive {
-			t.Errorf("the voter that d replaces is alive: %v; critical: %d", cAlive, got)
+			t.Errorf("replaced voter alive = %v: Critical = %d", cAlive, got)
 		}
 	}
 }

@@ -17,7 +17,7 @@ type Streams interface {
 	Shares(ctx context.Context, streams []*meta.Queue) map[mq.QueueID]StreamShares
 	// Clients returns the readers, and the publishers of the stream protocol. An empty vhost or stream selects all.
 	Clients(ctx context.Context, vhost, stream string) []StreamClient
-	// Tracking asks the leader for a stream's stored offsets and publishing IDs, sorted by kind and name.
+	// Tracking queries the leader for a stream's stored offsets and publishing IDs, sorted by kind and name.
 	Tracking(ctx context.Context, q *meta.Queue) ([]StreamTracking, error)
 	// ResetOffset stores the offset 0 under a name. It reports false if no offset was stored under it.
 	ResetOffset(ctx context.Context, q *meta.Queue, name string) (bool, error)
@@ -39,7 +39,7 @@ type StreamShare struct {
 // StreamShares are the shares of one stream, sorted by node.
 type StreamShares []StreamShare
 
-// Stats returns the figures of the leader's replica, or nil if the leader has not responded.
+// Stats returns the statistics of the leader's replica, or nil if the leader has not responded.
 func (all StreamShares) Stats() *mq.StreamStats {
 	if at := slices.IndexFunc(all, func(s StreamShare) bool { return s.Leads }); at >= 0 {
 		return all[at].Replica
@@ -47,8 +47,8 @@ func (all StreamShares) Stats() *mq.StreamStats {
 	return nil
 }
 
-// Counts returns a stream's values of a queue's columns, or nil if its leader has not responded. The statistics
-// of queues have 0 for these, so that retained messages count as no backlog in totals and findings.
+// Counts returns a stream's values for the columns of a queue, or nil if its leader has not responded. Queue
+// statistics report 0 for these, so that totals and findings do not count retained messages as backlog.
 func (all StreamShares) Counts() map[string]int64 {
 	stats := all.Stats()
 	if stats == nil {
@@ -64,7 +64,7 @@ func (all StreamShares) Counts() map[string]int64 {
 	}
 }
 
-// SharesOfStreams asks for the shares of those queues that are streams. Without a stream it sends no request.
+// SharesOfStreams returns the shares of those queues that are streams. It sends no request if there are none.
 func SharesOfStreams(ctx context.Context, from Streams, queues []*meta.Queue) map[mq.QueueID]StreamShares {
 	var streams []*meta.Queue
 	for _, q := range queues {
@@ -145,8 +145,8 @@ type StreamTracking struct {
 // StreamBrowse selects messages of a stream.
 type StreamBrowse struct {
 	Start     mq.StreamStart // the zero value selects the newest messages
-	Count     int            // messages at most
-	BodyBytes int            // of each payload at most
+	Count     int            // maximum number of messages
+	BodyBytes int            // maximum bytes of each payload
 }
 
 // StreamPage is consecutive messages of a stream.

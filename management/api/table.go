@@ -15,17 +15,17 @@ import (
 	"warren/mq"
 )
 
-// Properties is a field table as a JSON object. All that a client can put into
-// a table comes out as something: what JSON has no word for as text.
+// Properties encodes a field table as a JSON object. It accepts every field type: values that JSON cannot
+// represent become strings.
 func Properties(t mq.Table) json.RawMessage {
 	b, err := json.Marshal(jsonValue(t))
-	if err != nil { // of all types that a table has, none is left that could
+	if err != nil { // unreachable: every field type is encodable
 		return json.RawMessage("{}")
 	}
 	return b
 }
 
-// Object is Properties as a value.
+// Object is Properties without the encoding step.
 func Object(t mq.Table) map[string]any { return jsonValue(t).(map[string]any) }
 
 func jsonValue(v any) any {
@@ -33,7 +33,7 @@ func jsonValue(v any) any {
 	case mq.Table:
 		out := make(map[string]any, len(v))
 		for _, f := range v {
-			if _, duplicate := out[f.Key]; !duplicate { // the first counts, as for Table.Get
+			if _, duplicate := out[f.Key]; !duplicate { // the first occurrence wins, as in Table.Get
 				out[f.Key] = jsonValue(f.Value)
 			}
 		}
@@ -64,7 +64,7 @@ func jsonValue(v any) any {
 	return v
 }
 
-// Arguments is a table as rabbitmqctl shows a queue's, in JSON.
+// Arguments returns ArgumentList encoded as JSON.
 func Arguments(t mq.Table) json.RawMessage {
 	b, err := json.Marshal(ArgumentList(t))
 	if err != nil { // see Properties
@@ -73,8 +73,7 @@ func Arguments(t mq.Table) json.RawMessage {
 	return b
 }
 
-// ArgumentList is a table as rabbitmqctl shows one: a list of keys with the types
-// and the values.
+// ArgumentList returns a table in rabbitmqctl's format: a list of key, type and value.
 func ArgumentList(t mq.Table) [][3]any {
 	out := [][3]any{}
 	t, _ = meta.CutGiven(t)
@@ -110,13 +109,13 @@ func TableValue(v any) any {
 	return v
 }
 
-// EditTable returns a copy of t with some fields set to JSON values that were decoded with json.Number. The other
-// fields keep their places, types and values. A number keeps the type of the number that it replaces, and is refused
-// if it does not fit.
+// EditTable returns a copy of t with some fields set to JSON values that were decoded with json.Number. The
+// other fields keep their positions, types and values. A number keeps the type of the number that it
+// replaces, and is rejected if it does not fit.
 func EditTable(t mq.Table, set map[string]any) (mq.Table, error) {
 	t = slices.Clone(t)
 	positions := make(map[string]int, len(t))
-	for i, f := range slices.Backward(t) { // the first counts, as for Table.Get
+	for i, f := range slices.Backward(t) { // the first occurrence wins, as in Table.Get
 		positions[f.Key] = i
 	}
 	for _, key := range slices.Sorted(maps.Keys(set)) {
@@ -142,7 +141,7 @@ func editValue(old, v any) (_ any, err error) {
 		return editNumber(old, v)
 	case string:
 		if shown, err := json.Marshal(jsonValue(old)); err == nil && bytes.HasPrefix(shown, []byte(`"`)) {
-			var text string // as it was shown: JSON has no invalid UTF-8, and no NaN
+			var text string // as displayed: JSON cannot hold invalid UTF-8 or NaN
 			if json.Unmarshal(shown, &text) == nil && text == v {
 				return old, nil
 			}

@@ -20,6 +20,6 @@ func TestPropertiesEncodesAllFieldTypes(t *testing.T) {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
 	if got := string(Properties(nil)); got != "{}" {
-		t.Errorf("no properties: %s", got)
+		t.Errorf("Properties(nil) = %s, want {}", got)
 	}
 }

@@ -17,7 +17,7 @@ var sizePattern = regexp.MustCompile(`^([0-9]{1,19}(?:\.[0-9]{1,19})?) *(?:([kmg
 func ParseSize(v string) (uint64, error) {
 	found := sizePattern.FindStringSubmatch(strings.ToLower(strings.TrimSpace(v)))
 	if found != nil && (found[2] != "" || !strings.Contains(found[1], ".")) {
-		size, _ := new(big.Rat).SetString(found[1]) // sizePattern has checked it
+		size, _ := new(big.Rat).SetString(found[1]) // validated by sizePattern
 		base := big.NewRat(1000, 1)
 		if found[3] != "" {
 			base = big.NewRat(1024, 1)
@@ -32,7 +32,7 @@ func ParseSize(v string) (uint64, error) {
 	return 0, fmt.Errorf("%q is not a size in bytes, like 2147483648, 2GiB or 2GB", v)
 }
 
-// ParseList splits a list at its commas. What is empty is left out.
+// ParseList splits a comma-separated list, and omits empty items.
 func ParseList(v string) (out []string) {
 	for _, s := range strings.Split(v, ",") {
 		if s = strings.TrimSpace(s); s != "" {

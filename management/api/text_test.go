@@ -8,12 +8,12 @@ func TestParseSize(t *testing.T) {
 		"2Gi": 2 << 30, "512Mi": 512 << 20, "2k": 2000, "1PB": 1e15, "1.5GiB": 3 << 29, "010": 10,
 	} {
 		if got, err := ParseSize(v); err != nil || got != want {
-			t.Errorf("%q is %d, %v; want %d", v, got, err, want)
+			t.Errorf("ParseSize(%q) = %d, %v; want %d", v, got, err, want)
 		}
 	}
 	for _, v := range []string{"", "x", "GB", "-1", "1.5", "1,5GB", "2i", "99999999999TiB", "1 XB"} {
 		if got, err := ParseSize(v); err == nil {
-			t.Errorf("%q is %d", v, got)
+			t.Errorf("ParseSize(%q) = %d, want an error", v, got)
 		}
 	}
 }

@@ -29,19 +29,19 @@ const (
 	ObjectVHost                 // by VHost
 )
 
-// Trend is a number and what it was.
+// Trend is a statistic's current value and history.
 type Trend struct {
 	Now  int64   `json:"n"`
-	Rate float64 `json:"r,omitempty"` // by how much it changes in a second, lately
-	// Past are steps, the latest first: by how much a counter rose in each, or what a
-	// gauge was at its end. It ends where no more is known.
+	Rate float64 `json:"r,omitempty"` // recent change per second
+	// Past has one value per step, the latest first: a counter's increase during the step, or a gauge's value
+	// at its end. It covers only the known history.
 	Past []int64 `json:"p,omitempty"`
-	// Late is by how much a counter has risen since the latest step. An older node does not say.
+	// Late is a counter's increase since the latest step. An older node omits it.
 	Late int64 `json:"l,omitempty"`
 	// Removals is the only content of the entry named RemovalsName.
 	Removals *Removals `json:"x,omitempty"`
-	// State goes with the number of a queue's consumers. An older node would show an entry of
-	// its own as a number.
+	// State is attached to a queue's "consumers" entry, because an older node would display a separate entry
+	// as a number.
 	State *QueueState `json:"q,omitempty"`
 	// Doubt marks the values that lack a node's share. It is set by the node that adds up the shares.
 	Doubt Doubt `json:"-"`
@@ -92,7 +92,7 @@ func (d Doubt) add(other Doubt) Doubt {
 // are of the same moment, and only from feature level 9 on, when all nodes can read them.
 const RemovalsName = "removals"
 
-// Trends are by RabbitMQ's names for the numbers. Nil means that nothing is known.
+// Trends maps RabbitMQ's names of statistics to their values. It is nil if nothing is known.
 type Trends map[string]Trend
 
 // Add adds the trends that another node reports for the same object. The report of a queue's leader, which
@@ -121,13 +121,13 @@ func (t Trends) Add(other Trends) Trends {
 	return t
 }
 
-// Removals are those of a queue, nil if its leader has not reported them.
+// Removals returns a queue's removal counters, or nil if its leader has not reported them.
 func (t Trends) Removals() *Removals { return t[RemovalsName].Removals }
 
-// State is that of a queue, nil if its leader has not reported it.
+// State returns a queue's state, or nil if its leader has not reported it.
 func (t Trends) State() *QueueState { return t["consumers"].State }
 
-// AddState adds to a queue's fields the figures that have no past, if its leader has reported them.
+// AddState adds the statistics without history to a queue's fields, if its leader has reported them.
 func (t Trends) AddState(to map[string]any) {
 	s := t.State()
 	if s == nil {
@@ -146,30 +146,29 @@ func (t Trends) AddState(to map[string]any) {
 	}
 }
 
-// TickSeconds is how far apart samples are that nodes keep.
+// TickSeconds is the interval between stored samples.
 const TickSeconds = 5
 
-// Range is how far back samples are wanted, and how far apart, in seconds. With no Step
-// none are.
+// Range selects samples by maximum age and interval, in seconds. A zero Step selects none.
 type Range struct {
 	Age  int64 `json:"a,omitempty"`
 	Step int64 `json:"s,omitempty"` // in whole ticks
 }
 
-// Ranges are those of the kinds of numbers that RabbitMQ tells apart.
+// Ranges holds a Range for each of RabbitMQ's categories of statistics.
 type Ranges struct {
 	Until   int64 `json:"u"` // Unix time of the latest sample, for all nodes
 	Lengths Range `json:"l"` // of queues
 	Rates   Range `json:"m"` // of messages
 	Data    Range `json:"d"` // bytes of connections
-	Node    Range `json:"n"` // all else
-	// Idle asks for samples also of the time in which an object did not change or exist.
+	Node    Range `json:"n"` // all others
+	// Idle also requests samples for the time in which an object did not change or exist.
 	Idle bool `json:"i,omitempty"`
 	// At is when the request was made.
 	At time.Time `json:"-"`
 }
 
-// Of is the range for a number.
+// Of returns the Range for a statistic.
 func (r *Ranges) Of(name string) Range {
 	switch name {
 	case "messages", "messages_ready", "messages_unacknowledged":
@@ -183,29 +182,29 @@ func (r *Ranges) Of(name string) Range {
 	return r.Node
 }
 
-// messageStats are the names of what is counted of messages.
+// messageStats are the names of the message counters.
 var messageStats = []string{
 	"publish", "confirm", "return_unroutable", "drop_unroutable", "deliver", "deliver_no_ack", "get", "get_no_ack", "get_empty",
 	"redeliver", "ack", "deliver_get", "publish_in", "publish_out",
 }
 
-// IsMessageStat reports whether a number belongs into RabbitMQ's message_stats.
+// IsMessageStat reports whether a statistic belongs in RabbitMQ's message_stats.
 func IsMessageStat(name string) bool { return slices.Contains(messageStats, name) }
 
-// IsOfMessages reports whether a number is about messages.
+// IsOfMessages reports whether a statistic concerns messages.
 func IsOfMessages(name string) bool {
 	return IsMessageStat(name) || strings.HasPrefix(name, "messages")
 }
 
-// gauges go up and down; all other numbers only rise.
+// gauges are the statistics that can decrease. All others are counters.
 var gauges = []string{
 	"messages", "messages_ready", "messages_unacknowledged", "consumers", "mem_used", "disk_free", "fd_used", "sockets_used", "proc_used", "connections", "channels",
 }
 
-// HasPast reports whether samples are kept of a number.
+// HasPast reports whether samples of a statistic are kept.
 func HasPast(name string) bool {
 	return name != "consumers" && name != "messages_ram" && !strings.HasPrefix(name, "message_bytes")
 }
 
-// IsGauge reports whether a number may fall.
+// IsGauge reports whether a statistic can decrease.
 func IsGauge(name string) bool { return slices.Contains(gauges, name) }
