@@ -16,7 +16,7 @@ import (
 	"warren/management/managementtest"
 )
 
-func backupOf(t *testing.T, n *managementtest.Node) (file string) {
+func createBackup(t *testing.T, n *managementtest.Node) (file string) {
 	t.Helper()
 	file = filepath.Join(t.TempDir(), "all.backup")
 	if _, err := ctl(t, n, "", "backup", nil, file); err != nil {
@@ -32,8 +32,8 @@ func wantFailure(t *testing.T, err error, exit int, want string) {
 	}
 }
 
-func TestATimeoutOnTheNodeSaysWhatToCheck(t *testing.T) {
-	n := filled()
+func TestCommandTimeoutAdvice(t *testing.T) {
+	n := nodeWithMessages()
 	for cause, prefix := range map[error]string{context.DeadlineExceeded: "\n", fmt.Errorf("ask a1: %w", context.DeadlineExceeded): "a1: "} {
 		n.Err = cause
 		_, err := ctl(t, n, "", "purge_queue", nil, "a")
@@ -46,9 +46,9 @@ func TestATimeoutOnTheNodeSaysWhatToCheck(t *testing.T) {
 	}
 }
 
-func TestAWrongPathForABackupIsExplained(t *testing.T) {
-	n := filled()
-	file := backupOf(t, n)
+func TestBackupPathErrorAdvice(t *testing.T) {
+	n := nodeWithMessages()
+	file := createBackup(t, n)
 	dir := filepath.Dir(file)
 	older := filepath.Join(dir, "older.backup")
 	if err := errors.Join(os.WriteFile(older, nil, 0o600), os.Chtimes(older, time.Unix(1, 0), time.Unix(1, 0))); err != nil {
@@ -62,8 +62,8 @@ func TestAWrongPathForABackupIsExplained(t *testing.T) {
 	wantFailure(t, err, api.ExitData, "'warren ctl restore'")
 }
 
-func TestRestoreWarnsOfTargetQueuesThatHaveMessages(t *testing.T) {
-	file, to := backupOf(t, filled()), filled()
+func TestRestoreWarnsAboutNonEmptyQueues(t *testing.T) {
+	file, to := createBackup(t, nodeWithMessages()), nodeWithMessages()
 	to.DeclareIn("other", 1)
 	for _, c := range []struct {
 		to      *managementtest.Node
@@ -82,16 +82,16 @@ func TestRestoreWarnsOfTargetQueuesThatHaveMessages(t *testing.T) {
 	}
 }
 
-func TestAFullRestoreWarnsOfAGuestThatTheBackupLacks(t *testing.T) {
-	n := filled()
-	with := backupOf(t, n)
+func TestFullRestoreWarnsAboutLeftoverGuest(t *testing.T) {
+	n := nodeWithMessages()
+	with := createBackup(t, n)
 	n.Apply(meta.UserDelete{Name: "guest"})
-	without := backupOf(t, n)
+	without := createBackup(t, n)
 	for _, c := range []struct {
 		to   *managementtest.Node
 		args []string
 		want bool
-	}{{filled(), []string{without}, true}, {filled(), []string{with}, false}, {filled(), []string{without, "a"}, false}, {n, []string{without}, false}} {
+	}{{nodeWithMessages(), []string{without}, true}, {nodeWithMessages(), []string{with}, false}, {nodeWithMessages(), []string{without, "a"}, false}, {n, []string{without}, false}} {
 		_, warnings, err := ctlWithWarnings(t, c.to, "", "restore", nil, c.args...)
 		if err != nil || strings.Contains(warnings, "'warren ctl delete_user guest'") != c.want {
 			t.Errorf("%v: got %q, %v", c.args, warnings, err)
@@ -99,16 +99,16 @@ func TestAFullRestoreWarnsOfAGuestThatTheBackupLacks(t *testing.T) {
 	}
 }
 
-func TestAMistypedTagIsSetWithAWarning(t *testing.T) {
-	for tag, meant := range map[string]string{
+func TestSetUserTagsWarnsAboutTypo(t *testing.T) {
+	for tag, suggestion := range map[string]string{
 		"adminstrator": "administrator", "admin": "administrator", "Monitoring": "monitoring", "adminstrator:shop": "administrator:shop",
 		"administrator": "", "administrator:shop": "", "impersonator": "", "billing": "", "monitoring:shop": "",
 	} {
-		n := filled()
+		n := nodeWithMessages()
 		_, warnings, err := ctlWithWarnings(t, n, "", "set_user_tags", nil, "guest", tag)
 		want := ""
-		if meant != "" {
-			want = fmt.Sprintf("Warning: the tag '%s' grants no access. Did you mean '%s'?\n", tag, meant)
+		if suggestion != "" {
+			want = fmt.Sprintf("Warning: the tag '%s' grants no access. Did you mean '%s'?\n", tag, suggestion)
 		}
 		if tags := n.View().User("guest").Tags; err != nil || warnings != want || len(tags) != 1 || tags[0] != tag {
 			t.Errorf("%s: got %q, %v and the tags %q, want %q", tag, warnings, err, tags, want)

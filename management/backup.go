@@ -39,15 +39,15 @@ const (
 	backupRateMax = 1 << 20
 )
 
-// forBackups lets some administrators through at once: a backup has everybody's messages.
-func (s *Server) forBackups(serve func(http.ResponseWriter, *http.Request, *operator)) http.HandlerFunc {
-	return s.forControl(func(w http.ResponseWriter, r *http.Request, o *operator) {
+// requireBackupAccess lets some administrators through at once: a backup has everybody's messages.
+func (s *Server) requireBackupAccess(serve func(http.ResponseWriter, *http.Request, *operator)) http.HandlerFunc {
+	return s.requireControlAccess(func(w http.ResponseWriter, r *http.Request, o *operator) {
 		if !o.Has("administrator") {
 			s.source.API.Note(mq.Event{
 				Action: "command", By: mq.Author{User: o.Name, Address: r.RemoteAddr, Via: "ctl"}, Object: path.Base(r.URL.Path), Result: mq.EventRefused,
 				Reason: "the command requires the tag administrator, which the user does not have",
 			})
-			challenge(w, r, "Not administrator user")
+			writeUnauthorized(w, r, "Not administrator user")
 			return
 		}
 		select {
@@ -58,10 +58,10 @@ func (s *Server) forBackups(serve func(http.ResponseWriter, *http.Request, *oper
 			return
 		}
 		if !s.source.Metadata.View().Initialized() {
-			writeControlError(w, http.StatusServiceUnavailable, s.notFormed())
+			writeControlError(w, http.StatusServiceUnavailable, s.errNotInitialized())
 			return
 		}
-		if s.confirm(w, r) {
+		if s.requireCurrent(w, r) {
 			serve(w, r, o)
 		}
 	})
@@ -86,7 +86,7 @@ func (s *Server) serveBackup(w http.ResponseWriter, r *http.Request, o *operator
 	}
 	if err != nil {
 		s.log.Warn("backup failed", "operator", o.Name, "err", err)
-		code, shown := explain(err)
+		code, shown := toAPIError(err)
 		writeControlError(w, code, shown)
 		return
 	}
@@ -94,7 +94,7 @@ func (s *Server) serveBackup(w http.ResponseWriter, r *http.Request, o *operator
 	s.source.API.Note(mq.Event{Action: "command", By: by, Object: "backup", Result: mq.EventDone})
 	w.Header().Set("Content-Type", "application/octet-stream")
 	w.Header().Set("Cache-Control", "no-store")
-	out := &paced{ctx: r.Context(), w: w, control: control, bytesPerSecond: float64(rate) * (1 << 20)}
+	out := &rateLimitedWriter{ctx: r.Context(), w: w, control: control, bytesPerSecond: float64(rate) * (1 << 20)}
 	messages, err := m.Write(r.Context(), out)
 	if err != nil {
 		s.log.Warn("backup aborted", "operator", o.Name, "bytes", out.bytes, "err", err)
@@ -104,8 +104,8 @@ func (s *Server) serveBackup(w http.ResponseWriter, r *http.Request, o *operator
 	s.log.Info("backup completed", "operator", o.Name, "messages", messages, "bytes", out.bytes, "took", time.Since(began))
 }
 
-// paced writes no more than so much a second, and not for ever to somebody who does not read.
-type paced struct {
+// rateLimitedWriter writes no more than so much a second, and not for ever to somebody who does not read.
+type rateLimitedWriter struct {
 	ctx            context.Context
 	w              io.Writer
 	control        *http.ResponseController
@@ -114,7 +114,7 @@ type paced struct {
 	next           time.Time
 }
 
-func (p *paced) Write(b []byte) (int, error) {
+func (p *rateLimitedWriter) Write(b []byte) (int, error) {
 	if now := time.Now(); p.next.Before(now) {
 		p.next = now
 	}
@@ -166,7 +166,7 @@ func (s *Server) serveRestore(w http.ResponseWriter, r *http.Request, o *operato
 		if errors.Is(err, context.DeadlineExceeded) {
 			err = api.Refused(api.ExitUnavailable, "timed out restoring the messages of %v", from)
 		}
-		code, shown := explain(err)
+		code, shown := toAPIError(err)
 		writeControlError(w, code, shown)
 		return
 	}

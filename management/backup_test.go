@@ -26,14 +26,14 @@ import (
 )
 
 // ctl runs a command line on a node of its own machine.
-func ctl(t *testing.T, n *managementtest.Node, in, name string, options map[string]string, args ...string) (said string, err error) {
+func ctl(t *testing.T, n *managementtest.Node, in, name string, options map[string]string, args ...string) (stdout string, err error) {
 	t.Helper()
-	said, _, err = ctlWithWarnings(t, n, in, name, options, args...)
-	return said, err
+	stdout, _, err = ctlWithWarnings(t, n, in, name, options, args...)
+	return stdout, err
 }
 
 // ctlWithWarnings is ctl that also returns the standard error.
-func ctlWithWarnings(t *testing.T, n *managementtest.Node, in, name string, options map[string]string, args ...string) (said, warnings string, err error) {
+func ctlWithWarnings(t *testing.T, n *managementtest.Node, in, name string, options map[string]string, args ...string) (stdout, warnings string, err error) {
 	t.Helper()
 	srv := httptest.NewServer(NewServer(sourceOf(n), "0.1.0", slog.New(slog.DiscardHandler)).handler)
 	defer srv.Close()
@@ -51,8 +51,8 @@ func ctlWithWarnings(t *testing.T, n *managementtest.Node, in, name string, opti
 	return out.String(), warnings, err
 }
 
-// filled is a cluster with two messages in each of its queues a and b.
-func filled() *managementtest.Node {
+// nodeWithMessages is a cluster with two messages in each of its queues a and b.
+func nodeWithMessages() *managementtest.Node {
 	n := &managementtest.Node{Tags: map[string][]string{"ann": {"administrator"}}}
 	for _, name := range []string{"a", "b"} {
 		n.DeclareIn(name, 1)
@@ -64,24 +64,24 @@ func filled() *managementtest.Node {
 	return n
 }
 
-func TestABackupGoesIntoAFileAndBack(t *testing.T) {
-	n, dir := filled(), t.TempDir()
+func TestBackupRestoreRoundTrip(t *testing.T) {
+	n, dir := nodeWithMessages(), t.TempDir()
 	file := filepath.Join(dir, "x")
-	if said, err := ctl(t, n, "", "backup", nil, file); err != nil || !strings.HasPrefix(said, "Backed up all definitions, and 4 messages from 2 non-empty queues, to "+file) {
-		t.Fatalf("%q, %v", said, err)
+	if out, err := ctl(t, n, "", "backup", nil, file); err != nil || !strings.HasPrefix(out, "Backed up all definitions, and 4 messages from 2 non-empty queues, to "+file) {
+		t.Fatalf("%q, %v", out, err)
 	}
-	to := filled()
+	to := nodeWithMessages()
 	to.Stored = nil
-	if said, err := ctl(t, to, "", "restore", nil, file); err != nil || said != "4 messages restored; 0 skipped as already restored.\n" || !reflect.DeepEqual(to.Stored, n.Stored) {
-		t.Errorf("%q, %v: got %v, want %v", said, err, to.Stored, n.Stored)
+	if out, err := ctl(t, to, "", "restore", nil, file); err != nil || out != "4 messages restored; 0 skipped as already restored.\n" || !reflect.DeepEqual(to.Stored, n.Stored) {
+		t.Errorf("%q, %v: got %v, want %v", out, err, to.Stored, n.Stored)
 	}
 	to.Stored = nil
 	if _, err := ctl(t, to, "", "restore", nil, file, "b"); err != nil || !reflect.DeepEqual(to.Stored, n.Stored[2:]) {
 		t.Errorf("%v: got %v, want those of b", err, to.Stored)
 	}
 	to.Stored = nil
-	if said, err := ctl(t, to, "", "restore", map[string]string{"dry-run": "true"}, file); err != nil || said != "Nothing was changed.\n4 messages would be restored, except any that were already restored from this backup.\n" || to.Stored != nil {
-		t.Errorf("%q, %v, %v", said, err, to.Stored)
+	if out, err := ctl(t, to, "", "restore", map[string]string{"dry-run": "true"}, file); err != nil || out != "Nothing was changed.\n4 messages would be restored, except any that were already restored from this backup.\n" || to.Stored != nil {
+		t.Errorf("%q, %v, %v", out, err, to.Stored)
 	}
 	bytes, err := ctl(t, n, "", "backup", nil, "-")
 	if err != nil {
@@ -101,7 +101,7 @@ func TestABackupGoesIntoAFileAndBack(t *testing.T) {
 	}
 }
 
-func TestDefinitionsMayBeAsLargeAsThoseOfAHundredThousandQueues(t *testing.T) {
+func TestImportLargeDefinitions(t *testing.T) {
 	n := &managementtest.Node{Tags: map[string][]string{"ann": {"administrator"}}}
 	file := `{"queues":[{"name":"q"}` + strings.Repeat(" ", 16<<20) + `]}`
 	if _, err := ctl(t, n, file, "import_definitions", nil, "-"); err != nil || len(n.Made) != 1 {
@@ -109,8 +109,8 @@ func TestDefinitionsMayBeAsLargeAsThoseOfAHundredThousandQueues(t *testing.T) {
 	}
 }
 
-func TestABackupThatFailsLeavesTheLastOne(t *testing.T) {
-	n, dir := filled(), t.TempDir()
+func TestFailedBackupKeepsPreviousFile(t *testing.T) {
+	n, dir := nodeWithMessages(), t.TempDir()
 	file := filepath.Join(dir, "x")
 	if err := os.WriteFile(file, []byte("the last one"), 0o600); err != nil {
 		t.Fatal(err)
@@ -125,13 +125,13 @@ func TestABackupThatFailsLeavesTheLastOne(t *testing.T) {
 	}
 }
 
-func TestABackupTakesThePlaceOfNothingButFiles(t *testing.T) {
+func TestBackupReplacesOnlyRegularFiles(t *testing.T) {
 	dir := t.TempDir()
 	file, link := filepath.Join(dir, "x"), filepath.Join(dir, "link")
 	if err := errors.Join(os.WriteFile(file, nil, 0o600), os.Symlink("x", link)); err != nil {
 		t.Skip(err) // Windows lets few make links
 	}
-	if _, err := ctl(t, filled(), "", "backup", nil, link); err != nil {
+	if _, err := ctl(t, nodeWithMessages(), "", "backup", nil, link); err != nil {
 		t.Fatal(err)
 	}
 	if to, err := os.Readlink(link); err != nil || to != "x" {
@@ -146,7 +146,7 @@ func TestABackupTakesThePlaceOfNothingButFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	if _, err := ctl(t, filled(), "", "backup", nil, socket); err == nil || !strings.Contains(err.Error(), "neither a regular file nor a directory") {
+	if _, err := ctl(t, nodeWithMessages(), "", "backup", nil, socket); err == nil || !strings.Contains(err.Error(), "neither a regular file nor a directory") {
 		t.Errorf("got %v", err)
 	}
 	if at, err := os.Stat(socket); err != nil || at.Mode().IsRegular() {
@@ -154,15 +154,15 @@ func TestABackupTakesThePlaceOfNothingButFiles(t *testing.T) {
 	}
 }
 
-func TestWhoRestoresStaysLetIn(t *testing.T) {
-	from, file := filled(), filepath.Join(t.TempDir(), "x")
+func TestRestoreKeepsCallersCredentials(t *testing.T) {
+	from, file := nodeWithMessages(), filepath.Join(t.TempDir(), "x")
 	for _, user := range []string{"ann", "bob"} {
 		from.Apply(meta.UserPut{Name: user, PasswordHash: meta.HashPassword([4]byte{1}, "the backup's")})
 	}
 	if _, err := ctl(t, from, "", "backup", nil, file); err != nil {
 		t.Fatal(err)
 	}
-	to := filled()
+	to := nodeWithMessages()
 	for _, user := range []string{"ann", "bob"} {
 		to.Apply(meta.UserPut{Name: user, PasswordHash: meta.HashPassword([4]byte{2}, "its own"), Tags: []string{"administrator"}})
 	}
@@ -177,14 +177,14 @@ func TestWhoRestoresStaysLetIn(t *testing.T) {
 	}
 }
 
-func TestADamagedBackupChangesNothing(t *testing.T) {
-	whole, err := ctl(t, filled(), "", "backup", nil, "-")
+func TestRestoreCorruptBackupChangesNothing(t *testing.T) {
+	valid, err := ctl(t, nodeWithMessages(), "", "backup", nil, "-")
 	if err != nil {
 		t.Fatal(err)
 	}
-	to := filled()
+	to := nodeWithMessages()
 	to.Stored = nil
-	for _, b := range []string{whole[:len(whole)-1], whole[:len(whole)/2] + "x" + whole[len(whole)/2+1:], "", "{}"} {
+	for _, b := range []string{valid[:len(valid)-1], valid[:len(valid)/2] + "x" + valid[len(valid)/2+1:], "", "{}"} {
 		var e *client.Error
 		if _, err := ctl(t, to, b, "restore", nil, "-"); !errors.As(err, &e) || e.Exit != api.ExitData || !strings.HasSuffix(e.Text, "Nothing was changed.") || to.Stored != nil || to.Made != nil {
 			t.Errorf("got %v, %v", err, to.Stored)
@@ -192,37 +192,37 @@ func TestADamagedBackupChangesNothing(t *testing.T) {
 	}
 }
 
-func TestAFolderKeepsTheNewestBackups(t *testing.T) {
+func TestBackupRetention(t *testing.T) {
 	dir := t.TempDir()
 	for _, name := range []string{"warren-20250101T000000Z.backup", "warren-20250102T000000Z.backup", "mine"} {
 		if err := os.WriteFile(filepath.Join(dir, name), nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	killed, others := filepath.Join(dir, ".warren-20250101T000000Z.backup.1.part"), filepath.Join(dir, ".warren-20250102T000000Z.backup.2.part")
-	if err := errors.Join(os.WriteFile(killed, nil, 0o600), os.WriteFile(others, nil, 0o600), os.Chtimes(killed, time.Time{}, time.Now().Add(-2*time.Hour))); err != nil {
+	stalePart, activePart := filepath.Join(dir, ".warren-20250101T000000Z.backup.1.part"), filepath.Join(dir, ".warren-20250102T000000Z.backup.2.part")
+	if err := errors.Join(os.WriteFile(stalePart, nil, 0o600), os.WriteFile(activePart, nil, 0o600), os.Chtimes(stalePart, time.Time{}, time.Now().Add(-2*time.Hour))); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := ctl(t, filled(), "", "backup", map[string]string{"keep": "2"}, dir); err != nil {
+	if _, err := ctl(t, nodeWithMessages(), "", "backup", map[string]string{"keep": "2"}, dir); err != nil {
 		t.Fatal(err)
 	}
 	left, err := os.ReadDir(dir)
-	if err != nil || len(left) != 4 || left[0].Name() != filepath.Base(others) || left[1].Name() != "mine" || left[2].Name() != "warren-20250102T000000Z.backup" {
+	if err != nil || len(left) != 4 || left[0].Name() != filepath.Base(activePart) || left[1].Name() != "mine" || left[2].Name() != "warren-20250102T000000Z.backup" {
 		t.Errorf("%v are left, %v", left, err)
 	}
-	if _, err := ctl(t, filled(), "", "backup", map[string]string{"keep": "2"}, filepath.Join(dir, "mine")); err == nil {
+	if _, err := ctl(t, nodeWithMessages(), "", "backup", map[string]string{"keep": "2"}, filepath.Join(dir, "mine")); err == nil {
 		t.Error("--keep goes with a file")
 	}
 }
 
-func TestBackupsAreForAdministrators(t *testing.T) {
-	n := filled()
+func TestBackupRequiresAdministrator(t *testing.T) {
+	n := nodeWithMessages()
 	n.Tags["ann"] = []string{"administrator:/", "monitoring", "policymaker"}
 	n.Apply(meta.UserPut{Name: "ann"})
 	n.Apply(meta.PermissionSet{User: "ann", VHost: "/"})
 	for _, name := range []string{"backup", "restore"} {
 		r := httptest.NewRequestWithContext(t.Context(), "POST", "/api/warren/"+name, nil)
-		r.RemoteAddr = here
+		r.RemoteAddr = localAddr
 		r.SetBasicAuth("ann", "ann")
 		w := httptest.NewRecorder()
 		if NewServer(sourceOf(n), "0.1.0", slog.New(slog.DiscardHandler)).handler.ServeHTTP(w, r); w.Code != 401 {
@@ -241,8 +241,8 @@ func restoredBindings(t *testing.T, to *managementtest.Node, args ...string) []s
 	return slices.DeleteFunc(to.Made, func(op string) bool { return !strings.HasPrefix(op, "QueueBind") })
 }
 
-func TestARestoreThatIsCutOffBehindItsQueueMakesTheBindingsWhenRepeated(t *testing.T) {
-	from, file := filled(), filepath.Join(t.TempDir(), "x")
+func TestRestoreRetryCreatesMissingBindings(t *testing.T) {
+	from, file := nodeWithMessages(), filepath.Join(t.TempDir(), "x")
 	from.Bind("amq.direct", "a", "key", "argument", "value")
 	if _, err := ctl(t, from, "", "backup", nil, file); err != nil {
 		t.Fatal(err)
@@ -261,8 +261,8 @@ func TestARestoreThatIsCutOffBehindItsQueueMakesTheBindingsWhenRepeated(t *testi
 	}
 }
 
-func TestTheBindingsOfARestoredQueueMayTakeSeveralRequests(t *testing.T) {
-	from := filled()
+func TestRestoreBindingsAcrossRequests(t *testing.T) {
+	from := nodeWithMessages()
 	for _, key := range []string{"1", "2", "3"} {
 		from.Bind("amq.direct", "a", key, "argument", "value")
 	}

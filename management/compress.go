@@ -17,10 +17,10 @@ const (
 	compressionsMax = 4
 )
 
-// compressed sends the text and JSON responses of h with gzip to clients that accept it. If it is
+// withCompression sends the text and JSON responses of h with gzip to clients that accept it. If it is
 // not on, it keeps h from compressing too.
-func compressed(h http.Handler, on bool) http.Handler {
-	shared := &compressors{places: make(chan struct{}, compressionsMax)}
+func withCompression(h http.Handler, on bool) http.Handler {
+	shared := &compressors{slots: make(chan struct{}, compressionsMax)}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !on || !acceptsGzip(r) {
 			r.Header.Del("Accept-Encoding")
@@ -46,17 +46,17 @@ func acceptsGzip(r *http.Request) bool {
 
 // compressors are what the responses of a port share.
 type compressors struct {
-	places chan struct{} // one for each in use
-	idle   sync.Pool     // of *gzip.Writer
+	slots chan struct{} // one for each in use
+	idle  sync.Pool     // of *gzip.Writer
 }
 
 // compressor holds the status back until the first write shows whether to compress.
 type compressor struct {
 	http.ResponseWriter
-	shared *compressors
-	code   int
-	begun  bool
-	gzip   *gzip.Writer // nil if the response is sent as it is
+	shared     *compressors
+	code       int
+	headerSent bool
+	gzip       *gzip.Writer // nil if the response is sent as it is
 }
 
 // WriteHeader notes the status.
@@ -64,24 +64,24 @@ func (c *compressor) WriteHeader(code int) { c.code = cmp.Or(c.code, code) }
 
 // Write sends a part of the body.
 func (c *compressor) Write(b []byte) (int, error) {
-	if c.begin(len(b)); c.gzip != nil {
+	if c.sendHeader(len(b)); c.gzip != nil {
 		return c.gzip.Write(b)
 	}
 	return c.ResponseWriter.Write(b)
 }
 
-// begin sends the headers, if they have not been sent, of a response of at least size bytes.
-func (c *compressor) begin(size int) {
-	if c.begun {
+// sendHeader sends the headers, if they have not been sent, of a response of at least size bytes.
+func (c *compressor) sendHeader(size int) {
+	if c.headerSent {
 		return
 	}
-	c.begun = true
+	c.headerSent = true
 	head := c.Header()
 	kind := head.Get("Content-Type")
 	isText := strings.HasPrefix(kind, "text/plain") || strings.HasPrefix(kind, "application/json")
 	if isText && size >= compressBytesMin && head.Get("Content-Encoding") == "" && head.Get("Content-Length") == "" {
 		select {
-		case c.shared.places <- struct{}{}:
+		case c.shared.slots <- struct{}{}:
 			if c.gzip, _ = c.shared.idle.Get().(*gzip.Writer); c.gzip == nil {
 				c.gzip, _ = gzip.NewWriterLevel(nil, gzip.BestSpeed) // the level is valid
 			}
@@ -98,7 +98,7 @@ func (c *compressor) begin(size int) {
 
 // finish ends the response.
 func (c *compressor) finish() {
-	if c.begin(0); c.gzip != nil {
+	if c.sendHeader(0); c.gzip != nil {
 		_ = c.gzip.Close() // an error here is a client that left
 	}
 }
@@ -107,13 +107,13 @@ func (c *compressor) release() {
 	if c.gzip != nil {
 		c.gzip.Reset(nil)
 		c.shared.idle.Put(c.gzip)
-		<-c.shared.places
+		<-c.shared.slots
 	}
 }
 
 // FlushError sends what has been written, for http.ResponseController.
 func (c *compressor) FlushError() error {
-	if c.begin(0); c.gzip != nil {
+	if c.sendHeader(0); c.gzip != nil {
 		if err := c.gzip.Flush(); err != nil {
 			return err
 		}

@@ -12,11 +12,11 @@ import (
 	"warren/management/managementtest"
 )
 
-// ask sends a request from this machine with an HTTP Basic login.
-func ask(t *testing.T, n *managementtest.Node, method, path, user string, header ...string) *httptest.ResponseRecorder {
+// requestAs sends a request from this machine with an HTTP Basic login.
+func requestAs(t *testing.T, n *managementtest.Node, method, path, user string, header ...string) *httptest.ResponseRecorder {
 	t.Helper()
 	r := httptest.NewRequestWithContext(t.Context(), method, path, nil)
-	r.RemoteAddr = here
+	r.RemoteAddr = localAddr
 	if user != "" {
 		r.SetBasicAuth(user, user)
 	}
@@ -43,13 +43,13 @@ func namesIn(t *testing.T, w *httptest.ResponseRecorder) (names []string) {
 	return names
 }
 
-func TestOnlyUsersWithATagAreLetIn(t *testing.T) {
+func TestLoginRequiresManagementTag(t *testing.T) {
 	for _, tt := range []struct {
 		user, from string
 		code       int
 	}{
-		{"", here, 401}, {"guest", here, 200}, {"guest", elsewhere, 401}, {"watch", elsewhere, 200}, {"mole", here, 200},
-		{"plain", here, 401}, {"poet", here, 401}, {"nobody", here, 401},
+		{"", localAddr, 401}, {"guest", localAddr, 200}, {"guest", remoteAddr, 401}, {"watch", remoteAddr, 200}, {"mole", localAddr, 200},
+		{"plain", localAddr, 401}, {"poet", localAddr, 401}, {"nobody", localAddr, 401},
 	} {
 		r := httptest.NewRequestWithContext(t.Context(), "GET", "/api/connections", nil)
 		r.RemoteAddr = tt.from
@@ -67,19 +67,19 @@ func TestOnlyUsersWithATagAreLetIn(t *testing.T) {
 	}
 	n := managementtest.Burrow()
 	n.LoginErr = errors.New("no metadata leader")
-	if w := ask(t, n, "GET", "/api/connections", "guest"); w.Code != 503 {
+	if w := requestAs(t, n, "GET", "/api/connections", "guest"); w.Code != 503 {
 		t.Errorf("a login that nobody can decide: %d, want 503", w.Code)
 	}
 }
 
-func TestConnectionsAreListedUnderRabbitMQsNames(t *testing.T) {
+func TestListConnections(t *testing.T) {
 	for _, path := range []string{"/api/connections", "/api/connections/"} {
-		if got := namesIn(t, ask(t, managementtest.Burrow(), "GET", path, "guest")); strings.Join(got, ", ") != managementtest.First+", "+managementtest.Second {
+		if got := namesIn(t, requestAs(t, managementtest.Burrow(), "GET", path, "guest")); strings.Join(got, ", ") != managementtest.First+", "+managementtest.Second {
 			t.Errorf("%s: %q", path, got)
 		}
 	}
 	var got map[string]any
-	w := ask(t, managementtest.Burrow(), "GET", "/api/connections/"+url.PathEscape(managementtest.First), "guest")
+	w := requestAs(t, managementtest.Burrow(), "GET", "/api/connections/"+url.PathEscape(managementtest.First), "guest")
 	if err := json.Unmarshal(w.Body.Bytes(), &got); err != nil || w.Code != 200 {
 		t.Fatal(w.Code, w.Body, err)
 	}
@@ -91,39 +91,39 @@ func TestConnectionsAreListedUnderRabbitMQsNames(t *testing.T) {
 			t.Errorf("%s: got %v, want %v", key, got[key], want)
 		}
 	}
-	if body := ask(t, &managementtest.Node{Tags: managementtest.Burrow().Tags}, "GET", "/api/connections", "guest").Body.String(); body != "[]\n" {
+	if body := requestAs(t, &managementtest.Node{Tags: managementtest.Burrow().Tags}, "GET", "/api/connections", "guest").Body.String(); body != "[]\n" {
 		t.Errorf("no connections: %q, want an empty list", body)
 	}
-	body := ask(t, managementtest.Burrow(), "GET", "/api/connections/"+url.PathEscape(managementtest.Second), "guest").Body.String()
+	body := requestAs(t, managementtest.Burrow(), "GET", "/api/connections/"+url.PathEscape(managementtest.Second), "guest").Body.String()
 	if !strings.Contains(body, `"user_provided_name":"dig"`) || !strings.Contains(body, `"client_properties":{"connection_name":"dig"}`) {
 		t.Errorf("the name that the client gave itself is missing: %s", body)
 	}
 }
 
-func TestUsersSeeTheirOwnConnectionsAndAdministratorsCloseThoseOfOthers(t *testing.T) {
+func TestConnectionAccessByRole(t *testing.T) {
 	for _, tt := range []struct {
 		user         string
 		sees         int
 		get, deletes int // of guest's
 	}{{"guest", 2, 200, 204}, {"watch", 2, 200, 401}, {"mole", 1, 401, 401}} {
 		n := managementtest.Burrow()
-		if got := namesIn(t, ask(t, n, "GET", "/api/connections", tt.user)); len(got) != tt.sees {
+		if got := namesIn(t, requestAs(t, n, "GET", "/api/connections", tt.user)); len(got) != tt.sees {
 			t.Errorf("%s sees %q, want %d", tt.user, got, tt.sees)
 		}
-		if w := ask(t, n, "GET", "/api/connections/"+url.PathEscape(managementtest.First), tt.user); w.Code != tt.get {
+		if w := requestAs(t, n, "GET", "/api/connections/"+url.PathEscape(managementtest.First), tt.user); w.Code != tt.get {
 			t.Errorf("%s gets %d, want %d", tt.user, w.Code, tt.get)
 		}
-		if w := ask(t, n, "DELETE", "/api/connections/"+url.PathEscape(managementtest.First), tt.user); w.Code != tt.deletes || (len(n.Closed) == 1) != (w.Code == 204) {
+		if w := requestAs(t, n, "DELETE", "/api/connections/"+url.PathEscape(managementtest.First), tt.user); w.Code != tt.deletes || (len(n.Closed) == 1) != (w.Code == 204) {
 			t.Errorf("%s deletes: %d and closed %q, want %d", tt.user, w.Code, n.Closed, tt.deletes)
 		}
 	}
 	n := managementtest.Burrow()
-	if w := ask(t, n, "DELETE", "/api/connections/"+url.PathEscape(managementtest.Second), "mole"); w.Code != 204 {
+	if w := requestAs(t, n, "DELETE", "/api/connections/"+url.PathEscape(managementtest.Second), "mole"); w.Code != 204 {
 		t.Errorf("a user's own: %d, want 204", w.Code)
 	}
 }
 
-func TestAClosedConnectionHearsTheReason(t *testing.T) {
+func TestCloseConnectionReason(t *testing.T) {
 	long := strings.Repeat("é", 300)
 	for _, tt := range []struct{ header, want string }{
 		{"", "Closed via management plugin"},
@@ -132,28 +132,28 @@ func TestAClosedConnectionHearsTheReason(t *testing.T) {
 		{long, long[:200]},
 	} {
 		n := managementtest.Burrow()
-		w := ask(t, n, "DELETE", "/api/connections/"+url.PathEscape(managementtest.First), "guest", "X-Reason", tt.header)
+		w := requestAs(t, n, "DELETE", "/api/connections/"+url.PathEscape(managementtest.First), "guest", "X-Reason", tt.header)
 		if want := managementtest.First + " on a: " + tt.want; w.Code != 204 || len(n.Closed) != 1 || n.Closed[0] != want {
 			t.Errorf("%.20q: %d and closed %q, want %q", tt.header, w.Code, n.Closed, want)
 		}
 	}
 }
 
-func TestAConnectionThatIsNotThereIs404(t *testing.T) {
+func TestConnectionNotFound(t *testing.T) {
 	n := managementtest.Burrow()
 	n.Open[1].State = "gone"
 	for _, tt := range []struct{ method, name string }{{"GET", "nobody"}, {"DELETE", "nobody"}, {"DELETE", url.PathEscape(managementtest.First)}} {
-		w := ask(t, n, tt.method, "/api/connections/"+tt.name, "guest")
+		w := requestAs(t, n, tt.method, "/api/connections/"+tt.name, "guest")
 		if w.Code != 404 || !strings.Contains(w.Body.String(), `"error":"Object Not Found"`) {
 			t.Errorf("%s %s: %d %s, want 404", tt.method, tt.name, w.Code, w.Body)
 		}
 	}
 }
 
-func TestAPageOfOthersChangesNothing(t *testing.T) {
+func TestCrossOriginDeleteRejected(t *testing.T) {
 	for header, code := range map[string]int{"http://example.com": 204, "https://evil.example": 403, "": 204} {
 		n := managementtest.Burrow()
-		w := ask(t, n, "DELETE", "/api/connections/"+url.PathEscape(managementtest.First), "guest", "Origin", header)
+		w := requestAs(t, n, "DELETE", "/api/connections/"+url.PathEscape(managementtest.First), "guest", "Origin", header)
 		if w.Code != code || (len(n.Closed) == 1) != (code == 204) {
 			t.Errorf("from %q: %d and closed %q, want %d", header, w.Code, n.Closed, code)
 		}

@@ -23,27 +23,27 @@ const (
 	controlTimeout = 25 * time.Second
 	// controlRequestsMax is how many commands are at work at once; more are
 	// answered with 503.
-	controlRequestsMax = 8
-	controlBytesMax    = 64 << 20 // of an administrator's request with definitions
-	smallBytesMax      = 1 << 20  // of any other: policies and permissions are small
-	lastingSecondsMax  = 24 * 60 * 60
+	controlRequestsMax    = 8
+	controlBytesMax       = 64 << 20 // of an administrator's request with definitions
+	smallBytesMax         = 1 << 20  // of any other: policies and permissions are small
+	longCommandSecondsMax = 24 * 60 * 60
 )
 
-// forControl lets a request through that shows the node's secret, or comes from an operator;
+// requireControlAccess lets a request through that shows the node's secret, or comes from an operator;
 // all others are answered 401, from wherever they come. Which commands are for operators who are
 // no administrators is seen when they are read.
-func (s *Server) forControl(serve func(http.ResponseWriter, *http.Request, *operator)) http.HandlerFunc {
-	byPassword := s.forOperators(serve)
+func (s *Server) requireControlAccess(serve func(http.ResponseWriter, *http.Request, *operator)) http.HandlerFunc {
+	byPassword := s.requireOperator(serve)
 	return func(w http.ResponseWriter, r *http.Request) {
-		shown, ok := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
+		token, ok := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
 		if !ok {
 			byPassword(w, r)
 			return
 		}
 		secret := s.source.ControlSecret()
-		if secret == "" || subtle.ConstantTimeCompare([]byte(secret), []byte(shown)) != 1 {
-			s.refused(r, "", "the command's secret does not match this node's control secret")
-			challenge(w, r, "Login failed")
+		if secret == "" || subtle.ConstantTimeCompare([]byte(secret), []byte(token)) != 1 {
+			s.recordLoginFailure(r, "", "the command's secret does not match this node's control secret")
+			writeUnauthorized(w, r, "Login failed")
 			return
 		}
 		limit.Protect(r)
@@ -51,8 +51,8 @@ func (s *Server) forControl(serve func(http.ResponseWriter, *http.Request, *oper
 	}
 }
 
-// notFormed is the refusal of a node that has no metadata yet. It has the same reason as /readyz.
-func (s *Server) notFormed() *api.Error {
+// errNotInitialized is the refusal of a node that has no metadata yet. It has the same reason as /readyz.
+func (s *Server) errNotInitialized() *api.Error {
 	if err := s.source.API.Status.Ready(); err != nil {
 		return api.Refused(api.ExitUnavailable, "%v", err)
 	}
@@ -61,20 +61,20 @@ func (s *Server) notFormed() *api.Error {
 
 // serveControl carries out a command.
 func (s *Server) serveControl(w http.ResponseWriter, r *http.Request, o *operator) {
-	places := s.control
-	if r.Context().Value(byUser{}) == nil {
-		places = s.local
+	slots := s.control
+	if r.Context().Value(userRequestKey{}) == nil {
+		slots = s.local
 	}
 	select {
-	case places <- struct{}{}:
-		defer func() { <-places }()
+	case slots <- struct{}{}:
+		defer func() { <-slots }()
 	default:
 		writeControlError(w, http.StatusServiceUnavailable, api.Refused(api.ExitUnavailable, "too many concurrent commands; try again"))
 		return
 	}
 	req, release, err := s.readCommand(r, o)
 	if err != nil {
-		code, shown := explain(err)
+		code, shown := toAPIError(err)
 		writeControlError(w, code, shown)
 		return
 	}
@@ -86,11 +86,11 @@ func (s *Server) serveControl(w http.ResponseWriter, r *http.Request, o *operato
 			Action: "command", By: by, VHost: req.VHost, Object: req.Verb, Result: mq.EventRefused,
 			Reason: "the command requires the tag administrator, which the user does not have",
 		})
-		challenge(w, r, "Not administrator user")
+		writeUnauthorized(w, r, "Not administrator user")
 		return
 	}
 	if c != nil && c.Lasting && req.Seconds > 0 {
-		timeout = time.Duration(min(req.Seconds, lastingSecondsMax)) * time.Second
+		timeout = time.Duration(min(req.Seconds, longCommandSecondsMax)) * time.Second
 		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(timeout + writeTimeout)) // as any other if it cannot be set
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), timeout)
@@ -103,17 +103,17 @@ func (s *Server) serveControl(w http.ResponseWriter, r *http.Request, o *operato
 		writeControlError(w, http.StatusBadRequest, api.Refused(api.ExitUsage, "%s does not take %d arguments", req.Verb, len(req.Args)))
 		return
 	case !c.Alone && !s.source.Metadata.View().Initialized():
-		writeControlError(w, http.StatusServiceUnavailable, s.notFormed())
+		writeControlError(w, http.StatusServiceUnavailable, s.errNotInitialized())
 		return
-	case c.NeedsMajority() && !s.confirm(w, r):
+	case c.NeedsMajority() && !s.requireCurrent(w, r):
 		return
 	}
-	stale := (c.WithoutMajority || !c.Changes()) && s.stale(r)
+	stale := (c.WithoutMajority || !c.Changes()) && s.isStale(r)
 	reply, err := c.Carry(mq.By(ctx, by), &s.source.Commands, &o.User, req)
 	release() // before a client can be slow to take the response
 	if err != nil {
 		s.log.Info("command failed", "verb", req.Verb, "operator", o.Name, "err", err)
-		code, shown := explain(err)
+		code, shown := toAPIError(err)
 		writeControlError(w, code, shown)
 		return
 	}
@@ -155,23 +155,23 @@ func (s *Server) readCommand(r *http.Request, o *operator) (req *api.Request, re
 // takesFile reports whether the command line puts a definitions file into the arguments of c.
 func takesFile(c *command.Command) bool { return c.Sends != nil && c.Lasting }
 
-// confirm reports whether the node's metadata are current, and answers the command if they are not.
-func (s *Server) confirm(w http.ResponseWriter, r *http.Request) bool {
-	_, err := s.current(r, currentWait)
+// requireCurrent reports whether the node's metadata are current, and answers the command if they are not.
+func (s *Server) requireCurrent(w http.ResponseWriter, r *http.Request) bool {
+	_, err := s.currentMetadata(r, currentWait)
 	if err != nil {
-		code, shown := explain(err)
+		code, shown := toAPIError(err)
 		writeControlError(w, code, api.Refused(api.ExitUnavailable,
 			"%s Nothing was changed. Start the stopped nodes. If a majority is permanently lost, use warren recover", shown.Reason))
 	}
 	return err == nil
 }
 
-// explain is an error as a command line hears it.
-func explain(err error) (code int, shown *api.Error) {
+// toAPIError is an error as a command line hears it.
+func toAPIError(err error) (code int, apiErr *api.Error) {
 	var e *mq.Error
 	switch {
-	case errors.As(err, &shown):
-		return http.StatusBadRequest, shown
+	case errors.As(err, &apiErr):
+		return http.StatusBadRequest, apiErr
 	case errors.As(err, &e) && e.Code == mq.InternalError:
 		return http.StatusServiceUnavailable, api.Refused(api.ExitUnavailable, "%s", e.Text)
 	case errors.As(err, &e):

@@ -24,7 +24,7 @@ func post(t *testing.T, n *managementtest.Node, secret string, req any) (int, st
 		t.Fatal(err)
 	}
 	r := httptest.NewRequestWithContext(t.Context(), "POST", api.ControlPath, strings.NewReader(string(b)))
-	r.RemoteAddr = here
+	r.RemoteAddr = localAddr
 	r.Header.Set("Authorization", secret)
 	w := httptest.NewRecorder()
 	NewServer(sourceOf(n), "0.1.0", slog.New(slog.DiscardHandler)).handler.ServeHTTP(w, r)
@@ -44,7 +44,7 @@ func do(t *testing.T, n *managementtest.Node, verb string, args ...string) api.R
 }
 
 // docs/reference/permissions.md says it of every command.
-func TestCommandsAreForAdministratorsAndAFewForThoseOfAVHost(t *testing.T) {
+func TestCommandAuthorization(t *testing.T) {
 	n := &managementtest.Node{Secret: "s", Tags: map[string][]string{
 		"watch": {"management", "monitoring", "policymaker"}, "ann": {"administrator:/"}, "bob": {"management"},
 	}}
@@ -59,18 +59,18 @@ func TestCommandsAreForAdministratorsAndAFewForThoseOfAVHost(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, c := range command.All() {
-		for who, may := range map[string]bool{"watch": false, "ann": c.For != command.Nobody, "bob": c.For == command.VHostUsers} {
+		for user, allowed := range map[string]bool{"watch": false, "ann": c.For != command.Nobody, "bob": c.For == command.VHostUsers} {
 			r := httptest.NewRequestWithContext(t.Context(), "GET", "/", nil)
-			r.SetBasicAuth(who, who)
+			r.SetBasicAuth(user, user)
 			refused := func(args ...string) bool {
 				code, _ := post(t, n, r.Header.Get("Authorization"), managementtest.Request(c.Name, args...))
 				return code == 401
 			}
-			if refused() == may {
-				t.Errorf("%s by %s: allowed is %v", c.Name, who, !may)
+			if refused() == allowed {
+				t.Errorf("%s by %s: allowed is %v", c.Name, user, !allowed)
 			}
-			if may && (!refused("-p other") || !refused("--global=true")) {
-				t.Errorf("%s by %s: allowed in other vhosts", c.Name, who)
+			if allowed && (!refused("-p other") || !refused("--global=true")) {
+				t.Errorf("%s by %s: allowed in other vhosts", c.Name, user)
 			}
 		}
 		if listed := strings.Contains(string(docs), "`"+c.Name+"`"); listed != (c.For != command.Nobody) {
@@ -79,7 +79,7 @@ func TestCommandsAreForAdministratorsAndAFewForThoseOfAVHost(t *testing.T) {
 	}
 }
 
-func TestCommandsShowWhatTheUserMayTouch(t *testing.T) {
+func TestCommandsFilterByPermission(t *testing.T) {
 	n := &managementtest.Node{Secret: "s", Tags: map[string][]string{"bob": {"restricted-management"}, "ann": {"administrator:/"}}}
 	for _, name := range []string{"bob.q", "hidden.q"} {
 		n.DeclareIn(name, 1)
@@ -88,9 +88,9 @@ func TestCommandsShowWhatTheUserMayTouch(t *testing.T) {
 	n.Apply(meta.UserPut{Name: "bob"})
 	n.Apply(meta.PermissionSet{User: "bob", VHost: "/", Read: "bob"})
 	n.Apply(meta.PermissionSet{User: "ann", VHost: "/"})
-	as := func(who, verb string, args ...string) (int, string) {
+	as := func(user, verb string, args ...string) (int, string) {
 		r := httptest.NewRequestWithContext(t.Context(), "GET", "/", nil)
-		r.SetBasicAuth(who, who)
+		r.SetBasicAuth(user, user)
 		return post(t, n, r.Header.Get("Authorization"), managementtest.Request(verb, args...))
 	}
 	for _, verb := range []string{"list_queues", "list_exchanges", "list_bindings"} {
@@ -117,7 +117,7 @@ func TestCommandsShowWhatTheUserMayTouch(t *testing.T) {
 	}
 }
 
-func TestOnlyTheSecretOrAnAdministratorCommands(t *testing.T) {
+func TestControlRequiresSecretOrAdministrator(t *testing.T) {
 	n := &managementtest.Node{Secret: "s", Tags: map[string][]string{"root": {"administrator"}, "watch": {"monitoring"}, "app": nil}}
 	basic := func(user string) string {
 		r := httptest.NewRequestWithContext(t.Context(), "GET", "/", nil)
@@ -141,7 +141,7 @@ func TestOnlyTheSecretOrAnAdministratorCommands(t *testing.T) {
 	}
 }
 
-func TestRefusalsHaveRabbitMQsWordsAndExitCodes(t *testing.T) {
+func TestCommandErrorsMatchRabbitMQ(t *testing.T) {
 	n := &managementtest.Node{Secret: "s"}
 	n.Form()
 	n.Apply(meta.QueueDeclare{VHost: "/", Name: "q", Durable: true, Group: 1})
@@ -190,7 +190,7 @@ func TestRefusalsHaveRabbitMQsWordsAndExitCodes(t *testing.T) {
 	}
 }
 
-func TestANodeIsStoppedBeforeItHasACluster(t *testing.T) {
+func TestStopBeforeClusterInitialized(t *testing.T) {
 	n := &managementtest.Node{Secret: "s", State: meta.New(), Counts: api.Stats{Node: "node1"}}
 	if code, body := post(t, n, "Bearer s", managementtest.Request("environment")); code != 503 {
 		t.Fatalf("the cluster is not formed, and a command is answered %d %s", code, body)

@@ -7,9 +7,9 @@ import (
 	"warren/management/resource"
 )
 
-// serveHealth has what supervisors ask. Both ports have it: whoever holds all connections of
+// registerHealth has what supervisors ask. Both ports have it: whoever holds all connections of
 // the one for people must not have a node ended that is well.
-func serveHealth(mux router, ready func() error) {
+func registerHealth(mux router, ready func() error) {
 	// That the process is alive, and nothing more.
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) {
 		writeHealth(w, http.StatusOK, "ok", "")
@@ -37,7 +37,7 @@ func writeHealth(w http.ResponseWriter, code int, status, reason string) {
 func (s *Server) withOutage(resources http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodGet && r.URL.Path == resource.FindingsPath {
-			if report, lost := s.source.API.Doctor.Outage(r.Context(), s.source.Metadata.View()); lost && s.stale(r) {
+			if report, lost := s.source.API.Doctor.Outage(r.Context(), s.source.Metadata.View()); lost && s.isStale(r) {
 				w.Header().Set("Cache-Control", "no-cache")
 				writeJSON(w, http.StatusServiceUnavailable, struct {
 					Error  string `json:"error"`

@@ -18,10 +18,10 @@ import (
 	"warren/mq"
 )
 
-// kept is what the session of a user holds whom others know than this cluster: what their
+// externalSession is what the session of a user holds whom others know than this cluster: what their
 // backend is asked with at each request. The browser keeps it for the node, encrypted with a key
 // that is made of the one for sessions, so that any node can go on with it.
-type kept struct {
+type externalSession struct {
 	User     string `json:",omitempty"` // of a token there is none
 	Password string
 	Until    int64 // the Unix time at which the session ends
@@ -38,17 +38,17 @@ const (
 	partsMax     = 8
 )
 
-// keep gives a user a session that holds k.
-func (s *Server) keep(w http.ResponseWriter, r *http.Request, key string, k kept, user *mq.User) {
+// issueExternalSession gives a user a session that holds k.
+func (s *Server) issueExternalSession(w http.ResponseWriter, r *http.Request, key string, k externalSession, user *mq.User) {
 	if k.Timeout == 0 {
 		k.Timeout = s.source.API.Restrictions().SessionTimeout
-		k.Until = time.Now().Add(cmp.Or(k.Timeout, sessionLife)).Unix()
+		k.Until = time.Now().Add(cmp.Or(k.Timeout, sessionIdleTimeout)).Unix()
 	}
 	if user.Rights != nil && k.Renewal != "" {
 		ends := user.Rights.Until()
 		k.RenewAt = ends.Add(-min(renewBefore, time.Until(ends)/3)).Unix()
 	}
-	text := seal(key, k)
+	text := encryptCookie(key, k)
 	parts := []string{""} // in place of a session of the cluster's users
 	for len(text) > 0 {
 		n := min(len(text), partBytesMax)
@@ -58,62 +58,62 @@ func (s *Server) keep(w http.ResponseWriter, r *http.Request, key string, k kept
 		s.log.Warn("failed to start a session: the token is too large for browser cookies", "bytes", len(k.Password), "peer", r.RemoteAddr)
 		return
 	}
-	s.setSession(w, r, parts...)
+	s.setSessionCookies(w, r, parts...)
 }
 
-// byKept is whose session a request shows that holds a password or a token. If there is one, it
+// authByExternalSession is whose session a request shows that holds a password or a token. If there is one, it
 // has answered the request where it returns no operator.
-func (s *Server) byKept(w http.ResponseWriter, r *http.Request) (o *operator, found bool) {
+func (s *Server) authByExternalSession(w http.ResponseWriter, r *http.Request) (o *operator, found bool) {
 	key, ok := s.source.Metadata.View().Setting(meta.SessionKey)
 	if !ok {
 		return nil, false
 	}
 	var text string
 	for i := 1; i < partsMax; i++ {
-		c, err := r.Cookie(s.sessionName(i))
+		c, err := r.Cookie(s.sessionCookieName(i))
 		if err != nil {
 			break
 		}
 		text += c.Value
 	}
-	var k kept
-	if text == "" || !unseal(key, text, &k) {
+	var k externalSession
+	if text == "" || !decryptCookie(key, text, &k) {
 		return nil, false
 	}
 	left := time.Until(time.Unix(k.Until, 0))
 	if rules := s.source.API.Restrictions(); left <= 0 || k.Timeout != rules.SessionTimeout || k.User != "" && rules.NoPasswords {
 		return nil, false
 	}
-	renewed := s.renew(r, &k)
-	if o = s.check(w, r, k.User, k.Password); o != nil && (renewed || k.Timeout == 0 && left < sessionLife-sessionAgeMax) {
-		s.keep(w, r, key, k, &o.User)
+	renewed := s.renewToken(r, &k)
+	if o = s.verifyCredentials(w, r, k.User, k.Password); o != nil && (renewed || k.Timeout == 0 && left < sessionIdleTimeout-sessionAgeMax) {
+		s.issueExternalSession(w, r, key, k, &o.User)
 	}
 	return o, true
 }
 
-// seal encrypts a value for a cookie.
-func seal(key string, v any) string {
+// encryptCookie encrypts a value for a cookie.
+func encryptCookie(key string, v any) string {
 	b, err := json.Marshal(v)
 	if err != nil {
 		panic(err) // it is a struct of ours
 	}
-	return base64.RawURLEncoding.EncodeToString(sealer(key).Seal(nil, nil, b, nil))
+	return base64.RawURLEncoding.EncodeToString(cookieCipher(key).Seal(nil, nil, b, nil))
 }
 
-// unseal reports whether text was made by seal with the same key, and reads it.
-func unseal(key, text string, to any) bool {
+// decryptCookie reports whether text was made by seal with the same key, and reads it.
+func decryptCookie(key, text string, to any) bool {
 	b, err := base64.RawURLEncoding.DecodeString(text)
 	if err != nil {
 		return false
 	}
-	b, err = sealer(key).Open(nil, nil, b, nil)
+	b, err = cookieCipher(key).Open(nil, nil, b, nil)
 	return err == nil && json.Unmarshal(b, to) == nil
 }
 
-func sealer(key string) cipher.AEAD {
-	own := hmac.New(sha256.New, []byte(key))
-	own.Write([]byte("kept"))
-	block, err := aes.NewCipher(own.Sum(nil))
+func cookieCipher(key string) cipher.AEAD {
+	kdf := hmac.New(sha256.New, []byte(key))
+	kdf.Write([]byte("kept"))
+	block, err := aes.NewCipher(kdf.Sum(nil))
 	if err != nil {
 		panic(err) // the length is right
 	}
@@ -124,15 +124,15 @@ func sealer(key string) cipher.AEAD {
 	return a
 }
 
-// setSession has the browser keep values for the next requests, and forget what it kept before.
-func (s *Server) setSession(w http.ResponseWriter, r *http.Request, values ...string) {
+// setSessionCookies has the browser keep values for the next requests, and forget what it kept before.
+func (s *Server) setSessionCookies(w http.ResponseWriter, r *http.Request, values ...string) {
 	for i := range partsMax {
-		name := s.sessionName(i)
+		name := s.sessionCookieName(i)
 		if i < len(values) && values[i] != "" {
-			http.SetCookie(w, sessionCookie(r, name, values[i], int(cmp.Or(s.source.API.Restrictions().SessionTimeout, sessionLife).Seconds())))
+			http.SetCookie(w, sessionCookie(r, name, values[i], int(cmp.Or(s.source.API.Restrictions().SessionTimeout, sessionIdleTimeout).Seconds())))
 		} else if _, err := r.Cookie(name); err == nil {
 			http.SetCookie(w, sessionCookie(r, name, "", -1))
-			if base(r) != "/" { // the browser also sends the session that it began at the root
+			if basePath(r) != "/" { // the browser also sends the session that it began at the root
 				http.SetCookie(w, sessionCookie(withBase(r, "/"), name, "", -1))
 			}
 		}
@@ -148,9 +148,9 @@ func hasSession(r *http.Request) bool {
 	return slices.ContainsFunc(r.Cookies(), func(c *http.Cookie) bool { return strings.HasPrefix(c.Name, sessionPrefix) })
 }
 
-// sessionName is that of a cookie. It has the cluster in it, because a browser keeps one set of
+// sessionCookieName is that of a cookie. It has the cluster in it, because a browser keeps one set of
 // cookies for all ports of a host, and there may be several clusters.
-func (s *Server) sessionName(part int) string {
+func (s *Server) sessionCookieName(part int) string {
 	sum := sha256.Sum256([]byte(s.source.Metadata.View().ClusterID()))
 	name := sessionPrefix + base64.RawURLEncoding.EncodeToString(sum[:6])
 	if part > 0 {
@@ -162,6 +162,6 @@ func (s *Server) sessionName(part int) string {
 func sessionCookie(r *http.Request, name, value string, seconds int) *http.Cookie {
 	return &http.Cookie{
 		Name: name, Value: value, MaxAge: seconds,
-		Path: base(r), HttpOnly: true, Secure: usesHTTPS(r), SameSite: http.SameSiteStrictMode,
+		Path: basePath(r), HttpOnly: true, Secure: usesHTTPS(r), SameSite: http.SameSiteStrictMode,
 	}
 }

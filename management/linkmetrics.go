@@ -47,13 +47,13 @@ func collectLink(out chan<- prometheus.Metric, s *api.LinkStatus) {
 		}
 		return strconv.Quote(name)
 	}
-	of := prometheus.Labels{"kind": s.ID.Kind, "vhost": label(s.ID.VHost), "link": label(s.ID.Name), "upstream": label(s.ID.Upstream)}
+	labels := prometheus.Labels{"kind": s.ID.Kind, "vhost": label(s.ID.VHost), "link": label(s.ID.Name), "upstream": label(s.ID.Upstream)}
 	p := &s.Progress
-	out <- sample("warren_link_up", "1 if both ends of the link are connected", gauge, one(s.State == api.LinkRunning), of)
-	out <- sample("warren_link_messages_forwarded_total", "Messages that the destination has taken", counter, float64(p.Forwarded), of)
-	out <- sample("warren_link_messages_pending", "Messages received from the source that the destination has not taken yet", gauge, float64(p.Pending), of)
-	out <- sample("warren_link_oldest_pending_age_seconds", "Time for which the oldest pending message has waited, or 0", gauge, link.OldestAge(s), of)
+	out <- sample("warren_link_up", "1 if both ends of the link are connected", gauge, boolToFloat(s.State == api.LinkRunning), labels)
+	out <- sample("warren_link_messages_forwarded_total", "Messages that the destination has taken", counter, float64(p.Forwarded), labels)
+	out <- sample("warren_link_messages_pending", "Messages received from the source that the destination has not taken yet", gauge, float64(p.Pending), labels)
+	out <- sample("warren_link_oldest_pending_age_seconds", "Time for which the oldest pending message has waited, or 0", gauge, link.OldestAge(s), labels)
 	if p.Backlog >= 0 {
-		out <- sample("warren_link_messages_backlog", "Messages that wait at the source, if known", gauge, float64(p.Backlog), of)
+		out <- sample("warren_link_messages_backlog", "Messages that wait at the source, if known", gauge, float64(p.Backlog), labels)
 	}
 }

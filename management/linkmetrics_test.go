@@ -14,7 +14,7 @@ import (
 	"warren/management/managementtest"
 )
 
-func TestLinksHaveMetrics(t *testing.T) {
+func TestLinkMetrics(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := managementtest.Burrow()
 		n.Form()

@@ -47,15 +47,15 @@ const (
 // operator is who sent a request.
 type operator = resource.Operator
 
-// forOperators lets a request through that comes from a user with one of
+// requireOperator lets a request through that comes from a user with one of
 // the tags for that, by a password (HTTP Basic), a token (Bearer), a session
 // or a certificate, and answers all others 401. A user of the cluster is looked up in
 // current metadata; without those the response is 503.
-func (s *Server) forOperators(serve func(http.ResponseWriter, *http.Request, *operator)) http.HandlerFunc {
+func (s *Server) requireOperator(serve func(http.ResponseWriter, *http.Request, *operator)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		// Read before the login, which may wait for an election and then see users that the import is about to change.
 		importing := s.source.Logins.Importing()
-		o := s.whose(w, r)
+		o := s.authenticate(w, r)
 		if o == nil {
 			return
 		}
@@ -64,28 +64,28 @@ func (s *Server) forOperators(serve func(http.ResponseWriter, *http.Request, *op
 			return
 		}
 		if !role.Enters(&o.User) { // they may have been taken since a session began
-			challenge(w, r, "Not management user")
+			writeUnauthorized(w, r, "Not management user")
 			return
 		}
 		limit.Protect(r)
-		serve(w, r.WithContext(context.WithValue(r.Context(), byUser{}, true)), o)
+		serve(w, r.WithContext(context.WithValue(r.Context(), userRequestKey{}, true)), o)
 	}
 }
 
-// forAPI is forOperators for requests that only change something by another method than GET. The
+// requireAPIAccess is requireOperator for requests that only change something by another method than GET. The
 // rights of a user whom another backend knows do not come from the metadata, so that user can read
 // without current ones.
-func (s *Server) forAPI(serve func(http.ResponseWriter, *http.Request, *operator)) http.HandlerFunc {
-	return s.forOperators(func(w http.ResponseWriter, r *http.Request, o *operator) {
+func (s *Server) requireAPIAccess(serve func(http.ResponseWriter, *http.Request, *operator)) http.HandlerFunc {
+	return s.requireOperator(func(w http.ResponseWriter, r *http.Request, o *operator) {
 		switch {
 		case o.Rights == nil: // the login has confirmed them
 		case r.Method == http.MethodGet || r.Method == http.MethodHead:
-			if s.stale(r) {
+			if s.isStale(r) {
 				w.Header().Set(staleHeader, "true")
 			}
 		default:
-			if _, err := s.current(r, currentWait); err != nil {
-				unavailable(w, "nothing was changed: ", err)
+			if _, err := s.currentMetadata(r, currentWait); err != nil {
+				writeUnavailable(w, "nothing was changed: ", err)
 				return
 			}
 		}
@@ -93,29 +93,29 @@ func (s *Server) forAPI(serve func(http.ResponseWriter, *http.Request, *operator
 	})
 }
 
-// current confirms the node's metadata for a request.
-func (s *Server) current(r *http.Request, wait time.Duration) (meta.Current, error) {
+// currentMetadata confirms the node's metadata for a request.
+func (s *Server) currentMetadata(r *http.Request, wait time.Duration) (meta.Current, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), wait)
 	defer cancel()
 	return s.source.Metadata.Current(ctx)
 }
 
-// stale reports whether the node's metadata may lack changes that were acknowledged.
-func (s *Server) stale(r *http.Request) bool {
-	_, err := s.current(r, staleAfter)
+// isStale reports whether the node's metadata may lack changes that were acknowledged.
+func (s *Server) isStale(r *http.Request) bool {
+	_, err := s.currentMetadata(r, staleAfter)
 	return err != nil
 }
 
-// unavailable answers a request that may succeed later, or on another node.
-func unavailable(w http.ResponseWriter, what string, err error) {
-	_, shown := explain(err)
+// writeUnavailable answers a request that may succeed later, or on another node.
+func writeUnavailable(w http.ResponseWriter, what string, err error) {
+	_, shown := toAPIError(err)
 	writeError(w, http.StatusServiceUnavailable, "service_unavailable", what+shown.Reason)
 }
 
-// undecided answers a request whose user could not be looked up.
-func (s *Server) undecided(w http.ResponseWriter, user string, err error) {
-	s.log.Warn("HTTP login could not be verified", "user", user, "why", whyNot(err))
-	unavailable(w, "the user could not be looked up: ", err)
+// writeLookupFailure answers a request whose user could not be looked up.
+func (s *Server) writeLookupFailure(w http.ResponseWriter, user string, err error) {
+	s.log.Warn("HTTP login could not be verified", "user", user, "why", failureReason(err))
+	writeUnavailable(w, "the user could not be looked up: ", err)
 }
 
 // isRefusal reports whether the error of a login says no, and not that there is no answer.
@@ -124,125 +124,125 @@ func isRefusal(err error) bool {
 	return errors.As(err, &refused) && refused.Code == mq.AccessRefused && !refused.Undecided
 }
 
-// whose is the user who sends a request. If there is none, it answers the request, and nil.
-func (s *Server) whose(w http.ResponseWriter, r *http.Request) *operator {
+// authenticate is the user who sends a request. If there is none, it answers the request, and nil.
+func (s *Server) authenticate(w http.ResponseWriter, r *http.Request) *operator {
 	if user, password, ok := r.BasicAuth(); ok {
-		if s.refusesPasswords(w, r, user) {
+		if s.rejectIfPasswordsDisabled(w, r, user) {
 			return nil
 		}
-		return s.byPassword(w, r, user, password)
+		return s.authByPassword(w, r, user, password)
 	}
 	if scheme, token, ok := strings.Cut(r.Header.Get("Authorization"), " "); ok && strings.EqualFold(scheme, "Bearer") { // in any case (RFC 9110, section 11.1)
-		return s.byPassword(w, r, "", token)
+		return s.authByPassword(w, r, "", token)
 	}
-	if o, answered := s.byKept(w, r); answered {
+	if o, found := s.authByExternalSession(w, r); found {
 		return o
 	}
 	if hasSession(r) {
-		c, err := s.current(r, currentWait)
+		c, err := s.currentMetadata(r, currentWait)
 		if err != nil {
-			s.undecided(w, "", err)
+			s.writeLookupFailure(w, "", err)
 			return nil
 		}
-		if o := s.bySession(c, w, r); o != nil {
+		if o := s.authBySession(c, w, r); o != nil {
 			return o
 		}
-		if o, answered := s.byKept(w, r); answered { // the View may have lacked its key before
+		if o, found := s.authByExternalSession(w, r); found { // the View may have lacked its key before
 			return o
 		}
 	}
 	if r.TLS != nil && len(r.TLS.VerifiedChains) > 0 {
-		return s.byCertificate(w, r)
+		return s.authByCertificate(w, r)
 	}
-	challenge(w, r, "Login failed")
+	writeUnauthorized(w, r, "Login failed")
 	return nil
 }
 
-// refusesPasswords answers a login by a name and a password if those are turned off.
-func (s *Server) refusesPasswords(w http.ResponseWriter, r *http.Request, user string) bool {
+// rejectIfPasswordsDisabled answers a login by a name and a password if those are turned off.
+func (s *Server) rejectIfPasswordsDisabled(w http.ResponseWriter, r *http.Request, user string) bool {
 	if !s.source.API.Restrictions().NoPasswords {
 		return false
 	}
 	const why = "passwords are not accepted over HTTP (management.disable_basic_auth)"
-	s.refused(r, user, why)
+	s.recordLoginFailure(r, user, why)
 	writeError(w, http.StatusUnauthorized, "not_authorized", why)
 	return true
 }
 
-// byCertificate is the user whom the client's certificate names. If there is none, it answers the
+// authByCertificate is the user whom the client's certificate names. If there is none, it answers the
 // request, and nil.
-func (s *Server) byCertificate(w http.ResponseWriter, r *http.Request) *operator {
+func (s *Server) authByCertificate(w http.ResponseWriter, r *http.Request) *operator {
 	ctx, cancel := context.WithTimeout(r.Context(), loginTimeout)
 	defer cancel()
-	user, err := s.source.Logins.LoginByCertificate(ctx, r.TLS.PeerCertificates[0], from(r))
+	user, err := s.source.Logins.LoginByCertificate(ctx, r.TLS.PeerCertificates[0], clientAddress(r))
 	switch {
 	case isRefusal(err):
-		s.refused(r, "", "by certificate: "+whyNot(err))
-		challenge(w, r, "Login failed")
+		s.recordLoginFailure(r, "", "by certificate: "+failureReason(err))
+		writeUnauthorized(w, r, "Login failed")
 		return nil
 	case err != nil:
-		s.undecided(w, "", err)
+		s.writeLookupFailure(w, "", err)
 		return nil
 	}
-	s.loggedIn(r, user.Name)
+	s.recordLogin(r, user.Name)
 	return &operator{User: user}
 }
 
-// byPassword is the user of a name and a password. If there is none that may be here, it
+// authByPassword is the user of a name and a password. If there is none that may be here, it
 // answers the request, and nil.
-func (s *Server) byPassword(w http.ResponseWriter, r *http.Request, user, password string) *operator {
-	o := s.check(w, r, user, password)
+func (s *Server) authByPassword(w http.ResponseWriter, r *http.Request, user, password string) *operator {
+	o := s.verifyCredentials(w, r, user, password)
 	if o != nil {
-		s.loggedIn(r, o.Name)
+		s.recordLogin(r, o.Name)
 	}
 	return o
 }
 
-// check is byPassword for whoever has logged in before.
-func (s *Server) check(w http.ResponseWriter, r *http.Request, user, password string) *operator {
+// verifyCredentials is authByPassword for whoever has logged in before.
+func (s *Server) verifyCredentials(w http.ResponseWriter, r *http.Request, user, password string) *operator {
 	ctx, cancel := context.WithTimeout(r.Context(), loginTimeout)
 	defer cancel()
 	found, err := s.source.Logins.Login(ctx, credentials(r, user, password))
 	switch {
 	case isRefusal(err):
-		s.refused(r, user, whyNot(err))
-		s.setSession(w, r) // a password that was changed would be sent with each request, and count as a guess
-		challenge(w, r, "Login failed")
+		s.recordLoginFailure(r, user, failureReason(err))
+		s.setSessionCookies(w, r) // a password that was changed would be sent with each request, and count as a guess
+		writeUnauthorized(w, r, "Login failed")
 		return nil
 	case err != nil:
-		s.undecided(w, user, err)
+		s.writeLookupFailure(w, user, err)
 		return nil
 	}
 	o := &operator{User: found}
 	if !role.Enters(&o.User) {
-		s.refused(r, found.Name, untagged())
-		challenge(w, r, "Not management user")
+		s.recordLoginFailure(r, found.Name, missingTagReason())
+		writeUnauthorized(w, r, "Not management user")
 		return nil
 	}
 	return o
 }
 
-// loggedIn notes who has come in.
-func (s *Server) loggedIn(r *http.Request, user string) {
-	s.warnOfProxy(r, user)
+// recordLogin notes who has come in.
+func (s *Server) recordLogin(r *http.Request, user string) {
+	s.warnIfProxiedLoopbackUser(r, user)
 	s.source.API.Note(mq.Event{Action: mq.ActionLogin, By: authorOf(r, user), Result: mq.EventDone})
 }
 
-// refused tells operators why somebody may not log in.
-func (s *Server) refused(r *http.Request, user, why string) {
+// recordLoginFailure tells operators why somebody may not log in.
+func (s *Server) recordLoginFailure(r *http.Request, user, why string) {
 	s.log.Warn("HTTP login refused", "user", user, "peer", r.RemoteAddr, "why", why)
 	s.source.API.Note(mq.Event{Action: mq.ActionLogin, By: authorOf(r, user), Result: mq.EventRefused, Reason: why})
 }
 
-// untagged is why a user may not be here who may log in.
-func untagged() string { return "the user has none of the tags " + role.Needed() }
+// missingTagReason is why a user may not be here who may log in.
+func missingTagReason() string { return "the user has none of the tags " + role.Needed() }
 
 func authorOf(r *http.Request, user string) mq.Author {
 	return mq.Author{User: user, Address: r.RemoteAddr, Via: "http"}
 }
 
-// whyNot is what an error says to operators.
-func whyNot(err error) string {
+// failureReason is what an error says to operators.
+func failureReason(err error) string {
 	var refused *mq.Error
 	if errors.As(err, &refused) {
 		return cmp.Or(refused.Why, refused.Text)
@@ -253,9 +253,9 @@ func whyNot(err error) string {
 // pageHeader is what the page sends with its requests. Its value is the scheme of the page's address.
 const pageHeader = "Warren-Page"
 
-// challenge asks for another name and password. The page has a form of its own for them: a
+// writeUnauthorized asks for another name and password. The page has a form of its own for them: a
 // browser that it asked with a header would open a dialog above it.
-func challenge(w http.ResponseWriter, r *http.Request, reason string) {
+func writeUnauthorized(w http.ResponseWriter, r *http.Request, reason string) {
 	if r.Header.Get(pageHeader) == "" {
 		w.Header().Set("WWW-Authenticate", `Basic realm="Warren Management"`)
 	}

@@ -14,7 +14,7 @@ import (
 
 var errNoMajority = mq.Errorf(mq.InternalError, "is a majority up?")
 
-func TestLocalCommandsReadWithoutAMajorityAndChangeOnlyTheirNode(t *testing.T) {
+func TestLocalCommandsWithoutMajority(t *testing.T) {
 	n := &managementtest.Node{Secret: "s"}
 	if do(t, n, "list_users").Stale {
 		t.Error("current metadata are called stale")
@@ -37,40 +37,40 @@ func TestLocalCommandsReadWithoutAMajorityAndChangeOnlyTheirNode(t *testing.T) {
 	}
 }
 
-// outside are the rights of a user whom another backend knows.
-type outside struct{ mq.Rights }
+// externalRights are the rights of a user whom another backend knows.
+type externalRights struct{ mq.Rights }
 
-func TestAUserOfAnotherBackendReadsWithoutAMajorityAndChangesNothing(t *testing.T) {
+func TestExternalUserReadOnlyWithoutMajority(t *testing.T) {
 	n := &managementtest.Node{
 		NoMajority: errNoMajority,
-		Tokens:     map[string]mq.User{"token": {Name: "ann", Tags: []string{"administrator"}, Rights: outside{}}},
+		Tokens:     map[string]mq.User{"token": {Name: "ann", Tags: []string{"administrator"}, Rights: externalRights{}}},
 	}
-	ask := func(method string) *httptest.ResponseRecorder {
+	request := func(method string) *httptest.ResponseRecorder {
 		r := httptest.NewRequestWithContext(t.Context(), method, "/api/users/guest", nil)
 		r.Header.Set("Authorization", "Bearer token")
 		w := httptest.NewRecorder()
 		NewServer(sourceOf(n), "0.1.0", slog.New(slog.DiscardHandler)).handler.ServeHTTP(w, r)
 		return w
 	}
-	if w := ask("GET"); w.Code != 200 || w.Header().Get(staleHeader) != "true" {
+	if w := request("GET"); w.Code != 200 || w.Header().Get(staleHeader) != "true" {
 		t.Errorf("GET: %d %v, want 200 that is marked as stale", w.Code, w.Header())
 	}
-	if w := ask("DELETE"); w.Code != 503 || n.View().User("guest") == nil {
+	if w := request("DELETE"); w.Code != 503 || n.View().User("guest") == nil {
 		t.Errorf("DELETE: %d %s, want 503", w.Code, w.Body)
 	}
 }
 
-func TestTheFindingsOfALostMajorityNeedNoLoginAndHaveNoNames(t *testing.T) {
+func TestAnonymousFindingsWithoutMajority(t *testing.T) {
 	n := &managementtest.Node{NoMajority: errNoMajority, Cluster: api.Status{
 		Members: []api.Member{{ID: "a1", Name: "node1", Silent: 36_000}, {ID: "b1", Name: "node2", Alive: true}},
 		Groups:  []api.Group{{Replicas: []string{"a1", "b1"}}},
 	}}
-	ask := func() (int, string) {
+	request := func() (int, string) {
 		w := httptest.NewRecorder()
 		NewServer(sourceOf(n), "0.1.0", slog.New(slog.DiscardHandler)).handler.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), "GET", resource.FindingsPath, nil))
 		return w.Code, w.Body.String()
 	}
-	code, body := ask()
+	code, body := request()
 	if code != 503 || !strings.Contains(body, `"level":"critical"`) || !strings.Contains(body, "Member #1 has been unreachable for 36 s") {
 		t.Errorf("without a majority: %d %s, want 503 with the diagnosis", code, body)
 	}
@@ -80,7 +80,7 @@ func TestTheFindingsOfALostMajorityNeedNoLoginAndHaveNoNames(t *testing.T) {
 		}
 	}
 	n.NoMajority = nil
-	if code, body := ask(); code != 401 {
+	if code, body := request(); code != 401 {
 		t.Errorf("with current metadata: %d %s, want 401", code, body)
 	}
 }

@@ -24,9 +24,9 @@ type metric struct {
 	value  func(*api.Stats) float64
 }
 
-// misleads reports whether the metric is a queue length of 0 while some queues have no leader. It is
+// isMisleadingZero reports whether the metric is a queue length of 0 while some queues have no leader. It is
 // omitted then, so that its sum over the nodes is absent in an outage, and not 0.
-func (m *metric) misleads(s *api.Stats) bool {
+func (m *metric) isMisleadingZero(s *api.Stats) bool {
 	return s.QueuesWithoutLeader > 0 && m.kind == gauge && strings.HasPrefix(m.name, "rabbitmq_queue_messages") && m.value(s) == 0
 }
 
@@ -115,7 +115,7 @@ var nodeMetrics = append(messageRows(), []metric{
 // adds up at /metrics. Here each is counted once, where the client is connected.
 var messageMetrics = []struct {
 	name, help string
-	of         []string
+	scopes     []string
 	value      func(*api.Stats) uint64
 }{
 	{"get_ack_total", "Messages fetched with basic.get and manual acknowledgement", byChannelAndQueue, func(s *api.Stats) uint64 { return s.GotManualAck }},
@@ -140,8 +140,8 @@ var (
 // messageRows are messageMetrics as rows of the table of a node.
 func messageRows() (all []metric) {
 	for _, m := range messageMetrics {
-		for _, of := range m.of {
-			all = append(all, metric{"rabbitmq_" + of + "_" + m.name, counter, "", m.help, nil, func(s *api.Stats) float64 { return float64(m.value(s)) }})
+		for _, scope := range m.scopes {
+			all = append(all, metric{"rabbitmq_" + scope + "_" + m.name, counter, "", m.help, nil, func(s *api.Stats) float64 { return float64(m.value(s)) }})
 		}
 	}
 	return all
@@ -161,13 +161,13 @@ var groupMetrics = []groupMetric{
 	{"rabbitmq_raft_last_written_index", "Highest log index written on this node", func(g *api.GroupStats) float64 { return float64(g.LastIndex) }},
 	{"rabbitmq_raft_snapshot_index", "Log index of the latest snapshot", func(g *api.GroupStats) float64 { return float64(g.SnapshotIndex) }},
 	{"warren_state_compared_index", "Latest log index at which this node's replica was compared with another replica", func(g *api.GroupStats) float64 { return float64(g.ComparedIndex) }},
-	{"warren_raft_leader", "1 if this node is the leader of the Raft group", func(g *api.GroupStats) float64 { return one(g.Leader) }},
-	{"warren_raft_damaged", "1 if this node's replica has lost data", func(g *api.GroupStats) float64 { return one(g.Damaged) }},
-	{"warren_raft_rebuilding", "1 if this node's replica is being rebuilt from its peers", func(g *api.GroupStats) float64 { return one(g.Rebuilding) }},
+	{"warren_raft_leader", "1 if this node is the leader of the Raft group", func(g *api.GroupStats) float64 { return boolToFloat(g.Leader) }},
+	{"warren_raft_damaged", "1 if this node's replica has lost data", func(g *api.GroupStats) float64 { return boolToFloat(g.Damaged) }},
+	{"warren_raft_rebuilding", "1 if this node's replica is being rebuilt from its peers", func(g *api.GroupStats) float64 { return boolToFloat(g.Rebuilding) }},
 }
 
-func one(is bool) float64 {
-	if is {
+func boolToFloat(b bool) float64 {
+	if b {
 		return 1
 	}
 	return 0
@@ -177,18 +177,18 @@ func delivered(s *api.Stats) float64 {
 	return float64(s.DeliveredAutoAck + s.DeliveredManualAck + s.GotAutoAck + s.GotManualAck)
 }
 
-// figureMetric is one row of the table of what is known of the node's process and machine.
-type figureMetric struct {
+// processMetric is one row of the table of what is known of the node's process and machine.
+type processMetric struct {
 	name, help string
 	value      func(*api.NodeInfo) float64
 }
 
-var figureMetrics = []figureMetric{
+var processMetrics = []processMetric{
 	{"rabbitmq_resident_memory_limit_bytes", "Memory use in bytes above which publishers are blocked", func(f *api.NodeInfo) float64 { return float64(f.MemoryLimit) }},
 	{"rabbitmq_disk_space_available_bytes", "Disk space available in bytes", func(f *api.NodeInfo) float64 { return float64(f.DiskFree) }},
 	{"rabbitmq_disk_space_available_limit_bytes", "Free disk space in bytes below which publishers are blocked", func(f *api.NodeInfo) float64 { return float64(f.DiskLimit) }},
-	{"rabbitmq_alarms_memory_used_watermark", "1 if the memory alarm is in effect", func(f *api.NodeInfo) float64 { return one(f.MemoryAlarm) }},
-	{"rabbitmq_alarms_free_disk_space_watermark", "1 if the disk space alarm is in effect", func(f *api.NodeInfo) float64 { return one(f.DiskAlarm) }},
+	{"rabbitmq_alarms_memory_used_watermark", "1 if the memory alarm is in effect", func(f *api.NodeInfo) float64 { return boolToFloat(f.MemoryAlarm) }},
+	{"rabbitmq_alarms_free_disk_space_watermark", "1 if the disk space alarm is in effect", func(f *api.NodeInfo) float64 { return boolToFloat(f.DiskAlarm) }},
 	{"rabbitmq_queue_consumers", "Consumers connected to this node", func(f *api.NodeInfo) float64 { return float64(f.Stats.Consumers) }},
 	{"rabbitmq_erlang_processes_used", "Number of goroutines", func(f *api.NodeInfo) float64 { return float64(f.Goroutines) }},
 	{"rabbitmq_erlang_uptime_seconds", "Node uptime in seconds", func(f *api.NodeInfo) float64 { return float64(f.UptimeMs) / 1000 }},
@@ -196,18 +196,18 @@ var figureMetrics = []figureMetric{
 
 // collector turns a node's Stats into metrics, once per scrape.
 type collector struct {
-	source   objects.Node
-	version  string
-	endpoint string             // what follows /metrics/ in the address, under RabbitMQ's name
-	figures  []*prometheus.Desc // one for each of figureMetrics
-	identity *prometheus.Desc
-	sizes    *prometheus.Desc
-	build    *prometheus.Desc
-	node     []*prometheus.Desc // one for each of nodeMetrics
-	group    []*prometheus.Desc // one for each of groupMetrics
-	ends     *prometheus.Desc   // of certificates
-	memory   *prometheus.Desc
-	removed  *prometheus.Desc
+	source     objects.Node
+	version    string
+	endpoint   string             // what follows /metrics/ in the address, under RabbitMQ's name
+	process    []*prometheus.Desc // one for each of processMetrics
+	identity   *prometheus.Desc
+	sizes      *prometheus.Desc
+	build      *prometheus.Desc
+	node       []*prometheus.Desc // one for each of nodeMetrics
+	group      []*prometheus.Desc // one for each of groupMetrics
+	certExpiry *prometheus.Desc   // of certificates
+	memory     *prometheus.Desc
+	removed    *prometheus.Desc
 }
 
 func newCollector(source objects.Node, version, endpoint string) *collector {
@@ -220,14 +220,14 @@ func newCollector(source objects.Node, version, endpoint string) *collector {
 		build: prometheus.NewDesc("rabbitmq_build_info", "Version information",
 			[]string{"product_name", "product_version", "rabbitmq_version", "go_version", "erlang_version", "prometheus_plugin_version", "prometheus_client_version"}, nil),
 	}
-	c.ends = prometheus.NewDesc("warren_certificate_ends_timestamp_seconds", "Expiry time of a TLS listener's certificate, in seconds since the Unix epoch", []string{"protocol", "port", "file", "subject"}, nil)
+	c.certExpiry = prometheus.NewDesc("warren_certificate_ends_timestamp_seconds", "Expiry time of a TLS listener's certificate, in seconds since the Unix epoch", []string{"protocol", "port", "file", "subject"}, nil)
 	c.memory = prometheus.NewDesc("warren_memory_bytes", "Memory used by the node, by component", []string{"owner"}, nil)
 	c.removed = prometheus.NewDesc("warren_messages_removed_total", "Messages removed from queues while this node was their leader, by reason", []string{"reason"}, nil)
 	for _, m := range nodeMetrics {
 		c.node = append(c.node, prometheus.NewDesc(m.name, helpText(m), nil, m.labels))
 	}
-	for _, m := range figureMetrics {
-		c.figures = append(c.figures, prometheus.NewDesc(m.name, m.help, nil, nil))
+	for _, m := range processMetrics {
+		c.process = append(c.process, prometheus.NewDesc(m.name, m.help, nil, nil))
 	}
 	for _, m := range groupMetrics {
 		c.group = append(c.group, prometheus.NewDesc(m.name, m.help, []string{"group"}, nil))
@@ -242,16 +242,16 @@ func helpText(m metric) string {
 	return m.help + " (" + m.unit + ")"
 }
 
-// certificateEnds are the Unix times at which certificates end, by protocol, port, file and
+// certificateExpiries are the Unix times at which certificates end, by protocol, port, file and
 // subject. Several may have all of these: an authority's old and new one in a file, or those of a
 // port at two addresses. The first that ends counts. Prometheus refuses all metrics if one comes twice.
-func certificateEnds(all []api.Listener) map[[4]string]int64 {
+func certificateExpiries(all []api.Listener) map[[4]string]int64 {
 	out := map[[4]string]int64{}
 	for _, l := range all {
 		for _, c := range l.Certificates {
-			of, ends := [4]string{l.Protocol, strconv.Itoa(l.Port), c.File, c.Subject}, c.Ends.Unix()
-			if first, twice := out[of]; !twice || ends < first {
-				out[of] = ends
+			key, expiry := [4]string{l.Protocol, strconv.Itoa(l.Port), c.File, c.Subject}, c.Ends.Unix()
+			if first, duplicate := out[key]; !duplicate || expiry < first {
+				out[key] = expiry
 			}
 		}
 	}
@@ -295,9 +295,9 @@ func collectBudget(out chan<- prometheus.Metric, accounts []api.BudgetAccount) {
 	}
 }
 
-// collectLetters adds the dead letters by reason. As in RabbitMQ, the strategy "disabled" counts
+// collectDeadLetters adds the dead letters by reason. As in RabbitMQ, the strategy "disabled" counts
 // the messages that a queue without a dead-letter exchange has dropped.
-func collectLetters(out chan<- prometheus.Metric, s *api.Stats) {
+func collectDeadLetters(out chan<- prometheus.Metric, s *api.Stats) {
 	for name, why := range map[string]mq.Removal{"rejected": mq.Discarded, "expired": mq.Expired, "maxlen": mq.OverLength, "delivery_limit": mq.OverDelivered} {
 		for strategy, counts := range map[string]*mq.Removals{"at_most_once": &s.Letters.AtMostOnce, "at_least_once": &s.Letters.AtLeastOnce, "disabled": s.Removed} {
 			if counts != nil {
@@ -321,16 +321,16 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	}
 	out <- prometheus.MustNewConstHistogram(c.sizes, s.Received, float64(s.ReceivedBytes), sizes)
 	for i, m := range nodeMetrics {
-		if !m.misleads(&s) {
+		if !m.isMisleadingZero(&s) {
 			out <- prometheus.MustNewConstMetric(c.node[i], m.kind, m.value(&s))
 		}
 	}
-	for i, m := range figureMetrics {
-		out <- prometheus.MustNewConstMetric(c.figures[i], gauge, m.value(&f))
+	for i, m := range processMetrics {
+		out <- prometheus.MustNewConstMetric(c.process[i], gauge, m.value(&f))
 	}
 	collectProcess(out, &f)
 	collectBudget(out, f.Budget)
-	collectLetters(out, &s)
+	collectDeadLetters(out, &s)
 	if c.endpoint == aggregated {
 		objects.EachChannelSum(c.source.OwnChannels(), func(name, help string, sum float64) { out <- sample(name, help, gauge, sum, nil) })
 	}
@@ -342,8 +342,8 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 			out <- prometheus.MustNewConstMetric(c.removed, counter, float64(n), mq.Removal(why).String())
 		}
 	}
-	for of, ends := range certificateEnds(f.Listeners) {
-		out <- prometheus.MustNewConstMetric(c.ends, gauge, float64(ends), of[:]...)
+	for labels, expiry := range certificateExpiries(f.Listeners) {
+		out <- prometheus.MustNewConstMetric(c.certExpiry, gauge, float64(expiry), labels[:]...)
 	}
 	for i := range s.Groups {
 		g := &s.Groups[i]

@@ -33,19 +33,19 @@ type migrationAction func(context.Context, *http.Request) (any, error)
 // registerMigration adds the routes of warren migrate. Unlike those of package resource, they accept the control secret.
 func (s *Server) registerMigration(mux router) {
 	m := s.source.Migration
-	mux.HandleFunc("GET "+api.MigrationPath, s.forMigration(withoutBody(m, Migration.Status)))
+	mux.HandleFunc("GET "+api.MigrationPath, s.requireMigrationAccess(withoutBody(m, Migration.Status)))
 	for name, action := range map[string]migrationAction{
 		"plan": withBody(m, Migration.Plan), "start": withBody(m, s.startMigration),
 		"switch": withBody(m, Migration.Switch), "back": withBody(m, Migration.Back),
 		"finish": withoutBody(m, Migration.Finish), "abandon": withoutBody(m, Migration.Abandon),
 	} {
-		mux.HandleFunc("POST "+api.MigrationPath+"/"+name, s.forMigration(action))
+		mux.HandleFunc("POST "+api.MigrationPath+"/"+name, s.requireMigrationAccess(action))
 	}
 }
 
 func (s *Server) startMigration(m Migration, ctx context.Context, from api.MigrationSource) (api.MigrationResult, error) {
 	// The migration goes on importing after this request, and users and operator policies are among the definitions.
-	if ctx.Value(byUser{}) != nil && s.source.API.Restrictions().NoOperatorPolicyChanges {
+	if ctx.Value(userRequestKey{}) != nil && s.source.API.Restrictions().NoOperatorPolicyChanges {
 		return api.MigrationResult{}, api.Refused(api.ExitUnavailable,
 			"management.restrictions.operator_policy_changes.disabled is set: run warren migrate start on a node, without --user")
 	}
@@ -68,19 +68,19 @@ func withBody[Body, Result any](m Migration, do func(Migration, context.Context,
 	}
 }
 
-// forMigration admits administrators, once the node's metadata are current.
-func (s *Server) forMigration(action migrationAction) http.HandlerFunc {
-	return s.forControl(func(w http.ResponseWriter, r *http.Request, o *operator) {
+// requireMigrationAccess admits administrators, once the node's metadata are current.
+func (s *Server) requireMigrationAccess(action migrationAction) http.HandlerFunc {
+	return s.requireControlAccess(func(w http.ResponseWriter, r *http.Request, o *operator) {
 		by := mq.Author{User: o.Name, Address: r.RemoteAddr, Via: "http"}
 		event := mq.Event{Action: "request", By: by, Object: r.Method + " " + r.URL.Path, Result: mq.EventDone}
 		if !o.Has("administrator") {
 			event.Result, event.Reason = mq.EventRefused, "Not administrator user"
 			s.source.API.Note(event)
-			challenge(w, r, event.Reason)
+			writeUnauthorized(w, r, event.Reason)
 			return
 		}
-		if _, err := s.current(r, currentWait); err != nil {
-			unavailable(w, "nothing was changed: ", err)
+		if _, err := s.currentMetadata(r, currentWait); err != nil {
+			writeUnavailable(w, "nothing was changed: ", err)
 			return
 		}
 		control := http.NewResponseController(w) // if it cannot set them, the usual deadlines apply
@@ -91,7 +91,7 @@ func (s *Server) forMigration(action migrationAction) http.HandlerFunc {
 		defer cancel()
 		result, err := action(ctx, r)
 		if err != nil {
-			code, shown := explain(err)
+			code, shown := toAPIError(err)
 			what := map[int]string{http.StatusBadRequest: "bad_request", http.StatusServiceUnavailable: "service_unavailable"}[code]
 			writeError(w, code, what, shown.Reason)
 			return

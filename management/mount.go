@@ -20,8 +20,8 @@ const (
 	pathParameter = "warren-path"
 )
 
-// mounted serves h at the root, and also at the paths that the options of a port name.
-func mounted(h http.Handler, o *api.HTTPPort) http.Handler {
+// withMountPaths serves h at the root, and also at the paths that the options of a port name.
+func withMountPaths(h http.Handler, o *api.HTTPPort) http.Handler {
 	prefix, metrics := escapePath(o.PathPrefix), escapePath(o.MetricsPath)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		r = r.WithContext(api.WithPort(r.Context(), o))
@@ -40,14 +40,14 @@ func mounted(h http.Handler, o *api.HTTPPort) http.Handler {
 			path = "/metrics" + rest
 		}
 		if path != r.URL.EscapedPath() {
-			r = withPath(r.WithContext(context.WithValue(r.Context(), belowPrefix{}, true)), path)
+			r = withPath(r.WithContext(context.WithValue(r.Context(), belowPrefixKey{}, true)), path)
 		}
-		h.ServeHTTP(withRelativeLocation(w, path), withBrowsersPath(r))
+		h.ServeHTTP(withRelativeLocation(w, path), withBrowserPath(r))
 	})
 }
 
-// belowPrefix marks the context of a request whose path had a prefix.
-type belowPrefix struct{}
+// belowPrefixKey marks the context of a request whose path had a prefix.
+type belowPrefixKey struct{}
 
 func escapePath(path string) string { return (&url.URL{Path: path}).EscapedPath() }
 
@@ -88,10 +88,10 @@ func withRelativeLocation(w http.ResponseWriter, path string) http.ResponseWrite
 
 var slashes = regexp.MustCompile(`//+`)
 
-// withBrowsersPath notes where the browser has the page, and restores the escaped slashes that a
+// withBrowserPath notes where the browser has the page, and restores the escaped slashes that a
 // proxy has decoded, as nginx does when it strips a prefix. Only slashes can differ from the path
 // that the proxy has seen and let through.
-func withBrowsersPath(r *http.Request) *http.Request {
+func withBrowserPath(r *http.Request) *http.Request {
 	base, below, ok := strings.Cut(cmp.Or(r.Header.Get(pathHeader), r.URL.Query().Get(pathParameter)), " ")
 	decoded, err := url.PathUnescape(below)
 	if decoded = "/" + decoded; !ok || err != nil || decoded != r.URL.Path && slashes.ReplaceAllString(decoded, "/") != r.URL.Path {
@@ -107,9 +107,9 @@ func withBase(r *http.Request, path string) *http.Request {
 	return r.WithContext(context.WithValue(r.Context(), baseKey{}, path))
 }
 
-// base is the path of the page as the sender of r has it. It only scopes the sender's own cookies,
+// basePath is the path of the page as the sender of r has it. It only scopes the sender's own cookies,
 // so it needs no trust.
-func base(r *http.Request) string {
+func basePath(r *http.Request) string {
 	if path, _ := r.Context().Value(baseKey{}).(string); strings.HasPrefix(path, "/") && !strings.Contains(path, ";") {
 		return path
 	}

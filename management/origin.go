@@ -13,17 +13,17 @@ import (
 // preflightSeconds is how long a browser may keep the response to a preflight request, by default.
 const preflightSeconds = 1800
 
-// withOrigins decides what pages of other origins may do. A browser sends the session, and a
+// withCORS decides what pages of other origins may do. A browser sends the session, and a
 // password that it knows, with their requests too, so they change nothing unless the configuration
 // allows their origin. Another port of the same host is another origin.
-func withOrigins(h http.Handler) http.Handler {
+func withCORS(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !isCrossOrigin(r) {
 			h.ServeHTTP(w, r)
 			return
 		}
 		rules, origin := api.PortOf(r.Context()), r.Header.Get("Origin")
-		shared := origin != "" && isShared(r.URL.Path)
+		shared := origin != "" && isCORSPath(r.URL.Path)
 		named := shared && slices.Contains(rules.Origins, origin)
 		// Any page can send a simple request, and the browser adds the password that it knows.
 		allowed := named || shared && slices.Contains(rules.Origins, "*") && (isSafe(r) || needsPreflight(r))
@@ -31,7 +31,7 @@ func withOrigins(h http.Handler) http.Handler {
 		case allowed:
 			r = r.Clone(r.Context())
 			r.Header.Del("Cookie") // the session is for the page alone
-			w = share(w, r, named, rules)
+			w = allowOrigin(w, r, named, rules)
 		case !isSafe(r):
 			writeError(w, http.StatusForbidden, "forbidden", "cross-origin request refused: the origin is not allowed by management.cors.allow_origins")
 			return
@@ -57,9 +57,9 @@ func hasOtherOrigin(r *http.Request) bool {
 	return origin != "" && (err != nil || u.Host != r.Host)
 }
 
-// isShared reports whether other origins can be allowed a path. These all take a login in the
+// isCORSPath reports whether other origins can be allowed a path. These all take a login in the
 // header Authorization.
-func isShared(path string) bool {
+func isCORSPath(path string) bool {
 	return strings.HasPrefix(path, "/api/") && !strings.HasPrefix(path, sessionPath) && path != statusPath
 }
 
@@ -72,9 +72,9 @@ func needsPreflight(r *http.Request) bool {
 	return r.Method != http.MethodPost || strings.HasPrefix(r.Header.Get("Content-Type"), "application/json")
 }
 
-// share lets the origin of r read the response. With credentials the browser may also add a
+// allowOrigin lets the origin of r read the response. With credentials the browser may also add a
 // password or a certificate that it holds.
-func share(w http.ResponseWriter, r *http.Request, credentials bool, rules *api.HTTPPort) http.ResponseWriter {
+func allowOrigin(w http.ResponseWriter, r *http.Request, credentials bool, rules *api.HTTPPort) http.ResponseWriter {
 	head := w.Header()
 	head.Set("Vary", "origin")
 	head.Set("Access-Control-Allow-Origin", r.Header.Get("Origin"))
@@ -89,9 +89,9 @@ func share(w http.ResponseWriter, r *http.Request, credentials bool, rules *api.
 		seconds = *rules.PreflightSeconds
 	}
 	head.Set("Access-Control-Max-Age", strconv.Itoa(seconds))
-	asked := api.ParseList(r.Header.Get("Access-Control-Request-Headers"))
-	if asked = slices.DeleteFunc(asked, func(name string) bool { return name == "*" || strings.EqualFold(name, pageHeader) }); len(asked) > 0 {
-		head.Set("Access-Control-Allow-Headers", strings.Join(asked, ","))
+	requested := api.ParseList(r.Header.Get("Access-Control-Request-Headers"))
+	if requested = slices.DeleteFunc(requested, func(name string) bool { return name == "*" || strings.EqualFold(name, pageHeader) }); len(requested) > 0 {
+		head.Set("Access-Control-Allow-Headers", strings.Join(requested, ","))
 	}
 	return &headerEditor{w, func(int) { head.Set("Access-Control-Allow-Methods", head.Get("Allow")) }}
 }

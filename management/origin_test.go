@@ -18,10 +18,10 @@ const (
 
 func allowing(origins ...string) api.HTTPPort { return api.HTTPPort{Origins: origins} }
 
-func TestAPreflightRequestOfAnAllowedOrigin(t *testing.T) {
+func TestCORSPreflight(t *testing.T) {
 	n := managementtest.Burrow()
 	n.Restricted.HideAllow = true
-	w := through(t, n, allowing(app), "OPTIONS", "/api/queues/%2F/q", "", "Authorization", "", "Origin", app, "Access-Control-Request-Headers", "authorization, Warren-Page,x-reason")
+	w := requestViaPort(t, n, allowing(app), "OPTIONS", "/api/queues/%2F/q", "", "Authorization", "", "Origin", app, "Access-Control-Request-Headers", "authorization, Warren-Page,x-reason")
 	for name, want := range map[string]string{
 		"Allow-Origin": app, "Allow-Credentials": "true", "Allow-Methods": "HEAD, GET, PUT, DELETE, OPTIONS", "Allow-Headers": "authorization,x-reason", "Max-Age": "1800",
 	} {
@@ -31,7 +31,7 @@ func TestAPreflightRequestOfAnAllowedOrigin(t *testing.T) {
 	}
 }
 
-func TestOtherOriginsGetWhatTheConfigurationAllows(t *testing.T) {
+func TestCORSPolicy(t *testing.T) {
 	for _, tt := range []struct {
 		allowed, method, path, kind string
 		refused, readable, ambient  bool
@@ -47,7 +47,7 @@ func TestOtherOriginsGetWhatTheConfigurationAllows(t *testing.T) {
 		{app, "GET", statusPath, "", false, false, false},
 		{app, "GET", "/metrics", "", false, false, false},
 	} {
-		w := through(t, managementtest.Burrow(), allowing(tt.allowed), tt.method, tt.path, "", "Origin", app, "Content-Type", tt.kind)
+		w := requestViaPort(t, managementtest.Burrow(), allowing(tt.allowed), tt.method, tt.path, "", "Origin", app, "Content-Type", tt.kind)
 		readable, ambient := w.Header().Get("Access-Control-Allow-Origin") == app, w.Header().Get("Access-Control-Allow-Credentials") != ""
 		if (w.Code == 403) != tt.refused || readable != tt.readable || ambient != tt.ambient {
 			t.Errorf("%+v: status %d, readable: %v, with credentials: %v", tt, w.Code, readable, ambient)
@@ -55,28 +55,28 @@ func TestOtherOriginsGetWhatTheConfigurationAllows(t *testing.T) {
 	}
 }
 
-func TestASessionCountsForThePageAlone(t *testing.T) {
+func TestSessionIgnoredCrossOrigin(t *testing.T) {
 	n := managementtest.Burrow()
-	cookies := through(t, n, api.HTTPPort{}, "POST", sessionPath, guestLogin, pathHeader, "/mq/ api/warren/session").Result().Cookies()
+	cookies := requestViaPort(t, n, api.HTTPPort{}, "POST", sessionPath, guestLogin, pathHeader, "/mq/ api/warren/session").Result().Cookies()
 	if len(cookies) != 1 || cookies[0].Path != "/mq/" {
 		t.Fatalf("got the cookies %v, want one for /mq/", cookies)
 	}
 	for site, want := range map[string]int{"same-origin": 200, "same-site": 401, "": 401} {
-		w := through(t, n, allowing(app, "*"), "GET", "/api/whoami", "", "Authorization", "", "Origin", app, "Sec-Fetch-Site", site, "Cookie", cookies[0].Name+"="+cookies[0].Value)
+		w := requestViaPort(t, n, allowing(app, "*"), "GET", "/api/whoami", "", "Authorization", "", "Origin", app, "Sec-Fetch-Site", site, "Cookie", cookies[0].Name+"="+cookies[0].Value)
 		if w.Code != want {
 			t.Errorf("from the site %q: %d, want %d", site, w.Code, want)
 		}
 	}
 }
 
-func TestALoginBehindAProxyThatRewritesHost(t *testing.T) {
+func TestLoginBehindHostRewritingProxy(t *testing.T) {
 	for _, tt := range []struct {
 		page, site string
 		code       int
 	}{{"http:", "", 200}, {"", "", 403}, {"http:", "same-site", 403}} {
 		var log strings.Builder
 		r := httptest.NewRequestWithContext(t.Context(), "POST", "http://127.0.0.1:15672"+sessionPath, strings.NewReader(guestLogin))
-		r.RemoteAddr, r.Header = here, http.Header{"Origin": {"http://mq.example.com"}, pageHeader: {tt.page}, "Sec-Fetch-Site": {tt.site}}
+		r.RemoteAddr, r.Header = localAddr, http.Header{"Origin": {"http://mq.example.com"}, pageHeader: {tt.page}, "Sec-Fetch-Site": {tt.site}}
 		w := httptest.NewRecorder()
 		n := managementtest.Burrow()
 		n.Local = []string{"guest"}

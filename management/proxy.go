@@ -7,35 +7,35 @@ import (
 	"strings"
 )
 
-// onPublicPort marks the context of a request to the port that a proxy publishes.
-type onPublicPort struct{}
+// publicPortKey marks the context of a request to the port that a proxy publishes.
+type publicPortKey struct{}
 
 // RunPublic is Run for a port that a proxy publishes. The port has no metrics, so no path that the
 // proxy passes on can lead to them, and none of its clients counts as being on this machine.
 func (s *Server) RunPublic(ctx context.Context, ln Port) error {
-	return serve(ctx, ln, public(s.handler), writeTimeout, s.log)
+	return serve(ctx, ln, markPublic(s.handler), writeTimeout, s.log)
 }
 
-func public(h http.Handler) http.Handler {
+func markPublic(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		h.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), onPublicPort{}, true)))
+		h.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), publicPortKey{}, true)))
 	})
 }
 
-func isPublic(r *http.Request) bool { return r.Context().Value(onPublicPort{}) != nil }
+func isPublic(r *http.Request) bool { return r.Context().Value(publicPortKey{}) != nil }
 
 // isForwarded reports whether a proxy says that it passes the request on for another client, or the
 // path has the prefix that is meant for one.
 func isForwarded(r *http.Request) bool {
-	return r.Context().Value(belowPrefix{}) != nil || hasForwardingHeader(r)
+	return r.Context().Value(belowPrefixKey{}) != nil || hasForwardingHeader(r)
 }
 
 func hasForwardingHeader(r *http.Request) bool {
 	return slices.ContainsFunc([]string{"Forwarded", "X-Forwarded-For", "X-Real-Ip"}, func(name string) bool { return r.Header.Get(name) != "" })
 }
 
-// warnOfProxy tells operators, once, that a proxy on this machine has made a client local.
-func (s *Server) warnOfProxy(r *http.Request, user string) {
+// warnIfProxiedLoopbackUser tells operators, once, that a proxy on this machine has made a client local.
+func (s *Server) warnIfProxiedLoopbackUser(r *http.Request, user string) {
 	if (hasForwardingHeader(r) || hasOtherOrigin(r) && !isCrossOrigin(r)) && slices.Contains(s.source.Logins.LoopbackUsers(), user) {
 		s.proxied.Do(func() {
 			s.log.Warn("a user in loopback_users logged in through a proxy on this host, so any client of the proxy can do the same; point the proxy at management.public.listen", "user", user)

@@ -10,19 +10,19 @@ import (
 	"warren/mq"
 )
 
-// byUser marks the context of a request that a user sent, as against the local command line.
-type byUser struct{}
+// userRequestKey marks the context of a request that a user sent, as against the local command line.
+type userRequestKey struct{}
 
-// restricted is a Metadata that refuses changes which no user may make over HTTP. Routes, commands,
+// restrictedMetadata is a Metadata that refuses changes which no user may make over HTTP. Routes, commands,
 // imports and restores all change the metadata through it. The local command line is exempt, as
 // rabbitmqctl is.
-type restricted struct {
+type restrictedMetadata struct {
 	Metadata
 	restrictions func() api.Restrictions
 }
 
 // Administer commits a change that the restrictions allow.
-func (s restricted) Administer(ctx context.Context, op meta.Op) (bool, error) {
+func (s restrictedMetadata) Administer(ctx context.Context, op meta.Op) (bool, error) {
 	if err := s.check(ctx, op); err != nil {
 		return false, err
 	}
@@ -30,7 +30,7 @@ func (s restricted) Administer(ctx context.Context, op meta.Op) (bool, error) {
 }
 
 // AdministerAll commits changes if the restrictions allow them all.
-func (s restricted) AdministerAll(ctx context.Context, all []meta.Op) (int, error) {
+func (s restrictedMetadata) AdministerAll(ctx context.Context, all []meta.Op) (int, error) {
 	for _, op := range all {
 		if err := s.check(ctx, op); err != nil {
 			return 0, err
@@ -39,8 +39,8 @@ func (s restricted) AdministerAll(ctx context.Context, all []meta.Op) (int, erro
 	return s.Metadata.AdministerAll(ctx, all)
 }
 
-func (s restricted) check(ctx context.Context, op meta.Op) error {
-	if ctx.Value(byUser{}) == nil {
+func (s restrictedMetadata) check(ctx context.Context, op meta.Op) error {
+	if ctx.Value(userRequestKey{}) == nil {
 		return nil
 	}
 	if changesOperatorPolicy(op) && s.restrictions().NoOperatorPolicyChanges {

@@ -17,24 +17,24 @@ import (
 
 var metricsPaths = []string{"/metrics", "/metrics/per-object", "/metrics/detailed?family=queue_coarse_metrics", "/metrics/memory-breakdown"}
 
-// basic is the header of a user whose password is its name.
-func basic(user string) []string {
+// basicAuthHeader is the header of a user whose password is its name.
+func basicAuthHeader(user string) []string {
 	r := httptest.NewRequest("GET", "/", nil)
 	r.SetBasicAuth(user, user)
 	return []string{"Authorization", r.Header.Get("Authorization")}
 }
 
-func TestMetricsNeedAMonitorWhereALoginIsConfigured(t *testing.T) {
+func TestMetricsLoginRequiresMonitoringTag(t *testing.T) {
 	for _, rules := range []api.Restrictions{{MetricsLogin: true, NoPasswords: true}, {ManagementMetricsLogin: true}} {
-		v := visit(t)
+		v := newBrowser(t)
 		v.node.Restricted, v.node.Tags["clerk"] = rules, []string{"management"}
 		for _, path := range metricsPaths {
 			for user, want := range map[string]int{"": 401, "stranger": 401, "clerk": 401, "watch": 200, "guest": 200} {
 				var header []string
 				if user != "" {
-					header = basic(user)
+					header = basicAuthHeader(user)
 				}
-				if w := v.ask("GET", path, "", header...); w.Code != want || want == 401 && strings.Contains(w.Body.String(), "rabbitmq_") {
+				if w := v.request("GET", path, "", header...); w.Code != want || want == 401 && strings.Contains(w.Body.String(), "rabbitmq_") {
 					t.Errorf("%+v: %s as %q = %d, want %d", rules, path, user, w.Code, want)
 				}
 			}
@@ -44,17 +44,17 @@ func TestMetricsNeedAMonitorWhereALoginIsConfigured(t *testing.T) {
 				t.Errorf("%+v: %s on the metrics port = %d", rules, path, w.Code)
 			}
 		}
-		if w := v.ask("GET", "/healthz", ""); w.Code != 200 {
+		if w := v.request("GET", "/healthz", ""); w.Code != 200 {
 			t.Errorf("%+v: a probe gets %d", rules, w.Code)
 		}
 	}
 }
 
-func TestThePublicPortNamesNothingWithoutALogin(t *testing.T) {
-	h := public(NewServer(sourceOf(visit(t).node), "0.1.0", slog.New(slog.DiscardHandler)).handler)
+func TestPublicPortHidesMetricsAndStatus(t *testing.T) {
+	h := markPublic(NewServer(sourceOf(newBrowser(t).node), "0.1.0", slog.New(slog.DiscardHandler)).handler)
 	get := func(path string) *httptest.ResponseRecorder {
 		w, r := httptest.NewRecorder(), httptest.NewRequest("GET", path, nil)
-		r.RemoteAddr = here // a sidecar
+		r.RemoteAddr = localAddr // a sidecar
 		h.ServeHTTP(w, r)
 		return w
 	}
@@ -76,76 +76,76 @@ func TestThePublicPortNamesNothingWithoutALogin(t *testing.T) {
 	}
 }
 
-func TestTheStatusIsNotForClientsOfALocalProxy(t *testing.T) {
+func TestStatusRejectsProxiedRequests(t *testing.T) {
 	for _, name := range []string{"Forwarded", "X-Forwarded-For", "X-Real-IP"} {
-		if w := visit(t).ask("GET", "/api/warren/status", "", name, "192.0.2.1"); w.Code != 403 {
+		if w := newBrowser(t).request("GET", "/api/warren/status", "", name, "192.0.2.1"); w.Code != 403 {
 			t.Errorf("with %s: %d", name, w.Code)
 		}
 	}
 }
 
-func TestTheCookieIsSecureWhereTheBrowserUsesHTTPS(t *testing.T) {
+func TestSecureCookieOverHTTPS(t *testing.T) {
 	for header, want := range map[[2]string]bool{
 		{"X-Forwarded-Proto", "HTTPS, http"}: true, {"Forwarded", `for=192.0.2.1;Proto="https"`}: true,
 		{"Origin", "https://example.com"}: true, {pageHeader, "https:"}: true,
 		{"X-Forwarded-Proto", "http, https"}: false, {"Origin", "http://example.com"}: false, {pageHeader, "http:"}: false,
 	} {
-		cookies := visit(t).ask("POST", sessionPath, `{"username":"guest","password":"guest"}`, header[:]...).Result().Cookies()
+		cookies := newBrowser(t).request("POST", sessionPath, `{"username":"guest","password":"guest"}`, header[:]...).Result().Cookies()
 		if len(cookies) != 1 || cookies[0].Secure != want {
 			t.Errorf("%q: the cookies are %v, want one with Secure %t", header, cookies, want)
 		}
 	}
 }
 
-func TestNoPasswordOpensTheAPIWhenPasswordsAreOff(t *testing.T) {
-	for _, elsewhere := range []bool{false, true} {
-		v := visit(t)
-		v.node.Elsewhere, v.node.Tokens = elsewhere, map[string]mq.User{"guest": {Name: "guest", Tags: []string{"administrator"}}}
-		if !elsewhere {
+func TestPasswordLoginDisabled(t *testing.T) {
+	for _, external := range []bool{false, true} {
+		v := newBrowser(t)
+		v.node.Elsewhere, v.node.Tokens = external, map[string]mq.User{"guest": {Name: "guest", Tags: []string{"administrator"}}}
+		if !external {
 			v.node.Tokens = nil
 		}
 		v.login("guest")
 		v.node.Restricted.NoPasswords = true
-		v.mustSee(401, "an earlier session")
+		v.wantStatus(401, "an earlier session")
 	}
-	v, token := visitWithToken(t)
+	v, token := newBrowserWithToken(t)
 	v.node.Restricted.NoPasswords = true
 	for what, w := range map[string]*httptest.ResponseRecorder{
-		"the API":          v.ask("GET", "/api/users", "", basic("guest")...),
-		"a command":        v.ask("POST", api.ControlPath, `{"verb":"list_users"}`, basic("guest")...),
-		"a backup":         v.ask("POST", api.BackupPath, `{}`, basic("guest")...),
-		"the page's form":  v.ask("POST", sessionPath, `{"username":"guest","password":"guest"}`),
-		"RabbitMQ's login": v.ask("POST", "/api/login", "username=guest&password=guest"),
+		"the API":          v.request("GET", "/api/users", "", basicAuthHeader("guest")...),
+		"a command":        v.request("POST", api.ControlPath, `{"verb":"list_users"}`, basicAuthHeader("guest")...),
+		"a backup":         v.request("POST", api.BackupPath, `{}`, basicAuthHeader("guest")...),
+		"the page's form":  v.request("POST", sessionPath, `{"username":"guest","password":"guest"}`),
+		"RabbitMQ's login": v.request("POST", "/api/login", "username=guest&password=guest"),
 	} {
 		if w.Code != 401 || !strings.Contains(w.Body.String(), "disable_basic_auth") {
 			t.Errorf("%s: %d %s", what, w.Code, w.Body)
 		}
 	}
-	v.mustBeMonitor("with a token", "Authorization", "Bearer "+token)
+	v.wantMonitoringTag("with a token", "Authorization", "Bearer "+token)
 }
 
-func TestAConfiguredTimeoutEndsASessionThatIsInUse(t *testing.T) {
-	for _, elsewhere := range []bool{false, true} {
+func TestSessionTimeoutEndsActiveSession(t *testing.T) {
+	for _, external := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			v := visit(t)
-			if v.node.Elsewhere = elsewhere; elsewhere {
+			v := newBrowser(t)
+			if v.node.Elsewhere = external; external {
 				v.node.Tokens = map[string]mq.User{"guest": {Name: "guest", Tags: []string{"administrator"}}}
 			}
 			v.login("guest")
 			v.node.Restricted.SessionTimeout = 10 * time.Minute
-			v.mustSee(401, "a session from before the timeout was set")
+			v.wantStatus(401, "a session from before the timeout was set")
 			v.login("guest")
 			for range 3 {
 				<-time.After(3 * time.Minute)
-				v.mustSee(200, "before the timeout")
+				v.wantStatus(200, "before the timeout")
 			}
 			<-time.After(2 * time.Minute)
-			v.mustSee(401, "after the timeout")
+			v.wantStatus(401, "after the timeout")
 		})
 	}
 }
 
-func TestRestrictedChangesAreRefusedOnEveryPath(t *testing.T) {
+func TestRestrictedChangesRejected(t *testing.T) {
 	const policy = `"pattern":".*","definition":{"max-length":1}`
 	for _, tt := range []struct {
 		method, path, body string
@@ -164,10 +164,10 @@ func TestRestrictedChangesAreRefusedOnEveryPath(t *testing.T) {
 		{"POST", api.ControlPath, `{"verb":"set_user_tags","args":["root","management"]}`, 0},
 		{"POST", api.ControlPath, `{"verb":"change_password","args":["root","x"]}`, 0},
 	} {
-		v := visit(t)
+		v := newBrowser(t)
 		v.node.Restricted = api.Restrictions{NoOperatorPolicyChanges: true, NoReplicaOperations: true}
 		v.node.Apply(meta.UserPut{Name: "root", Tags: []string{"protected"}})
-		w := v.ask(tt.method, tt.path, tt.body, basic("guest")...)
+		w := v.request(tt.method, tt.path, tt.body, basicAuthHeader("guest")...)
 		if tt.want != 0 && w.Code != tt.want || tt.want != 204 && tt.want != 405 && !strings.Contains(w.Body.String(), "warren ctl on a node") {
 			t.Errorf("%s %s %s = %d %s, want %d", tt.method, tt.path, tt.body, w.Code, w.Body, tt.want)
 		}
@@ -177,8 +177,8 @@ func TestRestrictedChangesAreRefusedOnEveryPath(t *testing.T) {
 	}
 }
 
-func TestTheLocalCommandLineChangesAProtectedUser(t *testing.T) {
-	n := visit(t).node
+func TestLocalCLIChangesProtectedUser(t *testing.T) {
+	n := newBrowser(t).node
 	n.Secret = "s"
 	n.Apply(meta.UserPut{Name: "root", Tags: []string{"protected"}})
 	if do(t, n, "delete_user", "root"); n.View().User("root") != nil {
@@ -186,27 +186,27 @@ func TestTheLocalCommandLineChangesAProtectedUser(t *testing.T) {
 	}
 }
 
-func TestAnUploadNeedsTheExtensionIfThatIsConfigured(t *testing.T) {
-	v := visit(t)
+func TestUploadRequiresJSONExtension(t *testing.T) {
+	v := newBrowser(t)
 	v.node.Restricted.JSONExtension = true
 	for name, want := range map[string]int{"d.JSON": 204, "d.txt": 400, "": 400} {
 		form := "--b\r\nContent-Disposition: form-data; name=\"file\"; filename=\"" + name + "\"\r\n\r\n{\"vhosts\":[]}\r\n--b--\r\n"
-		if w := v.ask("POST", "/api/definitions", form, append(basic("guest"), "Content-Type", "multipart/form-data; boundary=b")...); w.Code != want {
+		if w := v.request("POST", "/api/definitions", form, append(basicAuthHeader("guest"), "Content-Type", "multipart/form-data; boundary=b")...); w.Code != want {
 			t.Errorf("%q: %d %s, want %d", name, w.Code, w.Body, want)
 		}
 	}
 }
 
-func TestConfiguredHeadersAreOnEveryResponse(t *testing.T) {
-	v := visit(t)
+func TestConfiguredResponseHeaders(t *testing.T) {
+	v := newBrowser(t)
 	v.node.Restricted = api.Restrictions{HideAllow: true, Headers: map[string]string{"Content-Security-Policy": "img-src 'none'", "X-Frame-Options": "DENY"}}
 	for path, policies := range map[string]int{"/": 2, "/api/whoami": 1, "/api/nothing": 1} { // the page keeps its own policy
-		h := v.ask("GET", path, "", append(basic("guest"), "Accept", "text/html")...).Result().Header
+		h := v.request("GET", path, "", append(basicAuthHeader("guest"), "Accept", "text/html")...).Result().Header
 		if all := h.Values("Content-Security-Policy"); len(all) != policies || all[0] != "img-src 'none'" || h.Get("X-Frame-Options") != "DENY" || h["Allow"] != nil {
 			t.Errorf("%s has the headers %v", path, h)
 		}
 	}
-	if w := v.ask("PUT", "/api/whoami", ""); w.Code != http.StatusMethodNotAllowed || w.Result().Header.Get("Allow") == "" {
+	if w := v.request("PUT", "/api/whoami", ""); w.Code != http.StatusMethodNotAllowed || w.Result().Header.Get("Allow") == "" {
 		t.Errorf("a wrong method gets %d with the headers %v", w.Code, w.Header())
 	}
 }

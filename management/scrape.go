@@ -32,53 +32,53 @@ func RunMetrics(ctx context.Context, ln Port, source Source, version string, log
 
 func metricsHandler(source Source, version string, log *slog.Logger) http.Handler {
 	mux := http.NewServeMux()
-	serveHealth(mux, source.API.Status.Ready)
+	registerHealth(mux, source.API.Status.Ready)
 	logins := &Server{source: source, log: log}
-	serveMetrics(mux, logins.forMetrics(false), source, version)
+	registerMetrics(mux, logins.metricsAuth(false), source, version)
 	return mux
 }
 
-// forMetrics returns the check of each scrape on the management port, or on the metrics port. Where a
+// metricsAuth returns the check of each scrape on the management port, or on the metrics port. Where a
 // login is configured, a password counts even if the API takes none, as in RabbitMQ.
-func (s *Server) forMetrics(managementPort bool) func(http.Handler) http.HandlerFunc {
+func (s *Server) metricsAuth(managementPort bool) func(http.Handler) http.HandlerFunc {
 	return func(h http.Handler) http.HandlerFunc {
 		return func(w http.ResponseWriter, r *http.Request) {
 			rules := s.source.API.Restrictions()
 			if isPublic(r) {
 				http.NotFound(w, r)
-			} else if login := rules.MetricsLogin || managementPort && rules.ManagementMetricsLogin; !login || s.isMonitor(w, r) {
+			} else if login := rules.MetricsLogin || managementPort && rules.ManagementMetricsLogin; !login || s.requireMonitor(w, r) {
 				h.ServeHTTP(w, r)
 			}
 		}
 	}
 }
 
-// isMonitor reports whether the sender of a request may see all metrics. If not, it answers the request.
-func (s *Server) isMonitor(w http.ResponseWriter, r *http.Request) bool {
+// requireMonitor reports whether the sender of a request may see all metrics. If not, it answers the request.
+func (s *Server) requireMonitor(w http.ResponseWriter, r *http.Request) bool {
 	var o *operator
 	if user, password, ok := r.BasicAuth(); ok {
-		o = s.byPassword(w, r, user, password)
+		o = s.authByPassword(w, r, user, password)
 	} else {
-		o = s.whose(w, r)
+		o = s.authenticate(w, r)
 	}
 	if o != nil && !o.Has("monitoring") && !o.Has("administrator") {
-		s.refused(r, o.Name, "metrics require the tag monitoring or administrator")
-		challenge(w, r, "Not monitor user")
+		s.recordLoginFailure(r, o.Name, "metrics require the tag monitoring or administrator")
+		writeUnauthorized(w, r, "Not monitor user")
 		return false
 	}
 	return o != nil
 }
 
-// serveMetrics has metrics at RabbitMQ's four addresses. The registries of the last three are
+// registerMetrics has metrics at RabbitMQ's four addresses. The registries of the last three are
 // built on first use: most nodes are never asked for them.
-func serveMetrics(mux router, check func(http.Handler) http.HandlerFunc, source Source, version string) {
+func registerMetrics(mux router, check func(http.Handler) http.HandlerFunc, source Source, version string) {
 	handle := func(path string, h http.HandlerFunc) { mux.Handle("GET "+path, check(h)) }
-	sums := promhttp.HandlerFor(registry(source, version, aggregated), promhttp.HandlerOpts{MaxRequestsInFlight: scrapesMax, Timeout: writeTimeout / 2})
-	places := make(chan struct{}, scrapesMax)
-	ofNode := sync.OnceValue(func() *prometheus.Registry { return registry(source, version, "per-object") })
-	perObject := scrape(places, func(w io.Writer, _ *http.Request) error {
+	sums := promhttp.HandlerFor(newRegistry(source, version, aggregated), promhttp.HandlerOpts{MaxRequestsInFlight: scrapesMax, Timeout: writeTimeout / 2})
+	slots := make(chan struct{}, scrapesMax)
+	perObjectRegistry := sync.OnceValue(func() *prometheus.Registry { return newRegistry(source, version, "per-object") })
+	perObject := scrapeHandler(slots, func(w io.Writer, _ *http.Request) error {
 		split := objects.Names() // all other metrics stay sums over the node
-		if err := writeFamilies(w, ofNode(), func(name string) bool { return !slices.Contains(split, name) }); err != nil {
+		if err := writeFamilies(w, perObjectRegistry(), func(name string) bool { return !slices.Contains(split, name) }); err != nil {
 			return err
 		}
 		return objects.WriteAll(w, source.Metrics)
@@ -98,24 +98,24 @@ func serveMetrics(mux router, check func(http.Handler) http.HandlerFunc, source 
 			http.Error(w, err.Error(), http.StatusBadRequest)
 			return
 		}
-		scrape(places, func(w io.Writer, _ *http.Request) error {
-			if err := writeFamilies(w, detailed(), isAboutNode); err != nil {
+		scrapeHandler(slots, func(w io.Writer, _ *http.Request) error {
+			if err := writeFamilies(w, detailed(), isIdentityMetric); err != nil {
 				return err
 			}
 			return objects.WriteDetailed(w, source.Metrics, &q)
 		})(w, r)
 	})
 	memory := nodeRegistry(source.Metrics, version, "memory-breakdown")
-	handle("/metrics/memory-breakdown", scrape(places, func(w io.Writer, _ *http.Request) error {
+	handle("/metrics/memory-breakdown", scrapeHandler(slots, func(w io.Writer, _ *http.Request) error {
 		f := source.Metrics.OwnFigures()
 		writeMemory(w, &f)
-		return writeFamilies(w, memory(), isAboutNode)
+		return writeFamilies(w, memory(), isIdentityMetric)
 	}))
 }
 
-// registry has the node's figures, the process's under both Prometheus's and RabbitMQ's
+// newRegistry has the node's figures, the process's under both Prometheus's and RabbitMQ's
 // names, and the Go runtime's.
-func registry(source Source, version, endpoint string) *prometheus.Registry {
+func newRegistry(source Source, version, endpoint string) *prometheus.Registry {
 	r := prometheus.NewRegistry()
 	r.MustRegister(
 		newCollector(source.Metrics, version, endpoint), linkCollector{source.API.Links},
@@ -135,17 +135,17 @@ func nodeRegistry(source objects.Node, version, endpoint string) func() *prometh
 	})
 }
 
-// isAboutNode reports whether a metric says which node and build this is: all answers do.
-func isAboutNode(name string) bool {
+// isIdentityMetric reports whether a metric says which node and build this is: all answers do.
+func isIdentityMetric(name string) bool {
 	return name == "rabbitmq_identity_info" || name == "rabbitmq_build_info"
 }
 
-// scrape answers with metrics that are written one by one, if there is a place.
-func scrape(places chan struct{}, write func(io.Writer, *http.Request) error) http.HandlerFunc {
+// scrapeHandler answers with metrics that are written one by one, if there is a place.
+func scrapeHandler(slots chan struct{}, write func(io.Writer, *http.Request) error) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		select {
-		case places <- struct{}{}:
-			defer func() { <-places }()
+		case slots <- struct{}{}:
+			defer func() { <-slots }()
 		default:
 			http.Error(w, "too many concurrent scrapes; try again", http.StatusServiceUnavailable)
 			return

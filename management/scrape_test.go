@@ -8,14 +8,14 @@ import (
 	"warren/management/managementtest"
 )
 
-func TestPerObjectMetricsReplaceOnlyTheSumsThatTheySplit(t *testing.T) {
+func TestPerObjectMetricsReplaceSums(t *testing.T) {
 	n := managementtest.Burrow()
 	n.Form()
 	n.Counts.UnroutableDropped, n.Counts.QueueMessagesReady = 4, 3
 	n.Led = []api.LedQueue{{VHost: "/", Name: "orders", Type: "classic", Ready: 3}}
 	for _, perObject := range []bool{false, true} {
 		n.Restricted.PerObjectMetrics = perObject
-		_, body := get(t, n, "/metrics", elsewhere)
+		_, body := get(t, n, "/metrics", remoteAddr)
 		for line, want := range map[string]bool{
 			`rabbitmq_queue_messages_ready{vhost="/",queue="orders"} 3`: perObject,
 			`rabbitmq_queue_messages_ready 3`:                           !perObject,
@@ -35,7 +35,7 @@ func TestPerObjectMetricsReplaceOnlyTheSumsThatTheySplit(t *testing.T) {
 	}
 }
 
-func TestQueueLengthsOfZeroAreAbsentWhileQueuesHaveNoLeader(t *testing.T) {
+func TestZeroQueueLengthOmittedWithoutLeader(t *testing.T) {
 	for _, tt := range []struct {
 		counts api.Stats
 		want   bool
@@ -44,7 +44,7 @@ func TestQueueLengthsOfZeroAreAbsentWhileQueuesHaveNoLeader(t *testing.T) {
 	} {
 		n := managementtest.Burrow()
 		n.Counts = tt.counts
-		if _, body := get(t, n, "/metrics", here); strings.Contains(body, "\nrabbitmq_queue_messages_ready ") != tt.want {
+		if _, body := get(t, n, "/metrics", localAddr); strings.Contains(body, "\nrabbitmq_queue_messages_ready ") != tt.want {
 			t.Errorf("%d queues without a leader, %d ready: the metric is present: %v", tt.counts.QueuesWithoutLeader, tt.counts.QueueMessagesReady, !tt.want)
 		}
 	}

@@ -40,7 +40,7 @@ func serve(ctx context.Context, ln Port, h http.Handler, write time.Duration, lo
 	limited := limit.NewListener(ln, limit.Options{Connections: cmp.Or(o.ConnectionsMax, connectionsMax), Requests: o.RequestsMax, Pause: o.Pause()})
 	read := max(readTimeout, o.Pause())
 	srv := &http.Server{
-		Handler:           limited.Handler(compressed(mounted(h, &o), !o.NoCompression)),
+		Handler:           limited.Handler(withCompression(withMountPaths(h, &o), !o.NoCompression)),
 		ConnContext:       limited.ConnContext,
 		ReadHeaderTimeout: cmp.Or(o.RequestTimeout, headerTimeout),
 		ReadTimeout:       read,

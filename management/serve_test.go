@@ -16,18 +16,18 @@ import (
 	"warren/management/managementtest"
 )
 
-// configured is a port without TLS, with options.
-type configured struct {
-	inTheClear
+// portWithOptions is a port without TLS, with options.
+type portWithOptions struct {
+	plainPort
 	options api.HTTPPort
 }
 
-func (c configured) HTTPOptions() api.HTTPPort { return c.options }
+func (c portWithOptions) HTTPOptions() api.HTTPPort { return c.options }
 
 const controlSecret = "of this node"
 
-// running serves the management port until the test ends, and returns its address.
-func running(t *testing.T, o api.HTTPPort) string {
+// startServer serves the management port until the test ends, and returns its address.
+func startServer(t *testing.T, o api.HTTPPort) string {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -38,7 +38,7 @@ func running(t *testing.T, o api.HTTPPort) string {
 	node := managementtest.Burrow()
 	node.Secret = controlSecret
 	go func() {
-		ended <- NewServer(sourceOf(node), "0.1.0", slog.New(slog.DiscardHandler)).Run(ctx, configured{inTheClear{ln}, o})
+		ended <- NewServer(sourceOf(node), "0.1.0", slog.New(slog.DiscardHandler)).Run(ctx, portWithOptions{plainPort{ln}, o})
 	}()
 	t.Cleanup(func() {
 		cancel()
@@ -60,10 +60,10 @@ func sendTo(t *testing.T, address, text string) net.Conn {
 	return c
 }
 
-func TestSixHundredIdleClientsDoNotKeepAProbeOut(t *testing.T) {
+func TestIdleClientsDoNotBlockProbe(t *testing.T) {
 	const probe = "GET /readyz HTTP/1.1\r\nHost: x\r\n\r\n"
 	for _, o := range []api.HTTPPort{{}, {ConnectionsMax: 200}} {
-		address := running(t, o)
+		address := startServer(t, o)
 		for range 600 {
 			sendTo(t, address, probe)
 		}
@@ -75,13 +75,13 @@ func TestSixHundredIdleClientsDoNotKeepAProbeOut(t *testing.T) {
 	}
 }
 
-func TestClientsWithoutALoginDoNotCutOffAnOperatorsRequest(t *testing.T) {
+func TestAnonymousClientsDoNotEvictOperator(t *testing.T) {
 	const head = " HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: 2\r\n"
 	for request, login := range map[string]string{
 		"PUT /api/vhosts/v":       "Basic Z3Vlc3Q6Z3Vlc3Q=",
 		"POST " + api.RestorePath: "Bearer " + controlSecret,
 	} {
-		address := running(t, api.HTTPPort{ConnectionsMax: 4})
+		address := startServer(t, api.HTTPPort{ConnectionsMax: 4})
 		operator := sendTo(t, address, request+head+"Expect: 100-continue\r\nAuthorization: "+login+"\r\n\r\n")
 		responses := bufio.NewReader(operator)
 		if r, err := http.ReadResponse(responses, nil); err != nil || r.StatusCode != http.StatusContinue {
@@ -100,8 +100,8 @@ func TestClientsWithoutALoginDoNotCutOffAnOperatorsRequest(t *testing.T) {
 	}
 }
 
-func TestTheRequestTimeoutEndsAnIdleConnection(t *testing.T) {
-	address := running(t, api.HTTPPort{RequestTimeout: 50 * time.Millisecond})
+func TestRequestTimeoutClosesIdleConnection(t *testing.T) {
+	address := startServer(t, api.HTTPPort{RequestTimeout: 50 * time.Millisecond})
 	for _, text := range []string{"GET /readyz HTTP/1.1\r\n", "GET /readyz HTTP/1.1\r\nHost: x\r\n\r\n"} {
 		c := sendTo(t, address, text)
 		c.SetDeadline(time.Now().Add(headerTimeout - time.Second))
@@ -111,21 +111,21 @@ func TestTheRequestTimeoutEndsAnIdleConnection(t *testing.T) {
 	}
 }
 
-func TestTheLimitOnBodiesIsThatOfThePort(t *testing.T) {
+func TestPortBodyLimit(t *testing.T) {
 	for _, tt := range []struct {
 		limit, size int
 		refused     bool
 	}{{100, 200, true}, {100, 50, false}, {0, 10_000_100, true}, {11_000_000, 10_000_100, false}} {
-		w := through(t, managementtest.Burrow(), api.HTTPPort{BodyBytesMax: tt.limit}, "PUT", "/api/vhosts/v", "{}"+strings.Repeat(" ", tt.size))
+		w := requestViaPort(t, managementtest.Burrow(), api.HTTPPort{BodyBytesMax: tt.limit}, "PUT", "/api/vhosts/v", "{}"+strings.Repeat(" ", tt.size))
 		if refused := w.Code == 400 && strings.Contains(w.Body.String(), "too large"); refused != tt.refused {
 			t.Errorf("%+v: %d %s", tt, w.Code, w.Body)
 		}
 	}
 }
 
-func TestLargeResponsesAreCompressedUnlessThatIsOff(t *testing.T) {
+func TestResponseCompression(t *testing.T) {
 	for _, off := range []bool{false, true} {
-		address := running(t, api.HTTPPort{NoCompression: off})
+		address := startServer(t, api.HTTPPort{NoCompression: off})
 		for path, large := range map[string]bool{"/api/connections": true, "/metrics": true, "/metrics/per-object": true, "/api/whoami": false} {
 			r, err := http.Get("http://guest:guest@" + address + path)
 			if err != nil {
@@ -140,21 +140,21 @@ func TestLargeResponsesAreCompressedUnlessThatIsOff(t *testing.T) {
 	}
 }
 
-// through sends a request of guest on this machine to a port with options.
-func through(t *testing.T, n *managementtest.Node, o api.HTTPPort, method, path, body string, header ...string) *httptest.ResponseRecorder {
+// requestViaPort sends a request of guest on this machine to a port with options.
+func requestViaPort(t *testing.T, n *managementtest.Node, o api.HTTPPort, method, path, body string, header ...string) *httptest.ResponseRecorder {
 	t.Helper()
 	r := httptest.NewRequestWithContext(t.Context(), method, "http://example.com"+path, strings.NewReader(body))
-	r.RemoteAddr = here
+	r.RemoteAddr = localAddr
 	r.SetBasicAuth("guest", "guest")
 	for i := 0; i < len(header); i += 2 {
 		r.Header.Set(header[i], header[i+1])
 	}
 	w := httptest.NewRecorder()
-	mounted(NewServer(sourceOf(n), "0.1.0", slog.New(slog.DiscardHandler)).handler, &o).ServeHTTP(w, r)
+	withMountPaths(NewServer(sourceOf(n), "0.1.0", slog.New(slog.DiscardHandler)).handler, &o).ServeHTTP(w, r)
 	return w
 }
 
-func TestAPrefixHasThePageAndTheAPIAndTheRootKeepsWorking(t *testing.T) {
+func TestPathPrefix(t *testing.T) {
 	for _, tt := range []struct {
 		prefix, path string
 		code         int
@@ -167,15 +167,15 @@ func TestAPrefixHasThePageAndTheAPIAndTheRootKeepsWorking(t *testing.T) {
 		{"/api", "/api/whoami", 200, ""}, {"/api", "/api/api/whoami", 200, ""}, {"/a b", "/a%20b/api/whoami", 200, ""},
 		{"", "//api/whoami", 200, ""}, {"", "/m/x", 200, ""}, {"", "/m/x/per-object", 200, ""}, {"", "/m/xy", 404, ""},
 	} {
-		w := through(t, managementtest.Burrow(), api.HTTPPort{PathPrefix: tt.prefix, MetricsPath: "/m/x"}, "GET", tt.path, "", "Accept", "text/html")
+		w := requestViaPort(t, managementtest.Burrow(), api.HTTPPort{PathPrefix: tt.prefix, MetricsPath: "/m/x"}, "GET", tt.path, "", "Accept", "text/html")
 		if got := w.Header().Get("Location"); w.Code != tt.code || got != tt.location {
 			t.Errorf("%s with the prefix %q: %d %q, want %d %q", tt.path, tt.prefix, w.Code, got, tt.code, tt.location)
 		}
 	}
 }
 
-func TestThePageRestoresOnlySlashesThatAProxyDecoded(t *testing.T) {
-	for _, tt := range []struct{ received, said, want string }{
+func TestBrowserPathRestoresOnlySlashes(t *testing.T) {
+	for _, tt := range []struct{ received, reported, want string }{
 		{"/api/queues/q", "/mq/ api/queues/%2F/q", "/api/queues/%2F/q"},
 		{"/api/queues///a/b", "/mq/ api/queues/%2F/a%2Fb", "/api/queues/%2F/a%2Fb"},
 		{"/api/queues/q", "/mq/ api/users/q", "/api/queues/q"},
@@ -183,9 +183,9 @@ func TestThePageRestoresOnlySlashesThatAProxyDecoded(t *testing.T) {
 		{"/api/warren//status", "/ api/warren/status", "/api/warren//status"},
 	} {
 		r := httptest.NewRequestWithContext(t.Context(), "GET", tt.received, nil)
-		r.Header.Set(pathHeader, tt.said)
-		if got := withBrowsersPath(r).URL.EscapedPath(); got != tt.want {
-			t.Errorf("%s with %q: %s, want %s", tt.received, tt.said, got, tt.want)
+		r.Header.Set(pathHeader, tt.reported)
+		if got := withBrowserPath(r).URL.EscapedPath(); got != tt.want {
+			t.Errorf("%s with %q: %s, want %s", tt.received, tt.reported, got, tt.want)
 		}
 	}
 }

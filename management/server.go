@@ -43,16 +43,16 @@ type Server struct {
 
 // NewServer returns a Server for the services in source. version is Warren's.
 func NewServer(source Source, version string, log *slog.Logger) *Server {
-	source.Metadata = restricted{source.Metadata, source.API.Restrictions}
+	source.Metadata = restrictedMetadata{source.Metadata, source.API.Restrictions}
 	source.Commands.Metadata, source.API.Metadata = source.Metadata, source.Metadata
 	doctor := &diagnosis.Doctor{Status: source.API.Status, History: source.API.History, Links: source.API.Links}
 	source.Commands.Doctor, source.API.Doctor = doctor, doctor
 	s := &Server{source: source, log: log, status: make(chan struct{}, statusRequestsMax), control: make(chan struct{}, controlRequestsMax), local: make(chan struct{}, controlRequestsMax), backups: make(chan struct{}, backupsMax)}
 	mux := http.NewServeMux()
 	s.register(mux, version)
-	resources := resource.NewHandler(source.API, s.forAPI, &s.bodies, log)
+	resources := resource.NewHandler(source.API, s.requireAPIAccess, &s.bodies, log)
 	mux.Handle("/api/", s.withOutage(resources))
-	s.handler = s.withHeaders(withOrigins(withEmptyNames(mux, resources)))
+	s.handler = s.withHeaders(withCORS(withEmptyNames(mux, resources)))
 	return s
 }
 
@@ -65,20 +65,20 @@ type router interface {
 // register adds all routes except those of package resource.
 func (s *Server) register(mux router, version string) {
 	ui := page.NewHandler()
-	mux.HandleFunc("GET /{$}", root(ui))
+	mux.HandleFunc("GET /{$}", rootHandler(ui))
 	mux.Handle("GET "+page.Prefix, ui)
-	serveHealth(mux, s.source.API.Status.Ready)
+	registerHealth(mux, s.source.API.Status.Ready)
 	mux.HandleFunc("GET "+statusPath, s.serveStatus)
-	mux.HandleFunc("POST "+api.ControlPath, s.forControl(s.serveControl))
-	mux.HandleFunc("POST "+api.BackupPath, s.forBackups(s.serveBackup))
-	mux.HandleFunc("POST "+api.RestorePath, s.forBackups(s.serveRestore))
+	mux.HandleFunc("POST "+api.ControlPath, s.requireControlAccess(s.serveControl))
+	mux.HandleFunc("POST "+api.BackupPath, s.requireBackupAccess(s.serveBackup))
+	mux.HandleFunc("POST "+api.RestorePath, s.requireBackupAccess(s.serveRestore))
 	s.registerMigration(mux)
 	mux.HandleFunc("POST "+sessionPath, s.serveLogin)
 	mux.HandleFunc("DELETE "+sessionPath, s.serveLogout)
-	mux.HandleFunc("GET "+sessionPath, s.serveWays)
+	mux.HandleFunc("GET "+sessionPath, s.serveLoginMethods)
 	mux.HandleFunc("GET "+signInPath, s.serveSignIn)
-	mux.HandleFunc("GET "+signedInPath, s.serveSignedIn)
-	serveMetrics(mux, s.forMetrics(true), s.source, version)
+	mux.HandleFunc("GET "+signedInPath, s.serveSignInCallback)
+	registerMetrics(mux, s.metricsAuth(true), s.source, version)
 }
 
 // withEmptyNames lets paths through that name the default exchange by nothing between two
@@ -98,8 +98,8 @@ func (s *Server) Run(ctx context.Context, ln Port) error {
 	return serve(ctx, ln, s.handler, writeTimeout, s.log)
 }
 
-// root is the page for browsers. Others hear what is here.
-func root(ui http.Handler) http.HandlerFunc {
+// rootHandler is the page for browsers. Others hear what is here.
+func rootHandler(ui http.Handler) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if wantsPage(r) {
 			ui.ServeHTTP(w, r)
@@ -123,7 +123,7 @@ To manage the node from a shell, run "warren ctl". It supports rabbitmqctl's com
 // serveStatus answers with the cluster's status. It names queues and nodes without a login, so
 // it is for this machine only, and not for the clients of a proxy on it.
 func (s *Server) serveStatus(w http.ResponseWriter, r *http.Request) {
-	if !from(r).Loopback || isForwarded(r) {
+	if !clientAddress(r).Loopback || isForwarded(r) {
 		writeHealth(w, http.StatusForbidden, "failed", "the status is available only to clients on the node's own host, and not through a proxy")
 		return
 	}
@@ -154,8 +154,8 @@ func (s *Server) serveStatus(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, http.StatusOK, st)
 }
 
-// from says where a client is.
-func from(r *http.Request) (c mq.Credentials) {
+// clientAddress says where a client is.
+func clientAddress(r *http.Request) (c mq.Credentials) {
 	c.Address, _, _ = net.SplitHostPort(r.RemoteAddr)
 	c.Loopback = net.ParseIP(c.Address).IsLoopback() && !isPublic(r)
 	return c
@@ -163,7 +163,7 @@ func from(r *http.Request) (c mq.Credentials) {
 
 // credentials are a name and a password, and where they come from.
 func credentials(r *http.Request, user, password string) mq.Credentials {
-	c := from(r)
+	c := clientAddress(r)
 	c.Mechanism, c.User, c.Password = "PLAIN", user, password
 	return c
 }

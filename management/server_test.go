@@ -28,31 +28,31 @@ func get(t *testing.T, n *managementtest.Node, path, from string) (int, string) 
 	return w.Code, w.Body.String()
 }
 
-const here, elsewhere = "127.0.0.1:4000", "192.0.2.1:4000"
+const localAddr, remoteAddr = "127.0.0.1:4000", "192.0.2.1:4000"
 
-func TestAliveIsNotReady(t *testing.T) {
+func TestLivenessAndReadiness(t *testing.T) {
 	n := &managementtest.Node{NotReady: errors.New("group 3 has no leader")}
-	if code, _ := get(t, n, "/healthz", elsewhere); code != 200 {
+	if code, _ := get(t, n, "/healthz", remoteAddr); code != 200 {
 		t.Errorf("/healthz = %d, want 200", code)
 	}
-	code, body := get(t, n, "/readyz", elsewhere)
+	code, body := get(t, n, "/readyz", remoteAddr)
 	if code != 503 || !strings.Contains(body, "group 3 has no leader") {
 		t.Errorf("/readyz = %d %s, want 503 and the reason", code, body)
 	}
 	n.NotReady = nil
-	if code, _ := get(t, n, "/readyz", elsewhere); code != 200 {
+	if code, _ := get(t, n, "/readyz", remoteAddr); code != 200 {
 		t.Errorf("/readyz when ready = %d, want 200", code)
 	}
 }
 
-func TestStatusGoesThroughJSONUnchanged(t *testing.T) {
+func TestStatusJSONRoundTrip(t *testing.T) {
 	n := &managementtest.Node{Cluster: api.Status{
 		Node: "node1", NodeID: "00000000000000a1", QueuesTotal: 7,
 		Members: []api.Member{{ID: "00000000000000a1", Name: "node1", Address: "127.0.0.1:25672", Alive: true}},
 		Groups:  []api.Group{{ID: 1, Leader: "00000000000000a1", Term: 4, Replicas: []string{"00000000000000a1"}}},
 		Queues:  []api.Queue{{VHost: "/", Name: "q", Durable: true, Group: 1, Ready: 3, Unacked: -1}},
 	}}
-	code, body := get(t, n, "/api/warren/status", here)
+	code, body := get(t, n, "/api/warren/status", localAddr)
 	if code != 200 {
 		t.Fatalf("status = %d %s", code, body)
 	}
@@ -67,42 +67,42 @@ func TestStatusGoesThroughJSONUnchanged(t *testing.T) {
 	}
 }
 
-func TestStatusIsBoundedAndForThisMachine(t *testing.T) {
+func TestStatusQueueLimitAndLocalOnly(t *testing.T) {
 	for _, tt := range []struct {
-		path, from string
-		code, asks int
+		path, from      string
+		code, maxQueues int
 	}{
-		{"/api/warren/status", here, 200, command.QueuesShown},
+		{"/api/warren/status", localAddr, 200, command.QueuesShown},
 		{"/api/warren/status", "[::1]:9", 200, command.QueuesShown},
-		{"/api/warren/status?queues=5", here, 200, 5},
-		{"/api/warren/status?queues=0", here, 200, 0},
-		{"/api/warren/status?queues=-1", here, 400, -1},
-		{"/api/warren/status?queues=100001", here, 400, -1},
-		{"/api/warren/status?queues=x", here, 400, -1},
-		{"/api/warren/status", elsewhere, 403, -1},
+		{"/api/warren/status?queues=5", localAddr, 200, 5},
+		{"/api/warren/status?queues=0", localAddr, 200, 0},
+		{"/api/warren/status?queues=-1", localAddr, 400, -1},
+		{"/api/warren/status?queues=100001", localAddr, 400, -1},
+		{"/api/warren/status?queues=x", localAddr, 400, -1},
+		{"/api/warren/status", remoteAddr, 403, -1},
 	} {
 		n := &managementtest.Node{Asked: -1}
 		code, _ := get(t, n, tt.path, tt.from)
-		if code != tt.code || n.Asked != tt.asks {
-			t.Errorf("%s from %s = %d asking for %d queues, want %d and %d", tt.path, tt.from, code, n.Asked, tt.code, tt.asks)
+		if code != tt.code || n.Asked != tt.maxQueues {
+			t.Errorf("%s from %s = %d asking for %d queues, want %d and %d", tt.path, tt.from, code, n.Asked, tt.code, tt.maxQueues)
 		}
 	}
-	if code, body := get(t, &managementtest.Node{Err: errors.New("no metadata yet")}, "/api/warren/status", here); code != 503 || !strings.Contains(body, "no metadata yet") {
+	if code, body := get(t, &managementtest.Node{Err: errors.New("no metadata yet")}, "/api/warren/status", localAddr); code != 503 || !strings.Contains(body, "no metadata yet") {
 		t.Errorf("status that fails = %d %s, want 503 and why", code, body)
 	}
 }
 
-// secured is a node with some ports.
-type secured struct {
+// nodeWithListeners is a node with some ports.
+type nodeWithListeners struct {
 	*managementtest.Node
 	ports []api.Listener
 }
 
-func (n *secured) OwnFigures() api.NodeInfo { return api.NodeInfo{Listeners: n.ports} }
+func (n *nodeWithListeners) OwnFigures() api.NodeInfo { return api.NodeInfo{Listeners: n.ports} }
 
-func TestMetricsAreThereWhileAnAuthorityHasTwoCertificates(t *testing.T) {
+func TestMetricsWithDuplicateCertificates(t *testing.T) {
 	both := []api.Certificate{{File: "ca.pem", Subject: "CN=ca", Ends: time.Unix(2000, 0)}, {File: "ca.pem", Subject: "CN=ca", Ends: time.Unix(1000, 0)}}
-	n := &secured{&managementtest.Node{}, []api.Listener{
+	n := &nodeWithListeners{&managementtest.Node{}, []api.Listener{
 		{Protocol: "amqp/ssl", Address: "127.0.0.1", Port: 5671, Certificates: both}, {Protocol: "amqp/ssl", Address: "::1", Port: 5671, Certificates: both},
 	}}
 	source := sourceOf(n.Node)
@@ -118,7 +118,7 @@ func TestMetricsAreThereWhileAnAuthorityHasTwoCertificates(t *testing.T) {
 	}
 }
 
-func TestMetricsHaveRabbitMQsNamesAndTheNodesFigures(t *testing.T) {
+func TestMetricNamesAndValues(t *testing.T) {
 	n := &managementtest.Node{Counts: api.Stats{
 		Node: "node1", Cluster: "warren", ClusterID: "c1", Started: time.Now(),
 		Connections: 3, Received: 10, DeliveredAutoAck: 1, DeliveredManualAck: 2, GotAutoAck: 3, GotManualAck: 4,
@@ -127,7 +127,7 @@ func TestMetricsHaveRabbitMQsNamesAndTheNodesFigures(t *testing.T) {
 		Groups:          []api.GroupStats{{Group: 0, Term: 2, Leader: true}, {Group: 1, Term: 9, CommitIndex: 77, ComparedIndex: 3000}},
 		StateMismatches: 2, PeerDetours: 4, PeerCarried: 7,
 	}}
-	code, body := get(t, n, "/metrics", elsewhere)
+	code, body := get(t, n, "/metrics", remoteAddr)
 	if code != 200 {
 		t.Fatalf("/metrics = %d %s", code, body)
 	}
@@ -160,7 +160,7 @@ func TestMetricsHaveRabbitMQsNamesAndTheNodesFigures(t *testing.T) {
 	}
 }
 
-func TestEveryMetricSaysWhatItIs(t *testing.T) {
+func TestMetricDefinitions(t *testing.T) {
 	seen := map[string]bool{}
 	for _, m := range nodeMetrics {
 		if m.help == "" || m.value == nil || seen[m.name] {
@@ -173,7 +173,7 @@ func TestEveryMetricSaysWhatItIs(t *testing.T) {
 	}
 }
 
-func TestServerEndsWithItsContext(t *testing.T) {
+func TestServerStopsOnContextCancel(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -181,7 +181,7 @@ func TestServerEndsWithItsContext(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() {
-		done <- NewServer(sourceOf(&managementtest.Node{}), "0.1.0", slog.New(slog.DiscardHandler)).Run(ctx, inTheClear{ln})
+		done <- NewServer(sourceOf(&managementtest.Node{}), "0.1.0", slog.New(slog.DiscardHandler)).Run(ctx, plainPort{ln})
 	}()
 	resp, err := http.Get("http://" + ln.Addr().String() + "/healthz")
 	if err != nil {
@@ -199,7 +199,7 @@ func TestServerEndsWithItsContext(t *testing.T) {
 	}
 }
 
-func TestThePortOfMetricsHasHealthChecksAndNothingForPeople(t *testing.T) {
+func TestMetricsPortRoutes(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -207,7 +207,7 @@ func TestThePortOfMetricsHasHealthChecksAndNothingForPeople(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error)
 	n := &managementtest.Node{NotReady: errors.New("group 3 has no leader")}
-	go func() { ended <- RunMetrics(ctx, inTheClear{ln}, sourceOf(n), "0.1.0", slog.New(slog.DiscardHandler)) }()
+	go func() { ended <- RunMetrics(ctx, plainPort{ln}, sourceOf(n), "0.1.0", slog.New(slog.DiscardHandler)) }()
 	for path, want := range map[string]int{"/healthz": 200, "/readyz": 503, "/metrics": 200, "/": 404, "/api/overview": 404} {
 		resp, err := http.Get("http://" + ln.Addr().String() + path)
 		if err != nil {
@@ -224,12 +224,12 @@ func TestThePortOfMetricsHasHealthChecksAndNothingForPeople(t *testing.T) {
 	}
 }
 
-// inTheClear is a port without TLS.
-type inTheClear struct{ net.Listener }
+// plainPort is a port without TLS.
+type plainPort struct{ net.Listener }
 
-func (inTheClear) Secure(ln net.Listener) net.Listener { return ln }
+func (plainPort) Secure(ln net.Listener) net.Listener { return ln }
 
-func (inTheClear) HTTPOptions() api.HTTPPort { return api.HTTPPort{} }
+func (plainPort) HTTPOptions() api.HTTPPort { return api.HTTPPort{} }
 
 func sourceOf(n *managementtest.Node) Source {
 	return Source{

@@ -35,8 +35,8 @@ import (
 const sessionPath = "/api/warren/session"
 
 const (
-	// sessionLife is how long a session lasts from its last use on, unless a timeout is configured.
-	sessionLife = 8 * time.Hour
+	// sessionIdleTimeout is how long a session lasts from its last use on, unless a timeout is configured.
+	sessionIdleTimeout = 8 * time.Hour
 	// sessionAgeMax is how old a cookie gets before its user is given another.
 	sessionAgeMax    = time.Hour
 	sessionKeyBytes  = 32
@@ -47,8 +47,8 @@ const (
 
 // serveLogin takes a name and a password, and gives a session for them.
 func (s *Server) serveLogin(w http.ResponseWriter, r *http.Request) {
-	var who struct{ Username, Password string }
-	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, loginBytesMax)).Decode(&who); err != nil {
+	var login struct{ Username, Password string }
+	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, loginBytesMax)).Decode(&login); err != nil {
 		writeError(w, http.StatusBadRequest, "not_json", "the body must be {\"username\": …, \"password\": …}: "+err.Error())
 		return
 	}
@@ -56,10 +56,10 @@ func (s *Server) serveLogin(w http.ResponseWriter, r *http.Request) {
 		writeError(w, http.StatusUnauthorized, "not_authorized", "password login is disabled (management.oauth_disable_basic_auth): log in through the identity provider")
 		return
 	}
-	if s.refusesPasswords(w, r, who.Username) {
+	if s.rejectIfPasswordsDisabled(w, r, login.Username) {
 		return
 	}
-	o := s.byPassword(w, r, who.Username, who.Password)
+	o := s.authByPassword(w, r, login.Username, login.Password)
 	if o == nil {
 		return
 	}
@@ -71,16 +71,16 @@ func (s *Server) serveLogin(w http.ResponseWriter, r *http.Request) {
 	}
 	// Others than the cluster may know a user of the same name, or have checked the password of this one.
 	if o.Rights == nil && o.Hash != "" && s.source.Logins.OwnUsers() {
-		s.giveSession(w, r, key, o.User)
+		s.issueSession(w, r, key, o.User)
 	} else {
-		s.keep(w, r, key, kept{User: who.Username, Password: who.Password}, &o.User)
+		s.issueExternalSession(w, r, key, externalSession{User: login.Username, Password: login.Password}, &o.User)
 	}
 	writeJSON(w, http.StatusOK, map[string]any{"name": o.Name, "tags": o.Tags})
 }
 
 // serveLogout ends the session in the browser.
 func (s *Server) serveLogout(w http.ResponseWriter, r *http.Request) {
-	s.setSession(w, r)
+	s.setSessionCookies(w, r)
 	w.WriteHeader(http.StatusNoContent)
 }
 
@@ -110,38 +110,38 @@ func (s *Server) sessionKey(ctx context.Context) (string, error) {
 	return key, nil
 }
 
-func (s *Server) giveSession(w http.ResponseWriter, r *http.Request, key string, u mq.User) {
+func (s *Server) issueSession(w http.ResponseWriter, r *http.Request, key string, u mq.User) {
 	timeout := s.source.API.Restrictions().SessionTimeout
 	var flags byte
-	if from(r).Loopback {
+	if clientAddress(r).Loopback {
 		flags = sessionIsLocal
 	}
-	said := append([]byte{flags}, binary.BigEndian.AppendUint64(nil, uint64(time.Now().Add(cmp.Or(timeout, sessionLife)).Unix()))...)
-	said = append(said, u.Name...)
-	s.setSession(w, r, base64.RawURLEncoding.EncodeToString(append(said, sessionMAC(key, u.Hash, timeout, said)...)))
+	payload := append([]byte{flags}, binary.BigEndian.AppendUint64(nil, uint64(time.Now().Add(cmp.Or(timeout, sessionIdleTimeout)).Unix()))...)
+	payload = append(payload, u.Name...)
+	s.setSessionCookies(w, r, base64.RawURLEncoding.EncodeToString(append(payload, sessionMAC(key, u.Hash, timeout, payload)...)))
 }
 
 // sessionMAC covers a configured timeout, so that a session which began under another one ends.
-func sessionMAC(key, hash string, timeout time.Duration, said []byte) []byte {
-	ofUser := hmac.New(sha256.New, []byte(key))
-	ofUser.Write([]byte(hash))
+func sessionMAC(key, hash string, timeout time.Duration, payload []byte) []byte {
+	userKey := hmac.New(sha256.New, []byte(key))
+	userKey.Write([]byte(hash))
 	if timeout > 0 {
-		ofUser.Write([]byte(" " + timeout.String()))
+		userKey.Write([]byte(" " + timeout.String()))
 	}
-	m := hmac.New(sha256.New, ofUser.Sum(nil))
-	m.Write(said)
+	m := hmac.New(sha256.New, userKey.Sum(nil))
+	m.Write(payload)
 	return m.Sum(nil)
 }
 
-// bySession is whose session a request shows; nil if it shows none that counts.
-func (s *Server) bySession(now meta.Current, w http.ResponseWriter, r *http.Request) *operator {
+// authBySession is whose session a request shows; nil if it shows none that counts.
+func (s *Server) authBySession(now meta.Current, w http.ResponseWriter, r *http.Request) *operator {
 	v := now.View()
 	key, ok := v.Setting(meta.SessionKey)
 	rules := s.source.API.Restrictions()
 	if !ok || !s.source.Logins.OwnUsers() || rules.NoPasswords {
 		return nil
 	}
-	c, err := r.Cookie(s.sessionName(0))
+	c, err := r.Cookie(s.sessionCookieName(0))
 	if err != nil {
 		return nil
 	}
@@ -149,28 +149,28 @@ func (s *Server) bySession(now meta.Current, w http.ResponseWriter, r *http.Requ
 	if err != nil || len(b) <= sessionHeadBytes+sha256.Size {
 		return nil
 	}
-	said, mac := b[:len(b)-sha256.Size], b[len(b)-sha256.Size:]
-	u := v.User(string(said[sessionHeadBytes:]))
+	payload, mac := b[:len(b)-sha256.Size], b[len(b)-sha256.Size:]
+	u := v.User(string(payload[sessionHeadBytes:]))
 	if u == nil {
 		return nil
 	}
 	user := mq.User{Name: u.Name, Tags: u.Tags}
 	for _, p := range v.Passwords(u, time.Now().UnixMilli()) {
-		if p.Hash != "" && hmac.Equal(mac, sessionMAC(key, p.Hash, rules.SessionTimeout, said)) {
+		if p.Hash != "" && hmac.Equal(mac, sessionMAC(key, p.Hash, rules.SessionTimeout, payload)) {
 			user.Hash = p.Hash
 		}
 	}
 	if user.Hash == "" {
 		return nil
 	}
-	left := time.Until(time.Unix(int64(binary.BigEndian.Uint64(said[1:])), 0))
+	left := time.Until(time.Unix(int64(binary.BigEndian.Uint64(payload[1:])), 0))
 	// Some users may log in from this machine only, and so may their sessions.
-	local := said[0] == sessionIsLocal || slices.Contains(s.source.Logins.LoopbackUsers(), u.Name)
-	if left <= 0 || local && !from(r).Loopback {
+	local := payload[0] == sessionIsLocal || slices.Contains(s.source.Logins.LoopbackUsers(), u.Name)
+	if left <= 0 || local && !clientAddress(r).Loopback {
 		return nil
 	}
-	if rules.SessionTimeout == 0 && left < sessionLife-sessionAgeMax {
-		s.giveSession(w, r, key, user)
+	if rules.SessionTimeout == 0 && left < sessionIdleTimeout-sessionAgeMax {
+		s.issueSession(w, r, key, user)
 	}
 	return &operator{User: user}
 }

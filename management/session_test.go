@@ -15,25 +15,25 @@ import (
 	"warren/mq"
 )
 
-// visitor is a browser with its cookies.
-type visitor struct {
+// browser is a browser with its cookies.
+type browser struct {
 	t       *testing.T
 	node    *managementtest.Node
 	from    string
 	cookies map[string]*http.Cookie
 }
 
-// visit begins with no cookies at a node with the users guest and watch.
-func visit(t *testing.T) *visitor {
+// newBrowser begins with no cookies at a node with the users guest and watch.
+func newBrowser(t *testing.T) *browser {
 	n := managementtest.Burrow()
 	n.Form()
 	for _, name := range []string{"guest", "watch"} {
 		n.Apply(meta.UserPut{Name: name, PasswordHash: n.Chosen.Hash(name).Hash, Tags: n.Tags[name]})
 	}
-	return &visitor{t: t, node: n, from: here, cookies: map[string]*http.Cookie{}}
+	return &browser{t: t, node: n, from: localAddr, cookies: map[string]*http.Cookie{}}
 }
 
-func (v *visitor) ask(method, path, body string, header ...string) *httptest.ResponseRecorder {
+func (v *browser) request(method, path, body string, header ...string) *httptest.ResponseRecorder {
 	v.t.Helper()
 	r := httptest.NewRequestWithContext(v.t.Context(), method, path, strings.NewReader(body))
 	r.RemoteAddr = v.from
@@ -55,114 +55,114 @@ func (v *visitor) ask(method, path, body string, header ...string) *httptest.Res
 	return w
 }
 
-func (v *visitor) login(name string) {
+func (v *browser) login(name string) {
 	v.t.Helper()
-	if w := v.ask("POST", sessionPath, `{"username":"`+name+`","password":"`+name+`"}`); w.Code != 200 || len(v.cookies) != 1 {
+	if w := v.request("POST", sessionPath, `{"username":"`+name+`","password":"`+name+`"}`); w.Code != 200 || len(v.cookies) != 1 {
 		v.t.Fatalf("login of %s = %d %s with %d cookies, want 200 and one", name, w.Code, w.Body, len(v.cookies))
 	}
 }
 
-func (v *visitor) mustSee(code int, when string) {
+func (v *browser) wantStatus(code int, when string) {
 	v.t.Helper()
-	if w := v.ask("GET", "/api/whoami", ""); w.Code != code {
+	if w := v.request("GET", "/api/whoami", ""); w.Code != code {
 		v.t.Errorf("%s: %d %s, want %d", when, w.Code, w.Body, code)
 	}
 }
 
-func TestASessionIsGoodOnEveryNodeUntilItsUserLeaves(t *testing.T) {
-	v := visit(t)
-	v.mustSee(401, "before the login")
+func TestSessionValidUntilLogout(t *testing.T) {
+	v := newBrowser(t)
+	v.wantStatus(401, "before the login")
 	v.login("guest")
 	for _, c := range v.cookies {
 		if !c.HttpOnly || c.SameSite != http.SameSiteStrictMode || c.Path != "/" {
 			t.Errorf("the cookie is %+v: scripts or other sites could use it", c)
 		}
 	}
-	v.mustSee(200, "after the login") // each request goes to a new Server: nothing is kept there
-	if w := v.ask("DELETE", sessionPath, ""); w.Code != 204 {
+	v.wantStatus(200, "after the login") // each request goes to a new Server: nothing is kept there
+	if w := v.request("DELETE", sessionPath, ""); w.Code != 204 {
 		t.Errorf("logout = %d", w.Code)
 	}
-	v.mustSee(401, "after the logout")
+	v.wantStatus(401, "after the logout")
 }
 
-func TestASessionEndsWithWhatItStoodFor(t *testing.T) {
-	for name, change := range map[string]func(*visitor){
-		"the password was set again": func(v *visitor) {
+func TestSessionInvalidation(t *testing.T) {
+	for name, change := range map[string]func(*browser){
+		"the password was set again": func(v *browser) {
 			v.node.Apply(meta.UserPassword{Name: "guest", PasswordHash: v.node.Chosen.Hash("guest").Hash})
 		},
-		"the tags were taken":       func(v *visitor) { v.node.Apply(meta.UserTags{Name: "guest"}) },
-		"the user was deleted":      func(v *visitor) { v.node.Apply(meta.UserDelete{Name: "guest"}) },
-		"it came from elsewhere":    func(v *visitor) { v.from = elsewhere },
-		"the cluster has a new key": func(v *visitor) { v.node.Apply(meta.SettingPut{Name: meta.SessionKey, Value: "x"}) },
-		"its end was changed": func(v *visitor) {
+		"the tags were taken":       func(v *browser) { v.node.Apply(meta.UserTags{Name: "guest"}) },
+		"the user was deleted":      func(v *browser) { v.node.Apply(meta.UserDelete{Name: "guest"}) },
+		"it came from elsewhere":    func(v *browser) { v.from = remoteAddr },
+		"the cluster has a new key": func(v *browser) { v.node.Apply(meta.SettingPut{Name: meta.SessionKey, Value: "x"}) },
+		"its end was changed": func(v *browser) {
 			for _, c := range v.cookies {
 				c.Value = c.Value[:4] + "_" + c.Value[5:]
 			}
 		},
 	} {
-		v := visit(t)
+		v := newBrowser(t)
 		v.login("guest")
-		v.mustSee(200, "before")
+		v.wantStatus(200, "before")
 		change(v)
-		v.mustSee(401, name)
+		v.wantStatus(401, name)
 	}
 }
 
-func TestASessionOfAnOldPasswordEndsWithIt(t *testing.T) {
-	v := visit(t)
+func TestSessionEndsWithOldPassword(t *testing.T) {
+	v := newBrowser(t)
 	v.login("guest")
 	v.node.Apply(meta.PasswordRotate{Name: "guest", PasswordHash: v.node.Chosen.Hash("next").Hash})
-	v.mustSee(200, "the old password counts")
+	v.wantStatus(200, "the old password counts")
 	v.node.Apply(meta.OldPasswordPut{OldPassword: meta.OldPassword{User: "guest"}})
-	v.mustSee(401, "the old password is taken away")
+	v.wantStatus(401, "the old password is taken away")
 }
 
-func TestASessionIsForWhomeverThePasswordIsGoodAt(t *testing.T) {
-	v := visit(t)
+func TestSessionBoundToBackend(t *testing.T) {
+	v := newBrowser(t)
 	v.login("guest")
 	v.node.Elsewhere = true
-	v.mustSee(401, "the cluster's passwords count no more")
-	for _, own := range []string{"guest", "another"} {
-		v := visit(t)
-		v.node.Elsewhere = own == "guest"
-		v.node.Tokens = map[string]mq.User{own: {Name: "guest", Tags: []string{"administrator"}}}
-		if w := v.ask("POST", sessionPath, `{"username":"guest","password":"`+own+`"}`); w.Code != 200 {
+	v.wantStatus(401, "the cluster's passwords count no more")
+	for _, password := range []string{"guest", "another"} {
+		v := newBrowser(t)
+		v.node.Elsewhere = password == "guest"
+		v.node.Tokens = map[string]mq.User{password: {Name: "guest", Tags: []string{"administrator"}}}
+		if w := v.request("POST", sessionPath, `{"username":"guest","password":"`+password+`"}`); w.Code != 200 {
 			t.Fatalf("login: %d %s", w.Code, w.Body)
 		}
-		v.mustSee(200, "a directory knows the password "+own)
+		v.wantStatus(200, "a directory knows the password "+password)
 		v.node.Tokens, v.node.Tags = nil, nil
-		v.mustSee(401, "the directory knows the password no more")
+		v.wantStatus(401, "the directory knows the password no more")
 	}
 }
 
-func TestASessionLastsWhileItIsUsed(t *testing.T) {
+func TestSessionExtendedByUse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		v := visit(t)
+		v := newBrowser(t)
 		v.login("watch")
 		for range 4 {
-			<-time.After(sessionLife - time.Minute)
-			v.mustSee(200, "it was used in time")
+			<-time.After(sessionIdleTimeout - time.Minute)
+			v.wantStatus(200, "it was used in time")
 		}
-		<-time.After(sessionLife)
-		v.mustSee(401, "it was not used for as long as it lasts")
+		<-time.After(sessionIdleTimeout)
+		v.wantStatus(401, "it was not used for as long as it lasts")
 	})
 }
 
-func TestALoginOfThePageOpensNoDialog(t *testing.T) {
-	v := visit(t)
+func TestWebUIGetsNoBasicChallenge(t *testing.T) {
+	v := newBrowser(t)
 	for _, tt := range []struct {
 		method, path, body string
 	}{{"GET", "/api/whoami", ""}, {"POST", sessionPath, `{"username":"guest","password":"wrong"}`}} {
-		if w := v.ask(tt.method, tt.path, tt.body, pageHeader, "1"); w.Code != 401 || w.Header().Get("WWW-Authenticate") != "" {
+		if w := v.request(tt.method, tt.path, tt.body, pageHeader, "1"); w.Code != 401 || w.Header().Get("WWW-Authenticate") != "" {
 			t.Errorf("%s: %d with the challenge %q, want 401 without one", tt.path, w.Code, w.Header().Get("WWW-Authenticate"))
 		}
 	}
-	if w := v.ask("GET", "/api/whoami", ""); w.Header().Get("WWW-Authenticate") == "" {
+	if w := v.request("GET", "/api/whoami", ""); w.Header().Get("WWW-Authenticate") == "" {
 		t.Error("others are not asked for a password")
 	}
 }
 
-func TestAPageOfOthersChangesNothingWithASession(t *testing.T) {
+func TestCrossOriginWriteWithSessionRejected(t *testing.T) {
 	for _, tt := range []struct {
 		header, value string
 		code          int
@@ -174,26 +174,26 @@ func TestAPageOfOthersChangesNothingWithASession(t *testing.T) {
 		{"Sec-Fetch-Site", "same-site", 403},
 		{"Sec-Fetch-Site", "cross-site", 403},
 	} {
-		v := visit(t)
+		v := newBrowser(t)
 		v.login("guest")
-		if w := v.ask("PUT", "/api/vhosts/x", "{}", tt.header, tt.value); w.Code != tt.code && (tt.code != 204 || w.Code != 201) {
+		if w := v.request("PUT", "/api/vhosts/x", "{}", tt.header, tt.value); w.Code != tt.code && (tt.code != 204 || w.Code != 201) {
 			t.Errorf("%s %s: %d, want %d", tt.header, tt.value, w.Code, tt.code)
 		}
-		if made := v.node.View().VHost("x") != nil; made != (tt.code == 204) {
-			t.Errorf("%s %s: the vhost is there: %v", tt.header, tt.value, made)
+		if created := v.node.View().VHost("x") != nil; created != (tt.code == 204) {
+			t.Errorf("%s %s: the vhost is there: %v", tt.header, tt.value, created)
 		}
 	}
 }
 
-func TestNobodyIsShownTheKeyOfSessions(t *testing.T) {
-	v := visit(t)
+func TestSessionKeyNotExposed(t *testing.T) {
+	v := newBrowser(t)
 	v.login("guest")
 	key, ok := v.node.View().Setting(meta.SessionKey)
 	if !ok || len(key) < 32 {
 		t.Fatalf("the key is %q", key)
 	}
 	for _, path := range []string{"/api/definitions", "/api/global-parameters", "/api/parameters", "/api/global-parameters/" + meta.SessionKey, "/api/overview", "/api/vhost-limits"} {
-		if body := v.ask("GET", path, "").Body.String(); strings.Contains(body, key) {
+		if body := v.request("GET", path, "").Body.String(); strings.Contains(body, key) {
 			t.Errorf("%s shows the key", path)
 		}
 	}
@@ -202,22 +202,22 @@ func TestNobodyIsShownTheKeyOfSessions(t *testing.T) {
 	}
 }
 
-func TestARemoteSessionEndsWhenItsUserBecomesALoopbackUser(t *testing.T) {
-	v := visit(t)
-	v.from = elsewhere
+func TestRemoteSessionEndsForLoopbackUser(t *testing.T) {
+	v := newBrowser(t)
+	v.from = remoteAddr
 	v.login("watch")
-	v.mustSee(200, "before")
+	v.wantStatus(200, "before")
 	v.node.Local = []string{"watch"}
-	v.mustSee(401, "after")
+	v.wantStatus(401, "after")
 }
 
 // The import may change the password, so neither it nor a session of it counts before.
-func TestTheClustersUsersWaitForTheImport(t *testing.T) {
-	v := visit(t)
+func TestInternalLoginUnavailableDuringImport(t *testing.T) {
+	v := newBrowser(t)
 	v.login("guest")
 	v.node.Loading = true
-	v.mustSee(503, "with a session")
-	if w := v.ask("GET", "/api/whoami", "", "Authorization", "Basic Z3Vlc3Q6Z3Vlc3Q="); w.Code != 503 {
+	v.wantStatus(503, "with a session")
+	if w := v.request("GET", "/api/whoami", "", "Authorization", "Basic Z3Vlc3Q6Z3Vlc3Q="); w.Code != 503 {
 		t.Errorf("with a password: %d %s, want 503", w.Code, w.Body)
 	}
 }

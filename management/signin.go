@@ -25,15 +25,15 @@ const (
 	renewBefore = time.Minute
 )
 
-// begun is what the browser keeps for the node while its user logs in elsewhere.
-type begun struct {
+// pendingSignIn is what the browser keeps for the node while its user logs in elsewhere.
+type pendingSignIn struct {
 	Back, State, Proof string
 	Place              string // of the page, to go on there
 }
 
-// ofPage is r as if the page had sent it: a browser that follows a redirect does not say its scheme,
+// asWebUIRequest is r as if the page had sent it: a browser that follows a redirect does not say its scheme,
 // or the path of the page.
-func (b *begun) ofPage(r *http.Request) *http.Request {
+func (b *pendingSignIn) asWebUIRequest(r *http.Request) *http.Request {
 	scheme, _, _ := strings.Cut(b.Back, "//")
 	r = r.Clone(r.Context())
 	r.Header.Set(pageHeader, scheme)
@@ -44,13 +44,13 @@ func (b *begun) ofPage(r *http.Request) *http.Request {
 }
 
 func (s *Server) signInCookie(r *http.Request, value string, seconds int) *http.Cookie {
-	c := sessionCookie(r, s.sessionName(0)+"-begun", value, seconds)
+	c := sessionCookie(r, s.sessionCookieName(0)+"-begun", value, seconds)
 	c.SameSite = http.SameSiteLaxMode // the other page sends the browser back
 	return c
 }
 
-// serveWays tells the page how one may log in.
-func (s *Server) serveWays(w http.ResponseWriter, _ *http.Request) {
+// serveLoginMethods tells the page how one may log in.
+func (s *Server) serveLoginMethods(w http.ResponseWriter, _ *http.Request) {
 	in := s.source.Logins.SignIn()
 	passwords := (in == nil || in.Passwords()) && !s.source.API.Restrictions().NoPasswords
 	writeJSON(w, http.StatusOK, map[string]bool{"provider": in != nil, "password": passwords})
@@ -66,7 +66,7 @@ func (s *Server) serveSignIn(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	page := from.Scheme + "://" + from.Host + strings.TrimSuffix(from.EscapedPath(), "/")
-	b := begun{Back: page + signedInPath, State: rand.Text(), Proof: rand.Text() + rand.Text(), Place: from.EscapedFragment()}
+	b := pendingSignIn{Back: page + signedInPath, State: rand.Text(), Proof: rand.Text() + rand.Text(), Place: from.EscapedFragment()}
 	ctx, cancel := context.WithTimeout(r.Context(), loginTimeout)
 	defer cancel()
 	key, err := s.sessionKey(ctx)
@@ -75,58 +75,58 @@ func (s *Server) serveSignIn(w http.ResponseWriter, r *http.Request) {
 		address, err = in.Begin(ctx, b.Back, b.State, b.Proof)
 	}
 	if err != nil {
-		s.notSignedIn(w, r, err)
+		s.failSignIn(w, r, err)
 		return
 	}
-	http.SetCookie(w, s.signInCookie(b.ofPage(r), seal(key, b), int(signInTimeout.Seconds())))
+	http.SetCookie(w, s.signInCookie(b.asWebUIRequest(r), encryptCookie(key, b), int(signInTimeout.Seconds())))
 	redirect(w, r, address)
 }
 
-// serveSignedIn takes the browser back, with a code for a token.
-func (s *Server) serveSignedIn(w http.ResponseWriter, r *http.Request) {
+// serveSignInCallback takes the browser back, with a code for a token.
+func (s *Server) serveSignInCallback(w http.ResponseWriter, r *http.Request) {
 	in, q := s.source.Logins.SignIn(), r.URL.Query()
 	key, _ := s.source.Metadata.View().Setting(meta.SessionKey)
-	var b begun
+	var b pendingSignIn
 	c, err := r.Cookie(s.signInCookie(r, "", 0).Name)
-	if err != nil || in == nil || key == "" || !unseal(key, c.Value, &b) || b.State == "" || b.State != q.Get("state") {
+	if err != nil || in == nil || key == "" || !decryptCookie(key, c.Value, &b) || b.State == "" || b.State != q.Get("state") {
 		redirect(w, r, "/?login=again") // it took too long, or nobody has begun it here
 		return
 	}
-	http.SetCookie(w, s.signInCookie(b.ofPage(r), "", -1))
+	http.SetCookie(w, s.signInCookie(b.asWebUIRequest(r), "", -1))
 	if refused := q.Get("error"); refused != "" {
-		s.refused(r, "", "the identity provider returned "+refused+": "+q.Get("error_description"))
+		s.recordLoginFailure(r, "", "the identity provider returned "+refused+": "+q.Get("error_description"))
 		redirect(w, r, "/?login=refused")
 		return
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), loginTimeout)
 	defer cancel()
-	k := kept{}
+	k := externalSession{}
 	if k.Password, k.Renewal, err = in.Finish(ctx, b.Back, q.Get("code"), b.Proof); err != nil {
-		s.notSignedIn(w, r, err)
+		s.failSignIn(w, r, err)
 		return
 	}
 	user, err := s.source.Logins.Login(ctx, credentials(r, "", k.Password))
 	if err != nil && !isRefusal(err) {
-		s.notSignedIn(w, r, err)
+		s.failSignIn(w, r, err)
 		return
 	}
 	if err != nil {
-		s.refused(r, "", whyNot(err))
+		s.recordLoginFailure(r, "", failureReason(err))
 		redirect(w, r, "/?login=refused")
 		return
 	}
 	if !role.Enters(&user) {
-		s.refused(r, user.Name, untagged())
+		s.recordLoginFailure(r, user.Name, missingTagReason())
 		redirect(w, r, "/?login=untagged")
 		return
 	}
-	s.loggedIn(r, user.Name)
-	s.keep(w, b.ofPage(r), key, k, &user)
+	s.recordLogin(r, user.Name)
+	s.issueExternalSession(w, b.asWebUIRequest(r), key, k, &user)
 	redirect(w, r, "/#"+b.Place)
 }
 
-// notSignedIn shows the form again, after an error that is not the user's.
-func (s *Server) notSignedIn(w http.ResponseWriter, r *http.Request, err error) {
+// failSignIn shows the form again, after an error that is not the user's.
+func (s *Server) failSignIn(w http.ResponseWriter, r *http.Request, err error) {
 	s.log.Warn("OAuth 2 login failed", "peer", r.RemoteAddr, "err", err)
 	redirect(w, r, "/?login=failed")
 }
@@ -137,9 +137,9 @@ func redirect(w http.ResponseWriter, r *http.Request, to string) {
 	http.Redirect(w, r, to, http.StatusSeeOther)
 }
 
-// renew gets the next token for a session, if it is time. Without one the old token counts on to
+// renewToken gets the next token for a session, if it is time. Without one the old token counts on to
 // its end.
-func (s *Server) renew(r *http.Request, k *kept) (renewed bool) {
+func (s *Server) renewToken(r *http.Request, k *externalSession) (renewed bool) {
 	in := s.source.Logins.SignIn()
 	if in == nil || k.Renewal == "" || time.Now().Unix() < k.RenewAt {
 		return false

@@ -21,7 +21,7 @@ type provider struct {
 
 // until is all rights, up to a time.
 type until struct {
-	granted
+	allowAll
 	ends time.Time
 }
 
@@ -53,30 +53,30 @@ func (p *provider) Renew(_ context.Context, renewal string) (token, next string,
 
 func TestTheTokenOfASessionIsRenewedBeforeItEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		v := visit(t)
+		v := newBrowser(t)
 		v.node.Tokens = map[string]mq.User{}
 		p := &provider{node: v.node.Tokens}
 		v.node.Provider = p
-		if w := v.ask("POST", sessionPath, `{"username":"guest","password":"guest"}`); w.Code != 401 {
+		if w := v.request("POST", sessionPath, `{"username":"guest","password":"guest"}`); w.Code != 401 {
 			t.Errorf("with a password: %d, want 401", w.Code)
 		}
-		_, state, _ := strings.Cut(v.ask("GET", signInPath+"?from=http://example.com/", "").Header().Get("Location"), "state=")
-		if w := v.ask("GET", signedInPath+"?code=c&state=other", ""); w.Header().Get("Location") != "/?login=again" {
+		_, state, _ := strings.Cut(v.request("GET", signInPath+"?from=http://example.com/", "").Header().Get("Location"), "state=")
+		if w := v.request("GET", signedInPath+"?code=c&state=other", ""); w.Header().Get("Location") != "/?login=again" {
 			t.Errorf("with another state the browser goes to %s", w.Header().Get("Location"))
 		}
-		v.ask("GET", signedInPath+"?code=c&state="+state, "")
-		v.mustSee(200, "after the login")
+		v.request("GET", signedInPath+"?code=c&state="+state, "")
+		v.wantStatus(200, "after the login")
 		if p.asked != 0 {
 			t.Error("the token was renewed at once")
 		}
 		<-time.After(time.Hour - renewBefore)
-		v.mustSee(200, "shortly before the token ends")
-		v.mustSee(200, "with the next token")
+		v.wantStatus(200, "shortly before the token ends")
+		v.wantStatus(200, "with the next token")
 		if p.next != "c+" || p.asked != 1 {
 			t.Errorf("the token is %q after %d renewals, want c+ after one", p.next, p.asked)
 		}
 		p.silent = true
 		<-time.After(time.Hour - renewBefore)
-		v.mustSee(200, "the provider does not renew it, and it still counts")
+		v.wantStatus(200, "the provider does not renew it, and it still counts")
 	})
 }

@@ -61,7 +61,7 @@ type Budget struct {
 	mu        sync.Mutex // guards what follows
 	received  int
 	byUser    map[string]int // their parts of received
-	exceeding *arrival       // the body that may exceed the limits on received bytes, or nil
+	exceeding *incomingBody  // the body that may exceed the limits on received bytes, or nil
 	parsed    int
 	freed     chan struct{} // closed when memory is released; nil if no request waits
 }
@@ -81,7 +81,7 @@ func (b *Budget) Read(ctx context.Context, user string, r io.Reader, limit int, 
 	if err != nil || len(head) <= smallBytes {
 		return head, func() {}, err
 	}
-	a := &arrival{user: user}
+	a := &incomingBody{user: user}
 	chunks, size, err := b.receive(ctx, a, io.MultiReader(bytes.NewReader(head), r), limit)
 	if err != nil {
 		b.releaseReceived(a)
@@ -111,15 +111,15 @@ func tooLarge(limit int) error {
 	return fmt.Errorf("request body too large: it has more than %d bytes", limit)
 }
 
-// arrival is the received part of one body.
-type arrival struct {
+// incomingBody is the received part of one body.
+type incomingBody struct {
 	user    string
 	charged int // bytes of it that count as received
 }
 
 // receive reads r to its end, and waits for memory as long as ctx lasts. The caller calls
 // releaseReceived, even after an error.
-func (b *Budget) receive(ctx context.Context, a *arrival, r io.Reader, limit int) (chunks [][]byte, size int, err error) {
+func (b *Budget) receive(ctx context.Context, a *incomingBody, r io.Reader, limit int) (chunks [][]byte, size int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, receiveWait)
 	defer cancel()
 	for {
@@ -141,7 +141,7 @@ func (b *Budget) receive(ctx context.Context, a *arrival, r io.Reader, limit int
 
 // chargeReceived reports whether a body may have n more bytes. Bodies that each hold a part of the
 // memory would wait for each other, so one at a time may exceed the limits. It runs with mu held.
-func (b *Budget) chargeReceived(a *arrival, n int) bool {
+func (b *Budget) chargeReceived(a *incomingBody, n int) bool {
 	if b.received+n > receivedMax || b.byUser[a.user]+n > receivedUserMax {
 		if b.exceeding == nil {
 			b.exceeding = a
@@ -155,7 +155,7 @@ func (b *Budget) chargeReceived(a *arrival, n int) bool {
 	return true
 }
 
-func (b *Budget) releaseReceived(a *arrival) {
+func (b *Budget) releaseReceived(a *incomingBody) {
 	b.release(func() {
 		if b.exceeding == a {
 			b.exceeding = nil

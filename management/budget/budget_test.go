@@ -24,7 +24,7 @@ func mustRead(t *testing.T, b *Budget, user, body string, kind Kind) (release fu
 	return release
 }
 
-func TestBodiesBeyondTheLimitsAreRefusedAndHoldNothing(t *testing.T) {
+func TestOversizedBodyRejectedAndReleased(t *testing.T) {
 	var b Budget
 	wide := `{"x":[` + strings.Repeat(`{"":0},`, 100_000) + `0]}`
 	for want, body := range map[string]string{"values": wide, "bytes": payload(limit + 100)} {
@@ -40,7 +40,7 @@ func TestBodiesBeyondTheLimitsAreRefusedAndHoldNothing(t *testing.T) {
 	}
 }
 
-func TestLargeBodiesWaitForEachOtherAndSmallerOnesPass(t *testing.T) {
+func TestLargeBodiesAreSerialized(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var b Budget
 		large := payload(limit)
@@ -67,7 +67,7 @@ func TestLargeBodiesWaitForEachOtherAndSmallerOnesPass(t *testing.T) {
 	})
 }
 
-func TestStalledClientsHoldOnlyWhatTheyHaveSent(t *testing.T) {
+func TestStalledClientChargedForSentBytesOnly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var b Budget
 		rest, w := io.Pipe()
@@ -91,7 +91,7 @@ func TestStalledClientsHoldOnlyWhatTheyHaveSent(t *testing.T) {
 	})
 }
 
-func TestBodiesBeyondAUsersShareWaitAndAllArrive(t *testing.T) {
+func TestBodiesOverUserLimitDoNotDeadlock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const clients = 16
 		var b Budget

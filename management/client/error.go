@@ -44,8 +44,8 @@ func Fail(exit int, format string, args ...any) error {
 	return &Error{Exit: exit, Text: "Error:\n" + fmt.Sprintf(format, args...)}
 }
 
-// nobody is an error for want of a node to ask.
-func nobody(format string, args ...any) error {
+// errNoNode is an error for want of a node to ask.
+func errNoNode(format string, args ...any) error {
 	return &Error{Exit: api.ExitUnavailable, Text: "Error:\n" + fmt.Sprintf(format, args...), Down: true}
 }
 
@@ -58,7 +58,7 @@ func (n *Nodes) notLocal(running []string) error {
 	if len(running) > 0 {
 		found = " (found " + strings.Join(running, ", ") + ")"
 	}
-	return nobody("no running node named %s has its data in %s%s.\n"+
+	return errNoNode("no running node named %s has its data in %s%s.\n"+
 		"For a node on this machine, give its --data-dir. For a node on another machine, use --node %s:15672 with --user and --password.",
 		n.Wanted, n.DataDir, found, host)
 }
@@ -75,7 +75,7 @@ func notListening(e Node, err error) error {
 		hint = fmt.Sprintf("\nThis default address was tried because no data directory of a running node was found at %s. "+
 			"If the node's data is elsewhere, give --data-dir.", cmp.Or(dir, e.searched))
 	}
-	return nobody("no node at %s: is it running? (%v)%s", e.shownURL(), dial.Err, hint)
+	return errNoNode("no node at %s: is it running? (%v)%s", e.displayURL(), dial.Err, hint)
 }
 
 // isAMQP reports whether a server replied to an HTTP request with AMQP's protocol header. net/http
@@ -102,11 +102,11 @@ func (n *Nodes) needsLogin(ctx context.Context, e Node) error {
 		body.Close()
 	}
 	if isAMQP(err) || isHangUp(err) {
-		return explain(ctx, e, err)
+		return describeError(ctx, e, err)
 	}
 	if down := notListening(e, err); down != nil {
 		return down
 	}
 	return Fail(api.ExitUnavailable, "this command needs a login to the node at %s, and that node's data directory was not found in %s.\n"+
-		"Give --data-dir, which needs no password, or --user and --password of an administrator.", e.shownURL(), n.DataDir)
+		"Give --data-dir, which needs no password, or --user and --password of an administrator.", e.displayURL(), n.DataDir)
 }

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-func TestOnlyTheDefaultAddressPointsToTheDataDirectory(t *testing.T) {
+func TestDataDirHintOnlyForDefaultAddress(t *testing.T) {
 	dir := t.TempDir()
 	for wanted, hint := range map[string]bool{"": true, "127.0.0.1:15672": false} {
 		nodes, err := (&Nodes{Wanted: wanted, DataDir: dir}).Find()
@@ -24,7 +24,7 @@ func TestOnlyTheDefaultAddressPointsToTheDataDirectory(t *testing.T) {
 	}
 }
 
-func TestErrorsOfATLSPortSayWhatToDo(t *testing.T) {
+func TestTLSErrorAdvice(t *testing.T) {
 	srv := httptest.NewUnstartedServer(http.NotFoundHandler())
 	srv.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)
 	srv.StartTLS()

@@ -48,12 +48,12 @@ func (l *Listener) Accept() (net.Conn, error) {
 		return nil, err
 	}
 	c := &conn{Conn: accepted, listener: l}
-	most := l.options.Connections
+	limit := l.options.Connections
 	if descriptors.InReserve(accepted) { // slow connections make room, so that operators still get in
-		most = min(most, descriptors.Current().HTTPConnections())
+		limit = min(limit, descriptors.Current().HTTPConnections())
 	}
 	for {
-		admitted, slowest := l.admit(c, most)
+		admitted, slowest := l.admit(c, limit)
 		if admitted {
 			return c, nil
 		}
@@ -80,11 +80,11 @@ func (l *Listener) Close() error {
 // admit adds c if there is room. If not, it returns the connection to replace, or nil if there is
 // none yet. Connections without a request in progress go first, since they lose the least.
 // Protected ones are spared unless they take more than half of the room.
-func (l *Listener) admit(c *conn, most int) (admitted bool, slowest *conn) {
+func (l *Listener) admit(c *conn, limit int) (admitted bool, slowest *conn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := time.Now()
-	if len(l.open) < most {
+	if len(l.open) < limit {
 		c.since, l.open[c] = now, struct{}{}
 		return true, nil
 	}
@@ -94,10 +94,10 @@ func (l *Listener) admit(c *conn, most int) (admitted bool, slowest *conn) {
 			protected++
 		}
 	}
-	spare := protected <= most/2
+	exempt := protected <= limit/2
 	for o := range l.open {
 		switch {
-		case o.since.IsZero() || o.delay(now) < grace || o.protected && spare:
+		case o.since.IsZero() || o.delay(now) < grace || o.protected && exempt:
 		case slowest == nil, slowest.serving && !o.serving, slowest.serving == o.serving && o.delay(now) > slowest.delay(now):
 			slowest = o
 		}

@@ -10,34 +10,34 @@ import (
 	"time"
 )
 
-// pipes is a listener in memory.
-type pipes chan net.Conn
+// pipeListener is a listener in memory.
+type pipeListener chan net.Conn
 
-func (p pipes) Accept() (net.Conn, error) {
+func (p pipeListener) Accept() (net.Conn, error) {
 	if c, ok := <-p; ok {
 		return c, nil
 	}
 	return nil, net.ErrClosed
 }
 
-func (p pipes) Addr() net.Addr { return &net.TCPAddr{} }
+func (p pipeListener) Addr() net.Addr { return &net.TCPAddr{} }
 
-func (p pipes) Close() error {
+func (p pipeListener) Close() error {
 	close(p)
 	return nil
 }
 
-// site is a server whose path /work waits for done, and whose path /large has a large response.
+// testServer is a server whose path /work waits for done, and whose path /large has a large response.
 // The query ?protected protects a connection.
-type site struct {
+type testServer struct {
 	t        *testing.T
 	listener *Listener
-	pipes    pipes
+	pipes    pipeListener
 	done     chan struct{}
 }
 
-func start(t *testing.T, o Options) *site {
-	s := &site{t: t, pipes: make(pipes, 1000), done: make(chan struct{})}
+func startServer(t *testing.T, o Options) *testServer {
+	s := &testServer{t: t, pipes: make(pipeListener, 1000), done: make(chan struct{})}
 	s.listener = NewListener(s.pipes, o)
 	large := make([]byte, 64<<10)
 	srv := &http.Server{ConnContext: s.listener.ConnContext, Handler: s.listener.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -61,7 +61,7 @@ func start(t *testing.T, o Options) *site {
 }
 
 // send opens a connection, sends text on it, and then goes on in the background.
-func (s *site) send(text string, then ...func(net.Conn)) net.Conn {
+func (s *testServer) send(text string, then ...func(net.Conn)) net.Conn {
 	client, ours := net.Pipe()
 	s.t.Cleanup(func() { client.Close() })
 	s.pipes <- ours
@@ -74,7 +74,7 @@ func (s *site) send(text string, then ...func(net.Conn)) net.Conn {
 	return client
 }
 
-func (s *site) open() int {
+func (s *testServer) open() int {
 	s.listener.mu.Lock()
 	defer s.listener.mu.Unlock()
 	return len(s.listener.open)
@@ -82,7 +82,7 @@ func (s *site) open() int {
 
 func get(path string) string { return "GET " + path + " HTTP/1.1\r\nHost: x\r\n\r\n" }
 
-func responseOn(t *testing.T, c net.Conn) *http.Response {
+func readResponse(t *testing.T, c net.Conn) *http.Response {
 	t.Helper()
 	r, err := http.ReadResponse(bufio.NewReader(c), nil)
 	if err != nil {
@@ -91,9 +91,9 @@ func responseOn(t *testing.T, c net.Conn) *http.Response {
 	return r
 }
 
-const beginsABody = "PUT / HTTP/1.1\r\nHost: x\r\nContent-Length: 100000\r\n\r\n{"
+const partialRequest = "PUT / HTTP/1.1\r\nHost: x\r\nContent-Length: 100000\r\n\r\n{"
 
-func TestSlowClientsMakeRoomForANewOne(t *testing.T) {
+func TestSlowClientsAreEvicted(t *testing.T) {
 	wait := func(net.Conn) {}
 	drip := func(c net.Conn) {
 		for err := error(nil); err == nil; _, err = c.Write([]byte("a")) {
@@ -106,77 +106,77 @@ func TestSlowClientsMakeRoomForANewOne(t *testing.T) {
 	}{
 		"silent":           {"", wait},
 		"dripping headers": {"GET / HTTP/1.1\r\nA: ", drip},
-		"stalled body":     {beginsABody, wait},
-		"dripping body":    {beginsABody, drip},
+		"stalled body":     {partialRequest, wait},
+		"dripping body":    {partialRequest, drip},
 		"idle":             {get("/"), func(c net.Conn) { io.Copy(io.Discard, c) }},
 		"not reading":      {get("/large"), wait},
 		"protected":        {get("/large?protected"), wait},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				const most = 8
-				s := start(t, Options{Connections: most})
-				for range 3 * most {
+				const limit = 8
+				s := startServer(t, Options{Connections: limit})
+				for range 3 * limit {
 					s.send(kind.sends, kind.then)
 				}
 				<-time.After(time.Second)
 				began := time.Now()
-				responseOn(t, s.send(get("/")))
-				if took := time.Since(began); took > 0 || s.open() != most {
-					t.Errorf("the response took %v with %d open connections, want no time and %d", took, s.open(), most)
+				readResponse(t, s.send(get("/")))
+				if took := time.Since(began); took > 0 || s.open() != limit {
+					t.Errorf("the response took %v with %d open connections, want no time and %d", took, s.open(), limit)
 				}
 			})
 		})
 	}
 }
 
-func TestARequestAtWorkKeepsItsConnection(t *testing.T) {
+func TestActiveRequestIsNotEvicted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := start(t, Options{Connections: 1})
+		s := startServer(t, Options{Connections: 1})
 		working, next := s.send(get("/work")), s.send(get("/"))
 		<-time.After(time.Minute)
 		close(s.done)
-		responseOn(t, working)
-		responseOn(t, next)
+		readResponse(t, working)
+		readResponse(t, next)
 	})
 }
 
-func TestAnIdleConnectionIsReplacedBeforeASlowDownload(t *testing.T) {
+func TestIdleConnectionEvictedBeforeDownload(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := start(t, Options{Connections: 2})
+		s := startServer(t, Options{Connections: 2})
 		download := s.send(get("/large"))
 		<-time.After(time.Second)
 		s.send("")
 		<-time.After(time.Second)
-		responseOn(t, s.send(get("/")))
-		if _, err := io.Copy(io.Discard, responseOn(t, download).Body); err != nil {
+		readResponse(t, s.send(get("/")))
+		if _, err := io.Copy(io.Discard, readResponse(t, download).Body); err != nil {
 			t.Error(err)
 		}
 	})
 }
 
-func TestABurstOfConnectionsSparesAProtectedDownload(t *testing.T) {
+func TestProtectedDownloadIsNotEvicted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := start(t, Options{Connections: 2})
+		s := startServer(t, Options{Connections: 2})
 		download := s.send(get("/large?protected"))
 		<-time.After(time.Second)
 		s.send("")
-		responseOn(t, s.send(get("/")))
-		if _, err := io.Copy(io.Discard, responseOn(t, download).Body); err != nil {
+		readResponse(t, s.send(get("/")))
+		if _, err := io.Copy(io.Discard, readResponse(t, download).Body); err != nil {
 			t.Error(err)
 		}
 	})
 }
 
-func TestAConnectionEndsAfterItsRequestsOrAPause(t *testing.T) {
+func TestRequestAndPauseLimits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := start(t, Options{Connections: 2, Requests: 2, Pause: 3 * time.Second})
+		s := startServer(t, Options{Connections: 2, Requests: 2, Pause: 3 * time.Second})
 		c := s.send(get("/") + get("/"))
-		if first, second := responseOn(t, c), responseOn(t, c); first.Close || !second.Close {
+		if first, second := readResponse(t, c), readResponse(t, c); first.Close || !second.Close {
 			t.Errorf("closed after the first request: %v, after the second: %v", first.Close, second.Close)
 		}
 		began := time.Now()
-		if io.Copy(io.Discard, s.send(beginsABody)); time.Since(began) != 3*time.Second {
+		if io.Copy(io.Discard, s.send(partialRequest)); time.Since(began) != 3*time.Second {
 			t.Errorf("a stalled body was cut off after %v, want 3s", time.Since(began))
 		}
 	})

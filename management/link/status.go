@@ -45,7 +45,7 @@ func OldestAge(s *api.LinkStatus) float64 {
 
 // Row describes a link of any kind.
 func Row(s *api.LinkStatus) api.Row {
-	r := common(s)
+	r := commonFields(s)
 	r["id"], r["kind"], r["name"], r["state"] = Handle(s.ID), s.ID.Kind, s.ID.Name, s.State
 	r["fields"] = map[string]string{}
 	if s.Fields != nil {
@@ -64,7 +64,7 @@ func Row(s *api.LinkStatus) api.Row {
 
 // ShovelRow describes a shovel with RabbitMQ's fields.
 func ShovelRow(s *api.LinkStatus) api.Row {
-	r := rabbits(s)
+	r := rabbitMQFields(s)
 	r["name"], r["type"], r["state"], r["blocked_status"], r["remaining"] = s.ID.Name, "dynamic", ShovelState(s), "running", "unlimited"
 	if s.Progress.Blocked != "" {
 		r["blocked_status"] = "blocked"
@@ -87,7 +87,7 @@ func ShovelState(s *api.LinkStatus) string {
 
 // FederationRow describes a federation link with RabbitMQ's fields.
 func FederationRow(s *api.LinkStatus) api.Row {
-	r := rabbits(s)
+	r := rabbitMQFields(s)
 	r["id"], r["status"] = Handle(s.ID), FederationState(s)
 	addText(r, "error", s.Reason)
 	return r
@@ -101,9 +101,9 @@ func FederationState(s *api.LinkStatus) string {
 	return s.State
 }
 
-// rabbits returns the fields that both of RabbitMQ's lists have.
-func rabbits(s *api.LinkStatus) api.Row {
-	r := common(s)
+// rabbitMQFields returns the fields that both of RabbitMQ's lists have.
+func rabbitMQFields(s *api.LinkStatus) api.Row {
+	r := commonFields(s)
 	for name, value := range s.Fields {
 		r[name] = value
 	}
@@ -111,8 +111,8 @@ func rabbits(s *api.LinkStatus) api.Row {
 	return r
 }
 
-// common returns the fields of every list. It omits unknown values.
-func common(s *api.LinkStatus) api.Row {
+// commonFields returns the fields of every list. It omits unknown values.
+func commonFields(s *api.LinkStatus) api.Row {
 	p := &s.Progress
 	r := api.Row{"vhost": s.ID.VHost, "node": s.Node, "forwarded": p.Forwarded, "pending": p.Pending, "exactly_once": p.Once, "in_doubt": p.InDoubt}
 	if p.Backlog >= 0 {

@@ -10,15 +10,15 @@ import (
 )
 
 // Browse answers with Messages from a position on, and notes what was asked.
-func (n *Node) Browse(ctx context.Context, by api.Caller, q *meta.Queue, ask api.Browse) (out api.Browsed, err error) {
+func (n *Node) Browse(ctx context.Context, by api.Caller, q *meta.Queue, req api.Browse) (out api.Browsed, err error) {
 	if err := n.MayRead(ctx, by.User, q); err != nil {
 		return out, err
 	}
-	n.Browsed, out.Items = ask, []api.Message{}
+	n.Browsed, out.Items = req, []api.Message{}
 	for _, m := range n.Messages {
 		switch {
-		case m.Position < ask.From:
-		case len(out.Items) < ask.Count:
+		case m.Position < req.From:
+		case len(out.Items) < req.Count:
 			out.Items = append(out.Items, m)
 		case out.Next == nil:
 			out.Next = &m.Position

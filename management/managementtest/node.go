@@ -133,9 +133,9 @@ func (n *Node) OwnExchange(_, name string) uint64 {
 }
 
 // OwnQueues are those in Led.
-func (n *Node) OwnQueues(tell func(*api.LedQueue)) {
+func (n *Node) OwnQueues(visit func(*api.LedQueue)) {
 	for i := range n.Led {
-		tell(&n.Led[i])
+		visit(&n.Led[i])
 	}
 }
 
@@ -257,12 +257,12 @@ func (n *Node) Declare(_ context.Context, operator, vhost string, op mq.Op) erro
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.Deeds = append(n.Deeds, fmt.Sprintf("%s declares in %s %+v", operator, vhost, op))
-	n.Made = append(n.Made, given(op))
+	n.Made = append(n.Made, formatOp(op))
 	return n.Err
 }
 
-// given shows the fields of an operation that are set.
-func given(op mq.Op) string {
+// formatOp shows the fields of an operation that are set.
+func formatOp(op mq.Op) string {
 	v := reflect.ValueOf(op)
 	var set []string
 	for i := range v.NumField() {

@@ -36,8 +36,8 @@ var queueFamilies = map[string][]metric[api.LedQueue]{
 		{"queue_messages_bytes", gauge, "Total body size of ready and unacknowledged messages", func(q *api.LedQueue) float64 { return float64(q.Bytes.Ready + q.Bytes.Unacked) }},
 		{"queue_messages_ready_bytes", gauge, "Total body size of ready messages", func(q *api.LedQueue) float64 { return float64(q.Bytes.Ready) }},
 		{"queue_messages_unacked_bytes", gauge, "Total body size of unacknowledged messages", func(q *api.LedQueue) float64 { return float64(q.Bytes.Unacked) }},
-		{"queue_messages_persistent", gauge, "Messages that survive a node restart", func(q *api.LedQueue) float64 { return float64(persistent(q, q.Ready+q.Unacked)) }},
-		{"queue_messages_persistent_bytes", gauge, "Total body size of messages that survive a node restart", func(q *api.LedQueue) float64 { return float64(persistent(q, q.Bytes.Ready+q.Bytes.Unacked)) }},
+		{"queue_messages_persistent", gauge, "Messages that survive a node restart", func(q *api.LedQueue) float64 { return float64(ifPersistent(q, q.Ready+q.Unacked)) }},
+		{"queue_messages_persistent_bytes", gauge, "Total body size of messages that survive a node restart", func(q *api.LedQueue) float64 { return float64(ifPersistent(q, q.Bytes.Ready+q.Bytes.Unacked)) }},
 		{"queue_messages_ram", gauge, "Messages held in memory", func(q *api.LedQueue) float64 { return float64(q.Bytes.MessagesInMemory) }},
 		{"queue_messages_ready_ram", gauge, "Ready messages held in memory", func(q *api.LedQueue) float64 { return float64(q.Bytes.MessagesInMemory - q.UnackedInMemory) }},
 		{"queue_messages_unacked_ram", gauge, "Unacknowledged messages held in memory", func(q *api.LedQueue) float64 { return float64(q.UnackedInMemory) }},
@@ -83,15 +83,15 @@ func headTimestamp(q *api.LedQueue) float64 {
 	return float64(*q.HeadTimestamp)
 }
 
-func known(n *int) float64 {
+func valueOrAbsent(n *int) float64 {
 	if n == nil {
 		return absent
 	}
 	return float64(*n)
 }
 
-// persistent is a number of messages that are all persistent, or none of them.
-func persistent(q *api.LedQueue, n uint64) uint64 {
+// ifPersistent is a number of messages that are all persistent, or none of them.
+func ifPersistent(q *api.LedQueue, n uint64) uint64 {
 	if q.Persistent {
 		return n
 	}
@@ -104,7 +104,7 @@ var connectionFamilies = map[string][]metric[api.Connection]{
 		{"connection_outgoing_bytes_total", counter, "Bytes sent on a connection", func(c *api.Connection) float64 { return float64(c.SendOct) }},
 	},
 	"connection_metrics": {
-		{"connection_pending_packets", gauge, "Bytes (not packets) of messages waiting to be written to the socket", func(c *api.Connection) float64 { return known(c.SendPend) }},
+		{"connection_pending_packets", gauge, "Bytes (not packets) of messages waiting to be written to the socket", func(c *api.Connection) float64 { return valueOrAbsent(c.SendPend) }},
 		{"connection_channels", gauge, "Channels on a connection", func(c *api.Connection) float64 { return float64(c.Channels) }},
 	},
 }
@@ -114,8 +114,8 @@ var channelFamilies = map[string][]metric[api.Channel]{
 		{"channel_consumers", gauge, "Consumers on a channel", func(c *api.Channel) float64 { return float64(c.Consumers) }},
 		{"channel_messages_unacked", gauge, "Messages delivered but not yet acknowledged", func(c *api.Channel) float64 { return float64(c.Unacked) }},
 		{"channel_messages_unconfirmed", gauge, "Messages published but not yet confirmed", func(c *api.Channel) float64 { return float64(c.Unconfirmed) }},
-		{"channel_messages_uncommitted", gauge, "Messages published in the open transaction", func(c *api.Channel) float64 { return known(c.Uncommitted) }},
-		{"channel_acks_uncommitted", gauge, "Messages acknowledged or rejected in the open transaction", func(c *api.Channel) float64 { return known(c.AcksUncommitted) }},
+		{"channel_messages_uncommitted", gauge, "Messages published in the open transaction", func(c *api.Channel) float64 { return valueOrAbsent(c.Uncommitted) }},
+		{"channel_acks_uncommitted", gauge, "Messages acknowledged or rejected in the open transaction", func(c *api.Channel) float64 { return valueOrAbsent(c.AcksUncommitted) }},
 		{"consumer_prefetch", gauge, "Prefetch limit per consumer", func(c *api.Channel) float64 { return float64(c.Prefetch) }},
 		{"channel_prefetch", gauge, "Prefetch limit shared by all consumers on a channel", func(c *api.Channel) float64 { return float64(c.GlobalLimit) }},
 	},
@@ -165,17 +165,17 @@ const (
 // clusterFamilies are what all nodes say alike: how many bindings an exchange has, and
 // which exchanges and vhosts there are.
 var clusterFamilies = map[string]func(*writer, *meta.View, func(vhost string) bool){
-	"vhost_status": func(w *writer, v *meta.View, counts func(string) bool) {
-		w.head("vhost_status", gauge, "1 if the vhost is running")
+	"vhost_status": func(w *writer, v *meta.View, selected func(string) bool) {
+		w.writeHeader("vhost_status", gauge, "1 if the vhost is running")
 		for h := range v.VHosts() {
-			if counts(h.Name) {
+			if selected(h.Name) {
 				w.sample("vhost_status", 1, "vhost", h.Name)
 			}
 		}
 	},
-	"exchange_bindings": func(w *writer, v *meta.View, counts func(string) bool) {
-		w.head("exchange_bindings", gauge, "Bindings whose source is the exchange")
-		eachExchange(v, counts, func(x *meta.Exchange) {
+	"exchange_bindings": func(w *writer, v *meta.View, selected func(string) bool) {
+		w.writeHeader("exchange_bindings", gauge, "Bindings whose source is the exchange")
+		eachExchange(v, selected, func(x *meta.Exchange) {
 			n := 0
 			for range v.BindingsFrom(x.VHost, x.Name) {
 				n++
@@ -183,21 +183,21 @@ var clusterFamilies = map[string]func(*writer, *meta.View, func(vhost string) bo
 			w.sample("exchange_bindings", uint64(n), "vhost", x.VHost, "exchange", x.Name, "type", x.Type)
 		})
 	},
-	"exchange_names": func(w *writer, v *meta.View, counts func(string) bool) {
-		w.head("exchange_name", gauge, "1 for each exchange")
-		eachExchange(v, counts, func(x *meta.Exchange) {
+	"exchange_names": func(w *writer, v *meta.View, selected func(string) bool) {
+		w.writeHeader("exchange_name", gauge, "1 for each exchange")
+		eachExchange(v, selected, func(x *meta.Exchange) {
 			w.sample("exchange_name", 1, "vhost", x.VHost, "exchange", x.Name, "type", x.Type)
 		})
 	},
 }
 
-func eachExchange(v *meta.View, counts func(vhost string) bool, show func(*meta.Exchange)) {
+func eachExchange(v *meta.View, selected func(vhost string) bool, visit func(*meta.Exchange)) {
 	for h := range v.VHosts() {
-		if !counts(h.Name) {
+		if !selected(h.Name) {
 			continue
 		}
 		for x := range v.EachExchange(h.Name) {
-			show(x)
+			visit(x)
 		}
 	}
 }

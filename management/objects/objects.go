@@ -24,7 +24,7 @@ type Node interface {
 	// OwnExchange is how many messages clients of the node have published to an exchange.
 	OwnExchange(vhost, name string) uint64
 	// OwnQueues tells of the queues that the node leads, and looks at some at a time.
-	OwnQueues(tell func(*api.LedQueue))
+	OwnQueues(visit func(*api.LedQueue))
 	// OwnShares returns the node's replicas and readers of some streams.
 	OwnShares(streams []mq.QueueID) []api.StreamShare
 }
@@ -121,7 +121,7 @@ func namesOf[T any](families map[string][]metric[T]) (all []string) {
 }
 
 // EachChannelSum tells what each metric of channels comes to over all channels of a node.
-func EachChannelSum(all []api.Channel, tell func(name, help string, sum float64)) {
+func EachChannelSum(all []api.Channel, visit func(name, help string, sum float64)) {
 	for _, family := range channelFamilies {
 		for _, m := range family {
 			sum := 0.0
@@ -130,13 +130,13 @@ func EachChannelSum(all []api.Channel, tell func(name, help string, sum float64)
 					sum += v
 				}
 			}
-			tell(plainPrefix+m.name, m.help+", summed over all channels", sum)
+			visit(plainPrefix+m.name, m.help+", summed over all channels", sum)
 		}
 	}
 }
 
 func write(w *writer, n Node, q *Query) {
-	if all := chosen(q, nodeFamilies); len(all) > 0 {
+	if all := selectedMetrics(q, nodeFamilies); len(all) > 0 {
 		f := n.OwnFigures()
 		t := newTable(all)
 		t.add(&f)
@@ -149,14 +149,14 @@ func write(w *writer, n Node, q *Query) {
 		}
 		t.write(w)
 	}
-	if all := chosen(q, connectionFamilies); len(all) > 0 {
+	if all := selectedMetrics(q, connectionFamilies); len(all) > 0 {
 		t := newTable(all)
 		for _, c := range n.OwnConnections() {
 			t.add(&c, "channel", c.Name) // RabbitMQ's label for both
 		}
 		t.write(w)
 	}
-	if all := chosen(q, channelFamilies); len(all) > 0 {
+	if all := selectedMetrics(q, channelFamilies); len(all) > 0 {
 		t := newTable(all)
 		for _, c := range n.OwnChannels() {
 			t.add(&c, "channel", api.ChannelName(c.Connection, c.Number))
@@ -164,7 +164,7 @@ func write(w *writer, n Node, q *Query) {
 		t.write(w)
 	}
 	if slices.Contains(q.families, exchangeFamily) {
-		w.head(exchangeMetric, counter, "Messages published to an exchange")
+		w.writeHeader(exchangeMetric, counter, "Messages published to an exchange")
 		eachExchange(n.View(), q.hasVHost, func(x *meta.Exchange) {
 			if count := n.OwnExchange(x.VHost, x.Name); count > 0 {
 				w.sample(exchangeMetric, count, "vhost", x.VHost, "exchange", x.Name)
@@ -176,7 +176,7 @@ func write(w *writer, n Node, q *Query) {
 }
 
 func writeQueues(w *writer, n Node, q *Query) {
-	all, withRemovals := chosen(q, queueFamilies), slices.Contains(q.families, removalFamily)
+	all, withRemovals := selectedMetrics(q, queueFamilies), slices.Contains(q.families, removalFamily)
 	withBacklogs := slices.Contains(q.families, backlogFamily)
 	if len(all) == 0 && !withRemovals && !withBacklogs {
 		return
@@ -205,15 +205,15 @@ func writeQueues(w *writer, n Node, q *Query) {
 	if withBacklogs {
 		backlogs.write(w.warren())
 	}
-	w.head("queue_info", gauge, "1 for each queue, with its type as a label") // which goes with every family of queues
+	w.writeHeader("queue_info", gauge, "1 for each queue, with its type as a label") // which goes with every family of queues
 	for i, kind := range types {
 		w.info = append(append(append(w.info[:0], bytes.TrimSuffix(t.labelsOf(i), []byte("}"))...), `,queue_type="rabbit_`...), kind...)
 		w.write("queue_info", append(w.info, `_queue",membership="leader"}`...), 1)
 	}
 }
 
-// chosen are the metrics of the families that a query names, each once.
-func chosen[T any](q *Query, families map[string][]metric[T]) (all []metric[T]) {
+// selectedMetrics are the metrics of the families that a query names, each once.
+func selectedMetrics[T any](q *Query, families map[string][]metric[T]) (all []metric[T]) {
 	for _, name := range q.families {
 		for _, m := range families[name] {
 			if !slices.ContainsFunc(all, func(other metric[T]) bool { return other.name == m.name }) {

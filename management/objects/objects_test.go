@@ -12,7 +12,7 @@ import (
 	"warren/mq"
 )
 
-func burrow() *managementtest.Node {
+func newTestNode() *managementtest.Node {
 	n := managementtest.Burrow()
 	n.Form()
 	n.Led = []api.LedQueue{
@@ -24,8 +24,8 @@ func burrow() *managementtest.Node {
 	return n
 }
 
-// detailed is what a query answers.
-func detailed(t *testing.T, query string) string {
+// scrapeDetailed is what a query answers.
+func scrapeDetailed(t *testing.T, query string) string {
 	t.Helper()
 	v, err := url.ParseQuery(query)
 	if err != nil {
@@ -36,13 +36,13 @@ func detailed(t *testing.T, query string) string {
 		t.Fatal(err)
 	}
 	var b strings.Builder
-	if err := WriteDetailed(&b, burrow(), &q); err != nil {
+	if err := WriteDetailed(&b, newTestNode(), &q); err != nil {
 		t.Fatal(err)
 	}
 	return b.String()
 }
 
-func TestFamiliesHaveRabbitMQsNamesAndLabels(t *testing.T) {
+func TestFamilyNamesAndLabels(t *testing.T) {
 	for _, tt := range []struct{ query, want string }{
 		{"family=queue_metrics", `rabbitmq_detailed_queue_consumer_utilisation{vhost="/",queue="orders"} 0.25`},
 		{"family=queue_metrics", `rabbitmq_detailed_queue_head_message_timestamp{vhost="/",queue="orders"} 1800000000`},
@@ -62,19 +62,19 @@ func TestFamiliesHaveRabbitMQsNamesAndLabels(t *testing.T) {
 		{"family=exchange_names", `rabbitmq_cluster_exchange_name{vhost="/",exchange="amq.topic",type="topic"} 1`},
 		{"family=exchange_bindings", `rabbitmq_cluster_exchange_bindings{vhost="/",exchange="amq.topic",type="topic"} 0`},
 	} {
-		if got := detailed(t, tt.query); !strings.Contains("\n"+got, "\n"+tt.want+"\n") {
+		if got := scrapeDetailed(t, tt.query); !strings.Contains("\n"+got, "\n"+tt.want+"\n") {
 			t.Errorf("%s lacks %s:\n%s", tt.query, tt.want, got)
 		}
 	}
 }
 
-func TestAScrapeHasWhatWasAskedForOnly(t *testing.T) {
+func TestQueryFiltersSamples(t *testing.T) {
 	for query, want := range map[string]int{ // samples of queues
 		"": 0, "family=nonsense": 0, "family=queue_consumer_count": 6, "family=queue_consumer_count&family=queue_metrics": 45,
 		"family=queue_consumer_count&vhost=v": 2, "family=queue_consumer_count&vhost=v&vhost=/": 6,
 		"family=queue_consumer_count&queue=^ord": 4, "family=queue_consumer_count&queue=^ord&vhost=/": 2,
 	} {
-		if got := strings.Count(detailed(t, query), "\nrabbitmq_detailed_queue_"); got != want {
+		if got := strings.Count(scrapeDetailed(t, query), "\nrabbitmq_detailed_queue_"); got != want {
 			t.Errorf("%s: %d samples, want %d", query, got, want)
 		}
 	}
@@ -83,7 +83,7 @@ func TestAScrapeHasWhatWasAskedForOnly(t *testing.T) {
 	}
 }
 
-func BenchmarkAHundredThousandQueues(b *testing.B) {
+func BenchmarkWriteDetailed100kQueues(b *testing.B) {
 	n := &managementtest.Node{}
 	for i := range 100_000 {
 		n.Led = append(n.Led, api.LedQueue{VHost: "/", Name: fmt.Sprintf("queue-%d", i), Type: "quorum", Ready: 3})

@@ -19,11 +19,11 @@ type usedQueue struct {
 // writeRemovals writes removalFamily.
 func writeRemovals(w *writer, t *table[api.LedQueue], used []usedQueue) {
 	const enqueued, removed = "queue_messages_enqueued_total", "queue_messages_removed_total"
-	w.head(enqueued, counter, "Messages accepted by the queue")
+	w.writeHeader(enqueued, counter, "Messages accepted by the queue")
 	for i := range used {
 		w.write(enqueued, t.labelsOf(used[i].row), used[i].Enqueued())
 	}
-	w.head(removed, counter, "Messages removed from the queue, by reason")
+	w.writeHeader(removed, counter, "Messages removed from the queue, by reason")
 	for i := range used {
 		labels := bytes.TrimSuffix(t.labelsOf(used[i].row), []byte("}"))
 		for reason, n := range used[i].Reasons() {

@@ -10,7 +10,7 @@ import (
 )
 
 func TestRemovalCountersThatAreZeroHaveNoSeries(t *testing.T) {
-	n := burrow()
+	n := newTestNode()
 	n.Led[2].Removals = api.Removals{Present: 7, Removed: mq.Removals{mq.Expired: 2}}
 	var b strings.Builder
 	if err := WriteAll(&b, n); err != nil {

@@ -76,12 +76,12 @@ func writeStreams(w *writer, n Node, q *Query) {
 	if ids == nil {
 		return
 	}
-	rabbits, warrens := newTable(chosen(q, rabbitStreamFamilies)), newTable(chosen(q, warrenStreamFamilies))
+	rabbitTable, warrenTable := newTable(selectedMetrics(q, rabbitStreamFamilies)), newTable(selectedMetrics(q, warrenStreamFamilies))
 	for _, s := range n.OwnShares(ids) {
 		x := v.QueueByID(s.ID)
-		rabbits.add(&s, "vhost", x.VHost, "queue", x.Name)
-		warrens.add(&s, "vhost", x.VHost, "queue", x.Name)
+		rabbitTable.add(&s, "vhost", x.VHost, "queue", x.Name)
+		warrenTable.add(&s, "vhost", x.VHost, "queue", x.Name)
 	}
-	rabbits.write(w)
-	warrens.write(w.warren())
+	rabbitTable.write(w)
+	warrenTable.write(w.warren())
 }

@@ -28,8 +28,8 @@ func (w *writer) warren() *writer {
 	return &writer{w: w.w, prefix: strings.Replace(w.prefix, plainPrefix, "warren_", 1)}
 }
 
-// head begins a metric, whose samples follow without a gap.
-func (w *writer) head(name, kind, help string) {
+// writeHeader begins a metric, whose samples follow without a gap.
+func (w *writer) writeHeader(name, kind, help string) {
 	w.line = append(w.line[:0], "# TYPE "...)
 	w.line = append(append(append(append(w.line, w.prefix...), name...), ' '), kind...)
 	w.line = append(append(append(append(w.line, "\n# HELP "...), w.prefix...), name...), ' ')
@@ -72,17 +72,17 @@ type table[T any] struct {
 
 func newTable[T any](metrics []metric[T]) *table[T] { return &table[T]{metrics: metrics} }
 
-func (t *table[T]) add(thing *T, labels ...string) {
+func (t *table[T]) add(object *T, labels ...string) {
 	t.labels = appendLabels(t.labels, labels)
 	t.ends = append(t.ends, len(t.labels))
 	for i := range t.metrics {
-		t.values = append(t.values, t.metrics[i].value(thing))
+		t.values = append(t.values, t.metrics[i].value(object))
 	}
 }
 
 func (t *table[T]) write(w *writer) {
 	for i, m := range t.metrics {
-		w.head(m.name, m.kind, m.help)
+		w.writeHeader(m.name, m.kind, m.help)
 		for j := range t.ends {
 			w.writeFloat(m.name, t.labelsOf(j), t.values[j*len(t.metrics)+i])
 		}

@@ -22,11 +22,11 @@ import (
 //go:embed files
 var files embed.FS
 
-// policy lets the page load its own files and ask its own node, and nothing else. What
+// contentSecurityPolicy lets the page load its own files and ask its own node, and nothing else. What
 // users name things can never become markup: the browser refuses to parse any (trusted
 // types). The one inline script, whose hash takes the place of %s, adds the slash that the
 // relative links need when a proxy serves the page at /prefix.
-const policy = "default-src 'none'; script-src 'self' 'sha256-%s'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
+const contentSecurityPolicy = "default-src 'none'; script-src 'self' 'sha256-%s'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
 	"manifest-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; " +
 	"require-trusted-types-for 'script'; trusted-types 'none'"
 
@@ -35,12 +35,12 @@ const Prefix = "/page/"
 
 // file is one as it is sent.
 type file struct {
-	kind, tag     string
-	plain, packed []byte
+	contentType, etag string
+	plain, gzipped    []byte
 }
 
-// build is the page of a build of Warren.
-type build struct {
+// bundle is the page of a build of Warren.
+type bundle struct {
 	version string // a sum of all files
 	policy  string
 	all     map[string]*file
@@ -48,14 +48,14 @@ type build struct {
 
 // Handler serves the page.
 type Handler struct {
-	page func() *build // packs the files when the first one is asked for
+	page func() *bundle // packs the files when the first one is asked for
 }
 
 // NewHandler returns a Handler.
-func NewHandler() *Handler { return &Handler{sync.OnceValue(pageOf)} }
+func NewHandler() *Handler { return &Handler{sync.OnceValue(loadBundle)} }
 
-func pageOf() *build {
-	p := &build{all: map[string]*file{}}
+func loadBundle() *bundle {
+	p := &bundle{all: map[string]*file{}}
 	texts, sum := map[string][]byte{}, sha256.New()
 	err := fs.WalkDir(files, "files", func(name string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
@@ -85,9 +85,9 @@ func pageOf() *build {
 			_, script, _ := bytes.Cut(text, []byte("<script>"))
 			script, _, _ = bytes.Cut(script, []byte("</script>"))
 			hash := sha256.Sum256(script)
-			p.policy = fmt.Sprintf(policy, base64.StdEncoding.EncodeToString(hash[:]))
+			p.policy = fmt.Sprintf(contentSecurityPolicy, base64.StdEncoding.EncodeToString(hash[:]))
 		}
-		p.all[name] = pack(z, name, text)
+		p.all[name] = newFile(z, name, text)
 	}
 	return p
 }
@@ -113,11 +113,11 @@ func preloads(texts map[string][]byte) []byte {
 	return links
 }
 
-func pack(z *gzip.Writer, name string, text []byte) *file {
+func newFile(z *gzip.Writer, name string, text []byte) *file {
 	tag := sha256.Sum256(text)
-	f := &file{kind: mime.TypeByExtension(path.Ext(name)), tag: `"` + hex.EncodeToString(tag[:8]) + `"`, plain: text}
-	if kind := kinds[path.Ext(name)]; kind != "" { // which a system may have other names for
-		f.kind = kind
+	f := &file{contentType: mime.TypeByExtension(path.Ext(name)), etag: `"` + hex.EncodeToString(tag[:8]) + `"`, plain: text}
+	if kind := contentTypes[path.Ext(name)]; kind != "" { // which a system may have other names for
+		f.contentType = kind
 	}
 	var b bytes.Buffer
 	z.Reset(&b)
@@ -126,12 +126,12 @@ func pack(z *gzip.Writer, name string, text []byte) *file {
 		err = z.Close()
 	}
 	if err == nil && b.Len() < len(text) {
-		f.packed = b.Bytes()
+		f.gzipped = b.Bytes()
 	}
 	return f
 }
 
-var kinds = map[string]string{
+var contentTypes = map[string]string{
 	".html": "text/html; charset=utf-8", ".js": "text/javascript; charset=utf-8", ".css": "text/css; charset=utf-8", ".svg": "image/svg+xml",
 }
 
@@ -140,11 +140,11 @@ var kinds = map[string]string{
 // upgraded one may be asked for another's, and gives its own.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	p := h.page()
-	name, keep := "index.html", "no-cache"
+	name, cacheControl := "index.html", "no-cache"
 	if below, ok := strings.CutPrefix(r.URL.Path, Prefix); ok {
 		version, rest, _ := strings.Cut(below, "/")
 		if name = rest; version == p.version {
-			keep = "public, max-age=31536000, immutable"
+			cacheControl = "public, max-age=31536000, immutable"
 		}
 	}
 	f := p.all[name]
@@ -157,18 +157,18 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	head.Set("X-Content-Type-Options", "nosniff")
 	head.Set("Referrer-Policy", "no-referrer")
 	head.Set("Cross-Origin-Opener-Policy", "same-origin")
-	head.Set("Cache-Control", keep)
+	head.Set("Cache-Control", cacheControl)
 	head.Set("Vary", "Accept, Accept-Encoding")
-	head.Set("Content-Type", f.kind)
-	head.Set("ETag", f.tag)
-	if strings.Contains(r.Header.Get("If-None-Match"), f.tag) {
+	head.Set("Content-Type", f.contentType)
+	head.Set("ETag", f.etag)
+	if strings.Contains(r.Header.Get("If-None-Match"), f.etag) {
 		w.WriteHeader(http.StatusNotModified)
 		return
 	}
 	text := f.plain
-	if f.packed != nil && strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") {
+	if f.gzipped != nil && strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") {
 		head.Set("Content-Encoding", "gzip")
-		text = f.packed
+		text = f.gzipped
 	}
 	w.Write(text) // an error here is a client that left
 }

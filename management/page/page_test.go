@@ -14,10 +14,10 @@ import (
 	"testing"
 )
 
-// packedMax is what all files of the page may have together as they are sent.
-const packedMax = 200 << 10
+// compressedBytesMax is what all files of the page may have together as they are sent.
+const compressedBytesMax = 200 << 10
 
-func ask(p *Handler, name string, header ...string) *http.Response {
+func get(p *Handler, name string, header ...string) *http.Response {
 	r := httptest.NewRequest("GET", name, nil)
 	for i := 0; i < len(header); i += 2 {
 		r.Header.Set(header[i], header[i+1])
@@ -27,7 +27,7 @@ func ask(p *Handler, name string, header ...string) *http.Response {
 	return w.Result()
 }
 
-func text(t *testing.T, r io.Reader) string {
+func readAll(t *testing.T, r io.Reader) string {
 	t.Helper()
 	b, err := io.ReadAll(r)
 	if err != nil {
@@ -36,55 +36,55 @@ func text(t *testing.T, r io.Reader) string {
 	return string(b)
 }
 
-func TestThePageIsSmallAndEachFileIsSentPackedOrPlain(t *testing.T) {
+func TestCompressionAndTotalSize(t *testing.T) {
 	p, sum := NewHandler(), 0
 	for name := range p.page().all {
-		packed := ask(p, Prefix+p.page().version+"/"+name, "Accept-Encoding", "gzip, br")
-		plain := ask(p, Prefix+p.page().version+"/"+name)
-		sent := text(t, packed.Body)
+		compressed := get(p, Prefix+p.page().version+"/"+name, "Accept-Encoding", "gzip, br")
+		plain := get(p, Prefix+p.page().version+"/"+name)
+		sent := readAll(t, compressed.Body)
 		sum += len(sent)
-		if packed.Header.Get("Content-Encoding") == "gzip" {
+		if compressed.Header.Get("Content-Encoding") == "gzip" {
 			z, err := gzip.NewReader(strings.NewReader(sent))
 			if err != nil {
 				t.Fatal(err)
 			}
-			sent = text(t, z)
+			sent = readAll(t, z)
 		}
-		if got := text(t, plain.Body); got != sent || got == "" || plain.Header.Get("Content-Encoding") != "" {
+		if got := readAll(t, plain.Body); got != sent || got == "" || plain.Header.Get("Content-Encoding") != "" {
 			t.Errorf("%s is not the same packed and plain", name)
 		}
 	}
 	t.Logf("%d files, %d bytes packed", len(p.page().all), sum)
-	if sum > packedMax {
-		t.Errorf("the page has %d bytes, the limit is %d", sum, packedMax)
+	if sum > compressedBytesMax {
+		t.Errorf("the page has %d bytes, the limit is %d", sum, compressedBytesMax)
 	}
 }
 
-func TestABrowserAsksAgainOnlyForWhatMayChange(t *testing.T) {
+func TestCacheHeaders(t *testing.T) {
 	p := NewHandler()
-	first := ask(p, "/")
+	first := get(p, "/")
 	if got := first.Header.Get("Cache-Control"); got != "no-cache" {
 		t.Errorf("the page may be kept: %q", got)
 	}
-	if again := ask(p, "/", "If-None-Match", first.Header.Get("ETag")); again.StatusCode != 304 || text(t, again.Body) != "" {
+	if again := get(p, "/", "If-None-Match", first.Header.Get("ETag")); again.StatusCode != 304 || readAll(t, again.Body) != "" {
 		t.Errorf("the same page again: %d, want 304 without a body", again.StatusCode)
 	}
-	if got := ask(p, Prefix+p.page().version+"/app.js").Header.Get("Cache-Control"); !strings.Contains(got, "immutable") {
+	if got := get(p, Prefix+p.page().version+"/app.js").Header.Get("Cache-Control"); !strings.Contains(got, "immutable") {
 		t.Errorf("a file of this build may be kept: %q", got)
 	}
-	if got := ask(p, Prefix+"ofanotherbuild/app.js"); got.StatusCode != 200 || got.Header.Get("Cache-Control") != "no-cache" {
+	if got := get(p, Prefix+"ofanotherbuild/app.js"); got.StatusCode != 200 || got.Header.Get("Cache-Control") != "no-cache" {
 		t.Errorf("a file of another build: %d %q, want this one's for now", got.StatusCode, got.Header.Get("Cache-Control"))
 	}
-	if got := ask(p, Prefix+p.page().version+"/../page.go").StatusCode; got != 404 {
+	if got := get(p, Prefix+p.page().version+"/../page.go").StatusCode; got != 404 {
 		t.Errorf("what is not there: %d, want 404", got)
 	}
 }
 
 var reference = regexp.MustCompile(`(?:href|src)="([^"]*)"`)
 
-func TestThePageLoadsNothingButItsOwnFiles(t *testing.T) {
+func TestNoExternalResources(t *testing.T) {
 	p := NewHandler()
-	r := ask(p, "/")
+	r := get(p, "/")
 	for _, want := range []string{"default-src 'none'", "script-src 'self' 'sha256-", "style-src 'self';", "frame-ancestors 'none'", "require-trusted-types-for 'script'"} {
 		if got := r.Header.Get("Content-Security-Policy"); !strings.Contains(got, want) {
 			t.Errorf("the policy %q lacks %s", got, want)
@@ -93,8 +93,8 @@ func TestThePageLoadsNothingButItsOwnFiles(t *testing.T) {
 	if got := r.Header.Get("X-Content-Type-Options"); got != "nosniff" {
 		t.Errorf("X-Content-Type-Options is %q", got)
 	}
-	for _, m := range reference.FindAllStringSubmatch(text(t, r.Body), -1) {
-		if got := ask(p, "/"+m[1]); got.StatusCode != 200 || !strings.Contains(got.Header.Get("Cache-Control"), "immutable") {
+	for _, m := range reference.FindAllStringSubmatch(readAll(t, r.Body), -1) {
+		if got := get(p, "/"+m[1]); got.StatusCode != 200 || !strings.Contains(got.Header.Get("Cache-Control"), "immutable") {
 			t.Errorf("the page refers to %s: %d", m[1], got.StatusCode)
 		}
 	}
@@ -111,14 +111,14 @@ func TestThePageLoadsNothingButItsOwnFiles(t *testing.T) {
 }
 
 var (
-	said = regexp.MustCompile(`\bt\(\s*'((?:[^'\\]|\\.)*)'`)
-	slot = regexp.MustCompile(`\{(\w+)[|}]`)
-	line = regexp.MustCompile(`(?m)^\t'((?:[^'\\]|\\.)*)': '((?:[^'\\]|\\.)*)',$`)
+	translateCall   = regexp.MustCompile(`\bt\(\s*'((?:[^'\\]|\\.)*)'`)
+	placeholder     = regexp.MustCompile(`\{(\w+)[|}]`)
+	translationLine = regexp.MustCompile(`(?m)^\t'((?:[^'\\]|\\.)*)': '((?:[^'\\]|\\.)*)',$`)
 )
 
 // translations returns the Chinese texts by their English keys.
 func translations(t *testing.T, all map[string]*file) map[string]string {
-	chinese, home := map[string]string{}, map[string]string{}
+	chinese, definedIn := map[string]string{}, map[string]string{}
 	for name, f := range all {
 		subject, ok := strings.CutPrefix(name, "chinese/")
 		if !ok {
@@ -127,17 +127,17 @@ func translations(t *testing.T, all map[string]*file) map[string]string {
 		if !strings.Contains(string(all["texts.js"].plain), "'"+strings.TrimSuffix(subject, ".js")+"',") {
 			t.Errorf("%s is not among the subjects in texts.js", name)
 		}
-		for _, m := range line.FindAllStringSubmatch(string(f.plain), -1) {
-			if other := home[m[1]]; other != "" {
+		for _, m := range translationLine.FindAllStringSubmatch(string(f.plain), -1) {
+			if other := definedIn[m[1]]; other != "" {
 				t.Errorf("%q is in both %s and %s: keep one", m[1], other, name)
 			}
-			chinese[m[1]], home[m[1]] = m[2], name
+			chinese[m[1]], definedIn[m[1]] = m[2], name
 		}
 	}
 	return chinese
 }
 
-func TestEachTextHasOneChineseTranslation(t *testing.T) {
+func TestChineseTranslationsComplete(t *testing.T) {
 	all := NewHandler().page().all
 	chinese := translations(t, all)
 	var used strings.Builder
@@ -155,7 +155,7 @@ func TestEachTextHasOneChineseTranslation(t *testing.T) {
 		if path.Dir(name) != "chinese" {
 			used.Write(f.plain)
 		}
-		for _, m := range said.FindAllStringSubmatch(string(f.plain), -1) {
+		for _, m := range translateCall.FindAllStringSubmatch(string(f.plain), -1) {
 			if chinese[m[1]] == "" {
 				t.Errorf("%s: %q has no translation in chinese/", name, m[1])
 			}
@@ -165,7 +165,7 @@ func TestEachTextHasOneChineseTranslation(t *testing.T) {
 		if !strings.Contains(used.String(), "'"+english+"'") && !strings.Contains(used.String(), strconv.Quote(strings.ReplaceAll(english, `\'`, "'"))) {
 			t.Errorf("no file uses %q: remove it from chinese/", english)
 		}
-		for _, m := range slot.FindAllStringSubmatch(words, -1) {
+		for _, m := range placeholder.FindAllStringSubmatch(words, -1) {
 			if !strings.Contains(english, "{"+m[1]) {
 				t.Errorf("%q has {%s}, which the English text lacks", words, m[1])
 			}
@@ -173,7 +173,7 @@ func TestEachTextHasOneChineseTranslation(t *testing.T) {
 	}
 }
 
-func TestTheStyleSheetHasTheRulesOfEachSubjectAfterTheCommonOnes(t *testing.T) {
+func TestStyleSheetConcatenation(t *testing.T) {
 	subjects, err := fs.Glob(files, "files/styles/*.css")
 	if err != nil || len(subjects) == 0 {
 		t.Fatalf("the subjects: %v, %v", subjects, err)
@@ -187,7 +187,7 @@ func TestTheStyleSheetHasTheRulesOfEachSubjectAfterTheCommonOnes(t *testing.T) {
 		want.Write(rules)
 	}
 	p := NewHandler()
-	if got := text(t, ask(p, Prefix+p.page().version+"/style.css").Body); got != want.String() {
+	if got := readAll(t, get(p, Prefix+p.page().version+"/style.css").Body); got != want.String() {
 		t.Errorf("style.css has %d bytes, want the %d of its parts in order", len(got), want.Len())
 	}
 }

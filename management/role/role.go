@@ -12,39 +12,39 @@ import (
 )
 
 const (
-	// ofVHost begins the tag of who administers one vhost: administrator:VHOST.
-	ofVHost = "administrator:"
-	// restricted is management without what the user's permissions do not match.
-	restricted = "restricted-management"
+	// vhostAdminPrefix begins the tag of who administers one vhost: administrator:VHOST.
+	vhostAdminPrefix = "administrator:"
+	// restrictedTag is management without what the user's permissions do not match.
+	restrictedTag = "restricted-management"
 )
 
-// rabbits are RabbitMQ's tags that let a user in here at all.
-var rabbits = []string{"administrator", "monitoring", "policymaker", "management"}
+// rabbitMQTags are RabbitMQ's tags that let a user in here at all.
+var rabbitMQTags = []string{"administrator", "monitoring", "policymaker", "management"}
 
 // Enters reports whether a user may be here at all.
 func Enters(u *mq.User) bool {
 	return slices.ContainsFunc(u.Tags, func(tag string) bool {
-		return slices.Contains(rabbits, tag) || tag == restricted || strings.HasPrefix(tag, ofVHost)
+		return slices.Contains(rabbitMQTags, tag) || tag == restrictedTag || strings.HasPrefix(tag, vhostAdminPrefix)
 	})
 }
 
 // Needed are the tags of which a user needs one, for whoever has none.
 func Needed() string {
-	return strings.Join(append(slices.Clone(rabbits), restricted, ofVHost+"VHOST"), ", ")
+	return strings.Join(append(slices.Clone(rabbitMQTags), restrictedTag, vhostAdminPrefix+"VHOST"), ", ")
 }
 
 // Intended returns the tag that an unknown tag probably means. It is "" for a known tag, and for one that
 // resembles none: users may have any tags.
 func Intended(tag string) string {
 	name, vhost, scoped := strings.Cut(tag, ":")
-	meant := typo.Nearest(name, append(slices.Clone(rabbits), restricted, "impersonator"))
+	nearest := typo.Nearest(name, append(slices.Clone(rabbitMQTags), restrictedTag, "impersonator"))
 	switch {
-	case meant == name:
+	case nearest == name:
 		return ""
 	case !scoped:
-		return meant
-	case meant+":" == ofVHost:
-		return ofVHost + vhost
+		return nearest
+	case nearest+":" == vhostAdminPrefix:
+		return vhostAdminPrefix + vhost
 	}
 	return ""
 }
@@ -64,13 +64,13 @@ func Sees(v *meta.View, u *mq.User, vhost string) bool {
 // needs permissions there as well. They go with the vhost, so that nobody administers another one
 // of that name.
 func Administers(v *meta.View, u *mq.User, vhost string) bool {
-	return u.Has("administrator") || u.Has(ofVHost+vhost) && v.VHost(vhost) != nil && Sees(v, u, vhost)
+	return u.Has("administrator") || u.Has(vhostAdminPrefix+vhost) && v.VHost(vhost) != nil && Sees(v, u, vhost)
 }
 
 // AdministersSome reports whether there is a vhost that a user administers.
 func AdministersSome(v *meta.View, u *mq.User) bool {
 	return u.Has("administrator") || slices.ContainsFunc(u.Tags, func(tag string) bool {
-		vhost, is := strings.CutPrefix(tag, ofVHost)
+		vhost, is := strings.CutPrefix(tag, vhostAdminPrefix)
 		return is && Administers(v, u, vhost)
 	})
 }
@@ -85,5 +85,5 @@ func MayChange(v *meta.View, u *mq.User, other string) bool {
 // restrictedIn reports whether a user sees only what its permissions in a vhost match. A user that
 // has a tag of RabbitMQ's sees all of it, as there.
 func restrictedIn(v *meta.View, u *mq.User, vhost string) bool {
-	return !slices.ContainsFunc(rabbits, u.Has) && u.Has(restricted) && !Administers(v, u, vhost)
+	return !slices.ContainsFunc(rabbitMQTags, u.Has) && u.Has(restrictedTag) && !Administers(v, u, vhost)
 }

@@ -16,19 +16,19 @@ type Sight struct {
 	// Ended says why there is no time to ask any more.
 	Ended func() error
 
-	in          map[string]*standing // by vhost
-	administers map[string]bool      // by vhost
-	short       error                // see Err
+	access      map[string]*vhostAccess // by vhost
+	administers map[string]bool         // by vhost
+	err         error                   // see Err
 }
 
-// standing is what an operator sees in one vhost. Finding it out may take a request to another backend.
-type standing struct {
-	sees bool
-	uses func(kind, name string) bool // nil unless the operator is restricted
+// vhostAccess is what an operator sees in one vhost. Finding it out may take a request to another backend.
+type vhostAccess struct {
+	allowed bool
+	mayUse  func(kind, name string) bool // nil unless the operator is restricted
 }
 
 // Err says why the operator may see more than was asked about: what was shown is void then.
-func (s *Sight) Err() error { return s.short }
+func (s *Sight) Err() error { return s.err }
 
 // The kinds of what is in a vhost, as permissions call them.
 const (
@@ -36,58 +36,58 @@ const (
 	exchange = "exchange"
 )
 
-func (s *Sight) at(vhost string) *standing {
-	at := s.in[vhost]
-	if at == nil {
-		at = &standing{sees: Sees(s.View, s.User, vhost)}
-		if at.sees && restrictedIn(s.View, s.User, vhost) {
-			at.uses = s.MayUse(*s.User, vhost)
+func (s *Sight) accessTo(vhost string) *vhostAccess {
+	access := s.access[vhost]
+	if access == nil {
+		access = &vhostAccess{allowed: Sees(s.View, s.User, vhost)}
+		if access.allowed && restrictedIn(s.View, s.User, vhost) {
+			access.mayUse = s.MayUse(*s.User, vhost)
 		}
-		remember(&s.in, vhost, at)
+		cachePut(&s.access, vhost, access)
 	}
-	return at
+	return access
 }
 
-func remember[T any](known *map[string]T, vhost string, v T) {
-	if *known == nil {
-		*known = map[string]T{}
+func cachePut[T any](cache *map[string]T, vhost string, v T) {
+	if *cache == nil {
+		*cache = map[string]T{}
 	}
-	(*known)[vhost] = v
+	(*cache)[vhost] = v
 }
 
-func (s *Sight) object(vhost, kind, name string) bool {
-	at := s.at(vhost)
-	if at.uses == nil {
-		return at.sees
+func (s *Sight) objectVisible(vhost, kind, name string) bool {
+	access := s.accessTo(vhost)
+	if access.mayUse == nil {
+		return access.allowed
 	}
 	if err := s.Ended(); err != nil {
-		s.short = err
+		s.err = err
 		return false
 	}
-	return at.uses(kind, name)
+	return access.mayUse(kind, name)
 }
 
 // Monitors reports whether the operator sees all vhosts, their limits, and the clients in them.
 func (s *Sight) Monitors() bool { return s.User.Has("monitoring") || s.User.Has("administrator") }
 
 // Inside reports whether the operator may look into a vhost.
-func (s *Sight) Inside(vhost string) bool { return s.at(vhost).sees }
+func (s *Sight) Inside(vhost string) bool { return s.accessTo(vhost).allowed }
 
 // VHost reports whether the operator may know of a vhost.
 func (s *Sight) VHost(vhost string) bool { return s.Monitors() || s.Inside(vhost) }
 
 // Administers reports whether the operator administers a vhost.
 func (s *Sight) Administers(vhost string) bool {
-	does, known := s.administers[vhost]
+	administers, known := s.administers[vhost]
 	if !known {
-		does = Administers(s.View, s.User, vhost)
-		remember(&s.administers, vhost, does)
+		administers = Administers(s.View, s.User, vhost)
+		cachePut(&s.administers, vhost, administers)
 	}
-	return does
+	return administers
 }
 
 // Restricted reports whether the operator sees only those objects of a vhost that its permissions match.
-func (s *Sight) Restricted(vhost string) bool { return s.at(vhost).uses != nil }
+func (s *Sight) Restricted(vhost string) bool { return s.accessTo(vhost).mayUse != nil }
 
 // Client reports whether the operator sees what a user's clients do in a vhost.
 func (s *Sight) Client(user, vhost string) bool {
@@ -100,10 +100,10 @@ func (s *Sight) Links(vhost string) bool {
 }
 
 // Queue reports whether the operator sees a queue.
-func (s *Sight) Queue(vhost, name string) bool { return s.object(vhost, queue, name) }
+func (s *Sight) Queue(vhost, name string) bool { return s.objectVisible(vhost, queue, name) }
 
 // Exchange reports whether the operator sees an exchange.
-func (s *Sight) Exchange(vhost, name string) bool { return s.object(vhost, exchange, name) }
+func (s *Sight) Exchange(vhost, name string) bool { return s.objectVisible(vhost, exchange, name) }
 
 // binding reports whether the operator sees both ends. The default exchange counts as seen.
 func (s *Sight) binding(b *meta.Binding) bool {
@@ -111,7 +111,7 @@ func (s *Sight) binding(b *meta.Binding) bool {
 	if b.ToExchange {
 		to = exchange
 	}
-	return s.object(b.VHost, to, b.Destination) && (b.Source == "" || s.Exchange(b.VHost, b.Source))
+	return s.objectVisible(b.VHost, to, b.Destination) && (b.Source == "" || s.Exchange(b.VHost, b.Source))
 }
 
 // Past returns a function that reports whether the operator sees an event of a vhost, as far as its time
@@ -127,7 +127,7 @@ func (s *Sight) Past() func(vhost string, timeMs int64) bool {
 		}
 	}
 	return func(vhost string, timeMs int64) bool {
-		end, was := deleted[vhost]
-		return !was || timeMs > end
+		deletedAt, ok := deleted[vhost]
+		return !ok || timeMs > deletedAt
 	}
 }

@@ -42,99 +42,99 @@ func (s *Sight) Seen() View { return View{s.View, s} }
 func (v View) Whole() *meta.View { return v.Sight.View }
 
 // VHost is the vhost of a name, or nil.
-func (v View) VHost(name string) *meta.VHost { return only(v.Whole().VHost(name), v.vhost) }
+func (v View) VHost(name string) *meta.VHost { return ifVisible(v.Whole().VHost(name), v.vhost) }
 
 // VHosts are all vhosts. A monitor cannot look into each of them.
-func (v View) VHosts() iter.Seq[*meta.VHost] { return where(v.Whole().VHosts(), v.vhost) }
+func (v View) VHosts() iter.Seq[*meta.VHost] { return filter(v.Whole().VHosts(), v.vhost) }
 
 func (v View) vhost(h *meta.VHost) bool { return v.Sight.VHost(h.Name) }
 
 // Queue is the queue of a name, or nil.
 func (v View) Queue(vhost, name string) *meta.Queue {
-	return only(v.Whole().Queue(vhost, name), v.queue)
+	return ifVisible(v.Whole().Queue(vhost, name), v.queue)
 }
 
 // EachQueue are the queues of a vhost.
 func (v View) EachQueue(vhost string) iter.Seq[*meta.Queue] {
-	return where(v.Whole().EachQueue(vhost), v.queue)
+	return filter(v.Whole().EachQueue(vhost), v.queue)
 }
 
 func (v View) queue(x *meta.Queue) bool { return v.Sight.Queue(x.VHost, x.Name) }
 
 // Exchange is the exchange of a name, or nil.
 func (v View) Exchange(vhost, name string) *meta.Exchange {
-	return only(v.Whole().Exchange(vhost, name), v.exchange)
+	return ifVisible(v.Whole().Exchange(vhost, name), v.exchange)
 }
 
 // EachExchange are the exchanges of a vhost.
 func (v View) EachExchange(vhost string) iter.Seq[*meta.Exchange] {
-	return where(v.Whole().EachExchange(vhost), v.exchange)
+	return filter(v.Whole().EachExchange(vhost), v.exchange)
 }
 
 func (v View) exchange(x *meta.Exchange) bool { return v.Sight.Exchange(x.VHost, x.Name) }
 
 // EachBinding are the bindings of a vhost.
 func (v View) EachBinding(vhost string) iter.Seq[*meta.Binding] {
-	return where(v.Whole().EachBinding(vhost), v.Sight.binding)
+	return filter(v.Whole().EachBinding(vhost), v.Sight.binding)
 }
 
 // BindingsFrom are the bindings whose source is an exchange.
 func (v View) BindingsFrom(vhost, exchange string) iter.Seq[*meta.Binding] {
-	return where(v.Whole().BindingsFrom(vhost, exchange), v.Sight.binding)
+	return filter(v.Whole().BindingsFrom(vhost, exchange), v.Sight.binding)
 }
 
 // BindingsToQueue are the bindings whose destination is a queue.
 func (v View) BindingsToQueue(vhost, queue string) iter.Seq[*meta.Binding] {
-	return where(v.Whole().BindingsToQueue(vhost, queue), v.Sight.binding)
+	return filter(v.Whole().BindingsToQueue(vhost, queue), v.Sight.binding)
 }
 
 // BindingsToExchange are the bindings whose destination is an exchange.
 func (v View) BindingsToExchange(vhost, exchange string) iter.Seq[*meta.Binding] {
-	return where(v.Whole().BindingsToExchange(vhost, exchange), v.Sight.binding)
+	return filter(v.Whole().BindingsToExchange(vhost, exchange), v.Sight.binding)
 }
 
 // Policy is the policy of a name, or nil.
 func (v View) Policy(vhost, name string) *meta.Policy {
-	return only(v.Whole().Policy(vhost, name), v.policy)
+	return ifVisible(v.Whole().Policy(vhost, name), v.policy)
 }
 
 // Policies are those of a vhost.
 func (v View) Policies(vhost string) iter.Seq[*meta.Policy] {
-	return where(v.Whole().Policies(vhost), v.policy)
+	return filter(v.Whole().Policies(vhost), v.policy)
 }
 
 // OperatorPolicy is the operator policy of a name, or nil.
 func (v View) OperatorPolicy(vhost, name string) *meta.Policy {
-	return only(v.Whole().OperatorPolicy(vhost, name), v.policy)
+	return ifVisible(v.Whole().OperatorPolicy(vhost, name), v.policy)
 }
 
 // OperatorPolicies are those of a vhost.
 func (v View) OperatorPolicies(vhost string) iter.Seq[*meta.Policy] {
-	return where(v.Whole().OperatorPolicies(vhost), v.policy)
+	return filter(v.Whole().OperatorPolicies(vhost), v.policy)
 }
 
 func (v View) policy(p *meta.Policy) bool { return v.Sight.Inside(p.VHost) }
 
 // Permission is that of a user in a vhost that the operator administers, or nil.
 func (v View) Permission(user, vhost string) *meta.Permission {
-	return only(v.Whole().Permission(user, vhost), v.permission)
+	return ifVisible(v.Whole().Permission(user, vhost), v.permission)
 }
 
 // Permissions are those in the vhosts that the operator administers.
 func (v View) Permissions() iter.Seq[*meta.Permission] {
-	return where(v.Whole().Permissions(), v.permission)
+	return filter(v.Whole().Permissions(), v.permission)
 }
 
 func (v View) permission(p *meta.Permission) bool { return v.Sight.Administers(p.VHost) }
 
 // TopicPermission is like Permission.
 func (v View) TopicPermission(user, vhost, exchange string) *meta.TopicPermission {
-	return only(v.Whole().TopicPermission(user, vhost, exchange), v.topicPermission)
+	return ifVisible(v.Whole().TopicPermission(user, vhost, exchange), v.topicPermission)
 }
 
 // TopicPermissions are like Permissions.
 func (v View) TopicPermissions() iter.Seq[*meta.TopicPermission] {
-	return where(v.Whole().TopicPermissions(), v.topicPermission)
+	return filter(v.Whole().TopicPermissions(), v.topicPermission)
 }
 
 func (v View) topicPermission(p *meta.TopicPermission) bool { return v.Sight.Administers(p.VHost) }
@@ -142,26 +142,26 @@ func (v View) topicPermission(p *meta.TopicPermission) bool { return v.Sight.Adm
 // Audits are the latest changes in the vhosts that the operator administers. A monitor has those in
 // the vhosts that it may look into, those of vhosts themselves and of their limits, and those outside of vhosts.
 func (v View) Audits() []meta.Audit {
-	s, past := v.Sight, v.Sight.Past()
+	s, inTime := v.Sight, v.Sight.Past()
 	return slices.DeleteFunc(v.Whole().Audits(), func(a meta.Audit) bool {
 		if s.Monitors() && (a.VHost == "" || strings.HasPrefix(a.Action, "vhost.") || a.OfLimits()) {
 			return false
 		}
-		return !past(a.VHost, a.TimeMs) || !s.Administers(a.VHost) && (!s.Monitors() || !s.Inside(a.VHost))
+		return !inTime(a.VHost, a.TimeMs) || !s.Administers(a.VHost) && (!s.Monitors() || !s.Inside(a.VHost))
 	})
 }
 
-func only[T any](v *T, counts func(*T) bool) *T {
-	if v == nil || !counts(v) {
+func ifVisible[T any](v *T, visible func(*T) bool) *T {
+	if v == nil || !visible(v) {
 		return nil
 	}
 	return v
 }
 
-func where[T any](all iter.Seq[T], counts func(T) bool) iter.Seq[T] {
+func filter[T any](all iter.Seq[T], visible func(T) bool) iter.Seq[T] {
 	return func(yield func(T) bool) {
 		for v := range all {
-			if counts(v) && !yield(v) {
+			if visible(v) && !yield(v) {
 				return
 			}
 		}

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestValidateFindsEachKindOfMismatch(t *testing.T) {
+func TestValidateMismatches(t *testing.T) {
 	d := Load(t)
 	for _, c := range []struct{ schema, text, want string }{
 		{"Health", `{"status":"ok"}`, "<nil>"},
