@@ -42,7 +42,7 @@ func TestCommandTimeoutAdvice(t *testing.T) {
 	}
 	_, err := ctl(t, n, "", "purge_queue", nil, "context deadline exceeded")
 	if err == nil || strings.Contains(err.Error(), "timed out") {
-		t.Errorf("a name is taken for a timeout: %v", err)
+		t.Errorf("err = %v, want an error that is not a timeout", err)
 	}
 }
 

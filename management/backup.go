@@ -20,26 +20,27 @@ import (
 // Backups captures and restores messages.
 type Backups interface {
 	backup.Cluster
-	// RestoreMessages puts messages out of a backup into a queue, each once: from names the
-	// queue that they were in. It returns how many entered when that is committed.
+	// RestoreMessages enqueues messages from a backup, each at most once; from identifies their source queue.
+	// It returns the number enqueued, after the commit.
 	RestoreMessages(ctx context.Context, to *meta.Queue, from uint64, all []mq.Stored) (entered int, err error)
-	// RestoreStream does the same for consecutive parts of a stream. complete is false if the stream
-	// cannot take them all, because it has other messages or publishers, or lacks earlier parts.
+	// RestoreStream does the same for consecutive parts of a stream. complete is false if the stream cannot
+	// accept them all, because it has other messages or publishers, or lacks earlier parts.
 	RestoreStream(ctx context.Context, to *meta.Queue, from uint64, parts []stream.Part) (entered int, complete bool, err error)
 }
 
 const (
-	// backupsMax is how many backups, and pieces of them, are at work at once.
+	// backupsMax limits the concurrent backup and restore requests.
 	backupsMax = 4
-	// backupStall is how long whoever gets a backup may take nothing of it.
+	// backupStall is how long the client may stop reading a backup.
 	backupStall = 5 * time.Minute
-	// pieceTimeout is how long a piece may take to come, and as long again to be restored.
+	// pieceTimeout limits the upload of a piece, and separately its restoration.
 	pieceTimeout = time.Minute
-	// backupRateMax is the highest rate that can be asked for, in MiB a second.
+	// backupRateMax is the highest rate that can be requested, in MiB per second.
 	backupRateMax = 1 << 20
 )
 
-// requireBackupAccess lets some administrators through at once: a backup has everybody's messages.
+// requireBackupAccess admits only administrators, because a backup contains all users' messages. It also
+// enforces backupsMax.
 func (s *Server) requireBackupAccess(serve func(http.ResponseWriter, *http.Request, *operator)) http.HandlerFunc {
 	return s.requireControlAccess(func(w http.ResponseWriter, r *http.Request, o *operator) {
 		if !o.Has("administrator") {
@@ -67,7 +68,7 @@ func (s *Server) requireBackupAccess(serve func(http.ResponseWriter, *http.Reque
 	})
 }
 
-// serveBackup answers with a backup. One that fails on its way is cut off.
+// serveBackup streams a backup. On failure it aborts the connection.
 func (s *Server) serveBackup(w http.ResponseWriter, r *http.Request, o *operator) {
 	rate, err := strconv.Atoi(r.URL.Query().Get("rate"))
 	if err != nil || rate < 0 || rate > backupRateMax {
@@ -75,7 +76,7 @@ func (s *Server) serveBackup(w http.ResponseWriter, r *http.Request, o *operator
 		return
 	}
 	control := http.NewResponseController(w)
-	_ = control.SetReadDeadline(time.Time{}) // that of the request would end the context
+	_ = control.SetReadDeadline(time.Time{}) // the request's read deadline would cancel the context
 	_ = control.SetWriteDeadline(time.Now().Add(backupStall))
 	by := mq.Author{User: o.Name, Address: r.RemoteAddr, Via: "ctl"}
 	began := time.Now()
@@ -98,18 +99,18 @@ func (s *Server) serveBackup(w http.ResponseWriter, r *http.Request, o *operator
 	messages, err := m.Write(r.Context(), out)
 	if err != nil {
 		s.log.Warn("backup aborted", "operator", o.Name, "bytes", out.bytes, "err", err)
-		_ = control.Flush()         // the reason is in there
-		panic(http.ErrAbortHandler) // else its reader would think that this is the end
+		_ = control.Flush()         // the buffered data contains the reason
+		panic(http.ErrAbortHandler) // otherwise the client would see a complete response
 	}
 	s.log.Info("backup completed", "operator", o.Name, "messages", messages, "bytes", out.bytes, "took", time.Since(began))
 }
 
-// rateLimitedWriter writes no more than so much a second, and not for ever to somebody who does not read.
+// rateLimitedWriter limits the write rate, and times out if the client stops reading.
 type rateLimitedWriter struct {
 	ctx            context.Context
 	w              io.Writer
 	control        *http.ResponseController
-	bytesPerSecond float64 // 0 is any
+	bytesPerSecond float64 // 0 for no limit
 	bytes          int64
 	next           time.Time
 }
@@ -135,7 +136,7 @@ func (p *rateLimitedWriter) Write(b []byte) (int, error) {
 	return n, p.ctx.Err()
 }
 
-// serveRestore puts a piece of a backup into its queue.
+// serveRestore restores one piece of a backup into its queue.
 func (s *Server) serveRestore(w http.ResponseWriter, r *http.Request, o *operator) {
 	control := http.NewResponseController(w)
 	_ = control.SetReadDeadline(time.Now().Add(pieceTimeout))

@@ -25,7 +25,7 @@ import (
 	"warren/mq"
 )
 
-// ctl runs a command line on a node of its own machine.
+// ctl runs a CLI command against a local server for n, and returns its standard output.
 func ctl(t *testing.T, n *managementtest.Node, in, name string, options map[string]string, args ...string) (stdout string, err error) {
 	t.Helper()
 	stdout, _, err = ctlWithWarnings(t, n, in, name, options, args...)
@@ -51,7 +51,7 @@ func ctlWithWarnings(t *testing.T, n *managementtest.Node, in, name string, opti
 	return out.String(), warnings, err
 }
 
-// nodeWithMessages is a cluster with two messages in each of its queues a and b.
+// nodeWithMessages returns a node with two messages in each of its queues a and b.
 func nodeWithMessages() *managementtest.Node {
 	n := &managementtest.Node{Tags: map[string][]string{"ann": {"administrator"}}}
 	for _, name := range []string{"a", "b"} {
@@ -88,14 +88,14 @@ func TestBackupRestoreRoundTrip(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := ctl(t, to, bytes, "restore", map[string]string{"vhost": "/"}, "-"); err != nil || len(to.Stored) != 4 {
-		t.Errorf("by way of pipes: %v, %v", err, to.Stored)
+		t.Errorf("restore from stdin: %v, %v", err, to.Stored)
 	}
 	for wrong, args := range map[string][]string{"no queue 'c' in vhost '/'": {file, "c"}, "no such file": {file + "x"}} {
 		if _, err := ctl(t, to, "", "restore", nil, args...); err == nil || !strings.Contains(err.Error(), wrong) {
 			t.Errorf("%q: %v", args, err)
 		}
 	}
-	empty := &managementtest.Node{Tags: n.Tags} // Declare makes no queue there
+	empty := &managementtest.Node{Tags: n.Tags} // the fake Declare creates no queue
 	if _, err := ctl(t, empty, "", "restore", nil, file); err == nil || !strings.Contains(err.Error(), "queue 'b' in vhost '/'") {
 		t.Errorf("without the queues: %v", err)
 	}
@@ -105,7 +105,7 @@ func TestImportLargeDefinitions(t *testing.T) {
 	n := &managementtest.Node{Tags: map[string][]string{"ann": {"administrator"}}}
 	file := `{"queues":[{"name":"q"}` + strings.Repeat(" ", 16<<20) + `]}`
 	if _, err := ctl(t, n, file, "import_definitions", nil, "-"); err != nil || len(n.Made) != 1 {
-		t.Errorf("%v, made %v", err, n.Made)
+		t.Errorf("err = %v, declared %v, want one declaration", err, n.Made)
 	}
 }
 
@@ -121,7 +121,7 @@ func TestFailedBackupKeepsPreviousFile(t *testing.T) {
 	}
 	b, _ := os.ReadFile(file)
 	if left, _ := os.ReadDir(dir); len(left) != 1 || string(b) != "the last one" {
-		t.Errorf("%v are left, %q", left, b)
+		t.Errorf("files = %v, content = %q, want only the previous backup", left, b)
 	}
 }
 
@@ -129,18 +129,18 @@ func TestBackupReplacesOnlyRegularFiles(t *testing.T) {
 	dir := t.TempDir()
 	file, link := filepath.Join(dir, "x"), filepath.Join(dir, "link")
 	if err := errors.Join(os.WriteFile(file, nil, 0o600), os.Symlink("x", link)); err != nil {
-		t.Skip(err) // Windows lets few make links
+		t.Skip(err) // symlinks need privileges on Windows
 	}
 	if _, err := ctl(t, nodeWithMessages(), "", "backup", nil, link); err != nil {
 		t.Fatal(err)
 	}
 	if to, err := os.Readlink(link); err != nil || to != "x" {
-		t.Errorf("the link is to %q, %v", to, err)
+		t.Errorf("link target = %q, %v, want x", to, err)
 	}
 	if at, err := os.Stat(file); err != nil || at.Size() == 0 {
-		t.Errorf("the backup is not where the link leads to: %v", err)
+		t.Errorf("backup was not written to the link target: %v", err)
 	}
-	socket := filepath.Join(dir, "s") // as good as /dev/null
+	socket := filepath.Join(dir, "s") // a special file, like /dev/null
 	l, err := (&net.ListenConfig{}).Listen(t.Context(), "unix", socket)
 	if err != nil {
 		t.Fatal(err)
@@ -150,7 +150,7 @@ func TestBackupReplacesOnlyRegularFiles(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	if at, err := os.Stat(socket); err != nil || at.Mode().IsRegular() {
-		t.Errorf("%v, %v is in its place", err, at)
+		t.Errorf("socket was replaced: %v, %v", err, at)
 	}
 }
 
@@ -170,7 +170,7 @@ func TestRestoreKeepsCallersCredentials(t *testing.T) {
 		t.Fatal(err)
 	}
 	if ann := to.View().User("ann"); !ann.CheckPassword("its own") || len(ann.Tags) != 1 {
-		t.Errorf("ann restores, and is %+v now", ann)
+		t.Errorf("restoring user was changed to %+v", ann)
 	}
 	if !to.View().User("bob").CheckPassword("the backup's") {
 		t.Error("bob does not have the password of the backup")
@@ -208,10 +208,10 @@ func TestBackupRetention(t *testing.T) {
 	}
 	left, err := os.ReadDir(dir)
 	if err != nil || len(left) != 4 || left[0].Name() != filepath.Base(activePart) || left[1].Name() != "mine" || left[2].Name() != "warren-20250102T000000Z.backup" {
-		t.Errorf("%v are left, %v", left, err)
+		t.Errorf("remaining files = %v, %v", left, err)
 	}
 	if _, err := ctl(t, nodeWithMessages(), "", "backup", map[string]string{"keep": "2"}, filepath.Join(dir, "mine")); err == nil {
-		t.Error("--keep goes with a file")
+		t.Error("--keep was accepted with a file, want an error")
 	}
 }
 
@@ -231,7 +231,7 @@ func TestBackupRequiresAdministrator(t *testing.T) {
 	}
 }
 
-// restoredBindings restores a file, and returns the bindings that it asks for.
+// restoredBindings restores a file, and returns the bindings that the restore declares.
 func restoredBindings(t *testing.T, to *managementtest.Node, args ...string) []string {
 	t.Helper()
 	to.Made = nil
@@ -249,15 +249,15 @@ func TestRestoreRetryCreatesMissingBindings(t *testing.T) {
 	}
 	to := &managementtest.Node{Tags: from.Tags, Err: errors.New("the response is lost")}
 	if _, err := ctl(t, to, "", "restore", nil, file, "a"); err == nil {
-		t.Fatal("the restore was not cut off")
+		t.Fatal("restore succeeded, want an error")
 	}
 	to.Err = nil
 	to.DeclareIn("a", 1)
 	if got := restoredBindings(t, to, file, "a"); len(got) != 1 {
-		t.Errorf("the repeated restore makes the bindings %q, want one", got)
+		t.Errorf("retry declared bindings %q, want one", got)
 	}
 	if got := restoredBindings(t, to, file, "a"); len(got) != 0 {
-		t.Errorf("a restore into a queue that is complete makes the bindings %q", got)
+		t.Errorf("restore into a complete queue declared bindings %q, want none", got)
 	}
 }
 
@@ -282,7 +282,7 @@ func TestRestoreBindingsAcrossRequests(t *testing.T) {
 			to.DeclareIn("a", 1)
 		}
 		if got := slices.DeleteFunc(to.Made, func(op string) bool { return !strings.HasPrefix(op, "QueueBind") }); len(got) != want {
-			t.Errorf("the restore makes the bindings %q, want %d", got, want)
+			t.Errorf("restore declared bindings %q, want %d", got, want)
 		}
 	}
 }

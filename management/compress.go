@@ -12,13 +12,13 @@ import (
 const (
 	// compressBytesMin is the size from which a response is worth compressing.
 	compressBytesMin = 1 << 10
-	// compressionsMax is how many responses of a port are compressed at once, each with about a MiB
-	// of memory. More are sent as they are.
+	// compressionsMax limits the concurrent compressions of a port; each takes about 1 MiB of memory. Further
+	// responses are sent uncompressed.
 	compressionsMax = 4
 )
 
-// withCompression sends the text and JSON responses of h with gzip to clients that accept it. If it is
-// not on, it keeps h from compressing too.
+// withCompression gzips the text and JSON responses of h for clients that accept it. If on is false, it also
+// prevents h from compressing.
 func withCompression(h http.Handler, on bool) http.Handler {
 	shared := &compressors{slots: make(chan struct{}, compressionsMax)}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -30,7 +30,7 @@ func withCompression(h http.Handler, on bool) http.Handler {
 		c := &compressor{ResponseWriter: w, shared: shared}
 		defer c.release()
 		h.ServeHTTP(c, r)
-		c.finish() // not after a panic: a response that was cut off must not look complete
+		c.finish() // not deferred: an aborted response must not look complete
 	})
 }
 
@@ -44,22 +44,22 @@ func acceptsGzip(r *http.Request) bool {
 	return false
 }
 
-// compressors are what the responses of a port share.
+// compressors is the state shared by the responses of a port.
 type compressors struct {
-	slots chan struct{} // one for each in use
+	slots chan struct{} // one for each writer in use
 	idle  sync.Pool     // of *gzip.Writer
 }
 
-// compressor holds the status back until the first write shows whether to compress.
+// compressor delays the status until the first write shows whether to compress.
 type compressor struct {
 	http.ResponseWriter
 	shared     *compressors
 	code       int
 	headerSent bool
-	gzip       *gzip.Writer // nil if the response is sent as it is
+	gzip       *gzip.Writer // nil if the response is uncompressed
 }
 
-// WriteHeader notes the status.
+// WriteHeader records the status.
 func (c *compressor) WriteHeader(code int) { c.code = cmp.Or(c.code, code) }
 
 // Write sends a part of the body.
@@ -70,7 +70,7 @@ func (c *compressor) Write(b []byte) (int, error) {
 	return c.ResponseWriter.Write(b)
 }
 
-// sendHeader sends the headers, if they have not been sent, of a response of at least size bytes.
+// sendHeader sends the headers, once, for a response of at least size bytes.
 func (c *compressor) sendHeader(size int) {
 	if c.headerSent {
 		return
@@ -99,7 +99,7 @@ func (c *compressor) sendHeader(size int) {
 // finish ends the response.
 func (c *compressor) finish() {
 	if c.sendHeader(0); c.gzip != nil {
-		_ = c.gzip.Close() // an error here is a client that left
+		_ = c.gzip.Close() // fails only if the client disconnected
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 	"warren/management/managementtest"
 )
 
-// requestAs sends a request from this machine with an HTTP Basic login.
+// requestAs sends a request from the loopback address with HTTP Basic authentication.
 func requestAs(t *testing.T, n *managementtest.Node, method, path, user string, header ...string) *httptest.ResponseRecorder {
 	t.Helper()
 	r := httptest.NewRequestWithContext(t.Context(), method, path, nil)
@@ -68,7 +68,7 @@ func TestLoginRequiresManagementTag(t *testing.T) {
 	n := managementtest.Burrow()
 	n.LoginErr = errors.New("no metadata leader")
 	if w := requestAs(t, n, "GET", "/api/connections", "guest"); w.Code != 503 {
-		t.Errorf("a login that nobody can decide: %d, want 503", w.Code)
+		t.Errorf("unverifiable login: %d, want 503", w.Code)
 	}
 }
 
@@ -96,7 +96,7 @@ func TestListConnections(t *testing.T) {
 	}
 	body := requestAs(t, managementtest.Burrow(), "GET", "/api/connections/"+url.PathEscape(managementtest.Second), "guest").Body.String()
 	if !strings.Contains(body, `"user_provided_name":"dig"`) || !strings.Contains(body, `"client_properties":{"connection_name":"dig"}`) {
-		t.Errorf("the name that the client gave itself is missing: %s", body)
+		t.Errorf("client-provided name is missing: %s", body)
 	}
 }
 
@@ -104,7 +104,7 @@ func TestConnectionAccessByRole(t *testing.T) {
 	for _, tt := range []struct {
 		user         string
 		sees         int
-		get, deletes int // of guest's
+		get, deletes int // status codes for guest's connection
 	}{{"guest", 2, 200, 204}, {"watch", 2, 200, 401}, {"mole", 1, 401, 401}} {
 		n := managementtest.Burrow()
 		if got := namesIn(t, requestAs(t, n, "GET", "/api/connections", tt.user)); len(got) != tt.sees {
@@ -119,7 +119,7 @@ func TestConnectionAccessByRole(t *testing.T) {
 	}
 	n := managementtest.Burrow()
 	if w := requestAs(t, n, "DELETE", "/api/connections/"+url.PathEscape(managementtest.Second), "mole"); w.Code != 204 {
-		t.Errorf("a user's own: %d, want 204", w.Code)
+		t.Errorf("closing own connection: %d, want 204", w.Code)
 	}
 }
 

@@ -18,20 +18,18 @@ import (
 )
 
 const (
-	// controlTimeout is how long a command may take. It is shorter than
-	// writeTimeout, so that the answer can still be written.
+	// controlTimeout limits a command. It is shorter than writeTimeout, so that the response can still be
+	// written.
 	controlTimeout = 25 * time.Second
-	// controlRequestsMax is how many commands are at work at once; more are
-	// answered with 503.
+	// controlRequestsMax limits concurrent commands; further ones get 503.
 	controlRequestsMax    = 8
-	controlBytesMax       = 64 << 20 // of an administrator's request with definitions
-	smallBytesMax         = 1 << 20  // of any other: policies and permissions are small
+	controlBytesMax       = 64 << 20 // for an administrator's request with definitions
+	smallBytesMax         = 1 << 20  // for any other request: policies and permissions are small
 	longCommandSecondsMax = 24 * 60 * 60
 )
 
-// requireControlAccess lets a request through that shows the node's secret, or comes from an operator;
-// all others are answered 401, from wherever they come. Which commands are for operators who are
-// no administrators is seen when they are read.
+// requireControlAccess admits requests with the control secret or an operator's login. All others get 401,
+// regardless of their address. Commands of non-administrators are authorized after parsing.
 func (s *Server) requireControlAccess(serve func(http.ResponseWriter, *http.Request, *operator)) http.HandlerFunc {
 	byPassword := s.requireOperator(serve)
 	return func(w http.ResponseWriter, r *http.Request) {
@@ -51,7 +49,7 @@ func (s *Server) requireControlAccess(serve func(http.ResponseWriter, *http.Requ
 	}
 }
 
-// errNotInitialized is the refusal of a node that has no metadata yet. It has the same reason as /readyz.
+// errNotInitialized returns the error for a node that has no metadata yet, with the same reason as /readyz.
 func (s *Server) errNotInitialized() *api.Error {
 	if err := s.source.API.Status.Ready(); err != nil {
 		return api.Refused(api.ExitUnavailable, "%v", err)
@@ -59,7 +57,7 @@ func (s *Server) errNotInitialized() *api.Error {
 	return api.Refused(api.ExitUnavailable, "the cluster has only just formed; try again")
 }
 
-// serveControl carries out a command.
+// serveControl executes a command.
 func (s *Server) serveControl(w http.ResponseWriter, r *http.Request, o *operator) {
 	slots := s.control
 	if r.Context().Value(userRequestKey{}) == nil {
@@ -91,7 +89,7 @@ func (s *Server) serveControl(w http.ResponseWriter, r *http.Request, o *operato
 	}
 	if c != nil && c.Lasting && req.Seconds > 0 {
 		timeout = time.Duration(min(req.Seconds, longCommandSecondsMax)) * time.Second
-		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(timeout + writeTimeout)) // as any other if it cannot be set
+		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(timeout + writeTimeout)) // on failure the default deadline applies
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), timeout)
 	defer cancel()
@@ -110,7 +108,7 @@ func (s *Server) serveControl(w http.ResponseWriter, r *http.Request, o *operato
 	}
 	stale := (c.WithoutMajority || !c.Changes()) && s.isStale(r)
 	reply, err := c.Carry(mq.By(ctx, by), &s.source.Commands, &o.User, req)
-	release() // before a client can be slow to take the response
+	release() // before writing to a possibly slow client
 	if err != nil {
 		s.log.Info("command failed", "verb", req.Verb, "operator", o.Name, "err", err)
 		code, shown := toAPIError(err)
@@ -118,7 +116,7 @@ func (s *Server) serveControl(w http.ResponseWriter, r *http.Request, o *operato
 		return
 	}
 	if c.Changes() {
-		s.log.Info("command completed", "verb", req.Verb, "vhost", req.VHost, "operator", o.Name) // no arguments: there are passwords among them
+		s.log.Info("command completed", "verb", req.Verb, "vhost", req.VHost, "operator", o.Name) // arguments are not logged: they can contain passwords
 		s.source.API.Note(mq.Event{Action: "command", By: by, VHost: req.VHost, Object: req.Verb, Result: mq.EventDone})
 	}
 	reply.Stale = stale
@@ -155,7 +153,7 @@ func (s *Server) readCommand(r *http.Request, o *operator) (req *api.Request, re
 // takesFile reports whether the command line puts a definitions file into the arguments of c.
 func takesFile(c *command.Command) bool { return c.Sends != nil && c.Lasting }
 
-// requireCurrent reports whether the node's metadata are current, and answers the command if they are not.
+// requireCurrent reports whether the node's metadata is current. If not, it writes the error response.
 func (s *Server) requireCurrent(w http.ResponseWriter, r *http.Request) bool {
 	_, err := s.currentMetadata(r, currentWait)
 	if err != nil {
@@ -166,7 +164,7 @@ func (s *Server) requireCurrent(w http.ResponseWriter, r *http.Request) bool {
 	return err == nil
 }
 
-// toAPIError is an error as a command line hears it.
+// toAPIError converts an error into an HTTP status and an error for the CLI.
 func toAPIError(err error) (code int, apiErr *api.Error) {
 	var e *mq.Error
 	switch {

@@ -16,7 +16,7 @@ import (
 	"warren/mq"
 )
 
-// post sends a command that shows secret, and returns the status and the body.
+// post sends a command with secret as the Authorization header, and returns the status and the body.
 func post(t *testing.T, n *managementtest.Node, secret string, req any) (int, string) {
 	t.Helper()
 	b, err := json.Marshal(req)
@@ -31,8 +31,7 @@ func post(t *testing.T, n *managementtest.Node, secret string, req any) (int, st
 	return w.Code, strings.TrimSpace(w.Body.String())
 }
 
-// do carries a command out that must succeed, in vhost "/" unless an argument
-// begins with "-p ", with options "--name=value".
+// do executes a command that must succeed. See managementtest.Request for the arguments.
 func do(t *testing.T, n *managementtest.Node, verb string, args ...string) api.Reply {
 	t.Helper()
 	code, body := post(t, n, "Bearer s", managementtest.Request(verb, args...))
@@ -43,7 +42,7 @@ func do(t *testing.T, n *managementtest.Node, verb string, args ...string) api.R
 	return r
 }
 
-// docs/reference/permissions.md says it of every command.
+// The roles must match docs/reference/permissions.md for every command.
 func TestCommandAuthorization(t *testing.T) {
 	n := &managementtest.Node{Secret: "s", Tags: map[string][]string{
 		"watch": {"management", "monitoring", "policymaker"}, "ann": {"administrator:/"}, "bob": {"management"},
@@ -67,14 +66,14 @@ func TestCommandAuthorization(t *testing.T) {
 				return code == 401
 			}
 			if refused() == allowed {
-				t.Errorf("%s by %s: allowed is %v", c.Name, user, !allowed)
+				t.Errorf("%s by %s: allowed = %v", c.Name, user, !allowed)
 			}
 			if allowed && (!refused("-p other") || !refused("--global=true")) {
 				t.Errorf("%s by %s: allowed in other vhosts", c.Name, user)
 			}
 		}
 		if listed := strings.Contains(string(docs), "`"+c.Name+"`"); listed != (c.For != command.Nobody) {
-			t.Errorf("docs/reference/permissions.md has %s: %v", c.Name, listed)
+			t.Errorf("%s listed in docs/reference/permissions.md = %v", c.Name, listed)
 		}
 	}
 }
@@ -105,7 +104,7 @@ func TestCommandsFilterByPermission(t *testing.T) {
 		t.Errorf("ann sets bob's permissions: %d %s", code, body)
 	}
 	if code, body := as("bob", "list_queues", strings.Repeat("x", smallBytesMax)); code != 400 || !strings.Contains(body, "too large") {
-		t.Errorf("a large command of bob's: %d %s", code, body)
+		t.Errorf("oversized command by bob: %d %s", code, body)
 	}
 	for verb, args := range map[string][]string{
 		"set_permissions": {"guest", "", "", ""}, "clear_permissions": {"guest"},
@@ -137,7 +136,7 @@ func TestControlRequiresSecretOrAdministrator(t *testing.T) {
 	}
 	n.Secret = ""
 	if code, _ := post(t, n, "Bearer ", managementtest.Request("list_users")); code != 401 {
-		t.Errorf("a node without a secret answers %d to an empty one", code)
+		t.Errorf("empty secret: status = %d, want 401", code)
 	}
 }
 
@@ -182,7 +181,7 @@ func TestCommandErrorsMatchRabbitMQ(t *testing.T) {
 		}
 	}
 	if code, _ := post(t, n, "Bearer s", "text"); code != 400 {
-		t.Errorf("a command that is none is answered %d", code)
+		t.Errorf("malformed command: status = %d, want 400", code)
 	}
 	n.Err = mq.Errorf(mq.InternalError, "no answer from the leader")
 	if code, body := post(t, n, "Bearer s", managementtest.Request("purge_queue", "q")); code != 503 || !strings.Contains(body, `"exit":69`) {
@@ -193,20 +192,20 @@ func TestCommandErrorsMatchRabbitMQ(t *testing.T) {
 func TestStopBeforeClusterInitialized(t *testing.T) {
 	n := &managementtest.Node{Secret: "s", State: meta.New(), Counts: api.Stats{Node: "node1"}}
 	if code, body := post(t, n, "Bearer s", managementtest.Request("environment")); code != 503 {
-		t.Fatalf("the cluster is not formed, and a command is answered %d %s", code, body)
+		t.Fatalf("command before initialization: %d %s, want 503", code, body)
 	}
 	for _, verb := range []string{"stop", "shutdown"} {
 		n.Deeds = nil
 		r := do(t, n, verb)
 		if !slices.Equal(n.Deeds, []string{"stop"}) || r.Rows[0]["node"] != "node1" || r.Rows[0]["pid"] != float64(os.Getpid()) {
-			t.Errorf("%s does %q and answers %v", verb, n.Deeds, r)
+			t.Errorf("%s: calls = %q, reply = %v", verb, n.Deeds, r)
 		}
 	}
 	if r := do(t, n, "check_if_node_is_quorum_critical"); r.Rows[0]["groups"] != nil {
-		t.Errorf("nothing needs the node yet, and its end is held up for %v", r.Rows[0]["groups"])
+		t.Errorf("critical groups = %v, want none", r.Rows[0]["groups"])
 	}
 	n.Deeds = nil
 	if code, _ := post(t, n, "Bearer x", managementtest.Request("stop")); code != 401 || len(n.Deeds) > 0 {
-		t.Errorf("with another secret: %d, did %q", code, n.Deeds)
+		t.Errorf("wrong secret: status = %d, calls = %q", code, n.Deeds)
 	}
 }

@@ -7,10 +7,10 @@ import (
 	"warren/management/resource"
 )
 
-// registerHealth has what supervisors ask. Both ports have it: whoever holds all connections of
-// the one for people must not have a node ended that is well.
+// registerHealth adds the liveness and readiness probes. Both ports serve them, so that a client that
+// exhausts the management port's connections cannot get a healthy node restarted.
 func registerHealth(mux router, ready func() error) {
-	// That the process is alive, and nothing more.
+	// Liveness only.
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) {
 		writeHealth(w, http.StatusOK, "ok", "")
 	})
@@ -24,7 +24,7 @@ func registerHealth(mux router, ready func() error) {
 	})
 }
 
-// writeHealth answers in the form of RabbitMQ's health checks.
+// writeHealth writes a response in the format of RabbitMQ's health checks.
 func writeHealth(w http.ResponseWriter, code int, status, reason string) {
 	writeJSON(w, code, struct {
 		Status string `json:"status"`
@@ -32,8 +32,8 @@ func writeHealth(w http.ResponseWriter, code int, status, reason string) {
 	}{status, reason})
 }
 
-// withOutage answers a request for the findings while the node reaches no majority. No login can be verified
-// then, so the request is refused like any other, but at once, and the body has the anonymous diagnosis.
+// withOutage handles a request for the findings while the node reaches no majority. No login can be verified
+// then, so the request fails like any other, but immediately, and with the anonymous diagnosis in the body.
 func (s *Server) withOutage(resources http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodGet && r.URL.Path == resource.FindingsPath {

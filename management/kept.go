@@ -18,27 +18,28 @@ import (
 	"warren/mq"
 )
 
-// externalSession is what the session of a user holds whom others know than this cluster: what their
-// backend is asked with at each request. The browser keeps it for the node, encrypted with a key
-// that is made of the one for sessions, so that any node can go on with it.
+// externalSession is the session of a user of an external backend: the credentials that are sent to the
+// backend on each request. The browser stores it in cookies, encrypted with a key derived from the session
+// key, so that any node can continue it.
 type externalSession struct {
-	User     string `json:",omitempty"` // of a token there is none
+	User     string `json:",omitempty"` // empty for a token
 	Password string
 	Until    int64 // the Unix time at which the session ends
-	// Timeout is the configured one under which the session began. With one, Until never moves.
+	// Timeout is the configured session timeout at login. If it is set, Until is never extended.
 	Timeout time.Duration `json:",omitempty"`
-	// Renewal gets another token, from the Unix time RenewAt on.
+	// Renewal is the refresh token, which is used from the Unix time RenewAt on.
 	Renewal string `json:",omitempty"`
 	RenewAt int64  `json:",omitempty"`
 }
 
 const (
-	// partBytesMax is how much one cookie holds; browsers take 4096 with its name and the rest.
+	// partBytesMax limits the value of one cookie; browsers allow 4096 bytes including the name and
+	// attributes.
 	partBytesMax = 3800
 	partsMax     = 8
 )
 
-// issueExternalSession gives a user a session that holds k.
+// issueExternalSession stores k in the client's cookies.
 func (s *Server) issueExternalSession(w http.ResponseWriter, r *http.Request, key string, k externalSession, user *mq.User) {
 	if k.Timeout == 0 {
 		k.Timeout = s.source.API.Restrictions().SessionTimeout
@@ -49,7 +50,7 @@ func (s *Server) issueExternalSession(w http.ResponseWriter, r *http.Request, ke
 		k.RenewAt = ends.Add(-min(renewBefore, time.Until(ends)/3)).Unix()
 	}
 	text := encryptCookie(key, k)
-	parts := []string{""} // in place of a session of the cluster's users
+	parts := []string{""} // part 0 is the cookie of an internal user's session
 	for len(text) > 0 {
 		n := min(len(text), partBytesMax)
 		parts, text = append(parts, text[:n]), text[n:]
@@ -61,8 +62,8 @@ func (s *Server) issueExternalSession(w http.ResponseWriter, r *http.Request, ke
 	s.setSessionCookies(w, r, parts...)
 }
 
-// authByExternalSession is whose session a request shows that holds a password or a token. If there is one, it
-// has answered the request where it returns no operator.
+// authByExternalSession authenticates a request by a session that holds a password or token. If found is true
+// and o is nil, it has written the error response.
 func (s *Server) authByExternalSession(w http.ResponseWriter, r *http.Request) (o *operator, found bool) {
 	key, ok := s.source.Metadata.View().Setting(meta.SessionKey)
 	if !ok {
@@ -95,12 +96,12 @@ func (s *Server) authByExternalSession(w http.ResponseWriter, r *http.Request) (
 func encryptCookie(key string, v any) string {
 	b, err := json.Marshal(v)
 	if err != nil {
-		panic(err) // it is a struct of ours
+		panic(err) // v is always an encodable struct
 	}
 	return base64.RawURLEncoding.EncodeToString(cookieCipher(key).Seal(nil, nil, b, nil))
 }
 
-// decryptCookie reports whether text was made by seal with the same key, and reads it.
+// decryptCookie decodes text into to, and reports whether it came from encryptCookie with the same key.
 func decryptCookie(key, text string, to any) bool {
 	b, err := base64.RawURLEncoding.DecodeString(text)
 	if err != nil {
@@ -115,7 +116,7 @@ func cookieCipher(key string) cipher.AEAD {
 	kdf.Write([]byte("kept"))
 	block, err := aes.NewCipher(kdf.Sum(nil))
 	if err != nil {
-		panic(err) // the length is right
+		panic(err) // the key length is valid
 	}
 	a, err := cipher.NewGCMWithRandomNonce(block)
 	if err != nil {
@@ -124,7 +125,7 @@ func cookieCipher(key string) cipher.AEAD {
 	return a
 }
 
-// setSessionCookies has the browser keep values for the next requests, and forget what it kept before.
+// setSessionCookies stores values in the session cookies, and deletes the cookies that are no longer used.
 func (s *Server) setSessionCookies(w http.ResponseWriter, r *http.Request, values ...string) {
 	for i := range partsMax {
 		name := s.sessionCookieName(i)
@@ -132,24 +133,24 @@ func (s *Server) setSessionCookies(w http.ResponseWriter, r *http.Request, value
 			http.SetCookie(w, sessionCookie(r, name, values[i], int(cmp.Or(s.source.API.Restrictions().SessionTimeout, sessionIdleTimeout).Seconds())))
 		} else if _, err := r.Cookie(name); err == nil {
 			http.SetCookie(w, sessionCookie(r, name, "", -1))
-			if basePath(r) != "/" { // the browser also sends the session that it began at the root
+			if basePath(r) != "/" { // the browser also sends a session that was started at the root path
 				http.SetCookie(w, sessionCookie(withBase(r, "/"), name, "", -1))
 			}
 		}
 	}
 }
 
-// sessionPrefix begins the names of the cookies of sessions.
+// sessionPrefix is the prefix of all session cookie names.
 const sessionPrefix = "warren-"
 
-// hasSession reports whether a request may show a session. Its cookie cannot be told by the whole name
-// while the node has no metadata.
+// hasSession reports whether a request may have a session. It matches only the prefix, because the full name
+// is unknown while the node has no metadata.
 func hasSession(r *http.Request) bool {
 	return slices.ContainsFunc(r.Cookies(), func(c *http.Cookie) bool { return strings.HasPrefix(c.Name, sessionPrefix) })
 }
 
-// sessionCookieName is that of a cookie. It has the cluster in it, because a browser keeps one set of
-// cookies for all ports of a host, and there may be several clusters.
+// sessionCookieName includes a hash of the cluster ID, because a browser shares cookies among all ports of a
+// host, which may run several clusters.
 func (s *Server) sessionCookieName(part int) string {
 	sum := sha256.Sum256([]byte(s.source.Metadata.View().ClusterID()))
 	name := sessionPrefix + base64.RawURLEncoding.EncodeToString(sum[:6])

@@ -9,7 +9,7 @@ import (
 	"warren/mq"
 )
 
-// allowAll is all rights of somebody whom the cluster does not know.
+// allowAll grants an external user every right.
 type allowAll struct{}
 
 func (allowAll) Enter(string) error            { return nil }
@@ -17,7 +17,7 @@ func (allowAll) Use(_, _, _, _ string) error   { return nil }
 func (allowAll) Route(_, _, _, _ string) error { return nil }
 func (allowAll) Until() time.Time              { return time.Time{} }
 
-// newBrowserWithToken is a visitor who has a token, of a user who is called as one of the cluster's.
+// newBrowserWithToken returns a browser and a token whose user has the same name as an internal user.
 func newBrowserWithToken(t *testing.T) (v *browser, token string) {
 	v, token = newBrowser(t), strings.Repeat("t", 2*partBytesMax)
 	v.node.Tokens = map[string]mq.User{token: {Name: "guest", Tags: []string{"monitoring"}, Rights: allowAll{}}}
@@ -34,9 +34,9 @@ func (v *browser) wantMonitoringTag(when string, header ...string) {
 func TestBearerTokenLogin(t *testing.T) {
 	v, token := newBrowserWithToken(t)
 	v.wantMonitoringTag("with a token", "Authorization", "Bearer "+token)
-	v.wantMonitoringTag("with the scheme in small letters", "Authorization", "bearer "+token)
+	v.wantMonitoringTag("with a lowercase scheme", "Authorization", "bearer "+token)
 	if w := v.request("GET", "/api/whoami", "", "Authorization", "Bearer x"); w.Code != 401 {
-		t.Errorf("with a wrong one: %d", w.Code)
+		t.Errorf("wrong token: status = %d, want 401", w.Code)
 	}
 }
 
@@ -46,11 +46,11 @@ func TestExternalSessionKeepsIdentity(t *testing.T) {
 	if w := v.request("POST", sessionPath, `{"username":"guest","password":"`+token+`"}`); w.Code != 200 {
 		t.Fatalf("login: %d %s", w.Code, w.Body)
 	}
-	v.wantMonitoringTag("after the login") // the cluster's guest is administrator
+	v.wantMonitoringTag("after the login") // the internal guest is an administrator
 	// A few letters of the token occur in ciphertext by chance; 32 do not.
 	for _, c := range v.cookies {
 		if !c.HttpOnly || len(c.Value) > 4000 || strings.Contains(c.Value, token[:32]) {
-			t.Errorf("a browser would show or lose the cookie %s of %d bytes", c.Name, len(c.Value))
+			t.Errorf("cookie %s (%d bytes) is not HttpOnly, too large, or not encrypted", c.Name, len(c.Value))
 		}
 	}
 	v.login("guest")
@@ -68,16 +68,16 @@ func TestExternalSessionClearedOnRefusal(t *testing.T) {
 	v.request("POST", sessionPath, `{"username":"guest","password":"`+token+`"}`)
 	delete(v.node.Tokens, token)
 	for what, err := range map[string]error{
-		"the backend does not answer": errors.New("no answer"),
-		"only the other one answers":  &mq.Error{Code: mq.AccessRefused, Undecided: true},
+		"backend unreachable":           errors.New("no answer"),
+		"only another backend responds": &mq.Error{Code: mq.AccessRefused, Undecided: true},
 	} {
 		v.node.LoginErr = err
 		if v.wantStatus(503, what); len(v.cookies) == 0 {
-			t.Fatalf("%s: the session ends though nobody has refused it who knows the user", what)
+			t.Fatalf("%s: session ended without a definite refusal", what)
 		}
 	}
 	v.node.LoginErr = nil
-	if v.wantStatus(401, "the backend knows the user no more"); len(v.cookies) != 0 {
-		t.Errorf("%d cookies would be refused again", len(v.cookies))
+	if v.wantStatus(401, "user removed from the backend"); len(v.cookies) != 0 {
+		t.Errorf("%d cookies remain, want none", len(v.cookies))
 	}
 }

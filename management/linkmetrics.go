@@ -13,10 +13,11 @@ import (
 // linkCollector collects the metrics of the links that this node runs.
 type linkCollector struct{ links api.Links }
 
-// Describe is for the Prometheus registry, which then checks the metrics at each scrape instead.
+// Describe implements prometheus.Collector. It sends nothing, so the registry checks the metrics at each
+// scrape.
 func (linkCollector) Describe(chan<- *prometheus.Desc) {}
 
-// Collect is for the Prometheus registry.
+// Collect implements prometheus.Collector.
 func (c linkCollector) Collect(out chan<- prometheus.Metric) {
 	all := c.links.Local()
 	shovels := map[string]float64{"starting": 0, "running": 0, "terminated": 0}

@@ -34,23 +34,22 @@ type Logins interface {
 }
 
 const (
-	// loginTimeout is how long the backends may take to say who a user is.
+	// loginTimeout limits the authentication of a user by the backends.
 	loginTimeout = 5 * time.Second
 	// currentWait is how long a request waits for current metadata: longer than an election takes.
 	currentWait = 3 * time.Second
-	// staleAfter is how long a read waits for them that can do without.
+	// staleAfter is how long a read that tolerates stale metadata waits for current metadata.
 	staleAfter = 500 * time.Millisecond
-	// staleHeader marks the response to such a read if they did not come.
+	// staleHeader marks the response to such a read if the wait timed out.
 	staleHeader = "Warren-Stale"
 )
 
-// operator is who sent a request.
+// operator is the authenticated sender of a request.
 type operator = resource.Operator
 
-// requireOperator lets a request through that comes from a user with one of
-// the tags for that, by a password (HTTP Basic), a token (Bearer), a session
-// or a certificate, and answers all others 401. A user of the cluster is looked up in
-// current metadata; without those the response is 503.
+// requireOperator admits users with a management tag who authenticate by password (HTTP Basic), token
+// (Bearer), session or certificate. All others get 401. An internal user is looked up in current metadata; if
+// that is unavailable, the response is 503.
 func (s *Server) requireOperator(serve func(http.ResponseWriter, *http.Request, *operator)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		// Read before the login, which may wait for an election and then see users that the import is about to change.
@@ -63,7 +62,7 @@ func (s *Server) requireOperator(serve func(http.ResponseWriter, *http.Request, 
 			writeError(w, http.StatusServiceUnavailable, "service_unavailable", "this node has not loaded its definitions yet")
 			return
 		}
-		if !role.Enters(&o.User) { // they may have been taken since a session began
+		if !role.Enters(&o.User) { // the tags may have been removed since the session began
 			writeUnauthorized(w, r, "Not management user")
 			return
 		}
@@ -72,13 +71,12 @@ func (s *Server) requireOperator(serve func(http.ResponseWriter, *http.Request, 
 	}
 }
 
-// requireAPIAccess is requireOperator for requests that only change something by another method than GET. The
-// rights of a user whom another backend knows do not come from the metadata, so that user can read
-// without current ones.
+// requireAPIAccess is requireOperator for routes on which GET changes nothing. The rights of an external user
+// do not come from the metadata, so such a user can read while the metadata is stale.
 func (s *Server) requireAPIAccess(serve func(http.ResponseWriter, *http.Request, *operator)) http.HandlerFunc {
 	return s.requireOperator(func(w http.ResponseWriter, r *http.Request, o *operator) {
 		switch {
-		case o.Rights == nil: // the login has confirmed them
+		case o.Rights == nil: // the login has confirmed the metadata
 		case r.Method == http.MethodGet || r.Method == http.MethodHead:
 			if s.isStale(r) {
 				w.Header().Set(staleHeader, "true")
@@ -106,25 +104,25 @@ func (s *Server) isStale(r *http.Request) bool {
 	return err != nil
 }
 
-// writeUnavailable answers a request that may succeed later, or on another node.
+// writeUnavailable responds with 503: the request may succeed later, or on another node.
 func writeUnavailable(w http.ResponseWriter, what string, err error) {
 	_, shown := toAPIError(err)
 	writeError(w, http.StatusServiceUnavailable, "service_unavailable", what+shown.Reason)
 }
 
-// writeLookupFailure answers a request whose user could not be looked up.
+// writeLookupFailure responds to a request whose user could not be looked up.
 func (s *Server) writeLookupFailure(w http.ResponseWriter, user string, err error) {
 	s.log.Warn("HTTP login could not be verified", "user", user, "why", failureReason(err))
 	writeUnavailable(w, "the user could not be looked up: ", err)
 }
 
-// isRefusal reports whether the error of a login says no, and not that there is no answer.
+// isRefusal reports whether a login error is a definite rejection, as opposed to a backend failure.
 func isRefusal(err error) bool {
 	var refused *mq.Error
 	return errors.As(err, &refused) && refused.Code == mq.AccessRefused && !refused.Undecided
 }
 
-// authenticate is the user who sends a request. If there is none, it answers the request, and nil.
+// authenticate returns the user who sent a request. On failure it writes the response and returns nil.
 func (s *Server) authenticate(w http.ResponseWriter, r *http.Request) *operator {
 	if user, password, ok := r.BasicAuth(); ok {
 		if s.rejectIfPasswordsDisabled(w, r, user) {
@@ -132,7 +130,7 @@ func (s *Server) authenticate(w http.ResponseWriter, r *http.Request) *operator 
 		}
 		return s.authByPassword(w, r, user, password)
 	}
-	if scheme, token, ok := strings.Cut(r.Header.Get("Authorization"), " "); ok && strings.EqualFold(scheme, "Bearer") { // in any case (RFC 9110, section 11.1)
+	if scheme, token, ok := strings.Cut(r.Header.Get("Authorization"), " "); ok && strings.EqualFold(scheme, "Bearer") { // the scheme is case-insensitive (RFC 9110, section 11.1)
 		return s.authByPassword(w, r, "", token)
 	}
 	if o, found := s.authByExternalSession(w, r); found {
@@ -147,7 +145,7 @@ func (s *Server) authenticate(w http.ResponseWriter, r *http.Request) *operator 
 		if o := s.authBySession(c, w, r); o != nil {
 			return o
 		}
-		if o, found := s.authByExternalSession(w, r); found { // the View may have lacked its key before
+		if o, found := s.authByExternalSession(w, r); found { // the earlier View may have lacked the session key
 			return o
 		}
 	}
@@ -158,7 +156,7 @@ func (s *Server) authenticate(w http.ResponseWriter, r *http.Request) *operator 
 	return nil
 }
 
-// rejectIfPasswordsDisabled answers a login by a name and a password if those are turned off.
+// rejectIfPasswordsDisabled responds with 401 and returns true if password login is disabled.
 func (s *Server) rejectIfPasswordsDisabled(w http.ResponseWriter, r *http.Request, user string) bool {
 	if !s.source.API.Restrictions().NoPasswords {
 		return false
@@ -169,8 +167,8 @@ func (s *Server) rejectIfPasswordsDisabled(w http.ResponseWriter, r *http.Reques
 	return true
 }
 
-// authByCertificate is the user whom the client's certificate names. If there is none, it answers the
-// request, and nil.
+// authByCertificate returns the user named by the client certificate. On failure it writes the response and
+// returns nil.
 func (s *Server) authByCertificate(w http.ResponseWriter, r *http.Request) *operator {
 	ctx, cancel := context.WithTimeout(r.Context(), loginTimeout)
 	defer cancel()
@@ -188,8 +186,8 @@ func (s *Server) authByCertificate(w http.ResponseWriter, r *http.Request) *oper
 	return &operator{User: user}
 }
 
-// authByPassword is the user of a name and a password. If there is none that may be here, it
-// answers the request, and nil.
+// authByPassword verifies the credentials and records the login. On failure it writes the response and
+// returns nil.
 func (s *Server) authByPassword(w http.ResponseWriter, r *http.Request, user, password string) *operator {
 	o := s.verifyCredentials(w, r, user, password)
 	if o != nil {
@@ -198,7 +196,7 @@ func (s *Server) authByPassword(w http.ResponseWriter, r *http.Request, user, pa
 	return o
 }
 
-// verifyCredentials is authByPassword for whoever has logged in before.
+// verifyCredentials is authByPassword without recording a login, for existing sessions.
 func (s *Server) verifyCredentials(w http.ResponseWriter, r *http.Request, user, password string) *operator {
 	ctx, cancel := context.WithTimeout(r.Context(), loginTimeout)
 	defer cancel()
@@ -206,7 +204,7 @@ func (s *Server) verifyCredentials(w http.ResponseWriter, r *http.Request, user,
 	switch {
 	case isRefusal(err):
 		s.recordLoginFailure(r, user, failureReason(err))
-		s.setSessionCookies(w, r) // a password that was changed would be sent with each request, and count as a guess
+		s.setSessionCookies(w, r) // otherwise a changed password would be sent with each request, and count as a failed attempt
 		writeUnauthorized(w, r, "Login failed")
 		return nil
 	case err != nil:
@@ -222,26 +220,25 @@ func (s *Server) verifyCredentials(w http.ResponseWriter, r *http.Request, user,
 	return o
 }
 
-// recordLogin notes who has come in.
 func (s *Server) recordLogin(r *http.Request, user string) {
 	s.warnIfProxiedLoopbackUser(r, user)
 	s.source.API.Note(mq.Event{Action: mq.ActionLogin, By: authorOf(r, user), Result: mq.EventDone})
 }
 
-// recordLoginFailure tells operators why somebody may not log in.
+// recordLoginFailure logs a rejected login and emits its event.
 func (s *Server) recordLoginFailure(r *http.Request, user, why string) {
 	s.log.Warn("HTTP login refused", "user", user, "peer", r.RemoteAddr, "why", why)
 	s.source.API.Note(mq.Event{Action: mq.ActionLogin, By: authorOf(r, user), Result: mq.EventRefused, Reason: why})
 }
 
-// missingTagReason is why a user may not be here who may log in.
+// missingTagReason returns the reason for rejecting a valid user without a management tag.
 func missingTagReason() string { return "the user has none of the tags " + role.Needed() }
 
 func authorOf(r *http.Request, user string) mq.Author {
 	return mq.Author{User: user, Address: r.RemoteAddr, Via: "http"}
 }
 
-// failureReason is what an error says to operators.
+// failureReason returns the detailed reason of an error, which is for operators only.
 func failureReason(err error) string {
 	var refused *mq.Error
 	if errors.As(err, &refused) {
@@ -250,11 +247,11 @@ func failureReason(err error) string {
 	return err.Error()
 }
 
-// pageHeader is what the page sends with its requests. Its value is the scheme of the page's address.
+// pageHeader marks the requests of the web UI. Its value is the scheme of the web UI's URL.
 const pageHeader = "Warren-Page"
 
-// writeUnauthorized asks for another name and password. The page has a form of its own for them: a
-// browser that it asked with a header would open a dialog above it.
+// writeUnauthorized responds with 401. It omits WWW-Authenticate for the web UI, because the browser would
+// open a dialog on top of the login form.
 func writeUnauthorized(w http.ResponseWriter, r *http.Request, reason string) {
 	if r.Header.Get(pageHeader) == "" {
 		w.Header().Set("WWW-Authenticate", `Basic realm="Warren Management"`)
@@ -262,7 +259,7 @@ func writeUnauthorized(w http.ResponseWriter, r *http.Request, reason string) {
 	writeError(w, http.StatusUnauthorized, "not_authorized", reason)
 }
 
-// writeError answers in the form of RabbitMQ's errors.
+// writeError writes an error response in RabbitMQ's format.
 func writeError(w http.ResponseWriter, code int, what, reason string) {
 	writeJSON(w, code, struct {
 		Error  string `json:"error"`

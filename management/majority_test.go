@@ -17,12 +17,12 @@ var errNoMajority = mq.Errorf(mq.InternalError, "is a majority up?")
 func TestLocalCommandsWithoutMajority(t *testing.T) {
 	n := &managementtest.Node{Secret: "s"}
 	if do(t, n, "list_users").Stale {
-		t.Error("current metadata are called stale")
+		t.Error("Stale = true with current metadata")
 	}
 	n.NoMajority = errNoMajority
 	for _, verb := range []string{"list_users", "cluster_status", "export_definitions"} {
 		if !do(t, n, verb).Stale {
-			t.Errorf("%s does not say that it may be stale", verb)
+			t.Errorf("%s: Stale = false, want true", verb)
 		}
 	}
 	do(t, n, "set_disk_free_limit", "1GB")
@@ -37,7 +37,7 @@ func TestLocalCommandsWithoutMajority(t *testing.T) {
 	}
 }
 
-// externalRights are the rights of a user whom another backend knows.
+// externalRights marks a user of an external backend.
 type externalRights struct{ mq.Rights }
 
 func TestExternalUserReadOnlyWithoutMajority(t *testing.T) {

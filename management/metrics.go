@@ -13,8 +13,7 @@ import (
 	"warren/mq"
 )
 
-// metric is one row of the table of metrics: the name that RabbitMQ's
-// dashboards know, what it counts and in what unit, and where it comes from.
+// metric defines one node metric. Where possible its name is the one that RabbitMQ's dashboards use.
 type metric struct {
 	name   string
 	kind   prometheus.ValueType
@@ -30,8 +29,8 @@ func (m *metric) isMisleadingZero(s *api.Stats) bool {
 	return s.QueuesWithoutLeader > 0 && m.kind == gauge && strings.HasPrefix(m.name, "rabbitmq_queue_messages") && m.value(s) == 0
 }
 
-// Warren has one queue engine; RabbitMQ's dashboards sum over queue_type, and
-// the quorum queue is what it is most like.
+// Warren has one queue engine. RabbitMQ's dashboards sum over queue_type, and the quorum queue is the closest
+// match.
 var (
 	byProtocol  = prometheus.Labels{"protocol": "amqp091"}
 	byQueueType = prometheus.Labels{"protocol": "amqp091", "queue_type": queueType}
@@ -111,8 +110,8 @@ var nodeMetrics = append(messageRows(), []metric{
 	{"erlang_uptime_seconds", gauge, "seconds", "Node uptime, under the name that RabbitMQ's dashboards use", nil, func(s *api.Stats) float64 { return time.Since(s.Started).Seconds() }},
 }...)
 
-// messageMetrics are what RabbitMQ counts three times, of channels, queues and exchanges, and
-// adds up at /metrics. Here each is counted once, where the client is connected.
+// messageMetrics are the counters that RabbitMQ keeps per channel, queue and exchange, and sums at /metrics.
+// Warren counts each once, on the client's node.
 var messageMetrics = []struct {
 	name, help string
 	scopes     []string
@@ -137,7 +136,7 @@ var (
 	byChannelAndExchange = []string{"channel", "exchange"}
 )
 
-// messageRows are messageMetrics as rows of the table of a node.
+// messageRows expands messageMetrics into entries of nodeMetrics.
 func messageRows() (all []metric) {
 	for _, m := range messageMetrics {
 		for _, scope := range m.scopes {
@@ -147,7 +146,7 @@ func messageRows() (all []metric) {
 	return all
 }
 
-// groupMetric is one row of the table of metrics that each Raft group has.
+// groupMetric defines a metric that each Raft group has.
 type groupMetric struct {
 	name, help string
 	value      func(*api.GroupStats) float64
@@ -177,7 +176,7 @@ func delivered(s *api.Stats) float64 {
 	return float64(s.DeliveredAutoAck + s.DeliveredManualAck + s.GotAutoAck + s.GotManualAck)
 }
 
-// processMetric is one row of the table of what is known of the node's process and machine.
+// processMetric defines a metric of the node's process or machine.
 type processMetric struct {
 	name, help string
 	value      func(*api.NodeInfo) float64
@@ -198,14 +197,14 @@ var processMetrics = []processMetric{
 type collector struct {
 	source     objects.Node
 	version    string
-	endpoint   string             // what follows /metrics/ in the address, under RabbitMQ's name
+	endpoint   string             // RabbitMQ's name for the endpoint below /metrics
 	process    []*prometheus.Desc // one for each of processMetrics
 	identity   *prometheus.Desc
 	sizes      *prometheus.Desc
 	build      *prometheus.Desc
 	node       []*prometheus.Desc // one for each of nodeMetrics
 	group      []*prometheus.Desc // one for each of groupMetrics
-	certExpiry *prometheus.Desc   // of certificates
+	certExpiry *prometheus.Desc
 	memory     *prometheus.Desc
 	removed    *prometheus.Desc
 }
@@ -242,9 +241,9 @@ func helpText(m metric) string {
 	return m.help + " (" + m.unit + ")"
 }
 
-// certificateExpiries are the Unix times at which certificates end, by protocol, port, file and
-// subject. Several may have all of these: an authority's old and new one in a file, or those of a
-// port at two addresses. The first that ends counts. Prometheus refuses all metrics if one comes twice.
+// certificateExpiries returns the Unix expiry times of certificates by protocol, port, file and subject.
+// Several can share a key: a CA's old and new certificate in one file, or those of a port with two addresses.
+// The earliest expiry wins, because Prometheus rejects a whole scrape that has a duplicate metric.
 func certificateExpiries(all []api.Listener) map[[4]string]int64 {
 	out := map[[4]string]int64{}
 	for _, l := range all {
@@ -258,10 +257,11 @@ func certificateExpiries(all []api.Listener) map[[4]string]int64 {
 	return out
 }
 
-// Describe is for the Prometheus registry, which then checks the metrics at each scrape instead.
+// Describe implements prometheus.Collector. It sends nothing, so the registry checks the metrics at each
+// scrape.
 func (c *collector) Describe(chan<- *prometheus.Desc) {}
 
-// sample is a metric without a row in a table.
+// sample returns a metric that is not defined in a table.
 func sample(name, help string, kind prometheus.ValueType, value float64, labels prometheus.Labels) prometheus.Metric {
 	return prometheus.MustNewConstMetric(prometheus.NewDesc(name, help, nil, labels), kind, value)
 }
@@ -308,13 +308,13 @@ func collectDeadLetters(out chan<- prometheus.Metric, s *api.Stats) {
 	}
 }
 
-// Collect is for the Prometheus registry.
+// Collect implements prometheus.Collector.
 func (c *collector) Collect(out chan<- prometheus.Metric) {
 	f := c.source.OwnFigures()
 	s := f.Stats
 	out <- prometheus.MustNewConstMetric(c.identity, gauge, 1, s.Node, s.Cluster, s.ClusterID, c.endpoint)
 	out <- prometheus.MustNewConstMetric(c.build, gauge, 1, "Warren", c.version, mq.RabbitMQVersion, runtime.Version(),
-		runtime.Version(), mq.RabbitMQVersion, c.version) // what boards show of RabbitMQ's parts
+		runtime.Version(), mq.RabbitMQVersion, c.version) // dashboards show these as the versions of RabbitMQ's components
 	sizes := make(map[float64]uint64, len(s.ReceivedSizes))
 	for upTo, count := range s.ReceivedSizes {
 		sizes[float64(upTo)] = count

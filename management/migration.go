@@ -68,7 +68,7 @@ func withBody[Body, Result any](m Migration, do func(Migration, context.Context,
 	}
 }
 
-// requireMigrationAccess admits administrators, once the node's metadata are current.
+// requireMigrationAccess admits administrators, once the node's metadata is current.
 func (s *Server) requireMigrationAccess(action migrationAction) http.HandlerFunc {
 	return s.requireControlAccess(func(w http.ResponseWriter, r *http.Request, o *operator) {
 		by := mq.Author{User: o.Name, Address: r.RemoteAddr, Via: "http"}

@@ -12,15 +12,15 @@ import (
 	"warren/management/page"
 )
 
-// The page has its path from the browser, and the node has another one if a proxy strips a prefix.
-// So the node never sends an absolute path. With each request the page sends its own path, a space,
-// and the request's path below that: in pathHeader or, from a link, in pathParameter.
+// If a proxy strips a prefix, the browser and the node see different paths, so the node never sends an
+// absolute path. With each request the web UI sends its own path, a space, and the request's path below that:
+// in pathHeader or, for a link, in pathParameter.
 const (
 	pathHeader    = "Warren-Path"
 	pathParameter = "warren-path"
 )
 
-// withMountPaths serves h at the root, and also at the paths that the options of a port name.
+// withMountPaths serves h at the root, and also at the paths configured for the port.
 func withMountPaths(h http.Handler, o *api.HTTPPort) http.Handler {
 	prefix, metrics := escapePath(o.PathPrefix), escapePath(o.MetricsPath)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -67,10 +67,10 @@ func isBelowMetrics(path string) bool {
 
 func wantsPage(r *http.Request) bool { return strings.Contains(r.Header.Get("Accept"), "text/html") }
 
-// withPath is r with another escaped path.
+// withPath returns a copy of r with another escaped path.
 func withPath(r *http.Request, escaped string) *http.Request {
 	u := *r.URL
-	u.Path, _ = url.PathUnescape(escaped) // it is a part of a valid one
+	u.Path, _ = url.PathUnescape(escaped) // a suffix of a valid path
 	u.RawPath = escaped
 	r = r.WithContext(r.Context())
 	r.URL = &u
@@ -88,9 +88,9 @@ func withRelativeLocation(w http.ResponseWriter, path string) http.ResponseWrite
 
 var slashes = regexp.MustCompile(`//+`)
 
-// withBrowserPath notes where the browser has the page, and restores the escaped slashes that a
-// proxy has decoded, as nginx does when it strips a prefix. Only slashes can differ from the path
-// that the proxy has seen and let through.
+// withBrowserPath records the web UI's base path, and restores the escaped slashes that a proxy has decoded,
+// as nginx does when it strips a prefix. The result differs only in slashes from the path that the proxy has
+// allowed.
 func withBrowserPath(r *http.Request) *http.Request {
 	base, below, ok := strings.Cut(cmp.Or(r.Header.Get(pathHeader), r.URL.Query().Get(pathParameter)), " ")
 	decoded, err := url.PathUnescape(below)
@@ -100,15 +100,15 @@ func withBrowserPath(r *http.Request) *http.Request {
 	return withPath(withBase(r, base), "/"+below)
 }
 
-// baseKey has the path of the page in the context of a request.
+// baseKey is the context key for the web UI's base path.
 type baseKey struct{}
 
 func withBase(r *http.Request, path string) *http.Request {
 	return r.WithContext(context.WithValue(r.Context(), baseKey{}, path))
 }
 
-// basePath is the path of the page as the sender of r has it. It only scopes the sender's own cookies,
-// so it needs no trust.
+// basePath returns the web UI's path as reported by the client. It only scopes the client's own cookies, so
+// it need not be trusted.
 func basePath(r *http.Request) string {
 	if path, _ := r.Context().Value(baseKey{}).(string); strings.HasPrefix(path, "/") && !strings.Contains(path, ";") {
 		return path

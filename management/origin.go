@@ -13,9 +13,9 @@ import (
 // preflightSeconds is how long a browser may keep the response to a preflight request, by default.
 const preflightSeconds = 1800
 
-// withCORS decides what pages of other origins may do. A browser sends the session, and a
-// password that it knows, with their requests too, so they change nothing unless the configuration
-// allows their origin. Another port of the same host is another origin.
+// withCORS applies the policy for cross-origin requests. A browser attaches the session and cached passwords
+// to those too, so they may change nothing unless the configuration allows their origin. Another port of the
+// same host is another origin.
 func withCORS(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !isCrossOrigin(r) {
@@ -25,12 +25,12 @@ func withCORS(h http.Handler) http.Handler {
 		rules, origin := api.PortOf(r.Context()), r.Header.Get("Origin")
 		shared := origin != "" && isCORSPath(r.URL.Path)
 		named := shared && slices.Contains(rules.Origins, origin)
-		// Any page can send a simple request, and the browser adds the password that it knows.
+		// Any page can send a simple request, and the browser adds a cached password.
 		allowed := named || shared && slices.Contains(rules.Origins, "*") && (isSafe(r) || needsPreflight(r))
 		switch {
 		case allowed:
 			r = r.Clone(r.Context())
-			r.Header.Del("Cookie") // the session is for the page alone
+			r.Header.Del("Cookie") // sessions are only for the web UI
 			w = allowOrigin(w, r, named, rules)
 		case !isSafe(r):
 			writeError(w, http.StatusForbidden, "forbidden", "cross-origin request refused: the origin is not allowed by management.cors.allow_origins")
@@ -57,8 +57,8 @@ func hasOtherOrigin(r *http.Request) bool {
 	return origin != "" && (err != nil || u.Host != r.Host)
 }
 
-// isCORSPath reports whether other origins can be allowed a path. These all take a login in the
-// header Authorization.
+// isCORSPath reports whether a path can be opened to other origins. All such paths accept credentials in the
+// Authorization header.
 func isCORSPath(path string) bool {
 	return strings.HasPrefix(path, "/api/") && !strings.HasPrefix(path, sessionPath) && path != statusPath
 }
@@ -67,13 +67,13 @@ func isSafe(r *http.Request) bool {
 	return r.Method == http.MethodGet || r.Method == http.MethodHead || r.Method == http.MethodOptions
 }
 
-// needsPreflight reports whether a browser asks before it sends a request that changes something.
+// needsPreflight reports whether a browser sends a preflight request before this unsafe request.
 func needsPreflight(r *http.Request) bool {
 	return r.Method != http.MethodPost || strings.HasPrefix(r.Header.Get("Content-Type"), "application/json")
 }
 
-// allowOrigin lets the origin of r read the response. With credentials the browser may also add a
-// password or a certificate that it holds.
+// allowOrigin lets the origin of r read the response. With credentials, the browser may also attach a cached
+// password or a certificate.
 func allowOrigin(w http.ResponseWriter, r *http.Request, credentials bool, rules *api.HTTPPort) http.ResponseWriter {
 	head := w.Header()
 	head.Set("Vary", "origin")

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// profileTimeout bounds one profile; the longest that one can ask for.
+// profileTimeout is the longest profile that can be requested.
 const profileTimeout = 5 * time.Minute
 
 // RunPprof serves Go's profiles on ln until ctx ends, and closes ln.

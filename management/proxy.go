@@ -24,8 +24,8 @@ func markPublic(h http.Handler) http.Handler {
 
 func isPublic(r *http.Request) bool { return r.Context().Value(publicPortKey{}) != nil }
 
-// isForwarded reports whether a proxy says that it passes the request on for another client, or the
-// path has the prefix that is meant for one.
+// isForwarded reports whether a request came through a proxy: it has a forwarding header, or the configured
+// path prefix.
 func isForwarded(r *http.Request) bool {
 	return r.Context().Value(belowPrefixKey{}) != nil || hasForwardingHeader(r)
 }
@@ -34,7 +34,7 @@ func hasForwardingHeader(r *http.Request) bool {
 	return slices.ContainsFunc([]string{"Forwarded", "X-Forwarded-For", "X-Real-Ip"}, func(name string) bool { return r.Header.Get(name) != "" })
 }
 
-// warnIfProxiedLoopbackUser tells operators, once, that a proxy on this machine has made a client local.
+// warnIfProxiedLoopbackUser logs, once, that a proxy on this machine has made a remote client look local.
 func (s *Server) warnIfProxiedLoopbackUser(r *http.Request, user string) {
 	if (hasForwardingHeader(r) || hasOtherOrigin(r) && !isCrossOrigin(r)) && slices.Contains(s.source.Logins.LoopbackUsers(), user) {
 		s.proxied.Do(func() {
@@ -43,9 +43,9 @@ func (s *Server) warnIfProxiedLoopbackUser(r *http.Request, user string) {
 	}
 }
 
-// usesHTTPS reports whether the browser speaks TLS, to this node or to a proxy. The page says so
-// itself, since a proxy may add no header. The answer only makes the sender's own cookies Secure, so
-// the headers need no trust.
+// usesHTTPS reports whether the browser uses TLS, to this node or to a proxy. The web UI reports its scheme
+// itself, since a proxy may add no header. The result only makes the client's own cookies Secure, so the
+// headers need not be trusted.
 func usesHTTPS(r *http.Request) bool {
 	firstHop := func(name string) string {
 		first, _, _ := strings.Cut(r.Header.Get(name), ",")

@@ -10,12 +10,11 @@ import (
 	"warren/mq"
 )
 
-// userRequestKey marks the context of a request that a user sent, as against the local command line.
+// userRequestKey marks the context of a request from a logged-in user, as opposed to the local CLI.
 type userRequestKey struct{}
 
-// restrictedMetadata is a Metadata that refuses changes which no user may make over HTTP. Routes, commands,
-// imports and restores all change the metadata through it. The local command line is exempt, as
-// rabbitmqctl is.
+// restrictedMetadata is a Metadata that rejects changes which no user may make over HTTP. Routes, commands,
+// imports and restores all change the metadata through it. The local CLI is exempt, like rabbitmqctl.
 type restrictedMetadata struct {
 	Metadata
 	restrictions func() api.Restrictions
@@ -62,7 +61,7 @@ func changesOperatorPolicy(op meta.Op) bool {
 	return false
 }
 
-// changedUser is the user whose passwords, tags or existence op changes.
+// changedUser returns the user whose passwords, tags or existence op changes.
 func changedUser(op meta.Op) (name string, ok bool) {
 	switch op := op.(type) {
 	case meta.UserPut:

@@ -17,7 +17,7 @@ import (
 
 var metricsPaths = []string{"/metrics", "/metrics/per-object", "/metrics/detailed?family=queue_coarse_metrics", "/metrics/memory-breakdown"}
 
-// basicAuthHeader is the header of a user whose password is its name.
+// basicAuthHeader returns the header for a user whose password equals the user name.
 func basicAuthHeader(user string) []string {
 	r := httptest.NewRequest("GET", "/", nil)
 	r.SetBasicAuth(user, user)

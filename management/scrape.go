@@ -19,7 +19,7 @@ import (
 	"warren/management/objects"
 )
 
-// scrapesMax is how many scrapes may run at once; more are answered with 503.
+// scrapesMax limits concurrent scrapes; further ones get 503.
 const scrapesMax = 4
 
 // aggregated is RabbitMQ's name for the metrics that are sums over a node.
@@ -38,8 +38,8 @@ func metricsHandler(source Source, version string, log *slog.Logger) http.Handle
 	return mux
 }
 
-// metricsAuth returns the check of each scrape on the management port, or on the metrics port. Where a
-// login is configured, a password counts even if the API takes none, as in RabbitMQ.
+// metricsAuth returns the middleware that authorizes scrapes on the management port or the metrics port. If a
+// login is required, passwords are accepted even if the API rejects them, as in RabbitMQ.
 func (s *Server) metricsAuth(managementPort bool) func(http.Handler) http.HandlerFunc {
 	return func(h http.Handler) http.HandlerFunc {
 		return func(w http.ResponseWriter, r *http.Request) {
@@ -53,7 +53,8 @@ func (s *Server) metricsAuth(managementPort bool) func(http.Handler) http.Handle
 	}
 }
 
-// requireMonitor reports whether the sender of a request may see all metrics. If not, it answers the request.
+// requireMonitor reports whether the sender of a request may see all metrics. If not, it writes the error
+// response.
 func (s *Server) requireMonitor(w http.ResponseWriter, r *http.Request) bool {
 	var o *operator
 	if user, password, ok := r.BasicAuth(); ok {
@@ -69,8 +70,8 @@ func (s *Server) requireMonitor(w http.ResponseWriter, r *http.Request) bool {
 	return o != nil
 }
 
-// registerMetrics has metrics at RabbitMQ's four addresses. The registries of the last three are
-// built on first use: most nodes are never asked for them.
+// registerMetrics adds RabbitMQ's four metrics endpoints. The registries of the last three are built on first
+// use, because most nodes never serve them.
 func registerMetrics(mux router, check func(http.Handler) http.HandlerFunc, source Source, version string) {
 	handle := func(path string, h http.HandlerFunc) { mux.Handle("GET "+path, check(h)) }
 	sums := promhttp.HandlerFor(newRegistry(source, version, aggregated), promhttp.HandlerOpts{MaxRequestsInFlight: scrapesMax, Timeout: writeTimeout / 2})
@@ -113,8 +114,8 @@ func registerMetrics(mux router, check func(http.Handler) http.HandlerFunc, sour
 	}))
 }
 
-// newRegistry has the node's figures, the process's under both Prometheus's and RabbitMQ's
-// names, and the Go runtime's.
+// newRegistry returns a registry with the metrics of the node, the Go runtime and the process, the latter
+// under both Prometheus's and RabbitMQ's names.
 func newRegistry(source Source, version, endpoint string) *prometheus.Registry {
 	r := prometheus.NewRegistry()
 	r.MustRegister(
@@ -126,7 +127,7 @@ func newRegistry(source Source, version, endpoint string) *prometheus.Registry {
 	return r
 }
 
-// nodeRegistry returns a function that builds, once, a registry with the node's figures alone.
+// nodeRegistry returns a function that builds, once, a registry with only the node's metrics.
 func nodeRegistry(source objects.Node, version, endpoint string) func() *prometheus.Registry {
 	return sync.OnceValue(func() *prometheus.Registry {
 		r := prometheus.NewRegistry()
@@ -135,12 +136,13 @@ func nodeRegistry(source objects.Node, version, endpoint string) func() *prometh
 	})
 }
 
-// isIdentityMetric reports whether a metric says which node and build this is: all answers do.
+// isIdentityMetric reports whether a metric identifies the node or its build. Every endpoint includes these.
 func isIdentityMetric(name string) bool {
 	return name == "rabbitmq_identity_info" || name == "rabbitmq_build_info"
 }
 
-// scrapeHandler answers with metrics that are written one by one, if there is a place.
+// scrapeHandler returns a handler that streams the metrics from write, or responds with 503 if no slot is
+// free.
 func scrapeHandler(slots chan struct{}, write func(io.Writer, *http.Request) error) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		select {
@@ -151,7 +153,7 @@ func scrapeHandler(slots chan struct{}, write func(io.Writer, *http.Request) err
 			return
 		}
 		w.Header().Set("Content-Type", string(expfmt.NewFormat(expfmt.TypeTextPlain)))
-		_ = write(w, r) // an error is a client that left
+		_ = write(w, r) // fails only if the client disconnected
 	}
 }
 
@@ -174,8 +176,7 @@ func writeFamilies(w io.Writer, r *prometheus.Registry, wanted func(name string)
 	return err
 }
 
-// writeMemory writes what memory is used for, in RabbitMQ's categories as far as there are
-// such here.
+// writeMemory writes the memory breakdown, in those of RabbitMQ's categories that apply.
 func writeMemory(w io.Writer, f *api.NodeInfo) {
 	use := f.MemoryUse()
 	for _, m := range []struct {

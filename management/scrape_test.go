@@ -27,9 +27,9 @@ func TestPerObjectMetricsReplaceSums(t *testing.T) {
 				t.Errorf("per object %v: has %s: %v", perObject, line, got)
 			}
 		}
-		for line := range strings.Lines(body) { // Prometheus refuses a metric that comes twice
+		for line := range strings.Lines(body) { // Prometheus rejects duplicate metrics
 			if about := strings.Fields(line); about[1] == "TYPE" && strings.Count(body, "# TYPE "+about[2]+" ") > 1 {
-				t.Errorf("per object %v: %s comes twice", perObject, about[2])
+				t.Errorf("per object %v: duplicate metric %s", perObject, about[2])
 			}
 		}
 	}

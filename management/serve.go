@@ -14,8 +14,7 @@ import (
 	"warren/management/limit"
 )
 
-// Limits of every HTTP port. No client can make it wait longer or hold more than this, unless the
-// port's options say so.
+// Default limits of every HTTP port. The port's options can override some of them.
 const (
 	connectionsMax  = 1024
 	headerBytesMax  = 32 << 10 // a session may hold a token
@@ -26,8 +25,8 @@ const (
 	shutdownTimeout = 2 * time.Second
 )
 
-// Port is a listener that may be for TLS, which is then spoken on what comes from ln: all
-// of its own connections, or fewer.
+// Port is a listener that may use TLS. Secure applies the port's TLS configuration to ln, which yields all or
+// some of the port's connections.
 type Port interface {
 	net.Listener
 	Secure(ln net.Listener) net.Listener
@@ -55,7 +54,7 @@ func serve(ctx context.Context, ln Port, h http.Handler, write time.Duration, lo
 		grace, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
 		defer cancel()
 		if srv.Shutdown(grace) != nil {
-			srv.Close() // who is still reading has had its time
+			srv.Close() // the grace period is over
 		}
 	})
 	err := srv.Serve(ln.Secure(limited))

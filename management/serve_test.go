@@ -85,7 +85,7 @@ func TestAnonymousClientsDoNotEvictOperator(t *testing.T) {
 		operator := sendTo(t, address, request+head+"Expect: 100-continue\r\nAuthorization: "+login+"\r\n\r\n")
 		responses := bufio.NewReader(operator)
 		if r, err := http.ReadResponse(responses, nil); err != nil || r.StatusCode != http.StatusContinue {
-			t.Fatalf("%s: the body is not awaited: %v, %v", request, r, err)
+			t.Fatalf("%s: got %v, %v, want 100 Continue", request, r, err)
 		}
 		for range 8 {
 			sendTo(t, address, "POST "+sessionPath+head+"\r\n{")
@@ -140,7 +140,7 @@ func TestResponseCompression(t *testing.T) {
 	}
 }
 
-// requestViaPort sends a request of guest on this machine to a port with options.
+// requestViaPort sends a local request as guest to a port with the given options.
 func requestViaPort(t *testing.T, n *managementtest.Node, o api.HTTPPort, method, path, body string, header ...string) *httptest.ResponseRecorder {
 	t.Helper()
 	r := httptest.NewRequestWithContext(t.Context(), method, "http://example.com"+path, strings.NewReader(body))

@@ -24,18 +24,18 @@ import (
 const (
 	statusPath        = "/api/warren/status"
 	statusTimeout     = 5 * time.Second
-	statusRequestsMax = 4 // at once; more are answered with 503
+	statusRequestsMax = 4 // concurrent requests; further ones get 503
 )
 
-// Server serves a node's HTTP side.
+// Server serves a node's management port.
 type Server struct {
 	source  Source
 	handler http.Handler
-	status  chan struct{} // a place for each status request at work
-	control chan struct{} // a place for each command at work
-	local   chan struct{} // the same for the local command line, which slow operators must not keep out
-	backups chan struct{} // a place for each backup at work
-	bodies  budget.Budget // of the API and of commands together
+	status  chan struct{} // semaphore for status requests
+	control chan struct{} // semaphore for commands
+	local   chan struct{} // semaphore for the local CLI, which slow remote operators must not block
+	backups chan struct{} // semaphore for backups and restores
+	bodies  budget.Budget // shared by the API and commands
 	log     *slog.Logger
 	// proxied logs the first login of a loopback user through a proxy.
 	proxied sync.Once
@@ -81,8 +81,8 @@ func (s *Server) register(mux router, version string) {
 	registerMetrics(mux, s.metricsAuth(true), s.source, version)
 }
 
-// withEmptyNames lets paths through that name the default exchange by nothing between two
-// slashes, as RabbitMQ's tools do: an http.ServeMux would take one slash away.
+// withEmptyNames routes paths that name the default exchange by an empty segment, as RabbitMQ's tools do. An
+// http.ServeMux would collapse the double slash.
 func withEmptyNames(mux, resources http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasPrefix(r.URL.Path, "/api/") && strings.Contains(r.URL.EscapedPath(), "//") {
@@ -98,7 +98,7 @@ func (s *Server) Run(ctx context.Context, ln Port) error {
 	return serve(ctx, ln, s.handler, writeTimeout, s.log)
 }
 
-// rootHandler is the page for browsers. Others hear what is here.
+// rootHandler serves the web UI to browsers, and a list of endpoints to other clients.
 func rootHandler(ui http.Handler) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if wantsPage(r) {
@@ -120,8 +120,8 @@ To manage the node from a shell, run "warren ctl". It supports rabbitmqctl's com
 	}
 }
 
-// serveStatus answers with the cluster's status. It names queues and nodes without a login, so
-// it is for this machine only, and not for the clients of a proxy on it.
+// serveStatus serves the cluster status. It names queues and nodes without a login, so it is restricted to
+// local clients, excluding those of a local proxy.
 func (s *Server) serveStatus(w http.ResponseWriter, r *http.Request) {
 	if !clientAddress(r).Loopback || isForwarded(r) {
 		writeHealth(w, http.StatusForbidden, "failed", "the status is available only to clients on the node's own host, and not through a proxy")
@@ -154,14 +154,14 @@ func (s *Server) serveStatus(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, http.StatusOK, st)
 }
 
-// clientAddress says where a client is.
+// clientAddress returns credentials that hold only the client's address and whether it is local.
 func clientAddress(r *http.Request) (c mq.Credentials) {
 	c.Address, _, _ = net.SplitHostPort(r.RemoteAddr)
 	c.Loopback = net.ParseIP(c.Address).IsLoopback() && !isPublic(r)
 	return c
 }
 
-// credentials are a name and a password, and where they come from.
+// credentials returns a user name and password together with the client's address.
 func credentials(r *http.Request, user, password string) mq.Credentials {
 	c := clientAddress(r)
 	c.Mechanism, c.User, c.Password = "PLAIN", user, password
@@ -177,5 +177,5 @@ func writeJSON(w http.ResponseWriter, code int, v any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(code)
-	w.Write(append(b, '\n')) // an error here is a client that left
+	w.Write(append(b, '\n')) // fails only if the client disconnected
 }

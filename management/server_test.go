@@ -88,11 +88,10 @@ func TestStatusQueueLimitAndLocalOnly(t *testing.T) {
 		}
 	}
 	if code, body := get(t, &managementtest.Node{Err: errors.New("no metadata yet")}, "/api/warren/status", localAddr); code != 503 || !strings.Contains(body, "no metadata yet") {
-		t.Errorf("status that fails = %d %s, want 503 and why", code, body)
+		t.Errorf("failed status = %d %s, want 503 and the reason", code, body)
 	}
 }
 
-// nodeWithListeners is a node with some ports.
 type nodeWithListeners struct {
 	*managementtest.Node
 	ports []api.Listener
@@ -167,7 +166,7 @@ func TestMetricDefinitions(t *testing.T) {
 			t.Errorf("%s: help %q, seen before %v", m.name, m.help, seen[m.name])
 		}
 		if total := strings.HasSuffix(m.name, "_total"); total != (m.kind == counter) {
-			t.Errorf("%s: only counters, and all of them, end in _total", m.name)
+			t.Errorf("%s: name must end in _total if and only if it is a counter", m.name)
 		}
 		seen[m.name] = true
 	}

@@ -18,34 +18,34 @@ import (
 	"warren/mq"
 )
 
-// Who logs in on the page gets a cookie instead of sending a password with each request.
-// It says who it is for and until when, under a MAC. Any node can check it, so a user whose
-// node has gone goes on at the next one, and no node has to remember anybody.
+// A web UI login gets a cookie, so that the password is not sent with each request. The cookie holds the user
+// name and the expiry, authenticated by a MAC. Any node can verify it, so nodes store no sessions and a
+// session survives the loss of a node.
 //
-// The key of the MAC is made of two things that are in the replicated metadata: a random
-// key that the first login makes, and the hash of the password that the user gave. So nobody
-// can make a cookie who cannot read the metadata, where all that it would open lies anyway.
-// When the password ends, so does the session, also for a user that was deleted and made
-// again: a new password has another salt. What the user may is looked up at each request.
+// The MAC key is derived from two values in the replicated metadata: a random key that the first login
+// creates, and the hash of the password used to log in. Forging a cookie therefore requires read access to
+// the metadata, which holds everything that the cookie protects. A session ends when its password becomes
+// invalid, even if the user is deleted and recreated, because a new password has another salt. The user's
+// rights are looked up on each request.
 //
-// The random key is a setting, but none of those that operators can see: they read global
-// parameters and limits, whose names have a prefix.
+// The random key is a setting that operators cannot see: they can read only global parameters and limits,
+// whose names have a prefix.
 
-// sessionPath is where a login on the page begins, and ends.
+// sessionPath is the route for web UI login and logout.
 const sessionPath = "/api/warren/session"
 
 const (
-	// sessionIdleTimeout is how long a session lasts from its last use on, unless a timeout is configured.
+	// sessionIdleTimeout is how long a session lasts after its last use, unless a timeout is configured.
 	sessionIdleTimeout = 8 * time.Hour
-	// sessionAgeMax is how old a cookie gets before its user is given another.
+	// sessionAgeMax is the age at which a cookie is reissued.
 	sessionAgeMax    = time.Hour
 	sessionKeyBytes  = 32
 	loginBytesMax    = 32 << 10 // a password may be a token
-	sessionHeadBytes = 1 + 8    // flags, and the Unix time at which it ends
-	sessionIsLocal   = 1        // the flag of a session that began on this machine
+	sessionHeadBytes = 1 + 8    // flags, and the expiry as Unix time
+	sessionIsLocal   = 1        // flag: the session was started by a local client
 )
 
-// serveLogin takes a name and a password, and gives a session for them.
+// serveLogin verifies a user name and password, and starts a session.
 func (s *Server) serveLogin(w http.ResponseWriter, r *http.Request) {
 	var login struct{ Username, Password string }
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, loginBytesMax)).Decode(&login); err != nil {
@@ -69,7 +69,7 @@ func (s *Server) serveLogin(w http.ResponseWriter, r *http.Request) {
 		writeError(w, http.StatusServiceUnavailable, "service_unavailable", "failed to start a session: "+err.Error())
 		return
 	}
-	// Others than the cluster may know a user of the same name, or have checked the password of this one.
+	// An external backend may have a user of the same name, or may have verified this user's password.
 	if o.Rights == nil && o.Hash != "" && s.source.Logins.OwnUsers() {
 		s.issueSession(w, r, key, o.User)
 	} else {
@@ -84,7 +84,7 @@ func (s *Server) serveLogout(w http.ResponseWriter, r *http.Request) {
 	w.WriteHeader(http.StatusNoContent)
 }
 
-// sessionKey is the random part of the key. The first login makes it.
+// sessionKey returns the random part of the MAC key, and creates it on the first login.
 func (s *Server) sessionKey(ctx context.Context) (string, error) {
 	if key, ok := s.source.Metadata.View().Setting(meta.SessionKey); ok {
 		return key, nil
@@ -103,7 +103,7 @@ func (s *Server) sessionKey(ctx context.Context) (string, error) {
 	if _, err := s.source.Metadata.Administer(ctx, meta.SettingPut{Name: meta.SessionKey, Value: base64.RawStdEncoding.EncodeToString(b)}); err != nil {
 		return "", err
 	}
-	key, ok := s.source.Metadata.View().Setting(meta.SessionKey) // another node's, if that was quicker
+	key, ok := s.source.Metadata.View().Setting(meta.SessionKey) // another node's key, if that was committed first
 	if !ok {
 		return "", errors.New("the session key is missing from the cluster's metadata; try again")
 	}
@@ -121,7 +121,7 @@ func (s *Server) issueSession(w http.ResponseWriter, r *http.Request, key string
 	s.setSessionCookies(w, r, base64.RawURLEncoding.EncodeToString(append(payload, sessionMAC(key, u.Hash, timeout, payload)...)))
 }
 
-// sessionMAC covers a configured timeout, so that a session which began under another one ends.
+// sessionMAC includes the configured timeout, so that changing it ends existing sessions.
 func sessionMAC(key, hash string, timeout time.Duration, payload []byte) []byte {
 	userKey := hmac.New(sha256.New, []byte(key))
 	userKey.Write([]byte(hash))
@@ -133,7 +133,7 @@ func sessionMAC(key, hash string, timeout time.Duration, payload []byte) []byte 
 	return m.Sum(nil)
 }
 
-// authBySession is whose session a request shows; nil if it shows none that counts.
+// authBySession returns the user of a request's session, or nil if it has no valid session.
 func (s *Server) authBySession(now meta.Current, w http.ResponseWriter, r *http.Request) *operator {
 	v := now.View()
 	key, ok := v.Setting(meta.SessionKey)
@@ -164,7 +164,7 @@ func (s *Server) authBySession(now meta.Current, w http.ResponseWriter, r *http.
 		return nil
 	}
 	left := time.Until(time.Unix(int64(binary.BigEndian.Uint64(payload[1:])), 0))
-	// Some users may log in from this machine only, and so may their sessions.
+	// Sessions of loopback users, and those started locally, are valid only from this machine.
 	local := payload[0] == sessionIsLocal || slices.Contains(s.source.Logins.LoopbackUsers(), u.Name)
 	if left <= 0 || local && !clientAddress(r).Loopback {
 		return nil

@@ -15,7 +15,7 @@ import (
 	"warren/mq"
 )
 
-// browser is a browser with its cookies.
+// browser is an HTTP client that keeps cookies.
 type browser struct {
 	t       *testing.T
 	node    *managementtest.Node
@@ -23,7 +23,7 @@ type browser struct {
 	cookies map[string]*http.Cookie
 }
 
-// newBrowser begins with no cookies at a node with the users guest and watch.
+// newBrowser returns a browser without cookies, for a node with the users guest and watch.
 func newBrowser(t *testing.T) *browser {
 	n := managementtest.Burrow()
 	n.Form()
@@ -78,7 +78,7 @@ func TestSessionValidUntilLogout(t *testing.T) {
 			t.Errorf("the cookie is %+v: scripts or other sites could use it", c)
 		}
 	}
-	v.wantStatus(200, "after the login") // each request goes to a new Server: nothing is kept there
+	v.wantStatus(200, "after the login") // each request goes to a new Server, which has no session state
 	if w := v.request("DELETE", sessionPath, ""); w.Code != 204 {
 		t.Errorf("logout = %d", w.Code)
 	}
@@ -87,14 +87,14 @@ func TestSessionValidUntilLogout(t *testing.T) {
 
 func TestSessionInvalidation(t *testing.T) {
 	for name, change := range map[string]func(*browser){
-		"the password was set again": func(v *browser) {
+		"password reset": func(v *browser) {
 			v.node.Apply(meta.UserPassword{Name: "guest", PasswordHash: v.node.Chosen.Hash("guest").Hash})
 		},
-		"the tags were taken":       func(v *browser) { v.node.Apply(meta.UserTags{Name: "guest"}) },
-		"the user was deleted":      func(v *browser) { v.node.Apply(meta.UserDelete{Name: "guest"}) },
-		"it came from elsewhere":    func(v *browser) { v.from = remoteAddr },
-		"the cluster has a new key": func(v *browser) { v.node.Apply(meta.SettingPut{Name: meta.SessionKey, Value: "x"}) },
-		"its end was changed": func(v *browser) {
+		"tags removed":    func(v *browser) { v.node.Apply(meta.UserTags{Name: "guest"}) },
+		"user deleted":    func(v *browser) { v.node.Apply(meta.UserDelete{Name: "guest"}) },
+		"remote address":  func(v *browser) { v.from = remoteAddr },
+		"new session key": func(v *browser) { v.node.Apply(meta.SettingPut{Name: meta.SessionKey, Value: "x"}) },
+		"expiry tampered with": func(v *browser) {
 			for _, c := range v.cookies {
 				c.Value = c.Value[:4] + "_" + c.Value[5:]
 			}
@@ -112,16 +112,16 @@ func TestSessionEndsWithOldPassword(t *testing.T) {
 	v := newBrowser(t)
 	v.login("guest")
 	v.node.Apply(meta.PasswordRotate{Name: "guest", PasswordHash: v.node.Chosen.Hash("next").Hash})
-	v.wantStatus(200, "the old password counts")
+	v.wantStatus(200, "old password still valid")
 	v.node.Apply(meta.OldPasswordPut{OldPassword: meta.OldPassword{User: "guest"}})
-	v.wantStatus(401, "the old password is taken away")
+	v.wantStatus(401, "old password revoked")
 }
 
 func TestSessionBoundToBackend(t *testing.T) {
 	v := newBrowser(t)
 	v.login("guest")
 	v.node.Elsewhere = true
-	v.wantStatus(401, "the cluster's passwords count no more")
+	v.wantStatus(401, "internal backend disabled")
 	for _, password := range []string{"guest", "another"} {
 		v := newBrowser(t)
 		v.node.Elsewhere = password == "guest"
@@ -129,9 +129,9 @@ func TestSessionBoundToBackend(t *testing.T) {
 		if w := v.request("POST", sessionPath, `{"username":"guest","password":"`+password+`"}`); w.Code != 200 {
 			t.Fatalf("login: %d %s", w.Code, w.Body)
 		}
-		v.wantStatus(200, "a directory knows the password "+password)
+		v.wantStatus(200, "external backend accepts the password "+password)
 		v.node.Tokens, v.node.Tags = nil, nil
-		v.wantStatus(401, "the directory knows the password no more")
+		v.wantStatus(401, "external backend rejects the password")
 	}
 }
 
@@ -141,10 +141,10 @@ func TestSessionExtendedByUse(t *testing.T) {
 		v.login("watch")
 		for range 4 {
 			<-time.After(sessionIdleTimeout - time.Minute)
-			v.wantStatus(200, "it was used in time")
+			v.wantStatus(200, "before the idle timeout")
 		}
 		<-time.After(sessionIdleTimeout)
-		v.wantStatus(401, "it was not used for as long as it lasts")
+		v.wantStatus(401, "after the idle timeout")
 	})
 }
 
@@ -158,7 +158,7 @@ func TestWebUIGetsNoBasicChallenge(t *testing.T) {
 		}
 	}
 	if w := v.request("GET", "/api/whoami", ""); w.Header().Get("WWW-Authenticate") == "" {
-		t.Error("others are not asked for a password")
+		t.Error("API client got no WWW-Authenticate header")
 	}
 }
 
@@ -180,7 +180,7 @@ func TestCrossOriginWriteWithSessionRejected(t *testing.T) {
 			t.Errorf("%s %s: %d, want %d", tt.header, tt.value, w.Code, tt.code)
 		}
 		if created := v.node.View().VHost("x") != nil; created != (tt.code == 204) {
-			t.Errorf("%s %s: the vhost is there: %v", tt.header, tt.value, created)
+			t.Errorf("%s %s: vhost created = %v", tt.header, tt.value, created)
 		}
 	}
 }
@@ -211,7 +211,7 @@ func TestRemoteSessionEndsForLoopbackUser(t *testing.T) {
 	v.wantStatus(401, "after")
 }
 
-// The import may change the password, so neither it nor a session of it counts before.
+// The import may change the password, so neither the password nor its session is accepted before.
 func TestInternalLoginUnavailableDuringImport(t *testing.T) {
 	v := newBrowser(t)
 	v.login("guest")

@@ -13,26 +13,26 @@ import (
 )
 
 const (
-	// signInPath is where the browser begins to log in on a page of others.
+	// signInPath starts a login at the identity provider.
 	signInPath = sessionPath + "/provider"
-	// signedInPath is where it comes back to: where RabbitMQ's page has it, so that providers
-	// know the address.
+	// signedInPath is the redirect URI. It is the same as RabbitMQ's, so existing provider configurations
+	// work.
 	signedInPath = "/js/oidc-oauth/login-callback.html"
-	// signInTimeout is how long a user may take on that page.
+	// signInTimeout limits the time that a user may spend at the provider.
 	signInTimeout = 10 * time.Minute
-	// renewBefore is how long before a token's end the next one is asked for, or earlier than
-	// that by a third of its life.
+	// renewBefore is how long before its expiry a token is renewed, unless a third of its remaining lifetime
+	// is shorter.
 	renewBefore = time.Minute
 )
 
-// pendingSignIn is what the browser keeps for the node while its user logs in elsewhere.
+// pendingSignIn is the state that the browser stores in a cookie while the user logs in at the provider.
 type pendingSignIn struct {
 	Back, State, Proof string
-	Place              string // of the page, to go on there
+	Place              string // URL fragment of the web UI to return to
 }
 
-// asWebUIRequest is r as if the page had sent it: a browser that follows a redirect does not say its scheme,
-// or the path of the page.
+// asWebUIRequest returns r as if the web UI had sent it. A browser that follows a redirect sends neither the
+// scheme nor the base path.
 func (b *pendingSignIn) asWebUIRequest(r *http.Request) *http.Request {
 	scheme, _, _ := strings.Cut(b.Back, "//")
 	r = r.Clone(r.Context())
@@ -45,19 +45,19 @@ func (b *pendingSignIn) asWebUIRequest(r *http.Request) *http.Request {
 
 func (s *Server) signInCookie(r *http.Request, value string, seconds int) *http.Cookie {
 	c := sessionCookie(r, s.sessionCookieName(0)+"-begun", value, seconds)
-	c.SameSite = http.SameSiteLaxMode // the other page sends the browser back
+	c.SameSite = http.SameSiteLaxMode // the provider redirects the browser back from another site
 	return c
 }
 
-// serveLoginMethods tells the page how one may log in.
+// serveLoginMethods reports the enabled login methods to the web UI.
 func (s *Server) serveLoginMethods(w http.ResponseWriter, _ *http.Request) {
 	in := s.source.Logins.SignIn()
 	passwords := (in == nil || in.Passwords()) && !s.source.API.Restrictions().NoPasswords
 	writeJSON(w, http.StatusOK, map[string]bool{"provider": in != nil, "password": passwords})
 }
 
-// serveSignIn sends the browser to the page where its user logs in. It says what address it has
-// for this one: a proxy in between may have changed that.
+// serveSignIn redirects the browser to the identity provider. The browser supplies the web UI's URL, because
+// a proxy may have changed it.
 func (s *Server) serveSignIn(w http.ResponseWriter, r *http.Request) {
 	in := s.source.Logins.SignIn()
 	from, err := url.Parse(r.URL.Query().Get("from"))
@@ -82,14 +82,14 @@ func (s *Server) serveSignIn(w http.ResponseWriter, r *http.Request) {
 	redirect(w, r, address)
 }
 
-// serveSignInCallback takes the browser back, with a code for a token.
+// serveSignInCallback handles the provider's redirect, and exchanges the code for a token.
 func (s *Server) serveSignInCallback(w http.ResponseWriter, r *http.Request) {
 	in, q := s.source.Logins.SignIn(), r.URL.Query()
 	key, _ := s.source.Metadata.View().Setting(meta.SessionKey)
 	var b pendingSignIn
 	c, err := r.Cookie(s.signInCookie(r, "", 0).Name)
 	if err != nil || in == nil || key == "" || !decryptCookie(key, c.Value, &b) || b.State == "" || b.State != q.Get("state") {
-		redirect(w, r, "/?login=again") // it took too long, or nobody has begun it here
+		redirect(w, r, "/?login=again") // the login expired, or was not started here
 		return
 	}
 	http.SetCookie(w, s.signInCookie(b.asWebUIRequest(r), "", -1))
@@ -125,7 +125,7 @@ func (s *Server) serveSignInCallback(w http.ResponseWriter, r *http.Request) {
 	redirect(w, r, "/#"+b.Place)
 }
 
-// failSignIn shows the form again, after an error that is not the user's.
+// failSignIn redirects to the login form after an error that the user did not cause.
 func (s *Server) failSignIn(w http.ResponseWriter, r *http.Request, err error) {
 	s.log.Warn("OAuth 2 login failed", "peer", r.RemoteAddr, "err", err)
 	redirect(w, r, "/?login=failed")
@@ -133,12 +133,12 @@ func (s *Server) failSignIn(w http.ResponseWriter, r *http.Request, err error) {
 
 func redirect(w http.ResponseWriter, r *http.Request, to string) {
 	w.Header().Set("Cache-Control", "no-store")
-	w.Header().Set("Referrer-Policy", "no-referrer") // the address may have a code
+	w.Header().Set("Referrer-Policy", "no-referrer") // the URL may contain an authorization code
 	http.Redirect(w, r, to, http.StatusSeeOther)
 }
 
-// renewToken gets the next token for a session, if it is time. Without one the old token counts on to
-// its end.
+// renewToken refreshes a session's token if that is due. On failure the old token stays valid until it
+// expires.
 func (s *Server) renewToken(r *http.Request, k *externalSession) (renewed bool) {
 	in := s.source.Logins.SignIn()
 	if in == nil || k.Renewal == "" || time.Now().Unix() < k.RenewAt {

@@ -9,7 +9,8 @@ import (
 	"warren/management/resource"
 )
 
-// Source holds the services of a node, by their users. All are safe for concurrent use and return copies.
+// Source holds the services of a node, grouped by consumer. All are safe for concurrent use and return
+// copies.
 type Source struct {
 	// Commands and API are for ctl commands and API routes. NewServer sets their Metadata and Doctor.
 	Commands  command.Node
@@ -26,7 +27,7 @@ type Source struct {
 // Metadata reads and changes the cluster's metadata.
 type Metadata interface {
 	command.Metadata
-	// Current is metadata with every change that was acknowledged before the call. It fails when
-	// ctx ends, as it does while the node reaches no majority.
+	// Current returns metadata with every change that was acknowledged before the call. It fails when ctx
+	// ends, which happens while the node reaches no majority.
 	Current(ctx context.Context) (meta.Current, error)
 }

@@ -1,9 +1,8 @@
-// Package budget bounds the memory that the JSON bodies of all requests to a node take together.
-// It does not know what a request asks for.
+// Package budget limits the total memory used by the JSON request bodies of a node.
 //
-// A body is charged twice. While it arrives, it is charged for the bytes received so far, so a
-// slow client holds only what it has sent. Once it is complete, it waits for the memory that
-// parsing it and acting on it will take, which a client cannot hold by being slow.
+// A body is charged twice. While it arrives, it is charged for the bytes received so far, so a slow client
+// holds only what it has sent. Once it is complete, it waits for the memory needed to parse and execute it,
+// which a client cannot hold by being slow.
 package budget
 
 import (
@@ -25,14 +24,14 @@ const (
 	// concurrent requests bound the memory of such bodies.
 	smallBytes = 8 << 10
 	chunkBytes = 64 << 10
-	// Received bytes that wait to be parsed: of all users, and of one. One body may exceed them.
+	// Limits on received bytes that wait to be parsed, in total and per user. One body may exceed them.
 	receivedMax     = 96 << 20
 	receivedUserMax = 64 << 20
 	// receiveWait is the time after which an incomplete body no longer waits for memory. It is shorter
 	// than the server's timeout for reading a request, so that the rest can still be read.
 	receiveWait = 10 * time.Second
-	// parsedMax bounds the estimated memory of the requests that are being served. A request is
-	// charged requestMax at most: the largest are served one at a time, and leave room for others.
+	// parsedMax bounds the estimated memory of the requests that are being served. A request is charged at
+	// most requestMax: the largest are served one at a time, and leave capacity for others.
 	parsedMax  = 160 << 20
 	requestMax = 128 << 20
 	// The estimate: a body is copied several times, and the most expensive value is an object.
@@ -43,7 +42,7 @@ const (
 // ErrBusy means that other requests hold the memory. Nothing was changed, and the request can be repeated.
 var ErrBusy = errors.New("too many concurrent large requests; try again")
 
-// Kind says how a body is parsed.
+// Kind specifies how a body is parsed.
 type Kind uint8
 
 const (
@@ -58,9 +57,9 @@ const (
 // Budget is the memory for the request bodies of one node. The zero value is ready, and safe for
 // concurrent use.
 type Budget struct {
-	mu        sync.Mutex // guards what follows
+	mu        sync.Mutex // guards the fields below
 	received  int
-	byUser    map[string]int // their parts of received
+	byUser    map[string]int // received, by user
 	exceeding *incomingBody  // the body that may exceed the limits on received bytes, or nil
 	parsed    int
 	freed     chan struct{} // closed when memory is released; nil if no request waits
@@ -111,10 +110,10 @@ func tooLarge(limit int) error {
 	return fmt.Errorf("request body too large: it has more than %d bytes", limit)
 }
 
-// incomingBody is the received part of one body.
+// incomingBody tracks a body that is being received.
 type incomingBody struct {
 	user    string
-	charged int // bytes of it that count as received
+	charged int // bytes charged to received
 }
 
 // receive reads r to its end, and waits for memory as long as ctx lasts. The caller calls

@@ -22,33 +22,33 @@ import (
 )
 
 const (
-	responseBytesMax = 64 << 20 // of an answer that are read
-	controlBytesMax  = 64 << 10 // of a control file
-	// fallbackURL is where a node on RabbitMQ's ports is.
+	responseBytesMax = 64 << 20 // limit on a response body
+	controlBytesMax  = 64 << 10 // limit on a control file
+	// fallbackURL is the address of a local node on RabbitMQ's default port.
 	fallbackURL = "http://127.0.0.1:15672"
-	// identityFile is in every node's data folder, whether it runs or not (cluster/identity).
+	// identityFile exists in every node's data directory, even if the node is stopped (cluster/identity).
 	identityFile = "node.json"
 )
 
-// Nodes says which node is meant, and who asks it.
+// Nodes selects the target node and the credentials.
 type Nodes struct {
-	Wanted         string // the name of a node, or the address of its HTTP side; "" for the one on this machine
-	DataDir        string // of a node, or a folder that such folders are in
-	User, Password string // an administrator; "" for who can read the node's data folder
+	Wanted         string // a node name or HTTP address; "" for the local node
+	DataDir        string // a node's data directory, or the parent of several
+	User, Password string // an administrator; "" to use the secret in the data directory
 }
 
-// Node is a node that may be meant.
+// Node is a candidate target node.
 type Node struct {
 	Name, URL string
-	Secret    string // of its data folder; "" if it is out of reach
+	Secret    string // from its data directory; "" if that is not accessible
 	searched  string // the directory in which no node was found, if URL is only the default address
 }
 
-// displayURL is the address for messages.
+// displayURL returns the address for error messages.
 func (e Node) displayURL() string { return safetext.URL(e.URL) }
 
-// Find finds the nodes that may be meant, the likeliest first. A node on
-// this machine left its address and a secret in its data directory.
+// Find returns the candidate nodes, the most likely first. A local node is found by the address and secret in
+// its data directory.
 func (n *Nodes) Find() ([]Node, error) {
 	local, problem := localNodes(n.DataDir)
 	wanted := n.Wanted
@@ -69,7 +69,7 @@ func (n *Nodes) Find() ([]Node, error) {
 			names = append(names, l.Name)
 		}
 		if len(local) == 1 && (wanted == "rabbit" || strings.HasPrefix(wanted, "rabbit@")) {
-			return local, nil // as scripts call the one on this machine
+			return local, nil // scripts for RabbitMQ use this name for the local node
 		}
 		return nil, n.notLocal(names)
 	}
@@ -80,14 +80,13 @@ func (n *Nodes) Find() ([]Node, error) {
 		return nil, Fail(api.ExitUnavailable, "%v (run this as the user that runs the node)", problem)
 	}
 	if _, err := os.Stat(filepath.Join(n.DataDir, identityFile)); err == nil && n.User == "" {
-		return nil, errNoNode("the node with the data directory %s is not running", n.DataDir) // and another one is not meant
+		return nil, errNoNode("the node with the data directory %s is not running", n.DataDir) // do not fall back to another node
 	}
 	return []Node{{URL: fallbackURL, searched: n.DataDir}}, nil
 }
 
-// localNodes reads the control files in dir, or in the folders in it: `warren
-// up` keeps node1, node2, ... in one folder, and `warren server` has its own
-// next to them.
+// localNodes reads the control files in dir and its subdirectories: `warren up` keeps node1, node2, ... in
+// one directory, and `warren server` has its own next to them.
 func localNodes(dir string) (found []Node, problem error) {
 	paths := []string{filepath.Join(dir, api.ControlFileName)}
 	if below, err := filepath.Glob(filepath.Join(dir, "*", api.ControlFileName)); err == nil {
@@ -111,7 +110,7 @@ func localNodes(dir string) (found []Node, problem error) {
 	return found, problem
 }
 
-// isAddress tells addresses from nodes' names, which have no colon.
+// isAddress distinguishes an address from a node name, which has no colon.
 func isAddress(s string) bool { return strings.Contains(s, ":") }
 
 func addressOf(s string) string {
@@ -121,7 +120,7 @@ func addressOf(s string) string {
 	return strings.TrimSuffix(s, "/")
 }
 
-// Send has a node carry a command out.
+// Send executes a command on a node.
 func (n *Nodes) Send(ctx context.Context, req *api.Request) (reply api.Reply, err error) {
 	b, err := json.Marshal(req)
 	if err != nil {
@@ -132,27 +131,26 @@ func (n *Nodes) Send(ctx context.Context, req *api.Request) (reply api.Reply, er
 		return reply, err
 	}
 	decoder := json.NewDecoder(bytes.NewReader(response))
-	decoder.UseNumber() // a header may have more digits than a float
+	decoder.UseNumber() // a header may have more digits than a float64 holds
 	if err := decoder.Decode(&reply); err != nil {
 		return reply, Fail(api.ExitSoftware, "the node's response is malformed: %v", err)
 	}
 	return reply, nil
 }
 
-// Alive fails if no process of a node answers.
+// Alive returns an error if no node responds.
 func (n *Nodes) Alive(ctx context.Context) error {
 	_, err := n.request(ctx, http.MethodGet, "/healthz", nil)
 	return err
 }
 
-// Ready fails if the node does not serve clients, and says why.
+// Ready returns an error with the reason if the node does not serve clients.
 func (n *Nodes) Ready(ctx context.Context) error {
 	_, err := n.request(ctx, http.MethodGet, "/readyz", nil)
 	return err
 }
 
-// Status is an api.Status in JSON, with so many queues at most. A node tells it to its own
-// machine without a login.
+// Status returns an api.Status as JSON, with at most the given number of queues. Local clients need no login.
 func (n *Nodes) Status(ctx context.Context, queues int) ([]byte, error) {
 	return n.request(ctx, http.MethodGet, "/api/warren/status?queues="+strconv.Itoa(queues), nil)
 }
@@ -162,20 +160,19 @@ func (n *Nodes) Get(ctx context.Context, path string) ([]byte, error) {
 	return n.request(ctx, http.MethodGet, path, nil)
 }
 
-// Download is what a node answers to an administrator's request. It may be long, and is to
-// be closed.
+// Download sends an administrator's request and returns the response as a stream, which the caller must
+// close.
 func (n *Nodes) Download(ctx context.Context, path string) (io.ReadCloser, error) {
 	response, _, err := n.open(ctx, http.MethodPost, path, nil)
 	return response, err
 }
 
-// Upload sends something to a node in the name of an administrator, and returns the answer.
+// Upload posts a body as an administrator, and returns the response.
 func (n *Nodes) Upload(ctx context.Context, path string, body []byte) ([]byte, error) {
 	return n.request(ctx, http.MethodPost, path, body)
 }
 
-// request sends a request to the first node that can be reached, and returns what
-// it answers.
+// request sends a request to the first reachable node, and returns the response body.
 func (n *Nodes) request(ctx context.Context, method, path string, body []byte) ([]byte, error) {
 	response, from, err := n.open(ctx, method, path, body)
 	if err != nil {
@@ -186,7 +183,7 @@ func (n *Nodes) request(ctx context.Context, method, path string, body []byte) (
 	return b, describeError(ctx, from, err)
 }
 
-// open is ask for who reads the answer by himself. It is to be closed.
+// open is like request, but returns the body as a stream, which the caller must close.
 func (n *Nodes) open(ctx context.Context, method, path string, body []byte) (response io.ReadCloser, from Node, err error) {
 	nodes, err := n.Find()
 	if err != nil {
@@ -204,8 +201,8 @@ func (n *Nodes) open(ctx context.Context, method, path string, body []byte) (res
 		case !errors.Is(err, errLoginRefused):
 			return response, e, describeError(ctx, e, err)
 		}
-		// Nothing was done: another one may be asked. A node that was killed
-		// leaves its file, and another may have its address by now.
+		// The request had no effect, so the next node can be tried. A killed node leaves its control file
+		// behind, and another node may have taken its address.
 		if unreachable == nil {
 			unreachable = err
 		}
@@ -213,7 +210,7 @@ func (n *Nodes) open(ctx context.Context, method, path string, body []byte) (res
 	return nil, nodes[0], describeError(ctx, nodes[0], unreachable)
 }
 
-// errLoginRefused says that a node does not know the secret or the user.
+// errLoginRefused means that a node rejected the secret or the user.
 var errLoginRefused = errors.New("login refused")
 
 func (n *Nodes) openOne(ctx context.Context, e Node, method, path string, body []byte) (io.ReadCloser, error) {
@@ -232,7 +229,7 @@ func (n *Nodes) openOne(ctx context.Context, e Node, method, path string, body [
 	}
 	client := http.Client{
 		Transport:     &http.Transport{DisableKeepAlives: true},
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }, // the secret is for this node
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }, // do not send the secret to another host
 	}
 	resp, err := client.Do(req)
 	if err != nil {
@@ -249,7 +246,7 @@ func (n *Nodes) openOne(ctx context.Context, e Node, method, path string, body [
 	return nil, responseError(e, resp, text)
 }
 
-// describeError is an error of asking a node as people hear it.
+// describeError converts a request error into a message for the user.
 func describeError(ctx context.Context, e Node, err error) error {
 	var x *Error
 	switch {
@@ -271,7 +268,7 @@ func describeError(ctx context.Context, e Node, err error) error {
 	return Fail(api.ExitUnavailable, "the request to %s failed: %v", e.displayURL(), err)
 }
 
-// responseError is an answer that says no.
+// responseError converts a response other than 200 into an error.
 func responseError(e Node, resp *http.Response, body []byte) error {
 	var reply struct {
 		api.Error
@@ -287,7 +284,7 @@ func responseError(e Node, resp *http.Response, body []byte) error {
 		return Fail(reply.Exit, "%s", reply.Reason)
 	case known:
 		return Fail(api.ExitUnavailable, "%s: %s", e.displayURL(), reply.Reason)
-	case resp.StatusCode == http.StatusBadRequest && bytes.Contains(body, []byte("HTTP request to an HTTPS server")): // net/http's words
+	case resp.StatusCode == http.StatusBadRequest && bytes.Contains(body, []byte("HTTP request to an HTTPS server")): // net/http's message
 		address := strings.TrimPrefix(e.displayURL(), "http://")
 		return Fail(api.ExitUnavailable, "%s is a TLS port. Use --node https://%s", address, address)
 	}

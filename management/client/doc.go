@@ -1,4 +1,3 @@
-// Package client finds nodes and asks them over HTTP, for command lines. A node on the same
-// machine is found by the file that it leaves in its data folder. The package does not know
-// what is asked, or what the answer means.
+// Package client finds nodes and sends them HTTP requests for the CLI. A local node is found through the
+// control file in its data directory. The package does not interpret commands or their results.
 package client

@@ -16,12 +16,12 @@ import (
 	"warren/management/api"
 )
 
-// Error ends a command line with an exit code of its own (sysexits.h, as rabbitmqctl has
-// them) and a text that stands as it is.
+// Error ends a CLI command with an exit code (sysexits.h, as in rabbitmqctl) and a text that is printed
+// verbatim.
 type Error struct {
 	Exit    int
 	Text    string
-	Down    bool // as no node is there
+	Down    bool // no node was reachable
 	refused bool // a node has rejected the request itself
 }
 
@@ -36,15 +36,15 @@ func refuse(exit int, format string, args ...any) error {
 	return &Error{Exit: exit, Text: "Error:\n" + fmt.Sprintf(format, args...), refused: true}
 }
 
-// Error is the text.
+// Error returns the text.
 func (e *Error) Error() string { return e.Text }
 
-// Fail is an Error that says that it is one.
+// Fail returns an Error whose text has the prefix "Error:".
 func Fail(exit int, format string, args ...any) error {
 	return &Error{Exit: exit, Text: "Error:\n" + fmt.Sprintf(format, args...)}
 }
 
-// errNoNode is an error for want of a node to ask.
+// errNoNode returns an Error for the case that no node is reachable.
 func errNoNode(format string, args ...any) error {
 	return &Error{Exit: api.ExitUnavailable, Text: "Error:\n" + fmt.Sprintf(format, args...), Down: true}
 }

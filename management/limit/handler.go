@@ -9,10 +9,10 @@ import (
 	"time"
 )
 
-// connKey has a request's connection in its context.
+// connKey is the context key for a request's connection.
 type connKey struct{}
 
-// ConnContext is for the field of that name in http.Server.
+// ConnContext is for the field http.Server.ConnContext.
 func (l *Listener) ConnContext(ctx context.Context, c net.Conn) context.Context {
 	if secure, ok := c.(*tls.Conn); ok {
 		c = secure.NetConn()
@@ -30,7 +30,7 @@ func Protect(r *http.Request) {
 	}
 }
 
-// Handler serves requests by h, and tells l when the server works and when it waits for a client.
+// Handler wraps h, and tracks whether the server is working or waiting for the client.
 func (l *Listener) Handler(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c := r.Context().Value(connKey{}).(*conn)
@@ -39,7 +39,7 @@ func (l *Listener) Handler(h http.Handler) http.Handler {
 		if c.requests++; c.requests == l.options.Requests {
 			w.Header().Set("Connection", "close")
 		}
-		r = r.WithContext(r.Context()) // a copy: the server looks at the type of its own request's body
+		r = r.WithContext(r.Context()) // copy: the server checks the type of the original request's body
 		r.Body = body{r.Body, c}
 		h.ServeHTTP(response{w, c}, r)
 	})
@@ -63,7 +63,7 @@ type response struct {
 	conn *conn
 }
 
-// Write waits until the client has room for a part of the response.
+// Write blocks until the client accepts a part of the response.
 func (r response) Write(p []byte) (int, error) { return r.conn.await(r.ResponseWriter.Write, p) }
 
 // Unwrap is for http.ResponseController.

@@ -1,6 +1,6 @@
-// Package limit bounds the connections of an HTTP server so that slow clients cannot keep others
-// out: when the server is full, a new connection replaces one whose client the server waits for.
-// It does not know what is served, and of a client only whether the server has called Protect.
+// Package limit bounds the connections of an HTTP server so that slow clients cannot lock others out: when
+// the server is full, a new connection replaces one whose client the server is waiting for. Connections
+// marked by Protect are replaced last.
 package limit
 
 import (
@@ -18,8 +18,8 @@ const grace = 100 * time.Millisecond
 // Options are the bounds of a Listener.
 type Options struct {
 	Connections int           // open at once
-	Requests    int           // on one connection; 0 is any number
-	Pause       time.Duration // within the body of a request; 0 is any
+	Requests    int           // per connection; 0 for no limit
+	Pause       time.Duration // within a request body; 0 for no limit
 }
 
 // Listener accepts a bounded number of connections. Its server must use Handler and ConnContext.
@@ -41,7 +41,7 @@ func NewListener(ln net.Listener, o Options) *Listener {
 	return l
 }
 
-// Accept returns the next connection, once there is room for it.
+// Accept returns the next connection, once it fits within the limit.
 func (l *Listener) Accept() (net.Conn, error) {
 	accepted, err := l.Listener.Accept()
 	if err != nil {
@@ -49,7 +49,7 @@ func (l *Listener) Accept() (net.Conn, error) {
 	}
 	c := &conn{Conn: accepted, listener: l}
 	limit := l.options.Connections
-	if descriptors.InReserve(accepted) { // slow connections make room, so that operators still get in
+	if descriptors.InReserve(accepted) { // evict slow connections, so that operators can still connect
 		limit = min(limit, descriptors.Current().HTTPConnections())
 	}
 	for {
@@ -77,9 +77,9 @@ func (l *Listener) Close() error {
 	return l.Listener.Close()
 }
 
-// admit adds c if there is room. If not, it returns the connection to replace, or nil if there is
-// none yet. Connections without a request in progress go first, since they lose the least.
-// Protected ones are spared unless they take more than half of the room.
+// admit adds c if it fits. If not, it returns the connection to replace, or nil if there is none yet.
+// Connections without a request in progress go first, since they lose the least. Protected ones are exempt
+// unless they use more than half of the limit.
 func (l *Listener) admit(c *conn, limit int) (admitted bool, slowest *conn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -113,14 +113,14 @@ type conn struct {
 
 	serving   bool          // a handler runs
 	protected bool          // Protect was called for its latest request
-	since     time.Time     // from when the server has been waiting for the client; zero while it works
-	waited    time.Duration // for the client before since, during this request
+	since     time.Time     // start of the current wait for the client; zero while the server works
+	waited    time.Duration // earlier waits during this request
 }
 
 // delay is how long the client has kept the server waiting, during its request or since its last one.
 func (c *conn) delay(now time.Time) time.Duration { return c.waited + now.Sub(c.since) }
 
-// setServing notes that a handler begins, or has ended.
+// setServing records that a handler has started or returned.
 func (c *conn) setServing(serving bool) {
 	c.listener.mu.Lock()
 	defer c.listener.mu.Unlock()
@@ -148,7 +148,7 @@ func (c *conn) await(transfer func([]byte) (int, error), b []byte) (int, error) 
 	return n, err
 }
 
-// abort closes the connection. The system does not keep a response that the client is not reading.
+// abort closes the connection, and discards a response that the client is not reading.
 func (c *conn) abort() {
 	c.listener.mu.Lock()
 	serving := c.serving
@@ -167,7 +167,7 @@ func (c *conn) CloseWrite() error {
 	return nil
 }
 
-// Close closes the connection, and makes room for another.
+// Close closes the connection and frees its slot.
 func (c *conn) Close() error {
 	l := c.listener
 	l.mu.Lock()

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// pipeListener is a listener in memory.
+// pipeListener is an in-memory listener.
 type pipeListener chan net.Conn
 
 func (p pipeListener) Accept() (net.Conn, error) {
@@ -27,8 +27,8 @@ func (p pipeListener) Close() error {
 	return nil
 }
 
-// testServer is a server whose path /work waits for done, and whose path /large has a large response.
-// The query ?protected protects a connection.
+// testServer is a server whose path /work waits for done, and whose path /large has a large response. The
+// query ?protected protects a connection.
 type testServer struct {
 	t        *testing.T
 	listener *Listener
@@ -55,12 +55,12 @@ func startServer(t *testing.T, o Options) *testServer {
 	go srv.Serve(s.listener)
 	t.Cleanup(func() {
 		srv.Close()
-		<-time.After(time.Second) // clients that drip notice it
+		<-time.After(time.Second) // let slow clients notice the close
 	})
 	return s
 }
 
-// send opens a connection, sends text on it, and then goes on in the background.
+// send opens a connection. In the background it writes text and then calls the functions.
 func (s *testServer) send(text string, then ...func(net.Conn)) net.Conn {
 	client, ours := net.Pipe()
 	s.t.Cleanup(func() { client.Close() })

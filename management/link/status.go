@@ -1,4 +1,4 @@
-// Package link writes the status of links as the HTTP API and the commands show it.
+// Package link formats the status of links for the HTTP API and the CLI.
 package link
 
 import (
@@ -40,7 +40,7 @@ func OldestAge(s *api.LinkStatus) float64 {
 	if s.Progress.Oldest.IsZero() {
 		return 0
 	}
-	return max(0, time.Since(s.Progress.Oldest).Round(time.Millisecond).Seconds()) // the clock was another node's
+	return max(0, time.Since(s.Progress.Oldest).Round(time.Millisecond).Seconds()) // the time is from another node's clock
 }
 
 // Row describes a link of any kind.

@@ -10,13 +10,14 @@ import (
 	"warren/mq"
 )
 
-// Kept are messages in queues, by the queue's id, in order.
+// StoredMessage is a message and the ID of its queue.
 type Kept struct {
 	Queue   mq.QueueID
 	Message mq.Stored
 }
 
-// Capture answers with what is in Stored, and after it with Err.
+// Capture returns a snapshot that yields the messages in Stored, and then fails with CaptureErr if that is
+// set.
 func (n *Node) Capture(context.Context) (api.Captured, error) { return captured{n}, nil }
 
 type captured struct{ n *Node }

@@ -12,8 +12,8 @@ import (
 	"warren/mq"
 )
 
-// Request is a command in vhost "/", unless an argument begins with "-p ", with options
-// "--name=value".
+// Request builds a command. An argument "-p NAME" selects the vhost, by default "/", and "--name=value" sets
+// an option.
 func Request(name string, args ...string) *api.Request {
 	r := &api.Request{Verb: name, VHost: "/", Options: map[string]string{}}
 	for _, a := range args {
@@ -38,12 +38,12 @@ func (n *Node) Commands() *command.Node {
 	}
 }
 
-// Doctor examines the node.
+// Doctor returns a Doctor for the node.
 func (n *Node) Doctor() *diagnosis.Doctor {
 	return &diagnosis.Doctor{Status: n, History: n, Links: &n.Links}
 }
 
-// Ask has the node carry a Request out, and returns its reply as a command line reads it.
+// Execute runs a command, and returns its reply after a JSON round trip, as the CLI receives it.
 func (n *Node) Ask(ctx context.Context, name string, args ...string) (reply api.Reply, err error) {
 	r, err := command.Find(name).Carry(ctx, n.Commands(), &mq.User{Name: "warren-ctl", Tags: []string{"administrator"}}, Request(name, args...))
 	if err != nil {
@@ -56,7 +56,7 @@ func (n *Node) Ask(ctx context.Context, name string, args ...string) (reply api.
 	return reply, json.Unmarshal(b, &reply)
 }
 
-// Do is Ask for a command that must succeed.
+// Do is Execute for a command that must succeed.
 func (n *Node) Do(t *testing.T, name string, args ...string) api.Reply {
 	t.Helper()
 	r, err := n.Ask(t.Context(), name, args...)

@@ -5,10 +5,10 @@ import (
 	"warren/mq"
 )
 
-// First and Second are the names of the connections that a Burrow has.
+// FirstConn and SecondConn are the names of the connections of a SampleNode.
 const First, Second = "127.0.0.1:46202 -> 127.0.0.1:5672", "[::1]:1 -> [::1]:5673"
 
-// Burrow is a node with two connections, and users with each of RabbitMQ's tags.
+// SampleNode returns a node with two connections, and users with different tags.
 func Burrow() *Node {
 	return &Node{
 		Tags: map[string][]string{

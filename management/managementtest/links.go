@@ -30,7 +30,7 @@ func (l *Links) Restart(_ context.Context, id api.LinkID) error {
 	return nil
 }
 
-// CheckLink refuses a value with the key "invalid", and finds a local end in one with the URI amqp://.
+// CheckLink rejects a value with the key "invalid", and reports a local end for one with the URI amqp://.
 func (n *Node) CheckLink(p meta.Parameter) (local string, err error) {
 	if strings.Contains(p.Value, `"invalid"`) {
 		return "", mq.Errorf(mq.PreconditionFailed, "Validation failed\n\ninvalid: unknown key\n")
@@ -41,7 +41,7 @@ func (n *Node) CheckLink(p meta.Parameter) (local string, err error) {
 	return local, nil
 }
 
-// AllowLinks forms the cluster at the feature level of links.
+// AllowLinks initializes the cluster at the feature level of links.
 func (n *Node) AllowLinks() {
 	n.Form()
 	n.Apply(meta.SettingPut{Name: meta.LevelSetting, Value: strconv.Itoa(meta.LevelLinks)})

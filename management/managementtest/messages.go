@@ -9,7 +9,7 @@ import (
 	"warren/mq"
 )
 
-// Browse answers with Messages from a position on, and notes what was asked.
+// Browse returns a page of Messages, and records the request in LastBrowse.
 func (n *Node) Browse(ctx context.Context, by api.Caller, q *meta.Queue, req api.Browse) (out api.Browsed, err error) {
 	if err := n.MayRead(ctx, by.User, q); err != nil {
 		return out, err
@@ -36,7 +36,7 @@ func (n *Node) MayRead(_ context.Context, user mq.User, q *meta.Queue) error {
 	return nil
 }
 
-// BeginMove notes the order. Queues named busy have too many.
+// BeginMove records the order. For a queue named busy it fails with "too many moves".
 func (n *Node) BeginMove(ctx context.Context, by api.Caller, q *meta.Queue, o api.MoveOrder) (string, error) {
 	if err := n.MayRead(ctx, by.User, q); err != nil {
 		return "", err
@@ -49,10 +49,10 @@ func (n *Node) BeginMove(ctx context.Context, by api.Caller, q *meta.Queue, o ap
 	return "7-1", nil
 }
 
-// Moves are those in Moving.
+// Moves returns ActiveMoves.
 func (n *Node) Moves(context.Context) []api.Move { return append([]api.Move(nil), n.Moving...) }
 
-// Move is one of them.
+// Move looks up a move in ActiveMoves.
 func (n *Node) Move(_ context.Context, id string) (m api.Move, known bool) {
 	for _, m := range n.Moving {
 		if m.ID == id {
@@ -62,7 +62,7 @@ func (n *Node) Move(_ context.Context, id string) (m api.Move, known bool) {
 	return m, false
 }
 
-// CancelMove ends it.
+// CancelMove marks a move as cancelled.
 func (n *Node) CancelMove(_ context.Context, id string) bool {
 	for i := range n.Moving {
 		if n.Moving[i].ID == id {
@@ -73,7 +73,7 @@ func (n *Node) CancelMove(_ context.Context, id string) bool {
 	return false
 }
 
-// ListDelayed has one message in each exchange. It refuses a caller whom an external backend refuses.
+// ListDelayed returns one message for every exchange. It rejects a caller that an external backend rejects.
 func (n *Node) ListDelayed(_ context.Context, by api.Caller, x *meta.Exchange) ([]api.Delayed, error) {
 	if r := by.User.Rights; r != nil && r.Use(x.VHost, "exchange", x.Name, "read") != nil {
 		return nil, mq.Errorf(mq.AccessRefused, "read access to exchange '%s' refused", x.Name)
@@ -81,13 +81,13 @@ func (n *Node) ListDelayed(_ context.Context, by api.Caller, x *meta.Exchange) (
 	return []api.Delayed{{Position: 3, DueMs: 60_000, RoutingKey: "k", PayloadBytes: 5}}, nil
 }
 
-// EndDelay notes it.
+// EndDelay records the call. Only position 3 exists.
 func (n *Node) EndDelay(_ context.Context, _ api.Caller, x *meta.Exchange, position uint64, send bool) (bool, error) {
 	n.Deeds = append(n.Deeds, fmt.Sprintf("take %d of %s, send %t", position, x.Name, send))
 	return position == 3, nil
 }
 
-// DeadLetters has one group in each queue that MayRead accepts. Its origin is the queue named origin.
+// DeadLetters returns one group for each queue that MayRead accepts. Its origin is the queue named origin.
 func (n *Node) DeadLetters(ctx context.Context, by api.Caller, queues []*meta.Queue, _ bool) (api.Inbox, error) {
 	out := api.Inbox{Groups: []api.DeadLetterGroup{}, Queues: []api.DeadLetterQueue{}, Complete: true}
 	for i, q := range queues {
@@ -98,7 +98,7 @@ func (n *Node) DeadLetters(ctx context.Context, by api.Caller, queues []*meta.Qu
 	return out, n.Err
 }
 
-// RemoveMessage notes the removal. A consumer holds the messages of queues named busy.
+// RemoveMessage records the call. In a queue named busy, a consumer holds the message.
 func (n *Node) RemoveMessage(_ context.Context, _ api.Caller, q *meta.Queue, position uint64) (bool, error) {
 	n.Deeds = append(n.Deeds, fmt.Sprintf("remove %d of %s", position, q.Name))
 	return q.Name != "busy", nil

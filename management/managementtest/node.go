@@ -1,5 +1,5 @@
-// Package managementtest has a node for tests of what operators see and do. Its metadata are
-// in memory, it has no queues, and it notes what it was told to do.
+// Package managementtest provides a fake node for tests of the management packages. It keeps its metadata in
+// memory, has no real queues, and records the calls that it receives.
 package managementtest
 
 import (
@@ -17,54 +17,54 @@ import (
 	"warren/mq"
 )
 
-// Node implements every service of a management.Source, and returns what a test puts into it.
+// Node implements every service of a management.Source, and returns the values that a test sets.
 type Node struct {
-	NotReady error          // of Ready
-	Counts   api.Stats      // of Stats
-	Others   []api.NodeInfo // after its own, of Figures
+	NotReady error          // returned by Ready
+	Counts   api.Stats      // returned by Stats
+	Others   []api.NodeInfo // reports of other nodes, returned by Figures
 	Cluster  api.Status
-	Err      error // of Status, Declare, PurgeQueue and SetLogLevel
-	Asked    int   // queues, by the last Status
+	Err      error // returned by Status, Declare, PurgeQueue, SetLogLevel and others
+	Asked    int   // argument of the last Status call
 
-	NoMajority   error // of Current
+	NoMajority   error // returned by Current
 	LoginErr     error
-	Tokens       map[string]mq.User // of others than the cluster's users, by what they log in with
-	Elsewhere    bool               // others check passwords
+	Tokens       map[string]mq.User // external users, by password or token
+	Elsewhere    bool               // an external backend verifies passwords
 	Chosen       definitions.Passwords
-	Tags         map[string][]string // of users, whose passwords are their names
-	Open         []api.Connection    // of clients, like the next two
+	Tags         map[string][]string // by user; each password equals the user name
+	Open         []api.Connection    // client connections
 	OpenChannels []api.Channel
 	Subscribed   []api.Consumer
 	Led          []api.LedQueue
-	Closed       []string // names and reasons of connections, as they were closed
+	Closed       []string // names and reasons of closed connections, in order
 
 	Restricted api.Restrictions
 	Links      Links
 	Streams    Streams
 
-	Provider api.SignIn // of SignIn
+	Provider api.SignIn // returned by SignIn
 	Secret   string
 	Local    []string    // the loopback users
-	Loading  bool        // its definitions
-	State    *meta.State // of View; made at its first use
+	Loading  bool        // returned by Importing
+	State    *meta.State // created on first use
 	index    uint64
-	mu       sync.Mutex        // guards deeds while definitions are imported
-	Deeds    []string          // what was done to queues
-	Made     []string          // by Declare, without what is as if nothing was said
+	mu       sync.Mutex        // guards Calls while definitions are imported
+	Deeds    []string          // descriptions of the recorded calls
+	Made     []string          // operations passed to Declare, without their zero fields
 	Asking   func(*meta.Queue) // called by QueueStatus, if set
 
-	Events   []mq.Event    // that were noted
-	Refused  []api.Refusal // of Refusals
+	Events   []mq.Event    // recorded by Note
+	Refused  []api.Refusal // returned by Refusals
 	Messages []api.Message // in every queue
-	Browsed  api.Browse    // the last question about them
+	Browsed  api.Browse    // the last Browse request
 	Ordered  []api.MoveOrder
 	Moving   []api.Move
 
 	Stored []Kept // messages, for backups
-	Broken error  // of reading them, after the last one
+	Broken error  // returned after the last message of a capture
 }
 
-// Form makes the metadata of a cluster with the user guest and vhost "/".
+// Bootstrap initializes the metadata, once, with the user guest and the vhost "/".
 func (n *Node) Form() *meta.State {
 	if n.State == nil {
 		n.State = meta.New()
@@ -74,7 +74,7 @@ func (n *Node) Form() *meta.State {
 	return n.State
 }
 
-// Apply applies a change of the metadata as the log would.
+// Apply applies a metadata change as if it had been committed.
 func (n *Node) Apply(op meta.Op) meta.Result {
 	n.index++
 	results, _, err := n.State.Apply(n.index, 1, meta.AppendEntry(nil, 1, 0, op))
@@ -84,19 +84,19 @@ func (n *Node) Apply(op meta.Op) meta.Result {
 	return results[0]
 }
 
-// Note keeps an event in Events.
+// Note appends to Events.
 func (n *Node) Note(e mq.Event) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.Events = append(n.Events, e)
 }
 
-// Refusals are those in Refused.
+// Refusals returns Refused.
 func (n *Node) Refusals(context.Context) []api.Refusal {
 	return append([]api.Refusal(nil), n.Refused...)
 }
 
-// Current is the View, unless NoMajority is set.
+// Current returns the View, or NoMajority if that is set.
 func (n *Node) Current(context.Context) (meta.Current, error) {
 	if n.NoMajority != nil {
 		return meta.Current{}, n.NoMajority
@@ -106,25 +106,25 @@ func (n *Node) Current(context.Context) (meta.Current, error) {
 
 func (n *Node) ControlSecret() string { return n.Secret }
 
-// OwnUsers log in unless Elsewhere is set.
+// OwnUsers reports true unless ExternalAuth is set.
 func (n *Node) OwnUsers() bool { return !n.Elsewhere }
 
-// SignIn is what is in Provider.
+// SignIn returns Provider.
 func (n *Node) SignIn() api.SignIn { return n.Provider }
 
 func (n *Node) Ready() error { return n.NotReady }
 
-// OwnFigures have what is in Counts.
+// OwnFigures returns Counts with fixed resource values.
 func (n *Node) OwnFigures() api.NodeInfo {
 	return api.NodeInfo{Stats: n.Counts, MemoryLimit: 1000, Files: 7, DiskAlarm: true}
 }
 
-// OwnConnections and OwnChannels are those in Open and OpenChannels.
+// OwnConnections returns Open.
 func (n *Node) OwnConnections() []api.Connection { return n.Open }
 
 func (n *Node) OwnChannels() []api.Channel { return n.OpenChannels }
 
-// OwnExchange counts for one of them.
+// OwnExchange returns 8 for amq.topic, otherwise 0.
 func (n *Node) OwnExchange(_, name string) uint64 {
 	if name == "amq.topic" {
 		return 8
@@ -132,7 +132,7 @@ func (n *Node) OwnExchange(_, name string) uint64 {
 	return 0
 }
 
-// OwnQueues are those in Led.
+// OwnQueues calls visit for each queue in Led.
 func (n *Node) OwnQueues(visit func(*api.LedQueue)) {
 	for i := range n.Led {
 		visit(&n.Led[i])
@@ -141,18 +141,18 @@ func (n *Node) OwnQueues(visit func(*api.LedQueue)) {
 
 func (n *Node) Stats() api.Stats { return n.Counts }
 
-// Status is what is in Cluster.
+// Status returns Cluster.
 func (n *Node) Status(_ context.Context, maxQueues int) (api.Status, error) {
 	n.Asked = maxQueues
 	return n.Cluster, n.Err
 }
 
-// Critical has every node that runs count.
+// Critical treats the replicas of every live node as healthy.
 func (n *Node) Critical(context.Context) ([]uint64, error) {
 	return n.Cluster.Critical(func(string, uint64) bool { return true }), n.Err
 }
 
-// Login takes a user's name for the password. The user guest has to be here.
+// Login accepts a password that equals the user name. The user guest must be local.
 func (n *Node) Login(_ context.Context, c mq.Credentials) (mq.User, error) {
 	if u, ok := n.Tokens[c.Password]; ok {
 		return u, nil
@@ -168,7 +168,7 @@ func (n *Node) Login(_ context.Context, c mq.Credentials) (mq.User, error) {
 	return u, n.LoginErr
 }
 
-// LoginByCertificate takes the common name for the user.
+// LoginByCertificate uses the common name as the user name.
 func (n *Node) LoginByCertificate(_ context.Context, c *x509.Certificate, _ mq.Credentials) (mq.User, error) {
 	tags, ok := n.Tags[c.Subject.CommonName]
 	if !ok {
@@ -183,33 +183,33 @@ func (n *Node) LoopbackUsers() []string { return n.Local }
 // Importing returns Loading.
 func (n *Node) Importing() bool { return n.Loading }
 
-// AllowJoin answers Err.
+// AllowJoin returns Err.
 func (n *Node) AllowJoin(context.Context, string) error { return n.Err }
 
-// ForgetNode answers Err.
+// ForgetNode returns Err.
 func (n *Node) ForgetNode(context.Context, string) error { return n.Err }
 
-// Shrink answers Err.
+// Shrink returns Err.
 func (n *Node) Shrink(context.Context, string) error { return n.Err }
 
-// RegroupQueue answers Err.
+// RegroupQueue returns Err.
 func (n *Node) RegroupQueue(context.Context, *meta.Queue, uint64) error { return n.Err }
 
-// Rebalance answers Err.
+// Rebalance returns Err.
 func (n *Node) Rebalance(context.Context) error { return n.Err }
 
-// Drain answers Err.
+// Drain returns Err.
 func (n *Node) Drain(context.Context) error { return n.Err }
 
-// Revive answers Err.
+// Revive returns Err.
 func (n *Node) Revive(context.Context) error { return n.Err }
 
-// ReloadCertificates answers Err.
+// ReloadCertificates returns Err.
 func (n *Node) ReloadCertificates() error { return n.Err }
 
 func (n *Node) View() *meta.View { return n.Form().View() }
 
-// Passwords are kept as Chosen says.
+// Passwords returns PasswordConfig.
 func (n *Node) Passwords() *definitions.Passwords { return &n.Chosen }
 
 // Administer applies a change.
@@ -241,7 +241,7 @@ func (n *Node) CheckChange(op meta.Op) error {
 	return nil
 }
 
-// CheckDeclaration knows one type of exchange that is not here.
+// CheckDeclaration rejects the exchange type x-jms-topic.
 func (n *Node) CheckDeclaration(_ string, op mq.Op) error {
 	if x, ok := op.(mq.ExchangeDeclare); ok && x.Type == "x-jms-topic" {
 		return mq.Errorf(mq.NotImplemented, "there are no exchanges of type '%s' here", x.Type)
@@ -252,7 +252,7 @@ func (n *Node) CheckDeclaration(_ string, op mq.Op) error {
 // CheckBinding accepts every binding.
 func (n *Node) CheckBinding(*meta.Exchange, *meta.Binding, *meta.Queue) error { return nil }
 
-// Declare notes what is declared.
+// Declare records the declaration.
 func (n *Node) Declare(_ context.Context, operator, vhost string, op mq.Op) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -261,7 +261,7 @@ func (n *Node) Declare(_ context.Context, operator, vhost string, op mq.Op) erro
 	return n.Err
 }
 
-// formatOp shows the fields of an operation that are set.
+// formatOp formats the non-zero fields of an operation.
 func formatOp(op mq.Op) string {
 	v := reflect.ValueOf(op)
 	var set []string
@@ -273,13 +273,13 @@ func formatOp(op mq.Op) string {
 	return fmt.Sprintf("%s{%s}", v.Type().Name(), strings.Join(set, " "))
 }
 
-// DeclareIn makes a queue in a group.
+// DeclareIn adds a durable queue to a group.
 func (n *Node) DeclareIn(name string, group mq.GroupID) {
 	n.Form()
 	n.Apply(meta.QueueDeclare{VHost: "/", Name: name, Durable: true, Group: group})
 }
 
-// DeleteQueue notes it, and takes every queue for one in use.
+// DeleteQueue records the call. It treats every queue as in use.
 func (n *Node) DeleteQueue(_ context.Context, operator string, q *meta.Queue, ifUnused, ifEmpty bool) (uint32, error) {
 	if ifUnused {
 		return 0, mq.Errorf(mq.PreconditionFailed, "queue '%s' in vhost '%s' in use", q.Name, q.VHost)
@@ -288,13 +288,14 @@ func (n *Node) DeleteQueue(_ context.Context, operator string, q *meta.Queue, if
 	return 7, nil
 }
 
-// PurgeQueue notes it.
+// PurgeQueue records the call.
 func (n *Node) PurgeQueue(_ context.Context, q *meta.Queue) (uint32, error) {
 	n.Deeds = append(n.Deeds, "purge "+q.Name)
 	return 7, n.Err
 }
 
-// QueueStatus knows nothing of queues named lost, and waits as long as it may for those named hung.
+// QueueStatus returns unknown counts for queues named lost*, and blocks until ctx ends for a queue named
+// hung.
 func (n *Node) QueueStatus(ctx context.Context, q *meta.Queue) api.Queue {
 	if n.Asking != nil {
 		n.Asking(q)
@@ -308,7 +309,7 @@ func (n *Node) QueueStatus(ctx context.Context, q *meta.Queue) api.Queue {
 	return api.Queue{Leader: "a1", Ready: 5, Unacked: 2, Consumers: 1}
 }
 
-// Connections are those in Open.
+// Connections returns the matching connections in Open.
 func (n *Node) Connections(_ context.Context, name string) (out []api.Connection) {
 	for _, c := range n.Open {
 		if name == "" || name == c.Name {
@@ -322,19 +323,19 @@ func (n *Node) Channels(context.Context) []api.Channel { return n.OpenChannels }
 
 func (n *Node) Consumers(context.Context, string, string) []api.Consumer { return n.Subscribed }
 
-// CloseConnection notes it. Connections in the state gone cannot be closed.
+// CloseConnection records the call. It fails for a connection in the state "gone".
 func (n *Node) CloseConnection(_ context.Context, c api.Connection, reason string) bool {
 	n.Closed = append(n.Closed, c.Name+" on "+c.NodeID+": "+reason)
 	return c.State != "gone"
 }
 
-// SetLogLevel notes the level.
+// SetLogLevel records the call.
 func (n *Node) SetLogLevel(level slog.Level) error {
 	n.Deeds = append(n.Deeds, "log "+level.String())
 	return n.Err
 }
 
-// SetMemoryHighWatermark notes it.
+// SetMemoryHighWatermark records the call.
 func (n *Node) SetMemoryHighWatermark(share float64, bytes uint64) error {
 	n.Deeds = append(n.Deeds, fmt.Sprint("memory ", share, bytes))
 	return nil
@@ -342,14 +343,14 @@ func (n *Node) SetMemoryHighWatermark(share float64, bytes uint64) error {
 
 func (n *Node) SetDiskFreeLimit(bytes uint64) { n.Deeds = append(n.Deeds, fmt.Sprint("disk ", bytes)) }
 
-// Environment has two settings.
+// Environment returns two settings.
 func (n *Node) Environment() []api.Setting {
 	return []api.Setting{{Key: "node_name", Value: "node1"}, {Key: "heartbeat", Value: "60"}}
 }
 
 func (n *Node) Stop() { n.Deeds = append(n.Deeds, "stop") }
 
-// Figures are those of Stats.
+// Figures returns Counts, followed by Others.
 func (n *Node) Figures(context.Context) []api.NodeInfo {
 	return append([]api.NodeInfo{{Stats: n.Counts}}, n.Others...)
 }
@@ -359,13 +360,13 @@ func (n *Node) Bind(exchange, queue, key, argument string, value any) {
 	n.Apply(meta.Bind{Binding: meta.Binding{VHost: "/", Source: exchange, Destination: queue, Key: key, Args: mq.Table{{Key: argument, Value: value}}}})
 }
 
-// Session is one whose changes are those of Declare.
+// Session returns a client that passes its changes to Declare.
 func (n *Node) Session(_ context.Context, user mq.User, vhost string) (api.Client, error) {
 	return &client{node: n, user: user.Name, vhost: vhost}, nil
 }
 
 type client struct {
-	api.Client  // nil: there are no messages
+	api.Client  // nil: message operations are not supported
 	node        *Node
 	user, vhost string
 }
@@ -376,7 +377,7 @@ func (c *client) Change(ctx context.Context, op mq.Op) (mq.Reply, error) {
 
 func (c *client) Close() error { return nil }
 
-// Trends knows of queues what QueueStatus does, and nothing of the past.
+// Trends returns the same queue counts as QueueStatus, without history.
 func (n *Node) Trends(_ context.Context, refs []api.ObjectRef, _ api.Ranges) []api.Trends {
 	all := make([]api.Trends, len(refs))
 	for i, t := range refs {
@@ -387,19 +388,19 @@ func (n *Node) Trends(_ context.Context, refs []api.ObjectRef, _ api.Ranges) []a
 	return all
 }
 
-// Rank knows no column.
+// Rank returns no values.
 func (n *Node) Rank(context.Context, string) map[mq.QueueID]float64 { return nil }
 
 func (n *Node) Leader(*meta.Queue) mq.NodeID { return "a1" }
 
-// Path knows one step.
+// Path returns a single step.
 func (n *Node) Path(_, exchange, key string, _ mq.Table) ([]api.Step, bool, error) {
 	return []api.Step{{Exchange: exchange, Why: "name", Destination: key, DestinationType: "queue"}}, false, nil
 }
 
 func (n *Node) Rights(string, string, string, string) []api.Right { return nil }
 
-// MayUse goes by the permission to read, and takes it for the beginning of a name.
+// MayUse treats the user's read permission as a name prefix.
 func (n *Node) MayUse(user mq.User, vhost string) func(kind, name string) bool {
 	p := n.View().Permission(user.Name, vhost)
 	return func(_, name string) bool { return p != nil && p.Read != "" && strings.HasPrefix(name, p.Read) }
@@ -411,5 +412,5 @@ func (n *Node) Restrictions() api.Restrictions { return n.Restricted }
 // SetAppStopped fails with Err.
 func (n *Node) SetAppStopped(context.Context, bool) error { return n.Err }
 
-// AppStopped is never so.
+// AppStopped always returns false.
 func (n *Node) AppStopped() bool { return false }

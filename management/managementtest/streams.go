@@ -24,7 +24,7 @@ func (s *Streams) Clients(context.Context, string, string) []api.StreamClient {
 // OwnShares returns no shares.
 func (n *Node) OwnShares([]mq.QueueID) []api.StreamShare { return nil }
 
-// DeclareStream forms the cluster at the feature level of streams, and adds a stream to the vhost "/".
+// DeclareStream initializes the cluster at the feature level of streams, and adds a stream to the vhost "/".
 func (n *Node) DeclareStream(name string) {
 	n.Form()
 	n.Apply(meta.SettingPut{Name: meta.LevelSetting, Value: strconv.Itoa(meta.LevelStreams)})

@@ -1,4 +1,3 @@
-// Package objects writes metrics of single queues, connections, channels and exchanges, in
-// Prometheus's text format and under RabbitMQ's names. It knows what a node says of what is
-// on it, asks no other, and knows nothing of HTTP but the address of a request.
+// Package objects writes per-object metrics of queues, connections, channels and exchanges, in Prometheus's
+// text format and under RabbitMQ's names. It reports only the local node's objects.
 package objects

@@ -7,13 +7,13 @@ import (
 	"warren/management/api"
 )
 
-// metric is one of the figures that things of a kind have.
+// metric defines one metric for objects of type T.
 type metric[T any] struct {
 	name, kind, help string
-	value            func(*T) float64 // absent if the thing is to have no series
+	value            func(*T) float64 // returns absent if the object has no series
 }
 
-// absent is a value that no metric has.
+// absent is a sentinel that no metric has as its value.
 const absent = -math.MaxFloat64
 
 const (
@@ -21,8 +21,7 @@ const (
 	gauge   = "gauge"
 )
 
-// Families have RabbitMQ's names. Those that it has beside these count what nobody counts
-// here, and are empty.
+// Families have RabbitMQ's names. Its other families have no equivalent in Warren, and are empty.
 
 var queueFamilies = map[string][]metric[api.LedQueue]{
 	"queue_coarse_metrics": {
@@ -90,7 +89,7 @@ func valueOrAbsent(n *int) float64 {
 	return float64(*n)
 }
 
-// ifPersistent is a number of messages that are all persistent, or none of them.
+// ifPersistent returns n for a persistent queue, otherwise 0: all messages of a queue are alike in this.
 func ifPersistent(q *api.LedQueue, n uint64) uint64 {
 	if q.Persistent {
 		return n
@@ -156,14 +155,13 @@ var loginMetrics = []metric[api.Logins]{
 	{"auth_attempts_failed_total", counter, "Failed authentication attempts", func(l *api.Logins) float64 { return float64(l.Failed) }},
 }
 
-// exchangeFamily counts what clients of the node have published.
+// exchangeFamily counts the messages published by this node's clients.
 const (
 	exchangeFamily = "exchange_metrics"
 	exchangeMetric = "exchange_messages_published_total"
 )
 
-// clusterFamilies are what all nodes say alike: how many bindings an exchange has, and
-// which exchanges and vhosts there are.
+// clusterFamilies are the same on every node: the vhosts, the exchanges and their numbers of bindings.
 var clusterFamilies = map[string]func(*writer, *meta.View, func(vhost string) bool){
 	"vhost_status": func(w *writer, v *meta.View, selected func(string) bool) {
 		w.writeHeader("vhost_status", gauge, "1 if the vhost is running")

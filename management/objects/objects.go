@@ -15,39 +15,39 @@ import (
 	"warren/mq"
 )
 
-// Node is what is on the node that is asked. No method asks another one.
+// Node provides the local node's objects. No method contacts another node.
 type Node interface {
 	View() *meta.View
 	OwnFigures() api.NodeInfo
 	OwnConnections() []api.Connection
 	OwnChannels() []api.Channel
-	// OwnExchange is how many messages clients of the node have published to an exchange.
+	// OwnExchange returns the number of messages that the node's clients have published to an exchange.
 	OwnExchange(vhost, name string) uint64
-	// OwnQueues tells of the queues that the node leads, and looks at some at a time.
+	// OwnQueues calls visit for each queue that the node leads. It reads the queues in batches.
 	OwnQueues(visit func(*api.LedQueue))
 	// OwnShares returns the node's replicas and readers of some streams.
 	OwnShares(streams []mq.QueueID) []api.StreamShare
 }
 
-// The beginnings of metrics' names, by where they are asked for.
+// The prefixes of metric names, by endpoint.
 const (
 	plainPrefix    = "rabbitmq_"
 	detailedPrefix = "rabbitmq_detailed_"
 	clusterPrefix  = "rabbitmq_cluster_"
 )
 
-// filterBytesMax is how long the expression for queues may be.
+// filterBytesMax limits the length of the queue filter.
 const filterBytesMax = 1024
 
-// Query says which metrics are asked for.
+// Query selects metrics.
 type Query struct {
 	families []string
-	vhosts   []string // all if there are none
+	vhosts   []string // empty selects all
 	queues   *regexp.Regexp
 }
 
-// ParseQuery reads it from an address: ?family=queue_coarse_metrics&vhost=/&queue=^orders,
-// each as often as one likes, but for the queue.
+// ParseQuery parses URL parameters such as ?family=queue_coarse_metrics&vhost=/&queue=^orders. All except
+// queue can be repeated.
 func ParseQuery(v url.Values) (q Query, err error) {
 	q.families, q.vhosts = slices.Compact(slices.Sorted(slices.Values(v["family"]))), v["vhost"]
 	if expression := v.Get("queue"); expression != "" {
@@ -85,7 +85,7 @@ func WriteDetailed(out io.Writer, n Node, q *Query) error {
 	return w.w.Flush()
 }
 
-// WriteAll writes what there is of each queue, connection and channel.
+// WriteAll writes the metrics of every queue, connection and channel.
 func WriteAll(out io.Writer, n Node) error {
 	w := newWriter(out, plainPrefix)
 	q := Query{families: slices.Concat(slices.Sorted(maps.Keys(connectionFamilies)), slices.Sorted(maps.Keys(channelFamilies)),
@@ -106,7 +106,7 @@ func Families() []string {
 	return all
 }
 
-// Names are those of RabbitMQ's metrics that WriteAll writes.
+// Names returns the names of the RabbitMQ metrics that WriteAll writes.
 func Names() []string {
 	return slices.Concat(namesOf(connectionFamilies), namesOf(channelFamilies), namesOf(queueFamilies), []string{plainPrefix + exchangeMetric})
 }
@@ -120,7 +120,7 @@ func namesOf[T any](families map[string][]metric[T]) (all []string) {
 	return all
 }
 
-// EachChannelSum tells what each metric of channels comes to over all channels of a node.
+// EachChannelSum calls visit with each channel metric, summed over the given channels.
 func EachChannelSum(all []api.Channel, visit func(name, help string, sum float64)) {
 	for _, family := range channelFamilies {
 		for _, m := range family {
@@ -205,14 +205,14 @@ func writeQueues(w *writer, n Node, q *Query) {
 	if withBacklogs {
 		backlogs.write(w.warren())
 	}
-	w.writeHeader("queue_info", gauge, "1 for each queue, with its type as a label") // which goes with every family of queues
+	w.writeHeader("queue_info", gauge, "1 for each queue, with its type as a label") // accompanies every queue family
 	for i, kind := range types {
 		w.info = append(append(append(w.info[:0], bytes.TrimSuffix(t.labelsOf(i), []byte("}"))...), `,queue_type="rabbit_`...), kind...)
 		w.write("queue_info", append(w.info, `_queue",membership="leader"}`...), 1)
 	}
 }
 
-// selectedMetrics are the metrics of the families that a query names, each once.
+// selectedMetrics returns the metrics of the families in a query, without duplicates.
 func selectedMetrics[T any](q *Query, families map[string][]metric[T]) (all []metric[T]) {
 	for _, name := range q.families {
 		for _, m := range families[name] {

@@ -24,7 +24,7 @@ func newTestNode() *managementtest.Node {
 	return n
 }
 
-// scrapeDetailed is what a query answers.
+// scrapeDetailed returns the output for a query.
 func scrapeDetailed(t *testing.T, query string) string {
 	t.Helper()
 	v, err := url.ParseQuery(query)
@@ -79,7 +79,7 @@ func TestQueryFiltersSamples(t *testing.T) {
 		}
 	}
 	if _, err := ParseQuery(url.Values{"queue": {"("}}); err == nil {
-		t.Error("a wrong expression is taken")
+		t.Error("ParseQuery accepted an invalid expression")
 	}
 }
 

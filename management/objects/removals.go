@@ -6,8 +6,8 @@ import (
 	"warren/management/api"
 )
 
-// removalFamily says where the messages of each queue went. Counters that are 0 have no
-// series, so queues that were never used add nothing to a scrape.
+// removalFamily counts each queue's removed messages by reason. Counters that are 0 have no series, so unused
+// queues add nothing to a scrape.
 const removalFamily = "queue_removal_metrics"
 
 // usedQueue is a queue that has accepted messages.

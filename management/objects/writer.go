@@ -8,12 +8,12 @@ import (
 	"strings"
 )
 
-// writer writes samples. An error of the stream stays in it: who reads has left.
+// writer writes samples. Write errors, which mean that the client disconnected, are left in the bufio.Writer.
 type writer struct {
 	w      *bufio.Writer
-	prefix string // of the names of metrics
+	prefix string // of metric names
 	line   []byte
-	info   []byte // labels that are being put together
+	info   []byte // scratch buffer for labels
 }
 
 // bufferBytes is how much is written at once.
@@ -28,7 +28,7 @@ func (w *writer) warren() *writer {
 	return &writer{w: w.w, prefix: strings.Replace(w.prefix, plainPrefix, "warren_", 1)}
 }
 
-// writeHeader begins a metric, whose samples follow without a gap.
+// writeHeader starts a metric. All its samples must follow directly.
 func (w *writer) writeHeader(name, kind, help string) {
 	w.line = append(w.line[:0], "# TYPE "...)
 	w.line = append(append(append(append(w.line, w.prefix...), name...), ' '), kind...)
@@ -37,7 +37,7 @@ func (w *writer) writeHeader(name, kind, help string) {
 	w.w.Write(w.line)
 }
 
-// sample writes a value with its labels, which are names and values by turns.
+// sample writes a value with labels, given as alternating names and values.
 func (w *writer) sample(name string, value uint64, labels ...string) {
 	w.write(name, appendLabels(nil, labels), value)
 }
@@ -52,7 +52,7 @@ func (w *writer) write(name string, labels []byte, value uint64) {
 func (w *writer) writeFloat(name string, labels []byte, value float64) {
 	switch {
 	case value == absent:
-	case value >= 0 && value < 1<<53 && value == math.Trunc(value): // most are, and this is faster
+	case value >= 0 && value < 1<<53 && value == math.Trunc(value): // fast path for the common case
 		w.write(name, labels, uint64(value))
 	default:
 		w.line = append(append(append(w.line[:0], w.prefix...), name...), labels...)
@@ -61,12 +61,12 @@ func (w *writer) writeFloat(name string, labels []byte, value float64) {
 	}
 }
 
-// table has the values of some metrics of many things, until they are written metric by
-// metric, as the format wants it. It is made for a million samples.
+// table buffers the metric values of many objects, because the format requires the output to be grouped by
+// metric. It is designed for a million samples.
 type table[T any] struct {
 	metrics []metric[T]
-	labels  []byte // of all things
-	ends    []int  // where those of each end
+	labels  []byte // of all objects, concatenated
+	ends    []int  // end offset in labels, for each object
 	values  []float64
 }
 
@@ -112,8 +112,8 @@ func appendLabels(dst []byte, labels []string) []byte {
 	return dst
 }
 
-// appendEscaped writes a label's value, in which a quote, a backslash and the end of a line
-// have to be escaped. What is not UTF-8 is not allowed.
+// appendEscaped appends a label value. It escapes quotes, backslashes and newlines, and replaces invalid
+// UTF-8.
 func appendEscaped(dst []byte, s string) []byte {
 	if !strings.ContainsAny(s, "\"\\\n") {
 		return append(dst, strings.ToValidUTF8(s, "\uFFFD")...)

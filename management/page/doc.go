@@ -1,4 +1,3 @@
-// Package page has the web page that operators look at: static files, which read the
-// HTTP API like any other client. It knows how browsers want them served. It does not
-// know what is on the page, who looks, or any node.
+// Package page serves the web UI: embedded static files, which use the HTTP API like any other client. It
+// sets the caching, compression and security headers, and does not authenticate requests.
 package page

@@ -22,33 +22,32 @@ import (
 //go:embed files
 var files embed.FS
 
-// contentSecurityPolicy lets the page load its own files and ask its own node, and nothing else. What
-// users name things can never become markup: the browser refuses to parse any (trusted
-// types). The one inline script, whose hash takes the place of %s, adds the slash that the
-// relative links need when a proxy serves the page at /prefix.
+// contentSecurityPolicy lets the web UI load only its own files and connect only to its own node. Trusted
+// types keep user-chosen names from being parsed as markup. The one inline script, whose hash replaces %s,
+// adds the slash that relative links need when a proxy serves the web UI at /prefix.
 const contentSecurityPolicy = "default-src 'none'; script-src 'self' 'sha256-%s'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
 	"manifest-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; " +
 	"require-trusted-types-for 'script'; trusted-types 'none'"
 
-// Prefix is where the page's files are, below the version that they are of.
+// Prefix is the path of the web UI's files. The next path element is their version.
 const Prefix = "/page/"
 
-// file is one as it is sent.
+// file is a file prepared for serving.
 type file struct {
 	contentType, etag string
 	plain, gzipped    []byte
 }
 
-// bundle is the page of a build of Warren.
+// bundle is the web UI of one build of Warren.
 type bundle struct {
-	version string // a sum of all files
+	version string // hash of all files
 	policy  string
 	all     map[string]*file
 }
 
-// Handler serves the page.
+// Handler serves the web UI.
 type Handler struct {
-	page func() *bundle // packs the files when the first one is asked for
+	page func() *bundle // compresses the files on first use
 }
 
 // NewHandler returns a Handler.
@@ -74,7 +73,7 @@ func loadBundle() *bundle {
 		return err
 	})
 	if err != nil {
-		panic(err) // they are part of the program
+		panic(err) // the files are embedded
 	}
 	p.version = hex.EncodeToString(sum.Sum(nil)[:6])
 	z := gzip.NewWriter(io.Discard)
@@ -116,7 +115,7 @@ func preloads(texts map[string][]byte) []byte {
 func newFile(z *gzip.Writer, name string, text []byte) *file {
 	tag := sha256.Sum256(text)
 	f := &file{contentType: mime.TypeByExtension(path.Ext(name)), etag: `"` + hex.EncodeToString(tag[:8]) + `"`, plain: text}
-	if kind := contentTypes[path.Ext(name)]; kind != "" { // which a system may have other names for
+	if kind := contentTypes[path.Ext(name)]; kind != "" { // the system's MIME table may differ
 		f.contentType = kind
 	}
 	var b bytes.Buffer
@@ -135,9 +134,9 @@ var contentTypes = map[string]string{
 	".html": "text/html; charset=utf-8", ".js": "text/javascript; charset=utf-8", ".css": "text/css; charset=utf-8", ".svg": "image/svg+xml",
 }
 
-// ServeHTTP answers the page for /, and its files below Prefix. A browser keeps what
-// belongs to this build for good: another build's has another address. While nodes are
-// upgraded one may be asked for another's, and gives its own.
+// ServeHTTP serves index.html for /, and the other files below Prefix. Files of this build can be cached
+// forever, because another build uses another URL. During a rolling upgrade a node may get a request for
+// another build's file; it then serves its own.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	p := h.page()
 	name, cacheControl := "index.html", "no-cache"
@@ -153,7 +152,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	head := w.Header()
-	head.Add("Content-Security-Policy", p.policy) // beside a configured one: a browser enforces both
+	head.Add("Content-Security-Policy", p.policy) // in addition to a configured policy: browsers enforce both
 	head.Set("X-Content-Type-Options", "nosniff")
 	head.Set("Referrer-Policy", "no-referrer")
 	head.Set("Cross-Origin-Opener-Policy", "same-origin")
@@ -170,5 +169,5 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		head.Set("Content-Encoding", "gzip")
 		text = f.gzipped
 	}
-	w.Write(text) // an error here is a client that left
+	w.Write(text) // fails only if the client disconnected
 }

@@ -14,7 +14,7 @@ import (
 	"testing"
 )
 
-// compressedBytesMax is what all files of the page may have together as they are sent.
+// compressedBytesMax limits the total transfer size of the web UI.
 const compressedBytesMax = 200 << 10
 
 func get(p *Handler, name string, header ...string) *http.Response {
@@ -51,10 +51,10 @@ func TestCompressionAndTotalSize(t *testing.T) {
 			sent = readAll(t, z)
 		}
 		if got := readAll(t, plain.Body); got != sent || got == "" || plain.Header.Get("Content-Encoding") != "" {
-			t.Errorf("%s is not the same packed and plain", name)
+			t.Errorf("%s: compressed and plain content differ", name)
 		}
 	}
-	t.Logf("%d files, %d bytes packed", len(p.page().all), sum)
+	t.Logf("%d files, %d bytes compressed", len(p.page().all), sum)
 	if sum > compressedBytesMax {
 		t.Errorf("the page has %d bytes, the limit is %d", sum, compressedBytesMax)
 	}
@@ -64,19 +64,19 @@ func TestCacheHeaders(t *testing.T) {
 	p := NewHandler()
 	first := get(p, "/")
 	if got := first.Header.Get("Cache-Control"); got != "no-cache" {
-		t.Errorf("the page may be kept: %q", got)
+		t.Errorf("index: Cache-Control = %q, want no-cache", got)
 	}
 	if again := get(p, "/", "If-None-Match", first.Header.Get("ETag")); again.StatusCode != 304 || readAll(t, again.Body) != "" {
 		t.Errorf("the same page again: %d, want 304 without a body", again.StatusCode)
 	}
 	if got := get(p, Prefix+p.page().version+"/app.js").Header.Get("Cache-Control"); !strings.Contains(got, "immutable") {
-		t.Errorf("a file of this build may be kept: %q", got)
+		t.Errorf("file of this build: Cache-Control = %q, want immutable", got)
 	}
 	if got := get(p, Prefix+"ofanotherbuild/app.js"); got.StatusCode != 200 || got.Header.Get("Cache-Control") != "no-cache" {
-		t.Errorf("a file of another build: %d %q, want this one's for now", got.StatusCode, got.Header.Get("Cache-Control"))
+		t.Errorf("a file of another build: %d %q, want 200 no-cache", got.StatusCode, got.Header.Get("Cache-Control"))
 	}
 	if got := get(p, Prefix+p.page().version+"/../page.go").StatusCode; got != 404 {
-		t.Errorf("what is not there: %d, want 404", got)
+		t.Errorf("missing file: %d, want 404", got)
 	}
 }
 
@@ -101,7 +101,7 @@ func TestNoExternalResources(t *testing.T) {
 	for name, f := range p.page().all {
 		for _, m := range regexp.MustCompile(`(?:from|import) '([^']*)'`).FindAllStringSubmatch(string(f.plain), -1) {
 			if p.page().all[path.Join(path.Dir(name), m[1])] == nil {
-				t.Errorf("%s imports %s, which is not there", name, m[1])
+				t.Errorf("%s imports %s, which does not exist", name, m[1])
 			}
 		}
 		if path.Ext(name) != ".svg" && regexp.MustCompile(`https?://[a-z]`).Match(f.plain) && !strings.Contains(string(f.plain), "http://www.w3.org/") {

@@ -1,5 +1,5 @@
-// Package role says what operators may do by their tags: RabbitMQ's four, and two that narrow
-// them down. It does not know requests or commands.
+// Package role derives an operator's rights from the user's tags: RabbitMQ's four, and two narrower ones. It
+// also filters the metadata by those rights.
 package role
 
 import (
@@ -12,29 +12,29 @@ import (
 )
 
 const (
-	// vhostAdminPrefix begins the tag of who administers one vhost: administrator:VHOST.
+	// vhostAdminPrefix starts the tag of a single vhost's administrator: administrator:VHOST.
 	vhostAdminPrefix = "administrator:"
-	// restrictedTag is management without what the user's permissions do not match.
+	// restrictedTag is like management, but hides the objects that the user's permissions do not match.
 	restrictedTag = "restricted-management"
 )
 
-// rabbitMQTags are RabbitMQ's tags that let a user in here at all.
+// rabbitMQTags are RabbitMQ's tags that grant management access.
 var rabbitMQTags = []string{"administrator", "monitoring", "policymaker", "management"}
 
-// Enters reports whether a user may be here at all.
+// HasManagementAccess reports whether a user has any tag that grants access to the management port.
 func Enters(u *mq.User) bool {
 	return slices.ContainsFunc(u.Tags, func(tag string) bool {
 		return slices.Contains(rabbitMQTags, tag) || tag == restrictedTag || strings.HasPrefix(tag, vhostAdminPrefix)
 	})
 }
 
-// Needed are the tags of which a user needs one, for whoever has none.
+// AccessTags lists the tags that grant management access, for error messages.
 func Needed() string {
 	return strings.Join(append(slices.Clone(rabbitMQTags), restrictedTag, vhostAdminPrefix+"VHOST"), ", ")
 }
 
-// Intended returns the tag that an unknown tag probably means. It is "" for a known tag, and for one that
-// resembles none: users may have any tags.
+// SuggestTag returns the known tag that a misspelled tag resembles. It returns "" for a known tag, and for
+// one that resembles none: users may have arbitrary tags.
 func Intended(tag string) string {
 	name, vhost, scoped := strings.Cut(tag, ":")
 	nearest := typo.Nearest(name, append(slices.Clone(rabbitMQTags), restrictedTag, "impersonator"))
@@ -49,7 +49,7 @@ func Intended(tag string) string {
 	return ""
 }
 
-// Sees reports whether a user may look into a vhost.
+// CanAccessVHost reports whether a user may view the contents of a vhost.
 func Sees(v *meta.View, u *mq.User, vhost string) bool {
 	switch {
 	case u.Has("administrator"):
@@ -60,14 +60,14 @@ func Sees(v *meta.View, u *mq.User, vhost string) bool {
 	return v.Permission(u.Name, vhost) != nil
 }
 
-// Administers reports whether a user administers a vhost: all of them, or this one. The latter
-// needs permissions there as well. They go with the vhost, so that nobody administers another one
-// of that name.
+// Administers reports whether a user is a global administrator or the administrator of this vhost. The latter
+// also needs permissions in the vhost. They are deleted with it, so the tag does not apply to a later vhost
+// of the same name.
 func Administers(v *meta.View, u *mq.User, vhost string) bool {
 	return u.Has("administrator") || u.Has(vhostAdminPrefix+vhost) && v.VHost(vhost) != nil && Sees(v, u, vhost)
 }
 
-// AdministersSome reports whether there is a vhost that a user administers.
+// AdministersAny reports whether a user administers at least one vhost.
 func AdministersSome(v *meta.View, u *mq.User) bool {
 	return u.Has("administrator") || slices.ContainsFunc(u.Tags, func(tag string) bool {
 		vhost, is := strings.CutPrefix(tag, vhostAdminPrefix)
@@ -75,15 +75,15 @@ func AdministersSome(v *meta.View, u *mq.User) bool {
 	})
 }
 
-// MayChange reports whether a user who administers a vhost may change what another one may do
-// there. Those who administer everything are for their own kind.
+// MayChange reports whether a vhost's administrator may change another user's permissions there. Only a
+// global administrator may change those of a global administrator.
 func MayChange(v *meta.View, u *mq.User, other string) bool {
 	o := v.User(other)
 	return u.Has("administrator") || o == nil || !slices.Contains(o.Tags, "administrator")
 }
 
-// restrictedIn reports whether a user sees only what its permissions in a vhost match. A user that
-// has a tag of RabbitMQ's sees all of it, as there.
+// restrictedIn reports whether a user sees only the objects that the user's permissions in a vhost match.
+// With one of RabbitMQ's tags the user sees all of them, as in RabbitMQ.
 func restrictedIn(v *meta.View, u *mq.User, vhost string) bool {
 	return !slices.ContainsFunc(rabbitMQTags, u.Has) && u.Has(restrictedTag) && !Administers(v, u, vhost)
 }

@@ -5,15 +5,15 @@ import (
 	"warren/mq"
 )
 
-// Sight says which names an operator sees, whether or not an object has them. It belongs to one
-// request, and to one goroutine.
+// Visibility decides which names an operator may see, whether or not an object of that name exists. It
+// belongs to one request, and to one goroutine.
 type Sight struct {
 	View *meta.View
 	User *mq.User
-	// MayUse tells which queues and exchanges of a vhost a user may configure, write or read. Others
-	// than the cluster may have to be asked about each.
+	// MayUse returns a predicate for the queues and exchanges of a vhost that a user may configure, write or
+	// read. Each call of the predicate may query an external backend.
 	MayUse func(user mq.User, vhost string) func(kind, name string) bool
-	// Ended says why there is no time to ask any more.
+	// ContextErr returns an error once the request has ended, after which no backend is queried.
 	Ended func() error
 
 	access      map[string]*vhostAccess // by vhost
@@ -21,16 +21,17 @@ type Sight struct {
 	err         error                   // see Err
 }
 
-// vhostAccess is what an operator sees in one vhost. Finding it out may take a request to another backend.
+// vhostAccess caches an operator's access to one vhost, because determining it may query an external backend.
 type vhostAccess struct {
 	allowed bool
 	mayUse  func(kind, name string) bool // nil unless the operator is restricted
 }
 
-// Err says why the operator may see more than was asked about: what was shown is void then.
+// Err returns an error if some checks were skipped because the request ended. The results must then be
+// discarded.
 func (s *Sight) Err() error { return s.err }
 
-// The kinds of what is in a vhost, as permissions call them.
+// The kinds of objects, as named in permissions.
 const (
 	queue    = "queue"
 	exchange = "exchange"
@@ -70,10 +71,10 @@ func (s *Sight) objectVisible(vhost, kind, name string) bool {
 // Monitors reports whether the operator sees all vhosts, their limits, and the clients in them.
 func (s *Sight) Monitors() bool { return s.User.Has("monitoring") || s.User.Has("administrator") }
 
-// Inside reports whether the operator may look into a vhost.
+// CanAccess reports whether the operator may view the contents of a vhost.
 func (s *Sight) Inside(vhost string) bool { return s.accessTo(vhost).allowed }
 
-// VHost reports whether the operator may know of a vhost.
+// VHost reports whether the operator may see that a vhost exists.
 func (s *Sight) VHost(vhost string) bool { return s.Monitors() || s.Inside(vhost) }
 
 // Administers reports whether the operator administers a vhost.
@@ -89,7 +90,7 @@ func (s *Sight) Administers(vhost string) bool {
 // Restricted reports whether the operator sees only those objects of a vhost that its permissions match.
 func (s *Sight) Restricted(vhost string) bool { return s.accessTo(vhost).mayUse != nil }
 
-// Client reports whether the operator sees what a user's clients do in a vhost.
+// Client reports whether the operator sees a user's connections in a vhost.
 func (s *Sight) Client(user, vhost string) bool {
 	return s.Monitors() || s.User.Name == user || s.Administers(vhost)
 }
@@ -114,9 +115,9 @@ func (s *Sight) binding(b *meta.Binding) bool {
 	return s.objectVisible(b.VHost, to, b.Destination) && (b.Source == "" || s.Exchange(b.VHost, b.Source))
 }
 
-// Past returns a function that reports whether the operator sees an event of a vhost, as far as its time
-// decides. Only an administrator of all vhosts sees the events of a deleted vhost in another of the same name.
-// The deletion is known for as long as its audit is kept.
+// EventFilter returns a function that reports whether an event's time makes it visible in a vhost. Only a
+// global administrator sees the events of a deleted vhost in a later one of the same name. A deletion is
+// known for as long as its audit record is kept.
 func (s *Sight) Past() func(vhost string, timeMs int64) bool {
 	deleted := map[string]int64{}
 	if !s.User.Has("administrator") {

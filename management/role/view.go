@@ -9,16 +9,16 @@ import (
 	"warren/mq"
 )
 
-// View is the metadata as one operator sees them: an object outside the operator's reach is missing.
-// Requests and commands get no other View, so none of them filters for itself. It belongs to one
-// request, and to one goroutine.
+// View is the metadata filtered for one operator: objects that the operator may not see are absent. Requests
+// and commands get no other View, so they need no filters of their own. It belongs to one request, and to one
+// goroutine.
 type View struct {
 	unfiltered
 	Sight *Sight
 }
 
-// unfiltered are the methods of a meta.View that name no queue, exchange or policy. The tag that
-// a request needs decides who hears their results.
+// unfiltered has the methods of a meta.View that name no queue, exchange or policy. Access to their results
+// is controlled by the tag that a request requires.
 type unfiltered interface {
 	ClusterName() (string, bool)
 	Level() int
@@ -35,112 +35,112 @@ type unfiltered interface {
 	Tracing(vhost string) bool
 }
 
-// Seen returns the metadata as the operator sees them.
+// FilteredView returns the metadata that the operator may see.
 func (s *Sight) Seen() View { return View{s.View, s} }
 
-// Whole is the metadata without a filter: for decisions, and for requests of roles that see all of them.
+// Unfiltered returns the full metadata: for decisions, and for requests of roles that may see all of it.
 func (v View) Whole() *meta.View { return v.Sight.View }
 
-// VHost is the vhost of a name, or nil.
+// VHost returns the named vhost, or nil.
 func (v View) VHost(name string) *meta.VHost { return ifVisible(v.Whole().VHost(name), v.vhost) }
 
-// VHosts are all vhosts. A monitor cannot look into each of them.
+// VHosts yields the visible vhosts. A monitoring user sees all, but may not have access to their contents.
 func (v View) VHosts() iter.Seq[*meta.VHost] { return filter(v.Whole().VHosts(), v.vhost) }
 
 func (v View) vhost(h *meta.VHost) bool { return v.Sight.VHost(h.Name) }
 
-// Queue is the queue of a name, or nil.
+// Queue returns the named queue, or nil.
 func (v View) Queue(vhost, name string) *meta.Queue {
 	return ifVisible(v.Whole().Queue(vhost, name), v.queue)
 }
 
-// EachQueue are the queues of a vhost.
+// EachQueue yields the queues of a vhost.
 func (v View) EachQueue(vhost string) iter.Seq[*meta.Queue] {
 	return filter(v.Whole().EachQueue(vhost), v.queue)
 }
 
 func (v View) queue(x *meta.Queue) bool { return v.Sight.Queue(x.VHost, x.Name) }
 
-// Exchange is the exchange of a name, or nil.
+// Exchange returns the named exchange, or nil.
 func (v View) Exchange(vhost, name string) *meta.Exchange {
 	return ifVisible(v.Whole().Exchange(vhost, name), v.exchange)
 }
 
-// EachExchange are the exchanges of a vhost.
+// EachExchange yields the exchanges of a vhost.
 func (v View) EachExchange(vhost string) iter.Seq[*meta.Exchange] {
 	return filter(v.Whole().EachExchange(vhost), v.exchange)
 }
 
 func (v View) exchange(x *meta.Exchange) bool { return v.Sight.Exchange(x.VHost, x.Name) }
 
-// EachBinding are the bindings of a vhost.
+// EachBinding yields the bindings of a vhost.
 func (v View) EachBinding(vhost string) iter.Seq[*meta.Binding] {
 	return filter(v.Whole().EachBinding(vhost), v.Sight.binding)
 }
 
-// BindingsFrom are the bindings whose source is an exchange.
+// BindingsFrom yields the bindings whose source is an exchange.
 func (v View) BindingsFrom(vhost, exchange string) iter.Seq[*meta.Binding] {
 	return filter(v.Whole().BindingsFrom(vhost, exchange), v.Sight.binding)
 }
 
-// BindingsToQueue are the bindings whose destination is a queue.
+// BindingsToQueue yields the bindings whose destination is a queue.
 func (v View) BindingsToQueue(vhost, queue string) iter.Seq[*meta.Binding] {
 	return filter(v.Whole().BindingsToQueue(vhost, queue), v.Sight.binding)
 }
 
-// BindingsToExchange are the bindings whose destination is an exchange.
+// BindingsToExchange yields the bindings whose destination is an exchange.
 func (v View) BindingsToExchange(vhost, exchange string) iter.Seq[*meta.Binding] {
 	return filter(v.Whole().BindingsToExchange(vhost, exchange), v.Sight.binding)
 }
 
-// Policy is the policy of a name, or nil.
+// Policy returns the named policy, or nil.
 func (v View) Policy(vhost, name string) *meta.Policy {
 	return ifVisible(v.Whole().Policy(vhost, name), v.policy)
 }
 
-// Policies are those of a vhost.
+// Policies yields the policies of a vhost.
 func (v View) Policies(vhost string) iter.Seq[*meta.Policy] {
 	return filter(v.Whole().Policies(vhost), v.policy)
 }
 
-// OperatorPolicy is the operator policy of a name, or nil.
+// OperatorPolicy returns the named operator policy, or nil.
 func (v View) OperatorPolicy(vhost, name string) *meta.Policy {
 	return ifVisible(v.Whole().OperatorPolicy(vhost, name), v.policy)
 }
 
-// OperatorPolicies are those of a vhost.
+// OperatorPolicies yields the operator policies of a vhost.
 func (v View) OperatorPolicies(vhost string) iter.Seq[*meta.Policy] {
 	return filter(v.Whole().OperatorPolicies(vhost), v.policy)
 }
 
 func (v View) policy(p *meta.Policy) bool { return v.Sight.Inside(p.VHost) }
 
-// Permission is that of a user in a vhost that the operator administers, or nil.
+// Permission returns a user's permission in a vhost that the operator administers, or nil.
 func (v View) Permission(user, vhost string) *meta.Permission {
 	return ifVisible(v.Whole().Permission(user, vhost), v.permission)
 }
 
-// Permissions are those in the vhosts that the operator administers.
+// Permissions yields the permissions in the vhosts that the operator administers.
 func (v View) Permissions() iter.Seq[*meta.Permission] {
 	return filter(v.Whole().Permissions(), v.permission)
 }
 
 func (v View) permission(p *meta.Permission) bool { return v.Sight.Administers(p.VHost) }
 
-// TopicPermission is like Permission.
+// TopicPermission is like Permission, for topic permissions.
 func (v View) TopicPermission(user, vhost, exchange string) *meta.TopicPermission {
 	return ifVisible(v.Whole().TopicPermission(user, vhost, exchange), v.topicPermission)
 }
 
-// TopicPermissions are like Permissions.
+// TopicPermissions is like Permissions, for topic permissions.
 func (v View) TopicPermissions() iter.Seq[*meta.TopicPermission] {
 	return filter(v.Whole().TopicPermissions(), v.topicPermission)
 }
 
 func (v View) topicPermission(p *meta.TopicPermission) bool { return v.Sight.Administers(p.VHost) }
 
-// Audits are the latest changes in the vhosts that the operator administers. A monitor has those in
-// the vhosts that it may look into, those of vhosts themselves and of their limits, and those outside of vhosts.
+// Audits returns the latest changes in the vhosts that the operator administers. A monitoring user gets those
+// in accessible vhosts, those of vhosts themselves and of their limits, and those outside of vhosts.
 func (v View) Audits() []meta.Audit {
 	s, inTime := v.Sight, v.Sight.Past()
 	return slices.DeleteFunc(v.Whole().Audits(), func(a meta.Audit) bool {
