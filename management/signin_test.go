@@ -11,51 +11,51 @@ import (
 	"warren/mq"
 )
 
-// provider renews tokens that end after an hour.
-type provider struct {
-	node   map[string]mq.User
-	next   string
-	asked  int
-	silent bool
+// fakeProvider renews tokens that end after an hour.
+type fakeProvider struct {
+	tokens   map[string]mq.User
+	next     string
+	renewals int
+	failing  bool
 }
 
-// until is all rights, up to a time.
-type until struct {
+// expiringRights is all rights, up to a time.
+type expiringRights struct {
 	allowAll
 	ends time.Time
 }
 
-func (u until) Until() time.Time { return u.ends }
+func (u expiringRights) Until() time.Time { return u.ends }
 
-func (p *provider) give(token string) {
-	clear(p.node)
-	p.next, p.node[token] = token, mq.User{Name: "ann", Tags: []string{"monitoring"}, Rights: until{ends: time.Now().Add(time.Hour)}}
+func (p *fakeProvider) issue(token string) {
+	clear(p.tokens)
+	p.next, p.tokens[token] = token, mq.User{Name: "ann", Tags: []string{"monitoring"}, Rights: expiringRights{ends: time.Now().Add(time.Hour)}}
 }
 
-func (p *provider) Passwords() bool { return false }
+func (p *fakeProvider) Passwords() bool { return false }
 
-func (p *provider) Begin(_ context.Context, back, state, _ string) (string, error) {
+func (p *fakeProvider) Begin(_ context.Context, back, state, _ string) (string, error) {
 	return "https://id.example.com/?state=" + state, nil
 }
 
-func (p *provider) Finish(_ context.Context, _, code, _ string) (token, renewal string, err error) {
-	p.give(code)
+func (p *fakeProvider) Finish(_ context.Context, _, code, _ string) (token, renewal string, err error) {
+	p.issue(code)
 	return p.next, "renew " + p.next, nil
 }
 
-func (p *provider) Renew(_ context.Context, renewal string) (token, next string, err error) {
-	if p.asked++; p.silent || renewal != "renew "+p.next {
+func (p *fakeProvider) Renew(_ context.Context, renewal string) (token, next string, err error) {
+	if p.renewals++; p.failing || renewal != "renew "+p.next {
 		return "", "", errors.New("no")
 	}
-	p.give(p.next + "+")
+	p.issue(p.next + "+")
 	return p.next, "renew " + p.next, nil
 }
 
-func TestTheTokenOfASessionIsRenewedBeforeItEnds(t *testing.T) {
+func TestSessionTokenRenewal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v := newBrowser(t)
 		v.node.Tokens = map[string]mq.User{}
-		p := &provider{node: v.node.Tokens}
+		p := &fakeProvider{tokens: v.node.Tokens}
 		v.node.Provider = p
 		if w := v.request("POST", sessionPath, `{"username":"guest","password":"guest"}`); w.Code != 401 {
 			t.Errorf("with a password: %d, want 401", w.Code)
@@ -66,16 +66,16 @@ func TestTheTokenOfASessionIsRenewedBeforeItEnds(t *testing.T) {
 		}
 		v.request("GET", signedInPath+"?code=c&state="+state, "")
 		v.wantStatus(200, "after the login")
-		if p.asked != 0 {
+		if p.renewals != 0 {
 			t.Error("the token was renewed at once")
 		}
 		<-time.After(time.Hour - renewBefore)
 		v.wantStatus(200, "shortly before the token ends")
 		v.wantStatus(200, "with the next token")
-		if p.next != "c+" || p.asked != 1 {
-			t.Errorf("the token is %q after %d renewals, want c+ after one", p.next, p.asked)
+		if p.next != "c+" || p.renewals != 1 {
+			t.Errorf("the token is %q after %d renewals, want c+ after one", p.next, p.renewals)
 		}
-		p.silent = true
+		p.failing = true
 		<-time.After(time.Hour - renewBefore)
 		v.wantStatus(200, "the provider does not renew it, and it still counts")
 	})

@@ -25,8 +25,8 @@ const (
 	backupRate = 20
 )
 
-// backups are the commands that write the cluster to a file.
-func backups() []Command {
+// backupCommands are the commands that write the cluster to a file.
+func backupCommands() []Command {
 	return []Command{
 		{
 			Name: "backup", Group: GroupBackup, Args: "<path>",
@@ -50,13 +50,13 @@ func backups() []Command {
 // writeBackup has a node make a backup, and keeps it if it is whole.
 func writeBackup(ctx context.Context, l *Line) error {
 	path, keep := l.Args[0], 0
-	folder := ""
-	switch at, err := os.Stat(path); {
-	case path == standard: // whatever has that name
+	dir := ""
+	switch info, err := os.Stat(path); {
+	case path == stdioPath: // whatever has that name
 	case err != nil: // it is not there yet, or writing says what is wrong
-	case at.IsDir():
-		folder, path = path, filepath.Join(path, backupPrefix+time.Now().UTC().Format("20060102T150405Z")+backupSuffix)
-	case !at.Mode().IsRegular():
+	case info.IsDir():
+		dir, path = path, filepath.Join(path, backupPrefix+time.Now().UTC().Format("20060102T150405Z")+backupSuffix)
+	case !info.Mode().IsRegular():
 		return client.Fail(api.ExitUsage, "%s is neither a regular file nor a directory, and the backup would replace it. To write to it, use 'backup - > %s'", path, path)
 	default:
 		if path, err = filepath.EvalSymlinks(path); err != nil { // a link stays one
@@ -65,7 +65,7 @@ func writeBackup(ctx context.Context, l *Line) error {
 	}
 	if text := l.option("keep"); text != "" {
 		var err error
-		if keep, err = strconv.Atoi(text); err != nil || keep < 1 || folder == "" {
+		if keep, err = strconv.Atoi(text); err != nil || keep < 1 || dir == "" {
 			return client.Fail(api.ExitUsage, "--keep must be at least 1, and the path must be an existing directory")
 		}
 	}
@@ -78,7 +78,7 @@ func writeBackup(ctx context.Context, l *Line) error {
 		return err
 	}
 	defer from.Close()
-	if path == standard {
+	if path == stdioPath {
 		if _, err := backup.Check(io.TeeReader(from, l.Print.Binary())); err != nil {
 			return client.Fail(api.ExitUnavailable, "%v\nThe output is not a valid backup.", err)
 		}
@@ -91,7 +91,7 @@ func writeBackup(ctx context.Context, l *Line) error {
 	l.Print.Say("Backed up all definitions, and %s from %s, to %s (%.1f MiB)",
 		plural(all.Messages, "message"), describeSources(all), path, float64(bytes)/(1<<20))
 	if keep > 0 {
-		return removeOldBackups(folder, keep)
+		return removeOldBackups(dir, keep)
 	}
 	return nil
 }
@@ -158,15 +158,15 @@ const (
 
 // removeOldBackups leaves the newest ones of a folder, whose names are in the order of time, and
 // none that were never completed.
-func removeOldBackups(folder string, keep int) error {
-	all, err := os.ReadDir(folder)
+func removeOldBackups(dir string, keep int) error {
+	all, err := os.ReadDir(dir)
 	if err != nil {
 		return client.Fail(api.ExitData, "%v", err)
 	}
 	var old []os.DirEntry
 	for _, e := range all {
 		if name := e.Name(); strings.HasPrefix(name, "."+backupPrefix) && strings.HasSuffix(name, partSuffix) {
-			if at, err := e.Info(); err == nil && at.Mode().IsRegular() && time.Since(at.ModTime()) > partIdle {
+			if info, err := e.Info(); err == nil && info.Mode().IsRegular() && time.Since(info.ModTime()) > partIdle {
 				old = append(old, e)
 			}
 		}
@@ -175,7 +175,7 @@ func removeOldBackups(folder string, keep int) error {
 		return !e.Type().IsRegular() || !strings.HasPrefix(e.Name(), backupPrefix) || !strings.HasSuffix(e.Name(), backupSuffix)
 	})
 	for _, e := range append(old, all[:max(len(all)-keep, 0)]...) {
-		if err := os.Remove(filepath.Join(folder, e.Name())); err != nil {
+		if err := os.Remove(filepath.Join(dir, e.Name())); err != nil {
 			return client.Fail(api.ExitData, "The backup was written, but an old backup could not be deleted: %v", err)
 		}
 	}

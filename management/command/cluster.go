@@ -35,8 +35,8 @@ func (memberTask) Bind(t *task, n *Node) memberTask { return memberTask{t, n.Mem
 // shrinkSeconds is how long a node may take to hand over its replicas.
 const shrinkSeconds = 60 * 60
 
-// cluster are the commands about the cluster as a whole.
-func cluster() []Command {
+// clusterCommands are the commands about the cluster as a whole.
+func clusterCommands() []Command {
 	return []Command{
 		{
 			Name: "status", Group: GroupCluster,
@@ -49,20 +49,20 @@ func cluster() []Command {
 				{Name: "queues", Default: QueuesShown, Value: "<n>", Help: "Show at most n queues (default 1000)"},
 				{Name: "memory", Default: false, Help: "Show the node's memory use by category instead"},
 			},
-			Do: do(nodeTask.statusOf), Reads: true,
+			Do: newAction(nodeTask.statusOf), Reads: true,
 			Local: status,
 		},
 		{
 			Name: "cluster_status", Group: GroupCluster,
 			Help: "Show members, maintenance mode and alarms in rabbitmqctl's format",
-			Do:   do((*task).clusterStatus), Reads: true,
+			Do:   newAction((*task).clusterStatus), Reads: true,
 			Local: clusterStatus,
 		},
 	}
 }
 
-// membership are the commands that add and remove nodes, and name the cluster.
-func membership() []Command {
+// membershipCommands are the commands that add and remove nodes, and name the cluster.
+func membershipCommands() []Command {
 	return []Command{
 		{
 			Name: "allow_join", Group: GroupCluster, Args: "<host>",
@@ -70,10 +70,10 @@ func membership() []Command {
 			Details:  "Only a cluster without a cluster secret needs this command.",
 			Examples: []string{"allow_join 10.0.0.7"},
 			Takes:    Count{1, 1},
-			Do: do(func(t memberTask, ctx context.Context) (api.Reply, error) {
+			Do: newAction(func(t memberTask, ctx context.Context) (api.Reply, error) {
 				return api.Reply{}, t.members.AllowJoin(ctx, t.arg(0))
 			}), Alone: true,
-			Banner: says("Allowing a node on %s to join within the next hour", arg(0)),
+			Banner: bannerf("Allowing a node on %s to join within the next hour", arg(0)),
 		},
 		{
 			Name: "forget_cluster_node", Group: GroupCluster, Args: "<node>",
@@ -81,10 +81,10 @@ func membership() []Command {
 			Details:  "The other nodes rebuild its replicas. To remove a running node, use 'shrink'.",
 			Examples: []string{"forget_cluster_node warren@c"},
 			Takes:    Count{1, 1},
-			Do: do(func(t memberTask, ctx context.Context) (api.Reply, error) {
+			Do: newAction(func(t memberTask, ctx context.Context) (api.Reply, error) {
 				return api.Reply{}, t.members.ForgetNode(ctx, t.arg(0))
 			}),
-			Banner: says("Removing node %s from the cluster", arg(0)),
+			Banner: bannerf("Removing node %s from the cluster", arg(0)),
 		},
 		{
 			Name: "shrink", Group: GroupCluster, Args: "<node>",
@@ -93,19 +93,19 @@ func membership() []Command {
 				"forget_cluster_node.",
 			Examples: []string{"shrink warren@e"},
 			Takes:    Count{1, 1},
-			Do: do(func(t memberTask, ctx context.Context) (api.Reply, error) {
+			Do: newAction(func(t memberTask, ctx context.Context) (api.Reply, error) {
 				return api.Reply{}, t.members.Shrink(ctx, t.arg(0))
 			}),
 			Seconds: shrinkSeconds, Lasting: true,
-			Banner: says("Moving the replicas of node %s to other nodes, and removing it from the cluster", arg(0)),
+			Banner: bannerf("Moving the replicas of node %s to other nodes, and removing it from the cluster", arg(0)),
 		},
 		{
 			Name: "set_cluster_name", Group: GroupCluster, Args: "<name>",
 			Help:     "Rename the cluster",
 			Examples: []string{"set_cluster_name production"},
 			Takes:    Count{1, 1},
-			Do:       do((*task).setClusterName),
-			Banner:   says("Setting cluster name to %s ...", arg(0)),
+			Do:       newAction((*task).setClusterName),
+			Banner:   bannerf("Setting cluster name to %s ...", arg(0)),
 		},
 	}
 }

@@ -33,9 +33,9 @@ func (c *Command) ColumnNames() []string {
 // Rows of lists have every column that RabbitMQ's have, so that scripts and monitors
 // find them. What has no meaning here is 0 or empty.
 
-// fill adds the columns that are asked for and that a row lacks. numbers are those
+// fillMissingColumns adds the columns that are asked for and that a row lacks. numbers are those
 // that are 0.
-func (t *task) fill(r api.Row, numbers []string) {
+func (t *task) fillMissingColumns(r api.Row, numbers []string) {
 	for _, column := range t.Args {
 		if _, ok := r[column]; ok {
 			continue
@@ -46,9 +46,9 @@ func (t *task) fill(r api.Row, numbers []string) {
 	}
 }
 
-// queueNumbers are numeric columns of queues that have no meaning here, or that stay 0
+// queueNumericColumns are numeric columns of queues that have no meaning here, or that stay 0
 // until the leader has reported them. The others are the same for connections and channels.
-func queueNumbers() []string {
+func queueNumericColumns() []string {
 	return []string{
 		"messages_ready_ram", "messages_unacknowledged_ram", "messages_ram", "messages_persistent",
 		"message_bytes", "message_bytes_ready", "message_bytes_unacknowledged", "message_bytes_ram", "message_bytes_persistent",
@@ -56,19 +56,19 @@ func queueNumbers() []string {
 	}
 }
 
-// connectionNumbers: see queueNumbers.
-func connectionNumbers() []string { return []string{"recv_cnt", "send_cnt", "send_pend"} }
+// connectionNumericColumns: see queueNumericColumns.
+func connectionNumericColumns() []string { return []string{"recv_cnt", "send_cnt", "send_pend"} }
 
-// connectionTexts: see queueNumbers.
-func connectionTexts() []string {
+// connectionTextColumns: see queueNumericColumns.
+func connectionTextColumns() []string {
 	return []string{
 		"ssl_protocol", "ssl_key_exchange", "ssl_cipher", "ssl_hash", "peer_cert_subject", "peer_cert_issuer", "peer_cert_validity",
 		"container_id",
 	}
 }
 
-// channelNumbers: see queueNumbers.
-func channelNumbers() []string { return []string{"messages_uncommitted", "acks_uncommitted"} }
+// channelNumericColumns: see queueNumericColumns.
+func channelNumericColumns() []string { return []string{"messages_uncommitted", "acks_uncommitted"} }
 
 // pid stands for RabbitMQ's name of a process, for a connection or a channel of it
 // (0 for none). Like that, it has no spaces.

@@ -126,12 +126,12 @@ func Groups() []Group {
 // All returns the commands in the order of the help.
 func All() []Command {
 	return slices.Concat(
-		cluster(), membership(), stopping(), node(), thresholds(), startup(),
-		users(), passwords(), userTags(), permissions(), topicPermissions(),
-		policies(), limits(), userLimits(), parameters(), vhosts(), existingVHosts(), tracing(),
-		queues(), queueContents(), exchanges(), messages(), liveTail(), moves(), delayedMessages(), connections(), closing(),
-		links(), backups(), restores(), definitionFiles(), upgrades(), diagnoses(), explanations(), history(),
-		streams(), streamClients(), superStreams(), consumerGroups(),
+		clusterCommands(), membershipCommands(), stopCommands(), nodeCommands(), thresholdCommands(), startupCommands(),
+		userCommands(), passwordCommands(), userTagCommands(), permissionCommands(), topicPermissionCommands(),
+		policyCommands(), vhostLimitCommands(), userLimitCommands(), parameterCommands(), vhostEditCommands(), vhostLifecycleCommands(), tracingCommands(),
+		queueListCommands(), queueChangeCommands(), exchangeCommands(), messageCommands(), tailCommands(), moveCommands(), delayedMessageCommands(), connectionCommands(), closeCommands(),
+		linkCommands(), backupCommands(), restoreCommands(), definitionCommands(), upgradeCommands(), diagnosisCommands(), explainCommands(), historyCommands(),
+		streamCommands(), streamClientCommands(), superStreamCommands(), consumerGroupCommands(),
 	)
 }
 
@@ -155,11 +155,11 @@ func (c *Command) Changes() bool { return !c.Reads && c.Columns == nil }
 // NeedsMajority reports whether the command may only be carried out on current metadata.
 func (c *Command) NeedsMajority() bool { return c.Changes() && !c.WithoutMajority && !c.Alone }
 
-// says makes a banner of a format and what is put into it.
-func says(format string, words ...func(*Line) string) func(*Line) string {
+// bannerf makes a banner of a format and what is put into it.
+func bannerf(format string, params ...func(*Line) string) func(*Line) string {
 	return func(l *Line) string {
-		args := make([]any, len(words))
-		for i, w := range words {
+		args := make([]any, len(params))
+		for i, w := range params {
 			args[i] = w(l)
 		}
 		return fmt.Sprintf(format, args...)
@@ -168,10 +168,10 @@ func says(format string, words ...func(*Line) string) func(*Line) string {
 
 func program(l *Line) string { return l.Program }
 
-func inVHost(l *Line) string { return l.vhost() }
+func vhostName(l *Line) string { return l.vhost() }
 
-// onNode is "node NAME", or "the local node" without --node.
-func onNode(l *Line) string {
+// nodeName is "node NAME", or "the local node" without --node.
+func nodeName(l *Line) string {
 	if n := l.option("node"); n != "" {
 		return "node " + safetext.URL(n)
 	}

@@ -40,15 +40,15 @@ const ConnectionsTimeout = 2 * time.Second
 // closeSeconds is how long the pauses may take between connections that are closed one by one.
 const closeSeconds = 60 * 60
 
-// connections are the commands about what clients have open.
-func connections() []Command {
+// connectionCommands are the commands about what clients have open.
+func connectionCommands() []Command {
 	return []Command{
 		{
 			Name: "list_connections", Group: GroupConnections, Args: "[<column> ...]",
 			Help:     "List client connections on all nodes",
 			Examples: []string{"list_connections name user node channels"},
 			Takes:    Count{0, -1},
-			Do:       do(clientTask.listConnections),
+			Do:       newAction(clientTask.listConnections),
 			Columns: []Term{
 				{"user", "User name"},
 				{"peer_host", "Client address"},
@@ -56,15 +56,15 @@ func connections() []Command {
 				{"state", "Connection state, such as running or blocked"},
 			},
 			Optional: connectionColumns(),
-			Empty:    slices.Concat(connectionNumbers(), connectionTexts()),
-			Banner:   says("Listing connections ..."),
+			Empty:    slices.Concat(connectionNumericColumns(), connectionTextColumns()),
+			Banner:   bannerf("Listing connections ..."),
 		},
 		{
 			Name: "list_channels", Group: GroupConnections, Args: "[<column> ...]",
 			Help:     "List channels on all nodes",
 			Examples: []string{"list_channels name prefetch_count messages_unacknowledged"},
 			Takes:    Count{0, -1},
-			Do:       do(clientTask.listChannels),
+			Do:       newAction(clientTask.listChannels),
 			Columns: []Term{
 				{"pid", "Channel identifier"},
 				{"user", "User name"},
@@ -72,15 +72,15 @@ func connections() []Command {
 				{"messages_unacknowledged", "Messages delivered but not yet acknowledged"},
 			},
 			Optional: channelColumns(),
-			Empty:    channelNumbers(),
-			Banner:   says("Listing channels ..."),
+			Empty:    channelNumericColumns(),
+			Banner:   bannerf("Listing channels ..."),
 		},
 		{
 			Name: "list_consumers", Group: GroupConnections, Args: "[<column> ...]",
 			Help:     "List the consumers in a vhost",
 			Examples: []string{"list_consumers queue_name consumer_tag active"},
 			Takes:    Count{0, -1},
-			Do:       do(clientTask.listConsumers, vhostExists),
+			Do:       newAction(clientTask.listConsumers, vhostExists),
 			Columns: []Term{
 				{"queue_name", "Queue name"},
 				{"channel_pid", "Channel identifier, as in list_channels"},
@@ -91,13 +91,13 @@ func connections() []Command {
 				{"arguments", "Consumer arguments"},
 			},
 			Empty:  []string{"activity_status"},
-			Banner: says("Listing consumers in vhost %s ...", inVHost),
+			Banner: bannerf("Listing consumers in vhost %s ...", vhostName),
 		},
 	}
 }
 
-// closing are the commands that close connections.
-func closing() []Command {
+// closeCommands are the commands that close connections.
+func closeCommands() []Command {
 	return []Command{
 		{
 			Name: "close_connection", Group: GroupConnections, Args: "<connection> <reason>",
@@ -105,8 +105,8 @@ func closing() []Command {
 			Details:  "<connection> is the name or pid column of list_connections. The client receives <reason>.",
 			Examples: []string{"close_connection '10.0.0.5:51234 -> 10.0.0.1:5672' 'stuck consumer'"},
 			Takes:    Count{2, 2},
-			Do:       do(clientTask.closeConnection), WithoutMajority: true,
-			Banner: says("Closing connection %s, reason: %s...", arg(0), arg(1)),
+			Do:       newAction(clientTask.closeConnection), WithoutMajority: true,
+			Banner: bannerf("Closing connection %s, reason: %s...", arg(0), arg(1)),
 		},
 		{
 			Name: "close_all_connections", Group: GroupConnections, Args: "<reason>",
@@ -114,7 +114,7 @@ func closing() []Command {
 			Examples: []string{"close_all_connections --vhost shop 'planned maintenance'"},
 			Takes:    Count{1, 1},
 			Options:  append(closeOptions(), Option{Name: "global", Default: false, Help: "Close the connections to all vhosts"}),
-			Do:       do(clientTask.closeAllConnections), WithoutMajority: true,
+			Do:       newAction(clientTask.closeAllConnections), WithoutMajority: true,
 			Seconds: closeSeconds, Lasting: true,
 			Banner: func(l *Line) string {
 				if l.option("global") == "true" {
@@ -129,9 +129,9 @@ func closing() []Command {
 			Examples: []string{"close_all_user_connections app 'password rotated'"},
 			Takes:    Count{2, 2},
 			Options:  closeOptions(),
-			Do:       do(clientTask.closeAllUserConnections), WithoutMajority: true,
+			Do:       newAction(clientTask.closeAllUserConnections), WithoutMajority: true,
 			Seconds: closeSeconds, Lasting: true,
-			Banner: says(`Closing connections of user "%s", reason: %s...`, arg(0), arg(1)),
+			Banner: bannerf(`Closing connections of user "%s", reason: %s...`, arg(0), arg(1)),
 		},
 	}
 }
@@ -167,7 +167,7 @@ func (t clientTask) listChannels(ctx context.Context) (r api.Reply, err error) {
 			return r, err
 		}
 		row["pid"], row["name"] = pid(x.Node, x.Connection, x.Number), channelName(x.Connection, x.Number)
-		t.fill(row, channelNumbers())
+		t.fillMissingColumns(row, channelNumericColumns())
 		r.Rows = append(r.Rows, row)
 	}
 	return r, nil
@@ -209,7 +209,7 @@ func (t clientTask) listConnections(ctx context.Context) (r api.Reply, err error
 			return r, err
 		}
 		row["pid"] = pid(x.Node, x.Name, 0)
-		t.fill(row, connectionNumbers())
+		t.fillMissingColumns(row, connectionNumericColumns())
 		r.Rows = append(r.Rows, row)
 	}
 	return r, nil
@@ -233,27 +233,27 @@ func (t clientTask) closeAllConnections(ctx context.Context) (api.Reply, error) 
 			return api.Reply{}, err
 		}
 	}
-	return t.closeThose(ctx, func(x *api.Connection) bool { return global || x.VHost == t.VHost }, t.arg(0))
+	return t.closeMatching(ctx, func(x *api.Connection) bool { return global || x.VHost == t.VHost }, t.arg(0))
 }
 
 func (t clientTask) closeAllUserConnections(ctx context.Context) (api.Reply, error) {
-	return t.closeThose(ctx, func(x *api.Connection) bool { return x.User == t.arg(0) }, t.arg(1))
+	return t.closeMatching(ctx, func(x *api.Connection) bool { return x.User == t.arg(0) }, t.arg(1))
 }
 
-// closeThose closes connections, at most as many as the option limit says, and
+// closeMatching closes connections, at most as many as the option limit says, and
 // with a pause after each, if one is asked for.
-func (t clientTask) closeThose(ctx context.Context, which func(*api.Connection) bool, why string) (api.Reply, error) {
-	limit, err := t.number("limit")
+func (t clientTask) closeMatching(ctx context.Context, match func(*api.Connection) bool, reason string) (api.Reply, error) {
+	limit, err := t.intOption("limit")
 	if err != nil {
 		return api.Reply{}, err
 	}
-	pauseMs, err := t.number("per-connection-delay")
+	pauseMs, err := t.intOption("per-connection-delay")
 	if err != nil {
 		return api.Reply{}, err
 	}
 	closed := 0
 	for _, x := range t.connections(ctx, "") {
-		if !which(&x) {
+		if !match(&x) {
 			continue
 		}
 		if limit > 0 && closed == limit {
@@ -268,7 +268,7 @@ func (t clientTask) closeThose(ctx context.Context, which func(*api.Connection) 
 				return api.Reply{}, api.Refused(api.ExitUnavailable, "timed out after closing %d connections: increase --timeout", closed)
 			}
 		}
-		if t.clients.CloseConnection(ctx, x, api.CloseReason(why)) {
+		if t.clients.CloseConnection(ctx, x, api.CloseReason(reason)) {
 			closed++
 		}
 	}

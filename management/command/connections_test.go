@@ -9,19 +9,19 @@ import (
 	"warren/management/managementtest"
 )
 
-func TestConnectionsAreListedAndClosedWhereverTheyAre(t *testing.T) {
+func TestListAndCloseConnections(t *testing.T) {
 	n := managementtest.Burrow()
 	n.Form()
 	rows := n.Do(t, "list_connections").Rows
 	if len(rows) != len(n.Open) || rows[0]["user"] == nil {
 		t.Fatalf("got %v", rows)
 	}
-	called, _ := rows[0]["pid"].(string)
-	if strings.Contains(called, " ") {
-		t.Errorf("scripts that split lines at spaces break at %q", called)
+	pid, _ := rows[0]["pid"].(string)
+	if strings.Contains(pid, " ") {
+		t.Errorf("scripts that split lines at spaces break at %q", pid)
 	}
 	first := n.Open[0]
-	n.Do(t, "close_connection", called, "bye")
+	n.Do(t, "close_connection", pid, "bye")
 	n.Closed = nil
 	n.Do(t, "close_connection", first.Name, "bye")
 	if want := first.Name + " on " + first.NodeID + ": bye"; !slices.Equal(n.Closed, []string{want}) {

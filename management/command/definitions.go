@@ -17,8 +17,8 @@ import (
 	"warren/mq"
 )
 
-// definitionFiles are the commands about definitions files and what is in them.
-func definitionFiles() []Command {
+// definitionCommands are the commands about definitions files and what is in them.
+func definitionCommands() []Command {
 	return []Command{
 		{
 			Name: "export_definitions", Group: GroupBackup, Args: "<path>",
@@ -29,8 +29,8 @@ func definitionFiles() []Command {
 			Examples: []string{"export_definitions definitions.json", "export_definitions - > definitions.json"},
 			Takes:    Count{1, 1}, WritesFile: true,
 			Options: []Option{formatOption()},
-			Do:      do((*task).exportDefinitions), Sends: &Count{}, WithoutMajority: true,
-			Banner: says(`Exporting definitions in JSON to a file at "%s" ...`, arg(0)),
+			Do:      newAction((*task).exportDefinitions), Sends: &Count{}, WithoutMajority: true,
+			Banner: bannerf(`Exporting definitions in JSON to a file at "%s" ...`, arg(0)),
 			Local:  exportFile,
 		},
 		{
@@ -44,9 +44,9 @@ func definitionFiles() []Command {
 				{Name: "dry-run", Default: false, Help: "Show the planned changes without applying them"},
 				{Name: "no-links", Default: false, Help: "Skip shovels and federation upstreams, which start consuming at once"}, formatOption(),
 			},
-			Do: do((*task).importDefinitions), Sends: &Count{1, 1},
+			Do: newAction((*task).importDefinitions), Sends: &Count{1, 1},
 			Lasting: true,
-			Banner:  importing,
+			Banner:  importBanner,
 			Local:   importFile,
 		},
 		{
@@ -65,16 +65,16 @@ func definitionFiles() []Command {
 // in which each quote of the file has a backslash.
 const definitionsBytesMax = 48 << 20
 
-// standard stands for the standard input or output in the place of a file.
-const standard = "-"
+// stdioPath stands for the standard input or output in the place of a file.
+const stdioPath = "-"
 
 // formatOption is rabbitmqctl's choice between JSON and Erlang's binary format, which Warren lacks.
 func formatOption() Option {
 	return Option{Name: "format", OneOf: "json", Value: "json", Help: "File format; only JSON is supported"}
 }
 
-func importing(l *Line) string {
-	if len(l.Args) == 0 || l.Args[0] == standard {
+func importBanner(l *Line) string {
+	if len(l.Args) == 0 || l.Args[0] == stdioPath {
 		return "Importing definitions in JSON from standard input ..."
 	}
 	return fmt.Sprintf("Importing definitions in JSON from a file at \"%s\" ...", l.Args[0])
@@ -93,7 +93,7 @@ func exportFile(ctx context.Context, l *Line) error {
 	if err != nil {
 		return err
 	}
-	if path == standard {
+	if path == stdioPath {
 		l.Print.Message(reply.Message)
 		return nil
 	}
@@ -106,7 +106,7 @@ func exportFile(ctx context.Context, l *Line) error {
 // importFile has a node make what a definitions file has.
 func importFile(ctx context.Context, l *Line) error {
 	from := l.In
-	if len(l.Args) > 0 && l.Args[0] != standard {
+	if len(l.Args) > 0 && l.Args[0] != stdioPath {
 		f, err := os.Open(l.Args[0])
 		if err != nil {
 			return client.Fail(api.ExitData, "File %s does not exist or cannot be read: %v", l.Args[0], err)
@@ -178,14 +178,14 @@ func (t *task) importDefinitions(ctx context.Context) (api.Reply, error) {
 	if noLinks {
 		p.LeftOut = append(p.LeftOut, p.HeldLinks...)
 	}
-	return t.carryOut(ctx, p)
+	return t.applyPlan(ctx, p)
 }
 
-// carryOut applies a plan, or with --dry-run lists its changes.
-func (t *task) carryOut(ctx context.Context, p *definitions.Plan) (api.Reply, error) {
+// applyPlan applies a plan, or with --dry-run lists its changes.
+func (t *task) applyPlan(ctx context.Context, p *definitions.Plan) (api.Reply, error) {
 	var out []string
-	for _, left := range p.LeftOut {
-		out = append(out, "Skipped: "+left)
+	for _, skipped := range p.LeftOut {
+		out = append(out, "Skipped: "+skipped)
 	}
 	if t.Options["dry-run"] != "" {
 		out = append(out, p.Changes()...)

@@ -9,8 +9,8 @@ import (
 	"warren/management/api"
 )
 
-// exchanges are the commands about exchanges and their bindings.
-func exchanges() []Command {
+// exchangeCommands are the commands about exchanges and their bindings.
+func exchangeCommands() []Command {
 	return []Command{
 		{
 			Name: "list_exchanges", Group: GroupQueues, Args: "[<column> ...]",
@@ -18,7 +18,7 @@ func exchanges() []Command {
 			Examples: []string{"list_exchanges name type policy"},
 			Takes:    Count{0, -1},
 			For:      VHostUsers,
-			Do:       do((*task).listExchanges, vhostExists),
+			Do:       newAction((*task).listExchanges, vhostExists),
 			Columns:  []Term{{"name", "Exchange name"}, {"type", "Exchange type, such as direct or topic"}},
 			Optional: []Term{
 				{"vhost", "Vhost name"},
@@ -28,7 +28,7 @@ func exchanges() []Command {
 				{"arguments", "Exchange arguments"},
 				{"policy", "Policy that applies"},
 			},
-			Banner: says("Listing exchanges for vhost %s ...", inVHost),
+			Banner: bannerf("Listing exchanges for vhost %s ...", vhostName),
 		},
 		{
 			Name: "list_bindings", Group: GroupQueues, Args: "[<column> ...]",
@@ -36,7 +36,7 @@ func exchanges() []Command {
 			Examples: []string{"list_bindings source_name destination_name routing_key"},
 			Takes:    Count{0, -1},
 			For:      VHostUsers,
-			Do:       do((*task).listBindings, vhostExists),
+			Do:       newAction((*task).listBindings, vhostExists),
 			Columns: []Term{
 				{"source_name", "Source exchange; empty for the default exchange"},
 				{"source_kind", "Always exchange"},
@@ -46,7 +46,7 @@ func exchanges() []Command {
 				{"arguments", "Binding arguments"},
 			},
 			Optional: []Term{{"vhost", "Vhost name"}},
-			Banner:   says("Listing bindings for vhost %s...", inVHost),
+			Banner:   bannerf("Listing bindings for vhost %s...", vhostName),
 		},
 	}
 }
@@ -55,7 +55,7 @@ func (t *task) listExchanges(context.Context) (r api.Reply, err error) {
 	for x := range t.view.EachExchange(t.VHost) {
 		r.Rows = append(r.Rows, api.Row{
 			"name": x.Name, "vhost": x.VHost, "type": x.Type, "durable": x.Durable, "auto_delete": x.AutoDelete,
-			"internal": x.Internal, "arguments": api.ArgumentList(x.Args), "policy": nameOf(x.Policy()),
+			"internal": x.Internal, "arguments": api.ArgumentList(x.Args), "policy": policyName(x.Policy()),
 		})
 	}
 	return r, nil
@@ -87,22 +87,22 @@ func (t *task) listBindings(context.Context) (r api.Reply, err error) {
 	return r, nil
 }
 
-// delayedMessages are the commands about messages in exchanges of type x-delayed-message.
-func delayedMessages() []Command {
+// delayedMessageCommands are the commands about messages in exchanges of type x-delayed-message.
+func delayedMessageCommands() []Command {
 	return []Command{
 		{
 			Name: "list_delayed_messages", Group: GroupMessages, Args: "<exchange>",
 			Help:     "List the next 1000 messages due in a delayed exchange",
 			Examples: []string{"list_delayed_messages reminders"},
 			Takes:    Count{1, 1},
-			Do:       do(messageTask.listDelayed),
+			Do:       newAction(messageTask.listDelayed),
 			Columns: []Term{
 				{"position", "Sequence number of the message, for cancel_delayed_message and send_delayed_message"},
 				{"due", "Time at which the message will be routed, in UTC"},
 				{"routing_key", "Routing key"},
 				{"payload_bytes", "Body size in bytes"},
 			},
-			Banner: says(`Listing delayed messages of exchange "%s" in vhost "%s" ...`, arg(0), inVHost),
+			Banner: bannerf(`Listing delayed messages of exchange "%s" in vhost "%s" ...`, arg(0), vhostName),
 		},
 		{
 			Name: "cancel_delayed_message", Group: GroupMessages, Args: "<exchange> <position>",
@@ -110,8 +110,8 @@ func delayedMessages() []Command {
 			Details:  "list_delayed_messages shows the positions.",
 			Examples: []string{"cancel_delayed_message reminders 42"},
 			Takes:    Count{2, 2},
-			Do:       do(messageTask.takeDelayed),
-			Banner:   says(`Dropping delayed message %s of exchange "%s" in vhost "%s" ...`, arg(1), arg(0), inVHost),
+			Do:       newAction(messageTask.endDelay),
+			Banner:   bannerf(`Dropping delayed message %s of exchange "%s" in vhost "%s" ...`, arg(1), arg(0), vhostName),
 		},
 		{
 			Name: "send_delayed_message", Group: GroupMessages, Args: "<exchange> <position>",
@@ -119,8 +119,8 @@ func delayedMessages() []Command {
 			Details:  "list_delayed_messages shows the positions.",
 			Examples: []string{"send_delayed_message reminders 42"},
 			Takes:    Count{2, 2},
-			Do:       do(messageTask.takeDelayed),
-			Banner:   says(`Sending delayed message %s of exchange "%s" in vhost "%s" ...`, arg(1), arg(0), inVHost),
+			Do:       newAction(messageTask.endDelay),
+			Banner:   bannerf(`Sending delayed message %s of exchange "%s" in vhost "%s" ...`, arg(1), arg(0), vhostName),
 		},
 	}
 }
@@ -153,7 +153,7 @@ func (t messageTask) listDelayed(ctx context.Context) (r api.Reply, err error) {
 	return r, err
 }
 
-func (t messageTask) takeDelayed(ctx context.Context) (r api.Reply, err error) {
+func (t messageTask) endDelay(ctx context.Context) (r api.Reply, err error) {
 	x, err := t.exchange()
 	if err != nil {
 		return r, err
@@ -162,8 +162,8 @@ func (t messageTask) takeDelayed(ctx context.Context) (r api.Reply, err error) {
 	if err != nil {
 		return r, api.Refused(api.ExitUsage, "the position must be a number, not '%s'", t.arg(1))
 	}
-	taken, err := t.messages.EndDelay(ctx, t.caller(), x, position, t.Verb == "send_delayed_message")
-	if err == nil && !taken {
+	found, err := t.messages.EndDelay(ctx, t.caller(), x, position, t.Verb == "send_delayed_message")
+	if err == nil && !found {
 		err = api.Refused(api.ExitUnavailable, "there is no delayed message %d in exchange '%s': it may have been routed already", position, x.Name)
 	}
 	return r, err

@@ -10,7 +10,7 @@ import (
 	"warren/management/managementtest"
 )
 
-func TestTopologyIsListed(t *testing.T) {
+func TestListTopology(t *testing.T) {
 	n := &managementtest.Node{}
 	n.Form()
 	n.Apply(meta.QueueDeclare{VHost: "/", Name: "q", Durable: true, Group: 1})

@@ -35,8 +35,8 @@ type explainTask struct {
 
 func (explainTask) Bind(t *task, n *Node) explainTask { return explainTask{t, n.Explainer, n.Refusals} }
 
-// explanations are the commands that say what would happen. They change nothing.
-func explanations() []Command {
+// explainCommands are the commands that say what would happen. They change nothing.
+func explainCommands() []Command {
 	return []Command{
 		{
 			Name: "trace_route", Group: GroupDiagnostics, Args: "<exchange> <routing-key>",
@@ -44,7 +44,7 @@ func explanations() []Command {
 			Examples: []string{`trace_route --headers '{"region": "eu"}' orders new.order`},
 			Takes:    Count{2, 2},
 			Options:  []Option{{Name: "headers", Value: "<json>", Help: "Message headers, as a JSON object"}},
-			Do:       do(explainTask.traceRoute, vhostExists),
+			Do:       newAction(explainTask.traceRoute, vhostExists),
 			Columns: []Term{
 				{"exchange", "Exchange that the message reaches"},
 				{"type", "Exchange type"},
@@ -53,7 +53,7 @@ func explanations() []Command {
 				{"destination", "Queue or exchange that receives the message"},
 				{"destination_type", "queue or exchange"},
 			},
-			Banner: says(`Tracing a message from exchange "%s" with routing key "%s" in vhost "%s" ...`, arg(0), arg(1), inVHost),
+			Banner: bannerf(`Tracing a message from exchange "%s" with routing key "%s" in vhost "%s" ...`, arg(0), arg(1), vhostName),
 		},
 		{
 			Name: "explain_access", Group: GroupUsers, Args: "<username> <name> [<routing-key>]",
@@ -61,13 +61,13 @@ func explanations() []Command {
 			Details:  "<name> is the name of the queue or exchange. With <routing-key>, topic permissions are checked too.",
 			Examples: []string{"explain_access app orders"},
 			Takes:    Count{2, 3},
-			Do:       do(explainTask.explainAccess, vhostExists),
+			Do:       newAction(explainTask.explainAccess, vhostExists),
 			Columns: []Term{
 				{"does", "Permission: configure, write or read; write-key and read-key are the topic permissions"},
 				{"granted", "Whether the user has the permission"},
 				{"pattern", "Regular expression that grants or denies it"},
 			},
-			Banner: says(`Checking the permissions of user "%s" on "%s" in vhost "%s" ...`, arg(0), arg(1), inVHost),
+			Banner: bannerf(`Checking the permissions of user "%s" on "%s" in vhost "%s" ...`, arg(0), arg(1), vhostName),
 		},
 		{
 			Name: "preview_policy", Group: GroupPolicies, Args: "<name> <pattern> <definition>",
@@ -75,7 +75,7 @@ func explanations() []Command {
 			Examples: []string{`preview_policy lengths '^logs\.' '{"max-length": 100000}'`},
 			Takes:    Count{3, 3},
 			Options:  policyOptions(),
-			Do:       do(explainTask.previewPolicy),
+			Do:       newAction(explainTask.previewPolicy),
 			Columns: []Term{
 				{"type", "queue or exchange"},
 				{"name", "Name of the queue or exchange"},
@@ -85,18 +85,18 @@ func explanations() []Command {
 				{"before", "Present value"},
 				{"after", "New value"},
 			},
-			Banner: says(`Previewing policy "%s" `+setting, arg(0), arg(1), arg(2), priority, inVHost),
+			Banner: bannerf(`Previewing policy "%s" `+policyBannerSuffix, arg(0), arg(1), arg(2), priority, vhostName),
 		},
 	}
 }
 
-// history are the commands that list past changes and refusals.
-func history() []Command {
+// historyCommands are the commands that list past changes and refusals.
+func historyCommands() []Command {
 	return []Command{
 		{
 			Name: "list_changes", Group: GroupDiagnostics,
 			Help: "List recent changes to definitions and who made them, newest first",
-			Do:   do(explainTask.listChanges),
+			Do:   newAction(explainTask.listChanges),
 			Columns: []Term{
 				{"time", "Time of the change, in UTC"},
 				{"user", "User who made the change"},
@@ -108,14 +108,14 @@ func history() []Command {
 				{"detail", "Details of the change"},
 				{"others", "Number of other changes made together with this one"},
 			},
-			Banner: says("Listing changes ..."),
+			Banner: bannerf("Listing changes ..."),
 		},
 		{
 			Name: "why", Group: GroupDiagnostics, Args: "[<username>]",
 			Help:     "List refused logins and operations with the reason, newest first",
 			Examples: []string{"why app"},
 			Takes:    Count{0, 1},
-			Do:       do(explainTask.why),
+			Do:       newAction(explainTask.listRefusals),
 			Columns: []Term{
 				{"time", "Time of the latest refusal, in UTC"},
 				{"user", "User name"},
@@ -128,7 +128,7 @@ func history() []Command {
 				{"node", "Node that refused"},
 				{"times", "Number of identical refusals"},
 			},
-			Banner: says("Listing refusals ..."),
+			Banner: bannerf("Listing refusals ..."),
 		},
 	}
 }
@@ -160,7 +160,7 @@ func (t explainTask) explainAccess(context.Context) (r api.Reply, err error) {
 }
 
 func (t explainTask) previewPolicy(context.Context) (r api.Reply, err error) {
-	p, err := t.policy()
+	p, err := t.parsePolicy()
 	if err != nil {
 		return r, err
 	}
@@ -193,7 +193,7 @@ func (t explainTask) listChanges(context.Context) (r api.Reply, err error) {
 	return r, nil
 }
 
-func (t explainTask) why(ctx context.Context) (r api.Reply, err error) {
+func (t explainTask) listRefusals(ctx context.Context) (r api.Reply, err error) {
 	for _, x := range t.refusals(ctx) {
 		if len(t.Args) > 0 && x.User != t.arg(0) {
 			continue
@@ -222,8 +222,8 @@ type ArgumentChange struct {
 	After  any    `json:"after"`
 }
 
-// forExchanges is the one setting of a policy that exchanges obey. Queues obey all others.
-const forExchanges = "alternate-exchange"
+// exchangePolicyKey is the one setting of a policy that exchanges obey. Queues obey all others.
+const exchangePolicyKey = "alternate-exchange"
 
 // PreviewPolicy is what setting or clearing a policy would change, queues first. Exchanges that
 // only get another policy's name are left out.
@@ -235,39 +235,39 @@ func PreviewPolicy(v *meta.View, op meta.Op) (all []PolicyChange, err error) {
 	case meta.PolicyClear:
 		vhost, operator = op.VHost, op.Operator
 	}
-	would, r := v.With(op)
+	next, r := v.With(op)
 	if err := r.Error(); err != nil {
 		return nil, err
 	}
-	for q := range would.EachQueue(vhost) {
-		was := v.Queue(vhost, q.Name)
-		before, after := was.Policy(), q.Policy()
+	for q := range next.EachQueue(vhost) {
+		old := v.Queue(vhost, q.Name)
+		before, after := old.Policy(), q.Policy()
 		if operator {
-			before, after = was.OperatorPolicy(), q.OperatorPolicy()
+			before, after = old.OperatorPolicy(), q.OperatorPolicy()
 		}
 		if before != after {
-			changes := argumentChanges(was.Effective(), q.Effective())
-			changes = slices.DeleteFunc(changes, func(a ArgumentChange) bool { return a.Key == "x-"+forExchanges })
-			all = append(all, PolicyChange{"queue", q.Name, nameOf(before), nameOf(after), changes})
+			changes := argumentChanges(old.Effective(), q.Effective())
+			changes = slices.DeleteFunc(changes, func(a ArgumentChange) bool { return a.Key == "x-"+exchangePolicyKey })
+			all = append(all, PolicyChange{"queue", q.Name, policyName(before), policyName(after), changes})
 		}
 	}
-	for x := range would.EachExchange(vhost) {
-		was := v.Exchange(vhost, x.Name)
-		if was.Policy() == x.Policy() {
+	for x := range next.EachExchange(vhost) {
+		old := v.Exchange(vhost, x.Name)
+		if old.Policy() == x.Policy() {
 			continue
 		}
-		changes := argumentChanges(was.Effective(), x.Effective())
-		changes = slices.DeleteFunc(changes, func(a ArgumentChange) bool { return a.Key != forExchanges })
+		changes := argumentChanges(old.Effective(), x.Effective())
+		changes = slices.DeleteFunc(changes, func(a ArgumentChange) bool { return a.Key != exchangePolicyKey })
 		if len(changes) > 0 {
-			all = append(all, PolicyChange{"exchange", x.Name, nameOf(was.Policy()), nameOf(x.Policy()), changes})
+			all = append(all, PolicyChange{"exchange", x.Name, policyName(old.Policy()), policyName(x.Policy()), changes})
 		}
 	}
 	return all, nil
 }
 
 // argumentChanges are the arguments that differ, by key.
-func argumentChanges(was, is mq.Table) []ArgumentChange {
-	before, after := api.Object(was), api.Object(is)
+func argumentChanges(oldArgs, newArgs mq.Table) []ArgumentChange {
+	before, after := api.Object(oldArgs), api.Object(newArgs)
 	keys := maps.Clone(before)
 	maps.Copy(keys, after)
 	all := []ArgumentChange{}

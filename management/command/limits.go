@@ -15,8 +15,8 @@ import (
 	"warren/management/definitions"
 )
 
-// limits are the commands about limits of vhosts.
-func limits() []Command {
+// vhostLimitCommands are the commands about limits of vhosts.
+func vhostLimitCommands() []Command {
 	return []Command{
 		{
 			Name: "set_vhost_limits", Group: GroupPolicies, Args: "<definition>",
@@ -25,15 +25,15 @@ func limits() []Command {
 			Examples: []string{`set_vhost_limits --vhost shop '{"max-connections": 256, "max-queues": 1024}'`},
 			Takes:    Count{1, 1},
 			For:      VHostAdministrators,
-			Do:       do((*task).setVHostLimits, vhostExists),
-			Banner:   says(`Setting vhost limits to "%s" for vhost "%s" ...`, arg(0), inVHost),
+			Do:       newAction((*task).setVHostLimits, vhostExists),
+			Banner:   bannerf(`Setting vhost limits to "%s" for vhost "%s" ...`, arg(0), vhostName),
 		},
 		{
 			Name: "clear_vhost_limits", Group: GroupPolicies,
 			Help:   "Remove all limits of a vhost",
 			For:    VHostAdministrators,
-			Do:     do((*task).clearVHostLimits, vhostExists),
-			Banner: says(`Clearing vhost "%s" limits ...`, inVHost),
+			Do:     newAction((*task).clearVHostLimits, vhostExists),
+			Banner: bannerf(`Clearing vhost "%s" limits ...`, vhostName),
 		},
 		{
 			Name: "list_vhost_limits", Group: GroupPolicies,
@@ -41,7 +41,7 @@ func limits() []Command {
 			Details: "Without --global, the output is one JSON object instead of a table.",
 			Options: []Option{{Name: "global", Default: false, Help: "List the limits of all vhosts"}},
 			For:     VHostUsers,
-			Do:      do((*task).listVHostLimits),
+			Do:      newAction((*task).listVHostLimits),
 			Columns: []Term{{"vhost", "Vhost name"}, {"limits", "Limits, as a JSON object"}},
 			Banner: func(l *Line) string {
 				if l.option("global") == "true" {
@@ -54,8 +54,8 @@ func limits() []Command {
 	}
 }
 
-// userLimits are the commands about the limits of users.
-func userLimits() []Command {
+// userLimitCommands are the commands about the limits of users.
+func userLimitCommands() []Command {
 	return []Command{
 		{
 			Name: "set_user_limits", Group: GroupPolicies, Args: "<username> <definition>",
@@ -64,8 +64,8 @@ func userLimits() []Command {
 				"keep their values.",
 			Examples: []string{`set_user_limits app '{"max-connections": 20}'`},
 			Takes:    Count{2, 2},
-			Do:       do((*task).setUserLimits, userExists),
-			Banner:   says(`Setting user limits to "%s" for user "%s" ...`, arg(1), arg(0)),
+			Do:       newAction((*task).setUserLimits, userExists),
+			Banner:   bannerf(`Setting user limits to "%s" for user "%s" ...`, arg(1), arg(0)),
 		},
 		{
 			Name: "clear_user_limits", Group: GroupPolicies, Args: "<username> <limit>",
@@ -73,7 +73,7 @@ func userLimits() []Command {
 			Details:  "<limit> is max-connections, max-channels or all.",
 			Examples: []string{"clear_user_limits app max-connections"},
 			Takes:    Count{2, 2},
-			Do:       do((*task).clearUserLimits, userExists),
+			Do:       newAction((*task).clearUserLimits, userExists),
 			Banner: func(l *Line) string {
 				if l.Args[1] == "all" {
 					return fmt.Sprintf(`Clearing all limits for user "%s" ...`, l.Args[0])
@@ -91,7 +91,7 @@ func userLimits() []Command {
 				{Name: "user", Value: "<username>", Help: "List only this user's limits"},
 				{Name: "global", Default: false, Help: "List the limits of all users (default)"},
 			},
-			Do:      do((*task).listUserLimits),
+			Do:      newAction((*task).listUserLimits),
 			Columns: []Term{{"user", "User name"}, {"limits", "Limits, as a JSON object"}},
 			Banner: func(l *Line) string {
 				if user := l.option("user"); user != "" {
@@ -188,12 +188,12 @@ func (t *task) clearVHostLimits(ctx context.Context) (api.Reply, error) {
 // clearUserLimits takes one limit of a user away, or "all".
 func (t *task) clearUserLimits(ctx context.Context) (api.Reply, error) {
 	setting := meta.UserLimits(t.arg(0))
-	left := t.limits(setting)
-	delete(left, t.arg(1))
-	if t.arg(1) == "all" || len(left) == 0 {
+	remaining := t.limits(setting)
+	delete(remaining, t.arg(1))
+	if t.arg(1) == "all" || len(remaining) == 0 {
 		return t.change(ctx, meta.SettingDelete{Name: setting})
 	}
-	return t.putLimits(ctx, setting, left)
+	return t.putLimits(ctx, setting, remaining)
 }
 
 // listVHostLimits lists a vhost's limits, or with the option global those of all
@@ -221,7 +221,7 @@ func (t *task) listVHostLimits(context.Context) (r api.Reply, err error) {
 func (t *task) listUserLimits(context.Context) (r api.Reply, err error) {
 	user := t.Options["user"]
 	if user != "" {
-		if err := t.mustHaveUser(user); err != nil {
+		if err := t.requireUser(user); err != nil {
 			return r, err
 		}
 	}

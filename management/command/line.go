@@ -31,12 +31,12 @@ type Line struct {
 // Run carries the command out. An error is a client.Error if it has an exit code of its own.
 func (l Line) Run(ctx context.Context) error {
 	if l.Command.WritesFile && l.Args[0] == "/dev/stdout" {
-		l.Args = []string{standard}
+		l.Args = []string{stdioPath}
 	}
 	silent := l.Switch("silent")
 	l.Print, l.Out = output.New(l.Out, output.Style{
 		Formatter: l.formatter(), Quiet: silent || l.Switch("quiet"), NoHeaders: silent || l.Switch("no-table-headers"),
-		File: l.Command.WritesFile && l.Args[0] == standard,
+		File: l.Command.WritesFile && l.Args[0] == stdioPath,
 	}), nil
 	if err := l.run(ctx); err != nil {
 		return err

@@ -17,7 +17,7 @@ type linkTask struct {
 
 func (linkTask) Bind(t *task, n *Node) linkTask { return linkTask{t, n.Links} }
 
-func links() []Command {
+func linkCommands() []Command {
 	return []Command{
 		{
 			Name: "shovel_status", Group: GroupLinks, Args: "[<column> ...]",
@@ -25,17 +25,17 @@ func links() []Command {
 			Details:  "To create a shovel, use set_parameter.",
 			Examples: []string{"shovel_status name state backlog last_error"},
 			Takes:    Count{0, -1},
-			Do:       do(linkTask.shovelStatus),
-			Columns:  shovelColumns(), Optional: append(shovelEnds(), linkFigures()...),
-			Banner: says("Listing shovels ..."),
+			Do:       newAction(linkTask.shovelStatus),
+			Columns:  shovelColumns(), Optional: append(shovelEndpointColumns(), linkStatusColumns()...),
+			Banner: bannerf("Listing shovels ..."),
 		},
 		{
 			Name: "restart_shovel", Group: GroupLinks, Args: "<name>",
 			Help:     "Make a shovel reconnect",
 			Examples: []string{"restart_shovel --vhost shop orders"},
 			Takes:    Count{1, 1},
-			Do:       do(linkTask.restartShovel, vhostExists),
-			Banner:   says("Restarting dynamic Shovel %s in virtual host %s", arg(0), inVHost),
+			Do:       newAction(linkTask.restartShovel, vhostExists),
+			Banner:   bannerf("Restarting dynamic Shovel %s in virtual host %s", arg(0), vhostName),
 		},
 		{
 			Name: "delete_shovel", Group: GroupLinks, Args: "<name>",
@@ -43,8 +43,8 @@ func links() []Command {
 			Details:  "Messages that the destination has not confirmed stay in the source queue.",
 			Examples: []string{"delete_shovel --vhost shop orders"},
 			Takes:    Count{1, 1},
-			Do:       do(linkTask.deleteShovel, vhostExists),
-			Banner:   says("Deleting shovel %s in vhost %s", arg(0), inVHost),
+			Do:       newAction(linkTask.deleteShovel, vhostExists),
+			Banner:   bannerf("Deleting shovel %s in vhost %s", arg(0), vhostName),
 		},
 		{
 			Name: "federation_status", Group: GroupLinks, Args: "[<column> ...]",
@@ -52,10 +52,10 @@ func links() []Command {
 			Examples: []string{"federation_status --only-down"},
 			Takes:    Count{0, -1},
 			Options:  []Option{{Name: "only-down", Default: false, Help: "List only the links that have failed"}},
-			Do:       do(linkTask.federationStatus),
+			Do:       newAction(linkTask.federationStatus),
 			Columns:  federationColumns(),
-			Optional: append([]Term{{"upstream_exchange", "Exchange at the upstream"}, {"upstream_queue", "Queue at the upstream"}}, linkFigures()...),
-			Banner:   says("Listing federation links ..."),
+			Optional: append([]Term{{"upstream_exchange", "Exchange at the upstream"}, {"upstream_queue", "Queue at the upstream"}}, linkStatusColumns()...),
+			Banner:   bannerf("Listing federation links ..."),
 		},
 		{
 			Name: "restart_federation_link", Group: GroupLinks, Args: "<id>",
@@ -63,8 +63,8 @@ func links() []Command {
 			Details:  "federation_status shows the IDs.",
 			Examples: []string{"restart_federation_link 5f2c0d9a41be7783"},
 			Takes:    Count{1, 1},
-			Do:       do(linkTask.restartFederationLink),
-			Banner:   says("Restarting federation link %s", arg(0)),
+			Do:       newAction(linkTask.restartFederationLink),
+			Banner:   bannerf("Restarting federation link %s", arg(0)),
 		},
 	}
 }
@@ -77,7 +77,7 @@ func shovelColumns() []Term {
 	}
 }
 
-func shovelEnds() []Term {
+func shovelEndpointColumns() []Term {
 	return []Term{
 		{"type", "Always dynamic"},
 		{"source_protocol", "Protocol of the source"}, {"source_queue", "Source queue"},
@@ -96,7 +96,7 @@ func federationColumns() []Term {
 	}
 }
 
-func linkFigures() []Term {
+func linkStatusColumns() []Term {
 	return []Term{
 		{"node", "Node that runs the link"}, {"last_changed", "When the link began or ceased to run, in UTC"},
 		{"pending", "Messages that the destination has not confirmed yet"}, {"oldest_pending_age", "Seconds for which the oldest of them has waited"},
@@ -133,7 +133,7 @@ func (t linkTask) list(ctx context.Context, wanted func(*api.LinkStatus) bool, r
 		if wanted(&all[i]) {
 			r := row(&all[i])
 			r["last_changed"] = r["timestamp"]
-			t.fill(r, nil)
+			t.fillMissingColumns(r, nil)
 			reply.Rows = append(reply.Rows, r)
 		}
 	}

@@ -32,7 +32,7 @@ func TestAShovelIsSetListedAndDeleted(t *testing.T) {
 	}
 }
 
-func TestAFailedFederationLinkIsRestartedByItsListedID(t *testing.T) {
+func TestRestartFederationLinkByID(t *testing.T) {
 	n := &managementtest.Node{}
 	n.AllowLinks()
 	failed := api.LinkID{Kind: link.ExchangeFederation, VHost: "/", Name: "x", Upstream: "b"}

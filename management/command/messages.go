@@ -16,7 +16,7 @@ import (
 // Messages reads the messages of queues and delayed exchanges. Each method checks the caller's permissions.
 type Messages interface {
 	// Browse asks the queue's leader for messages, and changes nothing for its consumers.
-	Browse(ctx context.Context, by api.Caller, q *meta.Queue, ask api.Browse) (api.Browsed, error)
+	Browse(ctx context.Context, by api.Caller, q *meta.Queue, req api.Browse) (api.Browsed, error)
 	// ListDelayed returns the messages of a delayed exchange that are due next. EndDelay cancels one,
 	// or sends it now, and reports whether it was still there.
 	ListDelayed(ctx context.Context, by api.Caller, x *meta.Exchange) ([]api.Delayed, error)
@@ -35,13 +35,13 @@ func (messageTask) Bind(t *task, n *Node) messageTask { return messageTask{t, n.
 const (
 	peekPositionMax  = 100_000 // how far from its head a queue can be peeked at
 	peekPayloadBytes = 64      // that are shown, as rabbitmq-queues does
-	messagesShown    = 50
-	messagesShownMax = 500
+	listCountDefault = 50
+	listCountMax     = 500
 	listPayloadBytes = 256
 )
 
-// messages are the commands that look into queues, and leave them as they are.
-func messages() []Command {
+// messageCommands are the commands that look into queues, and leave them as they are.
+func messageCommands() []Command {
 	return []Command{
 		{
 			Name: "peek", Group: GroupMessages, Args: "<queue> <position>",
@@ -50,9 +50,9 @@ func messages() []Command {
 				"every queue type.",
 			Examples: []string{"peek orders 1"},
 			Takes:    Count{2, 2},
-			Do:       do(messageTask.peek),
+			Do:       newAction(messageTask.peek),
 			Columns:  []Term{{"keys", "Name of the field, property or header"}, {"values", "Its value"}},
-			Banner:   says("Peeking at queue %s at position %s ...", arg(0), arg(1)),
+			Banner:   bannerf("Peeking at queue %s at position %s ...", arg(0), arg(1)),
 		},
 		{
 			Name: "list_messages", Group: GroupMessages, Args: "<queue>",
@@ -62,10 +62,10 @@ func messages() []Command {
 			Options: []Option{
 				{Name: "from", Whole: true, Value: "<position>", Help: "Start at this value of the position column"},
 				{Name: "order", Value: "oldest|newest", Help: "List the oldest or the newest messages first (default oldest)"},
-				{Name: "count", Default: messagesShown, Value: "<n>", Help: "List at most n messages, up to 500 (default 50)"},
+				{Name: "count", Default: listCountDefault, Value: "<n>", Help: "List at most n messages, up to 500 (default 50)"},
 				{Name: "search", Value: "<text>", Help: "List only messages with this text in the routing key, properties or body"},
 			},
-			Do: do(messageTask.listMessages),
+			Do: newAction(messageTask.listMessages),
 			Columns: []Term{
 				{"position", "Sequence number of the message, which never changes; use it with --from or move_messages --positions"},
 				{"state", "ready, unacknowledged, waiting (for a delayed retry) or leaving (being removed)"},
@@ -76,7 +76,7 @@ func messages() []Command {
 				{"payload_bytes", "Body size in bytes"},
 				{"payload", "First 256 bytes of the body"},
 			},
-			Banner: says("Listing messages of queue %s in vhost %s ...", arg(0), inVHost),
+			Banner: bannerf("Listing messages of queue %s in vhost %s ...", arg(0), vhostName),
 		},
 	}
 }
@@ -101,16 +101,16 @@ func (t messageTask) peek(ctx context.Context) (r api.Reply, err error) {
 	if err != nil {
 		return r, err
 	}
-	at, err := strconv.Atoi(t.arg(1))
-	if err != nil || at < 1 || at > peekPositionMax {
+	position, err := strconv.Atoi(t.arg(1))
+	if err != nil || position < 1 || position > peekPositionMax {
 		return r, api.Refused(api.ExitUsage, "position value must be a positive integer, at most %d. For later messages, use list_messages --from", peekPositionMax)
 	}
-	found, err := t.messages.Browse(ctx, t.caller(), q, api.Browse{Skip: uint64(at - 1), Count: 1, BodyBytes: peekPayloadBytes})
+	found, err := t.messages.Browse(ctx, t.caller(), q, api.Browse{Skip: uint64(position - 1), Count: 1, BodyBytes: peekPayloadBytes})
 	if err != nil {
 		return r, err
 	}
 	if len(found.Items) == 0 {
-		return r, api.Refused(api.ExitData, "There is no message at position %d of queue '%s'", at, q.Name)
+		return r, api.Refused(api.ExitData, "There is no message at position %d of queue '%s'", position, q.Name)
 	}
 	m := &found.Items[0]
 	add := func(key string, value any) { r.Rows = append(r.Rows, api.Row{"keys": key, "values": value}) }
@@ -135,29 +135,29 @@ func (t messageTask) listMessages(ctx context.Context) (r api.Reply, err error) 
 	if err != nil {
 		return r, err
 	}
-	ask := api.Browse{Search: t.Options["search"], Count: messagesShown, BodyBytes: listPayloadBytes}
+	req := api.Browse{Search: t.Options["search"], Count: listCountDefault, BodyBytes: listPayloadBytes}
 	switch order := t.Options["order"]; order {
 	case "", "oldest":
 	case "newest":
-		ask.Newest = true
+		req.Newest = true
 	default:
 		return r, api.Refused(api.ExitUsage, "--order must be oldest or newest, not '%s'", order)
 	}
 	if text := t.Options["from"]; text != "" {
-		if ask.From, err = strconv.ParseUint(text, 10, 64); err != nil {
+		if req.From, err = strconv.ParseUint(text, 10, 64); err != nil {
 			return r, api.Refused(api.ExitUsage, "--from must be a position, not '%s'", text)
 		}
 	}
 	if text := t.Options["count"]; text != "" {
-		if ask.Count, err = strconv.Atoi(text); err != nil || ask.Count < 1 || ask.Count > messagesShownMax {
-			return r, api.Refused(api.ExitUsage, "--count must be a number from 1 to %d, not '%s'", messagesShownMax, text)
+		if req.Count, err = strconv.Atoi(text); err != nil || req.Count < 1 || req.Count > listCountMax {
+			return r, api.Refused(api.ExitUsage, "--count must be a number from 1 to %d, not '%s'", listCountMax, text)
 		}
 	}
 	r.Rows = []api.Row{}
 	for {
-		found, err := t.messages.Browse(ctx, t.caller(), q, ask)
-		if err != nil && ctx.Err() != nil && ask.From > 0 {
-			return r, api.Refused(api.ExitUnavailable, "the search timed out before the end of the queue: continue with --from %d", ask.From)
+		found, err := t.messages.Browse(ctx, t.caller(), q, req)
+		if err != nil && ctx.Err() != nil && req.From > 0 {
+			return r, api.Refused(api.ExitUnavailable, "the search timed out before the end of the queue: continue with --from %d", req.From)
 		}
 		if err != nil {
 			return r, err
@@ -165,10 +165,10 @@ func (t messageTask) listMessages(ctx context.Context) (r api.Reply, err error) 
 		for i := range found.Items {
 			r.Rows = append(r.Rows, messageRow(&found.Items[i]))
 		}
-		if ask.Count -= len(found.Items); ask.Count <= 0 || found.Next == nil {
+		if req.Count -= len(found.Items); req.Count <= 0 || found.Next == nil {
 			return r, nil
 		}
-		ask.From = *found.Next
+		req.From = *found.Next
 	}
 }
 
@@ -186,7 +186,7 @@ func messageRow(m *api.Message) api.Row {
 // Tails serves the polls of live tails.
 type Tails interface {
 	// Tail checks the caller's permissions, and returns the messages since the previous poll.
-	Tail(ctx context.Context, by api.Caller, ask api.Tail) (api.Tailed, error)
+	Tail(ctx context.Context, by api.Caller, req api.Tail) (api.Tailed, error)
 }
 
 // tailTask runs one poll.
@@ -197,7 +197,7 @@ type tailTask struct {
 
 func (tailTask) Bind(t *task, n *Node) tailTask { return tailTask{messageTask{}.Bind(t, n), n.Tails} }
 
-func liveTail() []Command {
+func tailCommands() []Command {
 	return []Command{{
 		Name: "tail", Group: GroupMessages, Args: "[<queue>]",
 		Help: "Print messages as they reach a queue or an exchange",
@@ -211,28 +211,28 @@ func liveTail() []Command {
 			{Name: "exchange", Value: "<exchange>", Help: "Tail this exchange instead of a queue"},
 			{Name: "routing-key", Value: "<pattern>", Help: "Print only routing keys that match this topic pattern"},
 			{Name: "search", Value: "<text>", Help: "Print only messages with this text in the routing key, properties or first 8 KiB of the body"},
-			{Name: "count", Default: messagesShown, Value: "<n>", Help: "Exit after n messages (default: no limit)"},
+			{Name: "count", Default: listCountDefault, Value: "<n>", Help: "Exit after n messages (default: no limit)"},
 		},
 		Seconds: 24 * 60 * 60, Reads: true, Form: "json",
-		Do: do(tailTask.poll), Local: followTail,
+		Do: newAction(tailTask.poll), Local: followTail,
 	}}
 }
 
 func (t tailTask) poll(ctx context.Context) (r api.Reply, err error) {
-	ask := api.Tail{Pattern: t.Options["routing-key"], Search: t.Options["search"], Cursor: t.Options["cursor"], Close: t.Options["close"] != ""}
-	name, ofExchange := t.Options["exchange"]
+	req := api.Tail{Pattern: t.Options["routing-key"], Search: t.Options["search"], Cursor: t.Options["cursor"], Close: t.Options["close"] != ""}
+	name, isExchange := t.Options["exchange"]
 	switch {
-	case ofExchange == (len(t.Args) == 1):
+	case isExchange == (len(t.Args) == 1):
 		err = api.Refused(api.ExitUsage, "Give either a queue or --exchange")
-	case ofExchange:
-		ask.Exchange, err = t.exchangeNamed(name)
+	case isExchange:
+		req.Exchange, err = t.exchangeNamed(name)
 	default:
-		ask.Queue, err = t.queue(0)
+		req.Queue, err = t.queue(0)
 	}
 	if err != nil {
 		return r, err
 	}
-	tailed, err := t.tails.Tail(ctx, t.caller(), ask)
+	tailed, err := t.tails.Tail(ctx, t.caller(), req)
 	return api.Reply{Tail: &tailed}, err
 }
 

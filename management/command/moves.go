@@ -22,8 +22,8 @@ type Mover interface {
 	CancelMove(ctx context.Context, id string) bool
 }
 
-// moves are the commands that bring dead letters back, and move, copy or delete messages.
-func moves() []Command {
+// moveCommands are the commands that bring dead letters back, and move, copy or delete messages.
+func moveCommands() []Command {
 	return []Command{
 		{
 			Name: "move_messages", Group: GroupMessages, Args: "<queue>",
@@ -45,13 +45,13 @@ func moves() []Command {
 				{Name: "rate", Whole: true, Value: "<n>", Help: "Move at most n messages per second"},
 				{Name: "no-wait", Default: false, Help: "Return as soon as the move has started"},
 			},
-			Do:     do(messageTask.moveMessages),
-			Banner: says("Moving messages of queue %s in vhost %s ...", arg(0), inVHost),
+			Do:     newAction(messageTask.moveMessages),
+			Banner: bannerf("Moving messages of queue %s in vhost %s ...", arg(0), vhostName),
 		},
 		{
 			Name: "list_moves", Group: GroupMessages,
 			Help: "List running and recent move_messages operations",
-			Do:   do(messageTask.listMoves),
+			Do:   newAction(messageTask.listMoves),
 			Columns: []Term{
 				{"id", "Move ID, for cancel_move"},
 				{"vhost", "Vhost name"},
@@ -64,7 +64,7 @@ func moves() []Command {
 				{"taken", "Messages that left the queue before they could be moved"},
 				{"reason", "Cause of the failures"},
 			},
-			Banner: says("Listing moves of messages ..."),
+			Banner: bannerf("Listing moves of messages ..."),
 		},
 		{
 			Name: "cancel_move", Group: GroupMessages, Args: "<id>",
@@ -72,8 +72,8 @@ func moves() []Command {
 			Details:  "Messages that have not been moved remain in the source queue. list_moves shows the IDs.",
 			Examples: []string{`cancel_move "$MOVE_ID"`},
 			Takes:    Count{1, 1},
-			Do:       do(messageTask.cancelMove), WithoutMajority: true,
-			Banner: says("Cancelling move %s ...", arg(0)),
+			Do:       newAction(messageTask.cancelMove), WithoutMajority: true,
+			Banner: bannerf("Cancelling move %s ...", arg(0)),
 		},
 	}
 }
@@ -84,10 +84,10 @@ func (t messageTask) moveOrder() (o api.MoveOrder, err error) {
 	o = api.MoveOrder{
 		Origin: has("to-origin"), Queue: t.Options["to-queue"], Copy: has("copy"), Delete: has("delete"), Search: t.Options["search"],
 	}
-	places := 0
+	destinations := 0
 	for _, option := range []string{"to-origin", "to-queue", "to-exchange", "delete"} {
 		if has(option) {
-			places++
+			destinations++
 		}
 	}
 	if has("to-exchange") {
@@ -99,7 +99,7 @@ func (t messageTask) moveOrder() (o api.MoveOrder, err error) {
 		o.RoutingKey = &key
 	}
 	switch {
-	case places != 1:
+	case destinations != 1:
 		return o, api.Refused(api.ExitUsage, "Give exactly one of --to-origin, --to-queue, --to-exchange and --delete")
 	case o.RoutingKey != nil && (o.Exchange == nil || len(*o.RoutingKey) > 255):
 		return o, api.Refused(api.ExitUsage, "--routing-key requires --to-exchange, and must have at most 255 bytes")
@@ -112,11 +112,11 @@ func (t messageTask) moveOrder() (o api.MoveOrder, err error) {
 	}
 	if has("positions") {
 		for text := range strings.SplitSeq(t.Options["positions"], ",") {
-			at, err := strconv.ParseUint(text, 10, 64)
-			if err != nil || at == 0 {
+			position, err := strconv.ParseUint(text, 10, 64)
+			if err != nil || position == 0 {
 				return o, api.Refused(api.ExitUsage, "--positions must be positions from list_messages, separated by commas, not '%s'", text)
 			}
-			o.Positions = append(o.Positions, at)
+			o.Positions = append(o.Positions, position)
 		}
 	}
 	if text := t.Options["rate"]; text != "" {
@@ -145,21 +145,21 @@ func (t messageTask) moveMessages(ctx context.Context) (r api.Reply, err error) 
 		r.Message = fmt.Sprintf("Move %s has started: list_moves shows its progress", id)
 		return r, nil
 	}
-	look := time.NewTicker(moveLook)
-	defer look.Stop()
+	poll := time.NewTicker(movePoll)
+	defer poll.Stop()
 	end := time.NewTimer(moveWait)
 	defer end.Stop()
 	for {
 		m, known := t.moves.Move(ctx, id)
 		switch {
 		case known && m.State == "failed":
-			return r, api.Refused(api.ExitUnavailable, "%s", outcome(m))
+			return r, api.Refused(api.ExitUnavailable, "%s", describeMove(m))
 		case known && m.Ended():
-			r.Message = outcome(m)
+			r.Message = describeMove(m)
 			return r, nil
 		}
 		select {
-		case <-look.C:
+		case <-poll.C:
 			continue
 		case <-end.C:
 		case <-ctx.Done():
@@ -169,8 +169,8 @@ func (t messageTask) moveMessages(ctx context.Context) (r api.Reply, err error) 
 	}
 }
 
-// outcome describes a move that has finished or failed.
-func outcome(m api.Move) string {
+// describeMove describes a move that has finished or failed.
+func describeMove(m api.Move) string {
 	text, remain := plural(m.Moved, "message")+" processed", "remain"
 	if m.Failed == 1 {
 		remain = "remains"
@@ -185,7 +185,7 @@ func outcome(m api.Move) string {
 // 25 s.
 const (
 	moveWait = 15 * time.Second
-	moveLook = 50 * time.Millisecond
+	movePoll = 50 * time.Millisecond
 )
 
 func (t messageTask) listMoves(ctx context.Context) (r api.Reply, err error) {

@@ -45,8 +45,8 @@ func (nodeTask) Bind(t *task, n *Node) nodeTask {
 	return nodeTask{t, n.Process, n.Alarms, n.Maintenance}
 }
 
-// node are the commands about what one node goes by.
-func node() []Command {
+// nodeCommands are the commands about what one node goes by.
+func nodeCommands() []Command {
 	return []Command{
 		{
 			Name: "set_log_level", Group: GroupNode, Args: "<level>",
@@ -54,8 +54,8 @@ func node() []Command {
 			Details:  "<level> is debug, info, warning, error or none. RabbitMQ's other levels are mapped to the nearest of these.",
 			Examples: []string{"set_log_level debug"},
 			Takes:    Count{1, 1}, OfNode: true,
-			Do: do(nodeTask.setLogLevel), Alone: true,
-			Banner: says(`Setting log level to "%s" ...`, arg(0)),
+			Do: newAction(nodeTask.setLogLevel), Alone: true,
+			Banner: bannerf(`Setting log level to "%s" ...`, arg(0)),
 		},
 		{
 			Name: "reload_tls", Group: GroupNode,
@@ -63,22 +63,22 @@ func node() []Command {
 			Details: "A node also detects changed files within 30 seconds. Open connections are not affected. If the new files are invalid, the " +
 				"node keeps using the previous ones.",
 			OfNode: true,
-			Do:     do(nodeTask.reloadTLS), Alone: true,
-			Banner: says("Reloading certificates on %s ...", onNode),
+			Do:     newAction(nodeTask.reloadTLS), Alone: true,
+			Banner: bannerf("Reloading certificates on %s ...", nodeName),
 		},
 		{
 			Name: "force_gc", Group: GroupNode,
 			Help:   "Run garbage collection and return free memory to the system",
 			OfNode: true,
-			Do:     do(nodeTask.collectGarbage), Reads: true, Alone: true,
-			Banner: says("Collecting garbage on %s ...", onNode),
+			Do:     newAction(nodeTask.collectGarbage), Reads: true, Alone: true,
+			Banner: bannerf("Collecting garbage on %s ...", nodeName),
 		},
 		{
 			Name: "environment", Group: GroupDiagnostics,
 			Help:    "Show the node's effective configuration",
 			Details: "The output has the format of a configuration file. Secrets are left out.",
-			Do:      do(nodeTask.environment), Reads: true,
-			Banner: says("Application environment of %s ...", onNode),
+			Do:      newAction(nodeTask.environment), Reads: true,
+			Banner: bannerf("Application environment of %s ...", nodeName),
 			Local:  environment,
 		},
 		{
@@ -88,14 +88,14 @@ func node() []Command {
 				"permissions, policies and parameters.",
 			Examples: []string{"report > report.txt"},
 			Form:     "report",
-			Banner:   says("Reporting server status of %s ...", onNode),
+			Banner:   bannerf("Reporting server status of %s ...", nodeName),
 			Local:    report,
 		},
 	}
 }
 
-// thresholds are the commands that set when a node blocks publishers.
-func thresholds() []Command {
+// thresholdCommands are the commands that set when a node blocks publishers.
+func thresholdCommands() []Command {
 	return []Command{
 		{
 			Name: "set_vm_memory_high_watermark", Group: GroupNode, Args: "<fraction> | absolute <size>",
@@ -104,8 +104,8 @@ func thresholds() []Command {
 				"to 1.",
 			Examples: []string{"set_vm_memory_high_watermark 0.6", "set_vm_memory_high_watermark absolute 2GiB"},
 			Takes:    Count{1, 2}, OfNode: true,
-			Do: do(nodeTask.setMemory), WithoutMajority: true,
-			Banner: says("Setting memory threshold on %s to %s ...", onNode, func(l *Line) string { return strings.Join(l.Args, " ") }),
+			Do: newAction(nodeTask.setMemory), WithoutMajority: true,
+			Banner: bannerf("Setting memory threshold on %s to %s ...", nodeName, func(l *Line) string { return strings.Join(l.Args, " ") }),
 		},
 		{
 			Name: "set_disk_free_limit", Group: GroupNode, Args: "<size>",
@@ -113,8 +113,8 @@ func thresholds() []Command {
 			Details:  "Publishers are blocked while free disk space is below <size>.",
 			Examples: []string{"set_disk_free_limit 5GB"},
 			Takes:    Count{1, 1}, OfNode: true,
-			Do: do(nodeTask.setDiskFree), WithoutMajority: true,
-			Banner: says("Setting disk free limit on %s to %s bytes ...", onNode, arg(0)),
+			Do: newAction(nodeTask.setDiskFree), WithoutMajority: true,
+			Banner: bannerf("Setting disk free limit on %s to %s bytes ...", nodeName, arg(0)),
 		},
 	}
 }

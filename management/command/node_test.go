@@ -10,7 +10,7 @@ import (
 	"warren/management/managementtest"
 )
 
-func TestTheLevelOfTheLogIsAnyOfRabbitMQs(t *testing.T) {
+func TestSetLogLevel(t *testing.T) {
 	n := &managementtest.Node{State: meta.New()} // also while there is no cluster
 	for _, level := range []string{"debug", "info", "notice", "warning", "error", "critical"} {
 		n.Do(t, "set_log_level", level)
@@ -28,7 +28,7 @@ func TestTheLevelOfTheLogIsAnyOfRabbitMQs(t *testing.T) {
 	}
 }
 
-func TestTheEnvironmentIsShownInItsOrder(t *testing.T) {
+func TestEnvironmentKeepsOrder(t *testing.T) {
 	n := &managementtest.Node{}
 	n.Form()
 	rows := n.Do(t, "environment").Rows

@@ -10,8 +10,8 @@ import (
 	"warren/management/definitions"
 )
 
-// parameters are the commands about values under a name.
-func parameters() []Command {
+// parameterCommands are the commands about values under a name.
+func parameterCommands() []Command {
 	return []Command{
 		{
 			Name: "set_parameter", Group: GroupPolicies, Args: "<component> <name> <value>",
@@ -23,47 +23,47 @@ func parameters() []Command {
 				`set_parameter vhost-limits limits '{"max-queues": 1024}'`,
 			},
 			Takes:  Count{3, 3},
-			Do:     do((*task).setParameter, vhostExists),
-			Banner: says(`Setting runtime parameter "%s" for component "%s" to "%s" in vhost "%s" ...`, arg(1), arg(0), shownValue, inVHost),
+			Do:     newAction((*task).setParameter, vhostExists),
+			Banner: bannerf(`Setting runtime parameter "%s" for component "%s" to "%s" in vhost "%s" ...`, arg(1), arg(0), bannerValue, vhostName),
 		},
 		{
 			Name: "clear_parameter", Group: GroupPolicies, Args: "<component> <name>",
 			Help:     "Delete a runtime parameter in a vhost",
 			Examples: []string{"clear_parameter vhost-limits limits"},
 			Takes:    Count{2, 2},
-			Do:       do((*task).clearParameter, vhostExists),
-			Banner:   says(`Clearing runtime parameter "%s" for component "%s" on vhost "%s" ...`, arg(1), arg(0), inVHost),
+			Do:       newAction((*task).clearParameter, vhostExists),
+			Banner:   bannerf(`Clearing runtime parameter "%s" for component "%s" on vhost "%s" ...`, arg(1), arg(0), vhostName),
 		},
 		{
 			Name: "list_parameters", Group: GroupPolicies,
 			Help:    "List the runtime parameters of a vhost",
 			Options: []Option{{Name: "redact", Default: false, Help: "Hide the values of shovels and upstreams, which can contain passwords"}},
-			Do:      do((*task).listParameters, vhostExists),
+			Do:      newAction((*task).listParameters, vhostExists),
 			Columns: []Term{{"component", "Component name"}, {"name", "Parameter name"}, {"value", "Value, as JSON"}},
-			Banner:  says(`Listing runtime parameters for vhost "%s" ...`, inVHost),
+			Banner:  bannerf(`Listing runtime parameters for vhost "%s" ...`, vhostName),
 		},
 		{
 			Name: "set_global_parameter", Group: GroupPolicies, Args: "<name> <value>",
 			Help:     "Set a cluster-wide parameter to a JSON value",
 			Examples: []string{`set_global_parameter owner '{"team": "platform"}'`},
 			Takes:    Count{2, 2},
-			Do:       do((*task).setGlobalParameter),
-			Banner:   says(`Setting global runtime parameter "%s" to "%s" ...`, arg(0), arg(1)),
+			Do:       newAction((*task).setGlobalParameter),
+			Banner:   bannerf(`Setting global runtime parameter "%s" to "%s" ...`, arg(0), arg(1)),
 		},
 		{
 			Name: "clear_global_parameter", Group: GroupPolicies, Args: "<name>",
 			Help:     "Delete a cluster-wide parameter",
 			Examples: []string{"clear_global_parameter owner"},
 			Takes:    Count{1, 1},
-			Do:       do((*task).clearGlobalParameter),
-			Banner:   says(`Clearing global runtime parameter "%s" ...`, arg(0)),
+			Do:       newAction((*task).clearGlobalParameter),
+			Banner:   bannerf(`Clearing global runtime parameter "%s" ...`, arg(0)),
 		},
 		{
 			Name: "list_global_parameters", Group: GroupPolicies,
 			Help:    "List cluster-wide parameters",
-			Do:      do((*task).listGlobalParameters),
+			Do:      newAction((*task).listGlobalParameters),
 			Columns: []Term{{"name", "Parameter name"}, {"value", "Value, as JSON"}},
-			Banner:  says("Listing global runtime parameters ..."),
+			Banner:  bannerf("Listing global runtime parameters ..."),
 		},
 	}
 }
@@ -83,14 +83,14 @@ func (t *task) clearGlobalParameter(ctx context.Context) (api.Reply, error) {
 func (t *task) listGlobalParameters(context.Context) (r api.Reply, err error) {
 	for s := range t.view.Settings() {
 		if name, ok := meta.GlobalParameterName(s.Name); ok {
-			r.Rows = append(r.Rows, api.Row{"name": name, "value": oneLine(s.Value)})
+			r.Rows = append(r.Rows, api.Row{"name": name, "value": compactJSON(s.Value)})
 		}
 	}
 	return r, nil
 }
 
-// oneLine is JSON without blanks between its tokens, so that a table need not quote it.
-func oneLine(text string) string {
+// compactJSON is JSON without blanks between its tokens, so that a table need not quote it.
+func compactJSON(text string) string {
 	var b bytes.Buffer
 	if json.Compact(&b, []byte(text)) != nil {
 		return text
@@ -101,8 +101,8 @@ func oneLine(text string) string {
 // redacted stands for a value that can contain passwords.
 const redacted = "********"
 
-// shownValue is the value of set_parameter in its banner, which often ends up in the log of a script.
-func shownValue(l *Line) string {
+// bannerValue is the value of set_parameter in its banner, which often ends up in the log of a script.
+func bannerValue(l *Line) string {
 	if l.Args[0] != definitions.LimitsComponent {
 		return redacted
 	}

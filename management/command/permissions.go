@@ -9,8 +9,8 @@ import (
 	"warren/management/role"
 )
 
-// permissions are the commands about what users may do.
-func permissions() []Command {
+// permissionCommands are the commands about what users may do.
+func permissionCommands() []Command {
 	return []Command{
 		{
 			Name: "set_permissions", Group: GroupUsers, Args: "<username> <conf> <write> <read>",
@@ -20,8 +20,8 @@ func permissions() []Command {
 			Examples: []string{"set_permissions app '.*' '.*' '.*'", `set_permissions --vhost shop billing '^$' '^invoices$' '^orders\.'`},
 			Takes:    Count{4, 4},
 			For:      VHostAdministrators,
-			Do:       do(userTask.setPermissions, vhostExists, userExists, mayChangeUser),
-			Banner:   says(`Setting permissions for user "%s" in vhost "%s" ...`, arg(0), inVHost),
+			Do:       newAction(userTask.setPermissions, vhostExists, userExists, mayChangeUser),
+			Banner:   bannerf(`Setting permissions for user "%s" in vhost "%s" ...`, arg(0), vhostName),
 		},
 		{
 			Name: "set_permissions_globally", Group: GroupUsers, Args: "<username> <conf> <write> <read>",
@@ -29,8 +29,8 @@ func permissions() []Command {
 			Details:  "The arguments are the same as for set_permissions. Vhosts that are created later are not affected.",
 			Examples: []string{"set_permissions_globally monitor '^$' '^$' '.*'"},
 			Takes:    Count{4, 4},
-			Do:       do(userTask.setPermissionsGlobally, userExists),
-			Banner:   says(`Setting permissions for user "%s" in all virtual hosts ...`, arg(0)),
+			Do:       newAction(userTask.setPermissionsGlobally, userExists),
+			Banner:   bannerf(`Setting permissions for user "%s" in all virtual hosts ...`, arg(0)),
 		},
 		{
 			Name: "clear_permissions", Group: GroupUsers, Args: "<username>",
@@ -38,31 +38,31 @@ func permissions() []Command {
 			Examples: []string{"clear_permissions --vhost shop app"},
 			Takes:    Count{1, 1},
 			For:      VHostAdministrators,
-			Do:       do(userTask.clearPermissions, vhostExists, mayChangeUser),
-			Banner:   says(`Clearing permissions for user "%s" in vhost "%s" ...`, arg(0), inVHost),
+			Do:       newAction(userTask.clearPermissions, vhostExists, mayChangeUser),
+			Banner:   bannerf(`Clearing permissions for user "%s" in vhost "%s" ...`, arg(0), vhostName),
 		},
 		{
 			Name: "list_permissions", Group: GroupUsers,
 			Help:    "List the permissions in a vhost",
 			For:     VHostAdministrators,
-			Do:      do(userTask.listPermissions, vhostExists),
+			Do:      newAction(userTask.listPermissions, vhostExists),
 			Columns: permissionColumns(Term{"user", "User name"}),
-			Banner:  says(`Listing permissions for vhost "%s" ...`, inVHost),
+			Banner:  bannerf(`Listing permissions for vhost "%s" ...`, vhostName),
 		},
 		{
 			Name: "list_user_permissions", Group: GroupUsers, Args: "<username>",
 			Help:     "List a user's permissions in all vhosts",
 			Examples: []string{"list_user_permissions app"},
 			Takes:    Count{1, 1},
-			Do:       do(userTask.listUserPermissions, userExists),
+			Do:       newAction(userTask.listUserPermissions, userExists),
 			Columns:  permissionColumns(Term{"vhost", "Vhost name"}),
-			Banner:   says(`Listing permissions for user "%s" ...`, arg(0)),
+			Banner:   bannerf(`Listing permissions for user "%s" ...`, arg(0)),
 		},
 	}
 }
 
-// topicPermissions are the commands that restrict routing keys on topic exchanges.
-func topicPermissions() []Command {
+// topicPermissionCommands are the commands that restrict routing keys on topic exchanges.
+func topicPermissionCommands() []Command {
 	return []Command{
 		{
 			Name: "set_topic_permissions", Group: GroupUsers, Args: "<username> <exchange> <write> <read>",
@@ -72,8 +72,8 @@ func topicPermissions() []Command {
 			Examples: []string{`set_topic_permissions app amq.topic '^orders\.' '.*'`},
 			Takes:    Count{4, 4},
 			For:      VHostAdministrators,
-			Do:       do(userTask.setTopicPermissions, vhostExists, userExists, mayChangeUser),
-			Banner:   says(`Setting topic permissions on "%s" for user "%s" in vhost "%s" ...`, arg(1), arg(0), inVHost),
+			Do:       newAction(userTask.setTopicPermissions, vhostExists, userExists, mayChangeUser),
+			Banner:   bannerf(`Setting topic permissions on "%s" for user "%s" in vhost "%s" ...`, arg(1), arg(0), vhostName),
 		},
 		{
 			Name: "clear_topic_permissions", Group: GroupUsers, Args: "<username> [<exchange>]",
@@ -82,7 +82,7 @@ func topicPermissions() []Command {
 			Examples: []string{"clear_topic_permissions app amq.topic"},
 			Takes:    Count{1, 2},
 			For:      VHostAdministrators,
-			Do:       do(userTask.clearTopicPermissions, vhostExists, userExists, mayChangeUser),
+			Do:       newAction(userTask.clearTopicPermissions, vhostExists, userExists, mayChangeUser),
 			Banner: func(l *Line) string {
 				if len(l.Args) == 1 {
 					return fmt.Sprintf(`Clearing topic permissions for user "%s" in vhost "%s" ...`, l.Args[0], l.vhost())
@@ -94,18 +94,18 @@ func topicPermissions() []Command {
 			Name: "list_topic_permissions", Group: GroupUsers,
 			Help:    "List the topic permissions in a vhost",
 			For:     VHostAdministrators,
-			Do:      do(userTask.listTopicPermissions, vhostExists),
+			Do:      newAction(userTask.listTopicPermissions, vhostExists),
 			Columns: topicPermissionColumns(Term{"user", "User name"}),
-			Banner:  says(`Listing topic permissions for vhost "%s" ...`, inVHost),
+			Banner:  bannerf(`Listing topic permissions for vhost "%s" ...`, vhostName),
 		},
 		{
 			Name: "list_user_topic_permissions", Group: GroupUsers, Args: "<username>",
 			Help:     "List a user's topic permissions in all vhosts",
 			Examples: []string{"list_user_topic_permissions app"},
 			Takes:    Count{1, 1},
-			Do:       do(userTask.listUserTopicPermissions, userExists),
+			Do:       newAction(userTask.listUserTopicPermissions, userExists),
 			Columns:  topicPermissionColumns(Term{"vhost", "Vhost name"}),
-			Banner:   says(`Listing topic permissions for user "%s" ...`, arg(0)),
+			Banner:   bannerf(`Listing topic permissions for user "%s" ...`, arg(0)),
 		},
 	}
 }

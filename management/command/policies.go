@@ -19,11 +19,11 @@ import (
 	"warren/mq/queuearg"
 )
 
-// setting ends what is said while a policy is set.
-const setting = `for pattern "%s" to "%s" with priority "%s" for vhost "%s" ...`
+// policyBannerSuffix ends what is said while a policy is set.
+const policyBannerSuffix = `for pattern "%s" to "%s" with priority "%s" for vhost "%s" ...`
 
-// policies are the commands about policies, of which operators have some of their own.
-func policies() []Command {
+// policyCommands are the commands about policies, of which operators have some of their own.
+func policyCommands() []Command {
 	return []Command{
 		{
 			Name: "set_policy", Group: GroupPolicies, Args: "<name> <pattern> <definition>",
@@ -40,8 +40,8 @@ func policies() []Command {
 			Options: policyOptions(),
 			Keys:    policyKeys(queuearg.RegularPolicy),
 			For:     VHostAdministrators,
-			Do:      do((*task).setPolicy),
-			Banner:  says(`Setting policy "%s" `+setting, arg(0), arg(1), arg(2), priority, inVHost),
+			Do:      newAction((*task).setPolicy),
+			Banner:  bannerf(`Setting policy "%s" `+policyBannerSuffix, arg(0), arg(1), arg(2), priority, vhostName),
 		},
 		{
 			Name: "clear_policy", Group: GroupPolicies, Args: "<name>",
@@ -49,16 +49,16 @@ func policies() []Command {
 			Examples: []string{"clear_policy lengths"},
 			Takes:    Count{1, 1},
 			For:      VHostAdministrators,
-			Do:       do((*task).clearPolicy, vhostExists),
-			Banner:   says(`Clearing policy "%s" on vhost "%s" ...`, arg(0), inVHost),
+			Do:       newAction((*task).clearPolicy, vhostExists),
+			Banner:   bannerf(`Clearing policy "%s" on vhost "%s" ...`, arg(0), vhostName),
 		},
 		{
 			Name: "list_policies", Group: GroupPolicies,
 			Help:    "List the policies of a vhost",
 			For:     VHostUsers,
-			Do:      do((*task).listPolicies, vhostExists),
+			Do:      newAction((*task).listPolicies, vhostExists),
 			Columns: policyColumns(),
-			Banner:  says(`Listing policies for vhost "%s" ...`, inVHost),
+			Banner:  bannerf(`Listing policies for vhost "%s" ...`, vhostName),
 		},
 		{
 			Name: "set_operator_policy", Group: GroupPolicies, Args: "<name> <pattern> <definition>",
@@ -70,24 +70,24 @@ func policies() []Command {
 			Takes:    Count{3, 3},
 			Options:  policyOptions(),
 			Keys:     policyKeys(queuearg.OperatorPolicy),
-			Do:       do((*task).setPolicy),
-			Banner:   says(`Setting operator policy override "%s" `+setting, arg(0), arg(1), arg(2), priority, inVHost),
+			Do:       newAction((*task).setPolicy),
+			Banner:   bannerf(`Setting operator policy override "%s" `+policyBannerSuffix, arg(0), arg(1), arg(2), priority, vhostName),
 		},
 		{
 			Name: "clear_operator_policy", Group: GroupPolicies, Args: "<name>",
 			Help:     "Delete an operator policy",
 			Examples: []string{"clear_operator_policy cap"},
 			Takes:    Count{1, 1},
-			Do:       do((*task).clearPolicy, vhostExists),
-			Banner:   says(`Clearing operator policy "%s" on vhost "%s" ...`, arg(0), inVHost),
+			Do:       newAction((*task).clearPolicy, vhostExists),
+			Banner:   bannerf(`Clearing operator policy "%s" on vhost "%s" ...`, arg(0), vhostName),
 		},
 		{
 			Name: "list_operator_policies", Group: GroupPolicies,
 			Help:    "List the operator policies of a vhost",
 			For:     VHostUsers,
-			Do:      do((*task).listPolicies, vhostExists),
+			Do:      newAction((*task).listPolicies, vhostExists),
 			Columns: policyColumns(),
-			Banner:  says(`Listing operator policy overrides for vhost "%s" ...`, inVHost),
+			Banner:  bannerf(`Listing operator policy overrides for vhost "%s" ...`, vhostName),
 		},
 	}
 }
@@ -129,18 +129,18 @@ func priority(l *Line) string {
 	return "0"
 }
 
-func (t *task) aboutOperators() bool { return strings.Contains(t.Verb, "operator_polic") }
+func (t *task) isOperatorPolicy() bool { return strings.Contains(t.Verb, "operator_polic") }
 
 func (t *task) setPolicy(ctx context.Context) (api.Reply, error) {
-	p, err := t.policy()
+	p, err := t.parsePolicy()
 	if err != nil {
 		return api.Reply{}, err
 	}
 	return t.change(ctx, meta.PolicySet{Policy: p})
 }
 
-// policy is the one that the arguments describe.
-func (t *task) policy() (p meta.Policy, err error) {
+// parsePolicy is the one that the arguments describe.
+func (t *task) parsePolicy() (p meta.Policy, err error) {
 	if err := vhostExists(t); err != nil {
 		return p, err
 	}
@@ -149,7 +149,7 @@ func (t *task) policy() (p meta.Policy, err error) {
 		return p, api.Refused(api.ExitUnavailable, "Could not parse JSON document: %v", err)
 	}
 	p = meta.Policy{
-		VHost: t.VHost, Name: t.arg(0), Operator: t.aboutOperators(), Pattern: t.arg(1), ApplyTo: meta.ApplyToAll, Definition: definition,
+		VHost: t.VHost, Name: t.arg(0), Operator: t.isOperatorPolicy(), Pattern: t.arg(1), ApplyTo: meta.ApplyToAll, Definition: definition,
 	}
 	if to := t.Options["apply-to"]; to != "" {
 		p.ApplyTo = to
@@ -164,16 +164,16 @@ func (t *task) policy() (p meta.Policy, err error) {
 
 func (t *task) clearPolicy(ctx context.Context) (api.Reply, error) {
 	kind := "policy"
-	if t.aboutOperators() {
+	if t.isOperatorPolicy() {
 		kind = "operator policy"
 	}
-	return t.remove(ctx, meta.PolicyClear{VHost: t.VHost, Name: t.arg(0), Operator: t.aboutOperators()},
+	return t.remove(ctx, meta.PolicyClear{VHost: t.VHost, Name: t.arg(0), Operator: t.isOperatorPolicy()},
 		fmt.Sprintf("%s '%s' in vhost '%s'", kind, t.arg(0), t.VHost))
 }
 
 func (t *task) listPolicies(context.Context) (r api.Reply, err error) {
 	policies := t.view.Policies
-	if t.aboutOperators() {
+	if t.isOperatorPolicy() {
 		policies = t.view.OperatorPolicies
 	}
 	for _, p := range byPriority(policies(t.VHost)) {

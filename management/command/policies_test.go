@@ -11,7 +11,7 @@ import (
 	"warren/mq"
 )
 
-func TestPoliciesAreReadWithTheirTypesAndListedByPriority(t *testing.T) {
+func TestSetAndListPolicies(t *testing.T) {
 	n := &managementtest.Node{}
 	n.Form()
 	n.Do(t, "set_policy", "a", "^q", `{"max-length":10,"dead-letter-exchange":"x"}`, "--priority=3", "--apply-to=queues")

@@ -43,8 +43,8 @@ func (queueTask) Bind(t *task, n *Node) queueTask {
 	return queueTask{t, n.Queues, n.History, n.Streams}
 }
 
-// queues are the commands that list queues.
-func queues() []Command {
+// queueListCommands are the commands that list queues.
+func queueListCommands() []Command {
 	return []Command{
 		{
 			Name: "list_queues", Group: GroupQueues, Args: "[<column> ...]",
@@ -58,12 +58,12 @@ func queues() []Command {
 				{Name: "local", Default: false, Help: "List queues led by this node"},
 			},
 			For:      VHostUsers,
-			Do:       do(queueTask.listQueues),
+			Do:       newAction(queueTask.listQueues),
 			Columns:  []Term{{"name", "Queue name"}, {"messages", "Ready and unacknowledged messages"}},
 			Optional: queueColumns(),
 			Empty: []string{"disk_reads", "disk_writes", "owner_pid", "exclusive_consumer_pid", "exclusive_consumer_tag",
 				"slave_pids", "synchronised_slave_pids", "mirror_pids", "synchronised_mirror_pids"},
-			Banner: says("Listing queues for vhost %s ...", inVHost),
+			Banner: bannerf("Listing queues for vhost %s ...", vhostName),
 		},
 		{
 			Name: "list_removals", Group: GroupQueues, Args: "[<queue>]",
@@ -72,7 +72,7 @@ func queues() []Command {
 			Examples: []string{"list_removals orders"},
 			Takes:    Count{0, 1},
 			For:      VHostUsers,
-			Do:       do(queueTask.listRemovals, vhostExists),
+			Do:       newAction(queueTask.listRemovals, vhostExists),
 			Columns: []Term{
 				{"name", "Queue name"},
 				{"enqueued", "Messages that have entered the queue"},
@@ -80,7 +80,7 @@ func queues() []Command {
 				{"removed", "Messages that have left the queue"},
 				{"reasons", "Number of removed messages for each reason, such as acknowledged or expired"},
 			},
-			Banner: says("Listing removals from queues in vhost %s ...", inVHost),
+			Banner: bannerf("Listing removals from queues in vhost %s ...", vhostName),
 		},
 		{
 			Name: "list_unresponsive_queues", Group: GroupQueues, Args: "[<column> ...]",
@@ -91,7 +91,7 @@ func queues() []Command {
 				{Name: "local", Default: false, Help: "Check only queues with a replica on this node"},
 				{Name: "queue-timeout", Value: "<seconds>", Help: "Time to wait for each leader, from 1 to 20 (default 15)"},
 			},
-			Do:      do(queueTask.listUnresponsiveQueues, vhostExists),
+			Do:      newAction(queueTask.listUnresponsiveQueues, vhostExists),
 			Columns: []Term{{"name", "Queue name"}},
 			Optional: []Term{
 				{"durable", "Whether the queue survives restarts"},
@@ -99,13 +99,13 @@ func queues() []Command {
 				{"arguments", "Queue arguments"},
 				{"pid", "Raft group of a replicated queue, or the node that hosts any other queue"},
 			},
-			Banner: says("Listing unresponsive queues for vhost %s ...", inVHost),
+			Banner: bannerf("Listing unresponsive queues for vhost %s ...", vhostName),
 		},
 	}
 }
 
-// queueAskersMax is how many leaders list_queues asks at once.
-const queueAskersMax = 16
+// queueQueriesMax is how many leaders list_queues asks at once.
+const queueQueriesMax = 16
 
 // listQueues lists the queues of a vhost. Leaders are asked for counts only if
 // the arguments, which name the columns, want them.
@@ -117,8 +117,8 @@ func (t queueTask) listQueues(ctx context.Context) (r api.Reply, err error) {
 	for _, n := range t.view.Nodes() {
 		names[string(n.ID)] = n.Name
 	}
-	var asking sync.WaitGroup
-	places := make(chan struct{}, queueAskersMax)
+	var wg sync.WaitGroup
+	slots := make(chan struct{}, queueQueriesMax)
 	if err := vhostExists(t.task); err != nil {
 		return r, err
 	}
@@ -137,21 +137,21 @@ func (t queueTask) listQueues(ctx context.Context) (r api.Reply, err error) {
 		row["members"], row["online"] = replicas(t.view.Whole(), q, names, alive)
 		r.Rows = append(r.Rows, row)
 		if !counts {
-			t.fill(row, queueNumbers())
+			t.fillMissingColumns(row, queueNumericColumns())
 			continue
 		}
-		places <- struct{}{}
-		asking.Go(func() {
-			defer func() { <-places }()
+		slots <- struct{}{}
+		wg.Go(func() {
+			defer func() { <-slots }()
 			if addCounts(row, t.queues.QueueStatus(ctx, q), names) {
 				if q.Owner == 0 {
 					row["messages_persistent"] = row["messages"]
 				}
-				t.fill(row, queueNumbers())
+				t.fillMissingColumns(row, queueNumericColumns())
 			}
 		})
 	}
-	asking.Wait()
+	wg.Wait()
 	t.addSizes(ctx, r.Rows)
 	t.addStreams(ctx, r.Rows)
 	r.Rows = t.selectQueues(r.Rows)
@@ -180,15 +180,15 @@ func (t queueTask) addSizes(ctx context.Context, rows []api.Row) {
 		return
 	}
 	var refs []api.ObjectRef
-	var owned []bool // by a node, with which it ends
+	var transient []bool // by a node, with which it ends
 	for q := range t.view.EachQueue(t.VHost) {
-		refs, owned = append(refs, api.ObjectRef{Kind: api.ObjectQueue, ID: uint64(q.ID)}), append(owned, q.Owner != 0)
+		refs, transient = append(refs, api.ObjectRef{Kind: api.ObjectQueue, ID: uint64(q.ID)}), append(transient, q.Owner != 0)
 	}
-	for i, known := range t.history.Trends(ctx, refs, api.Ranges{}) {
-		known.AddState(rows[i])
+	for i, trends := range t.history.Trends(ctx, refs, api.Ranges{}) {
+		trends.AddState(rows[i])
 		for _, column := range columns {
-			of := strings.TrimSuffix(column, "_persistent")
-			if n, ok := known[of]; ok && (of == column || !owned[i]) {
+			stat := strings.TrimSuffix(column, "_persistent")
+			if n, ok := trends[stat]; ok && (stat == column || !transient[i]) {
 				rows[i][column] = n.Now
 			}
 		}
@@ -214,8 +214,8 @@ func (t queueTask) listRemovals(ctx context.Context) (r api.Reply, err error) {
 	if len(t.Args) > 0 && len(refs) == 0 {
 		return r, t.noSuchQueue()
 	}
-	for i, known := range t.history.Trends(ctx, refs, api.Ranges{}) {
-		if n := known.Removals(); n != nil {
+	for i, trends := range t.history.Trends(ctx, refs, api.Ranges{}) {
+		if n := trends.Removals(); n != nil {
 			row := r.Rows[i]
 			row["enqueued"], row["present"], row["removed"], row["reasons"] = n.Enqueued(), n.Present, n.Removed.Total(), maps.Collect(n.Reasons())
 		}
@@ -230,7 +230,7 @@ func queueRow(q *meta.Queue) api.Row {
 	}
 	row := api.Row{
 		"name": q.Name, "vhost": q.VHost, "durable": q.Durable, "auto_delete": q.AutoDelete, "exclusive": q.Exclusive,
-		"type": kind, "arguments": api.ArgumentList(q.Args), "policy": nameOf(q.Policy()), "operator_policy": nameOf(q.OperatorPolicy()),
+		"type": kind, "arguments": api.ArgumentList(q.Args), "policy": policyName(q.Policy()), "operator_policy": policyName(q.OperatorPolicy()),
 		"effective_policy_definition": string(api.Properties(q.FromPolicies())),
 	}
 	if _, local := q.Group.Local(); !local {
@@ -255,7 +255,7 @@ func replicas(v *meta.View, q *meta.Queue, names map[string]string, alive map[st
 	return all, up
 }
 
-func nameOf(p *meta.Policy) string {
+func policyName(p *meta.Policy) string {
 	if p == nil {
 		return ""
 	}
@@ -263,7 +263,7 @@ func nameOf(p *meta.Policy) string {
 }
 
 // addCounts notes what a queue's leader says; what it did not say is missing.
-func addCounts(row api.Row, st api.Queue, names map[string]string) (said bool) {
+func addCounts(row api.Row, st api.Queue, names map[string]string) (responded bool) {
 	row["state"], row["leader"], row["pid"] = "down", names[st.Leader], names[st.Leader]
 	if st.Ready < 0 {
 		return false
@@ -274,8 +274,8 @@ func addCounts(row api.Row, st api.Queue, names map[string]string) (said bool) {
 	return true
 }
 
-// queueContents are the commands that take something from queues, or queues away.
-func queueContents() []Command {
+// queueChangeCommands are the commands that take something from queues, or queues away.
+func queueChangeCommands() []Command {
 	return []Command{
 		{
 			Name: "delete_queue", Group: GroupQueues, Args: "<queue>",
@@ -286,8 +286,8 @@ func queueContents() []Command {
 				{Name: "if-empty", Letter: "e", Default: false, Help: "Delete the queue only if it has no messages"},
 				{Name: "if-unused", Letter: "u", Default: false, Help: "Delete the queue only if it has no consumers"},
 			},
-			Do:     do(queueTask.deleteQueue),
-			Banner: says("Deleting queue '%s' on vhost '%s' ...", arg(0), inVHost),
+			Do:     newAction(queueTask.deleteQueue),
+			Banner: bannerf("Deleting queue '%s' on vhost '%s' ...", arg(0), vhostName),
 		},
 		{
 			Name: "purge_queue", Group: GroupQueues, Args: "<queue>",
@@ -295,8 +295,8 @@ func queueContents() []Command {
 			Details:  "Unacknowledged messages are not affected.",
 			Examples: []string{"purge_queue --vhost shop orders"},
 			Takes:    Count{1, 1},
-			Do:       do(queueTask.purgeQueue),
-			Banner:   says("Purging queue '%s' in vhost '%s' ...", arg(0), inVHost),
+			Do:       newAction(queueTask.purgeQueue),
+			Banner:   bannerf("Purging queue '%s' in vhost '%s' ...", arg(0), vhostName),
 		},
 		{
 			Name: "move_queue", Group: GroupQueues, Args: "<queue> [<group>]",
@@ -304,9 +304,9 @@ func queueContents() []Command {
 			Details:  "<group> is a group number, as shown by 'status'. The default is the group with the fewest queues.",
 			Examples: []string{"move_queue orders", "move_queue orders 5"},
 			Takes:    Count{1, 2},
-			Do:       do(queueTask.moveQueue),
+			Do:       newAction(queueTask.moveQueue),
 			Seconds:  moveQueueSeconds, Lasting: true,
-			Banner: says("Moving queue '%s' in vhost '%s' to another group ...", arg(0), inVHost),
+			Banner: bannerf("Moving queue '%s' in vhost '%s' to another group ...", arg(0), vhostName),
 		},
 	}
 }

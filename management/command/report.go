@@ -19,8 +19,8 @@ const (
 	exitCritical = 2
 )
 
-// diagnoses are the commands that look for problems.
-func diagnoses() []Command {
+// diagnosisCommands are the commands that look for problems.
+func diagnosisCommands() []Command {
 	return []Command{{
 		Name: "doctor", Group: GroupDiagnostics,
 		Help: "Find problems in the cluster and its queues, and show what to do",
@@ -29,7 +29,7 @@ func diagnoses() []Command {
 			"The exit status is 0 if all is well, 1 if the worst finding is a warning, and 2 if it is critical.",
 		Examples: []string{"doctor", "doctor --vhost billing --formatter json"},
 		For:      VHostUsers,
-		Do:       do(doctorTask.examine), Reads: true,
+		Do:       newAction(doctorTask.examine), Reads: true,
 		Local: doctor,
 	}}
 }
@@ -72,13 +72,13 @@ func doctor(ctx context.Context, l *Line) error {
 	}
 	var text strings.Builder
 	reports[0].Print(&text, output.Printable)
-	answer := output.Answer{Text: text.String(), JSON: reply.Rows[0], Columns: []string{"level", "kind", "vhost", "object", "text", "advice", "command"}}
+	result := output.Answer{Text: text.String(), JSON: reply.Rows[0], Columns: []string{"level", "kind", "vhost", "object", "text", "advice", "command"}}
 	for _, f := range reports[0].Findings {
-		answer.Rows = append(answer.Rows, api.Row{
+		result.Rows = append(result.Rows, api.Row{
 			"level": string(f.Level), "kind": string(f.Kind), "vhost": f.VHost, "object": f.Object, "text": f.Text, "advice": f.Advice, "command": f.Command,
 		})
 	}
-	l.Print.Show(answer)
+	l.Print.Show(result)
 	switch reports[0].Level {
 	case diagnosis.OK:
 		return nil
@@ -124,23 +124,23 @@ func report(ctx context.Context, l *Line) error {
 // reportPart prints one part; it fails only if nothing more can be asked.
 func (l *Line) reportPart(ctx context.Context, name, vhost string) error {
 	l.Print.Message("")
-	err := l.part(name, vhost).run(ctx)
-	var said *client.Error
+	err := l.subcommand(name, vhost).run(ctx)
+	var cliErr *client.Error
 	switch {
 	case err == nil:
 		return nil
 	case ctx.Err() != nil:
 		return client.Fail(api.ExitUnavailable, "the report did not complete in time: increase --timeout")
-	case errors.As(err, &said):
-		l.Print.Message(said.Text)
+	case errors.As(err, &cliErr):
+		l.Print.Message(cliErr.Text)
 		return nil
 	}
 	l.Print.Message("Error:\n" + err.Error())
 	return nil
 }
 
-// part is a command line of another command, with all columns and the options of this one.
-func (l *Line) part(name, vhost string) *Line {
+// subcommand is a command line of another command, with all columns and the options of this one.
+func (l *Line) subcommand(name, vhost string) *Line {
 	part := *l
 	part.Command = Find(name)
 	part.Args, part.Options = part.Command.ColumnNames(), maps.Clone(l.Options)

@@ -21,23 +21,23 @@ import (
 )
 
 const (
-	// restorePatience is how long a node may fail to take messages before a restore gives up,
+	// restoreRetryTimeout is how long a node may fail to take messages before a restore gives up,
 	// and restoreRetry how soon it is asked again.
-	restorePatience = time.Minute
-	restoreRetry    = time.Second
-	// A restore waits launchPatience for a node's process to respond, and readyPatience for the node to
+	restoreRetryTimeout = time.Minute
+	restoreRetry        = time.Second
+	// A restore waits launchTimeout for a node's process to respond, and readyTimeout for the node to
 	// become ready. The first is short, because a wrong --data-dir looks like a node that has yet to start.
-	launchPatience = 15 * time.Second
-	readyPatience  = 2 * time.Minute
-	// warningPatience bounds the requests that a restore makes only to decide on a warning.
-	warningPatience = 5 * time.Second
-	// definitionsPiece is about how much of a backup's definitions goes into one request. Quoting may
+	launchTimeout = 15 * time.Second
+	readyTimeout  = 2 * time.Minute
+	// warningTimeout bounds the requests that a restore makes only to decide on a warning.
+	warningTimeout = 5 * time.Second
+	// definitionsPieceBytes is about how much of a backup's definitions goes into one request. Quoting may
 	// double it, and a node takes 64 MiB.
-	definitionsPiece = 16 << 20
+	definitionsPieceBytes = 16 << 20
 )
 
-// restores are the commands that load a backup into the cluster.
-func restores() []Command {
+// restoreCommands are the commands that load a backup into the cluster.
+func restoreCommands() []Command {
 	return []Command{
 		{
 			Name: "restore", Group: GroupBackup, Args: "<path> [<queue> ...]",
@@ -55,7 +55,7 @@ func restores() []Command {
 				{Name: "dry-run", Default: false, Help: "Show the planned changes without applying them"},
 				{Name: "links", Default: false, Help: "Also restore shovels and federation upstreams, after the messages"},
 			},
-			Do: do((*task).restoreTopology), Sends: &Count{1, argsMax},
+			Do: newAction((*task).restoreTopology), Sends: &Count{1, argsMax},
 			Seconds: backupSeconds, Lasting: true,
 			Local: restoreBackup,
 		},
@@ -68,10 +68,10 @@ func restoreBackup(ctx context.Context, l *Line) error {
 	if l.Switch("links") && len(l.Args) > 1 {
 		return client.Fail(api.ExitUsage, "--links cannot be combined with queue names")
 	}
-	if at, err := os.Stat(l.Args[0]); err == nil && at.IsDir() && l.Args[0] != standard {
-		return notAFile(l.Args[0])
+	if info, err := os.Stat(l.Args[0]); err == nil && info.IsDir() && l.Args[0] != stdioPath {
+		return directoryError(l.Args[0])
 	}
-	f, done, err := seekable(l)
+	f, done, err := openSeekable(l)
 	if err != nil {
 		return client.Fail(api.ExitData, "%v", err)
 	}
@@ -90,7 +90,7 @@ func restoreBackup(ctx context.Context, l *Line) error {
 	}
 	r := restore{line: l, queues: l.Args[1:], all: len(l.Args) == 1 && !l.Typed["vhost"]}
 	r.warnOfDuplicates(ctx, all.Queues)
-	if err := r.topology(ctx, all.Definitions); err != nil {
+	if err := r.sendTopology(ctx, all.Definitions); err != nil {
 		return err
 	}
 	if l.option("dry-run") == "true" {
@@ -101,24 +101,24 @@ func restoreBackup(ctx context.Context, l *Line) error {
 			}
 		}
 		l.Print.Say("%d messages would be restored, except any that were already restored from this backup.", count)
-		return r.links(ctx, all.Definitions)
+		return r.restoreLinks(ctx, all.Definitions)
 	}
 	if _, err := f.Seek(0, io.SeekStart); err != nil {
 		return client.Fail(api.ExitData, "%v", err)
 	}
-	if err := r.messages(ctx, f); err != nil {
+	if err := r.sendMessages(ctx, f); err != nil {
 		return err
 	}
 	l.Print.Say("%d messages restored; %d skipped as already restored.", r.entered, r.sent-r.entered)
 	r.warnOfGuest(ctx, all.Definitions)
-	if err := r.links(ctx, all.Definitions); err != nil {
+	if err := r.restoreLinks(ctx, all.Definitions); err != nil {
 		return err
 	}
-	return r.skipped()
+	return r.skippedError()
 }
 
-// skipped returns an error that lists the queues and streams that lack messages of the backup, if any do.
-func (r *restore) skipped() error {
+// skippedError returns an error that lists the queues and streams that lack messages of the backup, if any do.
+func (r *restore) skippedError() error {
 	var lines []string
 	if len(r.missing) > 0 {
 		lines = append([]string{"The messages of these queues and exchanges were skipped, because they do not exist in the cluster:"}, r.missing...)
@@ -134,13 +134,13 @@ func (r *restore) skipped() error {
 	return client.Fail(api.ExitData, "%s", strings.Join(lines, "\n"))
 }
 
-// notAFile refuses a directory in place of a backup, and names the newest backup in it.
-func notAFile(dir string) error {
+// directoryError refuses a directory in place of a backup, and names the newest backup in it.
+func directoryError(dir string) error {
 	entries, _ := os.ReadDir(dir) // an unreadable directory gets no hint
 	hint, newest := "", time.Time{}
 	for _, e := range entries {
-		if at, err := e.Info(); err == nil && !e.IsDir() && strings.HasSuffix(e.Name(), backupSuffix) && !at.ModTime().Before(newest) {
-			hint, newest = " The newest one in this directory is "+filepath.Join(dir, e.Name()), at.ModTime()
+		if info, err := e.Info(); err == nil && !e.IsDir() && strings.HasSuffix(e.Name(), backupSuffix) && !info.ModTime().Before(newest) {
+			hint, newest = " The newest one in this directory is "+filepath.Join(dir, e.Name()), info.ModTime()
 		}
 	}
 	return client.Fail(api.ExitData, "%s is a directory. Name a backup file.%s", dir, hint)
@@ -149,22 +149,22 @@ func notAFile(dir string) error {
 // awaitStartingNode waits for a node that was started just before the command. A node that does not become
 // ready in time still gets the requests: readiness covers all of its groups, and a restore may need only some.
 func (l *Line) awaitStartingNode(ctx context.Context) error {
-	wait := func(patience time.Duration, what string, check func(context.Context) error) error {
-		bounded, cancel := context.WithTimeout(ctx, patience)
+	wait := func(timeout time.Duration, what string, check func(context.Context) error) error {
+		bounded, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		if check(bounded) == nil {
 			return nil
 		}
-		l.Print.Remark("Waiting up to %.0f s for the node to %s ...", patience.Seconds(), what)
+		l.Print.Remark("Waiting up to %.0f s for the node to %s ...", timeout.Seconds(), what)
 		return Await(bounded, func() error { return check(bounded) })
 	}
-	if err := wait(launchPatience, "start", l.launched); err != nil {
+	if err := wait(launchTimeout, "start", l.checkLaunched); err != nil {
 		return err
 	}
 	if l.Nodes.Alive(ctx) != nil {
 		return nil // the first request reports the cause
 	}
-	if err := wait(readyPatience, "become ready", l.acceptsRestore); ctx.Err() != nil {
+	if err := wait(readyTimeout, "become ready", l.checkAcceptsRestore); ctx.Err() != nil {
 		return err
 	}
 	return nil
@@ -173,13 +173,13 @@ func (l *Line) awaitStartingNode(ctx context.Context) error {
 // awaitStreams waits for a new cluster to raise its feature level. Below it, the import of the
 // definitions would skip the streams.
 func (l *Line) awaitStreams(ctx context.Context) error {
-	bounded, cancel := context.WithTimeout(ctx, launchPatience)
+	bounded, cancel := context.WithTimeout(ctx, launchTimeout)
 	defer cancel()
 	var failure error
 	err := Await(bounded, func() error {
 		var st api.Status
 		var text []byte
-		if text, failure = l.status(ctx, 0); failure == nil && (json.Unmarshal(text, &st) != nil || st.Level < meta.LevelStreams) {
+		if text, failure = l.fetchStatus(ctx, 0); failure == nil && (json.Unmarshal(text, &st) != nil || st.Level < meta.LevelStreams) {
 			return client.Fail(api.ExitUnavailable, "The backup has streams, which are unavailable until all nodes are upgraded.\nNothing was changed.")
 		}
 		return nil
@@ -187,9 +187,9 @@ func (l *Line) awaitStreams(ctx context.Context) error {
 	return cmp.Or(failure, err)
 }
 
-// launched fails while there is no node to send a request to. Other errors do not go away by waiting, and
+// checkLaunched fails while there is no node to send a request to. Other errors do not go away by waiting, and
 // are left to the first request.
-func (l *Line) launched(ctx context.Context) error {
+func (l *Line) checkLaunched(ctx context.Context) error {
 	nodes, err := l.Nodes.Find()
 	if err == nil && nodes[0].Secret == "" && l.Nodes.User == "" {
 		return client.Fail(api.ExitUnavailable, "No running node was found in %s. Check --data-dir. For a node on another host, use --node, --user and --password.", l.Nodes.DataDir)
@@ -203,18 +203,18 @@ func (l *Line) launched(ctx context.Context) error {
 	return nil
 }
 
-// acceptsRestore fails until the node has started. After stop_app it refuses only AMQP clients.
-func (l *Line) acceptsRestore(ctx context.Context) error {
-	if err := l.started(ctx); err != nil && !strings.Contains(err.Error(), api.AppStopped) {
+// checkAcceptsRestore fails until the node has started. After stop_app it refuses only AMQP clients.
+func (l *Line) checkAcceptsRestore(ctx context.Context) error {
+	if err := l.checkStarted(ctx); err != nil && !strings.Contains(err.Error(), api.AppStopped) {
 		return err
 	}
 	return nil
 }
 
-// seekable is the file that a command line names, and what to call in the end. What comes
+// openSeekable is the file that a command line names, and what to call in the end. What comes
 // from the standard input goes to disk first.
-func seekable(l *Line) (f *os.File, done func(), err error) {
-	if l.Args[0] != standard {
+func openSeekable(l *Line) (f *os.File, done func(), err error) {
+	if l.Args[0] != stdioPath {
 		f, err = os.Open(l.Args[0])
 		return f, func() { f.Close() }, err
 	}
@@ -260,10 +260,10 @@ func (r *restore) warnOfDuplicates(ctx context.Context, queues []backup.Queue) {
 			targets[q.VHost][q.Name] = q.Keeps
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, warningPatience)
+	ctx, cancel := context.WithTimeout(ctx, warningTimeout)
 	defer cancel()
 	vhosts, _ := r.line.VHosts(ctx)
-	filled := map[backup.Keeps]uint64{}
+	nonEmpty := map[backup.Keeps]uint64{}
 	for _, vhost := range vhosts {
 		if targets[vhost] == nil {
 			continue
@@ -273,15 +273,15 @@ func (r *restore) warnOfDuplicates(ctx context.Context, queues []backup.Queue) {
 			name, _ := row["name"].(string)
 			keeps, wanted := targets[vhost][name]
 			if n, known := row["messages"].(json.Number); known && n != "0" && wanted {
-				filled[keeps]++
+				nonEmpty[keeps]++
 			}
 		}
 	}
-	if n := filled[backup.KeepsOwn]; n > 0 {
+	if n := nonEmpty[backup.KeepsOwn]; n > 0 {
 		r.line.warn("the cluster already has messages in %s. If the backup was taken from this cluster, "+
 			"restoring it duplicates every message that is still in its queue.", plural(n, "target queue"))
 	}
-	if n := filled[backup.KeepsStream]; n > 0 {
+	if n := nonEmpty[backup.KeepsStream]; n > 0 {
 		r.line.warn("the cluster already has messages in %s. Such a stream is skipped, unless its messages were restored from this backup.", plural(n, "target stream"))
 	}
 }
@@ -293,7 +293,7 @@ func (r *restore) warnOfGuest(ctx context.Context, file []byte) {
 	if !r.all || json.Unmarshal(file, &saved) != nil || slices.Contains(saved.Users, user{"guest"}) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, warningPatience)
+	ctx, cancel := context.WithTimeout(ctx, warningTimeout)
 	defer cancel()
 	rows, _ := r.line.List(ctx, "list_users", r.line.vhost()) // the restore has succeeded in any case
 	for _, row := range rows {
@@ -304,9 +304,9 @@ func (r *restore) warnOfGuest(ctx context.Context, file []byte) {
 	}
 }
 
-// links restores the links of the backup if the operator asked for them, and otherwise warns that they are
+// restoreLinks restores the links of the backup if the operator asked for them, and otherwise warns that they are
 // missing. A copy of a cluster would take messages from the peers of the original.
-func (r *restore) links(ctx context.Context, file []byte) error {
+func (r *restore) restoreLinks(ctx context.Context, file []byte) error {
 	l := r.line
 	var only *string
 	if !r.all {
@@ -334,17 +334,17 @@ func (r *restore) links(ctx context.Context, file []byte) error {
 	return nil
 }
 
-// topology sends the definitions. Several pieces are all checked before the first is imported, so
+// sendTopology sends the definitions. Several pieces are all checked before the first is imported, so
 // that a fault in any of them changes nothing.
-func (r *restore) topology(ctx context.Context, file []byte) error {
+func (r *restore) sendTopology(ctx context.Context, file []byte) error {
 	pieces := []definitions.Piece{{File: file, Queues: r.queues}}
-	if len(file) > definitionsPiece {
+	if len(file) > definitionsPieceBytes {
 		var only *string
 		if !r.all {
 			only = new(r.line.vhost())
 		}
 		var err error
-		if pieces, err = definitions.Split(file, definitionsPiece, only, r.queues); err != nil {
+		if pieces, err = definitions.Split(file, definitionsPieceBytes, only, r.queues); err != nil {
 			return client.Fail(api.ExitData, "The backup cannot be restored: %v", err)
 		}
 	}
@@ -392,9 +392,9 @@ func (r *restore) sendPieces(ctx context.Context, l Line, pieces []definitions.P
 	}), nil
 }
 
-// messages sends those of the wanted queues, one piece after the other: so each queue gets
+// sendMessages sends those of the wanted queues, one piece after the other: so each queue gets
 // them in order.
-func (r *restore) messages(ctx context.Context, from io.Reader) error {
+func (r *restore) sendMessages(ctx context.Context, from io.Reader) error {
 	in, err := backup.NewReader(from)
 	if err != nil {
 		return client.Fail(api.ExitData, "%v", err)
@@ -408,11 +408,11 @@ func (r *restore) messages(ctx context.Context, from io.Reader) error {
 			return client.Fail(api.ExitData, "the backup file changed during the restore: %v", err)
 		}
 		if p != nil && p.Records > 0 && (end || x.Queue != nil || len(p.Bytes()) >= backup.PieceBytes) {
-			taken, err := r.send(ctx, q, p)
+			accepted, err := r.uploadPiece(ctx, q, p)
 			if err != nil {
 				return err
 			}
-			if p = backup.NewPiece(&in.Head, q); !taken {
+			if p = backup.NewPiece(&in.Head, q); !accepted {
 				q, p = nil, nil
 			}
 		}
@@ -431,40 +431,40 @@ func (r *restore) messages(ctx context.Context, from io.Reader) error {
 	}
 }
 
-// send sends a piece until its messages are in the queue: it may come twice, for each of them
+// uploadPiece sends a piece until its messages are in the queue: it may come twice, for each of them
 // enters once. taken is false if the queue is missing, or cannot take the piece.
-func (r *restore) send(ctx context.Context, q *backup.Queue, p *backup.Piece) (taken bool, err error) {
-	again := time.NewTicker(restoreRetry)
-	defer again.Stop()
-	var answer []byte
+func (r *restore) uploadPiece(ctx context.Context, q *backup.Queue, p *backup.Piece) (accepted bool, err error) {
+	retry := time.NewTicker(restoreRetry)
+	defer retry.Stop()
+	var response []byte
 	for began := time.Now(); ; {
-		answer, err = r.line.Nodes.Upload(ctx, api.RestorePath, p.Bytes())
-		var said *client.Error
-		if err == nil || !errors.As(err, &said) || said.Exit != api.ExitUnavailable || ctx.Err() != nil || time.Since(began) > restorePatience {
+		response, err = r.line.Nodes.Upload(ctx, api.RestorePath, p.Bytes())
+		var cliErr *client.Error
+		if err == nil || !errors.As(err, &cliErr) || cliErr.Exit != api.ExitUnavailable || ctx.Err() != nil || time.Since(began) > restoreRetryTimeout {
 			break
 		}
 		select {
-		case <-again.C:
+		case <-retry.C:
 		case <-ctx.Done():
 		}
 	}
 	if err != nil {
 		return false, client.Fail(api.ExitUnavailable, "%v\n%d messages were restored. Run the command again: it resumes without duplicating messages.", strings.TrimPrefix(err.Error(), "Error:\n"), r.entered)
 	}
-	var became api.Restored
-	if err := json.Unmarshal(answer, &became); err != nil {
+	var result api.Restored
+	if err := json.Unmarshal(response, &result); err != nil {
 		return false, client.Fail(api.ExitSoftware, "the node's response is malformed: %v", err)
 	}
-	r.entered += became.Entered
+	r.entered += result.Entered
 	switch {
-	case became.Missing:
+	case result.Missing:
 		r.missing = append(r.missing, q.String())
-	case became.Conflict != "":
-		r.sent, r.conflicts = r.sent+became.Entered, append(r.conflicts, q.String()+": "+became.Conflict)
+	case result.Conflict != "":
+		r.sent, r.conflicts = r.sent+result.Entered, append(r.conflicts, q.String()+": "+result.Conflict)
 	default:
-		r.sent, taken = r.sent+p.Messages, true
+		r.sent, accepted = r.sent+p.Messages, true
 	}
-	return taken, nil
+	return accepted, nil
 }
 
 // restoreTopology makes what the definitions of a backup have. After them come a vhost, and
@@ -485,13 +485,13 @@ func (t *task) restoreTopology(ctx context.Context) (r api.Reply, err error) {
 		return r, err
 	}
 	if len(t.Args) <= 2 || t.Options["dry-run"] != "" {
-		return t.carryOut(ctx, p)
+		return t.applyPlan(ctx, p)
 	}
 	before, after := definitions.Marks(t.view.Whole(), t.Args[1], t.Args[2:])
 	if _, err = t.metadata.AdministerAll(ctx, before); err != nil {
 		return r, err
 	}
-	if r, err = t.carryOut(ctx, p); err == nil {
+	if r, err = t.applyPlan(ctx, p); err == nil {
 		_, err = t.metadata.AdministerAll(ctx, after)
 	}
 	return r, err

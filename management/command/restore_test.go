@@ -21,12 +21,12 @@ import (
 
 // startingNode is the HTTP port of a node that is not ready for its first readiness checks.
 func startingNode(t *testing.T, reason string, checks int32) (url string) {
-	var asked atomic.Int32
+	var probes atomic.Int32
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/readyz" {
-			asked.Add(1)
+			probes.Add(1)
 		}
-		if r.URL.Path != "/healthz" && checks > 0 && asked.Load() <= checks {
+		if r.URL.Path != "/healthz" && checks > 0 && probes.Load() <= checks {
 			w.WriteHeader(http.StatusServiceUnavailable)
 			fmt.Fprintf(w, `{"reason":%q}`, reason)
 			return
@@ -51,13 +51,13 @@ func writeControlFile(t *testing.T, dir, url string) {
 	}
 }
 
-// watcher is an output that calls a function at its first write.
-type watcher struct {
+// hookWriter is an output that calls a function at its first write.
+type hookWriter struct {
 	text  strings.Builder
 	first func()
 }
 
-func (w *watcher) Write(b []byte) (int, error) {
+func (w *hookWriter) Write(b []byte) (int, error) {
 	if w.text.Len() == 0 && w.first != nil {
 		w.first()
 	}
@@ -65,7 +65,7 @@ func (w *watcher) Write(b []byte) (int, error) {
 }
 
 // restoreEmpty restores an empty backup through the node of a data directory.
-func restoreEmpty(ctx context.Context, dir string, out *watcher) error {
+func restoreEmpty(ctx context.Context, dir string, out *hookWriter) error {
 	return restoreDefinitions(ctx, "{}", Line{Nodes: client.Nodes{DataDir: dir}, Out: out})
 }
 
@@ -79,7 +79,7 @@ func restoreDefinitions(ctx context.Context, text string, l Line) error {
 	if _, err := w.End(); err != nil {
 		return err
 	}
-	l.Command, l.Args, l.In = Find("restore"), []string{standard}, &file
+	l.Command, l.Args, l.In = Find("restore"), []string{stdioPath}, &file
 	return l.Run(ctx)
 }
 
@@ -105,7 +105,7 @@ func TestRestoreActivatesLinksOnlyOnRequest(t *testing.T) {
 		dir, warning := t.TempDir(), ""
 		writeControlFile(t, dir, srv.URL)
 		err := restoreDefinitions(t.Context(), `{"parameters":[`+a+","+b+`,{"vhost":"b","component":"vhost-limits"}]}`, Line{
-			Nodes: client.Nodes{DataDir: dir}, Out: &watcher{}, Warn: func(text string) { warning += text },
+			Nodes: client.Nodes{DataDir: dir}, Out: &hookWriter{}, Warn: func(text string) { warning += text },
 			Options: tt.options, Typed: map[string]bool{"vhost": tt.options["vhost"] != ""},
 		})
 		srv.Close()
@@ -116,17 +116,17 @@ func TestRestoreActivatesLinksOnlyOnRequest(t *testing.T) {
 	}
 }
 
-func TestRestoreWaitsForANodeWhoseDataDirectoryDoesNotExistYet(t *testing.T) {
+func TestRestoreWaitsForDataDirectory(t *testing.T) {
 	dir, url := filepath.Join(t.TempDir(), "fresh"), startingNode(t, "the cluster is not formed", 2)
-	out := &watcher{first: func() { writeControlFile(t, dir, url) }}
+	out := &hookWriter{first: func() { writeControlFile(t, dir, url) }}
 	if err := restoreEmpty(t.Context(), dir, out); err != nil || !strings.HasPrefix(out.text.String(), "Waiting up to ") {
 		t.Errorf("got %v, with the output %q", err, &out.text)
 	}
 }
 
-func TestRestoreDoesNotWaitForANodeThatHasStarted(t *testing.T) {
+func TestRestoreDoesNotWaitForStartedNode(t *testing.T) {
 	for reason, checks := range map[string]int32{"ready": 0, api.InMaintenance: 100, api.AppStopped: 100} {
-		dir, out := t.TempDir(), &watcher{}
+		dir, out := t.TempDir(), &hookWriter{}
 		writeControlFile(t, dir, startingNode(t, reason, checks))
 		err := restoreEmpty(t.Context(), dir, out)
 		if (err == nil) != (checks == 0) || strings.Contains(out.text.String(), "Waiting") {
@@ -135,11 +135,11 @@ func TestRestoreDoesNotWaitForANodeThatHasStarted(t *testing.T) {
 	}
 }
 
-func TestRestoreNamesADataDirectoryInWhichNoNodeStarts(t *testing.T) {
+func TestRestoreErrorNamesDataDirectory(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
 	dir := filepath.Join(t.TempDir(), "typo")
-	if err := restoreEmpty(ctx, dir, &watcher{}); err == nil || !strings.Contains(err.Error(), dir) || !strings.Contains(err.Error(), "--data-dir") {
+	if err := restoreEmpty(ctx, dir, &hookWriter{}); err == nil || !strings.Contains(err.Error(), dir) || !strings.Contains(err.Error(), "--data-dir") {
 		t.Errorf("got %v", err)
 	}
 }

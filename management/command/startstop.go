@@ -16,8 +16,8 @@ import (
 	"warren/management/command/output"
 )
 
-// startup are the commands that scripts call when they start a node.
-func startup() []Command {
+// startupCommands are the commands that scripts call when they start a node.
+func startupCommands() []Command {
 	return []Command{
 		{
 			Name: "ping", Group: GroupChecks,
@@ -49,7 +49,7 @@ func startup() []Command {
 			Examples: []string{"await_online_nodes 3"},
 			Takes:    Count{1, 1},
 			Seconds:  startupSeconds,
-			Banner:   says("Will wait for at least %s nodes to join the cluster of %s.", arg(0), onNode),
+			Banner:   bannerf("Will wait for at least %s nodes to join the cluster of %s.", arg(0), nodeName),
 			Local:    awaitNodes,
 		},
 		{
@@ -82,12 +82,12 @@ func wait(ctx context.Context, l *Line) error {
 			return client.Fail(api.ExitUsage, "--pid must be a process ID")
 		}
 		if err == nil {
-			if !runs(pid) {
+			if !processExists(pid) {
 				return client.Fail(api.ExitSoftware, "Error: process is not running.")
 			}
 			return awaitStartup(ctx, l)
 		}
-		if _, missing := os.Stat(l.Args[0]); errors.Is(missing, os.ErrNotExist) && l.started(ctx) == nil {
+		if _, missing := os.Stat(l.Args[0]); errors.Is(missing, os.ErrNotExist) && l.checkStarted(ctx) == nil {
 			return nil
 		}
 		select {
@@ -98,8 +98,8 @@ func wait(ctx context.Context, l *Line) error {
 	}
 }
 
-// runs reports whether there is a process of this number.
-func runs(pid int) bool {
+// processExists reports whether there is a process of this number.
+func processExists(pid int) bool {
 	p, err := os.FindProcess(pid)
 	if err != nil {
 		return false
@@ -125,9 +125,9 @@ const (
 	startupSeconds = 300
 )
 
-// started fails unless the node is ready, or in maintenance: that node has started too, and an upgrade
+// checkStarted fails unless the node is ready, or in maintenance: that node has started too, and an upgrade
 // revives it next.
-func (l *Line) started(ctx context.Context) error {
+func (l *Line) checkStarted(ctx context.Context) error {
 	if err := l.Nodes.Ready(ctx); err != nil && !strings.Contains(err.Error(), api.InMaintenance) {
 		return err
 	}
@@ -136,7 +136,7 @@ func (l *Line) started(ctx context.Context) error {
 
 // awaitStartup returns when a node is ready to serve clients.
 func awaitStartup(ctx context.Context, l *Line) error {
-	err := Await(ctx, func() error { return l.started(ctx) })
+	err := Await(ctx, func() error { return l.checkStarted(ctx) })
 	if err != nil && context.Cause(ctx) == context.DeadlineExceeded {
 		return client.Fail(api.ExitUnavailable, "the node was not ready in time: %s", strings.TrimPrefix(err.Error(), "Error:\n"))
 	}
@@ -157,8 +157,8 @@ func awaitNodes(ctx context.Context, l *Line) error {
 	})
 }
 
-// stopping are the commands that end a node, or its service to clients.
-func stopping() []Command {
+// stopCommands are the commands that end a node, or its service to clients.
+func stopCommands() []Command {
 	return []Command{
 		{
 			Name: "stop", Group: GroupNode, Args: "[<pidfile>]",
@@ -168,13 +168,13 @@ func stopping() []Command {
 			Examples: []string{"stop", "--node node2 stop --idempotent"},
 			Takes:    Count{0, 1}, OfNode: true,
 			Options: []Option{{Name: "idempotent", Default: false, Help: "Succeed if the node is already stopped"}},
-			Do:      do(nodeTask.stop), Sends: &Count{}, Alone: true,
+			Do:      newAction(nodeTask.stop), Sends: &Count{}, Alone: true,
 			Seconds: stopSeconds,
 			Banner: func(l *Line) string {
 				if len(l.Args) == 1 {
-					return fmt.Sprintf("Stopping and halting %s (will monitor pid file %s) ...", onNode(l), l.Args[0])
+					return fmt.Sprintf("Stopping and halting %s (will monitor pid file %s) ...", nodeName(l), l.Args[0])
 				}
-				return fmt.Sprintf("Stopping and halting %s ...", onNode(l))
+				return fmt.Sprintf("Stopping and halting %s ...", nodeName(l))
 			},
 			Local: stop,
 		},
@@ -187,7 +187,7 @@ func stopping() []Command {
 				{Name: "wait", Default: false, Help: "Wait until the process exits (default)"},
 				{Name: "no-wait", Default: false, Help: "Return without waiting"},
 			},
-			Do: do(nodeTask.stop), Alone: true,
+			Do: newAction(nodeTask.stop), Alone: true,
 			Seconds: stopSeconds,
 			Local:   shutdown,
 		},
@@ -197,10 +197,10 @@ func stopping() []Command {
 			Details: "The node reports itself as not ready until you run start_app or restart it. Unlike in RabbitMQ, it keeps replicating and leading its " +
 				"Raft groups. To prepare a node for maintenance, use 'drain'.",
 			OfNode: true,
-			Do: do(func(t nodeTask, ctx context.Context) (api.Reply, error) {
+			Do: newAction(func(t nodeTask, ctx context.Context) (api.Reply, error) {
 				return api.Reply{}, t.maintenance.SetAppStopped(ctx, true)
 			}), WithoutMajority: true,
-			Banner: says("Stopping rabbit application on %s ...", onNode),
+			Banner: bannerf("Stopping rabbit application on %s ...", nodeName),
 			Local: func(ctx context.Context, l *Line) error {
 				_, err := l.sendToOne(ctx)
 				return err
@@ -210,19 +210,19 @@ func stopping() []Command {
 			Name: "start_app", Group: GroupCompat,
 			Help:   "Undo stop_app and wait until the node is ready",
 			OfNode: true,
-			Do: do(func(t nodeTask, ctx context.Context) (api.Reply, error) {
+			Do: newAction(func(t nodeTask, ctx context.Context) (api.Reply, error) {
 				return api.Reply{}, t.maintenance.SetAppStopped(ctx, false)
 			}), WithoutMajority: true,
 			Seconds: startupSeconds,
-			Banner:  says("Starting %s ...", onNode),
+			Banner:  bannerf("Starting %s ...", nodeName),
 			Local:   startApp,
 		},
 	}
 }
 
 const (
-	// endPoll is how often a process is looked for that is to end.
-	endPoll         = 100 * time.Millisecond
+	// exitPoll is how often a process is looked for that is to end.
+	exitPoll        = 100 * time.Millisecond
 	pidFileBytesMax = 4 << 10
 	// stopSeconds is how long a node may take to end.
 	stopSeconds = 120
@@ -230,25 +230,25 @@ const (
 
 // stop ends a node, and with a pid file waits for the process that it names.
 func stop(ctx context.Context, l *Line) error {
-	pid, unread := 0, error(nil)
+	pid, pidErr := 0, error(nil)
 	if len(l.Args) == 1 {
-		pid, unread = readPID(l.Args[0])
+		pid, pidErr = readPID(l.Args[0])
 		l.Args = nil
 	}
 	_, err := l.sendToOne(ctx)
-	var said *client.Error
-	if l.option("idempotent") == "true" && errors.As(err, &said) && said.Down {
-		who := onNode(l)
-		l.Print.Message(strings.ToUpper(who[:1]) + who[1:] + " is no longer running")
+	var cliErr *client.Error
+	if l.option("idempotent") == "true" && errors.As(err, &cliErr) && cliErr.Down {
+		name := nodeName(l)
+		l.Print.Message(strings.ToUpper(name[:1]) + name[1:] + " is no longer running")
 		return nil
 	}
 	if err == nil {
-		err = unread
+		err = pidErr
 	}
 	if err != nil || pid == 0 {
 		return err
 	}
-	return awaitEnd(ctx, pid)
+	return awaitExit(ctx, pid)
 }
 
 // shutdown ends a node and waits for its process.
@@ -270,7 +270,7 @@ func shutdown(ctx context.Context, l *Line) error {
 		return client.Fail(api.ExitSoftware, "the node reported an invalid process ID: %s", number)
 	}
 	l.Print.Remark("Shutting down Warren node %s running at PID %d\nWaiting for PID %d to terminate", name, pid, pid)
-	if err := awaitEnd(ctx, pid); err != nil {
+	if err := awaitExit(ctx, pid); err != nil {
 		return err
 	}
 	l.Print.Remark("Warren node %s running at PID %d successfully shut down", name, pid)
@@ -315,12 +315,12 @@ func readPID(path string) (int, error) {
 	return 0, client.Fail(api.ExitUnavailable, "could not read pid from file %s. File contents: %s", path, output.Printable(string(b)))
 }
 
-// awaitEnd returns when there is no process of this number.
-func awaitEnd(ctx context.Context, pid int) error {
-	tick := time.NewTicker(endPoll)
+// awaitExit returns when there is no process of this number.
+func awaitExit(ctx context.Context, pid int) error {
+	tick := time.NewTicker(exitPoll)
 	defer tick.Stop()
 	for {
-		if !runs(pid) {
+		if !processExists(pid) {
 			return nil
 		}
 		select {

@@ -40,13 +40,13 @@ const (
 // status shows the cluster as one node sees it.
 func status(ctx context.Context, l *Line) error {
 	if l.Switch("memory") {
-		return memory(ctx, l)
+		return printMemory(ctx, l)
 	}
 	queues, err := strconv.Atoi(l.option("queues"))
 	if err != nil {
 		return err
 	}
-	body, err := l.status(ctx, queues)
+	body, err := l.fetchStatus(ctx, queues)
 	if err != nil {
 		return err
 	}
@@ -62,8 +62,8 @@ func status(ctx context.Context, l *Line) error {
 	return nil
 }
 
-// status asks as all commands do. A node tells its own machine without a login, too.
-func (l *Line) status(ctx context.Context, queues int) ([]byte, error) {
+// fetchStatus asks as all commands do. A node tells its own machine without a login, too.
+func (l *Line) fetchStatus(ctx context.Context, queues int) ([]byte, error) {
 	if nodes, err := l.Nodes.Find(); err == nil && nodes[0].Secret == "" && l.Nodes.User == "" {
 		return l.Nodes.Status(ctx, queues)
 	}
@@ -96,7 +96,7 @@ type Listener struct {
 
 // Look asks the node how it sees the cluster.
 func (l *Line) Look(ctx context.Context) (*Seen, error) {
-	b, err := l.status(ctx, 0)
+	b, err := l.fetchStatus(ctx, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -138,9 +138,9 @@ func alarmsOf(st *api.Status) []string {
 // has beside ours.
 func (t nodeTask) statusOf(ctx context.Context) (api.Reply, error) {
 	if t.Options["memory"] != "" {
-		return t.memory(), nil
+		return t.memoryUsage(), nil
 	}
-	queues, err := t.number("queues")
+	queues, err := t.intOption("queues")
 	if err != nil {
 		return api.Reply{}, err
 	}
@@ -162,15 +162,15 @@ func (t nodeTask) statusOf(ctx context.Context) (api.Reply, error) {
 	for range t.view.VHosts() {
 		vhosts++
 	}
-	set := map[string]string{}
+	settings := map[string]string{}
 	for _, s := range t.process.Environment() {
-		set[s.Key] = s.Value
+		settings[s.Key] = s.Value
 	}
 	for key, value := range map[string]any{
 		"rabbitmq_version": mq.RabbitMQVersion, "warren_version": st.Version, "product_name": "Warren", "product_version": st.Version,
 		"erlang_version": "", "os": runtime.GOOS + " " + runtime.GOARCH, "pid": os.Getpid(), "uptime": st.UptimeMs / 1000,
-		"is_under_maintenance": t.view.InMaintenance(mq.NodeID(st.NodeID)), "active_plugins": []string{}, "alarms": alarmsOf(&st), "data_directory": set["data_dir"],
-		"config_files": []string{}, "log_files": []string{}, "listeners": listening(st.Node, set, t.status.OwnFigures().Listeners),
+		"is_under_maintenance": t.view.InMaintenance(mq.NodeID(st.NodeID)), "active_plugins": []string{}, "alarms": alarmsOf(&st), "data_directory": settings["data_dir"],
+		"config_files": []string{}, "log_files": []string{}, "listeners": listenerRows(st.Node, settings, t.status.OwnFigures().Listeners),
 		"totals": map[string]any{"connection_count": t.status.Stats().Connections, "queue_count": st.QueuesTotal, "virtual_host_count": vhosts},
 	} {
 		row[key] = value
@@ -178,21 +178,21 @@ func (t nodeTask) statusOf(ctx context.Context) (api.Reply, error) {
 	return api.Reply{Rows: []api.Row{row}}, nil
 }
 
-// purposes are RabbitMQ's words for the ports that a node may have beside those that it always has.
-var purposes = map[string]string{
+// listenerPurposes are RabbitMQ's words for the ports that a node may have beside those that it always has.
+var listenerPurposes = map[string]string{
 	"amqp/ssl": "AMQP 0-9-1 over TLS", "https": "HTTP API over TLS (HTTPS)",
 	"http/prometheus": "Prometheus exporter API over HTTP", "https/prometheus": "Prometheus exporter API over TLS (HTTPS)",
 }
 
-// listening are the addresses that a node takes connections at.
-func listening(node string, set map[string]string, own []api.Listener) []any {
+// listenerRows are the addresses that a node takes connections at.
+func listenerRows(node string, settings map[string]string, own []api.Listener) []any {
 	all := []any{}
 	for _, l := range []struct{ key, protocol, purpose string }{
 		{"cluster.listen", "clustering", "inter-node and CLI tool communication"},
 		{"listeners.tcp.default", "amqp", "AMQP 0-9-1"},
 		{"management.tcp.listen", "http", "HTTP API"},
 	} {
-		for _, address := range strings.Split(set[l.key], ",") {
+		for _, address := range strings.Split(settings[l.key], ",") {
 			at := strings.LastIndex(address, ":")
 			if at < 0 {
 				continue // none
@@ -203,7 +203,7 @@ func listening(node string, set map[string]string, own []api.Listener) []any {
 		}
 	}
 	for _, l := range own {
-		if purpose, ok := purposes[l.Protocol]; ok {
+		if purpose, ok := listenerPurposes[l.Protocol]; ok {
 			all = append(all, map[string]any{
 				"node": node, "interface": l.Address, "port": l.Port, "protocol": l.Protocol, "purpose": purpose,
 				"certificates": append([]api.Certificate{}, l.Certificates...),
@@ -213,8 +213,8 @@ func listening(node string, set map[string]string, own []api.Listener) []any {
 	return all
 }
 
-// memory answers status --memory: a row for each owner.
-func (t nodeTask) memory() (reply api.Reply) {
+// memoryUsage answers status --memory: a row for each owner.
+func (t nodeTask) memoryUsage() (reply api.Reply) {
 	f := t.status.OwnFigures()
 	for _, o := range f.MemoryOwners() {
 		reply.Rows = append(reply.Rows, api.Row{"owner": o.Name, "bytes": o.Bytes, "what": o.What})
@@ -231,8 +231,8 @@ func (l *Line) MemoryOwners(ctx context.Context) ([]api.Row, error) {
 	return reply.Rows, err
 }
 
-// memory shows who has the memory of a node.
-func memory(ctx context.Context, l *Line) error {
+// printMemory shows who has the memory of a node.
+func printMemory(ctx context.Context, l *Line) error {
 	rows, err := l.MemoryOwners(ctx)
 	if err != nil {
 		return err

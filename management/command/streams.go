@@ -18,14 +18,14 @@ func (streamTask) Bind(t *task, n *Node) streamTask {
 	return streamTask{clientTask{t, n.Clients}, n.Streams}
 }
 
-func streams() []Command {
+func streamCommands() []Command {
 	return []Command{
 		{
 			Name: "stream_status", Group: GroupStreams, Args: "<stream>",
 			Help:     "Show the replicas and readers of a stream on each node",
 			Examples: []string{"stream_status --vhost shop events"},
 			Takes:    Count{1, 1},
-			Do:       do(streamTask.status, vhostExists),
+			Do:       newAction(streamTask.status, vhostExists),
 			Columns: []Term{
 				{"role", "writer, replica, down if the node does not respond, or reader if it has readers and no replica"},
 				{"node", "Node name"},
@@ -36,7 +36,7 @@ func streams() []Command {
 				{"segments", "Number of segment files"},
 				{"bytes", "Size of the segment files"},
 			},
-			Banner: says("Status of stream %s in vhost %s ...", arg(0), inVHost),
+			Banner: bannerf("Status of stream %s in vhost %s ...", arg(0), vhostName),
 		},
 		{
 			Name: "list_stream_tracking", Group: GroupStreams, Args: "<stream>",
@@ -48,11 +48,11 @@ func streams() []Command {
 				{Name: api.TrackedOffset, Default: false, Help: "List the stored offsets"},
 				{Name: api.TrackedWriter, Default: false, Help: "List the publishing IDs"},
 			},
-			Do: do(streamTask.listTracking, vhostExists),
+			Do: newAction(streamTask.listTracking, vhostExists),
 			Columns: []Term{
 				{"type", "offset or writer"}, {"name", "Consumer name or publisher reference"}, {"tracking_value", "Stored offset, or highest publishing ID"},
 			},
-			Banner: says("Listing tracking information for stream %s ...", arg(0)),
+			Banner: bannerf("Listing tracking information for stream %s ...", arg(0)),
 		},
 		{
 			Name: "reset_offset", Group: GroupStreams,
@@ -63,29 +63,29 @@ func streams() []Command {
 				{Name: "stream", Value: "<stream>", Help: "Name of the stream (required)"},
 				{Name: "reference", Value: "<name>", Help: "Name under which the offset is stored (required)"},
 			},
-			Do:     do(streamTask.resetOffset, vhostExists),
-			Banner: says("Resetting the stored offset ..."),
+			Do:     newAction(streamTask.resetOffset, vhostExists),
+			Banner: bannerf("Resetting the stored offset ..."),
 		},
 	}
 }
 
-func streamClients() []Command {
+func streamClientCommands() []Command {
 	connection, stream := Term{"connection_pid", "Connection identifier, for close_connection"}, Term{"stream", "Stream name"}
-	where := []Term{{"node", "Node that the client is connected to"}}
+	nodeColumn := []Term{{"node", "Node that the client is connected to"}}
 	return []Command{
 		{
 			Name: "list_stream_connections", Group: GroupStreams, Args: "[<column> ...]",
 			Help:     "List the connections of the stream protocol on all nodes",
 			Examples: []string{"list_stream_connections conn_name user subscriptions"},
 			Takes:    Count{0, -1},
-			Do:       do(streamTask.listConnections),
+			Do:       newAction(streamTask.listConnections),
 			Columns:  []Term{{"conn_name", "Connection name (client and server addresses), for close_connection"}},
 			Optional: slices.Concat([]Term{
 				{"user", "User name"}, {"peer_host", "Client address"}, {"peer_port", "Client port"}, {"connection_state", "running or blocked"},
 				{"heartbeat", "Same as timeout"}, {"subscriptions", "Number of subscriptions"},
 			}, slices.DeleteFunc(connectionColumns(), func(c Term) bool { return slices.Contains([]string{"name", "channels", "channel_max"}, c.Name) })),
-			Empty:  connectionTexts(),
-			Banner: says("Listing stream connections ..."),
+			Empty:  connectionTextColumns(),
+			Banner: bannerf("Listing stream connections ..."),
 		},
 		{
 			Name: "list_stream_consumers", Group: GroupStreams, Args: "[<column> ...]",
@@ -93,28 +93,28 @@ func streamClients() []Command {
 			Details:  "list_consumers also lists the consumers of other protocols.",
 			Examples: []string{"list_stream_consumers stream offset offset_lag"},
 			Takes:    Count{0, -1},
-			Do:       do(streamTask.listConsumers, vhostExists),
+			Do:       newAction(streamTask.listConsumers, vhostExists),
 			Columns: []Term{
 				connection, {"subscription_id", "ID within the connection"}, stream, {"messages_consumed", "Messages delivered"},
 				{"offset", "Offset of the last delivered message"}, {"offset_lag", "Messages that have not been delivered yet"},
 				{"credits", "Chunks that the client is ready to receive"}, {"active", "False while another consumer is the single active consumer"},
 				{"activity_status", "up, single_active or waiting"}, {"properties", "Properties of the subscription"},
 			},
-			Optional: where,
-			Banner:   says("Listing stream consumers in vhost %s ...", inVHost),
+			Optional: nodeColumn,
+			Banner:   bannerf("Listing stream consumers in vhost %s ...", vhostName),
 		},
 		{
 			Name: "list_stream_publishers", Group: GroupStreams, Args: "[<column> ...]",
 			Help:     "List the publishers of the stream protocol in a vhost",
 			Examples: []string{"list_stream_publishers stream reference messages_confirmed"},
 			Takes:    Count{0, -1},
-			Do:       do(streamTask.listPublishers, vhostExists),
+			Do:       newAction(streamTask.listPublishers, vhostExists),
 			Columns: []Term{
 				connection, {"publisher_id", "ID within the connection"}, stream, {"reference", "Name for deduplication"},
 				{"messages_published", "Messages received"}, {"messages_confirmed", "Messages confirmed"}, {"messages_errored", "Messages refused"},
 			},
-			Optional: where,
-			Banner:   says("Listing stream publishers in vhost %s ...", inVHost),
+			Optional: nodeColumn,
+			Banner:   bannerf("Listing stream publishers in vhost %s ...", vhostName),
 		},
 	}
 }

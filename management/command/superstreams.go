@@ -26,7 +26,7 @@ func (groupTask) Bind(t *task, n *Node) groupTask { return groupTask{t, n.Consum
 // partitionsDefault is the number of partitions that add_super_stream creates without an option.
 const partitionsDefault = 3
 
-func superStreams() []Command {
+func superStreamCommands() []Command {
 	return []Command{
 		{
 			Name: "add_super_stream", Group: GroupStreams, Args: "<name>",
@@ -44,35 +44,35 @@ func superStreams() []Command {
 				{Name: "leader-locator", Value: "balanced|client-local", Help: "Placement of the partitions; balanced by default"},
 				{Name: "initial-cluster-size", Whole: true, Value: "<n>", Help: "The argument x-initial-cluster-size of each partition"},
 			},
-			Do:     do((*task).addSuperStream, vhostExists),
-			Banner: says("Adding a super stream..."),
+			Do:     newAction((*task).addSuperStream, vhostExists),
+			Banner: bannerf("Adding a super stream..."),
 		},
 		{
 			Name: "delete_super_stream", Group: GroupStreams, Args: "<name>",
 			Help:     "Delete a super stream with its partitions and their messages",
 			Examples: []string{"delete_super_stream invoices"},
 			Takes:    Count{1, 1},
-			Do:       do((*task).deleteSuperStream, vhostExists),
-			Banner:   says("Deleting a super stream..."),
+			Do:       newAction((*task).deleteSuperStream, vhostExists),
+			Banner:   bannerf("Deleting a super stream..."),
 		},
 	}
 }
 
-func consumerGroups() []Command {
+func consumerGroupCommands() []Command {
 	return []Command{
 		{
 			Name: "list_stream_consumer_groups", Group: GroupStreams, Args: "[<column> ...]",
 			Help:     "List the groups of single active consumers of a vhost's streams",
 			Examples: []string{"list_stream_consumer_groups --vhost shop"},
 			Takes:    Count{0, -1},
-			Do:       do(groupTask.listGroups, vhostExists),
+			Do:       newAction(groupTask.listGroups, vhostExists),
 			Columns: []Term{
 				{"stream", "Stream name"},
 				{"reference", "Name that the consumers share"},
 				{"partition_index", "Index of the stream in its super stream, or -1"},
 				{"consumers", "Number of consumers"},
 			},
-			Banner: says("Listing stream consumer groups ..."),
+			Banner: bannerf("Listing stream consumer groups ..."),
 		},
 		{
 			Name: "list_stream_group_consumers", Group: GroupStreams, Args: "[<column> ...]",
@@ -83,13 +83,13 @@ func consumerGroups() []Command {
 				{Name: "stream", Value: "<stream>", Help: "Stream of the group; required"},
 				{Name: "reference", Value: "<name>", Help: "Name that the consumers share; required"},
 			},
-			Do: do(groupTask.listMembers, vhostExists),
+			Do: newAction(groupTask.listMembers, vhostExists),
 			Columns: []Term{
 				{"subscription_id", "Subscription ID on the connection"},
 				{"connection_name", "Connection name"},
 				{"state", "active (connected) or waiting (connected)"},
 			},
-			Banner: says("Listing group consumers ..."),
+			Banner: bannerf("Listing group consumers ..."),
 		},
 	}
 }
@@ -120,7 +120,7 @@ func (t *task) superStream() (op mq.SuperStreamDeclare, err error) {
 	case given > 1:
 		return op, api.Refused(api.ExitUsage, "Specify --partitions or --binding-keys, not both.")
 	case numbered:
-		if n, err = t.number("partitions"); err != nil {
+		if n, err = t.intOption("partitions"); err != nil {
 			return op, err
 		}
 	case given == 1:

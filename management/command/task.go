@@ -64,9 +64,9 @@ func (*task) Bind(t *task, _ *Node) *task { return t }
 // action is the node's part of a command.
 type action func(context.Context, *task, *Node) (api.Reply, error)
 
-// do makes an action of a method of a task type. The type's Bind selects the services that it uses.
+// newAction makes an action of a method of a task type. The type's Bind selects the services that it uses.
 // The method runs only if all preconditions hold.
-func do[T interface{ Bind(*task, *Node) T }](method func(T, context.Context) (api.Reply, error), preconditions ...func(*task) error) action {
+func newAction[T interface{ Bind(*task, *Node) T }](method func(T, context.Context) (api.Reply, error), preconditions ...func(*task) error) action {
 	return func(ctx context.Context, t *task, n *Node) (api.Reply, error) {
 		for _, check := range preconditions {
 			if err := check(t); err != nil {
@@ -79,11 +79,11 @@ func do[T interface{ Bind(*task, *Node) T }](method func(T, context.Context) (ap
 }
 
 // Carry has a node do its part of a command, in the name of an operator who may give it.
-func (c *Command) Carry(ctx context.Context, on *Node, operator *mq.User, req *api.Request) (api.Reply, error) {
-	sight := &role.Sight{View: on.Metadata.View(), User: operator, MayUse: on.Explainer.MayUse, Ended: ctx.Err}
-	t := &task{Request: req, operator: operator, view: sight.Seen(), metadata: on.Metadata, status: on.Status}
-	r, err := c.Do(ctx, t, on)
-	return r, cmp.Or(err, sight.Err())
+func (c *Command) Carry(ctx context.Context, node *Node, operator *mq.User, req *api.Request) (api.Reply, error) {
+	visibility := &role.Sight{View: node.Metadata.View(), User: operator, MayUse: node.Explainer.MayUse, Ended: ctx.Err}
+	t := &task{Request: req, operator: operator, view: visibility.Seen(), metadata: node.Metadata, status: node.Status}
+	r, err := c.Do(ctx, t, node)
+	return r, cmp.Or(err, visibility.Err())
 }
 
 // MayGive reports whether somebody may give a command, as far as that is known before.
@@ -96,14 +96,14 @@ func (c *Command) MayGive(v *meta.View, operator *mq.User, req *api.Request) boo
 
 // Accepts reports whether a node takes so many arguments.
 func (c *Command) Accepts(args int) bool {
-	takes := c.Takes
+	want := c.Takes
 	if c.Sends != nil {
-		takes = *c.Sends
+		want = *c.Sends
 	}
-	if takes.Most < 0 {
-		takes.Most = argsMax
+	if want.Most < 0 {
+		want.Most = argsMax
 	}
-	return takes.Least <= args && args <= takes.Most
+	return want.Least <= args && args <= want.Most
 }
 
 // arg is the i-th argument, "" if it was not given.
@@ -116,8 +116,8 @@ func (t *task) arg(i int) string {
 
 // remove deletes a policy, limit or parameter. If it does not exist, the error has rabbitmqctl's words and what.
 func (t *task) remove(ctx context.Context, op meta.Op, what string) (api.Reply, error) {
-	was, err := t.metadata.Administer(ctx, op)
-	if err == nil && !was {
+	existed, err := t.metadata.Administer(ctx, op)
+	if err == nil && !existed {
 		err = api.Refused(api.ExitUnavailable, "Parameter does not exist: %s", what)
 	}
 	return api.Reply{}, err
@@ -129,8 +129,8 @@ func (t *task) change(ctx context.Context, op meta.Op) (api.Reply, error) {
 	return api.Reply{}, err
 }
 
-// number is a whole number among the options, 0 if it was not given.
-func (t *task) number(option string) (int, error) {
+// intOption is a whole number among the options, 0 if it was not given.
+func (t *task) intOption(option string) (int, error) {
 	given := t.Options[option]
 	if given == "" {
 		return 0, nil

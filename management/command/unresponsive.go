@@ -20,8 +20,8 @@ const (
 	// time to answer the command itself.
 	unresponsiveWait    = 15 * time.Second
 	unresponsiveWaitMax = 20 * time.Second
-	// groupAskersMax is how many groups are asked at once.
-	groupAskersMax = 64
+	// groupQueriesMax is how many groups are asked at once.
+	groupQueriesMax = 64
 )
 
 // listUnresponsiveQueues lists the queues whose group has no leader, or one
@@ -36,14 +36,14 @@ func (t queueTask) listUnresponsiveQueues(ctx context.Context) (r api.Reply, err
 			return r, api.Refused(api.ExitUsage, "--queue-timeout must be a number of seconds from 1 to %d", unresponsiveWaitMax/time.Second)
 		}
 	}
-	groups := t.byGroup(t.Options["local"] != "")
-	silent := t.silent(ctx, groups, wait)
-	now := t.metadata.View()
-	for _, queues := range silent {
+	groups := t.queuesByGroup(t.Options["local"] != "")
+	unresponsive := t.findUnresponsive(ctx, groups, wait)
+	latest := t.metadata.View()
+	for _, queues := range unresponsive {
 		for _, q := range queues {
-			if isThere(now, q) {
+			if stillExists(latest, q) {
 				row := queueRow(q)
-				row["pid"] = t.keptBy(q.Group)
+				row["pid"] = t.pidColumn(q.Group)
 				r.Rows = append(r.Rows, row)
 			}
 		}
@@ -52,9 +52,9 @@ func (t queueTask) listUnresponsiveQueues(ctx context.Context) (r api.Reply, err
 	return r, ctx.Err()
 }
 
-// byGroup are the queues of the vhost by their groups; with local of those
+// queuesByGroup are the queues of the vhost by their groups; with local of those
 // groups only that this node keeps.
-func (t queueTask) byGroup(local bool) map[mq.GroupID][]*meta.Queue {
+func (t queueTask) queuesByGroup(local bool) map[mq.GroupID][]*meta.Queue {
 	out := map[mq.GroupID][]*meta.Queue{}
 	self := mq.NodeID(t.status.Stats().NodeID)
 	for q := range t.view.EachQueue(t.VHost) {
@@ -67,8 +67,8 @@ func (t queueTask) byGroup(local bool) map[mq.GroupID][]*meta.Queue {
 
 // replicaNodes returns the nodes that have a replica of a group.
 func (t queueTask) replicaNodes(g mq.GroupID) []mq.NodeID {
-	if run, local := g.Local(); local {
-		if id, ok := t.view.IncarnationNode(run); ok {
+	if incarnation, local := g.Local(); local {
+		if id, ok := t.view.IncarnationNode(incarnation); ok {
 			return []mq.NodeID{id}
 		}
 		return nil
@@ -79,9 +79,9 @@ func (t queueTask) replicaNodes(g mq.GroupID) []mq.NodeID {
 	return nil
 }
 
-// keptBy is what stands in place of a queue's Erlang process: its group, or the
+// pidColumn is what stands in place of a queue's Erlang process: its group, or the
 // node whose memory it is in.
-func (t queueTask) keptBy(g mq.GroupID) string {
+func (t queueTask) pidColumn(g mq.GroupID) string {
 	if _, local := g.Local(); !local {
 		return "group " + strconv.FormatUint(uint64(g), 10)
 	}
@@ -93,45 +93,45 @@ func (t queueTask) keptBy(g mq.GroupID) string {
 	return ""
 }
 
-// silent asks all groups and returns the queues of those that did not answer.
-func (t queueTask) silent(ctx context.Context, groups map[mq.GroupID][]*meta.Queue, wait time.Duration) (out [][]*meta.Queue) {
+// findUnresponsive asks all groups and returns the queues of those that did not answer.
+func (t queueTask) findUnresponsive(ctx context.Context, groups map[mq.GroupID][]*meta.Queue, wait time.Duration) (out [][]*meta.Queue) {
 	var mu sync.Mutex // guards out
-	var asking sync.WaitGroup
-	places := make(chan struct{}, groupAskersMax)
+	var wg sync.WaitGroup
+	slots := make(chan struct{}, groupQueriesMax)
 	for _, queues := range groups {
-		places <- struct{}{}
-		asking.Go(func() {
-			defer func() { <-places }()
+		slots <- struct{}{}
+		wg.Go(func() {
+			defer func() { <-slots }()
 			ctx, cancel := context.WithTimeout(ctx, wait)
 			defer cancel()
-			if !t.answers(ctx, queues) {
+			if !t.leaderResponds(ctx, queues) {
 				mu.Lock()
 				out = append(out, queues)
 				mu.Unlock()
 			}
 		})
 	}
-	asking.Wait()
+	wg.Wait()
 	return out
 }
 
-// answers reports whether the leader of these queues, which are of one group,
+// leaderResponds reports whether the leader of these queues, which are of one group,
 // tells of one. No leader tells of a queue that was deleted meanwhile.
-func (t queueTask) answers(ctx context.Context, queues []*meta.Queue) bool {
+func (t queueTask) leaderResponds(ctx context.Context, queues []*meta.Queue) bool {
 	for _, q := range queues {
 		if t.queues.QueueStatus(ctx, q).Ready >= 0 {
 			return true
 		}
-		if isThere(t.metadata.View(), q) {
+		if stillExists(t.metadata.View(), q) {
 			return false
 		}
 	}
 	return true // nothing is left to list
 }
 
-// isThere reports whether a queue is there still, and is not another one of its
+// stillExists reports whether a queue is there still, and is not another one of its
 // name.
-func isThere(v *meta.View, q *meta.Queue) bool {
-	now := v.Queue(q.VHost, q.Name)
-	return now != nil && now.ID == q.ID
+func stillExists(v *meta.View, q *meta.Queue) bool {
+	current := v.Queue(q.VHost, q.Name)
+	return current != nil && current.ID == q.ID
 }

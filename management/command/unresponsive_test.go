@@ -19,7 +19,7 @@ func unresponsive(t *testing.T, n *managementtest.Node, args ...string) (names [
 	return names
 }
 
-func TestQueuesOfAGroupWithoutALeaderAreUnresponsive(t *testing.T) {
+func TestUnresponsiveQueuesWithoutLeader(t *testing.T) {
 	n := &managementtest.Node{}
 	n.DeclareIn("q", 1)
 	if got := unresponsive(t, n); len(got) != 0 {
@@ -41,7 +41,7 @@ func TestQueuesOfAGroupWithoutALeaderAreUnresponsive(t *testing.T) {
 	}
 }
 
-func TestALeaderThatHangsIsNotWaitedForLongerThanToldTo(t *testing.T) {
+func TestUnresponsiveQueuesTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &managementtest.Node{}
 		n.DeclareIn("hung", 1) // the fake answers when nobody waits any more
@@ -51,7 +51,7 @@ func TestALeaderThatHangsIsNotWaitedForLongerThanToldTo(t *testing.T) {
 	})
 }
 
-func TestAQueueThatIsDeletedMeanwhileIsNotUnresponsive(t *testing.T) {
+func TestUnresponsiveQueuesSkipsDeletedQueue(t *testing.T) {
 	n := &managementtest.Node{}
 	n.DeclareIn("lost", 1)
 	n.DeclareIn("q", 1)
@@ -65,7 +65,7 @@ func TestAQueueThatIsDeletedMeanwhileIsNotUnresponsive(t *testing.T) {
 	}
 }
 
-func TestQueueTimeoutIsSecondsThatACommandHas(t *testing.T) {
+func TestUnresponsiveQueuesInvalidArguments(t *testing.T) {
 	n := &managementtest.Node{}
 	n.Form()
 	for _, s := range []string{"0", "-1", "21", "x", "99999999999999999999"} {

@@ -21,9 +21,9 @@ type Maintenance interface {
 	AppStopped() bool
 }
 
-// upgrades are the commands that upgrades call. What needs no doing here succeeds and says
+// upgradeCommands are the commands that upgrades call. What needs no doing here succeeds and says
 // so: a hook that fails stops a rollout.
-func upgrades() []Command {
+func upgradeCommands() []Command {
 	return []Command{
 		{
 			Name: "await_online_quorum_plus_one", Group: GroupCluster,
@@ -38,7 +38,7 @@ func upgrades() []Command {
 			Name: "check_if_node_is_quorum_critical", Group: GroupChecks,
 			Help:   "Check that the node can stop without any queue losing its majority",
 			OfNode: true,
-			Do:     do(nodeTask.critical), Reads: true, Alone: true,
+			Do:     newAction(nodeTask.critical), Reads: true, Alone: true,
 			Local: checkCritical,
 		},
 		{
@@ -48,23 +48,23 @@ func upgrades() []Command {
 				"connections and refuses new ones. The command returns when the node can " +
 				"be stopped. Use 'revive' to leave maintenance mode.",
 			OfNode:  true,
-			Do:      do(func(t nodeTask, ctx context.Context) (api.Reply, error) { return api.Reply{}, t.maintenance.Drain(ctx) }),
+			Do:      newAction(func(t nodeTask, ctx context.Context) (api.Reply, error) { return api.Reply{}, t.maintenance.Drain(ctx) }),
 			Seconds: stopSeconds, Lasting: true,
-			Banner: says("Will put %s into maintenance mode. The node will no longer serve any client traffic!", onNode),
+			Banner: bannerf("Will put %s into maintenance mode. The node will no longer serve any client traffic!", nodeName),
 		},
 		{
 			Name: "revive", Group: GroupNode,
 			Help:   "Take the node out of maintenance mode",
 			OfNode: true,
-			Do: do(func(t nodeTask, ctx context.Context) (api.Reply, error) {
+			Do: newAction(func(t nodeTask, ctx context.Context) (api.Reply, error) {
 				return api.Reply{}, t.maintenance.Revive(ctx)
 			}),
-			Banner: says("Will revive %s from maintenance mode", onNode),
+			Banner: bannerf("Will revive %s from maintenance mode", nodeName),
 		},
 		{
 			Name: "post_upgrade", Group: GroupCompat,
 			Help:  "Do nothing: leaders are balanced automatically",
-			Local: tells("Nothing to do: leaders are balanced across the nodes automatically."),
+			Local: printOnly("Nothing to do: leaders are balanced across the nodes automatically."),
 		},
 		{
 			Name: "rebalance", Group: GroupCluster, Args: "[all]",
@@ -73,8 +73,8 @@ func upgrades() []Command {
 			Examples: []string{"rebalance all"},
 			Takes:    Count{0, 1},
 			Options:  PatternOptions(),
-			Do:       do(queueTask.rebalance),
-			Done:     says("Rebalancing has started, and continues in the background."),
+			Do:       newAction(queueTask.rebalance),
+			Done:     bannerf("Rebalancing has started, and continues in the background."),
 		},
 	}
 }
@@ -92,10 +92,10 @@ func (t queueTask) rebalance(ctx context.Context) (api.Reply, error) {
 	return api.Reply{}, t.queues.Rebalance(ctx)
 }
 
-// tells is what a command does that says something and does nothing.
-func tells(what string) func(context.Context, *Line) error {
+// printOnly is what a command does that says something and does nothing.
+func printOnly(message string) func(context.Context, *Line) error {
 	return func(_ context.Context, l *Line) error {
-		l.Print.Message(what)
+		l.Print.Message(message)
 		return nil
 	}
 }

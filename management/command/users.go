@@ -30,8 +30,8 @@ type userTask struct {
 
 func (userTask) Bind(t *task, n *Node) userTask { return userTask{t, n.Logins} }
 
-// users are the commands that create and delete users.
-func users() []Command {
+// userCommands are the commands that create and delete users.
+func userCommands() []Command {
 	return []Command{
 		{
 			Name: "add_user", Group: GroupUsers, Args: "<username> [<password>]",
@@ -41,23 +41,23 @@ func users() []Command {
 			Examples: []string{"add_user app < password.txt", "add_user app s3cret"},
 			Takes:    Count{2, 2}, Password: 2,
 			Options: []Option{{Name: "pre-hashed-password", Default: false, Help: "Treat the password as a hash from hash_password"}},
-			Do:      do(userTask.addUser),
-			Banner:  says(`Adding user "%s" ...`, arg(0)),
-			Done:    says("Done. Don't forget to grant the user permissions to some virtual hosts! See '%s help set_permissions' to learn more.", program),
+			Do:      newAction(userTask.addUser),
+			Banner:  bannerf(`Adding user "%s" ...`, arg(0)),
+			Done:    bannerf("Done. Don't forget to grant the user permissions to some virtual hosts! See '%s help set_permissions' to learn more.", program),
 		},
 		{
 			Name: "delete_user", Group: GroupUsers, Args: "<username>",
 			Help:     "Delete a user and close its connections",
 			Examples: []string{"delete_user app"},
 			Takes:    Count{1, 1},
-			Do:       do(userTask.deleteUser),
-			Banner:   says(`Deleting user "%s" ...`, arg(0)),
+			Do:       newAction(userTask.deleteUser),
+			Banner:   bannerf(`Deleting user "%s" ...`, arg(0)),
 		},
 	}
 }
 
-// passwords are the commands that change and check passwords.
-func passwords() []Command {
+// passwordCommands are the commands that change and check passwords.
+func passwordCommands() []Command {
 	return []Command{
 		{
 			Name: "change_password", Group: GroupUsers, Args: "<username> [<password>]",
@@ -69,8 +69,8 @@ func passwords() []Command {
 			Options: []Option{
 				{Name: "keep-old", Value: "<until>", Help: "Keep the old password valid for a duration (12h, 7d), until a time (2027-01-31T12:00:00Z), or forever"},
 			},
-			Do:     do(userTask.changePassword, userExists),
-			Banner: says(`Changing password for user "%s" ...`, arg(0)),
+			Do:     newAction(userTask.changePassword, userExists),
+			Banner: bannerf(`Changing password for user "%s" ...`, arg(0)),
 		},
 		{
 			Name: "clear_old_password", Group: GroupUsers, Args: "<username>",
@@ -78,23 +78,23 @@ func passwords() []Command {
 			Details:  "Connections that logged in with the old password stay open.",
 			Examples: []string{"clear_old_password app"},
 			Takes:    Count{1, 1},
-			Do:       do(userTask.clearOldPassword, userExists),
-			Banner:   says(`Clearing old password for user "%s" ...`, arg(0)),
+			Do:       newAction(userTask.clearOldPassword, userExists),
+			Banner:   bannerf(`Clearing old password for user "%s" ...`, arg(0)),
 		},
 		{
 			Name: "list_old_passwords", Group: GroupUsers,
 			Help:    "List users whose old password is still valid",
-			Do:      do(userTask.listOldPasswords),
+			Do:      newAction(userTask.listOldPasswords),
 			Columns: []Term{{"user", "User name"}, {"until", "Expiry time of the old password, or forever"}},
-			Banner:  says("Listing users with old passwords ..."),
+			Banner:  bannerf("Listing users with old passwords ..."),
 		},
 		{
 			Name: "clear_password", Group: GroupUsers, Args: "<username>",
 			Help:     "Remove a user's password, which disables password login",
 			Examples: []string{"clear_password app"},
 			Takes:    Count{1, 1},
-			Do:       do(userTask.clearPassword, userExists),
-			Banner:   says(`Clearing password for user "%s" ...`, arg(0)),
+			Do:       newAction(userTask.clearPassword, userExists),
+			Banner:   bannerf(`Clearing password for user "%s" ...`, arg(0)),
 		},
 		{
 			Name: "authenticate_user", Group: GroupUsers, Args: "<username> [<password>]",
@@ -102,14 +102,14 @@ func passwords() []Command {
 			Details:  "Without <password>, the password is read from standard input.",
 			Examples: []string{"authenticate_user app < password.txt"},
 			Takes:    Count{2, 2}, Password: 2,
-			Do: do(userTask.authenticateUser), WithoutMajority: true,
-			Banner: says(`Authenticating user "%s" ...`, arg(0)),
+			Do: newAction(userTask.authenticateUser), WithoutMajority: true,
+			Banner: bannerf(`Authenticating user "%s" ...`, arg(0)),
 		},
 	}
 }
 
-// userTags are the commands that set and show the tags of users.
-func userTags() []Command {
+// userTagCommands are the commands that set and show the tags of users.
+func userTagCommands() []Command {
 	return []Command{
 		{
 			Name: "set_user_tags", Group: GroupUsers, Args: "<username> [<tag> ...]",
@@ -118,7 +118,7 @@ func userTags() []Command {
 				"<tag>, all tags are removed.",
 			Examples: []string{"set_user_tags alice administrator"},
 			Takes:    Count{1, -1},
-			Do:       do(userTask.setUserTags, userExists),
+			Do:       newAction(userTask.setUserTags, userExists),
 			Local:    setTagsAndWarn,
 			Banner: func(l *Line) string {
 				return fmt.Sprintf(`Setting tags for user "%s" to [%s] ...`, l.Args[0], strings.Join(l.Args[1:], ", "))
@@ -127,15 +127,15 @@ func userTags() []Command {
 		{
 			Name: "list_users", Group: GroupUsers,
 			Help:    "List users and their tags",
-			Do:      do(userTask.listUsers),
+			Do:      newAction(userTask.listUsers),
 			Columns: []Term{{"user", "User name"}, {"tags", "Tags of the user"}},
-			Banner:  says("Listing users ..."),
+			Banner:  bannerf("Listing users ..."),
 		},
 	}
 }
 
-// mustHaveUser refuses a command about a user that is not there.
-func (t *task) mustHaveUser(name string) error {
+// requireUser refuses a command about a user that is not there.
+func (t *task) requireUser(name string) error {
 	if t.view.User(name) == nil {
 		return api.Refused(api.ExitNoUser, "User \"%s\" does not exist", name)
 	}
@@ -177,8 +177,8 @@ func (t userTask) changePassword(ctx context.Context) (api.Reply, error) {
 }
 
 func (t userTask) clearOldPassword(ctx context.Context) (api.Reply, error) {
-	was, err := t.metadata.Administer(ctx, meta.OldPasswordPut{OldPassword: meta.OldPassword{User: t.arg(0)}})
-	if err == nil && !was {
+	existed, err := t.metadata.Administer(ctx, meta.OldPasswordPut{OldPassword: meta.OldPassword{User: t.arg(0)}})
+	if err == nil && !existed {
 		err = api.Refused(api.ExitUnavailable, "User \"%s\" has no old password", t.arg(0))
 	}
 	return api.Reply{}, err
@@ -212,8 +212,8 @@ func setTagsAndWarn(ctx context.Context, l *Line) error {
 		return err
 	}
 	for _, tag := range l.Args[1:] {
-		if meant := role.Intended(tag); meant != "" {
-			l.warn("the tag '%s' grants no access. Did you mean '%s'?", tag, meant)
+		if suggestion := role.Intended(tag); suggestion != "" {
+			l.warn("the tag '%s' grants no access. Did you mean '%s'?", tag, suggestion)
 		}
 	}
 	return nil
@@ -225,13 +225,13 @@ func (t userTask) setUserTags(ctx context.Context) (api.Reply, error) {
 
 func (t userTask) listUsers(context.Context) (r api.Reply, err error) {
 	for u := range t.view.Users() {
-		r.Rows = append(r.Rows, api.Row{"user": u.Name, "tags": listed(u.Tags)})
+		r.Rows = append(r.Rows, api.Row{"user": u.Name, "tags": nonNil(u.Tags)})
 	}
 	return r, nil
 }
 
-// listed is a list that is not null when it is empty.
-func listed(s []string) []string { return append([]string{}, s...) }
+// nonNil is a list that is not null when it is empty.
+func nonNil(s []string) []string { return append([]string{}, s...) }
 
 // userExists requires the user in the first argument.
-func userExists(t *task) error { return t.mustHaveUser(t.arg(0)) }
+func userExists(t *task) error { return t.requireUser(t.arg(0)) }

@@ -11,7 +11,7 @@ import (
 	"warren/management/managementtest"
 )
 
-func TestCommandsTakeNoPasswordThatBreaksTheRules(t *testing.T) {
+func TestPasswordValidation(t *testing.T) {
 	n := &managementtest.Node{Chosen: definitions.Passwords{Algorithm: meta.HashSHA512, Validator: definitions.MinLength, BytesMin: 5}}
 	n.Do(t, "add_user", "bob", "12345")
 	for command, user := range map[string]string{"add_user": "eve", "change_password": "bob"} {
@@ -25,10 +25,10 @@ func TestCommandsTakeNoPasswordThatBreaksTheRules(t *testing.T) {
 	n.Do(t, "clear_password", "bob")
 }
 
-func TestAnOldPasswordIsKeptAsLongAsTheOperatorSays(t *testing.T) {
+func TestChangePasswordKeepOld(t *testing.T) {
 	n := &managementtest.Node{}
 	n.Do(t, "add_user", "bob", "a")
-	kept := func(want string) {
+	wantOldPasswords := func(want string) {
 		t.Helper()
 		got := ""
 		for p := range n.View().OldPasswords(0) {
@@ -45,16 +45,16 @@ func TestAnOldPasswordIsKeptAsLongAsTheOperatorSays(t *testing.T) {
 	if err := rotate("b", "soon"); err == nil || !strings.Contains(err.Error(), "--keep-old: 'soon' is neither") {
 		t.Errorf("got %v", err)
 	}
-	kept("")
+	wantOldPasswords("")
 	if err := rotate("b", "7d"); err != nil || !n.View().User("bob").CheckPassword("b") {
 		t.Error(err)
 	}
-	kept("bob true true")
+	wantOldPasswords("bob true true")
 	if r := n.Do(t, "list_old_passwords"); len(r.Rows) != 1 || r.Rows[0]["user"] != "bob" || r.Rows[0]["until"] == "forever" {
 		t.Errorf("%+v", r)
 	}
 	n.Do(t, "clear_old_password", "bob")
-	kept("")
+	wantOldPasswords("")
 	if _, err := n.Ask(t.Context(), "clear_old_password", "bob"); err == nil || !strings.Contains(err.Error(), "has no old password") {
 		t.Errorf("got %v", err)
 	}
@@ -62,12 +62,12 @@ func TestAnOldPasswordIsKeptAsLongAsTheOperatorSays(t *testing.T) {
 	if err := rotate("b", "forever"); err != nil {
 		t.Error(err)
 	}
-	kept("bob false true")
+	wantOldPasswords("bob false true")
 	n.Do(t, "change_password", "bob", "c")
-	kept("")
+	wantOldPasswords("")
 }
 
-func TestUsersVHostsAndPermissionsAreKeptAndListed(t *testing.T) {
+func TestUserVHostAndPermissionCommands(t *testing.T) {
 	n := &managementtest.Node{Tags: map[string][]string{"bob": nil}}
 	n.Do(t, "add_user", "bob", "secret")
 	if u := n.View().User("bob"); !u.CheckPassword("secret") {

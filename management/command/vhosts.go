@@ -11,8 +11,8 @@ import (
 	"warren/management/definitions"
 )
 
-// vhosts are the commands that create and describe vhosts.
-func vhosts() []Command {
+// vhostEditCommands are the commands that create and describe vhosts.
+func vhostEditCommands() []Command {
 	return []Command{
 		{
 			Name: "add_vhost", Group: GroupVHosts, Args: "<vhost>",
@@ -21,8 +21,8 @@ func vhosts() []Command {
 			Examples: []string{"add_vhost shop", "add_vhost --description 'Online shop' --default-queue-type quorum shop"},
 			Takes:    Count{1, 1},
 			Options:  vhostOptions(),
-			Do:       do((*task).addVHost),
-			Banner:   says(`Adding vhost "%s" ...`, arg(0)),
+			Do:       newAction((*task).addVHost),
+			Banner:   bannerf(`Adding vhost "%s" ...`, arg(0)),
 		},
 		{
 			Name: "update_vhost_metadata", Group: GroupVHosts, Args: "<vhost>",
@@ -30,24 +30,24 @@ func vhosts() []Command {
 			Examples: []string{"update_vhost_metadata --tags production,eu shop"},
 			Takes:    Count{1, 1},
 			Options:  vhostOptions(),
-			Do:       do(func(t *task, ctx context.Context) (api.Reply, error) { return t.updateVHost(ctx, t.Options) }),
-			Banner:   says(`Updating metadata of vhost "%s" ...`, arg(0)),
+			Do:       newAction(func(t *task, ctx context.Context) (api.Reply, error) { return t.updateVHost(ctx, t.Options) }),
+			Banner:   bannerf(`Updating metadata of vhost "%s" ...`, arg(0)),
 		},
 		{
 			Name: "set_vhost_tags", Group: GroupVHosts, Args: "<vhost> [<tag> ...]",
 			Help:     "Replace a vhost's tags",
 			Examples: []string{"set_vhost_tags shop production eu"},
 			Takes:    Count{1, -1},
-			Do: do(func(t *task, ctx context.Context) (api.Reply, error) {
+			Do: newAction(func(t *task, ctx context.Context) (api.Reply, error) {
 				return t.updateVHost(ctx, map[string]string{"tags": strings.Join(t.Args[1:], ",")})
 			}),
-			Banner: says(`Setting tags for virtual host "%s" to [%s] ...`, arg(0), func(l *Line) string { return strings.Join(l.Args[1:], ", ") }),
+			Banner: bannerf(`Setting tags for virtual host "%s" to [%s] ...`, arg(0), func(l *Line) string { return strings.Join(l.Args[1:], ", ") }),
 		},
 	}
 }
 
-// existingVHosts are the commands that protect, delete and list vhosts.
-func existingVHosts() []Command {
+// vhostLifecycleCommands are the commands that protect, delete and list vhosts.
+func vhostLifecycleCommands() []Command {
 	return []Command{
 		{
 			Name: "enable_vhost_deletion_protection", Group: GroupVHosts, Args: "<vhost>",
@@ -55,7 +55,7 @@ func existingVHosts() []Command {
 			Examples: []string{"enable_vhost_deletion_protection shop"},
 			Takes:    Count{1, 1},
 			Do:       protectVHost("true"),
-			Banner:   says(`Protecting virtual host "%s" from removal by updating its metadata...`, arg(0)),
+			Banner:   bannerf(`Protecting virtual host "%s" from removal by updating its metadata...`, arg(0)),
 		},
 		{
 			Name: "disable_vhost_deletion_protection", Group: GroupVHosts, Args: "<vhost>",
@@ -63,22 +63,22 @@ func existingVHosts() []Command {
 			Examples: []string{"disable_vhost_deletion_protection shop"},
 			Takes:    Count{1, 1},
 			Do:       protectVHost("false"),
-			Banner:   says(`Removing deletion protection from virtual host "%s" by updating its metadata...`, arg(0)),
+			Banner:   bannerf(`Removing deletion protection from virtual host "%s" by updating its metadata...`, arg(0)),
 		},
 		{
 			Name: "delete_vhost", Group: GroupVHosts, Args: "<vhost>",
 			Help:     "Delete a vhost and everything in it, and close its connections",
 			Examples: []string{"delete_vhost shop"},
 			Takes:    Count{1, 1},
-			Do:       do((*task).deleteVHost),
-			Banner:   says(`Deleting vhost "%s" ...`, arg(0)),
+			Do:       newAction((*task).deleteVHost),
+			Banner:   bannerf(`Deleting vhost "%s" ...`, arg(0)),
 		},
 		{
 			Name: "list_vhosts", Group: GroupVHosts, Args: "[<column> ...]",
 			Help:     "List vhosts",
 			Examples: []string{"list_vhosts name description tags"},
 			Takes:    Count{0, -1},
-			Do:       do((*task).listVHosts),
+			Do:       newAction((*task).listVHosts),
 			Columns:  []Term{{"name", "Vhost name"}},
 			Optional: []Term{
 				{"description", "Description"},
@@ -89,37 +89,37 @@ func existingVHosts() []Command {
 				{"cluster_state", "State on each node: running or nodedown"},
 			},
 			Empty:  []string{"metadata"},
-			Banner: says("Listing vhosts ..."),
+			Banner: bannerf("Listing vhosts ..."),
 		},
 	}
 }
 
-// tracing are the commands that switch the firehose on and off.
-func tracing() []Command {
+// tracingCommands are the commands that switch the firehose on and off.
+func tracingCommands() []Command {
 	return []Command{
 		{
 			Name: "trace_on", Group: GroupVHosts,
 			Help:   "Copy a vhost's messages to the exchange amq.rabbitmq.trace",
-			Do:     do((*task).trace, vhostExists),
-			Banner: says(`Starting tracing for vhost "%s" ...`, inVHost),
+			Do:     newAction((*task).trace, vhostExists),
+			Banner: bannerf(`Starting tracing for vhost "%s" ...`, vhostName),
 		},
 		{
 			Name: "trace_off", Group: GroupVHosts,
 			Help:   "Stop the message tracing started by trace_on",
-			Do:     do((*task).trace, vhostExists),
-			Banner: says(`Stopping tracing for vhost "%s" ...`, inVHost),
+			Do:     newAction((*task).trace, vhostExists),
+			Banner: bannerf(`Stopping tracing for vhost "%s" ...`, vhostName),
 		},
 	}
 }
 
-const protection = "protected-from-deletion"
+const protectionOption = "protected-from-deletion"
 
 func vhostOptions() []Option {
 	return []Option{
 		{Name: "description", Value: "<text>", Help: "Description of the vhost"},
 		{Name: "tags", Value: "<tag>,...", Help: "Tags, separated by commas"},
 		{Name: "default-queue-type", Value: "classic|quorum|stream", Help: "Queue type to use if a client sets no x-queue-type"},
-		{Name: protection, OneOf: "true false", Value: "true|false", Help: "Whether the vhost is protected from deletion"},
+		{Name: protectionOption, OneOf: "true false", Value: "true|false", Help: "Whether the vhost is protected from deletion"},
 	}
 }
 
@@ -131,15 +131,15 @@ func (t *task) addVHost(ctx context.Context) (api.Reply, error) {
 }
 
 func protectVHost(on string) action {
-	return do(func(t *task, ctx context.Context) (api.Reply, error) {
-		return t.updateVHost(ctx, map[string]string{protection: on})
+	return newAction(func(t *task, ctx context.Context) (api.Reply, error) {
+		return t.updateVHost(ctx, map[string]string{protectionOption: on})
 	})
 }
 
 // updateVHost changes the vhost that the first argument names.
 func (t *task) updateVHost(ctx context.Context, options map[string]string) (api.Reply, error) {
 	if len(options) == 0 {
-		return api.Reply{}, api.Refused(api.ExitUsage, "not enough arguments: give --description, --tags, --default-queue-type or --%s", protection)
+		return api.Reply{}, api.Refused(api.ExitUsage, "not enough arguments: give --description, --tags, --default-queue-type or --%s", protectionOption)
 	}
 	t.VHost = t.arg(0)
 	if err := vhostExists(t); err != nil {
@@ -163,18 +163,18 @@ func (t *task) putVHost(ctx context.Context, old *meta.VHost, options map[string
 		}
 		op.DefaultQueueType = kind
 	}
-	switch options[protection] {
+	switch options[protectionOption] {
 	case "true":
-		op.Tags = append(shownTags(op.Tags), meta.ProtectedTag)
+		op.Tags = append(visibleTags(op.Tags), meta.ProtectedTag)
 	case "false":
-		op.Tags = shownTags(op.Tags)
+		op.Tags = visibleTags(op.Tags)
 	}
 	return t.change(ctx, op)
 }
 
-// shownTags are the tags of a vhost without the one that stores its protection.
-func shownTags(tags []string) []string {
-	return slices.DeleteFunc(listed(tags), func(tag string) bool { return tag == meta.ProtectedTag })
+// visibleTags are the tags of a vhost without the one that stores its protection.
+func visibleTags(tags []string) []string {
+	return slices.DeleteFunc(nonNil(tags), func(tag string) bool { return tag == meta.ProtectedTag })
 }
 
 func (t *task) deleteVHost(ctx context.Context) (api.Reply, error) {
@@ -191,7 +191,7 @@ func (t *task) deleteVHost(ctx context.Context) (api.Reply, error) {
 func (t *task) listVHosts(ctx context.Context) (r api.Reply, err error) {
 	for v := range t.view.VHosts() {
 		r.Rows = append(r.Rows, api.Row{
-			"name": v.Name, "description": v.Description, "tags": shownTags(v.Tags), "default_queue_type": v.DefaultQueueType,
+			"name": v.Name, "description": v.Description, "tags": visibleTags(v.Tags), "default_queue_type": v.DefaultQueueType,
 			"tracing": t.view.Tracing(v.Name), "protected_from_deletion": v.Protected(),
 		})
 	}

@@ -36,11 +36,11 @@ type Answer struct {
 
 // Printer is the standard output of one command. Close returns the first error of all methods.
 type Printer struct {
-	style    Style
-	raw      io.Writer
-	said     []string
-	answered bool
-	err      error
+	style     Style
+	raw       io.Writer
+	summaries []string
+	hasResult bool
+	err       error
 }
 
 // New returns a Printer that writes to w.
@@ -68,7 +68,7 @@ func (p *Printer) Remark(format string, args ...any) {
 
 // Say is a Remark about the result. In JSON it becomes the message of a command without an Answer.
 func (p *Printer) Say(format string, args ...any) {
-	p.said = append(p.said, fmt.Sprintf(format, args...))
+	p.summaries = append(p.summaries, fmt.Sprintf(format, args...))
 	p.Remark(format, args...)
 }
 
@@ -77,10 +77,10 @@ func (p *Printer) Message(text string) { p.Show(Answer{Text: text + "\n"}) }
 
 // Show prints the data of a command.
 func (p *Printer) Show(a Answer) {
-	if p.answered && p.structured() {
+	if p.hasResult && p.structured() {
 		p.fail(errors.New("the command has several results, which this formatter cannot show: omit --formatter"))
 	}
-	p.answered = true
+	p.hasResult = true
 	switch {
 	case p.style.File:
 		p.write(a.Text)
@@ -97,7 +97,7 @@ func (p *Printer) Show(a Answer) {
 
 // Stream prints complete lines of an answer that has no end. It returns the first error of the output.
 func (p *Printer) Stream(lines string) error {
-	if p.answered = true; lines != "" {
+	if p.hasResult = true; lines != "" {
 		p.write(lines)
 	}
 	return p.err
@@ -105,14 +105,14 @@ func (p *Printer) Stream(lines string) error {
 
 // Binary returns the output for bytes that must stay unchanged. They are the command's answer.
 func (p *Printer) Binary() io.Writer {
-	p.answered = true
+	p.hasResult = true
 	return p.raw
 }
 
 // Close completes the output of a command that has succeeded.
 func (p *Printer) Close() error {
-	if !p.answered && !p.style.File && p.style.Formatter == "json" {
-		p.Message(strings.Join(p.said, "\n"))
+	if !p.hasResult && !p.style.File && p.style.Formatter == "json" {
+		p.Message(strings.Join(p.summaries, "\n"))
 	}
 	return p.err
 }

@@ -34,7 +34,7 @@ func (p *Printer) showTable(columns []string, rows []api.Row) {
 	case "csv":
 		p.writeCSV(lines)
 	case "pretty_table":
-		p.write(boxed(lines))
+		p.write(drawBoxTable(lines))
 	default:
 		for _, line := range lines {
 			p.write(strings.Join(line, "\t") + "\n")
@@ -111,7 +111,7 @@ func Cell(v any) string {
 		parts := make([]string, len(v))
 		for i, x := range v {
 			if t, ok := x.([]any); ok && len(t) == 3 {
-				parts[i] = fmt.Sprintf("{%q,%s}", t[0], inner(t[2]))
+				parts[i] = fmt.Sprintf("{%q,%s}", t[0], formatNested(t[2]))
 			} else {
 				parts[i] = Cell(x)
 			}
@@ -121,26 +121,26 @@ func Cell(v any) string {
 		}
 		return "[" + strings.Join(parts, ", ") + "]"
 	case map[string]any:
-		return table(v)
+		return formatObject(v)
 	}
 	return fmt.Sprint(v)
 }
 
-// table is an object as rabbitmqctl shows the properties of a client.
-func table(object map[string]any) string {
+// formatObject is an object as rabbitmqctl shows the properties of a client.
+func formatObject(object map[string]any) string {
 	parts := make([]string, 0, len(object))
 	for _, key := range slices.Sorted(maps.Keys(object)) {
-		shown := inner(object[key])
+		shown := formatNested(object[key])
 		if t, ok := object[key].(map[string]any); ok {
-			shown = table(t)
+			shown = formatObject(t)
 		}
 		parts = append(parts, fmt.Sprintf("{%q,%s}", key, shown))
 	}
 	return "[" + strings.Join(parts, ",") + "]"
 }
 
-// inner is a value inside another one.
-func inner(v any) string {
+// formatNested is a value inside another one.
+func formatNested(v any) string {
 	b, err := json.Marshal(v)
 	if err != nil {
 		return fmt.Sprint(v)
@@ -148,8 +148,8 @@ func inner(v any) string {
 	return string(b)
 }
 
-// boxed draws a table; the first line is its header.
-func boxed(lines [][]string) string {
+// drawBoxTable draws a table; the first line is its header.
+func drawBoxTable(lines [][]string) string {
 	widths := make([]int, len(lines[0]))
 	for _, line := range lines {
 		for i, s := range line {

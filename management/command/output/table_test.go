@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestCellsShowArgumentsAsRabbitmqctlDoes(t *testing.T) {
+func TestCellMatchesRabbitmqctl(t *testing.T) {
 	for want, v := range map[string]any{
 		"": nil, "a\tb": "a\tb", "3": json.Number("3"), "true": true, "[]": []any{}, "[a, b]": []any{"a", "b"}, `[{"a",[{"b",true}]},{"k","v"}]`: map[string]any{"k": "v", "a": map[string]any{"b": true}},
 		`[{"x-max-length",7},{"x-queue-type","quorum"}]`: []any{[]any{"x-max-length", "signedint", json.Number("7")}, []any{"x-queue-type", "longstr", "quorum"}},

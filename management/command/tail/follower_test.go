@@ -14,15 +14,15 @@ import (
 	"warren/management/command/output"
 )
 
-// script is a node that gives one response per poll, and then none. A nil response is an outage.
-type script struct {
+// scriptedTail is a node that gives one response per poll, and then none. A nil response is an outage.
+type scriptedTail struct {
 	Follower
 	out, warnings strings.Builder
 	closed        bool
 }
 
-func follow(style output.Style, responses ...*api.Tailed) *script {
-	s := &script{}
+func follow(style output.Style, responses ...*api.Tailed) *scriptedTail {
+	s := &scriptedTail{}
 	s.Print, s.JSON, s.Banner = output.New(&s.out, style), style.Formatter == "json", "banner"
 	s.Warn = func(format string, args ...any) { fmt.Fprintf(&s.warnings, format+"\n", args...) }
 	s.Poll = func(_ context.Context, _ string, last bool) (r *api.Tailed, err error) {
@@ -45,7 +45,7 @@ func messages(bodies ...string) *api.Tailed {
 	return r
 }
 
-func TestEachMessageIsOneEscapedLine(t *testing.T) {
+func TestMessagePrintedAsOneEscapedLine(t *testing.T) {
 	const hostile = "x\n\x1b[2J\r\u009b\u202e"
 	for _, formatter := range []string{"", "json"} {
 		s := follow(output.Style{Formatter: formatter, Quiet: true}, messages(hostile, "beyond the count"))
@@ -61,7 +61,7 @@ func TestEachMessageIsOneEscapedLine(t *testing.T) {
 	}
 }
 
-func TestATailOutlastsAnOutageAndEndsCleanly(t *testing.T) {
+func TestTailSurvivesShortOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		down := &api.Tailed{Gaps: []api.TailGap{{Node: "two", Reason: api.GapUnreachable}}}
 		s := follow(output.Style{}, messages("before"), nil, nil, down, down, &api.Tailed{Skipped: 7}, messages("after"))
@@ -78,7 +78,7 @@ func TestATailOutlastsAnOutageAndEndsCleanly(t *testing.T) {
 	})
 }
 
-func TestALongOutageEndsATail(t *testing.T) {
+func TestTailFailsAfterLongOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		if s := follow(output.Style{}, append([]*api.Tailed{{}}, make([]*api.Tailed, 1000)...)...); s.Run(t.Context()) == nil {
 			t.Error("no error")
