@@ -11,7 +11,7 @@ import (
 	"warren/mq"
 )
 
-// fakeProvider renews tokens that end after an hour.
+// fakeProvider issues and renews tokens that expire after an hour.
 type fakeProvider struct {
 	tokens   map[string]mq.User
 	next     string
@@ -19,7 +19,7 @@ type fakeProvider struct {
 	failing  bool
 }
 
-// expiringRights is all rights, up to a time.
+// expiringRights grants all rights until a given time.
 type expiringRights struct {
 	allowAll
 	ends time.Time
@@ -62,21 +62,21 @@ func TestSessionTokenRenewal(t *testing.T) {
 		}
 		_, state, _ := strings.Cut(v.request("GET", signInPath+"?from=http://example.com/", "").Header().Get("Location"), "state=")
 		if w := v.request("GET", signedInPath+"?code=c&state=other", ""); w.Header().Get("Location") != "/?login=again" {
-			t.Errorf("with another state the browser goes to %s", w.Header().Get("Location"))
+			t.Errorf("wrong state: redirect to %s, want /?login=again", w.Header().Get("Location"))
 		}
 		v.request("GET", signedInPath+"?code=c&state="+state, "")
 		v.wantStatus(200, "after the login")
 		if p.renewals != 0 {
-			t.Error("the token was renewed at once")
+			t.Error("the token was renewed immediately")
 		}
 		<-time.After(time.Hour - renewBefore)
-		v.wantStatus(200, "shortly before the token ends")
+		v.wantStatus(200, "shortly before the token expires")
 		v.wantStatus(200, "with the next token")
 		if p.next != "c+" || p.renewals != 1 {
 			t.Errorf("the token is %q after %d renewals, want c+ after one", p.next, p.renewals)
 		}
 		p.failing = true
 		<-time.After(time.Hour - renewBefore)
-		v.wantStatus(200, "the provider does not renew it, and it still counts")
+		v.wantStatus(200, "renewal fails while the token is still valid")
 	})
 }

@@ -19,13 +19,12 @@ import (
 )
 
 const (
-	// backupSeconds is how long a backup may take, or a restore, if the operator does not say.
+	// backupSeconds is the default timeout of a backup or restore.
 	backupSeconds = 24 * 60 * 60
-	// backupRate is how much a backup reads in a second if the operator does not say, in MiB.
+	// backupRate is the default read rate of a backup, in MiB per second.
 	backupRate = 20
 )
 
-// backupCommands are the commands that write the cluster to a file.
 func backupCommands() []Command {
 	return []Command{
 		{
@@ -47,19 +46,19 @@ func backupCommands() []Command {
 	}
 }
 
-// writeBackup has a node make a backup, and keeps it if it is whole.
+// writeBackup downloads a backup from a node, and keeps it if it is complete.
 func writeBackup(ctx context.Context, l *Line) error {
 	path, keep := l.Args[0], 0
 	dir := ""
 	switch info, err := os.Stat(path); {
-	case path == stdioPath: // whatever has that name
-	case err != nil: // it is not there yet, or writing says what is wrong
+	case path == stdioPath: // even if a file has that name
+	case err != nil: // the file does not exist yet, or writing it will report the error
 	case info.IsDir():
 		dir, path = path, filepath.Join(path, backupPrefix+time.Now().UTC().Format("20060102T150405Z")+backupSuffix)
 	case !info.Mode().IsRegular():
 		return client.Fail(api.ExitUsage, "%s is neither a regular file nor a directory, and the backup would replace it. To write to it, use 'backup - > %s'", path, path)
 	default:
-		if path, err = filepath.EvalSymlinks(path); err != nil { // a link stays one
+		if path, err = filepath.EvalSymlinks(path); err != nil { // preserve a symlink
 			return client.Fail(api.ExitData, "%v", err)
 		}
 	}
@@ -113,17 +112,17 @@ func describeSources(all *backup.Contents) string {
 	return text
 }
 
-// saveBackup writes a file that has its name only once it is whole and on the disk. It has
-// hashes of passwords and everybody's messages: it is for its owner alone.
+// saveBackup writes a temporary file, and renames it once it is complete and synced. The file contains
+// password hashes and all users' messages, so only its owner can read it.
 func saveBackup(path string, from io.Reader) (all *backup.Contents, bytes int64, err error) {
 	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*"+partSuffix)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, 0, fmt.Errorf("the directory %s does not exist", filepath.Dir(path))
 	}
-	if err != nil { // without the temporary name, which the operator never gave
+	if err != nil { // omit the temporary name, which the operator never gave
 		return nil, 0, fmt.Errorf("cannot create a file in %s: %w", filepath.Dir(path), cmp.Or(errors.Unwrap(err), err))
 	}
-	defer os.Remove(f.Name()) // unless it has got its name
+	defer os.Remove(f.Name()) // no effect after the rename
 	defer f.Close()
 	if all, err = backup.Check(io.TeeReader(from, f)); err != nil {
 		return nil, 0, err
@@ -141,23 +140,23 @@ func saveBackup(path string, from io.Reader) (all *backup.Contents, bytes int64,
 		return nil, 0, err
 	}
 	if dir, err := os.Open(filepath.Dir(path)); err == nil {
-		_ = dir.Sync() // not every system can: the name may then be lost with the power
+		_ = dir.Sync() // not supported everywhere; a power loss may then undo the rename
 		dir.Close()
 	}
 	return all, bytes, nil
 }
 
-// The names of backups that go into a folder begin and end like this.
+// The names of backups that are written to a directory.
 const (
 	backupPrefix = "warren-"
 	backupSuffix = ".backup"
-	partSuffix   = ".part" // until it is whole
-	// partIdle is how long nobody writes to a part if its command was killed.
+	partSuffix   = ".part" // of an incomplete backup
+	// partIdle is the age at which an unmodified partial file is considered abandoned.
 	partIdle = time.Hour
 )
 
-// removeOldBackups leaves the newest ones of a folder, whose names are in the order of time, and
-// none that were never completed.
+// removeOldBackups deletes all but the newest keep backups in a directory, whose names sort by time. It also
+// deletes abandoned partial files.
 func removeOldBackups(dir string, keep int) error {
 	all, err := os.ReadDir(dir)
 	if err != nil {

@@ -35,7 +35,6 @@ func (memberTask) Bind(t *task, n *Node) memberTask { return memberTask{t, n.Mem
 // shrinkSeconds is how long a node may take to hand over its replicas.
 const shrinkSeconds = 60 * 60
 
-// clusterCommands are the commands about the cluster as a whole.
 func clusterCommands() []Command {
 	return []Command{
 		{
@@ -61,7 +60,6 @@ func clusterCommands() []Command {
 	}
 }
 
-// membershipCommands are the commands that add and remove nodes, and name the cluster.
 func membershipCommands() []Command {
 	return []Command{
 		{
@@ -110,7 +108,7 @@ func membershipCommands() []Command {
 	}
 }
 
-// clusterStatus shows who is in the cluster, in rabbitmqctl's form.
+// clusterStatus prints the cluster's members in rabbitmqctl's format.
 func clusterStatus(ctx context.Context, l *Line) error {
 	reply, err := l.send(ctx)
 	if err != nil {
@@ -130,7 +128,7 @@ func clusterStatus(ctx context.Context, l *Line) error {
 	}
 	text := fmt.Sprintf("Basics\n\nCluster name: %s\nCluster id: %s\n\nDisk Nodes\n\n%s\nRunning Nodes\n\n%s\nVersions\n\n%s: Warren %s\n",
 		output.Cell(row["cluster_name"]), output.Cell(row["cluster_id"]), lines(row["disk_nodes"]), lines(row["running_nodes"]), output.Cell(row["node"]), output.Cell(row["version"]))
-	if states, ok := row["maintenance_status"].(map[string]any); ok { // an older node does not say
+	if states, ok := row["maintenance_status"].(map[string]any); ok { // an older node omits it
 		text += "\nMaintenance status\n\n"
 		for _, name := range slices.Sorted(maps.Keys(states)) {
 			text += fmt.Sprintf("Node: %s, status: %s\n", output.Cell(name), output.Cell(states[name]))
@@ -144,8 +142,7 @@ func clusterStatus(ctx context.Context, l *Line) error {
 	return nil
 }
 
-// setClusterName names the cluster for all its nodes, which keep the name as the
-// global parameter that RabbitMQ keeps it as.
+// setClusterName stores the cluster's name in the same global parameter as RabbitMQ.
 func (t *task) setClusterName(ctx context.Context) (api.Reply, error) {
 	if name := t.arg(0); name == "" || len(name) > meta.ClusterNameBytesMax {
 		return api.Reply{}, api.Refused(api.ExitData, "the name of a cluster must be 1 to %d bytes", meta.ClusterNameBytesMax)

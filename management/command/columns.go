@@ -30,11 +30,10 @@ func (c *Command) ColumnNames() []string {
 	return Names(slices.Concat(c.Columns, c.Optional))
 }
 
-// Rows of lists have every column that RabbitMQ's have, so that scripts and monitors
-// find them. What has no meaning here is 0 or empty.
+// Rows include every column that RabbitMQ has, so that scripts and monitors find them. Columns without
+// meaning in Warren are 0 or empty.
 
-// fillMissingColumns adds the columns that are asked for and that a row lacks. numbers are those
-// that are 0.
+// fillMissingColumns adds the requested columns that a row lacks: 0 for those in numbers, otherwise "".
 func (t *task) fillMissingColumns(r api.Row, numbers []string) {
 	for _, column := range t.Args {
 		if _, ok := r[column]; ok {
@@ -46,8 +45,8 @@ func (t *task) fillMissingColumns(r api.Row, numbers []string) {
 	}
 }
 
-// queueNumericColumns are numeric columns of queues that have no meaning here, or that stay 0
-// until the leader has reported them. The others are the same for connections and channels.
+// queueNumericColumns returns the numeric queue columns that are always 0, or 0 until the leader has reported
+// them.
 func queueNumericColumns() []string {
 	return []string{
 		"messages_ready_ram", "messages_unacknowledged_ram", "messages_ram", "messages_persistent",
@@ -56,10 +55,10 @@ func queueNumericColumns() []string {
 	}
 }
 
-// connectionNumericColumns: see queueNumericColumns.
+// connectionNumericColumns is like queueNumericColumns, for connections.
 func connectionNumericColumns() []string { return []string{"recv_cnt", "send_cnt", "send_pend"} }
 
-// connectionTextColumns: see queueNumericColumns.
+// connectionTextColumns returns the connection columns that default to "".
 func connectionTextColumns() []string {
 	return []string{
 		"ssl_protocol", "ssl_key_exchange", "ssl_cipher", "ssl_hash", "peer_cert_subject", "peer_cert_issuer", "peer_cert_validity",
@@ -67,11 +66,11 @@ func connectionTextColumns() []string {
 	}
 }
 
-// channelNumericColumns: see queueNumericColumns.
+// channelNumericColumns is like queueNumericColumns, for channels.
 func channelNumericColumns() []string { return []string{"messages_uncommitted", "acks_uncommitted"} }
 
-// pid stands for RabbitMQ's name of a process, for a connection or a channel of it
-// (0 for none). Like that, it has no spaces.
+// pid returns a substitute for RabbitMQ's Erlang process ID of a connection (channel 0) or a channel. Like
+// the original, it contains no spaces.
 func pid(node, connection string, channel uint16) string {
 	return fmt.Sprintf("<%s.%d.%d>", node, crc32.ChecksumIEEE([]byte(connection)), channel)
 }

@@ -8,8 +8,8 @@ import (
 	"warren/internal/safetext"
 )
 
-// Command is one command, whole: what an operator types, what the node does for it, and
-// what the operator sees of it. The names, arguments and options are rabbitmqctl's.
+// Command defines one command: its syntax, its action on the node, and its output. The names, arguments and
+// options are rabbitmqctl's.
 type Command struct {
 	Name  string
 	Group Group
@@ -20,34 +20,32 @@ type Command struct {
 	Help, Details string
 	// Examples are shell command lines that begin with the command's name.
 	Examples []string
-	Takes    Count // arguments on the command line
+	Takes    Count // on the command line
 	Options  []Option
-	// Password is which of the arguments is a password, from 1 on; 0 if none is. The last
-	// argument may be left out if it is one, and comes from the standard input then.
+	// Password is the 1-based index of the password argument, or 0. If it is the last argument, it can be
+	// omitted and is then read from standard input.
 	Password int
-	// Seconds is how long the command may take if the operator does not say, 0 for as long
-	// as most do.
+	// Seconds is the command's default timeout; 0 selects the general default.
 	Seconds int
 
-	// For is who may give the command besides administrators.
+	// AllowedTo selects the users who may run the command besides administrators.
 	For Audience
-	// Do is what the node does; nil if it has nothing to do.
+	// Do is the action on the node, or nil if there is none.
 	Do action
-	// Sends is how many arguments the node gets, if the command line keeps some of Takes to
-	// itself or reads them from a file.
+	// NumSentArgs is the number of arguments that the node receives, if that differs from NumArgs because the
+	// CLI consumes some or reads them from a file.
 	Sends *Count
-	// Lasting commands have as long on the node as the operator gives them.
+	// LongRunning commands use the operator's timeout on the node too.
 	Lasting bool
-	// Alone is what a node does that has no metadata yet.
+	// WithoutMetadata commands also work on a node that has no metadata yet.
 	Alone bool
-	// WithoutMajority says that a command which is audited as a change takes no decision by the metadata, so
-	// that it works without a majority.
+	// WithoutMajority marks a command that is audited as a change but bases no decision on the metadata, so
+	// it works without a majority.
 	WithoutMajority bool
-	// Reads says that the command changes nothing. Lists do not need to say so.
+	// ReadOnly marks a command that changes nothing. It is implied for lists.
 	Reads bool
 
-	// Banner is what the operator sees before the command begins, and Done what is said
-	// after it.
+	// Banner is printed before the command runs, and Done after it.
 	Banner, Done func(*Line) string
 	// Columns are the default columns of a list. If it takes any number of arguments, these select among
 	// Columns, Optional and Empty. Empty are columns of RabbitMQ that have no value in Warren.
@@ -55,40 +53,38 @@ type Command struct {
 	Empty             []string
 	// Keys are the keys of a JSON argument.
 	Keys []Term
-	// Form is the one --formatter that the command takes, "" for those of lists.
+	// Formatter is the only --formatter that the command accepts; "" allows those of lists.
 	Form string
-	// OfNode says that the command concerns the node that it is sent to, and not the cluster.
+	// NodeScoped marks a command that concerns the receiving node, not the cluster.
 	OfNode bool
-	// WritesFile says that the first argument names a file to write, or the standard output.
+	// WritesFile marks a command whose first argument is an output file, or standard output.
 	WritesFile bool
-	// Local is what the command line does instead of asking the node and printing its
-	// reply.
+	// Local runs in the CLI, instead of the default of sending the request and printing the reply.
 	Local func(context.Context, *Line) error
 }
 
-// Audience are operators who may give a command for a vhost of theirs.
+// Audience selects the non-administrators who may run a command in their own vhosts.
 type Audience uint8
 
 const (
 	Nobody              Audience = iota
-	VHostAdministrators          // who administers the vhost
-	VHostUsers                   // who may look into the vhost, and is shown what he sees there
+	VHostAdministrators          // the administrators of the vhost
+	VHostUsers                   // users with access to the vhost; results are filtered for them
 )
 
-// Count is a range of numbers of arguments. Most is -1 if there may be any number.
+// Count is a range of argument counts. Max is -1 for no limit.
 type Count struct{ Least, Most int }
 
-// argsMax is how many arguments a node takes where there may be any number.
+// argsMax is the node's limit on arguments for commands without a maximum.
 const argsMax = 1000
 
-// Option is an option that a command takes beside those that all take.
+// Option is a command-specific option.
 type Option struct {
 	Name, Letter string
-	// Default is false for an option without a value, a number for one with a number, and
-	// nil for one with a text.
+	// Default is false for a flag, a number for a numeric option, and nil for a text option.
 	Default any
-	Whole   bool   // the text has to be a whole number
-	OneOf   string // the texts that are valid, with blanks between them; "" for any
+	Whole   bool   // the text must be an integer
+	OneOf   string // space-separated valid values; "" allows any
 	// Value stands for the option's value in the help: a placeholder such as <n>, or choices such as
 	// oldest|newest, which the shell completes.
 	Value, Help string
@@ -135,7 +131,7 @@ func All() []Command {
 	)
 }
 
-// Find returns the command of a name, or nil.
+// Find returns the named command, or nil.
 func Find(name string) *Command {
 	all := All()
 	if at := slices.IndexFunc(all, func(c Command) bool { return c.Name == name }); at >= 0 {
@@ -144,7 +140,7 @@ func Find(name string) *Command {
 	return nil
 }
 
-// Has reports whether the command takes an option of its own of that name.
+// Has reports whether the command has its own option of that name.
 func (c *Command) Has(option string) bool {
 	return slices.ContainsFunc(c.Options, func(o Option) bool { return o.Name == option })
 }
@@ -152,10 +148,10 @@ func (c *Command) Has(option string) bool {
 // Changes reports whether the command may change something.
 func (c *Command) Changes() bool { return !c.Reads && c.Columns == nil }
 
-// NeedsMajority reports whether the command may only be carried out on current metadata.
+// NeedsMajority reports whether the command requires current metadata.
 func (c *Command) NeedsMajority() bool { return c.Changes() && !c.WithoutMajority && !c.Alone }
 
-// bannerf makes a banner of a format and what is put into it.
+// bannerf returns a function that formats a banner from values of the command line.
 func bannerf(format string, params ...func(*Line) string) func(*Line) string {
 	return func(l *Line) string {
 		args := make([]any, len(params))
@@ -170,7 +166,7 @@ func program(l *Line) string { return l.Program }
 
 func vhostName(l *Line) string { return l.vhost() }
 
-// nodeName is "node NAME", or "the local node" without --node.
+// nodeName returns "node NAME", or "the local node" without --node.
 func nodeName(l *Line) string {
 	if n := l.option("node"); n != "" {
 		return "node " + safetext.URL(n)

@@ -15,7 +15,7 @@ import (
 // Clients lists and closes the clients of the whole cluster. The lists omit a node that does not
 // respond before ctx ends.
 type Clients interface {
-	// Connections returns all connections, or those of a name.
+	// Connections returns the connections with a name, or all if name is empty.
 	Connections(ctx context.Context, name string) []api.Connection
 	Channels(ctx context.Context) []api.Channel
 	// Consumers returns the consumers in a vhost, or those of one of its queues.
@@ -33,14 +33,13 @@ type clientTask struct {
 
 func (clientTask) Bind(t *task, n *Node) clientTask { return clientTask{t, n.Clients} }
 
-// ConnectionsTimeout is how long the other nodes may take to say which connections they
-// have, or to close one; one that takes longer is left out.
+// ConnectionsTimeout is how long the other nodes may take to list or close connections. Slower nodes are
+// omitted.
 const ConnectionsTimeout = 2 * time.Second
 
-// closeSeconds is how long the pauses may take between connections that are closed one by one.
+// closeSeconds is the default timeout of commands that close connections one by one, with pauses.
 const closeSeconds = 60 * 60
 
-// connectionCommands are the commands about what clients have open.
 func connectionCommands() []Command {
 	return []Command{
 		{
@@ -96,7 +95,6 @@ func connectionCommands() []Command {
 	}
 }
 
-// closeCommands are the commands that close connections.
 func closeCommands() []Command {
 	return []Command{
 		{
@@ -143,12 +141,12 @@ func closeOptions() []Option {
 	}
 }
 
-// channelName is what RabbitMQ's management calls a channel.
+// channelName returns a channel's name in RabbitMQ's format.
 func channelName(connection string, number uint16) string {
 	return fmt.Sprintf("%s (%d)", connection, number)
 }
 
-// rowOf is a struct with JSON names as a row.
+// rowOf converts a struct to a row, using its JSON field names.
 func rowOf(v any) (api.Row, error) {
 	b, err := json.Marshal(v)
 	if err != nil {
@@ -173,7 +171,7 @@ func (t clientTask) listChannels(ctx context.Context) (r api.Reply, err error) {
 	return r, nil
 }
 
-// listConsumers lists the consumers in a vhost by their queues.
+// listConsumers lists the consumers in a vhost, sorted by queue.
 func (t clientTask) listConsumers(ctx context.Context) (r api.Reply, err error) {
 	ctx, cancel := context.WithTimeout(ctx, ConnectionsTimeout)
 	defer cancel()
@@ -190,14 +188,13 @@ func (t clientTask) listConsumers(ctx context.Context) (r api.Reply, err error) 
 	return r, nil
 }
 
-// connections are those of the whole cluster, or those of a name.
+// connections returns the cluster's connections with a name, or all if name is empty.
 func (t clientTask) connections(ctx context.Context, name string) []api.Connection {
 	ctx, cancel := context.WithTimeout(ctx, ConnectionsTimeout)
 	defer cancel()
 	return t.clients.Connections(ctx, name)
 }
 
-// listConnections lists all connections.
 func (t clientTask) listConnections(ctx context.Context) (r api.Reply, err error) {
 	for _, x := range t.connections(ctx, "") {
 		b, err := json.Marshal(x.Show())
@@ -240,8 +237,7 @@ func (t clientTask) closeAllUserConnections(ctx context.Context) (api.Reply, err
 	return t.closeMatching(ctx, func(x *api.Connection) bool { return x.User == t.arg(0) }, t.arg(1))
 }
 
-// closeMatching closes connections, at most as many as the option limit says, and
-// with a pause after each, if one is asked for.
+// closeMatching closes the matching connections, subject to --limit and --per-connection-delay.
 func (t clientTask) closeMatching(ctx context.Context, match func(*api.Connection) bool, reason string) (api.Reply, error) {
 	limit, err := t.intOption("limit")
 	if err != nil {

@@ -18,7 +18,7 @@ func TestListAndCloseConnections(t *testing.T) {
 	}
 	pid, _ := rows[0]["pid"].(string)
 	if strings.Contains(pid, " ") {
-		t.Errorf("scripts that split lines at spaces break at %q", pid)
+		t.Errorf("pid %q contains a space", pid)
 	}
 	first := n.Open[0]
 	n.Do(t, "close_connection", pid, "bye")
@@ -38,10 +38,10 @@ func TestListAndCloseConnections(t *testing.T) {
 		}
 	}
 	if m := n.Do(t, "close_all_connections", "all go").Message; m != fmt.Sprintf("Closed %d connections", open) || len(n.Closed) != inVHost {
-		t.Errorf("%s of %d", m, inVHost)
+		t.Errorf("message = %q, want close attempts on %d connections", m, inVHost)
 	}
 	n.Closed = nil
 	if n.Do(t, "close_all_connections", "bye", "--global=true", "--limit=1"); len(n.Closed) != 1 {
-		t.Errorf("closed %q, the limit was 1", n.Closed)
+		t.Errorf("closed %q, want one connection", n.Closed)
 	}
 }

@@ -17,7 +17,6 @@ import (
 	"warren/mq"
 )
 
-// definitionCommands are the commands about definitions files and what is in them.
 func definitionCommands() []Command {
 	return []Command{
 		{
@@ -61,11 +60,11 @@ func definitionCommands() []Command {
 	}
 }
 
-// definitionsBytesMax is how large a definitions file may be. A node takes a request of 64 MiB,
-// in which each quote of the file has a backslash.
+// definitionsBytesMax limits a definitions file. A node accepts requests of 64 MiB, in which each quote of
+// the file is escaped.
 const definitionsBytesMax = 48 << 20
 
-// stdioPath stands for the standard input or output in the place of a file.
+// stdioPath is the file argument that selects standard input or output.
 const stdioPath = "-"
 
 // formatOption is rabbitmqctl's choice between JSON and Erlang's binary format, which Warren lacks.
@@ -80,8 +79,8 @@ func importBanner(l *Line) string {
 	return fmt.Sprintf("Importing definitions in JSON from a file at \"%s\" ...", l.Args[0])
 }
 
-// exportFile writes the cluster's definitions to a file. It has the hashes of
-// passwords: it is for its owner alone.
+// exportFile writes the cluster's definitions to a file. It contains password hashes, so only its owner can
+// read it.
 func exportFile(ctx context.Context, l *Line) error {
 	if l.Typed["vhost"] { // scripts rely on the complete export
 		l.warn("--vhost has no effect, as in rabbitmqctl. The export has all vhosts and users. "+
@@ -103,7 +102,7 @@ func exportFile(ctx context.Context, l *Line) error {
 	return nil
 }
 
-// importFile has a node make what a definitions file has.
+// importFile sends a definitions file to a node for import.
 func importFile(ctx context.Context, l *Line) error {
 	from := l.In
 	if len(l.Args) > 0 && l.Args[0] != stdioPath {
@@ -141,8 +140,7 @@ func importFile(ctx context.Context, l *Line) error {
 	return nil
 }
 
-// hashPassword prints a password as definitions files have it. No node is
-// asked.
+// hashPassword prints a password hash in the format of definitions files. It contacts no node.
 func hashPassword(_ context.Context, l *Line) error {
 	var p definitions.Passwords
 	if name := l.option("hashing-algorithm"); name != "" {

@@ -1,7 +1,10 @@
-// Package command has the operators' commands, each in one piece: its name, arguments and
-// help, what a node does for it, and how a command line shows the answer. The command line
-// (cmd/warren) and the HTTP side of a node (package management) both read this table, so a
-// new command is one entry in the file of its noun. The package does not know how options
-// are typed, how output is formatted, how a request gets to a node,
-// or how the services in a Node are implemented.
+// Package command defines the commands of `warren ctl`. Each Command holds its syntax and help, its action on
+// the node, and its output in the CLI. The CLI (cmd/warren) and the HTTP server (package management) both
+// read the table in All, so a new command is one entry in the file for its subject.
+//
+// A Line is one invocation in the CLI. A task is one request on the node: it reaches the node only through
+// the services in a Node, and sees the metadata filtered for its operator. Both belong to one request, and
+// the package keeps no state between requests.
+//
+// Option parsing is in cmd/warren, formatting in package output, and transport in package client.
 package command

@@ -9,7 +9,6 @@ import (
 	"warren/management/api"
 )
 
-// exchangeCommands are the commands about exchanges and their bindings.
 func exchangeCommands() []Command {
 	return []Command{
 		{
@@ -61,8 +60,7 @@ func (t *task) listExchanges(context.Context) (r api.Reply, err error) {
 	return r, nil
 }
 
-// listBindings lists the bindings of a vhost, first those of the default
-// exchange, which nobody made.
+// listBindings lists the bindings of a vhost, starting with the implicit ones of the default exchange.
 func (t *task) listBindings(context.Context) (r api.Reply, err error) {
 	row := func(b *meta.Binding) api.Row {
 		kind := "queue"
@@ -87,7 +85,7 @@ func (t *task) listBindings(context.Context) (r api.Reply, err error) {
 	return r, nil
 }
 
-// delayedMessageCommands are the commands about messages in exchanges of type x-delayed-message.
+// delayedMessageCommands returns the commands for exchanges of type x-delayed-message.
 func delayedMessageCommands() []Command {
 	return []Command{
 		{
@@ -125,7 +123,7 @@ func delayedMessageCommands() []Command {
 	}
 }
 
-// exchange is the one that the first argument names.
+// exchange returns the exchange named by the first argument.
 func (t messageTask) exchange() (*meta.Exchange, error) { return t.exchangeNamed(t.arg(0)) }
 
 func (t messageTask) exchangeNamed(name string) (*meta.Exchange, error) {

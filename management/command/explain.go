@@ -21,8 +21,8 @@ type Explainer interface {
 	// Rights returns a user's permissions for an exchange or a queue of a name, and for a routing
 	// key there. There are none without access to the vhost.
 	Rights(user, vhost, name, key string) []api.Right
-	// MayUse returns a test for the queues and exchanges of a vhost that a user may configure, write or read.
-	// The test may ask an authentication backend, and is for one goroutine.
+	// MayUse returns a predicate for the queues and exchanges of a vhost that a user may configure, write or
+	// read. The predicate may query an authentication backend, and is not safe for concurrent use.
 	MayUse(user mq.User, vhost string) func(kind, name string) bool
 }
 
@@ -35,7 +35,7 @@ type explainTask struct {
 
 func (explainTask) Bind(t *task, n *Node) explainTask { return explainTask{t, n.Explainer, n.Refusals} }
 
-// explainCommands are the commands that say what would happen. They change nothing.
+// explainCommands returns the commands that preview routing, permissions and policies.
 func explainCommands() []Command {
 	return []Command{
 		{
@@ -90,7 +90,7 @@ func explainCommands() []Command {
 	}
 }
 
-// historyCommands are the commands that list past changes and refusals.
+// historyCommands returns the commands that list past changes and refusals.
 func historyCommands() []Command {
 	return []Command{
 		{
@@ -206,27 +206,27 @@ func (t explainTask) listRefusals(ctx context.Context) (r api.Reply, err error) 
 	return r, nil
 }
 
-// PolicyChange is what a change of a policy does to one queue or exchange.
+// PolicyChange is the effect of a policy change on one queue or exchange.
 type PolicyChange struct {
 	Type      string           `json:"type"` // queue or exchange
 	Name      string           `json:"name"`
-	Before    string           `json:"policy_before"` // the policies that count for it, "" for none
+	Before    string           `json:"policy_before"` // the applicable policy; "" for none
 	After     string           `json:"policy_after"`
 	Arguments []ArgumentChange `json:"arguments"`
 }
 
-// ArgumentChange is an argument that something works by, before and after a change; nil for none.
+// ArgumentChange is an effective argument before and after a change; nil means unset.
 type ArgumentChange struct {
 	Key    string `json:"key"`
 	Before any    `json:"before"`
 	After  any    `json:"after"`
 }
 
-// exchangePolicyKey is the one setting of a policy that exchanges obey. Queues obey all others.
+// exchangePolicyKey is the only policy key that applies to exchanges. All others apply to queues.
 const exchangePolicyKey = "alternate-exchange"
 
-// PreviewPolicy is what setting or clearing a policy would change, queues first. Exchanges that
-// only get another policy's name are left out.
+// PreviewPolicy returns the effects of setting or clearing a policy, queues first. It omits exchanges for
+// which only the policy's name changes.
 func PreviewPolicy(v *meta.View, op meta.Op) (all []PolicyChange, err error) {
 	vhost, operator := "", false
 	switch op := op.(type) {
@@ -265,7 +265,7 @@ func PreviewPolicy(v *meta.View, op meta.Op) (all []PolicyChange, err error) {
 	return all, nil
 }
 
-// argumentChanges are the arguments that differ, by key.
+// argumentChanges returns the arguments that differ, sorted by key.
 func argumentChanges(oldArgs, newArgs mq.Table) []ArgumentChange {
 	before, after := api.Object(oldArgs), api.Object(newArgs)
 	keys := maps.Clone(before)

@@ -15,7 +15,6 @@ import (
 	"warren/management/definitions"
 )
 
-// vhostLimitCommands are the commands about limits of vhosts.
 func vhostLimitCommands() []Command {
 	return []Command{
 		{
@@ -54,7 +53,6 @@ func vhostLimitCommands() []Command {
 	}
 }
 
-// userLimitCommands are the commands about the limits of users.
 func userLimitCommands() []Command {
 	return []Command{
 		{
@@ -121,8 +119,7 @@ func showLimits(ctx context.Context, l *Line, single bool, none string) error {
 	return nil
 }
 
-// parseLimits reads and checks limits: a JSON object of whole numbers, of which
-// a negative one is no limit.
+// parseLimits parses and validates a JSON object of integer limits. A negative value means no limit.
 func parseLimits(text string, known []string) (map[string]int64, error) {
 	var given map[string]any
 	if err := json.Unmarshal([]byte(text), &given); err != nil {
@@ -151,8 +148,7 @@ func (t *task) setVHostLimits(ctx context.Context) (api.Reply, error) {
 	return t.putLimits(ctx, meta.VHostLimits(t.VHost), limits)
 }
 
-// setUserLimits sets limits of a user. Those that are set and not named stay, as in
-// RabbitMQ.
+// setUserLimits sets a user's limits. Omitted limits keep their values, as in RabbitMQ.
 func (t *task) setUserLimits(ctx context.Context) (api.Reply, error) {
 	given, err := parseLimits(t.arg(1), definitions.UserLimitNames())
 	if err != nil {
@@ -172,7 +168,7 @@ func (t *task) putLimits(ctx context.Context, setting string, limits map[string]
 	return t.change(ctx, op)
 }
 
-// limits are those that are set.
+// limits returns the limits stored in a setting.
 func (t *task) limits(setting string) (out map[string]int64) {
 	text, _ := t.view.Setting(setting)
 	if json.Unmarshal([]byte(text), &out) != nil {
@@ -185,7 +181,7 @@ func (t *task) clearVHostLimits(ctx context.Context) (api.Reply, error) {
 	return t.remove(ctx, meta.SettingDelete{Name: meta.VHostLimits(t.VHost)}, "limits of vhost '"+t.VHost+"'")
 }
 
-// clearUserLimits takes one limit of a user away, or "all".
+// clearUserLimits removes one limit of a user, or "all".
 func (t *task) clearUserLimits(ctx context.Context) (api.Reply, error) {
 	setting := meta.UserLimits(t.arg(0))
 	remaining := t.limits(setting)

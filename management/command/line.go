@@ -14,21 +14,21 @@ import (
 	"warren/management/command/output"
 )
 
-// Line is a command line that has been read and makes sense.
+// Line is a parsed and validated command line.
 type Line struct {
 	Program string // how the program was called, such as "warren ctl"
 	Command *Command
 	Args    []string
-	Options map[string]string // all that there are, with their defaults
+	Options map[string]string // all options, including defaults
 	Typed   map[string]bool   // the options that the operator gave
-	Nodes   client.Nodes      // whom the command is for
+	Nodes   client.Nodes      // the target node and credentials
 	In      io.Reader
-	Out     io.Writer         // for Run alone: a command gets Print instead
+	Out     io.Writer         // used only by Run: commands use Print
 	Print   *output.Printer   // set by Run
-	Warn    func(text string) // tells the operator something beside the output; may be nil
+	Warn    func(text string) // writes a warning outside of the output; may be nil
 }
 
-// Run carries the command out. An error is a client.Error if it has an exit code of its own.
+// Run executes the command. An error is a client.Error if it has its own exit code.
 func (l Line) Run(ctx context.Context) error {
 	if l.Command.WritesFile && l.Args[0] == "/dev/stdout" {
 		l.Args = []string{stdioPath}
@@ -106,8 +106,8 @@ func (l *Line) execute(ctx context.Context) error {
 	return nil
 }
 
-// checkNode refuses a command for one node if -n rabbit@HOST, which always leads to the local node, names
-// another member. A node that does not respond is left to the command.
+// checkNode rejects a node-scoped command if -n rabbit@HOST, which always resolves to the local node, names
+// another member. If the node does not respond, the command itself reports that.
 func (l *Line) checkNode(ctx context.Context) error {
 	if !l.Command.OfNode || !strings.HasPrefix(l.Nodes.Wanted, "rabbit@") {
 		return nil
@@ -130,7 +130,7 @@ func (l *Line) ShowRows(rows []api.Row) {
 	l.Print.Show(output.Answer{Columns: columns, Rows: rows})
 }
 
-// send has the node do its part.
+// send executes the command's action on the node.
 func (l *Line) send(ctx context.Context) (api.Reply, error) {
 	req := l.request()
 	if end, ok := ctx.Deadline(); ok && l.Command.Lasting {
@@ -139,7 +139,7 @@ func (l *Line) send(ctx context.Context) (api.Reply, error) {
 	return l.Ask(ctx, req)
 }
 
-// request has the arguments, and the command's own options that were given.
+// request builds the request from the arguments and the command-specific options that were given.
 func (l *Line) request() *api.Request {
 	req := &api.Request{Verb: l.Command.Name, Args: l.Args, VHost: l.vhost(), Options: map[string]string{}}
 	for _, o := range l.Command.Options {
@@ -152,7 +152,7 @@ func (l *Line) request() *api.Request {
 	return req
 }
 
-// Ask sends any request to the node, and warns of a stale reply.
+// Call sends an arbitrary request to the node, and warns if the reply is stale.
 func (l *Line) Ask(ctx context.Context, req *api.Request) (api.Reply, error) {
 	reply, err := l.Nodes.Send(ctx, req)
 	if reply.Stale {

@@ -15,10 +15,10 @@ import (
 
 // Messages reads the messages of queues and delayed exchanges. Each method checks the caller's permissions.
 type Messages interface {
-	// Browse asks the queue's leader for messages, and changes nothing for its consumers.
+	// Browse reads messages from the queue's leader without affecting its consumers.
 	Browse(ctx context.Context, by api.Caller, q *meta.Queue, req api.Browse) (api.Browsed, error)
-	// ListDelayed returns the messages of a delayed exchange that are due next. EndDelay cancels one,
-	// or sends it now, and reports whether it was still there.
+	// ListDelayed returns the messages of a delayed exchange that are due next. EndDelay cancels one, or
+	// sends it immediately, and reports whether it still existed.
 	ListDelayed(ctx context.Context, by api.Caller, x *meta.Exchange) ([]api.Delayed, error)
 	EndDelay(ctx context.Context, by api.Caller, x *meta.Exchange, position uint64, send bool) (bool, error)
 }
@@ -33,14 +33,14 @@ type messageTask struct {
 func (messageTask) Bind(t *task, n *Node) messageTask { return messageTask{t, n.Messages, n.Moves} }
 
 const (
-	peekPositionMax  = 100_000 // how far from its head a queue can be peeked at
-	peekPayloadBytes = 64      // that are shown, as rabbitmq-queues does
+	peekPositionMax  = 100_000 // maximum distance from the head of the queue
+	peekPayloadBytes = 64      // as in rabbitmq-queues
 	listCountDefault = 50
 	listCountMax     = 500
 	listPayloadBytes = 256
 )
 
-// messageCommands are the commands that look into queues, and leave them as they are.
+// messageCommands returns the commands that read messages without removing them.
 func messageCommands() []Command {
 	return []Command{
 		{
@@ -83,7 +83,7 @@ func messageCommands() []Command {
 
 func (t messageTask) caller() api.Caller { return api.Caller{User: *t.operator, Command: true} }
 
-// queue is the one that an argument names.
+// queue returns the queue named by argument i.
 func (t messageTask) queue(i int) (*meta.Queue, error) {
 	if err := vhostExists(t.task); err != nil {
 		return nil, err
@@ -95,7 +95,7 @@ func (t messageTask) queue(i int) (*meta.Queue, error) {
 	return q, nil
 }
 
-// peek shows one message as rabbitmq-queues does: a line for each thing that is known.
+// peek shows one message in the format of rabbitmq-queues: one row per field.
 func (t messageTask) peek(ctx context.Context) (r api.Reply, err error) {
 	q, err := t.queue(0)
 	if err != nil {
@@ -129,7 +129,7 @@ func (t messageTask) peek(ctx context.Context) (r api.Reply, err error) {
 	return r, nil
 }
 
-// listMessages lists messages. A search goes on until there is enough, or its time is over.
+// listMessages lists messages. A search continues until it has enough results or times out.
 func (t messageTask) listMessages(ctx context.Context) (r api.Reply, err error) {
 	q, err := t.queue(0)
 	if err != nil {

@@ -22,7 +22,6 @@ type Mover interface {
 	CancelMove(ctx context.Context, id string) bool
 }
 
-// moveCommands are the commands that bring dead letters back, and move, copy or delete messages.
 func moveCommands() []Command {
 	return []Command{
 		{
@@ -105,7 +104,7 @@ func (t messageTask) moveOrder() (o api.MoveOrder, err error) {
 		return o, api.Refused(api.ExitUsage, "--routing-key requires --to-exchange, and must have at most 255 bytes")
 	case o.Copy && o.Delete:
 		return o, api.Refused(api.ExitUsage, "--copy and --delete cannot be combined")
-	case has("search") && o.Search == "": // which is in every message
+	case has("search") && o.Search == "": // it would match every message
 		return o, api.Refused(api.ExitUsage, "--search must not be empty")
 	case has("positions") && has("search"):
 		return o, api.Refused(api.ExitUsage, "--positions and --search cannot be combined")
@@ -127,7 +126,7 @@ func (t messageTask) moveOrder() (o api.MoveOrder, err error) {
 	return o, nil
 }
 
-// moveMessages waits for the end of the move while the command may take.
+// moveMessages starts a move, and waits up to moveWait for it to finish.
 func (t messageTask) moveMessages(ctx context.Context) (r api.Reply, err error) {
 	q, err := t.queue(0)
 	if err != nil {
@@ -181,8 +180,7 @@ func describeMove(m api.Move) string {
 	return text
 }
 
-// How long move_messages waits, and how often it looks. A node answers a command within
-// 25 s.
+// The wait and poll interval of move_messages. A node responds to a command within 25 s.
 const (
 	moveWait = 15 * time.Second
 	movePoll = 50 * time.Millisecond

@@ -45,7 +45,6 @@ func (nodeTask) Bind(t *task, n *Node) nodeTask {
 	return nodeTask{t, n.Process, n.Alarms, n.Maintenance}
 }
 
-// nodeCommands are the commands about what one node goes by.
 func nodeCommands() []Command {
 	return []Command{
 		{
@@ -94,7 +93,7 @@ func nodeCommands() []Command {
 	}
 }
 
-// thresholdCommands are the commands that set when a node blocks publishers.
+// thresholdCommands returns the commands that set the limits at which a node blocks publishers.
 func thresholdCommands() []Command {
 	return []Command{
 		{
@@ -131,8 +130,7 @@ func (t nodeTask) collectGarbage(context.Context) (api.Reply, error) {
 	return api.Reply{}, nil
 }
 
-// setLogLevel changes what the node logs. RabbitMQ has levels that nothing is
-// logged at here; they stand for the nearest one.
+// setLogLevel sets the node's log level. RabbitMQ's additional levels map to the nearest one.
 func (t nodeTask) setLogLevel(context.Context) (api.Reply, error) {
 	level, ok := map[string]slog.Level{
 		"debug": slog.LevelDebug, "info": slog.LevelInfo, "notice": slog.LevelWarn, "warning": slog.LevelWarn,
@@ -145,8 +143,7 @@ func (t nodeTask) setLogLevel(context.Context) (api.Reply, error) {
 	return api.Reply{}, t.process.SetLogLevel(level)
 }
 
-// setMemory is set_vm_memory_high_watermark: a share of the memory, or
-// "absolute" and a size.
+// setMemory implements set_vm_memory_high_watermark: a fraction of the memory, or "absolute" and a size.
 func (t nodeTask) setMemory(context.Context) (api.Reply, error) {
 	if t.arg(0) == "absolute" {
 		bytes, err := api.ParseSize(t.arg(1))
@@ -162,7 +159,7 @@ func (t nodeTask) setMemory(context.Context) (api.Reply, error) {
 	return api.Reply{}, t.alarms.SetMemoryHighWatermark(share, 0)
 }
 
-// setDiskFree is set_disk_free_limit: a size.
+// setDiskFree implements set_disk_free_limit.
 func (t nodeTask) setDiskFree(context.Context) (api.Reply, error) {
 	bytes, err := api.ParseSize(t.arg(0))
 	if err != nil {
@@ -172,8 +169,7 @@ func (t nodeTask) setDiskFree(context.Context) (api.Reply, error) {
 	return api.Reply{}, nil
 }
 
-// environment prints what a node goes by in the form of a configuration
-// file.
+// environment prints a node's effective configuration in the format of a configuration file.
 func environment(ctx context.Context, l *Line) error {
 	reply, err := l.send(ctx)
 	if err != nil {
@@ -192,7 +188,7 @@ func environment(ctx context.Context, l *Line) error {
 	return nil
 }
 
-// environment shows what the node goes by.
+// environment returns the node's effective configuration.
 func (t nodeTask) environment(context.Context) (r api.Reply, err error) {
 	for _, s := range t.process.Environment() {
 		r.Rows = append(r.Rows, api.Row{"key": s.Key, "value": s.Value})

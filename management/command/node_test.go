@@ -11,20 +11,20 @@ import (
 )
 
 func TestSetLogLevel(t *testing.T) {
-	n := &managementtest.Node{State: meta.New()} // also while there is no cluster
+	n := &managementtest.Node{State: meta.New()} // works before the cluster is initialized
 	for _, level := range []string{"debug", "info", "notice", "warning", "error", "critical"} {
 		n.Do(t, "set_log_level", level)
 	}
 	if want := []string{"log DEBUG", "log INFO", "log WARN", "log WARN", "log ERROR", "log ERROR"}; !slices.Equal(n.Deeds, want) {
-		t.Errorf("did %q, want %q", n.Deeds, want)
+		t.Errorf("calls = %q, want %q", n.Deeds, want)
 	}
 	n.Do(t, "set_log_level", "none")
 	if _, err := n.Ask(t.Context(), "set_log_level", "loud"); err == nil || !strings.Contains(err.Error(), "level loud is not supported. Try one of debug, info, warning, error, none") {
-		t.Errorf("a level that is none: %v", err)
+		t.Errorf("unknown level: err = %v", err)
 	}
 	n.Err = errors.New("it stays")
 	if _, err := n.Ask(t.Context(), "set_log_level", "info"); err == nil || !strings.Contains(err.Error(), "it stays") {
-		t.Errorf("a log whose level stays: %v", err)
+		t.Errorf("failing SetLogLevel: err = %v", err)
 	}
 }
 

@@ -10,7 +10,6 @@ import (
 	"warren/management/definitions"
 )
 
-// parameterCommands are the commands about values under a name.
 func parameterCommands() []Command {
 	return []Command{
 		{
@@ -68,7 +67,6 @@ func parameterCommands() []Command {
 	}
 }
 
-// setGlobalParameter sets a value that tools keep for the whole cluster.
 func (t *task) setGlobalParameter(ctx context.Context) (api.Reply, error) {
 	if !json.Valid([]byte(t.arg(1))) {
 		return api.Reply{}, api.Refused(api.ExitUnavailable, "Could not parse JSON document: %s", t.arg(1))
@@ -89,7 +87,7 @@ func (t *task) listGlobalParameters(context.Context) (r api.Reply, err error) {
 	return r, nil
 }
 
-// compactJSON is JSON without blanks between its tokens, so that a table need not quote it.
+// compactJSON removes the white space between JSON tokens, so that a table need not quote the text.
 func compactJSON(text string) string {
 	var b bytes.Buffer
 	if json.Compact(&b, []byte(text)) != nil {
@@ -98,10 +96,11 @@ func compactJSON(text string) string {
 	return b.String()
 }
 
-// redacted stands for a value that can contain passwords.
+// redacted replaces a value that can contain passwords.
 const redacted = "********"
 
-// bannerValue is the value of set_parameter in its banner, which often ends up in the log of a script.
+// bannerValue returns the value for the banner of set_parameter. It is redacted for links, because banners
+// often end up in logs.
 func bannerValue(l *Line) string {
 	if l.Args[0] != definitions.LimitsComponent {
 		return redacted

@@ -9,7 +9,6 @@ import (
 	"warren/management/role"
 )
 
-// permissionCommands are the commands about what users may do.
 func permissionCommands() []Command {
 	return []Command{
 		{
@@ -61,7 +60,6 @@ func permissionCommands() []Command {
 	}
 }
 
-// topicPermissionCommands are the commands that restrict routing keys on topic exchanges.
 func topicPermissionCommands() []Command {
 	return []Command{
 		{

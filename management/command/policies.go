@@ -19,10 +19,10 @@ import (
 	"warren/mq/queuearg"
 )
 
-// policyBannerSuffix ends what is said while a policy is set.
+// policyBannerSuffix ends the banners of the commands that set a policy.
 const policyBannerSuffix = `for pattern "%s" to "%s" with priority "%s" for vhost "%s" ...`
 
-// policyCommands are the commands about policies, of which operators have some of their own.
+// policyCommands returns the commands for regular and operator policies.
 func policyCommands() []Command {
 	return []Command{
 		{
@@ -139,7 +139,7 @@ func (t *task) setPolicy(ctx context.Context) (api.Reply, error) {
 	return t.change(ctx, meta.PolicySet{Policy: p})
 }
 
-// parsePolicy is the one that the arguments describe.
+// parsePolicy returns the policy that the arguments describe.
 func (t *task) parsePolicy() (p meta.Policy, err error) {
 	if err := vhostExists(t); err != nil {
 		return p, err
@@ -185,13 +185,13 @@ func (t *task) listPolicies(context.Context) (r api.Reply, err error) {
 	return r, nil
 }
 
-// byPriority shows the policy first that counts last, as rabbitmqctl does.
+// byPriority sorts policies by ascending priority, as rabbitmqctl does.
 func byPriority(ps iter.Seq[*meta.Policy]) []*meta.Policy {
 	return slices.SortedStableFunc(ps, func(a, b *meta.Policy) int { return cmp.Compare(a.Priority, b.Priority) })
 }
 
-// parseDefinition reads a policy's definition, sorted by key. A key that is there
-// twice is kept twice: whoever checks the policy refuses it.
+// parseDefinition parses a policy definition, sorted by key. Duplicate keys are kept, so that validation
+// rejects them.
 func parseDefinition(b []byte) (mq.Table, error) {
 	d := json.NewDecoder(bytes.NewReader(b))
 	d.UseNumber()

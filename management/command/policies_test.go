@@ -43,12 +43,12 @@ func TestSetAndListPolicies(t *testing.T) {
 		t.Errorf("arguments are %s", a)
 	}
 	if _, known := lost["messages"]; known || lost["state"] != "down" {
-		t.Errorf("a queue whose leader does not answer is %v", lost)
+		t.Errorf("queue without a leader = %v, want state down and no counts", lost)
 	}
 	n.Do(t, "clear_operator_policy", "o")
 	n.Do(t, "delete_queue", "q", "--if-empty=true")
 	n.Do(t, "purge_queue", "q")
 	if want := []string{"warren-ctl deletes qtrue", "purge q"}; !slices.Equal(n.Deeds, want) {
-		t.Errorf("did %q, want %q", n.Deeds, want)
+		t.Errorf("calls = %q, want %q", n.Deeds, want)
 	}
 }

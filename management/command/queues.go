@@ -14,7 +14,7 @@ import (
 
 // Queues operates on whole queues.
 type Queues interface {
-	// QueueStatus asks the queue's leader for its counts.
+	// QueueStatus fetches a queue's counts from its leader.
 	QueueStatus(ctx context.Context, q *meta.Queue) api.Queue
 	// DeleteQueue and PurgeQueue return the number of ready messages that they removed.
 	DeleteQueue(ctx context.Context, operator string, q *meta.Queue, ifUnused, ifEmpty bool) (messages uint32, err error)
@@ -43,7 +43,6 @@ func (queueTask) Bind(t *task, n *Node) queueTask {
 	return queueTask{t, n.Queues, n.History, n.Streams}
 }
 
-// queueListCommands are the commands that list queues.
 func queueListCommands() []Command {
 	return []Command{
 		{
@@ -104,11 +103,11 @@ func queueListCommands() []Command {
 	}
 }
 
-// queueQueriesMax is how many leaders list_queues asks at once.
+// queueQueriesMax limits the concurrent leader queries of list_queues.
 const queueQueriesMax = 16
 
-// listQueues lists the queues of a vhost. Leaders are asked for counts only if
-// the arguments, which name the columns, want them.
+// listQueues lists the queues of a vhost. It queries the leaders only if the selected columns or options need
+// counts.
 func (t queueTask) listQueues(ctx context.Context) (r api.Reply, err error) {
 	counts := len(t.Args) == 0 || len(t.Options) > 0 || slices.ContainsFunc(t.Args, func(column string) bool {
 		return slices.Contains([]string{"messages", "messages_ready", "messages_unacknowledged", "messages_persistent", "consumers", "state", "leader", "pid"}, column)
@@ -171,7 +170,7 @@ func (t queueTask) selectQueues(rows []api.Row) []api.Row {
 	})
 }
 
-// addSizes fills in the columns that are asked for of the sizes and the state of the vhost's queues.
+// addSizes fills in the requested size and state columns of the vhost's queues.
 func (t queueTask) addSizes(ctx context.Context, rows []api.Row) {
 	columns := slices.DeleteFunc(slices.Clone(t.Args), func(column string) bool {
 		return !strings.HasSuffix(column, "_ram") && !strings.HasPrefix(column, "message_bytes") && !slices.Contains(stateColumns(), column)
@@ -180,7 +179,7 @@ func (t queueTask) addSizes(ctx context.Context, rows []api.Row) {
 		return
 	}
 	var refs []api.ObjectRef
-	var transient []bool // by a node, with which it ends
+	var transient []bool // owned by one node, and lost with it
 	for q := range t.view.EachQueue(t.VHost) {
 		refs, transient = append(refs, api.ObjectRef{Kind: api.ObjectQueue, ID: uint64(q.ID)}), append(transient, q.Owner != 0)
 	}
@@ -202,8 +201,8 @@ func stateColumns() []string {
 	}
 }
 
-// listRemovals lists where the messages of queues went. The row of a queue whose leader does
-// not report that has only a name.
+// listRemovals lists each queue's removed messages by reason. If a queue's leader does not report them, the
+// row has only a name.
 func (t queueTask) listRemovals(ctx context.Context) (r api.Reply, err error) {
 	var refs []api.ObjectRef
 	for q := range t.view.EachQueue(t.VHost) {
@@ -239,7 +238,7 @@ func queueRow(q *meta.Queue) api.Row {
 	return row
 }
 
-// replicas are the nodes that have a queue, and those of them that are up.
+// replicas returns the nodes that have a replica of a queue, and those of them that are up.
 func replicas(v *meta.View, q *meta.Queue, names map[string]string, alive map[string]bool) (all, up []string) {
 	all, up = []string{}, []string{}
 	g := v.Group(q.Group)
@@ -262,7 +261,7 @@ func policyName(p *meta.Policy) string {
 	return p.Name
 }
 
-// addCounts notes what a queue's leader says; what it did not say is missing.
+// addCounts adds the counts from a queue's leader to a row, and reports whether the leader responded.
 func addCounts(row api.Row, st api.Queue, names map[string]string) (responded bool) {
 	row["state"], row["leader"], row["pid"] = "down", names[st.Leader], names[st.Leader]
 	if st.Ready < 0 {
@@ -274,7 +273,6 @@ func addCounts(row api.Row, st api.Queue, names map[string]string) (responded bo
 	return true
 }
 
-// queueChangeCommands are the commands that take something from queues, or queues away.
 func queueChangeCommands() []Command {
 	return []Command{
 		{
@@ -311,10 +309,10 @@ func queueChangeCommands() []Command {
 	}
 }
 
-// moveQueueSeconds is how long a queue with many messages may take.
+// moveQueueSeconds is the default timeout of move_queue, which may copy many messages.
 const moveQueueSeconds = 60 * 60
 
-// noSuchQueue has the words and the exit code of rabbitmqctl's delete_queue.
+// noSuchQueue returns the message and exit code of rabbitmqctl's delete_queue.
 func (t queueTask) noSuchQueue() error {
 	return api.Refused(api.ExitUsage, "No such queue was found: '%s' in vhost '%s'", t.arg(0), t.VHost)
 }
@@ -346,7 +344,7 @@ func (t queueTask) deleteQueue(ctx context.Context) (api.Reply, error) {
 
 func (t queueTask) purgeQueue(ctx context.Context) (api.Reply, error) {
 	q := t.view.Queue(t.VHost, t.arg(0))
-	if q == nil { // in rabbitmqctl's words
+	if q == nil { // rabbitmqctl's message
 		return api.Reply{}, api.Refused(api.ExitData, "Object (queue, stream, exchange, etc) was not found: queue '%s' in vhost '%s'", t.arg(0), t.VHost)
 	}
 	_, err := t.queues.PurgeQueue(ctx, q)

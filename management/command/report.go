@@ -13,13 +13,12 @@ import (
 	"warren/management/diagnosis"
 )
 
-// The exit statuses of doctor, as monitoring plugins have them.
+// The exit statuses of doctor, following the convention of monitoring plugins.
 const (
 	exitWarning  = 1
 	exitCritical = 2
 )
 
-// diagnosisCommands are the commands that look for problems.
 func diagnosisCommands() []Command {
 	return []Command{{
 		Name: "doctor", Group: GroupDiagnostics,
@@ -88,8 +87,8 @@ func doctor(ctx context.Context, l *Line) error {
 	return &client.Error{Exit: exitCritical, Text: "The diagnosis has critical findings."}
 }
 
-// Parts of a report, in rabbitmqctl's order: those about the cluster, and those
-// that each vhost has.
+// reportParts and reportVHostParts return the commands of a report, in rabbitmqctl's order: those for the
+// cluster, and those for each vhost.
 func reportParts() []string {
 	return []string{"status", "cluster_status", "environment", "list_connections", "list_channels", "list_global_parameters", "shovel_status", "federation_status"}
 }
@@ -98,9 +97,8 @@ func reportVHostParts() []string {
 	return []string{"list_queues", "list_exchanges", "list_bindings", "list_permissions", "list_policies", "list_parameters"}
 }
 
-// report prints what many other commands print, with all their columns, for
-// somebody who has to find out what is wrong. So a part that fails leaves its
-// error in its place.
+// report prints the output of many other commands, with all columns. It is for troubleshooting, so a part
+// that fails prints its error and the report continues.
 func report(ctx context.Context, l *Line) error {
 	for _, name := range reportParts() {
 		if err := l.reportPart(ctx, name, l.vhost()); err != nil {
@@ -121,7 +119,7 @@ func report(ctx context.Context, l *Line) error {
 	return nil
 }
 
-// reportPart prints one part; it fails only if nothing more can be asked.
+// reportPart prints one part. It returns an error only if ctx has ended.
 func (l *Line) reportPart(ctx context.Context, name, vhost string) error {
 	l.Print.Message("")
 	err := l.subcommand(name, vhost).run(ctx)
@@ -139,12 +137,12 @@ func (l *Line) reportPart(ctx context.Context, name, vhost string) error {
 	return nil
 }
 
-// subcommand is a command line of another command, with all columns and the options of this one.
+// subcommand returns a Line for another command, with all columns and the options of l.
 func (l *Line) subcommand(name, vhost string) *Line {
 	part := *l
 	part.Command = Find(name)
 	part.Args, part.Options = part.Command.ColumnNames(), maps.Clone(l.Options)
-	part.Options["vhost"], part.Options["redact"] = vhost, "true" // a report is passed on to others
+	part.Options["vhost"], part.Options["redact"] = vhost, "true" // reports are shared with others
 	part.Typed = map[string]bool{}
 	maps.Copy(part.Typed, l.Typed)
 	part.Typed["redact"] = true

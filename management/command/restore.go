@@ -21,22 +21,20 @@ import (
 )
 
 const (
-	// restoreRetryTimeout is how long a node may fail to take messages before a restore gives up,
-	// and restoreRetry how soon it is asked again.
+	// restoreRetryTimeout is how long a restore retries a failing node, at intervals of restoreRetry.
 	restoreRetryTimeout = time.Minute
 	restoreRetry        = time.Second
-	// A restore waits launchTimeout for a node's process to respond, and readyTimeout for the node to
-	// become ready. The first is short, because a wrong --data-dir looks like a node that has yet to start.
+	// A restore waits launchTimeout for a node's process to respond, and readyTimeout for the node to become
+	// ready. The first is short, because a wrong --data-dir looks like a node that has yet to start.
 	launchTimeout = 15 * time.Second
 	readyTimeout  = 2 * time.Minute
 	// warningTimeout bounds the requests that a restore makes only to decide on a warning.
 	warningTimeout = 5 * time.Second
-	// definitionsPieceBytes is about how much of a backup's definitions goes into one request. Quoting may
-	// double it, and a node takes 64 MiB.
+	// definitionsPieceBytes is the approximate size of the definitions in one request. Quoting may double it,
+	// and a node accepts 64 MiB.
 	definitionsPieceBytes = 16 << 20
 )
 
-// restoreCommands are the commands that load a backup into the cluster.
 func restoreCommands() []Command {
 	return []Command{
 		{
@@ -62,8 +60,8 @@ func restoreCommands() []Command {
 	}
 }
 
-// restoreBackup looks the whole file through before anything is changed. Then the cluster
-// gets the topology, and after it the messages.
+// restoreBackup verifies the whole file before it changes anything. It then restores the topology, followed
+// by the messages.
 func restoreBackup(ctx context.Context, l *Line) error {
 	if l.Switch("links") && len(l.Args) > 1 {
 		return client.Fail(api.ExitUsage, "--links cannot be combined with queue names")
@@ -134,7 +132,7 @@ func (r *restore) skippedError() error {
 	return client.Fail(api.ExitData, "%s", strings.Join(lines, "\n"))
 }
 
-// directoryError refuses a directory in place of a backup, and names the newest backup in it.
+// directoryError rejects a directory given in place of a backup, and names the newest backup in it.
 func directoryError(dir string) error {
 	entries, _ := os.ReadDir(dir) // an unreadable directory gets no hint
 	hint, newest := "", time.Time{}
@@ -211,8 +209,8 @@ func (l *Line) checkAcceptsRestore(ctx context.Context) error {
 	return nil
 }
 
-// openSeekable is the file that a command line names, and what to call in the end. What comes
-// from the standard input goes to disk first.
+// openSeekable opens the backup file, and returns a cleanup function. Standard input is first copied to a
+// temporary file.
 func openSeekable(l *Line) (f *os.File, done func(), err error) {
 	if l.Args[0] != stdioPath {
 		f, err = os.Open(l.Args[0])
@@ -234,14 +232,14 @@ func openSeekable(l *Line) (f *os.File, done func(), err error) {
 	return f, done, err
 }
 
-// restore is messages on their way back.
+// restore is the state of one restore command.
 type restore struct {
 	line          *Line
-	all           bool // else some of a vhost: its queues, or all if none are named
+	all           bool // otherwise one vhost: the named queues, or all if none are named
 	queues        []string
 	sent, entered int
-	missing       []string // queues that are not there
-	conflicts     []string // queues and streams that cannot take their messages, with the reasons
+	missing       []string // queues that do not exist
+	conflicts     []string // queues and streams that cannot accept their messages, with the reasons
 }
 
 func (r *restore) wants(q *backup.Queue) bool {
@@ -304,8 +302,8 @@ func (r *restore) warnOfGuest(ctx context.Context, file []byte) {
 	}
 }
 
-// restoreLinks restores the links of the backup if the operator asked for them, and otherwise warns that they are
-// missing. A copy of a cluster would take messages from the peers of the original.
+// restoreLinks restores the links of the backup if the operator requested that, and otherwise warns that they
+// are skipped. A copy of a cluster would consume messages from the peers of the original.
 func (r *restore) restoreLinks(ctx context.Context, file []byte) error {
 	l := r.line
 	var only *string
@@ -364,7 +362,7 @@ func (r *restore) sendTopology(ctx context.Context, file []byte) error {
 	return nil
 }
 
-// sendPieces returns the lines of the responses. Pieces overlap, so of equal lines the last one stays.
+// sendPieces returns the lines of the responses. Pieces overlap, so only the last of equal lines is kept.
 func (r *restore) sendPieces(ctx context.Context, l Line, pieces []definitions.Piece) (lines []string, err error) {
 	for _, p := range pieces {
 		l.Args = []string{string(p.File)}
@@ -392,8 +390,7 @@ func (r *restore) sendPieces(ctx context.Context, l Line, pieces []definitions.P
 	}), nil
 }
 
-// sendMessages sends those of the wanted queues, one piece after the other: so each queue gets
-// them in order.
+// sendMessages sends the messages of the selected queues one piece at a time, which preserves their order.
 func (r *restore) sendMessages(ctx context.Context, from io.Reader) error {
 	in, err := backup.NewReader(from)
 	if err != nil {
@@ -431,8 +428,8 @@ func (r *restore) sendMessages(ctx context.Context, from io.Reader) error {
 	}
 }
 
-// uploadPiece sends a piece until its messages are in the queue: it may come twice, for each of them
-// enters once. taken is false if the queue is missing, or cannot take the piece.
+// uploadPiece retries a piece until its messages are in the queue. Retrying is safe, because each message is
+// enqueued at most once. accepted is false if the queue is missing or cannot accept the piece.
 func (r *restore) uploadPiece(ctx context.Context, q *backup.Queue, p *backup.Piece) (accepted bool, err error) {
 	retry := time.NewTicker(restoreRetry)
 	defer retry.Stop()
@@ -467,9 +464,9 @@ func (r *restore) uploadPiece(ctx context.Context, q *backup.Queue, p *backup.Pi
 	return accepted, nil
 }
 
-// restoreTopology makes what the definitions of a backup have. After them come a vhost, and
-// queues in it, if only those are wanted. The operator stays as it is: with the password of
-// the backup, the messages that come next would not be let in.
+// restoreTopology imports the definitions of a backup. Optional further arguments select a vhost, and queues
+// in it. The operator's own user is left unchanged: with the backup's password, the following message uploads
+// would be rejected.
 func (t *task) restoreTopology(ctx context.Context) (r api.Reply, err error) {
 	b := []byte(t.Args[0])
 	if len(t.Args) > 1 {

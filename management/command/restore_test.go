@@ -19,7 +19,7 @@ import (
 	"warren/management/client"
 )
 
-// startingNode is the HTTP port of a node that is not ready for its first readiness checks.
+// startingNode starts a fake node that fails the given number of readiness checks, and returns its URL.
 func startingNode(t *testing.T, reason string, checks int32) (url string) {
 	var probes atomic.Int32
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -51,7 +51,7 @@ func writeControlFile(t *testing.T, dir, url string) {
 	}
 }
 
-// hookWriter is an output that calls a function at its first write.
+// hookWriter calls a function on its first write.
 type hookWriter struct {
 	text  strings.Builder
 	first func()

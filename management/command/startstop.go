@@ -16,7 +16,7 @@ import (
 	"warren/management/command/output"
 )
 
-// startupCommands are the commands that scripts call when they start a node.
+// startupCommands returns the commands that scripts call when they start a node.
 func startupCommands() []Command {
 	return []Command{
 		{
@@ -64,9 +64,9 @@ func startupCommands() []Command {
 	}
 }
 
-// wait returns when the node is ready whose process a file or --pid names, and
-// fails when that process has ended. Scripts name the file that RabbitMQ writes by default, and
-// which no node writes here: while there is no file, the node's readiness decides alone.
+// wait returns when the node with the process ID from a file or --pid is ready, and fails if that process has
+// exited. Scripts name the pid file that RabbitMQ writes by default, which a Warren node does not: while the
+// file is missing, only readiness is checked.
 func wait(ctx context.Context, l *Line) error {
 	given := l.option("pid")
 	if (len(l.Args) == 1) == (given != "") {
@@ -77,7 +77,7 @@ func wait(ctx context.Context, l *Line) error {
 	for {
 		pid, err := strconv.Atoi(given)
 		if given == "" {
-			pid, err = readPID(l.Args[0]) // which the node may write only now
+			pid, err = readPID(l.Args[0]) // the node may not have written it yet
 		} else if err != nil || pid <= 0 {
 			return client.Fail(api.ExitUsage, "--pid must be a process ID")
 		}
@@ -98,19 +98,18 @@ func wait(ctx context.Context, l *Line) error {
 	}
 }
 
-// processExists reports whether there is a process of this number.
 func processExists(pid int) bool {
 	p, err := os.FindProcess(pid)
 	if err != nil {
 		return false
 	}
 	defer p.Release()
-	// An error that says something else is of a process of another user.
+	// Any other error means that the process belongs to another user.
 	err = p.Signal(syscall.Signal(0))
 	return !errors.Is(err, os.ErrProcessDone) && !errors.Is(err, syscall.ESRCH)
 }
 
-// ping asks whether a node's process is alive.
+// ping checks that a node's process responds.
 func ping(ctx context.Context, l *Line) error {
 	if err := l.Nodes.Alive(ctx); err != nil {
 		return err
@@ -120,13 +119,13 @@ func ping(ctx context.Context, l *Line) error {
 }
 
 const (
-	// startupPoll is how often await_startup asks, and startupSeconds how long.
+	// The poll interval and default timeout of await_startup.
 	startupPoll    = 200 * time.Millisecond
 	startupSeconds = 300
 )
 
-// checkStarted fails unless the node is ready, or in maintenance: that node has started too, and an upgrade
-// revives it next.
+// checkStarted fails unless the node is ready or in maintenance mode. A node in maintenance has started too,
+// and an upgrade revives it next.
 func (l *Line) checkStarted(ctx context.Context) error {
 	if err := l.Nodes.Ready(ctx); err != nil && !strings.Contains(err.Error(), api.InMaintenance) {
 		return err
@@ -157,7 +156,7 @@ func awaitNodes(ctx context.Context, l *Line) error {
 	})
 }
 
-// stopCommands are the commands that end a node, or its service to clients.
+// stopCommands returns the commands that stop a node, or its service to clients.
 func stopCommands() []Command {
 	return []Command{
 		{
@@ -221,14 +220,14 @@ func stopCommands() []Command {
 }
 
 const (
-	// exitPoll is how often a process is looked for that is to end.
+	// exitPoll is the interval at which a stopping process is checked.
 	exitPoll        = 100 * time.Millisecond
 	pidFileBytesMax = 4 << 10
-	// stopSeconds is how long a node may take to end.
+	// stopSeconds is the default timeout for stopping a node.
 	stopSeconds = 120
 )
 
-// stop ends a node, and with a pid file waits for the process that it names.
+// stop stops a node. With a pid file, it waits for that process to exit.
 func stop(ctx context.Context, l *Line) error {
 	pid, pidErr := 0, error(nil)
 	if len(l.Args) == 1 {
@@ -251,7 +250,7 @@ func stop(ctx context.Context, l *Line) error {
 	return awaitExit(ctx, pid)
 }
 
-// shutdown ends a node and waits for its process.
+// shutdown stops a node and waits for its process to exit.
 func shutdown(ctx context.Context, l *Line) error {
 	wait := l.option("no-wait") == "false"
 	if nodes, err := l.Nodes.Find(); err == nil && wait && nodes[0].Secret == "" && l.Nodes.User != "" {
@@ -284,7 +283,7 @@ func startApp(ctx context.Context, l *Line) error {
 	return awaitStartup(ctx, l)
 }
 
-// sendToOne sends the command, if it is clear which one is meant.
+// sendToOne sends the command, and fails if the target node is ambiguous.
 func (l *Line) sendToOne(ctx context.Context) (reply api.Reply, err error) {
 	nodes, err := l.Nodes.Find()
 	if err != nil {
@@ -300,7 +299,7 @@ func (l *Line) sendToOne(ctx context.Context) (reply api.Reply, err error) {
 	return l.send(ctx)
 }
 
-// readPID reads the number that a file begins with.
+// readPID reads the process ID at the start of a file.
 func readPID(path string) (int, error) {
 	b, err := textfile.Read(path, pidFileBytesMax)
 	if err != nil {
@@ -315,7 +314,7 @@ func readPID(path string) (int, error) {
 	return 0, client.Fail(api.ExitUnavailable, "could not read pid from file %s. File contents: %s", path, output.Printable(string(b)))
 }
 
-// awaitExit returns when there is no process of this number.
+// awaitExit waits until the process has exited.
 func awaitExit(ctx context.Context, pid int) error {
 	tick := time.NewTicker(exitPoll)
 	defer tick.Stop()
@@ -331,8 +330,8 @@ func awaitExit(ctx context.Context, pid int) error {
 	}
 }
 
-// stop ends the node's process, after this has been answered: the HTTP side ends
-// last. Who asked can wait for the process.
+// stop starts the node's shutdown. The HTTP server stops last, so the reply is still sent. It has the process
+// ID, for which the caller can wait.
 func (t nodeTask) stop(context.Context) (api.Reply, error) {
 	t.process.Stop()
 	return api.Reply{Rows: []api.Row{{"node": t.status.Stats().Node, "pid": os.Getpid()}}}, nil

@@ -19,13 +19,13 @@ func TestAwaitExitHonorsContext(t *testing.T) {
 	cancelled, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := awaitExit(cancelled, p.Process.Pid); err == nil || !strings.Contains(err.Error(), "did not exit in time") {
-		t.Errorf("the wait for a process that runs ends with %v", err)
+		t.Errorf("running process: err = %v, want a timeout", err)
 	}
 	in.Close()
 	if err := p.Wait(); err != nil {
 		t.Fatal(err)
 	}
 	if err := awaitExit(cancelled, p.Process.Pid); err != nil {
-		t.Errorf("the wait for a process that has gone ends with %v", err)
+		t.Errorf("exited process: err = %v, want nil", err)
 	}
 }

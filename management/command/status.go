@@ -23,21 +23,20 @@ type Status interface {
 	// Stats and OwnFigures describe this node, and do not block.
 	Stats() api.Stats
 	OwnFigures() api.NodeInfo
-	// Status is the cluster as this node sees it, with at most maxQueues of its queues. It may
-	// ask other nodes until ctx ends, and leaves the counts of those that do not respond unknown.
+	// Status returns this node's view of the cluster, with at most maxQueues queues. It may query other nodes
+	// until ctx ends, and leaves the counts of those that do not respond unknown.
 	Status(ctx context.Context, maxQueues int) (api.Status, error)
-	// Critical returns the groups that lose their majority if this node stops. It asks the other nodes.
+	// Critical returns the groups that lose their majority if this node stops. It queries the other nodes.
 	Critical(ctx context.Context) ([]uint64, error)
 }
 
-// Of the queues of a cluster a status names QueuesShown, unless it is asked for more, and
-// QueuesShownMax however many it is asked for.
+// The default and maximum number of queues in a status.
 const (
 	QueuesShown    = 1000
 	QueuesShownMax = 100000
 )
 
-// status shows the cluster as one node sees it.
+// status prints one node's view of the cluster.
 func status(ctx context.Context, l *Line) error {
 	if l.Switch("memory") {
 		return printMemory(ctx, l)
@@ -62,7 +61,8 @@ func status(ctx context.Context, l *Line) error {
 	return nil
 }
 
-// fetchStatus asks as all commands do. A node tells its own machine without a login, too.
+// fetchStatus returns the status as JSON. Without credentials it uses the endpoint that local clients can
+// read without a login.
 func (l *Line) fetchStatus(ctx context.Context, queues int) ([]byte, error) {
 	if nodes, err := l.Nodes.Find(); err == nil && nodes[0].Secret == "" && l.Nodes.User == "" {
 		return l.Nodes.Status(ctx, queues)
@@ -81,7 +81,7 @@ func (l *Line) fetchStatus(ctx context.Context, queues int) ([]byte, error) {
 	return json.Marshal(reply.Rows[0])
 }
 
-// Seen is the status of a node without its queues.
+// NodeStatus is the status of a node without its queues.
 type Seen struct {
 	api.Status
 	Listeners []Listener `json:"listeners"` // nil without a login
@@ -94,7 +94,7 @@ type Listener struct {
 	Certificates                 []api.Certificate
 }
 
-// Look asks the node how it sees the cluster.
+// FetchNodeStatus returns the node's view of the cluster.
 func (l *Line) Look(ctx context.Context) (*Seen, error) {
 	b, err := l.fetchStatus(ctx, 0)
 	if err != nil {
@@ -104,7 +104,7 @@ func (l *Line) Look(ctx context.Context) (*Seen, error) {
 	return s, json.Unmarshal(b, s)
 }
 
-// Member returns the member of a name, or nil. Scripts for RabbitMQ say rabbit@host for warren@host.
+// Member returns the named member, or nil. Scripts for RabbitMQ use rabbit@host for warren@host.
 func (s *Seen) Member(name string) *api.Member {
 	for _, wanted := range []string{name, strings.Replace(name, "rabbit@", "warren@", 1)} {
 		if at := slices.IndexFunc(s.Members, func(m api.Member) bool { return m.Name == wanted }); at >= 0 {
@@ -134,8 +134,7 @@ func alarmsOf(st *api.Status) []string {
 	return alarms
 }
 
-// statusOf is the cluster as this node sees it, with the keys that RabbitMQ's status
-// has beside ours.
+// statusOf returns this node's view of the cluster, with the additional keys of RabbitMQ's status.
 func (t nodeTask) statusOf(ctx context.Context) (api.Reply, error) {
 	if t.Options["memory"] != "" {
 		return t.memoryUsage(), nil
@@ -178,13 +177,13 @@ func (t nodeTask) statusOf(ctx context.Context) (api.Reply, error) {
 	return api.Reply{Rows: []api.Row{row}}, nil
 }
 
-// listenerPurposes are RabbitMQ's words for the ports that a node may have beside those that it always has.
+// listenerPurposes are RabbitMQ's descriptions of the optional listeners.
 var listenerPurposes = map[string]string{
 	"amqp/ssl": "AMQP 0-9-1 over TLS", "https": "HTTP API over TLS (HTTPS)",
 	"http/prometheus": "Prometheus exporter API over HTTP", "https/prometheus": "Prometheus exporter API over TLS (HTTPS)",
 }
 
-// listenerRows are the addresses that a node takes connections at.
+// listenerRows returns the addresses on which a node accepts connections.
 func listenerRows(node string, settings map[string]string, own []api.Listener) []any {
 	all := []any{}
 	for _, l := range []struct{ key, protocol, purpose string }{
@@ -213,7 +212,7 @@ func listenerRows(node string, settings map[string]string, own []api.Listener) [
 	return all
 }
 
-// memoryUsage answers status --memory: a row for each owner.
+// memoryUsage implements status --memory: one row per component.
 func (t nodeTask) memoryUsage() (reply api.Reply) {
 	f := t.status.OwnFigures()
 	for _, o := range f.MemoryOwners() {
@@ -222,7 +221,7 @@ func (t nodeTask) memoryUsage() (reply api.Reply) {
 	return reply
 }
 
-// MemoryOwners asks the node who has its memory. The rows have owner, bytes and what.
+// MemoryOwners fetches the node's memory use by component. The rows have the columns owner, bytes and what.
 func (l *Line) MemoryOwners(ctx context.Context) ([]api.Row, error) {
 	reply, err := l.Ask(ctx, &api.Request{Verb: "status", VHost: l.vhost(), Options: map[string]string{"memory": "true"}})
 	if err == nil && (len(reply.Rows) == 0 || reply.Rows[0]["owner"] == nil) {
@@ -231,7 +230,7 @@ func (l *Line) MemoryOwners(ctx context.Context) ([]api.Row, error) {
 	return reply.Rows, err
 }
 
-// printMemory shows who has the memory of a node.
+// printMemory prints a node's memory use by component.
 func printMemory(ctx context.Context, l *Line) error {
 	rows, err := l.MemoryOwners(ctx)
 	if err != nil {

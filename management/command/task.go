@@ -33,7 +33,7 @@ type Node struct {
 	Alarms      Alarms
 	Process     Process
 	Doctor      *diagnosis.Doctor
-	// ConsumerGroups asks the leaders of the streams.
+	// ConsumerGroups queries the leaders of the streams.
 	ConsumerGroups ConsumerGroups
 	// Refusals returns the refusals of all nodes that respond, the latest first.
 	Refusals func(context.Context) []api.Refusal
@@ -54,7 +54,7 @@ type Metadata interface {
 type task struct {
 	*api.Request
 	operator *mq.User
-	view     role.View // has only what the operator sees
+	view     role.View // filtered for the operator
 	metadata Metadata
 	status   Status
 }
@@ -64,7 +64,7 @@ func (*task) Bind(t *task, _ *Node) *task { return t }
 // action is the node's part of a command.
 type action func(context.Context, *task, *Node) (api.Reply, error)
 
-// newAction makes an action of a method of a task type. The type's Bind selects the services that it uses.
+// newAction wraps a method of a task type as an action. The type's Bind selects the services that it uses.
 // The method runs only if all preconditions hold.
 func newAction[T interface{ Bind(*task, *Node) T }](method func(T, context.Context) (api.Reply, error), preconditions ...func(*task) error) action {
 	return func(ctx context.Context, t *task, n *Node) (api.Reply, error) {
@@ -78,7 +78,7 @@ func newAction[T interface{ Bind(*task, *Node) T }](method func(T, context.Conte
 	}
 }
 
-// Carry has a node do its part of a command, in the name of an operator who may give it.
+// Execute runs a command's action on a node. The operator must be authorized for it.
 func (c *Command) Carry(ctx context.Context, node *Node, operator *mq.User, req *api.Request) (api.Reply, error) {
 	visibility := &role.Sight{View: node.Metadata.View(), User: operator, MayUse: node.Explainer.MayUse, Ended: ctx.Err}
 	t := &task{Request: req, operator: operator, view: visibility.Seen(), metadata: node.Metadata, status: node.Status}
@@ -86,7 +86,7 @@ func (c *Command) Carry(ctx context.Context, node *Node, operator *mq.User, req 
 	return r, cmp.Or(err, visibility.Err())
 }
 
-// MayGive reports whether somebody may give a command, as far as that is known before.
+// Authorized reports whether an operator may run a command. The action may make further checks.
 func (c *Command) MayGive(v *meta.View, operator *mq.User, req *api.Request) bool {
 	if operator.Has("administrator") || req.Options["global"] != "" {
 		return operator.Has("administrator")
@@ -94,7 +94,7 @@ func (c *Command) MayGive(v *meta.View, operator *mq.User, req *api.Request) boo
 	return c.For == VHostAdministrators && role.Administers(v, operator, req.VHost) || c.For == VHostUsers && role.Sees(v, operator, req.VHost)
 }
 
-// Accepts reports whether a node takes so many arguments.
+// Accepts reports whether the node accepts that number of arguments.
 func (c *Command) Accepts(args int) bool {
 	want := c.Takes
 	if c.Sends != nil {
@@ -106,7 +106,7 @@ func (c *Command) Accepts(args int) bool {
 	return want.Least <= args && args <= want.Most
 }
 
-// arg is the i-th argument, "" if it was not given.
+// arg returns argument i, or "" if it was not given.
 func (t *task) arg(i int) string {
 	if i < len(t.Args) {
 		return t.Args[i]
@@ -114,7 +114,8 @@ func (t *task) arg(i int) string {
 	return ""
 }
 
-// remove deletes a policy, limit or parameter. If it does not exist, the error has rabbitmqctl's words and what.
+// remove deletes a policy, limit or parameter. If it does not exist, the error has rabbitmqctl's message,
+// followed by what.
 func (t *task) remove(ctx context.Context, op meta.Op, what string) (api.Reply, error) {
 	existed, err := t.metadata.Administer(ctx, op)
 	if err == nil && !existed {
@@ -123,13 +124,13 @@ func (t *task) remove(ctx context.Context, op meta.Op, what string) (api.Reply, 
 	return api.Reply{}, err
 }
 
-// change carries out one change whose answer needs no words.
+// change commits one metadata change, and returns an empty reply.
 func (t *task) change(ctx context.Context, op meta.Op) (api.Reply, error) {
 	_, err := t.metadata.Administer(ctx, op)
 	return api.Reply{}, err
 }
 
-// intOption is a whole number among the options, 0 if it was not given.
+// intOption returns a non-negative integer option, or 0 if it was not given.
 func (t *task) intOption(option string) (int, error) {
 	given := t.Options[option]
 	if given == "" {

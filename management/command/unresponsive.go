@@ -15,18 +15,16 @@ import (
 )
 
 const (
-	// unresponsiveWait is how long a leader has to answer unless --queue-timeout
-	// says otherwise, as in RabbitMQ; at most unresponsiveWaitMax, which leaves
-	// time to answer the command itself.
+	// unresponsiveWait is the default of --queue-timeout, as in RabbitMQ. unresponsiveWaitMax leaves time to
+	// respond to the command itself.
 	unresponsiveWait    = 15 * time.Second
 	unresponsiveWaitMax = 20 * time.Second
-	// groupQueriesMax is how many groups are asked at once.
+	// groupQueriesMax limits the concurrent queries to groups.
 	groupQueriesMax = 64
 )
 
-// listUnresponsiveQueues lists the queues whose group has no leader, or one
-// that does not answer in time. One shard answers for all queues of a group, so
-// each group is asked about one of them only.
+// listUnresponsiveQueues lists the queues whose group has no leader, or one that does not respond in time.
+// One shard serves all queues of a group, so only one queue per group is queried.
 func (t queueTask) listUnresponsiveQueues(ctx context.Context) (r api.Reply, err error) {
 	wait := unresponsiveWait
 	if s := t.Options["queue-timeout"]; s != "" {
@@ -52,8 +50,8 @@ func (t queueTask) listUnresponsiveQueues(ctx context.Context) (r api.Reply, err
 	return r, ctx.Err()
 }
 
-// queuesByGroup are the queues of the vhost by their groups; with local of those
-// groups only that this node keeps.
+// queuesByGroup returns the vhost's queues by group. If local is set, it includes only groups with a replica
+// on this node.
 func (t queueTask) queuesByGroup(local bool) map[mq.GroupID][]*meta.Queue {
 	out := map[mq.GroupID][]*meta.Queue{}
 	self := mq.NodeID(t.status.Stats().NodeID)
@@ -79,8 +77,8 @@ func (t queueTask) replicaNodes(g mq.GroupID) []mq.NodeID {
 	return nil
 }
 
-// pidColumn is what stands in place of a queue's Erlang process: its group, or the
-// node whose memory it is in.
+// pidColumn returns the substitute for a queue's Erlang process ID: its group, or the node that holds it in
+// memory.
 func (t queueTask) pidColumn(g mq.GroupID) string {
 	if _, local := g.Local(); !local {
 		return "group " + strconv.FormatUint(uint64(g), 10)
@@ -93,7 +91,7 @@ func (t queueTask) pidColumn(g mq.GroupID) string {
 	return ""
 }
 
-// findUnresponsive asks all groups and returns the queues of those that did not answer.
+// findUnresponsive queries all groups, and returns the queues of those that did not respond.
 func (t queueTask) findUnresponsive(ctx context.Context, groups map[mq.GroupID][]*meta.Queue, wait time.Duration) (out [][]*meta.Queue) {
 	var mu sync.Mutex // guards out
 	var wg sync.WaitGroup
@@ -115,8 +113,8 @@ func (t queueTask) findUnresponsive(ctx context.Context, groups map[mq.GroupID][
 	return out
 }
 
-// leaderResponds reports whether the leader of these queues, which are of one group,
-// tells of one. No leader tells of a queue that was deleted meanwhile.
+// leaderResponds reports whether the leader of one group's queues returns a status. Queues that were deleted
+// meanwhile have no status, and are skipped.
 func (t queueTask) leaderResponds(ctx context.Context, queues []*meta.Queue) bool {
 	for _, q := range queues {
 		if t.queues.QueueStatus(ctx, q).Ready >= 0 {
@@ -129,8 +127,7 @@ func (t queueTask) leaderResponds(ctx context.Context, queues []*meta.Queue) boo
 	return true // nothing is left to list
 }
 
-// stillExists reports whether a queue is there still, and is not another one of its
-// name.
+// stillExists reports whether q exists in v, and has not been replaced by a queue of the same name.
 func stillExists(v *meta.View, q *meta.Queue) bool {
 	current := v.Queue(q.VHost, q.Name)
 	return current != nil && current.ID == q.ID

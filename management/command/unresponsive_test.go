@@ -23,28 +23,28 @@ func TestUnresponsiveQueuesWithoutLeader(t *testing.T) {
 	n := &managementtest.Node{}
 	n.DeclareIn("q", 1)
 	if got := unresponsive(t, n); len(got) != 0 {
-		t.Errorf("all leaders answer, and %q are unresponsive", got)
+		t.Errorf("unresponsive = %q, want none", got)
 	}
 	n.Apply(meta.GroupSet{ID: 2, Replicas: []mq.NodeID{"b2"}})
-	n.DeclareIn("lost", 2) // whose leader the fake does not know
+	n.DeclareIn("lost", 2) // the fake has no leader for it
 	n.DeclareIn("lost too", 2)
 	if got, want := unresponsive(t, n), []string{"lost in group 2", "lost too in group 2"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	n.Counts.NodeID = "a1"
 	if got := unresponsive(t, n, "--local=true"); len(got) != 0 {
-		t.Errorf("group 2 is not on this node, and %q are unresponsive here", got)
+		t.Errorf("node without group 2: unresponsive = %q, want none", got)
 	}
 	n.Counts.NodeID = "b2"
 	if got := unresponsive(t, n, "--local=true"); len(got) != 2 {
-		t.Errorf("group 2 is on this node, and only %q are unresponsive here", got)
+		t.Errorf("node with group 2: unresponsive = %q, want two queues", got)
 	}
 }
 
 func TestUnresponsiveQueuesTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &managementtest.Node{}
-		n.DeclareIn("hung", 1) // the fake answers when nobody waits any more
+		n.DeclareIn("hung", 1) // the fake blocks until the context ends
 		if got, want := unresponsive(t, n, "--queue-timeout=2"), []string{"hung in group 1"}; !slices.Equal(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
@@ -61,7 +61,7 @@ func TestUnresponsiveQueuesSkipsDeletedQueue(t *testing.T) {
 		}
 	}
 	if got := unresponsive(t, n); len(got) != 0 {
-		t.Errorf("%q are unresponsive, and the leader told of the queue that is left", got)
+		t.Errorf("unresponsive = %q, want none", got)
 	}
 }
 
@@ -74,6 +74,6 @@ func TestUnresponsiveQueuesInvalidArguments(t *testing.T) {
 		}
 	}
 	if _, err := n.Ask(t.Context(), "list_unresponsive_queues", "-p nope"); err == nil {
-		t.Errorf("a vhost that is not there: %v", err)
+		t.Errorf("unknown vhost: err = %v, want an error", err)
 	}
 }

@@ -21,8 +21,8 @@ type Maintenance interface {
 	AppStopped() bool
 }
 
-// upgradeCommands are the commands that upgrades call. What needs no doing here succeeds and says
-// so: a hook that fails stops a rollout.
+// upgradeCommands returns the commands that upgrade hooks call. Those that Warren does not need succeed with
+// a message, because a failing hook stops a rollout.
 func upgradeCommands() []Command {
 	return []Command{
 		{
@@ -92,7 +92,7 @@ func (t queueTask) rebalance(ctx context.Context) (api.Reply, error) {
 	return api.Reply{}, t.queues.Rebalance(ctx)
 }
 
-// printOnly is what a command does that says something and does nothing.
+// printOnly returns a command implementation that only prints a message.
 func printOnly(message string) func(context.Context, *Line) error {
 	return func(_ context.Context, l *Line) error {
 		l.Print.Message(message)
@@ -100,8 +100,8 @@ func printOnly(message string) func(context.Context, *Line) error {
 	}
 }
 
-// critical tells which groups lose their majority if this node ends. There are none before
-// there is a cluster.
+// critical returns the groups that lose their majority if this node stops. There are none before the cluster
+// is initialized.
 func (t nodeTask) critical(ctx context.Context) (api.Reply, error) {
 	groups, err := t.status.Critical(ctx)
 	return api.Reply{Rows: []api.Row{{"node": t.status.Stats().Node, "groups": groups}}}, err

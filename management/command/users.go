@@ -17,8 +17,8 @@ import (
 
 // Logins authenticates users.
 type Logins interface {
-	// Login checks a name and a password. A refusal is an mq.Error 403. It may ask
-	// the metadata leader or an authentication backend until ctx ends.
+	// Login checks a name and a password. A refusal is an mq.Error 403. It may query the metadata leader or
+	// an authentication backend until ctx ends.
 	Login(ctx context.Context, c mq.Credentials) (mq.User, error)
 }
 
@@ -30,7 +30,6 @@ type userTask struct {
 
 func (userTask) Bind(t *task, n *Node) userTask { return userTask{t, n.Logins} }
 
-// userCommands are the commands that create and delete users.
 func userCommands() []Command {
 	return []Command{
 		{
@@ -56,7 +55,6 @@ func userCommands() []Command {
 	}
 }
 
-// passwordCommands are the commands that change and check passwords.
 func passwordCommands() []Command {
 	return []Command{
 		{
@@ -108,7 +106,6 @@ func passwordCommands() []Command {
 	}
 }
 
-// userTagCommands are the commands that set and show the tags of users.
 func userTagCommands() []Command {
 	return []Command{
 		{
@@ -134,7 +131,7 @@ func userTagCommands() []Command {
 	}
 }
 
-// requireUser refuses a command about a user that is not there.
+// requireUser returns an error if the user does not exist.
 func (t *task) requireUser(name string) error {
 	if t.view.User(name) == nil {
 		return api.Refused(api.ExitNoUser, "User \"%s\" does not exist", name)
@@ -196,7 +193,7 @@ func (t userTask) clearPassword(ctx context.Context) (api.Reply, error) {
 }
 
 func (t userTask) authenticateUser(ctx context.Context) (api.Reply, error) {
-	// The operator is here, wherever the user will come from.
+	// Loopback is set because the address from which the user will connect is unknown.
 	_, err := t.logins.Login(ctx, mq.Credentials{Mechanism: "PLAIN", User: t.arg(0), Password: t.arg(1), Loopback: true})
 	var e *mq.Error
 	if errors.As(err, &e) && e.Code == mq.AccessRefused {
@@ -230,7 +227,7 @@ func (t userTask) listUsers(context.Context) (r api.Reply, err error) {
 	return r, nil
 }
 
-// nonNil is a list that is not null when it is empty.
+// nonNil returns a copy of s that encodes as [] instead of null when empty.
 func nonNil(s []string) []string { return append([]string{}, s...) }
 
 // userExists requires the user in the first argument.

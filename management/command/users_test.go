@@ -16,7 +16,7 @@ func TestPasswordValidation(t *testing.T) {
 	n.Do(t, "add_user", "bob", "12345")
 	for command, user := range map[string]string{"add_user": "eve", "change_password": "bob"} {
 		if _, err := n.Ask(t.Context(), command, user, "1234"); err == nil {
-			t.Errorf("%s takes a short password", command)
+			t.Errorf("%s accepted a short password", command)
 		}
 	}
 	if u := n.View().User("bob"); !u.CheckPassword("12345") || u.Algorithm != meta.HashSHA512 || n.View().User("eve") != nil {
@@ -71,19 +71,19 @@ func TestUserVHostAndPermissionCommands(t *testing.T) {
 	n := &managementtest.Node{Tags: map[string][]string{"bob": nil}}
 	n.Do(t, "add_user", "bob", "secret")
 	if u := n.View().User("bob"); !u.CheckPassword("secret") {
-		t.Error("bob's password is not secret")
+		t.Error("add_user did not set the password")
 	}
 	n.Do(t, "change_password", "bob", "other")
 	if u := n.View().User("bob"); !u.CheckPassword("other") {
-		t.Error("bob's password is not other")
+		t.Error("change_password did not set the password")
 	}
 	n.Do(t, "clear_password", "bob")
 	if u := n.View().User("bob"); u.CheckPassword("") || u.CheckPassword("other") {
-		t.Error("bob needs no password")
+		t.Error("a password is accepted after clear_password")
 	}
 	n.Do(t, "add_user", "eve", meta.HashPassword([4]byte{1}, "x"), "--pre-hashed-password=true")
 	if !n.View().User("eve").CheckPassword("x") {
-		t.Error("a hash was hashed")
+		t.Error("the pre-hashed password was hashed again")
 	}
 	n.Do(t, "set_user_tags", "bob", "management", "policymaker")
 	n.Do(t, "add_vhost", "v", "--description=d", "--tags=a, b", "--default-queue-type=quorum")
@@ -118,8 +118,8 @@ func TestUserVHostAndPermissionCommands(t *testing.T) {
 	n.Do(t, "trace_off", "-p v")
 	n.Do(t, "delete_vhost", "v")
 	n.Do(t, "delete_user", "bob")
-	n.Do(t, "delete_user", "bob") // as RabbitMQ has it
+	n.Do(t, "delete_user", "bob") // idempotent, as in RabbitMQ
 	if v := n.View(); v.User("bob") != nil || v.VHost("v") != nil {
-		t.Error("bob or v is there")
+		t.Error("user bob or vhost v still exists")
 	}
 }

@@ -11,7 +11,6 @@ import (
 	"warren/management/definitions"
 )
 
-// vhostEditCommands are the commands that create and describe vhosts.
 func vhostEditCommands() []Command {
 	return []Command{
 		{
@@ -46,7 +45,7 @@ func vhostEditCommands() []Command {
 	}
 }
 
-// vhostLifecycleCommands are the commands that protect, delete and list vhosts.
+// vhostLifecycleCommands returns the commands that protect, delete and list vhosts.
 func vhostLifecycleCommands() []Command {
 	return []Command{
 		{
@@ -94,7 +93,7 @@ func vhostLifecycleCommands() []Command {
 	}
 }
 
-// tracingCommands are the commands that switch the firehose on and off.
+// tracingCommands returns the commands that turn the firehose on and off.
 func tracingCommands() []Command {
 	return []Command{
 		{
@@ -125,7 +124,7 @@ func vhostOptions() []Option {
 
 func (t *task) addVHost(ctx context.Context) (api.Reply, error) {
 	if t.view.VHost(t.arg(0)) != nil {
-		return api.Reply{}, nil // as RabbitMQ has it
+		return api.Reply{}, nil // idempotent, as in RabbitMQ
 	}
 	return t.putVHost(ctx, &meta.VHost{Name: t.arg(0)}, t.Options)
 }
@@ -172,7 +171,7 @@ func (t *task) putVHost(ctx context.Context, old *meta.VHost, options map[string
 	return t.change(ctx, op)
 }
 
-// visibleTags are the tags of a vhost without the one that stores its protection.
+// visibleTags returns the tags of a vhost without the one that stores its protection.
 func visibleTags(tags []string) []string {
 	return slices.DeleteFunc(nonNil(tags), func(tag string) bool { return tag == meta.ProtectedTag })
 }
@@ -220,7 +219,7 @@ func (t *task) trace(ctx context.Context) (api.Reply, error) {
 	return api.Reply{Message: fmt.Sprintf("Trace %s for vhost %s", word, t.VHost)}, err
 }
 
-// vhostExists refuses a command in a vhost that is not there.
+// vhostExists returns an error if the request's vhost does not exist.
 func vhostExists(t *task) error {
 	if t.view.VHost(t.VHost) == nil {
 		return api.Refused(api.ExitData, "Virtual host '%s' does not exist", t.VHost)

@@ -1,6 +1,6 @@
-// Package output writes the standard output of a command line. Commands have no other access to it,
-// so its rules hold for all of them: in JSON, in CSV, with --quiet and where it takes the place of a
-// file, the standard output carries data alone. The package knows no command.
+// Package output writes the standard output of the CLI. Commands have no other access to it, so its rules
+// hold for all of them: with JSON, CSV or --quiet, and when it replaces a file, the standard output carries
+// only data.
 package output
 
 import (
@@ -17,18 +17,18 @@ import (
 	"warren/management/api"
 )
 
-// Style is what the general options of a command line say about its output.
+// Style holds the general options that affect the output.
 type Style struct {
 	Formatter string // json, csv or pretty_table; any other is the plain table
 	Quiet     bool
 	NoHeaders bool
-	// File says that the output takes the place of a file, whose format no option changes.
+	// File is true if the output replaces a file, whose format no option changes.
 	File bool
 }
 
-// Answer is the data of a command. Each formatter takes the field that suits it best.
+// Result is the data of a command. Each formatter uses the field that suits it best.
 type Answer struct {
-	Text    string // for people, with its last line feed; it takes precedence over the table
+	Text    string // human-readable, with a final newline; it takes precedence over the table
 	JSON    any    // an object; it takes precedence over the table in JSON
 	Columns []string
 	Rows    []api.Row
@@ -58,7 +58,7 @@ func (p *Printer) write(text string) {
 	}
 }
 
-// Remark prints a line for people, such as a banner. In the plain form it goes to the standard output,
+// Infof prints a human-readable line, such as a banner. In the plain format it goes to the standard output,
 // as in rabbitmqctl: scripts that skip it by counting lines would lose a row otherwise.
 func (p *Printer) Remark(format string, args ...any) {
 	if !p.style.Quiet && !p.structured() {
@@ -66,13 +66,14 @@ func (p *Printer) Remark(format string, args ...any) {
 	}
 }
 
-// Say is a Remark about the result. In JSON it becomes the message of a command without an Answer.
+// Summaryf is Infof for a line about the result. In JSON it becomes the message of a command without a
+// Result.
 func (p *Printer) Say(format string, args ...any) {
 	p.summaries = append(p.summaries, fmt.Sprintf(format, args...))
 	p.Remark(format, args...)
 }
 
-// Message shows an answer that is a text.
+// Message shows a Result that is plain text.
 func (p *Printer) Message(text string) { p.Show(Answer{Text: text + "\n"}) }
 
 // Show prints the data of a command.
@@ -95,7 +96,7 @@ func (p *Printer) Show(a Answer) {
 	}
 }
 
-// Stream prints complete lines of an answer that has no end. It returns the first error of the output.
+// Stream prints complete lines of an unbounded result. It returns the first error of the output.
 func (p *Printer) Stream(lines string) error {
 	if p.hasResult = true; lines != "" {
 		p.write(lines)
@@ -103,7 +104,7 @@ func (p *Printer) Stream(lines string) error {
 	return p.err
 }
 
-// Binary returns the output for bytes that must stay unchanged. They are the command's answer.
+// Binary returns the raw output, for bytes that must stay unchanged. They count as the command's result.
 func (p *Printer) Binary() io.Writer {
 	p.hasResult = true
 	return p.raw
@@ -136,7 +137,7 @@ func (p *Printer) showJSON(a Answer) {
 	p.write(string(b) + "\n")
 }
 
-// showCSV prints a table as it is, an object as a table of one row, and a text as one cell a line.
+// showCSV prints a table unchanged, an object as a table of one row, and a text as one cell per line.
 func (p *Printer) showCSV(a Answer) {
 	switch {
 	case a.Columns != nil:

@@ -34,7 +34,7 @@ func Status(out io.Writer, st api.Status) error {
 	if st.Level > 0 {
 		fmt.Fprintf(out, "feature level %d\n", st.Level)
 	}
-	fmt.Fprintf(out, "RabbitMQ version: %s\n", api.RabbitMQVersion) // Ansible chooses by this line how to read lists
+	fmt.Fprintf(out, "RabbitMQ version: %s\n", api.RabbitMQVersion) // Ansible uses this line to choose how to parse lists
 	if st.FilesMax > 0 {
 		fmt.Fprintf(out, "open files: %d of %d\n", st.Files, st.FilesMax)
 	}

@@ -46,12 +46,12 @@ func (p *Printer) showTable(columns []string, rows []api.Row) {
 // semicolon, which separates cells in many locales.
 var formula = regexp.MustCompile(`(^|;)([\s"]*[-=+@－＝＋＠])`)
 
-// number matches a cell that a spreadsheet takes for a negative number.
+// number matches a cell that a spreadsheet reads as a negative number.
 var number = regexp.MustCompile(`^-[0-9]+(\.[0-9]+)?$`)
 
 // writeCSV puts an apostrophe before formulas, which makes them text for a spreadsheet.
 func (p *Printer) writeCSV(lines [][]string) {
-	var b strings.Builder // one write, which splits no character
+	var b strings.Builder // a single write cannot split a character
 	w := csv.NewWriter(&b)
 	for _, line := range lines {
 		cells := slices.Clone(line)
@@ -66,7 +66,7 @@ func (p *Printer) writeCSV(lines [][]string) {
 	p.write(b.String())
 }
 
-// showJSONRows prints one object a line, with the columns in their order.
+// showJSONRows prints one object per line, with the columns in order.
 func (p *Printer) showJSONRows(columns []string, rows []api.Row) {
 	var b strings.Builder
 	b.WriteString("[\n")
@@ -89,7 +89,7 @@ func (p *Printer) showJSONRows(columns []string, rows []api.Row) {
 	p.write(b.String())
 }
 
-// Printable quotes a name that a client may have made to play with terminals.
+// Printable quotes a name that contains unprintable characters, which could control a terminal.
 func Printable(name string) string {
 	if strings.ContainsFunc(name, func(r rune) bool { return !strconv.IsPrint(r) }) {
 		return strconv.Quote(name)
@@ -97,8 +97,7 @@ func Printable(name string) string {
 	return name
 }
 
-// Cell is a value as a table shows it. A queue's arguments come as triples of
-// key, type and value.
+// Cell formats a value for a table. A queue's arguments are triples of key, type and value.
 func Cell(v any) string {
 	switch v := v.(type) {
 	case nil:
@@ -126,7 +125,7 @@ func Cell(v any) string {
 	return fmt.Sprint(v)
 }
 
-// formatObject is an object as rabbitmqctl shows the properties of a client.
+// formatObject formats an object as rabbitmqctl formats client properties.
 func formatObject(object map[string]any) string {
 	parts := make([]string, 0, len(object))
 	for _, key := range slices.Sorted(maps.Keys(object)) {
@@ -139,7 +138,7 @@ func formatObject(object map[string]any) string {
 	return "[" + strings.Join(parts, ",") + "]"
 }
 
-// formatNested is a value inside another one.
+// formatNested formats a value inside a list or an object.
 func formatNested(v any) string {
 	b, err := json.Marshal(v)
 	if err != nil {

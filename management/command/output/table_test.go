@@ -11,7 +11,7 @@ func TestCellMatchesRabbitmqctl(t *testing.T) {
 		`[{"x-max-length",7},{"x-queue-type","quorum"}]`: []any{[]any{"x-max-length", "signedint", json.Number("7")}, []any{"x-queue-type", "longstr", "quorum"}},
 	} {
 		if want == "a\tb" {
-			want = `"a\tb"` // a name may not look like two columns
+			want = `"a\tb"` // a name must not look like two columns
 		}
 		if got := Cell(v); got != want {
 			t.Errorf("%v: got %s, want %s", v, got, want)

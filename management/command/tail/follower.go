@@ -1,5 +1,5 @@
-// Package tail is the client side of `warren ctl tail`: it polls a live tail and prints its
-// messages. It does not know options, or how to reach a node.
+// Package tail is the client side of `warren ctl tail`: it polls a live tail and prints its messages. The
+// caller supplies the options and the transport.
 package tail
 
 import (
@@ -23,7 +23,7 @@ const (
 	closeTimeout = time.Second
 	// outageMax is how long polls may fail before the command does.
 	outageMax = time.Minute
-	// lineBodyBytes is how much of a body a line of text has.
+	// lineBodyBytes limits the body in a line of text output.
 	lineBodyBytes = 256
 )
 

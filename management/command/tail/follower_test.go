@@ -14,7 +14,8 @@ import (
 	"warren/management/command/output"
 )
 
-// scriptedTail is a node that gives one response per poll, and then none. A nil response is an outage.
+// scriptedTail is a Follower that gets one prepared response per poll, and then empty ones. A nil response is
+// an outage.
 type scriptedTail struct {
 	Follower
 	out, warnings strings.Builder
@@ -81,7 +82,7 @@ func TestTailSurvivesShortOutage(t *testing.T) {
 func TestTailFailsAfterLongOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		if s := follow(output.Style{}, append([]*api.Tailed{{}}, make([]*api.Tailed, 1000)...)...); s.Run(t.Context()) == nil {
-			t.Error("no error")
+			t.Error("Run = nil, want an error")
 		}
 	})
 }
