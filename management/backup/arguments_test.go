@@ -15,19 +15,19 @@ import (
 	"warren/mq"
 )
 
-// declarations keeps the arguments that a restore declares with. It serves one queue, one exchange
+// argsRecorder keeps the arguments that a restore declares with. It serves one queue, one exchange
 // and one binding, which an import makes one after the other.
-type declarations struct {
+type argsRecorder struct {
 	*managementtest.Node
 	args []mq.Table
 }
 
-func (d *declarations) Declare(_ context.Context, _, _ string, op mq.Op) error {
+func (d *argsRecorder) Declare(_ context.Context, _, _ string, op mq.Op) error {
 	d.args = append(d.args, reflect.ValueOf(op).FieldByName("Args").Interface().(mq.Table))
 	return nil
 }
 
-func TestArgumentsComeBackWithTheirTypesAndValues(t *testing.T) {
+func TestArgumentsRoundTrip(t *testing.T) {
 	for name, f := range map[string]mq.Field{
 		"timestamp":           {Key: "k", Value: time.Unix(1700000000, 0)},
 		"decimal":             {Key: "k", Value: mq.Decimal{Scale: 2, Value: 150}},
@@ -60,14 +60,14 @@ func TestArgumentsComeBackWithTheirTypesAndValues(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			to := &declarations{Node: &managementtest.Node{}}
+			to := &argsRecorder{Node: &managementtest.Node{}}
 			p, err := definitions.ReadBackup(all.Definitions, to, "/")
 			if err == nil {
 				err = p.CarryOut(t.Context(), "ann")
 			}
-			was := from.View().Queue("/", "q").Args
-			if want := []mq.Table{was, was, was}; err != nil || !reflect.DeepEqual(to.args, want) {
-				t.Errorf("got %#v, %v; want %#v each time", to.args, err, was)
+			original := from.View().Queue("/", "q").Args
+			if want := []mq.Table{original, original, original}; err != nil || !reflect.DeepEqual(to.args, want) {
+				t.Errorf("got %#v, %v; want %#v each time", to.args, err, original)
 			}
 		})
 	}

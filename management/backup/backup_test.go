@@ -15,8 +15,8 @@ func stored(seq mq.Seq, body string) mq.Stored {
 	return mq.Stored{Seq: seq, Flags: 1, Priority: 3, ExpiryMs: 5000, Content: append(mq.NewContent("x", "k", []byte{0, 0}, len(body)), body...)}
 }
 
-// sample is a backup of two queues, and what is in it.
-func sample(t *testing.T) (file []byte, queues []Queue, all []mq.Stored) {
+// sampleBackup is a backup of two queues, and what is in it.
+func sampleBackup(t *testing.T) (file []byte, queues []Queue, all []mq.Stored) {
 	t.Helper()
 	var out bytes.Buffer
 	w := NewWriter(&out, 1000)
@@ -42,8 +42,8 @@ func sample(t *testing.T) (file []byte, queues []Queue, all []mq.Stored) {
 	return out.Bytes(), queues, all
 }
 
-func TestABackupIsReadAsItWasWritten(t *testing.T) {
-	file, queues, want := sample(t)
+func TestWriteReadRoundTrip(t *testing.T) {
+	file, queues, want := sampleBackup(t)
 	c, err := Check(bytes.NewReader(file))
 	if err != nil {
 		t.Fatal(err)
@@ -72,8 +72,8 @@ func TestABackupIsReadAsItWasWritten(t *testing.T) {
 	}
 }
 
-func TestNoPartOfABackupAndNoChangedOnePassesForWhole(t *testing.T) {
-	file, _, _ := sample(t)
+func TestCheckDetectsTruncationAndCorruption(t *testing.T) {
+	file, _, _ := sampleBackup(t)
 	for n := range file {
 		if _, err := Check(bytes.NewReader(file[:n])); err == nil {
 			t.Fatalf("its first %d bytes pass", n)
@@ -96,7 +96,7 @@ func TestNoPartOfABackupAndNoChangedOnePassesForWhole(t *testing.T) {
 	}
 }
 
-func TestABackupThatBreaksOffSaysWhy(t *testing.T) {
+func TestAbortedBackupReportsReason(t *testing.T) {
 	var out bytes.Buffer
 	w := NewWriter(&out, 1)
 	w.Break(errors.New("node2 is gone"))
@@ -105,8 +105,8 @@ func TestABackupThatBreaksOffSaysWhy(t *testing.T) {
 	}
 }
 
-func TestMessagesHaveAsLongAsTheyHadWhenTheyAreRestored(t *testing.T) {
-	file, queues, all := sample(t)
+func TestRestorePreservesRemainingTTL(t *testing.T) {
+	file, queues, all := sampleBackup(t)
 	r, err := NewReader(bytes.NewReader(file))
 	if err != nil {
 		t.Fatal(err)

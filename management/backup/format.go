@@ -19,13 +19,13 @@ import (
 //	head:   "WRNBCKUP" | u32 version | 16 random bytes | i64 milliseconds since 1970 | u32 CRC-32C of all that
 //	record: u32 bytes of the payload | u8 kind | payload | u32 CRC-32C of all that
 const (
-	magic         = "WRNBCKUP"
-	versionQueues = 1 // of a backup without streams
-	version       = 2
-	headBytes     = len(magic) + 4 + IDBytes + 8 + 4
-	recordHead    = 5
-	sumBytes      = 4
-	payloadsMax   = 1 << 30
+	magic             = "WRNBCKUP"
+	versionQueues     = 1 // of a backup without streams
+	version           = 2
+	headerBytes       = len(magic) + 4 + IDBytes + 8 + 4
+	recordHeaderBytes = 5
+	checksumBytes     = 4
+	payloadBytesMax   = 1 << 30
 	// IDBytes is how long the name of a backup is, which no other has.
 	IDBytes = 16
 )
@@ -37,7 +37,7 @@ const (
 	kindQueue       = 2 // a Queue
 	kindMessage     = 3 // an mq.Stored with its content
 	kindEnd         = 4 // u64 messages | SHA-256 of all before this record
-	kindBroken      = 5 // instead of the end: why there is none
+	kindAborted     = 5 // instead of the end: why there is none
 	kindPart        = 6 // a stream.Part
 )
 
@@ -49,20 +49,20 @@ type Head struct {
 }
 
 func (h *Head) append(dst []byte) []byte {
-	at, v := len(dst), uint32(versionQueues)
+	start, v := len(dst), uint32(versionQueues)
 	if h.Streams {
 		v = version
 	}
 	dst = binary.LittleEndian.AppendUint32(append(dst, magic...), v)
 	dst = binary.LittleEndian.AppendUint64(append(dst, h.ID[:]...), uint64(h.MadeMs))
-	return binary.LittleEndian.AppendUint32(dst, crc32.Checksum(dst[at:], castagnoli))
+	return binary.LittleEndian.AppendUint32(dst, crc32.Checksum(dst[start:], castagnoli))
 }
 
 // IsBackup reports whether a file begins like a backup.
 func IsBackup(file []byte) bool { return bytes.HasPrefix(file, []byte(magic)) }
 
-// readHead reads what append wrote; b may have less than headBytes.
-func readHead(b []byte) (h Head, err error) {
+// readHeader reads what append wrote; b may have less than headerBytes.
+func readHeader(b []byte) (h Head, err error) {
 	switch {
 	case len(b) == 0:
 		return h, errors.New("the file is empty")
@@ -76,10 +76,10 @@ func readHead(b []byte) (h Head, err error) {
 	if v > version {
 		return h, fmt.Errorf("the backup has format %d, but this version reads formats up to %d: use a newer version of Warren", v, version)
 	}
-	if len(b) < headBytes {
+	if len(b) < headerBytes {
 		return h, damaged("its header is truncated")
 	}
-	if crc32.Checksum(b[:headBytes-sumBytes], castagnoli) != binary.LittleEndian.Uint32(b[headBytes-sumBytes:]) {
+	if crc32.Checksum(b[:headerBytes-checksumBytes], castagnoli) != binary.LittleEndian.Uint32(b[headerBytes-checksumBytes:]) {
 		return h, damaged("checksum mismatch in its header")
 	}
 	rest := b[len(magic)+4:]
@@ -113,8 +113,8 @@ const (
 // OfClient reports whether the name is that of a queue or a stream, and not of an exchange.
 func (k Keeps) OfClient() bool { return k == KeepsOwn || k == KeepsStream }
 
-// kind returns the kind of the records that follow the queue's.
-func (k Keeps) kind() byte {
+// recordKind returns the kind of the records that follow the queue's.
+func (k Keeps) recordKind() byte {
 	if k == KeepsStream {
 		return kindPart
 	}
@@ -163,10 +163,10 @@ func readMessage(b []byte) (m mq.Stored, err error) {
 
 // partReader reads consecutive parts of one stream.
 type partReader struct {
-	begun  bool
-	step   uint64 // of the next part
-	next   uint64 // the offset after the last chunk; 0 before the first
-	lastMs int64
+	started bool
+	step    uint64 // of the next part
+	next    uint64 // the offset after the last chunk; 0 before the first
+	lastMs  int64
 }
 
 func (r *partReader) read(b []byte) (stream.Part, error) {
@@ -174,13 +174,13 @@ func (r *partReader) read(b []byte) (stream.Part, error) {
 	if err != nil {
 		return p, damaged("%v", err)
 	}
-	ordered := !r.begun || p.Step == r.step
+	ordered := !r.started || p.Step == r.step
 	if p.Chunk != nil {
 		h := p.Chunk.Header()
 		ordered = ordered && (r.next == 0 || h.First == r.next && h.TimeMs >= r.lastMs)
 		r.next, r.lastMs = h.Next(), h.TimeMs
 	}
-	if r.begun, r.step = true, p.Step+1; !ordered {
+	if r.started, r.step = true, p.Step+1; !ordered {
 		return p, damaged("the parts of a stream are not in order")
 	}
 	return p, nil
@@ -188,8 +188,8 @@ func (r *partReader) read(b []byte) (stream.Part, error) {
 
 // appendRecord appends a record whose payload append makes.
 func appendRecord(dst []byte, kind byte, payload func([]byte) []byte) []byte {
-	at := len(dst)
+	start := len(dst)
 	dst = payload(append(dst, 0, 0, 0, 0, kind))
-	binary.LittleEndian.PutUint32(dst[at:], uint32(len(dst)-at-recordHead))
-	return binary.LittleEndian.AppendUint32(dst, crc32.Checksum(dst[at:], castagnoli))
+	binary.LittleEndian.PutUint32(dst[start:], uint32(len(dst)-start-recordHeaderBytes))
+	return binary.LittleEndian.AppendUint32(dst, crc32.Checksum(dst[start:], castagnoli))
 }

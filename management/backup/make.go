@@ -22,17 +22,17 @@ type Cluster interface {
 }
 
 // Begin captures a cluster. What can go wrong before anything is written does so here.
-func Begin(ctx context.Context, of Cluster, cluster, version string) (*Making, error) {
-	all, err := of.Capture(ctx)
+func Begin(ctx context.Context, source Cluster, cluster, version string) (*Making, error) {
+	all, err := source.Capture(ctx)
 	if err != nil {
 		return nil, err
 	}
 	// The view is newer than what was captured: it has all of those queues but the deleted ones.
-	m := &Making{all: all, view: of.View()}
+	m := &Making{captured: all, view: source.View()}
 	d := definitions.OfBackup(m.view)
 	d.RabbitMQ, d.Product, d.Version, d.Format, d.ClusterName = mq.RabbitMQVersion, "Warren", version, "cluster", cluster
-	if m.definitions, err = json.Marshal(d); err == nil && len(m.definitions) > payloadsMax {
-		err = api.Refused(api.ExitData, "the definitions are %d MiB, but a backup can hold at most %d MiB of definitions", len(m.definitions)>>20, payloadsMax>>20)
+	if m.definitions, err = json.Marshal(d); err == nil && len(m.definitions) > payloadBytesMax {
+		err = api.Refused(api.ExitData, "the definitions are %d MiB, but a backup can hold at most %d MiB of definitions", len(m.definitions)>>20, payloadBytesMax>>20)
 	}
 	if err != nil {
 		all.Close(ctx)
@@ -43,13 +43,13 @@ func Begin(ctx context.Context, of Cluster, cluster, version string) (*Making, e
 
 // Making is a backup that is being made.
 type Making struct {
-	all         api.Captured
+	captured    api.Captured
 	view        *meta.View
 	definitions []byte
 }
 
 // Close lets go of what was captured.
-func (m *Making) Close(ctx context.Context) { m.all.Close(ctx) }
+func (m *Making) Close(ctx context.Context) { m.captured.Close(ctx) }
 
 // Write writes the backup. If it returns an error, what it has written has no end, and no
 // Reader takes it for a backup.
@@ -72,14 +72,14 @@ func (m *Making) Write(ctx context.Context, out io.Writer) (messages uint64, err
 	}
 	// Streams come first, because a restored queue may send dead letters to a stream, and a stream
 	// that has other messages cannot be restored.
-	err = m.all.EachPart(ctx, func(id mq.QueueID, p stream.Part) error {
+	err = m.captured.EachPart(ctx, func(id mq.QueueID, p stream.Part) error {
 		if !begin(id) {
 			return nil
 		}
 		return w.Part(p)
 	})
 	if err == nil {
-		err = m.all.Each(ctx, func(id mq.QueueID, x *mq.Stored) error {
+		err = m.captured.Each(ctx, func(id mq.QueueID, x *mq.Stored) error {
 			if !begin(id) {
 				return nil
 			}

@@ -55,25 +55,25 @@ type Taken struct {
 
 // ReadPiece takes a piece apart. The messages share its bytes.
 func ReadPiece(b []byte) (*Taken, error) {
-	h, err := readHead(b)
+	h, err := readHeader(b)
 	if err != nil {
 		return nil, err
 	}
 	t := &Taken{Head: h}
-	b = b[headBytes:]
+	b = b[headerBytes:]
 	var parts partReader
-	for wanted := byte(kindQueue); len(b) > 0; wanted = t.Queue.Keeps.kind() {
-		if len(b) < recordHead+sumBytes {
+	for wanted := byte(kindQueue); len(b) > 0; wanted = t.Queue.Keeps.recordKind() {
+		if len(b) < recordHeaderBytes+checksumBytes {
 			return nil, damaged("it is truncated")
 		}
-		end, kind := recordHead+uint64(binary.LittleEndian.Uint32(b)), b[4]
-		if uint64(len(b)) < end+sumBytes || kind != wanted {
+		end, kind := recordHeaderBytes+uint64(binary.LittleEndian.Uint32(b)), b[4]
+		if uint64(len(b)) < end+checksumBytes || kind != wanted {
 			return nil, damaged("invalid record header")
 		}
 		if crc32.Checksum(b[:end], castagnoli) != binary.LittleEndian.Uint32(b[end:]) {
 			return nil, damaged("checksum mismatch in a record")
 		}
-		payload := b[recordHead:end:end]
+		payload := b[recordHeaderBytes:end:end]
 		switch kind {
 		case kindQueue:
 			t.Queue, err = h.readQueue(payload)
@@ -89,7 +89,7 @@ func ReadPiece(b []byte) (*Taken, error) {
 		if err != nil {
 			return nil, err
 		}
-		b = b[end+sumBytes:]
+		b = b[end+checksumBytes:]
 	}
 	return t, nil
 }

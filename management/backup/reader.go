@@ -25,7 +25,7 @@ type Reader struct {
 	last     mq.Seq     // of the queue
 	parts    partReader // of the stream
 	contents byte       // the kind of the queue's or the stream's records
-	before   byte       // the kind of the record before
+	prevKind byte       // the kind of the record before
 	buf      bytes.Buffer
 }
 
@@ -40,12 +40,12 @@ type Record struct {
 // NewReader reads the head of a backup.
 func NewReader(in io.Reader) (*Reader, error) {
 	r := &Reader{in: bufio.NewReaderSize(in, 64<<10), sum: sha256.New()}
-	b := make([]byte, headBytes)
+	b := make([]byte, headerBytes)
 	n, err := io.ReadFull(r.in, b)
 	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
 		return nil, err
 	}
-	if r.Head, err = readHead(b[:n]); err != nil {
+	if r.Head, err = readHeader(b[:n]); err != nil {
 		return nil, err
 	}
 	r.sum.Write(b)
@@ -54,17 +54,17 @@ func NewReader(in io.Reader) (*Reader, error) {
 
 // Next reads the next record. io.EOF says that the backup was whole, and is over.
 func (r *Reader) Next() (x Record, err error) {
-	head := make([]byte, recordHead)
+	head := make([]byte, recordHeaderBytes)
 	if _, err := io.ReadFull(r.in, head); err != nil {
-		return x, cutShort(err)
+		return x, mapTruncation(err)
 	}
 	size, kind := binary.LittleEndian.Uint32(head), head[4]
-	if size > payloadsMax || !r.expects(kind) {
+	if size > payloadBytesMax || !r.expects(kind) {
 		return x, damaged("invalid record header")
 	}
 	r.buf.Reset()
-	if _, err := io.CopyN(&r.buf, r.in, int64(size)+sumBytes); err != nil { // memory grows with what is there
-		return x, cutShort(err)
+	if _, err := io.CopyN(&r.buf, r.in, int64(size)+checksumBytes); err != nil { // memory grows with what is there
+		return x, mapTruncation(err)
 	}
 	b := r.buf.Bytes()
 	payload := b[:size]
@@ -73,13 +73,13 @@ func (r *Reader) Next() (x Record, err error) {
 	}
 	switch kind {
 	case kindEnd:
-		return x, r.end(payload)
-	case kindBroken:
+		return x, r.verifyEnd(payload)
+	case kindAborted:
 		return x, fmt.Errorf("the backup was not completed: %s", payload)
 	}
 	r.sum.Write(head)
 	r.sum.Write(b)
-	r.before = kind
+	r.prevKind = kind
 	return r.record(kind, payload)
 }
 
@@ -87,11 +87,11 @@ func (r *Reader) Next() (x Record, err error) {
 func (r *Reader) expects(kind byte) bool {
 	switch kind {
 	case kindDefinitions:
-		return r.before == 0
-	case kindBroken:
+		return r.prevKind == 0
+	case kindAborted:
 		return true
 	case kindQueue, kindEnd:
-		return r.before != 0
+		return r.prevKind != 0
 	case kindMessage, kindPart:
 		return kind == r.contents
 	}
@@ -105,7 +105,7 @@ func (r *Reader) record(kind byte, payload []byte) (x Record, err error) {
 	case kindQueue:
 		var q Queue
 		q, err = r.readQueue(payload)
-		x.Queue, r.last, r.parts, r.contents = &q, 0, partReader{begun: true}, q.Keeps.kind()
+		x.Queue, r.last, r.parts, r.contents = &q, 0, partReader{started: true}, q.Keeps.recordKind()
 	case kindPart:
 		var p stream.Part
 		p, err = r.parts.read(payload)
@@ -122,8 +122,8 @@ func (r *Reader) record(kind byte, payload []byte) (x Record, err error) {
 	return x, err
 }
 
-// end checks the last record. io.EOF is the good end.
-func (r *Reader) end(payload []byte) error {
+// verifyEnd checks the last record. io.EOF is the good end.
+func (r *Reader) verifyEnd(payload []byte) error {
 	if len(payload) != 8+sha256.Size || binary.LittleEndian.Uint64(payload) != r.messages || !bytes.Equal(payload[8:], r.sum.Sum(nil)) {
 		return damaged("its final checksum does not match its contents")
 	}
@@ -136,8 +136,8 @@ func (r *Reader) end(payload []byte) error {
 	return io.EOF
 }
 
-// cutShort is an end where none should be.
-func cutShort(err error) error {
+// mapTruncation is an end where none should be.
+func mapTruncation(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return damaged("it is truncated or was never completed")
 	}

@@ -37,7 +37,7 @@ func write(h *Head, records []Record) []byte {
 }
 
 // The files were written by the first builds with their versions, and must never be regenerated.
-func TestStoredBackupsAreReadAndWrittenAlike(t *testing.T) {
+func TestGoldenFilesRoundTrip(t *testing.T) {
 	for name, streams := range map[string]bool{"testdata/version1.backup": false, "testdata/version2.backup": true} {
 		file, err := os.ReadFile(name)
 		if err != nil {
@@ -65,7 +65,7 @@ func TestStoredBackupsAreReadAndWrittenAlike(t *testing.T) {
 	}
 }
 
-func TestCraftedRecordsAreRefusedInFilesAndPieces(t *testing.T) {
+func TestInvalidRecordsRejected(t *testing.T) {
 	q, s := &Queue{Name: "q"}, &Queue{Name: "s", Keeps: KeepsStream}
 	command, wrong := stored(1, "c"), part(0, 5)
 	command.Flags |= queue.StreamCommand

@@ -70,8 +70,8 @@ func (w *Writer) End() (messages uint64, err error) {
 }
 
 // Break ends a backup that is not whole with the reason.
-func (w *Writer) Break(why error) {
-	_ = w.record(kindBroken, func(b []byte) []byte { return append(b, why.Error()...) })
+func (w *Writer) Break(reason error) {
+	_ = w.record(kindAborted, func(b []byte) []byte { return append(b, reason.Error()...) })
 	w.flush()
 }
 

@@ -24,19 +24,19 @@ type arguments struct {
 
 func (d *File) arguments(t mq.Table) arguments {
 	a := arguments{Arguments: api.Properties(t)}
-	if d.backup && len(t) > 0 && !readsAs(a.Arguments, t) {
+	if d.backup && len(t) > 0 && !parsesAs(a.Arguments, t) {
 		a.Exact = fieldtable.Append(nil, t)
 	}
 	return a
 }
 
-// readsAs reports whether an import takes a JSON object for t, in whichever order of the keys.
-func readsAs(object json.RawMessage, t mq.Table) bool {
+// parsesAs reports whether an import takes a JSON object for t, in whichever order of the keys.
+func parsesAs(object json.RawMessage, t mq.Table) bool {
 	p, err := readJSON(string(object))
 	if err != nil {
 		return false
 	}
-	r := record{fields: map[string]part{"arguments": p}, faults: &faults{}}
+	r := record{fields: map[string]jsonValue{"arguments": p}, faults: &errorList{}}
 	want := slices.SortedStableFunc(slices.Values(t), func(a, b mq.Field) int { return strings.Compare(a.Key, b.Key) })
 	return bytes.Equal(fieldtable.Append(nil, r.table("arguments")), fieldtable.Append(nil, want))
 }
@@ -52,6 +52,6 @@ func (p *Plan) arguments(r *record) mq.Table {
 			return t
 		}
 	}
-	r.fault(exact, "a field table in base64")
+	r.addTypeError(exact, "a field table in base64")
 	return nil
 }

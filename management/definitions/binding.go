@@ -8,18 +8,18 @@ import (
 	"warren/mq"
 )
 
-// binding plans a binding. It is checked against its ends as they will be after the import.
-func (p *Plan) binding(r *record) {
-	b := meta.Binding{Source: r.text("source", ""), Destination: r.needed("destination"), VHost: p.vhostOf(r)}
+// planBinding plans a binding. It is checked against its ends as they will be after the import.
+func (p *Plan) planBinding(r *record) {
+	b := meta.Binding{Source: r.text("source", ""), Destination: r.requiredText("destination"), VHost: p.vhostOf(r)}
 	r.what = fmt.Sprintf("binding from '%s' to '%s' in vhost '%s'", b.Source, b.Destination, b.VHost)
 	if b.Source == "" {
 		return // every queue has that one
 	}
-	b.Key, b.Args = r.short("routing_key"), p.arguments(r)
+	b.Key, b.Args = r.shortString("routing_key"), p.arguments(r)
 	var op mq.Op
 	var q *meta.Queue
 	var hasDestination bool
-	switch to := (place{b.VHost, b.Destination}); r.text("destination_type", "queue") {
+	switch to := (objectKey{b.VHost, b.Destination}); r.text("destination_type", "queue") {
 	case "queue":
 		op, q = mq.QueueBind{Queue: b.Destination, Exchange: b.Source, RoutingKey: b.Key, Args: b.Args}, p.queueAt(to)
 		hasDestination = q != nil
@@ -27,16 +27,16 @@ func (p *Plan) binding(r *record) {
 		op = mq.ExchangeBind{Source: b.Source, Destination: b.Destination, RoutingKey: b.Key, Args: b.Args}
 		b.ToExchange, hasDestination = true, p.exchangeAt(to) != nil
 	default:
-		r.fault("destination_type", "queue or exchange")
+		r.addTypeError("destination_type", "queue or exchange")
 		return
 	}
-	x := p.exchangeAt(place{b.VHost, b.Source})
+	x := p.exchangeAt(objectKey{b.VHost, b.Source})
 	if x == nil || !hasDestination {
 		missing := b.Destination
 		if hasDestination {
 			missing = b.Source
 		}
-		p.leave(r, "%s: '%s' does not exist and is not created by this import", r.what, missing)
+		p.skip(r, "%s: '%s' does not exist and is not created by this import", r.what, missing)
 		return
 	}
 	if err := p.cluster.CheckBinding(x, &b, q); err != nil {
@@ -46,28 +46,28 @@ func (p *Plan) binding(r *record) {
 	if b.Key != "" {
 		r.what += fmt.Sprintf(" with routing key '%s'", b.Key)
 	}
-	p.bindings = append(p.bindings, planned{what: r.what, vhost: b.VHost, op: op, exists: p.view.Bound(b)})
+	p.bindings = append(p.bindings, plannedOp{what: r.what, vhost: b.VHost, op: op, exists: p.view.Bound(b)})
 }
 
 // queueAt returns the queue that exists or is planned at a place, or nil.
-func (p *Plan) queueAt(at place) *meta.Queue {
-	if op, ok := p.hasQueue[at].(mq.QueueDeclare); ok {
-		return &meta.Queue{VHost: at.vhost, Name: at.name, Args: op.Args}
+func (p *Plan) queueAt(key objectKey) *meta.Queue {
+	if op, ok := p.hasQueue[key].(mq.QueueDeclare); ok {
+		return &meta.Queue{VHost: key.vhost, Name: key.name, Args: op.Args}
 	}
-	return p.view.Queue(at.vhost, at.name)
+	return p.view.Queue(key.vhost, key.name)
 }
 
 // exchangeAt returns the exchange that exists, is planned or comes with its vhost, or nil.
-func (p *Plan) exchangeAt(at place) *meta.Exchange {
-	if op, ok := p.hasExchange[at].(mq.ExchangeDeclare); ok {
-		return &meta.Exchange{VHost: at.vhost, Name: at.name, Type: op.Type, Args: op.Args}
+func (p *Plan) exchangeAt(key objectKey) *meta.Exchange {
+	if op, ok := p.hasExchange[key].(mq.ExchangeDeclare); ok {
+		return &meta.Exchange{VHost: key.vhost, Name: key.name, Type: op.Type, Args: op.Args}
 	}
-	if x := p.view.Exchange(at.vhost, at.name); x != nil {
+	if x := p.view.Exchange(key.vhost, key.name); x != nil {
 		return x
 	}
-	all := meta.Predeclared(at.vhost)
-	if i := slices.IndexFunc(all, func(x meta.ExchangeDeclare) bool { return x.Name == at.name }); i >= 0 {
-		return &meta.Exchange{VHost: at.vhost, Name: at.name, Type: all[i].Type}
+	all := meta.Predeclared(key.vhost)
+	if i := slices.IndexFunc(all, func(x meta.ExchangeDeclare) bool { return x.Name == key.name }); i >= 0 {
+		return &meta.Exchange{VHost: key.vhost, Name: key.name, Type: all[i].Type}
 	}
 	return nil
 }

@@ -30,7 +30,7 @@ func (n *slowNode) Declare(context.Context, string, string, mq.Op) error {
 	return nil
 }
 
-func TestQueuesBeyondALimitAreDeclaredOneAtATime(t *testing.T) {
+func TestQueuesOverLimitDeclaredSequentially(t *testing.T) {
 	const file = `{"queues":[{"name":"a","vhost":"/","durable":true},{"name":"b","vhost":"/","durable":true}]}`
 	for limit, concurrent := range map[int]bool{2: false, 3: true} {
 		synctest.Test(t, func(t *testing.T) {

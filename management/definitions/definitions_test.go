@@ -29,7 +29,7 @@ const fromRabbitMQ = `{"rabbit_version":"4.3.0","rabbitmq_definition_format":"cl
 "exchanges":[{"arguments":{},"auto_delete":false,"durable":true,"internal":false,"name":"x","type":"topic","vhost":"v"}],
 "bindings":[{"arguments":{},"destination":"q","destination_type":"queue","routing_key":"#","source":"x","vhost":"v"}]}`
 
-func TestDefinitionsOfRabbitMQAreImportedAndExportedTheSame(t *testing.T) {
+func TestRabbitMQDefinitionsRoundTrip(t *testing.T) {
 	n := &managementtest.Node{}
 	n.Do(t, "import_definitions", fromRabbitMQ)
 	want := []string{
@@ -70,13 +70,13 @@ func TestDefinitionsOfRabbitMQAreImportedAndExportedTheSame(t *testing.T) {
 	}
 }
 
-// imported is a fresh cluster after an import, and what the command said.
-func imported(t *testing.T, n *managementtest.Node, text string, options ...string) (said string) {
+// mustImport is a fresh cluster after an import, and what the command said.
+func mustImport(t *testing.T, n *managementtest.Node, text string, options ...string) (output string) {
 	t.Helper()
 	return n.Do(t, "import_definitions", append(options, text)...).Message
 }
 
-func TestDefinitionsAreTakenAsPeopleWriteThem(t *testing.T) {
+func TestImportLenientParsing(t *testing.T) {
 	for name, c := range map[string]struct{ text, want string }{
 		"a queue is durable":            {`{"queues":[{"name":"q"}]}`, "QueueDeclare{Name:q Durable:true}"},
 		"unless the file says no":       {`{"queues":[{"name":"q","vhost":"/","durable":"false","auto_delete":true}]}`, "QueueDeclare{Name:q AutoDelete:true}"},
@@ -88,8 +88,8 @@ func TestDefinitionsAreTakenAsPeopleWriteThem(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := &managementtest.Node{}
-			if said := imported(t, n, c.text); said != "" {
-				t.Errorf("it said %q", said)
+			if output := mustImport(t, n, c.text); output != "" {
+				t.Errorf("it said %q", output)
 			}
 			if got := strings.Join(n.Made, " "); got != c.want {
 				t.Errorf("made %s\nwant %s", got, c.want)
@@ -98,7 +98,7 @@ func TestDefinitionsAreTakenAsPeopleWriteThem(t *testing.T) {
 	}
 }
 
-func TestUsersOfDefinitionsCanLogIn(t *testing.T) {
+func TestImportUserPasswords(t *testing.T) {
 	md5 := "AQIDBGxb0KNJl2lwiTXCqEm6tzM="
 	for name, c := range map[string]struct{ user, password string }{
 		"a plain password":          {`"password":"s3cret"`, "s3cret"},
@@ -107,7 +107,7 @@ func TestUsersOfDefinitionsCanLogIn(t *testing.T) {
 		"MD5, which old files have": {`"password_hash":"` + md5 + `"`, "old"},
 	} {
 		n := &managementtest.Node{}
-		imported(t, n, `{"users":[{"name":"bob","tags":"administrator, monitoring",`+c.user+`}]}`)
+		mustImport(t, n, `{"users":[{"name":"bob","tags":"administrator, monitoring",`+c.user+`}]}`)
 		u := n.View().User("bob")
 		if !u.CheckPassword(c.password) || u.CheckPassword(c.password+"x") || !slices.Equal(u.Tags, []string{"administrator", "monitoring"}) {
 			t.Errorf("%s: %+v", name, u)
@@ -115,31 +115,31 @@ func TestUsersOfDefinitionsCanLogIn(t *testing.T) {
 	}
 }
 
-func TestAUserWithoutAPasswordHasNoneAfterAnImport(t *testing.T) {
+func TestImportClearsPassword(t *testing.T) {
 	from, to := &managementtest.Node{}, &managementtest.Node{}
 	from.Form()
 	from.Apply(meta.UserPut{Name: "guest", Tags: []string{"administrator"}})
-	imported(t, to, `{"users":[{"name":"guest","password":"guest"}]}`)
-	imported(t, to, defined(t, from))
+	mustImport(t, to, `{"users":[{"name":"guest","password":"guest"}]}`)
+	mustImport(t, to, exportJSON(t, from))
 	if to.View().User("guest").CheckPassword("guest") {
 		t.Error("it still has the one that a new cluster has")
 	}
-	if said := imported(t, to, `{"users":[{"name":"guest","password_hash":""}]}`, "--dry-run=true"); said != "Nothing was changed." {
-		t.Errorf("the second time: %q", said)
+	if output := mustImport(t, to, `{"users":[{"name":"guest","password_hash":""}]}`, "--dry-run=true"); output != "Nothing was changed." {
+		t.Errorf("the second time: %q", output)
 	}
 }
 
-func TestAQueueKeepsItsTypeWhateverItsVHostHasForNewOnes(t *testing.T) {
+func TestQueueTypeSurvivesVHostDefault(t *testing.T) {
 	from, to := &managementtest.Node{}, &managementtest.Node{}
 	from.DeclareIn("old", 1)
 	from.Apply(meta.VHostPut{Name: "/", DefaultQueueType: "quorum"})
-	imported(t, to, defined(t, from))
+	mustImport(t, to, exportJSON(t, from))
 	if got, want := strings.Join(to.Made, " "), "QueueDeclare{Name:old Durable:true Args:[{x-queue-type classic}]}"; got != want {
 		t.Errorf("made %s\nwant %s", got, want)
 	}
 }
 
-func TestABindingMatchesTheSameHeadersOnceItIsImported(t *testing.T) {
+func TestBindingArgumentTypesRoundTrip(t *testing.T) {
 	for _, value := range []any{5.0, 1e6, -0.5, 1e300, int64(5), "5", true} { // 5 and 5.0 are not equal
 		n := &managementtest.Node{}
 		n.DeclareIn("q", 1)
@@ -155,24 +155,24 @@ func TestABindingMatchesTheSameHeadersOnceItIsImported(t *testing.T) {
 	}
 }
 
-func TestAnImportTakesNothingAway(t *testing.T) {
+func TestImportKeepsOmittedFields(t *testing.T) {
 	n := &managementtest.Node{}
-	imported(t, n, `{"users":[{"name":"bob","password":"s3cret","tags":["management"],"limits":{"max-channels":7}}],
+	mustImport(t, n, `{"users":[{"name":"bob","password":"s3cret","tags":["management"],"limits":{"max-channels":7}}],
 		"vhosts":[{"name":"v","description":"d","tags":["t"],"default_queue_type":"quorum"}],
 		"parameters":[{"component":"vhost-limits","name":"limits","vhost":"v","value":{"max-queues":9}}]}`)
-	first := defined(t, n)
-	if said := imported(t, n, `{"users":[{"name":"bob","limits":{}}],"vhosts":[{"name":"v"}],
-		"parameters":[{"component":"vhost-limits","name":"limits","vhost":"v","value":{}}]}`, "--dry-run=true"); said != "Nothing was changed." {
-		t.Errorf("a file without news would make %q", said)
+	first := exportJSON(t, n)
+	if output := mustImport(t, n, `{"users":[{"name":"bob","limits":{}}],"vhosts":[{"name":"v"}],
+		"parameters":[{"component":"vhost-limits","name":"limits","vhost":"v","value":{}}]}`, "--dry-run=true"); output != "Nothing was changed." {
+		t.Errorf("a file without news would make %q", output)
 	}
-	imported(t, n, `{"users":[{"name":"bob","limits":{"max-connections":3}}],"vhosts":[{"name":"v","metadata":{"description":"new"}}]}`)
+	mustImport(t, n, `{"users":[{"name":"bob","limits":{"max-connections":3}}],"vhosts":[{"name":"v","metadata":{"description":"new"}}]}`)
 	want := strings.NewReplacer(`{"max-channels":7}`, `{"max-channels":7,"max-connections":3}`, `"description":"d"`, `"description":"new"`).Replace(first)
-	if got := defined(t, n); got != want {
+	if got := exportJSON(t, n); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
 }
 
-func defined(t *testing.T, n *managementtest.Node) string {
+func exportJSON(t *testing.T, n *managementtest.Node) string {
 	t.Helper()
 	b, err := json.Marshal(definitions.Of(n.View()))
 	if err != nil {
@@ -181,9 +181,9 @@ func defined(t *testing.T, n *managementtest.Node) string {
 	return string(b)
 }
 
-func TestWhatIsNotHereIsLeftOutAndSaid(t *testing.T) {
+func TestImportReportsSkippedFeatures(t *testing.T) {
 	n := &managementtest.Node{}
-	said := imported(t, n, `{"parameters":[{"component":"sharding","name":"s","value":{},"vhost":"/"}],
+	output := mustImport(t, n, `{"parameters":[{"component":"sharding","name":"s","value":{},"vhost":"/"}],
 "policies":[{"name":"ha","vhost":"/","pattern":"","definition":{"ha-mode":"all"}},
  {"name":"both","vhost":"/","pattern":"","definition":{"ha-mode":"all","max-length":5}}, {"name":"away","pattern":"","definition":{"consumer-disconnected-timeout":1}}],
 "queues":[{"name":"amq.gen-1"},{"name":"log","arguments":{"x-queue-type":"stream"}},{"name":"q"}],
@@ -202,8 +202,8 @@ Skipped: binding from 'amq.fanout' to 'amq.gen-1' in vhost '/': 'amq.gen-1' does
 Skipped: binding from 'amq.fanout' to 'nobody' in vhost '/': 'nobody' does not exist and is not created by this import (line 5)
 Skipped: binding from 'jms' to 'q' in vhost '/': 'jms' does not exist and is not created by this import (line 6)`
 
-	if said != want {
-		t.Errorf("got\n%s\nwant\n%s", said, want)
+	if output != want {
+		t.Errorf("got\n%s\nwant\n%s", output, want)
 	}
 	if got := strings.Join(n.Made, " "); got != "QueueDeclare{Name:q Durable:true} QueueBind{Queue:q Exchange:amq.fanout}" {
 		t.Errorf("made %s", got)
@@ -213,28 +213,28 @@ Skipped: binding from 'jms' to 'q' in vhost '/': 'jms' does not exist and is not
 	}
 }
 
-func TestADryRunSaysOnlyWhatTheClusterLacks(t *testing.T) {
+func TestDryRunListsOnlyMissingObjects(t *testing.T) {
 	n := &managementtest.Node{} // where Declare makes nothing
-	imported(t, n, fromRabbitMQ)
+	mustImport(t, n, fromRabbitMQ)
 	want := "Create: exchange 'x' in vhost 'v'\nCreate: queue 'q' in vhost 'v'\nCreate: binding from 'x' to 'q' in vhost 'v' with routing key '#'\nNothing was changed."
-	if said := imported(t, n, fromRabbitMQ, "--dry-run=true"); said != want {
-		t.Errorf("got\n%s\nwant\n%s", said, want)
+	if output := mustImport(t, n, fromRabbitMQ, "--dry-run=true"); output != want {
+		t.Errorf("got\n%s\nwant\n%s", output, want)
 	}
 }
 
-func TestADryRunChangesNothing(t *testing.T) {
+func TestDryRunChangesNothing(t *testing.T) {
 	n := &managementtest.Node{}
-	before := defined(t, n)
-	said := imported(t, n, `{"vhosts":[{"name":"v"}],"exchanges":[{"name":"x","type":"topic","vhost":"v"}]}`, "--dry-run=true")
-	if want := "Create: vhost 'v'\nCreate: exchange 'x' in vhost 'v'\nNothing was changed."; said != want {
-		t.Errorf("got %q, want %q", said, want)
+	before := exportJSON(t, n)
+	output := mustImport(t, n, `{"vhosts":[{"name":"v"}],"exchanges":[{"name":"x","type":"topic","vhost":"v"}]}`, "--dry-run=true")
+	if want := "Create: vhost 'v'\nCreate: exchange 'x' in vhost 'v'\nNothing was changed."; output != want {
+		t.Errorf("got %q, want %q", output, want)
 	}
-	if len(n.Made) > 0 || defined(t, n) != before {
+	if len(n.Made) > 0 || exportJSON(t, n) != before {
 		t.Errorf("made %q", n.Made)
 	}
 }
 
-func TestWhatIsWrongWithDefinitionsIsSaidBeforeAnythingIsMade(t *testing.T) {
+func TestInvalidDefinitionsChangeNothing(t *testing.T) {
 	for _, c := range []struct{ text, want string }{
 		{`{`, "Failed to parse the definitions: line 1: unexpected end of file"},
 		{"{\n\n\"users\" 5}", "Failed to parse the definitions: line 3: invalid character '5' after object key"},
@@ -255,13 +255,13 @@ func TestWhatIsWrongWithDefinitionsIsSaidBeforeAnythingIsMade(t *testing.T) {
 		{`{"users":[{"name":"bob","password_hash":"","hashing_algorithm":"x"},{"name":"b","password_hash":"aGFzaA==","hashing_algorithm":"x"}]}`, "user 'b': 'hashing_algorithm' must be one of rabbit_password_hashing_sha256"},
 	} {
 		n := &managementtest.Node{}
-		before := defined(t, n)
+		before := exportJSON(t, n)
 		_, err := n.Ask(t.Context(), "import_definitions", c.text)
 		var e *api.Error
 		if !errors.As(err, &e) || e.Exit != api.ExitData || !strings.HasPrefix(e.Reason, c.want) {
 			t.Errorf("%s: %v", c.text, err)
 		}
-		if defined(t, n) != before {
+		if exportJSON(t, n) != before {
 			t.Errorf("%s: it changed something", c.text)
 		}
 	}

@@ -9,25 +9,25 @@ import (
 
 const dryRun = "--dry-run=true"
 
-func TestADryRunOfAClustersOwnExportListsNothing(t *testing.T) {
+func TestDryRunOfOwnExportIsEmpty(t *testing.T) {
 	n := &managementtest.Node{}
-	imported(t, n, fromRabbitMQ)
+	mustImport(t, n, fromRabbitMQ)
 	n.Apply(meta.UserPut{Name: "guest", PasswordHash: meta.HashPassword([4]byte{1, 2, 3, 4}, "guest")}) // the default algorithm, unnamed
 	n.Do(t, "set_global_parameter", "g", `{"b": 1.0, "a": ["<", 12345678901234567890]}`)
 	n.DeclareIn("q", 1)
 	n.Apply(meta.Bind{Binding: meta.Binding{VHost: "/", Source: "amq.topic", Destination: "q", Key: "orders.#"}})
 	n.Bind("amq.headers", "q", "", "price", int64(5))
-	if got := imported(t, n, defined(t, n), dryRun); got != "Nothing was changed." {
+	if got := mustImport(t, n, exportJSON(t, n), dryRun); got != "Nothing was changed." {
 		t.Errorf("got\n%s", got)
 	}
 }
 
-func TestADryRunTellsCreationsFromUpdates(t *testing.T) {
+func TestDryRunDistinguishesCreateFromUpdate(t *testing.T) {
 	n := &managementtest.Node{}
 	n.DeclareIn("q", 1)
 	n.Apply(meta.Bind{Binding: meta.Binding{VHost: "/", Source: "amq.topic", Destination: "q", Key: "old"}})
-	imported(t, n, `{"policies":[{"name":"old","pattern":"","definition":{"max-length":1}}],"global_parameters":[{"name":"old","value":1}]}`)
-	got := imported(t, n, `{"users":[{"name":"guest","password":"other"},{"name":"bob"}],
+	mustImport(t, n, `{"policies":[{"name":"old","pattern":"","definition":{"max-length":1}}],"global_parameters":[{"name":"old","value":1}]}`)
+	got := mustImport(t, n, `{"users":[{"name":"guest","password":"other"},{"name":"bob"}],
 		"vhosts":[{"name":"/","description":"d"},{"name":"v"}],
 		"permissions":[{"user":"guest","vhost":"/","configure":"","write":"","read":""},{"user":"bob","vhost":"/","configure":"","write":"","read":""}],
 		"global_parameters":[{"name":"old","value":2},{"name":"new","value":2}],
@@ -50,8 +50,8 @@ Nothing was changed.`
 	}
 }
 
-func TestAnIgnoredKeyIsNotReportedAsASkippedPolicy(t *testing.T) {
-	got := imported(t, &managementtest.Node{}, `{"policies":[{"name":"len","pattern":"","definition":{"ha-mode":"all","max-length":5}}]}`, dryRun)
+func TestIgnoredPolicyKeyKeepsPolicy(t *testing.T) {
+	got := mustImport(t, &managementtest.Node{}, `{"policies":[{"name":"len","pattern":"","definition":{"ha-mode":"all","max-length":5}}]}`, dryRun)
 	want := `Skipped: key 'ha-mode' of policy 'len' in vhost '/': Warren ignores this key; the rest of the policy applies (line 1)
 Create: policy 'len' in vhost '/'
 Nothing was changed.`

@@ -152,17 +152,17 @@ type bindingDefinition struct {
 const PolicyComponent = "operator_policy"
 
 // Of reads the definitions out of a View: all that outlives its clients.
-func Of(v *meta.View) File { return of(v, File{}) }
+func Of(v *meta.View) File { return export(v, File{}) }
 
 // OfBackup is Of for a backup, which ReadBackup reads.
-func OfBackup(v *meta.View) File { return of(v, File{backup: true, ClusterID: v.ClusterID()}) }
+func OfBackup(v *meta.View) File { return export(v, File{backup: true, ClusterID: v.ClusterID()}) }
 
-func of(v *meta.View, d File) File {
+func export(v *meta.View, d File) File {
 	d.Users, d.VHosts, d.Permissions = []userDefinition{}, []vhostDefinition{}, []permissionDefinition{}
 	d.TopicPermissions, d.Parameters, d.GlobalParameters = []topicPermissionDefinition{}, []parameterDefinition{}, []globalDefinition{}
 	d.Policies, d.Queues, d.Exchanges, d.Bindings = []policyDefinition{}, []queueDefinition{}, []exchangeDefinition{}, []bindingDefinition{}
 	for u := range v.Users() {
-		x := userDefinition{Name: u.Name, PasswordHash: u.PasswordHash, Algorithm: algorithmOr256(u.Password()), Tags: append([]string{}, u.Tags...), Limits: json.RawMessage("{}")}
+		x := userDefinition{Name: u.Name, PasswordHash: u.PasswordHash, Algorithm: algorithmOrDefault(u.Password()), Tags: append([]string{}, u.Tags...), Limits: json.RawMessage("{}")}
 		x.OldPassword = OldPasswordOf(v, u.Name)
 		if text, ok := v.Setting(meta.UserLimits(u.Name)); ok {
 			x.Limits = json.RawMessage(text)
@@ -187,7 +187,7 @@ func of(v *meta.View, d File) File {
 	return d
 }
 
-func kindOf(q *meta.Queue) string {
+func queueTypeOf(q *meta.Queue) string {
 	if kind, _ := q.Args.String("x-queue-type"); kind != "" {
 		return kind
 	}
@@ -202,7 +202,7 @@ func (d *File) queue(h *meta.VHost, q *meta.Queue) queueDefinition {
 		args = append(slices.Clip(args), mq.Field{Key: queueType, Value: "classic"})
 		given = append(slices.Clip(given), mq.Field{Key: queueType})
 	}
-	return queueDefinition{q.Name, q.VHost, true, q.AutoDelete, kindOf(q), d.arguments(args), givenJSON(args, given)}
+	return queueDefinition{q.Name, q.VHost, true, q.AutoDelete, queueTypeOf(q), d.arguments(args), givenJSON(args, given)}
 }
 
 // OfVHost reads what is in a vhost, without its name: so it can be made in another one.

@@ -23,27 +23,27 @@ const (
 	givenField = "as_given"
 )
 
-// isCount reports whether a key of a policy, or the queue argument "x-" + key, is a whole number.
-func isCount(key string) bool {
+// isIntegerKey reports whether a key of a policy, or the queue argument "x-" + key, is a whole number.
+func isIntegerKey(key string) bool {
 	row := queuearg.Argument("x-" + key)
 	return row.Type == queuearg.Integer && !row.Exact
 }
 
-// counted returns a table whose counts are integers, and the texts that were given for them. The key of a
+// normalizeIntegers returns a table whose counts are integers, and the texts that were given for them. The key of a
 // count begins with prefix.
-func counted(t mq.Table, prefix string) (values, given mq.Table) {
+func normalizeIntegers(t mq.Table, prefix string) (values, given mq.Table) {
 	values = slices.Clone(t)
 	for i, f := range values {
-		if key, ok := strings.CutPrefix(f.Key, prefix); !ok || !isCount(key) {
+		if key, ok := strings.CutPrefix(f.Key, prefix); !ok || !isIntegerKey(key) {
 			continue
 		}
 		switch v := f.Value.(type) {
 		case string:
-			if n, ok := wholeNumber(v); ok {
+			if n, ok := parseInteger(v); ok {
 				values[i].Value, given = n, append(given, f)
 			}
 		case float64:
-			if n, ok := wholeNumber(strconv.FormatFloat(v, 'f', -1, 64)); ok {
+			if n, ok := parseInteger(strconv.FormatFloat(v, 'f', -1, 64)); ok {
 				values[i].Value = n
 			}
 		}
@@ -51,20 +51,20 @@ func counted(t mq.Table, prefix string) (values, given mq.Table) {
 	return values, given
 }
 
-// agreeing returns the entries of a note that agree with the values, in the order of those. Notes also come
+// validAnnotations returns the entries of a note that agree with the values, in the order of those. Notes also come
 // from edited files and from clients, and must not misstate a value. Both tables may be long and repeat
 // keys, so the note is searched only once for each of the few keys that it can have.
-func agreeing(values, given mq.Table) (kept mq.Table) {
+func validAnnotations(values, given mq.Table) (kept mq.Table) {
 	var seen []string
 	for _, f := range values {
-		if f.Key != queueType && !isCount(strings.TrimPrefix(f.Key, "x-")) || slices.Contains(seen, f.Key) {
+		if f.Key != queueType && !isIntegerKey(strings.TrimPrefix(f.Key, "x-")) || slices.Contains(seen, f.Key) {
 			continue
 		}
 		seen = append(seen, f.Key)
-		v, noted := given.Get(f.Key)
+		v, annotated := given.Get(f.Key)
 		n, isInt := mq.Int(f.Value)
-		m, isText := wholeNumber(v)
-		if noted && (f.Key == queueType && v == nil || f.Key != queueType && isInt && isText && m == n) {
+		m, isText := parseInteger(v)
+		if annotated && (f.Key == queueType && v == nil || f.Key != queueType && isInt && isText && m == n) {
 			kept = append(kept, mq.Field{Key: f.Key, Value: v})
 		}
 	}
@@ -73,9 +73,9 @@ func agreeing(values, given mq.Table) (kept mq.Table) {
 
 // asGiven returns values in the form in which they were given.
 func asGiven(values, given mq.Table) (out mq.Table) {
-	given = agreeing(values, given)
+	given = validAnnotations(values, given)
 	for _, f := range values {
-		if v, noted := given.Get(f.Key); !noted {
+		if v, annotated := given.Get(f.Key); !annotated {
 			out = append(out, f)
 		} else if v != nil {
 			out = append(out, mq.Field{Key: f.Key, Value: v})
@@ -92,21 +92,21 @@ func GivenDefinition(p *meta.Policy) mq.Table { return asGiven(p.Definition, p.G
 
 // givenJSON is the note of some values for a file, or nil.
 func givenJSON(values, given mq.Table) json.RawMessage {
-	if given = agreeing(values, given); len(given) == 0 {
+	if given = validAnnotations(values, given); len(given) == 0 {
 		return nil
 	}
 	return api.Properties(given)
 }
 
-// noted returns the values of a table as they are stored, and their note. earlier is the note that a file
+// annotate returns the values of a table as they are stored, and their note. earlier is the note that a file
 // has for them. There is none below meta.LevelGiven: older builds would show it, and export it in policies
 // that they cannot import.
-func noted(v *meta.View, t mq.Table, prefix string, earlier mq.Table) (values, given mq.Table) {
-	values, given = counted(t, prefix)
+func annotate(v *meta.View, t mq.Table, prefix string, earlier mq.Table) (values, given mq.Table) {
+	values, given = normalizeIntegers(t, prefix)
 	if v.Level() < meta.LevelGiven {
 		return values, nil
 	}
-	return values, agreeing(values, append(given, earlier...))
+	return values, validAnnotations(values, append(given, earlier...))
 }
 
 // QueueArguments returns the arguments with which a queue is declared that an operator gave args.
@@ -121,7 +121,7 @@ func defaultsToStream(h *meta.VHost) bool { return h != nil && h.DefaultQueueTyp
 // queueArguments is QueueArguments with the note of a file. typed says that the broker adds a missing type.
 func queueArguments(v *meta.View, args, earlier mq.Table, typed bool) mq.Table {
 	args, inside := meta.CutGiven(args) // as an older build exports it
-	values, given := noted(v, args, "x-", append(earlier, inside...))
+	values, given := annotate(v, args, "x-", append(earlier, inside...))
 	if _, named := values.Get(queueType); typed && !named && v.Level() >= meta.LevelGiven {
 		given = append(given, mq.Field{Key: queueType})
 	}
@@ -130,5 +130,5 @@ func queueArguments(v *meta.View, args, earlier mq.Table, typed bool) mq.Table {
 
 // PolicyDefinition returns the Definition and the Given of a policy that an operator gave a definition.
 func PolicyDefinition(v *meta.View, definition mq.Table) (values, given mq.Table) {
-	return noted(v, definition, "", nil)
+	return annotate(v, definition, "", nil)
 }

@@ -21,9 +21,9 @@ func atLevel(level int) *managementtest.Node {
 	return n
 }
 
-func TestOlderBuildsGetCountsAsNumbersAndNoNote(t *testing.T) {
+func TestNoAnnotationBelowFeatureLevel(t *testing.T) {
 	n := atLevel(meta.LevelGiven - 1)
-	imported(t, n, `{"vhosts":[{"name":"/","default_queue_type":"quorum"}],
+	mustImport(t, n, `{"vhosts":[{"name":"/","default_queue_type":"quorum"}],
 		"policies":[{"name":"p","pattern":"","definition":{"max-length":"5","expires":9.0}}],
 		"queues":[{"name":"q","arguments":{"x-max-length":"5"}}]}`)
 	if got, want := strings.Join(n.Made, " "), "QueueDeclare{Name:q Durable:true Args:[{x-max-length 5}]}"; got != want {
@@ -34,16 +34,16 @@ func TestOlderBuildsGetCountsAsNumbersAndNoNote(t *testing.T) {
 	}
 }
 
-func TestANoteCannotMisstateAnArgument(t *testing.T) {
+func TestMismatchedAnnotationIgnored(t *testing.T) {
 	args := mq.Table{{Key: "x-max-length", Value: int64(5)}, {Key: "x-expires", Value: int64(9)}, {Key: "x-overflow", Value: "drop-head"}}
-	note := mq.Table{{Key: "x-max-length", Value: "6"}, {Key: "x-expires"}, {Key: "x-overflow", Value: "0"}, {Key: "x-message-ttl", Value: "1"}}
-	got := api.Properties(definitions.GivenArguments(&meta.Queue{Args: meta.WithGiven(args, note)}))
+	annotation := mq.Table{{Key: "x-max-length", Value: "6"}, {Key: "x-expires"}, {Key: "x-overflow", Value: "0"}, {Key: "x-message-ttl", Value: "1"}}
+	got := api.Properties(definitions.GivenArguments(&meta.Queue{Args: meta.WithGiven(args, annotation)}))
 	if want := api.Properties(args); string(got) != string(want) {
 		t.Errorf("shown as %s, want %s", got, want)
 	}
 }
 
-func TestABackupHasNumbersAndRestoresHowTheyWereGiven(t *testing.T) {
+func TestBackupPreservesAnnotation(t *testing.T) {
 	from, to := atLevel(meta.LevelGiven), atLevel(meta.LevelGiven)
 	args := definitions.QueueArguments(from.View(), "/", mq.Table{{Key: "x-max-length", Value: "5"}})
 	from.Apply(meta.QueueDeclare{VHost: "/", Name: "q", Durable: true, Group: 1, Args: args})
@@ -67,7 +67,7 @@ func TestABackupHasNumbersAndRestoresHowTheyWereGiven(t *testing.T) {
 	}
 }
 
-func TestHeadersThatAreNamedLikeCountsStayText(t *testing.T) {
+func TestHeadersAreNotNormalized(t *testing.T) {
 	o, err := definitions.ParseObject([]byte(`{"headers":{"expires":"5","x-max-length":"5"}}`))
 	if err != nil {
 		t.Fatal(err)
@@ -78,14 +78,14 @@ func TestHeadersThatAreNamedLikeCountsStayText(t *testing.T) {
 }
 
 // Any client that declares a queue can send a note, and each listing of the queues reads it.
-func TestALongNoteIsReadInLinearTime(t *testing.T) {
-	var args, note mq.Table
+func TestLongAnnotationReadInLinearTime(t *testing.T) {
+	var args, annotation mq.Table
 	for i := range 100_000 {
 		args = append(args, mq.Field{Key: strconv.Itoa(100_000 + i)})
-		note = append(note, mq.Field{Key: strconv.Itoa(200_000 + i)})
+		annotation = append(annotation, mq.Field{Key: strconv.Itoa(200_000 + i)})
 	}
 	began := time.Now()
-	shown := definitions.GivenArguments(&meta.Queue{Args: meta.WithGiven(args, note)})
+	shown := definitions.GivenArguments(&meta.Queue{Args: meta.WithGiven(args, annotation)})
 	if took := time.Since(began); len(shown) != len(args) || took > 5*time.Second {
 		t.Errorf("%d of %d arguments were shown after %v", len(shown), len(args), took)
 	}

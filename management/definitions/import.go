@@ -19,8 +19,8 @@ import (
 const (
 	// importersMax is how many queues, exchanges or bindings are made at once.
 	importersMax = 1024
-	// faultsShown is how many faults of a file are told at once.
-	faultsShown = 20
+	// errorsShownMax is how many faults of a file are told at once.
+	errorsShownMax = 20
 )
 
 // Cluster is what definitions are made in. All methods may be called from any
@@ -74,7 +74,7 @@ func ReadWithoutLinks(file []byte, cluster Cluster, vhost string) (*Plan, error)
 // ReadRanked is Read, but keeps a policy of which Warren supports no key. As in RabbitMQ, that policy
 // then hides those of lower priority.
 func ReadRanked(file []byte, cluster Cluster) (*Plan, error) {
-	return read(file, &Plan{cluster: cluster, vhost: "/", ranked: true})
+	return read(file, &Plan{cluster: cluster, vhost: "/", keepEmptyPolicies: true})
 }
 
 // ReadBackup is ReadWithoutLinks for the definitions of a backup. It also plans the queues that the server has
@@ -86,7 +86,7 @@ func ReadBackup(file []byte, cluster Cluster, vhost string) (*Plan, error) {
 // ReadInto reads what a file has for vhosts as if all of it were for one, as RabbitMQ does. What
 // else is in the file does not count.
 func ReadInto(vhost string, file []byte, cluster Cluster) (*Plan, error) {
-	return read(file, &Plan{cluster: cluster, vhost: vhost, into: true})
+	return read(file, &Plan{cluster: cluster, vhost: vhost, forceVHost: true})
 }
 
 func read(file []byte, p *Plan) (*Plan, error) {
@@ -98,21 +98,21 @@ func read(file []byte, p *Plan) (*Plan, error) {
 		return nil, api.Refused(api.ExitData, "Failed to parse the definitions: %v", err)
 	}
 	if len(p.faults) > 0 {
-		return nil, api.Refused(api.ExitData, "%s\nNothing was changed.", shorten(p.faults))
+		return nil, api.Refused(api.ExitData, "%s\nNothing was changed.", joinErrors(p.faults))
 	}
 	return p, nil
 }
 
-func shorten(all []string) string {
-	if more := len(all) - faultsShown; more > 0 {
-		all = append(all[:faultsShown:faultsShown], fmt.Sprintf("and %d more", more))
+func joinErrors(all []string) string {
+	if more := len(all) - errorsShownMax; more > 0 {
+		all = append(all[:errorsShownMax:errorsShownMax], fmt.Sprintf("and %d more", more))
 	}
 	return strings.Join(all, "\n")
 }
 
 // Changes describes what CarryOut would create or update, one line each, in the order of the import.
 func (p *Plan) Changes() (lines []string) {
-	for _, x := range slices.Concat(p.accounts, p.exchanges, p.queues, p.bindings, p.vhostLimits, p.links) {
+	for _, x := range slices.Concat(p.adminChanges, p.exchanges, p.queues, p.bindings, p.vhostLimits, p.links) {
 		switch {
 		case x.exists:
 		case updates(p.view, x.change):
@@ -126,7 +126,7 @@ func (p *Plan) Changes() (lines []string) {
 
 // Policies returns the policies and operator policies that CarryOut would create or update.
 func (p *Plan) Policies() (all []meta.Policy) {
-	for _, x := range p.accounts {
+	for _, x := range p.adminChanges {
 		if op, ok := x.change.(meta.PolicySet); ok {
 			all = append(all, op.Policy)
 		}
@@ -167,51 +167,51 @@ func updates(v *meta.View, op meta.Op) bool {
 // it needs. What was made before an error stays, and importing the file again does
 // the rest.
 func (p *Plan) CarryOut(ctx context.Context, operator string) error {
-	total := len(p.accounts) + len(p.exchanges) + len(p.queues) + len(p.bindings) + len(p.vhostLimits) + len(p.links)
-	made, err := p.changeAll(ctx, p.accounts)
+	total := len(p.adminChanges) + len(p.exchanges) + len(p.queues) + len(p.bindings) + len(p.vhostLimits) + len(p.links)
+	applied, err := p.changeAll(ctx, p.adminChanges)
 	if err != nil {
-		return stopped(ctx, err, made, total)
+		return importError(ctx, err, applied, total)
 	}
-	for _, all := range [][]planned{p.exchanges, p.queues, p.bindings} {
+	for _, all := range [][]plannedOp{p.exchanges, p.queues, p.bindings} {
 		n, err := p.declareAll(ctx, operator, all)
-		made += n
+		applied += n
 		if err != nil {
-			return stopped(ctx, err, made, total)
+			return importError(ctx, err, applied, total)
 		}
 	}
 	if n, err := p.changeAll(ctx, slices.Concat(p.vhostLimits, p.links)); err != nil {
-		return stopped(ctx, err, made+n, total)
+		return importError(ctx, err, applied+n, total)
 	}
 	return nil
 }
 
 // changeAll makes changes in their order, until one fails. It returns how many there are now.
-func (p *Plan) changeAll(ctx context.Context, all []planned) (made int, err error) {
+func (p *Plan) changeAll(ctx context.Context, all []plannedOp) (applied int, err error) {
 	ops := make([]meta.Op, len(all))
 	for i := range ops {
 		ops[i] = all[i].change
 	}
-	if made, err = p.cluster.AdministerAll(ctx, ops); err != nil && len(ops) > 0 { // the cluster can also fail without a change
-		err = fmt.Errorf("%s: %w", all[min(made, len(ops)-1)].what, err)
+	if applied, err = p.cluster.AdministerAll(ctx, ops); err != nil && len(ops) > 0 { // the cluster can also fail without a change
+		err = fmt.Errorf("%s: %w", all[min(applied, len(ops)-1)].what, err)
 	}
-	return made, err
+	return applied, err
 }
 
-// stopped is why an import came to an end.
-func stopped(ctx context.Context, err error, made, total int) error {
+// importError is why an import came to an end.
+func importError(ctx context.Context, err error, applied, total int) error {
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return api.Refused(api.ExitUnavailable, "The import timed out after %d of %d objects. Run the command again with a longer --timeout to import the rest.", made, total)
+		return api.Refused(api.ExitUnavailable, "The import timed out after %d of %d objects. Run the command again with a longer --timeout to import the rest.", applied, total)
 	}
 	exit := api.ExitUnavailable
 	if e := (*mq.Error)(nil); errors.As(err, &e) && e.Code != mq.InternalError {
 		exit = api.ExitData // the file asks for what cannot be
 	}
-	return api.Refused(exit, "%v\n%d of %d objects were imported. Run the command again to import the rest.", err, made, total)
+	return api.Refused(exit, "%v\n%d of %d objects were imported. Run the command again to import the rest.", err, applied, total)
 }
 
-// importers returns how many of the objects may be declared at once. Concurrent declarations all pass the
+// declareConcurrency returns how many of the objects may be declared at once. Concurrent declarations all pass the
 // check of a vhost's max-queues, so queues that would exceed that limit are declared one at a time.
-func importers(v *meta.View, all []planned) int {
+func declareConcurrency(v *meta.View, all []plannedOp) int {
 	queues := map[string]int64{} // by vhost
 	for _, x := range all {
 		if q, ok := x.op.(mq.QueueDeclare); ok && v.Queue(x.vhost, q.Name) == nil {
@@ -235,10 +235,10 @@ func importers(v *meta.View, all []planned) int {
 
 // declareAll makes things that do not need each other, until one fails. It returns how many
 // there are now.
-func (p *Plan) declareAll(ctx context.Context, operator string, all []planned) (made int, err error) {
+func (p *Plan) declareAll(ctx context.Context, operator string, all []plannedOp) (declared int, err error) {
 	var done atomic.Int64
 	work, failed := errgroup.WithContext(ctx)
-	work.SetLimit(importers(p.cluster.View(), all))
+	work.SetLimit(declareConcurrency(p.cluster.View(), all))
 	for _, x := range all {
 		if failed.Err() != nil {
 			break // what has begun goes on
@@ -256,8 +256,8 @@ func (p *Plan) declareAll(ctx context.Context, operator string, all []planned) (
 		})
 	}
 	err = work.Wait()
-	if made = int(done.Load()); err == nil && made < len(all) {
+	if declared = int(done.Load()); err == nil && declared < len(all) {
 		err = ctx.Err() // the time was over before the last one could begin
 	}
-	return made, err
+	return declared, err
 }

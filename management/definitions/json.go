@@ -12,9 +12,9 @@ import (
 	"strings"
 )
 
-// part is a value of a JSON file, with the line that it ends in. In v is nil, a bool,
+// jsonValue is a value of a JSON file, with the line that it ends in. In v is nil, a bool,
 // a json.Number, a string, []part or map[string]part.
-type part struct {
+type jsonValue struct {
 	line int
 	v    any
 }
@@ -25,11 +25,11 @@ type part struct {
 const ValuesMax = 150_000
 
 // readJSON reads a text that is one JSON value.
-func readJSON(text string) (part, error) {
-	r := newJSONFile(text, 1)
+func readJSON(text string) (jsonValue, error) {
+	r := newJSONParser(text, 1)
 	all, err := r.entry(ValuesMax)
 	if err != nil {
-		return part{}, err
+		return jsonValue{}, err
 	}
 	return all, r.end()
 }
@@ -42,33 +42,33 @@ type section struct {
 
 // readSections checks the syntax of a file, and returns the named values of its outermost object.
 func readSections(text string, names []string) (map[string]section, error) {
-	r := newJSONFile(text, 1)
+	r := newJSONParser(text, 1)
 	r.discard = true
 	if !strings.HasPrefix(strings.TrimLeft(text, space), "{") {
 		all, err := r.entry(math.MaxInt)
 		return nil, cmp.Or(err, r.end(), fmt.Errorf("line %d: a definitions file must be a JSON object", all.line))
 	}
 	if _, err := r.token(); err != nil {
-		return nil, r.explain(err)
+		return nil, r.syntaxError(err)
 	}
 	sections := map[string]section{}
 	for r.depth = 1; r.d.More(); {
 		key, err := r.token()
 		if err != nil {
-			return nil, r.explain(err)
+			return nil, r.syntaxError(err)
 		}
-		r.upTo(len(text) - len(strings.TrimLeft(text[r.read:], space+":")))
-		from, line := r.read, r.line
+		r.advanceTo(len(text) - len(strings.TrimLeft(text[r.offset:], space+":")))
+		from, line := r.offset, r.line
 		p, err := r.entry(math.MaxInt)
 		if err != nil {
 			return nil, err
 		}
 		if name := key.(string); slices.Contains(names, name) { // keys are always strings
-			sections[name] = section{text[from:r.read], line, p.line}
+			sections[name] = section{text[from:r.offset], line, p.line}
 		}
 	}
 	if _, err := r.token(); err != nil {
-		return nil, r.explain(err)
+		return nil, r.syntaxError(err)
 	}
 	return sections, r.end()
 }
@@ -77,9 +77,9 @@ func readSections(text string, names []string) (map[string]section, error) {
 func (s section) isList() bool { return s.text == "" || s.text == "null" || s.text[0] == '[' }
 
 // entries parses the elements of a list one at a time, each of at most limit values.
-func (s section) entries(limit int) iter.Seq2[part, error] {
-	return func(yield func(part, error) bool) {
-		r := newJSONFile(s.text, s.begins)
+func (s section) entries(limit int) iter.Seq2[jsonValue, error] {
+	return func(yield func(jsonValue, error) bool) {
+		r := newJSONParser(s.text, s.begins)
 		if t, _ := r.token(); t != json.Delim('[') {
 			return
 		}
@@ -97,35 +97,35 @@ const space = " \t\r\n"
 // nestingMax is how many lists and objects may be in each other.
 const nestingMax = 100
 
-type jsonFile struct {
-	d     *json.Decoder
-	text  string
-	read  int // bytes of text
-	line  int // that these end in
-	depth int
+type jsonParser struct {
+	d      *json.Decoder
+	text   string
+	offset int // bytes of text
+	line   int // that these end in
+	depth  int
 
 	values, limit int  // of the current entry
 	discard       bool // lists and objects are read, but stay empty
 }
 
-func newJSONFile(text string, line int) *jsonFile {
-	r := &jsonFile{d: json.NewDecoder(strings.NewReader(text)), text: text, line: line}
+func newJSONParser(text string, line int) *jsonParser {
+	r := &jsonParser{d: json.NewDecoder(strings.NewReader(text)), text: text, line: line}
 	r.d.UseNumber()
 	return r
 }
 
 // entry reads a value that consists of at most limit values.
-func (r *jsonFile) entry(limit int) (part, error) {
+func (r *jsonParser) entry(limit int) (jsonValue, error) {
 	r.values, r.limit = 0, limit
 	p, err := r.next()
 	if err != nil {
-		return part{}, r.explain(err)
+		return jsonValue{}, r.syntaxError(err)
 	}
 	return p, nil
 }
 
 // end checks that nothing follows.
-func (r *jsonFile) end() error {
+func (r *jsonParser) end() error {
 	if _, err := r.d.Token(); err != io.EOF {
 		return fmt.Errorf("line %d: unexpected text after the end of the JSON document", r.line)
 	}
@@ -133,71 +133,71 @@ func (r *jsonFile) end() error {
 }
 
 // next reads a value.
-func (r *jsonFile) next() (part, error) {
+func (r *jsonParser) next() (jsonValue, error) {
 	t, err := r.token()
 	if err != nil {
-		return part{}, err
+		return jsonValue{}, err
 	}
 	if r.values++; r.values > r.limit {
-		return part{}, fmt.Errorf("an object or a list has more than %d values", r.limit)
+		return jsonValue{}, fmt.Errorf("an object or a list has more than %d values", r.limit)
 	}
 	if r.depth++; r.depth > nestingMax {
-		return part{}, fmt.Errorf("lists and objects are nested more than %d levels deep", nestingMax)
+		return jsonValue{}, fmt.Errorf("lists and objects are nested more than %d levels deep", nestingMax)
 	}
 	defer func() { r.depth-- }()
 	switch t {
 	case json.Delim('['):
-		list := []part{}
+		list := []jsonValue{}
 		for r.d.More() {
 			p, err := r.next()
 			if err != nil {
-				return part{}, err
+				return jsonValue{}, err
 			}
 			if !r.discard {
 				list = append(list, p)
 			}
 		}
 		_, err := r.token()
-		return part{r.line, list}, err
+		return jsonValue{r.line, list}, err
 	case json.Delim('{'):
-		object := map[string]part{}
+		object := map[string]jsonValue{}
 		line := r.line
 		for r.d.More() {
 			key, err := r.token()
 			if err != nil {
-				return part{}, err
+				return jsonValue{}, err
 			}
 			p, err := r.next()
 			if err != nil {
-				return part{}, err
+				return jsonValue{}, err
 			}
 			if !r.discard {
 				object[key.(string)] = p // keys are always strings
 			}
 		}
 		_, err := r.token()
-		return part{line, object}, err
+		return jsonValue{line, object}, err
 	}
-	return part{r.line, t}, nil
+	return jsonValue{r.line, t}, nil
 }
 
-func (r *jsonFile) token() (json.Token, error) {
+func (r *jsonParser) token() (json.Token, error) {
 	t, err := r.d.Token()
-	r.upTo(int(r.d.InputOffset()))
+	r.advanceTo(int(r.d.InputOffset()))
 	return t, err
 }
 
-func (r *jsonFile) upTo(offset int) {
-	offset = max(r.read, min(offset, len(r.text)))
-	r.line += strings.Count(r.text[r.read:offset], "\n")
-	r.read = offset
+func (r *jsonParser) advanceTo(offset int) {
+	offset = max(r.offset, min(offset, len(r.text)))
+	r.line += strings.Count(r.text[r.offset:offset], "\n")
+	r.offset = offset
 }
 
-// explain says in which line a file stops being JSON.
-func (r *jsonFile) explain(err error) error {
-	var wrong *json.SyntaxError
-	if errors.As(err, &wrong) {
-		r.upTo(int(wrong.Offset))
+// syntaxError says in which line a file stops being JSON.
+func (r *jsonParser) syntaxError(err error) error {
+	var syntax *json.SyntaxError
+	if errors.As(err, &syntax) {
+		r.advanceTo(int(syntax.Offset))
 	}
 	if err == io.EOF || errors.Is(err, io.ErrUnexpectedEOF) {
 		return fmt.Errorf("line %d: unexpected end of file", 1+strings.Count(strings.TrimRight(r.text, space), "\n"))

@@ -73,7 +73,7 @@ func SetLink(c Cluster, author *mq.User, vhost, component, name, value string) (
 }
 
 // canonical returns JSON with sorted and unique keys, so that equal values have equal texts.
-func canonical(p part) string {
+func canonical(p jsonValue) string {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)
 	e.SetEscapeHTML(false)     // URIs contain &
@@ -90,10 +90,10 @@ const (
 	noLinks
 )
 
-// link plans a parameter that defines links.
-func (p *Plan) link(r *record, component, name string) {
+// planLink plans a parameter that defines links.
+func (p *Plan) planLink(r *record, component, name string) {
 	vhost := p.vhostOf(r)
-	r.what = describeLink(item{Name: name, Component: component, VHost: vhost})
+	r.what = describeLink(entryKey{Name: name, Component: component, VHost: vhost})
 	if p.linkPolicy == noLinks {
 		p.HeldLinks = append(p.HeldLinks, r.what)
 		return
@@ -102,7 +102,7 @@ func (p *Plan) link(r *record, component, name string) {
 	if err != nil {
 		if text := strings.Join(strings.Fields(reasonOf(err)), " "); p.linkPolicy == validLinks || p.view.Level() < meta.LevelLinks {
 			p.HeldLinks = append(p.HeldLinks, r.what)
-			p.leave(r, "%s: %s", r.what, text)
+			p.skip(r, "%s: %s", r.what, text)
 		} else {
 			p.faults.add(r.line, "%s: %s", r.what, text)
 		}
@@ -115,7 +115,7 @@ func (p *Plan) link(r *record, component, name string) {
 		op.User = old.User
 	}
 	if !p.view.Unchanged(op) {
-		p.change(&p.links, r, r.what, op)
+		p.planChange(&p.links, r, r.what, op)
 	}
 }
 
@@ -126,7 +126,7 @@ func reasonOf(err error) string {
 	return err.Error()
 }
 
-func describeLink(x item) string {
+func describeLink(x entryKey) string {
 	return fmt.Sprintf("%s '%s' in vhost '%s'", x.Component, x.Name, x.VHost)
 }
 
@@ -141,7 +141,7 @@ func (p *Plan) NewLinks() (all []string) {
 // OnlyLinks returns a file with the links of another one, and a description of each. If vhost is not nil,
 // it selects the links of that vhost.
 func OnlyLinks(file []byte, vhost *string) (links []byte, names []string, err error) {
-	var all, some struct {
+	var all, selected struct {
 		Parameters []json.RawMessage `json:"parameters"`
 		ClusterID  string            `json:"original_cluster_id,omitempty"`
 	}
@@ -149,7 +149,7 @@ func OnlyLinks(file []byte, vhost *string) (links []byte, names []string, err er
 		return nil, nil, err
 	}
 	for _, text := range all.Parameters {
-		var x item
+		var x entryKey
 		if err := json.Unmarshal(text, &x); err != nil {
 			return nil, nil, fmt.Errorf("parameters: %w", err)
 		}
@@ -157,10 +157,10 @@ func OnlyLinks(file []byte, vhost *string) (links []byte, names []string, err er
 			if x.Component == ShovelComponent && all.ClusterID != "" {
 				text = withOriginalCluster(text, all.ClusterID)
 			}
-			some.Parameters, names = append(some.Parameters, text), append(names, describeLink(x))
+			selected.Parameters, names = append(selected.Parameters, text), append(names, describeLink(x))
 		}
 	}
-	links, err = json.Marshal(some)
+	links, err = json.Marshal(selected)
 	return links, names, err
 }
 

@@ -16,7 +16,7 @@ const linksFile = `{
 "policies": [{"vhost": "/", "name": "p", "pattern": "x", "definition": {"federation-upstream": "u", "max-length": 1}}],
 "queues": [{"vhost": "/", "name": "q"}]}`
 
-func TestLinksAreImportedLast(t *testing.T) {
+func TestLinksImportedLast(t *testing.T) {
 	n := &managementtest.Node{}
 	n.AllowLinks()
 	p, err := definitions.Read([]byte(linksFile), n, "/")
@@ -29,7 +29,7 @@ func TestLinksAreImportedLast(t *testing.T) {
 	}
 }
 
-func TestAnInvalidLinkStopsAnImportButNotANode(t *testing.T) {
+func TestInvalidLinkFailsImportButNotStartup(t *testing.T) {
 	n, file := &managementtest.Node{}, []byte(strings.Replace(linksFile, "src-uri", "invalid", 1))
 	n.AllowLinks()
 	if _, err := definitions.Read(file, n, "/"); err == nil || !strings.Contains(err.Error(), "shovel 's' in vhost '/': invalid: unknown key (line 3)") {
@@ -51,7 +51,7 @@ func TestAnInvalidLinkStopsAnImportButNotANode(t *testing.T) {
 }
 
 // The first node of a rolling upgrade loads its definitions before the level can rise.
-func TestLinksAreSkippedBelowTheirLevel(t *testing.T) {
+func TestLinksSkippedBelowFeatureLevel(t *testing.T) {
 	n := &managementtest.Node{}
 	n.Form()
 	p, err := definitions.Import(t.Context(), n, []byte(linksFile))

@@ -13,11 +13,11 @@ type Names struct{ Defined, Users, VHosts []string }
 func NamesOf(file []byte) (n Names) {
 	text, _ := textfile.Decode(file)
 	all, _ := readJSON(text)
-	sections, _ := all.v.(map[string]part)
+	sections, _ := all.v.(map[string]jsonValue)
 	for section, content := range sections {
-		list, _ := content.v.([]part)
+		list, _ := content.v.([]jsonValue)
 		for _, item := range list {
-			fields, _ := item.v.(map[string]part)
+			fields, _ := item.v.(map[string]jsonValue)
 			add := func(to *[]string, key string) {
 				if name, ok := fields[key].v.(string); ok {
 					*to = append(*to, name)

@@ -14,7 +14,7 @@ import (
 // definitions file are.
 type Object struct {
 	record
-	found faults
+	found errorList
 }
 
 // ParseObject reads an object. An empty text, "" and null stand for an empty object.
@@ -28,7 +28,7 @@ func ParseObject(text []byte) (*Object, error) {
 	if err != nil {
 		return nil, err
 	}
-	fields, ok := p.v.(map[string]part)
+	fields, ok := p.v.(map[string]jsonValue)
 	if !ok {
 		return nil, errors.New("the request body is not a JSON object")
 	}
@@ -40,11 +40,11 @@ func ParseObject(text []byte) (*Object, error) {
 func (o *Object) Has(key string) bool { return o.has(key) }
 
 // Text, Flag, Whole, List and Table read a value. One of another type is a fault.
-func (o *Object) Text(key string) string                  { return o.text(key, "") }
-func (o *Object) Flag(key string) bool                    { return o.flag(key, false) }
-func (o *Object) Whole(key string, otherwise int64) int64 { return o.whole(key, otherwise) }
-func (o *Object) List(key string) []string                { return append([]string{}, o.list(key)...) }
-func (o *Object) Table(key string) mq.Table               { return o.table(key) }
+func (o *Object) Text(key string) string                 { return o.text(key, "") }
+func (o *Object) Flag(key string) bool                   { return o.flag(key, false) }
+func (o *Object) Whole(key string, fallback int64) int64 { return o.integer(key, fallback) }
+func (o *Object) List(key string) []string               { return append([]string{}, o.list(key)...) }
+func (o *Object) Table(key string) mq.Table              { return o.table(key) }
 
 // Object is an object in this one. What is wrong with it is a fault of this one.
 func (o *Object) Object(key string) *Object {
@@ -52,7 +52,7 @@ func (o *Object) Object(key string) *Object {
 }
 
 // Short is a text of at most 255 bytes, such as a routing key.
-func (o *Object) Short(key string) string { return o.short(key) }
+func (o *Object) Short(key string) string { return o.shortString(key) }
 
 // Needed is a text that must be there.
 func (o *Object) Needed(key string) string {
@@ -83,5 +83,5 @@ func (o *Object) Err() error {
 	if len(o.found) == 0 {
 		return nil
 	}
-	return api.Refused(api.ExitData, "%s", shorten(o.found))
+	return api.Refused(api.ExitData, "%s", joinErrors(o.found))
 }

@@ -23,7 +23,7 @@ func OldPasswordOf(v *meta.View, user string) *OldPassword {
 	if p == nil {
 		return nil
 	}
-	return &OldPassword{PasswordHash: p.Hash, Algorithm: algorithmOr256(p.Password), Until: FormatUntil(p.UntilMs)}
+	return &OldPassword{PasswordHash: p.Hash, Algorithm: algorithmOrDefault(p.Password), Until: FormatUntil(p.UntilMs)}
 }
 
 // FormatUntil is when an old password ends, "" for never.
@@ -34,7 +34,7 @@ func FormatUntil(ms int64) string {
 	return time.UnixMilli(ms).UTC().Format(time.RFC3339)
 }
 
-var days = regexp.MustCompile(`^([0-9]{1,5})d(.*)$`)
+var daysPattern = regexp.MustCompile(`^([0-9]{1,5})d(.*)$`)
 
 // ParseUntil reads for how long an old password counts: a time such as 7d or 1h30m, the moment of its
 // end in RFC 3339, or forever, which is 0. It is whole seconds, as files have it.
@@ -44,19 +44,19 @@ func ParseUntil(text string, now time.Time) (ms int64, err error) {
 	}
 	end, err := time.Parse(time.RFC3339, text)
 	if err != nil {
-		rest, long := text, time.Duration(0)
-		if m := days.FindStringSubmatch(text); m != nil {
+		rest, duration := text, time.Duration(0)
+		if m := daysPattern.FindStringSubmatch(text); m != nil {
 			n, _ := strconv.Atoi(m[1]) // at most five digits
-			rest, long = m[2], time.Duration(n)*24*time.Hour
+			rest, duration = m[2], time.Duration(n)*24*time.Hour
 		}
-		if rest != "" || long == 0 {
+		if rest != "" || duration == 0 {
 			more, err := time.ParseDuration(rest)
 			if err != nil {
 				return 0, fmt.Errorf("'%s' is neither a duration (12h, 7d), nor a time (2027-01-31T12:00:00Z), nor 'forever'", text)
 			}
-			long += more
+			duration += more
 		}
-		end = now.Add(long)
+		end = now.Add(duration)
 	}
 	if !end.After(now) {
 		return 0, fmt.Errorf("'%s' is not in the future", text)
@@ -64,28 +64,28 @@ func ParseUntil(text string, now time.Time) (ms int64, err error) {
 	return end.Unix() * 1000, nil
 }
 
-// oldPassword plans the old password of a user. again says that the user's present one changes, and
+// planOldPassword plans the old password of a user. again says that the user's present one changes, and
 // with it the old one goes.
-func (p *Plan) oldPassword(r *record, user string, again bool) {
+func (p *Plan) planOldPassword(r *record, user string, passwordChanged bool) {
 	if !r.has("old_password") {
 		return
 	}
-	of := &record{line: r.line, fields: r.object("old_password"), faults: r.faults, what: "old password of " + r.what}
+	nested := &record{line: r.line, fields: r.object("old_password"), faults: r.faults, what: "old password of " + r.what}
 	op := meta.OldPasswordPut{OldPassword: meta.OldPassword{User: user}}
-	if op.Hash = of.needed("password_hash"); op.Hash == "" {
+	if op.Hash = nested.requiredText("password_hash"); op.Hash == "" {
 		return
 	}
-	op.Algorithm = p.algorithm(of, op.Hash)
-	if text := of.text("until", ""); text != "" {
+	op.Algorithm = p.algorithm(nested, op.Hash)
+	if text := nested.text("until", ""); text != "" {
 		end, err := time.Parse(time.RFC3339, text)
 		if err != nil {
-			of.fault("until", "a time such as 2027-01-31T12:00:00Z")
+			nested.addTypeError("until", "a time such as 2027-01-31T12:00:00Z")
 		}
 		if op.UntilMs = end.UnixMilli(); !end.After(time.Now()) {
 			return
 		}
 	}
-	if again || !p.view.Unchanged(op) {
-		p.account(r, of.what, op)
+	if passwordChanged || !p.view.Unchanged(op) {
+		p.planAdminChange(r, nested.what, op)
 	}
 }

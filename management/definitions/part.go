@@ -8,8 +8,8 @@ import (
 	"warren/fsm/meta"
 )
 
-// item is what tells where a thing in a definitions file belongs.
-type item struct {
+// entryKey is what tells where a thing in a definitions file belongs.
+type entryKey struct {
 	Name        string `json:"name"`
 	VHost       string `json:"vhost"`
 	User        string `json:"user"`
@@ -30,15 +30,15 @@ func Part(file []byte, v *meta.View, vhost string, queues []string) ([]byte, err
 	}
 	queues, _ = cutContinued(queues)
 	sections, missing := map[string][]json.RawMessage{}, slices.Clone(queues)
-	hasVHost, from := false, map[string]bool{} // exchanges
+	hasVHost, sources := false, map[string]bool{} // exchanges
 	for _, name := range []string{"vhosts", "permissions", "topic_permissions", "parameters", "policies", "queues", "bindings", "exchanges"} {
-		var things []json.RawMessage
-		if err := json.Unmarshal(all[name], &things); len(all[name]) > 0 && err != nil {
+		var entries []json.RawMessage
+		if err := json.Unmarshal(all[name], &entries); len(all[name]) > 0 && err != nil {
 			return nil, fmt.Errorf("%s: %w", name, err)
 		}
-		for _, thing := range things {
-			var x item
-			if err := json.Unmarshal(thing, &x); err != nil {
+		for _, text := range entries {
+			var x entryKey
+			if err := json.Unmarshal(text, &x); err != nil {
 				return nil, fmt.Errorf("%s: %w", name, err)
 			}
 			if name == "vhosts" {
@@ -59,14 +59,14 @@ func Part(file []byte, v *meta.View, vhost string, queues []string) ([]byte, err
 				missing = slices.DeleteFunc(missing, func(q string) bool { return q == x.Name })
 			case "bindings":
 				keep = len(queues) == 0 || x.To == "queue" && slices.Contains(queues, x.Destination) && incomplete(v, vhost, x.Destination)
-				from[x.Source] = from[x.Source] || keep
+				sources[x.Source] = sources[x.Source] || keep
 			case "exchanges":
-				keep = len(queues) == 0 || from[x.Name]
+				keep = len(queues) == 0 || sources[x.Name]
 			default:
 				keep = len(queues) == 0
 			}
 			if keep {
-				sections[name] = append(sections[name], thing)
+				sections[name] = append(sections[name], text)
 			}
 		}
 	}
@@ -113,7 +113,7 @@ func WithoutUser(file []byte, name string) ([]byte, error) {
 		return nil, fmt.Errorf("users: %w", err)
 	}
 	users = slices.DeleteFunc(users, func(user json.RawMessage) bool {
-		var x item
+		var x entryKey
 		return json.Unmarshal(user, &x) == nil && x.Name == name
 	})
 	b, err := json.Marshal(users)

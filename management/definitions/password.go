@@ -73,14 +73,14 @@ func (p *Passwords) New(password string) (meta.Password, error) {
 
 // Again is New for a user who may have that password already. Then it stays, with all that belongs to
 // it: the user's sessions and old password.
-func (p *Passwords) Again(was meta.Password, password string) (meta.Password, error) {
-	if algorithmOr256(was) == algorithmOr256(meta.Password{Algorithm: p.Algorithm}) && was.Is(password) {
-		return was, p.Check(password)
+func (p *Passwords) Again(current meta.Password, password string) (meta.Password, error) {
+	if algorithmOrDefault(current) == algorithmOrDefault(meta.Password{Algorithm: p.Algorithm}) && current.Is(password) {
+		return current, p.Check(password)
 	}
 	return p.New(password)
 }
 
-func algorithmOr256(p meta.Password) string { return cmp.Or(p.Algorithm, meta.HashSHA256) }
+func algorithmOrDefault(p meta.Password) string { return cmp.Or(p.Algorithm, meta.HashSHA256) }
 
 // Hash is a password as the metadata and definitions files have it. Nobody can log in with an empty
 // one.

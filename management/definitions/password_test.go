@@ -10,10 +10,10 @@ import (
 	"warren/management/managementtest"
 )
 
-func TestNewPasswordsKeepTheRulesOfTheirValidator(t *testing.T) {
+func TestPasswordValidators(t *testing.T) {
 	for _, c := range []struct {
-		rules          definitions.Passwords
-		taken, refused string
+		rules              definitions.Passwords
+		accepted, rejected string
 	}{
 		{definitions.Passwords{BytesMin: 9, Regexp: "^x"}, "short", "-"},
 		{definitions.Passwords{Validator: definitions.AcceptEverything, BytesMin: 9}, "", "-"},
@@ -25,16 +25,16 @@ func TestNewPasswordsKeepTheRulesOfTheirValidator(t *testing.T) {
 		if err := c.rules.Validate(); err != nil {
 			t.Errorf("%+v: %v", c.rules, err)
 		}
-		if p, err := c.rules.New(c.taken); err != nil || c.taken != "" && !p.Is(c.taken) {
-			t.Errorf("%+v: %q is not taken: %+v, %v", c.rules, c.taken, p, err)
+		if p, err := c.rules.New(c.accepted); err != nil || c.accepted != "" && !p.Is(c.accepted) {
+			t.Errorf("%+v: %q is not taken: %+v, %v", c.rules, c.accepted, p, err)
 		}
-		if p, err := c.rules.New(c.refused); c.refused != "-" && err == nil {
-			t.Errorf("%+v: %q is taken: %+v", c.rules, c.refused, p)
+		if p, err := c.rules.New(c.rejected); c.rejected != "-" && err == nil {
+			t.Errorf("%+v: %q is taken: %+v", c.rules, c.rejected, p)
 		}
 	}
 }
 
-func TestRulesThatCannotBeAreRefused(t *testing.T) {
+func TestInvalidPasswordConfig(t *testing.T) {
 	for want, p := range map[string]definitions.Passwords{
 		`password_hashing_module: "scrypt" must be one of rabbit_`:        {Algorithm: "scrypt"},
 		`credential_validator.validation_backend: "mine" must be`:         {Validator: "mine"},
@@ -47,7 +47,7 @@ func TestRulesThatCannotBeAreRefused(t *testing.T) {
 	}
 }
 
-func TestNewPasswordsAreHashedWithTheAlgorithmThatIsConfigured(t *testing.T) {
+func TestHashUsesConfiguredAlgorithm(t *testing.T) {
 	for _, name := range []string{"sha256", "SHA-512", "md5", "pbkdf2-sha256", meta.HashPBKDF2} {
 		algorithm, err := definitions.ParseAlgorithm(name)
 		if err != nil {
@@ -64,15 +64,15 @@ func TestNewPasswordsAreHashedWithTheAlgorithmThatIsConfigured(t *testing.T) {
 	}
 }
 
-func TestDefinitionsCarryOldPasswords(t *testing.T) {
+func TestOldPasswordsRoundTrip(t *testing.T) {
 	n := &managementtest.Node{}
 	hash := func(password string) string { return n.Chosen.Hash(password).Hash }
-	imported(t, n, `{"users":[{"name":"ann","password":"a"},{"name":"bob","password":"b"}]}`)
+	mustImport(t, n, `{"users":[{"name":"ann","password":"a"},{"name":"bob","password":"b"}]}`)
 	soon := time.Now().Add(time.Hour).Truncate(time.Second).UnixMilli()
 	n.Apply(meta.PasswordRotate{Name: "ann", PasswordHash: hash("new"), UntilMs: soon})
 	n.Apply(meta.PasswordRotate{Name: "bob", PasswordHash: hash("new")})
 	for _, m := range []*managementtest.Node{{}, n} {
-		imported(t, m, defined(t, n))
+		mustImport(t, m, exportJSON(t, n))
 		for user, want := range map[string]meta.OldPassword{"ann": {UntilMs: soon}, "bob": {}} {
 			old := m.View().OldPassword(user, 0)
 			if old == nil || old.UntilMs != want.UntilMs || !old.Is(user[:1]) || !m.View().User(user).CheckPassword("new") {
@@ -80,7 +80,7 @@ func TestDefinitionsCarryOldPasswords(t *testing.T) {
 			}
 		}
 	}
-	imported(t, n, `{"users":[{"name":"ann","password":"new"},{"name":"bob","password":"newer"},
+	mustImport(t, n, `{"users":[{"name":"ann","password":"new"},{"name":"bob","password":"newer"},
 		{"name":"cid","password":"c","old_password":{"password_hash":"`+hash("x")+`","until":"2001-02-03T04:05:06Z"}}]}`)
 	for user, want := range map[string]bool{"ann": true, "bob": false, "cid": false} {
 		if old := n.View().OldPassword(user, 0); (old != nil) != want {
@@ -92,7 +92,7 @@ func TestDefinitionsCarryOldPasswords(t *testing.T) {
 	}
 }
 
-func TestHowLongAnOldPasswordCounts(t *testing.T) {
+func TestParseUntil(t *testing.T) {
 	now := time.UnixMilli(1_800_000_000_500)
 	for text, want := range map[string]int64{
 		"forever": 0, "1h30m": 1_800_005_400_000, "7d": 1_800_604_800_000, "1d1s": 1_800_086_401_000, "2027-01-31T12:00:00+01:00": 1_801_393_200_000,
@@ -105,12 +105,12 @@ func TestHowLongAnOldPasswordCounts(t *testing.T) {
 }
 
 // A hash is not checked: nobody knows what it was made of.
-func TestDefinitionsKeepSlowHashesAndRulesAreForPasswordsAlone(t *testing.T) {
+func TestImportValidatesPasswordsButNotHashes(t *testing.T) {
 	rules := definitions.Passwords{Algorithm: meta.HashPBKDF2, Validator: definitions.MinLength, BytesMin: 5}
 	n := &managementtest.Node{Chosen: rules}
-	imported(t, n, `{"users":[{"name":"ann","password":"swordfish"},{"name":"bob","password_hash":"`+rules.Hash("b").Hash+`"}]}`)
+	mustImport(t, n, `{"users":[{"name":"ann","password":"swordfish"},{"name":"bob","password_hash":"`+rules.Hash("b").Hash+`"}]}`)
 	m := &managementtest.Node{}
-	imported(t, m, defined(t, n))
+	mustImport(t, m, exportJSON(t, n))
 	for user, password := range map[string]string{"ann": "swordfish", "bob": "b"} {
 		if u := m.View().User(user); u.Algorithm != meta.HashPBKDF2 || !u.CheckPassword(password) {
 			t.Errorf("%+v", u)

@@ -23,13 +23,13 @@ import (
 
 // Plan is what a definitions file comes to in a cluster.
 type Plan struct {
-	cluster Cluster
-	view    *meta.View
-	vhost   string // for files of one vhost, which do not name it
-	into    bool   // whatever the file says: all is for that vhost
-	backup  bool   // the file is a backup's, and messages follow
-	ranked  bool   // see ReadRanked
-	own     bool   // the file was exported by Warren
+	cluster           Cluster
+	view              *meta.View
+	vhost             string // for files of one vhost, which do not name it
+	forceVHost        bool   // whatever the file says: all is for that vhost
+	backup            bool   // the file is a backup's, and messages follow
+	keepEmptyPolicies bool   // see ReadRanked
+	fromWarren        bool   // the file was exported by Warren
 
 	linkPolicy linkPolicy
 
@@ -39,25 +39,25 @@ type Plan struct {
 	HeldLinks []string
 	// HeldStreams is set if streams, or keys of their policies, are left out because of the feature level.
 	HeldStreams bool
-	faults      faults
+	faults      errorList
 
-	accounts                    []planned // users, vhosts and what is said of them
-	exchanges, queues, bindings []planned
-	vhostLimits                 []planned // of vhosts: one may have more queues than may be made in it now
-	links                       []planned // after the queues: a link would declare a missing one without its arguments
+	adminChanges                []plannedOp // users, vhosts and what is said of them
+	exchanges, queues, bindings []plannedOp
+	vhostLimits                 []plannedOp // of vhosts: one may have more queues than may be made in it now
+	links                       []plannedOp // after the queues: a link would declare a missing one without its arguments
 	hasVHost, hasUser           map[string]bool
 	vhosts                      map[string]*meta.VHost // as they are planned
-	hasQueue, hasExchange       map[place]mq.Op        // the declarations that are planned
+	hasQueue, hasExchange       map[objectKey]mq.Op    // the declarations that are planned
 }
 
-// faultsMax is the number of faults after which the rest of a file is not read.
-const faultsMax = 1000
+// errorsMax is the number of faults after which the rest of a file is not read.
+const errorsMax = 1000
 
-// place is a queue or an exchange.
-type place struct{ vhost, name string }
+// objectKey is a queue or an exchange.
+type objectKey struct{ vhost, name string }
 
-// planned is one thing that is to be made.
-type planned struct {
+// plannedOp is one thing that is to be made.
+type plannedOp struct {
 	what   string
 	change meta.Op // of accounts
 	vhost  string
@@ -68,79 +68,81 @@ type planned struct {
 // read reads a file. The plan can be carried out if there are no faults.
 func (p *Plan) read(text string) error {
 	p.view, p.hasVHost, p.hasUser = p.cluster.View(), map[string]bool{}, map[string]bool{}
-	p.hasQueue, p.hasExchange = map[place]mq.Op{}, map[place]mq.Op{}
+	p.hasQueue, p.hasExchange = map[objectKey]mq.Op{}, map[objectKey]mq.Op{}
 	p.vhosts = map[string]*meta.VHost{}
 	names := []string{"product_name", "parameters", "policies", "exchanges", "queues", "bindings"}
-	if !p.into {
+	if !p.forceVHost {
 		names = append(names, "users", "vhosts", "permissions", "topic_permissions", "global_parameters")
 	}
 	sections, err := readSections(text, names)
 	if err != nil {
 		return err
 	}
-	p.own = p.backup || sections["product_name"].text == `"Warren"`
+	p.fromWarren = p.backup || sections["product_name"].text == `"Warren"`
 	limit := ValuesMax
 	if p.backup {
 		limit = math.MaxInt // with a larger frame_max, clients may have sent more
 	}
 	for _, s := range []struct {
-		name, one string
-		plan      func(*record)
+		name, singular string
+		plan           func(*record)
 	}{
-		{"users", "user", p.user}, {"vhosts", "vhost", p.aVHost},
-		{"permissions", "permission", p.permission}, {"topic_permissions", "topic permission", p.topicPermission},
-		{"parameters", "parameter", p.parameter}, {"global_parameters", "global parameter", p.globalParameter},
-		{"policies", "policy", func(r *record) { p.policy(r, r.needed("name"), p.vhostOf(r), false, r.table(givenField)) }},
-		{"exchanges", "exchange", p.exchange}, {"queues", "queue", p.queue}, {"bindings", "binding", p.binding},
+		{"users", "user", p.planUser}, {"vhosts", "vhost", p.planVHost},
+		{"permissions", "permission", p.planPermission}, {"topic_permissions", "topic permission", p.planTopicPermission},
+		{"parameters", "parameter", p.planParameter}, {"global_parameters", "global parameter", p.planGlobalParameter},
+		{"policies", "policy", func(r *record) { p.planPolicy(r, r.requiredText("name"), p.vhostOf(r), false, r.table(givenField)) }},
+		{"exchanges", "exchange", p.planExchange}, {"queues", "queue", p.planQueue}, {"bindings", "binding", p.planBinding},
 	} {
 		if !sections[s.name].isList() {
 			p.faults.add(sections[s.name].ends, "'%s' must be a list", s.name)
 		}
 		i := 0
 		for item, err := range sections[s.name].entries(limit) {
-			if err != nil || len(p.faults) >= faultsMax {
+			if err != nil || len(p.faults) >= errorsMax {
 				return err
 			}
 			i++
-			r := &record{line: item.line, faults: &p.faults, what: fmt.Sprintf("%s %d", s.one, i), stored: p.backup}
+			r := &record{line: item.line, faults: &p.faults, what: fmt.Sprintf("%s %d", s.singular, i), stored: p.backup}
 			var ok bool
-			if r.fields, ok = item.v.(map[string]part); !ok {
+			if r.fields, ok = item.v.(map[string]jsonValue); !ok {
 				p.faults.add(item.line, "%s: not an object", r.what)
 				continue
 			}
 			s.plan(r)
 		}
 	}
-	slices.SortStableFunc(p.accounts, func(a, b planned) int { return cmp.Compare(a.policyVHost(), b.policyVHost()) })
+	slices.SortStableFunc(p.adminChanges, func(a, b plannedOp) int { return cmp.Compare(a.policyVHost(), b.policyVHost()) })
 	return nil
 }
 
 // policyVHost returns the vhost of a policy, and "" for any other change. Sorted by it, the policies of each
 // vhost are consecutive, so that Cluster.AdministerAll commits them together.
-func (x planned) policyVHost() string {
+func (x plannedOp) policyVHost() string {
 	op, _ := x.change.(meta.PolicySet)
 	return op.VHost
 }
 
-// account plans a change.
-func (p *Plan) account(r *record, what string, op meta.Op) { p.change(&p.accounts, r, what, op) }
+// planAdminChange plans a change.
+func (p *Plan) planAdminChange(r *record, what string, op meta.Op) {
+	p.planChange(&p.adminChanges, r, what, op)
+}
 
-func (p *Plan) change(all *[]planned, r *record, what string, op meta.Op) {
+func (p *Plan) planChange(all *[]plannedOp, r *record, what string, op meta.Op) {
 	if err := p.cluster.CheckChange(op); err != nil {
 		p.faults.add(r.line, "%s: %v", what, err)
 		return
 	}
-	*all = append(*all, planned{what: what, change: op})
+	*all = append(*all, plannedOp{what: what, change: op})
 }
 
-func (p *Plan) leave(r *record, format string, args ...any) {
+func (p *Plan) skip(r *record, format string, args ...any) {
 	p.LeftOut = append(p.LeftOut, fmt.Sprintf(format, args...)+fmt.Sprintf(" (line %d)", r.line))
 }
 
 // vhostOf is the vhost that a record is about, which must be there or planned.
 func (p *Plan) vhostOf(r *record) string {
 	name := p.vhost
-	if !p.into {
+	if !p.forceVHost {
 		name = r.text("vhost", p.vhost)
 	}
 	if !p.hasVHost[name] && p.view.VHost(name) == nil {
@@ -151,7 +153,7 @@ func (p *Plan) vhostOf(r *record) string {
 }
 
 func (p *Plan) userOf(r *record) string {
-	name := r.needed("user")
+	name := r.requiredText("user")
 	if !p.hasUser[name] && p.view.User(name) == nil && name != "" {
 		r.faults.add(r.line, "%s: user '%s' exists neither in the cluster nor in the file", r.what, name)
 		p.hasUser[name] = true
@@ -159,9 +161,9 @@ func (p *Plan) userOf(r *record) string {
 	return name
 }
 
-// user plans a user. What the file does not say of one that is there stays.
-func (p *Plan) user(r *record) {
-	name := r.needed("name")
+// planUser plans a user. What the file does not say of one that is there stays.
+func (p *Plan) planUser(r *record) {
+	name := r.requiredText("name")
 	r.what = fmt.Sprintf("user '%s'", name)
 	p.hasUser[name] = true
 	old := p.view.User(name)
@@ -172,7 +174,7 @@ func (p *Plan) user(r *record) {
 	password, hashed := r.text("password", ""), r.text("password_hash", "")
 	switch {
 	case password != "" && hashed != "":
-		r.fault("password", "omitted if 'password_hash' is given")
+		r.addTypeError("password", "omitted if 'password_hash' is given")
 	case password != "":
 		chosen, err := p.cluster.Passwords().Again((*meta.User)(&op).Password(), password)
 		if err != nil {
@@ -184,7 +186,7 @@ func (p *Plan) user(r *record) {
 	case r.has("password_hash") && op.PasswordHash != "": // it says that there is none
 		op.PasswordHash, op.Algorithm = "", ""
 	}
-	if old != nil && op.PasswordHash == old.PasswordHash && algorithmOr256((*meta.User)(&op).Password()) == algorithmOr256(old.Password()) {
+	if old != nil && op.PasswordHash == old.PasswordHash && algorithmOrDefault((*meta.User)(&op).Password()) == algorithmOrDefault(old.Password()) {
 		op.Algorithm = old.Algorithm // files name the default algorithm, the metadata may not
 	}
 	if r.has("tags") {
@@ -193,11 +195,11 @@ func (p *Plan) user(r *record) {
 		op.Tags = []string{"administrator"}
 	}
 	if old == nil || !slices.Equal(op.Tags, old.Tags) || op.PasswordHash != old.PasswordHash || op.Algorithm != old.Algorithm {
-		p.account(r, r.what, op)
+		p.planAdminChange(r, r.what, op)
 	}
-	p.oldPassword(r, name, old == nil || op.PasswordHash != old.PasswordHash)
+	p.planOldPassword(r, name, old == nil || op.PasswordHash != old.PasswordHash)
 	if limits := p.limits(r, "limits", UserLimitNames()); len(limits) > 0 {
-		p.addLimits(&p.accounts, r, "limits of "+r.what, meta.UserLimits(name), limits)
+		p.addLimits(&p.adminChanges, r, "limits of "+r.what, meta.UserLimits(name), limits)
 	}
 }
 
@@ -205,11 +207,11 @@ func (p *Plan) user(r *record) {
 // of what the hash has behind its salt does.
 func (p *Plan) algorithm(r *record, hashed string) string {
 	if _, err := base64.StdEncoding.DecodeString(hashed); err != nil {
-		r.fault("password_hash", "in base64, as printed by hash_password")
+		r.addTypeError("password_hash", "in base64, as printed by hash_password")
 	}
 	name := r.text("hashing_algorithm", meta.AlgorithmOf(hashed))
 	if meta.SaltBytes(name) == 0 {
-		r.fault("hashing_algorithm", "one of "+meta.HashAlgorithms)
+		r.addTypeError("hashing_algorithm", "one of "+meta.HashAlgorithms)
 	}
 	return name
 }
@@ -219,10 +221,10 @@ func (p *Plan) limits(r *record, key string, known []string) map[string]int64 {
 	object := r.object(key)
 	limits := map[string]int64{}
 	for _, name := range slices.Sorted(maps.Keys(object)) {
-		n, ok := wholeNumber(object[name].v)
+		n, ok := parseInteger(object[name].v)
 		switch {
 		case !slices.Contains(known, name):
-			p.leave(r, "limit '%s' of %s: Warren does not support this limit", name, r.what)
+			p.skip(r, "limit '%s' of %s: Warren does not support this limit", name, r.what)
 		case !ok:
 			p.faults.add(object[name].line, "%s: limit '%s' must be an integer", r.what, name)
 		default:
@@ -233,7 +235,7 @@ func (p *Plan) limits(r *record, key string, known []string) map[string]int64 {
 }
 
 // addLimits plans limits beside those that are there.
-func (p *Plan) addLimits(to *[]planned, r *record, what, setting string, limits map[string]int64) {
+func (p *Plan) addLimits(to *[]plannedOp, r *record, what, setting string, limits map[string]int64) {
 	all := map[string]int64{}
 	if text, ok := p.view.Setting(setting); ok {
 		_ = json.Unmarshal([]byte(text), &all) // it was written by putLimits
@@ -247,7 +249,7 @@ func (p *Plan) addLimits(to *[]planned, r *record, what, setting string, limits 
 		p.faults.add(r.line, "%s: %v", what, err)
 		return
 	}
-	p.change(to, r, what, op)
+	p.planChange(to, r, what, op)
 }
 
 // NewTags are the tags that a vhost has after others are given to it: its protection is among them
@@ -259,18 +261,18 @@ func NewTags(old *meta.VHost, given []string) []string {
 	return given
 }
 
-// aVHost plans a vhost. Newer files have what is said of it in its metadata.
-func (p *Plan) aVHost(r *record) {
-	name := r.needed("name")
+// planVHost plans a vhost. Newer files have what is said of it in its metadata.
+func (p *Plan) planVHost(r *record) {
+	name := r.requiredText("name")
 	r.what = fmt.Sprintf("vhost '%s'", name)
 	p.hasVHost[name] = true
-	about := &record{line: r.line, fields: maps.Clone(r.object("metadata")), faults: r.faults, what: r.what}
-	if about.fields == nil {
-		about.fields = map[string]part{}
+	props := &record{line: r.line, fields: maps.Clone(r.object("metadata")), faults: r.faults, what: r.what}
+	if props.fields == nil {
+		props.fields = map[string]jsonValue{}
 	}
 	for _, key := range []string{"description", "tags", "default_queue_type"} {
 		if r.has(key) {
-			about.fields[key] = r.fields[key]
+			props.fields[key] = r.fields[key]
 		}
 	}
 	op := meta.VHostPut{Name: name}
@@ -278,63 +280,63 @@ func (p *Plan) aVHost(r *record) {
 	if old != nil {
 		op = meta.VHostPut(*old)
 	}
-	op.Description = about.text("description", op.Description)
-	if about.has("tags") {
-		op.Tags = NewTags(old, about.list("tags"))
+	op.Description = props.text("description", op.Description)
+	if props.has("tags") {
+		op.Tags = NewTags(old, props.list("tags"))
 	}
-	kind := about.text("default_queue_type", "")
-	if usual := old != nil && old.DefaultQueueType == "" && kind == "classic"; kind != "" && kind != "undefined" && !usual {
+	kind := props.text("default_queue_type", "")
+	if unchanged := old != nil && old.DefaultQueueType == "" && kind == "classic"; kind != "" && kind != "undefined" && !unchanged {
 		op.DefaultQueueType = kind
 	}
 	p.vhosts[name] = (*meta.VHost)(&op)
 	if old == nil || op.Description != old.Description || op.DefaultQueueType != old.DefaultQueueType || !slices.Equal(op.Tags, old.Tags) {
-		p.account(r, r.what, op)
+		p.planAdminChange(r, r.what, op)
 	}
 	if op := (meta.TracingSet{VHost: name, On: true}); r.flag("tracing", false) && !p.view.Unchanged(op) {
-		p.account(r, "tracing of "+r.what, op)
+		p.planAdminChange(r, "tracing of "+r.what, op)
 	}
 }
 
-func (p *Plan) permission(r *record) {
+func (p *Plan) planPermission(r *record) {
 	op := meta.PermissionSet{User: p.userOf(r), VHost: p.vhostOf(r)}
 	r.what = fmt.Sprintf("permissions of user '%s' in vhost '%s'", op.User, op.VHost)
-	op.Configure, op.Write, op.Read = r.needed("configure"), r.needed("write"), r.needed("read")
+	op.Configure, op.Write, op.Read = r.requiredText("configure"), r.requiredText("write"), r.requiredText("read")
 	if old := p.view.Permission(op.User, op.VHost); old == nil || *old != meta.Permission(op) {
-		p.account(r, r.what, op)
+		p.planAdminChange(r, r.what, op)
 	}
 }
 
-func (p *Plan) topicPermission(r *record) {
+func (p *Plan) planTopicPermission(r *record) {
 	op := meta.TopicPermissionSet{User: p.userOf(r), VHost: p.vhostOf(r), Exchange: r.text("exchange", "")}
 	r.what = fmt.Sprintf("topic permissions of user '%s' in vhost '%s'", op.User, op.VHost)
-	if op.Write, op.Read = r.needed("write"), r.needed("read"); !p.view.Unchanged(op) {
-		p.account(r, r.what, op)
+	if op.Write, op.Read = r.requiredText("write"), r.requiredText("read"); !p.view.Unchanged(op) {
+		p.planAdminChange(r, r.what, op)
 	}
 }
 
-// parameter plans a parameter of a component. Those of features that are not here
+// planParameter plans a parameter of a component. Those of features that are not here
 // are left out.
-func (p *Plan) parameter(r *record) {
-	component, name := r.needed("component"), r.needed("name")
+func (p *Plan) planParameter(r *record) {
+	component, name := r.requiredText("component"), r.requiredText("name")
 	r.what = fmt.Sprintf("parameter '%s' of component '%s'", name, component)
 	switch {
 	case IsLink(component):
-		p.link(r, component, name)
+		p.planLink(r, component, name)
 	case component == LimitsComponent:
 		vhost := p.vhostOf(r)
 		if limits := p.limits(r, "value", VHostLimitNames()); len(limits) > 0 {
 			p.addLimits(&p.vhostLimits, r, fmt.Sprintf("limits of vhost '%s'", vhost), meta.VHostLimits(vhost), limits)
 		}
 	case component == PolicyComponent:
-		of := &record{line: r.line, fields: r.object("value"), faults: r.faults, what: r.what}
-		p.policy(of, name, p.vhostOf(r), true, r.table(givenField))
+		nested := &record{line: r.line, fields: r.object("value"), faults: r.faults, what: r.what}
+		p.planPolicy(nested, name, p.vhostOf(r), true, r.table(givenField))
 	default:
-		p.leave(r, "%s: Warren does not support this component", r.what)
+		p.skip(r, "%s: Warren does not support this component", r.what)
 	}
 }
 
-func (p *Plan) globalParameter(r *record) {
-	name := r.needed("name")
+func (p *Plan) planGlobalParameter(r *record) {
+	name := r.requiredText("name")
 	r.what = fmt.Sprintf("global parameter '%s'", name)
 	if !r.has("value") {
 		p.faults.add(r.line, "%s: no value given", r.what)
@@ -345,8 +347,8 @@ func (p *Plan) globalParameter(r *record) {
 		p.faults.add(r.line, "%s: %v", r.what, err)
 		return
 	}
-	if was, ok := p.view.Setting(meta.GlobalParameter(name)); !ok || !sameJSON(was, value) {
-		p.account(r, r.what, meta.SettingPut{Name: meta.GlobalParameter(name), Value: string(value)})
+	if current, ok := p.view.Setting(meta.GlobalParameter(name)); !ok || !sameJSON(current, value) {
+		p.planAdminChange(r, r.what, meta.SettingPut{Name: meta.GlobalParameter(name), Value: string(value)})
 	}
 }
 
@@ -360,9 +362,9 @@ func sameJSON(text string, marshalled []byte) bool {
 	return err == nil && bytes.Equal(b, marshalled)
 }
 
-// foreign reports whether a key of a policy is of a feature that RabbitMQ has, or
+// isUnsupportedPolicyKey reports whether a key of a policy is of a feature that RabbitMQ has, or
 // had, and that is not here: a queue is replicated without being asked, say.
-func foreign(key string) bool {
+func isUnsupportedPolicyKey(key string) bool {
 	for _, feature := range []string{"ha-", "stream-", "shards-", "queue-master-", "target-group-", "initial-cluster-", "max-age", "message-interceptor",
 		"consumer-disconnected-", "routing-key"} { // the last is that of shards
 		if strings.HasPrefix(key, feature) {
@@ -372,20 +374,20 @@ func foreign(key string) bool {
 	return false
 }
 
-func (p *Plan) policy(r *record, name, vhost string, operator bool, given mq.Table) {
+func (p *Plan) planPolicy(r *record, name, vhost string, operator bool, given mq.Table) {
 	r.what = fmt.Sprintf("policy '%s' in vhost '%s'", name, vhost)
 	if operator {
 		r.what = "operator " + r.what
 	}
 	policy := meta.Policy{
-		VHost: vhost, Name: name, Operator: operator, Pattern: r.needed("pattern"), ApplyTo: r.text("apply-to", meta.ApplyToAll),
-		Priority: r.whole("priority", 0),
+		VHost: vhost, Name: name, Operator: operator, Pattern: r.requiredText("pattern"), ApplyTo: r.text("apply-to", meta.ApplyToAll),
+		Priority: r.integer("priority", 0),
 	}
-	policy.Definition, policy.Given = noted(p.view, r.table("definition"), "", given)
+	policy.Definition, policy.Given = annotate(p.view, r.table("definition"), "", given)
 	var unknown []string
 	policy.Definition = slices.DeleteFunc(policy.Definition, func(f mq.Field) bool {
 		// A policy can be set with the keys of mirroring. They do nothing, but the policy hides those of lower priority.
-		drop := foreign(f.Key) && (!p.own || operator || !strings.HasPrefix(f.Key, "ha-"))
+		drop := isUnsupportedPolicyKey(f.Key) && (!p.fromWarren || operator || !strings.HasPrefix(f.Key, "ha-"))
 		if queuearg.PolicyKey(f.Key).Support == queuearg.StreamsOnly && !operator {
 			drop = p.view.Level() < meta.LevelStreams
 			p.HeldStreams = p.HeldStreams || drop
@@ -397,58 +399,58 @@ func (p *Plan) policy(r *record, name, vhost string, operator bool, given mq.Tab
 		return drop
 	})
 	if len(unknown) > 0 && len(policy.Definition) == 0 {
-		if !p.ranked {
-			p.leave(r, "%s: Warren supports none of its keys: %s; policies of lower priority apply instead", r.what, strings.Join(unknown, ", "))
+		if !p.keepEmptyPolicies {
+			p.skip(r, "%s: Warren supports none of its keys: %s; policies of lower priority apply instead", r.what, strings.Join(unknown, ", "))
 			return
 		}
 		// A policy cannot be empty. This key has no effect, and operator policies accept it too.
 		policy.Definition, policy.Given = mq.Table{{Key: "max-in-memory-length", Value: int64(0)}}, nil
 	}
 	for _, key := range unknown {
-		p.leave(r, "key '%s' of %s: Warren ignores this key; the rest of the policy applies", key, r.what)
+		p.skip(r, "key '%s' of %s: Warren ignores this key; the rest of the policy applies", key, r.what)
 	}
 	if op := (meta.PolicySet{Policy: policy}); !p.view.Unchanged(op) {
-		p.account(r, r.what, op)
+		p.planAdminChange(r, r.what, op)
 	}
 }
 
-// named is the place of a queue or an exchange, and false if that is the server's
+// newObjectKey is the place of a queue or an exchange, and false if that is the server's
 // own, or there.
-func (p *Plan) named(r *record, kind string, has map[place]mq.Op, isThere func(place) bool) (place, bool) {
-	at := place{name: r.needed("name"), vhost: p.vhostOf(r)}
-	r.what = fmt.Sprintf("%s '%s' in vhost '%s'", kind, at.name, at.vhost)
-	return at, has[at] == nil && !isThere(at)
+func (p *Plan) newObjectKey(r *record, kind string, has map[objectKey]mq.Op, exists func(objectKey) bool) (objectKey, bool) {
+	key := objectKey{name: r.requiredText("name"), vhost: p.vhostOf(r)}
+	r.what = fmt.Sprintf("%s '%s' in vhost '%s'", kind, key.name, key.vhost)
+	return key, has[key] == nil && !exists(key)
 }
 
-// declare plans a queue or an exchange that is to be at a place. It is left out if it needs a
+// planDeclaration plans a queue or an exchange that is to be at a place. It is left out if it needs a
 // feature that is not here.
-func (p *Plan) declare(r *record, all *[]planned, has map[place]mq.Op, at place, op mq.Op) {
-	err := p.cluster.CheckDeclaration(at.vhost, op)
+func (p *Plan) planDeclaration(r *record, all *[]plannedOp, has map[objectKey]mq.Op, key objectKey, op mq.Op) {
+	err := p.cluster.CheckDeclaration(key.vhost, op)
 	var refused *mq.Error
 	switch {
 	case errors.As(err, &refused) && refused.Code == mq.NotImplemented:
-		p.leave(r, "%s: %s", r.what, refused.Text)
+		p.skip(r, "%s: %s", r.what, refused.Text)
 	case err != nil:
 		p.faults.add(r.line, "%s: %v", r.what, err)
 	default:
-		*all, has[at] = append(*all, planned{what: r.what, vhost: at.vhost, op: op}), op
+		*all, has[key] = append(*all, plannedOp{what: r.what, vhost: key.vhost, op: op}), op
 	}
 }
 
-func (p *Plan) exchange(r *record) {
-	at, fresh := p.named(r, "exchange", p.hasExchange, func(at place) bool { return p.view.Exchange(at.vhost, at.name) != nil })
-	if !fresh || at.name == "" || strings.HasPrefix(at.name, "amq.") {
+func (p *Plan) planExchange(r *record) {
+	at, isNew := p.newObjectKey(r, "exchange", p.hasExchange, func(at objectKey) bool { return p.view.Exchange(at.vhost, at.name) != nil })
+	if !isNew || at.name == "" || strings.HasPrefix(at.name, "amq.") {
 		return
 	}
-	p.declare(r, &p.exchanges, p.hasExchange, at, mq.ExchangeDeclare{
-		Name: at.name, Type: r.needed("type"), Durable: r.flag("durable", true), AutoDelete: r.flag("auto_delete", false),
+	p.planDeclaration(r, &p.exchanges, p.hasExchange, at, mq.ExchangeDeclare{
+		Name: at.name, Type: r.requiredText("type"), Durable: r.flag("durable", true), AutoDelete: r.flag("auto_delete", false),
 		Internal: r.flag("internal", false), Args: p.arguments(r),
 	})
 }
 
-func (p *Plan) queue(r *record) {
-	at, fresh := p.named(r, "queue", p.hasQueue, func(at place) bool { return p.view.Queue(at.vhost, at.name) != nil })
-	if !fresh {
+func (p *Plan) planQueue(r *record) {
+	at, isNew := p.newObjectKey(r, "queue", p.hasQueue, func(at objectKey) bool { return p.view.Queue(at.vhost, at.name) != nil })
+	if !isNew {
 		return
 	}
 	h := cmp.Or(p.vhosts[at.vhost], p.view.VHost(at.vhost))
@@ -460,12 +462,12 @@ func (p *Plan) queue(r *record) {
 	generated := strings.HasPrefix(at.name, "amq.")
 	switch {
 	case generated && !p.backup:
-		p.leave(r, "%s: the queue is server-named; its client will declare a new one", r.what)
+		p.skip(r, "%s: the queue is server-named; its client will declare a new one", r.what)
 	case meta.DeclaresStream(args) && p.view.Level() < meta.LevelStreams:
 		p.HeldStreams = true
-		p.leave(r, "%s: streams are unavailable until all nodes are upgraded", r.what)
+		p.skip(r, "%s: streams are unavailable until all nodes are upgraded", r.what)
 	default:
-		p.declare(r, &p.queues, p.hasQueue, at, mq.QueueDeclare{
+		p.planDeclaration(r, &p.queues, p.hasQueue, at, mq.QueueDeclare{
 			Name: at.name, Durable: durable, AutoDelete: autoDelete, Args: args, Restored: generated,
 		})
 	}

@@ -35,7 +35,7 @@ func (n *orderNode) AdministerAll(ctx context.Context, all []meta.Op) (int, erro
 	return n.Node.AdministerAll(ctx, all)
 }
 
-func TestPoliciesOfAVHostAreImportedConsecutively(t *testing.T) {
+func TestVHostPoliciesImportedConsecutively(t *testing.T) {
 	n := &orderNode{Node: &managementtest.Node{}}
 	if _, err := definitions.Import(t.Context(), n, []byte(interleavedPolicies)); err != nil {
 		t.Fatal(err)
@@ -45,7 +45,7 @@ func TestPoliciesOfAVHostAreImportedConsecutively(t *testing.T) {
 	}
 }
 
-func TestPoliciesOfAVHostStayInOnePiece(t *testing.T) {
+func TestSplitKeepsVHostPoliciesTogether(t *testing.T) {
 	for size := 300; size < len(interleavedPolicies); size += 50 { // the policies of either vhost fit
 		pieces, err := definitions.Split([]byte(interleavedPolicies), size, nil, nil)
 		if err != nil {

@@ -18,8 +18,8 @@ import (
 // list as text with commas. What cannot be meant is a fault.
 type record struct {
 	line   int
-	fields map[string]part
-	faults *faults
+	fields map[string]jsonValue
+	faults *errorList
 	what   string // for faults, once it is known
 	stored bool   // a cluster has held it, so limits on new input do not apply
 }
@@ -32,80 +32,80 @@ const (
 	shortBytesMax = 255
 )
 
-// faults is what is wrong with a file.
-type faults []string
+// errorList is what is wrong with a file.
+type errorList []string
 
-func (f *faults) add(line int, format string, args ...any) {
+func (f *errorList) add(line int, format string, args ...any) {
 	*f = append(*f, fmt.Sprintf(format, args...)+fmt.Sprintf(" (line %d)", line))
 }
 
 // has reports whether the file says anything of a key.
 func (r *record) has(key string) bool { return r.fields[key].v != nil }
 
-func (r *record) fault(key, want string) {
+func (r *record) addTypeError(key, want string) {
 	p := r.fields[key]
 	r.faults.add(max(r.line, p.line), "%s: '%s' must be %s", r.what, key, want)
 }
 
 // text is a text, or otherwise if the file has none.
-func (r *record) text(key, otherwise string) string {
+func (r *record) text(key, fallback string) string {
 	switch v := r.fields[key].v.(type) {
 	case nil:
-		return otherwise
+		return fallback
 	case string:
 		return v
 	case json.Number:
 		return v.String()
 	}
-	r.fault(key, "a text")
-	return otherwise
+	r.addTypeError(key, "a text")
+	return fallback
 }
 
-// short is a text that clients must be able to send as a short string.
-func (r *record) short(key string) string {
+// shortString is a text that clients must be able to send as a short string.
+func (r *record) shortString(key string) string {
 	s := r.text(key, "")
 	if len(s) > shortBytesMax && !r.stored {
-		r.fault(key, fmt.Sprintf("at most %d bytes long", shortBytesMax))
+		r.addTypeError(key, fmt.Sprintf("at most %d bytes long", shortBytesMax))
 	}
 	return s
 }
 
-// needed is a text that must be there.
-func (r *record) needed(key string) string {
+// requiredText is a text that must be there.
+func (r *record) requiredText(key string) string {
 	if !r.has(key) {
 		r.faults.add(r.line, "%s: '%s' is missing", r.what, key)
 	}
 	return r.text(key, "")
 }
 
-func (r *record) flag(key string, otherwise bool) bool {
+func (r *record) flag(key string, fallback bool) bool {
 	switch v := r.fields[key].v.(type) {
 	case nil:
-		return otherwise
+		return fallback
 	case bool:
 		return v
 	case string:
-		if is, err := strconv.ParseBool(strings.ToLower(v)); err == nil {
-			return is
+		if b, err := strconv.ParseBool(strings.ToLower(v)); err == nil {
+			return b
 		}
 	}
-	r.fault(key, "true or false")
-	return otherwise
+	r.addTypeError(key, "true or false")
+	return fallback
 }
 
-func (r *record) whole(key string, otherwise int64) int64 {
+func (r *record) integer(key string, fallback int64) int64 {
 	if !r.has(key) {
-		return otherwise
+		return fallback
 	}
-	if n, ok := wholeNumber(r.fields[key].v); ok {
+	if n, ok := parseInteger(r.fields[key].v); ok {
 		return n
 	}
-	r.fault(key, "an integer")
-	return otherwise
+	r.addTypeError(key, "an integer")
+	return fallback
 }
 
-// wholeNumber reads 5, 5.0 and "5".
-func wholeNumber(v any) (int64, bool) {
+// parseInteger reads 5, 5.0 and "5".
+func parseInteger(v any) (int64, bool) {
 	text := ""
 	switch v := v.(type) {
 	case json.Number:
@@ -129,35 +129,35 @@ func (r *record) list(key string) (all []string) {
 		return nil
 	case string:
 		return api.ParseList(v)
-	case []part:
+	case []jsonValue:
 		for _, p := range v {
 			s, ok := p.v.(string)
 			if !ok {
-				r.fault(key, "a list of strings")
+				r.addTypeError(key, "a list of strings")
 				return nil
 			}
 			all = append(all, s)
 		}
 		return all
 	}
-	r.fault(key, "a list of strings")
+	r.addTypeError(key, "a list of strings")
 	return nil
 }
 
 // object is an object; an empty list stands for an empty one in files that Erlang
 // wrote.
-func (r *record) object(key string) map[string]part {
+func (r *record) object(key string) map[string]jsonValue {
 	switch v := r.fields[key].v.(type) {
 	case nil:
 		return nil
-	case map[string]part:
+	case map[string]jsonValue:
 		return v
-	case []part:
+	case []jsonValue:
 		if len(v) == 0 {
 			return nil
 		}
 	}
-	r.fault(key, "an object")
+	r.addTypeError(key, "an object")
 	return nil
 }
 
@@ -169,7 +169,7 @@ func (r *record) table(key string) mq.Table {
 	for name, p := range object {
 		v := api.TableValue(plainJSON(p))
 		_, isNumber := p.v.(json.Number)
-		if n, ok := wholeNumber(p.v); ok && isNumber && strings.HasPrefix(name, "x-") {
+		if n, ok := parseInteger(p.v); ok && isNumber && strings.HasPrefix(name, "x-") {
 			v = n
 		}
 		t = append(t, mq.Field{Key: name, Value: v})
@@ -180,22 +180,22 @@ func (r *record) table(key string) mq.Table {
 		err = fmt.Errorf("it has %d bytes, the limit is %d", size, tableBytesMax)
 	}
 	if err != nil {
-		r.fault(key, "a valid field table: "+err.Error())
+		r.addTypeError(key, "a valid field table: "+err.Error())
 		return nil
 	}
 	return t
 }
 
 // plainJSON is a value as a file would have it.
-func plainJSON(p part) any {
+func plainJSON(p jsonValue) any {
 	switch v := p.v.(type) {
-	case []part:
+	case []jsonValue:
 		all := make([]any, len(v))
 		for i := range v {
 			all[i] = plainJSON(v[i])
 		}
 		return all
-	case map[string]part:
+	case map[string]jsonValue:
 		all := map[string]any{}
 		for key, p := range v {
 			all[key] = plainJSON(p)

@@ -33,24 +33,24 @@ func cutContinued(queues []string) (all, ending []string) {
 
 // entry is one element of a section of a file.
 type entry struct {
-	item
+	entryKey
 	section string
 	text    json.RawMessage
 }
 
-// name is how entries refer to each other.
-type name struct{ section, vhost, name string }
+// entryRef is how entries refer to each other.
+type entryRef struct{ section, vhost, name string }
 
-// needs names the entries that must be imported with or before e.
-func (e *entry) needs() []name {
-	all := []name{{"vhosts", "", e.VHost}}
+// dependencies names the entries that must be imported with or before e.
+func (e *entry) dependencies() []entryRef {
+	all := []entryRef{{"vhosts", "", e.VHost}}
 	switch e.section {
 	case "users", "vhosts", "global_parameters":
 		return nil
 	case "permissions", "topic_permissions":
-		return append(all, name{"users", "", e.User})
+		return append(all, entryRef{"users", "", e.User})
 	case "bindings":
-		return append(all, name{"exchanges", e.VHost, e.Source}, name{e.To + "s", e.VHost, e.Destination})
+		return append(all, entryRef{"exchanges", e.VHost, e.Source}, entryRef{e.To + "s", e.VHost, e.Destination})
 	}
 	return all
 }
@@ -62,13 +62,13 @@ func Split(file []byte, size int, vhost *string, queues []string) ([]Piece, erro
 	if err != nil {
 		return nil, err
 	}
-	s := splitter{size: size, named: map[name]*entry{}}
+	s := splitter{size: size, named: map[entryRef]*entry{}}
 	for _, e := range all {
-		s.named[name{e.section, e.VHost, e.Name}] = e
+		s.named[entryRef{e.section, e.VHost, e.Name}] = e
 	}
 	var steps []step
 	switch {
-	case vhost != nil && s.named[name{"vhosts", "", *vhost}] == nil:
+	case vhost != nil && s.named[entryRef{"vhosts", "", *vhost}] == nil:
 		return nil, fmt.Errorf("it has no vhost '%s'", *vhost)
 	case vhost != nil && len(queues) > 0:
 		if steps, err = s.withBindings(all, *vhost, queues); err != nil {
@@ -76,7 +76,7 @@ func Split(file []byte, size int, vhost *string, queues []string) ([]Piece, erro
 		}
 	default:
 		steps = s.withPoliciesTogether(slices.DeleteFunc(all, func(e *entry) bool {
-			return vhost != nil && (e.section != "vhosts" || e.Name != *vhost) && (e.needs() == nil || e.VHost != *vhost)
+			return vhost != nil && (e.section != "vhosts" || e.Name != *vhost) && (e.dependencies() == nil || e.VHost != *vhost)
 		}))
 	}
 	return s.pack(steps)
@@ -96,7 +96,7 @@ func readEntries(file []byte) (all []*entry, err error) {
 		}
 		for _, text := range texts {
 			e := &entry{section: section, text: text}
-			if err := json.Unmarshal(text, &e.item); err != nil {
+			if err := json.Unmarshal(text, &e.entryKey); err != nil {
 				return nil, fmt.Errorf("%s: %w", section, err)
 			}
 			if e.Component == LimitsComponent {
@@ -117,7 +117,7 @@ type step struct {
 
 type splitter struct {
 	size  int
-	named map[name]*entry
+	named map[entryRef]*entry
 
 	// The piece that is being filled.
 	has      map[*entry]bool
@@ -160,7 +160,7 @@ func (s *splitter) withBindings(all []*entry, vhost string, queues []string) (st
 		}
 	}
 	for _, queue := range queues {
-		q := s.named[name{"queues", vhost, queue}]
+		q := s.named[entryRef{"queues", vhost, queue}]
 		if q == nil {
 			return nil, fmt.Errorf("it has no queue '%s' in vhost '%s'", queue, vhost)
 		}
@@ -205,7 +205,7 @@ func (s *splitter) add(e *entry) {
 		return
 	}
 	s.has[e] = true
-	for _, n := range e.needs() {
+	for _, n := range e.dependencies() {
 		s.add(s.named[n])
 	}
 	s.sections[e.section] = append(s.sections[e.section], e.text)

@@ -41,7 +41,7 @@ func namesIn(t *testing.T, p definitions.Piece) string {
 	return strings.Join(all, " ")
 }
 
-func TestEachPieceHasWhatItsEntriesReferTo(t *testing.T) {
+func TestSplitIncludesDependencies(t *testing.T) {
 	for name, c := range map[string]struct {
 		vhost  *string
 		queues []string
@@ -62,7 +62,7 @@ func TestEachPieceHasWhatItsEntriesReferTo(t *testing.T) {
 	}
 }
 
-func TestSplitRefusesWhatTheFileLacks(t *testing.T) {
+func TestSplitRejectsUnknownNames(t *testing.T) {
 	for vhost, want := range map[string]string{"c": "it has no vhost 'c'", "b": "it has no queue 'r' in vhost 'b'"} {
 		if _, err := definitions.Split([]byte(toSplit), 1, &vhost, []string{"r"}); err == nil || err.Error() != want {
 			t.Errorf("got %v, want %s", err, want)

@@ -24,9 +24,9 @@ const (
 // clusterFindings returns the findings about nodes and groups. Alarms and a lost majority stop every
 // client, so they are for every operator.
 func (s *State) clusterFindings() []Finding {
-	all := s.majority()
+	all := s.majorityFindings()
 	for i := range s.Members {
-		all = append(all, s.alarms(&s.Members[i])...)
+		all = append(all, s.alarmFindings(&s.Members[i])...)
 	}
 	if !s.Monitor {
 		return all
@@ -36,21 +36,21 @@ func (s *State) clusterFindings() []Finding {
 			all = append(all, s.nodeDown(m))
 		}
 	}
-	all = append(all, s.leaderless()...)
+	all = append(all, s.leaderlessFindings()...)
 	for i := range s.Members {
 		if m := &s.Members[i]; m.Alive {
-			all = append(all, s.runningNode(m)...)
+			all = append(all, s.runningNodeFindings(m)...)
 		}
 	}
 	return all
 }
 
-func aboutNode(m *api.Member, kind Kind, level Level, template string, v Values) Finding {
+func nodeFinding(m *api.Member, kind Kind, level Level, template string, v Values) Finding {
 	v["node"] = m.Name
 	return Finding{Kind: kind, Level: level, ObjectType: "node", Object: m.Name, Phrase: phrase(template, v)}
 }
 
-func aboutCluster(kind Kind, level Level, template string, v Values) Finding {
+func clusterFinding(kind Kind, level Level, template string, v Values) Finding {
 	return Finding{Kind: kind, Level: level, ObjectType: "cluster", Phrase: phrase(template, v)}
 }
 
@@ -65,7 +65,7 @@ func (s *State) alive(id string) bool {
 	return slices.ContainsFunc(s.Members, func(m api.Member) bool { return m.ID == id && m.Alive })
 }
 
-func (s *State) up() (n int) {
+func (s *State) aliveCount() (n int) {
 	for _, m := range s.Members {
 		if m.Alive {
 			n++
@@ -74,8 +74,8 @@ func (s *State) up() (n int) {
 	return n
 }
 
-// spare returns how many more voters a group can lose. It is negative without a majority.
-func (s *State) spare(g *api.Group) int {
+// failureTolerance returns how many more voters a group can lose. It is negative without a majority.
+func (s *State) failureTolerance(g *api.Group) int {
 	voters := g.Voters
 	if len(voters) == 0 {
 		voters = g.Replicas
@@ -92,12 +92,12 @@ func (s *State) spare(g *api.Group) int {
 	return n
 }
 
-// led reports whether a group has a leader. A node's own report counts, because its announcement can be late.
-func (s *State) led(g *api.Group) bool {
+// hasLeader reports whether a group has a leader. A node's own report counts, because its announcement can be late.
+func (s *State) hasLeader(g *api.Group) bool {
 	leads := func(n api.NodeInfo) bool {
 		return slices.ContainsFunc(n.Stats.Groups, func(r api.GroupStats) bool { return r.Group == g.ID && r.Leader })
 	}
-	return s.spare(g) >= 0 && (s.alive(g.Leader) || slices.ContainsFunc(s.Nodes, leads))
+	return s.failureTolerance(g) >= 0 && (s.alive(g.Leader) || slices.ContainsFunc(s.Nodes, leads))
 }
 
 // electing reports whether a node has started or failed so recently that elections are expected.
@@ -109,29 +109,29 @@ func (s *State) electing() bool {
 
 // metadataLost reports whether this node cannot reach a majority of the metadata group.
 func (s *State) metadataLost() bool {
-	return slices.ContainsFunc(s.Groups, func(g api.Group) bool { return g.ID == 0 && s.spare(&g) < 0 })
+	return slices.ContainsFunc(s.Groups, func(g api.Group) bool { return g.ID == 0 && s.failureTolerance(&g) < 0 })
 }
 
 // stoppedGroups returns the groups whose queues are unavailable for longer than an election.
 func (s *State) stoppedGroups() (ids []uint64) {
 	for i := range s.Groups {
-		if g := &s.Groups[i]; g.ID != 0 && !s.led(g) && (s.spare(g) < 0 || !s.electing()) {
+		if g := &s.Groups[i]; g.ID != 0 && !s.hasLeader(g) && (s.failureTolerance(g) < 0 || !s.electing()) {
 			ids = append(ids, g.ID)
 		}
 	}
 	return ids
 }
 
-func (s *State) majority() []Finding {
+func (s *State) majorityFindings() []Finding {
 	groups, lost := 0, 0
 	for i := range s.Groups {
 		if g := &s.Groups[i]; g.ID != 0 {
-			if groups++; s.spare(g) < 0 {
+			if groups++; s.failureTolerance(g) < 0 {
 				lost++
 			}
 		}
 	}
-	template, v := textNoMajority, Values{"up": s.up(), "nodes": len(s.Members)}
+	template, v := textNoMajority, Values{"up": s.aliveCount(), "nodes": len(s.Members)}
 	switch {
 	case s.metadataLost() && lost < groups:
 		template = textNoMetadata
@@ -141,43 +141,43 @@ func (s *State) majority() []Finding {
 	default:
 		return nil
 	}
-	needed := max(s.up()+1, len(s.Members)/2+1)
-	return []Finding{aboutCluster(MajorityLost, Critical, template, v).advise(adviceNoMajority, ctl("await_online_nodes", strconv.Itoa(needed)))}
+	needed := max(s.aliveCount()+1, len(s.Members)/2+1)
+	return []Finding{clusterFinding(MajorityLost, Critical, template, v).advise(adviceNoMajority, ctl("await_online_nodes", strconv.Itoa(needed)))}
 }
 
 // nodeDown mentions forget_cluster_node only while all groups have a majority. It is refused otherwise.
 func (s *State) nodeDown(m *api.Member) Finding {
-	spare := math.MaxInt
+	tolerance := math.MaxInt
 	for i := range s.Groups {
-		spare = min(spare, s.spare(&s.Groups[i]))
+		tolerance = min(tolerance, s.failureTolerance(&s.Groups[i]))
 	}
 	v := Values{"silent_ms": m.Silent}
-	if spare < 0 {
-		return aboutNode(m, NodeDown, Critical, textNodeDown, v).advise(adviceNodeNeeded, "")
+	if tolerance < 0 {
+		return nodeFinding(m, NodeDown, Critical, textNodeDown, v).advise(adviceNodeNeeded, "")
 	}
 	template := textNodeDownLast
-	if spare > 0 {
-		template, v["spare"] = textNodeDownSpare, min(spare, s.up()-1)
+	if tolerance > 0 {
+		template, v["spare"] = textNodeDownSpare, min(tolerance, s.aliveCount()-1)
 	}
-	namesake := func(alive bool) bool {
+	hasSameName := func(alive bool) bool {
 		return slices.ContainsFunc(s.Members, func(o api.Member) bool { return o.ID != m.ID && o.Name == m.Name && o.Alive == alive })
 	}
 	forget := ctl("forget_cluster_node", m.Name)
-	if namesake(false) { // the command refuses an ambiguous name
+	if hasSameName(false) { // the command refuses an ambiguous name
 		forget = ctl("forget_cluster_node", m.ID)
 	}
-	if namesake(true) {
-		return aboutNode(m, NodeDown, Warning, template, v).advise(adviceNodeReplaced, forget)
+	if hasSameName(true) {
+		return nodeFinding(m, NodeDown, Warning, template, v).advise(adviceNodeReplaced, forget)
 	}
 	v["forget"] = forget
-	return aboutNode(m, NodeDown, Warning, template, v).advise(adviceNodeDown, ctl("await_online_nodes", strconv.Itoa(s.up()+1)))
+	return nodeFinding(m, NodeDown, Warning, template, v).advise(adviceNodeDown, ctl("await_online_nodes", strconv.Itoa(s.aliveCount()+1)))
 }
 
-// leaderless reports the groups that have a majority and no leader, in one finding.
-func (s *State) leaderless() []Finding {
+// leaderlessFindings reports the groups that have a majority and no leader, in one finding.
+func (s *State) leaderlessFindings() []Finding {
 	n := 0
 	for i := range s.Groups {
-		if g := &s.Groups[i]; s.spare(g) >= 0 && !s.led(g) {
+		if g := &s.Groups[i]; s.failureTolerance(g) >= 0 && !s.hasLeader(g) {
 			n++
 		}
 	}
@@ -185,12 +185,12 @@ func (s *State) leaderless() []Finding {
 	case n == 0:
 		return nil
 	case s.electing():
-		return []Finding{aboutCluster(NoLeader, Warning, textElecting, Values{"n": n}).advise(adviceElecting, "")}
+		return []Finding{clusterFinding(NoLeader, Warning, textElecting, Values{"n": n}).advise(adviceElecting, "")}
 	}
-	return []Finding{aboutCluster(NoLeader, Critical, textNoLeader, Values{"n": n}).advise(adviceNoLeader, ctl("status"))}
+	return []Finding{clusterFinding(NoLeader, Critical, textNoLeader, Values{"n": n}).advise(adviceNoLeader, ctl("status"))}
 }
 
-func (s *State) alarms(m *api.Member) (all []Finding) {
+func (s *State) alarmFindings(m *api.Member) (all []Finding) {
 	if !m.Alive {
 		return nil
 	}
@@ -205,22 +205,22 @@ func (s *State) alarms(m *api.Member) (all []Finding) {
 		}
 	}
 	if hasMemory {
-		all = append(all, aboutNode(m, MemoryAlarm, Critical, memoryText, memory).advise(adviceMemoryAlarm, ctl("status")+" --memory"))
+		all = append(all, nodeFinding(m, MemoryAlarm, Critical, memoryText, memory).advise(adviceMemoryAlarm, ctl("status")+" --memory"))
 	}
 	if hasDisk {
-		all = append(all, aboutNode(m, DiskAlarm, Critical, diskText, disk).advise(adviceDiskAlarm, ""))
+		all = append(all, nodeFinding(m, DiskAlarm, Critical, diskText, disk).advise(adviceDiskAlarm, ""))
 	}
 	return all
 }
 
-func (s *State) runningNode(m *api.Member) (all []Finding) {
+func (s *State) runningNodeFindings(m *api.Member) (all []Finding) {
 	if m.Resting {
-		all = append(all, aboutNode(m, Maintenance, Warning, textMaintenance, Values{}).advise(adviceMaintenance, ctl("revive")))
+		all = append(all, nodeFinding(m, Maintenance, Warning, textMaintenance, Values{}).advise(adviceMaintenance, ctl("revive")))
 	}
 	n := s.info(m)
 	if n == nil {
 		if s.Nodes != nil {
-			all = append(all, aboutNode(m, NodeUnresponsive, Warning, textUnresponsive, Values{}).advise(adviceUnresponsive, ""))
+			all = append(all, nodeFinding(m, NodeUnresponsive, Warning, textUnresponsive, Values{}).advise(adviceUnresponsive, ""))
 		}
 		return all
 	}
@@ -231,19 +231,19 @@ func (s *State) runningNode(m *api.Member) (all []Finding) {
 		}
 	}
 	if damaged > 0 {
-		all = append(all, aboutNode(m, ReplicaDamaged, Warning, textDamaged, Values{"n": damaged}).advise(adviceDamaged, ""))
+		all = append(all, nodeFinding(m, ReplicaDamaged, Warning, textDamaged, Values{"n": damaged}).advise(adviceDamaged, ""))
 	}
 	for _, a := range n.Budget {
 		if a.StalledMs >= budgetStallTime.Milliseconds() {
 			v := Values{"holder": a.Holder, "stalled_ms": a.StalledMs, "used_bytes": uint64(a.Used), "limit_bytes": uint64(a.Limit)}
-			all = append(all, aboutNode(m, BudgetStalled, Warning, textBudgetStalled, v).advise(adviceBudgetStalled, ctl("status")))
+			all = append(all, nodeFinding(m, BudgetStalled, Warning, textBudgetStalled, v).advise(adviceBudgetStalled, ctl("status")))
 		}
 	}
 	all = append(all, stalledOutboxes(m, n.Stats.Outboxes)...)
-	all = append(all, s.certificate(m, n.Listeners)...)
+	all = append(all, s.certificateFindings(m, n.Listeners)...)
 	if len(n.Warnings) > 0 {
 		v := Values{"warnings": strings.Join(n.Warnings, "; ")}
-		all = append(all, aboutNode(m, ClusterPort, Warning, textClusterPort, v).advise(adviceClusterPort, ""))
+		all = append(all, nodeFinding(m, ClusterPort, Warning, textClusterPort, v).advise(adviceClusterPort, ""))
 	}
 	return all
 }
@@ -260,11 +260,11 @@ func stalledOutboxes(m *api.Member, outboxes []api.OutboxStats) []Finding {
 		return nil
 	}
 	v := Values{"n": n, "waiting_bytes": bytes, "oldest_ms": oldest.Milliseconds()}
-	return []Finding{aboutNode(m, OutboxStalled, Critical, textOutboxStalled, v).advise(adviceOutboxStalled, ctl("status"))}
+	return []Finding{nodeFinding(m, OutboxStalled, Critical, textOutboxStalled, v).advise(adviceOutboxStalled, ctl("status"))}
 }
 
-// certificate reports the certificate of a node that expires first.
-func (s *State) certificate(m *api.Member, listeners []api.Listener) []Finding {
+// certificateFindings reports the certificate of a node that expires first.
+func (s *State) certificateFindings(m *api.Member, listeners []api.Listener) []Finding {
 	var all []api.Certificate
 	for _, l := range listeners {
 		for _, c := range l.Certificates {
@@ -282,5 +282,5 @@ func (s *State) certificate(m *api.Member, listeners []api.Listener) []Finding {
 	if left := first.Ends.Sub(s.Now); left > 0 {
 		level, template, v["left_ms"] = Warning, textCertificateEnds, left.Milliseconds()
 	}
-	return []Finding{aboutNode(m, Certificate, level, template, v).advise(adviceCertificate, ctl("reload_tls"))}
+	return []Finding{nodeFinding(m, Certificate, level, template, v).advise(adviceCertificate, ctl("reload_tls"))}
 }

@@ -42,7 +42,7 @@ type Name struct{ VHost, Name string }
 func Diagnose(s *State) Report {
 	all := slices.Concat(s.clusterFindings(), s.queueFindings(), s.linkFindings())
 	sortby.StableFunc(all, func(a, b Finding) int { return b.Level.severity() - a.Level.severity() })
-	r := Report{Level: OK, Findings: []Finding{}, Omitted: map[Kind]int{}, Queues: s.loads()}
+	r := Report{Level: OK, Findings: []Finding{}, Omitted: map[Kind]int{}, Queues: s.topQueues()}
 	if s.MoreUnavailable > 0 {
 		r.Omitted[QueueUnavailable] = s.MoreUnavailable
 	}
@@ -72,8 +72,8 @@ func Diagnose(s *State) Report {
 	return r
 }
 
-// loads returns the deepest queues, and the busiest among the equally deep.
-func (s *State) loads() []Load {
+// topQueues returns the deepest queues, and the busiest among the equally deep.
+func (s *State) topQueues() []Load {
 	all := []Load{}
 	for i := range s.Queues {
 		if l := s.Queues[i].load(); l.Ready+l.Unacked > 0 || l.In != nil && *l.In > 0 {

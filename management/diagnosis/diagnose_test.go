@@ -10,8 +10,8 @@ import (
 	"warren/management/api"
 )
 
-// healthy is a cluster that has run for an hour. Its queue groups are on the first three nodes.
-func healthy(nodes int) *State {
+// healthyState is a cluster that has run for an hour. Its queue groups are on the first three nodes.
+func healthyState(nodes int) *State {
 	s := &State{Now: time.Unix(1e9, 0), Monitor: true, QueueCount: 7}
 	var ids []string
 	for i := 1; i <= nodes; i++ {
@@ -24,13 +24,13 @@ func healthy(nodes int) *State {
 	return s
 }
 
-func (s *State) lose(node int, seconds int64) {
+func (s *State) stopNode(node int, seconds int64) {
 	m := &s.Members[node-1]
 	m.Alive, m.Silent = false, seconds*1000
 	s.Nodes = slices.DeleteFunc(s.Nodes, func(n api.NodeInfo) bool { return n.Stats.NodeID == m.ID })
 }
 
-func (s *State) certify(c ...api.Certificate) {
+func (s *State) setCertificates(c ...api.Certificate) {
 	s.Nodes[0].Listeners = []api.Listener{{Certificates: c}}
 }
 
@@ -55,7 +55,7 @@ func check(t *testing.T, s *State, want ...string) {
 }
 
 func TestClusterFindings(t *testing.T) {
-	const well, lastSpare = "ok: All is well: 3 nodes, 7 queues.", " The cluster works, but the loss of another node can stop it."
+	const allOK, lastSpare = "ok: All is well: 3 nodes, 7 queues.", " The cluster works, but the loss of another node can stop it."
 	const day = 24 * time.Hour
 	for _, c := range []struct {
 		name   string
@@ -63,25 +63,29 @@ func TestClusterFindings(t *testing.T) {
 		change func(*State)
 		want   []string
 	}{
-		{"healthy", 3, func(*State) {}, []string{well}},
+		{"healthy", 3, func(*State) {}, []string{allOK}},
 		{"one node", 1, func(s *State) { s.QueueCount = 1 }, []string{"ok: All is well: 1 node, 1 queue."}},
-		{"one of three down", 3, func(s *State) { s.lose(3, 36) }, []string{
+		{"one of three down", 3, func(s *State) { s.stopNode(3, 36) }, []string{
 			"warning: node3 has been unreachable for 36 s." + lastSpare, "warning node_down: = $ warren ctl await_online_nodes 3"}},
-		{"a node without queues down", 5, func(s *State) { s.lose(5, 600) }, []string{
+		{"a node without queues down", 5, func(s *State) { s.stopNode(5, 600) }, []string{
 			"warning: node5 has been unreachable for 10 min. The cluster works, and tolerates the loss of 1 more node.",
 			"warning node_down: = $ warren ctl await_online_nodes 5"}},
-		{"two of three down", 3, func(s *State) { s.lose(3, 36); s.lose(2, 3) }, []string{
+		{"two of three down", 3, func(s *State) { s.stopNode(3, 36); s.stopNode(2, 3) }, []string{
 			"critical: No majority: only 1 of 3 nodes is reachable. All durable queues are unavailable. Their messages are safe on disk.",
 			"critical majority_lost: = $ warren ctl await_online_nodes 2",
 			"critical node_down: node2 has been unreachable for 3 s.", "critical node_down: node3 has been unreachable for 36 s."}},
-		{"only queue groups without a majority", 5, func(s *State) { s.lose(2, 20); s.lose(3, 20); s.Groups[2].Replicas = []string{"id1", "id4", "id5"} }, []string{
+		{"only queue groups without a majority", 5, func(s *State) {
+			s.stopNode(2, 20)
+			s.stopNode(3, 20)
+			s.Groups[2].Replicas = []string{"id1", "id4", "id5"}
+		}, []string{
 			"critical: 1 of 2 queue groups has no majority. The queues in it are unavailable. Their messages are safe on disk.",
 			"critical majority_lost: = $ warren ctl await_online_nodes 4",
 			"critical node_down: node2 has been unreachable for 20 s.", "critical node_down: node3 has been unreachable for 20 s."}},
-		{"only the metadata without a majority", 5, func(s *State) { s.lose(3, 20); s.lose(4, 20); s.lose(5, 20); s.Monitor = false }, []string{
+		{"only the metadata without a majority", 5, func(s *State) { s.stopNode(3, 20); s.stopNode(4, 20); s.stopNode(5, 20); s.Monitor = false }, []string{
 			"critical: No majority: only 2 of 5 nodes are reachable. Publishing and logins have stopped. Messages in durable queues are safe on disk.",
 			"critical majority_lost: = $ warren ctl await_online_nodes 3"}},
-		{"a replaced node", 4, func(s *State) { s.lose(3, 60); s.Members[3].Name = "node3" }, []string{
+		{"a replaced node", 4, func(s *State) { s.stopNode(3, 60); s.Members[3].Name = "node3" }, []string{
 			"warning: node3 has been unreachable for 60 s." + lastSpare, "warning node_down: = $ warren ctl forget_cluster_node node3"}},
 		{"no leader", 3, func(s *State) { s.Groups[1].Leader = "" }, []string{
 			"critical: 1 Raft group has a majority but no leader.", "critical no_leader: = $ warren ctl status"}},
@@ -89,7 +93,7 @@ func TestClusterFindings(t *testing.T) {
 			"warning: 2 Raft groups are electing a leader.", "warning no_leader: ="}},
 		{"a leader that is not announced yet", 3, func(s *State) {
 			s.Groups[1].Leader, s.Nodes[1].Stats.Groups = "", []api.GroupStats{{Group: 1, Leader: true}}
-		}, []string{well}},
+		}, []string{allOK}},
 		{"alarms come before warnings", 3, func(s *State) {
 			s.Members[0].Resting = true
 			s.Nodes[1].MemoryAlarm, s.Nodes[1].Memory, s.Nodes[1].MemoryLimit = true, 3<<29, 1<<30
@@ -98,7 +102,7 @@ func TestClusterFindings(t *testing.T) {
 			"critical: node2 has a memory alarm: it uses 1.5 GiB of 1 GiB. Publishers are blocked.", "critical memory_alarm: = $ warren ctl status --memory",
 			"critical disk_alarm: node3 has a disk alarm: 1 MiB are free, and the limit is 50 MiB. Publishers are blocked.",
 			"warning maintenance: node1 is in maintenance mode and accepts no clients. $ warren ctl revive"}},
-		{"others than monitors see only alarms", 3, func(s *State) { s.Monitor, s.Nodes[0].DiskAlarm = false, true; s.lose(3, 30) }, []string{
+		{"others than monitors see only alarms", 3, func(s *State) { s.Monitor, s.Nodes[0].DiskAlarm = false, true; s.stopNode(3, 30) }, []string{
 			"critical: node1 has a disk alarm. Publishers are blocked.", "critical disk_alarm: ="}},
 		{"a silent node", 3, func(s *State) { s.Nodes = s.Nodes[:2] }, []string{
 			"warning: node3 is connected but did not respond in time. Findings about its queues may be missing.", "warning node_unresponsive: ="}},
@@ -115,31 +119,31 @@ func TestClusterFindings(t *testing.T) {
 		}, []string{
 			"warning: On node1, the memory for links has been full for 45 s without progress: 9 MiB of 8 MiB.", "warning budget_stalled: = $ warren ctl status"}},
 		{"a certificate that expires soon", 3, func(s *State) {
-			s.certify(api.Certificate{File: "a.pem", Ends: s.Now.Add(9 * day)}, api.Certificate{File: "b.pem", Ends: s.Now.Add(3 * day)})
+			s.setCertificates(api.Certificate{File: "a.pem", Ends: s.Now.Add(9 * day)}, api.Certificate{File: "b.pem", Ends: s.Now.Add(3 * day)})
 		}, []string{"warning: The TLS certificate b.pem on node1 expires in 3 days.", "warning certificate: = $ warren ctl reload_tls"}},
-		{"an expired certificate", 3, func(s *State) { s.certify(api.Certificate{File: "a.pem", Ends: s.Now.Add(-day)}) }, []string{
+		{"an expired certificate", 3, func(s *State) { s.setCertificates(api.Certificate{File: "a.pem", Ends: s.Now.Add(-day)}) }, []string{
 			"critical: The TLS certificate a.pem on node1 has expired.", "critical certificate: = $ warren ctl reload_tls"}},
 		{"a valid certificate, and an expired authority", 3, func(s *State) {
-			s.certify(api.Certificate{Ends: s.Now.Add(15 * day)}, api.Certificate{Authority: true, Ends: s.Now.Add(-day)})
-		}, []string{well}},
+			s.setCertificates(api.Certificate{Ends: s.Now.Add(15 * day)}, api.Certificate{Authority: true, Ends: s.Now.Add(-day)})
+		}, []string{allOK}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			s := healthy(c.nodes)
+			s := healthyState(c.nodes)
 			c.change(s)
 			check(t, s, c.want...)
 		})
 	}
 }
 
-func TestRemovalIsMentionedOnlyWhileItWorks(t *testing.T) {
+func TestForgetNodeAdvisedOnlyWithMajority(t *testing.T) {
 	mentions := func(s *State) bool {
 		return slices.ContainsFunc(Diagnose(s).Findings, func(f Finding) bool { return strings.Contains(f.Advice+f.Command, "forget_cluster_node") })
 	}
-	s := healthy(3)
-	if s.lose(3, 30); !mentions(s) {
+	s := healthyState(3)
+	if s.stopNode(3, 30); !mentions(s) {
 		t.Error("with a majority, the advice lacks forget_cluster_node")
 	}
-	if s.lose(2, 3); mentions(s) {
+	if s.stopNode(2, 3); mentions(s) {
 		t.Error("without a majority, the advice has forget_cluster_node")
 	}
 }
@@ -151,7 +155,7 @@ func minute(s Step) []Step {
 }
 
 func TestQueueFindings(t *testing.T) {
-	const well, one = "ok: All is well: 3 nodes, 7 queues.", "warning: The cluster is healthy. 1 thing needs attention."
+	const allOK, one = "ok: All is well: 3 nodes, 7 queues.", "warning: The cluster is healthy. 1 thing needs attention."
 	const consumers = " $ warren ctl list_consumers -p shop"
 	holding := minute(Step{Ready: 50, Unacked: 10})
 	for _, c := range []struct {
@@ -159,36 +163,36 @@ func TestQueueFindings(t *testing.T) {
 		q    Queue
 		want []string
 	}{
-		{"keeps up", Queue{Consumers: 1, Ready: 3, Unacked: 10, Steps: minute(Step{Unacked: 10, Delivered: 30, Acked: 30})}, []string{well}},
+		{"keeps up", Queue{Consumers: 1, Ready: 3, Unacked: 10, Steps: minute(Step{Unacked: 10, Delivered: 30, Acked: 30})}, []string{allOK}},
 		{"falls behind", Queue{Consumers: 1, Ready: 1100, Unacked: 10, Trend: 4.02, Steps: minute(Step{Unacked: 10, Delivered: 10, Acked: 10})}, []string{
 			one, "warning falling_behind: Consumers of q are falling behind by 4/s. Ready: 1100." + consumers}},
 		{"falls behind unevenly", Queue{Consumers: 1, Ready: 135, Steps: minute(Step{Ready: 81, Acked: 8})}, []string{
 			one, "warning falling_behind: Consumers of q are falling behind by 0.9/s. Ready: 135." + consumers}},
-		{"catches up", Queue{Consumers: 1, Ready: 135, Trend: -5, Steps: minute(Step{Ready: 81, Acked: 8})}, []string{well}},
-		{"one burst", Queue{Consumers: 1, Ready: 900, Steps: minute(Step{Acked: 8})}, []string{well}},
-		{"a backlog that drifts", Queue{Consumers: 1, Ready: 1015, Steps: minute(Step{Ready: 1000, Acked: 8})}, []string{well}},
+		{"catches up", Queue{Consumers: 1, Ready: 135, Trend: -5, Steps: minute(Step{Ready: 81, Acked: 8})}, []string{allOK}},
+		{"one burst", Queue{Consumers: 1, Ready: 900, Steps: minute(Step{Acked: 8})}, []string{allOK}},
+		{"a backlog that drifts", Queue{Consumers: 1, Ready: 1015, Steps: minute(Step{Ready: 1000, Acked: 8})}, []string{allOK}},
 		{"stuck", Queue{Consumers: 1, Ready: 50, Unacked: 10, Trend: 1, Steps: holding}, []string{
 			one, "warning stuck_consumers: Consumers of q are stuck: they hold 10 messages and acknowledge none. Ready: 50." + consumers}},
 		{"stuck without a prefetch limit", Queue{Consumers: 1, Unacked: 70, Steps: minute(Step{Unacked: 10, Delivered: 5})}, []string{
 			one, "warning stuck_consumers: Consumers of q are stuck: they hold 70 messages and acknowledge none. Ready: 0." + consumers}},
-		{"not stuck after one acknowledgement", Queue{Consumers: 1, Ready: 50, Unacked: 10, Steps: append([]Step{{Unacked: 10, Acked: 1}}, holding...)}, []string{well}},
-		{"not stuck with one acknowledgement a minute", Queue{Consumers: 1, Ready: 50, Unacked: 10, Steps: append(holding[:11:11], Step{Ready: 50, Unacked: 10, Acked: 1})}, []string{well}},
-		{"not stuck while it rejects", Queue{Consumers: 1, Ready: 50, Unacked: 10, Steps: minute(Step{Unacked: 10, Delivered: 5})}, []string{well}},
-		{"not stuck with a long job and no backlog", Queue{Consumers: 1, Unacked: 1, Steps: minute(Step{Unacked: 1})}, []string{well}},
-		{"not stuck just after a leader change", Queue{Consumers: 1, Ready: 50, Unacked: 10, Steps: holding[:3]}, []string{well}},
+		{"not stuck after one acknowledgement", Queue{Consumers: 1, Ready: 50, Unacked: 10, Steps: append([]Step{{Unacked: 10, Acked: 1}}, holding...)}, []string{allOK}},
+		{"not stuck with one acknowledgement a minute", Queue{Consumers: 1, Ready: 50, Unacked: 10, Steps: append(holding[:11:11], Step{Ready: 50, Unacked: 10, Acked: 1})}, []string{allOK}},
+		{"not stuck while it rejects", Queue{Consumers: 1, Ready: 50, Unacked: 10, Steps: minute(Step{Unacked: 10, Delivered: 5})}, []string{allOK}},
+		{"not stuck with a long job and no backlog", Queue{Consumers: 1, Unacked: 1, Steps: minute(Step{Unacked: 1})}, []string{allOK}},
+		{"not stuck just after a leader change", Queue{Consumers: 1, Ready: 50, Unacked: 10, Steps: holding[:3]}, []string{allOK}},
 		{"grows without a consumer", Queue{Ready: 20, Trend: 0.333, Steps: minute(Step{})}, []string{
 			one, "warning no_consumer: Queue q has no consumer and grows by 0.33/s. Ready: 20."}},
 		{"deep without a consumer", Queue{Ready: 1000}, []string{one, "warning no_consumer: Queue q has no consumer. Ready: 1000."}},
-		{"shallow without a consumer", Queue{Ready: 999}, []string{well}},
-		{"its consumer reconnects", Queue{Ready: 5000, Steps: []Step{{}, {Delivered: 9, Acked: 9}}}, []string{well}},
-		{"polled", Queue{Ready: 5000, Steps: append(minute(Step{})[:11], Step{Gets: 1})}, []string{well}},
-		{"a delay queue", Queue{Delays: true, Ready: 5000, Trend: 1}, []string{well}},
-		{"dead letters", Queue{DeadLetters: true, Ready: 5000}, []string{well, "notice dead_letters: Queue q holds 5000 dead letters."}},
+		{"shallow without a consumer", Queue{Ready: 999}, []string{allOK}},
+		{"its consumer reconnects", Queue{Ready: 5000, Steps: []Step{{}, {Delivered: 9, Acked: 9}}}, []string{allOK}},
+		{"polled", Queue{Ready: 5000, Steps: append(minute(Step{})[:11], Step{Gets: 1})}, []string{allOK}},
+		{"a delay queue", Queue{Delays: true, Ready: 5000, Trend: 1}, []string{allOK}},
+		{"dead letters", Queue{DeadLetters: true, Ready: 5000}, []string{allOK, "notice dead_letters: Queue q holds 5000 dead letters."}},
 		{"more dead letters", Queue{DeadLetters: true, Ready: 325, Trend: 1}, []string{
-			well, "notice dead_letters: Queue q holds 325 dead letters, and receives 1/s more."}},
+			allOK, "notice dead_letters: Queue q holds 325 dead letters, and receives 1/s more."}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			s := healthy(3)
+			s := healthyState(3)
 			c.q.Name = Name{"shop", "q"}
 			s.Queues = []Queue{c.q}
 			check(t, s, c.want...)
@@ -196,8 +200,8 @@ func TestQueueFindings(t *testing.T) {
 	}
 }
 
-func TestTheHeadlineCountsOmittedFindings(t *testing.T) {
-	s := healthy(3)
+func TestHeadlineCountsOmittedFindings(t *testing.T) {
+	s := healthyState(3)
 	s.Monitor, s.Unavailable, s.MoreUnavailable = false, []Name{{"/", "lost"}}, 20
 	for i := range kindMax + 3 {
 		s.Queues = append(s.Queues, Queue{Name: Name{"/", fmt.Sprint(i)}, Ready: unreadMin})
@@ -213,7 +217,7 @@ func TestTheHeadlineCountsOmittedFindings(t *testing.T) {
 }
 
 func TestLoadsAreTheDeepestThenTheBusiestQueues(t *testing.T) {
-	s := healthy(3)
+	s := healthyState(3)
 	s.Queues = []Queue{
 		{Name: Name{"/", "idle"}, Steps: minute(Step{})},
 		{Name: Name{"/", "busy"}, Ready: 2, Steps: minute(Step{Ready: 2, Taken: 50})},
@@ -229,8 +233,8 @@ func TestLoadsAreTheDeepestThenTheBusiestQueues(t *testing.T) {
 	}
 }
 
-func TestNamesAreNeitherTemplatesNorShellCode(t *testing.T) {
-	s := healthy(3)
+func TestNamesAreEscaped(t *testing.T) {
+	s := healthyState(3)
 	s.Unrouted = []Unrouted{{Name{"it's $(x)", "{n}"}, 2}}
 	f := Diagnose(s).Findings[0]
 	if f.Text != "Exchange {n} could not route 2 messages in the last minute." || f.Command != `warren ctl list_bindings -p 'it'\''s $(x)'` {

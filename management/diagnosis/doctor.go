@@ -40,7 +40,7 @@ type Doctor struct {
 	History History
 	Links   Links // may be nil
 
-	shortlists shortlists
+	shortlists shortlistCache
 }
 
 // Examine diagnoses the cluster and the queues that an operator sees: those of one vhost, or of all if
@@ -48,8 +48,8 @@ type Doctor struct {
 func (d *Doctor) Examine(ctx context.Context, v role.View, vhost string) (Report, error) {
 	ctx, cancel := context.WithTimeout(ctx, examineMax)
 	defer cancel()
-	figures := make(chan []api.NodeInfo, 1)
-	go func() { figures <- d.Status.Figures(ctx) }()
+	infos := make(chan []api.NodeInfo, 1)
+	go func() { infos <- d.Status.Figures(ctx) }()
 	links := make(chan []api.LinkStatus, 1)
 	go func() { links <- d.listLinks(ctx) }()
 	var vhosts []string
@@ -63,7 +63,7 @@ func (d *Doctor) Examine(ctx context.Context, v role.View, vhost string) (Report
 		s.QueueCount = countQueues(v, vhosts)
 	}
 	d.addTraffic(ctx, s, v, vhosts)
-	s.Nodes, s.Links = <-figures, seenLinks(<-links, v, vhost)
+	s.Nodes, s.Links = <-infos, visibleLinks(<-links, v, vhost)
 	st, err := d.Status.Status(ctx, 0) // last, so that a node which has failed meanwhile counts as down
 	if err != nil {
 		return Report{}, err
@@ -92,7 +92,7 @@ func (d *Doctor) Outage(ctx context.Context, v *meta.View) (r Report, lost bool)
 	if err != nil || !s.metadataLost() {
 		return Report{}, false
 	}
-	all := s.majority()
+	all := s.majorityFindings()
 	for _, m := range s.Members {
 		if n := v.NodeByID(mq.NodeID(m.ID)); n != nil && !m.Alive {
 			all = append(all, s.nodeDown(&api.Member{Name: alias(n), Silent: m.Silent}))
@@ -158,13 +158,13 @@ func (d *Doctor) addTraffic(ctx context.Context, s *State, v role.View, vhosts [
 		}
 	}
 	if unrouted != nil {
-		s.Unrouted = d.byExchange(ctx, v, unrouted, r)
+		s.Unrouted = d.unroutedByExchange(ctx, v, unrouted, r)
 	}
 }
 
-// byExchange divides the unroutable messages of vhosts among their exchanges. A vhost keeps its total if no
+// unroutedByExchange divides the unroutable messages of vhosts among their exchanges. A vhost keeps its total if no
 // exchange reports any, as on an older node, unless the total includes exchanges that the operator may not see.
-func (d *Doctor) byExchange(ctx context.Context, v role.View, vhosts []Unrouted, r api.Ranges) (all []Unrouted) {
+func (d *Doctor) unroutedByExchange(ctx context.Context, v role.View, vhosts []Unrouted, r api.Ranges) (all []Unrouted) {
 	var refs []api.ObjectRef
 	for _, u := range vhosts {
 		for x := range v.EachExchange(u.VHost) {

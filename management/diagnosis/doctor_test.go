@@ -18,8 +18,8 @@ import (
 	"warren/mq"
 )
 
-// cluster has the same figures for all its queues, and for all its vhosts and exchanges.
-type cluster struct {
+// fakeCluster has the same figures for all its queues, and for all its vhosts and exchanges.
+type fakeCluster struct {
 	managementtest.Node
 	queue, other    api.Trends
 	oldNode         bool // it counts no unroutable messages by exchange
@@ -27,7 +27,7 @@ type cluster struct {
 	ranks, examined atomic.Int64
 }
 
-func (c *cluster) Rank(context.Context, string) map[mq.QueueID]float64 {
+func (c *fakeCluster) Rank(context.Context, string) map[mq.QueueID]float64 {
 	c.ranks.Add(1)
 	<-time.After(c.rankDelay)
 	all := map[mq.QueueID]float64{}
@@ -37,7 +37,7 @@ func (c *cluster) Rank(context.Context, string) map[mq.QueueID]float64 {
 	return all
 }
 
-func (c *cluster) Trends(_ context.Context, refs []api.ObjectRef, _ api.Ranges) (all []api.Trends) {
+func (c *fakeCluster) Trends(_ context.Context, refs []api.ObjectRef, _ api.Ranges) (all []api.Trends) {
 	for _, ref := range refs {
 		switch {
 		case ref.Kind == api.ObjectQueue:
@@ -52,8 +52,8 @@ func (c *cluster) Trends(_ context.Context, refs []api.ObjectRef, _ api.Ranges) 
 	return all
 }
 
-func newCluster(queues ...string) (*cluster, *diagnosis.Doctor) {
-	c := &cluster{queue: api.Trends{"consumers": {}, "messages_ready": {Now: 5000}}}
+func newCluster(queues ...string) (*fakeCluster, *diagnosis.Doctor) {
+	c := &fakeCluster{queue: api.Trends{"consumers": {}, "messages_ready": {Now: 5000}}}
 	c.Counts.NodeID = "a1"
 	c.Cluster = api.Status{Members: []api.Member{{ID: "a1", Name: "node1", Alive: true}}, Groups: []api.Group{{ID: 1, Leader: "a1", Replicas: []string{"a1"}}}}
 	c.Form()
@@ -64,10 +64,10 @@ func newCluster(queues ...string) (*cluster, *diagnosis.Doctor) {
 }
 
 // examine returns the kind and the object of each finding.
-func examine(t *testing.T, c *cluster, d *diagnosis.Doctor, user, tag, vhost string) (found []string) {
+func examine(t *testing.T, c *fakeCluster, d *diagnosis.Doctor, user, tag, vhost string) (found []string) {
 	t.Helper()
-	sight := &role.Sight{View: c.View(), User: &mq.User{Name: user, Tags: []string{tag}}, MayUse: c.MayUse, Ended: t.Context().Err}
-	r, err := d.Examine(t.Context(), sight.Seen(), vhost)
+	visibility := &role.Sight{View: c.View(), User: &mq.User{Name: user, Tags: []string{tag}}, MayUse: c.MayUse, Ended: t.Context().Err}
+	r, err := d.Examine(t.Context(), visibility.Seen(), vhost)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -77,14 +77,14 @@ func examine(t *testing.T, c *cluster, d *diagnosis.Doctor, user, tag, vhost str
 	return found
 }
 
-func want(t *testing.T, got []string, want ...string) {
+func wantFindings(t *testing.T, got []string, want ...string) {
 	t.Helper()
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
-func TestFindingsObeyTheRolesAndTheVHost(t *testing.T) {
+func TestFindingsFilteredByRoleAndVHost(t *testing.T) {
 	c, d := newCluster("own", "dead")
 	c.Apply(meta.QueueDeclare{VHost: "/", Name: "secret", Durable: true, Group: 1, Args: mq.Table{
 		{Key: "x-dead-letter-exchange", Value: ""}, {Key: "x-dead-letter-routing-key", Value: "dead"},
@@ -92,28 +92,28 @@ func TestFindingsObeyTheRolesAndTheVHost(t *testing.T) {
 	c.other = api.Trends{"drop_unroutable": {Past: []int64{0, 2}}}
 	c.Apply(meta.UserPut{Name: "ann"})
 	c.Apply(meta.PermissionSet{User: "ann", VHost: "/", Read: "own"})
-	want(t, examine(t, c, d, "guest", "administrator", ""), "no_consumer own", "no_consumer secret", "unroutable amq.topic", "dead_letters dead")
-	want(t, examine(t, c, d, "guest", "administrator", "other"))
-	want(t, examine(t, c, d, "ann", "restricted-management", ""), "no_consumer own")
-	want(t, examine(t, c, d, "stranger", "monitoring", ""))
+	wantFindings(t, examine(t, c, d, "guest", "administrator", ""), "no_consumer own", "no_consumer secret", "unroutable amq.topic", "dead_letters dead")
+	wantFindings(t, examine(t, c, d, "guest", "administrator", "other"))
+	wantFindings(t, examine(t, c, d, "ann", "restricted-management", ""), "no_consumer own")
+	wantFindings(t, examine(t, c, d, "stranger", "monitoring", ""))
 
 	c.queue, c.oldNode, c.Cluster.Groups[0].Replicas = nil, true, []string{"a1", "b", "c"}
-	want(t, examine(t, c, d, "ann", "restricted-management", ""), "queue_unavailable own")
-	want(t, examine(t, c, d, "ann", "management", ""), "queue_unavailable dead", "queue_unavailable own", "queue_unavailable secret", "unroutable /")
+	wantFindings(t, examine(t, c, d, "ann", "restricted-management", ""), "queue_unavailable own")
+	wantFindings(t, examine(t, c, d, "ann", "management", ""), "queue_unavailable dead", "queue_unavailable own", "queue_unavailable secret", "unroutable /")
 }
 
-func TestSamplesBecomeFindings(t *testing.T) {
+func TestFindingsFromSamples(t *testing.T) {
 	c, d := newCluster("q")
 	ten := api.Trend{Now: 10, Past: slices.Repeat([]int64{10}, 12)}
 	c.queue = api.Trends{"consumers": {Now: 1}, "messages_ready": ten, "messages_unacknowledged": ten}
-	want(t, examine(t, c, d, "guest", "administrator", ""), "stuck_consumers q")
+	wantFindings(t, examine(t, c, d, "guest", "administrator", ""), "stuck_consumers q")
 	c.queue["ack"] = api.Trend{Late: 1} // since the latest sample
-	want(t, examine(t, c, d, "guest", "administrator", ""))
+	wantFindings(t, examine(t, c, d, "guest", "administrator", ""))
 	c.queue["consumers"] = api.Trend{Now: 1, State: &api.QueueState{Backlog: &api.Backlog{Trend: api.Growing, Rate: 4}}}
-	want(t, examine(t, c, d, "guest", "administrator", ""), "falling_behind q")
+	wantFindings(t, examine(t, c, d, "guest", "administrator", ""), "falling_behind q")
 }
 
-func TestRequestsShareTheRankingAndExamineFewQueues(t *testing.T) {
+func TestShortlistSharedAndBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, d := newCluster()
 		for i := range 2000 {
@@ -129,29 +129,29 @@ func TestRequestsShareTheRankingAndExamineFewQueues(t *testing.T) {
 	})
 }
 
-func TestASlowRankingIsReportedAndServesTheNextRequest(t *testing.T) {
+func TestSlowRankingServesNextRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, d := newCluster("q")
 		c.rankDelay = 1500 * time.Millisecond
-		want(t, examine(t, c, d, "guest", "administrator", ""), "incomplete")
+		wantFindings(t, examine(t, c, d, "guest", "administrator", ""), "incomplete")
 		<-time.After(5 * time.Second)
-		want(t, examine(t, c, d, "guest", "administrator", ""), "no_consumer q")
+		wantFindings(t, examine(t, c, d, "guest", "administrator", ""), "no_consumer q")
 		<-time.After(c.rankDelay)
 	})
 }
 
-func TestALostMajorityHidesTheFindingsAboutQueues(t *testing.T) {
+func TestLostMajorityHidesQueueFindings(t *testing.T) {
 	c, d := newCluster("q")
 	c.Cluster.Groups = append(c.Cluster.Groups, api.Group{Replicas: []string{"a1", "b", "c"}})
-	want(t, examine(t, c, d, "guest", "administrator", ""), "majority_lost")
+	wantFindings(t, examine(t, c, d, "guest", "administrator", ""), "majority_lost")
 }
 
-func TestFindingsAboutLinksObeyTheRolesAndTheVHost(t *testing.T) {
+func TestLinkFindingsFilteredByRoleAndVHost(t *testing.T) {
 	c, d := newCluster()
 	d.Links = &managementtest.Links{All: []api.LinkStatus{
 		{ID: api.LinkID{Kind: "shovel", VHost: "/", Name: "orders"}, State: api.LinkTerminated, Since: time.Now().Add(-time.Hour), Reason: "EOF"},
 	}}
-	want(t, examine(t, c, d, "guest", "administrator", ""), "link_down orders")
-	want(t, examine(t, c, d, "guest", "administrator", "other"))
-	want(t, examine(t, c, d, "guest", "management", ""))
+	wantFindings(t, examine(t, c, d, "guest", "administrator", ""), "link_down orders")
+	wantFindings(t, examine(t, c, d, "guest", "administrator", "other"))
+	wantFindings(t, examine(t, c, d, "guest", "management", ""))
 }

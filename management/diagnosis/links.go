@@ -12,11 +12,11 @@ import (
 )
 
 const (
-	// linkPatience is how long a link may be down or blocked without a warning. It covers a failover,
+	// linkGracePeriod is how long a link may be down or blocked without a warning. It covers a failover,
 	// and the restart of a peer.
-	linkPatience = 30 * time.Second
-	// confirmPatience is how long a message may wait for a destination that gives no reason.
-	confirmPatience = time.Minute
+	linkGracePeriod = 30 * time.Second
+	// confirmGracePeriod is how long a message may wait for a destination that gives no reason.
+	confirmGracePeriod = time.Minute
 )
 
 // Links lists the links of the cluster. See api.Links.
@@ -32,9 +32,9 @@ func (d *Doctor) listLinks(ctx context.Context) []api.LinkStatus {
 	return all
 }
 
-// seenLinks returns the links that an operator sees in one vhost, or in all if vhost is empty.
+// visibleLinks returns the links that an operator sees in one vhost, or in all if vhost is empty.
 // It runs on the request's goroutine, because a role.Sight is not safe for concurrent use.
-func seenLinks(all []api.LinkStatus, v role.View, vhost string) []api.LinkStatus {
+func visibleLinks(all []api.LinkStatus, v role.View, vhost string) []api.LinkStatus {
 	return slices.DeleteFunc(all, func(l api.LinkStatus) bool {
 		return vhost != "" && l.ID.VHost != vhost || !v.Sight.Links(l.ID.VHost)
 	})
@@ -55,22 +55,22 @@ func linkFinding(l *api.LinkStatus, now time.Time) (f Finding, found bool) {
 	age := func(t time.Time) time.Duration { return now.Sub(cmp.Or(t, now)) }
 	running, oldest := l.State == api.LinkRunning, age(l.Progress.Oldest)
 	switch {
-	case !running && age(l.Since) >= linkPatience && cmp.Or(l.Reason, l.LastError) == "":
-		return aboutLink(l, LinkDown, Warning, textLinkStarting, adviceLinkDown, Values{"down_ms": age(l.Since).Milliseconds()}), true
-	case !running && age(l.Since) >= linkPatience:
+	case !running && age(l.Since) >= linkGracePeriod && cmp.Or(l.Reason, l.LastError) == "":
+		return newLinkFinding(l, LinkDown, Warning, textLinkStarting, adviceLinkDown, Values{"down_ms": age(l.Since).Milliseconds()}), true
+	case !running && age(l.Since) >= linkGracePeriod:
 		v := Values{"down_ms": age(l.Since).Milliseconds(), "reason": cmp.Or(l.Reason, l.LastError)}
-		return aboutLink(l, LinkDown, Warning, textLinkDown, adviceLinkDown, v), true
-	case running && l.Progress.Blocked != "" && (l.Progress.Oldest.IsZero() || oldest >= linkPatience):
-		return aboutLink(l, LinkBlocked, Warning, textLinkBlocked, adviceLinkBlocked, Values{"reason": l.Progress.Blocked}), true
-	case running && oldest >= confirmPatience:
-		return aboutLink(l, LinkStalled, Warning, textLinkStalled, adviceLinkStalled, Values{"oldest_ms": oldest.Milliseconds()}), true
-	case l.LastError != "" && age(l.LastErrorAt) < linkPatience: // also a link that fails after each reconnect
-		return aboutLink(l, LinkFailed, Notice, textLinkFailed, adviceLinkFailed, Values{"reason": l.LastError}), true
+		return newLinkFinding(l, LinkDown, Warning, textLinkDown, adviceLinkDown, v), true
+	case running && l.Progress.Blocked != "" && (l.Progress.Oldest.IsZero() || oldest >= linkGracePeriod):
+		return newLinkFinding(l, LinkBlocked, Warning, textLinkBlocked, adviceLinkBlocked, Values{"reason": l.Progress.Blocked}), true
+	case running && oldest >= confirmGracePeriod:
+		return newLinkFinding(l, LinkStalled, Warning, textLinkStalled, adviceLinkStalled, Values{"oldest_ms": oldest.Milliseconds()}), true
+	case l.LastError != "" && age(l.LastErrorAt) < linkGracePeriod: // also a link that fails after each reconnect
+		return newLinkFinding(l, LinkFailed, Notice, textLinkFailed, adviceLinkFailed, Values{"reason": l.LastError}), true
 	}
 	return Finding{}, false
 }
 
-func aboutLink(l *api.LinkStatus, kind Kind, level Level, template, advice string, v Values) Finding {
+func newLinkFinding(l *api.LinkStatus, kind Kind, level Level, template, advice string, v Values) Finding {
 	name, command := l.ID.Name, "warren migrate status"
 	switch {
 	case link.IsShovel(l):

@@ -8,9 +8,9 @@ import (
 )
 
 func TestLinkFindings(t *testing.T) {
-	const well, attention = "ok: All is well: 3 nodes, 7 queues.", "warning: The cluster is healthy. 1 thing needs attention."
+	const allOK, attention = "ok: All is well: 3 nodes, 7 queues.", "warning: The cluster is healthy. 1 thing needs attention."
 	const status = " $ warren ctl shovel_status"
-	ago := func(seconds time.Duration) time.Time { return healthy(3).Now.Add(-seconds * time.Second) }
+	ago := func(seconds time.Duration) time.Time { return healthyState(3).Now.Add(-seconds * time.Second) }
 	running := func(p api.LinkProgress) api.LinkStatus {
 		return api.LinkStatus{State: api.LinkRunning, Since: ago(900), LastError: "old", LastErrorAt: ago(900), Progress: p}
 	}
@@ -18,12 +18,12 @@ func TestLinkFindings(t *testing.T) {
 		link api.LinkStatus
 		want []string
 	}{
-		"busy":           {running(api.LinkProgress{Oldest: ago(59)}), []string{well}},
-		"briefly full":   {running(api.LinkProgress{Oldest: ago(2), Blocked: "full"}), []string{well}},
-		"without a node": {api.LinkStatus{State: api.LinkUnknown}, []string{well}},
+		"busy":           {running(api.LinkProgress{Oldest: ago(59)}), []string{allOK}},
+		"briefly full":   {running(api.LinkProgress{Oldest: ago(2), Blocked: "full"}), []string{allOK}},
+		"without a node": {api.LinkStatus{State: api.LinkUnknown}, []string{allOK}},
 		"reconnecting": {
 			api.LinkStatus{State: api.LinkTerminated, Since: ago(29), Reason: "EOF", LastError: "EOF", LastErrorAt: ago(1)},
-			[]string{well, "notice link_failed: Link orders failed a moment ago: EOF" + status},
+			[]string{allOK, "notice link_failed: Link orders failed a moment ago: EOF" + status},
 		},
 		"down": {
 			api.LinkStatus{State: api.LinkStarting, Since: ago(45), LastError: "refused", LastErrorAt: ago(5)},
@@ -46,7 +46,7 @@ func TestLinkFindings(t *testing.T) {
 			if c.link.ID.Kind == "" {
 				c.link.ID = api.LinkID{Kind: "shovel", VHost: "/", Name: "orders"}
 			}
-			s := healthy(3)
+			s := healthyState(3)
 			s.Links = []api.LinkStatus{c.link}
 			check(t, s, c.want...)
 		})

@@ -25,13 +25,13 @@ func phrase(template string, v Values) Phrase { return Phrase{render(template, v
 var slot = regexp.MustCompile(`\{(\w+)(?:\|([^|{}]*)\|([^|{}]*))?\}`)
 
 func render(template string, v Values) string {
-	return slot.ReplaceAllStringFunc(template, func(whole string) string {
-		m := slot.FindStringSubmatch(whole)
+	return slot.ReplaceAllStringFunc(template, func(match string) string {
+		m := slot.FindStringSubmatch(match)
 		value, ok := v[m[1]]
 		switch {
 		case !ok:
-			return whole
-		case !strings.Contains(whole, "|"):
+			return match
+		case !strings.Contains(match, "|"):
 			return format(m[1], value)
 		case fmt.Sprint(value) == "1":
 			return m[2]

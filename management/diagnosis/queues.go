@@ -52,8 +52,8 @@ type Unrouted struct {
 	Count int64
 }
 
-// since sums the latest n steps. The result has the depths at the beginning of the earliest one.
-func (q *Queue) since(n int) Step {
+// sumSteps sums the latest n steps. The result has the depths at the beginning of the earliest one.
+func (q *Queue) sumSteps(n int) Step {
 	sum := Step{Ready: q.Ready, Unacked: q.Unacked}
 	for _, s := range q.Steps[:min(n, len(q.Steps))] {
 		sum = Step{sum.Seconds + s.Seconds, s.Ready, s.Unacked, sum.Delivered + s.Delivered, sum.Acked + s.Acked, sum.Taken + s.Taken, sum.Gets + s.Gets}
@@ -68,7 +68,7 @@ func (q *Queue) settled(s Step) int64 {
 
 func (q *Queue) load() Load {
 	l := Load{VHost: q.VHost, Name: q.Name.Name, Ready: q.Ready, Unacked: q.Unacked, Consumers: q.Consumers}
-	if w := q.since(len(q.Steps)); w.Seconds >= api.TickSeconds {
+	if w := q.sumSteps(len(q.Steps)); w.Seconds >= api.TickSeconds {
 		out := w.Acked + w.Taken
 		in := max(0, out+q.Ready+q.Unacked-w.Ready-w.Unacked)
 		l.In, l.Out = new(rounded(float64(in)/w.Seconds)), new(rounded(float64(out)/w.Seconds))
@@ -83,7 +83,7 @@ func (q *Queue) growth() float64 {
 	if q.Trend != 0 {
 		return max(q.Trend, 0)
 	}
-	w := q.since(len(q.Steps))
+	w := q.sumSteps(len(q.Steps))
 	out, rise := float64(q.settled(w)), float64(q.Ready+q.Unacked-w.Ready-w.Unacked)
 	if w.Seconds < windowSeconds/2 || float64(w.Ready) < max(backlogMin, out/w.Seconds*backlogSeconds) || rise < max(backlogMin, out)/4 {
 		return 0
@@ -96,17 +96,17 @@ func (q *Queue) stuck() bool {
 	if q.Consumers == 0 || q.Unacked == 0 || len(q.Steps) <= stuckSteps {
 		return false
 	}
-	held, all := q.since(stuckSteps+1), q.since(len(q.Steps))
+	held, all := q.sumSteps(stuckSteps+1), q.sumSteps(len(q.Steps))
 	return held.Unacked > 0 && q.settled(all) <= 0 && (q.Ready > 0 || q.Unacked > held.Unacked)
 }
 
-// unread reports whether no client consumes from the queue or polls it.
-func (q *Queue) unread() bool {
-	recent := q.since(absentSteps + 1)
-	return q.Consumers == 0 && q.Ready > 0 && recent.Delivered+recent.Taken == 0 && q.since(len(q.Steps)).Gets == 0
+// unconsumed reports whether no client consumes from the queue or polls it.
+func (q *Queue) unconsumed() bool {
+	recent := q.sumSteps(absentSteps + 1)
+	return q.Consumers == 0 && q.Ready > 0 && recent.Delivered+recent.Taken == 0 && q.sumSteps(len(q.Steps)).Gets == 0
 }
 
-func aboutQueue(q Name, kind Kind, level Level, template string, v Values) Finding {
+func queueFinding(q Name, kind Kind, level Level, template string, v Values) Finding {
 	v["queue"] = q.Name
 	return Finding{Kind: kind, Level: level, VHost: q.VHost, ObjectType: "queue", Object: q.Name, Phrase: phrase(template, v)}
 }
@@ -127,14 +127,14 @@ func (q *Queue) finding() (f Finding, found bool) {
 	switch {
 	case q.stuck():
 		v["unacked"] = q.Unacked
-		return aboutQueue(q.Name, StuckConsumers, Warning, textStuck, v).advise(adviceStuck, consumers), true
+		return queueFinding(q.Name, StuckConsumers, Warning, textStuck, v).advise(adviceStuck, consumers), true
 	case q.Consumers > 0 && growth > 0:
-		return aboutQueue(q.Name, FallingBehind, Warning, textFallingBehind, v).advise(adviceFallingBehind, consumers), true
+		return queueFinding(q.Name, FallingBehind, Warning, textFallingBehind, v).advise(adviceFallingBehind, consumers), true
 	case q.DeadLetters && q.Consumers == 0 && q.Ready > 0:
 		v["n"] = q.Ready
-		return aboutQueue(q.Name, DeadLetters, Notice, choose(textDeadLettersGrow, textDeadLetters), v).advise(adviceDeadLetters, ""), true
-	case q.unread() && !q.Delays && (growth > 0 || q.Ready >= unreadMin):
-		return aboutQueue(q.Name, NoConsumer, Warning, choose(textGrowsUnread, textUnread), v).advise(adviceNoConsumer, ""), true
+		return queueFinding(q.Name, DeadLetters, Notice, choose(textDeadLettersGrow, textDeadLetters), v).advise(adviceDeadLetters, ""), true
+	case q.unconsumed() && !q.Delays && (growth > 0 || q.Ready >= unreadMin):
+		return queueFinding(q.Name, NoConsumer, Warning, choose(textGrowsUnread, textUnread), v).advise(adviceNoConsumer, ""), true
 	}
 	return Finding{}, false
 }
@@ -143,7 +143,7 @@ func (q *Queue) finding() (f Finding, found bool) {
 // not by a figure, so that they keep their places between polls.
 func (s *State) queueFindings() (all []Finding) {
 	for _, q := range s.Unavailable {
-		all = append(all, aboutQueue(q, QueueUnavailable, Critical, textUnavailable, Values{}).advise(adviceUnavailable, ""))
+		all = append(all, queueFinding(q, QueueUnavailable, Critical, textUnavailable, Values{}).advise(adviceUnavailable, ""))
 	}
 	for i := range s.Queues {
 		if f, found := s.Queues[i].finding(); found {
@@ -158,7 +158,7 @@ func (s *State) queueFindings() (all []Finding) {
 		all = append(all, f.advise(adviceUnroutable, ctl("list_bindings", "-p", u.VHost)))
 	}
 	if s.Incomplete {
-		all = append(all, aboutCluster(Incomplete, Warning, textIncomplete, Values{}).advise(adviceIncomplete, ""))
+		all = append(all, clusterFinding(Incomplete, Warning, textIncomplete, Values{}).advise(adviceIncomplete, ""))
 	}
 	order := []Kind{Incomplete, QueueUnavailable, StuckConsumers, FallingBehind, NoConsumer, Unroutable, DeadLetters}
 	sortby.Func(all, func(a, b Finding) int {

@@ -106,8 +106,8 @@ func (f Finding) advise(template, command string) Finding {
 	return f
 }
 
-// printedAlike is how many findings of one kind Print shows.
-const printedAlike = 10
+// printedPerKindMax is how many findings of one kind Print shows.
+const printedPerKindMax = 10
 
 // Print writes the Report for a terminal. printable quotes a text that has control characters.
 func (r *Report) Print(w io.Writer, printable func(string) string) {
@@ -121,7 +121,7 @@ func (r *Report) Print(w io.Writer, printable func(string) string) {
 		total[f.Kind]++
 	}
 	for _, f := range r.Findings {
-		if printed[f.Kind]++; printed[f.Kind] > printedAlike {
+		if printed[f.Kind]++; printed[f.Kind] > printedPerKindMax {
 			continue
 		}
 		where := ""
@@ -133,7 +133,7 @@ func (r *Report) Print(w io.Writer, printable func(string) string) {
 		if f.Command != "" {
 			fmt.Fprintf(w, "    %s\n", printable(f.Command))
 		}
-		if more := total[f.Kind] + r.Omitted[f.Kind] - printedAlike; printed[f.Kind] == printedAlike && more > 0 {
+		if more := total[f.Kind] + r.Omitted[f.Kind] - printedPerKindMax; printed[f.Kind] == printedPerKindMax && more > 0 {
 			fmt.Fprintf(w, "\n... and %d more of the kind %s; use --formatter json or --vhost to see more\n", more, f.Kind)
 		}
 	}

@@ -16,11 +16,11 @@ import (
 const (
 	// chosenMax is how many queues of each ranking a request examines.
 	chosenMax = 100
-	// A shortlist is reused for shortlistLife, plus lifePerQueue for each queue of the cluster, up to lifeMax. Its
+	// A shortlist is reused for shortlistTTL, plus ttlPerQueue for each queue of the cluster, up to ttlMax. Its
 	// cost grows with the queues, so its share of the CPU stays about the same.
-	shortlistLife = 2 * time.Second
-	lifePerQueue  = 500 * time.Microsecond
-	lifeMax       = time.Minute
+	shortlistTTL = 2 * time.Second
+	ttlPerQueue  = 500 * time.Microsecond
+	ttlMax       = time.Minute
 	// overdueMax is for how long an expired shortlist serves while its successor is not ready.
 	overdueMax = 15 * time.Second
 )
@@ -35,12 +35,12 @@ type shortlist struct {
 
 func (d *Doctor) newShortlist(v *meta.View) *shortlist {
 	l := &shortlist{deadLetters: address.DeadLetterTargets(v, v.AllQueues())}
-	var asking sync.WaitGroup
+	var wg sync.WaitGroup
 	for i, column := range [len(l.rankings)]string{"messages", "backlog_rate", "message_stats.publish_details.rate"} {
-		asking.Go(func() { l.rankings[i] = ranking(v, d.History.Rank(context.Background(), column)) }) // Rank has a timeout
+		wg.Go(func() { l.rankings[i] = ranking(v, d.History.Rank(context.Background(), column)) }) // Rank has a timeout
 	}
-	asking.Wait()
-	l.expires = time.Now().Add(min(shortlistLife+time.Duration(v.QueueCount())*lifePerQueue, lifeMax))
+	wg.Wait()
+	l.expires = time.Now().Add(min(shortlistTTL+time.Duration(v.QueueCount())*ttlPerQueue, ttlMax))
 	return l
 }
 
@@ -73,9 +73,9 @@ func (l *shortlist) choose(v role.View, vhosts []string) (chosen []*meta.Queue) 
 		wanted[vhost] = true
 	}
 	for _, ranked := range l.rankings {
-		room := chosenMax
+		remaining := chosenMax
 		for _, old := range ranked {
-			if room == 0 {
+			if remaining == 0 {
 				break
 			}
 			if !wanted[old.VHost] || taken[old.ID] {
@@ -83,39 +83,39 @@ func (l *shortlist) choose(v role.View, vhosts []string) (chosen []*meta.Queue) 
 			}
 			if q := v.Queue(old.VHost, old.Name); q != nil && q.ID == old.ID {
 				chosen, taken[q.ID] = append(chosen, q), true
-				room--
+				remaining--
 			}
 		}
 	}
 	return chosen
 }
 
-// shortlists shares one shortlist among requests. The zero value is ready for use.
-type shortlists struct {
-	mu     sync.Mutex
-	latest *shortlist
-	making chan struct{} // closed when the next one is ready; nil if none is being made
+// shortlistCache shares one shortlist among requests. The zero value is ready for use.
+type shortlistCache struct {
+	mu       sync.Mutex
+	latest   *shortlist
+	building chan struct{} // closed when the next one is ready; nil if none is being made
 }
 
 // get returns a recent shortlist, or nil if none is ready within shortlistWait. The making outlives a request
 // that gives up, so that a later request gets the result.
-func (s *shortlists) get(ctx context.Context, build func() *shortlist) *shortlist {
+func (s *shortlistCache) get(ctx context.Context, build func() *shortlist) *shortlist {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.latest != nil && time.Now().Before(s.latest.expires) {
 		return s.latest
 	}
-	if s.making == nil {
-		s.making = make(chan struct{})
+	if s.building == nil {
+		s.building = make(chan struct{})
 		go func() {
 			l := build()
 			s.mu.Lock()
 			defer s.mu.Unlock()
-			close(s.making)
-			s.latest, s.making = l, nil
+			close(s.building)
+			s.latest, s.building = l, nil
 		}()
 	}
-	ready := s.making
+	ready := s.building
 	s.mu.Unlock()
 	select {
 	case <-ready:

@@ -82,9 +82,9 @@ func (s *shop) Rank(context.Context, string) map[mq.QueueID]float64 {
 }
 
 func (s *shop) build(t *testing.T, user, tag string, around *Ref) *Map {
-	sight := &role.Sight{View: s.View(), User: &mq.User{Name: user, Tags: []string{tag}}, MayUse: s.MayUse, Ended: t.Context().Err}
+	visibility := &role.Sight{View: s.View(), User: &mq.User{Name: user, Tags: []string{tag}}, MayUse: s.MayUse, Ended: t.Context().Err}
 	clients := func(context.Context, string) ([]Client, bool) { return slices.Clone(s.clients), true }
-	return Source{sight.Seen(), s, clients}.Build(t.Context(), "/", around)
+	return Source{visibility.Seen(), s, clients}.Build(t.Context(), "/", around)
 }
 
 func (m *Map) node(kind Kind, name string) *Node {
@@ -114,7 +114,7 @@ func wantEdges(t *testing.T, m *Map, want ...string) {
 	}
 }
 
-func TestAMapHasEveryKindOfPathAndOnlyMeasuredRates(t *testing.T) {
+func TestMapEdgesAndRates(t *testing.T) {
 	m := newShop().build(t, "guest", "administrator", nil)
 	wantEdges(t, m,
 		"web publish[] orders 8", "cron publish[] orders ?", "cron publish[]  ?", " default[] jobs 2",
@@ -132,20 +132,20 @@ func TestAMapHasEveryKindOfPathAndOnlyMeasuredRates(t *testing.T) {
 	}
 }
 
-func TestAQueueWithTwoSourcesGivesItsEdgesNoRate(t *testing.T) {
+func TestEdgeRateUnknownWithTwoSources(t *testing.T) {
 	s := newShop()
 	s.queue("mail", "orders", "mail")
 	wantEdges(t, s.build(t, "guest", "administrator", &Ref{Queue, "mail"}), "web publish[] orders 8", "cron publish[] orders ?",
 		"orders binding[#] notify ?", "orders binding[mail] mail ?", "notify binding[] mail ?", "mail consume[] worker 5")
 }
 
-func TestARateAcrossALeaderChangeIsUnknown(t *testing.T) {
+func TestRateUnknownAfterLeaderChange(t *testing.T) {
 	s := newShop()
 	s.queue("moved", "dlx", "")
 	wantEdges(t, s.build(t, "guest", "administrator", &Ref{Queue, "moved"}), "dlx binding[] moved ?", "pay dead_letter[] dlx ?")
 }
 
-func TestANeighbourhoodHasNoSiblings(t *testing.T) {
+func TestNeighbourhoodExcludesSiblings(t *testing.T) {
 	s := newShop()
 	wantEdges(t, s.build(t, "guest", "administrator", &Ref{Queue, "pay"}),
 		"web publish[] orders 8", "cron publish[] orders ?", "orders binding[paid refund] pay 4", "pay consume[] worker 1",
@@ -153,7 +153,7 @@ func TestANeighbourhoodHasNoSiblings(t *testing.T) {
 	wantEdges(t, s.build(t, "guest", "administrator", &Ref{Queue, "jobs"}), "cron publish[]  ?", " default[] jobs 2", "jobs dead_letter[] dead ?")
 }
 
-func TestAMapObeysTheRoles(t *testing.T) {
+func TestMapFilteredByRole(t *testing.T) {
 	s := newShop()
 	s.Apply(meta.UserPut{Name: "ann"})
 	s.Apply(meta.PermissionSet{User: "ann", VHost: "/", Read: "pay"})
@@ -167,7 +167,7 @@ func TestAMapObeysTheRoles(t *testing.T) {
 	}
 }
 
-func TestARestrictedUserGetsNoRateOfAHiddenDefaultExchange(t *testing.T) {
+func TestHiddenDefaultExchangeHasNoRate(t *testing.T) {
 	s := newShop()
 	s.rates[""] = 7
 	s.queue("own", "", "", mq.Field{Key: "x-dead-letter-exchange", Value: ""})
@@ -180,7 +180,7 @@ func TestARestrictedUserGetsNoRateOfAHiddenDefaultExchange(t *testing.T) {
 	}
 }
 
-func TestALargeMapIsBoundedAndKeepsBusyQueues(t *testing.T) {
+func TestLargeMapKeepsBusyQueues(t *testing.T) {
 	s := newShop()
 	for i := range queuesMax + 100 {
 		s.queue(fmt.Sprintf("a%04d", i), "notify", "")
