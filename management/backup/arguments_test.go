@@ -15,8 +15,8 @@ import (
 	"warren/mq"
 )
 
-// argsRecorder keeps the arguments that a restore declares with. It serves one queue, one exchange
-// and one binding, which an import makes one after the other.
+// argsRecorder records the arguments of a restore's declarations. The test has one queue, one exchange and
+// one binding, which an import declares sequentially.
 type argsRecorder struct {
 	*managementtest.Node
 	args []mq.Table
@@ -29,17 +29,17 @@ func (d *argsRecorder) Declare(_ context.Context, _, _ string, op mq.Op) error {
 
 func TestArgumentsRoundTrip(t *testing.T) {
 	for name, f := range map[string]mq.Field{
-		"timestamp":           {Key: "k", Value: time.Unix(1700000000, 0)},
-		"decimal":             {Key: "k", Value: mq.Decimal{Scale: 2, Value: 150}},
-		"bytes":               {Key: "k", Value: []byte{0xff, 0}},
-		"string of no UTF-8":  {Key: "k", Value: "\xff"},
-		"key of no UTF-8":     {Key: "\xff", Value: true},
-		"32 bits":             {Key: "k", Value: int32(5)}, // its client could not unbind another width
-		"above 63 bits":       {Key: "k", Value: uint64(math.MaxUint64)},
-		"infinity":            {Key: "k", Value: math.Inf(1)},
-		"digits in a string":  {Key: "expires", Value: "5"},
-		"nested":              {Key: "k", Value: []any{mq.Table{{Key: "k", Value: int8(1)}}}},
-		"as JSON can have it": {Key: "k", Value: "v"},
+		"timestamp":          {Key: "k", Value: time.Unix(1700000000, 0)},
+		"decimal":            {Key: "k", Value: mq.Decimal{Scale: 2, Value: 150}},
+		"bytes":              {Key: "k", Value: []byte{0xff, 0}},
+		"non-UTF-8 string":   {Key: "k", Value: "\xff"},
+		"non-UTF-8 key":      {Key: "\xff", Value: true},
+		"32 bits":            {Key: "k", Value: int32(5)}, // an unbind matches only the same integer width
+		"above 63 bits":      {Key: "k", Value: uint64(math.MaxUint64)},
+		"infinity":           {Key: "k", Value: math.Inf(1)},
+		"digits in a string": {Key: "expires", Value: "5"},
+		"nested":             {Key: "k", Value: []any{mq.Table{{Key: "k", Value: int8(1)}}}},
+		"plain string":       {Key: "k", Value: "v"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			from := &managementtest.Node{}

@@ -15,7 +15,7 @@ func stored(seq mq.Seq, body string) mq.Stored {
 	return mq.Stored{Seq: seq, Flags: 1, Priority: 3, ExpiryMs: 5000, Content: append(mq.NewContent("x", "k", []byte{0, 0}, len(body)), body...)}
 }
 
-// sampleBackup is a backup of two queues, and what is in it.
+// sampleBackup returns a backup of two queues, and its contents.
 func sampleBackup(t *testing.T) (file []byte, queues []Queue, all []mq.Stored) {
 	t.Helper()
 	var out bytes.Buffer
@@ -76,23 +76,23 @@ func TestCheckDetectsTruncationAndCorruption(t *testing.T) {
 	file, _, _ := sampleBackup(t)
 	for n := range file {
 		if _, err := Check(bytes.NewReader(file[:n])); err == nil {
-			t.Fatalf("its first %d bytes pass", n)
+			t.Fatalf("Check accepted a file truncated to %d bytes", n)
 		}
 		changed := bytes.Clone(file)
 		changed[n] ^= 1 << (n % 8)
 		if _, err := Check(bytes.NewReader(changed)); err == nil {
-			t.Fatalf("it passes with another byte %d", n)
+			t.Fatalf("Check accepted a bit flip in byte %d", n)
 		}
 	}
 	if _, err := Check(bytes.NewReader(append(file, 0))); err == nil {
-		t.Error("it passes with something behind it")
+		t.Error("Check accepted trailing data")
 	}
 	if _, err := Check(strings.NewReader("PGDMP\x01")); err == nil || errors.Is(err, errDamaged) {
-		t.Errorf("another file gives %v", err)
+		t.Errorf("foreign file: err = %v", err)
 	}
 	binary.LittleEndian.PutUint32(file[len(magic):], version+1)
 	if _, err := Check(bytes.NewReader(file)); err == nil || !strings.Contains(err.Error(), "use a newer version") {
-		t.Errorf("a newer version gives %v", err)
+		t.Errorf("newer version: err = %v", err)
 	}
 }
 
@@ -111,7 +111,7 @@ func TestRestorePreservesRemainingTTL(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i, want := range []int64{104_000, 5000} { // 4 s left; and due at 5 s
+	for i, want := range []int64{104_000, 5000} { // 4 s of TTL remain; the delayed message stays due at 5 s
 		p := NewPiece(&r.Head, &queues[i])
 		p.Add(&all[0])
 		got, err := ReadPiece(p.Bytes())
@@ -122,7 +122,7 @@ func TestRestorePreservesRemainingTTL(t *testing.T) {
 			t.Errorf("got %+v, want it to expire at %d", got, want)
 		}
 		if _, err := ReadPiece(p.Bytes()[:len(p.Bytes())-1]); err == nil {
-			t.Error("a piece that is cut short passes")
+			t.Error("ReadPiece accepted a truncated piece")
 		}
 	}
 }

@@ -1,3 +1,4 @@
-// Package backup is the format of backups, and makes one of what a node reads. It does not
-// know where messages come from, nor how they get back into queues.
+// Package backup defines the backup file format, and writes and reads it. A Snapshot writes a backup from a
+// captured cluster, a Reader verifies one, and a Piece carries part of one to the node that restores it.
+// Capturing and enqueuing messages are left to the node.
 package backup

@@ -13,11 +13,11 @@ import (
 	"warren/mq"
 )
 
-// docs/internals/backup-format.md has what a program needs to read a backup. All numbers of a fixed
-// size are little endian, all others are varints.
+// docs/internals/backup-format.md specifies the format. Fixed-size integers are little endian, and all others
+// are varints.
 //
-//	head:   "WRNBCKUP" | u32 version | 16 random bytes | i64 milliseconds since 1970 | u32 CRC-32C of all that
-//	record: u32 bytes of the payload | u8 kind | payload | u32 CRC-32C of all that
+//	header: "WRNBCKUP" | u32 version | 16 random bytes | i64 Unix time in ms | u32 CRC-32C of the preceding
+//	record: u32 payload length | u8 kind | payload | u32 CRC-32C of the preceding
 const (
 	magic             = "WRNBCKUP"
 	versionQueues     = 1 // of a backup without streams
@@ -26,25 +26,25 @@ const (
 	recordHeaderBytes = 5
 	checksumBytes     = 4
 	payloadBytesMax   = 1 << 30
-	// IDBytes is how long the name of a backup is, which no other has.
+	// IDBytes is the length of a backup's unique ID.
 	IDBytes = 16
 )
 
-// The kinds of records, in the order in which they come: definitions, then streams and queues, each
-// with its parts or messages behind it, then the end.
+// The kinds of records. The order is: definitions, then streams and queues, each followed by its parts or
+// messages, then the end record.
 const (
 	kindDefinitions = 1 // a definitions file, in JSON
 	kindQueue       = 2 // a Queue
 	kindMessage     = 3 // an mq.Stored with its content
-	kindEnd         = 4 // u64 messages | SHA-256 of all before this record
-	kindAborted     = 5 // instead of the end: why there is none
+	kindEnd         = 4 // u64 message count | SHA-256 of everything before this record
+	kindAborted     = 5 // replaces the end record, and holds the error text
 	kindPart        = 6 // a stream.Part
 )
 
-// Head is what a backup begins with.
+// Header is the start of a backup.
 type Head struct {
 	ID      [IDBytes]byte
-	MadeMs  int64 // wall clock, in milliseconds since 1970
+	MadeMs  int64 // Unix time in milliseconds
 	Streams bool  // the backup has streams, and therefore version 2
 }
 
@@ -61,7 +61,7 @@ func (h *Head) append(dst []byte) []byte {
 // IsBackup reports whether a file begins like a backup.
 func IsBackup(file []byte) bool { return bytes.HasPrefix(file, []byte(magic)) }
 
-// readHeader reads what append wrote; b may have less than headerBytes.
+// readHeader parses what append wrote. b may be shorter than headerBytes.
 func readHeader(b []byte) (h Head, err error) {
 	switch {
 	case len(b) == 0:
@@ -71,7 +71,7 @@ func readHeader(b []byte) (h Head, err error) {
 	case len(b) < len(magic)+4:
 		return h, damaged("its header is truncated")
 	}
-	// The version is looked at first: a later one may have another head.
+	// Check the version first: a later one may have a different header.
 	v := binary.LittleEndian.Uint32(b[len(magic):])
 	if v > version {
 		return h, fmt.Errorf("the backup has format %d, but this version reads formats up to %d: use a newer version of Warren", v, version)
@@ -91,18 +91,17 @@ func readHeader(b []byte) (h Head, err error) {
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// errDamaged is about files that have changed since they were written.
+// errDamaged means that a file is corrupt or truncated.
 var errDamaged = errors.New("the backup is damaged")
 
 func damaged(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", errDamaged, fmt.Sprintf(format, args...))
 }
 
-// Keeps says what a queue's messages are in the cluster: those of a client's queue, or what an
-// exchange keeps.
+// QueueKind tells whether stored messages belong to a client's queue, a stream or an exchange.
 type Keeps uint8
 
-// The values of Keeps.
+// The values of QueueKind.
 const (
 	KeepsOwn     Keeps = iota // a client's queue
 	KeepsDelayed              // messages that wait in the x-delayed-message exchange of that name
@@ -110,7 +109,7 @@ const (
 	KeepsStream               // a stream
 )
 
-// OfClient reports whether the name is that of a queue or a stream, and not of an exchange.
+// IsQueueOrStream reports whether the name is that of a queue or a stream, and not of an exchange.
 func (k Keeps) OfClient() bool { return k == KeepsOwn || k == KeepsStream }
 
 // recordKind returns the kind of the records that follow the queue's.
@@ -121,13 +120,13 @@ func (k Keeps) recordKind() byte {
 	return kindMessage
 }
 
-// Queue is where the messages that follow were.
+// Queue identifies the source of the messages that follow it.
 type Queue struct {
-	ID    uint64 `json:"id"` // in the cluster that the backup is of
+	ID    uint64 `json:"id"` // in the source cluster
 	VHost string `json:"vhost"`
 	Name  string `json:"name"`
 	Keeps Keeps  `json:"keeps"`
-	// Messages is how many there are, once all are read.
+	// Messages is the message count. It is set once all of them are read.
 	Messages uint64 `json:"messages"`
 }
 
@@ -186,7 +185,7 @@ func (r *partReader) read(b []byte) (stream.Part, error) {
 	return p, nil
 }
 
-// appendRecord appends a record whose payload append makes.
+// appendRecord appends a record. The function payload appends its payload.
 func appendRecord(dst []byte, kind byte, payload func([]byte) []byte) []byte {
 	start := len(dst)
 	dst = payload(append(dst, 0, 0, 0, 0, kind))

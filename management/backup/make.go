@@ -13,21 +13,21 @@ import (
 	"warren/mq"
 )
 
-// Cluster is what a backup is made of.
+// Cluster is the source of a backup.
 type Cluster interface {
-	// View is the newest metadata that the node has applied.
+	// View returns the newest metadata that the node has applied.
 	View() *meta.View
-	// Capture holds on to what is in all durable queues, each group's at one moment.
+	// Capture takes a snapshot of all durable queues. Each group is captured at a single point in time.
 	Capture(ctx context.Context) (api.Captured, error)
 }
 
-// Begin captures a cluster. What can go wrong before anything is written does so here.
+// Begin captures a cluster. It reports all errors that can occur before the first write.
 func Begin(ctx context.Context, source Cluster, cluster, version string) (*Making, error) {
 	all, err := source.Capture(ctx)
 	if err != nil {
 		return nil, err
 	}
-	// The view is newer than what was captured: it has all of those queues but the deleted ones.
+	// The view is newer than the capture: it has all captured queues except those deleted since.
 	m := &Making{captured: all, view: source.View()}
 	d := definitions.OfBackup(m.view)
 	d.RabbitMQ, d.Product, d.Version, d.Format, d.ClusterName = mq.RabbitMQVersion, "Warren", version, "cluster", cluster
@@ -41,26 +41,25 @@ func Begin(ctx context.Context, source Cluster, cluster, version string) (*Makin
 	return m, nil
 }
 
-// Making is a backup that is being made.
+// Snapshot is a captured cluster, ready to be written as a backup.
 type Making struct {
 	captured    api.Captured
 	view        *meta.View
 	definitions []byte
 }
 
-// Close lets go of what was captured.
+// Close releases the capture.
 func (m *Making) Close(ctx context.Context) { m.captured.Close(ctx) }
 
-// Write writes the backup. If it returns an error, what it has written has no end, and no
-// Reader takes it for a backup.
+// Write writes the backup. After an error the output has no end record, so a Reader rejects it.
 func (m *Making) Write(ctx context.Context, out io.Writer) (messages uint64, err error) {
 	w := NewHead(time.Now().UnixMilli(), hasStreams(m.view)).Writer(out)
 	if err := w.Definitions(m.definitions); err != nil {
 		return 0, err
 	}
 	last, known := mq.QueueID(0), false
-	// begin writes a queue's record before its first message. It returns false if the queue has been
-	// deleted since, or keeps nothing that can be restored.
+	// begin writes a queue's record before its first message. It returns false if the queue has been deleted
+	// since the capture, or holds nothing that can be restored.
 	begin := func(id mq.QueueID) bool {
 		if id != last {
 			q := queueOf(m.view.QueueByID(id))
@@ -102,7 +101,7 @@ func hasStreams(v *meta.View) bool {
 	return false
 }
 
-// queueOf is a queue as a backup names it, nil if its messages are not in one.
+// queueOf returns the backup's record for a queue, or nil if its messages are not backed up.
 func queueOf(q *meta.Queue) *Queue {
 	if q == nil {
 		return nil
@@ -123,13 +122,13 @@ func queueOf(q *meta.Queue) *Queue {
 	return x
 }
 
-// Find is the queue of a cluster that takes the messages of one in a backup, nil if there is
-// none. It may be a stream where the backup has a queue, or the reverse.
+// Find returns the queue in v that receives the messages of q, or nil. It may be a stream where the backup
+// has a queue, or the reverse.
 func (q *Queue) Find(v *meta.View) *meta.Queue {
 	if q.Keeps.OfClient() {
 		x := v.Queue(q.VHost, q.Name)
 		if x != nil && (!x.Durable || x.Exclusive) {
-			return nil // it ends with a node or a client
+			return nil // it would be lost with its node or client
 		}
 		return x
 	}

@@ -8,8 +8,8 @@ import (
 	"warren/mq"
 )
 
-// Piece is some messages of one queue, or parts of one stream, on their way to a node that restores them: the head of
-// the backup, and records as a backup has them.
+// Piece is the body of one restore request: messages of one queue, or parts of one stream. It consists of the
+// backup's header, followed by records in the backup format.
 type Piece struct {
 	b        []byte
 	Messages int
@@ -17,13 +17,13 @@ type Piece struct {
 }
 
 const (
-	// PieceBytes is about how much goes to a node at once, but for a message that has more.
+	// PieceBytes is the target size of a piece. A large message can exceed it.
 	PieceBytes = 4 << 20
-	// PieceBytesMax is more than a piece can have: that, and a message of the largest size.
+	// PieceBytesMax is an upper bound for a piece: PieceBytes plus a message of the maximum size.
 	PieceBytesMax = PieceBytes + 170<<20
 )
 
-// NewPiece begins a piece of a queue's messages.
+// NewPiece starts a piece for a queue's messages.
 func NewPiece(h *Head, q *Queue) *Piece {
 	return &Piece{b: appendRecord(h.append(nil), kindQueue, q.append)}
 }
@@ -42,10 +42,10 @@ func (p *Piece) AddPart(part stream.Part) {
 	p.Records++
 }
 
-// Bytes is the piece.
+// Bytes returns the encoded piece.
 func (p *Piece) Bytes() []byte { return p.b }
 
-// Taken is a piece that has arrived.
+// ParsedPiece is a decoded Piece.
 type Taken struct {
 	Head
 	Queue    Queue
@@ -53,7 +53,7 @@ type Taken struct {
 	Parts    []stream.Part // instead of Messages, for a stream
 }
 
-// ReadPiece takes a piece apart. The messages share its bytes.
+// ReadPiece decodes a piece. The messages alias b.
 func ReadPiece(b []byte) (*Taken, error) {
 	h, err := readHeader(b)
 	if err != nil {
@@ -94,8 +94,8 @@ func ReadPiece(b []byte) (*Taken, error) {
 	return t, nil
 }
 
-// Renew gives messages that expire as long as they had left when the backup was made. Those
-// of a delayed exchange have the time when they are due in that place, and keep it.
+// ShiftExpiry gives expiring messages the TTL that remained when the backup was created. Messages of a
+// delayed exchange store their due time in that field, and keep it.
 func (t *Taken) Renew(nowMs int64) {
 	for i := range t.Messages {
 		if m := &t.Messages[i]; m.ExpiryMs > 0 && t.Queue.Keeps == KeepsOwn {

@@ -15,7 +15,7 @@ import (
 	"warren/mq"
 )
 
-// Reader reads a backup, and finds out whether it is whole and as it was written.
+// Reader reads a backup, and verifies that it is complete and unmodified.
 type Reader struct {
 	Head
 
@@ -25,11 +25,11 @@ type Reader struct {
 	last     mq.Seq     // of the queue
 	parts    partReader // of the stream
 	contents byte       // the kind of the queue's or the stream's records
-	prevKind byte       // the kind of the record before
+	prevKind byte
 	buf      bytes.Buffer
 }
 
-// Record is one record: one of these, or none at the end.
+// Record is one record of a backup. At most one field is set.
 type Record struct {
 	Definitions []byte // valid until the next record is read, like a message's content
 	Queue       *Queue
@@ -37,7 +37,7 @@ type Record struct {
 	Part        *stream.Part // valid until the next record is read
 }
 
-// NewReader reads the head of a backup.
+// NewReader reads the header of a backup.
 func NewReader(in io.Reader) (*Reader, error) {
 	r := &Reader{in: bufio.NewReaderSize(in, 64<<10), sum: sha256.New()}
 	b := make([]byte, headerBytes)
@@ -52,7 +52,7 @@ func NewReader(in io.Reader) (*Reader, error) {
 	return r, nil
 }
 
-// Next reads the next record. io.EOF says that the backup was whole, and is over.
+// Next reads the next record. It returns io.EOF at the end of a complete, valid backup.
 func (r *Reader) Next() (x Record, err error) {
 	head := make([]byte, recordHeaderBytes)
 	if _, err := io.ReadFull(r.in, head); err != nil {
@@ -63,7 +63,7 @@ func (r *Reader) Next() (x Record, err error) {
 		return x, damaged("invalid record header")
 	}
 	r.buf.Reset()
-	if _, err := io.CopyN(&r.buf, r.in, int64(size)+checksumBytes); err != nil { // memory grows with what is there
+	if _, err := io.CopyN(&r.buf, r.in, int64(size)+checksumBytes); err != nil { // allocate only for data that is present
 		return x, mapTruncation(err)
 	}
 	b := r.buf.Bytes()
@@ -122,7 +122,7 @@ func (r *Reader) record(kind byte, payload []byte) (x Record, err error) {
 	return x, err
 }
 
-// verifyEnd checks the last record. io.EOF is the good end.
+// verifyEnd checks the end record, and returns io.EOF if the backup is valid.
 func (r *Reader) verifyEnd(payload []byte) error {
 	if len(payload) != 8+sha256.Size || binary.LittleEndian.Uint64(payload) != r.messages || !bytes.Equal(payload[8:], r.sum.Sum(nil)) {
 		return damaged("its final checksum does not match its contents")
@@ -136,7 +136,7 @@ func (r *Reader) verifyEnd(payload []byte) error {
 	return io.EOF
 }
 
-// mapTruncation is an end where none should be.
+// mapTruncation converts an unexpected EOF into errDamaged.
 func mapTruncation(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return damaged("it is truncated or was never completed")
@@ -144,15 +144,15 @@ func mapTruncation(err error) error {
 	return err
 }
 
-// Contents are what is in a backup.
+// Contents summarizes a backup.
 type Contents struct {
 	Head
 	Definitions []byte
-	Queues      []Queue // that have messages, and streams that have messages or names
+	Queues      []Queue // queues with messages, and streams with messages or tracked names
 	Messages    uint64
 }
 
-// Check reads a backup to its end, and returns what is in it if nothing is wrong with it.
+// Check verifies a whole backup, and returns its Contents.
 func Check(in io.Reader) (*Contents, error) {
 	r, err := NewReader(in)
 	if err != nil {

@@ -60,7 +60,7 @@ func TestGoldenFilesRoundTrip(t *testing.T) {
 			records = append(records, x)
 		}
 		if !bytes.Equal(write(&all.Head, records), file) {
-			t.Errorf("%s is written differently now", name)
+			t.Errorf("%s: rewritten file differs", name)
 		}
 	}
 }

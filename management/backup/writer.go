@@ -20,20 +20,20 @@ type Writer struct {
 	err      error
 }
 
-// writeBytes is how much is gathered before it is written.
+// writeBytes is the buffer size at which the output is flushed.
 const writeBytes = 256 << 10
 
-// NewWriter begins a backup without streams that is made at a time.
+// NewWriter starts a backup without streams, with the given creation time.
 func NewWriter(out io.Writer, nowMs int64) *Writer { return NewHead(nowMs, false).Writer(out) }
 
-// NewHead returns the head of a new backup.
+// NewHeader returns the header of a new backup.
 func NewHead(nowMs int64, streams bool) *Head {
 	h := &Head{MadeMs: nowMs, Streams: streams}
 	rand.Read(h.ID[:]) // never fails
 	return h
 }
 
-// Writer begins the backup.
+// Writer starts a backup with this header.
 func (h *Head) Writer(out io.Writer) *Writer {
 	return &Writer{out: out, sum: sha256.New(), buf: h.append(nil)}
 }
@@ -43,7 +43,7 @@ func (w *Writer) Definitions(text []byte) error {
 	return w.record(kindDefinitions, func(b []byte) []byte { return append(b, text...) })
 }
 
-// Queue begins with the messages of a queue.
+// Queue starts the messages of a queue.
 func (w *Writer) Queue(q *Queue) error { return w.record(kindQueue, q.append) }
 
 // Message adds the queue's next message.
@@ -58,7 +58,7 @@ func (w *Writer) Part(p stream.Part) error {
 	return w.record(kindPart, p.Append)
 }
 
-// End completes the backup, and returns how many messages are in it.
+// End completes the backup, and returns its number of messages.
 func (w *Writer) End() (messages uint64, err error) {
 	w.flush()
 	sum := w.sum.Sum(nil)
@@ -69,7 +69,7 @@ func (w *Writer) End() (messages uint64, err error) {
 	return w.messages, w.err
 }
 
-// Break ends a backup that is not whole with the reason.
+// Abort ends an incomplete backup with a record that holds the reason.
 func (w *Writer) Break(reason error) {
 	_ = w.record(kindAborted, func(b []byte) []byte { return append(b, reason.Error()...) })
 	w.flush()

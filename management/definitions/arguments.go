@@ -12,9 +12,9 @@ import (
 	"warren/mq/fieldtable"
 )
 
-// JSON has no timestamps, decimals, widths of numbers or strings of arbitrary bytes. A binding that
-// loses them matches other messages, and its client cannot unbind it. So a backup also has the field
-// table itself wherever the JSON would be read as another one. Exported files do not: people edit them.
+// JSON has no timestamps, decimals, integer widths or binary strings. A binding that loses them matches other
+// messages, and its client cannot unbind it. A backup therefore also stores the encoded field table wherever
+// the JSON would not round-trip. Exported files do not, because people edit them.
 
 // arguments are those of a queue, an exchange or a binding.
 type arguments struct {
@@ -30,7 +30,7 @@ func (d *File) arguments(t mq.Table) arguments {
 	return a
 }
 
-// parsesAs reports whether an import takes a JSON object for t, in whichever order of the keys.
+// readsAs reports whether an import parses a JSON object as t, ignoring the order of keys.
 func parsesAs(object json.RawMessage, t mq.Table) bool {
 	p, err := readJSON(string(object))
 	if err != nil {

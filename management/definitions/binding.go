@@ -13,7 +13,7 @@ func (p *Plan) planBinding(r *record) {
 	b := meta.Binding{Source: r.text("source", ""), Destination: r.requiredText("destination"), VHost: p.vhostOf(r)}
 	r.what = fmt.Sprintf("binding from '%s' to '%s' in vhost '%s'", b.Source, b.Destination, b.VHost)
 	if b.Source == "" {
-		return // every queue has that one
+		return // every queue is implicitly bound to the default exchange
 	}
 	b.Key, b.Args = r.shortString("routing_key"), p.arguments(r)
 	var op mq.Op
@@ -49,7 +49,7 @@ func (p *Plan) planBinding(r *record) {
 	p.bindings = append(p.bindings, plannedOp{what: r.what, vhost: b.VHost, op: op, exists: p.view.Bound(b)})
 }
 
-// queueAt returns the queue that exists or is planned at a place, or nil.
+// queueAt returns the existing or planned queue with a key, or nil.
 func (p *Plan) queueAt(key objectKey) *meta.Queue {
 	if op, ok := p.hasQueue[key].(mq.QueueDeclare); ok {
 		return &meta.Queue{VHost: key.vhost, Name: key.name, Args: op.Args}
@@ -57,7 +57,7 @@ func (p *Plan) queueAt(key objectKey) *meta.Queue {
 	return p.view.Queue(key.vhost, key.name)
 }
 
-// exchangeAt returns the exchange that exists, is planned or comes with its vhost, or nil.
+// exchangeAt returns the existing, planned or predeclared exchange with a key, or nil.
 func (p *Plan) exchangeAt(key objectKey) *meta.Exchange {
 	if op, ok := p.hasExchange[key].(mq.ExchangeDeclare); ok {
 		return &meta.Exchange{VHost: key.vhost, Name: key.name, Type: op.Type, Args: op.Args}

@@ -14,7 +14,7 @@ import (
 	"warren/management/managementtest"
 )
 
-// As RabbitMQ writes it, with what it has and Warren leaves alone.
+// fromRabbitMQ is a file as exported by RabbitMQ, including fields that Warren ignores.
 const fromRabbitMQ = `{"rabbit_version":"4.3.0","rabbitmq_definition_format":"cluster",
 "users":[{"hashing_algorithm":"rabbit_password_hashing_sha256","limits":{"max-channels":7},"name":"bob","password_hash":"aGFzaA==","tags":["management"]},
 {"hashing_algorithm":"rabbit_password_hashing_sha512","limits":[],"name":"old","password_hash":"","tags":"a, b"}],
@@ -38,7 +38,7 @@ func TestRabbitMQDefinitionsRoundTrip(t *testing.T) {
 		"warren-ctl declares in v {Queue:q Exchange:x RoutingKey:#",
 	}
 	if len(n.Deeds) != len(want) {
-		t.Fatalf("%d things declared: %q", len(n.Deeds), n.Deeds)
+		t.Fatalf("%d declarations: %q", len(n.Deeds), n.Deeds)
 	}
 	for i := range want {
 		if !strings.HasPrefix(n.Deeds[i], want[i][:38]) {
@@ -70,7 +70,7 @@ func TestRabbitMQDefinitionsRoundTrip(t *testing.T) {
 	}
 }
 
-// mustImport is a fresh cluster after an import, and what the command said.
+// mustImport imports a file, and returns the command's message.
 func mustImport(t *testing.T, n *managementtest.Node, text string, options ...string) (output string) {
 	t.Helper()
 	return n.Do(t, "import_definitions", append(options, text)...).Message
@@ -78,21 +78,21 @@ func mustImport(t *testing.T, n *managementtest.Node, text string, options ...st
 
 func TestImportLenientParsing(t *testing.T) {
 	for name, c := range map[string]struct{ text, want string }{
-		"a queue is durable":            {`{"queues":[{"name":"q"}]}`, "QueueDeclare{Name:q Durable:true}"},
-		"unless the file says no":       {`{"queues":[{"name":"q","vhost":"/","durable":"false","auto_delete":true}]}`, "QueueDeclare{Name:q AutoDelete:true}"},
-		"whole numbers with a point":    {`{"queues":[{"name":"q","arguments":{"x-max-length":5.0,"x-message-ttl":"60000","x-other":"7"}}]}`, "QueueDeclare{Name:q Durable:true Args:[{x-max-length 5} {x-message-ttl 60000} {x-other 7}]}"},
-		"no arguments, as Erlang says":  {`{"exchanges":[{"name":"x","type":"fanout","arguments":[]}]}`, "ExchangeDeclare{Name:x Type:fanout Durable:true}"},
-		"a name that is a number":       {`{"queues":[{"name":5}]}`, "QueueDeclare{Name:5 Durable:true}"},
-		"the default exchange is there": {`{"queues":[{"name":"q"}],"bindings":[{"source":"","destination":"q"}],"exchanges":[{"name":""},{"name":"amq.topic"}]}`, "QueueDeclare{Name:q Durable:true}"},
-		"a binding is to a queue":       {`{"queues":[{"name":"q"}],"bindings":[{"source":"amq.topic","destination":"q","routing_key":"k"}]}`, "QueueDeclare{Name:q Durable:true} QueueBind{Queue:q Exchange:amq.topic RoutingKey:k}"},
+		"durable by default":            {`{"queues":[{"name":"q"}]}`, "QueueDeclare{Name:q Durable:true}"},
+		"booleans as strings":           {`{"queues":[{"name":"q","vhost":"/","durable":"false","auto_delete":true}]}`, "QueueDeclare{Name:q AutoDelete:true}"},
+		"integers as floats or strings": {`{"queues":[{"name":"q","arguments":{"x-max-length":5.0,"x-message-ttl":"60000","x-other":"7"}}]}`, "QueueDeclare{Name:q Durable:true Args:[{x-max-length 5} {x-message-ttl 60000} {x-other 7}]}"},
+		"empty list as arguments":       {`{"exchanges":[{"name":"x","type":"fanout","arguments":[]}]}`, "ExchangeDeclare{Name:x Type:fanout Durable:true}"},
+		"numeric name":                  {`{"queues":[{"name":5}]}`, "QueueDeclare{Name:5 Durable:true}"},
+		"predeclared exchanges":         {`{"queues":[{"name":"q"}],"bindings":[{"source":"","destination":"q"}],"exchanges":[{"name":""},{"name":"amq.topic"}]}`, "QueueDeclare{Name:q Durable:true}"},
+		"default destination type":      {`{"queues":[{"name":"q"}],"bindings":[{"source":"amq.topic","destination":"q","routing_key":"k"}]}`, "QueueDeclare{Name:q Durable:true} QueueBind{Queue:q Exchange:amq.topic RoutingKey:k}"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := &managementtest.Node{}
 			if output := mustImport(t, n, c.text); output != "" {
-				t.Errorf("it said %q", output)
+				t.Errorf("output = %q, want none", output)
 			}
 			if got := strings.Join(n.Made, " "); got != c.want {
-				t.Errorf("made %s\nwant %s", got, c.want)
+				t.Errorf("declared %s\nwant %s", got, c.want)
 			}
 		})
 	}
@@ -101,10 +101,10 @@ func TestImportLenientParsing(t *testing.T) {
 func TestImportUserPasswords(t *testing.T) {
 	md5 := "AQIDBGxb0KNJl2lwiTXCqEm6tzM="
 	for name, c := range map[string]struct{ user, password string }{
-		"a plain password":          {`"password":"s3cret"`, "s3cret"},
-		"SHA-256":                   {`"password_hash":"` + meta.HashPassword([4]byte{1, 2, 3, 4}, "s3cret") + `"`, "s3cret"},
-		"MD5, by its name":          {`"password_hash":"` + md5 + `","hashing_algorithm":"rabbit_password_hashing_md5"`, "old"},
-		"MD5, which old files have": {`"password_hash":"` + md5 + `"`, "old"},
+		"a plain password": {`"password":"s3cret"`, "s3cret"},
+		"SHA-256":          {`"password_hash":"` + meta.HashPassword([4]byte{1, 2, 3, 4}, "s3cret") + `"`, "s3cret"},
+		"MD5, explicit":    {`"password_hash":"` + md5 + `","hashing_algorithm":"rabbit_password_hashing_md5"`, "old"},
+		"MD5, inferred":    {`"password_hash":"` + md5 + `"`, "old"},
 	} {
 		n := &managementtest.Node{}
 		mustImport(t, n, `{"users":[{"name":"bob","tags":"administrator, monitoring",`+c.user+`}]}`)
@@ -122,10 +122,10 @@ func TestImportClearsPassword(t *testing.T) {
 	mustImport(t, to, `{"users":[{"name":"guest","password":"guest"}]}`)
 	mustImport(t, to, exportJSON(t, from))
 	if to.View().User("guest").CheckPassword("guest") {
-		t.Error("it still has the one that a new cluster has")
+		t.Error("the default password is still valid")
 	}
 	if output := mustImport(t, to, `{"users":[{"name":"guest","password_hash":""}]}`, "--dry-run=true"); output != "Nothing was changed." {
-		t.Errorf("the second time: %q", output)
+		t.Errorf("second import: output = %q, want no changes", output)
 	}
 }
 
@@ -135,7 +135,7 @@ func TestQueueTypeSurvivesVHostDefault(t *testing.T) {
 	from.Apply(meta.VHostPut{Name: "/", DefaultQueueType: "quorum"})
 	mustImport(t, to, exportJSON(t, from))
 	if got, want := strings.Join(to.Made, " "), "QueueDeclare{Name:old Durable:true Args:[{x-queue-type classic}]}"; got != want {
-		t.Errorf("made %s\nwant %s", got, want)
+		t.Errorf("declared %s\nwant %s", got, want)
 	}
 }
 
@@ -150,7 +150,7 @@ func TestBindingArgumentTypesRoundTrip(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got, _ := o.Table("arguments").Get("price"); got != value {
-			t.Errorf("%T %v is in the file as %s, and comes back as %T %v", value, value, file, got, got)
+			t.Errorf("%T %v is exported as %s, and imported as %T %v", value, value, file, got, got)
 		}
 	}
 }
@@ -163,7 +163,7 @@ func TestImportKeepsOmittedFields(t *testing.T) {
 	first := exportJSON(t, n)
 	if output := mustImport(t, n, `{"users":[{"name":"bob","limits":{}}],"vhosts":[{"name":"v"}],
 		"parameters":[{"component":"vhost-limits","name":"limits","vhost":"v","value":{}}]}`, "--dry-run=true"); output != "Nothing was changed." {
-		t.Errorf("a file without news would make %q", output)
+		t.Errorf("dry run output = %q, want no changes", output)
 	}
 	mustImport(t, n, `{"users":[{"name":"bob","limits":{"max-connections":3}}],"vhosts":[{"name":"v","metadata":{"description":"new"}}]}`)
 	want := strings.NewReplacer(`{"max-channels":7}`, `{"max-channels":7,"max-connections":3}`, `"description":"d"`, `"description":"new"`).Replace(first)
@@ -206,15 +206,15 @@ Skipped: binding from 'jms' to 'q' in vhost '/': 'jms' does not exist and is not
 		t.Errorf("got\n%s\nwant\n%s", output, want)
 	}
 	if got := strings.Join(n.Made, " "); got != "QueueDeclare{Name:q Durable:true} QueueBind{Queue:q Exchange:amq.fanout}" {
-		t.Errorf("made %s", got)
+		t.Errorf("declared %s", got)
 	}
 	if n.View().Policy("/", "ha") != nil || len(n.View().Policy("/", "both").Definition) != 1 {
-		t.Error("of the policies, other parts are there than those that have a meaning")
+		t.Error("unsupported policies or keys were imported")
 	}
 }
 
 func TestDryRunListsOnlyMissingObjects(t *testing.T) {
-	n := &managementtest.Node{} // where Declare makes nothing
+	n := &managementtest.Node{} // the fake Declare creates nothing
 	mustImport(t, n, fromRabbitMQ)
 	want := "Create: exchange 'x' in vhost 'v'\nCreate: queue 'q' in vhost 'v'\nCreate: binding from 'x' to 'q' in vhost 'v' with routing key '#'\nNothing was changed."
 	if output := mustImport(t, n, fromRabbitMQ, "--dry-run=true"); output != want {
@@ -230,7 +230,7 @@ func TestDryRunChangesNothing(t *testing.T) {
 		t.Errorf("got %q, want %q", output, want)
 	}
 	if len(n.Made) > 0 || exportJSON(t, n) != before {
-		t.Errorf("made %q", n.Made)
+		t.Errorf("dry run made changes; declared %q", n.Made)
 	}
 }
 
@@ -262,7 +262,7 @@ func TestInvalidDefinitionsChangeNothing(t *testing.T) {
 			t.Errorf("%s: %v", c.text, err)
 		}
 		if exportJSON(t, n) != before {
-			t.Errorf("%s: it changed something", c.text)
+			t.Errorf("%s: the failed import changed the definitions", c.text)
 		}
 	}
 }

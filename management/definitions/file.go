@@ -10,8 +10,8 @@ import (
 	"warren/mq"
 )
 
-// File are what a cluster is made of, but its messages, in the form of
-// RabbitMQ's definition files, so that these move both ways.
+// File is a cluster's definitions: everything except its messages. The format is RabbitMQ's, so files can be
+// exchanged in both directions.
 type File struct {
 	RabbitMQ    string `json:"rabbitmq_version,omitempty"`
 	Rabbit      string `json:"rabbit_version,omitempty"` // the same under its old name
@@ -45,8 +45,8 @@ type userDefinition struct {
 	OldPassword  *OldPassword    `json:"old_password,omitempty"`
 }
 
-// vhostDefinition has what is said of a vhost twice: in Metadata RabbitMQ 4 looks for it,
-// and outside of it older ones and Warren's first builds.
+// vhostDefinition holds a vhost's properties twice: RabbitMQ 4 reads them from Metadata, while older versions
+// and Warren's first builds read the top-level fields.
 type vhostDefinition struct {
 	Name             string          `json:"name"`
 	Description      string          `json:"description,omitempty"`
@@ -70,7 +70,7 @@ func vhostMetadataOf(h *meta.VHost) vhostMetadata {
 	return vhostMetadata{h.Description, append([]string{}, h.Tags...), kind}
 }
 
-// limitsOf are the limits of a vhost as JSON.
+// limitsOf returns the limits of a vhost as JSON.
 func limitsOf(v *meta.View, vhost string) json.RawMessage {
 	if text, ok := v.Setting(meta.VHostLimits(vhost)); ok {
 		return json.RawMessage(text)
@@ -147,14 +147,13 @@ type bindingDefinition struct {
 	arguments
 }
 
-// PolicyComponent is the component under which RabbitMQ has operator policies among its
-// parameters.
+// PolicyComponent is the parameter component under which RabbitMQ stores operator policies.
 const PolicyComponent = "operator_policy"
 
-// Of reads the definitions out of a View: all that outlives its clients.
+// Export returns the definitions in a View: all objects that outlive their clients.
 func Of(v *meta.View) File { return export(v, File{}) }
 
-// OfBackup is Of for a backup, which ReadBackup reads.
+// ExportForBackup is like Export, with the additional fields that ReadBackup reads.
 func OfBackup(v *meta.View) File { return export(v, File{backup: true, ClusterID: v.ClusterID()}) }
 
 func export(v *meta.View, d File) File {
@@ -194,8 +193,8 @@ func queueTypeOf(q *meta.Queue) string {
 	return "classic"
 }
 
-// queue describes a durable queue so that an import makes it as it is. One that names no type is older than
-// its vhost's default: made again it would be of that type, and drop what fails too often.
+// queue describes a durable queue so that an import recreates it unchanged. A queue without an explicit type
+// predates its vhost's default type. Recreated with that default, it would drop messages that fail too often.
 func (d *File) queue(h *meta.VHost, q *meta.Queue) queueDefinition {
 	args, given := meta.CutGiven(q.Args)
 	if _, named := args.Get(queueType); !named && (defaultsToQuorum(h) || defaultsToStream(h)) {
@@ -205,7 +204,8 @@ func (d *File) queue(h *meta.VHost, q *meta.Queue) queueDefinition {
 	return queueDefinition{q.Name, q.VHost, true, q.AutoDelete, queueTypeOf(q), d.arguments(args), givenJSON(args, given)}
 }
 
-// OfVHost reads what is in a vhost, without its name: so it can be made in another one.
+// ExportVHost returns the definitions of one vhost without the vhost fields, so that they can be imported
+// into another.
 func OfVHost(v *meta.View, vhost string) map[string]any {
 	var d File
 	d.addVHost(v, vhost)
@@ -220,7 +220,7 @@ func OfVHost(v *meta.View, vhost string) map[string]any {
 		"parameters": d.Parameters, "policies": d.Policies, "queues": d.Queues, "exchanges": d.Exchanges, "bindings": d.Bindings,
 	} {
 		var items []map[string]json.RawMessage       // not any, which rounds large integers
-		if b, err := json.Marshal(all); err == nil { // they are made of what JSON has
+		if b, err := json.Marshal(all); err == nil { // always encodable
 			_ = json.Unmarshal(b, &items)
 		}
 		for _, item := range items {
@@ -231,14 +231,14 @@ func OfVHost(v *meta.View, vhost string) map[string]any {
 	return out
 }
 
-// addVHost adds what is in a vhost.
+// addVHost adds the objects in a vhost.
 func (d *File) addVHost(v *meta.View, vhost string) {
 	if text, ok := v.Setting(meta.VHostLimits(vhost)); ok {
 		d.Parameters = append(d.Parameters, parameterDefinition{vhost, LimitsComponent, LimitsName, json.RawMessage(text), nil, ""})
 	}
 	for p := range v.OperatorPolicies(vhost) {
 		x := policyDefinition{Pattern: p.Pattern, ApplyTo: p.ApplyTo, Definition: api.Properties(p.Definition), Priority: p.Priority}
-		if b, err := json.Marshal(x); err == nil { // it is made of what JSON has
+		if b, err := json.Marshal(x); err == nil { // always encodable
 			d.Parameters = append(d.Parameters, parameterDefinition{vhost, PolicyComponent, p.Name, b, givenJSON(p.Definition, p.Given), ""})
 		}
 	}
@@ -249,7 +249,7 @@ func (d *File) addVHost(v *meta.View, vhost string) {
 		d.Policies = append(d.Policies, policyDefinition{vhost, p.Name, p.Pattern, p.ApplyTo, api.Properties(p.Definition), p.Priority, givenJSON(p.Definition, p.Given)})
 	}
 	for q := range v.EachQueue(vhost) {
-		if q.Durable { // others end with a connection or a node
+		if q.Durable { // other queues are lost with their connection or node
 			d.Queues = append(d.Queues, d.queue(v.VHost(vhost), q))
 		}
 	}

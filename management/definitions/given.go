@@ -12,25 +12,25 @@ import (
 	"warren/mq/queuearg"
 )
 
-// Tools such as Terraform compare the arguments that they read with those that they sent, and replace a
-// queue if they differ. But a count that is sent as text must be stored as a number, and a queue without a
-// type gets that of its vhost. So the stored values come with a note on how they were given: a table with
-// the text of each such count, and no value for a type that was left out.
+// Tools such as Terraform compare the arguments that they read with those that they sent, and replace a queue
+// if they differ. But an integer that is sent as a string must be stored as a number, and a queue without a
+// type gets its vhost's default. The stored values therefore have an annotation with the form in which they
+// were given: a table with the original string of each such integer, and a nil value for an omitted type.
 
 const (
 	queueType = "x-queue-type"
-	// givenField has the note in a file, beside values that RabbitMQ and older releases can import.
+	// givenField holds the annotation in a file, next to values that RabbitMQ and older releases can import.
 	givenField = "as_given"
 )
 
-// isIntegerKey reports whether a key of a policy, or the queue argument "x-" + key, is a whole number.
+// isIntegerKey reports whether a policy key, or the queue argument "x-" + key, has an integer value.
 func isIntegerKey(key string) bool {
 	row := queuearg.Argument("x-" + key)
 	return row.Type == queuearg.Integer && !row.Exact
 }
 
-// normalizeIntegers returns a table whose counts are integers, and the texts that were given for them. The key of a
-// count begins with prefix.
+// normalizeIntegers returns a copy of t in which the integer keys have integer values, and the strings that
+// were given for them. Only keys that start with prefix are considered.
 func normalizeIntegers(t mq.Table, prefix string) (values, given mq.Table) {
 	values = slices.Clone(t)
 	for i, f := range values {
@@ -51,9 +51,9 @@ func normalizeIntegers(t mq.Table, prefix string) (values, given mq.Table) {
 	return values, given
 }
 
-// validAnnotations returns the entries of a note that agree with the values, in the order of those. Notes also come
-// from edited files and from clients, and must not misstate a value. Both tables may be long and repeat
-// keys, so the note is searched only once for each of the few keys that it can have.
+// validAnnotations returns the entries of an annotation that match the values, in the order of the values.
+// Annotations also come from edited files and from clients, and must not misstate a value. Both tables may be
+// long and repeat keys, so the annotation is searched only once for each of the few keys that it can have.
 func validAnnotations(values, given mq.Table) (kept mq.Table) {
 	var seen []string
 	for _, f := range values {
@@ -90,7 +90,7 @@ func GivenArguments(q *meta.Queue) mq.Table { return asGiven(meta.CutGiven(q.Arg
 // GivenDefinition returns the definition of a policy in the form in which it was given.
 func GivenDefinition(p *meta.Policy) mq.Table { return asGiven(p.Definition, p.Given) }
 
-// givenJSON is the note of some values for a file, or nil.
+// givenJSON returns the annotation of some values for a file, or nil.
 func givenJSON(values, given mq.Table) json.RawMessage {
 	if given = validAnnotations(values, given); len(given) == 0 {
 		return nil
@@ -98,8 +98,8 @@ func givenJSON(values, given mq.Table) json.RawMessage {
 	return api.Properties(given)
 }
 
-// annotate returns the values of a table as they are stored, and their note. earlier is the note that a file
-// has for them. There is none below meta.LevelGiven: older builds would show it, and export it in policies
+// annotate returns the values of a table as they are stored, and their annotation. earlier is the annotation
+// from a file. There is none below meta.LevelGiven: older builds would show it, and export it in policies
 // that they cannot import.
 func annotate(v *meta.View, t mq.Table, prefix string, earlier mq.Table) (values, given mq.Table) {
 	values, given = normalizeIntegers(t, prefix)
@@ -109,7 +109,7 @@ func annotate(v *meta.View, t mq.Table, prefix string, earlier mq.Table) (values
 	return values, validAnnotations(values, append(given, earlier...))
 }
 
-// QueueArguments returns the arguments with which a queue is declared that an operator gave args.
+// QueueArguments returns the arguments to declare a queue with, from those that an operator gave.
 func QueueArguments(v *meta.View, vhost string, args mq.Table) mq.Table {
 	return queueArguments(v, args, nil, defaultsToQuorum(v.VHost(vhost)))
 }
@@ -118,7 +118,8 @@ func defaultsToQuorum(h *meta.VHost) bool { return h != nil && h.DefaultQueueTyp
 
 func defaultsToStream(h *meta.VHost) bool { return h != nil && h.DefaultQueueType == "stream" }
 
-// queueArguments is QueueArguments with the note of a file. typed says that the broker adds a missing type.
+// queueArguments is QueueArguments with the annotation from a file. typed is true if the broker adds a
+// missing type.
 func queueArguments(v *meta.View, args, earlier mq.Table, typed bool) mq.Table {
 	args, inside := meta.CutGiven(args) // as an older build exports it
 	values, given := annotate(v, args, "x-", append(earlier, inside...))
@@ -128,7 +129,7 @@ func queueArguments(v *meta.View, args, earlier mq.Table, typed bool) mq.Table {
 	return meta.WithGiven(values, given)
 }
 
-// PolicyDefinition returns the Definition and the Given of a policy that an operator gave a definition.
+// PolicyDefinition returns a policy's Definition and Given, from the definition that an operator gave.
 func PolicyDefinition(v *meta.View, definition mq.Table) (values, given mq.Table) {
 	return annotate(v, definition, "", nil)
 }

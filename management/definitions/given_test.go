@@ -27,7 +27,7 @@ func TestNoAnnotationBelowFeatureLevel(t *testing.T) {
 		"policies":[{"name":"p","pattern":"","definition":{"max-length":"5","expires":9.0}}],
 		"queues":[{"name":"q","arguments":{"x-max-length":"5"}}]}`)
 	if got, want := strings.Join(n.Made, " "), "QueueDeclare{Name:q Durable:true Args:[{x-max-length 5}]}"; got != want {
-		t.Errorf("made %s\nwant %s", got, want)
+		t.Errorf("declared %s\nwant %s", got, want)
 	}
 	if got := string(api.Properties(definitions.GivenDefinition(n.View().Policy("/", "p")))); got != `{"expires":9,"max-length":5}` {
 		t.Errorf("the policy is %s", got)
@@ -60,10 +60,10 @@ func TestBackupPreservesAnnotation(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, want := strings.Join(to.Made, " "), "QueueDeclare{Name:q Durable:true Args:[{x-max-length 5} {x-warren-as-given [{x-max-length 5}]}] Restored:true}"; got != want {
-		t.Errorf("made %s\nwant %s", got, want)
+		t.Errorf("declared %s\nwant %s", got, want)
 	}
 	if to.View().Policy("/", "p") == nil {
-		t.Errorf("a policy with a key of mirroring is left out: %v", plan.LeftOut)
+		t.Errorf("policy with a mirroring key was skipped: %v", plan.LeftOut)
 	}
 }
 
@@ -77,7 +77,7 @@ func TestHeadersAreNotNormalized(t *testing.T) {
 	}
 }
 
-// Any client that declares a queue can send a note, and each listing of the queues reads it.
+// Any client that declares a queue can send an annotation, and each listing of the queues reads it.
 func TestLongAnnotationReadInLinearTime(t *testing.T) {
 	var args, annotation mq.Table
 	for i := range 100_000 {

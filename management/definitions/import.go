@@ -17,41 +17,39 @@ import (
 )
 
 const (
-	// importersMax is how many queues, exchanges or bindings are made at once.
+	// importersMax limits the concurrent declarations of queues, exchanges or bindings.
 	importersMax = 1024
-	// errorsShownMax is how many faults of a file are told at once.
+	// errorsShownMax limits the errors that are reported for one file.
 	errorsShownMax = 20
 )
 
-// Cluster is what definitions are made in. All methods may be called from any
-// number of goroutines at once.
+// Cluster is the target of an import. It is safe for concurrent use.
 type Cluster interface {
-	// View is the newest metadata that the node has applied.
+	// View returns the newest metadata that the node has applied.
 	View() *meta.View
-	// AdministerAll checks and commits changes that only add something. It
-	// returns how many were made, in their order, before the first error.
-	// Consecutive policies of a vhost are committed together, if they fit into one log entry.
+	// AdministerAll validates and commits additive changes in order. It returns the number committed before
+	// the first error. Consecutive policies of a vhost are committed together, if they fit into one log
+	// entry.
 	AdministerAll(ctx context.Context, all []meta.Op) (made int, err error)
-	// Passwords are how the node keeps new ones.
+	// Passwords returns the node's password configuration.
 	Passwords() *Passwords
-	// CheckChange says what AdministerAll would refuse, and CheckDeclaration what
-	// Declare would refuse of a queue or an exchange that is not there: with
-	// mq.NotImplemented, if RabbitMQ may have what it needs.
+	// CheckChange returns the error that AdministerAll would return. CheckDeclaration returns the error that
+	// Declare would return for a new queue or exchange; its code is mq.NotImplemented if RabbitMQ may support
+	// the feature.
 	CheckChange(op meta.Op) error
 	CheckDeclaration(vhost string, op mq.Op) error
-	// CheckBinding says what Declare would refuse of a binding from x to q, or to an
-	// exchange if q is nil. Neither needs to exist yet.
+	// CheckBinding returns the error that Declare would return for a binding from x to q, or to an exchange
+	// if q is nil. Neither needs to exist yet.
 	CheckBinding(x *meta.Exchange, b *meta.Binding, q *meta.Queue) error
 	// CheckLink validates the parameter of a link. If the parameter has a User, that user needs the permissions
 	// of the local ends. The result is the key of a local end without a login of its own, or "" if there is none.
 	CheckLink(p meta.Parameter) (local string, err error)
-	// Declare makes a queue, an exchange or a binding, if it is not there.
+	// Declare creates a queue, an exchange or a binding, unless it exists.
 	Declare(ctx context.Context, operator, vhost string, op mq.Op) error
 }
 
-// Import makes what a definitions file has, in the name of the node, and returns the plan that it
-// followed. It leaves out invalid links, which must not keep a node from starting. An error is an
-// api.Error if the file is at fault.
+// Import applies a definitions file on behalf of the node, and returns the plan. It skips invalid links,
+// which must not keep a node from starting. If the file is invalid, the error is an api.Error.
 func Import(ctx context.Context, cluster Cluster, file []byte) (*Plan, error) {
 	p, err := read(file, &Plan{cluster: cluster, vhost: "/", linkPolicy: validLinks})
 	if err != nil {
@@ -60,8 +58,7 @@ func Import(ctx context.Context, cluster Cluster, file []byte) (*Plan, error) {
 	return p, p.CarryOut(ctx, "warren")
 }
 
-// Read reads a file, and refuses one that has a fault. Some files are of one
-// vhost and do not name it: it is vhost.
+// Read validates a file, and plans its import. Entries that name no vhost belong to vhost.
 func Read(file []byte, cluster Cluster, vhost string) (*Plan, error) {
 	return read(file, &Plan{cluster: cluster, vhost: vhost})
 }
@@ -71,20 +68,20 @@ func ReadWithoutLinks(file []byte, cluster Cluster, vhost string) (*Plan, error)
 	return read(file, &Plan{cluster: cluster, vhost: vhost, linkPolicy: noLinks})
 }
 
-// ReadRanked is Read, but keeps a policy of which Warren supports no key. As in RabbitMQ, that policy
-// then hides those of lower priority.
+// ReadKeepingEmptyPolicies is Read, but keeps a policy of which Warren supports no key. As in RabbitMQ, that
+// policy then hides those of lower priority.
 func ReadRanked(file []byte, cluster Cluster) (*Plan, error) {
 	return read(file, &Plan{cluster: cluster, vhost: "/", keepEmptyPolicies: true})
 }
 
-// ReadBackup is ReadWithoutLinks for the definitions of a backup. It also plans the queues that the server has
-// named, because their messages need them.
+// ReadBackup is ReadWithoutLinks for the definitions of a backup. It also plans server-named queues, because
+// their messages need them.
 func ReadBackup(file []byte, cluster Cluster, vhost string) (*Plan, error) {
 	return read(file, &Plan{cluster: cluster, vhost: vhost, backup: true, linkPolicy: noLinks})
 }
 
-// ReadInto reads what a file has for vhosts as if all of it were for one, as RabbitMQ does. What
-// else is in the file does not count.
+// ReadInto plans the import of all vhost-scoped entries of a file into one vhost, as RabbitMQ does. It
+// ignores all other entries.
 func ReadInto(vhost string, file []byte, cluster Cluster) (*Plan, error) {
 	return read(file, &Plan{cluster: cluster, vhost: vhost, forceVHost: true})
 }
@@ -110,7 +107,7 @@ func joinErrors(all []string) string {
 	return strings.Join(all, "\n")
 }
 
-// Changes describes what CarryOut would create or update, one line each, in the order of the import.
+// Changes describes what Apply would create or update, one line each, in the order of the import.
 func (p *Plan) Changes() (lines []string) {
 	for _, x := range slices.Concat(p.adminChanges, p.exchanges, p.queues, p.bindings, p.vhostLimits, p.links) {
 		switch {
@@ -124,7 +121,7 @@ func (p *Plan) Changes() (lines []string) {
 	return lines
 }
 
-// Policies returns the policies and operator policies that CarryOut would create or update.
+// Policies returns the policies and operator policies that Apply would create or update.
 func (p *Plan) Policies() (all []meta.Policy) {
 	for _, x := range p.adminChanges {
 		if op, ok := x.change.(meta.PolicySet); ok {
@@ -163,9 +160,8 @@ func updates(v *meta.View, op meta.Op) bool {
 	return false
 }
 
-// CarryOut makes what the cluster lacks, in an order in which each thing finds what
-// it needs. What was made before an error stays, and importing the file again does
-// the rest.
+// Apply creates and updates the planned objects in dependency order. Changes made before an error are kept,
+// and importing the file again completes the rest.
 func (p *Plan) CarryOut(ctx context.Context, operator string) error {
 	total := len(p.adminChanges) + len(p.exchanges) + len(p.queues) + len(p.bindings) + len(p.vhostLimits) + len(p.links)
 	applied, err := p.changeAll(ctx, p.adminChanges)
@@ -185,26 +181,26 @@ func (p *Plan) CarryOut(ctx context.Context, operator string) error {
 	return nil
 }
 
-// changeAll makes changes in their order, until one fails. It returns how many there are now.
+// changeAll commits changes in order until one fails, and returns the number committed.
 func (p *Plan) changeAll(ctx context.Context, all []plannedOp) (applied int, err error) {
 	ops := make([]meta.Op, len(all))
 	for i := range ops {
 		ops[i] = all[i].change
 	}
-	if applied, err = p.cluster.AdministerAll(ctx, ops); err != nil && len(ops) > 0 { // the cluster can also fail without a change
+	if applied, err = p.cluster.AdministerAll(ctx, ops); err != nil && len(ops) > 0 { // the cluster can fail even if there are no changes
 		err = fmt.Errorf("%s: %w", all[min(applied, len(ops)-1)].what, err)
 	}
 	return applied, err
 }
 
-// importError is why an import came to an end.
+// importError describes why an import stopped, and how far it got.
 func importError(ctx context.Context, err error, applied, total int) error {
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return api.Refused(api.ExitUnavailable, "The import timed out after %d of %d objects. Run the command again with a longer --timeout to import the rest.", applied, total)
 	}
 	exit := api.ExitUnavailable
 	if e := (*mq.Error)(nil); errors.As(err, &e) && e.Code != mq.InternalError {
-		exit = api.ExitData // the file asks for what cannot be
+		exit = api.ExitData // the file requests something invalid
 	}
 	return api.Refused(exit, "%v\n%d of %d objects were imported. Run the command again to import the rest.", err, applied, total)
 }
@@ -233,15 +229,14 @@ func declareConcurrency(v *meta.View, all []plannedOp) int {
 	return importersMax
 }
 
-// declareAll makes things that do not need each other, until one fails. It returns how many
-// there are now.
+// declareAll declares independent objects concurrently until one fails, and returns the number declared.
 func (p *Plan) declareAll(ctx context.Context, operator string, all []plannedOp) (declared int, err error) {
 	var done atomic.Int64
 	work, failed := errgroup.WithContext(ctx)
 	work.SetLimit(declareConcurrency(p.cluster.View(), all))
 	for _, x := range all {
 		if failed.Err() != nil {
-			break // what has begun goes on
+			break // declarations in progress continue
 		}
 		if q, ok := x.op.(mq.QueueDeclare); ok && p.backup {
 			q.Restored = true
@@ -257,7 +252,7 @@ func (p *Plan) declareAll(ctx context.Context, operator string, all []plannedOp)
 	}
 	err = work.Wait()
 	if declared = int(done.Load()); err == nil && declared < len(all) {
-		err = ctx.Err() // the time was over before the last one could begin
+		err = ctx.Err() // ctx ended before all declarations started
 	}
 	return declared, err
 }

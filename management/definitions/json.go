@@ -12,8 +12,8 @@ import (
 	"strings"
 )
 
-// jsonValue is a value of a JSON file, with the line that it ends in. In v is nil, a bool,
-// a json.Number, a string, []part or map[string]part.
+// jsonValue is a parsed JSON value with its line number. v is nil, a bool, a json.Number, a string,
+// []jsonValue or map[string]jsonValue.
 type jsonValue struct {
 	line int
 	v    any
@@ -24,7 +24,7 @@ type jsonValue struct {
 // size has fewer values.
 const ValuesMax = 150_000
 
-// readJSON reads a text that is one JSON value.
+// readJSON parses a text that consists of one JSON value.
 func readJSON(text string) (jsonValue, error) {
 	r := newJSONParser(text, 1)
 	all, err := r.entry(ValuesMax)
@@ -94,14 +94,14 @@ func (s section) entries(limit int) iter.Seq2[jsonValue, error] {
 // space is white space in JSON.
 const space = " \t\r\n"
 
-// nestingMax is how many lists and objects may be in each other.
+// nestingMax limits the nesting of lists and objects.
 const nestingMax = 100
 
 type jsonParser struct {
 	d      *json.Decoder
 	text   string
-	offset int // bytes of text
-	line   int // that these end in
+	offset int // bytes of text consumed
+	line   int // line number at offset
 	depth  int
 
 	values, limit int  // of the current entry
@@ -193,7 +193,7 @@ func (r *jsonParser) advanceTo(offset int) {
 	r.offset = offset
 }
 
-// syntaxError says in which line a file stops being JSON.
+// syntaxError adds the line number to a parse error.
 func (r *jsonParser) syntaxError(err error) error {
 	var syntax *json.SyntaxError
 	if errors.As(err, &syntax) {

@@ -77,16 +77,16 @@ func canonical(p jsonValue) string {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)
 	e.SetEscapeHTML(false)     // URIs contain &
-	_ = e.Encode(plainJSON(p)) // it was JSON
+	_ = e.Encode(plainJSON(p)) // parsed JSON always encodes
 	return strings.TrimSpace(b.String())
 }
 
-// linkPolicy says how an import treats links.
+// linkPolicy selects how an import treats links.
 type linkPolicy uint8
 
 const (
-	allLinks   linkPolicy = iota // an invalid link is a fault of the file
-	validLinks                   // an invalid link is left out
+	allLinks   linkPolicy = iota // an invalid link is an error
+	validLinks                   // an invalid link is skipped
 	noLinks
 )
 
@@ -130,7 +130,7 @@ func describeLink(x entryKey) string {
 	return fmt.Sprintf("%s '%s' in vhost '%s'", x.Component, x.Name, x.VHost)
 }
 
-// NewLinks describes the parameters of links that CarryOut adds or changes.
+// NewLinks describes the parameters of links that Apply adds or changes.
 func (p *Plan) NewLinks() (all []string) {
 	for _, x := range p.links {
 		all = append(all, x.what)

@@ -25,7 +25,7 @@ func TestLinksImportedLast(t *testing.T) {
 	}
 	want := []string{"Create: policy 'p' in vhost '/'", "Create: queue 'q' in vhost '/'", "Create: shovel 's' in vhost '/'", "Create: federation-upstream 'u' in vhost '/'"}
 	if got := p.Changes(); !slices.Equal(got, want) || p.LeftOut != nil {
-		t.Errorf("planned %q, and left out %q", got, p.LeftOut)
+		t.Errorf("planned %q, skipped %q", got, p.LeftOut)
 	}
 }
 
@@ -39,11 +39,11 @@ func TestInvalidLinkFailsImportButNotStartup(t *testing.T) {
 		t.Errorf("without links: %+v, %v", p, err)
 	}
 	if p, err := definitions.ReadBackup([]byte(linksFile), n, "/"); err != nil || p.NewLinks() != nil {
-		t.Errorf("of a backup: %+v, %v", p, err)
+		t.Errorf("ReadBackup: %+v, %v", p, err)
 	}
 	p, err := definitions.Import(t.Context(), n, file)
 	if err != nil || len(p.LeftOut) != 1 {
-		t.Fatalf("at the start: %+v, %v", p, err)
+		t.Fatalf("Import at startup: %+v, %v", p, err)
 	}
 	if all := definitions.Links(n.View(), "/"); len(all) != 1 || all[0].Name != "u" {
 		t.Errorf("imported %v, want only the upstream", all)

@@ -9,7 +9,7 @@ import (
 // Names are the users that a file defines, and the users and vhosts that it refers to.
 type Names struct{ Defined, Users, VHosts []string }
 
-// NamesOf collects the names of a file, each once. It skips the parts that Read would refuse.
+// NamesOf collects the distinct names in a file. It skips the parts that Read would reject.
 func NamesOf(file []byte) (n Names) {
 	text, _ := textfile.Decode(file)
 	all, _ := readJSON(text)

@@ -10,8 +10,8 @@ import (
 	"warren/mq"
 )
 
-// Object is a JSON object that a request brings. Its values are taken as those of a
-// definitions file are.
+// Object is the JSON object in a request body. Its values are parsed as leniently as those of a definitions
+// file.
 type Object struct {
 	record
 	found errorList
@@ -36,31 +36,31 @@ func ParseObject(text []byte) (*Object, error) {
 	return o, nil
 }
 
-// Has reports whether the object says anything of a key.
+// Has reports whether a key has a non-null value.
 func (o *Object) Has(key string) bool { return o.has(key) }
 
-// Text, Flag, Whole, List and Table read a value. One of another type is a fault.
+// Text, Flag, Int, List and Table return a value. A value of another type is recorded as an error.
 func (o *Object) Text(key string) string                 { return o.text(key, "") }
 func (o *Object) Flag(key string) bool                   { return o.flag(key, false) }
 func (o *Object) Whole(key string, fallback int64) int64 { return o.integer(key, fallback) }
 func (o *Object) List(key string) []string               { return append([]string{}, o.list(key)...) }
 func (o *Object) Table(key string) mq.Table              { return o.table(key) }
 
-// Object is an object in this one. What is wrong with it is a fault of this one.
+// Object returns a nested object. Its errors are recorded in o.
 func (o *Object) Object(key string) *Object {
 	return &Object{record: record{line: 1, what: key, fields: o.object(key), faults: o.faults}}
 }
 
-// Short is a text of at most 255 bytes, such as a routing key.
+// ShortString returns a string of at most 255 bytes, such as a routing key.
 func (o *Object) Short(key string) string { return o.shortString(key) }
 
-// Needed is a text that must be there.
+// RequiredText returns a string, and records an error if it is missing.
 func (o *Object) Needed(key string) string {
 	o.Must(key)
 	return o.text(key, "")
 }
 
-// Must notes a fault for each key that is missing.
+// Require records an error for each key that is missing.
 func (o *Object) Must(keys ...string) {
 	for _, key := range keys {
 		if _, ok := o.fields[key]; !ok {
@@ -69,16 +69,16 @@ func (o *Object) Must(keys ...string) {
 	}
 }
 
-// JSON is a value as JSON.
+// JSON returns a value encoded as JSON.
 func (o *Object) JSON(key string) string {
 	b, err := json.Marshal(plainJSON(o.fields[key]))
-	if err != nil { // it was JSON
+	if err != nil { // unreachable: the value was parsed from JSON
 		return "null"
 	}
 	return string(b)
 }
 
-// Err is what is wrong with the values that were read.
+// Err returns the errors recorded for the values that were read.
 func (o *Object) Err() error {
 	if len(o.found) == 0 {
 		return nil

@@ -9,15 +9,15 @@ import (
 	"warren/fsm/meta"
 )
 
-// OldPassword is one that lets a user in beside the present one, as definitions files and the HTTP
-// API have it. RabbitMQ knows none, and leaves it out when it imports a user.
+// OldPassword is a previous password that is still valid, in the format of definitions files and the HTTP
+// API. RabbitMQ has no such field, and ignores it when it imports a user.
 type OldPassword struct {
 	PasswordHash string `json:"password_hash"`
 	Algorithm    string `json:"hashing_algorithm"`
-	Until        string `json:"until,omitempty"` // RFC 3339; until it is removed if empty
+	Until        string `json:"until,omitempty"` // RFC 3339; empty means no expiry
 }
 
-// OldPasswordOf is a user's, nil if there is none.
+// OldPasswordOf returns a user's old password, or nil.
 func OldPasswordOf(v *meta.View, user string) *OldPassword {
 	p := v.OldPassword(user, time.Now().UnixMilli())
 	if p == nil {
@@ -26,7 +26,7 @@ func OldPasswordOf(v *meta.View, user string) *OldPassword {
 	return &OldPassword{PasswordHash: p.Hash, Algorithm: algorithmOrDefault(p.Password), Until: FormatUntil(p.UntilMs)}
 }
 
-// FormatUntil is when an old password ends, "" for never.
+// FormatUntil formats the expiry of an old password; "" means never.
 func FormatUntil(ms int64) string {
 	if ms == 0 {
 		return ""
@@ -36,8 +36,8 @@ func FormatUntil(ms int64) string {
 
 var daysPattern = regexp.MustCompile(`^([0-9]{1,5})d(.*)$`)
 
-// ParseUntil reads for how long an old password counts: a time such as 7d or 1h30m, the moment of its
-// end in RFC 3339, or forever, which is 0. It is whole seconds, as files have it.
+// ParseUntil parses the expiry of an old password: a duration such as 7d or 1h30m, a time in RFC 3339, or
+// "forever", which returns 0. The result is truncated to seconds, the precision of definitions files.
 func ParseUntil(text string, now time.Time) (ms int64, err error) {
 	if text == "forever" {
 		return 0, nil
@@ -64,8 +64,8 @@ func ParseUntil(text string, now time.Time) (ms int64, err error) {
 	return end.Unix() * 1000, nil
 }
 
-// planOldPassword plans the old password of a user. again says that the user's present one changes, and
-// with it the old one goes.
+// planOldPassword plans the old password of a user. If passwordChanged is set, the change deletes the stored
+// old password, so it must be written again.
 func (p *Plan) planOldPassword(r *record, user string, passwordChanged bool) {
 	if !r.has("old_password") {
 		return

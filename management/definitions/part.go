@@ -8,7 +8,7 @@ import (
 	"warren/fsm/meta"
 )
 
-// entryKey is what tells where a thing in a definitions file belongs.
+// entryKey holds the fields that identify an entry of a definitions file.
 type entryKey struct {
 	Name        string `json:"name"`
 	VHost       string `json:"vhost"`
@@ -19,10 +19,9 @@ type entryKey struct {
 	Component   string `json:"component"`
 }
 
-// Part is a file of what another one, which this product wrote, has of one vhost: all of it,
-// or some of its queues. Of these the cluster has its own vhost, policies and bindings: a queue
-// that is incomplete comes with its bindings, and the exchanges that they are from. Permissions are
-// left out of users that are not there.
+// Subset returns the part of a Warren export that belongs to one vhost: all of it, or only some queues. In
+// the latter case the cluster keeps its own vhost, policies and bindings, except that an incomplete queue
+// comes with its bindings and their source exchanges. Permissions of users that do not exist are omitted.
 func Part(file []byte, v *meta.View, vhost string, queues []string) ([]byte, error) {
 	var all map[string]json.RawMessage
 	if err := json.Unmarshal(file, &all); err != nil {
@@ -30,7 +29,7 @@ func Part(file []byte, v *meta.View, vhost string, queues []string) ([]byte, err
 	}
 	queues, _ = cutContinued(queues)
 	sections, missing := map[string][]json.RawMessage{}, slices.Clone(queues)
-	hasVHost, sources := false, map[string]bool{} // exchanges
+	hasVHost, sources := false, map[string]bool{} // sources holds exchange names
 	for _, name := range []string{"vhosts", "permissions", "topic_permissions", "parameters", "policies", "queues", "bindings", "exchanges"} {
 		var entries []json.RawMessage
 		if err := json.Unmarshal(all[name], &entries); len(all[name]) > 0 && err != nil {
@@ -79,15 +78,15 @@ func Part(file []byte, v *meta.View, vhost string, queues []string) ([]byte, err
 	return json.Marshal(sections)
 }
 
-// incomplete reports whether a queue is missing, or a restore that made it was cut off.
+// incomplete reports whether a queue is missing, or the restore that created it was interrupted.
 func incomplete(v *meta.View, vhost, queue string) bool {
 	_, marked := v.Setting(meta.Restoring(vhost, queue))
 	return marked || v.Queue(vhost, queue) == nil
 }
 
-// Marks returns the changes to make before and after the import of a Part. In between, its queues
-// count as incomplete even if they exist, so a repeated restore makes the rest of their bindings.
-// A queue that is continued stays marked for the next piece.
+// RestoreMarkers returns the changes to make before and after the import of a Subset. In between, its queues
+// count as incomplete even if they exist, so a repeated restore creates their remaining bindings. A queue
+// that is continued stays marked for the next piece.
 func Marks(v *meta.View, vhost string, queues []string) (before, after []meta.Op) {
 	queues, ending := cutContinued(queues)
 	for _, queue := range queues {
@@ -102,7 +101,7 @@ func Marks(v *meta.View, vhost string, queues []string) (before, after []meta.Op
 	return before, after
 }
 
-// WithoutUser is a file without one of its users. What that one may do stays in it.
+// WithoutUser returns a file without one of its users. That user's permissions stay in the file.
 func WithoutUser(file []byte, name string) ([]byte, error) {
 	var all map[string]json.RawMessage
 	if err := json.Unmarshal(file, &all); err != nil {

@@ -10,10 +10,10 @@ import (
 	"warren/mq"
 )
 
-// Passwords are how a node keeps new passwords, and which ones it takes. The keys and their meaning
-// are RabbitMQ's: a hash is taken as it is, and so is that a user shall have no password.
+// Passwords configures the hashing and validation of new passwords. The keys and their meaning are
+// RabbitMQ's: pre-hashed passwords, and the removal of a password, are not validated.
 type Passwords struct {
-	// Algorithm is one of those that hashes are made with, HashSHA256 if empty.
+	// Algorithm is the hash algorithm; empty means HashSHA256.
 	Algorithm string
 	// Validator is AcceptEverything if empty.
 	Validator string
@@ -21,14 +21,14 @@ type Passwords struct {
 	Regexp    string // for MatchRegexp
 }
 
-// The validators. Each has its own key for what it wants.
+// The validators. Each has its own configuration key.
 const (
 	AcceptEverything = "rabbit_credential_validator_accept_everything"
 	MinLength        = "rabbit_credential_validator_min_password_length"
 	MatchRegexp      = "rabbit_credential_validator_password_regexp"
 )
 
-// Validate says why no password could be kept by p.
+// Validate checks the configuration.
 func (p *Passwords) Validate() error {
 	if p.Algorithm != "" && meta.SaltBytes(p.Algorithm) == 0 {
 		return fmt.Errorf("password_hashing_module: %q must be one of %s", p.Algorithm, meta.HashAlgorithms)
@@ -48,7 +48,7 @@ func (p *Passwords) Validate() error {
 	return nil
 }
 
-// Check refuses a password that users may not choose.
+// Check returns an error if the validator rejects a password.
 func (p *Passwords) Check(password string) error {
 	switch p.Validator {
 	case MinLength:
@@ -63,7 +63,7 @@ func (p *Passwords) Check(password string) error {
 	return nil
 }
 
-// New is a password that was chosen, as it is kept.
+// New validates and hashes a new password.
 func (p *Passwords) New(password string) (meta.Password, error) {
 	if err := p.Check(password); err != nil {
 		return meta.Password{}, err
@@ -71,8 +71,8 @@ func (p *Passwords) New(password string) (meta.Password, error) {
 	return p.Hash(password), nil
 }
 
-// Again is New for a user who may have that password already. Then it stays, with all that belongs to
-// it: the user's sessions and old password.
+// NewIfChanged is like New, but returns current if that is the same password with the same algorithm. The
+// user's sessions and old password then stay valid.
 func (p *Passwords) Again(current meta.Password, password string) (meta.Password, error) {
 	if algorithmOrDefault(current) == algorithmOrDefault(meta.Password{Algorithm: p.Algorithm}) && current.Is(password) {
 		return current, p.Check(password)
@@ -82,8 +82,8 @@ func (p *Passwords) Again(current meta.Password, password string) (meta.Password
 
 func algorithmOrDefault(p meta.Password) string { return cmp.Or(p.Algorithm, meta.HashSHA256) }
 
-// Hash is a password as the metadata and definitions files have it. Nobody can log in with an empty
-// one.
+// Hash returns a password in the form stored in the metadata and in definitions files. An empty password
+// yields no hash, which disables password login.
 func (p *Passwords) Hash(password string) meta.Password {
 	if password == "" {
 		return meta.Password{}
@@ -94,8 +94,8 @@ func (p *Passwords) Hash(password string) meta.Password {
 	return meta.NewPassword(algorithm, salt, password)
 }
 
-// ParseAlgorithm takes RabbitMQ's names of algorithms: those of its files, and the short ones of its
-// command line.
+// ParseAlgorithm accepts RabbitMQ's algorithm names: the long ones of its files, and the short ones of its
+// CLI.
 func ParseAlgorithm(name string) (string, error) {
 	const prefix = "rabbit_password_hashing_"
 	short := strings.ReplaceAll(strings.ToLower(strings.TrimPrefix(name, prefix)), "-", "_")

@@ -18,7 +18,7 @@ func TestPasswordValidators(t *testing.T) {
 		{definitions.Passwords{BytesMin: 9, Regexp: "^x"}, "short", "-"},
 		{definitions.Passwords{Validator: definitions.AcceptEverything, BytesMin: 9}, "", "-"},
 		{definitions.Passwords{Validator: definitions.MinLength, BytesMin: 5}, "guest", "guess"[:4]},
-		{definitions.Passwords{Validator: definitions.MinLength, BytesMin: 5}, "äöü", ""}, // bytes count
+		{definitions.Passwords{Validator: definitions.MinLength, BytesMin: 5}, "äöü", ""}, // the length is in bytes
 		{definitions.Passwords{Validator: definitions.MatchRegexp, Regexp: "[0-9]"}, "a1b", "ab"},
 		{definitions.Passwords{Validator: definitions.MatchRegexp, Regexp: "^(?=.*[a-z])(?=.*[0-9]).{8,}$"}, "abcdefg1", "abcdefgh"},
 	} {
@@ -26,10 +26,10 @@ func TestPasswordValidators(t *testing.T) {
 			t.Errorf("%+v: %v", c.rules, err)
 		}
 		if p, err := c.rules.New(c.accepted); err != nil || c.accepted != "" && !p.Is(c.accepted) {
-			t.Errorf("%+v: %q is not taken: %+v, %v", c.rules, c.accepted, p, err)
+			t.Errorf("%+v: %q was rejected: %+v, %v", c.rules, c.accepted, p, err)
 		}
 		if p, err := c.rules.New(c.rejected); c.rejected != "-" && err == nil {
-			t.Errorf("%+v: %q is taken: %+v", c.rules, c.rejected, p)
+			t.Errorf("%+v: %q was accepted: %+v", c.rules, c.rejected, p)
 		}
 	}
 }
@@ -60,7 +60,7 @@ func TestHashUsesConfiguredAlgorithm(t *testing.T) {
 		}
 	}
 	if name, err := definitions.ParseAlgorithm("scrypt"); err == nil {
-		t.Errorf("scrypt is %s", name)
+		t.Errorf("ParseAlgorithm(scrypt) = %s, want an error", name)
 	}
 }
 
@@ -104,7 +104,7 @@ func TestParseUntil(t *testing.T) {
 	}
 }
 
-// A hash is not checked: nobody knows what it was made of.
+// A hash cannot be validated, because its password is unknown.
 func TestImportValidatesPasswordsButNotHashes(t *testing.T) {
 	rules := definitions.Passwords{Algorithm: meta.HashPBKDF2, Validator: definitions.MinLength, BytesMin: 5}
 	n := &managementtest.Node{Chosen: rules}

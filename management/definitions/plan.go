@@ -17,55 +17,51 @@ import (
 	"warren/mq/queuearg"
 )
 
-// An import is planned before anything is made, so that a file with a fault
-// changes nothing. What is there already stays: a file adds, and takes nothing away
-// that it does not name.
-
-// Plan is what a definitions file comes to in a cluster.
+// Plan is the set of changes that importing a definitions file makes to a cluster.
 type Plan struct {
 	cluster           Cluster
 	view              *meta.View
-	vhost             string // for files of one vhost, which do not name it
-	forceVHost        bool   // whatever the file says: all is for that vhost
-	backup            bool   // the file is a backup's, and messages follow
-	keepEmptyPolicies bool   // see ReadRanked
-	fromWarren        bool   // the file was exported by Warren
+	vhost             string // for entries that name no vhost
+	forceVHost        bool   // import all entries into vhost, whichever they name
+	backup            bool   // the file is from a backup, and messages follow
+	keepEmptyPolicies bool   // see ReadKeepingEmptyPolicies
+	fromWarren        bool
 
 	linkPolicy linkPolicy
 
-	// LeftOut is what the cluster cannot have, and why.
+	// Skipped describes the entries that the cluster does not support, with the reasons.
 	LeftOut []string
-	// HeldLinks describes the links of the file that are not imported, for any reason.
+	// SkippedLinks describes the links of the file that are not imported, for any reason.
 	HeldLinks []string
-	// HeldStreams is set if streams, or keys of their policies, are left out because of the feature level.
+	// SkippedStreams is set if streams, or keys of their policies, are skipped because of the feature level.
 	HeldStreams bool
 	faults      errorList
 
-	adminChanges                []plannedOp // users, vhosts and what is said of them
+	adminChanges                []plannedOp // users, vhosts, permissions, policies and global parameters
 	exchanges, queues, bindings []plannedOp
-	vhostLimits                 []plannedOp // of vhosts: one may have more queues than may be made in it now
+	vhostLimits                 []plannedOp // after the queues: a vhost may have more queues than its limit allows
 	links                       []plannedOp // after the queues: a link would declare a missing one without its arguments
 	hasVHost, hasUser           map[string]bool
-	vhosts                      map[string]*meta.VHost // as they are planned
+	vhosts                      map[string]*meta.VHost // including planned changes
 	hasQueue, hasExchange       map[objectKey]mq.Op    // the declarations that are planned
 }
 
-// errorsMax is the number of faults after which the rest of a file is not read.
+// errorsMax is the number of errors after which the rest of a file is not read.
 const errorsMax = 1000
 
-// objectKey is a queue or an exchange.
+// objectKey identifies a queue or an exchange.
 type objectKey struct{ vhost, name string }
 
-// plannedOp is one thing that is to be made.
+// plannedOp is one planned metadata change or declaration.
 type plannedOp struct {
 	what   string
-	change meta.Op // of accounts
+	change meta.Op // for a metadata change
 	vhost  string
-	op     mq.Op // of the others
+	op     mq.Op // for a declaration
 	exists bool  // the binding exists; it is declared all the same, because the View may be stale
 }
 
-// read reads a file. The plan can be carried out if there are no faults.
+// read parses a file. The plan can be applied if no errors were recorded.
 func (p *Plan) read(text string) error {
 	p.view, p.hasVHost, p.hasUser = p.cluster.View(), map[string]bool{}, map[string]bool{}
 	p.hasQueue, p.hasExchange = map[objectKey]mq.Op{}, map[objectKey]mq.Op{}
@@ -122,7 +118,6 @@ func (x plannedOp) policyVHost() string {
 	return op.VHost
 }
 
-// planAdminChange plans a change.
 func (p *Plan) planAdminChange(r *record, what string, op meta.Op) {
 	p.planChange(&p.adminChanges, r, what, op)
 }

@@ -13,15 +13,15 @@ import (
 	"warren/mq/fieldtable"
 )
 
-// record is an object of a definitions file. Its values are taken as people and
-// tools write them: a number or "true" as text, a whole number with a point, a
-// list as text with commas. What cannot be meant is a fault.
+// record is an object in a definitions file. Its values are parsed leniently, as people and tools write them:
+// a number or boolean as a string, an integer with a decimal point, a list as a comma-separated string. Any
+// other value is recorded as an error.
 type record struct {
 	line   int
 	fields map[string]jsonValue
 	faults *errorList
-	what   string // for faults, once it is known
-	stored bool   // a cluster has held it, so limits on new input do not apply
+	what   string // describes the record in errors
+	stored bool   // it comes from a cluster's state, so limits on new input do not apply
 }
 
 const (
@@ -32,14 +32,14 @@ const (
 	shortBytesMax = 255
 )
 
-// errorList is what is wrong with a file.
+// errorList collects the errors of a file.
 type errorList []string
 
 func (f *errorList) add(line int, format string, args ...any) {
 	*f = append(*f, fmt.Sprintf(format, args...)+fmt.Sprintf(" (line %d)", line))
 }
 
-// has reports whether the file says anything of a key.
+// has reports whether a key has a non-null value.
 func (r *record) has(key string) bool { return r.fields[key].v != nil }
 
 func (r *record) addTypeError(key, want string) {
@@ -47,7 +47,7 @@ func (r *record) addTypeError(key, want string) {
 	r.faults.add(max(r.line, p.line), "%s: '%s' must be %s", r.what, key, want)
 }
 
-// text is a text, or otherwise if the file has none.
+// text returns a string value, or fallback if the key is missing.
 func (r *record) text(key, fallback string) string {
 	switch v := r.fields[key].v.(type) {
 	case nil:
@@ -61,7 +61,7 @@ func (r *record) text(key, fallback string) string {
 	return fallback
 }
 
-// shortString is a text that clients must be able to send as a short string.
+// shortString returns a string that must fit an AMQP short string.
 func (r *record) shortString(key string) string {
 	s := r.text(key, "")
 	if len(s) > shortBytesMax && !r.stored {
@@ -70,7 +70,7 @@ func (r *record) shortString(key string) string {
 	return s
 }
 
-// requiredText is a text that must be there.
+// requiredText returns a string, and records an error if it is missing.
 func (r *record) requiredText(key string) string {
 	if !r.has(key) {
 		r.faults.add(r.line, "%s: '%s' is missing", r.what, key)
@@ -104,7 +104,7 @@ func (r *record) integer(key string, fallback int64) int64 {
 	return fallback
 }
 
-// parseInteger reads 5, 5.0 and "5".
+// parseInteger accepts 5, 5.0 and "5".
 func parseInteger(v any) (int64, bool) {
 	text := ""
 	switch v := v.(type) {
@@ -122,7 +122,7 @@ func parseInteger(v any) (int64, bool) {
 	return int64(f), err == nil && f == math.Trunc(f) && math.Abs(f) < 1<<53
 }
 
-// list is a list of strings, or a text with commas.
+// list returns a list of strings, which may be given as a comma-separated string.
 func (r *record) list(key string) (all []string) {
 	switch v := r.fields[key].v.(type) {
 	case nil:
@@ -144,8 +144,7 @@ func (r *record) list(key string) (all []string) {
 	return nil
 }
 
-// object is an object; an empty list stands for an empty one in files that Erlang
-// wrote.
+// object returns an object value. Files written by Erlang encode an empty object as an empty list.
 func (r *record) object(key string) map[string]jsonValue {
 	switch v := r.fields[key].v.(type) {
 	case nil:
@@ -161,8 +160,8 @@ func (r *record) object(key string) map[string]jsonValue {
 	return nil
 }
 
-// table are the arguments of a queue, an exchange or a binding, or the definition
-// of a policy, sorted by key. Text stays text.
+// table returns the arguments of a queue, an exchange or a binding, or the definition of a policy, sorted by
+// key. Strings are not converted.
 func (r *record) table(key string) mq.Table {
 	object := r.object(key)
 	var t mq.Table
@@ -186,7 +185,7 @@ func (r *record) table(key string) mq.Table {
 	return t
 }
 
-// plainJSON is a value as a file would have it.
+// plainJSON converts a jsonValue to plain Go values, without line numbers.
 func plainJSON(p jsonValue) any {
 	switch v := p.v.(type) {
 	case []jsonValue:

@@ -6,21 +6,20 @@ import (
 	"slices"
 )
 
-// The definitions of a backup can be larger than a request may be. They are then restored in
-// pieces. Each piece is a definitions file that is complete in itself: it repeats the users, vhosts,
-// exchanges and queues that its entries refer to, and an import leaves these as they are if it
-// finds them.
+// The definitions of a backup can exceed the size of a request, and are then restored in pieces. Each piece
+// is a self-contained definitions file: it repeats the users, vhosts, exchanges and queues that its entries
+// refer to, and an import leaves these unchanged if they exist.
 
 // Piece is a definitions file with some entries of a larger one.
 type Piece struct {
 	File []byte
-	// Queues are the names of the queues in it, for Part and Marks. An empty name at the end says that
-	// the next piece has more bindings of the last queue. A node of an older build refuses that name,
-	// and so cannot take the queue for complete.
+	// Queues are the names of the queues in it, for Subset and RestoreMarkers. A final empty name means that
+	// the next piece has more bindings of the last queue. A node of an older build rejects that name, so it
+	// cannot mistake the queue for complete.
 	Queues []string
 }
 
-// continued ends Piece.Queues if the last queue's bindings go on.
+// continued ends Piece.Queues if the last queue has more bindings in the next piece.
 const continued = ""
 
 // cutContinued returns the names in Piece.Queues, and those of them whose bindings end in the piece.
@@ -38,10 +37,10 @@ type entry struct {
 	text    json.RawMessage
 }
 
-// entryRef is how entries refer to each other.
+// entryRef is a reference from one entry to another.
 type entryRef struct{ section, vhost, name string }
 
-// dependencies names the entries that must be imported with or before e.
+// dependencies returns the entries that must be imported with or before e.
 func (e *entry) dependencies() []entryRef {
 	all := []entryRef{{"vhosts", "", e.VHost}}
 	switch e.section {
@@ -55,8 +54,8 @@ func (e *entry) dependencies() []entryRef {
 	return all
 }
 
-// Split divides a file that this product wrote into pieces of about size bytes, to be imported in
-// their order. With a vhost, they have only what Part may want of that vhost and those queues.
+// Split divides a Warren export into pieces of about size bytes, to be imported in order. If vhost is set,
+// they contain only what Subset may select for that vhost and those queues.
 func Split(file []byte, size int, vhost *string, queues []string) ([]Piece, error) {
 	all, err := readEntries(file)
 	if err != nil {
@@ -82,13 +81,13 @@ func Split(file []byte, size int, vhost *string, queues []string) ([]Piece, erro
 	return s.pack(steps)
 }
 
-// readEntries returns the entries of a file in the order in which an import makes them.
+// readEntries returns the entries of a file in import order.
 func readEntries(file []byte) (all []*entry, err error) {
 	var sections map[string]json.RawMessage
 	if err := json.Unmarshal(file, &sections); err != nil {
 		return nil, err
 	}
-	var limits []*entry // last: a vhost may have more queues than its limit lets be made
+	var limits []*entry // last: a vhost may have more queues than its limit allows
 	for _, section := range []string{"users", "vhosts", "permissions", "topic_permissions", "parameters", "global_parameters", "policies", "exchanges", "queues", "bindings"} {
 		var texts []json.RawMessage
 		if err := json.Unmarshal(sections[section], &texts); len(sections[section]) > 0 && err != nil {
@@ -109,7 +108,7 @@ func readEntries(file []byte) (all []*entry, err error) {
 	return append(all, limits...), nil
 }
 
-// step is some entries that stay in one piece.
+// step is a group of entries that stay in one piece.
 type step struct {
 	entries   []*entry
 	continued bool // the next step has more bindings of its queue
@@ -150,7 +149,7 @@ func (s *splitter) withPoliciesTogether(all []*entry) (steps []step) {
 	return steps
 }
 
-// withBindings returns each queue with its bindings: Part restores these only with a queue that is
+// withBindings returns each queue with its bindings: Subset restores these only with a queue that is
 // incomplete. A queue takes several steps only if its bindings fill a piece.
 func (s *splitter) withBindings(all []*entry, vhost string, queues []string) (steps []step, err error) {
 	bindings := map[string][]*entry{}
@@ -198,8 +197,8 @@ func (s *splitter) pack(steps []step) (pieces []Piece, err error) {
 	return pieces, nil
 }
 
-// add puts an entry into the piece, with what it needs. e is nil for one that the file lacks, such
-// as a predeclared exchange.
+// add adds an entry and its dependencies to the piece. e is nil for one that the file lacks, such as a
+// predeclared exchange.
 func (s *splitter) add(e *entry) {
 	if e == nil || s.has[e] {
 		return

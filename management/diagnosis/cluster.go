@@ -145,7 +145,8 @@ func (s *State) majorityFindings() []Finding {
 	return []Finding{clusterFinding(MajorityLost, Critical, template, v).advise(adviceNoMajority, ctl("await_online_nodes", strconv.Itoa(needed)))}
 }
 
-// nodeDown mentions forget_cluster_node only while all groups have a majority. It is refused otherwise.
+// nodeDown mentions forget_cluster_node only while all groups have a majority, because the command fails
+// otherwise.
 func (s *State) nodeDown(m *api.Member) Finding {
 	tolerance := math.MaxInt
 	for i := range s.Groups {
@@ -248,7 +249,7 @@ func (s *State) runningNodeFindings(m *api.Member) (all []Finding) {
 	return all
 }
 
-// stalledOutboxes reports the outboxes of a node that do not move, in one finding.
+// stalledOutboxes reports the outboxes of a node that make no progress, in one finding.
 func stalledOutboxes(m *api.Member, outboxes []api.OutboxStats) []Finding {
 	n, bytes, oldest := 0, uint64(0), time.Duration(0)
 	for _, o := range outboxes {
@@ -268,7 +269,7 @@ func (s *State) certificateFindings(m *api.Member, listeners []api.Listener) []F
 	var all []api.Certificate
 	for _, l := range listeners {
 		for _, c := range l.Certificates {
-			// Bundles of authorities often keep expired ones, which no client uses.
+			// CA bundles often contain expired certificates, which no client uses.
 			if c.Ends.Sub(s.Now) < certificateNotice && (!c.Authority || c.Ends.After(s.Now)) {
 				all = append(all, c)
 			}

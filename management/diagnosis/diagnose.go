@@ -22,7 +22,7 @@ type State struct {
 	Monitor bool // the operator may see nodes and groups
 	Members []api.Member
 	Groups  []api.Group
-	Nodes   []api.NodeInfo // of the nodes that responded; nil if none was asked
+	Nodes   []api.NodeInfo // of the nodes that responded; nil if none was queried
 
 	QueueCount int
 	Queues     []Queue // the examined ones

@@ -10,7 +10,7 @@ import (
 	"warren/management/api"
 )
 
-// healthyState is a cluster that has run for an hour. Its queue groups are on the first three nodes.
+// healthyState returns a cluster that has run for an hour. Its queue groups are on the first three nodes.
 func healthyState(nodes int) *State {
 	s := &State{Now: time.Unix(1e9, 0), Monitor: true, QueueCount: 7}
 	var ids []string

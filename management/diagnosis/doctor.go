@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// examineMax is how long an examination waits for other nodes, and shortlistWait the part of it that the
-	// choice of the queues may take.
+	// examineMax is how long an examination waits for other nodes, and shortlistWait the part of it available
+	// for selecting the queues.
 	examineMax    = 1800 * time.Millisecond
 	shortlistWait = 900 * time.Millisecond
 	// objectsMax is how many vhosts, and how many exchanges, are searched for unroutable messages.
@@ -69,7 +69,7 @@ func (d *Doctor) Examine(ctx context.Context, v role.View, vhost string) (Report
 		return Report{}, err
 	}
 	s.Members, s.Groups = st.Members, st.Groups
-	if s.metadataLost() { // the figures of queues are from before the outage
+	if s.metadataLost() { // the queue statistics predate the outage
 		s.Queues, s.Unrouted, s.Links, s.Incomplete = nil, nil, nil, false
 	} else {
 		s.addUnavailable(v, vhost)
@@ -192,7 +192,8 @@ func (d *Doctor) unroutedByExchange(ctx context.Context, v role.View, vhosts []U
 	return all
 }
 
-// unroutable returns how many messages were unroutable during the samples of a vhost or an exchange, and since.
+// unroutable returns the number of unroutable messages of a vhost or an exchange, in its samples and since
+// the latest one.
 func unroutable(t api.Trends) (n int64) {
 	for _, counter := range []api.Trend{t["drop_unroutable"], t["return_unroutable"]} {
 		n += counter.Late

@@ -18,7 +18,7 @@ import (
 	"warren/mq"
 )
 
-// fakeCluster has the same figures for all its queues, and for all its vhosts and exchanges.
+// fakeCluster has the same statistics for all its queues, and for all its vhosts and exchanges.
 type fakeCluster struct {
 	managementtest.Node
 	queue, other    api.Trends

@@ -32,8 +32,8 @@ func (d *Doctor) listLinks(ctx context.Context) []api.LinkStatus {
 	return all
 }
 
-// visibleLinks returns the links that an operator sees in one vhost, or in all if vhost is empty.
-// It runs on the request's goroutine, because a role.Sight is not safe for concurrent use.
+// visibleLinks returns the links that an operator sees in one vhost, or in all if vhost is empty. It runs on
+// the request's goroutine, because a role.Visibility is not safe for concurrent use.
 func visibleLinks(all []api.LinkStatus, v role.View, vhost string) []api.LinkStatus {
 	return slices.DeleteFunc(all, func(l api.LinkStatus) bool {
 		return vhost != "" && l.ID.VHost != vhost || !v.Sight.Links(l.ID.VHost)

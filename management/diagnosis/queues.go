@@ -139,8 +139,8 @@ func (q *Queue) finding() (f Finding, found bool) {
 	return Finding{}, false
 }
 
-// queueFindings returns the findings about queues and exchanges. They are ordered by kind and name, and
-// not by a figure, so that they keep their places between polls.
+// queueFindings returns the findings about queues and exchanges. They are ordered by kind and name, not by a
+// measured value, so that their order is stable between polls.
 func (s *State) queueFindings() (all []Finding) {
 	for _, q := range s.Unavailable {
 		all = append(all, queueFinding(q, QueueUnavailable, Critical, textUnavailable, Values{}).advise(adviceUnavailable, ""))

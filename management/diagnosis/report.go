@@ -1,6 +1,6 @@
-// Package diagnosis turns the state of nodes, Raft groups, queues and links into findings with advice. The web UI,
-// the HTTP API and `warren ctl doctor` all show its Report. Diagnose is a pure function, and a Doctor collects
-// its input. The package does not know requests or commands.
+// Package diagnosis turns the state of nodes, Raft groups, queues and links into findings with advice. The
+// web UI, the HTTP API and `warren ctl doctor` all show its Report. Diagnose is a pure function, and a Doctor
+// collects its input.
 package diagnosis
 
 import (
@@ -85,7 +85,7 @@ type Finding struct {
 	Phrase
 	Advice         string `json:"advice"`
 	AdviceTemplate string `json:"advice_template"` // has the Values of the Phrase
-	// Command works in the diagnosed state.
+	// Command is a suggested command that works in the diagnosed state.
 	Command string `json:"command,omitempty"`
 }
 

@@ -16,17 +16,18 @@ import (
 const (
 	// chosenMax is how many queues of each ranking a request examines.
 	chosenMax = 100
-	// A shortlist is reused for shortlistTTL, plus ttlPerQueue for each queue of the cluster, up to ttlMax. Its
-	// cost grows with the queues, so its share of the CPU stays about the same.
+	// A shortlist is reused for shortlistTTL, plus ttlPerQueue for each queue of the cluster, up to ttlMax.
+	// Its cost grows with the queues, so its share of the CPU stays about the same.
 	shortlistTTL = 2 * time.Second
 	ttlPerQueue  = 500 * time.Microsecond
 	ttlMax       = time.Minute
-	// overdueMax is for how long an expired shortlist serves while its successor is not ready.
+	// overdueMax is how long an expired shortlist is used while its successor is not ready.
 	overdueMax = 15 * time.Second
 )
 
 // shortlist ranks the queues of the whole cluster. It only selects the queues that a request examines: their
-// figures are read anew each time, so an old shortlist can delay a finding, but cannot prolong one. It is immutable.
+// statistics are read on each request, so an old shortlist can delay a finding, but cannot prolong one. It is
+// immutable.
 type shortlist struct {
 	rankings    [3][]*meta.Queue // the deepest, the fastest growing and the busiest first
 	deadLetters map[mq.QueueID]bool
@@ -94,10 +95,10 @@ func (l *shortlist) choose(v role.View, vhosts []string) (chosen []*meta.Queue) 
 type shortlistCache struct {
 	mu       sync.Mutex
 	latest   *shortlist
-	building chan struct{} // closed when the next one is ready; nil if none is being made
+	building chan struct{} // closed when the next one is ready; nil if no build is running
 }
 
-// get returns a recent shortlist, or nil if none is ready within shortlistWait. The making outlives a request
+// get returns a recent shortlist, or nil if none is ready within shortlistWait. The build outlives a request
 // that gives up, so that a later request gets the result.
 func (s *shortlistCache) get(ctx context.Context, build func() *shortlist) *shortlist {
 	s.mu.Lock()

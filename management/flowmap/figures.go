@@ -12,9 +12,10 @@ import (
 // Nodes count messages for each queue, exchange and channel, but not for each binding. An edge has
 // a rate only if one of those counts is the count of that edge.
 
-// measure adds the figures of queues and exchanges, and of the edges between them.
+// measure adds the statistics of queues and exchanges, and of the edges between them.
 func (g *graph) measure(ctx context.Context, h History) {
-	// The default exchange is drawn even if it is hidden. Its figures include the messages of hidden queues.
+	// The default exchange is drawn even if it is hidden. Its statistics include the messages of hidden
+	// queues.
 	nodes := slices.DeleteFunc(slices.Clone(g.Nodes), func(n *Node) bool {
 		return n.Missing || n.ID == Ref{Exchange, ""} && !g.view.Sight.Exchange(g.vhost, "")
 	})
@@ -82,7 +83,7 @@ func rateOf(t api.Trends, names ...string) *float64 {
 	return &rate
 }
 
-// bindingRate returns the rate of a binding's edge, or nil. source has the figures of its exchange.
+// bindingRate returns the rate of a binding's edge, or nil. source has the statistics of its exchange.
 func (g *graph) bindingRate(e *Edge, source api.Trends) *float64 {
 	from, to := g.nodes[e.From], g.nodes[e.To]
 	clientsOnly := g.hasSources(e.From, 0) && from.Rate != nil

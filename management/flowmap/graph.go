@@ -54,7 +54,7 @@ func newGraph(view role.View, vhost string, clients []Client) *graph {
 	return g
 }
 
-// visible reports whether the operator may know of a name. The default exchange is always visible.
+// visible reports whether the operator may see a name. The default exchange is always visible.
 func (g *graph) visible(r Ref) bool {
 	if r.Kind == Queue {
 		return g.view.Sight.Queue(g.vhost, r.Name)

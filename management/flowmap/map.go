@@ -1,5 +1,5 @@
-// Package flowmap builds the graph of a vhost: publishers, exchanges, queues, consumers, and the paths
-// of messages between them. It does not know HTTP or other nodes, and does not lay the graph out.
+// Package flowmap builds the graph of a vhost: publishers, exchanges, queues, consumers, and the paths of
+// messages between them. Layout is left to the web UI.
 package flowmap
 
 import (
@@ -40,8 +40,8 @@ type Ref struct {
 // MarshalText returns the node's ID, such as "queue:orders".
 func (r Ref) MarshalText() ([]byte, error) { return []byte(string(r.Kind) + ":" + r.Name), nil }
 
-// Node is an exchange, a queue, or all connections that have one name. A nil figure is unknown.
-// Rates are in messages per second.
+// Node is an exchange, a queue, or all connections that have one name. A nil value is unknown. Rates are in
+// messages per second.
 type Node struct {
 	ID          Ref      `json:"id"`
 	Type        string   `json:"type,omitempty"`    // of an exchange
@@ -75,7 +75,7 @@ type Edge struct {
 	Keys     []string `json:"keys,omitempty"`
 	Bindings int      `json:"bindings,omitempty"`
 	Rate     *float64 `json:"rate,omitempty"`
-	Total    *uint64  `json:"total,omitempty"` // of the dead letters that have left on it
+	Total    *uint64  `json:"total,omitempty"` // dead letters sent along the edge
 }
 
 // Map is the graph of a vhost, or a part of it.

@@ -14,7 +14,7 @@ import (
 	"warren/mq"
 )
 
-// shop is a vhost with figures and clients.
+// shop is a sample vhost with statistics and clients.
 type shop struct {
 	managementtest.Node
 	rates   map[string]float64 // of publishes, by the name of a queue or an exchange
@@ -122,7 +122,7 @@ func TestMapEdgesAndRates(t *testing.T) {
 		"notify binding[] mail 10", "pay dead_letter[] dlx ?", "dlx binding[] dead 0", "jobs dead_letter[] dead ?",
 		"pay consume[] worker 1", "mail consume[] worker 5")
 	if n := m.node(Queue, "lost"); n.Messages != nil || n.Rate != nil {
-		t.Errorf("a queue without a leader has figures: %+v", n)
+		t.Errorf("a queue without a leader has statistics: %+v", n)
 	}
 	if n := m.node(Publisher, "web"); n.Connections != 2 || *n.Rate != 8 {
 		t.Errorf("two connections of one name: %+v", n)
