@@ -14,9 +14,9 @@ import (
 	"warren/mq"
 )
 
-func bindings() []route {
+func bindingRoutes() []route {
 	return []route{
-		{"GET /api/bindings", operators, func(q *request) (any, error) { return q.bindingsOf(q.seen()) }},
+		{"GET /api/bindings", operators, func(q *request) (any, error) { return q.bindingsOf(q.accessibleVHosts()) }},
 		{"GET /api/bindings/{vhost}", operators, func(q *request) (any, error) {
 			return q.bindingsOf([]*meta.VHost{q.view.VHost(q.PathValue("vhost"))})
 		}},
@@ -38,11 +38,11 @@ func (q *request) bindingList(all []*meta.Binding) (any, error) {
 	sortby.StableFunc(all, func(a, b *meta.Binding) int {
 		return cmp.Or(cmp.Compare(a.VHost, b.VHost), cmp.Compare(a.Source, b.Source), cmp.Compare(a.Destination, b.Destination), cmp.Compare(a.Key, b.Key))
 	})
-	return plain(q, all, func(b *meta.Binding) string { return b.Source }, bindingObject)
+	return simpleList(q, all, func(b *meta.Binding) string { return b.Source }, bindingObject)
 }
 
-// ofDefault is the binding from the default exchange that each queue has.
-func ofDefault(x *meta.Queue) *meta.Binding {
+// defaultBinding is the binding from the default exchange that each queue has.
+func defaultBinding(x *meta.Queue) *meta.Binding {
 	return &meta.Binding{VHost: x.VHost, Destination: x.Name, Key: x.Name}
 }
 
@@ -50,7 +50,7 @@ func (q *request) bindingsOf(vhosts []*meta.VHost) (any, error) {
 	var all []*meta.Binding
 	for _, h := range vhosts {
 		for x := range q.view.EachQueue(h.Name) {
-			all = append(all, ofDefault(x))
+			all = append(all, defaultBinding(x))
 		}
 		for b := range q.view.EachBinding(h.Name) {
 			all = append(all, b)
@@ -69,7 +69,7 @@ func bindingsFrom(q *request) (any, error) {
 	var all []*meta.Binding
 	if x.Name == "" {
 		for queue := range q.view.EachQueue(x.VHost) {
-			all = append(all, ofDefault(queue))
+			all = append(all, defaultBinding(queue))
 		}
 	}
 	for b := range q.view.BindingsFrom(x.VHost, x.Name) {
@@ -95,15 +95,15 @@ func bindingsToQueue(q *request) (any, error) {
 	if err != nil {
 		return q.bindingList(nil)
 	}
-	all := []*meta.Binding{ofDefault(x)}
+	all := []*meta.Binding{defaultBinding(x)}
 	for b := range q.view.BindingsToQueue(x.VHost, x.Name) {
 		all = append(all, b)
 	}
 	return q.bindingList(all)
 }
 
-// between are the bindings from the source of the path to its destination.
-func (q *request) between() (all []*meta.Binding) {
+// bindingsOfPath are the bindings from the source of the path to its destination.
+func (q *request) bindingsOfPath() (all []*meta.Binding) {
 	source, err := q.exchange("source")
 	if err != nil {
 		return nil
@@ -114,7 +114,7 @@ func (q *request) between() (all []*meta.Binding) {
 			return nil
 		}
 		if source.Name == "" {
-			return []*meta.Binding{ofDefault(to)}
+			return []*meta.Binding{defaultBinding(to)}
 		}
 		for b := range q.view.BindingsToQueue(to.VHost, to.Name) {
 			if b.Source == source.Name {
@@ -135,7 +135,7 @@ func (q *request) between() (all []*meta.Binding) {
 	return all
 }
 
-func bindingsBetween(q *request) (any, error) { return q.bindingList(q.between()) }
+func bindingsBetween(q *request) (any, error) { return q.bindingList(q.bindingsOfPath()) }
 
 func bindingObject(b *meta.Binding) object {
 	kind := "queue"
@@ -167,7 +167,7 @@ func propertiesKey(b *meta.Binding) string {
 // it has no arguments.
 func (q *request) binding() (*meta.Binding, error) {
 	wanted := q.PathValue("key")
-	for _, b := range q.between() {
+	for _, b := range q.bindingsOfPath() {
 		if propertiesKey(b) == wanted || len(b.Args) == 0 && b.Key != "" && b.Key == wanted {
 			return b, nil
 		}
@@ -176,7 +176,7 @@ func (q *request) binding() (*meta.Binding, error) {
 }
 
 func showBinding(q *request, b *meta.Binding) (any, error) {
-	return one(q, bindingObject(b))
+	return objectResponse(q, bindingObject(b))
 }
 
 func postBinding(q *request, body *definitions.Object) (any, error) {
@@ -189,7 +189,7 @@ func postBinding(q *request, body *definitions.Object) (any, error) {
 	if name := q.PathValue("queue"); name != "" {
 		op = mq.QueueBind{Queue: name, Exchange: source, RoutingKey: key, Args: args}
 	}
-	if err := q.act(q.PathValue("vhost"), op); err != nil {
+	if err := q.changeAsUser(q.PathValue("vhost"), op); err != nil {
 		return nil, err
 	}
 	to := cmp.Or(q.PathValue("queue"), q.PathValue("destination"))
@@ -205,6 +205,6 @@ func deleteBinding(q *request) (any, error) {
 	if b.ToExchange {
 		op = mq.ExchangeUnbind{Destination: b.Destination, Source: b.Source, RoutingKey: b.Key, Args: b.Args}
 	}
-	err = q.act(b.VHost, op)
+	err = q.changeAsUser(b.VHost, op)
 	return nil, err
 }

@@ -11,7 +11,7 @@ func nested(depth int) string {
 	return `{"a":` + strings.Repeat("[", depth-1) + strings.Repeat("]", depth-1) + "}"
 }
 
-func TestInputThatAMQPCannotHoldIsRefusedBeforeAnyChange(t *testing.T) {
+func TestOversizedFieldTablesRejected(t *testing.T) {
 	long := strings.Repeat("k", 256)
 	for want, table := range map[string]string{
 		"64 levels":        nested(65),
@@ -27,33 +27,33 @@ func TestInputThatAMQPCannotHoldIsRefusedBeforeAnyChange(t *testing.T) {
 			{"POST", "/api/definitions", `{"vhosts":[{"name":"v"}],"queues":[{"name":"q","arguments":%s}]}`},
 			{"POST", "/api/definitions", `{"queues":[{"name":"q"}],"bindings":[{"source":"amq.direct","destination":"q","arguments":%s}]}`},
 		} {
-			n := formed()
-			got := ask(t, serving(n, "guest", "administrator"), c[0], c[1], fmt.Sprintf(c[2], table), 400)
+			n := newTestNode()
+			got := doRequest(t, handlerFor(n, "guest", "administrator"), c[0], c[1], fmt.Sprintf(c[2], table), 400)
 			if !strings.Contains(fmt.Sprint(got), want) || len(n.Deeds) > 0 || n.View().VHost("v") != nil {
 				t.Errorf("%s %s: %v after %d changes, want %q and none", c[0], c[1], got, len(n.Deeds), want)
 			}
 		}
 	}
-	h := serving(formed(), "guest", "administrator")
-	ask(t, h, "POST", "/api/bindings/%2F/e/amq.direct/e/amq.topic", `{"routing_key":"`+long+`"}`, 400)
-	ask(t, h, "POST", "/api/definitions", `{"queues":[{"name":"q","arguments":`+nested(64)+`}]}`, 204)
+	h := handlerFor(newTestNode(), "guest", "administrator")
+	doRequest(t, h, "POST", "/api/bindings/%2F/e/amq.direct/e/amq.topic", `{"routing_key":"`+long+`"}`, 400)
+	doRequest(t, h, "POST", "/api/definitions", `{"queues":[{"name":"q","arguments":`+nested(64)+`}]}`, 204)
 }
 
-func TestADefinitionsFileMayHaveMoreValuesThanOneRequest(t *testing.T) {
+func TestDefinitionsValueLimitIsPerEntry(t *testing.T) {
 	var queues []string
 	for i := range 200 {
 		queues = append(queues, fmt.Sprintf(`{"name":"q%d","arguments":{"a":[%s0]}}`, i, strings.Repeat("0,", 1000)))
 	}
-	n := formed()
-	ask(t, serving(n, "guest", "administrator"), "POST", "/api/definitions", `{"queues":[`+strings.Join(queues, ",")+`]}`, 204)
+	n := newTestNode()
+	doRequest(t, handlerFor(n, "guest", "administrator"), "POST", "/api/definitions", `{"queues":[`+strings.Join(queues, ",")+`]}`, 204)
 	if len(n.Made) != len(queues) {
 		t.Errorf("%d queues were declared, want %d", len(n.Made), len(queues))
 	}
 }
 
-func TestAnErrorDoesNotRepeatThePasswordOfAURL(t *testing.T) {
+func TestErrorRedactsURLPassword(t *testing.T) {
 	body := `{"properties":{},"routing_key":"","payload":"","payload_encoding":"amqp://svc:hidden@host"}`
-	got := fmt.Sprint(ask(t, serving(formed(), "guest", "administrator"), "POST", "/api/exchanges/%2F/amq.direct/publish", body, 400))
+	got := fmt.Sprint(doRequest(t, handlerFor(newTestNode(), "guest", "administrator"), "POST", "/api/exchanges/%2F/amq.direct/publish", body, 400))
 	if !strings.Contains(got, "svc:xxxxx@host") {
 		t.Errorf("the response is %s", got)
 	}

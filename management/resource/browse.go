@@ -18,17 +18,17 @@ const (
 	browsePayloadBytes = 4096 // of each, unless the request says
 	browsePayloadMax   = 64 << 10
 	searchBytesMax     = 1024
-	// wholePayloadMax is how much of a payload is put into JSON; all of it can be downloaded.
-	wholePayloadMax = 8 << 20
-	anyBodyBytes    = 1<<31 - 1
-	inboxGroupsMax  = 200
+	// inlinePayloadMax is how much of a payload is put into JSON; all of it can be downloaded.
+	inlinePayloadMax   = 8 << 20
+	unlimitedBodyBytes = 1<<31 - 1
+	inboxGroupsMax     = 200
 )
 
-func browsing() []route {
+func browseRoutes() []route {
 	return []route{
 		{"GET /api/warren/queues/{vhost}/{queue}/messages", operators, browseQueue},
 		{"GET /api/warren/queues/{vhost}/{queue}/messages/{position}", operators, with((*request).queue, browseMessage)},
-		{"GET /api/warren/dead-letters", operators, func(q *request) (any, error) { return deadLetters(q, q.seen()) }},
+		{"GET /api/warren/dead-letters", operators, func(q *request) (any, error) { return deadLetters(q, q.accessibleVHosts()) }},
 		{"GET /api/warren/dead-letters/{vhost}", operators, func(q *request) (any, error) {
 			return deadLetters(q, []*meta.VHost{q.view.VHost(q.PathValue("vhost"))})
 		}},
@@ -55,22 +55,22 @@ func deadLetters(q *request, vhosts []*meta.VHost) (any, error) {
 	}
 	for i := range inbox.Groups {
 		g := &inbox.Groups[i]
-		g.OriginMissing = q.sight().Queue(g.VHost, g.Origin) && q.view.Queue(g.VHost, g.Origin) == nil
+		g.OriginMissing = q.visibility().Queue(g.VHost, g.Origin) && q.view.Queue(g.VHost, g.Origin) == nil
 	}
 	return &inbox, nil
 }
 
-func (q *request) caller() api.Caller { return api.Caller{User: q.who.User} }
+func (q *request) caller() api.Caller { return api.Caller{User: q.operator.User} }
 
-// number reads a parameter of the address that is a number up to most.
-func (q *request) number(name string, otherwise, most uint64) (uint64, error) {
+// uintParam reads a parameter of the address that is a number up to most.
+func (q *request) uintParam(name string, fallback, limit uint64) (uint64, error) {
 	text := q.URL.Query().Get(name)
 	if text == "" {
-		return otherwise, nil
+		return fallback, nil
 	}
 	n, err := strconv.ParseUint(text, 10, 64)
-	if err != nil || n > most {
-		return 0, badRequest("%s must be a number from 0 to %d, not '%s'", name, most, text)
+	if err != nil || n > limit {
+		return 0, badRequest("%s must be a number from 0 to %d, not '%s'", name, limit, text)
 	}
 	return n, nil
 }
@@ -81,34 +81,34 @@ func browseQueue(q *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	ask := api.Browse{Search: q.URL.Query().Get("search")}
-	if len(ask.Search) > searchBytesMax {
+	req := api.Browse{Search: q.URL.Query().Get("search")}
+	if len(req.Search) > searchBytesMax {
 		return nil, badRequest("search has more than %d bytes", searchBytesMax)
 	}
 	switch order := q.URL.Query().Get("order"); order {
 	case "", "oldest":
 	case "newest":
-		ask.Newest = true
+		req.Newest = true
 	case "due":
-		ask.ByDue = true
+		req.ByDue = true
 	default:
 		return nil, badRequest("order must be oldest, newest or due, not '%s'", order)
 	}
-	if ask.From, err = q.number("from", 0, ^uint64(0)); err != nil {
+	if req.From, err = q.uintParam("from", 0, ^uint64(0)); err != nil {
 		return nil, err
 	}
-	count, err := q.number("count", browseCount, browseCountMax)
+	count, err := q.uintParam("count", browseCount, browseCountMax)
 	if err != nil {
 		return nil, err
 	}
-	truncate, err := q.number("truncate", browsePayloadBytes, browsePayloadMax)
+	truncate, err := q.uintParam("truncate", browsePayloadBytes, browsePayloadMax)
 	if err != nil {
 		return nil, err
 	}
-	if ask.Count, ask.BodyBytes = int(count), int(truncate); count == 0 {
+	if req.Count, req.BodyBytes = int(count), int(truncate); count == 0 {
 		return nil, badRequest("count must be 1 or more")
 	}
-	return q.node.Messages.Browse(q.ctx, q.caller(), x, ask)
+	return q.node.Messages.Browse(q.ctx, q.caller(), x, req)
 }
 
 // browseMessage shows one message, or with download gives its payload as a file.
@@ -122,9 +122,9 @@ func browseMessage(q *request, x *meta.Queue) (any, error) {
 		return nil, badRequest("download must be 1 or 0, not '%s'", v)
 	}
 	if !download {
-		return q.message(x, wholePayloadMax)
+		return q.message(x, inlinePayloadMax)
 	}
-	m, err := q.message(x, anyBodyBytes)
+	m, err := q.message(x, unlimitedBodyBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -132,27 +132,27 @@ func browseMessage(q *request, x *meta.Queue) (any, error) {
 	if json.Valid(m.Body) {
 		name += ".json"
 	}
-	return file{name, m.Body}, nil
+	return fileResponse{name, m.Body}, nil
 }
 
 // message returns the message at the position that the path names.
 func (q *request) message(x *meta.Queue, bodyBytes int) (*api.Message, error) {
-	at, err := strconv.ParseUint(q.PathValue("position"), 10, 64)
-	if err != nil || at == 0 {
+	position, err := strconv.ParseUint(q.PathValue("position"), 10, 64)
+	if err != nil || position == 0 {
 		return nil, badRequest("position must be a positive integer, not '%s'", q.PathValue("position"))
 	}
-	found, err := q.node.Messages.Browse(q.ctx, q.caller(), x, api.Browse{From: at, Count: 1, BodyBytes: bodyBytes})
+	found, err := q.node.Messages.Browse(q.ctx, q.caller(), x, api.Browse{From: position, Count: 1, BodyBytes: bodyBytes})
 	switch {
 	case err != nil:
 		return nil, err
-	case len(found.Items) == 0 || found.Items[0].Position != at:
-		return nil, &problem{404, "not_found", fmt.Sprintf("the queue has no message at position %d", at)}
+	case len(found.Items) == 0 || found.Items[0].Position != position:
+		return nil, &httpError{404, "not_found", fmt.Sprintf("the queue has no message at position %d", position)}
 	}
 	return &found.Items[0], nil
 }
 
-// liveTails are polled with GET, because a tail changes nothing. Like browsing, only its refusals are audited.
-func liveTails() []route {
+// tailRoutes are polled with GET, because a tail changes nothing. Like browsing, only its refusals are audited.
+func tailRoutes() []route {
 	return []route{
 		{"GET /api/warren/queues/{vhost}/{queue}/tail", operators, with((*request).queue, func(q *request, x *meta.Queue) (any, error) {
 			return q.pollTail(api.Tail{Queue: x})
@@ -167,11 +167,11 @@ func liveTails() []route {
 	}
 }
 
-func (q *request) pollTail(ask api.Tail) (any, error) {
+func (q *request) pollTail(req api.Tail) (any, error) {
 	query := q.URL.Query()
 	if v := query.Get("close"); v != "" && v != "true" && v != "false" {
 		return nil, badRequest("close must be true or false, not '%s'", v)
 	}
-	ask.Pattern, ask.Search, ask.Cursor, ask.Close = query.Get("routing_key"), query.Get("search"), query.Get("cursor"), q.flag("close")
-	return q.node.Tails.Tail(q.ctx, q.caller(), ask)
+	req.Pattern, req.Search, req.Cursor, req.Close = query.Get("routing_key"), query.Get("search"), query.Get("cursor"), q.flag("close")
+	return q.node.Tails.Tail(q.ctx, q.caller(), req)
 }

@@ -13,19 +13,19 @@ import (
 	"warren/management/role"
 )
 
-func clients() []route {
+func clientRoutes() []route {
 	return []route{
 		{"GET /api/connections", operators, allConnections},
 		{"GET /api/connections/{name}", operators, func(q *request) (any, error) {
-			c, err := q.connection(q.mayWatch)
+			c, err := q.connection(q.mayView)
 			if err != nil {
 				return nil, err
 			}
-			return oneFigured(q, *c, connectionRef, connectionObject)
+			return objectWithStats(q, *c, connectionRef, connectionObject)
 		}},
 		{"DELETE /api/connections/{name}", operators, closeConnection},
 		{"GET /api/connections/{name}/sessions", operators, func(q *request) (any, error) {
-			if _, err := q.connection(q.mayWatch); err != nil {
+			if _, err := q.connection(q.mayView); err != nil {
 				return nil, err
 			}
 			return nil, badRequest("connection does not use AMQP 1.0")
@@ -47,32 +47,32 @@ func clients() []route {
 			return q.channelsWhere(func(*api.Channel) bool { return true })
 		}},
 		{"GET /api/channels/{name}", operators, showChannel},
-		{"GET /api/consumers", watchers, func(q *request) (any, error) { return q.consumersOf(q.known()) }},
-		{"GET /api/consumers/{vhost}", watchers, func(q *request) (any, error) {
+		{"GET /api/consumers", anyVHost, func(q *request) (any, error) { return q.consumersOf(q.visibleVHosts()) }},
+		{"GET /api/consumers/{vhost}", anyVHost, func(q *request) (any, error) {
 			return q.consumersOf([]*meta.VHost{q.view.VHost(q.PathValue("vhost"))})
 		}},
 	}
 }
 
-func (q *request) mayWatch(c *api.Connection) bool { return q.sight().Client(c.User, c.VHost) }
+func (q *request) mayView(c *api.Connection) bool { return q.visibility().Client(c.User, c.VHost) }
 
 // mayClose reports whether the operator may close a connection. As in RabbitMQ, those of others are
 // for administrators only, and an administrator's are for administrators of all vhosts.
 func (q *request) mayClose(c *api.Connection) bool {
 	if c.OutsideAdministrator || !q.mayChange(c.User) {
-		return q.who.may(administrator) // an equal name is not enough: it may come from another backend
+		return q.operator.hasAccess(administrator) // an equal name is not enough: it may come from another backend
 	}
-	return q.who.Name == c.User || q.administers(c.VHost)
+	return q.operator.Name == c.User || q.administers(c.VHost)
 }
 
-func (q *request) connectionsWhere(counts func(*api.Connection) bool) (any, error) {
-	all := slices.DeleteFunc(q.node.Clients.Connections(q.ctx, ""), func(c api.Connection) bool { return !counts(&c) })
+func (q *request) connectionsWhere(match func(*api.Connection) bool) (any, error) {
+	all := slices.DeleteFunc(q.node.Clients.Connections(q.ctx, ""), func(c api.Connection) bool { return !match(&c) })
 	slices.SortFunc(all, func(a, b api.Connection) int { return cmp.Compare(a.Name, b.Name) })
-	return listed(q, all, list[api.Connection]{
+	return listResponse(q, all, listSpec[api.Connection]{
 		name:    func(c api.Connection) string { return c.Name },
 		aliases: func(c api.Connection) []string { return []string{c.UserProvidedName} },
 		show: func(some []api.Connection) ([]object, error) {
-			return figured(q, some, connectionRef, connectionObject)
+			return withStats(q, some, connectionRef, connectionObject)
 		},
 	})
 }
@@ -132,7 +132,7 @@ func asObject(v any) object {
 
 func closeConnectionsOf(q *request) (any, error) {
 	user := q.PathValue("user")
-	if q.who.Name != user && !role.AdministersSome(q.view.Whole(), &q.who.User) {
+	if q.operator.Name != user && !role.AdministersSome(q.view.Whole(), &q.operator.User) {
 		return nil, notAuthorised("User not authorised to access object")
 	}
 	for _, c := range q.node.Clients.Connections(q.ctx, "") {
@@ -143,15 +143,15 @@ func closeConnectionsOf(q *request) (any, error) {
 	return nil, nil
 }
 
-func (q *request) channelsWhere(counts func(*api.Channel) bool) (any, error) {
-	all := slices.DeleteFunc(q.node.Clients.Channels(q.ctx), func(c api.Channel) bool { return !counts(&c) })
+func (q *request) channelsWhere(match func(*api.Channel) bool) (any, error) {
+	all := slices.DeleteFunc(q.node.Clients.Channels(q.ctx), func(c api.Channel) bool { return !match(&c) })
 	slices.SortFunc(all, func(a, b api.Channel) int {
 		return cmp.Or(cmp.Compare(a.Connection, b.Connection), cmp.Compare(a.Number, b.Number))
 	})
-	return listed(q, all, list[api.Channel]{
+	return listResponse(q, all, listSpec[api.Channel]{
 		name:    func(c api.Channel) string { return c.Connection },
 		aliases: func(c api.Channel) []string { return []string{c.Client} },
-		show:    func(some []api.Channel) ([]object, error) { return figured(q, some, channelRef, channelObject) },
+		show:    func(some []api.Channel) ([]object, error) { return withStats(q, some, channelRef, channelObject) },
 	})
 }
 
@@ -171,10 +171,10 @@ func channelObject(c api.Channel) object {
 func showChannel(q *request) (any, error) {
 	for _, c := range q.allClients.Channels(q.ctx) {
 		if api.ChannelName(c.Connection, c.Number) == q.PathValue("name") {
-			if !q.sight().Client(c.User, c.VHost) {
+			if !q.visibility().Client(c.User, c.VHost) {
 				return nil, notAuthorised("User not authorised to access object")
 			}
-			return oneFigured(q, c, channelRef, func(c api.Channel) object {
+			return objectWithStats(q, c, channelRef, func(c api.Channel) object {
 				o := channelObject(c)
 				o["publishes"], o["deliveries"] = []object{}, []object{} // which exchanges and queues, nobody counts
 				o["consumer_details"] = q.consumerObjects(q.consumersWhere(c.VHost, func(x *api.Consumer) bool {
@@ -203,20 +203,20 @@ func connectionDetails(name, client string) object {
 func (q *request) consumersOf(vhosts []*meta.VHost) (any, error) {
 	var all []api.Consumer
 	for _, h := range vhosts {
-		all = append(all, q.consumersWhere(h.Name, func(c *api.Consumer) bool { return q.sight().Client(c.User, c.VHost) })...)
+		all = append(all, q.consumersWhere(h.Name, func(c *api.Consumer) bool { return q.visibility().Client(c.User, c.VHost) })...)
 	}
 	slices.SortStableFunc(all, func(a, b api.Consumer) int {
 		return cmp.Or(cmp.Compare(a.VHost, b.VHost), cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Node, b.Node))
 	})
-	return listed(q, all, list[api.Consumer]{
+	return listResponse(q, all, listSpec[api.Consumer]{
 		name:    func(c api.Consumer) string { return c.Tag },
 		aliases: func(c api.Consumer) []string { return []string{c.Client, c.Queue} },
 		show:    func(some []api.Consumer) ([]object, error) { return q.consumerObjects(some), nil },
 	})
 }
 
-func (q *request) consumersWhere(vhost string, counts func(*api.Consumer) bool) []api.Consumer {
-	return slices.DeleteFunc(q.node.Clients.Consumers(q.ctx, vhost, ""), func(c api.Consumer) bool { return !counts(&c) })
+func (q *request) consumersWhere(vhost string, match func(*api.Consumer) bool) []api.Consumer {
+	return slices.DeleteFunc(q.node.Clients.Consumers(q.ctx, vhost, ""), func(c api.Consumer) bool { return !match(&c) })
 }
 
 // consumerObjects describes consumers, with the delivery rates of their channels. Rates are not sampled per consumer.
@@ -237,11 +237,11 @@ func (q *request) consumerObjects(all []api.Consumer) []object {
 }
 
 func (q *request) consumerObject(c api.Consumer, channel api.Trends) object {
-	if !q.sight().Client(c.User, c.VHost) { // a queue also lists the consumers of other users
+	if !q.visibility().Client(c.User, c.VHost) { // a queue also lists the consumers of other users
 		c.Client, c.Unacked, channel = "", nil, nil
 	}
 	queue := object{"name": c.Queue, "vhost": c.VHost}
-	if !q.sees(c.VHost) { // a monitor sees the consumer, and cannot look at its queue
+	if !q.canAccess(c.VHost) { // a monitor sees the consumer, and cannot look at its queue
 		queue["out_of_reach"] = true
 	}
 	details := connectionDetails(c.Connection, c.Client)

@@ -12,7 +12,7 @@ import (
 	"warren/mq"
 )
 
-func definitionFiles() []route {
+func definitionRoutes() []route {
 	return []route{
 		{"GET /api/definitions", administrator, exportAll},
 		{"POST /api/definitions", administrator, importFile},
@@ -31,7 +31,7 @@ func exportAll(q *request) (any, error) {
 	d := definitions.Of(q.view.Whole())
 	d.RabbitMQ, d.Product, d.Version, d.Format, d.ClusterName = mq.RabbitMQVersion, "Warren", st.Version, "cluster", st.Cluster
 	d.Rabbit, d.Explanation = d.RabbitMQ, "Definitions of cluster '"+st.Cluster+"'"
-	return q.file(d)
+	return q.definitionsResponse(d)
 }
 
 // exportVHost writes what is in a vhost, without naming it: so it can be imported into
@@ -43,23 +43,23 @@ func exportVHost(q *request) (any, error) {
 	d := definitions.OfVHost(q.view.Whole(), q.PathValue("vhost"))
 	d["rabbit_version"] = mq.RabbitMQVersion
 	d["rabbitmq_version"], d["product_name"], d["product_version"] = mq.RabbitMQVersion, "Warren", mq.RabbitMQVersion
-	return q.file(d)
+	return q.definitionsResponse(d)
 }
 
 // notModified says that the file that the client has is this one.
-var errNotModified = &problem{http.StatusNotModified, "", ""}
+var errNotModified = &httpError{http.StatusNotModified, "", ""}
 
-// file answers a definitions file, which a browser may keep under a name.
-func (q *request) file(d any) (any, error) {
+// definitionsResponse answers a definitions file, which a browser may keep under a name.
+func (q *request) definitionsResponse(d any) (any, error) {
 	b, err := json.Marshal(d)
 	if err != nil {
 		return nil, err
 	}
 	sum := sha256.Sum256(b)
 	tag := `"` + hex.EncodeToString(sum[:16]) + `"`
-	q.head.Set("ETag", tag)
+	q.respHeader.Set("ETag", tag)
 	if name := q.URL.Query().Get("download"); name != "" {
-		q.head.Set("Content-Disposition", `attachment; filename="`+strings.Map(fileLetter, name)+`"`)
+		q.respHeader.Set("Content-Disposition", `attachment; filename="`+strings.Map(sanitizeFilenameRune, name)+`"`)
 	}
 	if q.Header.Get("If-None-Match") == tag {
 		return nil, errNotModified
@@ -67,8 +67,8 @@ func (q *request) file(d any) (any, error) {
 	return json.RawMessage(b), nil
 }
 
-// fileLetter leaves out what could end the name in a header.
-func fileLetter(r rune) rune {
+// sanitizeFilenameRune leaves out what could end the name in a header.
+func sanitizeFilenameRune(r rune) rune {
 	if r < ' ' || r == '"' || r == '\\' || r > '~' {
 		return '_'
 	}
@@ -77,7 +77,7 @@ func fileLetter(r rune) rune {
 
 // importFile makes what a file has. It comes as the body, or from a page's form.
 func importFile(q *request) (any, error) {
-	text, err := q.uploaded()
+	text, err := q.readUpload()
 	if err != nil {
 		return nil, err
 	}
@@ -95,10 +95,10 @@ func importFile(q *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return nil, plan.CarryOut(q.ctx, q.who.Name)
+	return nil, plan.CarryOut(q.ctx, q.operator.Name)
 }
 
-func (q *request) uploaded() ([]byte, error) {
+func (q *request) readUpload() ([]byte, error) {
 	if !strings.HasPrefix(q.Header.Get("Content-Type"), "multipart/form-data") {
 		return q.read(q.Body, budget.File)
 	}

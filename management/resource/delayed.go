@@ -7,9 +7,9 @@ import (
 )
 
 // Messages that wait in exchanges of type x-delayed-message.
-func delayedMessages() []route {
-	take := func(send bool) func(*request) (any, error) {
-		return func(q *request) (any, error) { return q.takeDelayed(send) }
+func delayedMessageRoutes() []route {
+	end := func(send bool) func(*request) (any, error) {
+		return func(q *request) (any, error) { return q.endDelay(send) }
 	}
 	return []route{
 		{"GET /api/warren/delayed/{vhost}/{exchange}", operators, func(q *request) (any, error) {
@@ -20,13 +20,13 @@ func delayedMessages() []route {
 			all, err := q.node.Messages.ListDelayed(q.ctx, q.caller(), x)
 			return object{"items": append([]api.Delayed{}, all...)}, err
 		}},
-		{"DELETE /api/warren/delayed/{vhost}/{exchange}/{position}", operators, take(false)},
-		{"POST /api/warren/delayed/{vhost}/{exchange}/{position}/send", operators, take(true)},
+		{"DELETE /api/warren/delayed/{vhost}/{exchange}/{position}", operators, end(false)},
+		{"POST /api/warren/delayed/{vhost}/{exchange}/{position}/send", operators, end(true)},
 	}
 }
 
-// takeDelayed cancels a message that waits, or sends it now.
-func (q *request) takeDelayed(send bool) (any, error) {
+// endDelay cancels a message that waits, or sends it now.
+func (q *request) endDelay(send bool) (any, error) {
 	x, err := q.exchange("exchange")
 	if err != nil {
 		return nil, err
@@ -35,8 +35,8 @@ func (q *request) takeDelayed(send bool) (any, error) {
 	if err != nil {
 		return nil, badRequest("position must be an integer, not '%s'", q.PathValue("position"))
 	}
-	taken, err := q.node.Messages.EndDelay(q.ctx, q.caller(), x, position, send)
-	if err == nil && !taken {
+	found, err := q.node.Messages.EndDelay(q.ctx, q.caller(), x, position, send)
+	if err == nil && !found {
 		err = notFound() // it has been sent, or cancelled
 	}
 	return nil, err

@@ -12,9 +12,9 @@ import (
 // defaultExchange is what a path calls the exchange without a name.
 const defaultExchange = "amq.default"
 
-func exchanges() []route {
+func exchangeRoutes() []route {
 	return []route{
-		{"GET /api/exchanges", operators, func(q *request) (any, error) { return q.exchangesOf(q.seen()) }},
+		{"GET /api/exchanges", operators, func(q *request) (any, error) { return q.exchangesOf(q.accessibleVHosts()) }},
 		{"GET /api/exchanges/{vhost}", operators, func(q *request) (any, error) {
 			return q.exchangesOf([]*meta.VHost{q.view.VHost(q.PathValue("vhost"))})
 		}},
@@ -23,7 +23,7 @@ func exchanges() []route {
 			if err != nil {
 				return nil, err
 			}
-			return oneFigured(q, x, exchangeRef, func(x *meta.Exchange) object {
+			return objectWithStats(q, x, exchangeRef, func(x *meta.Exchange) object {
 				o := exchangeObject(x)
 				o["incoming"], o["outgoing"] = []object{}, []object{} // who publishes to it, and where that goes, is not counted
 				return o
@@ -35,7 +35,7 @@ func exchanges() []route {
 			if err != nil {
 				return nil, err
 			}
-			err = q.act(x.VHost, mq.ExchangeDelete{Name: x.Name, IfUnused: q.flag("if-unused")})
+			err = q.changeAsUser(x.VHost, mq.ExchangeDelete{Name: x.Name, IfUnused: q.flag("if-unused")})
 			return nil, err
 		}},
 	}
@@ -68,7 +68,7 @@ func (q *request) exchangesOf(vhosts []*meta.VHost) (any, error) {
 			}
 		}
 	}
-	return withFigures(q, all, func(x *meta.Exchange) string { return x.Name }, exchangeRef, exchangeObject)
+	return listWithStats(q, all, func(x *meta.Exchange) string { return x.Name }, exchangeRef, exchangeObject)
 }
 
 func exchangeRef(x *meta.Exchange) api.ObjectRef {
@@ -102,8 +102,8 @@ func putExchange(q *request, b *definitions.Object) (any, error) {
 
 // declare makes a queue or an exchange in the vhost of the path. It is created if it
 // was not there before.
-func (q *request) declare(op mq.Op, wasThere bool) (any, error) {
-	if err := q.act(q.PathValue("vhost"), op); err != nil || wasThere {
+func (q *request) declare(op mq.Op, existed bool) (any, error) {
+	if err := q.changeAsUser(q.PathValue("vhost"), op); err != nil || existed {
 		return nil, err
 	}
 	return created{}, nil

@@ -11,15 +11,15 @@ import (
 )
 
 // What people ask before they do something, or when something has not worked.
-func explanations() []route {
+func explainRoutes() []route {
 	return []route{
-		{"GET /api/warren/route", operators, whereTo},
+		{"GET /api/warren/route", operators, traceRoute},
 		{"GET /api/warren/map/{vhost}", operators, showMap},
-		{"GET /api/warren/access", operators, mayDo},
-		{"POST /api/warren/policies/preview", policymakers | there, with((*request).body, previewPolicy)},
-		{"GET /api/warren/changes", monitors | there, listChanges},
-		{"GET /api/warren/refusals", administrator | there, listRefusals},
-		{"GET /api/warren/administrators", administrator | there, listAdministrators},
+		{"GET /api/warren/access", operators, explainAccess},
+		{"POST /api/warren/policies/preview", policymakers | vhostAdmins, with((*request).body, previewPolicy)},
+		{"GET /api/warren/changes", monitors | vhostAdmins, listChanges},
+		{"GET /api/warren/refusals", administrator | vhostAdmins, listRefusals},
+		{"GET /api/warren/administrators", administrator | vhostAdmins, listAdministrators},
 	}
 }
 
@@ -27,18 +27,18 @@ func explanations() []route {
 func listChanges(q *request) (any, error) {
 	vhost := q.URL.Query().Get("vhost")
 	all := slices.DeleteFunc(q.view.Audits(), func(a meta.Audit) bool { return vhost != "" && a.VHost != vhost })
-	return plain(q, all, func(a meta.Audit) string { return a.Action + " " + a.Name }, func(a meta.Audit) object { return asObject(a) })
+	return simpleList(q, all, func(a meta.Audit) string { return a.Action + " " + a.Name }, func(a meta.Audit) object { return asObject(a) })
 }
 
 // listRefusals answers who was refused what, and why: all, or those of a user, or without those
 // in other vhosts than one.
 func listRefusals(q *request) (any, error) {
-	ask := q.URL.Query()
-	vhost := ask.Get("vhost")
+	query := q.URL.Query()
+	vhost := query.Get("vhost")
 	all := slices.DeleteFunc(q.node.Refusals(q.ctx), func(r api.Refusal) bool {
-		return ask.Has("user") && r.User != ask.Get("user") || vhost != "" && r.VHost != "" && r.VHost != vhost
+		return query.Has("user") && r.User != query.Get("user") || vhost != "" && r.VHost != "" && r.VHost != vhost
 	})
-	return plain(q, all, func(r api.Refusal) string { return r.User + " " + r.Action + " " + r.Name }, func(r api.Refusal) object { return asObject(r) })
+	return simpleList(q, all, func(r api.Refusal) string { return r.User + " " + r.Action + " " + r.Name }, func(r api.Refusal) object { return asObject(r) })
 }
 
 // listAdministrators answers which users who administers some vhosts may not command there, though
@@ -54,25 +54,25 @@ func listAdministrators(q *request) (any, error) {
 	return slices.Compact(names), nil
 }
 
-// seenVHost is the vhost of a name that the operator may look into.
-func (q *request) seenVHost(name string) (*meta.VHost, error) {
-	if h := q.view.VHost(name); h != nil && q.sees(name) {
+// accessibleVHost is the vhost of a name that the operator may look into.
+func (q *request) accessibleVHost(name string) (*meta.VHost, error) {
+	if h := q.view.VHost(name); h != nil && q.canAccess(name) {
 		return h, nil
 	}
 	return nil, notFound()
 }
 
-// whereTo answers the way of a message that nobody sends.
-func whereTo(q *request) (any, error) {
-	ask := q.URL.Query()
-	h, err := q.seenVHost(ask.Get("vhost"))
+// traceRoute answers the way of a message that nobody sends.
+func traceRoute(q *request) (any, error) {
+	query := q.URL.Query()
+	h, err := q.accessibleVHost(query.Get("vhost"))
 	if err != nil {
 		return nil, err
 	}
-	if q.sight().Restricted(h.Name) {
+	if q.visibility().Restricted(h.Name) {
 		return nil, notAuthorised("tracing a route requires the tag management; restricted-management is not sufficient")
 	}
-	headers := ask.Get("headers")
+	headers := query.Get("headers")
 	if headers == "" {
 		headers = "{}"
 	}
@@ -84,7 +84,7 @@ func whereTo(q *request) (any, error) {
 	if err := b.Err(); err != nil {
 		return nil, err
 	}
-	steps, more, err := q.node.Explainer.Path(h.Name, ask.Get("exchange"), ask.Get("routing_key"), table)
+	steps, more, err := q.node.Explainer.Path(h.Name, query.Get("exchange"), query.Get("routing_key"), table)
 	if err != nil {
 		return nil, err
 	}
@@ -124,27 +124,27 @@ func showMap(q *request) (any, error) {
 	return flowmap.Source{View: q.view, History: q.node.History, Clients: q.node.Flows}.Build(q.ctx, vhost, around), nil
 }
 
-// mayDo answers what a user may do with a thing, and which pattern says so. Everybody may ask
+// explainAccess answers what a user may do with a thing, and which pattern says so. Everybody may ask
 // for themselves.
-func mayDo(q *request) (any, error) {
-	ask := q.URL.Query()
-	user := ask.Get("user")
+func explainAccess(q *request) (any, error) {
+	query := q.URL.Query()
+	user := query.Get("user")
 	if user == "" {
-		user = q.who.Name
+		user = q.operator.Name
 	}
-	if !q.sight().Client(user, ask.Get("vhost")) {
+	if !q.visibility().Client(user, query.Get("vhost")) {
 		return nil, notAuthorised("Not monitor user")
 	}
-	h, err := q.seenVHost(ask.Get("vhost"))
+	h, err := q.accessibleVHost(query.Get("vhost"))
 	if err != nil {
 		return nil, err
 	}
-	namesake := q.who.Rights != nil && user == q.who.Name && !q.who.may(monitors) && !q.administers(h.Name) // the cluster's user is another one
-	if q.view.User(user) == nil || namesake {
+	sameNameOnly := q.operator.Rights != nil && user == q.operator.Name && !q.operator.hasAccess(monitors) && !q.administers(h.Name) // the cluster's user is another one
+	if q.view.User(user) == nil || sameNameOnly {
 		return nil, notFound()
 	}
-	rights := q.node.Explainer.Rights(user, h.Name, ask.Get("name"), ask.Get("routing_key"))
-	return object{"user": user, "vhost": h.Name, "name": ask.Get("name"), "has_access": rights != nil, "rights": append([]api.Right{}, rights...)}, nil
+	rights := q.node.Explainer.Rights(user, h.Name, query.Get("name"), query.Get("routing_key"))
+	return object{"user": user, "vhost": h.Name, "name": query.Get("name"), "has_access": rights != nil, "rights": append([]api.Right{}, rights...)}, nil
 }
 
 // previewMax is how many queues and exchanges are shown of those that a policy would change.
@@ -153,11 +153,11 @@ const previewMax = 500
 // previewPolicy answers what a policy would change, or its end with "delete", and changes
 // nothing.
 func previewPolicy(q *request, b *definitions.Object) (any, error) {
-	h, err := q.seenVHost(b.Text("vhost"))
+	h, err := q.accessibleVHost(b.Text("vhost"))
 	if err != nil {
 		return nil, err
 	}
-	if !q.who.may(policymakers) && !q.administers(h.Name) {
+	if !q.operator.hasAccess(policymakers) && !q.administers(h.Name) {
 		return nil, notAuthorised("User not authorised to access object")
 	}
 	var op meta.Op = meta.PolicyClear{VHost: h.Name, Name: b.Text("name"), Operator: b.Flag("operator")}

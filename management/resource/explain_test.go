@@ -10,10 +10,10 @@ import (
 
 // A preview tells what a policy would change, and changes nothing.
 func TestPolicyPreview(t *testing.T) {
-	n := formed()
+	n := newTestNode()
 	n.DeclareIn("orders", 1)
 	n.DeclareIn("other", 1)
-	h := serving(n, "guest", "administrator")
+	h := handlerFor(n, "guest", "administrator")
 	n.Apply(meta.PolicySet{Policy: meta.Policy{VHost: "/", Name: "old", Pattern: "^o", ApplyTo: "queues", Definition: mq.Table{{Key: "max-length", Value: int64(5)}}}})
 	before := n.View().Index()
 	for _, tt := range []struct{ body, want string }{
@@ -31,41 +31,41 @@ func TestPolicyPreview(t *testing.T) {
 			`{"changes":[{"arguments":[{"after":null,"before":5,"key":"x-max-length"}],"name":"orders","policy_after":"","policy_before":"old","type":"queue"},` +
 				`{"arguments":[{"after":null,"before":5,"key":"x-max-length"}],"name":"other","policy_after":"","policy_before":"old","type":"queue"}],"matched":2}`},
 	} {
-		got, _ := json.Marshal(ask(t, h, "POST", "/api/warren/policies/preview", tt.body, 200))
+		got, _ := json.Marshal(doRequest(t, h, "POST", "/api/warren/policies/preview", tt.body, 200))
 		if string(got) != tt.want {
 			t.Errorf("%s:\ngot  %s\nwant %s", tt.body, got, tt.want)
 		}
 	}
-	ask(t, h, "POST", "/api/warren/policies/preview", `{"vhost":"/","name":"x"}`, 400)
-	ask(t, h, "POST", "/api/warren/policies/preview", `{"vhost":"nowhere","name":"x"}`, 404)
+	doRequest(t, h, "POST", "/api/warren/policies/preview", `{"vhost":"/","name":"x"}`, 400)
+	doRequest(t, h, "POST", "/api/warren/policies/preview", `{"vhost":"nowhere","name":"x"}`, 404)
 	if n.View().Index() != before {
 		t.Error("something has changed")
 	}
 }
 
 // A path is asked for with headers, and only in vhosts that the operator sees.
-func TestRouteIsExplained(t *testing.T) {
-	n := formed()
-	h := serving(n, "guest", "management")
-	got, _ := json.Marshal(ask(t, h, "GET", `/api/warren/route?vhost=%2F&exchange=&routing_key=q&headers=%7B%22a%22%3A1%7D`, "", 200))
+func TestTraceRoute(t *testing.T) {
+	n := newTestNode()
+	h := handlerFor(n, "guest", "management")
+	got, _ := json.Marshal(doRequest(t, h, "GET", `/api/warren/route?vhost=%2F&exchange=&routing_key=q&headers=%7B%22a%22%3A1%7D`, "", 200))
 	if want := `{"more":false,"queues":["q"],"steps":[{"destination":"q","destination_type":"queue","exchange":"","type":"","why":"name"}]}`; string(got) != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
-	ask(t, h, "GET", `/api/warren/route?vhost=%2F&headers=[`, "", 400)
-	ask(t, serving(n, "nobody", "management"), "GET", `/api/warren/route?vhost=%2F`, "", 404)
-	ask(t, h, "GET", `/api/warren/access?vhost=%2F&user=nobody&name=q`, "", 401)
-	ask(t, h, "GET", `/api/warren/access?vhost=%2F&name=q`, "", 200)
+	doRequest(t, h, "GET", `/api/warren/route?vhost=%2F&headers=[`, "", 400)
+	doRequest(t, handlerFor(n, "nobody", "management"), "GET", `/api/warren/route?vhost=%2F`, "", 404)
+	doRequest(t, h, "GET", `/api/warren/access?vhost=%2F&user=nobody&name=q`, "", 401)
+	doRequest(t, h, "GET", `/api/warren/access?vhost=%2F&name=q`, "", 200)
 }
 
 // Changes are those of all vhosts, or of one.
-func TestChangesOfOneVHost(t *testing.T) {
-	n := formed()
+func TestChangesFilteredByVHost(t *testing.T) {
+	n := newTestNode()
 	for i, vhost := range []string{"/", "", "other"} { // in the middle a user
 		n.Apply(meta.Audit{TimeMs: int64(i), Action: "test", VHost: vhost}.Put(0))
 	}
-	h := serving(n, "guest", "administrator")
+	h := handlerFor(n, "guest", "administrator")
 	for query, want := range map[string]int{"": 3, "?vhost=%2F": 1, "?vhost=other": 1, "?vhost=nowhere": 0} {
-		if got := ask(t, h, "GET", "/api/warren/changes"+query, "", 200).([]any); len(got) != want {
+		if got := doRequest(t, h, "GET", "/api/warren/changes"+query, "", 200).([]any); len(got) != want {
 			t.Errorf("%q answers %v", query, got)
 		}
 	}

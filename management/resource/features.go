@@ -7,10 +7,10 @@ import (
 	"warren/management/api"
 )
 
-func features() []route {
+func featureRoutes() []route {
 	return []route{
 		{"GET /api/feature-flags", operators, func(q *request) (any, error) {
-			return plain(q, api.FeatureFlags(), func(name string) string { return name }, featureFlag)
+			return simpleList(q, api.FeatureFlags(), func(name string) string { return name }, featureFlag)
 		}},
 		{"PUT /api/feature-flags/{name}/enable", administrator, func(q *request) (any, error) {
 			if name := q.PathValue("name"); name != "all" && !slices.Contains(api.FeatureFlags(), name) {
@@ -19,7 +19,7 @@ func features() []route {
 			return nil, nil // all are enabled
 		}},
 		{"GET /api/deprecated-features", operators, func(q *request) (any, error) {
-			return plain(q, api.DeprecatedFeatures(), func(f api.DeprecatedFeature) string { return f.Name }, deprecatedFeature)
+			return simpleList(q, api.DeprecatedFeatures(), func(f api.DeprecatedFeature) string { return f.Name }, deprecatedFeature)
 		}},
 		{"GET /api/deprecated-features/used", operators, func(*request) (any, error) { return []object{}, nil }},
 		{"GET /api/extensions", operators, func(*request) (any, error) {
@@ -39,15 +39,15 @@ func deprecatedFeature(f api.DeprecatedFeature) object {
 	return object{"name": f.Name, "desc": "", "doc_url": "", "provided_by": "warren", "deprecation_phase": f.Phase, "state": f.State}
 }
 
-// replicas are the paths by which RabbitMQ's operators place the members of quorum queues.
+// replicaRoutes are the paths by which RabbitMQ's operators place the members of quorum queues.
 // Here the cluster does that by itself, for all queues of a group: what is so already
 // succeeds, and all else says why not.
-func replicas() []route {
+func replicaRoutes() []route {
 	return []route{
 		{"GET /api/queues/quorum/{vhost}/{queue}/status", operators, with((*request).queue, quorumStatus)},
-		{"POST /api/queues/quorum/{vhost}/{queue}/replicas/add", administrator, onReplicas(replicate(true))},
-		{"DELETE /api/queues/quorum/{vhost}/{queue}/replicas/delete", administrator, onReplicas(replicate(false))},
-		{"POST /api/queues/quorum/replicas/on/{node}/grow", administrator, onReplicas(func(q *request) (any, error) {
+		{"POST /api/queues/quorum/{vhost}/{queue}/replicas/add", administrator, guardReplicaOps(changeReplica(true))},
+		{"DELETE /api/queues/quorum/{vhost}/{queue}/replicas/delete", administrator, guardReplicaOps(changeReplica(false))},
+		{"POST /api/queues/quorum/replicas/on/{node}/grow", administrator, guardReplicaOps(func(q *request) (any, error) {
 			b, err := q.body()
 			if err != nil {
 				return nil, err
@@ -58,17 +58,17 @@ func replicas() []route {
 			if b.Err() != nil {
 				return nil, b.Err()
 			}
-			return q.placed()
+			return q.noReplicaChanges()
 		})},
-		{"DELETE /api/queues/quorum/replicas/on/{node}/shrink", administrator, onReplicas((*request).placed)},
+		{"DELETE /api/queues/quorum/replicas/on/{node}/shrink", administrator, guardReplicaOps((*request).noReplicaChanges)},
 		{"POST /api/rebalance/queues", administrator, func(q *request) (any, error) {
 			return nil, q.node.Queues.Rebalance(q.Context())
 		}},
 	}
 }
 
-// placed answers for a node whose replicas are where the cluster has put them.
-func (q *request) placed() (any, error) {
+// noReplicaChanges answers for a node whose replicas are where the cluster has put them.
+func (q *request) noReplicaChanges() (any, error) {
 	if !q.isMember(q.PathValue("node")) {
 		return nil, notFound()
 	}
@@ -94,7 +94,7 @@ func (q *request) membersOf(x *meta.Queue) (all []string) {
 	return all
 }
 
-func replicate(add bool) func(*request) (any, error) {
+func changeReplica(add bool) func(*request) (any, error) {
 	return func(q *request) (any, error) {
 		b, err := q.body()
 		if err != nil {
@@ -121,7 +121,7 @@ func replicate(add bool) func(*request) (any, error) {
 // quorumStatus shows the replicas of a queue's group, as this node knows them.
 func quorumStatus(q *request, x *meta.Queue) (any, error) {
 	if !x.Durable || queueType(x) != "quorum" {
-		return &failed{object{"status": "failed", "reason": queueType(x) + "_queue_not_supported"}}, nil
+		return &failedCheck{object{"status": "failed", "reason": queueType(x) + "_queue_not_supported"}}, nil
 	}
 	st, err := q.node.Status.Status(q.ctx, 0)
 	if err != nil {

@@ -8,9 +8,9 @@ import (
 	"warren/mq"
 )
 
-// groups are the Raft groups that hold metadata (group 0) and durable queues. RabbitMQ has
+// groupRoutes are the Raft groups that hold metadata (group 0) and durable queues. RabbitMQ has
 // one for each quorum queue, and no path for them.
-func groups() []route {
+func groupRoutes() []route {
 	return []route{{"GET /api/warren/groups", monitors, listGroups}}
 }
 
@@ -23,17 +23,17 @@ func listGroups(q *request) (any, error) {
 	for _, m := range st.Members {
 		names[m.ID] = m.Name
 	}
-	told := replicasByGroup(q.node.Status.Figures(q.ctx))
+	reported := replicasByGroup(q.node.Status.Figures(q.ctx))
 	out := []object{}
 	for _, g := range st.Groups {
 		committed := g.CommitIndex
-		for _, r := range told[g.ID] {
+		for _, r := range reported[g.ID] {
 			committed = max(committed, r.CommitIndex)
 		}
 		replicas := []object{}
 		for _, id := range g.Replicas {
 			o := object{"node": names[id], "answers": false}
-			if r, ok := told[g.ID][id]; ok {
+			if r, ok := reported[g.ID][id]; ok {
 				o = object{
 					"node": names[id], "answers": true, "applied_index": r.AppliedIndex, "behind": committed - r.AppliedIndex,
 					"damaged": r.Damaged, "rebuilding": r.Rebuilding,

@@ -9,7 +9,7 @@ import (
 	"warren/management/managementtest"
 )
 
-func TestGroupsSayWhoLeadsAndWhoLags(t *testing.T) {
+func TestListGroups(t *testing.T) {
 	n := &managementtest.Node{Cluster: api.Status{
 		Members: []api.Member{{ID: "a", Name: "node1"}, {ID: "b", Name: "node2"}, {ID: "c", Name: "node3"}},
 		Groups:  []api.Group{{ID: 4, Leader: "a", Term: 7, CommitIndex: 90, Replicas: []string{"a", "b", "c"}, Voters: []string{"a", "b"}}},

@@ -9,34 +9,34 @@ import (
 	"warren/management/api"
 )
 
-// failed is the answer to a health check that found something.
-type failed struct{ object }
+// failedCheck is the answer to a health check that found something.
+type failedCheck struct{ object }
 
-func health() []route {
+func healthRoutes() []route {
 	check := func(name string, access access, do func(*request) (any, error)) route {
 		return route{"GET /api/health/checks/" + name, access, do}
 	}
 	return []route{
-		check("alarms", operators, func(q *request) (any, error) { return q.alarms(false) }),
-		check("local-alarms", operators, func(q *request) (any, error) { return q.alarms(true) }),
+		check("alarms", operators, func(q *request) (any, error) { return q.checkAlarms(false) }),
+		check("local-alarms", operators, func(q *request) (any, error) { return q.checkAlarms(true) }),
 		check("port-listener/{port}", operators, checkPort),
 		check("protocol-listener/{protocol}", operators, checkProtocol),
-		check("virtual-hosts", operators, well),
+		check("virtual-hosts", operators, healthOK),
 		check("certificate-expiration/{within}/{unit}", operators, checkCertificates),
-		check("node-is-mirror-sync-critical", operators, well), // of RabbitMQ 3; there are no mirrors
+		check("node-is-mirror-sync-critical", operators, healthOK), // of RabbitMQ 3; there are no mirrors
 		check("node-is-quorum-critical", operators, checkCritical),
-		check("is-in-service", anyone, checkReady),
-		check("ready-to-serve-clients", anyone, checkReady),
-		check("below-node-connection-limit", anyone, well),
-		check("reached-target-cluster-size", anyone, checkSize),
-		check("reached-target-cluster-size/{size}", anyone, checkSize),
-		check("metadata-store/initialized", anyone, checkReady),
-		check("metadata-store/initialized/with-data", anyone, checkReady),
+		check("is-in-service", public, checkReady),
+		check("ready-to-serve-clients", public, checkReady),
+		check("below-node-connection-limit", public, healthOK),
+		check("reached-target-cluster-size", public, checkSize),
+		check("reached-target-cluster-size/{size}", public, checkSize),
+		check("metadata-store/initialized", public, checkReady),
+		check("metadata-store/initialized/with-data", public, checkReady),
 		check("quorum-queues-without-elected-leaders/all-vhosts", operators, checkLeaders),
 		check("quorum-queues-without-elected-leaders/all-vhosts/pattern/{pattern}", operators, checkLeaders),
 		check("quorum-queues-without-elected-leaders/vhost/{vhost}", operators, checkLeaders),
 		check("quorum-queues-without-elected-leaders/vhost/{vhost}/pattern/{pattern}", operators, checkLeaders),
-		{"GET /api/aliveness-test/{vhost}", watchers, checkReady}, // as in RabbitMQ 4, it uses no queue
+		{"GET /api/aliveness-test/{vhost}", anyVHost, checkReady}, // as in RabbitMQ 4, it uses no queue
 		{"GET " + FindingsPath, operators, showFindings},
 	}
 }
@@ -47,12 +47,12 @@ const FindingsPath = "/api/warren/findings"
 func showFindings(q *request) (any, error) {
 	vhost := q.URL.Query().Get("vhost")
 	if vhost != "" && q.view.VHost(vhost) == nil {
-		return nil, missing("Not Found")
+		return nil, notFoundReason("Not Found")
 	}
 	return q.node.Doctor.Examine(q.ctx, q.view, vhost)
 }
 
-func well(*request) (any, error) { return object{"status": "ok"}, nil }
+func healthOK(*request) (any, error) { return object{"status": "ok"}, nil }
 
 // checkCertificates looks for those of this node's listeners that end soon.
 func checkCertificates(q *request) (any, error) {
@@ -89,20 +89,20 @@ func checkCertificates(q *request) (any, error) {
 		}
 	}
 	if len(expired) > 0 {
-		return unwell("Certificates expiring", object{"expired": expired})
+		return healthFailure("Certificates expiring", object{"expired": expired})
 	}
-	return well(q)
+	return healthOK(q)
 }
 
-func unwell(reason string, more object) (any, error) {
+func healthFailure(reason string, more object) (any, error) {
 	o := object{"status": "failed", "reason": reason}
 	for key, v := range more {
 		o[key] = v
 	}
-	return &failed{o}, nil
+	return &failedCheck{o}, nil
 }
 
-func (q *request) alarms(local bool) (any, error) {
+func (q *request) checkAlarms(local bool) (any, error) {
 	st, err := q.node.Status.Status(q.ctx, 0)
 	if err != nil {
 		return nil, err
@@ -114,13 +114,13 @@ func (q *request) alarms(local bool) (any, error) {
 		}
 	}
 	if all == nil {
-		return well(q)
+		return healthOK(q)
 	}
 	reason := "There are alarms in effect in the cluster"
 	if local {
 		reason = "There are alarms in effect on the node"
 	}
-	return unwell(reason, object{"alarms": all})
+	return healthFailure(reason, object{"alarms": all})
 }
 
 // listeners are where this node takes connections.
@@ -153,7 +153,7 @@ func checkPort(q *request) (any, error) {
 		}
 		ports = append(ports, l.Port)
 	}
-	return unwell("No active listener", object{"missing": port, "ports": ports})
+	return healthFailure("No active listener", object{"missing": port, "ports": ports})
 }
 
 func checkProtocol(q *request) (any, error) {
@@ -161,26 +161,26 @@ func checkProtocol(q *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	there, lacking := []string{}, []string{}
+	active, lacking := []string{}, []string{}
 	for _, l := range all {
-		there = append(there, l.Protocol)
+		active = append(active, l.Protocol)
 	}
 	for wanted := range strings.SplitSeq(q.PathValue("protocol"), ",") {
-		if !slices.Contains(there, api.Protocol(wanted)) {
+		if !slices.Contains(active, api.Protocol(wanted)) {
 			lacking = append(lacking, wanted)
 		}
 	}
 	if len(lacking) > 0 {
-		return unwell("No active listener", object{"missing": lacking, "protocols": there})
+		return healthFailure("No active listener", object{"missing": lacking, "protocols": active})
 	}
-	return object{"status": "ok", "protocol": q.PathValue("protocol"), "protocols": there}, nil
+	return object{"status": "ok", "protocol": q.PathValue("protocol"), "protocols": active}, nil
 }
 
 func checkReady(q *request) (any, error) {
 	if err := q.node.Status.Ready(); err != nil {
-		return unwell(err.Error(), nil)
+		return healthFailure(err.Error(), nil)
 	}
-	return well(q)
+	return healthOK(q)
 }
 
 // checkSize compares the nodes that are up with a number; without one, with all members.
@@ -201,7 +201,7 @@ func checkSize(q *request) (any, error) {
 		}
 	}
 	if online < target {
-		return unwell("Fewer nodes are online than the target cluster size", object{"online": online, "target": target})
+		return healthFailure("Fewer nodes are online than the target cluster size", object{"online": online, "target": target})
 	}
 	return object{"status": "ok", "online": online, "target": target}, nil
 }
@@ -217,9 +217,9 @@ func checkCritical(q *request) (any, error) {
 		critical = append(critical, object{"name": "group " + strconv.FormatUint(group, 10)})
 	}
 	if critical == nil {
-		return well(q)
+		return healthOK(q)
 	}
-	return unwell("There are queues that would lose their quorum if the target node is shut down", object{"queues": critical})
+	return healthFailure("There are queues that would lose their quorum if the target node is shut down", object{"queues": critical})
 }
 
 // checkLeaders finds durable queues whose group has no leader.
@@ -232,26 +232,26 @@ func checkLeaders(q *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	leads := map[uint64]bool{}
+	hasLeader := map[uint64]bool{}
 	for _, g := range st.Groups {
-		leads[g.ID] = g.Leader != ""
+		hasLeader[g.ID] = g.Leader != ""
 	}
-	var without []object
-	for _, h := range q.seen() {
+	var leaderless []object
+	for _, h := range q.accessibleVHosts() {
 		if vhost := q.PathValue("vhost"); vhost != "" && vhost != h.Name {
 			continue
 		}
 		for x := range q.view.EachQueue(h.Name) {
-			if _, local := x.Group.Local(); !local && !leads[uint64(x.Group)] && match(x.Name) {
-				without = append(without, object{"name": x.Name, "vhost": x.VHost, "readable_name": "queue '" + x.Name + "' in vhost '" + x.VHost + "'"})
+			if _, local := x.Group.Local(); !local && !hasLeader[uint64(x.Group)] && match(x.Name) {
+				leaderless = append(leaderless, object{"name": x.Name, "vhost": x.VHost, "readable_name": "queue '" + x.Name + "' in vhost '" + x.VHost + "'"})
 			}
 		}
 	}
 	if err := q.ctx.Err(); err != nil {
 		return nil, err
 	}
-	if without == nil {
-		return well(q)
+	if leaderless == nil {
+		return healthOK(q)
 	}
-	return unwell("Detected quorum queues without an elected leader", object{"queues": without})
+	return healthFailure("Detected quorum queues without an elected leader", object{"queues": leaderless})
 }

@@ -12,8 +12,8 @@ import (
 	"warren/mq"
 )
 
-// internals are what RabbitMQ tells of itself, as far as there is such a thing here.
-func internals() []route {
+// internalRoutes are what RabbitMQ tells of itself, as far as there is such a thing here.
+func internalRoutes() []route {
 	return []route{
 		{"GET /api/version", operators, func(*request) (any, error) { return mq.RabbitMQVersion, nil }},
 		{"GET /api/config/effective", administrator, func(q *request) (any, error) {
@@ -26,21 +26,21 @@ func internals() []route {
 		{"GET /api/auth/hash_password/{password}", administrator, func(q *request) (any, error) {
 			return object{"ok": q.node.Metadata.Passwords().Hash(q.PathValue("password")).Hash}, nil
 		}},
-		{"GET /api/auth/attempts/{node}", monitors, attempts},
-		{"GET /api/auth/attempts/{node}/source", monitors, attempts},
-		{"DELETE /api/auth/attempts/{node}", monitors, forget},
-		{"DELETE /api/auth/attempts/{node}/source", monitors, forget},
+		{"GET /api/auth/attempts/{node}", monitors, authAttempts},
+		{"GET /api/auth/attempts/{node}/source", monitors, authAttempts},
+		{"DELETE /api/auth/attempts/{node}", monitors, resetStats},
+		{"DELETE /api/auth/attempts/{node}/source", monitors, resetStats},
 		{"DELETE /api/reset", administrator, func(*request) (any, error) { return nil, nil }}, // see forget
-		{"DELETE /api/reset/{node}", administrator, forget},
+		{"DELETE /api/reset/{node}", administrator, resetStats},
 		{"GET /api/nodes/{node}/memory", monitors, nodeMemory(false)},
 		{"GET /api/nodes/{node}/memory/relative", monitors, nodeMemory(true)},
 		{"GET /api/healthchecks/node", operators, checkReady},
 		{"GET /api/healthchecks/node/{node}", operators, checkReady},
 		{"DELETE /api/login", operators, func(*request) (any, error) { return nil, nil }}, // there is nothing to end
-		{"POST /api/login", byForm, func(q *request) (any, error) {
+		{"POST /api/login", formLogin, func(q *request) (any, error) {
 			user, password, _ := q.BasicAuth()
 			return object{
-				"user":  object{"name": q.who.Name, "tags": listOf(q.who.Tags), "is_internal_user": q.who.Rights == nil},
+				"user":  object{"name": q.operator.Name, "tags": nonNil(q.operator.Tags), "is_internal_user": q.operator.Rights == nil},
 				"token": object{"type": "basic", "value": base64.StdEncoding.EncodeToString([]byte(user + ":" + password))},
 			}, nil
 		}},
@@ -50,8 +50,8 @@ func internals() []route {
 // formBytesMax is how long a login may be. The password may be a token, with all groups of its user.
 const formBytesMax = 64 << 10
 
-// takeForm has a login by a form be one like any other.
-func takeForm(r *http.Request) {
+// formToBasicAuth has a login by a form be one like any other.
+func formToBasicAuth(r *http.Request) {
 	b, err := io.ReadAll(io.LimitReader(r.Body, formBytesMax))
 	if err != nil {
 		return // and so without a login
@@ -64,9 +64,9 @@ func takeForm(r *http.Request) {
 // plainText is an answer that is no JSON.
 type plainText string
 
-// attempts are the logins of a node's AMQP clients. They are not counted by source, which
+// authAttempts are the logins of a node's AMQP clients. They are not counted by source, which
 // RabbitMQ does only if it is configured to.
-func attempts(q *request) (any, error) {
+func authAttempts(q *request) (any, error) {
 	for _, m := range q.members() {
 		if m.Name != q.PathValue("node") {
 			continue
@@ -82,9 +82,9 @@ func attempts(q *request) (any, error) {
 	return nil, notFound()
 }
 
-// forget is to have a node forget its statistics. They are of a few minutes only, and made
+// resetStats is to have a node forget its statistics. They are of a few minutes only, and made
 // of counters that never go back, so that there is nothing to do.
-func forget(q *request) (any, error) {
+func resetStats(q *request) (any, error) {
 	if !q.isMember(q.PathValue("node")) {
 		return nil, notFound()
 	}

@@ -8,10 +8,10 @@ import (
 	"testing"
 )
 
-func TestTheTokenOfALoginByFormComesWhole(t *testing.T) {
+func TestFormLoginAcceptsLongToken(t *testing.T) {
 	want := strings.Repeat("x", 20_000) // providers list the user's groups in it
 	r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/api/login", strings.NewReader(url.Values{"username": {"ann"}, "password": {want}}.Encode()))
-	takeForm(r)
+	formToBasicAuth(r)
 	if user, password, _ := r.BasicAuth(); user != "ann" || password != want {
 		t.Errorf("%q has a password of %d bytes", user, len(password))
 	}

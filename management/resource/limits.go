@@ -9,16 +9,16 @@ import (
 	"warren/management/definitions"
 )
 
-func limits() []route {
+func limitRoutes() []route {
 	return []route{
-		{"GET /api/vhost-limits", watchers, func(q *request) (any, error) { return q.vhostLimits(q.known()) }},
-		{"GET /api/vhost-limits/{vhost}", watchers, func(q *request) (any, error) {
+		{"GET /api/vhost-limits", anyVHost, func(q *request) (any, error) { return q.vhostLimits(q.visibleVHosts()) }},
+		{"GET /api/vhost-limits/{vhost}", anyVHost, func(q *request) (any, error) {
 			return q.vhostLimits([]*meta.VHost{q.view.VHost(q.PathValue("vhost"))})
 		}},
-		{"PUT /api/vhost-limits/{vhost}/{limit}", administrator | there, func(q *request) (any, error) {
+		{"PUT /api/vhost-limits/{vhost}/{limit}", administrator | vhostAdmins, func(q *request) (any, error) {
 			return q.putLimit(meta.VHostLimits(q.PathValue("vhost")), definitions.VHostLimitNames())
 		}},
-		{"DELETE /api/vhost-limits/{vhost}/{limit}", administrator | there, func(q *request) (any, error) {
+		{"DELETE /api/vhost-limits/{vhost}/{limit}", administrator | vhostAdmins, func(q *request) (any, error) {
 			return q.removeLimit(meta.VHostLimits(q.PathValue("vhost")))
 		}},
 		{"GET /api/user-limits", administrator, func(q *request) (any, error) {

@@ -9,52 +9,52 @@ import (
 	"warren/management/link"
 )
 
-func links() []route {
+func linkRoutes() []route {
 	down := func(s *api.LinkStatus) bool { return link.IsFederation(s) && link.IsDown(s) }
 	shovels, federation := listLinks(link.IsShovel, link.ShovelRow), listLinks(link.IsFederation, link.FederationRow)
 	all := listLinks(func(*api.LinkStatus) bool { return true }, link.Row)
 	return []route{
-		{"GET /api/shovels", monitors | there, shovels},
-		{"GET /api/shovels/{vhost}", monitors | there, shovels},
-		{"GET /api/shovels/vhost/{vhost}/{name}", monitors | there, with(findShovel, showShovel)},
-		{"DELETE /api/shovels/vhost/{vhost}/{name}", policymakers | there, deleteShovel},
-		{"DELETE /api/shovels/vhost/{vhost}/{name}/restart", policymakers | there, with(findShovel, restartLink)},
-		{"GET /api/federation-links", monitors | there, federation},
-		{"GET /api/federation-links/{vhost}", monitors | there, federation},
-		{"GET /api/federation-links/state/down", monitors | there, listLinks(down, link.FederationRow)},
-		{"GET /api/federation-links/{vhost}/state/down", monitors | there, listLinks(down, link.FederationRow)},
+		{"GET /api/shovels", monitors | vhostAdmins, shovels},
+		{"GET /api/shovels/{vhost}", monitors | vhostAdmins, shovels},
+		{"GET /api/shovels/vhost/{vhost}/{name}", monitors | vhostAdmins, with(findShovel, showShovel)},
+		{"DELETE /api/shovels/vhost/{vhost}/{name}", policymakers | vhostAdmins, deleteShovel},
+		{"DELETE /api/shovels/vhost/{vhost}/{name}/restart", policymakers | vhostAdmins, with(findShovel, restartLink)},
+		{"GET /api/federation-links", monitors | vhostAdmins, federation},
+		{"GET /api/federation-links/{vhost}", monitors | vhostAdmins, federation},
+		{"GET /api/federation-links/state/down", monitors | vhostAdmins, listLinks(down, link.FederationRow)},
+		{"GET /api/federation-links/{vhost}/state/down", monitors | vhostAdmins, listLinks(down, link.FederationRow)},
 		// The node is not compared: a link keeps its ID when it moves.
-		{"DELETE /api/federation-links/vhost/{vhost}/{link}/{node}/restart", policymakers | there, with(linkOfPath, restartLink)},
+		{"DELETE /api/federation-links/vhost/{vhost}/{link}/{node}/restart", policymakers | vhostAdmins, with(linkOfPath, restartLink)},
 		{"GET /api/warren/links", operators, all},
 		{"GET /api/warren/links/{vhost}", operators, all},
-		{"POST /api/warren/links/{vhost}/{link}/restart", policymakers | there, with(linkOfPath, restartLink)},
+		{"POST /api/warren/links/{vhost}/{link}/restart", policymakers | vhostAdmins, with(linkOfPath, restartLink)},
 	}
 }
 
-// seenLinks returns the links that the operator sees, within the vhost of the path if it names one.
-func seenLinks(q *request, wanted func(*api.LinkStatus) bool) (seen []*api.LinkStatus, err error) {
+// visibleLinks returns the links that the operator sees, within the vhost of the path if it names one.
+func visibleLinks(q *request, wanted func(*api.LinkStatus) bool) (visible []*api.LinkStatus, err error) {
 	all, err := q.node.Links.List(q.ctx)
 	only := q.PathValue("vhost")
 	for i := range all {
-		if vhost := all[i].ID.VHost; (only == "" || vhost == only) && q.sight().Links(vhost) && wanted(&all[i]) {
-			seen = append(seen, &all[i])
+		if vhost := all[i].ID.VHost; (only == "" || vhost == only) && q.visibility().Links(vhost) && wanted(&all[i]) {
+			visible = append(visible, &all[i])
 		}
 	}
-	return seen, err
+	return visible, err
 }
 
 func listLinks(wanted func(*api.LinkStatus) bool, row func(*api.LinkStatus) api.Row) func(*request) (any, error) {
 	return func(q *request) (any, error) {
-		all, err := seenLinks(q, wanted)
+		all, err := visibleLinks(q, wanted)
 		if err != nil {
 			return nil, err
 		}
-		return plain(q, all, func(s *api.LinkStatus) string { return s.ID.Name }, func(s *api.LinkStatus) object { return row(s) })
+		return simpleList(q, all, func(s *api.LinkStatus) string { return s.ID.Name }, func(s *api.LinkStatus) object { return row(s) })
 	}
 }
 
 func findLink(q *request, wanted func(*api.LinkStatus) bool) (*api.LinkStatus, error) {
-	all, err := seenLinks(q, wanted)
+	all, err := visibleLinks(q, wanted)
 	if err != nil {
 		return nil, err
 	}
@@ -73,10 +73,10 @@ func showShovel(q *request, s *api.LinkStatus) (any, error) {
 	o := link.ShovelRow(s)
 	o["component"] = definitions.ShovelComponent
 	p := q.view.Whole().Parameter(s.ID.VHost, definitions.ShovelComponent, s.ID.Name)
-	if p != nil && (q.who.may(policymakers) || q.administers(p.VHost)) {
+	if p != nil && (q.operator.hasAccess(policymakers) || q.administers(p.VHost)) {
 		maps.Copy(o, linkParameter(p))
 	}
-	return one(q, o)
+	return objectResponse(q, o)
 }
 
 // deleteShovel also succeeds if there is no such shovel, as in RabbitMQ.
@@ -92,7 +92,7 @@ func linkOfPath(q *request) (*api.LinkStatus, error) {
 }
 
 func restartLink(q *request, s *api.LinkStatus) (any, error) {
-	if !link.IsShovel(s) && !link.IsFederation(s) && !q.who.may(administrator) {
+	if !link.IsShovel(s) && !link.IsFederation(s) && !q.operator.hasAccess(administrator) {
 		return nil, notAuthorised("Not administrator user")
 	}
 	return nil, q.node.Links.Restart(q.ctx, s.ID)

@@ -20,7 +20,7 @@ const (
 	localShovel = `{"value":{"src-uri":"amqp://","dest-uri":"amqp://u:p@b?a=1&b=2","n":9007199254740993}}`
 )
 
-func withLinks() *managementtest.Node {
+func newLinkNode() *managementtest.Node {
 	n := &managementtest.Node{}
 	n.AllowLinks()
 	n.Apply(meta.UserPut{Name: "maker", Tags: []string{"policymaker"}})
@@ -37,32 +37,32 @@ func jsonOf(t *testing.T, v any) string {
 	return string(b)
 }
 
-func TestTheParameterOfALinkIsStoredAsItWasSet(t *testing.T) {
-	n := withLinks()
-	h := serving(n, "guest", "administrator")
-	ask(t, h, "PUT", shovelPath, localShovel, 201)
-	ask(t, h, "PUT", shovelPath, localShovel, 204)
-	ask(t, h, "PUT", shovelPath, `{"value":{"invalid":1}}`, 400)
+func TestLinkParameterRoundTrip(t *testing.T) {
+	n := newLinkNode()
+	h := handlerFor(n, "guest", "administrator")
+	doRequest(t, h, "PUT", shovelPath, localShovel, 201)
+	doRequest(t, h, "PUT", shovelPath, localShovel, 204)
+	doRequest(t, h, "PUT", shovelPath, `{"value":{"invalid":1}}`, 400)
 	if got, want := n.View().Parameter("/", "shovel", "s").Value, `{"dest-uri":"amqp://u:p@b?a=1&b=2","n":9007199254740993,"src-uri":"amqp://"}`; got != want {
 		t.Errorf("stored %s, want %s", got, want)
 	}
-	single := []any{ask(t, h, "GET", shovelPath, "", 200)}
+	single := []any{doRequest(t, h, "GET", shovelPath, "", 200)}
 	for _, path := range []string{"", "/shovel", "/shovel/%2F"} {
-		if listed := ask(t, h, "GET", "/api/parameters"+path, "", 200); !reflect.DeepEqual(listed, single) {
+		if listed := doRequest(t, h, "GET", "/api/parameters"+path, "", 200); !reflect.DeepEqual(listed, single) {
 			t.Errorf("%s lists %v, want %v", path, listed, single)
 		}
 	}
-	ask(t, h, "DELETE", shovelPath, "", 204)
-	ask(t, h, "DELETE", shovelPath, "", 404)
+	doRequest(t, h, "DELETE", shovelPath, "", 204)
+	doRequest(t, h, "DELETE", shovelPath, "", 404)
 }
 
-// everything are the rights of an external user who may do anything.
-type everything struct{ nothing }
+// allowVHosts are the rights of an external user who may do anything.
+type allowVHosts struct{ denyAll }
 
-func (everything) Enter(string) error { return nil }
+func (allowVHosts) Enter(string) error { return nil }
 
-func TestALinkIsRestrictedByItsAuthor(t *testing.T) {
-	external := func(tag string) mq.User { return mq.User{Name: "maker", Tags: []string{tag}, Rights: everything{}} }
+func TestLinkRestrictedToAuthor(t *testing.T) {
+	external := func(tag string) mq.User { return mq.User{Name: "maker", Tags: []string{tag}, Rights: allowVHosts{}} }
 	for name, tt := range map[string]struct {
 		author     mq.User
 		body, user string
@@ -77,8 +77,8 @@ func TestALinkIsRestrictedByItsAuthor(t *testing.T) {
 		"external, local end":    {external("policymaker"), localShovel, "", 400},
 	} {
 		t.Run(name, func(t *testing.T) {
-			n := withLinks()
-			ask(t, servingUser(n, tt.author), "PUT", shovelPath, tt.body, tt.status)
+			n := newLinkNode()
+			doRequest(t, handlerForUser(n, tt.author), "PUT", shovelPath, tt.body, tt.status)
 			if p := n.View().Parameter("/", "shovel", "s"); (p != nil) != (tt.status == 201) || p != nil && p.User != tt.user {
 				t.Errorf("stored %+v, want the user %q", p, tt.user)
 			}
@@ -86,14 +86,14 @@ func TestALinkIsRestrictedByItsAuthor(t *testing.T) {
 	}
 }
 
-func TestAnExportKeepsALinkRestricted(t *testing.T) {
+func TestExportPreservesLinkUser(t *testing.T) {
 	for _, path := range []string{"/api/definitions", "/api/definitions/%2F"} {
-		from, to := withLinks(), withLinks()
-		ask(t, serving(from, "maker", "policymaker"), "PUT", shovelPath, localShovel, 201)
-		file := jsonOf(t, ask(t, serving(from, "guest", "administrator"), "GET", path, "", 200))
-		ask(t, serving(to, "maker", "policymaker", "administrator:/"), "POST", path, file, 401)
+		from, to := newLinkNode(), newLinkNode()
+		doRequest(t, handlerFor(from, "maker", "policymaker"), "PUT", shovelPath, localShovel, 201)
+		file := jsonOf(t, doRequest(t, handlerFor(from, "guest", "administrator"), "GET", path, "", 200))
+		doRequest(t, handlerFor(to, "maker", "policymaker", "administrator:/"), "POST", path, file, 401)
 		for _, file := range []string{file, strings.Replace(file, `"user":"maker","value"`, `"value"`, 1)} { // the second is RabbitMQ's form
-			ask(t, serving(to, "guest", "administrator"), "POST", path, file, 204)
+			doRequest(t, handlerFor(to, "guest", "administrator"), "POST", path, file, 204)
 			if p := to.View().Parameter("/", "shovel", "s"); p == nil || p.User != "maker" {
 				t.Errorf("%s imported %+v", path, p)
 			}
@@ -101,39 +101,39 @@ func TestAnExportKeepsALinkRestricted(t *testing.T) {
 	}
 }
 
-func TestAnImportCanSkipLinks(t *testing.T) {
+func TestImportWithoutLinks(t *testing.T) {
 	const file = `{"vhosts":[{"name":"v"}],"parameters":[{"vhost":"v","component":"shovel","name":"s","value":{}}]}`
-	n := withLinks()
-	h := serving(n, "guest", "administrator")
-	ask(t, h, "POST", "/api/definitions?links=no", file, 400)
-	ask(t, h, "POST", "/api/definitions/%2F?links=false", file, 400)
-	ask(t, h, "POST", "/api/definitions?links=false", file, 204)
+	n := newLinkNode()
+	h := handlerFor(n, "guest", "administrator")
+	doRequest(t, h, "POST", "/api/definitions?links=no", file, 400)
+	doRequest(t, h, "POST", "/api/definitions/%2F?links=false", file, 400)
+	doRequest(t, h, "POST", "/api/definitions?links=false", file, 204)
 	if n.View().VHost("v") == nil || n.View().Parameter("v", "shovel", "s") != nil {
 		t.Error("the import must create the vhost, and not the shovel")
 	}
 }
 
-func TestTheParametersOfAMigrationAreOutOfReach(t *testing.T) {
-	n := withLinks()
+func TestMigrationParametersHidden(t *testing.T) {
+	n := newLinkNode()
 	stored := meta.Parameter{VHost: "/", Component: "migration", Name: "m", Value: `"s3cret"`}
 	n.Apply(meta.ParameterSet{Parameter: stored})
-	h := serving(n, "guest", "administrator")
+	h := handlerFor(n, "guest", "administrator")
 	for _, path := range []string{"parameters", "parameters/migration", "parameters/migration/%2F", "definitions", "definitions/%2F"} {
-		if got := jsonOf(t, ask(t, h, "GET", "/api/"+path, "", 200)); strings.Contains(got, "s3cret") {
+		if got := jsonOf(t, doRequest(t, h, "GET", "/api/"+path, "", 200)); strings.Contains(got, "s3cret") {
 			t.Errorf("%s shows %s", path, got)
 		}
 	}
 	for method, status := range map[string]int{"GET": 404, "DELETE": 404, "PUT": 400} {
-		ask(t, h, method, "/api/parameters/migration/%2F/m", `{"value":1}`, status)
+		doRequest(t, h, method, "/api/parameters/migration/%2F/m", `{"value":1}`, status)
 	}
-	ask(t, h, "POST", "/api/definitions", `{"parameters":[{"vhost":"/","component":"migration","name":"m","value":1}]}`, 204)
+	doRequest(t, h, "POST", "/api/definitions", `{"parameters":[{"vhost":"/","component":"migration","name":"m","value":1}]}`, 204)
 	if p := n.View().Parameter("/", "migration", "m"); p == nil || *p != stored {
 		t.Errorf("the parameter became %+v", p)
 	}
 }
 
-func withStatus() (*managementtest.Node, http.Handler) {
-	n, since := withLinks(), time.Date(2030, 1, 2, 3, 4, 5, 0, time.UTC)
+func newLinkStatusNode() (*managementtest.Node, http.Handler) {
+	n, since := newLinkNode(), time.Date(2030, 1, 2, 3, 4, 5, 0, time.UTC)
 	unknown := api.LinkProgress{Backlog: -1, Remaining: -1}
 	n.Links.All = []api.LinkStatus{
 		{
@@ -144,11 +144,11 @@ func withStatus() (*managementtest.Node, http.Handler) {
 		{ID: api.LinkID{Kind: link.QueueFederation, VHost: "/", Name: "q", Upstream: "b"}, State: api.LinkTerminated, Reason: "refused", Progress: unknown},
 		{ID: api.LinkID{Kind: "migration", VHost: "/", Name: "q"}, State: api.LinkUnknown, Progress: unknown},
 	}
-	return n, serving(n, "guest", "administrator")
+	return n, handlerFor(n, "guest", "administrator")
 }
 
-func TestEachListHasItsKindOfLinks(t *testing.T) {
-	_, h := withStatus()
+func TestLinkListsByKind(t *testing.T) {
+	_, h := newLinkStatusNode()
 	for path, want := range map[string]string{
 		"shovels": `[{"backlog":5,"blocked":"disk","blocked_status":"blocked","exactly_once":true,"forwarded":7,"in_doubt":0,"name":"s","node":"node1",` +
 			`"pending":2,"remaining":"unlimited","remaining_unacked":"unlimited","src_queue":"q","state":"running","timestamp":"2030-01-02 03:04:05","type":"dynamic","vhost":"/"}]`,
@@ -156,31 +156,31 @@ func TestEachListHasItsKindOfLinks(t *testing.T) {
 		"federation-links/state/down?columns=status,error": `[{"error":"refused","status":"error"}]`,
 		"warren/links?columns=state":                       `[{"state":"running"},{"state":"starting"},{"state":"terminated"},{"state":"unknown"}]`,
 	} {
-		if got := jsonOf(t, ask(t, h, "GET", "/api/"+path, "", 200)); got != want {
+		if got := jsonOf(t, doRequest(t, h, "GET", "/api/"+path, "", 200)); got != want {
 			t.Errorf("%s:\n got %s\nwant %s", path, got, want)
 		}
 	}
 }
 
-func TestARestartReachesTheLinkThatThePathNames(t *testing.T) {
-	n, h := withStatus()
+func TestRestartLink(t *testing.T) {
+	n, h := newLinkStatusNode()
 	all := n.Links.All
-	ask(t, h, "DELETE", "/api/shovels/vhost/%2F/q/restart", "", 404)
-	ask(t, h, "DELETE", "/api/shovels/vhost/%2F/s/restart", "", 204)
-	ask(t, h, "DELETE", "/api/federation-links/vhost/%2F/"+link.Handle(all[2].ID)+"/node1/restart", "", 204)
+	doRequest(t, h, "DELETE", "/api/shovels/vhost/%2F/q/restart", "", 404)
+	doRequest(t, h, "DELETE", "/api/shovels/vhost/%2F/s/restart", "", 204)
+	doRequest(t, h, "DELETE", "/api/federation-links/vhost/%2F/"+link.Handle(all[2].ID)+"/node1/restart", "", 204)
 	migration := "/api/warren/links/%2F/" + link.Handle(all[3].ID) + "/restart"
-	ask(t, serving(n, "maker", "policymaker"), "POST", migration, "", 401)
-	ask(t, h, "POST", migration, "", 204)
+	doRequest(t, handlerFor(n, "maker", "policymaker"), "POST", migration, "", 401)
+	doRequest(t, h, "POST", migration, "", 204)
 	if want := []api.LinkID{all[0].ID, all[2].ID, all[3].ID}; !reflect.DeepEqual(n.Links.Restarted, want) {
 		t.Errorf("restarted %v, want %v", n.Links.Restarted, want)
 	}
 }
 
-func TestAMonitorDoesNotSeeTheValueOfAShovel(t *testing.T) {
-	n, h := withStatus()
-	ask(t, h, "PUT", shovelPath, localShovel, 201)
+func TestShovelValueHiddenFromMonitoring(t *testing.T) {
+	n, h := newLinkStatusNode()
+	doRequest(t, h, "PUT", shovelPath, localShovel, 201)
 	for tag, want := range map[string]bool{"monitoring": false, "administrator": true} {
-		got := ask(t, serving(n, "maker", tag), "GET", "/api/shovels/vhost/%2F/s", "", 200)
+		got := doRequest(t, handlerFor(n, "maker", tag), "GET", "/api/shovels/vhost/%2F/s", "", 200)
 		if strings.Contains(jsonOf(t, got), "u:p@") != want {
 			t.Errorf("%s sees %v", tag, got)
 		}

@@ -23,8 +23,8 @@ const (
 	pagesMax    = 1 << 22 // so that the place of an item fits an int of 32 bits
 )
 
-// list is how resources of one kind are listed.
-type list[T any] struct {
+// listSpec is how resources of one kind are listed.
+type listSpec[T any] struct {
 	name func(T) string
 	show func([]T) ([]object, error) // makes objects of what is to be seen, which may be costly
 	// aliases, if set, returns further names that a filter matches.
@@ -33,17 +33,17 @@ type list[T any] struct {
 	rank func(column string) func(T) any
 }
 
-// listed answers a list of resources: all of them, or a page if the request asks for one.
-func listed[T any](q *request, all []T, l list[T]) (any, error) {
+// listResponse answers a list of resources: all of them, or a page if the request asks for one.
+func listResponse[T any](q *request, all []T, l listSpec[T]) (any, error) {
 	name := l.name
-	ask := q.URL.Query()
+	query := q.URL.Query()
 	total := len(all)
-	number, size, paged, err := pageOf(ask.Get("page"), ask.Get("page_size"))
+	number, size, paged, err := parsePage(query.Get("page"), query.Get("page_size"))
 	if err != nil {
 		return nil, err
 	}
 	if paged {
-		match, err := q.matcher(ask.Get("name"), ask.Get("use_regex") == "true")
+		match, err := q.matcher(query.Get("name"), query.Get("use_regex") == "true")
 		if err != nil {
 			return nil, err
 		}
@@ -54,13 +54,13 @@ func listed[T any](q *request, all []T, l list[T]) (any, error) {
 			return nil, err
 		}
 	}
-	columns, sort, reverse := fieldsOf(ask.Get("columns")), ask.Get("sort"), ask.Get("sort_reverse") == "true"
+	columns, sort, reverse := parseColumns(query.Get("columns")), query.Get("sort"), query.Get("sort_reverse") == "true"
 	if sort == "name" { // which needs no object
-		all = inOrder(all, reverse, func(i, j int) int { return cmp.Compare(name(all[i]), name(all[j])) })
+		all = sortedCopy(all, reverse, func(i, j int) int { return cmp.Compare(name(all[i]), name(all[j])) })
 		sort = ""
 	}
 	if sort != "" && l.rank != nil {
-		all = sorted(all, l.rank(sort), reverse)
+		all = sortByColumn(all, l.rank(sort), reverse)
 		sort = ""
 	}
 	found := len(all)
@@ -77,10 +77,10 @@ func listed[T any](q *request, all []T, l list[T]) (any, error) {
 		return nil, err
 	}
 	if sort != "" {
-		items = sorted(items, func(o object) any { return field(o, sort) }, reverse)[first:last]
+		items = sortByColumn(items, func(o object) any { return field(o, sort) }, reverse)[first:last]
 	}
 	for i := range items {
-		items[i] = only(items[i], columns)
+		items[i] = selectColumns(items[i], columns)
 	}
 	if items == nil {
 		items = []object{}
@@ -94,18 +94,18 @@ func listed[T any](q *request, all []T, l list[T]) (any, error) {
 	}, nil
 }
 
-// sorted sorts by what a column has, which is looked up once for each.
-func sorted[T any](all []T, column func(T) any, reverse bool) []T {
+// sortByColumn sorts by what a column has, which is looked up once for each.
+func sortByColumn[T any](all []T, column func(T) any, reverse bool) []T {
 	keys := make([]any, len(all))
 	for i, v := range all {
 		keys[i] = column(v)
 	}
-	return inOrder(all, reverse, func(i, j int) int { return compareValues(keys[i], keys[j]) })
+	return sortedCopy(all, reverse, func(i, j int) int { return compareValues(keys[i], keys[j]) })
 }
 
-// inOrder returns a stably sorted copy. It sorts indexes, because the compiler emits the whole
+// sortedCopy returns a stably sorted copy. It sorts indexes, because the compiler emits the whole
 // algorithm again for each type of element.
-func inOrder[T any](all []T, reverse bool, compare func(i, j int) int) []T {
+func sortedCopy[T any](all []T, reverse bool, compare func(i, j int) int) []T {
 	indexes := make([]int, len(all))
 	for i := range indexes {
 		indexes[i] = i
@@ -117,35 +117,35 @@ func inOrder[T any](all []T, reverse bool, compare func(i, j int) int) []T {
 		return compare(i, j)
 	})
 	out := make([]T, len(all))
-	for place, i := range indexes {
-		out[place] = all[i]
+	for pos, i := range indexes {
+		out[pos] = all[i]
 	}
 	return out
 }
 
-// one answers one resource with the columns that the request names.
-func one(q *request, o object) (any, error) {
-	return only(o, fieldsOf(q.URL.Query().Get("columns"))), nil
+// objectResponse answers one resource with the columns that the request names.
+func objectResponse(q *request, o object) (any, error) {
+	return selectColumns(o, parseColumns(q.URL.Query().Get("columns"))), nil
 }
 
-func pageOf(page, size string) (number, of int, paged bool, err error) {
+func parsePage(page, size string) (number, perPage int, paged bool, err error) {
 	if page == "" {
 		return 0, 0, false, nil
 	}
 	number, err = strconv.Atoi(page)
-	if of = pageSize; size != "" && err == nil {
-		of, err = strconv.Atoi(size)
+	if perPage = pageSize; size != "" && err == nil {
+		perPage, err = strconv.Atoi(size)
 	}
 	if err != nil {
 		return 0, 0, false, badRequest("Pagination parameters are invalid")
 	}
-	if number < 1 || number > pagesMax || of < 1 || of > pageSizeMax {
-		return 0, 0, false, &problem{
+	if number < 1 || number > pagesMax || perPage < 1 || perPage > pageSizeMax {
+		return 0, 0, false, &httpError{
 			http.StatusBadRequest, "invalid_pagination_parameters",
-			fmt.Sprintf("Invalid pagination parameters: page number %d, page size %d; a page has 1 to %d items", number, of, pageSizeMax),
+			fmt.Sprintf("Invalid pagination parameters: page number %d, page size %d; a page has 1 to %d items", number, perPage, pageSizeMax),
 		}
 	}
-	return number, of, true, nil
+	return number, perPage, true, nil
 }
 
 // matcher finds names, without regard to case, by a part of them or by an expression as policies have it.
@@ -171,9 +171,9 @@ func (q *request) matcher(text string, expression bool) (func(string) bool, erro
 	return func(name string) bool { return q.ctx.Err() == nil && p.MatchString(name) }, nil
 }
 
-// fieldsOf splits a list of columns: each is a way into objects, with dots. The longest come
+// parseColumns splits a list of columns: each is a way into objects, with dots. The longest come
 // first: what is taken whole is nobody's to write to, and here it replaces what was taken in parts.
-func fieldsOf(columns string) (all [][]string) {
+func parseColumns(columns string) (all [][]string) {
 	for c := range strings.SplitSeq(columns, ",") {
 		if c != "" {
 			all = append(all, strings.Split(c, "."))
@@ -184,9 +184,9 @@ func fieldsOf(columns string) (all [][]string) {
 }
 
 // field is the value at the end of a way into an object; nil if there is none.
-func field(o object, way string) any {
+func field(o object, path string) any {
 	var v any = o
-	for step := range strings.SplitSeq(way, ".") {
+	for step := range strings.SplitSeq(path, ".") {
 		inner, ok := v.(object)
 		if !ok {
 			return nil
@@ -196,21 +196,21 @@ func field(o object, way string) any {
 	return v
 }
 
-// only is an object with some of its columns; all if none are named.
-func only(o object, columns [][]string) object {
+// selectColumns is an object with some of its columns; all if none are named.
+func selectColumns(o object, columns [][]string) object {
 	if len(columns) == 0 {
 		return o
 	}
 	out := object{}
-	for _, way := range columns {
+	for _, path := range columns {
 		from, to := o, out
-		for i, step := range way {
+		for i, step := range path {
 			v, ok := from[step]
 			if !ok {
 				break
 			}
 			inner, deeper := v.(object)
-			if i == len(way)-1 || !deeper {
+			if i == len(path)-1 || !deeper {
 				to[step] = v
 				break
 			}
@@ -253,14 +253,14 @@ func numberOf(v any) float64 {
 	return 0
 }
 
-// withFigures lists resources that cost nothing to show, with the figures that nodes have of them.
-func withFigures[T any](q *request, all []T, name func(T) string, ref func(T) api.ObjectRef, show func(T) object) (any, error) {
-	return listed(q, all, list[T]{name: name, show: func(some []T) ([]object, error) { return figured(q, some, ref, show) }})
+// listWithStats lists resources that cost nothing to show, with the figures that nodes have of them.
+func listWithStats[T any](q *request, all []T, name func(T) string, ref func(T) api.ObjectRef, show func(T) object) (any, error) {
+	return listResponse(q, all, listSpec[T]{name: name, show: func(some []T) ([]object, error) { return withStats(q, some, ref, show) }})
 }
 
-// plain lists resources that have no order but their own and cost nothing to show.
-func plain[T any](q *request, all []T, name func(T) string, show func(T) object) (any, error) {
-	return listed(q, all, list[T]{name: name, show: func(some []T) ([]object, error) {
+// simpleList lists resources that have no order but their own and cost nothing to show.
+func simpleList[T any](q *request, all []T, name func(T) string, show func(T) object) (any, error) {
+	return listResponse(q, all, listSpec[T]{name: name, show: func(some []T) ([]object, error) {
 		out := make([]object, len(some))
 		for i, v := range some {
 			out[i] = show(v)
@@ -319,14 +319,14 @@ func trendsOf[T any](q *request, all []T, ref func(T) api.ObjectRef) ([]api.Tren
 	return q.node.History.Trends(q.ctx, refs, r), r, nil
 }
 
-// figured shows some objects with their figures.
-func figured[T any](q *request, some []T, ref func(T) api.ObjectRef, show func(T) object) ([]object, error) {
-	trends, r, err := trendsOf(q, some, ref)
+// withStats shows some objects with their figures.
+func withStats[T any](q *request, items []T, ref func(T) api.ObjectRef, show func(T) object) ([]object, error) {
+	trends, r, err := trendsOf(q, items, ref)
 	if err != nil {
 		return nil, err
 	}
-	out := make([]object, len(some))
-	for i, v := range some {
+	out := make([]object, len(items))
+	for i, v := range items {
 		out[i] = show(v)
 		series.AddTrends(out[i], trends[i], &r)
 		series.AddPartialTotals(out[i], trends[i])
@@ -334,11 +334,11 @@ func figured[T any](q *request, some []T, ref func(T) api.ObjectRef, show func(T
 	return out, nil
 }
 
-// oneFigured answers one object with its figures.
-func oneFigured[T any](q *request, v T, ref func(T) api.ObjectRef, show func(T) object) (any, error) {
-	out, err := figured(q, []T{v}, ref, show)
+// objectWithStats answers one object with its figures.
+func objectWithStats[T any](q *request, v T, ref func(T) api.ObjectRef, show func(T) object) (any, error) {
+	out, err := withStats(q, []T{v}, ref, show)
 	if err != nil {
 		return nil, err
 	}
-	return one(q, out[0])
+	return objectResponse(q, out[0])
 }

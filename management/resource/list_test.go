@@ -10,12 +10,12 @@ import (
 	"testing"
 )
 
-func TestNameFiltersTakeTheExpressionsOfPolicies(t *testing.T) {
-	n := formed()
+func TestNameFilterRegexp(t *testing.T) {
+	n := newTestNode()
 	for _, name := range []string{"jobs", "jobs.dlq", "mail", "mail.dlq.old"} {
 		n.DeclareIn(name, 1)
 	}
-	h := serving(n, "guest", "administrator")
+	h := handlerFor(n, "guest", "administrator")
 	const path = "/api/queues/%2F?page=1&use_regex=true&columns=name&name="
 	for expression, want := range map[string]string{
 		`^JOBS`:                          "jobs jobs.dlq",
@@ -27,7 +27,7 @@ func TestNameFiltersTakeTheExpressionsOfPolicies(t *testing.T) {
 		strings.Repeat("x|", 2000) + "b": "jobs jobs.dlq",
 	} {
 		var names []string
-		for _, item := range ask(t, h, "GET", path+url.QueryEscape(expression), "", 200).(object)["items"].([]any) {
+		for _, item := range doRequest(t, h, "GET", path+url.QueryEscape(expression), "", 200).(object)["items"].([]any) {
 			names = append(names, fmt.Sprint(item.(object)["name"]))
 		}
 		if got := strings.Join(names, " "); got != want {
@@ -35,16 +35,16 @@ func TestNameFiltersTakeTheExpressionsOfPolicies(t *testing.T) {
 		}
 	}
 	for _, expression := range []string{`(`, `a(?!b)c`, strings.Repeat("x", 4097), "^(?!" + strings.Repeat("a{1000}", 40) + ")"} {
-		ask(t, h, "GET", path+url.QueryEscape(expression), "", 400)
+		doRequest(t, h, "GET", path+url.QueryEscape(expression), "", 400)
 	}
 }
 
-func TestAFilterThatRunsOutOfTimeReturnsNoPartialList(t *testing.T) {
-	n := formed()
+func TestFilterTimeoutReturnsNoPartialList(t *testing.T) {
+	n := newTestNode()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	w := httptest.NewRecorder()
-	serving(n, "guest", "administrator").ServeHTTP(w, httptest.NewRequestWithContext(ctx, "GET", "/api/users?page=1&use_regex=true&name=.", nil))
+	handlerFor(n, "guest", "administrator").ServeHTTP(w, httptest.NewRequestWithContext(ctx, "GET", "/api/users?page=1&use_regex=true&name=.", nil))
 	if w.Code != http.StatusServiceUnavailable {
 		t.Errorf("%d %s, want 503", w.Code, w.Body)
 	}

@@ -51,17 +51,17 @@ const (
 	removeTimeout = 4 * time.Second
 )
 
-func messages() []route {
+func messageRoutes() []route {
 	return []route{
 		{"POST /api/exchanges/{vhost}/{exchange}/publish", operators, publish},
-		{"POST /api/queues/{vhost}/{queue}/get", operators, get},
+		{"POST /api/queues/{vhost}/{queue}/get", operators, getMessages},
 		{"POST /api/warren/queues/{vhost}/{queue}/messages/{position}/resend", operators, with((*request).queue, resend)},
 	}
 }
 
-// act carries out a topology change with the rights of the operator.
-func (q *request) act(vhost string, op mq.Op) error {
-	c, err := q.node.Messages.Session(q.ctx, q.who.User, vhost)
+// changeAsUser carries out a topology change with the rights of the operator.
+func (q *request) changeAsUser(vhost string, op mq.Op) error {
+	c, err := q.node.Messages.Session(q.ctx, q.operator.User, vhost)
 	if err != nil {
 		return err
 	}
@@ -70,26 +70,26 @@ func (q *request) act(vhost string, op mq.Op) error {
 	return err
 }
 
-// closed is an error for which a client would have lost its channel. To the one who asked
+// channelError is an error for which a client would have lost its channel. To the one who asked
 // over HTTP it is a wrong request, also if AMQP calls it a lack of rights.
-func closed(err error) error {
+func channelError(err error) error {
 	if refused := (*mq.Error)(nil); errors.As(err, &refused) && refused.Code != mq.InternalError {
 		return badRequest("%v", refused)
 	}
 	return err
 }
 
-// confirm hears what became of a message.
-type confirm chan mq.Outcome
+// confirmChan hears what became of a message.
+type confirmChan chan mq.Outcome
 
 // Confirm is mq.Confirmer's. The channel has room for the one answer that there is.
-func (c confirm) Confirm(_ uint64, o mq.Outcome) { c <- o }
+func (c confirmChan) Confirm(_ uint64, o mq.Outcome) { c <- o }
 
 // publish answers whether a queue has the message.
 func publish(q *request) (any, error) {
 	x, err := q.exchange("exchange")
 	if err != nil {
-		return nil, missing("exchange_not_found")
+		return nil, notFoundReason("exchange_not_found")
 	}
 	b, err := q.body()
 	if err != nil {
@@ -101,22 +101,22 @@ func publish(q *request) (any, error) {
 		return nil, err
 	}
 	key := b.Text("routing_key")
-	p, wrong := editProperties(format.Properties{}, b.Object("properties"), nil)
-	if err := cmp.Or(b.Err(), wrong); err != nil {
+	p, propsErr := editProperties(format.Properties{}, b.Object("properties"), nil)
+	if err := cmp.Or(b.Err(), propsErr); err != nil {
 		return nil, err
 	}
 	m, err := newPublish(x.Name, key, p, payload)
 	if err != nil {
 		return nil, err
 	}
-	c, err := q.node.Messages.Session(q.ctx, q.who.User, x.VHost)
+	c, err := q.node.Messages.Session(q.ctx, q.operator.User, x.VHost)
 	if err != nil {
 		return nil, err
 	}
 	defer c.Close()
-	outcome, err := q.send(c, m)
+	outcome, err := q.publishAndWait(c, m)
 	if err != nil {
-		return nil, closed(err)
+		return nil, channelError(err)
 	}
 	if outcome.Nacked() {
 		return nil, badRequest("a queue rejected the message")
@@ -192,7 +192,7 @@ func resend(q *request, x *meta.Queue) (any, error) {
 		return nil, badRequest("another request is resending message %d; check the queue before you try again", position)
 	}
 	defer q.edits.Delete(id)
-	bodyBytes := anyBodyBytes
+	bodyBytes := unlimitedBodyBytes
 	if b.Payload != nil {
 		bodyBytes = 0
 	}
@@ -221,7 +221,7 @@ func resend(q *request, x *meta.Queue) (any, error) {
 	defer cancel()
 	switch removed, err := q.node.Messages.RemoveMessage(ctx, q.caller(), x, original.Position); {
 	case err != nil:
-		return object{"removed": false, "reason": "the removal of the original was not confirmed: " + explain(err).reason}, nil
+		return object{"removed": false, "reason": "the removal of the original was not confirmed: " + toHTTPError(err).reason}, nil
 	case !removed:
 		return object{"removed": false, "reason": "the original was delivered to a consumer or left the queue before it could be removed"}, nil
 	}
@@ -295,18 +295,18 @@ func hasOtherKeys(headers mq.Table, key string) bool {
 
 // sendToQueue publishes a message. It returns nil only if a queue has confirmed it.
 func (q *request) sendToQueue(vhost string, m *mq.Publish) error {
-	c, err := q.node.Messages.Session(q.ctx, q.who.User, vhost)
+	c, err := q.node.Messages.Session(q.ctx, q.operator.User, vhost)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
 	const unknown = "the original message is unchanged, but a queue may have received the edited one: check before you try again"
-	outcome, err := q.send(c, m)
+	outcome, err := q.publishAndWait(c, m)
 	switch {
-	case err != nil && explain(err).code < 500:
+	case err != nil && toHTTPError(err).code < 500:
 		return err
 	case err != nil:
-		return &problem{503, "service_unavailable", "the edited message was not confirmed (" + explain(err).reason + "); " + unknown}
+		return &httpError{503, "service_unavailable", "the edited message was not confirmed (" + toHTTPError(err).reason + "); " + unknown}
 	case outcome == mq.Unroutable:
 		return badRequest("no binding matches the edited message; the original message is unchanged")
 	case outcome != mq.Confirmed:
@@ -315,17 +315,17 @@ func (q *request) sendToQueue(vhost string, m *mq.Publish) error {
 	return nil
 }
 
-// send publishes a message, and waits until it is known what became of it.
-func (q *request) send(c api.Client, m *mq.Publish) (mq.Outcome, error) {
-	told := make(confirm, 1)
-	m.Confirm = told
+// publishAndWait publishes a message, and waits until it is known what became of it.
+func (q *request) publishAndWait(c api.Client, m *mq.Publish) (mq.Outcome, error) {
+	confirmed := make(confirmChan, 1)
+	m.Confirm = confirmed
 	outcome, err := c.Publish(q.ctx, m)
 	if err != nil || outcome != mq.Pending {
 		return outcome, err
 	}
 	c.Flush()
 	select {
-	case outcome = <-told:
+	case outcome = <-confirmed:
 		return outcome, nil
 	case <-q.ctx.Done():
 		return outcome, q.ctx.Err()
@@ -347,14 +347,14 @@ func editProperties(p format.Properties, o *definitions.Object, remove []string)
 			err = badRequest("%s has more than %d bytes", key, shortBytesMax)
 		}
 	}
-	octet := func(flag format.Property, key string, otherwise int64, to *uint8) {
+	octet := func(flag format.Property, key string, fallback int64, to *uint8) {
 		if slices.Contains(remove, key) {
 			*to, p.Present = 0, p.Present&^flag
 		}
 		if !o.Has(key) {
 			return
 		}
-		n := o.Whole(key, otherwise)
+		n := o.Whole(key, fallback)
 		if *to = uint8(n); int64(*to) != n {
 			err = badRequest("%s must be a number from 0 to 255, not %d", key, n)
 		}
@@ -383,36 +383,36 @@ func editProperties(p format.Properties, o *definitions.Object, remove []string)
 	return p, err
 }
 
-// afterwards is what becomes of messages that were shown, by the mode that a request names.
-var afterwards = map[string]mq.Verdict{
+// ackModes is what becomes of messages that were shown, by the mode that a request names.
+var ackModes = map[string]mq.Verdict{
 	"ack_requeue_true": mq.Requeue, "reject_requeue_true": mq.Fail, "ack_requeue_false": mq.Ack, "reject_requeue_false": mq.Discard,
 }
 
-// get takes messages from the head of a queue, and shows them. As in RabbitMQ, they may
+// getMessages takes messages from the head of a queue, and shows them. As in RabbitMQ, they may
 // be marked as redelivered afterwards.
-func get(q *request) (any, error) {
+func getMessages(q *request) (any, error) {
 	x, err := q.queue()
 	if err != nil {
-		return nil, missing("queue_not_found")
+		return nil, notFoundReason("queue_not_found")
 	}
 	b, err := q.body()
 	if err != nil {
 		return nil, err
 	}
 	b.Must("count", "ackmode", "encoding")
-	count, most := b.Whole("count", 0), b.Whole("truncate", 0)
-	verdict, known := afterwards[b.Text("ackmode")]
+	count, truncate := b.Whole("count", 0), b.Whole("truncate", 0)
+	verdict, known := ackModes[b.Text("ackmode")]
 	encoding := b.Text("encoding")
 	if err := b.Err(); err != nil {
 		return nil, err
 	}
 	if !known {
-		return nil, badRequest("Invalid ackmode value: %s. Valid values are: %s", b.Text("ackmode"), strings.Join(slices.Sorted(maps.Keys(afterwards)), ", "))
+		return nil, badRequest("Invalid ackmode value: %s. Valid values are: %s", b.Text("ackmode"), strings.Join(slices.Sorted(maps.Keys(ackModes)), ", "))
 	}
 	if encoding != "auto" && encoding != "base64" {
 		return nil, badRequest("Unsupported encoding. Please use auto or base64.")
 	}
-	c, err := q.node.Messages.Session(q.ctx, q.who.User, x.VHost)
+	c, err := q.node.Messages.Session(q.ctx, q.operator.User, x.VHost)
 	if err != nil {
 		return nil, err
 	}
@@ -424,13 +424,13 @@ func get(q *request) (any, error) {
 		}
 		d, ok, err := c.Get(q.ctx, x.Name, false)
 		if err != nil {
-			return nil, closed(err)
+			return nil, channelError(err)
 		}
 		if !ok {
 			break
 		}
 		held = append(held, d.Held())
-		m := messageObject(&d, encoding == "auto", int(most))
+		m := messageObject(&d, encoding == "auto", int(truncate))
 		shown += len(m["payload"].(string))
 		out = append(out, m)
 	}
@@ -441,11 +441,11 @@ func get(q *request) (any, error) {
 	return out, err
 }
 
-func messageObject(d *mq.Delivery, inText bool, most int) object {
+func messageObject(d *mq.Delivery, inText bool, truncate int) object {
 	body := d.Content.Body()
 	size := len(body)
-	if most > 0 {
-		body = body[:min(most, size)]
+	if truncate > 0 {
+		body = body[:min(truncate, size)]
 	}
 	payload, encoding := api.Payload(body, inText)
 	return object{

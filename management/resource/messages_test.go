@@ -12,47 +12,47 @@ import (
 	"warren/mq"
 )
 
-// letterbox is a node whose clients publish into one place, and find one message again and again.
-type letterbox struct {
+// messageNode is a node whose clients publish into one place, and find one message again and again.
+type messageNode struct {
 	*managementtest.Node
-	in      []*mq.Publish
-	out     mq.Content
-	settled int
+	published []*mq.Publish
+	delivery  mq.Content
+	settled   int
 }
 
-func (n *letterbox) Session(context.Context, mq.User, string) (api.Client, error) {
-	return &writer{node: n}, nil
+func (n *messageNode) Session(context.Context, mq.User, string) (api.Client, error) {
+	return &fakeClient{node: n}, nil
 }
 
-type writer struct {
+type fakeClient struct {
 	api.Client // nil: it does what is below, and nothing else
-	node       *letterbox
+	node       *messageNode
 }
 
-func (c *writer) Publish(_ context.Context, p *mq.Publish) (mq.Outcome, error) {
-	c.node.in = append(c.node.in, p)
+func (c *fakeClient) Publish(_ context.Context, p *mq.Publish) (mq.Outcome, error) {
+	c.node.published = append(c.node.published, p)
 	return mq.Confirmed, nil
 }
 
-func (c *writer) Get(context.Context, string, bool) (mq.Delivery, bool, error) {
-	return mq.Delivery{Content: c.node.out}, true, nil
+func (c *fakeClient) Get(context.Context, string, bool) (mq.Delivery, bool, error) {
+	return mq.Delivery{Content: c.node.delivery}, true, nil
 }
 
-func (c *writer) Settle(_ context.Context, s mq.Settlement) error {
+func (c *fakeClient) Settle(_ context.Context, s mq.Settlement) error {
 	c.node.settled += len(s.Held)
 	return nil
 }
 
-func (c *writer) Flush() {}
+func (c *fakeClient) Flush() {}
 
-func (c *writer) Close() error { return nil }
+func (c *fakeClient) Close() error { return nil }
 
-func TestAPropertyThatFitsNoMessageIsRefused(t *testing.T) {
-	n := &letterbox{Node: formed()}
-	h := serving(n, "guest", "administrator")
+func TestPublishRejectsInvalidProperties(t *testing.T) {
+	n := &messageNode{Node: newTestNode()}
+	h := handlerFor(n, "guest", "administrator")
 	publish := func(properties string, want int) {
 		t.Helper()
-		ask(t, h, "POST", "/api/exchanges/%2F/amq.topic/publish", `{"routing_key":"k","payload":"","payload_encoding":"string","properties":{`+properties+`}}`, want)
+		doRequest(t, h, "POST", "/api/exchanges/%2F/amq.topic/publish", `{"routing_key":"k","payload":"","payload_encoding":"string","properties":{`+properties+`}}`, want)
 	}
 	for _, properties := range []string{
 		`"correlation_id":"` + strings.Repeat("x", 256) + `"`, `"priority":256`, `"priority":-1`, `"delivery_mode":258`,
@@ -60,23 +60,23 @@ func TestAPropertyThatFitsNoMessageIsRefused(t *testing.T) {
 	} {
 		publish(properties, 400)
 	}
-	if len(n.in) > 0 {
-		t.Errorf("%d messages are published all the same", len(n.in))
+	if len(n.published) > 0 {
+		t.Errorf("%d messages are published all the same", len(n.published))
 	}
 	publish(`"correlation_id":"`+strings.Repeat("x", 255)+`","priority":255,"delivery_mode":2,"expiration":"315360000000"`, 200)
-	if len(n.in) != 1 || n.in[0].Priority != 255 || !n.in[0].Persistent || n.in[0].ExpirationMs != 315_360_000_000 {
-		t.Errorf("published %+v", n.in)
+	if len(n.published) != 1 || n.published[0].Priority != 255 || !n.published[0].Persistent || n.published[0].ExpirationMs != 315_360_000_000 {
+		t.Errorf("published %+v", n.published)
 	}
 }
 
-func TestMessagesAreTakenUntilTheirBodiesAreTooMuchForOneAnswer(t *testing.T) {
-	n := &letterbox{Node: formed(), out: append(mq.NewContent("", "q", []byte{0, 0}, getBytesMax/2), make([]byte, getBytesMax/2)...)}
+func TestGetStopsAtResponseSizeLimit(t *testing.T) {
+	n := &messageNode{Node: newTestNode(), delivery: append(mq.NewContent("", "q", []byte{0, 0}, getBytesMax/2), make([]byte, getBytesMax/2)...)}
 	n.DeclareIn("q", 1)
 	get := func(more string) int {
 		n.settled = 0
 		w := httptest.NewRecorder()
 		body := `{"count":5,"ackmode":"ack_requeue_false","encoding":"base64"` + more + `}`
-		serving(n, "guest", "administrator").ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), "POST", "/api/queues/%2F/q/get", strings.NewReader(body)))
+		handlerFor(n, "guest", "administrator").ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), "POST", "/api/queues/%2F/q/get", strings.NewReader(body)))
 		if got := bytes.Count(w.Body.Bytes(), []byte(`"payload":`)); got != n.settled {
 			t.Errorf("%d messages are shown, and %d taken", got, n.settled)
 		}

@@ -18,11 +18,11 @@ const (
 	moveRateMax  = 1_000_000
 )
 
-func moves() []route {
+func moveRoutes() []route {
 	return []route{
 		{"POST /api/warren/queues/{vhost}/{queue}/moves", operators, with((*request).queue, beginMove)},
 		{"GET /api/warren/moves", operators, listMoves},
-		{"GET /api/warren/moves/{id}", operators, oneMove},
+		{"GET /api/warren/moves/{id}", operators, showMove},
 		{"DELETE /api/warren/moves/{id}", operators, with((*request).move, cancelMove)},
 	}
 }
@@ -56,10 +56,10 @@ func (q *request) decode(into any) error {
 	d.DisallowUnknownFields()
 	d.UseNumber()
 	if err := d.Decode(into); err != nil {
-		return &problem{400, "not_json", err.Error()}
+		return &httpError{400, "not_json", err.Error()}
 	}
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
-		return &problem{400, "not_json", "the body must contain exactly one JSON object"}
+		return &httpError{400, "not_json", "the body must contain exactly one JSON object"}
 	}
 	return nil
 }
@@ -84,7 +84,7 @@ func beginMove(q *request, x *meta.Queue) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if order.Queue != "" && !q.sight().Queue(x.VHost, order.Queue) { // whether or not it exists
+	if order.Queue != "" && !q.visibility().Queue(x.VHost, order.Queue) { // whether or not it exists
 		return nil, badRequest("there is no queue '%s' in vhost '%s' to move messages to", order.Queue, x.VHost)
 	}
 	id, err := q.node.Moves.BeginMove(q.ctx, q.caller(), x, order)
@@ -100,17 +100,17 @@ func (b *moveBody) order() (o api.MoveOrder, err error) {
 	if b.Messages != nil {
 		o.Positions = *b.Messages
 	}
-	places := 0
+	destinations := 0
 	if to := b.To; to != nil {
 		if o.Origin = to.Origin; to.Origin {
-			places++
+			destinations++
 		}
 		if to.Queue != nil {
-			places++
+			destinations++
 			o.Queue = *to.Queue
 		}
 		if to.Exchange != nil {
-			places++
+			destinations++
 		}
 		o.Exchange, o.RoutingKey = to.Exchange, to.RoutingKey
 	}
@@ -131,9 +131,9 @@ func (b *moveBody) order() (o api.MoveOrder, err error) {
 		return o, badRequest("set 'messages' or 'search', not both")
 	case len(b.Search) > searchBytesMax:
 		return o, badRequest("search has more than %d bytes", searchBytesMax)
-	case b.Delete && (b.Copy || places > 0):
+	case b.Delete && (b.Copy || destinations > 0):
 		return o, badRequest("'delete' cannot be combined with 'to' or 'copy'")
-	case !b.Delete && places != 1:
+	case !b.Delete && destinations != 1:
 		return o, badRequest(`'to' must have exactly one of 'origin', 'queue' and 'exchange', for example {"origin": true}`)
 	case o.RoutingKey != nil && o.Exchange == nil:
 		return o, badRequest("'routing_key' requires 'exchange'")
@@ -160,7 +160,7 @@ func listMoves(q *request) (any, error) {
 // redactMove removes from another user's move what the operator may not see. It works on the texts,
 // which are all that older nodes send.
 func redactMove(q *request, m *api.Move) {
-	if m.User == q.who.Name || q.administers(m.VHost) {
+	if m.User == q.operator.Name || q.administers(m.VHost) {
 		return
 	}
 	m.User = ""
@@ -169,7 +169,7 @@ func redactMove(q *request, m *api.Move) {
 	}
 	kind, name, _ := strings.Cut(m.To, " ")
 	exchange, _, _ := strings.Cut(name, " with key ")
-	if kind == "queue" && !q.sight().Queue(m.VHost, name) || kind == "exchange" && !q.sight().Exchange(m.VHost, exchange) {
+	if kind == "queue" && !q.visibility().Queue(m.VHost, name) || kind == "exchange" && !q.visibility().Exchange(m.VHost, exchange) {
 		m.To = "another " + kind
 	}
 }
@@ -184,19 +184,19 @@ func (q *request) move() (m api.Move, err error) {
 	return m, nil
 }
 
-func oneMove(q *request) (any, error) {
+func showMove(q *request) (any, error) {
 	m, err := q.move()
 	return &m, err
 }
 
 func cancelMove(q *request, m api.Move) (any, error) {
 	if x := q.view.Queue(m.VHost, m.Queue); x != nil {
-		if err := q.node.Messages.MayRead(q.ctx, q.who.User, x); err != nil {
+		if err := q.node.Messages.MayRead(q.ctx, q.operator.User, x); err != nil {
 			return nil, err
 		}
 	}
 	if !m.Ended() && !q.node.Moves.CancelMove(q.ctx, m.ID) {
-		return nil, &problem{503, "service_unavailable", "the node that runs the move did not respond; try again"}
+		return nil, &httpError{503, "service_unavailable", "the node that runs the move did not respond; try again"}
 	}
 	return nil, nil
 }

@@ -10,10 +10,10 @@ import (
 	"warren/management/api"
 )
 
-func TestMovesAreBegunWatchedAndCancelled(t *testing.T) {
-	n := formed()
+func TestStartListAndCancelMove(t *testing.T) {
+	n := newTestNode()
 	n.DeclareIn("q", 1)
-	h := serving(n, "guest", "administrator")
+	h := handlerFor(n, "guest", "administrator")
 	x, key := "amq.topic", ""
 	for body, want := range map[string]api.MoveOrder{
 		`{"messages":[3,9],"to":{"origin":true}}`:                           {Positions: []uint64{3, 9}, Origin: true},
@@ -21,7 +21,7 @@ func TestMovesAreBegunWatchedAndCancelled(t *testing.T) {
 		`{"to":{"exchange":"amq.topic","routing_key":""},"rate":5}`:         {Exchange: &x, RoutingKey: &key, Rate: 5},
 		`{"delete":true,"search":"","to":null,"copy":false,"messages":[1]}`: {Positions: []uint64{1}, Delete: true},
 	} {
-		if got := ask(t, h, "POST", "/api/warren/queues/%2F/q/moves", body, 200).(object); got["id"] != "7-1" {
+		if got := doRequest(t, h, "POST", "/api/warren/queues/%2F/q/moves", body, 200).(object); got["id"] != "7-1" {
 			t.Errorf("%s: %v", body, got)
 		}
 		if got := n.Ordered[len(n.Ordered)-1]; !reflect.DeepEqual(got, want) {
@@ -29,26 +29,26 @@ func TestMovesAreBegunWatchedAndCancelled(t *testing.T) {
 		}
 		n.Moving = n.Moving[:1]
 	}
-	if all := ask(t, h, "GET", "/api/warren/moves", "", 200).([]any); len(all) != 1 || all[0].(object)["state"] != "running" {
+	if all := doRequest(t, h, "GET", "/api/warren/moves", "", 200).([]any); len(all) != 1 || all[0].(object)["state"] != "running" {
 		t.Errorf("moves %v", all)
 	}
-	ask(t, h, "DELETE", "/api/warren/moves/7-1", "", 204)
-	if m := ask(t, h, "GET", "/api/warren/moves/7-1", "", 200).(object); m["state"] != "cancelled" || m["queue"] != "q" {
+	doRequest(t, h, "DELETE", "/api/warren/moves/7-1", "", 204)
+	if m := doRequest(t, h, "GET", "/api/warren/moves/7-1", "", 200).(object); m["state"] != "cancelled" || m["queue"] != "q" {
 		t.Errorf("move %v", m)
 	}
-	ask(t, h, "GET", "/api/warren/moves/7-2", "", 404)
-	ask(t, h, "DELETE", "/api/warren/moves/x", "", 404)
-	if all := ask(t, serving(n, "nobody", "management"), "GET", "/api/warren/moves", "", 200).([]any); len(all) != 0 {
+	doRequest(t, h, "GET", "/api/warren/moves/7-2", "", 404)
+	doRequest(t, h, "DELETE", "/api/warren/moves/x", "", 404)
+	if all := doRequest(t, handlerFor(n, "nobody", "management"), "GET", "/api/warren/moves", "", 200).([]any); len(all) != 0 {
 		t.Errorf("somebody without permissions sees %v", all)
 	}
 }
 
-func TestMovesThatMakeNoSenseAreRefused(t *testing.T) {
-	n := formed()
+func TestInvalidMovesRejected(t *testing.T) {
+	n := newTestNode()
 	for _, name := range []string{"q", "secret", "busy"} {
 		n.DeclareIn(name, 1)
 	}
-	h := serving(n, "guest", "administrator")
+	h := handlerFor(n, "guest", "administrator")
 	for _, body := range []string{
 		``, `[]`, `{}`, `{"to":{}}`, `{"to":{"origin":true,"queue":"b"}}`, `{"to":{"queue":"b","routing_key":"k"}}`, `{"delete":true,"copy":true}`,
 		`{"delete":true,"to":{"queue":"b"}}`, `{"messages":[],"delete":true}`, `{"messages":[0],"delete":true}`, `{"messages":[-1],"delete":true}`,
@@ -58,19 +58,19 @@ func TestMovesThatMakeNoSenseAreRefused(t *testing.T) {
 		`{"delete":true,"queue_id":"999"}`, `{"delete":true,"dead_letters":{"origin":"a","reason":"b","first_position":1,"last_position":1}}`,
 		`{"delete":true,"queue_id":"` + api.QueueID(n.View().Queue("/", "q")) + `","dead_letters":{}}`,
 	} {
-		if got := ask(t, h, "POST", "/api/warren/queues/%2F/q/moves", body, 400).(object); got["reason"] == "" {
+		if got := doRequest(t, h, "POST", "/api/warren/queues/%2F/q/moves", body, 400).(object); got["reason"] == "" {
 			t.Errorf("%s: %v", body, got)
 		}
 	}
-	ask(t, h, "POST", "/api/warren/queues/%2F/secret/moves", `{"delete":true}`, 401)
-	ask(t, h, "POST", "/api/warren/queues/%2F/busy/moves", `{"delete":true}`, 400)
+	doRequest(t, h, "POST", "/api/warren/queues/%2F/secret/moves", `{"delete":true}`, 401)
+	doRequest(t, h, "POST", "/api/warren/queues/%2F/busy/moves", `{"delete":true}`, 400)
 	if len(n.Ordered) > 0 {
 		t.Errorf("begun: %+v", n.Ordered)
 	}
 }
 
-func TestAnotherUsersMoveShowsNoHiddenName(t *testing.T) {
-	n := formed()
+func TestOtherUsersMoveIsRedacted(t *testing.T) {
+	n := newTestNode()
 	n.DeclareIn("mine", 1)
 	n.DeclareIn("hidden", 1)
 	for _, op := range []meta.Op{meta.UserPut{Name: "ann"}, meta.PermissionSet{User: "ann", VHost: "/", Read: "mine"}} {
@@ -84,16 +84,16 @@ func TestAnotherUsersMoveShowsNoHiddenName(t *testing.T) {
 		{ID: "7-3", VHost: "/", Queue: "mine", To: "where they died", Reason: "queue 'hidden', where a message died, is not there any more"},
 		{ID: "7-4", VHost: "/", Queue: "hidden", To: "queue mine"},
 	}
-	ann := serving(n, "ann", "restricted-management")
+	ann := handlerFor(n, "ann", "restricted-management")
 	for _, path := range []string{"", "/7-1", "/7-2", "/7-3"} {
-		if got := fmt.Sprint(ask(t, ann, "GET", "/api/warren/moves"+path, "", 200)); strings.Contains(got, "hidden") {
+		if got := fmt.Sprint(doRequest(t, ann, "GET", "/api/warren/moves"+path, "", 200)); strings.Contains(got, "hidden") {
 			t.Errorf("moves%s: %s", path, got)
 		}
 	}
-	ask(t, ann, "GET", "/api/warren/moves/7-4", "", 404)
-	ask(t, ann, "DELETE", "/api/warren/moves/7-4", "", 404)
-	ask(t, ann, "POST", "/api/warren/queues/%2F/mine/moves", `{"to":{"queue":"hidden"}}`, 400)
-	if m := ask(t, serving(n, "guest", "administrator"), "GET", "/api/warren/moves/7-1", "", 200).(object); m["to"] != "queue hidden" {
+	doRequest(t, ann, "GET", "/api/warren/moves/7-4", "", 404)
+	doRequest(t, ann, "DELETE", "/api/warren/moves/7-4", "", 404)
+	doRequest(t, ann, "POST", "/api/warren/queues/%2F/mine/moves", `{"to":{"queue":"hidden"}}`, 400)
+	if m := doRequest(t, handlerFor(n, "guest", "administrator"), "GET", "/api/warren/moves/7-1", "", 200).(object); m["to"] != "queue hidden" {
 		t.Errorf("an administrator sees %v", m)
 	}
 }

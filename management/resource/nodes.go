@@ -22,18 +22,18 @@ type Status interface {
 	Figures(ctx context.Context) []api.NodeInfo
 }
 
-func nodes() []route {
+func nodeRoutes() []route {
 	return []route{
 		{"GET /api/nodes", monitors, func(q *request) (any, error) {
-			return withFigures(q, q.members(), func(m member) string { return m.Name }, nodeRef, nodeObject)
+			return listWithStats(q, q.members(), func(m member) string { return m.Name }, nodeRef, nodeObject)
 		}},
 		{"GET /api/nodes/{node}", monitors, func(q *request) (any, error) {
 			for _, m := range q.members() {
 				if m.Name == q.PathValue("node") {
 					if q.flag("memory") {
-						return oneFigured(q, m, nodeRef, withMemory)
+						return objectWithStats(q, m, nodeRef, withMemory)
 					}
-					return oneFigured(q, m, nodeRef, nodeObject)
+					return objectWithStats(q, m, nodeRef, nodeObject)
 				}
 			}
 			return nil, notFound()
@@ -66,12 +66,12 @@ func (q *request) members() (all []member) {
 	if err != nil {
 		return nil
 	}
-	figures := q.node.Status.Figures(q.ctx)
+	infos := q.node.Status.Figures(q.ctx)
 	for _, m := range st.Members {
 		x := member{Member: m}
-		for i := range figures {
-			if figures[i].Stats.NodeID == m.ID {
-				x.NodeInfo = &figures[i]
+		for i := range infos {
+			if infos[i].Stats.NodeID == m.ID {
+				x.NodeInfo = &infos[i]
 			}
 		}
 		all = append(all, x)
@@ -89,14 +89,14 @@ func mechanisms(offered []string) (all []object) {
 	return all
 }
 
-// idle is what RabbitMQ's collectors of old statistics have to do.
-var idle = object{
+// metricsGCQueueLength is what RabbitMQ's collectors of old statistics have to do.
+var metricsGCQueueLength = object{
 	"connection_closed": 0, "channel_closed": 0, "consumer_deleted": 0, "exchange_deleted": 0, "queue_deleted": 0,
 	"vhost_deleted": 0, "node_node_deleted": 0, "channel_consumer_deleted": 0,
 }
 
-// unused are figures that are 0 in RabbitMQ 4.3, too, since nothing counts them any more.
-var unused = []string{
+// obsoleteStats are figures that are 0 in RabbitMQ 4.3, too, since nothing counts them any more.
+var obsoleteStats = []string{
 	"io_read_avg_time", "io_read_bytes", "io_read_count", "io_reopen_count", "io_seek_avg_time", "io_seek_count", "io_sync_avg_time",
 	"io_sync_count", "io_write_avg_time", "io_write_bytes", "io_write_count", "mnesia_disk_tx_count", "mnesia_ram_tx_count",
 	"msg_store_read_count", "msg_store_write_count", "queue_index_read_count", "queue_index_write_count",
@@ -122,14 +122,14 @@ func nodeObject(m member) object {
 		"enabled_plugins": []string{"rabbitmq_management", "rabbitmq_prometheus"}, "applications": []object{}, "exchange_types": exchangeTypes(),
 		"config_files": []string{}, "db_dir": f.DataDir, "cluster_links": []object{}, "contexts": contexts(f), "net_ticktime": 60,
 		"rabbitmq_version": mq.RabbitMQVersion, "erlang_version": runtime.Version(), "erlang_full_version": runtime.Version(),
-		"gc_num": f.Runtime.Cycles, "gc_bytes_reclaimed": f.Runtime.Reclaimed, "metrics_gc_queue_length": idle,
+		"gc_num": f.Runtime.Cycles, "gc_bytes_reclaimed": f.Runtime.Reclaimed, "metrics_gc_queue_length": metricsGCQueueLength,
 		"connection_created": f.Stats.ConnectionsOpened, "connection_closed": f.Stats.ConnectionsClosed,
 		"channel_created": f.Stats.ChannelsOpened, "channel_closed": f.Stats.ChannelsClosed,
 		"queue_declared": f.Stats.QueuesDeclared, "queue_created": f.Stats.QueuesCreated, "queue_deleted": f.Stats.QueuesDeleted,
 	}) {
 		o[key] = v
 	}
-	for _, key := range unused {
+	for _, key := range obsoleteStats {
 		o[key] = 0
 	}
 	if s := f.Scheduler; s != nil { // an older node tells none of these
@@ -142,7 +142,7 @@ func nodeObject(m member) object {
 	if len(f.Warnings) > 0 {
 		o["warnings"] = f.Warnings
 	}
-	o["groups_led"], o["connections"] = leads(f.Stats.Groups), f.Stats.Connections
+	o["groups_led"], o["connections"] = countLedGroups(f.Stats.Groups), f.Stats.Connections
 	return o
 }
 
@@ -165,7 +165,7 @@ func contexts(f *api.NodeInfo) []object {
 	return all
 }
 
-func leads(all []api.GroupStats) (n int) {
+func countLedGroups(all []api.GroupStats) (n int) {
 	for _, g := range all {
 		if g.Leader {
 			n++

@@ -12,14 +12,14 @@ import (
 	"warren/management/openapi/openapitest"
 )
 
-func isWarrens(pattern string) bool { return strings.Contains(pattern, " /api/warren/") }
+func isWarrenRoute(pattern string) bool { return strings.Contains(pattern, " /api/warren/") }
 
 // Package management checks the reverse: that every documented operation is served.
-func TestWarrensRoutesAreDocumentedWithTheirTags(t *testing.T) {
+func TestOpenAPIDocumentsWarrenRoutes(t *testing.T) {
 	d := openapitest.Load(t)
 	for _, rt := range routes() {
 		switch o := d.Operation(rt.pattern); {
-		case !isWarrens(rt.pattern):
+		case !isWarrenRoute(rt.pattern):
 		case o == nil:
 			t.Errorf("%s is missing from management/openapi/openapi.json", rt.pattern)
 		case o.RequiredTag != requiredTag(rt.access):
@@ -29,7 +29,7 @@ func TestWarrensRoutesAreDocumentedWithTheirTags(t *testing.T) {
 }
 
 // The responses of a healthy node omit some fields, so the schemas are also compared with the Go types.
-func TestSchemasHaveTheFieldsOfTheGoTypes(t *testing.T) {
+func TestSchemasMatchGoTypes(t *testing.T) {
 	d := openapitest.Load(t)
 	for name, value := range map[string]any{
 		"Status": api.Status{}, "StatusMember": api.Member{}, "StatusGroup": api.Group{}, "StatusQueue": api.Queue{},
@@ -67,7 +67,7 @@ func TestSchemasHaveTheFieldsOfTheGoTypes(t *testing.T) {
 	}
 }
 
-func TestExamplesMatchTheirSchemas(t *testing.T) {
+func TestExamplesMatchSchemas(t *testing.T) {
 	d := openapitest.Load(t)
 	for _, s := range d.Components.Schemas {
 		for _, example := range s.Value.Examples {

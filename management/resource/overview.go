@@ -14,7 +14,7 @@ import (
 	"warren/mq"
 )
 
-func overview() []route {
+func overviewRoutes() []route {
 	return []route{
 		{"GET /api/overview", operators, showOverview},
 		{"GET /api/cluster-name", operators, func(q *request) (any, error) {
@@ -39,8 +39,8 @@ func showOverview(q *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	figures := object{}
-	series.AddTrends(figures, trends[0], &ranges)
+	stats := object{}
+	series.AddTrends(stats, trends[0], &ranges)
 	all := q.node.Status.Figures(q.ctx)
 	listeners, web := []object{}, []object{}
 	for i := range all {
@@ -59,15 +59,15 @@ func showOverview(q *request) (any, error) {
 		"require_definition_json_extension": q.node.Restrictions().JSONExtension, "is_op_policy_updating_enabled": !q.node.Restrictions().NoOperatorPolicyChanges,
 		"sample_retention_policies": object{"global": []int{600, 3600, 28800, 86400}, "basic": []int{600, 3600}, "detailed": []int{600}},
 		"exchange_types":            exchangeTypes(), "release_series_support_status": "supported", "statistics_db_event_queue": 0,
-		"message_stats": some(figures, "message_stats"), "churn_rates": pick(figures, "connection_", "channel_", "queue_"), "contexts": web, "listeners": listeners,
+		"message_stats": nestedObject(stats, "message_stats"), "churn_rates": fieldsWithPrefix(stats, "connection_", "channel_", "queue_"), "contexts": web, "listeners": listeners,
 		"default_queue_type": cmp.Or(all[0].DefaultQueueType, "classic"),
-		"object_totals":      q.objectTotals(scope.VHost, st.Members, all), "queue_totals": pick(figures, "messages"),
+		"object_totals":      q.objectTotals(scope.VHost, st.Members, all), "queue_totals": fieldsWithPrefix(stats, "messages"),
 	}
 	series.AddPartialTotals(o, trends[0])
 	if scope.VHost != "" {
 		o["vhost"] = scope.VHost
 	}
-	return one(q, q.shortened(labelled(o, q.node.Environment())))
+	return objectResponse(q, q.trimOverview(addConfiguredLabels(o, q.node.Environment())))
 }
 
 // overviewScope is the object whose totals an overview has: the cluster, or the vhost that the query names.
@@ -77,8 +77,8 @@ func (q *request) overviewScope() (api.ObjectRef, error) {
 		return api.ObjectRef{Kind: api.ObjectCluster}, nil
 	}
 	h := q.view.VHost(name)
-	if h == nil || !q.sees(name) {
-		return api.ObjectRef{}, missing("the virtual host '" + name + "' does not exist, or the user has no permissions in it")
+	if h == nil || !q.canAccess(name) {
+		return api.ObjectRef{}, notFoundReason("the virtual host '" + name + "' does not exist, or the user has no permissions in it")
 	}
 	return vhostRef(h), nil
 }
@@ -86,7 +86,7 @@ func (q *request) overviewScope() (api.ObjectRef, error) {
 // objectTotals counts the objects that the operator may see, in one vhost or, if vhost is empty, in all.
 func (q *request) objectTotals(vhost string, members []api.Member, nodes []api.NodeInfo) object {
 	var queues, exchanges, connections, channels, consumers int
-	monitor := q.who.may(monitors)
+	monitor := q.operator.hasAccess(monitors)
 	if monitor && vhost == "" {
 		queues, exchanges = q.view.Whole().QueueCount(), q.view.Whole().ExchangeCount()
 		for i := range nodes {
@@ -96,7 +96,7 @@ func (q *request) objectTotals(vhost string, members []api.Member, nodes []api.N
 	} else {
 		queues, exchanges = q.countTopology(vhost)
 		for _, c := range q.node.Clients.Connections(q.ctx, "") {
-			if (monitor || c.User == q.who.Name) && (vhost == "" || c.VHost == vhost) {
+			if (monitor || c.User == q.operator.Name) && (vhost == "" || c.VHost == vhost) {
 				connections, channels = connections+1, channels+c.Channels
 			}
 		}
@@ -116,7 +116,7 @@ func (q *request) objectTotals(vhost string, members []api.Member, nodes []api.N
 
 // countTopology counts the queues and exchanges that the operator may see, in one vhost or, if vhost is empty, in all.
 func (q *request) countTopology(vhost string) (queues, exchanges int) {
-	for _, h := range q.seen() {
+	for _, h := range q.accessibleVHosts() {
 		if vhost != "" && h.Name != vhost {
 			continue
 		}
@@ -142,8 +142,8 @@ func clientsKnown(members []api.Member, responded int) bool {
 	return responded >= alive && responded > len(members)/2
 }
 
-// labelled adds the tags of a node's settings to an overview, and the product if they name one.
-func labelled(o object, settings []api.Setting) object {
+// addConfiguredLabels adds the tags of a node's settings to an overview, and the product if they name one.
+func addConfiguredLabels(o object, settings []api.Setting) object {
 	o["cluster_tags"], o["node_tags"] = object{}, object{}
 	for _, s := range settings {
 		switch family, name, _ := strings.Cut(s.Key, "."); family {
@@ -156,8 +156,8 @@ func labelled(o object, settings []api.Setting) object {
 	return o
 }
 
-// shortened leaves out of an overview what the operator may not see, or does not want to.
-func (q *request) shortened(o object) object {
+// trimOverview leaves out of an overview what the operator may not see, or does not want to.
+func (q *request) trimOverview(o object) object {
 	if q.flag("disable_stats") {
 		for _, name := range []string{"message_stats", "churn_rates", "queue_totals", "partial_totals", "listeners", "contexts", "statistics_db_event_queue"} {
 			delete(o, name)
@@ -166,7 +166,7 @@ func (q *request) shortened(o object) object {
 		delete(totals, "channels")
 		delete(totals, "consumers")
 	}
-	if q.who.may(monitors) {
+	if q.operator.hasAccess(monitors) {
 		return o
 	}
 	for _, name := range []string{"node", "listeners", "contexts"} {
@@ -175,19 +175,19 @@ func (q *request) shortened(o object) object {
 	return o
 }
 
-// some is an object in another one, empty if it is not there.
-func some(o object, name string) object {
+// nestedObject is an object in another one, empty if it is not there.
+func nestedObject(o object, name string) object {
 	if v, ok := o[name].(object); ok {
 		return v
 	}
 	return object{}
 }
 
-// pick is what an object has under names that begin in some way.
-func pick(o object, beginnings ...string) object {
+// fieldsWithPrefix is what an object has under names that begin in some way.
+func fieldsWithPrefix(o object, prefixes ...string) object {
 	out := object{}
 	for name, v := range o {
-		if slices.ContainsFunc(beginnings, func(b string) bool { return strings.HasPrefix(name, b) }) {
+		if slices.ContainsFunc(prefixes, func(b string) bool { return strings.HasPrefix(name, b) }) {
 			out[name] = v
 		}
 	}

@@ -11,8 +11,8 @@ import (
 	"warren/management/resource/series"
 )
 
-func TestTheOverviewHasTheLabelsOfTheConfiguration(t *testing.T) {
-	got := labelled(object{"product_name": "Warren", "product_version": "1"}, []api.Setting{
+func TestOverviewConfiguredLabels(t *testing.T) {
+	got := addConfiguredLabels(object{"product_name": "Warren", "product_version": "1"}, []api.Setting{
 		{Key: "heartbeat", Value: "60"}, {Key: "product.name", Value: "Acme"}, {Key: "cluster_tags.region", Value: "eu"},
 	})
 	want := object{"product_name": "Acme", "product_version": "1", "cluster_tags": object{"region": "eu"}, "node_tags": object{}}
@@ -21,25 +21,25 @@ func TestTheOverviewHasTheLabelsOfTheConfiguration(t *testing.T) {
 	}
 }
 
-// degraded is a node that knows 30 ready messages, and lacks those of 12 queues.
-type degraded struct{ *managementtest.Node }
+// degradedNode is a node that knows 30 ready messages, and lacks those of 12 queues.
+type degradedNode struct{ *managementtest.Node }
 
-func (degraded) Trends(_ context.Context, refs []api.ObjectRef, _ api.Ranges) (all []api.Trends) {
-	doubt := api.Doubt{Now: api.NoMajority, Rate: api.NoMajority, Queues: 12}
+func (degradedNode) Trends(_ context.Context, refs []api.ObjectRef, _ api.Ranges) (all []api.Trends) {
+	gaps := api.Doubt{Now: api.NoMajority, Rate: api.NoMajority, Queues: 12}
 	for range refs {
-		all = append(all, api.Trends{"messages_ready": {Now: 30, Doubt: doubt}, "messages_unacknowledged": {Doubt: doubt}, "publish": {Now: 5, Doubt: doubt}})
+		all = append(all, api.Trends{"messages_ready": {Now: 30, Doubt: gaps}, "messages_unacknowledged": {Doubt: gaps}, "publish": {Now: 5, Doubt: gaps}})
 	}
 	return all
 }
 
-func TestUnknownTotalsAreAbsent(t *testing.T) {
-	n := degraded{formed()}
+func TestUnknownTotalsOmitted(t *testing.T) {
+	n := degradedNode{newTestNode()}
 	n.Cluster.Members = []api.Member{{Alive: true}, {}, {}}
 	partial := object{"unknown_queues": 12.0, "messages": 30.0, "messages_ready": 30.0, "messages_unacknowledged": 0.0}
 	for _, tag := range []string{"administrator", "management"} {
-		h := serving(n, "guest", tag)
-		o, vhost := ask(t, h, "GET", "/api/overview", "", 200).(object), ask(t, h, "GET", "/api/vhosts/%2F", "", 200).(object)
-		if len(some(o, "queue_totals"))+len(some(o, "message_stats")) > 0 || some(o, "object_totals")["connections"] != nil || !reflect.DeepEqual(o["partial_totals"], partial) {
+		h := handlerFor(n, "guest", tag)
+		o, vhost := doRequest(t, h, "GET", "/api/overview", "", 200).(object), doRequest(t, h, "GET", "/api/vhosts/%2F", "", 200).(object)
+		if len(nestedObject(o, "queue_totals"))+len(nestedObject(o, "message_stats")) > 0 || nestedObject(o, "object_totals")["connections"] != nil || !reflect.DeepEqual(o["partial_totals"], partial) {
 			t.Errorf("%s: the overview is %v", tag, o)
 		}
 		if vhost["messages"] != nil || vhost["message_stats"] != nil || !reflect.DeepEqual(vhost["partial_totals"], partial) {
@@ -48,7 +48,7 @@ func TestUnknownTotalsAreAbsent(t *testing.T) {
 	}
 }
 
-func TestAFormerLeaderDoesNotReportAnEmptyQueue(t *testing.T) {
+func TestFormerLeaderCountsOmitted(t *testing.T) {
 	former := api.Trends{"messages_ready": {Doubt: api.Doubt{Now: api.NoLeader}}}
 	o := object{}
 	if series.AddTrends(o, former, &api.Ranges{}); o["messages_ready"] != nil || o["messages"] != nil {
@@ -59,16 +59,16 @@ func TestAFormerLeaderDoesNotReportAnEmptyQueue(t *testing.T) {
 	}
 }
 
-func TestTheOverviewOfOneVHost(t *testing.T) {
-	n := filled{tenants(t)}
+func TestOverviewOfVHost(t *testing.T) {
+	n := totalsNode{newTenantNode(t)}
 	n.Apply(meta.QueueDeclare{VHost: "other", Name: "q", Durable: true, Group: 1})
 	n.Apply(meta.QueueDeclare{VHost: "/", Name: "q", Durable: true, Group: 1})
 	n.Open = []api.Connection{{VHost: "other", User: "ann", Channels: 2}, {VHost: "/", User: "ann", Channels: 5}}
-	o := ask(t, serving(n, "guest", "administrator"), "GET", "/api/overview?vhost=other", "", 200).(object)
-	totals := some(o, "object_totals")
-	if got := []any{some(o, "queue_totals")["messages"], totals["queues"], totals["connections"], totals["channels"]}; !reflect.DeepEqual(got, []any{100.0, 1.0, 1.0, 2.0}) {
+	o := doRequest(t, handlerFor(n, "guest", "administrator"), "GET", "/api/overview?vhost=other", "", 200).(object)
+	totals := nestedObject(o, "object_totals")
+	if got := []any{nestedObject(o, "queue_totals")["messages"], totals["queues"], totals["connections"], totals["channels"]}; !reflect.DeepEqual(got, []any{100.0, 1.0, 1.0, 2.0}) {
 		t.Errorf("messages, queues, connections and channels: %v", got)
 	}
-	ask(t, serving(n, "guest", "administrator"), "GET", "/api/overview?vhost=missing", "", 404)
-	ask(t, serving(n, "eve", "management"), "GET", "/api/overview?vhost=other", "", 404)
+	doRequest(t, handlerFor(n, "guest", "administrator"), "GET", "/api/overview?vhost=missing", "", 404)
+	doRequest(t, handlerFor(n, "eve", "management"), "GET", "/api/overview?vhost=other", "", 404)
 }

@@ -9,18 +9,18 @@ import (
 	"warren/mq"
 )
 
-func parameters() []route {
+func parameterRoutes() []route {
 	return []route{
-		{"GET /api/parameters", policymakers | there, func(q *request) (any, error) { return q.parametersOf(q.seenBy(policymakers), "") }},
-		{"GET /api/parameters/{component}", policymakers | there, func(q *request) (any, error) {
-			return q.parametersOf(q.seenBy(policymakers), q.PathValue("component"))
+		{"GET /api/parameters", policymakers | vhostAdmins, func(q *request) (any, error) { return q.parametersOf(q.vhostsForAccess(policymakers), "") }},
+		{"GET /api/parameters/{component}", policymakers | vhostAdmins, func(q *request) (any, error) {
+			return q.parametersOf(q.vhostsForAccess(policymakers), q.PathValue("component"))
 		}},
-		{"GET /api/parameters/{component}/{vhost}", policymakers | there, func(q *request) (any, error) {
+		{"GET /api/parameters/{component}/{vhost}", policymakers | vhostAdmins, func(q *request) (any, error) {
 			return q.parametersOf([]*meta.VHost{q.view.VHost(q.PathValue("vhost"))}, q.PathValue("component"))
 		}},
-		{"GET /api/parameters/{component}/{vhost}/{name}", policymakers | there, showParameter},
-		{"PUT /api/parameters/{component}/{vhost}/{name}", policymakers | there, putParameter},
-		{"DELETE /api/parameters/{component}/{vhost}/{name}", policymakers | there, func(q *request) (any, error) {
+		{"GET /api/parameters/{component}/{vhost}/{name}", policymakers | vhostAdmins, showParameter},
+		{"PUT /api/parameters/{component}/{vhost}/{name}", policymakers | vhostAdmins, putParameter},
+		{"DELETE /api/parameters/{component}/{vhost}/{name}", policymakers | vhostAdmins, func(q *request) (any, error) {
 			if p := linkParameterOfPath(q); p != nil {
 				return q.remove(meta.ParameterClear{VHost: p.VHost, Component: p.Component, Name: p.Name})
 			}
@@ -100,7 +100,7 @@ func putLink(q *request, b *definitions.Object) (any, error) {
 	if err := b.Err(); err != nil {
 		return nil, err
 	}
-	op, err := definitions.SetLink(q.node.Metadata, &q.who.User, q.PathValue("vhost"), q.PathValue("component"), q.PathValue("name"), b.JSON("value"))
+	op, err := definitions.SetLink(q.node.Metadata, &q.operator.User, q.PathValue("vhost"), q.PathValue("component"), q.PathValue("name"), b.JSON("value"))
 	if refused, ok := errors.AsType[*mq.Error](err); ok && refused.Code == mq.AccessRefused {
 		err = errors.Join(badRequest("Validation failed\n\n%s\n", refused.Text), err) // RabbitMQ's status, and a refusal for the audit log
 	}
@@ -147,8 +147,8 @@ func putParameter(q *request) (any, error) {
 	if err := json.Unmarshal([]byte(b.JSON("value")), &limits); err != nil {
 		return nil, badRequest("Validation failed\n\n%v\n", err)
 	}
-	_, had := q.view.Setting(meta.VHostLimits(q.PathValue("vhost")))
-	if _, err := q.putLimits(meta.VHostLimits(q.PathValue("vhost")), limits); err != nil || had {
+	_, existed := q.view.Setting(meta.VHostLimits(q.PathValue("vhost")))
+	if _, err := q.putLimits(meta.VHostLimits(q.PathValue("vhost")), limits); err != nil || existed {
 		return nil, err
 	}
 	return created{}, nil
@@ -177,6 +177,6 @@ func putGlobal(q *request, b *definitions.Object) (any, error) {
 		return nil, err
 	}
 	name := meta.GlobalParameter(q.PathValue("name"))
-	_, had := q.view.Setting(name)
-	return q.change(meta.SettingPut{Name: name, Value: b.JSON("value")}, had)
+	_, existed := q.view.Setting(name)
+	return q.change(meta.SettingPut{Name: name, Value: b.JSON("value")}, existed)
 }

@@ -8,9 +8,9 @@ import (
 	"warren/management/definitions"
 )
 
-func policies() []route {
+func policyRoutes() []route {
 	all := func(operator bool) func(*request) (any, error) {
-		return func(q *request) (any, error) { return q.policiesOf(q.seen(), operator) }
+		return func(q *request) (any, error) { return q.policiesOf(q.accessibleVHosts(), operator) }
 	}
 	ofVHost := func(operator bool) func(*request) (any, error) {
 		return func(q *request) (any, error) {
@@ -23,7 +23,7 @@ func policies() []route {
 			if p == nil {
 				return nil, notFound()
 			}
-			return one(q, policyObject(p))
+			return objectResponse(q, policyObject(p))
 		}
 	}
 	put := func(operator bool) func(*request) (any, error) {
@@ -38,28 +38,28 @@ func policies() []route {
 		{"GET /api/policies", operators, all(false)},
 		{"GET /api/policies/{vhost}", operators, ofVHost(false)},
 		{"GET /api/policies/{vhost}/{name}", operators, show(false)},
-		{"PUT /api/policies/{vhost}/{name}", policymakers | there, put(false)},
-		{"DELETE /api/policies/{vhost}/{name}", policymakers | there, remove(false)},
+		{"PUT /api/policies/{vhost}/{name}", policymakers | vhostAdmins, put(false)},
+		{"DELETE /api/policies/{vhost}/{name}", policymakers | vhostAdmins, remove(false)},
 		{"GET /api/operator-policies", operators, all(true)},
 		{"GET /api/operator-policies/{vhost}", operators, ofVHost(true)},
 		{"GET /api/operator-policies/{vhost}/{name}", operators, show(true)},
-		{"PUT /api/operator-policies/{vhost}/{name}", administrator, onOperatorPolicy(put(true))},
-		{"DELETE /api/operator-policies/{vhost}/{name}", administrator, onOperatorPolicy(remove(true))},
+		{"PUT /api/operator-policies/{vhost}/{name}", administrator, guardOperatorPolicy(put(true))},
+		{"DELETE /api/operator-policies/{vhost}/{name}", administrator, guardOperatorPolicy(remove(true))},
 	}
 }
 
 func (q *request) policiesOf(vhosts []*meta.VHost, operator bool) (any, error) {
 	var all []*meta.Policy
 	for _, h := range vhosts {
-		var some iter.Seq[*meta.Policy] = q.view.Policies(h.Name)
+		var policies iter.Seq[*meta.Policy] = q.view.Policies(h.Name)
 		if operator {
-			some = q.view.OperatorPolicies(h.Name)
+			policies = q.view.OperatorPolicies(h.Name)
 		}
-		for p := range some {
+		for p := range policies {
 			all = append(all, p)
 		}
 	}
-	return plain(q, all, func(p *meta.Policy) string { return p.Name }, policyObject)
+	return simpleList(q, all, func(p *meta.Policy) string { return p.Name }, policyObject)
 }
 
 func policyObject(p *meta.Policy) object {

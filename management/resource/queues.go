@@ -24,17 +24,17 @@ type Queues interface {
 	Leader(q *meta.Queue) mq.NodeID
 }
 
-func queues() []route {
+func queueRoutes() []route {
 	return []route{
-		{"GET /api/queues", operators, func(q *request) (any, error) { return q.queuesOf(q.seen()) }},
-		{"GET /api/queues/detailed", operators, func(q *request) (any, error) { return q.queuesOf(q.seen()) }},
+		{"GET /api/queues", operators, func(q *request) (any, error) { return q.queuesOf(q.accessibleVHosts()) }},
+		{"GET /api/queues/detailed", operators, func(q *request) (any, error) { return q.queuesOf(q.accessibleVHosts()) }},
 		{"GET /api/queues/{vhost}", operators, queuesOfVHost},
 		{"GET /api/queues/{vhost}/{queue}", operators, with((*request).queue, func(q *request, x *meta.Queue) (any, error) {
 			shown, err := q.queueObjects([]*meta.Queue{x})
 			if err != nil {
 				return nil, err
 			}
-			return one(q, q.withConsumers(x, shown[0]))
+			return objectResponse(q, q.withConsumers(x, shown[0]))
 		})},
 		{"PUT /api/queues/{vhost}/{queue}", operators, with((*request).body, putQueue)},
 		{"DELETE /api/queues/{vhost}/{queue}", operators, deleteQueue},
@@ -43,16 +43,16 @@ func queues() []route {
 			if err != nil {
 				return nil, err
 			}
-			err = q.act(x.VHost, mq.QueuePurge{Name: x.Name})
+			err = q.changeAsUser(x.VHost, mq.QueuePurge{Name: x.Name})
 			return nil, err
 		}},
-		{"POST /api/queues/{vhost}/{queue}/actions", operators, actOnQueue},
+		{"POST /api/queues/{vhost}/{queue}/actions", operators, queueAction},
 	}
 }
 
-// actOnQueue takes the actions of mirrored queues, which have nothing to do here: a queue's
+// queueAction takes the actions of mirrored queues, which have nothing to do here: a queue's
 // replicas are always brought up.
-func actOnQueue(q *request) (any, error) {
+func queueAction(q *request) (any, error) {
 	if _, err := q.queue(); err != nil {
 		return nil, err
 	}
@@ -90,7 +90,7 @@ func (q *request) queuesOf(vhosts []*meta.VHost) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return listed(q, all, list[*meta.Queue]{
+	return listResponse(q, all, listSpec[*meta.Queue]{
 		name: func(x *meta.Queue) string { return x.Name }, show: q.queueObjects,
 		rank: func(column string) func(*meta.Queue) any { return q.rankQueues(column, all) },
 	})
@@ -125,20 +125,20 @@ func queueRef(x *meta.Queue) api.ObjectRef {
 // queueObjects shows queues, with the figures that their leaders tell unless the request
 // wants none.
 func (q *request) queueObjects(all []*meta.Queue) ([]object, error) {
-	begun := time.Now()
+	start := time.Now()
 	trends, ranges, err := trendsOf(q, all, queueRef)
 	if err != nil {
 		return nil, err
 	}
 	if !q.flag("disable_stats") {
-		q.askLeaders(begun.Add(leadersWait), all, trends)
+		q.queryLeaders(start.Add(leadersWait), all, trends)
 	}
 	var shares map[mq.QueueID]api.StreamShares
 	withCounts := !q.flag("disable_stats") || q.flag("enable_queue_totals")
 	if withCounts {
 		shares = api.SharesOfStreams(q.ctx, q.node.Streams, all)
 	}
-	names, alive := q.nodeNames(), q.alive()
+	names, alive := q.nodeNames(), q.aliveNodes()
 	out := make([]object, len(all))
 	for i, x := range all {
 		o := queueObject(x)
@@ -160,7 +160,7 @@ func (q *request) queueObjects(all []*meta.Queue) ([]object, error) {
 		if !q.flag("disable_stats") {
 			addRemovals(o, trends[i].Removals())
 			series.AddState(o, trends[i])
-			if !counted(trends[i]) {
+			if !hasLeaderCounts(trends[i]) {
 				o["state"] = "down"
 			}
 		}
@@ -203,24 +203,24 @@ func addPersistent(o object, x *meta.Queue) {
 const (
 	// leadersWait is how long the leaders of queues may take to say what is in them.
 	leadersWait = 2 * time.Second
-	// askersMax is how many of them are asked at once.
-	askersMax = 16
+	// leaderQueriesMax is how many of them are asked at once.
+	leaderQueriesMax = 16
 )
 
-// askLeaders asks for the counts of those queues that no node has told of: their leader has
+// queryLeaders asks for the counts of those queues that no node has told of: their leader has
 // changed meanwhile, or its build is older and tells of one queue at a time.
-func (q *request) askLeaders(until time.Time, all []*meta.Queue, trends []api.Trends) {
-	ctx, cancel := context.WithDeadline(q.ctx, until)
+func (q *request) queryLeaders(deadline time.Time, all []*meta.Queue, trends []api.Trends) {
+	ctx, cancel := context.WithDeadline(q.ctx, deadline)
 	defer cancel()
-	places := make(chan struct{}, askersMax)
-	var asking sync.WaitGroup
+	slots := make(chan struct{}, leaderQueriesMax)
+	var wg sync.WaitGroup
 	for i, x := range all {
-		if counted(trends[i]) || ctx.Err() != nil {
+		if hasLeaderCounts(trends[i]) || ctx.Err() != nil {
 			continue
 		}
-		places <- struct{}{}
-		asking.Go(func() {
-			defer func() { <-places }()
+		slots <- struct{}{}
+		wg.Go(func() {
+			defer func() { <-slots }()
 			if st := q.node.Queues.QueueStatus(ctx, x); st.Ready >= 0 {
 				trends[i] = trends[i].Add(api.Trends{
 					"messages_ready": {Now: st.Ready}, "messages_unacknowledged": {Now: st.Unacked}, "consumers": {Now: st.Consumers},
@@ -228,12 +228,12 @@ func (q *request) askLeaders(until time.Time, all []*meta.Queue, trends []api.Tr
 			}
 		})
 	}
-	asking.Wait()
+	wg.Wait()
 }
 
-// counted reports whether the leader of a queue has told what is in it. Others only know
+// hasLeaderCounts reports whether the leader of a queue has told what is in it. Others only know
 // what happened while they led.
-func counted(t api.Trends) bool {
+func hasLeaderCounts(t api.Trends) bool {
 	_, ok := t["consumers"]
 	return ok
 }
@@ -259,8 +259,8 @@ func (q *request) rankQueues(column string, all []*meta.Queue) func(*meta.Queue)
 	return func(x *meta.Queue) any { return field(queueObject(x), column) }
 }
 
-// alive are the nodes that can be reached.
-func (q *request) alive() map[mq.NodeID]bool {
+// aliveNodes are the nodes that can be reached.
+func (q *request) aliveNodes() map[mq.NodeID]bool {
 	out := map[mq.NodeID]bool{}
 	if st, err := q.node.Status.Status(q.ctx, 0); err == nil {
 		for _, m := range st.Members {
@@ -329,6 +329,6 @@ func deleteQueue(q *request) (any, error) {
 		return nil, err
 	}
 	op := mq.QueueDelete{Name: x.Name, IfUnused: q.flag("if-unused"), IfEmpty: q.flag("if-empty")}
-	err = q.act(x.VHost, op)
+	err = q.changeAsUser(x.VHost, op)
 	return nil, err
 }

@@ -17,8 +17,8 @@ import (
 func TestReferenceIsCurrent(t *testing.T) {
 	r := reference{openapitest.Load(t)}
 	page, err := template.New("http-api.tmpl").Funcs(template.FuncMap{
-		"sharedResponses": r.sharedResponses, "routeIndex": r.routeIndex, "warrensRoutes": r.warrensRoutes, "schemas": r.schemas,
-		"listParameters": r.listParameters, "rabbitMQsRoutes": rabbitMQsRoutes,
+		"sharedResponses": r.sharedResponses, "routeIndex": r.routeIndex, "warrensRoutes": r.warrenRoutes, "schemas": r.schemas,
+		"listParameters": r.listParameters, "rabbitMQsRoutes": rabbitMQRoutes,
 	}).ParseFiles("testdata/http-api.tmpl")
 	if err != nil {
 		t.Fatal(err)
@@ -70,7 +70,7 @@ func (r reference) routeIndex() string {
 	return out
 }
 
-func (r reference) warrensRoutes() (out string) {
+func (r reference) warrenRoutes() (out string) {
 	for _, tag := range r.Tags {
 		out += fmt.Sprintf("\n### %s\n\n%s\n", tag.Name, tag.Description)
 		for _, o := range r.Operations() {
@@ -191,11 +191,11 @@ func describe(text string, s *openapitest.Schema, required bool) string {
 	return text
 }
 
-// rabbitMQsRoutes renders one row for each first segment below /api/.
-func rabbitMQsRoutes() string {
+// rabbitMQRoutes renders one row for each first segment below /api/.
+func rabbitMQRoutes() string {
 	methods := map[string][]string{}
 	for _, rt := range routes() {
-		if method, route, _ := strings.Cut(rt.pattern, " /api/"); !isWarrens(rt.pattern) {
+		if method, route, _ := strings.Cut(rt.pattern, " /api/"); !isWarrenRoute(rt.pattern) {
 			methods[route] = append(methods[route], method)
 		}
 	}

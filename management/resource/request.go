@@ -38,9 +38,9 @@ type object = map[string]any
 // request is one at work.
 type request struct {
 	*http.Request
-	ctx  context.Context
-	who  *Operator
-	head http.Header // of the answer
+	ctx        context.Context
+	operator   *Operator
+	respHeader http.Header // of the answer
 
 	// view and node have only what the operator sees; see narrow.
 	view role.View
@@ -55,34 +55,34 @@ type request struct {
 // created is the answer to a PUT or POST that made something.
 type created struct{ location string }
 
-// file is an answer that is not JSON, to be saved under a name.
-type file struct {
+// fileResponse is an answer that is not JSON, to be saved under a name.
+type fileResponse struct {
 	name string
 	b    []byte
 }
 
-// problem is an error with RabbitMQ's words for it.
-type problem struct {
+// httpError is an error with RabbitMQ's words for it.
+type httpError struct {
 	code         int
 	what, reason string
 }
 
-func (p *problem) Error() string { return p.what + ": " + p.reason }
+func (p *httpError) Error() string { return p.what + ": " + p.reason }
 
-func notFound() error { return &problem{http.StatusNotFound, "Object Not Found", "Not Found"} }
+func notFound() error { return &httpError{http.StatusNotFound, "Object Not Found", "Not Found"} }
 
-// missing is about something that the request needs, where notFound is about what the path
+// notFoundReason is about something that the request needs, where notFound is about what the path
 // names.
-func missing(reason string) error {
-	return &problem{http.StatusNotFound, "not_found", reason}
+func notFoundReason(reason string) error {
+	return &httpError{http.StatusNotFound, "not_found", reason}
 }
 
 func badRequest(format string, args ...any) error {
-	return &problem{http.StatusBadRequest, "bad_request", fmt.Sprintf(format, args...)}
+	return &httpError{http.StatusBadRequest, "bad_request", fmt.Sprintf(format, args...)}
 }
 
 func notAuthorised(reason string) error {
-	return &problem{http.StatusUnauthorized, "not_authorised", reason}
+	return &httpError{http.StatusUnauthorized, "not_authorised", reason}
 }
 
 // Login lets a request through that comes from somebody who may use the API, and answers
@@ -91,25 +91,25 @@ type Login func(func(http.ResponseWriter, *http.Request, *Operator)) http.Handle
 
 // NewHandler returns the API of a node.
 func NewHandler(node Node, login Login, bodies *budget.Budget, log *slog.Logger) http.Handler {
-	h := &handler{node: node, bodies: bodies, log: log, places: make(chan struct{}, requestsMax)}
+	h := &handler{node: node, bodies: bodies, log: log, slots: make(chan struct{}, requestsMax)}
 	all := newRouter(routes())
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		rt, methods := all.find(r)
-		w.Header().Set("Allow", allowed(methods))
+		w.Header().Set("Allow", allowHeader(methods))
 		switch {
 		case methods == nil:
-			answer(w, nil, notFound())
+			writeResponse(w, nil, notFound())
 		case r.Method == http.MethodOptions:
 			w.WriteHeader(http.StatusOK)
 		case rt == nil:
 			w.WriteHeader(http.StatusMethodNotAllowed)
-		case rt.access == anyone:
+		case rt.access == public:
 			h.serve(w, r, rt, &Operator{})
 		default:
-			if rt.access == byForm {
-				takeForm(r)
+			if rt.access == formLogin {
+				formToBasicAuth(r)
 			}
-			login(func(w http.ResponseWriter, r *http.Request, who *Operator) { h.serve(w, r, rt, who) })(w, r)
+			login(func(w http.ResponseWriter, r *http.Request, operator *Operator) { h.serve(w, r, rt, operator) })(w, r)
 		}
 	})
 }
@@ -118,38 +118,38 @@ type handler struct {
 	node   Node
 	bodies *budget.Budget
 	log    *slog.Logger
-	places chan struct{} // one for each request at work
+	slots  chan struct{} // one for each request at work
 	edits  sync.Map      // a set of the messages that are being resent, by messageID
 }
 
-func (h *handler) serve(w http.ResponseWriter, r *http.Request, rt *route, who *Operator) {
+func (h *handler) serve(w http.ResponseWriter, r *http.Request, rt *route, operator *Operator) {
 	select {
-	case h.places <- struct{}{}:
-		defer func() { <-h.places }()
+	case h.slots <- struct{}{}:
+		defer func() { <-h.slots }()
 	default:
-		answer(w, nil, &problem{http.StatusServiceUnavailable, "service_unavailable", "too many concurrent requests; try again"})
+		writeResponse(w, nil, &httpError{http.StatusServiceUnavailable, "service_unavailable", "too many concurrent requests; try again"})
 		return
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
 	defer cancel()
-	by := mq.Author{User: who.Name, Address: r.RemoteAddr, Via: "http"}
+	by := mq.Author{User: operator.Name, Address: r.RemoteAddr, Via: "http"}
 	ctx = mq.By(ctx, by)
-	q := &request{Request: r, ctx: ctx, who: who, head: w.Header(), reader: bodyReader{budget: h.bodies}, edits: &h.edits}
-	q.narrow(h.node)
+	q := &request{Request: r, ctx: ctx, operator: operator, respHeader: w.Header(), reader: bodyReader{budget: h.bodies}, edits: &h.edits}
+	q.applyVisibility(h.node)
 	defer q.reader.close() // if the route panics
-	v, err := rt.carry(q)
+	v, err := rt.execute(q)
 	q.reader.close() // before a client can be slow to take the response
-	if err == nil && !reads(r) {
-		h.log.Info("HTTP API request completed", "method", r.Method, "path", r.URL.Path, "operator", who.Name)
+	if err == nil && !isRead(r) {
+		h.log.Info("HTTP API request completed", "method", r.Method, "path", r.URL.Path, "operator", operator.Name)
 	}
-	h.note(r, rt, by, err)
-	answer(w, v, err)
+	h.audit(r, rt, by, err)
+	writeResponse(w, v, err)
 }
 
-func reads(r *http.Request) bool { return r.Method == http.MethodGet || r.Method == http.MethodHead }
+func isRead(r *http.Request) bool { return r.Method == http.MethodGet || r.Method == http.MethodHead }
 
-// note tells of what an operator has done, or may not do.
-func (h *handler) note(r *http.Request, rt *route, by mq.Author, err error) {
+// audit tells of what an operator has done, or may not do.
+func (h *handler) audit(r *http.Request, rt *route, by mq.Author, err error) {
 	e := mq.Event{Action: "request", By: by, VHost: r.PathValue("vhost"), Object: r.Method + " " + r.URL.Path, Result: mq.EventDone}
 	if r.PathValue("password") != "" {
 		e.Object = rt.pattern
@@ -162,28 +162,28 @@ func (h *handler) note(r *http.Request, rt *route, by mq.Author, err error) {
 			return
 		}
 	case err != nil:
-		p := explain(err)
+		p := toHTTPError(err)
 		if p.code != http.StatusUnauthorized {
 			return
 		}
 		e.Result, e.Reason = mq.EventRefused, p.reason
-	case reads(r):
+	case isRead(r):
 		return
 	}
 	h.node.Note(e)
 }
 
-// carry checks who asks for what before anything is done.
-func (rt *route) carry(q *request) (any, error) {
-	if !q.who.may(rt.access) && !q.mayThere(rt.access) {
+// execute checks who asks for what before anything is done.
+func (rt *route) execute(q *request) (any, error) {
+	if !q.operator.hasAccess(rt.access) && !q.allowedAsVHostAdmin(rt.access) {
 		return nil, notAuthorised(map[access]string{
 			policymakers: "User not authorised to access object", monitors: "Not monitor user", administrator: "Not administrator user",
-		}[rt.access&^there])
+		}[rt.access&^vhostAdmins])
 	}
 	if q.Method == http.MethodPut && !utf8.ValidString(q.URL.Path) { // backups and definitions files could not hold the name
 		return nil, badRequest("the path is not valid UTF-8")
 	}
-	if user := q.PathValue("user"); rt.access&there != 0 && !reads(q.Request) && !q.mayChange(user) {
+	if user := q.PathValue("user"); rt.access&vhostAdmins != 0 && !isRead(q.Request) && !q.mayChange(user) {
 		return nil, notAuthorised("the user '" + user + "' is an administrator; only a user with the tag administrator can change that user's permissions")
 	}
 	if err := q.checkVHost(rt); err != nil {
@@ -191,17 +191,17 @@ func (rt *route) carry(q *request) (any, error) {
 	}
 	v, err := rt.do(q)
 	if err == nil {
-		err = q.sight().Err()
+		err = q.visibility().Err()
 	}
 	return v, err
 }
 
-// answer writes what a request came to.
-func answer(w http.ResponseWriter, v any, err error) {
+// writeResponse writes what a request came to.
+func writeResponse(w http.ResponseWriter, v any, err error) {
 	w.Header().Set("Cache-Control", "no-cache")
 	w.Header().Set("Vary", "accept, accept-encoding, origin")
 	if err != nil {
-		p := explain(err)
+		p := toHTTPError(err)
 		if p.code == http.StatusNotModified {
 			w.WriteHeader(p.code)
 			return
@@ -217,7 +217,7 @@ func answer(w http.ResponseWriter, v any, err error) {
 			w.Header().Set("Location", v.location)
 		}
 		w.WriteHeader(http.StatusCreated)
-	case file:
+	case fileResponse:
 		w.Header().Set("Content-Type", "application/octet-stream")
 		w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": v.name}))
 		w.Header().Set("X-Content-Type-Options", "nosniff") // what is in it is a client's
@@ -226,7 +226,7 @@ func answer(w http.ResponseWriter, v any, err error) {
 	case plainText:
 		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 		io.WriteString(w, string(v)) // an error here is a client that left
-	case *failed:
+	case *failedCheck:
 		writeJSON(w, http.StatusServiceUnavailable, v.object)
 	default:
 		writeJSON(w, http.StatusOK, v)
@@ -246,34 +246,34 @@ func writeJSON(w http.ResponseWriter, code int, v any) {
 	w.Write(b.Bytes()) // an error here is a client that left
 }
 
-// explain finds RabbitMQ's status and words for an error.
-func explain(err error) *problem {
-	var p *problem
+// toHTTPError finds RabbitMQ's status and words for an error.
+func toHTTPError(err error) *httpError {
+	var p *httpError
 	var refused *mq.Error
-	var told *api.Error
+	var apiErr *api.Error
 	switch {
 	case errors.As(err, &p):
 		return p
 	case errors.As(err, &refused) && (refused.Code == mq.AccessRefused || refused.Code == mq.NotAllowed):
-		return &problem{http.StatusUnauthorized, "not_authorised", refused.Text}
+		return &httpError{http.StatusUnauthorized, "not_authorised", refused.Text}
 	case errors.As(err, &refused) && refused.Code == mq.NotFound:
-		return &problem{http.StatusNotFound, "not_found", refused.Text}
+		return &httpError{http.StatusNotFound, "not_found", refused.Text}
 	case errors.As(err, &refused) && refused.Code == mq.InternalError:
-		return &problem{http.StatusServiceUnavailable, "service_unavailable", refused.Text}
+		return &httpError{http.StatusServiceUnavailable, "service_unavailable", refused.Text}
 	case errors.As(err, &refused):
-		return &problem{http.StatusBadRequest, "bad_request", refused.Text}
-	case errors.As(err, &told):
-		return &problem{http.StatusBadRequest, "bad_request", told.Error()}
+		return &httpError{http.StatusBadRequest, "bad_request", refused.Text}
+	case errors.As(err, &apiErr):
+		return &httpError{http.StatusBadRequest, "bad_request", apiErr.Error()}
 	}
-	return &problem{http.StatusServiceUnavailable, "service_unavailable", err.Error()}
+	return &httpError{http.StatusServiceUnavailable, "service_unavailable", err.Error()}
 }
 
 // flag reads a yes-or-no parameter of the address.
 func (q *request) flag(name string) bool { return q.URL.Query().Get(name) == "true" }
 
 // change carries out a change. It is created if it was not there before.
-func (q *request) change(op meta.Op, wasThere bool) (any, error) {
-	if _, err := q.node.Metadata.Administer(q.ctx, op); err != nil || wasThere {
+func (q *request) change(op meta.Op, existed bool) (any, error) {
+	if _, err := q.node.Metadata.Administer(q.ctx, op); err != nil || existed {
 		return nil, err
 	}
 	return created{}, nil
@@ -281,8 +281,8 @@ func (q *request) change(op meta.Op, wasThere bool) (any, error) {
 
 // remove takes something away that is there.
 func (q *request) remove(op meta.Op) (any, error) {
-	was, err := q.node.Metadata.Administer(q.ctx, op)
-	if err == nil && !was {
+	existed, err := q.node.Metadata.Administer(q.ctx, op)
+	if err == nil && !existed {
 		err = notFound()
 	}
 	return nil, err
@@ -322,7 +322,7 @@ func (q *request) body() (*definitions.Object, error) {
 func (q *request) text() ([]byte, error) { return q.read(q.Body, budget.Object) }
 
 func (q *request) read(r io.Reader, kind budget.Kind) ([]byte, error) {
-	b, release, err := q.reader.budget.Read(q.ctx, q.who.Name, r, bodyBytesMax, kind)
+	b, release, err := q.reader.budget.Read(q.ctx, q.operator.Name, r, bodyBytesMax, kind)
 	switch {
 	case errors.Is(err, budget.ErrBusy):
 		return nil, err

@@ -16,24 +16,24 @@ import (
 	"warren/mq/format"
 )
 
-// editBench is a node with one message in each queue, on which every publish has the same outcome.
-type editBench struct {
-	letterbox
+// resendNode is a node with one message in each queue, on which every publish has the same outcome.
+type resendNode struct {
+	messageNode
 	outcome mq.Outcome
 	handler http.Handler
 }
 
-type editClient struct {
-	writer
+type resendClient struct {
+	fakeClient
 	outcome mq.Outcome
 }
 
-func (n *editBench) Session(context.Context, mq.User, string) (api.Client, error) {
-	return &editClient{writer{node: &n.letterbox}, n.outcome}, nil
+func (n *resendNode) Session(context.Context, mq.User, string) (api.Client, error) {
+	return &resendClient{fakeClient{node: &n.messageNode}, n.outcome}, nil
 }
 
-func (c *editClient) Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, error) {
-	_, err := c.writer.Publish(ctx, p)
+func (c *resendClient) Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, error) {
+	_, err := c.fakeClient.Publish(ctx, p)
 	return c.outcome, err
 }
 
@@ -49,8 +49,8 @@ func originalProperties() format.Properties {
 	}
 }
 
-func newEditBench(outcome mq.Outcome) *editBench {
-	n := &editBench{letterbox: letterbox{Node: formed()}, outcome: outcome}
+func newResendNode(outcome mq.Outcome) *resendNode {
+	n := &resendNode{messageNode: messageNode{Node: newTestNode()}, outcome: outcome}
 	for _, name := range []string{"q", "busy", "secret", "to"} {
 		n.DeclareIn(name, 1)
 	}
@@ -59,26 +59,26 @@ func newEditBench(outcome mq.Outcome) *editBench {
 		m.Show(format.Encode("x", "k", originalProperties(), []byte("old")))
 		n.Messages = append(n.Messages, m)
 	}
-	n.handler = serving(n, "guest", "management")
+	n.handler = handlerFor(n, "guest", "management")
 	return n
 }
 
-func (n *editBench) resend(t *testing.T, message, more string, status int) object {
+func (n *resendNode) resend(t *testing.T, message, more string, status int) object {
 	t.Helper()
 	queue, position, _ := strings.Cut(message, " ")
 	path := "/api/warren/queues/%2F/" + queue + "/messages/" + position + "/resend"
-	return ask(t, n.handler, "POST", path, `{"exchange":"","routing_key":"to"`+more+`}`, status).(object)
+	return doRequest(t, n.handler, "POST", path, `{"exchange":"","routing_key":"to"`+more+`}`, status).(object)
 }
 
-func TestAnEditKeepsTheTypesAndValuesOfEverythingElse(t *testing.T) {
-	n := newEditBench(mq.Confirmed)
+func TestResendPreservesUneditedFields(t *testing.T) {
+	n := newResendNode(mq.Confirmed)
 	got := n.resend(t, "q 1", `,"payload":"new","properties":{"message_id":"m2"},"remove_properties":["app_id"],"remove_headers":["void"],`+
 		`"headers":{"small":6,"nested":{"at":5,"raw":"\ufffd","z":8},"added":9007199254740993}`, 200)
 	want := originalProperties()
 	want.MessageID, want.AppID, want.Present = "m2", "", want.Present&^format.HasAppID
 	want.Headers[1].Value, want.Headers[6].Value.(mq.Table)[0].Value = int8(6), uint16(8)
 	want.Headers = append(slices.Delete(want.Headers, 5, 6), mq.Field{Key: "added", Value: int64(9007199254740993)})
-	sent := n.in[0]
+	sent := n.published[0]
 	if p, _ := format.Decode(sent.Content); !reflect.DeepEqual(p, want) || string(sent.Content.Body()) != "new" || !sent.Persistent || sent.Priority != 3 {
 		t.Errorf("published %+v with the body %q, want %+v", p, sent.Content.Body(), want)
 	}
@@ -87,17 +87,17 @@ func TestAnEditKeepsTheTypesAndValuesOfEverythingElse(t *testing.T) {
 	}
 }
 
-func TestTheOriginalStaysUnlessAQueueConfirmsTheEdit(t *testing.T) {
+func TestResendKeepsOriginalWithoutConfirm(t *testing.T) {
 	for _, outcome := range []mq.Outcome{mq.Unroutable, mq.Rejected, mq.Refused, mq.Gone} {
-		n := newEditBench(outcome)
+		n := newResendNode(outcome)
 		if got := n.resend(t, "q 1", "", 400); len(n.Deeds) > 0 || !strings.Contains(got["reason"].(string), "original message is unchanged") {
 			t.Errorf("outcome %d: %v after %q", outcome, got, n.Deeds)
 		}
 	}
 }
 
-func TestABadEditPublishesAndRemovesNothing(t *testing.T) {
-	n := newEditBench(mq.Confirmed)
+func TestInvalidResendChangesNothing(t *testing.T) {
+	n := newResendNode(mq.Confirmed)
 	for _, more := range []string{
 		`,"headers":{"small":128}`, `,"headers":{"id":1.5}`, `,"headers":{"price":0.001}`, `,"headers":{"new":99999999999999999999}`,
 		`,"headers":{"x-delay":5}`, `,"headers":{"x-deduplication-header":"a"}`, `,"properties":{"mesage_id":"a"}`, `,"properties":{"priority":256}`,
@@ -109,72 +109,72 @@ func TestABadEditPublishesAndRemovesNothing(t *testing.T) {
 	n.resend(t, "q 2", "", 400) // a consumer holds it
 	n.resend(t, "q 3", "", 404)
 	n.resend(t, "secret 1", "", 401)
-	if len(n.in) > 0 || len(n.Deeds) > 0 {
-		t.Errorf("%d messages were published, and %q was done", len(n.in), n.Deeds)
+	if len(n.published) > 0 || len(n.Deeds) > 0 {
+		t.Errorf("%d messages were published, and %q was done", len(n.published), n.Deeds)
 	}
 }
 
 // An edit cannot be cancelled. With quadratic work, this one takes minutes.
-func TestAnEditOfManyHeadersEndsWithinTheTimeout(t *testing.T) {
+func TestResendManyHeadersWithinTimeout(t *testing.T) {
 	fields := make([]string, 140_000)
 	for i := range fields {
 		fields[i] = fmt.Sprintf(`"%06d":0`, i)
 	}
 	began := time.Now()
-	newEditBench(mq.Confirmed).resend(t, "q 1", `,"headers":{`+strings.Join(fields, ",")+"}", 400)
+	newResendNode(mq.Confirmed).resend(t, "q 1", `,"headers":{`+strings.Join(fields, ",")+"}", 400)
 	if took := time.Since(began); took > requestTimeout {
 		t.Errorf("the edit took %v", took)
 	}
 }
 
-func TestAnEditReportsAnOriginalThatItCouldNotRemove(t *testing.T) {
-	n := newEditBench(mq.Confirmed)
-	if got := n.resend(t, "busy 1", "", 200); got["removed"] != false || got["reason"] == nil || string(n.in[0].Content.Body()) != "old" {
+func TestResendReportsUnremovedOriginal(t *testing.T) {
+	n := newResendNode(mq.Confirmed)
+	if got := n.resend(t, "busy 1", "", 200); got["removed"] != false || got["reason"] == nil || string(n.published[0].Content.Body()) != "old" {
 		t.Errorf("response %v", got)
 	}
 }
 
-func TestAnEditForOneQueueReachesNoOther(t *testing.T) {
-	n := newEditBench(mq.Confirmed)
+func TestResendToQueueRejectsCC(t *testing.T) {
+	n := newResendNode(mq.Confirmed)
 	got := n.resend(t, "q 1", `,"headers":{"CC":["busy"]}`, 400)
-	if len(n.in) > 0 || !strings.Contains(got["reason"].(string), "CC") {
-		t.Errorf("response %v after %d publishes", got, len(n.in))
+	if len(n.published) > 0 || !strings.Contains(got["reason"].(string), "CC") {
+		t.Errorf("response %v after %d publishes", got, len(n.published))
 	}
 	n.resend(t, "q 1", `,"headers":{"CC":["to"]}`, 200)
 	n.resend(t, "q 1", `,"headers":{"CC":["busy"]},"exchange":"amq.direct"`, 200)
 }
 
-// slowEditBench runs a function between an edit's read of the original and its publish.
-type slowEditBench struct {
-	*editBench
-	meanwhile func()
+// hookedResendNode runs a function between an edit's read of the original and its publish.
+type hookedResendNode struct {
+	*resendNode
+	beforePublish func()
 }
 
-func (n *slowEditBench) Session(ctx context.Context, u mq.User, vhost string) (api.Client, error) {
-	if f := n.meanwhile; f != nil {
-		n.meanwhile = nil
+func (n *hookedResendNode) Session(ctx context.Context, u mq.User, vhost string) (api.Client, error) {
+	if f := n.beforePublish; f != nil {
+		n.beforePublish = nil
 		f()
 	}
-	return n.editBench.Session(ctx, u, vhost)
+	return n.resendNode.Session(ctx, u, vhost)
 }
 
-func TestConcurrentEditsOfOneMessagePublishOneCopy(t *testing.T) {
-	n := &slowEditBench{editBench: newEditBench(mq.Confirmed)}
-	n.handler = serving(n, "guest", "management")
-	n.meanwhile = func() {
+func TestConcurrentResendPublishesOnce(t *testing.T) {
+	n := &hookedResendNode{resendNode: newResendNode(mq.Confirmed)}
+	n.handler = handlerFor(n, "guest", "management")
+	n.beforePublish = func() {
 		n.resend(t, "q 1", "", 400)
 		n.resend(t, "busy 1", "", 200) // the same position in another queue
 	}
 	n.resend(t, "q 1", "", 200)
-	if len(n.in) != 2 {
-		t.Errorf("%d messages were published, want one for each queue", len(n.in))
+	if len(n.published) != 2 {
+		t.Errorf("%d messages were published, want one for each queue", len(n.published))
 	}
 	n.resend(t, "busy 1", "", 200) // the earlier edit has ended
 }
 
-func TestAnEditDisplacesNoMessageOfItsOwnQueue(t *testing.T) {
+func TestResendToSameQueueWithLengthLimit(t *testing.T) {
 	for overflow, status := range map[string]int{"drop-head": 400, "reject-publish": 200} {
-		n := newEditBench(mq.Confirmed)
+		n := newResendNode(mq.Confirmed)
 		n.Apply(meta.QueueDeclare{VHost: "/", Name: "full", Durable: true, Group: 1,
 			Args: mq.Table{{Key: "x-max-length", Value: int64(2)}, {Key: "x-overflow", Value: overflow}}})
 		n.resend(t, "full 1", `,"routing_key":"full"`, status)

@@ -51,32 +51,32 @@ func servicesOf(n fakeNode) Node {
 // echoTails returns one message that names the subject of a tail.
 type echoTails struct{}
 
-func (echoTails) Tail(_ context.Context, _ api.Caller, ask api.Tail) (api.Tailed, error) {
+func (echoTails) Tail(_ context.Context, _ api.Caller, req api.Tail) (api.Tailed, error) {
 	var m api.TailMessage
-	if ask.Queue != nil {
-		m.RoutingKey = ask.Queue.Name
+	if req.Queue != nil {
+		m.RoutingKey = req.Queue.Name
 	} else {
-		m.Exchange = ask.Exchange.Name
+		m.Exchange = req.Exchange.Name
 	}
 	return api.Tailed{Items: []api.TailMessage{m}}, nil
 }
 
-// serving is the API of a node, for an operator with some tags.
-func serving(n fakeNode, who string, tags ...string) http.Handler {
-	return servingUser(n, mq.User{Name: who, Tags: tags})
+// handlerFor is the API of a node, for an operator with some tags.
+func handlerFor(n fakeNode, user string, tags ...string) http.Handler {
+	return handlerForUser(n, mq.User{Name: user, Tags: tags})
 }
 
-// servingUser is serving for who may have logged in elsewhere than in the cluster.
-func servingUser(n fakeNode, who mq.User) http.Handler {
+// handlerForUser is serving for who may have logged in elsewhere than in the cluster.
+func handlerForUser(n fakeNode, user mq.User) http.Handler {
 	return NewHandler(servicesOf(n), func(serve func(http.ResponseWriter, *http.Request, *Operator)) http.HandlerFunc {
 		return func(w http.ResponseWriter, r *http.Request) {
-			serve(w, r, &Operator{User: who})
+			serve(w, r, &Operator{User: user})
 		}
 	}, &budget.Budget{}, slog.New(slog.DiscardHandler))
 }
 
-// ask sends a request, and wants a status.
-func ask(t *testing.T, h http.Handler, method, path, body string, want int) any {
+// doRequest sends a request, and wants a status.
+func doRequest(t *testing.T, h http.Handler, method, path, body string, want int) any {
 	t.Helper()
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), method, path, strings.NewReader(body)))
@@ -93,79 +93,79 @@ func ask(t *testing.T, h http.Handler, method, path, body string, want int) any 
 	return v
 }
 
-func formed() *managementtest.Node {
+func newTestNode() *managementtest.Node {
 	n := &managementtest.Node{}
 	n.Form()
 	return n
 }
 
-// slow is a node whose list of connections takes as long as a test wants.
-type slow struct {
+// blockingNode is a node whose list of connections takes as long as a test wants.
+type blockingNode struct {
 	*managementtest.Node
-	asked, goOn chan struct{}
+	entered, release chan struct{}
 }
 
-func (s *slow) Connections(context.Context, string) []api.Connection {
-	s.asked <- struct{}{}
-	<-s.goOn
+func (s *blockingNode) Connections(context.Context, string) []api.Connection {
+	s.entered <- struct{}{}
+	<-s.release
 	return nil
 }
 
-func TestRequestsAreBounded(t *testing.T) {
-	n := &slow{formed(), make(chan struct{}), make(chan struct{})}
-	h := serving(n, "guest", "administrator")
+func TestConcurrentRequestLimit(t *testing.T) {
+	n := &blockingNode{newTestNode(), make(chan struct{}), make(chan struct{})}
+	h := handlerFor(n, "guest", "administrator")
 	for range requestsMax {
 		go h.ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(t.Context(), "GET", "/api/connections", nil))
-		<-n.asked
+		<-n.entered
 	}
-	ask(t, h, "GET", "/api/connections", "", http.StatusServiceUnavailable)
-	close(n.goOn)
+	doRequest(t, h, "GET", "/api/connections", "", http.StatusServiceUnavailable)
+	close(n.release)
 }
 
-func TestUsersAreMadeAndShownAsRabbitMQDoes(t *testing.T) {
-	n := formed()
-	h := serving(n, "guest", "administrator")
-	ask(t, h, "PUT", "/api/users/bob", `{"password":"x"}`, 400)
-	ask(t, h, "PUT", "/api/users/bob", `{"password":"x","tags":"monitoring,policymaker"}`, 201)
-	ask(t, h, "PUT", "/api/users/bob", `{"password":"x","tags":["monitoring"]}`, 204)
-	u := ask(t, h, "GET", "/api/users/bob", "", 200).(object)
+func TestUserAndPermissionRoutes(t *testing.T) {
+	n := newTestNode()
+	h := handlerFor(n, "guest", "administrator")
+	doRequest(t, h, "PUT", "/api/users/bob", `{"password":"x"}`, 400)
+	doRequest(t, h, "PUT", "/api/users/bob", `{"password":"x","tags":"monitoring,policymaker"}`, 201)
+	doRequest(t, h, "PUT", "/api/users/bob", `{"password":"x","tags":["monitoring"]}`, 204)
+	u := doRequest(t, h, "GET", "/api/users/bob", "", 200).(object)
 	if tags, _ := json.Marshal(u["tags"]); string(tags) != `["monitoring"]` || u["password_hash"] == "" || u["hashing_algorithm"] != "rabbit_password_hashing_sha256" {
 		t.Errorf("user %v", u)
 	}
-	ask(t, h, "PUT", "/api/permissions/%2F/bob", `{"configure":".*","write":"^q","read":""}`, 201)
-	if p := ask(t, h, "GET", "/api/permissions/%2F/bob", "", 200).(object); p["write"] != "^q" || p["vhost"] != "/" {
+	doRequest(t, h, "PUT", "/api/permissions/%2F/bob", `{"configure":".*","write":"^q","read":""}`, 201)
+	if p := doRequest(t, h, "GET", "/api/permissions/%2F/bob", "", 200).(object); p["write"] != "^q" || p["vhost"] != "/" {
 		t.Errorf("permission %v", p)
 	}
-	ask(t, h, "PUT", "/api/permissions/%2F/nobody", `{"configure":"","write":"","read":""}`, 400)
-	ask(t, h, "PUT", "/api/permissions/nowhere/bob", `{"configure":"","write":"","read":""}`, 400)
-	ask(t, h, "DELETE", "/api/users/bob", "", 204)
-	ask(t, h, "DELETE", "/api/users/bob", "", 404)
-	ask(t, h, "GET", "/api/users/bob", "", 404)
+	doRequest(t, h, "PUT", "/api/permissions/%2F/nobody", `{"configure":"","write":"","read":""}`, 400)
+	doRequest(t, h, "PUT", "/api/permissions/nowhere/bob", `{"configure":"","write":"","read":""}`, 400)
+	doRequest(t, h, "DELETE", "/api/users/bob", "", 204)
+	doRequest(t, h, "DELETE", "/api/users/bob", "", 404)
+	doRequest(t, h, "GET", "/api/users/bob", "", 404)
 }
 
-func TestRulesForPasswordsCountForPasswordsThatAreGiven(t *testing.T) {
-	n := formed()
+func TestPasswordValidationSkipsHashes(t *testing.T) {
+	n := newTestNode()
 	n.Chosen = definitions.Passwords{Algorithm: meta.HashSHA512, Validator: definitions.MinLength, BytesMin: 5}
-	h := serving(n, "guest", "administrator")
-	ask(t, h, "PUT", "/api/users/bob", `{"tags":"","password":"1234"}`, 400)
-	ask(t, h, "PUT", "/api/users/bob", `{"tags":""}`, 400) // and so has none
-	hash := ask(t, h, "GET", "/api/auth/hash_password/1234", "", 200).(object)["ok"].(string)
+	h := handlerFor(n, "guest", "administrator")
+	doRequest(t, h, "PUT", "/api/users/bob", `{"tags":"","password":"1234"}`, 400)
+	doRequest(t, h, "PUT", "/api/users/bob", `{"tags":""}`, 400) // and so has none
+	hash := doRequest(t, h, "GET", "/api/auth/hash_password/1234", "", 200).(object)["ok"].(string)
 	for _, c := range []struct {
 		body, password string
 		code           int
 	}{{`"password_hash":"` + hash + `"`, "1234", 201}, {`"password":"12345"`, "12345", 204}, {`"password_hash":""`, "", 204}, {`"limits":{}`, "", 204}} {
-		ask(t, h, "PUT", "/api/users/bob", `{"tags":"",`+c.body+`}`, c.code)
+		doRequest(t, h, "PUT", "/api/users/bob", `{"tags":"",`+c.body+`}`, c.code)
 		if u := n.View().User("bob"); c.password != "" && (u.Algorithm != meta.HashSHA512 || !u.CheckPassword(c.password)) || c.password == "" && u.PasswordHash != "" {
 			t.Errorf("%s: %+v", c.body, u)
 		}
 	}
 }
 
-func TestAPasswordIsRotatedOverHTTP(t *testing.T) {
-	n := formed()
-	h := serving(n, "guest", "administrator")
-	ask(t, h, "PUT", "/api/users/bob", `{"tags":"","password":"a"}`, 201)
-	old := func() any { return ask(t, h, "GET", "/api/users/bob", "", 200).(object)["old_password"] }
+func TestRotatePassword(t *testing.T) {
+	n := newTestNode()
+	h := handlerFor(n, "guest", "administrator")
+	doRequest(t, h, "PUT", "/api/users/bob", `{"tags":"","password":"a"}`, 201)
+	old := func() any { return doRequest(t, h, "GET", "/api/users/bob", "", 200).(object)["old_password"] }
 	for _, c := range []struct {
 		body string
 		code int
@@ -174,7 +174,7 @@ func TestAPasswordIsRotatedOverHTTP(t *testing.T) {
 		{`{}`, 400, false}, {`{"password":"b","keep_old":"x"}`, 400, false}, {`{"password":"b","keep_old":7}`, 400, false},
 		{`{"password":"b","keep_old":"7d"}`, 204, true}, {`{"password":"a"}`, 204, false}, {`{"password":"b","keep_old":"forever"}`, 204, true},
 	} {
-		ask(t, h, "PUT", "/api/warren/users/bob/password", c.body, c.code)
+		doRequest(t, h, "PUT", "/api/warren/users/bob/password", c.body, c.code)
 		if got := old(); (got != nil) != c.kept {
 			t.Errorf("%s: %v", c.body, got)
 		}
@@ -182,45 +182,45 @@ func TestAPasswordIsRotatedOverHTTP(t *testing.T) {
 	if u := n.View().User("bob"); !u.CheckPassword("b") || !n.View().OldPassword("bob", 0).Is("a") {
 		t.Errorf("%+v", u)
 	}
-	ask(t, h, "PUT", "/api/users/bob", `{"tags":"management","password":"b"}`, 204)
+	doRequest(t, h, "PUT", "/api/users/bob", `{"tags":"management","password":"b"}`, 204)
 	if u := n.View().User("bob"); old() == nil || len(u.Tags) != 1 {
 		t.Errorf("with the same password and another tag bob is %+v, and the old one is %v", u, old())
 	}
-	ask(t, h, "DELETE", "/api/warren/users/bob/old-password", "", 204)
-	ask(t, h, "DELETE", "/api/warren/users/bob/old-password", "", 404)
-	ask(t, h, "PUT", "/api/warren/users/nobody/password", `{"password":"b"}`, 404)
-	ask(t, h, "DELETE", "/api/warren/users/nobody/old-password", "", 404)
+	doRequest(t, h, "DELETE", "/api/warren/users/bob/old-password", "", 204)
+	doRequest(t, h, "DELETE", "/api/warren/users/bob/old-password", "", 404)
+	doRequest(t, h, "PUT", "/api/warren/users/nobody/password", `{"password":"b"}`, 404)
+	doRequest(t, h, "DELETE", "/api/warren/users/nobody/old-password", "", 404)
 }
 
-func TestAnUndefinedDefaultQueueTypeIsClassic(t *testing.T) {
-	h := serving(formed(), "guest", "administrator")
-	ask(t, h, "PUT", "/api/vhosts/v", `{"default_queue_type":"undefined"}`, 201)
-	if got := ask(t, h, "GET", "/api/vhosts/v", "", 200).(object)["default_queue_type"]; got != "classic" {
+func TestUndefinedDefaultQueueTypeIsClassic(t *testing.T) {
+	h := handlerFor(newTestNode(), "guest", "administrator")
+	doRequest(t, h, "PUT", "/api/vhosts/v", `{"default_queue_type":"undefined"}`, 201)
+	if got := doRequest(t, h, "GET", "/api/vhosts/v", "", 200).(object)["default_queue_type"]; got != "classic" {
 		t.Errorf("default_queue_type is %v", got)
 	}
 }
 
-func TestAProtectedVHostStaysSoWhenItsPropertiesAreSet(t *testing.T) {
-	n := formed()
-	h := serving(n, "guest", "administrator")
-	ask(t, h, "PUT", "/api/vhosts/v", `{"tags":"a"}`, 201)
-	ask(t, h, "POST", "/api/vhosts/v/deletion/protection", "", 204)
+func TestVHostProtectionSurvivesUpdate(t *testing.T) {
+	n := newTestNode()
+	h := handlerFor(n, "guest", "administrator")
+	doRequest(t, h, "PUT", "/api/vhosts/v", `{"tags":"a"}`, 201)
+	doRequest(t, h, "POST", "/api/vhosts/v/deletion/protection", "", 204)
 	for _, request := range [][3]string{
 		{"PUT", "/api/vhosts/v", `{"description":"d","tags":["b"]}`}, {"PUT", "/api/vhosts/v", `{"tags":""}`}, {"PUT", "/api/vhosts/v", `{}`},
 		{"POST", "/api/definitions", `{"vhosts":[{"name":"v","tags":["c"]}]}`},
 	} {
-		ask(t, h, request[0], request[1], request[2], 204)
-		ask(t, h, "DELETE", "/api/vhosts/v", "", 412)
+		doRequest(t, h, request[0], request[1], request[2], 204)
+		doRequest(t, h, "DELETE", "/api/vhosts/v", "", 412)
 	}
-	if tags, _ := json.Marshal(ask(t, h, "GET", "/api/vhosts/v", "", 200).(object)["tags"]); string(tags) != `["c"]` {
+	if tags, _ := json.Marshal(doRequest(t, h, "GET", "/api/vhosts/v", "", 200).(object)["tags"]); string(tags) != `["c"]` {
 		t.Errorf("tags %s", tags)
 	}
-	ask(t, h, "DELETE", "/api/vhosts/v/deletion/protection", "", 204)
-	ask(t, h, "DELETE", "/api/vhosts/v", "", 204)
+	doRequest(t, h, "DELETE", "/api/vhosts/v/deletion/protection", "", 204)
+	doRequest(t, h, "DELETE", "/api/vhosts/v", "", 204)
 }
 
-func TestTagsDecideWhoMayDoWhat(t *testing.T) {
-	n := formed()
+func TestAccessByTag(t *testing.T) {
+	n := newTestNode()
 	for _, tt := range []struct {
 		method, path string
 		tags         string
@@ -232,62 +232,62 @@ func TestTagsDecideWhoMayDoWhat(t *testing.T) {
 		{"GET", "/api/overview", "management", 200},
 		{"GET", "/api/queues/%2F", "administrator", 200}, {"GET", "/api/queues/%2F", "monitoring", 404}, // no permission there
 	} {
-		ask(t, serving(n, "somebody", tt.tags), tt.method, tt.path, "", tt.want)
+		doRequest(t, handlerFor(n, "somebody", tt.tags), tt.method, tt.path, "", tt.want)
 	}
 }
 
-func TestAListIsPagedSortedAndCutToColumns(t *testing.T) {
-	n := formed()
+func TestListPagingSortingAndColumns(t *testing.T) {
+	n := newTestNode()
 	for _, name := range []string{"a1", "B2", "a3", "a4", "c5"} {
 		n.DeclareIn(name, 1)
 	}
-	h := serving(n, "guest", "administrator")
-	page := ask(t, h, "GET", "/api/queues?page=2&page_size=2&name=A&pagination=false&sort=name&sort_reverse=true&columns=name", "", 200).(object)
+	h := handlerFor(n, "guest", "administrator")
+	page := doRequest(t, h, "GET", "/api/queues?page=2&page_size=2&name=A&pagination=false&sort=name&sort_reverse=true&columns=name", "", 200).(object)
 	want := `{"filtered_count":3,"item_count":1,"items":[{"name":"a1"}],"page":2,"page_count":2,"page_size":2,"total_count":5}`
 	if got, _ := json.Marshal(page); string(got) != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
-	all := ask(t, h, "GET", "/api/queues?sort=messages&sort_reverse=true&columns=name", "", 200).([]any)
+	all := doRequest(t, h, "GET", "/api/queues?sort=messages&sort_reverse=true&columns=name", "", 200).([]any)
 	if len(all) != 5 || all[0].(object)["name"] != "B2" {
 		t.Errorf("by a column that all have the same value in: %v", all)
 	}
-	if all := ask(t, h, "GET", "/api/queues/%2F/?name=A&columns=name", "", 200).([]any); len(all) != 5 {
+	if all := doRequest(t, h, "GET", "/api/queues/%2F/?name=A&columns=name", "", 200).([]any); len(all) != 5 {
 		t.Errorf("without a page there are %d queues, want all 5", len(all))
 	}
-	if behind := ask(t, h, "GET", "/api/queues?page=9", "", 200).(object); len(behind["items"].([]any)) != 0 {
-		t.Errorf("a page behind the last one has %v", behind)
+	if past := doRequest(t, h, "GET", "/api/queues?page=9", "", 200).(object); len(past["items"].([]any)) != 0 {
+		t.Errorf("a page behind the last one has %v", past)
 	}
-	ask(t, h, "GET", "/api/queues?page=0", "", 400)
-	ask(t, h, "GET", "/api/queues?page=1&page_size=501", "", 400)
-	ask(t, h, "GET", "/api/queues?page=1&use_regex=true&name=(", "", 400)
+	doRequest(t, h, "GET", "/api/queues?page=0", "", 400)
+	doRequest(t, h, "GET", "/api/queues?page=1&page_size=501", "", 400)
+	doRequest(t, h, "GET", "/api/queues?page=1&use_regex=true&name=(", "", 400)
 }
 
-// spread is a node of two, where each leads the queues that begin with its letter.
-type spread struct{ *managementtest.Node }
+// twoLeaderNode is a node of two, where each leads the queues that begin with its letter.
+type twoLeaderNode struct{ *managementtest.Node }
 
-func (n spread) Leader(q *meta.Queue) mq.NodeID { return mq.NodeID(q.Name[:1] + "1") }
+func (n twoLeaderNode) Leader(q *meta.Queue) mq.NodeID { return mq.NodeID(q.Name[:1] + "1") }
 
-func TestQueuesAreSortedByTheNodeThatLeadsThem(t *testing.T) {
-	n := spread{formed()}
+func TestSortQueuesByLeader(t *testing.T) {
+	n := twoLeaderNode{newTestNode()}
 	n.Apply(meta.NodePut{ID: "b1", Name: "another"})
 	for _, name := range []string{"a", "b", "aa", "bb"} {
 		n.DeclareIn(name, 1)
 	}
 	for _, column := range []string{"leader", "node"} {
-		all := ask(t, serving(n, "guest", "administrator"), "GET", "/api/queues?columns=name&sort="+column, "", 200)
+		all := doRequest(t, handlerFor(n, "guest", "administrator"), "GET", "/api/queues?columns=name&sort="+column, "", 200)
 		if got, _ := json.Marshal(all); string(got) != `[{"name":"b"},{"name":"bb"},{"name":"a"},{"name":"aa"}]` {
 			t.Errorf("by %s: %s", column, got)
 		}
 	}
 }
 
-func TestAColumnAndAPartOfItAreAskedForByManyAtOnce(t *testing.T) {
-	var asking sync.WaitGroup
+func TestConcurrentOverlappingColumns(t *testing.T) {
+	var wg sync.WaitGroup
 	for range 8 {
-		n := formed()
+		n := newTestNode()
 		n.Counts.NodeID, n.Cluster.Members = "a1", []api.Member{{ID: "a1", Name: "node1", Alive: true}}
-		h := serving(n, "guest", "administrator")
-		asking.Go(func() {
+		h := handlerFor(n, "guest", "administrator")
+		wg.Go(func() {
 			w := httptest.NewRecorder()
 			h.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), "GET", "/api/nodes?columns=metrics_gc_queue_length,metrics_gc_queue_length.queue_deleted", nil))
 			if !strings.Contains(w.Body.String(), `"vhost_deleted":0`) {
@@ -295,13 +295,13 @@ func TestAColumnAndAPartOfItAreAskedForByManyAtOnce(t *testing.T) {
 			}
 		})
 	}
-	asking.Wait()
+	wg.Wait()
 }
 
-func TestABindingIsFoundByTheKeyThatItsCreationTold(t *testing.T) {
-	n := formed()
+func TestBindingLocationHeader(t *testing.T) {
+	n := newTestNode()
 	n.DeclareIn("q", 1)
-	h := serving(n, "guest", "administrator")
+	h := handlerFor(n, "guest", "administrator")
 	r := httptest.NewRequestWithContext(t.Context(), "POST", "/api/bindings/%2F/e/amq.topic/q/q", strings.NewReader(`{"routing_key":"a.~/b","arguments":{"x":1}}`))
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, r)
@@ -309,14 +309,14 @@ func TestABindingIsFoundByTheKeyThatItsCreationTold(t *testing.T) {
 		t.Fatalf("%d %s, made %q", w.Code, w.Body, n.Made)
 	}
 	n.Bind("amq.topic", "q", "a.~/b", "x", int64(1))
-	b := ask(t, h, "GET", "/api/bindings/%2F/e/amq.topic/q/"+w.Header().Get("Location"), "", 200).(object)
+	b := doRequest(t, h, "GET", "/api/bindings/%2F/e/amq.topic/q/"+w.Header().Get("Location"), "", 200).(object)
 	if b["routing_key"] != "a.~/b" || b["destination_type"] != "queue" {
 		t.Errorf("binding %v", b)
 	}
 }
 
-func TestADefinitionsFileThatTheClientHasIsNotSentAgain(t *testing.T) {
-	h := serving(formed(), "guest", "administrator")
+func TestDefinitionsETag(t *testing.T) {
+	h := handlerFor(newTestNode(), "guest", "administrator")
 	get := func(tag string) *httptest.ResponseRecorder {
 		r := httptest.NewRequestWithContext(t.Context(), "GET", "/api/definitions?download=a%22b.json", nil)
 		r.Header.Set("If-None-Match", tag)
@@ -333,21 +333,21 @@ func TestADefinitionsFileThatTheClientHasIsNotSentAgain(t *testing.T) {
 	}
 }
 
-func TestADefinitionsFileOfOneVHostMovesToAnother(t *testing.T) {
-	n := formed()
+func TestImportVHostDefinitionsIntoAnother(t *testing.T) {
+	n := newTestNode()
 	n.DeclareIn("q", 1)
-	h := serving(n, "guest", "administrator")
-	ask(t, h, "PUT", "/api/vhosts/other", "", 201)
-	one, err := json.Marshal(ask(t, h, "GET", "/api/definitions/%2F", "", 200))
-	if err != nil || strings.Contains(string(one), `"vhost"`) {
-		t.Fatalf("%s, %v", one, err)
+	h := handlerFor(n, "guest", "administrator")
+	doRequest(t, h, "PUT", "/api/vhosts/other", "", 201)
+	exported, err := json.Marshal(doRequest(t, h, "GET", "/api/definitions/%2F", "", 200))
+	if err != nil || strings.Contains(string(exported), `"vhost"`) {
+		t.Fatalf("%s, %v", exported, err)
 	}
-	ask(t, h, "POST", "/api/definitions/other", string(one), 204)
-	if made := strings.Join(n.Deeds, "\n"); !strings.Contains(made, "in other {Name:q") {
-		t.Errorf("made %q", made)
+	doRequest(t, h, "POST", "/api/definitions/other", string(exported), 204)
+	if calls := strings.Join(n.Deeds, "\n"); !strings.Contains(calls, "in other {Name:q") {
+		t.Errorf("made %q", calls)
 	}
 	n.Deeds = nil // and a file of the whole cluster, for nothing but what is in vhosts
-	ask(t, h, "POST", "/api/definitions/other", `{"users":[{"name":"eve","tags":""}],"vhosts":[{"name":"new"}],
+	doRequest(t, h, "POST", "/api/definitions/other", `{"users":[{"name":"eve","tags":""}],"vhosts":[{"name":"new"}],
 		"queues":[{"name":"q","vhost":"/"}],"policies":[{"name":"p","vhost":"/","pattern":"","definition":{"max-length":5}}]}`, 204)
 	if v := n.View(); len(n.Deeds) != 1 || !strings.Contains(n.Deeds[0], "in other {Name:q") || v.Policy("other", "p") == nil || v.User("eve") != nil || v.VHost("new") != nil {
 		t.Errorf("made %q, policy %v", n.Deeds, v.Policy("other", "p"))
@@ -355,15 +355,15 @@ func TestADefinitionsFileOfOneVHostMovesToAnother(t *testing.T) {
 }
 
 // JSON cannot hold such a name, so a backup would restore another object, without the messages.
-func TestNoObjectGetsANameThatIsNotUTF8(t *testing.T) {
-	n := formed()
+func TestNonUTF8NamesRejected(t *testing.T) {
+	n := newTestNode()
 	n.Apply(meta.UserPut{Name: "ann"})
-	h := serving(n, "ann", "administrator")
+	h := handlerFor(n, "ann", "administrator")
 	for _, path := range []string{"/api/vhosts/", "/api/users/", "/api/queues/%2F/", "/api/exchanges/%2F/"} {
 		const body = `{"durable": true, "type": "direct", "password": "secret", "tags": ""}`
 		t.Run(path, func(t *testing.T) {
-			ask(t, h, http.MethodPut, path+"caf%C3%A9", body, http.StatusCreated)
-			ask(t, h, http.MethodPut, path+"caf%E9", body, http.StatusBadRequest)
+			doRequest(t, h, http.MethodPut, path+"caf%C3%A9", body, http.StatusCreated)
+			doRequest(t, h, http.MethodPut, path+"caf%E9", body, http.StatusBadRequest)
 		})
 	}
 }

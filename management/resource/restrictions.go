@@ -17,11 +17,11 @@ func IsProtected(v *meta.View, user string) bool {
 // disallowed is the response of a route that the configuration has turned off. Tools know it by its
 // first three words.
 func disallowed(what string) error {
-	return &problem{http.StatusMethodNotAllowed, "method_not_allowed", "Broker settings disallow " + what}
+	return &httpError{http.StatusMethodNotAllowed, "method_not_allowed", "Broker settings disallow " + what}
 }
 
-// onReplicas wraps a route that management.restrictions.quorum_queue_replica_operations turns off.
-func onReplicas(do func(*request) (any, error)) func(*request) (any, error) {
+// guardReplicaOps wraps a route that management.restrictions.quorum_queue_replica_operations turns off.
+func guardReplicaOps(do func(*request) (any, error)) func(*request) (any, error) {
 	return func(q *request) (any, error) {
 		if q.node.Restrictions().NoReplicaOperations {
 			return nil, disallowed("replica operations")
@@ -30,8 +30,8 @@ func onReplicas(do func(*request) (any, error)) func(*request) (any, error) {
 	}
 }
 
-// onOperatorPolicy wraps a route that management.restrictions.operator_policy_changes turns off.
-func onOperatorPolicy(do func(*request) (any, error)) func(*request) (any, error) {
+// guardOperatorPolicy wraps a route that management.restrictions.operator_policy_changes turns off.
+func guardOperatorPolicy(do func(*request) (any, error)) func(*request) (any, error) {
 	return func(q *request) (any, error) {
 		if q.node.Restrictions().NoOperatorPolicyChanges {
 			return nil, disallowed("operator policy changes")

@@ -44,21 +44,21 @@ type Operator struct{ mq.User }
 type access uint8
 
 const (
-	anyone        access = iota // without a login
-	byForm                      // who may log in here, and says so in a form
+	public        access = iota // without a login
+	formLogin                   // who may log in here, and says so in a form
 	operators                   // who may log in here at all
-	watchers                    // the same; the vhost of the path may be one that a monitor cannot look into
+	anyVHost                    // the same; the vhost of the path may be one that a monitor cannot look into
 	policymakers                // tag policymaker or administrator
 	monitors                    // tag monitoring or administrator
 	administrator               // tag administrator
 
 	// there, with one of the last three, is also for who administers the vhost that the path
 	// names. Where it names none, the answer is about the vhosts that one administers.
-	there access = 1 << 7
+	vhostAdmins access = 1 << 7
 )
 
-func (o *Operator) may(a access) bool {
-	switch a &^ there {
+func (o *Operator) hasAccess(a access) bool {
+	switch a &^ vhostAdmins {
 	case policymakers:
 		return o.Has("policymaker") || o.Has("administrator")
 	case monitors:
@@ -90,60 +90,60 @@ func with[T any](load func(*request) (T, error), do func(*request, T) (any, erro
 
 func routes() []route {
 	return slices.Concat(
-		overview(), nodes(), health(), vhosts(), users(), permissions(), exchanges(), queues(), bindings(), messages(), browsing(), liveTails(), moves(),
-		policies(), explanations(), delayedMessages(), parameters(), limits(), clients(), definitionFiles(), features(), replicas(), internals(),
-		groups(), links(), streams(), superStreams(),
+		overviewRoutes(), nodeRoutes(), healthRoutes(), vhostRoutes(), userRoutes(), permissionRoutes(), exchangeRoutes(), queueRoutes(), bindingRoutes(), messageRoutes(), browseRoutes(), tailRoutes(), moveRoutes(),
+		policyRoutes(), explainRoutes(), delayedMessageRoutes(), parameterRoutes(), limitRoutes(), clientRoutes(), definitionRoutes(), featureRoutes(), replicaRoutes(), internalRoutes(),
+		groupRoutes(), linkRoutes(), streamRoutes(), superStreamRoutes(),
 	)
 }
 
-// seesToVHost are the paths whose routes look at the vhost themselves.
-var seesToVHost = []string{"/api/vhosts/", "/api/health/", "/api/permissions/", "/api/topic-permissions/", "/api/definitions/"}
+// checksOwnVHost are the paths whose routes look at the vhost themselves.
+var ownVHostCheckPaths = []string{"/api/vhosts/", "/api/health/", "/api/permissions/", "/api/topic-permissions/", "/api/definitions/"}
 
-func (rt *route) seesToVHost() bool {
+func (rt *route) checksOwnVHost() bool {
 	_, path, _ := strings.Cut(rt.pattern, " ")
-	return slices.ContainsFunc(seesToVHost, func(prefix string) bool { return strings.HasPrefix(path, prefix) }) &&
+	return slices.ContainsFunc(ownVHostCheckPaths, func(prefix string) bool { return strings.HasPrefix(path, prefix) }) &&
 		!strings.HasSuffix(path, "/connections") && !strings.HasSuffix(path, "/channels")
 }
 
 // router finds the route of a request. http.ServeMux cannot: it takes the vhost "/",
 // which is %2F in a path, for the end of the path.
-type router struct{ routes map[int][]parsed } // by the number of parts
+type router struct{ routes map[int][]parsedRoute } // by the number of parts
 
-type parsed struct {
+type parsedRoute struct {
 	*route
 	method string
 	parts  []string
 }
 
 func newRouter(all []route) router {
-	r := router{map[int][]parsed{}}
+	r := router{map[int][]parsedRoute{}}
 	for i := range all {
 		method, path, _ := strings.Cut(all[i].pattern, " ")
-		p := parsed{&all[i], method, strings.Split(path, "/")}
+		p := parsedRoute{&all[i], method, strings.Split(path, "/")}
 		r.routes[len(p.parts)] = append(r.routes[len(p.parts)], p)
 	}
-	for _, some := range r.routes { // what names a part comes before what takes any
-		slices.SortStableFunc(some, func(a, b parsed) int { return slices.CompareFunc(a.parts, b.parts, compareParts) })
+	for _, candidates := range r.routes { // what names a part comes before what takes any
+		slices.SortStableFunc(candidates, func(a, b parsedRoute) int { return slices.CompareFunc(a.parts, b.parts, compareSegments) })
 	}
 	return r
 }
 
-func isName(part string) bool { return strings.HasPrefix(part, "{") }
+func isParam(part string) bool { return strings.HasPrefix(part, "{") }
 
-// fits reports whether a part of a request's path matches one of a route's. Only the default exchange has
+// segmentMatches reports whether a part of a request's path matches one of a route's. Only the default exchange has
 // an empty name: routes and nodes take any other empty name for one that is not given.
-func fits(want, got string) bool {
-	if !isName(want) {
+func segmentMatches(want, got string) bool {
+	if !isParam(want) {
 		return want == got
 	}
 	return got != "" || want == "{exchange}" || want == "{source}" || want == "{destination}"
 }
 
-func compareParts(a, b string) int {
+func compareSegments(a, b string) int {
 	switch {
-	case isName(a) == isName(b):
+	case isParam(a) == isParam(b):
 		return 0
-	case isName(a):
+	case isParam(a):
 		return 1
 	}
 	return -1
@@ -162,8 +162,8 @@ func (r router) find(q *http.Request) (found *route, methods []string) {
 	}
 	var path []string // the first that fits counts, as for RabbitMQ
 	for _, p := range r.routes[len(parts)] {
-		if !slices.EqualFunc(p.parts, parts, fits) ||
-			path != nil && !slices.EqualFunc(p.parts, path, func(a, b string) bool { return compareParts(a, b) == 0 }) {
+		if !slices.EqualFunc(p.parts, parts, segmentMatches) ||
+			path != nil && !slices.EqualFunc(p.parts, path, func(a, b string) bool { return compareSegments(a, b) == 0 }) {
 			continue
 		}
 		path = p.parts
@@ -171,7 +171,7 @@ func (r router) find(q *http.Request) (found *route, methods []string) {
 			continue
 		}
 		for i, part := range p.parts {
-			if isName(part) {
+			if isParam(part) {
 				q.SetPathValue(strings.Trim(part, "{}"), parts[i])
 			}
 		}
@@ -180,8 +180,8 @@ func (r router) find(q *http.Request) (found *route, methods []string) {
 	return found, methods
 }
 
-// allowed says which methods a path has, as RabbitMQ does.
-func allowed(methods []string) string {
+// allowHeader says which methods a path has, as RabbitMQ does.
+func allowHeader(methods []string) string {
 	var all []string
 	for _, m := range []string{http.MethodHead, http.MethodGet, http.MethodPut, http.MethodPost, http.MethodDelete, http.MethodOptions} {
 		if m == http.MethodOptions || slices.Contains(methods, m) || m == http.MethodHead && slices.Contains(methods, http.MethodGet) {

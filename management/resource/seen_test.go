@@ -14,11 +14,11 @@ import (
 	"warren/mq"
 )
 
-// tenants is a cluster with the vhosts / and other, where ann administers the latter and bob uses
+// newTenantNode is a cluster with the vhosts / and other, where ann administers the latter and bob uses
 // only what is called bob.
-func tenants(t *testing.T) *managementtest.Node {
+func newTenantNode(t *testing.T) *managementtest.Node {
 	t.Helper()
-	n := formed()
+	n := newTestNode()
 	for _, op := range []meta.Op{
 		meta.VHostPut{Name: "other"},
 		meta.UserPut{Name: "ann", Tags: []string{"administrator:other"}}, meta.UserPut{Name: "bob", Tags: []string{"restricted-management"}},
@@ -33,9 +33,9 @@ func tenants(t *testing.T) *managementtest.Node {
 	return n
 }
 
-func TestWhoAdministersAVHostHasNoPowerElsewhere(t *testing.T) {
-	n := tenants(t)
-	h := serving(n, "ann", "administrator:other")
+func TestVHostAdministratorScope(t *testing.T) {
+	n := newTenantNode(t)
+	h := handlerFor(n, "ann", "administrator:other")
 	all := `{"configure":".*","write":".*","read":".*"}`
 	for _, tt := range []struct {
 		method, path, body string
@@ -64,66 +64,66 @@ func TestWhoAdministersAVHostHasNoPowerElsewhere(t *testing.T) {
 		{"DELETE", "/api/vhosts/other", "", 401},
 		{"PUT", "/api/global-parameters/x", `{"value":1}`, 401},
 	} {
-		ask(t, h, tt.method, tt.path, tt.body, tt.want)
+		doRequest(t, h, tt.method, tt.path, tt.body, tt.want)
 	}
-	if got := ask(t, h, "GET", "/api/warren/administrators", "", 200).([]any); len(got) != 1 || got[0] != "guest" {
+	if got := doRequest(t, h, "GET", "/api/warren/administrators", "", 200).([]any); len(got) != 1 || got[0] != "guest" {
 		t.Errorf("out of ann's reach are %v, want guest", got)
 	}
 	for path, want := range map[string]int{"/api/permissions": 3, "/api/topic-permissions": 1, "/api/parameters": 1, "/api/policies": 1, "/api/vhosts": 2} {
-		if all := ask(t, h, "GET", path, "", 200).([]any); len(all) != want {
+		if all := doRequest(t, h, "GET", path, "", 200).([]any); len(all) != want {
 			t.Errorf("GET %s has %v, want %d", path, all, want)
 		}
 	}
 	if _, err := n.Administer(t.Context(), meta.PermissionClear{User: "ann", VHost: "other"}); err != nil {
 		t.Fatal(err)
 	}
-	ask(t, h, "GET", "/api/vhosts/other/permissions", "", 401) // as for the next vhost of that name
+	doRequest(t, h, "GET", "/api/vhosts/other/permissions", "", 401) // as for the next vhost of that name
 }
 
-// clientsOf is a node with a connection of each of some users to a vhost.
-type clientsOf struct {
+// connectionNode is a node with a connection of each of some users to a vhost.
+type connectionNode struct {
 	*managementtest.Node
 	all    []api.Connection
 	closed []string
 }
 
-func (n *clientsOf) Connections(_ context.Context, name string) []api.Connection {
+func (n *connectionNode) Connections(_ context.Context, name string) []api.Connection {
 	return slices.DeleteFunc(slices.Clone(n.all), func(c api.Connection) bool { return name != "" && c.Name != name })
 }
 
-func (n *clientsOf) CloseConnection(_ context.Context, c api.Connection, _ string) bool {
+func (n *connectionNode) CloseConnection(_ context.Context, c api.Connection, _ string) bool {
 	n.closed = append(n.closed, c.Name)
 	return true
 }
 
-func TestWhoAdministersAVHostLooksAfterItsClients(t *testing.T) {
-	n := &clientsOf{Node: tenants(t), all: []api.Connection{
+func TestVHostAdministratorClosesConnections(t *testing.T) {
+	n := &connectionNode{Node: newTenantNode(t), all: []api.Connection{
 		{Name: "1", User: "bob", VHost: "other"}, {Name: "2", User: "bob", VHost: "/"}, {Name: "3", User: "guest", VHost: "other"},
 	}}
-	h := serving(n, "ann", "administrator:other")
-	if all := ask(t, h, "GET", "/api/connections", "", 200).([]any); len(all) != 2 {
+	h := handlerFor(n, "ann", "administrator:other")
+	if all := doRequest(t, h, "GET", "/api/connections", "", 200).([]any); len(all) != 2 {
 		t.Errorf("ann sees %v", all)
 	}
-	ask(t, h, "DELETE", "/api/connections/1", "", 204)
-	ask(t, h, "DELETE", "/api/connections/2", "", 401)
-	ask(t, h, "DELETE", "/api/connections/3", "", 401) // an administrator's
-	ask(t, h, "DELETE", "/api/connections/username/bob", "", 204)
+	doRequest(t, h, "DELETE", "/api/connections/1", "", 204)
+	doRequest(t, h, "DELETE", "/api/connections/2", "", 401)
+	doRequest(t, h, "DELETE", "/api/connections/3", "", 401) // an administrator's
+	doRequest(t, h, "DELETE", "/api/connections/username/bob", "", 204)
 	if !slices.Equal(n.closed, []string{"1", "1"}) {
 		t.Errorf("ann closed %v, want 1 alone", n.closed)
 	}
 }
 
 // Whatever is asked for, nobody hears of a queue or an exchange who is restricted to others.
-func TestWhoIsRestrictedHearsOfNothingElse(t *testing.T) {
-	n := tenants(t)
+func TestRestrictedUserSeesNoHiddenObjects(t *testing.T) {
+	n := newTenantNode(t)
 	for _, name := range []string{"bob.q", "hidden.q"} {
 		n.DeclareIn(name, 1)
 	}
 	n.Moving = []api.Move{{ID: "7-1", VHost: "/", Queue: "hidden.q", State: "running"}}
-	restricted, others := serving(n, "bob", "restricted-management"), serving(n, "bob", "restricted-management", "management")
+	restricted, unrestricted := handlerFor(n, "bob", "restricted-management"), handlerFor(n, "bob", "restricted-management", "management")
 	values := strings.NewReplacer("{vhost}", "%2F", "{queue}", "hidden.q", "{exchange}", "amq.direct", "{source}", "amq.default",
 		"{destination}", "amq.fanout", "{key}", "hidden.q", "{position}", "1", "{id}", "7-1", "{user}", "bob", "{pattern}", ".*")
-	told := 0
+	revealing := 0
 	for _, rt := range routes() {
 		method, path, _ := strings.Cut(rt.pattern, " ")
 		if method != http.MethodGet {
@@ -137,29 +137,29 @@ func TestWhoIsRestrictedHearsOfNothingElse(t *testing.T) {
 		if get(restricted) {
 			t.Errorf("%s tells of what bob may not use", rt.pattern)
 		}
-		if get(others) {
-			told++
+		if get(unrestricted) {
+			revealing++
 		}
 	}
-	if told < 10 {
-		t.Errorf("%d requests tell of it to others: this test asks for too little", told)
+	if revealing < 10 {
+		t.Errorf("%d requests tell of it to others: this test asks for too little", revealing)
 	}
-	if all := ask(t, restricted, "GET", "/api/queues", "", 200).([]any); len(all) != 1 || all[0].(object)["name"] != "bob.q" {
+	if all := doRequest(t, restricted, "GET", "/api/queues", "", 200).([]any); len(all) != 1 || all[0].(object)["name"] != "bob.q" {
 		t.Errorf("bob sees %v", all)
 	}
-	if all := ask(t, others, "GET", "/api/queues", "", 200).([]any); len(all) != 2 {
+	if all := doRequest(t, unrestricted, "GET", "/api/queues", "", 200).([]any); len(all) != 2 {
 		t.Errorf("with a tag of RabbitMQ's, too, bob sees %v", all)
 	}
-	if o := ask(t, restricted, "GET", "/api/overview", "", 200).(object); o["object_totals"].(object)["queues"] != 1.0 {
+	if o := doRequest(t, restricted, "GET", "/api/overview", "", 200).(object); o["object_totals"].(object)["queues"] != 1.0 {
 		t.Errorf("the overview counts %v", o["object_totals"])
 	}
-	ask(t, restricted, "DELETE", "/api/queues/%2F/hidden.q", "", 404)
+	doRequest(t, restricted, "DELETE", "/api/queues/%2F/hidden.q", "", 404)
 }
 
-// filled is a node that knows how many messages wait in the cluster, in vhosts and in queues.
-type filled struct{ *managementtest.Node }
+// totalsNode is a node that knows how many messages wait in the cluster, in vhosts and in queues.
+type totalsNode struct{ *managementtest.Node }
 
-func (n filled) Trends(_ context.Context, refs []api.ObjectRef, _ api.Ranges) []api.Trends {
+func (n totalsNode) Trends(_ context.Context, refs []api.ObjectRef, _ api.Ranges) []api.Trends {
 	all := make([]api.Trends, len(refs))
 	for i, t := range refs {
 		waiting := map[api.ObjectKind]int64{api.ObjectCluster: 1000, api.ObjectVHost: 100, api.ObjectQueue: 10}[t.Kind]
@@ -168,8 +168,8 @@ func (n filled) Trends(_ context.Context, refs []api.ObjectRef, _ api.Ranges) []
 	return all
 }
 
-func TestTheOverviewCountsMessagesWhereTheOperatorMayLook(t *testing.T) {
-	n := filled{tenants(t)}
+func TestOverviewTotalsFilteredByAccess(t *testing.T) {
+	n := totalsNode{newTenantNode(t)}
 	for _, name := range []string{"bob.q", "hidden.q"} {
 		n.DeclareIn(name, 1)
 	}
@@ -179,7 +179,7 @@ func TestTheOverviewCountsMessagesWhereTheOperatorMayLook(t *testing.T) {
 	}{
 		{"guest", "administrator", 1000}, {"eve", "monitoring", 1000}, {"ann", "management", 200}, {"eve", "management", 0}, {"bob", "restricted-management", 10},
 	} {
-		o := ask(t, serving(n, tt.user, tt.tag), "GET", "/api/overview", "", 200).(object)
+		o := doRequest(t, handlerFor(n, tt.user, tt.tag), "GET", "/api/overview", "", 200).(object)
 		if got := o["queue_totals"].(object)["messages"]; got != tt.want {
 			t.Errorf("%s with %s sees %v messages, want %v", tt.user, tt.tag, got, tt.want)
 		}
@@ -192,17 +192,17 @@ func TestTheOverviewCountsMessagesWhereTheOperatorMayLook(t *testing.T) {
 	}
 }
 
-func TestOthersThanTheClusterAreAskedAsWell(t *testing.T) {
-	h := servingUser(tenants(t), mq.User{Name: "eve", Tags: []string{"administrator:other"}, Rights: nothing{}})
-	ask(t, h, "GET", "/api/vhosts/other/permissions", "", 401)
+func TestExternalVHostAdministratorNeedsBackendAccess(t *testing.T) {
+	h := handlerForUser(newTenantNode(t), mq.User{Name: "eve", Tags: []string{"administrator:other"}, Rights: denyAll{}})
+	doRequest(t, h, "GET", "/api/vhosts/other/permissions", "", 401)
 }
 
-func TestAnOutsideOperatorIsNotToldTheRightsOfItsNamesake(t *testing.T) {
-	h := servingUser(tenants(t), mq.User{Name: "bob", Tags: []string{"management"}, Rights: entering{}})
-	ask(t, h, "GET", "/api/warren/access?vhost=other&name=q", "", 404)
+func TestExternalUserCannotQuerySameNameInternalUser(t *testing.T) {
+	h := handlerForUser(newTenantNode(t), mq.User{Name: "bob", Tags: []string{"management"}, Rights: anyVHostRights{}})
+	doRequest(t, h, "GET", "/api/warren/access?vhost=other&name=q", "", 404)
 }
 
-// entering is an outside backend that admits a user to every vhost.
-type entering struct{ nothing }
+// anyVHostRights is an outside backend that admits a user to every vhost.
+type anyVHostRights struct{ denyAll }
 
-func (entering) Enter(string) error { return nil }
+func (anyVHostRights) Enter(string) error { return nil }

@@ -10,34 +10,34 @@ import (
 	"warren/mq"
 )
 
-func streams() []route {
+func streamRoutes() []route {
 	const connection = "/api/stream/connections/{vhost}/{connection}"
 	publishers, consumers := listStreamClients(true), listStreamClients(false)
 	return []route{
-		{"GET /api/stream/connections", watchers, streamConnections},
-		{"GET /api/stream/connections/{vhost}", watchers, streamConnections},
-		{"GET " + connection, watchers, func(q *request) (any, error) {
-			c, err := streamConnection(q, q.mayWatch)
+		{"GET /api/stream/connections", anyVHost, streamConnections},
+		{"GET /api/stream/connections/{vhost}", anyVHost, streamConnections},
+		{"GET " + connection, anyVHost, func(q *request) (any, error) {
+			c, err := streamConnection(q, q.mayView)
 			if err != nil {
 				return nil, err
 			}
-			return oneFigured(q, *c, connectionRef, connectionObject)
+			return objectWithStats(q, *c, connectionRef, connectionObject)
 		}},
-		{"DELETE " + connection, watchers, func(q *request) (any, error) {
+		{"DELETE " + connection, anyVHost, func(q *request) (any, error) {
 			c, err := streamConnection(q, q.mayClose)
 			if err != nil {
 				return nil, err
 			}
 			return q.close(c)
 		}},
-		{"GET " + connection + "/publishers", watchers, publishers},
-		{"GET " + connection + "/consumers", watchers, consumers},
-		{"GET /api/stream/publishers", watchers, publishers},
-		{"GET /api/stream/publishers/{vhost}", watchers, publishers},
-		{"GET /api/stream/publishers/{vhost}/{stream}", watchers, publishers},
-		{"GET /api/stream/consumers", watchers, consumers},
-		{"GET /api/stream/consumers/{vhost}", watchers, consumers},
-		{"GET /api/stream/consumers/{vhost}/{stream}", watchers, consumers},
+		{"GET " + connection + "/publishers", anyVHost, publishers},
+		{"GET " + connection + "/consumers", anyVHost, consumers},
+		{"GET /api/stream/publishers", anyVHost, publishers},
+		{"GET /api/stream/publishers/{vhost}", anyVHost, publishers},
+		{"GET /api/stream/publishers/{vhost}/{stream}", anyVHost, publishers},
+		{"GET /api/stream/consumers", anyVHost, consumers},
+		{"GET /api/stream/consumers/{vhost}", anyVHost, consumers},
+		{"GET /api/stream/consumers/{vhost}/{stream}", anyVHost, consumers},
 		{"GET /api/stream/{vhost}/{stream}/tracking", operators, with(readableStream, streamTracking)},
 		{"GET /api/warren/streams/{vhost}/{stream}/readers", operators, with(streamOfPath, streamReaders)},
 		{"GET /api/warren/streams/{vhost}/{stream}/messages", operators, with(readableStream, browseStream)},
@@ -62,7 +62,7 @@ func readableStream(q *request) (*meta.Queue, error) {
 	if err != nil {
 		return nil, err
 	}
-	return x, q.node.Messages.MayRead(q.ctx, q.who.User, x)
+	return x, q.node.Messages.MayRead(q.ctx, q.operator.User, x)
 }
 
 func streamConnections(q *request) (any, error) {
@@ -88,13 +88,13 @@ func streamConnection(q *request, may func(*api.Connection) bool) (*api.Connecti
 // or the connection that the path names. As for consumers, a monitor sees those of all queues.
 func listStreamClients(publishers bool) func(*request) (any, error) {
 	return func(q *request) (any, error) {
-		s, vhost, stream, connection := q.sight(), q.PathValue("vhost"), q.PathValue("stream"), q.PathValue("connection")
+		s, vhost, stream, connection := q.visibility(), q.PathValue("vhost"), q.PathValue("stream"), q.PathValue("connection")
 		shown := func(vhost, stream string) bool { return s.Monitors() || s.Queue(vhost, stream) }
 		if stream != "" && (!shown(vhost, stream) || q.view.Whole().Queue(vhost, stream) == nil) {
 			return nil, notFound()
 		}
 		if connection != "" {
-			if _, err := streamConnection(q, q.mayWatch); err != nil {
+			if _, err := streamConnection(q, q.mayView); err != nil {
 				return nil, err
 			}
 		}
@@ -102,7 +102,7 @@ func listStreamClients(publishers bool) func(*request) (any, error) {
 			return c.Protocol != api.StreamProtocol || c.Publisher != publishers || connection != "" && c.Connection != connection ||
 				!s.Client(c.User, c.VHost) || !shown(c.VHost, c.Stream)
 		})
-		return plain(q, all, func(c api.StreamClient) string { return c.Stream }, func(c api.StreamClient) object {
+		return simpleList(q, all, func(c api.StreamClient) string { return c.Stream }, func(c api.StreamClient) object {
 			o, details := object(c.Row()), connectionDetails(c.Connection, "")
 			details["node"], details["user"] = c.Node, c.User
 			o["connection_details"], o["queue"] = details, object{"name": c.Stream, "vhost": c.VHost}
@@ -129,7 +129,7 @@ func streamTracking(q *request, x *meta.Queue) (any, error) {
 // streamReaders lists the readers of all protocols. It names only the clients that the operator sees.
 func streamReaders(q *request, x *meta.Queue) (any, error) {
 	all := slices.DeleteFunc(q.node.Streams.Clients(q.ctx, x.VHost, x.Name), func(c api.StreamClient) bool { return c.Publisher })
-	return plain(q, all, func(c api.StreamClient) string { return c.Name }, func(c api.StreamClient) object {
+	return simpleList(q, all, func(c api.StreamClient) string { return c.Name }, func(c api.StreamClient) object {
 		o := object{"name": c.Name, "protocol": c.Protocol, "node": c.Node, "active": c.Active()}
 		if c.Active() {
 			o["next_offset"] = c.Next
@@ -137,7 +137,7 @@ func streamReaders(q *request, x *meta.Queue) (any, error) {
 		if c.Lag != nil {
 			o["lag"] = *c.Lag
 		}
-		if q.sight().Client(c.User, c.VHost) {
+		if q.visibility().Client(c.User, c.VHost) {
 			o["connection"], o["user"] = c.Connection, c.User
 		}
 		return o
@@ -145,25 +145,25 @@ func streamReaders(q *request, x *meta.Queue) (any, error) {
 }
 
 func browseStream(q *request, x *meta.Queue) (any, error) {
-	offset, offsetErr := q.number("offset", 0, math.MaxUint64)
-	timeMs, timeErr := q.number("time", 0, math.MaxInt64)
-	count, countErr := q.number("count", browseCount, browseCountMax)
-	truncate, truncateErr := q.number("truncate", browsePayloadBytes, browsePayloadMax)
+	offset, offsetErr := q.uintParam("offset", 0, math.MaxUint64)
+	timeMs, timeErr := q.uintParam("time", 0, math.MaxInt64)
+	count, countErr := q.uintParam("count", browseCount, browseCountMax)
+	truncate, truncateErr := q.uintParam("truncate", browsePayloadBytes, browsePayloadMax)
 	if err := cmp.Or(offsetErr, timeErr, countErr, truncateErr); err != nil {
 		return nil, err
 	}
-	ask := api.StreamBrowse{Count: int(count), BodyBytes: int(truncate)}
+	req := api.StreamBrowse{Count: int(count), BodyBytes: int(truncate)}
 	switch byOffset, byTime := q.URL.Query().Get("offset") != "", q.URL.Query().Get("time") != ""; {
 	case count == 0:
 		return nil, badRequest("count must be 1 or more")
 	case byOffset && byTime:
 		return nil, badRequest("give offset or time, not both")
 	case byOffset:
-		ask.Start = mq.StreamStart{Kind: mq.StartOffset, Offset: offset}
+		req.Start = mq.StreamStart{Kind: mq.StartOffset, Offset: offset}
 	case byTime:
-		ask.Start = mq.StreamStart{Kind: mq.StartTime, TimeMs: int64(timeMs)}
+		req.Start = mq.StreamStart{Kind: mq.StartTime, TimeMs: int64(timeMs)}
 	}
-	return q.node.Streams.Browse(q.ctx, x, ask)
+	return q.node.Streams.Browse(q.ctx, x, req)
 }
 
 // addStream replaces a queue's counts by those of its stream.

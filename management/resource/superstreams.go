@@ -8,7 +8,7 @@ import (
 	"warren/mq"
 )
 
-func superStreams() []route {
+func superStreamRoutes() []route {
 	return []route{{"PUT /api/stream/super-streams/{vhost}/{name}", operators, with((*request).body, putSuperStream)}}
 }
 
@@ -28,7 +28,7 @@ func putSuperStream(q *request, b *definitions.Object) (any, error) {
 	if op.Args, err = mq.StreamArguments(arguments); err != nil {
 		return nil, err
 	}
-	return nil, q.act(q.PathValue("vhost"), op)
+	return nil, q.changeAsUser(q.PathValue("vhost"), op)
 }
 
 func superStreamOf(name string, b *definitions.Object) (op mq.SuperStreamDeclare, err error) {

@@ -9,17 +9,17 @@ import (
 	"warren/management/definitions"
 )
 
-func users() []route {
+func userRoutes() []route {
 	return []route{
 		{"GET /api/users", administrator, func(q *request) (any, error) {
 			return q.usersWhere(func(*meta.User) bool { return true })
 		}},
 		{"GET /api/users/without-permissions", administrator, func(q *request) (any, error) {
-			may := map[string]bool{}
+			hasPermissions := map[string]bool{}
 			for p := range q.view.Permissions() {
-				may[p.User] = true
+				hasPermissions[p.User] = true
 			}
-			return q.usersWhere(func(u *meta.User) bool { return !may[u.Name] })
+			return q.usersWhere(func(u *meta.User) bool { return !hasPermissions[u.Name] })
 		}},
 		{"POST /api/users/bulk-delete", administrator, with((*request).body, deleteUsers)},
 		{"GET /api/users/{user}", administrator, with((*request).user, showUser)},
@@ -51,20 +51,20 @@ func users() []route {
 			if _, err := q.user(); err != nil {
 				return nil, err
 			}
-			was, err := q.node.Metadata.Administer(q.ctx, meta.OldPasswordPut{OldPassword: meta.OldPassword{User: q.PathValue("user")}})
-			if err == nil && !was {
+			existed, err := q.node.Metadata.Administer(q.ctx, meta.OldPasswordPut{OldPassword: meta.OldPassword{User: q.PathValue("user")}})
+			if err == nil && !existed {
 				err = notFound()
 			}
 			return nil, err
 		}},
 		{"GET /api/whoami", operators, func(q *request) (any, error) {
-			return object{"name": q.who.Name, "tags": listOf(q.who.Tags), "is_internal_user": q.who.Rights == nil}, nil
+			return object{"name": q.operator.Name, "tags": nonNil(q.operator.Tags), "is_internal_user": q.operator.Rights == nil}, nil
 		}},
 	}
 }
 
-// listOf is a list that is not null when it is empty.
-func listOf(all []string) []string { return append([]string{}, all...) }
+// nonNil is a list that is not null when it is empty.
+func nonNil(all []string) []string { return append([]string{}, all...) }
 
 // user is the one that the path names.
 func (q *request) user() (*meta.User, error) {
@@ -75,18 +75,18 @@ func (q *request) user() (*meta.User, error) {
 	return u, nil
 }
 
-func (q *request) usersWhere(counts func(*meta.User) bool) (any, error) {
+func (q *request) usersWhere(match func(*meta.User) bool) (any, error) {
 	var all []*meta.User
 	for u := range q.view.Users() {
-		if counts(u) {
+		if match(u) {
 			all = append(all, u)
 		}
 	}
-	return plain(q, all, func(u *meta.User) string { return u.Name }, q.userObject)
+	return simpleList(q, all, func(u *meta.User) string { return u.Name }, q.userObject)
 }
 
 func showUser(q *request, u *meta.User) (any, error) {
-	return one(q, q.userObject(u))
+	return objectResponse(q, q.userObject(u))
 }
 
 func (q *request) userObject(u *meta.User) object {
@@ -95,7 +95,7 @@ func (q *request) userObject(u *meta.User) object {
 		algorithm = meta.HashSHA256
 	}
 	o := object{
-		"name": u.Name, "tags": listOf(u.Tags), "password_hash": u.PasswordHash, "hashing_algorithm": algorithm,
+		"name": u.Name, "tags": nonNil(u.Tags), "password_hash": u.PasswordHash, "hashing_algorithm": algorithm,
 		"limits": q.limitsOf(meta.UserLimits(u.Name)),
 	}
 	if old := definitions.OldPasswordOf(q.view.Whole(), u.Name); old != nil {
@@ -134,27 +134,27 @@ func putUser(q *request, b *definitions.Object) (any, error) {
 		return nil, badRequest("tags_not_present")
 	}
 	name := q.PathValue("user")
-	known := q.view.User(name)
-	p, err := q.password(b, known)
+	existing := q.view.User(name)
+	p, err := q.password(b, existing)
 	u := meta.UserPut{Name: name, PasswordHash: p.Hash, Algorithm: p.Algorithm, Tags: b.List("tags")}
 	if err := cmp.Or(b.Err(), err); err != nil {
 		return nil, err
 	}
-	return q.change(u, known != nil)
+	return q.change(u, existing != nil)
 }
 
 // password is the one that a user shall have. A new one, who is not known, needs rules that allow
 // it to have none. Tools send known ones again and again with the password that they have: it stays
 // as it is, and an old one beside it goes on counting.
-func (q *request) password(b *definitions.Object, known *meta.User) (p meta.Password, err error) {
+func (q *request) password(b *definitions.Object, existing *meta.User) (p meta.Password, err error) {
 	switch {
 	case b.Has("password") && b.Has("password_hash"):
 		return p, badRequest("both_password_and_password_hash_are_provided")
-	case b.Has("password") && known != nil:
-		return q.node.Metadata.Passwords().Again(known.Password(), b.Text("password"))
+	case b.Has("password") && existing != nil:
+		return q.node.Metadata.Passwords().Again(existing.Password(), b.Text("password"))
 	case b.Has("password"):
 		return q.node.Metadata.Passwords().New(b.Text("password"))
-	case !b.Has("password_hash") && known == nil:
+	case !b.Has("password_hash") && existing == nil:
 		return p, q.node.Metadata.Passwords().Check("")
 	}
 	p.Hash = b.Text("password_hash")
@@ -184,35 +184,35 @@ func deleteUsers(q *request, b *definitions.Object) (any, error) {
 	return nil, nil
 }
 
-func permissions() []route {
+func permissionRoutes() []route {
 	return []route{
-		{"GET /api/permissions", administrator | there, func(q *request) (any, error) {
+		{"GET /api/permissions", administrator | vhostAdmins, func(q *request) (any, error) {
 			return q.permissions(func(*meta.Permission) bool { return true })
 		}},
-		{"GET /api/permissions/{vhost}/{user}", administrator | there, showPermission},
-		{"PUT /api/permissions/{vhost}/{user}", administrator | there, with((*request).body, putPermission)},
-		{"DELETE /api/permissions/{vhost}/{user}", administrator | there, func(q *request) (any, error) {
+		{"GET /api/permissions/{vhost}/{user}", administrator | vhostAdmins, showPermission},
+		{"PUT /api/permissions/{vhost}/{user}", administrator | vhostAdmins, with((*request).body, putPermission)},
+		{"DELETE /api/permissions/{vhost}/{user}", administrator | vhostAdmins, func(q *request) (any, error) {
 			if _, err := showPermission(q); err != nil {
 				return nil, err
 			}
 			_, err := q.node.Metadata.Administer(q.ctx, meta.PermissionClear{User: q.PathValue("user"), VHost: q.PathValue("vhost")})
 			return nil, err
 		}},
-		{"GET /api/topic-permissions", administrator | there, func(q *request) (any, error) {
+		{"GET /api/topic-permissions", administrator | vhostAdmins, func(q *request) (any, error) {
 			return q.topicPermissions(func(*meta.TopicPermission) bool { return true })
 		}},
-		{"GET /api/topic-permissions/{vhost}/{user}", administrator | there, func(q *request) (any, error) {
+		{"GET /api/topic-permissions/{vhost}/{user}", administrator | vhostAdmins, func(q *request) (any, error) {
 			return q.topicPermissionsOfPath()
 		}},
-		{"PUT /api/topic-permissions/{vhost}/{user}", administrator | there, with((*request).body, putTopicPermission)},
-		{"DELETE /api/topic-permissions/{vhost}/{user}", administrator | there, func(q *request) (any, error) {
+		{"PUT /api/topic-permissions/{vhost}/{user}", administrator | vhostAdmins, with((*request).body, putTopicPermission)},
+		{"DELETE /api/topic-permissions/{vhost}/{user}", administrator | vhostAdmins, func(q *request) (any, error) {
 			if _, err := q.topicPermissionsOfPath(); err != nil {
 				return nil, err
 			}
 			_, err := q.node.Metadata.Administer(q.ctx, meta.TopicPermissionClear{User: q.PathValue("user"), VHost: q.PathValue("vhost"), All: true})
 			return nil, err
 		}},
-		{"DELETE /api/topic-permissions/{vhost}/{user}/{exchange}", administrator | there, func(q *request) (any, error) {
+		{"DELETE /api/topic-permissions/{vhost}/{user}/{exchange}", administrator | vhostAdmins, func(q *request) (any, error) {
 			op := meta.TopicPermissionClear{User: q.PathValue("user"), VHost: q.PathValue("vhost"), Exchange: q.PathValue("exchange")}
 			if q.view.TopicPermission(op.User, op.VHost, op.Exchange) == nil {
 				return nil, notFound()
@@ -223,14 +223,14 @@ func permissions() []route {
 	}
 }
 
-func (q *request) permissions(counts func(*meta.Permission) bool) (any, error) {
+func (q *request) permissions(match func(*meta.Permission) bool) (any, error) {
 	var all []*meta.Permission
 	for p := range q.view.Permissions() {
-		if counts(p) {
+		if match(p) {
 			all = append(all, p)
 		}
 	}
-	return plain(q, all, func(p *meta.Permission) string { return p.User }, permissionObject)
+	return simpleList(q, all, func(p *meta.Permission) string { return p.User }, permissionObject)
 }
 
 func permissionObject(p *meta.Permission) object {
@@ -242,11 +242,11 @@ func showPermission(q *request) (any, error) {
 	if p == nil {
 		return nil, notFound()
 	}
-	return one(q, permissionObject(p))
+	return objectResponse(q, permissionObject(p))
 }
 
-// mustBeThere refuses a permission for nobody.
-func (q *request) mustBeThere() error {
+// requireUserAndVHost refuses a permission for nobody.
+func (q *request) requireUserAndVHost() error {
 	if _, err := q.user(); err != nil {
 		return badRequest("vhost_or_user_not_found")
 	}
@@ -264,20 +264,20 @@ func putPermission(q *request, b *definitions.Object) (any, error) {
 	if err := b.Err(); err != nil {
 		return nil, err
 	}
-	if err := q.mustBeThere(); err != nil {
+	if err := q.requireUserAndVHost(); err != nil {
 		return nil, err
 	}
 	return q.change(p, q.view.Permission(p.User, p.VHost) != nil)
 }
 
-func (q *request) topicPermissions(counts func(*meta.TopicPermission) bool) (any, error) {
+func (q *request) topicPermissions(match func(*meta.TopicPermission) bool) (any, error) {
 	var all []*meta.TopicPermission
 	for p := range q.view.TopicPermissions() {
-		if counts(p) {
+		if match(p) {
 			all = append(all, p)
 		}
 	}
-	return plain(q, all, func(p *meta.TopicPermission) string { return p.User }, func(p *meta.TopicPermission) object {
+	return simpleList(q, all, func(p *meta.TopicPermission) string { return p.User }, func(p *meta.TopicPermission) object {
 		return object{"user": p.User, "vhost": p.VHost, "exchange": p.Exchange, "write": p.Write, "read": p.Read}
 	})
 }
@@ -287,9 +287,9 @@ func (q *request) topicPermissionsOfPath() (any, error) {
 	user, vhost := q.PathValue("user"), q.PathValue("vhost")
 	found := false
 	v, err := q.topicPermissions(func(p *meta.TopicPermission) bool {
-		is := p.User == user && p.VHost == vhost
-		found = found || is
-		return is
+		match := p.User == user && p.VHost == vhost
+		found = found || match
+		return match
 	})
 	if err == nil && !found {
 		err = notFound()
@@ -305,7 +305,7 @@ func putTopicPermission(q *request, b *definitions.Object) (any, error) {
 	if err := b.Err(); err != nil {
 		return nil, err
 	}
-	if err := q.mustBeThere(); err != nil {
+	if err := q.requireUserAndVHost(); err != nil {
 		return nil, err
 	}
 	return q.change(p, q.view.TopicPermission(p.User, p.VHost, p.Exchange) != nil)

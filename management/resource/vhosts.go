@@ -9,19 +9,19 @@ import (
 	"warren/management/definitions"
 )
 
-func vhosts() []route {
+func vhostRoutes() []route {
 	return []route{
 		{"GET /api/vhosts", operators, listVHosts},
 		{"GET /api/vhosts/{vhost}", operators, with((*request).vhost, showVHost)},
 		{"PUT /api/vhosts/{vhost}", administrator, with((*request).body, putVHost)},
 		{"DELETE /api/vhosts/{vhost}", administrator, with((*request).vhost, deleteVHost)},
-		{"GET /api/vhosts/{vhost}/permissions", administrator | there, func(q *request) (any, error) {
+		{"GET /api/vhosts/{vhost}/permissions", administrator | vhostAdmins, func(q *request) (any, error) {
 			if _, err := q.vhost(); err != nil {
 				return nil, err
 			}
 			return q.permissions(func(p *meta.Permission) bool { return p.VHost == q.PathValue("vhost") })
 		}},
-		{"GET /api/vhosts/{vhost}/topic-permissions", administrator | there, func(q *request) (any, error) {
+		{"GET /api/vhosts/{vhost}/topic-permissions", administrator | vhostAdmins, func(q *request) (any, error) {
 			if _, err := q.vhost(); err != nil {
 				return nil, err
 			}
@@ -52,20 +52,20 @@ func (q *request) vhost() (*meta.VHost, error) {
 
 // listVHosts shows monitors also those that they may not look into.
 func listVHosts(q *request) (any, error) {
-	return withFigures(q, q.known(), func(h *meta.VHost) string { return h.Name }, vhostRef, q.vhostShower())
+	return listWithStats(q, q.visibleVHosts(), func(h *meta.VHost) string { return h.Name }, vhostRef, q.vhostFormatter())
 }
 
 func showVHost(q *request, h *meta.VHost) (any, error) {
-	return oneFigured(q, h, vhostRef, q.vhostShower())
+	return objectWithStats(q, h, vhostRef, q.vhostFormatter())
 }
 
 func vhostRef(h *meta.VHost) api.ObjectRef {
 	return api.ObjectRef{Kind: api.ObjectVHost, VHost: h.Name}
 }
 
-// vhostShower returns the function that shows a vhost. A vhost runs on each node that can be reached.
-func (q *request) vhostShower() func(*meta.VHost) object {
-	state, alive := object{}, q.alive()
+// vhostFormatter returns the function that shows a vhost. A vhost runs on each node that can be reached.
+func (q *request) vhostFormatter() func(*meta.VHost) object {
+	state, alive := object{}, q.aliveNodes()
 	for _, n := range q.view.Nodes() {
 		if state[n.Name] = "nodedown"; alive[n.ID] {
 			state[n.Name] = "running"
@@ -80,15 +80,15 @@ func (q *request) vhostObject(h *meta.VHost, state object) object {
 		kind = "classic"
 	}
 	tags := slices.DeleteFunc(append([]string{}, h.Tags...), func(t string) bool { return t == meta.ProtectedTag })
-	about := object{"description": h.Description, "tags": tags, "default_queue_type": kind}
+	metadata := object{"description": h.Description, "tags": tags, "default_queue_type": kind}
 	if h.Protected() {
-		about["protected_from_deletion"] = true
+		metadata["protected_from_deletion"] = true
 	}
 	o := object{
 		"name": h.Name, "description": h.Description, "tags": tags, "default_queue_type": kind,
-		"protected_from_deletion": h.Protected(), "tracing": q.view.Tracing(h.Name), "metadata": about, "cluster_state": state,
+		"protected_from_deletion": h.Protected(), "tracing": q.view.Tracing(h.Name), "metadata": metadata, "cluster_state": state,
 	}
-	if !q.sees(h.Name) { // a monitor knows the vhost, and cannot look into it
+	if !q.canAccess(h.Name) { // a monitor knows the vhost, and cannot look into it
 		o["out_of_reach"] = true
 	}
 	return o
@@ -123,15 +123,15 @@ func putVHost(q *request, b *definitions.Object) (any, error) {
 	if err == nil && b.Has("tracing") && tracing != q.view.Tracing(name) {
 		_, err = q.node.Metadata.Administer(q.ctx, meta.TracingSet{VHost: name, On: tracing})
 	}
-	if err == nil && old == nil && q.who.Rights == nil { // who makes a vhost may use it, unless others say who may
-		_, err = q.node.Metadata.Administer(q.ctx, meta.PermissionSet{User: q.who.Name, VHost: name, Configure: ".*", Write: ".*", Read: ".*"})
+	if err == nil && old == nil && q.operator.Rights == nil { // operator makes a vhost may use it, unless others say who may
+		_, err = q.node.Metadata.Administer(q.ctx, meta.PermissionSet{User: q.operator.Name, VHost: name, Configure: ".*", Write: ".*", Read: ".*"})
 	}
 	return v, err
 }
 
 func deleteVHost(q *request, h *meta.VHost) (any, error) {
 	if h.Protected() {
-		return nil, &problem{http.StatusPreconditionFailed, "precondition_failed", "Refusing to delete virtual host '" + h.Name + "' because it is protected from deletion"}
+		return nil, &httpError{http.StatusPreconditionFailed, "precondition_failed", "Refusing to delete virtual host '" + h.Name + "' because it is protected from deletion"}
 	}
 	return q.remove(meta.VHostDelete{Name: h.Name})
 }
@@ -140,7 +140,7 @@ func protectVHost(on bool) func(*request) (any, error) {
 	return func(q *request) (any, error) {
 		h, err := q.vhost()
 		if err != nil {
-			return nil, missing("the virtual host '" + q.PathValue("vhost") + "' does not exist")
+			return nil, notFoundReason("the virtual host '" + q.PathValue("vhost") + "' does not exist")
 		}
 		tags := slices.DeleteFunc(slices.Clone(h.Tags), func(t string) bool { return t == meta.ProtectedTag })
 		if on {

@@ -17,14 +17,14 @@ func AddTrends(o object, t api.Trends, r *api.Ranges) {
 	if t == nil {
 		return
 	}
-	stats, any := object{}, false
+	stats, nonZero := object{}, false
 	for name, v := range withSums(t) {
 		if name == api.RemovalsName {
 			continue // not a number
 		}
 		to := o
 		if api.IsMessageStat(name) {
-			to, any = stats, any || v.Now != 0 || slices.ContainsFunc(v.Past, func(rise int64) bool { return rise != 0 })
+			to, nonZero = stats, nonZero || v.Now != 0 || slices.ContainsFunc(v.Past, func(rise int64) bool { return rise != 0 })
 		}
 		if v.Doubt.Now == 0 {
 			to[name] = v.Now
@@ -33,7 +33,7 @@ func AddTrends(o object, t api.Trends, r *api.Ranges) {
 			to[name+"_details"] = d
 		}
 	}
-	if any && len(stats) > 0 {
+	if nonZero && len(stats) > 0 {
 		o["message_stats"] = stats
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"warren/management/api"
 )
 
-func TestSamplesBeginWithTheCurrentValue(t *testing.T) {
+func TestSamplesStartWithCurrentValue(t *testing.T) {
 	r := api.Ranges{Until: 100, At: time.Unix(101, 0), Lengths: api.Range{Step: 30}, Rates: api.Range{Step: 30}}
 	for _, tt := range []struct {
 		name  string
@@ -31,12 +31,12 @@ func TestSamplesBeginWithTheCurrentValue(t *testing.T) {
 
 func TestUnknownSamplesAreGaps(t *testing.T) {
 	r := api.Ranges{Until: 100, At: time.Unix(101, 0), Lengths: api.Range{Step: 5}, Rates: api.Range{Step: 5}}
-	doubt := api.Doubt{Past: []api.Gap{0, api.NodeDown, api.NodeDown, 0, api.NotSampled}}
+	gaps := api.Doubt{Past: []api.Gap{0, api.NodeDown, api.NodeDown, 0, api.NotSampled}}
 	for name, want := range map[string]string{
 		"messages": "9@100 6@85 node_down 85-95",
 		"publish":  "18@100 9@95 6@85 0@80 node_down 85-95",
 	} {
-		got, d := "", details(name, api.Trend{Now: 10, Past: []int64{9, 1, 2, 6, 0}, Doubt: doubt}, &r)
+		got, d := "", details(name, api.Trend{Now: 10, Past: []int64{9, 1, 2, 6, 0}, Doubt: gaps}, &r)
 		for _, s := range d["samples"].([]object) {
 			got += fmt.Sprintf("%d@%d ", s["sample"], s["timestamp"].(int64)/1000)
 		}
