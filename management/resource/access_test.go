@@ -23,7 +23,8 @@ func requiredTag(a access) string {
 	}[a]
 }
 
-// accessTable is what docs/reference/permissions.md says of each path: the tag that each method needs.
+// accessTable renders the table in docs/reference/permissions.md: the tag that each method of each path
+// requires.
 func accessTable() string {
 	needs := map[string]map[string]string{}
 	var paths []string
@@ -55,7 +56,7 @@ func TestPermissionsDocMatchesRoutes(t *testing.T) {
 	}
 }
 
-// Each request is let through with the tag that it needs, or administrator, and with no other.
+// Each route admits the tag that it requires, or administrator, and no other.
 func TestRouteAuthorization(t *testing.T) {
 	tags := []string{"management", "policymaker", "monitoring", "administrator", "restricted-management", "administrator:/", "administrator:other"}
 	sufficient := map[access][]string{public: tags, formLogin: tags, operators: tags, anyVHost: tags, policymakers: {"policymaker", "administrator"}, monitors: {"monitoring", "administrator"}, administrator: {"administrator"}}
@@ -79,7 +80,7 @@ func TestRouteAuthorization(t *testing.T) {
 	}
 }
 
-// denyAll is what an outside backend lets somebody do.
+// denyAll is an external backend that grants no rights.
 type denyAll struct{}
 
 func (denyAll) Enter(string) error            { return errors.New("no") }
@@ -94,11 +95,11 @@ func TestExternalUserDistinctFromInternalUser(t *testing.T) {
 		doRequest(t, h, "GET", "/api/warren/delayed/%2F/amq.direct", "", 401)
 		doRequest(t, h, "PUT", "/api/vhosts/of-"+name, "{}", 201)
 		if n.View().Permission(name, "of-"+name) != nil {
-			t.Errorf("the cluster's %s may use a vhost that somebody else made", name)
+			t.Errorf("internal user %s got permissions on a vhost created by an external user", name)
 		}
 	}
 	doRequest(t, handlerFor(n, "guest", "administrator"), "PUT", "/api/vhosts/own", "{}", 201)
 	if n.View().Permission("guest", "own") == nil {
-		t.Error("guest may not use the vhost that it made")
+		t.Error("guest has no permissions on the vhost that it created")
 	}
 }

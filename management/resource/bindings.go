@@ -41,7 +41,7 @@ func (q *request) bindingList(all []*meta.Binding) (any, error) {
 	return simpleList(q, all, func(b *meta.Binding) string { return b.Source }, bindingObject)
 }
 
-// defaultBinding is the binding from the default exchange that each queue has.
+// defaultBinding returns a queue's implicit binding from the default exchange.
 func defaultBinding(x *meta.Queue) *meta.Binding {
 	return &meta.Binding{VHost: x.VHost, Destination: x.Name, Key: x.Name}
 }
@@ -59,7 +59,7 @@ func (q *request) bindingsOf(vhosts []*meta.VHost) (any, error) {
 	return q.bindingList(all)
 }
 
-// Lists of bindings of what is not there are empty, as RabbitMQ's are.
+// As in RabbitMQ, listing the bindings of a missing object returns an empty list.
 
 func bindingsFrom(q *request) (any, error) {
 	x, err := q.exchange("exchange")
@@ -102,7 +102,7 @@ func bindingsToQueue(q *request) (any, error) {
 	return q.bindingList(all)
 }
 
-// bindingsOfPath are the bindings from the source of the path to its destination.
+// bindingsOfPath returns the bindings from the source in the path to its destination.
 func (q *request) bindingsOfPath() (all []*meta.Binding) {
 	source, err := q.exchange("source")
 	if err != nil {
@@ -148,8 +148,8 @@ func bindingObject(b *meta.Binding) object {
 	}
 }
 
-// propertiesKey names a binding among those between the same two ends. Callers take it
-// as it is: only its beginning and "~" for no key and no arguments are RabbitMQ's.
+// propertiesKey identifies a binding among those between the same source and destination. Clients treat it as
+// opaque: only its prefix, and "~" for no key and no arguments, match RabbitMQ's.
 func propertiesKey(b *meta.Binding) string {
 	key := strings.ReplaceAll(url.QueryEscape(b.Key), "~", "%7E")
 	if len(b.Args) == 0 {
@@ -163,8 +163,8 @@ func propertiesKey(b *meta.Binding) string {
 	return key + "~" + strconv.FormatUint(h.Sum64(), 36)
 }
 
-// binding is the one that the path names: by its properties key, or by its routing key if
-// it has no arguments.
+// binding returns the binding that the path names: by its properties key, or by its routing key if it has no
+// arguments.
 func (q *request) binding() (*meta.Binding, error) {
 	wanted := q.PathValue("key")
 	for _, b := range q.bindingsOfPath() {

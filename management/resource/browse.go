@@ -13,12 +13,12 @@ import (
 )
 
 const (
-	browseCount        = 50 // messages of a page, unless the request says
+	browseCount        = 50 // default page size
 	browseCountMax     = 500
-	browsePayloadBytes = 4096 // of each, unless the request says
+	browsePayloadBytes = 4096 // default payload size per message
 	browsePayloadMax   = 64 << 10
 	searchBytesMax     = 1024
-	// inlinePayloadMax is how much of a payload is put into JSON; all of it can be downloaded.
+	// inlinePayloadMax limits the payload in a JSON response. A download is not limited.
 	inlinePayloadMax   = 8 << 20
 	unlimitedBodyBytes = 1<<31 - 1
 	inboxGroupsMax     = 200
@@ -62,7 +62,7 @@ func deadLetters(q *request, vhosts []*meta.VHost) (any, error) {
 
 func (q *request) caller() api.Caller { return api.Caller{User: q.operator.User} }
 
-// uintParam reads a parameter of the address that is a number up to most.
+// uintParam parses a numeric query parameter, which must not exceed limit.
 func (q *request) uintParam(name string, fallback, limit uint64) (uint64, error) {
 	text := q.URL.Query().Get(name)
 	if text == "" {
@@ -75,7 +75,7 @@ func (q *request) uintParam(name string, fallback, limit uint64) (uint64, error)
 	return n, nil
 }
 
-// browseQueue shows messages of a queue as they are.
+// browseQueue lists messages of a queue without affecting them.
 func browseQueue(q *request) (any, error) {
 	x, err := q.queue()
 	if err != nil {
@@ -111,7 +111,7 @@ func browseQueue(q *request) (any, error) {
 	return q.node.Messages.Browse(q.ctx, q.caller(), x, req)
 }
 
-// browseMessage shows one message, or with download gives its payload as a file.
+// browseMessage shows one message or, with the parameter download, returns its payload as a file.
 func browseMessage(q *request, x *meta.Queue) (any, error) {
 	download := false
 	switch v := q.URL.Query().Get("download"); v {
@@ -151,7 +151,7 @@ func (q *request) message(x *meta.Queue, bodyBytes int) (*api.Message, error) {
 	return &found.Items[0], nil
 }
 
-// tailRoutes are polled with GET, because a tail changes nothing. Like browsing, only its refusals are audited.
+// tailRoutes use GET, because a tail changes nothing. As with browsing, only refusals are audited.
 func tailRoutes() []route {
 	return []route{
 		{"GET /api/warren/queues/{vhost}/{queue}/tail", operators, with((*request).queue, func(q *request, x *meta.Queue) (any, error) {

@@ -10,7 +10,7 @@ import (
 	"warren/mq"
 )
 
-// queuedMessage is one in a queue, as a node tells of it.
+// queuedMessage returns a message as a node reports it, with the first shown bytes of its body.
 func queuedMessage(position uint64, body string, shown int) api.Message {
 	m := api.Message{Position: position, State: "ready", PayloadBytes: len(body)}
 	m.Show(append(mq.NewContent("x", "k", []byte{0, 0}, shown), body[:shown]...))
@@ -31,14 +31,14 @@ func TestBrowseByPosition(t *testing.T) {
 		t.Errorf("message %v", m)
 	}
 	if m := items[1].(object); m["payload"] != "f" || m["truncated"] != true || m["payload_bytes"] != 4.0 || m["payload_encoding"] != "string" {
-		t.Errorf("a text that is cut within a letter: %v", m)
+		t.Errorf("payload truncated within a character: %v", m)
 	}
 	last := doRequest(t, h, "GET", "/api/warren/queues/%2F/q/messages?from=9&order=newest&search=a+b&truncate=7", "", 200).(object)
 	if m := last["items"].([]any)[0].(object); last["next"] != nil || m["payload"] != "/wA=" || m["payload_encoding"] != "base64" {
-		t.Errorf("the last one: %v", last)
+		t.Errorf("last page: %v", last)
 	}
 	if want := (api.Browse{From: 9, Newest: true, Count: browseCount, BodyBytes: 7, Search: "a b"}); n.Browsed != want {
-		t.Errorf("asked for %+v", n.Browsed)
+		t.Errorf("browse request = %+v", n.Browsed)
 	}
 }
 

@@ -56,8 +56,8 @@ func clientRoutes() []route {
 
 func (q *request) mayView(c *api.Connection) bool { return q.visibility().Client(c.User, c.VHost) }
 
-// mayClose reports whether the operator may close a connection. As in RabbitMQ, those of others are
-// for administrators only, and an administrator's are for administrators of all vhosts.
+// mayClose reports whether the operator may close a connection. As in RabbitMQ, closing another user's
+// requires an administrator, and closing an administrator's requires a global administrator.
 func (q *request) mayClose(c *api.Connection) bool {
 	if c.OutsideAdministrator || !q.mayChange(c.User) {
 		return q.operator.hasAccess(administrator) // an equal name is not enough: it may come from another backend
@@ -85,7 +85,7 @@ func allConnections(q *request) (any, error) {
 	return q.connectionsWhere(func(*api.Connection) bool { return true })
 }
 
-// connection is the one that the path names, if the operator may have to do with it.
+// connection returns the connection that the path names, if may authorizes the operator for it.
 func (q *request) connection(may func(*api.Connection) bool) (*api.Connection, error) {
 	found := q.allClients.Connections(q.ctx, q.PathValue("name"))
 	if len(found) == 0 {
@@ -97,7 +97,6 @@ func (q *request) connection(may func(*api.Connection) bool) (*api.Connection, e
 	return &found[0], nil
 }
 
-// closeConnection closes a client's connection.
 func closeConnection(q *request) (any, error) {
 	c, err := q.connection(q.mayClose)
 	if err != nil {
@@ -108,7 +107,7 @@ func closeConnection(q *request) (any, error) {
 
 func (q *request) close(c *api.Connection) (any, error) {
 	if !q.node.Clients.CloseConnection(q.ctx, *c, api.CloseReason(q.Header.Get("X-Reason"))) {
-		return nil, notFound() // it went meanwhile
+		return nil, notFound() // it has closed meanwhile
 	}
 	return nil, nil
 }
@@ -117,14 +116,14 @@ func connectionObject(c api.Connection) object {
 	return asObject(c.Show())
 }
 
-// asObject is a value as an object with the names that it has in JSON.
+// asObject converts a struct to an object, using its JSON field names.
 func asObject(v any) object {
 	var o object
 	b, err := json.Marshal(v)
 	if err == nil {
 		err = json.Unmarshal(b, &o)
 	}
-	if err != nil { // only a value without such names could fail
+	if err != nil { // only a value that is not a JSON object fails
 		return object{}
 	}
 	return o
@@ -176,7 +175,7 @@ func showChannel(q *request) (any, error) {
 			}
 			return objectWithStats(q, c, channelRef, func(c api.Channel) object {
 				o := channelObject(c)
-				o["publishes"], o["deliveries"] = []object{}, []object{} // which exchanges and queues, nobody counts
+				o["publishes"], o["deliveries"] = []object{}, []object{} // not counted by exchange and queue
 				o["consumer_details"] = q.consumerObjects(q.consumersWhere(c.VHost, func(x *api.Consumer) bool {
 					return x.Connection == c.Connection && x.Channel == c.Number
 				}))
@@ -187,8 +186,8 @@ func showChannel(q *request) (any, error) {
 	return nil, notFound()
 }
 
-// connectionDetails describes a connection inside another object: its name, the client's
-// address, which the name begins with, and the client's own name if it has one.
+// connectionDetails describes a connection inside another object: its name, the client's address (the start
+// of the name), and the client-provided name if there is one.
 func connectionDetails(name, client string) object {
 	peer, _, _ := strings.Cut(name, " -> ")
 	host, port, _ := net.SplitHostPort(peer)
@@ -241,7 +240,7 @@ func (q *request) consumerObject(c api.Consumer, channel api.Trends) object {
 		c.Client, c.Unacked, channel = "", nil, nil
 	}
 	queue := object{"name": c.Queue, "vhost": c.VHost}
-	if !q.canAccess(c.VHost) { // a monitor sees the consumer, and cannot look at its queue
+	if !q.canAccess(c.VHost) { // a monitoring user sees the consumer, but cannot access its queue
 		queue["out_of_reach"] = true
 	}
 	details := connectionDetails(c.Connection, c.Client)
@@ -267,8 +266,8 @@ func (q *request) consumerObject(c api.Consumer, channel api.Trends) object {
 	return o
 }
 
-// addConsumerTags names the exclusive and the single active one of a queue's consumers, unless
-// one of them is on an older node.
+// addConsumerTags adds the tags of a queue's exclusive and single active consumer, unless a consumer is on an
+// older node.
 func addConsumerTags(o object, all []api.Consumer) {
 	var exclusive, single any
 	for _, c := range all {

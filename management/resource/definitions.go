@@ -34,8 +34,7 @@ func exportAll(q *request) (any, error) {
 	return q.definitionsResponse(d)
 }
 
-// exportVHost writes what is in a vhost, without naming it: so it can be imported into
-// another one.
+// exportVHost exports one vhost without the vhost fields, so that the file can be imported into another.
 func exportVHost(q *request) (any, error) {
 	if q.view.VHost(q.PathValue("vhost")) == nil {
 		return nil, badRequest("vhost_not_found")
@@ -46,10 +45,10 @@ func exportVHost(q *request) (any, error) {
 	return q.definitionsResponse(d)
 }
 
-// notModified says that the file that the client has is this one.
+// errNotModified means that the client's cached copy is current.
 var errNotModified = &httpError{http.StatusNotModified, "", ""}
 
-// definitionsResponse answers a definitions file, which a browser may keep under a name.
+// definitionsResponse returns a definitions file with an ETag, as a download if requested.
 func (q *request) definitionsResponse(d any) (any, error) {
 	b, err := json.Marshal(d)
 	if err != nil {
@@ -67,7 +66,7 @@ func (q *request) definitionsResponse(d any) (any, error) {
 	return json.RawMessage(b), nil
 }
 
-// sanitizeFilenameRune leaves out what could end the name in a header.
+// sanitizeFilenameRune replaces characters that could end the file name in a header.
 func sanitizeFilenameRune(r rune) rune {
 	if r < ' ' || r == '"' || r == '\\' || r > '~' {
 		return '_'
@@ -75,7 +74,7 @@ func sanitizeFilenameRune(r rune) rune {
 	return r
 }
 
-// importFile makes what a file has. It comes as the body, or from a page's form.
+// importFile imports a definitions file from the body, or from a multipart form.
 func importFile(q *request) (any, error) {
 	text, err := q.readUpload()
 	if err != nil {

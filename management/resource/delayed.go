@@ -6,7 +6,7 @@ import (
 	"warren/management/api"
 )
 
-// Messages that wait in exchanges of type x-delayed-message.
+// delayedMessageRoutes returns the routes for messages in exchanges of type x-delayed-message.
 func delayedMessageRoutes() []route {
 	end := func(send bool) func(*request) (any, error) {
 		return func(q *request) (any, error) { return q.endDelay(send) }
@@ -25,7 +25,7 @@ func delayedMessageRoutes() []route {
 	}
 }
 
-// endDelay cancels a message that waits, or sends it now.
+// endDelay cancels a delayed message, or sends it immediately.
 func (q *request) endDelay(send bool) (any, error) {
 	x, err := q.exchange("exchange")
 	if err != nil {
@@ -37,7 +37,7 @@ func (q *request) endDelay(send bool) (any, error) {
 	}
 	found, err := q.node.Messages.EndDelay(q.ctx, q.caller(), x, position, send)
 	if err == nil && !found {
-		err = notFound() // it has been sent, or cancelled
+		err = notFound() // already sent or cancelled
 	}
 	return nil, err
 }

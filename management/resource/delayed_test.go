@@ -19,6 +19,6 @@ func TestDelayedMessagesAreListedCancelledAndSent(t *testing.T) {
 	doRequest(t, h, "DELETE", path+"/4", "", 404)
 	doRequest(t, h, "DELETE", path+"/x", "", 400)
 	if want := []string{"take 3 of amq.direct, send false", "take 3 of amq.direct, send true", "take 4 of amq.direct, send false"}; !slices.Equal(n.Deeds, want) {
-		t.Errorf("did %q, want %q", n.Deeds, want)
+		t.Errorf("calls = %q, want %q", n.Deeds, want)
 	}
 }

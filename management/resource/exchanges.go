@@ -9,7 +9,7 @@ import (
 	"warren/mq"
 )
 
-// defaultExchange is what a path calls the exchange without a name.
+// defaultExchange is the name of the default exchange in a path.
 const defaultExchange = "amq.default"
 
 func exchangeRoutes() []route {
@@ -25,7 +25,7 @@ func exchangeRoutes() []route {
 			}
 			return objectWithStats(q, x, exchangeRef, func(x *meta.Exchange) object {
 				o := exchangeObject(x)
-				o["incoming"], o["outgoing"] = []object{}, []object{} // who publishes to it, and where that goes, is not counted
+				o["incoming"], o["outgoing"] = []object{}, []object{} // not counted by publisher and destination
 				return o
 			})
 		}},
@@ -41,7 +41,7 @@ func exchangeRoutes() []route {
 	}
 }
 
-// exchangeName is what a part of the path says.
+// exchangeName returns the exchange name in a path parameter.
 func (q *request) exchangeName(part string) string {
 	if name := q.PathValue(part); name != defaultExchange {
 		return name
@@ -49,7 +49,7 @@ func (q *request) exchangeName(part string) string {
 	return ""
 }
 
-// exchange is the one that the path names.
+// exchange returns the exchange that a path parameter names.
 func (q *request) exchange(part string) (*meta.Exchange, error) {
 	x := q.view.Exchange(q.PathValue("vhost"), q.exchangeName(part))
 	if x == nil {
@@ -100,8 +100,7 @@ func putExchange(q *request, b *definitions.Object) (any, error) {
 	return q.declare(op, q.view.Exchange(q.PathValue("vhost"), op.Name) != nil)
 }
 
-// declare makes a queue or an exchange in the vhost of the path. It is created if it
-// was not there before.
+// declare declares a queue or an exchange in the path's vhost. The response is 201 unless it existed.
 func (q *request) declare(op mq.Op, existed bool) (any, error) {
 	if err := q.changeAsUser(q.PathValue("vhost"), op); err != nil || existed {
 		return nil, err

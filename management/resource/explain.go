@@ -10,7 +10,7 @@ import (
 	"warren/management/flowmap"
 )
 
-// What people ask before they do something, or when something has not worked.
+// explainRoutes returns the routes that preview changes, and that explain routing, access and refusals.
 func explainRoutes() []route {
 	return []route{
 		{"GET /api/warren/route", operators, traceRoute},
@@ -23,15 +23,14 @@ func explainRoutes() []route {
 	}
 }
 
-// listChanges answers who changed what, in all vhosts or the one that is named.
+// listChanges lists the audit records of all vhosts, or of the named one.
 func listChanges(q *request) (any, error) {
 	vhost := q.URL.Query().Get("vhost")
 	all := slices.DeleteFunc(q.view.Audits(), func(a meta.Audit) bool { return vhost != "" && a.VHost != vhost })
 	return simpleList(q, all, func(a meta.Audit) string { return a.Action + " " + a.Name }, func(a meta.Audit) object { return asObject(a) })
 }
 
-// listRefusals answers who was refused what, and why: all, or those of a user, or without those
-// in other vhosts than one.
+// listRefusals lists denied logins and operations. The query can select a user, and exclude other vhosts.
 func listRefusals(q *request) (any, error) {
 	query := q.URL.Query()
 	vhost := query.Get("vhost")
@@ -41,8 +40,7 @@ func listRefusals(q *request) (any, error) {
 	return simpleList(q, all, func(r api.Refusal) string { return r.User + " " + r.Action + " " + r.Name }, func(r api.Refusal) object { return asObject(r) })
 }
 
-// listAdministrators answers which users who administers some vhosts may not command there, though
-// they have permissions.
+// listAdministrators lists the users in the operator's vhosts whose permissions the operator may not change.
 func listAdministrators(q *request) (any, error) {
 	names := []string{}
 	for p := range q.view.Permissions() {
@@ -54,7 +52,7 @@ func listAdministrators(q *request) (any, error) {
 	return slices.Compact(names), nil
 }
 
-// accessibleVHost is the vhost of a name that the operator may look into.
+// accessibleVHost returns the named vhost, if the operator has access to it.
 func (q *request) accessibleVHost(name string) (*meta.VHost, error) {
 	if h := q.view.VHost(name); h != nil && q.canAccess(name) {
 		return h, nil
@@ -62,7 +60,7 @@ func (q *request) accessibleVHost(name string) (*meta.VHost, error) {
 	return nil, notFound()
 }
 
-// traceRoute answers the way of a message that nobody sends.
+// traceRoute returns the route that a message would take, without publishing it.
 func traceRoute(q *request) (any, error) {
 	query := q.URL.Query()
 	h, err := q.accessibleVHost(query.Get("vhost"))
@@ -124,8 +122,8 @@ func showMap(q *request) (any, error) {
 	return flowmap.Source{View: q.view, History: q.node.History, Clients: q.node.Flows}.Build(q.ctx, vhost, around), nil
 }
 
-// explainAccess answers what a user may do with a thing, and which pattern says so. Everybody may ask
-// for themselves.
+// explainAccess returns a user's permissions on an object, and the patterns that decide them. All users may
+// query their own.
 func explainAccess(q *request) (any, error) {
 	query := q.URL.Query()
 	user := query.Get("user")
@@ -139,7 +137,7 @@ func explainAccess(q *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	sameNameOnly := q.operator.Rights != nil && user == q.operator.Name && !q.operator.hasAccess(monitors) && !q.administers(h.Name) // the cluster's user is another one
+	sameNameOnly := q.operator.Rights != nil && user == q.operator.Name && !q.operator.hasAccess(monitors) && !q.administers(h.Name) // the internal user of that name is a different one
 	if q.view.User(user) == nil || sameNameOnly {
 		return nil, notFound()
 	}
@@ -147,10 +145,10 @@ func explainAccess(q *request) (any, error) {
 	return object{"user": user, "vhost": h.Name, "name": query.Get("name"), "has_access": rights != nil, "rights": append([]api.Right{}, rights...)}, nil
 }
 
-// previewMax is how many queues and exchanges are shown of those that a policy would change.
+// previewMax limits the queues and exchanges in a policy preview.
 const previewMax = 500
 
-// previewPolicy answers what a policy would change, or its end with "delete", and changes
+// previewPolicy returns the effects of setting a policy or, with "delete", of deleting it. It changes
 // nothing.
 func previewPolicy(q *request, b *definitions.Object) (any, error) {
 	h, err := q.accessibleVHost(b.Text("vhost"))

@@ -8,7 +8,6 @@ import (
 	"warren/mq"
 )
 
-// A preview tells what a policy would change, and changes nothing.
 func TestPolicyPreview(t *testing.T) {
 	n := newTestNode()
 	n.DeclareIn("orders", 1)
@@ -39,11 +38,11 @@ func TestPolicyPreview(t *testing.T) {
 	doRequest(t, h, "POST", "/api/warren/policies/preview", `{"vhost":"/","name":"x"}`, 400)
 	doRequest(t, h, "POST", "/api/warren/policies/preview", `{"vhost":"nowhere","name":"x"}`, 404)
 	if n.View().Index() != before {
-		t.Error("something has changed")
+		t.Error("the preview changed the metadata")
 	}
 }
 
-// A path is asked for with headers, and only in vhosts that the operator sees.
+// A trace accepts headers, and is limited to the vhosts that the operator can access.
 func TestTraceRoute(t *testing.T) {
 	n := newTestNode()
 	h := handlerFor(n, "guest", "management")
@@ -57,16 +56,15 @@ func TestTraceRoute(t *testing.T) {
 	doRequest(t, h, "GET", `/api/warren/access?vhost=%2F&name=q`, "", 200)
 }
 
-// Changes are those of all vhosts, or of one.
 func TestChangesFilteredByVHost(t *testing.T) {
 	n := newTestNode()
-	for i, vhost := range []string{"/", "", "other"} { // in the middle a user
+	for i, vhost := range []string{"/", "", "other"} { // "" stands for a change to a user
 		n.Apply(meta.Audit{TimeMs: int64(i), Action: "test", VHost: vhost}.Put(0))
 	}
 	h := handlerFor(n, "guest", "administrator")
 	for query, want := range map[string]int{"": 3, "?vhost=%2F": 1, "?vhost=other": 1, "?vhost=nowhere": 0} {
 		if got := doRequest(t, h, "GET", "/api/warren/changes"+query, "", 200).([]any); len(got) != want {
-			t.Errorf("%q answers %v", query, got)
+			t.Errorf("query %q returned %v", query, got)
 		}
 	}
 }

@@ -23,7 +23,7 @@ func featureRoutes() []route {
 		}},
 		{"GET /api/deprecated-features/used", operators, func(*request) (any, error) { return []object{}, nil }},
 		{"GET /api/extensions", operators, func(*request) (any, error) {
-			return []object{{"javascript": "dispatcher.js"}}, nil // that of RabbitMQ's page itself
+			return []object{{"javascript": "dispatcher.js"}}, nil // the extension of RabbitMQ's own web UI
 		}},
 	}
 }
@@ -39,9 +39,8 @@ func deprecatedFeature(f api.DeprecatedFeature) object {
 	return object{"name": f.Name, "desc": "", "doc_url": "", "provided_by": "warren", "deprecation_phase": f.Phase, "state": f.State}
 }
 
-// replicaRoutes are the paths by which RabbitMQ's operators place the members of quorum queues.
-// Here the cluster does that by itself, for all queues of a group: what is so already
-// succeeds, and all else says why not.
+// replicaRoutes returns RabbitMQ's routes for placing the members of quorum queues. Warren places replicas
+// automatically, per group: a request for the existing state succeeds, and any other fails with a reason.
 func replicaRoutes() []route {
 	return []route{
 		{"GET /api/queues/quorum/{vhost}/{queue}/status", operators, with((*request).queue, quorumStatus)},
@@ -67,7 +66,7 @@ func replicaRoutes() []route {
 	}
 }
 
-// noReplicaChanges answers for a node whose replicas are where the cluster has put them.
+// noReplicaChanges returns an empty list of changes for a member node.
 func (q *request) noReplicaChanges() (any, error) {
 	if !q.isMember(q.PathValue("node")) {
 		return nil, notFound()
@@ -84,7 +83,7 @@ func (q *request) isMember(name string) bool {
 	return false
 }
 
-// membersOf are the nodes that replicate a queue.
+// membersOf returns the nodes that replicate a queue.
 func (q *request) membersOf(x *meta.Queue) (all []string) {
 	for _, n := range q.view.Nodes() {
 		if g := q.view.Group(x.Group); g != nil && slices.Contains(g.Replicas, n.ID) {

@@ -8,8 +8,8 @@ import (
 	"warren/mq"
 )
 
-// groupRoutes are the Raft groups that hold metadata (group 0) and durable queues. RabbitMQ has
-// one for each quorum queue, and no path for them.
+// groupRoutes returns the route for the Raft groups, which hold the metadata (group 0) and the durable
+// queues. RabbitMQ has one group per quorum queue, and no such route.
 func groupRoutes() []route {
 	return []route{{"GET /api/warren/groups", monitors, listGroups}}
 }
@@ -39,7 +39,7 @@ func listGroups(q *request) (any, error) {
 					"damaged": r.Damaged, "rebuilding": r.Rebuilding,
 				}
 			}
-			o["votes"] = g.Voters == nil || slices.Contains(g.Voters, id) // in a large cluster some only follow the metadata
+			o["votes"] = g.Voters == nil || slices.Contains(g.Voters, id) // in a large cluster some metadata replicas do not vote
 			replicas = append(replicas, o)
 		}
 		o := object{"id": g.ID, "leader": names[g.Leader], "term": g.Term, "commit_index": committed, "replicas": replicas}
@@ -59,7 +59,7 @@ func queuesInGroup(v *meta.View, id mq.GroupID) (n int) {
 	return n
 }
 
-// replicasByGroup sorts what nodes say of their replicas by group and node.
+// replicasByGroup indexes the nodes' replica statistics by group and node.
 func replicasByGroup(all []api.NodeInfo) map[uint64]map[string]api.GroupStats {
 	out := map[uint64]map[string]api.GroupStats{}
 	for _, f := range all {

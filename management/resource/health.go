@@ -9,7 +9,7 @@ import (
 	"warren/management/api"
 )
 
-// failedCheck is the answer to a health check that found something.
+// failedCheck is the response to a health check that failed.
 type failedCheck struct{ object }
 
 func healthRoutes() []route {
@@ -54,7 +54,7 @@ func showFindings(q *request) (any, error) {
 
 func healthOK(*request) (any, error) { return object{"status": "ok"}, nil }
 
-// checkCertificates looks for those of this node's listeners that end soon.
+// checkCertificates finds the certificates of this node's listeners that expire soon.
 func checkCertificates(q *request) (any, error) {
 	within, err := strconv.ParseInt(q.PathValue("within"), 10, 32)
 	if err != nil {
@@ -123,7 +123,7 @@ func (q *request) checkAlarms(local bool) (any, error) {
 	return healthFailure(reason, object{"alarms": all})
 }
 
-// listeners are where this node takes connections.
+// listeners returns this node's listeners.
 func (q *request) listeners() ([]api.Listener, error) {
 	st, err := q.node.Status.Status(q.ctx, 0)
 	if err != nil {
@@ -206,7 +206,7 @@ func checkSize(q *request) (any, error) {
 	return object{"status": "ok", "online": online, "target": target}, nil
 }
 
-// checkCritical finds groups that lose their majority if this node ends now.
+// checkCritical finds the groups that would lose their majority if this node stopped.
 func checkCritical(q *request) (any, error) {
 	groups, err := q.node.Status.Critical(q.ctx)
 	if err != nil {

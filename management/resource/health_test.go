@@ -11,7 +11,7 @@ func TestAlivenessDeclaresNothing(t *testing.T) {
 	doRequest(t, handlerFor(n, "watcher", "monitoring"), "GET", "/api/aliveness-test/missing", "", 404)
 	doRequest(t, handlerFor(n, "stranger", "management"), "GET", "/api/aliveness-test/%2F", "", 404)
 	if len(n.Made) > 0 {
-		t.Errorf("it declared %v", n.Made)
+		t.Errorf("declared %v, want nothing", n.Made)
 	}
 }
 

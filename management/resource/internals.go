@@ -12,7 +12,7 @@ import (
 	"warren/mq"
 )
 
-// internalRoutes are what RabbitMQ tells of itself, as far as there is such a thing here.
+// internalRoutes returns those of RabbitMQ's introspection routes that have an equivalent in Warren.
 func internalRoutes() []route {
 	return []route{
 		{"GET /api/version", operators, func(*request) (any, error) { return mq.RabbitMQVersion, nil }},
@@ -30,13 +30,13 @@ func internalRoutes() []route {
 		{"GET /api/auth/attempts/{node}/source", monitors, authAttempts},
 		{"DELETE /api/auth/attempts/{node}", monitors, resetStats},
 		{"DELETE /api/auth/attempts/{node}/source", monitors, resetStats},
-		{"DELETE /api/reset", administrator, func(*request) (any, error) { return nil, nil }}, // see forget
+		{"DELETE /api/reset", administrator, func(*request) (any, error) { return nil, nil }}, // see resetStats
 		{"DELETE /api/reset/{node}", administrator, resetStats},
 		{"GET /api/nodes/{node}/memory", monitors, nodeMemory(false)},
 		{"GET /api/nodes/{node}/memory/relative", monitors, nodeMemory(true)},
 		{"GET /api/healthchecks/node", operators, checkReady},
 		{"GET /api/healthchecks/node/{node}", operators, checkReady},
-		{"DELETE /api/login", operators, func(*request) (any, error) { return nil, nil }}, // there is nothing to end
+		{"DELETE /api/login", operators, func(*request) (any, error) { return nil, nil }}, // this login creates no session
 		{"POST /api/login", formLogin, func(q *request) (any, error) {
 			user, password, _ := q.BasicAuth()
 			return object{
@@ -47,25 +47,25 @@ func internalRoutes() []route {
 	}
 }
 
-// formBytesMax is how long a login may be. The password may be a token, with all groups of its user.
+// formBytesMax limits a login form. The password may be a token that lists all groups of its user.
 const formBytesMax = 64 << 10
 
-// formToBasicAuth has a login by a form be one like any other.
+// formToBasicAuth converts the credentials in a login form to an HTTP Basic header.
 func formToBasicAuth(r *http.Request) {
 	b, err := io.ReadAll(io.LimitReader(r.Body, formBytesMax))
 	if err != nil {
-		return // and so without a login
+		return // the request then has no credentials
 	}
 	if v, err := url.ParseQuery(string(b)); err == nil && v.Has("username") {
 		r.SetBasicAuth(v.Get("username"), v.Get("password"))
 	}
 }
 
-// plainText is an answer that is no JSON.
+// plainText is a response that is not JSON.
 type plainText string
 
-// authAttempts are the logins of a node's AMQP clients. They are not counted by source, which
-// RabbitMQ does only if it is configured to.
+// authAttempts returns the login counts of a node's AMQP clients. They are not counted by source, which is
+// optional in RabbitMQ too.
 func authAttempts(q *request) (any, error) {
 	for _, m := range q.members() {
 		if m.Name != q.PathValue("node") {
@@ -82,8 +82,8 @@ func authAttempts(q *request) (any, error) {
 	return nil, notFound()
 }
 
-// resetStats is to have a node forget its statistics. They are of a few minutes only, and made
-// of counters that never go back, so that there is nothing to do.
+// resetStats accepts a request to reset a node's statistics, and does nothing: they cover only a few minutes,
+// and derive from monotonic counters.
 func resetStats(q *request) (any, error) {
 	if !q.isMember(q.PathValue("node")) {
 		return nil, notFound()
@@ -91,8 +91,8 @@ func resetStats(q *request) (any, error) {
 	return nil, nil
 }
 
-// memoryObject sorts memory into RabbitMQ's categories: bodies of messages are binaries,
-// stacks of goroutines are what processes take, and all else on the heap is in tables.
+// memoryObject maps memory use to RabbitMQ's categories: message bodies are binaries, goroutine stacks are
+// processes, and the rest of the heap is ETS tables.
 func memoryObject(f *api.NodeInfo, relative bool) object {
 	if f == nil {
 		return object{}
@@ -124,7 +124,7 @@ func memoryObject(f *api.NodeInfo, relative bool) object {
 	return out
 }
 
-// nodeMemory shows what a node's memory is used for, as far as a process in Go can tell.
+// nodeMemory returns a route that shows a node's memory breakdown.
 func nodeMemory(relative bool) func(*request) (any, error) {
 	return func(q *request) (any, error) {
 		for _, m := range q.members() {

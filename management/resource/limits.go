@@ -62,11 +62,11 @@ func (q *request) vhostLimits(vhosts []*meta.VHost) (any, error) {
 	return out, nil
 }
 
-// limitsOf are those that a setting has.
+// limitsOf returns the limits stored in a setting.
 func (q *request) limitsOf(setting string) map[string]int64 {
 	out := map[string]int64{}
 	if text, ok := q.view.Setting(setting); ok {
-		_ = json.Unmarshal([]byte(text), &out) // it was written by PutLimits
+		_ = json.Unmarshal([]byte(text), &out) // written by PutLimits
 	}
 	return out
 }

@@ -56,7 +56,7 @@ func TestLinkParameterRoundTrip(t *testing.T) {
 	doRequest(t, h, "DELETE", shovelPath, "", 404)
 }
 
-// allowVHosts are the rights of an external user who may do anything.
+// allowVHosts is an external backend that grants access to every vhost.
 type allowVHosts struct{ denyAll }
 
 func (allowVHosts) Enter(string) error { return nil }

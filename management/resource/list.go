@@ -20,20 +20,20 @@ import (
 const (
 	pageSize    = 100
 	pageSizeMax = 500
-	pagesMax    = 1 << 22 // so that the place of an item fits an int of 32 bits
+	pagesMax    = 1 << 22 // so that an item's index fits a 32-bit int
 )
 
-// listSpec is how resources of one kind are listed.
+// listSpec describes how to list resources of one kind.
 type listSpec[T any] struct {
 	name func(T) string
-	show func([]T) ([]object, error) // makes objects of what is to be seen, which may be costly
+	show func([]T) ([]object, error) // builds the objects, which may be expensive
 	// aliases, if set, returns further names that a filter matches.
 	aliases func(T) []string
-	// rank finds what a column has, to sort by it. With nil all objects are made for that.
+	// rank returns the sort key of a column. If it is nil, sorting builds all objects.
 	rank func(column string) func(T) any
 }
 
-// listResponse answers a list of resources: all of them, or a page if the request asks for one.
+// listResponse returns a filtered and sorted list: all of it, or one page if requested.
 func listResponse[T any](q *request, all []T, l listSpec[T]) (any, error) {
 	name := l.name
 	query := q.URL.Query()
@@ -55,7 +55,7 @@ func listResponse[T any](q *request, all []T, l listSpec[T]) (any, error) {
 		}
 	}
 	columns, sort, reverse := parseColumns(query.Get("columns")), query.Get("sort"), query.Get("sort_reverse") == "true"
-	if sort == "name" { // which needs no object
+	if sort == "name" { // no objects are needed for this
 		all = sortedCopy(all, reverse, func(i, j int) int { return cmp.Compare(name(all[i]), name(all[j])) })
 		sort = ""
 	}
@@ -66,7 +66,7 @@ func listResponse[T any](q *request, all []T, l listSpec[T]) (any, error) {
 	found := len(all)
 	first, last := 0, found
 	if paged {
-		first = min((number-1)*size, found) // a page behind the last one is empty
+		first = min((number-1)*size, found) // a page after the last one is empty
 		last = min(first+size, found)
 	}
 	if sort == "" {
@@ -94,7 +94,7 @@ func listResponse[T any](q *request, all []T, l listSpec[T]) (any, error) {
 	}, nil
 }
 
-// sortByColumn sorts by what a column has, which is looked up once for each.
+// sortByColumn sorts by a column's value, which is computed once per item.
 func sortByColumn[T any](all []T, column func(T) any, reverse bool) []T {
 	keys := make([]any, len(all))
 	for i, v := range all {
@@ -123,7 +123,7 @@ func sortedCopy[T any](all []T, reverse bool, compare func(i, j int) int) []T {
 	return out
 }
 
-// objectResponse answers one resource with the columns that the request names.
+// objectResponse returns one resource with the requested columns.
 func objectResponse(q *request, o object) (any, error) {
 	return selectColumns(o, parseColumns(q.URL.Query().Get("columns"))), nil
 }
@@ -148,8 +148,9 @@ func parsePage(page, size string) (number, perPage int, paged bool, err error) {
 	return number, perPage, true, nil
 }
 
-// matcher finds names, without regard to case, by a part of them or by an expression as policies have it.
-// An expression matches nothing once the request has ended, so callers check q.ctx after their search.
+// matcher returns a case-insensitive name filter: a substring, or a regular expression with the syntax of
+// policies. An expression matches nothing once the request has ended, so callers check q.ctx after their
+// search.
 func (q *request) matcher(text string, expression bool) (func(string) bool, error) {
 	if text == "" {
 		return func(string) bool { return true }, nil
@@ -171,8 +172,8 @@ func (q *request) matcher(text string, expression bool) (func(string) bool, erro
 	return func(name string) bool { return q.ctx.Err() == nil && p.MatchString(name) }, nil
 }
 
-// parseColumns splits a list of columns: each is a way into objects, with dots. The longest come
-// first: what is taken whole is nobody's to write to, and here it replaces what was taken in parts.
+// parseColumns splits a list of columns, each a dotted path. The longest come first, because an object that
+// is selected whole is shared and must not be modified: in this order it replaces the parts selected earlier.
 func parseColumns(columns string) (all [][]string) {
 	for c := range strings.SplitSeq(columns, ",") {
 		if c != "" {
@@ -183,7 +184,7 @@ func parseColumns(columns string) (all [][]string) {
 	return all
 }
 
-// field is the value at the end of a way into an object; nil if there is none.
+// field returns the value at a dotted path in an object, or nil.
 func field(o object, path string) any {
 	var v any = o
 	for step := range strings.SplitSeq(path, ".") {
@@ -196,7 +197,7 @@ func field(o object, path string) any {
 	return v
 }
 
-// selectColumns is an object with some of its columns; all if none are named.
+// selectColumns returns an object with only the given columns, or o itself if there are none.
 func selectColumns(o object, columns [][]string) object {
 	if len(columns) == 0 {
 		return o
@@ -225,7 +226,7 @@ func selectColumns(o object, columns [][]string) object {
 	return out
 }
 
-// compareValues orders what a column may have. What is missing is like 0.
+// compareValues compares two column values. A missing value counts as zero.
 func compareValues(a, b any) int {
 	x, isText := a.(string)
 	y, alsoText := b.(string)
@@ -253,12 +254,12 @@ func numberOf(v any) float64 {
 	return 0
 }
 
-// listWithStats lists resources that cost nothing to show, with the figures that nodes have of them.
+// listWithStats lists resources that are cheap to show, with their statistics.
 func listWithStats[T any](q *request, all []T, name func(T) string, ref func(T) api.ObjectRef, show func(T) object) (any, error) {
 	return listResponse(q, all, listSpec[T]{name: name, show: func(some []T) ([]object, error) { return withStats(q, some, ref, show) }})
 }
 
-// simpleList lists resources that have no order but their own and cost nothing to show.
+// simpleList lists resources that are cheap to show and have no statistics.
 func simpleList[T any](q *request, all []T, name func(T) string, show func(T) object) (any, error) {
 	return listResponse(q, all, listSpec[T]{name: name, show: func(some []T) ([]object, error) {
 		out := make([]object, len(some))
@@ -276,19 +277,19 @@ type History interface {
 	Rank(ctx context.Context, column string) map[mq.QueueID]float64
 }
 
-// samplesMax is how many samples of a number a request may have.
+// samplesMax limits the samples per statistic in a request.
 const samplesMax = 400
 
 // idleSampledMax is how many objects a response may have for the idle ones to get all their samples. In
 // longer lists they get the current value alone, so that 100 000 idle queues stay cheap.
 const idleSampledMax = 100
 
-// ranges are the samples that a request asks for, in RabbitMQ's way: `lengths_age` and
-// `lengths_incr` for what queues hold, `msg_rates_…`, `data_rates_…` and `node_stats_…`. Samples that
-// it wants closer together than they are kept, or between them, are a little farther apart.
+// ranges parses the requested samples, with RabbitMQ's parameters: `lengths_age` and `lengths_incr` for queue
+// lengths, and likewise `msg_rates_…`, `data_rates_…` and `node_stats_…`. The interval is rounded up to
+// a multiple of the sampling tick.
 func (q *request) ranges() (r api.Ranges, err error) {
 	r.At = time.Now()
-	r.Until = r.At.Add(-time.Second).Unix() // all nodes have noted by now what was then
+	r.Until = r.At.Add(-time.Second).Unix() // all nodes have taken this sample by now
 	for name, to := range map[string]*api.Range{"lengths": &r.Lengths, "msg_rates": &r.Rates, "data_rates": &r.Data, "node_stats": &r.Node} {
 		age, step := q.URL.Query().Get(name+"_age"), q.URL.Query().Get(name+"_incr")
 		if age == "" || step == "" {
@@ -304,8 +305,8 @@ func (q *request) ranges() (r api.Ranges, err error) {
 	return r, nil
 }
 
-// trendsOf asks for the past of the objects that a request shows, in their order. Each is
-// nil if nothing is known, or if the request wants no statistics.
+// trendsOf fetches the statistics of the given objects, in order. An entry is nil if it is unknown, or if the
+// request disables statistics.
 func trendsOf[T any](q *request, all []T, ref func(T) api.ObjectRef) ([]api.Trends, api.Ranges, error) {
 	r, err := q.ranges()
 	if err != nil || q.flag("disable_stats") && !q.flag("enable_queue_totals") {
@@ -319,7 +320,7 @@ func trendsOf[T any](q *request, all []T, ref func(T) api.ObjectRef) ([]api.Tren
 	return q.node.History.Trends(q.ctx, refs, r), r, nil
 }
 
-// withStats shows some objects with their figures.
+// withStats builds the objects for some items, including their statistics.
 func withStats[T any](q *request, items []T, ref func(T) api.ObjectRef, show func(T) object) ([]object, error) {
 	trends, r, err := trendsOf(q, items, ref)
 	if err != nil {
@@ -334,7 +335,7 @@ func withStats[T any](q *request, items []T, ref func(T) api.ObjectRef, show fun
 	return out, nil
 }
 
-// objectWithStats answers one object with its figures.
+// objectWithStats returns one resource with its statistics.
 func objectWithStats[T any](q *request, v T, ref func(T) api.ObjectRef, show func(T) object) (any, error) {
 	out, err := withStats(q, []T{v}, ref, show)
 	if err != nil {

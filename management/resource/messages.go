@@ -26,7 +26,7 @@ type Messages interface {
 	command.Messages
 	// Session opens an in-process client on this node.
 	Session(ctx context.Context, user mq.User, vhost string) (api.Client, error)
-	// MayRead refuses a user who may not take messages from a queue, with an mq.Error.
+	// MayRead returns an mq.Error if the user may not consume from a queue.
 	MayRead(ctx context.Context, user mq.User, q *meta.Queue) error
 	// DeadLetters counts the dead letters in those of the queues that the caller may read. Unless named is
 	// set, it only probes the queues that no dead-letter exchange reaches.
@@ -36,16 +36,17 @@ type Messages interface {
 }
 
 const (
-	// getMax is how many messages a request may take at once.
+	// getMax limits the messages that one request fetches.
 	getMax = 1000
-	// getBytesMax is how much of their bodies it may show: once it has, the rest stays in the queue.
+	// getBytesMax limits the payloads in one response. Once it is reached, the remaining messages stay in the
+	// queue.
 	getBytesMax = 32 << 20
-	// shortBytesMax is how long a routing key may be, and each property that is a text.
+	// shortBytesMax limits a routing key, and each string property.
 	shortBytesMax = 255
-	// expirationMsMax is the longest time to live of a message, as for clients of AMQP.
+	// expirationMsMax is the maximum TTL of a message, as for AMQP clients.
 	expirationMsMax = 315_360_000_000
-	// propertiesMax is how long all properties together may be, so that their frame is none that
-	// clients refuse: it says how long the body is, too.
+	// propertiesMax limits the encoded properties, so that clients accept the content header frame, which
+	// also holds the body size.
 	propertiesMax = wire.FrameMaxDefault - wire.FrameOverhead - 12
 	// removeTimeout is how long the removal of an edited message's original may take, after requestTimeout at most.
 	removeTimeout = 4 * time.Second
@@ -59,7 +60,7 @@ func messageRoutes() []route {
 	}
 }
 
-// changeAsUser carries out a topology change with the rights of the operator.
+// changeAsUser makes a topology change with the operator's permissions.
 func (q *request) changeAsUser(vhost string, op mq.Op) error {
 	c, err := q.node.Messages.Session(q.ctx, q.operator.User, vhost)
 	if err != nil {
@@ -70,8 +71,7 @@ func (q *request) changeAsUser(vhost string, op mq.Op) error {
 	return err
 }
 
-// channelError is an error for which a client would have lost its channel. To the one who asked
-// over HTTP it is a wrong request, also if AMQP calls it a lack of rights.
+// channelError maps an error that would close an AMQP channel to 400, even if it is an access refusal.
 func channelError(err error) error {
 	if refused := (*mq.Error)(nil); errors.As(err, &refused) && refused.Code != mq.InternalError {
 		return badRequest("%v", refused)
@@ -79,13 +79,13 @@ func channelError(err error) error {
 	return err
 }
 
-// confirmChan hears what became of a message.
+// confirmChan receives the outcome of one publish.
 type confirmChan chan mq.Outcome
 
-// Confirm is mq.Confirmer's. The channel has room for the one answer that there is.
+// Confirm implements mq.Confirmer. The channel is buffered for the single outcome.
 func (c confirmChan) Confirm(_ uint64, o mq.Outcome) { c <- o }
 
-// publish answers whether a queue has the message.
+// publish publishes a message, and returns whether it was routed to a queue.
 func publish(q *request) (any, error) {
 	x, err := q.exchange("exchange")
 	if err != nil {
@@ -315,7 +315,7 @@ func (q *request) sendToQueue(vhost string, m *mq.Publish) error {
 	return nil
 }
 
-// publishAndWait publishes a message, and waits until it is known what became of it.
+// publishAndWait publishes a message, and waits for its outcome.
 func (q *request) publishAndWait(c api.Client, m *mq.Publish) (mq.Outcome, error) {
 	confirmed := make(confirmChan, 1)
 	m.Confirm = confirmed
@@ -383,13 +383,13 @@ func editProperties(p format.Properties, o *definitions.Object, remove []string)
 	return p, err
 }
 
-// ackModes is what becomes of messages that were shown, by the mode that a request names.
+// ackModes maps a request's ackmode to the verdict for the fetched messages.
 var ackModes = map[string]mq.Verdict{
 	"ack_requeue_true": mq.Requeue, "reject_requeue_true": mq.Fail, "ack_requeue_false": mq.Ack, "reject_requeue_false": mq.Discard,
 }
 
-// getMessages takes messages from the head of a queue, and shows them. As in RabbitMQ, they may
-// be marked as redelivered afterwards.
+// getMessages fetches messages from the head of a queue. As in RabbitMQ, they may be marked as redelivered
+// afterwards.
 func getMessages(q *request) (any, error) {
 	x, err := q.queue()
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"warren/mq"
 )
 
-// messageNode is a node whose clients publish into one place, and find one message again and again.
+// messageNode records the published messages, and returns the same message for every get.
 type messageNode struct {
 	*managementtest.Node
 	published []*mq.Publish
@@ -25,7 +25,7 @@ func (n *messageNode) Session(context.Context, mq.User, string) (api.Client, err
 }
 
 type fakeClient struct {
-	api.Client // nil: it does what is below, and nothing else
+	api.Client // nil: only the methods below are implemented
 	node       *messageNode
 }
 
@@ -61,7 +61,7 @@ func TestPublishRejectsInvalidProperties(t *testing.T) {
 		publish(properties, 400)
 	}
 	if len(n.published) > 0 {
-		t.Errorf("%d messages are published all the same", len(n.published))
+		t.Errorf("%d invalid messages were published", len(n.published))
 	}
 	publish(`"correlation_id":"`+strings.Repeat("x", 255)+`","priority":255,"delivery_mode":2,"expiration":"315360000000"`, 200)
 	if len(n.published) != 1 || n.published[0].Priority != 255 || !n.published[0].Persistent || n.published[0].ExpirationMs != 315_360_000_000 {
@@ -78,14 +78,14 @@ func TestGetStopsAtResponseSizeLimit(t *testing.T) {
 		body := `{"count":5,"ackmode":"ack_requeue_false","encoding":"base64"` + more + `}`
 		handlerFor(n, "guest", "administrator").ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), "POST", "/api/queues/%2F/q/get", strings.NewReader(body)))
 		if got := bytes.Count(w.Body.Bytes(), []byte(`"payload":`)); got != n.settled {
-			t.Errorf("%d messages are shown, and %d taken", got, n.settled)
+			t.Errorf("%d messages returned, but %d settled", got, n.settled)
 		}
 		return n.settled
 	}
 	if got := get(""); got != 2 {
-		t.Errorf("%d messages in one answer, want 2", got)
+		t.Errorf("%d messages in one response, want 2", got)
 	}
 	if got := get(`,"truncate":10`); got != 5 {
-		t.Errorf("%d messages whose beginnings are shown, want all 5", got)
+		t.Errorf("%d truncated messages, want all 5", got)
 	}
 }

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	moveNamedMax = 100_000 // messages that a request may name
+	moveNamedMax = 100_000 // positions in one request
 	moveRateMax  = 1_000_000
 )
 
@@ -27,7 +27,7 @@ func moveRoutes() []route {
 	}
 }
 
-// moveBody is what a request for a move says.
+// moveBody is the body of a request that starts a move.
 type moveBody struct {
 	Messages *[]uint64 `json:"messages"`
 	Search   string    `json:"search"`
@@ -94,7 +94,7 @@ func beginMove(q *request, x *meta.Queue) (any, error) {
 	return object{"id": id}, nil
 }
 
-// order checks that a request makes sense.
+// order validates the request, and converts it to a MoveOrder.
 func (b *moveBody) order() (o api.MoveOrder, err error) {
 	o = api.MoveOrder{Search: b.Search, DeadLetters: b.DeadLetters, Copy: b.Copy, Delete: b.Delete, Rate: b.Rate}
 	if b.Messages != nil {
@@ -174,7 +174,7 @@ func redactMove(q *request, m *api.Move) {
 	}
 }
 
-// move is the one that the path names.
+// move returns the move that the path names.
 func (q *request) move() (m api.Move, err error) {
 	m, known := q.node.Moves.Move(q.ctx, q.PathValue("id"))
 	if !known {

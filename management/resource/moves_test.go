@@ -39,7 +39,7 @@ func TestStartListAndCancelMove(t *testing.T) {
 	doRequest(t, h, "GET", "/api/warren/moves/7-2", "", 404)
 	doRequest(t, h, "DELETE", "/api/warren/moves/x", "", 404)
 	if all := doRequest(t, handlerFor(n, "nobody", "management"), "GET", "/api/warren/moves", "", 200).([]any); len(all) != 0 {
-		t.Errorf("somebody without permissions sees %v", all)
+		t.Errorf("user without permissions sees %v", all)
 	}
 }
 
@@ -65,7 +65,7 @@ func TestInvalidMovesRejected(t *testing.T) {
 	doRequest(t, h, "POST", "/api/warren/queues/%2F/secret/moves", `{"delete":true}`, 401)
 	doRequest(t, h, "POST", "/api/warren/queues/%2F/busy/moves", `{"delete":true}`, 400)
 	if len(n.Ordered) > 0 {
-		t.Errorf("begun: %+v", n.Ordered)
+		t.Errorf("started moves %+v, want none", n.Ordered)
 	}
 }
 

@@ -55,7 +55,7 @@ func withMemory(m member) object {
 	return o
 }
 
-// member is a node of the cluster, and what it says of itself if it answers.
+// member is a node of the cluster, with its own report if it responded.
 type member struct {
 	api.Member
 	*api.NodeInfo
@@ -79,7 +79,7 @@ func (q *request) members() (all []member) {
 	return all
 }
 
-// mechanisms are the ways to log in, and whether a node offers them.
+// mechanisms lists the SASL mechanisms, and whether a node offers each.
 func mechanisms(offered []string) (all []object) {
 	for _, m := range [][2]string{
 		{"PLAIN", "SASL PLAIN authentication mechanism"}, {"AMQPLAIN", "QPid AMQPLAIN mechanism"}, {"EXTERNAL", "Authentication by the client's TLS certificate"},
@@ -89,13 +89,13 @@ func mechanisms(offered []string) (all []object) {
 	return all
 }
 
-// metricsGCQueueLength is what RabbitMQ's collectors of old statistics have to do.
+// metricsGCQueueLength is RabbitMQ's backlog of statistics to delete, which is always empty here.
 var metricsGCQueueLength = object{
 	"connection_closed": 0, "channel_closed": 0, "consumer_deleted": 0, "exchange_deleted": 0, "queue_deleted": 0,
 	"vhost_deleted": 0, "node_node_deleted": 0, "channel_consumer_deleted": 0,
 }
 
-// obsoleteStats are figures that are 0 in RabbitMQ 4.3, too, since nothing counts them any more.
+// obsoleteStats are always 0, as in RabbitMQ 4.3.
 var obsoleteStats = []string{
 	"io_read_avg_time", "io_read_bytes", "io_read_count", "io_reopen_count", "io_seek_avg_time", "io_seek_count", "io_sync_avg_time",
 	"io_sync_count", "io_write_avg_time", "io_write_bytes", "io_write_count", "mnesia_disk_tx_count", "mnesia_ram_tx_count",
@@ -132,7 +132,7 @@ func nodeObject(m member) object {
 	for _, key := range obsoleteStats {
 		o[key] = 0
 	}
-	if s := f.Scheduler; s != nil { // an older node tells none of these
+	if s := f.Scheduler; s != nil { // an older node omits these
 		o["run_queue"], o["context_switches"] = s.Runnable, s.Switches
 		o["auth_mechanisms"], o["log_files"] = mechanisms(f.Mechanisms), append([]string{}, f.LogFiles...)
 	}
@@ -146,7 +146,7 @@ func nodeObject(m member) object {
 	return o
 }
 
-// contexts are a node's HTTP ports, the management's first. As in RabbitMQ, the port is a string.
+// contexts returns a node's HTTP ports, the management port first. As in RabbitMQ, the port is a string.
 func contexts(f *api.NodeInfo) []object {
 	all := []object{}
 	for _, l := range f.Listeners {

@@ -46,7 +46,7 @@ func showOverview(q *request) (any, error) {
 	for i := range all {
 		web = append(web, contexts(&all[i])...)
 	}
-	for _, f := range slices.Backward(all) { // clients that keep one port of a protocol keep the last
+	for _, f := range slices.Backward(all) { // clients that keep one port per protocol use the last
 		for _, l := range f.Listeners {
 			listeners = append(listeners, object{"node": f.Stats.Node, "protocol": l.Protocol, "ip_address": l.Address, "port": l.Port, "tls": l.TLS, "socket_opts": object{}})
 		}
@@ -142,7 +142,7 @@ func clientsKnown(members []api.Member, responded int) bool {
 	return responded >= alive && responded > len(members)/2
 }
 
-// addConfiguredLabels adds the tags of a node's settings to an overview, and the product if they name one.
+// addConfiguredLabels adds the configured tags and product fields to an overview.
 func addConfiguredLabels(o object, settings []api.Setting) object {
 	o["cluster_tags"], o["node_tags"] = object{}, object{}
 	for _, s := range settings {
@@ -156,7 +156,7 @@ func addConfiguredLabels(o object, settings []api.Setting) object {
 	return o
 }
 
-// trimOverview leaves out of an overview what the operator may not see, or does not want to.
+// trimOverview removes the fields that the operator may not see, or that the request disables.
 func (q *request) trimOverview(o object) object {
 	if q.flag("disable_stats") {
 		for _, name := range []string{"message_stats", "churn_rates", "queue_totals", "partial_totals", "listeners", "contexts", "statistics_db_event_queue"} {
@@ -175,7 +175,7 @@ func (q *request) trimOverview(o object) object {
 	return o
 }
 
-// nestedObject is an object in another one, empty if it is not there.
+// nestedObject returns the object under a key, or an empty one.
 func nestedObject(o object, name string) object {
 	if v, ok := o[name].(object); ok {
 		return v
@@ -183,7 +183,7 @@ func nestedObject(o object, name string) object {
 	return object{}
 }
 
-// fieldsWithPrefix is what an object has under names that begin in some way.
+// fieldsWithPrefix returns the fields whose names have one of the prefixes.
 func fieldsWithPrefix(o object, prefixes ...string) object {
 	out := object{}
 	for name, v := range o {
@@ -194,7 +194,7 @@ func fieldsWithPrefix(o object, prefixes ...string) object {
 	return out
 }
 
-// exchangeTypes are those that an exchange can be declared with.
+// exchangeTypes lists the supported exchange types.
 func exchangeTypes() (all []object) {
 	for _, x := range [][2]string{
 		{"direct", "Routes to bindings with the message's routing key"}, {"fanout", "Routes to all bindings"},

@@ -69,7 +69,7 @@ func policyObject(p *meta.Policy) object {
 	}
 }
 
-// policy is the one that the path names, or nil.
+// policy returns the policy that the path names, or nil.
 func (q *request) policy(operator bool) *meta.Policy {
 	if operator {
 		return q.view.OperatorPolicy(q.PathValue("vhost"), q.PathValue("name"))
@@ -89,7 +89,7 @@ func (q *request) putPolicy(operator bool) (any, error) {
 	return q.change(meta.PolicySet{Policy: p}, q.policy(operator) != nil)
 }
 
-// readPolicy makes a policy of what an object says.
+// readPolicy builds a policy from a request body.
 func (q *request) readPolicy(b *definitions.Object, vhost, name string, operator bool) (meta.Policy, error) {
 	b.Must("pattern", "definition")
 	p := meta.Policy{

@@ -16,11 +16,11 @@ import (
 	"warren/mq"
 )
 
-// Queues reports on queues and spreads them. See command.Queues.
+// Queues reports on queues and rebalances them. See command.Queues.
 type Queues interface {
 	QueueStatus(ctx context.Context, q *meta.Queue) api.Queue
 	Rebalance(ctx context.Context) error
-	// Leader is the node that dispatches a queue, "" if none is known.
+	// Leader returns the node that leads a queue, or "" if it is unknown.
 	Leader(q *meta.Queue) mq.NodeID
 }
 
@@ -50,8 +50,8 @@ func queueRoutes() []route {
 	}
 }
 
-// queueAction takes the actions of mirrored queues, which have nothing to do here: a queue's
-// replicas are always brought up.
+// queueAction accepts the actions of mirrored queues, and does nothing: replicas always synchronize
+// automatically.
 func queueAction(q *request) (any, error) {
 	if _, err := q.queue(); err != nil {
 		return nil, err
@@ -66,7 +66,7 @@ func queueAction(q *request) (any, error) {
 	return nil, b.Err()
 }
 
-// queue is the one that the path names.
+// queue returns the queue that the path names.
 func (q *request) queue() (*meta.Queue, error) {
 	x := q.view.Queue(q.PathValue("vhost"), q.PathValue("queue"))
 	if x == nil {
@@ -122,8 +122,7 @@ func queueRef(x *meta.Queue) api.ObjectRef {
 	return api.ObjectRef{Kind: api.ObjectQueue, ID: uint64(x.ID)}
 }
 
-// queueObjects shows queues, with the figures that their leaders tell unless the request
-// wants none.
+// queueObjects builds the objects of queues, with their leaders' statistics unless the request disables them.
 func (q *request) queueObjects(all []*meta.Queue) ([]object, error) {
 	start := time.Now()
 	trends, ranges, err := trendsOf(q, all, queueRef)
@@ -176,7 +175,7 @@ func (q *request) queueObjects(all []*meta.Queue) ([]object, error) {
 	return out, nil
 }
 
-// addRemovals adds where the messages of a queue went, if its leader has reported that.
+// addRemovals adds a queue's removal counters, if its leader has reported them.
 func addRemovals(o object, r *api.Removals) {
 	if r == nil {
 		return
@@ -188,7 +187,8 @@ func addRemovals(o object, r *api.Removals) {
 	o["removals"] = object{"enqueued": r.Enqueued(), "present": r.Present, "removed": r.Removed.Total(), "reasons": reasons}
 }
 
-// addPersistent adds how much of a queue outlives its node: all if it is replicated.
+// addPersistent adds the messages and bytes that survive a node restart: all if the queue is replicated,
+// otherwise none.
 func addPersistent(o object, x *meta.Queue) {
 	bytes, known := o["message_bytes"]
 	if !known {
@@ -201,14 +201,14 @@ func addPersistent(o object, x *meta.Queue) {
 }
 
 const (
-	// leadersWait is how long the leaders of queues may take to say what is in them.
+	// leadersWait is how long the leaders may take to report their queues' counts.
 	leadersWait = 2 * time.Second
-	// leaderQueriesMax is how many of them are asked at once.
+	// leaderQueriesMax limits the concurrent queries to leaders.
 	leaderQueriesMax = 16
 )
 
-// queryLeaders asks for the counts of those queues that no node has told of: their leader has
-// changed meanwhile, or its build is older and tells of one queue at a time.
+// queryLeaders fetches the counts that are missing from trends. That happens if a queue's leader has just
+// changed, or runs an older build, which reports one queue at a time.
 func (q *request) queryLeaders(deadline time.Time, all []*meta.Queue, trends []api.Trends) {
 	ctx, cancel := context.WithDeadline(q.ctx, deadline)
 	defer cancel()
@@ -231,14 +231,14 @@ func (q *request) queryLeaders(deadline time.Time, all []*meta.Queue, trends []a
 	wg.Wait()
 }
 
-// hasLeaderCounts reports whether the leader of a queue has told what is in it. Others only know
-// what happened while they led.
+// hasLeaderCounts reports whether t includes the counts from the queue's current leader. Other nodes know
+// only the history of their own leadership.
 func hasLeaderCounts(t api.Trends) bool {
 	_, ok := t["consumers"]
 	return ok
 }
 
-// nodeNames are those of the members by their ids.
+// nodeNames maps the members' IDs to their names.
 func (q *request) nodeNames() map[mq.NodeID]string {
 	names := map[mq.NodeID]string{}
 	for _, n := range q.view.Nodes() {
@@ -247,7 +247,7 @@ func (q *request) nodeNames() map[mq.NodeID]string {
 	return names
 }
 
-// rankQueues is what a column is for queues, if their leaders know it.
+// rankQueues returns the sort key of a queue column, from the leaders if they know that column.
 func (q *request) rankQueues(column string, all []*meta.Queue) func(*meta.Queue) any {
 	if column == "leader" || column == "node" {
 		names := q.nodeNames()
@@ -259,7 +259,7 @@ func (q *request) rankQueues(column string, all []*meta.Queue) func(*meta.Queue)
 	return func(x *meta.Queue) any { return field(queueObject(x), column) }
 }
 
-// aliveNodes are the nodes that can be reached.
+// aliveNodes reports for each member whether it is reachable.
 func (q *request) aliveNodes() map[mq.NodeID]bool {
 	out := map[mq.NodeID]bool{}
 	if st, err := q.node.Status.Status(q.ctx, 0); err == nil {
@@ -277,11 +277,11 @@ func queueType(x *meta.Queue) string {
 	return "classic"
 }
 
-// withConsumers adds to a queue what only an answer about a single one has.
+// withConsumers adds the fields that only the response for a single queue has.
 func (q *request) withConsumers(x *meta.Queue, o object) object {
-	o["incoming"], o["deliveries"] = []object{}, []object{} // who publishes to it, and who gets what, is not counted
+	o["incoming"], o["deliveries"] = []object{}, []object{} // not counted by publisher and channel
 	o["consumer_details"] = []object{}
-	if columns := q.URL.Query().Get("columns"); columns == "" || strings.Contains(columns, "consumer_") { // for which all nodes are asked
+	if columns := q.URL.Query().Get("columns"); columns == "" || strings.Contains(columns, "consumer_") { // this queries all nodes
 		consumers := q.node.Clients.Consumers(q.ctx, x.VHost, x.Name)
 		o["consumer_details"] = q.consumerObjects(consumers)
 		addConsumerTags(o, consumers)
@@ -317,7 +317,7 @@ func putQueue(q *request, b *definitions.Object) (any, error) {
 	if err := b.Err(); err != nil {
 		return nil, err
 	}
-	if op.Exclusive { // it would go with the connection that declares it, which is none
+	if op.Exclusive { // it would be deleted with its connection, and HTTP has none
 		return nil, badRequest("exclusive queues can only be declared over an AMQP connection")
 	}
 	return q.declare(op, q.view.Queue(q.PathValue("vhost"), op.Name) != nil)

@@ -10,7 +10,7 @@ import (
 	"warren/mq"
 )
 
-// rankingNode is a node whose queues are named after the columns that are not 0.
+// rankingNode gives each column a non-zero value only for the queue named after it.
 type rankingNode struct{ *managementtest.Node }
 
 func (n rankingNode) Rank(_ context.Context, column string) map[mq.QueueID]float64 {

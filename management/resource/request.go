@@ -25,43 +25,44 @@ import (
 )
 
 const (
-	// requestTimeout is how long a request may take. It is shorter than the server's
-	// limit, so that the answer can still be written.
+	// requestTimeout limits a request. It is shorter than the server's write timeout, so that the response
+	// can still be written.
 	requestTimeout = 25 * time.Second
-	// requestsMax is how many requests are at work at once; more are answered with 503.
+	// requestsMax limits concurrent requests; further ones get 503.
 	requestsMax = 32
 )
 
-// object is a resource as it is answered.
+// object is a JSON object in a response.
 type object = map[string]any
 
-// request is one at work.
+// request is the state of one API request.
 type request struct {
 	*http.Request
 	ctx        context.Context
 	operator   *Operator
-	respHeader http.Header // of the answer
+	respHeader http.Header
 
-	// view and node have only what the operator sees; see narrow.
+	// view and node are filtered for the operator; see applyVisibility.
 	view role.View
 	node Node
-	// allClients is for the routes that tell another user's client from a missing one, as RabbitMQ does.
+	// allClients is for the routes that distinguish another user's client from a missing one, as RabbitMQ
+	// does.
 	allClients command.Clients
 
 	reader bodyReader
 	edits  *sync.Map // the handler's
 }
 
-// created is the answer to a PUT or POST that made something.
+// created is the result of a PUT or POST that created an object.
 type created struct{ location string }
 
-// fileResponse is an answer that is not JSON, to be saved under a name.
+// fileResponse is a binary download with a file name.
 type fileResponse struct {
 	name string
 	b    []byte
 }
 
-// httpError is an error with RabbitMQ's words for it.
+// httpError is an HTTP status with RabbitMQ's fields "error" and "reason".
 type httpError struct {
 	code         int
 	what, reason string
@@ -71,8 +72,7 @@ func (p *httpError) Error() string { return p.what + ": " + p.reason }
 
 func notFound() error { return &httpError{http.StatusNotFound, "Object Not Found", "Not Found"} }
 
-// notFoundReason is about something that the request needs, where notFound is about what the path
-// names.
+// notFoundReason is a 404 for an object that the request depends on. notFound is for the object in the path.
 func notFoundReason(reason string) error {
 	return &httpError{http.StatusNotFound, "not_found", reason}
 }
@@ -85,8 +85,7 @@ func notAuthorised(reason string) error {
 	return &httpError{http.StatusUnauthorized, "not_authorised", reason}
 }
 
-// Login lets a request through that comes from somebody who may use the API, and answers
-// all others.
+// Login is middleware that admits authenticated operators, and rejects all other requests.
 type Login func(func(http.ResponseWriter, *http.Request, *Operator)) http.HandlerFunc
 
 // NewHandler returns the API of a node.
@@ -118,7 +117,7 @@ type handler struct {
 	node   Node
 	bodies *budget.Budget
 	log    *slog.Logger
-	slots  chan struct{} // one for each request at work
+	slots  chan struct{} // semaphore for requests
 	edits  sync.Map      // a set of the messages that are being resent, by messageID
 }
 
@@ -138,7 +137,7 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request, rt *route, opera
 	q.applyVisibility(h.node)
 	defer q.reader.close() // if the route panics
 	v, err := rt.execute(q)
-	q.reader.close() // before a client can be slow to take the response
+	q.reader.close() // before writing to a possibly slow client
 	if err == nil && !isRead(r) {
 		h.log.Info("HTTP API request completed", "method", r.Method, "path", r.URL.Path, "operator", operator.Name)
 	}
@@ -148,7 +147,7 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request, rt *route, opera
 
 func isRead(r *http.Request) bool { return r.Method == http.MethodGet || r.Method == http.MethodHead }
 
-// audit tells of what an operator has done, or may not do.
+// audit records a successful change, or a refused request.
 func (h *handler) audit(r *http.Request, rt *route, by mq.Author, err error) {
 	e := mq.Event{Action: "request", By: by, VHost: r.PathValue("vhost"), Object: r.Method + " " + r.URL.Path, Result: mq.EventDone}
 	if r.PathValue("password") != "" {
@@ -173,7 +172,7 @@ func (h *handler) audit(r *http.Request, rt *route, by mq.Author, err error) {
 	h.node.Note(e)
 }
 
-// execute checks who asks for what before anything is done.
+// execute authorizes and validates a request, and then runs the route.
 func (rt *route) execute(q *request) (any, error) {
 	if !q.operator.hasAccess(rt.access) && !q.allowedAsVHostAdmin(rt.access) {
 		return nil, notAuthorised(map[access]string{
@@ -196,7 +195,7 @@ func (rt *route) execute(q *request) (any, error) {
 	return v, err
 }
 
-// writeResponse writes what a request came to.
+// writeResponse writes the result of a route.
 func writeResponse(w http.ResponseWriter, v any, err error) {
 	w.Header().Set("Cache-Control", "no-cache")
 	w.Header().Set("Vary", "accept, accept-encoding, origin")
@@ -220,12 +219,12 @@ func writeResponse(w http.ResponseWriter, v any, err error) {
 	case fileResponse:
 		w.Header().Set("Content-Type", "application/octet-stream")
 		w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": v.name}))
-		w.Header().Set("X-Content-Type-Options", "nosniff") // what is in it is a client's
+		w.Header().Set("X-Content-Type-Options", "nosniff") // the content comes from a client
 		w.Header().Set("Content-Length", strconv.Itoa(len(v.b)))
-		w.Write(v.b) // an error here is a client that left
+		w.Write(v.b) // fails only if the client disconnected
 	case plainText:
 		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-		io.WriteString(w, string(v)) // an error here is a client that left
+		io.WriteString(w, string(v)) // fails only if the client disconnected
 	case *failedCheck:
 		writeJSON(w, http.StatusServiceUnavailable, v.object)
 	default:
@@ -243,10 +242,10 @@ func writeJSON(w http.ResponseWriter, code int, v any) {
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(code)
-	w.Write(b.Bytes()) // an error here is a client that left
+	w.Write(b.Bytes()) // fails only if the client disconnected
 }
 
-// toHTTPError finds RabbitMQ's status and words for an error.
+// toHTTPError maps an error to RabbitMQ's status and message.
 func toHTTPError(err error) *httpError {
 	var p *httpError
 	var refused *mq.Error
@@ -268,10 +267,10 @@ func toHTTPError(err error) *httpError {
 	return &httpError{http.StatusServiceUnavailable, "service_unavailable", err.Error()}
 }
 
-// flag reads a yes-or-no parameter of the address.
+// flag returns a boolean query parameter.
 func (q *request) flag(name string) bool { return q.URL.Query().Get(name) == "true" }
 
-// change carries out a change. It is created if it was not there before.
+// change commits a metadata change. The response is 201 unless the object existed.
 func (q *request) change(op meta.Op, existed bool) (any, error) {
 	if _, err := q.node.Metadata.Administer(q.ctx, op); err != nil || existed {
 		return nil, err
@@ -279,7 +278,7 @@ func (q *request) change(op meta.Op, existed bool) (any, error) {
 	return created{}, nil
 }
 
-// remove takes something away that is there.
+// remove commits a deletion. The response is 404 if the object did not exist.
 func (q *request) remove(op meta.Op) (any, error) {
 	existed, err := q.node.Metadata.Administer(q.ctx, op)
 	if err == nil && !existed {
@@ -288,17 +287,16 @@ func (q *request) remove(op meta.Op) (any, error) {
 	return nil, err
 }
 
-// bodyBytesMax is RabbitMQ's limit, too.
+// bodyBytesMax is the same limit as RabbitMQ's.
 const bodyBytesMax = 10_000_000
 
-// bodyReader is the only way to the body of a request, so that every route stays within the node's
-// budget.
+// bodyReader is the only access to a request's body, so that every route stays within the node's budget.
 type bodyReader struct {
 	budget  *budget.Budget
 	release func() // nil until the body is read
 }
 
-// close gives the memory of the body back.
+// close releases the body's memory.
 func (b *bodyReader) close() {
 	if b.release != nil {
 		b.release()

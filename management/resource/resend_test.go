@@ -16,7 +16,7 @@ import (
 	"warren/mq/format"
 )
 
-// resendNode is a node with one message in each queue, on which every publish has the same outcome.
+// resendNode has the same messages in each queue, and gives every publish the same outcome.
 type resendNode struct {
 	messageNode
 	outcome mq.Outcome
@@ -110,7 +110,7 @@ func TestInvalidResendChangesNothing(t *testing.T) {
 	n.resend(t, "q 3", "", 404)
 	n.resend(t, "secret 1", "", 401)
 	if len(n.published) > 0 || len(n.Deeds) > 0 {
-		t.Errorf("%d messages were published, and %q was done", len(n.published), n.Deeds)
+		t.Errorf("%d messages were published, calls = %q, want none", len(n.published), n.Deeds)
 	}
 }
 

@@ -61,12 +61,12 @@ func (echoTails) Tail(_ context.Context, _ api.Caller, req api.Tail) (api.Tailed
 	return api.Tailed{Items: []api.TailMessage{m}}, nil
 }
 
-// handlerFor is the API of a node, for an operator with some tags.
+// handlerFor returns the API of a node, for an operator with the given tags.
 func handlerFor(n fakeNode, user string, tags ...string) http.Handler {
 	return handlerForUser(n, mq.User{Name: user, Tags: tags})
 }
 
-// handlerForUser is serving for who may have logged in elsewhere than in the cluster.
+// handlerForUser is like handlerFor, for any user including an external one.
 func handlerForUser(n fakeNode, user mq.User) http.Handler {
 	return NewHandler(servicesOf(n), func(serve func(http.ResponseWriter, *http.Request, *Operator)) http.HandlerFunc {
 		return func(w http.ResponseWriter, r *http.Request) {
@@ -75,7 +75,7 @@ func handlerForUser(n fakeNode, user mq.User) http.Handler {
 	}, &budget.Budget{}, slog.New(slog.DiscardHandler))
 }
 
-// doRequest sends a request, and wants a status.
+// doRequest sends a request, checks its status, and returns the decoded body.
 func doRequest(t *testing.T, h http.Handler, method, path, body string, want int) any {
 	t.Helper()
 	w := httptest.NewRecorder()
@@ -99,7 +99,7 @@ func newTestNode() *managementtest.Node {
 	return n
 }
 
-// blockingNode is a node whose list of connections takes as long as a test wants.
+// blockingNode blocks in Connections until the test releases it.
 type blockingNode struct {
 	*managementtest.Node
 	entered, release chan struct{}
@@ -148,7 +148,7 @@ func TestPasswordValidationSkipsHashes(t *testing.T) {
 	n.Chosen = definitions.Passwords{Algorithm: meta.HashSHA512, Validator: definitions.MinLength, BytesMin: 5}
 	h := handlerFor(n, "guest", "administrator")
 	doRequest(t, h, "PUT", "/api/users/bob", `{"tags":"","password":"1234"}`, 400)
-	doRequest(t, h, "PUT", "/api/users/bob", `{"tags":""}`, 400) // and so has none
+	doRequest(t, h, "PUT", "/api/users/bob", `{"tags":""}`, 400) // an empty password is too short
 	hash := doRequest(t, h, "GET", "/api/auth/hash_password/1234", "", 200).(object)["ok"].(string)
 	for _, c := range []struct {
 		body, password string
@@ -184,7 +184,7 @@ func TestRotatePassword(t *testing.T) {
 	}
 	doRequest(t, h, "PUT", "/api/users/bob", `{"tags":"management","password":"b"}`, 204)
 	if u := n.View().User("bob"); old() == nil || len(u.Tags) != 1 {
-		t.Errorf("with the same password and another tag bob is %+v, and the old one is %v", u, old())
+		t.Errorf("after a tag change: user = %+v, old password = %v", u, old())
 	}
 	doRequest(t, h, "DELETE", "/api/warren/users/bob/old-password", "", 204)
 	doRequest(t, h, "DELETE", "/api/warren/users/bob/old-password", "", 404)
@@ -249,20 +249,20 @@ func TestListPagingSortingAndColumns(t *testing.T) {
 	}
 	all := doRequest(t, h, "GET", "/api/queues?sort=messages&sort_reverse=true&columns=name", "", 200).([]any)
 	if len(all) != 5 || all[0].(object)["name"] != "B2" {
-		t.Errorf("by a column that all have the same value in: %v", all)
+		t.Errorf("sorted by a column with equal values: %v", all)
 	}
 	if all := doRequest(t, h, "GET", "/api/queues/%2F/?name=A&columns=name", "", 200).([]any); len(all) != 5 {
 		t.Errorf("without a page there are %d queues, want all 5", len(all))
 	}
 	if past := doRequest(t, h, "GET", "/api/queues?page=9", "", 200).(object); len(past["items"].([]any)) != 0 {
-		t.Errorf("a page behind the last one has %v", past)
+		t.Errorf("page after the last = %v, want no items", past)
 	}
 	doRequest(t, h, "GET", "/api/queues?page=0", "", 400)
 	doRequest(t, h, "GET", "/api/queues?page=1&page_size=501", "", 400)
 	doRequest(t, h, "GET", "/api/queues?page=1&use_regex=true&name=(", "", 400)
 }
 
-// twoLeaderNode is a node of two, where each leads the queues that begin with its letter.
+// twoLeaderNode is one of two nodes, each of which leads the queues that start with its letter.
 type twoLeaderNode struct{ *managementtest.Node }
 
 func (n twoLeaderNode) Leader(q *meta.Queue) mq.NodeID { return mq.NodeID(q.Name[:1] + "1") }
@@ -306,7 +306,7 @@ func TestBindingLocationHeader(t *testing.T) {
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, r)
 	if w.Code != 201 || len(n.Made) != 1 {
-		t.Fatalf("%d %s, made %q", w.Code, w.Body, n.Made)
+		t.Fatalf("%d %s, declared %q", w.Code, w.Body, n.Made)
 	}
 	n.Bind("amq.topic", "q", "a.~/b", "x", int64(1))
 	b := doRequest(t, h, "GET", "/api/bindings/%2F/e/amq.topic/q/"+w.Header().Get("Location"), "", 200).(object)
@@ -344,13 +344,13 @@ func TestImportVHostDefinitionsIntoAnother(t *testing.T) {
 	}
 	doRequest(t, h, "POST", "/api/definitions/other", string(exported), 204)
 	if calls := strings.Join(n.Deeds, "\n"); !strings.Contains(calls, "in other {Name:q") {
-		t.Errorf("made %q", calls)
+		t.Errorf("calls = %q", calls)
 	}
-	n.Deeds = nil // and a file of the whole cluster, for nothing but what is in vhosts
+	n.Deeds = nil // from a whole cluster's file, only vhost-scoped entries are imported
 	doRequest(t, h, "POST", "/api/definitions/other", `{"users":[{"name":"eve","tags":""}],"vhosts":[{"name":"new"}],
 		"queues":[{"name":"q","vhost":"/"}],"policies":[{"name":"p","vhost":"/","pattern":"","definition":{"max-length":5}}]}`, 204)
 	if v := n.View(); len(n.Deeds) != 1 || !strings.Contains(n.Deeds[0], "in other {Name:q") || v.Policy("other", "p") == nil || v.User("eve") != nil || v.VHost("new") != nil {
-		t.Errorf("made %q, policy %v", n.Deeds, v.Policy("other", "p"))
+		t.Errorf("calls = %q, policy %v", n.Deeds, v.Policy("other", "p"))
 	}
 }
 

@@ -37,23 +37,23 @@ type Node struct {
 	Refusals func(context.Context) []api.Refusal
 }
 
-// Operator is who sent a request.
+// Operator is the authenticated sender of a request.
 type Operator struct{ mq.User }
 
-// access is who may use a route.
+// access is the authorization level of a route.
 type access uint8
 
 const (
-	public        access = iota // without a login
-	formLogin                   // who may log in here, and says so in a form
-	operators                   // who may log in here at all
-	anyVHost                    // the same; the vhost of the path may be one that a monitor cannot look into
+	public        access = iota // no login
+	formLogin                   // like operators, with the credentials in a form
+	operators                   // any user with a management tag
+	anyVHost                    // like operators, but a monitoring user needs no access to the path's vhost
 	policymakers                // tag policymaker or administrator
 	monitors                    // tag monitoring or administrator
 	administrator               // tag administrator
 
-	// there, with one of the last three, is also for who administers the vhost that the path
-	// names. Where it names none, the answer is about the vhosts that one administers.
+	// vhostAdmins, combined with one of the last three, also admits the administrators of the path's vhost.
+	// If the path names no vhost, the response covers the vhosts that they administer.
 	vhostAdmins access = 1 << 7
 )
 
@@ -69,10 +69,10 @@ func (o *Operator) hasAccess(a access) bool {
 	return true
 }
 
-// route is one method of one path. do answers an object or a list, created, or nil for
-// an answer without a body.
+// route is one method of one path. do returns an object, a list, created, or nil for a response without a
+// body.
 type route struct {
-	pattern string // a method and a path, with names in braces for what varies
+	pattern string // a method and a path, with parameters in braces
 	access  access
 	do      func(*request) (any, error)
 }
@@ -96,7 +96,7 @@ func routes() []route {
 	)
 }
 
-// checksOwnVHost are the paths whose routes look at the vhost themselves.
+// ownVHostCheckPaths are the prefixes of the routes that check the vhost themselves.
 var ownVHostCheckPaths = []string{"/api/vhosts/", "/api/health/", "/api/permissions/", "/api/topic-permissions/", "/api/definitions/"}
 
 func (rt *route) checksOwnVHost() bool {
@@ -105,9 +105,9 @@ func (rt *route) checksOwnVHost() bool {
 		!strings.HasSuffix(path, "/connections") && !strings.HasSuffix(path, "/channels")
 }
 
-// router finds the route of a request. http.ServeMux cannot: it takes the vhost "/",
-// which is %2F in a path, for the end of the path.
-type router struct{ routes map[int][]parsedRoute } // by the number of parts
+// router finds the route of a request. http.ServeMux cannot be used: it treats the vhost "/", which is %2F in
+// a path, as the end of the path.
+type router struct{ routes map[int][]parsedRoute } // by the number of path segments
 
 type parsedRoute struct {
 	*route
@@ -122,7 +122,7 @@ func newRouter(all []route) router {
 		p := parsedRoute{&all[i], method, strings.Split(path, "/")}
 		r.routes[len(p.parts)] = append(r.routes[len(p.parts)], p)
 	}
-	for _, candidates := range r.routes { // what names a part comes before what takes any
+	for _, candidates := range r.routes { // literal segments take precedence over parameters
 		slices.SortStableFunc(candidates, func(a, b parsedRoute) int { return slices.CompareFunc(a.parts, b.parts, compareSegments) })
 	}
 	return r
@@ -130,8 +130,8 @@ func newRouter(all []route) router {
 
 func isParam(part string) bool { return strings.HasPrefix(part, "{") }
 
-// segmentMatches reports whether a part of a request's path matches one of a route's. Only the default exchange has
-// an empty name: routes and nodes take any other empty name for one that is not given.
+// segmentMatches reports whether a segment of a request's path matches that of a route. Only exchange
+// parameters may be empty, for the default exchange: routes and nodes treat any other empty name as omitted.
 func segmentMatches(want, got string) bool {
 	if !isParam(want) {
 		return want == got
@@ -149,8 +149,8 @@ func compareSegments(a, b string) int {
 	return -1
 }
 
-// find returns the route of a request, and notes what its path names. Without one, methods
-// are those that the path has; an unknown path has none.
+// find returns the route of a request, and sets its path values. methods are those that the path supports,
+// and nil for an unknown path.
 func (r router) find(q *http.Request) (found *route, methods []string) {
 	parts := strings.Split(strings.TrimSuffix(q.URL.EscapedPath(), "/"), "/")
 	for i := range parts {
@@ -160,7 +160,7 @@ func (r router) find(q *http.Request) (found *route, methods []string) {
 		}
 		parts[i] = text
 	}
-	var path []string // the first that fits counts, as for RabbitMQ
+	var path []string // the first matching path wins, as in RabbitMQ
 	for _, p := range r.routes[len(parts)] {
 		if !slices.EqualFunc(p.parts, parts, segmentMatches) ||
 			path != nil && !slices.EqualFunc(p.parts, path, func(a, b string) bool { return compareSegments(a, b) == 0 }) {
@@ -180,7 +180,7 @@ func (r router) find(q *http.Request) (found *route, methods []string) {
 	return found, methods
 }
 
-// allowHeader says which methods a path has, as RabbitMQ does.
+// allowHeader returns the Allow header for some methods, in RabbitMQ's order.
 func allowHeader(methods []string) string {
 	var all []string
 	for _, m := range []string{http.MethodHead, http.MethodGet, http.MethodPut, http.MethodPost, http.MethodDelete, http.MethodOptions} {

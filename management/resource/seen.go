@@ -12,10 +12,10 @@ import (
 	"warren/management/role"
 )
 
-// What an operator sees. A request reads the metadata through a role.View, and the node through
-// filters. Both leave out what is outside the operator's reach.
+// A request reads the metadata through a role.View, and the node's services through filters. Both omit the
+// objects that the operator may not see.
 
-// applyVisibility gives the request the metadata and the node as its operator sees them.
+// applyVisibility sets the request's view and node, filtered for its operator.
 func (q *request) applyVisibility(node Node) {
 	visibility := &role.Sight{View: node.Metadata.View(), User: &q.operator.User, MayUse: node.Explainer.MayUse, Ended: q.ctx.Err}
 	q.view = visibility.Seen()
@@ -29,18 +29,18 @@ func (q *request) applyVisibility(node Node) {
 
 func (q *request) visibility() *role.Sight { return q.view.Sight }
 
-// canAccess reports whether the operator may look into a vhost. With the tag monitoring alone
-// one sees that it is there, and what clients do in it, and none of its queues.
+// canAccess reports whether the operator may view the contents of a vhost. The monitoring tag alone shows the
+// vhost and its clients, but none of its queues.
 func (q *request) canAccess(vhost string) bool { return q.visibility().Inside(vhost) }
 
 func (q *request) administers(vhost string) bool { return q.visibility().Administers(vhost) }
 
-// mayChange reports whether the operator, who administers a vhost, has power over a user of the cluster there.
+// mayChange reports whether the operator, as a vhost's administrator, may change an internal user there.
 func (q *request) mayChange(user string) bool {
 	return role.MayChange(q.view.Whole(), &q.operator.User, user)
 }
 
-// allowedAsVHostAdmin reports whether a request is for who administers a vhost, and the operator does.
+// allowedAsVHostAdmin reports whether a route admits vhost administrators, and the operator is one.
 func (q *request) allowedAsVHostAdmin(a access) bool {
 	if a&vhostAdmins == 0 {
 		return false
@@ -51,8 +51,8 @@ func (q *request) allowedAsVHostAdmin(a access) bool {
 	return role.AdministersSome(q.view.Whole(), &q.operator.User)
 }
 
-// checkVHost refuses a request whose path names a vhost that is missing, or outside the operator's reach.
-// Only an administrator, who reaches all, hears RabbitMQ's words for a missing one.
+// checkVHost rejects a request whose path names a missing or inaccessible vhost. Only an administrator, who
+// can access all, gets RabbitMQ's messages for a missing one.
 func (q *request) checkVHost(rt *route) error {
 	vhost := q.PathValue("vhost")
 	switch {
@@ -68,14 +68,14 @@ func (q *request) checkVHost(rt *route) error {
 	return notFound()
 }
 
-// visibleVHosts are the vhosts that the operator may know of.
+// visibleVHosts returns the vhosts whose existence the operator may see.
 func (q *request) visibleVHosts() []*meta.VHost { return slices.Collect(q.view.VHosts()) }
 
-// accessibleVHosts are the vhosts that the operator may look into.
+// accessibleVHosts returns the vhosts whose contents the operator may view.
 func (q *request) accessibleVHosts() []*meta.VHost { return q.vhostsWhere(q.canAccess) }
 
-// vhostsForAccess are those of them that a request is about which not everybody may send: all for who
-// has the tag, and for others those that they administer.
+// vhostsForAccess returns the vhosts that a route of access level a covers: all accessible ones if the
+// operator has the tag, otherwise those that the operator administers.
 func (q *request) vhostsForAccess(a access) []*meta.VHost {
 	if q.operator.hasAccess(a) {
 		return q.accessibleVHosts()
@@ -87,7 +87,7 @@ func (q *request) vhostsWhere(match func(string) bool) []*meta.VHost {
 	return slices.DeleteFunc(q.visibleVHosts(), func(h *meta.VHost) bool { return !match(h.Name) })
 }
 
-// visibleClients has only the clients that an operator sees.
+// visibleClients filters the clients for an operator.
 type visibleClients struct {
 	command.Clients
 	view role.View
@@ -101,13 +101,13 @@ func (n visibleClients) Channels(ctx context.Context) []api.Channel {
 	return slices.DeleteFunc(n.Clients.Channels(ctx), func(c api.Channel) bool { return !n.view.Sight.Client(c.User, c.VHost) })
 }
 
-// Consumers are those of the queues that the operator sees. As in RabbitMQ, a monitor sees all.
+// Consumers returns the consumers of the visible queues. As in RabbitMQ, a monitoring user sees all.
 func (n visibleClients) Consumers(ctx context.Context, vhost, queue string) []api.Consumer {
 	s := n.view.Sight
 	return slices.DeleteFunc(n.Clients.Consumers(ctx, vhost, queue), func(c api.Consumer) bool { return !s.Monitors() && !s.Queue(c.VHost, c.Queue) })
 }
 
-// visibleMoves has only the moves that an operator sees.
+// visibleMoves filters the moves for an operator.
 type visibleMoves struct {
 	command.Mover
 	view role.View
@@ -117,7 +117,7 @@ func (n visibleMoves) Moves(ctx context.Context) []api.Move {
 	return slices.DeleteFunc(n.Mover.Moves(ctx), n.hidesMove)
 }
 
-// Move also knows a move of which only the ID is left, because its node has ended.
+// Move also returns a move of which only the ID is known, because its node has stopped.
 func (n visibleMoves) Move(ctx context.Context, id string) (api.Move, bool) {
 	m, known := n.Mover.Move(ctx, id)
 	if !known || m.VHost != "" && n.hidesMove(m) {
@@ -128,13 +128,13 @@ func (n visibleMoves) Move(ctx context.Context, id string) (api.Move, bool) {
 
 func (n visibleMoves) hidesMove(m api.Move) bool { return !n.view.Sight.Queue(m.VHost, m.Queue) }
 
-// visibleHistory has only the totals that an operator sees.
+// visibleHistory filters the totals for an operator.
 type visibleHistory struct {
 	History
 	view role.View
 }
 
-// Trends has the totals of the cluster and of vhosts count only the messages that the operator sees.
+// Trends limits the totals of the cluster and of vhosts to the messages that the operator may see.
 func (n visibleHistory) Trends(ctx context.Context, refs []api.ObjectRef, r api.Ranges) []api.Trends {
 	if n.view.Sight.Monitors() {
 		return n.History.Trends(ctx, refs, r)
@@ -179,8 +179,8 @@ func (n visibleHistory) partsOf(t api.ObjectRef) (parts []api.ObjectRef, partial
 	return parts, true
 }
 
-// recount replaces a total's numbers of messages by the sums of some parts. An operator who is
-// restricted gets no bytes of traffic and no churn of queues, which cannot be told apart by queue.
+// recount replaces a total's message counts by the sums of some parts. A restricted operator gets no traffic
+// bytes and no queue churn, which cannot be attributed to queues.
 func recount(total api.Trends, parts []api.Trends, restricted bool) api.Trends {
 	sum := api.Trends{"messages_ready": {}, "messages_unacknowledged": {}}
 	for name, v := range total {

@@ -14,8 +14,8 @@ import (
 	"warren/mq"
 )
 
-// newTenantNode is a cluster with the vhosts / and other, where ann administers the latter and bob uses
-// only what is called bob.
+// newTenantNode returns a cluster with the vhosts / and other. ann administers the latter, and bob may use
+// only names that start with bob.
 func newTenantNode(t *testing.T) *managementtest.Node {
 	t.Helper()
 	n := newTestNode()
@@ -67,7 +67,7 @@ func TestVHostAdministratorScope(t *testing.T) {
 		doRequest(t, h, tt.method, tt.path, tt.body, tt.want)
 	}
 	if got := doRequest(t, h, "GET", "/api/warren/administrators", "", 200).([]any); len(got) != 1 || got[0] != "guest" {
-		t.Errorf("out of ann's reach are %v, want guest", got)
+		t.Errorf("administrators = %v, want guest", got)
 	}
 	for path, want := range map[string]int{"/api/permissions": 3, "/api/topic-permissions": 1, "/api/parameters": 1, "/api/policies": 1, "/api/vhosts": 2} {
 		if all := doRequest(t, h, "GET", path, "", 200).([]any); len(all) != want {
@@ -77,10 +77,10 @@ func TestVHostAdministratorScope(t *testing.T) {
 	if _, err := n.Administer(t.Context(), meta.PermissionClear{User: "ann", VHost: "other"}); err != nil {
 		t.Fatal(err)
 	}
-	doRequest(t, h, "GET", "/api/vhosts/other/permissions", "", 401) // as for the next vhost of that name
+	doRequest(t, h, "GET", "/api/vhosts/other/permissions", "", 401) // the same applies to a later vhost of that name
 }
 
-// connectionNode is a node with a connection of each of some users to a vhost.
+// connectionNode has a fixed list of connections, and records those that are closed.
 type connectionNode struct {
 	*managementtest.Node
 	all    []api.Connection
@@ -113,7 +113,7 @@ func TestVHostAdministratorClosesConnections(t *testing.T) {
 	}
 }
 
-// Whatever is asked for, nobody hears of a queue or an exchange who is restricted to others.
+// No GET route may reveal a queue or an exchange outside a restricted user's permissions.
 func TestRestrictedUserSeesNoHiddenObjects(t *testing.T) {
 	n := newTenantNode(t)
 	for _, name := range []string{"bob.q", "hidden.q"} {
@@ -135,20 +135,20 @@ func TestRestrictedUserSeesNoHiddenObjects(t *testing.T) {
 			return strings.Contains(w.Body.String(), "hidden.q") || strings.Contains(w.Body.String(), `"amq.direct"`)
 		}
 		if get(restricted) {
-			t.Errorf("%s tells of what bob may not use", rt.pattern)
+			t.Errorf("%s reveals an object that bob may not use", rt.pattern)
 		}
 		if get(unrestricted) {
 			revealing++
 		}
 	}
 	if revealing < 10 {
-		t.Errorf("%d requests tell of it to others: this test asks for too little", revealing)
+		t.Errorf("only %d routes show the objects to an unrestricted user, want at least 10", revealing)
 	}
 	if all := doRequest(t, restricted, "GET", "/api/queues", "", 200).([]any); len(all) != 1 || all[0].(object)["name"] != "bob.q" {
 		t.Errorf("bob sees %v", all)
 	}
 	if all := doRequest(t, unrestricted, "GET", "/api/queues", "", 200).([]any); len(all) != 2 {
-		t.Errorf("with a tag of RabbitMQ's, too, bob sees %v", all)
+		t.Errorf("with the management tag too, bob sees %v", all)
 	}
 	if o := doRequest(t, restricted, "GET", "/api/overview", "", 200).(object); o["object_totals"].(object)["queues"] != 1.0 {
 		t.Errorf("the overview counts %v", o["object_totals"])
@@ -156,7 +156,7 @@ func TestRestrictedUserSeesNoHiddenObjects(t *testing.T) {
 	doRequest(t, restricted, "DELETE", "/api/queues/%2F/hidden.q", "", 404)
 }
 
-// totalsNode is a node that knows how many messages wait in the cluster, in vhosts and in queues.
+// totalsNode has fixed message counts for the cluster, each vhost and each queue.
 type totalsNode struct{ *managementtest.Node }
 
 func (n totalsNode) Trends(_ context.Context, refs []api.ObjectRef, _ api.Ranges) []api.Trends {
@@ -187,7 +187,7 @@ func TestOverviewTotalsFilteredByAccess(t *testing.T) {
 			t.Errorf("%s with %s sees %v publishes, want %v", tt.user, tt.tag, got, tt.want)
 		}
 		if got := o["churn_rates"].(object)["queue_created"]; (got == 3.0) == (tt.tag == "restricted-management") {
-			t.Errorf("%s with %s sees %v queues made, want 3 unless queues are hidden", tt.user, tt.tag, got)
+			t.Errorf("%s with %s sees %v queues created, want 3 unless queues are hidden", tt.user, tt.tag, got)
 		}
 	}
 }

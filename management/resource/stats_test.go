@@ -9,10 +9,10 @@ import (
 	"warren/management/managementtest"
 )
 
-// sampleSeconds is how many seconds are between the samples that nodes keep.
+// sampleSeconds is the interval between stored samples.
 const sampleSeconds = 5
 
-// growingNode is a node whose queues have one message more at each sample, and none before.
+// growingNode reports a queue length that starts at 0 and grows by one per sample.
 type growingNode struct{ *managementtest.Node }
 
 func (n growingNode) Trends(_ context.Context, refs []api.ObjectRef, r api.Ranges) []api.Trends {
@@ -29,7 +29,7 @@ func TestAverageRateIndependentOfInterval(t *testing.T) {
 		o := doRequest(t, h, "GET", "/api/overview?lengths_age=60&lengths_incr="+wanted, "", 200).(object)
 		details := o["queue_totals"].(object)["messages_ready_details"].(object)
 		if got := details["avg_rate"]; got != 0.2 {
-			t.Errorf("every %s s: one message more in 5 s is a rate of %v in %v", wanted, got, details["samples"])
+			t.Errorf("interval %s s: avg_rate = %v, want 0.2; samples: %v", wanted, got, details["samples"])
 		}
 	}
 }
@@ -49,7 +49,7 @@ func TestUnknownRemovalsOmitted(t *testing.T) {
 	}
 }
 
-// The node in this test answers as one of an older build does.
+// The fake node reports the same fields as an older build.
 func TestStatsMissingFromOlderLeaderOmitted(t *testing.T) {
 	n := newTestNode()
 	n.Apply(meta.QueueDeclare{VHost: "/", Name: "q", Durable: true, Group: 1})

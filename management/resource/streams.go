@@ -44,7 +44,7 @@ func streamRoutes() []route {
 	}
 }
 
-// streamOfPath is the one that the path names.
+// streamOfPath returns the stream that the path names.
 func streamOfPath(q *request) (*meta.Queue, error) {
 	x := q.view.Queue(q.PathValue("vhost"), q.PathValue("stream"))
 	switch {
@@ -72,7 +72,7 @@ func streamConnections(q *request) (any, error) {
 	})
 }
 
-// streamConnection is the one that the path names, if may admits the operator.
+// streamConnection returns the connection that the path names, if may authorizes the operator for it.
 func streamConnection(q *request, may func(*api.Connection) bool) (*api.Connection, error) {
 	found := q.allClients.Connections(q.ctx, q.PathValue("connection"))
 	switch {

@@ -44,7 +44,7 @@ func userRoutes() []route {
 			return q.topicPermissions(func(p *meta.TopicPermission) bool { return p.User == q.PathValue("user") })
 		}},
 		{"GET /api/users/{user}/queues", administrator, func(q *request) (any, error) {
-			return []object{}, nil // those that a client of the user has declared, which nobody notes
+			return []object{}, nil // Warren does not record who declared a queue
 		}},
 		{"PUT /api/warren/users/{user}/password", administrator, with((*request).user, putPassword)},
 		{"DELETE /api/warren/users/{user}/old-password", administrator, func(q *request) (any, error) {
@@ -63,10 +63,10 @@ func userRoutes() []route {
 	}
 }
 
-// nonNil is a list that is not null when it is empty.
+// nonNil returns a copy that encodes as [] instead of null when empty.
 func nonNil(all []string) []string { return append([]string{}, all...) }
 
-// user is the one that the path names.
+// user returns the user that the path names.
 func (q *request) user() (*meta.User, error) {
 	u := q.view.User(q.PathValue("user"))
 	if u == nil {
@@ -104,8 +104,8 @@ func (q *request) userObject(u *meta.User) object {
 	return o
 }
 
-// putPassword gives a user another password. The old one lets the user in for as long as the request
-// says, and not at all if it says nothing.
+// putPassword changes a user's password. The old one stays valid for the time in keep_old, and otherwise ends
+// immediately.
 func putPassword(q *request, u *meta.User) (any, error) {
 	b, err := q.body()
 	if err != nil {
@@ -143,9 +143,9 @@ func putUser(q *request, b *definitions.Object) (any, error) {
 	return q.change(u, existing != nil)
 }
 
-// password is the one that a user shall have. A new one, who is not known, needs rules that allow
-// it to have none. Tools send known ones again and again with the password that they have: it stays
-// as it is, and an old one beside it goes on counting.
+// password returns the password to store for a user. A new user without a password must pass the validator.
+// Tools resend existing users with an unchanged password: it is then kept as stored, so an old password stays
+// valid.
 func (q *request) password(b *definitions.Object, existing *meta.User) (p meta.Password, err error) {
 	switch {
 	case b.Has("password") && b.Has("password_hash"):
@@ -245,7 +245,7 @@ func showPermission(q *request) (any, error) {
 	return objectResponse(q, permissionObject(p))
 }
 
-// requireUserAndVHost refuses a permission for nobody.
+// requireUserAndVHost returns an error unless the path's user and vhost exist.
 func (q *request) requireUserAndVHost() error {
 	if _, err := q.user(); err != nil {
 		return badRequest("vhost_or_user_not_found")
@@ -282,7 +282,7 @@ func (q *request) topicPermissions(match func(*meta.TopicPermission) bool) (any,
 	})
 }
 
-// topicPermissionsOfPath are those of one user in one vhost; to have none is an error.
+// topicPermissionsOfPath returns the topic permissions of one user in one vhost, or 404 if there are none.
 func (q *request) topicPermissionsOfPath() (any, error) {
 	user, vhost := q.PathValue("user"), q.PathValue("vhost")
 	found := false

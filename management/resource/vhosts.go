@@ -36,12 +36,12 @@ func vhostRoutes() []route {
 			if _, err := q.vhost(); err != nil {
 				return nil, badRequest("vhost_not_found")
 			}
-			return nil, nil // it runs wherever its nodes do
+			return nil, nil // a vhost runs on every live node
 		}},
 	}
 }
 
-// vhost is the one that the path names.
+// vhost returns the vhost that the path names.
 func (q *request) vhost() (*meta.VHost, error) {
 	h := q.view.VHost(q.PathValue("vhost"))
 	if h == nil {
@@ -50,7 +50,7 @@ func (q *request) vhost() (*meta.VHost, error) {
 	return h, nil
 }
 
-// listVHosts shows monitors also those that they may not look into.
+// listVHosts lists vhosts. A monitoring user also sees those that it cannot access.
 func listVHosts(q *request) (any, error) {
 	return listWithStats(q, q.visibleVHosts(), func(h *meta.VHost) string { return h.Name }, vhostRef, q.vhostFormatter())
 }
@@ -63,7 +63,7 @@ func vhostRef(h *meta.VHost) api.ObjectRef {
 	return api.ObjectRef{Kind: api.ObjectVHost, VHost: h.Name}
 }
 
-// vhostFormatter returns the function that shows a vhost. A vhost runs on each node that can be reached.
+// vhostFormatter returns the function that builds a vhost's object. A vhost runs on each reachable node.
 func (q *request) vhostFormatter() func(*meta.VHost) object {
 	state, alive := object{}, q.aliveNodes()
 	for _, n := range q.view.Nodes() {
@@ -88,7 +88,7 @@ func (q *request) vhostObject(h *meta.VHost, state object) object {
 		"name": h.Name, "description": h.Description, "tags": tags, "default_queue_type": kind,
 		"protected_from_deletion": h.Protected(), "tracing": q.view.Tracing(h.Name), "metadata": metadata, "cluster_state": state,
 	}
-	if !q.canAccess(h.Name) { // a monitor knows the vhost, and cannot look into it
+	if !q.canAccess(h.Name) { // a monitoring user sees the vhost, but cannot access it
 		o["out_of_reach"] = true
 	}
 	return o
@@ -123,7 +123,7 @@ func putVHost(q *request, b *definitions.Object) (any, error) {
 	if err == nil && b.Has("tracing") && tracing != q.view.Tracing(name) {
 		_, err = q.node.Metadata.Administer(q.ctx, meta.TracingSet{VHost: name, On: tracing})
 	}
-	if err == nil && old == nil && q.operator.Rights == nil { // operator makes a vhost may use it, unless others say who may
+	if err == nil && old == nil && q.operator.Rights == nil { // an internal user gets full permissions on a vhost that it creates
 		_, err = q.node.Metadata.Administer(q.ctx, meta.PermissionSet{User: q.operator.Name, VHost: name, Configure: ".*", Write: ".*", Read: ".*"})
 	}
 	return v, err

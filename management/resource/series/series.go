@@ -1,5 +1,5 @@
-// Package series writes sampled statistics as RabbitMQ's HTTP API has them: a value with its rate,
-// its samples and their gaps.
+// Package series formats sampled statistics for RabbitMQ's HTTP API: a value with its rate, its samples and
+// their gaps.
 package series
 
 import (
@@ -11,8 +11,8 @@ import (
 // object is a resource of the API.
 type object = map[string]any
 
-// AddTrends puts numbers into an object with their rates and samples: what is counted of
-// messages into message_stats, if there is any, and all others beside it. Unknown values are omitted.
+// AddTrends adds statistics to an object, with their rates and samples. Message counters go into
+// message_stats, unless all are 0, and the others at the top level. Unknown values are omitted.
 func AddTrends(o object, t api.Trends, r *api.Ranges) {
 	if t == nil {
 		return
@@ -47,7 +47,7 @@ func AddPartialTotals(o object, t api.Trends) {
 	}
 }
 
-// withSums adds the numbers that are sums of others.
+// withSums adds the statistics that are sums of others.
 func withSums(t api.Trends) api.Trends {
 	all := api.Trends{}
 	for name, v := range t {
@@ -62,7 +62,7 @@ func withSums(t api.Trends) api.Trends {
 	return all
 }
 
-// details are the rate of a number, and its samples if they are requested, the latest first. Unknown
+// details returns the rate of a statistic, and its samples if they are requested, the latest first. Unknown
 // samples are omitted, and listed as gaps.
 func details(name string, t api.Trend, ranges *api.Ranges) object {
 	if !api.HasPast(name) {
@@ -108,8 +108,8 @@ type sample struct {
 	current   bool
 }
 
-// samplesOf returns the samples of a number, the latest first. The current value leads them if the
-// latest one can be older than a tick, or if there is none.
+// samplesOf returns the samples of a statistic, the latest first. The current value comes first if the latest
+// sample can be older than a tick, or if there is none.
 func samplesOf(name string, t api.Trend, ranges *api.Ranges) (all []sample) {
 	step, counter, past := ranges.Of(name).Step, !api.IsGauge(name), t.Past
 	for n := len(past) - 1; n >= 0 && t.Doubt.At(n) == api.NotSampled && (!counter || past[n] == 0); n-- {
@@ -155,7 +155,7 @@ func gapsOf(all []sample, stepMs int64) (gaps []object) {
 	return gaps
 }
 
-// AddState is Trends.AddState. As in RabbitMQ, the timestamp of a head that has none is null.
+// AddState is Trends.AddState. As in RabbitMQ, the timestamp is null if the head message has none.
 func AddState(o object, t api.Trends) {
 	if s := t.State(); s != nil && !s.HeadUnread {
 		o["head_message_timestamp"] = nil
