@@ -58,7 +58,7 @@ type plannedOp struct {
 	change meta.Op // for a metadata change
 	vhost  string
 	op     mq.Op // for a declaration
-	exists bool  // the binding exists; it is declared all the same, because the View may be stale
+	exists bool  // the binding exists; it is declared anyway, because the View may be stale
 }
 
 // read parses a file. The plan can be applied if no errors were recorded.
@@ -134,7 +134,7 @@ func (p *Plan) skip(r *record, format string, args ...any) {
 	p.LeftOut = append(p.LeftOut, fmt.Sprintf(format, args...)+fmt.Sprintf(" (line %d)", r.line))
 }
 
-// vhostOf is the vhost that a record is about, which must be there or planned.
+// vhostOf returns a record's vhost, which must exist or be planned.
 func (p *Plan) vhostOf(r *record) string {
 	name := p.vhost
 	if !p.forceVHost {
@@ -142,7 +142,7 @@ func (p *Plan) vhostOf(r *record) string {
 	}
 	if !p.hasVHost[name] && p.view.VHost(name) == nil {
 		r.faults.add(r.line, "%s: vhost '%s' exists neither in the cluster nor in the file", r.what, name)
-		p.hasVHost[name] = true // said once
+		p.hasVHost[name] = true // report the error only once
 	}
 	return name
 }
@@ -156,7 +156,7 @@ func (p *Plan) userOf(r *record) string {
 	return name
 }
 
-// planUser plans a user. What the file does not say of one that is there stays.
+// planUser plans a user. An existing user keeps the fields that the file omits.
 func (p *Plan) planUser(r *record) {
 	name := r.requiredText("name")
 	r.what = fmt.Sprintf("user '%s'", name)
@@ -178,7 +178,7 @@ func (p *Plan) planUser(r *record) {
 		op.PasswordHash, op.Algorithm = chosen.Hash, chosen.Algorithm
 	case hashed != "":
 		op.PasswordHash, op.Algorithm = hashed, p.algorithm(r, hashed)
-	case r.has("password_hash") && op.PasswordHash != "": // it says that there is none
+	case r.has("password_hash") && op.PasswordHash != "": // an empty hash removes the password
 		op.PasswordHash, op.Algorithm = "", ""
 	}
 	if old != nil && op.PasswordHash == old.PasswordHash && algorithmOrDefault((*meta.User)(&op).Password()) == algorithmOrDefault(old.Password()) {
@@ -198,8 +198,8 @@ func (p *Plan) planUser(r *record) {
 	}
 }
 
-// algorithm is how a password was hashed. Old files do not say so, but the length
-// of what the hash has behind its salt does.
+// algorithm returns the algorithm of a password hash. Old files omit it, so it is inferred from the hash's
+// length.
 func (p *Plan) algorithm(r *record, hashed string) string {
 	if _, err := base64.StdEncoding.DecodeString(hashed); err != nil {
 		r.addTypeError("password_hash", "in base64, as printed by hash_password")
@@ -211,7 +211,7 @@ func (p *Plan) algorithm(r *record, hashed string) string {
 	return name
 }
 
-// limits are whole numbers by their names.
+// limits parses an object of integer limits.
 func (p *Plan) limits(r *record, key string, known []string) map[string]int64 {
 	object := r.object(key)
 	limits := map[string]int64{}
@@ -229,11 +229,11 @@ func (p *Plan) limits(r *record, key string, known []string) map[string]int64 {
 	return limits
 }
 
-// addLimits plans limits beside those that are there.
+// addLimits plans limits in addition to the existing ones.
 func (p *Plan) addLimits(to *[]plannedOp, r *record, what, setting string, limits map[string]int64) {
 	all := map[string]int64{}
 	if text, ok := p.view.Setting(setting); ok {
-		_ = json.Unmarshal([]byte(text), &all) // it was written by putLimits
+		_ = json.Unmarshal([]byte(text), &all) // written by PutLimits
 	}
 	before := maps.Clone(all)
 	if maps.Copy(all, limits); maps.Equal(all, before) {
@@ -247,8 +247,8 @@ func (p *Plan) addLimits(to *[]plannedOp, r *record, what, setting string, limit
 	p.planChange(to, r, what, op)
 }
 
-// NewTags are the tags that a vhost has after others are given to it: its protection is among them
-// here, and not in RabbitMQ, whose clients do not send it again.
+// NewTags returns the tags of a vhost after an update. Warren stores the deletion protection as a tag and
+// RabbitMQ does not, so clients do not resend it, and it is preserved here.
 func NewTags(old *meta.VHost, given []string) []string {
 	if old != nil && old.Protected() && !slices.Contains(given, meta.ProtectedTag) {
 		return append(given, meta.ProtectedTag)
@@ -256,7 +256,7 @@ func NewTags(old *meta.VHost, given []string) []string {
 	return given
 }
 
-// planVHost plans a vhost. Newer files have what is said of it in its metadata.
+// planVHost plans a vhost. Newer files have its properties in the field "metadata".
 func (p *Plan) planVHost(r *record) {
 	name := r.requiredText("name")
 	r.what = fmt.Sprintf("vhost '%s'", name)
@@ -309,8 +309,7 @@ func (p *Plan) planTopicPermission(r *record) {
 	}
 }
 
-// planParameter plans a parameter of a component. Those of features that are not here
-// are left out.
+// planParameter plans a runtime parameter. Those of unsupported components are skipped.
 func (p *Plan) planParameter(r *record) {
 	component, name := r.requiredText("component"), r.requiredText("name")
 	r.what = fmt.Sprintf("parameter '%s' of component '%s'", name, component)
@@ -357,11 +356,11 @@ func sameJSON(text string, marshalled []byte) bool {
 	return err == nil && bytes.Equal(b, marshalled)
 }
 
-// isUnsupportedPolicyKey reports whether a key of a policy is of a feature that RabbitMQ has, or
-// had, and that is not here: a queue is replicated without being asked, say.
+// isUnsupportedPolicyKey reports whether a policy key belongs to a current or former RabbitMQ feature that
+// Warren lacks or does not need, such as mirroring.
 func isUnsupportedPolicyKey(key string) bool {
 	for _, feature := range []string{"ha-", "stream-", "shards-", "queue-master-", "target-group-", "initial-cluster-", "max-age", "message-interceptor",
-		"consumer-disconnected-", "routing-key"} { // the last is that of shards
+		"consumer-disconnected-", "routing-key"} { // the last belongs to the sharding plugin
 		if strings.HasPrefix(key, feature) {
 			return true
 		}
@@ -381,7 +380,8 @@ func (p *Plan) planPolicy(r *record, name, vhost string, operator bool, given mq
 	policy.Definition, policy.Given = annotate(p.view, r.table("definition"), "", given)
 	var unknown []string
 	policy.Definition = slices.DeleteFunc(policy.Definition, func(f mq.Field) bool {
-		// A policy can be set with the keys of mirroring. They do nothing, but the policy hides those of lower priority.
+		// A policy can be set with mirroring keys. They have no effect, but the policy hides those of lower
+		// priority.
 		drop := isUnsupportedPolicyKey(f.Key) && (!p.fromWarren || operator || !strings.HasPrefix(f.Key, "ha-"))
 		if queuearg.PolicyKey(f.Key).Support == queuearg.StreamsOnly && !operator {
 			drop = p.view.Level() < meta.LevelStreams
@@ -409,16 +409,15 @@ func (p *Plan) planPolicy(r *record, name, vhost string, operator bool, given mq
 	}
 }
 
-// newObjectKey is the place of a queue or an exchange, and false if that is the server's
-// own, or there.
+// newObjectKey returns the key of a queue or an exchange, and whether it neither exists nor is planned
+// already.
 func (p *Plan) newObjectKey(r *record, kind string, has map[objectKey]mq.Op, exists func(objectKey) bool) (objectKey, bool) {
 	key := objectKey{name: r.requiredText("name"), vhost: p.vhostOf(r)}
 	r.what = fmt.Sprintf("%s '%s' in vhost '%s'", kind, key.name, key.vhost)
 	return key, has[key] == nil && !exists(key)
 }
 
-// planDeclaration plans a queue or an exchange that is to be at a place. It is left out if it needs a
-// feature that is not here.
+// planDeclaration plans a queue or an exchange. It is skipped if it needs an unsupported feature.
 func (p *Plan) planDeclaration(r *record, all *[]plannedOp, has map[objectKey]mq.Op, key objectKey, op mq.Op) {
 	err := p.cluster.CheckDeclaration(key.vhost, op)
 	var refused *mq.Error

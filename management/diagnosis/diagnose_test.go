@@ -102,11 +102,11 @@ func TestClusterFindings(t *testing.T) {
 			"critical: node2 has a memory alarm: it uses 1.5 GiB of 1 GiB. Publishers are blocked.", "critical memory_alarm: = $ warren ctl status --memory",
 			"critical disk_alarm: node3 has a disk alarm: 1 MiB are free, and the limit is 50 MiB. Publishers are blocked.",
 			"warning maintenance: node1 is in maintenance mode and accepts no clients. $ warren ctl revive"}},
-		{"others than monitors see only alarms", 3, func(s *State) { s.Monitor, s.Nodes[0].DiskAlarm = false, true; s.stopNode(3, 30) }, []string{
+		{"non-monitoring users see only alarms", 3, func(s *State) { s.Monitor, s.Nodes[0].DiskAlarm = false, true; s.stopNode(3, 30) }, []string{
 			"critical: node1 has a disk alarm. Publishers are blocked.", "critical disk_alarm: ="}},
-		{"a silent node", 3, func(s *State) { s.Nodes = s.Nodes[:2] }, []string{
+		{"an unresponsive node", 3, func(s *State) { s.Nodes = s.Nodes[:2] }, []string{
 			"warning: node3 is connected but did not respond in time. Findings about its queues may be missing.", "warning node_unresponsive: ="}},
-		{"outboxes that do not move", 3, func(s *State) {
+		{"stalled outboxes", 3, func(s *State) {
 			s.Nodes[0].Stats.Outboxes = []api.OutboxStats{{Group: 1, Bytes: 1 << 20, Oldest: 45 * time.Second}, {Group: 2, Bytes: 1 << 20, Oldest: time.Second}}
 		}, []string{"critical: node1 has waited 45 s for 1 group to store 1 MiB of messages and acknowledgements.", "critical outbox_stalled: = $ warren ctl status"}},
 		{"damage and an open port", 3, func(s *State) {
