@@ -36,7 +36,7 @@ func parsesAs(object json.RawMessage, t mq.Table) bool {
 	if err != nil {
 		return false
 	}
-	r := record{fields: map[string]jsonValue{"arguments": p}, faults: &errorList{}}
+	r := record{fields: map[string]jsonValue{"arguments": p}, errs: &errorList{}}
 	want := slices.SortedStableFunc(slices.Values(t), func(a, b mq.Field) int { return strings.Compare(a.Key, b.Key) })
 	return bytes.Equal(fieldtable.Append(nil, r.table("arguments")), fieldtable.Append(nil, want))
 }

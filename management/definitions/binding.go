@@ -40,7 +40,7 @@ func (p *Plan) planBinding(r *record) {
 		return
 	}
 	if err := p.cluster.CheckBinding(x, &b, q); err != nil {
-		p.faults.add(r.line, "%s: %v", r.what, err)
+		p.errs.add(r.line, "%s: %v", r.what, err)
 		return
 	}
 	if b.Key != "" {

@@ -94,8 +94,8 @@ func read(file []byte, p *Plan) (*Plan, error) {
 	if err := p.read(text); err != nil {
 		return nil, api.Refused(api.ExitData, "Failed to parse the definitions: %v", err)
 	}
-	if len(p.faults) > 0 {
-		return nil, api.Refused(api.ExitData, "%s\nNothing was changed.", joinErrors(p.faults))
+	if len(p.errs) > 0 {
+		return nil, api.Refused(api.ExitData, "%s\nNothing was changed.", joinErrors(p.errs))
 	}
 	return p, nil
 }

@@ -104,7 +104,7 @@ func (p *Plan) planLink(r *record, component, name string) {
 			p.HeldLinks = append(p.HeldLinks, r.what)
 			p.skip(r, "%s: %s", r.what, text)
 		} else {
-			p.faults.add(r.line, "%s: %s", r.what, text)
+			p.errs.add(r.line, "%s: %s", r.what, text)
 		}
 		return
 	}

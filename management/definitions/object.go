@@ -14,13 +14,13 @@ import (
 // file.
 type Object struct {
 	record
-	found errorList
+	ownErrs errorList
 }
 
 // ParseObject reads an object. An empty text, "" and null stand for an empty object.
 func ParseObject(text []byte) (*Object, error) {
 	o := &Object{record: record{line: 1, what: "body"}}
-	o.faults = &o.found
+	o.errs = &o.ownErrs
 	if t := strings.TrimSpace(string(text)); t == "" || t == `""` || t == "null" {
 		return o, nil
 	}
@@ -48,7 +48,7 @@ func (o *Object) Table(key string) mq.Table              { return o.table(key) }
 
 // Object returns a nested object. Its errors are recorded in o.
 func (o *Object) Object(key string) *Object {
-	return &Object{record: record{line: 1, what: key, fields: o.object(key), faults: o.faults}}
+	return &Object{record: record{line: 1, what: key, fields: o.object(key), errs: o.errs}}
 }
 
 // ShortString returns a string of at most 255 bytes, such as a routing key.
@@ -64,7 +64,7 @@ func (o *Object) Needed(key string) string {
 func (o *Object) Must(keys ...string) {
 	for _, key := range keys {
 		if _, ok := o.fields[key]; !ok {
-			o.found = append(o.found, fmt.Sprintf("[{key_missing,<<\"%s\">>}]", key))
+			o.ownErrs = append(o.ownErrs, fmt.Sprintf("[{key_missing,<<\"%s\">>}]", key))
 		}
 	}
 }
@@ -80,8 +80,8 @@ func (o *Object) JSON(key string) string {
 
 // Err returns the errors recorded for the values that were read.
 func (o *Object) Err() error {
-	if len(o.found) == 0 {
+	if len(o.ownErrs) == 0 {
 		return nil
 	}
-	return api.Refused(api.ExitData, "%s", joinErrors(o.found))
+	return api.Refused(api.ExitData, "%s", joinErrors(o.ownErrs))
 }

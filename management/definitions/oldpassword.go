@@ -70,7 +70,7 @@ func (p *Plan) planOldPassword(r *record, user string, passwordChanged bool) {
 	if !r.has("old_password") {
 		return
 	}
-	nested := &record{line: r.line, fields: r.object("old_password"), faults: r.faults, what: "old password of " + r.what}
+	nested := &record{line: r.line, fields: r.object("old_password"), errs: r.errs, what: "old password of " + r.what}
 	op := meta.OldPasswordPut{OldPassword: meta.OldPassword{User: user}}
 	if op.Hash = nested.requiredText("password_hash"); op.Hash == "" {
 		return

@@ -35,7 +35,7 @@ type Plan struct {
 	HeldLinks []string
 	// SkippedStreams is set if streams, or keys of their policies, are skipped because of the feature level.
 	HeldStreams bool
-	faults      errorList
+	errs        errorList
 
 	adminChanges                []plannedOp // users, vhosts, permissions, policies and global parameters
 	exchanges, queues, bindings []plannedOp
@@ -90,18 +90,18 @@ func (p *Plan) read(text string) error {
 		{"exchanges", "exchange", p.planExchange}, {"queues", "queue", p.planQueue}, {"bindings", "binding", p.planBinding},
 	} {
 		if !sections[s.name].isList() {
-			p.faults.add(sections[s.name].ends, "'%s' must be a list", s.name)
+			p.errs.add(sections[s.name].ends, "'%s' must be a list", s.name)
 		}
 		i := 0
 		for item, err := range sections[s.name].entries(limit) {
-			if err != nil || len(p.faults) >= errorsMax {
+			if err != nil || len(p.errs) >= errorsMax {
 				return err
 			}
 			i++
-			r := &record{line: item.line, faults: &p.faults, what: fmt.Sprintf("%s %d", s.singular, i), stored: p.backup}
+			r := &record{line: item.line, errs: &p.errs, what: fmt.Sprintf("%s %d", s.singular, i), stored: p.backup}
 			var ok bool
 			if r.fields, ok = item.v.(map[string]jsonValue); !ok {
-				p.faults.add(item.line, "%s: not an object", r.what)
+				p.errs.add(item.line, "%s: not an object", r.what)
 				continue
 			}
 			s.plan(r)
@@ -124,7 +124,7 @@ func (p *Plan) planAdminChange(r *record, what string, op meta.Op) {
 
 func (p *Plan) planChange(all *[]plannedOp, r *record, what string, op meta.Op) {
 	if err := p.cluster.CheckChange(op); err != nil {
-		p.faults.add(r.line, "%s: %v", what, err)
+		p.errs.add(r.line, "%s: %v", what, err)
 		return
 	}
 	*all = append(*all, plannedOp{what: what, change: op})
@@ -141,7 +141,7 @@ func (p *Plan) vhostOf(r *record) string {
 		name = r.text("vhost", p.vhost)
 	}
 	if !p.hasVHost[name] && p.view.VHost(name) == nil {
-		r.faults.add(r.line, "%s: vhost '%s' exists neither in the cluster nor in the file", r.what, name)
+		r.errs.add(r.line, "%s: vhost '%s' exists neither in the cluster nor in the file", r.what, name)
 		p.hasVHost[name] = true // report the error only once
 	}
 	return name
@@ -150,7 +150,7 @@ func (p *Plan) vhostOf(r *record) string {
 func (p *Plan) userOf(r *record) string {
 	name := r.requiredText("user")
 	if !p.hasUser[name] && p.view.User(name) == nil && name != "" {
-		r.faults.add(r.line, "%s: user '%s' exists neither in the cluster nor in the file", r.what, name)
+		r.errs.add(r.line, "%s: user '%s' exists neither in the cluster nor in the file", r.what, name)
 		p.hasUser[name] = true
 	}
 	return name
@@ -173,7 +173,7 @@ func (p *Plan) planUser(r *record) {
 	case password != "":
 		chosen, err := p.cluster.Passwords().Again((*meta.User)(&op).Password(), password)
 		if err != nil {
-			p.faults.add(r.line, "%s: %v", r.what, err)
+			p.errs.add(r.line, "%s: %v", r.what, err)
 		}
 		op.PasswordHash, op.Algorithm = chosen.Hash, chosen.Algorithm
 	case hashed != "":
@@ -221,7 +221,7 @@ func (p *Plan) limits(r *record, key string, known []string) map[string]int64 {
 		case !slices.Contains(known, name):
 			p.skip(r, "limit '%s' of %s: Warren does not support this limit", name, r.what)
 		case !ok:
-			p.faults.add(object[name].line, "%s: limit '%s' must be an integer", r.what, name)
+			p.errs.add(object[name].line, "%s: limit '%s' must be an integer", r.what, name)
 		default:
 			limits[name] = n
 		}
@@ -241,7 +241,7 @@ func (p *Plan) addLimits(to *[]plannedOp, r *record, what, setting string, limit
 	}
 	op, err := PutLimits(setting, all)
 	if err != nil {
-		p.faults.add(r.line, "%s: %v", what, err)
+		p.errs.add(r.line, "%s: %v", what, err)
 		return
 	}
 	p.planChange(to, r, what, op)
@@ -261,7 +261,7 @@ func (p *Plan) planVHost(r *record) {
 	name := r.requiredText("name")
 	r.what = fmt.Sprintf("vhost '%s'", name)
 	p.hasVHost[name] = true
-	props := &record{line: r.line, fields: maps.Clone(r.object("metadata")), faults: r.faults, what: r.what}
+	props := &record{line: r.line, fields: maps.Clone(r.object("metadata")), errs: r.errs, what: r.what}
 	if props.fields == nil {
 		props.fields = map[string]jsonValue{}
 	}
@@ -322,7 +322,7 @@ func (p *Plan) planParameter(r *record) {
 			p.addLimits(&p.vhostLimits, r, fmt.Sprintf("limits of vhost '%s'", vhost), meta.VHostLimits(vhost), limits)
 		}
 	case component == PolicyComponent:
-		nested := &record{line: r.line, fields: r.object("value"), faults: r.faults, what: r.what}
+		nested := &record{line: r.line, fields: r.object("value"), errs: r.errs, what: r.what}
 		p.planPolicy(nested, name, p.vhostOf(r), true, r.table(givenField))
 	default:
 		p.skip(r, "%s: Warren does not support this component", r.what)
@@ -333,12 +333,12 @@ func (p *Plan) planGlobalParameter(r *record) {
 	name := r.requiredText("name")
 	r.what = fmt.Sprintf("global parameter '%s'", name)
 	if !r.has("value") {
-		p.faults.add(r.line, "%s: no value given", r.what)
+		p.errs.add(r.line, "%s: no value given", r.what)
 		return
 	}
 	value, err := json.Marshal(plainJSON(r.fields["value"]))
 	if err != nil {
-		p.faults.add(r.line, "%s: %v", r.what, err)
+		p.errs.add(r.line, "%s: %v", r.what, err)
 		return
 	}
 	if current, ok := p.view.Setting(meta.GlobalParameter(name)); !ok || !sameJSON(current, value) {
@@ -425,7 +425,7 @@ func (p *Plan) planDeclaration(r *record, all *[]plannedOp, has map[objectKey]mq
 	case errors.As(err, &refused) && refused.Code == mq.NotImplemented:
 		p.skip(r, "%s: %s", r.what, refused.Text)
 	case err != nil:
-		p.faults.add(r.line, "%s: %v", r.what, err)
+		p.errs.add(r.line, "%s: %v", r.what, err)
 	default:
 		*all, has[key] = append(*all, plannedOp{what: r.what, vhost: key.vhost, op: op}), op
 	}

@@ -19,7 +19,7 @@ import (
 type record struct {
 	line   int
 	fields map[string]jsonValue
-	faults *errorList
+	errs   *errorList
 	what   string // describes the record in errors
 	stored bool   // it comes from a cluster's state, so limits on new input do not apply
 }
@@ -44,7 +44,7 @@ func (r *record) has(key string) bool { return r.fields[key].v != nil }
 
 func (r *record) addTypeError(key, want string) {
 	p := r.fields[key]
-	r.faults.add(max(r.line, p.line), "%s: '%s' must be %s", r.what, key, want)
+	r.errs.add(max(r.line, p.line), "%s: '%s' must be %s", r.what, key, want)
 }
 
 // text returns a string value, or fallback if the key is missing.
@@ -73,7 +73,7 @@ func (r *record) shortString(key string) string {
 // requiredText returns a string, and records an error if it is missing.
 func (r *record) requiredText(key string) string {
 	if !r.has(key) {
-		r.faults.add(r.line, "%s: '%s' is missing", r.what, key)
+		r.errs.add(r.line, "%s: '%s' is missing", r.what, key)
 	}
 	return r.text(key, "")
 }
