@@ -98,7 +98,7 @@ func damaged(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", errDamaged, fmt.Sprintf(format, args...))
 }
 
-// QueueKind tells whether stored messages belong to a client's queue, a stream or an exchange.
+// QueueKind specifies whether stored messages belong to a client's queue, a stream or an exchange.
 type Keeps uint8
 
 // The values of QueueKind.

@@ -15,8 +15,8 @@ import (
 type Mover interface {
 	// BeginMove checks the caller's permissions.
 	BeginMove(ctx context.Context, by api.Caller, q *meta.Queue, o api.MoveOrder) (id string, err error)
-	// Moves returns the running and recent moves of all nodes that respond. Move returns one of them,
-	// and also knows a move whose node has stopped. CancelMove reports whether the move's node was reached.
+	// Moves returns the running and recent moves of all nodes that respond. Move returns one of them, even if
+	// its node has stopped. CancelMove reports whether the move's node was reached.
 	Moves(ctx context.Context) []api.Move
 	Move(ctx context.Context, id string) (m api.Move, known bool)
 	CancelMove(ctx context.Context, id string) bool

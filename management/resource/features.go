@@ -117,7 +117,7 @@ func changeReplica(add bool) func(*request) (any, error) {
 	}
 }
 
-// quorumStatus shows the replicas of a queue's group, as this node knows them.
+// quorumStatus returns this node's view of the replicas of a queue's group.
 func quorumStatus(q *request, x *meta.Queue) (any, error) {
 	if !x.Durable || queueType(x) != "quorum" {
 		return &failedCheck{object{"status": "failed", "reason": queueType(x) + "_queue_not_supported"}}, nil

@@ -21,7 +21,7 @@ func TestOverviewConfiguredLabels(t *testing.T) {
 	}
 }
 
-// degradedNode is a node that knows 30 ready messages, and lacks those of 12 queues.
+// degradedNode reports 30 ready messages, and lacks the counts of 12 queues.
 type degradedNode struct{ *managementtest.Node }
 
 func (degradedNode) Trends(_ context.Context, refs []api.ObjectRef, _ api.Ranges) (all []api.Trends) {
