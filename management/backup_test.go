@@ -225,7 +225,8 @@ func TestBackupRequiresAdministrator(t *testing.T) {
 		r.RemoteAddr = localAddr
 		r.SetBasicAuth("ann", "ann")
 		w := httptest.NewRecorder()
-		if NewServer(sourceOf(n), "0.1.0", slog.New(slog.DiscardHandler)).handler.ServeHTTP(w, r); w.Code != 401 {
+		NewServer(sourceOf(n), "0.1.0", slog.New(slog.DiscardHandler)).handler.ServeHTTP(w, r)
+		if w.Code != 401 {
 			t.Errorf("%s: %d %s", name, w.Code, w.Body)
 		}
 	}

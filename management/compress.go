@@ -64,7 +64,8 @@ func (c *compressor) WriteHeader(code int) { c.code = cmp.Or(c.code, code) }
 
 // Write sends a part of the body.
 func (c *compressor) Write(b []byte) (int, error) {
-	if c.sendHeader(len(b)); c.gzip != nil {
+	c.sendHeader(len(b))
+	if c.gzip != nil {
 		return c.gzip.Write(b)
 	}
 	return c.ResponseWriter.Write(b)
@@ -98,7 +99,8 @@ func (c *compressor) sendHeader(size int) {
 
 // finish ends the response.
 func (c *compressor) finish() {
-	if c.sendHeader(0); c.gzip != nil {
+	c.sendHeader(0)
+	if c.gzip != nil {
 		_ = c.gzip.Close() // fails only if the client disconnected
 	}
 }
@@ -113,7 +115,8 @@ func (c *compressor) release() {
 
 // FlushError sends what has been written, for http.ResponseController.
 func (c *compressor) FlushError() error {
-	if c.sendHeader(0); c.gzip != nil {
+	c.sendHeader(0)
+	if c.gzip != nil {
 		if err := c.gzip.Flush(); err != nil {
 			return err
 		}

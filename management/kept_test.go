@@ -58,7 +58,8 @@ func TestExternalSessionKeepsIdentity(t *testing.T) {
 		t.Errorf("another login leaves %d cookies", len(v.cookies))
 	}
 	v.request("POST", sessionPath, `{"username":"guest","password":"`+token+`"}`)
-	if v.request("DELETE", sessionPath, ""); len(v.cookies) != 0 {
+	v.request("DELETE", sessionPath, "")
+	if len(v.cookies) != 0 {
 		t.Errorf("a logout leaves %d cookies", len(v.cookies))
 	}
 }
@@ -72,12 +73,14 @@ func TestExternalSessionClearedOnRefusal(t *testing.T) {
 		"only another backend responds": &mq.Error{Code: mq.AccessRefused, Undecided: true},
 	} {
 		v.node.LoginErr = err
-		if v.wantStatus(503, what); len(v.cookies) == 0 {
+		v.wantStatus(503, what)
+		if len(v.cookies) == 0 {
 			t.Fatalf("%s: session ended without a definite refusal", what)
 		}
 	}
 	v.node.LoginErr = nil
-	if v.wantStatus(401, "user removed from the backend"); len(v.cookies) != 0 {
+	v.wantStatus(401, "user removed from the backend")
+	if len(v.cookies) != 0 {
 		t.Errorf("%d cookies remain, want none", len(v.cookies))
 	}
 }

@@ -181,7 +181,8 @@ func TestLocalCLIChangesProtectedUser(t *testing.T) {
 	n := newBrowser(t).node
 	n.Secret = "s"
 	n.Apply(meta.UserPut{Name: "root", Tags: []string{"protected"}})
-	if do(t, n, "delete_user", "root"); n.View().User("root") != nil {
+	do(t, n, "delete_user", "root")
+	if n.View().User("root") != nil {
 		t.Error("the user was not deleted")
 	}
 }

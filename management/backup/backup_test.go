@@ -118,7 +118,8 @@ func TestRestorePreservesRemainingTTL(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got.Renew(100_000); got.Queue.Name != queues[i].Name || got.ID != r.ID || len(got.Messages) != 1 || got.Messages[0].ExpiryMs != want {
+		got.Renew(100_000)
+		if got.Queue.Name != queues[i].Name || got.ID != r.ID || len(got.Messages) != 1 || got.Messages[0].ExpiryMs != want {
 			t.Errorf("got %+v, want it to expire at %d", got, want)
 		}
 		if _, err := ReadPiece(p.Bytes()[:len(p.Bytes())-1]); err == nil {

@@ -203,7 +203,8 @@ func (b *Budget) await(ctx context.Context, charge func() bool) error {
 func (b *Budget) release(refund func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if refund(); b.freed != nil {
+	refund()
+	if b.freed != nil {
 		close(b.freed)
 		b.freed = nil
 	}

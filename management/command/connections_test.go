@@ -41,7 +41,8 @@ func TestListAndCloseConnections(t *testing.T) {
 		t.Errorf("message = %q, want close attempts on %d connections", m, inVHost)
 	}
 	n.Closed = nil
-	if n.Do(t, "close_all_connections", "bye", "--global=true", "--limit=1"); len(n.Closed) != 1 {
+	n.Do(t, "close_all_connections", "bye", "--global=true", "--limit=1")
+	if len(n.Closed) != 1 {
 		t.Errorf("closed %q, want one connection", n.Closed)
 	}
 }

@@ -236,7 +236,8 @@ func (p *Plan) addLimits(to *[]plannedOp, r *record, what, setting string, limit
 		_ = json.Unmarshal([]byte(text), &all) // written by PutLimits
 	}
 	before := maps.Clone(all)
-	if maps.Copy(all, limits); maps.Equal(all, before) {
+	maps.Copy(all, limits)
+	if maps.Equal(all, before) {
 		return
 	}
 	op, err := PutLimits(setting, all)

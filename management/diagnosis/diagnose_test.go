@@ -140,10 +140,12 @@ func TestForgetNodeAdvisedOnlyWithMajority(t *testing.T) {
 		return slices.ContainsFunc(Diagnose(s).Findings, func(f Finding) bool { return strings.Contains(f.Advice+f.Command, "forget_cluster_node") })
 	}
 	s := healthyState(3)
-	if s.stopNode(3, 30); !mentions(s) {
+	s.stopNode(3, 30)
+	if !mentions(s) {
 		t.Error("with a majority, the advice lacks forget_cluster_node")
 	}
-	if s.stopNode(2, 3); mentions(s) {
+	s.stopNode(2, 3)
+	if mentions(s) {
 		t.Error("without a majority, the advice has forget_cluster_node")
 	}
 }
@@ -211,7 +213,8 @@ func TestHeadlineCountsOmittedFindings(t *testing.T) {
 		t.Errorf("got %s, want %s", got, want)
 	}
 	var text strings.Builder
-	if r.Print(&text, strings.Clone); !strings.Contains(text.String(), "and 93 more of the kind no_consumer") {
+	r.Print(&text, strings.Clone)
+	if !strings.Contains(text.String(), "and 93 more of the kind no_consumer") {
 		t.Errorf("the printed report does not count the rest:\n%s", &text)
 	}
 }

@@ -176,7 +176,8 @@ func TestRequestAndPauseLimits(t *testing.T) {
 			t.Errorf("closed after the first request: %v, after the second: %v", first.Close, second.Close)
 		}
 		began := time.Now()
-		if io.Copy(io.Discard, s.send(partialRequest)); time.Since(began) != 3*time.Second {
+		io.Copy(io.Discard, s.send(partialRequest))
+		if time.Since(began) != 3*time.Second {
 			t.Errorf("a stalled body was cut off after %v, want 3s", time.Since(began))
 		}
 	})

@@ -61,7 +61,8 @@ func TestSchemasMatchGoTypes(t *testing.T) {
 			}
 		}
 		slices.Sort(documented)
-		if slices.Sort(encoded); !slices.Equal(documented, encoded) {
+		slices.Sort(encoded)
+		if !slices.Equal(documented, encoded) {
 			t.Errorf("%s has the fields %v, but %v has %v", name, documented, typ, encoded)
 		}
 	}

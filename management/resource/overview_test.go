@@ -51,10 +51,12 @@ func TestUnknownTotalsOmitted(t *testing.T) {
 func TestFormerLeaderCountsOmitted(t *testing.T) {
 	former := api.Trends{"messages_ready": {Doubt: api.Doubt{Now: api.NoLeader}}}
 	o := object{}
-	if series.AddTrends(o, former, &api.Ranges{}); o["messages_ready"] != nil || o["messages"] != nil {
+	series.AddTrends(o, former, &api.Ranges{})
+	if o["messages_ready"] != nil || o["messages"] != nil {
 		t.Errorf("without a leader: %v", o)
 	}
-	if series.AddTrends(o, former.Add(api.Trends{"messages_ready": {Now: 7}, "consumers": {}}), &api.Ranges{}); o["messages"] != int64(7) {
+	series.AddTrends(o, former.Add(api.Trends{"messages_ready": {Now: 7}, "consumers": {}}), &api.Ranges{})
+	if o["messages"] != int64(7) {
 		t.Errorf("with the leader's report: %v", o)
 	}
 }
