@@ -33,12 +33,12 @@ const (
 // The kinds of records. The order is: definitions, then streams and queues, each followed by its parts or
 // messages, then the end record.
 const (
-	kindDefinitions = 1 // a definitions file, in JSON
-	kindQueue       = 2 // a Queue
-	kindMessage     = 3 // an mq.Stored with its content
-	kindEnd         = 4 // u64 message count | SHA-256 of everything before this record
-	kindAborted     = 5 // replaces the end record, and holds the error text
-	kindPart        = 6 // a stream.Part
+	recordDefinitions = 1 // a definitions file, in JSON
+	recordQueue       = 2 // a Queue
+	recordMessage     = 3 // an mq.Stored with its content
+	recordEnd         = 4 // u64 message count | SHA-256 of everything before this record
+	recordAborted     = 5 // replaces the end record, and holds the error text
+	recordPart        = 6 // a stream.Part
 )
 
 // Header is the start of a backup.
@@ -115,9 +115,9 @@ func (k Keeps) OfClient() bool { return k == KeepsOwn || k == KeepsStream }
 // recordKind returns the kind of the records that follow the queue's.
 func (k Keeps) recordKind() byte {
 	if k == KeepsStream {
-		return kindPart
+		return recordPart
 	}
-	return kindMessage
+	return recordMessage
 }
 
 // Queue identifies the source of the messages that follow it.

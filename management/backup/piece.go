@@ -25,19 +25,19 @@ const (
 
 // NewPiece starts a piece for a queue's messages.
 func NewPiece(h *Head, q *Queue) *Piece {
-	return &Piece{b: appendRecord(h.append(nil), kindQueue, q.append)}
+	return &Piece{b: appendRecord(h.append(nil), recordQueue, q.append)}
 }
 
 // Add adds the next message.
 func (p *Piece) Add(m *mq.Stored) {
-	p.b = appendRecord(p.b, kindMessage, func(b []byte) []byte { return append(m.AppendHead(b), m.Content...) })
+	p.b = appendRecord(p.b, recordMessage, func(b []byte) []byte { return append(m.AppendHead(b), m.Content...) })
 	p.Messages++
 	p.Records++
 }
 
 // AddPart adds the next part of a stream.
 func (p *Piece) AddPart(part stream.Part) {
-	p.b = appendRecord(p.b, kindPart, part.Append)
+	p.b = appendRecord(p.b, recordPart, part.Append)
 	p.Messages += part.Messages()
 	p.Records++
 }
@@ -62,7 +62,7 @@ func ReadPiece(b []byte) (*Taken, error) {
 	t := &Taken{Head: h}
 	b = b[headerBytes:]
 	var parts partReader
-	for wanted := byte(kindQueue); len(b) > 0; wanted = t.Queue.Keeps.recordKind() {
+	for wanted := byte(recordQueue); len(b) > 0; wanted = t.Queue.Keeps.recordKind() {
 		if len(b) < recordHeaderBytes+checksumBytes {
 			return nil, damaged("it is truncated")
 		}
@@ -75,13 +75,13 @@ func ReadPiece(b []byte) (*Taken, error) {
 		}
 		payload := b[recordHeaderBytes:end:end]
 		switch kind {
-		case kindQueue:
+		case recordQueue:
 			t.Queue, err = h.readQueue(payload)
-		case kindMessage:
+		case recordMessage:
 			var m mq.Stored
 			m, err = readMessage(payload)
 			t.Messages = append(t.Messages, m)
-		case kindPart:
+		case recordPart:
 			var p stream.Part
 			p, err = parts.read(payload)
 			t.Parts = append(t.Parts, p)

@@ -72,9 +72,9 @@ func (r *Reader) Next() (x Record, err error) {
 		return x, damaged("checksum mismatch in a record")
 	}
 	switch kind {
-	case kindEnd:
+	case recordEnd:
 		return x, r.verifyEnd(payload)
-	case kindAborted:
+	case recordAborted:
 		return x, fmt.Errorf("the backup was not completed: %s", payload)
 	}
 	r.sum.Write(head)
@@ -86,13 +86,13 @@ func (r *Reader) Next() (x Record, err error) {
 // expects reports whether a record of a kind may come next.
 func (r *Reader) expects(kind byte) bool {
 	switch kind {
-	case kindDefinitions:
+	case recordDefinitions:
 		return r.prevKind == 0
-	case kindAborted:
+	case recordAborted:
 		return true
-	case kindQueue, kindEnd:
+	case recordQueue, recordEnd:
 		return r.prevKind != 0
-	case kindMessage, kindPart:
+	case recordMessage, recordPart:
 		return kind == r.contents
 	}
 	return false
@@ -100,18 +100,18 @@ func (r *Reader) expects(kind byte) bool {
 
 func (r *Reader) record(kind byte, payload []byte) (x Record, err error) {
 	switch kind {
-	case kindDefinitions:
+	case recordDefinitions:
 		x.Definitions = payload
-	case kindQueue:
+	case recordQueue:
 		var q Queue
 		q, err = r.readQueue(payload)
 		x.Queue, r.last, r.parts, r.contents = &q, 0, partReader{started: true}, q.Keeps.recordKind()
-	case kindPart:
+	case recordPart:
 		var p stream.Part
 		p, err = r.parts.read(payload)
 		x.Part = &p
 		r.messages += uint64(p.Messages())
-	case kindMessage:
+	case recordMessage:
 		var m mq.Stored
 		if m, err = readMessage(payload); err == nil && m.Seq <= r.last {
 			err = damaged("messages are not in order")

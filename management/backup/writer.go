@@ -40,29 +40,29 @@ func (h *Head) Writer(out io.Writer) *Writer {
 
 // Definitions adds the definitions file.
 func (w *Writer) Definitions(text []byte) error {
-	return w.record(kindDefinitions, func(b []byte) []byte { return append(b, text...) })
+	return w.record(recordDefinitions, func(b []byte) []byte { return append(b, text...) })
 }
 
 // Queue starts the messages of a queue.
-func (w *Writer) Queue(q *Queue) error { return w.record(kindQueue, q.append) }
+func (w *Writer) Queue(q *Queue) error { return w.record(recordQueue, q.append) }
 
 // Message adds the queue's next message.
 func (w *Writer) Message(m *mq.Stored) error {
 	w.messages++
-	return w.record(kindMessage, func(b []byte) []byte { return append(m.AppendHead(b), m.Content...) })
+	return w.record(recordMessage, func(b []byte) []byte { return append(m.AppendHead(b), m.Content...) })
 }
 
 // Part adds the stream's next part.
 func (w *Writer) Part(p stream.Part) error {
 	w.messages += uint64(p.Messages())
-	return w.record(kindPart, p.Append)
+	return w.record(recordPart, p.Append)
 }
 
 // End completes the backup, and returns its number of messages.
 func (w *Writer) End() (messages uint64, err error) {
 	w.flush()
 	sum := w.sum.Sum(nil)
-	if err := w.record(kindEnd, func(b []byte) []byte { return append(binary.LittleEndian.AppendUint64(b, w.messages), sum...) }); err != nil {
+	if err := w.record(recordEnd, func(b []byte) []byte { return append(binary.LittleEndian.AppendUint64(b, w.messages), sum...) }); err != nil {
 		return 0, err
 	}
 	w.flush()
@@ -71,7 +71,7 @@ func (w *Writer) End() (messages uint64, err error) {
 
 // Abort ends an incomplete backup with a record that holds the reason.
 func (w *Writer) Break(reason error) {
-	_ = w.record(kindAborted, func(b []byte) []byte { return append(b, reason.Error()...) })
+	_ = w.record(recordAborted, func(b []byte) []byte { return append(b, reason.Error()...) })
 	w.flush()
 }
 
