@@ -30,7 +30,7 @@ func (d *File) arguments(t mq.Table) arguments {
 	return a
 }
 
-// readsAs reports whether an import parses a JSON object as t, ignoring the order of keys.
+// parsesAs reports whether an import parses a JSON object as t, ignoring the order of keys.
 func parsesAs(object json.RawMessage, t mq.Table) bool {
 	p, err := readJSON(string(object))
 	if err != nil {
