@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestNoDataIsPassedOver(t *testing.T) {
+func TestDataNeverSkipsWrittenBytes(t *testing.T) {
 	const size, written = 1 << 20, 512 << 10
 	f, err := OS{}.Create(filepath.Join(t.TempDir(), "sparse"))
 	if err != nil {
@@ -22,15 +22,15 @@ func TestNoDataIsPassedOver(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, c := range []struct{ off, least, most int64 }{
+	for _, c := range []struct{ off, lo, hi int64 }{
 		{0, 0, written},
 		{written, written, written},
 		{written + 1, written + 1, end},
 		{end - 1, end - 1, end},
 		{end, end, end},
 	} {
-		if got, err := f.Data(c.off); err != nil || got < c.least || got > c.most {
-			t.Errorf("from %d on data begins at %d, %v; want %d to %d", c.off, got, err, c.least, c.most)
+		if got, err := f.Data(c.off); err != nil || got < c.lo || got > c.hi {
+			t.Errorf("from %d on data begins at %d, %v; want %d to %d", c.off, got, err, c.lo, c.hi)
 		}
 	}
 }

@@ -10,35 +10,35 @@ type Lagging struct {
 	MostSent   int64 // bytes that one WriteOut was about
 }
 
-type laggingFile struct {
+type recordedFile struct {
 	File
-	fs   *Lagging
-	sent int64
+	fs      *Lagging
+	flushed int64
 }
 
 // Create is FS.Create.
 func (l *Lagging) Create(name string) (File, error) {
 	f, err := l.Mem.Create(name)
-	return &laggingFile{File: f, fs: l}, err
+	return &recordedFile{File: f, fs: l}, err
 }
 
-func (f *laggingFile) WriteOut(from, to int64) error {
+func (f *recordedFile) WriteOut(from, to int64) error {
 	f.fs.MostSent = max(f.fs.MostSent, to-from)
-	if from <= f.sent {
-		f.sent = max(f.sent, to)
+	if from <= f.flushed {
+		f.flushed = max(f.flushed, to)
 	}
 	return f.File.WriteOut(from, to)
 }
 
-func (f *laggingFile) Sync() error {
+func (f *recordedFile) Sync() error {
 	size, err := f.Size()
 	f.fs.Syncs++
-	f.fs.MostSynced = max(f.fs.MostSynced, size-f.sent)
-	f.sent = size
+	f.fs.MostSynced = max(f.fs.MostSynced, size-f.flushed)
+	f.flushed = size
 	if err != nil {
 		return err
 	}
 	return f.File.Sync()
 }
 
-func (f *laggingFile) SyncData() error { return f.Sync() }
+func (f *recordedFile) SyncData() error { return f.Sync() }

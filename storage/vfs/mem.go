@@ -34,20 +34,20 @@ const (
 
 // Mem is a file system in memory that knows what is durable. Safe for concurrent use.
 type Mem struct {
-	mu     sync.Mutex
-	root   *node
-	held   int // files that are open
-	inject func(op Op, name string) error
+	mu        sync.Mutex
+	root      *node
+	openFiles int // files that are open
+	inject    func(op Op, name string) error
 }
 
 // node is a file or a folder.
 type node struct {
-	dir           bool
-	data, synced  []byte
-	unsynced      []span // the writes since the last sync, in their order
-	doomed        []span // writes that a failed sync has left behind, see memFile.Sync; before all in unsynced
-	emptied       bool   // since the last sync, before what is in unsynced
-	kids, durable map[string]*node
+	dir               bool
+	data, synced      []byte
+	unsynced          []span // the writes since the last sync, in their order
+	lost              []span // writes that a failed sync has left behind, see memFile.Sync; before all in unsynced
+	truncated         bool   // since the last sync, before what is in unsynced
+	children, durable map[string]*node
 }
 
 // span is what a write put where. It has bytes of its own: of two writes to one
@@ -61,7 +61,7 @@ type span struct {
 const sectorBytes = 512
 
 func newDir() *node {
-	return &node{dir: true, kids: map[string]*node{}, durable: map[string]*node{}}
+	return &node{dir: true, children: map[string]*node{}, durable: map[string]*node{}}
 }
 
 // NewMem returns an empty file system.
@@ -108,11 +108,11 @@ func (m *Mem) CrashTorn(r *rand.Rand) *Mem {
 	})
 }
 
-func (m *Mem) crash(name func() bool, keep func([]span) []span) *Mem {
+func (m *Mem) crash(keepName func() bool, keepWrites func([]span) []span) *Mem {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	c := crash{name: name, keep: keep, survivors: map[*node]*node{}}
-	return &Mem{root: c.node(m.root)}
+	c := crash{keepName: keepName, keepWrites: keepWrites, survivors: map[*node]*node{}}
+	return &Mem{root: c.recoverNode(m.root)}
 }
 
 // firstHalf is the first half of the bytes that were written.
@@ -132,68 +132,68 @@ func firstHalf(unsynced []span) (kept []span) {
 
 // crash makes what is left of a file system.
 type crash struct {
-	name      func() bool         // whether one change of a name is there
-	keep      func([]span) []span // what is there of a file's writes
-	survivors map[*node]*node     // a file may have two names: it was moved
+	keepName   func() bool         // whether one change of a name is there
+	keepWrites func([]span) []span // what is there of a file's writes
+	survivors  map[*node]*node     // a file may have two names: it was moved
 }
 
-func (c *crash) node(n *node) *node {
-	if left := c.survivors[n]; left != nil {
-		return left
+func (c *crash) recoverNode(n *node) *node {
+	if survivor := c.survivors[n]; survivor != nil {
+		return survivor
 	}
-	left := &node{}
+	survivor := &node{}
 	if n.dir {
-		left = newDir()
+		survivor = newDir()
 	}
-	c.survivors[n] = left
+	c.survivors[n] = survivor
 	if !n.dir {
-		if !n.emptied || !c.name() {
-			left.synced = slices.Clone(n.synced)
+		if !n.truncated || !c.keepName() {
+			survivor.synced = slices.Clone(n.synced)
 		}
-		for _, s := range slices.Concat(c.keep(n.doomed), c.keep(n.unsynced)) {
-			left.harden(s)
+		for _, s := range slices.Concat(c.keepWrites(n.lost), c.keepWrites(n.unsynced)) {
+			survivor.persist(s)
 		}
-		left.data = slices.Clone(left.synced)
-		return left
+		survivor.data = slices.Clone(survivor.synced)
+		return survivor
 	}
-	names := slices.Concat(slices.Collect(maps.Keys(n.kids)), slices.Collect(maps.Keys(n.durable)))
+	names := slices.Concat(slices.Collect(maps.Keys(n.children)), slices.Collect(maps.Keys(n.durable)))
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
-		kid := n.durable[name]
-		if n.kids[name] != kid && c.name() {
-			kid = n.kids[name]
+		child := n.durable[name]
+		if n.children[name] != child && c.keepName() {
+			child = n.children[name]
 		}
-		if kid != nil && !(kid.dir && c.survivors[kid] != nil) {
-			left.keep(name, c.node(kid))
+		if child != nil && !(child.dir && c.survivors[child] != nil) {
+			survivor.addDurableChild(name, c.recoverNode(child))
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(n.durable)) {
-		if kid := n.durable[name]; c.survivors[kid] == nil && slices.Contains(slices.Collect(maps.Values(n.kids)), kid) {
-			left.keep(name, c.node(kid))
+		if child := n.durable[name]; c.survivors[child] == nil && slices.Contains(slices.Collect(maps.Values(n.children)), child) {
+			survivor.addDurableChild(name, c.recoverNode(child))
 		}
 	}
-	return left
+	return survivor
 }
 
-// keep gives a folder a name that has survived a crash.
-func (n *node) keep(name string, kid *node) {
-	n.kids[name], n.durable[name] = kid, kid
+// addDurableChild gives a folder a name that has survived a crash.
+func (n *node) addDurableChild(name string, child *node) {
+	n.children[name], n.durable[name] = child, child
 }
 
-// harden makes a write durable.
-func (n *node) harden(s span) {
+// persist makes a write durable.
+func (n *node) persist(s span) {
 	if len(s.bytes) == 0 {
 		return
 	}
 	end := s.from + len(s.bytes)
-	n.synced = withRoom(n.synced, end)
+	n.synced = ensureCapacity(n.synced, end)
 	n.synced = n.synced[:max(len(n.synced), end)]
 	copy(n.synced[s.from:], s.bytes)
 }
 
-// withRoom returns b with a capacity of at least size. It doubles, because append grows
+// ensureCapacity returns b with a capacity of at least size. It doubles, because append grows
 // large slices by a quarter, and so copies a growing file four times as often.
-func withRoom(b []byte, size int) []byte {
+func ensureCapacity(b []byte, size int) []byte {
 	if size <= cap(b) {
 		return b
 	}
@@ -203,32 +203,32 @@ func withRoom(b []byte, size int) []byte {
 // write changes the file's bytes at off. The lock is held.
 func (n *node) write(b []byte, off int) {
 	if grow := off + len(b) - len(n.data); grow > 0 {
-		n.data = append(withRoom(n.data, off+len(b)), make([]byte, grow)...)
+		n.data = append(ensureCapacity(n.data, off+len(b)), make([]byte, grow)...)
 	}
 	copy(n.data[off:], b)
 	n.unsynced = append(n.unsynced, span{off, slices.Clone(b)})
-	if len(n.doomed) > 0 {
-		n.save(off, off+len(b))
+	if len(n.lost) > 0 {
+		n.clearLost(off, off+len(b))
 	}
 }
 
-// save ends the doom of what is written anew.
-func (n *node) save(from, to int) {
-	var doomed []span
-	for _, s := range n.doomed {
+// clearLost ends the doom of what is written anew.
+func (n *node) clearLost(from, to int) {
+	var lost []span
+	for _, s := range n.lost {
 		if end := min(from, s.from+len(s.bytes)); end > s.from {
-			doomed = append(doomed, span{s.from, s.bytes[:end-s.from]})
+			lost = append(lost, span{s.from, s.bytes[:end-s.from]})
 		}
 		if begin := max(to, s.from); begin < s.from+len(s.bytes) {
-			doomed = append(doomed, span{begin, s.bytes[begin-s.from:]})
+			lost = append(lost, span{begin, s.bytes[begin-s.from:]})
 		}
 	}
-	n.doomed = doomed
+	n.lost = lost
 }
 
-// before runs the injector; it must be called without the lock. After is what
+// runInjector runs the injector; it must be called without the lock. After is what
 // the call answers when it has done its work.
-func (m *Mem) before(op Op, name string) (after, err error) {
+func (m *Mem) runInjector(op Op, name string) (after, err error) {
 	m.mu.Lock()
 	f := m.inject
 	m.mu.Unlock()
@@ -246,20 +246,20 @@ func (m *Mem) before(op Op, name string) (after, err error) {
 func (m *Mem) Held() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.held
+	return m.openFiles
 }
 
-// hold opens a file, unless the call that does it answers an error after that.
+// newHandle opens a file, unless the call that does it answers an error after that.
 // The lock is held.
-func (m *Mem) hold(n *node, name string, after error) (File, error) {
+func (m *Mem) newHandle(n *node, name string, after error) (File, error) {
 	if after != nil {
 		return nil, after
 	}
-	m.held++
+	m.openFiles++
 	return &memFile{fs: m, node: n, name: name}, nil
 }
 
-func missing(op Op, name string) error {
+func errNotExist(op Op, name string) error {
 	return &fs.PathError{Op: string(op), Path: name, Err: fs.ErrNotExist}
 }
 
@@ -270,7 +270,7 @@ func (m *Mem) find(name string) *node {
 		if part == "" || part == "." {
 			continue
 		}
-		if at = at.kids[part]; at == nil {
+		if at = at.children[part]; at == nil {
 			return nil
 		}
 	}
@@ -288,7 +288,7 @@ func (m *Mem) parent(name string) (*node, string) {
 
 // Create is FS.Create.
 func (m *Mem) Create(name string) (File, error) {
-	after, err := m.before(OpCreate, name)
+	after, err := m.runInjector(OpCreate, name)
 	if err != nil {
 		return nil, err
 	}
@@ -296,20 +296,20 @@ func (m *Mem) Create(name string) (File, error) {
 	defer m.mu.Unlock()
 	p, base := m.parent(name)
 	if p == nil {
-		return nil, missing(OpCreate, name)
+		return nil, errNotExist(OpCreate, name)
 	}
-	n := p.kids[base]
+	n := p.children[base]
 	if n == nil {
 		n = &node{}
-		p.kids[base] = n
+		p.children[base] = n
 	}
-	n.data, n.unsynced, n.doomed, n.emptied = nil, nil, nil, true
-	return m.hold(n, name, after)
+	n.data, n.unsynced, n.lost, n.truncated = nil, nil, nil, true
+	return m.newHandle(n, name, after)
 }
 
 // Open is FS.Open.
 func (m *Mem) Open(name string) (File, error) {
-	after, err := m.before(OpOpen, name)
+	after, err := m.runInjector(OpOpen, name)
 	if err != nil {
 		return nil, err
 	}
@@ -317,14 +317,14 @@ func (m *Mem) Open(name string) (File, error) {
 	defer m.mu.Unlock()
 	n := m.find(name)
 	if n == nil || n.dir {
-		return nil, missing(OpOpen, name)
+		return nil, errNotExist(OpOpen, name)
 	}
-	return m.hold(n, name, after)
+	return m.newHandle(n, name, after)
 }
 
 // Edit is FS.Edit.
 func (m *Mem) Edit(name string) (File, error) {
-	after, err := m.before(OpEdit, name)
+	after, err := m.runInjector(OpEdit, name)
 	if err != nil {
 		return nil, err
 	}
@@ -332,14 +332,14 @@ func (m *Mem) Edit(name string) (File, error) {
 	defer m.mu.Unlock()
 	n := m.find(name)
 	if n == nil || n.dir {
-		return nil, missing(OpEdit, name)
+		return nil, errNotExist(OpEdit, name)
 	}
-	return m.hold(n, name, after)
+	return m.newHandle(n, name, after)
 }
 
 // Rename is FS.Rename.
 func (m *Mem) Rename(from, to string) error {
-	after, err := m.before(OpRename, from)
+	after, err := m.runInjector(OpRename, from)
 	if err != nil {
 		return err
 	}
@@ -347,21 +347,21 @@ func (m *Mem) Rename(from, to string) error {
 	defer m.mu.Unlock()
 	p, base := m.parent(from)
 	q, newBase := m.parent(to)
-	if p == nil || q == nil || p.kids[base] == nil {
-		return missing(OpRename, from)
+	if p == nil || q == nil || p.children[base] == nil {
+		return errNotExist(OpRename, from)
 	}
-	if old := q.kids[newBase]; old != nil && old.dir && len(old.kids) > 0 {
+	if old := q.children[newBase]; old != nil && old.dir && len(old.children) > 0 {
 		return fmt.Errorf("rename %s to %s: folder is not empty", from, to)
 	}
-	n := p.kids[base]
-	delete(p.kids, base)
-	q.kids[newBase] = n
+	n := p.children[base]
+	delete(p.children, base)
+	q.children[newBase] = n
 	return after
 }
 
 // Link is FS.Link.
 func (m *Mem) Link(old, to string) error {
-	after, err := m.before(OpLink, old)
+	after, err := m.runInjector(OpLink, old)
 	if err != nil {
 		return err
 	}
@@ -371,56 +371,56 @@ func (m *Mem) Link(old, to string) error {
 	p, base := m.parent(to)
 	switch {
 	case n == nil || n.dir || p == nil:
-		return missing(OpLink, old)
-	case p.kids[base] != nil:
+		return errNotExist(OpLink, old)
+	case p.children[base] != nil:
 		return &fs.PathError{Op: string(OpLink), Path: to, Err: fs.ErrExist}
 	}
-	p.kids[base] = n
+	p.children[base] = n
 	return after
 }
 
 // Remove is FS.Remove.
 func (m *Mem) Remove(name string) error {
 	m.mu.Lock()
-	var kids []string
+	var children []string
 	if n := m.find(name); n != nil {
-		kids = slices.Sorted(maps.Keys(n.kids))
+		children = slices.Sorted(maps.Keys(n.children))
 	}
 	m.mu.Unlock()
-	for _, kid := range kids {
-		if err := m.Remove(path.Join(name, kid)); err != nil {
+	for _, child := range children {
+		if err := m.Remove(path.Join(name, child)); err != nil {
 			return err
 		}
 	}
-	after, err := m.before(OpRemove, name)
+	after, err := m.runInjector(OpRemove, name)
 	if err != nil {
 		return err
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if p, base := m.parent(name); p != nil {
-		delete(p.kids, base)
+		delete(p.children, base)
 	}
 	return after
 }
 
 // List is FS.List.
 func (m *Mem) List(dir string) ([]string, error) {
-	if after, err := m.before(OpList, dir); err != nil || after != nil {
+	if after, err := m.runInjector(OpList, dir); err != nil || after != nil {
 		return nil, errors.Join(err, after)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	n := m.find(dir)
 	if n == nil || !n.dir {
-		return nil, missing(OpList, dir)
+		return nil, errNotExist(OpList, dir)
 	}
-	return slices.Sorted(maps.Keys(n.kids)), nil
+	return slices.Sorted(maps.Keys(n.children)), nil
 }
 
 // MkdirAll is FS.MkdirAll.
 func (m *Mem) MkdirAll(dir string) error {
-	after, err := m.before(OpMkdir, dir)
+	after, err := m.runInjector(OpMkdir, dir)
 	if err != nil {
 		return err
 	}
@@ -431,10 +431,10 @@ func (m *Mem) MkdirAll(dir string) error {
 		if part == "" || part == "." {
 			continue
 		}
-		next := at.kids[part]
+		next := at.children[part]
 		if next == nil {
 			next = newDir()
-			at.kids[part] = next
+			at.children[part] = next
 		}
 		at = next
 	}
@@ -443,7 +443,7 @@ func (m *Mem) MkdirAll(dir string) error {
 
 // SyncDir is FS.SyncDir.
 func (m *Mem) SyncDir(dir string) error {
-	after, err := m.before(OpSyncDir, dir)
+	after, err := m.runInjector(OpSyncDir, dir)
 	if err != nil {
 		return err
 	}
@@ -451,8 +451,8 @@ func (m *Mem) SyncDir(dir string) error {
 	defer m.mu.Unlock()
 	n := m.find(dir)
 	if n == nil || !n.dir {
-		return missing(OpSyncDir, dir)
+		return errNotExist(OpSyncDir, dir)
 	}
-	n.durable = maps.Clone(n.kids)
+	n.durable = maps.Clone(n.children)
 	return after
 }

@@ -30,7 +30,7 @@ func content(t *testing.T, fs FS, name string) string {
 	return string(b)
 }
 
-func TestACrashTakesWhatWasNotSynced(t *testing.T) {
+func TestCrashDiscardsUnsyncedData(t *testing.T) {
 	for _, c := range []struct {
 		name              string
 		syncFile, syncDir bool
@@ -73,7 +73,7 @@ func TestACrashTakesWhatWasNotSynced(t *testing.T) {
 	}
 }
 
-func TestARenameIsDurableWithItsFolder(t *testing.T) {
+func TestRenameDurableAfterSyncDir(t *testing.T) {
 	m := NewMem()
 	f, err := m.Create("/old")
 	if err != nil {
@@ -96,7 +96,7 @@ func TestARenameIsDurableWithItsFolder(t *testing.T) {
 	}
 }
 
-func TestALinkIsDurableWithItsFolder(t *testing.T) {
+func TestLinkDurableAfterSyncDir(t *testing.T) {
 	m := NewMem()
 	if err := errors.Join(m.MkdirAll("/a"), m.MkdirAll("/b"), m.SyncDir("/")); err != nil {
 		t.Fatal(err)
@@ -120,7 +120,7 @@ func TestALinkIsDurableWithItsFolder(t *testing.T) {
 	}
 }
 
-func TestAFileWithTwoNamesIsOneFileAfterACrash(t *testing.T) {
+func TestHardLinksShareDataAfterCrash(t *testing.T) {
 	m := NewMem()
 	f, err := m.Create("/f")
 	if err != nil {
@@ -141,7 +141,7 @@ func TestAFileWithTwoNamesIsOneFileAfterACrash(t *testing.T) {
 	}
 }
 
-func TestAnInjectedErrorStopsTheCall(t *testing.T) {
+func TestInjectedErrorFailsOperation(t *testing.T) {
 	m := NewMem()
 	want := errors.New("no")
 	m.Inject(func(op Op, name string) error {
@@ -166,7 +166,7 @@ func TestAnInjectedErrorStopsTheCall(t *testing.T) {
 	}
 }
 
-func TestAHalfDoneCallFailsInTheMiddle(t *testing.T) {
+func TestHalfDoneWritesPartially(t *testing.T) {
 	m := NewMem()
 	failure := errors.New("no")
 	f, err := m.Create("/f")
@@ -190,7 +190,7 @@ func TestAHalfDoneCallFailsInTheMiddle(t *testing.T) {
 }
 
 // The kernel takes pages for clean that it could not write.
-func TestWhatAFailedSyncHasLeftBehindNoLaterOneWrites(t *testing.T) {
+func TestFailedSyncIsNotRetriedByLaterSync(t *testing.T) {
 	for _, c := range []struct {
 		failure error
 		want    string
@@ -224,8 +224,8 @@ func TestWhatAFailedSyncHasLeftBehindNoLaterOneWrites(t *testing.T) {
 		if got := content(t, m.Crash(LoseAll), "/f"); got != c.want {
 			t.Errorf("after a power cut: %q, want %q", got, c.want)
 		}
-		for _, left := range []*Mem{m, m.Crash(LoseNothing)} {
-			if got := content(t, left, "/f"); got != "abxyef" {
+		for _, survivor := range []*Mem{m, m.Crash(LoseNothing)} {
+			if got := content(t, survivor, "/f"); got != "abxyef" {
 				t.Errorf("the power stays on: %q", got)
 			}
 		}
@@ -233,7 +233,7 @@ func TestWhatAFailedSyncHasLeftBehindNoLaterOneWrites(t *testing.T) {
 }
 
 // A crash may come in the middle of a folder's removal.
-func TestAFolderIsRemovedNameByName(t *testing.T) {
+func TestRemoveDeletesEntriesIndividually(t *testing.T) {
 	m := NewMem()
 	if err := m.MkdirAll("/d/e"); err != nil {
 		t.Fatal(err)
@@ -254,63 +254,63 @@ func TestAFolderIsRemovedNameByName(t *testing.T) {
 }
 
 // Both file systems answer the same to the same calls.
-func TestMemDoesWhatTheRealOneDoes(t *testing.T) {
+func TestMemMatchesOS(t *testing.T) {
 	script := func(fs FS, root string) (log []string) {
-		say := func(s string, err error) {
+		record := func(s string, err error) {
 			if err != nil {
 				s += " failed"
 			}
 			log = append(log, s)
 		}
-		say("mkdir", fs.MkdirAll(root+"/a/b"))
+		record("mkdir", fs.MkdirAll(root+"/a/b"))
 		f, err := fs.Create(root + "/a/f")
-		say("create", err)
+		record("create", err)
 		_, err = f.Write([]byte("hello"))
-		say("write", err)
-		say("close", errors.Join(f.Sync(), f.Close(), fs.SyncDir(root+"/a")))
+		record("write", err)
+		record("close", errors.Join(f.Sync(), f.Close(), fs.SyncDir(root+"/a")))
 		_, err = fs.Create(root + "/none/f")
-		say("create in nothing", err)
+		record("create in nothing", err)
 		_, err = fs.Open(root + "/a/none")
-		say("open nothing", err)
+		record("open nothing", err)
 		names, err := fs.List(root + "/a")
 		for _, n := range names {
-			say("has "+n, err)
+			record("has "+n, err)
 		}
-		say("link", fs.Link(root+"/a/f", root+"/a/b/l"))
-		say("link over", fs.Link(root+"/a/f", root+"/a/b/l"))
-		say("link nothing", fs.Link(root+"/a/none", root+"/a/m"))
-		say("link a folder", fs.Link(root+"/a/b", root+"/a/m"))
-		say("link into nothing", fs.Link(root+"/a/f", root+"/none/l"))
-		say("move", fs.Rename(root+"/a/f", root+"/a/b/g"))
-		say("move nothing", fs.Rename(root+"/a/f", root+"/a/h"))
+		record("link", fs.Link(root+"/a/f", root+"/a/b/l"))
+		record("link over", fs.Link(root+"/a/f", root+"/a/b/l"))
+		record("link nothing", fs.Link(root+"/a/none", root+"/a/m"))
+		record("link a folder", fs.Link(root+"/a/b", root+"/a/m"))
+		record("link into nothing", fs.Link(root+"/a/f", root+"/none/l"))
+		record("move", fs.Rename(root+"/a/f", root+"/a/b/g"))
+		record("move nothing", fs.Rename(root+"/a/f", root+"/a/h"))
 		r, err := fs.Open(root + "/a/b/g")
-		say("open", err)
+		record("open", err)
 		b := make([]byte, 10)
 		n, err := r.ReadAt(b, 3)
-		say("read at "+string(b[:n]), err)
+		record("read at "+string(b[:n]), err)
 		size, err := r.Size()
-		say(string(rune('0'+size)), err)
+		record(string(rune('0'+size)), err)
 		e, err := fs.Edit(root + "/a/b/g")
-		say("edit", err)
+		record("edit", err)
 		_, err = e.WriteAt([]byte("LP!"), 3)
-		say("write at", err)
-		say("write out", errors.Join(e.WriteOut(0, 0), e.WriteOut(2, 5), e.WriteOut(5, 1<<20)))
-		say("allocate", errors.Join(e.Allocate(4), e.Allocate(8), e.SyncData()))
+		record("write at", err)
+		record("write out", errors.Join(e.WriteOut(0, 0), e.WriteOut(2, 5), e.WriteOut(5, 1<<20)))
+		record("allocate", errors.Join(e.Allocate(4), e.Allocate(8), e.SyncData()))
 		n, err = e.ReadAt(b[:8], 0)
-		say(string(b[:n]), err)
+		record(string(b[:n]), err)
 		_, err = fs.Edit(root + "/a/none")
-		say("edit nothing", err)
+		record("edit nothing", err)
 		l, err := fs.Open(root + "/a/b/l")
-		say("open the link", err)
+		record("open the link", err)
 		n, err = l.ReadAt(b[:8], 0)
-		say(string(b[:n]), err)
-		say("remove the first name", fs.Remove(root+"/a/b/g"))
+		record(string(b[:n]), err)
+		record("remove the first name", fs.Remove(root+"/a/b/g"))
 		_, err = fs.Open(root + "/a/b/l")
-		say("open the other", err)
-		say("remove", fs.Remove(root+"/a"))
-		say("remove nothing", fs.Remove(root+"/a"))
+		record("open the other", err)
+		record("remove", fs.Remove(root+"/a"))
+		record("remove nothing", fs.Remove(root+"/a"))
 		_, err = fs.List(root + "/a")
-		say("list nothing", err)
+		record("list nothing", err)
 		return log
 	}
 	want := script(OS{}, t.TempDir())
@@ -322,7 +322,7 @@ func TestMemDoesWhatTheRealOneDoes(t *testing.T) {
 	}
 }
 
-func TestATornCrashKeepsWhatWasSyncedAndAnySectorsOfTheRest(t *testing.T) {
+func TestCrashTornKeepsAnySubsetOfSectors(t *testing.T) {
 	m := NewMem()
 	f, err := m.Create("/f")
 	if err != nil {
@@ -355,7 +355,7 @@ func TestATornCrashKeepsWhatWasSyncedAndAnySectorsOfTheRest(t *testing.T) {
 
 // What a crash may leave is told apart write by write and name by name. What was
 // moved has one of its names at least.
-func TestATornCrashMayLeaveAnyWriteAndAnyName(t *testing.T) {
+func TestCrashTornKeepsAnyWriteAndName(t *testing.T) {
 	m := NewMem()
 	f, err := m.Create("/f")
 	if err != nil {
@@ -373,7 +373,7 @@ func TestATornCrashMayLeaveAnyWriteAndAnyName(t *testing.T) {
 	if err := m.Rename("/f", "/g"); err != nil {
 		t.Fatal(err)
 	}
-	left := map[string]bool{}
+	seen := map[string]bool{}
 	r := rand.New(rand.NewPCG(1, 2))
 	for range 200 {
 		c := m.CrashTorn(r)
@@ -381,23 +381,23 @@ func TestATornCrashMayLeaveAnyWriteAndAnyName(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		left[strings.Join(names, " ")] = true
+		seen[strings.Join(names, " ")] = true
 		for _, name := range names {
-			left[content(t, c, "/"+name)] = true
+			seen[content(t, c, "/"+name)] = true
 		}
 	}
 	for _, want := range []string{"f", "g", "f g", "old", "one", "two"} {
-		if !left[want] {
-			t.Errorf("no crash leaves %q, only %v", want, left)
+		if !seen[want] {
+			t.Errorf("no crash leaves %q, only %v", want, seen)
 		}
 	}
-	if left[""] {
+	if seen[""] {
 		t.Error("a crash leaves it no name")
 	}
 }
 
 // A call may have done its work, and say no all the same.
-func TestACallThatIsDoneCanFail(t *testing.T) {
+func TestDoneFailsAfterCompletingOperation(t *testing.T) {
 	broken := errors.New("broken")
 	m := NewMem()
 	if err := m.MkdirAll("/d"); err != nil {
@@ -424,11 +424,11 @@ func TestACallThatIsDoneCanFail(t *testing.T) {
 		t.Errorf("list: %v", err)
 	}
 	m.Inject(nil)
-	left := m.Crash(LoseAll)
-	if names, err := left.List("/d"); err != nil || !slices.Equal(names, []string{"f", "made", "moved"}) {
+	crashed := m.Crash(LoseAll)
+	if names, err := crashed.List("/d"); err != nil || !slices.Equal(names, []string{"f", "made", "moved"}) {
 		t.Errorf("there is %v, %v", names, err)
 	}
-	if got := content(t, left, "/d/moved"); got != "bytes" {
+	if got := content(t, crashed, "/d/moved"); got != "bytes" {
 		t.Errorf("the file has %q", got)
 	}
 	if m.Held() != 0 {
@@ -437,7 +437,7 @@ func TestACallThatIsDoneCanFail(t *testing.T) {
 }
 
 // Whoever closes a file and goes on with it has a fault, and so has who forgets to.
-func TestAClosedFileIsOfNoUse(t *testing.T) {
+func TestClosedFileRejectsOperations(t *testing.T) {
 	m := NewMem()
 	f, err := m.Create("/f")
 	if err != nil || m.Held() != 1 {

@@ -30,14 +30,14 @@ type memFile struct {
 	fs     *Mem
 	node   *node
 	name   string
-	at     int64
+	offset int64
 	closed bool
 }
 
-// begin runs the injector and takes the lock, which whoever calls it gives back.
+// injectAndLock runs the injector and takes the lock, which whoever calls it gives back.
 // As with a real file, nothing works that comes after Close.
-func (f *memFile) begin(op Op) (after, err error) {
-	after, err = f.fs.before(op, f.name)
+func (f *memFile) injectAndLock(op Op) (after, err error) {
+	after, err = f.fs.runInjector(op, f.name)
 	f.fs.mu.Lock()
 	if f.closed {
 		return nil, &fs.PathError{Op: string(op), Path: f.name, Err: fs.ErrClosed}
@@ -46,8 +46,8 @@ func (f *memFile) begin(op Op) (after, err error) {
 }
 
 func (f *memFile) Read(b []byte) (int, error) {
-	n, err := f.ReadAt(b, f.at)
-	f.at += int64(n)
+	n, err := f.ReadAt(b, f.offset)
+	f.offset += int64(n)
 	if n > 0 {
 		return n, nil
 	}
@@ -55,7 +55,7 @@ func (f *memFile) Read(b []byte) (int, error) {
 }
 
 func (f *memFile) ReadAt(b []byte, off int64) (int, error) {
-	after, err := f.begin(OpRead)
+	after, err := f.injectAndLock(OpRead)
 	defer f.fs.mu.Unlock()
 	if err := errors.Join(err, after); err != nil {
 		return 0, err
@@ -76,12 +76,12 @@ func (f *memFile) WriteAt(b []byte, off int64) (int, error) { return f.write(b, 
 
 // write writes at off, or at the end if that is negative.
 func (f *memFile) write(b []byte, off int) (int, error) {
-	after, err := f.begin(OpWrite)
+	after, err := f.injectAndLock(OpWrite)
 	defer f.fs.mu.Unlock()
 	if off < 0 {
 		off = len(f.node.data)
 	}
-	if b, err = part(b, err); len(b) > 0 {
+	if b, err = completedPart(b, err); len(b) > 0 {
 		f.node.write(b, off)
 	}
 	if err == nil {
@@ -90,8 +90,8 @@ func (f *memFile) write(b []byte, off int) (int, error) {
 	return len(b), err
 }
 
-// part is what is done of b when an injector has answered err.
-func part[T any](b []T, err error) ([]T, error) {
+// completedPart is what is done of b when an injector has answered err.
+func completedPart[T any](b []T, err error) ([]T, error) {
 	var half *HalfDone
 	switch {
 	case errors.As(err, &half):
@@ -114,20 +114,20 @@ func (f *memFile) Data(off int64) (int64, error) { return off, nil }
 // of its own, so a crash takes what it will of it. What a failed one should have
 // written is written by no later sync, as with Sync.
 func (f *memFile) WriteOut(int64, int64) error {
-	after, err := f.begin(OpWriteOut)
+	after, err := f.injectAndLock(OpWriteOut)
 	defer f.fs.mu.Unlock()
 	if err = errors.Join(err, after); err == nil || f.closed {
 		return err
 	}
 	n := f.node
-	n.doomed, n.unsynced = append(n.doomed, n.unsynced...), nil
+	n.lost, n.unsynced = append(n.lost, n.unsynced...), nil
 	return err
 }
 
 func (f *memFile) Allocate(size int64) error {
-	after, err := f.begin(OpAllocate)
+	after, err := f.injectAndLock(OpAllocate)
 	defer f.fs.mu.Unlock()
-	grow, err := part(make([]byte, max(0, int(size)-len(f.node.data))), err)
+	grow, err := completedPart(make([]byte, max(0, int(size)-len(f.node.data))), err)
 	if len(grow) > 0 {
 		f.node.write(grow, len(f.node.data))
 	}
@@ -141,20 +141,20 @@ func (f *memFile) Allocate(size int64) error {
 // is written by no later one, which says nothing of it: all the same it is read
 // until the power goes.
 func (f *memFile) Sync() error {
-	after, err := f.begin(OpSync)
+	after, err := f.injectAndLock(OpSync)
 	defer f.fs.mu.Unlock()
 	if f.closed {
 		return err
 	}
 	n := f.node
-	done, err := part(n.unsynced, err)
-	if n.emptied && err == nil {
-		n.synced, n.emptied = nil, false
+	done, err := completedPart(n.unsynced, err)
+	if n.truncated && err == nil {
+		n.synced, n.truncated = nil, false
 	}
 	for _, s := range done {
-		n.harden(s)
+		n.persist(s)
 	}
-	n.doomed = append(n.doomed, n.unsynced[len(done):]...)
+	n.lost = append(n.lost, n.unsynced[len(done):]...)
 	n.unsynced = nil
 	if err == nil {
 		err = after
@@ -163,7 +163,7 @@ func (f *memFile) Sync() error {
 }
 
 func (f *memFile) Size() (int64, error) {
-	after, err := f.begin(OpSize)
+	after, err := f.injectAndLock(OpSize)
 	defer f.fs.mu.Unlock()
 	return int64(len(f.node.data)), errors.Join(err, after)
 }
@@ -171,11 +171,11 @@ func (f *memFile) Size() (int64, error) {
 // Close is io.Closer's. As with a real one the file is closed, whatever it
 // answers.
 func (f *memFile) Close() error {
-	after, err := f.begin(OpClose)
+	after, err := f.injectAndLock(OpClose)
 	defer f.fs.mu.Unlock()
 	if !f.closed {
 		f.closed = true
-		f.fs.held--
+		f.fs.openFiles--
 	}
 	return errors.Join(err, after)
 }

@@ -21,7 +21,7 @@ func (f *osFile) BypassCache() { f.direct = openDirect(f.Name()) }
 
 // WriteAt is File.WriteAt.
 func (f *osFile) WriteAt(b []byte, off int64) (int, error) {
-	if f.direct != nil && wholePages(b, off) {
+	if f.direct != nil && isPageAligned(b, off) {
 		// Some file systems have other units, and say so only now.
 		if n, err := f.direct.WriteAt(b, off); !errors.Is(err, syscall.EINVAL) {
 			return n, err
@@ -64,17 +64,17 @@ func (f *osFile) Shrink(size int64) error {
 
 // Create is FS.Create; only the owner may read the file.
 func (OS) Create(name string) (File, error) {
-	return opened(open(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600))
+	return wrapOpened(open(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600))
 }
 
 // Open is FS.Open.
-func (OS) Open(name string) (File, error) { return opened(open(name, os.O_RDONLY, 0)) }
+func (OS) Open(name string) (File, error) { return wrapOpened(open(name, os.O_RDONLY, 0)) }
 
 // Edit is FS.Edit.
-func (OS) Edit(name string) (File, error) { return opened(open(name, os.O_RDWR, 0)) }
+func (OS) Edit(name string) (File, error) { return wrapOpened(open(name, os.O_RDWR, 0)) }
 
-// opened keeps a missing file from becoming a File that is not nil.
-func opened(f *os.File, err error) (File, error) {
+// wrapOpened keeps a missing file from becoming a File that is not nil.
+func wrapOpened(f *os.File, err error) (File, error) {
 	if err != nil {
 		return nil, err
 	}

@@ -6,7 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func TestBlocksOfADiskAreCountedInFragments(t *testing.T) {
+func TestBlockBytesPrefersFragmentSize(t *testing.T) {
 	if got := blockBytes(&unix.Statfs_t{Bsize: 1 << 20, Frsize: 4096}); got != 4096 {
 		t.Errorf("a disk that is best written by the MiB has blocks of %d bytes", got)
 	}

@@ -8,15 +8,15 @@ import (
 	"testing"
 )
 
-func TestPagesBeginWithAPage(t *testing.T) {
+func TestPagesIsAligned(t *testing.T) {
 	for _, n := range []int{1, 100, PageBytes, 3*PageBytes + 1, 1 << 20} {
-		if b := Pages(n); len(b) != n || intoPage(b) != 0 {
-			t.Errorf("%d bytes for %d, %d behind the beginning of a page", len(b), n, intoPage(b))
+		if b := Pages(n); len(b) != n || pageOffset(b) != 0 {
+			t.Errorf("%d bytes for %d, %d behind the beginning of a page", len(b), n, pageOffset(b))
 		}
 	}
 }
 
-func TestAFileThatBypassesTheCacheTakesAnyWrite(t *testing.T) {
+func TestBypassCacheAcceptsUnalignedWrites(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "file")
 	f, err := OS{}.Create(name)
 	if err != nil {

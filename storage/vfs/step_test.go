@@ -6,43 +6,43 @@ import (
 	"testing"
 )
 
-// ranges is a File that notes what is written out, and fails at one place.
-type ranges struct {
+// rangeRecorder is a File that notes what is written out, and fails at one place.
+type rangeRecorder struct {
 	File
-	asked  [][2]int64
+	calls  [][2]int64
 	failAt int64
 }
 
-var errNo = errors.New("no")
+var errInjected = errors.New("no")
 
-func (r *ranges) WriteOut(from, to int64) error {
-	r.asked = append(r.asked, [2]int64{from, to})
+func (r *rangeRecorder) WriteOut(from, to int64) error {
+	r.calls = append(r.calls, [2]int64{from, to})
 	if from == r.failAt {
-		return errNo
+		return errInjected
 	}
 	return nil
 }
 
-func TestALargeRangeIsWrittenOutInSteps(t *testing.T) {
-	r := &ranges{failAt: -1}
+func TestWriteOutSplitsLargeRange(t *testing.T) {
+	r := &rangeRecorder{failAt: -1}
 	if err := WriteOut(r, 10, 2*StepBytes+20); err != nil {
 		t.Fatal(err)
 	}
 	want := [][2]int64{{10, StepBytes + 10}, {StepBytes + 10, 2*StepBytes + 10}, {2*StepBytes + 10, 2*StepBytes + 20}}
-	if !slices.Equal(r.asked, want) {
-		t.Errorf("asked for %v, want %v", r.asked, want)
+	if !slices.Equal(r.calls, want) {
+		t.Errorf("asked for %v, want %v", r.calls, want)
 	}
-	if r = (&ranges{}); WriteOut(r, 10, 10) != nil || len(r.asked) > 0 {
-		t.Errorf("of nothing it asked for %v", r.asked)
+	if r = (&rangeRecorder{}); WriteOut(r, 10, 10) != nil || len(r.calls) > 0 {
+		t.Errorf("of nothing it asked for %v", r.calls)
 	}
 }
 
-func TestAFailedStepIsTheLast(t *testing.T) {
-	r := &ranges{failAt: StepBytes}
-	if err := WriteOut(r, 0, 3*StepBytes); !errors.Is(err, errNo) {
+func TestWriteOutStopsAtFirstError(t *testing.T) {
+	r := &rangeRecorder{failAt: StepBytes}
+	if err := WriteOut(r, 0, 3*StepBytes); !errors.Is(err, errInjected) {
 		t.Errorf("got %v", err)
 	}
-	if len(r.asked) != 2 {
-		t.Errorf("asked for %v", r.asked)
+	if len(r.calls) != 2 {
+		t.Errorf("asked for %v", r.calls)
 	}
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // /dev/full refuses a write. /dev/null takes it, and refuses a sync.
-func TestASyncerTellsAFailedWriteFromAFailedSync(t *testing.T) {
+func TestSyncerDistinguishesWriteAndSyncErrors(t *testing.T) {
 	s := Syncer{OwnThread: true}
 	defer s.Close()
 	for path, want := range map[string]error{"/dev/full": syscall.ENOSPC, "/dev/null": syscall.EINVAL} {
@@ -23,22 +23,22 @@ func TestASyncerTellsAFailedWriteFromAFailedSync(t *testing.T) {
 	}
 }
 
-func TestASyncerThatIsClosedLeavesNoPipeOpen(t *testing.T) {
-	f, _ := created(t)
-	open := func() int {
+func TestSyncerCloseReleasesPipes(t *testing.T) {
+	f, _ := createTempFile(t)
+	countOpenFiles := func() int {
 		all, err := os.ReadDir("/proc/self/fd")
 		if err != nil {
 			t.Fatal(err)
 		}
 		return len(all)
 	}
-	before := open()
+	before := countOpenFiles()
 	s := Syncer{OwnThread: true}
 	if _, err := s.Write(f, []byte("x"), 0); err != nil {
 		t.Fatal(err)
 	}
 	s.Close()
-	if after := open(); after > before {
+	if after := countOpenFiles(); after > before {
 		t.Errorf("%d files are open, %d were", after, before)
 	}
 }

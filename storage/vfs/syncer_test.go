@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func created(t *testing.T) (File, string) {
+func createTempFile(t *testing.T) (File, string) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "file")
 	f, err := OS{}.Create(path)
@@ -20,8 +20,8 @@ func created(t *testing.T) (File, string) {
 }
 
 // The garbage collector runs meanwhile: it must not wait for a thread that Go does not hear from.
-func TestASyncerWritesWholePagesAndPartsOfThem(t *testing.T) {
-	f, path := created(t)
+func TestSyncerWritesAlignedAndUnaligned(t *testing.T) {
+	f, path := createTempFile(t)
 	f.BypassCache()
 	s := Syncer{OwnThread: true}
 	defer s.Close()
@@ -40,8 +40,8 @@ func TestASyncerWritesWholePagesAndPartsOfThem(t *testing.T) {
 	}
 }
 
-func TestASyncerSaysThatAWriteHasFailed(t *testing.T) {
-	_, path := created(t)
+func TestSyncerReportsWriteError(t *testing.T) {
+	_, path := createTempFile(t)
 	f, err := OS{}.Open(path) // for reading
 	if err != nil {
 		t.Fatal(err)

@@ -21,52 +21,52 @@ import (
 
 // thread makes the system calls of a Syncer.
 type thread struct {
-	begun    bool
-	orders   int      // the end of a pipe that is written to
-	outcomes *os.File // the end of another one that is read; nil if there is no thread
-	ended    chan struct{}
-	waits    syscall.RawConn
-	try      func(fd uintptr) (done bool) // exchange, bound once: that allocates
+	started      bool
+	requests     int      // the end of a pipe that is written to
+	results      *os.File // the end of another one that is read; nil if there is no thread
+	done         chan struct{}
+	resultConn   syscall.RawConn
+	exchangeFunc func(fd uintptr) (done bool) // exchange, bound once: that allocates
 
 	// The write that goes on.
-	memory  []byte // keeps it on the heap, where Go does not move it
-	order   order
+	buf     []byte // keeps it on the heap, where Go does not move it
+	request ioRequest
 	sent    bool
-	outcome outcome
-	broken  syscall.Errno // of the pipes
+	result  ioResult
+	pipeErr syscall.Errno // of the pipes
 }
 
-// order is a write and its sync. Pipes pass so few bytes in one piece.
-type order struct{ writeTo, syncs, memory, bytes, off uintptr }
+// ioRequest is a write and its sync. Pipes pass so few bytes in one piece.
+type ioRequest struct{ writeFD, syncFD, addr, bytes, off uintptr }
 
-// outcome is what became of an order. There is no sync unless all is written.
-type outcome struct {
+// ioResult is what became of an order. There is no sync unless all is written.
+type ioResult struct {
 	bytes       uintptr
 	write, sync syscall.Errno
 }
 
 // write is Syncer.Write. Without written and err it has left the write to the caller.
 func (t *thread) write(file File, b []byte, off int64) (written bool, err error) {
-	f, ours := file.(*osFile)
-	if !ours || !t.begin() {
+	f, ok := file.(*osFile)
+	if !ok || !t.start() {
 		return false, nil
 	}
 	to := f.File
-	if f.direct != nil && wholePages(b, off) {
+	if f.direct != nil && isPageAligned(b, off) {
 		to = f.direct
 	}
-	t.memory, t.sent = b, false
-	t.order = order{to.Fd(), f.Fd(), uintptr(unsafe.Pointer(unsafe.SliceData(b))), uintptr(len(b)), uintptr(off)}
-	err = t.waits.Read(t.try)
-	t.memory = nil
-	switch o := t.outcome; {
+	t.buf, t.sent = b, false
+	t.request = ioRequest{to.Fd(), f.Fd(), uintptr(unsafe.Pointer(unsafe.SliceData(b))), uintptr(len(b)), uintptr(off)}
+	err = t.resultConn.Read(t.exchangeFunc)
+	t.buf = nil
+	switch o := t.result; {
 	case err != nil:
 		return false, err
-	case t.broken != 0:
-		return false, os.NewSyscallError("pipe", t.broken)
+	case t.pipeErr != 0:
+		return false, os.NewSyscallError("pipe", t.pipeErr)
 	case o.write != 0 && o.write != syscall.EINVAL && o.write != syscall.EINTR:
 		return false, &os.PathError{Op: "write", Path: f.Name(), Err: o.write}
-	case o.write != 0 || o.bytes != t.order.bytes: // WriteAt knows what to do
+	case o.write != 0 || o.bytes != t.request.bytes: // WriteAt knows what to do
 		return false, nil
 	case o.sync != 0:
 		return true, os.NewSyscallError("fdatasync", o.sync)
@@ -75,57 +75,57 @@ func (t *thread) write(file File, b []byte, off int64) (written bool, err error)
 }
 
 // exchange sends the order, and is called again whenever there may be an outcome. Neither call blocks.
-func (t *thread) exchange(outcomes uintptr) (done bool) {
+func (t *thread) exchange(results uintptr) (done bool) {
 	if !t.sent {
-		_, _, t.broken = syscall.RawSyscall(syscall.SYS_WRITE, uintptr(t.orders), uintptr(unsafe.Pointer(&t.order)), unsafe.Sizeof(t.order))
+		_, _, t.pipeErr = syscall.RawSyscall(syscall.SYS_WRITE, uintptr(t.requests), uintptr(unsafe.Pointer(&t.request)), unsafe.Sizeof(t.request))
 		t.sent = true
-		return t.broken != 0
+		return t.pipeErr != 0
 	}
-	n, _, errno := syscall.RawSyscall(syscall.SYS_READ, outcomes, uintptr(unsafe.Pointer(&t.outcome)), unsafe.Sizeof(t.outcome))
+	n, _, errno := syscall.RawSyscall(syscall.SYS_READ, results, uintptr(unsafe.Pointer(&t.result)), unsafe.Sizeof(t.result))
 	if errno == syscall.EAGAIN {
 		return false
 	}
-	if t.broken = errno; errno == 0 && n != unsafe.Sizeof(t.outcome) {
-		t.broken = syscall.EPIPE
+	if t.pipeErr = errno; errno == 0 && n != unsafe.Sizeof(t.result) {
+		t.pipeErr = syscall.EPIPE
 	}
 	return true
 }
 
-// begin starts the thread at its first use, and reports whether there is one.
-func (t *thread) begin() bool {
-	if t.begun {
-		return t.outcomes != nil
+// start starts the thread at its first use, and reports whether there is one.
+func (t *thread) start() bool {
+	if t.started {
+		return t.results != nil
 	}
-	t.begun = true
-	var orders, outcomes [2]int
-	if syscall.Pipe2(orders[:], syscall.O_CLOEXEC) != nil {
+	t.started = true
+	var requests, results [2]int
+	if syscall.Pipe2(requests[:], syscall.O_CLOEXEC) != nil {
 		return false
 	}
-	if syscall.Pipe2(outcomes[:], syscall.O_CLOEXEC|syscall.O_NONBLOCK) != nil {
-		closeAll(orders[:]...)
+	if syscall.Pipe2(results[:], syscall.O_CLOEXEC|syscall.O_NONBLOCK) != nil {
+		closeAll(requests[:]...)
 		return false
 	}
-	t.orders, t.outcomes, t.try = orders[1], os.NewFile(uintptr(outcomes[0]), "outcomes"), t.exchange
-	t.ended = make(chan struct{})
+	t.requests, t.results, t.exchangeFunc = requests[1], os.NewFile(uintptr(results[0]), "outcomes"), t.exchange
+	t.done = make(chan struct{})
 	go func() { // ends at close
-		defer close(t.ended)
-		defer closeAll(orders[0], outcomes[1])
-		stayOutside(uintptr(orders[0]), uintptr(outcomes[1]))
+		defer close(t.done)
+		defer closeAll(requests[0], results[1])
+		serveInSyscall(uintptr(requests[0]), uintptr(results[1]))
 	}()
 	var err error
 	// Only a file that Go's poller has taken has deadlines, and can be waited for.
-	if t.waits, err = t.outcomes.SyscallConn(); errors.Join(err, t.outcomes.SetReadDeadline(time.Time{})) != nil {
+	if t.resultConn, err = t.results.SyscallConn(); errors.Join(err, t.results.SetReadDeadline(time.Time{})) != nil {
 		t.close()
 	}
-	return t.outcomes != nil
+	return t.results != nil
 }
 
 func (t *thread) close() {
-	if t.outcomes != nil {
-		closeAll(t.orders)
-		<-t.ended
-		_ = t.outcomes.Close() // nothing is in it
-		t.outcomes = nil
+	if t.results != nil {
+		closeAll(t.requests)
+		<-t.done
+		_ = t.results.Close() // nothing is in it
+		t.results = nil
 	}
 }
 
@@ -146,35 +146,35 @@ func exitsyscall()
 
 //go:nosplit
 //go:norace
-func stayOutside(orders, outcomes uintptr) {
+func serveInSyscall(requests, results uintptr) {
 	entersyscallblock()
-	obey(orders, outcomes)
+	serveIO(requests, results)
 	exitsyscall()
 }
 
-// obey carries out orders until their pipe is closed. It has a frame of its own, since the garbage
+// serveIO carries out orders until their pipe is closed. It has a frame of its own, since the garbage
 // collector reads that of its caller meanwhile.
 //
 //go:nosplit
 //go:norace
 //go:nocheckptr
 //go:noinline
-func obey(orders, outcomes uintptr) {
+func serveIO(requests, results uintptr) {
 	for {
-		var o order
-		n, _, errno := syscall.RawSyscall6(syscall.SYS_READ, orders, uintptr(unsafe.Pointer(&o)), unsafe.Sizeof(o), 0, 0, 0)
+		var o ioRequest
+		n, _, errno := syscall.RawSyscall6(syscall.SYS_READ, requests, uintptr(unsafe.Pointer(&o)), unsafe.Sizeof(o), 0, 0, 0)
 		if errno == syscall.EINTR {
 			continue
 		}
 		if n != unsafe.Sizeof(o) {
 			return
 		}
-		var r outcome
-		r.bytes, _, r.write = syscall.RawSyscall6(syscall.SYS_PWRITE64, o.writeTo, o.memory, o.bytes, o.off, 0, 0)
-		for due := r.write == 0 && r.bytes == o.bytes; due; due = r.sync == syscall.EINTR {
-			_, _, r.sync = syscall.RawSyscall6(syscall.SYS_FDATASYNC, o.syncs, 0, 0, 0, 0, 0)
+		var r ioResult
+		r.bytes, _, r.write = syscall.RawSyscall6(syscall.SYS_PWRITE64, o.writeFD, o.addr, o.bytes, o.off, 0, 0)
+		for retry := r.write == 0 && r.bytes == o.bytes; retry; retry = r.sync == syscall.EINTR {
+			_, _, r.sync = syscall.RawSyscall6(syscall.SYS_FDATASYNC, o.syncFD, 0, 0, 0, 0, 0)
 		}
-		if _, _, errno := syscall.RawSyscall6(syscall.SYS_WRITE, outcomes, uintptr(unsafe.Pointer(&r)), unsafe.Sizeof(r), 0, 0, 0); errno != 0 {
+		if _, _, errno := syscall.RawSyscall6(syscall.SYS_WRITE, results, uintptr(unsafe.Pointer(&r)), unsafe.Sizeof(r), 0, 0, 0); errno != 0 {
 			return
 		}
 	}
