@@ -18,7 +18,7 @@ func TestDataNeverSkipsWrittenBytes(t *testing.T) {
 	if _, err := f.WriteAt([]byte{1}, written); err != nil {
 		t.Fatal(err)
 	}
-	end, err := f.Size() // a file system may reserve nothing
+	end, err := f.Size() // some file systems do not preallocate
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,7 +30,7 @@ func TestDataNeverSkipsWrittenBytes(t *testing.T) {
 		{end, end, end},
 	} {
 		if got, err := f.Data(c.off); err != nil || got < c.lo || got > c.hi {
-			t.Errorf("from %d on data begins at %d, %v; want %d to %d", c.off, got, err, c.lo, c.hi)
+			t.Errorf("Data(%d) = %d, %v; want %d to %d", c.off, got, err, c.lo, c.hi)
 		}
 	}
 }

@@ -1,13 +1,12 @@
 package vfs
 
-// Lagging is a Mem that notes how much work it gives a disk at once. Its files
-// are written from their beginning to their end, by one goroutine. Set nothing
-// but the Mem.
+// WritebackRecorder is a Mem that records how much data is flushed at once. Files must be written
+// sequentially, by one goroutine. Initialize only Mem.
 type Lagging struct {
 	*Mem
-	Syncs      int   // of files
-	MostSynced int64 // bytes that a sync found to write
-	MostSent   int64 // bytes that one WriteOut was about
+	Syncs      int   // number of file syncs
+	MostSynced int64 // most bytes flushed by one sync
+	MostSent   int64 // largest range passed to WriteOut
 }
 
 type recordedFile struct {
@@ -16,7 +15,7 @@ type recordedFile struct {
 	flushed int64
 }
 
-// Create is FS.Create.
+// Create implements FS.
 func (l *Lagging) Create(name string) (File, error) {
 	f, err := l.Mem.Create(name)
 	return &recordedFile{File: f, fs: l}, err

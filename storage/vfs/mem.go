@@ -12,52 +12,51 @@ import (
 	"sync"
 )
 
-// Op names a call of a Mem for its injector.
+// Op identifies an operation of a Mem to the fault injector.
 type Op string
 
-// The calls that an injector sees.
+// The operations passed to the fault injector.
 const (
 	OpCreate, OpOpen, OpRename, OpRemove, OpList, OpMkdir, OpSyncDir Op = "create", "open", "rename", "remove", "list", "mkdir", "syncdir"
 	OpRead, OpWrite, OpSync, OpAllocate, OpEdit, OpLink              Op = "read", "write", "sync", "allocate", "edit", "link"
 	OpSize, OpClose, OpWriteOut                                      Op = "size", "close", "writeout"
 )
 
-// Loss says what a crash takes of what was not synced.
+// Loss selects how much unsynced data a crash discards.
 type Loss int
 
-// A real crash does anything between LoseAll and LoseNothing, file by file.
+// A real crash loses anything between LoseAll and LoseNothing, independently for each file.
 const (
-	LoseAll     Loss = iota // all of it
-	LoseHalf                // the second half of each file's unsynced bytes; names stay
-	LoseNothing             // the power came back before the cache was lost, or kill -9
+	LoseAll     Loss = iota // all unsynced data
+	LoseHalf                // the second half of each file's unsynced bytes; names are kept
+	LoseNothing             // the page cache survives, as after kill -9
 )
 
-// Mem is a file system in memory that knows what is durable. Safe for concurrent use.
+// Mem is an in-memory file system that tracks what is durable. It is safe for concurrent use.
 type Mem struct {
 	mu        sync.Mutex
 	root      *node
-	openFiles int // files that are open
+	openFiles int
 	inject    func(op Op, name string) error
 }
 
-// node is a file or a folder.
+// node is a file or a directory.
 type node struct {
 	dir               bool
 	data, synced      []byte
-	unsynced          []span // the writes since the last sync, in their order
-	lost              []span // writes that a failed sync has left behind, see memFile.Sync; before all in unsynced
-	truncated         bool   // since the last sync, before what is in unsynced
+	unsynced          []span // writes since the last sync, in order
+	lost              []span // writes dropped by a failed sync (see memFile.Sync); older than unsynced
+	truncated         bool   // since the last sync, before the writes in unsynced
 	children, durable map[string]*node
 }
 
-// span is what a write put where. It has bytes of its own: of two writes to one
-// place a crash may leave the first.
+// span is one write. It owns its bytes, because a crash may keep only the first of two overlapping writes.
 type span struct {
 	from  int
 	bytes []byte
 }
 
-// sectorBytes is what a disk writes whole or not at all.
+// sectorBytes is the unit that a disk writes atomically.
 const sectorBytes = 512
 
 func newDir() *node {
@@ -67,16 +66,15 @@ func newDir() *node {
 // NewMem returns an empty file system.
 func NewMem() *Mem { return &Mem{root: newDir()} }
 
-// Inject has f called before every operation, outside of the file system's
-// lock: it may answer an error, which the operation then fails with, or take a
-// Crash. A folder is removed name by name, and each of these is an operation.
+// Inject installs f, which is called before every operation without the lock held. It may call Crash, or
+// return an error to fail the operation. Removing a directory is one operation per entry.
 func (m *Mem) Inject(f func(op Op, name string) error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.inject = f
 }
 
-// Crash returns what a restart would find if the power went now.
+// Crash returns the file system as a restart would find it after a power failure at this point.
 func (m *Mem) Crash(loss Loss) *Mem {
 	return m.crash(func() bool { return loss != LoseAll }, func(unsynced []span) []span {
 		switch loss {
@@ -89,10 +87,9 @@ func (m *Mem) Crash(loss Loss) *Mem {
 	})
 }
 
-// CrashTorn returns what a restart might find: of what was not synced, each
-// sector of each write is there or not, in no order, as r has it, and so is
-// each name that was made, moved or removed. But what was moved within its folder
-// has one of its names at least, and a folder has no two: no file system does that.
+// CrashTorn is like Crash, but uses r to keep or drop each unsynced sector of each write and each unsynced
+// directory change independently. As on real file systems, an entry renamed within its directory keeps at
+// least one name, and a directory never has two.
 func (m *Mem) CrashTorn(r *rand.Rand) *Mem {
 	return m.crash(func() bool { return r.IntN(2) == 0 }, func(unsynced []span) (kept []span) {
 		for _, s := range unsynced {
@@ -115,7 +112,7 @@ func (m *Mem) crash(keepName func() bool, keepWrites func([]span) []span) *Mem {
 	return &Mem{root: c.recoverNode(m.root)}
 }
 
-// firstHalf is the first half of the bytes that were written.
+// firstHalf returns the spans that cover the first half of the written bytes.
 func firstHalf(unsynced []span) (kept []span) {
 	left := 0
 	for _, s := range unsynced {
@@ -130,11 +127,11 @@ func firstHalf(unsynced []span) (kept []span) {
 	return kept
 }
 
-// crash makes what is left of a file system.
+// crash builds the file system that survives a crash.
 type crash struct {
-	keepName   func() bool         // whether one change of a name is there
-	keepWrites func([]span) []span // what is there of a file's writes
-	survivors  map[*node]*node     // a file may have two names: it was moved
+	keepName   func() bool         // reports whether one directory change survives
+	keepWrites func([]span) []span // returns the surviving writes of a file
+	survivors  map[*node]*node     // a renamed file may survive under two names
 }
 
 func (c *crash) recoverNode(n *node) *node {
@@ -175,7 +172,7 @@ func (c *crash) recoverNode(n *node) *node {
 	return survivor
 }
 
-// addDurableChild gives a folder a name that has survived a crash.
+// addDurableChild adds an entry that survived a crash to a directory.
 func (n *node) addDurableChild(name string, child *node) {
 	n.children[name], n.durable[name] = child, child
 }
@@ -191,8 +188,8 @@ func (n *node) persist(s span) {
 	copy(n.synced[s.from:], s.bytes)
 }
 
-// ensureCapacity returns b with a capacity of at least size. It doubles, because append grows
-// large slices by a quarter, and so copies a growing file four times as often.
+// ensureCapacity returns b with a capacity of at least size. It doubles, because append grows large slices by
+// a quarter, and so copies a growing file four times as often.
 func ensureCapacity(b []byte, size int) []byte {
 	if size <= cap(b) {
 		return b
@@ -200,7 +197,7 @@ func ensureCapacity(b []byte, size int) []byte {
 	return slices.Grow(b, max(size, 2*cap(b))-len(b))
 }
 
-// write changes the file's bytes at off. The lock is held.
+// write stores b at off. The caller holds the lock.
 func (n *node) write(b []byte, off int) {
 	if grow := off + len(b) - len(n.data); grow > 0 {
 		n.data = append(ensureCapacity(n.data, off+len(b)), make([]byte, grow)...)
@@ -212,7 +209,7 @@ func (n *node) write(b []byte, off int) {
 	}
 }
 
-// clearLost ends the doom of what is written anew.
+// clearLost removes an overwritten range from n.lost.
 func (n *node) clearLost(from, to int) {
 	var lost []span
 	for _, s := range n.lost {
@@ -226,8 +223,8 @@ func (n *node) clearLost(from, to int) {
 	n.lost = lost
 }
 
-// runInjector runs the injector; it must be called without the lock. After is what
-// the call answers when it has done its work.
+// runInjector calls the injector. The caller must not hold the lock. The operation returns err instead of
+// doing its work, or after once the work is done.
 func (m *Mem) runInjector(op Op, name string) (after, err error) {
 	m.mu.Lock()
 	f := m.inject
@@ -242,15 +239,14 @@ func (m *Mem) runInjector(op Op, name string) (after, err error) {
 	return nil, err
 }
 
-// Held is how many files are open.
+// OpenFiles returns the number of open files.
 func (m *Mem) Held() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.openFiles
 }
 
-// newHandle opens a file, unless the call that does it answers an error after that.
-// The lock is held.
+// newHandle opens n, unless an injected error is pending. The caller holds the lock.
 func (m *Mem) newHandle(n *node, name string, after error) (File, error) {
 	if after != nil {
 		return nil, after
@@ -263,7 +259,7 @@ func errNotExist(op Op, name string) error {
 	return &fs.PathError{Op: string(op), Path: name, Err: fs.ErrNotExist}
 }
 
-// find walks to name. The lock is held.
+// find returns the node at name, or nil. The caller holds the lock.
 func (m *Mem) find(name string) *node {
 	at := m.root
 	for _, part := range strings.Split(strings.Trim(path.Clean(name), "/"), "/") {
@@ -286,7 +282,7 @@ func (m *Mem) parent(name string) (*node, string) {
 	return p, base
 }
 
-// Create is FS.Create.
+// Create implements FS.
 func (m *Mem) Create(name string) (File, error) {
 	after, err := m.runInjector(OpCreate, name)
 	if err != nil {
@@ -307,7 +303,7 @@ func (m *Mem) Create(name string) (File, error) {
 	return m.newHandle(n, name, after)
 }
 
-// Open is FS.Open.
+// Open implements FS.
 func (m *Mem) Open(name string) (File, error) {
 	after, err := m.runInjector(OpOpen, name)
 	if err != nil {
@@ -322,7 +318,7 @@ func (m *Mem) Open(name string) (File, error) {
 	return m.newHandle(n, name, after)
 }
 
-// Edit is FS.Edit.
+// Edit implements FS.
 func (m *Mem) Edit(name string) (File, error) {
 	after, err := m.runInjector(OpEdit, name)
 	if err != nil {
@@ -337,7 +333,7 @@ func (m *Mem) Edit(name string) (File, error) {
 	return m.newHandle(n, name, after)
 }
 
-// Rename is FS.Rename.
+// Rename implements FS.
 func (m *Mem) Rename(from, to string) error {
 	after, err := m.runInjector(OpRename, from)
 	if err != nil {
@@ -359,7 +355,7 @@ func (m *Mem) Rename(from, to string) error {
 	return after
 }
 
-// Link is FS.Link.
+// Link implements FS.
 func (m *Mem) Link(old, to string) error {
 	after, err := m.runInjector(OpLink, old)
 	if err != nil {
@@ -379,7 +375,7 @@ func (m *Mem) Link(old, to string) error {
 	return after
 }
 
-// Remove is FS.Remove.
+// Remove implements FS.
 func (m *Mem) Remove(name string) error {
 	m.mu.Lock()
 	var children []string
@@ -404,7 +400,7 @@ func (m *Mem) Remove(name string) error {
 	return after
 }
 
-// List is FS.List.
+// List implements FS.
 func (m *Mem) List(dir string) ([]string, error) {
 	if after, err := m.runInjector(OpList, dir); err != nil || after != nil {
 		return nil, errors.Join(err, after)
@@ -418,7 +414,7 @@ func (m *Mem) List(dir string) ([]string, error) {
 	return slices.Sorted(maps.Keys(n.children)), nil
 }
 
-// MkdirAll is FS.MkdirAll.
+// MkdirAll implements FS.
 func (m *Mem) MkdirAll(dir string) error {
 	after, err := m.runInjector(OpMkdir, dir)
 	if err != nil {
@@ -441,7 +437,7 @@ func (m *Mem) MkdirAll(dir string) error {
 	return after
 }
 
-// SyncDir is FS.SyncDir.
+// SyncDir implements FS.
 func (m *Mem) SyncDir(dir string) error {
 	after, err := m.runInjector(OpSyncDir, dir)
 	if err != nil {

@@ -42,7 +42,7 @@ func TestCrashDiscardsUnsyncedData(t *testing.T) {
 		{"only the folder", false, true, LoseAll, ""},
 		{"both", true, true, LoseAll, "0123456789"},
 		{"torn", false, true, LoseHalf, "01234"},
-		{"lucky", false, false, LoseNothing, "0123456789"},
+		{"nothing lost", false, false, LoseNothing, "0123456789"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			m := NewMem()
@@ -67,7 +67,7 @@ func TestCrashDiscardsUnsyncedData(t *testing.T) {
 				t.Errorf("got %q, want %q", got, c.want)
 			}
 			if got := content(t, m, "/d/f"); got != "0123456789" {
-				t.Errorf("the living one has %q", got)
+				t.Errorf("original content = %q", got)
 			}
 		})
 	}
@@ -175,10 +175,10 @@ func TestHalfDoneWritesPartially(t *testing.T) {
 	}
 	m.Inject(func(Op, string) error { return &HalfDone{failure} })
 	if n, err := f.Write([]byte("0123")); n != 2 || !errors.Is(err, failure) {
-		t.Errorf("%d bytes are written, %v", n, err)
+		t.Errorf("Write = %d, %v", n, err)
 	}
 	if n, err := f.WriteAt([]byte("ab"), 1); n != 1 || !errors.Is(err, failure) {
-		t.Errorf("%d bytes are written, %v", n, err)
+		t.Errorf("WriteAt = %d, %v", n, err)
 	}
 	if err := f.Allocate(6); !errors.Is(err, failure) {
 		t.Errorf("allocate: %v", err)
@@ -189,7 +189,7 @@ func TestHalfDoneWritesPartially(t *testing.T) {
 	}
 }
 
-// The kernel takes pages for clean that it could not write.
+// The kernel marks pages clean even if it failed to write them.
 func TestFailedSyncIsNotRetriedByLaterSync(t *testing.T) {
 	for _, c := range []struct {
 		failure error
@@ -213,7 +213,7 @@ func TestFailedSyncIsNotRetriedByLaterSync(t *testing.T) {
 		put("cde", 2)
 		m.Inject(func(op Op, _ string) error { return c.failure })
 		if f.Sync() == nil {
-			t.Error("the sync has not failed")
+			t.Error("Sync succeeded, want an error")
 		}
 		m.Inject(nil)
 		put("xy", 2)
@@ -226,13 +226,13 @@ func TestFailedSyncIsNotRetriedByLaterSync(t *testing.T) {
 		}
 		for _, survivor := range []*Mem{m, m.Crash(LoseNothing)} {
 			if got := content(t, survivor, "/f"); got != "abxyef" {
-				t.Errorf("the power stays on: %q", got)
+				t.Errorf("without a power cut: %q", got)
 			}
 		}
 	}
 }
 
-// A crash may come in the middle of a folder's removal.
+// A crash may interrupt the removal of a directory.
 func TestRemoveDeletesEntriesIndividually(t *testing.T) {
 	m := NewMem()
 	if err := m.MkdirAll("/d/e"); err != nil {
@@ -249,11 +249,10 @@ func TestRemoveDeletesEntriesIndividually(t *testing.T) {
 		t.Errorf("removed%s, %v", removed, err)
 	}
 	if names, err := m.List("/"); err != nil || len(names) > 0 {
-		t.Errorf("%v are left, %v", names, err)
+		t.Errorf("List = %v, %v; want no entries", names, err)
 	}
 }
 
-// Both file systems answer the same to the same calls.
 func TestMemMatchesOS(t *testing.T) {
 	script := func(fs FS, root string) (log []string) {
 		record := func(s string, err error) {
@@ -269,20 +268,20 @@ func TestMemMatchesOS(t *testing.T) {
 		record("write", err)
 		record("close", errors.Join(f.Sync(), f.Close(), fs.SyncDir(root+"/a")))
 		_, err = fs.Create(root + "/none/f")
-		record("create in nothing", err)
+		record("create in missing directory", err)
 		_, err = fs.Open(root + "/a/none")
-		record("open nothing", err)
+		record("open missing", err)
 		names, err := fs.List(root + "/a")
 		for _, n := range names {
 			record("has "+n, err)
 		}
 		record("link", fs.Link(root+"/a/f", root+"/a/b/l"))
 		record("link over", fs.Link(root+"/a/f", root+"/a/b/l"))
-		record("link nothing", fs.Link(root+"/a/none", root+"/a/m"))
+		record("link missing", fs.Link(root+"/a/none", root+"/a/m"))
 		record("link a folder", fs.Link(root+"/a/b", root+"/a/m"))
-		record("link into nothing", fs.Link(root+"/a/f", root+"/none/l"))
+		record("link into missing directory", fs.Link(root+"/a/f", root+"/none/l"))
 		record("move", fs.Rename(root+"/a/f", root+"/a/b/g"))
-		record("move nothing", fs.Rename(root+"/a/f", root+"/a/h"))
+		record("move missing", fs.Rename(root+"/a/f", root+"/a/h"))
 		r, err := fs.Open(root + "/a/b/g")
 		record("open", err)
 		b := make([]byte, 10)
@@ -299,7 +298,7 @@ func TestMemMatchesOS(t *testing.T) {
 		n, err = e.ReadAt(b[:8], 0)
 		record(string(b[:n]), err)
 		_, err = fs.Edit(root + "/a/none")
-		record("edit nothing", err)
+		record("edit missing", err)
 		l, err := fs.Open(root + "/a/b/l")
 		record("open the link", err)
 		n, err = l.ReadAt(b[:8], 0)
@@ -308,9 +307,9 @@ func TestMemMatchesOS(t *testing.T) {
 		_, err = fs.Open(root + "/a/b/l")
 		record("open the other", err)
 		record("remove", fs.Remove(root+"/a"))
-		record("remove nothing", fs.Remove(root+"/a"))
+		record("remove missing", fs.Remove(root+"/a"))
 		_, err = fs.List(root + "/a")
-		record("list nothing", err)
+		record("list missing", err)
 		return log
 	}
 	want := script(OS{}, t.TempDir())
@@ -353,8 +352,7 @@ func TestCrashTornKeepsAnySubsetOfSectors(t *testing.T) {
 	}
 }
 
-// What a crash may leave is told apart write by write and name by name. What was
-// moved has one of its names at least.
+// Each write and each name survives independently, but a renamed file keeps at least one name.
 func TestCrashTornKeepsAnyWriteAndName(t *testing.T) {
 	m := NewMem()
 	f, err := m.Create("/f")
@@ -388,15 +386,14 @@ func TestCrashTornKeepsAnyWriteAndName(t *testing.T) {
 	}
 	for _, want := range []string{"f", "g", "f g", "old", "one", "two"} {
 		if !seen[want] {
-			t.Errorf("no crash leaves %q, only %v", want, seen)
+			t.Errorf("outcome %q not seen; got %v", want, seen)
 		}
 	}
 	if seen[""] {
-		t.Error("a crash leaves it no name")
+		t.Error("file lost both names in a crash")
 	}
 }
 
-// A call may have done its work, and say no all the same.
 func TestDoneFailsAfterCompletingOperation(t *testing.T) {
 	broken := errors.New("broken")
 	m := NewMem()
@@ -426,7 +423,7 @@ func TestDoneFailsAfterCompletingOperation(t *testing.T) {
 	m.Inject(nil)
 	crashed := m.Crash(LoseAll)
 	if names, err := crashed.List("/d"); err != nil || !slices.Equal(names, []string{"f", "made", "moved"}) {
-		t.Errorf("there is %v, %v", names, err)
+		t.Errorf("List = %v, %v", names, err)
 	}
 	if got := content(t, crashed, "/d/moved"); got != "bytes" {
 		t.Errorf("the file has %q", got)
@@ -436,7 +433,7 @@ func TestDoneFailsAfterCompletingOperation(t *testing.T) {
 	}
 }
 
-// Whoever closes a file and goes on with it has a fault, and so has who forgets to.
+// Mem exposes both use after Close and leaked files.
 func TestClosedFileRejectsOperations(t *testing.T) {
 	m := NewMem()
 	f, err := m.Create("/f")

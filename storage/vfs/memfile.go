@@ -6,23 +6,21 @@ import (
 	"io/fs"
 )
 
-// HalfDone is what an injector answers to have a call fail with Err when half of
-// what it was to write, to sync or to reserve is done. Of other calls nothing is
-// done.
+// PartialFailure is returned by an injector to fail a write, sync or allocation with Err after half of the
+// work is done. Other operations fail without effect.
 type HalfDone struct{ Err error }
 
 func (h *HalfDone) Error() string { return "half done: " + h.Err.Error() }
 
-// Unwrap makes the error that it stands for known.
+// Unwrap returns Err.
 func (h *HalfDone) Unwrap() error { return h.Err }
 
-// Done is what an injector answers to have a call fail with Err although all of
-// it is done: the error came after that, or is of something else.
+// LateFailure is returned by an injector to fail an operation with Err after it has taken full effect.
 type Done struct{ Err error }
 
 func (d *Done) Error() string { return "done: " + d.Err.Error() }
 
-// Unwrap makes the error that it stands for known.
+// Unwrap returns Err.
 func (d *Done) Unwrap() error { return d.Err }
 
 // memFile is an open file of a Mem.
@@ -34,8 +32,8 @@ type memFile struct {
 	closed bool
 }
 
-// injectAndLock runs the injector and takes the lock, which whoever calls it gives back.
-// As with a real file, nothing works that comes after Close.
+// injectAndLock runs the injector and acquires the lock, which the caller must release. It fails if the file
+// is closed.
 func (f *memFile) injectAndLock(op Op) (after, err error) {
 	after, err = f.fs.runInjector(op, f.name)
 	f.fs.mu.Lock()
@@ -74,7 +72,7 @@ func (f *memFile) Write(b []byte) (int, error) { return f.write(b, -1) }
 
 func (f *memFile) WriteAt(b []byte, off int64) (int, error) { return f.write(b, int(off)) }
 
-// write writes at off, or at the end if that is negative.
+// write writes at off, or appends if off is negative.
 func (f *memFile) write(b []byte, off int) (int, error) {
 	after, err := f.injectAndLock(OpWrite)
 	defer f.fs.mu.Unlock()
@@ -90,7 +88,7 @@ func (f *memFile) write(b []byte, off int) (int, error) {
 	return len(b), err
 }
 
-// completedPart is what is done of b when an injector has answered err.
+// completedPart returns the part of b that takes effect when the injector returned err.
 func completedPart[T any](b []T, err error) ([]T, error) {
 	var half *HalfDone
 	switch {
@@ -110,9 +108,8 @@ func (f *memFile) BypassCache() {}
 
 func (f *memFile) Data(off int64) (int64, error) { return off, nil }
 
-// WriteOut is File.WriteOut. A disk may have what it has taken only in a memory
-// of its own, so a crash takes what it will of it. What a failed one should have
-// written is written by no later sync, as with Sync.
+// WriteOut implements File. The data may still be in the disk's volatile cache, so a crash can lose it. As
+// with Sync, no later sync writes the data of a failed call.
 func (f *memFile) WriteOut(int64, int64) error {
 	after, err := f.injectAndLock(OpWriteOut)
 	defer f.fs.mu.Unlock()
@@ -137,9 +134,8 @@ func (f *memFile) Allocate(size int64) error {
 	return err
 }
 
-// Sync is File.Sync. As with a real one, what a failed one should have written
-// is written by no later one, which says nothing of it: all the same it is read
-// until the power goes.
+// Sync implements File. As with a real fsync, later syncs neither write nor report the data of a failed one,
+// although it stays readable until a power failure.
 func (f *memFile) Sync() error {
 	after, err := f.injectAndLock(OpSync)
 	defer f.fs.mu.Unlock()
@@ -168,8 +164,7 @@ func (f *memFile) Size() (int64, error) {
 	return int64(len(f.node.data)), errors.Join(err, after)
 }
 
-// Close is io.Closer's. As with a real one the file is closed, whatever it
-// answers.
+// Close implements io.Closer. The file is closed even if Close returns an error.
 func (f *memFile) Close() error {
 	after, err := f.injectAndLock(OpClose)
 	defer f.fs.mu.Unlock()

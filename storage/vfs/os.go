@@ -7,22 +7,21 @@ import (
 	"syscall"
 )
 
-// OS is the operating system's file system. What differs between systems is in
-// the files that are named for them.
+// OS is the operating system's file system. Platform-specific parts are in the os_*.go files.
 type OS struct{}
 
 type osFile struct {
 	*os.File
-	direct *os.File // the same file without the cache; nil unless BypassCache has opened it
+	direct *os.File // the same file opened for direct I/O; nil unless BypassCache opened it
 }
 
-// BypassCache is File.BypassCache.
+// BypassCache implements File.
 func (f *osFile) BypassCache() { f.direct = openDirect(f.Name()) }
 
-// WriteAt is File.WriteAt.
+// WriteAt implements File.
 func (f *osFile) WriteAt(b []byte, off int64) (int, error) {
 	if f.direct != nil && isPageAligned(b, off) {
-		// Some file systems have other units, and say so only now.
+		// Some file systems require another alignment, and report that only on a write.
 		if n, err := f.direct.WriteAt(b, off); !errors.Is(err, syscall.EINVAL) {
 			return n, err
 		}
@@ -30,7 +29,7 @@ func (f *osFile) WriteAt(b []byte, off int64) (int, error) {
 	return f.File.WriteAt(b, off)
 }
 
-// Close is File.Close.
+// Close implements File.
 func (f *osFile) Close() error {
 	if f.direct == nil {
 		return f.File.Close()
@@ -46,7 +45,7 @@ func (f *osFile) Size() (int64, error) {
 	return info.Size(), nil
 }
 
-// Allocate is File.Allocate.
+// Allocate implements File.
 func (f *osFile) Allocate(size int64) error {
 	if err := Reserve(f.File, size); !errors.Is(err, errors.ErrUnsupported) {
 		return err
@@ -54,7 +53,7 @@ func (f *osFile) Allocate(size int64) error {
 	return nil
 }
 
-// Shrink is Shrinker.Shrink.
+// Shrink implements Shrinker.
 func (f *osFile) Shrink(size int64) error {
 	if now, err := f.Size(); err != nil || now <= size {
 		return err
@@ -62,18 +61,18 @@ func (f *osFile) Shrink(size int64) error {
 	return f.Truncate(size)
 }
 
-// Create is FS.Create; only the owner may read the file.
+// Create implements FS. Only the owner can read the file.
 func (OS) Create(name string) (File, error) {
 	return wrapOpened(open(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600))
 }
 
-// Open is FS.Open.
+// Open implements FS.
 func (OS) Open(name string) (File, error) { return wrapOpened(open(name, os.O_RDONLY, 0)) }
 
-// Edit is FS.Edit.
+// Edit implements FS.
 func (OS) Edit(name string) (File, error) { return wrapOpened(open(name, os.O_RDWR, 0)) }
 
-// wrapOpened keeps a missing file from becoming a File that is not nil.
+// wrapOpened converts the result of open, and returns a nil File on error.
 func wrapOpened(f *os.File, err error) (File, error) {
 	if err != nil {
 		return nil, err
@@ -81,19 +80,19 @@ func wrapOpened(f *os.File, err error) (File, error) {
 	return &osFile{File: f}, nil
 }
 
-// Wrap returns an open file of the operating system as a File.
+// Wrap returns f as a File.
 func Wrap(f *os.File) File { return &osFile{File: f} }
 
-// Rename is FS.Rename.
+// Rename implements FS.
 func (OS) Rename(from, to string) error { return rename(from, to) }
 
-// Link is FS.Link.
+// Link implements FS.
 func (OS) Link(old, to string) error { return os.Link(old, to) }
 
-// Remove is FS.Remove.
+// Remove implements FS.
 func (OS) Remove(name string) error { return os.RemoveAll(name) }
 
-// List is FS.List: names without their folder, in order.
+// List implements FS. It returns sorted base names.
 func (OS) List(dir string) ([]string, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -106,10 +105,10 @@ func (OS) List(dir string) ([]string, error) {
 	return names, nil
 }
 
-// MkdirAll is FS.MkdirAll; only the owner may enter.
+// MkdirAll implements FS. Only the owner can access the directories.
 func (OS) MkdirAll(dir string) error { return os.MkdirAll(dir, 0o700) }
 
-// SyncDir is FS.SyncDir.
+// SyncDir implements FS.
 func (OS) SyncDir(dir string) error {
 	d, err := openDir(dir)
 	if err != nil {
@@ -118,11 +117,11 @@ func (OS) SyncDir(dir string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// ErrLocked says that another process holds a lock.
+// ErrLocked is returned by Lock if another process holds the lock.
 var ErrLocked = errors.New("is in use by another process")
 
-// Lock makes a file and locks it for this process, until the file is closed or the
-// process ends. It does not wait for another process that has it: that is ErrLocked.
+// Lock creates a file and locks it until it is closed or the process exits. It does not block: if another
+// process holds the lock, it returns ErrLocked.
 func Lock(name string) (*os.File, error) {
 	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o640)
 	if err != nil {
@@ -134,8 +133,8 @@ func Lock(name string) (*os.File, error) {
 	return f, nil
 }
 
-// WriteSynced writes a file of the operating system's as a whole, and syncs it. A crash may
-// leave a part of it, or an empty one: whoever needs the old one until then renames.
+// WriteSynced writes and syncs a whole file. A crash may leave it partial or empty, so to replace a file
+// atomically, write to a temporary name and rename it.
 func WriteSynced(path string, b []byte) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o640)
 	if err != nil {

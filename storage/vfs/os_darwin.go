@@ -6,12 +6,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// SyncData is File.SyncData. macOS leaves what fsync has sent in the disk's own
-// memory; Sync asks for F_FULLFSYNC, which does not.
+// SyncData implements File. On macOS fsync does not flush the disk's cache; Sync uses F_FULLFSYNC, which
+// does.
 func (f *osFile) SyncData() error { return f.Sync() }
 
-// WriteOut is File.WriteOut: fsync here sends all of the file to the disk, and does
-// not have the disk keep it.
+// WriteOut implements File with a plain fsync, which writes back the whole file without flushing the disk's
+// cache.
 func (f *osFile) WriteOut(from, to int64) error {
 	if to <= from {
 		return nil
@@ -19,20 +19,20 @@ func (f *osFile) WriteOut(from, to int64) error {
 	return again("fsync", func() error { return unix.Fsync(int(f.Fd())) })
 }
 
-// DropCache is File.DropCache. macOS takes no such advice.
+// DropCache implements File. It is a no-op on macOS.
 func (f *osFile) DropCache() error { return nil }
 
-// openDirect opens nothing: all writes go through the cache here.
+// openDirect returns nil: direct I/O is not used on macOS.
 func openDirect(string) *os.File { return nil }
 
-// Reserve gives a file blocks of its own for so many bytes, and makes it that long.
-// Where the file system cannot, that is errors.ErrUnsupported.
+// Reserve preallocates size bytes and extends the file to that size. It returns errors.ErrUnsupported if the
+// file system cannot preallocate.
 func Reserve(f *os.File, size int64) error {
 	var s unix.Stat_t
 	if err := again("fstat", func() error { return unix.Fstat(int(f.Fd()), &s) }); err != nil {
 		return err
 	}
-	const unit = 512 // of Blocks
+	const unit = 512 // bytes per unit of s.Blocks
 	if more := size - s.Blocks*unit; more > 0 {
 		want := unix.Fstore_t{Flags: unix.F_ALLOCATEALL, Posmode: unix.F_PEOFPOSMODE, Length: more}
 		if err := again("fcntl", func() error { return unix.FcntlFstore(f.Fd(), unix.F_PREALLOCATE, &want) }); err != nil {
@@ -45,8 +45,7 @@ func Reserve(f *os.File, size int64) error {
 	return f.Truncate(size)
 }
 
-// Space is what an ordinary user may still write on the disk of a folder, and the
-// disk's size, in bytes.
+// Space returns the bytes available to an unprivileged user and the total size of dir's file system.
 func Space(dir string) (free, size uint64, err error) {
 	var s unix.Statfs_t
 	if err := unix.Statfs(dir, &s); err != nil {
@@ -55,5 +54,5 @@ func Space(dir string) (free, size uint64, err error) {
 	return s.Bavail * uint64(s.Bsize), s.Blocks * uint64(s.Bsize), nil
 }
 
-// Data is File.Data; all counts as data.
+// Data implements File. It does not detect holes.
 func (*osFile) Data(off int64) (int64, error) { return off, nil }

@@ -7,17 +7,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// SyncData is File.SyncData.
+// SyncData implements File.
 func (f *osFile) SyncData() error {
 	return again("fdatasync", func() error { return unix.Fdatasync(int(f.Fd())) })
 }
 
-// WriteOut is File.WriteOut. Where the file system cannot, the sync has it all
-// to do.
+// WriteOut implements File. It is a no-op if the file system does not support it.
 func (f *osFile) WriteOut(from, to int64) error {
 	const all = unix.SYNC_FILE_RANGE_WAIT_BEFORE | unix.SYNC_FILE_RANGE_WRITE | unix.SYNC_FILE_RANGE_WAIT_AFTER
 	if to <= from {
-		return nil // none is no length that the call has: it would take all of the file
+		return nil // a length of 0 would mean up to the end of the file
 	}
 	err := again("sync_file_range", func() error { return unix.SyncFileRange(int(f.Fd()), from, to-from, all) })
 	if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.ENOSYS) || errors.Is(err, unix.ESPIPE) {
@@ -26,14 +25,13 @@ func (f *osFile) WriteOut(from, to int64) error {
 	return err
 }
 
-// DropCache is File.DropCache.
+// DropCache implements File.
 func (f *osFile) DropCache() error {
 	return os.NewSyscallError("fadvise", unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED))
 }
 
-// openDirect opens a file for writes that go to the disk at once; nil where the file system
-// cannot. Linux drops what its cache has of the range before and after each of them, and a
-// sync of either descriptor is one of the file.
+// openDirect opens a file for direct writes, or returns nil if that is unsupported. Linux invalidates the
+// cached range before and after each write, and a sync of either descriptor syncs the file.
 func openDirect(name string) *os.File {
 	f, err := os.OpenFile(name, os.O_WRONLY|unix.O_DIRECT, 0)
 	if err != nil {
@@ -42,14 +40,13 @@ func openDirect(name string) *os.File {
 	return f
 }
 
-// Reserve gives a file blocks of its own for so many bytes, and makes it that long.
-// Where the file system cannot, that is errors.ErrUnsupported.
+// Reserve preallocates size bytes and extends the file to that size. It returns errors.ErrUnsupported if the
+// file system cannot preallocate.
 func Reserve(f *os.File, size int64) error {
 	return again("fallocate", func() error { return unix.Fallocate(int(f.Fd()), 0, 0, size) })
 }
 
-// Space is what an ordinary user may still write on the disk of a folder, and the
-// disk's size, in bytes.
+// Space returns the bytes available to an unprivileged user and the total size of dir's file system.
 func Space(dir string) (free, size uint64, err error) {
 	var s unix.Statfs_t
 	if err := unix.Statfs(dir, &s); err != nil {
@@ -59,8 +56,8 @@ func Space(dir string) (free, size uint64, err error) {
 	return s.Bavail * block, s.Blocks * block, nil
 }
 
-// blockBytes is what the blocks of a disk are counted in. Bsize is the best size of a
-// write; on network file systems that may be far more.
+// blockBytes returns the unit of the block counts. Bsize is the preferred write size, which may be much
+// larger on network file systems.
 func blockBytes(s *unix.Statfs_t) uint64 {
 	if s.Frsize > 0 {
 		return uint64(s.Frsize)
@@ -68,14 +65,13 @@ func blockBytes(s *unix.Statfs_t) uint64 {
 	return uint64(s.Bsize)
 }
 
-// Data is File.Data: blocks that were reserved and never written are no data, and need
-// not be read.
+// Data implements File. It skips blocks that were preallocated but never written.
 func (f *osFile) Data(off int64) (int64, error) {
 	at, err := f.Seek(off, unix.SEEK_DATA)
 	switch {
-	case errors.Is(err, unix.ENXIO): // none
+	case errors.Is(err, unix.ENXIO): // no data after off
 		return f.Size()
-	case errors.Is(err, unix.EINVAL), errors.Is(err, unix.EOPNOTSUPP): // the file system cannot tell
+	case errors.Is(err, unix.EINVAL), errors.Is(err, unix.EOPNOTSUPP): // SEEK_DATA is unsupported
 		return off, nil
 	}
 	return at, err

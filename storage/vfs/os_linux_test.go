@@ -8,9 +8,9 @@ import (
 
 func TestBlockBytesPrefersFragmentSize(t *testing.T) {
 	if got := blockBytes(&unix.Statfs_t{Bsize: 1 << 20, Frsize: 4096}); got != 4096 {
-		t.Errorf("a disk that is best written by the MiB has blocks of %d bytes", got)
+		t.Errorf("blockBytes with Frsize = %d, want 4096", got)
 	}
 	if got := blockBytes(&unix.Statfs_t{Bsize: 4096}); got != 4096 {
-		t.Errorf("a disk that does not say has blocks of %d bytes", got)
+		t.Errorf("blockBytes without Frsize = %d, want 4096", got)
 	}
 }

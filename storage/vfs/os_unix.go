@@ -25,27 +25,27 @@ func lock(f *os.File) error {
 	return err
 }
 
-// IsFull reports whether an error says that a disk, or what may be used of it, is full.
+// IsFull reports whether err means that the disk is full or a quota is exceeded.
 func IsFull(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) }
 
-// IsShort reports whether an error only says that something has run out, which may
-// come back.
+// IsResourceExhausted reports whether err means a possibly temporary lack of disk space, file descriptors or
+// memory.
 func IsShort(err error) bool {
 	return IsFull(err) || LacksDescriptor(err) || errors.Is(err, unix.ENOMEM)
 }
 
-// LacksDescriptor reports whether a file could not be opened because too many are open. No write
-// or sync fails in this way.
+// IsOutOfDescriptors reports whether err means that too many files are open. A write or sync never fails in
+// this way.
 func LacksDescriptor(err error) bool {
 	return errors.Is(err, unix.EMFILE) || errors.Is(err, unix.ENFILE)
 }
 
-// HasNoLinks reports whether an error of a Link says that the file system has no links.
+// IsLinkUnsupported reports whether an error from Link means that the file system has no hard links.
 func HasNoLinks(err error) bool {
 	return errors.Is(err, errors.ErrUnsupported) || errors.Is(err, unix.EPERM)
 }
 
-// again does a system call until no signal has interrupted it.
+// retryOnEINTR repeats a system call while it is interrupted by a signal.
 func again(call string, do func() error) error {
 	for {
 		if err := do(); !errors.Is(err, unix.EINTR) {

@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// open is os.OpenFile for files that are renamed and removed while they are open:
-// Windows lets that happen only if everybody who has the file open has said so.
+// open is like os.OpenFile, but allows the file to be renamed or removed while open. Windows requires
+// FILE_SHARE_DELETE on every handle for that.
 func open(keepName string, flag int, _ os.FileMode) (*os.File, error) {
 	access, how := uint32(windows.GENERIC_READ), uint32(windows.OPEN_EXISTING)
 	if flag&os.O_RDWR != 0 {
@@ -21,7 +21,7 @@ func open(keepName string, flag int, _ os.FileMode) (*os.File, error) {
 	return openHandle(keepName, access, how, windows.FILE_ATTRIBUTE_NORMAL)
 }
 
-// openDir opens a folder to sync it, for which Windows asks for the right to write.
+// openDir opens a directory for syncing, which requires write access on Windows.
 func openDir(keepName string) (*os.File, error) {
 	return openHandle(keepName, windows.GENERIC_READ|windows.GENERIC_WRITE, windows.OPEN_EXISTING, windows.FILE_FLAG_BACKUP_SEMANTICS)
 }
@@ -38,16 +38,16 @@ func openHandle(keepName string, access, how, attributes uint32) (*os.File, erro
 	return nil, &os.PathError{Op: "open", Path: keepName, Err: err}
 }
 
-// renameInfo is the head of Windows' FILE_RENAME_INFO.
+// renameInfo is the fixed part of FILE_RENAME_INFO.
 type renameInfo struct {
 	flags    uint32
 	root     windows.Handle
-	length   uint32 // of the name behind it, in bytes
+	length   uint32 // of name, in bytes
 	keepName [1]uint16
 }
 
-// rename replaces a file that is open, which os.Rename cannot. A file system that does
-// not know such a renaming gets that of os.Rename.
+// rename can replace an open file, unlike os.Rename. It falls back to os.Rename if the file system does not
+// support POSIX rename semantics.
 func rename(from, to string) error {
 	err := renameOpen(from, to)
 	if errors.Is(err, windows.ERROR_INVALID_PARAMETER) || errors.Is(err, windows.ERROR_INVALID_FUNCTION) || errors.Is(err, errors.ErrUnsupported) {
@@ -82,13 +82,13 @@ func renameOpen(from, to string) error {
 	b := make([]uint64, (size+7)/8) // aligned as renameInfo must be
 	info := (*renameInfo)(unsafe.Pointer(&b[0]))
 	info.flags = windows.FILE_RENAME_REPLACE_IF_EXISTS | windows.FILE_RENAME_POSIX_SEMANTICS
-	info.length = uint32(len(keepName)-1) * 2 // without the end
+	info.length = uint32(len(keepName)-1) * 2 // excludes the terminating NUL
 	copy(unsafe.Slice(&info.keepName[0], len(keepName)), keepName)
 	return windows.SetFileInformationByHandle(h, windows.FileRenameInfoEx, (*byte)(unsafe.Pointer(info)), uint32(size))
 }
 
 func lock(f *os.File) error {
-	// The lock is on a byte far behind the end, so that others can read the file.
+	// Lock a byte far beyond the end, so that other processes can still read the file.
 	offset := windows.Overlapped{OffsetHigh: 1 << 30}
 	err := windows.LockFileEx(windows.Handle(f.Fd()), windows.LOCKFILE_EXCLUSIVE_LOCK|windows.LOCKFILE_FAIL_IMMEDIATELY, 0, 1, 0, &offset)
 	if errors.Is(err, windows.ERROR_LOCK_VIOLATION) || errors.Is(err, windows.ERROR_IO_PENDING) {
@@ -97,42 +97,41 @@ func lock(f *os.File) error {
 	return err
 }
 
-// IsFull reports whether an error says that a disk, or what may be used of it, is full.
+// IsFull reports whether err means that the disk is full or a quota is exceeded.
 func IsFull(err error) bool {
 	return errors.Is(err, windows.ERROR_DISK_FULL) || errors.Is(err, windows.ERROR_HANDLE_DISK_FULL) ||
 		errors.Is(err, windows.ERROR_DISK_QUOTA_EXCEEDED) || errors.Is(err, windows.ERROR_DISK_RESOURCES_EXHAUSTED)
 }
 
-// IsShort reports whether an error only says that something has run out, which may
-// come back.
+// IsResourceExhausted reports whether err means a possibly temporary lack of disk space, file descriptors or
+// memory.
 func IsShort(err error) bool {
 	return IsFull(err) || LacksDescriptor(err) ||
 		errors.Is(err, windows.ERROR_NOT_ENOUGH_MEMORY) || errors.Is(err, windows.ERROR_NO_SYSTEM_RESOURCES)
 }
 
-// LacksDescriptor reports whether a file could not be opened because too many are open. No write
-// or sync fails in this way.
+// IsOutOfDescriptors reports whether err means that too many files are open. A write or sync never fails in
+// this way.
 func LacksDescriptor(err error) bool { return errors.Is(err, windows.ERROR_TOO_MANY_OPEN_FILES) }
 
-// HasNoLinks reports whether an error of a Link says that the file system has no links.
+// IsLinkUnsupported reports whether an error from Link means that the file system has no hard links.
 func HasNoLinks(err error) bool {
 	return errors.Is(err, errors.ErrUnsupported) || errors.Is(err, windows.ERROR_INVALID_FUNCTION)
 }
 
-// SyncData is File.SyncData: Windows knows one kind of sync.
+// SyncData implements File. Windows has only one kind of sync.
 func (f *osFile) SyncData() error { return f.Sync() }
 
-// WriteOut is File.WriteOut. Windows cannot without a sync, which then has it all to do.
+// WriteOut implements File. It is a no-op, because Windows has no writeback without a sync.
 func (f *osFile) WriteOut(_, _ int64) error { return nil }
 
-// DropCache is File.DropCache. Windows takes no such advice.
+// DropCache implements File. It is a no-op on Windows.
 func (f *osFile) DropCache() error { return nil }
 
-// openDirect opens nothing: all writes go through the cache here.
+// openDirect returns nil: direct I/O is not used on Windows.
 func openDirect(string) *os.File { return nil }
 
-// Reserve gives a file blocks of its own for so many bytes, and makes it that long:
-// NTFS reserves what a file is long.
+// Reserve preallocates size bytes by extending the file: NTFS allocates a file's whole length.
 func Reserve(f *os.File, size int64) error {
 	info, err := f.Stat()
 	if err != nil || size <= info.Size() {
@@ -141,8 +140,7 @@ func Reserve(f *os.File, size int64) error {
 	return f.Truncate(size)
 }
 
-// Space is what this user may still write on the disk of a folder, and the disk's
-// size, in bytes.
+// Space returns the bytes available to this user and the total size of dir's file system.
 func Space(dir string) (free, size uint64, err error) {
 	path, err := windows.UTF16PtrFromString(dir)
 	if err != nil {
@@ -152,5 +150,5 @@ func Space(dir string) (free, size uint64, err error) {
 	return free, size, os.NewSyscallError("GetDiskFreeSpaceEx", err)
 }
 
-// Data is File.Data; all counts as data.
+// Data implements File. It does not detect holes.
 func (*osFile) Data(off int64) (int64, error) { return off, nil }

@@ -11,7 +11,7 @@ import (
 func TestPagesIsAligned(t *testing.T) {
 	for _, n := range []int{1, 100, PageBytes, 3*PageBytes + 1, 1 << 20} {
 		if b := Pages(n); len(b) != n || pageOffset(b) != 0 {
-			t.Errorf("%d bytes for %d, %d behind the beginning of a page", len(b), n, pageOffset(b))
+			t.Errorf("len = %d, want %d; page offset = %d, want 0", len(b), n, pageOffset(b))
 		}
 	}
 }
@@ -33,7 +33,7 @@ func TestBypassCacheAcceptsUnalignedWrites(t *testing.T) {
 		_, werr := f.WriteAt(b, int64(w.at))
 		got, rerr := os.ReadFile(name)
 		if err := errors.Join(werr, rerr); err != nil || !bytes.Equal(got, want) {
-			t.Fatalf("after write %d the file has other bytes: %v", i, err)
+			t.Fatalf("content mismatch after write %d: %v", i, err)
 		}
 	}
 	if err := errors.Join(f.SyncData(), f.Close()); err != nil {

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// rangeRecorder is a File that notes what is written out, and fails at one place.
+// rangeRecorder is a File that records calls of WriteOut, and fails the one at failAt.
 type rangeRecorder struct {
 	File
 	calls  [][2]int64
@@ -30,10 +30,10 @@ func TestWriteOutSplitsLargeRange(t *testing.T) {
 	}
 	want := [][2]int64{{10, StepBytes + 10}, {StepBytes + 10, 2*StepBytes + 10}, {2*StepBytes + 10, 2*StepBytes + 20}}
 	if !slices.Equal(r.calls, want) {
-		t.Errorf("asked for %v, want %v", r.calls, want)
+		t.Errorf("ranges = %v, want %v", r.calls, want)
 	}
 	if r = (&rangeRecorder{}); WriteOut(r, 10, 10) != nil || len(r.calls) > 0 {
-		t.Errorf("of nothing it asked for %v", r.calls)
+		t.Errorf("ranges = %v, want none for an empty range", r.calls)
 	}
 }
 
@@ -43,6 +43,6 @@ func TestWriteOutStopsAtFirstError(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	if len(r.calls) != 2 {
-		t.Errorf("asked for %v", r.calls)
+		t.Errorf("ranges = %v, want 2", r.calls)
 	}
 }

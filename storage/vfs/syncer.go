@@ -1,16 +1,16 @@
 package vfs
 
-// Syncer writes to files and syncs them, for a caller that does so all the time. Its zero value is
-// ready. It is not safe for concurrent use.
+// Syncer performs frequent pairs of write and sync. The zero value is ready to use. It is not safe for
+// concurrent use.
 type Syncer struct {
-	// OwnThread has a thread of its own make the system calls, where that is cheaper. Fake time, as in
-	// testing/synctest, stands still while there is one.
+	// OwnThread runs the system calls on a dedicated thread, on platforms where that is cheaper. The fake
+	// clock of testing/synctest does not advance while the thread exists.
 	OwnThread bool
 
 	thread thread
 }
 
-// Write is WriteAt and, if that succeeds, SyncData. written says that an error is the sync's.
+// Write calls WriteAt and, if that succeeds, SyncData. If written is true, any error is from the sync.
 func (s *Syncer) Write(f File, b []byte, off int64) (written bool, err error) {
 	if s.OwnThread {
 		if written, err = s.thread.write(f, b, off); written || err != nil {
@@ -23,5 +23,5 @@ func (s *Syncer) Write(f File, b []byte, off int64) (written bool, err error) {
 	return true, f.SyncData()
 }
 
-// Close ends the Syncer. No Write may go on.
+// Close stops the thread. No Write may be in progress.
 func (s *Syncer) Close() { s.thread.close() }

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// /dev/full refuses a write. /dev/null takes it, and refuses a sync.
+// Writes to /dev/full fail. Writes to /dev/null succeed, but syncs fail.
 func TestSyncerDistinguishesWriteAndSyncErrors(t *testing.T) {
 	s := Syncer{OwnThread: true}
 	defer s.Close()
@@ -17,7 +17,7 @@ func TestSyncerDistinguishesWriteAndSyncErrors(t *testing.T) {
 			t.Fatal(err)
 		}
 		if written, err := s.Write(f, []byte("x"), 0); written != (path == "/dev/null") || !errors.Is(err, want) {
-			t.Errorf("%s: written is %v, the error %v", path, written, err)
+			t.Errorf("%s: Write = %v, %v", path, written, err)
 		}
 		f.Close()
 	}
@@ -39,6 +39,6 @@ func TestSyncerCloseReleasesPipes(t *testing.T) {
 	}
 	s.Close()
 	if after := countOpenFiles(); after > before {
-		t.Errorf("%d files are open, %d were", after, before)
+		t.Errorf("open files = %d, want at most %d", after, before)
 	}
 }

@@ -19,7 +19,7 @@ func createTempFile(t *testing.T) (File, string) {
 	return f, path
 }
 
-// The garbage collector runs meanwhile: it must not wait for a thread that Go does not hear from.
+// The test also runs the garbage collector, which must not wait for the I/O thread.
 func TestSyncerWritesAlignedAndUnaligned(t *testing.T) {
 	f, path := createTempFile(t)
 	f.BypassCache()
@@ -36,7 +36,7 @@ func TestSyncerWritesAlignedAndUnaligned(t *testing.T) {
 		runtime.GC()
 	}
 	if got, err := os.ReadFile(path); err != nil || !bytes.Equal(got, want) {
-		t.Errorf("the file has %d other bytes: %v", len(got), err)
+		t.Errorf("content mismatch (%d bytes): %v", len(got), err)
 	}
 }
 
@@ -50,6 +50,6 @@ func TestSyncerReportsWriteError(t *testing.T) {
 	s := Syncer{OwnThread: true}
 	defer s.Close()
 	if written, err := s.Write(f, []byte("x"), 0); written || err == nil {
-		t.Errorf("written is %v, the error %v", written, err)
+		t.Errorf("Write = %v, %v; want false and an error", written, err)
 	}
 }

@@ -10,42 +10,42 @@ import (
 	"unsafe"
 )
 
-// A system call that blocks wakes Go's monitor thread. That looks at the call every 20 µs, and
-// hands the processor to another thread. For a write and its sync this takes a dozen changes of
-// threads, and more time than both calls. So they are made by a thread that Go takes to be in one
-// endless system call. Its orders come through a pipe, and the caller waits for the outcome as for a
-// socket. See docs/internals/adr/0031-a-thread-for-the-log.md.
+// A blocking system call wakes Go's sysmon thread, which polls every 20 µs and hands the P to another
+// thread. For a write and its sync that costs a dozen context switches, and more time than both calls. They
+// therefore run on a thread that the runtime considers to be in one endless system call. Requests arrive
+// through a pipe, and the caller waits for the result in the network poller. See
+// docs/internals/adr/0031-a-thread-for-the-log.md.
 //
-// That is safe: the calls are pwrite64 and then fdatasync, as without the thread, and the caller
-// goes on only when both have returned.
+// Durability is unaffected: the calls are still pwrite64 and then fdatasync, and the caller continues only
+// after both have returned.
 
 // thread makes the system calls of a Syncer.
 type thread struct {
 	started      bool
-	requests     int      // the end of a pipe that is written to
-	results      *os.File // the end of another one that is read; nil if there is no thread
+	requests     int      // write end of the request pipe
+	results      *os.File // read end of the result pipe; nil if there is no thread
 	done         chan struct{}
 	resultConn   syscall.RawConn
-	exchangeFunc func(fd uintptr) (done bool) // exchange, bound once: that allocates
+	exchangeFunc func(fd uintptr) (done bool) // exchange, bound once to avoid allocations
 
-	// The write that goes on.
-	buf     []byte // keeps it on the heap, where Go does not move it
+	// The write in progress.
+	buf     []byte // forces the buffer onto the heap, where Go does not move it
 	request ioRequest
 	sent    bool
 	result  ioResult
-	pipeErr syscall.Errno // of the pipes
+	pipeErr syscall.Errno
 }
 
-// ioRequest is a write and its sync. Pipes pass so few bytes in one piece.
+// ioRequest describes a write and its sync. It is small enough for an atomic pipe write.
 type ioRequest struct{ writeFD, syncFD, addr, bytes, off uintptr }
 
-// ioResult is what became of an order. There is no sync unless all is written.
+// ioResult is the result of an ioRequest. The sync is skipped after a failed or short write.
 type ioResult struct {
 	bytes       uintptr
 	write, sync syscall.Errno
 }
 
-// write is Syncer.Write. Without written and err it has left the write to the caller.
+// write implements Syncer.Write. If it returns false and nil, the caller must do the write itself.
 func (t *thread) write(file File, b []byte, off int64) (written bool, err error) {
 	f, ok := file.(*osFile)
 	if !ok || !t.start() {
@@ -66,7 +66,7 @@ func (t *thread) write(file File, b []byte, off int64) (written bool, err error)
 		return false, os.NewSyscallError("pipe", t.pipeErr)
 	case o.write != 0 && o.write != syscall.EINVAL && o.write != syscall.EINTR:
 		return false, &os.PathError{Op: "write", Path: f.Name(), Err: o.write}
-	case o.write != 0 || o.bytes != t.request.bytes: // WriteAt knows what to do
+	case o.write != 0 || o.bytes != t.request.bytes: // fall back to WriteAt
 		return false, nil
 	case o.sync != 0:
 		return true, os.NewSyscallError("fdatasync", o.sync)
@@ -74,7 +74,7 @@ func (t *thread) write(file File, b []byte, off int64) (written bool, err error)
 	return true, nil
 }
 
-// exchange sends the order, and is called again whenever there may be an outcome. Neither call blocks.
+// exchange sends the request on its first call, and polls for the result on later calls. It never blocks.
 func (t *thread) exchange(results uintptr) (done bool) {
 	if !t.sent {
 		_, _, t.pipeErr = syscall.RawSyscall(syscall.SYS_WRITE, uintptr(t.requests), uintptr(unsafe.Pointer(&t.request)), unsafe.Sizeof(t.request))
@@ -91,7 +91,7 @@ func (t *thread) exchange(results uintptr) (done bool) {
 	return true
 }
 
-// start starts the thread at its first use, and reports whether there is one.
+// start starts the thread on first use, and reports whether it is running.
 func (t *thread) start() bool {
 	if t.started {
 		return t.results != nil
@@ -107,13 +107,13 @@ func (t *thread) start() bool {
 	}
 	t.requests, t.results, t.exchangeFunc = requests[1], os.NewFile(uintptr(results[0]), "outcomes"), t.exchange
 	t.done = make(chan struct{})
-	go func() { // ends at close
+	go func() { // exits when t.close is called
 		defer close(t.done)
 		defer closeAll(requests[0], results[1])
 		serveInSyscall(uintptr(requests[0]), uintptr(results[1]))
 	}()
 	var err error
-	// Only a file that Go's poller has taken has deadlines, and can be waited for.
+	// Setting a deadline succeeds only if the file is registered with Go's poller, which waiting requires.
 	if t.resultConn, err = t.results.SyscallConn(); errors.Join(err, t.results.SetReadDeadline(time.Time{})) != nil {
 		t.close()
 	}
@@ -124,19 +124,19 @@ func (t *thread) close() {
 	if t.results != nil {
 		closeAll(t.requests)
 		<-t.done
-		_ = t.results.Close() // nothing is in it
+		_ = t.results.Close() // the pipe is empty
 		t.results = nil
 	}
 }
 
 func closeAll(pipes ...int) {
 	for _, fd := range pipes {
-		_ = syscall.Close(fd) // a pipe has nothing to lose
+		_ = syscall.Close(fd) // closing a pipe cannot lose data
 	}
 }
 
-// Go has promised to keep these two (go.dev/issue/67401). Between them a goroutine has no
-// processor: it must neither grow its stack, nor allocate, nor write a pointer.
+// Go guarantees that these two remain available (go.dev/issue/67401). Between them the goroutine has no P, so
+// it must not grow its stack, allocate or write a pointer.
 
 //go:linkname entersyscallblock runtime.entersyscallblock
 func entersyscallblock()
@@ -152,8 +152,8 @@ func serveInSyscall(requests, results uintptr) {
 	exitsyscall()
 }
 
-// serveIO carries out orders until their pipe is closed. It has a frame of its own, since the garbage
-// collector reads that of its caller meanwhile.
+// serveIO executes requests until their pipe is closed. It needs its own stack frame, because the garbage
+// collector scans the caller's frame concurrently.
 //
 //go:nosplit
 //go:norace

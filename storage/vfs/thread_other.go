@@ -2,7 +2,7 @@
 
 package vfs
 
-// thread leaves all to the caller's own.
+// thread is a stub on this platform: the caller makes the system calls itself.
 type thread struct{}
 
 func (*thread) write(File, []byte, int64) (written bool, err error) { return false, nil }
