@@ -16,7 +16,7 @@ func (f *osFile) WriteOut(from, to int64) error {
 	if to <= from {
 		return nil
 	}
-	return again("fsync", func() error { return unix.Fsync(int(f.Fd())) })
+	return retryOnEINTR("fsync", func() error { return unix.Fsync(int(f.Fd())) })
 }
 
 // DropCache implements File. It is a no-op on macOS.
@@ -29,13 +29,13 @@ func openDirect(string) *os.File { return nil }
 // file system cannot preallocate.
 func Reserve(f *os.File, size int64) error {
 	var s unix.Stat_t
-	if err := again("fstat", func() error { return unix.Fstat(int(f.Fd()), &s) }); err != nil {
+	if err := retryOnEINTR("fstat", func() error { return unix.Fstat(int(f.Fd()), &s) }); err != nil {
 		return err
 	}
 	const unit = 512 // bytes per unit of s.Blocks
 	if more := size - s.Blocks*unit; more > 0 {
 		want := unix.Fstore_t{Flags: unix.F_ALLOCATEALL, Posmode: unix.F_PEOFPOSMODE, Length: more}
-		if err := again("fcntl", func() error { return unix.FcntlFstore(f.Fd(), unix.F_PREALLOCATE, &want) }); err != nil {
+		if err := retryOnEINTR("fcntl", func() error { return unix.FcntlFstore(f.Fd(), unix.F_PREALLOCATE, &want) }); err != nil {
 			return err
 		}
 	}

@@ -9,7 +9,7 @@ import (
 
 // SyncData implements File.
 func (f *osFile) SyncData() error {
-	return again("fdatasync", func() error { return unix.Fdatasync(int(f.Fd())) })
+	return retryOnEINTR("fdatasync", func() error { return unix.Fdatasync(int(f.Fd())) })
 }
 
 // WriteOut implements File. It is a no-op if the file system does not support it.
@@ -18,7 +18,7 @@ func (f *osFile) WriteOut(from, to int64) error {
 	if to <= from {
 		return nil // a length of 0 would mean up to the end of the file
 	}
-	err := again("sync_file_range", func() error { return unix.SyncFileRange(int(f.Fd()), from, to-from, all) })
+	err := retryOnEINTR("sync_file_range", func() error { return unix.SyncFileRange(int(f.Fd()), from, to-from, all) })
 	if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.ENOSYS) || errors.Is(err, unix.ESPIPE) {
 		return nil
 	}
@@ -43,7 +43,7 @@ func openDirect(name string) *os.File {
 // Reserve preallocates size bytes and extends the file to that size. It returns errors.ErrUnsupported if the
 // file system cannot preallocate.
 func Reserve(f *os.File, size int64) error {
-	return again("fallocate", func() error { return unix.Fallocate(int(f.Fd()), 0, 0, size) })
+	return retryOnEINTR("fallocate", func() error { return unix.Fallocate(int(f.Fd()), 0, 0, size) })
 }
 
 // Space returns the bytes available to an unprivileged user and the total size of dir's file system.

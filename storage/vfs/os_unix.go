@@ -46,7 +46,7 @@ func HasNoLinks(err error) bool {
 }
 
 // retryOnEINTR repeats a system call while it is interrupted by a signal.
-func again(call string, do func() error) error {
+func retryOnEINTR(call string, do func() error) error {
 	for {
 		if err := do(); !errors.Is(err, unix.EINTR) {
 			return os.NewSyscallError(call, err)
