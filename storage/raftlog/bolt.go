@@ -87,17 +87,17 @@ type Bolt struct {
 	*raftboltdb.BoltStore // reads, and writes that are not overridden below
 	path                  string
 	opts                  Options
-	tail                  tail
-	whole                 uint64 // see WholeFrom
+	tail                  tailCache
+	contiguousFrom        uint64 // see WholeFrom
 	file                  *os.File
 	broken                atomic.Pointer[error] // see guard
-	cut                   atomic.Bool           // the end of the log was deleted, and nothing stored since
-	room                  atomic.Int64          // how far the file has its blocks
-	refusing              atomic.Bool           // the last call of Reserve found no room
+	truncated             atomic.Bool           // the end of the log was deleted, and nothing stored since
+	allocated             atomic.Int64          // how far the file has its blocks
+	diskFull              atomic.Bool           // the last call of Reserve found no room
 	pinned                chan struct{}         // cap 1; see Pinned
 
-	stores, entries, bytes, nanos, slow atomic.Uint64
-	hits, misses                        atomic.Uint64
+	stores, entries, bytes, nanos, slowWrites atomic.Uint64
+	hits, misses                              atomic.Uint64
 }
 
 // OpenBolt opens or makes the file at path. The folder must exist and be synced;
@@ -138,7 +138,7 @@ func openBolt(path string, o Options, verify func(*Bolt) error) (*Bolt, error) {
 	if err := checkBolt(path); err != nil {
 		return nil, fmt.Errorf("open log: %w", err)
 	}
-	b := &Bolt{path: path, opts: o, tail: tail{bytesMax: o.CacheBytes}, pinned: make(chan struct{}, 1)}
+	b := &Bolt{path: path, opts: o, tail: tailCache{bytesMax: o.CacheBytes}, pinned: make(chan struct{}, 1)}
 	if err := b.guard(b.open); err != nil {
 		if b.broken.Load() != nil && b.file != nil {
 			err = errors.Join(err, b.file.Close())
@@ -163,18 +163,18 @@ func (b *Bolt) create() error {
 	if info, err := os.Stat(b.path); err == nil && info.Size() > 0 || err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	fresh := b.path + newSuffix
-	if err := os.Remove(fresh); err != nil && !errors.Is(err, fs.ErrNotExist) { // of a crash
+	tmp := b.path + newSuffix
+	if err := os.Remove(tmp); err != nil && !errors.Is(err, fs.ErrNotExist) { // of a crash
 		return err
 	}
-	db, err := bbolt.Open(fresh, 0o600, &bbolt.Options{Timeout: lockWaitMax, NoFreelistSync: true})
+	db, err := bbolt.Open(tmp, 0o600, &bbolt.Options{Timeout: lockWaitMax, NoFreelistSync: true})
 	if err != nil {
 		return err
 	}
 	if err := db.Close(); err != nil {
 		return err
 	}
-	return os.Rename(fresh, b.path)
+	return os.Rename(tmp, b.path)
 }
 
 // mmapBytes is address space, not memory: bbolt maps the file once instead of stopping
@@ -226,18 +226,18 @@ func (b *Bolt) StoreLogs(logs []*raft.Log) error {
 	}
 	start := time.Now()
 	err := b.write("store entries", func() error {
-		if err := b.makeRoom(logs); err != nil {
+		if err := b.preallocate(logs); err != nil {
 			return err
 		}
-		return b.BoltStore.StoreLogs(sealed(logs))
+		return b.BoltStore.StoreLogs(withChecksums(logs))
 	})
 	b.stores.Add(1)
 	b.nanos.Add(uint64(time.Since(start)))
 	if err != nil {
-		b.tail.forget() // whatever the file holds now, Raft asks the file
+		b.tail.reset() // whatever the file holds now, Raft asks the file
 		return err
 	}
-	b.cut.Store(false)
+	b.truncated.Store(false)
 	var bytes uint64
 	for _, l := range logs {
 		bytes += uint64(len(l.Data))
@@ -264,7 +264,7 @@ func (b *Bolt) read(index uint64, l *raft.Log) error {
 	*l = raft.Log{}
 	err := b.guard(func() error { return b.BoltStore.GetLog(index, l) })
 	if err == nil {
-		err = unsealEntry(index, l)
+		err = verifyEntry(index, l)
 	} else if !errors.Is(err, raft.ErrLogNotFound) {
 		err = fmt.Errorf("entry %d: %w: %w", index, ErrDamaged, err)
 	}
@@ -276,19 +276,19 @@ func (b *Bolt) read(index uint64, l *raft.Log) error {
 
 // Set is raft.StableStore's.
 func (b *Bolt) Set(k, v []byte) error {
-	if err := b.lookFirst(); errors.Is(err, ErrDamaged) {
+	if err := b.verifyIfNoEntries(); errors.Is(err, ErrDamaged) {
 		return err
 	}
-	return b.insist("store "+string(k), func() error { return b.BoltStore.Set(k, sealValue(k, v)) })
+	return b.retryWhileDiskFull("store "+string(k), func() error { return b.BoltStore.Set(k, valueWithChecksum(k, v)) })
 }
 
 // Get is raft.StableStore's.
 func (b *Bolt) Get(k []byte) ([]byte, error) {
-	v, err := b.raw(k)
+	v, err := b.getRaw(k)
 	if err != nil {
 		return nil, err
 	}
-	return unsealValue(k, v)
+	return verifyValue(k, v)
 }
 
 // GetUint64 is raft.StableStore's.
@@ -308,41 +308,41 @@ func (b *Bolt) SetUint64(k []byte, v uint64) error {
 	return b.Set(k, binary.BigEndian.AppendUint64(nil, v))
 }
 
-// insist writes what Raft cannot do without. On a full disk it waits for room,
+// retryWhileDiskFull writes what Raft cannot do without. On a full disk it waits for room,
 // however long: the group can take no part in anything here until then, but a
 // process that ended would come no further, and take its other groups with it.
-func (b *Bolt) insist(what string, do func() error) error {
+func (b *Bolt) retryWhileDiskFull(what string, do func() error) error {
 	for {
-		if err := b.write(what, do); !refused(err) {
+		if err := b.write(what, do); !isDiskFullWrite(err) {
 			return err
 		}
 		time.Sleep(fullDiskPause)
 	}
 }
 
-// refused reports whether a full disk has refused a write. An fsync that fails
+// isDiskFullWrite reports whether a full disk has refused a write. An fsync that fails
 // for want of room is no better than any other that fails.
-func refused(err error) bool {
-	var call *fs.PathError
-	return vfs.IsFull(err) && errors.As(err, &call) && call.Op == "write"
+func isDiskFullWrite(err error) bool {
+	var pathErr *fs.PathError
+	return vfs.IsFull(err) && errors.As(err, &pathErr) && pathErr.Op == "write"
 }
 
 // write runs one write under the watchdog, and ends the process if it fails.
 func (b *Bolt) write(what string, do func() error) error {
-	dog := newWatchdog(b.opts.SlowAfter, b.opts.HungAfter, func() {
-		b.slow.Add(1)
+	watchdog := newWatchdog(b.opts.SlowAfter, b.opts.HungAfter, func() {
+		b.slowWrites.Add(1)
 		b.opts.Log.Warn("slow disk", "operation", what, "file", b.path, "slower_than", b.opts.SlowAfter)
 	}, func() {
 		b.opts.Fatal(fmt.Errorf("%s: %s: %w for %s", b.path, what, ErrHung, b.opts.HungAfter))
 	})
-	dog.begin()
+	watchdog.begin()
 	err := b.guard(do)
-	dog.end()
+	watchdog.end()
 	if err == nil || errors.Is(err, ErrDamaged) { // nothing was written
 		return err
 	}
 	err = fmt.Errorf("%s: %w", what, err)
-	if refused(err) {
+	if isDiskFullWrite(err) {
 		b.opts.Log.Error("disk is full", "operation", what, "file", b.path, "err", err)
 		return err
 	}
@@ -363,7 +363,7 @@ func (b *Bolt) FileBytes() int64 {
 func (b *Bolt) Stats() Stats {
 	return Stats{
 		Stores: b.stores.Load(), StoredEntries: b.entries.Load(), StoredBytes: b.bytes.Load(),
-		StoreNanos: b.nanos.Load(), SlowWrites: b.slow.Load(),
+		StoreNanos: b.nanos.Load(), SlowWrites: b.slowWrites.Load(),
 		CacheHits: b.hits.Load(), CacheMisses: b.misses.Load(), CachedBytes: b.tail.size(),
 	}
 }

@@ -33,8 +33,8 @@ const (
 )
 
 var (
-	little      = binary.LittleEndian
-	errBoltPage = errors.New("page checksum mismatch")
+	littleEndian = binary.LittleEndian
+	errBoltPage  = errors.New("page checksum mismatch")
 )
 
 // checkBolt reports damage to the skeleton of a bbolt file. One that is missing
@@ -52,10 +52,10 @@ func checkBolt(path string) error {
 	if err != nil || info.Size() == 0 {
 		return err
 	}
-	c := &boltCheck{f: f, size: info.Size(), used: map[uint64]bool{}}
-	root, err := c.metas()
+	c := &boltCheck{f: f, size: info.Size(), visited: map[uint64]bool{}}
+	root, err := c.readMetaPages()
 	if err == nil {
-		_, _, err = c.page(root, 0)
+		_, _, err = c.checkPage(root, 0)
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w: %w", path, ErrDamaged, err)
@@ -64,31 +64,31 @@ func checkBolt(path string) error {
 }
 
 type boltCheck struct {
-	f         io.ReaderAt
-	size      int64
-	pageBytes int64
-	pages     uint64          // that are in use, or were
-	used      map[uint64]bool // pages that were met
-	in        string          // the bucket that is read; empty: the root
+	f          io.ReaderAt
+	size       int64
+	pageBytes  int64
+	pages      uint64          // that are in use, or were
+	visited    map[uint64]bool // pages that were met
+	bucketName string          // the bucket that is read; empty: the root
 }
 
-// named reports whether a key may be where it is: raft-boltdb has two buckets,
+// isValidKey reports whether a key may be where it is: raft-boltdb has two buckets,
 // and takes an entry under a damaged name for one that is missing.
-func (c *boltCheck) named(key []byte, bucket bool) bool {
-	switch c.in {
+func (c *boltCheck) isValidKey(key []byte, bucket bool) bool {
+	switch c.bucketName {
 	case "":
 		return bucket && (string(key) == "logs" || string(key) == "conf")
 	case "logs":
 		return !bucket && len(key) == 8
 	default:
-		return !bucket && (bytes.Equal(key, sealedKey) || slices.ContainsFunc(raftKeys, func(k []byte) bool { return bytes.Equal(k, key) }))
+		return !bucket && (bytes.Equal(key, checksummedKey) || slices.ContainsFunc(raftKeys, func(k []byte) bool { return bytes.Equal(k, key) }))
 	}
 }
 
-// metas reads both meta pages and returns the newer one's root. Their
+// readMetaPages reads both meta pages and returns the newer one's root. Their
 // transactions follow each other. The first one says how large pages are: a file
 // may come from another machine.
-func (c *boltCheck) metas() (root uint64, err error) {
+func (c *boltCheck) readMetaPages() (root uint64, err error) {
 	var txs, roots, counts [2]uint64
 	for i := range int64(2) {
 		b := make([]byte, boltPageHead+boltMeta)
@@ -98,12 +98,12 @@ func (c *boltCheck) metas() (root uint64, err error) {
 		m := b[boltPageHead:]
 		h := fnv.New64a()
 		h.Write(m[:boltMeta-8])
-		pageBytes := int64(little.Uint32(m[8:]))
-		if little.Uint32(m) != boltMagic || h.Sum64() != little.Uint64(m[boltMeta-8:]) || i > 0 && pageBytes != c.pageBytes {
+		pageBytes := int64(littleEndian.Uint32(m[8:]))
+		if littleEndian.Uint32(m) != boltMagic || h.Sum64() != littleEndian.Uint64(m[boltMeta-8:]) || i > 0 && pageBytes != c.pageBytes {
 			return 0, fmt.Errorf("meta page %d: %w", i, errBoltPage)
 		}
 		c.pageBytes = pageBytes
-		roots[i], counts[i], txs[i] = little.Uint64(m[16:]), little.Uint64(m[40:]), little.Uint64(m[48:])
+		roots[i], counts[i], txs[i] = littleEndian.Uint64(m[16:]), littleEndian.Uint64(m[40:]), littleEndian.Uint64(m[48:])
 	}
 	newer := 0
 	if txs[1] > txs[0] {
@@ -116,9 +116,9 @@ func (c *boltCheck) metas() (root uint64, err error) {
 	return roots[newer], nil
 }
 
-// page checks the page with an id and what it reaches, and returns its first
+// checkPage checks the page with an id and what it reaches, and returns its first
 // and its last key.
-func (c *boltCheck) page(id uint64, depth int) (first, last []byte, err error) {
+func (c *boltCheck) checkPage(id uint64, depth int) (first, last []byte, err error) {
 	if id < 2 || id >= c.pages || int64(id+1)*c.pageBytes > c.size || depth > boltDepthMax {
 		return nil, nil, fmt.Errorf("page %d does not exist: %w", id, errBoltPage)
 	}
@@ -126,22 +126,22 @@ func (c *boltCheck) page(id uint64, depth int) (first, last []byte, err error) {
 	if _, err := c.f.ReadAt(head, int64(id)*c.pageBytes); err != nil {
 		return nil, nil, err
 	}
-	more := uint64(little.Uint32(head[12:]))
-	if little.Uint64(head) != id || id+more >= c.pages || int64(id+more+1)*c.pageBytes > c.size {
+	overflow := uint64(littleEndian.Uint32(head[12:]))
+	if littleEndian.Uint64(head) != id || id+overflow >= c.pages || int64(id+overflow+1)*c.pageBytes > c.size {
 		return nil, nil, fmt.Errorf("page %d: %w", id, errBoltPage)
 	}
-	for p := id; p <= id+more; p++ {
-		if c.used[p] {
+	for p := id; p <= id+overflow; p++ {
+		if c.visited[p] {
 			return nil, nil, fmt.Errorf("page %d is there twice: %w", p, errBoltPage)
 		}
-		c.used[p] = true
+		c.visited[p] = true
 	}
-	b := make([]byte, int64(more+1)*c.pageBytes)
+	b := make([]byte, int64(overflow+1)*c.pageBytes)
 	if _, err := c.f.ReadAt(b, int64(id)*c.pageBytes); err != nil {
 		return nil, nil, err
 	}
-	first, last, end, err := c.elements(b, depth)
-	if err == nil && (int64(end)+c.pageBytes-1)/c.pageBytes != max(1, int64(more)+1) {
+	first, last, end, err := c.checkElements(b, depth)
+	if err == nil && (int64(end)+c.pageBytes-1)/c.pageBytes != max(1, int64(overflow)+1) {
 		err = errBoltPage
 	}
 	if err != nil {
@@ -150,9 +150,9 @@ func (c *boltCheck) page(id uint64, depth int) (first, last []byte, err error) {
 	return first, last, nil
 }
 
-// elements checks a page's elements, and returns where the last one ends.
-func (c *boltCheck) elements(b []byte, depth int) (first, last []byte, end int, err error) {
-	flags, count := little.Uint16(b[8:]), int(little.Uint16(b[10:]))
+// checkElements checks a page's elements, and returns where the last one ends.
+func (c *boltCheck) checkElements(b []byte, depth int) (first, last []byte, end int, err error) {
+	flags, count := littleEndian.Uint16(b[8:]), int(littleEndian.Uint16(b[10:]))
 	end = boltPageHead + count*boltElement
 	if flags != boltBranch && flags != boltLeaf || end > len(b) || flags == boltBranch && count == 0 {
 		return nil, nil, 0, errBoltPage
@@ -160,9 +160,9 @@ func (c *boltCheck) elements(b []byte, depth int) (first, last []byte, end int, 
 	for i := range count {
 		at := boltPageHead + i*boltElement
 		e := b[at:][:boltElement]
-		pos, keyBytes, valueBytes := little.Uint32(e), little.Uint32(e[4:]), uint32(0)
+		pos, keyBytes, valueBytes := littleEndian.Uint32(e), littleEndian.Uint32(e[4:]), uint32(0)
 		if flags == boltLeaf {
-			pos, keyBytes, valueBytes = little.Uint32(e[4:]), little.Uint32(e[8:]), little.Uint32(e[12:])
+			pos, keyBytes, valueBytes = littleEndian.Uint32(e[4:]), littleEndian.Uint32(e[8:]), littleEndian.Uint32(e[12:])
 		}
 		if uint64(at)+uint64(pos) != uint64(end) || uint64(end)+uint64(keyBytes)+uint64(valueBytes) > uint64(len(b)) {
 			return nil, nil, 0, errBoltPage
@@ -177,9 +177,9 @@ func (c *boltCheck) elements(b []byte, depth int) (first, last []byte, end int, 
 			first = key
 		}
 		last = key
-		switch bucket := flags == boltLeaf && little.Uint32(e) == boltBucket; {
+		switch bucket := flags == boltLeaf && littleEndian.Uint32(e) == boltBucket; {
 		case flags == boltBranch:
-			low, high, err := c.page(little.Uint64(e[8:]), depth+1)
+			low, high, err := c.checkPage(littleEndian.Uint64(e[8:]), depth+1)
 			if err != nil {
 				return nil, nil, 0, err
 			}
@@ -187,12 +187,12 @@ func (c *boltCheck) elements(b []byte, depth int) (first, last []byte, end int, 
 				return nil, nil, 0, errBoltPage
 			}
 			last = high
-		case !bucket && little.Uint32(e) != 0 || !c.named(key, bucket):
+		case !bucket && littleEndian.Uint32(e) != 0 || !c.isValidKey(key, bucket):
 			return nil, nil, 0, errBoltPage
 		case bucket:
-			c.in = string(key)
-			err := c.bucket(value, depth)
-			if c.in = ""; err != nil {
+			c.bucketName = string(key)
+			err := c.checkBucket(value, depth)
+			if c.bucketName = ""; err != nil {
 				return nil, nil, 0, err
 			}
 		}
@@ -200,19 +200,19 @@ func (c *boltCheck) elements(b []byte, depth int) (first, last []byte, end int, 
 	return first, last, end, nil
 }
 
-// bucket checks a bucket: its root is a page of its own, or follows here.
-func (c *boltCheck) bucket(b []byte, depth int) error {
+// checkBucket checks a bucket: its root is a page of its own, or follows here.
+func (c *boltCheck) checkBucket(b []byte, depth int) error {
 	if len(b) < boltElement {
 		return errBoltPage
 	}
-	if root := little.Uint64(b); root != 0 {
-		_, _, err := c.page(root, depth+1)
+	if root := littleEndian.Uint64(b); root != 0 {
+		_, _, err := c.checkPage(root, depth+1)
 		return err
 	}
 	if b = b[boltElement:]; len(b) < boltPageHead || depth > boltDepthMax {
 		return errBoltPage
 	}
-	_, _, end, err := c.elements(b, depth+1)
+	_, _, end, err := c.checkElements(b, depth+1)
 	if err == nil && end != len(b) {
 		err = errBoltPage
 	}

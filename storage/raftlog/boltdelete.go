@@ -11,7 +11,7 @@ const deleteStep = 2048
 // stands for already, and an end that nobody has committed, can do with more of
 // either, and deletes the rest when it comes to it again.
 func (b *Bolt) DeleteRange(first, last uint64) error {
-	b.tail.cut(first, last) // before the file: an entry must not be found that is going
+	b.tail.deleteRange(first, last) // before the file: an entry must not be found that is going
 	begin, end, err := b.bounds()
 	for backwards := last >= end; err == nil; begin, end, err = b.bounds() {
 		from, to := max(begin, first), min(end, last)
@@ -19,7 +19,7 @@ func (b *Bolt) DeleteRange(first, last uint64) error {
 			return nil
 		}
 		if backwards {
-			b.cut.Store(true)
+			b.truncated.Store(true)
 			from = max(from, to-min(to, deleteStep-1))
 			last = from - 1
 		} else {

@@ -15,15 +15,15 @@ import (
 // write: it reads all pages then, on a goroutine of its own. A process that dies
 // of that finds the page at its next start.
 func (b *Bolt) guard(use func() error) (err error) {
-	if why := b.broken.Load(); why != nil {
-		return *why
+	if cause := b.broken.Load(); cause != nil {
+		return *cause
 	}
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if p := recover(); p != nil {
-			why := fmt.Errorf("%s: %w: %v", b.path, ErrDamaged, p)
-			b.broken.CompareAndSwap(nil, &why)
-			err = why
+			cause := fmt.Errorf("%s: %w: %v", b.path, ErrDamaged, p)
+			b.broken.CompareAndSwap(nil, &cause)
+			err = cause
 		}
 	}()
 	return use()
@@ -38,10 +38,10 @@ func (b *Bolt) Close() error {
 	return b.BoltStore.Close()
 }
 
-// lookFirst checks the file's skeleton before a term or a vote is written, as
+// verifyIfNoEntries checks the file's skeleton before a term or a vote is written, as
 // long as there is nothing else in it: that is a few pages, and terms and votes
 // are rare. bbolt would end the process over a bad one.
-func (b *Bolt) lookFirst() error {
+func (b *Bolt) verifyIfNoEntries() error {
 	first, err := b.FirstIndex()
 	if err == nil && first == 0 {
 		err = checkBolt(b.path)
@@ -49,7 +49,7 @@ func (b *Bolt) lookFirst() error {
 	return err
 }
 
-func (b *Bolt) raw(k []byte) (v []byte, err error) {
+func (b *Bolt) getRaw(k []byte) (v []byte, err error) {
 	err = b.guard(func() (err error) { v, err = b.BoltStore.Get(k); return err })
 	return v, err
 }

@@ -559,7 +559,7 @@ func TestACarriedEntryStaysDeleted(t *testing.T) {
 	w := openWAL(t, fs, quietOptions(t))
 	g := group(t, w, 1)
 	append1(t, g, 1, 4, 1, 100)
-	moved := carriage{log: *entry(2, 1, 100)}
+	moved := liveEntry{log: *entry(2, 1, 100)}
 	moved.at, _ = g.find(2)
 	in, out := make(chan struct{}), make(chan struct{})
 	var once sync.Once
@@ -582,7 +582,7 @@ func TestACarriedEntryStaysDeleted(t *testing.T) {
 	})
 	eventually(t, queued(1))
 	work.Go(func() {
-		if err := w.submit(&request{group: g, do: doCarry, carry: []carriage{moved}}, false); err != nil {
+		if err := w.submit(&request{group: g, op: opRewrite, rewrites: []liveEntry{moved}}, false); err != nil {
 			t.Error(err)
 		}
 	})

@@ -28,8 +28,8 @@ func TestABoltGrowsWithoutAFreeDescriptor(t *testing.T) {
 			t.Error(err)
 		}
 	}()
-	store(t, b, 1, 3, 1, boltRoom)
-	wantEntry(t, b, 3, 1, boltRoom)
+	store(t, b, 1, 3, 1, boltHeadroom)
+	wantEntry(t, b, 3, 1, boltHeadroom)
 }
 
 func TestAWALWithoutAFreeDescriptorRefusesEntriesAndHeals(t *testing.T) {

@@ -16,7 +16,7 @@ func (w *WAL) Drop(gid uint64) (*GroupLog, error) {
 	w.mu.Lock()
 	g := w.group(gid)
 	w.mu.Unlock()
-	if err := w.submit(&request{group: g, do: doDrop, bytes: recordHead}, false); err != nil {
+	if err := w.submit(&request{group: g, op: opDrop, bytes: recordHead}, false); err != nil {
 		return nil, fmt.Errorf("drop the log of group %d: %w", gid, err)
 	}
 	w.recycler.wake()
@@ -25,25 +25,25 @@ func (w *WAL) Drop(gid uint64) (*GroupLog, error) {
 
 func (w *WAL) encodeDrop(buf []byte, g *GroupLog) []byte {
 	g.begin, g.next = 0, 0
-	w.setCut(g, false)
+	w.setTruncated(g, false)
 	return appendMark(buf, kindDrop, g.gid, 0, 0, w.file.seed)
 }
 
-func (w *WAL) showDrop(g *GroupLog) {
-	g.tail.forget()
+func (w *WAL) applyDrop(g *GroupLog) {
+	g.tail.reset()
 	g.mu.Lock()
 	g.dropFrom(0)
 	g.mu.Unlock()
-	g.flaw.Store(nil)
+	g.corruption.Store(nil)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	delete(w.damaged, g.gid)
-	w.anew[g.gid] = true
+	w.rebuilt[g.gid] = true
 }
 
-// mourns reports whether damage may concern a group that has not begun anew.
+// hasUnrepairedCorruption reports whether damage may concern a group that has not begun anew.
 // Until it has, no file goes: the next start must find the damage, too.
-func (w *WAL) mourns() bool {
+func (w *WAL) hasUnrepairedCorruption() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if len(w.damaged) > 0 {
@@ -53,12 +53,12 @@ func (w *WAL) mourns() bool {
 		return false
 	}
 	for _, gid := range w.opts.Known {
-		if !w.anew[gid] {
+		if !w.rebuilt[gid] {
 			return true
 		}
 	}
 	for gid := range w.groups {
-		if !w.anew[gid] {
+		if !w.rebuilt[gid] {
 			return true
 		}
 	}

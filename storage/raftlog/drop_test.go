@@ -75,7 +75,7 @@ func TestDamagedFilesGoWhenNobodyNeedsThem(t *testing.T) {
 	fs := spoiled(t, o, func(t *testing.T, fs *vfs.Mem, w *WAL) { at(t, fs, w, 1, 3, 24) })
 	w := openWAL(t, fs, o)
 	for gid := uint64(1); gid <= 3; gid++ {
-		if !w.mourns() {
+		if !w.hasUnrepairedCorruption() {
 			t.Fatalf("the damage is forgotten before group %d began anew", gid)
 		}
 		if _, err := w.Drop(gid); err != nil {

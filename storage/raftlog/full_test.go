@@ -248,7 +248,7 @@ func TestAFullDiskIsLeftInPeaceByWhatIsCarried(t *testing.T) {
 			t.Fatal("the disk is asked again and again")
 		}
 		full.Store(false)
-		<-time.After(wantRoomEvery)
+		<-time.After(diskFullInterval)
 		append1(t, busy, next, next+100, 1, 200)
 		if err := busy.DeleteRange(next-4, next+90); err != nil {
 			t.Fatal(err)
@@ -265,7 +265,7 @@ func TestAFullDiskIsLeftInPeaceByWhatIsCarried(t *testing.T) {
 func TestATermWaitsForRoom(t *testing.T) {
 	b := open(t, t.TempDir()+"/log", Options{})
 	tries := 0
-	err := b.insist("store CurrentTerm", func() error {
+	err := b.retryWhileDiskFull("store CurrentTerm", func() error {
 		if tries++; tries < 2 {
 			return &fs.PathError{Op: "write", Err: syscall.ENOSPC}
 		}
@@ -325,12 +325,12 @@ func TestTheLastFileStaysUntilTheNextIsWrittenTo(t *testing.T) {
 	if err := g.DeleteRange(1, 3); err != nil {
 		t.Fatal(err)
 	}
-	next := <-w.recycler.made
-	w.recycler.end() // from here on this test is the keeper
+	next := <-w.recycler.prepared
+	w.recycler.close() // from here on this test is the keeper
 	if next.err != nil {
 		t.Fatal(next.err)
 	}
-	w.use(next.file)
+	w.switchToFile(next.file)
 	if more, err := w.recycler.cleanOldest(); more || err != nil {
 		t.Errorf("a file went: %v, %v", more, err)
 	}

@@ -24,26 +24,26 @@ type GroupLog struct {
 	gid uint64
 
 	mu    sync.RWMutex
-	first uint64 // index of refs[0]
-	refs  []ref  // of every entry, in order
-	tail  tail   // the newest entries
+	first uint64    // index of refs[0]
+	refs  []ref     // of every entry, in order
+	tail  tailCache // the newest entries
 
-	plan // owned by whoever writes
+	writeState // owned by whoever writes
 
-	pinned chan struct{}         // cap 1: this group alone keeps old files
-	aged   chan struct{}         // cap 1: it keeps one that could be used again
-	flaw   atomic.Pointer[error] // why an entry could not be carried
+	pinned     chan struct{}         // cap 1: this group alone keeps old files
+	aged       chan struct{}         // cap 1: it keeps one that could be used again
+	corruption atomic.Pointer[error] // why an entry could not be carried
 
 	live                          atomic.Int64 // bytes that the entries take in files
 	stores, entries, bytes, nanos atomic.Uint64
 	hits, misses                  atomic.Uint64
 }
 
-// plan is what a log will hold after the records written so far; next is 0
+// writeState is what a log will hold after the records written so far; next is 0
 // while that is nothing.
-type plan struct {
+type writeState struct {
 	begin, next uint64
-	cut         bool // a suffix is gone and nothing was stored since
+	truncated   bool // a suffix is gone and nothing was stored since
 }
 
 // ref is where an entry is. There is one in memory for every entry of every
@@ -55,7 +55,7 @@ type ref struct {
 	size uint32 // of the payload
 }
 
-func (r *ref) room() int64 { return recordHead + int64(padded(int(r.size))) }
+func (r *ref) diskSize() int64 { return recordHead + int64(padded(int(r.size))) }
 
 // FirstIndex is raft.LogStore's: 0 if there are no entries.
 func (g *GroupLog) FirstIndex() (uint64, error) {
@@ -109,11 +109,11 @@ func (g *GroupLog) readWith(read func(r *ref, gid, index uint64, l *raft.Log) er
 		}
 		// The entry may have gone, or have been carried, and its old file been
 		// used again, since find.
-		now, still := g.find(index)
-		if still && now == at {
+		current, exists := g.find(index)
+		if exists && current == at {
 			return fmt.Errorf("read entry %d of group %d: %w", index, g.gid, err)
 		}
-		at, ok = now, still
+		at, ok = current, exists
 	}
 	return raft.ErrLogNotFound
 }
@@ -144,11 +144,11 @@ func (g *GroupLog) Reach(after, to uint64, bytes int64) uint64 {
 
 // Newest is how many of the newest entries, up to most, take no more than so
 // many bytes of files together.
-func (g *GroupLog) Newest(bytes int64, most int) (count uint64) {
+func (g *GroupLog) Newest(bytes int64, limit int) (count uint64) {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
-	for i := len(g.refs) - 1; i >= max(0, len(g.refs)-most); i-- {
-		if bytes -= g.refs[i].room(); bytes < 0 {
+	for i := len(g.refs) - 1; i >= max(0, len(g.refs)-limit); i-- {
+		if bytes -= g.refs[i].diskSize(); bytes < 0 {
 			break
 		}
 		count++
@@ -174,15 +174,15 @@ func (r *ref) readOnce(gid, index uint64, l *raft.Log) error {
 	}
 	rec, ok := readHead(b, r.file.seed)
 	payload := b[recordHead:]
-	if !ok || !r.is(&rec, gid, index) || !rec.payloadOK(payload, r.file.seed) {
+	if !ok || !r.matches(&rec, gid, index) || !rec.payloadOK(payload, r.file.seed) {
 		return fmt.Errorf("%s at %d: %w", r.file.path, r.off, ErrDamaged)
 	}
-	rec.entry(payload, l)
+	rec.decodeEntry(payload, l)
 	return nil
 }
 
-// is reports whether a record is the one that r stands for.
-func (r *ref) is(rec *record, gid, index uint64) bool {
+// matches reports whether a record is the one that r stands for.
+func (r *ref) matches(rec *record, gid, index uint64) bool {
 	return rec.gid == gid && rec.index == index && rec.term == r.term && rec.payloadLen == r.size
 }
 
@@ -193,7 +193,7 @@ func (r *ref) readHead(gid, index uint64, l *raft.Log) error {
 		return fmt.Errorf("%s at %d: %w", r.file.path, r.off, err)
 	}
 	rec, ok := readHead(b[:], r.file.seed)
-	if !ok || !r.is(&rec, gid, index) {
+	if !ok || !r.matches(&rec, gid, index) {
 		return r.read(gid, index, l) // which tells whether that is damage
 	}
 	switch rec.logType {
@@ -214,7 +214,7 @@ func (g *GroupLog) StoreLogs(logs []*raft.Log) error {
 	start := time.Now()
 	bytes := 0
 	for _, l := range logs {
-		bytes += entryRoom(l)
+		bytes += entryDiskSize(l)
 		if l.Index == 0 {
 			return errors.New("store entries: one has the index 0")
 		}
@@ -225,7 +225,7 @@ func (g *GroupLog) StoreLogs(logs []*raft.Log) error {
 	if bytes > entryBytesMax {
 		return fmt.Errorf("store entries: %d bytes at once, the limit is %d", bytes, entryBytesMax)
 	}
-	err := g.wal.submit(&request{group: g, do: doStore, logs: logs, bytes: bytes}, false)
+	err := g.wal.submit(&request{group: g, op: opStore, logs: logs, bytes: bytes}, false)
 	g.stores.Add(1)
 	g.nanos.Add(uint64(time.Since(start)))
 	if err != nil {
@@ -239,7 +239,7 @@ func (g *GroupLog) StoreLogs(logs []*raft.Log) error {
 // DeleteRange deletes the entries first..last, which must be the beginning or
 // the end of the log, or all of it. They are gone for good when it returns nil.
 func (g *GroupLog) DeleteRange(first, last uint64) error {
-	if err := g.wal.submit(&request{group: g, do: doDelete, first: first, last: last, bytes: recordHead}, false); err != nil {
+	if err := g.wal.submit(&request{group: g, op: opDelete, first: first, last: last, bytes: recordHead}, false); err != nil {
 		return fmt.Errorf("delete entries %d..%d: %w", first, last, err)
 	}
 	return nil
@@ -252,8 +252,8 @@ func (g *GroupLog) Pinned() <-chan struct{} { return g.pinned }
 // Flaw is why old files cannot be let go of: an entry of this group in one of
 // them is damaged. Pinned says when to look.
 func (g *GroupLog) Flaw() error {
-	if why := g.flaw.Load(); why != nil {
-		return *why
+	if err := g.corruption.Load(); err != nil {
+		return *err
 	}
 	return nil
 }
@@ -265,7 +265,7 @@ func (g *GroupLog) FileBytes() int64 { return g.live.Load() }
 func (g *GroupLog) Stats() Stats {
 	return Stats{
 		Stores: g.stores.Load(), StoredEntries: g.entries.Load(), StoredBytes: g.bytes.Load(),
-		StoreNanos: g.nanos.Load(), SlowWrites: g.wal.slow.Load(),
+		StoreNanos: g.nanos.Load(), SlowWrites: g.wal.slowWrites.Load(),
 		CacheHits: g.hits.Load(), CacheMisses: g.misses.Load(), CachedBytes: g.tail.size(),
 	}
 }
@@ -280,7 +280,7 @@ func (g *GroupLog) put(index uint64, at ref) {
 		g.first = index
 	}
 	g.refs = append(g.refs, at)
-	g.hold(at)
+	g.retain(at)
 }
 
 // dropTo forgets the entries up to index. The lock is held.
@@ -303,14 +303,14 @@ func (g *GroupLog) dropFrom(index uint64) {
 	}
 }
 
-func (g *GroupLog) hold(r ref) {
-	r.file.live.Add(r.room())
-	g.live.Add(r.room())
+func (g *GroupLog) retain(r ref) {
+	r.file.live.Add(r.diskSize())
+	g.live.Add(r.diskSize())
 }
 
 func (g *GroupLog) release(r ref) {
 	if r.file != nil { // recovery leaves holes that a later record fills
-		r.file.live.Add(-r.room())
-		g.live.Add(-r.room())
+		r.file.live.Add(-r.diskSize())
+		g.live.Add(-r.diskSize())
 	}
 }

@@ -6,8 +6,8 @@ import "time"
 // because a few entries of a group that is idle are in one before them. While it
 // is busy both are worth their room; when it rests they go.
 const (
-	// idleEvery is how long no file must have been begun for the log to rest.
-	idleEvery = 15 * time.Second
+	// idleInterval is how long no file must have been begun for the log to rest.
+	idleInterval = 15 * time.Second
 	// idleSpares is how many spare files stay then. With the one that is ready
 	// already, and what is left of the one that is written to, they are for the
 	// beginning of a burst; a file that has no blocks yet can be made meanwhile.
@@ -17,22 +17,22 @@ const (
 	idleFiles = 2
 )
 
-// rests reports whether no file has been begun since it was called last.
-func (k *recycler) rests() bool {
-	begun := k.begun.Load()
-	same := begun == k.seen
-	k.seen = begun
+// checkIdle reports whether no file has been begun since it was called last.
+func (k *recycler) checkIdle() bool {
+	started := k.started.Load()
+	same := started == k.startedAtIdleCheck
+	k.startedAtIdleCheck = started
 	return same
 }
 
-// rest lets go of what a log that rests does not need. It carries what is in as
+// compactIdle lets go of what a log that rests does not need. It carries what is in as
 // many files as there are now at the most, so that it ends.
-func (k *recycler) rest() {
+func (k *recycler) compactIdle() {
 	k.w.mu.Lock()
-	k.sweep = len(k.w.files)
+	k.idleBudget = len(k.w.files)
 	k.w.mu.Unlock()
 	k.cleanAll()
-	k.sweep = 0
+	k.idleBudget = 0
 	k.dropSpares(idleSpares)
 }
 
@@ -48,16 +48,16 @@ func (k *recycler) dropSpares(keep int) {
 	}
 }
 
-// sparse reports whether more than half of what the files take, and some, is
+// isSparse reports whether more than half of what the files take, and some, is
 // needed by nobody. What is carried then comes to less than what goes.
-func (k *recycler) sparse() bool {
+func (k *recycler) isSparse() bool {
 	w := k.w
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	unneeded, live := -idleFiles*w.opts.FileBytes, int64(0)
+	garbage, live := -idleFiles*w.opts.FileBytes, int64(0)
 	for _, f := range w.files {
-		unneeded += f.size - f.live.Load()
+		garbage += f.size - f.live.Load()
 		live += f.live.Load()
 	}
-	return unneeded > live
+	return garbage > live
 }

@@ -41,12 +41,12 @@ func TestALogKeepsItsSpareFilesUntilItRests(t *testing.T) {
 		}
 		for range 5 {
 			burst()
-			<-time.After(idleEvery * 2 / 3)
+			<-time.After(idleInterval * 2 / 3)
 			if n := spareFiles(t, fs); n < sparesMax-1 { // one of them may be ready to be written to
 				t.Fatalf("%d spare files between two bursts", n)
 			}
 		}
-		<-time.After(3 * idleEvery)
+		<-time.After(3 * idleInterval)
 		if n := spareFiles(t, fs); n != idleSpares {
 			t.Errorf("%d spare files at rest", n)
 		}
@@ -82,7 +82,7 @@ func TestALogThatRestsCarriesWhatIsInTheWayOfOldFiles(t *testing.T) {
 		if before < 15 {
 			t.Fatalf("there are %d files: the test is too small", before)
 		}
-		<-time.After(3 * idleEvery)
+		<-time.After(3 * idleInterval)
 		// 30 entries are in two files or three; as much again may be unneeded, and two more.
 		if s := w.Stats(); s.Files > 7 {
 			t.Errorf("%d files are left of %d", s.Files, before)
@@ -113,12 +113,12 @@ func TestALogThatRestsDoesNotGoOnCarrying(t *testing.T) {
 		for i := uint64(1); i <= 12; i++ { // each in a file of its own, and most of that is empty
 			append1(t, g, i, i, 1, 2100)
 		}
-		<-time.After(20 * idleEvery)
+		<-time.After(20 * idleInterval)
 		carried := w.Stats().Carried
 		if carried > 24 {
 			t.Errorf("%d of 12 entries were carried", carried)
 		}
-		<-time.After(20 * idleEvery)
+		<-time.After(20 * idleInterval)
 		if again := w.Stats().Carried; again != carried {
 			t.Errorf("%d entries were carried, and then %d", carried, again)
 		}

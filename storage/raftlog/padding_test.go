@@ -59,7 +59,7 @@ func TestAWriteEndsWithAPageOrTheFile(t *testing.T) {
 // A sync that has to write the file system's records of new blocks takes twice as long.
 func TestFewWritesReachBlocksThatWereNeverWritten(t *testing.T) {
 	o := walOptions(t)
-	o.FileBytes = 64 * blankBytes
+	o.FileBytes = 64 * zeroFillBytes
 	fs := &paging{Mem: vfs.NewMem()}
 	w := openWAL(t, fs, o)
 	defer w.Close()
@@ -75,7 +75,7 @@ func TestFewWritesReachBlocksThatWereNeverWritten(t *testing.T) {
 			first++
 		}
 	}
-	if most := writes*3000/blankBytes + 2; first > most || len(fs.ends) < writes {
+	if most := writes*3000/zeroFillBytes + 2; first > most || len(fs.ends) < writes {
 		t.Errorf("%d of %d writes reached new blocks, want %d at most", first, len(fs.ends), most)
 	}
 }

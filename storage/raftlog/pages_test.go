@@ -89,13 +89,13 @@ func TestEveryWriteIsWholePagesPastTheCache(t *testing.T) {
 
 func TestAWriteKeepsWhatWasInItsFirstPage(t *testing.T) {
 	o := walOptions(t)
-	o.FileBytes = 4 * pagesBytesKept
+	o.FileBytes = 4 * pageBufferBytesMax
 	o.HungAfter = 5 * time.Minute // the disk in memory copies large files, which takes seconds under the race detector
 	fs := vfs.NewMem()
 	w := openWAL(t, fs, o)
 	defer w.Close()
 	g := group(t, w, 1)
-	for i, size := range []int{10, 5000, 10, pagesBytesKept + 1, 10, 10} { // its memory grows, and is let go of
+	for i, size := range []int{10, 5000, 10, pageBufferBytesMax + 1, 10, 10} { // its memory grows, and is let go of
 		append1(t, g, uint64(i+1), uint64(i+1), 1, size)
 	}
 	after := openWAL(t, fs.Crash(vfs.LoseAll), o)

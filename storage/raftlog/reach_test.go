@@ -42,7 +42,7 @@ func TestNewestCountsTheRoomOfTheNewestEntries(t *testing.T) {
 	for _, size := range []uint32{1, 100, 0, 8, 30} { // 5 to 9
 		g.refs = append(g.refs, ref{size: size})
 	}
-	last := g.refs[4].room()
+	last := g.refs[4].diskSize()
 	for _, c := range []struct {
 		bytes int64
 		most  int
@@ -51,7 +51,7 @@ func TestNewestCountsTheRoomOfTheNewestEntries(t *testing.T) {
 		{0, 9, 0},
 		{last - 1, 9, 0},
 		{last, 9, 1},
-		{last + g.refs[3].room(), 9, 2},
+		{last + g.refs[3].diskSize(), 9, 2},
 		{math.MaxInt64, 9, 5},
 		{math.MaxInt64, 3, 3},
 	} {

@@ -41,8 +41,8 @@ const (
 	// kindTruncPrefix forgets entries up to index, kindTruncSuffix from index on.
 	kindTruncPrefix
 	kindTruncSuffix
-	// kindCarry is a copy of an entry, so that an old file can go.
-	kindCarry
+	// kindRewrite is a copy of an entry, so that an old file can go.
+	kindRewrite
 	// kindBatch begins every write: all bytes of the file before it are synced,
 	// as its index says. Its group and term say which file came before this one
 	// and up to where that holds records.
@@ -57,13 +57,13 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // padded is n rounded up to where the next record may begin.
 func padded(n int) int { return (n + 7) &^ 7 }
 
-func appendFileHeader(dst []byte, seq, random uint64, made time.Time) []byte {
+func appendFileHeader(dst []byte, seq, random uint64, created time.Time) []byte {
 	at := len(dst)
 	dst = append(dst, walMagic...)
 	dst = binary.LittleEndian.AppendUint64(dst, walVersion)
 	dst = binary.LittleEndian.AppendUint64(dst, seq)
 	dst = binary.LittleEndian.AppendUint64(dst, random)
-	dst = binary.LittleEndian.AppendUint64(dst, uint64(made.UnixNano()))
+	dst = binary.LittleEndian.AppendUint64(dst, uint64(created.UnixNano()))
 	dst = append(dst, make([]byte, 20)...)
 	return binary.LittleEndian.AppendUint32(dst, crc32.Checksum(dst[at:], castagnoli))
 }
@@ -90,8 +90,8 @@ type record struct {
 	payloadCRC uint32
 }
 
-// bytes is the room that the record takes in its file.
-func (r *record) bytes() int64 { return recordHead + int64(padded(int(r.payloadLen))) }
+// diskSize is the room that the record takes in its file.
+func (r *record) diskSize() int64 { return recordHead + int64(padded(int(r.payloadLen))) }
 
 func appendHead(dst []byte, r *record, seed uint32) []byte {
 	at := len(dst)
@@ -135,8 +135,8 @@ func appendEntry(dst []byte, k kind, gid uint64, l *raft.Log, seed uint32) []byt
 	return dst
 }
 
-// entryRoom is the room that an entry takes in a file.
-func entryRoom(l *raft.Log) int { return recordHead + padded(len(l.Data)+len(l.Extensions)) }
+// entryDiskSize is the room that an entry takes in a file.
+func entryDiskSize(l *raft.Log) int { return recordHead + padded(len(l.Data)+len(l.Extensions)) }
 
 // readHead decodes a record's header, and reports whether it is whole.
 func readHead(b []byte, seed uint32) (r record, ok bool) {
@@ -152,9 +152,9 @@ func readHead(b []byte, seed uint32) (r record, ok bool) {
 	return r, r.extensions <= r.payloadLen && headCRC(b, seed) == binary.LittleEndian.Uint32(b[8:])
 }
 
-// saysBatchAt reports whether b looks like the batch record that begins at off.
+// looksLikeBatchAt reports whether b looks like the batch record that begins at off.
 // Only its checksum tells whether it is one.
-func saysBatchAt(b []byte, off int64) bool {
+func looksLikeBatchAt(b []byte, off int64) bool {
 	return kind(b[12]) == kindBatch && binary.LittleEndian.Uint64(b[24:]) == uint64(off)
 }
 
@@ -163,8 +163,8 @@ func (r *record) payloadOK(payload []byte, seed uint32) bool {
 	return crc32.Update(seed, castagnoli, payload) == r.payloadCRC
 }
 
-// entry makes the record's entry, sharing payload.
-func (r *record) entry(payload []byte, l *raft.Log) {
+// decodeEntry makes the record's entry, sharing payload.
+func (r *record) decodeEntry(payload []byte, l *raft.Log) {
 	data := len(payload) - int(r.extensions)
 	*l = raft.Log{Index: r.index, Term: r.term, Type: r.logType, Data: payload[:data:data]}
 	if r.extensions > 0 {

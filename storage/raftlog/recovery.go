@@ -44,8 +44,8 @@ type reader struct {
 	base int64 // offset of buf
 }
 
-// at returns n bytes at off, or fewer at the end of the file, until the next call.
-func (r *reader) at(off int64, n int64) ([]byte, error) {
+// peek returns n bytes at off, or fewer at the end of the file, until the next call.
+func (r *reader) peek(off int64, n int64) ([]byte, error) {
 	n = max(0, min(n, r.size-off))
 	if off < r.base || off+n > r.base+int64(len(r.buf)) {
 		want := min(max(n, readAheadBytes), r.size-off)
@@ -61,32 +61,32 @@ func (r *reader) at(off int64, n int64) ([]byte, error) {
 	return r.buf[off-r.base:][:n], nil
 }
 
-// head reads the header of the record at off.
-func (r *reader) head(off int64, seed uint32) (record, bool, error) {
-	b, err := r.at(off, recordHead)
+// readHeader reads the header of the record at off.
+func (r *reader) readHeader(off int64, seed uint32) (record, bool, error) {
+	b, err := r.peek(off, recordHead)
 	if err != nil {
 		return record{}, false, err
 	}
 	rec, ok := readHead(b, seed)
-	return rec, ok && rec.bytes() <= r.size-off, nil
+	return rec, ok && rec.diskSize() <= r.size-off, nil
 }
 
-// batches finds the batch records at off or behind it: where the first one
+// findBatches finds the batch records at off or behind it: where the first one
 // begins, and where the last one ends; 0 if there is none. Most of what it looks
 // at is the empty rest of a file, at every start.
-func (r *reader) batches(off int64, seed uint32) (first, end int64, err error) {
+func (r *reader) findBatches(off int64, seed uint32) (first, end int64, err error) {
 	for off+recordHead <= r.size {
 		data, err := r.f.Data(off)
 		if err != nil {
 			return 0, 0, err
 		}
 		off += max(0, data-recordHead-off) &^ 7 // a record may begin with zeros
-		b, err := r.at(off, readAheadBytes)
+		b, err := r.peek(off, readAheadBytes)
 		if err != nil {
 			return 0, 0, err
 		}
 		for ; len(b) >= recordHead; b, off = b[8:], off+8 {
-			if !saysBatchAt(b, off) {
+			if !looksLikeBatchAt(b, off) {
 				continue
 			}
 			if _, ok := readHead(b, seed); ok {
@@ -99,15 +99,15 @@ func (r *reader) batches(off int64, seed uint32) (first, end int64, err error) {
 	return first, end, nil
 }
 
-// found is a file as recovery meets it.
-type found struct {
+// recoveredFile is a file as recovery meets it.
+type recoveredFile struct {
 	*walFile
-	used    bool   // it holds records, or did
-	intact  bool   // its first batch record can be read
-	prevSeq uint64 // what that record says
-	prevEnd int64
-	blind   bool  // its header cannot be read, and so nothing in it
-	lost    error // why records may be missing in it, or before it
+	used      bool   // it holds records, or did
+	intact    bool   // its first batch record can be read
+	prevSeq   uint64 // what that record says
+	prevEnd   int64
+	badHeader bool  // its header cannot be read, and so nothing in it
+	lossErr   error // why records may be missing in it, or before it
 }
 
 // recover reads the files and fills in the groups, and returns the number for
@@ -118,7 +118,7 @@ func (w *WAL) recover() (next uint64, err error) {
 		return 0, err
 	}
 	next = 1
-	var files []found
+	var files []recoveredFile
 	removed := false
 	for _, name := range names {
 		seq, err := strconv.ParseUint(strings.TrimSuffix(name, walSuffix), 16, 64)
@@ -131,20 +131,20 @@ func (w *WAL) recover() (next uint64, err error) {
 			}
 			continue
 		}
-		f, err := w.meet(seq, filepath.Join(w.dir, name))
+		f, err := w.openForRecovery(seq, filepath.Join(w.dir, name))
 		if err != nil {
 			return 0, err
 		}
 		next = max(next, seq+1)
 		files = append(files, f)
 	}
-	slices.SortFunc(files, func(a, b found) int { return cmp.Compare(a.seq, b.seq) })
+	slices.SortFunc(files, func(a, b recoveredFile) int { return cmp.Compare(a.seq, b.seq) })
 	for _, f := range files {
 		if f.used {
 			continue
 		}
-		if i := slices.IndexFunc(files, func(o found) bool { return o.intact && o.prevSeq == f.seq }); i >= 0 {
-			files[i].lost = fmt.Errorf("%s: the previous file, %s, is empty: %w", files[i].path, f.path, ErrDamaged)
+		if i := slices.IndexFunc(files, func(o recoveredFile) bool { return o.intact && o.prevSeq == f.seq }); i >= 0 {
+			files[i].lossErr = fmt.Errorf("%s: the previous file, %s, is empty: %w", files[i].path, f.path, ErrDamaged)
 			continue
 		}
 		removed = true
@@ -152,7 +152,7 @@ func (w *WAL) recover() (next uint64, err error) {
 			return 0, err
 		}
 	}
-	used := slices.DeleteFunc(slices.Clone(files), func(f found) bool { return !f.used })
+	used := slices.DeleteFunc(slices.Clone(files), func(f recoveredFile) bool { return !f.used })
 	w.fresh = len(used) == 0
 	if removed {
 		if err := w.fs.SyncDir(w.dir); err != nil {
@@ -162,7 +162,7 @@ func (w *WAL) recover() (next uint64, err error) {
 	if err := w.replay(used); err != nil {
 		return 0, err
 	}
-	w.settle()
+	w.finishRecovery()
 	w.files = w.files[:0] // from here on these alone are to be closed
 	for _, f := range files {
 		if f.used {
@@ -174,13 +174,13 @@ func (w *WAL) recover() (next uint64, err error) {
 	return next, err
 }
 
-// meet opens a file and finds out whether it was used.
-func (w *WAL) meet(seq uint64, path string) (found, error) {
+// openForRecovery opens a file and finds out whether it was used.
+func (w *WAL) openForRecovery(seq uint64, path string) (recoveredFile, error) {
 	f, err := w.fs.Edit(path)
 	if err != nil {
-		return found{}, err
+		return recoveredFile{}, err
 	}
-	file := found{walFile: &walFile{seq: seq, path: path, f: f}}
+	file := recoveredFile{walFile: &walFile{seq: seq, path: path, f: f}}
 	w.files = append(w.files, file.walFile) // to be closed; recover sets the list anew
 	// An older page in the cache would pass for the end of the log; see ref.read.
 	if err := f.DropCache(); err != nil {
@@ -188,56 +188,56 @@ func (w *WAL) meet(seq uint64, path string) (found, error) {
 	}
 	f.BypassCache() // for when it is used again
 	if file.size, err = f.Size(); err != nil {
-		return found{}, err
+		return recoveredFile{}, err
 	}
 	r := &reader{f: f, size: file.size}
-	b, err := r.at(0, headerBytes)
+	b, err := r.peek(0, headerBytes)
 	if err != nil {
-		return found{}, fmt.Errorf("%s: %w", path, err)
+		return recoveredFile{}, fmt.Errorf("%s: %w", path, err)
 	}
-	said, seed, ok := readFileHeader(b)
-	if !ok || said != seq {
+	headerSeq, seed, ok := readFileHeader(b)
+	if !ok || headerSeq != seq {
 		// A file gets its name after its header is synced.
-		file.used, file.blind = true, true
-		file.lost = fmt.Errorf("%s: the file's header: %w", path, ErrDamaged)
+		file.used, file.badHeader = true, true
+		file.lossErr = fmt.Errorf("%s: the file's header: %w", path, ErrDamaged)
 		return file, nil
 	}
 	file.seed = seed
-	rec, ok, err := r.head(headerBytes, seed)
+	rec, ok, err := r.readHeader(headerBytes, seed)
 	if err != nil {
-		return found{}, fmt.Errorf("%s: %w", path, err)
+		return recoveredFile{}, fmt.Errorf("%s: %w", path, err)
 	}
 	if ok && rec.kind == kindBatch && rec.index == headerBytes {
 		file.used, file.intact, file.prevSeq, file.prevEnd = true, true, rec.gid, int64(rec.term)
 		return file, nil
 	}
-	_, end, err := r.batches(headerBytes, seed)
+	_, end, err := r.findBatches(headerBytes, seed)
 	if err != nil {
-		return found{}, fmt.Errorf("%s: %w", path, err)
+		return recoveredFile{}, fmt.Errorf("%s: %w", path, err)
 	}
 	if file.used = end > 0; file.used {
-		file.lost = fmt.Errorf("%s at %d: %w", path, headerBytes, ErrDamaged)
+		file.lossErr = fmt.Errorf("%s at %d: %w", path, headerBytes, ErrDamaged)
 	}
 	return file, nil
 }
 
-// lose marks every group as damaged, but those that are dropped later on.
-func (w *WAL) lose(err error) {
-	clear(w.anew)
+// markAllCorrupt marks every group as damaged, but those that are dropped later on.
+func (w *WAL) markAllCorrupt(err error) {
+	clear(w.rebuilt)
 	if w.damage == nil {
 		w.damage = err
 	}
 }
 
 // replay reads the used files in order.
-func (w *WAL) replay(files []found) error {
+func (w *WAL) replay(files []recoveredFile) error {
 	for i, f := range files {
-		f.begun.Store(true)
+		f.hasRecords.Store(true)
 		if i > 0 && f.intact && f.prevSeq != files[i-1].seq {
-			w.lose(fmt.Errorf("%s: the previous file, number %x, is missing: %w", f.path, f.prevSeq, ErrDamaged))
+			w.markAllCorrupt(fmt.Errorf("%s: the previous file, number %x, is missing: %w", f.path, f.prevSeq, ErrDamaged))
 		}
-		if f.lost != nil {
-			w.lose(f.lost)
+		if f.lossErr != nil {
+			w.markAllCorrupt(f.lossErr)
 		}
 		last := i == len(files)-1
 		end := int64(-1)
@@ -245,7 +245,7 @@ func (w *WAL) replay(files []found) error {
 			end = files[i+1].prevEnd
 		}
 		newest := end
-		if f.blind {
+		if f.badHeader {
 			end = f.size // so that the next start finds the damage, too
 			newest = end
 		} else {
@@ -255,7 +255,7 @@ func (w *WAL) replay(files []found) error {
 			}
 		}
 		if last {
-			if err := f.renew(newest, end); err != nil {
+			if err := f.persistLastWrite(newest, end); err != nil {
 				return fmt.Errorf("%s: %w", f.path, err)
 			}
 			w.prevSeq, w.prevEnd = f.seq, end
@@ -264,7 +264,7 @@ func (w *WAL) replay(files []found) error {
 	return nil
 }
 
-// renew makes the newest write of the last file durable: what a killed process
+// persistLastWrite makes the newest write of the last file durable: what a killed process
 // wrote and did not sync was found now, and will be answered for. All before it
 // was synced when it began.
 //
@@ -272,10 +272,10 @@ func (w *WAL) replay(files []found) error {
 // that are not on disk and that the kernel takes for clean: this process has read
 // them, and no sync of its own would write them. So they are written again, each
 // byte in its place: a crash meanwhile leaves what it might have left before.
-func (f *found) renew(from, end int64) error {
+func (f *recoveredFile) persistLastWrite(from, end int64) error {
 	r := &reader{f: f.f, size: f.size}
 	for from < end {
-		b, err := r.at(from, min(readAheadBytes, end-from))
+		b, err := r.peek(from, min(readAheadBytes, end-from))
 		if err == nil {
 			_, err = f.f.WriteAt(b, from)
 		}
@@ -295,60 +295,60 @@ func (w *WAL) replayFile(f *walFile, end int64) (newest, _ int64, err error) {
 	newest = off
 	next, synced := int64(-1), int64(0) // the next batch record and the end of the last one, once they were looked for
 	for end < 0 || off < end {
-		rec, ok, whole, err := r.record(off, f.seed)
+		rec, headerOK, payloadOK, err := r.readRecord(off, f.seed)
 		if err != nil {
 			return 0, 0, err
 		}
-		if !whole {
+		if !payloadOK {
 			if next != 0 && next <= off {
-				if next, synced, err = r.batches(off+8, f.seed); err != nil {
+				if next, synced, err = r.findBatches(off+8, f.seed); err != nil {
 					return 0, 0, err
 				}
 			}
 			switch {
 			case end < 0 && next == 0 && off >= synced:
 				return newest, off, nil // the end, torn or not
-			case !ok:
-				w.lose(fmt.Errorf("%s at %d: %w", f.path, off, ErrDamaged))
+			case !headerOK:
+				w.markAllCorrupt(fmt.Errorf("%s at %d: %w", f.path, off, ErrDamaged))
 				if next == 0 || end >= 0 && next >= end {
 					return newest, max(end, off), nil
 				}
 				off = next
 				continue
 			}
-			w.damageGroup(rec.gid, fmt.Errorf("%s at %d: %w", f.path, off, ErrDamaged))
+			w.markGroupCorrupt(rec.gid, fmt.Errorf("%s at %d: %w", f.path, off, ErrDamaged))
 		}
 		if rec.kind == kindBatch {
 			newest = off
 		}
-		w.redo(&rec, f, off)
-		off += rec.bytes()
+		w.replayRecord(&rec, f, off)
+		off += rec.diskSize()
 	}
 	if off != end {
-		w.lose(fmt.Errorf("%s at %d: the last record extends past the end of the file at %d: %w", f.path, off, end, ErrDamaged))
+		w.markAllCorrupt(fmt.Errorf("%s at %d: the last record extends past the end of the file at %d: %w", f.path, off, end, ErrDamaged))
 	}
 	return newest, end, nil
 }
 
-// record reads the record at off. ok says that its header is good, and whole
+// readRecord reads the record at off. ok says that its header is good, and whole
 // that its payload is, too.
-func (r *reader) record(off int64, seed uint32) (rec record, ok, whole bool, err error) {
-	rec, ok, err = r.head(off, seed)
-	if err != nil || !ok || rec.payloadLen == 0 {
-		return rec, ok, ok, err
+func (r *reader) readRecord(off int64, seed uint32) (rec record, headerOK, payloadOK bool, err error) {
+	rec, headerOK, err = r.readHeader(off, seed)
+	if err != nil || !headerOK || rec.payloadLen == 0 {
+		return rec, headerOK, headerOK, err
 	}
-	b, err := r.at(off+recordHead, int64(rec.payloadLen))
-	return rec, ok, err == nil && rec.payloadOK(b, seed), err
+	b, err := r.peek(off+recordHead, int64(rec.payloadLen))
+	return rec, headerOK, err == nil && rec.payloadOK(b, seed), err
 }
 
-func (w *WAL) damageGroup(gid uint64, err error) {
+func (w *WAL) markGroupCorrupt(gid uint64, err error) {
 	if w.damaged[gid] == nil {
 		w.damaged[gid] = err
 	}
 }
 
-// redo does what a record says.
-func (w *WAL) redo(rec *record, f *walFile, off int64) {
+// replayRecord does what a record says.
+func (w *WAL) replayRecord(rec *record, f *walFile, off int64) {
 	if rec.kind == kindBatch {
 		return
 	}
@@ -356,17 +356,17 @@ func (w *WAL) redo(rec *record, f *walFile, off int64) {
 	at := ref{term: rec.term, file: f, off: uint32(off), size: rec.payloadLen}
 	switch rec.kind {
 	case kindEntry:
-		g.fill(rec.index)
+		g.extendWithHoles(rec.index)
 		g.dropFrom(rec.index)
 		if len(g.refs) == 0 {
 			g.first = rec.index
 		}
 		g.refs = append(g.refs, at)
-		g.hold(at)
-	case kindCarry:
+		g.retain(at)
+	case kindRewrite:
 		// The file that it was carried from may be gone: then this entry is
 		// before, or behind, what is known of the log so far.
-		g.fill(rec.index + 1)
+		g.extendWithHoles(rec.index + 1)
 		if rec.index < g.first {
 			g.refs = append(make([]ref, g.first-rec.index), g.refs...)
 			g.first = rec.index
@@ -374,7 +374,7 @@ func (w *WAL) redo(rec *record, f *walFile, off int64) {
 		old := &g.refs[rec.index-g.first]
 		g.release(*old)
 		*old = at
-		g.hold(at)
+		g.retain(at)
 	case kindTruncPrefix:
 		g.dropTo(rec.index)
 	case kindTruncSuffix:
@@ -382,13 +382,13 @@ func (w *WAL) redo(rec *record, f *walFile, off int64) {
 	case kindDrop:
 		g.dropFrom(0)
 		delete(w.damaged, rec.gid)
-		w.anew[rec.gid] = true
+		w.rebuilt[rec.gid] = true
 	}
 }
 
-// fill makes the log reach up to before end, with holes. A hole that no later
+// extendWithHoles makes the log reach up to before end, with holes. A hole that no later
 // record fills or drops is damage.
-func (g *GroupLog) fill(end uint64) {
+func (g *GroupLog) extendWithHoles(end uint64) {
 	if len(g.refs) == 0 {
 		g.first = end
 		return
@@ -398,15 +398,15 @@ func (g *GroupLog) fill(end uint64) {
 	}
 }
 
-// settle checks that every group's log is whole, and has it go on from there.
-func (w *WAL) settle() {
+// finishRecovery checks that every group's log is whole, and has it go on from there.
+func (w *WAL) finishRecovery() {
 	if w.damage != nil {
 		w.opts.Log.Error("the Raft log is damaged; only replicas rebuilt after the damage are intact", "err", w.damage)
 	}
 	for gid, g := range w.groups {
 		for i := range g.refs {
 			if g.refs[i].file == nil {
-				w.damageGroup(gid, fmt.Errorf("%s: entry %d of group %d is missing: %w", w.dir, g.first+uint64(i), gid, ErrDamaged))
+				w.markGroupCorrupt(gid, fmt.Errorf("%s: entry %d of group %d is missing: %w", w.dir, g.first+uint64(i), gid, ErrDamaged))
 				break
 			}
 		}

@@ -33,7 +33,7 @@ func TestABatchRecordIsFoundWhereverItBegins(t *testing.T) {
 				t.Fatal(err)
 			}
 			r := &reader{f: f, size: size}
-			if first, end, err := r.batches(headerBytes, seed); err != nil || first != off || end != off+recordHead {
+			if first, end, err := r.findBatches(headerBytes, seed); err != nil || first != off || end != off+recordHead {
 				t.Errorf("%s: one at %d is found at %d, up to %d, %v", name, off, first, end, err)
 			}
 			if err := f.Close(); err != nil {

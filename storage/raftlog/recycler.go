@@ -25,98 +25,98 @@ const (
 	// sparesMax is how many files wait to be used again. Their blocks are written
 	// already: a sync of one of them writes no metadata at all.
 	sparesMax = 4
-	// carryBytesMax of live entries are copied forward so that the oldest file
-	// can go, carryChunkBytes at a time.
-	carryBytesMax   = 4 << 20
-	carryChunkBytes = 1 << 20
+	// rewriteBytesMax of live entries are copied forward so that the oldest file
+	// can go, rewriteChunkBytes at a time.
+	rewriteBytesMax   = 4 << 20
+	rewriteChunkBytes = 1 << 20
 	// A group may keep pinFilesEach files, and all together pinFiles more, before
 	// the groups in the oldest one are asked for a snapshot. At twice as many
 	// files what is left in the oldest one is carried, however much it is.
 	pinFiles     = 16
 	pinFilesEach = 8
-	// wantRoomEvery is how often a full disk has the groups in the oldest file
+	// diskFullInterval is how often a full disk has the groups in the oldest file
 	// asked for a snapshot, and is tried again for what is carried.
-	wantRoomEvery = 10 * time.Second
+	diskFullInterval = 10 * time.Second
 )
 
 // recycler makes files before they are needed and lets go of those that no group
 // needs any more. Both may take long, and neither stands in a write's way.
 type recycler struct {
-	w       *WAL
-	made    chan madeFile // without a buffer: one file is ready, and no more
-	spares  chan *walFile
-	woken   chan struct{} // cap 1
-	full    atomic.Bool   // the disk was, and nobody has been asked for a snapshot yet
-	asked   time.Time     // owned by clean: when somebody was, for that reason
-	refused time.Time     // owned by clean: when the full disk had no room for what is carried
-	begun   atomic.Uint64 // files that were handed out to be written to
-	seen    uint64        // owned by clean: begun when it last looked
-	turned  uint64        // owned by clean: begun when it last asked groups to let an old file go
-	sweep   int           // owned by clean: files that may go yet because the log rests
-	stop    chan struct{}
-	work    sync.WaitGroup
-	nextSeq uint64 // owned by who makes files: open, then the goroutine prepare
+	w                   *WAL
+	prepared            chan preparedFile // without a buffer: one file is ready, and no more
+	spares              chan *walFile
+	wakeCh              chan struct{} // cap 1
+	diskFull            atomic.Bool   // the disk was, and nobody has been asked for a snapshot yet
+	lastSnapshotRequest time.Time     // owned by clean: when somebody was, for that reason
+	lastRewriteFailure  time.Time     // owned by clean: when the full disk had no room for what is carried
+	started             atomic.Uint64 // files that were handed out to be written to
+	startedAtIdleCheck  uint64        // owned by clean: begun when it last looked
+	startedAtAgedSignal uint64        // owned by clean: begun when it last asked groups to let an old file go
+	idleBudget          int           // owned by clean: files that may go yet because the log rests
+	stop                chan struct{}
+	wg                  sync.WaitGroup
+	nextSeq             uint64 // owned by who makes files: open, then the goroutine prepare
 }
 
-type madeFile struct {
+type preparedFile struct {
 	file *walFile
 	err  error
 }
 
 func (k *recycler) init(w *WAL, nextSeq uint64) {
 	*k = recycler{
-		w: w, nextSeq: nextSeq, made: make(chan madeFile), spares: make(chan *walFile, sparesMax),
-		woken: make(chan struct{}, 1), stop: make(chan struct{}),
+		w: w, nextSeq: nextSeq, prepared: make(chan preparedFile), spares: make(chan *walFile, sparesMax),
+		wakeCh: make(chan struct{}, 1), stop: make(chan struct{}),
 	}
 }
 
 func (k *recycler) start() {
-	k.work.Go(k.prepare)
-	k.work.Go(k.clean)
+	k.wg.Go(k.prepareLoop)
+	k.wg.Go(k.cleanLoop)
 	k.wake()
 }
 
-// end is called when nothing will be written any more.
-func (k *recycler) end() {
+// close is called when nothing will be written any more.
+func (k *recycler) close() {
 	close(k.stop)
-	k.work.Wait()
+	k.wg.Wait()
 }
 
-func (k *recycler) wake() { signal(k.woken) }
+func (k *recycler) wake() { signal(k.wakeCh) }
 
-// wantRoom says that the disk is full.
-func (k *recycler) wantRoom() {
-	k.full.Store(true)
+// notifyDiskFull says that the disk is full.
+func (k *recycler) notifyDiskFull() {
+	k.diskFull.Store(true)
 	k.wake()
 }
 
-// next is a file with at least room bytes. Only one goroutine makes files, so
+// nextFile is a file with at least room bytes. Only one goroutine makes files, so
 // they are used in the order of their numbers.
-func (k *recycler) next(room int64) (*walFile, error) {
-	m := <-k.made
+func (k *recycler) nextFile(minSize int64) (*walFile, error) {
+	m := <-k.prepared
 	if m.err != nil {
-		m = <-k.made // that try may have been long ago
+		m = <-k.prepared // that try may have been long ago
 	}
 	if m.err != nil {
 		return nil, m.err
 	}
-	k.begun.Add(1)
-	if m.file.size >= room {
+	k.started.Add(1)
+	if m.file.size >= minSize {
 		return m.file, nil
 	}
-	if err := m.file.f.Allocate(room); err != nil {
+	if err := m.file.f.Allocate(minSize); err != nil {
 		k.discard(m.file)
 		return nil, err
 	}
-	m.file.size = room
+	m.file.size = minSize
 	return m.file, nil
 }
 
-func (k *recycler) prepare() {
+func (k *recycler) prepareLoop() {
 	for {
-		f, err := k.makeFile(k.w.opts.FileBytes)
+		f, err := k.createFile(k.w.opts.FileBytes)
 		select {
-		case k.made <- madeFile{f, err}:
+		case k.prepared <- preparedFile{f, err}:
 		case <-k.stop:
 			if err == nil {
 				k.discard(f)
@@ -134,12 +134,12 @@ func (k *recycler) discard(f *walFile) {
 	}
 }
 
-// makeFile makes the next file. It has its name when its header is on disk,
+// createFile makes the next file. It has its name when its header is on disk,
 // and is durable with its name before anything is written to it.
-func (k *recycler) makeFile(size int64) (*walFile, error) {
+func (k *recycler) createFile(size int64) (*walFile, error) {
 	seq := k.nextSeq
 	path := filepath.Join(k.w.dir, fmt.Sprintf("%016x%s", seq, walSuffix))
-	f, tmp, err := k.blank(path, size)
+	f, tmp, err := k.reuseOrAllocate(path, size)
 	if err != nil {
 		return nil, err
 	}
@@ -147,7 +147,7 @@ func (k *recycler) makeFile(size int64) (*walFile, error) {
 	rand.Read(random[:]) // never fails: crypto/rand ends the process instead
 	header := appendFileHeader(nil, seq, binary.LittleEndian.Uint64(random[:]), time.Now())
 	_, f.seed, _ = readFileHeader(header)
-	f.seq, f.path, f.head = seq, path, header
+	f.seq, f.path, f.header = seq, path, header
 	_, err = f.f.WriteAt(header, 0)
 	if err == nil {
 		err = f.f.Sync() // the size and the blocks, too
@@ -165,12 +165,12 @@ func (k *recycler) makeFile(size int64) (*walFile, error) {
 	return f, nil
 }
 
-// blank is a file to be made into the one at path: a spare one, or a new one of a size.
-func (k *recycler) blank(path string, size int64) (f *walFile, tmp string, err error) {
+// reuseOrAllocate is a file to be made into the one at path: a spare one, or a new one of a size.
+func (k *recycler) reuseOrAllocate(path string, size int64) (f *walFile, tmp string, err error) {
 	select {
 	case f := <-k.spares:
 		k.w.recycled.Add(1)
-		return &walFile{f: f.f, size: f.size, wrote: f.wrote}, f.path, nil
+		return &walFile{f: f.f, size: f.size, writtenTo: f.writtenTo}, f.path, nil
 	default:
 	}
 	tmp = path + newSuffix
@@ -179,22 +179,22 @@ func (k *recycler) blank(path string, size int64) (f *walFile, tmp string, err e
 		return nil, "", err
 	}
 	file.BypassCache()
-	if err := reserve(file, size); err != nil {
+	if err := allocateWithHeadroom(file, size); err != nil {
 		return nil, "", errors.Join(err, file.Close(), k.w.fs.Remove(tmp))
 	}
 	return &walFile{f: file, size: size}, tmp, nil
 }
 
-func (k *recycler) clean() {
-	look := time.NewTicker(idleEvery)
-	defer look.Stop()
+func (k *recycler) cleanLoop() {
+	ticker := time.NewTicker(idleInterval)
+	defer ticker.Stop()
 	for {
 		select {
-		case <-k.woken:
+		case <-k.wakeCh:
 			k.cleanAll()
-		case <-look.C:
-			if k.rests() {
-				k.rest()
+		case <-ticker.C:
+			if k.checkIdle() {
+				k.compactIdle()
 			}
 		case <-k.stop:
 			return
@@ -221,7 +221,7 @@ func (k *recycler) cleanAll() {
 // entries in an earlier one must outlive it.
 func (k *recycler) cleanOldest() (more bool, err error) {
 	w := k.w
-	if w.mourns() {
+	if w.hasUnrepairedCorruption() {
 		return false, nil
 	}
 	w.mu.Lock()
@@ -229,36 +229,36 @@ func (k *recycler) cleanOldest() (more bool, err error) {
 	// The next one must tell recovery that there was a log, and where it goes on:
 	// one that was begun and not written to yet would be taken for no file at all,
 	// and goes if its first write is refused.
-	lasts := files > 1 && w.files[1].begun.Load()
+	hasSuccessor := files > 1 && w.files[1].hasRecords.Load()
 	w.mu.Unlock()
-	if !lasts {
+	if !hasSuccessor {
 		return false, nil
 	}
 	allowed := pinFiles + pinFilesEach*groups
 	switch live := oldest.live.Load(); {
 	case live == 0:
 		return true, k.retire(oldest)
-	case time.Since(k.refused) >= wantRoomEvery &&
-		(live <= min(carryBytesMax, w.opts.FileBytes/16) || files > 2*allowed || k.sweep > 0 && k.sparse()):
-		more, err := k.carry(oldest)
+	case time.Since(k.lastRewriteFailure) >= diskFullInterval &&
+		(live <= min(rewriteBytesMax, w.opts.FileBytes/16) || files > 2*allowed || k.idleBudget > 0 && k.isSparse()):
+		more, err := k.rewriteLiveEntries(oldest)
 		if vfs.IsFull(err) || vfs.LacksDescriptor(err) { // a refusal wakes the recycler
-			k.refused = time.Now()
+			k.lastRewriteFailure = time.Now()
 		}
 		return more, err
-	case files > allowed || k.roomIsDue():
-		k.pin(oldest)
-	case files > youngFiles:
-		k.askToTurnOver(oldest)
+	case files > allowed || k.shouldRequestSnapshots():
+		k.requestSnapshots(oldest)
+	case files > recentFiles:
+		k.signalAged(oldest)
 	}
 	return false, nil
 }
 
-// roomIsDue reports whether the disk is full and snapshots are to be asked for.
-func (k *recycler) roomIsDue() bool {
-	if time.Since(k.asked) < wantRoomEvery || !k.full.Swap(false) {
+// shouldRequestSnapshots reports whether the disk is full and snapshots are to be asked for.
+func (k *recycler) shouldRequestSnapshots() bool {
+	if time.Since(k.lastSnapshotRequest) < diskFullInterval || !k.diskFull.Swap(false) {
 		return false
 	}
-	k.asked = time.Now()
+	k.lastSnapshotRequest = time.Now()
 	return true
 }
 
@@ -293,7 +293,7 @@ func (k *recycler) retire(f *walFile) error {
 	w.mu.Lock()
 	w.files = slices.Delete(w.files, 0, 1)
 	w.mu.Unlock()
-	k.sweep--
+	k.idleBudget--
 	if spare == "" {
 		return f.f.Close()
 	}
@@ -304,22 +304,22 @@ func (k *recycler) retire(f *walFile) error {
 		w.opts.Log.Warn("failed to evict an old Raft log file from the page cache", "file", spare, "err", err)
 	}
 	// Readers that hold the old file see other bytes under another checksum, and look again.
-	k.spares <- &walFile{f: f.f, path: spare, size: f.size, wrote: f.wrote} // has room: nobody else fills it
+	k.spares <- &walFile{f: f.f, path: spare, size: f.size, writtenTo: f.writtenTo} // has room: nobody else fills it
 	return nil
 }
 
-// carriage is an entry on its way to a newer file.
-type carriage struct {
+// liveEntry is an entry on its way to a newer file.
+type liveEntry struct {
 	at  ref // where it was found
 	log raft.Log
 }
 
-// carry copies some of a file's live entries to where the log is written.
-func (k *recycler) carry(f *walFile) (more bool, err error) {
+// rewriteLiveEntries copies some of a file's live entries to where the log is written.
+func (k *recycler) rewriteLiveEntries(f *walFile) (more bool, err error) {
 	for _, g := range k.w.allGroups() {
-		list, bytes, err := g.pick(f)
+		list, bytes, err := g.readLiveEntries(f)
 		if errors.Is(err, ErrDamaged) { // Raft may have no use for that entry, and never find out
-			g.flaw.Store(&err)
+			g.corruption.Store(&err)
 			signal(g.pinned)
 		}
 		if err != nil {
@@ -328,32 +328,32 @@ func (k *recycler) carry(f *walFile) (more bool, err error) {
 		if len(list) == 0 {
 			continue
 		}
-		if err := k.w.submit(&request{group: g, do: doCarry, carry: list, bytes: bytes}, false); err != nil {
+		if err := k.w.submit(&request{group: g, op: opRewrite, rewrites: list, bytes: bytes}, false); err != nil {
 			if errors.Is(err, ErrClosed) {
 				err = nil
 			}
 			return false, err
 		}
-		k.w.carried.Add(uint64(len(list)))
+		k.w.rewritten.Add(uint64(len(list)))
 		return true, nil
 	}
 	return true, nil // they have gone meanwhile
 }
 
-// pick reads the group's first entries in f.
-func (g *GroupLog) pick(f *walFile) (list []carriage, bytes int, err error) {
+// readLiveEntries reads the group's first entries in f.
+func (g *GroupLog) readLiveEntries(f *walFile) (list []liveEntry, bytes int, err error) {
 	g.mu.RLock()
 	for i, r := range g.refs {
-		if r.file == f && (bytes == 0 || bytes+int(r.room()) <= carryChunkBytes) {
-			list = append(list, carriage{at: r, log: raft.Log{Index: g.first + uint64(i)}})
-			bytes += int(r.room())
+		if r.file == f && (bytes == 0 || bytes+int(r.diskSize()) <= rewriteChunkBytes) {
+			list = append(list, liveEntry{at: r, log: raft.Log{Index: g.first + uint64(i)}})
+			bytes += int(r.diskSize())
 		}
 	}
 	g.mu.RUnlock()
 	for i := range list {
 		c := &list[i]
 		err := c.at.read(g.gid, c.log.Index, &c.log)
-		if now, ok := g.find(c.log.Index); err != nil && ok && now == c.at {
+		if current, ok := g.find(c.log.Index); err != nil && ok && current == c.at {
 			return nil, 0, err
 		} else if err != nil {
 			return list[:i], bytes, nil // it has gone meanwhile
@@ -362,52 +362,52 @@ func (g *GroupLog) pick(f *walFile) (list []carriage, bytes int, err error) {
 	return list, bytes, nil
 }
 
-// encodeCarry writes what is still where it was found. No other request is in
+// encodeRewrite writes what is still where it was found. No other request is in
 // the batch: all that was written before is in effect.
-func (w *WAL) encodeCarry(buf []byte, r *request) []byte {
-	r.carry = slices.DeleteFunc(r.carry, func(c carriage) bool {
-		now, ok := r.group.find(c.log.Index)
-		return !ok || now != c.at
+func (w *WAL) encodeRewrite(buf []byte, r *request) []byte {
+	r.rewrites = slices.DeleteFunc(r.rewrites, func(c liveEntry) bool {
+		current, ok := r.group.find(c.log.Index)
+		return !ok || current != c.at
 	})
-	for i := range r.carry {
-		l := &r.carry[i].log
-		w.place(len(buf), l)
-		buf = appendEntry(buf, kindCarry, r.group.gid, l, w.file.seed)
+	for i := range r.rewrites {
+		l := &r.rewrites[i].log
+		w.addRef(len(buf), l)
+		buf = appendEntry(buf, kindRewrite, r.group.gid, l, w.file.seed)
 	}
 	return buf
 }
 
-func (w *WAL) showCarried(g *GroupLog, list []carriage) {
+func (w *WAL) applyRewrite(g *GroupLog, list []liveEntry) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for i, c := range list {
 		at := &g.refs[c.log.Index-g.first]
 		g.release(*at)
-		*at = w.placed[i]
-		g.hold(*at)
+		*at = w.batchRefs[i]
+		g.retain(*at)
 	}
 }
 
-// pin asks the groups whose entries are in f for a snapshot.
-func (k *recycler) pin(f *walFile) {
+// requestSnapshots asks the groups whose entries are in f for a snapshot.
+func (k *recycler) requestSnapshots(f *walFile) {
 	for _, g := range k.w.allGroups() {
-		if g.isIn(f) {
+		if g.hasEntriesIn(f) {
 			signal(g.pinned)
 		}
 	}
 }
 
-// isIn reports whether a file has entries of the group.
-func (g *GroupLog) isIn(f *walFile) bool {
+// hasEntriesIn reports whether a file has entries of the group.
+func (g *GroupLog) hasEntriesIn(f *walFile) bool {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
 	return slices.ContainsFunc(g.refs, func(r ref) bool { return r.file == f })
 }
 
 // signal fills a mailbox with room for one, unless it is full.
-func signal(mailbox chan<- struct{}) {
+func signal(ch chan<- struct{}) {
 	select {
-	case mailbox <- struct{}{}:
+	case ch <- struct{}{}:
 	default:
 	}
 }

@@ -19,130 +19,130 @@ import (
 //     stores the other, and takes the end that it deleted for its log's if the
 //     second fails: its next entries would leave a gap.
 const (
-	deletionRoom = 64 << 10
-	// replaceRoom is more than what comes in one AppendEntries, but for large messages.
-	replaceRoom = 16 << 20
+	deletionReserveMax = 64 << 10
+	// replaceReserve is more than what comes in one AppendEntries, but for large messages.
+	replaceReserveMax = 16 << 20
 )
 
-// deletionRoom is what every file keeps for deletions, and replaceRoom for
+// deletionReserve is what every file keeps for deletions, and replaceReserve for
 // each log whose end is being replaced.
-func (w *WAL) deletionRoom() int64 { return min(deletionRoom, w.opts.FileBytes/16) }
-func (w *WAL) replaceRoom() int64  { return min(replaceRoom, w.opts.FileBytes/4) }
+func (w *WAL) deletionReserve() int64 { return min(deletionReserveMax, w.opts.FileBytes/16) }
+func (w *WAL) replaceReserve() int64  { return min(replaceReserveMax, w.opts.FileBytes/4) }
 
-// setCut notes that a group's log has lost its end, or has it again.
-func (w *WAL) setCut(g *GroupLog, cut bool) {
+// setTruncated notes that a group's log has lost its end, or has it again.
+func (w *WAL) setTruncated(g *GroupLog, truncated bool) {
 	switch {
-	case cut && !g.cut:
-		w.cuts++
-	case !cut && g.cut:
-		w.cuts--
+	case truncated && !g.truncated:
+		w.truncatedLogs++
+	case !truncated && g.truncated:
+		w.truncatedLogs--
 	}
-	g.cut = cut
+	g.truncated = truncated
 }
 
-// room is what a request may take.
-func (r *request) room() int64 {
+// maxDiskSize is what a request may take.
+func (r *request) maxDiskSize() int64 {
 	n := int64(r.bytes)
-	if r.do == doStore {
+	if r.op == opStore {
 		// One that begins the log anew, or replaces its end, says so first.
 		n += recordHead * int64(len(r.logs))
 	}
 	return n
 }
 
-// cutsEnd reports whether a request deletes the end of a log, and not all of it.
-func (r *request) cutsEnd() bool { return r.do == doDelete && r.first > r.group.begin }
+// deletesSuffix reports whether a request deletes the end of a log, and not all of it.
+func (r *request) deletesSuffix() bool { return r.op == opDelete && r.first > r.group.begin }
 
-// replaces reports whether a request stores what replaces a deleted end.
-func (r *request) replaces() bool { return r.do == doStore && r.group.cut }
+// replacesSuffix reports whether a request stores what replaces a deleted end.
+func (r *request) replacesSuffix() bool { return r.op == opStore && r.group.truncated }
 
-// promised reports whether something in the batch must not fail.
-func (w *WAL) promised() bool {
+// batchReplacesSuffix reports whether something in the batch must not fail.
+func (w *WAL) batchReplacesSuffix() bool {
 	for _, r := range w.batch {
-		if r.err == nil && r.do == doStore && (r.group.cut || r.was.cut) {
+		if r.err == nil && r.op == opStore && (r.group.truncated || r.prevState.truncated) {
 			return true
 		}
 	}
 	return false
 }
 
-// prepare makes sure that the batch fits the file. Its error has changed
+// ensureSpace makes sure that the batch fits the file. Its error has changed
 // nothing. On a full disk what may fail of the batch has an error then, and the
 // rest fits.
-func (w *WAL) prepare() error {
+func (w *WAL) ensureSpace() error {
 	if w.failed != nil {
 		return w.failed
 	}
-	room, kept := int64(recordHead), w.deletionRoom()+int64(w.cuts)*w.replaceRoom()
+	needed, reserved := int64(recordHead), w.deletionReserve()+int64(w.truncatedLogs)*w.replaceReserve()
 	for _, r := range w.batch {
-		room += r.room()
-		if r.cutsEnd() {
-			kept += w.replaceRoom()
+		needed += r.maxDiskSize()
+		if r.deletesSuffix() {
+			reserved += w.replaceReserve()
 		}
 	}
 	fresh := w.off <= headerBytes+recordHead // it is as large as it will be
-	if !w.spent && (fresh || w.off+room+kept <= w.file.size) {
+	if !w.abandoned && (fresh || w.off+needed+reserved <= w.file.size) {
 		return nil
 	}
-	w.dog.begin()
-	f, err := w.recycler.next(headerBytes + room + kept)
-	w.dog.end()
+	w.watchdog.begin()
+	f, err := w.recycler.nextFile(headerBytes + needed + reserved)
+	w.watchdog.end()
 	if err == nil {
-		w.use(f)
+		w.switchToFile(f)
 		w.recycler.wake()
 		return nil
 	}
 	err = fmt.Errorf("create a file: %w", err)
 	switch {
 	case vfs.IsFull(err):
-		return w.squeeze(w.full(err))
+		return w.enterLowSpaceMode(w.reportDiskFull(err))
 	case vfs.LacksDescriptor(err): // as on a full disk, no write to the log has failed
 		w.opts.Log.Error("out of file descriptors", "operation", "write the log", "dir", w.dir, "err", err)
-		return w.squeeze(err)
+		return w.enterLowSpaceMode(err)
 	}
 	return w.fail(err)
 }
 
-// squeeze lets only what must not fail go on, and nothing into the room that is
+// enterLowSpaceMode lets only what must not fail go on, and nothing into the room that is
 // kept for others.
-func (w *WAL) squeeze(why error) error {
-	end, kept := w.off+recordHead, int64(w.cuts)*w.replaceRoom()
+func (w *WAL) enterLowSpaceMode(cause error) error {
+	end, reserved := w.off+recordHead, int64(w.truncatedLogs)*w.replaceReserve()
 	for _, r := range w.batch {
-		must := r.do == doEnd || r.do == doDrop || r.do == doDelete && !r.cutsEnd()
-		limit := w.file.size - kept
-		if r.replaces() {
-			must = true
-			kept -= w.replaceRoom()
-			if limit = w.file.size - kept; r.room() > w.replaceRoom() {
-				limit -= w.deletionRoom()
+		required := r.op == opClose || r.op == opDrop || r.op == opDelete && !r.deletesSuffix()
+		limit := w.file.size - reserved
+		if r.replacesSuffix() {
+			required = true
+			reserved -= w.replaceReserve()
+			if limit = w.file.size - reserved; r.maxDiskSize() > w.replaceReserve() {
+				limit -= w.deletionReserve()
 			}
 		}
-		switch fits := !w.spent && end+r.room() <= limit; {
-		case must && fits:
-			end += r.room()
-		case r.replaces():
-			return w.fail(fmt.Errorf("no room between a deleted suffix and its replacement: %w", why))
+		switch fits := !w.abandoned && end+r.maxDiskSize() <= limit; {
+		case required && fits:
+			end += r.maxDiskSize()
+		case r.replacesSuffix():
+			return w.fail(fmt.Errorf("no room between a deleted suffix and its replacement: %w", cause))
 		default:
-			r.err = why
+			r.err = cause
 		}
 	}
 	return nil
 }
 
-// full says that the disk is full, and asks for snapshots, which let files go.
-func (w *WAL) full(err error) error {
+// reportDiskFull says that the disk is full, and asks for snapshots, which let files go.
+func (w *WAL) reportDiskFull(err error) error {
 	w.opts.Log.Error("disk is full", "operation", "write the log", "dir", w.dir, "err", err)
-	w.recycler.wantRoom()
+	w.recycler.notifyDiskFull()
 	return err
 }
 
-// unencode takes back what encode has noted of a batch that was not written.
-func (w *WAL) unencode() {
+// rollBackBatch takes back what encode has noted of a batch that was not written.
+func (w *WAL) rollBackBatch() {
 	for i := len(w.batch) - 1; i >= 0; i-- {
 		r := w.batch[i]
 		if r.err == nil && r.group != nil {
-			w.setCut(r.group, r.was.cut)
-			r.group.plan = r.was
+			w.setTruncated(r.group, r.prevState.truncated)
+			r.group.writeState = r.prevState
 		}
 	}
 }

@@ -15,28 +15,28 @@ import (
 // request is something to be written. It is its maker's again after wake.
 type request struct {
 	group       *GroupLog
-	do          doing
-	logs        []*raft.Log // doStore
-	first, last uint64      // doDelete
-	carry       []carriage  // doCarry
+	op          requestOp
+	logs        []*raft.Log // opStore
+	first, last uint64      // opDelete
+	rewrites    []liveEntry // opRewrite
 	bytes       int         // the room that it may take
-	was         plan        // the group's, before this was encoded
+	prevState   writeState  // the group's, before this was encoded
 
 	// wake has room for one. True: nobody writes, do it; false: it is done.
-	wake chan bool
-	done bool // owned by whoever writes
-	err  error
-	cut  deletion // what doDelete came to
+	wake     chan bool
+	done     bool // owned by whoever writes
+	err      error
+	deletion deletion // what opDelete came to
 }
 
-type doing uint8
+type requestOp uint8
 
 const (
-	doStore doing = iota
-	doDelete
-	doCarry // in a write of its own
-	doDrop
-	doEnd // nothing but to note what is synced
+	opStore requestOp = iota
+	opDelete
+	opRewrite // in a write of its own
+	opDrop
+	opClose // nothing but to note what is synced
 )
 
 // deletion is what a DeleteRange means for a log as it is when it is written.
@@ -63,8 +63,8 @@ func (w *WAL) submit(r *request, last bool) error {
 		return r.err
 	}
 	for !r.done { // once: r is the first in the queue
-		w.take()
-		w.round()
+		w.takeBatch()
+		w.commitBatch()
 		for _, other := range w.batch {
 			if other != r {
 				other.wake <- false
@@ -85,15 +85,15 @@ func (w *WAL) submit(r *request, last bool) error {
 	return r.err
 }
 
-// take moves the next batch out of the queue. What is carried was found to be
+// takeBatch moves the next batch out of the queue. What is carried was found to be
 // needed before anything else in its batch would be in effect: it goes alone.
-func (w *WAL) take() {
+func (w *WAL) takeBatch() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	n, bytes := 0, 0
 	for ; n < len(w.queue); n++ {
 		r := w.queue[n]
-		if n > 0 && (r.do == doCarry || w.queue[0].do == doCarry || bytes+r.bytes > batchBytesMax) {
+		if n > 0 && (r.op == opRewrite || w.queue[0].op == opRewrite || bytes+r.bytes > batchBytesMax) {
 			break
 		}
 		bytes += r.bytes
@@ -104,22 +104,22 @@ func (w *WAL) take() {
 	w.queue = w.queue[:rest]
 }
 
-// round writes the batch, syncs it, and only then lets the logs show it and
+// commitBatch writes the batch, syncs it, and only then lets the logs show it and
 // its makers go on: whoever hears of an entry, by an answer or by a read, hears
 // of what a power cut leaves. Every reader of the file after a crash sees the
 // writes in this order, so what was answered is below the end that it finds.
-func (w *WAL) round() {
-	err := w.prepare()
+func (w *WAL) commitBatch() {
+	err := w.ensureSpace()
 	var buf []byte
 	if err == nil {
 		buf = w.encode()
 		last := w.batch[len(w.batch)-1]
-		ending := last.do == doEnd && last.err == nil
-		if len(buf) > recordHead || ending {
+		closing := last.op == opClose && last.err == nil
+		if len(buf) > recordHead || closing {
 			err = w.write(buf)
 		}
 		if err != nil {
-			w.unencode()
+			w.rollBackBatch()
 		}
 	}
 	for _, r := range w.batch {
@@ -129,17 +129,17 @@ func (w *WAL) round() {
 		}
 	}
 	if err == nil {
-		w.publish()
+		w.applyBatch()
 	}
 }
 
-// use makes f the file that is written to.
-func (w *WAL) use(f *walFile) {
+// switchToFile makes f the file that is written to.
+func (w *WAL) switchToFile(f *walFile) {
 	if w.off > headerBytes {
 		w.prevSeq, w.prevEnd = w.file.seq, w.off
 	}
-	w.file, w.off, w.spent = f, headerBytes, false
-	w.pages.begin(f.head)
+	w.file, w.off, w.abandoned = f, headerBytes, false
+	w.pages.reset(f.header)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.files = append(w.files, f)
@@ -151,29 +151,29 @@ func (w *WAL) appendBatch(dst []byte) []byte {
 
 // encode makes the batch's records, and refs of its entries.
 func (w *WAL) encode() []byte {
-	buf := w.appendBatch(w.pages.empty())
-	w.placed = w.placed[:0]
+	buf := w.appendBatch(w.pages.appendSlice())
+	w.batchRefs = w.batchRefs[:0]
 	for _, r := range w.batch {
 		if r.err != nil || r.group == nil {
 			continue
 		}
-		r.was = r.group.plan
-		switch r.do {
-		case doStore:
+		r.prevState = r.group.writeState
+		switch r.op {
+		case opStore:
 			buf = w.encodeStore(buf, r)
-		case doDelete:
+		case opDelete:
 			buf = w.encodeDelete(buf, r)
-		case doCarry:
-			buf = w.encodeCarry(buf, r)
-		case doDrop:
+		case opRewrite:
+			buf = w.encodeRewrite(buf, r)
+		case opDrop:
 			buf = w.encodeDrop(buf, r.group)
 		}
 	}
 	return buf
 }
 
-func (w *WAL) place(at int, l *raft.Log) {
-	w.placed = append(w.placed, ref{
+func (w *WAL) addRef(at int, l *raft.Log) {
+	w.batchRefs = append(w.batchRefs, ref{
 		term: l.Term, file: w.file, off: uint32(w.off + int64(at)), size: uint32(len(l.Data) + len(l.Extensions)),
 	})
 }
@@ -191,11 +191,11 @@ func (w *WAL) encodeStore(buf []byte, r *request) []byte {
 			buf = appendMark(buf, kindTruncSuffix, g.gid, l.Index, 0, seed)
 			g.begin = min(g.begin, l.Index)
 		}
-		w.place(len(buf), l)
+		w.addRef(len(buf), l)
 		buf = appendEntry(buf, kindEntry, g.gid, l, seed)
 		g.next = l.Index + 1
 	}
-	w.setCut(g, false)
+	w.setTruncated(g, false)
 	return buf
 }
 
@@ -205,20 +205,20 @@ func (w *WAL) encodeDelete(buf []byte, r *request) []byte {
 	case g.next == 0 || r.first > r.last || r.last < g.begin || r.first >= g.next:
 		return buf // nothing is there
 	case r.first <= g.begin:
-		r.cut = deletion{kindTruncPrefix, min(r.last, g.next-1)}
-		g.begin = r.cut.index + 1
+		r.deletion = deletion{kindTruncPrefix, min(r.last, g.next-1)}
+		g.begin = r.deletion.index + 1
 		if g.begin == g.next {
 			g.next = 0
 		}
 	case r.last >= g.next-1:
-		r.cut = deletion{kindTruncSuffix, r.first}
+		r.deletion = deletion{kindTruncSuffix, r.first}
 		g.next = r.first
-		w.setCut(g, true)
+		w.setTruncated(g, true)
 	default:
 		r.err = fmt.Errorf("the log has entries %d..%d: that is neither its beginning nor its end", g.begin, g.next-1)
 		return buf
 	}
-	return appendMark(buf, r.cut.kind, g.gid, r.cut.index, 0, w.file.seed)
+	return appendMark(buf, r.deletion.kind, g.gid, r.deletion.index, 0, w.file.seed)
 }
 
 // write puts buf at the end of the file and syncs it, under the watchdog. After
@@ -226,33 +226,33 @@ func (w *WAL) encodeDelete(buf []byte, r *request) []byte {
 // written any more. Only a full disk that refuses the write itself, which can
 // be where blocks cannot be reserved, costs no more than the file.
 func (w *WAL) write(buf []byte) error {
-	w.dog.begin()
-	began := time.Now()
-	whole, from := w.pages.whole(w.pad(buf)), w.off-w.off%vfs.PageBytes
-	written, err := w.syncer.Write(w.file.f, whole, from)
-	refused := !written && vfs.IsFull(err)
-	w.dog.end()
+	w.watchdog.begin()
+	start := time.Now()
+	aligned, from := w.pages.withPrefix(w.pad(buf)), w.off-w.off%vfs.PageBytes
+	written, err := w.syncer.Write(w.file.f, aligned, from)
+	diskFull := !written && vfs.IsFull(err)
+	w.watchdog.end()
 	switch {
-	case refused && !w.promised():
+	case diskFull && !w.batchReplacesSuffix():
 		// The file may hold records of this write behind its end, which a later
 		// write must not lead recovery to: the next one begins a file, and that
 		// says where this one ends.
-		w.spent = true
+		w.abandoned = true
 		if err := w.dropUnused(); err != nil {
 			return w.fail(err)
 		}
-		return w.full(err)
+		return w.reportDiskFull(err)
 	case err != nil:
 		return w.fail(fmt.Errorf("%s: %w", w.file.path, err))
 	}
-	w.file.wrote = max(w.file.wrote, from+int64(len(whole)))
+	w.file.writtenTo = max(w.file.writtenTo, from+int64(len(aligned)))
 	w.pages.advance(len(buf))
-	if w.off += int64(len(buf)); !w.file.begun.Load() {
-		w.file.begun.Store(true)
+	if w.off += int64(len(buf)); !w.file.hasRecords.Load() {
+		w.file.hasRecords.Store(true)
 		w.recycler.wake()
 	}
 	w.rounds.Add(1)
-	w.wroteFor.Add(int64(time.Since(began)))
+	w.writeNanos.Add(int64(time.Since(start)))
 	w.written.Add(uint64(len(buf)))
 	return nil
 }
@@ -267,8 +267,8 @@ func (w *WAL) write(buf []byte) error {
 // ended.
 func (w *WAL) pad(buf []byte) []byte {
 	end, step := w.off+int64(len(buf)), int64(vfs.PageBytes)
-	if end > w.file.wrote {
-		step = max(step, min(blankBytes, w.opts.FileBytes/64))
+	if end > w.file.writtenTo {
+		step = max(step, min(zeroFillBytes, w.opts.FileBytes/64))
 	}
 	to := min((end+step-1)/step*step, w.file.size)
 	return append(buf, make([]byte, max(0, to-end))...)
@@ -280,62 +280,62 @@ func (w *WAL) fail(err error) error {
 	return w.failed
 }
 
-// publish shows the logs what was written.
-func (w *WAL) publish() {
-	placed := w.placed
+// applyBatch shows the logs what was written.
+func (w *WAL) applyBatch() {
+	refs := w.batchRefs
 	shrunk := false
 	for _, r := range w.batch {
 		if r.err != nil || r.group == nil {
 			continue
 		}
-		switch g := r.group; r.do {
-		case doStore:
-			w.showEntries(g, r.logs, placed)
-			placed = placed[len(r.logs):]
-		case doDelete:
-			w.showDeletion(g, r.cut)
+		switch g := r.group; r.op {
+		case opStore:
+			w.applyEntries(g, r.logs, refs)
+			refs = refs[len(r.logs):]
+		case opDelete:
+			w.applyDeletion(g, r.deletion)
 			shrunk = true
-		case doCarry:
-			w.showCarried(g, r.carry)
+		case opRewrite:
+			w.applyRewrite(g, r.rewrites)
 			shrunk = true
-		case doDrop:
-			w.showDrop(g)
+		case opDrop:
+			w.applyDrop(g)
 			shrunk = true
 		}
 	}
-	w.boundTails()
+	w.trimCaches()
 	if shrunk {
 		w.recycler.wake()
 	}
 }
 
-// boundTails has the oldest entries of the longest tail leave memory, until all tails together are
+// trimCaches has the oldest entries of the longest tail leave memory, until all tails together are
 // within their bound.
-func (w *WAL) boundTails() {
+func (w *WAL) trimCaches() {
 	for w.cached.Bytes() > w.opts.CacheBytes {
 		longest := slices.MaxFunc(w.allGroups(), func(a, b *GroupLog) int { return cmp.Compare(a.tail.size(), b.tail.size()) })
 		longest.tail.evictOldest()
 	}
 }
 
-func (w *WAL) showEntries(g *GroupLog, logs []*raft.Log, placed []ref) {
+func (w *WAL) applyEntries(g *GroupLog, logs []*raft.Log, refs []ref) {
 	if w.opts.CacheBytes > 0 { // first: it may still have what these entries replace
 		g.tail.add(logs)
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for i, l := range logs {
-		g.put(l.Index, placed[i])
+		g.put(l.Index, refs[i])
 	}
 }
 
-func (w *WAL) showDeletion(g *GroupLog, d deletion) {
+func (w *WAL) applyDeletion(g *GroupLog, d deletion) {
 	// Memory first: an entry must not be found there that is going.
 	switch d.kind {
 	case kindTruncPrefix:
 		g.tail.evict(d.index)
 	case kindTruncSuffix:
-		g.tail.cut(d.index, math.MaxUint64)
+		g.tail.deleteRange(d.index, math.MaxUint64)
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()

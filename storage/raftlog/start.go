@@ -19,8 +19,8 @@ const (
 	firstFileMin = 4 * vfs.PageBytes
 )
 
-// reserve gives a new file its blocks, unless these would be the last of the disk.
-func reserve(f vfs.File, size int64) error {
+// allocateWithHeadroom gives a new file its blocks, unless these would be the last of the disk.
+func allocateWithHeadroom(f vfs.File, size int64) error {
 	s, ok := f.(vfs.Shrinker)
 	if !ok {
 		return f.Allocate(size)
@@ -31,18 +31,18 @@ func reserve(f vfs.File, size int64) error {
 	return s.Shrink(size)
 }
 
-// firstFile makes the file that this run begins with.
-func (w *WAL) firstFile() (*walFile, error) {
+// createFirstFile makes the file that this run begins with.
+func (w *WAL) createFirstFile() (*walFile, error) {
 	size := w.opts.FileBytes
-	f, err := w.recycler.makeFile(size)
+	f, err := w.recycler.createFile(size)
 	if !vfs.IsFull(err) {
 		return f, err
 	}
-	if failed := w.shrinkLast(); failed != nil {
-		return nil, errors.Join(err, failed)
+	if shrinkErr := w.shrinkLast(); shrinkErr != nil {
+		return nil, errors.Join(err, shrinkErr)
 	}
 	for ; vfs.IsFull(err) && size >= firstFileMin; size = (size - size/8) &^ (vfs.PageBytes - 1) {
-		if f, err = w.recycler.makeFile(size); err == nil {
+		if f, err = w.recycler.createFile(size); err == nil {
 			w.opts.Log.Warn("disk is full; the Raft log is using its preallocated space", "dir", w.dir, "file_kib", size>>10)
 		}
 	}

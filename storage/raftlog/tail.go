@@ -8,13 +8,13 @@ import (
 	"warren/internal/budget"
 )
 
-// tail is the newest entries of a log, a contiguous run, bounded in bytes.
+// tailCache is the newest entries of a log, a contiguous run, bounded in bytes.
 // Replication reads each entry once per follower right after it was stored,
 // and a follower once more to apply it: from the file that is a decode and a
 // copy each time.
-type tail struct {
+type tailCache struct {
 	bytesMax int64
-	all      *budget.Meter // bytes of the tails of a WAL; nil of a Bolt
+	total    *budget.Meter // bytes of the tails of a WAL; nil of a Bolt
 
 	mu    sync.RWMutex
 	logs  []raft.Log // logs[i] has index logs[0].Index+i
@@ -27,7 +27,7 @@ const entryOverhead = 128
 func entryBytes(l *raft.Log) int64 { return int64(len(l.Data)+len(l.Extensions)) + entryOverhead }
 
 // add appends entries that are on disk now.
-func (t *tail) add(logs []*raft.Log) {
+func (t *tailCache) add(logs []*raft.Log) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, l := range logs {
@@ -35,7 +35,7 @@ func (t *tail) add(logs []*raft.Log) {
 			t.clear() // a gap after an installed snapshot, or a suffix written anew
 		}
 		t.logs = append(t.logs, *l)
-		t.count(entryBytes(l))
+		t.addBytes(entryBytes(l))
 	}
 	for len(t.logs) > 0 && t.bytes > t.bytesMax {
 		t.dropFirst()
@@ -43,7 +43,7 @@ func (t *tail) add(logs []*raft.Log) {
 }
 
 // get copies entry index, sharing its Data.
-func (t *tail) get(index uint64, l *raft.Log) bool {
+func (t *tailCache) get(index uint64, l *raft.Log) bool {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	if len(t.logs) == 0 || index < t.logs[0].Index {
@@ -57,8 +57,8 @@ func (t *tail) get(index uint64, l *raft.Log) bool {
 	return true
 }
 
-// cut forgets first..last.
-func (t *tail) cut(first, last uint64) {
+// deleteRange forgets first..last.
+func (t *tailCache) deleteRange(first, last uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if len(t.logs) == 0 {
@@ -69,7 +69,7 @@ func (t *tail) cut(first, last uint64) {
 	case last < oldest || first > newest:
 	case last >= newest: // a conflicting suffix
 		for n := len(t.logs); n > 0 && t.logs[n-1].Index >= first; n = len(t.logs) {
-			t.count(-entryBytes(&t.logs[n-1]))
+			t.addBytes(-entryBytes(&t.logs[n-1]))
 			t.logs[n-1] = raft.Log{}
 			t.logs = t.logs[:n-1]
 		}
@@ -83,7 +83,7 @@ func (t *tail) cut(first, last uint64) {
 }
 
 // evict forgets the entries up to index, to make room.
-func (t *tail) evict(index uint64) {
+func (t *tailCache) evict(index uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for len(t.logs) > 0 && t.logs[0].Index <= index {
@@ -92,7 +92,7 @@ func (t *tail) evict(index uint64) {
 }
 
 // evictOldest forgets one entry, if there is any.
-func (t *tail) evictOldest() {
+func (t *tailCache) evictOldest() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if len(t.logs) > 0 {
@@ -100,35 +100,35 @@ func (t *tail) evictOldest() {
 	}
 }
 
-func (t *tail) count(bytes int64) {
+func (t *tailCache) addBytes(bytes int64) {
 	switch t.bytes += bytes; {
-	case t.all == nil:
+	case t.total == nil:
 	case bytes > 0:
-		t.all.Add(bytes)
+		t.total.Add(bytes)
 	default:
-		t.all.Release(-bytes)
+		t.total.Release(-bytes)
 	}
 }
 
-func (t *tail) dropFirst() {
-	t.count(-entryBytes(&t.logs[0]))
+func (t *tailCache) dropFirst() {
+	t.addBytes(-entryBytes(&t.logs[0]))
 	t.logs[0] = raft.Log{} // the slice's front stays reachable until append moves it
 	t.logs = t.logs[1:]
 }
 
-func (t *tail) clear() {
+func (t *tailCache) clear() {
 	clear(t.logs)
 	t.logs = t.logs[:0]
-	t.count(-t.bytes)
+	t.addBytes(-t.bytes)
 }
 
-func (t *tail) forget() {
+func (t *tailCache) reset() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.clear()
 }
 
-func (t *tail) size() int64 {
+func (t *tailCache) size() int64 {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	return t.bytes

@@ -324,7 +324,7 @@ func TestTorture(t *testing.T) {
 				t.Fatal(err)
 			}
 		} else {
-			w.recycler.end()
+			w.recycler.close()
 			if err := w.closeFiles(); err != nil {
 				t.Fatal(err)
 			}

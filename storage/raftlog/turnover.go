@@ -6,18 +6,18 @@ import "slices"
 // file system has to note that the block is in use. So a busy log should turn over in a few files.
 // It can if its groups take snapshots early, which costs those with short queues little.
 
-// youngFiles is how many of the newest files nobody is asked to let go of.
-const youngFiles = 3
+// recentFiles is how many of the newest files nobody is asked to let go of.
+const recentFiles = 3
 
-// askToTurnOver tells the groups whose entries are in f that it is old, once for each file that is begun.
-func (k *recycler) askToTurnOver(f *walFile) {
-	begun := k.begun.Load()
-	if k.turned == begun {
+// signalAged tells the groups whose entries are in f that it is old, once for each file that is begun.
+func (k *recycler) signalAged(f *walFile) {
+	started := k.started.Load()
+	if k.startedAtAgedSignal == started {
 		return
 	}
-	k.turned = begun
+	k.startedAtAgedSignal = started
 	for _, g := range k.w.allGroups() {
-		if g.isIn(f) {
+		if g.hasEntriesIn(f) {
 			signal(g.aged)
 		}
 	}
@@ -31,7 +31,7 @@ func (g *GroupLog) Aged() <-chan struct{} { return g.aged }
 func (g *GroupLog) Young() (count uint64) {
 	w := g.wal
 	w.mu.Lock()
-	from := w.files[max(0, len(w.files)-youngFiles)].seq
+	from := w.files[max(0, len(w.files)-recentFiles)].seq
 	w.mu.Unlock()
 	g.mu.RLock()
 	defer g.mu.RUnlock()
@@ -50,7 +50,7 @@ func (g *GroupLog) BytesBefore(newest uint64) int64 {
 	defer g.mu.RUnlock()
 	bytes := g.live.Load()
 	for _, r := range g.refs[len(g.refs)-int(min(newest, uint64(len(g.refs)))):] {
-		bytes -= r.room()
+		bytes -= r.diskSize()
 	}
 	return bytes
 }

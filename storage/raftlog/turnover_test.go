@@ -13,7 +13,7 @@ func TestOnlyGroupsWithEntriesInAnOldFileHearThatTheyHaveAged(t *testing.T) {
 		defer w.Close()
 		old, young := group(t, w, 1), group(t, w, 2)
 		append1(t, old, 1, 10, 1, 200)
-		for i := uint64(1); w.Stats().Files <= youngFiles; i++ {
+		for i := uint64(1); w.Stats().Files <= recentFiles; i++ {
 			if synctest.Wait(); len(old.Aged()) > 0 {
 				t.Fatalf("it hears of it with %d files", w.Stats().Files)
 			}

@@ -24,8 +24,8 @@ const (
 	batchBytesMax = 8 << 20
 	// entryBytesMax bounds what is stored at once: offsets in a file have 32 bits.
 	entryBytesMax = 1 << 30
-	// blankBytes is how much of a new file is written with zeros at a time.
-	blankBytes = 128 << 10
+	// zeroFillBytes is how much of a new file is written with zeros at a time.
+	zeroFillBytes = 128 << 10
 )
 
 // Errors of a WAL that callers test for.
@@ -55,7 +55,7 @@ type WAL struct {
 	// behind the damage, and damaged why one cannot. Set by recovery; Drop mends.
 	damage  error
 	damaged map[uint64]error
-	anew    map[uint64]bool
+	rebuilt map[uint64]bool
 	queue   []*request
 	writing bool // somebody writes, and will wake the first in queue
 	closed  bool
@@ -63,37 +63,37 @@ type WAL struct {
 	files   []*walFile // in order; the last one is written to
 
 	// Owned by whoever writes.
-	file    *walFile
-	off     int64 // where the next write begins, and how much of file is synced
-	prevSeq uint64
-	prevEnd int64
-	failed  error // of a write: the file cannot be trusted any more
-	spent   bool  // the file is not written to any more
-	cuts    int   // logs whose end is being replaced
-	pages   pages
-	syncer  vfs.Syncer
-	batch   []*request
-	placed  []ref // of the batch's entries
-	dog     *watchdog
+	file          *walFile
+	off           int64 // where the next write begins, and how much of file is synced
+	prevSeq       uint64
+	prevEnd       int64
+	failed        error // of a write: the file cannot be trusted any more
+	abandoned     bool  // the file is not written to any more
+	truncatedLogs int   // logs whose end is being replaced
+	pages         pageBuffer
+	syncer        vfs.Syncer
+	batch         []*request
+	batchRefs     []ref // of the batch's entries
+	watchdog      *watchdog
 
 	recycler recycler
 	cached   budget.Meter // bytes in all tails
 
-	rounds, written, slow, carried, recycled atomic.Uint64
-	wroteFor                                 atomic.Int64 // nanoseconds
+	rounds, written, slowWrites, rewritten, recycled atomic.Uint64
+	writeNanos                                       atomic.Int64 // nanoseconds
 }
 
 // walFile is one of the WAL's files.
 type walFile struct {
-	seq   uint64
-	path  string
-	f     vfs.File
-	head  []byte // its header, if it was made in this run
-	seed  uint32
-	size  int64        // up to where it is allocated
-	live  atomic.Int64 // bytes of entries that a group needs
-	begun atomic.Bool  // something was written to it, and is durable
-	wrote int64        // up to where its blocks were written before; owned by whoever writes
+	seq        uint64
+	path       string
+	f          vfs.File
+	header     []byte // its header, if it was made in this run
+	seed       uint32
+	size       int64        // up to where it is allocated
+	live       atomic.Int64 // bytes of entries that a group needs
+	hasRecords atomic.Bool  // something was written to it, and is durable
+	writtenTo  int64        // up to where its blocks were written before; owned by whoever writes
 }
 
 // WALStats are a WAL's figures.
@@ -134,7 +134,7 @@ func OpenWAL(fs vfs.FS, dir string, o Options) (*WAL, error) {
 	if o.HungAfter == 0 {
 		o.HungAfter = 5 * time.Second
 	}
-	w := &WAL{fs: fs, dir: dir, opts: o, groups: map[uint64]*GroupLog{}, damaged: map[uint64]error{}, anew: map[uint64]bool{}}
+	w := &WAL{fs: fs, dir: dir, opts: o, groups: map[uint64]*GroupLog{}, damaged: map[uint64]error{}, rebuilt: map[uint64]bool{}}
 	w.syncer.OwnThread, w.cached.Account = o.OwnThread, o.Memory
 	if err := w.open(); err != nil {
 		return nil, errors.Join(fmt.Errorf("open log %s: %w", dir, err), w.closeFiles())
@@ -154,21 +154,21 @@ func (w *WAL) open() error {
 	if err != nil {
 		return err
 	}
-	w.dog = newWatchdog(w.opts.SlowAfter, w.opts.HungAfter, func() {
-		w.slow.Add(1)
+	w.watchdog = newWatchdog(w.opts.SlowAfter, w.opts.HungAfter, func() {
+		w.slowWrites.Add(1)
 		w.opts.Log.Warn("slow disk", "operation", "write the log", "dir", w.dir, "slower_than", w.opts.SlowAfter)
 	}, func() {
 		w.opts.Fatal(fmt.Errorf("%s: write the log: %w for %s", w.dir, ErrHung, w.opts.HungAfter))
 	})
 	w.recycler.init(w, next)
-	f, err := w.firstFile()
+	f, err := w.createFirstFile()
 	if err != nil {
 		return err
 	}
-	w.use(f)
+	w.switchToFile(f)
 	// This file says now where the one before it ends. From here on nothing that
 	// a crash left behind that end can be taken for a record.
-	return w.write(w.appendBatch(w.pages.empty()))
+	return w.write(w.appendBatch(w.pages.appendSlice()))
 }
 
 // Fresh reports whether OpenWAL found no file.
@@ -180,7 +180,7 @@ func (w *WAL) Fresh() bool { return w.fresh }
 func (w *WAL) Group(gid uint64) (*GroupLog, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.damage != nil && !w.anew[gid] {
+	if w.damage != nil && !w.rebuilt[gid] {
 		return nil, w.damage
 	}
 	if err := w.damaged[gid]; err != nil {
@@ -193,7 +193,7 @@ func (w *WAL) Group(gid uint64) (*GroupLog, error) {
 func (w *WAL) group(gid uint64) *GroupLog {
 	g := w.groups[gid]
 	if g == nil {
-		g = &GroupLog{wal: w, gid: gid, tail: tail{bytesMax: math.MaxInt64, all: &w.cached}, pinned: make(chan struct{}, 1), aged: make(chan struct{}, 1)}
+		g = &GroupLog{wal: w, gid: gid, tail: tailCache{bytesMax: math.MaxInt64, total: &w.cached}, pinned: make(chan struct{}, 1), aged: make(chan struct{}, 1)}
 		w.groups[gid] = g
 	}
 	return g
@@ -213,11 +213,11 @@ func (w *WAL) allGroups() []*GroupLog {
 // Close waits for writes that go on, notes on disk that the log ends here, and
 // closes the files. Nothing may be stored or read afterwards.
 func (w *WAL) Close() error {
-	err := w.submit(&request{do: doEnd}, true) // the last in the queue
+	err := w.submit(&request{op: opClose}, true) // the last in the queue
 	if errors.Is(err, ErrClosed) {
 		return nil
 	}
-	w.recycler.end()
+	w.recycler.close()
 	if err != nil {
 		err = fmt.Errorf("close log %s: %w", w.dir, err)
 	}
@@ -226,8 +226,8 @@ func (w *WAL) Close() error {
 
 func (w *WAL) closeFiles() (err error) {
 	w.syncer.Close()
-	if w.dog != nil {
-		w.dog.end()
+	if w.watchdog != nil {
+		w.watchdog.end()
 	}
 	for _, f := range w.files {
 		err = errors.Join(err, f.f.Close())
@@ -241,8 +241,8 @@ func (w *WAL) closeFiles() (err error) {
 // Stats are the figures so far.
 func (w *WAL) Stats() WALStats {
 	s := WALStats{
-		Rounds: w.rounds.Load(), Time: time.Duration(w.wroteFor.Load()), Bytes: w.written.Load(), SlowWrites: w.slow.Load(),
-		Carried: w.carried.Load(), Recycled: w.recycled.Load(),
+		Rounds: w.rounds.Load(), Time: time.Duration(w.writeNanos.Load()), Bytes: w.written.Load(), SlowWrites: w.slowWrites.Load(),
+		Carried: w.rewritten.Load(), Recycled: w.recycled.Load(),
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -22,10 +22,10 @@ type watchdog struct {
 	slowSteps  int
 	slow, hung func()
 
-	mu    sync.Mutex
-	timer *time.Timer // nil between writes
-	looks int
-	run   int // number of the write that is watched
+	mu         sync.Mutex
+	timer      *time.Timer // nil between writes
+	ticks      int
+	generation int // number of the write that is watched
 }
 
 // newWatchdog calls slow when a write takes longer than slowAfter and hung
@@ -39,36 +39,36 @@ func newWatchdog(slowAfter, hungAfter time.Duration, slow, hung func()) *watchdo
 func (w *watchdog) begin() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.run++
-	w.looks = 0
+	w.generation++
+	w.ticks = 0
 	if w.timer != nil {
 		w.timer.Stop()
 	}
-	run := w.run
-	w.timer = time.AfterFunc(w.step, func() { w.look(run) })
+	generation := w.generation
+	w.timer = time.AfterFunc(w.step, func() { w.tick(generation) })
 }
 
 // end says that the write is done.
 func (w *watchdog) end() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.run++
+	w.generation++
 	if w.timer != nil {
 		w.timer.Stop()
 	}
 }
 
-func (w *watchdog) look(run int) {
+func (w *watchdog) tick(generation int) {
 	w.mu.Lock()
-	if w.run != run {
+	if w.generation != generation {
 		w.mu.Unlock()
 		return
 	}
-	w.looks++
-	looks := w.looks
-	w.timer = time.AfterFunc(w.step, func() { w.look(run) })
+	w.ticks++
+	ticks := w.ticks
+	w.timer = time.AfterFunc(w.step, func() { w.tick(generation) })
 	w.mu.Unlock()
-	switch looks {
+	switch ticks {
 	case w.slowSteps:
 		w.slow()
 	case watchdogSteps:
