@@ -1,20 +1,3 @@
-// Package raftlog keeps Raft logs and votes on disk. It does not know what
-// entries mean.
-//
-// WAL is the log of all the node's queue groups: one sequence of files, and one
-// fdatasync for whatever the groups store at the same time. Bolt is one group's
-// log in a file of its own, and every group's votes: two fdatasyncs and some
-// rewritten pages for each write. Both are append-only to their callers: what
-// was stored is there after a crash, or the store says that it is damaged.
-//
-// A store that cannot write its disk must not go on: after an error of fsync
-// the kernel has dropped the pages it could not write, and a retry would call
-// them durable. Raft itself only steps down on an error of StoreLogs, and
-// panics if it cannot store a term; so every failed write ends the process
-// through Options.Fatal, from here, before Raft hears of it. A full disk that
-// refuses a write is the exception: bbolt rolls such a transaction back whole,
-// nothing was acknowledged, and a later try may succeed. A term or a vote
-// waits for room.
 package raftlog
 
 import (
@@ -40,39 +23,38 @@ import (
 )
 
 const (
-	// lockWaitMax is how long OpenBolt waits for another process to let go of the file.
+	// lockWaitMax is how long OpenBolt waits for another process to unlock the file.
 	lockWaitMax = 3 * time.Second
-	// fullDiskPause is how soon a term or a vote is tried again on a full disk.
+	// fullDiskPause is the retry interval for storing a term or vote on a full disk.
 	fullDiskPause = 500 * time.Millisecond
 )
 
-// Options say how a log behaves. Log and Fatal are required.
+// Options configures a log. Log and Fatal are required.
 type Options struct {
 	Log *slog.Logger
-	// Fatal ends the process. It is called from any goroutine; if it returns,
-	// as in tests, the operation goes on and answers its error.
+	// Fatal terminates the process. It may be called from any goroutine. If it returns, as in tests, the
+	// operation returns its error.
 	Fatal func(error)
-	// CacheBytes of the newest entries are kept in memory, shared with Raft
-	// and the state machine; 4 MiB if 0 (a WAL's, for all of its groups: 32
-	// MiB), none if negative.
+	// CacheBytes limits the cache of the newest entries, whose data is shared with Raft and the state
+	// machine. The default is 4 MiB for a Bolt, and 8 MiB for all groups of a WAL. A negative value disables
+	// the cache.
 	CacheBytes int64
-	// Memory, if set, counts the cache of a WAL.
+	// Memory, if set, is charged for the cache of a WAL.
 	Memory *budget.Account
-	// OwnThread is vfs.Syncer's, for the writes of a WAL.
+	// OwnThread sets vfs.Syncer.OwnThread for the writes of a WAL.
 	OwnThread bool
-	// FileBytes is the size of a WAL's files: 64 MiB if 0, at most 1 GiB. A Bolt
-	// has no use for it.
+	// FileBytes is the size of a WAL's files: 64 MiB by default, at most 1 GiB. Bolt ignores it.
 	FileBytes int64
-	// Known are the groups that may have entries in a WAL that is damaged beyond
-	// telling. A Bolt has no use for it.
+	// Known lists the groups that may have entries in a WAL, in case corruption hides which groups it holds.
+	// Bolt ignores it.
 	Known []uint64
-	// SlowAfter is when a write is logged and counted as slow (1 s if 0), and
-	// HungAfter when it ends the process (5 s if 0): heartbeats do not wait for
-	// the disk, so a leader whose disk hangs would otherwise stay leader.
+	// A write is logged and counted as slow after SlowAfter (default 1 s), and is fatal after HungAfter
+	// (default 5 s). Heartbeats do not wait for the disk, so a leader with a hung disk would otherwise stay
+	// leader.
 	SlowAfter, HungAfter time.Duration
 }
 
-// Stats are a log's figures.
+// Stats holds the counters of a log.
 type Stats struct {
 	Stores, StoredEntries, StoredBytes uint64
 	StoreNanos                         uint64 // time spent in StoreLogs
@@ -81,35 +63,33 @@ type Stats struct {
 	CachedBytes                        int64
 }
 
-// Bolt is a log in a raft-boltdb file, with its newest entries in memory. It
-// is a raft.LogStore and a raft.StableStore, safe for concurrent use.
+// Bolt is a log in a raft-boltdb file, with a cache of its newest entries. It implements raft.LogStore and
+// raft.StableStore, and is safe for concurrent use.
 type Bolt struct {
 	*raftboltdb.BoltStore // reads, and writes that are not overridden below
 	path                  string
 	opts                  Options
 	tail                  tailCache
-	contiguousFrom        uint64 // see WholeFrom
+	contiguousFrom        uint64 // see ContiguousFrom
 	file                  *os.File
 	broken                atomic.Pointer[error] // see guard
-	truncated             atomic.Bool           // the end of the log was deleted, and nothing stored since
-	allocated             atomic.Int64          // how far the file has its blocks
-	diskFull              atomic.Bool           // the last call of Reserve found no room
+	truncated             atomic.Bool           // a suffix was deleted, and nothing has been stored since
+	allocated             atomic.Int64          // preallocated size of the file
+	diskFull              atomic.Bool           // the last call of Reserve found the disk full
 	pinned                chan struct{}         // cap 1; see Pinned
 
 	stores, entries, bytes, nanos, slowWrites atomic.Uint64
 	hits, misses                              atomic.Uint64
 }
 
-// OpenBolt opens or makes the file at path. The folder must exist and be synced;
-// it is synced again here, because bbolt does not: before anything is stored in
-// the file it has its name for good, also one that a killed process has made.
-// All of the file is read and checked: what is not as it was written is
-// ErrDamaged, and the file is left as it is.
+// OpenBolt opens or creates the file at path. Its directory must exist and be durable. OpenBolt syncs the
+// directory, which bbolt does not, so that the name is durable before anything is stored, even if a killed
+// process created the file. It verifies the whole file; on corruption it returns ErrDamaged and leaves the
+// file unchanged.
 func OpenBolt(path string, o Options) (*Bolt, error) { return openBolt(path, o, (*Bolt).verify) }
 
-// EmptyBolt opens the file at path and deletes all entries, whatever they are;
-// the term and the vote stay, and are ErrDamaged if they are not as they were
-// written.
+// EmptyBolt opens the file at path and deletes all entries without verifying them. It keeps the term and
+// vote, and returns ErrDamaged if they are corrupt.
 func EmptyBolt(path string, o Options) (*Bolt, error) {
 	return openBolt(path, o, func(b *Bolt) error {
 		if err := b.DeleteRange(0, math.MaxUint64); err != nil {
@@ -155,16 +135,15 @@ func openBolt(path string, o Options, verify func(*Bolt) error) (*Bolt, error) {
 	return b, nil
 }
 
-// create makes the file if there is none. bbolt writes the first four pages of a file
-// in place, and a power cut can leave any part of them, which would be damage. So the
-// file has its name once they are durable. An empty one is of a build that did not do
-// so, and holds nothing.
+// create creates the file if it is missing. bbolt writes the first four pages in place, and a power failure
+// could tear them, so the file is renamed into place once they are durable. An empty file was left by an
+// older version and holds no data.
 func (b *Bolt) create() error {
 	if info, err := os.Stat(b.path); err == nil && info.Size() > 0 || err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	tmp := b.path + newSuffix
-	if err := os.Remove(tmp); err != nil && !errors.Is(err, fs.ErrNotExist) { // of a crash
+	if err := os.Remove(tmp); err != nil && !errors.Is(err, fs.ErrNotExist) { // left by a crash
 		return err
 	}
 	db, err := bbolt.Open(tmp, 0o600, &bbolt.Options{Timeout: lockWaitMax, NoFreelistSync: true})
@@ -177,10 +156,9 @@ func (b *Bolt) create() error {
 	return os.Rename(tmp, b.path)
 }
 
-// mmapBytes is address space, not memory: bbolt maps the file once instead of stopping
-// readers and writers to map it again as it grows. On Windows it would make the file as
-// large as that (bbolt's mmap). With 32 bits there are 4 GiB of address space for the
-// logs of all groups.
+// mmapBytes returns the initial size of the mapping, which costs only address space. A large mapping avoids
+// remapping, which blocks readers and writers. On Windows bbolt would grow the file to that size. On 32-bit
+// systems the logs of all groups share 4 GiB of address space.
 func mmapBytes() int {
 	switch {
 	case runtime.GOOS == "windows":
@@ -197,7 +175,7 @@ func (b *Bolt) open() (err error) {
 	}
 	b.BoltStore, err = raftboltdb.New(raftboltdb.Options{Path: b.path, BoltOptions: &bbolt.Options{
 		Timeout:         lockWaitMax,
-		NoFreelistSync:  true, // or every commit writes the whole freelist
+		NoFreelistSync:  true, // otherwise every commit writes the whole freelist
 		FreelistType:    bbolt.FreelistMapType,
 		InitialMmapSize: mmapBytes(),
 		OpenFile: func(path string, flag int, mode os.FileMode) (f *os.File, err error) {
@@ -209,15 +187,14 @@ func (b *Bolt) open() (err error) {
 	return err
 }
 
-// StoreLog is raft.LogStore's.
+// StoreLog implements raft.LogStore.
 func (b *Bolt) StoreLog(l *raft.Log) error { return b.StoreLogs([]*raft.Log{l}) }
 
-// StoreLogs makes entries durable. Their Data must not change from here on.
+// StoreLogs makes entries durable. The caller must not modify their Data afterwards.
 //
-// Where they begin beyond the end, a snapshot stands for all before them, and the log
-// begins with them. What it had may never have been committed: as a leader, this node
-// would send it to others as if it were. A snapshot has its name durably before Raft
-// stores what follows it, so that a crash in between loses nothing.
+// If the entries start beyond the end of the log, a snapshot covers everything before them, and the old
+// entries are deleted: they may be uncommitted, and as leader this node would replicate them as committed.
+// The snapshot is durable before Raft stores later entries, so a crash in between loses nothing.
 func (b *Bolt) StoreLogs(logs []*raft.Log) error {
 	if first, last, err := b.bounds(); err == nil && last > 0 && logs[0].Index > last+1 {
 		if err := b.DeleteRange(first, last); err != nil {
@@ -234,7 +211,7 @@ func (b *Bolt) StoreLogs(logs []*raft.Log) error {
 	b.stores.Add(1)
 	b.nanos.Add(uint64(time.Since(start)))
 	if err != nil {
-		b.tail.reset() // whatever the file holds now, Raft asks the file
+		b.tail.reset() // the file's state is unknown, so reads must go to the file
 		return err
 	}
 	b.truncated.Store(false)
@@ -248,8 +225,7 @@ func (b *Bolt) StoreLogs(logs []*raft.Log) error {
 	return nil
 }
 
-// GetLog reads one entry, from memory if it is among the newest. Its Data is
-// shared: nobody may change it.
+// GetLog reads one entry, from the cache if possible. Its Data is shared and must not be modified.
 func (b *Bolt) GetLog(index uint64, l *raft.Log) error {
 	if b.tail.get(index, l) {
 		b.hits.Add(1)
@@ -259,7 +235,7 @@ func (b *Bolt) GetLog(index uint64, l *raft.Log) error {
 	return b.read(index, l)
 }
 
-// read reads one entry from the file and checks it.
+// read reads and verifies one entry from the file.
 func (b *Bolt) read(index uint64, l *raft.Log) error {
 	*l = raft.Log{}
 	err := b.guard(func() error { return b.BoltStore.GetLog(index, l) })
@@ -274,7 +250,7 @@ func (b *Bolt) read(index uint64, l *raft.Log) error {
 	return err
 }
 
-// Set is raft.StableStore's.
+// Set implements raft.StableStore.
 func (b *Bolt) Set(k, v []byte) error {
 	if err := b.verifyIfNoEntries(); errors.Is(err, ErrDamaged) {
 		return err
@@ -282,7 +258,7 @@ func (b *Bolt) Set(k, v []byte) error {
 	return b.retryWhileDiskFull("store "+string(k), func() error { return b.BoltStore.Set(k, valueWithChecksum(k, v)) })
 }
 
-// Get is raft.StableStore's.
+// Get implements raft.StableStore.
 func (b *Bolt) Get(k []byte) ([]byte, error) {
 	v, err := b.getRaw(k)
 	if err != nil {
@@ -291,7 +267,7 @@ func (b *Bolt) Get(k []byte) ([]byte, error) {
 	return verifyValue(k, v)
 }
 
-// GetUint64 is raft.StableStore's.
+// GetUint64 implements raft.StableStore.
 func (b *Bolt) GetUint64(k []byte) (uint64, error) {
 	v, err := b.Get(k)
 	if err != nil {
@@ -303,14 +279,13 @@ func (b *Bolt) GetUint64(k []byte) (uint64, error) {
 	return binary.BigEndian.Uint64(v), nil
 }
 
-// SetUint64 is raft.StableStore's.
+// SetUint64 implements raft.StableStore.
 func (b *Bolt) SetUint64(k []byte, v uint64) error {
 	return b.Set(k, binary.BigEndian.AppendUint64(nil, v))
 }
 
-// retryWhileDiskFull writes what Raft cannot do without. On a full disk it waits for room,
-// however long: the group can take no part in anything here until then, but a
-// process that ended would come no further, and take its other groups with it.
+// retryWhileDiskFull performs a write that Raft cannot do without, and waits indefinitely for free space. The
+// group stalls on this node meanwhile, but exiting would not help, and would stop the other groups too.
 func (b *Bolt) retryWhileDiskFull(what string, do func() error) error {
 	for {
 		if err := b.write(what, do); !isDiskFullWrite(err) {
@@ -320,14 +295,14 @@ func (b *Bolt) retryWhileDiskFull(what string, do func() error) error {
 	}
 }
 
-// isDiskFullWrite reports whether a full disk has refused a write. An fsync that fails
-// for want of room is no better than any other that fails.
+// isDiskFullWrite reports whether err is from a write that a full disk rejected. An fsync that fails for lack
+// of space does not count: it is fatal like any other failed fsync.
 func isDiskFullWrite(err error) bool {
 	var pathErr *fs.PathError
 	return vfs.IsFull(err) && errors.As(err, &pathErr) && pathErr.Op == "write"
 }
 
-// write runs one write under the watchdog, and ends the process if it fails.
+// write runs one write under the watchdog. Errors other than corruption or a full disk are fatal.
 func (b *Bolt) write(what string, do func() error) error {
 	watchdog := newWatchdog(b.opts.SlowAfter, b.opts.HungAfter, func() {
 		b.slowWrites.Add(1)
@@ -350,7 +325,7 @@ func (b *Bolt) write(what string, do func() error) error {
 	return err
 }
 
-// FileBytes is the size of the file; it never shrinks.
+// FileBytes returns the size of the file, which never shrinks.
 func (b *Bolt) FileBytes() int64 {
 	info, err := os.Stat(b.path)
 	if err != nil {
@@ -359,7 +334,7 @@ func (b *Bolt) FileBytes() int64 {
 	return info.Size()
 }
 
-// Stats are the log's figures so far. (BoltStore's own are not shown.)
+// Stats returns the log's counters. It hides BoltStore.Stats.
 func (b *Bolt) Stats() Stats {
 	return Stats{
 		Stores: b.stores.Load(), StoredEntries: b.entries.Load(), StoredBytes: b.bytes.Load(),

@@ -11,21 +11,19 @@ import (
 	"slices"
 )
 
-// bbolt trusts its file: a wrong bit in a page can end the process, and one in
-// the newer of its two meta pages takes back the last transaction without a
-// word. So the file's skeleton is read here before bbolt sees it: both meta
-// pages, and every page that the newer one reaches, whose parts must lie one
-// behind the other as bbolt writes them. What is in the values has checksums of
-// its own.
+// bbolt trusts its file: a flipped bit in a page can crash the process, and one in the newer meta page
+// silently rolls back the last transaction. The file's structure is therefore verified before bbolt opens it:
+// both meta pages, and every page reachable from the newer one, whose parts must be contiguous as bbolt
+// writes them. Values have their own checksums.
 //
 //	page  u64 id  u16 flags  u16 count  u32 overflow, elements, keys and values
 //	meta  u32 magic  u32 version  u32 page size  u32 flags  u64 root  u64 sequence
-//	      u64 freelist  u64 pages  u64 transaction  u64 FNV-64a of what is before
+//	      u64 freelist  u64 pages  u64 transaction  u64 FNV-64a of the preceding bytes
 const (
 	boltPageHead = 16
 	boltElement  = 16
 	boltMagic    = 0xED0CDAED
-	boltMeta     = 64 // bytes with the checksum
+	boltMeta     = 64 // size including the checksum
 
 	boltBranch, boltLeaf = 1, 2
 	boltBucket           = 1 // flag of a leaf's element
@@ -37,8 +35,7 @@ var (
 	errBoltPage  = errors.New("page checksum mismatch")
 )
 
-// checkBolt reports damage to the skeleton of a bbolt file. One that is missing
-// or empty is in order.
+// checkBolt verifies the page structure of a bbolt file. A missing or empty file is valid.
 func checkBolt(path string) error {
 	f, err := os.Open(path)
 	if errors.Is(err, os.ErrNotExist) {
@@ -67,13 +64,13 @@ type boltCheck struct {
 	f          io.ReaderAt
 	size       int64
 	pageBytes  int64
-	pages      uint64          // that are in use, or were
-	visited    map[uint64]bool // pages that were met
-	bucketName string          // the bucket that is read; empty: the root
+	pages      uint64          // high-water mark of page ids
+	visited    map[uint64]bool // by page id
+	bucketName string          // the bucket being read; empty for the root
 }
 
-// isValidKey reports whether a key may be where it is: raft-boltdb has two buckets,
-// and takes an entry under a damaged name for one that is missing.
+// isValidKey reports whether key is allowed in the current bucket. raft-boltdb has two buckets, and would
+// treat a value with a corrupt key as missing.
 func (c *boltCheck) isValidKey(key []byte, bucket bool) bool {
 	switch c.bucketName {
 	case "":
@@ -85,9 +82,8 @@ func (c *boltCheck) isValidKey(key []byte, bucket bool) bool {
 	}
 }
 
-// readMetaPages reads both meta pages and returns the newer one's root. Their
-// transactions follow each other. The first one says how large pages are: a file
-// may come from another machine.
+// readMetaPages verifies both meta pages and returns the root of the newer one. Their transaction ids must be
+// consecutive. The page size is read from the first, because the file may come from another machine.
 func (c *boltCheck) readMetaPages() (root uint64, err error) {
 	var txs, roots, counts [2]uint64
 	for i := range int64(2) {
@@ -116,8 +112,7 @@ func (c *boltCheck) readMetaPages() (root uint64, err error) {
 	return roots[newer], nil
 }
 
-// checkPage checks the page with an id and what it reaches, and returns its first
-// and its last key.
+// checkPage verifies a page and its descendants, and returns their first and last key.
 func (c *boltCheck) checkPage(id uint64, depth int) (first, last []byte, err error) {
 	if id < 2 || id >= c.pages || int64(id+1)*c.pageBytes > c.size || depth > boltDepthMax {
 		return nil, nil, fmt.Errorf("page %d does not exist: %w", id, errBoltPage)
@@ -150,7 +145,7 @@ func (c *boltCheck) checkPage(id uint64, depth int) (first, last []byte, err err
 	return first, last, nil
 }
 
-// checkElements checks a page's elements, and returns where the last one ends.
+// checkElements verifies a page's elements, and also returns the offset at which the last one ends.
 func (c *boltCheck) checkElements(b []byte, depth int) (first, last []byte, end int, err error) {
 	flags, count := littleEndian.Uint16(b[8:]), int(littleEndian.Uint16(b[10:]))
 	end = boltPageHead + count*boltElement
@@ -200,7 +195,7 @@ func (c *boltCheck) checkElements(b []byte, depth int) (first, last []byte, end 
 	return first, last, end, nil
 }
 
-// checkBucket checks a bucket: its root is a page of its own, or follows here.
+// checkBucket verifies a bucket, whose root is either a separate page or inline in b.
 func (c *boltCheck) checkBucket(b []byte, depth int) error {
 	if len(b) < boltElement {
 		return errBoltPage

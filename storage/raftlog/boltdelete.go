@@ -1,17 +1,15 @@
 package raftlog
 
-// deleteStep is how many entries a Bolt deletes in one transaction: whoever stores
-// something meanwhile waits for one or two of them, some milliseconds each.
+// deleteStep is the number of entries deleted per transaction. A concurrent store waits for one or two
+// transactions, of a few milliseconds each.
 const deleteStep = 2048
 
-// DeleteRange deletes the entries first..last, a step after the other: the
-// beginning of a log from its first entry on, and its end from the last one back.
-// So what a crash leaves between two steps has no gap. It only begins, or ends,
-// earlier or later than it was to: Raft deletes a beginning that a snapshot
-// stands for already, and an end that nobody has committed, can do with more of
-// either, and deletes the rest when it comes to it again.
+// DeleteRange deletes the entries first..last in steps: a prefix forwards, and a suffix backwards. A crash
+// between two steps therefore leaves no gap, only extra entries at one end. That is safe: Raft deletes only a
+// prefix that a snapshot covers or an uncommitted suffix, tolerates more of either, and deletes the rest
+// later.
 func (b *Bolt) DeleteRange(first, last uint64) error {
-	b.tail.deleteRange(first, last) // before the file: an entry must not be found that is going
+	b.tail.deleteRange(first, last) // before the file, so that the cache never serves a deleted entry
 	begin, end, err := b.bounds()
 	for backwards := last >= end; err == nil; begin, end, err = b.bounds() {
 		from, to := max(begin, first), min(end, last)

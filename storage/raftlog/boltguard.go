@@ -5,15 +5,12 @@ import (
 	"runtime/debug"
 )
 
-// guard runs one use of bbolt, which trusts its file: it panics over a page that
-// is not as it was written, and faults where the disk cannot be read, since the
-// file is mapped into memory. Either is damage, and must cost this group only.
-// bbolt has not committed anything then, and may hold locks for ever: nothing
-// more is asked of it.
+// guard runs one bbolt operation and converts a panic to ErrDamaged, so that only this group fails. bbolt
+// panics on a corrupt page, and faults on a read error because the file is memory-mapped. It has committed
+// nothing then, but may hold locks forever, so all later operations fail too.
 //
-// What this cannot help is a page that bbolt meets as it takes back a failed
-// write: it reads all pages then, on a goroutine of its own. A process that dies
-// of that finds the page at its next start.
+// guard cannot catch a panic during the rollback of a failed write, when bbolt reads all pages on another
+// goroutine. The process then dies, and detects the corrupt page on restart.
 func (b *Bolt) guard(use func() error) (err error) {
 	if cause := b.broken.Load(); cause != nil {
 		return *cause
@@ -29,8 +26,8 @@ func (b *Bolt) guard(use func() error) (err error) {
 	return use()
 }
 
-// Close closes the file. Of one that is broken the mapping stays, and the lock
-// on the file goes, so that it can be opened again.
+// Close closes the file. After a panic in bbolt it leaks the mapping, but releases the file lock so that the
+// file can be reopened.
 func (b *Bolt) Close() error {
 	if b.broken.Load() != nil {
 		return b.file.Close()
@@ -38,9 +35,9 @@ func (b *Bolt) Close() error {
 	return b.BoltStore.Close()
 }
 
-// verifyIfNoEntries checks the file's skeleton before a term or a vote is written, as
-// long as there is nothing else in it: that is a few pages, and terms and votes
-// are rare. bbolt would end the process over a bad one.
+// verifyIfNoEntries verifies the page structure before a term or vote is written, because a corrupt page
+// would crash the process in bbolt. It does so only while the file has no entries: that takes a few pages,
+// and such writes are rare.
 func (b *Bolt) verifyIfNoEntries() error {
 	first, err := b.FirstIndex()
 	if err == nil && first == 0 {
@@ -54,13 +51,13 @@ func (b *Bolt) getRaw(k []byte) (v []byte, err error) {
 	return v, err
 }
 
-// FirstIndex is raft.LogStore's.
+// FirstIndex implements raft.LogStore.
 func (b *Bolt) FirstIndex() (index uint64, err error) {
 	err = b.guard(func() (err error) { index, err = b.BoltStore.FirstIndex(); return err })
 	return index, err
 }
 
-// LastIndex is raft.LogStore's.
+// LastIndex implements raft.LogStore.
 func (b *Bolt) LastIndex() (index uint64, err error) {
 	err = b.guard(func() (err error) { index, err = b.BoltStore.LastIndex(); return err })
 	return index, err

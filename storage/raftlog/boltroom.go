@@ -12,22 +12,20 @@ import (
 )
 
 const (
-	// boltHeadroom is what a Bolt with entries keeps behind its last page, with its
-	// blocks reserved: what replaces a deleted end of the log has room there on a
-	// full disk, and so has a deletion, a term or a vote, which bbolt writes as new
-	// pages before it lets the old ones go. Entries of metadata that come in one
-	// request take a tenth of it. (A file with nothing but votes needs none: the
-	// pages of the vote before the last one are free, and were written once.)
+	// boltHeadroom is the space that a Bolt with entries preallocates after its last page. On a full disk it
+	// holds the replacement of a deleted suffix, and deletions, terms and votes, for which bbolt writes new
+	// pages before it frees the old ones. The metadata entries of one request take a tenth of it. A file with
+	// only votes needs none: it reuses the freed pages of an earlier vote.
 	boltHeadroom = 1 << 20
-	// boltEntryOverhead is what an entry may take besides its data.
+	// boltEntryOverhead is the maximum size of an entry without its data.
 	boltEntryOverhead = 256
 )
 
-// Pinned says that the file takes more of its disk than it leaves. It never shrinks, but
-// has room for new entries where a snapshot lets old ones go.
+// Pinned is signaled when the file is larger than the disk's free space. The file never shrinks, but a
+// snapshot lets new entries reuse the pages of old ones.
 func (b *Bolt) Pinned() <-chan struct{} { return b.pinned }
 
-// requestSnapshotIfLowSpace asks for a snapshot, if that is so.
+// requestSnapshotIfLowSpace signals Pinned if less than size bytes are free.
 func (b *Bolt) requestSnapshotIfLowSpace(size int64) {
 	if free, _, err := vfs.Space(filepath.Dir(b.path)); err == nil && free < uint64(size) {
 		select {
@@ -37,7 +35,8 @@ func (b *Bolt) requestSnapshotIfLowSpace(size int64) {
 	}
 }
 
-// Reserve makes room for an entry with this data, or returns the error with which a full disk would refuse it.
+// Reserve preallocates space for an entry with this data, or returns the error that storing it on a full disk
+// would cause.
 func (b *Bolt) Reserve(data []byte) (refusal error) {
 	err := b.write("reserve room", func() error {
 		err := b.preallocate([]*raft.Log{{Data: data}})
@@ -52,16 +51,16 @@ func (b *Bolt) Reserve(data []byte) (refusal error) {
 	return errors.Join(refusal, err)
 }
 
-// preallocate sees to it that entries leave that room as it is, or refuses them as
-// a full disk does. Entries without data may take half of it: a leader begins with
-// them, and consumers, who free the disk, need a leader of the metadata.
+// preallocate ensures that logs fit without using the headroom, or fails like a write to a full disk. Entries
+// without data may use half of the headroom: a new leader starts with one, and consumers need a metadata
+// leader in order to free disk space.
 func (b *Bolt) preallocate(logs []*raft.Log) error {
 	if b.truncated.Load() {
-		return nil // it is for these
+		return nil // the headroom exists for these entries
 	}
 	c := boltCheck{f: b.file}
 	if _, err := c.readMetaPages(); err != nil {
-		return nil // another transaction is just being written; the next entries look again
+		return nil // another transaction is being written; the next store checks again
 	}
 	need := int64(c.pages)*c.pageBytes + boltHeadroom
 	if !slices.ContainsFunc(logs, func(l *raft.Log) bool { return len(l.Data) > 0 }) {
@@ -73,8 +72,8 @@ func (b *Bolt) preallocate(logs []*raft.Log) error {
 	if need <= b.allocated.Load() {
 		return nil
 	}
-	f := vfs.Wrap(b.file)       // the process may have no descriptor left to open it again
-	size := need + boltHeadroom // so that this is seldom
+	f := vfs.Wrap(b.file)       // reopening could fail for lack of descriptors
+	size := need + boltHeadroom // allocate extra, so that this is rare
 	err := f.Allocate(size)
 	if vfs.IsFull(err) {
 		size = need

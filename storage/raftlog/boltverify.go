@@ -7,21 +7,20 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// addEntryChecksums is how many entries of an old file are sealed at a time.
+// upgradeBatchSize is how many entries of a legacy file get checksums per transaction.
 const upgradeBatchSize = 64
 
 // raftKeys are the keys that Raft v1.8.0 stores.
 var raftKeys = [][]byte{[]byte("CurrentTerm"), []byte("LastVoteTerm"), []byte("LastVoteCand")}
 
-// verify reads all that the file holds and checks it. One from before the seals
-// is sealed first; the mark is set when all is done, so that a crash in between
-// does it again.
+// verify reads and verifies the whole file. A legacy file without checksums is upgraded instead. The marker
+// key is set last, so an interrupted upgrade is repeated.
 func (b *Bolt) verify() error {
 	_, err := b.Get(checksummedKey)
 	switch {
 	case err == nil:
 		return b.verifyChecksums()
-	case err.Error() != "not found": // raft-boltdb's
+	case err.Error() != "not found": // raft-boltdb's error for a missing key
 		return err
 	}
 	if err := b.addValueChecksums(); err != nil {
@@ -33,8 +32,8 @@ func (b *Bolt) verify() error {
 	return b.setNoRetry(checksummedKey, []byte{1})
 }
 
-// setNoRetry is Set for who opens the file: on a full disk it fails, and the next
-// try to open it goes on.
+// setNoRetry is Set for use while opening the file. It fails on a full disk, and the next open resumes the
+// upgrade.
 func (b *Bolt) setNoRetry(k, v []byte) error {
 	return b.write("seal "+string(k), func() error { return b.BoltStore.Set(k, valueWithChecksum(k, v)) })
 }
@@ -53,7 +52,7 @@ func (b *Bolt) verifyChecksums() error {
 	b.contiguousFrom = first
 	for i := first; i <= last; i++ {
 		if err := b.read(i, &l); errors.Is(err, raft.ErrLogNotFound) {
-			b.contiguousFrom = i + 1 // what a snapshot stands for, if nothing is wrong
+			b.contiguousFrom = i + 1 // a legitimate gap is covered by a snapshot
 		} else if err != nil {
 			return err
 		}
@@ -61,8 +60,7 @@ func (b *Bolt) verifyChecksums() error {
 	return nil
 }
 
-// WholeFrom is the entry from which the log had no gap when it was opened; 0 if
-// it was empty.
+// ContiguousFrom returns the index from which the log had no gaps when it was opened, or 0 if it was empty.
 func (b *Bolt) WholeFrom() (uint64, error) { return b.contiguousFrom, nil }
 
 func (b *Bolt) bounds() (first, last uint64, err error) {
@@ -79,10 +77,10 @@ func (b *Bolt) addValueChecksums() error {
 			return err
 		}
 		if err != nil {
-			continue // there is none
+			continue // the key is not set
 		}
 		if _, err := verifyValue(k, v); err == nil {
-			continue // an earlier try came this far
+			continue // upgraded by an earlier attempt
 		}
 		if err := b.setNoRetry(k, v); err != nil {
 			return err

@@ -4,14 +4,12 @@ import (
 	"fmt"
 )
 
-// Drop forgets all that the log has of a group, damaged or not, and returns the
-// group's empty log. It is on disk when it returns. Nobody else may use the
-// group's log meanwhile.
+// Drop durably discards a group's log, corrupt or not, and returns the empty log. The group's log must not be
+// used concurrently.
 //
-// It is a record like any other, behind the damage that it makes up for: a
-// crash before its sync leaves the damage as it was, and after it recovery
-// begins the group here. The files before it are kept from being let go of only
-// by what other groups need.
+// The drop is an ordinary record, written after the corruption that it repairs. A crash before its sync
+// changes nothing; afterwards recovery starts the group at that record. Earlier files are then retained only
+// for other groups.
 func (w *WAL) Drop(gid uint64) (*GroupLog, error) {
 	w.mu.Lock()
 	g := w.group(gid)
@@ -41,8 +39,8 @@ func (w *WAL) applyDrop(g *GroupLog) {
 	w.rebuilt[g.gid] = true
 }
 
-// hasUnrepairedCorruption reports whether damage may concern a group that has not begun anew.
-// Until it has, no file goes: the next start must find the damage, too.
+// hasUnrepairedCorruption reports whether corruption may affect a group that has not been rebuilt. Until then
+// no file is deleted, so a restart detects it again.
 func (w *WAL) hasUnrepairedCorruption() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -10,44 +10,40 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// GroupLog is one group's part of a WAL. It is a raft.LogStore, safe for
-// concurrent use.
+// GroupLog is one group's part of a WAL. It implements raft.LogStore and is safe for concurrent use.
 //
-// It is no raft.MonotonicLogStore, though it keeps no gaps. To such a store
-// Raft v1.8.0 has a follower that installs a snapshot delete its whole log,
-// also what follows the snapshot: entries that it has acknowledged, if the
-// snapshot came late. And it goes on naming the last of them when it votes.
-// Without that word Raft keeps what follows, and leaves out the entries that a
-// newer snapshot stands for: an entry beyond the end of the log begins it anew.
+// It deliberately does not implement raft.MonotonicLogStore, although it has no gaps. With such a store, Raft
+// v1.8.0 deletes a follower's whole log when it installs a snapshot. If the snapshot arrives late, that
+// includes acknowledged entries after it, and Raft still cites the last of them when it votes. Without the
+// interface Raft keeps those entries and skips the ones that a newer snapshot covers, so an entry beyond the
+// end restarts the log.
 type GroupLog struct {
 	wal *WAL
 	gid uint64
 
 	mu    sync.RWMutex
 	first uint64    // index of refs[0]
-	refs  []ref     // of every entry, in order
+	refs  []ref     // one per entry, in order
 	tail  tailCache // the newest entries
 
-	writeState // owned by whoever writes
+	writeState // owned by the writer
 
-	pinned     chan struct{}         // cap 1: this group alone keeps old files
-	aged       chan struct{}         // cap 1: it keeps one that could be used again
-	corruption atomic.Pointer[error] // why an entry could not be carried
+	pinned     chan struct{}         // cap 1; see Pinned
+	aged       chan struct{}         // cap 1; see Aged
+	corruption atomic.Pointer[error] // see CorruptionErr
 
-	live                          atomic.Int64 // bytes that the entries take in files
+	live                          atomic.Int64 // size of the entries on disk
 	stores, entries, bytes, nanos atomic.Uint64
 	hits, misses                  atomic.Uint64
 }
 
-// writeState is what a log will hold after the records written so far; next is 0
-// while that is nothing.
+// writeState is the extent of a log after the records encoded so far. next is 0 if the log is empty.
 type writeState struct {
 	begin, next uint64
-	truncated   bool // a suffix is gone and nothing was stored since
+	truncated   bool // a suffix was deleted, and nothing has been stored since
 }
 
-// ref is where an entry is. There is one in memory for every entry of every
-// log, so it has 24 bytes.
+// ref locates an entry on disk. Every entry of every log has one in memory, so it is kept to 24 bytes.
 type ref struct {
 	term uint64
 	file *walFile
@@ -57,7 +53,7 @@ type ref struct {
 
 func (r *ref) diskSize() int64 { return recordHead + int64(padded(int(r.size))) }
 
-// FirstIndex is raft.LogStore's: 0 if there are no entries.
+// FirstIndex implements raft.LogStore. It returns 0 if the log is empty.
 func (g *GroupLog) FirstIndex() (uint64, error) {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
@@ -67,7 +63,7 @@ func (g *GroupLog) FirstIndex() (uint64, error) {
 	return g.first, nil
 }
 
-// LastIndex is raft.LogStore's: 0 if there are no entries.
+// LastIndex implements raft.LogStore. It returns 0 if the log is empty.
 func (g *GroupLog) LastIndex() (uint64, error) {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
@@ -77,11 +73,10 @@ func (g *GroupLog) LastIndex() (uint64, error) {
 	return g.first + uint64(len(g.refs)) - 1, nil
 }
 
-// WholeFrom is where the log begins: it never has a gap.
+// ContiguousFrom returns the first index, because the log never has gaps.
 func (g *GroupLog) WholeFrom() (uint64, error) { return g.FirstIndex() }
 
-// GetLog reads one entry, from memory if it is among the newest. Its Data is
-// shared: nobody may change it.
+// GetLog reads one entry, from the cache if possible. Its Data is shared and must not be modified.
 func (g *GroupLog) GetLog(index uint64, l *raft.Log) error {
 	if g.tail.get(index, l) {
 		g.hits.Add(1)
@@ -91,11 +86,11 @@ func (g *GroupLog) GetLog(index uint64, l *raft.Log) error {
 	return g.readWith((*ref).read, index, l)
 }
 
-// Uncache lets the entries up to index leave memory. They are read from the disk from now on.
+// Uncache evicts the entries up to index from the cache.
 func (g *GroupLog) Uncache(index uint64) { g.tail.evict(index) }
 
-// GetHead is GetLog without the Data of an entry that cannot change who the members
-// are. OpenWAL has checked that Data.
+// GetHead is like GetLog, but omits the Data of entries that cannot change the membership. OpenWAL has
+// already verified that Data.
 func (g *GroupLog) GetHead(index uint64, l *raft.Log) error {
 	return g.readWith((*ref).readHead, index, l)
 }
@@ -107,8 +102,7 @@ func (g *GroupLog) readWith(read func(r *ref, gid, index uint64, l *raft.Log) er
 		if err == nil {
 			return nil
 		}
-		// The entry may have gone, or have been carried, and its old file been
-		// used again, since find.
+		// Since find, the entry may have been deleted or rewritten, and its old file recycled.
 		current, exists := g.find(index)
 		if exists && current == at {
 			return fmt.Errorf("read entry %d of group %d: %w", index, g.gid, err)
@@ -127,9 +121,8 @@ func (g *GroupLog) find(index uint64) (ref, bool) {
 	return g.refs[index-g.first], true
 }
 
-// Reach is the last entry up to to, such that those between after and it, both
-// left out, have fewer than so many bytes of data together. Entries that the log
-// does not have count nothing.
+// LastIndexWithin returns the highest index i <= to such that the entries strictly between after and i hold
+// less than bytes of data. Missing entries count as empty.
 func (g *GroupLog) Reach(after, to uint64, bytes int64) uint64 {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
@@ -142,8 +135,7 @@ func (g *GroupLog) Reach(after, to uint64, bytes int64) uint64 {
 	return to
 }
 
-// Newest is how many of the newest entries, up to most, take no more than so
-// many bytes of files together.
+// CountNewestWithin returns how many of the newest entries, at most limit, fit in bytes of disk space.
 func (g *GroupLog) Newest(bytes int64, limit int) (count uint64) {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
@@ -156,9 +148,8 @@ func (g *GroupLog) Newest(bytes int64, limit int) (count uint64) {
 	return count
 }
 
-// read reads an entry from its file and checks it. Writes pass the operating system's cache by,
-// and a file system that has kept an older page there must not cost a replica: only what the disk
-// has is damage.
+// read reads and verifies an entry. Writes bypass the page cache, and a stale cached page must not be
+// mistaken for corruption, so on a mismatch it drops the cache and reads again.
 func (r *ref) read(gid, index uint64, l *raft.Log) error {
 	err := r.readOnce(gid, index, l)
 	if errors.Is(err, ErrDamaged) && r.file.f.DropCache() == nil {
@@ -181,12 +172,12 @@ func (r *ref) readOnce(gid, index uint64, l *raft.Log) error {
 	return nil
 }
 
-// matches reports whether a record is the one that r stands for.
+// matches reports whether rec is the record that r refers to.
 func (r *ref) matches(rec *record, gid, index uint64) bool {
 	return rec.gid == gid && rec.index == index && rec.term == r.term && rec.payloadLen == r.size
 }
 
-// readHead is read for GetHead.
+// readHead implements GetHead.
 func (r *ref) readHead(gid, index uint64, l *raft.Log) error {
 	var b [recordHead]byte
 	if _, err := r.file.f.ReadAt(b[:], int64(r.off)); err != nil {
@@ -194,7 +185,7 @@ func (r *ref) readHead(gid, index uint64, l *raft.Log) error {
 	}
 	rec, ok := readHead(b[:], r.file.seed)
 	if !ok || !r.matches(&rec, gid, index) {
-		return r.read(gid, index, l) // which tells whether that is damage
+		return r.read(gid, index, l) // retries, and reports any corruption
 	}
 	switch rec.logType {
 	case raft.LogCommand, raft.LogNoop, raft.LogBarrier:
@@ -205,11 +196,10 @@ func (r *ref) readHead(gid, index uint64, l *raft.Log) error {
 	}
 }
 
-// StoreLog is raft.LogStore's.
+// StoreLog implements raft.LogStore.
 func (g *GroupLog) StoreLog(l *raft.Log) error { return g.StoreLogs([]*raft.Log{l}) }
 
-// StoreLogs makes entries durable; they are when it returns nil. Their Data
-// must not change from here on.
+// StoreLogs makes entries durable. The caller must not modify their Data afterwards.
 func (g *GroupLog) StoreLogs(logs []*raft.Log) error {
 	start := time.Now()
 	bytes := 0
@@ -236,8 +226,7 @@ func (g *GroupLog) StoreLogs(logs []*raft.Log) error {
 	return nil
 }
 
-// DeleteRange deletes the entries first..last, which must be the beginning or
-// the end of the log, or all of it. They are gone for good when it returns nil.
+// DeleteRange durably deletes the entries first..last, which must be a prefix, a suffix or the whole log.
 func (g *GroupLog) DeleteRange(first, last uint64) error {
 	if err := g.wal.submit(&request{group: g, op: opDelete, first: first, last: last, bytes: recordHead}, false); err != nil {
 		return fmt.Errorf("delete entries %d..%d: %w", first, last, err)
@@ -245,12 +234,12 @@ func (g *GroupLog) DeleteRange(first, last uint64) error {
 	return nil
 }
 
-// Pinned says that old files stay because this group's log reaches into the
-// oldest of them: a snapshot would let them go.
+// Pinned is signaled when this group's entries keep the oldest file from being released. A snapshot would
+// release it.
 func (g *GroupLog) Pinned() <-chan struct{} { return g.pinned }
 
-// Flaw is why old files cannot be let go of: an entry of this group in one of
-// them is damaged. Pinned says when to look.
+// CorruptionErr returns an error if a corrupt entry of this group keeps an old file from being released.
+// Check it when Pinned is signaled.
 func (g *GroupLog) Flaw() error {
 	if err := g.corruption.Load(); err != nil {
 		return *err
@@ -258,10 +247,10 @@ func (g *GroupLog) Flaw() error {
 	return nil
 }
 
-// FileBytes is the room that the group's entries take in the WAL's files.
+// FileBytes returns the disk space used by the group's entries.
 func (g *GroupLog) FileBytes() int64 { return g.live.Load() }
 
-// Stats are the group's figures so far. SlowWrites are the WAL's.
+// Stats returns the group's counters. SlowWrites covers the whole WAL.
 func (g *GroupLog) Stats() Stats {
 	return Stats{
 		Stores: g.stores.Load(), StoredEntries: g.entries.Load(), StoredBytes: g.bytes.Load(),
@@ -270,7 +259,7 @@ func (g *GroupLog) Stats() Stats {
 	}
 }
 
-// put sets the entry at index, which ends the log. The lock is held.
+// put makes the entry at index the last of the log. The caller holds g.mu.
 func (g *GroupLog) put(index uint64, at ref) {
 	if end := g.first + uint64(len(g.refs)); len(g.refs) > 0 && index > end {
 		g.dropTo(end - 1)
@@ -283,7 +272,7 @@ func (g *GroupLog) put(index uint64, at ref) {
 	g.retain(at)
 }
 
-// dropTo forgets the entries up to index. The lock is held.
+// dropTo removes the entries up to index. The caller holds g.mu.
 func (g *GroupLog) dropTo(index uint64) {
 	n := 0
 	for ; n < len(g.refs) && g.first <= index; n++ {
@@ -291,11 +280,11 @@ func (g *GroupLog) dropTo(index uint64) {
 		g.first++
 	}
 	if n > 0 {
-		g.refs = append([]ref(nil), g.refs[n:]...) // rare; and the old array may be large
+		g.refs = append([]ref(nil), g.refs[n:]...) // copy, to free the possibly large old array
 	}
 }
 
-// dropFrom forgets the entries from index on. The lock is held.
+// dropFrom removes the entries from index on. The caller holds g.mu.
 func (g *GroupLog) dropFrom(index uint64) {
 	for n := len(g.refs); n > 0 && g.first+uint64(n)-1 >= index; n-- {
 		g.release(g.refs[n-1])

@@ -2,22 +2,20 @@ package raftlog
 
 import "time"
 
-// A log that has been busy leaves files behind: spare ones, and files that stay
-// because a few entries of a group that is idle are in one before them. While it
-// is busy both are worth their room; when it rests they go.
+// A busy log accumulates spare files, and files that are retained because an earlier one holds a few entries
+// of an idle group. Both are worth their space under load, and are released when the log is idle.
 const (
-	// idleInterval is how long no file must have been begun for the log to rest.
+	// idleInterval is how long the log must go without starting a file to count as idle.
 	idleInterval = 15 * time.Second
-	// idleSpares is how many spare files stay then. With the one that is ready
-	// already, and what is left of the one that is written to, they are for the
-	// beginning of a burst; a file that has no blocks yet can be made meanwhile.
+	// idleSpares is the number of spare files that an idle log keeps. With the prepared file and the rest of
+	// the active one, they absorb the start of a burst while a new file is allocated.
 	idleSpares = 1
-	// idleFiles is how much room more than twice what is needed a log that rests
-	// may take, in files: the last one is partly empty, and so may be the first.
+	// idleFiles is how many files an idle log may use beyond twice its live size. The first and the last file
+	// may be partly empty.
 	idleFiles = 2
 )
 
-// checkIdle reports whether no file has been begun since it was called last.
+// checkIdle reports whether no file has been started since the previous call.
 func (k *recycler) checkIdle() bool {
 	started := k.started.Load()
 	same := started == k.startedAtIdleCheck
@@ -25,8 +23,8 @@ func (k *recycler) checkIdle() bool {
 	return same
 }
 
-// compactIdle lets go of what a log that rests does not need. It carries what is in as
-// many files as there are now at the most, so that it ends.
+// compactIdle releases the files that an idle log does not need. To guarantee termination, it rewrites at
+// most as many files as exist when it starts.
 func (k *recycler) compactIdle() {
 	k.w.mu.Lock()
 	k.idleBudget = len(k.w.files)
@@ -36,8 +34,7 @@ func (k *recycler) compactIdle() {
 	k.dropSpares(idleSpares)
 }
 
-// dropSpares removes spare files beyond so many. Whoever needs one meanwhile
-// may take it from under it.
+// dropSpares removes all but keep spare files. The prepare goroutine may take one concurrently.
 func (k *recycler) dropSpares(keep int) {
 	for len(k.spares) > keep {
 		select {
@@ -48,8 +45,8 @@ func (k *recycler) dropSpares(keep int) {
 	}
 }
 
-// isSparse reports whether more than half of what the files take, and some, is
-// needed by nobody. What is carried then comes to less than what goes.
+// isSparse reports whether garbage exceeds live data by more than idleFiles files. Compaction then frees more
+// than it rewrites.
 func (k *recycler) isSparse() bool {
 	w := k.w
 	w.mu.Lock()

@@ -2,21 +2,20 @@ package raftlog
 
 import "warren/storage/vfs"
 
-// pageBuffer is the memory that a write is made in. A write goes past the operating system's cache
-// only if it is whole pages, in memory as in the file. So it begins with what the file has
-// already of the page in which it ends.
+// pageBuffer is the buffer in which writes are assembled. Direct I/O requires whole pages, in memory and in
+// the file, so each write starts with the bytes already in the file's last partial page.
 //
-// That is safe: these bytes are the same as on disk, and a disk writes each sector whole or not
-// at all. The operating system writes the whole page as well when a part of it has changed.
+// Rewriting them is safe: they are identical to those on disk, and sector writes are atomic. The page cache
+// would also write the whole page.
 type pageBuffer struct {
-	mem       []byte // begins where a page does
-	prefixLen int    // bytes at its beginning that the file ends with
+	mem       []byte // page-aligned
+	prefixLen int    // leading bytes of mem that equal the file's last partial page
 }
 
-// pageBufferBytesMax is how much memory stays for the next write.
+// pageBufferBytesMax is the largest buffer that is kept for the next write.
 const pageBufferBytesMax = 2 * batchBytesMax
 
-// reset is for a file that has nothing but its header.
+// reset prepares for a file that contains only its header.
 func (p *pageBuffer) reset(header []byte) {
 	if p.mem == nil {
 		p.mem = vfs.Pages(vfs.PageBytes)
@@ -24,12 +23,12 @@ func (p *pageBuffer) reset(header []byte) {
 	p.prefixLen = copy(p.mem, header)
 }
 
-// appendSlice is where the records of the next write are to be appended.
+// appendSlice returns the empty slice to which the next write's records are appended.
 func (p *pageBuffer) appendSlice() []byte { return p.mem[p.prefixLen:p.prefixLen] }
 
-// withPrefix is what was appended to empty, with the beginning of its first page.
+// withPrefix returns records, which were appended to appendSlice, preceded by the file's last partial page.
 func (p *pageBuffer) withPrefix(records []byte) []byte {
-	if len(records) > len(p.mem)-p.prefixLen { // append has moved them
+	if len(records) > len(p.mem)-p.prefixLen { // append has reallocated
 		mem := vfs.Pages(p.prefixLen + cap(records))
 		copy(mem, p.mem[:p.prefixLen])
 		copy(mem[p.prefixLen:], records)
@@ -38,7 +37,7 @@ func (p *pageBuffer) withPrefix(records []byte) []byte {
 	return p.mem[:p.prefixLen+len(records)]
 }
 
-// advance notes that the file has so many more bytes of what whole answered.
+// advance records that bytes of the records passed to withPrefix were written.
 func (p *pageBuffer) advance(bytes int) {
 	end := p.prefixLen + bytes
 	last := p.mem[end-end%vfs.PageBytes : end]

@@ -8,22 +8,21 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A file of the WAL is a header and then records, each at a multiple of 8:
+// A WAL file is a header followed by records, each aligned to 8 bytes:
 //
-//	header   0 magic   8 u32 version   12 u32 zero   16 u64 seq   24 u64 random
-//	        32 i64 made at (unix ns)   40 zeros   60 u32 crc of bytes 0..60
-//	record   0 u32 bytes of payload    4 u32 crc of payload
-//	         8 u32 crc of bytes 0..8 and 12..48    12 u8 kind    13 u8 Raft's type
-//	        14 u16 zero   16 u64 group   24 u64 index   32 u64 term
-//	        40 u32 bytes of extensions, at the end of payload   44 u32 zero
-//	        48 i64 appended at (unix ns)   56 payload, then zeros up to 8
+//	header   0 magic  8 u32 version  12 u32 zero  16 u64 seq  24 u64 random
+//	        32 i64 created at (unix ns)  40 zeros  60 u32 crc of bytes 0..60
+//	record   0 u32 payload length  4 u32 crc of payload
+//	         8 u32 crc of bytes 0..8 and 12..48  12 u8 kind  13 u8 Raft's type
+//	        14 u16 zero  16 u64 group  24 u64 index  32 u64 term
+//	        40 u32 length of extensions, at the end of payload  44 u32 zero
+//	        48 i64 appended at (unix ns)  56 payload, zero-padded to 8
 //
-// All little endian, all checksums CRC32C. Those of records begin with the
-// checksum of their file's header, which holds a random number: what an earlier
-// life of a recycled file left behind never passes for a record.
+// Integers are little endian and checksums are CRC32C. Record checksums are seeded with the checksum of the
+// file header, which contains a random number, so stale records in a recycled file are never valid.
 //
-// The header of a record has a checksum of its own, so that damage to a
-// payload, which is most of the bytes, can be laid to one group.
+// A record header has its own checksum, so that corruption of a payload, which is most of the bytes, can be
+// attributed to one group.
 const (
 	walMagic    = "WARRNWAL"
 	walVersion  = 1
@@ -31,30 +30,27 @@ const (
 	recordHead  = 56
 )
 
-// kind is what a record says.
+// kind is the type of a record.
 type kind uint8
 
 const (
-	// kindEntry is the group's entry at index. One that the group has already,
-	// and all after it, are replaced.
+	// kindEntry is the group's entry at index. It replaces an existing entry and all later ones.
 	kindEntry kind = 1 + iota
-	// kindTruncPrefix forgets entries up to index, kindTruncSuffix from index on.
+	// kindTruncPrefix deletes the entries up to index, and kindTruncSuffix those from index on.
 	kindTruncPrefix
 	kindTruncSuffix
-	// kindRewrite is a copy of an entry, so that an old file can go.
+	// kindRewrite is a copy of an entry, written so that an old file can be released.
 	kindRewrite
-	// kindBatch begins every write: all bytes of the file before it are synced,
-	// as its index says. Its group and term say which file came before this one
-	// and up to where that holds records.
+	// kindBatch starts every write. Its index is its own offset, and all earlier bytes of the file are
+	// synced. Its group and term hold the number of the previous file and the end of that file's records.
 	kindBatch
-	// kindDrop says that the group begins anew: nothing of it that was written
-	// before counts, and no damage to it either.
+	// kindDrop resets the group: its earlier records, and any corruption of them, are ignored.
 	kindDrop
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// padded is n rounded up to where the next record may begin.
+// padded rounds n up to the record alignment.
 func padded(n int) int { return (n + 7) &^ 7 }
 
 func appendFileHeader(dst []byte, seq, random uint64, created time.Time) []byte {
@@ -68,7 +64,7 @@ func appendFileHeader(dst []byte, seq, random uint64, created time.Time) []byte 
 	return binary.LittleEndian.AppendUint32(dst, crc32.Checksum(dst[at:], castagnoli))
 }
 
-// readFileHeader returns the number of the file and what its records' checksums begin with.
+// readFileHeader returns the file's sequence number and the seed of its record checksums.
 func readFileHeader(b []byte) (seq uint64, seed uint32, ok bool) {
 	if len(b) < headerBytes || string(b[:8]) != walMagic || binary.LittleEndian.Uint64(b[8:]) != walVersion {
 		return 0, 0, false
@@ -77,7 +73,7 @@ func readFileHeader(b []byte) (seq uint64, seed uint32, ok bool) {
 	return binary.LittleEndian.Uint64(b[16:]), seed, seed == crc32.Checksum(b[:60], castagnoli)
 }
 
-// record is a decoded record; payload is what it was decoded from.
+// record is a decoded record header.
 type record struct {
 	kind       kind
 	logType    raft.LogType
@@ -90,7 +86,7 @@ type record struct {
 	payloadCRC uint32
 }
 
-// diskSize is the room that the record takes in its file.
+// diskSize returns the size of the record in its file.
 func (r *record) diskSize() int64 { return recordHead + int64(padded(int(r.payloadLen))) }
 
 func appendHead(dst []byte, r *record, seed uint32) []byte {
@@ -116,7 +112,7 @@ func appendMark(dst []byte, k kind, gid, index, term uint64, seed uint32) []byte
 	return appendHead(dst, &record{kind: k, gid: gid, index: index, term: term, payloadCRC: seed}, seed)
 }
 
-// appendEntry appends an entry. This is the one copy of its data.
+// appendEntry appends an entry record. This is the only copy made of its data.
 func appendEntry(dst []byte, k kind, gid uint64, l *raft.Log, seed uint32) []byte {
 	r := record{
 		kind: k, logType: l.Type, gid: gid, index: l.Index, term: l.Term,
@@ -135,13 +131,13 @@ func appendEntry(dst []byte, k kind, gid uint64, l *raft.Log, seed uint32) []byt
 	return dst
 }
 
-// entryDiskSize is the room that an entry takes in a file.
+// entryDiskSize returns the size of an entry's record.
 func entryDiskSize(l *raft.Log) int { return recordHead + padded(len(l.Data)+len(l.Extensions)) }
 
-// readHead decodes a record's header, and reports whether it is whole.
+// readHead decodes a record header, and reports whether it is valid.
 func readHead(b []byte, seed uint32) (r record, ok bool) {
 	if len(b) < recordHead || kind(b[12]) < kindEntry || kind(b[12]) > kindDrop {
-		return r, false // this is what a search for records meets most
+		return r, false // the common case when scanning for records
 	}
 	r = record{
 		payloadLen: binary.LittleEndian.Uint32(b), payloadCRC: binary.LittleEndian.Uint32(b[4:]),
@@ -152,18 +148,17 @@ func readHead(b []byte, seed uint32) (r record, ok bool) {
 	return r, r.extensions <= r.payloadLen && headCRC(b, seed) == binary.LittleEndian.Uint32(b[8:])
 }
 
-// looksLikeBatchAt reports whether b looks like the batch record that begins at off.
-// Only its checksum tells whether it is one.
+// looksLikeBatchAt reports whether b resembles a batch record at offset off. It does not verify the checksum.
 func looksLikeBatchAt(b []byte, off int64) bool {
 	return kind(b[12]) == kindBatch && binary.LittleEndian.Uint64(b[24:]) == uint64(off)
 }
 
-// payloadOK reports whether payload is what was written.
+// payloadOK reports whether payload matches the record's checksum.
 func (r *record) payloadOK(payload []byte, seed uint32) bool {
 	return crc32.Update(seed, castagnoli, payload) == r.payloadCRC
 }
 
-// decodeEntry makes the record's entry, sharing payload.
+// decodeEntry fills l from the record. l aliases payload.
 func (r *record) decodeEntry(payload []byte, l *raft.Log) {
 	data := len(payload) - int(r.extensions)
 	*l = raft.Log{Index: r.index, Term: r.term, Type: r.logType, Data: payload[:data:data]}

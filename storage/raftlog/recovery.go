@@ -12,31 +12,27 @@ import (
 	"warren/storage/vfs"
 )
 
-// Recovery reads all files once, in order. What it must tell apart is the end
-// of what was written, which a crash may have torn and nobody was answered for,
-// from damage to what somebody was answered for:
+// Recovery reads all files once, in order. It must distinguish an unacknowledged tail, which a crash may have
+// torn, from corruption of acknowledged records:
 //
-//   - Every write begins with a batch record, and was begun when all before it
-//     in its file was synced. So a bad record with a good batch record anywhere
-//     behind it is damage; one with none is the end of the last file.
-//   - The first batch record of a file says where the file before it ends. It
-//     was written after the last answer for that file, or by a recovery that had
-//     found its end; so a bad record before that end is damage, and what is
-//     behind the end is nothing.
+//   - Every write starts with a batch record, and only after all earlier bytes of its file are synced. An
+//     invalid record followed anywhere by a valid batch record is therefore corrupt. Otherwise it is the end
+//     of the last file.
+//   - The first batch record of a file holds the end offset of the previous file. It was written after that
+//     file's last acknowledgement, or by a recovery that had found the end. An invalid record before that
+//     offset is corrupt, and bytes after it are ignored.
 //
-// The last write before a crash has nothing behind it: damage to it looks like
-// a torn write. Close and OpenWAL write a batch record, so that this is so only
-// for a process that was killed and a disk that went bad before its next start.
+// Nothing follows the last write before a crash, so corruption of it looks like a torn write. Close and
+// OpenWAL write a batch record, which limits this to a disk that fails between a kill and the next start.
 //
-// A bad payload under a good header damages one group. Behind a bad header
-// records could be missed of any group, so that all are damaged. Recovery goes
-// on at the next batch record all the same, for a group whose log was dropped
-// behind the damage: that one needs nothing of what lies before.
+// A corrupt payload with a valid header affects one group. A corrupt header may hide records of any group, so
+// it affects all. Recovery still resumes at the next batch record, because a group that was dropped after the
+// corruption needs no earlier records.
 
 // readAheadBytes is how much recovery reads at once.
 const readAheadBytes = 1 << 20
 
-// reader reads a file from its beginning to its end.
+// reader reads a file sequentially, with read-ahead.
 type reader struct {
 	f    vfs.File
 	size int64
@@ -44,7 +40,7 @@ type reader struct {
 	base int64 // offset of buf
 }
 
-// peek returns n bytes at off, or fewer at the end of the file, until the next call.
+// peek returns n bytes at off, or fewer at the end of the file. They are valid until the next call.
 func (r *reader) peek(off int64, n int64) ([]byte, error) {
 	n = max(0, min(n, r.size-off))
 	if off < r.base || off+n > r.base+int64(len(r.buf)) {
@@ -71,9 +67,8 @@ func (r *reader) readHeader(off int64, seed uint32) (record, bool, error) {
 	return rec, ok && rec.diskSize() <= r.size-off, nil
 }
 
-// findBatches finds the batch records at off or behind it: where the first one
-// begins, and where the last one ends; 0 if there is none. Most of what it looks
-// at is the empty rest of a file, at every start.
+// findBatches scans for batch records from off on. It returns the start of the first and the end of the last,
+// or 0 if there are none. It runs at every start, mostly over the unused rest of a file.
 func (r *reader) findBatches(off int64, seed uint32) (first, end int64, err error) {
 	for off+recordHead <= r.size {
 		data, err := r.f.Data(off)
@@ -99,19 +94,19 @@ func (r *reader) findBatches(off int64, seed uint32) (first, end int64, err erro
 	return first, end, nil
 }
 
-// recoveredFile is a file as recovery meets it.
+// recoveredFile is a file's state during recovery.
 type recoveredFile struct {
 	*walFile
-	used      bool   // it holds records, or did
-	intact    bool   // its first batch record can be read
-	prevSeq   uint64 // what that record says
+	used      bool   // it holds or once held records
+	intact    bool   // its first batch record is valid
+	prevSeq   uint64 // prevSeq and prevEnd are from that record
 	prevEnd   int64
-	badHeader bool  // its header cannot be read, and so nothing in it
-	lossErr   error // why records may be missing in it, or before it
+	badHeader bool  // the header is corrupt, so no record can be read
+	lossErr   error // why records may be missing in or before this file
 }
 
-// recover reads the files and fills in the groups, and returns the number for
-// the next file. Files that were never used, and spare ones, are removed.
+// recover rebuilds the groups from the files, and returns the next file number. It removes unused and spare
+// files.
 func (w *WAL) recover() (next uint64, err error) {
 	names, err := w.fs.List(w.dir)
 	if err != nil {
@@ -163,7 +158,7 @@ func (w *WAL) recover() (next uint64, err error) {
 		return 0, err
 	}
 	w.finishRecovery()
-	w.files = w.files[:0] // from here on these alone are to be closed
+	w.files = w.files[:0] // from here on, closeFiles closes only the used files
 	for _, f := range files {
 		if f.used {
 			w.files = append(w.files, f.walFile)
@@ -174,19 +169,19 @@ func (w *WAL) recover() (next uint64, err error) {
 	return next, err
 }
 
-// openForRecovery opens a file and finds out whether it was used.
+// openForRecovery opens a file and determines whether it was used.
 func (w *WAL) openForRecovery(seq uint64, path string) (recoveredFile, error) {
 	f, err := w.fs.Edit(path)
 	if err != nil {
 		return recoveredFile{}, err
 	}
 	file := recoveredFile{walFile: &walFile{seq: seq, path: path, f: f}}
-	w.files = append(w.files, file.walFile) // to be closed; recover sets the list anew
-	// An older page in the cache would pass for the end of the log; see ref.read.
+	w.files = append(w.files, file.walFile) // so that it is closed on error; recover rebuilds the list
+	// A stale cached page would look like the end of the log; see ref.read.
 	if err := f.DropCache(); err != nil {
 		w.opts.Log.Warn("failed to evict a Raft log file from the page cache", "file", path, "err", err)
 	}
-	f.BypassCache() // for when it is used again
+	f.BypassCache() // in case the file is recycled
 	if file.size, err = f.Size(); err != nil {
 		return recoveredFile{}, err
 	}
@@ -197,7 +192,7 @@ func (w *WAL) openForRecovery(seq uint64, path string) (recoveredFile, error) {
 	}
 	headerSeq, seed, ok := readFileHeader(b)
 	if !ok || headerSeq != seq {
-		// A file gets its name after its header is synced.
+		// This is not a torn write: a file is renamed into place only after its header is synced.
 		file.used, file.badHeader = true, true
 		file.lossErr = fmt.Errorf("%s: the file's header: %w", path, ErrDamaged)
 		return file, nil
@@ -221,7 +216,7 @@ func (w *WAL) openForRecovery(seq uint64, path string) (recoveredFile, error) {
 	return file, nil
 }
 
-// markAllCorrupt marks every group as damaged, but those that are dropped later on.
+// markAllCorrupt marks every group as corrupt, until a later record drops it.
 func (w *WAL) markAllCorrupt(err error) {
 	clear(w.rebuilt)
 	if w.damage == nil {
@@ -246,7 +241,7 @@ func (w *WAL) replay(files []recoveredFile) error {
 		}
 		newest := end
 		if f.badHeader {
-			end = f.size // so that the next start finds the damage, too
+			end = f.size // so that the next start also detects the corruption
 			newest = end
 		} else {
 			var err error
@@ -264,14 +259,12 @@ func (w *WAL) replay(files []recoveredFile) error {
 	return nil
 }
 
-// persistLastWrite makes the newest write of the last file durable: what a killed process
-// wrote and did not sync was found now, and will be answered for. All before it
-// was synced when it began.
+// persistLastWrite makes the newest write of the last file durable. A killed process may not have synced it,
+// yet its entries will be acknowledged. All earlier writes were synced before it began.
 //
-// A sync alone would not do. One that fails ends the process, and leaves pages
-// that are not on disk and that the kernel takes for clean: this process has read
-// them, and no sync of its own would write them. So they are written again, each
-// byte in its place: a crash meanwhile leaves what it might have left before.
+// A sync alone is not enough. If the previous process died of a failed sync, the kernel considers the
+// unwritten pages clean: they are readable, but no sync writes them. They are therefore rewritten in place
+// with the same bytes, so a crash meanwhile does no additional harm.
 func (f *recoveredFile) persistLastWrite(from, end int64) error {
 	r := &reader{f: f.f, size: f.size}
 	for from < end {
@@ -287,13 +280,13 @@ func (f *recoveredFile) persistLastWrite(from, end int64) error {
 	return f.f.SyncData()
 }
 
-// replayFile applies a file's records up to end, or to the end that it finds
-// if end is negative, and returns where the newest write begins, and the end.
+// replayFile applies a file's records up to end, or up to the detected end if end is negative. It returns the
+// offset of the newest write, and the end.
 func (w *WAL) replayFile(f *walFile, end int64) (newest, _ int64, err error) {
 	r := &reader{f: f.f, size: f.size}
 	off := int64(headerBytes)
 	newest = off
-	next, synced := int64(-1), int64(0) // the next batch record and the end of the last one, once they were looked for
+	next, synced := int64(-1), int64(0) // start of the next batch record and end of the last; set by the first scan
 	for end < 0 || off < end {
 		rec, headerOK, payloadOK, err := r.readRecord(off, f.seed)
 		if err != nil {
@@ -307,7 +300,7 @@ func (w *WAL) replayFile(f *walFile, end int64) (newest, _ int64, err error) {
 			}
 			switch {
 			case end < 0 && next == 0 && off >= synced:
-				return newest, off, nil // the end, torn or not
+				return newest, off, nil // the end of the log, possibly torn
 			case !headerOK:
 				w.markAllCorrupt(fmt.Errorf("%s at %d: %w", f.path, off, ErrDamaged))
 				if next == 0 || end >= 0 && next >= end {
@@ -330,8 +323,7 @@ func (w *WAL) replayFile(f *walFile, end int64) (newest, _ int64, err error) {
 	return newest, end, nil
 }
 
-// readRecord reads the record at off. ok says that its header is good, and whole
-// that its payload is, too.
+// readRecord reads and verifies the record at off. payloadOK implies headerOK.
 func (r *reader) readRecord(off int64, seed uint32) (rec record, headerOK, payloadOK bool, err error) {
 	rec, headerOK, err = r.readHeader(off, seed)
 	if err != nil || !headerOK || rec.payloadLen == 0 {
@@ -347,7 +339,7 @@ func (w *WAL) markGroupCorrupt(gid uint64, err error) {
 	}
 }
 
-// replayRecord does what a record says.
+// replayRecord applies a record to its group.
 func (w *WAL) replayRecord(rec *record, f *walFile, off int64) {
 	if rec.kind == kindBatch {
 		return
@@ -364,8 +356,8 @@ func (w *WAL) replayRecord(rec *record, f *walFile, off int64) {
 		g.refs = append(g.refs, at)
 		g.retain(at)
 	case kindRewrite:
-		// The file that it was carried from may be gone: then this entry is
-		// before, or behind, what is known of the log so far.
+		// The original file may have been deleted, so this entry may lie before or after the known part of
+		// the log.
 		g.extendWithHoles(rec.index + 1)
 		if rec.index < g.first {
 			g.refs = append(make([]ref, g.first-rec.index), g.refs...)
@@ -386,8 +378,8 @@ func (w *WAL) replayRecord(rec *record, f *walFile, off int64) {
 	}
 }
 
-// extendWithHoles makes the log reach up to before end, with holes. A hole that no later
-// record fills or drops is damage.
+// extendWithHoles extends the log up to, but excluding, end. A hole that no later record fills or deletes is
+// corruption.
 func (g *GroupLog) extendWithHoles(end uint64) {
 	if len(g.refs) == 0 {
 		g.first = end
@@ -398,7 +390,7 @@ func (g *GroupLog) extendWithHoles(end uint64) {
 	}
 }
 
-// finishRecovery checks that every group's log is whole, and has it go on from there.
+// finishRecovery checks each group's log for holes, and initializes its write state.
 func (w *WAL) finishRecovery() {
 	if w.damage != nil {
 		w.opts.Log.Error("the Raft log is damaged; only replicas rebuilt after the damage are intact", "err", w.damage)

@@ -19,43 +19,41 @@ import (
 
 const (
 	walSuffix   = ".wal"
-	newSuffix   = ".new"   // being made
-	spareSuffix = ".spare" // no group needs it; to be used again
+	newSuffix   = ".new"   // being created
+	spareSuffix = ".spare" // retired, and waiting for reuse
 
-	// sparesMax is how many files wait to be used again. Their blocks are written
-	// already: a sync of one of them writes no metadata at all.
+	// sparesMax is the maximum number of files that wait for reuse. Their blocks are already written, so
+	// syncing them writes no metadata.
 	sparesMax = 4
-	// rewriteBytesMax of live entries are copied forward so that the oldest file
-	// can go, rewriteChunkBytes at a time.
+	// Up to rewriteBytesMax of live entries are rewritten to release the oldest file, in chunks of
+	// rewriteChunkBytes.
 	rewriteBytesMax   = 4 << 20
 	rewriteChunkBytes = 1 << 20
-	// A group may keep pinFilesEach files, and all together pinFiles more, before
-	// the groups in the oldest one are asked for a snapshot. At twice as many
-	// files what is left in the oldest one is carried, however much it is.
+	// Beyond pinFiles plus pinFilesEach files per group, the groups in the oldest file are asked for a
+	// snapshot. At twice that number its live entries are rewritten, whatever their size.
 	pinFiles     = 16
 	pinFilesEach = 8
-	// diskFullInterval is how often a full disk has the groups in the oldest file
-	// asked for a snapshot, and is tried again for what is carried.
+	// diskFullInterval is how often, on a full disk, snapshots are requested and rewrites are retried.
 	diskFullInterval = 10 * time.Second
 )
 
-// recycler makes files before they are needed and lets go of those that no group
-// needs any more. Both may take long, and neither stands in a write's way.
+// recycler creates files ahead of time and releases those that no group needs. Both can be slow, so they run
+// in the background.
 type recycler struct {
 	w                   *WAL
-	prepared            chan preparedFile // without a buffer: one file is ready, and no more
+	prepared            chan preparedFile // unbuffered, so only one file is prepared ahead
 	spares              chan *walFile
 	wakeCh              chan struct{} // cap 1
-	diskFull            atomic.Bool   // the disk was, and nobody has been asked for a snapshot yet
-	lastSnapshotRequest time.Time     // owned by clean: when somebody was, for that reason
-	lastRewriteFailure  time.Time     // owned by clean: when the full disk had no room for what is carried
-	started             atomic.Uint64 // files that were handed out to be written to
-	startedAtIdleCheck  uint64        // owned by clean: begun when it last looked
-	startedAtAgedSignal uint64        // owned by clean: begun when it last asked groups to let an old file go
-	idleBudget          int           // owned by clean: files that may go yet because the log rests
+	diskFull            atomic.Bool   // the disk was full, and no snapshot has been requested since
+	lastSnapshotRequest time.Time     // because of a full disk; owned by cleanLoop
+	lastRewriteFailure  time.Time     // for lack of space or descriptors; owned by cleanLoop
+	started             atomic.Uint64 // number of files handed to the writer
+	startedAtIdleCheck  uint64        // owned by cleanLoop
+	startedAtAgedSignal uint64        // owned by cleanLoop
+	idleBudget          int           // files that compactIdle may still release; owned by cleanLoop
 	stop                chan struct{}
 	wg                  sync.WaitGroup
-	nextSeq             uint64 // owned by who makes files: open, then the goroutine prepare
+	nextSeq             uint64 // owned by WAL.open, then by prepareLoop
 }
 
 type preparedFile struct {
@@ -76,7 +74,7 @@ func (k *recycler) start() {
 	k.wake()
 }
 
-// close is called when nothing will be written any more.
+// close stops the goroutines. It is called after the last write.
 func (k *recycler) close() {
 	close(k.stop)
 	k.wg.Wait()
@@ -84,18 +82,17 @@ func (k *recycler) close() {
 
 func (k *recycler) wake() { signal(k.wakeCh) }
 
-// notifyDiskFull says that the disk is full.
 func (k *recycler) notifyDiskFull() {
 	k.diskFull.Store(true)
 	k.wake()
 }
 
-// nextFile is a file with at least room bytes. Only one goroutine makes files, so
-// they are used in the order of their numbers.
+// nextFile returns a file of at least minSize bytes. One goroutine creates all files, so they are used in
+// sequence order.
 func (k *recycler) nextFile(minSize int64) (*walFile, error) {
 	m := <-k.prepared
 	if m.err != nil {
-		m = <-k.prepared // that try may have been long ago
+		m = <-k.prepared // the error may be stale
 	}
 	if m.err != nil {
 		return nil, m.err
@@ -126,16 +123,15 @@ func (k *recycler) prepareLoop() {
 	}
 }
 
-// discard closes and removes a file that was never used. What is left of it
-// after a crash, recovery removes.
+// discard closes and removes an unused file. After a crash, recovery removes it.
 func (k *recycler) discard(f *walFile) {
 	if err := errors.Join(f.f.Close(), k.w.fs.Remove(f.path)); err != nil {
 		k.w.opts.Log.Warn("failed to delete an unused Raft log file", "file", f.path, "err", err)
 	}
 }
 
-// createFile makes the next file. It has its name when its header is on disk,
-// and is durable with its name before anything is written to it.
+// createFile creates the next file. It syncs the header before the rename, and the directory before any
+// record is written.
 func (k *recycler) createFile(size int64) (*walFile, error) {
 	seq := k.nextSeq
 	path := filepath.Join(k.w.dir, fmt.Sprintf("%016x%s", seq, walSuffix))
@@ -144,13 +140,13 @@ func (k *recycler) createFile(size int64) (*walFile, error) {
 		return nil, err
 	}
 	var random [8]byte
-	rand.Read(random[:]) // never fails: crypto/rand ends the process instead
+	rand.Read(random[:]) // never fails: crypto/rand terminates the process instead
 	header := appendFileHeader(nil, seq, binary.LittleEndian.Uint64(random[:]), time.Now())
 	_, f.seed, _ = readFileHeader(header)
 	f.seq, f.path, f.header = seq, path, header
 	_, err = f.f.WriteAt(header, 0)
 	if err == nil {
-		err = f.f.Sync() // the size and the blocks, too
+		err = f.f.Sync() // includes the size and the allocation
 	}
 	if err == nil {
 		err = k.w.fs.Rename(tmp, path)
@@ -165,7 +161,7 @@ func (k *recycler) createFile(size int64) (*walFile, error) {
 	return f, nil
 }
 
-// reuseOrAllocate is a file to be made into the one at path: a spare one, or a new one of a size.
+// reuseOrAllocate returns a spare file, or a new one of the given size, and its temporary name.
 func (k *recycler) reuseOrAllocate(path string, size int64) (f *walFile, tmp string, err error) {
 	select {
 	case f := <-k.spares:
@@ -216,9 +212,8 @@ func (k *recycler) cleanAll() {
 	}
 }
 
-// cleanOldest does one step to let go of the oldest file, and reports whether
-// another one may be possible. Files go in order: what a later one says of
-// entries in an earlier one must outlive it.
+// cleanOldest takes one step towards releasing the oldest file, and reports whether another may be possible.
+// Files are released in order, because a record must outlive the earlier entries that it replaces or deletes.
 func (k *recycler) cleanOldest() (more bool, err error) {
 	w := k.w
 	if w.hasUnrepairedCorruption() {
@@ -226,9 +221,8 @@ func (k *recycler) cleanOldest() (more bool, err error) {
 	}
 	w.mu.Lock()
 	files, groups, oldest := len(w.files), len(w.groups), w.files[0]
-	// The next one must tell recovery that there was a log, and where it goes on:
-	// one that was begun and not written to yet would be taken for no file at all,
-	// and goes if its first write is refused.
+	// The next file must hold a durable write, so that recovery finds the log. A file without one would be
+	// ignored, and is removed if its first write is rejected.
 	hasSuccessor := files > 1 && w.files[1].hasRecords.Load()
 	w.mu.Unlock()
 	if !hasSuccessor {
@@ -241,7 +235,7 @@ func (k *recycler) cleanOldest() (more bool, err error) {
 	case time.Since(k.lastRewriteFailure) >= diskFullInterval &&
 		(live <= min(rewriteBytesMax, w.opts.FileBytes/16) || files > 2*allowed || k.idleBudget > 0 && k.isSparse()):
 		more, err := k.rewriteLiveEntries(oldest)
-		if vfs.IsFull(err) || vfs.LacksDescriptor(err) { // a refusal wakes the recycler
+		if vfs.IsFull(err) || vfs.LacksDescriptor(err) { // avoid a busy loop: the failure wakes the recycler
 			k.lastRewriteFailure = time.Now()
 		}
 		return more, err
@@ -253,7 +247,7 @@ func (k *recycler) cleanOldest() (more bool, err error) {
 	return false, nil
 }
 
-// shouldRequestSnapshots reports whether the disk is full and snapshots are to be asked for.
+// shouldRequestSnapshots reports whether a full disk calls for snapshots, at most once per diskFullInterval.
 func (k *recycler) shouldRequestSnapshots() bool {
 	if time.Since(k.lastSnapshotRequest) < diskFullInterval || !k.diskFull.Swap(false) {
 		return false
@@ -262,9 +256,8 @@ func (k *recycler) shouldRequestSnapshots() bool {
 	return true
 }
 
-// retire takes a file that holds nothing live out of the log. Its name is gone
-// for good before the next file may go: a file that is missing between two
-// others means damage.
+// retire removes a file without live entries from the log. The removal is durable before the next file is
+// retired, because recovery treats a missing file between two others as corruption.
 func (k *recycler) retire(f *walFile) error {
 	w := k.w
 	spare := f.path + spareSuffix
@@ -274,8 +267,8 @@ func (k *recycler) retire(f *walFile) error {
 			return err
 		}
 	} else if err := w.fs.Rename(f.path, spare); errors.Is(err, fs.ErrNotExist) {
-		// An earlier try was done, and answered an error all the same. The file
-		// has the other name then, or none; it is not waited for under either.
+		// An earlier rename took effect despite returning an error. The file has the spare name or none, and
+		// is not reused.
 		if err := w.fs.Remove(spare); err != nil {
 			return err
 		}
@@ -284,7 +277,8 @@ func (k *recycler) retire(f *walFile) error {
 		return err
 	}
 	if err := w.fs.SyncDir(w.dir); err != nil {
-		// Without a descriptor no sync was attempted. The file stays the oldest, so the next try syncs before another goes.
+		// Without a descriptor no sync was attempted. The file stays the oldest, so the next attempt syncs
+		// before another is retired.
 		if !vfs.LacksDescriptor(err) {
 			w.opts.Fatal(fmt.Errorf("%s: %w", w.dir, err))
 		}
@@ -297,28 +291,27 @@ func (k *recycler) retire(f *walFile) error {
 	if spare == "" {
 		return f.f.Close()
 	}
-	// Nobody will read what it holds, and a write to pages that are still in memory
-	// costs more. One past the cache has to drop them first. One through it makes Linux
-	// write each piece of memory that it touches, however large, as a whole.
+	// The old contents are never read, and cached pages slow down writes: a direct write must invalidate them
+	// first, and a buffered write makes Linux write back every folio that it touches in full.
 	if err := f.f.DropCache(); err != nil {
 		w.opts.Log.Warn("failed to evict an old Raft log file from the page cache", "file", spare, "err", err)
 	}
-	// Readers that hold the old file see other bytes under another checksum, and look again.
-	k.spares <- &walFile{f: f.f, path: spare, size: f.size, writtenTo: f.writtenTo} // has room: nobody else fills it
+	// Readers with a stale ref get a checksum mismatch, and look the entry up again.
+	k.spares <- &walFile{f: f.f, path: spare, size: f.size, writtenTo: f.writtenTo} // does not block: this is the only sender
 	return nil
 }
 
-// liveEntry is an entry on its way to a newer file.
+// liveEntry is an entry to be rewritten to the active file.
 type liveEntry struct {
-	at  ref // where it was found
+	at  ref // its old location
 	log raft.Log
 }
 
-// rewriteLiveEntries copies some of a file's live entries to where the log is written.
+// rewriteLiveEntries copies one chunk of f's live entries to the active file.
 func (k *recycler) rewriteLiveEntries(f *walFile) (more bool, err error) {
 	for _, g := range k.w.allGroups() {
 		list, bytes, err := g.readLiveEntries(f)
-		if errors.Is(err, ErrDamaged) { // Raft may have no use for that entry, and never find out
+		if errors.Is(err, ErrDamaged) { // Raft may never read this entry, so report it
 			g.corruption.Store(&err)
 			signal(g.pinned)
 		}
@@ -337,10 +330,10 @@ func (k *recycler) rewriteLiveEntries(f *walFile) (more bool, err error) {
 		k.w.rewritten.Add(uint64(len(list)))
 		return true, nil
 	}
-	return true, nil // they have gone meanwhile
+	return true, nil // the entries were deleted meanwhile
 }
 
-// readLiveEntries reads the group's first entries in f.
+// readLiveEntries reads the group's first chunk of entries in f.
 func (g *GroupLog) readLiveEntries(f *walFile) (list []liveEntry, bytes int, err error) {
 	g.mu.RLock()
 	for i, r := range g.refs {
@@ -356,14 +349,14 @@ func (g *GroupLog) readLiveEntries(f *walFile) (list []liveEntry, bytes int, err
 		if current, ok := g.find(c.log.Index); err != nil && ok && current == c.at {
 			return nil, 0, err
 		} else if err != nil {
-			return list[:i], bytes, nil // it has gone meanwhile
+			return list[:i], bytes, nil // the entry was deleted meanwhile
 		}
 	}
 	return list, bytes, nil
 }
 
-// encodeRewrite writes what is still where it was found. No other request is in
-// the batch: all that was written before is in effect.
+// encodeRewrite encodes the entries that are still at their old location. The request is alone in its batch,
+// so all earlier writes have been applied.
 func (w *WAL) encodeRewrite(buf []byte, r *request) []byte {
 	r.rewrites = slices.DeleteFunc(r.rewrites, func(c liveEntry) bool {
 		current, ok := r.group.find(c.log.Index)
@@ -388,7 +381,7 @@ func (w *WAL) applyRewrite(g *GroupLog, list []liveEntry) {
 	}
 }
 
-// requestSnapshots asks the groups whose entries are in f for a snapshot.
+// requestSnapshots signals Pinned for the groups with entries in f.
 func (k *recycler) requestSnapshots(f *walFile) {
 	for _, g := range k.w.allGroups() {
 		if g.hasEntriesIn(f) {
@@ -397,14 +390,13 @@ func (k *recycler) requestSnapshots(f *walFile) {
 	}
 }
 
-// hasEntriesIn reports whether a file has entries of the group.
 func (g *GroupLog) hasEntriesIn(f *walFile) bool {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
 	return slices.ContainsFunc(g.refs, func(r ref) bool { return r.file == f })
 }
 
-// signal fills a mailbox with room for one, unless it is full.
+// signal sends on ch without blocking.
 func signal(ch chan<- struct{}) {
 	select {
 	case ch <- struct{}{}:

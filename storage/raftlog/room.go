@@ -8,28 +8,25 @@ import (
 	"warren/storage/vfs"
 )
 
-// A full disk is met when a file is to be begun, because a file's blocks are
-// reserved before it is used. An append fails then, which Raft survives: a
-// leader steps down, a follower answers that it could not, and both try again.
-// What must not fail has room in every file that nothing else takes:
+// Files are preallocated, so a full disk is detected when a file is started. An append then fails, which Raft
+// tolerates: a leader steps down, a follower reports the failure, and both retry. Every file reserves space
+// for the operations that must not fail:
 //
-//   - The beginning of a log can be deleted, and a damaged log dropped: it is
-//     what lets files go.
-//   - What replaces the end of a log can be stored. Raft deletes the one and
-//     stores the other, and takes the end that it deleted for its log's if the
-//     second fails: its next entries would leave a gap.
+//   - Deleting a prefix or dropping a corrupt log, because these release files.
+//   - Storing the replacement of a deleted suffix. If that fails, Raft still assumes that the log has the
+//     deleted suffix, and its next entries would leave a gap.
 const (
 	deletionReserveMax = 64 << 10
-	// replaceReserve is more than what comes in one AppendEntries, but for large messages.
+	// replaceReserveMax exceeds the size of one AppendEntries request, unless messages are large.
 	replaceReserveMax = 16 << 20
 )
 
-// deletionReserve is what every file keeps for deletions, and replaceReserve for
-// each log whose end is being replaced.
+// deletionReserve returns the space that every file reserves for deletions, and replaceReserve the space for
+// each log whose suffix is being replaced.
 func (w *WAL) deletionReserve() int64 { return min(deletionReserveMax, w.opts.FileBytes/16) }
 func (w *WAL) replaceReserve() int64  { return min(replaceReserveMax, w.opts.FileBytes/4) }
 
-// setTruncated notes that a group's log has lost its end, or has it again.
+// setTruncated records whether a group's deleted suffix awaits its replacement.
 func (w *WAL) setTruncated(g *GroupLog, truncated bool) {
 	switch {
 	case truncated && !g.truncated:
@@ -40,23 +37,23 @@ func (w *WAL) setTruncated(g *GroupLog, truncated bool) {
 	g.truncated = truncated
 }
 
-// maxDiskSize is what a request may take.
+// maxDiskSize returns an upper bound on the bytes that the request writes.
 func (r *request) maxDiskSize() int64 {
 	n := int64(r.bytes)
 	if r.op == opStore {
-		// One that begins the log anew, or replaces its end, says so first.
+		// An entry that restarts the log or replaces its suffix is preceded by a truncation record.
 		n += recordHead * int64(len(r.logs))
 	}
 	return n
 }
 
-// deletesSuffix reports whether a request deletes the end of a log, and not all of it.
+// deletesSuffix reports whether the request deletes a suffix, but not the whole log.
 func (r *request) deletesSuffix() bool { return r.op == opDelete && r.first > r.group.begin }
 
-// replacesSuffix reports whether a request stores what replaces a deleted end.
+// replacesSuffix reports whether the request stores the replacement of a deleted suffix.
 func (r *request) replacesSuffix() bool { return r.op == opStore && r.group.truncated }
 
-// batchReplacesSuffix reports whether something in the batch must not fail.
+// batchReplacesSuffix reports whether the batch holds a suffix replacement, which must not fail.
 func (w *WAL) batchReplacesSuffix() bool {
 	for _, r := range w.batch {
 		if r.err == nil && r.op == opStore && (r.group.truncated || r.prevState.truncated) {
@@ -66,9 +63,8 @@ func (w *WAL) batchReplacesSuffix() bool {
 	return false
 }
 
-// ensureSpace makes sure that the batch fits the file. Its error has changed
-// nothing. On a full disk what may fail of the batch has an error then, and the
-// rest fits.
+// ensureSpace starts a new file if the batch does not fit. If it returns an error, nothing has changed. On a
+// full disk it fails the requests that may fail, so that the rest fit.
 func (w *WAL) ensureSpace() error {
 	if w.failed != nil {
 		return w.failed
@@ -80,7 +76,7 @@ func (w *WAL) ensureSpace() error {
 			reserved += w.replaceReserve()
 		}
 	}
-	fresh := w.off <= headerBytes+recordHead // it is as large as it will be
+	fresh := w.off <= headerBytes+recordHead // a new file would be no larger
 	if !w.abandoned && (fresh || w.off+needed+reserved <= w.file.size) {
 		return nil
 	}
@@ -103,8 +99,8 @@ func (w *WAL) ensureSpace() error {
 	return w.fail(err)
 }
 
-// enterLowSpaceMode lets only what must not fail go on, and nothing into the room that is
-// kept for others.
+// enterLowSpaceMode admits only the requests that must not fail, and keeps them out of the space reserved for
+// other groups.
 func (w *WAL) enterLowSpaceMode(cause error) error {
 	end, reserved := w.off+recordHead, int64(w.truncatedLogs)*w.replaceReserve()
 	for _, r := range w.batch {
@@ -129,14 +125,14 @@ func (w *WAL) enterLowSpaceMode(cause error) error {
 	return nil
 }
 
-// reportDiskFull says that the disk is full, and asks for snapshots, which let files go.
+// reportDiskFull logs err and requests snapshots, which release files.
 func (w *WAL) reportDiskFull(err error) error {
 	w.opts.Log.Error("disk is full", "operation", "write the log", "dir", w.dir, "err", err)
 	w.recycler.notifyDiskFull()
 	return err
 }
 
-// rollBackBatch takes back what encode has noted of a batch that was not written.
+// rollBackBatch restores the groups' write state after a batch was encoded but not written.
 func (w *WAL) rollBackBatch() {
 	for i := len(w.batch) - 1; i >= 0; i-- {
 		r := w.batch[i]
@@ -147,8 +143,8 @@ func (w *WAL) rollBackBatch() {
 	}
 }
 
-// dropUnused removes the file if its first write was refused: no later file
-// could say where the one before it ends.
+// dropUnused removes the active file if its first write was rejected. Otherwise no file would record where
+// the previous one ends.
 func (w *WAL) dropUnused() error {
 	if w.off > headerBytes {
 		return nil

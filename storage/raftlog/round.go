@@ -12,21 +12,22 @@ import (
 	"warren/storage/vfs"
 )
 
-// request is something to be written. It is its maker's again after wake.
+// request is a queued write. Ownership returns to the submitter when wake is signaled.
 type request struct {
 	group       *GroupLog
 	op          requestOp
 	logs        []*raft.Log // opStore
 	first, last uint64      // opDelete
 	rewrites    []liveEntry // opRewrite
-	bytes       int         // the room that it may take
-	prevState   writeState  // the group's, before this was encoded
+	bytes       int         // maximum encoded size
+	prevState   writeState  // of the group, before this request was encoded
 
-	// wake has room for one. True: nobody writes, do it; false: it is done.
+	// wake has capacity 1. It receives true if the submitter becomes the writer, and false if the request is
+	// done.
 	wake     chan bool
-	done     bool // owned by whoever writes
+	done     bool // owned by the writer
 	err      error
-	deletion deletion // what opDelete came to
+	deletion deletion // the effect of opDelete
 }
 
 type requestOp uint8
@@ -34,19 +35,18 @@ type requestOp uint8
 const (
 	opStore requestOp = iota
 	opDelete
-	opRewrite // in a write of its own
+	opRewrite // always alone in its batch
 	opDrop
-	opClose // nothing but to note what is synced
+	opClose // writes only a batch record, to mark what is synced
 )
 
-// deletion is what a DeleteRange means for a log as it is when it is written.
+// deletion is a DeleteRange resolved against the state of the log when it is encoded.
 type deletion struct {
-	kind  kind // 0: nothing
+	kind  kind // 0 if nothing is deleted
 	index uint64
 }
 
-// submit has r written, and answers when it is on disk. The last request is
-// the one that goes with closing the WAL.
+// submit queues r and returns when it is durable. If last is set, the WAL accepts no further requests.
 func (w *WAL) submit(r *request, last bool) error {
 	r.wake = make(chan bool, 1)
 	w.mu.Lock()
@@ -62,7 +62,7 @@ func (w *WAL) submit(r *request, last bool) error {
 	if wait && !<-r.wake {
 		return r.err
 	}
-	for !r.done { // once: r is the first in the queue
+	for !r.done { // runs once, because r is first in the queue
 		w.takeBatch()
 		w.commitBatch()
 		for _, other := range w.batch {
@@ -85,8 +85,8 @@ func (w *WAL) submit(r *request, last bool) error {
 	return r.err
 }
 
-// takeBatch moves the next batch out of the queue. What is carried was found to be
-// needed before anything else in its batch would be in effect: it goes alone.
+// takeBatch moves the next batch out of the queue. A rewrite is batched alone, because its entries are
+// checked against the log before other requests of the batch would be applied.
 func (w *WAL) takeBatch() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -104,10 +104,9 @@ func (w *WAL) takeBatch() {
 	w.queue = w.queue[:rest]
 }
 
-// commitBatch writes the batch, syncs it, and only then lets the logs show it and
-// its makers go on: whoever hears of an entry, by an answer or by a read, hears
-// of what a power cut leaves. Every reader of the file after a crash sees the
-// writes in this order, so what was answered is below the end that it finds.
+// commitBatch writes and syncs the batch before it becomes visible to readers and submitters, so every
+// observed entry survives a power failure. Recovery sees the writes in the same order, so every acknowledged
+// record precedes the end that it finds.
 func (w *WAL) commitBatch() {
 	err := w.ensureSpace()
 	var buf []byte
@@ -133,7 +132,7 @@ func (w *WAL) commitBatch() {
 	}
 }
 
-// switchToFile makes f the file that is written to.
+// switchToFile makes f the active file.
 func (w *WAL) switchToFile(f *walFile) {
 	if w.off > headerBytes {
 		w.prevSeq, w.prevEnd = w.file.seq, w.off
@@ -149,7 +148,7 @@ func (w *WAL) appendBatch(dst []byte) []byte {
 	return appendMark(dst, kindBatch, w.prevSeq, uint64(w.off), uint64(w.prevEnd), w.file.seed)
 }
 
-// encode makes the batch's records, and refs of its entries.
+// encode returns the batch's records, and fills w.batchRefs.
 func (w *WAL) encode() []byte {
 	buf := w.appendBatch(w.pages.appendSlice())
 	w.batchRefs = w.batchRefs[:0]
@@ -184,7 +183,7 @@ func (w *WAL) encodeStore(buf []byte, r *request) []byte {
 		switch {
 		case g.next == 0:
 			g.begin = l.Index
-		case l.Index > g.next: // a snapshot stands for all before it
+		case l.Index > g.next: // a snapshot covers all earlier entries
 			buf = appendMark(buf, kindTruncPrefix, g.gid, l.Index-1, 0, seed)
 			g.begin = l.Index
 		case l.Index < g.next:
@@ -203,7 +202,7 @@ func (w *WAL) encodeDelete(buf []byte, r *request) []byte {
 	g := r.group
 	switch {
 	case g.next == 0 || r.first > r.last || r.last < g.begin || r.first >= g.next:
-		return buf // nothing is there
+		return buf // nothing to delete
 	case r.first <= g.begin:
 		r.deletion = deletion{kindTruncPrefix, min(r.last, g.next-1)}
 		g.begin = r.deletion.index + 1
@@ -221,10 +220,9 @@ func (w *WAL) encodeDelete(buf []byte, r *request) []byte {
 	return appendMark(buf, r.deletion.kind, g.gid, r.deletion.index, 0, w.file.seed)
 }
 
-// write puts buf at the end of the file and syncs it, under the watchdog. After
-// an error the kernel may call pages clean that it could not write: nothing is
-// written any more. Only a full disk that refuses the write itself, which can
-// be where blocks cannot be reserved, costs no more than the file.
+// write appends buf to the file and syncs it, under the watchdog. After an error the kernel may mark
+// unwritten pages clean, so the WAL fails permanently. The exception is a write rejected by a full disk,
+// possible where preallocation is unsupported: it only abandons the file.
 func (w *WAL) write(buf []byte) error {
 	w.watchdog.begin()
 	start := time.Now()
@@ -234,9 +232,8 @@ func (w *WAL) write(buf []byte) error {
 	w.watchdog.end()
 	switch {
 	case diskFull && !w.batchReplacesSuffix():
-		// The file may hold records of this write behind its end, which a later
-		// write must not lead recovery to: the next one begins a file, and that
-		// says where this one ends.
+		// Part of this write may be on disk, and recovery must not reach it. The next write starts a new
+		// file, which records where this one ends.
 		w.abandoned = true
 		if err := w.dropUnused(); err != nil {
 			return w.fail(err)
@@ -257,14 +254,12 @@ func (w *WAL) write(buf []byte) error {
 	return nil
 }
 
-// pad has buf end where a page ends: only whole pages go past the operating
-// system's cache. Blocks that were never written are written by the step: the first
-// write to a block changes the file system's records of the file, and a sync that has
-// to write these, too, takes twice as long.
+// pad extends buf with zeros to a page boundary, as direct I/O requires. Blocks that were never written are
+// zeroed in larger steps, because the first write to a block changes file system metadata, which doubles the
+// time of the sync.
 //
-// That is safe: behind the end of a file, nothing was ever written that counts, and
-// what recovery finds there is zeros, as in a new file. The next write goes where buf
-// ended.
+// Padding is safe: no valid record lies beyond the end of the log, and recovery finds zeros there, as in a
+// new file. The next write starts at the unpadded end.
 func (w *WAL) pad(buf []byte) []byte {
 	end, step := w.off+int64(len(buf)), int64(vfs.PageBytes)
 	if end > w.file.writtenTo {
@@ -280,7 +275,7 @@ func (w *WAL) fail(err error) error {
 	return w.failed
 }
 
-// applyBatch shows the logs what was written.
+// applyBatch makes the written batch visible in the groups' logs.
 func (w *WAL) applyBatch() {
 	refs := w.batchRefs
 	shrunk := false
@@ -309,8 +304,7 @@ func (w *WAL) applyBatch() {
 	}
 }
 
-// trimCaches has the oldest entries of the longest tail leave memory, until all tails together are
-// within their bound.
+// trimCaches evicts the oldest entries of the largest cache until the total is within CacheBytes.
 func (w *WAL) trimCaches() {
 	for w.cached.Bytes() > w.opts.CacheBytes {
 		longest := slices.MaxFunc(w.allGroups(), func(a, b *GroupLog) int { return cmp.Compare(a.tail.size(), b.tail.size()) })
@@ -319,7 +313,7 @@ func (w *WAL) trimCaches() {
 }
 
 func (w *WAL) applyEntries(g *GroupLog, logs []*raft.Log, refs []ref) {
-	if w.opts.CacheBytes > 0 { // first: it may still have what these entries replace
+	if w.opts.CacheBytes > 0 { // update the cache first: it may hold the entries being replaced
 		g.tail.add(logs)
 	}
 	g.mu.Lock()
@@ -330,7 +324,7 @@ func (w *WAL) applyEntries(g *GroupLog, logs []*raft.Log, refs []ref) {
 }
 
 func (w *WAL) applyDeletion(g *GroupLog, d deletion) {
-	// Memory first: an entry must not be found there that is going.
+	// Update the cache first, so that it never serves a deleted entry.
 	switch d.kind {
 	case kindTruncPrefix:
 		g.tail.evict(d.index)

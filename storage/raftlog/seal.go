@@ -9,13 +9,12 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// raft-boltdb has no checksum over what it stores, so a Bolt adds one to all
-// that it stores: 8 bytes, u32 magic and u32 CRC-32C. Of an entry they end the
-// Extensions, which earlier versions read and make nothing of; of a term or a
-// vote they follow the value, of which earlier versions read the beginning.
+// raft-boltdb has no checksums, so Bolt appends an 8-byte trailer to everything it stores: u32 magic and u32
+// CRC-32C. In an entry it ends the Extensions, which older versions ignore. In a term or vote it follows the
+// value, of which older versions read only the start.
 //
-// A file from before the seals is sealed when it is opened, and has the key
-// checksummedKey from then on: what has no seal after that is damaged.
+// A legacy file gets checksums when it is opened, and is then marked with checksummedKey. In a marked file a
+// missing trailer is corruption.
 const (
 	trailerBytes = 8
 	trailerMagic = 0x5ea1c3c5
@@ -27,8 +26,8 @@ func appendTrailer(dst []byte, crc uint32) []byte {
 	return binary.LittleEndian.AppendUint32(binary.LittleEndian.AppendUint32(dst, trailerMagic), crc)
 }
 
-// cutTrailer splits what has a seal from it. A magic with a few wrong bits is one
-// that was damaged: the checksum tells whether anything else was.
+// cutTrailer splits the trailer from b. It tolerates a few flipped bits in the magic, because the checksum
+// decides whether the data is intact.
 func cutTrailer(b []byte) (rest []byte, crc uint32, ok bool) {
 	n := len(b) - trailerBytes
 	if n < 0 || bits.OnesCount32(binary.LittleEndian.Uint32(b[n:])^trailerMagic) > 4 {
@@ -46,7 +45,7 @@ func entryChecksum(l *raft.Log, extensions []byte) uint32 {
 	return crc32.Update(crc32.Update(crc, castagnoli, l.Data), castagnoli, extensions)
 }
 
-// withChecksums are copies of entries with their checksums; the data is shared.
+// withChecksums returns copies of logs with trailers added. The copies share Data.
 func withChecksums(logs []*raft.Log) []*raft.Log {
 	copies := make([]raft.Log, len(logs))
 	out := make([]*raft.Log, len(logs))
@@ -59,7 +58,7 @@ func withChecksums(logs []*raft.Log) []*raft.Log {
 	return out
 }
 
-// verifyEntry takes the checksum off an entry that was read as index, and checks it.
+// verifyEntry verifies the entry read at index, and strips its trailer.
 func verifyEntry(index uint64, l *raft.Log) error {
 	ext, crc, ok := cutTrailer(l.Extensions)
 	if !ok || l.Index != index || crc != entryChecksum(l, ext) {

@@ -7,19 +7,19 @@ import (
 	"warren/storage/vfs"
 )
 
-// Every start begins a file, and a node must start on a full disk: its consumers are the way out.
-// The file that was written last has reserved blocks behind its end. These are given back, and the
-// new file is as large as there is room.
+// Every start creates a file, and a node must start on a full disk, because its consumers free the space. In
+// that case the unused preallocation of the last file is released, and the new file is sized to the free
+// space.
 
 const (
-	// headroomMax is how much of the disk a new file leaves for the node's other files: the
-	// metadata's log, votes, folders.
+	// headroomMax is the space that a new file leaves free for the node's other files: the metadata log,
+	// votes and directories.
 	headroomMax = 4 << 20
-	// firstFileMin is the smallest file that a start begins. It has room for deletions.
+	// firstFileMin is the minimum size of the file created at startup. It has space for deletions.
 	firstFileMin = 4 * vfs.PageBytes
 )
 
-// allocateWithHeadroom gives a new file its blocks, unless these would be the last of the disk.
+// allocateWithHeadroom preallocates a new file, and fails if that would leave no headroom on the disk.
 func allocateWithHeadroom(f vfs.File, size int64) error {
 	s, ok := f.(vfs.Shrinker)
 	if !ok {
@@ -31,7 +31,7 @@ func allocateWithHeadroom(f vfs.File, size int64) error {
 	return s.Shrink(size)
 }
 
-// createFirstFile makes the file that this run begins with.
+// createFirstFile creates the first file after startup.
 func (w *WAL) createFirstFile() (*walFile, error) {
 	size := w.opts.FileBytes
 	f, err := w.recycler.createFile(size)
@@ -52,10 +52,9 @@ func (w *WAL) createFirstFile() (*walFile, error) {
 	return f, err
 }
 
-// shrinkLast gives back the blocks behind the end of the file that was written last. That is safe
-// wherever the process dies: recovery has made all before the end durable, nothing behind it
-// counts, the file is never written again, and it reads the same with either size. A damaged log
-// stays as it is, because its end is not certain.
+// shrinkLast releases the unused blocks of the last file. This is crash-safe: recovery has made its records
+// durable, later bytes are ignored, the file is never written again, and it reads the same at either size. A
+// corrupt log is left unchanged, because its end is uncertain.
 func (w *WAL) shrinkLast() error {
 	if len(w.files) == 0 || w.damage != nil {
 		return nil

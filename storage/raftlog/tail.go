@@ -8,13 +8,12 @@ import (
 	"warren/internal/budget"
 )
 
-// tailCache is the newest entries of a log, a contiguous run, bounded in bytes.
-// Replication reads each entry once per follower right after it was stored,
-// and a follower once more to apply it: from the file that is a decode and a
-// copy each time.
+// tailCache holds a contiguous run of a log's newest entries, bounded in bytes. Each new entry is read once
+// per follower for replication, and again to apply it. Every read from the file would cost a decode and a
+// copy.
 type tailCache struct {
 	bytesMax int64
-	total    *budget.Meter // bytes of the tails of a WAL; nil of a Bolt
+	total    *budget.Meter // size of all caches of a WAL; nil for a Bolt
 
 	mu    sync.RWMutex
 	logs  []raft.Log // logs[i] has index logs[0].Index+i
@@ -26,13 +25,13 @@ const entryOverhead = 128
 
 func entryBytes(l *raft.Log) int64 { return int64(len(l.Data)+len(l.Extensions)) + entryOverhead }
 
-// add appends entries that are on disk now.
+// add appends entries that are durable.
 func (t *tailCache) add(logs []*raft.Log) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, l := range logs {
 		if n := len(t.logs); n > 0 && l.Index != t.logs[n-1].Index+1 {
-			t.clear() // a gap after an installed snapshot, or a suffix written anew
+			t.clear() // a gap after an installed snapshot, or a replaced suffix
 		}
 		t.logs = append(t.logs, *l)
 		t.addBytes(entryBytes(l))
@@ -57,7 +56,7 @@ func (t *tailCache) get(index uint64, l *raft.Log) bool {
 	return true
 }
 
-// deleteRange forgets first..last.
+// deleteRange removes the entries first..last.
 func (t *tailCache) deleteRange(first, last uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -82,7 +81,7 @@ func (t *tailCache) deleteRange(first, last uint64) {
 	}
 }
 
-// evict forgets the entries up to index, to make room.
+// evict removes the entries up to index.
 func (t *tailCache) evict(index uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -91,7 +90,7 @@ func (t *tailCache) evict(index uint64) {
 	}
 }
 
-// evictOldest forgets one entry, if there is any.
+// evictOldest removes the oldest entry, if any.
 func (t *tailCache) evictOldest() {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -2,14 +2,14 @@ package raftlog
 
 import "slices"
 
-// The first write to a block takes twice as long as a later one, and more of the processor: the
-// file system has to note that the block is in use. So a busy log should turn over in a few files.
-// It can if its groups take snapshots early, which costs those with short queues little.
+// The first write to a block takes twice as long as later ones, and more CPU time, because the file system
+// must mark the block as used. A busy log should therefore cycle through a few files. That requires early
+// snapshots, which are cheap for groups with short queues.
 
-// recentFiles is how many of the newest files nobody is asked to let go of.
+// recentFiles is the number of newest files for which Aged is not signaled.
 const recentFiles = 3
 
-// signalAged tells the groups whose entries are in f that it is old, once for each file that is begun.
+// signalAged signals Aged for the groups with entries in f, at most once per started file.
 func (k *recycler) signalAged(f *walFile) {
 	started := k.started.Load()
 	if k.startedAtAgedSignal == started {
@@ -23,11 +23,11 @@ func (k *recycler) signalAged(f *walFile) {
 	}
 }
 
-// Aged says that this group's log reaches into a file that could be used again. A snapshot
-// is welcome if it is cheap.
+// Aged is signaled when the group has entries in a file that is due for recycling. The group should take a
+// snapshot if that is cheap.
 func (g *GroupLog) Aged() <-chan struct{} { return g.aged }
 
-// Young is how many of the newest entries are in files that are not due to be used again.
+// RecentEntryCount returns how many of the newest entries are in files that are not due for recycling.
 func (g *GroupLog) Young() (count uint64) {
 	w := g.wal
 	w.mu.Lock()
@@ -44,7 +44,7 @@ func (g *GroupLog) Young() (count uint64) {
 	return count
 }
 
-// BytesBefore is the room that entries take in files, but for so many of the newest.
+// BytesBefore returns the disk space used by the entries, excluding the given number of newest ones.
 func (g *GroupLog) BytesBefore(newest uint64) int64 {
 	g.mu.RLock()
 	defer g.mu.RUnlock()

@@ -13,36 +13,33 @@ import (
 	"warren/storage/vfs"
 )
 
-// WALFileBytes is the size of a WAL's files, unless its Options say otherwise.
+// WALFileBytes is the default size of a WAL's files.
 const WALFileBytes = 64 << 20
 
 const (
 	walFileBytesMax = 1 << 30
 	walCacheBytes   = 8 << 20
-	// batchBytesMax is how much one write takes of what is queued; a single
-	// larger request is written whole.
+	// batchBytesMax limits the size of a batch. A single larger request is written whole.
 	batchBytesMax = 8 << 20
-	// entryBytesMax bounds what is stored at once: offsets in a file have 32 bits.
+	// entryBytesMax limits one store, because file offsets have 32 bits.
 	entryBytesMax = 1 << 30
-	// zeroFillBytes is how much of a new file is written with zeros at a time.
+	// zeroFillBytes is how much of a new file is zeroed at a time.
 	zeroFillBytes = 128 << 10
 )
 
 // Errors of a WAL that callers test for.
 var (
-	// ErrDamaged says that bytes on disk are not those that were written.
+	// ErrDamaged means that data on disk is corrupt.
 	ErrDamaged = errors.New("the log is damaged")
-	// ErrClosed says that the WAL is closed.
+	// ErrClosed means that the WAL is closed.
 	ErrClosed = errors.New("the log is closed")
 )
 
-// WAL is the Raft logs of many groups in one sequence of files. Safe for
-// concurrent use.
+// WAL stores the Raft logs of many groups in one sequence of files. It is safe for concurrent use.
 //
-// There is at most one write at a time. Whoever stores something while none
-// goes on does the write itself, for all that is queued by then, so that an
-// idle WAL costs a lone append no change of goroutines; what is queued
-// meanwhile goes together in the next write, by the first of those who wait.
+// At most one write is in progress. A caller that finds none becomes the writer and writes all queued
+// requests, so an append to an idle WAL needs no goroutine switch. Requests queued meanwhile form the next
+// batch, which the first waiting caller writes.
 type WAL struct {
 	fs   vfs.FS
 	dir  string
@@ -51,36 +48,36 @@ type WAL struct {
 	fresh bool
 
 	mu sync.Mutex
-	// damage is why no group can be trusted but those in anew, which began anew
-	// behind the damage, and damaged why one cannot. Set by recovery; Drop mends.
+	// damage is corruption that affects every group except those in rebuilt, which were dropped after it.
+	// damaged holds the corruption of single groups. Recovery sets them, and Drop repairs a group.
 	damage  error
 	damaged map[uint64]error
 	rebuilt map[uint64]bool
 	queue   []*request
-	writing bool // somebody writes, and will wake the first in queue
+	writing bool // a writer is active, and will wake the first request in queue
 	closed  bool
 	groups  map[uint64]*GroupLog
-	files   []*walFile // in order; the last one is written to
+	files   []*walFile // in order; the last is the active file
 
-	// Owned by whoever writes.
+	// Owned by the writer.
 	file          *walFile
-	off           int64 // where the next write begins, and how much of file is synced
+	off           int64 // offset of the next write; file is synced up to here
 	prevSeq       uint64
 	prevEnd       int64
-	failed        error // of a write: the file cannot be trusted any more
-	abandoned     bool  // the file is not written to any more
-	truncatedLogs int   // logs whose end is being replaced
+	failed        error // set by a failed write, after which the file cannot be trusted
+	abandoned     bool  // the next write must start a new file
+	truncatedLogs int   // number of logs whose suffix is being replaced
 	pages         pageBuffer
 	syncer        vfs.Syncer
 	batch         []*request
-	batchRefs     []ref // of the batch's entries
+	batchRefs     []ref // locations of the batch's entries
 	watchdog      *watchdog
 
 	recycler recycler
-	cached   budget.Meter // bytes in all tails
+	cached   budget.Meter // total size of the groups' caches
 
 	rounds, written, slowWrites, rewritten, recycled atomic.Uint64
-	writeNanos                                       atomic.Int64 // nanoseconds
+	writeNanos                                       atomic.Int64
 }
 
 // walFile is one of the WAL's files.
@@ -88,30 +85,29 @@ type walFile struct {
 	seq        uint64
 	path       string
 	f          vfs.File
-	header     []byte // its header, if it was made in this run
+	header     []byte // nil unless this process created the file
 	seed       uint32
-	size       int64        // up to where it is allocated
-	live       atomic.Int64 // bytes of entries that a group needs
-	hasRecords atomic.Bool  // something was written to it, and is durable
-	writtenTo  int64        // up to where its blocks were written before; owned by whoever writes
+	size       int64        // allocated size
+	live       atomic.Int64 // bytes of entries that are still needed
+	hasRecords atomic.Bool  // at least one write is durable
+	writtenTo  int64        // end of the blocks that were ever written; owned by the writer
 }
 
-// WALStats are a WAL's figures.
+// WALStats holds the counters of a WAL.
 type WALStats struct {
 	Rounds     uint64        // writes, each with one sync
-	Time       time.Duration // that these took together
+	Time       time.Duration // total duration of the writes
 	Bytes      uint64        // written
 	SlowWrites uint64
-	Carried    uint64 // entries copied to let a file go
-	Recycled   uint64 // files used again
+	Carried    uint64 // entries rewritten to release a file
+	Recycled   uint64 // files reused
 	Files      int
-	FileBytes  int64 // of all of them
+	FileBytes  int64 // total size of the files
 }
 
-// OpenWAL opens the WAL in dir, or makes it. The folder that dir is in must
-// exist. What is on disk is read and checked once, and a file is begun; what a
-// crash cut short is cut off. Damage to what may have been acknowledged is no
-// error yet: Group answers it for each group that it may concern.
+// OpenWAL opens or creates the WAL in dir, whose parent must exist. It verifies all files, discards a torn
+// tail and starts a new file. Corruption of possibly acknowledged data does not fail OpenWAL: Group reports
+// it for each affected group.
 func OpenWAL(fs vfs.FS, dir string, o Options) (*WAL, error) {
 	if o.Log == nil || o.Fatal == nil {
 		return nil, errors.New("open log: no logger or no Fatal")
@@ -166,17 +162,16 @@ func (w *WAL) open() error {
 		return err
 	}
 	w.switchToFile(f)
-	// This file says now where the one before it ends. From here on nothing that
-	// a crash left behind that end can be taken for a record.
+	// Record where the previous file ends, so that bytes left after that offset by a crash are never mistaken
+	// for records.
 	return w.write(w.appendBatch(w.pages.appendSlice()))
 }
 
 // Fresh reports whether OpenWAL found no file.
 func (w *WAL) Fresh() bool { return w.fresh }
 
-// Group is the log of a group; empty if the WAL has nothing of it. The error
-// says which file is damaged, and where, if the group cannot be trusted: it
-// must neither vote nor acknowledge.
+// Group returns a group's log, which is empty if the WAL has no entries for it. If the log may be corrupt,
+// the error gives the file and offset, and the group must neither vote nor acknowledge.
 func (w *WAL) Group(gid uint64) (*GroupLog, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -189,7 +184,7 @@ func (w *WAL) Group(gid uint64) (*GroupLog, error) {
 	return w.group(gid), nil
 }
 
-// group finds or makes a group's log. The lock is held.
+// group returns a group's log, creating it if needed. The caller holds w.mu.
 func (w *WAL) group(gid uint64) *GroupLog {
 	g := w.groups[gid]
 	if g == nil {
@@ -199,7 +194,7 @@ func (w *WAL) group(gid uint64) *GroupLog {
 	return g
 }
 
-// allGroups are the groups so far.
+// allGroups returns a snapshot of w.groups.
 func (w *WAL) allGroups() []*GroupLog {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -210,10 +205,10 @@ func (w *WAL) allGroups() []*GroupLog {
 	return all
 }
 
-// Close waits for writes that go on, notes on disk that the log ends here, and
-// closes the files. Nothing may be stored or read afterwards.
+// Close waits for pending writes, marks the end of the log on disk and closes the files. The WAL must not be
+// used afterwards.
 func (w *WAL) Close() error {
-	err := w.submit(&request{op: opClose}, true) // the last in the queue
+	err := w.submit(&request{op: opClose}, true)
 	if errors.Is(err, ErrClosed) {
 		return nil
 	}
@@ -232,13 +227,13 @@ func (w *WAL) closeFiles() (err error) {
 	for _, f := range w.files {
 		err = errors.Join(err, f.f.Close())
 	}
-	for len(w.recycler.spares) > 0 { // nobody takes one any more
+	for len(w.recycler.spares) > 0 { // the recycler has stopped, so there is no other receiver
 		err = errors.Join(err, (<-w.recycler.spares).f.Close())
 	}
 	return err
 }
 
-// Stats are the figures so far.
+// Stats returns the WAL's counters.
 func (w *WAL) Stats() WALStats {
 	s := WALStats{
 		Rounds: w.rounds.Load(), Time: time.Duration(w.writeNanos.Load()), Bytes: w.written.Load(), SlowWrites: w.slowWrites.Load(),

@@ -6,17 +6,14 @@ import (
 	"time"
 )
 
-// ErrHung is what Options.Fatal hears of a disk that does not answer, as
-// opposed to one that has answered with an error.
+// ErrHung is passed to Options.Fatal when the disk does not respond, as opposed to returning an error.
 var ErrHung = errors.New("the disk has not responded")
 
-// watchdogSteps is how many looks make up the time after which a disk counts
-// as hung.
+// watchdogSteps is the number of ticks after which a disk is considered hung.
 const watchdogSteps = 10
 
-// watchdog watches one write at a time. It counts looks rather than time: a
-// process that was frozen (SIGSTOP, a paused machine) finds that much time has
-// passed, but it has looked only once, and its disk may be in order.
+// watchdog monitors one write at a time. It counts ticks instead of elapsed time, so that a frozen process
+// (SIGSTOP, a paused VM) does not mistake the pause for a hung disk.
 type watchdog struct {
 	step       time.Duration
 	slowSteps  int
@@ -25,7 +22,7 @@ type watchdog struct {
 	mu         sync.Mutex
 	timer      *time.Timer // nil between writes
 	ticks      int
-	generation int // number of the write that is watched
+	generation int // identifies the monitored write
 }
 
 // newWatchdog calls slow when a write takes longer than slowAfter and hung
@@ -35,7 +32,7 @@ func newWatchdog(slowAfter, hungAfter time.Duration, slow, hung func()) *watchdo
 	return &watchdog{step: step, slowSteps: max(1, int(slowAfter/step)), slow: slow, hung: hung}
 }
 
-// begin starts to watch a write.
+// begin starts monitoring a write.
 func (w *watchdog) begin() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -48,7 +45,7 @@ func (w *watchdog) begin() {
 	w.timer = time.AfterFunc(w.step, func() { w.tick(generation) })
 }
 
-// end says that the write is done.
+// end stops monitoring the write.
 func (w *watchdog) end() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
