@@ -29,7 +29,7 @@ func cpuTime() time.Duration {
 func openLogs(b *testing.B, kind string, n int) (logs []raft.LogStore) {
 	if kind == "boltdb" {
 		for i := range n {
-			logs = append(logs, open(b, filepath.Join(b.TempDir(), fmt.Sprint(i)), Options{}))
+			logs = append(logs, openTestBolt(b, filepath.Join(b.TempDir(), fmt.Sprint(i)), Options{}))
 		}
 		return logs
 	}
@@ -59,18 +59,18 @@ func BenchmarkStoreLogs(b *testing.B) {
 					logs := openLogs(b, kind, groups)
 					data := make([]byte, size)
 					each := (b.N + groups - 1) / groups
-					took := make([][]time.Duration, groups)
+					latencies := make([][]time.Duration, groups)
 					b.SetBytes(int64(size))
 					b.ReportAllocs()
 					b.ResetTimer()
 					before := cpuTime()
-					var work sync.WaitGroup
+					var wg sync.WaitGroup
 					for i, s := range logs {
-						work.Go(func() { took[i] = storeMany(b, s, each, data) })
+						wg.Go(func() { latencies[i] = storeMany(b, s, each, data) })
 					}
-					work.Wait()
+					wg.Wait()
 					b.ReportMetric(float64((cpuTime()-before).Microseconds())/float64(b.N), "cpu-µs/op")
-					all := slices.Concat(took...)
+					all := slices.Concat(latencies...)
 					slices.Sort(all)
 					b.ReportMetric(float64(all[len(all)/2].Nanoseconds())/1e3, "p50-µs")
 					b.ReportMetric(float64(all[len(all)*99/100].Nanoseconds())/1e3, "p99-µs")
@@ -80,14 +80,14 @@ func BenchmarkStoreLogs(b *testing.B) {
 	}
 }
 
-func storeMany(b *testing.B, s raft.LogStore, n int, data []byte) (took []time.Duration) {
+func storeMany(b *testing.B, s raft.LogStore, n int, data []byte) (latencies []time.Duration) {
 	for i := range n {
 		index, start := uint64(i+1), time.Now()
 		if err := s.StoreLog(&raft.Log{Index: index, Term: 1, Data: data}); err != nil {
 			b.Error(err)
-			return took
+			return latencies
 		}
-		took = append(took, time.Since(start))
+		latencies = append(latencies, time.Since(start))
 		if index%2000 == 0 {
 			first, _ := s.FirstIndex()
 			if err := s.DeleteRange(first, index-256); err != nil {
@@ -95,15 +95,15 @@ func storeMany(b *testing.B, s raft.LogStore, n int, data []byte) (took []time.D
 			}
 		}
 	}
-	return took
+	return latencies
 }
 
 func BenchmarkGetLog(b *testing.B) {
 	for _, size := range []int{16 << 10, 64 << 10, 256 << 10} {
 		for _, cache := range []int64{4 << 20, -1} {
 			b.Run(fmt.Sprintf("%dKiB/cache=%v", size>>10, cache > 0), func(b *testing.B) {
-				s := open(b, filepath.Join(b.TempDir(), "log"), Options{CacheBytes: cache})
-				store(b, s, 1, 4, 1, size)
+				s := openTestBolt(b, filepath.Join(b.TempDir(), "log"), Options{CacheBytes: cache})
+				storeEntries(b, s, 1, 4, 1, size)
 				b.ReportAllocs()
 				b.ResetTimer()
 				for range b.N {

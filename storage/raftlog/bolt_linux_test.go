@@ -10,7 +10,7 @@ import (
 
 // A vote in a file that has no name after a power cut is forgotten: that a new
 // file has its name is durable before anything is stored in it.
-func TestTheNameOfANewBoltIsSynced(t *testing.T) {
+func TestBoltSyncsDirAfterCreate(t *testing.T) {
 	dir := t.TempDir()
 	fd, err := syscall.InotifyInit1(syscall.IN_CLOEXEC | syscall.IN_NONBLOCK)
 	if err != nil {
@@ -20,18 +20,18 @@ func TestTheNameOfANewBoltIsSynced(t *testing.T) {
 	if _, err := syscall.InotifyAddWatch(fd, dir, syscall.IN_CREATE|syscall.IN_OPEN); err != nil {
 		t.Skip(err)
 	}
-	open(t, filepath.Join(dir, "votes"), Options{})
+	openTestBolt(t, filepath.Join(dir, "votes"), Options{})
 	var b [4096]byte
 	n, err := syscall.Read(fd, b[:])
 	if err != nil {
 		t.Fatal(err)
 	}
-	made, seen := false, ""
+	created, seen := false, ""
 	for e := b[:n]; len(e) > 0; e = e[syscall.SizeofInotifyEvent+binary.NativeEndian.Uint32(e[12:]):] {
 		mask := binary.NativeEndian.Uint32(e[4:])
 		seen += fmt.Sprintf(" %x", mask)
-		made = made || mask&syscall.IN_CREATE != 0
-		if made && mask&syscall.IN_OPEN != 0 && mask&syscall.IN_ISDIR != 0 {
+		created = created || mask&syscall.IN_CREATE != 0
+		if created && mask&syscall.IN_OPEN != 0 && mask&syscall.IN_ISDIR != 0 {
 			return
 		}
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-func open(t testing.TB, path string, o Options) *Bolt {
+func openTestBolt(t testing.TB, path string, o Options) *Bolt {
 	t.Helper()
 	o.Log = slog.New(slog.DiscardHandler)
 	if o.Fatal == nil {
@@ -31,7 +31,7 @@ func entry(index, term uint64, n int) *raft.Log {
 		Data: bytes.Repeat([]byte{byte(index)}, n), AppendedAt: time.Unix(int64(index), 0).UTC()}
 }
 
-func store(t testing.TB, b *Bolt, first, last, term uint64, n int) {
+func storeEntries(t testing.TB, b *Bolt, first, last, term uint64, n int) {
 	t.Helper()
 	for i := first; i <= last; i++ {
 		if err := b.StoreLog(entry(i, term, n)); err != nil {
@@ -52,10 +52,10 @@ func wantEntry(t testing.TB, b *Bolt, index, term uint64, n int) {
 	}
 }
 
-func TestAnEntryReadsTheSameFromMemoryFromTheFileAndAfterAReopen(t *testing.T) {
+func TestBoltReadsFromCacheAndFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "log")
-	b := open(t, path, Options{CacheBytes: 10 * (1000 + entryOverhead)})
-	store(t, b, 1, 50, 1, 1000)
+	b := openTestBolt(t, path, Options{CacheBytes: 10 * (1000 + entryOverhead)})
+	storeEntries(t, b, 1, 50, 1, 1000)
 	for i := uint64(1); i <= 50; i++ {
 		wantEntry(t, b, i, 1, 1000)
 	}
@@ -63,13 +63,13 @@ func TestAnEntryReadsTheSameFromMemoryFromTheFileAndAfterAReopen(t *testing.T) {
 		t.Errorf("hits %d, misses %d; want 10, 40: the cache is bounded in bytes", s.CacheHits, s.CacheMisses)
 	}
 	b.Close()
-	b = open(t, path, Options{})
+	b = openTestBolt(t, path, Options{})
 	for i := uint64(1); i <= 50; i++ {
 		wantEntry(t, b, i, 1, 1000)
 	}
 }
 
-func TestDeletedEntriesAreGoneFromMemoryToo(t *testing.T) {
+func TestBoltDeleteRangeEvictsCache(t *testing.T) {
 	for _, c := range []struct {
 		name        string
 		first, last uint64
@@ -77,15 +77,15 @@ func TestDeletedEntriesAreGoneFromMemoryToo(t *testing.T) {
 		{"prefix", 1, 20}, {"prefix within the cache", 1, 45}, {"suffix", 48, 50}, {"suffix beyond the cache", 10, 50}, {"everything", 1, 50},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			b := open(t, filepath.Join(t.TempDir(), "log"), Options{CacheBytes: 10 * (10 + entryOverhead)})
-			store(t, b, 1, 50, 1, 10)
+			b := openTestBolt(t, filepath.Join(t.TempDir(), "log"), Options{CacheBytes: 10 * (10 + entryOverhead)})
+			storeEntries(t, b, 1, 50, 1, 10)
 			if err := b.DeleteRange(c.first, c.last); err != nil {
 				t.Fatal(err)
 			}
 			for i := uint64(1); i <= 50; i++ {
 				var l raft.Log
 				err := b.GetLog(i, &l)
-				if gone := i >= c.first && i <= c.last; gone != errors.Is(err, raft.ErrLogNotFound) {
+				if deleted := i >= c.first && i <= c.last; deleted != errors.Is(err, raft.ErrLogNotFound) {
 					t.Errorf("entry %d: %v", i, err)
 				}
 			}
@@ -93,13 +93,13 @@ func TestDeletedEntriesAreGoneFromMemoryToo(t *testing.T) {
 	}
 }
 
-func TestAConflictingSuffixIsReplaced(t *testing.T) {
-	b := open(t, filepath.Join(t.TempDir(), "log"), Options{})
-	store(t, b, 1, 10, 1, 10)
+func TestBoltReplacesConflictingSuffix(t *testing.T) {
+	b := openTestBolt(t, filepath.Join(t.TempDir(), "log"), Options{})
+	storeEntries(t, b, 1, 10, 1, 10)
 	if err := b.DeleteRange(6, 10); err != nil {
 		t.Fatal(err)
 	}
-	store(t, b, 6, 8, 2, 20)
+	storeEntries(t, b, 6, 8, 2, 20)
 	wantEntry(t, b, 5, 1, 10)
 	wantEntry(t, b, 6, 2, 20)
 	wantEntry(t, b, 8, 2, 20)
@@ -108,10 +108,10 @@ func TestAConflictingSuffixIsReplaced(t *testing.T) {
 	}
 }
 
-func TestALogBeginsAnewBehindAnInstalledSnapshot(t *testing.T) {
-	b := open(t, filepath.Join(t.TempDir(), "log"), Options{})
-	store(t, b, 1, 3, 1, 10)
-	store(t, b, 100, 102, 2, 10)
+func TestBoltRestartsLogAfterSnapshot(t *testing.T) {
+	b := openTestBolt(t, filepath.Join(t.TempDir(), "log"), Options{})
+	storeEntries(t, b, 1, 3, 1, 10)
+	storeEntries(t, b, 100, 102, 2, 10)
 	wantEntry(t, b, 101, 2, 10)
 	var l raft.Log
 	for _, i := range []uint64{3, 50} { // the old end, which may never have been committed, and the gap
@@ -121,8 +121,8 @@ func TestALogBeginsAnewBehindAnInstalledSnapshot(t *testing.T) {
 	}
 }
 
-func TestAMissingTermIsNotFoundInRaftsWords(t *testing.T) {
-	b := open(t, filepath.Join(t.TempDir(), "log"), Options{})
+func TestBoltMissingKeyErrorText(t *testing.T) {
+	b := openTestBolt(t, filepath.Join(t.TempDir(), "log"), Options{})
 	if _, err := b.GetUint64([]byte("CurrentTerm")); err == nil || err.Error() != "not found" {
 		t.Errorf("got %v: raft compares the text", err)
 	}
@@ -134,10 +134,10 @@ func TestAMissingTermIsNotFoundInRaftsWords(t *testing.T) {
 	}
 }
 
-func TestAFailedWriteIsFatal(t *testing.T) {
+func TestBoltWriteErrorIsFatal(t *testing.T) {
 	var fatal []error
-	b := open(t, filepath.Join(t.TempDir(), "log"), Options{Fatal: func(err error) { fatal = append(fatal, err) }})
-	store(t, b, 1, 3, 1, 10)
+	b := openTestBolt(t, filepath.Join(t.TempDir(), "log"), Options{Fatal: func(err error) { fatal = append(fatal, err) }})
+	storeEntries(t, b, 1, 3, 1, 10)
 	b.BoltStore.Close() // every write fails from here on
 	if err := b.StoreLog(entry(4, 1, 10)); err == nil {
 		t.Fatal("stored into a closed file")
@@ -154,16 +154,16 @@ func TestAFailedWriteIsFatal(t *testing.T) {
 	}
 }
 
-func TestAHungDiskEndsTheProcess(t *testing.T) {
+func TestBoltHungWriteIsFatal(t *testing.T) {
 	fatal := make(chan error, 1)
-	b := open(t, filepath.Join(t.TempDir(), "log"), Options{Fatal: func(err error) { fatal <- err }})
+	b := openTestBolt(t, filepath.Join(t.TempDir(), "log"), Options{Fatal: func(err error) { fatal <- err }})
 	b.opts.SlowAfter, b.opts.HungAfter = time.Millisecond, 2*time.Millisecond // not before: a busy disk is as slow
-	var why error
-	if err := b.write("store entries", func() error { why = <-fatal; return nil }); err != nil {
+	var fatalErr error
+	if err := b.write("store entries", func() error { fatalErr = <-fatal; return nil }); err != nil {
 		t.Fatal(err)
 	}
-	if why == nil || !strings.Contains(why.Error(), "has not responded") {
-		t.Errorf("fatal: %v", why)
+	if fatalErr == nil || !strings.Contains(fatalErr.Error(), "has not responded") {
+		t.Errorf("fatal: %v", fatalErr)
 	}
 	if got := b.Stats().SlowWrites; got != 1 {
 		t.Errorf("slow writes %d, want 1", got)

@@ -12,12 +12,12 @@ import (
 
 const diskSector = 512
 
-// tear puts some of the sectors between from and to in which two files differ
+// tornWrite puts some of the sectors between from and to in which two files differ
 // into the first, which is made as long as the other.
-func tear(old, next []byte, from, to int, some func() bool) []byte {
+func tornWrite(old, next []byte, from, to int, keep func() bool) []byte {
 	torn := append(bytes.Clone(old), make([]byte, max(0, len(next)-len(old)))...)
 	for at := from; at < min(to, len(next)); at += diskSector {
-		if end := min(at+diskSector, len(next)); some() {
+		if end := min(at+diskSector, len(next)); keep() {
 			copy(torn[at:end], next[at:end])
 		}
 	}
@@ -27,7 +27,7 @@ func tear(old, next []byte, from, to int, some func() bool) []byte {
 // A power cut while a vote is stored leaves that one or the one before, whatever
 // sectors of it are on disk: bbolt writes pages that nothing refers to, syncs
 // them, writes the page that does, and syncs that.
-func TestAPowerCutLeavesThisVoteOrTheOneBefore(t *testing.T) {
+func TestBoltVoteAtomicOnPowerLoss(t *testing.T) {
 	votes, cuts := 12, 4
 	if testing.Short() {
 		votes, cuts = 2, 1
@@ -35,11 +35,11 @@ func TestAPowerCutLeavesThisVoteOrTheOneBefore(t *testing.T) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	r := rand.New(rand.NewPCG(seed, 0))
-	some := func() bool { return r.IntN(2) == 0 }
+	random := func() bool { return r.IntN(2) == 0 }
 	all := func() bool { return true }
 	dir := t.TempDir()
-	path, left := filepath.Join(dir, "votes"), filepath.Join(dir, "left")
-	b := open(t, path, Options{CacheBytes: -1})
+	path, crashPath := filepath.Join(dir, "votes"), filepath.Join(dir, "left")
+	b := openTestBolt(t, path, Options{CacheBytes: -1})
 	key, before := raftKeys[2], []byte("nobody")
 	if err := b.Set(key, before); err != nil {
 		t.Fatal(err)
@@ -53,23 +53,23 @@ func TestAPowerCutLeavesThisVoteOrTheOneBefore(t *testing.T) {
 		}
 		next := readAll(t, path)
 		for range cuts {
-			pages := tear(old, next, 2*pageBytes, len(next), some)
-			wantVote(t, left, pages, before)
-			whole := tear(old, next, 2*pageBytes, len(next), all)
-			wantVote(t, left, tear(whole, next, 0, 2*pageBytes, some), before, vote)
+			pages := tornWrite(old, next, 2*pageBytes, len(next), random)
+			wantVote(t, crashPath, pages, before)
+			whole := tornWrite(old, next, 2*pageBytes, len(next), all)
+			wantVote(t, crashPath, tornWrite(whole, next, 0, 2*pageBytes, random), before, vote)
 		}
-		wantVote(t, left, next, vote)
+		wantVote(t, crashPath, next, vote)
 		old, before = next, vote
 	}
 }
 
 // wantVote opens a file of those bytes.
-func wantVote(t *testing.T, path string, file []byte, may ...[]byte) {
+func wantVote(t *testing.T, path string, file []byte, allowed ...[]byte) {
 	t.Helper()
 	if err := os.WriteFile(path, file, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	b, err := OpenBolt(path, quiet(t))
+	b, err := OpenBolt(path, uncachedBoltOptions(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -77,7 +77,7 @@ func wantVote(t *testing.T, path string, file []byte, may ...[]byte) {
 	if err := errors.Join(err, b.Close()); err != nil {
 		t.Fatal(err)
 	}
-	for _, vote := range may {
+	for _, vote := range allowed {
 		if bytes.Equal(got, vote) {
 			return
 		}

@@ -11,25 +11,25 @@ import (
 
 // Deleting much is many transactions, so that others have their turn, and a crash
 // between any two of them leaves a log without a gap.
-func TestMuchIsDeletedInStepsWithoutAGap(t *testing.T) {
+func TestBoltDeleteRangeInStepsWithoutGap(t *testing.T) {
 	const last = 8 * deleteStep
 	for _, c := range []struct {
 		name                string
 		from, to, low, high uint64 // what is deleted, and what is left
 	}{{"beginning", 1, last - 10, last - 9, last}, {"end", 11, last, 1, 10}, {"all", 1, last, 0, 0}} {
 		t.Run(c.name, func(t *testing.T) {
-			b := open(t, filepath.Join(t.TempDir(), "log"), Options{CacheBytes: -1})
+			b := openTestBolt(t, filepath.Join(t.TempDir(), "log"), Options{CacheBytes: -1})
 			logs := make([]*raft.Log, last)
 			for i := range logs {
 				logs[i] = entry(uint64(i)+1, 1, 0)
 			}
-			for some := range slices.Chunk(logs, deleteStep) {
-				if err := b.StoreLogs(some); err != nil {
+			for chunk := range slices.Chunk(logs, deleteStep) {
+				if err := b.StoreLogs(chunk); err != nil {
 					t.Fatal(err)
 				}
 			}
-			var deleting sync.WaitGroup
-			deleting.Go(func() {
+			var wg sync.WaitGroup
+			wg.Go(func() {
 				if err := b.DeleteRange(c.from, c.to); err != nil {
 					t.Error(err)
 				}
@@ -40,14 +40,14 @@ func TestMuchIsDeletedInStepsWithoutAGap(t *testing.T) {
 				if low, high, err = b.bounds(); err != nil {
 					t.Fatal(err)
 				}
-				if goes := c.high < last; high > 0 && (goes && low != 1 || !goes && high != last) {
+				if deletesSuffix := c.high < last; high > 0 && (deletesSuffix && low != 1 || !deletesSuffix && high != last) {
 					t.Fatalf("%d..%d are left", low, high)
 				}
-				if left := high - low; left != before {
-					seen, before = seen+1, left
+				if remaining := high - low; remaining != before {
+					seen, before = seen+1, remaining
 				}
 			}
-			deleting.Wait()
+			wg.Wait()
 			if seen < 4 {
 				t.Errorf("it took %d steps that could be seen", seen)
 			}

@@ -18,18 +18,18 @@ const smallDiskDir = "RAFTLOG_SMALL_DISK"
 // entries and nothing else: it deletes, stores what replaces a deleted end, and
 // votes. The disk is a small one that only the test's child sees, and that goes
 // with it, however it ends.
-func TestAFullDiskHasRoomForWhatABoltMustWrite(t *testing.T) {
-	onASmallDisk(t, func(dir string) {
+func TestBoltCriticalWritesOnFullDisk(t *testing.T) {
+	runOnSmallDisk(t, func(dir string) {
 		for entries := uint64(2); entries < 40; entries++ {
-			fillABolt(t, filepath.Join(dir, "log"), entries)
+			checkBoltOnFullDisk(t, filepath.Join(dir, "log"), entries)
 		}
 	})
 }
 
 // Snapshots that come when it asks for them let it go on for ever.
-func TestABoltAsksForASnapshotBeforeItFillsItsDisk(t *testing.T) {
-	onASmallDisk(t, func(dir string) {
-		b := open(t, filepath.Join(dir, "log"), Options{})
+func TestBoltRequestsSnapshotBeforeDiskFull(t *testing.T) {
+	runOnSmallDisk(t, func(dir string) {
+		b := openTestBolt(t, filepath.Join(dir, "log"), Options{})
 		const count, bytes, trailing = 1000, 32 << 10, 16
 		for i := uint64(1); i <= count; i++ {
 			if err := b.StoreLog(entry(i, 1, bytes)); err != nil {
@@ -46,8 +46,8 @@ func TestABoltAsksForASnapshotBeforeItFillsItsDisk(t *testing.T) {
 	})
 }
 
-// onASmallDisk runs a test in a process that has a disk of 8 MiB.
-func onASmallDisk(t *testing.T, test func(dir string)) {
+// runOnSmallDisk runs a test in a process that has a disk of 8 MiB.
+func runOnSmallDisk(t *testing.T, test func(dir string)) {
 	t.Helper()
 	if dir := os.Getenv(smallDiskDir); dir != "" {
 		if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=8m"); err != nil {
@@ -68,10 +68,10 @@ func onASmallDisk(t *testing.T, test func(dir string)) {
 	}
 }
 
-func fillABolt(t *testing.T, path string, entries uint64) {
+func checkBoltOnFullDisk(t *testing.T, path string, entries uint64) {
 	t.Helper()
-	b := open(t, path, Options{})
-	store(t, b, 1, entries, 1, 700)
+	b := openTestBolt(t, path, Options{})
+	storeEntries(t, b, 1, entries, 1, 700)
 	filler, err := os.Create(path + ".filler")
 	if err != nil {
 		t.Fatal(err)
@@ -103,8 +103,8 @@ func fillABolt(t *testing.T, path string, entries uint64) {
 	if err := errors.Join(b.Close(), filler.Close(), os.Remove(filler.Name())); err != nil {
 		t.Fatal(err)
 	}
-	b = open(t, path, Options{})
-	store(t, b, 66, 80, 12, 20<<10)
+	b = openTestBolt(t, path, Options{})
+	storeEntries(t, b, 66, 80, 12, 20<<10)
 	wantEntry(t, b, 31, 11, 700)
 	if err := errors.Join(b.Close(), os.Remove(path)); err != nil {
 		t.Fatal(err)
@@ -113,9 +113,9 @@ func fillABolt(t *testing.T, path string, entries uint64) {
 
 // A file with votes alone keeps no room: it writes each where the one before the
 // last was.
-func TestVotesNeedNoRoomOfTheirOwn(t *testing.T) {
+func TestBoltVotesDoNotGrowFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "votes")
-	b := open(t, path, Options{CacheBytes: -1})
+	b := openTestBolt(t, path, Options{CacheBytes: -1})
 	blocks := func() int64 {
 		var s syscall.Stat_t
 		if err := syscall.Stat(path, &s); err != nil {
@@ -139,10 +139,10 @@ func TestVotesNeedNoRoomOfTheirOwn(t *testing.T) {
 }
 
 // A leader begins with entries without data, and its group serves no reads before they are stored.
-func TestAFullDiskHasRoomForTheFirstEntriesOfLeaders(t *testing.T) {
-	onASmallDisk(t, func(dir string) {
-		b := open(t, filepath.Join(dir, "log"), Options{})
-		store(t, b, 1, 1, 1, 100)
+func TestBoltStoresNoopsOnFullDisk(t *testing.T) {
+	runOnSmallDisk(t, func(dir string) {
+		b := openTestBolt(t, filepath.Join(dir, "log"), Options{})
+		storeEntries(t, b, 1, 1, 1, 100)
 		if err := os.WriteFile(filepath.Join(dir, "filler"), make([]byte, 8<<20), 0o600); !errors.Is(err, syscall.ENOSPC) {
 			t.Fatalf("filling the disk: %v", err)
 		}

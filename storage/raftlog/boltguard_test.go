@@ -10,33 +10,33 @@ import (
 )
 
 // bbolt panics over such a page, and faults over one that is not there.
-func TestABoltThatGoesBadWhileItIsOpenIsDamagedAndEndsNothing(t *testing.T) {
+func TestBoltCorruptionWhileOpenIsNotFatal(t *testing.T) {
 	for _, k := range []struct {
-		name  string
-		spoil func(path string, bytes int64) error
+		name    string
+		corrupt func(path string, bytes int64) error
 	}{
 		{"its pages are rubbish", func(path string, bytes int64) error {
 			f, err := os.OpenFile(path, os.O_WRONLY, 0)
 			if err != nil {
 				return err
 			}
-			rubbish := make([]byte, bytes-2*int64(os.Getpagesize()))
-			for i := range rubbish {
-				rubbish[i] = 0xff
+			garbage := make([]byte, bytes-2*int64(os.Getpagesize()))
+			for i := range garbage {
+				garbage[i] = 0xff
 			}
-			_, err = f.WriteAt(rubbish, 2*int64(os.Getpagesize()))
+			_, err = f.WriteAt(garbage, 2*int64(os.Getpagesize()))
 			return errors.Join(err, f.Close())
 		}},
 		{"its end is gone", func(path string, _ int64) error { return os.Truncate(path, 2*int64(os.Getpagesize())) }},
 	} {
 		t.Run(k.name, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "log")
-			b := open(t, path, quiet(t))
-			store(t, b, 1, 30, 1, 100)
+			b := openTestBolt(t, path, uncachedBoltOptions(t))
+			storeEntries(t, b, 1, 30, 1, 100)
 			if err := b.SetUint64(raftKeys[0], 1); err != nil {
 				t.Fatal(err)
 			}
-			if err := k.spoil(path, b.FileBytes()); err != nil {
+			if err := k.corrupt(path, b.FileBytes()); err != nil {
 				t.Fatal(err)
 			}
 			var l raft.Log
@@ -57,7 +57,7 @@ func TestABoltThatGoesBadWhileItIsOpenIsDamagedAndEndsNothing(t *testing.T) {
 			if err := os.Remove(path); err != nil {
 				t.Fatal(err)
 			}
-			b, err := OpenBolt(path, quiet(t)) // the same process can have another one
+			b, err := OpenBolt(path, uncachedBoltOptions(t)) // the same process can have another one
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -68,9 +68,9 @@ func TestABoltThatGoesBadWhileItIsOpenIsDamagedAndEndsNothing(t *testing.T) {
 	}
 }
 
-func TestATermIsNotWrittenIntoAFileThatIsDamaged(t *testing.T) {
+func TestBoltSetRejectsCorruptFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "stable")
-	b := open(t, path, quiet(t))
+	b := openTestBolt(t, path, uncachedBoltOptions(t))
 	if err := b.SetUint64(raftKeys[0], 1); err != nil {
 		t.Fatal(err)
 	}

@@ -10,7 +10,7 @@ import (
 
 // Half of a new file would be taken for a damaged one, which a node that is alone
 // could never rebuild.
-func TestABoltHasItsNameOnceItIsWhole(t *testing.T) {
+func TestBoltCreatedByRename(t *testing.T) {
 	fd, err := syscall.InotifyInit1(syscall.IN_CLOEXEC | syscall.IN_NONBLOCK)
 	if err != nil {
 		t.Skip(err)

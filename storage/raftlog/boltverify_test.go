@@ -14,8 +14,8 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 )
 
-// everything is what a file holds, as text.
-func everything(b *Bolt) (out []string, err error) {
+// dumpBolt is what a file holds, as text.
+func dumpBolt(b *Bolt) (out []string, err error) {
 	first, last, err := b.bounds()
 	if err != nil {
 		return nil, err
@@ -34,18 +34,18 @@ func everything(b *Bolt) (out []string, err error) {
 }
 
 // A flipped bit in a Bolt is found when it is opened, or changes nothing.
-func TestAFlippedBitInABoltIsFoundOrHarmless(t *testing.T) {
+func TestBoltBitFlipDetectedOrHarmless(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "log")
-	b := open(t, path, Options{CacheBytes: -1})
+	b := openTestBolt(t, path, Options{CacheBytes: -1})
 	for i := uint64(1); i <= 60; i++ {
-		store(t, b, i, i, 1+i/20, int(i)*7)
+		storeEntries(t, b, i, i, 1+i/20, int(i)*7)
 	}
 	if err := errors.Join(b.DeleteRange(1, 20), b.SetUint64(raftKeys[0], 9), b.SetUint64(raftKeys[1], 8),
 		b.Set(raftKeys[2], []byte("0123456789abcdef"))); err != nil {
 		t.Fatal(err)
 	}
-	want, err := everything(b)
+	want, err := dumpBolt(b)
 	if err := errors.Join(err, b.Close()); err != nil {
 		t.Fatal(err)
 	}
@@ -66,7 +66,7 @@ func TestAFlippedBitInABoltIsFoundOrHarmless(t *testing.T) {
 		if err := os.WriteFile(path, bad, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		b, err := OpenBolt(path, quiet(t))
+		b, err := OpenBolt(path, uncachedBoltOptions(t))
 		if errors.Is(err, ErrDamaged) {
 			found++
 			continue
@@ -74,7 +74,7 @@ func TestAFlippedBitInABoltIsFoundOrHarmless(t *testing.T) {
 		if err != nil {
 			t.Fatalf("seed %d, byte %d: %v", seed, at, err)
 		}
-		if got, err := everything(b); err != nil || !slices.Equal(got, want) {
+		if got, err := dumpBolt(b); err != nil || !slices.Equal(got, want) {
 			t.Errorf("seed %d, byte %d: %v, %v", seed, at, err, got)
 		}
 		b.Close()
@@ -84,14 +84,14 @@ func TestAFlippedBitInABoltIsFoundOrHarmless(t *testing.T) {
 	}
 }
 
-func quiet(t *testing.T) Options {
+func uncachedBoltOptions(t *testing.T) Options {
 	o := walOptions(t)
 	o.CacheBytes = -1
 	return o
 }
 
 // A file from before the checksums reads as before, and has them from then on.
-func TestAFileFromBeforeTheSealsIsSealed(t *testing.T) {
+func TestBoltUpgradesLegacyFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "log")
 	old, err := raftboltdb.NewBoltStore(path)
 	if err != nil {
@@ -111,11 +111,11 @@ func TestAFileFromBeforeTheSealsIsSealed(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range 2 {
-		b, err := OpenBolt(path, quiet(t))
+		b, err := OpenBolt(path, uncachedBoltOptions(t))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, err := everything(b); err != nil || !slices.Equal(got, want) {
+		if got, err := dumpBolt(b); err != nil || !slices.Equal(got, want) {
 			t.Fatalf("%v, %v, want %v", got, err, want)
 		}
 		b.Close()
@@ -127,19 +127,19 @@ func TestAFileFromBeforeTheSealsIsSealed(t *testing.T) {
 	if err := errors.Join(old.Set(raftKeys[1], binary.BigEndian.AppendUint64(nil, 9)), old.Close()); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := OpenBolt(path, quiet(t)); !errors.Is(err, ErrDamaged) {
+	if _, err := OpenBolt(path, uncachedBoltOptions(t)); !errors.Is(err, ErrDamaged) {
 		t.Errorf("a value without a seal: %v", err)
 	}
 }
 
-func TestAnEmptyOrMissingBoltIsFresh(t *testing.T) {
+func TestBoltOpensEmptyOrMissingFile(t *testing.T) {
 	dir := t.TempDir()
 	empty := filepath.Join(dir, "empty")
 	if err := os.WriteFile(empty, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	for _, path := range []string{empty, filepath.Join(dir, "missing")} {
-		b, err := OpenBolt(path, quiet(t))
+		b, err := OpenBolt(path, uncachedBoltOptions(t))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -149,7 +149,7 @@ func TestAnEmptyOrMissingBoltIsFresh(t *testing.T) {
 	if err := os.WriteFile(half, make([]byte, 100), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := OpenBolt(half, quiet(t)); !errors.Is(err, ErrDamaged) {
+	if _, err := OpenBolt(half, uncachedBoltOptions(t)); !errors.Is(err, ErrDamaged) {
 		t.Errorf("a file of zeros: %v", err)
 	}
 }

@@ -17,44 +17,44 @@ import (
 	"warren/storage/vfs"
 )
 
-// naive is what a log must hold, and what it may hold if a request that nobody
+// logModel is what a log must hold, and what it may hold if a request that nobody
 // was answered for took effect.
-type naive struct {
-	sure    []string
-	maybe   [][]string
+type logModel struct {
+	acked   []string
+	pending [][]string
 	damaged bool // and so it is said, until it is dropped
 }
 
-// program drives a WAL with random requests, and keeps book in naive models.
-type program struct {
+// workload drives a WAL with random requests, and keeps book in naive models.
+type workload struct {
 	r       *rand.Rand
 	w       *WAL
 	mu      sync.Mutex // guards models while an injector looks
-	models  map[uint64]*naive
+	models  map[uint64]*logModel
 	clients []*client
 }
 
 // client is the one that writes a group's log, as Raft is.
 type client struct {
-	p    *program
-	gid  uint64
-	r    *rand.Rand
-	held []*raft.Log // what the log holds
-	term uint64
+	p       *workload
+	gid     uint64
+	r       *rand.Rand
+	entries []*raft.Log // what the log holds
+	term    uint64
 }
 
-const programGroups = 3
+const workloadGroups = 3
 
-func newProgram(seed uint64, w *WAL) *program {
-	p := &program{r: rand.New(rand.NewPCG(seed, 7)), w: w, models: map[uint64]*naive{}}
-	for gid := range uint64(programGroups) {
-		p.models[gid] = &naive{}
+func newWorkload(seed uint64, w *WAL) *workload {
+	p := &workload{r: rand.New(rand.NewPCG(seed, 7)), w: w, models: map[uint64]*logModel{}}
+	for gid := range uint64(workloadGroups) {
+		p.models[gid] = &logModel{}
 		p.clients = append(p.clients, &client{p: p, gid: gid, r: rand.New(rand.NewPCG(seed, 100+gid)), term: 1})
 	}
 	return p
 }
 
-func list(logs []*raft.Log) (out []string) {
+func describeAll(logs []*raft.Log) (out []string) {
 	for _, l := range logs {
 		out = append(out, describe(l))
 	}
@@ -62,15 +62,15 @@ func list(logs []*raft.Log) (out []string) {
 }
 
 // step makes one random request; false if it failed.
-func (p *program) step(t *testing.T) bool {
+func (p *workload) step(t *testing.T) bool {
 	return p.clients[p.r.IntN(len(p.clients))].step(t)
 }
 
 // run has all clients make steps at once.
-func (p *program) run(t *testing.T, steps int) {
-	var work sync.WaitGroup
+func (p *workload) run(t *testing.T, steps int) {
+	var wg sync.WaitGroup
 	for _, c := range p.clients {
-		work.Go(func() {
+		wg.Go(func() {
 			for range steps {
 				if !c.step(t) {
 					t.Error("a request failed")
@@ -79,7 +79,7 @@ func (p *program) run(t *testing.T, steps int) {
 			}
 		})
 	}
-	work.Wait()
+	wg.Wait()
 }
 
 // step makes one random request; false if it failed.
@@ -89,16 +89,16 @@ func (c *client) step(t *testing.T) bool {
 		t.Error(err)
 		return false
 	}
-	held, next := c.held, c.nextIndex()
+	entries, next := c.entries, c.nextIndex()
 	var do func() error
 	var after []*raft.Log
 	switch n := c.r.IntN(10); {
-	case n < 7 || len(held) == 0:
-		if len(held) > 0 && c.r.IntN(20) == 0 {
+	case n < 7 || len(entries) == 0:
+		if len(entries) > 0 && c.r.IntN(20) == 0 {
 			next += c.r.Uint64N(5) // a snapshot was installed
 		}
-		if len(held) > 0 && next > held[len(held)-1].Index+1 {
-			held = nil
+		if len(entries) > 0 && next > entries[len(entries)-1].Index+1 {
+			entries = nil
 		}
 		var logs []*raft.Log
 		for range 1 + c.r.IntN(3) {
@@ -106,42 +106,42 @@ func (c *client) step(t *testing.T) bool {
 			next++
 			logs = append(logs, l)
 		}
-		after = slices.Concat(held, logs)
+		after = slices.Concat(entries, logs)
 		do = func() error { return g.StoreLogs(logs) }
 	case n < 9:
-		cut := c.r.IntN(len(held)) + 1
-		after = held[cut:]
-		do = func() error { return g.DeleteRange(held[0].Index, held[cut-1].Index) }
+		cut := c.r.IntN(len(entries)) + 1
+		after = entries[cut:]
+		do = func() error { return g.DeleteRange(entries[0].Index, entries[cut-1].Index) }
 	default:
-		cut := c.r.IntN(len(held))
-		after = held[:cut]
+		cut := c.r.IntN(len(entries))
+		after = entries[:cut]
 		c.term++
-		do = func() error { return g.DeleteRange(held[cut].Index, held[len(held)-1].Index) }
+		do = func() error { return g.DeleteRange(entries[cut].Index, entries[len(entries)-1].Index) }
 	}
-	m, want := c.p.models[c.gid], list(after)
+	m, want := c.p.models[c.gid], describeAll(after)
 	c.p.mu.Lock()
-	m.maybe = append(m.maybe, want)
+	m.pending = append(m.pending, want)
 	c.p.mu.Unlock()
 	if do() != nil {
 		return false
 	}
 	c.p.mu.Lock()
-	m.sure, m.maybe = want, nil
+	m.acked, m.pending = want, nil
 	c.p.mu.Unlock()
-	c.held = after
+	c.entries = after
 	return true
 }
 
 func (c *client) nextIndex() uint64 {
-	if len(c.held) == 0 {
+	if len(c.entries) == 0 {
 		return 1 + c.r.Uint64N(1000)
 	}
-	return c.held[len(c.held)-1].Index + 1
+	return c.entries[len(c.entries)-1].Index + 1
 }
 
 // check opens what a crash left and compares. A batch that was not answered
 // may be there in part: a log may lie between sure and maybe.
-func (p *program) check(t *testing.T, what string, fs *vfs.Mem) {
+func (p *workload) check(t *testing.T, what string, fs *vfs.Mem) {
 	t.Helper()
 	if t.Failed() {
 		return // once is enough
@@ -157,32 +157,32 @@ func (p *program) check(t *testing.T, what string, fs *vfs.Mem) {
 		if m.damaged && errors.Is(err, ErrDamaged) {
 			continue
 		}
-		if err != nil || m.damaged && len(m.maybe) == 0 {
+		if err != nil || m.damaged && len(m.pending) == 0 {
 			t.Errorf("%s: group %d: %v", what, gid, err)
 			return
 		}
 		if got := contents(t, g); !m.allows(got) {
-			t.Errorf("%s: group %d has\n%v\nwant\n%v\nor up to\n%v", what, gid, got, m.sure, m.maybe)
+			t.Errorf("%s: group %d has\n%v\nwant\n%v\nor up to\n%v", what, gid, got, m.acked, m.pending)
 		}
 	}
 }
 
 // allows reports whether got is sure, or a step of the way to what was asked for.
-func (m *naive) allows(got []string) bool {
-	return slices.Equal(got, m.sure) || slices.ContainsFunc(m.maybe, func(asked []string) bool { return m.leads(got, asked) })
+func (m *logModel) allows(got []string) bool {
+	return slices.Equal(got, m.acked) || slices.ContainsFunc(m.pending, func(target []string) bool { return m.isPartialResult(got, target) })
 }
 
-// leads reports whether got is what was asked for, or an append that is there
+// isPartialResult reports whether got is what was asked for, or an append that is there
 // in part, or one that begins the log anew and got as far as dropping what was
 // before.
-func (m *naive) leads(got, asked []string) bool {
-	if slices.Equal(got, asked) {
+func (m *logModel) isPartialResult(got, target []string) bool {
+	if slices.Equal(got, target) {
 		return true
 	}
-	if len(got) <= len(asked) && slices.Equal(got, asked[:len(got)]) {
-		appended := len(asked) > len(m.sure) && slices.Equal(m.sure, asked[:len(m.sure)])
-		anew := len(m.sure) > 0 && len(asked) > 0 && asked[0] != m.sure[0] && !slices.Contains(m.sure, asked[0])
-		return anew || appended && len(got) >= len(m.sure)
+	if len(got) <= len(target) && slices.Equal(got, target[:len(got)]) {
+		appended := len(target) > len(m.acked) && slices.Equal(m.acked, target[:len(m.acked)])
+		restarted := len(m.acked) > 0 && len(target) > 0 && target[0] != m.acked[0] && !slices.Contains(m.acked, target[0])
+		return restarted || appended && len(got) >= len(m.acked)
 	}
 	return false
 }
@@ -194,15 +194,15 @@ func quietOptions(t testing.TB) Options {
 	return o
 }
 
-// crashing runs a program on a file system of its own, and before each of its
+// runWithCrashChecks runs a program on a file system of its own, and before each of its
 // calls looks at what crashes leave there.
-func crashing(t *testing.T, seed uint64, steps func(p *program)) {
+func runWithCrashChecks(t *testing.T, seed uint64, steps func(p *workload)) {
 	t.Helper()
 	fs := vfs.NewMem()
-	p := newProgram(seed, openWAL(t, fs, quietOptions(t)))
+	p := newWorkload(seed, openWAL(t, fs, quietOptions(t)))
 	torn := rand.New(rand.NewPCG(seed, 9))
 	fs.Inject(func(op vfs.Op, name string) error {
-		p.crashes(t, fs, torn, op, name)
+		p.checkCrashes(t, fs, torn, op, name)
 		return nil
 	})
 	for range 3 {
@@ -217,8 +217,8 @@ func crashing(t *testing.T, seed uint64, steps func(p *program)) {
 	}
 }
 
-// crashes looks at what crashes leave right now.
-func (p *program) crashes(t *testing.T, fs *vfs.Mem, torn *rand.Rand, op vfs.Op, name string) {
+// checkCrashes looks at what crashes leave right now.
+func (p *workload) checkCrashes(t *testing.T, fs *vfs.Mem, torn *rand.Rand, op vfs.Op, name string) {
 	if op == vfs.OpRead || op == vfs.OpList || op == vfs.OpOpen || op == vfs.OpSize || op == vfs.OpClose {
 		return
 	}
@@ -234,17 +234,17 @@ func (p *program) crashes(t *testing.T, fs *vfs.Mem, torn *rand.Rand, op vfs.Op,
 	}
 }
 
-// crashingFull is crashing on a disk that is full now and then: what needs room
+// runWithCrashChecksOnFullDisk is crashing on a disk that is full now and then: what needs room
 // fails, and a write half done.
-func crashingFull(t *testing.T, seed uint64, steps int) {
+func runWithCrashChecksOnFullDisk(t *testing.T, seed uint64, steps int) {
 	t.Helper()
 	d := newFullDisk()
 	o := quietOptions(t)
 	o.Fatal = func(error) {} // by chance there may be no room for what replaces a deleted end
-	p := newProgram(seed, openWAL(t, d, o))
+	p := newWorkload(seed, openWAL(t, d, o))
 	torn := rand.New(rand.NewPCG(seed, 9))
 	d.Inject(func(op vfs.Op, name string) error {
-		p.crashes(t, d.Mem, torn, op, name)
+		p.checkCrashes(t, d.Mem, torn, op, name)
 		if d.full.Load() && (op == vfs.OpAllocate || op == vfs.OpCreate || op == vfs.OpWrite && seed%2 == 0) {
 			return syscall.ENOSPC
 		}
@@ -260,15 +260,15 @@ func crashingFull(t *testing.T, seed uint64, steps int) {
 			t.Fatal(err)
 		}
 		p.w = openWAL(t, d, o)
-		p.adopt(t)
+		p.resyncModels(t)
 	}
 	if err := p.w.Close(); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// adopt takes for sure what is there after a restart.
-func (p *program) adopt(t *testing.T) {
+// resyncModels takes for sure what is there after a restart.
+func (p *workload) resyncModels(t *testing.T) {
 	t.Helper()
 	for _, c := range p.clients {
 		m := p.models[c.gid]
@@ -278,43 +278,43 @@ func (p *program) adopt(t *testing.T) {
 		g := group(t, p.w, c.gid)
 		got := contents(t, g)
 		if !m.allows(got) {
-			t.Fatalf("group %d has\n%v\nwant\n%v\nor up to\n%v", c.gid, got, m.sure, m.maybe)
+			t.Fatalf("group %d has\n%v\nwant\n%v\nor up to\n%v", c.gid, got, m.acked, m.pending)
 		}
 		first, _ := g.FirstIndex()
-		c.held = nil
+		c.entries = nil
 		for i := range got {
 			var l raft.Log
 			if err := g.GetLog(first+uint64(i), &l); err != nil {
 				t.Fatal(err)
 			}
-			c.held = append(c.held, &l)
+			c.entries = append(c.entries, &l)
 		}
 		p.mu.Lock()
-		m.sure, m.maybe = got, nil
+		m.acked, m.pending = got, nil
 		p.mu.Unlock()
 	}
 }
 
 // A disk that is full for a while takes no part in what a crash may leave.
-func TestACrashOnAFullDiskKeepsWhatWasAnswered(t *testing.T) {
+func TestCrashOnFullDiskKeepsAckedEntries(t *testing.T) {
 	seeds, steps := uint64(3), 40
 	if testing.Short() {
 		seeds, steps = 2, 12
 	}
 	for seed := range seeds {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) { crashingFull(t, seed, steps) })
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { runWithCrashChecksOnFullDisk(t, seed, steps) })
 	}
 }
 
 // A crash at any moment leaves what was answered, and nothing that was not asked for.
-func TestACrashAnywhereKeepsWhatWasAnswered(t *testing.T) {
+func TestCrashKeepsAckedEntries(t *testing.T) {
 	seeds, steps := uint64(3), 40
 	if testing.Short() {
 		seeds, steps = 1, 20
 	}
 	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			crashing(t, seed, func(p *program) {
+			runWithCrashChecks(t, seed, func(p *workload) {
 				for range steps {
 					if !p.step(t) {
 						t.Fatal("a request failed")
@@ -323,14 +323,14 @@ func TestACrashAnywhereKeepsWhatWasAnswered(t *testing.T) {
 			})
 		})
 		t.Run(fmt.Sprint(seed, " at once"), func(t *testing.T) {
-			crashing(t, seed, func(p *program) { p.run(t, steps/3) })
+			runWithCrashChecks(t, seed, func(p *workload) { p.run(t, steps/3) })
 		})
 	}
 }
 
 // Each call of the file system fails once. The WAL ends its process, or the
 // request fails and the log goes on; what it answered for is there.
-func TestAnErrorAnywhereLosesNothing(t *testing.T) {
+func TestIOErrorKeepsAckedEntries(t *testing.T) {
 	for _, failure := range []error{
 		errors.New("broken"), fmt.Errorf("write: %w", syscall.ENOSPC),
 		&vfs.HalfDone{Err: errors.New("broken")}, &vfs.HalfDone{Err: syscall.ENOSPC},
@@ -361,7 +361,7 @@ func TestAnErrorAnywhereLosesNothing(t *testing.T) {
 			if err != nil {
 				continue
 			}
-			p := newProgram(3, w)
+			p := newWorkload(3, w)
 			for range 60 {
 				if !p.step(t) && fatal > 0 {
 					break
@@ -380,14 +380,14 @@ func TestAnErrorAnywhereLosesNothing(t *testing.T) {
 
 // Each call of an opening fails once, on what a crash has left: the next opening
 // finds all of it, and so does one after the power has gone as well.
-func TestAnErrorWhileALogIsOpenedLosesNothing(t *testing.T) {
+func TestIOErrorDuringRecoveryKeepsEntries(t *testing.T) {
 	seeds := uint64(4)
 	if testing.Short() {
 		seeds = 1
 	}
 	for seed := range seeds {
 		fs := vfs.NewMem()
-		p := newProgram(seed, openWAL(t, fs, quietOptions(t)))
+		p := newWorkload(seed, openWAL(t, fs, quietOptions(t)))
 		for range 40 {
 			if !p.step(t) {
 				t.Fatal("a request failed")
@@ -399,9 +399,9 @@ func TestAnErrorWhileALogIsOpenedLosesNothing(t *testing.T) {
 		} {
 			for at, failed := 0, true; failed && !t.Failed(); at++ {
 				failed = false
-				left, calls := fs.CrashTorn(torn), 0
+				crashed, calls := fs.CrashTorn(torn), 0
 				var mu sync.Mutex // the keeper works, too, from the end of the opening on
-				left.Inject(func(vfs.Op, string) error {
+				crashed.Inject(func(vfs.Op, string) error {
 					mu.Lock()
 					defer mu.Unlock()
 					if calls++; calls-1 != at {
@@ -412,18 +412,18 @@ func TestAnErrorWhileALogIsOpenedLosesNothing(t *testing.T) {
 				})
 				o := quietOptions(t)
 				o.Fatal = func(error) {}
-				w, err := OpenWAL(left, "/wal", o)
+				w, err := OpenWAL(crashed, "/wal", o)
 				if err == nil {
 					_ = w.Close()
 				}
-				left.Inject(nil)
-				if left.Held() != 0 {
-					t.Fatalf("call %d failed with %v: %d files stay open", at, failure, left.Held())
+				crashed.Inject(nil)
+				if crashed.Held() != 0 {
+					t.Fatalf("call %d failed with %v: %d files stay open", at, failure, crashed.Held())
 				}
 				for _, loss := range []vfs.Loss{vfs.LoseAll, vfs.LoseHalf, vfs.LoseNothing} {
-					p.check(t, fmt.Sprintf("call %d failed with %v, loss %d", at, failure, loss), left.Crash(loss))
+					p.check(t, fmt.Sprintf("call %d failed with %v, loss %d", at, failure, loss), crashed.Crash(loss))
 				}
-				p.check(t, fmt.Sprintf("call %d failed with %v, torn", at, failure), left.CrashTorn(torn))
+				p.check(t, fmt.Sprintf("call %d failed with %v, torn", at, failure), crashed.CrashTorn(torn))
 			}
 		}
 	}
@@ -431,10 +431,10 @@ func TestAnErrorWhileALogIsOpenedLosesNothing(t *testing.T) {
 
 // One bit of one file is wrong. No wrong entry is served: either all is there,
 // or the group, or all groups, are said to be damaged.
-func TestAFlippedBitIsNeverServed(t *testing.T) {
+func TestWALBitFlipDetectedOrHarmless(t *testing.T) {
 	fs := vfs.NewMem()
 	w := openWAL(t, fs, quietOptions(t))
-	p := newProgram(11, w)
+	p := newWorkload(11, w)
 	for range 80 {
 		if !p.step(t) {
 			t.Fatal("a request failed")
@@ -445,9 +445,9 @@ func TestAFlippedBitIsNeverServed(t *testing.T) {
 	}
 	r := rand.New(rand.NewPCG(1, 1))
 	detected := 0
-	flips, enough := 3000, 100
+	flips, minDetected := 3000, 100
 	if testing.Short() {
-		flips, enough = 400, 10
+		flips, minDetected = 400, 10
 	}
 	for range flips {
 		c := fs.Crash(vfs.LoseNothing)
@@ -456,7 +456,7 @@ func TestAFlippedBitIsNeverServed(t *testing.T) {
 			t.Fatal(err)
 		}
 		name := filepath.Join("/wal", names[r.IntN(len(names))])
-		off, bit := flip(t, c, name, r)
+		off, bit := flipRandomBit(t, c, name, r)
 		w, err := OpenWAL(c, "/wal", quietOptions(t))
 		if err != nil {
 			t.Fatal(err)
@@ -470,8 +470,8 @@ func TestAFlippedBitIsNeverServed(t *testing.T) {
 				detected++
 				continue
 			}
-			if got := contents(t, g); !slices.Equal(got, m.sure) {
-				t.Fatalf("%s at %d, bit %d: group %d has\n%v\nwant\n%v", name, off, bit, gid, got, m.sure)
+			if got := contents(t, g); !slices.Equal(got, m.acked) {
+				t.Fatalf("%s at %d, bit %d: group %d has\n%v\nwant\n%v", name, off, bit, gid, got, m.acked)
 			}
 		}
 		if err := w.Close(); err != nil {
@@ -485,12 +485,12 @@ func TestAFlippedBitIsNeverServed(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if detected < enough {
+	if detected < minDetected {
 		t.Errorf("damage was found %d times only", detected)
 	}
 }
 
-func flip(t *testing.T, fs vfs.FS, name string, r *rand.Rand) (off int64, bit int) {
+func flipRandomBit(t *testing.T, fs vfs.FS, name string, r *rand.Rand) (off int64, bit int) {
 	t.Helper()
 	f, err := fs.Edit(name)
 	if err != nil {
@@ -514,12 +514,12 @@ func flip(t *testing.T, fs vfs.FS, name string, r *rand.Rand) (off int64, bit in
 
 // A killed process leaves writes in the kernel that are on no disk yet. What
 // the next one shows of them outlives a power cut.
-func TestRecoverySyncsWhatItShows(t *testing.T) {
+func TestRecoverySyncsRecoveredEntries(t *testing.T) {
 	fs := vfs.NewMem()
 	o := quietOptions(t)
 	o.Fatal = func(error) {}
 	w := openWAL(t, fs, o)
-	append1(t, group(t, w, 1), 1, 3, 1, 100)
+	appendEntries(t, group(t, w, 1), 1, 3, 1, 100)
 	fs.Inject(func(op vfs.Op, _ string) error {
 		if op == vfs.OpSync {
 			return errors.New("killed")
@@ -554,41 +554,41 @@ func TestRecoverySyncsWhatItShows(t *testing.T) {
 }
 
 // An entry that is deleted by the write just before is not carried after it.
-func TestACarriedEntryStaysDeleted(t *testing.T) {
+func TestRewriteSkipsDeletedEntry(t *testing.T) {
 	fs := vfs.NewMem()
 	w := openWAL(t, fs, quietOptions(t))
 	g := group(t, w, 1)
-	append1(t, g, 1, 4, 1, 100)
+	appendEntries(t, g, 1, 4, 1, 100)
 	moved := liveEntry{log: *entry(2, 1, 100)}
 	moved.at, _ = g.find(2)
-	in, out := make(chan struct{}), make(chan struct{})
+	syncStarted, releaseSync := make(chan struct{}), make(chan struct{})
 	var once sync.Once
 	fs.Inject(func(op vfs.Op, _ string) error {
 		if op == vfs.OpSync {
-			once.Do(func() { close(in); <-out })
+			once.Do(func() { close(syncStarted); <-releaseSync })
 		}
 		return nil
 	})
-	var work sync.WaitGroup
-	work.Go(func() { append1(t, g, 5, 5, 1, 10) })
-	<-in
+	var wg sync.WaitGroup
+	wg.Go(func() { appendEntries(t, g, 5, 5, 1, 10) })
+	<-syncStarted
 	queued := func(n int) func() bool {
 		return func() bool { w.mu.Lock(); defer w.mu.Unlock(); return len(w.queue) == n }
 	}
-	work.Go(func() {
+	wg.Go(func() {
 		if err := g.DeleteRange(1, 3); err != nil {
 			t.Error(err)
 		}
 	})
 	eventually(t, queued(1))
-	work.Go(func() {
+	wg.Go(func() {
 		if err := w.submit(&request{group: g, op: opRewrite, rewrites: []liveEntry{moved}}, false); err != nil {
 			t.Error(err)
 		}
 	})
 	eventually(t, queued(2))
-	close(out)
-	work.Wait()
+	close(releaseSync)
+	wg.Wait()
 	want := contents(t, g)
 	if err := w.Close(); err != nil {
 		t.Fatal(err)

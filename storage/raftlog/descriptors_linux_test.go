@@ -14,8 +14,8 @@ import (
 
 // Clients can take the descriptors of a process. That must not end it.
 
-func TestABoltGrowsWithoutAFreeDescriptor(t *testing.T) {
-	b := open(t, filepath.Join(t.TempDir(), "log"), Options{})
+func TestBoltGrowsWithoutFreeDescriptors(t *testing.T) {
+	b := openTestBolt(t, filepath.Join(t.TempDir(), "log"), Options{})
 	var limit syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
 		t.Fatal(err)
@@ -28,16 +28,16 @@ func TestABoltGrowsWithoutAFreeDescriptor(t *testing.T) {
 			t.Error(err)
 		}
 	}()
-	store(t, b, 1, 3, 1, boltHeadroom)
+	storeEntries(t, b, 1, 3, 1, boltHeadroom)
 	wantEntry(t, b, 3, 1, boltHeadroom)
 }
 
-func TestAWALWithoutAFreeDescriptorRefusesEntriesAndHeals(t *testing.T) {
+func TestWALRecoversFromDescriptorExhaustion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var short atomic.Bool
+		var exhausted atomic.Bool
 		d := vfs.NewMem()
 		d.Inject(func(op vfs.Op, name string) error {
-			if short.Load() && (op == vfs.OpCreate || op == vfs.OpSyncDir) {
+			if exhausted.Load() && (op == vfs.OpCreate || op == vfs.OpSyncDir) {
 				return &fs.PathError{Op: "open", Path: name, Err: syscall.EMFILE}
 			}
 			return nil
@@ -45,8 +45,8 @@ func TestAWALWithoutAFreeDescriptorRefusesEntriesAndHeals(t *testing.T) {
 		w := openWAL(t, d, walOptions(t))
 		defer w.Close()
 		g := group(t, w, 1)
-		append1(t, g, 1, 50, 1, 200)
-		short.Store(true)
+		appendEntries(t, g, 1, 50, 1, 200)
+		exhausted.Store(true)
 		next := uint64(51)
 		for g.StoreLog(entry(next, 1, 200)) == nil {
 			next++
@@ -55,12 +55,12 @@ func TestAWALWithoutAFreeDescriptorRefusesEntriesAndHeals(t *testing.T) {
 			t.Fatal(err)
 		}
 		synctest.Wait()
-		short.Store(false)
-		append1(t, g, next, next+50, 2, 200)
+		exhausted.Store(false)
+		appendEntries(t, g, next, next+50, 2, 200)
 		synctest.Wait()
-		left := openWAL(t, d.Crash(vfs.LoseAll), walOptions(t))
-		defer left.Close()
-		if got, want := contents(t, group(t, left, 1)), contents(t, g); !slices.Equal(got, want) {
+		recovered := openWAL(t, d.Crash(vfs.LoseAll), walOptions(t))
+		defer recovered.Close()
+		if got, want := contents(t, group(t, recovered, 1)), contents(t, g); !slices.Equal(got, want) {
 			t.Errorf("after a crash the log has %v, want %v", got, want)
 		}
 	})

@@ -9,48 +9,48 @@ import (
 	"warren/storage/vfs"
 )
 
-// spoiled is a log of the groups 1 and 2 with six entries each, that something
+// newCorruptWAL is a log of the groups 1 and 2 with six entries each, that something
 // has happened to. That is after its last write, which would mend the page that it begins in.
-func spoiled(t *testing.T, o Options, spoil func(t *testing.T, fs *vfs.Mem, w *WAL), more ...func(w *WAL)) *vfs.Mem {
+func newCorruptWAL(t *testing.T, o Options, corrupt func(t *testing.T, fs *vfs.Mem, w *WAL), beforeClose ...func(w *WAL)) *vfs.Mem {
 	t.Helper()
 	fs := vfs.NewMem()
 	w := openWAL(t, fs, o)
 	for i := uint64(1); i <= 6; i++ {
-		append1(t, group(t, w, 2), i, i, 1, 100)
-		append1(t, group(t, w, 1), i, i, 1, 100)
+		appendEntries(t, group(t, w, 2), i, i, 1, 100)
+		appendEntries(t, group(t, w, 1), i, i, 1, 100)
 	}
-	for _, f := range more {
+	for _, f := range beforeClose {
 		f(w)
 	}
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
-	spoil(t, fs, w)
+	corrupt(t, fs, w)
 	return fs
 }
 
-func TestADroppedGroupBeginsAnewBehindTheDamage(t *testing.T) {
-	for name, spoil := range map[string]func(t *testing.T, fs *vfs.Mem, w *WAL){
-		"an entry":        func(t *testing.T, fs *vfs.Mem, w *WAL) { at(t, fs, w, 1, 3, recordHead+50) },
-		"a record header": func(t *testing.T, fs *vfs.Mem, w *WAL) { at(t, fs, w, 1, 3, 24) },
-		"a batch record":  func(t *testing.T, fs *vfs.Mem, w *WAL) { at(t, fs, w, 1, 3, -30) },
-		"the first batch": func(t *testing.T, fs *vfs.Mem, w *WAL) { write(t, fs, w.files[0].path, headerBytes+20, "\xa5") },
-		"a file header":   func(t *testing.T, fs *vfs.Mem, w *WAL) { write(t, fs, w.files[0].path, 20, "x") },
+func TestDropRebuildsCorruptGroup(t *testing.T) {
+	for name, corrupt := range map[string]func(t *testing.T, fs *vfs.Mem, w *WAL){
+		"an entry":        func(t *testing.T, fs *vfs.Mem, w *WAL) { corruptRecord(t, fs, w, 1, 3, recordHead+50) },
+		"a record header": func(t *testing.T, fs *vfs.Mem, w *WAL) { corruptRecord(t, fs, w, 1, 3, 24) },
+		"a batch record":  func(t *testing.T, fs *vfs.Mem, w *WAL) { corruptRecord(t, fs, w, 1, 3, -30) },
+		"the first batch": func(t *testing.T, fs *vfs.Mem, w *WAL) { overwriteFile(t, fs, w.files[0].path, headerBytes+20, "\xa5") },
+		"a file header":   func(t *testing.T, fs *vfs.Mem, w *WAL) { overwriteFile(t, fs, w.files[0].path, 20, "x") },
 	} {
 		t.Run(name, func(t *testing.T) {
 			o := walOptions(t)
 			o.FileBytes, o.Known = 16<<10, []uint64{1, 2}
-			fs := spoiled(t, o, spoil)
+			fs := newCorruptWAL(t, o, corrupt)
 			w := openWAL(t, fs, o)
 			if _, err := w.Group(1); !errors.Is(err, ErrDamaged) {
 				t.Fatalf("group 1: %v", err)
 			}
-			_, two := w.Group(2)
+			_, group2Err := w.Group(2)
 			g, err := w.Drop(1)
 			if err != nil {
 				t.Fatal(err)
 			}
-			append1(t, g, 4, 9, 2, 100)
+			appendEntries(t, g, 4, 9, 2, 100)
 			want := contents(t, g)
 			for range 2 {
 				fs = fs.Crash(vfs.LoseAll)
@@ -58,8 +58,8 @@ func TestADroppedGroupBeginsAnewBehindTheDamage(t *testing.T) {
 				if got := contents(t, group(t, w, 1)); !slices.Equal(got, want) {
 					t.Fatalf("group 1 has %v, want %v", got, want)
 				}
-				if _, err := w.Group(2); fmt.Sprint(err) != fmt.Sprint(two) {
-					t.Fatalf("group 2 after the other was dropped: %v, want %v", err, two)
+				if _, err := w.Group(2); fmt.Sprint(err) != fmt.Sprint(group2Err) {
+					t.Fatalf("group 2 after the other was dropped: %v, want %v", err, group2Err)
 				}
 				defer w.Close()
 			}
@@ -69,10 +69,10 @@ func TestADroppedGroupBeginsAnewBehindTheDamage(t *testing.T) {
 
 // The files with the damage are kept until the last group that it concerns has
 // begun anew, and go then.
-func TestDamagedFilesGoWhenNobodyNeedsThem(t *testing.T) {
+func TestCorruptFilesReleasedAfterAllDrops(t *testing.T) {
 	o := walOptions(t)
 	o.Known = []uint64{1, 2, 3}
-	fs := spoiled(t, o, func(t *testing.T, fs *vfs.Mem, w *WAL) { at(t, fs, w, 1, 3, 24) })
+	fs := newCorruptWAL(t, o, func(t *testing.T, fs *vfs.Mem, w *WAL) { corruptRecord(t, fs, w, 1, 3, 24) })
 	w := openWAL(t, fs, o)
 	for gid := uint64(1); gid <= 3; gid++ {
 		if !w.hasUnrepairedCorruption() {
@@ -94,15 +94,15 @@ func TestDamagedFilesGoWhenNobodyNeedsThem(t *testing.T) {
 }
 
 // Damage that comes after a drop is not made up for by it.
-func TestDamageBehindADropCounts(t *testing.T) {
+func TestCorruptionAfterDropIsReported(t *testing.T) {
 	o := walOptions(t)
 	o.FileBytes = 16 << 10
-	fs := spoiled(t, o, func(t *testing.T, fs *vfs.Mem, w *WAL) { at(t, fs, w, 1, 2, 24) }, func(w *WAL) {
+	fs := newCorruptWAL(t, o, func(t *testing.T, fs *vfs.Mem, w *WAL) { corruptRecord(t, fs, w, 1, 2, 24) }, func(w *WAL) {
 		g, err := w.Drop(1)
 		if err != nil {
 			t.Fatal(err)
 		}
-		append1(t, g, 1, 3, 2, 100)
+		appendEntries(t, g, 1, 3, 2, 100)
 	})
 	w := openWAL(t, fs, o)
 	defer w.Close()

@@ -34,8 +34,8 @@ func newFullDisk(ops ...vfs.Op) *fullDisk {
 	return d
 }
 
-// fill appends entries until the disk has refused a few, and returns the next index.
-func fill(t *testing.T, g *GroupLog, next, term uint64) uint64 {
+// fillDisk appends entries until the disk has refused a few, and returns the next index.
+func fillDisk(t *testing.T, g *GroupLog, next, term uint64) uint64 {
 	t.Helper()
 	for failed := 0; failed < 3; {
 		switch err := g.StoreLog(entry(next, term, 200)); {
@@ -52,24 +52,24 @@ func fill(t *testing.T, g *GroupLog, next, term uint64) uint64 {
 
 // An append to a full disk fails, and the log goes on when there is room again:
 // where blocks can be reserved, and where the write itself is refused.
-func TestAFullDiskFailsAppendsAndHeals(t *testing.T) {
+func TestAppendsResumeAfterFullDisk(t *testing.T) {
 	for _, op := range []vfs.Op{vfs.OpAllocate, vfs.OpWrite} {
 		d := newFullDisk(op)
 		w := openWAL(t, d, walOptions(t))
 		g, other := group(t, w, 1), group(t, w, 2)
-		append1(t, other, 1, 3, 1, 100)
+		appendEntries(t, other, 1, 3, 1, 100)
 		d.full.Store(true)
-		next := fill(t, g, 1, 1)
+		next := fillDisk(t, g, 1, 1)
 		d.full.Store(false)
-		append1(t, g, next, next+20, 2, 500)
-		append1(t, other, 4, 6, 2, 100)
+		appendEntries(t, g, next, next+20, 2, 500)
+		appendEntries(t, other, 4, 6, 2, 100)
 		for _, g := range []*GroupLog{g, other} {
 			want := contents(t, g)
-			left := openWAL(t, d.Crash(vfs.LoseAll), walOptions(t))
-			if got := contents(t, group(t, left, g.gid)); !slices.Equal(got, want) {
+			recovered := openWAL(t, d.Crash(vfs.LoseAll), walOptions(t))
+			if got := contents(t, group(t, recovered, g.gid)); !slices.Equal(got, want) {
 				t.Errorf("%s: got %v, want %v", op, got, want)
 			}
-			left.Close()
+			recovered.Close()
 		}
 		if last, _ := g.LastIndex(); last != next+20 {
 			t.Errorf("%s: the log ends at %d", op, last)
@@ -79,13 +79,13 @@ func TestAFullDiskFailsAppendsAndHeals(t *testing.T) {
 }
 
 // What lets files go has room on a full disk, and so has Close.
-func TestAFullDiskLetsTheBeginningOfALogGo(t *testing.T) {
+func TestDeletePrefixOnFullDisk(t *testing.T) {
 	d := newFullDisk(vfs.OpAllocate)
 	w := openWAL(t, d, walOptions(t))
 	g := group(t, w, 1)
-	append1(t, g, 1, 3, 1, 100)
+	appendEntries(t, g, 1, 3, 1, 100)
 	d.full.Store(true)
-	fill(t, group(t, w, 2), 1, 1)
+	fillDisk(t, group(t, w, 2), 1, 1)
 	if err := g.DeleteRange(1, 3); err != nil {
 		t.Fatal(err)
 	}
@@ -104,21 +104,21 @@ func TestAFullDiskLetsTheBeginningOfALogGo(t *testing.T) {
 }
 
 // While a damaged log is not dropped no file goes: that has room, too.
-func TestAFullDiskLetsADamagedLogBeDropped(t *testing.T) {
+func TestDropOnFullDisk(t *testing.T) {
 	d := newFullDisk(vfs.OpAllocate)
 	o := walOptions(t)
 	o.Known, o.FileBytes = []uint64{1, 2}, 64<<10 // the room of a smaller file is for two deletions or so
 	w := openWAL(t, d, o)
-	append1(t, group(t, w, 1), 1, 20, 1, 200)
-	append1(t, group(t, w, 2), 1, 3, 1, 200)
-	at(t, d.Mem, w, 1, 2, recordHead+50)
+	appendEntries(t, group(t, w, 1), 1, 20, 1, 200)
+	appendEntries(t, group(t, w, 2), 1, 3, 1, 200)
+	corruptRecord(t, d.Mem, w, 1, 2, recordHead+50)
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
 	w = openWAL(t, d, o)
 	defer w.Close()
 	d.full.Store(true)
-	next := fill(t, group(t, w, 2), 4, 1)
+	next := fillDisk(t, group(t, w, 2), 4, 1)
 	for group(t, w, 2).StoreLog(entry(next, 1, 0)) == nil {
 		next++
 	}
@@ -136,24 +136,24 @@ func TestAFullDiskLetsADamagedLogBeDropped(t *testing.T) {
 
 // Raft takes the end of a log for replaced that it has had deleted: so what is
 // to replace it has room, whatever others store and delete in between.
-func TestAFullDiskHasRoomForWhatReplacesADeletedEnd(t *testing.T) {
+func TestSuffixReplacementReservedOnFullDisk(t *testing.T) {
 	d := newFullDisk(vfs.OpAllocate)
 	o := walOptions(t)
 	o.FileBytes = 64 << 10
 	w := openWAL(t, d, o)
 	defer w.Close()
-	cut := []*GroupLog{group(t, w, 1), group(t, w, 2)}
-	for _, g := range cut {
-		append1(t, g, 1, 9, 1, 100)
+	truncated := []*GroupLog{group(t, w, 1), group(t, w, 2)}
+	for _, g := range truncated {
+		appendEntries(t, g, 1, 9, 1, 100)
 	}
 	d.full.Store(true)
-	for _, g := range cut {
+	for _, g := range truncated {
 		if err := g.DeleteRange(5, 9); err != nil {
 			t.Fatal(err)
 		}
 	}
 	other := group(t, w, 3)
-	next := fill(t, other, 1, 1)
+	next := fillDisk(t, other, 1, 1)
 	refused := false
 	for i := uint64(1); i < next && !refused; i++ {
 		refused = other.DeleteRange(i, i) != nil
@@ -161,7 +161,7 @@ func TestAFullDiskHasRoomForWhatReplacesADeletedEnd(t *testing.T) {
 	if !refused {
 		t.Errorf("%d deletions have found room that is for others", next)
 	}
-	for _, g := range cut {
+	for _, g := range truncated {
 		if err := g.StoreLog(entry(5, 2, 15<<10)); err != nil {
 			t.Fatal(err)
 		}
@@ -176,7 +176,7 @@ func TestAFullDiskHasRoomForWhatReplacesADeletedEnd(t *testing.T) {
 
 // If that room is not enough the process must end: Raft would go on behind an
 // end that is not there.
-func TestAFullDiskAfterADeletedEndIsFatal(t *testing.T) {
+func TestFailedSuffixReplacementIsFatal(t *testing.T) {
 	for _, op := range []vfs.Op{vfs.OpAllocate, vfs.OpWrite} {
 		d := newFullDisk(op)
 		o := walOptions(t)
@@ -184,7 +184,7 @@ func TestAFullDiskAfterADeletedEndIsFatal(t *testing.T) {
 		o.Fatal = func(error) { fatal++ }
 		w := openWAL(t, d, o)
 		g := group(t, w, 1)
-		append1(t, g, 1, 2, 1, 500)
+		appendEntries(t, g, 1, 2, 1, 500)
 		if err := g.DeleteRange(2, 2); err != nil {
 			t.Fatal(err)
 		}
@@ -205,27 +205,27 @@ func TestAFullDiskAfterADeletedEndIsFatal(t *testing.T) {
 }
 
 // A full disk has the groups in the oldest file asked for a snapshot.
-func TestAFullDiskAsksForSnapshots(t *testing.T) {
+func TestFullDiskRequestsSnapshots(t *testing.T) {
 	d := newFullDisk(vfs.OpAllocate)
 	w := openWAL(t, d, walOptions(t))
 	defer w.Close()
 	g := group(t, w, 1)
-	append1(t, g, 1, 50, 1, 200)
+	appendEntries(t, g, 1, 50, 1, 200)
 	d.full.Store(true)
-	fill(t, g, 51, 1)
+	fillDisk(t, g, 51, 1)
 	<-g.Pinned()
 }
 
 // Entries in the way of an old file are carried to a newer one. A full disk that
 // refuses them is not asked again at once, for ever.
-func TestAFullDiskIsLeftInPeaceByWhatIsCarried(t *testing.T) {
+func TestRewriteBacksOffOnFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const many = 100
+		const maxFailures = 100
 		var full atomic.Bool
 		var refused atomic.Int32
 		d := vfs.NewMem()
 		d.Inject(func(op vfs.Op, name string) error {
-			if op == vfs.OpAllocate && full.Load() && refused.Add(1) <= many { // this test ends in any case
+			if op == vfs.OpAllocate && full.Load() && refused.Add(1) <= maxFailures { // this test ends in any case
 				return &fs.PathError{Op: string(op), Path: name, Err: syscall.ENOSPC}
 			}
 			return nil
@@ -233,10 +233,10 @@ func TestAFullDiskIsLeftInPeaceByWhatIsCarried(t *testing.T) {
 		w := openWAL(t, d, walOptions(t))
 		defer w.Close()
 		idle, busy := group(t, w, 1), group(t, w, 2)
-		append1(t, idle, 1, 1, 1, 100)
-		append1(t, busy, 1, 50, 1, 200)
+		appendEntries(t, idle, 1, 1, 1, 100)
+		appendEntries(t, busy, 1, 50, 1, 200)
 		full.Store(true)
-		next := fill(t, busy, 51, 1)
+		next := fillDisk(t, busy, 51, 1)
 		for busy.StoreLog(entry(next, 1, 1)) == nil { // nothing is left for what is carried
 			next++
 		}
@@ -244,12 +244,12 @@ func TestAFullDiskIsLeftInPeaceByWhatIsCarried(t *testing.T) {
 			t.Fatal(err)
 		}
 		synctest.Wait()
-		if n := refused.Load(); n >= many {
+		if n := refused.Load(); n >= maxFailures {
 			t.Fatal("the disk is asked again and again")
 		}
 		full.Store(false)
 		<-time.After(diskFullInterval)
-		append1(t, busy, next, next+100, 1, 200)
+		appendEntries(t, busy, next, next+100, 1, 200)
 		if err := busy.DeleteRange(next-4, next+90); err != nil {
 			t.Fatal(err)
 		}
@@ -262,8 +262,8 @@ func TestAFullDiskIsLeftInPeaceByWhatIsCarried(t *testing.T) {
 
 // A term that a full disk refuses is stored when there is room again. Raft
 // would panic.
-func TestATermWaitsForRoom(t *testing.T) {
-	b := open(t, t.TempDir()+"/log", Options{})
+func TestTermWriteRetriedOnFullDisk(t *testing.T) {
+	b := openTestBolt(t, t.TempDir()+"/log", Options{})
 	tries := 0
 	err := b.retryWhileDiskFull("store CurrentTerm", func() error {
 		if tries++; tries < 2 {
@@ -277,9 +277,9 @@ func TestATermWaitsForRoom(t *testing.T) {
 }
 
 // Only a write that was refused may be tried again, not an fsync.
-func TestAFullDiskIsFatalInAnFsync(t *testing.T) {
+func TestFullDiskInFsyncIsFatal(t *testing.T) {
 	fatal := 0
-	b := open(t, t.TempDir()+"/log", Options{Fatal: func(error) { fatal++ }})
+	b := openTestBolt(t, t.TempDir()+"/log", Options{Fatal: func(error) { fatal++ }})
 	for _, c := range []struct {
 		err  error
 		want int
@@ -292,12 +292,12 @@ func TestAFullDiskIsFatalInAnFsync(t *testing.T) {
 }
 
 // A deletion whose write was refused has changed nothing, and can be repeated.
-func TestARefusedDeletionCanBeRepeated(t *testing.T) {
+func TestDeleteRetryAfterFullDisk(t *testing.T) {
 	for _, c := range []struct{ first, last uint64 }{{1, 4}, {7, 9}, {1, 9}} {
 		d := newFullDisk(vfs.OpWrite)
 		w := openWAL(t, d, walOptions(t))
 		g := group(t, w, 1)
-		append1(t, g, 1, 9, 1, 100)
+		appendEntries(t, g, 1, 9, 1, 100)
 		d.full.Store(true)
 		if err := g.DeleteRange(c.first, c.last); !errors.Is(err, syscall.ENOSPC) {
 			t.Fatal(err)
@@ -317,11 +317,11 @@ func TestARefusedDeletionCanBeRepeated(t *testing.T) {
 // The write that begins a file may be refused, or never come: until it is
 // durable the file before stays, whatever it holds, or a log that was drained
 // would look like one that has never been.
-func TestTheLastFileStaysUntilTheNextIsWrittenTo(t *testing.T) {
+func TestLastFileKeptUntilSuccessorWritten(t *testing.T) {
 	d := newFullDisk(vfs.OpWrite)
 	w := openWAL(t, d, walOptions(t))
 	g := group(t, w, 1)
-	append1(t, g, 1, 3, 1, 100)
+	appendEntries(t, g, 1, 3, 1, 100)
 	if err := g.DeleteRange(1, 3); err != nil {
 		t.Fatal(err)
 	}
@@ -334,11 +334,11 @@ func TestTheLastFileStaysUntilTheNextIsWrittenTo(t *testing.T) {
 	if more, err := w.recycler.cleanOldest(); more || err != nil {
 		t.Errorf("a file went: %v, %v", more, err)
 	}
-	left := openWAL(t, d.Crash(vfs.LoseNothing), walOptions(t))
-	if left.Fresh() {
+	recovered := openWAL(t, d.Crash(vfs.LoseNothing), walOptions(t))
+	if recovered.Fresh() {
 		t.Error("after a crash nothing tells that there was a log")
 	}
-	left.Close()
+	recovered.Close()
 	d.full.Store(true)
 	w.batch = nil
 	if err := w.write(w.appendBatch(nil)); !errors.Is(err, syscall.ENOSPC) {

@@ -10,8 +10,8 @@ import (
 	"warren/storage/vfs"
 )
 
-// spareFiles are the spare files on a disk.
-func spareFiles(t *testing.T, fs *vfs.Mem) (n int) {
+// countSpareFiles are the spare files on a disk.
+func countSpareFiles(t *testing.T, fs *vfs.Mem) (n int) {
 	t.Helper()
 	names, err := fs.List("/wal")
 	if err != nil {
@@ -25,14 +25,14 @@ func spareFiles(t *testing.T, fs *vfs.Mem) (n int) {
 	return n
 }
 
-func TestALogKeepsItsSpareFilesUntilItRests(t *testing.T) {
+func TestSpareFilesKeptUntilIdle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := vfs.NewMem()
 		w := openWAL(t, fs, walOptions(t))
 		g := group(t, w, 1)
 		next := uint64(1)
 		burst := func() { // several files, which the deletion makes spare ones
-			append1(t, g, next, next+99, 1, 200)
+			appendEntries(t, g, next, next+99, 1, 200)
 			if err := g.DeleteRange(next, next+99); err != nil {
 				t.Fatal(err)
 			}
@@ -42,12 +42,12 @@ func TestALogKeepsItsSpareFilesUntilItRests(t *testing.T) {
 		for range 5 {
 			burst()
 			<-time.After(idleInterval * 2 / 3)
-			if n := spareFiles(t, fs); n < sparesMax-1 { // one of them may be ready to be written to
+			if n := countSpareFiles(t, fs); n < sparesMax-1 { // one of them may be ready to be written to
 				t.Fatalf("%d spare files between two bursts", n)
 			}
 		}
 		<-time.After(3 * idleInterval)
-		if n := spareFiles(t, fs); n != idleSpares {
+		if n := countSpareFiles(t, fs); n != idleSpares {
 			t.Errorf("%d spare files at rest", n)
 		}
 		burst()
@@ -67,13 +67,13 @@ func TestALogKeepsItsSpareFilesUntilItRests(t *testing.T) {
 
 // Files go in order: a group that has been idle for long keeps what others have
 // written and deleted since.
-func TestALogThatRestsCarriesWhatIsInTheWayOfOldFiles(t *testing.T) {
+func TestIdleCompactionReleasesFiles(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := vfs.NewMem()
 		w := openWAL(t, fs, walOptions(t))
 		idle, busy := group(t, w, 1), group(t, w, 2)
-		append1(t, idle, 1, 20, 1, 200)
-		append1(t, busy, 1, 300, 1, 200)
+		appendEntries(t, idle, 1, 20, 1, 200)
+		appendEntries(t, busy, 1, 300, 1, 200)
 		if err := busy.DeleteRange(1, 290); err != nil {
 			t.Fatal(err)
 		}
@@ -91,13 +91,13 @@ func TestALogThatRestsCarriesWhatIsInTheWayOfOldFiles(t *testing.T) {
 		if len(want[0]) != 20 || len(want[1]) != 10 {
 			t.Errorf("the logs have %d and %d entries", len(want[0]), len(want[1]))
 		}
-		left := openWAL(t, fs.Crash(vfs.LoseAll), walOptions(t))
-		for i, g := range []*GroupLog{group(t, left, 1), group(t, left, 2)} {
+		recovered := openWAL(t, fs.Crash(vfs.LoseAll), walOptions(t))
+		for i, g := range []*GroupLog{group(t, recovered, 1), group(t, recovered, 2)} {
 			if got := contents(t, g); !slices.Equal(got, want[i]) {
 				t.Errorf("after a crash: %v, want %v", got, want[i])
 			}
 		}
-		for _, w := range []*WAL{w, left} {
+		for _, w := range []*WAL{w, recovered} {
 			if err := w.Close(); err != nil {
 				t.Fatal(err)
 			}
@@ -106,21 +106,21 @@ func TestALogThatRestsCarriesWhatIsInTheWayOfOldFiles(t *testing.T) {
 }
 
 // What is needed moves once, however it is spread: a log that rests comes to rest.
-func TestALogThatRestsDoesNotGoOnCarrying(t *testing.T) {
+func TestIdleCompactionTerminates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := openWAL(t, vfs.NewMem(), walOptions(t))
 		g := group(t, w, 1)
 		for i := uint64(1); i <= 12; i++ { // each in a file of its own, and most of that is empty
-			append1(t, g, i, i, 1, 2100)
+			appendEntries(t, g, i, i, 1, 2100)
 		}
 		<-time.After(20 * idleInterval)
-		carried := w.Stats().Carried
-		if carried > 24 {
-			t.Errorf("%d of 12 entries were carried", carried)
+		rewritten := w.Stats().Carried
+		if rewritten > 24 {
+			t.Errorf("%d of 12 entries were carried", rewritten)
 		}
 		<-time.After(20 * idleInterval)
-		if again := w.Stats().Carried; again != carried {
-			t.Errorf("%d entries were carried, and then %d", carried, again)
+		if again := w.Stats().Carried; again != rewritten {
+			t.Errorf("%d entries were carried, and then %d", rewritten, again)
 		}
 		if err := w.Close(); err != nil {
 			t.Fatal(err)

@@ -13,41 +13,41 @@ import (
 	"warren/storage/vfs"
 )
 
-// bypassing is a file system that counts the writes which could not go past the cache. If it
+// directIOFS is a file system that counts the writes which could not go past the cache. If it
 // is stale, reads give zeros until the cache is dropped.
-type bypassing struct {
+type directIOFS struct {
 	*vfs.Mem
 	cached atomic.Int32
 	stale  atomic.Bool
 }
 
-type bypassingFile struct {
+type directIOFile struct {
 	vfs.File
-	fs     *bypassing
+	fs     *directIOFS
 	bypass bool
 }
 
-func (b *bypassing) Create(name string) (vfs.File, error) {
+func (b *directIOFS) Create(name string) (vfs.File, error) {
 	f, err := b.Mem.Create(name)
-	return &bypassingFile{File: f, fs: b}, err
+	return &directIOFile{File: f, fs: b}, err
 }
 
-func (b *bypassing) Edit(name string) (vfs.File, error) {
+func (b *directIOFS) Edit(name string) (vfs.File, error) {
 	f, err := b.Mem.Edit(name)
-	return &bypassingFile{File: f, fs: b}, err
+	return &directIOFile{File: f, fs: b}, err
 }
 
-func (f *bypassingFile) BypassCache() { f.bypass = true }
+func (f *directIOFile) BypassCache() { f.bypass = true }
 
-func (f *bypassingFile) WriteAt(b []byte, off int64) (int, error) {
-	whole := (uintptr(unsafe.Pointer(&b[0]))|uintptr(len(b))|uintptr(off))%vfs.PageBytes == 0
-	if len(b) != headerBytes && !(whole && f.bypass) {
+func (f *directIOFile) WriteAt(b []byte, off int64) (int, error) {
+	aligned := (uintptr(unsafe.Pointer(&b[0]))|uintptr(len(b))|uintptr(off))%vfs.PageBytes == 0
+	if len(b) != headerBytes && !(aligned && f.bypass) {
 		f.fs.cached.Add(1)
 	}
 	return f.File.WriteAt(b, off)
 }
 
-func (f *bypassingFile) ReadAt(b []byte, off int64) (int, error) {
+func (f *directIOFile) ReadAt(b []byte, off int64) (int, error) {
 	if f.fs.stale.Load() {
 		clear(b)
 		return len(b), nil
@@ -55,18 +55,18 @@ func (f *bypassingFile) ReadAt(b []byte, off int64) (int, error) {
 	return f.File.ReadAt(b, off)
 }
 
-func (f *bypassingFile) DropCache() error {
+func (f *directIOFile) DropCache() error {
 	f.fs.stale.Store(false)
 	return nil
 }
 
-// sizeOf is that of an entry's data: below and above a page, and more than the memory of the write before.
-func sizeOf(index uint64) int { return int(index*index*37) % (5 * vfs.PageBytes) }
+// dataSize is that of an entry's data: below and above a page, and more than the memory of the write before.
+func dataSize(index uint64) int { return int(index*index*37) % (5 * vfs.PageBytes) }
 
-func TestEveryWriteIsWholePagesPastTheCache(t *testing.T) {
+func TestAllWritesUseDirectIO(t *testing.T) {
 	o := walOptions(t)
 	o.FileBytes = 64 * vfs.PageBytes
-	fs := &bypassing{Mem: vfs.NewMem()}
+	fs := &directIOFS{Mem: vfs.NewMem()}
 	for range 2 { // the second run uses files of the first one again
 		w := openWAL(t, fs, o)
 		fs.cached.Store(0) // recovery has written its last bytes once more
@@ -76,7 +76,7 @@ func TestEveryWriteIsWholePagesPastTheCache(t *testing.T) {
 		}
 		eventually(t, func() bool { return files == 1 || w.Stats().Files < files })
 		for i := uint64(1); i <= 200; i++ {
-			append1(t, g, i, i, 1, sizeOf(i))
+			appendEntries(t, g, i, i, 1, dataSize(i))
 		}
 		if err := w.Close(); err != nil {
 			t.Fatal(err)
@@ -87,7 +87,7 @@ func TestEveryWriteIsWholePagesPastTheCache(t *testing.T) {
 	}
 }
 
-func TestAWriteKeepsWhatWasInItsFirstPage(t *testing.T) {
+func TestWritePreservesPartialPage(t *testing.T) {
 	o := walOptions(t)
 	o.FileBytes = 4 * pageBufferBytesMax
 	o.HungAfter = 5 * time.Minute // the disk in memory copies large files, which takes seconds under the race detector
@@ -96,7 +96,7 @@ func TestAWriteKeepsWhatWasInItsFirstPage(t *testing.T) {
 	defer w.Close()
 	g := group(t, w, 1)
 	for i, size := range []int{10, 5000, 10, pageBufferBytesMax + 1, 10, 10} { // its memory grows, and is let go of
-		append1(t, g, uint64(i+1), uint64(i+1), 1, size)
+		appendEntries(t, g, uint64(i+1), uint64(i+1), 1, size)
 	}
 	after := openWAL(t, fs.Crash(vfs.LoseAll), o)
 	defer after.Close()
@@ -105,21 +105,21 @@ func TestAWriteKeepsWhatWasInItsFirstPage(t *testing.T) {
 	}
 }
 
-func TestAStalePageInTheCacheIsNoDamage(t *testing.T) {
+func TestStaleCachedPageIsNotCorruption(t *testing.T) {
 	o := walOptions(t)
 	o.CacheBytes = -1
-	fs := &bypassing{Mem: vfs.NewMem()}
+	fs := &directIOFS{Mem: vfs.NewMem()}
 	w := openWAL(t, fs, o)
 	defer w.Close()
 	g := group(t, w, 1)
-	append1(t, g, 1, 1, 1, 100)
+	appendEntries(t, g, 1, 1, 1, 100)
 	for name, get := range map[string]func(uint64, *raft.Log) error{"GetLog": g.GetLog, "GetHead": g.GetHead} {
 		fs.stale.Store(true)
 		if err := get(1, new(raft.Log)); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	next := &bypassing{Mem: fs.Crash(vfs.LoseAll)}
+	next := &directIOFS{Mem: fs.Crash(vfs.LoseAll)}
 	next.stale.Store(true)
 	after := openWAL(t, next, o)
 	defer after.Close()
@@ -129,7 +129,7 @@ func TestAStalePageInTheCacheIsNoDamage(t *testing.T) {
 }
 
 // Reads go through the cache, and read ahead into what is written meanwhile.
-func TestTheNewestEntryCanBeReadFromARealDiskWhileMoreAreWritten(t *testing.T) {
+func TestReadDuringDirectWritesOnRealDisk(t *testing.T) {
 	o := walOptions(t)
 	o.FileBytes, o.CacheBytes = 1<<20, -1
 	w, err := OpenWAL(vfs.OS{}, t.TempDir(), o)
@@ -139,19 +139,19 @@ func TestTheNewestEntryCanBeReadFromARealDiskWhileMoreAreWritten(t *testing.T) {
 	defer w.Close()
 	const entries = 200
 	g, stored := group(t, w, 1), make(chan uint64, entries)
-	var reading sync.WaitGroup
-	defer reading.Wait()
+	var wg sync.WaitGroup
+	defer wg.Wait()
 	defer close(stored)
-	reading.Go(func() {
+	wg.Go(func() {
 		for i := range stored {
 			var l raft.Log
-			if err := g.GetLog(i, &l); err != nil || !bytes.Equal(l.Data, entry(i, 1, sizeOf(i)).Data) {
+			if err := g.GetLog(i, &l); err != nil || !bytes.Equal(l.Data, entry(i, 1, dataSize(i)).Data) {
 				t.Errorf("entry %d is not what was stored: %v", i, err)
 			}
 		}
 	})
 	for i := uint64(1); i <= entries; i++ {
-		append1(t, g, i, i, 1, sizeOf(i))
+		appendEntries(t, g, i, i, 1, dataSize(i))
 		stored <- i
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestReachCountsTheDataBetweenTwoEntries(t *testing.T) {
+func TestLastIndexWithin(t *testing.T) {
 	g := &GroupLog{first: 5}
 	for _, size := range []uint32{0, 10, 0, 10, 10, 30} { // 5 to 10
 		g.refs = append(g.refs, ref{size: size})
@@ -37,7 +37,7 @@ func TestReachCountsTheDataBetweenTwoEntries(t *testing.T) {
 	}
 }
 
-func TestNewestCountsTheRoomOfTheNewestEntries(t *testing.T) {
+func TestCountNewestWithin(t *testing.T) {
 	g := &GroupLog{first: 5}
 	for _, size := range []uint32{1, 100, 0, 8, 30} { // 5 to 9
 		g.refs = append(g.refs, ref{size: size})
@@ -45,7 +45,7 @@ func TestNewestCountsTheRoomOfTheNewestEntries(t *testing.T) {
 	last := g.refs[4].diskSize()
 	for _, c := range []struct {
 		bytes int64
-		most  int
+		limit int
 		want  uint64
 	}{
 		{0, 9, 0},
@@ -55,8 +55,8 @@ func TestNewestCountsTheRoomOfTheNewestEntries(t *testing.T) {
 		{math.MaxInt64, 9, 5},
 		{math.MaxInt64, 3, 3},
 	} {
-		if got := g.Newest(c.bytes, c.most); got != c.want {
-			t.Errorf("%d bytes, %d at most: %d, want %d", c.bytes, c.most, got, c.want)
+		if got := g.Newest(c.bytes, c.limit); got != c.want {
+			t.Errorf("%d bytes, %d at most: %d, want %d", c.bytes, c.limit, got, c.want)
 		}
 	}
 }

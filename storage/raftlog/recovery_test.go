@@ -8,7 +8,7 @@ import (
 
 // The end of a file is looked for in pieces, and a batch record may begin at any
 // multiple of 8 in them.
-func TestABatchRecordIsFoundWhereverItBegins(t *testing.T) {
+func TestFindBatchesAtAnyOffset(t *testing.T) {
 	const size, seed = 2*readAheadBytes + 4<<10, 7
 	const old = 2 << 10 // where an earlier life of the file had one
 	for name, fs := range map[string]vfs.FS{"in memory": vfs.NewMem(), "on disk": vfs.OS{}} {

@@ -9,8 +9,8 @@ import (
 	"warren/storage/vfs"
 )
 
-// occupy takes all free space of a disk, as another program may.
-func occupy(t *testing.T, dir string) {
+// exhaustDisk takes all free space of a disk, as another program may.
+func exhaustDisk(t *testing.T, dir string) {
 	t.Helper()
 	f, err := os.CreateTemp(dir, "other")
 	if err != nil {
@@ -25,8 +25,8 @@ func occupy(t *testing.T, dir string) {
 	}
 }
 
-func TestAWALOpensOnAFullDiskAgainAndAgain(t *testing.T) {
-	onASmallDisk(t, func(dir string) {
+func TestWALReopensOnFullDisk(t *testing.T) {
+	runOnSmallDisk(t, func(dir string) {
 		o := walOptions(t)
 		o.FileBytes = 2 << 20
 		var want []string
@@ -39,18 +39,18 @@ func TestAWALOpensOnAFullDiskAgainAndAgain(t *testing.T) {
 			if got := contents(t, g); !slices.Equal(got, want) {
 				t.Fatalf("start %d: got %v, want %v", round, got, want)
 			}
-			append1(t, g, 10*round+1, 10*round+10, 1, 100)
+			appendEntries(t, g, 10*round+1, 10*round+10, 1, 100)
 			want = contents(t, g)
 			if err := w.Close(); err != nil {
 				t.Fatal(err)
 			}
-			occupy(t, dir)
+			exhaustDisk(t, dir)
 		}
 	})
 }
 
-func TestAWALLeavesRoomForTheNodesOtherFiles(t *testing.T) {
-	onASmallDisk(t, func(dir string) {
+func TestWALLeavesDiskHeadroom(t *testing.T) {
+	runOnSmallDisk(t, func(dir string) {
 		o := walOptions(t)
 		o.FileBytes = 8 << 20 // all of the disk
 		w, err := OpenWAL(vfs.OS{}, filepath.Join(dir, "wal"), o)

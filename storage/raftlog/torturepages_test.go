@@ -20,14 +20,14 @@ import (
 	"warren/storage/vfs"
 )
 
-// shelf is who owns the tortured messages.
-type shelf struct {
+// testOwner is who owns the tortured messages.
+type testOwner struct {
 	sync.Mutex
 	arrived chan struct{} // cap 1
 }
 
 // Arrived is segment.Owner's.
-func (s *shelf) Arrived(uint64) {
+func (s *testOwner) Arrived(uint64) {
 	select {
 	case s.arrived <- struct{}{}:
 	default:
@@ -35,59 +35,59 @@ func (s *shelf) Arrived(uint64) {
 }
 
 // Damaged is segment.Owner's.
-func (s *shelf) Damaged(err error) { panic(err) }
+func (s *testOwner) Damaged(err error) { panic(err) }
 
-// pageForEver puts messages into a store that pages most of them out, and takes
+// runPagingLoop puts messages into a store that pages most of them out, and takes
 // them again in their order; now and then it takes a snapshot that links their files,
 // and it goes on with the newest one of the process before. Files that another
 // process has left must not be in its way, whatever is in them.
-func pageForEver(fs vfs.FS, dir string) {
+func runPagingLoop(fs vfs.FS, dir string) {
 	p := segment.NewPager(fs, 256<<10, 1<<30, segment.Sense{Weigh: func([]byte) uint32 { return 0 }}, slog.New(slog.DiscardHandler))
 	f, err := p.Folder(filepath.Join(dir, "segments"))
 	if err != nil {
 		panic(err)
 	}
-	own := &shelf{arrived: make(chan struct{}, 1)}
+	owner := &testOwner{arrived: make(chan struct{}, 1)}
 	snapshots, err := snapshot.Open(fs, filepath.Join(dir, pagedSnapshots), 2, slog.New(slog.DiscardHandler))
 	if err != nil {
 		panic(err)
 	}
-	s, oldest, next, err := restorePaged(snapshots, f, own)
+	s, oldest, next, err := restorePaged(snapshots, f, owner)
 	if err != nil {
 		panic(err)
 	}
 	r := rand.New(rand.NewPCG(uint64(time.Now().UnixNano()), 1))
 	for {
 		if r.IntN(4) == 0 {
-			own.Lock()
+			owner.Lock()
 			v := s.View()
-			own.Unlock()
-			if err := snapPaged(snapshots, v, oldest, next); err != nil {
+			owner.Unlock()
+			if err := snapshotPaged(snapshots, v, oldest, next); err != nil {
 				panic(err)
 			}
 			v.Release()
 		}
-		own.Lock()
+		owner.Lock()
 		for range r.IntN(400) {
-			s.Put(1, next, 0, 0, 0, torturedBody(next))
+			s.Put(1, next, 0, 0, 0, tortureBody(next))
 			next++
 		}
-		own.Unlock()
+		owner.Unlock()
 		f.Ease()
 		for range min(r.Uint64N(400), next-oldest) {
-			own.Lock()
+			owner.Lock()
 			for !s.Here(1, oldest) {
-				own.Unlock()
-				<-own.arrived
-				own.Lock()
+				owner.Unlock()
+				<-owner.arrived
+				owner.Lock()
 			}
 			rec, ok := s.Get(1, oldest)
-			if !ok || !bytes.Equal(rec.Body, torturedBody(oldest)) {
+			if !ok || !bytes.Equal(rec.Body, tortureBody(oldest)) {
 				panic(fmt.Sprintf("message %d has %d bytes", oldest, len(rec.Body)))
 			}
 			s.Drop(1, oldest, oldest)
 			oldest++
-			own.Unlock()
+			owner.Unlock()
 		}
 	}
 }
@@ -95,9 +95,9 @@ func pageForEver(fs vfs.FS, dir string) {
 // pagedSnapshots is the folder of the snapshots that link segments.
 const pagedSnapshots = "paged/snapshots"
 
-// snapPaged takes a snapshot of messages oldest up to before next, which is its
+// snapshotPaged takes a snapshot of messages oldest up to before next, which is its
 // index.
-func snapPaged(to *snapshot.Store, v *segment.View, oldest, next uint64) error {
+func snapshotPaged(to *snapshot.Store, v *segment.View, oldest, next uint64) error {
 	k, err := to.Create(raft.SnapshotVersionMax, next, 1, raft.Configuration{}, 1, nil)
 	if err == nil {
 		err = v.Save()
@@ -117,10 +117,10 @@ func snapPaged(to *snapshot.Store, v *segment.View, oldest, next uint64) error {
 }
 
 // restorePaged restores the newest snapshot, or begins an empty store.
-func restorePaged(from *snapshot.Store, f *segment.Folder, own segment.Owner) (s *segment.Store, oldest, next uint64, err error) {
+func restorePaged(from *snapshot.Store, f *segment.Folder, owner segment.Owner) (s *segment.Store, oldest, next uint64, err error) {
 	list, err := from.List()
 	if err != nil || len(list) == 0 {
-		return f.NewStore(own), 1, 1, err
+		return f.NewStore(owner), 1, 1, err
 	}
 	r, err := from.LocalOpen(list[0].ID)
 	if err != nil {
@@ -131,7 +131,7 @@ func restorePaged(from *snapshot.Store, f *segment.Folder, own segment.Owner) (s
 	if err != nil {
 		return nil, 0, 0, err
 	}
-	s, err = f.Restore(own, b[8:], r.Folder())
+	s, err = f.Restore(owner, b[8:], r.Folder())
 	return s, binary.LittleEndian.Uint64(b), list[0].Index, err
 }
 
@@ -139,27 +139,27 @@ func restorePaged(from *snapshot.Store, f *segment.Folder, own segment.Owner) (s
 // nothing else.
 func wantPaged(t *testing.T, dir string) {
 	t.Helper()
-	quiet := slog.New(slog.DiscardHandler)
+	logger := slog.New(slog.DiscardHandler)
 	if err := os.MkdirAll(filepath.Join(dir, filepath.Dir(pagedSnapshots)), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	p := segment.NewPager(vfs.OS{}, 64<<20, 1<<30, segment.Sense{Weigh: func([]byte) uint32 { return 0 }}, quiet)
+	p := segment.NewPager(vfs.OS{}, 64<<20, 1<<30, segment.Sense{Weigh: func([]byte) uint32 { return 0 }}, logger)
 	defer p.Close()
 	f, err := p.Folder(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
-	snapshots, err := snapshot.Open(vfs.OS{}, filepath.Join(dir, pagedSnapshots), 2, quiet)
+	snapshots, err := snapshot.Open(vfs.OS{}, filepath.Join(dir, pagedSnapshots), 2, logger)
 	if err != nil {
 		t.Fatal(err)
 	}
-	own := &shelf{arrived: make(chan struct{}, 1)}
-	s, oldest, next, err := restorePaged(snapshots, f, own)
+	owner := &testOwner{arrived: make(chan struct{}, 1)}
+	s, oldest, next, err := restorePaged(snapshots, f, owner)
 	if err != nil {
 		t.Fatal(err)
 	}
-	own.Lock()
-	defer own.Unlock()
+	owner.Lock()
+	defer owner.Unlock()
 	at := oldest
 	s.Live(func(_, first, last uint64) bool {
 		if first < at || first > at && at > oldest || last >= next {
@@ -173,11 +173,11 @@ func wantPaged(t *testing.T, dir string) {
 	}
 	for seq := oldest; seq < next; seq++ {
 		for !s.Here(1, seq) {
-			own.Unlock()
-			<-own.arrived
-			own.Lock()
+			owner.Unlock()
+			<-owner.arrived
+			owner.Lock()
 		}
-		if rec, ok := s.Get(1, seq); !ok || !bytes.Equal(rec.Body, torturedBody(seq)) {
+		if rec, ok := s.Get(1, seq); !ok || !bytes.Equal(rec.Body, tortureBody(seq)) {
 			t.Fatalf("message %d has %d bytes", seq, len(rec.Body))
 		}
 	}
@@ -185,4 +185,4 @@ func wantPaged(t *testing.T, dir string) {
 	f.Close()
 }
 
-func torturedBody(seq uint64) []byte { return tortured(99, seq, 0).Data }
+func tortureBody(seq uint64) []byte { return tortureEntry(99, seq, 0).Data }

@@ -16,10 +16,10 @@ import (
 // killed at random moments.
 
 const (
-	// votedBehind is how many entries stay in a tortured Bolt, and votedEvery how
+	// voteEntriesKept is how many entries stay in a tortured Bolt, and voteCompactEvery how
 	// often the others go, in steps.
-	votedBehind = 50
-	votedEvery  = 7
+	voteEntriesKept  = 50
+	voteCompactEvery = 7
 )
 
 // candidate is whom a group votes for in a term; the length of the name changes
@@ -28,50 +28,50 @@ func candidate(gid, term uint64) string { return fmt.Sprintf("%0*d-%d", term%300
 
 func boltPath(dir string, gid uint64) string { return filepath.Join(dir, fmt.Sprint("bolt", gid)) }
 
-// voteForEver stores an entry, its term and a vote in that, and the same again
+// runVoteLoop stores an entry, its term and a vote in that, and the same again
 // with the next one. Now and then the oldest entries go.
-func voteForEver(dir string, gid uint64) {
+func runVoteLoop(dir string, gid uint64) {
 	b, err := OpenBolt(boltPath(dir, gid), Options{Log: slog.New(slog.DiscardHandler), Fatal: func(err error) { panic(err) }, CacheBytes: -1})
 	if err != nil {
 		panic(err)
 	}
 	last, err := b.LastIndex()
 	for term := last + 1; err == nil; term++ {
-		say("vote %d %d", gid, term)
-		err = errors.Join(b.StoreLog(tortured(gid, term, term)), b.SetUint64(raftKeys[0], term),
+		reportToParent("vote %d %d", gid, term)
+		err = errors.Join(b.StoreLog(tortureEntry(gid, term, term)), b.SetUint64(raftKeys[0], term),
 			b.SetUint64(raftKeys[1], term), b.Set(raftKeys[2], []byte(candidate(gid, term))))
-		if err == nil && term%votedEvery == 0 && term > votedBehind {
-			err = b.DeleteRange(0, term-votedBehind)
+		if err == nil && term%voteCompactEvery == 0 && term > voteEntriesKept {
+			err = b.DeleteRange(0, term-voteEntriesKept)
 		}
 		if err == nil {
-			say("voted %d", gid)
+			reportToParent("voted %d", gid)
 		}
 	}
 	panic(err)
 }
 
-// torturedVote is what is known of a group's Bolt. A step writes its term to the
+// voteModel is what is known of a group's Bolt. A step writes its term to the
 // entries, the term, the term of the vote and the vote, in this order.
-type torturedVote struct {
-	sure   [4]uint64 // each of them, as it was answered for or found
-	first  uint64    // entries before it have gone
-	asking uint64    // the term that was asked for last
+type voteModel struct {
+	acked   [4]uint64 // each of them, as it was answered for or found
+	first   uint64    // entries before it have gone
+	pending uint64    // the term that was asked for last
 }
 
-// answered says that the last step is done.
-func (v *torturedVote) answered() {
-	for i := range v.sure {
-		v.sure[i] = v.asking
+// markAcked says that the last step is done.
+func (v *voteModel) markAcked() {
+	for i := range v.acked {
+		v.acked[i] = v.pending
 	}
-	if v.asking%votedEvery == 0 && v.asking > votedBehind {
-		v.first = v.asking - votedBehind + 1
+	if v.pending%voteCompactEvery == 0 && v.pending > voteEntriesKept {
+		v.first = v.pending - voteEntriesKept + 1
 	}
 }
 
 // compare reads a group's Bolt, which becomes what is known.
-func (v *torturedVote) compare(t *testing.T, dir string, gid uint64) {
+func (v *voteModel) compare(t *testing.T, dir string, gid uint64) {
 	t.Helper()
-	b, err := OpenBolt(boltPath(dir, gid), quiet(t))
+	b, err := OpenBolt(boltPath(dir, gid), uncachedBoltOptions(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -80,26 +80,26 @@ func (v *torturedVote) compare(t *testing.T, dir string, gid uint64) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	found := [4]uint64{last, boltNumber(t, b, raftKeys[0]), boltNumber(t, b, raftKeys[1]), v.sure[3]}
+	found := [4]uint64{last, boltNumber(t, b, raftKeys[0]), boltNumber(t, b, raftKeys[1]), v.acked[3]}
 	name, _ := b.Get(raftKeys[2])
-	if v.asking > v.sure[3] && string(name) == candidate(gid, v.asking) {
-		found[3] = v.asking
+	if v.pending > v.acked[3] && string(name) == candidate(gid, v.pending) {
+		found[3] = v.pending
 	}
 	ok := found[3] == 0 && len(name) == 0 || string(name) == candidate(gid, found[3])
 	for i, got := range found {
-		ok = ok && (got == v.sure[i] || got == v.asking && (i == 0 || found[i-1] == v.asking))
+		ok = ok && (got == v.acked[i] || got == v.pending && (i == 0 || found[i-1] == v.pending))
 	}
-	if reach := max(last, votedBehind) - votedBehind + 1; !ok || first < v.first || last > 0 && first > reach {
+	if maxFirst := max(last, voteEntriesKept) - voteEntriesKept + 1; !ok || first < v.first || last > 0 && first > maxFirst {
 		t.Fatalf("group %d has %d..%d, the term %d, and in %d a vote for %.20q; answered for were %v from %d on, asked for %d",
-			gid, first, last, found[1], found[2], name, v.sure, v.first, v.asking)
+			gid, first, last, found[1], found[2], name, v.acked, v.first, v.pending)
 	}
 	for i := first; i <= last && last > 0; i++ {
 		var l raft.Log
-		if err := b.GetLog(i, &l); err != nil || l.Term != i || sum(&l) != sum(tortured(gid, i, i)) {
+		if err := b.GetLog(i, &l); err != nil || l.Term != i || dataHash(&l) != dataHash(tortureEntry(gid, i, i)) {
 			t.Fatalf("group %d, entry %d: term %d, %v", gid, i, l.Term, err)
 		}
 	}
-	v.sure, v.first, v.asking = found, first, last
+	v.acked, v.first, v.pending = found, first, last
 }
 
 // boltNumber reads a number, 0 if there is none.

@@ -7,23 +7,23 @@ import (
 	"warren/storage/vfs"
 )
 
-func TestOnlyGroupsWithEntriesInAnOldFileHearThatTheyHaveAged(t *testing.T) {
+func TestAgedSignaledOnlyForGroupsInOldFile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := openWAL(t, vfs.NewMem(), walOptions(t))
 		defer w.Close()
-		old, young := group(t, w, 1), group(t, w, 2)
-		append1(t, old, 1, 10, 1, 200)
+		old, recent := group(t, w, 1), group(t, w, 2)
+		appendEntries(t, old, 1, 10, 1, 200)
 		for i := uint64(1); w.Stats().Files <= recentFiles; i++ {
 			if synctest.Wait(); len(old.Aged()) > 0 {
 				t.Fatalf("it hears of it with %d files", w.Stats().Files)
 			}
-			append1(t, young, i, i, 1, 1500)
+			appendEntries(t, recent, i, i, 1, 1500)
 		}
 		synctest.Wait()
-		if len(old.Aged()) != 1 || len(young.Aged()) != 0 {
-			t.Errorf("the old one has heard of it %d times, the young one %d times", len(old.Aged()), len(young.Aged()))
+		if len(old.Aged()) != 1 || len(recent.Aged()) != 0 {
+			t.Errorf("the old one has heard of it %d times, the young one %d times", len(old.Aged()), len(recent.Aged()))
 		}
-		append1(t, old, 11, 12, 1, 200)
+		appendEntries(t, old, 11, 12, 1, 200)
 		if n, before := old.Young(), old.BytesBefore(2); n != 2 || before != 10*old.FileBytes()/12 {
 			t.Errorf("%d entries are young, and %d of %d bytes are before them", n, before, old.FileBytes())
 		}

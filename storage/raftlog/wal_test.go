@@ -67,7 +67,7 @@ func describe(l *raft.Log) string {
 	return fmt.Sprintf("%d:%d:%d:%d:%s", l.Index, l.Term, l.Type, len(l.Data), l.Extensions)
 }
 
-func append1(t testing.TB, g *GroupLog, first, last, term uint64, n int) {
+func appendEntries(t testing.TB, g *GroupLog, first, last, term uint64, n int) {
 	t.Helper()
 	for i := first; i <= last; i++ {
 		if err := g.StoreLog(entry(i, term, n)); err != nil {
@@ -76,12 +76,12 @@ func append1(t testing.TB, g *GroupLog, first, last, term uint64, n int) {
 	}
 }
 
-func TestWhatIsStoredIsThereAfterAReopen(t *testing.T) {
+func TestWALEntriesSurviveReopen(t *testing.T) {
 	fs := vfs.NewMem()
 	w := openWAL(t, fs, walOptions(t))
 	a, b := group(t, w, 1), group(t, w, 1<<40)
-	append1(t, a, 1, 30, 1, 100)
-	append1(t, b, 7, 9, 2, 5000) // larger than a file
+	appendEntries(t, a, 1, 30, 1, 100)
+	appendEntries(t, b, 7, 9, 2, 5000) // larger than a file
 	if err := b.StoreLogs([]*raft.Log{{Index: 10, Term: 3, Type: raft.LogConfiguration, Data: []byte("x"), Extensions: []byte("ext")}}); err != nil {
 		t.Fatal(err)
 	}
@@ -108,14 +108,14 @@ func TestWhatIsStoredIsThereAfterAReopen(t *testing.T) {
 
 // A file with a damaged entry cannot go; its group hears of that, and once it
 // has begun anew the file goes.
-func TestADamagedEntryInAnOldFileIsTold(t *testing.T) {
+func TestCorruptEntryInOldFileIsReported(t *testing.T) {
 	fs := vfs.NewMem()
 	w := openWAL(t, fs, walOptions(t))
 	defer w.Close()
 	busy, slow := group(t, w, 1), group(t, w, 2)
-	append1(t, slow, 1, 2, 1, 10)
-	append1(t, busy, 1, 500, 1, 200)
-	at(t, fs, w, 2, 1, recordHead+5)
+	appendEntries(t, slow, 1, 2, 1, 10)
+	appendEntries(t, busy, 1, 500, 1, 200)
+	corruptRecord(t, fs, w, 2, 1, recordHead+5)
 	if err := busy.DeleteRange(1, 495); err != nil {
 		t.Fatal(err)
 	}
@@ -131,13 +131,13 @@ func TestADamagedEntryInAnOldFileIsTold(t *testing.T) {
 }
 
 // A lone group's whole life in small files: they are let go of, and used again.
-func TestOldFilesGo(t *testing.T) {
+func TestOldFilesAreRecycled(t *testing.T) {
 	fs := vfs.NewMem()
 	w := openWAL(t, fs, walOptions(t))
 	busy, slow := group(t, w, 1), group(t, w, 2)
-	append1(t, slow, 1, 2, 1, 10)
+	appendEntries(t, slow, 1, 2, 1, 10)
 	for i := uint64(1); i <= 2000; i++ {
-		append1(t, busy, i, i, 1, 200)
+		appendEntries(t, busy, i, i, 1, 200)
 		if i%50 == 0 {
 			first, _ := busy.FirstIndex()
 			if err := busy.DeleteRange(first, i-5); err != nil {
@@ -179,24 +179,24 @@ func TestGroupsShareSyncs(t *testing.T) {
 	fs := vfs.NewMem()
 	w := openWAL(t, fs, walOptions(t))
 	defer w.Close()
-	in, out := make(chan struct{}), make(chan struct{})
+	syncStarted, releaseSync := make(chan struct{}), make(chan struct{})
 	var once sync.Once
 	fs.Inject(func(op vfs.Op, _ string) error {
 		if op == vfs.OpSync {
-			once.Do(func() { close(in); <-out })
+			once.Do(func() { close(syncStarted); <-releaseSync })
 		}
 		return nil
 	})
-	var work sync.WaitGroup
-	work.Go(func() { append1(t, group(t, w, 1), 1, 1, 1, 10) })
-	<-in
+	var wg sync.WaitGroup
+	wg.Go(func() { appendEntries(t, group(t, w, 1), 1, 1, 1, 10) })
+	<-syncStarted
 	before := w.Stats().Rounds
 	for gid := uint64(2); gid < 12; gid++ {
-		work.Go(func() { append1(t, group(t, w, gid), 1, 1, 1, 10) })
+		wg.Go(func() { appendEntries(t, group(t, w, gid), 1, 1, 1, 10) })
 	}
 	eventually(t, func() bool { w.mu.Lock(); defer w.mu.Unlock(); return len(w.queue) == 10 })
-	close(out)
-	work.Wait()
+	close(releaseSync)
+	wg.Wait()
 	if got := w.Stats().Rounds - before; got != 2 {
 		t.Errorf("11 groups took %d writes, want 2", got)
 	}
@@ -207,9 +207,9 @@ func TestConcurrentGroups(t *testing.T) {
 	o := walOptions(t)
 	o.CacheBytes = 3000
 	w := openWAL(t, fs, o)
-	var work sync.WaitGroup
+	var wg sync.WaitGroup
 	for gid := uint64(1); gid <= 6; gid++ {
-		work.Go(func() {
+		wg.Go(func() {
 			r := rand.New(rand.NewPCG(gid, 1))
 			g, err := w.Group(gid)
 			if err != nil {
@@ -233,7 +233,7 @@ func TestConcurrentGroups(t *testing.T) {
 				}
 			}
 		})
-		work.Go(func() { // what replication and compaction do meanwhile
+		wg.Go(func() { // what replication and compaction do meanwhile
 			g, err := w.Group(gid)
 			if err != nil {
 				return
@@ -247,7 +247,7 @@ func TestConcurrentGroups(t *testing.T) {
 			}
 		})
 	}
-	work.Wait()
+	wg.Wait()
 	if w.cached.Bytes() > o.CacheBytes {
 		t.Errorf("%d bytes in memory, the limit is %d", w.cached.Bytes(), o.CacheBytes)
 	}
@@ -267,30 +267,30 @@ func TestConcurrentGroups(t *testing.T) {
 // What recovery makes of files that something has happened to.
 func TestRecovery(t *testing.T) {
 	for _, c := range []struct {
-		name   string
-		close  bool // cleanly, which notes that all is synced
-		spoil  func(t *testing.T, fs *vfs.Mem, w *WAL)
-		want   int    // entries of group 1
-		damage string // groups that are refused
+		name    string
+		close   bool // cleanly, which notes that all is synced
+		corrupt func(t *testing.T, fs *vfs.Mem, w *WAL)
+		want    int    // entries of group 1
+		damage  string // groups that are refused
 	}{
 		{"nothing", true, func(*testing.T, *vfs.Mem, *WAL) {}, 6, ""},
-		{"an unfinished file", true, func(t *testing.T, fs *vfs.Mem, _ *WAL) { write(t, fs, "/wal/0000000000000009.wal.new", 0, "x") }, 6, ""},
-		{"another's file", true, func(t *testing.T, fs *vfs.Mem, _ *WAL) { write(t, fs, "/wal/note", 0, "x") }, 6, ""},
-		{"a torn last entry", false, func(t *testing.T, fs *vfs.Mem, w *WAL) { at(t, fs, w, 1, 6, recordHead+50) }, 5, ""},
-		{"a torn last header", false, func(t *testing.T, fs *vfs.Mem, w *WAL) { at(t, fs, w, 1, 6, 20) }, 5, ""},
-		{"a damaged last entry after Close", true, func(t *testing.T, fs *vfs.Mem, w *WAL) { at(t, fs, w, 1, 6, recordHead+50) }, 0, "1"},
-		{"a damaged entry", false, func(t *testing.T, fs *vfs.Mem, w *WAL) { at(t, fs, w, 1, 3, recordHead+50) }, 0, "1"},
-		{"a damaged entry of another group", false, func(t *testing.T, fs *vfs.Mem, w *WAL) { at(t, fs, w, 2, 3, recordHead+50) }, 6, "2"},
-		{"a damaged record header", false, func(t *testing.T, fs *vfs.Mem, w *WAL) { at(t, fs, w, 1, 3, 24) }, 0, "12"},
-		{"a damaged batch record", false, func(t *testing.T, fs *vfs.Mem, w *WAL) { at(t, fs, w, 1, 3, -30) }, 0, "12"},
-		{"a damaged file header", false, func(t *testing.T, fs *vfs.Mem, w *WAL) { write(t, fs, w.files[0].path, 20, "x") }, 0, "12"},
+		{"an unfinished file", true, func(t *testing.T, fs *vfs.Mem, _ *WAL) { overwriteFile(t, fs, "/wal/0000000000000009.wal.new", 0, "x") }, 6, ""},
+		{"another's file", true, func(t *testing.T, fs *vfs.Mem, _ *WAL) { overwriteFile(t, fs, "/wal/note", 0, "x") }, 6, ""},
+		{"a torn last entry", false, func(t *testing.T, fs *vfs.Mem, w *WAL) { corruptRecord(t, fs, w, 1, 6, recordHead+50) }, 5, ""},
+		{"a torn last header", false, func(t *testing.T, fs *vfs.Mem, w *WAL) { corruptRecord(t, fs, w, 1, 6, 20) }, 5, ""},
+		{"a damaged last entry after Close", true, func(t *testing.T, fs *vfs.Mem, w *WAL) { corruptRecord(t, fs, w, 1, 6, recordHead+50) }, 0, "1"},
+		{"a damaged entry", false, func(t *testing.T, fs *vfs.Mem, w *WAL) { corruptRecord(t, fs, w, 1, 3, recordHead+50) }, 0, "1"},
+		{"a damaged entry of another group", false, func(t *testing.T, fs *vfs.Mem, w *WAL) { corruptRecord(t, fs, w, 2, 3, recordHead+50) }, 6, "2"},
+		{"a damaged record header", false, func(t *testing.T, fs *vfs.Mem, w *WAL) { corruptRecord(t, fs, w, 1, 3, 24) }, 0, "12"},
+		{"a damaged batch record", false, func(t *testing.T, fs *vfs.Mem, w *WAL) { corruptRecord(t, fs, w, 1, 3, -30) }, 0, "12"},
+		{"a damaged file header", false, func(t *testing.T, fs *vfs.Mem, w *WAL) { overwriteFile(t, fs, w.files[0].path, 20, "x") }, 0, "12"},
 		{"a file is missing", true, func(t *testing.T, fs *vfs.Mem, w *WAL) {
 			next := openWAL(t, fs, walOptions(t))
-			append1(t, group(t, next, 2), 7, 7, 1, 100)
-			gone := next.file.path
+			appendEntries(t, group(t, next, 2), 7, 7, 1, 100)
+			removed := next.file.path
 			next.Close()
 			openWAL(t, fs, walOptions(t)).Close()
-			if err := fs.Remove(gone); err != nil {
+			if err := fs.Remove(removed); err != nil {
 				t.Fatal(err)
 			}
 		}, 0, "12"},
@@ -301,15 +301,15 @@ func TestRecovery(t *testing.T) {
 			o.FileBytes = 16 << 10
 			w := openWAL(t, fs, o)
 			for i := uint64(1); i <= 6; i++ {
-				append1(t, group(t, w, 2), i, i, 1, 100)
-				append1(t, group(t, w, 1), i, i, 1, 100)
+				appendEntries(t, group(t, w, 2), i, i, 1, 100)
+				appendEntries(t, group(t, w, 1), i, i, 1, 100)
 			}
 			if c.close {
 				if err := w.Close(); err != nil {
 					t.Fatal(err)
 				}
 			}
-			c.spoil(t, fs, w)
+			c.corrupt(t, fs, w)
 			for range 2 { // what was found once is found again
 				fs = fs.Crash(vfs.LoseNothing)
 				w, err := OpenWAL(fs, "/wal", o)
@@ -318,7 +318,7 @@ func TestRecovery(t *testing.T) {
 				}
 				for gid := uint64(1); gid <= 2; gid++ {
 					g, err := w.Group(gid)
-					if refused := strings.Contains(c.damage, fmt.Sprint(gid)); refused != errors.Is(err, ErrDamaged) {
+					if wantDamaged := strings.Contains(c.damage, fmt.Sprint(gid)); wantDamaged != errors.Is(err, ErrDamaged) {
 						t.Fatalf("group %d: %v", gid, err)
 					}
 					if err == nil && gid == 1 && len(contents(t, g)) != c.want {
@@ -331,17 +331,17 @@ func TestRecovery(t *testing.T) {
 	}
 }
 
-// at spoils a byte of the record of an entry.
-func at(t *testing.T, fs *vfs.Mem, w *WAL, gid, index uint64, off int64) {
+// corruptRecord spoils a byte of the record of an entry.
+func corruptRecord(t *testing.T, fs *vfs.Mem, w *WAL, gid, index uint64, off int64) {
 	t.Helper()
 	r, ok := w.groups[gid].find(index)
 	if !ok {
 		t.Fatal("no such entry")
 	}
-	write(t, fs, r.file.path, int64(r.off)+off, "\xa5")
+	overwriteFile(t, fs, r.file.path, int64(r.off)+off, "\xa5")
 }
 
-func write(t *testing.T, fs *vfs.Mem, path string, off int64, s string) {
+func overwriteFile(t *testing.T, fs *vfs.Mem, path string, off int64, s string) {
 	t.Helper()
 	f, err := fs.Edit(path)
 	if err != nil {
@@ -356,15 +356,15 @@ func write(t *testing.T, fs *vfs.Mem, path string, off int64, s string) {
 }
 
 // An entry whose bytes went bad while the process runs is not served.
-func TestADamagedEntryIsNotServed(t *testing.T) {
+func TestGetLogDetectsCorruption(t *testing.T) {
 	fs := vfs.NewMem()
 	o := walOptions(t)
 	o.CacheBytes = -1
 	w := openWAL(t, fs, o)
 	defer w.Close()
 	g := group(t, w, 1)
-	append1(t, g, 1, 3, 1, 100)
-	at(t, fs, w, 1, 2, recordHead+10)
+	appendEntries(t, g, 1, 3, 1, 100)
+	corruptRecord(t, fs, w, 1, 2, recordHead+10)
 	var l raft.Log
 	if err := g.GetLog(2, &l); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), w.file.path) {
 		t.Errorf("got %v", err)
@@ -374,7 +374,7 @@ func TestADamagedEntryIsNotServed(t *testing.T) {
 	}
 }
 
-func TestTheHeadOfAnEntryHasNoDataUnlessThatNamesMembers(t *testing.T) {
+func TestGetHeadReturnsDataOnlyForConfiguration(t *testing.T) {
 	w := openWAL(t, vfs.NewMem(), walOptions(t))
 	defer w.Close()
 	g := group(t, w, 1)

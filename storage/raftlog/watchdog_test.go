@@ -13,26 +13,26 @@ import (
 	"warren/storage/vfs"
 )
 
-// notes is a log that can be read while it is written.
-type notes struct {
+// syncBuffer is a log that can be read while it is written.
+type syncBuffer struct {
 	mu   sync.Mutex
 	text bytes.Buffer
 }
 
-func (n *notes) Write(b []byte) (int, error) {
+func (n *syncBuffer) Write(b []byte) (int, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.text.Write(b)
 }
 
-func (n *notes) String() string {
+func (n *syncBuffer) String() string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.text.String()
 }
 
-// onceIn has f called in the first sync from now on.
-func onceIn(fs *vfs.Mem, f func() error) {
+// onNextSync has f called in the first sync from now on.
+func onNextSync(fs *vfs.Mem, f func() error) {
 	var done atomic.Bool
 	fs.Inject(func(op vfs.Op, _ string) error {
 		if op == vfs.OpSync && !done.Swap(true) {
@@ -42,9 +42,9 @@ func onceIn(fs *vfs.Mem, f func() error) {
 	})
 }
 
-// settled is a WAL that makes no file by itself for a while: the next sync is a
+// openIdleWAL is a WAL that makes no file by itself for a while: the next sync is a
 // write's.
-func settled(t *testing.T, fs *vfs.Mem, o Options) *WAL {
+func openIdleWAL(t *testing.T, fs *vfs.Mem, o Options) *WAL {
 	t.Helper()
 	w := openWAL(t, fs, o)
 	eventually(t, func() bool {
@@ -54,10 +54,10 @@ func settled(t *testing.T, fs *vfs.Mem, o Options) *WAL {
 	return w
 }
 
-func TestADiskIsSlowAfterASecondAndHungAfterFive(t *testing.T) {
+func TestWatchdogDefaults(t *testing.T) {
 	w := openWAL(t, vfs.NewMem(), walOptions(t))
 	defer w.Close()
-	b := open(t, t.TempDir()+"/log", Options{})
+	b := openTestBolt(t, t.TempDir()+"/log", Options{})
 	for _, o := range []Options{w.opts, b.opts} {
 		if o.SlowAfter != time.Second || o.HungAfter != 5*time.Second {
 			t.Errorf("slow after %v, hung after %v", o.SlowAfter, o.HungAfter)
@@ -65,27 +65,27 @@ func TestADiskIsSlowAfterASecondAndHungAfterFive(t *testing.T) {
 	}
 }
 
-func TestASlowSyncIsLoggedAndCounted(t *testing.T) {
-	fs, log := vfs.NewMem(), &notes{}
+func TestSlowSyncLoggedAndCounted(t *testing.T) {
+	fs, log := vfs.NewMem(), &syncBuffer{}
 	o := walOptions(t)
 	o.Log = slog.New(slog.NewTextHandler(log, nil))
 	o.SlowAfter, o.HungAfter = time.Millisecond, 500*time.Millisecond
 	o.Fatal = func(error) {} // a busy machine
-	w := settled(t, fs, o)
+	w := openIdleWAL(t, fs, o)
 	defer w.Close()
-	onceIn(fs, func() error {
+	onNextSync(fs, func() error {
 		for end := time.Now().Add(time.Minute); !strings.Contains(log.String(), "slow disk") && time.Now().Before(end); {
 			<-time.After(time.Millisecond)
 		}
 		return nil
 	})
-	append1(t, group(t, w, 1), 1, 1, 1, 10)
+	appendEntries(t, group(t, w, 1), 1, 1, 1, 10)
 	if got := group(t, w, 1).Stats().SlowWrites; got == 0 || !strings.Contains(log.String(), "dir=/wal") {
 		t.Errorf("%d slow writes are counted, and the log says %s", got, log)
 	}
 }
 
-func TestAHungSyncEndsTheProcess(t *testing.T) {
+func TestHungSyncIsFatal(t *testing.T) {
 	fs, fatal := vfs.NewMem(), make(chan error, 1)
 	o := walOptions(t)
 	o.SlowAfter, o.HungAfter = time.Millisecond, 2*time.Millisecond
@@ -95,35 +95,35 @@ func TestAHungSyncEndsTheProcess(t *testing.T) {
 		default: // a busy machine
 		}
 	}
-	w := settled(t, fs, o)
+	w := openIdleWAL(t, fs, o)
 	defer w.Close()
-	var why error
-	onceIn(fs, func() error { why = <-fatal; return nil })
-	append1(t, group(t, w, 1), 1, 1, 1, 10)
-	if !errors.Is(why, ErrHung) {
-		t.Errorf("fatal: %v", why)
+	var fatalErr error
+	onNextSync(fs, func() error { fatalErr = <-fatal; return nil })
+	appendEntries(t, group(t, w, 1), 1, 1, 1, 10)
+	if !errors.Is(fatalErr, ErrHung) {
+		t.Errorf("fatal: %v", fatalErr)
 	}
 }
 
 // After a failed fsync nothing is stored any more, and the process ends before
 // anybody is answered.
-func TestAFailedSyncEndsTheProcessAtOnce(t *testing.T) {
+func TestFailedSyncIsFatal(t *testing.T) {
 	fs, broken := vfs.NewMem(), errors.New("broken")
 	o := walOptions(t)
 	var fatal []error
-	answered := false
+	returned := false
 	o.Fatal = func(err error) {
-		if answered {
+		if returned {
 			t.Error("somebody was answered before")
 		}
 		fatal = append(fatal, err)
 	}
-	w := settled(t, fs, o)
+	w := openIdleWAL(t, fs, o)
 	g := group(t, w, 1)
-	append1(t, g, 1, 1, 1, 10)
-	onceIn(fs, func() error { return broken })
+	appendEntries(t, g, 1, 1, 1, 10)
+	onNextSync(fs, func() error { return broken })
 	err := g.StoreLog(entry(2, 1, 10))
-	answered = true
+	returned = true
 	if !errors.Is(err, broken) || len(fatal) != 1 || !errors.Is(fatal[0], broken) {
 		t.Errorf("got %v, fatal %v", err, fatal)
 	}
