@@ -25,7 +25,7 @@ func cpuTime() time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// openLogs makes n logs of a kind.
+// openLogs opens n logs of the given kind.
 func openLogs(b *testing.B, kind string, n int) (logs []raft.LogStore) {
 	if kind == "boltdb" {
 		for i := range n {
@@ -50,7 +50,7 @@ func openLogs(b *testing.B, kind string, n int) (logs []raft.LogStore) {
 	return logs
 }
 
-// BenchmarkStoreLogs stores entries one by one, in each of some groups at once.
+// BenchmarkStoreLogs stores single entries in several groups concurrently.
 func BenchmarkStoreLogs(b *testing.B) {
 	for _, kind := range []string{"boltdb", "wal"} {
 		for _, groups := range []int{1, 6} {

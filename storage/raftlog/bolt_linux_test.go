@@ -8,8 +8,7 @@ import (
 	"testing"
 )
 
-// A vote in a file that has no name after a power cut is forgotten: that a new
-// file has its name is durable before anything is stored in it.
+// A new file's name must be durable before anything is stored in it, or a power failure would lose a vote.
 func TestBoltSyncsDirAfterCreate(t *testing.T) {
 	dir := t.TempDir()
 	fd, err := syscall.InotifyInit1(syscall.IN_CLOEXEC | syscall.IN_NONBLOCK)
@@ -35,5 +34,5 @@ func TestBoltSyncsDirAfterCreate(t *testing.T) {
 			return
 		}
 	}
-	t.Errorf("nobody opens the folder after the file was made: %s", seen)
+	t.Errorf("directory not opened after the file was created; events: %s", seen)
 }

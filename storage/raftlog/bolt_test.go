@@ -114,7 +114,7 @@ func TestBoltRestartsLogAfterSnapshot(t *testing.T) {
 	storeEntries(t, b, 100, 102, 2, 10)
 	wantEntry(t, b, 101, 2, 10)
 	var l raft.Log
-	for _, i := range []uint64{3, 50} { // the old end, which may never have been committed, and the gap
+	for _, i := range []uint64{3, 50} { // the old, possibly uncommitted end, and the gap
 		if err := b.GetLog(i, &l); !errors.Is(err, raft.ErrLogNotFound) {
 			t.Errorf("entry %d: %v", i, err)
 		}
@@ -124,7 +124,7 @@ func TestBoltRestartsLogAfterSnapshot(t *testing.T) {
 func TestBoltMissingKeyErrorText(t *testing.T) {
 	b := openTestBolt(t, filepath.Join(t.TempDir(), "log"), Options{})
 	if _, err := b.GetUint64([]byte("CurrentTerm")); err == nil || err.Error() != "not found" {
-		t.Errorf("got %v: raft compares the text", err)
+		t.Errorf("err = %v, want the text that Raft compares", err)
 	}
 	if err := b.SetUint64([]byte("CurrentTerm"), 7); err != nil {
 		t.Fatal(err)
@@ -140,10 +140,10 @@ func TestBoltWriteErrorIsFatal(t *testing.T) {
 	storeEntries(t, b, 1, 3, 1, 10)
 	b.BoltStore.Close() // every write fails from here on
 	if err := b.StoreLog(entry(4, 1, 10)); err == nil {
-		t.Fatal("stored into a closed file")
+		t.Fatal("StoreLog succeeded on a closed file")
 	}
 	if err := b.SetUint64([]byte("CurrentTerm"), 2); err == nil {
-		t.Fatal("set in a closed file")
+		t.Fatal("SetUint64 succeeded on a closed file")
 	}
 	if len(fatal) != 2 {
 		t.Errorf("Fatal was called %d times, want 2: %v", len(fatal), fatal)
@@ -157,7 +157,7 @@ func TestBoltWriteErrorIsFatal(t *testing.T) {
 func TestBoltHungWriteIsFatal(t *testing.T) {
 	fatal := make(chan error, 1)
 	b := openTestBolt(t, filepath.Join(t.TempDir(), "log"), Options{Fatal: func(err error) { fatal <- err }})
-	b.opts.SlowAfter, b.opts.HungAfter = time.Millisecond, 2*time.Millisecond // not before: a busy disk is as slow
+	b.opts.SlowAfter, b.opts.HungAfter = time.Millisecond, 2*time.Millisecond // set after opening, which may take longer than this
 	var fatalErr error
 	if err := b.write("store entries", func() error { fatalErr = <-fatal; return nil }); err != nil {
 		t.Fatal(err)

@@ -12,8 +12,8 @@ import (
 
 const diskSector = 512
 
-// tornWrite puts some of the sectors between from and to in which two files differ
-// into the first, which is made as long as the other.
+// tornWrite returns old, extended to the length of next, with the sectors of next between from and to for
+// which keep returns true.
 func tornWrite(old, next []byte, from, to int, keep func() bool) []byte {
 	torn := append(bytes.Clone(old), make([]byte, max(0, len(next)-len(old)))...)
 	for at := from; at < min(to, len(next)); at += diskSector {
@@ -24,9 +24,8 @@ func tornWrite(old, next []byte, from, to int, keep func() bool) []byte {
 	return torn
 }
 
-// A power cut while a vote is stored leaves that one or the one before, whatever
-// sectors of it are on disk: bbolt writes pages that nothing refers to, syncs
-// them, writes the page that does, and syncs that.
+// A power failure during a vote leaves the old or the new vote, whichever sectors reached the disk: bbolt
+// writes and syncs unreferenced pages, and then the meta page that refers to them.
 func TestBoltVoteAtomicOnPowerLoss(t *testing.T) {
 	votes, cuts := 12, 4
 	if testing.Short() {
@@ -63,7 +62,7 @@ func TestBoltVoteAtomicOnPowerLoss(t *testing.T) {
 	}
 }
 
-// wantVote opens a file of those bytes.
+// wantVote opens a Bolt with the given file contents, and checks that its vote is one of allowed.
 func wantVote(t *testing.T, path string, file []byte, allowed ...[]byte) {
 	t.Helper()
 	if err := os.WriteFile(path, file, 0o600); err != nil {
@@ -82,7 +81,7 @@ func wantVote(t *testing.T, path string, file []byte, allowed ...[]byte) {
 			return
 		}
 	}
-	t.Fatalf("the vote is %.20q of %d bytes", got, len(got))
+	t.Fatalf("unexpected vote %.20q (%d bytes)", got, len(got))
 }
 
 func readAll(t *testing.T, path string) []byte {

@@ -9,14 +9,14 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Deleting much is many transactions, so that others have their turn, and a crash
-// between any two of them leaves a log without a gap.
+// A large deletion uses many transactions, so that other writes can proceed, and leaves no gap between any
+// two of them.
 func TestBoltDeleteRangeInStepsWithoutGap(t *testing.T) {
 	const last = 8 * deleteStep
 	for _, c := range []struct {
 		name                string
-		from, to, low, high uint64 // what is deleted, and what is left
-	}{{"beginning", 1, last - 10, last - 9, last}, {"end", 11, last, 1, 10}, {"all", 1, last, 0, 0}} {
+		from, to, low, high uint64 // the deleted range and the remaining range
+	}{{"prefix", 1, last - 10, last - 9, last}, {"suffix", 11, last, 1, 10}, {"all", 1, last, 0, 0}} {
 		t.Run(c.name, func(t *testing.T) {
 			b := openTestBolt(t, filepath.Join(t.TempDir(), "log"), Options{CacheBytes: -1})
 			logs := make([]*raft.Log, last)
@@ -41,7 +41,7 @@ func TestBoltDeleteRangeInStepsWithoutGap(t *testing.T) {
 					t.Fatal(err)
 				}
 				if deletesSuffix := c.high < last; high > 0 && (deletesSuffix && low != 1 || !deletesSuffix && high != last) {
-					t.Fatalf("%d..%d are left", low, high)
+					t.Fatalf("bounds = %d..%d: deleted from the wrong end", low, high)
 				}
 				if remaining := high - low; remaining != before {
 					seen, before = seen+1, remaining
@@ -49,7 +49,7 @@ func TestBoltDeleteRangeInStepsWithoutGap(t *testing.T) {
 			}
 			wg.Wait()
 			if seen < 4 {
-				t.Errorf("it took %d steps that could be seen", seen)
+				t.Errorf("observed %d steps, want at least 4", seen)
 			}
 		})
 	}

@@ -11,13 +11,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// smallDiskDir is set in the child: where it has a disk of its own.
+// smallDiskDir is the environment variable that gives the child process its mount point.
 const smallDiskDir = "RAFTLOG_SMALL_DISK"
 
-// On a file system that is really full, whenever that happens, a Bolt refuses
-// entries and nothing else: it deletes, stores what replaces a deleted end, and
-// votes. The disk is a small one that only the test's child sees, and that goes
-// with it, however it ends.
+// On a full file system a Bolt rejects new entries, but still deletes, replaces a suffix and stores votes.
 func TestBoltCriticalWritesOnFullDisk(t *testing.T) {
 	runOnSmallDisk(t, func(dir string) {
 		for entries := uint64(2); entries < 40; entries++ {
@@ -26,7 +23,7 @@ func TestBoltCriticalWritesOnFullDisk(t *testing.T) {
 	})
 }
 
-// Snapshots that come when it asks for them let it go on for ever.
+// If a snapshot follows each signal on Pinned, the disk never fills up.
 func TestBoltRequestsSnapshotBeforeDiskFull(t *testing.T) {
 	runOnSmallDisk(t, func(dir string) {
 		b := openTestBolt(t, filepath.Join(dir, "log"), Options{})
@@ -46,7 +43,8 @@ func TestBoltRequestsSnapshotBeforeDiskFull(t *testing.T) {
 	})
 }
 
-// runOnSmallDisk runs a test in a process that has a disk of 8 MiB.
+// runOnSmallDisk runs test in a child process with a private 8 MiB tmpfs, which is removed when the child
+// exits.
 func runOnSmallDisk(t *testing.T, test func(dir string)) {
 	t.Helper()
 	if dir := os.Getenv(smallDiskDir); dir != "" {
@@ -61,7 +59,7 @@ func runOnSmallDisk(t *testing.T, test func(dir string)) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS, Pdeathsig: syscall.SIGKILL}
 	out, err := cmd.CombinedOutput()
 	if errors.Is(err, syscall.EPERM) {
-		t.Skipf("a disk of its own: %v", err)
+		t.Skipf("create a mount namespace: %v", err)
 	}
 	if err != nil {
 		t.Errorf("%v\n%s", err, out)
@@ -86,7 +84,7 @@ func checkBoltOnFullDisk(t *testing.T, path string, entries uint64) {
 		}
 	}
 	replacement := make([]*raft.Log, 64)
-	for term := uint64(2); term < 12; term++ { // one election after the other
+	for term := uint64(2); term < 12; term++ { // repeated elections
 		for i := range replacement {
 			replacement[i] = entry(2+uint64(i), term, 700)
 		}
@@ -111,8 +109,7 @@ func checkBoltOnFullDisk(t *testing.T, path string, entries uint64) {
 	}
 }
 
-// A file with votes alone keeps no room: it writes each where the one before the
-// last was.
+// A file with only votes needs no headroom, because each vote reuses the pages of an earlier one.
 func TestBoltVotesDoNotGrowFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "votes")
 	b := openTestBolt(t, path, Options{CacheBytes: -1})
@@ -134,11 +131,11 @@ func TestBoltVotesDoNotGrowFile(t *testing.T) {
 		vote(term)
 	}
 	if now := blocks(); now > before {
-		t.Errorf("it takes %d blocks, and took %d", now, before)
+		t.Errorf("blocks = %d, want at most %d", now, before)
 	}
 }
 
-// A leader begins with entries without data, and its group serves no reads before they are stored.
+// A new leader starts with an entry without data, and its group serves no reads until that is stored.
 func TestBoltStoresNoopsOnFullDisk(t *testing.T) {
 	runOnSmallDisk(t, func(dir string) {
 		b := openTestBolt(t, filepath.Join(dir, "log"), Options{})

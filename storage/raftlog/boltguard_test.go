@@ -9,13 +9,13 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// bbolt panics over such a page, and faults over one that is not there.
+// bbolt panics on a corrupt page, and faults on a missing one.
 func TestBoltCorruptionWhileOpenIsNotFatal(t *testing.T) {
 	for _, k := range []struct {
 		name    string
 		corrupt func(path string, bytes int64) error
 	}{
-		{"its pages are rubbish", func(path string, bytes int64) error {
+		{"overwritten pages", func(path string, bytes int64) error {
 			f, err := os.OpenFile(path, os.O_WRONLY, 0)
 			if err != nil {
 				return err
@@ -27,7 +27,7 @@ func TestBoltCorruptionWhileOpenIsNotFatal(t *testing.T) {
 			_, err = f.WriteAt(garbage, 2*int64(os.Getpagesize()))
 			return errors.Join(err, f.Close())
 		}},
-		{"its end is gone", func(path string, _ int64) error { return os.Truncate(path, 2*int64(os.Getpagesize())) }},
+		{"truncated file", func(path string, _ int64) error { return os.Truncate(path, 2*int64(os.Getpagesize())) }},
 	} {
 		t.Run(k.name, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "log")
@@ -57,7 +57,7 @@ func TestBoltCorruptionWhileOpenIsNotFatal(t *testing.T) {
 			if err := os.Remove(path); err != nil {
 				t.Fatal(err)
 			}
-			b, err := OpenBolt(path, uncachedBoltOptions(t)) // the same process can have another one
+			b, err := OpenBolt(path, uncachedBoltOptions(t)) // the same process can open a new file at the path
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -78,7 +78,7 @@ func TestBoltSetRejectsCorruptFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for at := 2 * os.Getpagesize(); at < len(content); at++ { // page types, in every page
+	for at := 2 * os.Getpagesize(); at < len(content); at++ { // corrupt the type of every data page
 		if at%os.Getpagesize() == 8 {
 			content[at] ^= 0x40
 		}

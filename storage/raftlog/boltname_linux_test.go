@@ -8,8 +8,7 @@ import (
 	"testing"
 )
 
-// Half of a new file would be taken for a damaged one, which a node that is alone
-// could never rebuild.
+// A partly created file would look corrupt, and a single node could never rebuild it.
 func TestBoltCreatedByRename(t *testing.T) {
 	fd, err := syscall.InotifyInit1(syscall.IN_CLOEXEC | syscall.IN_NONBLOCK)
 	if err != nil {
@@ -40,13 +39,13 @@ func TestBoltCreatedByRename(t *testing.T) {
 		end := syscall.SizeofInotifyEvent + binary.NativeEndian.Uint32(e[12:])
 		if string(bytes.TrimRight(e[syscall.SizeofInotifyEvent:end], "\x00")) == name {
 			if binary.NativeEndian.Uint32(e[4:])&syscall.IN_CREATE != 0 {
-				t.Error("the file was made under its name")
+				t.Error("file was created under its final name")
 			}
 			renamed++
 		}
 		e = e[end:]
 	}
 	if renamed != 1 {
-		t.Errorf("the file got its name %d times", renamed)
+		t.Errorf("renames = %d, want 1", renamed)
 	}
 }

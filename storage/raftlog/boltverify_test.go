@@ -14,7 +14,7 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 )
 
-// dumpBolt is what a file holds, as text.
+// dumpBolt returns the entries, term and vote of b as text.
 func dumpBolt(b *Bolt) (out []string, err error) {
 	first, last, err := b.bounds()
 	if err != nil {
@@ -33,7 +33,6 @@ func dumpBolt(b *Bolt) (out []string, err error) {
 	return append(out, fmt.Sprint(term, votedIn, string(voted))), errors.Join(err1, err2, err3)
 }
 
-// A flipped bit in a Bolt is found when it is opened, or changes nothing.
 func TestBoltBitFlipDetectedOrHarmless(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "log")
@@ -80,7 +79,7 @@ func TestBoltBitFlipDetectedOrHarmless(t *testing.T) {
 		b.Close()
 	}
 	if found < 2 {
-		t.Errorf("damage was found %d times only (seed %d)", found, seed)
+		t.Errorf("corruption detected only %d times (seed %d)", found, seed)
 	}
 }
 
@@ -90,7 +89,7 @@ func uncachedBoltOptions(t *testing.T) Options {
 	return o
 }
 
-// A file from before the checksums reads as before, and has them from then on.
+// A file without checksums keeps its contents, and has checksums after it is opened.
 func TestBoltUpgradesLegacyFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "log")
 	old, err := raftboltdb.NewBoltStore(path)
@@ -120,7 +119,7 @@ func TestBoltUpgradesLegacyFile(t *testing.T) {
 		}
 		b.Close()
 	}
-	old, err = raftboltdb.NewBoltStore(path) // somebody overwrites a vote without its seal
+	old, err = raftboltdb.NewBoltStore(path) // overwrite a vote without a checksum
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -128,7 +127,7 @@ func TestBoltUpgradesLegacyFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := OpenBolt(path, uncachedBoltOptions(t)); !errors.Is(err, ErrDamaged) {
-		t.Errorf("a value without a seal: %v", err)
+		t.Errorf("value without a checksum: %v", err)
 	}
 }
 

@@ -17,29 +17,29 @@ import (
 	"warren/storage/vfs"
 )
 
-// logModel is what a log must hold, and what it may hold if a request that nobody
-// was answered for took effect.
+// logModel is the expected content of a log.
 type logModel struct {
-	acked   []string
+	acked []string
+	// pending has the content after each unacknowledged request, which may have taken effect.
 	pending [][]string
-	damaged bool // and so it is said, until it is dropped
+	damaged bool // Group must report corruption until the log is dropped
 }
 
-// workload drives a WAL with random requests, and keeps book in naive models.
+// workload drives a WAL with random requests, and tracks the expected contents in models.
 type workload struct {
 	r       *rand.Rand
 	w       *WAL
-	mu      sync.Mutex // guards models while an injector looks
+	mu      sync.Mutex // guards models against the injector
 	models  map[uint64]*logModel
 	clients []*client
 }
 
-// client is the one that writes a group's log, as Raft is.
+// client writes one group's log, like Raft.
 type client struct {
 	p       *workload
 	gid     uint64
 	r       *rand.Rand
-	entries []*raft.Log // what the log holds
+	entries []*raft.Log // the log's current contents
 	term    uint64
 }
 
@@ -61,12 +61,12 @@ func describeAll(logs []*raft.Log) (out []string) {
 	return out
 }
 
-// step makes one random request; false if it failed.
+// step sends one random request, and reports whether it succeeded.
 func (p *workload) step(t *testing.T) bool {
 	return p.clients[p.r.IntN(len(p.clients))].step(t)
 }
 
-// run has all clients make steps at once.
+// run runs all clients concurrently.
 func (p *workload) run(t *testing.T, steps int) {
 	var wg sync.WaitGroup
 	for _, c := range p.clients {
@@ -82,7 +82,7 @@ func (p *workload) run(t *testing.T, steps int) {
 	wg.Wait()
 }
 
-// step makes one random request; false if it failed.
+// step sends one random request, and reports whether it succeeded.
 func (c *client) step(t *testing.T) bool {
 	g, err := c.p.w.Group(c.gid)
 	if err != nil {
@@ -139,12 +139,11 @@ func (c *client) nextIndex() uint64 {
 	return c.entries[len(c.entries)-1].Index + 1
 }
 
-// check opens what a crash left and compares. A batch that was not answered
-// may be there in part: a log may lie between sure and maybe.
+// check recovers fs and compares each log with its model. An unacknowledged batch may be partly present.
 func (p *workload) check(t *testing.T, what string, fs *vfs.Mem) {
 	t.Helper()
 	if t.Failed() {
-		return // once is enough
+		return // report only the first failure
 	}
 	w, err := OpenWAL(fs, "/wal", quietOptions(t))
 	if err != nil {
@@ -167,14 +166,13 @@ func (p *workload) check(t *testing.T, what string, fs *vfs.Mem) {
 	}
 }
 
-// allows reports whether got is sure, or a step of the way to what was asked for.
+// allows reports whether got is the acknowledged content, or the full or partial result of a pending request.
 func (m *logModel) allows(got []string) bool {
 	return slices.Equal(got, m.acked) || slices.ContainsFunc(m.pending, func(target []string) bool { return m.isPartialResult(got, target) })
 }
 
-// isPartialResult reports whether got is what was asked for, or an append that is there
-// in part, or one that begins the log anew and got as far as dropping what was
-// before.
+// isPartialResult reports whether got is target, a partial append, or an append that restarts the log and has
+// already dropped the old entries.
 func (m *logModel) isPartialResult(got, target []string) bool {
 	if slices.Equal(got, target) {
 		return true
@@ -194,8 +192,7 @@ func quietOptions(t testing.TB) Options {
 	return o
 }
 
-// runWithCrashChecks runs a program on a file system of its own, and before each of its
-// calls looks at what crashes leave there.
+// runWithCrashChecks runs a workload on a new file system, and checks crash recovery before each operation.
 func runWithCrashChecks(t *testing.T, seed uint64, steps func(p *workload)) {
 	t.Helper()
 	fs := vfs.NewMem()
@@ -217,7 +214,7 @@ func runWithCrashChecks(t *testing.T, seed uint64, steps func(p *workload)) {
 	}
 }
 
-// checkCrashes looks at what crashes leave right now.
+// checkCrashes checks recovery from each kind of crash at this point.
 func (p *workload) checkCrashes(t *testing.T, fs *vfs.Mem, torn *rand.Rand, op vfs.Op, name string) {
 	if op == vfs.OpRead || op == vfs.OpList || op == vfs.OpOpen || op == vfs.OpSize || op == vfs.OpClose {
 		return
@@ -234,13 +231,12 @@ func (p *workload) checkCrashes(t *testing.T, fs *vfs.Mem, torn *rand.Rand, op v
 	}
 }
 
-// runWithCrashChecksOnFullDisk is crashing on a disk that is full now and then: what needs room
-// fails, and a write half done.
+// runWithCrashChecksOnFullDisk is runWithCrashChecks on a disk that is intermittently full.
 func runWithCrashChecksOnFullDisk(t *testing.T, seed uint64, steps int) {
 	t.Helper()
 	d := newFullDisk()
 	o := quietOptions(t)
-	o.Fatal = func(error) {} // by chance there may be no room for what replaces a deleted end
+	o.Fatal = func(error) {} // the replacement of a deleted suffix may happen not to fit
 	p := newWorkload(seed, openWAL(t, d, o))
 	torn := rand.New(rand.NewPCG(seed, 9))
 	d.Inject(func(op vfs.Op, name string) error {
@@ -267,7 +263,7 @@ func runWithCrashChecksOnFullDisk(t *testing.T, seed uint64, steps int) {
 	}
 }
 
-// resyncModels takes for sure what is there after a restart.
+// resyncModels checks the logs after a restart, and makes their contents the acknowledged state.
 func (p *workload) resyncModels(t *testing.T) {
 	t.Helper()
 	for _, c := range p.clients {
@@ -295,7 +291,6 @@ func (p *workload) resyncModels(t *testing.T) {
 	}
 }
 
-// A disk that is full for a while takes no part in what a crash may leave.
 func TestCrashOnFullDiskKeepsAckedEntries(t *testing.T) {
 	seeds, steps := uint64(3), 40
 	if testing.Short() {
@@ -306,7 +301,7 @@ func TestCrashOnFullDiskKeepsAckedEntries(t *testing.T) {
 	}
 }
 
-// A crash at any moment leaves what was answered, and nothing that was not asked for.
+// A crash at any point keeps all acknowledged writes, and adds nothing that was not requested.
 func TestCrashKeepsAckedEntries(t *testing.T) {
 	seeds, steps := uint64(3), 40
 	if testing.Short() {
@@ -322,14 +317,14 @@ func TestCrashKeepsAckedEntries(t *testing.T) {
 				}
 			})
 		})
-		t.Run(fmt.Sprint(seed, " at once"), func(t *testing.T) {
+		t.Run(fmt.Sprint(seed, " concurrent"), func(t *testing.T) {
 			runWithCrashChecks(t, seed, func(p *workload) { p.run(t, steps/3) })
 		})
 	}
 }
 
-// Each call of the file system fails once. The WAL ends its process, or the
-// request fails and the log goes on; what it answered for is there.
+// Each file system operation fails once. Either the error is fatal or only the request fails; in both cases
+// acknowledged writes survive.
 func TestIOErrorKeepsAckedEntries(t *testing.T) {
 	for _, failure := range []error{
 		errors.New("broken"), fmt.Errorf("write: %w", syscall.ENOSPC),
@@ -378,8 +373,8 @@ func TestIOErrorKeepsAckedEntries(t *testing.T) {
 	}
 }
 
-// Each call of an opening fails once, on what a crash has left: the next opening
-// finds all of it, and so does one after the power has gone as well.
+// Each operation of a recovery fails once. The next recovery finds all entries, even after another power
+// failure.
 func TestIOErrorDuringRecoveryKeepsEntries(t *testing.T) {
 	seeds := uint64(4)
 	if testing.Short() {
@@ -400,7 +395,7 @@ func TestIOErrorDuringRecoveryKeepsEntries(t *testing.T) {
 			for at, failed := 0, true; failed && !t.Failed(); at++ {
 				failed = false
 				crashed, calls := fs.CrashTorn(torn), 0
-				var mu sync.Mutex // the keeper works, too, from the end of the opening on
+				var mu sync.Mutex // the recycler also calls the injector once the WAL is open
 				crashed.Inject(func(vfs.Op, string) error {
 					mu.Lock()
 					defer mu.Unlock()
@@ -429,8 +424,7 @@ func TestIOErrorDuringRecoveryKeepsEntries(t *testing.T) {
 	}
 }
 
-// One bit of one file is wrong. No wrong entry is served: either all is there,
-// or the group, or all groups, are said to be damaged.
+// After a bit flip, a group either has all its entries or reports corruption.
 func TestWALBitFlipDetectedOrHarmless(t *testing.T) {
 	fs := vfs.NewMem()
 	w := openWAL(t, fs, quietOptions(t))
@@ -486,7 +480,7 @@ func TestWALBitFlipDetectedOrHarmless(t *testing.T) {
 		}
 	}
 	if detected < minDetected {
-		t.Errorf("damage was found %d times only", detected)
+		t.Errorf("corruption detected only %d times", detected)
 	}
 }
 
@@ -512,8 +506,8 @@ func flipRandomBit(t *testing.T, fs vfs.FS, name string, r *rand.Rand) (off int6
 	return off, bit
 }
 
-// A killed process leaves writes in the kernel that are on no disk yet. What
-// the next one shows of them outlives a power cut.
+// A killed process leaves unsynced writes in the page cache. Entries that the next process recovers from them
+// must survive a power failure.
 func TestRecoverySyncsRecoveredEntries(t *testing.T) {
 	fs := vfs.NewMem()
 	o := quietOptions(t)
@@ -527,33 +521,33 @@ func TestRecoverySyncsRecoveredEntries(t *testing.T) {
 		return nil
 	})
 	if err := group(t, w, 1).StoreLog(entry(4, 1, 100)); err == nil {
-		t.Fatal("an entry is acknowledged without a sync")
+		t.Fatal("entry acknowledged without a sync")
 	}
 	var l raft.Log
 	if err := group(t, w, 1).GetLog(4, &l); !errors.Is(err, raft.ErrLogNotFound) {
-		t.Errorf("an entry is shown without a sync: %v", err)
+		t.Errorf("entry visible without a sync: %v", err)
 	}
 	fs.Inject(nil)
 	if err := group(t, w, 1).StoreLog(entry(4, 1, 100)); err == nil {
-		t.Error("the log goes on after a failed sync")
+		t.Error("StoreLog succeeded after a failed sync")
 	}
-	if err := w.Close(); err == nil { // and what made its next file: a process has ended before the next one
-		t.Error("the log closes as if nothing had been")
+	if err := w.Close(); err == nil { // also stops the recycler before the next WAL is opened
+		t.Error("Close succeeded after a failed sync")
 	}
 	w = openWAL(t, fs, quietOptions(t))
 	want := contents(t, group(t, w, 1))
 	if len(want) != 4 {
-		t.Errorf("the next process shows %v", want)
+		t.Errorf("recovered %v, want 4 entries", want)
 	}
 	crashed := openWAL(t, fs.Crash(vfs.LoseAll), quietOptions(t))
 	if got := contents(t, group(t, crashed, 1)); !slices.Equal(got, want) {
-		t.Errorf("a power cut leaves %v of %v", got, want)
+		t.Errorf("after a power cut: got %v, want %v", got, want)
 	}
 	crashed.Close()
 	w.Close()
 }
 
-// An entry that is deleted by the write just before is not carried after it.
+// A queued rewrite must not restore an entry that the preceding write deleted.
 func TestRewriteSkipsDeletedEntry(t *testing.T) {
 	fs := vfs.NewMem()
 	w := openWAL(t, fs, quietOptions(t))

@@ -11,16 +11,16 @@ import (
 	"warren/storage/vfs"
 )
 
-// killFS is the real file system, which kills its process at one of its calls.
+// killFS wraps the real file system, and kills the process at a chosen operation.
 type killFS struct {
 	vfs.OS
 	point failPoint
 
 	mu    sync.Mutex
-	calls int // of the kind in question
+	calls int // number of calls of point.op
 }
 
-// failPoint is the n-th call of a kind, and what becomes of it.
+// failPoint selects the n-th call of an operation, and the moment within it.
 type failPoint struct {
 	op   vfs.Op
 	n    int
@@ -31,13 +31,13 @@ type killMoment string
 
 const (
 	killBefore  killMoment = "before"
-	killHalfway killMoment = "half" // of a write is there
+	killHalfway killMoment = "half" // after half of the work
 	killAfter   killMoment = "after"
 )
 
 func (p failPoint) String() string { return fmt.Sprintf("%s,%d,%s", p.op, p.n, p.when) }
 
-// parseFailPoint reads what String has written; "" is no point at all.
+// parseFailPoint parses the result of String. An empty string means no fail point.
 func parseFailPoint(s string) (p failPoint) {
 	f := strings.Split(s, ",")
 	if len(f) == 3 {
@@ -47,8 +47,8 @@ func parseFailPoint(s string) (p failPoint) {
 	return p
 }
 
-// runOp runs a call, which hears whether it is the last one, unless the process
-// ends before it.
+// runOp runs one operation, and kills the process before or after it at the fail point. The argument of do
+// reports whether this is that operation.
 func (d *killFS) runOp(op vfs.Op, do func(last bool) error) error {
 	fatal := false
 	if op == d.point.op {
@@ -67,7 +67,7 @@ func (d *killFS) runOp(op vfs.Op, do func(last bool) error) error {
 	return err
 }
 
-// killSelf ends the process as kill -9 does.
+// killSelf terminates the process like kill -9.
 func killSelf() {
 	if p, err := os.FindProcess(os.Getpid()); err == nil {
 		_ = p.Kill()
@@ -100,7 +100,7 @@ func (d *killFS) Link(old, to string) error {
 func (d *killFS) Remove(name string) error {
 	return d.runOp(vfs.OpRemove, func(last bool) error {
 		if names, err := d.OS.List(name); err == nil && last && d.point.when == killHalfway {
-			for _, child := range names[:(len(names)+1)/2] { // of a folder
+			for _, child := range names[:(len(names)+1)/2] { // remove half of a directory
 				if err := d.OS.Remove(filepath.Join(name, child)); err != nil {
 					return err
 				}
@@ -119,13 +119,13 @@ func (d *killFS) SyncDir(dir string) error {
 	return d.runOp(vfs.OpSyncDir, func(bool) error { return d.OS.SyncDir(dir) })
 }
 
-// killFile is a file of deadly.
+// killFile is a file of a killFS.
 type killFile struct {
 	vfs.File
 	fs *killFS
 }
 
-// writtenPart is what is written of b.
+// writtenPart returns the part of b that is written before the kill.
 func (f *killFile) writtenPart(b []byte, last bool) []byte {
 	if last && f.fs.point.when == killHalfway {
 		return b[:len(b)/2]

@@ -12,7 +12,7 @@ import (
 	"warren/storage/vfs"
 )
 
-// Clients can take the descriptors of a process. That must not end it.
+// Clients can exhaust the file descriptors of a process. That must not be fatal.
 
 func TestBoltGrowsWithoutFreeDescriptors(t *testing.T) {
 	b := openTestBolt(t, filepath.Join(t.TempDir(), "log"), Options{})
@@ -51,7 +51,7 @@ func TestWALRecoversFromDescriptorExhaustion(t *testing.T) {
 		for g.StoreLog(entry(next, 1, 200)) == nil {
 			next++
 		}
-		if err := g.DeleteRange(1, 50); err != nil { // old files are to be removed
+		if err := g.DeleteRange(1, 50); err != nil { // makes old files removable
 			t.Fatal(err)
 		}
 		synctest.Wait()

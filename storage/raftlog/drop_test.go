@@ -9,8 +9,8 @@ import (
 	"warren/storage/vfs"
 )
 
-// newCorruptWAL is a log of the groups 1 and 2 with six entries each, that something
-// has happened to. That is after its last write, which would mend the page that it begins in.
+// newCorruptWAL writes six entries each to groups 1 and 2, closes the WAL and calls corrupt. Corruption comes
+// last, because a later write would repair the page in which it starts.
 func newCorruptWAL(t *testing.T, o Options, corrupt func(t *testing.T, fs *vfs.Mem, w *WAL), beforeClose ...func(w *WAL)) *vfs.Mem {
 	t.Helper()
 	fs := vfs.NewMem()
@@ -67,8 +67,7 @@ func TestDropRebuildsCorruptGroup(t *testing.T) {
 	}
 }
 
-// The files with the damage are kept until the last group that it concerns has
-// begun anew, and go then.
+// Corrupt files are kept until every affected group has been dropped.
 func TestCorruptFilesReleasedAfterAllDrops(t *testing.T) {
 	o := walOptions(t)
 	o.Known = []uint64{1, 2, 3}
@@ -76,7 +75,7 @@ func TestCorruptFilesReleasedAfterAllDrops(t *testing.T) {
 	w := openWAL(t, fs, o)
 	for gid := uint64(1); gid <= 3; gid++ {
 		if !w.hasUnrepairedCorruption() {
-			t.Fatalf("the damage is forgotten before group %d began anew", gid)
+			t.Fatalf("corruption cleared before group %d was dropped", gid)
 		}
 		if _, err := w.Drop(gid); err != nil {
 			t.Fatal(err)
@@ -93,7 +92,6 @@ func TestCorruptFilesReleasedAfterAllDrops(t *testing.T) {
 	}
 }
 
-// Damage that comes after a drop is not made up for by it.
 func TestCorruptionAfterDropIsReported(t *testing.T) {
 	o := walOptions(t)
 	o.FileBytes = 16 << 10

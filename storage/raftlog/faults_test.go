@@ -13,15 +13,15 @@ import (
 	"warren/storage/vfs"
 )
 
-// faultScenario is something that a WAL does, one call of which fails.
+// faultScenario is a sequence of WAL operations in which one file system call fails.
 type faultScenario struct {
 	name    string
 	prepare func(t *testing.T) *vfs.Mem
-	// do is on the way of a process that ends when fatal says so.
+	// do runs the scenario. fatal reports whether Options.Fatal was called.
 	do func(t *testing.T, p *workload, fatal func() bool)
 }
 
-// newUsedWAL is a log that has been written to for a while.
+// newUsedWAL returns a file system with a WAL that has served a random workload.
 func newUsedWAL(t *testing.T) *vfs.Mem {
 	t.Helper()
 	fs := vfs.NewMem()
@@ -37,7 +37,7 @@ func newUsedWAL(t *testing.T) *vfs.Mem {
 	return fs
 }
 
-// drop drops the log of a group, and stores an entry in the new one.
+// drop drops a group's log, and stores an entry in the new one.
 func (p *workload) drop(t *testing.T, gid uint64) {
 	c, m := p.clients[gid], p.models[gid]
 	p.mu.Lock()
@@ -54,7 +54,7 @@ func (p *workload) drop(t *testing.T, gid uint64) {
 }
 
 var faultScenarios = []faultScenario{{
-	name:    "entries are stored and deleted",
+	name:    "store and delete",
 	prepare: newUsedWAL,
 	do: func(t *testing.T, p *workload, fatal func() bool) {
 		for n := 0; n < 25 && !fatal(); n++ {
@@ -62,27 +62,26 @@ var faultScenarios = []faultScenario{{
 		}
 	},
 }, {
-	name:    "a group is dropped",
+	name:    "drop",
 	prepare: newUsedWAL,
 	do:      func(t *testing.T, p *workload, _ func() bool) { p.drop(t, 1) },
 }, {
-	name: "a damaged group is dropped",
+	name: "drop corrupt group",
 	prepare: func(t *testing.T) *vfs.Mem {
 		return newCorruptWAL(t, quietOptions(t), func(t *testing.T, fs *vfs.Mem, w *WAL) { corruptRecord(t, fs, w, 1, 3, recordHead+50) })
 	},
 	do: func(t *testing.T, p *workload, _ func() bool) { p.drop(t, 1) },
 }, {
-	name: "one of the groups that are all damaged is dropped",
+	name: "drop with all groups corrupt",
 	prepare: func(t *testing.T) *vfs.Mem {
 		return newCorruptWAL(t, quietOptions(t), func(t *testing.T, fs *vfs.Mem, w *WAL) { corruptRecord(t, fs, w, 1, 3, 24) })
 	},
 	do: func(t *testing.T, p *workload, _ func() bool) { p.drop(t, 1) },
 }}
 
-// Each call fails once, also those of the keeper and of Close: nothing of it is
-// done, half of it, or all of it. The process ends for that, or the log goes on
-// and lets its files go. What was answered for is there after a crash, and
-// nothing else; no file stays open, and none that nobody needs stays for good.
+// Each call fails once, including those of the recycler and Close, with no, partial or full effect. Either
+// the error is fatal, or the log continues and releases its files. After a crash the acknowledged entries are
+// intact, and no descriptor or file is leaked.
 func TestFaultInjectionKeepsAckedEntries(t *testing.T) {
 	stride := 1
 	if testing.Short() {
@@ -103,7 +102,7 @@ func TestFaultInjectionKeepsAckedEntries(t *testing.T) {
 	}
 }
 
-// runWithFault has one call fail; false if there are not so many.
+// runWithFault fails call number at, and reports whether that call was reached.
 func (run *faultScenario) runWithFault(t *testing.T, fs *vfs.Mem, at int, failure error) bool {
 	t.Helper()
 	o := quietOptions(t)
@@ -118,12 +117,12 @@ func (run *faultScenario) runWithFault(t *testing.T, fs *vfs.Mem, at int, failur
 		if calls.Add(1) != int64(at)+1 {
 			return nil
 		}
-		fault.Store(fmt.Sprintf("call %d, %s %s, answers: %v", at, op, name, failure))
+		fault.Store(fmt.Sprintf("call %d, %s %s, returns %v", at, op, name, failure))
 		return failure
 	})
 	defer func() {
 		if t.Failed() {
-			t.Log(fault.Load(), "; the process ends:", fatal())
+			t.Log(fault.Load(), "; fatal:", fatal())
 		}
 	}()
 	run.do(t, p, fatal)
@@ -142,7 +141,7 @@ func (run *faultScenario) runWithFault(t *testing.T, fs *vfs.Mem, at int, failur
 	return fault.Load() != nil
 }
 
-// loadModels takes what is there for sure; of a damaged group nothing is.
+// loadModels initializes the models from the WAL. The model of a corrupt group is empty.
 func (p *workload) loadModels(t *testing.T) {
 	t.Helper()
 	for gid, m := range p.models {
@@ -154,7 +153,7 @@ func (p *workload) loadModels(t *testing.T) {
 	p.resyncModels(t)
 }
 
-// wantFilesReleased deletes all there is, and waits until files go.
+// wantFilesReleased deletes all entries, and waits until the old files are released.
 func (p *workload) wantFilesReleased(t *testing.T, fatal func() bool) {
 	t.Helper()
 	eventually(t, func() bool {
@@ -167,11 +166,11 @@ func (p *workload) wantFilesReleased(t *testing.T, fatal func() bool) {
 	})
 }
 
-// deleteAll stores an entry, and deletes it and all before it.
+// deleteAll stores an entry, and then deletes the whole log.
 func (c *client) deleteAll(t *testing.T) {
 	g, err := c.p.w.Group(c.gid)
 	if err != nil {
-		c.p.drop(t, c.gid) // a full disk has refused it
+		c.p.drop(t, c.gid) // the first drop failed on a full disk
 		return
 	}
 	m := c.p.models[c.gid]
@@ -196,7 +195,7 @@ func (c *client) deleteAll(t *testing.T) {
 	}
 }
 
-// wantCleanRecovery opens what a crash has left, twice, and looks for waste.
+// wantCleanRecovery recovers fs twice, and checks for leaked files.
 func (p *workload) wantCleanRecovery(t *testing.T, fs *vfs.Mem) {
 	t.Helper()
 	for range 2 {
@@ -218,7 +217,7 @@ func (p *workload) wantCleanRecovery(t *testing.T, fs *vfs.Mem) {
 			}
 		}
 		if files := w.Stats().Files; spares > sparesMax || len(names) != files+spares {
-			t.Fatalf("there is %v, of %d files in use", names, files)
+			t.Fatalf("directory has %v, but %d files are in use", names, files)
 		}
 	}
 }

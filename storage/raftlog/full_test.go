@@ -13,11 +13,11 @@ import (
 	"warren/storage/vfs"
 )
 
-// fullDisk is a file system that can be filled.
+// fullDisk is a file system that can simulate a full disk.
 type fullDisk struct {
 	*vfs.Mem
 	full atomic.Bool
-	ops  map[vfs.Op]bool // that need room
+	ops  map[vfs.Op]bool // operations that fail while full is set
 }
 
 func newFullDisk(ops ...vfs.Op) *fullDisk {
@@ -34,7 +34,7 @@ func newFullDisk(ops ...vfs.Op) *fullDisk {
 	return d
 }
 
-// fillDisk appends entries until the disk has refused a few, and returns the next index.
+// fillDisk appends entries until three appends have failed, and returns the next index.
 func fillDisk(t *testing.T, g *GroupLog, next, term uint64) uint64 {
 	t.Helper()
 	for failed := 0; failed < 3; {
@@ -50,8 +50,7 @@ func fillDisk(t *testing.T, g *GroupLog, next, term uint64) uint64 {
 	return next
 }
 
-// An append to a full disk fails, and the log goes on when there is room again:
-// where blocks can be reserved, and where the write itself is refused.
+// Appends fail on a full disk and resume when space is free, whether preallocation or the write fails.
 func TestAppendsResumeAfterFullDisk(t *testing.T) {
 	for _, op := range []vfs.Op{vfs.OpAllocate, vfs.OpWrite} {
 		d := newFullDisk(op)
@@ -72,13 +71,13 @@ func TestAppendsResumeAfterFullDisk(t *testing.T) {
 			recovered.Close()
 		}
 		if last, _ := g.LastIndex(); last != next+20 {
-			t.Errorf("%s: the log ends at %d", op, last)
+			t.Errorf("%s: LastIndex = %d", op, last)
 		}
 		w.Close()
 	}
 }
 
-// What lets files go has room on a full disk, and so has Close.
+// Prefix deletion, which releases files, and Close both work on a full disk.
 func TestDeletePrefixOnFullDisk(t *testing.T) {
 	d := newFullDisk(vfs.OpAllocate)
 	w := openWAL(t, d, walOptions(t))
@@ -90,7 +89,7 @@ func TestDeletePrefixOnFullDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	if last, _ := g.LastIndex(); last != 0 {
-		t.Errorf("the log ends at %d", last)
+		t.Errorf("LastIndex = %d, want 0", last)
 	}
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
@@ -99,15 +98,15 @@ func TestDeletePrefixOnFullDisk(t *testing.T) {
 	w = openWAL(t, d, walOptions(t))
 	defer w.Close()
 	if got := contents(t, group(t, w, 1)); len(got) != 0 {
-		t.Errorf("deleted entries are back: %v", got)
+		t.Errorf("deleted entries reappeared: %v", got)
 	}
 }
 
-// While a damaged log is not dropped no file goes: that has room, too.
+// No file is released until a corrupt log is dropped, so Drop must work on a full disk.
 func TestDropOnFullDisk(t *testing.T) {
 	d := newFullDisk(vfs.OpAllocate)
 	o := walOptions(t)
-	o.Known, o.FileBytes = []uint64{1, 2}, 64<<10 // the room of a smaller file is for two deletions or so
+	o.Known, o.FileBytes = []uint64{1, 2}, 64<<10 // a smaller file reserves space for only about two deletions
 	w := openWAL(t, d, o)
 	appendEntries(t, group(t, w, 1), 1, 20, 1, 200)
 	appendEntries(t, group(t, w, 2), 1, 3, 1, 200)
@@ -122,7 +121,7 @@ func TestDropOnFullDisk(t *testing.T) {
 	for group(t, w, 2).StoreLog(entry(next, 1, 0)) == nil {
 		next++
 	}
-	for range 2 { // the first may fit where no entry does
+	for range 2 { // the first may fit without using the reserve
 		if _, err := w.Drop(1); err != nil {
 			t.Fatal(err)
 		}
@@ -134,8 +133,8 @@ func TestDropOnFullDisk(t *testing.T) {
 	eventually(t, func() bool { return w.Stats().Recycled > 0 || w.Stats().Files < 3 })
 }
 
-// Raft takes the end of a log for replaced that it has had deleted: so what is
-// to replace it has room, whatever others store and delete in between.
+// Raft assumes that the replacement of a deleted suffix is stored, so its space stays reserved whatever other
+// groups store or delete.
 func TestSuffixReplacementReservedOnFullDisk(t *testing.T) {
 	d := newFullDisk(vfs.OpAllocate)
 	o := walOptions(t)
@@ -159,23 +158,22 @@ func TestSuffixReplacementReservedOnFullDisk(t *testing.T) {
 		refused = other.DeleteRange(i, i) != nil
 	}
 	if !refused {
-		t.Errorf("%d deletions have found room that is for others", next)
+		t.Errorf("%d deletions succeeded, using space reserved for other groups", next)
 	}
 	for _, g := range truncated {
 		if err := g.StoreLog(entry(5, 2, 15<<10)); err != nil {
 			t.Fatal(err)
 		}
 		if err := g.DeleteRange(3, 5); !errors.Is(err, syscall.ENOSPC) {
-			t.Errorf("an end is deleted without room for another: %v", err)
+			t.Errorf("suffix deletion without space for its replacement: %v, want ENOSPC", err)
 		}
 		if last, _ := g.LastIndex(); last != 5 {
-			t.Errorf("the log ends at %d", last)
+			t.Errorf("LastIndex = %d, want 5", last)
 		}
 	}
 }
 
-// If that room is not enough the process must end: Raft would go on behind an
-// end that is not there.
+// If the reserve is too small the error must be fatal, or Raft would append after entries that do not exist.
 func TestFailedSuffixReplacementIsFatal(t *testing.T) {
 	for _, op := range []vfs.Op{vfs.OpAllocate, vfs.OpWrite} {
 		d := newFullDisk(op)
@@ -189,7 +187,7 @@ func TestFailedSuffixReplacementIsFatal(t *testing.T) {
 			t.Fatal(err)
 		}
 		d.full.Store(true)
-		for range 2 { // the first file that was made ready, and the next
+		for range 2 { // the first attempt may use the prepared file
 			if err := g.StoreLog(entry(2, 2, 5000)); err != nil {
 				break
 			}
@@ -198,13 +196,12 @@ func TestFailedSuffixReplacementIsFatal(t *testing.T) {
 			}
 		}
 		if fatal == 0 {
-			t.Errorf("%s: the process goes on", op)
+			t.Errorf("%s: Fatal was not called", op)
 		}
 		w.Close()
 	}
 }
 
-// A full disk has the groups in the oldest file asked for a snapshot.
 func TestFullDiskRequestsSnapshots(t *testing.T) {
 	d := newFullDisk(vfs.OpAllocate)
 	w := openWAL(t, d, walOptions(t))
@@ -216,8 +213,7 @@ func TestFullDiskRequestsSnapshots(t *testing.T) {
 	<-g.Pinned()
 }
 
-// Entries in the way of an old file are carried to a newer one. A full disk that
-// refuses them is not asked again at once, for ever.
+// A rewrite of live entries that fails on a full disk must not be retried in a busy loop.
 func TestRewriteBacksOffOnFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const maxFailures = 100
@@ -225,7 +221,7 @@ func TestRewriteBacksOffOnFullDisk(t *testing.T) {
 		var refused atomic.Int32
 		d := vfs.NewMem()
 		d.Inject(func(op vfs.Op, name string) error {
-			if op == vfs.OpAllocate && full.Load() && refused.Add(1) <= maxFailures { // this test ends in any case
+			if op == vfs.OpAllocate && full.Load() && refused.Add(1) <= maxFailures { // bounded, so that the test terminates
 				return &fs.PathError{Op: string(op), Path: name, Err: syscall.ENOSPC}
 			}
 			return nil
@@ -237,7 +233,7 @@ func TestRewriteBacksOffOnFullDisk(t *testing.T) {
 		appendEntries(t, busy, 1, 50, 1, 200)
 		full.Store(true)
 		next := fillDisk(t, busy, 51, 1)
-		for busy.StoreLog(entry(next, 1, 1)) == nil { // nothing is left for what is carried
+		for busy.StoreLog(entry(next, 1, 1)) == nil { // leave no space for the rewrite
 			next++
 		}
 		if err := busy.DeleteRange(1, next-5); err != nil {
@@ -245,7 +241,7 @@ func TestRewriteBacksOffOnFullDisk(t *testing.T) {
 		}
 		synctest.Wait()
 		if n := refused.Load(); n >= maxFailures {
-			t.Fatal("the disk is asked again and again")
+			t.Fatal("allocation retried without backoff")
 		}
 		full.Store(false)
 		<-time.After(diskFullInterval)
@@ -255,13 +251,12 @@ func TestRewriteBacksOffOnFullDisk(t *testing.T) {
 		}
 		synctest.Wait()
 		if s := w.Stats(); s.Files > 6 {
-			t.Errorf("%d files are left after there was room again", s.Files)
+			t.Errorf("files = %d after space was freed, want at most 6", s.Files)
 		}
 	})
 }
 
-// A term that a full disk refuses is stored when there is room again. Raft
-// would panic.
+// Raft panics if it cannot store a term, so the write is retried until there is space.
 func TestTermWriteRetriedOnFullDisk(t *testing.T) {
 	b := openTestBolt(t, t.TempDir()+"/log", Options{})
 	tries := 0
@@ -276,7 +271,7 @@ func TestTermWriteRetriedOnFullDisk(t *testing.T) {
 	}
 }
 
-// Only a write that was refused may be tried again, not an fsync.
+// Only a rejected write may be retried, never an fsync.
 func TestFullDiskInFsyncIsFatal(t *testing.T) {
 	fatal := 0
 	b := openTestBolt(t, t.TempDir()+"/log", Options{Fatal: func(error) { fatal++ }})
@@ -291,7 +286,6 @@ func TestFullDiskInFsyncIsFatal(t *testing.T) {
 	}
 }
 
-// A deletion whose write was refused has changed nothing, and can be repeated.
 func TestDeleteRetryAfterFullDisk(t *testing.T) {
 	for _, c := range []struct{ first, last uint64 }{{1, 4}, {7, 9}, {1, 9}} {
 		d := newFullDisk(vfs.OpWrite)
@@ -308,15 +302,14 @@ func TestDeleteRetryAfterFullDisk(t *testing.T) {
 		}
 		want := 9 - int(c.last-c.first+1)
 		if got := contents(t, g); len(got) != want {
-			t.Errorf("%d..%d: %v is left", c.first, c.last, got)
+			t.Errorf("after deleting %d..%d: contents = %v", c.first, c.last, got)
 		}
 		w.Close()
 	}
 }
 
-// The write that begins a file may be refused, or never come: until it is
-// durable the file before stays, whatever it holds, or a log that was drained
-// would look like one that has never been.
+// A file's first write may fail or never happen. Until it is durable the previous file is kept, even if
+// empty, or a drained log would look like a new one.
 func TestLastFileKeptUntilSuccessorWritten(t *testing.T) {
 	d := newFullDisk(vfs.OpWrite)
 	w := openWAL(t, d, walOptions(t))
@@ -326,17 +319,17 @@ func TestLastFileKeptUntilSuccessorWritten(t *testing.T) {
 		t.Fatal(err)
 	}
 	next := <-w.recycler.prepared
-	w.recycler.close() // from here on this test is the keeper
+	w.recycler.close() // the test drives the recycler from here on
 	if next.err != nil {
 		t.Fatal(next.err)
 	}
 	w.switchToFile(next.file)
 	if more, err := w.recycler.cleanOldest(); more || err != nil {
-		t.Errorf("a file went: %v, %v", more, err)
+		t.Errorf("cleanOldest = %v, %v; want false, nil", more, err)
 	}
 	recovered := openWAL(t, d.Crash(vfs.LoseNothing), walOptions(t))
 	if recovered.Fresh() {
-		t.Error("after a crash nothing tells that there was a log")
+		t.Error("Fresh = true after a crash, want false")
 	}
 	recovered.Close()
 	d.full.Store(true)
@@ -345,7 +338,7 @@ func TestLastFileKeptUntilSuccessorWritten(t *testing.T) {
 		t.Errorf("the write on a full disk: %v", err)
 	}
 	if more, err := w.recycler.cleanOldest(); more || err != nil || w.Stats().Files != 1 {
-		t.Errorf("the last file: %v, %v, and %d are left", more, err, w.Stats().Files)
+		t.Errorf("cleanOldest = %v, %v with %d files; want false, nil with 1", more, err, w.Stats().Files)
 	}
 	if err := w.closeFiles(); err != nil {
 		t.Error(err)

@@ -10,7 +10,6 @@ import (
 	"warren/storage/vfs"
 )
 
-// countSpareFiles are the spare files on a disk.
 func countSpareFiles(t *testing.T, fs *vfs.Mem) (n int) {
 	t.Helper()
 	names, err := fs.List("/wal")
@@ -31,7 +30,7 @@ func TestSpareFilesKeptUntilIdle(t *testing.T) {
 		w := openWAL(t, fs, walOptions(t))
 		g := group(t, w, 1)
 		next := uint64(1)
-		burst := func() { // several files, which the deletion makes spare ones
+		burst := func() { // fills several files, which become spares after the deletion
 			appendEntries(t, g, next, next+99, 1, 200)
 			if err := g.DeleteRange(next, next+99); err != nil {
 				t.Fatal(err)
@@ -42,13 +41,13 @@ func TestSpareFilesKeptUntilIdle(t *testing.T) {
 		for range 5 {
 			burst()
 			<-time.After(idleInterval * 2 / 3)
-			if n := countSpareFiles(t, fs); n < sparesMax-1 { // one of them may be ready to be written to
+			if n := countSpareFiles(t, fs); n < sparesMax-1 { // one spare may have become the prepared file
 				t.Fatalf("%d spare files between two bursts", n)
 			}
 		}
 		<-time.After(3 * idleInterval)
 		if n := countSpareFiles(t, fs); n != idleSpares {
-			t.Errorf("%d spare files at rest", n)
+			t.Errorf("%d spare files when idle", n)
 		}
 		burst()
 		want := contents(t, g)
@@ -65,8 +64,7 @@ func TestSpareFilesKeptUntilIdle(t *testing.T) {
 	})
 }
 
-// Files go in order: a group that has been idle for long keeps what others have
-// written and deleted since.
+// Files are released in order, so an idle group's old entries retain the later files of other groups.
 func TestIdleCompactionReleasesFiles(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := vfs.NewMem()
@@ -83,7 +81,7 @@ func TestIdleCompactionReleasesFiles(t *testing.T) {
 			t.Fatalf("there are %d files: the test is too small", before)
 		}
 		<-time.After(3 * idleInterval)
-		// 30 entries are in two files or three; as much again may be unneeded, and two more.
+		// 30 entries take two or three files; allow as much garbage again, plus idleFiles.
 		if s := w.Stats(); s.Files > 7 {
 			t.Errorf("%d files are left of %d", s.Files, before)
 		}
@@ -105,22 +103,22 @@ func TestIdleCompactionReleasesFiles(t *testing.T) {
 	})
 }
 
-// What is needed moves once, however it is spread: a log that rests comes to rest.
+// Idle compaction terminates however sparse the live entries are.
 func TestIdleCompactionTerminates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := openWAL(t, vfs.NewMem(), walOptions(t))
 		g := group(t, w, 1)
-		for i := uint64(1); i <= 12; i++ { // each in a file of its own, and most of that is empty
+		for i := uint64(1); i <= 12; i++ { // one entry per file, which stays mostly empty
 			appendEntries(t, g, i, i, 1, 2100)
 		}
 		<-time.After(20 * idleInterval)
 		rewritten := w.Stats().Carried
 		if rewritten > 24 {
-			t.Errorf("%d of 12 entries were carried", rewritten)
+			t.Errorf("%d rewrites of 12 entries, want at most 24", rewritten)
 		}
 		<-time.After(20 * idleInterval)
 		if again := w.Stats().Carried; again != rewritten {
-			t.Errorf("%d entries were carried, and then %d", rewritten, again)
+			t.Errorf("rewrites grew from %d to %d while idle", rewritten, again)
 		}
 		if err := w.Close(); err != nil {
 			t.Fatal(err)

@@ -7,10 +7,10 @@ import (
 	"warren/storage/vfs"
 )
 
-// recordingFS notes where writes of a file system's files end, and whose pages were dropped.
+// recordingFS records the end offsets of writes, and counts calls of DropCache.
 type recordingFS struct {
 	*vfs.Mem
-	ends    []int64 // of writes behind a header
+	ends    []int64 // excludes writes of file headers
 	dropped int
 }
 
@@ -56,7 +56,7 @@ func TestWritesEndAtPageOrFileBoundary(t *testing.T) {
 	}
 }
 
-// A sync that has to write the file system's records of new blocks takes twice as long.
+// A sync that must write the metadata of new blocks takes twice as long.
 func TestZeroFillLimitsWritesToNewBlocks(t *testing.T) {
 	o := walOptions(t)
 	o.FileBytes = 64 * zeroFillBytes
@@ -91,7 +91,7 @@ func TestSpareFileEvictedFromPageCache(t *testing.T) {
 			t.Fatal(err)
 		}
 		synctest.Wait()
-		// One of them may have been taken to be written to next.
+		// One spare may have become the prepared file.
 		if spares := countSpareFiles(t, fs.Mem); spares == 0 || fs.dropped < spares || fs.dropped > spares+1 {
 			t.Errorf("%d spare files, and the pages of %d were dropped", spares, fs.dropped)
 		}

@@ -13,8 +13,8 @@ import (
 	"warren/storage/vfs"
 )
 
-// directIOFS is a file system that counts the writes which could not go past the cache. If it
-// is stale, reads give zeros until the cache is dropped.
+// directIOFS counts the writes that could not use direct I/O. While stale is set, reads return zeros;
+// DropCache clears it.
 type directIOFS struct {
 	*vfs.Mem
 	cached atomic.Int32
@@ -60,16 +60,16 @@ func (f *directIOFile) DropCache() error {
 	return nil
 }
 
-// dataSize is that of an entry's data: below and above a page, and more than the memory of the write before.
+// dataSize returns entry sizes below and above a page, some of which outgrow the write buffer.
 func dataSize(index uint64) int { return int(index*index*37) % (5 * vfs.PageBytes) }
 
 func TestAllWritesUseDirectIO(t *testing.T) {
 	o := walOptions(t)
 	o.FileBytes = 64 * vfs.PageBytes
 	fs := &directIOFS{Mem: vfs.NewMem()}
-	for range 2 { // the second run uses files of the first one again
+	for range 2 { // the second run recycles files of the first
 		w := openWAL(t, fs, o)
-		fs.cached.Store(0) // recovery has written its last bytes once more
+		fs.cached.Store(0) // ignore recovery's rewrite of the last batch
 		g, files := group(t, w, 1), w.Stats().Files
 		if err := g.DeleteRange(1, 200); err != nil {
 			t.Fatal(err)
@@ -90,12 +90,12 @@ func TestAllWritesUseDirectIO(t *testing.T) {
 func TestWritePreservesPartialPage(t *testing.T) {
 	o := walOptions(t)
 	o.FileBytes = 4 * pageBufferBytesMax
-	o.HungAfter = 5 * time.Minute // the disk in memory copies large files, which takes seconds under the race detector
+	o.HungAfter = 5 * time.Minute // vfs.Mem copies large files, which takes seconds under the race detector
 	fs := vfs.NewMem()
 	w := openWAL(t, fs, o)
 	defer w.Close()
 	g := group(t, w, 1)
-	for i, size := range []int{10, 5000, 10, pageBufferBytesMax + 1, 10, 10} { // its memory grows, and is let go of
+	for i, size := range []int{10, 5000, 10, pageBufferBytesMax + 1, 10, 10} { // the buffer grows and is then released
 		appendEntries(t, g, uint64(i+1), uint64(i+1), 1, size)
 	}
 	after := openWAL(t, fs.Crash(vfs.LoseAll), o)
@@ -124,11 +124,11 @@ func TestStaleCachedPageIsNotCorruption(t *testing.T) {
 	after := openWAL(t, next, o)
 	defer after.Close()
 	if got := contents(t, group(t, after, 1)); len(got) != 1 {
-		t.Errorf("the next run finds %v", got)
+		t.Errorf("recovered %v, want 1 entry", got)
 	}
 }
 
-// Reads go through the cache, and read ahead into what is written meanwhile.
+// Reads use the page cache, whose read-ahead overlaps concurrent direct writes.
 func TestReadDuringDirectWritesOnRealDisk(t *testing.T) {
 	o := walOptions(t)
 	o.FileBytes, o.CacheBytes = 1<<20, -1

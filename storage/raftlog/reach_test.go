@@ -7,7 +7,7 @@ import (
 
 func TestLastIndexWithin(t *testing.T) {
 	g := &GroupLog{first: 5}
-	for _, size := range []uint32{0, 10, 0, 10, 10, 30} { // 5 to 10
+	for _, size := range []uint32{0, 10, 0, 10, 10, 30} { // indexes 5 to 10
 		g.refs = append(g.refs, ref{size: size})
 	}
 	for _, c := range []struct {
@@ -15,7 +15,7 @@ func TestLastIndexWithin(t *testing.T) {
 		bytes     int64
 		want      uint64
 	}{
-		{4, 10, 1, 6}, // one entry with data is always in reach
+		{4, 10, 1, 6}, // always includes one entry with data
 		{4, 10, 10, 6},
 		{4, 10, 11, 8},
 		{4, 10, 21, 9},
@@ -23,10 +23,10 @@ func TestLastIndexWithin(t *testing.T) {
 		{4, 7, 21, 7},
 		{6, 10, 15, 9},
 		{6, 6, 1, 6},
-		{9, 5, 1, 5},   // that is behind
-		{0, 10, 11, 8}, // what a snapshot stands for counts nothing
+		{9, 5, 1, 5},   // to is before after
+		{0, 10, 11, 8}, // compacted entries count as empty
 		{9, 90, 31, 90},
-		{4, 90, math.MaxInt64, 90}, // nor what is not there yet
+		{4, 90, math.MaxInt64, 90}, // so do entries beyond the end
 	} {
 		if got := g.Reach(c.after, c.to, c.bytes); got != c.want {
 			t.Errorf("after %d, up to %d, %d bytes: %d, want %d", c.after, c.to, c.bytes, got, c.want)
@@ -39,7 +39,7 @@ func TestLastIndexWithin(t *testing.T) {
 
 func TestCountNewestWithin(t *testing.T) {
 	g := &GroupLog{first: 5}
-	for _, size := range []uint32{1, 100, 0, 8, 30} { // 5 to 9
+	for _, size := range []uint32{1, 100, 0, 8, 30} { // indexes 5 to 9
 		g.refs = append(g.refs, ref{size: size})
 	}
 	last := g.refs[4].diskSize()

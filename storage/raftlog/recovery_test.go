@@ -6,11 +6,10 @@ import (
 	"warren/storage/vfs"
 )
 
-// The end of a file is looked for in pieces, and a batch record may begin at any
-// multiple of 8 in them.
+// The scan reads in chunks, and a batch record may start at any multiple of 8 within or across them.
 func TestFindBatchesAtAnyOffset(t *testing.T) {
 	const size, seed = 2*readAheadBytes + 4<<10, 7
-	const old = 2 << 10 // where an earlier life of the file had one
+	const old = 2 << 10 // offset of a stale record from before recycling
 	for name, fs := range map[string]vfs.FS{"in memory": vfs.NewMem(), "on disk": vfs.OS{}} {
 		dir := "/"
 		if name == "on disk" {
@@ -34,7 +33,7 @@ func TestFindBatchesAtAnyOffset(t *testing.T) {
 			}
 			r := &reader{f: f, size: size}
 			if first, end, err := r.findBatches(headerBytes, seed); err != nil || first != off || end != off+recordHead {
-				t.Errorf("%s: one at %d is found at %d, up to %d, %v", name, off, first, end, err)
+				t.Errorf("%s: record at %d: findBatches = %d, %d, %v", name, off, first, end, err)
 			}
 			if err := f.Close(); err != nil {
 				t.Fatal(err)

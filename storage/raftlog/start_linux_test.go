@@ -9,7 +9,7 @@ import (
 	"warren/storage/vfs"
 )
 
-// exhaustDisk takes all free space of a disk, as another program may.
+// exhaustDisk uses up all free space in dir, as another program might.
 func exhaustDisk(t *testing.T, dir string) {
 	t.Helper()
 	f, err := os.CreateTemp(dir, "other")
@@ -52,7 +52,7 @@ func TestWALReopensOnFullDisk(t *testing.T) {
 func TestWALLeavesDiskHeadroom(t *testing.T) {
 	runOnSmallDisk(t, func(dir string) {
 		o := walOptions(t)
-		o.FileBytes = 8 << 20 // all of the disk
+		o.FileBytes = 8 << 20 // the whole disk
 		w, err := OpenWAL(vfs.OS{}, filepath.Join(dir, "wal"), o)
 		if err != nil {
 			t.Fatal(err)

@@ -29,13 +29,13 @@ import (
 
 const (
 	tortureGroups = 4
-	tortureDir    = "RAFTLOG_TORTURE_DIR"   // set in the child: where it works
-	torturePoint  = "RAFTLOG_TORTURE_POINT" // and where it ends
-	tortureVotes  = "RAFTLOG_TORTURE_VOTES" // and that it votes, and does nothing else
-	tortureTime   = "RAFTLOG_TORTURE_TIME"  // how long each of these tests takes, as 1h
+	tortureDir    = "RAFTLOG_TORTURE_DIR"   // the child's working directory
+	torturePoint  = "RAFTLOG_TORTURE_POINT" // the child's fail point
+	tortureVotes  = "RAFTLOG_TORTURE_VOTES" // makes the child store only votes
+	tortureTime   = "RAFTLOG_TORTURE_TIME"  // duration of each torture test, such as 1h
 )
 
-// tortureDuration is how long such a test goes on.
+// tortureDuration returns how long a torture test runs.
 func tortureDuration(t *testing.T) time.Duration {
 	t.Helper()
 	if testing.Short() {
@@ -52,7 +52,7 @@ func tortureDuration(t *testing.T) time.Duration {
 	return length
 }
 
-// tortureEntry is an entry whose bytes follow from its group, index and term.
+// tortureEntry returns an entry whose data is derived from its group, index and term.
 func tortureEntry(gid, index, term uint64) *raft.Log {
 	r := rand.New(rand.NewPCG(gid<<32|index, term))
 	n := r.IntN(3000)
@@ -92,11 +92,11 @@ func openSnapshots(t testing.TB, fs vfs.FS, dir string, gid uint64) *snapshot.St
 	return s
 }
 
-// tortureSnapshotData is what a group's snapshot at index holds.
+// tortureSnapshotData returns the content of a group's snapshot at index.
 func tortureSnapshotData(gid, index uint64) []byte { return tortureEntry(gid, index, 1<<63).Data }
 
-// TestTortureChild is the process that TestTorture kills. It says what it is
-// about to do before it does it, and that it is done after it was answered.
+// TestTortureChild is the process that TestTorture kills. It reports each operation before starting it, and
+// again after it is acknowledged.
 func TestTortureChild(t *testing.T) {
 	dir := os.Getenv(tortureDir)
 	if dir == "" {
@@ -127,11 +127,10 @@ func TestTortureChild(t *testing.T) {
 	wg.Wait()
 }
 
-// reportToParent writes a line, at once and whole: a pipe takes one as short as this in
-// one piece.
+// reportToParent prints one line. It is short enough for an atomic pipe write.
 func reportToParent(format string, args ...any) { fmt.Printf("torture "+format+"\n", args...) }
 
-// groupDriver does in the child what Raft does with a group.
+// groupDriver uses a group's log and snapshots in the child, like Raft.
 type groupDriver struct {
 	gid       uint64
 	log       *GroupLog
@@ -184,8 +183,8 @@ func (c *groupDriver) takeSnapshot(index uint64) error {
 	return k.Close()
 }
 
-// groupModel is what is known of a group: bounds and terms that were answered
-// for, and what was asked for last; and the same of its snapshots.
+// groupModel is the parent's model of a group: its acknowledged bounds, terms and snapshot, and the pending
+// request.
 type groupModel struct {
 	first, last                            uint64
 	terms                                  map[uint64]uint64
@@ -197,8 +196,8 @@ type groupModel struct {
 	votes voteModel
 }
 
-// applyReport takes a line of the child. One that was cut short by the kill came
-// before anything was done.
+// applyReport applies one line from the child. A line cut short by the kill is ignored, because its operation
+// had not started.
 func (l *groupModel) applyReport(f []string) {
 	number := func(i int) (n uint64) { n, _ = strconv.ParseUint(f[i], 10, 64); return n }
 	switch {
@@ -209,7 +208,7 @@ func (l *groupModel) applyReport(f []string) {
 	case f[1] == "did":
 		l.setBounds(l.pendingFirst, l.pendingLast)
 	case f[1] == "snapped":
-		l.ackedSnapshot = max(l.ackedSnapshot, l.pendingSnapshot) // one after a restart may be older
+		l.ackedSnapshot = max(l.ackedSnapshot, l.pendingSnapshot) // a snapshot after a restart may be older
 	case f[1] == "snap" && len(f) == 4:
 		l.pendingSnapshot = number(3)
 	case f[1] == "try" && len(f) == 6:
@@ -217,7 +216,7 @@ func (l *groupModel) applyReport(f []string) {
 	}
 }
 
-// setBounds makes first..last what the log holds.
+// setBounds records that the log holds first..last.
 func (l *groupModel) setBounds(first, last uint64) {
 	for i := l.last + 1; i <= last; i++ {
 		l.terms[i] = l.pendingTerm
@@ -230,18 +229,18 @@ func (l *groupModel) setBounds(first, last uint64) {
 	l.first, l.last, l.pending = first, last, false
 }
 
-// compare reads the group's log, which becomes what is known.
+// compare checks the group's log against the model, and updates the model to match.
 func (l *groupModel) compare(t *testing.T, g *GroupLog) {
 	t.Helper()
 	first, _ := g.FirstIndex()
 	last, _ := g.LastIndex()
 	ok := first == l.first && last == l.last || len(l.terms) == 0 && last == 0
 	if l.pending && !ok {
-		partly := l.pendingLast > l.last && last > l.last && last < l.pendingLast // an append, there in part
+		partly := l.pendingLast > l.last && last > l.last && last < l.pendingLast // a partial append
 		ok = first == l.pendingFirst && (last == l.pendingLast || partly)
 	}
 	if !ok {
-		t.Fatalf("group %d has %d..%d; answered for were %d..%d, asked for %v %d..%d", g.gid, first, last, l.first, l.last, l.pending, l.pendingFirst, l.pendingLast)
+		t.Fatalf("group %d has %d..%d; acknowledged %d..%d, pending %v %d..%d", g.gid, first, last, l.first, l.last, l.pending, l.pendingFirst, l.pendingLast)
 	}
 	if last > 0 {
 		l.setBounds(first, last)
@@ -258,8 +257,7 @@ func (l *groupModel) compare(t *testing.T, g *GroupLog) {
 	}
 }
 
-// compareSnapshots reads the newest snapshot, which becomes what is known. The
-// log goes on where it ends.
+// compareSnapshots checks the snapshots against the model, and that the log continues from the newest.
 func (l *groupModel) compareSnapshots(t *testing.T, g *GroupLog, s *snapshot.Store) {
 	t.Helper()
 	list, err := s.List()
@@ -281,7 +279,7 @@ func (l *groupModel) compareSnapshots(t *testing.T, g *GroupLog, s *snapshot.Sto
 		}
 	}
 	if newest != l.ackedSnapshot && newest != l.pendingSnapshot {
-		t.Fatalf("the newest snapshot of group %d is %d; %d was answered for, %d asked for", g.gid, newest, l.ackedSnapshot, l.pendingSnapshot)
+		t.Fatalf("the newest snapshot of group %d is %d; acknowledged %d, pending %d", g.gid, newest, l.ackedSnapshot, l.pendingSnapshot)
 	}
 	if first, _ := g.FirstIndex(); first > newest+1 {
 		t.Fatalf("the log of group %d begins at %d, and its snapshot ends at %d", g.gid, first, newest)
@@ -289,9 +287,8 @@ func (l *groupModel) compareSnapshots(t *testing.T, g *GroupLog, s *snapshot.Sto
 	l.ackedSnapshot, l.pendingSnapshot = newest, newest
 }
 
-// A process is killed over and over, on real files: at random moments, and
-// before, in and after calls of every kind that change what is on disk. Calls of
-// bbolt's are none of these: see torturevotes_test.go.
+// TestTorture repeatedly kills a process that uses real files: at random times, and before, during and after
+// each kind of modifying call. bbolt's calls cannot be intercepted; see torturevotes_test.go.
 func TestTorture(t *testing.T) {
 	length := tortureDuration(t)
 	dir := t.TempDir()
@@ -319,7 +316,7 @@ func TestTorture(t *testing.T) {
 			logs[gid].compareSnapshots(t, g, openSnapshots(t, vfs.OS{}, dir, uint64(gid)))
 		}
 		wantPaged(t, dir)
-		if rand.IntN(2) == 0 { // else as if this one was killed, too: it wrote nothing
+		if rand.IntN(2) == 0 { // otherwise stop without writing, as if killed
 			if err := w.Close(); err != nil {
 				t.Fatal(err)
 			}
@@ -330,12 +327,12 @@ func TestTorture(t *testing.T) {
 			}
 		}
 	}
-	t.Logf("%d kills, at these calls: %v; the groups came to the terms %d, %d, %d and %d", kills, points,
+	t.Logf("%d kills, at these calls: %v; final terms: %d, %d, %d and %d", kills, points,
 		logs[0].votes.pending, logs[1].votes.pending, logs[2].votes.pending, logs[3].votes.pending)
 }
 
-// randomFailPoint is where a child ends, in every second case. What is called
-// seldom is reached soon all the same.
+// randomFailPoint returns a fail point half of the time. Rare operations get a low count, so that they are
+// reached quickly.
 func randomFailPoint() failPoint {
 	common := []vfs.Op{vfs.OpWrite, vfs.OpSync}
 	rare := []vfs.Op{vfs.OpRename, vfs.OpRemove, vfs.OpAllocate, vfs.OpCreate, vfs.OpMkdir, vfs.OpSyncDir, vfs.OpLink, vfs.OpWriteOut}
@@ -350,8 +347,8 @@ func randomFailPoint() failPoint {
 	return p
 }
 
-// runTortureChild runs a child until it ends at its point, or at a random moment, and
-// takes down what it says. It reports whether the child came to its point.
+// runTortureChild runs a child until its fail point or a random timeout, and applies its reports to logs. It
+// reports whether the fail point was reached.
 func runTortureChild(t *testing.T, dir string, point failPoint, votes bool, logs []groupModel) bool {
 	t.Helper()
 	cmd := exec.Command(os.Args[0], "-test.run", "^TestTortureChild$", "-test.timeout", "0")
@@ -370,11 +367,11 @@ func runTortureChild(t *testing.T, dir string, point failPoint, votes bool, logs
 	var timedOut atomic.Bool
 	length := 50*time.Millisecond + rand.N(500*time.Millisecond)
 	if point.op != "" {
-		length *= 4 // it has to come so far
+		length *= 4 // allow time to reach the fail point
 	}
 	kill := time.AfterFunc(length, func() {
 		timedOut.Store(true)
-		_ = cmd.Process.Kill() // it may have ended just now
+		_ = cmd.Process.Kill() // it may have exited already
 	})
 	defer kill.Stop()
 	lines := bufio.NewScanner(out)
@@ -385,19 +382,19 @@ func runTortureChild(t *testing.T, dir string, point failPoint, votes bool, logs
 		}
 		gid, err := strconv.ParseUint(f[2], 10, 64)
 		if err != nil || gid >= tortureGroups {
-			t.Fatalf("the child says %q", lines.Text())
+			t.Fatalf("malformed report %q", lines.Text())
 		}
 		logs[gid].applyReport(f)
 	}
 	err = cmd.Wait()
 	var exit *exec.ExitError
 	if !errors.As(err, &exit) || exit.Sys().(syscall.WaitStatus).Signal() != syscall.SIGKILL {
-		t.Fatalf("the child ended by itself, with the point %q: %v", point, err)
+		t.Fatalf("child exited without being killed, fail point %q: %v", point, err)
 	}
 	return !timedOut.Load()
 }
 
-// Crashes of every kind, in memory, for as long as is wanted.
+// TestTortureOfCrashes simulates all kinds of crashes in memory for the configured duration.
 func TestTortureOfCrashes(t *testing.T) {
 	length := tortureDuration(t)
 	begin := uint64(time.Now().UnixNano())
@@ -406,5 +403,5 @@ func TestTortureOfCrashes(t *testing.T) {
 		runWithCrashChecks(t, seed, func(p *workload) { p.run(t, 12) })
 		runWithCrashChecksOnFullDisk(t, seed, 30)
 	}
-	t.Logf("%d programs, the seeds begin at %d", seed-begin, begin)
+	t.Logf("%d workloads, first seed %d", seed-begin, begin)
 }

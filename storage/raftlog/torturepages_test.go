@@ -20,13 +20,12 @@ import (
 	"warren/storage/vfs"
 )
 
-// testOwner is who owns the tortured messages.
+// testOwner is the segment.Owner of the torture test's messages.
 type testOwner struct {
 	sync.Mutex
 	arrived chan struct{} // cap 1
 }
 
-// Arrived is segment.Owner's.
 func (s *testOwner) Arrived(uint64) {
 	select {
 	case s.arrived <- struct{}{}:
@@ -34,13 +33,11 @@ func (s *testOwner) Arrived(uint64) {
 	}
 }
 
-// Damaged is segment.Owner's.
 func (s *testOwner) Damaged(err error) { panic(err) }
 
-// runPagingLoop puts messages into a store that pages most of them out, and takes
-// them again in their order; now and then it takes a snapshot that links their files,
-// and it goes on with the newest one of the process before. Files that another
-// process has left must not be in its way, whatever is in them.
+// runPagingLoop puts messages into a store that pages most of them out, and consumes them in order. It
+// occasionally takes a snapshot that links their files, and starts from the previous process's newest
+// snapshot. Leftover files must not disturb it, whatever they contain.
 func runPagingLoop(fs vfs.FS, dir string) {
 	p := segment.NewPager(fs, 256<<10, 1<<30, segment.Sense{Weigh: func([]byte) uint32 { return 0 }}, slog.New(slog.DiscardHandler))
 	f, err := p.Folder(filepath.Join(dir, "segments"))
@@ -92,11 +89,10 @@ func runPagingLoop(fs vfs.FS, dir string) {
 	}
 }
 
-// pagedSnapshots is the folder of the snapshots that link segments.
+// pagedSnapshots is the directory of the snapshots that link segments.
 const pagedSnapshots = "paged/snapshots"
 
-// snapshotPaged takes a snapshot of messages oldest up to before next, which is its
-// index.
+// snapshotPaged takes a snapshot, with index next, of the messages in [oldest, next).
 func snapshotPaged(to *snapshot.Store, v *segment.View, oldest, next uint64) error {
 	k, err := to.Create(raft.SnapshotVersionMax, next, 1, raft.Configuration{}, 1, nil)
 	if err == nil {
@@ -116,7 +112,7 @@ func snapshotPaged(to *snapshot.Store, v *segment.View, oldest, next uint64) err
 	return k.Close()
 }
 
-// restorePaged restores the newest snapshot, or begins an empty store.
+// restorePaged restores the newest snapshot, or returns an empty store.
 func restorePaged(from *snapshot.Store, f *segment.Folder, owner segment.Owner) (s *segment.Store, oldest, next uint64, err error) {
 	list, err := from.List()
 	if err != nil || len(list) == 0 {
@@ -135,8 +131,7 @@ func restorePaged(from *snapshot.Store, f *segment.Folder, owner segment.Owner) 
 	return s, binary.LittleEndian.Uint64(b), list[0].Index, err
 }
 
-// wantPaged checks that the newest snapshot brings all of its messages back, and
-// nothing else.
+// wantPaged checks that the newest snapshot restores exactly its messages.
 func wantPaged(t *testing.T, dir string) {
 	t.Helper()
 	logger := slog.New(slog.DiscardHandler)
@@ -163,13 +158,13 @@ func wantPaged(t *testing.T, dir string) {
 	at := oldest
 	s.Live(func(_, first, last uint64) bool {
 		if first < at || first > at && at > oldest || last >= next {
-			t.Fatalf("messages %d to %d are there, of %d to before %d", first, last, oldest, next)
+			t.Fatalf("unexpected live range %d..%d in [%d, %d)", first, last, oldest, next)
 		}
 		at = last + 1
 		return true
 	})
 	if at != next {
-		t.Fatalf("messages %d up to before %d are missing", at, next)
+		t.Fatalf("messages [%d, %d) are missing", at, next)
 	}
 	for seq := oldest; seq < next; seq++ {
 		for !s.Here(1, seq) {

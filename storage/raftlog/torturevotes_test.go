@@ -10,26 +10,22 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// What raft-boltdb writes goes around our file system: bbolt wants an *os.File,
-// of which no call can be made to end the process. So in some of the turns of
-// TestTorture all that the child does is to vote, as fast as it can, and it is
-// killed at random moments.
+// bbolt needs an *os.File, so its writes bypass vfs and cannot have fail points. Instead, in some rounds of
+// TestTorture the child only stores votes, as fast as it can, and is killed at a random time.
 
 const (
-	// voteEntriesKept is how many entries stay in a tortured Bolt, and voteCompactEvery how
-	// often the others go, in steps.
+	// Every voteCompactEvery terms, all but the last voteEntriesKept entries are deleted.
 	voteEntriesKept  = 50
 	voteCompactEvery = 7
 )
 
-// candidate is whom a group votes for in a term; the length of the name changes
-// where all else in the file is.
+// candidate returns a group's vote in a term. Its length varies, to shift the layout of the file.
 func candidate(gid, term uint64) string { return fmt.Sprintf("%0*d-%d", term%300+1, term, gid) }
 
 func boltPath(dir string, gid uint64) string { return filepath.Join(dir, fmt.Sprint("bolt", gid)) }
 
-// runVoteLoop stores an entry, its term and a vote in that, and the same again
-// with the next one. Now and then the oldest entries go.
+// runVoteLoop stores an entry, a term and a vote for each successive term, and periodically deletes old
+// entries.
 func runVoteLoop(dir string, gid uint64) {
 	b, err := OpenBolt(boltPath(dir, gid), Options{Log: slog.New(slog.DiscardHandler), Fatal: func(err error) { panic(err) }, CacheBytes: -1})
 	if err != nil {
@@ -50,15 +46,15 @@ func runVoteLoop(dir string, gid uint64) {
 	panic(err)
 }
 
-// voteModel is what is known of a group's Bolt. A step writes its term to the
-// entries, the term, the term of the vote and the vote, in this order.
+// voteModel is the parent's model of a group's Bolt. Each step writes the entry, the current term, the vote's
+// term and the vote, in that order.
 type voteModel struct {
-	acked   [4]uint64 // each of them, as it was answered for or found
-	first   uint64    // entries before it have gone
-	pending uint64    // the term that was asked for last
+	acked   [4]uint64 // the acknowledged or recovered term of each of the four
+	first   uint64    // earlier entries are deleted
+	pending uint64    // the term of the latest step
 }
 
-// markAcked says that the last step is done.
+// markAcked records that the latest step completed.
 func (v *voteModel) markAcked() {
 	for i := range v.acked {
 		v.acked[i] = v.pending
@@ -68,7 +64,7 @@ func (v *voteModel) markAcked() {
 	}
 }
 
-// compare reads a group's Bolt, which becomes what is known.
+// compare checks a group's Bolt against the model, and updates the model to match.
 func (v *voteModel) compare(t *testing.T, dir string, gid uint64) {
 	t.Helper()
 	b, err := OpenBolt(boltPath(dir, gid), uncachedBoltOptions(t))
@@ -90,7 +86,7 @@ func (v *voteModel) compare(t *testing.T, dir string, gid uint64) {
 		ok = ok && (got == v.acked[i] || got == v.pending && (i == 0 || found[i-1] == v.pending))
 	}
 	if maxFirst := max(last, voteEntriesKept) - voteEntriesKept + 1; !ok || first < v.first || last > 0 && first > maxFirst {
-		t.Fatalf("group %d has %d..%d, the term %d, and in %d a vote for %.20q; answered for were %v from %d on, asked for %d",
+		t.Fatalf("group %d has %d..%d, the term %d, and in %d a vote for %.20q; acknowledged %v from %d on, pending %d",
 			gid, first, last, found[1], found[2], name, v.acked, v.first, v.pending)
 	}
 	for i := first; i <= last && last > 0; i++ {
@@ -102,7 +98,7 @@ func (v *voteModel) compare(t *testing.T, dir string, gid uint64) {
 	v.acked, v.first, v.pending = found, first, last
 }
 
-// boltNumber reads a number, 0 if there is none.
+// boltNumber returns the number stored under k, or 0.
 func boltNumber(t *testing.T, b *Bolt, k []byte) uint64 {
 	t.Helper()
 	n, err := b.GetUint64(k)

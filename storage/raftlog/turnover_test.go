@@ -15,17 +15,17 @@ func TestAgedSignaledOnlyForGroupsInOldFile(t *testing.T) {
 		appendEntries(t, old, 1, 10, 1, 200)
 		for i := uint64(1); w.Stats().Files <= recentFiles; i++ {
 			if synctest.Wait(); len(old.Aged()) > 0 {
-				t.Fatalf("it hears of it with %d files", w.Stats().Files)
+				t.Fatalf("Aged signaled with only %d files", w.Stats().Files)
 			}
 			appendEntries(t, recent, i, i, 1, 1500)
 		}
 		synctest.Wait()
 		if len(old.Aged()) != 1 || len(recent.Aged()) != 0 {
-			t.Errorf("the old one has heard of it %d times, the young one %d times", len(old.Aged()), len(recent.Aged()))
+			t.Errorf("Aged signals: old = %d, recent = %d; want 1, 0", len(old.Aged()), len(recent.Aged()))
 		}
 		appendEntries(t, old, 11, 12, 1, 200)
 		if n, before := old.Young(), old.BytesBefore(2); n != 2 || before != 10*old.FileBytes()/12 {
-			t.Errorf("%d entries are young, and %d of %d bytes are before them", n, before, old.FileBytes())
+			t.Errorf("recent entries = %d, want 2; BytesBefore = %d of %d", n, before, old.FileBytes())
 		}
 	})
 }

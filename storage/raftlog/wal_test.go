@@ -42,7 +42,7 @@ func group(t testing.TB, w *WAL, gid uint64) *GroupLog {
 	return g
 }
 
-// text is what a log holds, as index:term:bytes:first byte.
+// contents returns a description of each entry of g.
 func contents(t testing.TB, g *GroupLog) (out []string) {
 	t.Helper()
 	first, _ := g.FirstIndex()
@@ -106,8 +106,7 @@ func TestWALEntriesSurviveReopen(t *testing.T) {
 	w.Close()
 }
 
-// A file with a damaged entry cannot go; its group hears of that, and once it
-// has begun anew the file goes.
+// A corrupt entry retains its file. Its group is notified, and the file is released after Drop.
 func TestCorruptEntryInOldFileIsReported(t *testing.T) {
 	fs := vfs.NewMem()
 	w := openWAL(t, fs, walOptions(t))
@@ -130,7 +129,6 @@ func TestCorruptEntryInOldFileIsReported(t *testing.T) {
 	}
 }
 
-// A lone group's whole life in small files: they are let go of, and used again.
 func TestOldFilesAreRecycled(t *testing.T) {
 	fs := vfs.NewMem()
 	w := openWAL(t, fs, walOptions(t))
@@ -148,7 +146,7 @@ func TestOldFilesAreRecycled(t *testing.T) {
 	eventually(t, func() bool { return w.Stats().Files < 12 })
 	s := w.Stats()
 	if s.Recycled == 0 || s.Carried == 0 {
-		t.Errorf("%+v: nothing was carried, or used again", s)
+		t.Errorf("%+v: want rewritten entries and recycled files", s)
 	}
 	want := contents(t, busy)
 	if err := w.Close(); err != nil {
@@ -170,7 +168,7 @@ func eventually(t testing.TB, f func() bool) {
 	defer tick.Stop()
 	for end := time.Now().Add(time.Minute); !f(); <-tick.C {
 		if time.Now().After(end) {
-			t.Fatal("it does not become so")
+			t.Fatal("timed out waiting for the condition")
 		}
 	}
 }
@@ -233,7 +231,7 @@ func TestConcurrentGroups(t *testing.T) {
 				}
 			}
 		})
-		wg.Go(func() { // what replication and compaction do meanwhile
+		wg.Go(func() { // concurrent reads, as in replication and compaction
 			g, err := w.Group(gid)
 			if err != nil {
 				return
@@ -264,18 +262,18 @@ func TestConcurrentGroups(t *testing.T) {
 	}
 }
 
-// What recovery makes of files that something has happened to.
+// TestRecovery opens a WAL whose files were torn, corrupted or removed.
 func TestRecovery(t *testing.T) {
 	for _, c := range []struct {
 		name    string
-		close   bool // cleanly, which notes that all is synced
+		close   bool // close cleanly, which marks everything as synced
 		corrupt func(t *testing.T, fs *vfs.Mem, w *WAL)
 		want    int    // entries of group 1
-		damage  string // groups that are refused
+		damage  string // ids of the groups that report corruption
 	}{
 		{"nothing", true, func(*testing.T, *vfs.Mem, *WAL) {}, 6, ""},
 		{"an unfinished file", true, func(t *testing.T, fs *vfs.Mem, _ *WAL) { overwriteFile(t, fs, "/wal/0000000000000009.wal.new", 0, "x") }, 6, ""},
-		{"another's file", true, func(t *testing.T, fs *vfs.Mem, _ *WAL) { overwriteFile(t, fs, "/wal/note", 0, "x") }, 6, ""},
+		{"an unrelated file", true, func(t *testing.T, fs *vfs.Mem, _ *WAL) { overwriteFile(t, fs, "/wal/note", 0, "x") }, 6, ""},
 		{"a torn last entry", false, func(t *testing.T, fs *vfs.Mem, w *WAL) { corruptRecord(t, fs, w, 1, 6, recordHead+50) }, 5, ""},
 		{"a torn last header", false, func(t *testing.T, fs *vfs.Mem, w *WAL) { corruptRecord(t, fs, w, 1, 6, 20) }, 5, ""},
 		{"a damaged last entry after Close", true, func(t *testing.T, fs *vfs.Mem, w *WAL) { corruptRecord(t, fs, w, 1, 6, recordHead+50) }, 0, "1"},
@@ -310,7 +308,7 @@ func TestRecovery(t *testing.T) {
 				}
 			}
 			c.corrupt(t, fs, w)
-			for range 2 { // what was found once is found again
+			for range 2 { // a second recovery must have the same result
 				fs = fs.Crash(vfs.LoseNothing)
 				w, err := OpenWAL(fs, "/wal", o)
 				if err != nil {
@@ -331,7 +329,7 @@ func TestRecovery(t *testing.T) {
 	}
 }
 
-// corruptRecord spoils a byte of the record of an entry.
+// corruptRecord overwrites the byte at offset off of an entry's record.
 func corruptRecord(t *testing.T, fs *vfs.Mem, w *WAL, gid, index uint64, off int64) {
 	t.Helper()
 	r, ok := w.groups[gid].find(index)
@@ -355,7 +353,6 @@ func overwriteFile(t *testing.T, fs *vfs.Mem, path string, off int64, s string) 
 	}
 }
 
-// An entry whose bytes went bad while the process runs is not served.
 func TestGetLogDetectsCorruption(t *testing.T) {
 	fs := vfs.NewMem()
 	o := walOptions(t)
@@ -390,10 +387,10 @@ func TestGetHeadReturnsDataOnlyForConfiguration(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got.Index != l.Index || got.Term != l.Term || got.Type != l.Type || (len(got.Data) > 0) != (i == 0) {
-			t.Errorf("%v has the head %v", l, got)
+			t.Errorf("GetHead of %v = %v", l, got)
 		}
 	}
 	if err := g.GetHead(3, new(raft.Log)); !errors.Is(err, raft.ErrLogNotFound) {
-		t.Errorf("an entry that is not there: %v", err)
+		t.Errorf("missing entry: %v", err)
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"warren/storage/vfs"
 )
 
-// syncBuffer is a log that can be read while it is written.
+// syncBuffer is a buffer that is safe for concurrent use.
 type syncBuffer struct {
 	mu   sync.Mutex
 	text bytes.Buffer
@@ -31,7 +31,7 @@ func (n *syncBuffer) String() string {
 	return n.text.String()
 }
 
-// onNextSync has f called in the first sync from now on.
+// onNextSync calls f during the next sync.
 func onNextSync(fs *vfs.Mem, f func() error) {
 	var done atomic.Bool
 	fs.Inject(func(op vfs.Op, _ string) error {
@@ -42,8 +42,8 @@ func onNextSync(fs *vfs.Mem, f func() error) {
 	})
 }
 
-// openIdleWAL is a WAL that makes no file by itself for a while: the next sync is a
-// write's.
+// openIdleWAL opens a WAL and waits until its next file is prepared, so that the next sync belongs to a
+// write.
 func openIdleWAL(t *testing.T, fs *vfs.Mem, o Options) *WAL {
 	t.Helper()
 	w := openWAL(t, fs, o)
@@ -70,7 +70,7 @@ func TestSlowSyncLoggedAndCounted(t *testing.T) {
 	o := walOptions(t)
 	o.Log = slog.New(slog.NewTextHandler(log, nil))
 	o.SlowAfter, o.HungAfter = time.Millisecond, 500*time.Millisecond
-	o.Fatal = func(error) {} // a busy machine
+	o.Fatal = func(error) {} // may fire on a busy machine
 	w := openIdleWAL(t, fs, o)
 	defer w.Close()
 	onNextSync(fs, func() error {
@@ -81,7 +81,7 @@ func TestSlowSyncLoggedAndCounted(t *testing.T) {
 	})
 	appendEntries(t, group(t, w, 1), 1, 1, 1, 10)
 	if got := group(t, w, 1).Stats().SlowWrites; got == 0 || !strings.Contains(log.String(), "dir=/wal") {
-		t.Errorf("%d slow writes are counted, and the log says %s", got, log)
+		t.Errorf("SlowWrites = %d, log = %s", got, log)
 	}
 }
 
@@ -92,7 +92,7 @@ func TestHungSyncIsFatal(t *testing.T) {
 	o.Fatal = func(err error) {
 		select {
 		case fatal <- err:
-		default: // a busy machine
+		default: // may fire repeatedly on a busy machine
 		}
 	}
 	w := openIdleWAL(t, fs, o)
@@ -105,8 +105,7 @@ func TestHungSyncIsFatal(t *testing.T) {
 	}
 }
 
-// After a failed fsync nothing is stored any more, and the process ends before
-// anybody is answered.
+// After a failed fsync, Fatal is called before any request returns, and nothing more is stored.
 func TestFailedSyncIsFatal(t *testing.T) {
 	fs, broken := vfs.NewMem(), errors.New("broken")
 	o := walOptions(t)
@@ -114,7 +113,7 @@ func TestFailedSyncIsFatal(t *testing.T) {
 	returned := false
 	o.Fatal = func(err error) {
 		if returned {
-			t.Error("somebody was answered before")
+			t.Error("StoreLog returned before Fatal was called")
 		}
 		fatal = append(fatal, err)
 	}
@@ -128,12 +127,12 @@ func TestFailedSyncIsFatal(t *testing.T) {
 		t.Errorf("got %v, fatal %v", err, fatal)
 	}
 	if err := g.StoreLog(entry(2, 1, 10)); err == nil {
-		t.Error("the log goes on")
+		t.Error("StoreLog succeeded after a failed sync")
 	}
 	if last, _ := g.LastIndex(); last != 1 {
-		t.Errorf("the log shows entry %d", last)
+		t.Errorf("LastIndex = %d, want 1", last)
 	}
 	if err := w.Close(); err == nil {
-		t.Error("Close has noted that all is synced")
+		t.Error("Close succeeded after a failed sync")
 	}
 }
