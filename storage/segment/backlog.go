@@ -13,23 +13,23 @@ const backlogChunks = 32
 // after Tune, and before the Pager has a store.
 func (p *Pager) LimitBacklog() { p.backlogMax.Store(backlogChunks * p.chunkBytes) }
 
-// beginBacklog counts a chunk that has stopped being its queue's tail.
-func (s *Store) beginBacklog(c *chunk) {
-	if s.folder == nil || c.hot == nil || c.hot.loaded || c.hot.backlog {
+// addToBacklog counts a chunk that has stopped being its queue's tail.
+func (s *Store) addToBacklog(c *chunk) {
+	if s.folder == nil || c.mem == nil || c.mem.loaded || c.mem.backlog {
 		return
 	}
 	if p := s.folder.pager; p.backlogMax.Load() > 0 {
-		c.sealed, c.hot.backlog = true, true // so it is not reset, which would lose the count
-		c.hot.unlink()
-		s.backlog.push(c.hot)
-		if p.backlog.Add(c.hot.memory()); p.backlogOver(1) {
+		c.sealed, c.mem.backlog = true, true // so it is not reset, which would lose the count
+		c.mem.unlink()
+		s.backlog.push(c.mem)
+		if p.backlog.Add(c.mem.memory()); p.backlogOver(1) {
 			p.wake()
 		}
 	}
 }
 
-// endBacklog stops counting a chunk that a reader has reached.
-func (s *Store) endBacklog(h *hot) {
+// removeFromBacklog stops counting a chunk that a reader has reached.
+func (s *Store) removeFromBacklog(h *resident) {
 	h.backlog = false
 	h.unlink()
 	s.ring.push(h)
@@ -37,12 +37,12 @@ func (s *Store) endBacklog(h *hot) {
 }
 
 // backlogOver reports whether the backlog in memory exceeds a multiple of its limit.
-func (p *Pager) backlogOver(times float64) bool {
-	return float64(p.backlog.Load()) > times*float64(p.backlogMax.Load())
+func (p *Pager) backlogOver(factor float64) bool {
+	return float64(p.backlog.Load()) > factor*float64(p.backlogMax.Load())
 }
 
-// backlogVictims is victims for the backlog alone. A chunk that a reader is about to use stays in memory.
-func (s *Store) backlogVictims(bytes int64) (batch []victim) {
+// selectBacklogVictims is victims for the backlog alone. A chunk that a reader is about to use stays in memory.
+func (s *Store) selectBacklogVictims(bytes int64) (batch []victim) {
 	if s.closed {
 		return nil
 	}
@@ -50,11 +50,11 @@ func (s *Store) backlogVictims(bytes int64) (batch []victim) {
 		next := h.next
 		switch {
 		case h.chunk.writing:
-		case h.queue.spares(h.chunk):
-			s.endBacklog(h)
+		case h.queue.needsSoon(h.chunk):
+			s.removeFromBacklog(h)
 		default:
 			bytes -= h.pageOutCost()
-			batch = s.choose(h, batch)
+			batch = s.evictOrBatch(h, batch)
 		}
 		h = next
 	}

@@ -26,7 +26,7 @@ func newBacklogDesk(t *testing.T, limited bool) *desk {
 func TestBacklogIsPagedOutWithinTheBudget(t *testing.T) {
 	d := newBacklogDesk(t, true)
 	d.pager.shrink()
-	if hot := d.pager.hot.Load(); hot > (backlogChunks+2)*testChunkBytes {
+	if hot := d.pager.residentBytes.Load(); hot > (backlogChunks+2)*testChunkBytes {
 		t.Errorf("%d bytes are in memory", hot)
 	}
 	for seq := uint64(1); seq <= 4000; seq++ {
@@ -60,14 +60,14 @@ func TestBacklogLimitSparesReadersAndShortQueues(t *testing.T) {
 	}
 }
 
-// backlogVictims visits this ring under the owner's lock, so its length must not depend on the number of queues.
+// selectBacklogVictims visits this ring under the owner's lock, so its length must not depend on the number of queues.
 func TestBacklogRingHasOnlyTheBacklog(t *testing.T) {
 	d := newBacklogDesk(t, true)
 	for q := uint64(2); q < 200; q++ {
 		d.fill(q, 1, 16)
 	}
 	d.Get(1, 1)
-	d.backlogVictims(1) // the reader's two chunks leave the ring
+	d.selectBacklogVictims(1) // the reader's two chunks leave the ring
 	var inRing int64
 	for h := d.backlog.root.next; h != &d.backlog.root; h = h.next {
 		if inRing += h.bytes; !h.backlog {
@@ -103,7 +103,7 @@ func outrunTheDisk(t *testing.T, budget int64, sparse bool) {
 		if budget == 0 { // none is configured
 			d.pager.LimitBacklog()
 		}
-		d.pager.work.Go(d.pager.writeOn)
+		d.pager.wg.Go(d.pager.writeLoop)
 		defer d.pager.Close()
 		content, peak, queued := make([]byte, bigBody), int64(0), int64(0)
 		for seq := uint64(1); seq <= messages; seq++ {

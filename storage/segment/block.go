@@ -24,11 +24,11 @@ const (
 type blockPool struct {
 	blocks [][]byte // the oldest first
 	bytes  int
-	node   *buffer.Pool // has those of blockBytesMax, if it is not nil
+	shared *buffer.Pool // has those of blockBytesMax, if it is not nil
 }
 
 // ShareBlocks has the store take its largest blocks from a pool, and give them back to it.
-func (s *Store) ShareBlocks(pool *buffer.Pool) { s.free.node = pool }
+func (s *Store) ShareBlocks(pool *buffer.Pool) { s.free.shared = pool }
 
 // get returns room for at least n bytes, of which the caller wants twice as many
 // or more. A new block is for as many bodies of that size as fit into what is wanted:
@@ -38,8 +38,8 @@ func (p *blockPool) get(n, wanted int) []byte {
 	if wanted < blockBytesMax {
 		size = wanted - wanted%max(n, 1)
 	}
-	if size == blockBytesMax && p.node != nil {
-		return p.node.Get(size)[:size]
+	if size == blockBytesMax && p.shared != nil {
+		return p.shared.Get(size)[:size]
 	}
 	for i, b := range slices.Backward(p.blocks) {
 		if len(b) >= size-size/4 && len(b) <= size+size/2 {
@@ -52,8 +52,8 @@ func (p *blockPool) get(n, wanted int) []byte {
 
 // put takes back what get returned.
 func (p *blockPool) put(b []byte) {
-	if len(b) == blockBytesMax && p.node != nil {
-		p.node.Put(b)
+	if len(b) == blockBytesMax && p.shared != nil {
+		p.shared.Put(b)
 		return
 	}
 	p.blocks, p.bytes = append(p.blocks, b), p.bytes+len(b)
@@ -72,37 +72,37 @@ func (p *blockPool) take(i int) []byte {
 // Only blocks that no Get has shown are written to again: a body that was handed out may still
 // be on its way to a client's socket, and only the garbage collector knows when it has gone. A
 // follower never reads, and a leader peeks at what it delivers: both recycle most of theirs.
-func (s *Store) freeBlock(h *hot, i int) {
+func (s *Store) freeBlock(h *resident, i int) {
 	b := h.blocks[i]
 	if b == nil {
 		return
 	}
 	h.blocks[i] = nil
-	seen := h.seen&(1<<i) != 0
-	if h.own&(1<<i) == 0 {
-		s.releaseRef(h, i, seen)
+	escaped := h.escaped&(1<<i) != 0
+	if h.owned&(1<<i) == 0 {
+		s.releaseRef(h, i, escaped)
 		return
 	}
-	if !seen {
+	if !escaped {
 		s.free.put(b)
 	}
 	s.account(h, -int64(len(b)))
 }
 
-// freeFront frees the blocks before that of a chunk's first live message. Bodies are copied into
+// freeLeadingBlocks frees the blocks before that of a chunk's first live message. Bodies are copied into
 // one block after the other, so that all in these is dead. A shared body says nothing of that: the
 // block before it is still being filled.
-func (c *chunk) freeFront(s *Store) {
-	h := c.hot
+func (c *chunk) freeLeadingBlocks(s *Store) {
+	h := c.mem
 	if h == nil || c.shared || c.live == 0 {
 		return
 	}
 	first := int(h.recs[c.prefix].block)
-	if h.own&(1<<first) == 0 {
+	if h.owned&(1<<first) == 0 {
 		return
 	}
 	for i := range first {
-		if h.own&(1<<i) != 0 {
+		if h.owned&(1<<i) != 0 {
 			s.freeBlock(h, i)
 		}
 	}

@@ -13,7 +13,7 @@ import (
 // held is the memory of the blocks of a queue.
 func held(s *Store, q uint64) (n int) {
 	for _, c := range s.queue(q).chunks {
-		for _, b := range c.hot.blocks {
+		for _, b := range c.mem.blocks {
 			n += len(b)
 		}
 	}

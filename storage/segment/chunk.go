@@ -23,26 +23,28 @@ type bitmap [chunkSlots / 64]uint64
 func (b *bitmap) has(slot int) bool { return b[slot>>6]&(1<<(slot&63)) != 0 }
 func (b *bitmap) set(slot int)      { b[slot>>6] |= 1 << (slot & 63) }
 
-// volume is how much some messages are.
-type volume struct {
+// usage is how much some messages are.
+type usage struct {
 	bytes  int64 // as they are kept
 	weight int64 // as Sense.Weigh says
 }
 
-func (v *volume) add(w volume) { v.bytes, v.weight = v.bytes+w.bytes, v.weight+w.weight }
-func (v *volume) sub(w volume) { v.bytes, v.weight = v.bytes-w.bytes, v.weight-w.weight }
+func (v *usage) add(w usage) { v.bytes, v.weight = v.bytes+w.bytes, v.weight+w.weight }
+func (v *usage) sub(w usage) { v.bytes, v.weight = v.bytes-w.bytes, v.weight-w.weight }
 
-// part is what some of a number of messages come to, if all are alike.
-func (v volume) part(some, of int64) volume { return volume{v.bytes / of * some, v.weight / of * some} }
+// fraction is what some of a number of messages come to, if all are alike.
+func (v usage) fraction(n, total int64) usage {
+	return usage{v.bytes / total * n, v.weight / total * n}
+}
 
 // chunk holds neighbouring messages of one queue: in memory, in an extent of a
 // file, or both. These few words are all that stays of one that is paged out.
 type chunk struct {
-	first  uint64  // slot i is message first+i
-	volume volume  // of what lives; an estimate if some were dropped while paged out
-	hot    *hot    // nil while paged out
-	dead   *bitmap // of the slots above prefix; nil if none of them is dead
-	marks  *marks  // of what is paged out; nil if all of it has that in alike
+	first uint64     // slot i is message first+i
+	usage usage      // of what lives; an estimate if some were dropped while paged out
+	mem   *resident  // nil while paged out
+	dead  *bitmap    // of the slots above prefix; nil if none of them is dead
+	attrs *slotAttrs // of what is paged out; nil if all of it has that in alike
 
 	// headMs is, while the chunk is paged out, when its first live message
 	// expires, or headUnknown: those before it have gone since.
@@ -51,49 +53,49 @@ type chunk struct {
 	// out. They are headUnknown until it is read, and stay when it is paged out again.
 	expiries map[uint16]int64
 
-	file *file  // nil if it has no extent
-	at   uint32 // of the extent in file, in units of extentAlign
-	size uint32 // of the extent
+	file     *file  // nil if it has no extent
+	extentAt uint32 // of the extent in file, in units of extentAlign
+	size     uint32 // of the extent
 
 	slots  uint16 // sequence numbers spanned so far
 	prefix uint16 // slots below are dead; dead says it of those above
 	live   uint16 // messages
 	stored uint16 // messages in the extent
 
-	sealed  bool // nothing more is put here
-	shared  bool // somebody else reads its blocks: they must not change any more
-	writing bool // its extent is being written, by the Pager or for a snapshot
-	expires bool // some message that was put has an expiry
-	gone    bool // released
+	sealed   bool // nothing more is put here
+	shared   bool // somebody else reads its blocks: they must not change any more
+	writing  bool // its extent is being written, by the Pager or for a snapshot
+	expires  bool // some message that was put has an expiry
+	released bool // released
 
-	loading loading
-	alike   mark
+	loadState   loadState
+	commonAttrs msgAttrs
 }
 
-// loading is whether a chunk is to be read, and for whom.
-type loading uint8
+// loadState is whether a chunk is to be read, and for whom.
+type loadState uint8
 
 const (
-	notAsked   loading = iota
-	readAhead          // nobody needs it yet
-	askedFor           // somebody waits for it
-	awaited            // a reader waits for a body
-	unreadable         // it is damaged
+	loadNone      loadState = iota
+	loadAhead               // nobody needs it yet
+	loadRequested           // somebody waits for it
+	loadAwaited             // a reader waits for a body
+	loadFailed              // it is damaged
 )
 
 // headUnknown is no time that a message expires at.
 const headUnknown = math.MinInt64
 
-// hasRoom reports whether message seq, of n bytes, belongs in this chunk, which most bytes close.
-func (c *chunk) hasRoom(seq uint64, n int, most int64) bool {
+// canLoad reports whether message seq, of n bytes, belongs in this chunk, which most bytes close.
+func (c *chunk) accepts(seq uint64, n int, maxBytes int64) bool {
 	if c.sealed {
 		return false
 	}
-	h := c.hot
+	h := c.mem
 	if c.slots == 0 {
 		return h.putBytes == 0
 	}
-	return seq-c.first < chunkSlots && h.putBytes+int64(n) <= most && len(h.blocks) < blocksMax
+	return seq-c.first < chunkSlots && h.putBytes+int64(n) <= maxBytes && len(h.blocks) < blocksMax
 }
 
 // skipTo makes seq the chunk's next slot.
@@ -102,8 +104,8 @@ func (c *chunk) skipTo(s *Store, seq uint64) {
 		c.first = seq
 	}
 	for uint64(c.slots) < seq-c.first { // settled before the snapshot that this comes from
-		c.kill(int(c.slots))
-		c.hot.addRec(s, rec{hole: true})
+		c.markDead(int(c.slots))
+		c.mem.addRec(s, rec{hole: true})
 		c.slots++
 	}
 }
@@ -111,17 +113,17 @@ func (c *chunk) skipTo(s *Store, seq uint64) {
 // unshare leaves to its readers what they have captured of a chunk that is still being filled, so
 // that its blocks can be freed one by one again. None of those that they have is written to anew.
 func (c *chunk) unshare() {
-	if h := c.hot; c.shared && !c.sealed {
-		h.blocks, h.seen = slices.Clone(h.blocks), h.seen|(1<<len(h.blocks)-1)
+	if h := c.mem; c.shared && !c.sealed {
+		h.blocks, h.escaped = slices.Clone(h.blocks), h.escaped|(1<<len(h.blocks)-1)
 		c.shared = false
 	}
 }
 
-// outgrow lets go of the extent that a snapshot wrote of a chunk in memory, which
+// dropStaleExtent lets go of the extent that a snapshot wrote of a chunk in memory, which
 // is not what the chunk is any more.
-func (c *chunk) outgrow() {
+func (c *chunk) dropStaleExtent() {
 	if c.file != nil {
-		c.file.letGo()
+		c.file.unref()
 		c.file = nil
 	}
 }
@@ -141,7 +143,7 @@ func (c *chunk) isDead(slot int) bool {
 }
 
 // drop forgets what lives of first..last and returns how much that was.
-func (c *chunk) drop(s *Store, first, last uint64) (freed volume) {
+func (c *chunk) drop(s *Store, first, last uint64) (freed usage) {
 	if c.slots == 0 {
 		return freed
 	}
@@ -154,39 +156,39 @@ func (c *chunk) drop(s *Store, first, last uint64) (freed volume) {
 	}
 	c.unshare()
 	if from <= int(c.prefix) && to == int(c.slots)-1 { // all that is left
-		freed = c.volume
-		c.live, c.volume, c.prefix = 0, volume{}, c.slots
+		freed = c.usage
+		c.live, c.usage, c.prefix = 0, usage{}, c.slots
 		return freed
 	}
-	if c.hot != nil {
-		freed = c.dropHot(s, from, to)
+	if c.mem != nil {
+		freed = c.dropResident(s, from, to)
 	} else {
 		freed = c.dropPaged(from, to)
 	}
 	for c.dead != nil && c.prefix < c.slots && c.isDead(int(c.prefix)) {
 		c.prefix++
 	}
-	c.freeFront(s)
-	c.volume.sub(freed)
-	if v := c.volume; v.bytes < 0 || v.weight < 0 || c.live == 0 && v != (volume{}) {
+	c.freeLeadingBlocks(s)
+	c.usage.sub(freed)
+	if v := c.usage; v.bytes < 0 || v.weight < 0 || c.live == 0 && v != (usage{}) {
 		panic(fmt.Sprintf("chunk at %d: %d messages, %+v live after a drop of %d..%d", c.first, c.live, v, first, last))
 	}
 	return freed
 }
 
-func (c *chunk) dropHot(s *Store, from, to int) (freed volume) {
-	h := c.hot
+func (c *chunk) dropResident(s *Store, from, to int) (freed usage) {
+	h := c.mem
 	for slot := max(from, int(c.prefix)); slot <= to; slot++ {
 		if c.isDead(slot) {
 			continue
 		}
 		r := &h.recs[slot]
-		freed.add(volume{int64(r.bytes), int64(r.weight)})
+		freed.add(usage{int64(r.bytes), int64(r.weight)})
 		c.live--
 		if slot == int(c.prefix) {
 			c.prefix++
 		} else {
-			c.kill(slot)
+			c.markDead(slot)
 		}
 		if use := h.refOf(int(r.block)); use != nil {
 			if use.live--; use.live == 0 && !c.shared {
@@ -199,22 +201,22 @@ func (c *chunk) dropHot(s *Store, from, to int) (freed volume) {
 
 // dropPaged drops messages whose sizes are on disk: it takes them for average
 // ones. What all of the chunk frees in the end is exact.
-func (c *chunk) dropPaged(from, to int) (freed volume) {
+func (c *chunk) dropPaged(from, to int) (freed usage) {
 	before := int64(c.live)
 	for slot := max(from, int(c.prefix)); slot <= to; slot++ {
 		if !c.isDead(slot) {
 			c.live--
-			c.kill(slot)
+			c.markDead(slot)
 		}
 	}
 	if before == 0 || c.live == 0 {
-		return c.volume
+		return c.usage
 	}
-	return c.volume.part(before-int64(c.live), before)
+	return c.usage.fraction(before-int64(c.live), before)
 }
 
-// kill marks a slot as dead.
-func (c *chunk) kill(slot int) {
+// markDead marks a slot as dead.
+func (c *chunk) markDead(slot int) {
 	if slot == int(c.prefix) {
 		c.prefix++
 		c.headMs = headUnknown
@@ -228,36 +230,36 @@ func (c *chunk) kill(slot int) {
 
 // capture is the chunk as it is now, for another goroutine. It is to be
 // released if it refers to a file.
-func (c *chunk) capture() viewedChunk {
-	v := c.viewed()
-	if c.hot != nil {
-		v.recs, v.blocks = c.hot.recs[:c.slots:c.slots], c.hot.blocks
+func (c *chunk) capture() chunkView {
+	v := c.metadataView()
+	if c.mem != nil {
+		v.recs, v.blocks = c.mem.recs[:c.slots:c.slots], c.mem.blocks
 		c.shared = true
 		return v
 	}
-	v.holdExtent(c)
+	v.retainExtent(c)
 	return v
 }
 
-// captureSaved is capture for a snapshot: what is on disk already need not be
+// captureForSnapshot is capture for a snapshot: what is on disk already need not be
 // written, and what is in memory only is remembered to be.
-func (c *chunk) captureSaved() viewedChunk {
+func (c *chunk) captureForSnapshot() chunkView {
 	if c.file == nil {
 		v := c.capture()
 		v.chunk = c
 		return v
 	}
-	v := c.viewed()
+	v := c.metadataView()
 	v.chunk = c
-	v.holdExtent(c)
+	v.retainExtent(c)
 	return v
 }
 
-// viewed is what can be told of the chunk without its messages.
-func (c *chunk) viewed() viewedChunk {
-	v := viewedChunk{
+// metadataView is what can be told of the chunk without its messages.
+func (c *chunk) metadataView() chunkView {
+	v := chunkView{
 		first: c.first, slots: int(c.slots), prefix: int(c.prefix), live: c.live,
-		volume: c.volume, expires: c.expires, alike: c.alike, marks: c.marks,
+		usage: c.usage, expires: c.expires, commonAttrs: c.commonAttrs, attrs: c.attrs,
 	}
 	if c.dead != nil {
 		d := *c.dead
@@ -266,7 +268,7 @@ func (c *chunk) viewed() viewedChunk {
 	return v
 }
 
-func (v *viewedChunk) holdExtent(c *chunk) {
-	v.file, v.at, v.size, v.stored = c.file, c.at, c.size, c.stored
-	v.file.hold()
+func (v *chunkView) retainExtent(c *chunk) {
+	v.file, v.extentAt, v.size, v.stored = c.file, c.extentAt, c.size, c.stored
+	v.file.ref()
 }

@@ -81,19 +81,19 @@ func TestAClosedFolderKeepsNoFileOpen(t *testing.T) {
 	}
 	was.checkView(t, v)
 	v.Release()
-	d.pager.removeWaste()
+	d.pager.removeUnusedFiles()
 	names, err := fs.List(pagedDir)
 	if err != nil || len(names) != 2 || fs.open.Load() != 2 {
 		t.Errorf("%d files are open, and there are %v, %v: want the two of the new folder", fs.open.Load(), names, err)
 	}
 	for _, name := range names {
-		if strings.Contains(name, d.folder.run) {
+		if strings.Contains(name, d.folder.runID) {
 			t.Errorf("%s is the old folder's", name)
 		}
 	}
 	next.Close()
 	next.folder.Close()
-	d.pager.removeWaste()
+	d.pager.removeUnusedFiles()
 	if names, err = fs.List(pagedDir); err != nil || len(names) != 0 || fs.open.Load() != 0 {
 		t.Errorf("in the end %d files are open, and there are %v, %v", fs.open.Load(), names, err)
 	}
@@ -106,14 +106,14 @@ func TestNothingIsWrittenToAClosedFolder(t *testing.T) {
 	d := newDesk(t, fs, 1<<20)
 	d.fill(1, 10, 100)
 	v := d.View()
-	w := d.folder.borrowSaving()
+	w := d.folder.borrowSnapshotWriter()
 	d.folder.Close()
 	if err := w.write(1, &v.queues[0].chunks[0]); err == nil {
 		t.Error("an extent was written")
 	}
-	d.folder.giveBack(w)
+	d.folder.returnSnapshotWriter(w)
 	v.Release()
-	d.pager.removeWaste()
+	d.pager.removeUnusedFiles()
 	if names, _ := fs.List(pagedDir); len(names) != 0 || fs.open.Load() != 0 {
 		t.Errorf("%d files are open, and there are %v", fs.open.Load(), names)
 	}

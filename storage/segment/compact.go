@@ -1,25 +1,25 @@
 package segment
 
 const (
-	// sparseShare is the part of a file, in per cent, that must be in use for it
+	// sparsePercent is the part of a file, in per cent, that must be in use for it
 	// to stay as it is.
-	sparseShare = 35
-	// compactBytes is how much is written anew at once, every compactEvery.
+	sparsePercent = 35
+	// compactBytes is how much is written anew at once, every compactInterval.
 	compactBytes = 128 << 20
 )
 
-// endEmpty has the files go that are written to and hold nothing any more: a
+// retireIfEmpty has the files go that are written to and hold nothing any more: a
 // group that was drained, and is not written to, would keep one for good. Runs on
 // the writer.
-func (p *Pager) endEmpty() {
-	for _, s := range p.largest() {
+func (p *Pager) retireEmptyFiles() {
+	for _, s := range p.storesBySize() {
 		if s.folder == nil {
 			continue
 		}
-		s.folder.paging.endEmpty()
-		if w := s.folder.takeSaving(); w != nil {
-			w.endEmpty()
-			s.folder.giveBack(w)
+		s.folder.pageWriter.retireIfEmpty()
+		if w := s.folder.takeSnapshotWriter(); w != nil {
+			w.retireIfEmpty()
+			s.folder.returnSnapshotWriter(w)
 		}
 	}
 }
@@ -28,11 +28,11 @@ func (p *Pager) endEmpty() {
 // to the current file of its folder. The file goes when the last who reads it
 // lets go of it.
 func (p *Pager) compactOne() {
-	if p.failing && p.hot.Load() > p.budget() {
+	if p.failing && p.residentBytes.Load() > p.budget() {
 		return // any disk space that becomes free is for paging out
 	}
-	for _, s := range p.largest() {
-		if sparse := s.sparsest(); sparse != nil {
+	for _, s := range p.storesBySize() {
+		if sparse := s.sparsestFile(); sparse != nil {
 			if err := p.compact(s, sparse); err != nil {
 				p.log.Error("failed to compact a segment file", "file", sparse.name, "err", err)
 			}
@@ -41,9 +41,9 @@ func (p *Pager) compactOne() {
 	}
 }
 
-// sparsest finds the file with the least part in use, if that is little. Runs
+// sparsestFile finds the file with the least part in use, if that is little. Runs
 // on the writer.
-func (s *Store) sparsest() *file {
+func (s *Store) sparsestFile() *file {
 	if s.folder == nil {
 		return nil
 	}
@@ -65,7 +65,7 @@ func (s *Store) sparsest() *file {
 	var found *file
 	for _, f := range files {
 		n, inUse := used[f] // not in use here: a view, or another store of the folder, has it
-		if f.growing.Load() || !inUse || n*100 >= f.size.Load()*sparseShare {
+		if f.growing.Load() || !inUse || n*100 >= f.size.Load()*sparsePercent {
 			continue
 		}
 		if found == nil || n*found.size.Load() < used[found]*f.size.Load() {
@@ -90,33 +90,33 @@ func (p *Pager) compact(s *Store, f *file) error {
 		}
 	}
 	s.owner.Unlock()
-	var failed error
+	var err error
 	for i := range batch {
 		v := &batch[i]
 		from := v.view
 		v.view.file = nil
-		var unread error
-		if failed == nil && v.view.recs == nil {
-			unread = v.reload(from)
-			failed = unread
+		var readErr error
+		if err == nil && v.view.recs == nil {
+			readErr = v.reload(from)
+			err = readErr
 		}
-		if failed == nil {
-			failed = s.folder.paging.write(v.queue.id, &v.view)
+		if err == nil {
+			err = s.folder.pageWriter.write(v.queue.id, &v.view)
 		}
 		v.view.recs, v.view.blocks = nil, nil // not all of the batch at once in memory
 		s.owner.Lock()
-		s.written(v)
-		if unread != nil && !v.chunk.gone { // who does not say so tries for ever
-			s.owner.Damaged(unread)
+		s.finishPageOut(v)
+		if readErr != nil && !v.chunk.released { // who does not say so tries for ever
+			s.owner.Damaged(readErr)
 		}
 		s.owner.Unlock()
-		from.letGo()
+		from.releaseExtent()
 	}
-	return failed
+	return err
 }
 
 // reload reads a victim's messages from where they are now.
-func (v *victim) reload(from viewedChunk) error {
+func (v *victim) reload(from chunkView) error {
 	l, err := from.load(v.queue.id)
 	if err != nil {
 		return err

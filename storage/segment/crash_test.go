@@ -156,10 +156,10 @@ func (m *machine) play(log []logged) {
 			m.pager.shrink()
 		case 2:
 			m.fetch(0, uint64(step)*100)
-			m.pager.endEmpty()
+			m.pager.retireEmptyFiles()
 			m.pager.compactOne()
 		}
-		m.pager.removeWaste()
+		m.pager.removeUnusedFiles()
 	}
 }
 
@@ -307,7 +307,7 @@ func TestARestoreThatIsCutShortCanBeRepeated(t *testing.T) {
 				t.Errorf("%s failed and nobody heard", what)
 			}
 			m.Store.Close()
-			m.pager.removeWaste()
+			m.pager.removeUnusedFiles()
 		}
 		again.Inject(nil)
 		wantAfterCrash(t, what, again, log)

@@ -28,8 +28,8 @@ const (
 	entryBytes  = 24
 )
 
-// pieceBytes is how much is read or written at once.
-const pieceBytes = 1 << 20
+// ioBytesMax is how much is read or written at once.
+const ioBytesMax = 1 << 20
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
@@ -37,7 +37,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 var ErrDamaged = errors.New("message on disk is damaged")
 
 // appendIndex appends the head and the index of c's extent.
-func (c *viewedChunk) appendIndex(dst []byte, q uint64, weigh func([]byte) uint32) (_ []byte, bodyBytes int64) {
+func (c *chunkView) appendIndex(dst []byte, q uint64, weigh func([]byte) uint32) (_ []byte, bodyBytes int64) {
 	at := len(dst)
 	dst = append(dst, make([]byte, extentHead)...)
 	count := uint32(0)
@@ -83,10 +83,10 @@ func parseEntry(b []byte) entry {
 	}
 }
 
-// index reads an extent's index, and checks that it is that of c.
-func (c *viewedChunk) index(q uint64, b []byte) (entries []byte, bodyBytes int64, err error) {
+// parseIndex reads an extent's index, and checks that it is that of c.
+func (c *chunkView) parseIndex(q uint64, b []byte) (entries []byte, bodyBytes int64, err error) {
 	bad := func(what string) ([]byte, int64, error) {
-		return nil, 0, fmt.Errorf("%w: %s at %d: %s", ErrDamaged, c.file.name, int64(c.at)*extentAlign, what)
+		return nil, 0, fmt.Errorf("%w: %s at %d: %s", ErrDamaged, c.file.name, int64(c.extentAt)*extentAlign, what)
 	}
 	if len(b) < extentHead || binary.LittleEndian.Uint32(b) != extentMagic ||
 		binary.LittleEndian.Uint32(b[4:]) != crc32.Checksum(b[8:extentHead], castagnoli) {
@@ -110,28 +110,28 @@ func (c *viewedChunk) index(q uint64, b []byte) (entries []byte, bodyBytes int64
 }
 
 // indexBytes is how much to read of an extent to have all of its index.
-func (c *viewedChunk) indexBytes() int {
+func (c *chunkView) indexBytes() int {
 	return int(min(int64(c.size), extentHead+int64(c.slots)*entryBytes))
 }
 
-// loaded is what an extent holds, as a chunk has it in memory.
-type loaded struct {
+// loadedExtent is what an extent holds, as a chunk has it in memory.
+type loadedExtent struct {
 	recs   []rec
 	blocks [][]byte
 	bytes  int64 // of memory
 }
 
 // load reads the extent of c and checks all of it.
-func (c *viewedChunk) load(q uint64) (loaded, error) {
+func (c *chunkView) load(q uint64) (loadedExtent, error) {
 	b := make([]byte, c.size)
 	if err := c.read(b); err != nil {
-		return loaded{}, err
+		return loadedExtent{}, err
 	}
-	entries, bodyBytes, err := c.index(q, b)
+	entries, bodyBytes, err := c.parseIndex(q, b)
 	if err != nil {
-		return loaded{}, err
+		return loadedExtent{}, err
 	}
-	l := loaded{recs: make([]rec, c.slots), bytes: int64(c.slots)*recBytes + int64(len(b))}
+	l := loadedExtent{recs: make([]rec, c.slots), bytes: int64(c.slots)*recBytes + int64(len(b))}
 	for i := range l.recs {
 		l.recs[i].hole = true
 	}
@@ -142,14 +142,14 @@ func (c *viewedChunk) load(q uint64) (loaded, error) {
 		e := parseEntry(entries)
 		end := off + int64(e.bytes)
 		if e.slot >= c.slots || end > bodyBytes || crc32.Checksum(bodies[off:end], castagnoli) != e.sum {
-			return loaded{}, fmt.Errorf("%w: %s at %d: message %d", ErrDamaged, c.file.name, int64(c.at)*extentAlign, c.first+uint64(e.slot))
+			return loadedExtent{}, fmt.Errorf("%w: %s at %d: message %d", ErrDamaged, c.file.name, int64(c.extentAt)*extentAlign, c.first+uint64(e.slot))
 		}
 		l.recs[e.slot] = rec{expiryMs: e.expiryMs, off: uint32(off), bytes: e.bytes, flags: e.flags, prio: e.prio, weight: e.weight}
 		off = end
 	}
 	for slot := c.prefix; slot < c.slots; slot++ {
 		if l.recs[slot].hole && !c.isDead(slot) {
-			return loaded{}, fmt.Errorf("%w: %s at %d: message %d is missing", ErrDamaged, c.file.name, int64(c.at)*extentAlign, c.first+uint64(slot))
+			return loadedExtent{}, fmt.Errorf("%w: %s at %d: message %d is missing", ErrDamaged, c.file.name, int64(c.extentAt)*extentAlign, c.first+uint64(slot))
 		}
 	}
 	l.blocks = [][]byte{bodies}
@@ -157,13 +157,13 @@ func (c *viewedChunk) load(q uint64) (loaded, error) {
 }
 
 // read fills b from the beginning of the extent.
-func (c *viewedChunk) read(b []byte) error { return c.readAt(b, 0) }
+func (c *chunkView) read(b []byte) error { return c.readAt(b, 0) }
 
 // readAt fills b from some place in the extent, a piece at a time.
-func (c *viewedChunk) readAt(b []byte, off int64) error {
-	off += int64(c.at) * extentAlign
+func (c *chunkView) readAt(b []byte, off int64) error {
+	off += int64(c.extentAt) * extentAlign
 	for len(b) > 0 {
-		n := min(len(b), pieceBytes)
+		n := min(len(b), ioBytesMax)
 		got, err := c.file.f.ReadAt(b[:n], off)
 		if got < n {
 			if err == nil || errors.Is(err, io.EOF) {

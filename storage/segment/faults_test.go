@@ -23,9 +23,9 @@ func (m *machine) close() {
 	m.Store.Close()
 	m.ear.Unlock()
 	m.folder.Close()
-	m.pager.removeWaste()
-	m.pager.forgetWants()
-	m.pager.removeWaste()
+	m.pager.removeUnusedFiles()
+	m.pager.dropReads()
+	m.pager.removeUnusedFiles()
 }
 
 var faultRuns = []faultRun{{

@@ -7,39 +7,39 @@ import (
 
 // Away reports whether message seq of queue q is on disk only, and about how
 // long its body is.
-func (s *Store) Away(q, seq uint64) (bodyBytes int, away bool) {
+func (s *Store) Away(q, seq uint64) (bodyBytes int, pagedOut bool) {
 	if !s.Paged(q) {
 		return 0, false
 	}
 	qu := s.queue(q)
 	at := qu.search(seq)
-	if at == len(qu.chunks) || !qu.chunks[at].alive(seq) || qu.chunks[at].hot != nil {
+	if at == len(qu.chunks) || !qu.chunks[at].alive(seq) || qu.chunks[at].mem != nil {
 		return 0, false
 	}
 	c := qu.chunks[at]
-	return int(c.volume.bytes / int64(c.live)), true
+	return int(c.usage.bytes / int64(c.live)), true
 }
 
 // Fetch reads message seq of queue q, which is away, by itself: for whoever
 // takes one here and one there, and would have a chunk read for each. got is
 // called with the owner's lock held, also if the message was dropped
 // meanwhile. If it cannot be read, got is never called.
-func (s *Store) Fetch(q, seq uint64, got func(Record)) {
+func (s *Store) Fetch(q, seq uint64, onRead func(Record)) {
 	qu := s.queue(q)
 	if qu == nil || s.closed {
 		return
 	}
-	if at := qu.search(seq); at < len(qu.chunks) && qu.chunks[at].alive(seq) && qu.chunks[at].hot == nil {
+	if at := qu.search(seq); at < len(qu.chunks) && qu.chunks[at].alive(seq) && qu.chunks[at].mem == nil {
 		c := qu.chunks[at]
-		s.folder.pager.ask(want{store: s, queue: qu, chunk: c, view: c.capture(), seq: seq, got: got})
+		s.folder.pager.enqueueRead(readRequest{store: s, queue: qu, chunk: c, view: c.capture(), seq: seq, onRead: onRead})
 	}
 }
 
-// readOne reads a message that was fetched.
-func (p *Pager) readOne(w *want) {
-	r, err := w.view.one(w.queue.id, w.seq, &p.index)
-	p.stats.bytesIn.Add(uint64(w.view.indexBytes() + len(r.Body)))
-	s := w.store
+// serveFetch reads a message that was fetched.
+func (p *Pager) serveFetch(req *readRequest) {
+	r, err := req.view.readMessage(req.queue.id, req.seq, &p.indexBuf)
+	p.stats.bytesIn.Add(uint64(req.view.indexBytes() + len(r.Body)))
+	s := req.store
 	s.owner.Lock()
 	defer s.owner.Unlock()
 	switch {
@@ -47,13 +47,13 @@ func (p *Pager) readOne(w *want) {
 	case err != nil:
 		s.owner.Damaged(err)
 	default:
-		w.got(r)
+		req.onRead(r)
 	}
 }
 
-// one reads a message of an extent, and of the rest only the index, into
+// readMessage reads a message of an extent, and of the rest only the index, into
 // scratch.
-func (c *viewedChunk) one(q, seq uint64, scratch *[]byte) (Record, error) {
+func (c *chunkView) readMessage(q, seq uint64, scratch *[]byte) (Record, error) {
 	n := c.indexBytes()
 	if cap(*scratch) < n {
 		*scratch = make([]byte, n)
@@ -62,7 +62,7 @@ func (c *viewedChunk) one(q, seq uint64, scratch *[]byte) (Record, error) {
 	if err := c.read(b); err != nil {
 		return Record{}, err
 	}
-	entries, bodyBytes, err := c.index(q, b)
+	entries, bodyBytes, err := c.parseIndex(q, b)
 	if err != nil {
 		return Record{}, err
 	}
@@ -85,5 +85,5 @@ func (c *viewedChunk) one(q, seq uint64, scratch *[]byte) (Record, error) {
 		}
 		return Record{Flags: e.flags, Priority: e.prio, ExpiryMs: e.expiryMs, Body: body}, nil
 	}
-	return Record{}, fmt.Errorf("%w: %s at %d: message %d", ErrDamaged, c.file.name, int64(c.at)*extentAlign, seq)
+	return Record{}, fmt.Errorf("%w: %s at %d: message %d", ErrDamaged, c.file.name, int64(c.extentAt)*extentAlign, seq)
 }

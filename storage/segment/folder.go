@@ -28,10 +28,10 @@ const (
 	fileIDAt    = 20
 	fileIDBytes = 16
 	fileSuffix  = ".seg"
-	// savedBytes is the size from which the file that a snapshot has written to
+	// snapshotFileBytes is the size from which the file that a snapshot has written to
 	// is not gone on with by the next one: most of what is in it may be tails,
 	// which the next snapshot writes anew.
-	savedBytes = 32 << 20
+	snapshotFileBytes = 32 << 20
 )
 
 // file is a segment file: extents one after the other, written once. Nothing
@@ -44,25 +44,25 @@ type file struct {
 	id     string // as its head has it, in hexadecimal
 	f      vfs.File
 	size   atomic.Int64 // of the extents that have been written
-	holds  atomic.Int32 // by extents in use, by views, and one while it is written to
+	refs   atomic.Int32 // by extents in use, by views, and one while it is written to
 
 	growing atomic.Bool  // somebody writes to it
-	ended   atomic.Bool  // nobody may begin to write an extent to it any more
+	frozen  atomic.Bool  // nobody may begin to write an extent to it any more
 	synced  atomic.Int64 // bytes that are durable
 	// spoiled: a sync of it has failed, and nobody knows what of it is durable.
 	// It can be read, but no snapshot may rely on it.
-	spoiled atomic.Bool
-	// sending is held while the operating system may say that, which it does
+	syncFailed atomic.Bool
+	// syncMu is held while the operating system may say that, which it does
 	// once: whoever syncs the file must know if somebody else was told.
-	sending sync.Mutex
+	syncMu sync.Mutex
 }
 
-var errSpoiled = errors.New("some writes to the file did not reach the disk")
+var errSyncFailed = errors.New("some writes to the file did not reach the disk")
 
-func (f *file) hold() { f.holds.Add(1) }
+func (f *file) ref() { f.refs.Add(1) }
 
-func (f *file) letGo() {
-	if f.holds.Add(-1) == 0 {
+func (f *file) unref() {
+	if f.refs.Add(-1) == 0 {
 		f.folder.pager.discard(f)
 	}
 }
@@ -75,17 +75,17 @@ func (f *file) syncUpTo(bytes int64) error {
 		return nil
 	}
 	err := f.writeOut()
-	f.sending.Lock()
-	defer f.sending.Unlock()
+	f.syncMu.Lock()
+	defer f.syncMu.Unlock()
 	size := f.size.Load()
 	if err == nil {
 		err = f.f.SyncData()
 	}
-	if err == nil && f.spoiled.Load() {
-		err = errSpoiled
+	if err == nil && f.syncFailed.Load() {
+		err = errSyncFailed
 	}
 	if err != nil {
-		f.spoiled.Store(true)
+		f.syncFailed.Store(true)
 		return fmt.Errorf("sync segment %s: %w", f.name, err)
 	}
 	f.synced.Store(size)
@@ -107,15 +107,15 @@ func (f *file) writeOut() error {
 	}
 }
 
-// sendOut sends a piece of a large body to the disk as soon as it is written.
+// flushRange sends a piece of a large body to the disk as soon as it is written.
 // Left to the operating system, 128 MiB would go at a moment of its choice, and
 // the log would wait behind them: 80 ms. An error is that of a sync.
-func (f *file) sendOut(from, to int64) error {
-	f.sending.Lock()
-	defer f.sending.Unlock()
+func (f *file) flushRange(from, to int64) error {
+	f.syncMu.Lock()
+	defer f.syncMu.Unlock()
 	err := f.f.WriteOut(from, to)
 	if err != nil {
-		f.spoiled.Store(true)
+		f.syncFailed.Store(true)
 	}
 	return err
 }
@@ -125,17 +125,17 @@ func (f *file) sendOut(from, to int64) error {
 // name in the snapshot's folder as well, and is linked back when that is
 // restored. The log has the rest.
 type Folder struct {
-	pager  *Pager
-	dir    string
-	run    string        // in the names of files: no other Folder of this name has the same
-	number atomic.Uint64 // of the newest file
-	paging writer        // the Pager's writer owns it
+	pager      *Pager
+	dir        string
+	runID      string        // in the names of files: no other Folder of this name has the same
+	number     atomic.Uint64 // of the newest file
+	pageWriter writer        // the Pager's writer owns it
 
 	// Guarded by pager.mu.
-	files   []*file
-	saving  *writer // of snapshots, while none is being saved
-	hurried bool    // nobody waits in Ease any more
-	closed  bool
+	files          []*file
+	snapshotWriter *writer // of snapshots, while none is being saved
+	waitsCanceled  bool    // nobody waits in Ease any more
+	closed         bool
 }
 
 // Folder makes a folder ready, and empties it.
@@ -152,8 +152,8 @@ func (p *Pager) Folder(dir string) (*Folder, error) {
 			return nil, fmt.Errorf("remove an old segment: %w", err)
 		}
 	}
-	f := &Folder{pager: p, dir: dir, run: strings.ToLower(rand.Text()[:8])}
-	f.paging.folder = f
+	f := &Folder{pager: p, dir: dir, runID: strings.ToLower(rand.Text()[:8])}
+	f.pageWriter.folder = f
 	return f, nil
 }
 
@@ -161,7 +161,7 @@ func (p *Pager) Folder(dir string) (*Folder, error) {
 // to be closed, as Pager.Hurry has it of all groups.
 func (f *Folder) Hurry() {
 	f.pager.mu.Lock()
-	f.hurried = true
+	f.waitsCanceled = true
 	f.pager.changed.Broadcast()
 	f.pager.mu.Unlock()
 }
@@ -174,13 +174,13 @@ func (f *Folder) Hurry() {
 func (f *Folder) Close() {
 	p := f.pager
 	p.mu.Lock()
-	saving := f.saving
-	f.saving, f.hurried, f.closed = nil, true, true
-	p.ended = append(p.ended, f)
+	w := f.snapshotWriter
+	f.snapshotWriter, f.waitsCanceled, f.closed = nil, true, true
+	p.closedFolders = append(p.closedFolders, f)
 	p.changed.Broadcast()
 	p.mu.Unlock()
-	if saving != nil {
-		saving.retire()
+	if w != nil {
+		w.retire()
 	}
 	p.wake()
 }
@@ -194,12 +194,12 @@ func (f *Folder) isClosed() bool {
 // newName is one that no file of the folder has.
 func (f *Folder) newName() (name string, number uint64) {
 	number = f.number.Add(1)
-	return fmt.Sprintf("%016x-%s%s", number, f.run, fileSuffix), number
+	return fmt.Sprintf("%016x-%s%s", number, f.runID, fileSuffix), number
 }
 
 // add lists a file that is held once.
 func (f *Folder) add(x *file) {
-	x.hold()
+	x.ref()
 	f.pager.mu.Lock()
 	f.files = append(f.files, x)
 	f.pager.mu.Unlock()
@@ -220,33 +220,33 @@ func (f *Folder) list() []*file {
 	return slices.Clone(f.files)
 }
 
-// borrowSaving returns the writer for a snapshot: not the Pager's, so that
+// borrowSnapshotWriter returns the writer for a snapshot: not the Pager's, so that
 // neither waits for the other's disk.
-func (f *Folder) borrowSaving() *writer {
-	if w := f.takeSaving(); w != nil {
+func (f *Folder) borrowSnapshotWriter() *writer {
+	if w := f.takeSnapshotWriter(); w != nil {
 		return w
 	}
 	return &writer{folder: f}
 }
 
-// takeSaving returns that writer, nil if there is none or a snapshot has it.
-func (f *Folder) takeSaving() *writer {
+// takeSnapshotWriter returns that writer, nil if there is none or a snapshot has it.
+func (f *Folder) takeSnapshotWriter() *writer {
 	f.pager.mu.Lock()
 	defer f.pager.mu.Unlock()
-	w := f.saving
-	f.saving = nil
+	w := f.snapshotWriter
+	f.snapshotWriter = nil
 	return w
 }
 
-func (f *Folder) giveBack(w *writer) {
+func (f *Folder) returnSnapshotWriter(w *writer) {
 	w.buf = nil // each group has such a writer, and seldom needs it
-	if w.current != nil && w.current.size.Load() >= savedBytes {
+	if w.current != nil && w.current.size.Load() >= snapshotFileBytes {
 		w.retire()
 	}
 	f.pager.mu.Lock()
 	spare := w
-	if f.saving == nil && !f.closed {
-		f.saving, spare = w, nil
+	if f.snapshotWriter == nil && !f.closed {
+		f.snapshotWriter, spare = w, nil
 	}
 	f.pager.mu.Unlock()
 	if spare != nil {
@@ -265,8 +265,8 @@ type writer struct {
 // write writes c as an extent and notes its place in c, which holds the file
 // then. After an error the file is not written to again: nobody knows what is
 // at its end.
-func (w *writer) write(q uint64, c *viewedChunk) error {
-	err := w.roll()
+func (w *writer) write(q uint64, c *chunkView) error {
+	err := w.ensureFile()
 	if err == nil {
 		err = w.append(q, c)
 	}
@@ -277,8 +277,8 @@ func (w *writer) write(q uint64, c *viewedChunk) error {
 	return nil
 }
 
-func (w *writer) append(q uint64, c *viewedChunk) error {
-	b, bodyBytes := c.appendIndex(w.buf[:0], q, w.folder.pager.sense.Weigh)
+func (w *writer) append(q uint64, c *chunkView) error {
+	b, bodyBytes := c.appendIndex(w.buf[:0], q, w.folder.pager.indexOpts.Weigh)
 	size := align(int64(len(b)) + bodyBytes)
 	at := w.current.size.Load()
 	off := at
@@ -292,20 +292,20 @@ func (w *writer) append(q uint64, c *viewedChunk) error {
 			continue
 		}
 		body := c.recs[slot].record(c.blocks).Body
-		if len(b) > 0 && len(b)+len(body) > pieceBytes {
+		if len(b) > 0 && len(b)+len(body) > ioBytesMax {
 			if err := flush(b); err != nil {
 				return err
 			}
 			b = b[:0]
 		}
-		for len(body) > pieceBytes { // without a copy
-			if err := flush(body[:pieceBytes]); err != nil {
+		for len(body) > ioBytesMax { // without a copy
+			if err := flush(body[:ioBytesMax]); err != nil {
 				return err
 			}
-			if err := w.current.sendOut(off-pieceBytes, off); err != nil {
+			if err := w.current.flushRange(off-ioBytesMax, off); err != nil {
 				return err
 			}
-			body = body[pieceBytes:]
+			body = body[ioBytesMax:]
 		}
 		b = append(b, body...)
 	}
@@ -313,19 +313,19 @@ func (w *writer) append(q uint64, c *viewedChunk) error {
 	if err := flush(b); err != nil {
 		return err
 	}
-	if w.buf = b[:0]; cap(b) > 2*pieceBytes {
+	if w.buf = b[:0]; cap(b) > 2*ioBytesMax {
 		w.buf = nil
 	}
 	w.current.size.Store(at + size)
-	w.current.hold()
-	c.file, c.at, c.size, c.stored = w.current, uint32(at/extentAlign), uint32(size), c.live
+	w.current.ref()
+	c.file, c.extentAt, c.size, c.stored = w.current, uint32(at/extentAlign), uint32(size), c.live
 	return nil
 }
 
-// roll sees to it that there is a file to write to.
-func (w *writer) roll() error {
+// ensureFile sees to it that there is a file to write to.
+func (w *writer) ensureFile() error {
 	p := w.folder.pager
-	if w.current != nil && w.current.size.Load() < p.fileBytes && !w.current.spoiled.Load() && !w.current.ended.Load() {
+	if w.current != nil && w.current.size.Load() < p.fileBytes && !w.current.syncFailed.Load() && !w.current.frozen.Load() {
 		return nil
 	}
 	w.retire()
@@ -355,15 +355,15 @@ func (w *writer) roll() error {
 func (w *writer) retire() {
 	if w.current != nil {
 		w.current.growing.Store(false)
-		w.current.letGo()
+		w.current.unref()
 		w.current = nil
 	}
 }
 
-// endEmpty ends writing to the current file if only that holds it: nobody can
+// retireIfEmpty ends writing to the current file if only that holds it: nobody can
 // come to hold what no extent is in use of, but who writes to it.
-func (w *writer) endEmpty() {
-	if w.current != nil && w.current.holds.Load() == 1 {
+func (w *writer) retireIfEmpty() {
+	if w.current != nil && w.current.refs.Load() == 1 {
 		w.retire()
 	}
 }

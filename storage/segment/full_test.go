@@ -49,21 +49,21 @@ func TestAFullDiskBoundsMemory(t *testing.T) {
 		t.Helper()
 		for end := time.Now().Add(time.Minute); !ok(); {
 			if time.Now().After(end) {
-				t.Fatalf("%s: %d MiB are in memory, %d were let through", what, p.hot.Load()>>20, filled.Load()>>20)
+				t.Fatalf("%s: %d MiB are in memory, %d were let through", what, p.residentBytes.Load()>>20, filled.Load()>>20)
 			}
 			<-time.After(time.Millisecond)
 		}
 	}
-	await("up to the most", func() bool { return p.hot.Load() > most })
+	await("up to the most", func() bool { return p.residentBytes.Load() > most })
 	passes := func() uint64 { p.mu.Lock(); defer p.mu.Unlock(); return p.passes }
 	pass := passes()
 	await("a second try, with nothing let through", func() bool { return passes() > pass })
-	if hot := p.hot.Load(); hot > most+slack || !tried.Load() {
+	if hot := p.residentBytes.Load(); hot > most+slack || !tried.Load() {
 		t.Errorf("%d MiB are in memory, the most is %d", hot>>20, most>>20)
 	}
 	full.Store(false)
 	<-done
-	await("after the disk has room", func() bool { return p.hot.Load() <= budget+budget/2+slack })
+	await("after the disk has room", func() bool { return p.residentBytes.Load() <= budget+budget/2+slack })
 }
 
 func TestAFullDiskKeepsNoGroupFromClosing(t *testing.T) {

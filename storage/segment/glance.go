@@ -10,11 +10,11 @@ func (s *Store) Glance(q, seq uint64) (Record, bool) {
 		return Record{}, false
 	}
 	at := qu.search(seq)
-	if at == len(qu.chunks) || !qu.chunks[at].alive(seq) || qu.chunks[at].hot == nil {
+	if at == len(qu.chunks) || !qu.chunks[at].alive(seq) || qu.chunks[at].mem == nil {
 		return Record{}, false
 	}
 	c := qu.chunks[at]
-	return c.hot.record(int(seq-c.first), false), true
+	return c.mem.record(int(seq-c.first), false), true
 }
 
 // Memory is how many bytes the store has allocated for queue q: its messages in memory, and
@@ -25,8 +25,8 @@ func (s *Store) Memory(q uint64) (bytes int64) {
 		return 0
 	}
 	for _, c := range qu.chunks {
-		if c.hot != nil {
-			bytes += c.hot.memory()
+		if c.mem != nil {
+			bytes += c.mem.memory()
 		}
 	}
 	return bytes + int64(unsafe.Sizeof(*qu)) + int64(len(qu.chunks))*int64(unsafe.Sizeof(chunk{}))

@@ -5,7 +5,7 @@ package segment
 // room in the store, and nothing is paged out for it.
 type Look struct {
 	queue uint64
-	chunk viewedChunk
+	chunk chunkView
 }
 
 // Look captures the messages around the first live one of queue q at or after seq,
@@ -25,7 +25,7 @@ func (s *Store) Look(q, seq uint64, back bool) (l *Look, at uint64, ok bool) {
 	}
 	for ; i >= 0 && i < len(qu.chunks); i += step {
 		c := qu.chunks[i]
-		if at, ok = c.nearest(seq, back); ok {
+		if at, ok = c.nearestLive(seq, back); ok {
 			return &Look{queue: q, chunk: c.capture()}, at, true
 		}
 	}
@@ -44,10 +44,10 @@ func (v *View) Look(q, seq uint64) (l *Look, at uint64, ok bool) {
 			seq = 0
 		}
 		for j := range vq.chunks {
-			if at, ok := vq.chunks[j].next(seq); ok {
+			if at, ok := vq.chunks[j].nextLive(seq); ok {
 				l := &Look{queue: vq.id, chunk: vq.chunks[j]}
 				if l.chunk.file != nil {
-					l.chunk.file.hold()
+					l.chunk.file.ref()
 				}
 				return l, at, true
 			}
@@ -62,17 +62,17 @@ func (v *View) Forget(q, seq uint64) {
 		vq := &v.queues[0]
 		for ; len(vq.chunks) > 0; vq.chunks = vq.chunks[1:] {
 			c := &vq.chunks[0]
-			if _, ok := c.next(seq); ok && vq.id == q {
+			if _, ok := c.nextLive(seq); ok && vq.id == q {
 				return
 			}
-			c.letGo()
-			*c = viewedChunk{}
+			c.releaseExtent()
+			*c = chunkView{}
 		}
 	}
 }
 
-// next is the first live message of the chunk at or after seq.
-func (c *viewedChunk) next(seq uint64) (uint64, bool) {
+// nextLive is the first live message of the chunk at or after seq.
+func (c *chunkView) nextLive(seq uint64) (uint64, bool) {
 	slot := c.prefix
 	if seq > c.first+uint64(slot) {
 		slot = int(min(seq-c.first, uint64(c.slots)))
@@ -85,9 +85,9 @@ func (c *viewedChunk) next(seq uint64) (uint64, bool) {
 	return 0, false
 }
 
-// nearest is the first live message of the chunk at or after seq, or with back the
+// nearestLive is the first live message of the chunk at or after seq, or with back the
 // last one at or before it.
-func (c *chunk) nearest(seq uint64, back bool) (uint64, bool) {
+func (c *chunk) nearestLive(seq uint64, back bool) (uint64, bool) {
 	first, last, step := int(c.prefix), int(c.slots)-1, 1
 	if back {
 		first, last, step = last, first, -1
@@ -133,4 +133,4 @@ func (l *Look) Record(seq uint64) Record {
 }
 
 // Release lets go of what is on disk. What was read of it stays valid.
-func (l *Look) Release() { l.chunk.letGo() }
+func (l *Look) Release() { l.chunk.releaseExtent() }

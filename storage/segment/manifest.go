@@ -19,7 +19,7 @@ import (
 //	  uvarint sequence numbers passed over since the chunk before | uvarint slots | uvarint prefix
 //	  uvarint file | uvarint at | uvarint size | uvarint stored | uvarint weight of what lives
 //	  u8 bits | u8 flags | u8 priority
-//	  with manifestDead 16 x u64 little endian; with manifestMarks 2 bytes for each slot
+//	  with manifestDead 16 x u64 little endian; with manifestAttrs 2 bytes for each slot
 //
 // A string has its length before it, as a uvarint. Queues and chunks are in
 // ascending order, and at is in units of extentAlign. A chunk takes about 25
@@ -30,13 +30,13 @@ const manifestVersion = 1
 // The bits of a chunk in a manifest.
 const (
 	manifestDead    = 1 // some slot above the prefix is dead
-	manifestMarks   = 2 // messages have different marks
+	manifestAttrs   = 2 // messages have different marks
 	manifestExpires = 4
 )
 
-// mostLive is more than the messages of a chunk can have, and little enough
+// chunkWeightMax is more than the messages of a chunk can have, and little enough
 // for the sum over all chunks.
-const mostLive = 1 << 40
+const chunkWeightMax = 1 << 40
 
 var errManifest = errors.New("manifest of segments is malformed")
 
@@ -69,39 +69,39 @@ func (v *View) AppendTo(dst []byte) []byte {
 	return dst
 }
 
-func (c *viewedChunk) appendTo(dst []byte, skipped, file uint64) []byte {
-	for _, n := range [...]uint64{skipped, uint64(c.slots), uint64(c.prefix), file, uint64(c.at), uint64(c.size), uint64(c.stored), uint64(c.volume.weight)} {
+func (c *chunkView) appendTo(dst []byte, skipped, file uint64) []byte {
+	for _, n := range [...]uint64{skipped, uint64(c.slots), uint64(c.prefix), file, uint64(c.extentAt), uint64(c.size), uint64(c.stored), uint64(c.usage.weight)} {
 		dst = binary.AppendUvarint(dst, n)
 	}
-	has := byte(0)
+	chunkBits := byte(0)
 	if c.dead != nil {
-		has |= manifestDead
+		chunkBits |= manifestDead
 	}
-	if c.marks != nil {
-		has |= manifestMarks
+	if c.attrs != nil {
+		chunkBits |= manifestAttrs
 	}
 	if c.expires {
-		has |= manifestExpires
+		chunkBits |= manifestExpires
 	}
-	dst = append(dst, has, c.alike.flags, c.alike.prio)
+	dst = append(dst, chunkBits, c.commonAttrs.flags, c.commonAttrs.prio)
 	if c.dead != nil {
 		for _, w := range c.dead {
 			dst = binary.LittleEndian.AppendUint64(dst, w)
 		}
 	}
-	if c.marks != nil {
-		for _, m := range c.marks.of[:c.slots] {
+	if c.attrs != nil {
+		for _, m := range c.attrs.bySlot[:c.slots] {
 			dst = append(dst, m.flags, m.prio)
 		}
 	}
 	return dst
 }
 
-// manifest is what a reader has of one that is left to read.
-type manifest struct{ fields.Reader }
+// manifestReader is what a reader has of one that is left to read.
+type manifestReader struct{ fields.Reader }
 
 // bytes is the next n, zeros after a fault.
-func (m *manifest) bytes(n int) []byte {
+func (m *manifestReader) bytes(n int) []byte {
 	if b := m.Take(uint64(n)); len(b) == n {
 		return b
 	}
@@ -115,7 +115,7 @@ type restoredFile struct {
 	file     *file
 }
 
-func (m *manifest) files() ([]restoredFile, error) {
+func (m *manifestReader) readFiles() ([]restoredFile, error) {
 	if v := m.bytes(1)[0]; v != manifestVersion && m.Err() == nil {
 		return nil, fmt.Errorf("the segment manifest has format version %d, but this version of Warren reads only %d", v, manifestVersion)
 	}
@@ -132,43 +132,43 @@ func (m *manifest) files() ([]restoredFile, error) {
 	return files, nil
 }
 
-// chunk reads one that begins at next or later.
-func (m *manifest) chunk(next uint64, files []restoredFile) (*chunk, error) {
+// readChunk reads one that begins at next or later.
+func (m *manifestReader) readChunk(next uint64, files []restoredFile) (*chunk, error) {
 	c := &chunk{sealed: true, headMs: headUnknown}
 	c.first = next + m.UpTo(1<<62)
 	c.slots = uint16(m.UpTo(chunkSlots))
 	c.prefix = uint16(m.UpTo(uint64(c.slots)))
 	number := m.Uint()
-	c.at, c.size = uint32(m.UpTo(1<<32-1)), uint32(m.UpTo(1<<32-1))
+	c.extentAt, c.size = uint32(m.UpTo(1<<32-1)), uint32(m.UpTo(1<<32-1))
 	c.stored = uint16(m.UpTo(uint64(c.slots)))
-	c.volume.weight = int64(m.UpTo(mostLive))
-	has := m.bytes(1)[0]
-	c.alike = mark{flags: m.bytes(1)[0], prio: m.bytes(1)[0]}
-	c.expires = has&manifestExpires != 0
-	if has&manifestDead != 0 {
+	c.usage.weight = int64(m.UpTo(chunkWeightMax))
+	chunkBits := m.bytes(1)[0]
+	c.commonAttrs = msgAttrs{flags: m.bytes(1)[0], prio: m.bytes(1)[0]}
+	c.expires = chunkBits&manifestExpires != 0
+	if chunkBits&manifestDead != 0 {
 		c.dead = new(bitmap)
 		for w, b := 0, m.bytes(len(c.dead)*8); w < len(c.dead); w++ {
 			c.dead[w] = binary.LittleEndian.Uint64(b[w*8:])
 		}
 	}
-	if has&manifestMarks != 0 {
-		c.marks = &marks{make([]mark, c.slots)}
+	if chunkBits&manifestAttrs != 0 {
+		c.attrs = &slotAttrs{make([]msgAttrs, c.slots)}
 		for i, b := 0, m.bytes(2*int(c.slots)); i < int(c.slots); i++ {
-			c.marks.of[i] = mark{flags: b[2*i], prio: b[2*i+1]}
+			c.attrs.bySlot[i] = msgAttrs{flags: b[2*i], prio: b[2*i+1]}
 		}
 	}
-	c.live = c.count()
+	c.live = c.countLive()
 	if m.Err() != nil || c.live == 0 || c.live > c.stored || c.first > 1<<62 || c.size < extentHead || number >= uint64(len(files)) ||
-		c.at < fileHead/extentAlign || int64(c.at)*extentAlign+int64(c.size) > files[number].bytes {
+		c.extentAt < fileHead/extentAlign || int64(c.extentAt)*extentAlign+int64(c.size) > files[number].bytes {
 		return nil, errManifest
 	}
 	c.file = files[number].file
-	c.volume.bytes = max(0, int64(c.size)-extentHead-int64(c.stored)*entryBytes) / int64(c.stored) * int64(c.live)
+	c.usage.bytes = max(0, int64(c.size)-extentHead-int64(c.stored)*entryBytes) / int64(c.stored) * int64(c.live)
 	return c, nil
 }
 
-// count is how many slots are not dead.
-func (c *chunk) count() (live uint16) {
+// countLive is how many slots are not dead.
+func (c *chunk) countLive() (live uint16) {
 	if c.dead == nil {
 		return c.slots - c.prefix
 	}

@@ -1,30 +1,30 @@
 package segment
 
-// mark is what can be told of a message at once, wherever it is.
-type mark struct{ flags, prio uint8 }
+// msgAttrs is what can be told of a message at once, wherever it is.
+type msgAttrs struct{ flags, prio uint8 }
 
-// marks are those of a chunk whose messages differ, by slot: two bytes for each.
-type marks struct{ of []mark }
+// slotAttrs are those of a chunk whose messages differ, by slot: two bytes for each.
+type slotAttrs struct{ bySlot []msgAttrs }
 
-// mark works out the marks of a chunk that is in memory, of those flags.
-func (c *viewedChunk) mark(flags uint8) {
+// computeAttrs works out the marks of a chunk that is in memory, of those flags.
+func (c *chunkView) computeAttrs(flagMask uint8) {
 	first := true
-	c.marks = nil
+	c.attrs = nil
 	for slot := c.prefix; slot < c.slots; slot++ {
 		r := &c.recs[slot]
-		m := mark{r.flags & flags, r.prio}
+		m := msgAttrs{r.flags & flagMask, r.prio}
 		switch {
 		case c.isDead(slot):
 		case first:
-			c.alike, first = m, false
-		case c.marks != nil:
-			c.marks.of[slot] = m
-		case m != c.alike:
-			c.marks = &marks{make([]mark, c.slots)}
+			c.commonAttrs, first = m, false
+		case c.attrs != nil:
+			c.attrs.bySlot[slot] = m
+		case m != c.commonAttrs:
+			c.attrs = &slotAttrs{make([]msgAttrs, c.slots)}
 			for i := range slot {
-				c.marks.of[i] = c.alike
+				c.attrs.bySlot[i] = c.commonAttrs
 			}
-			c.marks.of[slot] = m
+			c.attrs.bySlot[slot] = m
 		}
 	}
 }
@@ -42,16 +42,16 @@ func (s *Store) Mark(q, seq uint64) (flags, prio uint8, ok bool) {
 		return 0, 0, false
 	}
 	c := qu.chunks[at]
-	m := c.alike
+	m := c.commonAttrs
 	switch {
-	case c.hot != nil:
-		r := &c.hot.recs[seq-c.first]
-		m = mark{r.flags, r.prio}
+	case c.mem != nil:
+		r := &c.mem.recs[seq-c.first]
+		m = msgAttrs{r.flags, r.prio}
 		if s.folder != nil {
-			m.flags &= s.folder.pager.sense.Flags
+			m.flags &= s.folder.pager.indexOpts.Flags
 		}
-	case c.marks != nil:
-		m = c.marks.of[seq-c.first]
+	case c.attrs != nil:
+		m = c.attrs.bySlot[seq-c.first]
 	}
 	return m.flags, m.prio, true
 }

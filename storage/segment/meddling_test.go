@@ -148,13 +148,13 @@ func (x *meddled) anything() {
 			if x.rand.IntN(4) == 0 {
 				x.pageAllOut()
 			}
-			x.pager.pageOutOf(x.Store, (*Store).victims)
+			x.pager.pageOutStore(x.Store, (*Store).selectVictims)
 		})
 	case 5:
-		x.asWriter(func() { x.pager.endEmpty(); x.pager.compactOne(); x.compactAny() })
+		x.asWriter(func() { x.pager.retireEmptyFiles(); x.pager.compactOne(); x.compactAny() })
 	case 6:
 		x.asReader(func() {
-			if x.pager.makeRoom() {
+			if x.pager.freeMemoryForRead() {
 				x.pager.readNext()
 			}
 		})
@@ -171,7 +171,7 @@ func (x *meddled) compactAny() {
 	if files := x.folder.list(); len(files) > 0 {
 		x.noDamage(x.pager.compact(x.Store, files[x.rand.IntN(len(files))]))
 	}
-	x.pager.removeWaste()
+	x.pager.removeUnusedFiles()
 }
 
 // harm changes a byte that is on disk.
@@ -194,7 +194,7 @@ func (x *meddled) harm() {
 }
 
 func (x *meddled) noDamage(err error) {
-	failed := x.failing && (errors.Is(err, errNo) || errors.Is(err, errSpoiled))
+	failed := x.failing && (errors.Is(err, errNo) || errors.Is(err, errSyncFailed))
 	if err != nil && !failed && !(x.harmed && errors.Is(err, ErrDamaged)) {
 		x.t.Fatalf("%v", err)
 	}
@@ -263,7 +263,7 @@ func (x *meddled) save() {
 }
 
 // sizes are of bodies; the big ones are rare.
-var meddledSizes = [...]int{0, 1, 30, 30, 200, 200, 1000, 3000, bigBody - 1, bigBody, 3 * pieceBytes}
+var meddledSizes = [...]int{0, 1, 30, 30, 200, 200, 1000, 3000, bigBody - 1, bigBody, 3 * ioBytesMax}
 
 // gaps are of sequence numbers, now and then.
 var meddledGaps = [...]uint64{2, 3, 63, 64, 65, 500, chunkSlots - 1, chunkSlots, chunkSlots + 1, 1 << 40}

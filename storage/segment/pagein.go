@@ -9,17 +9,17 @@ const (
 	aheadBytes  = 2 * chunkBytes
 )
 
-// want is something for the reader to read: a chunk, with scan the index of
+// readRequest is something for the reader to read: a chunk, with scan the index of
 // one, or with got one message of it.
-type want struct {
-	store *Store
-	queue *queue
-	chunk *chunk
-	view  viewedChunk // holds the file
-	scan  *scan
-	ahead bool
-	seq   uint64
-	got   func(Record)
+type readRequest struct {
+	store  *Store
+	queue  *queue
+	chunk  *chunk
+	view   chunkView // holds the file
+	scan   *scan
+	ahead  bool
+	seq    uint64
+	onRead func(Record)
 }
 
 // Paged reports whether any message of queue q is on disk only.
@@ -43,20 +43,20 @@ func (s *Store) Here(q, seq uint64) bool {
 	if at == len(qu.chunks) || !qu.chunks[at].alive(seq) {
 		return true
 	}
-	here := qu.chunks[at].hot != nil
-	s.want(qu, qu.chunks[at], awaited)
+	inMemory := qu.chunks[at].mem != nil
+	s.requestChunk(qu, qu.chunks[at], loadAwaited)
 	if qu.hint != at || !qu.reading {
 		qu.hint, qu.reading = at, true
 	}
-	if s.folder.pager.hot.Load() > s.folder.pager.budget() {
-		return here // no room to read ahead
+	if s.folder.pager.residentBytes.Load() > s.folder.pager.budget() {
+		return inMemory // no room to read ahead
 	}
 	for _, c := range qu.chunks[at+1 : min(at+1+aheadChunks, len(qu.chunks))] {
 		if c.size <= aheadBytes {
-			s.want(qu, c, readAhead)
+			s.requestChunk(qu, c, loadAhead)
 		}
 	}
-	return here
+	return inMemory
 }
 
 // Expiry returns the expiry of message seq of queue q. If that is not known,
@@ -74,8 +74,8 @@ func (s *Store) Expiry(q, seq uint64) (ms int64, known bool) {
 	}
 	c := qu.chunks[at]
 	switch {
-	case c.hot != nil:
-		return c.hot.recs[seq-c.first].expiryMs, true
+	case c.mem != nil:
+		return c.mem.recs[seq-c.first].expiryMs, true
 	case !c.expires:
 		return 0, true
 	case c.headMs != headUnknown && seq == c.first+uint64(c.prefix):
@@ -86,7 +86,7 @@ func (s *Store) Expiry(q, seq uint64) (ms int64, known bool) {
 		return ms, true
 	}
 	c.requestExpiry(slot)
-	s.want(qu, c, askedFor)
+	s.requestChunk(qu, c, loadRequested)
 	return 0, false
 }
 
@@ -99,52 +99,52 @@ func (c *chunk) requestExpiry(slot uint16) {
 	c.expiries[slot] = headUnknown
 }
 
-// want has a chunk read that is paged out. One that is to be read ahead, and is
+// requestChunk has a chunk read that is paged out. One that is to be read ahead, and is
 // asked for now, comes with the others that are.
-func (s *Store) want(qu *queue, c *chunk, how loading) {
-	if c.hot != nil || c.loading >= how || s.closed {
+func (s *Store) requestChunk(qu *queue, c *chunk, state loadState) {
+	if c.mem != nil || c.loadState >= state || s.closed {
 		return
 	}
-	queued := c.loading == askedFor
-	if c.loading = how; !queued {
-		s.folder.pager.ask(want{store: s, queue: qu, chunk: c, view: c.capture(), ahead: how == readAhead})
+	queued := c.loadState == loadRequested
+	if c.loadState = state; !queued {
+		s.folder.pager.enqueueRead(readRequest{store: s, queue: qu, chunk: c, view: c.capture(), ahead: state == loadAhead})
 	}
 }
 
-func (p *Pager) ask(w want) {
+func (p *Pager) enqueueRead(req readRequest) {
 	p.mu.Lock()
 	stopped := p.stopped
 	if !stopped {
-		if w.ahead {
-			p.aheads = append(p.aheads, w)
+		if req.ahead {
+			p.prefetches = append(p.prefetches, req)
 		} else {
-			p.wants = append(p.wants, w)
+			p.reads = append(p.reads, req)
 		}
 		p.changed.Broadcast()
 	}
 	p.mu.Unlock()
 	if stopped {
-		w.view.letGo()
+		req.view.releaseExtent()
 	}
 }
 
-// readOn is the reader.
-func (p *Pager) readOn() {
+// readLoop is the reader.
+func (p *Pager) readLoop() {
 	for {
 		p.mu.Lock()
-		for len(p.wants) == 0 && len(p.aheads) == 0 && !p.stopped {
+		for len(p.reads) == 0 && len(p.prefetches) == 0 && !p.stopped {
 			p.changed.Wait()
 		}
 		stopped := p.stopped
 		p.mu.Unlock()
 		if stopped {
-			p.forgetWants()
+			p.dropReads()
 			return
 		}
-		if p.makeRoom() {
+		if p.freeMemoryForRead() {
 			p.readNext()
 		} else {
-			p.pause()
+			p.sleepBeforeRetry()
 		}
 	}
 }
@@ -152,94 +152,94 @@ func (p *Pager) readOn() {
 // readNext reads what was asked for first, or else what is to be read ahead;
 // false if there is nothing.
 func (p *Pager) readNext() bool {
-	w, ok := p.nextWant()
+	req, ok := p.dequeueRead()
 	switch {
 	case !ok:
 		return false
-	case w.scan != nil:
-		p.readIndex(&w)
-	case w.got != nil:
-		p.readOne(&w)
-	case w.stands():
-		p.readChunk(&w)
+	case req.scan != nil:
+		p.serveScan(&req)
+	case req.onRead != nil:
+		p.serveFetch(&req)
+	case req.stillNeeded():
+		p.readChunk(&req)
 	}
-	w.view.letGo()
+	req.view.releaseExtent()
 	return true
 }
 
-func (p *Pager) nextWant() (w want, ok bool) {
+func (p *Pager) dequeueRead() (req readRequest, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	from := &p.wants
+	from := &p.reads
 	if len(*from) == 0 {
-		from = &p.aheads
+		from = &p.prefetches
 	}
 	if len(*from) == 0 {
-		return w, false
+		return req, false
 	}
-	w = (*from)[0]
-	(*from)[0] = want{}
+	req = (*from)[0]
+	(*from)[0] = readRequest{}
 	*from = (*from)[1:]
-	return w, true
+	return req, true
 }
 
-func (p *Pager) forgetWants() {
+func (p *Pager) dropReads() {
 	p.mu.Lock()
-	wants := append(p.wants, p.aheads...)
-	p.wants, p.aheads = nil, nil
+	reads := append(p.reads, p.prefetches...)
+	p.reads, p.prefetches = nil, nil
 	p.mu.Unlock()
-	for i := range wants {
-		wants[i].view.letGo()
+	for i := range reads {
+		reads[i].view.releaseExtent()
 	}
 }
 
-func (p *Pager) readChunk(w *want) {
-	l, err := w.view.load(w.queue.id)
+func (p *Pager) readChunk(req *readRequest) {
+	l, err := req.view.load(req.queue.id)
 	p.stats.in.Add(1)
-	p.stats.bytesIn.Add(uint64(w.view.size))
-	s, c := w.store, w.chunk
+	p.stats.bytesIn.Add(uint64(req.view.size))
+	s, c := req.store, req.chunk
 	s.owner.Lock()
 	defer s.owner.Unlock()
 	switch {
-	case s.closed || c.gone || c.hot != nil || c.loading == unreadable:
+	case s.closed || c.released || c.mem != nil || c.loadState == loadFailed:
 	case err != nil:
-		c.loading = unreadable // nobody asks for it again
+		c.loadState = loadFailed // nobody asks for it again
 		s.owner.Damaged(err)
-	case c.loading < askedFor:
+	case c.loadState < loadRequested:
 		// No reader waits for it. One that was woken would request its own chunk again if that has been
 		// evicted, and the next ones with it, so two stalled readers could evict each other without end.
-		s.install(w.queue, c, l)
+		s.install(req.queue, c, l)
 	default:
-		s.install(w.queue, c, l)
-		s.owner.Arrived(w.queue.id)
+		s.install(req.queue, c, l)
+		s.owner.Arrived(req.queue.id)
 	}
 }
 
 // install puts a chunk back in memory.
-func (s *Store) install(qu *queue, c *chunk, l loaded) {
-	h := &hot{recs: l.recs, blocks: l.blocks, current: -1, loaded: true}
-	if p := s.folder.pager; c.loading == awaited {
+func (s *Store) install(qu *queue, c *chunk, l loadedExtent) {
+	h := &resident{recs: l.recs, blocks: l.blocks, current: -1, loaded: true}
+	if p := s.folder.pager; c.loadState == loadAwaited {
 		h.reservedUntil = p.now() + p.reserveFor<<qu.missed
 	}
-	c.loading = notAsked
+	c.loadState = loadNone
 	for slot := range c.expiries {
 		c.expiries[slot] = h.recs[slot].expiryMs
 	}
-	s.heat(qu, c, h)
+	s.attachResident(qu, c, h)
 	s.account(h, l.bytes)
 	s.folder.pager.loaded.Add(l.bytes)
 	c.shared, c.sealed = true, true
 	qu.paged--
 	s.paged--
-	live := volume{}
+	live := usage{}
 	for slot := int(c.prefix); slot < int(c.slots); slot++ {
 		if !c.isDead(slot) {
-			live.add(volume{int64(h.recs[slot].bytes), int64(h.recs[slot].weight)})
+			live.add(usage{int64(h.recs[slot].bytes), int64(h.recs[slot].weight)})
 		}
 	}
-	s.total.sub(c.volume) // exact again
+	s.total.sub(c.usage) // exact again
 	s.total.add(live)
-	qu.volume.sub(c.volume)
-	qu.volume.add(live)
-	c.volume = live
+	qu.usage.sub(c.usage)
+	qu.usage.add(live)
+	c.usage = live
 }

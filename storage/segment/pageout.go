@@ -5,25 +5,25 @@ package segment
 type victim struct {
 	queue *queue
 	chunk *chunk
-	view  viewedChunk
+	view  chunkView
 	move  bool // it has an extent already, in a file that is to go
 }
 
-// victims chooses chunks of bytes of memory, the backlog and then the oldest first. It lets those go at
+// selectVictims chooses chunks of bytes of memory, the backlog and then the oldest first. It lets those go at
 // once that have an extent or hold no message; the others it returns, to be
 // written. The first time round it spares what a reader is at or comes to next,
 // and tails that may be written to; if there is nothing else, these go as well.
-func (s *Store) victims(bytes int64) (batch []victim) {
+func (s *Store) selectVictims(bytes int64) (batch []victim) {
 	if s.closed {
 		return nil
 	}
-	for _, sparing := range []bool{true, false} {
+	for _, skipNeeded := range []bool{true, false} {
 		for _, r := range []*ring{&s.backlog, &s.ring} {
 			for h := r.root.next; h != &r.root && bytes > 0; {
 				next := h.next
-				if !h.chunk.writing && !s.isReserved(h) && !(sparing && h.queue.spares(h.chunk)) {
+				if !h.chunk.writing && !s.isReserved(h) && !(skipNeeded && h.queue.needsSoon(h.chunk)) {
 					bytes -= h.pageOutCost()
-					batch = s.choose(h, batch)
+					batch = s.evictOrBatch(h, batch)
 				}
 				h = next
 			}
@@ -36,29 +36,29 @@ func (s *Store) victims(bytes int64) (batch []victim) {
 }
 
 // pageOutCost is the memory that a chunk frees, or the bytes to be written if it shares them.
-func (h *hot) pageOutCost() int64 { return max(h.memory(), h.chunk.volume.bytes) }
+func (h *resident) pageOutCost() int64 { return max(h.memory(), h.chunk.usage.bytes) }
 
-// choose takes a chunk out of memory if it needs no write, and otherwise adds it to a batch.
-func (s *Store) choose(h *hot, batch []victim) []victim {
+// evictOrBatch takes a chunk out of memory if it needs no write, and otherwise adds it to a batch.
+func (s *Store) evictOrBatch(h *resident, batch []victim) []victim {
 	switch c, qu := h.chunk, h.queue; {
 	case c.live == 0: // a tail: others go with their last message
 		s.release(qu, c)
 		qu.chunks = qu.chunks[:len(qu.chunks)-1]
 	case c.file != nil:
-		s.pageDown(qu, c)
+		s.evictChunk(qu, c)
 	default:
 		c.sealed, c.writing = true, true
 		v := victim{queue: qu, chunk: c, view: c.capture()}
-		v.view.mark(s.folder.pager.sense.Flags)
-		c.alike, c.marks = v.view.alike, v.view.marks
+		v.view.computeAttrs(s.folder.pager.indexOpts.Flags)
+		c.commonAttrs, c.attrs = v.view.commonAttrs, v.view.attrs
 		batch = append(batch, v)
 	}
 	return batch
 }
 
-// spares reports whether a chunk had better stay: it is a tail, or where a
+// needsSoon reports whether a chunk had better stay: it is a tail, or where a
 // reader is, or what comes after that.
-func (q *queue) spares(c *chunk) bool {
+func (q *queue) needsSoon(c *chunk) bool {
 	if c == q.tail() && !c.sealed {
 		return true
 	}
@@ -70,50 +70,50 @@ func (q *queue) spares(c *chunk) bool {
 	return false
 }
 
-// pageDown takes a chunk that has an extent out of memory.
-func (s *Store) pageDown(qu *queue, c *chunk) {
+// evictChunk takes a chunk that has an extent out of memory.
+func (s *Store) evictChunk(qu *queue, c *chunk) {
 	c.sealed = true
 	if c.headMs = headUnknown; c.prefix < c.slots {
-		c.headMs = c.hot.recs[c.prefix].expiryMs
+		c.headMs = c.mem.recs[c.prefix].expiryMs
 	}
-	if c.hot.reservedUntil != 0 {
+	if c.mem.reservedUntil != 0 {
 		qu.missed = min(qu.missed+1, missedMax)
 	}
-	s.cool(c)
+	s.detachResident(c)
 	qu.paged++
 	s.paged++
 }
 
-// written hears that a victim has its extent, or with no file in view that it
+// finishPageOut hears that a victim has its extent, or with no file in view that it
 // could not be written.
-func (s *Store) written(v *victim) {
+func (s *Store) finishPageOut(v *victim) {
 	c := v.chunk
 	c.writing = false
 	switch {
 	case v.view.file == nil: // stays in memory
-	case c.gone || c.live == 0 || int(c.slots) != v.view.slots: // a tail that was moved is empty, or has more in it now
-		v.view.letGo()
+	case c.released || c.live == 0 || int(c.slots) != v.view.slots: // a tail that was moved is empty, or has more in it now
+		v.view.releaseExtent()
 	default:
 		if c.file != nil { // moved
-			c.file.letGo()
+			c.file.unref()
 		}
-		c.file, c.at, c.size, c.stored = v.view.file, v.view.at, v.view.size, v.view.stored
-		s.countWritten(c)
+		c.file, c.extentAt, c.size, c.stored = v.view.file, v.view.extentAt, v.view.size, v.view.stored
+		s.clearUnwritten(c)
 		// A reader may have come to it meanwhile: then it stays, and can go any time.
-		if c.hot != nil && !v.move && !v.queue.readingIn(c) {
-			s.pageDown(v.queue, c)
+		if c.mem != nil && !v.move && !v.queue.isReading(c) {
+			s.evictChunk(v.queue, c)
 		}
 	}
 }
 
-// countWritten notes that a chunk has an extent now.
-func (s *Store) countWritten(c *chunk) {
-	if c.hot != nil {
-		s.countUnwritten(c.hot, -c.hot.unwritten)
+// clearUnwritten notes that a chunk has an extent now.
+func (s *Store) clearUnwritten(c *chunk) {
+	if c.mem != nil {
+		s.addUnwritten(c.mem, -c.mem.unwritten)
 	}
 }
 
-// readingIn reports whether a reader is in chunk c.
-func (q *queue) readingIn(c *chunk) bool {
+// isReading reports whether a reader is in chunk c.
+func (q *queue) isReading(c *chunk) bool {
 	return q.reading && q.hint < len(q.chunks) && q.chunks[q.hint] == c
 }

@@ -19,8 +19,8 @@ const (
 	pageOutBytes = 4 << 20
 	// retryAfter is how soon a page-out that freed too little is tried again.
 	retryAfter = time.Second
-	// compactEvery is how often one sparse file is looked for, and written anew.
-	compactEvery = 5 * time.Second
+	// compactInterval is how often one sparse file is looked for, and written anew.
+	compactInterval = 5 * time.Second
 )
 
 // Pager keeps the bodies of a node's groups within a budget of memory. It has
@@ -30,43 +30,43 @@ type Pager struct {
 	fs         vfs.FS
 	cache      int64           // see Limits
 	memory     *budget.Account // may be nil
-	most       int64           // that memory may come to while nothing can be written
+	maxBytes   int64           // that memory may come to while nothing can be written
 	fileBytes  int64           // from which no more is written to a file
 	chunkBytes int64           // of bodies that close a chunk
 	reserveFor time.Duration   // see room.go
-	began      time.Time
-	sense      Sense
+	epoch      time.Time
+	indexOpts  Sense
 	log        *slog.Logger
 
-	hot    atomic.Int64 // bytes of memory of all stores
-	loaded atomic.Int64 // those of them that came back from disk
+	residentBytes atomic.Int64 // bytes of memory of all stores
+	loaded        atomic.Int64 // those of them that came back from disk
 	// unwritten is by how much the extents of the chunks in memory will exceed that memory, because they share bodies.
 	unwritten atomic.Int64
 
-	kick    chan struct{} // cap 1: for the writer
-	ending  chan struct{} // closed when stopped is set
-	stats   pagerCounters
-	failing bool   // the last write was an error; the writer's
-	index   []byte // the reader's, for one index
+	kick     chan struct{} // cap 1: for the writer
+	stopCh   chan struct{} // closed when stopped is set
+	stats    pagerCounters
+	failing  bool   // the last write was an error; the writer's
+	indexBuf []byte // the reader's, for one index
 
 	compactDue <-chan time.Time // the writer's
 
 	backlog    atomic.Int64 // bytes of memory of the chunks that are backlog
 	backlogMax atomic.Int64 // 0 if only the budget limits them
 
-	mu      sync.Mutex
-	changed *sync.Cond // wants, passes or stopped
-	stores  []*Store
-	wants   []want // at most one for each chunk, and one for each Scan and Fetch
-	aheads  []want // at most two for each chunk: read while nothing else is to be read
-	waste   []*file
-	ended   []*Folder // of which the writer has a file open still
-	passes  uint64    // of the writer
-	stuck   bool      // the last one could not free enough
-	refused bool      // because of an error
-	stopped bool
-	hurried bool // nobody waits in Ease any more
-	work    sync.WaitGroup
+	mu            sync.Mutex
+	changed       *sync.Cond // wants, passes or stopped
+	stores        []*Store
+	reads         []readRequest // at most one for each chunk, and one for each Scan and Fetch
+	prefetches    []readRequest // at most two for each chunk: read while nothing else is to be read
+	unusedFiles   []*file
+	closedFolders []*Folder // of which the writer has a file open still
+	passes        uint64    // of the writer
+	stuck         bool      // the last one could not free enough
+	writeFailed   bool      // because of an error
+	stopped       bool
+	waitsCanceled bool // nobody waits in Ease any more
+	wg            sync.WaitGroup
 }
 
 type pagerCounters struct{ out, in, bytesOut, bytesIn atomic.Uint64 }
@@ -90,8 +90,8 @@ type Sense struct {
 // NewPager returns a Pager that begins to page out when the bodies of its
 // stores take more than budget bytes, and that lets them take no more than most
 // while it cannot: see Ease.
-func NewPager(fs vfs.FS, budget, most int64, sense Sense, log *slog.Logger) *Pager {
-	return NewPagerWithin(fs, Limits{CacheBytes: budget, MostBytes: most}, sense, log)
+func NewPager(fs vfs.FS, budget, maxBytes int64, indexOpts Sense, log *slog.Logger) *Pager {
+	return NewPagerWithin(fs, Limits{CacheBytes: budget, MostBytes: maxBytes}, indexOpts, log)
 }
 
 // Limits bound the memory of a Pager.
@@ -111,19 +111,19 @@ func LimitOfCache(bytes int64) int64 { return bytes + bytes/2 }
 func CacheOfLimit(bytes int64) int64 { return bytes / 3 * 2 }
 
 // NewPagerWithin is NewPager for a Pager that counts in an account.
-func NewPagerWithin(fs vfs.FS, l Limits, sense Sense, log *slog.Logger) *Pager {
-	p := newPager(fs, l.CacheBytes, sense, log)
-	p.memory, p.most, p.reserveFor = l.Account, l.MostBytes, reserveFor
-	p.work.Go(p.writeOn) // these two end with Close
-	p.work.Go(p.readOn)
+func NewPagerWithin(fs vfs.FS, l Limits, indexOpts Sense, log *slog.Logger) *Pager {
+	p := newPager(fs, l.CacheBytes, indexOpts, log)
+	p.memory, p.maxBytes, p.reserveFor = l.Account, l.MostBytes, reserveFor
+	p.wg.Go(p.writeLoop) // these two end with Close
+	p.wg.Go(p.readLoop)
 	return p
 }
 
 // newPager is a Pager whose work somebody else does.
-func newPager(fs vfs.FS, budget int64, sense Sense, log *slog.Logger) *Pager {
+func newPager(fs vfs.FS, budget int64, indexOpts Sense, log *slog.Logger) *Pager {
 	p := &Pager{
-		fs: fs, cache: budget, began: time.Now(), most: math.MaxInt64, fileBytes: fileBytes, chunkBytes: chunkBytes, sense: sense, log: log,
-		kick: make(chan struct{}, 1), ending: make(chan struct{}),
+		fs: fs, cache: budget, epoch: time.Now(), maxBytes: math.MaxInt64, fileBytes: fileBytes, chunkBytes: chunkBytes, indexOpts: indexOpts, log: log,
+		kick: make(chan struct{}, 1), stopCh: make(chan struct{}),
 	}
 	p.changed = sync.NewCond(&p.mu)
 	return p
@@ -150,19 +150,19 @@ func (p *Pager) Close() {
 	p.mu.Lock()
 	if !p.stopped {
 		p.stopped = true
-		close(p.ending)
+		close(p.stopCh)
 	}
 	p.changed.Broadcast()
 	p.mu.Unlock()
 	p.wake()
-	p.work.Wait()
+	p.wg.Wait()
 }
 
 // Hurry ends all waiting in Ease, for good: the groups are about to be closed,
 // which waits for who applies their entries, and a full disk may stay full.
 func (p *Pager) Hurry() {
 	p.mu.Lock()
-	p.hurried = true
+	p.waitsCanceled = true
 	p.changed.Broadcast()
 	p.mu.Unlock()
 }
@@ -170,7 +170,7 @@ func (p *Pager) Hurry() {
 // Stats returns the figures.
 func (p *Pager) Stats() PagerStats {
 	return PagerStats{
-		HotBytes: p.hot.Load(), BudgetBytes: p.budget(),
+		HotBytes: p.residentBytes.Load(), BudgetBytes: p.budget(),
 		ChunksOut: p.stats.out.Load(), ChunksIn: p.stats.in.Load(),
 		BytesOut: p.stats.bytesOut.Load(), BytesIn: p.stats.bytesIn.Load(),
 	}
@@ -192,7 +192,7 @@ func (p *Pager) remove(s *Store) {
 // a store's owner's lock, and must not wait.
 func (p *Pager) account(bytes int64) {
 	adjust(p.memory, bytes)
-	if p.hot.Add(bytes) > p.budget() && bytes > 0 {
+	if p.residentBytes.Add(bytes) > p.budget() && bytes > 0 {
 		p.wake()
 	}
 }
@@ -207,7 +207,7 @@ func (p *Pager) wake() {
 // discard has a file removed that nobody holds.
 func (p *Pager) discard(f *file) {
 	p.mu.Lock()
-	p.waste = append(p.waste, f)
+	p.unusedFiles = append(p.unusedFiles, f)
 	p.mu.Unlock()
 	p.wake()
 }
@@ -225,15 +225,15 @@ func (f *Folder) Ease() {
 	p := f.pager
 	for f.Full() {
 		p.mu.Lock()
-		if !p.refused {
+		if !p.writeFailed {
 			p.wake() // else it is tried again in a while
 		}
-		for pass := p.passes; p.passes == pass && !p.stopped && !p.hurried && !f.hurried && !p.letsGo(); {
+		for pass := p.passes; p.passes == pass && !p.stopped && !p.waitsCanceled && !f.waitsCanceled && !p.mayExceedBudget(); {
 			p.changed.Wait()
 		}
-		enough := p.letsGo() || p.stuck && !p.refused || p.stopped || p.hurried || f.hurried
+		done := p.mayExceedBudget() || p.stuck && !p.writeFailed || p.stopped || p.waitsCanceled || f.waitsCanceled
 		p.mu.Unlock()
-		if enough {
+		if done {
 			return
 		}
 	}
@@ -241,24 +241,24 @@ func (f *Folder) Ease() {
 
 // Full reports whether memory is so far over a limit that Ease may wait. It takes no lock.
 func (f *Folder) Full() bool {
-	return f.pager.hot.Load() > LimitOfCache(f.pager.budget()) || f.pager.backlogOver(1.5)
+	return f.pager.residentBytes.Load() > LimitOfCache(f.pager.budget()) || f.pager.backlogOver(1.5)
 }
 
-// letsGo reports whether there is memory to go on with while nothing can be
+// mayExceedBudget reports whether there is memory to go on with while nothing can be
 // written. Runs with mu held.
-func (p *Pager) letsGo() bool {
-	return p.refused && p.hot.Load() <= max(p.most, LimitOfCache(p.budget()))
+func (p *Pager) mayExceedBudget() bool {
+	return p.writeFailed && p.residentBytes.Load() <= max(p.maxBytes, LimitOfCache(p.budget()))
 }
 
-// writeOn is the writer: it pages out when it is woken, removes files, and
+// writeLoop is the writer: it pages out when it is woken, removes files, and
 // writes sparse ones anew.
-func (p *Pager) writeOn() {
+func (p *Pager) writeLoop() {
 	retry := time.NewTimer(0)
 	defer retry.Stop()
-	compact := time.NewTicker(compactEvery)
+	compact := time.NewTicker(compactInterval)
 	defer compact.Stop()
 	p.compactDue = compact.C
-	var paused time.Time // until then nothing is written, after an error
+	var pausedUntil time.Time // until then nothing is written, after an error
 	for {
 		select {
 		case <-p.kick:
@@ -267,23 +267,23 @@ func (p *Pager) writeOn() {
 		case <-p.compactDue:
 			p.compactFiles()
 		}
-		p.removeWaste()
-		if time.Now().Before(paused) && !p.isStopped() {
+		p.removeUnusedFiles()
+		if time.Now().Before(pausedUntil) && !p.isStopped() {
 			continue
 		}
 		stuck := !p.shrink()
 		p.mu.Lock()
 		p.passes++
-		p.stuck, p.refused = stuck, stuck && p.failing
+		p.stuck, p.writeFailed = stuck, stuck && p.failing
 		stopped := p.stopped
 		p.changed.Broadcast()
 		p.mu.Unlock()
 		if stopped {
-			p.removeWaste()
+			p.removeUnusedFiles()
 			return
 		}
 		if stuck && p.failing {
-			paused = time.Now().Add(retryAfter) // which is over when retry comes
+			pausedUntil = time.Now().Add(retryAfter) // which is over when retry comes
 		}
 		if stuck {
 			retry.Reset(retryAfter)
@@ -294,11 +294,11 @@ func (p *Pager) writeOn() {
 // shrink pages out until an eighth of each exceeded limit is free. It returns false if that
 // cannot be done now.
 func (p *Pager) shrink() bool {
-	if p.hot.Load() > p.budget() && !p.pageOutWhile(func() bool { return p.hot.Load() > p.budget()-p.budget()/8 }, (*Store).victims) {
+	if p.residentBytes.Load() > p.budget() && !p.pageOutWhile(func() bool { return p.residentBytes.Load() > p.budget()-p.budget()/8 }, (*Store).selectVictims) {
 		return false
 	}
 	// The budget comes first, so the loop for the backlog ends when the budget is exceeded again.
-	return !p.backlogOver(1) || p.pageOutWhile(func() bool { return p.backlogOver(7.0/8) && p.hot.Load() <= p.budget() }, (*Store).backlogVictims)
+	return !p.backlogOver(1) || p.pageOutWhile(func() bool { return p.backlogOver(7.0/8) && p.residentBytes.Load() <= p.budget() }, (*Store).selectBacklogVictims)
 }
 
 // selector chooses chunks of a store that take about so many bytes of memory.
@@ -312,27 +312,27 @@ func (p *Pager) pageOutWhile(over func() bool, victims selector) bool {
 		}
 		p.mu.Lock() // who waits in Ease need not wait for all of it
 		p.passes++
-		p.stuck, p.refused = false, false
+		p.stuck, p.writeFailed = false, false
 		p.changed.Broadcast()
 		p.mu.Unlock()
-		p.freeDisk() // this loop does not end while bodies arrive faster than the disk takes them
+		p.reclaimDiskSpace() // this loop does not end while bodies arrive faster than the disk takes them
 	}
 	return true
 }
 
-// freeDisk does the writer's other work that is due.
-func (p *Pager) freeDisk() {
+// reclaimDiskSpace does the writer's other work that is due.
+func (p *Pager) reclaimDiskSpace() {
 	select {
 	case <-p.compactDue:
 		p.compactFiles()
 	default:
 	}
-	p.removeWaste()
+	p.removeUnusedFiles()
 }
 
 // compactFiles gives up the files that are empty, and one that is sparse.
 func (p *Pager) compactFiles() {
-	p.endEmpty()
+	p.retireEmptyFiles()
 	p.compactOne()
 }
 
@@ -344,16 +344,16 @@ func (p *Pager) isStopped() bool {
 
 // pageOut frees some memory of the store that has most of what can be freed.
 func (p *Pager) pageOut(victims selector) bool {
-	for _, s := range p.largest() {
-		if p.pageOutOf(s, victims) {
+	for _, s := range p.storesBySize() {
+		if p.pageOutStore(s, victims) {
 			return true
 		}
 	}
 	return false
 }
 
-// largest lists the stores, those with most in memory first.
-func (p *Pager) largest() []*Store {
+// storesBySize lists the stores, those with most in memory first.
+func (p *Pager) storesBySize() []*Store {
 	p.mu.Lock()
 	stores := slices.Clone(p.stores)
 	p.mu.Unlock()
@@ -365,7 +365,7 @@ func (p *Pager) largest() []*Store {
 	return stores
 }
 
-func (p *Pager) pageOutOf(s *Store, victims selector) bool {
+func (p *Pager) pageOutStore(s *Store, victims selector) bool {
 	s.owner.Lock()
 	before := s.bytes.Load()
 	batch := victims(s, pageOutBytes)
@@ -374,15 +374,15 @@ func (p *Pager) pageOutOf(s *Store, victims selector) bool {
 	err := p.writeAll(s, batch)
 	s.owner.Lock()
 	for i := range batch {
-		s.written(&batch[i])
+		s.finishPageOut(&batch[i])
 	}
 	s.owner.Unlock()
-	p.noteWrite(err, len(batch))
+	p.logWriteResult(err, len(batch))
 	return err == nil && (freed > 0 || len(batch) > 0)
 }
 
-// noteWrite logs when writing begins to fail, and when it goes on.
-func (p *Pager) noteWrite(err error, count int) {
+// logWriteResult logs when writing begins to fail, and when it goes on.
+func (p *Pager) logWriteResult(err error, count int) {
 	switch {
 	case err != nil && !p.failing:
 		p.log.Error("failed to page messages out to disk; they remain in memory", "err", err, "retry", retryAfter)
@@ -397,7 +397,7 @@ func (p *Pager) noteWrite(err error, count int) {
 func (p *Pager) writeAll(s *Store, batch []victim) error {
 	for i := range batch {
 		v := &batch[i]
-		if err := s.folder.paging.write(v.queue.id, &v.view); err != nil {
+		if err := s.folder.pageWriter.write(v.queue.id, &v.view); err != nil {
 			return err
 		}
 		p.stats.out.Add(1)
@@ -406,20 +406,20 @@ func (p *Pager) writeAll(s *Store, batch []victim) error {
 	return nil
 }
 
-// removeWaste closes and removes the files that nobody holds. Runs on the writer.
-func (p *Pager) removeWaste() {
+// removeUnusedFiles closes and removes the files that nobody holds. Runs on the writer.
+func (p *Pager) removeUnusedFiles() {
 	p.mu.Lock()
-	ended := p.ended
-	p.ended = nil
+	closed := p.closedFolders
+	p.closedFolders = nil
 	p.mu.Unlock()
-	for _, f := range ended {
-		f.paging.retire()
+	for _, f := range closed {
+		f.pageWriter.retire()
 	}
 	p.mu.Lock()
-	waste := p.waste
-	p.waste = nil
+	unused := p.unusedFiles
+	p.unusedFiles = nil
 	p.mu.Unlock()
-	for _, f := range waste {
+	for _, f := range unused {
 		p.mu.Lock()
 		f.folder.files = slices.DeleteFunc(f.folder.files, func(x *file) bool { return x == f })
 		p.mu.Unlock()

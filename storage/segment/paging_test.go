@@ -58,7 +58,7 @@ type fataler interface{ Fatalf(string, ...any) }
 
 // pageAllOut has everything written that is in memory.
 func (d *desk) pageAllOut() {
-	for d.pager.pageOutOf(d.Store, (*Store).victims) {
+	for d.pager.pageOutStore(d.Store, (*Store).selectVictims) {
 	}
 }
 
@@ -124,7 +124,7 @@ func TestAPagingStoreDoesWhatAMapWould(t *testing.T) {
 				}
 			case 11:
 				d.pager.compactOne()
-				d.pager.removeWaste()
+				d.pager.removeUnusedFiles()
 			case 12:
 				d.DropQueue(q)
 				delete(m, q)
@@ -145,7 +145,7 @@ func TestAPagingStoreDoesWhatAMapWould(t *testing.T) {
 // drawRun puts a run of messages above last, and returns the new last one.
 func (d *desk) drawRun(t *rapid.T, m model, q, last uint64) uint64 {
 	n := rapid.IntRange(1, 700).Draw(t, "run")
-	size := rapid.SampledFrom([]int{0, 1, 30, 1000, 3000, bigBody, 3 * pieceBytes}).Draw(t, "size")
+	size := rapid.SampledFrom([]int{0, 1, 30, 1000, 3000, bigBody, 3 * ioBytesMax}).Draw(t, "size")
 	if size >= bigBody {
 		n = min(n, 2)
 	}
@@ -224,7 +224,7 @@ func (d *desk) checkMemory(t fataler) {
 			}
 		}
 	}
-	if got := d.pager.hot.Load(); got != memory || d.bytes.Load() != memory {
+	if got := d.pager.residentBytes.Load(); got != memory || d.bytes.Load() != memory {
 		t.Fatalf("the pager counts %d bytes, the store %d, its chunks %d", got, d.bytes.Load(), memory)
 	}
 }
@@ -235,13 +235,13 @@ func (d *desk) checkEmptied(t fataler, fs vfs.FS, highest map[uint64]uint64) {
 	for q := range highest {
 		d.DropQueue(q)
 	}
-	d.pager.removeWaste()
+	d.pager.removeUnusedFiles()
 	names, err := fs.List(pagedDir)
 	if err != nil || len(names) > 2 { // the Pager's, and that of snapshots
 		t.Fatalf("%v are left, %v", names, err)
 	}
-	if d.pager.hot.Load() != 0 || d.Total() != 0 {
-		t.Fatalf("%d bytes of memory and %d of bodies are left", d.pager.hot.Load(), d.Total())
+	if d.pager.residentBytes.Load() != 0 || d.Total() != 0 {
+		t.Fatalf("%d bytes of memory and %d of bodies are left", d.pager.residentBytes.Load(), d.Total())
 	}
 	if left := d.pager.backlog.Load(); left != 0 {
 		t.Fatalf("%d bytes are counted as backlog", left)
@@ -255,12 +255,12 @@ func TestAPagedOutChunkTakesFewBytes(t *testing.T) {
 	d := newDesk(t, vfs.NewMem(), 1<<20)
 	d.fill(1, 100_000, 100)
 	d.pageAllOut()
-	if got := d.pager.hot.Load(); got != 0 {
+	if got := d.pager.residentBytes.Load(); got != 0 {
 		t.Errorf("%d bytes are still in memory", got)
 	}
 	q := d.queues[1]
 	for _, c := range q.chunks {
-		if c.hot != nil || c.dead != nil {
+		if c.mem != nil || c.dead != nil {
 			t.Fatalf("chunk at %d keeps something", c.first)
 		}
 	}
@@ -274,10 +274,10 @@ func TestMemoryStaysWithinTheBudget(t *testing.T) {
 	d := newDesk(t, vfs.NewMem(), budget)
 	for seq := uint64(1); seq <= 50_000; seq++ {
 		d.Put(seq%7, seq, 0, 0, 0, body(1, seq, 1000))
-		if d.pager.hot.Load() > budget {
+		if d.pager.residentBytes.Load() > budget {
 			d.pager.shrink()
 		}
-		if got := d.pager.hot.Load(); got > budget {
+		if got := d.pager.residentBytes.Load(); got > budget {
 			t.Fatalf("%d bytes in memory after message %d", got, seq)
 		}
 	}
@@ -333,12 +333,12 @@ func TestAFlippedBitIsNeverServed(t *testing.T) {
 	d := newDesk(t, fs, 1<<20)
 	d.fill(1, 5, 40)
 	d.pageAllOut()
-	name := filepath.Join(pagedDir, d.folder.paging.current.name)
+	name := filepath.Join(pagedDir, d.folder.pageWriter.current.name)
 	f, err := fs.Edit(name)
 	if err != nil {
 		t.Fatal(err)
 	}
-	whole := make([]byte, d.folder.paging.current.size.Load())
+	whole := make([]byte, d.folder.pageWriter.current.size.Load())
 	if _, err := f.ReadAt(whole, 0); err != nil {
 		t.Fatal(err)
 	}
@@ -361,12 +361,12 @@ func TestAFlippedBitIsNeverServed(t *testing.T) {
 			t.Fatalf("byte %d: %v", at, err)
 		}
 		for seq := uint64(1); seq <= 5; seq++ {
-			r, err := v.one(1, seq, &scratch)
+			r, err := v.readMessage(1, seq, &scratch)
 			if err == nil && (!bytes.Equal(r.Body, body(1, seq, 40)) || r.ExpiryMs != int64(seq)) || err != nil && !errors.Is(err, ErrDamaged) {
 				t.Fatalf("byte %d: message %d by itself: %v, or it differs", at, seq, err)
 			}
 		}
-		v.letGo()
+		v.releaseExtent()
 		if _, err := f.WriteAt(whole[at:at+1], int64(at)); err != nil {
 			t.Fatal(err)
 		}
@@ -381,7 +381,7 @@ func TestDamageIsTold(t *testing.T) {
 	d := newDesk(t, fs, 1<<20)
 	d.fill(1, 5, 40)
 	d.pageAllOut()
-	f, err := fs.Edit(filepath.Join(pagedDir, d.folder.paging.current.name))
+	f, err := fs.Edit(filepath.Join(pagedDir, d.folder.pageWriter.current.name))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -427,7 +427,7 @@ func TestAnErrorAnywhereLosesNothing(t *testing.T) {
 			}
 		}
 		d.pager.compactOne()
-		d.pager.removeWaste()
+		d.pager.removeUnusedFiles()
 		for seq := uint64(3); seq <= 3000; seq += 3 {
 			r, ok := d.fetch(1, seq)
 			if !ok && e.damaged == nil || ok && !bytes.Equal(r.Body, body(1, seq, 1000)) {
@@ -463,7 +463,7 @@ func TestACrashLeavesNothingThatIsRead(t *testing.T) {
 	d.fill(1, 4000, 1000)
 	d.pageAllOut()
 	d.Drop(1, 1, 4000)
-	d.pager.removeWaste()
+	d.pager.removeUnusedFiles()
 }
 
 func TestSparseFilesAreWrittenAnew(t *testing.T) {
@@ -483,7 +483,7 @@ func TestSparseFilesAreWrittenAnew(t *testing.T) {
 	for range before {
 		d.pager.compactOne()
 	}
-	d.pager.removeWaste()
+	d.pager.removeUnusedFiles()
 	if names, _ := fs.List(pagedDir); len(names) < before {
 		t.Errorf("a file went that a view reads: %v", names)
 	}
@@ -496,7 +496,7 @@ func TestSparseFilesAreWrittenAnew(t *testing.T) {
 		t.Error(err)
 	}
 	view.Release()
-	d.pager.removeWaste()
+	d.pager.removeUnusedFiles()
 	var size int64
 	for _, f := range d.folder.files {
 		size += f.size.Load()
@@ -564,8 +564,8 @@ func TestNamesOfTwoRunsDiffer(t *testing.T) {
 	b := newDesk(t, fs, 1<<20)
 	b.fill(1, 10, 10)
 	b.pageAllOut()
-	if a.folder.paging.current.name == b.folder.paging.current.name || !strings.HasSuffix(a.folder.paging.current.name, ".seg") {
-		t.Errorf("%s and %s", a.folder.paging.current.name, b.folder.paging.current.name)
+	if a.folder.pageWriter.current.name == b.folder.pageWriter.current.name || !strings.HasSuffix(a.folder.pageWriter.current.name, ".seg") {
+		t.Errorf("%s and %s", a.folder.pageWriter.current.name, b.folder.pageWriter.current.name)
 	}
 }
 
@@ -588,7 +588,7 @@ func TestCompactionComesToAnEnd(t *testing.T) {
 	before := d.folder.number.Load()
 	for range 10 {
 		d.pager.compactOne()
-		d.pager.removeWaste()
+		d.pager.removeUnusedFiles()
 	}
 	if made := d.folder.number.Load() - before; made > 0 {
 		t.Errorf("%d files were made of what is in use as it is", made)
@@ -621,12 +621,12 @@ func TestEaseWaitsForWhatIsTooMuchOnly(t *testing.T) {
 		e := newEar()
 		s := f.NewStore(e)
 		e.Lock()
-		for seq := uint64(1); p.hot.Load() < 52<<20; seq++ {
+		for seq := uint64(1); p.residentBytes.Load() < 52<<20; seq++ {
 			s.Put(1, seq, 0, 0, 0, body(1, seq, 4000))
 		}
 		e.Unlock()
 		f.Ease()
-		if hot := p.hot.Load(); hot > 48<<20 || hot < 36<<20 {
+		if hot := p.residentBytes.Load(); hot > 48<<20 || hot < 36<<20 {
 			t.Errorf("%d MiB are in memory after the wait", hot>>20)
 		}
 	})
@@ -638,7 +638,7 @@ func TestDamageThatCompactionMeetsIsTold(t *testing.T) {
 	d.fill(1, 2000, 100)
 	d.pageAllOut()
 	c := d.queues[1].chunks[0]
-	flip(t, fs, filepath.Join(pagedDir, c.file.name), int64(c.at)*extentAlign+int64(c.size)-extentAlign)
+	flip(t, fs, filepath.Join(pagedDir, c.file.name), int64(c.extentAt)*extentAlign+int64(c.size)-extentAlign)
 	if err := d.pager.compact(d.Store, c.file); !errors.Is(err, ErrDamaged) || !errors.Is(d.ear.damaged, ErrDamaged) {
 		t.Errorf("compaction: %v, told: %v", err, d.ear.damaged)
 	}

@@ -4,16 +4,16 @@ import "slices"
 
 // queue is one queue's chunks, oldest first.
 type queue struct {
-	id      uint64
-	chunks  []*chunk // never without a live message, except the last
-	last    uint64   // highest sequence number that was put
-	begun   bool     // something was put
-	waiting bool     // in the ring of drained queues
-	hint    int      // where find was successful last
-	volume  volume   // of what lives
-	paged   int      // chunks that are on disk only
-	reading bool     // somebody has read, at hint
-	missed  uint8    // chunks in a row that were evicted before the reader that waited for them came
+	id            uint64
+	chunks        []*chunk // never without a live message, except the last
+	last          uint64   // highest sequence number that was put
+	hasLast       bool     // something was put
+	inDrainedRing bool     // in the ring of drained queues
+	hint          int      // where find was successful last
+	usage         usage    // of what lives
+	paged         int      // chunks that are on disk only
+	reading       bool     // somebody has read, at hint
+	missed        uint8    // chunks in a row that were evicted before the reader that waited for them came
 }
 
 func (q *queue) tail() *chunk {
@@ -82,17 +82,17 @@ type drainedRing struct {
 }
 
 // push remembers q and returns the queues that it forgot for it.
-func (r *drainedRing) push(q *queue) (forgotten []*queue) {
-	if q.waiting {
+func (r *drainedRing) push(q *queue) (displaced []*queue) {
+	if q.inDrainedRing {
 		return nil
 	}
 	old := r.queues[r.next]
 	r.queues[r.next] = q
 	r.next = (r.next + 1) % drainedMax
-	q.waiting = true
+	q.inDrainedRing = true
 	if old == nil {
 		return nil
 	}
-	old.waiting = false
+	old.inDrainedRing = false
 	return []*queue{old}
 }

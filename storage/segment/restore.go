@@ -14,8 +14,8 @@ import (
 // linked here, so that no body is read. Whatever is wrong with them is an error,
 // or shows when a message is read.
 func (f *Folder) Restore(owner Owner, manifestBytes []byte, linked string) (*Store, error) {
-	m := manifest{fields.Read(manifestBytes)}
-	files, err := m.files()
+	m := manifestReader{fields.Read(manifestBytes)}
+	files, err := m.readFiles()
 	if err != nil {
 		return nil, err
 	}
@@ -25,13 +25,13 @@ func (f *Folder) Restore(owner Owner, manifestBytes []byte, linked string) (*Sto
 	defer func() {
 		for i := range files {
 			if x := files[i].file; x != nil {
-				x.letGo() // what holds a chunk stays
+				x.unref() // what holds a chunk stays
 			}
 		}
 	}()
-	f.endThose(files)
+	f.freezeFiles(files)
 	for i := range files {
-		if err := f.linkBack(&files[i], linked); err != nil {
+		if err := f.linkFromSnapshot(&files[i], linked); err != nil {
 			return nil, fmt.Errorf("restore segment %s: %w", files[i].name, err)
 		}
 	}
@@ -45,20 +45,20 @@ func (f *Folder) Restore(owner Owner, manifestBytes []byte, linked string) (*Sto
 	return s, nil
 }
 
-// endThose has nothing more written to files that are to be restored: a peer may
+// freezeFiles has nothing more written to files that are to be restored: a peer may
 // have them from here. One that went on would be in the next snapshot twice, by
 // two names, and no peer takes that.
-func (f *Folder) endThose(files []restoredFile) {
+func (f *Folder) freezeFiles(files []restoredFile) {
 	for _, own := range f.list() {
 		if slices.ContainsFunc(files, func(x restoredFile) bool { return x.id == own.id }) {
-			own.ended.Store(true)
+			own.frozen.Store(true)
 		}
 	}
 }
 
-// linkBack gives a file of a snapshot a name here. A new one: the name that it
+// linkFromSnapshot gives a file of a snapshot a name here. A new one: the name that it
 // had may be in use, or be about to be removed.
-func (f *Folder) linkBack(x *restoredFile, linked string) error {
+func (f *Folder) linkFromSnapshot(x *restoredFile, linked string) error {
 	fs := f.pager.fs
 	name, _ := f.newName()
 	path := filepath.Join(f.dir, name)
@@ -90,7 +90,7 @@ func (x *restoredFile) check() error {
 
 // restore makes the chunks that are left in a manifest. Nobody else knows the
 // store yet, but the Pager looks at it.
-func (s *Store) restore(m *manifest, files []restoredFile) error {
+func (s *Store) restore(m *manifestReader, files []restoredFile) error {
 	queues := m.Uint()
 	for i, last := uint64(0), uint64(0); i < queues; i++ {
 		id, chunks := m.Uint(), m.Uint()
@@ -98,12 +98,12 @@ func (s *Store) restore(m *manifest, files []restoredFile) error {
 			return errManifest
 		}
 		last = id
-		qu, err := m.queue(id, chunks, files)
+		qu, err := m.readQueue(id, chunks, files)
 		if len(qu.chunks) > 0 {
 			s.owner.Lock()
 			s.queues[id] = qu
 			s.paged += qu.paged
-			s.total.add(qu.volume)
+			s.total.add(qu.usage)
 			s.owner.Unlock()
 		}
 		if err != nil {
@@ -116,20 +116,20 @@ func (s *Store) restore(m *manifest, files []restoredFile) error {
 	return nil
 }
 
-// queue reads a queue's chunks, up to the first that is wrong.
-func (m *manifest) queue(id, chunks uint64, files []restoredFile) (*queue, error) {
+// readQueue reads a queue's chunks, up to the first that is wrong.
+func (m *manifestReader) readQueue(id, chunks uint64, files []restoredFile) (*queue, error) {
 	qu := &queue{id: id}
 	for next := uint64(0); chunks > 0; chunks-- {
-		c, err := m.chunk(next, files)
+		c, err := m.readChunk(next, files)
 		if err != nil {
 			return qu, err
 		}
-		c.file.hold()
+		c.file.ref()
 		qu.chunks = append(qu.chunks, c)
-		qu.volume.add(c.volume)
+		qu.usage.add(c.usage)
 		qu.paged++
 		next = c.first + uint64(c.slots)
-		qu.last, qu.begun = next-1, true
+		qu.last, qu.hasLast = next-1, true
 	}
 	return qu, nil
 }

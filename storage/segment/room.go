@@ -20,75 +20,75 @@ const (
 	// evictShare of the budget is made free at once, so that stores are not
 	// looked through for every chunk.
 	evictShare = 16
-	// roomAgain is how soon the reader looks again for room, while the chunks
+	// evictRetry is how soon the reader looks again for room, while the chunks
 	// that it would evict are being written or reserved.
-	roomAgain = 10 * time.Millisecond
+	evictRetry = 10 * time.Millisecond
 	// reserveFor is how long a chunk is reserved at first, and missedMax how often that doubles.
 	reserveFor = 25 * time.Millisecond
 	missedMax  = 6
 )
 
-// makeRoom reports whether there is room for what is to be read next, after it
+// freeMemoryForRead reports whether there is room for what is to be read next, after it
 // has made some if that can be done. Runs on the reader.
-func (p *Pager) makeRoom() bool {
+func (p *Pager) freeMemoryForRead() bool {
 	p.mu.Lock()
-	var w want
-	if len(p.wants) > 0 {
-		w = p.wants[0]
+	var req readRequest
+	if len(p.reads) > 0 {
+		req = p.reads[0]
 	}
 	p.mu.Unlock()
-	if w.chunk == nil || w.scan != nil || w.got != nil { // these take no room, and what is read ahead gets none made
+	if req.chunk == nil || req.scan != nil || req.onRead != nil { // these take no room, and what is read ahead gets none made
 		return true
 	}
-	bytes := w.memory()
-	if p.hasRoom(bytes) {
+	bytes := req.memory()
+	if p.canLoad(bytes) {
 		return true
 	}
 	p.evict(max(bytes, p.budget()/evictShare), true)
-	if !p.hasRoom(bytes) {
+	if !p.canLoad(bytes) {
 		p.evict(bytes, false)
 	}
-	return p.hasRoom(bytes)
+	return p.canLoad(bytes)
 }
 
-// hasRoom reports whether a chunk of so many bytes may come.
-func (p *Pager) hasRoom(bytes int64) bool {
+// canLoad reports whether a chunk of so many bytes may come.
+func (p *Pager) canLoad(bytes int64) bool {
 	loaded := p.loaded.Load()
-	return loaded == 0 || p.hot.Load()+bytes <= p.budget() || loaded+bytes <= p.budget()/readShare
+	return loaded == 0 || p.residentBytes.Load()+bytes <= p.budget() || loaded+bytes <= p.budget()/readShare
 }
 
-// pause waits a moment.
-func (p *Pager) pause() {
+// sleepBeforeRetry waits a moment.
+func (p *Pager) sleepBeforeRetry() {
 	select {
-	case <-time.After(roomAgain):
-	case <-p.ending:
+	case <-time.After(evictRetry):
+	case <-p.stopCh:
 	}
 }
 
 // evict takes chunks out of memory that have come back from disk, bytes of
 // them if it can; with sparing none that a reader is at, or comes to next.
-func (p *Pager) evict(bytes int64, sparing bool) {
-	for _, s := range p.largest() {
+func (p *Pager) evict(bytes int64, skipNeeded bool) {
+	for _, s := range p.storesBySize() {
 		if bytes <= 0 {
 			return
 		}
 		s.owner.Lock()
-		bytes -= s.evict(bytes, sparing)
+		bytes -= s.evict(bytes, skipNeeded)
 		s.owner.Unlock()
 	}
 }
 
 // evict is Pager.evict for one store.
-func (s *Store) evict(bytes int64, sparing bool) (freed int64) {
+func (s *Store) evict(bytes int64, skipNeeded bool) (freed int64) {
 	if s.closed {
 		return 0
 	}
 	for h := s.ring.root.next; h != &s.ring.root && freed < bytes; {
 		next := h.next
 		c := h.chunk
-		if h.loaded && !c.writing && !s.isReserved(h) && !(sparing && h.queue.spares(c)) {
+		if h.loaded && !c.writing && !s.isReserved(h) && !(skipNeeded && h.queue.needsSoon(c)) {
 			freed += h.bytes
-			s.pageDown(h.queue, c)
+			s.evictChunk(h.queue, c)
 		}
 		h = next
 	}
@@ -96,34 +96,34 @@ func (s *Store) evict(bytes int64, sparing bool) (freed int64) {
 }
 
 // isReserved reports whether a chunk stays in memory for the reader that waited for it.
-func (s *Store) isReserved(h *hot) bool {
+func (s *Store) isReserved(h *resident) bool {
 	return h.reservedUntil != 0 && s.folder.pager.now() < h.reservedUntil
 }
 
 // now reads the Pager's clock.
-func (p *Pager) now() time.Duration { return time.Since(p.began) }
+func (p *Pager) now() time.Duration { return time.Since(p.epoch) }
 
-// stands reports whether a chunk is to be read still. One that is to be read
+// stillNeeded reports whether a chunk is to be read still. One that is to be read
 // ahead is not if there is no room: somebody may ask for it later.
-func (w *want) stands() bool {
-	s, c := w.store, w.chunk
+func (req *readRequest) stillNeeded() bool {
+	s, c := req.store, req.chunk
 	s.owner.Lock()
 	defer s.owner.Unlock()
-	if s.closed || c.gone || c.hot != nil {
+	if s.closed || c.released || c.mem != nil {
 		return false
 	}
-	if !w.ahead {
+	if !req.ahead {
 		return true
 	}
-	if c.loading != readAhead {
+	if c.loadState != loadAhead {
 		return false // it has been asked for meanwhile
 	}
-	if p := s.folder.pager; p.hot.Load()+w.memory() > p.budget() {
-		c.loading = notAsked
+	if p := s.folder.pager; p.residentBytes.Load()+req.memory() > p.budget() {
+		c.loadState = loadNone
 		return false
 	}
 	return true
 }
 
 // memory is what a chunk takes when it is here.
-func (w *want) memory() int64 { return int64(w.view.size) + int64(w.view.slots)*recBytes }
+func (req *readRequest) memory() int64 { return int64(req.view.size) + int64(req.view.slots)*recBytes }

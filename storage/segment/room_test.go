@@ -27,15 +27,15 @@ func TestWhatManyQueuesAskForComesWithinTheBudget(t *testing.T) {
 	for q := uint64(1); q <= queues; q++ {
 		d.Here(q, 1)
 	}
-	for turns := 0; len(d.pager.wants) > 0; turns++ {
+	for turns := 0; len(d.pager.reads) > 0; turns++ {
 		if turns > 2*queues {
 			t.Fatal("what was asked for does not come")
 		}
-		if !d.pager.makeRoom() {
+		if !d.pager.freeMemoryForRead() {
 			t.Fatal("a chunk that its requester has not read blocks other reads")
 		}
 		d.pager.readNext()
-		if got := d.pager.hot.Load(); got > budget {
+		if got := d.pager.residentBytes.Load(); got > budget {
 			t.Fatalf("%d bytes in memory", got)
 		}
 	}
@@ -49,12 +49,12 @@ func TestWhatIsReadAheadGetsNoRoomMade(t *testing.T) {
 	d.fill(1, 10_000, 1000)
 	d.pageAllOut()
 	d.Here(1, 1)
-	for d.pager.makeRoom() && d.pager.readNext() {
+	for d.pager.freeMemoryForRead() && d.pager.readNext() {
 	}
-	if read := d.pager.stats.in.Load(); read != 1 || d.pager.hot.Load() > 2<<20 {
-		t.Fatalf("%d chunks came, %d bytes", read, d.pager.hot.Load())
+	if read := d.pager.stats.in.Load(); read != 1 || d.pager.residentBytes.Load() > 2<<20 {
+		t.Fatalf("%d chunks came, %d bytes", read, d.pager.residentBytes.Load())
 	}
-	if d.Here(1, 1025) || !d.pager.makeRoom() || !d.pager.readNext() || !d.Here(1, 1025) {
+	if d.Here(1, 1025) || !d.pager.freeMemoryForRead() || !d.pager.readNext() || !d.Here(1, 1025) {
 		t.Error("what was not read ahead does not come when it is asked for")
 	}
 }
@@ -68,7 +68,7 @@ func TestOneChunkComesThoughMemoryIsFullOfWhatIsNotWritten(t *testing.T) {
 		if d.Here(1, seq) {
 			continue
 		}
-		if !d.pager.makeRoom() || !d.pager.readNext() || !d.Here(1, seq) {
+		if !d.pager.freeMemoryForRead() || !d.pager.readNext() || !d.Here(1, seq) {
 			t.Fatalf("%d does not come", seq)
 		}
 	}
@@ -79,15 +79,15 @@ func TestWhatWasReadAheadMakesRoomAtOnce(t *testing.T) {
 	d.fill(1, 3000, 1000)
 	d.pageAllOut()
 	d.Here(1, 1)
-	ahead := d.pager.wants[0].queue.chunks[1]
-	d.pager.forgetWants()
-	ahead.loading = notAsked
-	d.want(d.queue(1), ahead, readAhead)
-	if !d.pager.readNext() || ahead.hot == nil {
+	ahead := d.pager.reads[0].queue.chunks[1]
+	d.pager.dropReads()
+	ahead.loadState = loadNone
+	d.requestChunk(d.queue(1), ahead, loadAhead)
+	if !d.pager.readNext() || ahead.mem == nil {
 		t.Fatal("it was not read ahead")
 	}
-	d.want(d.queue(1), d.queue(1).chunks[2], askedFor)
-	if !d.pager.makeRoom() {
+	d.requestChunk(d.queue(1), d.queue(1).chunks[2], loadRequested)
+	if !d.pager.freeMemoryForRead() {
 		t.Error("it keeps its room")
 	}
 }
@@ -108,8 +108,8 @@ func TestWhenTheFirstExpiresIsKnownOfWhatIsOnDisk(t *testing.T) {
 			t.Errorf("queue %d: %d, %v", q, ms, known)
 		}
 	}
-	if len(d.pager.wants) != 1 {
-		t.Errorf("%d chunks were asked for", len(d.pager.wants))
+	if len(d.pager.reads) != 1 {
+		t.Errorf("%d chunks were asked for", len(d.pager.reads))
 	}
 	if ms, known := d.Expiry(1, 2); known {
 		t.Errorf("the second expires at %d, but nobody has looked", ms)
@@ -128,13 +128,13 @@ func TestExpiriesBecomeKnownThoughTheirChunksDoNotFitIntoMemoryTogether(t *testi
 				t.Fatalf("message %d expires at %d", seq, ms)
 			}
 		}
-		if len(d.pager.wants) == 0 {
+		if len(d.pager.reads) == 0 {
 			return
 		}
 		if reads == len(heads) {
 			t.Fatalf("chunks are still requested after %d reads", reads)
 		}
-		if !d.pager.makeRoom() || !d.pager.readNext() {
+		if !d.pager.freeMemoryForRead() || !d.pager.readNext() {
 			t.Fatal("a requested chunk is not read")
 		}
 	}
@@ -199,8 +199,8 @@ func TestOneMessageIsFetchedWithoutItsChunk(t *testing.T) {
 			t.Errorf("message %d: away %v, %d bytes, %+v", seq, away, bodyBytes, got)
 		}
 	}
-	if d.pager.hot.Load() != 0 {
-		t.Errorf("%d bytes stay in memory", d.pager.hot.Load())
+	if d.pager.residentBytes.Load() != 0 {
+		t.Errorf("%d bytes stay in memory", d.pager.residentBytes.Load())
 	}
 	for _, seq := range []uint64{2, 3001} { // one has gone, one was never there
 		if _, away := d.Away(1, seq); away {
@@ -245,7 +245,7 @@ func TestReadingAheadDoesNotMakeTwoQueuesEvictEachOtherForEver(t *testing.T) {
 	}
 	d.Here(1, 1)
 	d.Here(2, 1)
-	for reads := 0; d.pager.makeRoom() && d.pager.readNext(); reads++ {
+	for reads := 0; d.pager.freeMemoryForRead() && d.pager.readNext(); reads++ {
 		if reads == 100 {
 			t.Fatalf("the pager still reads after %d chunks", reads)
 		}

@@ -17,11 +17,11 @@ const (
 	saveChunks = 64
 )
 
-// saving is a chunk of a View that is not on disk yet, or on one that is not
+// pendingSave is a chunk of a View that is not on disk yet, or on one that is not
 // to be trusted.
-type saving struct {
+type pendingSave struct {
 	queue   uint64
-	view    *viewedChunk
+	view    *chunkView
 	claimed bool // the chunk will have the new extent
 }
 
@@ -50,19 +50,19 @@ func (v *View) Unload() error {
 	if f == nil {
 		return nil // there is no disk
 	}
-	w := f.borrowSaving()
-	defer f.giveBack(w)
-	var batch []saving
+	w := f.borrowSnapshotWriter()
+	defer f.returnSnapshotWriter(w)
+	var batch []pendingSave
 	bytes := int64(0)
 	for i := range v.queues {
 		q := &v.queues[i]
 		for j := range q.chunks {
 			c := &q.chunks[j]
-			if c.file != nil && !c.file.spoiled.Load() {
+			if c.file != nil && !c.file.syncFailed.Load() {
 				continue
 			}
-			batch = append(batch, saving{queue: q.id, view: c})
-			if bytes += c.volume.bytes; bytes < saveBytes && len(batch) < saveChunks {
+			batch = append(batch, pendingSave{queue: q.id, view: c})
+			if bytes += c.usage.bytes; bytes < saveBytes && len(batch) < saveChunks {
 				continue
 			}
 			if err := v.store.save(w, batch); err != nil {
@@ -75,46 +75,46 @@ func (v *View) Unload() error {
 }
 
 // save writes a batch.
-func (s *Store) save(w *writer, batch []saving) error {
+func (s *Store) save(w *writer, batch []pendingSave) error {
 	s.owner.Lock()
 	for i := range batch {
 		batch[i].claim()
 	}
 	s.owner.Unlock()
-	var failed error
+	var err error
 	for i := range batch {
-		if failed == nil {
-			failed = batch[i].write(w)
+		if err == nil {
+			err = batch[i].write(w)
 		}
 	}
 	s.owner.Lock()
 	for i := range batch {
-		batch[i].saved(s)
+		batch[i].finish(s)
 	}
 	s.owner.Unlock()
-	return failed
+	return err
 }
 
-// same says that the chunk has the same messages as when it was captured.
-func (x *saving) same() bool {
+// unchanged says that the chunk has the same messages as when it was captured.
+func (x *pendingSave) unchanged() bool {
 	c, v := x.view.chunk, x.view
-	return !c.gone && c.first == v.first && int(c.slots) == v.slots
+	return !c.released && c.first == v.first && int(c.slots) == v.slots
 }
 
 // claim takes the extent that the Pager has written since, or keeps the Pager
 // from writing one now. An extent that was written when some of what the view
 // has was gone already is of no use.
-func (x *saving) claim() {
+func (x *pendingSave) claim() {
 	c, v := x.view.chunk, x.view
 	switch {
-	case !x.same():
-	case c.file != nil && c.file != v.file && !c.file.spoiled.Load() && c.live == v.live:
+	case !x.unchanged():
+	case c.file != nil && c.file != v.file && !c.file.syncFailed.Load() && c.live == v.live:
 		old := v.file
-		v.holdExtent(c)
-		v.alike, v.marks = c.alike, c.marks
+		v.retainExtent(c)
+		v.commonAttrs, v.attrs = c.commonAttrs, c.attrs
 		v.recs, v.blocks = nil, nil
 		if old != nil {
-			old.letGo()
+			old.unref()
 		}
 	case !c.writing:
 		c.writing, x.claimed = true, true
@@ -122,9 +122,9 @@ func (x *saving) claim() {
 }
 
 // write gives the view an extent, unless claim has found one.
-func (x *saving) write(w *writer) error {
+func (x *pendingSave) write(w *writer) error {
 	v, old := x.view, x.view.file
-	if old != nil && !old.spoiled.Load() {
+	if old != nil && !old.syncFailed.Load() {
 		return nil
 	}
 	if v.recs == nil {
@@ -134,36 +134,36 @@ func (x *saving) write(w *writer) error {
 		}
 		v.recs, v.blocks = l.recs, l.blocks
 	} else {
-		v.mark(w.folder.pager.sense.Flags)
+		v.computeAttrs(w.folder.pager.indexOpts.Flags)
 	}
 	if err := w.write(x.queue, v); err != nil {
 		return err
 	}
 	v.recs, v.blocks = nil, nil // not all of the view at once in memory
 	if old != nil {
-		old.letGo()
+		old.unref()
 	}
 	return nil
 }
 
-// saved gives the new extent to the chunk as well, if it is what it was. If nothing
+// finish gives the new extent to the chunk as well, if it is what it was. If nothing
 // lives in it any more, it is to keep no file.
-func (x *saving) saved(s *Store) {
+func (x *pendingSave) finish(s *Store) {
 	if !x.claimed {
 		return
 	}
 	c, v := x.view.chunk, x.view
 	c.writing = false
-	if v.file == nil || v.file == c.file || c.live == 0 || !x.same() {
+	if v.file == nil || v.file == c.file || c.live == 0 || !x.unchanged() {
 		return
 	}
 	if c.file != nil {
-		c.file.letGo()
+		c.file.unref()
 	}
-	c.file, c.at, c.size, c.stored = v.file, v.at, v.size, v.stored
-	c.alike, c.marks = v.alike, v.marks
-	c.file.hold()
-	s.countWritten(c)
+	c.file, c.extentAt, c.size, c.stored = v.file, v.extentAt, v.size, v.stored
+	c.commonAttrs, c.attrs = v.commonAttrs, v.attrs
+	c.file.ref()
+	s.clearUnwritten(c)
 }
 
 // savedFile is a file that a View refers to, and how much of it is durable.
@@ -183,7 +183,7 @@ func (v *View) sync() error {
 			if _, known := upTo[c.file]; !known {
 				v.saved = append(v.saved, savedFile{file: c.file})
 			}
-			upTo[c.file] = max(upTo[c.file], int64(c.at)*extentAlign+int64(c.size))
+			upTo[c.file] = max(upTo[c.file], int64(c.extentAt)*extentAlign+int64(c.size))
 		}
 	}
 	for i := range v.saved {

@@ -66,7 +66,7 @@ func (d *desk) checkSaved(t fataler, fs vfs.FS, v *View, was model) {
 		t.Fatalf("%d messages too few are live", count)
 	}
 	s.Close()
-	d.pager.removeWaste()
+	d.pager.removeUnusedFiles()
 }
 
 // Every byte of every segment that a snapshot links is flipped once: a message
@@ -141,8 +141,8 @@ func TestAnEmptyFileGoesAlthoughItIsWrittenTo(t *testing.T) {
 	fs := vfs.NewMem()
 	d := newDesk(t, fs, 1<<20)
 	files := func() int {
-		d.pager.endEmpty()
-		d.pager.removeWaste()
+		d.pager.retireEmptyFiles()
+		d.pager.removeUnusedFiles()
 		names, err := fs.List(pagedDir)
 		if err != nil {
 			t.Fatal(err)
@@ -206,7 +206,7 @@ func TestASnapshotOutlivesCompaction(t *testing.T) {
 	before := len(d.folder.list())
 	for range 2 * before {
 		d.pager.compactOne()
-		d.pager.removeWaste()
+		d.pager.removeUnusedFiles()
 	}
 	if after := len(d.folder.list()); after >= before {
 		t.Fatalf("%d files were %d before compaction", after, before)
@@ -241,8 +241,8 @@ func TestASnapshotOfAnOverestimatedChunkIsRestored(t *testing.T) {
 	if err := d.pager.compact(d.Store, c.file); err != nil {
 		t.Fatal(err)
 	}
-	if c.volume.weight <= int64(c.size) {
-		t.Fatalf("a weight of %d is expected in an extent of %d bytes", c.volume.weight, c.size)
+	if c.usage.weight <= int64(c.size) {
+		t.Fatalf("a weight of %d is expected in an extent of %d bytes", c.usage.weight, c.size)
 	}
 	v := d.View()
 	defer v.Release()
@@ -379,7 +379,7 @@ func TestWhatASnapshotHasWrittenIsNotWrittenAgain(t *testing.T) {
 	if got := d.pager.Stats().ChunksOut; got != 0 {
 		t.Errorf("%d chunks were written by the pager as well", got)
 	}
-	if d.pager.hot.Load() != 0 {
+	if d.pager.residentBytes.Load() != 0 {
 		t.Error("something stayed in memory")
 	}
 	if r, ok := d.fetch(1, 10_000); !ok || !bytes.Equal(r.Body, body(1, 10_000, 100)) {
@@ -405,7 +405,7 @@ func testNotReliedUpon(t *testing.T, fails vfs.Op) {
 		was.put(1, seq, Record{Flags: 3, Priority: uint8(seq), ExpiryMs: int64(seq), Body: body(1, seq, 100)})
 	}
 	d.pageAllOut()
-	bad := d.folder.paging.current.name
+	bad := d.folder.pageWriter.current.name
 	fs.Inject(func(op vfs.Op, name string) error {
 		if op == fails && path.Base(name) == bad {
 			return errors.New("no")
@@ -431,7 +431,7 @@ func testNotReliedUpon(t *testing.T, fails vfs.Op) {
 func TestALargeBodyIsSentToTheDiskAsItIsWritten(t *testing.T) {
 	fs := vfs.NewMem()
 	d := newDesk(t, fs, 1<<20)
-	d.Put(1, 1, 0, 0, 0, body(1, 1, 5*pieceBytes))
+	d.Put(1, 1, 0, 0, 0, body(1, 1, 5*ioBytesMax))
 	d.fill(2, 3000, 100)
 	unsent, most, sent := 0, 0, 0
 	fs.Inject(func(op vfs.Op, name string) error {
@@ -450,7 +450,7 @@ func TestALargeBodyIsSentToTheDiskAsItIsWritten(t *testing.T) {
 	if sent < 4 || most > 4 { // what goes with the end of the body, and the other queue's chunks
 		t.Errorf("sent %d times; %d writes went unsent", sent, most)
 	}
-	if r, ok := d.fetch(1, 1); !ok || !bytes.Equal(r.Body, body(1, 1, 5*pieceBytes)) {
+	if r, ok := d.fetch(1, 1); !ok || !bytes.Equal(r.Body, body(1, 1, 5*ioBytesMax)) {
 		t.Error("the body is not there, or differs")
 	}
 }
@@ -464,9 +464,9 @@ func TestASegmentThatALargeBodyCouldNotBeSentToIsNotReliedUpon(t *testing.T) {
 		was.put(1, seq, Record{Flags: 3, Priority: uint8(seq), ExpiryMs: int64(seq), Body: body(1, seq, 100)})
 	}
 	d.pageAllOut()
-	bad := d.folder.paging.current.name
-	d.Put(2, 1, 3, 1, 1, body(2, 1, 3*pieceBytes))
-	was.put(2, 1, Record{Flags: 3, Priority: 1, ExpiryMs: 1, Body: body(2, 1, 3*pieceBytes)})
+	bad := d.folder.pageWriter.current.name
+	d.Put(2, 1, 3, 1, 1, body(2, 1, 3*ioBytesMax))
+	was.put(2, 1, Record{Flags: 3, Priority: 1, ExpiryMs: 1, Body: body(2, 1, 3*ioBytesMax)})
 	failed := false
 	fs.Inject(func(op vfs.Op, name string) error {
 		if op != vfs.OpWriteOut || failed {
@@ -496,16 +496,16 @@ func TestASegmentThatIsSpoiledWhileASnapshotSyncsItIsNotReliedUpon(t *testing.T)
 	d := newDesk(t, fs, 1<<20)
 	d.fill(1, 3000, 100)
 	d.pageAllOut()
-	current := d.folder.paging.current
+	current := d.folder.pageWriter.current
 	v := d.View()
 	defer v.Release()
 	fs.Inject(func(op vfs.Op, name string) error {
 		if op == vfs.OpWriteOut && path.Base(name) == current.name {
-			current.spoiled.Store(true)
+			current.syncFailed.Store(true)
 		}
 		return nil
 	})
-	if err := v.Save(); !errors.Is(err, errSpoiled) {
+	if err := v.Save(); !errors.Is(err, errSyncFailed) {
 		t.Errorf("saved: %v", err)
 	}
 }
@@ -566,7 +566,7 @@ func TestAChangedManifestIsRefusedOrItsMessagesAre(t *testing.T) {
 		}
 		try(b[:i])
 	}
-	d.pager.removeWaste()
+	d.pager.removeUnusedFiles()
 	if names, _ := fs.List(pagedDir); len(names) > 2 {
 		t.Errorf("%d files are left over", len(names))
 	}
@@ -659,8 +659,8 @@ func TestAnUnloadedViewIsReadForwardsAndLetsGoOfWhatWasRead(t *testing.T) {
 	d.Drop(1, 1, count)
 	d.Drop(2, 1, 10)
 	files := func() int {
-		d.pager.endEmpty()
-		d.pager.removeWaste()
+		d.pager.retireEmptyFiles()
+		d.pager.removeUnusedFiles()
 		return len(d.folder.list())
 	}
 	var got []uint64
@@ -716,9 +716,9 @@ func TestAQueueThatIsDrainedWhileItIsSavedKeepsNoFile(t *testing.T) {
 		}
 	}
 	for range 100 {
-		d.pager.endEmpty()
+		d.pager.retireEmptyFiles()
 		d.pager.compactOne()
-		d.pager.removeWaste()
+		d.pager.removeUnusedFiles()
 	}
 	if on, live := d.folder.Bytes(), d.Total(); on > 4*live {
 		t.Errorf("%d bytes are on disk for %d that live", on, live)

@@ -22,21 +22,21 @@ func (s *Store) Scan(q uint64, visit func(seq uint64, r Record), done func()) {
 		return
 	}
 	sc := &scan{store: s, queue: qu, last: qu.last, visit: visit, done: done}
-	sc.goOn()
+	sc.advance()
 }
 
-// goOn visits what is in memory, up to the first chunk that is not.
-func (sc *scan) goOn() {
+// advance visits what is in memory, up to the first chunk that is not.
+func (sc *scan) advance() {
 	qu := sc.queue
 	for at := qu.search(sc.next); at < len(qu.chunks) && qu.chunks[at].first <= sc.last; at++ {
 		c := qu.chunks[at]
-		if c.hot == nil {
-			sc.store.folder.pager.ask(want{store: sc.store, queue: qu, chunk: c, view: c.capture(), scan: sc})
+		if c.mem == nil {
+			sc.store.folder.pager.enqueueRead(readRequest{store: sc.store, queue: qu, chunk: c, view: c.capture(), scan: sc})
 			return
 		}
 		for slot := int(c.prefix); slot < int(c.slots); slot++ {
 			if seq := c.first + uint64(slot); !c.isDead(slot) && seq >= sc.next && seq <= sc.last {
-				sc.visit(seq, c.hot.recs[slot].record(c.hot.blocks))
+				sc.visit(seq, c.mem.recs[slot].record(c.mem.blocks))
 			}
 		}
 		sc.next = c.first + uint64(c.slots)
@@ -44,15 +44,15 @@ func (sc *scan) goOn() {
 	sc.done()
 }
 
-// readIndex reads the index that a scan has come to, and goes on with it.
-func (p *Pager) readIndex(w *want) {
-	b := make([]byte, w.view.indexBytes())
-	err := w.view.read(b)
+// serveScan reads the index that a scan has come to, and goes on with it.
+func (p *Pager) serveScan(req *readRequest) {
+	b := make([]byte, req.view.indexBytes())
+	err := req.view.read(b)
 	var entries []byte
 	if err == nil {
-		entries, _, err = w.view.index(w.queue.id, b)
+		entries, _, err = req.view.parseIndex(req.queue.id, b)
 	}
-	s, c, sc := w.store, w.chunk, w.scan
+	s, c, sc := req.store, req.chunk, req.scan
 	s.owner.Lock()
 	defer s.owner.Unlock()
 	switch {
@@ -62,14 +62,14 @@ func (p *Pager) readIndex(w *want) {
 		s.owner.Damaged(err)
 		return
 	}
-	for ; len(entries) > 0 && !c.gone; entries = entries[entryBytes:] {
+	for ; len(entries) > 0 && !c.released; entries = entries[entryBytes:] {
 		e := parseEntry(entries)
 		if seq := c.first + uint64(e.slot); e.slot < int(c.slots) && !c.isDead(e.slot) && seq >= sc.next && seq <= sc.last {
 			sc.visit(seq, Record{Flags: e.flags, Priority: e.prio, ExpiryMs: e.expiryMs, Weight: e.weight})
 		}
 	}
-	sc.next = max(sc.next, w.view.first+uint64(w.view.slots))
-	if s.queues[w.queue.id] == w.queue {
-		sc.goOn()
+	sc.next = max(sc.next, req.view.first+uint64(req.view.slots))
+	if s.queues[req.queue.id] == req.queue {
+		sc.advance()
 	}
 }

@@ -35,7 +35,7 @@ type Source struct {
 	ID uint64
 }
 
-func (a Source) is(b Source) bool {
+func (a Source) equal(b Source) bool {
 	return a.Memory == b.Memory && (a.Memory != nil || a.ID != 0 && a.ID == b.ID)
 }
 
@@ -52,14 +52,14 @@ type share struct {
 	escaped bool // a reader may have kept some of it, so it is left to the garbage collector
 
 	// Of a run. Both slices only grow, within their capacity.
-	set            uint64 // identifies its queues; never 0
-	data           []byte
-	recs           []rec // nil unless it is long
-	messages, room int
+	setHash            uint64 // identifies its queues; never 0
+	data               []byte
+	recs               []rec // nil unless it is long
+	messages, capacity int
 }
 
-// ref is the use of a share by one block of a chunk.
-type ref struct {
+// shareRef is the use of a share by one block of a chunk.
+type shareRef struct {
 	share *share
 	bytes int64  // of the bodies that were put there
 	part  int64  // the same, divided among their queues
@@ -101,7 +101,7 @@ func (s *Store) PutAll(from Source, targets []Target, m Record) {
 // placeBig leaves a body in its source, all of which is then counted. If that is much larger than the
 // body and messages wait, it copies the body instead.
 func (s *Store) placeBig(x *sharedMessage, from Source, body []byte) {
-	if s.source == nil || !s.source.source.is(from) {
+	if s.source == nil || !s.source.source.equal(from) {
 		if max(s.total.bytes, s.sharedBytes) >= inPlaceBytes && from.Bytes > len(body)+len(body)/8 {
 			body, from = bytes.Clone(body), Source{}
 		}
@@ -122,8 +122,8 @@ func (s *Store) placeInRun(x *sharedMessage, targets []Target, body []byte) {
 	}
 	set |= 1
 	run := s.runs[set]
-	if run == nil || run.messages == run.room || cap(run.data)-len(run.data) < len(body) {
-		run = s.beginRun(set, targets, len(body))
+	if run == nil || run.messages == run.capacity || cap(run.data)-len(run.data) < len(body) {
+		run = s.startRun(set, targets, len(body))
 	}
 	x.rec.off = uint32(len(run.data))
 	run.data = append(run.data, body...)
@@ -133,24 +133,24 @@ func (s *Store) placeInRun(x *sharedMessage, targets []Target, body []byte) {
 	x.share, x.block = run, run.data[:cap(run.data)]
 }
 
-// beginRun begins a run with room for a body of a size. It is twice as large as the set's last run if that is
+// startRun begins a run with room for a body of a size. It is twice as large as the set's last run if that is
 // still in use, but one message must not keep much memory alive for queues that hold little.
-func (s *Store) beginRun(set uint64, targets []Target, size int) *share {
-	run, want := &share{set: set, room: 1}, int64(size)
+func (s *Store) startRun(set uint64, targets []Target, size int) *share {
+	run, want := &share{setHash: set, capacity: 1}, int64(size)
 	if last := s.runs[set]; last != nil {
-		run.room = min(2*last.messages+1, chunkSlots)
-		want += int64(len(last.data)) * int64(run.room-1) / int64(last.messages)
+		run.capacity = min(2*last.messages+1, chunkSlots)
+		want += int64(len(last.data)) * int64(run.capacity-1) / int64(last.messages)
 	}
-	most := int64(blockBytesShort)
-	for i := 0; i < len(targets) && most < want; i++ {
+	limit := int64(blockBytesShort)
+	for i := 0; i < len(targets) && limit < want; i++ {
 		if qu := s.queue(targets[i].Queue); qu != nil {
-			most = max(most, 2*qu.volume.bytes)
+			limit = max(limit, 2*qu.usage.bytes)
 		}
 	}
-	want = max(min(want, most, s.chunkBytes), int64(size))
-	run.data, run.room = make([]byte, 0, want), min(run.room, 2*int(want)/max(size, 1)+1)
-	if run.room >= longRunMessages || want >= longRunBytes {
-		run.recs = make([]rec, 0, run.room)
+	want = max(min(want, limit, s.chunkBytes), int64(size))
+	run.data, run.capacity = make([]byte, 0, want), min(run.capacity, 2*int(want)/max(size, 1)+1)
+	if run.capacity >= longRunMessages || want >= longRunBytes {
+		run.recs = make([]rec, 0, run.capacity)
 	}
 	run.bytes = want + int64(cap(run.recs))*recBytes
 	s.runs[set] = run
@@ -172,8 +172,8 @@ func (s *Store) releaseShare(sh *share) {
 	if s.source == sh {
 		s.source = nil
 	}
-	if sh.set != 0 && s.runs[sh.set] == sh {
-		delete(s.runs, sh.set)
+	if sh.setHash != 0 && s.runs[sh.setHash] == sh {
+		delete(s.runs, sh.setHash)
 	}
 	if sh.source.Memory != nil && !sh.escaped {
 		sh.source.Memory.Release()
@@ -186,11 +186,11 @@ func (s *Store) putShared(t Target, x *sharedMessage, m *Record) {
 	if c == nil {
 		return
 	}
-	if x.beginsLongRun() && c.hot.endsWithSet(x.share.set) {
-		c = s.grow(qu, t.Seq)
+	if x.startsLongRun() && c.mem.endsWithSet(x.share.setHash) {
+		c = s.startChunk(qu, t.Seq)
 	}
 	c.skipTo(s, t.Seq)
-	h, r := c.hot, x.rec
+	h, r := c.mem, x.rec
 	block := h.blockOf(x.share)
 	if block < 0 && s.folder != nil && len(m.Body) < copyBytes && len(h.blocks) >= blocksMax/2 {
 		s.putCopy(t, m)
@@ -207,24 +207,24 @@ func (s *Store) putShared(t Target, x *sharedMessage, m *Record) {
 	use, part := &h.refs[block], size/int64(x.queues)
 	use.live, use.bytes, use.part = use.live+1, use.bytes+size, use.part+part
 	h.putBytes += size
-	s.countPart(h, part)
-	s.countUnwritten(h, size-part)
+	s.addSharedPart(h, part)
+	s.addUnwritten(h, size-part)
 	s.countMessage(qu, c, t.Seq, &r)
 }
 
-func (x *sharedMessage) beginsLongRun() bool { return len(x.share.recs) == 1 }
+func (x *sharedMessage) startsLongRun() bool { return len(x.share.recs) == 1 }
 
 // endsWithSet reports whether the chunk's last message is in a run for a set of queues.
-func (h *hot) endsWithSet(set uint64) bool {
+func (h *resident) endsWithSet(set uint64) bool {
 	if len(h.recs) == 0 {
 		return false
 	}
 	use := h.refOf(int(h.recs[len(h.recs)-1].block))
-	return use != nil && use.share.set == set
+	return use != nil && use.share.setHash == set
 }
 
 // refOf returns nil unless a block is in a share.
-func (h *hot) refOf(block int) *ref {
+func (h *resident) refOf(block int) *shareRef {
 	if block < len(h.refs) && h.refs[block].share != nil {
 		return &h.refs[block]
 	}
@@ -232,8 +232,8 @@ func (h *hot) refOf(block int) *ref {
 }
 
 // blockOf returns the block that is a run, or -1. A big body always gets a block of its own.
-func (h *hot) blockOf(sh *share) int {
-	for i := len(h.refs) - 1; i >= 0 && sh.set != 0; i-- {
+func (h *resident) blockOf(sh *share) int {
+	for i := len(h.refs) - 1; i >= 0 && sh.setHash != 0; i-- {
 		if h.refs[i].share == sh {
 			return i
 		}
@@ -242,18 +242,18 @@ func (h *hot) blockOf(sh *share) int {
 }
 
 // addRef adds the message's block, and returns its number.
-func (h *hot) addRef(s *Store, x *sharedMessage) int {
+func (h *resident) addRef(s *Store, x *sharedMessage) int {
 	for len(h.refs) < len(h.blocks) {
-		h.refs = append(h.refs, ref{})
+		h.refs = append(h.refs, shareRef{})
 	}
-	h.refs, h.blocks = append(h.refs, ref{share: x.share}), append(h.blocks, x.block)
+	h.refs, h.blocks = append(h.refs, shareRef{share: x.share}), append(h.blocks, x.block)
 	x.share.refs++
 	s.account(h, refBytes)
 	return len(h.blocks) - 1
 }
 
 // aliasRec adds the last record of a run without a copy, if the chunk's records are those before it.
-func (h *hot) aliasRec(run *share, block int) bool {
+func (h *resident) aliasRec(run *share, block int) bool {
 	have, end := len(h.recs), len(run.recs)
 	if block != 0 || have >= end || cap(h.recs) > 0 && &h.recs[:max(have, 1)][0] != &run.recs[end-1-have] {
 		return false
@@ -263,27 +263,27 @@ func (h *hot) aliasRec(run *share, block int) bool {
 }
 
 // releaseRef ends the use of a share by a block, if there is one. escaped says that a reader may still have it.
-func (s *Store) releaseRef(h *hot, block int, escaped bool) {
+func (s *Store) releaseRef(h *resident, block int, escaped bool) {
 	use := h.refOf(block)
 	if use == nil {
 		return
 	}
-	s.countPart(h, -use.part)
-	s.countUnwritten(h, -min(h.unwritten, use.bytes-use.part))
+	s.addSharedPart(h, -use.part)
+	s.addUnwritten(h, -min(h.unwritten, use.bytes-use.part))
 	use.share.escaped = use.share.escaped || escaped
 	s.releaseShare(use.share)
-	*use = ref{}
+	*use = shareRef{}
 }
 
-// countPart changes how much of the shares' memory is attributed to a chunk.
-func (s *Store) countPart(h *hot, bytes int64) {
-	if h.part += bytes; h.backlog {
+// addSharedPart changes how much of the shares' memory is attributed to a chunk.
+func (s *Store) addSharedPart(h *resident, bytes int64) {
+	if h.sharedPart += bytes; h.backlog {
 		s.folder.pager.backlog.Add(bytes)
 	}
 }
 
-// countUnwritten changes by how much a chunk's extent will exceed its part of the memory.
-func (s *Store) countUnwritten(h *hot, bytes int64) {
+// addUnwritten changes by how much a chunk's extent will exceed its part of the memory.
+func (s *Store) addUnwritten(h *resident, bytes int64) {
 	if s.folder != nil && bytes != 0 {
 		h.unwritten += bytes
 		s.folder.pager.unwritten.Add(bytes)

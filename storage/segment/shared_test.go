@@ -130,17 +130,17 @@ func TestAChunkStaysForAReaderThatIsLate(t *testing.T) {
 				t.Fatal("the chunk is always evicted before its reader comes")
 			}
 			d.Here(1, 1)
-			d.pager.makeRoom()
+			d.pager.freeMemoryForRead()
 			d.pager.readNext()
 			d.Here(2, 1)
 			time.Sleep(10 * reserveFor)
-			if !d.pager.makeRoom() {
+			if !d.pager.freeMemoryForRead() {
 				break
 			}
 			d.pager.readNext()
 			d.Get(2, 1)
 		}
-		if _, ok := d.Get(1, 1); !ok || !d.pager.makeRoom() {
+		if _, ok := d.Get(1, 1); !ok || !d.pager.freeMemoryForRead() {
 			t.Errorf("the message was there: %v; its chunk must give way once it is read", ok)
 		}
 	})

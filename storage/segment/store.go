@@ -40,7 +40,7 @@ type Owner interface {
 // View taken from it is.
 type Store struct {
 	queues map[uint64]*queue
-	total  volume // of what lives
+	total  usage // of what lives
 	weigh  func(body []byte) uint32
 
 	chunkBytes int64 // of bodies that close a chunk
@@ -77,7 +77,7 @@ func (s *Store) CountIn(a *budget.Account) { s.memory = a }
 
 // NewStore returns an empty store that pages out to the folder.
 func (f *Folder) NewStore(owner Owner) *Store {
-	s := NewStore(f.pager.sense.Weigh)
+	s := NewStore(f.pager.indexOpts.Weigh)
 	s.folder, s.owner, s.chunkBytes = f, owner, f.pager.chunkBytes
 	s.ring.init()
 	s.backlog.init()
@@ -116,8 +116,8 @@ func (s *Store) putCopy(t Target, m *Record) {
 	}
 	r := rec{expiryMs: m.ExpiryMs, flags: m.Flags, prio: m.Priority, weight: s.weigh(m.Body)}
 	c.skipTo(s, t.Seq)
-	c.hot.addBody(s, &r, m.Body)
-	c.hot.addRec(s, r)
+	c.mem.addBody(s, &r, m.Body)
+	c.mem.addRec(s, r)
 	s.countMessage(qu, c, t.Seq, &r)
 }
 
@@ -128,71 +128,71 @@ func (s *Store) chunkFor(t Target, size int) (*queue, *chunk) {
 		qu = &queue{id: t.Queue}
 		s.queues[t.Queue], s.recent = qu, qu
 	}
-	if t.Seq <= qu.last && qu.begun {
+	if t.Seq <= qu.last && qu.hasLast {
 		return qu, nil
 	}
 	c := qu.tail()
-	if c == nil || !c.hasRoom(t.Seq, size, s.chunkBytes) {
-		c = s.grow(qu, t.Seq)
+	if c == nil || !c.accepts(t.Seq, size, s.chunkBytes) {
+		c = s.startChunk(qu, t.Seq)
 	}
 	return qu, c
 }
 
 // countMessage counts the message whose record was added to a chunk last.
 func (s *Store) countMessage(qu *queue, c *chunk, seq uint64, r *rec) {
-	v := volume{int64(r.bytes), int64(r.weight)}
-	c.outgrow()
+	v := usage{int64(r.bytes), int64(r.weight)}
+	c.dropStaleExtent()
 	c.slots++
 	c.live++
 	c.expires = c.expires || r.expiryMs != 0
-	c.volume.add(v)
-	qu.last, qu.begun = seq, true
-	qu.volume.add(v)
+	c.usage.add(v)
+	qu.last, qu.hasLast = seq, true
+	qu.usage.add(v)
 	s.total.add(v)
 }
 
-// grow begins a new tail chunk, and lets the old one go if nothing in it lives.
-func (s *Store) grow(qu *queue, seq uint64) *chunk {
+// startChunk begins a new tail chunk, and lets the old one go if nothing in it lives.
+func (s *Store) startChunk(qu *queue, seq uint64) *chunk {
 	if old := qu.tail(); old != nil && old.live == 0 {
 		s.release(qu, old)
 		qu.chunks = qu.chunks[:len(qu.chunks)-1]
 	} else if old != nil {
-		s.beginBacklog(old)
+		s.addToBacklog(old)
 	}
 	c := &chunk{first: seq}
-	s.heat(qu, c, &hot{current: -1})
+	s.attachResident(qu, c, &resident{current: -1})
 	qu.chunks = append(qu.chunks, c)
 	return c
 }
 
-// heat gives a chunk its part in memory.
-func (s *Store) heat(qu *queue, c *chunk, h *hot) {
+// attachResident gives a chunk its part in memory.
+func (s *Store) attachResident(qu *queue, c *chunk, h *resident) {
 	h.chunk, h.queue = c, qu
-	c.hot = h
+	c.mem = h
 	if s.folder != nil {
 		s.ring.push(h)
 	}
 }
 
-// cool takes a chunk's part in memory away.
-func (s *Store) cool(c *chunk) {
-	h := c.hot
+// detachResident takes a chunk's part in memory away.
+func (s *Store) detachResident(c *chunk) {
+	h := c.mem
 	if h.loaded {
 		s.folder.pager.loaded.Add(-h.bytes)
 	}
 	for i := range h.refs {
 		s.releaseRef(h, i, true)
 	}
-	s.countUnwritten(h, -h.unwritten)
+	s.addUnwritten(h, -h.unwritten)
 	s.account(h, -h.bytes)
 	if s.folder != nil {
 		h.unlink()
 	}
-	c.hot = nil
+	c.mem = nil
 }
 
 // account counts memory that a chunk takes or gives back.
-func (s *Store) account(h *hot, bytes int64) {
+func (s *Store) account(h *resident, bytes int64) {
 	h.bytes += bytes
 	s.countMemory(bytes)
 	if h.backlog {
@@ -232,14 +232,14 @@ func (s *Store) get(q, seq uint64, keep bool) (Record, bool) {
 		return Record{}, false
 	}
 	c := qu.find(seq)
-	if c == nil || c.hot == nil || !c.alive(seq) {
+	if c == nil || c.mem == nil || !c.alive(seq) {
 		return Record{}, false
 	}
 	qu.reading = true
-	if c.hot.reservedUntil != 0 {
-		c.hot.reservedUntil, qu.missed = 0, 0
+	if c.mem.reservedUntil != 0 {
+		c.mem.reservedUntil, qu.missed = 0, 0
 	}
-	return c.hot.record(int(seq-c.first), keep), true
+	return c.mem.record(int(seq-c.first), keep), true
 }
 
 // Drop forgets the messages first..last of queue q. Unknown ones are ignored.
@@ -252,13 +252,13 @@ func (s *Store) Drop(q, first, last uint64) {
 	for at < len(qu.chunks) && qu.chunks[at].first <= last {
 		c := qu.chunks[at]
 		freed := c.drop(s, first, last)
-		qu.volume.sub(freed)
+		qu.usage.sub(freed)
 		s.total.sub(freed)
 		switch {
 		case c.live > 0:
 			at++
 		case at == len(qu.chunks)-1 && !c.sealed: // the tail: likely to be written to again
-			s.drain(qu, c)
+			s.handleEmptyTail(qu, c)
 			at++
 		default:
 			s.release(qu, c)
@@ -267,20 +267,20 @@ func (s *Store) Drop(q, first, last uint64) {
 	}
 }
 
-// drain handles a tail chunk without live messages. If no reader has seen it,
+// handleEmptyTail handles a tail chunk without live messages. If no reader has seen it,
 // it begins anew in place; otherwise it goes on, and the memory of its dead
 // bodies stays with it until it is full or until many other queues have drained.
 // With a share that would be too much: such a chunk goes.
-func (s *Store) drain(qu *queue, c *chunk) {
+func (s *Store) handleEmptyTail(qu *queue, c *chunk) {
 	switch {
-	case !c.shared && c.hot.seen == 0:
+	case !c.shared && c.mem.escaped == 0:
 		c.reset(s)
-	case c.hot.keepsShare():
+	case c.mem.usesShare():
 		s.release(qu, c)
 		qu.chunks = qu.chunks[:len(qu.chunks)-1]
 		return
 	}
-	c.outgrow() // it would keep a file of which nothing is needed
+	c.dropStaleExtent() // it would keep a file of which nothing is needed
 	for _, old := range s.drained.push(qu) {
 		if t := old.tail(); t != nil && t.live == 0 {
 			s.release(old, t)
@@ -298,8 +298,8 @@ func (s *Store) DropQueue(q uint64) {
 	for _, c := range qu.chunks {
 		s.release(qu, c)
 	}
-	s.total.sub(qu.volume)
-	qu.chunks, qu.volume = nil, volume{}
+	s.total.sub(qu.usage)
+	qu.chunks, qu.usage = nil, usage{}
 	delete(s.queues, q)
 	s.recent = nil
 }
@@ -307,7 +307,7 @@ func (s *Store) DropQueue(q uint64) {
 // Bytes is the size of the live bodies of queue q.
 func (s *Store) Bytes(q uint64) int64 {
 	if qu := s.queue(q); qu != nil {
-		return qu.volume.bytes
+		return qu.usage.bytes
 	}
 	return 0
 }
@@ -320,12 +320,12 @@ func (s *Store) Weight(q uint64) (all, inMemory int64, messages int) {
 		return 0, 0, 0
 	}
 	for _, c := range qu.chunks {
-		if c.hot != nil {
-			inMemory += c.volume.weight
+		if c.mem != nil {
+			inMemory += c.usage.weight
 			messages += int(c.live)
 		}
 	}
-	return qu.volume.weight, inMemory, messages
+	return qu.usage.weight, inMemory, messages
 }
 
 // WeightOf is what message seq of queue q weighs, about so if it is on disk.
@@ -339,10 +339,10 @@ func (s *Store) WeightOf(q, seq uint64) int64 {
 		return 0
 	}
 	c := qu.chunks[at]
-	if c.hot == nil {
-		return c.volume.weight / int64(c.live)
+	if c.mem == nil {
+		return c.usage.weight / int64(c.live)
 	}
-	return int64(c.hot.recs[seq-c.first].weight)
+	return int64(c.mem.recs[seq-c.first].weight)
 }
 
 // Total is the size of all live bodies.
@@ -364,20 +364,20 @@ func (s *Store) queue(q uint64) *queue {
 
 // release gives the memory of a dead chunk back, and its extent.
 func (s *Store) release(qu *queue, c *chunk) {
-	c.gone = true
-	if h := c.hot; h != nil {
+	c.released = true
+	if h := c.mem; h != nil {
 		for i := range h.blocks {
 			if !c.shared {
 				s.freeBlock(h, i)
 			}
 		}
-		s.cool(c)
+		s.detachResident(c)
 	} else {
 		qu.paged--
 		s.paged--
 	}
 	if c.file != nil {
-		c.file.letGo()
+		c.file.unref()
 		c.file = nil
 	}
 }

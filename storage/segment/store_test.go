@@ -272,7 +272,7 @@ func TestADrainedQueueKeepsNoLargeBody(t *testing.T) {
 			s.Drop(1, 1, 2)
 			kept := 0
 			for _, c := range s.queues[1].chunks {
-				for _, b := range c.hot.blocks {
+				for _, b := range c.mem.blocks {
 					kept += len(b)
 				}
 			}
@@ -387,7 +387,7 @@ func TestAChunkHasLittleRoomForMoreRecords(t *testing.T) {
 	s := NewStore(weigh)
 	for seq := uint64(1); seq <= chunkSlots; seq++ {
 		s.Put(1, seq, 0, 0, 0, []byte("x"))
-		h := s.queue(1).chunks[0].hot
+		h := s.queue(1).chunks[0].mem
 		most := 2 * len(h.recs)
 		if len(h.recs) < recsFew {
 			most = recsMin + len(h.recs)*3/2

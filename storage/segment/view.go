@@ -6,52 +6,52 @@ import "slices"
 // store goes on, and may be read from another goroutine.
 type View struct {
 	store  *Store
-	queues []viewedQueue
+	queues []queueView
 	bytes  int64
 	saved  []savedFile // what Save has synced, and AppendTo refers to
 }
 
-type viewedQueue struct {
+type queueView struct {
 	id     uint64
-	chunks []viewedChunk
+	chunks []chunkView
 }
 
-// viewedChunk shares a chunk's records and bodies: those are only added to,
+// chunkView shares a chunk's records and bodies: those are only added to,
 // beyond the lengths captured here. What is dropped later is told by prefix
 // and dead, which are copies. Of a chunk that is paged out it holds the extent.
-type viewedChunk struct {
+type chunkView struct {
 	first         uint64
 	slots, prefix int
 	dead          *bitmap
 	live          uint16 // messages when it was captured
-	volume        volume
+	usage         usage
 	expires       bool
-	alike         mark
-	marks         *marks
+	commonAttrs   msgAttrs
+	attrs         *slotAttrs
 	chunk         *chunk // that it was captured from; for Save, under the owner's lock
 
 	recs   []rec // nil if it is paged out
 	blocks [][]byte
 
-	file     *file
-	at, size uint32
-	stored   uint16
+	file           *file
+	extentAt, size uint32
+	stored         uint16
 }
 
 // View captures the store in time proportional to its chunks.
 func (s *Store) View() *View {
-	v := &View{store: s, queues: make([]viewedQueue, 0, len(s.queues)), bytes: s.total.bytes}
+	v := &View{store: s, queues: make([]queueView, 0, len(s.queues)), bytes: s.total.bytes}
 	for id, q := range s.queues {
-		vq := viewedQueue{id: id, chunks: make([]viewedChunk, 0, len(q.chunks))}
+		vq := queueView{id: id, chunks: make([]chunkView, 0, len(q.chunks))}
 		for _, c := range q.chunks {
 			if c.live == 0 {
 				continue
 			}
-			vq.chunks = append(vq.chunks, c.captureSaved())
+			vq.chunks = append(vq.chunks, c.captureForSnapshot())
 		}
 		v.queues = append(v.queues, vq)
 	}
-	slices.SortFunc(v.queues, func(a, b viewedQueue) int {
+	slices.SortFunc(v.queues, func(a, b queueView) int {
 		if a.id < b.id {
 			return -1
 		}
@@ -68,7 +68,7 @@ func (v *View) InMemory() (bytes int64) {
 	for _, q := range v.queues {
 		for i := range q.chunks {
 			if q.chunks[i].file == nil {
-				bytes += q.chunks[i].volume.bytes
+				bytes += q.chunks[i].usage.bytes
 			}
 		}
 	}
@@ -89,7 +89,7 @@ func (v *View) Each(f func(q, seq uint64, r Record) error) error {
 	return nil
 }
 
-func (c *viewedChunk) each(q uint64, f func(q, seq uint64, r Record) error) error {
+func (c *chunkView) each(q uint64, f func(q, seq uint64, r Record) error) error {
 	recs, blocks := c.recs, c.blocks
 	if recs == nil {
 		l, err := c.load(q)
@@ -109,14 +109,14 @@ func (c *viewedChunk) each(q uint64, f func(q, seq uint64, r Record) error) erro
 	return nil
 }
 
-func (c *viewedChunk) isDead(slot int) bool {
+func (c *chunkView) isDead(slot int) bool {
 	return slot < c.prefix || c.dead != nil && c.dead.has(slot)
 }
 
-// letGo lets go of the extent.
-func (c *viewedChunk) letGo() {
+// releaseExtent lets go of the extent.
+func (c *chunkView) releaseExtent() {
 	if c.file != nil {
-		c.file.letGo()
+		c.file.unref()
 		c.file = nil
 	}
 }
@@ -125,7 +125,7 @@ func (c *viewedChunk) letGo() {
 func (v *View) Release() {
 	for _, q := range v.queues {
 		for i := range q.chunks {
-			q.chunks[i].letGo()
+			q.chunks[i].releaseExtent()
 		}
 	}
 	v.queues = nil
